@@ -275,7 +275,7 @@ static int table_leaf(void *ctx, uint32_t i, const void *page)
 		rc = snapshots_decode(&o->snaps, page, o->root->snapshots.entries, o->roots.count);
 	else if (o->table == TABLE_SNAPSHOT_VOLUMES)
 		rc = snapshot_volumes_decode(&o->snaps, page, o->root->snapshot_volumes.entries,
-					     supers_content(o->s->supers)->bytes);
+					     super_disk_bytes(supers_content(o->s->supers)));
 	if (rc < 0)
 		log_error(o->s->env->log, "store", "page %u of table %u of %s: %s", i, o->table,
 			  o->s->disk->name, err_text(rc));
