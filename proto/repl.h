@@ -198,6 +198,10 @@ _Static_assert(FRAME_FULL_BYTES_MAX <= FRAME_HEAD_BYTES_MAX, "a FULL fits a head
 uint32_t frame_full_encode(uint8_t out[FRAME_FULL_BYTES_MAX], const struct frame_full *m);
 MUST_CHECK int frame_full_decode(const uint8_t *in, uint32_t bytes, struct frame_full *ret);
 
+/* The lsn field in the header of an ACK: backpressure.  Older sites send 0 and ignore it. */
+#define FRAME_ACK_DELAY_US_MASK 0xffffull
+#define FRAME_ACK_JOURNAL_FULL 0x10000ull
+
 #define FRAME_ACK_BYTES 20u
 struct frame_ack {
 	struct lsn durable;  /* 0 while staging (QUORUM J8) */

@@ -326,33 +326,40 @@ static void rules_hold_down(struct rules *r, const struct rules_facts *f, bool a
 		r->hold_ms = r->hold_ms * 2 > HOLD_DOWN_MAX_MS ? HOLD_DOWN_MAX_MS : r->hold_ms * 2;
 }
 
-static bool rules_wants_drop(struct rules *r, const struct rules_facts *f, struct rules_effects *e,
-			     uint32_t peer)
+static enum rules_drop rules_drop_cause(const struct rules *r, const struct rules_facts *f,
+					struct rules_effects *e, uint32_t peer)
 {
 	const struct vg_view *v = f->view;
 	uint64_t drop = ms(r->o.drop_ms);
 
 	if (f->source_short)
-		return true; /* J3, whatever the policy: it does not hold what was acknowledged */
+		return RULES_DROP_INCOMPLETE; /* J3, whatever the policy: it does not hold what was acknowledged */
 	if (f->peer_up && vg_is_replaced(v, peer, &f->peer_store))
-		return true; /* the same: with that disk it would never claim (J15) */
+		return RULES_DROP_REPLACED; /* the same: with that disk it would never claim (J15) */
 	if (f->let_go == peer)
-		return true;
+		return RULES_DROP_REQUESTED;
 	if (v->config.on_peer_loss == VG_PEER_LOSS_STOP || v->config.min_isr >= 2)
-		return false;
+		return RULES_DROP_NONE;
 	if (f->peer_slow)
-		return true;
+		return RULES_DROP_SLOW;
 	if (!f->peer_up) {
 		if (f->peer_gone || f->now.v >= f->peer_heard.v + drop)
-			return true;
+			return f->peer_gone ? RULES_DROP_STOPPED : RULES_DROP_UNREACHABLE;
 		rules_wake_at(e, f->peer_heard.v + drop);
 	}
 	if (f->unacked_since.v != 0) {
 		if (f->now.v >= f->unacked_since.v + drop)
-			return true;
+			return f->peer_up ? RULES_DROP_TIMEOUT : RULES_DROP_UNREACHABLE;
 		rules_wake_at(e, f->unacked_since.v + drop);
 	}
-	return false;
+	return RULES_DROP_NONE;
+}
+
+static bool rules_wants_drop(struct rules *r, const struct rules_facts *f, struct rules_effects *e,
+			     uint32_t peer)
+{
+	r->drop_cause = rules_drop_cause(r, f, e, peer);
+	return r->drop_cause != RULES_DROP_NONE;
 }
 
 static void rules_join(struct rules *r, const struct rules_facts *f, struct rules_effects *e,

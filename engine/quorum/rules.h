@@ -145,6 +145,17 @@ struct rules_effects {
 	struct mono_ns next; /* step again then at the latest */
 };
 
+enum rules_drop {
+	RULES_DROP_NONE,
+	RULES_DROP_INCOMPLETE,
+	RULES_DROP_REPLACED,
+	RULES_DROP_REQUESTED,
+	RULES_DROP_SLOW,
+	RULES_DROP_STOPPED,
+	RULES_DROP_UNREACHABLE,
+	RULES_DROP_TIMEOUT,
+};
+
 struct rules {
 	/* fields are private; read only by asserts and status */
 	struct rules_opts o;
@@ -174,6 +185,7 @@ struct rules {
 	uint64_t hold_incarnation;
 	bool asked; /* what the peer is dropped for is an operator's word */
 	bool peer_in_isr;
+	enum rules_drop drop_cause; /* why the peer is being dropped, or was dropped last */
 };
 
 void rules_init(struct rules *r, const struct rules_opts *opts);

@@ -75,6 +75,7 @@ struct conn {
 	struct buf_waiter buf_waiter;
 	bool buf_waiting;
 	struct mono_ns last_heard;
+	struct mono_ns rx_since; /* of the newest receive */
 	uint64_t heard_frames;
 
 	struct conn_out *outs;
@@ -200,6 +201,11 @@ void conn_set_kind(struct conn *c, enum frame_conn kind)
 struct mono_ns conn_last_heard(const struct conn *c)
 {
 	return c->last_heard;
+}
+
+uint64_t conn_silent_ns(const struct conn *c)
+{
+	return completion_armed(&c->rx.done) ? clock_now(c->env->clock).v - c->rx_since.v : 0;
 }
 
 struct mono_ns conn_last_sent(const struct conn *c)
@@ -333,7 +339,7 @@ static bool conn_begin_frame(struct conn *c)
 	}
 	if (h->payload_bytes > 0 && !conn_payload_buf(c))
 		return false;
-	c->frame.head = at + FRAME_HEADER_BYTES;
+	c->frame.head = c->stage + c->stage_begin + FRAME_HEADER_BYTES;
 	c->frame_begun = true;
 	c->heard_frames++;
 	return true;
@@ -357,8 +363,14 @@ static bool conn_payload_buf(struct conn *c)
 		have = c->frame.h.payload_bytes;
 	memcpy(c->frame.payload->data, c->stage + head_end, have);
 	c->payload_have = have;
-	memmove(c->stage + head_end, c->stage + head_end + have, c->stage_end - head_end - have);
-	c->stage_end -= have;
+	if (head_end + have == c->stage_end) {
+		c->stage_end = head_end;
+		return true;
+	}
+	/* Close the gap with the small head, not with the batch of frames behind it. */
+	memmove(c->stage + c->stage_begin + have, c->stage + c->stage_begin,
+		head_end - c->stage_begin);
+	c->stage_begin += have;
 	return true;
 }
 
@@ -388,6 +400,7 @@ static void conn_receive(struct conn *c)
 	c->rx.iov = c->rx_iov;
 	c->rx.iov_count = n;
 	c->rx_flying = true;
+	c->rx_since = clock_now(c->env->clock);
 	completion_arm(&c->rx.done, &c->op, BIT_RX);
 	net_recv(c->net, &c->rx);
 }

@@ -68,6 +68,7 @@ MUST_CHECK int conn_send_payload(struct conn *c, struct frame_header *h, const v
 				 uint32_t head_bytes, struct buf *b, uint32_t bytes);
 
 struct mono_ns conn_last_heard(const struct conn *c); /* any byte */
+uint64_t conn_silent_ns(const struct conn *c);	      /* while this side was listening */
 struct mono_ns conn_last_sent(const struct conn *c);
 bool conn_is_deferred(const struct conn *c); /* a whole frame waits, or memory for one */
 uint64_t conn_heard_frames(const struct conn *c);

@@ -10,8 +10,8 @@
 #include "engine/repl/walk.h"
 #include "engine/store/snapshot.h"
 
-#define FOLLOWER_APPENDS 64u /* appends in flight */
-#define FOLLOWER_IMPORTS 8u  /* base imports in flight */
+#define FOLLOWER_APPENDS 128u /* appends in flight */
+#define FOLLOWER_IMPORTS 8u   /* base imports in flight */
 
 enum follower_phase {
 	FOLLOWER_SETTLE,      /* what the replica holds becomes durable */
@@ -113,6 +113,7 @@ struct repl_follower {
 	bool acked_staging, acked_once;
 
 	struct record *pending;	    /* checked, not appended yet */
+	struct mono_ns full_told; /* when an ACK last reported a full journal */
 	struct mono_ns stall_since; /* 0: no frame waits for us */
 	struct completion space_done;
 	bool space_waiting;

@@ -194,6 +194,20 @@ void intake_commit(struct repl_follower *f)
 	}
 }
 
+/* Backpressure is reported only while destaging advances: a hung disk or a full store is no excuse. */
+static uint64_t intake_pressure(const struct repl_follower *f)
+{
+	uint64_t drop_ns = f->repl->opts.drop_ms * MS_NS, pressure;
+
+	if (!replica_is_destaging(f->replica, drop_ns))
+		return 0;
+	pressure = replica_delay_us(f->replica) & FRAME_ACK_DELAY_US_MASK;
+	if ((f->space_waiting || f->commit_again) &&
+	    clock_now(f->env->clock).v >= f->full_told.v + drop_ns / 8)
+		pressure |= FRAME_ACK_JOURNAL_FULL;
+	return pressure;
+}
+
 /* One ACK for all that moved since the last: it runs once per turn of the loop. */
 void intake_ack(struct repl_follower *f)
 {
@@ -201,6 +215,8 @@ void intake_ack(struct repl_follower *f)
 	struct replica_status st;
 	struct frame_header h;
 	struct frame_ack m;
+	uint64_t pressure;
+	bool full;
 
 	if (f->phase != FOLLOWER_READY && f->phase != FOLLOWER_STAGING)
 		return;
@@ -217,12 +233,16 @@ void intake_ack(struct repl_follower *f)
 	}
 	if (f->mutant == REPL_MUTANT_ACK_BEFORE_DURABLE && f->phase == FOLLOWER_READY)
 		m.durable = m.received;
-	if (f->acked_once && m.durable.v == f->acked_durable.v &&
+	pressure = intake_pressure(f);
+	full = (pressure & FRAME_ACK_JOURNAL_FULL) != 0;
+	if (!full && f->acked_once && m.durable.v == f->acked_durable.v &&
 	    m.received.v == f->acked_received.v && m.staging == f->acked_staging)
 		return;
-	member_header(&f->member, FRAME_ACK, f->epoch.number, (struct lsn){0}, &h);
+	member_header(&f->member, FRAME_ACK, f->epoch.number, (struct lsn){pressure}, &h);
 	if (member_send(&f->member, FRAME_CONN_DATA, &h, head, frame_ack_encode(head, &m)) < 0)
 		return; /* wait: room; or the session has ended */
+	if (full)
+		f->full_told = clock_now(f->env->clock);
 	f->acked_once = true;
 	f->acked_durable = m.durable;
 	f->acked_received = m.received;

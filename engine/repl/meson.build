@@ -9,6 +9,7 @@ repl_sources = files(
   'link.c',
   'pace.c',
   'peer.c',
+  'readahead.c',
   'repair.c',
   'repl.c',
   'ship.c',

@@ -145,7 +145,7 @@ static void peer_tick(struct repl_peer *p)
 			return; /* a full queue or a broken connection needs none */
 		if (late || conn_is_deferred(c)) /* P5 */
 			continue;
-		if (now.v - conn_last_heard(c).v > drop_ns) {
+		if (conn_silent_ns(c) > drop_ns) {
 			snprintf(text, sizeof(text), "nothing was heard for %u ms",
 				 (unsigned)((now.v - conn_last_heard(c).v) / MS_NS));
 			peer_down(p, text);

@@ -57,6 +57,7 @@ struct repl_peer {
 	struct mono_ns retry_at, connect_deadline;
 	uint32_t retry_ms;
 
+	struct mono_ns full_at; /* when it last reported a full journal, of any group */
 	struct mono_ns last_heard;
 	uint64_t heard_frames[FRAME_CONN_COUNT];
 	struct uuid store;

@@ -334,6 +334,9 @@ struct repl_source_status {
 	struct mono_ns last_ack; /* when the last acknowledgement came */
 	uint64_t incarnation;	 /* of the follower */
 	uint64_t pair_session;
+	uint32_t delay_us; /* pause per record that the follower's journal asks for */
+	/* When the site last reported a full journal, which holds up all its groups; 0: never. */
+	struct mono_ns full_at;
 };
 void repl_source_status(const struct repl_source *s, struct repl_source_status *ret);
 void repl_source_close(struct repl_source **s); /* at once; tells the follower if the link is up */

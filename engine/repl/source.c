@@ -189,6 +189,8 @@ void repl_source_status(const struct repl_source *s, struct repl_source_status *
 		.why = s->why != NULL ? s->why : "",
 		.sent_bytes = s->sent_bytes,
 		.last_ack = s->last_ack,
+		.delay_us = s->delay_us,
+		.full_at = s->member.peer != NULL ? s->member.peer->full_at : (struct mono_ns){0},
 		.incarnation = s->incarnation,
 		.pair_session = s->pair_session,
 	};
@@ -572,7 +574,11 @@ static int source_ack(struct repl_source *s, const struct conn_frame *f)
 	}
 	if (s->purpose == REPL_STREAM && m.received.v > s->next.v)
 		return -ERR_PROTOCOL;
-	s->last_ack = clock_now(s->env->clock);
+	if ((f->h.lsn.v & FRAME_ACK_JOURNAL_FULL) != 0)
+		s->member.peer->full_at = clock_now(s->env->clock);
+	else /* a full follower needs the commit on the link (tail.c T5) */
+		s->last_ack = clock_now(s->env->clock);
+	s->delay_us = (uint32_t)(f->h.lsn.v & FRAME_ACK_DELAY_US_MASK);
 	s->received = m.received;
 	if (!m.staging || s->mutant == REPL_MUTANT_ACK_WHILE_STAGING)
 		s->durable = m.durable; /* S5 */

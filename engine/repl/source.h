@@ -8,6 +8,7 @@
 
 #include "engine/base/err.h"
 #include "engine/repl/peer.h"
+#include "engine/repl/readahead.h"
 #include "engine/repl/ship.h"
 
 #define SOURCE_RING 256u		/* records held in memory for one follower */
@@ -26,7 +27,12 @@ enum source_phase {
 };
 
 /* What a source's op waits for. */
-enum { SOURCE_BIT_CHAIN = 1, SOURCE_BIT_READ = 2, SOURCE_BIT_TIMER = 4 };
+enum {
+	SOURCE_BIT_CHAIN = 1,
+	SOURCE_BIT_READ = 2,
+	SOURCE_BIT_TIMER = 4,
+	SOURCE_BIT_RUNS = 8, /* the first of READAHEAD_RUNS bits */
+};
 
 struct base_copy;
 struct compare;
@@ -71,7 +77,9 @@ struct repl_source {
 	struct record *ring[SOURCE_RING]; /* the newest records, consecutive, oldest first */
 	uint32_t ring_begin, ring_count;
 	uint64_t ring_bytes;
-	struct replica_journal_read read;
+	uint32_t delay_us; /* as the last ACK asked */
+	struct readahead ahead;
+	struct replica_journal_read read; /* of a shipped snapshot's record (ship.c) */
 	bool read_flying;
 	struct lsn bad;		    /* where a read has failed once; UINT64_MAX */
 	struct record *read_record; /* read, not sent yet: begins at next */

@@ -22,7 +22,7 @@
  *                  sync one's pin is broken; what it lacks is copied when the journal is gone.
  * Failure.     -ERR_TRIMMED (the pin was broken) fails the source; so does a record that was bad twice, and the next
  *              source finds that the journal does not reach back so far (replica_journal_bad): it compares.
- * Limits.      SOURCE_RING records; one read in flight (where the next begins is known only then).
+ * Limits.      SOURCE_RING records; READAHEAD_RUNS reads in flight (readahead.c).
  */
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
@@ -60,17 +60,17 @@ void tail_pump(struct repl_source *s)
 	struct replica_status st;
 	struct lsn head;
 
-	if (s->read_flying && (s->op.waits & SOURCE_BIT_READ) == 0)
-		tail_read_done(s);
 	if ((s->op.waits & SOURCE_BIT_TIMER) == 0)
 		s->timer_running = false;
 	if (s->phase != SOURCE_SENDING || s->state == REPL_DONE)
-		return; /* the read failed; or a fetch that is over */
+		return; /* a fetch that is over */
 	replica_status(s->replica, &st);
 	if (s->purpose == REPL_FETCH)
 		s->commit = lsn_max(s->commit, st.commit);
 	while (s->next.v < s->fetch_end.v && tail_send_next(s))
 		;
+	if (s->member.peer != NULL)
+		tail_read_done(s);
 	if (s->member.peer == NULL)
 		return;
 	tail_ring_trim(s, st.durable);
@@ -90,14 +90,14 @@ void tail_pump(struct repl_source *s)
 
 static void tail_read_done(struct repl_source *s)
 {
-	int rc = s->read.done.rc;
+	bool was_reading = !readahead_is_empty(&s->ahead);
+	int rc = readahead_poll(&s->ahead);
 
-	s->read_flying = false;
-	if (rc == 0) {
-		s->read_record = s->read.record;
-		s->read.record = NULL;
-		assert(s->read_record->view.begin.v == s->next.v); /* T2 */
-	} else if (source_record_is_bad(rc) && s->bad.v != s->next.v) {
+	if (was_reading && readahead_is_empty(&s->ahead))
+		op_wake(&s->op); /* the ring may have the record */
+	if (rc == 0)
+		return;
+	if (source_record_is_bad(rc) && s->bad.v != s->next.v) {
 		s->bad = s->next; /* once more */
 	} else if (rc != -ERR_RANGE && rc != -ERR_POOL_EMPTY && rc != -ERR_AGAIN) {
 		if (source_record_is_bad(rc))
@@ -115,15 +115,19 @@ static bool tail_send_next(struct repl_source *s)
 		tail_ring_drop(s); /* T2 */
 	if (s->read_record != NULL)
 		rec = s->read_record;
+	else if (!readahead_is_empty(&s->ahead))
+		rec = readahead_peek(&s->ahead);
 	else if (s->ring_count > 0 && s->ring[s->ring_begin]->view.begin.v == s->next.v)
 		rec = s->ring[s->ring_begin];
-	if (rec == NULL || s->read_flying || !tail_window_open(s) || !source_may_send(s) ||
+	if (rec == NULL || !tail_window_open(s) || !source_may_send(s) ||
 	    rec->view.end.v > tail_limit(s).v)
 		return false;
 	if (tail_send(s, rec) < 0)
 		return false;
 	if (rec == s->read_record)
 		record_unref(&s->read_record);
+	else if (!readahead_is_empty(&s->ahead))
+		readahead_pop(&s->ahead);
 	else
 		tail_ring_drop(s);
 	return true;
@@ -151,6 +155,7 @@ static int tail_send(struct repl_source *s, struct record *rec)
 
 	if (s->member.peer == NULL)
 		return -ERR_CLOSED;
+	assert(rec->view.begin.v == s->next.v);	    /* T2 */
 	assert(rec->view.end.v <= tail_limit(s).v); /* T6 */
 	member_header(&s->member, FRAME_RECORD, s->epoch.number, s->commit, &h);
 	rc = conn_send_record(s->member.peer->conns[FRAME_CONN_DATA], &h, rec);
@@ -196,17 +201,13 @@ static void tail_ring_trim(struct repl_source *s, struct lsn durable)
 
 static void tail_read(struct repl_source *s, struct lsn durable)
 {
-	if (s->read_flying || s->read_record != NULL || !tail_window_open(s))
+	struct lsn limit = lsn_min(durable, s->fetch_end); /* T3 */
+
+	if (s->read_record != NULL || !tail_window_open(s))
 		return;
-	if (s->next.v >= durable.v || s->next.v >= s->fetch_end.v)
-		return; /* T3 */
-	if (s->ring_count > 0 && s->ring[s->ring_begin]->view.begin.v <= s->next.v)
-		return; /* it is in memory, and waits for room */
-	s->read.lsn = s->next;
-	s->read.record = NULL;
-	s->read_flying = true;
-	completion_arm(&s->read.done, &s->op, SOURCE_BIT_READ);
-	replica_journal_read(s->replica, &s->read);
+	if (s->ring_count > 0) /* the rest is in memory */
+		limit = lsn_min(limit, s->ring[s->ring_begin]->view.begin);
+	readahead_fill(s, limit);
 }
 
 /* All that is durable here was sent: true if FETCH_END went, too. */
@@ -216,7 +217,7 @@ static bool tail_end_fetch(struct repl_source *s, struct lsn durable)
 	uint8_t head[FRAME_NUMBER_BYTES];
 	struct frame_header h;
 
-	if (s->next.v < end.v || s->read_flying || s->read_record != NULL)
+	if (s->next.v < end.v || !readahead_is_empty(&s->ahead))
 		return false;
 	member_header(&s->member, FRAME_FETCH_END, s->epoch.number, s->next, &h);
 	if (member_send(&s->member, FRAME_CONN_DATA, &h, head,
@@ -276,7 +277,7 @@ static void tail_pin(struct repl_source *s, struct lsn head)
 static void tail_arm(struct repl_source *s, struct lsn head)
 {
 	struct mono_ns now = clock_now(s->env->clock);
-	bool polls = s->next.v < head.v && !s->read_flying &&
+	bool polls = s->next.v < head.v && s->op.waits < SOURCE_BIT_RUNS &&
 		     (s->ring_count == 0 || !source_may_send(s)); /* W3 */
 	bool stuck = tail_may_be_stuck(s);
 
@@ -294,5 +295,6 @@ void tail_release(struct repl_source *s)
 {
 	while (s->ring_count > 0)
 		tail_ring_drop(s);
+	readahead_discard(&s->ahead);
 	record_unref(&s->read_record);
 }

@@ -20,6 +20,7 @@
 
 #include "engine/base/err.h"
 #include "engine/port/clock.h"
+#include "engine/store/replica_state.h"
 #include "engine/store/store_state.h"
 
 #define SLOTS 24u
@@ -42,6 +43,7 @@ struct beside {
 	struct mono_ns at; /* of their last write */
 	uint32_t reqs;	   /* begun since */
 	uint64_t bytes;
+	struct mono_ns ended; /* the last own request */
 	struct timer timer;
 };
 
@@ -94,6 +96,16 @@ struct disk *beside_front(struct beside *b)
 {
 	b->front.bytes = b->s->disk->bytes;
 	return &b->front;
+}
+
+bool replica_is_destaging(const struct replica *r, uint64_t ns)
+{
+	const struct replica_entry *e;
+
+	if (clock_now(r->env->clock).v > r->s->beside->ended.v + ns)
+		return false;
+	e = store_entry(r->s, r);
+	return e != NULL && e->retry_rc == 0;
 }
 
 /* --- how much --- */
@@ -219,6 +231,7 @@ static void beside_step(struct op *op)
 			continue;
 		b->slots[i].owner = NULL;
 		b->in_flight--;
+		b->ended = clock_now(b->s->env->clock);
 		completion_fire(&owner->done, b->slots[i].req.done.rc);
 	}
 	go(b);

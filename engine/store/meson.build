@@ -6,7 +6,7 @@ journal_sources = files(
   'journal_chunks.c',
   'journal_queue.c',
   'journal_recover.c',
-  'journal_rules.c',
+  'journal_rules.c', 'journal_run.c',
   'journal_write.c',
   'record.c',
   'replica.c',

@@ -88,6 +88,9 @@ void replica_space_wait_cancel(struct replica *r, struct completion *done);
 /* Fold has found no room in the store for what is committed, and tries again. */
 bool replica_lacks_room(const struct replica *r);
 
+/* Destaging has completed a disk request within the last `ns`, and has not failed for this replica. */
+bool replica_is_destaging(const struct replica *r, uint64_t ns);
+
 /* How long an admission should be delayed so that writers slow down smoothly as the journal fills:
  * 0 below half, growing to 50 ms near full. */
 uint32_t replica_delay_us(const struct replica *r);

@@ -32,6 +32,16 @@ int bulk_open(struct conductor *c)
 	return c->bulk != NULL ? 0 : -ERR_NOMEM;
 }
 
+/* A busy group regains its synchronous peer at the expense of its clients' latency. */
+static uint64_t bulk_limit_bytes_s(struct conductor *c)
+{
+	uint64_t paced = bulk_pace_bytes_s(&c->bulk->pace), entitled = 0;
+
+	LIST_FOR_EACH(n, &c->groups)
+		entitled += flow_copy_bytes_s(container_of(n, struct group, link));
+	return paced != 0 && entitled > paced ? entitled : paced;
+}
+
 void bulk_progress(struct conductor *c)
 {
 	struct bulk *b = c->bulk;
@@ -54,5 +64,5 @@ void bulk_progress(struct conductor *c)
 	b->looked = now;
 	b->moved = moved;
 	bulk_pace_step(&b->pace, &f);
-	repl_bulk_limit(c->repl, bulk_pace_bytes_s(&b->pace));
+	repl_bulk_limit(c->repl, bulk_limit_bytes_s(c));
 }

@@ -167,7 +167,8 @@ static void group_source_facts(struct group *g, struct rules_facts *f)
 		if (fl->record == g->stuck)
 			break; /* not appended here yet, not offered to the peer */
 		if (source == NULL || fl->end.v > f->source_durable.v) {
-			f->unacked_since = fl->at;
+			/* Dropping the peer gains nothing while the local journal is as late. */
+			f->unacked_since = g->eff.from_memory ? fl->at : fl->durable_at;
 			break;
 		}
 	}
@@ -238,6 +239,7 @@ void group_facts(struct group *g, struct rules_facts *f)
 	group_source_facts(g, f);
 	if (g->open_phase == OPEN_DONE && r != NULL)
 		group_unstable_facts(g, f, st.visible);
+	f->unacked_since = flow_waiting_since(g, f->unacked_since);
 	f->peer_slow = slow_peer_look(g, f->now.v);
 }
 
@@ -250,6 +252,8 @@ static void group_step(struct op *op)
 	if (!g->c->started)
 		return; /* wait: conductor_start */
 	group_repl_progress(g);
+	if (g->open_phase == OPEN_DONE)
+		flow_progress(g);
 	group_facts(g, &f);
 	rules_step(&g->rules, &f, &g->eff);
 	group_apply(g, &f);
@@ -448,6 +452,7 @@ static void group_shut(struct group *g)
 	group_close_sources(g);
 	memset(g->marks, 0, sizeof(g->marks));
 	memset(&g->lag, 0, sizeof(g->lag));
+	memset(&g->flow, 0, sizeof(g->flow));
 	memset(g->rooms, 0, sizeof(g->rooms));
 	memset(g->deleted, 0, sizeof(g->deleted));
 	g->paused = 0;
@@ -470,7 +475,7 @@ static void group_track_suspension(struct group *g)
 	struct list_link *n = list_first(&g->flights);
 	struct flight *oldest = n != NULL ? container_of(n, struct flight, link) : NULL;
 	bool silent = oldest != NULL && oldest->record != g->stuck &&
-		      now - oldest->at.v >= g->c->o.timers.drop_ms * MS_NS;
+		      now - flow_waiting_since(g, oldest->at).v >= g->c->o.timers.drop_ms * MS_NS;
 
 	if (g->open_epoch == 0 || ping_asks_anew(g) ||
 	    (g->eff.may_read && g->eff.admit && !silent && list_empty(&g->held))) {

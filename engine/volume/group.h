@@ -13,6 +13,7 @@
 #include "engine/repl/repl.h"
 #include "engine/volume/conductor.h"
 #include "engine/volume/earlier.h"
+#include "engine/volume/flow.h"
 #include "engine/volume/gate.h"
 #include "engine/volume/lag.h"
 #include "engine/volume/ship.h"
@@ -37,6 +38,7 @@ struct flight {
 	struct mono_ns at; /* sealed, then: appended and offered to the peer */
 	uint32_t blocks;   /* of payload */
 	bool timed[IO_STAGE_COUNT];
+	struct mono_ns durable_at; /* here; 0: not yet */
 	bool orphan; /* its operations were given up when clients had waited too long */
 	struct list_link link;
 };
@@ -168,6 +170,7 @@ struct group {
 	struct uuid deleted[GROUP_DELETED_KEPT]; /* snapshots, by this primary: the newest */
 	uint32_t deleted_next;
 	struct group_slow slow;
+	struct flow flow;
 	uint64_t follower_epoch;
 	enum repl_state follower_state;
 	struct mono_ns follow_next; /* back-off after a refusal */

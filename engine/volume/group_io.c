@@ -140,7 +140,10 @@ static void group_time(struct group *g, enum io_stage stage, struct lsn lsn)
 		if (f->timed[stage])
 			continue;
 		f->timed[stage] = true;
-		slow_peer_note(g, stage, clock_now(g->c->env->clock).v - f->at.v);
+		if (stage == IO_STAGE_JOURNAL)
+			f->durable_at = clock_now(g->c->env->clock);
+		slow_peer_note(g, stage,
+			       clock_now(g->c->env->clock).v - flow_waiting_since(g, f->at).v);
 		LIST_FOR_EACH(m, &f->ios)
 			volume_io_time(container_of(m, struct volume_io, link), stage);
 	}
@@ -220,6 +223,7 @@ static struct flight *flight_take(struct group *g)
 	f->record = NULL;
 	f->orphan = false;
 	f->blocks = 0;
+	f->durable_at.v = 0;
 	memset(f->timed, 0, sizeof(f->timed));
 	g->flight_count++;
 	return f;
@@ -456,6 +460,7 @@ static void group_seal_one(struct group *g)
 	struct flight *f = flight_take(g);
 	struct batch b;
 	struct record_spec spec = {.type = RECORD_WRITE};
+	uint64_t pause_ns;
 
 	if (f == NULL)
 		return;
@@ -474,6 +479,9 @@ static void group_seal_one(struct group *g)
 	spec.crcs = b.crcs;
 	spec.payload_blocks = b.blocks;
 	group_seal(g, f, &spec);
+	pause_ns = flow_charge(g, f->end.v - spec.begin.v);
+	if (pause_ns > 0 && f->at.v + pause_ns > g->pace_until.v)
+		g->pace_until.v = f->at.v + pause_ns;
 	(void)!group_append(g, f);
 }
 

@@ -16,6 +16,7 @@
 #include "engine/policy/ship.h"
 #include "engine/store/snapshot.h"
 #include "engine/volume/group.h"
+#include "engine/volume/isr_cause.h"
 
 static enum group_state group_state_of(struct group *g);
 static void group_reason(struct group *g, struct group_status *s);
@@ -151,6 +152,7 @@ void group_note_changes(struct group *g)
 	struct conductor *c = g->c;
 	enum group_role role = group_role_of(g);
 	enum group_state state = group_state_of(g);
+	uint64_t epoch_was = g->epoch_was;
 
 	if (g->view.epoch != g->epoch_was) {
 		char from[32], to[32];
@@ -162,11 +164,13 @@ void group_note_changes(struct group *g)
 		g->epoch_was = g->view.epoch;
 	}
 	if (g->view.isr != g->isr_was) {
-		char from[32], to[32];
+		char from[32], to[32], cause[REQUEST_TEXT_BYTES];
 
 		snprintf(from, sizeof(from), "%d", __builtin_popcount(g->isr_was));
 		snprintf(to, sizeof(to), "%d", __builtin_popcount(g->view.isr));
-		conductor_event(c, EVENT_ISR, g, from, to, 0, 0, "in-sync set has %s sites", to);
+		isr_cause_describe(g, epoch_was, cause, sizeof(cause));
+		conductor_event(c, EVENT_ISR, g, from, to, 0, 0, "in-sync set has %s sites: %s", to,
+				cause);
 		g->isr_was = g->view.isr;
 	}
 	if (role != g->role_was || state != g->state_was) {
@@ -397,6 +401,7 @@ static void group_reason(struct group *g, struct group_status *s)
 	case GROUP_RESYNCING:
 		if (!slow_peer_say(g, s->reason, sizeof(s->reason)))
 			group_resync_reason(g, peer, s);
+		flow_describe(g, s->reason, sizeof(s->reason));
 		break;
 	case GROUP_SUSPENDED:
 		group_suspended_reason(g, peer, s);

@@ -7,6 +7,7 @@
 
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
+#include "engine/store/journal_run.h"
 #include "engine/port/clock.h"
 #include "engine/store/snapshot.h"
 
@@ -529,6 +530,38 @@ void replica_journal_read(struct replica *r, struct replica_journal_read *q)
 		rc = 0;
 	}
 	job_add(r->s, JOB_RC, r, &q->done, rc);
+}
+
+/* Runs of one record. */
+static void run_step(struct op *op)
+{
+	struct journal_run *run = container_of(op, struct journal_run, op);
+
+	if (run->single.done.rc == 0) {
+		run->records[run->count++] = run->single.record;
+		run->end = run->single.record->view.end;
+	}
+	completion_fire(&run->done, run->single.done.rc);
+}
+
+void journal_run_read(struct replica *r, struct journal_run *run)
+{
+	run->count = 0;
+	run->end.v = 0;
+	run->single.lsn = run->begin;
+	op_init(&run->op, r->s->env->ready, run_step);
+	completion_arm(&run->single.done, &run->op, 1);
+	replica_journal_read(r, &run->single);
+}
+
+bool replica_is_destaging(const struct replica *r, uint64_t ns)
+{
+	return false;
+}
+
+uint32_t replica_delay_us(const struct replica *r)
+{
+	return 0;
 }
 
 void replica_chain_at(struct replica *r, struct replica_chain_at *q)

@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The write rate at which a synchronous peer that is behind will catch up.  Rates are journal bytes per second. */
+#ifndef TS_POLICY_CATCHUP_H
+#define TS_POLICY_CATCHUP_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "engine/base/types.h"
+
+#define CATCHUP_TICK_NS (100 * MS_NS)
+#define CATCHUP_PATIENCE_NS (10 * SEC_NS) /* at the lowest rate, without the lag shrinking */
+#define CATCHUP_REST_NS (30 * SEC_NS)	  /* unthrottled, before a slow peer is tried again */
+
+enum catchup_peer {
+	CATCHUP_ABSENT,	   /* not receiving, or not allowed to rejoin yet */
+	CATCHUP_REPLAYING, /* has not reached the head of the journal */
+	CATCHUP_FOLLOWING, /* receives new writes, during a resync or before it is counted */
+	CATCHUP_IN_SYNC,   /* writes wait for it */
+};
+
+/* One measuring interval. */
+struct catchup_sample {
+	enum catchup_peer peer;
+	uint64_t ns;
+	uint64_t written_bytes, applied_bytes;
+	uint64_t lag_bytes; /* at its end */
+	uint64_t near_ns;   /* a peer that needs less than this for its lag is not behind */
+	bool delayed;	    /* the limit held a write back */
+};
+
+/* All zero is the initial state. */
+struct catchup {
+	uint64_t limit;	  /* 0: writes are not limited */
+	bool too_slow;	  /* throttling did not help */
+	uint64_t applied; /* by the peer, averaged */
+	uint64_t demand;  /* of the clients while they are not held back, averaged */
+	/* The fields below are private. */
+	uint64_t in_sync;
+	uint64_t trial_ns, trial_lag_bytes, rest_ns;
+};
+
+void catchup_step(struct catchup *c, const struct catchup_sample *s);
+
+#endif
