@@ -1,0 +1,108 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A pipelining NBD client whose blocks are tags: a block repeats one 64-bit number, and zeroes are tag 0."""
+import errno
+import os
+import socket
+import struct
+
+from cluster import Failed
+
+BLOCK = 4096
+READ, WRITE, FLUSH, TRIM, WRITE_ZEROES = 0, 1, 3, 4, 6
+FUA = 1
+OPT_GO, REP_ACK, REP_INFO = 7, 1, 3
+REQUEST_BLOCKS_MAX = 256
+PATIENCE_S = int(os.environ.get("TS_PATIENCE_S", "120"))  # the deadline of every wait
+
+
+class Disconnected(Exception):
+    """The site refused the export or closed the connection."""
+
+
+def block_of(tag):
+    return struct.pack("<Q", tag) * (BLOCK // 8)
+
+
+class Client:
+    def __init__(self, path, export):
+        self.name, self.blocks = f"{export} at {path}", 0
+        self.sock = socket.socket(socket.AF_UNIX)
+        self.sock.settimeout(PATIENCE_S)
+        self.stream = self.sock.makefile("rb")
+        try:
+            self._call(self.sock.connect, path)
+            self._negotiate(export.encode())
+        except BaseException:
+            self.close()
+            raise
+
+    def close(self):
+        self.stream.close()
+        self.sock.close()
+
+    def _call(self, function, argument):
+        try:
+            return function(argument)
+        except TimeoutError as e:
+            raise Failed(f"{self.name}: no answer in {PATIENCE_S} s") from e
+        except OSError as e:
+            raise Disconnected(f"{self.name}: {e}") from e
+
+    def _receive(self, count):
+        data = self._call(self.stream.read, count)
+        if len(data) < count:
+            raise Disconnected(f"{self.name}: closed")
+        return data
+
+    def _negotiate(self, export):
+        self._receive(18)
+        option = struct.pack(">I", len(export)) + export + b"\0\0"
+        self._call(self.sock.sendall, struct.pack(">I8sII", 3, b"IHAVEOPT", OPT_GO, len(option)) + option)
+        while True:
+            kind, length = struct.unpack(">12xII", self._receive(20))
+            body = self._receive(length)
+            if kind == REP_ACK:
+                return
+            if kind != REP_INFO:
+                raise Disconnected(f"{self.name}: {body.decode(errors='replace')}")
+            if body[:2] == b"\0\0":
+                self.blocks = struct.unpack_from(">Q", body, 2)[0] // BLOCK
+
+    def send(self, command, first=0, count=0, tags=(), flags=0):
+        """The first block is also the request's cookie."""
+        head = struct.pack(">IHHQQI", 0x25609513, flags, command, first, first * BLOCK, count * BLOCK)
+        self._call(self.sock.sendall, b"".join([head, *map(block_of, tags)]))
+
+    def reply(self, tolerated=None):
+        """The cookie of the next reply, and whether the request succeeded."""
+        error, cookie = struct.unpack(">4xIQ", self._receive(16))
+        if error == errno.ESHUTDOWN:
+            raise Disconnected(f"{self.name}: shutting down")
+        if error not in (0, tolerated):
+            raise Failed(f"{self.name}: the request at block {cookie} failed with {errno.errorcode[error]}")
+        return cookie, error == 0
+
+    def flush(self):
+        self.send(FLUSH)
+        self.reply()
+
+    def read(self, first, count):
+        self.send(READ, first, count)
+        self.reply()
+        data = self._receive(count * BLOCK)
+        tags = memoryview(data).cast("Q")[::BLOCK // 8].tolist()
+        if data != b"".join(map(block_of, tags)):
+            raise Failed(f"{self.name}: blocks {first} to {first + count} hold data that was never written")
+        return tags
+
+    def read_all(self):
+        starts = range(0, self.blocks, REQUEST_BLOCKS_MAX)
+        return [tag for first in starts for tag in self.read(first, min(REQUEST_BLOCKS_MAX, self.blocks - first))]
+
+
+def read_export(path, export):
+    client = Client(path, export)
+    try:
+        return client.read_all()
+    finally:
+        client.close()

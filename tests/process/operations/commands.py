@@ -1,0 +1,296 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The administrator's operations. Each one takes the run and a group, and keeps the model current.
+
+To cover a new command, add a function with @operation. Names come from small sets so that they are reused.
+"""
+import shutil
+
+from cluster import Failed
+
+from .client import BLOCK
+from .model import Archive, Group, Snapshot, copy_of, differences, expect_equal, expect_point_in_time
+from .run import TRANSIENT
+
+MIB_BLOCKS = (1 << 20) // BLOCK
+GROUP_NAMES, VOLUME_NAMES = ("ga", "gb", "gc"), ("data", "log", "tmp")
+SNAPSHOT_NAMES = ("hourly", "daily", "weekly", "monthly")
+OPERATIONS = {}
+
+
+def operation(weight):
+    def register(function):
+        OPERATIONS[function] = weight
+        return function
+    return register
+
+
+def pick(run, names, without=()):
+    return run.rng.choice([name for name in names if name not in without] or [None])
+
+
+def pick_snapshot(run, group):
+    return pick(run, [name for name, s in group.snapshots.items() if not s.maybe_deleted])
+
+
+def settled_snapshot(run, group):
+    """A snapshot that both synchronous sites have, so that a failover cannot hide it from a command."""
+    name = pick_snapshot(run, group)
+    lists = [run.snapshots(site, group) or {} for site in run.cluster.sites[:2]]
+    return name if name and all(s.get(name) == group.snapshots[name].uuid for s in lists) else None
+
+
+def other(run, site):
+    return pick(run, run.cluster.sites[:2], [site])
+
+
+def replicas(run, site):
+    return ["--sync", other(run, site)] + (["--async", "south"] if run.cluster.south else [])
+
+
+@operation(3)
+def group_create(run, _group):
+    name, site = pick(run, GROUP_NAMES, run.groups), pick(run, run.cluster.sites[:2])
+    if name and run.command(site, "group", "create", name, *replicas(run, site), refusals={"full"},
+                            done_before="exists"):
+        run.add_group(Group(name))
+        volume_create(run, run.groups[name])
+
+
+@operation(2)
+def group_delete(run, group):
+    group.load.stop()
+    site = run.primary(group)
+    for _ in run.attempts(f"the deletion of {group.name}"):
+        code, _ = run.ask(site, "group", "delete", group.name, "--force")
+        if code in (None, "not_found"):
+            run.counts["group delete"] += 1
+            del run.groups[group.name]
+            return
+        if code == "in_use":
+            group.load.start()
+            return
+        if code not in TRANSIENT:
+            raise Failed(f"group delete {group.name}: {run.last}")
+        site = other(run, site)
+
+
+@operation(4)
+def group_set(run, group):
+    option = run.rng.choice((("--history", "1h"), ("--history", "off"), ("--ack", "received"), ("--ack", "journaled"),
+                             ("--strict-reads", "on"), ("--solo", "lease"), ("--solo", "quorum-free"),
+                             ("--keep-branches", "1d"), ("--allow", "off")))
+    group.needs_flush |= option == ("--ack", "received")
+    run.command(group, "group", "set", group.name, *option, refusals={"invalid"})
+
+
+@operation(1)
+def remove_and_add_site(run, group):
+    site = "south" if run.cluster.south else other(run, run.primary(group))
+    run.command(group, "group", "set", group.name, "--remove", site, refusals={"invalid", "not_found"})
+    run.command(group, "group", "set", group.name, "--async" if site == "south" else "--sync", site,
+                refusals={"invalid"})
+
+
+@operation(3)
+def volume_create(run, group):
+    name, mib = pick(run, VOLUME_NAMES, group.image), run.rng.choice((1, 4, 8, 24))
+    if name:
+        with group.load.paused():
+            if run.command(group, "volume", "create", f"{group.name}/{name}", "--size", f"{mib}MiB", "--block-size",
+                           run.rng.choice(("512", "4096")), refusals={"full"}):
+                group.image[name] = [0] * (mib * MIB_BLOCKS)
+
+
+@operation(3)
+def volume_resize(run, group):
+    name, more = pick(run, group.image), run.rng.choice((1, 100, 4 * MIB_BLOCKS))
+    if name:
+        with group.load.paused():
+            size = (len(group.image[name]) + more) * BLOCK
+            if run.command(group, "volume", "resize", f"{group.name}/{name}", "--size", str(size), refusals={"full"}):
+                group.image[name] += [0] * more
+
+
+@operation(1)
+def volume_set(run, group):
+    name, option = pick(run, group.image), run.rng.choice((("--iops", "1000000"), ("--exclusive", "on")))
+    if name:
+        run.command(group, "volume", "set", f"{group.name}/{name}", *option, refusals={"version", "unsupported"})
+
+
+@operation(1)
+def volume_delete(run, group):
+    name = pick(run, group.image)
+    if name:
+        with group.load.paused():
+            if run.command(group, "volume", "delete", f"{group.name}/{name}", refusals={"in_use"},
+                           done_before="not_found"):
+                del group.image[name]
+
+
+def remember(run, group, name, uuid, volumes):
+    group.snapshots[name] = Snapshot(run.read_snapshot(run.cluster.sites, group, name, uuid, volumes), uuid)
+    return group.snapshots[name].image
+
+
+def listed(run, group):
+    for _ in run.attempts(f"the snapshots of {group.name}"):
+        snapshots = run.snapshots(run.primary(group), group)
+        if snapshots is not None:
+            return snapshots
+
+
+@operation(10)
+def snapshot_create(run, group):
+    name = pick(run, SNAPSHOT_NAMES, group.snapshots)
+    if not name:
+        return
+    with group.load.recorded() as (before, batches):
+        made = run.command(group, "snapshot", "create", group.name, "--name", name, refusals={"full"},
+                           done_before="exists")
+    if made:
+        image = remember(run, group, name, made.get("uuid") or listed(run, group)[name], before)
+        expect_point_in_time(f"{group.name}@{name}", before, batches, image)
+
+
+@operation(2)
+def snapshot_of_the_past(run, group):
+    name = pick(run, SNAPSHOT_NAMES, group.snapshots)
+    if not name:
+        return
+    run.command(group, "group", "set", group.name, "--history", "1h")
+    with group.load.paused():
+        image, status = copy_of(group.image), run.cluster.group(run.primary(group), group.name)
+    if not status or status["role"] != "primary" or status["commit_lsn"] != status["head_lsn"]:
+        return
+    look(run, group)
+    made = run.command(group, "snapshot", "create", group.name, "--name", name, "--at", str(status["commit_lsn"]),
+                       refusals={"full", "trimmed"}, done_before="exists")
+    if made:
+        got = remember(run, group, name, made.get("uuid") or listed(run, group)[name], image)
+        expect_equal(f"{group.name}@{name}", image, got)
+
+
+@operation(6)
+def snapshot_delete(run, group):
+    name = pick_snapshot(run, group)
+    if name and run.command(group, "snapshot", "delete", f"{group.name}@{name}", refusals={"in_use", "not_found"}):
+        del group.snapshots[name]
+    elif name and name not in listed(run, group):
+        group.snapshots[name].maybe_deleted = True
+
+
+@operation(4)
+def rollback(run, group):
+    name = settled_snapshot(run, group)
+    if not name:
+        return
+    with group.load.paused():
+        kept = run.command(group, "rollback", f"{group.name}@{name}", "--force", refusals={"full"})
+        if kept and not run.repeated:
+            group.snapshots[kept["name"]] = Snapshot(group.image, kept["uuid"])
+        if kept:
+            group.image = copy_of(group.snapshots[name].image)
+
+
+@operation(3)
+def clone(run, group):
+    name, new = settled_snapshot(run, group), pick(run, GROUP_NAMES, run.groups)
+    if name and new and run.command(group, "clone", f"{group.name}@{name}", new, refusals={"full"},
+                                    done_before="exists"):
+        run.add_group(Group(new, copy_of(group.snapshots[name].image), needs_flush=group.needs_flush))
+
+
+@operation(5)
+def export(run, group):
+    name, site = settled_snapshot(run, group), pick(run, run.cluster.sites[:2])
+    if not name:
+        return
+    names = list(group.snapshots)
+    base = group.chain[-1] if group.chain else None
+    since = base and group.snapshots.get(base.name) is base.snapshot and names.index(base.name) < names.index(name)
+    archive = Archive(run.cluster.path("test", f"{run.counts['snapshot export']}.tsa"), group.name, name,
+                      group.snapshots[name])
+    if run.command(site, "snapshot", "export", f"{group.name}@{name}", archive.path,
+                   *(["--since", base.name] if since else []), refusals={"not_found"} if since else ()):
+        if not since:
+            group.chain = []
+            run.chains.append(group.chain)
+        group.chain.append(archive)
+
+
+@operation(2)
+def diff(run, group):
+    names = [settled_snapshot(run, group) for _ in range(2)]
+    if None in names:
+        return
+    answer = run.command(group, "diff", *(f"{group.name}@{name}" for name in names))
+    old, new = (group.snapshots[name].image for name in names)
+    common = [v for v in new if len(old.get(v, ())) == len(new[v])]
+    changed = {key for key in differences({v: old[v] for v in common}, {v: new[v] for v in common})
+               if new[key[0]][key[1]] != 0}
+    if answer["bytes"] < len(changed) * BLOCK:
+        raise Failed(f"diff of {names} reports {answer['bytes']} bytes, but {len(changed)} blocks were written")
+
+
+@operation(5)
+def move_primary(run, group):
+    site = run.primary(group)
+    target = other(run, site)
+    where, *command = run.rng.choice(((site, "switchover", group.name), (site, "switchover", "--all"),
+                                      (target, "failover", group.name)))
+    run.command(where, *command, "--to", target, "--timeout", "3s", refusals=TRANSIENT | {"refused", "not_found"})
+
+
+@operation(2)
+def resync(run, group):
+    site = pick(run, run.cluster.sites, [run.primary(group)])
+    run.command(site, "resync", group.name, "--timeout", "1s",
+                refusals=TRANSIENT | {"invalid", "refused", "not_found", "full"})
+
+
+@operation(1)
+def pause_and_resume(run, group):
+    if run.cluster.south:
+        run.command(group, "pause", group.name, "south")
+        snapshot_create(run, group)
+        run.command(group, "resume", group.name, "south")
+
+
+def grow(run, site, mib):
+    size = run.command(site, "status")["store"]["size"]
+    run.command(site, "store", "grow", "--size", str(size + (mib << 20)))
+
+
+@operation(3)
+def store_grow(run, _group):
+    grow(run, pick(run, run.cluster.sites), run.rng.choice((8, 32)))
+
+
+@operation(2)
+def scrub_and_verify(run, group):
+    found = run.command(pick(run, run.cluster.sites), "scrub", "--timeout", "1s", refusals=TRANSIENT)
+    if found and found["bad"]:
+        raise Failed(f"scrub found corruption: {found}")
+    found = run.command(group, "verify", group.name, "--timeout", "1s", refusals=TRANSIENT | {"full"})
+    if found and any(site["state"] == "differs" for site in found["sites"]):
+        raise Failed(f"verify found a difference: {found}")
+
+
+@operation(0.5)
+def replace_witness(run, _group):
+    with run.faults.busy:
+        for _ in run.attempts("a quorum that can lose its witness"):
+            if all(run.command(site, "status")["quorum"]["state"] == "ok" for site in run.cluster.sites[:2]):
+                break
+        run.cluster.kill("witness")
+        shutil.rmtree(run.cluster.path("witness", "quorum"))
+        run.cluster.start("witness")
+        run.command("east", "quorum", "replace", "witness")
+
+
+@operation(2)
+def look(run, group):
+    site = pick(run, run.cluster.sites)
+    for args in (["explain", group.name], ["events"], ["group", "list"], ["volume", "list"], ["ping"]):
+        run.command(site, *args, refusals=TRANSIENT | {"not_found"})

@@ -1,0 +1,57 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Signals and restarts, from a thread of their own, so that they hit commands and I/O at any moment."""
+import random
+import signal
+import threading
+
+from cluster import Failed
+
+
+class Faults:
+    def __init__(self, run, seed):
+        self.run, self.cluster, self.rng = run, run.cluster, random.Random(f"faults {seed}")
+        self.stopping, self.released = threading.Event(), threading.Event()
+        self.busy = threading.Lock()  # whoever holds it has all members running
+        threading.Thread(target=self._main, daemon=True).start()
+
+    def stop(self):
+        with self.busy:
+            self.stopping.set()
+
+    def _main(self):
+        while not self.stopping.wait(self.rng.uniform(0.3, 3.5)):
+            with self.busy:
+                if not self.stopping.is_set():
+                    self.run.guarded(self._one)
+        self.released.wait()  # the daemons die with the thread that started them
+
+    def _end(self, member, how, starting=False):
+        self.run.check()
+        self.run.note(f"{how.name} to {member}")
+        self.run.counts[how.name] += 1
+        code = self.cluster.kill(member, how)
+        expected = {-how} if how == signal.SIGKILL else {0, -how} if starting else {0}
+        if code not in expected:
+            raise Failed(f"{member} ended with {code} after {how.name}")
+
+    def _one(self):
+        rng, cluster = self.rng, self.cluster
+        victims = rng.choice([[m] for m in cluster.all + 2 * cluster.sites[:2]] + [cluster.sites, cluster.all])
+        signals = (signal.SIGKILL, signal.SIGTERM)
+        if rng.random() < 0.1:
+            self.run.note(f"SIGSTOP to {victims[0]}")
+            cluster.freeze(victims[0])
+            self.stopping.wait(rng.uniform(0.2, 1.5))
+            cluster.thaw(victims[0])
+            return
+        how = rng.choice(signals)
+        for member in victims:
+            self._end(member, how)
+        for member in rng.sample(victims, len(victims)):
+            self.stopping.wait(rng.choice((0, 0.3, 2.5)) / len(victims))
+            while rng.random() < 0.25:
+                cluster.start(member)
+                self.stopping.wait(rng.choice((0.01, 0.05, 0.4)) * rng.random())
+                self._end(member, rng.choice(signals), starting=True)
+            self.run.note(f"start {member}")
+            cluster.start(member)

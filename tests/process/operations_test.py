@@ -1,0 +1,75 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Random administration on real processes, under unthrottled I/O, signals and restarts, checked against a model.
+
+A seed fixes the topology, the store sizes and the random choices. Timing is the machine's, so a failure may need
+several runs of its seed. A failed run keeps its directory; `sort DIRECTORY/*/log` merges the test's actions with the
+logs of the daemons.
+"""
+import argparse
+import collections
+import random
+import subprocess
+import sys
+import time
+
+from cluster import Cluster, Failed
+from operations.audit import audit
+from operations.commands import OPERATIONS, group_create, pick
+from operations.faults import Faults
+from operations.run import Run
+
+
+def operate(run, steps):
+    for _ in range(steps):
+        if run.groups:
+            operation = run.rng.choices(list(OPERATIONS), OPERATIONS.values())[0]
+            operation(run, run.groups[pick(run, run.groups)])
+        else:
+            group_create(run, None)
+
+
+def run_seed(build, seed, steps):
+    rng = random.Random(f"cluster {seed}")
+    sizes = {site: f"{rng.choice((96, 128, 192))}MiB" for site in ("east", "west", "south")}
+    with Cluster(build, sizes=sizes, south="distant" if seed % 3 == 0 else None) as cluster:
+        run = Run(cluster, seed)
+        group_create(run, None)
+        run.faults = Faults(run, seed)
+        try:
+            operate(run, steps)
+            run.faults.stop()
+            audit(run)
+        except Failed as e:
+            run.note(f"FAILED: {e}")
+            raise
+        finally:
+            run.over = True
+            run.faults.stop()
+            run.faults.released.set()
+    return run.counts
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("build")
+    parser.add_argument("--seeds", default="1..3", metavar="FIRST..LAST")
+    parser.add_argument("--steps", type=int, default=60, help="operations per seed")
+    args = parser.parse_args()
+    first, _, last = args.seeds.partition("..")
+    seeds, failed, counts = range(int(first), int(last or first) + 1), 0, collections.Counter()
+    for seed in seeds:
+        began = time.monotonic()
+        try:
+            counts += run_seed(args.build, seed, args.steps)
+            print(f"ok seed {seed} ({time.monotonic() - began:.0f} s)", flush=True)
+        except (Failed, subprocess.SubprocessError) as e:
+            failed += 1
+            print(f"FAILED seed {seed}: {e}", flush=True)
+    print(", ".join(f"{name}: {count}" for name, count in sorted(counts.items())))
+    print(f"{len(seeds) - failed} passed, {failed} failed, 0 skipped")
+    return 1 if failed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
