@@ -7,7 +7,7 @@
  *                  the digest that the source told; then one checkpoint does it (store/stage.c, replica_keep.c).
  *              AI3 A delta goes only onto what its base has: the live content here has the digest of that snapshot.
  *              AI4 The conductor does not follow the group meanwhile (conductor_import_begin).
- * States.      FRAME -> [BEGIN frame] BASE_OPEN -> BASE_DIGEST -> STAGE -> FRAME -> ... [END frame] SETTLE -> DIGEST ->
+ * States.      FRAME -> [BEGIN frame] BASE_OPEN -> BASE_DIGEST -> STAGE -> TRUNCATE -> FRAME -> ... [END frame] SETTLE -> DIGEST ->
  *              SWITCH -> COMPLETE.    any -> BROKEN [fail]    close: DISCARD -> freed.
  * Ownership.   The caller's until close.  Blocks wait in slots of their own while the store takes them.
  * Failure.     The first error is told in words, with its frame and byte, when the staging replica has gone.
@@ -37,6 +37,7 @@ enum read_phase {
 	READ_BASE_OPEN,
 	READ_BASE_DIGEST,
 	READ_STAGE,
+	READ_TRUNCATE,
 	READ_SETTLE,
 	READ_DIGEST,
 	READ_SWITCH,
@@ -71,6 +72,8 @@ struct archive_read {
 	struct archive_begin begin;
 	struct archive_end end, counted;
 	struct snapshot *base;
+	struct snapshot_delta excess;	     /* data of the base beyond the new end of a volume */
+	uint32_t excess_volumes, excess_run; /* volumes begun; next run of the last one */
 	struct replica *staging;
 	struct replica_stage_spec spec;
 	struct epoch_entry epochs[EPOCHS_MAX];
@@ -240,7 +243,6 @@ static int base_known(struct archive_read *a)
 {
 	bool same = a->digest.done.rc == 0 && a->digest.digest == snapshot_digest(a->base);
 
-	replica_snapshot_close(&a->base);
 	if (a->digest.done.rc < 0)
 		return fail(a, a->digest.done.rc, "reading group %s: %s", a->begin.group_name,
 			    err_text(a->digest.done.rc));
@@ -258,8 +260,49 @@ static int staged(struct archive_read *a)
 		return fail(a, a->stored.rc, "beginning to import group %s: %s",
 			    a->begin.group_name, err_text(a->stored.rc));
 	a->staged = true;
-	a->phase = READ_FRAME;
+	a->excess.end = true;
+	a->phase = a->begin.is_delta ? READ_TRUNCATE : READ_FRAME;
 	return 0;
+}
+
+/* After a rollback a volume can be smaller than in the base.  An archive describes nothing beyond
+ * the end of a volume, so the base's data there is discarded before the frames are applied. */
+static int truncate_volumes(struct archive_read *a)
+{
+	struct snapshot_delta *d = &a->excess;
+
+	if (d->done.rc == -ERR_NOT_FOUND)
+		d->end = true; /* the base does not have this volume */
+	else if (d->done.rc < 0)
+		return fail(a, d->done.rc, "cannot read base snapshot %s@%s: %s",
+			    a->begin.group_name, a->begin.base_name, err_text(d->done.rc));
+	for (; a->excess_run < d->run_count; a->excess_run++) {
+		const struct delta_run *run = &d->runs[a->excess_run];
+		struct archive_hole hole = {a->volumes[a->excess_volumes - 1].slot, run->block,
+					    run->count};
+		struct archive_slot *slot = archive_slot_take(a->slots);
+
+		if (slot == NULL)
+			return 1; /* wait: a free slot */
+		archive_slot_hole(slot, a->staging, &hole);
+	}
+	while (d->end && a->excess_volumes < a->begin.volume_count) {
+		const struct replica_volume *v = &a->volumes[a->excess_volumes++];
+
+		*d = (struct snapshot_delta){.to = a->base,
+					     .volume = v->uuid,
+					     .block = (v->bytes + BLOCK_BYTES - 1) / BLOCK_BYTES,
+					     .end = v->deleted};
+	}
+	if (d->end) {
+		replica_snapshot_close(&a->base);
+		a->phase = READ_FRAME;
+		return 0;
+	}
+	a->excess_run = 0;
+	arm(a, &d->done);
+	snapshot_delta(d);
+	return 1;
 }
 
 /* --- content --- */
@@ -497,6 +540,8 @@ static int read_run(struct archive_read *a)
 		return base_known(a);
 	case READ_STAGE:
 		return staged(a);
+	case READ_TRUNCATE:
+		return truncate_volumes(a);
 	case READ_SETTLE:
 		rc = archive_slots_rc(a->slots);
 		return rc < 0 ? fail(a, rc, "importing a block: %s", err_text(rc)) : settled(a);

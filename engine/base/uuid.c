@@ -76,3 +76,15 @@ static int hex_digit(char c)
 		return c - 'A' + 10;
 	return -1;
 }
+
+void uuid_qualify_name(const struct uuid *u, const char *name, char *ret, uint32_t ret_bytes)
+{
+	size_t n = strnlen(name, ret_bytes - 10);
+	char id[UUID_TEXT_BYTES];
+
+	uuid_format(u, id);
+	memmove(ret, name, n);
+	ret[n] = '-';
+	memcpy(ret + n + 1, id, 8);
+	ret[n + 9] = '\0';
+}

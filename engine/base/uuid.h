@@ -37,4 +37,8 @@ void uuid_from_random(struct uuid *ret_u, const uint8_t random[16]); /* sets ver
 void uuid_format(const struct uuid *u, char ret_text[UUID_TEXT_BYTES]);
 MUST_CHECK int uuid_parse(const char *text, struct uuid *ret_u); /* -ERR_INVALID */
 
+/* NAME-XXXXXXXX with the start of the UUID, to tell apart two objects of one name.  NAME is
+ * shortened to fit ret_bytes, which is at least 11. */
+void uuid_qualify_name(const struct uuid *u, const char *name, char *ret, uint32_t ret_bytes);
+
 #endif

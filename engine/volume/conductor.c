@@ -16,6 +16,7 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/volume/group.h"
+#include "engine/volume/group_name.h"
 
 #define W_FAILURE 2u
 #define W_GATHER 16u /* of the conductor, as W_PING, W_OLDER, W_SCRUB and W_EXPIRED */
@@ -392,16 +393,8 @@ static void conductor_add_group(struct conductor *c, const struct uuid *uuid, co
 	c->group_count++;
 	c->at.link = NULL;
 	list_push_back(&c->buckets[uuid_bucket(uuid)], &g->bucket);
-	for (struct list_link *n = list_first(&c->groups); n != NULL;
-	     n = list_next(&c->groups, n)) {
-		struct group *o = container_of(n, struct group, link);
-
-		if (strcmp(o->name, g->name) > 0) { /* before o: name order */
-			list_insert_between_(&g->link, n->prev, n);
-			return;
-		}
-	}
-	list_push_back(&c->groups, &g->link);
+	group_name_insert(g);
+	c->version_seen = 0; /* its name may be in use */
 }
 
 /* Deleted groups whose replica is gone. */
@@ -491,6 +484,7 @@ static void conductor_views(struct conductor *c)
 		if (v == NULL || group_view_moved(g, v))
 			op_wake(&g->op);
 	}
+	group_names_resolve(c);
 }
 
 /* Where the history ends of a group that this site was primary of: so that a loss can be stated before it happens. */

@@ -15,6 +15,7 @@
 
 #include "engine/base/err.h"
 #include "engine/store/snapshot.h"
+#include "engine/volume/group_name.h"
 #include "engine/volume/request.h"
 
 bool conductor_has_io(const struct conductor *c)
@@ -43,6 +44,11 @@ int conductor_import_begin(struct conductor *c, const struct uuid *group, const 
 	if (c->importing)
 		return import_refuse(text, -ERR_BUSY, name,
 				     "another import is under way at this site: wait for its end");
+	if (g == NULL && group_name_is_taken(c, name, group))
+		return import_refuse(
+			text, -ERR_EXISTS, name,
+			"cannot import the archive: a different group now has this name. "
+			"Import it under another name with --as NAME");
 	if (v != NULL && vg_site_index(v, c->o.site) >= 0) /* OR2 */
 		return import_refuse(
 			text, -ERR_IN_USE, name,

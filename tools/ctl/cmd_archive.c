@@ -20,6 +20,7 @@
 #include "tools/ctl/client.h"
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/json.h"
+#include "tools/ctl/overwrite.h"
 
 #define PART_BYTES (768u * 1024)
 
@@ -47,7 +48,7 @@ struct output {
 static int output_fail(const struct ctl *ctl, const struct output *o, const char *what)
 {
 	return ctl_fail(ctl, CTL_FAILED, errno == ENOSPC ? "full" : "io", "", "%s %s: %s", what,
-			o->part != NULL     ? o->part
+			o->part != NULL	  ? o->part
 			: is_std(o->path) ? "stdout"
 					  : o->path,
 			strerror(errno));
@@ -61,12 +62,25 @@ static bool is_special(const char *path)
 	return stat(path, &sb) == 0 && !S_ISREG(sb.st_mode);
 }
 
+static int output_check(const struct ctl *ctl, const char *path)
+{
+	const char *obstacle = overwrite_obstacle(path);
+
+	if (obstacle == NULL)
+		return 0;
+	return ctl_fail(ctl, CTL_FAILED, "exists", "choose another destination",
+			"cannot write the archive to %s: %s", path, obstacle);
+}
+
 static int output_open(const struct ctl *ctl, struct output *o, const char *path)
 {
 	size_t n = strlen(path);
 
-	*o = (struct output){.path = path, .fd = STDOUT_FILENO};
+	*o = (struct output){.path = path, .fd = -1};
+	if (output_check(ctl, is_std(path) ? "/dev/stdout" : path) != 0)
+		return CTL_FAILED;
 	if (is_std(path)) {
+		o->fd = STDOUT_FILENO;
 		if (isatty(STDOUT_FILENO))
 			return ctl_usage(ctl, "an archive is not written to a terminal");
 		return ctl->json ? ctl_usage(ctl, "--json and '-' both want stdout") : 0;
@@ -80,6 +94,8 @@ static int output_open(const struct ctl *ctl, struct output *o, const char *path
 		return ctl_fail(ctl, CTL_FAILED, "no_memory", "", "no memory");
 	memcpy(o->part, path, n);
 	memcpy(o->part + n, ".part", 6);
+	if (output_check(ctl, o->part) != 0)
+		return CTL_FAILED;
 	o->fd = open(o->part, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
 	return o->fd < 0 ? output_fail(ctl, o, "making") : 0;
 }
