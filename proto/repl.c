@@ -587,7 +587,7 @@ int frame_compare_ask_decode(const uint8_t *in, uint32_t bytes, struct frame_com
 	for (uint32_t i = 0; i < MASK_WORDS; i++)
 		any |= ret->blocks[i];
 	if (kind < COMPARE_PAGE || kind > COMPARE_END || ret->volume >= VOLUMES_MAX ||
-	    ret->index >= 1ull << 36 || ret->level > FRAME_COMPARE_LEVELS_MAX)
+	    ret->index >= 1ull << 39 || ret->level > FRAME_COMPARE_LEVELS_MAX)
 		return -ERR_PROTOCOL;
 	ret->kind = (enum frame_compare_kind)kind;
 	if ((ret->kind == COMPARE_PAGE) != (ret->level > 0) ||

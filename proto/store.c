@@ -274,10 +274,11 @@ uint64_t inner_digest(const struct disk_inner *inner)
 		const struct disk_inner_entry *e = &inner->entries[i];
 
 		below[i] = e->address == DISK_NONE ? 0 : e->digest;
-		any = any || below[i] != 0;
+		any = any || (i > 0 && below[i] != 0);
 	}
-	if (!any)
-		return 0;
+	/* A seventh level changes the digest only if there is data beyond the first 128 PiB. */
+	if (!any && (below[0] == 0 || inner->page.level > MAP_DIGEST_DEPTH))
+		return below[0];
 	d = crc64(0, below, sizeof(below));
 	return d == 0 ? 1 : d;
 }
@@ -285,7 +286,7 @@ uint64_t inner_digest(const struct disk_inner *inner)
 uint64_t map_digest_wrap(uint64_t digest, uint32_t depth)
 {
 	assert(depth <= MAP_DEPTH_MAX);
-	for (; digest != 0 && depth < MAP_DEPTH_MAX; depth++) {
+	for (; digest != 0 && depth < MAP_DIGEST_DEPTH; depth++) {
 		uint64_t below[MAP_FAN] = {digest};
 
 		digest = crc64(0, below, sizeof(below));

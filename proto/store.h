@@ -358,7 +358,8 @@ _Static_assert(sizeof(struct disk_snapshots) == PAGE_BYTES, "snapshot page");
 
 #define MAP_FAN 64u
 #define MAP_FAN_SHIFT 6u
-#define MAP_DEPTH_MAX 6u
+#define MAP_DEPTH_MAX 7u /* six levels cover 128 PiB; the largest volume, 1 EiB, needs seven */
+#define MAP_DIGEST_DEPTH 6u
 
 struct disk_chunk {
 	uint64_t chunk; /* byte offset on disk; DISK_NONE */
@@ -410,7 +411,7 @@ MUST_CHECK int inner_check(const struct disk_inner *inner, uint64_t disk_bytes);
 /* Logical digests: equal for equal content, whatever the addresses; 0 for nothing but zeroes. */
 uint64_t leaf_digest(const struct disk_leaf *leaf);
 uint64_t inner_digest(const struct disk_inner *inner);
-/* Digest of a tree of any depth with root digest `digest`, as one of MAP_DEPTH_MAX: comparable. */
+/* Digest of a tree of any depth with root digest `digest`, as one of MAP_DIGEST_DEPTH: comparable. */
 uint64_t map_digest_wrap(uint64_t digest, uint32_t depth);
 void leaf_summary(const struct disk_leaf *leaf,
 		  struct disk_inner_entry *ret); /* digest, newest, used */

@@ -269,6 +269,8 @@ static bool base_next_run(struct base_copy *b, uint32_t *ret_first, uint32_t *re
 	if (b->at >= max) {
 		b->leaf_known = false;
 		b->leaf += LEAF_BLOCKS;
+		if (b->allocated.next > b->leaf)
+			b->leaf = b->allocated.next;
 		(void)base_advance(b);
 		return false;
 	}
@@ -293,6 +295,7 @@ static bool base_advance(struct base_copy *b)
 			continue;
 		b->allocated.volume = v->slot;
 		b->allocated.block = b->leaf;
+		b->allocated.find_next = true;
 		b->allocated.count =
 			blocks - b->leaf < LEAF_BLOCKS ? (uint32_t)(blocks - b->leaf) : LEAF_BLOCKS;
 		b->allocated_flying = true;

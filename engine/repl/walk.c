@@ -334,8 +334,7 @@ static bool pages_step(struct walk *w)
 		return true;
 	}
 	w->volume_begun = true;
-	w->level =
-		FRAME_COMPARE_LEVELS_MAX; /* what is here may be larger than the source's volume */
+	w->level = TOP_LEVEL; /* what is here may be larger than the source's volume */
 	w->path[w->level] = (struct walk_level){0};
 	w->page_phase = PAGE_ASK;
 	return true;
@@ -358,9 +357,13 @@ static bool page_run(struct walk *w)
 	if (w->page_phase == PAGE_ASK) {
 		w->page_question = (struct walk_question){0};
 		if (w->level > volume_top(&w->f->full->volumes[w->volume_index])) {
+			uint32_t pages =
+				replica_top_pages(w->f->full->volumes[w->volume_index].bytes);
+			uint64_t children = m.index == 0 ? (1ull << pages) - 1 : 0;
+
 			w->page_question.sent = w->page_question.told = true; /* without asking */
-			w->page_told = (struct frame_compare_told){.present = m.index == 0,
-								   .changed = m.index == 0};
+			w->page_told = (struct frame_compare_told){.present = children,
+								   .changed = children};
 		}
 		w->own_page = (struct replica_page){
 			.volume = volume, .level = m.level, .index = m.index, .since = m.since};
@@ -371,6 +374,11 @@ static bool page_run(struct walk *w)
 	if (!walk_ask(w, &w->page_question, &m) || !w->page_question.told || w->page_op.waits != 0)
 		return false; /* wait: both pages */
 	w->page_phase = PAGE_NONE;
+	if (w->page_question.rc == -ERR_INVALID && m.level == FRAME_COMPARE_LEVELS_MAX &&
+	    m.index > 0) {
+		w->page_question.rc = 0; /* an older source holds nothing beyond 128 PiB */
+		w->page_told = (struct frame_compare_told){0};
+	}
 	if (rc == -ERR_NOT_FOUND || w->page_question.rc == -ERR_NOT_FOUND)
 		volume_skip(w);
 	else if (rc == -ERR_NOMEM)
@@ -427,7 +435,7 @@ static bool walk_down(struct walk *w)
 	uint64_t child;
 
 	if (at->todo == 0) {
-		if (w->level == FRAME_COMPARE_LEVELS_MAX)
+		if (w->level == TOP_LEVEL)
 			volume_skip(w);
 		else
 			w->level++;

@@ -7,8 +7,9 @@
 
 #define WALK_LEAVES 32u
 #define BIT_OWN 1u
-#define MAP_SHIFT 6u /* FRAME_COMPARE_CHILDREN is 2^6 */
-#define LEVELS (FRAME_COMPARE_LEVELS_MAX + 1)
+#define MAP_SHIFT 6u				 /* FRAME_COMPARE_CHILDREN is 2^6 */
+#define TOP_LEVEL (FRAME_COMPARE_LEVELS_MAX + 1) /* the source is never asked for this page */
+#define LEVELS (TOP_LEVEL + 1)
 #define MASK_WORDS (LEAF_BLOCKS / 64u)
 
 _Static_assert(WALK_LEAVES + 2 <= FRAME_COMPARE_ASKS_MAX, "leaves, a page and the end");

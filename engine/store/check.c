@@ -69,8 +69,8 @@ struct check_tree {
 	struct lsn upto;   /* of r: fold was at work on no record from here on */
 	bool strict;	   /* a snapshot's: no journal excuses what is in home */
 	struct volume_root root;
-	uint64_t *leaves; /* content digest of each leaf; NULL: not asked for */
-	uint64_t leaf_count;
+	struct leaf_digests leaves;
+	uint64_t leaf_count; /* of the volume; 0: no digest was asked for */
 };
 
 /* A page on the way from the root down. */
@@ -211,7 +211,7 @@ static void check_end(struct checking *k, int rc)
 	refs_fini(&k->pages_more);
 	refs_fini(&k->chunks_more);
 	for (uint32_t i = 0; i < k->tree_count; i++)
-		free(k->trees[i].leaves);
+		free(k->trees[i].leaves.items);
 	free(k->trees);
 	free(k->uptos);
 	suspects_fini(&k->suspects);
@@ -378,11 +378,6 @@ static int tree_add(struct checking *k, struct replica *r, const struct volume_r
 	if (!k->c->digest || r == NULL || root->volume.deleted)
 		return 0;
 	more->leaf_count = (root->volume.bytes + LEAF_BYTES - 1) / LEAF_BYTES;
-	more->leaves = malloc((more->leaf_count + 1) * sizeof(*more->leaves));
-	if (more->leaves == NULL)
-		return -ERR_NOMEM;
-	for (uint64_t i = 0; i < more->leaf_count; i++)
-		more->leaves[i] = CHECK_LEAF_ABSENT;
 	return 0;
 }
 
@@ -596,7 +591,7 @@ static int page_arrived(struct checking *k, struct check_frame *f)
 
 	if (!f->again)
 		f->again = see_page(k, f->entry.address, t->name);
-	if (f->again && t->leaves == NULL)
+	if (f->again && t->leaf_count == 0)
 		return 1;
 	if (f->rc < 0) {
 		say(k, CHECK_BAD, "%s: map page at %" PRIu64 " (level %u, number %" PRIu64 "): %s",
@@ -624,10 +619,10 @@ static int page_step(struct checking *k)
 		} else if (f->level == 0) {
 			struct check_tree *t = &k->trees[k->tree];
 
-			if (t->leaves != NULL && f->index < t->leaf_count)
-				t->leaves[f->index] = check_digest_leaf(
-					(const struct disk_leaf *)(const void *)f->page, f->index,
-					replica_index(t->r), t->root.volume.slot);
+			if (f->index < t->leaf_count)
+				check_digest_add(
+					&t->leaves, (const struct disk_leaf *)(const void *)f->page,
+					f->index, replica_index(t->r), t->root.volume.slot);
 			k->chunk_next = f->again ? HOME_PLACES : 0;
 			k->phase = CHECK_HOME;
 			return 0;
@@ -863,14 +858,14 @@ static void digests(struct checking *k)
 		if (r == NULL || t->root.volume.deleted)
 			continue;
 		snprintf(group, sizeof(group), "%s", replica_name(r));
-		if (t->leaves == NULL) {
-			say(k, CHECK_BAD, "volume %s: no digest", t->name);
-			continue;
-		}
 		v = t->root;
 		v.root = 0;
-		v.root_digest = check_digest_tree(t->leaves, t->leaf_count, replica_index(r),
-						  t->root.volume.slot);
+		v.root_digest = check_digest_tree(&t->leaves, replica_index(r), v.volume.slot);
+		if (t->leaves.no_memory) {
+			say(k, CHECK_BAD, "volume %s: cannot compute the digest: out of memory",
+			    t->name);
+			continue;
+		}
 		v.depth = MAP_DEPTH_MAX;
 		say(k, CHECK_DIGEST, "volume %s %016" PRIx64, t->name, v.root_digest);
 		digest = digest_volume(digest, &v);

@@ -6,11 +6,13 @@
  */
 #include "engine/store/check_digest.h"
 
+#include <stdlib.h>
+
 #include "engine/base/assert.h"
 #include "engine/base/crc.h"
 
-uint64_t check_digest_leaf(const struct disk_leaf *leaf, uint64_t leaf_no, const struct index *x,
-			   uint32_t volume)
+static uint64_t check_digest_leaf(const struct disk_leaf *leaf, uint64_t leaf_no,
+				  const struct index *x, uint32_t volume)
 {
 	struct disk_leaf now = *leaf;
 
@@ -31,40 +33,82 @@ uint64_t check_digest_leaf(const struct disk_leaf *leaf, uint64_t leaf_no, const
 	return leaf_digest(&now);
 }
 
-/* 64 digests make one; 0 for nothing but zeroes. */
-static uint64_t combine(const uint64_t *below, uint64_t count)
+static void append(struct leaf_digests *d, struct leaf_digest item)
 {
-	uint64_t all[MAP_FAN] = {0};
-	bool any = false;
-	uint64_t d;
+	if (d->count == d->max) {
+		struct leaf_digest *more = realloc(d->items, (d->max * 2 + 64) * sizeof(*more));
 
-	for (uint64_t i = 0; i < count; i++) {
-		all[i] = below[i];
-		any = any || below[i] != 0;
+		if (more == NULL) {
+			d->no_memory = true;
+			return;
+		}
+		d->items = more;
+		d->max = d->max * 2 + 64;
 	}
-	if (!any)
-		return 0;
-	d = crc64(0, all, sizeof(all));
-	return d == 0 ? 1 : d;
+	d->items[d->count++] = item;
 }
 
-uint64_t check_digest_tree(uint64_t *leaves, uint64_t count, const struct index *x, uint32_t volume)
+void check_digest_add(struct leaf_digests *d, const struct disk_leaf *leaf, uint64_t leaf_no,
+		      const struct index *x, uint32_t volume)
+{
+	append(d, (struct leaf_digest){leaf_no, check_digest_leaf(leaf, leaf_no, x, volume), true});
+}
+
+static void append_journaled(void *ctx, uint64_t leaf_no)
+{
+	struct leaf_digests *d = ctx;
+
+	if (d->count == 0 || d->items[d->count - 1].leaf_no != leaf_no)
+		append(d, (struct leaf_digest){.leaf_no = leaf_no});
+}
+
+/* By position; of duplicates, the one that was read from disk comes first. */
+static int by_position(const void *left, const void *right)
+{
+	const struct leaf_digest *a = left, *b = right;
+
+	if (a->leaf_no != b->leaf_no)
+		return a->leaf_no < b->leaf_no ? -1 : 1;
+	return b->on_disk - a->on_disk;
+}
+
+/* Replace the digests by those of their parents, which are pages of `level`. */
+static void combine(struct leaf_digests *d, uint16_t level)
+{
+	size_t parents = 0;
+
+	for (size_t i = 0; i < d->count;) {
+		uint64_t parent = d->items[i].leaf_no / MAP_FAN;
+		struct disk_inner page = {.page.level = level};
+
+		for (; i < d->count && d->items[i].leaf_no / MAP_FAN == parent; i++)
+			page.entries[d->items[i].leaf_no % MAP_FAN].digest = d->items[i].digest;
+		d->items[parents++] = (struct leaf_digest){parent, inner_digest(&page), true};
+	}
+	d->count = parents;
+}
+
+uint64_t check_digest_tree(struct leaf_digests *d, const struct index *x, uint32_t volume)
 {
 	struct disk_leaf empty;
+	size_t unique = 0;
 
+	index_visit_leaves(x, volume, append_journaled, d);
+	if (d->count == 0)
+		return 0;
+	qsort(d->items, d->count, sizeof(*d->items), by_position);
 	leaf_init(&empty);
-	for (uint64_t i = 0; i < count; i++)
-		if (leaves[i] == CHECK_LEAF_ABSENT)
-			leaves[i] = check_digest_leaf(&empty, i, x, volume);
-	for (uint32_t level = 0; level < MAP_DEPTH_MAX; level++) {
-		uint64_t above = (count + MAP_FAN - 1) / MAP_FAN;
+	for (size_t i = 0; i < d->count; i++) {
+		struct leaf_digest item = d->items[i];
 
-		for (uint64_t i = 0; i < above; i++) {
-			uint64_t left = count - i * MAP_FAN;
-
-			leaves[i] = combine(&leaves[i * MAP_FAN], left < MAP_FAN ? left : MAP_FAN);
-		}
-		count = above;
+		if (unique > 0 && d->items[unique - 1].leaf_no == item.leaf_no)
+			continue;
+		if (!item.on_disk)
+			item.digest = check_digest_leaf(&empty, item.leaf_no, x, volume);
+		d->items[unique++] = item;
 	}
-	return count == 0 ? 0 : leaves[0];
+	d->count = unique;
+	for (uint16_t level = 1; level <= MAP_DEPTH_MAX; level++)
+		combine(d, level);
+	return d->items[0].digest;
 }

@@ -6,14 +6,22 @@
 #include "engine/store/index.h"
 #include "proto/store.h"
 
-#define CHECK_LEAF_ABSENT \
-	UINT64_MAX /* nothing on disk for that leaf (looked at in check_digest_tree) */
+struct leaf_digest {
+	uint64_t leaf_no, digest;
+	bool on_disk;
+};
 
-/* Digest of a leaf with the index laid over it. */
-uint64_t check_digest_leaf(const struct disk_leaf *leaf, uint64_t leaf_no, const struct index *x,
-			   uint32_t volume);
-/* Digest of a tree of MAP_DEPTH_MAX levels over the leaves' digests; uses the array as scratch. */
-uint64_t check_digest_tree(uint64_t *leaves, uint64_t count, const struct index *x,
-			   uint32_t volume);
+/* Digests of the leaves of one volume that hold data; the owner frees `items`. */
+struct leaf_digests {
+	struct leaf_digest *items;
+	size_t count, max;
+	bool no_memory;
+};
+
+/* Add the digest of a leaf with the index laid over it. */
+void check_digest_add(struct leaf_digests *d, const struct disk_leaf *leaf, uint64_t leaf_no,
+		      const struct index *x, uint32_t volume);
+/* Digest of the whole tree; uses `d` as scratch.  Not valid if d->no_memory is set afterwards. */
+uint64_t check_digest_tree(struct leaf_digests *d, const struct index *x, uint32_t volume);
 
 #endif

@@ -531,3 +531,15 @@ void index_drop_volume(struct index *x, uint32_t volume)
 			entry_drop(x, i);
 	}
 }
+
+void index_visit_leaves(const struct index *x, uint32_t volume,
+			void (*visit)(void *ctx, uint64_t leaf_no), void *ctx)
+{
+	for (uint32_t i = x->newest; i != NIL; i = x->entries[i].older) {
+		const struct entry *e = &x->entries[i];
+
+		if (e->key >> KEY_VOLUME_SHIFT == volume &&
+		    e->off_kind >> OFF_KIND_SHIFT == INDEX_DATA)
+			visit(ctx, (e->key & ((1ull << KEY_GRAIN_SHIFT) - 1)) / LEAF_BLOCKS);
+	}
+}

@@ -208,11 +208,30 @@ static void segment_open(struct journal *j, uint32_t id)
 		counter_add(j->o.env->counters, CTR_JOURNAL_WRAPS, 1);
 }
 
+/* The ring was sized for the store as it was opened; the journal of a grown store can outgrow it. */
+static int segments_enlarge(struct journal *j)
+{
+	uint64_t mask = j->segment_mask * 2 + 1;
+	struct jsegment *ring = calloc(mask + 1, sizeof(*ring));
+
+	if (ring == NULL)
+		return -ERR_NOMEM;
+	for (uint64_t n = j->segment_head; n < j->segment_tail; n++)
+		ring[n & mask] = *journal_segment(j, n);
+	free(j->segments);
+	j->segments = ring;
+	j->segment_mask = mask;
+	return 0;
+}
+
 static int segment_reserve(struct journal *j, bool must, uint32_t *ret_id)
 {
 	uint64_t held = j->segment_tail - j->segment_head + 1;
-	int rc = space_segment_take(j->o.space, SEGMENT_JOURNAL,
-				    must || held < JOURNAL_GUARANTEED_SEGMENTS, ret_id);
+	int rc = held > j->segment_mask ? segments_enlarge(j) : 0;
+
+	if (rc == 0)
+		rc = space_segment_take(j->o.space, SEGMENT_JOURNAL,
+					must || held < JOURNAL_GUARANTEED_SEGMENTS, ret_id);
 
 	return rc < 0 ? -ERR_JOURNAL_FULL : 0;
 }

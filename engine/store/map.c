@@ -259,6 +259,7 @@ static int map_grow(struct map *m)
 	entry.crc = m->root.crc;
 	entry.birth = old->birth;
 	inner_init(inner_of(p));
+	inner_of(p)->page.level = (uint16_t)p->level;
 	inner_of(p)->entries[0] = entry;
 	old->parent = p;
 	p->children = 1;
@@ -280,6 +281,7 @@ static struct cpage *page_make(struct map *m, struct cpage *parent, uint32_t lev
 		leaf_init((struct disk_leaf *)(void *)p->image);
 	else
 		inner_init(inner_of(p));
+	((struct disk_page *)(void *)p->image)->level = (uint16_t)level; /* for inner_digest */
 	return p;
 }
 

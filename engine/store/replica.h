@@ -145,7 +145,9 @@ struct replica_allocated {
 	uint32_t count;
 	uint64_t block;
 	uint8_t map[LEAF_BLOCKS / 8];
-	struct op op; /* private */
+	bool find_next; /* in: set `next` */
+	uint64_t next;	/* out: the leaves after this one hold no data below this block; may be 0 */
+	struct op op;	/* private */
 	struct replica *r;
 	void *private[8];
 };
@@ -291,6 +293,13 @@ bool replica_stage_drop(struct store *s, const struct uuid *group);
 #define REPLICA_PAGE_CHILDREN 64u
 #define REPLICA_LEVELS_MAX \
 	6u /* a page of level 1 is over 64 leaves of 2 MiB, one of level 2 over 64 of those */
+/* Pages of the highest level that peers exchange: each covers 128 PiB.  The page above them can be
+ * read locally as level REPLICA_LEVELS_MAX + 1. */
+#define REPLICA_TOP_PAGES_MAX 8u
+static inline uint32_t replica_top_pages(uint64_t volume_bytes)
+{
+	return volume_bytes == 0 ? 1 : (uint32_t)((volume_bytes - 1) >> 57) + 1;
+}
 
 /*
  * What is below page `index` of `level` (1..REPLICA_LEVELS_MAX) of a volume's map.  A child that is

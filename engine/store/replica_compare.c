@@ -25,7 +25,7 @@
 #define ATTEMPTS_MAX 64u
 
 _Static_assert(REPLICA_PAGE_CHILDREN == MAP_FAN, "children of a page");
-_Static_assert(REPLICA_LEVELS_MAX == MAP_DEPTH_MAX, "levels of a tree");
+_Static_assert(REPLICA_LEVELS_MAX + 1 == MAP_DEPTH_MAX, "levels of a tree");
 
 static int volume_map(const struct replica *r, const struct snapshot *snap, uint32_t volume,
 		      struct map **ret_map)

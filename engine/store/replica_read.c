@@ -21,6 +21,7 @@
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "engine/port/env.h"
+#include "engine/store/map_edit.h"
 #include "engine/store/replica_state.h"
 
 #define WAIT_REQ(i) (1u << (i))
@@ -423,6 +424,26 @@ void snapshot_read(struct snapshot *snap, struct replica_read *rd)
 
 /* --- allocation --- */
 
+static void gap_shorten(void *ctx, uint64_t leaf_no)
+{
+	struct replica_allocated *q = ctx;
+
+	if (leaf_no > q->block / LEAF_BLOCKS && leaf_no * LEAF_BLOCKS < q->next)
+		q->next = leaf_no * LEAF_BLOCKS;
+}
+
+/* Find the end of the gap after this leaf, unless scanning the index costs more than it saves. */
+static void gap_find(struct replica_allocated *q, const struct map *map)
+{
+	uint64_t begin = q->block / LEAF_BLOCKS + 1, end = map_hole_end(map, begin);
+
+	if (end - begin <= index_count(q->r->index) ||
+	    index_may_have(q->r->index, q->volume, begin))
+		return;
+	q->next = end == UINT64_MAX ? end : end * LEAF_BLOCKS;
+	index_visit_leaves(q->r->index, q->volume, gap_shorten, q);
+}
+
 static int allocated_fill(struct replica_allocated *q, struct read_wait *w)
 {
 	struct replica *r = q->r;
@@ -435,6 +456,9 @@ static int allocated_fill(struct replica_allocated *q, struct read_wait *w)
 	if (rc == 0)
 		rc = range_check(v, q->block, q->count);
 	memset(q->map, 0, sizeof(q->map));
+	q->next = 0;
+	if (rc == 0 && q->find_next)
+		gap_find(q, map);
 	for (uint32_t i = 0; i < q->count && rc == 0; i++) {
 		uint64_t block = q->block + i;
 		struct index_hit hit = hit_find(r, w, q->volume, block);

@@ -24,7 +24,7 @@
 #define W_SUB 1u
 #define W_LOCAL 2u
 #define SERVES 4u
-#define STACK (REPLICA_LEVELS_MAX * REPLICA_PAGE_CHILDREN + 1u)
+#define STACK (REPLICA_LEVELS_MAX * REPLICA_PAGE_CHILDREN + REPLICA_TOP_PAGES_MAX)
 #define HOUR_NS (3600 * SEC_NS)
 #define VERIFY_FIRST_NS (24 * HOUR_NS)
 #define VERIFY_EVERY_NS (30 * 24 * HOUR_NS)
@@ -455,8 +455,10 @@ static void walk_next(struct verifies *x)
 		}
 		x->volume = 0;
 	}
-	x->stack[0] = (struct verify_node){.level = REPLICA_LEVELS_MAX};
-	x->depth = 1;
+	x->depth = 0;
+	for (uint32_t i = replica_top_pages(x->volumes[x->volume].bytes); i-- > 0;)
+		x->stack[x->depth++] =
+			(struct verify_node){.level = REPLICA_LEVELS_MAX, .index = i};
 	x->row = 0;
 	x->differs = 0;
 	row_ask(x);
