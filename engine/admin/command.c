@@ -180,9 +180,9 @@ static void volume_change(struct session *s, enum request_kind kind, const char 
 		session_refuse(s, -ERR_INVALID, "", "the block size is 512 or 4096");
 		return;
 	}
-	if (kind != REQUEST_VOLUME_DELETE && (bytes == 0 || bytes % BLOCK_BYTES != 0)) {
+	if (kind != REQUEST_VOLUME_DELETE && (bytes == 0 || bytes % 512 != 0)) {
 		session_refuse(s, -ERR_INVALID, "",
-			       "the size of a volume is a multiple of 4 KiB, not %llu",
+			       "invalid volume size %llu: not a multiple of the block size",
 			       (unsigned long long)bytes);
 		return;
 	}

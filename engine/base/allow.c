@@ -7,6 +7,8 @@
  */
 #include "engine/base/allow.h"
 
+#include <arpa/inet.h>
+#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -15,78 +17,34 @@ struct ip {
 	uint8_t b[16];
 };
 
-static bool ip4_parse(const char *text, uint8_t b[4])
+/* Stored lists may contain leading zeros ("010.0.0.1", decimal), which inet_pton() rejects. */
+static void strip_leading_zeros(const char *text, char *ret)
 {
-	for (uint32_t i = 0; i < 4; i++) {
-		uint32_t value = 0, digits = 0;
+	bool starts_number = true;
 
-		while (*text >= '0' && *text <= '9' && digits < 3) {
-			value = value * 10 + (uint32_t)(*text++ - '0');
-			digits++;
-		}
-		if (digits == 0 || value > 255 || *text != (i < 3 ? '.' : '\0'))
-			return false;
-		b[i] = (uint8_t)value;
-		text++;
+	for (; *text != '\0'; text++) {
+		if (starts_number && *text == '0' && isdigit((unsigned char)text[1]))
+			continue;
+		starts_number = *text == '.' || *text == ':';
+		*ret++ = *text;
 	}
-	return true;
-}
-
-/* Hexadecimal groups up to "::" or the end; the number of bytes, or -1. */
-static int ip6_half(const char *text, uint8_t b[16])
-{
-	int n = 0;
-
-	while (*text != '\0') {
-		char *end;
-		unsigned long value = strtoul(text, &end, 16);
-
-		if (strchr(text, '.') != NULL && strchr(text, ':') == NULL)
-			return n <= 12 && ip4_parse(text, b + n) ? n + 4 : -1;
-		if (n > 14 || end == text || end - text > 4 || strchr("+- \t", *text) != NULL)
-			return -1;
-		b[n++] = (uint8_t)(value >> 8);
-		b[n++] = (uint8_t)value;
-		if (*end == ':' && end[1] != '\0')
-			end++;
-		else if (*end != '\0')
-			return -1;
-		text = end;
-	}
-	return n;
+	*ret = '\0';
 }
 
 static struct ip ip_parse(const char *text)
 {
 	static const uint8_t mapped[12] = {[10] = 0xff, 0xff};
-	char front[ALLOW_ENTRY_BYTES], *gap;
-	uint8_t back[16];
+	char plain[ALLOW_ENTRY_BYTES];
 	struct ip ip = {0};
-	int before, after = 0;
 
-	if (strlen(text) >= sizeof(front))
+	if (strlen(text) >= sizeof(plain))
 		return ip;
-	if (ip4_parse(text, ip.b)) {
+	strip_leading_zeros(text, plain);
+	if (inet_pton(AF_INET, plain, ip.b) == 1)
 		ip.bits = 32;
-		return ip;
-	}
-	memset(&ip, 0, sizeof(ip));
-	memcpy(front, text, strlen(text) + 1);
-	gap = strstr(front, "::");
-	if (strchr(front, ':') == NULL)
-		return ip;
-	if (gap != NULL) {
-		*gap = '\0';
-		after = ip6_half(gap + 2, back);
-	}
-	before = ip6_half(front, ip.b);
-	if (before < 0 || after < 0 || (gap == NULL ? before != 16 : before + after > 14))
-		return (struct ip){0};
-	if (gap != NULL)
-		memset(ip.b + before, 0, (size_t)(16 - before));
-	memcpy(ip.b + 16 - after, back, (size_t)after);
-	ip.bits = 128;
-	if (memcmp(ip.b, mapped, sizeof(mapped)) == 0) { /* L1 */
+	else if (inet_pton(AF_INET6, plain, ip.b) == 1)
+		ip.bits = 128;
+	if (ip.bits == 128 && memcmp(ip.b, mapped, sizeof(mapped)) == 0) { /* L1 */
 		memmove(ip.b, ip.b + 12, 4);
 		ip.bits = 32;
 	}
@@ -149,6 +107,12 @@ enum allow_kind allow_kind(const char *entry)
 		if (*c <= ' ' || *c > '~' || *c == '"' || *c == '\\')
 			return ALLOW_BAD;
 	return ALLOW_NAME;
+}
+
+bool allow_is_mistyped_address(const char *entry)
+{
+	return allow_kind(entry) == ALLOW_NAME && strpbrk(entry, ".*") != NULL &&
+	       entry[strspn(entry, "0123456789.*-")] == '\0';
 }
 
 bool allow_is_valid(const char *list)

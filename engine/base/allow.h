@@ -19,6 +19,8 @@ enum allow_kind { ALLOW_BAD, ALLOW_NAME, ALLOW_NETWORK, ALLOW_UID };
 /* The entry at *at, which moves behind it; false: there is none any more. */
 bool allow_next(const char **at, char entry[ALLOW_ENTRY_BYTES]);
 enum allow_kind allow_kind(const char *entry);
+/* A "name" such as 127.0.0.300 or 10.0.0.*.  New input is rejected; stored lists stay valid. */
+bool allow_is_mistyped_address(const char *entry);
 /* At most ALLOW_BYTES_MAX and every entry of a kind; an empty list is valid: everybody. */
 bool allow_is_valid(const char *list);
 

@@ -11,8 +11,11 @@ base_sources = files(
   'log.c',
   'op.c',
   'pack.c',
+  'quantity.c',
   'size.c',
+  'suggest.c',
+  'utf8.c',
   'uuid.c',
 )
-base_lib = static_library('ts_base', base_sources, include_directories: root_inc, dependencies: [dep_isal, dep_zstd])
-base_dep = declare_dependency(link_with: base_lib, include_directories: root_inc, dependencies: [dep_isal, dep_zstd])
+base_lib = static_library('ts_base', base_sources, include_directories: root_inc, dependencies: [dep_isal, dep_jansson, dep_zstd])
+base_dep = declare_dependency(link_with: base_lib, include_directories: root_inc, dependencies: [dep_isal, dep_jansson, dep_zstd])

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * engine/base/size.c
- * Purpose.  Sizes, durations and names from and to text.  What is written exactly is read back.
- * Limits.   Whole numbers only: "1.5GiB" is refused, so that nothing is ever rounded on input.
+ * Purpose.  Sizes and durations as text, plain numbers and names.  quantity.c parses units.
  */
 #include "engine/base/size.h"
 
@@ -25,25 +24,6 @@ struct unit {
 #define UNIT_TIB (1ull << 40)
 #define UNIT_PIB (1ull << 50)
 
-static const struct unit size_units[] = {
-	{"", 1},
-	{"B", 1},
-	{"KiB", UNIT_KIB},
-	{"MiB", UNIT_MIB},
-	{"GiB", UNIT_GIB},
-	{"TiB", UNIT_TIB},
-	{"PiB", UNIT_PIB},
-	{"K", UNIT_KIB},
-	{"M", UNIT_MIB},
-	{"G", UNIT_GIB},
-	{"T", UNIT_TIB},
-	{"P", UNIT_PIB},
-	{"kB", 1000},
-	{"MB", 1000000},
-	{"GB", 1000000000},
-	{"TB", 1000000000000},
-	{"PB", 1000000000000000},
-};
 static const struct unit size_binary_units[] = {
 	{"PiB", UNIT_PIB}, {"TiB", UNIT_TIB}, {"GiB", UNIT_GIB},
 	{"MiB", UNIT_MIB}, {"KiB", UNIT_KIB}, {"B", 1},
@@ -54,23 +34,7 @@ static const struct unit duration_units[] = {
 };
 
 static int digits_parse(const char **text, uint64_t *ret_value);
-static int unit_parse(const char *text, const struct unit *units, size_t count,
-		      uint64_t *ret_value);
 static void unit_format(uint64_t value, const struct unit *units, size_t count, char *ret_text);
-
-int size_parse(const char *text, uint64_t *ret_bytes)
-{
-	return unit_parse(text, size_units, ARRAY_COUNT(size_units), ret_bytes);
-}
-
-int duration_parse(const char *text, uint64_t *ret_ns)
-{
-	if (strcmp(text, "0") == 0) {
-		*ret_ns = 0;
-		return 0;
-	}
-	return unit_parse(text, duration_units, ARRAY_COUNT(duration_units), ret_ns);
-}
 
 int number_parse(const char *text, uint64_t *ret_value)
 {
@@ -83,21 +47,6 @@ int number_parse(const char *text, uint64_t *ret_value)
 		return -ERR_INVALID;
 	*ret_value = value;
 	return 0;
-}
-
-static int unit_parse(const char *text, const struct unit *units, size_t count, uint64_t *ret_value)
-{
-	uint64_t value;
-	int rc = digits_parse(&text, &value);
-
-	if (rc < 0)
-		return rc;
-	if (text[0] == ' ' && text[1] != '\0')
-		text++;
-	for (size_t i = 0; i < count; i++)
-		if (strcmp(text, units[i].name) == 0)
-			return u64_mul(value, units[i].factor, ret_value) ? 0 : -ERR_TOO_BIG;
-	return -ERR_INVALID;
 }
 
 static int digits_parse(const char **text, uint64_t *ret_value)

@@ -13,21 +13,15 @@
 #include <stdint.h>
 
 #include "engine/base/attr.h"
+#include "engine/base/quantity.h"
 
 #define SIZE_TEXT_BYTES 48
-
-/* Bytes: digits with an optional suffix, a blank between allowed, case matters: B, KiB MiB GiB TiB
- * PiB and K M G T P (binary), kB MB GB TB PB (decimal). */
-MUST_CHECK int size_parse(const char *text, uint64_t *ret_bytes);
 
 /* Exact, by the largest binary unit that divides: "10GiB", "4097B"; size_parse reads it back. */
 void size_format(uint64_t bytes, char ret_text[SIZE_TEXT_BYTES]);
 
 /* For people, at most one decimal, rounded down: "1.5 GiB", "999 B". */
 void size_format_short(uint64_t bytes, char ret_text[SIZE_TEXT_BYTES]);
-
-/* Nanoseconds: digits with one of ns us ms s m h d; a bare "0" is allowed. */
-MUST_CHECK int duration_parse(const char *text, uint64_t *ret_ns);
 
 /* Exact, by the largest unit that divides: "90s", "1d"; duration_parse reads it back. */
 void duration_format(uint64_t ns, char ret_text[SIZE_TEXT_BYTES]);

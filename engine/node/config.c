@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * engine/node/config.c
- * Purpose.     YAML events in, struct config out: each event is looked up in config.tbl by its path.
+ * Purpose.     YAML in, struct config out: each node is looked up in config.tbl by its path.
  * Invariants.  G1  A value reaches the configuration only through a row of the table that this kind
  *                  of process has, and only after its type and range were checked.
  *              G2  A key is written at most once.
@@ -14,18 +14,22 @@
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <yaml.h>
 
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 #include "engine/base/size.h"
+#include "engine/base/suggest.h"
+#include "engine/base/utf8.h"
 #include "engine/node/config_check.h"
 #include "engine/node/config_table.h"
-#include "engine/uring/address.h"
+#include "engine/node/config_yaml.h"
+#include "engine/uring/address_input.h"
 #include "engine/uring/file.h"
 
 #define PATH_BYTES 160
-#define SUGGEST_DISTANCE_MAX 2u
+#define BARE_SECONDS_MAX 100u /* a larger timer without a unit may well be meant in ms */
 
 _Static_assert(CONFIG_MEMBERS_MAX <= CONFIG_LISTEN_MAX, "notes hold every element of a list");
 
@@ -33,19 +37,18 @@ struct parse {
 	struct config_notes notes;
 	struct config *config;
 	yaml_parser_t yaml;
-	uint32_t line;	       /* of the event at hand */
+	yaml_document_t document;
+	uint32_t line;	       /* of the node at hand */
 	char path[PATH_BYTES]; /* of the value at hand; "" at the top */
 	uint32_t index;	       /* of the list's element at hand */
 };
 
 static int parse_document(struct parse *p);
-static int parse_event(struct parse *p, yaml_event_t *event);
-static int parse_value(struct parse *p, yaml_event_t *event);
-static int parse_mapping(struct parse *p);
-static int parse_sequence(struct parse *p);
-static int parse_key(struct parse *p, const yaml_event_t *event, size_t parent_bytes);
+static int parse_mapping(struct parse *p, const yaml_node_t *node);
+static int parse_sequence(struct parse *p, const yaml_node_t *node);
+static int parse_key(struct parse *p, const yaml_node_t *node, size_t parent_bytes);
 static int key_unknown(struct parse *p, const char *key);
-static int parse_scalar(struct parse *p, const yaml_event_t *event);
+static int parse_scalar(struct parse *p, const yaml_node_t *node);
 static int set_value(struct parse *p, const struct config_row *row, uint32_t index,
 		     const char *text);
 static int set_preset(struct parse *p, const struct config_row *row);
@@ -96,7 +99,6 @@ int config_parse(const char *file, const void *text, size_t bytes, enum config_k
 	p->notes.error = ret_error;
 	p->config = c;
 	c->kind = kind;
-	yaml_parser_set_encoding(&p->yaml, YAML_UTF8_ENCODING);
 	yaml_parser_set_input_string(&p->yaml, text, bytes);
 	rc = parse_document(p);
 	yaml_parser_delete(&p->yaml);
@@ -118,7 +120,7 @@ int config_fail(const struct config_notes *notes, uint32_t line, const char *pat
 		...)
 {
 	struct config_error *e = notes->error;
-	char what[256], shown[64], at[16] = "";
+	char what[320], text[sizeof(e->text)], shown[64], at[16] = "";
 	size_t n = 0;
 	va_list args;
 
@@ -131,74 +133,55 @@ int config_fail(const struct config_notes *notes, uint32_t line, const char *pat
 	shown[n] = '\0';
 	if (line > 0)
 		snprintf(at, sizeof(at), ":%u", line);
-	snprintf(e->text, sizeof(e->text), "%.80s%s: %s%s%s", notes->file, at, shown,
+	snprintf(text, sizeof(text), "%.80s%s: %s%s%s", notes->file, at, shown,
 		 shown[0] == '\0' ? "" : ": ", what);
-	for (char *s = e->text; *s != '\0'; s++)
-		if ((unsigned char)*s < ' ' || *s == 0x7f)
-			*s = '?'; /* it may quote the file */
+	utf8_escape(text, e->text, sizeof(e->text)); /* it may quote the file */
 	return -ERR_CONFIG;
 }
 
 /* --- the shape of the file --- */
 
+static int syntax_fail(struct parse *p)
+{
+	const yaml_parser_t *y = &p->yaml;
+
+	if (y->error == YAML_MEMORY_ERROR)
+		return -ERR_NOMEM;
+	if (y->error == YAML_READER_ERROR)
+		return config_fail(&p->notes, 0, "", "%s at byte %zu; save the file as UTF-8 text",
+				   y->problem, y->problem_offset);
+	if (y->error == YAML_SCANNER_ERROR && y->buffer.pointer[0] == '\t')
+		return config_fail(&p->notes, (uint32_t)y->problem_mark.line + 1, "",
+				   "invalid YAML: indent with spaces, not tabs");
+	return config_fail(&p->notes, (uint32_t)y->problem_mark.line + 1, "",
+			   "invalid YAML: %s%s%s", y->problem != NULL ? y->problem : "unreadable",
+			   y->context != NULL ? " " : "", y->context != NULL ? y->context : "");
+}
+
 static int parse_document(struct parse *p)
 {
-	yaml_event_t event;
-	int rc;
+	bool more = true;
+	int rc = 0;
 
-	for (;;) {
-		rc = parse_event(p, &event);
-		if (rc < 0)
-			return rc;
-		switch (event.type) {
-		case YAML_MAPPING_START_EVENT:
-			rc = parse_mapping(p);
-			break;
-		case YAML_STREAM_END_EVENT:
-			yaml_event_delete(&event);
-			return 0;
-		case YAML_SCALAR_EVENT: /* also an empty document */
-			if (event.data.scalar.length > 0)
-				rc = config_fail(&p->notes, p->line, "",
-						 "this is not a list of 'key: value' lines");
-			break;
-		case YAML_SEQUENCE_START_EVENT:
-			rc = config_fail(&p->notes, p->line, "",
+	while (rc == 0 && more) {
+		const yaml_node_t *root;
+
+		if (yaml_parser_load(&p->yaml, &p->document) == 0)
+			return syntax_fail(p);
+		root = yaml_document_get_root_node(&p->document);
+		more = root != NULL;
+		if (more && root->type == YAML_MAPPING_NODE)
+			rc = parse_mapping(p, root);
+		else if (more && !config_yaml_is_null(root))
+			rc = config_fail(&p->notes, (uint32_t)root->start_mark.line + 1, "",
 					 "this is not a list of 'key: value' lines");
-			break;
-		case YAML_NO_EVENT:
-		case YAML_STREAM_START_EVENT:
-		case YAML_DOCUMENT_START_EVENT:
-		case YAML_DOCUMENT_END_EVENT:
-		case YAML_ALIAS_EVENT:
-		case YAML_SEQUENCE_END_EVENT:
-		case YAML_MAPPING_END_EVENT:
-			break;
-		}
-		yaml_event_delete(&event);
-		if (rc < 0)
-			return rc;
+		yaml_document_delete(&p->document);
 	}
+	return rc;
 }
 
-static int parse_event(struct parse *p, yaml_event_t *event)
-{
-	if (yaml_parser_parse(&p->yaml, event) == 0) {
-		uint32_t line = (uint32_t)p->yaml.problem_mark.line + 1;
-
-		if (p->yaml.error == YAML_MEMORY_ERROR)
-			return -ERR_NOMEM;
-		return config_fail(&p->notes, line, "", "not YAML: %s%s%s",
-				   p->yaml.problem != NULL ? p->yaml.problem : "unreadable",
-				   p->yaml.context != NULL ? " " : "",
-				   p->yaml.context != NULL ? p->yaml.context : "");
-	}
-	p->line = (uint32_t)event->start_mark.line + 1;
-	return 0;
-}
-
-/* p->path is the value's.  Uses the event up, but does not delete it. */
-static int parse_value(struct parse *p, yaml_event_t *event)
+/* p->path is the value's. */
+static int parse_value(struct parse *p, const yaml_node_t *node)
 {
 	bool element = p->path[strlen(p->path) - 1] == ']';
 	char as_list[PATH_BYTES + 2];
@@ -212,16 +195,16 @@ static int parse_value(struct parse *p, yaml_event_t *event)
 	for (uint32_t i = 0; config_row_at(i) != NULL; i++)
 		is_mapping |= strncmp(config_row_at(i)->path, p->path, n) == 0 &&
 			      config_row_at(i)->path[n] == '.';
-	if (event->type == YAML_SCALAR_EVENT && is_scalar)
-		return parse_scalar(p, event);
-	if (event->type == YAML_MAPPING_START_EVENT && is_mapping)
-		return parse_mapping(p);
-	if (event->type == YAML_SEQUENCE_START_EVENT && is_list)
-		return parse_sequence(p);
-	if (event->type == YAML_ALIAS_EVENT)
-		return config_fail(&p->notes, p->line, p->path,
-				   "YAML aliases are not used here; write it out");
-	if (event->type == YAML_SCALAR_EVENT && event->data.scalar.length == 0)
+	p->line = (uint32_t)node->start_mark.line + 1;
+	if (node->type == YAML_SCALAR_NODE && is_scalar)
+		return parse_scalar(p, node);
+	if (node->type == YAML_MAPPING_NODE && is_mapping)
+		return parse_mapping(p, node);
+	if (node->type == YAML_SEQUENCE_NODE && is_list)
+		return parse_sequence(p, node);
+	if (config_yaml_is_null(node) && is_mapping && !element)
+		return 0; /* a section whose keys are all commented out */
+	if (config_yaml_is_null(node))
 		return config_fail(&p->notes, p->line, p->path,
 				   "has no value; write one or remove the key");
 	return config_fail(&p->notes, p->line, p->path, "must be %s",
@@ -231,40 +214,36 @@ static int parse_value(struct parse *p, yaml_event_t *event)
 				   : "a single value");
 }
 
-static int parse_mapping(struct parse *p)
+/* Top-level keys that start with "x-" only hold anchors, as in Compose files. */
+static bool is_extension_key(const yaml_node_t *key)
 {
-	size_t parent_bytes = strlen(p->path);
-	yaml_event_t event;
-	int rc;
-
-	for (;;) {
-		rc = parse_event(p, &event);
-		if (rc < 0)
-			return rc;
-		if (event.type == YAML_MAPPING_END_EVENT) {
-			yaml_event_delete(&event);
-			return 0;
-		}
-		rc = parse_key(p, &event, parent_bytes);
-		yaml_event_delete(&event);
-		if (rc < 0)
-			return rc;
-		rc = parse_event(p, &event);
-		if (rc < 0)
-			return rc;
-		rc = parse_value(p, &event);
-		yaml_event_delete(&event);
-		if (rc < 0)
-			return rc;
-		p->path[parent_bytes] = '\0';
-	}
+	return key->type == YAML_SCALAR_NODE &&
+	       strncmp((const char *)key->data.scalar.value, "x-", 2) == 0;
 }
 
-static int parse_sequence(struct parse *p)
+static int parse_mapping(struct parse *p, const yaml_node_t *node)
+{
+	size_t parent_bytes = strlen(p->path);
+	struct config_pairs pairs;
+	const char *problem = config_yaml_pairs(&p->document, node, &pairs);
+	int rc = problem == NULL ? 0 : config_fail(&p->notes, p->line, p->path, "%s", problem);
+
+	for (uint32_t i = 0; rc == 0 && i < pairs.count; i++) {
+		if (parent_bytes == 0 && is_extension_key(pairs.keys[i]))
+			continue;
+		p->line = (uint32_t)pairs.keys[i]->start_mark.line + 1;
+		rc = parse_key(p, pairs.keys[i], parent_bytes);
+		if (rc == 0)
+			rc = parse_value(p, pairs.values[i]);
+		p->path[parent_bytes] = '\0';
+	}
+	return rc;
+}
+
+static int parse_sequence(struct parse *p, const yaml_node_t *node)
 {
 	size_t bytes = strlen(p->path);
 	const struct config_list *list;
-	yaml_event_t event;
 	uint32_t *count;
 	int rc;
 
@@ -275,22 +254,16 @@ static int parse_sequence(struct parse *p)
 	if (*count > 0)
 		return config_fail(&p->notes, p->line, p->path,
 				   "is written twice; keep one"); /* G2 */
-	for (;;) {
-		rc = parse_event(p, &event);
-		if (rc < 0)
-			return rc;
-		if (event.type == YAML_SEQUENCE_END_EVENT) {
-			yaml_event_delete(&event);
-			break;
-		}
-		if (*count == list->count_max) {
-			yaml_event_delete(&event);
+	for (const yaml_node_item_t *item = node->data.sequence.items.start;
+	     item < node->data.sequence.items.top; item++) {
+		const yaml_node_t *element = yaml_document_get_node(&p->document, *item);
+
+		p->line = (uint32_t)element->start_mark.line + 1;
+		if (*count == list->count_max)
 			return config_fail(&p->notes, p->line, p->path, "has more than %u entries",
 					   list->count_max);
-		}
 		p->index = (*count)++;
-		rc = parse_value(p, &event);
-		yaml_event_delete(&event);
+		rc = parse_value(p, element);
 		if (rc < 0)
 			return rc;
 	}
@@ -302,18 +275,18 @@ static int parse_sequence(struct parse *p)
 	return 0;
 }
 
-/* Make p->path that of the key in event. */
-static int parse_key(struct parse *p, const yaml_event_t *event, size_t parent_bytes)
+/* Make p->path that of the key in node. */
+static int parse_key(struct parse *p, const yaml_node_t *node, size_t parent_bytes)
 {
 	char as_list[PATH_BYTES + 2];
 	const struct config_row *row;
 	const char *key;
 	size_t n;
 
-	if (event->type != YAML_SCALAR_EVENT)
+	if (node->type != YAML_SCALAR_NODE)
 		return config_fail(&p->notes, p->line, p->path, "a key must be a plain word");
-	key = (const char *)event->data.scalar.value;
-	n = event->data.scalar.length;
+	key = (const char *)node->data.scalar.value;
+	n = node->data.scalar.length;
 	if (n == 0 || n > 40 || strlen(key) != n || strpbrk(key, ".[]") != NULL)
 		return config_fail(&p->notes, p->line, p->path, "unknown key '%.40s'", key);
 	snprintf(p->path + parent_bytes, sizeof(p->path) - parent_bytes, "%s%s",
@@ -336,69 +309,32 @@ static int parse_key(struct parse *p, const yaml_event_t *event, size_t parent_b
 
 /* --- a key that nobody knows --- */
 
-/* Edit distance of two short words, at most `bytes` of b. */
-static uint32_t word_distance(const char *a, const char *b, size_t bytes)
-{
-	uint32_t row[64], diagonal, up;
-
-	if (bytes >= ARRAY_COUNT(row))
-		return UINT32_MAX;
-	for (uint32_t j = 0; j <= bytes; j++)
-		row[j] = j;
-	for (uint32_t i = 1; *a != '\0'; a++, i++) {
-		diagonal = row[0];
-		row[0] = i;
-		for (uint32_t j = 1; j <= bytes; j++) {
-			uint32_t best = diagonal + (*a != b[j - 1]);
-
-			up = row[j];
-			if (up + 1 < best)
-				best = up + 1;
-			if (row[j - 1] + 1 < best)
-				best = row[j - 1] + 1;
-			diagonal = up;
-			row[j] = best;
-		}
-	}
-	return row[bytes];
-}
-
 static int key_unknown(struct parse *p, const char *key)
 {
 	size_t parent = strlen(p->path) - strlen(key);
-	uint32_t best = SUGGEST_DISTANCE_MAX + 1;
-	char hint[64] = "";
+	struct suggestion s = {.typed = key};
 
 	for (uint32_t i = 0; config_row_at(i) != NULL; i++) {
 		const struct config_row *row = config_row_at(i);
-		size_t n;
-		uint32_t d;
 
-		if ((row->who & p->notes.kind) == 0 || strncmp(row->path, p->path, parent) != 0)
-			continue;
-		n = strcspn(row->path + parent, ".[");
-		d = word_distance(key, row->path + parent, n);
-		if (d < best) {
-			best = d;
-			snprintf(hint, sizeof(hint), "; did you mean '%.*s'?", (int)n,
-				 row->path + parent);
-		}
+		if ((row->who & p->notes.kind) != 0 && strncmp(row->path, p->path, parent) == 0)
+			suggestion_offer(&s, row->path + parent, strcspn(row->path + parent, ".["));
 	}
-	return config_fail(&p->notes, p->line, p->path, "unknown key%s", hint);
+	return config_fail(&p->notes, p->line, p->path, "unknown key%s", s.hint);
 }
 
 /* --- values --- */
 
-static int parse_scalar(struct parse *p, const yaml_event_t *event)
+static int parse_scalar(struct parse *p, const yaml_node_t *node)
 {
-	const char *text = (const char *)event->data.scalar.value;
+	const char *text = (const char *)node->data.scalar.value;
 	const struct config_row *row = config_row_find(p->path, p->notes.kind);
 	uint32_t *line;
 	int rc;
 
-	if (strlen(text) != event->data.scalar.length)
+	if (strlen(text) != node->data.scalar.length)
 		return config_fail(&p->notes, p->line, p->path, "holds a NUL character");
-	if (event->data.scalar.length == 0)
+	if (node->data.scalar.length == 0)
 		return config_fail(&p->notes, p->line, p->path,
 				   "has no value; write one or remove the key");
 	if (row == NULL) { /* one entry of a list of values, written without brackets */
@@ -439,23 +375,40 @@ static int set_preset(struct parse *p, const struct config_row *row)
 	return set_value(p, row, 0, row->preset);
 }
 
-/* http:// or https:// and HOST:PORT, nothing behind it. */
-static bool url_valid(const char *text)
+/* http:// or https:// and HOST[:PORT], with at most a slash behind it. */
+static bool url_complete(const char *text, char ret[CONFIG_ADDRESS_BYTES])
 {
-	size_t scheme = strncmp(text, "https://", 8) == 0  ? 8
-			: strncmp(text, "http://", 7) == 0 ? 7
-							   : 0;
-	struct address a;
+	int scheme = strncmp(text, "https://", 8) == 0	? 8
+		     : strncmp(text, "http://", 7) == 0 ? 7
+							: 0;
+	char host[CONFIG_ADDRESS_BYTES], address[ADDRESS_BYTES_MAX + 1];
 
-	return scheme != 0 && strncmp(text + scheme, "unix:", 5) != 0 &&
-	       strncmp(text + scheme, "tcp:", 4) != 0 && strpbrk(text + scheme, "/@?# ") == NULL &&
-	       address_parse(text + scheme, &a) == 0;
+	snprintf(host, sizeof(host), "%s", text + scheme);
+	if (host[0] != '\0' && host[strlen(host) - 1] == '/')
+		host[strlen(host) - 1] = '\0';
+	return scheme != 0 && strncmp(host, "unix:", 5) != 0 && strncmp(host, "tcp:", 4) != 0 &&
+	       strpbrk(host, "/@?# ") == NULL &&
+	       address_complete(host, PORT_ETCD, false, address) == 0 &&
+	       snprintf(ret, CONFIG_ADDRESS_BYTES, "%.*s%s", scheme, text, address) <
+		       CONFIG_ADDRESS_BYTES;
+}
+
+static int set_address(struct parse *p, const struct config_row *row, char *ret, const char *text)
+{
+	bool listener = strstr(row->path, "listen") != NULL;
+
+	if (quantity_is_off(text) || strcmp(text, "null") == 0)
+		return config_fail(&p->notes, p->line, row->path,
+				   "invalid address '%s'; remove the key to use its default", text);
+	if (address_complete(text, (uint16_t)row->min, listener, ret) < 0)
+		return config_fail(&p->notes, p->line, row->path,
+				   "invalid address '%s': expected HOST, HOST:PORT or unix:/PATH",
+				   text);
+	return 0;
 }
 
 static int set_text(struct parse *p, const struct config_row *row, char *ret, const char *text)
 {
-	struct address a;
-
 	if (strlen(text) >= row->bytes)
 		return config_fail(&p->notes, p->line, row->path, "is longer than %u characters",
 				   (unsigned)row->bytes - 1);
@@ -465,15 +418,13 @@ static int set_text(struct parse *p, const struct config_row *row, char *ret, co
 	if (row->type == CONFIG_TYPE_PATH && text[0] != '/')
 		return config_fail(&p->notes, p->line, row->path,
 				   "'%.100s' is not a full path; begin it with '/'", text);
-	if (row->type == CONFIG_TYPE_ADDRESS && address_parse(text, &a) < 0)
-		return config_fail(
-			&p->notes, p->line, row->path,
-			"'%s' is not an address; write HOST:PORT, tcp:HOST:PORT or unix:/path",
-			text);
-	if (row->type == CONFIG_TYPE_URL && !url_valid(text))
+	if (row->type == CONFIG_TYPE_ADDRESS)
+		return set_address(p, row, ret, text);
+	if (row->type != CONFIG_TYPE_URL)
+		memcpy(ret, text, strlen(text) + 1);
+	else if (!url_complete(text, ret))
 		return config_fail(&p->notes, p->line, row->path,
 				   "'%.100s' is not an endpoint; write https://HOST:PORT", text);
-	memcpy(ret, text, strlen(text) + 1);
 	return 0;
 }
 
@@ -503,10 +454,9 @@ static int set_value(struct parse *p, const struct config_row *row, uint32_t ind
 	case CONFIG_TYPE_WORD:
 		return set_word(p, row, (uint32_t *)(void *)at, text);
 	case CONFIG_TYPE_BOOL:
-		if (strcmp(text, "true") != 0 && strcmp(text, "false") != 0)
+		if (bool_parse(text, (bool *)(void *)at) < 0)
 			return config_fail(&p->notes, p->line, row->path,
 					   "'%.40s' is neither true nor false", text);
-		*(bool *)(void *)at = text[0] == 't';
 		return 0;
 	case CONFIG_TYPE_SIZE:
 		return set_size(p, row, (uint64_t *)(void *)at, text);
@@ -522,12 +472,19 @@ static int set_value(struct parse *p, const struct config_row *row, uint32_t ind
 	UNREACHABLE("a key of a later version has no value");
 }
 
+/* YAML 1.1 tools rewrite "off" as "false", and syslog spells "warn" as "warning". */
+static bool word_matches(const char *word, const char *text)
+{
+	return strcasecmp(word, text) == 0 || (strcmp(word, "off") == 0 && quantity_is_off(text)) ||
+	       (strcmp(word, "warn") == 0 && strcasecmp(text, "warning") == 0);
+}
+
 static int set_word(struct parse *p, const struct config_row *row, uint32_t *ret, const char *text)
 {
 	char word[32], all[128] = "";
 
 	for (uint32_t i = 0; config_word(row, i, word, sizeof(word)); i++) {
-		if (strcmp(word, text) == 0) {
+		if (word_matches(word, text)) {
 			*ret = i;
 			return 0;
 		}
@@ -541,10 +498,12 @@ static int set_size(struct parse *p, const struct config_row *row, uint64_t *ret
 {
 	char min[SIZE_TEXT_BYTES], max[SIZE_TEXT_BYTES];
 	uint64_t bytes;
+	int rc = strstr(row->path, "bandwidth") != NULL ? rate_parse(text, &bytes)
+							: size_parse(text, &bytes);
 
-	if (size_parse(text, &bytes) < 0)
-		return config_fail(&p->notes, p->line, row->path,
-				   "'%.40s' is not a size; write one like 512MiB", text);
+	if (rc < 0)
+		return config_fail(&p->notes, p->line, row->path, "invalid value '%.40s': %s", text,
+				   quantity_problem(text, rc, "expected a size such as 512MiB"));
 	if (bytes < row->min || bytes > row->max) {
 		size_format(row->min, min);
 		size_format(row->max, max);
@@ -558,15 +517,11 @@ static int set_size(struct parse *p, const struct config_row *row, uint64_t *ret
 static int set_share(struct parse *p, const struct config_row *row, struct config_share *ret,
 		     const char *text)
 {
-	size_t n = strlen(text);
 	struct config_share share = {0, 0, 0};
-	char digits[16];
 	uint64_t value;
 
-	if (n > 1 && n < sizeof(digits) && text[n - 1] == '%') {
-		memcpy(digits, text, n - 1);
-		digits[n - 1] = '\0';
-		if (number_parse(digits, &value) < 0 || value < row->min || value > row->max)
+	if (percent_parse(text, &value) == 0) {
+		if (value < row->min || value > row->max)
 			return config_fail(&p->notes, p->line, row->path,
 					   "%s is out of range; use %u%% to %u%%", text,
 					   (unsigned)row->min, (unsigned)row->max);
@@ -585,10 +540,14 @@ static int set_time(struct parse *p, const struct config_row *row, uint32_t *ret
 {
 	char min[SIZE_TEXT_BYTES], max[SIZE_TEXT_BYTES];
 	uint64_t ns;
+	int rc = duration_parse_seconds(text, &ns);
 
-	if (duration_parse(text, &ns) < 0)
+	if (rc < 0)
+		return config_fail(&p->notes, p->line, row->path, "invalid value '%.40s': %s", text,
+				   quantity_problem(text, rc, "expected a duration such as 800ms"));
+	if (ns >= BARE_SECONDS_MAX * SEC_NS && duration_parse(text, &ns) < 0)
 		return config_fail(&p->notes, p->line, row->path,
-				   "'%.40s' is not a time; write one like 800ms", text);
+				   "'%.40s' could mean seconds or milliseconds; add s or ms", text);
 	if (ns % MS_NS != 0 || ns / MS_NS < row->min || ns / MS_NS > row->max) {
 		duration_format(row->min * MS_NS, min);
 		duration_format(row->max * MS_NS, max);
@@ -605,7 +564,7 @@ static int set_threads(struct parse *p, const struct config_row *row, uint32_t *
 {
 	uint64_t value = 0;
 
-	if (strcmp(text, "auto") != 0 &&
+	if (strcasecmp(text, "auto") != 0 &&
 	    (number_parse(text, &value) < 0 || value < row->min || value > row->max))
 		return config_fail(&p->notes, p->line, row->path,
 				   "'%.40s' is neither auto nor a number from 1 to %u", text,

@@ -207,6 +207,8 @@ static void man_range(const struct config_row *row, FILE *out)
 		fprintf(out, "From %s to %s.\n", min, max);
 	} else if (row->type == CONFIG_TYPE_SHARE) {
 		fprintf(out, "From %u%% to %u%%.\n", (unsigned)row->min, (unsigned)row->max);
+	} else if (row->type == CONFIG_TYPE_ADDRESS) {
+		fprintf(out, "The default port is %u.\n", (unsigned)row->min);
 	} else if (row->type == CONFIG_TYPE_THREADS) {
 		fprintf(out,
 			"\\fBauto\\fR or \\fB1\\fR; more are not available in this version.\n");

@@ -8,6 +8,8 @@
 
 #include <string.h>
 
+#include "engine/uring/address_input.h"
+
 #define SITE CONFIG_SITE
 #define WITNESS CONFIG_WITNESS
 #define BOTH (CONFIG_SITE | CONFIG_WITNESS)

@@ -11,6 +11,9 @@
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
+
+#include "engine/base/utf8.h"
 
 PRINTF_LIKE(2, 3)
 static void add(struct inspecting *i, const char *fmt, ...)
@@ -83,13 +86,18 @@ void field_u64(struct inspecting *i, const char *name, uint64_t v)
 /* Names are of [A-Za-z0-9._-] (types.h), but a damaged store may say anything. */
 void field_text(struct inspecting *i, const char *name, const char *v)
 {
+	char shown[INSPECT_LINE_BYTES];
+
 	field_name(i, name);
-	if (i->q->json)
-		add(i, "\"");
-	for (; *v != 0; v++)
-		add(i, "%c", *v >= ' ' && *v < 127 && *v != '"' && *v != '\\' ? *v : '?');
-	if (i->q->json)
-		add(i, "\"");
+	if (i->q->json) {
+		char *quoted = utf8_to_json(v);
+
+		add(i, "%s", quoted != NULL ? quoted : "null");
+		free(quoted);
+	} else {
+		utf8_escape(v, shown, sizeof(shown));
+		add(i, "%s", shown);
+	}
 }
 
 void field_hex(struct inspecting *i, const char *name, uint64_t v)

@@ -15,6 +15,7 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/uring/address.h"
+#include "engine/uring/address_input.h"
 #include "engine/uring/notify.h"
 #include "tools/attach/background.h"
 #include "tools/attach/device.h"
@@ -25,7 +26,6 @@
 
 #define SITE_DEFAULT "unix:/run/twinshore/nbd.sock"
 #define SILENT_DEFAULT_MS 10000u
-#define NBD_PORT ":10809"
 
 struct start {
 	struct ctl *ctl;
@@ -65,27 +65,19 @@ static const char *place_of(const struct attachment *a)
 	return a->device[0] != '\0' ? a->device : a->socket;
 }
 
-static int take_sites(const struct ctl *ctl, int argc, char **argv, struct attachment *a)
+static int take_sites(const struct ctl *ctl, struct attachment *a)
 {
-	struct address address;
 	const char *site;
 	int at = 0;
 
-	while ((site = ctl_next(argc, argv, "--site", &at)) != NULL) {
+	while ((site = ctl_next(ctl, "--site", &at)) != NULL) {
 		char *to = a->sites[a->site_count];
-		int n;
 
 		if (a->site_count == REMOTE_SITES_MAX)
 			return ctl_usage(ctl, "at most %u sites can be named", REMOTE_SITES_MAX);
-		n = snprintf(to, ATTACHMENT_SITE_BYTES, "%s", site);
-		if (n < (int)ATTACHMENT_SITE_BYTES && address_parse(to, &address) < 0)
-			n = snprintf(to, ATTACHMENT_SITE_BYTES, "%s" NBD_PORT, site);
-		if (n >= (int)ATTACHMENT_SITE_BYTES || address_parse(to, &address) < 0)
-			return ctl_usage(
-				ctl,
-				"'%.100s' is not an NBD address of a site: write HOST, HOST:PORT "
-				"or unix:/PATH",
-				site);
+		if (address_complete(site, PORT_NBD, false, to) < 0)
+			return ctl_invalid(ctl, "--site", site, 0,
+					   "expected HOST, HOST:PORT or unix:/PATH");
 		a->site_count++;
 	}
 	if (a->site_count == 0)
@@ -411,8 +403,7 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 	folder = absolute(folder, full);
 	if ((direct && (rc = check_direct(ctl, socket, device, certs)) != 0) ||
 	    (rc = take_places(ctl, socket, device, folder, &s.a)) != 0 ||
-	    (rc = take_sites(ctl, argc, argv, &s.a)) != 0 ||
-	    (rc = take_certs(ctl, certs, &s.a)) != 0)
+	    (rc = take_sites(ctl, &s.a)) != 0 || (rc = take_certs(ctl, certs, &s.a)) != 0)
 		return rc;
 	s.a.silent_ms = ctl->timeout_given ? ctl->timeout_ms : SILENT_DEFAULT_MS;
 	rc = take_earlier(ctl, folder, &s.a);

@@ -4,28 +4,22 @@
  * Purpose.     The commands that change groups and volumes.
  */
 #include <string.h>
+#include <strings.h>
+#include <time.h>
 
 #include "engine/base/allow.h"
+#include "engine/base/err.h"
 #include "engine/base/size.h"
 #include "proto/volume_options.h"
 #include "tools/ctl/client.h"
 #include "tools/ctl/ctl.h"
+#include "tools/ctl/status_query.h"
 
 /* A copy that protobuf-c may point to. */
 static char *keep(char *to, size_t bytes, const char *text)
 {
 	snprintf(to, bytes, "%s", text == NULL ? "" : text);
 	return to;
-}
-
-/* `text` is one of two words: 0 and which, or CTL_USAGE. */
-static int one_of(const struct ctl *ctl, const char *option, const char *text, const char *first,
-		  const char *second, bool *ret_second)
-{
-	*ret_second = strcmp(text, second) == 0;
-	if (*ret_second || strcmp(text, first) == 0)
-		return 0;
-	return ctl_usage(ctl, "option %s is %s or %s, not '%.40s'", option, first, second, text);
 }
 
 /* What group create and group set have in common. */
@@ -40,15 +34,16 @@ static int policy_check(const struct ctl *ctl, struct policy *p)
 	int rc = 0;
 
 	if (p->ack != NULL)
-		rc = one_of(ctl, "--ack", p->ack, "journaled", "received", &p->received);
+		rc = ctl_choice(ctl, "--ack", p->ack, "journaled", "received", &p->received);
 	if (rc == 0 && p->on_peer_loss != NULL)
-		rc = one_of(ctl, "--on-peer-loss", p->on_peer_loss, "continue", "stop", &p->stop);
+		rc = ctl_choice(ctl, "--on-peer-loss", p->on_peer_loss, "continue", "stop",
+				&p->stop);
 	if (rc == 0 && p->on_full != NULL)
-		rc = one_of(ctl, "--on-full", p->on_full, "enospc", "stop", &p->full_stop);
+		rc = ctl_choice(ctl, "--on-full", p->on_full, "enospc", "stop", &p->full_stop);
 	if (rc == 0 && p->strict_reads != NULL)
-		rc = one_of(ctl, "--strict-reads", p->strict_reads, "off", "on", &p->strict);
+		rc = ctl_bool(ctl, "--strict-reads", p->strict_reads, &p->strict);
 	if (rc == 0 && p->solo != NULL)
-		rc = one_of(ctl, "--solo", p->solo, "quorum-free", "lease", &p->lease);
+		rc = ctl_choice(ctl, "--solo", p->solo, "quorum-free", "lease", &p->lease);
 	if (rc == 0 && p->min_isr != NULL &&
 	    (number_parse(p->min_isr, &p->min) < 0 || p->min < 1 || p->min > 2))
 		rc = ctl_usage(ctl, "option --min-isr is 1 or 2, not '%.40s'", p->min_isr);
@@ -66,17 +61,13 @@ static int site_check(const struct ctl *ctl, const char *site)
 static int seconds_check(const struct ctl *ctl, const char *option, const char *text,
 			 uint32_t *ret_seconds)
 {
-	uint64_t ns;
-
 	*ret_seconds = 0;
-	if (text == NULL)
-		return 0;
-	if (duration_parse(text, &ns) < 0 || ns < SEC_NS || ns / SEC_NS > UINT32_MAX)
-		return ctl_usage(ctl,
-				 "option %s is a time like 15m, a second at least, not '%.40s'",
-				 option, text);
-	*ret_seconds = (uint32_t)(ns / SEC_NS);
-	return 0;
+	return text == NULL ? 0 : ctl_seconds(ctl, option, text, ret_seconds);
+}
+
+static bool is_no_limit(const char *text)
+{
+	return quantity_is_off(text) || quantity_is_unlimited(text);
 }
 
 int cmd_group_create(struct ctl *ctl, int argc, char **argv)
@@ -106,7 +97,7 @@ int cmd_group_create(struct ctl *ctl, int argc, char **argv)
 	if (mode != NULL && async == NULL)
 		return ctl_usage(ctl, "option --mode is how --async SITE follows: name the site");
 	if (mode != NULL &&
-	    (rc = one_of(ctl, "--mode", mode, "stream", "snapshot", &snapshot)) != 0)
+	    (rc = ctl_choice(ctl, "--mode", mode, "stream", "snapshot", &snapshot)) != 0)
 		return rc;
 	if (every != NULL && !snapshot)
 		return ctl_usage(ctl, "option --every belongs to --mode snapshot");
@@ -129,24 +120,21 @@ int cmd_group_create(struct ctl *ctl, int argc, char **argv)
 /* A time, a size or "off". */
 static int history_check(const struct ctl *ctl, const char *text, Adm__GroupSet *m)
 {
-	uint64_t ns, bytes;
+	uint64_t value;
+	int rc;
 
 	m->set_history = true;
-	if (strcmp(text, "off") == 0)
+	if (quantity_is_off(text) || strcmp(text, "0") == 0)
 		return 0;
-	if (duration_parse(text, &ns) == 0) {
-		if (ns < SEC_NS || ns / SEC_NS > UINT32_MAX)
-			return ctl_usage(ctl, "option --history is a second at least, not '%.40s'",
-					 text);
-		m->history_seconds = (uint32_t)(ns / SEC_NS);
-		return 0;
-	}
-	if (size_parse(text, &bytes) < 0 || bytes == 0)
-		return ctl_usage(ctl,
-				 "option --history is a time like 1h, a size like 10GiB or 'off', "
-				 "not '%.40s'",
-				 text);
-	m->history_bytes = bytes;
+	if (duration_parse(text, &value) != -ERR_INVALID)
+		return ctl_seconds(ctl, "--history", text, &m->history_seconds);
+	rc = size_parse(text, &m->history_bytes);
+	if (rc < 0 || m->history_bytes == 0)
+		return ctl_invalid(ctl, "--history", text, rc,
+				   "expected a duration (1h), a size (10GiB) or 'off'");
+	if (duration_parse_seconds(text, &value) == 0 || text[strlen(text) - 1] == 'M')
+		ctl_note("--history %s read as %llu bytes; for a duration, use s, min, h or d",
+			 text, (unsigned long long)m->history_bytes);
 	return 0;
 }
 
@@ -154,73 +142,83 @@ static int history_check(const struct ctl *ctl, const char *text, Adm__GroupSet 
 static int branches_check(const struct ctl *ctl, const char *text, Adm__GroupSet *m)
 {
 	uint64_t ns, hour = 3600 * SEC_NS;
+	int rc;
 
 	if (text == NULL)
 		return 0;
 	m->set_branch_keep = true;
 	m->branch_keep_hours = UINT16_MAX;
-	if (strcmp(text, "off") == 0)
+	if (strcasecmp(text, "off") == 0 || quantity_is_unlimited(text))
 		return 0;
-	if (duration_parse(text, &ns) < 0 || ns < hour || ns / hour >= UINT16_MAX)
-		return ctl_usage(ctl,
-				 "option --keep-branches is a time from 1h to 2730d, or 'off' "
-				 "(for ever), not '%.40s'",
-				 text);
+	rc = duration_parse_seconds(text, &ns);
+	if (rc < 0 || ns < hour || ns / hour >= UINT16_MAX)
+		return ctl_invalid(ctl, "--keep-branches", text, rc,
+				   "expected a duration from 1h to 2730d, or 'forever'");
 	m->branch_keep_hours = (uint32_t)(ns / hour);
+	if (ns % hour != 0)
+		ctl_note("--keep-branches %s rounded down to %uh", text, m->branch_keep_hours);
 	return 0;
 }
 
-/* Every --allow of argv, each of one or several entries, as one list; "off" alone: everybody. */
-static int allow_take(const struct ctl *ctl, int argc, char **argv, char list[ALLOW_BYTES_MAX + 1])
+static int allow_append(const struct ctl *ctl, const char *entry, char list[ALLOW_BYTES_MAX + 1])
 {
+	size_t at = strlen(list);
+
+	if (allow_is_mistyped_address(entry))
+		return ctl_invalid(ctl, "--allow", entry, 0,
+				   "not a valid IP address; write a network as 10.1.0.0/16");
+	if (allow_kind(entry) == ALLOW_BAD)
+		return ctl_invalid(ctl, "--allow", entry, 0,
+				   "expected a certificate name, an address, a network such as "
+				   "10.1.0.0/16, uid:N or 'off'");
+	if (at + strlen(entry) + 1 > ALLOW_BYTES_MAX)
+		return ctl_usage(ctl,
+				 "the allow list is limited to %u characters; use a network "
+				 "instead of many addresses",
+				 ALLOW_BYTES_MAX);
+	snprintf(list + at, ALLOW_BYTES_MAX + 1 - at, "%s%s", at > 0 ? "," : "", entry);
+	return 0;
+}
+
+/* Every --allow, each of one or several entries, as one list; "off" alone: everybody. */
+static int allow_take(const struct ctl *ctl, char list[ALLOW_BYTES_MAX + 1])
+{
+	char entry[ALLOW_ENTRY_BYTES];
 	const char *value;
-	size_t at = 0;
-	int arg = 0;
+	int arg = 0, rc = 0;
 
 	list[0] = '\0';
-	while ((value = ctl_next(argc, argv, "--allow", &arg)) != NULL) {
+	while (rc == 0 && (value = ctl_next(ctl, "--allow", &arg)) != NULL) {
 		if (strcmp(value, "off") == 0)
 			continue;
 		if (value[0] == '\0') /* as of a variable that is not set: not everybody */
-			return ctl_usage(ctl, "option --allow is empty; 'off' allows everybody");
-		if (at + strlen(value) + 1 > ALLOW_BYTES_MAX)
-			return ctl_usage(ctl,
-					 "all of --allow together have at most %u characters; name "
-					 "a network instead of many addresses",
-					 ALLOW_BYTES_MAX);
-		at += (size_t)snprintf(list + at, ALLOW_BYTES_MAX + 1 - at, "%s%s",
-				       at > 0 ? "," : "", value);
+			return ctl_usage(ctl, "--allow is empty; use 'off' to remove the list");
+		while (rc == 0 && allow_next(&value, entry))
+			rc = allow_append(ctl, entry + strspn(entry, " "), list);
 	}
-	if (allow_is_valid(list))
-		return 0;
-	return ctl_usage(ctl,
-			 "option --allow is a certificate's name, an address or network like "
-			 "10.1.0.0/16, uid:1000, or 'off', not '%.100s'",
-			 list);
+	return rc;
 }
 
 static bool clock_parse(const char *text, uint32_t *ret_minute)
 {
-	unsigned hour, minute;
-	int n = 0;
+	struct tm tm = {0};
+	const char *end = strcmp(text, "24:00") == 0 ? "" : strptime(text, " %H:%M ", &tm);
 
-	if (sscanf(text, "%2u:%2u%n", &hour, &minute, &n) != 2 || n != 5 || text[n] != '\0' ||
-	    hour > 24 || minute > 59 || hour * 60 + minute > 1440)
-		return false;
-	*ret_minute = (hour * 60 + minute) % 1440;
-	return true;
+	*ret_minute = (uint32_t)(tm.tm_hour * 60 + tm.tm_min);
+	return end != NULL && *end == '\0';
 }
 
 /* A size, at some hours or always, or "off". */
 static int bandwidth_check(const struct ctl *ctl, const char *text, Adm__GroupSet *m)
 {
-	char rate[32], hours[16];
+	char rate[64], hours[64];
 	char *at, *to;
+	int rc;
 
 	if (text == NULL)
 		return 0;
 	m->set_bandwidth = true;
-	if (strcmp(text, "off") == 0)
+	if (is_no_limit(text))
 		return 0;
 	snprintf(rate, sizeof(rate), "%s", text);
 	at = strchr(rate, '@');
@@ -230,16 +228,15 @@ static int bandwidth_check(const struct ctl *ctl, const char *text, Adm__GroupSe
 	to = strchr(hours, '-');
 	if (to != NULL)
 		*to++ = '\0';
-	if (strlen(text) >= sizeof(rate) || size_parse(rate, &m->bandwidth_bytes_s) < 0 ||
-	    m->bandwidth_bytes_s < 1024 ||
-	    (at != NULL && (to == NULL || !clock_parse(hours, &m->bandwidth_from_min) ||
-			    !clock_parse(to, &m->bandwidth_to_min) ||
-			    m->bandwidth_from_min == m->bandwidth_to_min)))
-		return ctl_usage(
-			ctl,
-			"option --bandwidth is bytes per second, at least 1KiB, like 50MiB or "
-			"50MiB@08:00-18:00, or 'off', not '%.40s'",
-			text);
+	rc = strlen(text) < sizeof(rate) ? rate_parse(rate, &m->bandwidth_bytes_s) : -ERR_INVALID;
+	if (rc < 0 || m->bandwidth_bytes_s < 1024)
+		return ctl_invalid(ctl, "--bandwidth", rate, rc,
+				   "expected a rate of at least 1KiB/s, such as 50MiB/s, or 'off'");
+	if (at != NULL && (to == NULL || !clock_parse(hours, &m->bandwidth_from_min) ||
+			   !clock_parse(to, &m->bandwidth_to_min) ||
+			   m->bandwidth_from_min == m->bandwidth_to_min))
+		return ctl_invalid(ctl, "--bandwidth", text, 0,
+				   "expected two different times, as in 50MiB/s@08:00-18:00");
 	return 0;
 }
 
@@ -258,11 +255,11 @@ static int ship_check(const struct ctl *ctl, const struct ship_options *o, const
 	if (o->mode != NULL && async == NULL)
 		return ctl_usage(ctl, "option --mode is how --async SITE follows: name the site");
 	if (o->mode != NULL)
-		rc = one_of(ctl, "--mode", o->mode, "stream", "snapshot", &snapshot);
+		rc = ctl_choice(ctl, "--mode", o->mode, "stream", "snapshot", &snapshot);
 	if (rc == 0)
 		rc = seconds_check(ctl, "--every", o->every, &m->every_seconds);
 	m->set_rpo = o->rpo != NULL;
-	if (rc == 0 && o->rpo != NULL && strcmp(o->rpo, "off") != 0)
+	if (rc == 0 && o->rpo != NULL && !is_no_limit(o->rpo))
 		rc = seconds_check(ctl, "--rpo", o->rpo, &m->rpo_seconds);
 	if (rc == 0 && o->keep != NULL &&
 	    (number_parse(o->keep, &keep) < 0 || keep < 1 || keep > 1000))
@@ -313,8 +310,7 @@ int cmd_group_set(struct ctl *ctl, int argc, char **argv)
 		return rc;
 	if ((rc = branches_check(ctl, branches, &m)) != 0 ||
 	    (rc = bandwidth_check(ctl, bandwidth, &m)) != 0 ||
-	    (rc = allow_take(ctl, argc, argv, allowed)) != 0 ||
-	    (rc = ship_check(ctl, &ship, async, &m)) != 0)
+	    (rc = allow_take(ctl, allowed)) != 0 || (rc = ship_check(ctl, &ship, async, &m)) != 0)
 		return rc;
 	if (allow == NULL && p.ack == NULL && p.on_peer_loss == NULL && p.on_full == NULL &&
 	    p.min_isr == NULL && p.strict_reads == NULL && p.solo == NULL && history == NULL &&
@@ -380,17 +376,54 @@ int cmd_volume_create(struct ctl *ctl, int argc, char **argv)
 		return ctl_usage(ctl, "option --size is missing");
 	if ((rc = ctl_size(ctl, size, &m.bytes)) != 0)
 		return rc;
-	if (m.bytes == 0 || m.bytes % 4096 != 0)
-		return ctl_usage(ctl, "the size of a volume is a multiple of 4 KiB, not %s", size);
 	if (block != NULL &&
 	    (size_parse(block, &block_bytes) < 0 || (block_bytes != 512 && block_bytes != 4096)))
 		return ctl_usage(ctl, "option --block-size is 512 or 4096, not '%.40s'", block);
+	if ((rc = ctl_round_size(ctl, size, block_bytes, &m.bytes)) != 0)
+		return rc;
 	m.group = group;
 	m.name = volume;
 	m.block_bytes = (uint32_t)block_bytes;
 	request.command_case = ADM__REQUEST__COMMAND_VOLUME_CREATE;
 	request.volume_create = &m;
 	return client_change(ctl, &request, "volume", name);
+}
+
+/* The current size and block size of a volume, or of the store if `group` is "". */
+static int current_size(const struct ctl *ctl, const char *group, const char *volume,
+			uint64_t *ret_bytes, uint64_t *block_bytes)
+{
+	struct snapshot s;
+	struct arena arena;
+	int rc = status_query(ctl, group, &arena, &s);
+
+	*ret_bytes = rc == 0 && group[0] == '\0' ? s.head->store->size : 0;
+	for (size_t i = 0; rc == 0 && s.group_count > 0 && i < s.groups[0]->n_volumes; i++) {
+		if (strcmp(s.groups[0]->volumes[i]->name, volume) == 0) {
+			*ret_bytes = s.groups[0]->volumes[i]->size;
+			*block_bytes = s.groups[0]->volumes[i]->block_size;
+		}
+	}
+	arena_fini(&arena);
+	if (rc == 0 && *ret_bytes == 0)
+		return ctl_fail(ctl, CTL_NOT_FOUND, "not_found", "", "group %s has no volume %s",
+				group, volume);
+	return rc;
+}
+
+/* Resolve SIZE or +SIZE to whole blocks. */
+static int grown_size(const struct ctl *ctl, const char *text, const char *group,
+		      const char *volume, uint64_t *ret_bytes)
+{
+	bool relative = text[0] == '+';
+	uint64_t current = 0, block_bytes = BLOCK_BYTES;
+	int rc = ctl_size(ctl, relative ? text + 1 : text, ret_bytes);
+
+	if (rc == 0 && (relative || *ret_bytes % BLOCK_BYTES != 0))
+		rc = current_size(ctl, group, volume, &current, &block_bytes);
+	if (rc == 0 && relative && !u64_add(current, *ret_bytes, ret_bytes))
+		rc = ctl_invalid(ctl, "size", text, -ERR_TOO_BIG, "");
+	return rc != 0 ? rc : ctl_round_size(ctl, text, block_bytes, ret_bytes);
 }
 
 int cmd_volume_resize(struct ctl *ctl, int argc, char **argv)
@@ -406,10 +439,8 @@ int cmd_volume_resize(struct ctl *ctl, int argc, char **argv)
 		return rc;
 	if (size == NULL)
 		return ctl_usage(ctl, "option --size is missing");
-	if ((rc = ctl_size(ctl, size, &m.bytes)) != 0)
+	if ((rc = grown_size(ctl, size, group, volume, &m.bytes)) != 0)
 		return rc;
-	if (m.bytes == 0 || m.bytes % 4096 != 0)
-		return ctl_usage(ctl, "the size of a volume is a multiple of 4 KiB, not %s", size);
 	m.group = group;
 	m.name = volume;
 	request.command_case = ADM__REQUEST__COMMAND_VOLUME_RESIZE;
@@ -422,15 +453,19 @@ static int limit_check(const struct ctl *ctl, const char *option, const char *te
 		       uint64_t *ret)
 {
 	bool counts = least == VOLUME_IOPS_MIN;
+	int rc;
 
 	*ret = 0;
-	if (text == NULL || strcmp(text, "off") == 0)
+	if (text == NULL || is_no_limit(text))
 		return 0;
-	if ((counts ? number_parse(text, ret) : size_parse(text, ret)) == 0 && *ret >= least &&
-	    (!counts || *ret <= UINT32_MAX))
+	rc = counts ? iops_parse(text, ret) : rate_parse(text, ret);
+	if (rc == 0 && counts && *ret > UINT32_MAX)
+		rc = -ERR_TOO_BIG;
+	if (rc == 0 && *ret >= least)
 		return 0;
-	return ctl_usage(ctl, "option %s is %llu or more per second, or 'off', not '%.40s'", option,
-			 (unsigned long long)least, text);
+	return ctl_invalid(ctl, option, text, rc,
+			   counts ? "expected at least 20 operations per second, or 'off'"
+				  : "expected a rate of at least 2MiB/s, or 'off'");
 }
 
 int cmd_volume_set(struct ctl *ctl, int argc, char **argv)
@@ -452,8 +487,7 @@ int cmd_volume_set(struct ctl *ctl, int argc, char **argv)
 	    (rc = limit_check(ctl, "--bandwidth", bandwidth, VOLUME_BANDWIDTH_MIN,
 			      &m.bandwidth_bytes_s)) != 0)
 		return rc;
-	if (exclusive != NULL &&
-	    (rc = one_of(ctl, "--exclusive", exclusive, "off", "on", &on)) != 0)
+	if (exclusive != NULL && (rc = ctl_bool(ctl, "--exclusive", exclusive, &on)) != 0)
 		return rc;
 	if (iops == NULL && bandwidth == NULL && exclusive == NULL)
 		return ctl_usage(ctl, "nothing to set");
@@ -495,10 +529,8 @@ int cmd_store_grow(struct ctl *ctl, int argc, char **argv)
 	Adm__StoreGrow m = ADM__STORE_GROW__INIT;
 	int rc = ctl_parse(ctl, argc, argv, opts, 0, 0, NULL);
 
-	if (rc != 0 || (size != NULL && (rc = ctl_size(ctl, size, &m.bytes)) != 0))
+	if (rc != 0 || (size != NULL && (rc = grown_size(ctl, size, "", "", &m.bytes)) != 0))
 		return rc;
-	if (size != NULL && (m.bytes == 0 || m.bytes % 4096 != 0))
-		return ctl_usage(ctl, "the size of a store is a multiple of 4 KiB, not %s", size);
 	request.command_case = ADM__REQUEST__COMMAND_STORE_GROW;
 	request.store_grow = &m;
 	return client_change(ctl, &request, "store", "grow");

@@ -14,6 +14,7 @@
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/json.h"
 #include "tools/ctl/show.h"
+#include "tools/ctl/status_query.h"
 
 #define SNAPSHOT_BYTES_MAX (512u << 20)
 
@@ -58,14 +59,41 @@ static int snapshot_take(struct client *c, struct arena *a, struct snapshot *ret
 	return 0;
 }
 
+static int status_send(struct client *c, const char *group, bool watch)
+{
+	Adm__Request request = ADM__REQUEST__INIT;
+	Adm__StatusRequest status = ADM__STATUS_REQUEST__INIT;
+	char name[NAME_BYTES_MAX + 1];
+
+	snprintf(name, sizeof(name), "%s", group);
+	status.group = name;
+	status.watch = watch;
+	request.command_case = ADM__REQUEST__COMMAND_STATUS;
+	request.status = &status;
+	return client_send(c, &request);
+}
+
+int status_query(const struct ctl *ctl, const char *group, struct arena *arena,
+		 struct snapshot *ret)
+{
+	struct client c;
+	int rc = client_open(&c, ctl);
+
+	arena_init(arena, SNAPSHOT_BYTES_MAX);
+	if (rc != 0)
+		return rc;
+	rc = status_send(&c, group, false);
+	if (rc == 0)
+		rc = snapshot_take(&c, arena, ret);
+	client_close(&c);
+	return rc;
+}
+
 typedef void show_fn(FILE *out, const struct snapshot *s);
 
 /* One snapshot of all groups, or of one, told by show. */
 static int look(struct ctl *ctl, const char *group, bool watch, show_fn *show)
 {
-	Adm__Request request = ADM__REQUEST__INIT;
-	Adm__StatusRequest status = ADM__STATUS_REQUEST__INIT;
-	char name[NAME_BYTES_MAX + 1];
 	struct snapshot snapshot;
 	struct client c;
 	struct arena arena;
@@ -73,12 +101,7 @@ static int look(struct ctl *ctl, const char *group, bool watch, show_fn *show)
 
 	if (rc != 0)
 		return rc;
-	snprintf(name, sizeof(name), "%s", group);
-	status.group = name;
-	status.watch = watch;
-	request.command_case = ADM__REQUEST__COMMAND_STATUS;
-	request.status = &status;
-	rc = client_send(&c, &request);
+	rc = status_send(&c, group, watch);
 	while (rc == 0) {
 		arena_init(&arena, SNAPSHOT_BYTES_MAX);
 		rc = snapshot_take(&c, &arena, &snapshot);
@@ -107,23 +130,31 @@ int cmd_status(struct ctl *ctl, int argc, char **argv)
 	return rc != 0 ? rc : look(ctl, group, watch, ctl->json ? show_status_json : show_status);
 }
 
-static int list(struct ctl *ctl, int argc, char **argv, show_fn *show)
+static int list(struct ctl *ctl, int argc, char **argv, bool needs_group, show_fn *text,
+		show_fn *json)
 {
 	const struct opt opts[] = {{NULL, NULL, NULL, false}};
-	const char *none;
-	int rc = ctl_parse(ctl, argc, argv, opts, 0, 0, &none);
+	const char *group = NULL;
+	int rc = ctl_parse(ctl, argc, argv, opts, needs_group, 1, &group);
 
-	return rc != 0 ? rc : look(ctl, "", false, show);
+	if (rc != 0 || (group != NULL && (rc = ctl_name(ctl, "group", group)) != 0))
+		return rc;
+	return look(ctl, group != NULL ? group : "", false, ctl->json ? json : text);
+}
+
+int cmd_group_show(struct ctl *ctl, int argc, char **argv)
+{
+	return list(ctl, argc, argv, true, show_group, show_groups_json);
 }
 
 int cmd_group_list(struct ctl *ctl, int argc, char **argv)
 {
-	return list(ctl, argc, argv, ctl->json ? show_groups_json : show_status);
+	return list(ctl, argc, argv, false, show_status, show_groups_json);
 }
 
 int cmd_volume_list(struct ctl *ctl, int argc, char **argv)
 {
-	return list(ctl, argc, argv, ctl->json ? show_volumes_json : show_volumes);
+	return list(ctl, argc, argv, false, show_volumes, show_volumes_json);
 }
 
 /* Ask once, and show what comes. */

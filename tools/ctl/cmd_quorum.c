@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "engine/base/size.h"
+#include "engine/uring/address_input.h"
 #include "tools/ctl/client.h"
 #include "tools/ctl/ctl.h"
 
@@ -25,9 +26,8 @@ static int members_change(struct ctl *ctl, int argc, char **argv, const char *ve
 		return ctl_usage(ctl,
 				 "'%.80s' is not a name of a member: 1 to 32 of a-z, 0-9 and '-'",
 				 args[0]);
-	if (args[1] != NULL &&
-	    snprintf(address, sizeof(address), "%s", args[1]) >= (int)sizeof(address))
-		return ctl_usage(ctl, "the address is too long");
+	if (args[1] != NULL && address_complete(args[1], PORT_QUORUM, false, address) < 0)
+		return ctl_invalid(ctl, "address", args[1], 0, "expected HOST or HOST:PORT");
 	snprintf(what, sizeof(what), "%s", verb);
 	snprintf(name, sizeof(name), "%s", args[0]);
 	m.what = what;

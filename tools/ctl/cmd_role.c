@@ -50,13 +50,13 @@ int cmd_switchover(struct ctl *ctl, int argc, char **argv)
 }
 
 /* Every --fenced, in order; 0 or an exit code. */
-static int take_fenced(const struct ctl *ctl, int argc, char **argv, Adm__Failover *m,
+static int take_fenced(const struct ctl *ctl, Adm__Failover *m,
 		       char sites[SITES_MAX][SITE_NAME_BYTES_MAX + 1], char *list[SITES_MAX])
 {
 	const char *site;
 	int at = 0;
 
-	while ((site = ctl_next(argc, argv, "--fenced", &at)) != NULL) {
+	while ((site = ctl_next(ctl, "--fenced", &at)) != NULL) {
 		if (!site_name_is_valid(site))
 			return ctl_usage(ctl, "'%.80s' is not a name of a site", site);
 		if (m->n_fenced == SITES_MAX)
@@ -71,6 +71,8 @@ static int take_fenced(const struct ctl *ctl, int argc, char **argv, Adm__Failov
 
 static int take_loss(const struct ctl *ctl, const char *text, Adm__Failover *m)
 {
+	int rc;
+
 	if (text == NULL)
 		return 0;
 	if (strcmp(text, "unknown") == 0) {
@@ -78,11 +80,10 @@ static int take_loss(const struct ctl *ctl, const char *text, Adm__Failover *m)
 		return 0;
 	}
 	m->accept = true;
-	if (strcmp(text, "0") != 0 && size_parse(text, &m->accept_bytes) < 0)
-		return ctl_usage(ctl,
-				 "option --accept-loss is a size like 4096 or 1MiB, or 'unknown', "
-				 "not '%.40s'",
-				 text);
+	rc = size_parse(text, &m->accept_bytes);
+	if (rc < 0)
+		return ctl_invalid(ctl, "--accept-loss", text, rc,
+				   "expected a size such as 1MiB, or 'unknown'");
 	return 0;
 }
 
@@ -104,7 +105,7 @@ int cmd_failover(struct ctl *ctl, int argc, char **argv)
 
 	if (rc != 0 || (rc = ctl_name(ctl, "group", name)) != 0 ||
 	    (rc = take_site(ctl, to, site)) != 0 || (rc = take_loss(ctl, loss, &m)) != 0 ||
-	    (rc = take_fenced(ctl, argc, argv, &m, sites, list)) != 0)
+	    (rc = take_fenced(ctl, &m, sites, list)) != 0)
 		return rc;
 	snprintf(group, sizeof(group), "%s", name);
 	if (reason != NULL)

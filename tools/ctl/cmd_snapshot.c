@@ -61,12 +61,17 @@ static int make(struct ctl *ctl, Adm__Request *request, const char *group)
 static int moment_set(const struct ctl *ctl, const char *at, Adm__SnapshotCreate *m)
 {
 	struct moment moment;
+	char utc[32];
 
 	if (moment_parse(at, &moment) < 0)
-		return ctl_usage(ctl,
-				 "option --at is a time like 2026-11-27T15:04:05Z or '2026-11-27 "
-				 "15:04:05' (UTC), -10m or '10m ago', or an LSN, not '%.60s'",
-				 at);
+		return ctl_invalid(ctl, "--at", at, 0, moment_problem(at));
+	if (strcmp(at, "now") == 0)
+		return 0;
+	time_text(moment.time_ns, utc);
+	if (moment.assumed)
+		ctl_note("--at '%s' read as %s (UTC)", at, utc);
+	if (moment.kind == MOMENT_LSN && moment.lsn % BLOCK_BYTES != 0)
+		ctl_note("--at %s read as an LSN; write @%s for a Unix time", at, at);
 	m->at = (uint32_t)moment.kind;
 	m->at_lsn = moment.lsn;
 	m->at_time_ns = moment.time_ns;
@@ -80,11 +85,16 @@ int cmd_snapshot_create(struct ctl *ctl, int argc, char **argv)
 	const struct opt opts[] = {{"--name", &name, NULL, false},
 				   {"--at", &at, NULL, false},
 				   {NULL, NULL, NULL, false}};
-	char texts[2][NAME_BYTES_MAX + 1];
+	char texts[2][NAME_BYTES_MAX + 1], halves[2][NAME_BYTES_MAX + 1];
 	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__SnapshotCreate m = ADM__SNAPSHOT_CREATE__INIT;
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &group);
 
+	if (rc == 0 && name[0] == '\0' && strchr(group, '@') != NULL) {
+		rc = ctl_split_snapshot(ctl, group, halves[0], halves[1]);
+		group = halves[0];
+		name = halves[1];
+	}
 	if (rc != 0 || (rc = ctl_name(ctl, "group", group)) != 0 ||
 	    (name[0] != '\0' && (rc = ctl_name(ctl, "snapshot", name)) != 0))
 		return rc;

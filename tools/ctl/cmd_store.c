@@ -160,12 +160,9 @@ static int format_look(struct format *f, const char *size)
 	if (f->is_new && size == NULL)
 		return ctl_usage(f->ctl, "%s does not exist: say how large it shall be with --size",
 				 f->path);
-	if (size != NULL && (f->bytes % 4096 != 0 || f->bytes < 64u << 20))
-		return ctl_usage(
-			f->ctl,
-			"the size of a store is a multiple of 4 KiB and at least 64 MiB, not %s",
-			size);
-	return 0;
+	if (size != NULL && f->bytes < 64u << 20)
+		return ctl_invalid(f->ctl, "size", size, 0, "a store needs at least 64 MiB");
+	return size != NULL ? ctl_round_size(f->ctl, size, BLOCK_BYTES, &f->bytes) : 0;
 }
 
 int cmd_store_format(struct ctl *ctl, int argc, char **argv)

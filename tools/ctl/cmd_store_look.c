@@ -236,7 +236,7 @@ int cmd_store_inspect(struct ctl *ctl, int argc, char **argv)
 {
 	const struct opt opts[] = {{NULL, NULL, NULL, false}};
 	struct uring_disk_options disk = {.read_only = true};
-	struct store_inspect q = {.json = ctl->json, .line = inspect_line};
+	struct store_inspect q = {.line = inspect_line};
 	const char *args[17] = {NULL};
 	struct inspect_target target;
 	struct offline o;
@@ -246,6 +246,7 @@ int cmd_store_inspect(struct ctl *ctl, int argc, char **argv)
 		rc = inspect_args(ctl, args + 1, &q, &target);
 	if (rc != 0)
 		return rc;
+	q.json = ctl->json;
 	rc = offline_open(&o, args[0], &disk);
 	if (rc < 0)
 		return look_unopened(ctl, args[0], rc);

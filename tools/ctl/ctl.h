@@ -12,8 +12,11 @@
 
 #define CTL_VERSION "0.1.0"
 #define CTL_ARGS_MAX 16u
+#define CTL_VALUES_MAX 128
+#define CTL_TIMEOUT_MAX_MS 86400000u
 
 enum exit_code {
+	CTL_HELP_SHOWN = -1, /* ends the command early; the process exits with 0 */
 	CTL_DONE = 0,
 	CTL_FAILED = 1,
 	CTL_USAGE = 2,
@@ -22,12 +25,20 @@ enum exit_code {
 	CTL_TIMEOUT = 5,
 };
 
+struct ctl_value {
+	const char *option, *text;
+};
+
 struct ctl {
 	const char *admin; /* path of the socket */
 	bool json;
 	uint32_t timeout_ms;
 	bool timeout_given;
+	bool progress; /* report progress on stderr */
+	bool quiet;    /* do not print errors */
 	const struct command *command;
+	struct ctl_value values[CTL_VALUES_MAX]; /* every option value, in order */
+	int value_count;
 };
 
 /* One command of the table in main.c. */
@@ -36,7 +47,7 @@ struct command {
 	const char *synopsis;
 	const char *help;
 	int (*run)(struct ctl *ctl, int argc,
-		   char **argv); /* NULL: not in this version; argv after the name */
+		   char **argv); /* NULL: not in this version; arguments start at argv[1] */
 };
 
 /* An option of a command: "--size" with a value, or a flag. */
@@ -54,16 +65,19 @@ int ctl_fail(const struct ctl *ctl, int exit_code, const char *code, const char 
 PRINTF_LIKE(2, 3)
 int ctl_usage(const struct ctl *ctl, const char *fmt, ...); /* exit code 2, with the synopsis */
 int ctl_later(const struct ctl *ctl, const char *what); /* "... is not available in this version" */
+/* Print a note on stderr, also with --json. */
+PRINTF_LIKE(1, 2)
+void ctl_note(const char *fmt, ...);
 /* Done: {"result": "done", key: value} or a word on stdout. */
 int ctl_done(const struct ctl *ctl, const char *key, const char *value);
 
 /* Sort argv into options and at most args_max others, which must be at least args_min; 0 or an exit
  * code (told already). */
-int ctl_parse(const struct ctl *ctl, int argc, char **argv, const struct opt *opts,
-	      uint32_t args_min, uint32_t args_max, const char **args);
+int ctl_parse(struct ctl *ctl, int argc, char **argv, const struct opt *opts, uint32_t args_min,
+	      uint32_t args_max, const char **args);
 
 /* The next value of an option that may be given several times; *at is 0 at first.  NULL: no more. */
-const char *ctl_next(int argc, char **argv, const char *name, int *at);
+const char *ctl_next(const struct ctl *ctl, const char *name, int *at);
 
 /* GROUP/NAME into its halves; 0 or CTL_USAGE (told already). */
 int ctl_split(const struct ctl *ctl, const char *text, char group[NAME_BYTES_MAX + 1],
@@ -72,7 +86,17 @@ int ctl_split(const struct ctl *ctl, const char *text, char group[NAME_BYTES_MAX
 int ctl_split_snapshot(const struct ctl *ctl, const char *text, char group[NAME_BYTES_MAX + 1],
 		       char name[NAME_BYTES_MAX + 1]);
 int ctl_name(const struct ctl *ctl, const char *what, const char *text);
+
+/* Report an invalid value.  `rc` is the parser's error, or 0 if the value is out of range. */
+int ctl_invalid(const struct ctl *ctl, const char *option, const char *text, int rc,
+		const char *expected);
+/* These return 0, or report a usage error and return CTL_USAGE. */
 int ctl_size(const struct ctl *ctl, const char *text, uint64_t *ret_bytes);
+int ctl_round_size(const struct ctl *ctl, const char *text, uint64_t block_bytes, uint64_t *bytes);
+int ctl_seconds(const struct ctl *ctl, const char *option, const char *text, uint32_t *ret_seconds);
+int ctl_bool(const struct ctl *ctl, const char *option, const char *text, bool *ret_value);
+int ctl_choice(const struct ctl *ctl, const char *option, const char *text, const char *first,
+	       const char *second, bool *ret_second);
 
 int cmd_status(struct ctl *ctl, int argc, char **argv);
 int cmd_events(struct ctl *ctl, int argc, char **argv);
@@ -85,6 +109,7 @@ int cmd_quorum_replace(struct ctl *ctl, int argc, char **argv);
 int cmd_group_create(struct ctl *ctl, int argc, char **argv);
 int cmd_group_set(struct ctl *ctl, int argc, char **argv);
 int cmd_group_delete(struct ctl *ctl, int argc, char **argv);
+int cmd_group_show(struct ctl *ctl, int argc, char **argv);
 int cmd_group_list(struct ctl *ctl, int argc, char **argv);
 int cmd_volume_create(struct ctl *ctl, int argc, char **argv);
 int cmd_volume_resize(struct ctl *ctl, int argc, char **argv);

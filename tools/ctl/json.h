@@ -19,19 +19,39 @@ void json_begin(struct json *j, FILE *out);
 void json_end(struct json *j); /* of the document: a newline */
 
 /* key is NULL in an array and for the document itself. */
-void json_object(struct json *j, const char *key);
-void json_array(struct json *j, const char *key);
+void json_open(struct json *j, const char *key, char bracket);
 void json_close_object(struct json *j);
 void json_close_array(struct json *j);
 void json_text(struct json *j, const char *key, const char *value);
 void json_number(struct json *j, const char *key, uint64_t value);
-void json_real(struct json *j, const char *key, double value);
+void json_write_real(struct json *j, const char *key, double value);
 void json_bool(struct json *j, const char *key, bool value);
-void json_null(struct json *j, const char *key);
+void json_write_null(struct json *j, const char *key);
 /* Nanoseconds since 1970 as "2026-11-20T13:00:00.123Z"; 0: null. */
 void json_time(struct json *j, const char *key, uint64_t ns);
 
 /* The same text without quotes; ret holds 32. */
 void time_text(uint64_t ns, char *ret);
+
+/* Jansson exports these four names, so they must not have external linkage here. */
+static inline void json_object(struct json *j, const char *key)
+{
+	json_open(j, key, '{');
+}
+
+static inline void json_array(struct json *j, const char *key)
+{
+	json_open(j, key, '[');
+}
+
+static inline void json_real(struct json *j, const char *key, double value)
+{
+	json_write_real(j, key, value);
+}
+
+static inline void json_null(struct json *j, const char *key)
+{
+	json_write_null(j, key);
+}
 
 #endif

@@ -1,75 +1,31 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tools/ctl/main.c
- * Purpose.     `twinshore`: finds the command, takes the options that all of them have.
- * Failure.     Exit codes of enum exit_code; with --json every error is a document on stdout.
+ * The entry point of `twinshore`.
+ *
+ * main() finds the one or two words that name the command, removes them from argv and runs the
+ * command.  The command parses all remaining arguments, including global options (options.c).
  */
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
-#include "engine/base/size.h"
+#include "engine/base/suggest.h"
 #include "tools/ctl/ctl.h"
+#include "tools/ctl/help.h"
 
 #define ADMIN_DEFAULT "/run/twinshore/admin.sock"
 #define TIMEOUT_DEFAULT_MS 30000u
+#define COMMAND_BYTES 128u
 
 static const struct command commands[] = {
 #define COMMAND(name, synopsis, help, run) {name, synopsis, help, run},
 #define LATER(name, synopsis, help) {name, synopsis, help, NULL},
+#define SECTION(title)
+#define DETAILS(text)
+#define OPTION(name, value, text)
+#define EXAMPLE(text)
 #include "tools/ctl/commands.tbl"
-#undef COMMAND
-#undef LATER
 };
-
-static void usage_of(FILE *out, const struct command *c)
-{
-	fprintf(out, "  %s%s%s\n        %s%s\n", c->name, c->synopsis[0] != '\0' ? " " : "",
-		c->synopsis, c->help, c->run == NULL ? " (not available in this version)" : "");
-}
-
-/* Of the commands that begin with the word or the two before --help.  false: there are none. */
-static bool usage_some(FILE *out, int words, char **argv)
-{
-	char prefix[128];
-	bool some = false;
-
-	if (words == 0)
-		return false;
-	snprintf(prefix, sizeof(prefix), "%.60s%s%.60s", argv[0], words > 1 ? " " : "",
-		 words > 1 ? argv[1] : "");
-	for (uint32_t i = 0; i < ARRAY_COUNT(commands); i++) {
-		size_t n = strlen(prefix);
-
-		if (strncmp(commands[i].name, prefix, n) != 0 ||
-		    (commands[i].name[n] != '\0' && commands[i].name[n] != ' '))
-			continue;
-		if (!some)
-			fprintf(out, "usage: twinshore [OPTIONS] COMMAND\n\n");
-		some = true;
-		usage_of(out, &commands[i]);
-	}
-	if (some)
-		fprintf(out, "\n'twinshore --help' has the other commands and the options of all; see twinshore(1).\n");
-	else if (words > 1)
-		return usage_some(out, 1, argv); /* the second is an argument */
-	return some;
-}
-
-static void usage(FILE *out)
-{
-	fprintf(out,
-		"usage: twinshore [--admin SOCKET] [--json] [--timeout 30s] COMMAND\n\n"
-		"  --admin SOCKET  of the daemon (default $TWINSHORE_ADMIN, then " ADMIN_DEFAULT
-		")\n"
-		"  --json          one JSON document on stdout, errors too\n"
-		"  --timeout TIME  how long to wait for an answer (default 30s)\n"
-		"  --version, --help\n\nCommands:\n");
-	for (uint32_t i = 0; i < ARRAY_COUNT(commands); i++)
-		usage_of(out, &commands[i]);
-	fprintf(out,
-		"\nExit codes: 0 done, 1 failed, 2 usage, 3 refused because data could be lost,\n"
-		"4 no such object, 5 no answer in time (the outcome may still happen).  See twinshore(1).\n");
-}
 
 /* Are there commands of two words that begin with this one? */
 static bool command_begins(const char *word)
@@ -82,120 +38,115 @@ static bool command_begins(const char *word)
 	return false;
 }
 
-/* The command that argv begins with, one word or two. */
-static const struct command *command_find(int argc, char **argv, int *ret_words)
+static const struct command *command_find(const char *name)
 {
-	char two[128];
-
-	snprintf(two, sizeof(two), "%.60s %.60s", argv[0], argc > 1 ? argv[1] : "");
-	for (uint32_t i = 0; i < ARRAY_COUNT(commands); i++) {
-		bool pair = strchr(commands[i].name, ' ') != NULL;
-
-		if (strcmp(commands[i].name, pair ? two : argv[0]) != 0)
-			continue;
-		*ret_words = pair ? 2 : 1;
-		return &commands[i];
-	}
+	for (uint32_t i = 0; i < ARRAY_COUNT(commands); i++)
+		if (strcmp(commands[i].name, name) == 0)
+			return &commands[i];
 	return NULL;
 }
 
-static int timeout_take(struct ctl *ctl, const char *text)
+/* Remove and return the first argument that is neither an option nor a global option's value. */
+static const char *take_word(int *argc, char **argv)
 {
-	uint64_t ns;
+	for (int i = 1; i < *argc; i++) {
+		const char *word = argv[i];
+		const struct help_row *global = help_option(NULL, word);
 
-	if (duration_parse(text, &ns) < 0 || ns < 1000000u || ns > 86400000000000u)
-		return ctl_usage(ctl, "'%.40s' is not a time: write 500ms, 30s, 2m", text);
-	ctl->timeout_ms = (uint32_t)(ns / 1000000u);
-	ctl->timeout_given = true;
-	return 0;
+		if (word[0] != '-') {
+			memmove(&argv[i], &argv[i + 1], (size_t)(*argc - i) * sizeof(*argv));
+			(*argc)--;
+			return word;
+		}
+		if (global != NULL && global->arguments[0] != '\0')
+			i++;
+	}
+	return "";
 }
 
-/* One of the options of all commands at argv[i]: how many words it takes, 0: it is none, -1: told. */
-static int global_take(struct ctl *ctl, int argc, char **argv, int i)
+static bool has_argument(char **argv, const char *word)
 {
-	static const char *const valued[] = {"--admin", "--timeout"};
-
-	if (strcmp(argv[i], "--json") == 0) {
-		ctl->json = true;
-		return 1;
-	}
-	for (uint32_t k = 0; k < ARRAY_COUNT(valued); k++) {
-		size_t n = strlen(valued[k]);
-		bool glued = strncmp(argv[i], valued[k], n) == 0 && argv[i][n] == '=';
-		const char *value = glued ? argv[i] + n + 1 : i + 1 < argc ? argv[i + 1] : NULL;
-
-		if (!glued && strcmp(argv[i], valued[k]) != 0)
-			continue;
-		if (value == NULL) {
-			ctl_usage(ctl, "option %s needs a value", valued[k]);
-			return -1;
-		}
-		if (k == 0)
-			ctl->admin = value;
-		else if (timeout_take(ctl, value) != 0)
-			return -1;
-		return glued ? 1 : 2;
-	}
-	return 0;
+	for (; *argv != NULL; argv++)
+		if (strcmp(*argv, word) == 0)
+			return true;
+	return false;
 }
 
-/* They may stand anywhere; what is left is moved to the front of argv.  The new argc, or -1 (told). */
-static int globals_take(struct ctl *ctl, int argc, char **argv)
+/* Verbs that other storage tools use. */
+static const char *usual_verb(const char *verb)
 {
-	int left = 0, n;
+	static const char *const verbs[][2] = {
+		{"ls", "list"},	   {"rm", "delete"}, {"remove", "delete"}, {"destroy", "delete"},
+		{"add", "create"}, {"info", "show"}, {"get", "show"},	   {"extend", "resize"}};
 
-	for (int i = 0; i < argc; i++) /* first, so that an error of another option knows it */
-		ctl->json |= strcmp(argv[i], "--json") == 0;
-	for (int i = 0; i < argc; i += n) {
-		n = strcmp(argv[i], "--") == 0 ? 0 : global_take(ctl, argc, argv, i);
-		if (n < 0)
-			return -1;
-		if (n == 0) {
-			argv[left++] = argv[i];
-			n = 1;
-		}
+	for (uint32_t i = 0; i < ARRAY_COUNT(verbs); i++)
+		if (strcmp(verbs[i][0], verb) == 0)
+			return verbs[i][1];
+	return verb;
+}
+
+static int reject_command(const struct ctl *ctl, const char *first, const char *second)
+{
+	char typed[COMMAND_BYTES], hint[COMMAND_BYTES] = "Run 'twinshore --help' to list commands.";
+	struct suggestion s = {.typed = typed};
+	bool family = command_begins(first);
+
+	if (family)
+		snprintf(hint, sizeof(hint), "Run 'twinshore %s --help' to list commands.", first);
+	if (first[0] == '\0' || (family && second[0] == '\0'))
+		return ctl_fail(ctl, CTL_USAGE, "usage", hint, "missing command");
+	snprintf(typed, sizeof(typed), "%.60s%s%.60s", first, family ? " " : "",
+		 usual_verb(second));
+	for (uint32_t i = 0; i < ARRAY_COUNT(commands); i++)
+		suggestion_offer(&s, commands[i].name,
+				 strcspn(commands[i].name, family ? "" : " "));
+	return ctl_fail(ctl, CTL_USAGE, "usage", hint, "unknown command '%.60s%s%.60s'%s", first,
+			family ? " " : "", second, s.hint);
+}
+
+static int dispatch(struct ctl *ctl, int argc, char **argv)
+{
+	const char *first = take_word(&argc, argv), *second = "";
+	bool help = strcmp(first, "help") == 0;
+	char name[COMMAND_BYTES];
+
+	if (help)
+		first = take_word(&argc, argv);
+	if (command_begins(first))
+		second = take_word(&argc, argv);
+	snprintf(name, sizeof(name), "%.60s%s%.60s", first, second[0] != '\0' ? " " : "", second);
+	ctl->command = command_find(name);
+	if (!help && ctl->command != NULL && ctl->command->run != NULL)
+		return ctl->command->run(ctl, argc, argv);
+
+	/* No command runs, so there is no option table to parse the arguments with. */
+	ctl->json = has_argument(argv, "--json");
+	if (help || has_argument(argv, "--help") || has_argument(argv, "-h")) {
+		help_print(ctl->command != NULL ? name : command_begins(first) ? first : "");
+		return CTL_DONE;
 	}
-	return left;
+	if (strcmp(name, "version") == 0 || has_argument(argv, "--version") ||
+	    has_argument(argv, "-V")) {
+		printf("twinshore %s\n", CTL_VERSION);
+		return CTL_DONE;
+	}
+	return ctl->command != NULL ? ctl_later(ctl, name) : reject_command(ctl, first, second);
 }
 
 int main(int argc, char **argv)
 {
-	struct ctl ctl = {.admin = getenv("TWINSHORE_ADMIN"), .timeout_ms = TIMEOUT_DEFAULT_MS};
-	int words = 0, left, rc;
-	char hint[128];
+	struct ctl ctl = {.admin = getenv("TWINSHORE_ADMIN"),
+			  .timeout_ms = TIMEOUT_DEFAULT_MS,
+			  .progress = isatty(STDERR_FILENO) != 0};
+	int rc;
 
 	if (ctl.admin == NULL || ctl.admin[0] == '\0')
 		ctl.admin = ADMIN_DEFAULT;
-	left = globals_take(&ctl, argc - 1, argv + 1);
-	argv++;
-	if (left < 0)
-		return CTL_USAGE;
-	for (int i = 0; i < left; i++) {
-		if (strcmp(argv[i], "--help") == 0 || strcmp(argv[i], "-h") == 0) {
-			if (!usage_some(stdout, i < 2 ? i : 2, argv))
-				usage(stdout);
-			return CTL_DONE;
-		}
-	}
-	if (left > 0 && strcmp(argv[0], "--version") == 0) {
-		printf("twinshore %s\n", CTL_VERSION);
-		return CTL_DONE;
-	}
-	if (left == 0)
-		return ctl_usage(&ctl, "a command is missing");
-	ctl.command = command_find(left, argv, &words);
-	if (ctl.command == NULL && command_begins(argv[0])) {
-		snprintf(hint, sizeof(hint), "see 'twinshore %.60s --help'", argv[0]);
-		return ctl_fail(&ctl, CTL_USAGE, "usage", hint, "no command '%.60s%s%.60s'",
-				argv[0], left > 1 ? " " : "", left > 1 ? argv[1] : "");
-	}
-	if (ctl.command == NULL)
-		return ctl_usage(&ctl, "no command '%.60s%s%.60s'", argv[0], left > 1 ? " " : "",
-				 left > 1 ? argv[1] : "");
-	rc = ctl.command->run == NULL ? ctl_later(&ctl, ctl.command->name)
-				      : ctl.command->run(&ctl, left - words, argv + words);
+	rc = dispatch(&ctl, argc, argv);
+	if (rc == CTL_HELP_SHOWN)
+		rc = CTL_DONE;
 	if ((fflush(stdout) != 0 || ferror(stdout)) && rc == 0) {
-		fputs("twinshore: the answer could not be written in full\n", stderr);
+		fputs("twinshore: cannot write to standard output\n", stderr);
 		rc = CTL_FAILED;
 	}
 	return rc;

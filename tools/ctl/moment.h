@@ -3,12 +3,13 @@
  * tools/ctl/moment.h: a moment of the past as people write it.
  *
  *   LSN         digits only: a position in the group's journal
- *   TIME        RFC 3339 (2026-11-27T15:04:05Z, ...05.250+01:00) or YYYY-MM-DD HH:MM:SS[.frac], in UTC
- *   AGE         -10m or '10m ago': so long before now (ns us ms s m h d)
+ *   TIME        see timestamp.h
+ *   AGE         -10m, '10 minutes ago' or 'now'
  */
 #ifndef TS_CTL_MOMENT_H
 #define TS_CTL_MOMENT_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "engine/base/attr.h"
@@ -20,9 +21,13 @@ struct moment {
 	uint64_t lsn;
 	uint64_t time_ns; /* since 1970, UTC */
 	uint64_t age_ns;
+	bool assumed; /* see struct timestamp */
 };
 
 /* 0; -ERR_INVALID: none of these forms, or no such time. */
 MUST_CHECK int moment_parse(const char *text, struct moment *ret);
+
+/* Why moment_parse() rejected the text. */
+const char *moment_problem(const char *text);
 
 #endif

@@ -16,6 +16,7 @@ struct snapshot {
 
 void show_status_json(FILE *out, const struct snapshot *s);
 void show_status(FILE *out, const struct snapshot *s);
+void show_group(FILE *out, const struct snapshot *s);
 void show_groups_json(FILE *out, const struct snapshot *s);
 void show_volumes_json(FILE *out, const struct snapshot *s);
 void show_volumes(FILE *out, const struct snapshot *s);

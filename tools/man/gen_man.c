@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tools/man/gen_man.c: copies a manual page from stdin to stdout and fills in what comes from tables:
- * lines that are @KEYS_SITE@, @KEYS_WITNESS@, @METRICS@ or @COMMANDS@.
+ * lines that are @KEYS_SITE@, @KEYS_WITNESS@, @METRICS@, @OPTIONS@ or @COMMANDS@.
  */
 #include <stdio.h>
 #include <string.h>
 
 #include "engine/admin/metrics.h"
 #include "engine/node/config.h"
+#include "tools/ctl/help.h"
 
 static void escaped(const char *text)
 {
@@ -15,24 +16,55 @@ static void escaped(const char *text)
 		printf(*text == '-' ? "\\-" : *text == '\\' ? "\\e" : "%c", *text);
 }
 
-static void command(const char *name, const char *synopsis, const char *help, bool later)
+/* "\&" keeps troff from reading a leading dot or quote as a request. */
+static void paragraph(const char *text)
 {
-	printf(".TP\n.B ");
-	escaped(name);
-	putchar(' ');
-	escaped(synopsis);
+	printf("\\&");
+	escaped(text);
 	putchar('\n');
-	escaped(help);
-	printf("%s.\n", later ? " (not available in this version)" : "");
+}
+
+static void item(const struct help_row *row)
+{
+	printf(".TP\n\\fB");
+	escaped(row->name);
+	printf("\\fR ");
+	paragraph(row->arguments);
+	paragraph(row->text);
+}
+
+static void details(const struct help_row *row)
+{
+	for (; help_is_detail(row); row++) {
+		if (row->kind == HELP_OPTION) {
+			item(row);
+			continue;
+		}
+		printf(row->kind == HELP_EXAMPLE ? ".PP\n.EX\ntwinshore " : ".PP\n");
+		paragraph(row->text);
+		if (row->kind == HELP_EXAMPLE)
+			puts(".EE");
+	}
+}
+
+static void options(void)
+{
+	for (const struct help_row *row = help_rows; row->kind == HELP_OPTION; row++)
+		item(row);
 }
 
 static void commands(void)
 {
-#define COMMAND(name, synopsis, help, run) command(name, synopsis, help, false);
-#define LATER(name, synopsis, help) command(name, synopsis, help, true);
-#include "tools/ctl/commands.tbl"
-#undef COMMAND
-#undef LATER
+	for (const struct help_row *row = help_rows; row->kind != HELP_END; row++) {
+		if (row->kind == HELP_SECTION) {
+			printf(".SS %s\n", row->text);
+		} else if (!help_is_detail(row)) {
+			item(row);
+			puts(".RS");
+			details(row + 1);
+			puts(".RE");
+		}
+	}
 }
 
 static void metrics(void)
@@ -57,6 +89,8 @@ int main(void)
 			config_print_man(CONFIG_WITNESS, stdout);
 		else if (strcmp(line, "@METRICS@\n") == 0)
 			metrics();
+		else if (strcmp(line, "@OPTIONS@\n") == 0)
+			options();
 		else if (strcmp(line, "@COMMANDS@\n") == 0)
 			commands();
 		else

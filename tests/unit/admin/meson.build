@@ -3,6 +3,7 @@ admin_test_sources = {
   'frame': [],
   'http': [],
   'moment': [],
+  'timestamp': [],
   'outlook': ['fake_rooms.c'],
   'show': ['fake_rooms.c'],
   'server': ['fake_archive.c', 'fake_rooms.c', '../nbd/raw_client.c'],

@@ -207,7 +207,7 @@ START_TEST(json_strings_are_escaped_and_ascii)
 	fclose(out);
 	ck_assert_str_eq(
 		text,
-		"{\"a\\\"b\": \"q\\\" b\\\\ n\\n t\\t \\u0001 \\u007f \\u00e9 \\ud83d\\ude00 ? ?? ??? ??\", "
+		"{\"a\\\"b\": \"q\\\" b\\\\ n\\n t\\t \\u0001 \x7f \\u00E9 \\uD83D\\uDE00 ? ?? ??? ??\", "
 		"\"l\": [null, true, 18446744073709551615, null], \"t\": \"2023-11-14T22:13:20.123Z\"}\n");
 	free(text);
 }

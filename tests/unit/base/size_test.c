@@ -47,14 +47,14 @@ START_TEST(size_parse_refuses_other_text_and_leaves_the_result)
 		    {"K", -ERR_INVALID},
 		    {"-1", -ERR_INVALID},
 		    {"+1", -ERR_INVALID},
-		    {" 1", -ERR_INVALID},
-		    {"1 ", -ERR_INVALID},
-		    {"1  K", -ERR_INVALID},
-		    {"1k", -ERR_INVALID},
-		    {"1KB", -ERR_INVALID},
-		    {"1.5G", -ERR_INVALID},
+		    {"1 000", -ERR_INVALID},
+		    {"1,5G", -ERR_INVALID},
+		    {"1.5", -ERR_INVALID},
+		    {"1.2.3G", -ERR_INVALID},
+		    {"1G512", -ERR_INVALID},
+		    {"1Q", -ERR_INVALID},
 		    {"1GiBs", -ERR_INVALID},
-		    {"0x10", -ERR_INVALID},
+		    {"0x", -ERR_INVALID},
 		    {"18446744073709551616", -ERR_TOO_BIG},
 		    {"16384PiB", -ERR_TOO_BIG},
 		    {"99999999999999999999999", -ERR_TOO_BIG}};
@@ -79,7 +79,7 @@ START_TEST(duration_parse_reads_every_unit)
 	ck_assert(duration_parse("1h", &ns) == 0 && ns == 3600000000000ull);
 	ck_assert(duration_parse("30d", &ns) == 0 && ns == 30 * 86400000000000ull);
 	ck_assert_int_eq(duration_parse("30", &ns), -ERR_INVALID);
-	ck_assert_int_eq(duration_parse("1w", &ns), -ERR_INVALID);
+	ck_assert_int_eq(duration_parse("1M", &ns), -ERR_INVALID);
 	ck_assert_int_eq(duration_parse("999999999d", &ns), -ERR_TOO_BIG);
 }
 END_TEST

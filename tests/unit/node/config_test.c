@@ -145,6 +145,38 @@ START_TEST(config_reads_every_key)
 }
 END_TEST
 
+START_TEST(config_spellings_of_other_tools_mean_the_same)
+{
+	static const char *const pairs[][2] = {
+		{"\xef\xbb\xbf" ALONE, ALONE},
+		{"---\n" ALONE "metrics:\nlog: null\n...\n", ALONE},
+		{ALONE "insecure: Yes\nnbd: {tls: false}\n", ALONE "insecure: true\n"},
+		{ALONE "memory: 1.5Gi\njournal: 30 %\n", ALONE "memory: 1536MiB\njournal: 30%\n"},
+		{ALONE "scrub: {bandwidth: 200MB/s}\n", ALONE "scrub: {bandwidth: 200000000}\n"},
+		{ALONE "timers: {lease: &t 2, election: *t}\n",
+		 ALONE "timers: {lease: 2s, election: 2s}\n"},
+		{ALONE "x-a: &a {level: debug, format: json}\nx-b: &b {format: text}\n"
+		       "log: {<<: [*a, *b], level: WARNING}\n",
+		 ALONE "log: {level: warn, format: json}\n"},
+		{ALONE "nbd: {listen: [/n, 'unix:///m', '::1', 'tcp://h:1', ':2']}\n", ALONE
+		 "nbd: {listen: ['unix:/n', 'unix:/m', '[::1]:10809', 'h:1', '0.0.0.0:2']}\n"},
+		{ALONE "sites:\n  - {name: east, address: 127.0.0.1}\n" SOUTH,
+		 ALONE "sites:\n  - {name: east, address: '127.0.0.1:7780'}\n" SOUTH},
+		{ALONE SITES "quorum: {etcd: {endpoints: 'https://e/'}}\n",
+		 ALONE SITES "quorum: {etcd: {endpoints: 'https://e:2379'}}\n"},
+	};
+
+	for (size_t i = 0; i < ARRAY_COUNT(pairs); i++) {
+		struct config typed, plain;
+		struct config_error e;
+
+		ck_assert_msg(parse(pairs[i][0], CONFIG_SITE, &typed, &e) == 0, "%s", e.text);
+		ck_assert_msg(parse(pairs[i][1], CONFIG_SITE, &plain, &e) == 0, "%s", e.text);
+		ck_assert_msg(memcmp(&typed, &plain, sizeof(plain)) == 0, "%s", pairs[i][0]);
+	}
+}
+END_TEST
+
 START_TEST(config_printed_reads_back_the_same)
 {
 	static const char witness[] = "name: witness\nstate: /w\n" MEMBERS;
@@ -312,7 +344,7 @@ static const struct {
 	{CONFIG_SITE, "hello\n", "f.yaml:1: this is not a list of 'key: value' lines"},
 	{CONFIG_SITE, "- a\n", "f.yaml:1: this is not a list of 'key: value' lines"},
 	{CONFIG_SITE, "log: {level: info\n",
-	 "f.yaml:2: not YAML: did not find expected ',' or '}' while "
+	 "f.yaml:2: invalid YAML: did not find expected ',' or '}' while "
 	 "parsing a flow mapping"},
 	{CONFIG_SITE, ALONE "sties: 1\n", "f.yaml:3: sties: unknown key; did you mean 'sites'?"},
 	{CONFIG_SITE, ALONE "log: {leval: info}\n",
@@ -335,8 +367,12 @@ static const struct {
 	 "f.yaml:3: sites: must be a list: [a, b] or lines that begin with '- '"},
 	{CONFIG_SITE, ALONE "sites: [a]\n",
 	 "f.yaml:3: sites: must be a group of keys: {key: value} or indented 'key: value' lines"},
-	{CONFIG_SITE, "site: &x east\nstore: *x\n",
-	 "f.yaml:2: store: YAML aliases are not used here; write it out"},
+	{CONFIG_SITE, ALONE "log: &x {<<: *x}\n",
+	 "f.yaml:3: log: '<<' merges too many mappings, or refers to itself"},
+	{CONFIG_SITE, ALONE "log: {<<: 1}\n",
+	 "f.yaml:3: log: '<<' must refer to a mapping or a list of mappings"},
+	{CONFIG_SITE, ALONE "log:\n\tlevel: info\n",
+	 "f.yaml:4: invalid YAML: indent with spaces, not tabs"},
 	{CONFIG_SITE, "site: \"ea\\0st\"\n", "f.yaml:1: site: holds a NUL character"},
 	{CONFIG_SITE,
 	 ALONE "nbd: {listen: ['[::1]:1','[::1]:2','[::1]:3','[::1]:4','[::1]:5','[::1]:6',"
@@ -347,15 +383,15 @@ static const struct {
 	 "f.yaml:1: site: 'East' is not a name; use 1 to 32 of a-z, 0-9 and '-'"},
 	{CONFIG_SITE, "store: store\n",
 	 "f.yaml:1: store: 'store' is not a full path; begin it with '/'"},
-	{CONFIG_SITE, ALONE "nbd: {listen: ['here']}\n",
-	 "f.yaml:3: nbd.listen: 'here' is not an address; write HOST:PORT, tcp:HOST:PORT or unix:/path"},
+	{CONFIG_SITE, ALONE "nbd: {listen: [10.0.0.300]}\n",
+	 "f.yaml:3: nbd.listen: invalid address '10.0.0.300': expected HOST, HOST:PORT or unix:/PATH"},
 	{CONFIG_SITE, ALONE "io: aio\n", "f.yaml:3: io: 'aio' is none of: auto, io_uring, libaio"},
 	{CONFIG_SITE, ALONE "nbd: {tls: required}\n",
 	 "f.yaml:3: nbd.tls: needs a certificate: write the section tls ('twinshore pki' makes its files)"},
-	{CONFIG_SITE, ALONE "insecure: yes\n",
-	 "f.yaml:3: insecure: 'yes' is neither true nor false"},
+	{CONFIG_SITE, ALONE "insecure: maybe\n",
+	 "f.yaml:3: insecure: 'maybe' is neither true nor false"},
 	{CONFIG_SITE, ALONE "memory: lots\n",
-	 "f.yaml:3: memory: 'lots' is not a size; write one like 512MiB"},
+	 "f.yaml:3: memory: invalid value 'lots': expected a size such as 512MiB"},
 	{CONFIG_SITE, ALONE "memory: 1MiB\n",
 	 "f.yaml:3: memory: 1MiB is out of range; use 64MiB to 1TiB"},
 	{CONFIG_SITE, ALONE "journal: 90%\n",
@@ -367,7 +403,7 @@ static const struct {
 	{CONFIG_SITE, ALONE "threads: some\n",
 	 "f.yaml:3: threads: 'some' is neither auto nor a number from 1 to 256"},
 	{CONFIG_SITE, ALONE "timers: {lease: 800}\n",
-	 "f.yaml:3: timers.lease: '800' is not a time; write one like 800ms"},
+	 "f.yaml:3: timers.lease: '800' could mean seconds or milliseconds; add s or ms"},
 	{CONFIG_SITE, ALONE "timers: {lease: 2h}\n",
 	 "f.yaml:3: timers.lease: 2h is out of range; use 100ms to 1m in whole ms"},
 	{CONFIG_SITE, ALONE "timers: {lease: 1500us}\n",
@@ -589,6 +625,7 @@ int main(void)
 
 	tcase_add_test(tc, config_of_a_site_alone_needs_a_name_and_a_store);
 	tcase_add_test(tc, config_reads_every_key);
+	tcase_add_test(tc, config_spellings_of_other_tools_mean_the_same);
 	tcase_add_test(tc, config_journal_takes_three_quarters_of_a_store_at_most);
 	tcase_add_test(tc, config_printed_reads_back_the_same);
 	tcase_add_test(tc, config_presets_have_their_numbers);

@@ -1,0 +1,133 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The --help text.
+ *
+ * commands.tbl is expanded into a flat array in which a command is followed by its paragraphs,
+ * options and examples.  Texts are stored unwrapped, so that the man page can use them too, and are
+ * wrapped to 80 columns here.
+ */
+#include "tools/ctl/help.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define COLUMNS 79
+#define SUMMARY_COLUMN 20
+#define OPTION_COLUMN 26
+
+const struct help_row help_rows[] = {
+#define SECTION(title) {HELP_SECTION, "", "", title},
+#define COMMAND(name, synopsis, help, run) {HELP_COMMAND, name, synopsis, help},
+#define LATER(name, synopsis, help) {HELP_LATER, name, synopsis, help},
+#define DETAILS(text) {HELP_DETAILS, "", "", text},
+#define OPTION(name, value, text) {HELP_OPTION, name, value, text},
+#define EXAMPLE(text) {HELP_EXAMPLE, "", "", text},
+#include "tools/ctl/commands.tbl"
+	{HELP_END, "", "", ""},
+};
+
+const struct help_row *help_command(const char *name)
+{
+	for (const struct help_row *row = help_rows; row->kind != HELP_END; row++)
+		if ((row->kind == HELP_COMMAND || row->kind == HELP_LATER) &&
+		    strcmp(row->name, name) == 0)
+			return row;
+	return NULL;
+}
+
+static const struct help_row *option_in(const struct help_row *row, const char *name)
+{
+	for (; help_is_detail(row); row++)
+		if (row->kind == HELP_OPTION && strcmp(row->name, name) == 0)
+			return row;
+	return NULL;
+}
+
+const struct help_row *help_option(const struct help_row *command, const char *name)
+{
+	const struct help_row *row = command != NULL ? option_in(command + 1, name) : NULL;
+
+	return row != NULL ? row : option_in(help_rows, name);
+}
+
+/* Continue a line at `column`.  Further lines start at `indent`. */
+static void print_wrapped(const char *text, int column, int indent)
+{
+	for (bool first = true; *text != '\0'; first = false) {
+		int n = (int)strcspn(text, " ");
+
+		if (!first && column + 1 + n > COLUMNS)
+			column = printf("\n%*s", indent, "") - 1;
+		else if (!first)
+			column += printf(" ");
+		column += printf("%.*s", n, text);
+		text += (size_t)n + strspn(text + n, " ");
+	}
+	putchar('\n');
+}
+
+static void print_item(const char *name, const char *value, const char *text, int indent)
+{
+	int column = printf("  %s%s%s", name, value[0] != '\0' ? " " : "", value);
+
+	if (column + 2 > indent) {
+		putchar('\n');
+		column = 0;
+	}
+	printf("%*s", indent - column, "");
+	print_wrapped(text, indent, indent);
+}
+
+static void print_details(const struct help_row *row)
+{
+	for (enum help_kind last = HELP_END; help_is_detail(row); last = row->kind, row++) {
+		if (row->kind != last && row->kind != HELP_DETAILS)
+			printf("\n%s:\n", row->kind == HELP_OPTION ? "Options" : "Example");
+		if (row->kind == HELP_OPTION) {
+			print_item(row->name, row->arguments, row->text, OPTION_COLUMN);
+		} else if (row->kind == HELP_EXAMPLE) {
+			printf("  twinshore %s\n", row->text);
+		} else {
+			putchar('\n');
+			print_wrapped(row->text, 0, 0);
+		}
+	}
+}
+
+static void print_command(const struct help_row *c)
+{
+	int column = printf("Usage: twinshore %s%s", c->name, c->arguments[0] != '\0' ? " " : "");
+
+	print_wrapped(c->arguments, column, column);
+	printf("\n%s.\n", c->text);
+	if (c->kind == HELP_LATER)
+		puts("This command is not available in this version.");
+	print_details(c + 1);
+	puts("\nRun 'twinshore --help' for the global options and exit codes.");
+}
+
+void help_print(const char *topic)
+{
+	const struct help_row *row = help_command(topic);
+	size_t n = strlen(topic);
+
+	if (row != NULL) {
+		print_command(row);
+		return;
+	}
+	puts("Usage: twinshore [OPTIONS] COMMAND [ARGUMENTS]\n");
+	puts(n == 0 ? "Manage replicated block storage at a Twinshore site." : "Commands:");
+	for (row = help_rows; row->kind != HELP_END; row++) {
+		if (row->kind == HELP_SECTION && n == 0)
+			printf("\n%s:\n", row->text);
+		if ((row->kind == HELP_COMMAND || row->kind == HELP_LATER) &&
+		    strncmp(row->name, topic, n) == 0)
+			print_item(row->name, "", row->text, SUMMARY_COLUMN);
+	}
+	if (n == 0) {
+		print_details(help_rows);
+		puts("\nExit codes: 0 success, 1 failure, 2 invalid usage, 3 refused because data could\n"
+		     "be lost, 4 not found, 5 timed out (the operation may still complete).");
+	}
+	puts("\nRun 'twinshore COMMAND --help' for details, or see twinshore(1).");
+}
