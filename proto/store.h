@@ -332,7 +332,8 @@ _Static_assert(sizeof(struct disk_volumes) == PAGE_BYTES, "volume page");
 #define DISK_SNAPSHOT_ANCHOR 4u	 /* unlisted and kept: the journal from its LSN on leads from it */
 #define DISK_SNAPSHOT_PAST 8u	 /* not pinned: to be made of an anchor and the journal behind it */
 #define DISK_SNAPSHOT_MISSING 16u /* listed and not pinned: its content is not here, nor will be */
-#define DISK_SNAPSHOT_STATES 31u
+#define DISK_SNAPSHOT_DAMAGED 32u /* listed and pinned, and a page of its maps is unreadable */
+#define DISK_SNAPSHOT_STATES 63u
 enum disk_snapshot_kind { DISK_SNAPSHOT = 1, DISK_CLONE_BASE = 2 };
 struct disk_snapshot {
 	uint32_t group; /* index in the group table */

@@ -360,6 +360,9 @@ static void verify(struct session *s, const Adm__Verify *m, uint32_t timeout_ms)
 
 	if (!name_ok(s, "group", m->group))
 		return;
+	if (m->snapshot[0] != '\0' && !name_ok(s, "snapshot", m->snapshot))
+		return;
+	fill(r->snapshot.name, sizeof(r->snapshot.name), m->snapshot);
 	fill(r->group.name, sizeof(r->group.name), m->group);
 	change_submit(s);
 }
@@ -440,6 +443,8 @@ static void answer_verified(struct session *s)
 		sites[i].name = v->sites[i].name;
 		sites[i].state = v->sites[i].state;
 		sites[i].digest = digests[i];
+		sites[i].snapshot = v->sites[i].snapshot;
+		sites[i].lsn = v->sites[i].lsn.v;
 		site_list[i] = &sites[i];
 	}
 	for (uint32_t i = 0; i < v->range_count; i++) {
@@ -458,6 +463,7 @@ static void answer_verified(struct session *s)
 	reply.n_ranges = v->range_count;
 	reply.ranges = range_list;
 	reply.more = v->more;
+	reply.current = v->current;
 	response.id = s->id;
 	response.body_case = ADM__RESPONSE__BODY_VERIFY;
 	response.verify = &reply;
@@ -640,8 +646,8 @@ static void status_start(struct session *s, const Adm__StatusRequest *m)
 static void events_start(struct session *s, const Adm__EventsRequest *m)
 {
 	struct event e;
-	bool is_known = m->since != 0 &&
-			conductor_event_after(s->server->o.conductor, m->since - 1, &e);
+	bool is_known =
+		m->since != 0 && conductor_event_after(s->server->o.conductor, m->since - 1, &e);
 
 	s->since = is_known ? m->since : 0;
 	s->repeat = m->follow;

@@ -52,6 +52,10 @@ static double seconds(uint64_t ms)
 
 char *outlook_next(struct arena *a, const struct outlook *o)
 {
+	if (o->g->outlook.journal_corrupt)
+		return arena_text(
+			a,
+			"this site is resynced automatically once a site with a good copy is primary");
 	switch (o->g->state) {
 	case GROUP_STARTING:
 		if (o->g->orphan)
@@ -204,6 +208,11 @@ char *outlook_advice(struct arena *a, const struct outlook *o)
 {
 	const struct group_status *g = o->g;
 
+	if (g->outlook.journal_corrupt)
+		return arena_format(
+			a,
+			"start or promote a site that has a good copy; if there is none, 'twinshore failover %s --to %s --accept-loss unknown' continues from the last readable write",
+			g->name, o->self);
 	switch (g->state) {
 	case GROUP_STARTING:
 		if (g->orphan)

@@ -115,6 +115,8 @@ static bool rules_wants_claim(struct rules *r, const struct rules_facts *f, stru
 		return false;
 	if (r->proposed && r->proposed_kind == VG_CLAIM && r->proposed_cfg == v->cfg)
 		return true; /* R8: it may be committed already */
+	if (f->damaged && !f->damage_accepted)
+		return false;
 	if (vg_is_replaced(v, r->o.self, &r->o.disk) || (!f->has_replica && v->epoch > 1))
 		return false; /* J15 */
 	if (v->primary == r->o.self && (rules_is_reclaim(r, f) || v->epoch == 1))
@@ -291,9 +293,10 @@ static void rules_step_claimant(struct rules *r, const struct rules_facts *f,
 		return;
 	}
 	if (!outstanding)
-		r->raised_epoch = other_in_isr && f->forgetful && f->tail != RULES_TAIL_DONE
-					  ? v->epoch + 1
-					  : 0;
+		r->raised_epoch =
+			f->damaged || (other_in_isr && f->forgetful && f->tail != RULES_TAIL_DONE)
+				? v->epoch + 1
+				: 0;
 	rules_propose(r, f, e, VG_CLAIM, r->o.self);
 	if (e->propose && e->cmd.kind == VG_CLAIM)
 		e->cmd.raise_generation = r->raised_epoch == v->epoch + 1;

@@ -76,8 +76,10 @@ struct rules_facts {
 	uint64_t opened_epoch; /* newest epoch of its history, if this site opened it; else 0 */
 	uint64_t newest_epoch; /* the same, whoever opened it */
 	bool store_failed;
-	bool local_io;	/* appends, cuts, imports or reads of a past role are in flight */
-	bool peer_up;	/* pair session with vg_pair_peer */
+	bool damaged;	      /* acknowledged writes are unreadable here: no CLAIM ... */
+	bool damage_accepted; /* ... unless an operator gives them up */
+	bool local_io;	      /* appends, cuts, imports or reads of a past role are in flight */
+	bool peer_up;	      /* pair session with vg_pair_peer */
 	bool peer_gone; /* it said that it stops or that its store failed, in its last session */
 	struct mono_ns peer_heard; /* last frame of it, or when it was lost */
 	uint64_t peer_incarnation;

@@ -114,7 +114,7 @@ static bool intake_knows_target(const struct repl_follower *f, const struct reco
 	return st.commit.v >= lsn_min(f->told, rec->view.begin).v;
 }
 
-/* W7.  A staging replica commits no RESTORE: the copy begins anew behind it. */
+/* W7.  Also while staging: the copy may be switched in, and acknowledged, before the record commits. */
 static int intake_base(struct repl_follower *f, const struct record *rec)
 {
 	const struct record_view *v = &rec->view;
@@ -124,7 +124,7 @@ static int intake_base(struct repl_follower *f, const struct record *rec)
 
 	if (v->type == RECORD_CLONE) {
 		rc = record_clone_decode(record_body(rec->head->data, v), v->body_bytes, &base);
-	} else if (v->type == RECORD_RESTORE && f->phase == FOLLOWER_READY) {
+	} else if (v->type == RECORD_RESTORE) {
 		if (!intake_knows_target(f, rec))
 			return -ERR_AGAIN;
 		rc = record_restore_decode(record_body(rec->head->data, v), v->body_bytes, &back);

@@ -182,6 +182,7 @@ int repl_peer_status(const struct repl *r, uint32_t site, struct repl_peer_statu
 		.up = p->state == PEER_UP,
 		.session = p->session,
 		.last_heard = p->last_heard,
+		.features = p->features,
 		.store = p->store,
 		.incarnation = p->incarnation,
 	};
@@ -249,9 +250,9 @@ void repl_hello(const struct repl *r, enum frame_conn conn, uint64_t session,
 		.store = r->opts.store,
 		.incarnation = r->opts.incarnation,
 		.session = session,
-		.features = REPL_FEATURE_OPTIONS | REPL_FEATURE_EARLIER | REPL_FEATURE_VIEWS |
-			    REPL_FEATURE_ROOM | REPL_FEATURE_TAKEN | REPL_FEATURE_COMPARE |
-			    REPL_FEATURE_SHIP | REPL_FEATURE_VERIFY |
+		.features = REPL_FEATURE_OPTIONS | REPL_FEATURE_TOMBSTONES | REPL_FEATURE_EARLIER |
+			    REPL_FEATURE_VIEWS | REPL_FEATURE_ROOM | REPL_FEATURE_TAKEN |
+			    REPL_FEATURE_COMPARE | REPL_FEATURE_SHIP | REPL_FEATURE_VERIFY |
 			    (r->opts.local != NULL ? REPL_FEATURE_REPAIR : 0),
 	};
 	ret->features &= ~r->opts.features_off;

@@ -65,7 +65,8 @@ struct repl_peer_status {
 	struct mono_ns last_heard; /* any valid frame */
 	struct uuid store;	   /* as told in the last handshake */
 	uint64_t incarnation;
-	char error[128]; /* why it is not up, in words; "" when up */
+	uint64_t features; /* REPL_FEATURE_* of the last handshake */
+	char error[128];   /* why it is not up, in words; "" when up */
 };
 /* -ERR_NOT_FOUND */
 MUST_CHECK int repl_peer_status(const struct repl *r, uint32_t site, struct repl_peer_status *ret);
@@ -85,10 +86,11 @@ enum link_kind {
 	LINK_VERIFY_ASK =
 		12, /* about the content of a snapshot; opaque here (engine/volume/verify.h) */
 	LINK_VERIFY_TOLD = 13,
-	LINK_ROOM,	      /* follower -> primary: has its store room for the group? */
-	LINK_ROOM_NEEDED,     /* the answer: what the group takes at the primary */
-	LINK_SNAPS_ASK = 20,  /* follower -> primary: which snapshots are there? */
-	LINK_SNAPS_TOLD = 21, /* both opaque here (engine/volume/earlier.h) */
+	LINK_ROOM,		 /* follower -> primary: has its store room for the group? */
+	LINK_ROOM_NEEDED,	 /* the answer: what the group takes at the primary */
+	LINK_SNAPS_ASK = 20,	 /* follower -> primary: which snapshots are there? */
+	LINK_SNAPS_TOLD = 21,	 /* both opaque here (engine/volume/earlier.h) */
+	LINK_SNAPS_DELETED = 24, /* these snapshots of the receiver's list were deleted */
 };
 
 #define LINK_VIEW_BYTES_MAX 512u

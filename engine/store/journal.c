@@ -405,6 +405,11 @@ bool journal_has_hole(const struct journal *j)
 	return j->hole;
 }
 
+void journal_close_hole(struct journal *j)
+{
+	j->hole = false;
+}
+
 bool journal_is_busy(const struct journal *j)
 {
 	if (j->write_count > 0 || journal_chunks_busy(j) || j->footers[0].state == FOOTER_WRITING ||

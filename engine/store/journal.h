@@ -92,6 +92,8 @@ struct lsn journal_trim(const struct journal *j);
 uint64_t journal_used_bytes(const struct journal *j);
 bool journal_is_busy(const struct journal *j); /* a write is in flight or waits */
 bool journal_has_hole(const struct journal *j);
+/* Take appends again.  The header of the next segment cuts off what lay beyond the hole. */
+void journal_close_hole(struct journal *j);
 void journal_store_failed(struct journal *j);
 /* How many looks in a row nothing in flight has ended (stall.h). */
 uint32_t journal_stalled(struct journal *j);

@@ -24,6 +24,7 @@ journal_sources = files(
   'replica_moment.c',
   'replica_root.c',
   'replica_snap.c',
+  'snapshot_catalog.c',
 )
 space_sources = files(
   'beside.c',

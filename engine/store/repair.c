@@ -220,8 +220,10 @@ void repair_page_lost(struct store *s, const struct map *m, uint64_t address, ui
 {
 	struct repair_request q = {.block = block, .crc = (uint32_t)(address / PAGE_BYTES)};
 
-	if (map_owner(s, m, &q))
-		failed_tell(s->rewrites, &q, REPAIR_PAGE, -ERR_CORRUPT);
+	if (!map_owner(s, m, &q))
+		return;
+	snapshot_set_damaged(replica_find(s, &q.group), &q.snapshot, true);
+	failed_tell(s->rewrites, &q, REPAIR_PAGE, -ERR_CORRUPT);
 }
 
 void repair_journal_bad(struct store *s, const struct uuid *group, struct lsn lsn)

@@ -8,7 +8,7 @@
  *              BR2 It is in no table and no list until it is pinned: a crash before that leaves nothing of
  *                  it, and it is made again.  done fires when the checkpoint that has it is durable.
  *              BR3 No record of the shared history speaks of it: names of records do not collide with it
- *                  (replica_snap.c name_is_taken), and only replica_branch_delete ends it.
+ *                  (replica_snap.c name_holder), and only replica_branch_delete ends it.
  *              BR4 Snapshots that records at or beyond the common LSN made are of this site only from then on,
  *                  too: the other history does not know them and could not delete them.
  * States.      COMMIT -> FOLD -> (COMMIT while the index was full) -> PIN -> done.
@@ -105,6 +105,7 @@ static struct mark *branch_mark(struct replica *r, struct replica_branch *b)
 /* BR4 */
 static void branch_adopt(struct replica *r, struct lsn common)
 {
+	tombstones_cut(r, common);
 	LIST_FOR_EACH(link, &r->snaps.list) {
 		struct snapshot *snap = container_of(link, struct snapshot, link);
 

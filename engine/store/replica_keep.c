@@ -22,13 +22,20 @@
 int replica_stage_keep(struct replica *staging, const struct replica_stage_snapshot *s)
 {
 	const struct replica *now = replica_find(staging->s, &staging->group);
+	const struct snapshot *old = now != NULL ? replica_snap_find(now, &s->uuid) : NULL;
 	struct snapshot_info info;
 	int rc = 0;
 
 	assert(staging->staging && s->name[0] != '\0');
-	if (now != NULL && replica_snap_find(now, &s->uuid) != NULL)
+	if (old != NULL && old->listed && (old->damaged || old->missing) &&
+	    uuid_equal(&staging->stage_aside, &s->uuid)) {
+		staging->stage_kept = *s; /* shelve.c replaces the unusable one */
+		return 0;
+	}
+	if (old != NULL)
 		return -ERR_EXISTS;
-	if (now != NULL && replica_snapshot_by_name(now, s->name, &info) == 0)
+	if (now != NULL && replica_snapshot_by_name(now, s->name, &info) == 0 &&
+	    (info.flags & RECORD_SNAP_BRANCH) == 0)
 		return -ERR_EXISTS;
 	if ((now != NULL && now->snaps.listed >= SNAPSHOTS_MAX) ||
 	    store_roots(staging->s) + staging->volume_count > STORE_ROOTS_MAX)

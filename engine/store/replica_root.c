@@ -20,6 +20,7 @@
 #include "engine/port/clock.h"
 #include "engine/port/env.h"
 #include "engine/store/replica_state.h"
+#include "engine/store/store_state.h"
 
 static void recover_step(struct op *op);
 
@@ -145,10 +146,36 @@ static void recover_step(struct op *op)
 	completion_fire(done, rc);
 }
 
+/* The tables may list snapshots whose records lie beyond the damage; these can never be pinned. */
+static void snapshots_beyond_hole_drop(struct replica *r)
+{
+	LIST_FOR_EACH_SAFE(link, &r->snaps.list) {
+		struct snapshot *snap = container_of(link, struct snapshot, link);
+
+		if (snap->listed && !snap->pinned && !snap->marked &&
+		    snap->lsn.v >= journal_tail(r->journal).v)
+			snapshot_unlist(snap);
+	}
+}
+
+void replica_discard_damage(struct replica *r)
+{
+	struct replica_entry *e = store_entry(r->s, r);
+
+	assert(journal_has_hole(r->journal) && r->commit.v == journal_tail(r->journal).v);
+	journal_close_hole(r->journal);
+	tombstones_cut(r, r->commit);
+	r->snaps.applied = lsn_min(r->snaps.applied, r->commit);
+	e->commit_durable = lsn_min(e->commit_durable, r->commit);
+	r->history.bad = r->commit; /* the tables may hold effects of discarded records */
+}
+
 int replica_recovered(struct replica *r)
 {
 	int rc = recover_commit(r);
 
+	if (rc == 0 && journal_has_hole(r->journal))
+		snapshots_beyond_hole_drop(r);
 	if (rc == 0)
 		replica_snaps_recovered(r);
 	return rc;
@@ -179,6 +206,13 @@ int replica_to_root(struct replica *r, struct lsn fold, struct replica_root *ret
 	ret_root->last_forced_epoch = r->last_forced_epoch;
 	ret_root->history = r->history.want;
 	journal_root_at(r->journal, replica_journal_keep(r, fold), &ret_root->journal); /* G1 */
+	if (journal_has_hole(r->journal)) {
+		/* Keep the evidence, so that the next recovery finds the same damage. */
+		ret_root->durable_known = lsn_max(
+			r->recovery.known, (struct lsn){journal_tail(r->journal).v + BLOCK_BYTES});
+		ret_root->commit = lsn_max(ret_root->commit, r->snaps.applied);
+		journal_root_at(r->journal, (struct lsn){0}, &ret_root->journal);
+	}
 	r->history.begin = lsn_max(ret_root->journal.trim, r->history.bad);
 	memcpy(ret_root->epochs, r->epochs, r->epoch_count * sizeof(r->epochs[0]));
 	ret_root->epoch_count = r->epoch_count;

@@ -78,6 +78,9 @@ void replica_snaps_free(struct replica *r)
 {
 	struct list_link *link;
 
+	free(r->snaps.tombstones);
+	r->snaps.tombstones = NULL;
+	r->snaps.tombstone_count = 0;
 	while ((link = list_pop_front(&r->snaps.marks)) != NULL) {
 		struct mark *m = container_of(link, struct mark, link);
 
@@ -105,7 +108,7 @@ struct snapshot *replica_snap_find(const struct replica *r, const struct uuid *u
 	return NULL;
 }
 
-static bool name_is_taken(const struct replica *r, const char *name)
+static const struct snapshot *name_holder(const struct replica *r, const char *name)
 {
 	LIST_FOR_EACH(link, &r->snaps.list) {
 		const struct snapshot *snap = container_of(link, struct snapshot, link);
@@ -113,9 +116,18 @@ static bool name_is_taken(const struct replica *r, const char *name)
 		/* What only this site has does not stand in the way of a record: every site decides alike. */
 		if (snap->listed && (snap->flags & RECORD_SNAP_BRANCH) == 0 &&
 		    strcmp(snap->name, name) == 0)
-			return true;
+			return snap;
 	}
-	return false;
+	return NULL;
+}
+
+/* The primary found the name free, so its holder here is a snapshot that the primary did not list. */
+static void name_take(struct replica *r, const char *name)
+{
+	const struct snapshot *holder = name_holder(r, name);
+
+	if (holder != NULL)
+		replica_snapshot_yield_name(r, &holder->uuid);
 }
 
 uint32_t store_roots(struct store *s)
@@ -157,6 +169,7 @@ void snapshot_link(struct replica *r, struct snapshot *snap)
 	while ((link = list_pop_front(&later)) != NULL)
 		list_push_back(&r->snaps.list, link);
 	snap->r = r;
+	snap->serial = ++r->snaps.serial;
 	count(snap, true);
 }
 
@@ -357,8 +370,8 @@ static const char *snap_refused(struct replica *r, const struct record_snap *s, 
 		return "the base is still being copied";
 	if (s->at.v > begin.v)
 		return "it is of a moment behind its record";
-	if (replica_snap_find(r, &s->uuid) != NULL || name_is_taken(r, s->name))
-		return "name or UUID are taken";
+	if (replica_snap_find(r, &s->uuid) != NULL)
+		return "its UUID is in use";
 	if (r->snaps.listed >= SNAPSHOTS_MAX)
 		return "there are too many";
 	return store_roots(r->s) + r->volume_count > STORE_ROOTS_MAX
@@ -397,6 +410,7 @@ static int apply_create(struct replica *r, const struct journal_uncommitted *u,
 		free(m);
 		return -ERR_NOMEM;
 	}
+	name_take(r, s->name);
 	snap->flags = s->flags;
 	if (past) {
 		snap->volume_count = 0;
@@ -420,18 +434,14 @@ static int apply_create(struct replica *r, const struct journal_uncommitted *u,
 static int apply_snap(struct replica *r, const struct journal_uncommitted *u)
 {
 	struct record_snap s;
-	struct snapshot *snap;
 
 	if (record_snap_decode(record_body(u->header, &u->view), u->view.body_bytes, &s) < 0)
 		return 0; /* the decoder of the record had accepted it: cannot be */
 	if (s.op == RECORD_SNAP_CREATE)
 		return apply_create(r, u, &s);
-	if (uuid_equal(&r->snaps.awaited, &s.uuid))
-		memset(&r->snaps.awaited, 0, sizeof(r->snaps.awaited)); /* shelve.c SV2 */
-	snap = is_applied(r, u) ? NULL : replica_snap_find(r, &s.uuid);
-	if (snap == NULL || !snap->listed)
-		return 0;
-	snapshot_unlist(snap);
+	if (!is_applied(r, u))
+		replica_tombstone_apply(
+			r, &(struct tombstone){s.uuid, u->view.end}); /* shelve.c SV2 */
 	return 0;
 }
 
@@ -478,7 +488,7 @@ static void kept_name(const struct replica *r, const struct record_restore *b,
 	char id[UUID_TEXT_BYTES];
 
 	memcpy(ret, b->kept_name, NAME_BYTES_MAX + 1);
-	if (!name_is_taken(r, ret))
+	if (name_holder(r, ret) == NULL)
 		return;
 	uuid_format(&b->kept, id);
 	snprintf(ret, NAME_BYTES_MAX + 1, "%.*s-%.8s", (int)NAME_BYTES_MAX - 9, b->kept_name, id);
@@ -667,4 +677,5 @@ void replica_snaps_move(struct replica *from, struct replica *to)
 	}
 	to->snaps.base = from->snaps.base;
 	to->snaps.cloned = from->snaps.cloned;
+	tombstones_move(from, to);
 }

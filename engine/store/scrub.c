@@ -95,6 +95,7 @@ struct scrub {
 	/* SC6 */
 	struct uuid snap, before; /* being read, and the one that was; zero: none */
 	struct lsn snap_lsn;
+	bool snap_unread;	    /* some of its map could not be read */
 	struct snapshot *to, *from; /* peeked at while something is in flight */
 	struct snapshot_delta *delta;
 	bool delta_begun; /* it was asked, its answer was not looked at */
@@ -171,6 +172,7 @@ int store_scrub_start(struct store *s, struct store_scrub *q, uint64_t bytes_s)
 	}
 	x->snap = x->before = (struct uuid){{0}};
 	x->snap_lsn.v = 0;
+	x->snap_unread = false;
 	q->result = (struct scrub_result){0};
 	x->q = q;
 	x->phase = q->no_pages || s->opts.read_only ? SCRUB_LOOK : SCRUB_PAGES;
@@ -517,11 +519,16 @@ static int snap_next(struct scrub *x)
 		if (next == NULL && passed && snap->listed && snap->pinned)
 			next = snap;
 	}
+	/* Compare with the last readable one, so that every snapshot sharing a lost page is found. */
+	if (!x->snap_unread && !is_none(&x->snap)) {
+		snapshot_set_damaged(x->r, &x->snap, false);
+		x->before = x->snap;
+	}
 	if (next == NULL) {
 		x->phase = SCRUB_JOURNAL;
 		return 0;
 	}
-	x->before = x->snap;
+	x->snap_unread = false;
 	x->snap = next->uuid;
 	x->snap_lsn = next->lsn;
 	x->volume = UINT32_MAX;
@@ -557,6 +564,7 @@ static int delta_step(struct scrub *x)
 	if (rc < 0) {
 		if (is_bad(rc))
 			count_bad(x, false); /* a page of its map */
+		x->snap_unread = true;
 		snap_volume_next(x);
 		return 0;
 	}

@@ -32,14 +32,15 @@ struct shelving {
 
 void replica_snapshot_await(struct replica *r, const struct uuid *uuid)
 {
-	r->snaps.awaited = *uuid;
+	if (replica_tombstone(r, uuid) == NULL)
+		r->snaps.awaited = *uuid;
 }
 
 static int shelve(struct store *s, const struct uuid *group)
 {
 	struct replica *staging = replica_staging(s, group), *r = replica_find(s, group);
 	struct replica_stage_snapshot kept;
-	struct snapshot *snap;
+	struct snapshot *snap, *old;
 	int rc;
 
 	if (staging == NULL || r == NULL)
@@ -58,6 +59,12 @@ static int shelve(struct store *s, const struct uuid *group)
 	if (rc < 0) {
 		snapshot_free(&snap);
 		return rc;
+	}
+	old = replica_snap_find(r, &kept.uuid);
+	if (old != NULL) { /* damaged or missing; its readers keep it until they close */
+		memcpy(kept.name, old->name, sizeof(kept.name));
+		memset(&old->uuid, 0, sizeof(old->uuid));
+		snapshot_unlist(old);
 	}
 	snap->uuid = kept.uuid;
 	memcpy(snap->name, kept.name, sizeof(snap->name));

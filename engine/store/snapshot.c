@@ -54,6 +54,7 @@ void snapshot_info_get(const struct snapshot *snap, struct snapshot_info *ret)
 		.pinned = snap->pinned,
 		.past = snap->past,
 		.missing = snap->missing,
+		.damaged = snap->damaged,
 		.readers = snap->readers - snap->peeks,
 		.clones = clones_of(snap),
 		.volume_count = snap->volume_count,
@@ -181,7 +182,7 @@ int replica_clone_check(struct store *s, const struct uuid *group, const struct 
 	struct replica *r = replica_find(s, group);
 	const struct snapshot *snap = r != NULL ? listed_find(r, snapshot) : NULL;
 
-	return snap != NULL && !snap->missing ? 0 : -ERR_NOT_FOUND;
+	return snap != NULL && !snap->missing && !snap->damaged ? 0 : -ERR_NOT_FOUND;
 }
 
 /* --- readers --- */

@@ -36,6 +36,7 @@ struct snapshot_info {
 	bool pinned;	     /* false: fold has not reached it yet, or one of these: */
 	bool past;	     /* of an earlier moment, and still being made */
 	bool missing;	  /* it was not to be made here: its content is at other sites, perhaps */
+	bool damaged;	  /* pinned, and a page of its maps is unreadable */
 	uint32_t readers; /* opened and not closed: it cannot be deleted by an operator */
 	uint32_t clones;  /* groups in this store whose base it is: the same */
 	uint32_t volume_count;

@@ -7,7 +7,7 @@
 #define TS_STORE_SNAPSHOT_STATE_H
 
 #include "engine/store/checkpoint.h"
-#include "engine/store/snapshot.h"
+#include "engine/store/snapshot_catalog.h"
 #include "proto/store.h"
 
 /* Roots in all tables together, so that no 16-bit count of references can overflow. */
@@ -30,6 +30,8 @@ struct snapshot {
 	uint64_t seq;	  /* of an anchor: of the checkpoint that makes it durable; 0: it is */
 	bool past;	  /* not pinned yet: past.c makes it of the journal */
 	bool missing;	  /* listed, and never pinned here */
+	bool damaged;	  /* a page of its maps is unreadable */
+	uint32_t serial;  /* order of linking, from 1; for replica_snapshot_next */
 	uint32_t readers; /* opened and not closed; each holds the replica, too */
 	uint32_t peeks;	  /* of the readers: those that no client is */
 	uint32_t holds;	  /* marks, openings and walks that need it */
@@ -62,6 +64,9 @@ struct replica_snaps {
 	struct record_clone base;
 	bool cloned;
 	struct uuid awaited; /* shelve.c */
+	uint32_t serial;     /* the last one given out */
+	struct tombstone *tombstones;
+	uint32_t tombstone_count;
 };
 
 /* --- replica_snap.c, replica_mark.c --- */
@@ -108,6 +113,15 @@ void snapshot_past_pinned(struct snapshot *snap, struct volume_root *volumes, ui
 void snapshot_past_missing(struct snapshot *snap);
 void snapshot_unlist(struct snapshot *snap);	   /* it goes when nobody needs it any more */
 void snapshot_anchor_clear(struct snapshot *snap); /* it is not kept any more; held */
+/* --- snapshot_catalog.c --- */
+
+void tombstone_add(struct replica *r, const struct tombstone *t);
+/* At the switch to a copy; also applies the deletions that were streamed into the copy. */
+void tombstones_move(struct replica *from, struct replica *to);
+/* Forget deletions beyond lsn: they are no longer part of the group's history. */
+void tombstones_cut(struct replica *r, struct lsn lsn);
+void snapshot_set_damaged(struct replica *r, const struct uuid *snapshot, bool damaged);
+
 /* --- replica_keep.c --- */
 /* In the switch of a staging replica, behind replica_snaps_move: the mark of what it keeps, if that is wanted. */
 MUST_CHECK int replica_keep_mark(struct replica *r);

@@ -108,6 +108,22 @@ static int capture_base(struct snapshot_capture *c, uint32_t group, const struct
 	return 0;
 }
 
+static int capture_tombstones(struct snapshot_capture *c, uint32_t group,
+			      const struct replica_snaps *n)
+{
+	int rc = room_make(c, c->count + n->tombstone_count, 0);
+
+	for (uint32_t i = 0; i < n->tombstone_count && rc == 0; i++)
+		c->snaps[c->count++] = (struct captured_snapshot){
+			.group = group,
+			.kind = DISK_SNAPSHOT,
+			.state = DISK_SNAPSHOT_DELETED,
+			.snapshot = n->tombstones[i].snapshot,
+			.lsn = n->tombstones[i].lsn,
+		};
+	return rc;
+}
+
 static int capture_one(struct snapshot_capture *c, uint32_t group, const struct snapshot *snap)
 {
 	int rc = room_make(c, c->count + 1, c->volume_count + snap->volume_count);
@@ -126,6 +142,7 @@ static int capture_one(struct snapshot_capture *c, uint32_t group, const struct 
 			 (snap->listed ? 0 : DISK_SNAPSHOT_DELETED) |
 			 (snap->anchor ? DISK_SNAPSHOT_ANCHOR : 0) |
 			 (snap->past ? DISK_SNAPSHOT_PAST : 0) |
+			 (snap->damaged && snap->listed ? DISK_SNAPSHOT_DAMAGED : 0) |
 			 (snap->missing ? DISK_SNAPSHOT_MISSING : 0),
 		.flags = snap->flags,
 		.snapshot = snap->uuid,
@@ -149,6 +166,8 @@ int snapshots_capture(struct store *s, struct snapshot_capture *ret)
 
 		if (n->cloned)
 			rc = capture_base(ret, group, n);
+		if (rc == 0)
+			rc = capture_tombstones(ret, group, n);
 		LIST_FOR_EACH(one, &n->list) {
 			if (rc == 0)
 				rc = capture_one(ret, group,
@@ -220,6 +239,7 @@ static bool state_ok(uint32_t state)
 	uint32_t past = state & ~(DISK_SNAPSHOT_PINNED | DISK_SNAPSHOT_DELETED);
 
 	return past == 0 || state == DISK_SNAPSHOT_PAST || state == DISK_SNAPSHOT_MISSING ||
+	       state == (DISK_SNAPSHOT_PINNED | DISK_SNAPSHOT_DAMAGED) ||
 	       state == (DISK_SNAPSHOT_PINNED | DISK_SNAPSHOT_DELETED | DISK_SNAPSHOT_ANCHOR);
 }
 
@@ -325,6 +345,7 @@ static int snapshot_from(const struct snapshot_capture *c, uint32_t i, struct sn
 	snap->anchor = (from->state & DISK_SNAPSHOT_ANCHOR) != 0;
 	snap->past = (from->state & DISK_SNAPSHOT_PAST) != 0;
 	snap->missing = (from->state & DISK_SNAPSHOT_MISSING) != 0;
+	snap->damaged = (from->state & DISK_SNAPSHOT_DAMAGED) != 0;
 	if ((snap->past || snap->missing) && n > 0) {
 		snapshot_free(&snap);
 		return -ERR_CORRUPT; /* SB2 */
@@ -347,6 +368,11 @@ int snapshots_attach(struct snapshot_capture *c, uint32_t group, struct replica 
 
 			n->base = (struct record_clone){c->snaps[i].source, c->snaps[i].snapshot};
 			n->cloned = true;
+			continue;
+		}
+		if (c->snaps[i].state == DISK_SNAPSHOT_DELETED && c->snaps[i].name[0] == '\0') {
+			tombstone_add(r,
+				      &(struct tombstone){c->snaps[i].snapshot, c->snaps[i].lsn});
 			continue;
 		}
 		rc = snapshot_from(c, i, &snap);

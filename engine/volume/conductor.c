@@ -360,6 +360,7 @@ static void conductor_links(struct conductor *c)
 			break;
 		case LINK_SNAPS_ASK:
 		case LINK_SNAPS_TOLD:
+		case LINK_SNAPS_DELETED:
 			earlier_link(c, m);
 			break;
 		case LINK_VERIFY_ASK:

@@ -186,9 +186,12 @@ struct failover_loss {
 #define VERIFY_RANGES_MAX 16u
 struct verify_site {
 	char name[SITE_NAME_BYTES_MAX + 1];
-	char state[16]; /* same | differs | lags | away | no answer | older version | failed */
+	char state
+		[16]; /* same | differs | damaged | lags | away | no answer | older version | failed */
 	bool known;
-	uint64_t digest; /* of the whole content */
+	uint64_t digest;		   /* of the whole content */
+	char snapshot[NAME_BYTES_MAX + 1]; /* the point at which this site was compared */
+	struct lsn lsn;
 };
 struct verify_range {  /* not the same as here */
 	uint32_t site; /* index of sites */
@@ -197,6 +200,7 @@ struct verify_range {  /* not the same as here */
 };
 struct verify_result {
 	char snapshot[NAME_BYTES_MAX + 1]; /* that was compared */
+	bool current;			   /* it was taken for this comparison */
 	struct lsn lsn;
 	uint32_t site_count; /* the first is this one */
 	struct verify_site sites[SITES_MAX];
@@ -298,6 +302,7 @@ struct group_outlook {
 	bool waits_memory;     /* J12: for the other member's answer, however long */
 	bool held;	       /* writes wait for room in the store */
 	bool forked;	       /* J7 */
+	bool journal_corrupt;  /* damage.c */
 	bool outsider;	       /* the group has no copy at this site any more */
 	bool forgotten;	       /* by a quorum that was formed anew (forgotten.c) */
 	bool no_takeover;      /* in sync, and no quorum would be left without the primary */

@@ -2,7 +2,7 @@
 /*
  * engine/volume/earlier.c
  * Purpose.     Snapshots that were made before a site got its copy of the group come afterwards, so that they are there after a
- *              failover, too.  The site asks the primary which there are, and takes what it lacks, oldest first, each as what
+ *              failover, too.  snapshot_sync.c finds what a site lacks, in either role; it is copied oldest first, each as what
  *              differs from one that it has.
  * Invariants.  EA1 Only beside the stream: nothing waits for these copies, and they end when the stream does.  What had come
  *                  of one stays staged, and the next attempt begins with it.
@@ -10,7 +10,7 @@
  *              EA3 Not those that were made for a distant site (ship.c): they are replaced at each interval.
  *              EA4 Not without room to spare: the stream needs it.
  *              EA5 The primary knows what each site lacks from its questions, in this reign only.
- * States.      ASKING (part by part) -> COPYING -> ASKING ... -> nothing lacks: a look every IDLE_MS.
+ *              EA6 A follower lists its snapshots only when the list is durable: the primary lets it join on that answer.
  * Ownership.   follower and sources are the group's.
  * Failure.     A copy that fails is tried again, later each time.
  * Limits.      One copy per group and site at a time; EARLIER_NAMED_MAX are named to the primary.
@@ -21,14 +21,16 @@
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/store/snapshot_catalog.h"
 #include "engine/volume/group.h"
 
 #define W_EARLIER 1024u
 #define ASK_MS 1000u /* unanswered */
-#define IDLE_MS 30000u
 #define RETRY_MIN_MS 2000u
 #define LOOK_MS 5000u /* nobody asks any more */
 #define RETRY_MAX_MS 120000u
+
+static void answer(struct group *g, uint32_t site, uint32_t from);
 
 static struct replica *own_replica(const struct group *g)
 {
@@ -57,32 +59,25 @@ bool earlier_stop(struct group *g)
 	return false;
 }
 
-/* EA1 */
-static bool may_take(const struct group *g)
+int earlier_ask_send(struct group *g, uint32_t site, const struct earlier_ask *a)
 {
-	return g->follower != NULL && !g->follower_fetches && g->follower_state == REPL_STREAMING &&
-	       g->open_epoch == 0 && !g->shortage.is && !g->c->stopping;
-}
-
-static int ask_from(struct group *g, uint32_t from)
-{
-	const struct group_earlier *e = &g->earlier;
 	struct link_msg *m = &g->c->msg;
-	struct earlier_ask a = {
-		.group = g->uuid, .from = from, .known = e->known, .lacks = e->lacks};
 
 	memset(m, 0, sizeof(*m));
 	m->kind = LINK_SNAPS_ASK;
-	m->view_bytes = earlier_ask_encode(m->view, &a);
-	return repl_link_send(g->c->repl, g->view.primary, m);
+	m->view_bytes = earlier_ask_encode(m->view, a);
+	return repl_link_send(g->c->repl, site, m);
 }
 
-static void ask(struct group *g)
+void earlier_list_send(struct group *g, uint32_t site, enum link_kind kind,
+		       const struct earlier_told *t)
 {
-	struct group_earlier *e = &g->earlier;
-	int rc = ask_from(g, e->from);
+	struct link_msg *m = &g->c->msg;
 
-	e->ask_at.v = now_of(g) + (rc == -ERR_UNSUPPORTED ? IDLE_MS : ASK_MS) * MS_NS;
+	memset(m, 0, sizeof(*m));
+	m->kind = kind;
+	m->view_bytes = earlier_told_encode(m->view, t);
+	(void)!repl_link_send(g->c->repl, site, m);
 }
 
 /* --- is one there? --- */
@@ -96,8 +91,9 @@ int earlier_look(struct group *g, const struct uuid *snapshot)
 
 	if (!mine && !uuid_is_nil(&e->look.snapshot) && now < e->look.until.v)
 		return -ERR_BUSY;
-	if (!mine || now >= e->look.until.v) {
+	if (!mine || now >= e->look.until.v || e->look.epoch != g->view.epoch) {
 		memset(&e->look, 0, sizeof(e->look));
+		e->look.epoch = g->view.epoch;
 		e->look.snapshot = *snapshot;
 	}
 	e->look.until.v = now + LOOK_MS * MS_NS;
@@ -107,8 +103,10 @@ int earlier_look(struct group *g, const struct uuid *snapshot)
 		return rc;
 	}
 	if (now >= e->look.ask_at.v) {
+		const struct earlier_ask a = {.group = g->uuid, .from = e->look.from};
+
 		e->look.ask_at.v = now + ASK_MS * MS_NS;
-		if (ask_from(g, e->look.from) == -ERR_UNSUPPORTED)
+		if (earlier_ask_send(g, g->view.primary, &a) == -ERR_UNSUPPORTED)
 			rc = -ERR_UNSUPPORTED;
 	}
 	return rc;
@@ -136,7 +134,7 @@ static struct uuid choose_like(const struct group *g, struct lsn lsn)
 	struct snapshot_info i;
 
 	for (uint32_t k = 0; replica_snapshot_at(own_replica(g), k, &i); k++) {
-		if (!i.pinned || (i.flags & RECORD_SNAP_BRANCH) != 0)
+		if (!i.pinned || i.damaged || (i.flags & RECORD_SNAP_BRANCH) != 0)
 			continue;
 		if (i.lsn.v > lsn.v && !uuid_is_nil(&like))
 			break;
@@ -150,7 +148,8 @@ static struct uuid choose_like(const struct group *g, struct lsn lsn)
 static void copy_begin(struct group *g)
 {
 	struct group_earlier *e = &g->earlier;
-	struct repl_follow_spec spec = {.site = g->view.primary,
+	struct repl_follow_spec spec = {.site = e->site,
+					.dense = e->dense,
 					.group = g->uuid,
 					.purpose = REPL_EARLIER,
 					.earlier = e->want.s,
@@ -162,6 +161,8 @@ static void copy_begin(struct group *g)
 		return; /* EA4 */
 	memcpy(spec.name, g->name, sizeof(spec.name));
 	spec.epoch = (struct epoch){g->view.epoch, g->view.primary_incarnation, g->view.primary};
+	e->epoch = g->view.epoch;
+	e->staged = true;
 	if (repl_follow(g->c->repl, &spec, g->c->store, &e->follower) < 0) {
 		e->follower = NULL;
 		e->copy_at.v = now_of(g) + RETRY_MIN_MS * MS_NS;
@@ -176,21 +177,19 @@ static void copy_watch(struct group *g)
 	repl_follower_status(e->follower, &fs);
 	if (fs.state == REPL_DONE) {
 		conductor_event(g->c, EVENT_SNAPSHOT, g, "", e->want.s.name, fs.base_bytes, 0,
-				"snapshot %.64s@%.64s, which is older than the copy of the group "
-				"here, has come from %s",
-				g->name, e->want.s.name,
-				conductor_site_name(g->c, g->view.primary));
+				"copied snapshot %.64s@%.64s from %s", g->name, e->want.s.name,
+				conductor_site_name(g->c, e->site));
 		e->retry_ms = 0;
+		e->dense = false;
 	} else if (fs.state == REPL_FAILED || fs.state == REPL_REFUSED || fs.state == REPL_CLOSED) {
+		e->dense |= fs.rc == -ERR_CORRUPT || fs.rc == -ERR_IO;
 		e->retry_ms = e->retry_ms == 0 ? RETRY_MIN_MS : e->retry_ms * 2;
 		e->retry_ms = e->retry_ms < RETRY_MAX_MS ? e->retry_ms : RETRY_MAX_MS;
 	} else {
 		return; /* wait: the copy */
 	}
 	e->copy_at.v = now_of(g) + e->retry_ms * MS_NS;
-	e->ask_at.v = 0;
-	e->from = 0;
-	e->wants = false;
+	snapshot_sync_rescan(g);
 	(void)!earlier_stop(g);
 }
 
@@ -211,76 +210,62 @@ static void sources_progress(struct group *g)
 			continue;
 		repl_source_status(g->earlier.sites[i].source, &ss);
 		if (ss.state == REPL_CLOSED || ss.state == REPL_FAILED || g->c->stopping ||
+		    (g->open_epoch == 0 &&
+		     !snapshot_sync_is_partner(g, g->earlier.sites[i].site)) ||
 		    (g->paused >> g->earlier.sites[i].site & 1u) != 0)
 			repl_source_close(&g->earlier.sites[i].source);
 	}
 }
 
+/* Free what an unfinished copy holds. */
+static void staged_drop(struct group *g)
+{
+	const struct replica *staging = replica_staging(g->c->store, &g->uuid);
+	struct uuid aside = staging != NULL ? replica_stage_aside(staging) : (struct uuid){{0}};
+
+	g->earlier.staged = false;
+	if (!uuid_is_nil(&aside))
+		(void)replica_stage_drop(g->c->store, &g->uuid);
+}
+
 void earlier_progress(struct group *g)
 {
 	struct group_earlier *e = &g->earlier;
+	uint32_t site;
 
 	sources_progress(g);
-	if (!may_take(g)) {
-		(void)!earlier_stop(g);
-		e->ask_at.v = e->copy_at.v = e->retry_ms = 0;
-		e->from = 0;
-		e->wants = e->known = false;
-		return;
+	if (e->answer_due && !completion_armed(&g->snapshot_sync.flushed)) { /* EA6 */
+		e->answer_due = false;
+		if (snapshot_sync_is_partner(g, g->view.primary))
+			answer(g, g->view.primary, e->asked);
 	}
-	if (e->follower != NULL) {
+	if (e->follower != NULL && e->epoch == g->view.epoch &&
+	    snapshot_sync_is_partner(g, e->site) &&
+	    store_room(g->c->store) != STORE_ROOM_LITTLE) { /* EA1, EA4 */
 		copy_watch(g);
 		return;
 	}
+	if (e->follower != NULL) {
+		e->copy_at.v = now_of(g) + RETRY_MAX_MS * MS_NS; /* or until the next session */
+		snapshot_sync_rescan(g);
+	}
 	if (!earlier_stop(g))
 		return; /* wait: the last one's end */
-	if (now_of(g) >= e->ask_at.v)
-		ask(g);
-	if (e->wants && now_of(g) >= e->copy_at.v)
-		copy_begin(g);
-}
-
-/* A part of the list. */
-static void told(struct group *g, const struct earlier_told *t)
-{
-	struct group_earlier *e = &g->earlier;
-	struct replica *r = own_replica(g);
-	struct snapshot_info here;
-	struct replica_status st;
-
-	if (r == NULL || !may_take(g) || t->from != e->from || e->follower != NULL)
+	if (e->epoch != g->view.epoch || !snapshot_sync_is_partner(g, e->site))
+		e->copy_at.v = e->retry_ms = 0;
+	if (g->open_phase != OPEN_DONE && !group_streams(g))
 		return;
-	if (e->from == 0)
-		memset(&e->scan, 0, sizeof(e->scan));
-	replica_status(r, &st);
-	for (uint32_t i = 0; i < t->count; i++) {
-		const struct earlier_one *one = &t->snaps[i];
-
-		if (one->lsn.v >= st.commit.v || !one->whole ||
-		    ship_is_made(one->s.flags, one->s.name) || /* EA2, EA3 */
-		    replica_snapshot_by_uuid(r, &one->s.uuid, &here) == 0)
-			continue;
-		if (e->scan.count == 0)
-			e->want = *one;
-		e->scan.count++;
-		if (e->scan.named < EARLIER_NAMED_MAX)
-			e->scan.snaps[e->scan.named++] = one->s.uuid;
+	site = snapshot_sync_wanted(g, &e->want);
+	if (e->staged && ((site == 0 && !snapshot_sync_is_pending(g)) ||
+			  store_room(g->c->store) != STORE_ROOM_OK))
+		staged_drop(g);
+	if (site != 0 && now_of(g) >= e->copy_at.v) {
+		e->site = site;
+		copy_begin(g);
 	}
-	e->from = t->next;
-	e->ask_at.v = 0;
-	if (t->next == 0) {
-		bool news = !e->known || e->scan.count != e->lacks.count;
-
-		e->lacks = e->scan;
-		e->known = true;
-		e->wants = e->lacks.count != 0;
-		if (!news) /* else it is told to the primary at once */
-			e->ask_at.v = now_of(g) + IDLE_MS * MS_NS;
-	}
-	op_wake(&g->op);
 }
 
-/* --- the primary --- */
+/* --- the site that has them --- */
 
 static int site_place(struct group *g, uint32_t site)
 {
@@ -299,11 +284,7 @@ static int site_place(struct group *g, uint32_t site)
 
 static void asked(struct group *g, uint32_t site, const struct earlier_ask *a)
 {
-	struct earlier_told t = {.group = g->uuid, .from = a->from};
 	int place = site_place(g, site);
-	struct link_msg *m = &g->c->msg;
-	struct snapshot_info i;
-	uint32_t k = a->from;
 
 	if (place < 0 || vg_site_index(&g->view, site) < 0)
 		return;
@@ -311,10 +292,19 @@ static void asked(struct group *g, uint32_t site, const struct earlier_ask *a)
 		g->earlier.sites[place].known = true;
 		g->earlier.sites[place].lacks = a->lacks;
 	}
-	for (; replica_snapshot_at(own_replica(g), k, &i); k++) {
+	answer(g, site, a->from);
+}
+
+static void answer(struct group *g, uint32_t site, uint32_t from)
+{
+	struct earlier_told t = {.group = g->uuid, .from = from};
+	struct snapshot_info i;
+
+	for (uint32_t k = from, cursor = from; replica_snapshot_next(own_replica(g), &cursor, &i);
+	     k = cursor) {
 		struct earlier_one one = {.s = {.uuid = i.uuid, .time = i.time, .flags = i.flags},
 					  .lsn = i.lsn,
-					  .whole = i.pinned && !i.past && !i.missing};
+					  .whole = i.pinned && !i.damaged};
 
 		if ((i.flags & RECORD_SNAP_BRANCH) != 0)
 			continue; /* this site's own */
@@ -325,10 +315,7 @@ static void asked(struct group *g, uint32_t site, const struct earlier_ask *a)
 		}
 		t.snaps[t.count++] = one;
 	}
-	memset(m, 0, sizeof(*m));
-	m->kind = LINK_SNAPS_TOLD;
-	m->view_bytes = earlier_told_encode(m->view, &t);
-	(void)!repl_link_send(g->c->repl, site, m);
+	earlier_list_send(g, site, LINK_SNAPS_TOLD, &t);
 }
 
 void earlier_link(struct conductor *c, const struct link_msg *m)
@@ -342,17 +329,27 @@ void earlier_link(struct conductor *c, const struct link_msg *m)
 		if (earlier_ask_decode(m->view, m->view_bytes, &a) < 0)
 			return;
 		g = conductor_group(c, &a.group);
-		if (g != NULL && g->open_phase == OPEN_DONE)
+		if (g != NULL && g->open_phase == OPEN_DONE) {
 			asked(g, site, &a);
+		} else if (g != NULL && site == g->view.primary) {
+			g->earlier.asked = a.from;
+			g->earlier.answer_due = true;
+			op_wake(&g->op);
+		}
 		return;
 	}
 	if (earlier_told_decode(m->view, m->view_bytes, &t) < 0)
 		return;
 	g = conductor_group(c, &t.group);
-	if (g == NULL || site != g->view.primary)
+	if (g == NULL)
 		return;
-	looked(g, &t);
-	told(g, &t);
+	if (m->kind == LINK_SNAPS_DELETED) {
+		snapshot_sync_deleted(g, site, &t);
+		return;
+	}
+	if (site == g->view.primary)
+		looked(g, &t);
+	snapshot_sync_listed(g, site, &t);
 }
 
 void earlier_attach(struct group *g, const struct repl_attach *a)
@@ -392,7 +389,8 @@ bool earlier_is_idle(const struct group *g)
 	for (uint32_t i = 0; i < REPL_PEERS_MAX; i++)
 		if (g->earlier.sites[i].source != NULL)
 			return false;
-	return g->earlier.follower == NULL && !completion_armed(&g->earlier.closed);
+	return g->earlier.follower == NULL && !completion_armed(&g->earlier.closed) &&
+	       !completion_armed(&g->snapshot_sync.flushed);
 }
 
 static bool site_has(const struct group *g, uint32_t site, const struct snapshot_info *i)
@@ -422,7 +420,7 @@ uint32_t conductor_snapshot_sites(struct conductor *c, const char *group,
 	const struct group *g = conductor_group_named(c, group, (uint32_t)strlen(group));
 	uint32_t n = 0;
 
-	if (!i->missing)
+	if (!i->missing && !i->damaged)
 		ret[n++] = c->o.site;
 	for (uint32_t k = 0; g != NULL && g->open_phase == OPEN_DONE && k < g->view.site_count; k++)
 		if (g->view.site[k].id != c->o.site && (i->flags & RECORD_SNAP_BRANCH) == 0 &&

@@ -23,7 +23,7 @@ struct earlier_lacks {
 
 struct earlier_ask {
 	struct uuid group;
-	uint32_t from; /* index of the first that is wanted: replica_snapshot_at */
+	uint32_t from; /* 0, or `next` of the previous answer */
 	bool known;    /* lacks was found by a look at all of them */
 	struct earlier_lacks lacks;
 };
@@ -49,24 +49,26 @@ uint32_t earlier_told_encode(uint8_t out[LINK_VIEW_BYTES_MAX], const struct earl
 MUST_CHECK int earlier_told_decode(const uint8_t *in, uint32_t bytes, struct earlier_told *ret);
 
 struct group_earlier {
-	/* as a secondary */
+	/* as the receiver */
 	struct repl_follower *follower;
 	bool closing;
 	struct completion closed;
-	struct mono_ns ask_at, copy_at;
-	uint64_t retry_ms;
-	uint32_t from;
-	struct earlier_lacks scan, lacks;
-	bool known; /* lacks is of a whole scan */
+	struct mono_ns copy_at;
+	uint64_t retry_ms, epoch;
+	uint32_t site; /* that `want` comes from */
 	struct earlier_one want;
-	bool wants;
+	bool dense;	 /* the local trees were unreadable: share nothing with them */
+	bool staged;	 /* an unfinished copy may occupy space */
+	bool answer_due; /* `asked` is answered when the list is durable */
+	uint32_t asked;
 	struct {
 		struct uuid snapshot; /* nil: nothing is looked for */
 		uint32_t from;
 		struct mono_ns ask_at, until;
+		uint64_t epoch;
 		bool found, ended;
 	} look;
-	/* as the primary */
+	/* as the sender */
 	struct {
 		uint32_t site; /* 0: free */
 		struct repl_source *source;
@@ -75,6 +77,9 @@ struct group_earlier {
 	} sites[REPL_PEERS_MAX];
 };
 
+MUST_CHECK int earlier_ask_send(struct group *g, uint32_t site, const struct earlier_ask *a);
+void earlier_list_send(struct group *g, uint32_t site, enum link_kind kind,
+		       const struct earlier_told *t);
 void earlier_progress(struct group *g);
 bool earlier_stop(struct group *g); /* true: nothing of a copy is in flight here */
 void earlier_shut(struct group *g); /* this reign is over */

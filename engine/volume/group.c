@@ -151,7 +151,8 @@ static void group_source_facts(struct group *g, struct rules_facts *f)
 		f->source_ready = false;
 	} else {
 		repl_source_status(source, &ss);
-		f->source_ready = ss.state == REPL_STREAMING;
+		f->source_ready = ss.state == REPL_STREAMING &&
+				  !snapshot_sync_holds_back(g, group_pair_peer(g));
 		f->source_durable = ss.durable;
 		f->source_short = ss.state == REPL_STAGING ||
 				  (ss.state == REPL_CATCHING_UP && ss.durable.v != 0 &&
@@ -231,6 +232,8 @@ void group_facts(struct group *g, struct rules_facts *f)
 		f->opened_epoch = st.epoch.site == c->o.site ? st.epoch.number : 0;
 		f->newest_epoch = st.epoch.number;
 		f->commit = st.commit;
+		f->damaged = st.has_hole;
+		f->damage_accepted = damage_is_accepted(g);
 		f->only_in_memory = st.visible.v > st.durable.v;
 		f->drained = g->flight_count == 0 && g->stuck == NULL && st.commit.v == st.tail.v;
 		f->local_io = f->local_io || st.durable.v < st.tail.v;
@@ -259,6 +262,8 @@ static void group_step(struct op *op)
 	group_apply(g, &f);
 	group_io_progress(g);
 	ships_progress(g);
+	damage_progress(g);
+	snapshot_sync_progress(g);
 	earlier_progress(g);
 	ping_reads(g);
 	shortage_progress(g);
@@ -409,6 +414,12 @@ static void group_open_progress(struct group *g)
 		if (g->rules.raised_epoch == g->view.epoch)
 			re.last_forced_epoch =
 				g->view.epoch; /* J6: what the other has more was acknowledged */
+		if (st.has_hole && !damage_is_accepted(g))
+			return; /* wait: an operator */
+		if (st.has_hole) {
+			re.last_forced_epoch = g->view.epoch;
+			replica_discard_damage(r);
+		}
 		re.content_generation = group_content_generation(g, r);
 		g->open_epoch = g->view.epoch;
 		if (group_append_control(g, RECORD_EPOCH, body, record_epoch_encode(&re, body),
@@ -525,6 +536,8 @@ static void group_arm(struct group *g)
 		next = next < soon ? next : soon;
 	if (next == UINT64_MAX)
 		next = now + SEC_NS;
+	if (snapshot_sync_next_ns(g) < next)
+		next = snapshot_sync_next_ns(g);
 	if (next <= now)
 		next = now + MS_NS;
 	if (timer_armed(&g->timer)) {

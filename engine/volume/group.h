@@ -12,11 +12,12 @@
 #include "engine/quorum/rules.h"
 #include "engine/repl/repl.h"
 #include "engine/volume/conductor.h"
-#include "engine/volume/earlier.h"
+#include "engine/volume/damage.h"
 #include "engine/volume/flow.h"
 #include "engine/volume/gate.h"
 #include "engine/volume/lag.h"
 #include "engine/volume/ship.h"
+#include "engine/volume/snapshot_sync.h"
 #include "engine/volume/throttle.h"
 #include "engine/volume/volume.h"
 
@@ -165,6 +166,8 @@ struct group {
 	bool follower_fetches;
 	struct mono_ns base_missing; /* since when the follower has no use for a CLONE; 0: it has */
 	struct group_earlier earlier;
+	struct snapshot_sync snapshot_sync;
+	struct group_damage damage;
 	struct group_shortage shortage;
 	struct group_peer_room rooms[SITES_MAX];
 	struct uuid deleted[GROUP_DELETED_KEPT]; /* snapshots, by this primary: the newest */
@@ -193,9 +196,9 @@ struct group {
 	bool tail_unfit;   /* and this: it refers to a snapshot that is not here */
 
 	/* data path */
-	uint64_t boot_cfg; /* floor as it was found at boot */
+	uint64_t boot_cfg;	 /* floor as it was found at boot */
 	uint64_t peer_floor_cfg; /* of the pair's other site, in its newest grant */
-	bool proved;	   /* this boot served, or streamed from who served: older.c */
+	bool proved;		 /* this boot served, or streamed from who served: older.c */
 
 	struct list queued; /* operations ready for the next record, struct volume_io.link */
 	struct list held;   /* writes that wait for room in a full store (--on-full stop) */
@@ -500,6 +503,7 @@ void times_of_clients(struct conductor *c,
 bool times_since(struct hist *now, const struct hist *before);
 MUST_CHECK int scrubs_open(struct conductor *c);
 void scrubs_progress(struct conductor *c);
+void scrubs_suggest(struct group *g); /* scrub the group now, unless a pass is running */
 bool scrubs_are_idle(const struct conductor *c);
 
 /* verify.c */

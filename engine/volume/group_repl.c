@@ -347,6 +347,10 @@ static bool group_may_source(const struct group *g, const struct repl_attach *a,
 	*why = "the asking site is no member of the group";
 	if (vg_site_index(&g->view, a->site) < 0)
 		return false;
+	if (a->purpose == REPL_EARLIER && g->open_epoch == 0) {
+		*why = "this site does not follow the asking site in that epoch";
+		return snapshot_sync_is_partner(g, a->site) && g->view.epoch == a->epoch_number;
+	}
 	*why = "replication to the asking site was paused by an operator";
 	if ((g->paused >> a->site & 1u) != 0)
 		return false;
@@ -455,6 +459,8 @@ static void group_follower_progress(struct group *g)
 	branch_follower(g, &fs);
 	g->proved = g->proved || fs.had_all;
 	if (fs.state == REPL_STREAMING) {
+		if (g->rebuild)
+			scrubs_suggest(g); /* the rebuild has not looked at the snapshots */
 		g->base_missing.v = 0;
 		g->rebuild = false;
 		g->proved = true;
@@ -481,8 +487,7 @@ static void group_follower_progress(struct group *g)
 			 "group %s: following failed (%s): attaching again", g->name,
 			 err_text(fs.rc));
 	if (fs.state == REPL_REFUSED &&
-	    (g->refused.v == 0 ||
-	     clock_now(g->c->env->clock).v >= g->refused.v + REFUSED_TELL_NS))
+	    (g->refused.v == 0 || clock_now(g->c->env->clock).v >= g->refused.v + REFUSED_TELL_NS))
 		g->refused = clock_now(g->c->env->clock); /* repl has told it */
 	if (g->follower_fetches) {
 		g->tail = fs.state == REPL_DONE ? RULES_TAIL_DONE : RULES_TAIL_NONE;

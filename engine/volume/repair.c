@@ -177,6 +177,10 @@ static void page_tell(struct conductor *c, struct group *g, const struct repair_
 	unsigned long long block = n->block;
 
 	if (!uuid_equal(&n->snapshot, &none)) {
+		if (g != NULL) {
+			g->snapshot_sync.dirty = true; /* the store has marked it damaged */
+			snapshot_sync_rescan(g);
+		}
 		conductor_event(
 			c, EVENT_REPAIR, g, "bad", "bad", 0, 0,
 			"a page of the map of volume %u, as a snapshot has it, is lost here: what "

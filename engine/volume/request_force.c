@@ -96,7 +96,7 @@ static int force_possible(struct conductor_request *r, struct group *g)
 			"group %s counts on another disk at %s: what is here is an earlier state, and is filled "
 			"from %s; if that is lost for good, say --without-quorum here",
 			g->name, r->site, primary);
-	if (st.has_hole)
+	if (st.has_hole && !damage_is_accepted(g))
 		return request_fail(
 			r, -ERR_CORRUPT,
 			"the journal of group %s at %s has a damaged record that must be "

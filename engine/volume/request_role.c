@@ -240,6 +240,12 @@ int request_failover(struct conductor_request *r)
 			"the quorum was formed anew and does not know group %s: its last primary, %s, gives it back by itself "
 			"when every sync site is there; if one is lost for good, say --without-quorum here",
 			g->name, conductor_site_name(c, g->view.primary));
+	if (damage_in_journal(g)) {
+		int refusal = damage_check_failover(r, g);
+
+		if (refusal < 0)
+			return refusal;
+	}
 	/* It is there already; but one that waits for a quorum to drop its dead peer has to take the group. */
 	if (g->open_phase == OPEN_DONE && g->open_epoch == g->view.epoch &&
 	    !request_state(r)->forced &&

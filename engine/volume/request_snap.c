@@ -74,6 +74,16 @@ static int snapshot_find(struct conductor_request *r, const struct replica *repl
 {
 	int rc = replica_snapshot_by_name(replica, r->snapshot.name, ret);
 
+	if (rc == -ERR_NOT_FOUND && snapshot_sync_is_pending(request_snap_group(r)))
+		return request_fail(
+			r, -ERR_AGAIN,
+			"cannot find snapshot %s@%s yet: snapshots are still being copied from another site",
+			r->snapshot.group, r->snapshot.name);
+	if (rc == 0 && ret->damaged && r->kind != REQUEST_SNAPSHOT_DELETE)
+		return request_fail(
+			r, -ERR_CORRUPT,
+			"cannot use snapshot %s@%s: it is corrupt at this site. Retry when it has been repaired from another site",
+			r->snapshot.group, r->snapshot.name);
 	if (rc == -ERR_NOT_FOUND)
 		return request_fail(r, rc, "group %s has no snapshot %s", r->snapshot.group,
 				    r->snapshot.name);
@@ -495,6 +505,8 @@ static int clone_open(struct conductor_request *r, struct group *g)
 		return request_fail(r, rc < 0 ? rc : -ERR_FAILED, "opening snapshot %s@%s: %s",
 				    g->name, r->snapshot.name, err_text(rc));
 	}
+	if (g->volumes_at.v != UINT64_MAX)
+		return -ERR_AGAIN; /* Q1: its deletion may be in flight */
 	rc = snapshot_find(r, replica, &info);
 	if (rc < 0)
 		return rc;

@@ -253,6 +253,12 @@ void scrubs_progress(struct conductor *c)
 
 /* --- asked for --- */
 
+void scrubs_suggest(struct group *g)
+{
+	if (!g->c->scrubs->running && !g->c->stopping && !g->c->store_failed)
+		pass_begin(g->c, &g->uuid);
+}
+
 static int pass_answer(struct conductor_request *r)
 {
 	struct scrubs *x = r->c->scrubs;

@@ -579,24 +579,6 @@ bool ships_status(const struct group *g, uint32_t site, struct ship_status *ret)
 	return true;
 }
 
-bool ships_common(const struct group *g, struct snapshot_info *ret)
-{
-	const struct group_ship *oldest = NULL;
-
-	for (uint32_t i = 0; i < g->view.site_count; i++) {
-		const struct group_ship *s =
-			ship_of((struct group *)(uintptr_t)g, g->view.site[i].id);
-
-		if (g->view.site[i].mode != VG_SITE_SNAPSHOT)
-			continue;
-		if (s == NULL || s->has_lsn.v == 0)
-			return false;
-		if (oldest == NULL || s->has_lsn.v < oldest->has_lsn.v)
-			oldest = s;
-	}
-	return oldest != NULL && replica_snapshot_by_uuid(ship_replica(g), &oldest->has, ret) == 0;
-}
-
 bool ships_has(const struct group *g, uint32_t site, const struct snapshot_info *i)
 {
 	const struct group_ship *s = ship_of((struct group *)(uintptr_t)g, site);

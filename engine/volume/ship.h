@@ -61,8 +61,6 @@ void ships_shut(struct group *g); /* this reign is over */
 bool ships_are_idle(const struct group *g);
 /* False: not a site that gets snapshots, or this one is not the primary. */
 bool ships_status(const struct group *g, uint32_t site, struct ship_status *ret);
-/* The newest that all sites that get snapshots have; false: none is known, or no site gets them. */
-bool ships_common(const struct group *g, struct snapshot_info *ret);
 /* A snapshot is about to be deleted: 0, or the refusal: a site needs it. */
 MUST_CHECK int ships_may_delete(struct conductor_request *r, const struct group *g,
 				const struct snapshot_info *info);

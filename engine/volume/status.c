@@ -121,6 +121,9 @@ static enum group_state group_state_of(struct group *g)
 		return GROUP_STARTING;
 	if (group_is_forgotten(g))
 		return GROUP_SUSPENDED;
+	if (damage_in_journal(g))
+		return g->follower != NULL && g->follower_state == REPL_STAGING ? GROUP_RESYNCING
+										: GROUP_BLOCKED;
 	if (g->eff.blocked)
 		return GROUP_BLOCKED;
 	if (g->open_epoch == 0 && (g->eff.role == RULES_CLAIMANT || g->eff.role == RULES_OPENING))
@@ -527,6 +530,7 @@ static void group_fill(struct group *g, struct group_status *s)
 	group_rpo_reason(g, s);
 	group_guarantee(g, s);
 	outlook_fill(g, s);
+	damage_status(g, s);
 }
 
 bool group_why(struct group *g, char ret[REQUEST_TEXT_BYTES])

@@ -4,8 +4,9 @@
  * Purpose.     Do all sites of a group hold the same?  The primary compares digests of one snapshot, and names the blocks
  *              that differ: by request, and by itself.
  * Invariants.  VF1 One group at a time, one question at a time: it reads maps, no data, and costs clients nothing.
- *              VF2 A snapshot that all sites have is used if it is new enough, or if a site gets no others (ship.c); else
- *                  one is made, and it, and whatever an earlier run had to leave, is deleted at the end.
+ *              VF2 Unless a snapshot is named, one is made of the current state; it, and whatever an earlier run had to
+ *                  leave, is deleted at the end.  A site that gets shipped snapshots only (ship.c) is compared at its
+ *                  newest, and lags unless that equals the current state.
  *              VF3 An answer counts for the question that is open; a lost one is asked again.
  *              VF4 Only what was compared counts as verified: a site that is away, or lags for too long, does not.
  * States.      IDLE -> [MAKE ->] ROOT -> ASK, for each site -> WALK, for each that differs -> CLEAN -> IDLE
@@ -28,7 +29,6 @@
 #define HOUR_NS (3600 * SEC_NS)
 #define VERIFY_FIRST_NS (24 * HOUR_NS)
 #define VERIFY_EVERY_NS (30 * 24 * HOUR_NS)
-#define NEW_ENOUGH_NS (600 * SEC_NS)
 #define AGAIN_NS (SEC_NS / 2)
 #define ANSWER_NS (10 * SEC_NS)
 #define FOUND_NS (2 * SEC_NS) /* an older snapshot is there at once, or never */
@@ -66,9 +66,9 @@ struct verifies {
 	struct uuid group;
 	struct conductor_request sub;
 	bool asked_sub;
-	bool own;	 /* the snapshot was made for this: there is no other to try */
-	uint32_t others; /* that were tried after the first one */
-	struct uuid snapshot;
+	uint32_t others; /* shipped snapshots that were tried after the first one */
+	struct uuid snapshots[SITES_MAX]; /* at which each site is compared */
+	bool matches[SITES_MAX];	  /* ... and equals this site */
 	struct verify_result result;
 	uint32_t ids[SITES_MAX]; /* of result.sites; the first is this one */
 	uint32_t site;		 /* index: which is asked or walked */
@@ -207,7 +207,7 @@ static void ask_begin(struct verifies *x, uint32_t level, uint64_t index, uint32
 {
 	x->query.ask = (struct verify_ask){.question = ++x->questions,
 					   .group = x->group,
-					   .snapshot = x->snapshot,
+					   .snapshot = x->snapshots[x->site],
 					   .level = level,
 					   .index = index,
 					   .row = row};
@@ -254,9 +254,15 @@ static void sub_submit(struct verifies *x, enum request_kind kind, const char *n
 static void use_snapshot(struct verifies *x, const struct uuid *uuid, const char *name,
 			 struct lsn lsn)
 {
-	x->snapshot = *uuid;
-	snprintf(x->result.snapshot, sizeof(x->result.snapshot), "%s", name);
-	x->result.lsn = lsn;
+	struct verify_site *s = &x->result.sites[x->site];
+
+	x->snapshots[x->site] = *uuid;
+	snprintf(s->snapshot, sizeof(s->snapshot), "%s", name);
+	s->lsn = lsn;
+	if (x->site == 0) {
+		memcpy(x->result.snapshot, s->snapshot, sizeof(s->snapshot));
+		x->result.lsn = lsn;
+	}
 	x->phase = VERIFY_ROOT_HERE;
 	ask_begin(x, VERIFY_ROOT, 0, 0);
 	completion_arm(&x->queried, &x->op, W_LOCAL);
@@ -269,32 +275,31 @@ static void make_snapshot(struct verifies *x)
 
 	snprintf(name, sizeof(name), PREFIX "%llu",
 		 (unsigned long long)(clock_wall(x->c->env->clock).v / MS_NS));
-	x->own = true;
+	x->result.current = true;
 	x->phase = VERIFY_MAKE;
 	sub_submit(x, REQUEST_SNAPSHOT_CREATE, name);
 }
 
-/* VF2: somebody does not have the one that was chosen, or not any more: a distant site may keep the newest only. */
-static void other_snapshot(struct verifies *x)
+/* VF2: compare the current site at its newest shipped snapshot; false if there is no untried one. */
+static bool use_shipped(struct verifies *x)
 {
+	const struct replica *r = replica_find(x->c->store, &x->group);
+	const struct group *g = conductor_group(x->c, &x->group);
+	int at = vg_site_index(&g->view, x->ids[x->site]);
 	struct snapshot_info info;
 
-	if (x->others == OTHERS_MAX || !ships_common(conductor_group(x->c, &x->group), &info) ||
-	    info.lsn.v == x->result.lsn.v) {
-		make_snapshot(x);
-		return;
+	if (!x->result.current || x->others == OTHERS_MAX || at < 0 ||
+	    g->view.site[at].mode != VG_SITE_SNAPSHOT)
+		return false;
+	for (uint32_t i = 0; replica_snapshot_at(r, i, &info); i++) {
+		if (ships_has(g, x->ids[x->site], &info) &&
+		    !uuid_equal(&info.uuid, &x->snapshots[x->site])) {
+			x->others++;
+			use_snapshot(x, &info.uuid, info.name, info.lsn);
+			return true;
+		}
 	}
-	x->others++;
-	use_snapshot(x, &info.uuid, info.name, info.lsn);
-}
-
-/* VF2 */
-static bool new_enough(const struct verifies *x, const struct snapshot_info *i)
-{
-	uint64_t now = clock_wall(x->c->env->clock).v;
-
-	return i->pinned && (i->flags & RECORD_SNAP_BRANCH) == 0 && i->time.v <= now &&
-	       now - i->time.v < NEW_ENOUGH_NS;
+	return false;
 }
 
 static void verify_end(struct verifies *x, int rc, const char *text)
@@ -316,14 +321,14 @@ static void site_add(struct verifies *x, uint32_t id)
 	snprintf(s->name, sizeof(s->name), "%s", conductor_site_name(x->c, id));
 }
 
-static void verify_begin(struct verifies *x, struct group *g)
+/* named: the snapshot to compare; NULL: the current state. */
+static void verify_begin(struct verifies *x, struct group *g, const struct snapshot_info *named)
 {
-	const struct replica *r = replica_find(x->c->store, &g->uuid);
-	struct snapshot_info info, newest = {.lsn = {0}};
-
+	memset(x->snapshots, 0, sizeof(x->snapshots));
+	memset(x->matches, 0, sizeof(x->matches));
 	x->group = g->uuid;
 	x->pass++;
-	x->own = x->asked_sub = false;
+	x->asked_sub = false;
 	x->others = 0;
 	x->site = 0;
 	memset(&x->result, 0, sizeof(x->result));
@@ -332,13 +337,8 @@ static void verify_begin(struct verifies *x, struct group *g)
 		if (g->view.site[i].id != x->c->o.site)
 			site_add(x, g->view.site[i].id);
 	g->verify_begun = clock_now(x->c->env->clock);
-	for (uint32_t i = 0; replica_snapshot_at(r, i, &info); i++)
-		if (new_enough(x, &info))
-			newest = info;
-	if (newest.lsn.v == 0 && ships_common(g, &info))
-		newest = info; /* VF2 */
-	if (newest.lsn.v != 0)
-		use_snapshot(x, &newest.uuid, newest.name, newest.lsn);
+	if (named != NULL)
+		use_snapshot(x, &named->uuid, named->name, named->lsn);
 	else
 		make_snapshot(x);
 }
@@ -363,12 +363,33 @@ static void next_site(struct verifies *x)
 {
 	x->site++;
 	if (x->site < x->result.site_count) {
-		ask_begin(x, VERIFY_ROOT, 0, 0);
+		if (!use_shipped(x))
+			use_snapshot(x, &x->snapshots[0], x->result.snapshot, x->result.lsn);
 		return;
 	}
 	x->site = 0;
 	x->phase = VERIFY_WALK;
 	walk_begin(x);
+}
+
+/* Whether the record of the compared snapshot is on its way to the current site. */
+static bool snapshot_is_coming(const struct verifies *x)
+{
+	const struct group *g = conductor_group(x->c, &x->group);
+	int at = vg_site_index(&g->view, x->ids[x->site]);
+
+	return x->result.current && at >= 0 && g->view.site[at].mode != VG_SITE_SNAPSHOT &&
+	       group_source(g, x->ids[x->site]) != NULL;
+}
+
+static const char *root_verdict(struct verifies *x)
+{
+	if (x->told.digests[0] != x->query.row.digests[0])
+		return "differs";
+	if (x->told.present != 0)
+		return "damaged";
+	x->matches[x->site] = true;
+	return x->told.digests[0] == x->result.sites[0].digest ? "same" : "lags";
 }
 
 /* true: go on; false: wait. */
@@ -382,11 +403,9 @@ static bool root_step(struct verifies *x)
 	if (rc == 0 && (x->told.rc == -ERR_NOT_FOUND || x->told.rc == -ERR_AGAIN)) {
 		uint64_t waited = now_ns(x) - x->since.v;
 
-		if (!x->own && waited >= FOUND_NS) {
-			other_snapshot(x);
-			return true;
-		}
-		if (waited < LAG_NS) { /* its record is on the way */
+		if (use_shipped(x))
+			return true; /* it may keep the newest only */
+		if (waited < (snapshot_is_coming(x) ? LAG_NS : FOUND_NS)) {
 			x->open = x->lags = true;
 			x->told_yet = false;
 			return false;
@@ -399,7 +418,7 @@ static bool root_step(struct verifies *x)
 	} else {
 		s->known = true;
 		s->digest = x->told.digests[0];
-		site_state(x, s->digest == x->result.sites[0].digest ? "same" : "differs");
+		site_state(x, root_verdict(x));
 	}
 	next_site(x);
 	return true;
@@ -454,6 +473,9 @@ static void walk_next(struct verifies *x)
 			return;
 		}
 		x->volume = 0;
+		x->volume_count =
+			replica_snapshot_volumes(replica_find(x->c->store, &x->group),
+						 &x->snapshots[x->site], x->volumes, VOLUMES_MAX);
 	}
 	x->depth = 0;
 	for (uint32_t i = replica_top_pages(x->volumes[x->volume].bytes); i-- > 0;)
@@ -466,10 +488,7 @@ static void walk_next(struct verifies *x)
 
 static void walk_begin(struct verifies *x)
 {
-	const struct replica *r = replica_find(x->c->store, &x->group);
-
-	x->volume_count = replica_snapshot_volumes(r, &x->snapshot, x->volumes, VOLUMES_MAX);
-	x->volume = 0;
+	x->volume = x->volume_count = 0;
 	walk_next(x);
 }
 
@@ -545,7 +564,7 @@ static void tell(struct verifies *x, struct group *g)
 		const struct verify_site *s = &x->result.sites[i];
 		int at = vg_site_index(&g->view, x->ids[i]);
 
-		if (strcmp(s->state, "same") == 0 && at >= 0) {
+		if (x->matches[i] && at >= 0) {
 			g->verified[at].site = x->ids[i];
 			g->verified[at].time.v = wall;
 		}
@@ -553,7 +572,7 @@ static void tell(struct verifies *x, struct group *g)
 			conductor_event(x->c, EVENT_REPAIR, g, "same", "differs", 0, 0,
 					"snapshot %.64s is not the same at %s: 'twinshore verify' "
 					"names the ranges",
-					x->result.snapshot, s->name);
+					s->snapshot, s->name);
 	}
 }
 
@@ -592,11 +611,12 @@ static bool verify_run(struct verifies *x, struct group *g)
 			verify_end(x, x->query.row.rc, "the snapshot cannot be read here");
 			return false;
 		}
+		x->phase = VERIFY_ASK;
+		if (x->site > 0)
+			return true;
 		x->result.sites[0].known = true;
 		x->result.sites[0].digest = x->query.row.digests[0];
-		x->site = 0;
-		site_state(x, "same");
-		x->phase = VERIFY_ASK;
+		site_state(x, x->query.row.present != 0 ? "damaged" : "same");
 		next_site(x);
 		return true;
 	case VERIFY_ASK:
@@ -648,7 +668,7 @@ void verifies_progress(struct conductor *c)
 		    g->view.site_count < 2 ||
 		    now - since < (g->verify_begun.v != 0 ? VERIFY_EVERY_NS : VERIFY_FIRST_NS))
 			continue;
-		verify_begin(x, g);
+		verify_begin(x, g, NULL);
 		return;
 	}
 }
@@ -657,6 +677,8 @@ int request_verify(struct conductor_request *r)
 {
 	struct request_state *s = request_state(r);
 	struct verifies *x = r->c->verifies;
+	bool current = r->snapshot.name[0] == '\0';
+	struct snapshot_info named;
 	struct group *g;
 	int rc;
 
@@ -675,12 +697,18 @@ int request_verify(struct conductor_request *r)
 		return rc;
 	if (g->view.site_count < 2)
 		return request_fail(r, -ERR_INVALID, "group %s is at this site only", g->name);
-	if (x->phase != VERIFY_IDLE && !uuid_equal(&x->group, &g->uuid)) {
-		snprintf(r->text, sizeof(r->text), "another group is just being compared");
+	if (!current && replica_snapshot_by_name(replica_find(r->c->store, &g->uuid),
+						 r->snapshot.name, &named) < 0)
+		return request_fail(r, -ERR_NOT_FOUND, "group %s has no snapshot %s", g->name,
+				    r->snapshot.name);
+	if (x->phase != VERIFY_IDLE &&
+	    (!uuid_equal(&x->group, &g->uuid) ||
+	     strcmp(x->result.current ? "" : x->result.snapshot, r->snapshot.name) != 0)) {
+		snprintf(r->text, sizeof(r->text), "another comparison is in progress");
 		return -ERR_AGAIN; /* wait: VF1 */
 	}
 	if (x->phase == VERIFY_IDLE)
-		verify_begin(x, g);
+		verify_begin(x, g, current ? NULL : &named);
 	s->pass = x->pass;
 	s->phase = REQ_ASKED;
 	return -ERR_AGAIN;

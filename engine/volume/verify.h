@@ -25,9 +25,10 @@ struct verify_ask {
 
 struct verify_row {
 	uint64_t question;
-	int32_t rc;	  /* negative: nothing else is told */
-	uint64_t present; /* a bit for each child or block that holds something */
-	uint64_t known;	  /* children: their digest is known */
+	int32_t rc; /* negative: nothing else is told */
+	uint64_t
+		present; /* a bit for each child or block that holds something; ROOT: 1 if damaged */
+	uint64_t known;	 /* children: their digest is known */
 	union {
 		uint64_t digests[VERIFY_CHILDREN]; /* ROOT: the first */
 		uint32_t crcs[VERIFY_BLOCKS];

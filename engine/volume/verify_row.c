@@ -150,6 +150,9 @@ static bool query_read(struct verify_query *q)
 	const struct verify_ask *a = &q->ask;
 
 	if (a->level == VERIFY_ROOT) {
+		const struct group *g = conductor_group(q->c, &a->group);
+
+		q->row.present = g != NULL && damage_is_known(g);
 		q->row.digests[0] = snapshot_digest(q->snap);
 		return false;
 	}

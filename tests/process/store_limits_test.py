@@ -28,9 +28,9 @@ def grown_store_reopens_with_snapshots():
 
 
 def journal_of_a_grown_store_exceeds_the_original_size():
-    with Sites(south="pair", segment="4MiB", journal="50%") as c:
+    with Sites(south="pair", segment="4MiB", journal="75%") as c:
         c.create_local()
-        c.ctl("east", "store", "grow", "--size", "832MiB", timeout=200)
+        c.ctl("east", "store", "grow", "--size", "544MiB", timeout=200)
         c.ctl("east", "group", "set", "pg", "--history", "1GiB")
         c.do_io("east", *["write -P 1 0 8M"] * 18, "read -P 1 0 8M")
         c.stop("east")

@@ -9,6 +9,7 @@
 #include "engine/store/snapshot.h"
 #include "proto/record.h"
 #include "tests/scenario/force.h"
+#include "proto/repl.h"
 #include "tests/sim/site_sim.h"
 
 static void expect(struct sim *s, uint64_t ns, bool (*pred)(struct sim *s), const char *what)
@@ -356,6 +357,8 @@ void last_copy_is_deleted_by_hand(struct sim *s)
 	if (!s->failed)
 		sim_snapshot_ask(s, &s->sites[0], false, "gone");
 	sim_run(s, 40 * SEC_NS, NULL);
+	s->features_off[1] =
+		REPL_FEATURE_TOMBSTONES; /* an older version gets no proof of the deletion */
 	sim_site_boot(&s->sites[1]);
 	expect(s, 10 * SEC_NS, sim_is_in_sync, "b is in sync again");
 	sim_run(s, 3 * SEC_NS, NULL);

@@ -122,7 +122,7 @@ void rolled_back_to_what_b_lacks(struct sim *s)
 	if (s->failed)
 		return;
 	sim_site_crash(b, WORLD_CRASH_POWER, LONG_NS);
-	sim_run(s, 3 * SEC_NS, NULL); /* a goes on alone */
+	sim_run(s, 3 * SEC_NS, NULL);		   /* a goes on alone */
 	s->features_off[1] = REPL_FEATURE_EARLIER; /* of a large one it would take hours to come */
 	put_back(b, empty);
 	expect(s, 60 * SEC_NS, sim_is_in_sync, "filled again");
@@ -144,6 +144,12 @@ void rolled_back_to_what_b_lacks(struct sim *s)
 	writes(s);
 	if (!s->failed)
 		sim_site_boot(&s->sites[0]);
+}
+
+/* The same with --on-peer-loss stop, where the copy to b begins before the rollback is committed. */
+void rolled_back_while_writes_wait_for_b(struct sim *s)
+{
+	rolled_back_to_what_b_lacks(s);
 }
 
 static bool is_quiet(struct sim *s)

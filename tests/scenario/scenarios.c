@@ -694,6 +694,7 @@ static const struct scenario scenarios[] = {
 	{"older-store-at-the-primary", older_store_at_the_primary, false},
 	{"empty-store-at-the-secondary", empty_store_at_the_secondary, false},
 	{"rolled-back-to-what-b-lacks", rolled_back_to_what_b_lacks, false},
+	{"rolled-back-while-writes-wait-for-b", rolled_back_while_writes_wait_for_b, false},
 	{"rolled-back-and-lost", rolled_back_and_lost, false},
 };
 
@@ -735,7 +736,8 @@ static bool run_one(const struct scenario *x, uint64_t seed, uint32_t mutant)
 	s->received = x->received;
 	s->strict = x->strict;
 	s->solo = x->solo;
-	s->waits = x->act == received_and_claimed_late;
+	s->waits = x->act == received_and_claimed_late ||
+		   x->act == rolled_back_while_writes_wait_for_b;
 	s->features_off[0] = x->older ? REPL_FEATURE_COMPARE : 0;
 	if (x->third)
 		sim_third_choose(s, seed);

@@ -28,6 +28,7 @@ static void show_json(const Adm__VerifyReply *r)
 	json_text(&j, "group", r->group);
 	json_text(&j, "snapshot", r->snapshot);
 	json_number(&j, "lsn", r->lsn);
+	json_bool(&j, "current", r->current);
 	json_array(&j, "sites");
 	for (size_t i = 0; i < r->n_sites; i++) {
 		json_object(&j, NULL);
@@ -37,6 +38,8 @@ static void show_json(const Adm__VerifyReply *r)
 			json_text(&j, "digest", r->sites[i]->digest);
 		else
 			json_null(&j, "digest");
+		json_text(&j, "snapshot", r->sites[i]->snapshot);
+		json_number(&j, "lsn", r->sites[i]->lsn);
 		json_close_object(&j);
 	}
 	json_close_array(&j);
@@ -68,12 +71,28 @@ static void show(const Adm__VerifyReply *r)
 		       (unsigned long long)r->ranges[i]->offset);
 	if (r->more)
 		printf("and more\n");
+	printf("Compared %s%s of group %s at LSN %llu.\n",
+	       r->current ? "the current state" : "snapshot ", r->current ? "" : r->snapshot,
+	       r->group, (unsigned long long)r->lsn);
+	for (size_t i = 0; i < r->n_sites; i++) {
+		const Adm__VerifySite *s = r->sites[i];
+
+		if (s->digest[0] != '\0' && s->snapshot[0] != '\0' && s->lsn != r->lsn)
+			printf("%s was compared at its newest snapshot, %s (LSN %llu)%s.\n",
+			       s->name, s->snapshot, (unsigned long long)s->lsn,
+			       strcmp(s->state, "lags") == 0
+				       ? ", which matches; it lacks later writes"
+				       : "");
+		if (strcmp(s->state, "damaged") == 0)
+			printf("%s has unrepaired corruption; run 'twinshore status' there.\n",
+			       s->name);
+	}
 }
 
 int cmd_verify(struct ctl *ctl, int argc, char **argv)
 {
 	const struct opt opts[] = {{NULL, NULL, NULL, false}};
-	char group[NAME_BYTES_MAX + 1];
+	char group[NAME_BYTES_MAX + 1], snapshot[NAME_BYTES_MAX + 1] = "";
 	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__Verify m = ADM__VERIFY__INIT;
 	Adm__Response *r;
@@ -82,9 +101,13 @@ int cmd_verify(struct ctl *ctl, int argc, char **argv)
 	const char *name;
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
 
-	if (rc != 0 || (rc = ctl_name(ctl, "group", name)) != 0 || (rc = client_open(&c, ctl)) != 0)
+	if (rc == 0 && strchr(name, '@') != NULL)
+		rc = ctl_split_snapshot(ctl, name, group, snapshot);
+	else if (rc == 0 && (rc = ctl_name(ctl, "group", name)) == 0)
+		snprintf(group, sizeof(group), "%s", name);
+	if (rc != 0 || (rc = client_open(&c, ctl)) != 0)
 		return rc;
-	snprintf(group, sizeof(group), "%s", name);
+	m.snapshot = snapshot;
 	m.group = group;
 	request.command_case = ADM__REQUEST__COMMAND_VERIFY;
 	request.verify = &m;

@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Operations that let the sites of a group agree on one set of snapshots. */
+#ifndef TS_STORE_SNAPSHOT_CATALOG_H
+#define TS_STORE_SNAPSHOT_CATALOG_H
+
+#include "engine/store/snapshot.h"
+
+#define TOMBSTONES_MAX SNAPSHOTS_MAX /* per replica; the oldest is replaced */
+
+/* Proof that a snapshot was deleted by the journal record that ends at `lsn`. */
+struct tombstone {
+	struct uuid snapshot;
+	struct lsn lsn;
+};
+
+/* NULL if the snapshot is not known to be deleted.  Valid until the replica next changes. */
+const struct tombstone *replica_tombstone(const struct replica *r, const struct uuid *snapshot);
+bool replica_has_tombstones(const struct replica *r);
+/* Apply a deletion whose record this replica missed.  Durable with the next checkpoint. */
+void replica_tombstone_apply(struct replica *r, const struct tombstone *t);
+/* Rename a listed snapshot to NAME-XXXXXXXX, because a newer one has its name. */
+void replica_snapshot_yield_name(struct replica *r, const struct uuid *snapshot);
+/* Fires when the changes above are durable. */
+void replica_catalog_flush(struct replica *r, struct completion *done);
+
+/* Iterate from *cursor = 0.  A snapshot that stays listed is returned exactly once, whatever else is
+ * created or deleted between calls.  False at the end. */
+bool replica_snapshot_next(const struct replica *r, uint32_t *cursor, struct snapshot_info *ret);
+/* The oldest listed snapshot with an unreadable map page; false if there is none. */
+bool replica_snapshot_damaged(const struct replica *r, struct snapshot_info *ret);
+
+#endif
