@@ -80,16 +80,14 @@ static void server_reap(struct admin_server *s)
 			d->failed = true;
 			if (!s->stopping)
 				log_warn(s->env->log, "admin",
-					 "accepting a client failed: %s; trying again soon",
-					 err_text(rc));
+					 "cannot accept a client: %s; retrying", err_text(rc));
 			continue;
 		}
 		if (s->stopping)
 			net_close(&d->req.conn);
 		else if ((i == ADMIN_DOOR ? session_new(s, d->req.conn) : web_new(s, d->req.conn)) <
 			 0)
-			log_warn(s->env->log, "admin",
-				 "no memory for a client: its connection is closed");
+			log_warn(s->env->log, "admin", "cannot accept a client: out of memory");
 	}
 	if (s->retrying && (s->op.waits & WAIT_RETRY) == 0) {
 		s->retrying = false;

@@ -33,7 +33,7 @@ static struct carry *carry_new(struct session *s)
 	if (s->carry == NULL)
 		s->carry = calloc(1, sizeof(*s->carry));
 	if (s->carry == NULL)
-		session_refuse(s, -ERR_NOMEM, "", "no memory for an archive");
+		session_refuse(s, -ERR_NOMEM, "", "cannot process the archive: out of memory");
 	return s->carry;
 }
 
@@ -85,11 +85,12 @@ void carry_export(struct session *s, const Adm__SnapshotExport *m)
 
 	if (!name_is_valid(m->group) || !name_is_valid(m->name) ||
 	    (m->since[0] != '\0' && !name_is_valid(m->since))) {
-		session_refuse(s, -ERR_INVALID, "", "that is no name of a group or snapshot");
+		session_refuse(s, -ERR_INVALID, "", "invalid group or snapshot name");
 		return;
 	}
 	if (s->carry != NULL && s->carry->read != NULL) {
-		session_refuse(s, -ERR_BUSY, "", "this connection brings an archive");
+		session_refuse(s, -ERR_BUSY, "",
+			       "cannot export: an import is in progress on this connection");
 		return;
 	}
 	if (carry_new(s) == NULL)
@@ -101,7 +102,8 @@ void carry_export(struct session *s, const Adm__SnapshotExport *m)
 				&s->carry->write);
 	if (rc < 0) {
 		carry_free(s);
-		session_refuse(s, rc, "'twinshore snapshot list' shows all", "%s", text);
+		session_refuse(s, rc, "Run 'twinshore snapshot list GROUP' to list snapshots.",
+			       "%s", text);
 		return;
 	}
 	s->state = SESSION_ARCHIVE;
@@ -166,13 +168,13 @@ void carry_import(struct session *s, const Adm__SnapshotImport *m)
 		return;
 	if (c->read == NULL && archive_read_open(s->server->env, s->server->o.conductor,
 						 s->server->o.store, &c->read) < 0) {
-		session_refuse(s, -ERR_NOMEM, "", "no memory for an import");
+		session_refuse(s, -ERR_NOMEM, "", "cannot import the archive: out of memory");
 		return;
 	}
 	free(c->data);
 	c->data = malloc(m->data.len + 1);
 	if (c->data == NULL) {
-		session_refuse(s, -ERR_NOMEM, "", "no memory for an import");
+		session_refuse(s, -ERR_NOMEM, "", "cannot import the archive: out of memory");
 		return;
 	}
 	if (m->data.len != 0)

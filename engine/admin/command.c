@@ -26,8 +26,8 @@ static bool name_ok(struct session *s, const char *what, const char *name)
 		return true;
 	session_refuse(
 		s, -ERR_INVALID,
-		"names are 1 to 63 of letters, digits, '.', '_' and '-', and start with a letter or digit",
-		"'%.80s' is not a name of a %s", name, what);
+		"Use 1 to 63 letters, digits, '.', '_' or '-', starting with a letter or digit.",
+		"'%.80s' is not a valid %s name", name, what);
 	return false;
 }
 
@@ -41,7 +41,7 @@ static bool site_ok(struct session *s, const char *name)
 	if (name[0] == '\0')
 		return true;
 	session_refuse(s, -ERR_NOT_FOUND,
-		       "sites are named in the configuration of every daemon, under 'sites'",
+		       "List the site under 'sites' in the configuration of every daemon.",
 		       "no site named %.40s", name);
 	return false;
 }
@@ -79,7 +79,7 @@ static void group_create(struct session *s, const Adm__GroupCreate *m, uint32_t 
 	    !site_ok(s, m->async_site) || !site_ok(s, m->primary_site))
 		return;
 	if (m->min_isr > 2) {
-		session_refuse(s, -ERR_INVALID, "", "the minimum of in-sync sites is 1 or 2");
+		session_refuse(s, -ERR_INVALID, "", "--min-isr must be 1 or 2");
 		return;
 	}
 	fill(r->group.name, sizeof(r->group.name), m->name);
@@ -103,11 +103,12 @@ static void group_set(struct session *s, const Adm__GroupSet *m, uint32_t timeou
 	    !site_ok(s, m->async_site) || !site_ok(s, m->remove_site))
 		return;
 	if (m->bandwidth_from_min >= DAY_MINUTES || m->bandwidth_to_min >= DAY_MINUTES) {
-		session_refuse(s, -ERR_INVALID, "", "a day has minutes 0 to 1439");
+		session_refuse(s, -ERR_INVALID, "",
+			       "invalid time of day: expected 0 to 1439 minutes");
 		return;
 	}
 	if (m->min_isr > 2) {
-		session_refuse(s, -ERR_INVALID, "", "the minimum of in-sync sites is 1 or 2");
+		session_refuse(s, -ERR_INVALID, "", "--min-isr must be 1 or 2");
 		return;
 	}
 	fill(r->group.name, sizeof(r->group.name), m->name);
@@ -122,10 +123,8 @@ static void group_set(struct session *s, const Adm__GroupSet *m, uint32_t timeou
 	r->group.branch_keep_h =
 		m->branch_keep_hours < UINT16_MAX ? (uint16_t)m->branch_keep_hours : UINT16_MAX;
 	if (m->set_allow && !allow_is_valid(m->allow)) {
-		session_refuse(
-			s, -ERR_INVALID, "",
-			"the list of --allow has an entry that is no name, network or user, or "
-			"is too long");
+		session_refuse(s, -ERR_INVALID, "",
+			       "the allow list is too long or contains an invalid entry");
 		return;
 	}
 	r->set_allow = m->set_allow;
@@ -177,7 +176,7 @@ static void volume_change(struct session *s, enum request_kind kind, const char 
 	if (block_bytes == 0)
 		block_bytes = BLOCK_BYTES;
 	if (block_bytes != 512 && block_bytes != BLOCK_BYTES) {
-		session_refuse(s, -ERR_INVALID, "", "the block size is 512 or 4096");
+		session_refuse(s, -ERR_INVALID, "", "the block size must be 512 or 4096");
 		return;
 	}
 	if (kind != REQUEST_VOLUME_DELETE && (bytes == 0 || bytes % 512 != 0)) {
@@ -202,7 +201,7 @@ static void volume_set(struct session *s, const Adm__VolumeSet *m, uint32_t time
 	if ((m->iops != 0 && m->iops < VOLUME_IOPS_MIN) ||
 	    (m->bandwidth_bytes_s != 0 && m->bandwidth_bytes_s < VOLUME_BANDWIDTH_MIN)) {
 		session_refuse(s, -ERR_INVALID, "",
-			       "the lowest limits are %u operations and %u KiB per second",
+			       "limits must be at least %u operations and %u KiB per second",
 			       VOLUME_IOPS_MIN, VOLUME_BANDWIDTH_MIN / 1024);
 		return;
 	}
@@ -239,7 +238,8 @@ static void snapshot_create(struct session *s, const Adm__SnapshotCreate *m, uin
 	fill(r->snapshot.name, sizeof(r->snapshot.name), m->name);
 	if (m->at > SNAPSHOT_AT_AGE) {
 		session_refuse(s, -ERR_INVALID, "",
-			       "a snapshot of a moment of kind %u is not known here", m->at);
+			       "cannot create the snapshot: unsupported point-in-time type %u",
+			       m->at);
 		return;
 	}
 	r->snapshot.at = (enum snapshot_at)m->at;
@@ -284,8 +284,8 @@ static void role_change(struct session *s, struct conductor_request *r, const ch
 		return;
 	if (site[0] == '\0' || (all && group[0] != '\0')) {
 		session_refuse(s, -ERR_INVALID, "",
-			       site[0] == '\0' ? "the site that shall be primary is not named"
-					       : "a group or all of them, not both");
+			       site[0] == '\0' ? "no target site was specified"
+					       : "specify either a group or --all");
 		return;
 	}
 	fill(r->group.name, sizeof(r->group.name), group);
@@ -371,13 +371,13 @@ static void verify(struct session *s, const Adm__Verify *m, uint32_t timeout_ms)
 static const char *change_hint(int rc)
 {
 	if (rc == -ERR_NOT_PRIMARY)
-		return "give the command at the primary's site (see 'twinshore status')";
+		return "Run this command on the primary, which 'twinshore status' shows.";
 	if (rc == -ERR_TIMEOUT)
-		return "the outcome may still happen; saying it again is harmless";
+		return "The operation may still complete. Check 'twinshore status' before you retry.";
 	if (rc == -ERR_NO_QUORUM)
-		return "nothing was changed; see 'twinshore quorum status'";
+		return "Check 'twinshore quorum status', and retry when the quorum is available.";
 	if (rc == -ERR_FULL)
-		return "delete what is not needed, or make the store larger: 'twinshore store grow'";
+		return "Delete unused snapshots or volumes, or run 'twinshore store grow'.";
 	return "";
 }
 
@@ -495,7 +495,9 @@ static void refuse_loss(struct session *s, int rc)
 		asked[m.n_asked++] = l->asked[i];
 	m.asked = asked;
 	session_refuse_loss(
-		s, rc, "what is lost is kept as a branch at the site that has it, when it returns",
+		s, rc,
+		"If the former primary returns, it keeps the discarded writes in a branch "
+		"snapshot.",
 		s->change.text, &m);
 }
 
@@ -525,7 +527,7 @@ static void answer_built(struct session *s, Adm__Response *response, const void 
 {
 	if (built == NULL) {
 		s->state = SESSION_IDLE;
-		session_refuse(s, -ERR_NOMEM, "", "no memory for the answer");
+		session_refuse(s, -ERR_NOMEM, "", "cannot build the response: out of memory");
 		return;
 	}
 	response->id = s->id;
@@ -630,7 +632,7 @@ static void status_start(struct session *s, const Adm__StatusRequest *m)
 	struct group_status g;
 
 	if (m->group[0] != '\0' && !status_find(s->server, m->group, &g)) {
-		session_refuse(s, -ERR_NOT_FOUND, "'twinshore group list' shows all",
+		session_refuse(s, -ERR_NOT_FOUND, "Run 'twinshore group list' to list groups.",
 			       "no group named %.80s", m->group);
 		return;
 	}
@@ -661,7 +663,7 @@ static void explain(struct session *s, const Adm__ExplainRequest *m)
 	struct arena arena;
 
 	if (!status_find(s->server, m->group, &g)) {
-		session_refuse(s, -ERR_NOT_FOUND, "'twinshore group list' shows all",
+		session_refuse(s, -ERR_NOT_FOUND, "Run 'twinshore group list' to list groups.",
 			       "no group named %.80s", m->group);
 		return;
 	}
@@ -805,8 +807,10 @@ void command_run(struct session *s, const Adm__Request *m)
 	case ADM__REQUEST__COMMAND__NOT_SET:
 	case _ADM__REQUEST__COMMAND__CASE_IS_INT_SIZE:
 	default:
-		session_refuse(s, -ERR_UNSUPPORTED, "the daemon is older than the command",
-			       "this is not available in this version");
+		session_refuse(s, -ERR_UNSUPPORTED,
+			       "The daemon is older than the twinshore command. Upgrade "
+			       "and restart it.",
+			       "this command is not available in this version");
 		return;
 	}
 }

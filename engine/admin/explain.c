@@ -50,7 +50,7 @@ static void explain_peer(struct lines *l, const struct admin_server *s,
 		line_add(l, arena_format(l->arena, "its newest complete snapshot is %s, %.0f s old",
 					 p->shipped, p->shipped_age_seconds));
 	if (p->hold_down_ms != 0)
-		line_add(l, arena_format(l->arena, "it may join again in %llu ms",
+		line_add(l, arena_format(l->arena, "it can rejoin in %llu ms",
 					 (unsigned long long)p->hold_down_ms));
 }
 
@@ -65,8 +65,9 @@ static void explain_in_sync(struct lines *l, const struct admin_server *s,
 			at += (size_t)snprintf(names + at, sizeof(names) - at, "%s%s",
 					       at == 0 ? "" : ", ",
 					       conductor_site_name(s->o.conductor, id));
-	line_add(l, arena_format(l->arena, "in sync: %s; writes go on with at least %u of them",
-				 at == 0 ? "nobody" : names, g->min_isr));
+	line_add(l,
+		 arena_format(l->arena, "in sync: %s; writes require at least %u in-sync site(s)",
+			      at == 0 ? "nobody" : names, g->min_isr));
 }
 
 static void explain_evidence(struct lines *l, const struct admin_server *s,
@@ -76,48 +77,48 @@ static void explain_evidence(struct lines *l, const struct admin_server *s,
 	struct store_status st;
 
 	store_status(s->o.store, &st);
-	line_add(l, arena_format(l->arena, "%s is %s of %s in epoch %llu, configuration %llu",
-				 s->o.site, group_role_word(g->role), g->name,
-				 (unsigned long long)g->epoch, (unsigned long long)g->cfg));
+	line_add(l,
+		 arena_format(l->arena, "%s has role %s for %s in epoch %llu, configuration %llu",
+			      s->o.site, group_role_word(g->role), g->name,
+			      (unsigned long long)g->epoch, (unsigned long long)g->cfg));
 	line_add(l, arena_format(l->arena, "the primary is %s",
 				 g->primary != 0 ? conductor_site_name(s->o.conductor, g->primary)
-						 : "not known"));
+						 : "unknown"));
 	explain_in_sync(l, s, g);
-	line_add(l, arena_format(l->arena, "head %llu, committed %llu, folded %llu",
+	line_add(l, arena_format(l->arena, "journal head %llu, committed %llu, destaged %llu",
 				 (unsigned long long)g->head.v, (unsigned long long)g->commit.v,
 				 (unsigned long long)g->fold.v));
 	if (g->taken)
-		line_add(
-			l,
-			arena_format(
-				l->arena,
-				"the group was taken without the quorum: %s decides alone; to give it "
-				"back, make a member of the quorum a sync site and switch over to it",
-				conductor_site_name(s->o.conductor, g->primary)));
+		line_add(l,
+			 arena_format(l->arena,
+				      "%s was force-promoted and controls the group without the "
+				      "quorum; to fail back, add a quorum member with 'group set "
+				      "--sync' and switch over to it",
+				      conductor_site_name(s->o.conductor, g->primary)));
 	if (q->told)
-		line_add(l, arena_text(l->arena,
-				       "this site is no member of the quorum: the other sites tell "
-				       "what it decides"));
+		line_add(l,
+			 arena_text(l->arena, "this site is not a quorum member; the other sites "
+					      "forward the quorum's decisions"));
 	else if (q->foreign)
-		line_add(l, arena_format(l->arena, "an etcd cluster is the quorum; it %s%s%s%s%s",
-					 q->has_quorum ? "answers" : "is not to be had",
-					 o->away[0] != '\0' ? "; not reached from here: " : "",
-					 o->away, q->notice[0] != '\0' ? "; " : "", q->notice));
+		line_add(l,
+			 arena_format(l->arena, "the quorum is an etcd cluster, which %s%s%s%s%s",
+				      q->has_quorum ? "answers" : "is unavailable",
+				      o->away[0] != '\0' ? "; unreachable from this site: " : "",
+				      o->away, q->notice[0] != '\0' ? "; " : "", q->notice));
 	else if (!q->alone)
 		line_add(l, arena_format(l->arena, "the quorum %s; term %llu%s%s",
-					 q->has_quorum ? "has a leader"
-						       : "has no leader that is heard here",
+					 q->has_quorum ? "has a leader" : "has no reachable leader",
 					 (unsigned long long)q->term,
-					 o->away[0] != '\0' ? "; not reached from here: " : "",
+					 o->away[0] != '\0' ? "; unreachable from this site: " : "",
 					 o->away));
 	line_add(l, arena_format(l->arena, "the store %s", st.failed ? "has failed" : "is ok"));
 	for (uint32_t i = 0; i < g->peer_count; i++)
 		explain_peer(l, s, &g->peers[i]);
 	if (g->role == GROUP_ROLE_SECONDARY && g->outlook.never_heard)
-		line_add(l,
-			 arena_text(l->arena, "the primary was not heard since this site started"));
+		line_add(l, arena_text(l->arena,
+				       "the primary has not been seen since this site started"));
 	else if (g->role == GROUP_ROLE_SECONDARY)
-		line_add(l, arena_format(l->arena, "the primary was last heard %.1f s ago",
+		line_add(l, arena_format(l->arena, "the primary was last seen %.1f s ago",
 					 (double)g->state_age_ms / 1e3));
 	line_add(l, arena_format(l->arena, "%s", g->guarantee));
 }

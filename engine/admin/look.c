@@ -63,13 +63,13 @@ static struct look *look_new(struct session *s, const char *group)
 
 	assert(s->look == NULL);
 	if (!name_is_valid(group) || conductor_replica(c, group) == NULL) {
-		session_refuse(s, -ERR_NOT_FOUND, "'twinshore group list' shows all",
-			       "no group named %.80s here", group);
+		session_refuse(s, -ERR_NOT_FOUND, "Run 'twinshore group list' to list groups.",
+			       "no group named %.80s at this site", group);
 		return NULL;
 	}
 	l = calloc(1, sizeof(*l));
 	if (l == NULL) {
-		session_refuse(s, -ERR_NOMEM, "", "no memory for the answer");
+		session_refuse(s, -ERR_NOMEM, "", "cannot build the response: out of memory");
 		return NULL;
 	}
 	if (!conductor_attach(c)) {
@@ -94,7 +94,7 @@ void look_snapshots(struct session *s, const Adm__SnapshotList *m)
 	l->infos = calloc(l->count + 1, sizeof(*l->infos));
 	if (l->infos == NULL) {
 		look_end(s);
-		session_refuse(s, -ERR_NOMEM, "", "no memory for the answer");
+		session_refuse(s, -ERR_NOMEM, "", "cannot build the response: out of memory");
 		return;
 	}
 	(void)replica_snapshots(look_replica(l), l->infos, l->count);
@@ -115,7 +115,8 @@ void look_diff(struct session *s, const Adm__Diff *m)
 		missing = m->to;
 	if (missing != NULL) {
 		look_end(s);
-		session_refuse(s, -ERR_NOT_FOUND, "'twinshore snapshot list' shows all",
+		session_refuse(s, -ERR_NOT_FOUND,
+			       "Run 'twinshore snapshot list GROUP' to list snapshots.",
 			       "group %s has no snapshot %.80s", m->group, missing);
 		return;
 	}
@@ -161,7 +162,7 @@ static bool look_fail(struct session *s, int rc, const char *what)
 
 	memcpy(group, s->look->group, sizeof(group));
 	look_end(s);
-	session_refuse(s, rc, "", "%s of group %s: %s", what, group, err_text(rc));
+	session_refuse(s, rc, "", "cannot %s of group %s: %s", what, group, err_text(rc));
 	return true;
 }
 
@@ -370,11 +371,11 @@ static bool look_diff_next(struct session *s)
 	switch (l->phase) {
 	case LOOK_OPEN_FROM:
 		if (l->opened.rc < 0)
-			return look_fail(s, l->opened.rc, "opening a snapshot");
+			return look_fail(s, l->opened.rc, "open a snapshot");
 		return look_open_to(s);
 	case LOOK_OPEN_TO:
 		if (l->opened.rc < 0)
-			return look_fail(s, l->opened.rc, "opening a snapshot");
+			return look_fail(s, l->opened.rc, "open a snapshot");
 		if (!look_volumes(l))
 			return look_fail(s, -ERR_NOMEM, "volumes");
 		l->phase = LOOK_VOLUME;
@@ -390,7 +391,7 @@ static bool look_diff_next(struct session *s)
 		return look_delta(s);
 	case LOOK_RUNS:
 		if (l->delta.done.rc < 0)
-			return look_fail(s, l->delta.done.rc, "comparing volumes");
+			return look_fail(s, l->delta.done.rc, "compare volumes");
 		if (l->delta.run_count != 0)
 			(void)look_diff_send(s, false);
 		if (l->delta.end) {

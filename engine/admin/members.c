@@ -19,13 +19,12 @@
 static const char *hint(int rc, bool foreign)
 {
 	if (foreign)
-		return "'etcdctl member' changes its members; then list their endpoints in the "
-		       "configuration of each site";
+		return "Use 'etcdctl member', then update quorum.etcd.endpoints at each site.";
 	if (rc == -ERR_UNSUPPORTED)
-		return "say it at a site that is one";
+		return "Run this command on a site that is a quorum member.";
 	if (rc == -ERR_TIMEOUT)
-		return "the outcome may still happen; saying it again is harmless";
-	return "'twinshore quorum status' shows the members";
+		return "The operation may still complete. Check 'twinshore status' before you retry.";
+	return "Run 'twinshore quorum status' to list members.";
 }
 
 static enum members_ask_kind kind_of(const char *what)
@@ -47,7 +46,8 @@ void members_change(struct session *s, const Adm__QuorumChange *m, uint32_t time
 	    strlen(m->address) >= sizeof(ask.address) || strpbrk(m->address, " \t\n") != NULL ||
 	    (ask.kind == MEMBERS_ADD && m->address[0] == '\0')) {
 		session_refuse(s, -ERR_INVALID, "",
-			       "a member has a name of a-z, 0-9 and '-', and an address HOST:PORT");
+			       "invalid member: the name must consist of a-z, 0-9 and '-', and "
+			       "the address must be HOST:PORT");
 		return;
 	}
 	snprintf(ask.name, sizeof(ask.name), "%s", m->name);
@@ -58,10 +58,12 @@ void members_change(struct session *s, const Adm__QuorumChange *m, uint32_t time
 	rc = authority_members(s->server->o.authority, &ask, &s->ticket);
 	if (rc < 0) {
 		session_refuse(s, rc, hint(rc, foreign), "%s",
-			       foreign		 ? "an etcd cluster is the quorum"
-			       : rc == -ERR_BUSY ? "another change of the members is under way"
-			       : rc == -ERR_UNSUPPORTED ? "this site is no member of a quorum"
-							: err_text(rc));
+			       foreign ? "cannot change members: the quorum is an etcd cluster"
+			       : rc == -ERR_BUSY
+				       ? "cannot change members: another change is in progress"
+			       : rc == -ERR_UNSUPPORTED
+				       ? "cannot change members: this site is not a quorum member"
+				       : err_text(rc));
 		return;
 	}
 	s->watch.op = &s->channel.op;
@@ -88,7 +90,7 @@ bool members_next(struct session *s)
 		session_refuse(s, a->rc, hint(a->rc, false), "%s", a->text);
 	else
 		session_refuse(s, q->rc < 0 ? q->rc : -ERR_TIMEOUT, hint(-ERR_TIMEOUT, false),
-			       "this site's member of the quorum does not answer");
+			       "this site's quorum member is not responding");
 	return true;
 }
 

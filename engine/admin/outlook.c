@@ -59,16 +59,16 @@ char *outlook_next(struct arena *a, const struct outlook *o)
 	switch (o->g->state) {
 	case GROUP_STARTING:
 		if (o->g->orphan)
-			return arena_text(a, "nothing: the group is not served here");
+			return arena_text(a, "no change; this site does not serve the group");
 		if (o->g->outlook.outsider)
-			return arena_text(a, "nothing: the group goes on without this site");
-		return arena_text(a,
-				  o->quorum ? "this site learns from the quorum what the group is, "
-					      "within seconds"
-					    : "nothing before a majority of the quorum is reached");
+			return arena_text(a, "no change; the group runs without this site");
+		return arena_text(
+			a, o->quorum ? "this site will receive the group's state from the "
+				       "quorum within seconds"
+				     : "no change until a majority of the quorum is reachable");
 	case GROUP_SINGLE:
 	case GROUP_ASYNC:
-		return arena_format(a, "nothing; if %s is lost, no site takes over by itself",
+		return arena_format(a, "no change; if %s fails, there is no automatic failover",
 				    o->primary);
 	case GROUP_IN_SYNC:
 		return next_in_sync(a, o);
@@ -79,18 +79,19 @@ char *outlook_next(struct arena *a, const struct outlook *o)
 	case GROUP_SUSPENDED:
 		return next_suspended(a, o);
 	case GROUP_FAILED:
-		return arena_text(a, "nothing by itself at this site; nothing is cut or deleted");
+		return arena_text(a, "no automatic recovery at this site; its data is preserved");
 	case GROUP_BLOCKED:
 		if (!o->quorum)
 			return arena_format(
 				a,
-				"when a majority of the quorum is reached this site learns "
-				"whether it may take over; it follows %s as soon as it reaches it",
+				"once a majority of the quorum is reachable, this site will "
+				"learn whether it can take over; it will resync from %s when "
+				"that site is reachable",
 				o->primary);
 		return arena_format(
 			a,
-			"this site follows %s by itself as soon as it reaches it; until then "
-			"it never takes over by itself",
+			"this site will resync automatically when %s is reachable; it cannot "
+			"take over automatically until then",
 			o->primary);
 	}
 	UNREACHABLE("a state without an outlook");
@@ -105,10 +106,11 @@ static char *next_in_sync(struct arena *a, const struct outlook *o)
 	if (w->no_takeover)
 		return arena_format(
 			a,
-			"nothing; if %s is lost before %s is back, the group stops: no "
-			"majority of the quorum would be left to let another site take over",
+			"no change; if %s fails before %s returns, the group will stop, because "
+			"failover needs a majority of the quorum",
 			o->primary, o->away);
-	return arena_format(a, "nothing; if %s is lost, %s takes over by itself %.1f s later",
+	return arena_format(a,
+			    "no change; if %s fails, %s will take over automatically after %.1f s",
 			    o->primary, o->g->role == GROUP_ROLE_PRIMARY ? o->peer : o->self,
 			    seconds(w->grace_ms));
 }
@@ -121,24 +123,26 @@ static char *next_takeover(struct arena *a, const struct outlook *o)
 	if (!o->quorum)
 		return arena_format(
 			a,
-			"this site takes over as soon as a majority of the quorum is reached, "
-			"or follows %s if that is back first",
+			"this site will take over when a majority of the quorum is reachable, "
+			"unless %s returns first",
 			o->primary);
 	if (w->claim_ms != 0)
-		return arena_format(a, "this site takes over in %.1f s, unless %s is heard again",
+		return arena_format(a, "this site will take over in %.1f s unless %s responds",
 				    seconds(w->claim_ms), o->primary);
-	return arena_text(a, "this site is taking over: it serves within a second");
+	return arena_text(a, "this site is taking over and will serve I/O within a second");
 }
 
 static char *next_degraded(struct arena *a, const struct outlook *o)
 {
 	if (o->g->role != GROUP_ROLE_PRIMARY)
-		return arena_format(a, "this site joins %s again by itself when it has caught up",
+		return arena_format(a,
+				    "this site will rejoin %s automatically when it has caught up",
 				    o->primary);
 	return arena_format(
 		a,
-		"%s goes on alone, also without a quorum; %s joins again by itself when it is "
-		"back and has caught up; if %s is lost before, the group stops until it is back",
+		"%s continues without redundancy, even without a quorum unless --solo lease is "
+		"set; %s will rejoin automatically after it returns and catches up; if %s "
+		"fails first, the group will stop until it returns",
 		o->self, o->peer, o->self);
 }
 
@@ -150,16 +154,15 @@ static char *next_resyncing(struct arena *a, const struct outlook *o)
 		const struct group_peer_status *p = &o->g->peers[i];
 
 		if (!p->is_async && p->resync_eta_seconds > 0)
-			return arena_format(a, "%s is in sync again by itself in about %.0f s", who,
+			return arena_format(a, "%s will be in sync in about %.0f s", who,
 					    p->resync_eta_seconds + 1);
 		if (!p->is_async && p->hold_down_ms != 0)
 			return arena_format(
 				a,
-				"%s has left the in-sync set again and again: it may join "
-				"in %.1f s, by itself",
+				"%s has dropped out repeatedly and can rejoin automatically in %.1f s",
 				who, seconds(p->hold_down_ms));
 	}
-	return arena_format(a, "%s is in sync again by itself when it has caught up", who);
+	return arena_format(a, "%s will rejoin automatically when it has caught up", who);
 }
 
 static char *next_suspended(struct arena *a, const struct outlook *o)
@@ -171,36 +174,40 @@ static char *next_suspended(struct arena *a, const struct outlook *o)
 	if (w->forgotten)
 		return arena_format(
 			a,
-			"%s gives the group back to the quorum as soon as every sync site has said what it remembers",
+			"%s will register the group with the quorum again once every synchronous "
+			"site has reported its state",
 			o->primary);
 	if (g->role != GROUP_ROLE_PRIMARY)
 		return w->waits_memory
 			       ? arena_format(
 					 a,
-					 "this site takes over or follows when %s answers, and not before",
+					 "this site cannot become primary or secondary until %s "
+					 "responds",
 					 o->peer)
 			       : next_takeover(a, o);
 	if (w->close_ms != 0)
-		snprintf(clients, sizeof(clients), "; clients are disconnected in %.1f s",
+		snprintf(clients, sizeof(clients), "; clients will be disconnected in %.1f s",
 			 seconds(w->close_ms));
 	else if (w->suspended_ms != 0)
 		snprintf(clients, sizeof(clients),
-			 "; clients are disconnected, and refused until then");
+			 "; clients are disconnected and cannot reconnect until then");
 	if (w->held)
-		return arena_format(a, "writes go on when the store has room%s", clients);
-	if (g->on_peer_loss_stop || g->min_isr > 1)
-		return arena_format(a, "it serves again when %s is back, and not before%s", o->peer,
+		return arena_format(a, "writes will resume when the store has free space%s",
 				    clients);
+	if (g->on_peer_loss_stop || g->min_isr > 1)
+		return arena_format(a, "I/O will resume only when %s returns%s", o->peer, clients);
 	if (!o->quorum)
 		return arena_format(
 			a,
-			"it serves again when %s is back; or, when a majority of the quorum "
-			"is reached, the group goes on here or at %s%s",
+			"I/O will resume when %s returns, or at this site or %s when a majority "
+			"of the quorum is reachable%s",
 			o->peer, o->peer, clients);
 	if (w->drop_ms != 0)
-		return arena_format(a, "in %.1f s it goes on without %s%s", seconds(w->drop_ms),
-				    o->peer, clients);
-	return arena_format(a, "the quorum is asked to let it go on without %s: within a second%s",
+		return arena_format(a, "I/O will resume in %.1f s without %s%s",
+				    seconds(w->drop_ms), o->peer, clients);
+	return arena_format(a,
+			    "I/O will resume without %s when the quorum agrees, normally "
+			    "within a second%s",
 			    o->peer, clients);
 }
 
@@ -217,41 +224,48 @@ char *outlook_advice(struct arena *a, const struct outlook *o)
 	case GROUP_STARTING:
 		if (g->orphan)
 			return arena_text(
-				a,
-				"if the group was deleted elsewhere nothing is to be done; it is kept here until then");
-		return o->quorum ? arena_text(a, "wait; if it lasts, see the log of the daemon")
-				 : advice_no_quorum(a, o);
+				a, "no action is needed if the group was deleted at another site; "
+				   "the local copy is kept until that is confirmed");
+		return o->quorum
+			       ? arena_text(a, "wait, and check the daemon's log if this persists")
+			       : advice_no_quorum(a, o);
 	case GROUP_SINGLE:
 	case GROUP_ASYNC:
 		return arena_text(a, "nothing");
 	case GROUP_IN_SYNC:
 		if (g->outlook.no_takeover)
-			return arena_format(a, "bring %s back, or its connection", o->away);
+			return arena_format(a, "restart %s or restore its network connection",
+					    o->away);
 		return arena_text(a, "nothing");
 	case GROUP_DEGRADED:
 		for (uint32_t i = 0; i < g->peer_count; i++)
 			if (g->peers[i].missing_bytes != 0)
 				return arena_text(
 					a,
-					"'twinshore store grow' at the site without room, or delete snapshots: it catches up by itself");
-		return arena_format(a, "bring %s back, or its connection: it catches up by itself",
+					"run 'twinshore store grow' on the site that is full, or "
+					"delete snapshots; it will then resync automatically");
+		return arena_format(a,
+				    "restart %s or restore its network connection; resync is "
+				    "automatic",
 				    g->role == GROUP_ROLE_PRIMARY ? o->peer : o->primary);
 	case GROUP_RESYNCING:
-		return arena_text(a, "wait: it joins by itself when it has caught up");
+		return arena_text(a, "wait for the resync to complete");
 	case GROUP_SUSPENDED:
 		return advice_suspended(a, o);
 	case GROUP_FAILED:
 		return arena_text(
 			a,
 			g->outlook.forked
-				? "if the other site's content is right, 'twinshore resync' at this site"
-				: "see the log of the daemon; repair or replace the disk, then restart the daemon");
+				? "if the other site has the correct data, run 'twinshore resync "
+				  "GROUP' on this site"
+				: "check the daemon's log, repair or replace the disk, and "
+				  "restart the daemon");
 	case GROUP_BLOCKED:
 		return arena_format(
 			a,
-			"bring %s back, or its connection: it alone has the newest "
-			"acknowledged writes; if it is lost for good, 'twinshore failover %s --to "
-			"%s' says what that would cost",
+			"restart %s or restore its network connection, because only it has the "
+			"latest acknowledged writes; if it is permanently lost, run 'twinshore "
+			"failover %s --to %s' to see the data loss of a forced failover",
 			o->primary, g->name, o->self);
 	}
 	UNREACHABLE("a state without advice");
@@ -262,28 +276,33 @@ static char *advice_suspended(struct arena *a, const struct outlook *o)
 	const struct group_status *g = o->g;
 
 	if (g->outlook.held)
-		return arena_text(a, "'twinshore store grow', trim, or delete snapshots");
+		return arena_text(a,
+				  "run 'twinshore store grow', trim volumes or delete snapshots");
 	if (g->outlook.forgotten)
 		return arena_format(
 			a,
-			"bring every site of the group back; if one is lost for good, 'twinshore failover %s --to %s --without-quorum' "
-			"at the site with the newest data says what that would cost",
+			"start every site of the group; if one is permanently lost, run "
+			"'twinshore failover %s --to %s --without-quorum' on the site with the "
+			"newest data to see the data loss of a forced failover",
 			g->name, o->self);
 	if (!o->quorum)
 		return advice_no_quorum(a, o);
 	if (g->role == GROUP_ROLE_PRIMARY && (g->on_peer_loss_stop || g->min_isr > 1))
 		return arena_format(
-			a, "bring %s back; or let %s serve alone: 'twinshore group set %s %s'",
+			a,
+			"restart %s, or let %s continue without redundancy with 'twinshore "
+			"group set %s %s'",
 			o->peer, o->self, g->name,
 			g->min_isr > 1 ? "--min-isr 1" : "--on-peer-loss continue");
-	return arena_format(a, "wait; if it lasts, bring %s back, or its connection", o->peer);
+	return arena_format(
+		a, "wait; if this persists, restart %s or restore its network connection", o->peer);
 }
 
 static char *advice_no_quorum(struct arena *a, const struct outlook *o)
 {
 	return arena_format(
 		a,
-		"bring one of %s back, or its connection; if they are lost for good, see "
-		"'twinshore failover %s --to %s --without-quorum'",
+		"restart or reconnect one of %s; if they are permanently lost, run 'twinshore "
+		"failover %s --to %s --without-quorum'",
 		o->away[0] != '\0' ? o->away : "the quorum's members", o->g->name, o->self);
 }

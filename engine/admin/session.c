@@ -148,8 +148,8 @@ static void session_hello(struct session *s, const Adm__Hello *hello)
 {
 	Adm__Hello answer = ADM__HELLO__INIT;
 	Adm__Error refusal = ADM__ERROR__INIT;
-	char program[64], text[256], code[] = "version",
-				     hint[] = "install the command of the daemon's version";
+	char program[64], text[256],
+		code[] = "version", hint[] = "Install the same version of twinshore as the daemon.";
 
 	snprintf(program, sizeof(program), "%s %s", s->server->o.program, s->server->o.version);
 	answer.version_min = ADMIN_VERSION_MIN;
@@ -158,7 +158,8 @@ static void session_hello(struct session *s, const Adm__Hello *hello)
 	s->state = SESSION_IDLE;
 	if (frame_version(hello->version_min, hello->version_max) == 0) {
 		snprintf(text, sizeof(text),
-			 "%s speaks versions %u to %u of the admin protocol, you speak %u to %u",
+			 "%s speaks versions %u to %u of the admin protocol, but the client "
+			 "speaks %u to %u",
 			 program, ADMIN_VERSION_MIN, ADMIN_VERSION_MAX, hello->version_min,
 			 hello->version_max);
 		refusal.code = code;

@@ -105,7 +105,7 @@ static void web_answer(struct web *w, int status, const struct http_request *r)
 		status = health_write(w->server, &body) ? 200 : 503;
 	} else if (status == 200) {
 		status = 404;
-		text_add(&body, "there is /metrics and /healthz\n");
+		text_add(&body, "not found; use /metrics or /healthz\n");
 	} else {
 		text_add(&body, "%s\n", http_reason(status));
 	}

@@ -128,10 +128,9 @@ static int fail(struct archive_read *a, int rc, const char *fmt, ...)
 /* A file that is not as it was written. */
 static int fail_frame(struct archive_read *a, const char *what)
 {
-	return fail(
-		a, -ERR_CORRUPT,
-		"the archive is damaged: frame %llu at byte %llu %s; nothing of it was imported",
-		(unsigned long long)a->frames, (unsigned long long)a->frame_at, what);
+	return fail(a, -ERR_CORRUPT,
+		    "the archive is damaged: frame %llu at byte %llu %s; nothing was imported",
+		    (unsigned long long)a->frames, (unsigned long long)a->frame_at, what);
 }
 
 /* --- the begin --- */
@@ -180,8 +179,8 @@ static int begin_base(struct archive_read *a, struct replica *r)
 
 	if (r == NULL || replica_snapshot_by_uuid(r, &b->base, &info) < 0)
 		return fail(a, -ERR_NOT_FOUND,
-			    "the archive has only what changed since %s@%s, and that snapshot is "
-			    "not here: import it first",
+			    "cannot import an incremental archive without its base snapshot "
+			    "%s@%s; import that first",
 			    b->group_name, b->base_name);
 	a->phase = READ_BASE_OPEN;
 	arm(a, &a->stored);
@@ -212,16 +211,18 @@ static int begin_frame(struct archive_read *a)
 		return fail(a, rc, "%s", text);
 	a->importing = true;
 	if (r != NULL && replica_snapshot_by_name(r, b->snapshot_name, &info) == 0)
-		return fail(a, -ERR_EXISTS, "group %s has another snapshot named %s here",
+		return fail(a, -ERR_EXISTS,
+			    "cannot import: group %s already has a different "
+			    "snapshot named %s at this site",
 			    b->group_name, b->snapshot_name);
 	if (b->is_delta)
 		return begin_base(a, r);
 	if (r != NULL)
-		return fail(
-			a, -ERR_EXISTS,
-			"group %s has data here already: import what changed since a snapshot "
-			"that is here (export --since), or delete it first (group delete --force)",
-			b->group_name);
+		return fail(a, -ERR_EXISTS,
+			    "cannot import a full archive: group %s already has data at this site; "
+			    "import an incremental archive (export --since), or first run 'group "
+			    "delete --force'",
+			    b->group_name);
 	return begin_stage(a);
 }
 
@@ -231,8 +232,8 @@ static int base_opened(struct archive_read *a)
 
 	if (a->stored.rc < 0 || r == NULL)
 		return fail(a, a->stored.rc < 0 ? a->stored.rc : -ERR_NOT_FOUND,
-			    "opening the base %s@%s: %s", a->begin.group_name, a->begin.base_name,
-			    err_text(a->stored.rc));
+			    "cannot open the base snapshot %s@%s: %s", a->begin.group_name,
+			    a->begin.base_name, err_text(a->stored.rc));
 	a->phase = READ_BASE_DIGEST;
 	arm(a, &a->digest.done);
 	replica_digest(r, &a->digest);
@@ -244,12 +245,12 @@ static int base_known(struct archive_read *a)
 	bool same = a->digest.done.rc == 0 && a->digest.digest == snapshot_digest(a->base);
 
 	if (a->digest.done.rc < 0)
-		return fail(a, a->digest.done.rc, "reading group %s: %s", a->begin.group_name,
+		return fail(a, a->digest.done.rc, "cannot read group %s: %s", a->begin.group_name,
 			    err_text(a->digest.done.rc));
 	if (!same)
 		return fail(a, -ERR_INVALID,
-			    "the archive has what changed since %s@%s, but that is not the newest "
-			    "content of the group here: import the archives in order",
+			    "cannot import: the archive's base %s@%s is not the group's newest "
+			    "content at this site; import the archives in order",
 			    a->begin.group_name, a->begin.base_name);
 	return begin_stage(a);
 }
@@ -257,7 +258,7 @@ static int base_known(struct archive_read *a)
 static int staged(struct archive_read *a)
 {
 	if (a->stored.rc < 0)
-		return fail(a, a->stored.rc, "beginning to import group %s: %s",
+		return fail(a, a->stored.rc, "cannot start importing group %s: %s",
 			    a->begin.group_name, err_text(a->stored.rc));
 	a->staged = true;
 	a->excess.end = true;
@@ -330,12 +331,12 @@ static int data_frame(struct archive_read *a)
 	m = &slot->m;
 	if (archive_data_decode(head, a->header.head_bytes, a->header.payload_bytes, m) < 0 ||
 	    !block_fits(a, m->volume, m->blocks[m->count - 1]))
-		return fail_frame(a, "has blocks of no volume");
+		return fail_frame(a, "has blocks outside any volume");
 	if (m->packed_bytes == 0)
 		memcpy(slot->data, from, m->count * BLOCK_BYTES);
 	else if (pack_expand(a->pack, from, m->packed_bytes, slot->data, m->count * BLOCK_BYTES) <
 		 0)
-		return fail_frame(a, "cannot be unpacked");
+		return fail_frame(a, "cannot be decompressed");
 	a->counted.data_blocks += m->count;
 	archive_slot_data(slot, a->staging, a->begin.is_delta);
 	return 0;
@@ -350,7 +351,7 @@ static int hole_frame(struct archive_read *a)
 		return 1; /* wait: the store has taken one */
 	if (archive_hole_decode(a->frame + ARCHIVE_HEADER_BYTES, a->header.head_bytes, &m) < 0 ||
 	    !a->begin.is_delta || !block_fits(a, m.volume, m.block + m.count - 1))
-		return fail_frame(a, "has a hole in no volume");
+		return fail_frame(a, "has a hole outside any volume");
 	a->counted.hole_blocks += m.count;
 	archive_slot_hole(slot, a->staging, &m);
 	return 0;
@@ -362,7 +363,7 @@ static int end_frame(struct archive_read *a)
 		    0 ||
 	    a->end.data_blocks != a->counted.data_blocks ||
 	    a->end.hole_blocks != a->counted.hole_blocks)
-		return fail_frame(a, "does not fit what came before");
+		return fail_frame(a, "is inconsistent with earlier frames");
 	a->ended = true;
 	return 0;
 }
@@ -391,13 +392,13 @@ static int frame_missing(struct archive_read *a)
 		return fail(a, -ERR_CORRUPT, "the archive is empty");
 	if (a->frame_bytes != 0)
 		return fail(a, -ERR_CORRUPT,
-			    "the archive is cut: it ends at byte %llu, within frame %llu; nothing "
-			    "of it was imported",
+			    "the archive is truncated at byte %llu, within frame %llu; nothing "
+			    "was imported",
 			    (unsigned long long)a->bytes, (unsigned long long)a->frames);
 	if (!a->ended)
 		return fail(a, -ERR_CORRUPT,
-			    "the archive is cut: it ends at byte %llu, after frame %llu, without "
-			    "its end; nothing of it was imported",
+			    "the archive is truncated at byte %llu, after frame %llu; nothing "
+			    "was imported",
 			    (unsigned long long)a->bytes, (unsigned long long)a->frames - 1);
 	a->phase = READ_SETTLE;
 	return 0;
@@ -408,11 +409,12 @@ static int frame_header(struct archive_read *a)
 	int rc = archive_header_decode(a->frame, &a->header);
 
 	if (rc == -ERR_VERSION)
-		return fail(a, rc, "the archive was made by a later version: import it with that");
-	if (rc < 0 && a->frames == 0)
 		return fail(a, rc,
-			    "this is no archive of a snapshot, or its first bytes are damaged");
-	return rc < 0 ? fail_frame(a, "is none") : 0;
+			    "the archive was created by a later version; upgrade this "
+			    "site to import it");
+	if (rc < 0 && a->frames == 0)
+		return fail(a, rc, "the file is not a snapshot archive, or its header is damaged");
+	return rc < 0 ? fail_frame(a, "has an invalid header") : 0;
 }
 
 static int frame_run(struct archive_read *a)
@@ -456,9 +458,9 @@ static int frame_next(struct archive_read *a)
 	}
 	if (!a->checked) { /* AI1; not again when it waited for a slot */
 		if (archive_frame_check(a->frame, &a->header, a->frames, &a->sum) < 0)
-			return fail_frame(a, "has a wrong checksum, or was moved");
+			return fail_frame(a, "has a checksum mismatch or is out of order");
 		if ((a->header.kind == ARCHIVE_BEGIN) != (a->frames == 0))
-			return fail_frame(a, "is not where it belongs");
+			return fail_frame(a, "is out of order");
 		a->checked = true;
 	}
 	rc = frame_run(a);
@@ -489,17 +491,17 @@ static int digested(struct archive_read *a)
 	int rc = a->digest.done.rc;
 
 	if (rc < 0)
-		return fail(a, rc, "reading what was imported: %s", err_text(rc));
+		return fail(a, rc, "cannot read back the imported data: %s", err_text(rc));
 	if (a->digest.digest != a->end.digest) /* AI2 */
 		return fail(a, -ERR_CORRUPT,
-			    "the content has digest %016llx, the snapshot had %016llx: nothing of "
-			    "it was imported",
+			    "the imported data has digest %016llx instead of %016llx; nothing "
+			    "was imported",
 			    (unsigned long long)a->digest.digest,
 			    (unsigned long long)a->end.digest);
 	memcpy(keep.name, a->begin.snapshot_name, sizeof(keep.name));
 	rc = replica_stage_keep(a->staging, &keep);
 	if (rc < 0)
-		return fail(a, rc, "snapshot %s@%s cannot be kept: %s", a->begin.group_name,
+		return fail(a, rc, "cannot store snapshot %s@%s: %s", a->begin.group_name,
 			    a->begin.snapshot_name, err_text(rc));
 	a->phase = READ_SWITCH;
 	arm(a, &a->stored);
@@ -510,14 +512,15 @@ static int digested(struct archive_read *a)
 static int switched(struct archive_read *a)
 {
 	if (a->stored.rc < 0)
-		return fail(a, a->stored.rc, "making the import visible: %s",
+		return fail(a, a->stored.rc, "cannot commit the import: %s",
 			    err_text(a->stored.rc));
 	a->staged = false;
 	a->importing = false;
 	conductor_import_end(a->c); /* AI4; it finds the group */
 	a->phase = READ_COMPLETE;
-	log_info(a->env->log, "backup", "group %s: snapshot %s is imported, %llu KiB of archive",
-		 a->begin.group_name, a->begin.snapshot_name, (unsigned long long)(a->bytes >> 10));
+	log_info(a->env->log, "backup",
+		 "group %s: imported snapshot %s from an archive of %llu KiB", a->begin.group_name,
+		 a->begin.snapshot_name, (unsigned long long)(a->bytes >> 10));
 	return 0;
 }
 
@@ -530,9 +533,8 @@ static int read_run(struct archive_read *a)
 	switch (a->phase) {
 	case READ_FRAME:
 		rc = archive_slots_rc(a->slots);
-		return rc < 0 ? fail(a, rc, "importing a block: %s%s", err_text(rc),
-				     rc == -ERR_FULL ? ": enlarge the store, or delete snapshots"
-						     : "")
+		return rc < 0 ? fail(a, rc, "cannot import a block: %s%s", err_text(rc),
+				     rc == -ERR_FULL ? "; grow the store or delete snapshots" : "")
 			      : frame_next(a);
 	case READ_BASE_OPEN:
 		return base_opened(a);
@@ -544,7 +546,7 @@ static int read_run(struct archive_read *a)
 		return truncate_volumes(a);
 	case READ_SETTLE:
 		rc = archive_slots_rc(a->slots);
-		return rc < 0 ? fail(a, rc, "importing a block: %s", err_text(rc)) : settled(a);
+		return rc < 0 ? fail(a, rc, "cannot import a block: %s", err_text(rc)) : settled(a);
 	case READ_DIGEST:
 		return digested(a);
 	case READ_SWITCH:

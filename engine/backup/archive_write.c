@@ -148,13 +148,17 @@ static int begin_fill(struct archive_write *w, const struct replica *r, char *te
 	uint32_t n;
 
 	if (replica_snapshot_by_name(r, w->spec.name, &to) < 0)
-		return begin_refuse(text, -ERR_NOT_FOUND, "group %s has no snapshot %s here",
-				    w->spec.group, w->spec.name);
+		return begin_refuse(text, -ERR_NOT_FOUND,
+				    "group %s has no snapshot %s at this site", w->spec.group,
+				    w->spec.name);
 	if (w->spec.since[0] != '\0' && replica_snapshot_by_name(r, w->spec.since, &from) < 0)
-		return begin_refuse(text, -ERR_NOT_FOUND, "group %s has no snapshot %s here",
-				    w->spec.group, w->spec.since);
+		return begin_refuse(text, -ERR_NOT_FOUND,
+				    "group %s has no snapshot %s at this site", w->spec.group,
+				    w->spec.since);
 	if (w->spec.since[0] != '\0' && from.lsn.v >= to.lsn.v)
-		return begin_refuse(text, -ERR_INVALID, "snapshot %s@%s is not older",
+		return begin_refuse(text, -ERR_INVALID,
+				    "invalid --since: snapshot %s@%s is not older than the "
+				    "one to export",
 				    w->spec.group, w->spec.since);
 	replica_status(r, &st);
 	b->group = st.group;
@@ -202,11 +206,11 @@ int archive_write_open(struct env *env, struct conductor *c, const struct archiv
 	int rc;
 
 	if (r == NULL)
-		return begin_refuse(text, -ERR_NOT_FOUND, "no group named %s has data here",
+		return begin_refuse(text, -ERR_NOT_FOUND, "no group named %s has data at this site",
 				    spec->group);
 	w = calloc(1, sizeof(*w));
 	if (w == NULL)
-		return begin_refuse(text, -ERR_NOMEM, "no memory for an archive");
+		return begin_refuse(text, -ERR_NOMEM, "cannot process the archive: out of memory");
 	w->env = env;
 	w->c = c;
 	w->spec = *spec;
@@ -214,7 +218,7 @@ int archive_write_open(struct env *env, struct conductor *c, const struct archiv
 	w->part = malloc(ARCHIVE_PART_BYTES);
 	op_init(&w->op, env->ready, write_step);
 	rc = w->data == NULL || w->part == NULL || pack_open(&w->pack) < 0
-		     ? begin_refuse(text, -ERR_NOMEM, "no memory for an archive")
+		     ? begin_refuse(text, -ERR_NOMEM, "cannot process the archive: out of memory")
 		     : begin_fill(w, r, text);
 	if (rc == 0 && !conductor_attach(c))
 		rc = begin_refuse(text, -ERR_CLOSED, "the daemon is stopping");
@@ -277,7 +281,7 @@ static void pack_frame(struct archive_write *w)
 static int read_failed(struct archive_write *w, const struct replica_read *rd)
 {
 	snprintf(w->text, sizeof(w->text),
-		 "reading volume %s of %s@%s at byte %llu: %s: export it at another site",
+		 "cannot read volume %s of %s@%s at byte %llu: %s; export it at another site",
 		 w->volumes[w->at].name, w->spec.group, w->spec.name,
 		 (unsigned long long)(rd->block * BLOCK_BYTES), err_text(rd->done.rc));
 	return rd->done.rc;
@@ -410,7 +414,7 @@ static int open_snapshot(struct archive_write *w, const struct uuid *uuid, struc
 	struct replica *r = conductor_replica(w->c, w->spec.group);
 
 	if (r == NULL) {
-		snprintf(w->text, sizeof(w->text), "group %s has gone", w->spec.group);
+		snprintf(w->text, sizeof(w->text), "group %s no longer exists", w->spec.group);
 		return -ERR_NOT_FOUND;
 	}
 	completion_arm(&w->opened, &w->op, BIT_PART);
@@ -421,7 +425,7 @@ static int open_snapshot(struct archive_write *w, const struct uuid *uuid, struc
 static int opened(struct archive_write *w, const char *name)
 {
 	if (w->opened.rc < 0)
-		snprintf(w->text, sizeof(w->text), "opening snapshot %s@%s: %s", w->spec.group,
+		snprintf(w->text, sizeof(w->text), "cannot open snapshot %s@%s: %s", w->spec.group,
 			 name, err_text(w->opened.rc));
 	return w->opened.rc;
 }
@@ -474,7 +478,7 @@ static int write_run(struct archive_write *w)
 		return 1;
 	case WRITE_FILL:
 		if (w->delta.done.rc < 0) {
-			snprintf(w->text, sizeof(w->text), "reading the map of volume %s: %s",
+			snprintf(w->text, sizeof(w->text), "cannot read the map of volume %s: %s",
 				 w->volumes[w->at].name, err_text(w->delta.done.rc));
 			w->rc = w->delta.done.rc;
 		}

@@ -238,7 +238,8 @@ static void login(struct keeper *k)
 
 	k->login_at = later(k, LOGIN_MS);
 	if (call == NULL) {
-		snprintf(k->fault, sizeof(k->fault), "etcd's user or password is not UTF-8");
+		snprintf(k->fault, sizeof(k->fault),
+			 "the etcd user or password is not valid UTF-8");
 		return;
 	}
 	call->http.timeout_ms = k->o.try_ms * 2; /* bcrypt takes its time */
@@ -308,7 +309,7 @@ void keeper_answered(struct keeper *k, struct http_call *http, struct mono_ns no
 	if (rc == 0 && http->status == 200 && !http->stream)
 		rc = wire_answer_parse(http->answer, http->answer_bytes, &a);
 	if (rc == -ERR_PROTOCOL)
-		snprintf(http->why, sizeof(http->why), "whoever answers is not etcd");
+		snprintf(http->why, sizeof(http->why), "the endpoint is not etcd");
 	if (a == NULL && call->kind != CALL_WATCH)
 		failed(k, call);
 	else if (call->kind != CALL_HEALTH && a != NULL && a->revision > k->newest)
@@ -404,16 +405,15 @@ static bool is_another(struct keeper *k, const struct keeper_call *call,
 
 	k->cluster = a->cluster;
 	if (a->revision < call->revision)
-		keeper_warn(
-			k,
-			"etcd has gone back from revision %llu to %llu: it was restored from an older copy",
-			(unsigned long long)call->revision, (unsigned long long)a->revision);
+		keeper_warn(k,
+			    "etcd's revision dropped from %llu to %llu: it was restored from an "
+			    "older copy",
+			    (unsigned long long)call->revision, (unsigned long long)a->revision);
 	else if (was != 0 && was != a->cluster)
-		keeper_warn(
-			k,
-			"etcd is another cluster now (%llx, it was %llx): it was restored from a "
-			"copy, or the endpoints are not of one cluster",
-			(unsigned long long)a->cluster, (unsigned long long)was);
+		keeper_warn(k,
+			    "etcd's cluster ID changed to %llx from %llx: it was restored from a "
+			    "backup, or the endpoints belong to different clusters",
+			    (unsigned long long)a->cluster, (unsigned long long)was);
 	else
 		return false;
 	return true;
@@ -527,8 +527,8 @@ static void fill_status(struct keeper *k)
 	}
 	memset(s->notice, 0, sizeof(s->notice));
 	snprintf(s->notice, sizeof(s->notice), "%s",
-		 full ? "etcd's quota is used up: it takes no writes until it is compacted and the "
-			"alarm disarmed ('etcdctl alarm disarm')"
+		 full ? "etcd's quota is exhausted and it rejects writes; compact it and run "
+			"'etcdctl alarm disarm'"
 		 : !s->has_quorum && k->fault[0] != '\0' ? k->fault
 							 : k->warning);
 }
@@ -536,10 +536,10 @@ static void fill_status(struct keeper *k)
 static void log_quorum(struct keeper *k)
 {
 	if (k->status.has_quorum && !k->told.has_quorum)
-		log_info(k->o.log, "etcd", "etcd answers at %s: it holds the authority",
+		log_info(k->o.log, "etcd", "connected to the etcd quorum at %s",
 			 k->status.member[k->at].address);
 	else if (!k->status.has_quorum && !k->lost_logged && k->status.notice[0] != '\0')
-		log_warn(k->o.log, "etcd", "no decision is possible: %s", k->status.notice);
+		log_warn(k->o.log, "etcd", "the quorum is unavailable: %s", k->status.notice);
 	k->lost_logged = !k->status.has_quorum && (k->lost_logged || k->status.notice[0] != '\0');
 }
 
@@ -556,7 +556,7 @@ static void tell(struct keeper *k)
 		return;
 	mail = calloc(1, sizeof(*mail) + count * sizeof(mail->views[0]));
 	if (mail == NULL) {
-		keeper_fail(k, -ERR_NOMEM, "out of memory: the engine cannot be told");
+		keeper_fail(k, -ERR_NOMEM, "cannot notify the engine: out of memory");
 		return;
 	}
 	list_link_init(&mail->mail.link);

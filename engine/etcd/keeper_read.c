@@ -99,8 +99,8 @@ void keeper_gone(struct keeper *k, struct entry *e)
 {
 	note_there(e, NULL, NULL);
 	k->went_back = true;
-	keeper_warn(k, "a group's key is gone from etcd: it was restored from an older copy, or "
-		       "changed by hand; nothing is decided of the group");
+	keeper_warn(k, "a group's key is missing from etcd, which was restored from an older "
+		       "copy or edited; the group cannot change roles");
 }
 
 /* R2 */
@@ -116,11 +116,10 @@ static bool went_back(struct keeper *k, const struct vg_view *v, struct entry *e
 	if (e != NULL)
 		note_there(e, v, kv);
 	k->went_back = true;
-	keeper_warn(
-		k,
-		"etcd says less of group %s than it did: it was restored from an older copy, or "
-		"its keys were changed by hand; nothing is decided of the group",
-		v->name);
+	keeper_warn(k,
+		    "etcd has stale state for group %s: it was restored from an older copy or "
+		    "edited; the group cannot change roles",
+		    v->name);
 	return true;
 }
 
@@ -162,7 +161,7 @@ static bool is_lost(struct keeper *k, uint64_t change, const struct wire_kv *kv,
 	if (kv->mod >= change || change > revision)
 		return false;
 	k->went_back = true;
-	keeper_warn(k, "etcd has lost a change of a group: it was restored from an older copy");
+	keeper_warn(k, "etcd has lost an update to a group: it was restored from an older copy");
 	return true;
 }
 
@@ -185,21 +184,20 @@ void keeper_read_group(struct keeper *k, const struct uuid *vg, const struct wir
 	rc = value_group_read(kv->value, kv->value_bytes, &v);
 	if (rc == -ERR_VERSION) {
 		keeper_fail(k, rc,
-			    "a group in etcd has options that this version does not know: update "
-			    "this site");
+			    "a group in etcd has options that this version does not support; "
+			    "upgrade this site");
 	} else if (rc == -ERR_NOMEM) {
-		keeper_fail(k, rc, "out of memory: groups cannot be read from etcd");
+		keeper_fail(k, rc, "cannot read groups from etcd: out of memory");
 	} else if (rc < 0 || !uuid_equal(&v.vg, vg)) {
 		k->went_back = k->went_back || e != NULL; /* what it said is not known: E5 */
-		keeper_warn(k,
-			    "the key %s in etcd does not hold what this program wrote: it is "
-			    "not believed",
-			    kv->key);
+		keeper_warn(k, "ignoring the etcd key %s: its value is invalid", kv->key);
 	} else if ((v.flags & VG_FLAG_DELETED) != 0) {
 		if (!take_deleted(k, &v, e, kv))
-			keeper_fail(k, -ERR_NOMEM, "out of memory: a group's end was not noted");
+			keeper_fail(k, -ERR_NOMEM,
+				    "cannot record the deletion of a group: out of memory");
 	} else if (!went_back(k, &v, e, kv) && !take(k, &v, e, kv)) {
-		keeper_fail(k, -ERR_FULL, "etcd has more groups under this prefix than fit here");
+		keeper_fail(k, -ERR_FULL,
+			    "etcd has more groups under this prefix than a site supports");
 	}
 }
 
@@ -218,8 +216,8 @@ static void read_site(struct keeper *k, uint32_t id, const struct wire_kv *kv)
 		if (value_site_read(kv->value, kv->value_bytes, &found) < 0 ||
 		    strcmp(found.name, s->name) != 0) {
 			snprintf(why, sizeof(why),
-				 "site %u is %.32s here and '%.32s' in etcd: list sites in the "
-				 "same order everywhere, or use another prefix",
+				 "site %u is %.32s in this configuration but '%.32s' in etcd; "
+				 "list sites in the same order everywhere, or use another prefix",
 				 id, s->name, found.name);
 			keeper_fail(k, -ERR_CONFIG, why);
 			return;

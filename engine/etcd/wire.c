@@ -286,7 +286,7 @@ void wire_refusal(const char *text, size_t bytes, char *ret, size_t ret_bytes)
 	if (said != NULL)
 		snprintf(ret, ret_bytes, "%s", said);
 	else
-		snprintf(ret, ret_bytes, "whoever answers is not etcd: %.*s",
+		snprintf(ret, ret_bytes, "the endpoint is not etcd: %.*s",
 			 bytes < 80 ? (int)bytes : 80, text);
 	for (char *c = ret; *c != '\0'; c++)
 		if ((unsigned char)*c < ' ' || *c == 0x7f)

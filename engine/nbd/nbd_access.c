@@ -39,8 +39,8 @@ int nbd_access_check(struct net_conn *net, const char *allow, char *message, uin
 		return 0;
 	net_peer_name(net, peer, sizeof(peer));
 	snprintf(message, bytes,
-		 "the group's list (group set --allow) has neither %.80s nor a certificate's name "
-		 "that was shown",
+		 "access denied: neither %.80s nor the client's certificate is in the allow "
+		 "list (group set --allow)",
 		 peer);
 	return -ERR_PERMISSION;
 }

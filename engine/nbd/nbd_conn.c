@@ -206,7 +206,7 @@ void nbd_conn_supersede(struct nbd_conn *c)
 	if (c->state == NBD_CONN_CLOSE || c->state == NBD_CONN_GONE)
 		return;
 	log_debug(c->world->env->log, "nbd",
-		  "closing a connection: a newer one of its slot is here");
+		  "closing a connection: a newer one replaced it in its session slot");
 	nbd_conn_break(c);
 	op_wake(&c->op);
 }
@@ -241,12 +241,12 @@ static void conn_deadlines(struct nbd_conn *c)
 	const char *what = NULL;
 
 	if (c->state == NBD_CONN_HANDSHAKE && w->ticks - c->opened_tick > w->handshake_ticks)
-		what = "the handshake takes too long";
+		what = "the handshake timed out";
 	else if (c->send_busy && w->ticks - c->send_tick > w->send_ticks)
-		what = "the client does not read its replies";
+		what = "the client is not reading its replies";
 	else if (c->state == NBD_CONN_TRANSMIT && c->recv_busy && c->current != NULL &&
 		 w->ticks - c->payload_tick > w->payload_ticks)
-		what = "the payload of a write does not come";
+		what = "timed out waiting for the payload of a write";
 	if (what == NULL)
 		return;
 	log_debug(w->env->log, "nbd", "closing a connection: %s", what);
@@ -402,8 +402,7 @@ static enum nbd_handshake_effect conn_find(struct nbd_conn *c, struct cursor *ou
 			rc = conn_attach(c, v);
 	}
 	if (rc == -ERR_BUSY && message[0] == '\0')
-		(void)snprintf(message, sizeof(message),
-			       "%u clients are connected, which is the limit",
+		(void)snprintf(message, sizeof(message), "the limit of %u clients has been reached",
 			       c->world->clients_max);
 	if (rc < 0)
 		return nbd_handshake_not_found(&c->handshake, rc, message, out);

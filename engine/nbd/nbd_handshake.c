@@ -176,7 +176,7 @@ static enum nbd_handshake_effect option_answer(struct nbd_handshake *h, const ui
 	if (h->tls == NBD_TLS_REQUIRED && h->option == NBD_OPT_EXPORT_NAME)
 		return over(h, NBD_HANDSHAKE_CLOSE); /* H2 */
 	if (h->tls == NBD_TLS_REQUIRED && h->option != NBD_OPT_ABORT)
-		return refuse(h, NBD_REP_ERR_TLS_REQD, "this server demands TLS first", out);
+		return refuse(h, NBD_REP_ERR_TLS_REQD, "this server requires TLS", out);
 	switch (h->option) {
 	case NBD_OPT_EXPORT_NAME:
 		return option_export_name(h, payload, bytes);
@@ -192,14 +192,14 @@ static enum nbd_handshake_effect option_answer(struct nbd_handshake *h, const ui
 	case NBD_OPT_GO:
 		return option_info(h, payload, bytes, out);
 	case NBD_OPT_PEEK_EXPORT:
-		return refuse(h, NBD_REP_ERR_UNSUP, "withdrawn from the protocol", out);
+		return refuse(h, NBD_REP_ERR_UNSUP, "this option is obsolete", out);
 	case NBD_OPT_STRUCTURED_REPLY:
 		if (bytes != 0)
 			return refuse(h, NBD_REP_ERR_INVALID, "STRUCTURED_REPLY takes no data",
 				      out);
 		if (h->extended)
 			return refuse(h, NBD_REP_ERR_EXT_HEADER_REQD,
-				      "extended headers have replaced them", out);
+				      "extended headers are already negotiated", out);
 		h->structured = true;
 		nbd_put_rep(out, h->option, NBD_REP_ACK, 0);
 		return NBD_HANDSHAKE_AGAIN;
@@ -224,9 +224,10 @@ static enum nbd_handshake_effect option_starttls(struct nbd_handshake *h, uint32
 						 struct cursor *out)
 {
 	if (h->tls == NBD_TLS_OFF)
-		return refuse(h, NBD_REP_ERR_UNSUP, "TLS is off at this server (nbd.tls)", out);
+		return refuse(h, NBD_REP_ERR_UNSUP, "TLS is disabled on this server (nbd.tls)",
+			      out);
 	if (h->tls == NBD_TLS_SEALED)
-		return refuse(h, NBD_REP_ERR_INVALID, "TLS has begun already", out);
+		return refuse(h, NBD_REP_ERR_INVALID, "TLS is already active", out);
 	if (bytes != 0)
 		return refuse(h, NBD_REP_ERR_INVALID, "STARTTLS takes no data", out);
 	nbd_put_rep(out, h->option, NBD_REP_ACK, 0);
@@ -283,8 +284,7 @@ static enum nbd_handshake_effect option_info(struct nbd_handshake *h, const uint
 	name = cursor_skip(&c, name_bytes); /* H3 */
 	count = get_u16_be(&c);
 	if (!cursor_ok(&c) || cursor_left(&c) != (size_t)count * 2)
-		return refuse(h, NBD_REP_ERR_INVALID, "lengths inside the option do not agree",
-			      out);
+		return refuse(h, NBD_REP_ERR_INVALID, "the option has inconsistent lengths", out);
 	h->infos = 1u << NBD_INFO_EXPORT;
 	for (uint32_t i = 0; i < count; i++) {
 		uint16_t info = get_u16_be(&c);
@@ -309,16 +309,16 @@ static enum nbd_handshake_effect option_contexts(struct nbd_handshake *h, const 
 	if (!list)
 		memset(&h->chosen, 0, sizeof(h->chosen)); /* also when it fails */
 	if (!list && !h->structured)
-		return refuse(h, NBD_REP_ERR_INVALID, "ask for structured replies first", out);
+		return refuse(h, NBD_REP_ERR_INVALID, "negotiate structured replies first", out);
 	cursor_init_read(&c, payload, bytes);
 	name_bytes = get_u32_be(&c);
 	name = cursor_skip(&c, name_bytes); /* H3 */
 	rc = name == NULL ? -ERR_INVALID : nbd_contexts_parse(&c, list, &h->asked);
 	if (rc == -ERR_TOO_BIG)
-		return refuse(h, NBD_REP_ERR_TOO_BIG, "at most 3 deltas at a time", out);
-	if (rc < 0)
-		return refuse(h, NBD_REP_ERR_INVALID, "lengths inside the option do not agree",
+		return refuse(h, NBD_REP_ERR_TOO_BIG, "at most 3 delta contexts can be selected",
 			      out);
+	if (rc < 0)
+		return refuse(h, NBD_REP_ERR_INVALID, "the option has inconsistent lengths", out);
 	return name_take(h, name, name_bytes, out);
 }
 
@@ -371,8 +371,8 @@ static enum nbd_handshake_effect name_take(struct nbd_handshake *h, const uint8_
 	own = nbd_session_parse(h->name, bytes, &h->session);
 	if (own < 0)
 		return refuse(h, NBD_REP_ERR_INVALID,
-			      "what follows the ? of the export name is not "
-			      "session=UUID&slot=N&gen=N&content=N",
+			      "invalid export parameters: expected "
+			      "?session=UUID&slot=N&gen=N&content=N",
 			      out);
 	h->name_bytes = (uint32_t)own;
 	h->state = NBD_HANDSHAKE_FINDING;

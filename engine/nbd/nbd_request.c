@@ -51,7 +51,7 @@ static struct nbd_refusal request_refusal(const struct nbd_request *r, const str
 					no_room = {NBD_ENOSPC, "beyond the end of the export"},
 					large = {NBD_EINVAL, "more than 32 MiB of data"},
 					df = {NBD_EOVERFLOW,
-					      "more than 1 MiB cannot be sent uncut"};
+					      "an unfragmented read is limited to 1 MiB"};
 	bool inside = range_is_inside(r, t->bytes);
 
 	if (!flags_are_known(r, t))
@@ -65,7 +65,7 @@ static struct nbd_refusal request_refusal(const struct nbd_request *r, const str
 		return inside ? good : beyond;
 	case NBD_CMD_WRITE:
 		if (t->extended && (r->flags & NBD_CMD_FLAG_PAYLOAD_LEN) == 0)
-			return (struct nbd_refusal){NBD_EINVAL, "a write without a payload"};
+			return (struct nbd_refusal){NBD_EINVAL, "the write has no payload"};
 		if (r->length > NBD_PAYLOAD_BYTES_MAX)
 			return large;
 		return t->read_only ? read_only : inside ? good : no_room;
@@ -78,15 +78,17 @@ static struct nbd_refusal request_refusal(const struct nbd_request *r, const str
 	case NBD_CMD_FLUSH:
 		return r->offset == 0 && r->length == 0
 			       ? good
-			       : (struct nbd_refusal){NBD_EINVAL, "a flush has no range"};
+			       : (struct nbd_refusal){NBD_EINVAL,
+						      "a flush must have offset and length 0"};
 	case NBD_CMD_BLOCK_STATUS:
 		if (t->contexts == 0)
-			return (struct nbd_refusal){NBD_EINVAL, "no metadata context was chosen"};
+			return (struct nbd_refusal){NBD_EINVAL, "no metadata context was selected"};
 		if (r->length == 0)
-			return (struct nbd_refusal){NBD_EINVAL, "the status of nothing"};
+			return (struct nbd_refusal){NBD_EINVAL,
+						    "block status requires a nonzero length"};
 		return inside ? good : beyond;
 	default: /* it has no payload, unless it says so */
-		return (struct nbd_refusal){NBD_EINVAL, "unknown command, or not offered"};
+		return (struct nbd_refusal){NBD_EINVAL, "unknown or unsupported command"};
 	}
 }
 

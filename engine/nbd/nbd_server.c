@@ -301,8 +301,7 @@ static void server_reap_doors(struct nbd_server *s)
 			server_welcome(s, d->req.conn, d->tls);
 		} else if (!s->closing) {
 			d->failed = true;
-			log_debug(s->env.log, "nbd",
-				  "accepting a client failed: %s; trying again soon",
+			log_debug(s->env.log, "nbd", "cannot accept a client: %s; retrying",
 				  err_text(d->req.done.rc));
 		}
 	}
@@ -336,7 +335,9 @@ static void server_accept(struct nbd_server *s)
 	bool full = s->census.clients >= s->connections_max; /* S2 */
 
 	if (full && !s->full_told)
-		log_debug(s->env.log, "nbd", "%u clients are connected; others wait",
+		log_debug(s->env.log, "nbd",
+			  "the limit of %u clients has been reached; new "
+			  "connections will wait",
 			  s->census.clients);
 	s->full_told = full;
 	if (s->census.half_count >= NBD_HALVES_MAX) /* S5 */

@@ -27,12 +27,11 @@ static int check_content(const struct nbd_conn *c, char *message, uint32_t bytes
 	if (!s->known || !s->has_content || c->info.read_only ||
 	    s->content == c->info.content_generation)
 		return 0;
-	snprintf(
-		message, bytes,
-		"%.80s is not what this session attached: acknowledged writes were given up since, or it was rolled back "
-		"(content generation %llu, now %llu): stop using the device, then attach it anew",
-		c->info.name, (unsigned long long)s->content,
-		(unsigned long long)c->info.content_generation);
+	snprintf(message, bytes,
+		 "a rollback or failover discarded acknowledged writes of %.80s (content "
+		 "generation %llu, now %llu); stop using the device and attach it again",
+		 c->info.name, (unsigned long long)s->content,
+		 (unsigned long long)c->info.content_generation);
 	return -ERR_STALE;
 }
 
@@ -80,10 +79,10 @@ static int check_exclusive(struct nbd_conn *c, char *message, uint32_t bytes)
 		rc = 1;
 		if (o->state == NBD_CONN_DRAIN || o->state == NBD_CONN_CLOSE)
 			continue;
-		snprintf(
-			message, bytes,
-			"%.80s has a client, and is for one at a time ('twinshore volume set --exclusive'): detach that one first",
-			c->info.name);
+		snprintf(message, bytes,
+			 "%.80s already has a client and allows only one at a time ('twinshore "
+			 "volume set --exclusive'); detach that client first",
+			 c->info.name);
 		return -ERR_IN_USE;
 	}
 	c->superseding = rc == 1;
@@ -108,10 +107,10 @@ int nbd_session_enter(struct nbd_conn *c, char *message, uint32_t message_bytes)
 	for (struct nbd_conn *o = other_of_slot(c, NULL); o != NULL; o = other_of_slot(c, o)) {
 		if (o->handshake.session.gen < s->gen)
 			continue;
-		snprintf(
-			message, message_bytes,
-			"slot %u of this session has a connection of gen %llu already: a newer one needs a greater gen",
-			s->slot, (unsigned long long)o->handshake.session.gen);
+		snprintf(message, message_bytes,
+			 "slot %u of this session already has a connection with gen %llu; use a "
+			 "higher gen",
+			 s->slot, (unsigned long long)o->handshake.session.gen);
 		return -ERR_STALE;
 	}
 	for (struct nbd_conn *o = other_of_slot(c, NULL); o != NULL; o = other_of_slot(c, o)) {

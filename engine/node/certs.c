@@ -28,8 +28,8 @@ static int certs_fail(struct identity_fault *f, uint32_t part, const char *path,
 
 static const char *read_words(int rc)
 {
-	return rc == -ERR_NOT_FOUND    ? "does not exist; 'twinshore pki' makes it"
-	       : rc == -ERR_PERMISSION ? "may not be read by this user"
+	return rc == -ERR_NOT_FOUND    ? "does not exist; create it with 'twinshore pki'"
+	       : rc == -ERR_PERMISSION ? "cannot be read: permission denied"
 	       : rc == -ERR_TOO_BIG    ? "is too large for a certificate or a key"
 				       : "cannot be read";
 }

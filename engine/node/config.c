@@ -75,7 +75,8 @@ int config_load(const char *path, enum config_kind kind, struct config *ret_conf
 		rc = config_parse(path, text, (size_t)rc, kind, ret_config, ret_error);
 	else if (rc == -ERR_NOT_FOUND)
 		snprintf(ret_error->text, sizeof(ret_error->text),
-			 "%s: no such file; write one, or name another with --config", path);
+			 "%s: no such file; create it with 'twinshore init', or pass --config FILE",
+			 path);
 	else
 		snprintf(ret_error->text, sizeof(ret_error->text), "%s: %s", path, err_text(rc));
 	free(text);
@@ -174,7 +175,7 @@ static int parse_document(struct parse *p)
 			rc = parse_mapping(p, root);
 		else if (more && !config_yaml_is_null(root))
 			rc = config_fail(&p->notes, (uint32_t)root->start_mark.line + 1, "",
-					 "this is not a list of 'key: value' lines");
+					 "expected a mapping of 'key: value' lines");
 		yaml_document_delete(&p->document);
 	}
 	return rc;
@@ -206,12 +207,11 @@ static int parse_value(struct parse *p, const yaml_node_t *node)
 		return 0; /* a section whose keys are all commented out */
 	if (config_yaml_is_null(node))
 		return config_fail(&p->notes, p->line, p->path,
-				   "has no value; write one or remove the key");
+				   "has no value; set one or remove the key");
 	return config_fail(&p->notes, p->line, p->path, "must be %s",
-			   is_list ? "a list: [a, b] or lines that begin with '- '"
-			   : is_mapping
-				   ? "a group of keys: {key: value} or indented 'key: value' lines"
-				   : "a single value");
+			   is_list	? "a list: [a, b] or lines that begin with '- '"
+			   : is_mapping ? "a mapping: {key: value} or indented 'key: value' lines"
+					: "a single value");
 }
 
 /* Top-level keys that start with "x-" only hold anchors, as in Compose files. */
@@ -252,8 +252,7 @@ static int parse_sequence(struct parse *p, const yaml_node_t *node)
 	assert(list != NULL);
 	count = (uint32_t *)(void *)((uint8_t *)p->config + list->count_offset);
 	if (*count > 0)
-		return config_fail(&p->notes, p->line, p->path,
-				   "is written twice; keep one"); /* G2 */
+		return config_fail(&p->notes, p->line, p->path, "duplicate key"); /* G2 */
 	for (const yaml_node_item_t *item = node->data.sequence.items.start;
 	     item < node->data.sequence.items.top; item++) {
 		const yaml_node_t *element = yaml_document_get_node(&p->document, *item);
@@ -271,7 +270,7 @@ static int parse_sequence(struct parse *p, const yaml_node_t *node)
 	p->path[bytes] = '\0';
 	if (*count == 0)
 		return config_fail(&p->notes, p->line, p->path,
-				   "is empty; write an entry or remove the key");
+				   "is empty; add an entry or remove the key");
 	return 0;
 }
 
@@ -333,10 +332,10 @@ static int parse_scalar(struct parse *p, const yaml_node_t *node)
 	int rc;
 
 	if (strlen(text) != node->data.scalar.length)
-		return config_fail(&p->notes, p->line, p->path, "holds a NUL character");
+		return config_fail(&p->notes, p->line, p->path, "contains a NUL character");
 	if (node->data.scalar.length == 0)
 		return config_fail(&p->notes, p->line, p->path,
-				   "has no value; write one or remove the key");
+				   "has no value; set one or remove the key");
 	if (row == NULL) { /* one entry of a list of values, written without brackets */
 		char as_list[PATH_BYTES + 2];
 		const struct config_list *list;
@@ -354,7 +353,7 @@ static int parse_scalar(struct parse *p, const yaml_node_t *node)
 	line = &p->notes.lines[config_row_index(row)][p->index];
 	if (*line != 0)
 		return config_fail(&p->notes, p->line, p->path,
-				   "is written twice, first in line %u; keep one", *line); /* G2 */
+				   "duplicate key, first set on line %u", *line); /* G2 */
 	*line = p->line;
 	rc = set_value(p, row, p->index, text);
 	return rc;
@@ -369,7 +368,7 @@ static int set_preset(struct parse *p, const struct config_row *row)
 	    p->notes.lines[config_row_index(row)][0] != 0)
 		return 0;
 	if (strcmp(row->preset, CONFIG_REQUIRED) == 0)
-		return config_fail(&p->notes, 0, row->path, "is missing; write it: %s", row->help);
+		return config_fail(&p->notes, 0, row->path, "is required (%s)", row->help);
 	if (list != NULL)
 		*(uint32_t *)(void *)((uint8_t *)p->config + list->count_offset) = 1;
 	return set_value(p, row, 0, row->preset);
@@ -413,18 +412,19 @@ static int set_text(struct parse *p, const struct config_row *row, char *ret, co
 		return config_fail(&p->notes, p->line, row->path, "is longer than %u characters",
 				   (unsigned)row->bytes - 1);
 	if (row->type == CONFIG_TYPE_NAME && !site_name_is_valid(text))
-		return config_fail(&p->notes, p->line, row->path,
-				   "'%s' is not a name; use 1 to 32 of a-z, 0-9 and '-'", text);
+		return config_fail(
+			&p->notes, p->line, row->path,
+			"invalid name '%s': use 1 to 32 lowercase letters, digits or '-'", text);
 	if (row->type == CONFIG_TYPE_PATH && text[0] != '/')
 		return config_fail(&p->notes, p->line, row->path,
-				   "'%.100s' is not a full path; begin it with '/'", text);
+				   "'%.100s' is not an absolute path", text);
 	if (row->type == CONFIG_TYPE_ADDRESS)
 		return set_address(p, row, ret, text);
 	if (row->type != CONFIG_TYPE_URL)
 		memcpy(ret, text, strlen(text) + 1);
 	else if (!url_complete(text, ret))
 		return config_fail(&p->notes, p->line, row->path,
-				   "'%.100s' is not an endpoint; write https://HOST:PORT", text);
+				   "invalid endpoint '%.100s': expected https://HOST:PORT", text);
 	return 0;
 }
 
@@ -456,7 +456,7 @@ static int set_value(struct parse *p, const struct config_row *row, uint32_t ind
 	case CONFIG_TYPE_BOOL:
 		if (bool_parse(text, (bool *)(void *)at) < 0)
 			return config_fail(&p->notes, p->line, row->path,
-					   "'%.40s' is neither true nor false", text);
+					   "invalid value '%.40s': expected true or false", text);
 		return 0;
 	case CONFIG_TYPE_SIZE:
 		return set_size(p, row, (uint64_t *)(void *)at, text);
@@ -491,7 +491,8 @@ static int set_word(struct parse *p, const struct config_row *row, uint32_t *ret
 		snprintf(all + strlen(all), sizeof(all) - strlen(all), "%s%s", i > 0 ? ", " : "",
 			 word);
 	}
-	return config_fail(&p->notes, p->line, row->path, "'%.40s' is none of: %s", text, all);
+	return config_fail(&p->notes, p->line, row->path,
+			   "invalid value '%.40s': expected one of %s", text, all);
 }
 
 static int set_size(struct parse *p, const struct config_row *row, uint64_t *ret, const char *text)
@@ -529,7 +530,7 @@ static int set_share(struct parse *p, const struct config_row *row, struct confi
 	} else if (size_parse(text, &share.bytes) < 0 || share.bytes == 0) {
 		return config_fail(
 			&p->notes, p->line, row->path,
-			"'%.40s' is neither a percentage nor a size; write one like 25%% or 10GiB",
+			"invalid value '%.40s': expected a percentage (25%%) or a size (10GiB)",
 			text);
 	}
 	*ret = share;
@@ -567,11 +568,11 @@ static int set_threads(struct parse *p, const struct config_row *row, uint32_t *
 	if (strcasecmp(text, "auto") != 0 &&
 	    (number_parse(text, &value) < 0 || value < row->min || value > row->max))
 		return config_fail(&p->notes, p->line, row->path,
-				   "'%.40s' is neither auto nor a number from 1 to %u", text,
-				   (unsigned)row->max);
+				   "invalid value '%.40s': expected auto or a number from 1 to %u",
+				   text, (unsigned)row->max);
 	if (value > 1)
 		return config_fail(&p->notes, p->line, row->path,
-				   "%s threads are not available in this version; write auto or 1",
+				   "%s threads are not available in this version; use auto or 1",
 				   text);
 	*ret = (uint32_t)value;
 	return 0;

@@ -101,14 +101,13 @@ static int check_places(const struct config *c, const struct config_notes *n, co
 						   places[i].name);
 			if (strcmp(places[j].address, places[i].address) == 0)
 				return config_fail(n, address_line, address_path,
-						   "%s is the address of two entries",
-						   places[i].address);
+						   "%s is used by two entries", places[i].address);
 		}
 	}
 	if (count > 0 && find_place(places, count, c->name) < 0)
 		return config_fail(
 			n, line_of(n, name_path, 0), list,
-			"'%s' (this one's own name) is not listed; add it, or correct %s", c->name,
+			"this machine's name '%s' is not listed; add it, or correct '%s'", c->name,
 			c->kind == CONFIG_SITE ? "site" : "name");
 	return 0;
 }
@@ -122,7 +121,8 @@ static int check_site(struct config *c, const struct config_notes *n)
 	if (c->site_count == 1)
 		return config_fail(
 			n, line_of(n, "sites[].name", 0), "sites[]",
-			"has one entry; list every site, or remove sites and quorum for a site alone");
+			"has only one entry; list every site, or remove 'sites' and 'quorum' for "
+			"a standalone site");
 	if (c->site_count == 0) {
 		const char *extra = c->member_count > 0		       ? "quorum.members[].name"
 				    : c->etcd_endpoint_count > 0       ? "quorum.etcd.endpoints[]"
@@ -132,9 +132,8 @@ static int check_site(struct config *c, const struct config_notes *n)
 								       : NULL;
 
 		if (extra != NULL)
-			return config_fail(
-				n, line_of(n, extra, 0), extra,
-				"is of no use without sites; list them, or remove it for a site alone");
+			return config_fail(n, line_of(n, extra, 0), extra,
+					   "requires 'sites'; remove it for a standalone site");
 		return 0;
 	}
 	c->site_self = (uint32_t)find_place(c->sites, c->site_count, c->name);
@@ -160,13 +159,13 @@ static int check_members(const struct config *c, const struct config_notes *n)
 
 	if (sync_count(c) == 0)
 		return config_fail(n, line_of(n, "sites[].async", 0), "sites[].async",
-				   "is true for every site; an async site follows one that is not");
+				   "is true for every site; at least one site must not be async");
 	if (c->member_count == 0 && c->etcd_endpoint_count == 0 && !c->sites[c->site_self].async &&
 	    sync_count(c) > 1)
 		return config_fail(
 			n, line_of(n, "sites[].name", 0), "quorum.members[]",
-			"is missing; with several sites a quorum decides who may write: list every site "
-			"and a witness, or say 'async: true' of all sites but one");
+			"is required for synchronous replication; list every site and a witness, "
+			"or set 'async: true' for all sites but one");
 	if (c->member_count == 0)
 		return 0;
 	for (uint32_t i = 0; i < c->site_count; i++) {
@@ -175,8 +174,7 @@ static int check_members(const struct config *c, const struct config_notes *n)
 		    find_place(c->members, c->member_count, c->sites[i].name) < 0)
 			return config_fail(
 				n, line_of(n, "quorum.members[].name", 0), "quorum.members[]",
-				"site '%s' is not listed; every site that is not async is "
-				"a member",
+				"site '%s' is not listed; every synchronous site must be a member",
 				c->sites[i].name);
 	}
 	for (uint32_t i = 0; distant && i < c->site_count; i++)
@@ -184,9 +182,8 @@ static int check_members(const struct config *c, const struct config_notes *n)
 			return config_fail(
 				n, line_of(n, "quorum.members[].name", place - 1),
 				"quorum.members[]",
-				"entry %u is '%s'; while a distant site is listed the "
-				"members begin with the sites that are not async, in the order "
-				"of sites: '%s' is next",
+				"entry %u is '%s' but must be '%s'; with an async site, list the "
+				"synchronous sites first, in the order of 'sites'",
 				place, c->members[place - 1].name, c->sites[i].name);
 	return 0;
 }
@@ -232,10 +229,12 @@ static int state_default(struct config *c, const struct config_notes *n)
 	if (strncmp(c->store, "/dev/", 5) == 0)
 		return config_fail(
 			n, line_of(n, "quorum.members[].name", 0), "quorum.state",
-			"is missing; the store is a device, so name a folder on another disk");
+			"is required when the store is a block device; use a directory on "
+			"another disk");
 	if (bytes + strlen("quorum") >= sizeof(c->state))
-		return config_fail(n, line_of(n, "store", 0), "quorum.state",
-				   "is missing; write a folder");
+		return config_fail(
+			n, line_of(n, "store", 0), "quorum.state",
+			"is required because the store's path is too long for the default");
 	memcpy(c->state, c->store, bytes);
 	memcpy(c->state + bytes, "quorum", sizeof("quorum"));
 	return 0;
@@ -272,10 +271,10 @@ static int check_etcd_files(const struct config *c, const struct config_notes *n
 	}
 	if ((c->etcd_cert[0] == '\0') != (c->etcd_key[0] == '\0'))
 		return config_fail(n, 0, paths[c->etcd_cert[0] == '\0' ? 1 : 2],
-				   "is missing; a certificate and its key belong together");
+				   "is missing; cert and key must be set together");
 	if ((c->etcd_user[0] == '\0') != (c->etcd_password_file[0] == '\0'))
 		return config_fail(n, 0, c->etcd_user[0] == '\0' ? "quorum.etcd.user" : paths[3],
-				   "is missing; a user and a password belong together");
+				   "is missing; user and password_file must be set together");
 	return 0;
 }
 
@@ -295,8 +294,8 @@ static int check_etcd_endpoints(const struct config *c, const struct config_note
 		    (address_parse(host, &a) < 0 || !address_is_loopback(&a)))
 			return config_fail(
 				n, line_of(n, path, i), path,
-				"%s is not on this machine: write https://, or 'insecure: true' if "
-				"nobody else can read or write on that network",
+				"%s would be unencrypted; use https://, or set 'insecure: true' "
+				"on a trusted network",
 				c->etcd_endpoints[i]);
 	}
 	return 0;
@@ -326,13 +325,12 @@ static int check_etcd(struct config *c, const struct config_notes *n)
 		return 0;
 	for (uint32_t i = 0; i < ARRAY_COUNT(own); i++)
 		if (line_of(n, own[i], 0) != 0)
-			return config_fail(n, line_of(n, own[i], 0), own[i],
-					   "is of no use beside quorum.etcd: members of this "
-					   "program's own or an etcd cluster decide; keep one");
+			return config_fail(
+				n, line_of(n, own[i], 0), own[i],
+				"cannot be combined with quorum.etcd; remove one of them");
 	if (c->sites[c->site_self].async)
 		return config_fail(n, line_of(n, "quorum.etcd.endpoints[]", 0), "quorum.etcd",
-				   "is of no use at a site that is async: the others tell it what "
-				   "was decided; remove it");
+				   "is not used at an async site; remove it");
 	if (c->etcd_prefix[0] == '\0')
 		prefix_default(c);
 	rc = check_etcd_endpoints(c, n);
@@ -354,8 +352,8 @@ static int check_quorum(struct config *c, const struct config_notes *n)
 	if (c->member_count < 3 || c->member_count % 2 == 0)
 		return config_fail(
 			n, line, "quorum.members[]",
-			"has %u entries; list 3, 5 or 7, so that the loss of one leaves a majority: add a "
-			"witness",
+			"has %u entries but needs 3, 5 or 7 to keep a majority after a failure; "
+			"add a witness",
 			c->member_count);
 	c->member_self = (uint32_t)find_place(c->members, c->member_count, c->name);
 	if (c->quorum_listen[0] == '\0')
@@ -377,8 +375,8 @@ static int secrecy_fail(const struct config_notes *n, const char *path, uint32_t
 {
 	return config_fail(
 		n, line_of(n, path, index), path,
-		"%s is not on this machine: write the section tls ('twinshore pki' makes its files), or "
-		"'insecure: true' if nobody else can read or write on that network",
+		"traffic to %s would be unencrypted; add a 'tls' section (see 'twinshore "
+		"pki'), or set 'insecure: true' on a trusted network",
 		address);
 }
 
@@ -413,12 +411,13 @@ static int check_certs(const struct config *c, const struct config_notes *n)
 		count += line_of(n, paths[i], 0) != 0;
 	for (uint32_t i = 0; count > 0 && i < IDENTITY_PARTS; i++)
 		if (line_of(n, paths[i], 0) == 0)
-			return config_fail(n, 0, paths[i],
-					   "is missing; the section tls has ca, cert and key");
+			return config_fail(
+				n, 0, paths[i],
+				"is missing; the 'tls' section requires ca, cert and key");
 	if (count == 0 && c->nbd_tls != CONFIG_TLS_OFF)
 		return config_fail(
 			n, line_of(n, "nbd.tls", 0), "nbd.tls",
-			"needs a certificate: write the section tls ('twinshore pki' makes its files)");
+			"requires a certificate; add a 'tls' section (see 'twinshore pki')");
 	if (count == 0)
 		return 0;
 	if (certs_load(c,
@@ -456,8 +455,7 @@ static int check_listeners(const struct config *c, const struct config_notes *n)
 			b += strncmp(b, "tcp:", 4) == 0 ? 4 : 0;
 			if (a[0] != '\0' && strcmp(a, b) == 0)
 				return config_fail(n, line_of(n, paths[i], indexes[i]), paths[i],
-						   "%s is listened on twice; %s has it too", a,
-						   paths[j]);
+						   "%s is already used by %s", a, paths[j]);
 		}
 	return 0;
 }
@@ -509,8 +507,8 @@ static int timer_fail(const struct config_notes *n, const char *path, const char
 
 	if (line == 0)
 		line = line_of(n, other, 0);
-	return config_fail(n, line, path, "%u ms breaks a rule: %s; change %s or %s", value_ms,
-			   rule, path, other);
+	return config_fail(n, line, path, "%u ms is invalid: %s; change %s or %s", value_ms, rule,
+			   path, other);
 }
 
 /* A disk that does not answer is no hang, but a call may wait for it. */
@@ -521,7 +519,7 @@ static int check_hang(struct config_timers *t, const struct config_notes *n)
 		t->hang_ms = 2 * t->disk_stall_ms;
 	if (t->hang_ms != 0 && t->hang_ms <= t->disk_stall_ms)
 		return timer_fail(n, "timers.hang", "timers.disk_stall", t->hang_ms,
-				  "the engine is given longer than a disk");
+				  "hang must be longer than disk_stall");
 	return 0;
 }
 
@@ -529,18 +527,18 @@ static int check_timers(const struct config_timers *t, const struct config_notes
 {
 	if (t->election_ms < 3 * t->heartbeat_ms)
 		return timer_fail(n, "timers.election", "timers.heartbeat", t->election_ms,
-				  "an election waits for at least 3 heartbeats"); /* H4 */
+				  "election must be at least 3 times heartbeat"); /* H4 */
 	if (t->ping_ms * 6 > t->lease_ms)
 		return timer_fail(n, "timers.ping", "timers.lease", t->ping_ms,
-				  "a lease lasts at least 6 pings"); /* H1 */
+				  "lease must be at least 6 times ping"); /* H1 */
 	if (t->peer_drop_ms >= t->lease_ms)
 		return timer_fail(n, "timers.peer_drop", "timers.lease", t->peer_drop_ms,
-				  "a peer is dropped before a lease ends"); /* H2 */
+				  "peer_drop must be shorter than lease"); /* H2 */
 	if (t->peer_drop_ms <= 2 * t->ping_ms)
 		return timer_fail(n, "timers.peer_drop", "timers.ping", t->peer_drop_ms,
-				  "more than 2 pings are missed before a peer is dropped"); /* H4 */
+				  "peer_drop must be more than twice ping"); /* H4 */
 	if (t->disk_stall_ms <= t->lease_ms)
 		return timer_fail(n, "timers.disk_stall", "timers.lease", t->disk_stall_ms,
-				  "a disk is given longer than a lease");
+				  "disk_stall must be longer than lease");
 	return 0;
 }

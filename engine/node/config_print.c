@@ -240,6 +240,6 @@ void config_print_man(enum config_kind kind, FILE *out)
 		else if (row->preset != NULL)
 			fprintf(out, "Default: \\fB%s\\fR.\n", row->preset);
 		else if (row->type == CONFIG_TYPE_TIME)
-			fprintf(out, "Default: by \\fBtimers.preset\\fR.\n");
+			fprintf(out, "The default depends on \\fBtimers.preset\\fR.\n");
 	}
 }

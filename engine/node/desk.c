@@ -35,8 +35,8 @@ static void folder_missing(const char *path, char *ret, size_t bytes)
 		return;
 	*slash = '\0';
 	if (stat(folder, &st) != 0)
-		snprintf(ret, bytes, ": the folder %s does not exist: make it, or change 'admin'",
-			 folder);
+		snprintf(ret, bytes,
+			 ": the directory %s does not exist; create it or change 'admin'", folder);
 }
 
 static void desk_explain(const struct desk_opts *o, const char *which, int rc)
@@ -45,7 +45,7 @@ static void desk_explain(const struct desk_opts *o, const char *which, int rc)
 
 	if (strncmp(which, "unix:", 5) == 0)
 		folder_missing(which + 5, why, sizeof(why));
-	log_error(o->log, "node", "listening on %s: %s%s", which, err_text(rc), why);
+	log_error(o->log, "node", "cannot listen on %s: %s%s", which, err_text(rc), why);
 }
 
 int desk_open(struct env *env, struct site *site, const struct desk_opts *opts,

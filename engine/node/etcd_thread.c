@@ -100,8 +100,8 @@ static int read_password(const struct config *c, struct log *log, char ret[PASSW
 	if (c->etcd_password_file[0] != '\0')
 		rc = file_read(c->etcd_password_file, ret, PASSWORD_BYTES_MAX - 1);
 	if (rc < 0)
-		log_error(log, "node", "reading etcd's password from %s: %s", c->etcd_password_file,
-			  err_text(rc));
+		log_error(log, "node", "cannot read the etcd password from %s: %s",
+			  c->etcd_password_file, err_text(rc));
 	ret[strcspn(ret, "\r\n")] = '\0';
 	return rc < 0 ? rc : 0;
 }

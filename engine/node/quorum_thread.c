@@ -74,7 +74,7 @@ static int quorum_certs(struct quorum_thread *q)
 		return 0;
 	rc = certs_load(q->config, IDENTITY_LINK, &q->identity, &fault);
 	if (rc < 0)
-		log_error(q->log, "node", "reading certificates: %s", fault.text);
+		log_error(q->log, "node", "cannot load certificates: %s", fault.text);
 	return rc;
 }
 
@@ -151,15 +151,15 @@ static int quorum_open_file(struct quorum_thread *q, struct uring_loop *loop,
 	int rc = file_make_folder(q->config->state);
 
 	if (rc < 0) {
-		log_error(q->log, "node", "making the quorum's folder %s: %s", q->config->state,
-			  err_text(rc));
+		log_error(q->log, "node", "cannot create the quorum directory %s: %s",
+			  q->config->state, err_text(rc));
 		return rc;
 	}
 	snprintf(path, sizeof(path), "%s/quorum.log", q->config->state);
 	*ret_new = file_is_blank(path);
 	rc = uring_disk_open(loop, path, &o, ret_disk);
 	if (rc < 0)
-		log_error(q->log, "node", "opening the quorum's file %s: %s", path, err_text(rc));
+		log_error(q->log, "node", "cannot open the quorum file %s: %s", path, err_text(rc));
 	return rc;
 }
 
@@ -210,8 +210,8 @@ static void quorum_open_metrics(struct quorum_thread *q, struct uring_loop *loop
 		return;
 	rc = admin_server_open(uring_loop_env(loop), &o, &q->metrics, &which);
 	if (rc < 0)
-		log_error(q->log, "node", "listening on %s: %s: going on without metrics", which,
-			  err_text(rc));
+		log_error(q->log, "node", "cannot listen on %s: %s; continuing without metrics",
+			  which, err_text(rc));
 }
 
 static int quorum_run(struct uring_loop *loop, void *arg)
@@ -235,7 +235,7 @@ static int quorum_run(struct uring_loop *loop, void *arg)
 		goto out_inbox;
 	rc = quorum_open_member(q, loop, disk, is_new);
 	if (rc < 0) {
-		log_error(q->log, "node", "starting the quorum member %s at %s: %s",
+		log_error(q->log, "node", "cannot start quorum member %s on %s: %s",
 			  q->config->name, q->config->quorum_listen, err_text(rc));
 		goto out_disk;
 	}
@@ -244,7 +244,9 @@ static int quorum_run(struct uring_loop *loop, void *arg)
 	sem_post(&q->opened);
 	if (q->config->kind == CONFIG_WITNESS && /* a site's engine has one */
 	    watchdog_start(loop, q->log, q->config->timers.hang_ms, &watchdog) < 0)
-		log_error(q->log, "node", "no memory for a watchdog: going on without it");
+		log_error(q->log, "node",
+			  "cannot start the watchdog: out of memory; continuing "
+			  "without it");
 	rc = uring_loop_run(loop, &q->stop);
 	watchdog_stop(&watchdog);
 	if (q->metrics != NULL && rc == 0)
@@ -319,7 +321,8 @@ static void quorum_tell(struct quorum_thread *q)
 	if (q->seal != NULL)
 		quorum_seal_members(q, &s);
 	if (strcmp(s.notice, q->notice) != 0 && s.notice[0] != '\0')
-		log_warn(q->log, "quorum", "%s: what the quorum says counts", s.notice);
+		log_warn(q->log, "quorum", "%s; the quorum's member list takes precedence",
+			 s.notice);
 	if (strcmp(s.detail, q->detail) != 0 && s.detail[0] != '\0')
 		log_warn(q->log, "quorum", "%s", s.detail);
 	memcpy(q->notice, s.notice, sizeof(q->notice));
@@ -370,7 +373,7 @@ void quorum_thread_renew(struct quorum_thread *q, struct identity **identity)
 
 	if (r == NULL) {
 		identity_close(identity);
-		log_error(q->log, "node", "no memory to renew the quorum's certificates");
+		log_error(q->log, "node", "cannot reload the quorum's certificates: out of memory");
 		return;
 	}
 	list_link_init(&r->mail.link);

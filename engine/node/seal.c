@@ -129,15 +129,14 @@ static void seal_tell_end(struct seal *s)
 	if (!s->tells_end || end > now + SOON_NS)
 		return;
 	if (end <= now)
-		log_error(
-			s->env->log, "tls",
-			"%s: the certificate has expired: no new connection is possible; make new "
-			"ones ('twinshore pki'), then send SIGHUP",
-			s->what);
+		log_error(s->env->log, "tls",
+			  "certificate %s has expired and new connections will fail; renew it with "
+			  "'twinshore pki site --force' and send SIGHUP",
+			  s->what);
 	else
 		log_warn(s->env->log, "tls",
-			 "%s: the certificate expires in %u days: make a new one ('twinshore pki "
-			 "site'), then send SIGHUP",
+			 "certificate %s expires in %u days; renew it with 'twinshore pki site "
+			 "--force' and send SIGHUP",
 			 s->what, (unsigned)((end - now) / DAY_NS));
 }
 

@@ -117,14 +117,14 @@ static void site_step(struct op *op)
 		break;
 	case PHASE_SERVING: /* N3, N4 */
 		if (conductor_store_is_older(s->conductor))
-			site_fail(s, -ERR_STALE, "believing an older copy of the store");
+			site_fail(s, -ERR_STALE, "the check for a stale store");
 		else if (authority_status(s->authority)->rc < 0)
 			site_fail(s, authority_status(s->authority)->rc,
 				  "this site's quorum member");
 		else if (authority_own_rc(s->authority) <
 			 0) /* it may hold groups that nobody else knows */
 			site_fail(s, authority_own_rc(s->authority),
-				  "the file of groups taken without the quorum");
+				  "accessing the list of force-promoted groups");
 		break;
 	case PHASE_ROOMS:
 	case PHASE_FAILED:
@@ -234,7 +234,7 @@ static int site_open_nbd(struct site *s, const char **ret_which)
 
 static int site_open_rooms(struct site *s)
 {
-	const char *what = "opening the authority", *which = "";
+	const char *what = "opening the quorum state", *which = "";
 	char at[192];
 	int rc = site_open_authority(s);
 

@@ -72,11 +72,17 @@ static void daemon_close(struct daemon *d);
 
 static void usage(FILE *out)
 {
-	fprintf(out, "usage: twinshored --config FILE [--check]\n"
-		     "  --config FILE  the configuration (default /etc/twinshore/twinshored.yaml)\n"
-		     "  --check        validate it, print it with every default, and exit\n"
-		     "  --version      print the version\n"
-		     "Exit codes: 0 stopped, 1 failed, 2 bad configuration. See twinshored(8).\n");
+	fprintf(out,
+		"Usage: twinshored [--config FILE] [--check]\n\n"
+		"Serve and replicate the volumes of one Twinshore site.\n\n"
+		"Options:\n"
+		"  --config FILE  Read FILE instead of /etc/twinshore/twinshored.yaml.\n"
+		"  --check        Validate the configuration, print it with defaults and exit.\n"
+		"  --help         Show this help.\n"
+		"  --version      Show the version.\n\n"
+		"Example:\n"
+		"  twinshored --config east.yaml --check\n\n"
+		"Exit codes: 0 stopped, 1 failed, 2 invalid configuration. See twinshored(8).\n");
 }
 
 int main(int argc, char **argv)
@@ -230,9 +236,8 @@ static int daemon_open_quorum(struct daemon *d)
 		       : daemon_open_beside(d, "taken", &d->own_disk, &d->own_format);
 
 	if (rc < 0)
-		log_error(&d->log.log, "node",
-			  "opening the authority's file beside the store %s: %s", d->config.store,
-			  err_text(rc));
+		log_error(&d->log.log, "node", "cannot open the group registry of store %s: %s",
+			  d->config.store, err_text(rc));
 	if (rc < 0 || alone || distant)
 		return rc; /* a distant one is told */
 	rc = uring_mailbox_open(d->loop, &d->inbox);
@@ -267,7 +272,7 @@ static int daemon_open_seals(struct daemon *d)
 		rc = certs_load(&d->config, use == SEAL_NBD ? IDENTITY_NBD : IDENTITY_LINK,
 				&identity, &fault);
 		if (rc < 0)
-			log_error(&d->log.log, "node", "reading certificates: %s", fault.text);
+			log_error(&d->log.log, "node", "cannot load certificates: %s", fault.text);
 		else
 			rc = seal_open(uring_loop_env(d->loop), &d->config, (enum seal_use)use,
 				       &identity, &d->seals[use]);
@@ -300,7 +305,7 @@ static int daemon_open(struct daemon *d)
 	daemon_pools(&d->config, &uo);
 	rc = uring_loop_open(&uo, &d->loop);
 	if (rc < 0) {
-		log_error(&d->log.log, "node", "setting up I/O: %s", err_text(rc));
+		log_error(&d->log.log, "node", "cannot set up I/O: %s", err_text(rc));
 		return rc;
 	}
 	d->config.io_mask = ~uring_loop_features(d->loop) & URING_KERNEL_RING;
@@ -310,9 +315,9 @@ static int daemon_open(struct daemon *d)
 		return rc;
 	rc = uring_disk_open(d->loop, d->config.store, &dopts, &d->disk);
 	if (rc < 0) {
-		log_error(&d->log.log, "node", "opening the store %s: %s%s", d->config.store,
+		log_error(&d->log.log, "node", "cannot open the store %s: %s%s", d->config.store,
 			  err_text(rc),
-			  rc == -ERR_NOT_FOUND ? ": make it with 'twinshore store format'" : "");
+			  rc == -ERR_NOT_FOUND ? "; create it with 'twinshore store format'" : "");
 		return rc;
 	}
 	rc = daemon_open_quorum(d);
@@ -340,7 +345,7 @@ static void daemon_serving(struct daemon *d)
 		raise(SIGTERM);
 		return;
 	}
-	log_info(&d->log.log, "node", "site %s is serving; I/O by %s", d->config.name,
+	log_info(&d->log.log, "node", "site %s is serving, using %s", d->config.name,
 		 uring_loop_io(d->loop));
 	uring_notify("READY=1");
 }
@@ -365,8 +370,8 @@ static bool daemon_renew(struct daemon *d, const struct config *fresh)
 			quorum_thread_renew(d->quorum, &fresh_ids[use]);
 	}
 	if (rc < 0)
-		log_error(&d->log.log, "node", "re-reading certificates: %s: keeping the old ones",
-			  fault.text);
+		log_error(&d->log.log, "node",
+			  "cannot reload certificates: %s; keeping the old ones", fault.text);
 	for (uint32_t use = 0; use < SEALS; use++)
 		identity_close(&fresh_ids[use]);
 	return rc == 0;
@@ -380,13 +385,13 @@ static void daemon_reload(struct daemon *d)
 
 	if (config_load(d->config_path, CONFIG_SITE, &fresh, &error) < 0) {
 		log_error(&d->log.log, "node",
-			  "re-reading the configuration: %s: keeping the old one", error.text);
+			  "cannot reload the configuration: %s; keeping the old one", error.text);
 		return;
 	}
 	if (!daemon_renew(d, &fresh))
 		return;
 	d->log.log.level = (enum log_level)fresh.log_level;
-	log_info(&d->log.log, "node", "log level and certificates re-read");
+	log_info(&d->log.log, "node", "reloaded the log level and certificates");
 }
 
 static void daemon_signal(struct daemon *d, int signal)

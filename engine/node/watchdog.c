@@ -78,7 +78,7 @@ static void where(const struct watchdog *w, char *ret, size_t bytes)
 	if (n <= 1) /* "0": not in the kernel, or a secret */
 		return;
 	text[n] = '\0';
-	snprintf(ret, bytes, " (in the kernel's %s)", text);
+	snprintf(ret, bytes, " (in kernel function %s)", text);
 }
 
 /* WD2 */
@@ -98,11 +98,10 @@ static void give_up(const struct watchdog *w, uint64_t late_ns)
 	char place[96];
 
 	where(w, place, sizeof(place));
-	log_error(
-		w->log, "node",
-		"the engine has hung for %llu ms%s: this process ends, so that who waits for it can "
-		"go elsewhere, and the service manager starts it again",
-		(unsigned long long)(late_ns / MS_NS), place);
+	log_error(w->log, "node",
+		  "the engine has hung for %llu ms%s; exiting so that clients can fail over and "
+		  "the service can restart",
+		  (unsigned long long)(late_ns / MS_NS), place);
 	connections_shut();
 	_exit(1);
 }

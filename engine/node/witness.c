@@ -40,19 +40,20 @@ static void witness_reload(struct witness *w)
 
 	if (config_load(w->config_path, CONFIG_WITNESS, &fresh, &error) < 0) {
 		log_error(&w->log.log, "node",
-			  "re-reading the configuration: %s: keeping the old one", error.text);
+			  "cannot reload the configuration: %s; keeping the old one", error.text);
 		return;
 	}
 	w->log.log.level = (enum log_level)fresh.log_level;
 	if (fresh.tls_ca[0] != '\0' && w->config.tls_ca[0] != '\0' && w->quorum != NULL) {
 		if (certs_load(&fresh, IDENTITY_LINK, &identity, &fault) < 0) {
 			log_error(&w->log.log, "node",
-				  "re-reading certificates: %s: keeping the old ones", fault.text);
+				  "cannot reload certificates: %s; keeping the old ones",
+				  fault.text);
 			return;
 		}
 		quorum_thread_renew(w->quorum, &identity);
 	}
-	log_info(&w->log.log, "node", "log level and certificates re-read");
+	log_info(&w->log.log, "node", "reloaded the log level and certificates");
 }
 
 static void witness_step(struct op *op)
@@ -76,7 +77,7 @@ static int witness_run(struct witness *w)
 	int rc = uring_loop_open(&uo, &loop);
 
 	if (rc < 0) {
-		log_error(&w->log.log, "node", "setting up I/O: %s", err_text(rc));
+		log_error(&w->log.log, "node", "cannot set up I/O: %s", err_text(rc));
 		return rc;
 	}
 	w->config.io_mask = ~uring_loop_features(loop) & URING_KERNEL_RING;
@@ -104,8 +105,16 @@ out_loop:
 static void usage(FILE *out)
 {
 	fprintf(out,
-		"usage: twinshore-witness --config FILE [--check]\n"
-		"The third member of a quorum: no volumes. Exit codes: 0 stopped, 1 failed, 2 bad configuration.\n"
+		"Usage: twinshore-witness [--config FILE] [--check]\n\n"
+		"Vote in the quorum of a Twinshore cluster without storing volumes.\n\n"
+		"Options:\n"
+		"  --config FILE  Read FILE instead of /etc/twinshore/witness.yaml.\n"
+		"  --check        Validate the configuration, print it with defaults and exit.\n"
+		"  --help         Show this help.\n"
+		"  --version      Show the version.\n\n"
+		"Example:\n"
+		"  twinshore-witness --config witness.yaml --check\n\n"
+		"Exit codes: 0 stopped, 1 failed, 2 invalid configuration.\n"
 		"See twinshore-witness(8).\n");
 }
 

@@ -332,7 +332,8 @@ void member_fail(struct member *m, int rc, const char *detail)
 	m->state = MEMBER_FAILED; /* M5 */
 	m->rc = rc;
 	snprintf(m->detail, sizeof(m->detail), "%s: %s", detail, err_text(rc));
-	log_debug(m->env->log, "quorum", "member %s fails: %s", m->name[m->self], m->detail);
+	log_debug(m->env->log, "quorum", "quorum member %s failed: %s", m->name[m->self],
+		  m->detail);
 	qlinks_stop(m->links);
 	if (timer_armed(&m->timer))
 		clock_timer_disarm(m->env->clock, &m->timer);
@@ -502,7 +503,7 @@ void member_tell(struct member *m, uint32_t kind, const struct vg_view *views, u
 		return;
 	mail = calloc(1, sizeof(*mail) + count * sizeof(mail->views[0]));
 	if (mail == NULL) {
-		member_fail(m, -ERR_NOMEM, "telling the engine");
+		member_fail(m, -ERR_NOMEM, "notifying the engine");
 		return;
 	}
 	list_link_init(&mail->mail.link);

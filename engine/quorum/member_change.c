@@ -65,7 +65,8 @@ void member_change_ask(struct member *m, const struct members_ask *ask)
 	m->change.until_ms = now + ask->timeout_ms;
 	m->change.call_until_ms = now + CALL_MS;
 	if (m->state != MEMBER_RUNNING)
-		answer(m, -ERR_NO_QUORUM, "this member takes no part in the quorum now");
+		answer(m, -ERR_NO_QUORUM,
+		       "this member is not currently participating in the quorum");
 }
 
 static bool somebody_joins(const struct member *m)
@@ -87,15 +88,18 @@ void member_change_run(struct member *m)
 	leader = consensus_leader(m->consensus);
 	if (member_change_busy(m) && now >= c->until_ms)
 		answer(m, leader == 0 ? -ERR_NO_QUORUM : -ERR_TIMEOUT,
-		       leader == 0 ? "no majority of the quorum answers: mend the others first"
+		       leader == 0 ? "no majority of the quorum is reachable; restore the other "
+				     "members first"
 		       : leader != m->self
-			       ? "this member was not given the lead of the quorum in time: another change may be under way"
+			       ? "this member did not become the quorum leader in time; another "
+				 "change may be in progress"
 		       : id_of(m, c->ask.name) != 0 && !m->voteless[id_of(m, c->ask.name)] &&
 				       c->ask.kind != MEMBERS_REMOVE
-			       ? "%s is a member and has not heard yet that it has a vote: until then no other one may be lost"
+			       ? "%s was added but has not confirmed its vote; keep all other "
+				 "members running until it does"
 		       : m->voteless[id_of(m, c->ask.name)]
-			       ? "%s is not caught up yet; it gets its vote by itself"
-			       : "%s: the quorum did not decide in time",
+			       ? "%s is still catching up and will get its vote automatically"
+			       : "%s: timed out waiting for the quorum",
 		       c->ask.name);
 	if (consensus_role(m->consensus) == CONSENSUS_LEADER) {
 		if (!consensus_is_settled(m->consensus))
@@ -112,7 +116,7 @@ void member_change_run(struct member *m)
 		return;
 	c->lead_ms = now + AGAIN_MS; /* G1 */
 	if ((qlinks_peer(m->links, leader)->hello.features & QUORUM_FEATURE_MEMBERS) == 0)
-		answer(m, -ERR_VERSION, "%s runs an older version: update it first",
+		answer(m, -ERR_VERSION, "%s runs an older version; upgrade it first",
 		       m->name[leader]);
 	else
 		(void)qlinks_send(m->links, leader, qlinks_peer(m->links, leader)->generation,
@@ -241,8 +245,8 @@ static bool may_go(struct member *m, uint32_t id)
 	const char *name = m->name[id];
 
 	if (id == m->self) {
-		answer(m, -ERR_INVALID, "%s cannot take itself out: say it at another member",
-		       name);
+		answer(m, -ERR_INVALID,
+		       "%s cannot remove itself; run this command on another member", name);
 		return false;
 	}
 	for (uint32_t i = 0; m->change.ask.kind == MEMBERS_REMOVE && i < fsm_count(m->fsm); i++) {
@@ -251,7 +255,8 @@ static bool may_go(struct member *m, uint32_t id)
 		for (uint32_t k = 0; k < v->site_count; k++)
 			if (v->site[k].id == id) {
 				answer(m, -ERR_INVALID,
-				       "%s has a copy of group %s: take it out of its groups first",
+				       "cannot remove %s: it has a replica of group %s; remove "
+				       "it from its groups first",
 				       name, v->name);
 				return false;
 			}
@@ -259,7 +264,9 @@ static bool may_go(struct member *m, uint32_t id)
 	if (has_majority(m, id, 0))
 		return true;
 	answer(m, -ERR_NO_QUORUM,
-	       "without %s no majority of the quorum would answer: mend the others first", name);
+	       "cannot remove %s: no majority would remain reachable; restore the other "
+	       "members first",
+	       name);
 	return false;
 }
 
@@ -296,7 +303,7 @@ static bool call(struct member *m, const char *address)
 		}
 		if (now >= c->call_until_ms) {
 			answer(m, a->rc,
-			       "nobody answers at %s as a member of a quorum%s%s: start %s there first",
+			       "cannot reach a quorum member at %s%s%s; start %s there first",
 			       address, a->why[0] != '\0' ? ": " : "", a->why, c->ask.name);
 			return false;
 		}
@@ -320,10 +327,11 @@ static bool is_fit(struct member *m, const char *address)
 	else if ((h->features & QUORUM_FEATURE_MEMBERS) == 0 ||
 		 h->fsm_version <
 			 fsm_state_version(m->fsm)) /* it would fail at what it cannot read */
-		answer(m, -ERR_VERSION, "%s runs an older version: update it first", h->name);
+		answer(m, -ERR_VERSION, "%s runs an older version; upgrade it first", h->name);
 	else if (!h->empty)
 		answer(m, -ERR_EXISTS,
-		       "%s at %s has the state of a quorum: stop it, empty its state folder, start it and say this again",
+		       "%s at %s already has quorum state; stop it, empty its state directory, "
+		       "start it and retry",
 		       h->name, address);
 	else
 		return true;
@@ -351,7 +359,7 @@ static void take_in(struct member *m, const char *address)
 
 	if (id == 0 || n >= QUORUM_PEERS_MAX) {
 		answer(m, -ERR_INVALID,
-		       "%s is member %u in its configuration, a number that is taken",
+		       "%s is member %u in its own configuration, but that number is in use",
 		       m->change.ask.name, m->change.hello.id);
 		return;
 	}
@@ -372,7 +380,7 @@ static bool all_understand(struct member *m)
 		if (i == m->self || h->version_max == 0 ||
 		    (h->features & QUORUM_FEATURE_MEMBERS) != 0)
 			continue;
-		answer(m, -ERR_VERSION, "%s runs an older version: update it first", m->name[i]);
+		answer(m, -ERR_VERSION, "%s runs an older version; upgrade it first", m->name[i]);
 		return false;
 	}
 	return true;
@@ -439,7 +447,7 @@ static void work(struct member *m)
 		else if (m->change.removed)
 			answer(m, 0, "%s", "");
 		else if (leads_still(m))
-			answer(m, -ERR_NOT_FOUND, "%s is no member of the quorum", ask->name);
+			answer(m, -ERR_NOT_FOUND, "%s is not a quorum member", ask->name);
 		return;
 	}
 	if (ask->kind == MEMBERS_ADD && id != 0 && !m->voteless[id]) {
@@ -447,7 +455,7 @@ static void work(struct member *m)
 			if (knows_its_vote(m, id) && leads_still(m))
 				answer(m, 0, "%s", "");
 		} else
-			answer(m, -ERR_EXISTS, "%s is a member already, at %s", ask->name,
+			answer(m, -ERR_EXISTS, "%s is already a member, at %s", ask->name,
 			       m->address[id]);
 		return;
 	}
@@ -456,7 +464,7 @@ static void work(struct member *m)
 		snprintf(m->change.ask.address, sizeof(m->change.ask.address), "%s",
 			 member_file_address(m, ask->name));
 	if (id == 0 && ask->address[0] == '\0') {
-		answer(m, -ERR_NOT_FOUND, "%s is no member of the quorum", ask->name);
+		answer(m, -ERR_NOT_FOUND, "%s is not a quorum member", ask->name);
 		return;
 	}
 	if (ask->address[0] == '\0' && id != 0) /* it stays known when its seat is gone */

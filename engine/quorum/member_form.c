@@ -47,7 +47,7 @@ void member_loaded(struct member *m)
 		rc = member_begin(m, f);
 	qlog_forget(m->qlog);
 	if (rc < 0)
-		member_fail(m, rc, "starting from the quorum's file");
+		member_fail(m, rc, "loading the quorum's state");
 	else
 		member_identify(m);
 }
@@ -167,7 +167,7 @@ static bool everybody_is_ready(struct member *m, const struct uuid *cluster)
 {
 	if (!uuid_is_nil(&m->meta.cluster) && !uuid_equal(&m->meta.cluster, cluster)) {
 		snprintf(m->detail, sizeof(m->detail),
-			 "the members' disks are not those this member was formed with");
+			 "the other members' state differs from the state that formed this quorum");
 		return false;
 	}
 	for (uint32_t i = 1; i <= m->count; i++) {
@@ -177,7 +177,7 @@ static bool everybody_is_ready(struct member *m, const struct uuid *cluster)
 		    (p->hello.empty && uuid_is_nil(&p->cluster)))
 			continue;
 		snprintf(m->detail, sizeof(m->detail),
-			 "this member is empty but %s has state: twinshore quorum replace",
+			 "this member has no state but %s does; run 'twinshore quorum replace'",
 			 m->name[i]);
 		return false;
 	}

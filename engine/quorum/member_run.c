@@ -121,7 +121,7 @@ void member_carry_out(struct member *m, int rc)
 	if (rc == 0 && fx->append)
 		rc = put_entries(m, fx);
 	if (rc < 0) {
-		member_fail(m, rc, "taking part in the quorum");
+		member_fail(m, rc, "participating in the quorum");
 		return;
 	}
 	send_messages(m, fx);

@@ -215,13 +215,14 @@ static void compare_file(struct member *m)
 		if (m->name[i][0] == '\0')
 			continue;
 		if (address[0] == '\0')
-			snprintf(
-				m->notice, sizeof(m->notice),
-				"%s is a member of the quorum, at %.100s; the configuration file does not list it",
-				m->name[i], m->address[i][0] != '\0' ? m->address[i] : "?");
+			snprintf(m->notice, sizeof(m->notice),
+				 "%s is a quorum member at %.100s, but the configuration file "
+				 "does not list it",
+				 m->name[i], m->address[i][0] != '\0' ? m->address[i] : "?");
 		else if (strcmp(address, m->address[i]) != 0)
 			snprintf(m->notice, sizeof(m->notice),
-				 "%s is at %.64s in the quorum, at %.64s in the configuration file",
+				 "%s is at %.64s according to the quorum, but at %.64s in the "
+				 "configuration file",
 				 m->name[i], m->address[i], address);
 	}
 	for (uint32_t k = 0; k < m->file_count && m->notice[0] == '\0'; k++) {
@@ -230,9 +231,10 @@ static void compare_file(struct member *m)
 		for (uint32_t i = 1; i <= m->count; i++)
 			found = found || strcmp(m->name[i], m->file[k].name) == 0;
 		if (!found)
-			snprintf(m->notice, sizeof(m->notice),
-				 "%s is no member of the quorum; the configuration file lists it",
-				 m->file[k].name);
+			snprintf(
+				m->notice, sizeof(m->notice),
+				"%s is listed in the configuration file but is not a quorum member",
+				m->file[k].name);
 	}
 }
 

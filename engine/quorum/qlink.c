@@ -510,7 +510,7 @@ static bool conn_received(struct qconn *c)
 
 		net_fault(c->conn, why, sizeof(why));
 		if (c->state == CONN_HELLO && why[0] != '\0')
-			note_refusal(c->links, c->peer, "has no sealed link with us", why);
+			note_refusal(c->links, c->peer, "failed the TLS handshake", why);
 		if (c->call)
 			snprintf(c->links->answer.why, sizeof(c->links->answer.why), "%s", why);
 		return false;
@@ -553,7 +553,7 @@ static bool conn_frame(struct qconn *c)
 		good = false;
 	} else if (c->frame.type == QUORUM_REFUSE && in->bytes > 0) {
 		in->payload[in->bytes - 1] = 0;
-		note_refusal(l, c->peer, "refuses us", (char *)in->payload);
+		note_refusal(l, c->peer, "rejected this member", (char *)in->payload);
 		if (c->call)
 			snprintf(l->answer.why, sizeof(l->answer.why), "%.90s",
 				 (char *)in->payload);
@@ -626,12 +626,12 @@ static bool conn_hello(struct qconn *c, const struct quorum_frame *f, const uint
 		return false;
 	fault = rc < 0 ? "no common protocol version" : hello_fault(l, &h, &f->cluster);
 	if (rc == 0 && (h.id != f->from || (c->peer != 0 && h.id != c->peer)))
-		fault = "another member answers at this address";
+		fault = "a different member is listening at this address";
 	else if (fault == NULL && net_peer_named(c->conn, h.name) == NET_NAMED_OTHER)
-		fault = "its certificate names another member";
+		fault = "its certificate belongs to another member";
 	if (fault != NULL) {
 		if (rc == 0)
-			note_refusal(l, h.id, "is refused", fault);
+			note_refusal(l, h.id, "was rejected", fault);
 		c->end_after_send = true;
 		op_wake(l->opts.owner);
 		return conn_queue(c, QUORUM_REFUSE, fault, (uint32_t)strlen(fault) + 1);
@@ -685,7 +685,7 @@ static void conn_answered(struct qconn *c, const void *payload, uint32_t bytes)
 
 	if (rc == 0 && net_peer_named(c->conn, a->hello.name) == NET_NAMED_OTHER) {
 		rc = -ERR_REFUSED;
-		snprintf(a->why, sizeof(a->why), "its certificate names another member");
+		snprintf(a->why, sizeof(a->why), "its certificate belongs to another member");
 	}
 	a->rc = rc;
 	a->busy = false;
@@ -715,16 +715,17 @@ static const char *hello_fault(const struct qlinks *l, const struct quorum_hello
 
 	if (h->id == 0 || h->id > QUORUM_PEERS_MAX || h->id == l->opts.self ||
 	    l->name[h->id][0] == '\0')
-		return "it is no member of the quorum";
+		return "it is not a quorum member";
 	if (strcmp(h->name, l->name[h->id]) != 0 ||
 	    (h->members_hash != me->members_hash && !(we_formed && it_formed)))
 		return "the configured members differ";
 	if (we_formed && it_formed && !uuid_equal(&me->cluster, cluster))
 		return "it belongs to another cluster";
 	if (me->peer[h->id].known && !uuid_equal(&me->peer[h->id].disk, &h->disk))
-		return "its state is new to the quorum: 'twinshore quorum replace' lets it in again";
+		return "its state is unknown to the quorum; run 'twinshore quorum replace'";
 	if (h->lsn < l->peer[h->id].position.lsn || h->seq < l->peer[h->id].position.seq)
-		return "its log went back: empty its state folder, restart it, 'twinshore quorum replace'";
+		return "its log is stale; empty its state directory, restart it, run 'twinshore "
+		       "quorum replace'";
 	return NULL;
 }
 

@@ -180,7 +180,7 @@ static void base_slot_read(struct base_copy *b, struct base_slot *slot)
 	buf_unref(&slot->buf);
 	b->reading_bytes -= bytes;
 	if (!base_gone(rc))
-		source_fail(b->source, rc, "reading a block of the base");
+		source_fail(b->source, rc, "reading a block for the resync");
 }
 
 static void base_send(struct base_copy *b, struct base_slot *slot)
@@ -220,7 +220,7 @@ static void base_leaf_read(struct base_copy *b)
 		b->volume_index++;
 		b->leaf = 0;
 	} else if (rc < 0) {
-		source_fail(b->source, rc, "reading the map of the base");
+		source_fail(b->source, rc, "reading the map for the resync");
 	} else {
 		b->leaf_known = true;
 		b->at = 0;

@@ -59,10 +59,11 @@ void branch_begin(struct repl_follower *f, struct lsn common)
 	b->spec.common = common;
 	b->look.lsn = common;
 	log_info(f->env->log, "repl",
-		 "group %s: %s: what lies beyond LSN %llu "
-		 "(%llu bytes) is kept as a branch before it follows %s",
+		 "group %s: %s; saving the writes after LSN %llu (%llu bytes) as a branch "
+		 "before resyncing from %s",
 		 f->name,
-		 f->rebuild ? "it is rebuilt" : "a takeover was forced while this site was away",
+		 f->rebuild ? "the replica is being rebuilt"
+			    : "a failover was forced while this site was unreachable",
 		 (unsigned long long)common.v, (unsigned long long)b->report.bytes, f->peer_name);
 	f->phase = FOLLOWER_BRANCH_LOOK;
 	branch_look(f);
@@ -112,7 +113,7 @@ void branch_made(struct repl_follower *f, int rc)
 
 	if (rc < 0) {
 		b->failed = true; /* B3 */
-		follower_fail(f, rc, "keeping as a branch what only this site has");
+		follower_fail(f, rc, "saving unreplicated writes as a branch");
 		return;
 	}
 	b->report.made = true;

@@ -256,7 +256,7 @@ static void compare_step(struct op *op)
 		if (c->blind)
 			log_warn(
 				c->env->log, "repl",
-				"comparing with %s without digests: the journal cannot be folded: %s",
+				"comparing with %s without digests: cannot destage the journal: %s",
 				c->source->member.peer != NULL ? c->source->member.peer->opts.name
 							       : "a peer",
 				err_text(c->folded.rc));
@@ -345,7 +345,7 @@ static bool compare_gone(int rc)
 static int slot_rc(struct compare *c, int rc)
 {
 	if (rc < 0 && !compare_gone(rc) && rc != -ERR_INVALID)
-		source_fail(c->source, rc, "reading what the follower asks about");
+		source_fail(c->source, rc, "reading data requested by the secondary");
 	return compare_gone(rc) ? -ERR_NOT_FOUND : rc;
 }
 

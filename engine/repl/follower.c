@@ -140,7 +140,7 @@ void repl_follower_close(struct repl_follower **follower, struct completion *don
 	assert(done->op != NULL);
 	if (f->phase != FOLLOWER_ENDED && f->member.peer != NULL)
 		member_send_stop(&f->member, FRAME_DETACH, f->epoch.number, -ERR_CLOSED,
-				 "the follower was closed");
+				 "the receiver stopped replicating");
 	follower_end(f, REPL_CLOSED, -ERR_CLOSED); /* W1 */
 	f->closing = true;
 	f->close_done = done;
@@ -247,7 +247,8 @@ static void follower_store_done(struct repl_follower *f, int rc)
 		else if (rc == -ERR_INVALID)
 			follower_compare(f, ~f->common_chain); /* no boundary there: not equal */
 		else
-			follower_fail(f, rc, "reading the own chain at the common LSN");
+			follower_fail(f, rc,
+				      "reading the local journal checksum at the common LSN");
 		return;
 	case FOLLOWER_BRANCH_LOOK:
 		branch_looked(f, rc);
@@ -257,7 +258,7 @@ static void follower_store_done(struct repl_follower *f, int rc)
 		return;
 	case FOLLOWER_CUT:
 		if (rc < 0)
-			follower_fail(f, rc, "cutting what was never acknowledged");
+			follower_fail(f, rc, "discarding unacknowledged writes");
 		else
 			follower_ready(f);
 		return;
@@ -322,7 +323,7 @@ static void follower_attach(struct repl_follower *f)
 
 	if (f->purpose == REPL_EARLIER) {
 		if (f->replica == NULL) {
-			follower_fail(f, -ERR_NOT_FOUND, "asking for a snapshot");
+			follower_fail(f, -ERR_NOT_FOUND, "requesting a snapshot");
 			return;
 		}
 		m.snapshot = f->earlier.uuid;
@@ -407,7 +408,7 @@ int follower_frame(struct repl_member *m, const struct conn_frame *frame)
 		f->fetch_ended = f->purpose == REPL_FETCH;
 	} else if (frame->h.kind == FRAME_BASE_END && f->phase == FOLLOWER_STAGING) {
 		if (number != f->base_bytes) {
-			follower_fail(f, -ERR_PROTOCOL, "the end of a base that is not complete");
+			follower_fail(f, -ERR_PROTOCOL, "the resync ended before it was complete");
 			return 0;
 		}
 		f->base_ended = true;
@@ -429,7 +430,7 @@ static int follower_epoch_check(struct repl_follower *f, const struct conn_frame
 		return 0;
 	if (f->mutant == REPL_MUTANT_OLD_EPOCH && frame->h.epoch < f->epoch.number)
 		return 0;
-	follower_fail(f, -ERR_STALE, "a frame of another epoch came");
+	follower_fail(f, -ERR_STALE, "received a frame from another epoch");
 	return -ERR_STALE;
 }
 
@@ -463,7 +464,7 @@ static int follower_start(struct repl_follower *f, const struct conn_frame *fram
 	if (f->purpose == REPL_STREAM && f->mutant != REPL_MUTANT_OLD_EPOCH &&
 	    (m.epoch.number != f->epoch.number || m.epoch.site != f->epoch.site ||
 	     m.epoch.incarnation != f->epoch.incarnation)) {
-		follower_fail(f, -ERR_STALE, "the source serves another epoch");
+		follower_fail(f, -ERR_STALE, "the source is in another epoch");
 		return 0;
 	}
 	f->common = common;
@@ -472,7 +473,7 @@ static int follower_start(struct repl_follower *f, const struct conn_frame *fram
 	f->head = m.head;
 	if (f->replica == NULL) {
 		if (common.v != 0) {
-			follower_fail(f, -ERR_PROTOCOL, "a tail without a begin");
+			follower_fail(f, -ERR_PROTOCOL, "the journal stream has no start position");
 			return 0;
 		}
 		f->phase = FOLLOWER_CREATE;
@@ -481,7 +482,8 @@ static int follower_start(struct repl_follower *f, const struct conn_frame *fram
 	}
 	replica_status(f->replica, &st);
 	if (common.v > st.tail.v) {
-		follower_fail(f, -ERR_PROTOCOL, "a common LSN beyond the own tail");
+		follower_fail(f, -ERR_PROTOCOL,
+			      "the common LSN is beyond the end of the local journal");
 		return 0;
 	}
 	if (branch_is_needed(f, common, m.common_epoch, m.last_forced_epoch)) { /* W2, J6 */
@@ -493,7 +495,9 @@ static int follower_start(struct repl_follower *f, const struct conn_frame *fram
 	}
 	if (common.v < st.commit.v && f->purpose == REPL_STREAM &&
 	    f->mutant != REPL_MUTANT_CUT_BELOW_COMMIT) {
-		follower_fork(f, common, "the source lacks what is committed here"); /* W2, J7 */
+		follower_fork(
+			f, common,
+			"the source lacks writes that are committed at this site"); /* W2, J7 */
 		return 0;
 	}
 	if (st.tail_chain == 0 && common.v == st.tail.v && common.v != 0) {
@@ -531,10 +535,12 @@ static void follower_compare(struct repl_follower *f, uint64_t chain)
 			follower_cut(f);
 		return;
 	}
-	log_warn(f->env->log, "repl", "group %s: the chain at LSN %llu is not that of %s", f->name,
-		 (unsigned long long)f->common.v, f->peer_name);
+	log_warn(f->env->log, "repl",
+		 "group %s: the journal checksum at LSN %llu differs from "
+		 "that of %s",
+		 f->name, (unsigned long long)f->common.v, f->peer_name);
 	if (f->purpose == REPL_FETCH) {
-		follower_fail(f, -ERR_FORK, "fetching from another history");
+		follower_fail(f, -ERR_FORK, "fetching from a diverged replica");
 		return;
 	}
 	if (st.commit.v > f->common_first.v && f->rebuild && !branch_is_kept(f)) {
@@ -543,7 +549,7 @@ static void follower_compare(struct repl_follower *f, uint64_t chain)
 	}
 	if (st.commit.v > f->common_first.v && !f->rebuild &&
 	    f->mutant != REPL_MUTANT_CUT_BELOW_COMMIT) {
-		follower_fork(f, f->common_first, "histories differ within a common epoch");
+		follower_fork(f, f->common_first, "the replicas diverged within one epoch");
 		return;
 	}
 	follower_want_full(f);
@@ -557,7 +563,7 @@ void follower_want_full(struct repl_follower *f)
 	member_header(&f->member, FRAME_WANT_FULL, f->epoch.number, f->common, &h);
 	if (member_send(&f->member, FRAME_CONN_DATA, &h, head,
 			frame_number_encode(head, f->asked)) < 0)
-		follower_fail(f, -ERR_BUSY, "asking for a full copy");
+		follower_fail(f, -ERR_BUSY, "requesting a full copy");
 	f->phase = FOLLOWER_ATTACHED;
 }
 
@@ -572,9 +578,8 @@ static void follower_cut(struct repl_follower *f)
 	}
 	f->cut_bytes += st.tail.v - f->common.v;
 	log_info(f->env->log, "repl",
-		 "group %s: cutting %llu bytes beyond LSN %llu that were never acknowledged",
-		 f->name, (unsigned long long)(st.tail.v - f->common.v),
-		 (unsigned long long)f->common.v);
+		 "group %s: discarding %llu unacknowledged bytes after LSN %llu", f->name,
+		 (unsigned long long)(st.tail.v - f->common.v), (unsigned long long)f->common.v);
 	f->phase = FOLLOWER_CUT;
 	replica_cut(f->replica, f->common, follower_store_call(f));
 }
@@ -583,10 +588,9 @@ static void follower_ready(struct repl_follower *f)
 {
 	if (f->purpose == REPL_STREAM && !stage_is_aside(f) &&
 	    replica_stage_drop(f->store, &f->member.group))
-		log_info(
-			f->env->log, "repl",
-			"group %s: the journal is enough; what an unfinished copy had got is not needed",
-			f->name);
+		log_info(f->env->log, "repl",
+			 "group %s: catching up from the journal and discarding an unfinished copy",
+			 f->name);
 	f->rung = REPL_RUNG_JOURNAL;
 	f->phase = FOLLOWER_READY;
 	f->state = REPL_CATCHING_UP;
@@ -667,11 +671,11 @@ int follower_wait(struct repl_follower *f)
 		f->stall_since = now;
 	if (now.v - f->stall_since.v > FULL_NS && f->replica != NULL &&
 	    replica_lacks_room(f->replica)) {
-		follower_fail(f, -ERR_FULL, "folding the journal, which is full");
+		follower_fail(f, -ERR_FULL, "destaging the full journal");
 		return 0;
 	}
 	if (now.v - f->stall_since.v > REPL_STALL_NS) {
-		follower_fail(f, -ERR_TIMEOUT, "waiting for room in the journal or in memory");
+		follower_fail(f, -ERR_TIMEOUT, "waiting for journal space or memory");
 		return 0;
 	}
 	follower_arm(f, 5 * MS_NS);
@@ -701,7 +705,9 @@ void follower_fail(struct repl_follower *f, int rc, const char *what)
 {
 	if (f->phase == FOLLOWER_ENDED || f->phase == FOLLOWER_DISCARD)
 		return;
-	log_warn(f->env->log, "repl", "group %s from %s: %s: %s; not applied, the session ends",
+	log_warn(f->env->log, "repl",
+		 "group %s from %s: %s: %s; closing the session without "
+		 "applying it",
 		 f->name, f->peer_name, what, err_text(rc));
 	member_send_stop(&f->member, FRAME_DETACH, f->epoch.number, rc, what);
 	follower_end(f, REPL_FAILED, rc);
@@ -710,8 +716,8 @@ void follower_fail(struct repl_follower *f, int rc, const char *what)
 void follower_fork(struct repl_follower *f, struct lsn common, const char *why)
 {
 	log_error(f->env->log, "repl",
-		  "group %s from %s: %s; the last common LSN is %llu. Nothing was cut, both copies "
-		  "stay, an operator must decide",
+		  "group %s from %s: %s; the last common LSN is %llu. Both copies are preserved; "
+		  "see 'twinshore explain'",
 		  f->name, f->peer_name, why, (unsigned long long)common.v);
 	member_send_stop(&f->member, FRAME_DETACH, f->epoch.number, -ERR_FORK, why);
 	follower_end(f, REPL_FORKED, -ERR_FORK);

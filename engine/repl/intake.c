@@ -33,7 +33,7 @@ int intake_record(struct repl_follower *f, const struct conn_frame *frame)
 	if (f->phase == FOLLOWER_SWITCH || f->switch_wanted)
 		return follower_wait(f);
 	if (f->phase != FOLLOWER_READY && f->phase != FOLLOWER_STAGING) {
-		follower_fail(f, -ERR_PROTOCOL, "a record before its time");
+		follower_fail(f, -ERR_PROTOCOL, "received a record too early");
 		return 0;
 	}
 	if (f->pending == NULL) {
@@ -50,7 +50,8 @@ int intake_record(struct repl_follower *f, const struct conn_frame *frame)
 		}
 		if (rc < 0) {
 			counter_add(f->env->counters, CTR_CHECKSUM_WIRE, rc == -ERR_CORRUPT);
-			follower_fail(f, rc, "a record that does not fit came");
+			follower_fail(f, rc,
+				      "received a record that does not continue the journal");
 			return 0;
 		}
 	}

@@ -131,7 +131,7 @@ static void peer_tick(struct repl_peer *p)
 	bool late = now.v > p->timer.deadline.v + drop_ns / 4;
 
 	if (p->state == PEER_CONNECTING && now.v >= p->connect_deadline.v)
-		peer_down(p, "the handshake did not end in time");
+		peer_down(p, "the handshake timed out");
 	if (p->state != PEER_UP)
 		return;
 	repair_tick(p, now);
@@ -146,7 +146,7 @@ static void peer_tick(struct repl_peer *p)
 		if (late || conn_is_deferred(c)) /* P5 */
 			continue;
 		if (conn_silent_ns(c) > drop_ns) {
-			snprintf(text, sizeof(text), "nothing was heard for %u ms",
+			snprintf(text, sizeof(text), "no response for %u ms",
 				 (unsigned)((now.v - conn_last_heard(c).v) / MS_NS));
 			peer_down(p, text);
 			return;
@@ -170,7 +170,7 @@ static void peer_connect(struct repl_peer *p)
 		p->hello_sent[k] = p->shaken[k] = false;
 		p->conns[k] = conn_connect(p->env, &p->op, p->opts.address);
 		if (p->conns[k] == NULL) {
-			peer_down(p, "no memory for connections");
+			peer_down(p, "cannot allocate connections: out of memory");
 			return;
 		}
 	}
@@ -220,7 +220,7 @@ static bool peer_shake_one(struct repl_peer *p, uint32_t k)
 	    hello.site != p->opts.site || hello.session != p->session ||
 	    (uint32_t)hello.conn != k || hello.version_min < REPL_VERSION_MIN ||
 	    hello.version_max > REPL_VERSION_MAX) {
-		peer_down(p, "the answer to HELLO is not that of the configured peer");
+		peer_down(p, "the responding site is not the configured peer");
 		return false;
 	}
 	conn_consume(p->conns[k]);
@@ -245,7 +245,8 @@ static void peer_refused(struct repl_peer *p, const struct conn_frame *f)
 	char text[128];
 
 	if (frame_refuse_decode(f->head, f->h.head_bytes, &m) < 0)
-		snprintf(text, sizeof(text), "refused, in a form that is not understood");
+		snprintf(text, sizeof(text),
+			 "the peer refused the connection with an invalid message");
 	else
 		snprintf(text, sizeof(text), "%.120s", m.text);
 	if (f->h.head_bytes >= 24 && m.session_seen > p->session_seen &&
@@ -265,12 +266,12 @@ void peer_take_hello(struct repl_peer *p, struct conn **c, const struct frame_he
 		     hello->incarnation == p->incarnation;
 
 	if (!joins && hello->session <= p->session_seen) { /* P2 */
-		repl_refuse(p->repl, c, p->session_seen, -ERR_STALE, "an older session");
+		repl_refuse(p->repl, c, p->session_seen, -ERR_STALE, "stale session");
 		return;
 	}
 	if (!joins) {
 		if (p->state != PEER_IDLE)
-			peer_down(p, "the other side connected anew");
+			peer_down(p, "the peer reconnected");
 		p->session = p->session_seen = hello->session;
 		p->state = PEER_CONNECTING;
 		p->connect_deadline.v = clock_now(p->env->clock).v + HANDSHAKE_NS;
@@ -335,7 +336,7 @@ void peer_down(struct repl_peer *p, const char *why)
 	p->state = PEER_IDLE;
 	if (was_up || strcmp(text, p->error) != 0)
 		log_warn(p->env->log, "repl", "site %s: %s: %s", p->opts.name,
-			 was_up ? "the session ended" : "no session", text);
+			 was_up ? "the session ended" : "not connected", text);
 	memcpy(p->error, text, sizeof(text));
 	/* At close the last words (GOODBYE) are given time to arrive before the streams break. */
 	for (uint32_t k = 0; k < FRAME_CONN_COUNT; k++)
@@ -377,7 +378,7 @@ static void peer_frames(struct repl_peer *p)
 			if (rc < 0) {
 				char text[96];
 
-				snprintf(text, sizeof(text), "a bad %s frame came",
+				snprintf(text, sizeof(text), "received an invalid %s frame",
 					 frame_kind_name(f->h.kind));
 				peer_down(p, text);
 			}
@@ -620,5 +621,5 @@ void member_send_stop(struct repl_member *m, enum frame_kind kind, uint64_t epoc
 	if (member_send(m, FRAME_CONN_DATA, &h, head, frame_refuse_encode(head, &body)) ==
 	    -ERR_BUSY)
 		conn_break(m->peer->conns[FRAME_CONN_DATA], -ERR_BUSY,
-			   "no room to tell that a group session ends");
+			   "cannot close a group's session: the send queue is full");
 }

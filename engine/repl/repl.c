@@ -98,7 +98,7 @@ void repl_close(struct repl **repl, struct completion *done)
 	r->close_done = done;
 	net_unlisten(&r->listener);
 	for (uint32_t i = 0; i < r->peer_count; i++) {
-		peer_down(&r->peers[i], "this site is closing");
+		peer_down(&r->peers[i], "this site is shutting down");
 		if (timer_armed(&r->peers[i].timer))
 			clock_timer_disarm(r->env->clock, &r->peers[i].timer);
 		if (timer_armed(&r->peers[i].pace))
@@ -222,7 +222,7 @@ bool repl_link_take(struct repl *r, struct link_msg *ret_msg)
 		rc = link_decode(f->head, f->h.head_bytes, ret_msg, &r->link_tail);
 		conn_consume(p->conns[FRAME_CONN_LINK]);
 		if (rc < 0) {
-			peer_down(p, "a link message that cannot be decoded came");
+			peer_down(p, "received an invalid link message");
 			continue;
 		}
 		ret_msg->site = p->opts.site;
@@ -353,14 +353,14 @@ static bool repl_first_frame(struct repl *r, struct conn *c)
 			 "no common version: site %s speaks %u to %u, site %s speaks %u to %u",
 			 r->opts.name, REPL_VERSION_MIN, REPL_VERSION_MAX, hello.name,
 			 hello.version_min, hello.version_max);
-		log_warn(r->env->log, "repl", "site %s is refused: %s", hello.name, text);
+		log_warn(r->env->log, "repl", "rejected site %s: %s", hello.name, text);
 		repl_refuse(r, &c, 0, -ERR_VERSION, text);
 		return true;
 	}
 	p = repl_find_peer(r, hello.site);
 	if (p == NULL || p->connector) {
 		snprintf(text, sizeof(text),
-			 "site %u (%s) is not a peer that connects to site %u (%s)", hello.site,
+			 "site %u (%s) is not configured to connect to site %u (%s)", hello.site,
 			 hello.name, r->opts.site, r->opts.name);
 		log_warn(r->env->log, "repl", "connection refused: %s", text);
 		repl_refuse(r, &c, 0, -ERR_PERMISSION, text);
@@ -374,7 +374,8 @@ static bool repl_first_frame(struct repl *r, struct conn *c)
 	}
 	if (conn_is_anothers(c, p->opts.name)) {
 		snprintf(text, sizeof(text),
-			 "it says that it is site %s, its certificate names another", p->opts.name);
+			 "it claims to be site %s, but its certificate names another",
+			 p->opts.name);
 		log_warn(r->env->log, "repl", "connection refused: %s", text);
 		repl_refuse(r, &c, 0, -ERR_PERMISSION, text);
 		return true;
@@ -387,10 +388,10 @@ static bool repl_first_frame(struct repl *r, struct conn *c)
 void repl_misnamed(char *text, size_t bytes, const struct repl *r, const struct repl_peer *p,
 		   const char *name)
 {
-	snprintf(
-		text, bytes,
-		"site %u is %.32s at %.32s and calls itself %.32s: list sites and members in one order",
-		p->opts.site, p->opts.name, r->opts.name, name);
+	snprintf(text, bytes,
+		 "site %u is %.32s at %.32s but calls itself %.32s; list sites and members in "
+		 "one order",
+		 p->opts.site, p->opts.name, r->opts.name, name);
 }
 
 void repl_refuse(struct repl *r, struct conn **c, uint64_t session_seen, int rc, const char *text)
@@ -488,5 +489,5 @@ void repl_attach_refuse(struct repl *r, const struct repl_attach *a, const char 
 	member_header(&tmp, FRAME_ATTACH_REFUSE, a->epoch_number, (struct lsn){0}, &h);
 	if (member_send(&tmp, FRAME_CONN_DATA, &h, head, frame_refuse_encode(head, &m)) ==
 	    -ERR_BUSY)
-		peer_down(p, "the queue is full of refusals");
+		peer_down(p, "too many pending refusals");
 }

@@ -136,7 +136,7 @@ static void ship_fill_volumes(struct repl_source *s)
 	struct replica_volume *v = calloc(VOLUMES_MAX, sizeof(*v));
 
 	if (v == NULL) {
-		source_fail(s, -ERR_NOMEM, "beginning to ship a snapshot");
+		source_fail(s, -ERR_NOMEM, "starting to ship a snapshot");
 		return;
 	}
 	m->base_bytes = 0;
@@ -171,7 +171,7 @@ void ship_begun(struct repl_source *s)
 	s->pin.v = UINT64_MAX; /* H2 */
 	repl_pin(s->repl, s->replica);
 	if (s->read_record->view.type != RECORD_SNAP) {
-		source_fail(s, -ERR_INVALID, "a snapshot to be shipped has no record of its own");
+		source_fail(s, -ERR_INVALID, "the snapshot to ship has no journal record");
 		return;
 	}
 	ship_tell(s, s->read_record->view.prev_chain);
@@ -186,7 +186,7 @@ static void ship_tell(struct repl_source *s, uint64_t chain)
 
 	s->full = calloc(1, sizeof(*s->full));
 	if (s->full == NULL) {
-		source_fail(s, -ERR_NOMEM, "beginning to ship a snapshot");
+		source_fail(s, -ERR_NOMEM, "starting to ship a snapshot");
 		return;
 	}
 	replica_status(s->replica, &st);

@@ -205,7 +205,7 @@ void repl_source_close(struct repl_source **source)
 		return;
 	if (s->phase != SOURCE_ENDED)
 		member_send_stop(&s->member, FRAME_STOP, s->epoch.number, -ERR_CLOSED,
-				 "the source was closed");
+				 "the source stopped replicating");
 	source_end(s, REPL_CLOSED, -ERR_CLOSED);
 	s->closing = true;
 	op_wake(&s->op);
@@ -328,9 +328,8 @@ static void source_decide(struct repl_source *s)
 
 	replica_status(s->replica, &st);
 	if (s->common.v < st.trim.v || !s->common_known) {
-		s->why = s->common_known
-				 ? "the journal does not reach back to the last common write"
-				 : "no common history is known";
+		s->why = s->common_known ? "the journal no longer covers the last common write"
+					 : "the replicas have no known common history";
 		source_begin_base(s);
 		return;
 	}
@@ -362,7 +361,8 @@ static void source_chain_read(struct repl_source *s)
 		return;
 	if (s->phase == SOURCE_BASE_CHAIN) {
 		if (rc < 0)
-			source_fail(s, rc, "reading the chain at the base's LSN");
+			source_fail(s, rc,
+				    "reading the journal checksum at the start of the resync");
 		else
 			source_send_full(s, s->chain.chain);
 		return;
@@ -371,10 +371,10 @@ static void source_chain_read(struct repl_source *s)
 	if (rc == -ERR_TRIMMED || source_record_is_bad(rc)) {
 		s->why = rc == -ERR_CORRUPT || rc == -ERR_IO
 				 ? "the journal is damaged at the last common write"
-				 : "the histories part where the journal has no record's end";
+				 : "the replicas diverge in the middle of a journal record";
 		source_begin_base(s); /* no boundary there: the follower's J7 check decides */
 	} else if (rc < 0)
-		source_fail(s, rc, "reading the chain at the last common LSN");
+		source_fail(s, rc, "reading the journal checksum at the last common LSN");
 	else
 		source_send_start(s, s->chain.chain);
 }
@@ -408,13 +408,13 @@ static void source_begin_base(struct repl_source *s)
 	struct replica_status st;
 
 	if (s->purpose == REPL_FETCH) {
-		source_fail(s, -ERR_TRIMMED, "a fetch from below the journal");
+		source_fail(s, -ERR_TRIMMED, "the requested position is no longer in the journal");
 		return;
 	}
 	replica_status(s->replica, &st);
 	s->full = calloc(1, sizeof(*s->full));
 	if (s->full == NULL) {
-		source_fail(s, -ERR_NOMEM, "beginning a full copy");
+		source_fail(s, -ERR_NOMEM, "starting a full copy");
 		return;
 	}
 	s->phase = SOURCE_BASE_CHAIN;
@@ -448,7 +448,7 @@ void source_fill_full(struct repl_source *s, const struct replica_status *st)
 	for (uint32_t i = 0; i < count && own[i].first.v < s->base_lsn.v; i++)
 		m->epochs[m->epoch_count++] = own[i];
 	if (v == NULL) {
-		source_fail(s, -ERR_NOMEM, "beginning a full copy");
+		source_fail(s, -ERR_NOMEM, "starting a full copy");
 		return;
 	}
 	m->volume_count = replica_volumes(s->replica, v, VOLUMES_MAX);
@@ -495,7 +495,8 @@ void source_send_full(struct repl_source *s, uint64_t chain)
 	if (rc < 0)
 		source_fail(s, -ERR_BUSY, "sending FULL");
 	else
-		log_info(s->env->log, "repl", "copy to %s begins at LSN %llu, of %llu MiB: %s",
+		log_info(s->env->log, "repl",
+			 "starting a resync of %s at LSN %llu, up to %llu MiB: %s",
 			 s->member.peer->opts.name, (unsigned long long)s->base_lsn.v,
 			 (unsigned long long)(s->full->base_bytes >> 20),
 			 s->why != NULL ? s->why : "");
@@ -520,7 +521,7 @@ int source_frame(struct repl_member *m, const struct conn_frame *f)
 		    frame_number_decode(f->head, f->h.head_bytes, &number) < 0)
 			return -ERR_PROTOCOL;
 		s->asked = number == 1;
-		s->why = "the follower asked for a copy";
+		s->why = "the secondary requested it";
 		s->common = s->common_first; /* surely common only up to there */
 		source_begin_base(s);
 		return 0;
@@ -608,7 +609,7 @@ static void source_begin_sending(struct repl_source *s)
 		     : s->to != NULL ? ship_open(s, &s->ship)
 				     : base_open(s, &s->base);
 		if (rc < 0) {
-			source_fail(s, rc, "beginning a copy");
+			source_fail(s, rc, "starting a resync");
 			return;
 		}
 		s->copy_begun = clock_now(s->env->clock);
@@ -655,8 +656,9 @@ void source_fail(struct repl_source *s, int rc, const char *what)
 	if (s->phase == SOURCE_ENDED)
 		return;
 	uuid_format(&s->member.group, group);
-	log_warn(s->env->log, "repl", "sending group %s to %s: %s: %s; it must attach anew", group,
-		 s->member.peer != NULL ? s->member.peer->opts.name : "a peer", what, err_text(rc));
+	log_warn(s->env->log, "repl", "cannot send group %s to %s: %s: %s; the peer must reconnect",
+		 group, s->member.peer != NULL ? s->member.peer->opts.name : "a peer", what,
+		 err_text(rc));
 	member_send_stop(&s->member, FRAME_STOP, s->epoch.number, rc, what);
 	source_end(s, REPL_FAILED, rc);
 }

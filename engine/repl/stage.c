@@ -52,7 +52,7 @@ int stage_full(struct repl_follower *f, const struct conn_frame *frame)
 		f->full = malloc(sizeof(*f->full));
 	m = f->full;
 	if (m == NULL) {
-		follower_fail(f, -ERR_NOMEM, "beginning a full copy");
+		follower_fail(f, -ERR_NOMEM, "starting a full copy");
 		return 0;
 	}
 	if (frame_full_decode(frame->head, frame->h.head_bytes, m) < 0)
@@ -60,7 +60,7 @@ int stage_full(struct repl_follower *f, const struct conn_frame *frame)
 	if (f->mutant != REPL_MUTANT_OLD_EPOCH &&
 	    (m->epoch.number != f->epoch.number || m->epoch.site != f->epoch.site ||
 	     m->epoch.incarnation != f->epoch.incarnation)) {
-		follower_fail(f, -ERR_STALE, "the source serves another epoch");
+		follower_fail(f, -ERR_STALE, "the source is in another epoch");
 		return 0;
 	}
 	f->head = m->head;
@@ -86,7 +86,7 @@ int stage_full(struct repl_follower *f, const struct conn_frame *frame)
 void stage_go_on(struct repl_follower *f, struct lsn begin)
 {
 	if (stage_alloc(f) < 0)
-		follower_fail(f, -ERR_NOMEM, "beginning a full copy");
+		follower_fail(f, -ERR_NOMEM, "starting a full copy");
 	else
 		stage_begin(f, begin);
 }
@@ -101,7 +101,7 @@ static bool stage_allowed(struct repl_follower *f, const struct frame_full *m)
 		return true;
 	replica_status(f->replica, &st);
 	if ((m->common_known || f->agreed) && common.v < st.commit.v) {
-		follower_fork(f, common, "the source lacks what is committed here");
+		follower_fork(f, common, "the source lacks writes that are committed at this site");
 		return false;
 	}
 	return true;
@@ -213,12 +213,12 @@ static void stage_begin(struct repl_follower *f, struct lsn begin)
 	}
 	f->resumes = f->compares && replica_staging(f->store, &f->member.group) != NULL &&
 		     stage_is_aside(f) == (f->purpose == REPL_EARLIER);
-	log_info(f->env->log, "repl", "group %s: %s %s%s begins at LSN %llu", f->name,
-		 f->purpose == REPL_EARLIER ? "an earlier snapshot from"
-		 : f->compares		    ? "comparing with"
-		 : f->delta		    ? "a snapshot from"
+	log_info(f->env->log, "repl", "group %s: %s %s%s starts at LSN %llu", f->name,
+		 f->purpose == REPL_EARLIER ? "backfill of a snapshot from"
+		 : f->compares		    ? "comparison with"
+		 : f->delta		    ? "snapshot transfer from"
 					    : "full copy from",
-		 f->peer_name, f->resumes ? ", again," : "", (unsigned long long)begin.v);
+		 f->peer_name, f->resumes ? " (resumed)" : "", (unsigned long long)begin.v);
 	f->phase = FOLLOWER_STAGE_BEGIN;
 	replica_stage_begin(f->store, &f->member.group, f->name, &f->spec, &f->staging,
 			    follower_store_call(f));
@@ -227,7 +227,7 @@ static void stage_begin(struct repl_follower *f, struct lsn begin)
 void stage_begun(struct repl_follower *f, int rc)
 {
 	if (rc < 0) {
-		follower_fail(f, rc, "beginning a staging replica");
+		follower_fail(f, rc, "creating a staging replica");
 		return;
 	}
 	if (f->delta && f->replica != NULL) {
@@ -240,11 +240,11 @@ void stage_begun(struct repl_follower *f, int rc)
 	f->replica = f->staging;
 	f->staged = true;
 	if (f->ships && unpack_open(f, &f->unpack) < 0) {
-		follower_fail(f, -ERR_NOMEM, "beginning to take a snapshot");
+		follower_fail(f, -ERR_NOMEM, "starting to receive a snapshot");
 		return;
 	}
 	if (f->compares && walk_open(f, &f->walk) < 0) {
-		follower_fail(f, -ERR_NOMEM, "beginning a comparison");
+		follower_fail(f, -ERR_NOMEM, "starting a comparison");
 		return;
 	}
 	counter_add(f->env->counters, CTR_REPL_COMPARES, f->compares);
@@ -262,7 +262,7 @@ int stage_base(struct repl_follower *f, const struct conn_frame *frame)
 	struct import_slot *slot;
 
 	if (f->phase != FOLLOWER_STAGING || f->base_ended) {
-		follower_fail(f, -ERR_PROTOCOL, "a base block before its time");
+		follower_fail(f, -ERR_PROTOCOL, "received a resync block too early");
 		return 0;
 	}
 	if (list_empty(&f->import_free))
@@ -324,7 +324,7 @@ static void import_step(struct op *op)
 	if (rc < 0 && f->phase == FOLLOWER_STAGING && !stage_not_needed(f, &slot->import)) {
 		counter_add(f->env->counters, CTR_CHECKSUM_WIRE, rc == -ERR_CORRUPT);
 		f->spoiled = rc == -ERR_FULL; /* G4: the room is wanted back */
-		follower_fail(f, rc, "importing a block of the base");
+		follower_fail(f, rc, "storing a resync block");
 	}
 	follower_frames_again(f);
 	op_wake(&f->op);
@@ -396,7 +396,7 @@ void stage_step(struct repl_follower *f)
 
 		if (rc < 0) {
 			f->spoiled = true;
-			follower_fail(f, rc, "keeping an earlier snapshot");
+			follower_fail(f, rc, "storing a backfilled snapshot");
 			return;
 		}
 	}
@@ -424,12 +424,13 @@ static void stage_shelved(struct repl_follower *f, int rc)
 {
 	if (rc < 0) {
 		f->spoiled = rc != -ERR_NOMEM;
-		follower_fail(f, rc, "keeping an earlier snapshot");
+		follower_fail(f, rc, "storing a backfilled snapshot");
 		return;
 	}
 	f->staged = false;
 	f->replica = replica_find(f->store, &f->member.group);
-	member_send_stop(&f->member, FRAME_DETACH, f->epoch.number, -ERR_CLOSED, "it is complete");
+	member_send_stop(&f->member, FRAME_DETACH, f->epoch.number, -ERR_CLOSED,
+			 "the transfer is complete");
 	follower_end(f, REPL_DONE, 0);
 }
 
@@ -443,7 +444,7 @@ void stage_switched(struct repl_follower *f, int rc)
 		follower_fail(f, rc, "switching to the full copy");
 		return;
 	}
-	log_info(f->env->log, "repl", "group %s: the %s %s is complete, %llu KiB came", f->name,
+	log_info(f->env->log, "repl", "group %s: the %s %s is complete, %llu KiB received", f->name,
 		 f->compares ? "comparison with"
 		 : f->delta  ? "snapshot from"
 			     : "full copy from",

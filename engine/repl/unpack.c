@@ -122,7 +122,7 @@ static bool place_issue(struct unpack *u, struct unpack_place *p)
 	}
 	if (f->walk != NULL && walk_base(f->walk, slot) < 0) { /* U3 */
 		list_push_back(&f->import_free, &slot->link);
-		follower_fail(f, -ERR_PROTOCOL, "blocks came that nobody asked for");
+		follower_fail(f, -ERR_PROTOCOL, "received unrequested blocks");
 		return false;
 	}
 	slot->place = p;

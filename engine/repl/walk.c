@@ -193,7 +193,7 @@ void walk_step(struct walk *w)
 	walk_end(w);
 	if (!w->f->base_ended && clock_now(w->env->clock).v - w->heard.v > WALK_ANSWER_NS &&
 	    !w->f->closing)
-		follower_fail(w->f, -ERR_TIMEOUT, "waiting for the source's answer");
+		follower_fail(w->f, -ERR_TIMEOUT, "waiting for the source's response");
 	else if (!w->f->base_ended)
 		follower_arm(w->f, SEC_NS);
 }
@@ -295,7 +295,7 @@ void walk_own_bad(struct walk *w, int rc)
 	if (own != NULL && w->f->purpose == REPL_STREAM)
 		replica_trees_bad(own);
 	w->f->spoiled = true;
-	follower_fail(w->f, rc, "reading what is here, to compare it");
+	follower_fail(w->f, rc, "reading local data for comparison");
 }
 
 /* --- pages --- */
@@ -386,7 +386,7 @@ static bool page_run(struct walk *w)
 	else if (rc < 0)
 		walk_own_bad(w, rc);
 	else if (w->page_question.rc < 0)
-		follower_fail(w->f, -ERR_PROTOCOL, "the source cannot answer about a page");
+		follower_fail(w->f, -ERR_PROTOCOL, "the source cannot read a map page");
 	else
 		page_compare(w, marked);
 	return true;

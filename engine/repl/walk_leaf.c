@@ -95,7 +95,7 @@ static bool sums_run(struct walk *w, struct walk_leaf *l)
 	else if (rc < 0)
 		walk_own_bad(w, rc);
 	else if (l->question.rc < 0)
-		follower_fail(w->f, -ERR_PROTOCOL, "the source cannot answer about a leaf");
+		follower_fail(w->f, -ERR_PROTOCOL, "the source cannot read a map leaf");
 	else
 		sums_compare(w, l);
 	return true;
@@ -183,7 +183,7 @@ static bool hash_run(struct walk *w, struct walk_leaf *l)
 		return true;
 	}
 	if (l->question.rc < 0) {
-		follower_fail(w->f, -ERR_PROTOCOL, "the source cannot answer about blocks");
+		follower_fail(w->f, -ERR_PROTOCOL, "the source cannot read block checksums");
 		return true;
 	}
 	if (l->hash_bad || l->hash != l->hash_told)
@@ -255,7 +255,7 @@ static bool blocks_run(struct walk *w, struct walk_leaf *l)
 		return false; /* wait: blocks, their imports */
 	assert(w->window_bytes >= bytes);
 	if (l->question.rc == 0 && l->got != l->want_count) {
-		follower_fail(w->f, -ERR_PROTOCOL, "blocks that were asked for did not come");
+		follower_fail(w->f, -ERR_PROTOCOL, "requested blocks were not received");
 	} else if (l->question.rc < 0 && l->question.rc != -ERR_NOT_FOUND) {
 		follower_fail(w->f, -ERR_PROTOCOL, "the source cannot send blocks");
 	} else {

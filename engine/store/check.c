@@ -230,7 +230,7 @@ static int opened(struct checking *k)
 		k->s = NULL;
 		if (k->part.rc != -ERR_CORRUPT)
 			return k->part.rc;
-		say(k, CHECK_BAD, "%s cannot be opened: %s", k->disk->name, err_text(k->part.rc));
+		say(k, CHECK_BAD, "cannot open %s: %s", k->disk->name, err_text(k->part.rc));
 		k->part.rc = 0;
 		k->phase = CHECK_CLOSE;
 		return 0;
@@ -265,8 +265,9 @@ static void journal_begin(struct checking *k)
 
 	replica_status(k->r, &st);
 	say(k, CHECK_NOTE,
-	    "group %s: journal from %" PRIu64 ", folded to %" PRIu64 ", committed to %" PRIu64
-	    ", ends at %" PRIu64,
+	    "group %s: journal starts at %" PRIu64 ", destaged to %" PRIu64
+	    ", committed to %" PRIu64 ", "
+	    "ends at %" PRIu64,
 	    st.name, st.trim.v, st.fold.v, st.commit.v, st.tail.v);
 	if (st.has_hole)
 		say(k, CHECK_BAD,
@@ -291,7 +292,8 @@ static int journal_end(struct checking *k)
 	rc = st.has_hole || k->c->leaks != NULL ? 0 : replica_commit(k->r, st.tail);
 	if (rc < 0)
 		say(k, CHECK_NOTE,
-		    "group %s: the journal does not fit memory: its digest is not of its end",
+		    "group %s: the journal does not fit in memory, so the digest omits its "
+		    "newest records",
 		    st.name);
 	k->r = store_next_replica(k->s, k->r);
 	return 0;
@@ -345,7 +347,7 @@ static bool see(struct checking *k, uint8_t *seen, struct refs *more, uint64_t u
 	if (!mark(seen, unit))
 		return false;
 	if (refs_add(more, (uint32_t)(unit / REFS_PER_SLOT), (uint32_t)(unit % REFS_PER_SLOT)) < 0)
-		say(k, CHECK_BAD, "no memory to count references");
+		say(k, CHECK_BAD, "cannot count references: out of memory");
 	return true;
 }
 
@@ -353,7 +355,7 @@ static bool see(struct checking *k, uint8_t *seen, struct refs *more, uint64_t u
 static bool see_page(struct checking *k, uint64_t address, const char *what)
 {
 	if (!space_page_is_used(k->s->space, address))
-		say(k, CHECK_BAD, "page at %" PRIu64 " (%s) is in use and marked free", address,
+		say(k, CHECK_BAD, "page at %" PRIu64 " (%s) is in use but marked free", address,
 		    what);
 	if (see(k, k->pages_seen, &k->pages_more, address / PAGE_BYTES))
 		return true;
@@ -536,15 +538,16 @@ static void compare(struct checking *k, const struct check_frame *f,
 	const struct check_tree *t = &k->trees[k->tree];
 
 	if (f->entry.digest != is->digest)
-		say(k, CHECK_BAD, "%s: map page at %" PRIu64 ": its parent has another digest",
-		    t->name, f->entry.address);
+		say(k, CHECK_BAD,
+		    "%s: map page at %" PRIu64 " does not match the digest in its parent", t->name,
+		    f->entry.address);
 	if (k->depth > 1 && f->entry.used != is->used)
 		say(k, CHECK_BAD,
 		    "%s: map page at %" PRIu64 ": its parent counts %" PRIu64
-		    " blocks, it has %" PRIu64,
+		    " blocks, but it has %" PRIu64,
 		    t->name, f->entry.address, f->entry.used, is->used);
 	if (k->depth > 1 && f->entry.newest < is->newest)
-		say(k, CHECK_BAD, "%s: map page at %" PRIu64 " is newer than its parent says",
+		say(k, CHECK_BAD, "%s: map page at %" PRIu64 " is newer than its parent records",
 		    t->name, f->entry.address);
 }
 
@@ -573,7 +576,8 @@ static bool page_is_bad(struct checking *k, struct check_frame *f)
 	if (f->twin && f->rc == 0)
 		say(k, CHECK_NOTE,
 		    "%s: map page at %" PRIu64
-		    " is bad, its second copy is right: the next scrub writes it again",
+		    " is corrupt, but its second copy is intact; the next "
+		    "scrub will repair it",
 		    k->trees[k->tree].name, f->entry.address);
 	if (f->rc == 0 || f->twin)
 		return false;
@@ -652,8 +656,9 @@ static int page_step(struct checking *k)
 static void block_is_bad(struct checking *k, const struct check_tree *t, uint64_t block,
 			 uint64_t at)
 {
-	say(k, CHECK_BAD, "%s: block %" PRIu64 " in home at %" PRIu64 " has a wrong checksum",
-	    t->name, block, at);
+	say(k, CHECK_BAD,
+	    "%s: block %" PRIu64 " in the data area at %" PRIu64 " has a wrong checksum", t->name,
+	    block, at);
 }
 
 /* CK2 (1) */
@@ -670,7 +675,7 @@ static void suspect(struct checking *k, uint64_t first, uint64_t chunk, uint16_t
 	for (uint32_t i = 0; i < k->depth; i++)
 		one.pages[one.page_count++] = k->frames[i].entry.address;
 	if (suspects_add(&k->suspects, &one) < 0)
-		say(k, CHECK_BAD, "no memory to note what is in doubt");
+		say(k, CHECK_BAD, "cannot track suspect blocks: out of memory");
 }
 
 static void chunk_check(struct checking *k, uint32_t r)
@@ -741,7 +746,7 @@ static void see_chunk(struct checking *k, uint64_t chunk)
 	const struct check_tree *t = &k->trees[k->tree];
 
 	if (!space_chunk_is_used(k->s->space, chunk))
-		say(k, CHECK_BAD, "%s: chunk at %" PRIu64 " is in use and marked free", t->name,
+		say(k, CHECK_BAD, "%s: chunk at %" PRIu64 " is in use but marked free", t->name,
 		    chunk);
 	if (!see(k, k->chunks_seen, &k->chunks_more, chunk / CHUNK_BYTES))
 		k->c->chunks++;
@@ -803,13 +808,14 @@ static void unit_compare(struct checking *k, uint64_t at, uint64_t unit_bytes)
 		return; /* in use and marked free: said where it was found */
 	if (is < count && k->c->leaks != NULL &&
 	    leaks_add(k->c->leaks, &(struct leak){at, count, is, page}) < 0)
-		say(k, CHECK_BAD, "no memory to note what is leaked");
+		say(k, CHECK_BAD, "cannot track leaked space: out of memory");
 	unsure = k->c->unsure || is > count;
 	if (is == 0)
-		say(k, CHECK_BAD, "%s at %" PRIu64 " is marked used and nothing refers to it",
+		say(k, CHECK_BAD, "%s at %" PRIu64 " is marked used but nothing refers to it",
 		    page ? "page" : "chunk", at);
 	else
-		say(k, CHECK_BAD, "%s at %" PRIu64 " is referred to %u times, its count says %u",
+		say(k, CHECK_BAD,
+		    "%s at %" PRIu64 " has %u references, but its reference count is %u",
 		    page ? "page" : "chunk", at, is, count);
 	k->c->unsure = unsure; /* what is counted too often says nothing of what is reached */
 }
@@ -831,7 +837,7 @@ static void unreached(struct checking *k)
 		}
 	}
 	say(k, CHECK_NOTE,
-	    "%" PRIu64 " pages, %" PRIu64 " chunks, %" PRIu64 " home blocks, %" PRIu64
+	    "%" PRIu64 " pages, %" PRIu64 " chunks, %" PRIu64 " data blocks, %" PRIu64
 	    " journal records",
 	    k->c->pages, k->c->chunks, k->c->blocks, k->c->records);
 }

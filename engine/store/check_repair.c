@@ -124,8 +124,7 @@ static int loaded(struct repairing *p)
 	int rc = p->part.rc;
 
 	if (rc == -ERR_CORRUPT) {
-		say(p,
-		    "left alone: the superblock, too few of its copies or of the floors' are good");
+		say(p, "not repaired: too few copies of the superblock or epoch floors are intact");
 		return 1;
 	}
 	if (rc < 0)
@@ -133,7 +132,7 @@ static int loaded(struct repairing *p)
 	for (uint32_t i = 0; i < SUPER_COPIES; i++) {
 		if (supers_copy_fault(p->supers, i) == NULL)
 			continue;
-		say(p, "superblock copy %u was %s: written again", i,
+		say(p, "superblock copy %u was %s and has been rewritten", i,
 		    supers_copy_fault(p->supers, i));
 		p->q->repaired++;
 	}
@@ -150,8 +149,8 @@ static int settled(struct repairing *p)
 	if (p->part.rc < 0)
 		return p->part.rc;
 	if (good < SUPER_COPIES) {
-		say(p, "floors: %u of %u copies were bad: all written again", SUPER_COPIES - good,
-		    SUPER_COPIES);
+		say(p, "floors: %u of %u copies were damaged; all have been rewritten",
+		    SUPER_COPIES - good, SUPER_COPIES);
 		p->q->repaired++;
 	}
 	supers_close(&p->supers, false);
@@ -173,8 +172,8 @@ static int walked(struct repairing *p)
 		return p->walk.done.rc;
 	if (p->walk.unsure) {
 		say(p,
-		    "left alone: %zu counts that are too high: not all that refers to them is known for"
-		    " certain",
+		    "not repaired: %zu reference counts look too high, but some metadata could "
+		    "not be read",
 		    p->leaks.count);
 		return 1;
 	}
@@ -193,12 +192,10 @@ static void leaks_tell(struct repairing *p)
 		const char *what = k->page ? "page" : "chunk";
 
 		if (k->reached == 0)
-			say(p, "%s at %" PRIu64 " was marked used and nothing referred to it: free",
-			    what, k->at);
+			say(p, "freed the leaked %s at %" PRIu64, what, k->at);
 		else
 			say(p,
-			    "%s at %" PRIu64
-			    " was counted %u times, and is referred to %u times: set",
+			    "corrected the reference count of the %s at %" PRIu64 " from %u to %u",
 			    what, k->at, k->counted, k->reached);
 	}
 	p->q->repaired += p->leaks.count;

@@ -593,7 +593,7 @@ static int batch_step(struct fold *f)
 		return 1; /* wait: the batch */
 	if (f->batch_done.rc < 0) {
 		if (f->batch_done.rc == -ERR_IO)
-			store_fail(f->s, -ERR_IO, "fold: write to home");
+			store_fail(f->s, -ERR_IO, "destage write");
 		window_end(f, f->batch_done.rc);
 		return 0;
 	}
@@ -640,9 +640,10 @@ static void room_tell(struct fold *f)
 	enum store_room room = store_room(f->s);
 
 	if (room > f->room)
-		log_warn(f->s->env->log, "store", "%s: %s: %" PRIu64 " MiB are left for data",
+		log_warn(f->s->env->log, "store", "%s: %s: %" PRIu64 " MiB left for data",
 			 f->s->disk->name,
-			 room == STORE_ROOM_LITTLE ? "space is nearly used up" : "space runs low",
+			 room == STORE_ROOM_LITTLE ? "the store is almost full"
+						   : "free space is low",
 			 space_free_bytes(f->s->space) >> 20);
 	f->room = room;
 }
@@ -664,7 +665,7 @@ static void window_end(struct fold *f, int rc)
 	} else if (e != NULL) {
 		if (rc != e->retry_rc && !f->s->failed)
 			log_warn(f->s->env->log, "store",
-				 "group %s: the journal cannot be folded: %s; trying again",
+				 "group %s: cannot destage the journal: %s; retrying",
 				 replica_name(e->r), err_text(rc));
 		e->retry_rc = rc;
 		e->retry.v = clock_now(f->s->env->clock).v +
@@ -708,10 +709,9 @@ static int discard_step(struct fold *f)
 	if ((f->op.waits & BIT_LOAD) != 0)
 		return 1; /* wait: a page of the tree */
 	if (f->loading && f->load.done.rc < 0 && f->load.done.rc != -ERR_NOMEM) {
-		log_warn(
-			f->s->env->log, "store",
-			"a page of a tree that is given back cannot be read: what it names is freed by store "
-			"check --repair");
+		log_warn(f->s->env->log, "store",
+			 "cannot read a map page of deleted data; run 'twinshore store check "
+			 "--repair' to free its space");
 		map_discard_lost(g->map, f->load.leaf_no);
 	}
 	f->loading = false;

@@ -494,7 +494,7 @@ static int verify(struct fold_batch *b)
 	if (b->mend.done.rc < 0) {
 		log_error(
 			b->s->env->log, "store",
-			"fold: journal payload at %llu of %s has a wrong checksum; it stays there",
+			"checksum mismatch in the journal payload at %llu of %s; it was not destaged",
 			(unsigned long long)b->mend.off, b->s->disk->name);
 		return -ERR_CORRUPT;
 	}
@@ -674,7 +674,7 @@ static int copies_verify(struct fold_batch *b)
 		counter_add(b->s->env->counters, CTR_CHECKSUM_HOME, 1);
 		log_error(
 			b->s->env->log, "store",
-			"fold: home block at %llu of %s has a wrong checksum; its copy at %llu, too",
+			"checksum mismatch in the data block at %llu of %s and in its copy at %llu",
 			(unsigned long long)k->from, b->s->disk->name, (unsigned long long)k->to);
 	}
 	return 0;

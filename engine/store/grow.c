@@ -285,8 +285,9 @@ static void growing_end(struct growing *g, int rc)
 		log_info(s->env->log, "store", "%s has grown from %" PRIu64 " to %" PRIu64 " MiB",
 			 s->disk->name, g->growth.from >> 20, g->growth.to >> 20);
 	else
-		log_warn(s->env->log, "store", "%s does not grow: %s", s->disk->name,
-			 rc == -ERR_RANGE ? "not one segment more is there" : err_text(rc));
+		log_warn(s->env->log, "store", "cannot grow %s: %s", s->disk->name,
+			 rc == -ERR_RANGE ? "the added space is less than one segment"
+					  : err_text(rc));
 	if (g->closer != NULL)
 		op_wake(g->closer);
 	fold_kick(s->fold);

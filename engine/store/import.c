@@ -409,7 +409,7 @@ static int copy_step(struct replica_import *im)
 		return 1;
 	if (j->rc < 0 || p->s->failed) {
 		if (j->copying == COPYING_WRITE && j->rc < 0)
-			store_fail(p->s, -ERR_IO, "import: write to home");
+			store_fail(p->s, -ERR_IO, "write of imported data");
 		if (!p->s->failed)
 			plans_give(j);
 		change_end(im);
@@ -499,7 +499,7 @@ static int write_step(struct replica_import *im)
 	if ((im->op.waits & BITS_REQ) != 0)
 		return 1;
 	if (j->rc < 0)
-		store_fail(p->s, -ERR_IO, "import: write to home");
+		store_fail(p->s, -ERR_IO, "write of imported data");
 	else
 		apply(im);
 	change_end(im);

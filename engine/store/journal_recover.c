@@ -502,8 +502,8 @@ static void skip_to_fold(struct recovery *v)
 		return;
 	}
 	log_warn(j->o.env->log, "store",
-		 "journal of a group is damaged at LSN %" PRIu64
-		 ", below what was folded: going on",
+		 "a group's journal is damaged at LSN %" PRIu64
+		 ", which is already destaged; continuing",
 		 v->pos);
 	if (n > v->at && journal_segment(j, n)->first > v->pos &&
 	    journal_segment(j, n)->first <= v->fold) {
@@ -557,8 +557,9 @@ static void step_scan(struct recovery *v)
 	case VERDICT_TAKE:
 		if (!f.payload_ok)
 			log_warn(v->j->o.env->log, "store",
-				 "journal record at LSN %" PRIu64
-				 " has damaged content: reads of it fail",
+				 "the journal record at LSN %" PRIu64
+				 " is corrupt; reads of its data "
+				 "will fail",
 				 v->pos);
 		v->rc = tell(v, &r.view, header, &r.local.chunks);
 		if (v->rc < 0)
@@ -667,8 +668,8 @@ static void stop(struct recovery *v, bool hole)
 	hole |= v->chain_any; /* nothing at fold tells the chain: nothing can continue it */
 	if (hole) {
 		log_error(j->o.env->log, "store",
-			  "journal of a group is damaged at LSN %" PRIu64 " although LSN %" PRIu64
-			  " was durable: the group opens read-only up to the damage",
+			  "a group's journal is damaged at LSN %" PRIu64 ", below the durable LSN "
+			  "%" PRIu64 "; opening the group read-only up to the damage",
 			  v->pos, v->known);
 		j->hole = true;
 	}

@@ -304,7 +304,8 @@ static int replicas_make(struct store_opening *o)
 
 	if (rc < 0)
 		log_error(o->s->env->log, "store",
-			  "segment table, page bitmaps and reference counts of %s do not fit",
+			  "the segment table, page bitmaps and reference counts of %s are "
+			  "inconsistent",
 			  o->s->disk->name);
 	for (uint32_t i = 0; i < o->roots.ghost_count && rc == 0; i++)
 		rc = ghost_make(o, &o->roots.ghosts[i]);

@@ -273,10 +273,11 @@ static void lose(struct past *p, int rc)
 	if (rc == -ERR_FAILED || rc == -ERR_CLOSED || !snap->past)
 		return;
 	log_warn(p->s->env->log, "store",
-		 "group %s: snapshot %s of LSN %" PRIu64 " cannot be made here: %s; it is missing",
+		 "group %s: cannot create snapshot %s of LSN %" PRIu64 " at this site: %s; marking "
+		 "it as missing",
 		 p->r->name, snap->name, snap->lsn.v,
-		 rc == -ERR_NOT_FOUND ? "the history kept here does not go back so far"
-		 : rc == -ERR_TRIMMED ? "its journal was needed for something else"
+		 rc == -ERR_NOT_FOUND ? "the local history does not go back that far"
+		 : rc == -ERR_TRIMMED ? "its journal space has been reclaimed"
 				      : err_text(rc));
 	snapshot_past_missing(snap);
 	completion_arm(&p->checkpoint_done, &p->op, BIT_CHECKPOINT);
@@ -632,7 +633,7 @@ static int fold_step(struct past *p)
 	p->batch_done.rc = 0;
 	if (turn != NULL) {
 		if (rc == -ERR_IO)
-			store_fail(p->s, rc, "snapshot of the past: write to home");
+			store_fail(p->s, rc, "write for a point-in-time snapshot");
 		if (rc == 0)
 			p->item_at += fold_batch_done(p->batch);
 		completion_fire(turn, 0);

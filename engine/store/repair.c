@@ -407,7 +407,7 @@ static void rewrites_step(struct op *op)
 			return; /* wait: the disk */
 		case REWRITE_WRITE:
 			if (w->req.done.rc < 0) {
-				store_fail(w->s, -ERR_IO, "repair: write in place");
+				store_fail(w->s, -ERR_IO, "repair write");
 				rewrite_end(w, false);
 				continue;
 			}
@@ -490,7 +490,7 @@ static void mend_step(struct op *op)
 		return; /* wait: the disk */
 	case MEND_WRITE:
 		if (m->req.done.rc < 0) {
-			store_fail(s, -ERR_IO, "repair: write in place");
+			store_fail(s, -ERR_IO, "repair write");
 			completion_fire(&m->done, -ERR_FAILED);
 			return;
 		}

@@ -344,9 +344,10 @@ static void make_room_wanted(struct replica *r)
 		if (r->pins[i].v >= r->fold.v)
 			continue;
 		log_warn(r->env->log, "store",
-			 "group %s: the journal is full; a peer that %s from LSN %" PRIu64
-			 " must copy instead",
-			 r->name, i == REPLICA_PIN_AWAY ? "is away and lacks it" : "catches up",
+			 "group %s: the journal is full; a peer that %s from LSN %" PRIu64 " will "
+			 "resync by comparison",
+			 r->name,
+			 i == REPLICA_PIN_AWAY ? "is unreachable and needs it" : "is catching up",
 			 r->pins[i].v);
 		r->pins[i].v = UINT64_MAX;
 		r->pin_broken[i] = true;

@@ -170,8 +170,10 @@ void replica_anchor_make(struct replica *r, struct snapshot **sp, const struct s
 	snapshot_free(&snap);
 	r->history.anchor_again.v = clock_now(r->env->clock).v + RETRY_NS;
 	if (rc != -ERR_CANCELED)
-		log_warn(r->env->log, "store", "group %s: no anchor for going back: %s", r->name,
-			 err_text(rc));
+		log_warn(r->env->log, "store",
+			 "group %s: cannot create a restore point for "
+			 "point-in-time recovery: %s",
+			 r->name, err_text(rc));
 	if (target != NULL)
 		(void)replica_anchors_give(r); /* AN3 */
 }
@@ -293,8 +295,8 @@ static void oldest_give(struct replica *r)
 		if (n-- == 0) {
 			r->history.floor = lsn_max(r->history.floor, snap->lsn);
 			log_warn(r->env->log, "store",
-				 "group %s: space runs low: the older half of the history goes; it "
-				 "begins at LSN %" PRIu64 " from now on",
+				 "group %s: free space is low; discarded the older half of the "
+				 "history, which now starts at LSN %" PRIu64,
 				 r->name, snap->lsn.v);
 			return;
 		}
@@ -325,11 +327,10 @@ bool replica_history_give(struct replica *r)
 	if (!replica_anchors_give(r) && !journal)
 		return false;
 	r->history.floor = r->fold;
-	log_warn(
-		r->env->log, "store",
-		"group %s: space is short: the history that was kept goes; it begins at LSN %" PRIu64
-		" from now on",
-		r->name, r->fold.v);
+	log_warn(r->env->log, "store",
+		 "group %s: the store is almost full; discarded the history, which now starts "
+		 "at LSN %" PRIu64,
+		 r->name, r->fold.v);
 	replica_pasts_give(r);
 	return true;
 }

@@ -183,8 +183,8 @@ bool replica_history_shrink(struct replica *r)
 	if (floor <= r->history.floor.v)
 		return false; /* a checkpoint that lets go of it is on its way */
 	log_warn(r->env->log, "store",
-		 "group %s: the journal is full; its history begins at LSN %" PRIu64
-		 " from now on, was %" PRIu64,
+		 "group %s: the journal is full; the history now starts at LSN %" PRIu64 " instead "
+		 "of %" PRIu64,
 		 r->name, floor, trim);
 	r->history.floor.v = floor;
 	return true;
@@ -204,7 +204,7 @@ void replica_journal_bad(struct replica *r, struct lsn lsn)
 	r->history.begin = lsn_max(r->history.begin, end);
 	log_warn(r->env->log, "store",
 		 "group %s: the journal is damaged at LSN %" PRIu64
-		 ": what is kept of it begins at %" PRIu64,
+		 "; the history now starts at %" PRIu64,
 		 r->name, lsn.v, end.v);
 	repair_journal_bad(r->s, &r->group, lsn);
 }

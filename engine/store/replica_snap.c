@@ -195,7 +195,7 @@ static void snapshot_give(struct snapshot *snap)
 		if (rc == 0)
 			map_discard(&m);
 		else
-			store_fail(s, rc, "giving a snapshot back"); /* reopening does it */
+			store_fail(s, rc, "freeing a snapshot"); /* reopening does it */
 	}
 	snapshot_unlink(snap);
 	snapshot_free(&snap);
@@ -367,15 +367,15 @@ static struct snapshot *snapshot_make(struct replica *r, const struct uuid *uuid
 static const char *snap_refused(struct replica *r, const struct record_snap *s, struct lsn begin)
 {
 	if (r->staging)
-		return "the base is still being copied";
+		return "a resync is still in progress";
 	if (s->at.v > begin.v)
-		return "it is of a moment behind its record";
+		return "its point in time is later than its journal record";
 	if (replica_snap_find(r, &s->uuid) != NULL)
 		return "its UUID is in use";
 	if (r->snaps.listed >= SNAPSHOTS_MAX)
-		return "there are too many";
+		return "the snapshot limit has been reached";
 	return store_roots(r->s) + r->volume_count > STORE_ROOTS_MAX
-		       ? "the store has too many volumes of snapshots"
+		       ? "the store's limit on snapshot volumes has been reached"
 		       : NULL;
 }
 
@@ -400,7 +400,7 @@ static int apply_create(struct replica *r, const struct journal_uncommitted *u,
 	past = s->at.v != 0 && s->at.v != u->view.begin.v; /* N6 */
 	why = snap_refused(r, s, u->view.begin);
 	if (why != NULL) {
-		log_warn(r->env->log, "store", "group %s: snapshot %s is not made: %s", r->name,
+		log_warn(r->env->log, "store", "group %s: cannot create snapshot %s: %s", r->name,
 			 s->name, why);
 		return 0;
 	}

@@ -51,7 +51,7 @@ void snapshots_run_marks(struct store *s)
 				continue;
 			if (rc != -ERR_AGAIN && rc != e->retry_rc)
 				log_warn(s->env->log, "store",
-					 "group %s: a snapshot cannot be pinned: %s; trying again",
+					 "group %s: cannot finalize a snapshot: %s; retrying",
 					 replica_name(e->r), err_text(rc));
 			e->retry_rc = rc;
 			e->retry.v = clock_now(s->env->clock).v + RETRY_NS;

@@ -67,10 +67,10 @@ static bool old_is_ready(struct store *s, struct replica *old)
 		return true;
 	if (replica_snaps_needed(old) || e == NULL || e->retry_rc == 0)
 		return false;
-	log_warn(
-		s->env->log, "store",
-		"group %s: the copy replaces a replica that cannot be folded: its newest snapshots go",
-		replica_name(old));
+	log_warn(s->env->log, "store",
+		 "group %s: the resync replaces a replica that cannot be destaged; its newest "
+		 "snapshots are discarded",
+		 replica_name(old));
 	return true;
 }
 

@@ -49,19 +49,19 @@ static void watch_step(struct op *op)
 	if (op->waits != 0 || s->failed)
 		return; /* wait: the timer, if it is armed */
 	if (checkpoint_stalled(s->checkpoint) >= LOOKS) {
-		store_fail(s, -ERR_TIMEOUT, "flush that does not end");
+		store_fail(s, -ERR_TIMEOUT, "stalled flush");
 		return;
 	}
 	LIST_FOR_EACH(link, &s->entries) {
 		struct replica *r = container_of(link, struct replica_entry, link)->r;
 
 		if (replica_stalled(r) >= LOOKS) {
-			store_fail(s, -ERR_TIMEOUT, "write to the journal that does not end");
+			store_fail(s, -ERR_TIMEOUT, "stalled journal write");
 			return;
 		}
 		if (replica_reads_stalled(r) >= READ_LOOKS &&
 		    s->opts.mutant != STORE_MUTANT_READS_FOR_EVER) {
-			store_fail(s, -ERR_TIMEOUT, "reads that do not end");
+			store_fail(s, -ERR_TIMEOUT, "stalled read");
 			return;
 		}
 	}

@@ -288,9 +288,10 @@ void store_fail(struct store *s, int rc, const char *what)
 		return; /* ST1 */
 	s->failed = true;
 	s->fail_rc = rc;
-	log_error(s->env->log, "store",
-		  "%s on %s failed: %s; the store stops, reopen it after repair", what,
-		  s->disk->name, err_text(rc));
+	log_error(
+		s->env->log, "store",
+		"%s on %s failed: %s; the store is offline; repair the disk and restart the daemon",
+		what, s->disk->name, err_text(rc));
 	if (s->failure_watch != NULL) {
 		struct completion *c = s->failure_watch;
 

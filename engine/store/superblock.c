@@ -413,9 +413,9 @@ static void place_take(struct supers *su)
 		    signpost_is_good(&su->posts[i], signpost_off(disk_bytes, i)))
 			said = su->posts[i].bytes;
 	if (said > disk_bytes)
-		log_error(su->opts.env->log, "store", "%s has %llu bytes, its store needs %llu",
-			  su->opts.disk->name, (unsigned long long)disk_bytes,
-			  (unsigned long long)said);
+		log_error(su->opts.env->log, "store",
+			  "%s has %llu bytes, but the store on it needs %llu", su->opts.disk->name,
+			  (unsigned long long)disk_bytes, (unsigned long long)said);
 	else if (said != 0)
 		su->region_bytes = said;
 }
@@ -473,10 +473,10 @@ static int load_pick(struct supers *su)
 		return 1;
 	}
 	if (best == SUPER_COPIES) {
-		log_error(
-			su->opts.env->log, "store",
-			"superblock of %s: no two good equal copies (%u damaged, %u of another version)",
-			su->opts.disk->name, damaged, versions);
+		log_error(su->opts.env->log, "store",
+			  "cannot read the superblock of %s: no two intact copies match (%u "
+			  "damaged, %u of another version)",
+			  su->opts.disk->name, damaged, versions);
 		for (uint32_t i = 0; i < SUPER_COPIES; i++)
 			if (state[i] == 0 || state[i] == -ERR_CORRUPT)
 				return -ERR_CORRUPT;
@@ -491,10 +491,11 @@ static int load_pick(struct supers *su)
 		su->faults[i] = state[i] == -ERR_IO			    ? "cannot be read"
 				: state[i] < 0				    ? "damaged"
 				: super_equal(&su->images[i], &su->content) ? NULL
-									    : "of another time";
+									    : "stale";
 	if (super_disk_bytes(&su->content) > su->opts.disk->bytes) {
-		log_error(su->opts.env->log, "store", "%s has %llu bytes, its store needs %llu",
-			  su->opts.disk->name, (unsigned long long)su->opts.disk->bytes,
+		log_error(su->opts.env->log, "store",
+			  "%s has %llu bytes, but the store on it needs %llu", su->opts.disk->name,
+			  (unsigned long long)su->opts.disk->bytes,
 			  (unsigned long long)super_disk_bytes(&su->content));
 		return -ERR_CORRUPT;
 	}
@@ -507,11 +508,11 @@ static int load_check_features(struct supers *su)
 	uint64_t ro = su->content.ro_compat & ~STORE_RO_COMPAT_KNOWN;
 
 	if (incompat != 0 || (ro != 0 && !su->opts.read_only)) {
-		log_error(
-			su->opts.env->log, "store",
-			"%s uses features this version does not know (incompatible %#llx, read-only %#llx): "
-			"open it with a newer version",
-			su->opts.disk->name, (unsigned long long)incompat, (unsigned long long)ro);
+		log_error(su->opts.env->log, "store",
+			  "%s uses unsupported features (incompatible %#llx, read-only %#llx); "
+			  "open it with a newer version",
+			  su->opts.disk->name, (unsigned long long)incompat,
+			  (unsigned long long)ro);
 		return -ERR_VERSION;
 	}
 	return 0;
@@ -526,7 +527,7 @@ static void load_repair(struct supers *su)
 		    super_equal(&su->images[i], &su->content))
 			continue;
 		log_warn(su->opts.env->log, "store",
-			 "superblock copy %u of %s is stale or damaged: repaired", i,
+			 "repaired the stale or damaged superblock copy %u of %s", i,
 			 su->opts.disk->name);
 		su->images[i] = su->content;
 		super_seal(&su->images[i], i);
@@ -628,7 +629,7 @@ static int floors_take(struct supers *su, uint32_t slot)
 		}
 	}
 	if (slot == 1 && su->floor_sequence == 0) {
-		log_error(su->opts.env->log, "store", "no good copy of the floors of %s",
+		log_error(su->opts.env->log, "store", "%s has no intact copy of the epoch floors",
 			  su->opts.disk->name);
 		return -ERR_CORRUPT;
 	}
@@ -687,7 +688,7 @@ static void floor_step(struct op *op)
 		for (uint32_t i = 0; i < SUPER_COPIES; i++)
 			rc = su->floor_reqs[i].done.rc < 0 ? su->floor_reqs[i].done.rc : rc;
 		if (rc < 0)
-			poison(su, rc, "floor write");
+			poison(su, rc, "epoch floor write");
 		for (uint32_t k = 0; rc == 0 && k < su->floor_count; k++)
 			su->floors[k].durable = su->floors[k].writing;
 		waits_fire(&su->waits_writing, rc < 0 ? -ERR_FAILED : 0); /* U4 */

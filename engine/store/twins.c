@@ -297,9 +297,9 @@ static void fix_proven(struct twins *t)
 	t->q->bad += !right;
 	if (right)
 		counter_add(t->s->env->counters, CTR_REPAIRS, 1);
-	log_warn(t->s->env->log, "store", "page at %llu of %s was bad: %s",
+	log_warn(t->s->env->log, "store", "the page at %llu of %s was corrupt: %s",
 		 (unsigned long long)x->page, t->s->disk->name,
-		 right ? "written again" : "it cannot be written again, its second copy is read");
+		 right ? "repaired" : "cannot rewrite it; using its second copy");
 }
 
 /* Judge pairs until something is to be done: false: the run is over. */
@@ -358,7 +358,7 @@ static void twins_step(struct op *op)
 			continue;
 		case TWINS_PROVE:
 			if (t->reqs[0].done.rc < 0) {
-				store_fail(t->s, -ERR_IO, "repair: write a page again");
+				store_fail(t->s, -ERR_IO, "page repair write");
 				continue;
 			}
 			t->phase = TWINS_PROVEN;

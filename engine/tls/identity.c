@@ -156,9 +156,10 @@ static int load_ca(struct identity *i, const struct identity_pem *pem, struct wa
 	BIO_free(bio);
 	ERR_clear_error();
 	if (count == 0)
-		return identity_fail(f, IDENTITY_CA, "holds no certificate in PEM form");
+		return identity_fail(f, IDENTITY_CA, "contains no PEM certificate");
 	if (i->expires.v <= now.v)
-		return identity_fail(f, IDENTITY_CA, "has expired; make a new CA and certificates");
+		return identity_fail(f, IDENTITY_CA,
+				     "has expired; create a new CA and reissue the certificates");
 	return 0;
 }
 
@@ -179,7 +180,7 @@ static int load_cert(struct identity *i, const struct identity_pem *pem, struct 
 	}
 	BIO_free(bio);
 	if (count == 0)
-		return identity_fail(f, IDENTITY_CERT, "holds no certificate in PEM form");
+		return identity_fail(f, IDENTITY_CERT, "contains no PEM certificate");
 	if (!good)
 		return identity_fail(f, IDENTITY_CERT, "cannot be used: %s",
 				     ERR_reason_error_string(ERR_peek_last_error()));
@@ -202,13 +203,12 @@ static int load_key(struct identity *i, const struct identity_pem *pem, struct i
 
 	BIO_free(bio);
 	if (key == NULL)
-		return identity_fail(f, IDENTITY_KEY,
-				     "holds no private key in PEM form without a password");
+		return identity_fail(f, IDENTITY_KEY, "contains no unencrypted PEM private key");
 	if (fits)
 		fits = SSL_CTX_use_PrivateKey(i->context, key) == 1;
 	EVP_PKEY_free(key);
 	return fits ? 0
-		    : identity_fail(f, IDENTITY_KEY, "is not the key of the certificate in 'cert'");
+		    : identity_fail(f, IDENTITY_KEY, "does not match the certificate in 'cert'");
 }
 
 /* Does the CA vouch for the certificate in this role?  X509_V_OK, or why not. */
@@ -242,18 +242,18 @@ static int check_cert(struct identity *i, const char *name, struct wall_ns now,
 
 	i->expires.v = end < i->expires.v ? end : i->expires.v;
 	if (end <= now.v)
-		return identity_fail(f, IDENTITY_CERT, "has expired; make a new one");
+		return identity_fail(f, IDENTITY_CERT, "has expired; renew it");
 	if (i->use != IDENTITY_USER)
 		why = check_purpose(i, now, X509_PURPOSE_SSL_SERVER);
 	if (why == X509_V_OK && i->use != IDENTITY_NBD)
 		why = check_purpose(i, now, X509_PURPOSE_SSL_CLIENT);
 	if (why != X509_V_OK)
-		return identity_fail(f, IDENTITY_CERT, "is not vouched for by the CA in 'ca': %s",
+		return identity_fail(f, IDENTITY_CERT, "cannot be verified with the CA in 'ca': %s",
 				     X509_verify_cert_error_string(why));
 	if (name != NULL && !names_has(cert, name, false)) {
 		names_text(cert, false, names);
 		return identity_fail(f, IDENTITY_CERT,
-				     "names %s and not '%s', which is this one's name", names,
+				     "is issued to %s, but this machine's name is '%s'", names,
 				     name);
 	}
 	ERR_clear_error();

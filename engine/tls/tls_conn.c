@@ -229,7 +229,7 @@ static void conn_reap(struct tls_conn *c)
 static void conn_timed(struct tls_conn *c)
 {
 	if (c->state == TLS_SHAKING) {
-		conn_break(c, -ERR_TIMEOUT, "no TLS handshake within 5 s");
+		conn_break(c, -ERR_TIMEOUT, "the TLS handshake timed out after 5 s");
 	} else if (c->state == TLS_BROKEN || c->state == TLS_LEAVING) {
 		/* The goodbye was not read in time. */
 		c->out_at = c->out_end = 0;
@@ -275,7 +275,7 @@ static void conn_clear(struct tls_conn *c)
 
 	assert(!c->receiving && !c->sending && c->out_end == 0);
 	c->state = TLS_CLEAR;
-	conn_tell(c, "this link is in clear, as 'insecure: true' allows");
+	conn_tell(c, "this link is unencrypted ('insecure: true')");
 	c->recv = c->send = NULL;
 	conn_time(c, 0);
 	if (recv != NULL)
@@ -329,13 +329,13 @@ static int conn_verify(int good, X509_STORE_CTX *store)
 	if (cert != NULL)
 		names_text(cert, c->host[0] != '\0', names);
 	if (good != 1) {
-		snprintf(c->fault, sizeof(c->fault), "its certificate (%s) is refused: %s", names,
+		snprintf(c->fault, sizeof(c->fault), "its certificate (%s) was rejected: %s", names,
 			 X509_verify_cert_error_string(X509_STORE_CTX_get_error(store)));
 		return 0;
 	}
 	if (X509_STORE_CTX_get_error_depth(store) > 0 || conn_expects(c, cert))
 		return 1;
-	snprintf(c->fault, sizeof(c->fault), "its certificate names %s and not %s%.60s%s", names,
+	snprintf(c->fault, sizeof(c->fault), "its certificate is for %s, not %s%.60s%s", names,
 		 want[0] != '\0' ? "'" : "", want[0] != '\0' ? want : "a configured site",
 		 want[0] != '\0' ? "'" : "");
 	X509_STORE_CTX_set_error(store, X509_V_ERR_HOSTNAME_MISMATCH);
@@ -397,7 +397,7 @@ static void conn_write(struct tls_conn *c)
 		if (ret != (int)bytes) { /* S5 */
 			if (ret <= 0)
 				conn_judge(c, ret);
-			conn_break(c, -ERR_PROTOCOL, "a record could not be sealed");
+			conn_break(c, -ERR_PROTOCOL, "cannot encrypt a TLS record");
 			return;
 		}
 		c->key_bytes += bytes;
@@ -464,9 +464,9 @@ static void conn_judge(struct tls_conn *c, int ret)
 	}
 	if (error == SSL_ERROR_WANT_READ) {
 		conn_break(c, c->end_rc < 0 ? c->end_rc : -ERR_CLOSED,
-			   shaking ? "the other side closed it during the TLS handshake: is 'tls' "
-				     "configured there, too?"
-				   : "the other side broke off without a goodbye"); /* S3 */
+			   shaking ? "the peer closed the connection during the TLS handshake; "
+				     "check its 'tls' section"
+				   : "the peer closed the connection unexpectedly"); /* S3 */
 		return;
 	}
 	rc = tls_words(shaking, why, sizeof(why));

@@ -23,25 +23,25 @@ int tls_words(bool shaking, char *text, size_t bytes)
 			alert == SSL_AD_UNKNOWN_CA || alert == SSL_AD_ACCESS_DENIED ||
 			alert == SSL_AD_CERTIFICATE_REQUIRED;
 
-		snprintf(text, bytes, "the other side refuses %s: %s (its log says more)",
+		snprintf(text, bytes, "the peer rejected %s: %s (see its log)",
 			 cert ? "our certificate" : "us", SSL_alert_desc_string_long(alert));
 		return cert ? -ERR_PERMISSION : -ERR_PROTOCOL;
 	}
 	if (reason == SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE) {
-		snprintf(text, bytes, "it shows no certificate");
+		snprintf(text, bytes, "the peer presented no certificate");
 		return -ERR_PERMISSION;
 	}
 	if (reason == SSL_R_UNSUPPORTED_PROTOCOL || reason == SSL_R_VERSION_TOO_LOW)
-		snprintf(text, bytes, "it speaks an older TLS than is allowed here");
+		snprintf(text, bytes, "the peer's TLS version is too old");
 	else if (shaking &&
 		 (reason == SSL_R_WRONG_VERSION_NUMBER || reason == SSL_R_HTTP_REQUEST ||
 		  reason == SSL_R_PACKET_LENGTH_TOO_LONG || reason == SSL_R_BAD_PACKET_LENGTH ||
 		  reason == SSL_R_UNEXPECTED_MESSAGE))
-		snprintf(text, bytes, "what came is not TLS: is 'tls' configured at both ends?");
+		snprintf(text, bytes, "the peer is not using TLS; configure 'tls' at both ends");
 	else
 		snprintf(text, bytes, "TLS failed: %s",
 			 code != 0 && ERR_reason_error_string(code) != NULL
 				 ? ERR_reason_error_string(code)
-				 : "no reason is known");
+				 : "unknown error");
 	return -ERR_PROTOCOL;
 }

@@ -190,7 +190,8 @@ static int disk_open_fd(struct uring_disk *d, const struct uring_disk_options *o
 		d->is_block = S_ISBLK(st.st_mode);
 		if (!d->direct && uring_has(d->loop, URING_DIRECT_IO))
 			log_warn(uring_log(d->loop), "disk",
-				 "%s: its filesystem refuses direct I/O; using the page cache",
+				 "%s: the filesystem does not support direct I/O; using the page "
+				 "cache",
 				 d->path);
 		return 0;
 	}
@@ -237,7 +238,7 @@ static int disk_size(struct uring_disk *d, const struct uring_disk_options *o)
 			return disk_open_error(d, "measure", errno);
 		if (sector > (int)BLOCK_BYTES) {
 			log_error(uring_log(d->loop), "disk",
-				  "%s has sectors of %d bytes; at most 4096 will do", d->path,
+				  "%s has sectors of %d bytes; the maximum is 4096", d->path,
 				  sector);
 			return -ERR_UNSUPPORTED;
 		}
@@ -498,7 +499,7 @@ static void transfer_done(struct uring_req *r, int res)
 			  : req->kind == DISK_READ		     ? "read"
 								     : "write",
 			  (unsigned long long)req->bytes, (unsigned long long)req->off,
-			  res < 0 ? strerror(-res) : "unexpected end");
+			  res < 0 ? strerror(-res) : "unexpected end of file");
 		transfer_finish(req, t, res == -ENOSPC ? -ERR_FULL : -ERR_IO); /* D4 */
 		return;
 	}

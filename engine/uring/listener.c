@@ -234,7 +234,7 @@ static void accept_done(struct uring_req *r, int res)
 		return;
 	}
 	if (!pausing && (res == -EMFILE || res == -ENFILE || res == -ENOBUFS || res == -ENOMEM)) {
-		log_warn(uring_log(l->loop), "net", "cannot accept a connection: %s; waiting",
+		log_warn(uring_log(l->loop), "net", "cannot accept a connection: %s; retrying",
 			 strerror(-res));
 		l->pausing = true;
 	} else if (!pausing && res != -EINTR && res != -EAGAIN && res != -ECONNABORTED &&

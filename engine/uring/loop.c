@@ -274,7 +274,8 @@ static int aio_open(struct uring_loop *l, uint32_t entries)
 			return 0;
 		log_warn(l->log, "uring", "cannot set up libaio: %s%s%s", err_text(rc),
 			 rc == -ERR_FULL ? "; raise fs.aio-max-nr (sysctl)" : "",
-			 l->io == URING_IO_AUTO ? "; threads do its work, slower" : "");
+			 l->io == URING_IO_AUTO ? "; falling back to I/O threads, which are slower"
+						: "");
 	}
 	if (l->io == URING_IO_LIBAIO)
 		return rc;
@@ -288,7 +289,7 @@ static int aio_open(struct uring_loop *l, uint32_t entries)
 /* Ends a line of the log that says why io_uring cannot be used. */
 static const char *instead(const struct uring_loop *l)
 {
-	return l->io == URING_IO_AUTO ? "; libaio does its work, a little slower" : "";
+	return l->io == URING_IO_AUTO ? "; falling back to libaio" : "";
 }
 
 static void rings_close(struct uring_loop *l)
@@ -320,10 +321,9 @@ static int ring_open(struct uring_loop *l, uint32_t entries)
 	if (rc == 0)
 		return 0;
 	log_warn(l->log, "uring", "cannot set up io_uring: %s%s%s", strerror(-rc),
-		 rc == -EPERM	 ? "; it is forbidden here (a container's seccomp profile, or "
-				   "kernel.io_uring_disabled)"
-		 : rc == -ENOSYS ? "; a kernel of 6.1 or newer is needed"
-		 : rc == -ENOMEM ? "; raise the limit of locked memory (LimitMEMLOCK)"
+		 rc == -EPERM ? "; it is disabled by a seccomp profile or kernel.io_uring_disabled"
+		 : rc == -ENOSYS ? "; Linux 6.1 or later is required"
+		 : rc == -ENOMEM ? "; raise the locked memory limit (LimitMEMLOCK)"
 				 : "",
 		 instead(l));
 	return rc == -ENOSYS ? -ERR_UNSUPPORTED : err_from_errno(-rc);
@@ -372,8 +372,7 @@ static int ring_probe(struct uring_loop *l)
 
 	if (probe == NULL) {
 		log_error(l->log, "uring",
-			  "the kernel's io_uring cannot be probed: 6.1 or newer is needed%s",
-			  instead(l));
+			  "cannot probe io_uring: Linux 6.1 or later is required%s", instead(l));
 		return -ERR_UNSUPPORTED;
 	}
 	for (uint32_t i = 0; i < ARRAY_COUNT(wanted); i++) {
@@ -382,7 +381,7 @@ static int ring_probe(struct uring_loop *l)
 		l->features &= ~wanted[i].feature;
 		if (wanted[i].feature == 0) {
 			log_error(l->log, "uring",
-				  "the kernel's io_uring lacks %s: 6.1 or newer is needed%s",
+				  "io_uring lacks %s: Linux 6.1 or later is required%s",
 				  wanted[i].name, instead(l));
 			rc = -ERR_UNSUPPORTED;
 		}
@@ -417,9 +416,10 @@ static void ring_register_arena(struct uring_loop *l)
 	}
 	rc = io_uring_register_buffers(&l->ring, iov, count);
 	if (rc < 0) {
-		log_info(l->log, "uring",
-			 "buffers are not registered with the kernel (%s): a little slower",
-			 strerror(-rc));
+		log_info(
+			l->log, "uring",
+			"cannot register buffers with the kernel (%s); I/O will be slightly slower",
+			strerror(-rc));
 		return;
 	}
 	l->arena = base;
@@ -540,7 +540,7 @@ static int enter(struct uring_loop *l, uint64_t wait_ns)
 	rc = io_uring_submit_and_wait_timeout(&l->ring, &cqe, 1, &ts, NULL);
 	if (rc >= 0 || rc == -ETIME || rc == -EINTR || rc == -EAGAIN || rc == -EBUSY)
 		return 0;
-	log_error(l->log, "uring", "io_uring_enter: %s; the thread stops", strerror(-rc));
+	log_error(l->log, "uring", "io_uring_enter failed: %s; stopping the thread", strerror(-rc));
 	return -ERR_IO;
 }
 

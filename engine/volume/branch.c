@@ -40,10 +40,10 @@ void branch_follower(struct group *g, const struct repl_follower_status *fs)
 			snprintf(ranges, sizeof(ranges), "%s%u ranges", b->whole ? "" : "at least ",
 				 b->ranges);
 		g->branch_told = true;
-		conductor_event(
-			g->c, EVENT_LOSS, g, "primary", b->name, b->bytes, seconds,
-			"a takeover was forced: %s that only this site has are kept as %.64s@%.64s",
-			ranges, g->name, b->name);
+		conductor_event(g->c, EVENT_LOSS, g, "primary", b->name, b->bytes, seconds,
+				"after a forced failover, %s that only this site has were saved as "
+				"%.64s@%.64s",
+				ranges, g->name, b->name);
 	}
 	if (fs->state == REPL_CATCHING_UP || fs->state == REPL_STAGING ||
 	    fs->state == REPL_STREAMING)
@@ -52,8 +52,8 @@ void branch_follower(struct group *g, const struct repl_follower_status *fs)
 		return;
 	if (g->branch_rc != fs->rc) /* BK3 */
 		conductor_event(g->c, EVENT_LOSS, g, "primary", "failed", b->bytes, 0,
-				"what only this site has cannot be kept as a branch: %s; nothing "
-				"is cut and nothing followed",
+				"cannot save this site's unreplicated writes as a branch: %s; "
+				"the data is preserved and replication is stopped",
 				err_text(fs->rc));
 	g->branch_rc = fs->rc;
 }
@@ -134,7 +134,7 @@ static bool expire_one(struct conductor *c, struct group *g)
 
 	for (uint32_t i = 0; r != NULL && g->view_seen && replica_snapshot_at(r, i, &info); i++) {
 		if (is_over(g, &info) &&
-		    forget(c, g, &info, "is a branch and was kept for its time"))
+		    forget(c, g, &info, "is a branch whose retention period has expired"))
 			return true;
 	}
 	return false;
@@ -171,8 +171,8 @@ static int delete_refused(struct conductor_request *r, const struct snapshot_inf
 	if (i->clones != 0 || i->readers != 0)
 		return request_fail(r, -ERR_IN_USE, "branch %s@%s %s", r->snapshot.group, i->name,
 				    i->clones != 0
-					    ? "is the base of a clone here: delete that first"
-					    : "is being read here");
+					    ? "has a clone at this site; delete the clone first"
+					    : "is being read at this site");
 	return 0;
 }
 
@@ -187,7 +187,7 @@ int branch_delete(struct conductor_request *r, struct group *g)
 	if (s->phase == REQ_ASKED) { /* its checkpoint has ended */
 		if (s->opened.rc == 0)
 			conductor_event(r->c, EVENT_SNAPSHOT, g, r->snapshot.name, "deleted", 0, 0,
-					"branch %.64s@%.64s is deleted", r->snapshot.group,
+					"deleted branch %.64s@%.64s", r->snapshot.group,
 					r->snapshot.name);
 		return s->opened.rc;
 	}

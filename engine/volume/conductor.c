@@ -239,9 +239,9 @@ static void conductor_failure(struct conductor *c)
 
 	if (!c->store_failed && store_is_failed(c->store)) {
 		c->store_failed = true;
-		conductor_event(
-			c, EVENT_STORE, NULL, "ok", "failed", 0, 0,
-			"a write or flush of the store failed: this site gives up its roles");
+		conductor_event(c, EVENT_STORE, NULL, "ok", "failed", 0, 0,
+				"a write or flush to the store failed; this site stops serving and "
+				"replicating");
 		conductor_wake_groups(c);
 	}
 	if (!c->store_failed || c->failure_told)
@@ -378,7 +378,8 @@ static void conductor_links(struct conductor *c)
 		if (g != NULL)
 			group_attach(g, &a);
 		else
-			repl_attach_refuse(c->repl, &a, "no such group here yet");
+			repl_attach_refuse(c->repl, &a,
+					   "the group does not exist at this site yet");
 	}
 }
 

@@ -365,7 +365,7 @@ void earlier_attach(struct group *g, const struct repl_attach *a)
 	int place = site_place(g, a->site);
 
 	if (place < 0 || replica_snapshot_peek(spec.replica, &a->snapshot, &spec.ship.to) < 0) {
-		repl_attach_refuse(g->c->repl, a, "the snapshot is not here any more");
+		repl_attach_refuse(g->c->repl, a, "the snapshot no longer exists at this site");
 		return;
 	}
 	if (g->earlier.sites[place].source != NULL)

@@ -98,7 +98,8 @@ int export_find(struct group *g, const char *name, uint32_t bytes, struct volume
 	int rc;
 
 	if (g->c->stopping || g->c->store_failed || g->dropped) { /* X3 */
-		snprintf(message, message_bytes, "group %s is not served here any more", g->name);
+		snprintf(message, message_bytes, "group %s is no longer served at this site",
+			 g->name);
 		return -ERR_SUSPENDED;
 	}
 	if (snap_bytes <= NAME_BYTES_MAX)
@@ -232,8 +233,8 @@ static void export_step(struct op *op)
 	if (e->asked && e->snap == NULL && !e->failed) {
 		e->failed = true;
 		log_warn(e->v.g->c->env->log, "volume",
-			 "group %s: opening snapshot %s: %s; its readers are closed", e->v.g->name,
-			 e->snapshot.name, err_text(e->opened.rc));
+			 "group %s: cannot open snapshot %s: %s; disconnecting its readers",
+			 e->v.g->name, e->snapshot.name, err_text(e->opened.rc));
 		export_revoke(e);
 	}
 	if (e->snap != NULL) {

@@ -66,8 +66,8 @@ void forgotten_ended(struct conductor *c, uint32_t site, const struct uuid *vg)
 	if (g == NULL || !group_is_forgotten(g))
 		return;
 	conductor_event(c, EVENT_POLICY, g, "forgotten", "deleted", 0, 0,
-			"group %.64s was deleted while this site was away, says %s", g->name,
-			conductor_site_name(c, site));
+			"group %.64s was deleted while this site was unreachable, according to %s",
+			g->name, conductor_site_name(c, site));
 	authority_note_deleted(c->authority, vg);
 }
 
@@ -202,11 +202,10 @@ void forgotten_progress(struct group *g)
 	if (g->open_epoch == 0 || g->open_epoch != v.epoch)
 		forgotten_isr(g, &v, &st);
 	if (authority_give_back(c->authority, &v) == 0)
-		conductor_event(
-			c, EVENT_POLICY, g, "forgotten", "known", 0, 0,
-			"the quorum was formed anew and did not know group %.64s: this site, its last primary, gives "
-			"it back",
-			v.name);
+		conductor_event(c, EVENT_POLICY, g, "forgotten", "known", 0, 0,
+				"the quorum was recreated without group %.64s; this site, its last "
+				"primary, is registering it again",
+				v.name);
 }
 
 void forgotten_say(const struct group *g, char *text, size_t bytes)
@@ -216,14 +215,14 @@ void forgotten_say(const struct group *g, char *text, size_t bytes)
 	int missing;
 
 	if (!forgotten_mine(g, &v, &st)) {
-		snprintf(
-			text, bytes,
-			"the quorum was formed anew and does not know this group, and this site has no sound copy of it");
+		snprintf(text, bytes,
+			 "the quorum was recreated without this group, and this site has no "
+			 "intact replica");
 		return;
 	}
 	missing = forgotten_missing(g, &v, st.epoch.number);
-	snprintf(text, bytes, "the quorum was formed anew and does not know this group: %s%s",
-		 missing >= 0 ? "first it has to be known what is at "
-			      : "its last primary gives it back, ",
+	snprintf(text, bytes, "the quorum was recreated without this group: %s%s",
+		 missing >= 0 ? "waiting for the state of "
+			      : "it will be registered again by its last primary, ",
 		 conductor_site_name(g->c, missing >= 0 ? v.site[missing].id : st.epoch.site));
 }

@@ -280,8 +280,8 @@ static void group_step(struct op *op)
 static void group_refused(struct group *g, const char *what, int rc)
 {
 	g->retry_at.v = clock_now(g->c->env->clock).v + SEC_NS;
-	log_error(g->c->env->log, "volume", "group %s: %s: %s; trying again in a second", g->name,
-		  what, err_text(rc));
+	log_error(g->c->env->log, "volume", "group %s: %s: %s; retrying in a second", g->name, what,
+		  err_text(rc));
 }
 
 static bool group_may_retry(const struct group *g)
@@ -297,7 +297,7 @@ static void group_harvest(struct group *g)
 		if (g->floor_done.rc == 0)
 			store_floor_get(g->c->store, &g->uuid, &g->floor);
 		else
-			group_refused(g, "making its floor durable", g->floor_done.rc);
+			group_refused(g, "cannot store its epoch floor", g->floor_done.rc);
 	}
 	if (g->close_busy && !completion_armed(&g->close_done))
 		g->close_busy = false;
@@ -305,7 +305,7 @@ static void group_harvest(struct group *g)
 		g->replica_busy = false;
 		op_wake(&g->c->op);
 		if (g->replica_done.rc < 0)
-			group_refused(g, "creating or deleting its replica", g->replica_done.rc);
+			group_refused(g, "cannot create or delete its replica", g->replica_done.rc);
 	}
 	if (g->space_busy && !completion_armed(&g->space_done))
 		g->space_busy = false;
@@ -509,8 +509,8 @@ static void group_track_suspension(struct group *g)
 	if (now - g->suspended_since.v > g->c->o.timers.suspend_max_ms * MS_NS) {
 		if (!g->told_shut)
 			log_warn(g->c->env->log, "volume",
-				 "group %s: suspended for %llu ms: its clients are disconnected "
-				 "and refused until it serves again",
+				 "group %s has been suspended for %llu ms; clients are "
+				 "disconnected and refused until I/O resumes",
 				 g->name, (unsigned long long)g->c->o.timers.suspend_max_ms);
 		g->told_shut = true;
 		volume_revoke_all(g);

@@ -149,8 +149,9 @@ static void group_sources_progress(struct group *g)
 		repl_source_status(s->source, &ss);
 		if (ss.state == REPL_FAILED)
 			log_warn(g->c->env->log, "volume",
-				 "group %s: stream to %s failed (%s): it attaches again", g->name,
-				 conductor_site_name(g->c, s->site), err_text(ss.rc));
+				 "group %s: replication to %s failed (%s); waiting for the peer "
+				 "to reconnect",
+				 g->name, conductor_site_name(g->c, s->site), err_text(ss.rc));
 		if (ss.record_lost)
 			ships_record_lost(g, s->site);
 		if (ss.state == REPL_CLOSED || ss.state == REPL_FAILED ||
@@ -344,17 +345,17 @@ static bool group_may_source(const struct group *g, const struct repl_attach *a,
 		*why = "this site is the primary";
 		return g->open_epoch == 0;
 	}
-	*why = "the asking site is no member of the group";
+	*why = "the requesting site is not a member of the group";
 	if (vg_site_index(&g->view, a->site) < 0)
 		return false;
 	if (a->purpose == REPL_EARLIER && g->open_epoch == 0) {
 		*why = "this site does not follow the asking site in that epoch";
 		return snapshot_sync_is_partner(g, a->site) && g->view.epoch == a->epoch_number;
 	}
-	*why = "replication to the asking site was paused by an operator";
+	*why = "an operator has paused replication to the requesting site";
 	if ((g->paused >> a->site & 1u) != 0)
 		return false;
-	*why = "the group is just being made as a clone";
+	*why = "the clone is still being created";
 	if (request_makes_clone(g))
 		return false;
 	*why = "this site is not the primary in that epoch";
@@ -476,16 +477,16 @@ static void group_follower_progress(struct group *g)
 		g->forked = true; /* J7 */
 		log_error(
 			g->c->env->log, "volume",
-			"group %s: the primary's history ends below what was committed here: nothing is cut, "
-			"the group stops at this site; an operator must decide",
+			"group %s: the primary lacks writes that are committed at this site; "
+			"replication is stopped and the data is preserved; see 'twinshore explain'",
 			g->name);
 	}
 	if (fs.wants_full && g->base_missing.v == 0)
 		g->base_missing = clock_now(g->c->env->clock);
 	if (fs.state == REPL_FAILED)
 		log_warn(g->c->env->log, "volume",
-			 "group %s: following failed (%s): attaching again", g->name,
-			 err_text(fs.rc));
+			 "group %s: replication from the primary failed (%s); reconnecting",
+			 g->name, err_text(fs.rc));
 	if (fs.state == REPL_REFUSED &&
 	    (g->refused.v == 0 || clock_now(g->c->env->clock).v >= g->refused.v + REFUSED_TELL_NS))
 		g->refused = clock_now(g->c->env->clock); /* repl has told it */

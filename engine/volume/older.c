@@ -73,12 +73,12 @@ void older_look(struct group *g)
 	    vg_is_primary(v, c->o.site, c->incarnation) || g->boot_cfg >= v->site[x].joined)
 		return; /* OL1 */
 	c->older = true;
-	log_error(
-		c->env->log, "volume",
-		"group %s: this store is older than the one that site %s had in sync: it counts as a new disk now and is filled from the peer",
-		g->name, conductor_site_name(c, c->o.site));
+	log_error(c->env->log, "volume",
+		  "group %s: this store is older than the one that site %s last had in sync; "
+		  "treating it as a new disk and resyncing from the peer",
+		  g->name, conductor_site_name(c, c->o.site));
 	conductor_event(c, EVENT_STORE, g, "ok", "older", 0, 0,
-			"an earlier copy of the store was put back: it counts as a new disk");
+			"the store was restored from an earlier copy and is treated as a new disk");
 	completion_arm(&c->older_done, &c->op, W_OLDER);
 	store_floor_set(c->store, &mark, &floor, &c->older_done); /* OL2 */
 }

@@ -77,7 +77,8 @@ int request_volume_set(struct conductor_request *r)
 		return rc;
 	if (volume_options_set(&want) && !options_have_room(g, v))
 		return request_fail(r, -ERR_FULL,
-				    "%u volumes of group %s have limits, which is the most",
+				    "cannot set limits: %u volumes of group %s already have "
+				    "limits, which is the maximum",
 				    FRAME_OPTIONS_MAX, group);
 	return options_append(r, g, v, &want);
 }

@@ -43,7 +43,8 @@ int conductor_import_begin(struct conductor *c, const struct uuid *group, const 
 
 	if (c->importing)
 		return import_refuse(text, -ERR_BUSY, name,
-				     "another import is under way at this site: wait for its end");
+				     "another import is in progress at this site; wait for it to "
+				     "finish");
 	if (g == NULL && group_name_is_taken(c, name, group))
 		return import_refuse(
 			text, -ERR_EXISTS, name,
@@ -53,14 +54,16 @@ int conductor_import_begin(struct conductor *c, const struct uuid *group, const 
 		return import_refuse(
 			text, -ERR_IN_USE, name,
 			v->primary == c->o.site
-				? "this site is its primary: its content is not replaced by an archive"
-				: "this site follows its primary already: it has what the archive "
-				  "would bring, or gets it from there");
+				? "this site is its primary, and an archive cannot replace a "
+				  "live replica"
+				: "this site already replicates it, and an archive cannot "
+				  "replace a live replica");
 	if (g != NULL && (g->follower != NULL || g->close_busy || g->open_epoch != 0))
-		return import_refuse(text, -ERR_IN_USE, name, "it is still in use here");
+		return import_refuse(text, -ERR_IN_USE, name, "it is still in use at this site");
 	if (g != NULL && !authority_status(c->authority)->ready)
-		return import_refuse(text, -ERR_AGAIN, name,
-				     "it is here, and the quorum has not told yet whose it is");
+		return import_refuse(
+			text, -ERR_AGAIN, name,
+			"it exists at this site, and its quorum state is not known yet");
 	if (!conductor_attach(c))
 		return import_refuse(text, -ERR_CLOSED, name,
 				     "the daemon is stopping, or its store has failed");
@@ -104,16 +107,16 @@ int request_orphan_delete(struct conductor_request *r, struct group *g)
 	if (!r->force && forgotten)
 		return request_fail(
 			r, -ERR_IN_USE,
-			"the quorum does not know group %s: what is here is a copy, perhaps the "
-			"only one; --force deletes it",
+			"group %s is unknown to the quorum, so this may be its only copy; use "
+			"--force to delete it",
 			g->name);
 	if (!r->force)
 		return request_fail(r, -ERR_IN_USE,
-				    "this site is no part of group %s: what is here is a copy%s; "
-				    "--force deletes it",
-				    g->name, g->view_seen ? "" : ", perhaps the only one");
+				    "this site is not part of group %s but has a copy%s; use "
+				    "--force to delete it",
+				    g->name, g->view_seen ? "" : ", possibly the only one");
 	if (group_is_imported(g))
-		return request_fail(r, -ERR_BUSY, "group %s is just being imported", g->name);
+		return request_fail(r, -ERR_BUSY, "group %s is being imported", g->name);
 	if (forgotten && authority_own_drop(g->c->authority, &g->uuid) < 0)
 		return -ERR_AGAIN; /* wait: its file */
 	g->dropped = true;	   /* OR3 */
@@ -133,7 +136,7 @@ int request_orphan_snapshot_delete(struct conductor_request *r, struct group *g)
 	if (replica == NULL || !group_is_orphan(g))
 		return -ERR_NOT_FOUND;
 	if (group_is_imported(g))
-		return request_fail(r, -ERR_BUSY, "group %s is just being imported", g->name);
+		return request_fail(r, -ERR_BUSY, "group %s is being imported", g->name);
 	if (replica_snapshot_by_name(replica, r->snapshot.name, &info) < 0)
 		return request_fail(r, -ERR_NOT_FOUND, "group %s has no snapshot %s", g->name,
 				    r->snapshot.name);

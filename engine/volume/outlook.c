@@ -57,9 +57,8 @@ void outlook_fill(struct group *g, struct group_status *s)
 	o->no_takeover = s->state == GROUP_IN_SYNC && outlook_no_takeover(g, &away);
 	if (o->no_takeover && s->role == GROUP_ROLE_PRIMARY && s->reason[0] == '\0')
 		snprintf(s->reason, sizeof(s->reason),
-			 "no site would take over by itself: %s%s is away", away,
-			 authority_status(c->authority)->foreign ? ""
-								 : ", a member of the quorum,");
+			 "automatic failover is unavailable: %s%s is unreachable", away,
+			 authority_status(c->authority)->foreign ? "" : ", a quorum member,");
 	if (g->open_epoch != 0 && g->suspended_since.v != 0) {
 		o->suspended_ms = (now - g->suspended_since.v) / MS_NS + 1;
 		o->close_ms = left_ms(now, g->suspended_since.v + t->suspend_max_ms * MS_NS);

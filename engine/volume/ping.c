@@ -218,7 +218,7 @@ static void ping_doubt_clock(struct conductor *c)
 	conductor_event(c, EVENT_ROLE, NULL, "lease", "asked anew", 0,
 			(double)(apart > bound ? apart : late) / 1e9,
 			apart > bound
-				? "two clocks of this machine differ by %llu ms since the last look"
-				: "this process or its machine stood still for %llu ms",
+				? "this machine's clocks diverged by %llu ms since the last check"
+				: "this process or its machine was paused for %llu ms",
 			(unsigned long long)((apart > bound ? apart : late) / MS_NS));
 }

@@ -181,17 +181,16 @@ static void page_tell(struct conductor *c, struct group *g, const struct repair_
 			g->snapshot_sync.dirty = true; /* the store has marked it damaged */
 			snapshot_sync_rescan(g);
 		}
-		conductor_event(
-			c, EVENT_REPAIR, g, "bad", "bad", 0, 0,
-			"a page of the map of volume %u, as a snapshot has it, is lost here: what "
-			"it has from block %llu on cannot be read at this site",
-			n->volume, block);
+		conductor_event(c, EVENT_REPAIR, g, "bad", "bad", 0, 0,
+				"a map page of volume %u in a snapshot is unrecoverable; its range "
+				"starting at block %llu cannot be read at this site",
+				n->volume, block);
 		return;
 	}
 	conductor_event(
 		c, EVENT_REPAIR, g, "bad", "bad", 0, 0,
-		"a page of the map of volume %u is lost here, from block %llu on: this site is "
-		"rebuilt from its peer when it is a secondary (twinshore switchover)",
+		"a map page of volume %u is unrecoverable, starting at block %llu; this site "
+		"will be rebuilt once it is a secondary (twinshore switchover)",
 		n->volume, block);
 	if (g != NULL)
 		g->map_lost = true;
@@ -203,7 +202,7 @@ void repairs_rebuild(struct group *g)
 		return;
 	g->map_lost = false;
 	conductor_event(g->c, EVENT_PEER, g, "following", "resyncing", 0, 0,
-			"a map is damaged here: this site is rebuilt from %s",
+			"a map is corrupt; rebuilding this replica from %s",
 			conductor_site_name(g->c, g->view.primary));
 	group_rebuild(g, false);
 }
@@ -215,25 +214,25 @@ void repairs_tell(struct conductor *c)
 
 	while (store_repair_note(c->store, &n)) {
 		struct group *g = conductor_group(c, &n.group);
-		const char *where = uuid_equal(&n.snapshot, &none) ? "" : ", as a snapshot has it,";
+		const char *where = uuid_equal(&n.snapshot, &none) ? "" : " in a snapshot";
 		unsigned long long block = n.block;
 
 		if (n.result == REPAIR_PAGE)
 			page_tell(c, g, &n);
 		else if (n.result == REPAIR_DONE)
 			conductor_event(c, EVENT_REPAIR, g, "bad", "repaired", BLOCK_BYTES, 0,
-					"block %llu of volume %u%s was bad and was repaired", block,
-					n.volume, where);
+					"block %llu of volume %u%s was corrupt and was repaired",
+					block, n.volume, where);
 		else if (n.result == REPAIR_JOURNAL)
 			conductor_event(
 				c, EVENT_REPAIR, g, "bad", "given up", 0, 0,
-				"the journal that is kept here is damaged at LSN %llu: sites that "
-				"need it are compared with, and moments before it are gone",
+				"the retained journal is damaged at LSN %llu; earlier points in "
+				"time are lost, and lagging sites will resync by comparison",
 				block);
 		else
 			conductor_event(c, EVENT_REPAIR, g, "bad", "bad", BLOCK_BYTES, 0,
-					"block %llu of volume %u%s is bad here and no peer has it: "
-					"reads of it fail until it is written again",
+					"block %llu of volume %u%s is corrupt and no peer has a "
+					"good copy; reads will fail until it is overwritten",
 					block, n.volume, where);
 	}
 }

@@ -76,9 +76,8 @@ static void request_step(struct op *op)
 		return; /* wait: what it has begun is in its memory, also when its time is over */
 	if (rc == -ERR_AGAIN && clock_now(r->c->env->clock).v >= s->deadline.v) {
 		if (r->text[0] == '\0')
-			snprintf(
-				r->text, sizeof(r->text),
-				"no answer in time: the change may still happen; see 'twinshore status'");
+			snprintf(r->text, sizeof(r->text),
+				 "timed out waiting for the change to commit");
 		rc = s->phase == REQ_NEW && r->kind != REQUEST_STORE_GROW &&
 				     r->kind != REQUEST_SCRUB &&
 				     !authority_has_quorum(r->c->authority)
@@ -170,13 +169,13 @@ int request_needs(struct conductor_request *r, uint32_t version)
 		return 0;
 	if (m->fsm_version == 0)
 		return request_fail(r, -ERR_AGAIN, /* wait: it may be heard yet */
-				    "%s %s was not heard since this site started: it is not "
-				    "known whether its version can do this",
+				    "cannot check the version of %s %s: it has not been seen "
+				    "since this site started",
 				    who, m->name);
-	return request_fail(r, -ERR_VERSION,
-			    "%s %s runs an older version, which cannot do this: update it "
-			    "first",
-			    who, m->name);
+	return request_fail(
+		r, -ERR_VERSION,
+		"%s %s runs an older version that does not support this; upgrade it first", who,
+		m->name);
 }
 
 /* Fill CREATE; 0 or the refusal. */
@@ -232,8 +231,8 @@ static int request_group_create(struct conductor_request *r)
 	if (authority_status(c->authority)->told)
 		return request_fail(
 			r, -ERR_NOT_PRIMARY,
-			"this site is no member of the quorum: create the group at a site "
-			"that is one");
+			"cannot create a group at this site: it is not a quorum member; run this "
+			"command on a member");
 	rc = request_create_cmd(r, &cmd);
 	if (rc < 0)
 		return rc;
@@ -242,7 +241,7 @@ static int request_group_create(struct conductor_request *r)
 
 		if (!request_same_group(v, &cmd))
 			return request_fail(r, -ERR_EXISTS,
-					    "group %s exists already with other parameters",
+					    "group %s already exists with different parameters",
 					    r->group.name);
 		if (v->primary == c->o.site && (g == NULL || g->open_phase != OPEN_DONE))
 			return -ERR_AGAIN; /* wait: it is served */
@@ -251,7 +250,9 @@ static int request_group_create(struct conductor_request *r)
 	if (!authority_status(c->authority)->ready)
 		return -ERR_AGAIN;
 	if (c->group_count >= c->o.groups_max && s->phase == REQ_NEW)
-		return request_fail(r, -ERR_FULL, "this site has %u groups, which is the limit",
+		return request_fail(r, -ERR_FULL,
+				    "cannot create the group: this site has reached the "
+				    "limit of %u groups",
 				    c->group_count);
 	rc = request_older(r, &cmd);
 	if (rc < 0)
@@ -259,7 +260,7 @@ static int request_group_create(struct conductor_request *r)
 	if (now >= s->again.v) {
 		rc = authority_check(c->authority, &cmd);
 		if (rc == -ERR_INVALID || rc == -ERR_FULL)
-			return request_fail(r, rc, "the authority refuses group %s: %s",
+			return request_fail(r, rc, "the quorum rejected the change to group %s: %s",
 					    r->group.name, err_text(rc));
 		s->again.v = now + REQUEST_AGAIN_MS * MS_NS;
 		if (authority_propose(c->authority, &cmd, 1) == 0)
@@ -273,7 +274,8 @@ int request_group_refusal(struct conductor_request *r, const struct group *g, co
 	if (g == NULL || !g->view_seen || g->dropped)
 		return request_fail(r, -ERR_NOT_FOUND, "no group named %s", name);
 	if (g->open_epoch == 0 && g->view.primary != g->c->o.site)
-		return request_fail(r, -ERR_NOT_PRIMARY, "group %s is primary at %s: say it there",
+		return request_fail(r, -ERR_NOT_PRIMARY,
+				    "cannot change group %s on a secondary; its primary is %s",
 				    name, conductor_site_name(g->c, g->view.primary));
 	return g->open_phase == OPEN_DONE ? 0 : -ERR_AGAIN;
 }
@@ -286,8 +288,8 @@ static int request_group_is_empty(struct conductor_request *r, const struct grou
 	if (g->volume_count == 0 && snapshots == 0)
 		return 0;
 	return request_fail(r, -ERR_IN_USE,
-			    "group %s has %u volumes and %u snapshots: delete them first, or use "
-			    "--force",
+			    "cannot delete group %s: it has %u volumes and %u snapshots; delete "
+			    "them first or use --force",
 			    g->name, g->volume_count, snapshots);
 }
 
@@ -332,7 +334,7 @@ static int config_wanted(struct conductor_request *r, struct vg_config *want)
 		want->on_peer_loss =
 			r->group.on_peer_loss_stop ? VG_PEER_LOSS_STOP : VG_PEER_LOSS_CONTINUE;
 	if (r->set_min_isr && r->group.min_isr != 1 && r->group.min_isr != 2)
-		return request_fail(r, -ERR_INVALID, "min-isr is 1 or 2");
+		return request_fail(r, -ERR_INVALID, "--min-isr must be 1 or 2");
 	if (r->set_min_isr)
 		want->min_isr = (uint8_t)r->group.min_isr;
 	if (r->set_strict_reads)
@@ -415,8 +417,7 @@ static int request_group_change(struct conductor_request *r)
 			return rc;
 		if (cmd.kind == VG_CONFIG && cmd.config.solo != g->view.config.solo &&
 		    !authority_may_decide(c->authority, &g->uuid)) {
-			request_fail(r, -ERR_AGAIN,
-				     "no quorum: --solo of group %s cannot be changed now",
+			request_fail(r, -ERR_AGAIN, "cannot change --solo of group %s: no quorum",
 				     g->name);
 			return -ERR_AGAIN; /* wait: a primary that is alone would stop at once (R11) */
 		}
@@ -466,14 +467,15 @@ static int request_volume_record(struct conductor_request *r, struct group *g,
 	     w->bytes > VOLUME_BYTES_MAX))
 		return request_fail(
 			r, -ERR_INVALID,
-			"a volume has blocks of 512 or 4096 bytes and a size of 1 block to 1 EiB in whole blocks");
+			"invalid volume size: it must be a multiple of the block size (512 or "
+			"4096) and at most 1 EiB");
 	if (r->kind == REQUEST_VOLUME_CREATE) {
 		if (v != NULL)
 			return v->bytes == w->bytes && v->block_bytes == w->block_bytes
 				       ? 0
 				       : request_fail(
 						 r, -ERR_EXISTS,
-						 "volume %s/%s exists already with other parameters",
+						 "volume %s/%s already exists with different parameters",
 						 g->name, w->name);
 		rec->op = RECORD_VOLUME_CREATE;
 		rec->slot = volume_slot_next(list, n);
@@ -481,7 +483,8 @@ static int request_volume_record(struct conductor_request *r, struct group *g,
 		rec->block_bytes = w->block_bytes;
 		if (rec->slot >= VOLUMES_MAX)
 			return request_fail(r, -ERR_FULL,
-					    "group %s has had %u volumes, which is the limit",
+					    "cannot create the volume: group %s has reached its "
+					    "lifetime limit of %u volumes",
 					    g->name, VOLUMES_MAX);
 		g->c->env->random->fill(g->c->env->random, random, sizeof(random));
 		uuid_from_random(&rec->uuid, random);
@@ -501,7 +504,7 @@ static int request_volume_record(struct conductor_request *r, struct group *g,
 		return 0;
 	if (r->kind == REQUEST_VOLUME_RESIZE && w->bytes < v->bytes)
 		return request_fail(r, -ERR_INVALID,
-				    "volume %s/%s is larger than that: volumes only grow", g->name,
+				    "cannot shrink volume %s/%s: volumes only grow", g->name,
 				    w->name);
 	return 1;
 }
@@ -525,7 +528,9 @@ int request_committed(struct conductor_request *r, struct group *g, const char *
 	struct replica_status st;
 
 	if (replica == NULL || g->open_epoch != s->epoch)
-		return request_fail(r, -ERR_TIMEOUT, "the group's role changed meanwhile: see '%s'",
+		return request_fail(r, -ERR_TIMEOUT,
+				    "the group's role changed during the operation; check "
+				    "the result with '%s'",
 				    see);
 	replica_status(replica, &st);
 	return st.commit.v >= s->end.v ? 0 : -ERR_AGAIN;
@@ -557,7 +562,8 @@ static int request_volume(struct conductor_request *r)
 	if (rc != 1)
 		return rc;
 	if (rec.op == RECORD_VOLUME_DELETE && volume_has_clients(g, rec.slot) && !r->force)
-		return request_fail(r, -ERR_IN_USE, "volume %s/%s has clients attached", g->name,
+		return request_fail(r, -ERR_IN_USE,
+				    "cannot delete volume %s/%s: it has clients attached", g->name,
 				    rec.name);
 	rc = group_append_control(g, RECORD_VOLUME, body, record_volume_encode(&rec, body),
 				  &s->end);
@@ -573,25 +579,30 @@ static int request_volume(struct conductor_request *r)
 static int grow_fail(struct conductor_request *r, int rc, uint64_t now)
 {
 	if (rc == -ERR_INVALID && r->bytes < now)
-		return request_fail(r, rc, "the store has %llu bytes: a store only grows",
+		return request_fail(r, rc,
+				    "cannot shrink the store below its %llu bytes: a store "
+				    "only grows",
 				    (unsigned long long)now);
 	if (rc == -ERR_INVALID)
-		return request_fail(r, rc, "the size of a store is a multiple of 4 KiB");
+		return request_fail(r, rc, "the size of a store must be a multiple of 4 KiB");
 	if (rc == -ERR_BUSY)
-		return request_fail(r, rc, "the store is growing to another size just now");
+		return request_fail(r, rc, "the store is already growing to a different size");
 	if (rc == -ERR_RANGE)
 		return request_fail(
 			r, -ERR_INVALID,
 			r->bytes == 0
-				? "the file or device of the store is not larger than the store: say how large with --size, or enlarge the device first"
-				: "that is not one segment more than the store has");
+				? "cannot grow the store: it already fills its file or device; "
+				  "pass --size or extend the device first"
+				: "cannot grow the store by less than one segment");
 	if (rc == -ERR_FULL)
-		return request_fail(r, rc, "the file system of the store has no room for that");
+		return request_fail(r, rc,
+				    "cannot grow the store: its filesystem has too little "
+				    "free space");
 	if (rc == -ERR_UNSUPPORTED)
 		return request_fail(
 			r, -ERR_INVALID,
-			"the device of the store is smaller than that: enlarge it first");
-	return request_fail(r, rc, "the store did not grow: %s", err_text(rc));
+			"cannot grow the store beyond the size of its device; extend the device first");
+	return request_fail(r, rc, "cannot grow the store: %s", err_text(rc));
 }
 
 /* It goes on in the store, whoever waits for it. */
@@ -612,8 +623,7 @@ static int request_store_grow(struct conductor_request *r)
 	store_growth(r->c->store, &growth);
 	if (!growth.busy)
 		return growth.rc < 0 ? grow_fail(r, growth.rc, st.bytes) : 0;
-	snprintf(r->text, sizeof(r->text),
-		 "the store goes on growing: %llu of %llu MiB of the new part are written",
+	snprintf(r->text, sizeof(r->text), "the store is still growing: %llu of %llu MiB written",
 		 (unsigned long long)(growth.written >> 20),
 		 (unsigned long long)((growth.to - growth.from) >> 20));
 	return -ERR_AGAIN;

@@ -48,27 +48,27 @@ static int taking_possible(struct conductor_request *r, const struct group *g)
 
 	if (group_is_forgotten(g) &&
 	    is_alive(g)) /* FO3: only the member here has yet to hear of the group */
-		return request_fail(r, -ERR_BUSY,
-				    "%s serves group %s and is heard: it is not to be taken",
-				    conductor_site_name(c, g->view.primary), g->name);
+		return request_fail(
+			r, -ERR_BUSY,
+			"cannot force a failover: %s is reachable and is serving group %s",
+			conductor_site_name(c, g->view.primary), g->name);
 	if (group_is_forgotten(g))
 		return 0;
 	if (!taken && !replaced && !authority_status(c->authority)->told &&
 	    authority_has_quorum(c->authority))
 		return request_fail(
 			r, -ERR_INVALID,
-			"the quorum is there: leave --without-quorum out, it decides of group %s",
+			"quorum is available for group %s; retry without --without-quorum",
 			g->name);
 	for (uint32_t i = 0; i < g->view.site_count; i++) {
 		uint32_t id = g->view.site[i].id;
 		struct conductor_peer *p = conductor_peer(c, id);
 
 		if (p != NULL && p->up && (vg_is_sync(&g->view, id) || id == g->view.primary))
-			return request_fail(
-				r, -ERR_BUSY,
-				"%s is connected: it is not lost; stop it, or cut it off, before group %s is "
-				"taken without the quorum",
-				conductor_site_name(c, p->site), g->name);
+			return request_fail(r, -ERR_BUSY,
+					    "%s is still connected; stop or isolate it before you "
+					    "force-promote group %s without the quorum",
+					    conductor_site_name(c, p->site), g->name);
 	}
 	return 0;
 }
@@ -82,19 +82,19 @@ static int force_possible(struct conductor_request *r, struct group *g)
 	struct replica_status st;
 
 	if (replica == NULL)
-		return request_fail(r, -ERR_NOT_FOUND, "%s has no copy of group %s yet", r->site,
+		return request_fail(r, -ERR_NOT_FOUND, "%s has no replica of group %s yet", r->site,
 				    g->name);
 	replica_status(replica, &st);
 	if (vg_is_replaced(&g->view, c->o.site, &c->store_uuid) && st.epoch.number == 0)
 		return request_fail(r, -ERR_INVALID,
-				    "group %s counts on another disk at %s: what is here was never "
-				    "filled",
+				    "cannot promote group %s: the store at %s was replaced and "
+				    "has not been resynced",
 				    g->name, r->site);
 	if (vg_is_replaced(&g->view, c->o.site, &c->store_uuid) && !r->failover.without_quorum)
 		return request_fail(
 			r, -ERR_INVALID,
-			"group %s counts on another disk at %s: what is here is an earlier state, and is filled "
-			"from %s; if that is lost for good, say --without-quorum here",
+			"cannot promote group %s: the store at %s is stale and needs a resync "
+			"from %s; if that site is permanently lost, add --without-quorum",
 			g->name, r->site, primary);
 	if (st.has_hole && !damage_is_accepted(g))
 		return request_fail(
@@ -107,20 +107,20 @@ static int force_possible(struct conductor_request *r, struct group *g)
 	if ((g->view.flags & VG_FLAG_TAKEN) != 0 && !is_alive(g))
 		return request_fail(
 			r, -ERR_INVALID,
-			"group %s was taken without the quorum, and %s, which has it, is away: if it "
-			"is lost for good, say --without-quorum here",
+			"group %s was force-promoted at %s, which is unreachable; if that site "
+			"is permanently lost, add --without-quorum",
 			g->name, primary);
 	if (authority_status(c->authority)->told)
 		return request_fail(
 			r, -ERR_INVALID,
-			"%s is no member of the quorum: it is promoted when the quorum is "
-			"lost, with --without-quorum",
+			"%s is not a quorum member; it can be promoted with --without-quorum "
+			"when the quorum is lost",
 			r->site);
 	if (is_alive(g)) /* FO3 */
 		return request_fail(
 			r, -ERR_BUSY,
-			"%s serves group %s and is heard: wait until 'twinshore status' "
-			"says in-sync and switch over, or stop it first",
+			"%s is reachable and is serving group %s; switch over when 'twinshore "
+			"status' shows in-sync, or stop that site first",
 			primary, g->name);
 	return 0;
 }
@@ -252,9 +252,9 @@ static int force_refused(struct conductor_request *r, const struct group *g)
 			 " --accept-loss unknown");
 	return request_fail(
 		r, -ERR_REFUSED,
-		"group %s would lose %s, which %s may hold; if that is accepted%s, add:%s", g->name,
-		loss, l->newer_at[0] != '\0' ? l->newer_at : "nobody but the others",
-		l->fence_count != 0 ? " and these sites can write no more" : "", fence);
+		"group %s would lose %s, which %s may still have; if you accept this%s, add:%s",
+		g->name, loss, l->newer_at[0] != '\0' ? l->newer_at : "other sites",
+		l->fence_count != 0 ? " and have fenced the listed sites" : "", fence);
 }
 
 /* Who, when, why; told before it is asked for. */
@@ -268,7 +268,7 @@ static void force_event(struct conductor_request *r, const struct group *g)
 	conductor_event(g->c, EVENT_LOSS, g, conductor_site_name(g->c, g->view.primary), r->site,
 			l->bytes_known ? l->bytes : l->least, l->seconds,
 			"%s by %.60s, loss accepted: %s bytes%s%.80s",
-			r->failover.without_quorum ? "taken without the quorum" : "forced",
+			r->failover.without_quorum ? "force-promoted without the quorum" : "forced",
 			r->failover.who[0] != '\0' ? r->failover.who : "an operator", bytes,
 			r->failover.reason[0] != '\0' ? "; " : "", r->failover.reason);
 }
@@ -310,7 +310,7 @@ static int force_outcome(struct conductor_request *r, struct group *g)
 	if (g->view.epoch == s->epoch)
 		return force_propose(r, g);
 	if (!vg_is_primary(&g->view, g->c->o.site, g->c->incarnation))
-		return request_fail(r, -ERR_BUSY, "group %s went to %s meanwhile", g->name,
+		return request_fail(r, -ERR_BUSY, "group %s moved to %s in the meantime", g->name,
 				    conductor_site_name(g->c, g->view.primary));
 	return g->open_phase == OPEN_DONE && g->open_epoch == g->view.epoch ? 0 : -ERR_AGAIN;
 }
@@ -332,8 +332,8 @@ int request_force(struct conductor_request *r, struct group *g)
 	if (!r->failover.without_quorum && !authority_may_decide(g->c->authority, &g->uuid)) {
 		request_fail(
 			r, -ERR_AGAIN,
-			"no quorum: nobody may change the primary of group %s now; if the other "
-			"members are lost for good, say --without-quorum",
+			"cannot change the primary of group %s: no quorum; if the other members "
+			"are permanently lost, add --without-quorum",
 			g->name);
 		return -ERR_AGAIN; /* wait: perhaps it is choosing a leader */
 	}

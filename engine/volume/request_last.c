@@ -21,8 +21,8 @@ static int refuse_elsewhere(struct conductor_request *r, const struct group *g)
 
 	return request_fail(
 		r, -ERR_NOT_PRIMARY,
-		"snapshot %s@%s is at the primary, too: say it at %s, and it is deleted at "
-		"every site",
+		"cannot delete %s@%s on a secondary while the primary has it; run this command "
+		"on %s to delete it at every site",
 		g->name, r->snapshot.name, primary);
 }
 
@@ -35,8 +35,8 @@ static int ask_primary(struct conductor_request *r, struct group *g, const struc
 	if (p == NULL || !p->up)
 		return request_fail(
 			r, -ERR_BUSY,
-			"%s, the primary of group %s, cannot be asked now whether it has "
-			"snapshot %s, too: this may be the last copy, or not",
+			"cannot reach %s, the primary of group %s, to check whether this is the "
+			"last copy of snapshot %s",
 			conductor_site_name(g->c, g->view.primary), g->name, r->snapshot.name);
 	rc = earlier_look(g, snapshot);
 	if (rc == -ERR_EXISTS)
@@ -44,8 +44,8 @@ static int ask_primary(struct conductor_request *r, struct group *g, const struc
 	if (rc == -ERR_UNSUPPORTED)
 		return request_fail(
 			r, rc,
-			"%s runs an older version, which cannot tell whether it has snapshot "
-			"%s@%s, too: update it first",
+			"%s runs an older version that cannot report whether it has snapshot "
+			"%s@%s; upgrade it first",
 			conductor_site_name(g->c, g->view.primary), g->name, r->snapshot.name);
 	return rc;
 }
@@ -59,8 +59,8 @@ int request_snapshot_forget(struct conductor_request *r, const struct group *g,
 	if (info->readers != 0 || info->clones != 0) /* RL2 */
 		return request_fail(r, -ERR_IN_USE, "snapshot %s@%s %s", g->name, info->name,
 				    info->clones != 0
-					    ? "is the base of a clone here: delete that first"
-					    : "is being read here");
+					    ? "has a clone at this site; delete the clone first"
+					    : "is being read at this site");
 	completion_arm(&s->opened, &r->op, 1);
 	rc = replica_snapshot_forget(replica, &info->uuid, &s->opened);
 	if (rc == 0) {

@@ -44,21 +44,23 @@ static int refuse(struct conductor_request *r, const struct group *g, const stru
 	if (st.want.ns == 0 && st.want.bytes == 0)
 		return request_fail(
 			r, -ERR_TRIMMED,
-			"group %s keeps no history to go back in: 'twinshore group set %s "
-			"--history 1h' keeps it from then on",
+			"group %s keeps no history for point-in-time recovery; enable it with "
+			"'twinshore group set %s --history 1h'",
 			g->name, g->name);
 	if (!st.reachable)
-		return request_fail(r, -ERR_TRIMMED,
-				    "the history of group %s has only begun: try again in a moment",
-				    g->name);
+		return request_fail(
+			r, -ERR_TRIMMED,
+			"the history of group %s has only just started; try again shortly",
+			g->name);
 	wall_format_up(st.earliest_time, time);
 	return request_fail(
 		r, -ERR_TRIMMED,
-		"group %s cannot go back so far: the earliest moment is %s, LSN %" PRIu64
-		"; 'twinshore group set %s --history' says how much is kept from now "
-		"on%s",
+		"the history of group %s does not go back that far: the earliest point in time "
+		"is %s, LSN %" PRIu64
+		"; 'twinshore group set %s --history' sets how much is kept%s",
 		g->name, time, st.earliest.v, g->name,
-		st.is_short ? ", but there is no room for all that is wanted now" : "");
+		st.is_short ? ", but the journal is already too small for the current setting"
+			    : "");
 }
 
 static int found(struct conductor_request *r, const struct group *g, const struct replica *replica)
@@ -69,12 +71,13 @@ static int found(struct conductor_request *r, const struct group *g, const struc
 
 	replica_status(replica, &st);
 	if (rc == -ERR_RANGE)
-		return request_fail(r, rc,
-				    "group %s has not come to LSN %" PRIu64
-				    " yet: its newest is %" PRIu64,
-				    g->name, r->snapshot.at_lsn.v, st.tail.v);
+		return request_fail(
+			r, rc, "group %s has not reached LSN %" PRIu64 "; its newest is %" PRIu64,
+			g->name, r->snapshot.at_lsn.v, st.tail.v);
 	if (rc < 0 && rc != -ERR_TRIMMED)
-		return request_fail(r, rc, "looking for that moment in the journal of group %s: %s",
+		return request_fail(r, rc,
+				    "cannot find that point in time in the journal of group "
+				    "%s: %s",
 				    g->name, err_text(rc));
 	if (rc < 0 ||
 	    (s->moment.lsn.v < st.tail.v && replica_moment_check(replica, s->moment.lsn) < 0))
@@ -95,7 +98,7 @@ int request_past(struct conductor_request *r, const struct group *g, struct repl
 	if (r->snapshot.at == SNAPSHOT_AT_TIME &&
 	    r->snapshot.at_time.v > clock_wall(r->c->env->clock).v) {
 		wall_format_up(r->snapshot.at_time, time);
-		return request_fail(r, -ERR_INVALID, "%s is not past yet", time);
+		return request_fail(r, -ERR_INVALID, "%s is in the future", time);
 	}
 	if (!s->finding) {
 		find(r, replica);
@@ -111,17 +114,15 @@ int request_past_made(struct conductor_request *r, const struct group *g,
 		      const struct snapshot_info *info)
 {
 	if (info->missing)
-		return request_fail(
-			r, -ERR_TRIMMED,
-			"snapshot %s@%s cannot be made here: what it needs of the history is "
-			"gone; delete it",
-			g->name, info->name);
+		return request_fail(r, -ERR_TRIMMED,
+				    "cannot complete snapshot %s@%s: the history that it needs was "
+				    "discarded; delete the snapshot",
+				    g->name, info->name);
 	if (!info->past)
 		return 0;
 	(void)request_fail(
 		r, -ERR_AGAIN,
-		"snapshot %s@%s is still being made: 'twinshore snapshot list %s' shows when it is "
-		"done",
+		"snapshot %s@%s is still being created; check 'twinshore snapshot list %s'",
 		g->name, info->name, g->name);
 	return -ERR_AGAIN; /* QP3 */
 }

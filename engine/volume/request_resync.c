@@ -21,31 +21,34 @@ static int resync_refusal(struct conductor_request *r, const struct group *g)
 	const char *primary = conductor_site_name(g->c, v->primary);
 
 	if (vg_site_index(v, here) < 0)
-		return request_fail(r, -ERR_NOT_FOUND, "group %s has no copy here", g->name);
+		return request_fail(r, -ERR_NOT_FOUND, "group %s has no replica at this site",
+				    g->name);
 	if (r->site[0] != '\0' && from == 0)
 		return request_fail(r, -ERR_NOT_FOUND,
 				    "no site named %s in this site's configuration", r->site);
 	if (v->primary == here || g->open_epoch != 0)
 		return request_fail(
 			r, -ERR_INVALID,
-			"this site is the primary of group %s: only secondaries are rebuilt; "
-			"say it at the site that shall be",
+			"cannot resync group %s on its primary; run this command on the "
+			"secondary to rebuild",
 			g->name);
 	if (from != 0 && from != v->primary)
-		return request_fail(r, -ERR_INVALID,
-				    "group %s is rebuilt from its primary, which is %s, not %s",
-				    g->name, primary, r->site);
+		return request_fail(
+			r, -ERR_INVALID,
+			"group %s can only be resynced from its primary %s, not from %s", g->name,
+			primary, r->site);
 	if (vg_in_isr(v, here) && !vg_in_isr(v, v->primary))
 		return request_fail(
 			r, -ERR_IN_USE,
-			"this is the only in-sync site of group %s: it may have what %s lacks",
+			"cannot resync the only in-sync site of group %s: it may have writes "
+			"that %s lacks",
 			g->name, primary);
 	if (vg_in_isr(v, here) &&
 	    (v->config.on_peer_loss == VG_PEER_LOSS_STOP || v->config.min_isr > 1))
 		return request_fail(
 			r, -ERR_IN_USE,
-			"writes of group %s wait for this site: first let them go on without "
-			"it (group set --on-peer-loss continue --min-isr 1)",
+			"cannot resync: writes to group %s require this site; first run 'group "
+			"set --on-peer-loss continue --min-isr 1' on the primary",
 			g->name);
 	return 0;
 }
@@ -78,7 +81,7 @@ int request_resync(struct conductor_request *r)
 		return rc;
 	if (s->phase == REQ_NEW) {
 		conductor_event(r->c, EVENT_PEER, g, g->forked ? "failed" : "following",
-				"resyncing", 0, 0, "an operator has this site rebuilt from %s",
+				"resyncing", 0, 0, "an operator requested a resync from %s",
 				conductor_site_name(r->c, g->view.primary));
 		group_rebuild(g, true);
 		s->phase = REQ_ASKED;
@@ -87,12 +90,12 @@ int request_resync(struct conductor_request *r)
 	if (g->branch_rc != 0)
 		return request_fail(
 			r, g->branch_rc,
-			"what only this site has cannot be kept as a branch: %s; nothing "
-			"is replaced",
+			"cannot save this site's unreplicated writes as a branch: %s; the "
+			"replica is unchanged",
 			err_text(g->branch_rc));
 	if (!g->rebuild || (g->follower != NULL && g->follower_state == REPL_STAGING))
 		return 0;
-	request_fail(r, -ERR_AGAIN, "it begins when %s can be reached",
+	request_fail(r, -ERR_AGAIN, "the resync will start when %s is reachable",
 		     conductor_site_name(r->c, g->view.primary));
 	return -ERR_AGAIN;
 }

@@ -39,25 +39,28 @@ static int switch_check(struct conductor_request *r, struct group *g, uint32_t t
 	struct conductor_peer *p = conductor_peer(c, to);
 
 	if (vg_site_index(&g->view, to) < 0)
-		return request_fail(r, -ERR_NOT_FOUND, "group %s has no copy at %s", g->name,
+		return request_fail(r, -ERR_NOT_FOUND, "group %s has no replica at %s", g->name,
 				    conductor_site_name(c, to));
 	if (g->view.primary == to)
 		return to != c->o.site || g->open_phase == OPEN_DONE ? 0 : -ERR_AGAIN;
 	if (g->view.primary != c->o.site)
-		return request_fail(r, -ERR_NOT_PRIMARY, "group %s is primary at %s: say it there",
+		return request_fail(r, -ERR_NOT_PRIMARY,
+				    "cannot change group %s on a secondary; its primary is %s",
 				    g->name, conductor_site_name(c, g->view.primary));
 	if (g->open_phase != OPEN_DONE)
 		return -ERR_AGAIN;
 	if (!vg_in_isr(&g->view, to))
 		return request_fail(
 			r, -ERR_BUSY,
-			"%s is not in the in-sync set of group %s: wait until 'twinshore status' says in-sync",
+			"%s is not in the in-sync set of group %s; wait until 'twinshore status' "
+			"shows in-sync",
 			conductor_site_name(c, to), g->name);
 	if (p == NULL || !p->up)
 		return request_fail(r, -ERR_UNREACHABLE, "%s is not connected",
 				    conductor_site_name(c, to));
 	if (wished(g) && g->switch_to != to)
-		return request_fail(r, -ERR_BUSY, "group %s is being switched to %s already",
+		return request_fail(r, -ERR_BUSY,
+				    "a switchover of group %s to %s is already in progress",
 				    g->name, conductor_site_name(c, g->switch_to));
 	return 1;
 }
@@ -66,7 +69,7 @@ static void switch_ask(struct group *g, uint32_t to)
 {
 	if (!wished(g))
 		conductor_event(g->c, EVENT_ROLE, g, "primary", "draining", 0, 0,
-				"an operator asked for a switchover to %s",
+				"an operator requested a switchover to %s",
 				conductor_site_name(g->c, to));
 	g->switch_to = to;
 	g->switch_until.v = now_of(g->c) + SWITCH_MS * MS_NS;
@@ -86,12 +89,13 @@ static int switch_outcome(struct conductor_request *r, struct group *g, uint32_t
 		return g->follower_state == REPL_STREAMING || now_of(c) >= served ? 0 : -ERR_AGAIN;
 	}
 	if (g->view.epoch > epoch)
-		return request_fail(r, -ERR_BUSY, "group %s went to %s meanwhile", g->name,
+		return request_fail(r, -ERR_BUSY, "group %s moved to %s in the meantime", g->name,
 				    conductor_site_name(c, g->view.primary));
 	if (wished(g) || (g->rules.proposed && g->rules.proposed_kind == VG_SWITCH))
 		return -ERR_AGAIN;
 	return request_fail(r, -ERR_BUSY,
-			    "group %s could not be drained to %s within %u ms: %s goes on serving",
+			    "cannot drain the writes of group %s to %s within %u ms; %s remains "
+			    "the primary",
 			    g->name, conductor_site_name(c, to), SWITCH_MS,
 			    conductor_site_name(c, c->o.site));
 }
@@ -119,7 +123,8 @@ static int switch_all(struct conductor_request *r, uint32_t to)
 			continue;
 		}
 		if (rc == 1)
-			rc = request_fail(r, -ERR_BUSY, "group %s could not be drained", g->name);
+			rc = request_fail(r, -ERR_BUSY, "cannot drain the writes of group %s",
+					  g->name);
 		if (first == 0) {
 			first = rc;
 			memcpy(why, r->text, sizeof(why));
@@ -131,7 +136,7 @@ static int switch_all(struct conductor_request *r, uint32_t to)
 		return -ERR_AGAIN;
 	if (refused == 0)
 		return 0;
-	return request_fail(r, first, "%u groups stay at %s; the first: %.300s", refused,
+	return request_fail(r, first, "%u groups remain at %s; first error: %.300s", refused,
 			    conductor_site_name(c, c->o.site), why);
 }
 
@@ -147,11 +152,13 @@ int request_switchover(struct conductor_request *r)
 		return request_fail(r, -ERR_NOT_FOUND,
 				    "no site named %s in this site's configuration", r->site);
 	if (r->all)
-		return to == c->o.site ? request_fail(r, -ERR_INVALID,
-						      "the groups that are primary here are at %s "
-						      "already: say it at the other site",
-						      r->site)
-				       : switch_all(r, to);
+		return to == c->o.site
+			       ? request_fail(
+					 r, -ERR_INVALID,
+					 "cannot switch over to %s from the same site; run this "
+					 "command on the current primary",
+					 r->site)
+			       : switch_all(r, to);
 	g = conductor_group_named(c, r->group.name, (uint32_t)strlen(r->group.name));
 	if (g == NULL || !g->view_seen || g->dropped)
 		return request_fail(r, -ERR_NOT_FOUND, "no group named %s", r->group.name);
@@ -180,12 +187,13 @@ static int failover_forgetful(struct conductor_request *r, struct group *g)
 		snprintf(r->loss.newer_at, sizeof(r->loss.newer_at), "%s", other);
 		return request_fail(
 			r, -ERR_REFUSED,
-			"group %s acknowledges from memory, and this site has restarted: it has all that was flushed, and "
-			"may lack later writes that %s holds; bring that back, or add: --accept-loss unknown",
+			"group %s uses --ack received and this site has restarted, so it may "
+			"lack unflushed writes that %s has; restore that site, or add: "
+			"--accept-loss unknown",
 			g->name, other);
 	}
 	conductor_event(g->c, EVENT_LOSS, g, other, r->site, 0, 0,
-			"taken over by %.60s, loss of what was not flushed accepted%s%.60s",
+			"forced by %.60s, accepting the loss of unflushed writes%s%.60s",
 			r->failover.who[0] != '\0' ? r->failover.who : "an operator",
 			r->failover.reason[0] != '\0' ? "; " : "", r->failover.reason);
 	g->loss_accepted_until = request_state(r)->deadline;
@@ -198,8 +206,8 @@ static int failover_in_sync(struct conductor_request *r, struct group *g)
 	struct request_state *s = request_state(r);
 
 	if (s->phase == REQ_NEW && !authority_may_decide(g->c->authority, &g->uuid)) {
-		request_fail(r, -ERR_AGAIN,
-			     "no quorum: nobody may change the primary of group %s now", g->name);
+		request_fail(r, -ERR_AGAIN, "cannot change the primary of group %s: no quorum",
+			     g->name);
 		return -ERR_AGAIN; /* wait: perhaps it is choosing a leader */
 	}
 	if (s->phase == REQ_NEW)
@@ -229,16 +237,16 @@ int request_failover(struct conductor_request *r)
 		return request_fail(r, -ERR_NOT_FOUND, "no group named %s", r->group.name);
 	if (to != c->o.site)
 		return request_fail(r, -ERR_INVALID,
-				    "a failover is said at the site that takes over: at %s",
-				    r->site);
+				    "cannot promote another site; run this command on %s", r->site);
 	if (vg_site_index(&g->view, to) < 0)
-		return request_fail(r, -ERR_NOT_FOUND, "group %s has no copy at %s", g->name,
+		return request_fail(r, -ERR_NOT_FOUND, "group %s has no replica at %s", g->name,
 				    r->site);
 	if (group_is_forgotten(g) && !r->failover.without_quorum)
 		return request_fail(
 			r, -ERR_INVALID,
-			"the quorum was formed anew and does not know group %s: its last primary, %s, gives it back by itself "
-			"when every sync site is there; if one is lost for good, say --without-quorum here",
+			"the quorum was recreated without group %s; its last primary, %s, will "
+			"register it automatically when every synchronous site is reachable; if "
+			"one is permanently lost, add --without-quorum",
 			g->name, conductor_site_name(c, g->view.primary));
 	if (damage_in_journal(g)) {
 		int refusal = damage_check_failover(r, g);

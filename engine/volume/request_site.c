@@ -29,8 +29,8 @@ static int site_may_sync(struct conductor_request *r, uint32_t id)
 	for (uint32_t i = 0; i < r->c->o.site_count; i++)
 		if (r->c->sites[i].id == id && r->c->sites[i].is_distant)
 			return request_fail(r, -ERR_INVALID,
-					    "%s is listed as async in the configuration: it is no "
-					    "member of the quorum and can only follow",
+					    "%s is an async site outside the quorum and can only "
+					    "hold asynchronous replicas",
 					    r->c->sites[i].name);
 	return 0;
 }
@@ -66,7 +66,9 @@ int request_create_sites(struct conductor_request *r, struct vg_cmd *cmd)
 	if (second == first) /* --sync east --primary east, said at west */
 		second = second == c->o.site ? 0 : c->o.site;
 	if (second == 0 && first != c->o.site)
-		return request_fail(r, -ERR_INVALID, "a group at %s alone is created there",
+		return request_fail(r, -ERR_INVALID,
+				    "to create a group that exists only at %s, run this "
+				    "command on that site",
 				    g->primary_site);
 	rc = site_may_sync(r, first);
 	if (rc == 0)
@@ -74,7 +76,7 @@ int request_create_sites(struct conductor_request *r, struct vg_cmd *cmd)
 	if (rc < 0)
 		return rc;
 	if (distant != 0 && (distant == first || distant == second))
-		return request_fail(r, -ERR_INVALID, "%s is %s of group %s already", g->async_site,
+		return request_fail(r, -ERR_INVALID, "%s is already %s of group %s", g->async_site,
 				    distant == first ? "the primary" : "a sync site", g->name);
 	cmd->site = first;
 	cmd->incarnation = first == c->o.site ? c->incarnation : 0;
@@ -109,7 +111,8 @@ static int site_remove(struct conductor_request *r, const struct group *g, struc
 		return 0; /* done already */
 	if (id == g->view.primary)
 		return request_fail(r, -ERR_IN_USE,
-				    "%s is the primary of group %s: switch over first",
+				    "cannot remove %s: it is the primary of group %s; switch "
+				    "over first",
 				    r->remove_site, g->name);
 	cmd->site_count--;
 	memmove(&cmd->sites[i], &cmd->sites[i + 1],
@@ -135,17 +138,17 @@ static int site_add(struct conductor_request *r, struct group *g, struct vg_cmd 
 		return rc;
 	if (i >= 0 && id == g->view.primary)
 		return request_fail(r, -ERR_IN_USE,
-				    "%s is the primary of group %s: it cannot become async", name,
+				    "cannot make %s async: it is the primary of group %s", name,
 				    g->name);
 	for (uint32_t k = 0; mode == VG_SITE_SYNC && k < cmd->site_count; k++)
 		if (cmd->sites[k].id != g->view.primary && cmd->sites[k].mode == VG_SITE_SYNC)
 			return request_fail(
 				r, -ERR_IN_USE,
-				"group %s has a sync site already: add --remove %s or --async %s",
+				"group %s already has a sync site; add --remove %s or --async %s",
 				g->name, conductor_site_name(r->c, cmd->sites[k].id),
 				conductor_site_name(r->c, cmd->sites[k].id)); /* T1 */
 	if (i < 0 && cmd->site_count == SITES_MAX)
-		return request_fail(r, -ERR_FULL, "group %s has %u sites, which is the limit",
+		return request_fail(r, -ERR_FULL, "group %s has reached the limit of %u sites",
 				    g->name, SITES_MAX);
 	if (i < 0)
 		site_fill(r->c, &cmd->sites[cmd->site_count++], id, mode);
@@ -166,8 +169,8 @@ static int site_let_go(struct conductor_request *r, struct group *g, const struc
 		if (g->view.config.min_isr >= 2 || g->view.config.on_peer_loss == VG_PEER_LOSS_STOP)
 			return request_fail(
 				r, -ERR_IN_USE,
-				"group %s is served with both sites only, and %s is one of them: first say "
-				"'--min-isr 1 --on-peer-loss continue'",
+				"group %s requires both of its sync sites, including %s; first "
+				"set '--min-isr 1 --on-peer-loss continue'",
 				g->name, conductor_site_name(r->c, id));
 		g->let_go = id;
 		g->let_go_until = request_state(r)->deadline;
@@ -225,7 +228,8 @@ int request_pause(struct conductor_request *r)
 	if (vg_is_sync(&g->view, id))
 		return request_fail(
 			r, -ERR_UNSUPPORTED,
-			"%s is a sync site of group %s: only an async site can be paused in this version",
+			"cannot pause %s: it is a sync site of group %s, and only async sites "
+			"can be paused",
 			r->site, g->name);
 	if (pause == ((g->paused >> id & 1u) != 0))
 		return 0;

@@ -103,11 +103,11 @@ static int snapshot_written(struct conductor_request *r, struct group *g)
 	rc = replica_snapshot_by_uuid(replica_find(r->c->store, &g->uuid), &s->uuid, &info);
 	if (r->kind == REQUEST_SNAPSHOT_DELETE) {
 		conductor_event(r->c, EVENT_SNAPSHOT, g, r->snapshot.name, "deleted", 0, 0,
-				"snapshot %s@%s is deleted", g->name, r->snapshot.name);
+				"deleted snapshot %s@%s", g->name, r->snapshot.name);
 		return 0;
 	}
 	if (rc < 0)
-		return request_fail(r, -ERR_EXISTS, "snapshot %s@%s was not made: see '%s'",
+		return request_fail(r, -ERR_EXISTS, "cannot create snapshot %s@%s; check '%s'",
 				    g->name, r->snapshot.name, SEE);
 	rc = request_past_made(r, g, &info);
 	if (rc < 0)
@@ -115,7 +115,7 @@ static int snapshot_written(struct conductor_request *r, struct group *g)
 	r->snapshot.uuid = info.uuid;
 	r->snapshot.lsn = info.lsn;
 	conductor_event(r->c, EVENT_SNAPSHOT, g, "", info.name, 0, 0,
-			"snapshot %s@%s is made, at LSN %llu", g->name, info.name,
+			"created snapshot %s@%s at LSN %llu", g->name, info.name,
 			(unsigned long long)info.lsn.v);
 	return 0;
 }
@@ -167,7 +167,7 @@ static int snapshot_create(struct conductor_request *r, struct group *g, struct 
 		request_snapshot_name(g, &spec, name);
 	if (branch_name_is_reserved(name))
 		return request_fail(r, -ERR_INVALID,
-				    "names that begin with 'branch-' are those of branches");
+				    "snapshot names that start with 'branch-' are reserved");
 	rc = snapshot_admit(r, replica, name);
 	if (rc < 0)
 		return rc;
@@ -187,16 +187,17 @@ static int snapshot_admit(struct conductor_request *r, const struct replica *rep
 
 	r->text[0] = '\0';
 	if (rc == -ERR_EXISTS)
-		return request_fail(r, rc, "snapshot %s@%s exists already", r->snapshot.group,
+		return request_fail(r, rc, "snapshot %s@%s already exists", r->snapshot.group,
 				    name);
 	if (rc == -ERR_FULL)
 		return request_fail(r, rc,
-				    "group %s has %u snapshots, of at most %u, and the store's are "
-				    "bounded together: delete some",
+				    "the snapshot limit of the group or store has been reached: "
+				    "group %s has %u of at most %u; delete some first",
 				    r->snapshot.group, replica_snapshots(replica, NULL, 0),
 				    SNAPSHOTS_MAX);
 	if (rc == -ERR_AGAIN)
-		return request_fail(r, rc, "the last snapshots of group %s still wait to be folded",
+		return request_fail(r, rc,
+				    "the latest snapshots of group %s are still being destaged",
 				    r->snapshot.group);
 	return rc;
 }
@@ -233,12 +234,14 @@ static int snapshot_delete(struct conductor_request *r, struct group *g, struct 
 	if (info.clones != 0) {
 		clones_text(r->c, &info.uuid, clones, sizeof(clones));
 		return request_fail(r, -ERR_IN_USE,
-				    "snapshot %s@%s is the base of %s: delete %s first", g->name,
-				    info.name, clones[0] != '\0' ? clones : "a clone",
+				    "cannot delete %s@%s: it is the base of %s; delete %s first",
+				    g->name, info.name, clones[0] != '\0' ? clones : "a clone",
 				    info.clones == 1 ? "it" : "them");
 	}
 	if (info.readers != 0)
-		return request_fail(r, -ERR_IN_USE, "snapshot %s@%s is being read by %u here",
+		return request_fail(r, -ERR_IN_USE,
+				    "cannot delete %s@%s: it is being read by %u client(s) "
+				    "at this site",
 				    g->name, info.name, info.readers);
 	rc = ships_may_delete(r, g, &info);
 	if (rc < 0)
@@ -345,7 +348,7 @@ static int rollback_done(struct conductor_request *r, struct group *g)
 	struct snapshot_info kept;
 
 	conductor_event(r->c, EVENT_SNAPSHOT, g, r->snapshot.name, "current", 0, 0,
-			"group %s is what it was at snapshot %s", g->name, r->snapshot.name);
+			"rolled back group %s to snapshot %s", g->name, r->snapshot.name);
 	if (replica_snapshot_by_uuid(replica_find(r->c->store, &g->uuid), &s->uuid, &kept) < 0)
 		return 0; /* deleted meanwhile */
 	r->snapshot.uuid = kept.uuid;
@@ -386,8 +389,9 @@ int request_rollback(struct conductor_request *r)
 		return -ERR_AGAIN; /* another one */
 	if (target.past || target.missing)
 		return request_fail(r, target.past ? -ERR_BUSY : -ERR_NOT_FOUND,
-				    target.past ? "snapshot %s@%s is still being made"
-						: "the content of snapshot %s@%s is not here",
+				    target.past
+					    ? "snapshot %s@%s is still being created"
+					    : "the data of snapshot %s@%s is missing at this site",
 				    g->name, target.name);
 	request_snapshot_name(g, &spec, rec.kept_name);
 	rc = snapshot_admit(r, replica, rec.kept_name);
@@ -428,8 +432,8 @@ static int rollback_clients(struct conductor_request *r, struct group *g)
 	}
 	if (clients != 0 && !r->force)
 		return request_fail(r, -ERR_IN_USE,
-				    "group %s has clients: %s; detach them, or use --force, which "
-				    "closes their connections",
+				    "cannot roll back: group %s has clients (%s); detach them, "
+				    "or use --force to disconnect them",
 				    g->name, who);
 	g->rollback = r;
 	if (clients == 0 && g->ios == 0)
@@ -484,7 +488,7 @@ static int clone_exists(struct conductor_request *r, const struct group *source)
 		return 1;
 	if (!uuid_equal(&v->vg, &s->uuid) &&
 	    (replica == NULL || replica_volumes(replica, &any, 1) != 0))
-		return request_fail(r, -ERR_EXISTS, "group %s exists already", r->group.name);
+		return request_fail(r, -ERR_EXISTS, "group %s already exists", r->group.name);
 	s->uuid = v->vg; /* left empty by a clone that was interrupted, or ours */
 	s->phase = REQ_ASKED;
 	return 0;
@@ -502,7 +506,7 @@ static int clone_open(struct conductor_request *r, struct group *g)
 		memset(&s->snapshot, 0, sizeof(s->snapshot)); /* not yet */
 	if (!uuid_is_nil(&s->snapshot)) {
 		rc = s->opened.rc;
-		return request_fail(r, rc < 0 ? rc : -ERR_FAILED, "opening snapshot %s@%s: %s",
+		return request_fail(r, rc < 0 ? rc : -ERR_FAILED, "cannot open snapshot %s@%s: %s",
 				    g->name, r->snapshot.name, err_text(rc));
 	}
 	if (g->volumes_at.v != UINT64_MAX)
@@ -534,7 +538,9 @@ static int clone_group(struct conductor_request *r, struct group *g)
 	if (rc != 0 || s->phase == REQ_ASKED)
 		return rc;
 	if (c->group_count >= c->o.groups_max)
-		return request_fail(r, -ERR_FULL, "this site has %u groups, which is the limit",
+		return request_fail(r, -ERR_FULL,
+				    "cannot create the group: this site has reached the "
+				    "limit of %u groups",
 				    c->group_count);
 	if (uuid_is_nil(&s->uuid))
 		uuid_draw(c, &s->uuid);
@@ -546,8 +552,8 @@ static int clone_group(struct conductor_request *r, struct group *g)
 	memcpy(cmd.sites, g->view.site, sizeof(cmd.sites));
 	rc = authority_check(c->authority, &cmd);
 	if (rc == -ERR_INVALID || rc == -ERR_FULL)
-		return request_fail(r, rc, "the authority refuses group %s: %s", r->group.name,
-				    err_text(rc));
+		return request_fail(r, rc, "the quorum rejected the change to group %s: %s",
+				    r->group.name, err_text(rc));
 	s->again.v = now + REQUEST_AGAIN_MS * MS_NS;
 	(void)!authority_propose(c->authority, &cmd, 1); /* R8 */
 	return -ERR_AGAIN;
@@ -581,10 +587,10 @@ static int clone_write(struct conductor_request *r, struct group *source)
 		return -ERR_AGAIN; /* wait: it is served; Q1 */
 	replica = replica_find(r->c->store, &made->uuid);
 	if (replica_volumes(replica, &any, 1) != 0)
-		return request_fail(r, -ERR_EXISTS, "group %s exists already", r->group.name);
+		return request_fail(r, -ERR_EXISTS, "group %s already exists", r->group.name);
 	rc = replica_clone_check(r->c->store, &rec.source, &rec.snapshot);
 	if (rc < 0)
-		return request_fail(r, rc, "snapshot %s@%s is gone", r->snapshot.group,
+		return request_fail(r, rc, "snapshot %s@%s no longer exists", r->snapshot.group,
 				    r->snapshot.name);
 	return request_write(r, made, RECORD_CLONE, body, record_clone_encode(&rec, body));
 }

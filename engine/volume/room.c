@@ -159,7 +159,7 @@ static void growth_poll(struct conductor *c)
 	store_growth(c->store, &g);
 	if (g.ended != c->room.growths)
 		conductor_event(c, EVENT_STORE, NULL, "growing", g.rc == 0 ? "grown" : "as before",
-				g.to, 0, "%s", g.rc == 0 ? "the store is larger" : err_text(g.rc));
+				g.to, 0, "%s", g.rc == 0 ? "the store has grown" : err_text(g.rc));
 	c->room.growths = g.ended;
 }
 
@@ -167,11 +167,12 @@ static void growth_poll(struct conductor *c)
 static void room_tell(struct conductor *c)
 {
 	static const char *const says[ROOM_WORDS] = {
-		[STORE_ROOM_OK] = "there is room again",
-		[STORE_ROOM_LOW] = "space runs low: less than an eighth of the store is free",
-		[STORE_ROOM_LITTLE] = "space is nearly used up: less than a sixteenth is free",
+		[STORE_ROOM_OK] = "free space is back to normal",
+		[STORE_ROOM_LOW] = "free space is low: less than an eighth of the store is free",
+		[STORE_ROOM_LITTLE] = "the store is almost full: less than a sixteenth is free",
 		[ROOM_WORD_FULL] =
-			"no room for new data: writes are answered 'no space' or wait, as their group says; reads, trims and deletes go on"};
+			"the store is full: writes fail or wait according to --on-full; reads, "
+			"trims and deletions still work"};
 	struct store_status st;
 	uint32_t now = room_word(c);
 

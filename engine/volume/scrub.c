@@ -200,11 +200,12 @@ static void group_ended(struct conductor *c)
 	x->sum.repaired += n->repaired;
 	x->sum.unrepairable += n->unrepairable;
 	if (n->bad > 0)
-		conductor_event(c, EVENT_REPAIR, conductor_group(c, &x->scrub.group), "bad",
-				n->unrepairable > 0 ? "bad" : "repaired", n->bad * BLOCK_BYTES, 0,
-				"a scrub found %llu bad blocks: %llu are repaired, nobody has %llu",
-				(unsigned long long)n->bad, (unsigned long long)n->repaired,
-				(unsigned long long)n->unrepairable);
+		conductor_event(
+			c, EVENT_REPAIR, conductor_group(c, &x->scrub.group), "bad",
+			n->unrepairable > 0 ? "bad" : "repaired", n->bad * BLOCK_BYTES, 0,
+			"scrub found %llu corrupt blocks: %llu repaired, %llu unrecoverable",
+			(unsigned long long)n->bad, (unsigned long long)n->repaired,
+			(unsigned long long)n->unrepairable);
 }
 
 static void pass_end(struct conductor *c, int rc)
@@ -265,7 +266,7 @@ static int pass_answer(struct conductor_request *r)
 	int rc = x->ended.rc;
 
 	r->scrub = x->ended.sum;
-	return rc < 0 ? request_fail(r, rc, "the scrub ended early: %s", err_text(rc)) : 0;
+	return rc < 0 ? request_fail(r, rc, "cannot complete the scrub: %s", err_text(rc)) : 0;
 }
 
 int request_scrub(struct conductor_request *r)
@@ -278,7 +279,7 @@ int request_scrub(struct conductor_request *r)
 	if (s->phase == REQ_ASKED && x->ended.pass >= s->pass)
 		return pass_answer(r);
 	if (s->phase == REQ_ASKED) {
-		snprintf(r->text, sizeof(r->text), "the scrub goes on: it has read %llu MiB",
+		snprintf(r->text, sizeof(r->text), "the scrub is still running: %llu MiB checked",
 			 (unsigned long long)(x->sum.bytes + x->scrub.result.bytes) >> 20);
 		return -ERR_AGAIN;
 	}
@@ -287,11 +288,12 @@ int request_scrub(struct conductor_request *r)
 	if (!r->all) {
 		g = conductor_group_named(c, r->group.name, (uint32_t)strlen(r->group.name));
 		if (g == NULL || replica_find(c->store, &g->uuid) == NULL)
-			return request_fail(r, -ERR_NOT_FOUND, "no group named %s has data here",
+			return request_fail(r, -ERR_NOT_FOUND,
+					    "no group named %s has data at this site",
 					    r->group.name);
 	}
 	if (x->running && !x->all && (r->all || !uuid_equal(&x->only, &g->uuid))) {
-		snprintf(r->text, sizeof(r->text), "a scrub of another group is under way");
+		snprintf(r->text, sizeof(r->text), "a scrub of another group is in progress");
 		return -ERR_AGAIN; /* wait: one at a time */
 	}
 	if (!x->running)

@@ -155,7 +155,8 @@ bool ships_attach(struct group *g, const struct repl_attach *a)
 	if (!a->can_ship) {
 		repl_attach_refuse(
 			g->c->repl, a,
-			"the asking site runs an older version, which cannot take snapshots");
+			"the requesting site runs an older version that does not support "
+			"snapshot mode");
 		return true;
 	}
 	s = ship_place(g, a->site);
@@ -273,7 +274,7 @@ static void ship_open(struct group *g, struct group_ship *s)
 	if (s->opening && completion_armed(&s->opened))
 		return; /* wait: fold has reached it */
 	if (s->opening && s->opened.rc < 0) {
-		log_warn(g->c->env->log, "volume", "group %s: opening a snapshot for %s: %s",
+		log_warn(g->c->env->log, "volume", "group %s: cannot open a snapshot for %s: %s",
 			 g->name, conductor_site_name(g->c, s->site), err_text(s->opened.rc));
 		s->opening = false;
 		if (from)
@@ -336,11 +337,10 @@ void ships_record_lost(struct group *g, uint32_t site)
 		s->again.v = clock_now(g->c->env->clock).v + g->view.config.ship_every_s * SEC_NS;
 	s->lost = s->end;
 	if (replica_snapshot_by_uuid(ship_replica(g), &s->snapshot, &info) == 0)
-		log_warn(
-			g->c->env->log, "volume",
-			"group %s: the record of snapshot %s is damaged in the journal here: %s gets a "
-			"newer one",
-			g->name, info.name, conductor_site_name(g->c, site));
+		log_warn(g->c->env->log, "volume",
+			 "group %s: the journal record of snapshot %s is damaged; %s will receive "
+			 "a newer snapshot",
+			 g->name, info.name, conductor_site_name(g->c, site));
 }
 
 /* The promise (--rpo), told when it is about to be missed, missed, and kept again. */
@@ -358,7 +358,7 @@ static void ship_tell(struct group *g, struct group_ship *s)
 			"the newest copy at %s is %s than its RPO of %u s%s",
 			conductor_site_name(g->c, s->site),
 			word == SHIP_MISSED ? "older" : "younger", g->view.config.rpo_s,
-			word == SHIP_LATE ? ", and will be older before the next is there" : "");
+			word == SHIP_LATE ? ", but the next snapshot will arrive too late" : "");
 	s->told = word;
 }
 
@@ -591,13 +591,14 @@ const char *ships_find_old(const struct group *g, struct snapshot_info *ret)
 	if (!g->view_seen || ship_replica(g) == NULL || g->open_phase != OPEN_NOT)
 		return NULL;
 	if (ship_wants(g, g->c->o.site))
-		return ship_find_old(g, false, ret) ? "was shipped here, and newer ones are kept"
-						    : NULL;
+		return ship_find_old(g, false, ret)
+			       ? "has been superseded by newer shipped snapshots"
+			       : NULL;
 	if (!g->shortage.is || g->c->o.mutant == RULES_MUTANT_HOLD_SHIPPED)
 		return NULL;
 	for (uint32_t i = 0; replica_snapshot_at(ship_replica(g), i, ret); i++)
 		if (is_shipped(ret) && ret->readers == 0 && ret->clones == 0) /* DS5 */
-			return "was made for a distant site, and there is no room for it here";
+			return "was created for an async site, and this store needs the space";
 	return NULL;
 }
 
@@ -613,14 +614,14 @@ int ships_may_delete(struct conductor_request *r, const struct group *g,
 		if ((s == NULL || ship_may_have(s, info)) && is_shipped(info))
 			return request_fail(
 				r, -ERR_IN_USE,
-				"snapshot %s@%s may be the last one that %s has, too; that "
-				"is not known while it is away",
+				"cannot delete %s@%s: it may be the last snapshot in common with "
+				"%s, which is unreachable",
 				g->name, info->name, conductor_site_name(g->c, site));
 		if (s != NULL && s->has_lsn.v != 0 && uuid_equal(&s->has, &info->uuid))
 			return request_fail(
 				r, -ERR_IN_USE,
-				"snapshot %s@%s is the last one that %s has, too: the next "
-				"is sent as what differs from it",
+				"cannot delete %s@%s: it is the last snapshot in common with %s "
+				"and the base of the next transfer",
 				g->name, info->name, conductor_site_name(g->c, site));
 	}
 	return 0;

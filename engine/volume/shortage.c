@@ -118,7 +118,7 @@ static void shortage_forget(struct group *g, const struct link_room *m)
 		g->shortage.tell_at.v = 0;
 		shortage_gave(g);
 		log_info(g->c->env->log, "volume",
-			 "group %s: a snapshot that the primary has deleted is deleted here, too",
+			 "group %s: deleting a snapshot that the primary has already deleted",
 			 g->name);
 	}
 }
@@ -161,11 +161,10 @@ void shortage_begin(struct group *g, enum repl_rung rung)
 
 	if (!s->is) {
 		s->retry_ms = RETRY_MIN_MS;
-		conductor_event(
-			g->c, EVENT_PEER, g, "following", "no space", 0, 0,
-			"the store of %s has no room for what the primary has: make it larger ('twinshore store grow') or "
-			"delete snapshots; it goes on by itself",
-			conductor_site_name(g->c, g->c->o.site));
+		conductor_event(g->c, EVENT_PEER, g, "following", "no space", 0, 0,
+				"the store of %s is full; run 'twinshore store grow' or delete "
+				"snapshots, and replication will resume automatically",
+				conductor_site_name(g->c, g->c->o.site));
 	} else {
 		s->retry_ms = s->retry_ms * 2 > RETRY_MAX_MS ? RETRY_MAX_MS : s->retry_ms * 2;
 	}
@@ -185,7 +184,8 @@ void shortage_end(struct group *g)
 		return;
 	g->shortage.is = false;
 	conductor_event(g->c, EVENT_PEER, g, "no space", "following", 0, 0,
-			"the store of %s has room again", conductor_site_name(g->c, g->c->o.site));
+			"the store of %s has free space again",
+			conductor_site_name(g->c, g->c->o.site));
 	shortage_tell(g, g->view.primary, LINK_ROOM, NULL);
 }
 
@@ -265,7 +265,7 @@ static void shortage_note(struct group *g, uint32_t site, const struct link_room
 	if (m->is_short == 0) {
 		*p = (struct group_peer_room){0};
 		conductor_event(g->c, EVENT_PEER, g, "no space", "following", 0, 0,
-				"%s has room again", name);
+				"%s has free space again", name);
 		return;
 	}
 	news = p->site == 0 || now >= p->heard.v + LAPSE_MS * MS_NS;
@@ -275,8 +275,8 @@ static void shortage_note(struct group *g, uint32_t site, const struct link_room
 	if (news)
 		conductor_event(
 			g->c, EVENT_PEER, g, "following", "no space", p->missing, 0,
-			"%s lacks %s of room: make its store larger ('twinshore store grow', there) or delete "
-			"snapshots; it comes back by itself",
+			"%s needs %s more free space; run 'twinshore store grow' there or delete "
+			"snapshots, and it will rejoin automatically",
 			name, text);
 	p->site = site;
 }
@@ -316,9 +316,8 @@ void shortage_say(const struct group *g, uint32_t site, char *text, uint32_t byt
 	char size[SIZE_TEXT_BYTES];
 
 	size_format_short(shortage_missing(g, site), size);
-	snprintf(
-		text, bytes,
-		"the store of %s has no room for the group, %s are missing: make it larger ('twinshore store grow', "
-		"there) or delete snapshots; it comes back by itself",
-		conductor_site_name(g->c, site), size);
+	snprintf(text, bytes,
+		 "the store of %s is full and needs %s more for this group; run 'twinshore "
+		 "store grow' there or delete snapshots, and it will rejoin automatically",
+		 conductor_site_name(g->c, site), size);
 }

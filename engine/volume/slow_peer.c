@@ -27,11 +27,12 @@ static void slow_peer_tell(struct group *g, uint32_t peer)
 	snprintf(took, sizeof(took), "%.0f", ms_of(g->slow.remote_p99_ns));
 	conductor_event(
 		g->c, EVENT_PEER, g, "answering", "slow", 0, ms_of(g->slow.remote_p99_ns) / 1e3,
-		"%s takes %s ms to acknowledge (p99), the journal here %.1f ms: %s",
+		"%s takes %s ms to acknowledge (p99), compared with %.1f ms for the local "
+		"journal; %s",
 		conductor_site_name(g->c, peer), took, ms_of(g->slow.local_p99_ns),
 		g->view.config.on_peer_loss == VG_PEER_LOSS_STOP || g->view.config.min_isr >= 2
-			? "writes wait for it, as the group's policy says"
-			: "the group goes on without it until it is faster");
+			? "the group's policy makes writes wait for it"
+			: "continuing without it until it recovers");
 }
 
 bool slow_peer_look(struct group *g, uint64_t now)
@@ -72,13 +73,14 @@ bool slow_peer_say(const struct group *g, char *text, uint32_t bytes)
 
 	if (!g->slow.told || peer == 0)
 		return false;
-	snprintf(
-		text, bytes,
-		"%s answers too slowly: %.0f ms for an acknowledgement (p99), the journal here took %.1f ms; %s",
-		conductor_site_name(g->c, peer), ms_of(g->slow.remote_p99_ns),
-		ms_of(g->slow.local_p99_ns),
-		vg_in_isr(&g->view, peer)
-			? "writes wait for it: see its disk and the line, or 'group set --on-peer-loss continue'"
-			: "it joins again when it is faster: see its disk and the line");
+	snprintf(text, bytes,
+		 "%s is responding too slowly: %.0f ms per acknowledgement (p99), compared with "
+		 "%.1f ms for the local journal; %s",
+		 conductor_site_name(g->c, peer), ms_of(g->slow.remote_p99_ns),
+		 ms_of(g->slow.local_p99_ns),
+		 vg_in_isr(&g->view, peer)
+			 ? "writes wait for it; check its disk and link, or use 'group set "
+			   "--on-peer-loss continue'"
+			 : "it will rejoin when it recovers; check its disk and link");
 	return true;
 }

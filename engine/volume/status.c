@@ -327,9 +327,9 @@ static void group_resync_reason(struct group *g, const char *peer, struct group_
 	if (source != NULL)
 		repl_source_status(source, &ss);
 	if (ss.state == REPL_STAGING && ss.rung == REPL_RUNG_COMPARE)
-		how = ", by what differs from its own copy";
+		how = " by comparison";
 	else if (ss.state == REPL_STAGING && ss.rung == REPL_RUNG_FULL)
-		how = ", by a full copy";
+		how = " by a full copy";
 	else if (ss.rung == REPL_RUNG_JOURNAL)
 		how = " from the journal";
 	snprintf(s->reason, sizeof(s->reason), "%s is catching up%s%s%s", peer, how,
@@ -347,28 +347,30 @@ static void group_suspended_reason(const struct group *g, const char *peer, stru
 	}
 	if (g->open_epoch != 0 && (s->on_peer_loss_stop || s->min_isr > 1)) {
 		snprintf(s->reason, sizeof(s->reason),
-			 "waiting for %s: the group is served with both sites only (%s)", peer,
+			 "waiting for %s: the group's policy requires both sites (%s)", peer,
 			 s->min_isr > 1 ? "--min-isr 2" : "--on-peer-loss stop");
 		return;
 	}
 	if ((g->eff.session && !g->eff.may_read) || g->eff.held) {
-		snprintf(
-			s->reason, sizeof(s->reason), "%s",
-			g->eff.held
-				? "it was forced: it is served when the old primary's session with the quorum has ended"
-			: authority_status(g->c->authority)->forgot
-				? "this site is alone, and etcd has forgotten something: another site may have been forced; make sure that none serves the group, then restart twinshored here"
-				: "this site is alone and the quorum does not answer: with --solo lease nothing is served without it");
+		snprintf(s->reason, sizeof(s->reason), "%s",
+			 g->eff.held ? "the forced failover is waiting for the old primary's lease "
+				       "with the quorum to expire"
+			 : authority_status(g->c->authority)->forgot
+				 ? "the peer is unreachable and etcd has lost data, so another "
+				   "site may have been promoted; check that no other site serves "
+				   "the group, then restart twinshored"
+				 : "neither the peer nor the quorum is reachable, and --solo "
+				   "lease requires one of them");
 		return;
 	}
 	snprintf(
 		s->reason, sizeof(s->reason),
 		vg_is_replaced(&g->view, g->c->o.site, &g->c->store_uuid)
-			? "this site's disk was replaced: it waits for %s to serve and is filled from there"
+			? "this site's store was replaced; waiting to resync from %s"
 		: g->eff.waits_memory
-			? "this site has restarted and may lack writes that were acknowledged from memory: it waits for %s, "
-			  "which may have them"
-			: "waiting for the quorum or for %s: nothing is acknowledged and nothing is lost",
+			? "this site has restarted and may lack writes that were acknowledged "
+			  "from memory; waiting for %s, which may have them"
+			: "waiting for the quorum or for %s; writes are suspended and no data is lost",
 		peer);
 }
 
@@ -386,15 +388,15 @@ static void group_reason(struct group *g, struct group_status *s)
 	}
 	switch (s->state) {
 	case GROUP_STARTING:
-		snprintf(
-			s->reason, sizeof(s->reason), "%s",
-			s->orphan
-				? "the authority does not know this group: it is kept and not served; its snapshots can be read"
-			: g->view_seen && vg_site_index(&g->view, c->o.site) < 0
-				? "this site is no part of the group any more: its copy is kept and not served; its snapshots can be read"
-			: g->view_seen
-				? "this site knows an old state of the group: its copy is kept and not served; its snapshots can be read"
-				: "the authority has not told the group's state yet");
+		snprintf(s->reason, sizeof(s->reason), "%s",
+			 s->orphan ? "the quorum does not know this group; its data is preserved, "
+				     "but only its snapshots can be read"
+			 : g->view_seen && vg_site_index(&g->view, c->o.site) < 0
+				 ? "this site is no longer part of the group; its data is "
+				   "preserved, but only its snapshots can be read"
+			 : g->view_seen ? "this site's view of the group is stale; its data is "
+					  "preserved, but only its snapshots can be read"
+					: "waiting for the group's state from the quorum");
 		break;
 	case GROUP_DEGRADED:
 		if (!slow_peer_say(g, s->reason, sizeof(s->reason)))
@@ -411,18 +413,20 @@ static void group_reason(struct group *g, struct group_status *s)
 		break;
 	case GROUP_BLOCKED:
 		snprintf(s->reason, sizeof(s->reason),
-			 "the only in-sync site, %s, is away: this site may lack its last writes",
+			 "the only in-sync site, %s, is unreachable, and this site may lack its "
+			 "latest writes",
 			 conductor_site_name(c, g->view.primary));
 		break;
 	case GROUP_FAILED:
-		snprintf(
-			s->reason, sizeof(s->reason), "%s",
-			g->branch_rc != 0
-				? "what only this site has, since a takeover was forced, cannot be kept as a branch (see events): nothing is cut; make room or repair the store"
-			: g->forked
-				? "histories differ below what was committed: an operator must decide; 'resync' "
-				  "rebuilds this site and keeps what only it has as a branch"
-				: "the store has failed: see the log, repair it and restart the daemon");
+		snprintf(s->reason, sizeof(s->reason), "%s",
+			 g->branch_rc != 0
+				 ? "cannot save the writes discarded by a forced failover as a "
+				   "branch (see events); free some space or repair the store"
+			 : g->forked
+				 ? "the replicas have diverged; 'twinshore resync' rebuilds this "
+				   "site and saves its unreplicated writes as a branch"
+				 : "the store has failed; check the log, repair the disk and "
+				   "restart the daemon");
 		break;
 	case GROUP_IN_SYNC:
 		(void)!slow_peer_say(g, s->reason, sizeof(s->reason)); /* --on-peer-loss stop */
@@ -432,11 +436,11 @@ static void group_reason(struct group *g, struct group_status *s)
 		break;
 	}
 	if (c->room.full && s->reason[0] == '\0')
-		snprintf(s->reason, sizeof(s->reason),
-			 "the store of %s is full: writes %s until something is trimmed or "
-			 "deleted, or the store grows",
-			 conductor_site_name(c, c->o.site),
-			 s->on_full_stop ? "wait" : "are answered 'no space'");
+		snprintf(
+			s->reason, sizeof(s->reason),
+			"the store of %s is full: writes %s until you free space or grow the store",
+			conductor_site_name(c, c->o.site),
+			s->on_full_stop ? "wait" : "fail with ENOSPC");
 }
 
 static void group_guarantee(struct group *g, struct group_status *s)
@@ -453,14 +457,14 @@ static void group_guarantee(struct group *g, struct group_status *s)
 			 where[0] != '\0' ? " and " : "", conductor_site_name(c, id));
 	}
 	if (where[0] == '\0')
-		snprintf(s->guarantee, sizeof(s->guarantee), "nothing is acknowledged here");
+		snprintf(s->guarantee, sizeof(s->guarantee),
+			 "this site does not acknowledge writes");
 	else if (g->eff.from_memory ||
 		 (g->open_epoch == 0 && s->ack_received && vg_isr_count(&g->view) > 1))
-		snprintf(
-			s->guarantee, sizeof(s->guarantee),
-			"an acknowledged write is in the memory of %s, a flushed one on stable storage there: "
-			"a loss of power at both loses what was not flushed",
-			where);
+		snprintf(s->guarantee, sizeof(s->guarantee),
+			 "an acknowledged write is in the memory of %s, and a flushed write is on "
+			 "stable storage; a power failure at both sites loses unflushed writes",
+			 where);
 	else
 		snprintf(s->guarantee, sizeof(s->guarantee),
 			 "an acknowledged write is on stable storage at %s", where);

@@ -75,11 +75,11 @@ static void taken_rival(struct conductor *c, const struct vg_view *mine, const s
 	raised.epoch = max_u64(mine->epoch, v->epoch) + 1;
 	raised.cfg = max_u64(mine->cfg, v->cfg) + 1;
 	raised.last_forced_epoch = raised.epoch;
-	log_warn(
-		c->env->log, "volume",
-		"group %s was taken without the quorum at %s, too: %s goes on, the other follows it",
-		mine->name, conductor_site_name(c, v->primary),
-		conductor_site_name(c, mine->primary));
+	log_warn(c->env->log, "volume",
+		 "split brain: group %s was also force-promoted at %s; %s remains the primary "
+		 "and the other site will resync",
+		 mine->name, conductor_site_name(c, v->primary),
+		 conductor_site_name(c, mine->primary));
 	(void)!authority_own_put(c->authority, &raised);
 }
 
@@ -123,7 +123,7 @@ void taken_told(struct conductor *c, const struct link_msg *m)
 		conductor_event(
 			c, EVENT_EPOCH, g, conductor_site_name(c, mine != NULL ? mine->primary : 0),
 			conductor_site_name(c, v.primary), 0, 0,
-			"group %.64s was taken without the quorum: it is followed from now on",
+			"group %.64s was force-promoted without the quorum; following the new primary",
 			v.name);
 }
 
@@ -157,7 +157,7 @@ static void taken_give_back(struct conductor *c, struct group *g, const struct v
 	if (older != NULL) {
 		if (!g->taken_older)
 			log_warn(c->env->log, "volume",
-				 "group %s cannot be given back to the quorum before %s is updated",
+				 "cannot return group %s to the quorum until %s is upgraded",
 				 own->name, older->name);
 		g->taken_older = true;
 		return;
@@ -196,7 +196,7 @@ static void taken_look(struct conductor *c, struct group *g)
 	if (base != NULL && (own == NULL || (base->epoch >= own->epoch && base->cfg > own->cfg))) {
 		if (own != NULL && (own->flags & VG_FLAG_TAKEN) != 0 && !g->taken_back)
 			conductor_event(c, EVENT_POLICY, g, "by hand", "quorum", 0, 0,
-					"the quorum decides of group %.64s again", g->name);
+					"the quorum controls group %.64s again", g->name);
 		g->taken_back = own != NULL && (own->flags & VG_FLAG_TAKEN) != 0;
 		(void)!authority_own_put(c->authority, base); /* TA4 */
 		return;

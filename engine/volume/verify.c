@@ -570,8 +570,8 @@ static void tell(struct verifies *x, struct group *g)
 		}
 		if (strcmp(s->state, "differs") == 0)
 			conductor_event(x->c, EVENT_REPAIR, g, "same", "differs", 0, 0,
-					"snapshot %.64s is not the same at %s: 'twinshore verify' "
-					"names the ranges",
+					"snapshot %.64s differs at %s; run 'twinshore verify' to "
+					"list the ranges",
 					s->snapshot, s->name);
 	}
 }
@@ -608,7 +608,7 @@ static bool verify_run(struct verifies *x, struct group *g)
 		return false;
 	case VERIFY_ROOT_HERE:
 		if (x->query.row.rc < 0) {
-			verify_end(x, x->query.row.rc, "the snapshot cannot be read here");
+			verify_end(x, x->query.row.rc, "cannot read the snapshot at this site");
 			return false;
 		}
 		x->phase = VERIFY_ASK;
@@ -643,7 +643,8 @@ static void verify_step(struct op *op)
 	while (op->waits == 0 && x->phase != VERIFY_IDLE) {
 		if (x->c->stopping || x->c->store_failed || g == NULL ||
 		    g->open_phase != OPEN_DONE || replica_find(x->c->store, &x->group) == NULL) {
-			verify_end(x, -ERR_CLOSED, "this site does not serve the group any more");
+			verify_end(x, -ERR_CLOSED,
+				   "this site is no longer the primary of the group");
 			return;
 		}
 		if (!verify_run(x, g))
@@ -688,7 +689,7 @@ int request_verify(struct conductor_request *r)
 	}
 	if (s->phase == REQ_ASKED) {
 		snprintf(r->text, sizeof(r->text),
-			 "the comparison goes on: ask again for its result");
+			 "the comparison is still running; repeat the command to get its result");
 		return -ERR_AGAIN;
 	}
 	g = conductor_group_named(r->c, r->group.name, (uint32_t)strlen(r->group.name));
@@ -696,7 +697,8 @@ int request_verify(struct conductor_request *r)
 	if (rc < 0)
 		return rc;
 	if (g->view.site_count < 2)
-		return request_fail(r, -ERR_INVALID, "group %s is at this site only", g->name);
+		return request_fail(r, -ERR_INVALID,
+				    "cannot verify group %s: it has no other replica", g->name);
 	if (!current && replica_snapshot_by_name(replica_find(r->c->store, &g->uuid),
 						 r->snapshot.name, &named) < 0)
 		return request_fail(r, -ERR_NOT_FOUND, "group %s has no snapshot %s", g->name,

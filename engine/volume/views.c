@@ -75,8 +75,7 @@ void views_told(struct conductor *c, const struct link_msg *m)
 
 	if (fsm_view_decode(m->view, m->view_bytes, &v) < 0) {
 		log_warn(c->env->log, "volume",
-			 "%s told the state of a group in a form that is not known here: this site "
-			 "must be updated",
+			 "%s sent a group's state in an unsupported format; upgrade this site",
 			 conductor_site_name(c, m->site));
 		return;
 	}

@@ -57,8 +57,9 @@ static int volume_refusal(struct group *g, char *message, uint32_t bytes)
 
 	if (g->view.cfg != 0 && g->view.primary != c->o.site) {
 		snprintf(message, bytes,
-			 "group %s is primary at site %s, not here (%s): connect there", g->name,
-			 conductor_site_name(c, g->view.primary),
+			 "group %s is primary at site %s, not at this site (%s); connect to the "
+			 "primary",
+			 g->name, conductor_site_name(c, g->view.primary),
 			 conductor_site_name(c, c->o.site));
 		return -ERR_NOT_PRIMARY;
 	}
@@ -97,9 +98,9 @@ static int volume_find_only(struct conductor *c, struct volume **ret, char *mess
 			if (v->gone)
 				continue;
 			if (only != NULL) {
-				snprintf(
-					message, bytes,
-					"this site has several volumes: name one, as GROUP/VOLUME");
+				snprintf(message, bytes,
+					 "this site has several volumes; use the export name "
+					 "GROUP/VOLUME");
 				return -ERR_NOT_FOUND;
 			}
 			only = v;
@@ -127,7 +128,7 @@ int volume_find(struct conductor *c, const char *name, uint32_t name_bytes,
 	if (name_bytes == 0)
 		return volume_find_only(c, ret_volume, message, message_bytes);
 	if (slash == NULL) {
-		snprintf(message, message_bytes, "an export name is GROUP/VOLUME");
+		snprintf(message, message_bytes, "invalid export name: expected GROUP/VOLUME");
 		return -ERR_NOT_FOUND;
 	}
 	left = (uint32_t)(slash - name);

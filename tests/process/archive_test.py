@@ -75,7 +75,7 @@ class Test(Checks):
         with open(self.path("bad"), "wb") as f:
             f.write(data[:len(data) // 2])
         e = self.refused("south", "snapshot", "import", self.path("bad"))
-        self.check("the cut is named", "cut" in e["message"] and "byte" in e["message"], e)
+        self.check("the cut is named", "truncated" in e["message"] and "byte" in e["message"], e)
         data[len(data) // 3] ^= 1
         with open(self.path("bad"), "wb") as f:
             f.write(data)

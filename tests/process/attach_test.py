@@ -150,7 +150,7 @@ class Attached(Writes):
         self.c.ctl(primary, "snapshot", "create", "pg", "--name", "s")
         self.c.ctl(primary, "rollback", "pg@s", "--force")
         a = wait_for("it has failed", 30, lambda: (lambda a: a if a["state"] == "failed" else None)(self.shown()))
-        self.expect("it says why", "given up" in a["reason"], a)
+        self.expect("it says why", "discarded" in a["reason"], a)
         r = subprocess.run(["nbdinfo", self.uri()], capture_output=True, text=True, check=False, timeout=60)
         self.expect("nobody opens it", r.returncode != 0, r.stdout)
         self.run("detach", "pg/db")

@@ -49,7 +49,7 @@ class Sealed(Attached):
         self.refused("nobody/ca-cert.pem does not exist", "--tls-certs", os.path.join(self.c.dir, "nobody"))
         stranger = ("--tls-certs", self.user("eve", "strangers"))
         self.refused("certificate ('Twinshore CA') is refused", *stranger)
-        self.refused("must be of one CA", f"--site=127.0.0.1:{self.c.nbd_port('west')}", f"--site=unix:{self.c.dir}/nobody", *stranger)
+        self.refused("must come from the same CA", f"--site=127.0.0.1:{self.c.nbd_port('west')}", f"--site=unix:{self.c.dir}/nobody", *stranger)
 
     def misnamed(self):
         """The site that takes over shows a certificate for another address: a pause that says why, until that is mended."""

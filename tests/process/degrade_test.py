@@ -38,11 +38,11 @@ def wait_short(c):
     g = wait_for("the primary says that west has no room", 40,
                  lambda: (lambda g: g if g and west_of(g)["missing_bytes"] and g["in_sync"] == ["east"] else None)(c.group("east")))
     expect("the group is degraded, not suspended", g["state"] in ("degraded", "resyncing"), g)
-    expect("the reason names site, room and what to do", all(w in g["reason"] for w in ("west", "no room", "store grow")), g["reason"])
+    expect("the reason names site, room and what to do", all(w in g["reason"] for w in ("west", "is full", "store grow")), g["reason"])
     told = [e for e in c.ctl("east", "events")["events"] if e["to"] == "no space"]
     expect("there is an event of it", told and "west" in told[-1]["reason"], told)
     e = c.ctl("east", "explain", "pg")
-    expect("explain says it", "no room" in e["because"], e)
+    expect("explain says it", "is full" in e["because"], e)
     return west_of(g)["missing_bytes"]
 
 

@@ -92,10 +92,10 @@ class Law(Checks):
         self.check("it is said why", q["notice"] != "" or any(m["note"] for m in q["members"]), q)
         self.w.some(10)
         g = c.group(primary)
-        self.check("what would happen is said", "the etcd cluster is away" in g["reason"], g)
+        self.check("what would happen is said", "the etcd cluster is unreachable" in g["reason"], g)
         self.check("I/O goes on, with the same roles", g["role"] == "primary" and g["epoch"] == epoch and g["state"] == "in-sync", g)
         told = " ".join(self.c.ctl(other, "explain", "pg")["evidence"])
-        self.check("explain names it", "an etcd cluster is the quorum; it is not to be had" in told, told)
+        self.check("explain names it", "the quorum is an etcd cluster, which is unavailable" in told, told)
         for i in dead:
             c.etcd.start(i)
         self.wait_quorum(primary, "ok")
@@ -144,7 +144,7 @@ def plain(build, writer):
         t = Law(c, writer)
         play([("a group in etcd", t.begin), ("etcd's leader dies", t.leader_dies), ("the primary dies", t.primary_dies),
               ("both die at once", t.both_die), ("answers are lost", t.answers_are_lost),
-              ("two of three members of etcd are gone", t.most_of_it_is_gone), ("etcd has forgotten something", t.forgetful),
+              ("two of three members of etcd are gone", t.most_of_it_is_gone), ("etcd has lost data", t.forgetful),
               ("switchover, deletion", t.switchover)])
         return t.checks
 
@@ -175,7 +175,7 @@ class Secure(Law):
         self.is_told("authentication failed", password_file=c.path("west", "config"))
         self.is_told("user name is empty", user=None, password_file=None)
         c.endpoints = [f"http://127.0.0.1:{c.metrics_port('east')}"]
-        self.is_told("whoever answers is not etcd")
+        self.is_told("the endpoint is not etcd")
         c.endpoints = [f"https://127.0.0.1:{c.port + 31}"]
         self.is_told("onnect to")
         c.endpoints = None

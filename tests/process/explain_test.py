@@ -49,21 +49,21 @@ class Test(Checks):
         c = self.c
         c.create(size="16MiB")
         a, b = self.in_sync()
-        self.row("all is well", a, "in-sync", because="nothing is wrong", next=f"{b} takes over by itself", advice="nothing")
+        self.row("all is well", a, "in-sync", because="nothing is wrong", next=f"{b} will take over automatically", advice="nothing")
         c.kill("witness")
-        self.row("the witness is lost", a, "in-sync", because="witness", next="the group stops", advice="bring witness back")
+        self.row("the witness is lost", a, "in-sync", because="witness", next="the group will stop", advice="restart witness")
         c.start("witness")
         self.in_sync()
         c.kill(b)
-        self.row("the secondary is lost", a, "degraded", because=b, next="goes on alone", advice=f"bring {b} back")
+        self.row("the secondary is lost", a, "degraded", because=b, next="continues without redundancy", advice=f"restart {b}")
         c.kill("witness")
-        self.row("then the witness", a, "degraded", because=b, next="also without a quorum")
+        self.row("then the witness", a, "degraded", because=b, next="even without a quorum")
         c.kill(a)
         c.start("witness")
         c.start(b)
         c.wait_admin(b)
-        self.row("the primary is lost while it was alone", b, "blocked", because=a, next="never takes over by itself",
-                 advice=f"bring {a} back")
+        self.row("the primary is lost while it was alone", b, "blocked", because=a, next="cannot take over automatically",
+                 advice=f"restart {a}")
         a, b = self.in_sync()
         c.kill("witness")
         c.kill(b)
@@ -72,15 +72,15 @@ class Test(Checks):
         a, b = self.in_sync()
         c.kill("witness")
         c.kill(a)
-        self.row("primary and witness are lost at once", b, "suspended", because=a, next="takes over as soon as",
+        self.row("primary and witness are lost at once", b, "suspended", because=a, next="will take over when",
                  advice="--without-quorum")
         a, b = self.in_sync()
         c.ctl(a, "group", "set", "pg", "--min-isr", "2")
         c.kill(b)
-        self.row("the secondary is lost, and writes need both", a, "suspended", because="--min-isr 2", next="not before",
+        self.row("the secondary is lost, and writes need both", a, "suspended", because="--min-isr 2", next="only when",
                  advice="--min-isr 1")
         c.ctl(a, "group", "set", "pg", "--min-isr", "1")
-        self.row("the advice was taken", a, "degraded", next="goes on alone")
+        self.row("the advice was taken", a, "degraded", next="continues without redundancy")
         self.in_sync()
         return self.checks
 
@@ -103,14 +103,14 @@ class Test(Checks):
             self.witness_leads(a)
         self.check("nothing has changed", c.group(a)["epoch"] == epoch)
         c.cut_link()
-        self.row("the sites do not reach each other", a, "degraded", because=b, next="goes on alone", advice=b)
-        self.row("the same, at the other", b, "blocked", because=a, next="never takes over by itself")
+        self.row("the sites do not reach each other", a, "degraded", because=b, next="continues without redundancy", advice=b)
+        self.row("the same, at the other", b, "blocked", because=a, next="cannot take over automatically")
         c.cut_link(False)
         self.witness_leads(a)
         self.check("the primary is the same", c.group(a)["epoch"] == epoch)
         c.cut(a)
         self.row("the primary reaches nobody", a, "suspended", because="quorum", next="a majority of the quorum")
-        self.row("the other takes over", b, "degraded", because=a, next="goes on alone")
+        self.row("the other takes over", b, "degraded", because=a, next="continues without redundancy")
         c.mend(a)
         a, b = self.in_sync()
         for m in ("witness", a, b):

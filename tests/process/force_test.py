@@ -77,8 +77,8 @@ class Test(Checks):
         self.check("nothing has changed", self.c.group("west")["state"] == "blocked")
         table = subprocess.run([self.c.bin("twinshore"), "--admin", self.c.path("west", "admin"), *force],
                                capture_output=True, text=True, timeout=60, check=False)
-        self.check("a person is told the same", table.returncode == 3 and "to be fenced   east" in table.stderr
-                   and f"would be lost  {lost} bytes" in table.stderr, table.stderr)
+        self.check("a person is told the same", table.returncode == 3 and "sites to fence east" in table.stderr
+                   and f"data loss      {lost} bytes" in table.stderr, table.stderr)
         return str(lost)
 
     def run(self):

@@ -88,7 +88,7 @@ class Heal(Scenes):
         n = rot(self.c.path(other, "store"), set(sorted(blocks)[::2]))
         r = subprocess.run([self.c.bin("twinshore"), "--admin", self.c.path(primary, "admin"), "resync", "pg"],
                            capture_output=True, text=True, check=False)
-        self.expect("the primary is not rebuilt", r.returncode == 1 and "only secondaries" in r.stderr, r.stderr)
+        self.expect("the primary is not rebuilt", r.returncode == 1 and "on the secondary" in r.stderr, r.stderr)
         self.c.ctl(other, "resync", "pg", "--from", primary)
         self.in_sync()
         self.c.ctl(primary, "switchover", "pg", "--to", other)

@@ -48,7 +48,7 @@ def insists(c):
         to.write(f.read() + "io: io_uring\n")
     r = subprocess.run([c.bin("twinshored"), "--config", path], preexec_fn=forbid_io_uring, capture_output=True,
                        text=True, timeout=60, check=False)
-    expect("io: io_uring fails where it is forbidden", r.returncode != 0 and "it is forbidden here" in r.stderr, r)
+    expect("io: io_uring fails where it is forbidden", r.returncode != 0 and "it is disabled by" in r.stderr, r)
 
 
 def main():
@@ -58,11 +58,11 @@ def main():
             c.create()
             rounds = Rounds(c, os.path.join(build, "tests/process/ack_writer"))
             for site in ("east", "west"):
-                expect(f"{site} says what it uses", "I/O by libaio" in log_of(c, site), c.dir)
+                expect(f"{site} says what it uses", "using libaio" in log_of(c, site), c.dir)
                 report = rounds.round("kill")
                 print(f"{site} killed: {report['acknowledged']} acknowledged, none lost, "
                       f"gap {report['longest_gap_seconds']:.2f} s", flush=True)
-            starts, why = (log_of(c, "west").count(s) for s in ("is serving", "it is forbidden here"))
+            starts, why = (log_of(c, "west").count(s) for s in ("is serving", "it is disabled by"))
             expect("west says why, once at each start", why == starts > 0, c.dir)
             rounds.digests()
             insists(c)

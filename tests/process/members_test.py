@@ -28,7 +28,7 @@ class Members(Checks):
         self.die("witness")
         wait_for("the witness is missed", 30, lambda: not self.members("east")["witness"]["reachable"])
         e = self.refused("east", "quorum", "remove", "west")
-        self.check("a site with data stays", "copy of group pg" in e["message"], e)
+        self.check("a site with data stays", "replica of group pg" in e["message"], e)
         e = self.refused("east", "quorum", "replace", "witness")
         self.check("nobody is there yet", e["code"] == "unreachable" and "start witness there first" in e["message"], e)
         c.start("witness")

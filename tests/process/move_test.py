@@ -36,7 +36,7 @@ def move():
         report = w.join()
         t.check("east served all the time", c.group("east")["epoch"] == epoch)
         g = c.group("west")
-        t.check("west says that it has a copy of old", "no part of the group" in g["reason"], g)
+        t.check("west says that it has a copy of old", "no longer part of the group" in g["reason"], g)
         t.ctl("west", "group", "delete", "pg", "--force")
         t.check("its copy is gone, the group is not", not c.group("west") and in_sync_with(c, "south"))
         t.ctl("east", "switchover", "pg", "--to", "south")

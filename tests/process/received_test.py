@@ -125,7 +125,7 @@ def main():
         c.create()
         s = Received(c, os.path.join(a.build, "tests/process/ack_writer"))
         play((("on", s.on), ("primary killed", lambda: s.killed("primary")), ("secondary killed", lambda: s.killed("secondary")),
-              ("both killed", s.both_killed), ("given up", s.given_up), ("off", s.off)))
+              ("both killed", s.both_killed), ("discarded", s.given_up), ("off", s.off)))
 
 
 if __name__ == "__main__":

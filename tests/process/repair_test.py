@@ -153,7 +153,7 @@ def run(c):
     if rc != 1 or found["unrepairable"] != 1 or found["repaired"] + 1 != found["bad"]:
         raise Failed(f"a scrub of a block that nobody has: {rc} {found}")
     events = c.sh([c.bin("twinshore"), "--admin", c.path(site, "admin"), "--json", "events"], timeout=30)
-    if "no peer has it" not in events:
+    if "no peer has a good copy" not in events:
         raise Failed(f"no event tells of the block that nobody has: {events[-500:]}")
     if not qemu_io(c, site, f"write -P 3 {5 * BLOCK} {BLOCK}") or not qemu_io(c, site, f"read -P 3 {5 * BLOCK} {BLOCK}"):
         raise Failed("writing the bad block anew does not make it good")

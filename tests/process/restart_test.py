@@ -199,7 +199,7 @@ class Scenes(Writes):
             if self.c.procs[site].poll() is None:
                 return or_else()
             with open(self.c.path(site, "log"), encoding="utf-8") as f:
-                said = "counts as a new disk" in f.read()
+                said = "as a new disk" in f.read()
             self.c.procs.pop(site)
             self.c.start(site)
             return said

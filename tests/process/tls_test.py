@@ -37,7 +37,7 @@ def rotate(c, _primary=None):
         c.make_cert(m, "--force")
     hup(c, *c.all)
     for m in c.all:
-        expect_log(c, m, "log level and certificates re-read")
+        expect_log(c, m, "reloaded the log level and certificates")
     if sessions != {m: log_of(c, m).count("is connected, session") for m in c.sites}:
         raise Failed("a session ended when certificates were renewed")
 
@@ -48,7 +48,7 @@ def bad_file(c):
     os.rename(key, key + ".good")
     shutil.copy(c.path("pki", "east.key"), key)
     hup(c, "west")
-    expect_log(c, "west", f"{key} is not the key of the certificate")
+    expect_log(c, "west", f"{key} does not match the certificate")
     expect_log(c, "west", "keeping the old one")
     check = subprocess.run([c.bin("twinshored"), "--config", c.path("west", "config"), "--check"],
                            capture_output=True, text=True, check=False)
@@ -62,11 +62,11 @@ def strangers(c):
     port = c.address("east", 0)
     subprocess.run(["openssl", "s_client", "-connect", port], input="x", capture_output=True, text=True,
                    timeout=20, check=False)
-    expect_log(c, "east", "it shows no certificate")
+    expect_log(c, "east", "presented no certificate")
     c.sh([c.bin("twinshore"), "pki", "client", c.path("pki", ""), "alice"])
     subprocess.run(["openssl", "s_client", "-connect", port, "-cert", c.path("pki", "alice.pem"),
                     "-key", c.path("pki", "alice.key")], input="x", capture_output=True, text=True, timeout=20, check=False)
-    expect_log(c, "east", "its certificate names 'alice' and not a configured site")
+    expect_log(c, "east", "its certificate is for 'alice', not a configured site")
 
 
 def client_files(c):

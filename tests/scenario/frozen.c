@@ -102,7 +102,7 @@ void clocks_disagree(struct sim *s)
 	expect(s, 300 * MS_NS, is_asked_anew, "a doubts its clock");
 	expect_acks(s, 300 * MS_NS, "with the lease asked for anew");
 	sim_run(s, 11 * SEC_NS, NULL);
-	s->expected = "stood still";
+	s->expected = "was paused";
 	world_pause(s->sites[0].node, false);
 	sim_run(s, 400 * MS_NS, NULL);
 	world_resume(s->sites[0].node);

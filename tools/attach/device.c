@@ -71,18 +71,19 @@ int device_driver(int *ret_family, char reason[DEVICE_REASON_BYTES])
 	if (fd >= 0)
 		return fd;
 	return fail(-ERR_UNSUPPORTED, reason,
-		    "the kernel has no nbd devices: modprobe nbd (or use --socket)");
+		    "the nbd driver is not loaded; run 'modprobe nbd' or use --socket");
 }
 
 int device_refused(int rc, const char *device, char reason[DEVICE_REASON_BYTES])
 {
 	if (rc == -EPERM || rc == -EACCES)
-		return fail(-ERR_PERMISSION, reason, "%s: only root may do that", device);
+		return fail(-ERR_PERMISSION, reason,
+			    "%s: permission denied; run this command as root", device);
 	if (rc == -EINVAL) /* it keeps its name for as long as something has it open */
 		return fail(-ERR_CLOSED, reason,
-			    "%s was disconnected: stop using it (umount), detach it, then attach it anew",
+			    "%s was disconnected; unmount it, detach it and attach it again",
 			    device);
-	return fail(rc == -EBUSY ? -ERR_IN_USE : -ERR_IO, reason, "%s: the nbd driver says: %s",
+	return fail(rc == -EBUSY ? -ERR_IN_USE : -ERR_IO, reason, "%s: nbd driver error: %s",
 		    device, strerror(-rc));
 }
 
@@ -220,12 +221,13 @@ int device_connect(const char *device, const char *path, const char *backend, ui
 	again = device_backend(index, present);
 	if (again && strcmp(present, backend) != 0) {
 		close(driver);
-		return fail(-ERR_IN_USE, reason, "%s is connected to something else", device);
+		return fail(-ERR_IN_USE, reason, "%s is already connected to another export",
+			    device);
 	}
 	fd = helper_connect(path, &bytes, &flags);
 	if (fd < 0) {
 		close(driver);
-		return fail(fd, reason, "the helper does not answer at %s", path);
+		return fail(fd, reason, "the helper is not responding at %s", path);
 	}
 	if (again)
 		(void)nanosleep(&settle, NULL);
@@ -266,10 +268,11 @@ static void *grow(void *arg)
 		rc = device_size(g->device, g->backend, g->bytes, reason);
 	}
 	if (rc < 0)
-		log_error(g->log, "attach", "%s keeps its old size until it is attached anew: %s",
+		log_error(g->log, "attach", "cannot resize %s until it is attached again: %s",
 			  g->device, reason);
 	else
-		log_info(g->log, "attach", "%s has %" PRIu64 " MiB now", g->device, g->bytes >> 20);
+		log_info(g->log, "attach", "resized %s to %" PRIu64 " MiB", g->device,
+			 g->bytes >> 20);
 	free(g);
 	return NULL;
 }
@@ -294,7 +297,7 @@ void device_grow(const char *device, const char *backend, uint64_t bytes, struct
 	if (error == 0)
 		return;
 	free(g);
-	log_error(log, "attach", "%s keeps its old size until it is attached anew: %s", device,
+	log_error(log, "attach", "cannot resize %s until it is attached again: %s", device,
 		  strerror(error));
 }
 
@@ -308,7 +311,7 @@ static int device_settle(const char *device, bool write_back, char reason[DEVICE
 			       ? fail(-ERR_IN_USE, reason, "%s is in use: unmount it first", device)
 			       : fail(-ERR_IO, reason, "%s: %s", device, strerror(errno));
 	if (write_back && fsync(fd) < 0)
-		rc = fail(-ERR_IO, reason, "writing back %s: %s", device, strerror(errno));
+		rc = fail(-ERR_IO, reason, "cannot flush %s: %s", device, strerror(errno));
 	close(fd);
 	return rc;
 }

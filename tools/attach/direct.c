@@ -166,12 +166,12 @@ static const char *is_past(const struct direct *d, const struct remote_view *vie
 	if (d->state == DIRECT_APART)
 		return NULL;
 	if (view->state == REMOTE_SERVED && strcmp(view->site, d->at.site) != 0)
-		return "another site serves";
+		return "the primary has changed";
 	if (view->state == REMOTE_SERVED && view->pauses != d->at.pauses)
-		return "the site was lost meanwhile";
+		return "the site became unreachable";
 	if ((d->state == DIRECT_JOINED && !d->driver->stands(d->driver)) ||
 	    (d->state == DIRECT_OFFER && net_peer_closed(d->net)))
-		return "it has ended";
+		return "the connection was closed";
 	return NULL;
 }
 
@@ -204,13 +204,13 @@ static void step_talk(struct direct *d, const struct remote_view *view)
 	if (l->state == LINE_IDLE) {
 		part(d, l->fault);
 	} else if (l->state == LINE_READY && !is_same(&l->talk.export, &view->export)) {
-		line_end(&d->line, "the volume is another one now"); /* DI3: the remote will see */
+		line_end(&d->line, "the volume was replaced"); /* DI3: the remote will see */
 	} else if (l->state == LINE_READY) {
 		d->net = line_take(&d->line);
 		direct_move(d, DIRECT_OFFER);
 	} else if (l->state == LINE_TALK &&
 		   clock_now(d->env.clock).v - l->began.v > d->silent_ns) {
-		line_end(&d->line, "the site does not answer");
+		line_end(&d->line, "the site is not responding");
 	} /* else wait: the site */
 }
 

@@ -67,7 +67,8 @@ static int check_version(char reason[DIRECT_REASON_BYTES])
 	    (major == 5 && minor >= 14))
 		return 0;
 	snprintf(reason, DIRECT_REASON_BYTES,
-		 "--direct needs Linux 5.14 or later, this is %.40s: attach without it", u.release);
+		 "--direct requires Linux 5.14 or later, but this is %.40s; omit --direct",
+		 u.release);
 	return -ERR_UNSUPPORTED;
 }
 
@@ -141,7 +142,7 @@ static int say(const struct driver *d, struct genl_message *m)
 	int rc = genl_exchange(d->netlink, m);
 
 	if (rc < 0)
-		log_warn(d->log, "attach", "%s: the nbd driver says: %s", d->device, strerror(-rc));
+		log_warn(d->log, "attach", "%s: nbd driver error: %s", d->device, strerror(-rc));
 	return rc;
 }
 
@@ -163,10 +164,9 @@ static void set_look(const struct driver *d)
 	snprintf(path, sizeof(path), "/sys/block/nbd%d/queue/io_timeout", d->index);
 	fd = open(path, O_WRONLY | O_CLOEXEC);
 	if (fd < 0 || write(fd, LOOK_MS, sizeof(LOOK_MS) - 1) < 0)
-		log_warn(
-			d->log, "attach",
-			"%s: %s: after a takeover some requests will wait for up to 30 s: %s",
-			d->device, path, strerror(errno));
+		log_warn(d->log, "attach",
+			 "%s: %s: requests may wait up to 30 s after a failover: %s", d->device,
+			 path, strerror(errno));
 	if (fd >= 0)
 		close(fd);
 }
@@ -226,7 +226,7 @@ static int driver_take(struct direct_driver *port, struct net_conn **conn,
 
 	assert(d->conn == NULL);
 	if (there && strcmp(present, d->backend) != 0) {
-		snprintf(reason, DIRECT_REASON_BYTES, "%s is connected to something else",
+		snprintf(reason, DIRECT_REASON_BYTES, "%s is already connected to another export",
 			 d->device);
 		return -ERR_IN_USE;
 	}
@@ -236,7 +236,7 @@ static int driver_take(struct direct_driver *port, struct net_conn **conn,
 		rc = d->connected ? -EINVAL : driver_create(d, fd, terms);
 	if (there && rc == -EBUSY) {
 		snprintf(reason, DIRECT_REASON_BYTES,
-			 "%s keeps its last connection until that lets a request wait for %u s",
+			 "%s keeps its old connection until a request has waited for %u s",
 			 d->device, LOST_SECONDS);
 		return -ERR_BUSY;
 	}

@@ -73,13 +73,13 @@ static void look_later(struct helper *h);
 static void keep_memory(const struct helper_opts *o)
 {
 	if (mlockall(MCL_CURRENT | MCL_FUTURE) < 0)
-		log_info(
-			o->log, "attach",
-			"memory cannot be locked (LimitMEMLOCK, CAP_IPC_LOCK): it may be swapped out");
+		log_info(o->log, "attach",
+			 "cannot lock memory, so the helper may be swapped out; check "
+			 "LimitMEMLOCK and CAP_IPC_LOCK");
 #ifdef PR_SET_IO_FLUSHER
 	if (prctl(PR_SET_IO_FLUSHER, 1, 0, 0, 0) < 0)
 		log_debug(o->log, "attach",
-			  "PR_SET_IO_FLUSHER is not permitted (CAP_SYS_RESOURCE)");
+			  "cannot set PR_SET_IO_FLUSHER without CAP_SYS_RESOURCE");
 #endif
 }
 
@@ -135,8 +135,8 @@ static void save(struct helper *h, const struct remote_view *view)
 	if (view->known)
 		a->export = view->export;
 	if (attachment_save(h->opts->folder, a) < 0)
-		log_warn(h->env->log, "attach", "the state of %s cannot be written to %s",
-			 a->volume, h->opts->folder);
+		log_warn(h->env->log, "attach", "cannot write the state of %s to %s", a->volume,
+			 h->opts->folder);
 }
 
 /* The search is over, or the time for it. */
@@ -165,8 +165,8 @@ static void open_door(struct helper *h)
 	opts.buf_reserve = 0;
 	rc = nbd_server_open(h->env, &h->conductor, &opts, &h->door);
 	if (rc < 0) {
-		snprintf(h->a->reason, sizeof(h->a->reason), "listening at %s: %s", h->a->socket,
-			 err_text(rc));
+		snprintf(h->a->reason, sizeof(h->a->reason), "cannot listen on %s: %s",
+			 h->a->socket, err_text(rc));
 		h->rc = rc;
 		h->phase = HELPER_CLOSE;
 		return;
@@ -364,7 +364,7 @@ static int helper_begin(struct helper *h)
 		return rc;
 	rc = attachment_save(h->opts->folder, a); /* before any gen of it is used */
 	if (rc < 0) {
-		snprintf(a->reason, sizeof(a->reason), "writing to %s: %s", h->opts->folder,
+		snprintf(a->reason, sizeof(a->reason), "cannot write to %s: %s", h->opts->folder,
 			 err_text(rc));
 		return rc;
 	}
@@ -392,7 +392,7 @@ int helper_run(const struct helper_opts *opts, struct attachment *a)
 	int rc = uring_loop_open(&uo, &loop);
 
 	if (rc < 0) {
-		snprintf(a->reason, sizeof(a->reason), "setting up I/O: %s", err_text(rc));
+		snprintf(a->reason, sizeof(a->reason), "cannot set up I/O: %s", err_text(rc));
 		return rc;
 	}
 	h.env = uring_loop_env(loop);

@@ -21,9 +21,9 @@
 #include "engine/tls/tls.h"
 #include "tools/attach/answer.h"
 
-#define TRUST_ADVICE                                                                              \
-	"; both certificates must be of one CA ('twinshore pki'), and the site's must name what " \
-	"--site says"
+#define TRUST_ADVICE                                                                       \
+	"; both certificates must come from the same CA, and the site's must contain the " \
+	"--site address"
 
 enum { WAIT_CONNECT = 1, WAIT_RECV = 2, WAIT_SEND = 4 };
 
@@ -234,7 +234,7 @@ static void step_talk(struct line *l)
 		l->refusal = l->talk.refusal;
 		line_end(l, l->talk.message);
 	} else if (l->talk.state == TALK_READY && l->for_kernel && l->stage_at != l->stage_end) {
-		line_end(l, "the site speaks without being asked");
+		line_end(l, "the site sent an unsolicited reply");
 	} else if (l->talk.state == TALK_READY) {
 		line_move(l, LINE_READY);
 	} else if (cursor_left(&out) < sizeof(l->out)) {
@@ -433,14 +433,14 @@ static bool take_next(struct line *l)
 		l->fill = NULL;
 		if (!l->fill_last || finish(l, e))
 			return true;
-		line_end(l, "the site's answer is incomplete");
+		line_end(l, "the site sent an incomplete reply");
 		return false;
 	}
 	used = answer_take(l->stage + l->stage_at, staged, &a);
 	if (used == 0)
 		return false;
 	if (used < 0 || !take_answer(l, &a)) {
-		line_end(l, "the site's answer is not understood");
+		line_end(l, "the site sent an invalid reply");
 		return false;
 	}
 	l->stage_at += (uint32_t)used;

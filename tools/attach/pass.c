@@ -85,12 +85,11 @@ void pass_renew(struct pass *p)
 	struct identity_fault fault;
 
 	if (load(p, &identity, &fault) < 0) {
-		log_error(p->env->log, "attach", "%s: keeping the certificate that was read before",
-			  fault.text);
+		log_error(p->env->log, "attach", "%s; keeping the old certificate", fault.text);
 		return;
 	}
 	tls_renew(p->tls, &identity);
-	log_info(p->env->log, "attach", "certificates re-read: for new connections");
+	log_info(p->env->log, "attach", "reloaded the certificates for new connections");
 	op_wake(&p->op);
 }
 
@@ -99,17 +98,15 @@ static void tell_end(const struct pass *p)
 	uint64_t end = tls_expires(p->tls).v, now = clock_wall(p->env->clock).v;
 
 	if (end <= now)
-		log_error(
-			p->env->log, "attach",
-			"%s has expired, or its CA: when the site is lost no other will be found; "
-			"make a new one ('twinshore pki client'), then send SIGHUP",
-			p->paths[IDENTITY_CERT]);
+		log_error(p->env->log, "attach",
+			  "%s or its CA has expired, so failover will not work; renew it with "
+			  "'twinshore pki client --force' and send SIGHUP",
+			  p->paths[IDENTITY_CERT]);
 	else if (end <= now + SOON_NS)
-		log_warn(
-			p->env->log, "attach",
-			"%s, or its CA, expires in %u days: make a new one ('twinshore pki client'), "
-			"then send SIGHUP",
-			p->paths[IDENTITY_CERT], (unsigned)((end - now) / DAY_NS));
+		log_warn(p->env->log, "attach",
+			 "%s or its CA expires in %u days; renew it with 'twinshore pki client "
+			 "--force' and send SIGHUP",
+			 p->paths[IDENTITY_CERT], (unsigned)((end - now) / DAY_NS));
 }
 
 static void pass_step(struct op *op)

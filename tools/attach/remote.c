@@ -102,7 +102,7 @@ int remote_open(const struct env *env, const struct remote_opts *o, struct op *o
 	r->owner = owner;
 	op_init(&r->op, env->ready, remote_step);
 	snprintf(r->volume, sizeof(r->volume), "%s", o->volume);
-	snprintf(r->reason, sizeof(r->reason), "no site was asked yet");
+	snprintf(r->reason, sizeof(r->reason), "no site has been contacted yet");
 	r->session = o->session;
 	r->gen = o->gen;
 	r->silent_ns = o->silent_ns;
@@ -161,7 +161,7 @@ static void fail(struct remote *r, const char *reason)
 {
 	r->state = REMOTE_FAILED;
 	snprintf(r->reason, sizeof(r->reason), "%s", reason);
-	log_error(r->env.log, "attach", "%s is failed for good, every request gets an error: %s",
+	log_error(r->env.log, "attach", "%s has failed permanently and returns I/O errors: %s",
 		  r->volume, r->reason);
 	for (uint32_t i = 0; i < r->line_count; i++)
 		line_end(&r->lines[i], "failed");
@@ -181,15 +181,16 @@ static bool judge(struct remote *r, const struct line *l)
 		return true;
 	}
 	if (!uuid_equal(&x->uuid, &r->export.uuid)) {
-		snprintf(text, sizeof(text), "%s is another volume of that name now", l->address);
+		snprintf(text, sizeof(text), "%s was replaced by another volume with the same name",
+			 l->address);
 	} else if (x->content != r->export.content) {
-		snprintf(
-			text, sizeof(text),
-			"acknowledged writes were given up, or it was rolled back (content generation %" PRIu64
-			", now %" PRIu64 "): detach it, then attach it anew",
-			r->export.content, x->content);
+		snprintf(text, sizeof(text),
+			 "a rollback or failover discarded acknowledged writes (content "
+			 "generation %" PRIu64 ", now %" PRIu64
+			 "); detach the volume and attach it again",
+			 r->export.content, x->content);
 	} else if (x->bytes < r->export.bytes || x->block_bytes != r->export.block_bytes) {
-		snprintf(text, sizeof(text), "its size is not what was attached");
+		snprintf(text, sizeof(text), "the volume's size changed unexpectedly");
 	} else {
 		r->export.bytes = x->bytes; /* it may have grown */
 		return true;
@@ -224,7 +225,7 @@ static void let_go(struct remote *r)
 	r->pauses += !r->look.found;
 	if (r->look.found && r->state != REMOTE_FAILED) {
 		r->state = REMOTE_SEEKING;
-		log_info(r->env.log, "attach", "%s has grown: connecting anew", r->volume);
+		log_info(r->env.log, "attach", "%s has grown; reconnecting", r->volume);
 	} else if (r->state != REMOTE_FAILED) {
 		r->state = REMOTE_SEEKING;
 		snprintf(r->reason, sizeof(r->reason), "%s: %s", l->address, l->fault);
@@ -355,7 +356,7 @@ static void seek_on(struct remote *r, struct line *l)
 		l->due.v = UINT64_MAX;
 		line_open(l, r->volume, &r->session, ++r->gen); /* R3 */
 	} else if (l->state == LINE_TALK && now.v - l->began.v > r->silent_ns) {
-		line_end(l, "the site does not answer");
+		line_end(l, "the site is not responding");
 	}
 }
 
@@ -371,7 +372,9 @@ static void seek(struct remote *r)
 		} else if (!judge(r, l)) {
 			return;
 		} else if (r->serving != NULL) {
-			line_end(r->serving, "it is silent, and another site serves"); /* R4 */
+			line_end(
+				r->serving,
+				"the site is not responding and another site is now primary"); /* R4 */
 		} else {
 			serve(r, l);
 			return;
@@ -383,7 +386,7 @@ static void stop_seeking(struct remote *r)
 {
 	for (uint32_t i = 0; i < r->line_count; i++)
 		if (&r->lines[i] != r->serving)
-			line_end(&r->lines[i], "another site serves");
+			line_end(&r->lines[i], "the primary has changed");
 }
 
 /* --- its life --- */
@@ -457,7 +460,7 @@ static void remote_step(struct op *op)
 		return; /* wait: requests, the end */
 	}
 	if (is_silent(r, r->silent_ns))
-		line_end(r->serving, "it does not answer");
+		line_end(r->serving, "the site is not responding");
 	if (r->serving == NULL || is_silent(r, ASK_OTHERS_NS) || r->serving->state != LINE_SERVE)
 		seek(r);
 	else

@@ -109,7 +109,7 @@ static uint32_t step_greeting(struct talk *t, const uint8_t *in, uint32_t bytes,
 	version = get_u64_be(&c);
 	if (magic != NBD_MAGIC || version != NBD_OPTION_MAGIC ||
 	    (get_u16_be(&c) & NBD_FLAG_FIXED_NEWSTYLE) == 0)
-		return refuse(t, 0, "this is not the NBD address of a site");
+		return refuse(t, 0, "no compatible NBD server at this address");
 	put_u32_be(out, NBD_FLAG_FIXED_NEWSTYLE | NBD_FLAG_NO_ZEROES);
 	if (t->tls) {
 		nbd_put_option(out, NBD_OPT_STARTTLS, 0); /* T3 */
@@ -166,9 +166,9 @@ static void take_refusal(struct talk *t, uint32_t type, const uint8_t *at, uint3
 		text[i] = at[i] < 0x20 || at[i] == 0x7f ? '?' : (char)at[i];
 	text[n] = '\0';
 	if (type == NBD_REP_ERR_TLS_REQD)
-		refuse(t, type, "the site wants TLS on this address: attach with --tls-certs");
+		refuse(t, type, "the site requires TLS; attach with --tls-certs");
 	else
-		refuse(t, type, n > 0 ? text : "refused without a reason");
+		refuse(t, type, n > 0 ? text : "the site refused the connection without a reason");
 }
 
 static void take_go(struct talk *t, uint32_t type, const uint8_t *at, uint32_t bytes)
@@ -180,7 +180,7 @@ static void take_go(struct talk *t, uint32_t type, const uint8_t *at, uint32_t b
 	else if ((!t->for_kernel && (!t->extended || !t->has_map)) || !t->described ||
 		 t->export.bytes == 0 ||
 		 (t->export.block_bytes != 512 && t->export.block_bytes != BLOCK_BYTES))
-		refuse(t, 0, "this is not a site, or one of an older version"); /* T1 */
+		refuse(t, 0, "the server is not Twinshore, or its version is too old"); /* T1 */
 	else
 		t->state = TALK_READY;
 }
@@ -190,13 +190,13 @@ static void take_starttls(struct talk *t, uint32_t option, uint32_t type, uint32
 			  uint32_t bytes)
 {
 	if (option != NBD_OPT_STARTTLS)
-		refuse(t, 0, "the site's answer is not understood");
+		refuse(t, 0, "the site sent an invalid reply");
 	else if (type != NBD_REP_ACK)
 		refuse(t, NBD_REP_ERR_TLS_REQD,
-		       "the site offers no TLS on this address: attach without --tls-certs, or "
-		       "see nbd.tls in its configuration");
+		       "the site does not offer TLS on this address; omit --tls-certs or set "
+		       "nbd.tls at the site");
 	else if (length != 0 || bytes != NBD_REP_BYTES)
-		refuse(t, 0, "somebody has put bytes before the TLS handshake");
+		refuse(t, 0, "received unexpected data before the TLS handshake");
 	else
 		t->state = TALK_SEAL;
 }
@@ -215,7 +215,7 @@ static uint32_t step_option(struct talk *t, const uint8_t *in, uint32_t bytes)
 	type = get_u32_be(&c);
 	length = get_u32_be(&c);
 	if (magic != NBD_REP_MAGIC || length > REP_BYTES_MAX) /* T2 */
-		return refuse(t, 0, "the site's answer is not understood");
+		return refuse(t, 0, "the site sent an invalid reply");
 	if (bytes - NBD_REP_BYTES < length)
 		return 0;
 	if (t->state == TALK_CLEAR) {

@@ -32,15 +32,16 @@ static uint64_t now_ms(void)
 
 static int fail_closed(const struct client *c)
 {
-	return ctl_fail(c->ctl, CTL_FAILED, "closed", "see its log",
+	return ctl_fail(c->ctl, CTL_FAILED, "closed", "Check the daemon's log.",
 			"the daemon at %s closed the connection", c->ctl->admin);
 }
 
 static int fail_timeout(const struct client *c)
 {
-	return ctl_fail(c->ctl, CTL_TIMEOUT, "timeout",
-			"the outcome may still happen: look with 'twinshore status'",
-			"no answer from %s in time", c->ctl->admin);
+	return ctl_fail(
+		c->ctl, CTL_TIMEOUT, "timeout",
+		"The operation may still complete. Check 'twinshore status' before you retry.",
+		"timed out waiting for the daemon at %s", c->ctl->admin);
 }
 
 /* Wait until the socket is ready: 0 or an exit code. */
@@ -129,13 +130,13 @@ static int client_get(const struct client *c, struct arena *arena,
 		bytes |= (uint32_t)head[i] << (8 * i);
 	data = bytes == 0 || bytes > FRAME_BYTES_MAX ? NULL : malloc(bytes);
 	if (data == NULL)
-		return ctl_fail(c->ctl, CTL_FAILED, "protocol", "is it a Twinshore daemon?",
-				"what answers at %s does not speak the admin protocol",
-				c->ctl->admin);
+		return ctl_fail(c->ctl, CTL_FAILED, "protocol",
+				"Check that --admin names the admin socket of twinshored.",
+				"%s is not a Twinshore admin socket", c->ctl->admin);
 	rc = client_read(c, data, bytes);
 	if (rc == 0 && frame_decode(arena, type, data, bytes, ret_message) < 0)
 		rc = ctl_fail(c->ctl, CTL_FAILED, "protocol", "",
-			      "the answer of %s is not understood", c->ctl->admin);
+			      "invalid response from the daemon at %s", c->ctl->admin);
 	free(data);
 	return rc;
 }
@@ -163,12 +164,12 @@ static int client_hello(struct client *c)
 			rc = ctl_fail(c->ctl, CTL_FAILED, answer->refusal->code,
 				      answer->refusal->hint, "%s", answer->refusal->message);
 		else if (frame_version(answer->version_min, answer->version_max) == 0)
-			rc = ctl_fail(
-				c->ctl, CTL_FAILED, "version",
-				"install the same version as the daemon's",
-				"%s speaks versions %u to %u of the admin protocol, this command %u to %u",
-				answer->program, answer->version_min, answer->version_max,
-				ADMIN_VERSION_MIN, ADMIN_VERSION_MAX);
+			rc = ctl_fail(c->ctl, CTL_FAILED, "version",
+				      "Install the same version of twinshore as the daemon.",
+				      "%s speaks versions %u to %u of the admin protocol, but this "
+				      "command speaks %u to %u",
+				      answer->program, answer->version_min, answer->version_max,
+				      ADMIN_VERSION_MIN, ADMIN_VERSION_MAX);
 	}
 	arena_fini(&arena);
 	return rc;
@@ -183,18 +184,19 @@ int client_open(struct client *c, const struct ctl *ctl)
 	c->ctl = ctl;
 	c->deadline_ms = now_ms() + ctl->timeout_ms + GRACE_MS;
 	if (strlen(ctl->admin) >= sizeof(sa.sun_path))
-		return ctl_usage(ctl, "the path of the socket is too long: %s", ctl->admin);
+		return ctl_usage(ctl, "the socket path is too long: %s", ctl->admin);
 	memcpy(sa.sun_path, ctl->admin, strlen(ctl->admin));
 	c->fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	if (c->fd < 0)
-		return ctl_fail(ctl, CTL_FAILED, "io", "", "making a socket: %s", strerror(errno));
+		return ctl_fail(ctl, CTL_FAILED, "io", "", "cannot create a socket: %s",
+				strerror(errno));
 	if (connect(c->fd, (struct sockaddr *)&sa, sizeof(sa)) < 0) {
 		rc = ctl_fail(
 			ctl, CTL_FAILED, errno == EACCES ? "permission" : "unreachable",
 			errno == EACCES
-				? "run it as root, or as a user who may open the socket"
-				: "is twinshored running? name its socket with --admin or TWINSHORE_ADMIN",
-			"no daemon answers at %s: %s", ctl->admin, strerror(errno));
+				? "Run this command as root or as a member of the socket's group."
+				: "Check that twinshored is running, or pass its socket with --admin.",
+			"cannot connect to the daemon at %s: %s", ctl->admin, strerror(errno));
 		close(c->fd);
 		return rc;
 	}
@@ -279,8 +281,8 @@ int client_change(struct ctl *ctl, Adm__Request *request, const char *key, const
 	if (rc == 0)
 		rc = client_take(&c, &arena, &response);
 	if (rc == 0 && response->body_case != ADM__RESPONSE__BODY_DONE)
-		rc = ctl_fail(ctl, CTL_FAILED, "protocol", "", "the answer of %s is not understood",
-			      ctl->admin);
+		rc = ctl_fail(ctl, CTL_FAILED, "protocol", "",
+			      "invalid response from the daemon at %s", ctl->admin);
 	arena_fini(&arena);
 	client_close(&c);
 	return rc == 0 ? ctl_done(ctl, key, value) : rc;

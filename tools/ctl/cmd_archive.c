@@ -26,7 +26,7 @@
 
 static int not_understood(const struct ctl *ctl)
 {
-	return ctl_fail(ctl, CTL_FAILED, "protocol", "", "the answer of %s is not understood",
+	return ctl_fail(ctl, CTL_FAILED, "protocol", "", "invalid response from the daemon at %s",
 			ctl->admin);
 }
 
@@ -82,22 +82,28 @@ static int output_open(const struct ctl *ctl, struct output *o, const char *path
 	if (is_std(path)) {
 		o->fd = STDOUT_FILENO;
 		if (isatty(STDOUT_FILENO))
-			return ctl_usage(ctl, "an archive is not written to a terminal");
-		return ctl->json ? ctl_usage(ctl, "--json and '-' both want stdout") : 0;
+			return ctl_usage(ctl, "cannot write an archive to a terminal; redirect the "
+					      "output or name a file");
+		return ctl->json
+			       ? ctl_usage(
+					 ctl,
+					 "cannot use --json while writing the archive to standard "
+					 "output")
+			       : 0;
 	}
 	if (is_special(path)) {
 		o->fd = open(path, O_WRONLY | O_CLOEXEC);
-		return o->fd < 0 ? output_fail(ctl, o, "opening") : 0;
+		return o->fd < 0 ? output_fail(ctl, o, "cannot open") : 0;
 	}
 	o->part = malloc(n + 6);
 	if (o->part == NULL)
-		return ctl_fail(ctl, CTL_FAILED, "no_memory", "", "no memory");
+		return ctl_fail(ctl, CTL_FAILED, "no_memory", "", "out of memory");
 	memcpy(o->part, path, n);
 	memcpy(o->part + n, ".part", 6);
 	if (output_check(ctl, o->part) != 0)
 		return CTL_FAILED;
 	o->fd = open(o->part, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-	return o->fd < 0 ? output_fail(ctl, o, "making") : 0;
+	return o->fd < 0 ? output_fail(ctl, o, "cannot create") : 0;
 }
 
 static int output_write(const struct ctl *ctl, struct output *o, const uint8_t *data, size_t bytes)
@@ -108,7 +114,7 @@ static int output_write(const struct ctl *ctl, struct output *o, const uint8_t *
 		if (n < 0 && errno == EINTR)
 			continue;
 		if (n <= 0)
-			return output_fail(ctl, o, "writing");
+			return output_fail(ctl, o, "cannot write");
 		data += n;
 		bytes -= (size_t)n;
 		o->bytes += (size_t)n;
@@ -121,13 +127,13 @@ static int output_end(const struct ctl *ctl, struct output *o, int rc)
 	if (is_std(o->path))
 		return rc;
 	if (rc == 0 && fsync(o->fd) < 0 && errno != EINVAL) /* EINVAL: what cannot be flushed */
-		rc = output_fail(ctl, o, "writing");
+		rc = output_fail(ctl, o, "cannot write");
 	if (o->fd >= 0 && close(o->fd) < 0 && rc == 0)
-		rc = output_fail(ctl, o, "writing");
+		rc = output_fail(ctl, o, "cannot write");
 	if (o->part == NULL)
 		return rc;
 	if (rc == 0 && (rename(o->part, o->path) < 0 || file_sync_folder_of(o->path) < 0))
-		rc = output_fail(ctl, o, "renaming");
+		rc = output_fail(ctl, o, "cannot rename");
 	if (rc != 0 && o->fd >= 0)
 		unlink(o->part);
 	free(o->part);
@@ -167,7 +173,7 @@ static void export_show(const struct ctl *ctl, const struct output *o, const cha
 		return;
 	if (!ctl->json) {
 		size_format_short(o->bytes, size);
-		printf("%s: %s, content %s\n", o->path, size, o->digest);
+		printf("%s: %s, digest %s\n", o->path, size, o->digest);
 		return;
 	}
 	json_begin(&j, stdout);
@@ -233,7 +239,7 @@ static int input_read(const struct ctl *ctl, int fd, const char *path, uint8_t *
 		if (n < 0 && errno == EINTR)
 			continue;
 		if (n < 0)
-			return ctl_fail(ctl, CTL_FAILED, "io", "", "reading %s: %s", path,
+			return ctl_fail(ctl, CTL_FAILED, "io", "", "cannot read %s: %s", path,
 					strerror(errno));
 		if (n == 0)
 			break;
@@ -248,7 +254,7 @@ static void import_show(const struct ctl *ctl, const Adm__ImportReply *r)
 	struct json j;
 
 	if (!ctl->json) {
-		printf("%s@%s%s\n", r->group, r->name, r->had_it ? " was here already" : "");
+		printf("%s@%s%s\n", r->group, r->name, r->had_it ? " already exists" : "");
 		return;
 	}
 	json_begin(&j, stdout);
@@ -302,9 +308,9 @@ int cmd_snapshot_import(struct ctl *ctl, int argc, char **argv)
 	fd = is_std(path) ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC);
 	if (fd < 0)
 		return ctl_fail(ctl, errno == ENOENT ? CTL_NOT_FOUND : CTL_FAILED, "io", "",
-				"opening %s: %s", path, strerror(errno));
+				"cannot open %s: %s", path, strerror(errno));
 	m.data.data = malloc(PART_BYTES);
-	rc = m.data.data == NULL ? ctl_fail(ctl, CTL_FAILED, "no_memory", "", "no memory")
+	rc = m.data.data == NULL ? ctl_fail(ctl, CTL_FAILED, "no_memory", "", "out of memory")
 				 : client_open(&c, ctl);
 	if (rc == 0) {
 		while (rc == 0 && !complete) {

@@ -74,7 +74,8 @@ static int take_sites(const struct ctl *ctl, struct attachment *a)
 		char *to = a->sites[a->site_count];
 
 		if (a->site_count == REMOTE_SITES_MAX)
-			return ctl_usage(ctl, "at most %u sites can be named", REMOTE_SITES_MAX);
+			return ctl_usage(ctl, "--site can be given at most %u times",
+					 REMOTE_SITES_MAX);
 		if (address_complete(site, PORT_NBD, false, to) < 0)
 			return ctl_invalid(ctl, "--site", site, 0,
 					   "expected HOST, HOST:PORT or unix:/PATH");
@@ -104,14 +105,12 @@ static int check_direct(const struct ctl *ctl, const char *socket, const char *d
 	int rc;
 
 	if (device == NULL)
-		return ctl_usage(ctl, "--direct is for a device: add --device /dev/nbdN");
+		return ctl_usage(ctl, "--direct requires --device /dev/nbdN");
 	if (socket != NULL)
-		return ctl_usage(ctl,
-				 "with --direct there is no --socket: the kernel has the connection "
-				 "to the site");
+		return ctl_usage(ctl, "--direct cannot be combined with --socket");
 	if (certs != NULL)
-		return ctl_usage(ctl, "the kernel's nbd driver does not speak TLS: attach with "
-				      "--tls-certs, but without --direct");
+		return ctl_usage(ctl, "--direct cannot be combined with --tls-certs: the "
+				      "kernel's nbd driver does not support TLS");
 	rc = driver_check(reason);
 	return rc < 0 ? ctl_fail(ctl, CTL_FAILED, err_admin_code(rc), "", "%s", reason) : 0;
 }
@@ -122,9 +121,11 @@ static int take_places(const struct ctl *ctl, const char *socket, const char *de
 	char full[PATH_MAX], own[ATTACHMENT_PATH_BYTES];
 
 	if (device == NULL && socket == NULL)
-		return ctl_usage(ctl, "say where it shall be: --socket PATH or --device /dev/nbdN");
+		return ctl_usage(ctl, "--socket PATH or --device /dev/nbdN is required");
 	if (device != NULL && device_index(device) < 0)
-		return ctl_usage(ctl, "'%.40s' is not a device like /dev/nbd0", device);
+		return ctl_usage(ctl,
+				 "invalid --device '%.40s': expected a device such as /dev/nbd0",
+				 device);
 	snprintf(a->device, sizeof(a->device), "%s", device != NULL ? device : "");
 	if (a->direct)
 		return 0;
@@ -134,7 +135,7 @@ static int take_places(const struct ctl *ctl, const char *socket, const char *de
 	}
 	socket = absolute(socket, full);
 	if (strlen(socket) >= sizeof(a->socket) || strchr(socket, '\n') != NULL)
-		return ctl_usage(ctl, "the path of the socket has more than %zu characters",
+		return ctl_usage(ctl, "the socket path is longer than %zu characters",
 				 sizeof(a->socket) - 1);
 	snprintf(a->socket, sizeof(a->socket), "%.*s", (int)sizeof(a->socket) - 1, socket);
 	return 0;
@@ -148,7 +149,7 @@ static int take_certs(const struct ctl *ctl, const char *certs, struct attachmen
 		return 0;
 	certs = absolute(certs, full);
 	if (strlen(certs) >= sizeof(a->certs) || strchr(certs, '\n') != NULL)
-		return ctl_usage(ctl, "the path of the certificates has more than %zu characters",
+		return ctl_usage(ctl, "the certificate path is longer than %zu characters",
 				 sizeof(a->certs) - 1);
 	snprintf(a->certs, sizeof(a->certs), "%.*s", (int)sizeof(a->certs) - 1, certs);
 	return 0;
@@ -163,13 +164,13 @@ static int take_earlier(const struct ctl *ctl, const char *folder, struct attach
 	if (rc == -ERR_NOT_FOUND)
 		return 0;
 	if (rc < 0)
-		return ctl_fail(ctl, CTL_FAILED, err_admin_code(rc), "detach it first",
-				"what is known of %s in %s cannot be used: %s", a->volume, folder,
+		return ctl_fail(ctl, CTL_FAILED, err_admin_code(rc), "Detach it first.",
+				"cannot read the state of %s in %s: %s", a->volume, folder,
 				err_text(rc));
 	if (strcmp(old.socket, a->socket) != 0 || strcmp(old.device, a->device) != 0 ||
 	    old.direct != a->direct)
-		return ctl_fail(ctl, CTL_FAILED, "exists", "detach it first",
-				"%s is attached already, at %s%s", a->volume, place_of(&old),
+		return ctl_fail(ctl, CTL_FAILED, "exists", "Detach it first.",
+				"%s is already attached at %s%s", a->volume, place_of(&old),
 				old.direct ? " (--direct)" : "");
 	a->session = old.session;
 	a->starts = old.starts;
@@ -185,7 +186,8 @@ static int fresh_session(const struct ctl *ctl, struct uuid *ret)
 	if (!uuid_is_nil(ret))
 		return 0;
 	if (getentropy(random, sizeof(random)) < 0)
-		return ctl_fail(ctl, CTL_FAILED, "io", "", "the kernel gives no random numbers");
+		return ctl_fail(ctl, CTL_FAILED, "io", "",
+				"cannot get random numbers from the kernel");
 	uuid_from_random(ret, random);
 	return 0;
 }
@@ -196,7 +198,7 @@ static int explain(const struct ctl *ctl, const struct attachment *a, int rc)
 			: rc == -ERR_TIMEOUT ? CTL_TIMEOUT
 					     : CTL_FAILED;
 
-	return ctl_fail(ctl, exit_code, err_admin_code(rc), "", "attaching %s: %s", a->volume,
+	return ctl_fail(ctl, exit_code, err_admin_code(rc), "", "cannot attach %s: %s", a->volume,
 			a->reason[0] != '\0' ? a->reason : err_text(rc));
 }
 
@@ -223,8 +225,8 @@ static int say_attached(const struct ctl *ctl, const struct attachment *a)
 		if (a->device[0] != '\0')
 			printf("%s is %s\n", a->volume, a->device);
 		else
-			printf("%s is at %s: nbd+unix:///%s?socket=%s\n", a->volume, a->socket,
-			       a->volume, a->socket);
+			printf("%s is attached at %s: nbd+unix:///%s?socket=%s\n", a->volume,
+			       a->socket, a->volume, a->socket);
 		return CTL_DONE;
 	}
 	json_begin(&j, stdout);
@@ -243,7 +245,8 @@ static void tell(const struct start *s, int rc)
 
 	snprintf(o.reason, sizeof(o.reason), "%s", s->a.reason);
 	if (write(s->told, &o, sizeof(o)) != (ssize_t)sizeof(o))
-		log_warn(s->opts.log, "attach", "nobody waits for %s any more", s->a.volume);
+		log_warn(s->opts.log, "attach", "the attach command for %s is no longer waiting",
+			 s->a.volume);
 }
 
 /* Is the device there only when the kernel has the socket of a helper that runs? */
@@ -314,8 +317,8 @@ static int helper(struct start *s)
 	int lock = attachment_lock(s->opts.folder, s->a.volume), rc;
 
 	if (lock < 0) {
-		snprintf(s->a.reason, sizeof(s->a.reason), "its files in %s: %s", s->opts.folder,
-			 err_text(lock));
+		snprintf(s->a.reason, sizeof(s->a.reason),
+			 "cannot access the state files in %s: %s", s->opts.folder, err_text(lock));
 		return lock;
 	}
 	rc = helper_run(&s->opts, &s->a);
@@ -440,7 +443,7 @@ static void show_json(struct json *j, const struct attachment *a)
 	json_number(j, "size", a->export.bytes);
 	json_text(j, "state", state_of(a));
 	json_text(j, "site", a->pid == 0 ? "" : a->site);
-	json_text(j, "reason", a->pid == 0 ? "its helper does not run" : a->reason);
+	json_text(j, "reason", a->pid == 0 ? "its helper is not running" : a->reason);
 	json_time(j, "since", a->since_ns);
 	json_number(j, "pauses", a->pauses);
 	json_number(j, "content_generation", a->export.content);
@@ -456,7 +459,7 @@ static void show(const struct attachment *a)
 {
 	printf("%-24s %-8s %s%s", a->volume, state_of(a), place_of(a), a->direct ? " (direct)" : "");
 	if (a->pid == 0)
-		printf("  (its helper does not run: attach it again, or detach it)\n");
+		printf("  (its helper is not running; attach it again or detach it)\n");
 	else if (strcmp(a->state, "served") == 0)
 		printf("  by %s\n", a->site);
 	else
@@ -551,17 +554,22 @@ int cmd_detach(struct ctl *ctl, int argc, char **argv)
 	if (!find(folder, what, &a)) {
 		if (strchr(what, '/') != NULL && what[0] != '/')
 			attachment_forget(folder, what); /* one that could not be read */
-		return ctl_fail(ctl, CTL_NOT_FOUND, "not_found", "see 'twinshore attached'",
-				"'%.140s' is not attached here", what);
+		return ctl_fail(ctl, CTL_NOT_FOUND, "not_found",
+				"Run 'twinshore attached' to list attachments.",
+				"'%.140s' is not attached to this machine", what);
 	}
 	if (a.device[0] != '\0' &&
 	    (rc = device_disconnect(a.device, care_of(&a, force), reason)) < 0)
 		return ctl_fail(ctl, CTL_FAILED, err_admin_code(rc),
-				rc == -ERR_IN_USE ? "--force ends it for whoever uses it" : "",
-				"detaching %s: %s", a.volume, reason);
+				rc == -ERR_IN_USE
+					? "Use --force to detach it anyway. Its users will get I/O "
+					  "errors."
+					: "",
+				"cannot detach %s: %s", a.volume, reason);
 	if (!end_helper(folder, &a, ctl->timeout_ms))
 		return ctl_fail(ctl, CTL_TIMEOUT, "timeout", "",
-				"the helper of %s (process %d) has not ended yet", a.volume, a.pid);
+				"timed out waiting for the helper of %s (process %d) to exit",
+				a.volume, a.pid);
 	attachment_forget(folder, a.volume);
 	return ctl_done(ctl, "volume", a.volume);
 }

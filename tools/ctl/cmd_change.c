@@ -46,7 +46,7 @@ static int policy_check(const struct ctl *ctl, struct policy *p)
 		rc = ctl_choice(ctl, "--solo", p->solo, "quorum-free", "lease", &p->lease);
 	if (rc == 0 && p->min_isr != NULL &&
 	    (number_parse(p->min_isr, &p->min) < 0 || p->min < 1 || p->min > 2))
-		rc = ctl_usage(ctl, "option --min-isr is 1 or 2, not '%.40s'", p->min_isr);
+		rc = ctl_usage(ctl, "invalid --min-isr '%.40s': expected 1 or 2", p->min_isr);
 	return rc;
 }
 
@@ -54,7 +54,10 @@ static int site_check(const struct ctl *ctl, const char *site)
 {
 	if (site == NULL || site_name_is_valid(site))
 		return 0;
-	return ctl_usage(ctl, "'%.80s' is not a name of a site: 1 to 32 of a-z, 0-9 and '-'", site);
+	return ctl_usage(ctl,
+			 "invalid site name '%.80s': use 1 to 32 lowercase letters, digits "
+			 "or '-'",
+			 site);
 }
 
 /* A time of a second or more, in seconds; NULL: 0. */
@@ -95,12 +98,12 @@ int cmd_group_create(struct ctl *ctl, int argc, char **argv)
 	    (rc = site_check(ctl, primary)) != 0 || (rc = site_check(ctl, async)) != 0)
 		return rc;
 	if (mode != NULL && async == NULL)
-		return ctl_usage(ctl, "option --mode is how --async SITE follows: name the site");
+		return ctl_usage(ctl, "--mode requires --async SITE");
 	if (mode != NULL &&
 	    (rc = ctl_choice(ctl, "--mode", mode, "stream", "snapshot", &snapshot)) != 0)
 		return rc;
 	if (every != NULL && !snapshot)
-		return ctl_usage(ctl, "option --every belongs to --mode snapshot");
+		return ctl_usage(ctl, "--every requires --mode snapshot");
 	if ((rc = seconds_check(ctl, "--every", every, &m.every_seconds)) != 0)
 		return rc;
 	m.name = keep(texts[0], sizeof(texts[0]), name);
@@ -253,7 +256,7 @@ static int ship_check(const struct ctl *ctl, const struct ship_options *o, const
 	int rc = 0;
 
 	if (o->mode != NULL && async == NULL)
-		return ctl_usage(ctl, "option --mode is how --async SITE follows: name the site");
+		return ctl_usage(ctl, "--mode requires --async SITE");
 	if (o->mode != NULL)
 		rc = ctl_choice(ctl, "--mode", o->mode, "stream", "snapshot", &snapshot);
 	if (rc == 0)
@@ -263,7 +266,7 @@ static int ship_check(const struct ctl *ctl, const struct ship_options *o, const
 		rc = seconds_check(ctl, "--rpo", o->rpo, &m->rpo_seconds);
 	if (rc == 0 && o->keep != NULL &&
 	    (number_parse(o->keep, &keep) < 0 || keep < 1 || keep > 1000))
-		rc = ctl_usage(ctl, "option --keep-shipped is 1 to 1000, not '%.40s'", o->keep);
+		rc = ctl_usage(ctl, "invalid --keep-shipped '%.40s': expected 1 to 1000", o->keep);
 	m->ship_keep = (uint32_t)keep;
 	m->mode_snapshot = snapshot;
 	return rc;
@@ -316,7 +319,7 @@ int cmd_group_set(struct ctl *ctl, int argc, char **argv)
 	    p.min_isr == NULL && p.strict_reads == NULL && p.solo == NULL && history == NULL &&
 	    branches == NULL && bandwidth == NULL && sync == NULL && async == NULL &&
 	    remove == NULL && ship.every == NULL && ship.rpo == NULL && ship.keep == NULL)
-		return ctl_usage(ctl, "nothing to set");
+		return ctl_usage(ctl, "specify at least one setting to change");
 	m.name = keep(texts[0], sizeof(texts[0]), name);
 	m.sync_site = keep(texts[1], sizeof(texts[1]), sync);
 	m.async_site = keep(texts[2], sizeof(texts[2]), async);
@@ -373,12 +376,12 @@ int cmd_volume_create(struct ctl *ctl, int argc, char **argv)
 	if (rc != 0 || (rc = ctl_split(ctl, name, group, volume)) != 0)
 		return rc;
 	if (size == NULL)
-		return ctl_usage(ctl, "option --size is missing");
+		return ctl_usage(ctl, "--size is required");
 	if ((rc = ctl_size(ctl, size, &m.bytes)) != 0)
 		return rc;
 	if (block != NULL &&
 	    (size_parse(block, &block_bytes) < 0 || (block_bytes != 512 && block_bytes != 4096)))
-		return ctl_usage(ctl, "option --block-size is 512 or 4096, not '%.40s'", block);
+		return ctl_usage(ctl, "invalid --block-size '%.40s': expected 512 or 4096", block);
 	if ((rc = ctl_round_size(ctl, size, block_bytes, &m.bytes)) != 0)
 		return rc;
 	m.group = group;
@@ -438,7 +441,7 @@ int cmd_volume_resize(struct ctl *ctl, int argc, char **argv)
 	if (rc != 0 || (rc = ctl_split(ctl, name, group, volume)) != 0)
 		return rc;
 	if (size == NULL)
-		return ctl_usage(ctl, "option --size is missing");
+		return ctl_usage(ctl, "--size is required");
 	if ((rc = grown_size(ctl, size, group, volume, &m.bytes)) != 0)
 		return rc;
 	m.group = group;
@@ -490,7 +493,7 @@ int cmd_volume_set(struct ctl *ctl, int argc, char **argv)
 	if (exclusive != NULL && (rc = ctl_bool(ctl, "--exclusive", exclusive, &on)) != 0)
 		return rc;
 	if (iops == NULL && bandwidth == NULL && exclusive == NULL)
-		return ctl_usage(ctl, "nothing to set");
+		return ctl_usage(ctl, "specify at least one setting to change");
 	m.group = group;
 	m.name = volume;
 	m.iops = (uint32_t)ios;

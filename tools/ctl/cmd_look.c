@@ -35,7 +35,7 @@ static int snapshot_take(struct client *c, struct arena *a, struct snapshot *ret
 		    (ret->head == NULL) != (r->status->first != 0) ||
 		    (r->status->first && (r->status->store == NULL || r->status->quorum == NULL)))
 			return ctl_fail(c->ctl, CTL_FAILED, "protocol", "",
-					"the answer of %s is not understood", c->ctl->admin);
+					"invalid response from the daemon at %s", c->ctl->admin);
 		if (r->status->first)
 			ret->head = r->status;
 		for (size_t i = 0; i < r->status->n_groups; i++) {
@@ -45,7 +45,7 @@ static int snapshot_take(struct client *c, struct arena *a, struct snapshot *ret
 
 				if (more == NULL)
 					return ctl_fail(c->ctl, CTL_FAILED, "no_memory", "",
-							"the answer is too large");
+							"the daemon's response is too large");
 				if (count != 0)
 					memcpy(more, groups, count * sizeof(*more));
 				groups = more;
@@ -173,8 +173,8 @@ static int ask(struct ctl *ctl, Adm__Request *request, Adm__Response__BodyCase w
 	if (rc == 0)
 		rc = client_take(&c, &arena, &r);
 	if (rc == 0 && r->body_case != want)
-		rc = ctl_fail(ctl, CTL_FAILED, "protocol", "", "the answer of %s is not understood",
-			      ctl->admin);
+		rc = ctl_fail(ctl, CTL_FAILED, "protocol", "",
+			      "invalid response from the daemon at %s", ctl->admin);
 	else if (rc == 0)
 		show(ctl, r);
 	arena_fini(&arena);
@@ -313,7 +313,7 @@ int cmd_events(struct ctl *ctl, int argc, char **argv)
 	if (rc != 0)
 		return rc;
 	if (number_parse(since, &events.since) < 0)
-		return ctl_usage(ctl, "'%.40s' is not the number of an event", since);
+		return ctl_usage(ctl, "invalid --since '%.40s': expected an event number", since);
 	rc = client_open(&c, ctl);
 	if (rc != 0)
 		return rc;

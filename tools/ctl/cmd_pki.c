@@ -60,7 +60,7 @@ static int pki_write(const struct pki *p, const char *path, const char *text, mo
 	(void)unlink(fresh);
 	fd = open(fresh, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
 	if (fd < 0)
-		return pki_fail(p, fresh, "making", errno);
+		return pki_fail(p, fresh, "cannot create", errno);
 	if (fchmod(fd, mode) != 0 || write(fd, text, bytes) != (ssize_t)bytes || fsync(fd) != 0)
 		error = errno != 0 ? errno : EIO;
 	if (close(fd) != 0 && error == 0)
@@ -69,9 +69,9 @@ static int pki_write(const struct pki *p, const char *path, const char *text, mo
 		error = errno;
 	if (error != 0) {
 		(void)unlink(fresh);
-		return pki_fail(p, path, "writing", error);
+		return pki_fail(p, path, "cannot write", error);
 	}
-	return file_sync_folder_of(path) < 0 ? pki_fail(p, path, "writing", EIO) : 0;
+	return file_sync_folder_of(path) < 0 ? pki_fail(p, path, "cannot write", EIO) : 0;
 }
 
 static int pki_write_pair(const struct pki *p, const char *name, const struct pki_pair *pair)
@@ -98,7 +98,7 @@ static bool pki_read(const struct pki *p, const char *name, const char *ending, 
 	rc = file_read(path, text, bytes - 1);
 	*ret_rc = 0;
 	if (rc < 0 && rc != -ERR_NOT_FOUND)
-		*ret_rc = ctl_fail(p->ctl, CTL_FAILED, err_admin_code(rc), "", "reading %s: %s",
+		*ret_rc = ctl_fail(p->ctl, CTL_FAILED, err_admin_code(rc), "", "cannot read %s: %s",
 				   path, err_text(rc));
 	text[rc > 0 ? rc : 0] = '\0';
 	return rc > 0;
@@ -141,20 +141,22 @@ static int pki_told(const struct pki *p, const char *name, const char *cert, boo
 		return CTL_DONE;
 	}
 	printf("# %s and %s %s, valid until %s\n", cert_path, key_path,
-	       is_new ? "are written" : "were there already", date);
+	       is_new ? "were created" : "already exist", date);
 	if (strcmp(name, "ca") == 0)
-		printf("# next, for every site and the witness: twinshore pki site %s NAME ADDRESS...\n"
-		       "# keep %s where nobody else reads it; no site needs it\n",
+		printf("# Next, for each site and the witness: twinshore pki site %s NAME "
+		       "ADDRESS...\n"
+		       "# Keep %s private. No site needs it.\n",
 		       p->dir, key_path);
 	else if (r->kind == PKI_SITE)
-		printf("# copy ca.pem, %s.pem and %s.key to /etc/twinshore at %s (the key readable only for "
-		       "the daemon); its configuration says:\n"
+		printf("# Copy ca.pem, %s.pem and %s.key to /etc/twinshore on %s.\n"
+		       "# Make the key readable only by the daemon, and add this to its "
+		       "configuration:\n"
 		       "tls: {ca: /etc/twinshore/ca.pem, cert: /etc/twinshore/%s.pem, key: "
 		       "/etc/twinshore/%s.key}\n",
 		       name, name, name, name, name);
 	else
-		printf("# NBD clients: ca.pem, %s.pem and %s.key; libnbd and qemu want them in one folder as\n"
-		       "# ca-cert.pem, client-cert.pem and client-key.pem\n",
+		printf("# Copy ca.pem, %s.pem and %s.key to one directory on the client, as\n"
+		       "# ca-cert.pem, client-cert.pem and client-key.pem.\n",
 		       name, name);
 	return CTL_DONE;
 }
@@ -169,7 +171,7 @@ static int pki_args(struct pki *p, int argc, char **argv, uint32_t min, uint32_t
 
 	p->dir = args[0];
 	if (rc == 0 && strlen(p->dir) > PKI_PATH_BYTES / 2)
-		return ctl_usage(p->ctl, "the folder's name is too long");
+		return ctl_usage(p->ctl, "the directory name is too long");
 	return rc;
 }
 
@@ -183,14 +185,14 @@ int cmd_pki_init(struct ctl *ctl, int argc, char **argv)
 	if (rc != 0)
 		return rc;
 	if (mkdir(p.dir, 0700) != 0 && errno != EEXIST)
-		return pki_fail(&p, p.dir, "making the folder", errno);
+		return pki_fail(&p, p.dir, "cannot create directory", errno);
 	if (!p.force && pki_read(&p, "ca", ".pem", p.ca.cert, sizeof(p.ca.cert), &rc))
 		return pki_told(&p, "ca", p.ca.cert, false, &r); /* K2 */
 	if (rc != 0)
 		return rc;
 	rc = pki_make_ca(r.name, now_wall(), &p.ca);
 	if (rc < 0)
-		return ctl_fail(ctl, CTL_FAILED, err_admin_code(rc), "", "making a CA: %s",
+		return ctl_fail(ctl, CTL_FAILED, err_admin_code(rc), "", "cannot create a CA: %s",
 				err_text(rc));
 	rc = pki_write_pair(&p, "ca", &p.ca);
 	return rc != 0 ? rc : pki_told(&p, "ca", p.ca.cert, true, &r);
@@ -206,26 +208,28 @@ static int pki_cert(struct pki *p, const struct pki_request *r)
 	    !pki_read(p, "ca", ".key", p->ca.key, sizeof(p->ca.key), &rc))
 		return rc != 0 ? rc
 			       : ctl_fail(p->ctl, CTL_NOT_FOUND, "not_found",
-					  "make it: twinshore pki init DIR",
-					  "%s holds no CA (ca.pem and ca.key)", p->dir);
+					  "Create one with 'twinshore pki init DIR'.",
+					  "%s contains no CA (ca.pem and ca.key)", p->dir);
 	if (!p->force && pki_read(p, r->name, ".pem", pair.cert, sizeof(pair.cert), &rc)) {
 		if (pki_fits(pair.cert, r, &end))
 			return pki_told(p, r->name, pair.cert, false, r); /* K2 */
 		return ctl_fail(
 			p->ctl, CTL_FAILED, "exists",
-			"--force makes another; the old one stays valid until it expires",
-			"%s/%s.pem exists for another use, or with other names or addresses",
+			"Use --force to replace it. The old certificate stays valid until it expires.",
+			"%s/%s.pem already exists with a different purpose, name or address",
 			p->dir, r->name);
 	}
 	if (rc != 0)
 		return rc;
 	rc = pki_make_cert(&p->ca, r, now_wall(), &pair);
 	if (rc < 0)
-		return ctl_fail(p->ctl, CTL_FAILED, err_admin_code(rc), "",
-				"making a certificate with the CA in %s: %s", p->dir,
-				rc == -ERR_STALE     ? "the CA has expired"
-				: rc == -ERR_INVALID ? "ca.pem and ca.key are no CA and its key"
-						     : err_text(rc));
+		return ctl_fail(
+			p->ctl, CTL_FAILED, err_admin_code(rc), "",
+			"cannot issue a certificate with the CA in %s: %s", p->dir,
+			rc == -ERR_STALE ? "the CA has expired"
+			: rc == -ERR_INVALID
+				? "ca.pem and ca.key are not a matching CA certificate and key"
+				: err_text(rc));
 	rc = pki_write_pair(p, r->name, &pair);
 	return rc != 0 ? rc : pki_told(p, r->name, pair.cert, true, r);
 }
@@ -242,9 +246,10 @@ int cmd_pki_site(struct ctl *ctl, int argc, char **argv)
 		return rc;
 	r.name = args[1];
 	if (!site_name_is_valid(r.name) || strcmp(r.name, "ca") == 0)
-		return ctl_usage(
-			ctl, "'%.60s' is not a site's name: 1 to 32 of a-z, 0-9 and '-', not 'ca'",
-			r.name);
+		return ctl_usage(ctl,
+				 "invalid site name '%.60s': use 1 to 32 lowercase letters, digits "
+				 "or '-'; 'ca' is reserved",
+				 r.name);
 	while (r.address_count < PKI_ADDRESSES_MAX && args[2 + r.address_count] != NULL) {
 		char *host = hosts[r.address_count];
 
@@ -253,8 +258,7 @@ int cmd_pki_site(struct ctl *ctl, int argc, char **argv)
 		    strspn(host, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 				 "0123456789.-:") != strlen(host))
 			return ctl_usage(
-				ctl,
-				"'%.80s' is not an address: write an IP address or a host name",
+				ctl, "invalid address '%.80s': expected an IP address or host name",
 				args[2 + r.address_count]);
 		r.addresses[r.address_count++] = host;
 	}
@@ -274,8 +278,8 @@ int cmd_pki_client(struct ctl *ctl, int argc, char **argv)
 	if (!name_is_valid(r.name) || strcmp(r.name, "ca") == 0)
 		return ctl_usage(
 			ctl,
-			"'%.70s' is not a name: begin with a letter or digit, then up to 62 of "
-			"letters, digits, '.', '_' and '-'",
+			"invalid client name '%.70s': use 1 to 63 letters, digits, '.', '_' or "
+			"'-', starting with a letter or digit; 'ca' is reserved",
 			r.name);
 	return pki_cert(&p, &r);
 }

@@ -24,7 +24,8 @@ static int members_change(struct ctl *ctl, int argc, char **argv, const char *ve
 		return rc;
 	if (!site_name_is_valid(args[0]))
 		return ctl_usage(ctl,
-				 "'%.80s' is not a name of a member: 1 to 32 of a-z, 0-9 and '-'",
+				 "invalid member name '%.80s': use 1 to 32 lowercase letters, "
+				 "digits or '-'",
 				 args[0]);
 	if (args[1] != NULL && address_complete(args[1], PORT_QUORUM, false, address) < 0)
 		return ctl_invalid(ctl, "address", args[1], 0, "expected HOST or HOST:PORT");

@@ -13,10 +13,12 @@
 static int take_site(const struct ctl *ctl, const char *to, char text[SITE_NAME_BYTES_MAX + 1])
 {
 	if (to == NULL)
-		return ctl_usage(ctl, "option --to is missing: the site that shall be primary");
+		return ctl_usage(ctl, "--to SITE is required");
 	if (!site_name_is_valid(to))
 		return ctl_usage(
-			ctl, "'%.80s' is not a name of a site: 1 to 32 of a-z, 0-9 and '-'", to);
+			ctl,
+			"invalid site name '%.80s': use 1 to 32 lowercase letters, digits or '-'",
+			to);
 	snprintf(text, SITE_NAME_BYTES_MAX + 1, "%s", to);
 	return 0;
 }
@@ -36,7 +38,7 @@ int cmd_switchover(struct ctl *ctl, int argc, char **argv)
 	if (rc != 0 || (rc = take_site(ctl, to, site)) != 0)
 		return rc;
 	if (all == (name != NULL))
-		return ctl_usage(ctl, "name one group, or say --all");
+		return ctl_usage(ctl, "specify either a group or --all");
 	if (name != NULL && (rc = ctl_name(ctl, "group", name)) != 0)
 		return rc;
 	if (name != NULL)
@@ -58,7 +60,7 @@ static int take_fenced(const struct ctl *ctl, Adm__Failover *m,
 
 	while ((site = ctl_next(ctl, "--fenced", &at)) != NULL) {
 		if (!site_name_is_valid(site))
-			return ctl_usage(ctl, "'%.80s' is not a name of a site", site);
+			return ctl_usage(ctl, "invalid site name '%.80s'", site);
 		if (m->n_fenced == SITES_MAX)
 			return ctl_usage(ctl, "at most %u sites can be fenced", SITES_MAX);
 		snprintf(sites[m->n_fenced], SITE_NAME_BYTES_MAX + 1, "%s", site);
@@ -133,7 +135,8 @@ static int site_flow(struct ctl *ctl, int argc, char **argv, bool resume)
 		return rc;
 	if (!site_name_is_valid(names[1]))
 		return ctl_usage(ctl,
-				 "'%.80s' is not a name of a site: 1 to 32 of a-z, 0-9 and '-'",
+				 "invalid site name '%.80s': use 1 to 32 lowercase letters, "
+				 "digits or '-'",
 				 names[1]);
 	snprintf(group, sizeof(group), "%s", names[0]);
 	snprintf(site, sizeof(site), "%s", names[1]);

@@ -13,7 +13,7 @@ static void show(const struct ctl *ctl, const Adm__ScrubReply *n)
 	struct json j;
 
 	if (!ctl->json) {
-		printf("%llu bytes checked, %llu blocks bad, %llu repaired, %llu unrepairable\n",
+		printf("%llu bytes checked, %llu corrupt blocks, %llu repaired, %llu unrepairable\n",
 		       (unsigned long long)n->bytes, (unsigned long long)n->bad,
 		       (unsigned long long)n->repaired, (unsigned long long)n->unrepairable);
 		return;
@@ -56,8 +56,8 @@ int cmd_scrub(struct ctl *ctl, int argc, char **argv)
 	if (rc == 0)
 		rc = client_take(&c, &arena, &r);
 	if (rc == 0 && r->body_case != ADM__RESPONSE__BODY_SCRUB) {
-		rc = ctl_fail(ctl, CTL_FAILED, "protocol", "", "the answer of %s is not understood",
-			      ctl->admin);
+		rc = ctl_fail(ctl, CTL_FAILED, "protocol", "",
+			      "invalid response from the daemon at %s", ctl->admin);
 	} else if (rc == 0) {
 		show(ctl, r->scrub);
 		rc = r->scrub->unrepairable > 0 ? CTL_FAILED : CTL_DONE;

@@ -19,7 +19,7 @@
 
 static int not_understood(const struct ctl *ctl)
 {
-	return ctl_fail(ctl, CTL_FAILED, "protocol", "", "the answer of %s is not understood",
+	return ctl_fail(ctl, CTL_FAILED, "protocol", "", "invalid response from the daemon at %s",
 			ctl->admin);
 }
 
@@ -185,7 +185,7 @@ static int listed_add(const struct ctl *ctl, struct arena *a, struct listed *l,
 
 			if (more == NULL)
 				return ctl_fail(ctl, CTL_FAILED, "no_memory", "",
-						"the answer is too large");
+						"the daemon's response is too large");
 			if (l->count != 0)
 				memcpy(more, l->list, l->count * sizeof(Adm__Snapshot *));
 			l->list = more;
@@ -342,8 +342,8 @@ int cmd_diff(struct ctl *ctl, int argc, char **argv)
 	for (int i = 0; i < 2 && rc == 0; i++)
 		rc = ctl_split_snapshot(ctl, args[i], group[i], name[i]);
 	if (rc == 0 && strcmp(group[0], group[1]) != 0)
-		rc = ctl_usage(ctl, "both snapshots are of one group, not of %s and %s", group[0],
-			       group[1]);
+		rc = ctl_usage(ctl, "cannot compare snapshots of different groups (%s and %s)",
+			       group[0], group[1]);
 	if (rc != 0 || (rc = client_open(&c, ctl)) != 0)
 		return rc;
 	m.group = group[0];

@@ -74,10 +74,12 @@ static int zero_disk(struct offline *o)
 static int format_fail(const struct format *f, const char *what, int rc)
 {
 	return ctl_fail(f->ctl, CTL_FAILED, err_admin_code(rc),
-			rc == -ERR_LOCKED      ? "stop the daemon that uses it"
-			: rc == -ERR_NOT_FOUND ? "make its folder first"
-			: rc == -ERR_INVALID ? "a store needs 64 MiB, and segments that fit into it"
-					     : "",
+			rc == -ERR_LOCKED      ? "Stop the daemon that is using the store."
+			: rc == -ERR_NOT_FOUND ? "Create the parent directory first."
+			: rc == -ERR_INVALID
+				? "A store needs at least 64 MiB. Use a larger store or a "
+				  "smaller --segment."
+				: "",
 			"%s %s: %s", what, f->path, err_text(rc));
 }
 
@@ -92,18 +94,18 @@ static int format_probe(const struct format *f, struct offline *o)
 	store_probe(o->env, o->disk, &done);
 	rc = offline_wait(o, &done);
 	if (rc < 0)
-		return format_fail(f, "reading", rc);
+		return format_fail(f, "cannot read", rc);
 	if ((rc == STORE_PROBE_EMPTY || f->force) && f->bytes != 0 && f->bytes != o->disk->bytes)
 		return ctl_fail(f->ctl, CTL_FAILED, "exists",
-				"leave --size out, or remove it first",
-				"%s exists with another size", f->path);
+				"Omit --size, or remove the file first.",
+				"%s already exists with a different size", f->path);
 	if (rc == STORE_PROBE_EMPTY || f->force)
 		return 0;
 	size_format_short(o->disk->bytes, size);
 	return ctl_fail(f->ctl, CTL_REFUSED, "refused",
-			"--force overwrites it: everything on it is lost",
-			"%s is not blank: it holds %s (%s)", f->path,
-			rc == STORE_PROBE_STORE ? "a Twinshore store" : "something else", size);
+			"Use --force to overwrite it. All data on it will be lost.",
+			"cannot format %s: it contains %s (%s)", f->path,
+			rc == STORE_PROBE_STORE ? "a Twinshore store" : "other data", size);
 }
 
 static int format_disk(struct format *f, struct offline *o)
@@ -116,13 +118,13 @@ static int format_disk(struct format *f, struct offline *o)
 		return rc;
 	rc = f->is_new ? zero_disk(o) : 0; /* O2 */
 	if (rc < 0)
-		return format_fail(f, "writing", rc);
+		return format_fail(f, "cannot write", rc);
 	o->env->random->fill(o->env->random, random, sizeof(random));
 	uuid_from_random(&f->opts.uuid, random);
 	offline_arm(o, &done);
 	store_format(o->env, o->disk, &f->opts, &done);
 	rc = offline_wait(o, &done);
-	return rc < 0 ? format_fail(f, "formatting", rc) : 0;
+	return rc < 0 ? format_fail(f, "cannot format", rc) : 0;
 }
 
 static int format_done(const struct format *f, uint64_t bytes)
@@ -133,7 +135,7 @@ static int format_done(const struct format *f, uint64_t bytes)
 	uuid_format(&f->opts.uuid, uuid);
 	size_format_short(bytes, size);
 	if (!f->ctl->json) {
-		printf("%s is a store of %s now, %s\n", f->path, size, uuid);
+		printf("formatted %s: %s, UUID %s\n", f->path, size, uuid);
 		return CTL_DONE;
 	}
 	json_begin(&j, stdout);
@@ -158,7 +160,7 @@ static int format_look(struct format *f, const char *size)
 		return rc;
 	f->is_new = stat(f->path, &st) != 0 || (S_ISREG(st.st_mode) && st.st_size == 0);
 	if (f->is_new && size == NULL)
-		return ctl_usage(f->ctl, "%s does not exist: say how large it shall be with --size",
+		return ctl_usage(f->ctl, "%s does not exist; pass --size to create it as a file",
 				 f->path);
 	if (size != NULL && f->bytes < 64u << 20)
 		return ctl_invalid(f->ctl, "size", size, 0, "a store needs at least 64 MiB");
@@ -185,7 +187,9 @@ int cmd_store_format(struct ctl *ctl, int argc, char **argv)
 	if (segment != NULL &&
 	    (f.opts.segment_bytes < 2u << 20 || f.opts.segment_bytes > 256u << 20 ||
 	     (f.opts.segment_bytes & (f.opts.segment_bytes - 1)) != 0))
-		return ctl_usage(ctl, "a segment is a power of two from 2 MiB to 256 MiB, not %s",
+		return ctl_usage(ctl,
+				 "invalid --segment '%s': expected a power of two from 2MiB "
+				 "to 256MiB",
 				 segment);
 	rc = format_look(&f, size);
 	if (rc != 0)
@@ -195,7 +199,7 @@ int cmd_store_format(struct ctl *ctl, int argc, char **argv)
 	disk.bytes = f.bytes;
 	rc = offline_open(&o, f.path, &disk);
 	if (rc < 0)
-		return format_fail(&f, "opening", rc);
+		return format_fail(&f, "cannot open", rc);
 	bytes = o.disk->bytes;
 	rc = format_disk(&f, &o);
 	offline_close(&o);

@@ -136,8 +136,8 @@ static int check_told(const struct ctl *ctl, const char *path, const struct look
 static int look_unopened(const struct ctl *ctl, const char *path, int rc)
 {
 	return ctl_fail(ctl, rc == -ERR_NOT_FOUND ? CTL_NOT_FOUND : CTL_FAILED, err_admin_code(rc),
-			rc == -ERR_LOCKED ? "stop the daemon that uses it" : "", "opening %s: %s",
-			path, err_text(rc));
+			rc == -ERR_LOCKED ? "Stop the daemon that is using the store." : "",
+			"cannot open %s: %s", path, err_text(rc));
 }
 
 static int check_repair(struct offline *o, struct look *l)
@@ -154,7 +154,7 @@ static int check_repair(struct offline *o, struct look *l)
 
 int cmd_store_check(struct ctl *ctl, int argc, char **argv)
 {
-	const char *path, *what = "checking";
+	const char *path, *what = "cannot check";
 	struct store_check c = {.report = look_report};
 	struct look look = {.ctl = ctl};
 	const struct opt opts[] = {{"--digest", NULL, &c.digest, false},
@@ -173,7 +173,7 @@ int cmd_store_check(struct ctl *ctl, int argc, char **argv)
 	c.ctx = &look;
 	rc = look.repair ? check_repair(&o, &look) : 0;
 	if (rc < 0) {
-		what = "repairing";
+		what = "cannot repair";
 	} else {
 		offline_arm(&o, &c.done);
 		store_check(o.env, o.disk, &c);
@@ -209,7 +209,7 @@ static int inspect_args(const struct ctl *ctl, const char **args, struct store_i
 		int rc;
 
 		if (part == 0)
-			return ctl_usage(ctl, "'%.40s' is no part of a store", args[i]);
+			return ctl_usage(ctl, "unknown store part '%.40s'", args[i]);
 		if (part != INSPECT_MAP || args[i + 1] == NULL ||
 		    strchr(args[i + 1], '/') == NULL) {
 			q->parts |= part;
@@ -225,7 +225,7 @@ static int inspect_args(const struct ctl *ctl, const char **args, struct store_i
 		q->has_block = true;
 		q->block = strtoull(args[++i], &end, 10);
 		if (*end != 0 || args[i][0] < '0' || args[i][0] > '9')
-			return ctl_usage(ctl, "'%.40s' is not the number of a block", args[i]);
+			return ctl_usage(ctl, "invalid block number '%.40s'", args[i]);
 	}
 	if (q->parts == 0 && q->group == NULL)
 		q->parts = INSPECT_ALL;
@@ -257,8 +257,8 @@ int cmd_store_inspect(struct ctl *ctl, int argc, char **argv)
 		rc = ctl_fail(ctl, CTL_NOT_FOUND, err_admin_code(rc), "", "%s has no volume %s/%s",
 			      args[0], target.group, target.volume);
 	else if (rc < 0)
-		rc = ctl_fail(ctl, CTL_FAILED, err_admin_code(rc), "", "opening the store %s: %s",
-			      args[0], err_text(rc));
+		rc = ctl_fail(ctl, CTL_FAILED, err_admin_code(rc), "",
+			      "cannot open the store %s: %s", args[0], err_text(rc));
 	offline_close(&o);
 	return rc;
 }

@@ -70,7 +70,7 @@ static void show(const Adm__VerifyReply *r)
 		       r->ranges[i]->volume, (unsigned long long)r->ranges[i]->bytes,
 		       (unsigned long long)r->ranges[i]->offset);
 	if (r->more)
-		printf("and more\n");
+		printf("further ranges differ\n");
 	printf("Compared %s%s of group %s at LSN %llu.\n",
 	       r->current ? "the current state" : "snapshot ", r->current ? "" : r->snapshot,
 	       r->group, (unsigned long long)r->lsn);
@@ -116,8 +116,8 @@ int cmd_verify(struct ctl *ctl, int argc, char **argv)
 	if (rc == 0)
 		rc = client_take(&c, &arena, &r);
 	if (rc == 0 && r->body_case != ADM__RESPONSE__BODY_VERIFY) {
-		rc = ctl_fail(ctl, CTL_FAILED, "protocol", "", "the answer of %s is not understood",
-			      ctl->admin);
+		rc = ctl_fail(ctl, CTL_FAILED, "protocol", "",
+			      "invalid response from the daemon at %s", ctl->admin);
 	} else if (rc == 0) {
 		if (ctl->json)
 			show_json(r->verify);

@@ -67,7 +67,7 @@ int ctl_fail(const struct ctl *ctl, int exit_code, const char *code, const char 
 
 int ctl_usage(const struct ctl *ctl, const char *fmt, ...)
 {
-	char text[512], hint[512] = "see 'twinshore --help'";
+	char text[512], hint[512] = "Run 'twinshore --help' for usage.";
 	va_list ap;
 
 	va_start(ap, fmt);
@@ -118,7 +118,8 @@ static int split(const struct ctl *ctl, const char *text, char mark, char *group
 	const char *at = strchr(text, mark);
 
 	if (at == NULL || at - text > (int)NAME_BYTES_MAX || strlen(at + 1) > NAME_BYTES_MAX)
-		return ctl_usage(ctl, "'%.140s' is not GROUP%cNAME", text, mark);
+		return ctl_usage(ctl, "invalid argument '%.140s': expected GROUP%cNAME", text,
+				 mark);
 	snprintf(group, NAME_BYTES_MAX + 1, "%.*s", (int)(at - text), text);
 	snprintf(name, NAME_BYTES_MAX + 1, "%s", at + 1);
 	return ctl_name(ctl, "group", group) != 0 ||

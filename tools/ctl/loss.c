@@ -21,28 +21,28 @@ static void amount(char *ret, size_t bytes, bool known, uint64_t n, uint64_t lea
 
 void show_loss(FILE *out, const Adm__Loss *l)
 {
-	char text[64], time[32] = "time not known";
+	char text[64], time[32] = "time unknown";
 
 	amount(text, sizeof(text), l->bytes_known, l->bytes, l->at_least);
-	fprintf(out, "  %-14s %s\n", "would be lost", text);
+	fprintf(out, "  %-14s %s\n", "data loss", text);
 	if (l->seconds_known)
 		fprintf(out, "  %-14s %.1f s of writes\n", "", l->seconds);
 	if (l->newest_time_ns != 0)
 		time_text(l->newest_time_ns, time);
-	fprintf(out, "  %-14s LSN %llu, %s\n", "newest here", (unsigned long long)l->newest_lsn,
+	fprintf(out, "  %-14s LSN %llu, %s\n", "this site", (unsigned long long)l->newest_lsn,
 		time);
 	if (l->heard_time_ns != 0) {
 		time_text(l->heard_time_ns, time);
-		fprintf(out, "  %-14s LSN %llu, %s %s\n", "newest there",
+		fprintf(out, "  %-14s LSN %llu, %s %s\n", "old primary",
 			(unsigned long long)l->heard_lsn,
-			l->heard_final ? "where it stopped" : "heard", time);
+			l->heard_final ? "stopped at" : "last seen", time);
 	}
 	for (size_t i = 0; i < l->n_asked; i++)
-		fprintf(out, "  %-14s %s\n", i == 0 ? "asked" : "", l->asked[i]);
+		fprintf(out, "  %-14s %s\n", i == 0 ? "reported by" : "", l->asked[i]);
 	if (l->newer_at[0] != '\0')
-		fprintf(out, "  %-14s %s\n", "newer at", l->newer_at);
+		fprintf(out, "  %-14s %s\n", "newer data at", l->newer_at);
 	for (size_t i = 0; i < l->n_fence; i++)
-		fprintf(out, "  %-14s %s\n", i == 0 ? "to be fenced" : "", l->fence[i]);
+		fprintf(out, "  %-14s %s\n", i == 0 ? "sites to fence" : "", l->fence[i]);
 }
 
 void loss_json(struct json *j, const Adm__Loss *l)

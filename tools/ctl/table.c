@@ -119,9 +119,9 @@ static void site_line(FILE *out, const Adm__StatusReply *h)
 	fputc('\n', out);
 	if (h->certificate_end_ns != 0 && h->certificate_days < CERTIFICATE_SOON_DAYS)
 		fprintf(out,
-			"  ! the certificate of the links between sites %s %u days: make another "
-			"('twinshore pki site'), copy it, reload the daemon\n",
-			h->certificate_days == 0 ? "has expired or ends within" : "expires in",
+			"  ! the site's certificate %s %u days; renew it with 'twinshore pki "
+			"site --force' and reload the daemon\n",
+			h->certificate_days == 0 ? "has expired or expires within" : "expires in",
 			h->certificate_days == 0 ? 1 : h->certificate_days);
 }
 
@@ -135,13 +135,13 @@ static void shipped_lines(FILE *out, const Adm__Group *g)
 		if (strcmp(p->mode, "snapshot") != 0 || g->is_stale)
 			continue;
 		if (p->shipped_name[0] == '\0')
-			fprintf(out, "  %s: no snapshot is known to be complete there", p->site);
+			fprintf(out, "  %s: no complete snapshot is known", p->site);
 		else
 			fprintf(out, "  %s: %s, %.0f s old", p->site, p->shipped_name,
 				p->shipped_age_seconds);
 		if (p->resync_bytes_left != 0) {
 			size_format_short(p->resync_bytes_left, left);
-			fprintf(out, "; the next is on its way, %s left", left);
+			fprintf(out, "; shipping the next one, %s left", left);
 		}
 		fputc('\n', out);
 	}
@@ -161,7 +161,7 @@ static void trouble_line(FILE *out, const Adm__Group *g)
 		fprintf(out, "; %s to copy to %s", left, g->peers[i]->site);
 	}
 	if (g->is_stale && g->age_seconds > 2)
-		fprintf(out, "; the primary was last heard %.0f s ago", g->age_seconds);
+		fprintf(out, "; the primary was last seen %.0f s ago", g->age_seconds);
 	fputc('\n', out);
 }
 
@@ -173,7 +173,7 @@ void show_status(FILE *out, const struct snapshot *s)
 
 	site_line(out, s->head);
 	if (s->group_count == 0) {
-		fprintf(out, "no groups; make one with 'twinshore group create NAME'\n");
+		fprintf(out, "no groups; create one with 'twinshore group create NAME'\n");
 		return;
 	}
 	cells(&t, head);
@@ -295,7 +295,7 @@ void show_snapshots(FILE *out, Adm__Snapshot *const *list, size_t count)
 
 static void cell_heard(struct table *t, const Adm__Member *m)
 {
-	char text[32] = "not yet";
+	char text[32] = "never";
 
 	if (m->reachable)
 		snprintf(text, sizeof(text), "now");
@@ -306,14 +306,13 @@ static void cell_heard(struct table *t, const Adm__Member *m)
 
 void show_quorum(FILE *out, const Adm__Quorum *q)
 {
-	static const char *const head[] = {"MEMBER",  "ID",	"HEARD", "VOTE",
+	static const char *const head[] = {"MEMBER",  "ID",	"SEEN", "VOTE",
 					   "ADDRESS", "LEADER", NULL};
 	struct table t = {0};
 
 	fprintf(out, "quorum %s%s, term %llu, applied %llu%s%s\n", q->state,
-		strcmp(q->authority, "etcd") == 0 ? ", held by an etcd cluster" : "",
-		(unsigned long long)q->term, (unsigned long long)q->applied,
-		q->error[0] != '\0' ? ": " : "", q->error);
+		strcmp(q->authority, "etcd") == 0 ? " (etcd)" : "", (unsigned long long)q->term,
+		(unsigned long long)q->applied, q->error[0] != '\0' ? ": " : "", q->error);
 	if (q->n_members == 0)
 		return;
 	for (int pass = 0; pass < 2; pass++) {
@@ -345,7 +344,7 @@ void show_explain(FILE *out, const Adm__ExplainReply *e)
 	for (size_t i = 0; i < e->n_evidence; i++)
 		fprintf(out, "  %s\n", e->evidence[i]);
 	for (size_t i = 0; i < e->n_next; i++)
-		fprintf(out, "what comes next: %s\n", e->next[i]);
+		fprintf(out, "what happens next: %s\n", e->next[i]);
 	for (size_t i = 0; i < e->n_advice; i++)
 		fprintf(out, "what to do: %s\n", e->advice[i]);
 }

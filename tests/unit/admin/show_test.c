@@ -251,7 +251,7 @@ START_TEST(a_loss_is_a_number_only_when_it_is_known)
 	free(text);
 	text = loss_shown(&loss, false);
 	ck_assert_ptr_nonnull(strstr(text, "unknown, at least 4096 bytes"));
-	ck_assert_ptr_nonnull(strstr(text, "to be fenced   east"));
+	ck_assert_ptr_nonnull(strstr(text, "sites to fence east"));
 	free(text);
 	loss.bytes_known = loss.seconds_known = true;
 	loss.bytes = 4096;
@@ -279,7 +279,7 @@ START_TEST(a_certificate_that_ends_soon_is_a_line)
 	free(text);
 	end.v -= 35 * 86400 * SEC_NS;
 	text = shown(show_status);
-	has(text, "  ! the certificate of the links between sites expires in 5 days: ");
+	has(text, "  ! the site's certificate expires in 5 days; ");
 	free(text);
 	fake_close(&f);
 }

@@ -108,7 +108,7 @@ START_TEST(what_the_driver_refuses_is_told)
 
 	ck_assert_int_eq(attach(0, reason), 0);
 	ck_assert_int_eq(attach(-EPERM, reason), -ERR_PERMISSION);
-	ck_assert_ptr_nonnull(strstr(reason, "only root"));
+	ck_assert_ptr_nonnull(strstr(reason, "as root"));
 	ck_assert_int_eq(attach(-EBUSY, reason), -ERR_IN_USE);
 	ck_assert_int_eq(attach(-EINVAL, reason), -ERR_CLOSED);
 	ck_assert_ptr_nonnull(strstr(reason, "detach it"));

@@ -435,7 +435,7 @@ START_TEST(after_a_loss_the_device_ends)
 	run_for(1 * SEC_NS);
 	ck_assert_int_eq(view().state, DIRECT_OVER);
 	ck_assert_int_eq(view().rc, -ERR_STALE);
-	ck_assert_ptr_nonnull(strstr(view().reason, "given up"));
+	ck_assert_ptr_nonnull(strstr(view().reason, "discarded"));
 	ck_assert(kernel.ended);
 	run_for(10 * SEC_NS);
 	ck_assert_uint_eq(sites[1].conductor->writes, 0); /* DI3 */

@@ -96,7 +96,7 @@ START_TEST(who_cannot_or_does_more_than_tls_is_refused)
 	nbd_put_rep(&in, NBD_OPT_STARTTLS, NBD_REP_ERR_UNSUP, 0);
 	hear(100);
 	ck_assert_int_eq(talk.state, TALK_REFUSED);
-	ck_assert_ptr_nonnull(strstr(talk.message, "no TLS"));
+	ck_assert_ptr_nonnull(strstr(talk.message, "does not offer TLS"));
 	greet_as(true);
 	nbd_put_rep(&in, NBD_OPT_STARTTLS, NBD_REP_ACK, 0);
 	answers("twinshore volume " UUID_TEXT " content 12");

@@ -263,7 +263,7 @@ START_TEST(after_a_loss_everything_is_answered_with_an_error_for_good)
 	ck_assert_int_eq(answer(&asks[0]), -ERR_IO);
 	remote_view(remote, &view);
 	ck_assert_int_eq(view.state, REMOTE_FAILED);
-	ck_assert_ptr_nonnull(strstr(view.reason, "given up"));
+	ck_assert_ptr_nonnull(strstr(view.reason, "discarded"));
 	sites[0].conductor->hold = false;
 	ask(&asks[0], VOLUME_READ, 0, 4096, 0);
 	ck_assert_int_eq(answer(&asks[0]), -ERR_IO);

@@ -156,7 +156,7 @@ START_TEST(refusals_are_told_in_one_line)
 	wire_refusal(said, strlen(said), text, 24);
 	ck_assert_str_eq(text, "etcdserver: user name i");
 	wire_refusal("404 page not found\n", 19, text, sizeof(text));
-	ck_assert_str_eq(text, "whoever answers is not etcd: 404 page not found ");
+	ck_assert_str_eq(text, "the endpoint is not etcd: 404 page not found ");
 }
 END_TEST
 

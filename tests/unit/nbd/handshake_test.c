@@ -303,7 +303,7 @@ START_TEST(options_of_later_versions_are_refused_politely)
 	for (int i = 0; i < 2; i++)
 		expect_message(options[_i], NBD_REP_ERR_UNSUP,
 			       options[_i] == NBD_OPT_STARTTLS
-				       ? "TLS is off at this server (nbd.tls)"
+				       ? "TLS is disabled on this server (nbd.tls)"
 				       : "not available in this version");
 	expect_nothing();
 }
@@ -651,7 +651,7 @@ START_TEST(session_that_cannot_be_read_is_refused)
 	append_info(NBD_OPT_GO, name, sizeof(name) - 1, 0);
 	ck_assert_int_eq(answer(), NBD_HANDSHAKE_MORE);
 	expect_message(NBD_OPT_GO, NBD_REP_ERR_INVALID,
-		       "what follows the ? of the export name is not "
+		       "invalid export parameters: expected ?"
 		       "session=UUID&slot=N&gen=N&content=N");
 }
 END_TEST

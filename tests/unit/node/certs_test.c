@@ -109,15 +109,15 @@ START_TEST(a_bad_file_is_named_with_its_line_and_key)
 	expect(try(ALONE SITES, "ca.pem", "none.pem", "east.key"), "7: tls.cert", "none.pem",
 	       "does not exist");
 	expect(try(ALONE SITES, "ca.key", "east.pem", "east.key"), "6: tls.ca", "ca.key",
-	       "holds no certificate");
+	       "contains no PEM certificate");
 	expect(try(ALONE SITES, "ca.pem", "east.pem", "west.key"), "8: tls.key", "west.key",
-	       "is not the key");
+	       "does not match");
 	expect(try(ALONE SITES, "ca.pem", "west.pem", "west.key"), "7: tls.cert", "west.pem",
 	       "names 'west' and not 'east'");
 	expect(try(ALONE SITES, "ca.pem", "old.pem", "old.key"), "7: tls.cert", "old.pem",
 	       "has expired");
 	expect(try(ALONE SITES, "east.pem", "east.pem", "east.key"), "7: tls.cert", "east.pem",
-	       "is not vouched for");
+	       "cannot be verified");
 }
 END_TEST
 

@@ -338,11 +338,14 @@ static const struct {
 	const char *text, *error;
 } errors[] = {
 	/* the shape */
-	{CONFIG_SITE, "", "f.yaml: site: is missing; write it: this site's name: [a-z0-9-]{1,32}"},
+	{CONFIG_SITE, "",
+	 "f.yaml: site: is required (The name of this site: 1 to 32 lowercase letters, "
+	 "digits or '-')"},
 	{CONFIG_SITE, "site: east\n",
-	 "f.yaml: store: is missing; write it: file or block device made by 'twinshore store format'"},
-	{CONFIG_SITE, "hello\n", "f.yaml:1: this is not a list of 'key: value' lines"},
-	{CONFIG_SITE, "- a\n", "f.yaml:1: this is not a list of 'key: value' lines"},
+	 "f.yaml: store: is required (The file or block device created by 'twinshore "
+	 "store format')"},
+	{CONFIG_SITE, "hello\n", "f.yaml:1: expected a mapping of 'key: value' lines"},
+	{CONFIG_SITE, "- a\n", "f.yaml:1: expected a mapping of 'key: value' lines"},
 	{CONFIG_SITE, "log: {level: info\n",
 	 "f.yaml:2: invalid YAML: did not find expected ',' or '}' while "
 	 "parsing a flow mapping"},
@@ -353,43 +356,43 @@ static const struct {
 	{CONFIG_SITE, ALONE "a.b: 1\n", "f.yaml:3: unknown key 'a.b'"},
 	{CONFIG_SITE, ALONE "[a]: 1\n", "f.yaml:3: a key must be a plain word"},
 	{CONFIG_SITE, "site: east\nsite: west\n",
-	 "f.yaml:2: site: is written twice, first in line 1; keep one"},
-	{CONFIG_SITE, ALONE SITES SITES, "f.yaml:7: sites: is written twice; keep one"},
-	{CONFIG_SITE, "site:\n", "f.yaml:1: site: has no value; write one or remove the key"},
-	{CONFIG_SITE, ALONE "sites:\n",
-	 "f.yaml:3: sites: has no value; write one or remove the key"},
+	 "f.yaml:2: site: duplicate key, first set on line 1"},
+	{CONFIG_SITE, ALONE SITES SITES, "f.yaml:7: sites: duplicate key"},
+	{CONFIG_SITE, "site:\n", "f.yaml:1: site: has no value; set one or remove the key"},
+	{CONFIG_SITE, ALONE "sites:\n", "f.yaml:3: sites: has no value; set one or remove the key"},
 	{CONFIG_SITE, ALONE "sites: []\n",
-	 "f.yaml:3: sites: is empty; write an entry or remove the key"},
+	 "f.yaml:3: sites: is empty; add an entry or remove the key"},
 	{CONFIG_SITE, "site: [east]\n", "f.yaml:1: site: must be a single value"},
 	{CONFIG_SITE, ALONE "log: info\n",
-	 "f.yaml:3: log: must be a group of keys: {key: value} or indented 'key: value' lines"},
+	 "f.yaml:3: log: must be a mapping: {key: value} or indented 'key: value' lines"},
 	{CONFIG_SITE, ALONE "sites: {name: a}\n",
 	 "f.yaml:3: sites: must be a list: [a, b] or lines that begin with '- '"},
 	{CONFIG_SITE, ALONE "sites: [a]\n",
-	 "f.yaml:3: sites: must be a group of keys: {key: value} or indented 'key: value' lines"},
+	 "f.yaml:3: sites: must be a mapping: {key: value} or indented 'key: value' lines"},
 	{CONFIG_SITE, ALONE "log: &x {<<: *x}\n",
 	 "f.yaml:3: log: '<<' merges too many mappings, or refers to itself"},
 	{CONFIG_SITE, ALONE "log: {<<: 1}\n",
 	 "f.yaml:3: log: '<<' must refer to a mapping or a list of mappings"},
 	{CONFIG_SITE, ALONE "log:\n\tlevel: info\n",
 	 "f.yaml:4: invalid YAML: indent with spaces, not tabs"},
-	{CONFIG_SITE, "site: \"ea\\0st\"\n", "f.yaml:1: site: holds a NUL character"},
+	{CONFIG_SITE, "site: \"ea\\0st\"\n", "f.yaml:1: site: contains a NUL character"},
 	{CONFIG_SITE,
 	 ALONE "nbd: {listen: ['[::1]:1','[::1]:2','[::1]:3','[::1]:4','[::1]:5','[::1]:6',"
 	       "'[::1]:7','[::1]:8','[::1]:9']}\n",
 	 "f.yaml:3: nbd.listen: has more than 8 entries"},
 	/* values */
 	{CONFIG_SITE, "site: East\n",
-	 "f.yaml:1: site: 'East' is not a name; use 1 to 32 of a-z, 0-9 and '-'"},
-	{CONFIG_SITE, "store: store\n",
-	 "f.yaml:1: store: 'store' is not a full path; begin it with '/'"},
+	 "f.yaml:1: site: invalid name 'East': use 1 to 32 lowercase letters, digits or '-'"},
+	{CONFIG_SITE, "store: store\n", "f.yaml:1: store: 'store' is not an absolute path"},
 	{CONFIG_SITE, ALONE "nbd: {listen: [10.0.0.300]}\n",
 	 "f.yaml:3: nbd.listen: invalid address '10.0.0.300': expected HOST, HOST:PORT or unix:/PATH"},
-	{CONFIG_SITE, ALONE "io: aio\n", "f.yaml:3: io: 'aio' is none of: auto, io_uring, libaio"},
+	{CONFIG_SITE, ALONE "io: aio\n",
+	 "f.yaml:3: io: invalid value 'aio': expected one of auto, io_uring, libaio"},
 	{CONFIG_SITE, ALONE "nbd: {tls: required}\n",
-	 "f.yaml:3: nbd.tls: needs a certificate: write the section tls ('twinshore pki' makes its files)"},
+	 "f.yaml:3: nbd.tls: requires a certificate; add a 'tls' section (see "
+	 "'twinshore pki')"},
 	{CONFIG_SITE, ALONE "insecure: maybe\n",
-	 "f.yaml:3: insecure: 'maybe' is neither true nor false"},
+	 "f.yaml:3: insecure: invalid value 'maybe': expected true or false"},
 	{CONFIG_SITE, ALONE "memory: lots\n",
 	 "f.yaml:3: memory: invalid value 'lots': expected a size such as 512MiB"},
 	{CONFIG_SITE, ALONE "memory: 1MiB\n",
@@ -397,11 +400,12 @@ static const struct {
 	{CONFIG_SITE, ALONE "journal: 90%\n",
 	 "f.yaml:3: journal: 90% is out of range; use 1% to 75%"},
 	{CONFIG_SITE, ALONE "journal: much\n",
-	 "f.yaml:3: journal: 'much' is neither a percentage nor a size; write one like 25% or 10GiB"},
+	 "f.yaml:3: journal: invalid value 'much': expected a percentage (25%) or a "
+	 "size (10GiB)"},
 	{CONFIG_SITE, ALONE "threads: 4\n",
-	 "f.yaml:3: threads: 4 threads are not available in this version; write auto or 1"},
+	 "f.yaml:3: threads: 4 threads are not available in this version; use auto or 1"},
 	{CONFIG_SITE, ALONE "threads: some\n",
-	 "f.yaml:3: threads: 'some' is neither auto nor a number from 1 to 256"},
+	 "f.yaml:3: threads: invalid value 'some': expected auto or a number from 1 to 256"},
 	{CONFIG_SITE, ALONE "timers: {lease: 800}\n",
 	 "f.yaml:3: timers.lease: '800' could mean seconds or milliseconds; add s or ms"},
 	{CONFIG_SITE, ALONE "timers: {lease: 2h}\n",
@@ -409,69 +413,73 @@ static const struct {
 	{CONFIG_SITE, ALONE "timers: {lease: 1500us}\n",
 	 "f.yaml:3: timers.lease: 1500us is out of range; use 100ms to 1m in whole ms"},
 	{CONFIG_SITE, ALONE "timers: {preset: fast}\n",
-	 "f.yaml:3: timers.preset: 'fast' is none of: default, tuned, far"},
+	 "f.yaml:3: timers.preset: invalid value 'fast': expected one of default, tuned, far"},
 	/* keys of another time or another process */
 	{CONFIG_SITE, ALONE "tls: {ca: /a, cert: /b, key: /c}\n",
-	 "f.yaml:3: tls.ca: /a does not exist; 'twinshore pki' makes it"},
+	 "f.yaml:3: tls.ca: /a does not exist; create it with 'twinshore pki'"},
 	{CONFIG_SITE, ALONE "tls: {ca: /a, key: /c}\n",
-	 "f.yaml: tls.cert: is missing; the section tls has ca, cert and key"},
+	 "f.yaml: tls.cert: is missing; the 'tls' section requires ca, cert and key"},
 	{CONFIG_SITE, ALONE ETCD,
-	 "f.yaml:6: quorum.etcd.endpoints: is of no use without sites; list them, or remove it for a site alone"},
+	 "f.yaml:6: quorum.etcd.endpoints: requires 'sites'; remove it for a standalone site"},
 	{CONFIG_SITE, ALONE SITES ETCD "  listen: '127.0.0.1:1'\n",
-	 "f.yaml:11: quorum.listen: is of no use beside quorum.etcd: members of this program's own or an etcd "
-	 "cluster decide; keep one"},
+	 "f.yaml:11: quorum.listen: cannot be combined with quorum.etcd; remove one of them"},
 	{CONFIG_SITE, ALONE SITES "quorum: {etcd: {prefix: /a}}\n",
 	 "f.yaml:6: quorum.etcd.endpoints: is missing; list the members of the etcd cluster"},
 	{CONFIG_SITE, ALONE SITES "quorum: {etcd: {endpoints: '10.0.0.1:2379'}}\n",
-	 "f.yaml:6: quorum.etcd.endpoints: '10.0.0.1:2379' is not an endpoint; write https://HOST:PORT"},
+	 "f.yaml:6: quorum.etcd.endpoints: invalid endpoint '10.0.0.1:2379': expected "
+	 "https://HOST:PORT"},
 	{CONFIG_SITE, ALONE SITES "quorum: {etcd: {endpoints: ['https://a:1/x']}}\n",
-	 "f.yaml:6: quorum.etcd.endpoints: 'https://a:1/x' is not an endpoint; write https://HOST:PORT"},
+	 "f.yaml:6: quorum.etcd.endpoints: invalid endpoint 'https://a:1/x': expected "
+	 "https://HOST:PORT"},
 	{CONFIG_SITE, ALONE SITES "quorum: {etcd: {endpoints: ['http://10.0.0.1:2379']}}\n",
-	 "f.yaml:6: quorum.etcd.endpoints: http://10.0.0.1:2379 is not on this machine: write https://, or "
-	 "'insecure: true' if nobody else can read or write on that network"},
+	 "f.yaml:6: quorum.etcd.endpoints: http://10.0.0.1:2379 would be unencrypted; "
+	 "use https://, or set 'insecure: true' on a trusted network"},
 	{CONFIG_SITE, ALONE SITES ETCD "    cert: /dev/null\n",
-	 "f.yaml: quorum.etcd.key: is missing; a certificate and its key belong together"},
+	 "f.yaml: quorum.etcd.key: is missing; cert and key must be set together"},
 	{CONFIG_SITE, ALONE SITES ETCD "    user: u\n",
-	 "f.yaml: quorum.etcd.password_file: is missing; a user and a password belong together"},
+	 "f.yaml: quorum.etcd.password_file: is missing; user and password_file must be "
+	 "set together"},
 	{CONFIG_SITE, ALONE SITES ETCD "    ca: /nowhere/ca.pem\n",
 	 "f.yaml:11: quorum.etcd.ca: /nowhere/ca.pem: no such file"},
 	{CONFIG_SITE, ALONE "quorum: {etcd: x}\n",
-	 "f.yaml:3: quorum.etcd: must be a group of keys: {key: value} or indented 'key: value' lines"},
+	 "f.yaml:3: quorum.etcd: must be a mapping: {key: value} or indented 'key: "
+	 "value' lines"},
 	{CONFIG_WITNESS, "name: w\nstore: /s\n",
 	 "f.yaml:2: store: unknown key; did you mean 'state'?"},
 	{CONFIG_WITNESS, "name: w\nstate: /s\nnbd: {listen: 'x:1'}\n",
 	 "f.yaml:3: nbd: unknown key"},
 	/* sites and members */
 	{CONFIG_SITE, ALONE SITES,
-	 "f.yaml:4: quorum.members: is missing; with several sites a quorum decides who "
-	 "may write: list every site and a witness, or say 'async: true' of all sites but one"},
+	 "f.yaml:4: quorum.members: is required for synchronous replication; list every "
+	 "site and a witness, or set 'async: true' for all sites but one"},
 	{CONFIG_SITE, ALONE DISTANT_FIRST,
-	 "f.yaml:9: quorum.members: entry 1 is 'west'; while a distant site is listed the members begin "
-	 "with the sites that are not async, in the order of sites: 'east' is next"},
+	 "f.yaml:9: quorum.members: entry 1 is 'west' but must be 'east'; with an async "
+	 "site, list the synchronous sites first, in the order of 'sites'"},
 	{CONFIG_SITE,
 	 ALONE "sites:\n  - {name: east, address: '127.0.0.1:1', async: true}\n"
 	       "  - {name: west, address: '127.0.0.1:2', async: true}\n",
-	 "f.yaml:4: sites.async: is true for every site; an async site follows one that is not"},
+	 "f.yaml:4: sites.async: is true for every site; at least one site must not be async"},
 	{CONFIG_SITE,
 	 ALONE SITES "  - {name: south, address: '127.0.0.1:1', async: perhaps}\n" MEMBERS,
-	 "f.yaml:6: sites.async: 'perhaps' is neither true nor false"},
+	 "f.yaml:6: sites.async: invalid value 'perhaps': expected true or false"},
 	{CONFIG_SITE, ALONE MEMBERS,
-	 "f.yaml:5: quorum.members.name: is of no use without sites; list them, or "
-	 "remove it for a site alone"},
+	 "f.yaml:5: quorum.members.name: requires 'sites'; remove it for a standalone site"},
 	{CONFIG_SITE, ALONE "replication: {listen: '127.0.0.1:1'}\n",
-	 "f.yaml:3: replication.listen: is of no use without sites; list them, or remove it for a site alone"},
+	 "f.yaml:3: replication.listen: requires 'sites'; remove it for a standalone site"},
 	{CONFIG_SITE, ALONE "sites: [{name: east, address: '127.0.0.1:1'}]\n",
-	 "f.yaml:3: sites: has one entry; list every site, or remove sites and quorum for a site alone"},
+	 "f.yaml:3: sites: has only one entry; list every site, or remove 'sites' and "
+	 "'quorum' for a standalone site"},
 	{CONFIG_SITE, ALONE "sites: [{name: east}]\n",
 	 "f.yaml:3: sites.address: is missing in entry 1 ('east')"},
 	{CONFIG_SITE, ALONE "sites: [{address: '127.0.0.1:1'}]\n",
 	 "f.yaml:3: sites.name: is missing in entry 1"},
 	{CONFIG_SITE, "site: north\nstore: /s\n" SITES,
-	 "f.yaml:4: sites: 'north' (this one's own name) is not listed; add it, or correct site"},
+	 "f.yaml:4: sites: this machine's name 'north' is not listed; add it, or "
+	 "correct 'site'"},
 	{CONFIG_SITE, ALONE SITES "  - {name: east, address: '127.0.0.1:1'}\n",
 	 "f.yaml:6: sites.name: 'east' is listed twice"},
 	{CONFIG_SITE, ALONE SITES "  - {name: north, address: '127.0.0.1:7780'}\n",
-	 "f.yaml:6: sites.address: 127.0.0.1:7780 is the address of two entries"},
+	 "f.yaml:6: sites.address: 127.0.0.1:7780 is used by two entries"},
 	{CONFIG_SITE,
 	 ALONE SITES "  - {name: a, address: 'x:1'}\n  - {name: b, address: 'x:2'}\n"
 		     "  - {name: c, address: 'x:3'}\n",
@@ -479,57 +487,61 @@ static const struct {
 	{CONFIG_SITE,
 	 ALONE SITES "quorum: {members: [{name: east, address: '127.0.0.1:1'}, "
 		     "{name: west, address: '127.0.0.1:2'}]}\n",
-	 "f.yaml:6: quorum.members: has 2 entries; list 3, 5 or 7, so that the loss of one leaves a majority: add "
-	 "a witness"},
+	 "f.yaml:6: quorum.members: has 2 entries but needs 3, 5 or 7 to keep a "
+	 "majority after a failure; add a witness"},
 	{CONFIG_SITE, ALONE SITES "  - {name: north, address: '127.0.0.1:1'}\n" MEMBERS,
-	 "f.yaml:9: quorum.members: site 'north' is not listed; every site that is not async is a member"},
+	 "f.yaml:9: quorum.members: site 'north' is not listed; every synchronous site "
+	 "must be a member"},
 	{CONFIG_WITNESS, "name: w\nstate: /w\n",
 	 "f.yaml: quorum.members: is missing; list every site and this "
 	 "witness"},
 	{CONFIG_WITNESS, "name: w\nstate: /w\n" MEMBERS,
-	 "f.yaml:5: quorum.members: 'w' (this one's own name) is not listed; add it, or correct name"},
+	 "f.yaml:5: quorum.members: this machine's name 'w' is not listed; add it, or "
+	 "correct 'name'"},
 	{CONFIG_SITE, "site: east\nstore: /dev/sdb\n" SITES MEMBERS,
-	 "f.yaml:8: quorum.state: is missing; the store is a device, so name a folder on another disk"},
+	 "f.yaml:8: quorum.state: is required when the store is a block device; use a "
+	 "directory on another disk"},
 	/* the rule of secrecy */
 	{CONFIG_SITE,
 	 ALONE "sites:\n  - {name: east, address: '10.0.0.1:1'}\n"
 	       "  - {name: west, address: '127.0.0.1:2'}\n" MEMBERS,
-	 "f.yaml:4: sites.address: 10.0.0.1:1"
-	 " is not on this machine: write the section tls ('twinshore pki' makes its files), or 'insecure: true' if nobody else can read or write on that network"},
+	 "f.yaml:4: sites.address: traffic to 10.0.0.1:1 would be unencrypted; add a "
+	 "'tls' section (see 'twinshore pki'), or set 'insecure: true' on a trusted network"},
 	{CONFIG_SITE, ALONE SITES MEMBERS "  listen: '0.0.0.0:7781'\n",
-	 "f.yaml:11: quorum.listen: 0.0.0.0:7781"
-	 " is not on this machine: write the section tls ('twinshore pki' makes its files), or 'insecure: true' if nobody else can read or write on that network"},
+	 "f.yaml:11: quorum.listen: traffic to 0.0.0.0:7781 would be unencrypted; add a "
+	 "'tls' section (see 'twinshore pki'), or set 'insecure: true' on a trusted network"},
 	{CONFIG_WITNESS,
 	 "name: witness\nstate: /w\nquorum:\n  members:\n"
 	 "    - {name: east, address: '127.0.0.1:1'}\n"
 	 "    - {name: west, address: 'west.example:1'}\n"
 	 "    - {name: witness, address: '127.0.0.1:3'}\n",
-	 "f.yaml:6: quorum.members.address: west.example:1"
-	 " is not on this machine: write the section tls ('twinshore pki' makes its files), or 'insecure: true' if nobody else can read or write on that network"},
+	 "f.yaml:6: quorum.members.address: traffic to west.example:1 would be "
+	 "unencrypted; add a 'tls' section (see 'twinshore pki'), or set 'insecure: "
+	 "true' on a trusted network"},
 	{CONFIG_SITE, ALONE "nbd: {listen: ['127.0.0.1:1', 'tcp:127.0.0.1:1']}\n",
-	 "f.yaml:3: nbd.listen: 127.0.0.1:1 is listened on twice; nbd.listen[] has it too"},
+	 "f.yaml:3: nbd.listen: 127.0.0.1:1 is already used by nbd.listen[]"},
 	/* timers */
 	{CONFIG_SITE, ALONE "timers: {ping: 140ms}\n",
-	 "f.yaml:3: timers.ping: 140 ms breaks a rule: a lease lasts at least 6 pings; change timers.ping or "
-	 "timers.lease"},
+	 "f.yaml:3: timers.ping: 140 ms is invalid: lease must be at least 6 times "
+	 "ping; change timers.ping or timers.lease"},
 	{CONFIG_SITE, ALONE "timers: {peer_drop: 800ms}\n",
-	 "f.yaml:3: timers.peer_drop: 800 ms breaks a rule: a peer is dropped before a lease ends; change "
-	 "timers.peer_drop or timers.lease"},
+	 "f.yaml:3: timers.peer_drop: 800 ms is invalid: peer_drop must be shorter than "
+	 "lease; change timers.peer_drop or timers.lease"},
 	{CONFIG_SITE, ALONE "timers: {lease: 600ms}\n",
-	 "f.yaml:3: timers.peer_drop: 600 ms breaks a rule: a peer is dropped before a lease ends; change "
-	 "timers.peer_drop or timers.lease"},
+	 "f.yaml:3: timers.peer_drop: 600 ms is invalid: peer_drop must be shorter than "
+	 "lease; change timers.peer_drop or timers.lease"},
 	{CONFIG_SITE, ALONE "timers: {peer_drop: 200ms}\n",
-	 "f.yaml:3: timers.peer_drop: 200 ms breaks a rule: more than 2 pings are missed before a peer is dropped; "
-	 "change timers.peer_drop or timers.ping"},
+	 "f.yaml:3: timers.peer_drop: 200 ms is invalid: peer_drop must be more than "
+	 "twice ping; change timers.peer_drop or timers.ping"},
 	{CONFIG_SITE, ALONE "timers: {election: 200ms}\n",
-	 "f.yaml:3: timers.election: 200 ms breaks a rule: an election waits for at least 3 heartbeats; change "
-	 "timers.election or timers.heartbeat"},
+	 "f.yaml:3: timers.election: 200 ms is invalid: election must be at least 3 "
+	 "times heartbeat; change timers.election or timers.heartbeat"},
 	{CONFIG_SITE, ALONE "timers: {lease: 20s, disk_stall: 10s}\n",
-	 "f.yaml:3: timers.disk_stall: 10000 ms breaks a rule: a disk is given longer than a lease; change "
-	 "timers.disk_stall or timers.lease"},
+	 "f.yaml:3: timers.disk_stall: 10000 ms is invalid: disk_stall must be longer "
+	 "than lease; change timers.disk_stall or timers.lease"},
 	{CONFIG_SITE, ALONE "timers: {hang: 10s}\n",
-	 "f.yaml:3: timers.hang: 10000 ms breaks a rule: the engine is given longer than a disk; change "
-	 "timers.hang or timers.disk_stall"},
+	 "f.yaml:3: timers.hang: 10000 ms is invalid: hang must be longer than "
+	 "disk_stall; change timers.hang or timers.disk_stall"},
 };
 
 START_TEST(config_error_names_file_line_key_and_what_to_do)
@@ -570,7 +582,8 @@ START_TEST(config_file_that_is_absent_or_unreadable_is_told)
 
 	ck_assert_int_eq(config_load("/nowhere/f.yaml", CONFIG_SITE, &c, &e), -ERR_NOT_FOUND);
 	ck_assert_str_eq(e.text,
-			 "/nowhere/f.yaml: no such file; write one, or name another with --config");
+			 "/nowhere/f.yaml: no such file; create it with 'twinshore init', or pass "
+			 "--config FILE");
 	ck_assert_int_eq(write(fd, full, sizeof(full) - 1), sizeof(full) - 1);
 	ck_assert_msg(config_load(path, CONFIG_SITE, &c, &e) == 0, "%s", e.text);
 	full_check(&c);

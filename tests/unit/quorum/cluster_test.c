@@ -284,7 +284,7 @@ START_TEST(a_rolled_back_member_is_refused)
 	cluster_run_ms(&c, 3000);
 	ck_assert(!cluster_status(&c, 0).member[2].reachable);
 	ck_assert(!cluster_status(&c, 1).member[2].reachable);
-	ck_assert_ptr_nonnull(strstr(cluster_status(&c, 0).detail, "went back"));
+	ck_assert_ptr_nonnull(strstr(cluster_status(&c, 0).detail, "is stale"));
 	ck_assert_int_ge(cluster_leader(&c), 0);
 	free(old);
 	cluster_close(&c);

@@ -159,7 +159,7 @@ START_TEST(another_member_takes_the_place_of_one_that_was_removed)
 	ck_assert_int_eq(ask(&c, 0, MEMBERS_REMOVE, "q3", ""), 0);
 	ck_assert_ptr_null(named(&c, 1, "q3"));
 	ck_assert_int_eq(ask(&c, 1, MEMBERS_ADD, "q4", "q4:7000"), -ERR_UNREACHABLE);
-	ck_assert_ptr_nonnull(strstr(words(&c, 1), "nobody answers at q4:7000"));
+	ck_assert_ptr_nonnull(strstr(words(&c, 1), "cannot reach a quorum member at q4:7000"));
 	c.peers[2] = c.peers[3]; /* the file of the new one */
 	cluster_boot(&c, 3);
 	c.peers[2] = (struct member_peer){c.names[2], c.addresses[2]};
@@ -176,7 +176,7 @@ START_TEST(another_member_takes_the_place_of_one_that_was_removed)
 	ck_assert(!authority_has_quorum(c.n[2].authority));
 	ck_assert_str_eq(
 		cluster_status(&c, 0).notice,
-		"q4 is a member of the quorum, at q4:7000; the configuration file does not list it");
+		"q4 is a quorum member at q4:7000, but the configuration file does not list it");
 	cluster_crash(&c, 1, WORLD_CRASH_POWER);
 	cluster_run_ms(&c, 3000);
 	ck_assert(authority_has_quorum(c.n[0].authority));
@@ -250,9 +250,9 @@ START_TEST(a_log_that_went_back_is_let_in_again_when_it_is_emptied)
 	free(old);
 	cluster_boot(&c, 2);
 	cluster_run_ms(&c, 3000);
-	ck_assert_ptr_nonnull(strstr(named(&c, 0, "q3")->note, "went back"));
+	ck_assert_ptr_nonnull(strstr(named(&c, 0, "q3")->note, "is stale"));
 	ck_assert_int_eq(ask(&c, 0, MEMBERS_REPLACE, "q3", ""), -ERR_EXISTS);
-	ck_assert_ptr_nonnull(strstr(words(&c, 0), "empty its state folder"));
+	ck_assert_ptr_nonnull(strstr(words(&c, 0), "empty its state directory"));
 	new_disk(&c, 2);
 	cluster_boot(&c, 2);
 	ck_assert_int_eq(ask(&c, 0, MEMBERS_REPLACE, "q3", ""), 0);
@@ -332,7 +332,7 @@ START_TEST(a_refused_member_does_not_keep_a_new_one_out)
 	free(old);
 	cluster_boot(&c, 0);
 	cluster_run_ms(&c, 3000);
-	ck_assert_ptr_nonnull(strstr(named(&c, 1, "q1")->note, "went back"));
+	ck_assert_ptr_nonnull(strstr(named(&c, 1, "q1")->note, "is stale"));
 	new_disk(&c, 3);
 	cluster_boot(&c, 3);
 	ck_assert_msg(ask(&c, 1, MEMBERS_REPLACE, "q4", "") == 0, "%s", words(&c, 1));

@@ -169,14 +169,14 @@ START_TEST(a_stranger_and_an_old_session_are_refused)
 	raw_open(&r, 0);
 	m = raw_hello(&r, FRAME_CONN_LINK);
 	m.site = 9;
-	raw_refused(&r, m, "is not a peer");
+	raw_refused(&r, m, "is not configured to connect");
 	r.conns[0] = raw_connect(&r, raw_hello(&r, FRAME_CONN_LINK));
 	ck_assert_ptr_nonnull(raw_expect(&r, r.conns[0], FRAME_HELLO_OK));
 	m = raw_hello(&r, FRAME_CONN_DATA);
 	m.session = 99;
-	raw_refused(&r, m, "an older session");
+	raw_refused(&r, m, "stale session");
 	m = raw_hello(&r, FRAME_CONN_LINK); /* the same connection twice */
-	raw_refused(&r, m, "an older session");
+	raw_refused(&r, m, "stale session");
 	raw_close(&r);
 }
 END_TEST

@@ -223,7 +223,7 @@ START_TEST(nothing_is_freed_while_a_page_cannot_be_read)
 	ck_assert_int_eq(repair(b, &q, &l), 0);
 	ck_assert_uint_eq(q.repaired, 0);
 	ck_assert_uint_eq(l.count, 1); /* says that it left them alone */
-	ck_assert_ptr_nonnull(strstr(l.last, "left alone"));
+	ck_assert_ptr_nonnull(strstr(l.last, "not repaired"));
 	ck_assert_uint_eq(check_bench_run(b->f, &c), bad);
 	damage(b, at); /* flips back */
 	damage(b, twin);

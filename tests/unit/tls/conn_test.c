@@ -243,7 +243,7 @@ START_TEST(another_ca_is_refused)
 	c = certs_make(wall(&p));
 	pair_open_as(&p, identity_of(&c->stranger_ca, &c->stranger, IDENTITY_LINK, wall(&p)),
 		     identity_of(&c->ca, &c->east, IDENTITY_LINK, wall(&p)), "east");
-	expect_refusal(&p, 0, "is refused");
+	expect_refusal(&p, 0, "was rejected");
 }
 END_TEST
 
@@ -286,7 +286,7 @@ START_TEST(tls_1_2_between_sites_is_refused)
 				  TLS1_2_VERSION);
 	SSL_set_max_proto_version(container_of(p.conns[0], struct tls_conn, conn)->ssl,
 				  TLS1_2_VERSION);
-	expect_fault(&p, "older TLS");
+	expect_fault(&p, "too old");
 	pair_close(&p);
 }
 END_TEST
@@ -300,7 +300,7 @@ START_TEST(garbage_is_refused)
 	pair_open(&p);
 	p.wire.is_deaf = true; /* the client's hello stays away */
 	wire_inject(&p.wire, 1, junk, sizeof(junk));
-	expect_fault(&p, "not TLS");
+	expect_fault(&p, "not using TLS");
 	pair_close(&p);
 }
 END_TEST

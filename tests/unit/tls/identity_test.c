@@ -28,10 +28,11 @@ START_TEST(what_is_wrong_is_told_with_its_part)
 {
 	const struct certs *c = certs_make(NOW);
 
-	expect("", c->east.cert, c->east.key, NOW, IDENTITY_CA, "no certificate");
-	expect(c->ca.cert, "text", c->east.key, NOW, IDENTITY_CERT, "no certificate");
-	expect(c->ca.cert, c->east.cert, c->east.cert, NOW, IDENTITY_KEY, "no private key");
-	expect(c->ca.cert, c->east.cert, c->west.key, NOW, IDENTITY_KEY, "not the key");
+	expect("", c->east.cert, c->east.key, NOW, IDENTITY_CA, "no PEM certificate");
+	expect(c->ca.cert, "text", c->east.key, NOW, IDENTITY_CERT, "no PEM certificate");
+	expect(c->ca.cert, c->east.cert, c->east.cert, NOW, IDENTITY_KEY,
+	       "no unencrypted PEM private key");
+	expect(c->ca.cert, c->east.cert, c->west.key, NOW, IDENTITY_KEY, "does not match");
 	expect(c->stranger_ca.cert, c->east.cert, c->east.key, NOW, IDENTITY_CERT, "vouched");
 	expect(c->ca.cert, c->west.cert, c->west.key, NOW, IDENTITY_CERT,
 	       "names 'west' and not 'east'");

@@ -290,13 +290,14 @@ static int forbidden_child(void)
 		return 77; /* not here */
 	rc = opens(URING_IO_RING, NULL, "seccomp");
 	if (rc == 0)
-		rc = opens(URING_IO_AUTO, "libaio", "libaio does its work");
+		rc = opens(URING_IO_AUTO, "libaio", "falling back to libaio");
 	if (rc == 0)
 		rc = opens(URING_IO_LIBAIO, "libaio", "");
 	if (rc != 0 || !forbid(SYS_io_setup))
 		return rc;
 	rc = opens(URING_IO_LIBAIO, NULL, "cannot set up libaio");
-	return rc != 0 ? 10 + rc : 10 * opens(URING_IO_AUTO, "threads", "threads do its work");
+	return rc != 0 ? 10 + rc
+		       : 10 * opens(URING_IO_AUTO, "threads", "falling back to I/O threads");
 }
 
 START_TEST(loop_does_without_what_is_forbidden)

@@ -171,7 +171,7 @@ START_TEST(a_snapshot_that_is_read_or_cloned_is_not_deleted)
 	fake_run_for(b->f, MS_NS);
 	ck_assert_int_eq(clone_to(b, "g@one", "h", &r), 0);
 	ck_assert_int_eq(ask(b, REQUEST_SNAPSHOT_DELETE, "g@one", &r), -ERR_IN_USE);
-	ck_assert_ptr_nonnull(strstr(r.text, "the base of h:"));
+	ck_assert_ptr_nonnull(strstr(r.text, "the base of h;"));
 	ck_assert_int_eq(vb_group(b, REQUEST_GROUP_DELETE, "h", true), 0);
 	ck_assert_int_eq(request(b, REQUEST_SNAPSHOT_DELETE, "g@one"), 0);
 	check_all(b, "g/v", 1);
@@ -459,7 +459,7 @@ START_TEST(what_cannot_be_gone_back_to_is_refused_and_says_what_can)
 	fake_run_for(b->f, 2 * SEC_NS);
 	write_all(b, "g/v", 2);
 	ck_assert_int_eq(ask_at(b, "x", &r, SNAPSHOT_AT_LSN, 4096), -ERR_TRIMMED);
-	ck_assert_ptr_ne(strstr(r.text, "the earliest moment is "), NULL);
+	ck_assert_ptr_ne(strstr(r.text, "the earliest point in time is "), NULL);
 	ck_assert_ptr_ne(strstr(r.text, "--history"), NULL);
 	ck_assert_int_eq(ask_at(b, "x", &r, SNAPSHOT_AT_AGE, UINT64_MAX), -ERR_TRIMMED);
 	ck_assert_int_eq(ask_at(b, "x", &r, SNAPSHOT_AT_LSN, now(b).tail.v + 4096), -ERR_RANGE);
