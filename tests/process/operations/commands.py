@@ -196,9 +196,15 @@ def rollback(run, group):
 @operation(3)
 def clone(run, group):
     name, new = settled_snapshot(run, group), pick(run, GROUP_NAMES, run.groups)
-    if name and new and run.command(group, "clone", f"{group.name}@{name}", new, refusals={"full"},
-                                    done_before="exists"):
+    if not name or not new:
+        return
+    if run.command(group, "clone", f"{group.name}@{name}", new, refusals={"full", "exists"}):
         run.add_group(Group(new, copy_of(group.snapshots[name].image), needs_flush=group.needs_flush))
+    elif "exists:" in run.last and not run.repeated:
+        raise Failed(f"clone {new}: {run.last}")
+    elif "exists:" in run.last:  # a failover interrupted the clone and left an empty group
+        run.add_group(Group(new))
+        group_delete(run, run.groups[new])
 
 
 @operation(5)

@@ -1,0 +1,240 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The commands of sim_operations.  Each one runs while the client writes, checks its answer and
+ * updates the model.  To cover a new command, add a function to the table at the end.
+ */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "engine/base/err.h"
+#include "engine/store/snapshot.h"
+#include "tests/sim/operations.h"
+
+#define SET_NAME(field, text) snprintf(field, sizeof(field), "%s", text)
+
+static uint32_t below(struct ops *o, uint32_t count)
+{
+	return (uint32_t)prng_below(&o->sim.prng, count);
+}
+
+static struct conductor_request request_of(enum request_kind kind, const char *snapshot)
+{
+	struct conductor_request q = {
+		.kind = kind,
+		.group = {.name = "g", .min_isr = 1},
+		.volume = {.group = "g", .name = "extra", .block_bytes = 4096},
+		.snapshot = {.group = "g"}};
+
+	SET_NAME(q.snapshot.name, snapshot);
+	return q;
+}
+
+/* A snapshot that a failover cannot hide from the next command; NULL: none was drawn. */
+static struct ops_snapshot *shared_snapshot(struct ops *o)
+{
+	struct ops_snapshot *m = &o->snapshots[below(o, OPS_SNAPSHOTS)];
+
+	return m->image != NULL && ops_has_snapshot(&o->sim.sites[0], &m->uuid) &&
+			       ops_has_snapshot(&o->sim.sites[1], &m->uuid)
+		       ? m
+		       : NULL;
+}
+
+/* The site that has a new snapshot may be down, and the primary may be yet to receive it. */
+static struct sim_site *holder_of(struct ops *o, struct ops_snapshot *m)
+{
+	uint64_t end = o->sim.w->now + OPS_PATIENCE_NS;
+	struct snapshot_info info;
+	struct sim_site *x;
+
+	while (o->sim.w->now < end && (x = ops_primary(o, "g")) != NULL) {
+		if (replica_snapshot_by_name(sim_site_replica(x), m->name, &info) == 0) {
+			m->uuid = info.uuid;
+			return x;
+		}
+		sim_run(&o->sim, 100 * MS_NS, NULL);
+	}
+	sim_fail(&o->sim, "the primary does not have snapshot %s", m->name);
+	return NULL;
+}
+
+static void snapshot_create(struct ops *o)
+{
+	struct ops_snapshot *m = &o->snapshots[below(o, OPS_SNAPSHOTS)];
+	struct conductor_request q = request_of(REQUEST_SNAPSHOT_CREATE, m->name);
+	struct oracle *oracle = client_oracle(o->sim.clients[0]);
+	struct sim_site *x;
+	uint64_t answered;
+	uint32_t read;
+
+	if (m->image != NULL)
+		return;
+	read = oracle_read_begin(oracle, o->sim.w->now);
+	ops_expect(o, ops_ask(o, OPS_PRIMARY, &q, -ERR_EXISTS), "snapshot create");
+	answered = o->sim.w->now;
+	x = holder_of(o, m);
+	if (x == NULL)
+		return;
+	m->image = ops_read(o, x, "g", &m->uuid);
+	if (!o->sim.failed &&
+	    !oracle_read_check(oracle, read, answered, 0, OPS_VOLUME_BYTES, m->image))
+		sim_fail(&o->sim, "snapshot %s: %s", m->name, oracle_error(oracle));
+}
+
+static void snapshot_delete(struct ops *o)
+{
+	struct ops_snapshot *m = &o->snapshots[below(o, OPS_SNAPSHOTS)];
+	struct conductor_request q = request_of(REQUEST_SNAPSHOT_DELETE, m->name);
+	bool crashes = o->crashes;
+	int rc;
+
+	if (m->image == NULL || holder_of(o, m) == NULL)
+		return;
+	/* "Not found" from a new primary proves the deletion only if it had the snapshot. */
+	o->crashes = ops_has_snapshot(&o->sim.sites[0], &m->uuid) &&
+		     ops_has_snapshot(&o->sim.sites[1], &m->uuid);
+	rc = ops_ask(o, OPS_PRIMARY, &q, -ERR_NOT_FOUND);
+	o->crashes = crashes;
+	if (rc == -ERR_IN_USE || !ops_expect(o, rc, "snapshot delete"))
+		return;
+	free(m->image);
+	m->image = NULL;
+}
+
+static void rollback(struct ops *o)
+{
+	const struct ops_snapshot *m = shared_snapshot(o);
+	struct conductor_request q;
+
+	if (m == NULL)
+		return;
+	q = request_of(REQUEST_ROLLBACK, m->name);
+	q.force = true;
+	ops_verify_volume(o);
+	if (!ops_expect(o, ops_ask(o, OPS_PRIMARY, &q, 0), "rollback"))
+		return;
+	oracle_adopt(client_oracle(o->sim.clients[0]), OPS_VOLUME_BYTES, m->image);
+	o->extra_bytes = 0;
+	q = request_of(REQUEST_VOLUME_DELETE, ""); /* if the snapshot had it */
+	(void)ops_ask(o, OPS_PRIMARY, &q, 0);
+	ops_verify_volume(o);
+	client_resume(o->sim.clients[0]);
+}
+
+static void change_volume(struct ops *o)
+{
+	static const enum request_kind kinds[] = {REQUEST_VOLUME_RESIZE, REQUEST_VOLUME_SET,
+						  REQUEST_VOLUME_DELETE};
+	enum request_kind kind = o->extra_bytes == 0 ? REQUEST_VOLUME_CREATE : kinds[below(o, 3)];
+	struct conductor_request q = request_of(kind, "");
+	bool deletes = kind == REQUEST_VOLUME_DELETE;
+
+	if (kind != REQUEST_VOLUME_SET)
+		o->extra_bytes =
+			deletes ? 0 : o->extra_bytes + ((uint64_t)BLOCK_BYTES << below(o, 28));
+	q.volume.bytes = o->extra_bytes;
+	q.volume_set.set_iops = true;
+	q.volume_set.options.iops = 1000 + below(o, 1000);
+	ops_expect(o, ops_ask(o, OPS_PRIMARY, &q, deletes ? -ERR_NOT_FOUND : 0),
+		   "a volume command");
+}
+
+void ops_group_delete(struct ops *o, const char *name)
+{
+	struct conductor_request q = request_of(REQUEST_GROUP_DELETE, "");
+	uint64_t end = o->sim.w->now + OPS_PATIENCE_NS;
+	int rc;
+
+	SET_NAME(q.group.name, name);
+	q.force = true;
+	rc = ops_try(o, OPS_PRIMARY, &q);
+	/* A group that is gone has no primary to ask. */
+	for (o->repeated = true; rc < 0 && err_is_retryable(rc) && o->sim.w->now < end;) {
+		if (!sim_run(&o->sim, 200 * MS_NS, NULL))
+			return;
+		rc = ops_try(o, below(o, SIM_SITES), &q);
+	}
+	o->repeated = false;
+	ops_expect(o, rc == -ERR_NOT_FOUND ? 0 : rc, "group delete");
+}
+
+static void change_side_group(struct ops *o)
+{
+	struct ops_group *m = &o->groups[below(o, OPS_SIDE_GROUPS)];
+	const struct ops_snapshot *base = shared_snapshot(o);
+	struct conductor_request q = request_of(REQUEST_GROUP_CREATE, "");
+	uint32_t where = below(o, SIM_SITES);
+	int rc;
+
+	m->exists = !m->exists;
+	free(m->image);
+	m->image = NULL;
+	if (!m->exists) {
+		ops_group_delete(o, m->name);
+		return;
+	}
+	SET_NAME(q.group.sync_site, o->sim.sites[1 - where].name);
+	if (base != NULL) {
+		q = request_of(REQUEST_CLONE, base->name);
+		where = OPS_PRIMARY;
+		m->image = malloc(OPS_VOLUME_BYTES);
+		assert(m->image != NULL);
+		memcpy(m->image, base->image, OPS_VOLUME_BYTES);
+	}
+	SET_NAME(q.group.name, m->name);
+	rc = ops_ask(o, where, &q, base != NULL ? 0 : -ERR_EXISTS);
+	if (rc == -ERR_EXISTS && o->attempts > 1) { /* the clone was interrupted by a failover */
+		ops_group_delete(o, m->name);
+		m->exists = false;
+		return;
+	}
+	ops_expect(o, rc, base != NULL ? "clone" : "group create");
+}
+
+static void group_set(struct ops *o)
+{
+	struct conductor_request q = request_of(REQUEST_GROUP_SET, "");
+
+	q.set_history = q.set_strict_reads = q.set_on_peer_loss = true;
+	q.group.history_bytes = (uint64_t)below(o, 2) << 21;
+	q.group.strict_reads = below(o, 2) == 0;
+	q.group.on_peer_loss_stop = below(o, 4) == 0;
+	ops_expect(o, ops_ask(o, OPS_PRIMARY, &q, 0), "group set");
+}
+
+static void store_grow_once(struct ops *o)
+{
+	struct conductor_request q = request_of(REQUEST_STORE_GROW, "");
+	uint32_t where = below(o, SIM_SITES);
+	struct sim_disk *disk = o->sim.sites[where].disk;
+
+	q.bytes = disk->grow_max = disk->disk.bytes + (8u << 20);
+	ops_expect(o, ops_ask(o, where, &q, 0), "store grow");
+}
+
+/* These may be refused; the invariants and the audit judge what they did. */
+static void maintain(struct ops *o)
+{
+	static const enum request_kind kinds[] = {REQUEST_SWITCHOVER, REQUEST_FAILOVER,
+						  REQUEST_RESYNC, REQUEST_SCRUB, REQUEST_VERIFY};
+	struct conductor_request q = request_of(kinds[below(o, ARRAY_COUNT(kinds))], "");
+	uint32_t secondary = ops_primary(o, "g") == &o->sim.sites[0] ? 1 : 0;
+	bool at_primary = q.kind == REQUEST_SWITCHOVER || q.kind == REQUEST_VERIFY;
+
+	if (q.kind == REQUEST_SWITCHOVER || q.kind == REQUEST_FAILOVER)
+		SET_NAME(q.site, o->sim.sites[secondary].name);
+	if (ops_try(o, at_primary ? OPS_PRIMARY : secondary, &q) == 0 &&
+	    (o->request.verify.range_count > 0 || o->request.scrub.bad > 0))
+		sim_fail(&o->sim, "verify or scrub found damage");
+}
+
+void ops_random_command(struct ops *o)
+{
+	static void (*const commands[])(struct ops *) = {
+		snapshot_create,   snapshot_create, snapshot_delete, rollback, change_volume,
+		change_side_group, group_set,	    store_grow_once, maintain, maintain,
+	};
+
+	commands[below(o, ARRAY_COUNT(commands))](o);
+}

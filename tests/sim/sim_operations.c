@@ -1,0 +1,184 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Administration in the simulator: random commands, interrupted by crashes and clean stops, while a
+ * client writes without pause.  Afterwards the pair must return to sync under that load, hold the
+ * model's snapshots and clones at both sites before and after a restart, and free all space once
+ * everything is deleted.  The invariants of site_check.c hold throughout.
+ */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "engine/store/snapshot.h"
+#include "tests/sim/operations.h"
+
+#define COMMANDS 30u
+#define DISK_SLOWDOWN 40u /* a saturating client then costs few events */
+#define METADATA_BYTES_MAX (256u << 10)
+
+static bool all_in_sync(struct sim *s)
+{
+	const struct ops *o = container_of(s, struct ops, sim);
+	uint32_t expected = 1;
+	struct group_status st;
+
+	if (!sim_is_in_sync(s))
+		return false;
+	for (uint32_t i = 0; i < OPS_SIDE_GROUPS; i++)
+		expected += o->groups[i].exists;
+	for (struct sim_site *x = s->sites; x < s->sites + SIM_SITES; x++) {
+		uint32_t count = 0;
+
+		for (; conductor_group_status(site_conductor(x->site), count, &st); count++)
+			if (st.state != GROUP_IN_SYNC ||
+			    (strcmp(st.name, "g") != 0 && st.commit.v < st.head.v))
+				return false;
+		if (count != expected)
+			return false;
+	}
+	return true;
+}
+
+static bool snapshots_agree(struct sim *s)
+{
+	const struct ops *o = container_of(s, struct ops, sim);
+	struct snapshot_info info;
+
+	for (struct sim_site *x = s->sites; x < s->sites + SIM_SITES; x++) {
+		if (sim_site_replica(x) == NULL)
+			return false;
+		for (const struct ops_snapshot *m = o->snapshots; m < o->snapshots + OPS_SNAPSHOTS;
+		     m++) {
+			bool listed =
+				replica_snapshot_by_name(sim_site_replica(x), m->name, &info) == 0;
+
+			if (listed != (m->image != NULL) ||
+			    (listed && !uuid_equal(&info.uuid, &m->uuid)))
+				return false;
+		}
+	}
+	return replica_snapshots(sim_site_replica(&s->sites[0]), NULL, 0) ==
+	       replica_snapshots(sim_site_replica(&s->sites[1]), NULL, 0);
+}
+
+static bool stores_are_empty(struct sim *s)
+{
+	struct store_status st;
+
+	for (struct sim_site *x = s->sites; x < s->sites + SIM_SITES; x++) {
+		if (!sim_site_serving(x))
+			return false;
+		store_status(site_store(x->site), &st);
+		/* Each of the four superblocks occupies a segment. */
+		if (st.used_bytes > 4 * st.segment_bytes + METADATA_BYTES_MAX)
+			return false;
+	}
+	return true;
+}
+
+static void eventually(struct sim *s, bool (*holds)(struct sim *s), const char *what)
+{
+	uint64_t end = s->w->now + OPS_PATIENCE_NS;
+
+	while (!holds(s) && sim_run(s, 100 * MS_NS, NULL))
+		if (s->w->now > end)
+			sim_fail(s, "waited in vain until %s", what);
+}
+
+static void compare(struct ops *o, const char *group, const struct uuid *snapshot,
+		    const uint8_t *expected)
+{
+	for (uint32_t i = 0; i < SIM_SITES && expected != NULL && !o->sim.failed; i++) {
+		uint8_t *image = ops_read(o, &o->sim.sites[i], group, snapshot);
+
+		if (memcmp(image, expected, OPS_VOLUME_BYTES) != 0)
+			sim_fail(&o->sim, "%s%s differs from the model at %s",
+				 snapshot != NULL ? "a snapshot of " : "", group,
+				 o->sim.sites[i].name);
+		free(image);
+	}
+}
+
+static void audit(struct ops *o)
+{
+	sim_say(&o->sim, "audit");
+	eventually(&o->sim, all_in_sync, "exactly the model's groups are in sync");
+	eventually(&o->sim, snapshots_agree, "both sites have the model's snapshots");
+	ops_verify_volume(o);
+	for (uint32_t i = 0; i < OPS_SNAPSHOTS; i++)
+		compare(o, "g", &o->snapshots[i].uuid, o->snapshots[i].image);
+	for (uint32_t i = 0; i < OPS_SIDE_GROUPS; i++)
+		if (o->groups[i].exists)
+			compare(o, o->groups[i].name, NULL, o->groups[i].image);
+}
+
+static void operate(struct ops *o, uint64_t seed)
+{
+	struct sim *s = &o->sim;
+	const struct client_opts load = {.name = "c1",
+					 .export = "g/v",
+					 .address = {"tcp:a:10809", "tcp:b:10809"},
+					 .address_count = 2,
+					 .bytes = OPS_VOLUME_BYTES,
+					 .depth = 4,
+					 .think_ns = 1,
+					 .timeout_ns = 3 * SEC_NS,
+					 .seed = seed,
+					 .read_percent = 10,
+					 .align = 4096,
+					 .max_bytes = 256u << 10,
+					 .hot_bytes = 1u << 20};
+
+	s->sites[0].disk->slow = s->sites[1].disk->slow = DISK_SLOWDOWN;
+	s->clients[s->client_count++] = client_new(s->w, &load);
+	client_start(s->clients[0]);
+	o->crashes = true;
+	for (uint32_t i = 0; i < COMMANDS && sim_run(s, prng_below(&s->prng, SEC_NS / 2), NULL);
+	     i++)
+		ops_random_command(o);
+	o->crashes = false;
+	audit(o);
+	for (uint32_t i = 0; i < SIM_MEMBERS && !s->failed; i++)
+		sim_site_crash(&s->sites[i], WORLD_CRASH_POWER, prng_range(&s->prng, 1, SEC_NS));
+	audit(o);
+	for (uint32_t i = 0; i < OPS_SIDE_GROUPS; i++)
+		if (o->groups[i].exists)
+			ops_group_delete(o, o->groups[i].name);
+	s->group_known = false; /* its invariants end here */
+	ops_group_delete(o, "g");
+	eventually(s, stores_are_empty, "all space is free");
+}
+
+static void run(const struct runner_opts *opts, uint64_t seed, struct runner_result *ret)
+{
+	uint64_t counts[SIM_KINDS] = {0};
+	struct ops *o = calloc(1, sizeof(*o));
+
+	assert(o != NULL);
+	for (uint32_t i = 0; i < OPS_SNAPSHOTS; i++)
+		snprintf(o->snapshots[i].name, sizeof(o->snapshots[i].name), "s%u", i);
+	for (uint32_t i = 0; i < OPS_SIDE_GROUPS; i++)
+		snprintf(o->groups[i].name, sizeof(o->groups[i].name), "side%u", i);
+	o->sim.kinds = counts;
+	o->sim.has_own = true;
+	sim_set_mutant(&o->sim, opts->mutant);
+	sim_open(&o->sim, seed);
+	if (sim_setup(&o->sim, OPS_VOLUME_BYTES))
+		operate(o, seed);
+	*ret = (struct runner_result){
+		.failed = o->sim.failed, .hash = o->sim.w->hash, .sim_ns = o->sim.w->now};
+	memcpy(ret->what, o->sim.what, sizeof(ret->what));
+	sim_close(&o->sim);
+	for (uint32_t i = 0; i < OPS_SNAPSHOTS; i++)
+		free(o->snapshots[i].image);
+	for (uint32_t i = 0; i < OPS_SIDE_GROUPS; i++)
+		free(o->groups[i].image);
+	free(o);
+}
+
+int main(int argc, char **argv)
+{
+	struct runner r = {.name = "sim_operations", .mutants = sim_mutant_names, .run = run};
+
+	return runner_main(&r, argc, argv);
+}
