@@ -8,7 +8,8 @@
  *
  * The limit has a floor, derived from what the clients wrote while the pair was in sync.  A peer
  * that gains nothing even at the floor is too slow: the limit is lifted, the group stays degraded,
- * and the attempt is repeated later.
+ * and the attempt is repeated later.  So is a peer whose backlog fills the journal and thereby
+ * holds the clients below the floor.
  */
 #include "engine/policy/catchup.h"
 
@@ -17,13 +18,20 @@
 #define FLOOR_IN_SYNC_PERCENT 40u
 #define FLOOR_DEMAND_PERCENT 5u
 #define FLOOR_UNKNOWN_PERCENT 10u /* of the demand, if this site has never served in sync */
+#define HELD_NS (2 * SEC_NS)
+#define PINNED_NS_MAX (3 * SEC_NS)
 #define APPLIED_WINDOW_NS (400 * MS_NS)
 #define DEMAND_WINDOW_NS SEC_NS
-#define IN_SYNC_WINDOW_NS (4 * SEC_NS)
+#define IN_SYNC_WINDOW_NS (2 * SEC_NS)
 
 static uint64_t larger(uint64_t a, uint64_t b)
 {
 	return a > b ? a : b;
+}
+
+static void count_down(uint64_t *left_ns, uint64_t ns)
+{
+	*left_ns -= *left_ns < ns ? *left_ns : ns;
 }
 
 /* An exponential moving average that starts at its first sample. */
@@ -50,6 +58,13 @@ static bool is_behind(const struct catchup *c, const struct catchup_sample *s)
 		(double)s->lag_bytes > (double)c->applied * (double)s->near_ns / (double)SEC_NS);
 }
 
+static void give_up(struct catchup *c)
+{
+	c->too_slow = true;
+	c->limit = c->trial_ns = c->pinned_ns = 0;
+	c->rest_ns = CATCHUP_REST_NS;
+}
+
 static void tighten(struct catchup *c, const struct catchup_sample *s)
 {
 	uint64_t target = larger(c->applied / 2, floor_of(c));
@@ -60,21 +75,28 @@ static void tighten(struct catchup *c, const struct catchup_sample *s)
 	if (c->trial_ns == 0)
 		c->trial_lag_bytes = s->lag_bytes;
 	c->trial_ns += s->ns;
-	if (c->trial_ns < CATCHUP_PATIENCE_NS)
-		return;
-	c->trial_ns = 0;
-	c->too_slow = s->lag_bytes >= c->trial_lag_bytes;
-	if (c->too_slow) {
-		c->limit = 0;
-		c->rest_ns = CATCHUP_REST_NS;
+	if (s->pinning && c->applied < floor_of(c))
+		c->pinned_ns += s->ns;
+	if (c->pinned_ns >= PINNED_NS_MAX ||
+	    (c->trial_ns >= CATCHUP_PATIENCE_NS && s->lag_bytes >= c->trial_lag_bytes)) {
+		give_up(c);
+	} else if (c->trial_ns >= CATCHUP_PATIENCE_NS) {
+		c->too_slow = false;
+		c->trial_ns = 0;
 	}
 }
 
 void catchup_step(struct catchup *c, const struct catchup_sample *s)
 {
-	if (!s->delayed)
+	if (!s->pinning)
+		count_down(&c->pinned_ns, s->ns / 4);
+	/* A lull between two throttled intervals says nothing about the demand. */
+	count_down(&c->held_ns, s->ns);
+	if (s->delayed || s->pinning)
+		c->held_ns = HELD_NS;
+	if (c->held_ns == 0 || c->demand == 0)
 		c->demand = average(c->demand, s->written_bytes, s->ns, DEMAND_WINDOW_NS);
-	c->rest_ns -= c->rest_ns < s->ns ? c->rest_ns : s->ns;
+	count_down(&c->rest_ns, s->ns);
 	if (s->peer == CATCHUP_IN_SYNC) {
 		uint64_t in_sync = average(c->in_sync, s->written_bytes, s->ns, IN_SYNC_WINDOW_NS);
 

@@ -26,6 +26,7 @@ struct catchup_sample {
 	uint64_t written_bytes, applied_bytes;
 	uint64_t lag_bytes; /* at its end */
 	uint64_t near_ns;   /* a peer that needs less than this for its lag is not behind */
+	bool pinning;	    /* the journal kept for the peer is so full that it slows writers */
 	bool delayed;	    /* the limit held a write back */
 };
 
@@ -35,9 +36,11 @@ struct catchup {
 	bool too_slow;	  /* throttling did not help */
 	uint64_t applied; /* by the peer, averaged */
 	uint64_t demand;  /* of the clients while they are not held back, averaged */
+	uint64_t rest_ns; /* until writers are slowed for this peer again */
 	/* The fields below are private. */
 	uint64_t in_sync;
-	uint64_t trial_ns, trial_lag_bytes, rest_ns;
+	uint64_t trial_ns, trial_lag_bytes, pinned_ns;
+	uint64_t held_ns; /* until the clients count as unhindered again */
 };
 
 void catchup_step(struct catchup *c, const struct catchup_sample *s);

@@ -446,6 +446,12 @@ bool conn_can_send(const struct conn *c)
 	return can;
 }
 
+bool conn_is_backlogged(struct conn *c, uint64_t bytes)
+{
+	c->out_wanted = c->out_wanted || c->out_bytes > bytes;
+	return c->out_bytes > bytes;
+}
+
 int conn_send(struct conn *c, struct frame_header *h, const void *head, uint32_t head_bytes)
 {
 	struct conn_out *o;

@@ -58,6 +58,8 @@ void conn_consume(struct conn *c);
 
 /* Is there room for `bytes` of payload more?  When not: the owner is woken once there is. */
 bool conn_can_send(const struct conn *c);
+/* More than `bytes` of payload are queued; if so, the owner is woken when some have left. */
+bool conn_is_backlogged(struct conn *c, uint64_t bytes);
 /* 0, -ERR_BUSY (no room), -ERR_CLOSED, -ERR_NOMEM (a large head).  Copies head. */
 MUST_CHECK int conn_send(struct conn *c, struct frame_header *h, const void *head,
 			 uint32_t head_bytes);

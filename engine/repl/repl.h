@@ -319,6 +319,9 @@ void repl_source_commit(struct repl_source *s, struct lsn commit);
 /* Bytes per second that may go to this follower, records and copies, from now on; 0: no limit (the beginning). */
 void repl_source_limit(struct repl_source *s, uint64_t bytes_s);
 
+/* While `on`, the follower pins no more of the journal than an asynchronous one may. */
+void repl_source_limit_pin(struct repl_source *s, bool on);
+
 struct repl_source_status {
 	enum repl_state
 		state; /* ATTACHING, CATCHING_UP, STAGING, STREAMING, DONE, FAILED, CLOSED */

@@ -78,6 +78,7 @@ struct repl_source {
 	uint32_t ring_begin, ring_count;
 	uint64_t ring_bytes;
 	uint32_t delay_us; /* as the last ACK asked */
+	bool pin_limited;  /* T7 applies although it is synchronous */
 	struct readahead ahead;
 	struct replica_journal_read read; /* of a shipped snapshot's record (ship.c) */
 	bool read_flying;

@@ -31,6 +31,8 @@
 #define RING_DURABLE_COUNT 64u
 #define RING_DURABLE_BYTES (4u << 20)
 #define POOL_FREE_MIN 32u
+#define BLOCK_BUFS_FREE_MIN 128u
+#define BACKLOG_BYTES (2u << 20) /* queued for a follower that no write waits for */
 #define POLL_NS (5 * MS_NS)
 #define TELL_NS (20 * MS_NS)
 #define STUCK_NS (50 * MS_NS)
@@ -157,6 +159,12 @@ static int tail_send(struct repl_source *s, struct record *rec)
 		return -ERR_CLOSED;
 	assert(rec->view.begin.v == s->next.v);	    /* T2 */
 	assert(rec->view.end.v <= tail_limit(s).v); /* T6 */
+	if (s->received.v < s->commit.v &&
+	    conn_is_backlogged(s->member.peer->conns[FRAME_CONN_DATA], BACKLOG_BYTES) &&
+	    s->next.v - s->received.v > BACKLOG_BYTES) {
+		s->member.wants_room = true;
+		return -ERR_BUSY; /* T4: queued records hold the writers' buffers, too */
+	}
 	member_header(&s->member, FRAME_RECORD, s->epoch.number, s->commit, &h);
 	rc = conn_send_record(s->member.peer->conns[FRAME_CONN_DATA], &h, rec);
 	if (rc < 0) {
@@ -193,7 +201,8 @@ static void tail_ring_trim(struct repl_source *s, struct lsn durable)
 		if (oldest->view.end.v > durable.v)
 			return;
 		if (s->ring_count <= RING_DURABLE_COUNT && s->ring_bytes <= RING_DURABLE_BYTES &&
-		    record_pool_free_count(oldest->pool) >= POOL_FREE_MIN)
+		    record_pool_free_count(oldest->pool) >= POOL_FREE_MIN &&
+		    buf_pool_free_count(s->env->bufs, BUF_4K) >= BLOCK_BUFS_FREE_MIN)
 			return;
 		tail_ring_drop(s);
 	}
@@ -258,6 +267,11 @@ static void tail_tell(struct repl_source *s, struct lsn head, bool now)
 	s->tell_at.v = 0;
 }
 
+void repl_source_limit_pin(struct repl_source *s, bool on)
+{
+	s->pin_limited = on;
+}
+
 /* While there is something to read back, keep it. */
 static void tail_pin(struct repl_source *s, struct lsn head)
 {
@@ -265,7 +279,8 @@ static void tail_pin(struct repl_source *s, struct lsn head)
 
 	if (s->next.v < head.v && s->to == NULL) /* ship.c H2 */
 		pin = s->next;
-	if (s->at_commit && head.v - s->next.v > replica_pin_quota_bytes(s->replica))
+	if ((s->at_commit || s->pin_limited) &&
+	    head.v - s->next.v > replica_pin_quota_bytes(s->replica))
 		pin.v = UINT64_MAX; /* T7 */
 	if (pin.v == s->pin.v ||
 	    (pin.v != UINT64_MAX && s->pin.v != UINT64_MAX && pin.v - s->pin.v < PIN_STEP_BYTES))

@@ -40,8 +40,7 @@ static enum catchup_peer peer_state(const struct group *g, const struct repl_sou
 		return CATCHUP_ABSENT;
 	if ((g->eff.ack_mask >> peer & 1u) != 0)
 		return CATCHUP_IN_SYNC;
-	if (!vg_is_sync(&g->view, peer) || ss->rung == REPL_RUNG_NONE ||
-	    shortage_missing(g, peer) != 0)
+	if (!vg_is_sync(&g->view, peer) || shortage_missing(g, peer) != 0)
 		return CATCHUP_ABSENT;
 	/* A peer that keeps failing is held down so that it does not slow the clients. */
 	if (g->rules.hold_incarnation == ss->incarnation && g->rules.hold_until.v > now + SEC_NS)
@@ -53,7 +52,8 @@ static void flow_sample(struct group *g, struct mono_ns now, struct lsn received
 {
 	struct flow *f = &g->flow;
 	bool was_too_slow = f->catchup.too_slow;
-	const struct catchup_sample sample = {
+	const struct replica *r = replica_find(g->c->store, &g->uuid);
+	struct catchup_sample sample = {
 		.peer = f->peer,
 		.ns = now.v - f->began.v,
 		.written_bytes = f->written_bytes,
@@ -64,6 +64,8 @@ static void flow_sample(struct group *g, struct mono_ns now, struct lsn received
 	};
 	char text[REQUEST_TEXT_BYTES] = "";
 
+	sample.pinning = f->peer != CATCHUP_ABSENT && f->catchup.rest_ns == 0 && r != NULL &&
+			 sample.lag_bytes > 2 * replica_pin_quota_bytes(r);
 	catchup_step(&f->catchup, &sample);
 	bucket_limit(&f->bucket, now, f->catchup.limit);
 	if (was_too_slow || !f->catchup.too_slow)
@@ -84,11 +86,17 @@ void flow_progress(struct group *g)
 	if (source != NULL)
 		repl_source_status(source, &ss);
 	peer = peer_state(g, &ss);
-	f->copying = peer != CATCHUP_ABSENT && ss.state == REPL_STAGING;
+	if (source != NULL)
+		repl_source_limit_pin(source,
+				      ss.state != REPL_ATTACHING &&
+					      (peer == CATCHUP_ABSENT || f->catchup.rest_ns > 0));
+	f->copying = peer != CATCHUP_ABSENT && f->catchup.rest_ns == 0 && ss.state == REPL_STAGING;
 	f->peer_delay_us = peer == CATCHUP_IN_SYNC && ss.delay_us > PEER_DELAY_US_IGNORED
 				   ? ss.delay_us - PEER_DELAY_US_IGNORED
 				   : 0;
 	f->peer_full_at = ss.full_at;
+	if (ss.received.v == 0)
+		ss.received = ss.sent; /* it has not answered the start of its copy yet */
 	if (peer == f->peer && f->began.v != 0) {
 		if (now.v < f->began.v + CATCHUP_TICK_NS)
 			return;

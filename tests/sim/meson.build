@@ -18,6 +18,11 @@ simsite = static_library('ts_simsite', 'site_world.c', 'site_faults.c', 'site_ch
                          dependencies: [node_dep, testlib_dep], include_directories: root_inc, build_by_default: false)
 sim_sites = executable('sim_sites', 'site_sim.c', 'runner.c', link_with: simsite,
                        dependencies: [node_dep, testlib_dep], include_directories: root_inc)
+sim_operations = executable('sim_operations', 'sim_operations.c', 'operations_admin.c', 'operations_commands.c', 'runner.c',
+                            link_with: simsite, dependencies: [node_dep, testlib_dep], include_directories: root_inc)
+test('sim-catchup', executable('catchup_test', 'catchup_test.c', link_with: simsite,
+                               dependencies: [node_dep, testlib_dep, dep_check], include_directories: root_inc),
+     suite: 'sim', timeout: 240)
 sim_authority = executable('sim_authority', 'sim_authority.c', 'auth_site.c', 'auth_link.c', 'auth_check.c', 'auth_faults.c',
                            'auth_members.c', 'auth_scripts.c', 'runner.c', '../unit/quorum/cluster.c',
                            dependencies: [quorum_dep, testlib_dep], include_directories: root_inc)
