@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 project('twinshore', 'c', version: '0.1.0', license: 'Apache-2.0', meson_version: '>=1.0',
-        default_options: ['c_std=gnu17', 'warning_level=2', 'werror=true', 'buildtype=debugoptimized',
-                          'b_ndebug=false', 'b_staticpic=false'])
+        default_options: ['c_std=gnu17', 'warning_level=2', 'buildtype=debugoptimized',
+                          'b_ndebug=false', 'b_staticpic=false', 'b_pie=true'])
 
 cc = meson.get_compiler('c')
 add_project_arguments('-D_GNU_SOURCE', language: 'c')
@@ -10,6 +10,18 @@ add_project_arguments(cc.get_supported_arguments([
   '-Wold-style-definition', '-Wpointer-arith', '-Wundef', '-Wwrite-strings', '-Wcast-qual',
   '-Wno-unused-parameter', '-Wno-missing-field-initializers', '-Wformat=2', '-fno-strict-aliasing',
   '-fno-common']), language: 'c')
+
+add_project_arguments(cc.get_supported_arguments('-fstack-protector-strong', '-fstack-clash-protection'), language: 'c')
+add_project_link_arguments(cc.get_supported_link_arguments('-Wl,-z,relro', '-Wl,-z,now', '-Wl,-z,noexecstack'), language: 'c')
+# FORTIFY needs the optimizer and hides calls from the sanitizers.  A level that the packager or the compiler sets is kept.
+if (get_option('optimization') not in ['0', 'plain'] and get_option('b_sanitize') == 'none'
+    and cc.get_define('_FORTIFY_SOURCE', args: '-O2') == '')
+  add_project_arguments('-D_FORTIFY_SOURCE=2', language: 'c')
+endif
+if get_option('tests')
+  add_project_arguments('-DTS_SEEDED_BUGS', language: 'c')
+  meson.add_install_script('sh', '-c', 'echo "WARNING: this is a test build; configure with -Dtests=false for production" >&2')
+endif
 if get_option('slow_asserts')
   add_project_arguments('-DTS_SLOW_ASSERTS', language: 'c')
 endif

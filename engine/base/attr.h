@@ -10,6 +10,7 @@
 #define NONNULL __attribute__((nonnull))
 #define NORETURN __attribute__((noreturn))
 #define PACKED __attribute__((packed))
+#define USED __attribute__((used))
 #define MAYBE_UNUSED __attribute__((unused))
 
 /* The struct of `type` whose field `member` is at `ptr`. */

@@ -14,6 +14,7 @@
 
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/quorum/consensus_state.h"
 
 static bool has_the_only_vote(const struct consensus *c)
@@ -32,7 +33,7 @@ static bool term_has_begun(const struct consensus *c)
 	const struct quorum_entry *last = consensus_entry(c, c->commit);
 
 	return (last != NULL ? last->term : c->snapshot.term) == raft_current_term(&c->raft) ||
-	       has_the_only_vote(c) || c->change_early;
+	       has_the_only_vote(c) || SEEDED_BUG(c->change_early, true);
 }
 
 bool consensus_is_settled(const struct consensus *c)

@@ -34,6 +34,7 @@
 #include <string.h>
 
 #include "engine/base/assert.h"
+#include "engine/base/seeded_bug.h"
 
 #define PROPOSE_RETRY_MS 80u
 #define PROPOSE_ABANDON_MS 5000u
@@ -83,11 +84,11 @@ static enum rules_role rules_role_of(const struct rules *r, const struct rules_f
 	if (v->cfg < f->floor_cfg || v->epoch < f->floor_epoch)
 		return RULES_IDLE; /* J10: stale */
 	if (vg_is_primary(v, r->o.self, r->o.incarnation) ||
-	    (r->o.mutant == RULES_MUTANT_ANY_INCARNATION && v->primary == r->o.self))
+	    (SEEDED_BUG(r->o.mutant, RULES_MUTANT_ANY_INCARNATION) && v->primary == r->o.self))
 		return vg_is_replaced(v, r->o.self, &r->o.disk) ? RULES_SECONDARY /* J15 */
 		       : f->opened				? RULES_PRIMARY
 								: RULES_OPENING;
-	if (r->o.mutant == RULES_MUTANT_OPEN_BEFORE_COMMIT && r->proposed &&
+	if (SEEDED_BUG(r->o.mutant, RULES_MUTANT_OPEN_BEFORE_COMMIT) && r->proposed &&
 	    r->proposed_kind == VG_CLAIM)
 		return f->opened ? RULES_PRIMARY : RULES_OPENING;
 	return RULES_SECONDARY;
@@ -127,7 +128,7 @@ static bool rules_wants_claim(struct rules *r, const struct rules_facts *f, stru
 		uint64_t boot = r->o.boot.v + ms(promise);
 
 		wait = seen > boot ? seen : boot;
-		if (r->o.mutant == RULES_MUTANT_NO_GRACE)
+		if (SEEDED_BUG(r->o.mutant, RULES_MUTANT_NO_GRACE))
 			wait = seen;
 		else if (grant > wait)
 			wait = grant;
@@ -146,7 +147,7 @@ static bool rules_wants_claim(struct rules *r, const struct rules_facts *f, stru
 static bool rules_awaits_claim(const struct rules *r, const struct rules_facts *f)
 {
 	return f->view->config.ack == VG_ACK_RECEIVED && f->view->cfg <= f->boot_cfg &&
-	       vg_in_isr(f->view, r->o.self) && r->o.mutant != RULES_MUTANT_FOLLOW_EARLY;
+	       vg_in_isr(f->view, r->o.self) && !SEEDED_BUG(r->o.mutant, RULES_MUTANT_FOLLOW_EARLY);
 }
 
 /* Kill it: cfg moves, by that CLAIM or by this.  Nothing depends on who wins, so it is no proposal to be resolved (R8). */
@@ -238,7 +239,7 @@ static void rules_hold_forced(const struct rules *r, const struct rules_facts *f
 	uint64_t until = r->epoch_at.v + ms(grace);
 
 	if (v->config.solo != VG_SOLO_LEASE || f->newest_epoch >= v->last_forced_epoch ||
-	    f->session_until.v == UINT64_MAX || r->o.mutant == RULES_MUTANT_FORCE_EARLY)
+	    f->session_until.v == UINT64_MAX || SEEDED_BUG(r->o.mutant, RULES_MUTANT_FORCE_EARLY))
 		return;
 	e->held = f->now.v < until;
 	if (e->held)
@@ -260,8 +261,8 @@ static void rules_step_opening(const struct rules *r, const struct rules_facts *
 /* J4, J12: is the other member asked enough? */
 static bool rules_tail_is_known(const struct rules *r, const struct rules_facts *f)
 {
-	bool silence =
-		!f->forgetful || f->loss_accepted || r->o.mutant == RULES_MUTANT_CLAIM_FORGETFUL;
+	bool silence = !f->forgetful || f->loss_accepted ||
+		       SEEDED_BUG(r->o.mutant, RULES_MUTANT_CLAIM_FORGETFUL);
 
 	return f->tail == RULES_TAIL_DONE || f->tail == RULES_TAIL_FORGOT ||
 	       (f->tail == RULES_TAIL_SILENT && silence);
@@ -275,7 +276,7 @@ static void rules_step_claimant(struct rules *r, const struct rules_facts *f,
 	bool outstanding = r->proposed && r->proposed_kind == VG_CLAIM;
 
 	e->set_floor = f->floor_epoch < v->epoch || f->floor_cfg < v->cfg;
-	if (!outstanding && other_in_isr && r->o.mutant != RULES_MUTANT_NO_TAIL) {
+	if (!outstanding && other_in_isr && !SEEDED_BUG(r->o.mutant, RULES_MUTANT_NO_TAIL)) {
 		if (!rules_tail_is_known(r, f)) {
 			e->ask_tail = true; /* J4 */
 			e->waits_memory = f->tail == RULES_TAIL_SILENT;
@@ -284,7 +285,7 @@ static void rules_step_claimant(struct rules *r, const struct rules_facts *f,
 		}
 	}
 	e->quiesce = true; /* R5, and no frames from now on */
-	if (f->local_io && r->o.mutant != RULES_MUTANT_NO_QUIESCE) {
+	if (f->local_io && !SEEDED_BUG(r->o.mutant, RULES_MUTANT_NO_QUIESCE)) {
 		rules_wake_at(e, f->now.v + ms(20));
 		return;
 	}
@@ -370,7 +371,7 @@ static void rules_join(struct rules *r, const struct rules_facts *f, struct rule
 {
 	const struct vg_view *v = f->view;
 	const struct vg_site *s = &v->site[vg_site_index(v, peer)];
-	bool skip = r->o.mutant == RULES_MUTANT_NO_GATE;
+	bool skip = SEEDED_BUG(r->o.mutant, RULES_MUTANT_NO_GATE);
 
 	if (!f->peer_up || !f->source_ready || f->let_go == peer) {
 		r->gated = false; /* R6: abort, a new session starts over */
@@ -413,7 +414,7 @@ static void rules_join(struct rules *r, const struct rules_facts *f, struct rule
 static void rules_switch(struct rules *r, const struct rules_facts *f, struct rules_effects *e,
 			 uint32_t peer)
 {
-	bool drained = f->drained || r->o.mutant == RULES_MUTANT_NO_DRAIN;
+	bool drained = f->drained || SEEDED_BUG(r->o.mutant, RULES_MUTANT_NO_DRAIN);
 	bool alive = f->peer_up && f->now.v < f->peer_heard.v + ms(r->o.lease_ms / 4);
 
 	if (!alive || !f->source_ready || !drained || f->peer_incarnation == 0 ||
@@ -437,7 +438,7 @@ static void rules_lease(const struct rules *r, const struct rules_facts *f, stru
 	const struct vg_view *v = f->view;
 	bool lease = v->config.solo == VG_SOLO_LEASE || f->solo_asked;
 
-	e->paired = paired && r->o.mutant != RULES_MUTANT_NO_LEASE;
+	e->paired = paired && !SEEDED_BUG(r->o.mutant, RULES_MUTANT_NO_LEASE);
 	e->session = lease && (vg_isr_count(v) == 1 || rules_is_proposed(r, v, VG_DROP)) &&
 		     f->session_until.v != UINT64_MAX;
 	e->lease_until.v = e->paired ? r->lease_until.v : UINT64_MAX;
@@ -485,7 +486,7 @@ static void rules_step_primary(struct rules *r, const struct rules_facts *f,
 				      r->proposed_kind == VG_CLAIM ? r->o.self : peer); /* R8 */
 		else if (in_isr && rules_wants_drop(r, f, e, peer)) {
 			leaves_memory = true;
-			if (!f->only_in_memory || r->o.mutant == RULES_MUTANT_DROP_EARLY)
+			if (!f->only_in_memory || SEEDED_BUG(r->o.mutant, RULES_MUTANT_DROP_EARLY))
 				rules_propose(r, f, e, VG_DROP, peer); /* J12 */
 		} else if (leaving)
 			rules_switch(r, f, e, peer);
@@ -503,19 +504,20 @@ static void rules_step_primary(struct rules *r, const struct rules_facts *f,
 		r->gated = false;
 	e->gate = r->gated;
 	e->ack_mask = 1u << r->o.self; /* R1 */
-	if (in_isr || r->gated || (adding && r->o.mutant != RULES_MUTANT_ADD_NOT_COUNTED))
+	if (in_isr || r->gated ||
+	    (adding && !SEEDED_BUG(r->o.mutant, RULES_MUTANT_ADD_NOT_COUNTED)))
 		e->ack_mask |= 1u << peer;
-	if (r->o.mutant == RULES_MUTANT_UNCONFIRMED_DROP && r->proposed &&
+	if (SEEDED_BUG(r->o.mutant, RULES_MUTANT_UNCONFIRMED_DROP) && r->proposed &&
 	    r->proposed_kind == VG_DROP)
 		e->ack_mask = 1u << r->o.self;
 	needs = in_isr || adding;
 	e->from_memory = v->config.ack == VG_ACK_RECEIVED && in_isr && !leaves_memory &&
 			 !(r->proposed && r->proposed_cfg == v->cfg); /* J12 */
-	if (v->config.ack == VG_ACK_RECEIVED && r->o.mutant == RULES_MUTANT_MEMORY_ALONE)
+	if (v->config.ack == VG_ACK_RECEIVED && SEEDED_BUG(r->o.mutant, RULES_MUTANT_MEMORY_ALONE))
 		e->from_memory = true;
 	rules_lease(r, f, e, needs);
 	e->admit = v->config.min_isr < 2 || in_isr;
-	if (r->o.mutant == RULES_MUTANT_NO_DRAIN)
+	if (SEEDED_BUG(r->o.mutant, RULES_MUTANT_NO_DRAIN))
 		return;
 	e->admit = e->admit && !leaving && !rules_is_proposed(r, v, VG_SWITCH);
 	e->may_read = e->may_read && !rules_is_proposed(r, v, VG_SWITCH); /* R7 */
@@ -562,11 +564,12 @@ bool rules_ping(struct rules *r, const struct rules_facts *f, uint32_t site, uin
 	if (epoch < f->floor_epoch || v->cfg < f->floor_cfg || f->store_failed)
 		return false; /* R2, R4 */
 	if (r->proposed && r->proposed_kind == VG_CLAIM && r->proposed_cfg == v->cfg &&
-	    r->o.mutant != RULES_MUTANT_GRANT_DURING_CLAIM)
+	    !SEEDED_BUG(r->o.mutant, RULES_MUTANT_GRANT_DURING_CLAIM))
 		return false; /* R2 */
 	if (f->take_over)
 		return false; /* the grace runs from the last grant */
-	if (r->role == RULES_CLAIMANT && r->o.mutant != RULES_MUTANT_GRANT_DURING_CLAIM) {
+	if (r->role == RULES_CLAIMANT &&
+	    !SEEDED_BUG(r->o.mutant, RULES_MUTANT_GRANT_DURING_CLAIM)) {
 		/* not proposed yet: the primary is back, stand down */
 		r->role = RULES_SECONDARY;
 	}
@@ -592,7 +595,7 @@ void rules_granted(struct rules *r, const struct vg_view *view, uint64_t epoch, 
 
 void rules_doubt(struct rules *r, struct mono_ns sent)
 {
-	if (r->o.mutant == RULES_MUTANT_TRUST_CLOCK)
+	if (SEEDED_BUG(r->o.mutant, RULES_MUTANT_TRUST_CLOCK))
 		return;
 	r->doubted = sent;
 	r->lease_until.v = 0;
@@ -636,7 +639,7 @@ static uint64_t ms(uint64_t n)
 static void rules_check(const struct rules *r, const struct rules_facts *f,
 			const struct rules_effects *e)
 {
-	if (r->o.mutant != RULES_MUTANT_NONE)
+	if (SEEDED_BUG(r->o.mutant != RULES_MUTANT_NONE, true))
 		return;
 	assert(!e->follow || !(r->proposed && r->proposed_kind == VG_CLAIM &&
 			       r->proposed_cfg == f->view->cfg)); /* R3 */

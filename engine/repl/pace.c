@@ -11,11 +11,12 @@
  *                  journal (tail.c), where T7 lets go of them.  What it lets through goes in pieces that the line
  *                  carries in a moment, so that a small limit is not a burst now and then.
  */
+#include "engine/base/seeded_bug.h"
 #include "engine/repl/source.h"
 
 void repl_bulk_limit(struct repl *r, uint64_t bytes_s)
 {
-	if (r->opts.mutant == REPL_MUTANT_STARVE_BULK && bytes_s != 0)
+	if (SEEDED_BUG(r->opts.mutant, REPL_MUTANT_STARVE_BULK) && bytes_s != 0)
 		bytes_s = 1;
 	bucket_limit(&r->bulk, clock_now(r->env->clock), bytes_s);
 }

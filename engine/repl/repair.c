@@ -17,6 +17,7 @@
 #include "engine/base/counters.h"
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/repl/peer.h"
 #include "engine/store/snapshot.h"
 
@@ -112,7 +113,7 @@ int repair_told(struct repl_peer *p, const struct conn_frame *f)
 		return 0; /* Q3 */
 	asked_remove(q);
 	if (m.rc == 0 && crc32c(f->payload->data, BLOCK_BYTES) != q->crc &&
-	    p->repl->opts.mutant != REPL_MUTANT_REPAIR_UNVERIFIED) {
+	    !SEEDED_BUG(p->repl->opts.mutant, REPL_MUTANT_REPAIR_UNVERIFIED)) {
 		counter_add(p->env->counters, CTR_CHECKSUM_WIRE, 1);
 		m.rc = -ERR_CORRUPT;
 	}
@@ -220,7 +221,7 @@ static void serve_step(struct op *op)
 		return; /* wait: the block */
 	if (rc == 0 && s->found != s->crc)
 		rc = -ERR_NOT_FOUND; /* Q1 */
-	if (s->peer->repl->opts.mutant == REPL_MUTANT_REPAIR_UNVERIFIED)
+	if (SEEDED_BUG(s->peer->repl->opts.mutant, REPL_MUTANT_REPAIR_UNVERIFIED))
 		rc = 0;
 	serve_answer(s, rc);
 	replica_snapshot_peeked(&s->snap);

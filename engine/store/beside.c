@@ -19,6 +19,7 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/port/clock.h"
 #include "engine/store/replica_state.h"
 #include "engine/store/store_state.h"
@@ -141,7 +142,7 @@ static bool may_begin(struct beside *b, const struct disk_req *req)
 
 	if (b->in_flight == SLOTS)
 		return false;
-	if (!b->journals || b->s->opts.mutant == STORE_MUTANT_NOT_BESIDE)
+	if (!b->journals || SEEDED_BUG(b->s->opts.mutant, STORE_MUTANT_NOT_BESIDE))
 		return true;
 	if (b->in_flight < BESIDE_FLIGHT &&
 	    (b->reqs == 0 || (b->reqs < BESIDE_REQS && b->bytes + req->bytes <= BESIDE_BYTES)))

@@ -34,6 +34,7 @@
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/store/beside.h"
 #include "engine/store/breath.h"
 #include "engine/store/map_edit.h"
@@ -141,7 +142,7 @@ int checkpoint_open(struct store *s, struct checkpoint **ret_checkpoint)
 	for (uint32_t i = 0; i < TABLE_COUNT; i++)
 		table_init(&cp->tables[i], kinds[i]);
 	cp->root_address = DISK_NONE;
-	if (s->opts.mutant == STORE_MUTANT_NO_HOME_FLUSH)
+	if (SEEDED_BUG(s->opts.mutant, STORE_MUTANT_NO_HOME_FLUSH))
 		cp->writer.flags = cp->twins.flags = DISK_FUA;
 	*ret_checkpoint = cp;
 	return 0;
@@ -254,7 +255,8 @@ static void put_twin(struct checkpoint *cp, uint64_t address, const void *page)
 {
 	const struct space *sp = cp->s->space;
 
-	if (space_twin_is_free(sp, address) && cp->s->opts.mutant != STORE_MUTANT_NO_TWINS)
+	if (space_twin_is_free(sp, address) &&
+	    !SEEDED_BUG(cp->s->opts.mutant, STORE_MUTANT_NO_TWINS))
 		page_writer_put(&cp->twins, page_twin(address, space_segment_bytes(sp)), page);
 }
 
@@ -731,7 +733,7 @@ static int step_drain(struct checkpoint *cp)
 	if (rc < 0)
 		return rc;
 	cache_written(cp->s->cache);
-	if (cp->s->opts.mutant == STORE_MUTANT_NO_HOME_FLUSH)
+	if (SEEDED_BUG(cp->s->opts.mutant, STORE_MUTANT_NO_HOME_FLUSH))
 		return 0;
 	completion_arm(&cp->flush.done, &cp->op, BIT_FLUSH);
 	disk_io(cp->s->disk, &cp->flush, DISK_FLUSH, 0, 0, NULL, 0);

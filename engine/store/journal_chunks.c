@@ -24,6 +24,7 @@
 #include "engine/base/assert.h"
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/port/env.h"
 #include "engine/store/journal_state.h"
 #include "engine/store/store.h"
@@ -125,7 +126,7 @@ int journal_names_recover(struct journal *j, const struct record_chunks *chunks)
 			return rc;
 	}
 	for (uint32_t i = 0; i < chunks->count; i++) {
-		bool forget = j->o.mutant == STORE_MUTANT_FORGET_NAMES;
+		bool forget = SEEDED_BUG(j->o.mutant, STORE_MUTANT_FORGET_NAMES);
 		int rc = forget ? 0 : space_chunk_name_again(j->o.space, chunks->at[i]);
 
 		if (rc < 0)
@@ -149,7 +150,7 @@ bool journal_chunks_busy(const struct journal *j)
 bool journal_chunks_ready(const struct journal *j, uint64_t n)
 {
 	return journal_pending(j, n)->chunks_left == 0 ||
-	       j->o.mutant == STORE_MUTANT_HEADER_BEFORE_DATA;
+	       SEEDED_BUG(j->o.mutant, STORE_MUTANT_HEADER_BEFORE_DATA);
 }
 
 static bool reap(struct journal *j)
@@ -167,7 +168,7 @@ static bool reap(struct journal *j)
 			struct jpending *p = journal_pending(j, w->at);
 
 			assert(p->chunks_left >= w->chunks ||
-			       j->o.mutant == STORE_MUTANT_HEADER_BEFORE_DATA);
+			       SEEDED_BUG(j->o.mutant, STORE_MUTANT_HEADER_BEFORE_DATA));
 			p->chunks_left -= w->chunks < p->chunks_left ? w->chunks : p->chunks_left;
 		}
 		w->chunks = 0;

@@ -21,6 +21,7 @@
 #include "engine/base/counters.h"
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/port/env.h"
 #include "engine/store/journal_state.h"
 #include "engine/store/store.h"
@@ -305,7 +306,7 @@ static void submit_pieces(struct journal *j, uint32_t i)
 		completion_arm(&w->reqs[k].done, &j->op, JOURNAL_WAIT_PIECE(i, k));
 		disk_submit(j->o.disk, &w->reqs[k]);
 	}
-	if (j->o.mutant == STORE_MUTANT_ACK_BEFORE_DURABLE)
+	if (SEEDED_BUG(j->o.mutant, STORE_MUTANT_ACK_BEFORE_DURABLE))
 		journal_durable_move(j, w->upto);
 }
 
@@ -362,7 +363,7 @@ void journal_step(struct op *op)
 	moved |= journal_chunks_step(j);
 	moved |= step_footers(j);
 	while (submit_one(j))
-		moved |= j->o.mutant == STORE_MUTANT_ACK_BEFORE_DURABLE;
+		moved |= SEEDED_BUG(j->o.mutant, STORE_MUTANT_ACK_BEFORE_DURABLE);
 	moved |= step_footers(j);
 	if (moved && j->o.notify != NULL)
 		op_wake(j->o.notify);

@@ -18,6 +18,7 @@
  */
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/store/map_cache.h"
 #include "engine/store/map_edit.h"
 #include "engine/store/store.h"
@@ -111,10 +112,10 @@ static bool may_write_in_place(const struct leaf *l, uint64_t chunk)
 {
 	uint32_t mutant = l->page.map->cache->opts.mutant;
 
-	if (mutant == STORE_MUTANT_SHARED_IN_PLACE && space_refs(space_of(l), chunk) > 1)
+	if (SEEDED_BUG(mutant, STORE_MUTANT_SHARED_IN_PLACE) && space_refs(space_of(l), chunk) > 1)
 		return true;
-	if (mutant == STORE_MUTANT_NAMED_IN_PLACE && space_refs(space_of(l), chunk) == 1 &&
-	    space_chunk_is_named(space_of(l), chunk))
+	if (SEEDED_BUG(mutant, STORE_MUTANT_NAMED_IN_PLACE) &&
+	    space_refs(space_of(l), chunk) == 1 && space_chunk_is_named(space_of(l), chunk))
 		return true;
 	return space_chunk_is_exclusive(space_of(l), chunk); /* ML2 */
 }

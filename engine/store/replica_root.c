@@ -17,6 +17,7 @@
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/port/clock.h"
 #include "engine/port/env.h"
 #include "engine/store/replica_state.h"
@@ -230,7 +231,7 @@ int replica_to_root(struct replica *r, struct lsn fold, struct replica_root *ret
 		n++;
 	}
 	ret_root->volume_count = n;
-	if (store_opts(r->s)->mutant == STORE_MUTANT_TRIM_EARLY)
+	if (SEEDED_BUG(store_opts(r->s)->mutant, STORE_MUTANT_TRIM_EARLY))
 		(void)journal_trim_to(r->journal, &ret_root->journal);
 	return 0;
 }

@@ -17,6 +17,7 @@
 
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/port/env.h"
 #include "engine/store/breath.h"
 #include "engine/store/map_edit.h"
@@ -182,7 +183,7 @@ static int runs_fill(struct replica_runs *q)
 /* RN1 */
 static bool journal_has(const struct replica_runs *q, uint64_t leaf_no)
 {
-	if (store_opts(q->r->s)->mutant == STORE_MUTANT_RUNS_HOME)
+	if (SEEDED_BUG(store_opts(q->r->s)->mutant, STORE_MUTANT_RUNS_HOME))
 		return false;
 	return wait_of((struct replica_runs *)(uintptr_t)q)->snap == NULL &&
 	       index_may_have(q->r->index, q->volume, leaf_no);

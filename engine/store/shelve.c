@@ -16,6 +16,7 @@
 
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/port/env.h"
 #include "engine/store/replica_state.h"
 #include "engine/store/store_state.h"
@@ -47,7 +48,7 @@ static int shelve(struct store *s, const struct uuid *group)
 		return -ERR_NOT_FOUND;
 	kept = staging->stage_kept;
 	if (!uuid_equal(&r->snaps.awaited, &kept.uuid) &&
-	    s->opts.mutant != STORE_MUTANT_SHELVE_DELETED)
+	    !SEEDED_BUG(s->opts.mutant, STORE_MUTANT_SHELVE_DELETED))
 		return -ERR_CANCELED;		 /* SV2 */
 	rc = replica_stage_keep(staging, &kept); /* its name may have been taken since */
 	if (rc < 0)

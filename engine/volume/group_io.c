@@ -19,6 +19,7 @@
 #include "engine/base/counters.h"
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/volume/io.h"
 
 #define W_SPACE 8u
@@ -63,7 +64,7 @@ static struct ack_lsns group_ack_lsns(struct group *g, const struct replica_stat
 
 	if (g->eff.session && clock_now(g->c->env->clock).v >= g->eff.lease_until.v)
 		return (struct ack_lsns){st->visible, st->commit}; /* R11 */
-	if (g->c->o.mutant == RULES_MUTANT_COMMIT_ALONE)
+	if (SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_COMMIT_ALONE))
 		others = 0;
 	for (uint32_t site = 0; others >> site != 0; site++) {
 		struct repl_source *source = group_source(g, site);
@@ -620,7 +621,7 @@ void group_refresh_volumes(struct group *g)
 		v->block_bytes = list[i].block_bytes;
 		memcpy(v->name, list[i].name, sizeof(v->name));
 		v->options = list[i].options;
-		if (g->c->o.mutant != RULES_MUTANT_UNLIMITED)
+		if (!SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_UNLIMITED))
 			throttle_limit(&v->throttle, &v->options);
 	}
 	free(list);
