@@ -164,7 +164,8 @@ uint32_t frame_hello_encode(uint8_t out[FRAME_HELLO_BYTES], const struct frame_h
 	put_bytes(&c, m->store.b, sizeof(m->store.b));
 	put_u64(&c, m->incarnation);
 	put_u64(&c, m->session);
-	put_text(&c, m->name, HELLO_NAME_BYTES);
+	put_text(&c, m->name, sizeof(m->name));
+	put_zeroes(&c, HELLO_NAME_BYTES - sizeof(m->name));
 	return used(&c, out);
 }
 

@@ -16,9 +16,9 @@ run() { # what command...
 build_product() {
 	mkdir -p build
 	: >"$log"
-	step "installing what building needs"
-	tools/deps
+	step "installing the build dependencies (the log is $log)"
+	run "installing the dependencies" tools/deps
 	step "building (the log is $log)"
-	[ -f "$build/build.ninja" ] || run "meson setup" meson setup "$build" -Dtests=false -Dwerror=false
+	[ -f "$build/build.ninja" ] || run "meson setup" meson setup "$build"
 	run "building" ninja -C "$build"
 }

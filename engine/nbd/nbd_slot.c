@@ -16,6 +16,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/nbd/nbd_conn.h"
 #include "engine/nbd/nbd_session.h"
 
@@ -69,7 +70,7 @@ static int check_exclusive(struct nbd_conn *c, char *message, uint32_t bytes)
 {
 	int rc = 0;
 
-	if (!c->info.exclusive || c->info.read_only || c->world->two_clients)
+	if (!c->info.exclusive || c->info.read_only || SEEDED_BUG(c->world->two_clients, true))
 		return 0;
 	LIST_FOR_EACH(n, c->world->conns) {
 		const struct nbd_conn *o = container_of(n, struct nbd_conn, link);

@@ -20,6 +20,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/quorum/authority.h"
 #include "engine/quorum/rules.h"
 
@@ -228,7 +229,7 @@ static int site_open_nbd(struct site *s, const char **ret_which)
 	no.ret_which = ret_which;
 	no.sealer = s->o.nbd_sealer;
 	no.tls_required = s->o.nbd_tls_required;
-	no.two_clients = s->o.rules_mutant == RULES_MUTANT_TWO_CLIENTS;
+	no.two_clients = SEEDED_BUG(s->o.rules_mutant, RULES_MUTANT_TWO_CLIENTS);
 	return nbd_server_open(s->env, s->conductor, &no, &s->nbd);
 }
 

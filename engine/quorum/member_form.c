@@ -16,6 +16,7 @@
 #include "engine/base/assert.h"
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/port/random.h"
 #include "engine/quorum/authority_mail.h"
 #include "engine/quorum/member_state.h"
@@ -80,8 +81,8 @@ int member_begin(struct member *m, const struct qlog_found *f)
 	int rc = take_newest(m, f);
 
 	opts.id = m->self;
-	opts.change_early = m->mutant == MEMBER_MUTANT_CHANGE_EARLY;
-	start.joining = m->joining && m->mutant != MEMBER_MUTANT_LEAD_ALONE;
+	opts.change_early = SEEDED_BUG(m->mutant, MEMBER_MUTANT_CHANGE_EARLY);
+	start.joining = m->joining && !SEEDED_BUG(m->mutant, MEMBER_MUTANT_LEAD_ALONE);
 	if (f->has_snapshot) {
 		snapshot = (struct consensus_snapshot){.index = f->snapshot.index,
 						       .term = f->snapshot.term,

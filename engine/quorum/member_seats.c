@@ -19,6 +19,7 @@
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/quorum/authority_mail.h"
 #include "engine/quorum/member_state.h"
 
@@ -166,7 +167,8 @@ static int seats_use(struct member *m, const struct seat *seat, uint32_t self)
 			    uuid_equal(&seat[i].disk, &m->identity.peer[i].disk);
 
 		links[i] = (struct qlinks_seat){seat[i].name, seat[i].address, !same && !first};
-		if (!same && !first && m->mutant != MEMBER_MUTANT_KEEP_POSITION) { /* W2 */
+		if (!same && !first &&
+		    !SEEDED_BUG(m->mutant, MEMBER_MUTANT_KEEP_POSITION)) { /* W2 */
 			m->meta.peers[i - 1] = m->saved[i - 1] = (struct quorum_position){0};
 			m->forget = true;
 		}

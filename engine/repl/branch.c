@@ -19,6 +19,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/repl/follower.h"
 
 #define LOOK_RECORDS 4096u
@@ -37,14 +38,15 @@ bool branch_is_needed(const struct repl_follower *f, struct lsn common, uint64_t
 	if (f->rebuild && common.v < st.commit.v)
 		return true; /* J7, and the operator has decided: B4 */
 	return common.v < st.tail.v && last_forced_epoch > common_epoch &&
-	       f->mutant != REPL_MUTANT_CUT_FORCED;
+	       !SEEDED_BUG(f->mutant, REPL_MUTANT_CUT_FORCED);
 }
 
 bool branch_is_kept(const struct repl_follower *f)
 {
 	struct snapshot_info info;
 
-	return f->mutant == REPL_MUTANT_NO_BRANCH || replica_branch_at_tail(f->replica, &info);
+	return SEEDED_BUG(f->mutant, REPL_MUTANT_NO_BRANCH) ||
+	       replica_branch_at_tail(f->replica, &info);
 }
 
 void branch_begin(struct repl_follower *f, struct lsn common)

@@ -39,6 +39,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/seeded_bug.h"
 
 #define SETTLE_NS (2 * MS_NS)
 #define FULL_NS (2 * SEC_NS) /* a full journal, and no room to fold it to */
@@ -428,7 +429,7 @@ static int follower_epoch_check(struct repl_follower *f, const struct conn_frame
 {
 	if (frame->h.epoch == f->epoch.number)
 		return 0;
-	if (f->mutant == REPL_MUTANT_OLD_EPOCH && frame->h.epoch < f->epoch.number)
+	if (SEEDED_BUG(f->mutant, REPL_MUTANT_OLD_EPOCH) && frame->h.epoch < f->epoch.number)
 		return 0;
 	follower_fail(f, -ERR_STALE, "received a frame from another epoch");
 	return -ERR_STALE;
@@ -461,7 +462,7 @@ static int follower_start(struct repl_follower *f, const struct conn_frame *fram
 	if (f->phase != FOLLOWER_ATTACHED ||
 	    frame_start_decode(frame->head, frame->h.head_bytes, &m) < 0)
 		return -ERR_PROTOCOL;
-	if (f->purpose == REPL_STREAM && f->mutant != REPL_MUTANT_OLD_EPOCH &&
+	if (f->purpose == REPL_STREAM && !SEEDED_BUG(f->mutant, REPL_MUTANT_OLD_EPOCH) &&
 	    (m.epoch.number != f->epoch.number || m.epoch.site != f->epoch.site ||
 	     m.epoch.incarnation != f->epoch.incarnation)) {
 		follower_fail(f, -ERR_STALE, "the source is in another epoch");
@@ -494,7 +495,7 @@ static int follower_start(struct repl_follower *f, const struct conn_frame *fram
 		return 0;
 	}
 	if (common.v < st.commit.v && f->purpose == REPL_STREAM &&
-	    f->mutant != REPL_MUTANT_CUT_BELOW_COMMIT) {
+	    !SEEDED_BUG(f->mutant, REPL_MUTANT_CUT_BELOW_COMMIT)) {
 		follower_fork(
 			f, common,
 			"the source lacks writes that are committed at this site"); /* W2, J7 */
@@ -525,9 +526,9 @@ static void follower_compare(struct repl_follower *f, uint64_t chain)
 	struct replica_status st;
 
 	replica_status(f->replica, &st);
-	if (f->mutant == REPL_MUTANT_CUT_BELOW_COMMIT && f->common.v < st.commit.v)
+	if (SEEDED_BUG(f->mutant, REPL_MUTANT_CUT_BELOW_COMMIT) && f->common.v < st.commit.v)
 		chain = ~f->common_chain; /* the seeded bug: forget what is here */
-	if (chain == f->common_chain || f->mutant == REPL_MUTANT_SKIP_CHAIN) {
+	if (chain == f->common_chain || SEEDED_BUG(f->mutant, REPL_MUTANT_SKIP_CHAIN)) {
 		f->agreed = (f->want_full || st.has_hole) && f->purpose == REPL_STREAM;
 		if (f->agreed)
 			follower_want_full(f); /* W7 */
@@ -548,7 +549,7 @@ static void follower_compare(struct repl_follower *f, uint64_t chain)
 		return;
 	}
 	if (st.commit.v > f->common_first.v && !f->rebuild &&
-	    f->mutant != REPL_MUTANT_CUT_BELOW_COMMIT) {
+	    !SEEDED_BUG(f->mutant, REPL_MUTANT_CUT_BELOW_COMMIT)) {
 		follower_fork(f, f->common_first, "the replicas diverged within one epoch");
 		return;
 	}

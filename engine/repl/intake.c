@@ -15,6 +15,7 @@
 
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/repl/follower.h"
 #include "engine/store/snapshot.h"
 #include "proto/record_snap.h"
@@ -101,7 +102,7 @@ static int intake_check(struct repl_follower *f, const struct record *rec)
 		return -ERR_STALE;
 	if (v->begin.v != st.tail.v)
 		return -ERR_FORK;
-	if (v->prev_chain != st.tail_chain && f->mutant != REPL_MUTANT_SKIP_CHAIN)
+	if (v->prev_chain != st.tail_chain && !SEEDED_BUG(f->mutant, REPL_MUTANT_SKIP_CHAIN))
 		return -ERR_FORK;
 	return 0;
 }
@@ -227,12 +228,12 @@ void intake_ack(struct repl_follower *f)
 	m = (struct frame_ack){.durable = st.durable, .received = st.tail};
 	if (f->phase == FOLLOWER_STAGING) {
 		m.staging = true;
-		if (f->mutant == REPL_MUTANT_ACK_WHILE_STAGING && f->acked_once)
+		if (SEEDED_BUG(f->mutant, REPL_MUTANT_ACK_WHILE_STAGING) && f->acked_once)
 			m.staging = false;
 		else
 			m.durable.v = 0; /* N2 */
 	}
-	if (f->mutant == REPL_MUTANT_ACK_BEFORE_DURABLE && f->phase == FOLLOWER_READY)
+	if (SEEDED_BUG(f->mutant, REPL_MUTANT_ACK_BEFORE_DURABLE) && f->phase == FOLLOWER_READY)
 		m.durable = m.received;
 	pressure = intake_pressure(f);
 	full = (pressure & FRAME_ACK_JOURNAL_FULL) != 0;

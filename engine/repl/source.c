@@ -44,6 +44,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/seeded_bug.h"
 
 _Static_assert(FRAME_EPOCHS_MAX == EPOCHS_MAX, "the table of epochs fits its frame");
 
@@ -581,7 +582,7 @@ static int source_ack(struct repl_source *s, const struct conn_frame *f)
 		s->last_ack = clock_now(s->env->clock);
 	s->delay_us = (uint32_t)(f->h.lsn.v & FRAME_ACK_DELAY_US_MASK);
 	s->received = m.received;
-	if (!m.staging || s->mutant == REPL_MUTANT_ACK_WHILE_STAGING)
+	if (!m.staging || SEEDED_BUG(s->mutant, REPL_MUTANT_ACK_WHILE_STAGING))
 		s->durable = m.durable; /* S5 */
 	if (!m.staging && s->state == REPL_STAGING) {
 		s->state = REPL_CATCHING_UP; /* it has switched */

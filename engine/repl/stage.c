@@ -32,6 +32,7 @@
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/repl/follower.h"
 
 static bool stage_allowed(struct repl_follower *f, const struct frame_full *m);
@@ -57,7 +58,7 @@ int stage_full(struct repl_follower *f, const struct conn_frame *frame)
 	}
 	if (frame_full_decode(frame->head, frame->h.head_bytes, m) < 0)
 		return -ERR_PROTOCOL;
-	if (f->mutant != REPL_MUTANT_OLD_EPOCH &&
+	if (!SEEDED_BUG(f->mutant, REPL_MUTANT_OLD_EPOCH) &&
 	    (m->epoch.number != f->epoch.number || m->epoch.site != f->epoch.site ||
 	     m->epoch.incarnation != f->epoch.incarnation)) {
 		follower_fail(f, -ERR_STALE, "the source is in another epoch");
@@ -97,7 +98,7 @@ static bool stage_allowed(struct repl_follower *f, const struct frame_full *m)
 	struct lsn common = f->agreed ? f->common : m->common; /* W7 */
 	struct replica_status st;
 
-	if (f->replica == NULL || f->mutant == REPL_MUTANT_CUT_BELOW_COMMIT)
+	if (f->replica == NULL || SEEDED_BUG(f->mutant, REPL_MUTANT_CUT_BELOW_COMMIT))
 		return true;
 	replica_status(f->replica, &st);
 	if ((m->common_known || f->agreed) && common.v < st.commit.v) {
@@ -356,7 +357,7 @@ static void stage_tell_compare(struct repl_follower *f)
 /* The seeded bug: some of a snapshot is taken for all of it. */
 static bool stage_is_early(const struct repl_follower *f)
 {
-	return f->mutant == REPL_MUTANT_SHIP_EARLY && f->delta && f->base_done > 0;
+	return SEEDED_BUG(f->mutant, REPL_MUTANT_SHIP_EARLY) && f->delta && f->base_done > 0;
 }
 
 void stage_step(struct repl_follower *f)
@@ -386,7 +387,7 @@ void stage_step(struct repl_follower *f)
 		return;
 	replica_status(f->replica, &st);
 	if ((st.durable.v < f->base_end.v || st.commit.v < f->base_end.v) &&
-	    f->mutant != REPL_MUTANT_SWITCH_EARLY)
+	    !SEEDED_BUG(f->mutant, REPL_MUTANT_SWITCH_EARLY))
 		return;		 /* G2; wait: records and the told commit */
 	f->switch_wanted = true; /* G3: records wait, those in flight end */
 	if (f->appends_flying > 0 || f->commit_again)

@@ -44,6 +44,7 @@
 
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/repl/walk_state.h"
 
 #define WALK_ANSWER_NS (60 * SEC_NS) /* the source may have to fold its journal first */
@@ -407,10 +408,11 @@ static void page_compare(struct walk *w, bool marked)
 		if ((a->known & b->known & ~changed & ~b->changed & bit) != 0 &&
 		    a->digests[i] == b->digests[i])
 			same |= bit;
-		if (mutant == REPL_MUTANT_SKIP_UNKNOWN && (a->present & b->present & bit) != 0)
+		if (SEEDED_BUG(mutant, REPL_MUTANT_SKIP_UNKNOWN) &&
+		    (a->present & b->present & bit) != 0)
 			same |= bit;
 	}
-	if (mutant == REPL_MUTANT_FORGET_DISCARDS)
+	if (SEEDED_BUG(mutant, REPL_MUTANT_FORGET_DISCARDS))
 		either = b->present;
 	w->path[w->level].todo = either & ~same;
 	w->status.pages_skipped += (uint64_t)__builtin_popcountll(either & same);

@@ -14,6 +14,7 @@
 
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/repl/walk_state.h"
 
 #define WALK_WINDOW_BYTES (8u << 20)
@@ -111,7 +112,7 @@ static void sums_compare(struct walk *w, struct walk_leaf *l)
 
 		if (theirs && (!ours || l->crcs[i] != l->own.crcs[i]))
 			bit_set(l->want, i);
-		else if (ours && !theirs && w->f->mutant != REPL_MUTANT_FORGET_DISCARDS)
+		else if (ours && !theirs && !SEEDED_BUG(w->f->mutant, REPL_MUTANT_FORGET_DISCARDS))
 			bit_set(l->holes, i);
 		else if (theirs && (changed >> i / CHUNK_BLOCKS & 1) != 0)
 			bit_set(l->doubt, i);

@@ -29,6 +29,7 @@
 
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/port/clock.h"
 #include "engine/store/checkpoint.h"
 #include "engine/store/map_edit.h"
@@ -298,7 +299,8 @@ static void choose(struct replica_import *im, uint16_t *dirty)
 			if (!set)
 				continue;
 			mask = &p->job->gone[block / CHUNK_BLOCKS];
-		} else if (!im->over && p->s->opts.mutant != STORE_MUTANT_BASE_OVERWRITES &&
+		} else if (!im->over &&
+			   !SEEDED_BUG(p->s->opts.mutant, STORE_MUTANT_BASE_OVERWRITES) &&
 			   (set || is_hole(im, i))) {
 			continue; /* a hole reads as zeroes, too */
 		}

@@ -32,6 +32,7 @@
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/port/env.h"
 #include "engine/store/journal_rules.h"
 #include "engine/store/journal_state.h"
@@ -439,7 +440,7 @@ static uint64_t payload_in_place(const struct scanned *r, const uint8_t *header,
 static bool chain_fits(const struct recovery *v, const struct record_view *view)
 {
 	return view->prev_chain == v->chain || v->chain_any ||
-	       v->j->o.mutant == STORE_MUTANT_SKIP_CHAIN_CHECK;
+	       SEEDED_BUG(v->j->o.mutant, STORE_MUTANT_SKIP_CHAIN_CHECK);
 }
 
 /* What is at v->pos?  False: a read was started, ask again. */

@@ -30,6 +30,7 @@
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/port/clock.h"
 #include "engine/store/beside.h"
 #include "engine/store/extents.h"
@@ -484,7 +485,7 @@ static int apply_volume(struct past *p, const struct journal_uncommitted *u)
 
 	if (rc < 0)
 		return -ERR_CORRUPT;
-	if (p->s->opts.mutant == STORE_MUTANT_PAST_VOLUMES)
+	if (SEEDED_BUG(p->s->opts.mutant, STORE_MUTANT_PAST_VOLUMES))
 		return 0;
 	v = &p->volumes[rv.slot];
 	if (rv.op == RECORD_VOLUME_CREATE && !p->used[rv.slot]) {
@@ -577,7 +578,8 @@ static int read_step(struct past *p)
 			return rc;
 		if (u.view.end.v > last.v)
 			return -ERR_CORRUPT; /* `at` is no boundary */
-		if (p->s->opts.mutant != STORE_MUTANT_PAST_SHORT || u.view.end.v < last.v)
+		if (!SEEDED_BUG(p->s->opts.mutant, STORE_MUTANT_PAST_SHORT) ||
+		    u.view.end.v < last.v)
 			rc = apply(p, &u);
 		if (rc < 0)
 			return rc;

@@ -23,6 +23,7 @@
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/store/fold.h"
 #include "engine/store/replica.h"
 #include "engine/store/rewrite.h"
@@ -124,7 +125,7 @@ void repair_fetch(struct store *s, struct repair_request *q)
 
 	assert(completion_armed(&q->done));
 	assert(q->data != NULL);
-	if (s->opts.mutant == STORE_MUTANT_REPAIR_LIVE)
+	if (SEEDED_BUG(s->opts.mutant, STORE_MUTANT_REPAIR_LIVE))
 		q->snapshot = (struct uuid){{0}};
 	if (port->fetch == NULL || s->closing)
 		completion_fire(&q->done, -ERR_NOT_FOUND);
@@ -136,7 +137,7 @@ bool repair_is_good(const struct store *s, const struct repair_request *q)
 {
 	if (q->done.rc < 0)
 		return false;
-	if (s->opts.mutant == STORE_MUTANT_REPAIR_UNCHECKED)
+	if (SEEDED_BUG(s->opts.mutant, STORE_MUTANT_REPAIR_UNCHECKED))
 		return true;
 	return crc32c(q->data, BLOCK_BYTES) == q->crc; /* R1 */
 }

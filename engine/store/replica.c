@@ -23,6 +23,7 @@
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/port/clock.h"
 #include "engine/port/env.h"
 #include "engine/store/replica_state.h"
@@ -141,7 +142,7 @@ void replica_stable(struct replica *r, struct lsn lsn)
 {
 	bool more = lsn.v > r->stable.v;
 
-	if (store_opts(r->s)->mutant == STORE_MUTANT_FOLD_AT_COMMIT)
+	if (SEEDED_BUG(store_opts(r->s)->mutant, STORE_MUTANT_FOLD_AT_COMMIT))
 		return;
 	assert(lsn.v == UINT64_MAX || lsn.v >= r->fold.v);
 	r->stable = lsn;
@@ -163,7 +164,7 @@ void replica_fold_cap(struct replica *r, struct lsn cap)
 {
 	bool more = cap.v > r->fold_cap.v;
 
-	if (store_opts(r->s)->mutant == STORE_MUTANT_NO_FOLD_CAP)
+	if (SEEDED_BUG(store_opts(r->s)->mutant, STORE_MUTANT_NO_FOLD_CAP))
 		cap.v = UINT64_MAX;
 	r->fold_cap = cap;
 	if (more)
@@ -424,7 +425,8 @@ static void replica_step(struct op *op)
 
 	if (durable.v != r->seen_durable.v) {
 		r->seen_durable = durable;
-		if (store_opts(r->s)->mutant == STORE_MUTANT_FOLD_BEYOND_COMMIT && !r->failed)
+		if (SEEDED_BUG(store_opts(r->s)->mutant, STORE_MUTANT_FOLD_BEYOND_COMMIT) &&
+		    !r->failed)
 			(void)!replica_commit(r, durable);
 		replica_wake(r);
 	}

@@ -24,6 +24,7 @@
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/port/clock.h"
 #include "engine/port/env.h"
 #include "engine/store/map_edit.h"
@@ -92,7 +93,7 @@ void replica_anchor_ask(struct replica *r)
 	}
 	m->snap->lsn = r->commit;
 	m->snap->time = clock_wall(r->env->clock);
-	if (r->s->opts.mutant != STORE_MUTANT_ANCHOR_DIRTY)
+	if (!SEEDED_BUG(r->s->opts.mutant, STORE_MUTANT_ANCHOR_DIRTY))
 		index_barrier(r->index, m->begin); /* AN1 */
 	list_push_back(&r->snaps.marks, &m->link);
 	r->history.anchored = clock_now(r->env->clock);

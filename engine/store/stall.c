@@ -19,6 +19,7 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/port/clock.h"
 #include "engine/store/checkpoint.h"
 #include "engine/store/store_state.h"
@@ -60,7 +61,7 @@ static void watch_step(struct op *op)
 			return;
 		}
 		if (replica_reads_stalled(r) >= READ_LOOKS &&
-		    s->opts.mutant != STORE_MUTANT_READS_FOR_EVER) {
+		    !SEEDED_BUG(s->opts.mutant, STORE_MUTANT_READS_FOR_EVER)) {
 			store_fail(s, -ERR_TIMEOUT, "stalled read");
 			return;
 		}

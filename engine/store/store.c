@@ -16,6 +16,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/port/clock.h"
 #include "engine/store/beside.h"
 #include "engine/store/checkpoint.h"
@@ -637,7 +638,7 @@ void map_discard(struct map **mp)
 		return;
 	m->ghost.map = m;
 	m->ghost.next = 0;
-	if (m->store->opts.mutant != STORE_MUTANT_GHOST_AT_ONCE)
+	if (!SEEDED_BUG(m->store->opts.mutant, STORE_MUTANT_GHOST_AT_ONCE))
 		m->ghost.after = checkpoint_capture_seq(m->store->checkpoint); /* fold F8 */
 	list_push_back(&m->store->ghosts, &m->ghost.link);		       /* ST3 */
 	fold_kick(m->store->fold);

@@ -26,6 +26,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/seeded_bug.h"
 
 #define FLOOR_WAIT_STEP 64u
 #define WIPE_BYTES SUPER_BYTES
@@ -701,7 +702,7 @@ static void floor_step(struct op *op)
 		waits_fire(&su->waits, 0); /* nothing rose */
 		return;
 	}
-	if (su->opts.mutant == STORE_MUTANT_NO_FLOOR && su->floor_sequence > 0) {
+	if (SEEDED_BUG(su->opts.mutant, STORE_MUTANT_NO_FLOOR) && su->floor_sequence > 0) {
 		su->floor_dirty = false;
 		for (uint32_t k = 0; k < su->floor_count; k++)
 			su->floors[k].durable = su->floors[k].floor;

@@ -22,6 +22,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/quorum/fsm.h"
 #include "engine/volume/group.h"
 
@@ -196,7 +197,7 @@ void forgotten_progress(struct group *g)
 	forgotten_tell(g, &v, &st);
 	if (st.epoch.site != c->o.site || authority_older(c->authority, VG_ADOPT_VERSION) != NULL ||
 	    (forgotten_missing(g, &v, st.epoch.number) >= 0 &&
-	     c->o.mutant != RULES_MUTANT_GIVE_UNASKED))
+	     !SEEDED_BUG(c->o.mutant, RULES_MUTANT_GIVE_UNASKED)))
 		return;
 	v.cfg++;
 	if (g->open_epoch == 0 || g->open_epoch != v.epoch)

@@ -14,6 +14,7 @@
  */
 #include <string.h>
 
+#include "engine/base/seeded_bug.h"
 #include "engine/volume/io.h"
 
 #define W_PING 1u
@@ -144,7 +145,7 @@ static void ping_add(struct conductor *c, struct group *g, uint32_t site, struct
 bool ping_confirms(const struct group *g, struct volume_io *io)
 {
 	if (g->view.config.strict_reads == 0 || !g->eff.paired ||
-	    g->c->o.mutant == RULES_MUTANT_STRICT_BY_LEASE)
+	    SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_STRICT_BY_LEASE))
 		return true;
 	return g->confirmed > io_state(io)->ping_mark;
 }

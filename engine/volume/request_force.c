@@ -27,6 +27,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/volume/request.h"
 
 static bool is_alive(const struct group *g)
@@ -175,9 +176,9 @@ static void force_state(struct conductor_request *r, struct group *g)
 		l->heard_time = heard.told;
 		l->heard_final = heard.final;
 		l->least = related && end.v > st.tail.v ? end.v - st.tail.v : 0;
-		l->bytes_known =
-			related && !r->failover.without_quorum &&
-			(heard.final || c->o.mutant == RULES_MUTANT_LOSS_GUESSED); /* FO2 */
+		l->bytes_known = related && !r->failover.without_quorum &&
+				 (heard.final ||
+				  SEEDED_BUG(c->o.mutant, RULES_MUTANT_LOSS_GUESSED)); /* FO2 */
 		if (vg_is_sync(&g->view, c->o.site) && heard.synced.v > since.v)
 			since = heard.synced; /* it had everything then */
 		if (l->least != 0 && since.v != 0 && heard.newest.v > since.v)

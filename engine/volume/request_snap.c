@@ -22,6 +22,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/port/random.h"
 #include "engine/store/snapshot.h"
 #include "engine/volume/request.h"
@@ -318,7 +319,7 @@ uint64_t group_content_generation(const struct group *g, const struct replica *r
 	struct replica_status st;
 
 	replica_status(r, &st);
-	if (g->c->o.mutant == RULES_MUTANT_KEEP_GENERATION)
+	if (SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_KEEP_GENERATION))
 		return st.content_generation; /* the seeded bug */
 	return (st.content_generation & ~(GENERATION_ROLLBACK - 1)) |
 	       (g->view.content_generation & (GENERATION_ROLLBACK - 1)); /* J14 */

@@ -30,6 +30,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/policy/ship.h"
 #include "engine/port/random.h"
 #include "engine/volume/request.h"
@@ -594,7 +595,7 @@ const char *ships_find_old(const struct group *g, struct snapshot_info *ret)
 		return ship_find_old(g, false, ret)
 			       ? "has been superseded by newer shipped snapshots"
 			       : NULL;
-	if (!g->shortage.is || g->c->o.mutant == RULES_MUTANT_HOLD_SHIPPED)
+	if (!g->shortage.is || SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_HOLD_SHIPPED))
 		return NULL;
 	for (uint32_t i = 0; replica_snapshot_at(ship_replica(g), i, ret); i++)
 		if (is_shipped(ret) && ret->readers == 0 && ret->clones == 0) /* DS5 */

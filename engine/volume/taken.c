@@ -26,6 +26,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/quorum/fsm.h"
 #include "engine/volume/group.h"
 
@@ -162,7 +163,7 @@ static void taken_give_back(struct conductor *c, struct group *g, const struct v
 		g->taken_older = true;
 		return;
 	}
-	if (!given && c->o.mutant != RULES_MUTANT_GIVE_EARLY) {
+	if (!given && !SEEDED_BUG(c->o.mutant, RULES_MUTANT_GIVE_EARLY)) {
 		v.cfg++;
 		v.flags |= VG_FLAG_GIVEN;
 		(void)!authority_own_put(c->authority, &v);
@@ -240,8 +241,9 @@ void taken_view(struct group *g, struct vg_view *ret)
 {
 	const struct conductor *c = g->c;
 	int self = vg_site_index(&g->view, c->o.site);
-	uint64_t above = c->o.mutant == RULES_MUTANT_TAKEN_LOW ? 1 : VG_GENERATION;
-	uint64_t own = c->o.mutant == RULES_MUTANT_TAKEN_ALIKE ? 0 : c->o.site * SITE_SHARE;
+	uint64_t above = SEEDED_BUG(c->o.mutant, RULES_MUTANT_TAKEN_LOW) ? 1 : VG_GENERATION;
+	uint64_t own =
+		SEEDED_BUG(c->o.mutant, RULES_MUTANT_TAKEN_ALIKE) ? 0 : c->o.site * SITE_SHARE;
 
 	assert(self >= 0);
 	*ret = g->view;

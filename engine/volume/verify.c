@@ -19,6 +19,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/volume/request.h"
 #include "engine/volume/verify.h"
 
@@ -520,7 +521,7 @@ static void row_done(struct verifies *x)
 	uint64_t bits = verify_row_differs(&x->query.row, &x->told, n->level);
 	uint32_t rows = n->level == 0 ? LEAF_BLOCKS / VERIFY_BLOCKS : 2;
 
-	if (x->c->o.mutant == RULES_MUTANT_VERIFY_SHORT)
+	if (SEEDED_BUG(x->c->o.mutant, RULES_MUTANT_VERIFY_SHORT))
 		rows = 1;
 
 	for (uint32_t i = 0; n->level == 0 && i < VERIFY_BLOCKS; i++)
