@@ -35,6 +35,7 @@ dep_protobuf = dependency('libprotobuf-c', include_type: sys)
 dep_ssl = dependency('openssl', version: '>=3.0', include_type: sys)
 dep_curl = dependency('libcurl', version: '>=7.68', include_type: sys) # engine/etcd only, as jansson
 dep_jansson = dependency('jansson', version: '>=2.13', include_type: sys)
+dep_microhttpd = dependency('libmicrohttpd', version: '>=0.9.71', include_type: sys)
 dep_yaml = dependency('yaml-0.1', include_type: sys)
 dep_raft = dependency('raft', version: ['>=0.22.1', '<0.23'], include_type: sys)
 dep_check = dependency('check', include_type: sys, required: get_option('tests'))

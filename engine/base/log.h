@@ -12,7 +12,7 @@
 enum log_level { LOG_ERROR, LOG_WARN, LOG_INFO, LOG_DEBUG, LOG_TRACE };
 
 struct log {
-	enum log_level level; /* lines above it are dropped */
+	_Atomic enum log_level level; /* lines above it are dropped; changed by a reload */
 	/* `room` is a short constant ("store"), `line` has no newline. */
 	void (*write)(struct log *log, enum log_level level, const char *room, const char *line);
 };

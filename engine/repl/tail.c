@@ -26,6 +26,7 @@
  */
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/repl/source.h"
 
 #define RING_DURABLE_COUNT 64u
@@ -139,7 +140,7 @@ static bool tail_send_next(struct repl_source *s)
 static struct lsn tail_limit(const struct repl_source *s)
 {
 	bool held = s->to != NULL ||
-		    (s->at_commit && s->repl->opts.mutant != REPL_MUTANT_BEYOND_COMMIT);
+		    (s->at_commit && !SEEDED_BUG(s->repl->opts.mutant, REPL_MUTANT_BEYOND_COMMIT));
 
 	return held ? s->commit : (struct lsn){UINT64_MAX};
 }

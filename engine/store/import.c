@@ -178,7 +178,7 @@ static void import_step(struct op *op)
 {
 	struct replica_import *im = container_of(op, struct replica_import, op);
 	struct import_private *p = private_of(im);
-	int rc;
+	int rc = 0;
 
 	for (;;) {
 		switch (p->phase) {
