@@ -389,6 +389,11 @@ static enum nbd_handshake_effect conn_find(struct nbd_conn *c, struct cursor *ou
 	if (rc == 0) {
 		volume_info(v, &c->info);
 		rc = nbd_access_check(c->net, c->info.allow, message, sizeof(message));
+		if (rc < 0 && c->info.allow_unknown)
+			snprintf(
+				message, sizeof(message),
+				"cannot check access: this site does not know the group's current "
+				"allow list. Retry later, or connect as root over the Unix socket");
 	}
 	if (rc == 0) {
 		if (nbd_handshake_asks_deltas(&c->handshake))

@@ -185,6 +185,7 @@ static int site_open_conductor(struct site *s)
 				    .authority = s->authority,
 				    .groups_max = site_groups_max(s),
 				    .scrub_bytes_s = s->o.scrub_bytes_s,
+				    .owner_uid = s->o.owner_uid,
 				    .site_op = &s->op,
 				    .mutant = s->o.rules_mutant};
 

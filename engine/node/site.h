@@ -44,6 +44,7 @@ struct site_opts {
 	struct disk *
 		own_disk; /* others: for groups taken without the quorum; NULL: not possible here */
 	bool own_format;
+	uint32_t owner_uid;		    /* the user that runs the daemon */
 	uint32_t rules_mutant, repl_mutant; /* tests only */
 	uint64_t repl_features_off;	    /* tests only: an older version */
 };

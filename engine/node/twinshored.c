@@ -25,6 +25,7 @@
 #include "engine/node/seal.h"
 #include "engine/node/site.h"
 #include "engine/node/watchdog.h"
+#include "engine/quorum/authority.h"
 #include "engine/quorum/member.h"
 #include "engine/uring/disk.h"
 #include "engine/uring/file.h"
@@ -116,6 +117,8 @@ int main(int argc, char **argv)
 			return 2;
 		}
 	}
+	if (!check)
+		uring_signals_defer();
 	if (config_load(d->config_path, CONFIG_SITE, &d->config, &error) < 0) {
 		fprintf(stderr, "twinshored: %s\n", error.text);
 		free(d);
@@ -209,6 +212,7 @@ static void daemon_site_opts(struct daemon *d, struct site_opts *o)
 					      c->timers.peer_slow_ms};
 	o->store.memory_bytes = c->memory_bytes / 2;
 	o->scrub_bytes_s = c->scrub_bytes_s;
+	o->owner_uid = geteuid();
 	o->store.disk_stall_ms = c->timers.disk_stall_ms;
 	o->store.journal_percent = config_journal_percent(c, d->disk->bytes);
 	for (uint32_t i = 0; i < c->nbd_listen_count; i++)
@@ -397,7 +401,8 @@ static void daemon_reload(struct daemon *d)
 static void daemon_signal(struct daemon *d, int signal)
 {
 	if (signal == SIGHUP) {
-		daemon_reload(d);
+		if (!d->stopping)
+			daemon_reload(d);
 		return;
 	}
 	if (d->stopping || d->site == NULL)
@@ -422,7 +427,7 @@ static void daemon_step(struct op *op)
 		daemon_signal(d, signal);
 	if (d->site == NULL)
 		return;
-	if (site_state(d->site) == SITE_SERVING && !d->announced)
+	if (site_state(d->site) == SITE_SERVING && !d->announced && !d->stopping)
 		daemon_serving(d);
 	if (site_state(d->site) == SITE_FAILED && !d->stopping) {
 		d->exit_code = 1;
@@ -458,8 +463,10 @@ static void daemon_close(struct daemon *d)
 		(void)quorum_thread_end(&d->quorum);
 	if (d->etcd != NULL)
 		etcd_thread_end(&d->etcd);
-	if (d->inbox != NULL)
+	if (d->inbox != NULL) {
+		authority_drain_inbox(d->inbox);
 		uring_mailbox_close(&d->inbox);
+	}
 	if (d->alone_disk != NULL)
 		uring_disk_close(&d->alone_disk);
 	if (d->own_disk != NULL)

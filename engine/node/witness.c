@@ -150,6 +150,8 @@ int main(int argc, char **argv)
 			return 2;
 		}
 	}
+	if (!check)
+		uring_signals_defer();
 	if (config_load(path, CONFIG_WITNESS, &w->config, &error) < 0) {
 		fprintf(stderr, "twinshore-witness: %s\n", error.text);
 		free(w);

@@ -86,6 +86,11 @@ void authority_close(struct authority **pa)
 	authority_discard(pa);
 }
 
+void authority_drain_inbox(struct mailbox *inbox)
+{
+	drain(inbox, false);
+}
+
 void authority_discard(struct authority **pa)
 {
 	struct authority *a = *pa;
@@ -104,6 +109,11 @@ void authority_discard(struct authority **pa)
 static bool is_ready(const struct authority *a)
 {
 	return a->status.ready && (a->own == NULL || a->own->status.ready);
+}
+
+bool authority_is_loaded(const struct authority *a)
+{
+	return is_ready(a);
 }
 
 const struct vg_view *authority_view(const struct authority *a, const struct uuid *vg)

@@ -114,9 +114,13 @@ void authority_stop(struct authority *a, struct completion *done);
  * is freed here.  No watch may be attached. */
 void authority_close(struct authority **a);
 
+/* Free what a stopped member sent to a site that never opened its authority. */
+void authority_drain_inbox(struct mailbox *inbox);
 /* For simulators: the world is dead, nothing in flight will ever complete. Watches may remain. */
 void authority_discard(struct authority **a);
 
+/* Every file is read, so a missing view is really missing from the local state. */
+bool authority_is_loaded(const struct authority *a);
 /* The latest locally applied view, NULL: no such group (or not ready). */
 const struct vg_view *authority_view(const struct authority *a, const struct uuid *vg);
 const struct vg_view *authority_view_by_name(const struct authority *a, const char *name);

@@ -67,6 +67,17 @@ int uring_signals_open(struct uring_loop *loop, const int *signals, struct op *r
 	return 0;
 }
 
+void uring_signals_defer(void)
+{
+	sigset_t set;
+
+	sigemptyset(&set);
+	sigaddset(&set, SIGTERM);
+	sigaddset(&set, SIGINT);
+	sigaddset(&set, SIGHUP);
+	pthread_sigmask(SIG_BLOCK, &set, NULL);
+}
+
 int uring_signals_take(struct uring_signals *signals)
 {
 	int first;

@@ -27,4 +27,7 @@ int uring_signals_take(struct uring_signals *signals);
 /* The signals stay blocked. */
 void uring_signals_close(struct uring_signals **signals);
 
+/* Keep SIGTERM, SIGINT and SIGHUP pending until uring_signals_open can deliver them. */
+void uring_signals_defer(void);
+
 #endif

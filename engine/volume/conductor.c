@@ -179,6 +179,7 @@ static void conductor_step(struct op *op)
 		bulk_progress(c);
 	}
 	conductor_views(c);
+	currency_progress(c);
 	views_ask(c);
 	views_tell(c);
 	heard_tell(c);
@@ -420,7 +421,7 @@ static void conductor_reap(struct conductor *c)
 		list_remove(&g->link);
 		list_remove(&g->bucket);
 		c->group_count--;
-		store_floor_forget(c->store, &g->uuid);
+		currency_forget_floor(c, &g->uuid);
 		group_free(g);
 		c->version_seen = c->replicas_seen =
 			0; /* C1: it may have got this site again meanwhile */
@@ -471,18 +472,22 @@ static void conductor_views(struct conductor *c)
 
 	conductor_replicas(c);
 	conductor_reap(c);
-	if (!as->ready || version == c->version_seen)
+	if (!as->ready ||
+	    (version == c->version_seen && c->currency.established == currency_is_established(c)))
 		return;
+	if (!c->currency.established)
+		conductor_wake_groups(c);
+	c->currency.established = currency_is_established(c);
 	c->version_seen = version;
 	for (uint32_t i = 0; (v = authority_view_at(c->authority, i)) != NULL; i++)
-		if (vg_site_index(v, c->o.site) >= 0)
+		if (vg_site_index(v, c->o.site) >= 0 && currency_view(c, &v->vg) != NULL)
 			conductor_add_group(c, &v->vg, v->name);
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
 
 		v = authority_view(c->authority, &g->uuid);
-		if (v == NULL && g->view_seen)
-			g->dropped = true;
+		if (v == NULL)
+			currency_view_missing(g);
 		if (v == NULL || group_view_moved(g, v))
 			op_wake(&g->op);
 	}
@@ -534,6 +539,7 @@ static void conductor_stop_progress(struct conductor *c)
 	bool open = false;
 	bool busy = c->attached != 0 || !list_empty(&c->requests) || !scrubs_are_idle(c) ||
 		    !verifies_are_idle(c) || (c->older && completion_armed(&c->older_done)) ||
+		    completion_armed(&c->currency.floors_written) ||
 		    completion_armed(&c->branch_gone) || completion_armed(&c->jump_noted);
 
 	LIST_FOR_EACH(n, &c->groups) {

@@ -40,6 +40,7 @@ struct conductor_opts {
 	struct store *store;
 	struct authority *authority;
 	uint32_t groups_max;
+	uint32_t owner_uid;	/* the user that runs the daemon */
 	uint64_t scrub_bytes_s; /* a scrub reads at most so much per second; 0: 64 MiB */
 	struct op *site_op;	/* woken when the store turns out to be an older one; may be NULL */
 	uint32_t mutant;	/* enum rules_mutant; 0 in products */

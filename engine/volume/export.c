@@ -150,7 +150,7 @@ static bool export_list_one(struct group *g, const struct replica *r, uint32_t a
 		ret->bytes = list[i].bytes;
 		ret->block_bytes = list[i].block_bytes;
 		ret->read_only = true;
-		memcpy(ret->allow, g->view.config.allow, sizeof(ret->allow));
+		currency_access(g, ret);
 		found = true;
 	}
 	free(list);

@@ -191,7 +191,8 @@ static void group_set_history(struct group *g)
 void group_facts(struct group *g, struct rules_facts *f)
 {
 	struct conductor *c = g->c;
-	const struct vg_view *v = authority_view(c->authority, &g->uuid);
+	/* A deletion that has begun is completed, even if this site is added back meanwhile. */
+	const struct vg_view *v = g->dropped ? NULL : currency_view(c, &g->uuid);
 	struct replica *r = replica_find(c->store, &g->uuid);
 	struct replica_status st;
 
@@ -200,6 +201,8 @@ void group_facts(struct group *g, struct rules_facts *f)
 	if (v != NULL) {
 		g->view = *v;
 		g->view_seen = true;
+		g->currency_member = g->currency_member ||
+				     (currency_confirms(g) && vg_site_index(v, c->o.site) >= 0);
 		f->view = &g->view;
 	}
 	f->elsewhere = v != NULL && v == authority_own_view(c->authority, &g->uuid) &&
@@ -323,7 +326,7 @@ static void group_apply(struct group *g, const struct rules_facts *f)
 		group_close_repl(g);
 	if (e->role == RULES_IDLE || e->role == RULES_FAILED)
 		group_close_fetches(g);
-	if (g->dropped && (f->view == NULL || vg_site_index(f->view, g->c->o.site) < 0))
+	if (g->dropped)
 		group_delete(g);
 	if (f->view == NULL || g->c->stopping)
 		return;

@@ -12,6 +12,7 @@
 #include "engine/quorum/rules.h"
 #include "engine/repl/repl.h"
 #include "engine/volume/conductor.h"
+#include "engine/volume/currency.h"
 #include "engine/volume/damage.h"
 #include "engine/volume/flow.h"
 #include "engine/volume/gate.h"
@@ -130,6 +131,7 @@ struct group {
 	bool view_seen; /* the authority knew it in this boot */
 	bool dropped;	/* the authority has deleted it: replica goes, then this struct */
 	struct mono_ns born;
+	bool currency_member; /* a confirmed view named this site in this boot */
 
 	/* role */
 	struct rules rules;
@@ -263,6 +265,7 @@ struct group {
 	/* status */
 	struct mono_ns heard; /* secondary: last ping of the primary */
 	struct lsn heard_head, heard_commit;
+	uint64_t heard_cfg;
 	uint64_t heard_epoch; /* in which it said so */
 	struct wall_ns heard_wall;
 	bool heard_final; /* it has stopped serving since, and head is the end of what it wrote */
@@ -298,6 +301,7 @@ struct conductor {
 	struct uuid store_uuid;
 	bool older, older_told; /* the store was put back: see older.c */
 	struct completion older_done;
+	struct currency currency;
 	struct completion branch_gone; /* branch.c */
 	struct mono_ns branch_next;
 	uint64_t wall_ahead;	      /* branch.c BK4: of the other clock, at the last look */

@@ -20,6 +20,7 @@ void heard_ping(struct group *g, const struct link_group *lg, bool final)
 	g->heard_head = lg->head;
 	g->heard_commit = lg->commit;
 	g->heard_epoch = lg->epoch;
+	g->heard_cfg = lg->cfg;
 	g->heard_wall = clock_wall(g->c->env->clock);
 	g->heard_final = final; /* HE1 */
 }

@@ -72,6 +72,8 @@ void older_look(struct group *g)
 	    vg_is_replaced(v, c->o.site, &c->store_uuid) ||
 	    vg_is_primary(v, c->o.site, c->incarnation) || g->boot_cfg >= v->site[x].joined)
 		return; /* OL1 */
+	if (g->dropped || (g->boot_cfg == 0 && authority_base_view(c->authority, &g->uuid) == NULL))
+		return; /* only remembered: it may have been deleted, and its floor with it */
 	c->older = true;
 	log_error(c->env->log, "volume",
 		  "group %s: this store is older than the one that site %s last had in sync; "

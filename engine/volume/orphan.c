@@ -60,7 +60,8 @@ int conductor_import_begin(struct conductor *c, const struct uuid *group, const 
 				  "replace a live replica");
 	if (g != NULL && (g->follower != NULL || g->close_busy || g->open_epoch != 0))
 		return import_refuse(text, -ERR_IN_USE, name, "it is still in use at this site");
-	if (g != NULL && !authority_status(c->authority)->ready)
+	if (g != NULL && (g->dropped || !authority_status(c->authority)->ready ||
+			  (g->floor.cfg != 0 && !c->currency.established)))
 		return import_refuse(
 			text, -ERR_AGAIN, name,
 			"it exists at this site, and its quorum state is not known yet");
@@ -95,6 +96,8 @@ bool group_is_orphan(const struct group *g)
 
 	if (g->dropped || !authority_status(c->authority)->ready)
 		return false;
+	if (g->floor.cfg != 0 && !currency_is_established(c) && v != NULL)
+		return false; /* an old view may predate this site's membership */
 	return v != NULL ? vg_site_index(v, c->o.site) < 0 : !g->view_seen;
 }
 

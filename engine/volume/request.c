@@ -108,6 +108,8 @@ static int request_group_delete(struct conductor_request *r)
 
 static int request_run(struct conductor_request *r)
 {
+	if (r->kind != REQUEST_STORE_GROW && r->kind != REQUEST_SCRUB && currency_is_pending(r->c))
+		return -ERR_AGAIN;
 	switch (r->kind) {
 	case REQUEST_GROUP_CREATE:
 		return request_group_create(r);
@@ -379,7 +381,8 @@ static int request_group_change(struct conductor_request *r)
 
 	if (s->phase == REQ_ASKED && r->kind == REQUEST_GROUP_DELETE &&
 	    (s->alone || authority_view(c->authority, &s->uuid) == NULL))
-		return conductor_group(c, &s->uuid) == NULL
+		return conductor_group(c, &s->uuid) == NULL ||
+				       (s->alone && !conductor_group(c, &s->uuid)->dropped)
 			       ? 0
 			       : -ERR_AGAIN; /* wait: its replica is gone too */
 	rc = request_group_refusal(r, g, r->group.name);

@@ -2,7 +2,7 @@
 /*
  * engine/volume/session.c
  * Purpose.     This site's session with the quorum (R11): asked for while a group with --solo lease is served here, one for all
- *              of them; and when there is a group that the quorum does not seem to know.
+ *              of them; and once after the start, to know that the views are current (currency.c).
  * Invariants.  SS1 A session counts for VG_SESSION_MS from when it was asked for, on this site's clock.
  *              SS2 One that was asked for before a doubt of the clock counts no more (ping.c PG4).
  * Failure.     What is not answered is asked again after AGAIN_NS.
@@ -13,11 +13,9 @@
 #define AGAIN_NS (VG_SESSION_MS * MS_NS / 3)
 #define LOOK_NS (100 * MS_NS)
 
-/* Also while the other site is in sync: it may be alone at any time.  And once, to know what the quorum knows (forgotten.c). */
+/* Also while the other site is in sync: it may be alone at any time.  */
 static bool is_wanted(const struct group *g)
 {
-	if (authority_status(g->c->authority)->session == 0 && group_is_unknown(g))
-		return true;
 	return (g->view.config.solo == VG_SOLO_LEASE || session_is_asked(g)) &&
 	       (g->eff.role == RULES_CLAIMANT ||
 		vg_is_primary(&g->view, g->c->o.site, g->c->incarnation));
@@ -31,7 +29,7 @@ bool session_is_asked(const struct group *g)
 /* When the quorum has answered, those groups look at their lease again. */
 static bool look(struct conductor *c, bool news)
 {
-	bool wanted = false;
+	bool wanted = !currency_is_established(c) && authority_has_quorum(c->authority);
 
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
@@ -54,7 +52,7 @@ void session_progress(struct conductor *c)
 	if ((!news && now < c->session.next) || c->stopping)
 		return;
 	c->session.seen = renewed;
-	c->session.next = now + LOOK_NS;
+	c->session.next = mark == 0 && !currency_is_established(c) ? now : now + LOOK_NS;
 	if (!look(c, news))
 		return;
 	if (mark > c->session.doubted && now < mark + (renewed == mark ? RENEW_NS : AGAIN_NS))

@@ -140,7 +140,10 @@ static enum group_state group_state_of(struct group *g)
 	    (g->open_epoch != 0 && !ping_asks_anew(g) && (!g->eff.may_read || !g->eff.admit)))
 		return GROUP_SUSPENDED;
 	if (vg_isr_count(&g->view) > 1 && (source == NULL || !group_leaves_peer(g)))
-		return GROUP_IN_SYNC;
+		return currency_confirms(g) &&
+				       (g->open_epoch != 0 || g->view.primary != g->c->o.site)
+			       ? GROUP_IN_SYNC
+			       : GROUP_STARTING;
 	if (source == NULL)
 		return GROUP_DEGRADED;
 	repl_source_status(source, &ss);
@@ -388,15 +391,18 @@ static void group_reason(struct group *g, struct group_status *s)
 	}
 	switch (s->state) {
 	case GROUP_STARTING:
-		snprintf(s->reason, sizeof(s->reason), "%s",
-			 s->orphan ? "the quorum does not know this group; its data is preserved, "
-				     "but only its snapshots can be read"
-			 : g->view_seen && vg_site_index(&g->view, c->o.site) < 0
-				 ? "this site is no longer part of the group; its data is "
-				   "preserved, but only its snapshots can be read"
-			 : g->view_seen ? "this site's view of the group is stale; its data is "
-					  "preserved, but only its snapshots can be read"
-					: "waiting for the group's state from the quorum");
+		snprintf(
+			s->reason, sizeof(s->reason), "%s",
+			s->orphan ? "the quorum does not know this group; its data is preserved, "
+				    "but only its snapshots can be read"
+			: g->view_seen && vg_site_index(&g->view, c->o.site) < 0
+				? "this site is no longer part of the group; its data is "
+				  "preserved, but only its snapshots can be read"
+			: g->view_seen && g->eff.role != RULES_IDLE
+				? "the quorum has not confirmed this site's role since it started or was cut off"
+			: g->view_seen ? "this site's view of the group is stale; its data is "
+					 "preserved, but only its snapshots can be read"
+				       : "waiting for the group's state from the quorum");
 		break;
 	case GROUP_DEGRADED:
 		if (!slow_peer_say(g, s->reason, sizeof(s->reason)))
@@ -490,7 +496,7 @@ static void group_fill(struct group *g, struct group_status *s)
 		r != NULL ? group_content_generation(g, r) : g->view.content_generation;
 	s->snapshot_count = r != NULL ? replica_snapshots(r, NULL, 0) : 0;
 	s->taken = (g->view.flags & VG_FLAG_TAKEN) != 0;
-	s->orphan = !g->view_seen && authority_status(c->authority)->ready &&
+	s->orphan = !g->view_seen && currency_is_established(c) &&
 		    !authority_status(c->authority)->told;
 	s->on_peer_loss_stop = g->view.config.on_peer_loss == VG_PEER_LOSS_STOP;
 	s->on_full_stop = g->view.config.on_full == VG_FULL_STOP;

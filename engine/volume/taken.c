@@ -229,10 +229,11 @@ void taken_progress(struct conductor *c)
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
 
-		if (!g->dropped)
+		if (!g->dropped && g->view_seen)
 			taken_look(c, g);
 	}
-	authority_own_tidy(c->authority);
+	if (c->currency.established)
+		authority_own_tidy(c->authority);
 }
 
 /* --- taking --- */

@@ -89,7 +89,7 @@ void views_told(struct conductor *c, const struct link_msg *m)
 		if (own != NULL && (own->flags & VG_FLAG_TAKEN) != 0 && own->primary != m->site)
 			return; /* taken without the quorum: only its primary decides of it */
 		(void)!authority_own_drop(c->authority, &v.vg);
-		g->dropped = true; /* V2 */
+		/* V2: currency_view_missing decides about the replica. */
 	}
 	op_wake(&g->op);
 }
@@ -113,6 +113,8 @@ void views_asked(struct conductor *c, const struct link_msg *m)
 	if (views_is_told(c) || p == NULL || !authority_status(c->authority)->ready)
 		return;
 	p->wants_views = true; /* V1 */
+	if (!currency_is_established(c))
+		return;
 	for (uint32_t i = 0; i < m->group_count; i++) {
 		const struct link_group *lg = &m->groups[i];
 		const struct vg_view *v = authority_view(c->authority, &lg->group);
@@ -140,6 +142,9 @@ void views_tell(struct conductor *c)
 			const struct vg_view *v = authority_view(c->authority, &g->uuid);
 			struct vg_view gone = {.vg = g->uuid, .flags = VG_FLAG_DELETED};
 			bool told = g->view_told[i].session == p->session;
+
+			if (v != NULL && !currency_is_established(c) && !currency_confirms(g))
+				continue;
 
 			if (told && v == NULL && g->dropped) {
 				if (views_send(c, p->site, &gone) == 0)

@@ -169,7 +169,7 @@ void volume_info(const struct volume *v, struct volume_info *ret)
 	ret->block_bytes = v->block_bytes;
 	ret->read_only = v->export != NULL;
 	ret->exclusive = v->options.exclusive;
-	memcpy(ret->allow, v->g->view.config.allow, sizeof(ret->allow));
+	currency_access(v->g, ret);
 	r = v->export == NULL ? replica_find(v->g->c->store, &v->g->uuid) : NULL;
 	if (r != NULL)
 		ret->content_generation = group_content_generation(v->g, r);

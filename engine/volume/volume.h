@@ -24,7 +24,8 @@ struct volume_info {
 	uint64_t bytes;
 	uint32_t block_bytes; /* 512 or 4096 */
 	bool read_only;
-	bool exclusive;			 /* one client at a time: the front door's rule */
+	bool exclusive;	    /* one client at a time: the front door's rule */
+	bool allow_unknown; /* the list is not confirmed: `allow` names local administrators */
 	char allow[ALLOW_BYTES_MAX + 1]; /* who may open it: base/allow.h; "": everybody */
 	uint64_t content_generation;	 /* J14; 0: of a snapshot */
 };

@@ -1,0 +1,121 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""A restarted site takes no decision from the old views that it replays, and access checks fail closed.
+
+usage: views_test.py BUILD [CASE...]
+"""
+import os
+import shutil
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+from cluster import BACK_SOON, Cluster, die_with_parent, wait_for  # noqa: E402
+from scenes import Checks, count  # noqa: E402
+
+
+class Views(Checks):
+    def restart(self, site):
+        self.c.stop(site)
+        self.c.start(site)
+        self.c.wait_admin(site)
+
+    def state(self, site, group):
+        return (self.c.group(site, group) or {}).get("state")
+
+    def create(self, group):
+        self.ctl("east", "group", "create", group, "--sync", "west")
+        self.ctl("east", "volume", "create", f"{group}/db", "--size", "4MiB")
+        wait_for(f"{group} is in sync", 60, lambda: self.state("west", group) == "in-sync")
+
+    def snapshot(self, group):
+        self.c.sh(["qemu-io", "-f", "raw", "-c", "write -P 7 0 4M", self.c.uri("east", f"{group}/db")])
+        self.ctl("east", "snapshot", "create", group, "--name", "s")
+        wait_for("west has the snapshot", 60, lambda: "s" in self.c.snapshots("west", group))
+
+    def readable_over_tcp(self, site):
+        return subprocess.run(["nbdinfo", "--size", f"nbd://127.0.0.1:{self.c.nbd_port(site)}/pg/db@s"],
+                              capture_output=True, timeout=30, check=False).returncode == 0
+
+    def deleted_groups(self):
+        """Neither makes the store stale nor leaves a replica behind; an imported archive of one is kept."""
+        c = self.c
+        for group in ("archived", "missed"):
+            self.create(group)
+        self.snapshot("archived")
+        self.ctl("east", "snapshot", "export", "archived@s", self.path("archive"))
+        for i in range(20):  # a log that takes several steps to replay
+            self.ctl("east", "group", "set", "archived", "--keep-branches", f"{i + 1}h")
+        self.ctl("east", "group", "delete", "archived", "--force")
+        wait_for("west deletes its replica", 60, lambda: not c.group("west", "archived"))
+        self.ctl("west", "snapshot", "import", self.path("archive"))
+        c.kill("west")
+        self.ctl("east", "group", "delete", "missed", "--force")
+        c.start("west")
+        for _ in range(3):
+            c.wait_state("west", "in-sync", 30)
+            wait_for("west deletes the replica of the missed group", 30, lambda: not c.group("west", "missed"))
+            self.check("the import is kept", "s" in c.snapshots("west", "archived"))
+            self.restart("west")
+
+    def unconfirmed_view(self):
+        """A site that restarts alone does not know that it was dropped, or that access was restricted."""
+        c = self.c
+        self.snapshot("pg")
+        self.check("a group without a list is readable", self.readable_over_tcp("west"))
+        c.stop("west")
+        self.ctl("east", "group", "set", "pg", "--allow", "alice")
+        c.kill("east")
+        c.kill("witness")
+        c.start("west")
+        g = wait_for("west remembers the group", 30, lambda: (g := c.group("west")) and g["primary"] and g)
+        self.check("an unconfirmed view is not reported as in sync", g["state"] != "in-sync", g)
+        self.check("the remembered list admits nobody", not self.readable_over_tcp("west"))
+        c.stop("west")
+        shutil.rmtree(c.path("west", "quorum"))
+        c.start("west")
+        c.wait_admin("west")
+        self.check("an empty quorum directory admits nobody", not self.readable_over_tcp("west"))
+        self.check("the local administrator can read", os.path.getsize(self.read("west", "pg/db@s")) == 4 << 20)
+
+    def imported_group(self):
+        self.snapshot("pg")
+        self.ctl("east", "group", "set", "pg", "--allow", "alice")
+        self.ctl("east", "snapshot", "export", "pg@s", self.path("archive"))
+        self.ctl("south", "snapshot", "import", self.path("archive"))
+        self.check("an import is not readable over TCP", not self.readable_over_tcp("south"))
+        listing = self.c.sh(["qemu-nbd", "--list", "-b", "127.0.0.1", "-p", str(self.c.nbd_port("south"))])
+        self.check("nor is it listed", "pg/db" not in listing, listing)
+
+    def added_back_during_delete(self):
+        """A stalled client delays `group delete --force` of a removed site's copy."""
+        c = self.c
+        self.snapshot("pg")
+        self.ctl("east", "group", "set", "pg", "--remove", "west")
+        wait_for("west is removed", 30, lambda: c.group("west")["role"] == "none")
+        stall = "buffers = [nbd.Buffer(4 << 20) for _ in range(4)]\n" \
+                "for b in buffers: h.aio_pread(b, 0)\nh.poll(-1)\nprint(flush=True)\nimport sys\nsys.stdin.read()"
+        with subprocess.Popen(["/usr/bin/python3", "-m", "nbd", "-u", c.uri("west", "pg/db@s"), "-c", stall],
+                              stdin=subprocess.PIPE, stdout=subprocess.PIPE, preexec_fn=die_with_parent) as reader:
+            self.check("the reader is connected", reader.stdout.readline())
+            delete = subprocess.Popen([c.bin("twinshore"), "--admin", c.path("west", "admin"), "group", "delete", "pg",
+                                       "--force"], stdout=subprocess.DEVNULL, preexec_fn=die_with_parent)
+            wait_for("the deletion begins", 30, lambda: not self.readable_over_tcp("west"))
+            self.ctl("east", "group", "set", "pg", "--sync", "west")
+        self.check("the deletion completes", delete.wait(60) == 0)
+        c.wait_state("west", "in-sync")
+        wait_for("west serves the snapshot again", 30, lambda: self.readable_over_tcp("west"))
+
+
+def run(case):
+    with Cluster(sys.argv[1], timers=BACK_SOON, nbd_tcp=True,
+                 south="distant" if case == "imported_group" else None) as c:
+        c.create(size="4MiB")
+        test = Views(c)
+        getattr(test, case)()
+        return test.checks
+
+
+if __name__ == "__main__":
+    cases = sys.argv[2:] or ("deleted_groups", "unconfirmed_view", "imported_group", "added_back_during_delete")
+    sys.exit(count(*(lambda case=case: run(case) for case in cases)))
