@@ -324,7 +324,7 @@ static bool conn_begin_frame(struct conn *c)
 		rc = -ERR_PROTOCOL;
 	if (rc < 0) {
 		counter_add(c->env->counters, CTR_CHECKSUM_WIRE, rc == -ERR_CORRUPT);
-		conn_break(c, rc, "what came is not a frame of this protocol");
+		conn_break(c, rc, "received data that is not a replication frame");
 		return false;
 	}
 	if (staged < FRAME_HEADER_BYTES + h->head_bytes) {
@@ -334,7 +334,7 @@ static bool conn_begin_frame(struct conn *c)
 	rc = frame_head_check(h, at + FRAME_HEADER_BYTES);
 	if (rc < 0) {
 		counter_add(c->env->counters, CTR_CHECKSUM_WIRE, 1);
-		conn_break(c, rc, "a frame with a wrong checksum came");
+		conn_break(c, rc, "received a frame with a checksum mismatch");
 		return false;
 	}
 	if (h->payload_bytes > 0 && !conn_payload_buf(c))
@@ -415,7 +415,7 @@ static void conn_received(struct conn *c)
 
 		net_fault(c->net, why, sizeof(why));
 		conn_break(c, c->rx.done.rc < 0 ? c->rx.done.rc : -ERR_CLOSED,
-			   why[0] != '\0' ? why : "the other side closed the connection");
+			   why[0] != '\0' ? why : "the peer closed the connection");
 		return;
 	}
 	bytes = (uint32_t)c->rx.done.rc;

@@ -61,7 +61,7 @@ class Sealed(Attached):
             certify("10.9.9.9")
             gone.append(primary)
             self.c.kill(primary)
-            wait_for("it says whom it does not believe", 60, lambda: "'10.9.9.9' and not '127.0.0.1'" in self.shown()["reason"])
+            wait_for("it says whom it does not believe", 60, lambda: "'10.9.9.9', not '127.0.0.1'" in self.shown()["reason"])
             certify("127.0.0.1")
         gone, (_, other) = [], self.sides()
         return self.pause(fault, lambda: self.c.start(gone[0]))

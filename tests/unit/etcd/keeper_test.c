@@ -538,7 +538,7 @@ static void restore_above(uint32_t cluster, bool vanish, const char *notice)
 START_TEST(a_restored_etcd_is_known_by_what_it_has_lost)
 {
 	restore_above(9, false, "restored");
-	restore_above(9, true, "gone");
+	restore_above(9, true, "missing");
 	restore_above(10, false, "restored");
 }
 END_TEST

@@ -212,7 +212,7 @@ static void expect_refusal(struct pair *p, uint32_t refuser, const char *words)
 	ck_assert(tls_take_fault(p->tls[refuser], text));
 	ck_assert_msg(strstr(text, words) != NULL, "'%s' is not in: %s", words, text);
 	net_fault(p->conns[1 - refuser], text, sizeof(text));
-	ck_assert_msg(strstr(text, "refuses our certificate") != NULL, "%s", text);
+	ck_assert_msg(strstr(text, "rejected our certificate") != NULL, "%s", text);
 	pair_close(p);
 }
 
@@ -225,12 +225,12 @@ START_TEST(another_site_is_refused_by_both_names)
 	c = certs_make(wall(&p));
 	pair_open_as(&p, identity_of(&c->ca, &c->west, IDENTITY_LINK, wall(&p)),
 		     identity_of(&c->ca, &c->west, IDENTITY_LINK, wall(&p)), "east");
-	expect_refusal(&p, 0, "names 'west' and not 'east'");
+	expect_refusal(&p, 0, "is for 'west', not 'east'");
 
 	pair_init(&p);
 	pair_open_as(&p, identity_of(&c->ca, &c->east, IDENTITY_LINK, wall(&p)),
 		     identity_of(&c->ca, &c->east, IDENTITY_LINK, wall(&p)), "east");
-	expect_refusal(&p, 1, "names 'east' and not a configured site");
+	expect_refusal(&p, 1, "is for 'east', not a configured site");
 }
 END_TEST
 
@@ -454,9 +454,9 @@ START_TEST(a_user_believes_only_who_is_named_as_the_address)
 		pair_close(&p);
 	}
 	pair_open_user(&p, "tcp:10.0.0.2:10809");
-	expect_refusal(&p, 0, "names 'east', '10.0.0.1' and not '10.0.0.2'");
+	expect_refusal(&p, 0, "is for 'east', '10.0.0.1', not '10.0.0.2'");
 	pair_open_user(&p, "[fd00::1]:10809");
-	expect_refusal(&p, 0, "and not 'fd00::1'");
+	expect_refusal(&p, 0, ", not 'fd00::1'");
 }
 END_TEST
 

@@ -33,9 +33,10 @@ START_TEST(what_is_wrong_is_told_with_its_part)
 	expect(c->ca.cert, c->east.cert, c->east.cert, NOW, IDENTITY_KEY,
 	       "no unencrypted PEM private key");
 	expect(c->ca.cert, c->east.cert, c->west.key, NOW, IDENTITY_KEY, "does not match");
-	expect(c->stranger_ca.cert, c->east.cert, c->east.key, NOW, IDENTITY_CERT, "vouched");
+	expect(c->stranger_ca.cert, c->east.cert, c->east.key, NOW, IDENTITY_CERT,
+	       "cannot be verified");
 	expect(c->ca.cert, c->west.cert, c->west.key, NOW, IDENTITY_CERT,
-	       "names 'west' and not 'east'");
+	       "issued to 'west', but this machine's name is 'east'");
 	expect(c->ca.cert, c->client.cert, c->client.key, NOW, IDENTITY_CERT, "purpose");
 	expect(c->ca.cert, c->east.cert, c->east.key,
 	       (struct wall_ns){NOW.v + PKI_CERT_DAYS * DAY_NS}, IDENTITY_CERT, "expired");
