@@ -44,7 +44,7 @@ void store_check(struct env *env, struct disk *disk, struct store_check *c);
  * reached was read and was right.  Content is never touched.  Whether it is good now is what a check
  * afterwards says.
  */
-struct store_repair {
+struct check_repair {
 	struct completion done; /* 0: ran; or why it could not */
 	uint64_t memory_bytes;
 	void (*report)(void *ctx, enum check_line kind,
@@ -52,6 +52,6 @@ struct store_repair {
 	void *ctx;
 	uint64_t repaired; /* out */
 };
-void store_check_repair(struct env *env, struct disk *disk, struct store_repair *q);
+void store_check_repair(struct env *env, struct disk *disk, struct check_repair *q);
 
 #endif

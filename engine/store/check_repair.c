@@ -10,7 +10,7 @@
  *              CR3 Counts are lowered like by everybody else: in memory first, durable with one checkpoint,
  *                  free to be taken only then.  A crash before leaves the leak.
  * States.      LOAD -> SETTLE -> WALK -> OPEN -> CHECKPOINT -> CLOSE -> done.
- * Ownership.   The repairing owns superblocks, then the store; the caller owns struct store_repair.
+ * Ownership.   The repairing owns superblocks, then the store; the caller owns struct check_repair.
  * Failure.     What cannot be opened is left as it is: the check says what is wrong.
  * Limits.      leaks.h.
  */
@@ -42,7 +42,7 @@ enum repair_phase {
 
 struct repairing {
 	struct op op;
-	struct store_repair *q;
+	struct check_repair *q;
 	struct env *env;
 	struct disk *disk;
 	enum repair_phase phase;
@@ -109,7 +109,7 @@ static void say(struct repairing *p, const char *fmt, ...)
 
 static void repair_end(struct repairing *p, int rc)
 {
-	struct store_repair *q = p->q;
+	struct check_repair *q = p->q;
 
 	supers_close(&p->supers, false);
 	leaks_fini(&p->leaks);
@@ -245,7 +245,7 @@ static void repair_step(struct op *op)
 		repair_end(p, rc < 0 ? rc : 0);
 }
 
-void store_check_repair(struct env *env, struct disk *disk, struct store_repair *q)
+void store_check_repair(struct env *env, struct disk *disk, struct check_repair *q)
 {
 	struct supers_opts opts = {.env = env, .disk = disk};
 	struct repairing *p = calloc(1, sizeof(*p));

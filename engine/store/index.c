@@ -532,8 +532,7 @@ void index_drop_volume(struct index *x, uint32_t volume)
 	}
 }
 
-void index_visit_leaves(const struct index *x, uint32_t volume,
-			void (*visit)(void *ctx, uint64_t leaf_no), void *ctx)
+void index_visit_leaves(const struct index *x, uint32_t volume, index_leaf_fn *visit, void *ctx)
 {
 	for (uint32_t i = x->newest; i != NIL; i = x->entries[i].older) {
 		const struct entry *e = &x->entries[i];

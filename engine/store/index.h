@@ -51,9 +51,9 @@ bool index_may_have(const struct index *x, uint32_t volume, uint64_t leaf_no);
 /* Has any record below lsn the block?  Where a newer one replaced it on the same side of a barrier: no. */
 bool index_has_below(const struct index *x, uint32_t volume, uint64_t block, struct lsn lsn);
 
+typedef void index_leaf_fn(void *ctx, uint64_t leaf_no);
 /* Call `visit` with the leaf number of every data block of the volume.  Scans the whole index. */
-void index_visit_leaves(const struct index *x, uint32_t volume,
-			void (*visit)(void *ctx, uint64_t leaf_no), void *ctx);
+void index_visit_leaves(const struct index *x, uint32_t volume, index_leaf_fn *visit, void *ctx);
 uint32_t index_count(const struct index *x);
 uint32_t index_max(const struct index *x);
 

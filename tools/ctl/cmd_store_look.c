@@ -142,7 +142,7 @@ static int look_unopened(const struct ctl *ctl, const char *path, int rc)
 
 static int check_repair(struct offline *o, struct look *l)
 {
-	struct store_repair q = {.report = look_report, .ctx = l};
+	struct check_repair q = {.report = look_report, .ctx = l};
 	int rc;
 
 	offline_arm(o, &q.done);

@@ -58,7 +58,7 @@ static void line_keep(void *ctx, enum check_line kind, const char *line)
 	snprintf(l->last, sizeof(l->last), "%s", line);
 }
 
-static int repair(struct rb *b, struct store_repair *q, struct lines *l)
+static int repair(struct rb *b, struct check_repair *q, struct lines *l)
 {
 	struct fake_wait wait;
 
@@ -74,7 +74,7 @@ static int repair(struct rb *b, struct store_repair *q, struct lines *l)
 
 static void repair_all(struct rb *b, uint64_t expected)
 {
-	struct store_repair q;
+	struct check_repair q;
 	struct lines l;
 
 	ck_assert_int_eq(repair(b, &q, &l), 0);
@@ -206,7 +206,7 @@ START_TEST(nothing_is_freed_while_a_page_cannot_be_read)
 {
 	struct rb *b = working(4);
 	struct store_check c = {.bad_count = 0};
-	struct store_repair q;
+	struct check_repair q;
 	struct lines l;
 	uint64_t at, twin, bad;
 
@@ -296,7 +296,7 @@ static bool repair_cut(uint64_t nth)
 {
 	struct rb *b = working(100 + nth);
 	struct store_check c = {.digest = true};
-	struct store_repair q;
+	struct check_repair q;
 	struct lines l;
 	uint64_t digest;
 	bool ended;
@@ -345,7 +345,7 @@ START_TEST(what_lost_pages_named_is_freed)
 {
 	_Alignas(8) static uint8_t page[PAGE_BYTES];
 	struct rb *b = working(8);
-	struct store_repair q;
+	struct check_repair q;
 	struct fake_wait wait;
 	struct lines l;
 
