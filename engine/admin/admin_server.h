@@ -36,6 +36,7 @@ struct admin_server_opts {
 	struct authority *authority;
 	struct nbd_server *nbd;		       /* may be NULL */
 	struct member *member;		       /* a witness, else NULL */
+	const char *const *access_warning;     /* for status; NULL or NULL there: none */
 	const struct wall_ns *certificate_end; /* of TLS; NULL or 0 there: none */
 };
 

@@ -87,6 +87,12 @@ static void group_create(struct session *s, const Adm__GroupCreate *m, uint32_t 
 	r->group.mode_snapshot = m->mode_snapshot;
 	r->group.every_s = m->every_seconds;
 	fill(r->group.async_site, sizeof(r->group.async_site), m->async_site);
+	if (!allow_is_valid(m->allow)) {
+		session_refuse(s, -ERR_INVALID, "",
+			       "the allow list is too long or has an invalid entry");
+		return;
+	}
+	fill(r->group.allow, sizeof(r->group.allow), m->allow);
 	fill(r->group.primary_site, sizeof(r->group.primary_site), m->primary_site);
 	r->group.on_peer_loss_stop = m->on_peer_loss_stop;
 	r->group.on_full_stop = m->on_full_stop;
@@ -702,6 +708,8 @@ static void change_run(struct session *s, const Adm__Request *m)
 		grow(s, m->store_grow->bytes, m->timeout_ms);
 	else if (m->command_case == ADM__REQUEST__COMMAND_GROUP_CREATE)
 		group_create(s, m->group_create, m->timeout_ms);
+	else if (m->command_case == ADM__REQUEST__COMMAND_GROUP_CREATE_RESTRICTED)
+		group_create(s, m->group_create_restricted, m->timeout_ms);
 	else if (m->command_case == ADM__REQUEST__COMMAND_GROUP_SET)
 		group_set(s, m->group_set, m->timeout_ms);
 	else if (m->command_case == ADM__REQUEST__COMMAND_GROUP_DELETE)
@@ -762,6 +770,7 @@ void command_run(struct session *s, const Adm__Request *m)
 		quorum(s);
 		return;
 	case ADM__REQUEST__COMMAND_GROUP_CREATE:
+	case ADM__REQUEST__COMMAND_GROUP_CREATE_RESTRICTED:
 	case ADM__REQUEST__COMMAND_GROUP_SET:
 	case ADM__REQUEST__COMMAND_GROUP_DELETE:
 	case ADM__REQUEST__COMMAND_VOLUME_CREATE:

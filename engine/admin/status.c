@@ -330,6 +330,13 @@ static bool status_head(struct arena *a, const struct admin_server *s, Adm__Stat
 	}
 	m->site = arena_text(a, s->o.site);
 	m->version = arena_text(a, s->o.version);
+	if (s->o.access_warning != NULL && *s->o.access_warning != NULL) {
+		m->warnings = arena_take(a, sizeof(*m->warnings));
+		if (m->warnings == NULL ||
+		    (m->warnings[0] = arena_text(a, *s->o.access_warning)) == NULL)
+			return false;
+		m->n_warnings = 1;
+	}
 	m->store = status_store(a, s);
 	m->quorum = status_quorum(a, s);
 	return m->site != NULL && m->version != NULL && m->store != NULL && m->quorum != NULL;

@@ -90,7 +90,24 @@ bool allow_next(const char **at, char entry[ALLOW_ENTRY_BYTES])
 	return true;
 }
 
-enum allow_kind allow_kind(const char *entry)
+bool allow_strip_read_only(char *entry)
+{
+	char *suffix = strrchr(entry, ':');
+
+	if (suffix == NULL || strcmp(suffix, ALLOW_READ_ONLY) != 0)
+		return false;
+	*suffix = '\0';
+	return true;
+}
+
+uint32_t allow_specificity(const char *entry)
+{
+	uint32_t length = 0;
+
+	return network_parse(entry, &length).bits != 0 ? length : UINT32_MAX;
+}
+
+static enum allow_kind client_kind(const char *entry)
 {
 	uint32_t length;
 
@@ -109,10 +126,21 @@ enum allow_kind allow_kind(const char *entry)
 	return ALLOW_NAME;
 }
 
+enum allow_kind allow_kind(const char *entry)
+{
+	char client[ALLOW_ENTRY_BYTES];
+
+	if (strlen(entry) >= sizeof(client))
+		return ALLOW_BAD;
+	memcpy(client, entry, strlen(entry) + 1);
+	allow_strip_read_only(client);
+	return client_kind(client);
+}
+
 bool allow_is_mistyped_address(const char *entry)
 {
 	return allow_kind(entry) == ALLOW_NAME && strpbrk(entry, ".*") != NULL &&
-	       entry[strspn(entry, "0123456789.*-")] == '\0';
+	       strspn(entry, "0123456789.*-") == strcspn(entry, ":");
 }
 
 bool allow_is_valid(const char *list)

@@ -3,7 +3,8 @@
  * engine/base/allow.h: who may use something: names in certificates, networks, users of this machine.
  *
  * A list is text: entries separated by commas.  "alice" is a certificate's name; "10.1.0.0/16",
- * "fd00::/8" and "10.0.0.7" are addresses over TCP; "uid:1000" is a user over a unix socket.
+ * "fd00::/8" and "10.0.0.7" are addresses over TCP; "uid:1000" is a user over a unix socket.  Any entry may
+ * end in ":ro" to grant read-only access.
  */
 #ifndef TS_BASE_ALLOW_H
 #define TS_BASE_ALLOW_H
@@ -13,11 +14,16 @@
 
 #define ALLOW_BYTES_MAX 127u
 #define ALLOW_ENTRY_BYTES 64u
+#define ALLOW_READ_ONLY ":ro"
 
 enum allow_kind { ALLOW_BAD, ALLOW_NAME, ALLOW_NETWORK, ALLOW_UID };
 
 /* The entry at *at, which moves behind it; false: there is none any more. */
 bool allow_next(const char **at, char entry[ALLOW_ENTRY_BYTES]);
+/* Remove the suffix ":ro" from an entry; true if it had one. */
+bool allow_strip_read_only(char *entry);
+/* Of two matching entries without suffix the higher decides: names and users, then longer prefixes. */
+uint32_t allow_specificity(const char *entry);
 enum allow_kind allow_kind(const char *entry);
 /* A "name" such as 127.0.0.300 or 10.0.0.*.  New input is rejected; stored lists stay valid. */
 bool allow_is_mistyped_address(const char *entry);

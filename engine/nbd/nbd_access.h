@@ -9,12 +9,17 @@
 #include "engine/base/attr.h"
 #include "engine/port/net.h"
 
-/* Is the client on the list (base/allow.h)?  An empty one allows everybody.  Over a unix socket the
- * socket's mode decides, and the list only when it names users. */
-bool nbd_access_allows(struct net_conn *net, const char *allow);
+struct volume_info;
 
-/* The same; -ERR_PERMISSION with a sentence for the client. */
-MUST_CHECK int nbd_access_check(struct net_conn *net, const char *allow, char *message,
-				uint32_t bytes);
+enum nbd_access { NBD_ACCESS_NONE, NBD_ACCESS_READ, NBD_ACCESS_WRITE };
+
+/* What the group's list (base/allow.h) grants the client, or, if that is empty, the site's, which may
+ * be NULL.  Without a list everyone may write.  Over a unix socket the socket's mode decides, and the
+ * list only when it names users. */
+enum nbd_access nbd_access_of(struct net_conn *net, const struct volume_info *info,
+			      const char *site_allow);
+/* The same; makes `info` read-only, or returns -ERR_PERMISSION with a message for the client. */
+MUST_CHECK int nbd_access_check(struct net_conn *net, struct volume_info *info,
+				const char *site_allow, char *message, uint32_t bytes);
 
 #endif

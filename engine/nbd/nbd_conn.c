@@ -33,6 +33,7 @@
 #include "engine/nbd/nbd_reply.h"
 
 #define MESSAGE_BYTES 256u
+#define LISTED_PER_TICK 4u /* a client that has listed exports gets time to ask about each */
 
 static void conn_step(struct op *op);
 static void conn_move(struct nbd_conn *c, enum nbd_conn_state state);
@@ -97,7 +98,7 @@ void nbd_conn_start(struct nbd_conn *c, struct net_conn *net, enum nbd_tls tls)
 	c->current = NULL;
 	c->fill = NULL;
 	c->fill_bytes = c->drain_bytes = 0;
-	c->statuses = 0;
+	c->statuses = c->listed = 0;
 	c->terms = (struct nbd_terms){0};
 	c->next = NBD_HANDSHAKE_AGAIN;
 	list_link_init(&c->buf_waiter.link);
@@ -240,7 +241,8 @@ static void conn_deadlines(struct nbd_conn *c)
 	const struct nbd_conn_world *w = c->world;
 	const char *what = NULL;
 
-	if (c->state == NBD_CONN_HANDSHAKE && w->ticks - c->opened_tick > w->handshake_ticks)
+	if (c->state == NBD_CONN_HANDSHAKE &&
+	    w->ticks - c->opened_tick > w->handshake_ticks + c->listed / LISTED_PER_TICK)
 		what = "the handshake timed out";
 	else if (c->send_busy && w->ticks - c->send_tick > w->send_ticks)
 		what = "the client is not reading its replies";
@@ -349,6 +351,17 @@ static enum nbd_handshake_effect conn_options(struct nbd_conn *c)
 	return effect;
 }
 
+/* The next export or, in a list of metadata contexts, the next snapshot of the chosen volume. */
+static bool conn_list_next(struct nbd_conn *c, struct volume_info *ret)
+{
+	if (c->handshake.option != NBD_OPT_LIST)
+		return volume_list_snapshots(c->world->conductor, c->info.name, &c->list_index,
+					     ret);
+	if (c->list_index > c->listed)
+		c->listed = c->list_index;
+	return volume_list(c->world->conductor, c->list_index++, ret);
+}
+
 /* False: `out` is full before the list is over, or others come first. */
 static bool conn_list(struct nbd_conn *c, struct cursor *out)
 {
@@ -357,12 +370,11 @@ static bool conn_list(struct nbd_conn *c, struct cursor *out)
 	while (cursor_left(out) >= NBD_HANDSHAKE_OUT_BYTES &&
 	       c->world->census->looks < NBD_LOOKS_MAX) {
 		c->world->census->looks++;
-		if (!volume_list(c->world->conductor, c->list_index, &info)) {
+		if (!conn_list_next(c, &info)) {
 			nbd_handshake_list_end(&c->handshake, out);
 			return true;
 		}
-		c->list_index++;
-		if (!nbd_access_allows(c->net, info.allow))
+		if (nbd_access_of(c->net, &info, c->world->allow) == NBD_ACCESS_NONE)
 			continue;
 		nbd_handshake_entry(&c->handshake, &info, out);
 	}
@@ -388,7 +400,7 @@ static enum nbd_handshake_effect conn_find(struct nbd_conn *c, struct cursor *ou
 			 message, sizeof(message));
 	if (rc == 0) {
 		volume_info(v, &c->info);
-		rc = nbd_access_check(c->net, c->info.allow, message, sizeof(message));
+		rc = nbd_access_check(c->net, &c->info, c->world->allow, message, sizeof(message));
 		if (rc < 0 && c->info.allow_unknown)
 			snprintf(
 				message, sizeof(message),

@@ -54,6 +54,7 @@ struct nbd_conn_world {
 	uint32_t pieces_max;
 	uint64_t buf_bytes_max;	   /* capacity of the bufs one connection may hold */
 	uint32_t buf_reserve;	   /* bufs of each class left to others */
+	const char *allow;	   /* nbd_server_opts */
 	struct net_sealer *sealer; /* TLS; NULL: none */
 	bool two_clients;	   /* a seeded bug */
 };
@@ -97,6 +98,7 @@ struct nbd_conn {
 	/* handshake, driven by nbd_conn */
 	struct nbd_handshake handshake;
 	enum nbd_handshake_effect next; /* what to do when `out` is sent */
+	uint32_t listed; /* the length of the longest list of exports that the client asked for */
 	uint32_t list_index;
 	uint32_t out_bytes;
 	uint8_t out[NBD_OUT_BYTES];

@@ -53,7 +53,7 @@ int nbd_contexts_parse(struct cursor *in, bool list, struct nbd_contexts *ret)
 	int rc = 0;
 
 	memset(ret, 0, sizeof(*ret));
-	ret->allocation = ret->any_delta = list && count == 0;
+	ret->allocation = ret->any_delta = ret->no_query = list && count == 0;
 	for (uint32_t i = 0; i < count && rc == 0; i++) {
 		uint32_t bytes = get_u32_be(in);
 		const uint8_t *s = cursor_skip(in, bytes); /* M1 */

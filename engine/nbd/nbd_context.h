@@ -20,6 +20,7 @@
 struct nbd_contexts {
 	bool allocation; /* wanted */
 	bool any_delta;	 /* LIST: all there are */
+	bool no_query;	 /* ... because nothing in particular was asked for */
 	uint32_t delta_count;
 	uint32_t found; /* a bit for each delta whose snapshot has the volume */
 	char deltas[NBD_DELTAS_MAX][NAME_BYTES_MAX + 1];	   /* names of snapshots */

@@ -146,7 +146,7 @@ static enum nbd_handshake_effect step_option(struct nbd_handshake *h, const uint
 	if (in_bytes - NBD_OPTION_BYTES < bytes)
 		return NBD_HANDSHAKE_MORE;
 	*ret_used = NBD_OPTION_BYTES + bytes; /* H1 */
-	if (++h->options > NBD_OPTIONS_MAX)
+	if (++h->options > NBD_OPTIONS_MAX + h->listed * NBD_OPTIONS_PER_EXPORT)
 		return over(h, NBD_HANDSHAKE_CLOSE);
 	return option_answer(h, in + NBD_OPTION_BYTES, bytes, out);
 }
@@ -161,7 +161,8 @@ static enum nbd_handshake_effect step_drain(struct nbd_handshake *h, uint32_t in
 	if (h->drain_bytes > 0)
 		return NBD_HANDSHAKE_MORE;
 	h->state = NBD_HANDSHAKE_OPTION;
-	if (++h->options > NBD_OPTIONS_MAX || h->option == NBD_OPT_EXPORT_NAME)
+	if (++h->options > NBD_OPTIONS_MAX + h->listed * NBD_OPTIONS_PER_EXPORT ||
+	    h->option == NBD_OPT_EXPORT_NAME)
 		return over(h, NBD_HANDSHAKE_CLOSE); /* H2 */
 	if (h->option == NBD_OPT_ABORT)
 		return option_answer(h, NULL, 0, out);
@@ -186,6 +187,7 @@ static enum nbd_handshake_effect option_answer(struct nbd_handshake *h, const ui
 	case NBD_OPT_LIST:
 		if (bytes != 0)
 			return refuse(h, NBD_REP_ERR_INVALID, "LIST takes no data", out);
+		h->listed = 0;
 		h->state = NBD_HANDSHAKE_LISTING;
 		return NBD_HANDSHAKE_LIST;
 	case NBD_OPT_INFO:
@@ -347,7 +349,10 @@ static enum nbd_handshake_effect contexts_found(struct nbd_handshake *h,
 			nbd_put_context(out, h->option, NBD_DELTA_ID + i, x->deltas[i]);
 	if (h->option == NBD_OPT_SET_META_CONTEXT)
 		h->chosen = *x;
-	if (x->any_delta) {
+	if (x->no_query && h->listed > NBD_LIST_BRIEF && strchr(info->name, '@') != NULL) {
+		nbd_put_context(out, h->option, NBD_DELTA_ID,
+				""); /* else N snapshots cost N * N replies */
+	} else if (x->any_delta) {
 		h->state = NBD_HANDSHAKE_LISTING;
 		return NBD_HANDSHAKE_LIST;
 	}
@@ -473,7 +478,8 @@ static void put_infos(struct nbd_handshake *h, const struct volume_info *info, s
 		char text[DESCRIPTION_BYTES];
 		uint32_t n = describe(info, text);
 
-		if (!info->read_only) /* what a session names when it comes back */
+		if (!info->read_only ||
+		    info->restricted) /* what a session names when it comes back */
 			n += (uint32_t)snprintf(text + n, sizeof(text) - n, " content %" PRIu64,
 						info->content_generation);
 		nbd_put_rep(out, h->option, NBD_REP_INFO, 2 + n);
@@ -530,6 +536,7 @@ void nbd_handshake_entry(struct nbd_handshake *h, const struct volume_info *info
 			nbd_put_context(out, h->option, NBD_DELTA_ID, info->name + same + 1);
 		return;
 	}
+	h->listed++;
 	described = describe(info, text);
 	nbd_put_rep(out, h->option, NBD_REP_SERVER, 4 + n + described);
 	put_u32_be(out, n);

@@ -22,7 +22,10 @@
 #define NBD_OPTION_BYTES_MAX (64u << 10)      /* payload that is looked at */
 #define NBD_OPTION_DRAIN_BYTES_MAX (1u << 20) /* payload that is read and refused; above: close */
 #define NBD_OPTIONS_MAX 256u		      /* options of one client; one more closes */
-#define NBD_HANDSHAKE_OUT_BYTES 1024u	      /* room `out` must have for each call */
+#define NBD_OPTIONS_PER_EXPORT 8u /* in addition, for each export that was listed to it */
+#define NBD_LIST_BRIEF \
+	64u /* after a longer list, snapshots name only the prefix of delta contexts */
+#define NBD_HANDSHAKE_OUT_BYTES 1024u /* room `out` must have for each call */
 
 enum nbd_handshake_effect {
 	NBD_HANDSHAKE_MORE, /* nothing more can be done with these bytes: append some, call again */
@@ -59,6 +62,7 @@ struct nbd_handshake {
 	uint32_t option;      /* being answered */
 	uint32_t drain_bytes; /* still to be dropped */
 	uint32_t options;     /* seen so far */
+	uint32_t listed;      /* exports in the last list */
 	uint32_t infos;	      /* bit per enum nbd_info the client asked for */
 	enum nbd_tls tls;
 	bool no_zeroes;

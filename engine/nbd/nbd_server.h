@@ -35,8 +35,9 @@ struct nbd_server_opts {
 	uint64_t payload_ns;	   /* a started WRITE must go on by then */
 	struct net_sealer *sealer; /* for STARTTLS; NULL: there is no TLS */
 	bool tls_required;	   /* over TCP; what stays on this machine may always be in clear */
-	const char **ret_which;	   /* the address that could not be listened on; may be NULL */
-	bool two_clients;	   /* a seeded bug: SE4 of nbd_slot.c is not kept */
+	const char *allow;	/* for groups without a list; may be NULL; borrowed until closed */
+	const char **ret_which; /* the address that could not be listened on; may be NULL */
+	bool two_clients;	/* a seeded bug: SE4 of nbd_slot.c is not kept */
 };
 
 /* Defaults for everything but the addresses: 64 connections, 128 requests, 32 MiB, reserve 4,

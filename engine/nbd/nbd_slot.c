@@ -25,7 +25,7 @@ static int check_content(const struct nbd_conn *c, char *message, uint32_t bytes
 {
 	const struct nbd_session *s = &c->handshake.session;
 
-	if (!s->known || !s->has_content || c->info.read_only ||
+	if (!s->known || !s->has_content || (c->info.read_only && !c->info.restricted) ||
 	    s->content == c->info.content_generation)
 		return 0;
 	snprintf(message, bytes,

@@ -14,7 +14,7 @@
 #include "engine/base/err.h"
 #include "engine/uring/file.h"
 
-#define PEM_BYTES_MAX 65536u
+#define PEM_BYTES_MAX (16u << 20) /* system CA bundles and revocation lists are large */
 
 static int certs_fail(struct identity_fault *f, uint32_t part, const char *path, const char *why)
 {
@@ -39,14 +39,14 @@ int certs_load(const struct config *config, enum identity_use use, struct identi
 {
 	const char *paths[IDENTITY_PARTS] = {config->tls_ca, config->tls_cert, config->tls_key};
 
-	return certs_read(paths, use, use == IDENTITY_LINK ? config->name : NULL, ret_identity,
-			  ret_fault);
+	return certs_read(paths, config->tls_crl[0] != '\0' ? config->tls_crl : NULL, use,
+			  use == IDENTITY_LINK ? config->name : NULL, ret_identity, ret_fault);
 }
 
-int certs_read(const char *const paths[IDENTITY_PARTS], enum identity_use use, const char *name,
-	       struct identity **ret_identity, struct identity_fault *ret_fault)
+int certs_read(const char *const paths[IDENTITY_PARTS], const char *crl_path, enum identity_use use,
+	       const char *name, struct identity **ret_identity, struct identity_fault *ret_fault)
 {
-	uint8_t *text = malloc(IDENTITY_PARTS * PEM_BYTES_MAX);
+	uint8_t *text = malloc((IDENTITY_PARTS + 1) * PEM_BYTES_MAX);
 	struct identity_pem pem = {.text = {NULL}};
 	struct timespec now;
 	struct wall_ns wall;
@@ -61,6 +61,14 @@ int certs_read(const char *const paths[IDENTITY_PARTS], enum identity_use use, c
 		if (rc < 0)
 			rc = certs_fail(ret_fault, i, paths[i], read_words(rc));
 	}
+	if (rc >= 0 && crl_path != NULL) {
+		pem.crl = text + IDENTITY_PARTS * PEM_BYTES_MAX;
+		rc = file_read(crl_path, text + IDENTITY_PARTS * PEM_BYTES_MAX, PEM_BYTES_MAX);
+		pem.crl_bytes = rc < 0 ? 0 : (uint32_t)rc;
+		if (rc < 0)
+			rc = certs_fail(ret_fault, IDENTITY_CA, crl_path,
+					"(the revocation list) cannot be read");
+	}
 	if (rc >= 0) {
 		clock_gettime(CLOCK_REALTIME, &now);
 		wall.v = (uint64_t)now.tv_sec * SEC_NS + (uint64_t)now.tv_nsec;
@@ -69,7 +77,8 @@ int certs_read(const char *const paths[IDENTITY_PARTS], enum identity_use use, c
 			rc = certs_fail(ret_fault, ret_fault->part, paths[ret_fault->part],
 					ret_fault->text);
 	}
-	explicit_bzero(text, IDENTITY_PARTS * PEM_BYTES_MAX);
+	for (uint32_t i = 0; i < IDENTITY_PARTS; i++)
+		explicit_bzero(text + i * PEM_BYTES_MAX, pem.bytes[i]);
 	free(text);
 	return rc;
 }

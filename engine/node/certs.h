@@ -6,9 +6,9 @@
 #include "engine/node/config.h"
 #include "engine/tls/identity.h"
 
-/* name: whom the certificate must name, or NULL.  -ERR_CONFIG; ret_fault's text begins with the file's name. */
-MUST_CHECK int certs_read(const char *const paths[IDENTITY_PARTS], enum identity_use use,
-			  const char *name, struct identity **ret_identity,
+/* name: whom the certificate must name; it and crl_path may be NULL.  -ERR_CONFIG; ret_fault's text begins with the file's name. */
+MUST_CHECK int certs_read(const char *const paths[IDENTITY_PARTS], const char *crl_path,
+			  enum identity_use use, const char *name, struct identity **ret_identity,
 			  struct identity_fault *ret_fault);
 
 /* Those of the configuration's section tls, which it has. */

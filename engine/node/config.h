@@ -13,6 +13,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "engine/base/allow.h"
 #include "engine/base/attr.h"
 #include "engine/base/types.h"
 
@@ -20,6 +21,7 @@
 #define CONFIG_ADDRESS_BYTES 128
 #define CONFIG_NAME_BYTES (SITE_NAME_BYTES_MAX + 1)
 #define CONFIG_LISTEN_MAX 8
+#define CONFIG_ALLOW_MAX 64 /* the longest list */
 #define CONFIG_MEMBERS_MAX 7
 #define CONFIG_ENDPOINTS_MAX 7
 #define CONFIG_USER_BYTES 64
@@ -30,6 +32,7 @@ enum config_kind { CONFIG_SITE = 1, CONFIG_WITNESS = 2 };
 
 /* Values of the WORD keys, in the order of config.tbl; log_level is enum log_level. */
 enum config_tls { CONFIG_TLS_OFF, CONFIG_TLS_OPTIONAL, CONFIG_TLS_REQUIRED };
+enum config_client_certs { CONFIG_CLIENT_CERTS_OPTIONAL, CONFIG_CLIENT_CERTS_REQUIRED };
 enum config_io { CONFIG_IO_AUTO, CONFIG_IO_URING, CONFIG_IO_LIBAIO };
 enum config_preset { CONFIG_PRESET_DEFAULT, CONFIG_PRESET_TUNED, CONFIG_PRESET_FAR };
 enum config_log_format { CONFIG_LOG_TEXT, CONFIG_LOG_JSON };
@@ -73,6 +76,9 @@ struct config {
 	char nbd_listen[CONFIG_LISTEN_MAX][CONFIG_ADDRESS_BYTES];
 	uint32_t nbd_listen_count;
 	uint32_t nbd_tls;
+	uint32_t nbd_client_certs;
+	char nbd_allow[CONFIG_ALLOW_MAX][ALLOW_ENTRY_BYTES];
+	uint32_t nbd_allow_count;
 	char replication_listen[CONFIG_ADDRESS_BYTES];
 	struct config_place sites[SITES_MAX]; /* count 0: a site alone */
 	uint32_t site_count;
@@ -93,6 +99,7 @@ struct config {
 	char tls_ca[CONFIG_PATH_BYTES]; /* all three, or none */
 	char tls_cert[CONFIG_PATH_BYTES];
 	char tls_key[CONFIG_PATH_BYTES];
+	char tls_crl[CONFIG_PATH_BYTES];
 	bool insecure;
 	char metrics_listen[CONFIG_ADDRESS_BYTES];
 	uint32_t io;

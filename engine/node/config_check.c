@@ -22,6 +22,7 @@
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 #include "engine/node/certs.h"
+#include "engine/node/config_access.h"
 #include "engine/uring/address.h"
 #include "engine/uring/file.h"
 
@@ -53,6 +54,8 @@ int config_check(struct config *config, const struct config_notes *notes)
 		rc = check_secrecy(config, notes);
 	if (rc == 0)
 		rc = check_certs(config, notes);
+	if (rc == 0)
+		rc = config_access_check(config, notes);
 	if (rc == 0)
 		rc = check_listeners(config, notes);
 	timers_fill(&config->timers);

@@ -10,7 +10,7 @@
 struct config_notes {
 	const char *file;
 	enum config_kind kind;
-	uint32_t lines[CONFIG_ROWS_MAX][CONFIG_LISTEN_MAX]; /* by row and element; 0: not written */
+	uint32_t lines[CONFIG_ROWS_MAX][CONFIG_ALLOW_MAX]; /* by row and element; 0: not written */
 	struct config_error *error;
 };
 

@@ -60,6 +60,7 @@ int desk_open(struct env *env, struct site *site, const struct desk_opts *opts,
 				      .store = site_store(site),
 				      .authority = site_authority(site),
 				      .nbd = site_nbd(site),
+				      .access_warning = opts->access_warning,
 				      .certificate_end = opts->certificate_end};
 	struct desk *d = calloc(1, sizeof(*d));
 	const char *which;

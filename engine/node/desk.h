@@ -15,6 +15,7 @@ struct log;
 struct desk_opts {
 	const struct config *config; /* borrowed for life */
 	struct log *log;
+	const char *const *access_warning;     /* admin_server_opts */
 	const struct wall_ns *certificate_end; /* NULL: no TLS */
 };
 

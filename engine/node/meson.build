@@ -3,7 +3,7 @@
 certs_lib = static_library('ts_certs', files('certs.c'), include_directories: root_inc, dependencies: [base_dep, uring_dep, tls_dep])
 certs_dep = declare_dependency(link_with: certs_lib, include_directories: root_inc, dependencies: [base_dep, uring_dep, tls_dep])
 config_lib = static_library('ts_config',
-                            files('config.c', 'config_check.c', 'config_print.c', 'config_table.c', 'config_yaml.c'),
+                            files('config.c', 'config_access.c', 'config_check.c', 'config_print.c', 'config_table.c', 'config_yaml.c'),
                             include_directories: root_inc, dependencies: [certs_dep, dep_yaml])
 config_dep = declare_dependency(link_with: config_lib, include_directories: root_inc, dependencies: [certs_dep, dep_yaml])
 

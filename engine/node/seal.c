@@ -67,6 +67,7 @@ int seal_open(struct env *env, const struct config *config, enum seal_use use,
 		return -ERR_NOMEM;
 	peers_set(&o, config, use);
 	o.owner = &s->op;
+	o.client_cert_required = config->nbd_client_certs == CONFIG_CLIENT_CERTS_REQUIRED;
 	o.clear_allowed = config->insecure && use != SEAL_NBD;
 	s->env = env;
 	s->what = whats[use];

@@ -229,6 +229,7 @@ static int site_open_nbd(struct site *s, const char **ret_which)
 		no.connections_max = s->o.nbd_connections_max;
 	no.ret_which = ret_which;
 	no.sealer = s->o.nbd_sealer;
+	no.allow = s->o.nbd_allow;
 	no.tls_required = s->o.nbd_tls_required;
 	no.two_clients = SEEDED_BUG(s->o.rules_mutant, RULES_MUTANT_TWO_CLIENTS);
 	return nbd_server_open(s->env, s->conductor, &no, &s->nbd);

@@ -35,6 +35,7 @@ struct site_opts {
 	uint32_t nbd_connections_max;  /* 0: default */
 	struct net_sealer *nbd_sealer; /* TLS for clients; NULL: none */
 	bool nbd_tls_required;
+	const char *nbd_allow;		/* nbd_server_opts.allow */
 	uint32_t groups_max;		/* 0: VG_COUNT_MAX */
 	uint64_t scrub_bytes_s;		/* 0: default */
 	struct mailbox *inbox, *outbox; /* to and from the quorum member; NULL: a site alone */

@@ -18,6 +18,7 @@
 #include "engine/base/err.h"
 #include "engine/node/certs.h"
 #include "engine/node/config.h"
+#include "engine/node/config_access.h"
 #include "engine/node/desk.h"
 #include "engine/node/etcd_thread.h"
 #include "engine/node/log_stderr.h"
@@ -49,6 +50,8 @@ enum { SEALS = SEAL_NBD + 1 };
 struct daemon {
 	struct op op;
 	struct config config;
+	char nbd_allow[CONFIG_ALLOW_LIST_BYTES]; /* the NBD server reads it at each handshake */
+	const char *access_warning;
 	const char *config_path;
 	struct log_stderr log;
 	struct uring_loop *loop;
@@ -126,6 +129,9 @@ int main(int argc, char **argv)
 	}
 	if (check) {
 		config_print(&d->config, stdout);
+		if (config_access_warning(&d->config) != NULL)
+			fprintf(stderr, "twinshored: warning: %s\n",
+				config_access_warning(&d->config));
 		free(d);
 		return 0;
 	}
@@ -179,6 +185,14 @@ static int daemon_open_beside(struct daemon *d, const char *kind, struct disk **
 	return uring_disk_open(d->loop, path, &o, ret_disk);
 }
 
+static void daemon_apply_access(struct daemon *d)
+{
+	config_access_list(&d->config, d->nbd_allow);
+	d->access_warning = config_access_warning(&d->config);
+	if (d->access_warning != NULL)
+		log_warn(&d->log.log, "node", "%s", d->access_warning);
+}
+
 static void daemon_site_opts(struct daemon *d, struct site_opts *o)
 {
 	const struct config *c = &d->config;
@@ -218,6 +232,7 @@ static void daemon_site_opts(struct daemon *d, struct site_opts *o)
 	for (uint32_t i = 0; i < c->nbd_listen_count; i++)
 		o->nbd_listen[o->nbd_listen_count++] = c->nbd_listen[i];
 	o->nbd_connections_max = 10240;
+	o->nbd_allow = d->nbd_allow;
 	if (d->seals[SEAL_REPLICATION] != NULL)
 		o->links = tls_net(seal_tls(d->seals[SEAL_REPLICATION]));
 	if (d->seals[SEAL_NBD] != NULL)
@@ -330,6 +345,10 @@ static int daemon_open(struct daemon *d)
 	rc = daemon_open_seals(d);
 	if (rc < 0)
 		return rc;
+	if (file_store_hazard(d->config.store) != NULL)
+		log_warn(&d->log.log, "node", "the store %s %s", d->config.store,
+			 file_store_hazard(d->config.store));
+	daemon_apply_access(d);
 	daemon_site_opts(d, &so);
 	return site_open(uring_loop_env(d->loop), d->disk, &so, &d->op, &d->site);
 }
@@ -342,6 +361,7 @@ static void daemon_serving(struct daemon *d)
 	for (uint32_t use = 0; use < SEALS && o.certificate_end == NULL; use++)
 		if (d->seals[use] != NULL)
 			o.certificate_end = seal_end(d->seals[use]);
+	o.access_warning = &d->access_warning;
 	d->announced = true;
 	rc = desk_open(uring_loop_env(d->loop), d->site, &o, &d->desk);
 	if (rc < 0) {
@@ -394,6 +414,9 @@ static void daemon_reload(struct daemon *d)
 	}
 	if (!daemon_renew(d, &fresh))
 		return;
+	memcpy(d->config.nbd_allow, fresh.nbd_allow, sizeof(fresh.nbd_allow));
+	d->config.nbd_allow_count = fresh.nbd_allow_count;
+	daemon_apply_access(d);
 	d->log.log.level = (enum log_level)fresh.log_level;
 	log_info(&d->log.log, "node", "reloaded the log level and certificates");
 }

@@ -80,6 +80,8 @@ static uint32_t config_version(const struct vg_config *k)
 		   k->bandwidth_bytes_s != 0 || k->bandwidth_from_min != 0 ||
 		   k->bandwidth_to_min != 0 || k->allow[0] != '\0' || k->ack == VG_ACK_RECEIVED;
 
+	if (strstr(k->allow, ALLOW_READ_ONLY) != NULL)
+		return VG_READ_ONLY_VERSION;
 	/* An older member has the field, and as primary would not keep to it. */
 	return k->solo != VG_SOLO_QUORUM_FREE ? VG_SOLO_VERSION
 	       : k->strict_reads != 0	      ? 3
@@ -108,7 +110,8 @@ uint32_t fsm_batch_room(const void *data, uint32_t bytes)
 	uint16_t n;
 
 	cursor_init_read(&c, data, bytes);
-	(void)get_u32(&c); /* magic and version: decode looks at them, and refuses without writing */
+	(void)get_u32(
+		&c); /* magic and version: decode looks at them, and refuses without writing */
 	(void)get_u16(&c);
 	n = get_u16(&c);
 	return n == 0 ? 1 : n > VG_BATCH_MAX ? VG_BATCH_MAX : n;

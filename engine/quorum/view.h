@@ -16,10 +16,11 @@
 #include "engine/base/types.h"
 #include "engine/base/uuid.h"
 
-#define VG_FSM_VERSION 4u     /* newest version of the commands below (README.md: how to add) */
-#define VG_ADOPT_VERSION 2u   /* ADOPT came with it */
-#define VG_OPTIONS_VERSION 3u /* members since then keep the options of volumes */
-#define VG_LARGE_VERSION 4u   /* members since then take entries of more than VG_BATCH_OLD */
+#define VG_FSM_VERSION 5u	/* newest version of the commands below (README.md: how to add) */
+#define VG_ADOPT_VERSION 2u	/* ADOPT came with it */
+#define VG_OPTIONS_VERSION 3u	/* members since then keep the options of volumes */
+#define VG_READ_ONLY_VERSION 5u /* allow lists may have entries that end in ":ro" */
+#define VG_LARGE_VERSION 4u	/* members since then take entries of more than VG_BATCH_OLD */
 #define VG_SOLO_VERSION \
 	4u /* the same for VG_SOLO_LEASE: a primary of an older one serves without it */
 #define VG_SESSION_MS 3000u	  /* R11: how long a renewal counts, from when it was asked for */
@@ -78,7 +79,8 @@ struct vg_site {
 	uint8_t mode;	     /* enum vg_site_mode; only SYNC sites are ever in isr */
 	uint64_t boot;	     /* newest boot incarnation announced by NODE, 0: none yet (J12) */
 	struct uuid replica; /* generation of its disk (DISK command), nil: none yet */
-	uint64_t joined; /* in isr: a floor that it had durable when it came in: a store with a lower one at boot
+	uint64_t
+		joined; /* in isr: a floor that it had durable when it came in: a store with a lower one at boot
 			      * is older.  Else the cfg by which it left, which it has to hear of before (R6) */
 };
 

@@ -147,6 +147,7 @@ static void count(struct snapshot *snap, bool in)
 	assert(in || n->roots >= snap->volume_count);
 	n->roots += one * snap->volume_count;
 	n->listed += one * snap->listed;
+	n->listed_roots += one * snap->listed * snap->volume_count;
 	n->anchors += one * snap->anchor;
 	n->pasts += one * snap->past;
 	n->unpinned += one * (!snap->pinned && !snap->past && !snap->missing);

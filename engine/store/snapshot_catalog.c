@@ -125,6 +125,64 @@ bool replica_snapshot_next(const struct replica *r, uint32_t *cursor, struct sna
 	return true;
 }
 
+/* The listed snapshot before `snap`, or the newest if that is NULL. */
+static const struct snapshot *listed_before(const struct replica *r, const struct snapshot *snap)
+{
+	const struct list_link *first = list_first(&r->snaps.list);
+
+	do {
+		struct list_link *link = snap == NULL ? list_last(&r->snaps.list) : snap->link.prev;
+
+		if (link == NULL || (snap != NULL && &snap->link == first))
+			return NULL;
+		snap = container_of(link, struct snapshot, link);
+	} while (!snap->listed);
+	return snap;
+}
+
+bool replica_snapshot_next_with(const struct replica *r, const char *name, uint32_t name_bytes,
+				uint32_t *cursor, struct snapshot_info *ret,
+				struct replica_volume *ret_volume)
+{
+	uint32_t seen = 0;
+
+	for (const struct snapshot *s = listed_before(r, NULL); s != NULL;
+	     s = listed_before(r, s)) {
+		if (++seen <= *cursor)
+			continue;
+		for (uint32_t i = 0; i < s->volume_count; i++) {
+			const struct replica_volume *v = &s->volumes[i].volume;
+
+			if (strlen(v->name) != name_bytes || memcmp(v->name, name, name_bytes) != 0)
+				continue;
+			*cursor = seen;
+			*ret_volume = *v;
+			snapshot_info_get(s, ret);
+			return true;
+		}
+	}
+	return false;
+}
+
+bool replica_snapshot_volume_at(const struct replica *r, uint32_t *index, struct snapshot_info *ret,
+				struct replica_volume *ret_volume)
+{
+	if (*index >= r->snaps.listed_roots) {
+		*index -= r->snaps.listed_roots;
+		return false;
+	}
+	for (const struct snapshot *s = listed_before(r, NULL); s != NULL;
+	     s = listed_before(r, s)) {
+		if (*index < s->volume_count) {
+			*ret_volume = s->volumes[*index].volume;
+			snapshot_info_get(s, ret);
+			return true;
+		}
+		*index -= s->volume_count;
+	}
+	return false;
+}
+
 void snapshot_set_damaged(struct replica *r, const struct uuid *snapshot, bool damaged)
 {
 	struct snapshot *snap = r != NULL ? replica_snap_find(r, snapshot) : NULL;

@@ -26,6 +26,14 @@ void replica_catalog_flush(struct replica *r, struct completion *done);
 /* Iterate from *cursor = 0.  A snapshot that stays listed is returned exactly once, whatever else is
  * created or deleted between calls.  False at the end. */
 bool replica_snapshot_next(const struct replica *r, uint32_t *cursor, struct snapshot_info *ret);
+/* Iterate from *cursor = 0, newest first, over the listed snapshots that have a volume of this name. */
+bool replica_snapshot_next_with(const struct replica *r, const char *name, uint32_t name_bytes,
+				uint32_t *cursor, struct snapshot_info *ret,
+				struct replica_volume *ret_volume);
+/* Number *index of the volumes of all listed snapshots, newest snapshot first.  If there are fewer,
+ * returns false and subtracts their number from *index. */
+bool replica_snapshot_volume_at(const struct replica *r, uint32_t *index, struct snapshot_info *ret,
+				struct replica_volume *ret_volume);
 /* The oldest listed snapshot with an unreadable map page; false if there is none. */
 bool replica_snapshot_damaged(const struct replica *r, struct snapshot_info *ret);
 

@@ -21,8 +21,7 @@
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 #include "engine/tls/names.h"
-
-#define CHAIN_MAX 16u
+#include "engine/tls/trust.h"
 
 struct identity {
 	SSL_CTX *context;
@@ -137,26 +136,10 @@ static BIO *pem_bio(const struct identity_pem *pem, enum identity_part part)
 static int load_ca(struct identity *i, const struct identity_pem *pem, struct wall_ns now,
 		   struct identity_fault *f)
 {
-	BIO *bio = pem_bio(pem, IDENTITY_CA);
-	uint32_t count = 0;
-	X509 *cert;
+	const char *why = trust_load(i->context, pem, &i->expires);
 
-	i->expires.v = 0;
-	while (bio != NULL && count < CHAIN_MAX &&
-	       (cert = PEM_read_bio_X509(bio, NULL, NULL, NULL)) != NULL) {
-		uint64_t end = names_end_ns(cert);
-
-		/* Of several, as while one is replaced, the last end counts. */
-		i->expires.v = end > i->expires.v ? end : i->expires.v;
-		X509_STORE_add_cert(SSL_CTX_get_cert_store(i->context), cert);
-		SSL_CTX_add_client_CA(i->context, cert);
-		X509_free(cert);
-		count++;
-	}
-	BIO_free(bio);
-	ERR_clear_error();
-	if (count == 0)
-		return identity_fail(f, IDENTITY_CA, "contains no PEM certificate");
+	if (why != NULL)
+		return identity_fail(f, IDENTITY_CA, "%s", why);
 	if (i->expires.v <= now.v)
 		return identity_fail(f, IDENTITY_CA,
 				     "has expired; create a new CA and reissue the certificates");
@@ -171,8 +154,7 @@ static int load_cert(struct identity *i, const struct identity_pem *pem, struct 
 	bool good = true;
 	X509 *cert;
 
-	while (bio != NULL && good && count < CHAIN_MAX &&
-	       (cert = PEM_read_bio_X509(bio, NULL, NULL, NULL)) != NULL) {
+	while (bio != NULL && good && (cert = PEM_read_bio_X509(bio, NULL, NULL, NULL)) != NULL) {
 		good = count == 0 ? SSL_CTX_use_certificate(i->context, cert) == 1
 				  : SSL_CTX_add1_chain_cert(i->context, cert) == 1;
 		X509_free(cert);
@@ -212,7 +194,7 @@ static int load_key(struct identity *i, const struct identity_pem *pem, struct i
 }
 
 /* Does the CA vouch for the certificate in this role?  X509_V_OK, or why not. */
-static int check_purpose(const struct identity *i, struct wall_ns now, int purpose)
+static int check_purpose(struct identity *i, struct wall_ns now, int purpose)
 {
 	X509 *cert = SSL_CTX_get0_certificate(i->context);
 	X509_STORE_CTX *ctx = X509_STORE_CTX_new();
@@ -225,7 +207,13 @@ static int check_purpose(const struct identity *i, struct wall_ns now, int purpo
 		X509_VERIFY_PARAM_set_time(X509_STORE_CTX_get0_param(ctx),
 					   (time_t)(now.v / SEC_NS));
 		X509_STORE_CTX_set_purpose(ctx, purpose);
+		X509_STORE_CTX_set_verify_cb(ctx, trust_verify);
 		why = X509_verify_cert(ctx) == 1 ? X509_V_OK : X509_STORE_CTX_get_error(ctx);
+	}
+	for (int k = 0; why == X509_V_OK && k < sk_X509_num(X509_STORE_CTX_get0_chain(ctx)); k++) {
+		uint64_t end = names_end_ns(sk_X509_value(X509_STORE_CTX_get0_chain(ctx), k));
+
+		i->expires.v = end < i->expires.v ? end : i->expires.v;
 	}
 	X509_STORE_CTX_free(ctx);
 	return why;

@@ -24,6 +24,8 @@ enum identity_part { IDENTITY_CA, IDENTITY_CERT, IDENTITY_KEY, IDENTITY_PARTS };
 struct identity_pem {
 	const void *text[IDENTITY_PARTS]; /* borrowed until return */
 	uint32_t bytes[IDENTITY_PARTS];
+	const void *crl; /* revocation lists in addition to those among the CAs; may be NULL */
+	uint32_t crl_bytes;
 };
 
 /* What is wrong with which part. */
@@ -42,7 +44,7 @@ MUST_CHECK int identity_open(const struct identity_pem *pem, enum identity_use u
 			     struct identity_fault *ret_fault);
 void identity_close(struct identity **i); /* connections that use it go on */
 
-struct wall_ns identity_expires(const struct identity *i); /* certificate or CA, the first */
+struct wall_ns identity_expires(const struct identity *i); /* the earliest in its chain */
 enum identity_use identity_use(const struct identity *i);
 struct ssl_ctx_st *identity_context(const struct identity *i); /* of this room */
 

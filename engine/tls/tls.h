@@ -44,9 +44,10 @@ struct tls_peer {
 struct tls_opts {
 	struct tls_peer peers[TLS_PEERS_MAX]; /* of links; none: anybody the CA vouches for */
 	uint32_t peer_count;
-	bool clear_allowed;   /* with those who have no TLS yet: links go on in clear */
-	uint64_t rekey_bytes; /* 0: default; how much is sent with one key (RFC 8446, 5.5) */
-	struct op *owner;     /* woken when there is a fault to take; may be NULL */
+	bool clear_allowed;	   /* with those who have no TLS yet: links go on in clear */
+	bool client_cert_required; /* of NBD clients, too */
+	uint64_t rekey_bytes;	   /* 0: default; how much is sent with one key (RFC 8446, 5.5) */
+	struct op *owner;	   /* woken when there is a fault to take; may be NULL */
 };
 
 /* Takes *identity.  -ERR_NOMEM. */

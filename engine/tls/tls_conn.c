@@ -31,6 +31,7 @@
 #include "engine/base/err.h"
 #include "engine/tls/names.h"
 #include "engine/tls/tls_words.h"
+#include "engine/tls/trust.h"
 
 static void conn_step(struct op *op);
 static void conn_free(struct tls_conn *c);
@@ -87,7 +88,7 @@ static bool conn_open_ssl(struct tls_conn *c)
 		return false;
 	SSL_set_bio(c->ssl, bio, bio);
 	SSL_set_app_data(c->ssl, c);
-	if (c->is_server && identity_use(i) == IDENTITY_LINK)
+	if (c->is_server && (identity_use(i) == IDENTITY_LINK || c->tls->opts.client_cert_required))
 		mode |= SSL_VERIFY_FAIL_IF_NO_PEER_CERT;
 	SSL_set_verify(c->ssl, mode, conn_verify);
 	X509_VERIFY_PARAM_set_time(SSL_get0_param(c->ssl),
@@ -328,6 +329,9 @@ static int conn_verify(int good, X509_STORE_CTX *store)
 
 	if (cert != NULL)
 		names_text(cert, c->host[0] != '\0', names);
+	good = trust_verify(good, store);
+	if (good == 1 && identity_use(c->tls->identity) == IDENTITY_LINK)
+		good = trust_verify_site(store);
 	if (good != 1) {
 		snprintf(c->fault, sizeof(c->fault), "its certificate (%s) was rejected: %s", names,
 			 X509_verify_cert_error_string(X509_STORE_CTX_get_error(store)));

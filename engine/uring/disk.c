@@ -266,6 +266,7 @@ static int disk_create(struct uring_disk *d, const struct uring_disk_options *o)
 	int sys_errno;
 
 	assert(o->bytes > 0 && o->bytes % BLOCK_BYTES == 0);
+	file_disable_cow(d->fd);
 	if (o->allocate && fallocate(d->fd, 0, 0, (off_t)o->bytes) < 0 && errno != EOPNOTSUPP)
 		goto failed;
 	if (ftruncate(d->fd, (off_t)o->bytes) < 0 || fsync(d->fd) < 0)

@@ -11,9 +11,13 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <linux/fs.h>
+#include <linux/magic.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include "engine/base/err.h"
@@ -145,4 +149,55 @@ bool file_is_blank(const char *path)
 			blank = blank && block[i] == 0;
 	close(fd);
 	return blank && n == 0;
+}
+
+bool file_is_cow(int fd)
+{
+	struct statfs fs;
+	int flags = 0;
+
+	return fstatfs(fd, &fs) == 0 && (uint32_t)fs.f_type == BTRFS_SUPER_MAGIC &&
+	       ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0 && (flags & FS_NOCOW_FL) == 0;
+}
+
+void file_disable_cow(int fd)
+{
+	int flags = 0;
+
+	if (!file_is_cow(fd) || ioctl(fd, FS_IOC_GETFLAGS, &flags) < 0)
+		return;
+	flags &= ~(FS_COMPR_FL | FS_NOCOMP_FL); /* btrfs refuses NOCOW while either is set */
+	(void)ioctl(fd, FS_IOC_SETFLAGS, &flags);
+	flags |= FS_NOCOW_FL;
+	(void)ioctl(fd, FS_IOC_SETFLAGS, &flags);
+}
+
+bool file_is_sparse(int fd)
+{
+	struct stat st;
+
+	return fstat(fd, &st) == 0 && st.st_blocks * 512 < st.st_size;
+}
+
+const char *file_store_hazard(const char *path)
+{
+	const char *hazard = NULL;
+	struct statfs fs;
+	struct stat st;
+	int fd =
+		stat(path, &st) == 0 && S_ISREG(st.st_mode) ? open(path, O_RDONLY | O_CLOEXEC) : -1;
+
+	if (fd < 0)
+		return NULL;
+	if (fstatfs(fd, &fs) == 0 &&
+	    (fs.f_type == TMPFS_MAGIC || (uint32_t)fs.f_type == RAMFS_MAGIC))
+		hazard = "is in memory (tmpfs), so all data is lost at a reboot";
+	else if (file_is_cow(fd))
+		hazard =
+			"is a copy-on-write file on btrfs, so it can run out of space early; copy it to a directory with 'chattr +C'";
+	else if (file_is_sparse(fd))
+		hazard =
+			"is a sparse file, so it fails if its filesystem fills up; allocate it with fallocate(1)";
+	close(fd);
+	return hazard;
 }

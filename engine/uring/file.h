@@ -26,4 +26,13 @@ MUST_CHECK int file_sync_folder_of(const char *path);
 /* Absent, empty, or nothing but zeroes: what a crash leaves between making a file and formatting it. */
 bool file_is_blank(const char *path);
 
+/* Turn copy-on-write off for an empty file, where the filesystem has such a setting (btrfs). */
+void file_disable_cow(int fd);
+/* Whether every overwrite of the file needs new space, although that could have been turned off. */
+bool file_is_cow(int fd);
+/* Whether some of the regular file has no space allocated. */
+bool file_is_sparse(int fd);
+/* Why a store at `path` may lose data or run out of space, as a clause; NULL if nothing is known. */
+const char *file_store_hazard(const char *path);
+
 #endif

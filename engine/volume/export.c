@@ -10,7 +10,7 @@
  *                                            -> failed [clients are revoked] -> freed
  * Ownership.   Exports are the group's.
  * Failure.     A snapshot that cannot be opened revokes its clients: their connections are closed.
- * Limits.      As many as the front door has clients; EXPORTS_LISTED_MAX are listed.
+ * Limits.      As many as the front door has clients.
  */
 #include "engine/volume/export.h"
 
@@ -20,6 +20,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/store/snapshot_catalog.h"
 #include "engine/volume/io.h"
 
 #define W_OPENED 1u
@@ -125,52 +126,50 @@ int export_find(struct group *g, const char *name, uint32_t bytes, struct volume
 }
 
 /* One snapshot's volumes; false: `index` is beyond them, and less by their number. */
-static bool export_list_one(struct group *g, const struct replica *r, uint32_t at, uint32_t *index,
-			    struct volume_info *ret)
+static void export_describe(const struct group *g, const struct snapshot_info *s,
+			    const struct replica_volume *v, struct volume_info *ret)
 {
-	struct snapshot_info s;
-	struct replica_volume *list;
-	uint32_t n;
-	bool found = false;
-
-	if (!replica_snapshot_at(r, at, &s))
-		return false;
-	if (*index >= s.volume_count && s.volume_count != 0) {
-		*index -= s.volume_count;
-		return false;
-	}
-	list = calloc(VOLUMES_MAX, sizeof(*list));
-	n = list != NULL ? replica_snapshot_volumes(r, &s.uuid, list, VOLUMES_MAX) : 0;
-	for (uint32_t i = 0; i < n && !found; i++) {
-		if (list[i].deleted || (*index)-- != 0)
-			continue;
-		memset(ret, 0, sizeof(*ret));
-		snprintf(ret->name, sizeof(ret->name), "%s/%s@%s", g->name, list[i].name, s.name);
-		ret->uuid = list[i].uuid;
-		ret->bytes = list[i].bytes;
-		ret->block_bytes = list[i].block_bytes;
-		ret->read_only = true;
-		currency_access(g, ret);
-		found = true;
-	}
-	free(list);
-	return found;
+	memset(ret, 0, sizeof(*ret));
+	snprintf(ret->name, sizeof(ret->name), "%s/%s@%s", g->name, v->name, s->name);
+	ret->uuid = v->uuid;
+	ret->bytes = v->bytes;
+	ret->block_bytes = v->block_bytes;
+	ret->read_only = true;
+	currency_access(g, ret);
 }
 
 bool export_list(struct conductor *c, uint32_t index, struct volume_info *ret)
 {
-	if (index >= EXPORTS_LISTED_MAX || c->stopping)
+	if (c->stopping)
 		return false;
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
-		struct replica *r = replica_find(c->store, &g->uuid);
-		uint32_t count = r != NULL && !g->dropped ? replica_snapshots(r, NULL, 0) : 0;
+		struct replica *r = g->dropped ? NULL : replica_find(c->store, &g->uuid);
+		struct replica_volume v;
+		struct snapshot_info s;
 
-		while (count-- > 0)
-			if (export_list_one(g, r, count, &index, ret))
-				return true;
+		if (r != NULL && replica_snapshot_volume_at(r, &index, &s, &v)) {
+			export_describe(g, &s, &v, ret);
+			return true;
+		}
 	}
 	return false;
+}
+
+bool volume_list_snapshots(struct conductor *c, const char *name, uint32_t *cursor,
+			   struct volume_info *ret)
+{
+	const char *volume = strchr(name, '/') + 1;
+	struct group *g = conductor_group_named(c, name, (uint32_t)(volume - 1 - name));
+	struct replica *r = g != NULL && !g->dropped ? replica_find(c->store, &g->uuid) : NULL;
+	struct replica_volume v;
+	struct snapshot_info s;
+
+	if (r == NULL ||
+	    !replica_snapshot_next_with(r, volume, (uint32_t)strcspn(volume, "@"), cursor, &s, &v))
+		return false;
+	export_describe(g, &s, &v, ret);
+	return true;
 }
 
 /* --- reading --- */

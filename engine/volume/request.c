@@ -196,6 +196,7 @@ static int request_create_cmd(struct conductor_request *r, struct vg_cmd *cmd)
 	cmd->config.ack = g->ack_received ? VG_ACK_RECEIVED : VG_ACK_JOURNALED;
 	cmd->config.on_full = g->on_full_stop ? VG_FULL_STOP : VG_FULL_ENOSPC;
 	cmd->config.strict_reads = g->strict_reads;
+	memcpy(cmd->config.allow, g->allow, sizeof(cmd->config.allow));
 	cmd->config.solo = g->solo_lease ? VG_SOLO_LEASE : VG_SOLO_QUORUM_FREE;
 	cmd->config.suspend_max_ms = (uint32_t)c->o.timers.suspend_max_ms;
 	if (g->mode_snapshot) {
@@ -212,6 +213,7 @@ static bool request_same_group(const struct vg_view *v, const struct vg_cmd *cmd
 	return v->config.min_isr == cmd->config.min_isr && v->config.ack == cmd->config.ack &&
 	       v->config.on_peer_loss == cmd->config.on_peer_loss &&
 	       v->config.on_full == cmd->config.on_full &&
+	       (cmd->config.allow[0] == '\0' || strcmp(v->config.allow, cmd->config.allow) == 0) &&
 	       v->config.ship_every_s == cmd->config.ship_every_s && request_same_sites(v, cmd);
 }
 

@@ -24,6 +24,7 @@ struct volume_info {
 	uint64_t bytes;
 	uint32_t block_bytes; /* 512 or 4096 */
 	bool read_only;
+	bool restricted;    /* read_only for this client only; set by the NBD server */
 	bool exclusive;	    /* one client at a time: the front door's rule */
 	bool allow_unknown; /* the list is not confirmed: `allow` names local administrators */
 	char allow[ALLOW_BYTES_MAX + 1]; /* who may open it: base/allow.h; "": everybody */
@@ -42,9 +43,11 @@ MUST_CHECK int volume_find(struct conductor *c, const char *name, uint32_t name_
 void volume_info(const struct volume *v, struct volume_info *ret);
 
 /* Exports that a client may open here now: volumes in name order, then snapshots of groups, the
- * newest first, EXPORTS_LISTED_MAX at most. index 0..; false at the end. */
-#define EXPORTS_LISTED_MAX 256u
+ * newest first. index 0..; false at the end. */
 bool volume_list(struct conductor *c, uint32_t index, struct volume_info *ret);
+/* The snapshots of the volume that export `name` belongs to, from *cursor = 0; false at the end. */
+bool volume_list_snapshots(struct conductor *c, const char *name, uint32_t *cursor,
+			   struct volume_info *ret);
 
 /*
  * A connected client.  While attached, `v` stays valid.  When the volume can no longer be served

@@ -64,7 +64,7 @@ def main():
     try:
         with open(store, "wb") as f:
             f.truncate(int(a.store.removesuffix("GiB")) << 30)
-        Cluster.sh([find_bin(a.build, "twinshore"), "store", "format", store, "--force"], timeout=300)
+        Cluster.sh([find_bin(a.build, "twinshore"), "store", "format", store, "--force", "--sparse"], timeout=300)
         site.start()
         site.create(a.volume)
         pid = site.proc.pid

@@ -6,9 +6,12 @@ usage: store_limits_test.py BUILD [CASE...]
 """
 import glob
 import os
+import subprocess
 import sys
+import tempfile
 
-from cases import Sites, main
+from alone import find_bin
+from cases import MIB, Sites, main
 from cluster import wait_for
 from scenes import expect
 
@@ -146,8 +149,29 @@ def export_never_overwrites_a_store_or_its_state():
         expect("both stores are intact", c.checks_clean("east") and c.checks_clean("south"))
 
 
+def store_format(*args):
+    return subprocess.run([find_bin(sys.argv[1], "twinshore"), "store", "format", *args],
+                          capture_output=True, text=True, timeout=120, check=False)
+
+
+def sparse_file_is_allocated_and_tmpfs_is_reported():
+    with tempfile.NamedTemporaryFile(dir="/dev/shm") as f:
+        f.truncate(64 * MIB)
+        p = store_format(f.name)
+        expect("a warning", p.returncode == 0 and "tmpfs" in p.stderr, p.stderr)
+        expect("allocated", os.stat(f.name).st_blocks * 512 >= 64 * MIB)
+
+
+def mistyped_device_is_refused():
+    script = 'mount -t tmpfs none /dev && ! "$0" store format /dev/sdbb --size 64MiB && ! test -e /dev/sdbb'
+    p = subprocess.run(["unshare", "--map-root-user", "--mount", "sh", "-c", script,
+                        find_bin(sys.argv[1], "twinshore")], capture_output=True, text=True, timeout=120, check=False)
+    expect("no file is created", p.returncode == 0 and "no such block device" in p.stderr, p.stdout + p.stderr)
+
+
 if __name__ == "__main__":
     sys.exit(main(grown_store_reopens_with_snapshots, journal_of_a_grown_store_exceeds_the_original_size,
                   largest_volume_is_usable_to_its_last_block, largest_group_reopens,
                   incremental_archive_of_a_shrunken_volume_imports, two_groups_never_share_a_name,
-                  export_never_overwrites_a_store_or_its_state))
+                  export_never_overwrites_a_store_or_its_state, sparse_file_is_allocated_and_tmpfs_is_reported,
+                  mistyped_device_is_refused))

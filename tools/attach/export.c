@@ -53,6 +53,13 @@ bool volume_list(struct conductor *c, uint32_t index, struct volume_info *ret)
 	return true;
 }
 
+/* An attachment exports one volume and no snapshots. */
+bool volume_list_snapshots(struct conductor *c, const char *name, uint32_t *cursor,
+			   struct volume_info *ret)
+{
+	return false;
+}
+
 int volume_attach(struct volume *v, struct volume_client *client)
 {
 	client->volume = v;

@@ -11,6 +11,7 @@
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
@@ -29,6 +30,7 @@ struct pass {
 	struct env *env;
 	struct tls *tls;
 	char paths[IDENTITY_PARTS][PATH_MAX];
+	char crl_path[PATH_MAX]; /* optional, as for qemu and libnbd */
 	struct timer day;
 	bool stopping;
 };
@@ -40,7 +42,8 @@ static int load(const struct pass *p, struct identity **ret_identity, struct ide
 	const char *const paths[IDENTITY_PARTS] = {p->paths[IDENTITY_CA], p->paths[IDENTITY_CERT],
 						   p->paths[IDENTITY_KEY]};
 
-	return certs_read(paths, IDENTITY_USER, NULL, ret_identity, f);
+	return certs_read(paths, access(p->crl_path, F_OK) == 0 ? p->crl_path : NULL, IDENTITY_USER,
+			  NULL, ret_identity, f);
 }
 
 int pass_open(struct env *env, const char *folder, struct pass **ret_pass,
@@ -59,6 +62,7 @@ int pass_open(struct env *env, const char *folder, struct pass **ret_pass,
 		return -ERR_NOMEM;
 	for (uint32_t i = 0; i < IDENTITY_PARTS; i++)
 		snprintf(p->paths[i], sizeof(p->paths[i]), "%s/%s", folder, names[i]);
+	snprintf(p->crl_path, sizeof(p->crl_path), "%s/ca-crl.pem", folder);
 	p->env = env;
 	op_init(&p->op, env->ready, pass_step);
 	rc = load(p, &identity, ret_fault);

@@ -73,8 +73,12 @@ static bool is_no_limit(const char *text)
 	return quantity_is_off(text) || quantity_is_unlimited(text);
 }
 
+static int allow_take(const struct ctl *ctl, char list[ALLOW_BYTES_MAX + 1]);
+
 int cmd_group_create(struct ctl *ctl, int argc, char **argv)
 {
+	char allow_list[ALLOW_BYTES_MAX + 1];
+	const char *allow = NULL;
 	struct policy p = {0};
 	const char *sync = NULL, *primary = NULL, *async = NULL, *mode = NULL, *every = NULL, *name;
 	bool snapshot = false;
@@ -87,6 +91,7 @@ int cmd_group_create(struct ctl *ctl, int argc, char **argv)
 				   {"--async", &async, NULL, false},
 				   {"--mode", &mode, NULL, false},
 				   {"--every", &every, NULL, false},
+				   {"--allow", &allow, NULL, false},
 				   {NULL, NULL, NULL, false}};
 	char texts[4][NAME_BYTES_MAX + 1];
 	Adm__Request request = ADM__REQUEST__INIT;
@@ -104,7 +109,8 @@ int cmd_group_create(struct ctl *ctl, int argc, char **argv)
 		return rc;
 	if (every != NULL && !snapshot)
 		return ctl_usage(ctl, "--every requires --mode snapshot");
-	if ((rc = seconds_check(ctl, "--every", every, &m.every_seconds)) != 0)
+	if ((rc = seconds_check(ctl, "--every", every, &m.every_seconds)) != 0 ||
+	    (rc = allow_take(ctl, allow_list)) != 0)
 		return rc;
 	m.name = keep(texts[0], sizeof(texts[0]), name);
 	m.sync_site = keep(texts[1], sizeof(texts[1]), sync);
@@ -115,7 +121,9 @@ int cmd_group_create(struct ctl *ctl, int argc, char **argv)
 	m.on_peer_loss_stop = p.stop;
 	m.on_full_stop = p.full_stop;
 	m.min_isr = (uint32_t)p.min;
-	request.command_case = ADM__REQUEST__COMMAND_GROUP_CREATE;
+	m.allow = allow_list;
+	request.command_case = allow != NULL ? ADM__REQUEST__COMMAND_GROUP_CREATE_RESTRICTED
+					     : ADM__REQUEST__COMMAND_GROUP_CREATE;
 	request.group_create = &m;
 	return client_change(ctl, &request, "group", name);
 }

@@ -15,9 +15,11 @@
 #include "engine/base/err.h"
 #include "engine/base/size.h"
 #include "engine/port/random.h"
+#include "engine/uring/file.h"
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/json.h"
 #include "tools/ctl/offline.h"
+#include "tools/ctl/store_file.h"
 
 #define ZERO_BYTES (1u << 20)
 #define ZERO_IOVS 16u
@@ -27,7 +29,7 @@ struct format {
 	const char *path;
 	uint64_t bytes;
 	struct store_format_opts opts;
-	bool force, is_new;
+	bool force, is_new, sparse;
 };
 
 /* Fill the disk with zeroes, so that no block has to be allocated later. */
@@ -116,7 +118,9 @@ static int format_disk(struct format *f, struct offline *o)
 
 	if (rc != 0)
 		return rc;
-	rc = f->is_new ? zero_disk(o) : 0; /* O2 */
+	rc = f->is_new || f->sparse ? 0 : store_file_reserve(f->path);
+	if ((f->is_new && !f->sparse) || rc > 0)
+		rc = zero_disk(o); /* O2 */
 	if (rc < 0)
 		return format_fail(f, "cannot write", rc);
 	o->env->random->fill(o->env->random, random, sizeof(random));
@@ -129,9 +133,12 @@ static int format_disk(struct format *f, struct offline *o)
 
 static int format_done(const struct format *f, uint64_t bytes)
 {
+	const char *hazard = file_store_hazard(f->path);
 	char uuid[UUID_TEXT_BYTES], size[SIZE_TEXT_BYTES];
 	struct json j;
 
+	if (hazard != NULL)
+		ctl_note("warning: %s %s", f->path, hazard);
 	uuid_format(&f->opts.uuid, uuid);
 	size_format_short(bytes, size);
 	if (!f->ctl->json) {
@@ -174,6 +181,7 @@ int cmd_store_format(struct ctl *ctl, int argc, char **argv)
 	const struct opt opts[] = {{"--size", &size, NULL, false},
 				   {"--segment", &segment, NULL, false},
 				   {"--force", NULL, &f.force, false},
+				   {"--sparse", NULL, &f.sparse, false},
 				   {NULL, NULL, NULL, false}};
 	struct uring_disk_options disk = {0};
 	struct offline o;
@@ -185,17 +193,20 @@ int cmd_store_format(struct ctl *ctl, int argc, char **argv)
 	if (segment != NULL && (rc = ctl_size(ctl, segment, &f.opts.segment_bytes)) != 0)
 		return rc;
 	if (segment != NULL &&
-	    (f.opts.segment_bytes < 2u << 20 || f.opts.segment_bytes > 256u << 20 ||
+	    (f.opts.segment_bytes < 2u << 20 || f.opts.segment_bytes > 16u << 20 ||
 	     (f.opts.segment_bytes & (f.opts.segment_bytes - 1)) != 0))
 		return ctl_usage(ctl,
 				 "invalid --segment '%s': expected a power of two from 2MiB "
-				 "to 256MiB",
+				 "to 16 MiB",
 				 segment);
 	rc = format_look(&f, size);
 	if (rc != 0)
 		return rc;
+	rc = store_file_check_place(ctl, f.path);
+	if (rc != 0)
+		return rc;
 	disk.create = f.is_new;
-	disk.allocate = f.is_new;
+	disk.allocate = f.is_new && !f.sparse;
 	disk.bytes = f.bytes;
 	rc = offline_open(&o, f.path, &disk);
 	if (rc < 0)

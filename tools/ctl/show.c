@@ -243,6 +243,10 @@ void show_status_json(FILE *out, const struct snapshot *s)
 	quorum_json(&j, s->head->quorum);
 	json_close_object(&j);
 	json_time(&j, "certificate_expires", s->head->certificate_end_ns);
+	json_array(&j, "warnings");
+	for (size_t i = 0; i < s->head->n_warnings; i++)
+		json_text(&j, NULL, s->head->warnings[i]);
+	json_close_array(&j);
 	json_array(&j, "groups");
 	for (size_t i = 0; i < s->group_count; i++)
 		group_json(&j, s->groups[i]);

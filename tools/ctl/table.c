@@ -117,6 +117,8 @@ static void site_line(FILE *out, const Adm__StatusReply *h)
 		if (!h->quorum->members[i]->reachable)
 			fprintf(out, ", %s unreachable", h->quorum->members[i]->name);
 	fputc('\n', out);
+	for (size_t i = 0; i < h->n_warnings; i++)
+		fprintf(out, "  ! warning: %s\n", h->warnings[i]);
 	if (h->certificate_end_ns != 0 && h->certificate_days < CERTIFICATE_SOON_DAYS)
 		fprintf(out,
 			"  ! the site's certificate %s %u days; renew it with 'twinshore pki "

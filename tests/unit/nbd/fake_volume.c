@@ -97,6 +97,13 @@ bool volume_list(struct conductor *c, uint32_t index, struct volume_info *ret)
 	return true;
 }
 
+/* The handshake skips exports of other volumes. */
+bool volume_list_snapshots(struct conductor *c, const char *name, uint32_t *cursor,
+			   struct volume_info *ret)
+{
+	return volume_list(c, (*cursor)++, ret);
+}
+
 int volume_attach(struct volume *v, struct volume_client *client)
 {
 	if (v->conductor->attach_rc != 0)

@@ -21,7 +21,7 @@ foreach name : ['map', 'share']
                   dependencies: [testlib_dep, store_dep, dep_check]),
        suite: 'unit', timeout: 120)
 endforeach
-foreach name : ['beside', 'check', 'check_repair', 'checkpoint', 'delta', 'fold', 'grow', 'history', 'index', 'past', 'record',
+foreach name : ['beside', 'catalog', 'check', 'check_repair', 'checkpoint', 'delta', 'fold', 'grow', 'history', 'index', 'past', 'record',
                 'repair', 'replica', 'runs', 'scrub', 'snapshot', 'space', 'stage_own', 'store', 'superblock', 'twins']
   test('store-' + name.replace('_', '-'),
        executable('store_' + name + '_test', name + '_test.c', dependencies: [store_bench_dep]),

@@ -1,0 +1,120 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Which certificates are trusted.
+ *
+ * The CA file holds any number of root or intermediate certificates, and may hold revocation lists.
+ * A certificate on a list is refused.  A CA without a list revokes nothing, and an outdated list
+ * still applies: a missed CRL refresh must not take replication and the quorum down.
+ */
+#include "engine/tls/trust.h"
+
+#include <openssl/err.h>
+#include <openssl/pem.h>
+#include <openssl/x509v3.h>
+
+#include "engine/tls/names.h"
+
+#define ADVERTISED_CAS_MAX 32 /* with more, none is named and clients choose a certificate freely */
+
+typedef STACK_OF(X509_INFO) bundle;
+
+static bundle *bundle_read(const void *text, uint32_t bytes)
+{
+	BIO *bio = BIO_new_mem_buf(text, (int)bytes);
+	bundle *b = bio != NULL ? PEM_X509_INFO_read_bio(bio, NULL, NULL, NULL) : NULL;
+
+	BIO_free(bio);
+	return b;
+}
+
+static bool bundle_has_issuer(const bundle *b, X509 *cert)
+{
+	for (int i = 0; i < sk_X509_INFO_num(b); i++) {
+		X509 *issuer = sk_X509_INFO_value(b, i)->x509;
+
+		if (issuer != NULL && X509_check_issued(issuer, cert) == X509_V_OK)
+			return true;
+	}
+	return false;
+}
+
+static int add_cas(SSL_CTX *context, const bundle *b, struct wall_ns *expires)
+{
+	X509_STORE *store = SSL_CTX_get_cert_store(context);
+	int count = 0;
+
+	for (int i = 0; i < sk_X509_INFO_num(b); i++) {
+		X509 *cert = sk_X509_INFO_value(b, i)->x509;
+
+		if (cert == NULL)
+			continue;
+		count += X509_STORE_add_cert(store, cert);
+		if (names_end_ns(cert) > expires->v)
+			expires->v = names_end_ns(cert);
+		if (sk_X509_INFO_num(b) <= ADVERTISED_CAS_MAX)
+			SSL_CTX_add_client_CA(context, cert);
+		/* Otherwise chains run to the root, so that its list can revoke an intermediate. */
+		if (X509_check_ca(cert) != 0 && !bundle_has_issuer(b, cert))
+			X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN);
+	}
+	return count;
+}
+
+static int add_crls(SSL_CTX *context, const bundle *b)
+{
+	X509_STORE *store = SSL_CTX_get_cert_store(context);
+	int count = 0;
+
+	for (int i = 0; i < sk_X509_INFO_num(b); i++)
+		if (sk_X509_INFO_value(b, i)->crl != NULL)
+			count += X509_STORE_add_crl(store, sk_X509_INFO_value(b, i)->crl);
+	if (count > 0)
+		X509_STORE_set_flags(store, X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL);
+	return count;
+}
+
+const char *trust_load(SSL_CTX *context, const struct identity_pem *pem,
+		       struct wall_ns *ret_expires)
+{
+	bundle *cas = bundle_read(pem->text[IDENTITY_CA], pem->bytes[IDENTITY_CA]);
+	bundle *crls = pem->crl != NULL ? bundle_read(pem->crl, pem->crl_bytes) : NULL;
+	const char *why = NULL;
+
+	ret_expires->v = 0;
+	if (cas == NULL)
+		why = "contains a malformed PEM block";
+	else if (add_cas(context, cas, ret_expires) == 0)
+		why = "contains no PEM certificate";
+	else if (pem->crl != NULL && add_crls(context, crls) == 0)
+		why = "cannot be used: the CRL file contains no valid revocation list in PEM format";
+	else
+		add_crls(context, cas);
+	sk_X509_INFO_pop_free(cas, X509_INFO_free);
+	sk_X509_INFO_pop_free(crls, X509_INFO_free);
+	ERR_clear_error();
+	return why;
+}
+
+int trust_verify(int good, X509_STORE_CTX *store)
+{
+	int error = X509_STORE_CTX_get_error(store);
+
+	if (good == 1 ||
+	    (error != X509_V_ERR_UNABLE_TO_GET_CRL && error != X509_V_ERR_CRL_HAS_EXPIRED &&
+	     error != X509_V_ERR_CRL_NOT_YET_VALID))
+		return good;
+	X509_STORE_CTX_set_error(store, X509_V_OK);
+	return 1;
+}
+
+/* OpenSSL checks only the role in this handshake.  A site has both, and NBD clients have one. */
+int trust_verify_site(X509_STORE_CTX *store)
+{
+	X509 *cert = X509_STORE_CTX_get_current_cert(store);
+	const uint32_t both = XKU_SSL_SERVER | XKU_SSL_CLIENT;
+
+	if (cert != NULL && (X509_get_extended_key_usage(cert) & both) == both)
+		return 1;
+	X509_STORE_CTX_set_error(store, X509_V_ERR_INVALID_PURPOSE);
+	return 0;
+}
