@@ -118,6 +118,8 @@ static int term_scan(const char **text, unit_fn *factor_of, bool first, uint64_t
 	memcpy(unit, *text, n);
 	*text += n + strspn(*text + n, BLANKS);
 	factor = factor_of(unit);
+	if (d.scale == 10 && d.value % 10 == 0) /* "4096.0" is whole, but "4.000" may mean 4000 */
+		d = (struct decimal){d.value / 10, 1};
 	if (factor == 0 || (n == 0 && factor == 1 && d.scale > 1))
 		return -ERR_INVALID;
 	value = ((__uint128_t)d.value * factor + d.scale - 1) / d.scale;

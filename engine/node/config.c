@@ -103,6 +103,11 @@ int config_parse(const char *file, const void *text, size_t bytes, enum config_k
 	yaml_parser_set_input_string(&p->yaml, text, bytes);
 	rc = parse_document(p);
 	yaml_parser_delete(&p->yaml);
+	if (rc == -ERR_CONFIG) {
+		const char *cause = config_yaml_paste_error(text, bytes, &p->line);
+
+		rc = cause != NULL ? config_fail(&p->notes, p->line, "", "%s", cause) : rc;
+	}
 	for (uint32_t i = 0; rc == 0 && config_row_at(i) != NULL; i++)
 		rc = set_preset(p, config_row_at(i));
 	if (rc == 0)

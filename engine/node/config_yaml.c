@@ -29,6 +29,22 @@ bool config_yaml_is_null(const yaml_node_t *node)
 	return scalar_is(node, "") || scalar_is(node, "~") || scalar_is(node, "null");
 }
 
+const char *config_yaml_paste_error(const char *text, size_t bytes, uint32_t *ret_line)
+{
+	bool comment = false;
+
+	*ret_line = 1;
+	for (size_t i = 0; i + 1 < bytes; i++) {
+		*ret_line += text[i] == '\n';
+		comment = text[i] == '#' || (comment && text[i] != '\n');
+		if (!comment && memcmp(text + i, "\xc2\xa0", 2) == 0)
+			return "contains a no-break space (U+00A0); use an ordinary space";
+		if (!comment && memcmp(text + i, "``", 2) == 0)
+			return "contains a Markdown code fence; remove this line";
+	}
+	return NULL;
+}
+
 static const char *push_mapping(struct merges *m, const yaml_node_t *node)
 {
 	if (node->type != YAML_MAPPING_NODE)

@@ -20,4 +20,7 @@ const char *config_yaml_pairs(yaml_document_t *document, const yaml_node_t *mapp
 
 bool config_yaml_is_null(const yaml_node_t *node);
 
+/* Find a typical copy-and-paste mistake in an invalid file.  Returns its description, or NULL. */
+const char *config_yaml_paste_error(const char *text, size_t bytes, uint32_t *ret_line);
+
 #endif

@@ -29,6 +29,7 @@ START_TEST(ordinary_spellings_have_exact_values)
 		{size_parse, "1.5e+09", 1500000000},
 		{size_parse, "1E", 1ull << 60},
 		{size_parse, "0x1000", 4096},
+		{size_parse, "4096.0", 4096},
 		{size_parse, "1_000", 1000},
 		{size_parse, "1G 512M", 3 << 29},
 		{size_parse, "9007199254740993", 9007199254740993},

@@ -371,6 +371,8 @@ static const struct {
 	 "f.yaml:3: sites: must be a mapping: {key: value} or indented 'key: value' lines"},
 	{CONFIG_SITE, ALONE "log: &x {<<: *x}\n",
 	 "f.yaml:3: log: '<<' merges too many mappings, or refers to itself"},
+	{CONFIG_SITE, ALONE "io:\u00a0auto\n",
+	 "f.yaml:3: contains a no-break space (U+00A0); use an ordinary space"},
 	{CONFIG_SITE, ALONE "log: {<<: 1}\n",
 	 "f.yaml:3: log: '<<' must refer to a mapping or a list of mappings"},
 	{CONFIG_SITE, ALONE "log:\n\tlevel: info\n",
