@@ -63,6 +63,10 @@ if dep_nbd.found()
   endif
 endif
 if get_option('tests')
+  foreach name : ['setup', 'tutorial']
+    test(name, find_program(name + '_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
+         depends: [twinshored_exe, twinshore_exe, witness_exe])
+  endforeach
   test('degrade', find_program('degrade_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
        depends: [twinshored_exe, twinshore_exe], is_parallel: false)
   test('explain', find_program('explain_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 400,

@@ -98,6 +98,8 @@ int ctl_bool(const struct ctl *ctl, const char *option, const char *text, bool *
 int ctl_choice(const struct ctl *ctl, const char *option, const char *text, const char *first,
 	       const char *second, bool *ret_second);
 
+int cmd_init(struct ctl *ctl, int argc, char **argv);
+int cmd_doctor(struct ctl *ctl, int argc, char **argv);
 int cmd_status(struct ctl *ctl, int argc, char **argv);
 int cmd_events(struct ctl *ctl, int argc, char **argv);
 int cmd_explain(struct ctl *ctl, int argc, char **argv);

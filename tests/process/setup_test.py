@@ -1,0 +1,94 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""setup_test.py BUILD [CASE...]: `init` writes valid files for each topology, and `doctor` finds broken setups."""
+import json
+import re
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from cases import Sites, main
+from cluster import wait_for
+from scenes import expect
+
+BUILD = Path(sys.argv[1]).resolve()
+
+
+def twinshore(*args):
+    p = subprocess.run([BUILD / "tools/ctl/twinshore", "--json", *args], capture_output=True, text=True, check=False)
+    return p.returncode, json.loads(p.stdout)
+
+
+def init_supports_every_topology():
+    for options, members in (("--site a=127.0.0.1", 0),
+                             ("--site a=127.0.0.1 --async b=::1", 0),
+                             ("--async b=127.0.0.2 --site a=localhost --witness w=127.0.0.3", 3),
+                             ("--site a=127.0.0.1 --site b=127.0.0.1:7790 --async c=127.0.0.3", 3),
+                             ("--site a=127.0.0.1 --site b=127.0.0.2 --async c=127.0.0.3 --witness 127.0.0.4", 3)):
+        with tempfile.TemporaryDirectory(suffix=" ü") as work:
+            rc, doc = twinshore("init", work, "--in-place", *options.split())
+            configs = list(Path(work).glob("*/*.yaml"))
+            expect("each machine has a file", rc == 0 and len(configs) == options.count("--"), doc)
+            expect("the quorum's size", sum("members:" in f.read_text() for f in configs) == members, options)
+            for config in configs:
+                program = "twinshore-witness" if config.stem == "witness" else "twinshored"
+                subprocess.run([BUILD / "engine/node" / program, "--config", config, "--check"],
+                               stdout=subprocess.DEVNULL, check=True)
+                expect("a machine gets only its own key, which is private",
+                       [key.stat().st_mode & 0o77 for key in config.parent.glob("*.key")] == [0])
+            ca = Path(work, "ca/ca.key").read_text()
+            expect("a second run is refused", twinshore("init", work, *options.split())[0] == 1)
+            expect("the CA is unchanged", Path(work, "ca/ca.key").read_text() == ca)
+
+
+def init_writes_nothing_for_invalid_input():
+    for options, cause in (("", "--site"), ("--site a", "NAME=ADDRESS"), ("--site a=127.0.0.300", "IP address"),
+                           ("--site a=0.0.0.0", "can reach"), ("--site A=h", "lowercase"), ("--site ca=h", "reserved"),
+                           ("--site a=h --site b=i", "--witness"), ("--site a=h --async a=i", "name is already"),
+                           ("--site a=h --async b=h", "address is already"), ("--site a=h --store /it's", "special")):
+        with tempfile.TemporaryDirectory() as work:
+            rc, doc = twinshore("init", work, *options.split())
+            expect(f"'{options}' is rejected", rc == 2 and cause in doc["error"]["message"], doc)
+            expect("nothing is written", not list(Path(work).iterdir()))
+
+
+def finds(config, result, check, words):
+    rc, doc = twinshore("doctor", "--config", config, "--timeout", "20")
+    expect("only errors fail", rc == (doc["errors"] > 0), doc)
+    expect(f"doctor reports {words}",
+           any((f["result"], f["check"]) == (result, check) and words in f["message"] for f in doc["checks"]), doc)
+
+
+def doctor_names_each_problem():
+    with Sites(tls=True, nbd_tcp=True) as c:
+        config, copy = Path(c.path("east", "config")), Path(c.path("east", "copy"))
+        wait_for("a healthy cluster passes", 60, lambda: twinshore("doctor", "--config", config)[0] == 0)
+        finds(config, "ok", "network", "RTT")
+        finds(config, "warning", "access", "any host that can reach")
+        Path(c.path("east", "store")).chmod(0o644)
+        finds(config, "warning", "access", "mode 644")
+
+        copy.write_text(config.read_text().replace("name: west", "name: north"))
+        finds(copy, "error", "certificate", "has a certificate for 'west'")
+        pki = c.path("east", "other")
+        twinshore("pki", "init", pki)
+        twinshore("pki", "site", pki, "east", "127.0.0.1")
+        copy.write_text(re.sub(r"(?m)^tls:.*", f"tls: {{ca: {pki}/ca.pem, cert: {pki}/east.pem, key: {pki}/east.key}}",
+                               config.read_text()))
+        finds(copy, "error", "certificate", "cannot verify west")
+
+        with tempfile.NamedTemporaryFile(dir="/dev/shm") as store:
+            store.truncate(4096)
+            copy.write_text(f"site: east\nstore: {store.name}\nadmin: {c.dir}/none\n")
+            finds(copy, "warning", "store", "tmpfs")
+        finds(copy, "error", "store", "store format")
+        finds(copy, "error", "daemon", "cannot query")
+        copy.write_text("stie: east\n")
+        finds(copy, "error", "config", "did you mean 'site'")
+        c.kill("witness")
+        finds(config, "error", "network", "cannot reach witness")
+
+
+if __name__ == "__main__":
+    sys.exit(main(init_supports_every_topology, init_writes_nothing_for_invalid_input, doctor_names_each_problem))

@@ -1,0 +1,78 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""tutorial_test.py BUILD [CASE...]: run the commands of docs/metro-pair.md exactly as printed.
+
+Each half of the page runs in private network, mount and PID namespaces. The scripts in tutorial/ stand in for ssh, scp
+and systemctl. The page checks its own data with qemu-io, and this test checks the roles that `status` printed.
+"""
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from cases import main
+from scenes import expect
+
+HERE = Path(__file__).resolve().parent
+MACHINES, ONE_MACHINE = (HERE / "../../docs/metro-pair.md").read_text().split("## Try it on one machine")
+UNSHARE = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
+
+
+def commands(text):
+    return "".join(re.findall(r"```sh\n(.*?)```", text, re.S))
+
+
+def run(script):
+    """Run a script that must succeed at every step, and return its output."""
+    with tempfile.TemporaryDirectory(prefix="ts-tutorial-") as work:
+        shutil.copytree(HERE / "tutorial", f"{work}/bin")
+        for program in ("engine/node/twinshored", "engine/node/twinshore-witness", "tools/ctl/twinshore"):
+            shutil.copy(Path(sys.argv[1], program), f"{work}/bin")
+        env = dict(os.environ, PATH=f"{work}/bin:{os.environ['PATH']}", MACHINES=work)
+        p = subprocess.run(["timeout", "-s", "KILL", "120", *UNSHARE, "bash", "-exc",
+                            "mount -t tmpfs tmpfs /run\n" + script],
+                           cwd=work, env=env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+        logs = "".join(f"\n{log}:\n{log.read_text()[-1500:]}" for log in Path(work).glob("*/*/log"))
+        expect("every command succeeds", p.returncode == 0, p.stdout[-4000:] + logs)
+        return p.stdout
+
+
+def expect_failover_and_failback(output):
+    primaries = re.findall(r"^pg +\w+ +[\w-]+ +(\w+)", output, re.M)
+    expect("the primary moves to west and back", primaries == ["east", "west", "west", "east"], output)
+    expect("doctor verifies the peer over TLS", re.search(r"^ok +certificate .* of west ", output, re.M), output)
+    expect("doctor finds no open access", re.search(r"^ok +access ", output, re.M), output)
+
+
+def three_machines():
+    setup = commands(MACHINES.split("## Write some data")[0])
+    expect("the setup takes at most ten commands", len(setup.splitlines()) <= 10, setup)
+    strangers = """
+        twinshore pki client cluster/ca stranger
+        mkdir anonymous stranger
+        cp cluster/ca/ca.pem anonymous/ca-cert.pem
+        cp cluster/ca/ca.pem stranger/ca-cert.pem
+        cp cluster/ca/stranger.pem stranger/client-cert.pem
+        cp cluster/ca/stranger.key stranger/client-key.pem
+        nbdinfo --size nbd://10.0.0.1/pg/db && exit 1
+        nbdinfo --size nbds://10.0.0.1/pg/db?tls-certificates=anonymous && exit 1
+        nbdinfo --size nbds://10.0.0.1/pg/db?tls-certificates=stranger && exit 1
+        nbdinfo --size nbds://10.0.0.1/pg/db?tls-certificates=cluster/client
+        ssh 10.0.0.1 nbdinfo --size nbd+unix:///pg/db?socket=/run/twinshore/nbd.sock
+        ssh 10.0.2.1 twinshore doctor
+    """
+    expect_failover_and_failback(run("machines 10.0.0.1 10.0.1.1 10.0.2.1\n" + commands(MACHINES) + strangers))
+
+
+def one_machine():
+    expect_failover_and_failback(run(commands(ONE_MACHINE)))
+
+
+if __name__ == "__main__":
+    if subprocess.run([*UNSHARE, "true"], check=False).returncode != 0:
+        print("skipped: cannot create namespaces")
+        sys.exit(77)
+    sys.exit(main(three_machines, one_machine))

@@ -1,0 +1,162 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * `twinshore doctor`: check one machine's setup without changing it.
+ *
+ * The checks start from the configuration file, so they also work while the daemon is stopped.
+ * doctor_host.c examines the local machine and doctor_peers.c the network.  This file adds what only
+ * the running daemon knows, and prints each finding as soon as it is available.
+ */
+#include <stdarg.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "engine/base/utf8.h"
+#include "tools/ctl/doctor.h"
+#include "tools/ctl/status_query.h"
+
+#define SITE_CONFIG "/etc/twinshore/twinshored.yaml"
+#define WITNESS_CONFIG "/etc/twinshore/witness.yaml"
+#define TIMEOUT_DEFAULT_MS 3000u
+#define CLOCK_AHEAD_MAX_S 2
+
+static const char *const level_names[DOCTOR_LEVELS] = {"ok", "warning", "error"};
+
+void doctor_report(struct doctor *d, enum doctor_level level, const char *check, const char *fmt,
+		   ...)
+{
+	char text[1024], shown[2048];
+	va_list ap;
+
+	va_start(ap, fmt);
+	vsnprintf(text, sizeof(text), fmt, ap);
+	va_end(ap);
+	d->counts[level]++;
+	if (d->ctl->json) {
+		json_object(&d->json, NULL);
+		json_text(&d->json, "check", check);
+		json_text(&d->json, "result", level_names[level]);
+		json_text(&d->json, "message", text);
+		json_close_object(&d->json);
+	} else {
+		utf8_escape(text, shown, sizeof(shown));
+		printf("%-8s %-12s %s\n", level_names[level], check, shown);
+	}
+}
+
+/* If the file is valid for neither kind of process, its name decides which error is relevant. */
+static bool check_config(struct doctor *d, const char *path)
+{
+	struct config_error site, witness;
+
+	if (config_load(path, CONFIG_SITE, &d->config, &site) < 0 &&
+	    config_load(path, CONFIG_WITNESS, &d->config, &witness) < 0) {
+		doctor_report(d, DOCTOR_ERROR, "config", "%s",
+			      strstr(basename(path), "witness") != NULL ? witness.text : site.text);
+		return false;
+	}
+	doctor_report(d, DOCTOR_OK, "config", "%s is valid for %s", path, d->config.name);
+	return true;
+}
+
+static void check_quorum(struct doctor *d, const Adm__Quorum *q)
+{
+	if (strcmp(q->state, "alone") == 0 || strcmp(q->state, "none") == 0)
+		return;
+	doctor_report(d, strcmp(q->state, "ok") == 0 ? DOCTOR_OK : DOCTOR_ERROR, "quorum",
+		      "the quorum is %s%s%s", q->state, q->error[0] != '\0' ? ": " : "", q->error);
+	if (q->notice[0] != '\0')
+		doctor_report(d, DOCTOR_WARNING, "quorum", "%s", q->notice);
+	for (size_t i = 0; i < q->n_members; i++)
+		if (!q->members[i]->reachable)
+			doctor_report(d, DOCTOR_WARNING, "quorum", "%s is not connected. %s",
+				      q->members[i]->name, q->members[i]->note);
+}
+
+static void check_group(struct doctor *d, const Adm__Group *g)
+{
+	bool down = strcmp(g->state, "failed") == 0 || strcmp(g->state, "blocked") == 0 ||
+		    strcmp(g->state, "suspended") == 0;
+	uint64_t newest_ns = g->newest_recoverable != NULL ? g->newest_recoverable->time_ns : 0;
+	long ahead_s = (long)(newest_ns / SEC_NS) - (long)time(NULL);
+
+	if (down || g->reason[0] != '\0')
+		doctor_report(d, down ? DOCTOR_ERROR : DOCTOR_WARNING, "group",
+			      "%s is %s: %s; run 'twinshore explain %s'", g->name, g->state,
+			      g->reason, g->name);
+	if (ahead_s > CLOCK_AHEAD_MAX_S)
+		doctor_report(
+			d, DOCTOR_WARNING, "clock",
+			"the newest write of %s is dated %ld s in the future; check the clocks "
+			"of this machine and %s",
+			g->name, ahead_s, g->primary);
+}
+
+static void check_daemon(struct doctor *d)
+{
+	struct ctl ctl = {
+		.admin = d->config.admin, .timeout_ms = d->ctl->timeout_ms, .quiet = true};
+	struct snapshot s;
+	struct arena arena;
+
+	if (status_query(&ctl, "", &arena, &s) != 0) {
+		doctor_report(
+			d, DOCTOR_ERROR, "daemon",
+			"cannot query twinshored at %s; check that it is running and that you "
+			"can open the socket",
+			ctl.admin);
+	} else {
+		doctor_report(d, DOCTOR_OK, "daemon", "twinshored %s is running", s.head->version);
+		if (strcmp(s.head->store->state, "ok") != 0)
+			doctor_report(d, DOCTOR_ERROR, "store",
+				      "the store has failed; see the log");
+		if (strcmp(s.head->store->room, "ok") != 0)
+			doctor_report(d, DOCTOR_WARNING, "store",
+				      "free space is low; run 'twinshore store grow'");
+		check_quorum(d, s.head->quorum);
+		for (size_t i = 0; i < s.group_count; i++)
+			check_group(d, s.groups[i]);
+	}
+	arena_fini(&arena);
+}
+
+static void show_summary(struct doctor *d)
+{
+	if (!d->ctl->json) {
+		printf("\nerrors: %u, warnings: %u\n", d->counts[DOCTOR_ERROR],
+		       d->counts[DOCTOR_WARNING]);
+		return;
+	}
+	json_close_array(&d->json);
+	json_number(&d->json, "errors", d->counts[DOCTOR_ERROR]);
+	json_number(&d->json, "warnings", d->counts[DOCTOR_WARNING]);
+	json_close_object(&d->json);
+	json_end(&d->json);
+}
+
+int cmd_doctor(struct ctl *ctl, int argc, char **argv)
+{
+	bool is_witness = access(SITE_CONFIG, F_OK) != 0 && access(WITNESS_CONFIG, F_OK) == 0;
+	const char *path = is_witness ? WITNESS_CONFIG : SITE_CONFIG;
+	const struct opt opts[] = {{"--config", &path, NULL, false}, {NULL, NULL, NULL, false}};
+	struct doctor d = {.ctl = ctl};
+	int rc = ctl_parse(ctl, argc, argv, opts, 0, 0, NULL);
+
+	if (rc != 0)
+		return rc;
+	if (!ctl->timeout_given)
+		ctl->timeout_ms = TIMEOUT_DEFAULT_MS;
+	if (ctl->json) {
+		json_begin(&d.json, stdout);
+		json_object(&d.json, NULL);
+		json_array(&d.json, "checks");
+	}
+	if (check_config(&d, path)) {
+		doctor_check_host(&d);
+		doctor_check_peers(&d);
+		if (d.config.kind == CONFIG_SITE)
+			check_daemon(&d);
+	}
+	show_summary(&d);
+	return d.counts[DOCTOR_ERROR] > 0 ? CTL_FAILED : CTL_DONE;
+}

@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What the checks of `twinshore doctor` share. */
+#ifndef TS_CTL_DOCTOR_H
+#define TS_CTL_DOCTOR_H
+
+#include "engine/node/config.h"
+#include "tools/ctl/ctl.h"
+#include "tools/ctl/json.h"
+
+enum doctor_level { DOCTOR_OK, DOCTOR_WARNING, DOCTOR_ERROR, DOCTOR_LEVELS };
+
+struct doctor {
+	const struct ctl *ctl;
+	struct config config;
+	struct json json;
+	uint32_t counts[DOCTOR_LEVELS];
+};
+
+/* Report one finding.  `check` is a stable name for scripts. */
+PRINTF_LIKE(4, 5)
+void doctor_report(struct doctor *d, enum doctor_level level, const char *check, const char *fmt,
+		   ...);
+
+/* Report when the certificate of `name` expires. */
+void doctor_report_expiry(struct doctor *d, const char *name, uint64_t end_ns);
+
+void doctor_check_host(struct doctor *d);
+void doctor_check_peers(struct doctor *d);
+
+#endif

@@ -1,0 +1,169 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The network checks of `twinshore doctor`.
+ *
+ * We connect to each configured site, quorum member and etcd endpoint, and take the round-trip time
+ * that the kernel measured for the TCP handshake.  With TLS, we also verify the peer's certificate.
+ * No protocol message is sent, so the peer does not mistake the probe for this machine's daemon.
+ */
+#include <errno.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <openssl/ssl.h>
+#include <signal.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "engine/tls/names.h"
+#include "engine/uring/address.h"
+#include "tools/ctl/doctor.h"
+
+#define SYNC_RTT_WARNING_MS 10.0
+#define ROUND_TRIPS_PER_ELECTION 10.0
+
+struct probe {
+	const char *name, *address, *service;
+	double rtt_limit_ms; /* 0 for no limit */
+	const char *rtt_advice;
+	bool check_tls;
+};
+
+/* Returns a connected socket, or -1 and the cause.  Tries every address of a host name. */
+static int connect_to(const char *text, uint32_t timeout_ms, const char **ret_cause)
+{
+	const struct timeval limit = {timeout_ms / 1000, (long)(timeout_ms % 1000) * 1000};
+	struct address_socket targets[ADDRESS_RESOLVED_MAX];
+	struct address a;
+	int count = address_parse(text, &a) == 0 ? address_resolve(&a, false, targets) : 0;
+
+	*ret_cause = "the host name does not resolve";
+	for (int i = 0; i < count; i++) {
+		const struct sockaddr *to = (const void *)targets[i].storage;
+		int fd = socket(to->sa_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+		if (fd >= 0 &&
+		    setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof(limit)) == 0 &&
+		    setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof(limit)) == 0 &&
+		    connect(fd, to, targets[i].bytes) == 0)
+			return fd;
+		*ret_cause = strerror(errno == EINPROGRESS ? ETIMEDOUT : errno);
+		if (fd >= 0)
+			close(fd);
+	}
+	return -1;
+}
+
+static SSL *tls_client(const struct config *c)
+{
+	SSL_CTX *context = SSL_CTX_new(TLS_client_method());
+	SSL *ssl = NULL;
+
+	if (context != NULL && SSL_CTX_load_verify_file(context, c->tls_ca) == 1 &&
+	    SSL_CTX_use_certificate_chain_file(context, c->tls_cert) == 1 &&
+	    SSL_CTX_use_PrivateKey_file(context, c->tls_key, SSL_FILETYPE_PEM) == 1) {
+		SSL_CTX_set_verify(context, SSL_VERIFY_PEER, NULL);
+		X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context), X509_V_FLAG_PARTIAL_CHAIN);
+		ssl = SSL_new(context);
+	}
+	SSL_CTX_free(context);
+	return ssl;
+}
+
+static void check_tls(struct doctor *d, const char *name, int fd)
+{
+	SSL *ssl = tls_client(&d->config);
+
+	if (ssl == NULL || SSL_set_fd(ssl, fd) != 1 || SSL_connect(ssl) != 1) {
+		long verdict = ssl != NULL ? SSL_get_verify_result(ssl) : X509_V_OK;
+
+		doctor_report(d, d->config.insecure ? DOCTOR_WARNING : DOCTOR_ERROR, "certificate",
+			      "cannot verify %s: %s; check that it uses TLS with the same CA", name,
+			      verdict != X509_V_OK ? X509_verify_cert_error_string(verdict)
+						   : "the TLS handshake failed");
+	} else {
+		X509 *cert = SSL_get0_peer_certificate(ssl);
+		char names[NAMES_TEXT_BYTES];
+
+		names_text(cert, false, names);
+		if (names_has(cert, name, false))
+			doctor_report_expiry(d, name, names_end_ns(cert));
+		else
+			doctor_report(d, DOCTOR_ERROR, "certificate",
+				      "the machine at the address of %s has a certificate for %s",
+				      name, names);
+		SSL_shutdown(ssl);
+	}
+	SSL_free(ssl);
+}
+
+static void check_peer(struct doctor *d, const struct probe *p)
+{
+	struct tcp_info info = {0};
+	socklen_t info_bytes = sizeof(info);
+	const char *cause;
+	int fd = connect_to(p->address, d->ctl->timeout_ms, &cause);
+	double rtt_ms = 0;
+	bool slow;
+
+	if (fd < 0) {
+		doctor_report(d, DOCTOR_ERROR, "network", "cannot reach %s (%s) at %s: %s", p->name,
+			      p->service, p->address, cause);
+		return;
+	}
+	if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &info_bytes) == 0)
+		rtt_ms = info.tcpi_rtt / 1000.0;
+	slow = p->rtt_limit_ms > 0 && rtt_ms > p->rtt_limit_ms;
+	doctor_report(d, slow ? DOCTOR_WARNING : DOCTOR_OK, "network",
+		      "%s (%s) at %s: RTT %.2f ms%s", p->name, p->service, p->address, rtt_ms,
+		      slow ? p->rtt_advice : "");
+	if (p->check_tls && d->config.tls_ca[0] != '\0')
+		check_tls(d, p->name, fd);
+	close(fd);
+}
+
+static bool is_site(const struct config *c, const char *name)
+{
+	for (uint32_t i = 0; i < c->site_count; i++)
+		if (strcmp(c->sites[i].name, name) == 0)
+			return true;
+	return false;
+}
+
+void doctor_check_peers(struct doctor *d)
+{
+	const struct config *c = &d->config;
+
+	signal(SIGPIPE, SIG_IGN); /* OpenSSL writes without MSG_NOSIGNAL */
+	for (uint32_t i = 0; i < c->site_count; i++) {
+		bool async = c->sites[i].async || c->sites[c->site_self].async;
+		const struct probe p = {.name = c->sites[i].name,
+					.address = c->sites[i].address,
+					.service = "replication",
+					.rtt_limit_ms = async ? 0 : SYNC_RTT_WARNING_MS,
+					.rtt_advice = "; every synchronous write waits this long",
+					.check_tls = true};
+
+		if (i != c->site_self)
+			check_peer(d, &p);
+	}
+	for (uint32_t i = 0; i < c->member_count; i++) {
+		const struct probe p = {
+			.name = c->members[i].name,
+			.address = c->members[i].address,
+			.service = "quorum",
+			.rtt_limit_ms = c->timers.election_ms / ROUND_TRIPS_PER_ELECTION,
+			.rtt_advice = "; raise the timers, for example with the preset 'far'",
+			.check_tls = i != c->member_self && !is_site(c, c->members[i].name)};
+
+		/* A witness has no admin socket, so its own port shows whether it is running. */
+		if (i != c->member_self || c->kind == CONFIG_WITNESS)
+			check_peer(d, &p);
+	}
+	for (uint32_t i = 0; i < c->etcd_endpoint_count; i++) {
+		const char *address = strrchr(c->etcd_endpoints[i], '/') + 1;
+
+		check_peer(d, &(struct probe){
+				      .name = "etcd", .address = address, .service = "quorum"});
+	}
+}

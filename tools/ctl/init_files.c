@@ -1,0 +1,164 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The files that `twinshore init` generates for a site or witness.
+ *
+ * Every machine gets the same lists of sites and members in the same order, because sites are
+ * numbered by their position.  Paths are written in single quotes for both YAML and the shell;
+ * cmd_init.c has rejected paths that contain one.
+ */
+#include <string.h>
+
+#include "engine/base/size.h"
+#include "tools/ctl/init.h"
+
+/* The directories of one machine. */
+struct layout {
+	const char *etc, *state, *run;
+};
+
+const char *init_config_name(const struct init_machine *m)
+{
+	return m->role == INIT_WITNESS ? "witness.yaml" : "twinshored.yaml";
+}
+
+const char *init_program_name(const struct init_machine *m)
+{
+	return m->role == INIT_WITNESS ? "twinshore-witness" : "twinshored";
+}
+
+static void print_address(FILE *out, const char *host, int port)
+{
+	fprintf(out, strchr(host, ':') != NULL ? "'[%s]:%d'" : "'%s:%d'", host, port);
+}
+
+/* A machine's own host name often resolves to a loopback address, so it is not used for listening. */
+static void print_listener(FILE *out, const char *prefix, const struct init_machine *m, int port)
+{
+	fputs(prefix, out);
+	print_address(out, m->address.numeric ? m->address.host : "0.0.0.0", port + m->port_offset);
+	fputc('\n', out);
+}
+
+static void print_entries(FILE *out, const struct init_plan *plan, enum init_role role, int port)
+{
+	for (const struct init_machine *m = plan->machines; m < plan->machines + plan->count; m++) {
+		if (m->role != role)
+			continue;
+		fprintf(out, "%s  - {name: %s, address: ", port == PORT_QUORUM ? "  " : "",
+			m->name);
+		print_address(out, m->address.host, port + m->port_offset);
+		fputs(role == INIT_ASYNC && port != PORT_QUORUM ? ", async: true}\n" : "}\n", out);
+	}
+}
+
+static void print_site(FILE *out, const struct init_plan *plan, const struct init_machine *m,
+		       const struct layout *dirs)
+{
+	fprintf(out, "site: %s\n", m->name);
+	if (plan->in_place)
+		fprintf(out, "store: '%s/store'\n", dirs->state);
+	else
+		fprintf(out, "store: '%s'\n", plan->store);
+	fprintf(out, "admin: '%s/admin.sock'\n", dirs->run);
+	fprintf(out, "nbd:\n  listen:\n    - 'unix:%s/nbd.sock'\n", dirs->run);
+	print_listener(out, "    - ", m, PORT_NBD);
+	fputs("  tls: required\n  client_certs: required\n"
+	      "  allow:  # for groups without their own allow list\n",
+	      out);
+	for (uint32_t i = 0; i < plan->count; i++)
+		if (plan->machines[i].role == INIT_CLIENT)
+			fprintf(out, "    - %s\n", plan->machines[i].name);
+	if (plan->role_count[INIT_SITE] + plan->role_count[INIT_ASYNC] == 1)
+		return;
+	print_listener(out, "replication:\n  listen: ", m, PORT_REPLICATION);
+	fputs("sites:\n", out);
+	print_entries(out, plan, INIT_SITE, PORT_REPLICATION);
+	print_entries(out, plan, INIT_ASYNC, PORT_REPLICATION);
+}
+
+/* An async site votes only where it is needed as the third member. */
+static void print_quorum(FILE *out, const struct init_plan *plan, const struct init_machine *m,
+			 const struct layout *dirs)
+{
+	uint32_t voters = plan->role_count[INIT_SITE] + plan->role_count[INIT_WITNESS];
+	bool async_votes = voters == 2;
+
+	if (voters == 1 || (m->role == INIT_ASYNC && !async_votes))
+		return;
+	fputs("quorum:\n", out);
+	if (m->role != INIT_WITNESS)
+		fprintf(out, "  state: '%s/quorum'\n", dirs->state);
+	print_listener(out, "  listen: ", m, PORT_QUORUM);
+	fputs("  members:\n", out);
+	print_entries(out, plan, INIT_SITE, PORT_QUORUM);
+	if (async_votes)
+		print_entries(out, plan, INIT_ASYNC, PORT_QUORUM);
+	print_entries(out, plan, INIT_WITNESS, PORT_QUORUM);
+}
+
+void init_print_config(FILE *out, const struct init_plan *plan, const struct init_machine *m)
+{
+	struct layout dirs = {"/etc/twinshore", "/var/lib/twinshore", "/run/twinshore"};
+	char own[INIT_PATH_BYTES];
+
+	snprintf(own, sizeof(own), "%s/%s", plan->dir, m->name);
+	if (plan->in_place)
+		dirs = (struct layout){own, own, own};
+	fputs("# Created by 'twinshore init'. See twinshored.yaml(5).\n", out);
+	if (m->role != INIT_WITNESS)
+		print_site(out, plan, m, &dirs);
+	else if (plan->in_place)
+		fprintf(out, "name: %s\nstate: '%s/quorum'\n", m->name, own);
+	else
+		fprintf(out, "name: %s\nstate: /var/lib/twinshore-witness\n", m->name);
+	print_quorum(out, plan, m, &dirs);
+	fprintf(out, "tls:\n  ca: '%s/ca.pem'\n  cert: '%s/%s.pem'\n  key: '%s/%s.key'\n", dirs.etc,
+		dirs.etc, m->name, dirs.etc, m->name);
+	if (!plan->in_place)
+		fprintf(out, "metrics:\n  listen: '127.0.0.1:%d'\n", PORT_METRICS + m->port_offset);
+}
+
+static void print_store_setup(FILE *out, const struct init_plan *plan)
+{
+	char size[SIZE_TEXT_BYTES];
+
+	size_format(plan->store_bytes, size);
+	fprintf(out, "\nstore='%s'\n", plan->store);
+	if (plan->store_bytes == 0) {
+		fputs("twinshore store inspect \"$store\" superblock >/dev/null 2>&1 ||\n"
+		      "\ttwinshore store format \"$store\"\n",
+		      out);
+		return;
+	}
+	fprintf(out,
+		"[ -d \"${store%%/*}/\" ] || install -d -m 700 -o $user -g $user \"${store%%/*}\"\n"
+		"[ -s \"$store\" ] || twinshore store format \"$store\" --size %s\n"
+		"chown $user: \"$store\"\n",
+		size);
+}
+
+void init_print_installer(FILE *out, const struct init_plan *plan, const struct init_machine *m)
+{
+	fprintf(out,
+		"#!/bin/sh\n"
+		"# Run as root to install the files in this directory and start the service.\n"
+		"# Existing data and configuration are never overwritten.\n"
+		"set -eu\n"
+		"cd \"$(dirname \"$0\")\"\n"
+		"name=%s config=%s service=%s\n"
+		"user=root\n"
+		"if id twinshore >/dev/null 2>&1; then user=twinshore; fi\n\n"
+		"for file in $config ca.pem $name.pem $name.key; do\n"
+		"\tif [ -e /etc/twinshore/$file ] && ! cmp -s $file /etc/twinshore/$file; then\n"
+		"\t\techo \"cannot install /etc/twinshore/$file: a different file exists\" >&2\n"
+		"\t\texit 1\n"
+		"\tfi\n"
+		"done\n"
+		"install -D -m 644 -t /etc/twinshore $config ca.pem $name.pem\n"
+		"install -m 640 -g $user -t /etc/twinshore $name.key\n"
+		"$service --check >/dev/null\n",
+		m->name, init_config_name(m), init_program_name(m));
+	if (m->role != INIT_WITNESS)
+		print_store_setup(out, plan);
+	fputs("\nsystemctl enable --now $service\n", out);
+}
