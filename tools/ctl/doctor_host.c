@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "engine/node/certs.h"
+#include "engine/node/config_access.h"
 #include "engine/uring/address.h"
 #include "engine/uring/file.h"
 #include "tools/ctl/doctor.h"
