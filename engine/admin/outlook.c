@@ -215,6 +215,15 @@ char *outlook_advice(struct arena *a, const struct outlook *o)
 {
 	const struct group_status *g = o->g;
 
+	if (g->outlook.duplicate)
+		return arena_text(a, "stop the copied machine; if the remaining process is the one "
+				     "that was refused, restart it");
+	if (g->outlook.store_stale)
+		return arena_format(a,
+				    "start a site that has a current copy; if there is none, run "
+				    "'twinshore failover %s --to %s' to see what would be lost",
+				    g->name, o->self);
+
 	if (g->outlook.journal_corrupt)
 		return arena_format(
 			a,

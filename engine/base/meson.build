@@ -5,6 +5,7 @@ base_sources = files(
   'buf.c',
   'counters.c',
   'crc.c',
+  'duplicate.c',
   'err.c',
   'heap.c',
   'hist.c',

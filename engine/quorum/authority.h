@@ -32,6 +32,7 @@ struct authority_member {
 	uint32_t id; /* raft id = site id */
 	char name[SITE_NAME_BYTES_MAX + 1];
 	bool reachable;	      /* an open session now (self: true) */
+	bool duplicated;      /* a copy of it is being refused; `note` names it */
 	bool joining;	      /* has no vote yet: it is catching up */
 	uint64_t lsn;	      /* of its log, as last told */
 	uint32_t fsm_version; /* newest commands it can apply, as last told; 0: not heard yet */
@@ -163,6 +164,7 @@ void authority_watch_detach(struct authority *a, struct authority_watch *w);
  */
 #define AUTHORITY_BATCHES_MAX 64u
 int authority_propose(struct authority *a, const struct vg_cmd *cmds, uint32_t n);
+bool authority_can_adopt(const struct authority *a);
 /* How many commands every member takes in one entry now. */
 uint32_t authority_batch_max(const struct authority *a);
 

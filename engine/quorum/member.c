@@ -441,6 +441,7 @@ void member_fill_status(const struct member *m, struct authority_status *ret)
 		ret->member_count++;
 		s->id = i;
 		s->joining = m->voteless[i];
+		s->duplicated = p->duplicated;
 		s->heard = i == m->self ? ret->leader_seen : p->heard;
 		memcpy(s->address, m->address[i], sizeof(s->address));
 		memcpy(s->note, p->refusal, sizeof(s->note));

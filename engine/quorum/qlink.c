@@ -23,6 +23,7 @@
 
 #include "engine/base/assert.h"
 #include "engine/base/crc.h"
+#include "engine/base/duplicate.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/port/clock.h"
@@ -87,6 +88,8 @@ struct qlinks {
 	struct mono_ns dial_at[QUORUM_PEERS_MAX + 1];
 	uint32_t backoff_ms[QUORUM_PEERS_MAX + 1];
 	uint64_t generations;
+	uint32_t process; /* random, never 0: the upper half of every nonce that we send */
+	struct duplicate_guard duplicates[QUORUM_PEERS_MAX + 1];
 	struct list conns;
 	uint32_t conn_count;
 	struct list inbox;
@@ -376,6 +379,9 @@ static struct qconn *conn_new(struct qlinks *l)
 		return NULL;
 	c->links = l;
 	c->nonce = random_u64(l->env->random);
+	if (l->process == 0)
+		l->process = (uint32_t)(c->nonce >> 32) | 1u;
+	c->nonce = (uint64_t)l->process << 32 | (uint32_t)c->nonce;
 	c->born = c->heard = clock_now(l->env->clock);
 	op_init(&c->op, l->env->ready, conn_step);
 	list_init(&c->out);
@@ -496,6 +502,11 @@ static void conn_tick(struct qconn *c)
 		conn_end(c);
 		return;
 	}
+	if (l->peer[c->peer].duplicated &&
+	    !duplicate_is_present(&l->duplicates[c->peer], (struct mono_ns){now})) {
+		l->peer[c->peer].duplicated = false;
+		l->peer[c->peer].refusal[0] = 0;
+	}
 	quorum_ping_encode(&(struct quorum_ping){l->identity.lsn, l->identity.seq}, ping);
 	conn_queue(c, QUORUM_PING, ping, sizeof(ping));
 }
@@ -615,11 +626,42 @@ static void conn_say_hello(struct qconn *c)
 	conn_queue(c, QUORUM_HELLO, payload, sizeof(payload));
 }
 
+/* The fault of an accepted connection, given that another process may be connected as that member. */
+static const char *duplicate_fault(struct qconn *c, const struct quorum_hello *h, const char *fault,
+				   char *text, size_t bytes)
+{
+	struct qlinks *l = c->links;
+	struct duplicate_attempt attempt = {.process = h->nonce >> 32,
+					    .now = clock_now(l->env->clock),
+					    .timeout_ns = l->opts.dead_ms * MS_NS / 2};
+	enum duplicate_verdict verdict;
+	char from[128];
+
+	if (h->id == 0 || h->id > QUORUM_PEERS_MAX ||
+	    !uuid_equal(&h->disk, &l->peer[h->id].hello.disk) ||
+	    net_peer_named(c->conn, l->name[h->id]) == NET_NAMED_OTHER)
+		return fault;
+	attempt.session_open = l->peer[h->id].open;
+	attempt.session_heard = l->peer[h->id].heard;
+	verdict = duplicate_judge(&l->duplicates[h->id], &attempt);
+	if (verdict != DUPLICATE_YES)
+		return verdict == DUPLICATE_NO
+			       ? fault
+			       : "another process is still connected under this name";
+	l->peer[h->id].duplicated = true;
+	net_peer_name(c->conn, from, sizeof(from));
+	if (strrchr(from, ':') != NULL)
+		*strrchr(from, ':') = '\0'; /* the port changes with each attempt */
+	snprintf(text, bytes, "the process at %.44s is a duplicate; stop it", from);
+	return text;
+}
+
 static bool conn_hello(struct qconn *c, const struct quorum_frame *f, const uint8_t *payload)
 {
 	struct qlinks *l = c->links;
 	struct quorum_hello h;
 	const char *fault;
+	char text[96];
 	int rc = quorum_hello_decode(payload, f->payload_bytes, &h);
 
 	if (rc == -ERR_CORRUPT)
@@ -629,6 +671,8 @@ static bool conn_hello(struct qconn *c, const struct quorum_frame *f, const uint
 		fault = "a different member is listening at this address";
 	else if (fault == NULL && net_peer_named(c->conn, h.name) == NET_NAMED_OTHER)
 		fault = "its certificate belongs to another member";
+	if (rc == 0 && c->peer == 0)
+		fault = duplicate_fault(c, &h, fault, text, sizeof(text));
 	if (fault != NULL) {
 		if (rc == 0)
 			note_refusal(l, h.id, "was rejected", fault);
@@ -748,6 +792,7 @@ static void conn_open(struct qconn *c)
 	c->state = CONN_OPEN;
 	c->generation = ++l->generations;
 	p->open = true;
+	duplicate_admit(&l->duplicates[c->peer], p->hello.nonce >> 32);
 	p->generation = c->generation;
 	p->position = (struct quorum_position){p->hello.lsn, p->hello.seq};
 	p->refusal[0] = 0;

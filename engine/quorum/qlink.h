@@ -48,6 +48,7 @@ struct qlinks_identity {
 
 struct qlink_peer {
 	bool open;
+	bool duplicated;     /* a copy of it is being refused */
 	uint64_t generation; /* of the session, counts up */
 	struct quorum_hello hello;
 	struct uuid cluster;		 /* it told */

@@ -289,7 +289,7 @@ static void rules_step_claimant(struct rules *r, const struct rules_facts *f,
 		rules_wake_at(e, f->now.v + ms(20));
 		return;
 	}
-	if (f->floor_cfg < v->cfg) {
+	if (f->floor_cfg < v->cfg || (f->claim_held && !outstanding)) {
 		rules_wake_at(e, f->now.v + ms(20)); /* J10 first */
 		return;
 	}

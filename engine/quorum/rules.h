@@ -76,6 +76,7 @@ struct rules_facts {
 	uint64_t opened_epoch; /* newest epoch of its history, if this site opened it; else 0 */
 	uint64_t newest_epoch; /* the same, whoever opened it */
 	bool store_failed;
+	bool claim_held;      /* R12: this process is not yet told apart from copies of its store */
 	bool damaged;	      /* acknowledged writes are unreadable here: no CLAIM ... */
 	bool damage_accepted; /* ... unless an operator gives them up */
 	bool local_io;	      /* appends, cuts, imports or reads of a past role are in flight */

@@ -181,6 +181,13 @@ const char *conn_text(const struct conn *c)
 	return c->text;
 }
 
+void conn_peer_address(const struct conn *c, char *ret, uint32_t bytes)
+{
+	ret[0] = '\0';
+	if (c->net != NULL)
+		net_peer_name(c->net, ret, bytes);
+}
+
 bool conn_is_anothers(const struct conn *c, const char *name)
 {
 	return c->net != NULL && net_peer_named(c->net, name) == NET_NAMED_OTHER;

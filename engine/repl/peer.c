@@ -241,7 +241,7 @@ static bool peer_shake_one(struct repl_peer *p, uint32_t k)
 
 static void peer_refused(struct repl_peer *p, const struct conn_frame *f)
 {
-	struct frame_refuse m;
+	struct frame_refuse m = {0};
 	char text[128];
 
 	if (frame_refuse_decode(f->head, f->h.head_bytes, &m) < 0)
@@ -249,10 +249,44 @@ static void peer_refused(struct repl_peer *p, const struct conn_frame *f)
 			 "the peer refused the connection with an invalid message");
 	else
 		snprintf(text, sizeof(text), "%.120s", m.text);
+	p->calls_us_duplicate = m.rc == -ERR_EXISTS;
+	if (m.rc == -ERR_BUSY)
+		p->retry_ms = RETRY_MS_MIN; /* our previous session is about to time out */
 	if (f->h.head_bytes >= 24 && m.session_seen > p->session_seen &&
 	    m.session_seen < UINT64_MAX / 2)
 		p->session_seen = m.session_seen; /* P2 */
 	peer_down(p, text);
+}
+
+static bool peer_refuses_duplicate(struct repl_peer *p, struct conn **c,
+				   const struct frame_hello *hello)
+{
+	const struct duplicate_attempt attempt = {.process = hello->incarnation,
+						  .session_open = p->state == PEER_UP,
+						  .now = clock_now(p->env->clock),
+						  .session_heard = p->last_heard,
+						  .timeout_ns = p->repl->opts.drop_ms * MS_NS};
+	bool reported = duplicate_is_present(&p->duplicates, attempt.now);
+	enum duplicate_verdict verdict = duplicate_judge(&p->duplicates, &attempt);
+	char text[FRAME_TEXT_BYTES_MAX + 1];
+
+	if (verdict == DUPLICATE_NO)
+		return false;
+	if (verdict == DUPLICATE_UNDECIDED) {
+		snprintf(text, sizeof(text), "another process is still connected as site %s",
+			 p->opts.name);
+		repl_refuse(p->repl, c, 0, -ERR_BUSY, text);
+		return true;
+	}
+	if (!reported) {
+		conn_peer_address(*c, p->duplicate_from, sizeof(p->duplicate_from));
+		log_error(p->env->log, "repl",
+			  "refusing a duplicate of site %s at %s; stop the copy", p->opts.name,
+			  p->duplicate_from);
+	}
+	snprintf(text, sizeof(text), "this process is a duplicate of site %s", p->opts.name);
+	repl_refuse(p->repl, c, 0, -ERR_EXISTS, text);
+	return true;
 }
 
 void peer_take_hello(struct repl_peer *p, struct conn **c, const struct frame_hello *hello)
@@ -265,6 +299,8 @@ void peer_take_hello(struct repl_peer *p, struct conn **c, const struct frame_he
 		     p->conns[k] == NULL && uuid_equal(&hello->store, &p->store) &&
 		     hello->incarnation == p->incarnation;
 
+	if (!joins && peer_refuses_duplicate(p, c, hello))
+		return;
 	if (!joins && hello->session <= p->session_seen) { /* P2 */
 		repl_refuse(p->repl, c, p->session_seen, -ERR_STALE, "stale session");
 		return;
@@ -301,6 +337,8 @@ static void peer_check_up(struct repl_peer *p)
 		if (!p->shaken[k])
 			return;
 	p->state = PEER_UP; /* P1 */
+	duplicate_admit(&p->duplicates, p->incarnation);
+	p->calls_us_duplicate = false;
 	p->error[0] = '\0';
 	p->retry_ms = RETRY_MS_MIN;
 	p->last_heard = clock_now(p->env->clock);

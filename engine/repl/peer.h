@@ -9,6 +9,7 @@
 #ifndef TS_REPL_PEER_H
 #define TS_REPL_PEER_H
 
+#include "engine/base/duplicate.h"
 #include "engine/policy/bucket.h"
 #include "engine/port/clock.h"
 #include "engine/repl/conn.h"
@@ -56,6 +57,9 @@ struct repl_peer {
 	uint64_t session_seen; /* the largest ever used or seen with this peer in this boot */
 	struct mono_ns retry_at, connect_deadline;
 	uint32_t retry_ms;
+	struct duplicate_guard duplicates;
+	char duplicate_from[64]; /* address of the last one */
+	bool calls_us_duplicate; /* in its last answer to our HELLO */
 
 	struct mono_ns full_at; /* when it last reported a full journal, of any group */
 	struct mono_ns last_heard;

@@ -185,6 +185,10 @@ int repl_peer_status(const struct repl *r, uint32_t site, struct repl_peer_statu
 		.features = p->features,
 		.store = p->store,
 		.incarnation = p->incarnation,
+		.duplicate_from = duplicate_is_present(&p->duplicates, clock_now(r->env->clock))
+					  ? p->duplicate_from
+					  : NULL,
+		.calls_us_duplicate = p->calls_us_duplicate,
 	};
 	if (!ret->up)
 		snprintf(ret->error, sizeof(ret->error), "%s", p->error);

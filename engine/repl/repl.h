@@ -65,8 +65,10 @@ struct repl_peer_status {
 	struct mono_ns last_heard; /* any valid frame */
 	struct uuid store;	   /* as told in the last handshake */
 	uint64_t incarnation;
-	uint64_t features; /* REPL_FEATURE_* of the last handshake */
-	char error[128];   /* why it is not up, in words; "" when up */
+	uint64_t features;	    /* REPL_FEATURE_* of the last handshake */
+	const char *duplicate_from; /* address of a copy of it that is being refused; NULL: none */
+	bool calls_us_duplicate;
+	char error[128]; /* why it is not up, in words; "" when up */
 };
 /* -ERR_NOT_FOUND */
 MUST_CHECK int repl_peer_status(const struct repl *r, uint32_t site, struct repl_peer_status *ret);

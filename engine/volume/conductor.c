@@ -180,6 +180,7 @@ static void conductor_step(struct op *op)
 	}
 	conductor_views(c);
 	currency_progress(c);
+	tenure_progress(c);
 	views_ask(c);
 	views_tell(c);
 	heard_tell(c);
@@ -278,6 +279,9 @@ static void conductor_peers(struct conductor *c)
 
 			if (p->up && p->site == group_pair_peer(g))
 				rules_session_lost(&g->rules, p->gone);
+			if (ps.up && p->incarnation != 0 && ps.incarnation != p->incarnation &&
+			    p->site == group_pair_peer(g))
+				tenure_peer_restarted(g);
 			g->follow_next.v = 0;
 			op_wake(&g->op);
 		}
@@ -288,6 +292,7 @@ static void conductor_peers(struct conductor *c)
 		p->ask_at.v = 0;
 		p->gone = false; /* what it said in an older session is over */
 		p->session = ps.session;
+		p->incarnation = ps.incarnation;
 	}
 }
 

@@ -306,6 +306,8 @@ struct group_outlook {
 	bool journal_corrupt;  /* damage.c */
 	bool outsider;	       /* the group has no copy at this site any more */
 	bool forgotten;	       /* by a quorum that was formed anew (forgotten.c) */
+	bool store_stale;      /* it lacks writes that the quorum knows were committed */
+	bool duplicate;	       /* two processes run with one identity */
 	bool no_takeover;      /* in sync, and no quorum would be left without the primary */
 };
 

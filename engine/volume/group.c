@@ -75,7 +75,7 @@ struct group *group_open(struct conductor *c, const struct uuid *uuid, const cha
 	}
 	store_floor_get(c->store, uuid, &g->floor);
 	ro.old_promise_ms = g->floor.promise_ms;
-	g->boot_cfg = g->floor.cfg;
+	g->boot_cfg = g->tenure.earned = g->floor.cfg;
 	rules_init(&g->rules, &ro);
 	g->volumes_at.v = UINT64_MAX;
 	g->born = clock_now(c->env->clock);
@@ -199,6 +199,7 @@ void group_facts(struct group *g, struct rules_facts *f)
 	memset(f, 0, sizeof(*f));
 	f->now = clock_now(c->env->clock);
 	if (v != NULL) {
+		tenure_view(g, v);
 		g->view = *v;
 		g->view_seen = true;
 		g->currency_member = g->currency_member ||
@@ -243,6 +244,7 @@ void group_facts(struct group *g, struct rules_facts *f)
 	}
 	group_peer_facts(g, f);
 	group_source_facts(g, f);
+	tenure_facts(g, f);
 	if (g->open_phase == OPEN_DONE && r != NULL)
 		group_unstable_facts(g, f, st.visible);
 	f->unacked_since = flow_waiting_since(g, f->unacked_since);
@@ -262,6 +264,7 @@ static void group_step(struct op *op)
 		flow_progress(g);
 	group_facts(g, &f);
 	rules_step(&g->rules, &f, &g->eff);
+	tenure_step(g);
 	group_apply(g, &f);
 	group_io_progress(g);
 	ships_progress(g);

@@ -19,6 +19,7 @@
 #include "engine/volume/lag.h"
 #include "engine/volume/ship.h"
 #include "engine/volume/snapshot_sync.h"
+#include "engine/volume/tenure.h"
 #include "engine/volume/throttle.h"
 #include "engine/volume/volume.h"
 
@@ -200,7 +201,7 @@ struct group {
 	/* data path */
 	uint64_t boot_cfg;	 /* floor as it was found at boot */
 	uint64_t peer_floor_cfg; /* of the pair's other site, in its newest grant */
-	bool proved;		 /* this boot served, or streamed from who served: older.c */
+	struct tenure tenure;
 
 	struct list queued; /* operations ready for the next record, struct volume_io.link */
 	struct list held;   /* writes that wait for room in a full store (--on-full stop) */
@@ -280,8 +281,9 @@ struct group {
 
 struct conductor_peer {
 	uint32_t site;
-	uint64_t session; /* last seen; 0 none */
-	bool wants_views; /* views.c: it asked, in this session */
+	uint64_t session;     /* last seen; 0 none */
+	uint64_t incarnation; /* of that session */
+	bool wants_views;     /* views.c: it asked, in this session */
 	struct mono_ns ask_at;
 	bool up, gone;
 	struct mono_ns lost_at;
@@ -302,7 +304,8 @@ struct conductor {
 	bool older, older_told; /* the store was put back: see older.c */
 	struct completion older_done;
 	struct currency currency;
-	struct completion branch_gone; /* branch.c */
+	bool tenure_pending, duplicate_reported; /* tenure.c */
+	struct completion branch_gone;		 /* branch.c */
 	struct mono_ns branch_next;
 	uint64_t wall_ahead;	      /* branch.c BK4: of the other clock, at the last look */
 	struct completion jump_noted; /* the same */

@@ -358,6 +358,9 @@ static bool group_may_source(const struct group *g, const struct repl_attach *a,
 	*why = "the clone is still being created";
 	if (request_makes_clone(g))
 		return false;
+	*why = "the quorum has not yet recorded the restart of the requesting site";
+	if (!tenure_trusts(g, a->site))
+		return false;
 	*why = "this site is not the primary in that epoch";
 	return g->open_phase == OPEN_DONE && g->open_epoch == a->epoch_number;
 }
@@ -458,13 +461,11 @@ static void group_follower_progress(struct group *g)
 	repl_follower_status(g->follower, &fs);
 	g->follower_state = fs.state;
 	branch_follower(g, &fs);
-	g->proved = g->proved || fs.had_all;
 	if (fs.state == REPL_STREAMING) {
 		if (g->rebuild)
 			scrubs_suggest(g); /* the rebuild has not looked at the snapshots */
 		g->base_missing.v = 0;
 		g->rebuild = false;
-		g->proved = true;
 		g->whole = true;
 		g->refused.v = 0;
 		shortage_end(g);

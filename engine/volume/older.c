@@ -9,8 +9,8 @@
  *              OL2 It then counts as a new disk: a mark in the floors changes the identity that the store
  *                  is known by, and the site starts again.  From then on it is as replaced as an empty one
  *                  (rules J15): not believed, dropped, filled from its peer.
- *              OL3 A boot that had all that the primary of the view had committed, or served, is not judged: the
- *                  primary drops whoever lacks what it committed (J3).
+ *              OL3 A running site is judged by the floors that it has earned since (tenure.c): a copy of it may have
+ *                  taken its place while it was paused.
  * States.      looked at in every step of every group -> OLDER -> marked, durable -> the site ends.
  * Failure.     A copy taken since the site last joined the pair, and put back within that membership, is
  *              not recognised here, nor one of before if the site came in without having heard that it had left;
@@ -46,17 +46,6 @@ bool conductor_store_is_older(const struct conductor *c)
 	return c->older_told;
 }
 
-/* Its follower is looked at here, too: the ADD may be known before this group's turn to hear of the follower has come. */
-static bool has_streamed(const struct group *g)
-{
-	struct repl_follower_status fs;
-
-	if (g->follower == NULL || g->follower_fetches || g->follower_epoch != g->view.epoch)
-		return false;
-	repl_follower_status(g->follower, &fs);
-	return fs.had_all;
-}
-
 void older_look(struct group *g)
 {
 	struct conductor *c = g->c;
@@ -64,13 +53,10 @@ void older_look(struct group *g)
 	int x = vg_site_index(v, c->o.site);
 	struct store_floor floor = {.epoch = c->incarnation};
 
-	if ((vg_is_primary(v, c->o.site, c->incarnation) && g->open_phase == OPEN_DONE) ||
-	    has_streamed(g))
-		g->proved = true; /* OL3 */
-	if (!g->view_seen || g->proved || c->older || c->peer_count == 0 ||
+	if (!g->view_seen || c->older || c->peer_count == 0 ||
 	    authority_status(c->authority)->alone || x < 0 || !vg_in_isr(v, c->o.site) ||
 	    vg_is_replaced(v, c->o.site, &c->store_uuid) ||
-	    vg_is_primary(v, c->o.site, c->incarnation) || g->boot_cfg >= v->site[x].joined)
+	    vg_is_primary(v, c->o.site, c->incarnation) || g->tenure.earned >= v->site[x].joined)
 		return; /* OL1 */
 	if (g->dropped || (g->boot_cfg == 0 && authority_base_view(c->authority, &g->uuid) == NULL))
 		return; /* only remembered: it may have been deleted, and its floor with it */

@@ -45,10 +45,12 @@ void ping_asked(struct conductor *c, const struct link_msg *m)
 		if (m->site == g->view.primary && lg->epoch == g->view.epoch) {
 			g->heard = f.now;
 			heard_ping(g, lg, false);
+			tenure_pinged(g, lg->cfg);
 		}
 		out->granted = rules_ping(&g->rules, &f, m->site, lg->epoch, m->lease_ms,
-					  g->floor.promise_ms >= c->o.timers.grace_ms);
-		out->cfg = g->floor.cfg;
+					  g->tenure.earned != 0 &&
+						  g->floor.promise_ms >= c->o.timers.grace_ms);
+		out->cfg = g->tenure.earned;
 		if (g->eff.role != RULES_SECONDARY || g->rules.role != RULES_SECONDARY ||
 		    !group_streams(g))
 			op_wake(&g->op); /* PG5 */
@@ -79,6 +81,12 @@ void ping_answered(struct conductor *c, const struct link_msg *m)
 		if (g == NULL || lg->granted == 0 || m->site != group_pair_peer(g))
 			continue; /* J11: an async site's word is no lease */
 		g->peer_floor_cfg = lg->cfg;
+		if (g->tenure.shared != 0) {
+			c->tenure_pending = true;
+			op_wake(&g->op);
+		}
+		if (!tenure_trusts(g, m->site))
+			continue;
 		rules_granted(&g->rules, authority_view(c->authority, &g->uuid), lg->epoch, m->sent,
 			      lease_ms);
 		if (lg->epoch == g->open_epoch && m->sent.v > g->confirmed)

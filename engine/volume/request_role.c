@@ -248,6 +248,8 @@ int request_failover(struct conductor_request *r)
 			"register it automatically when every synchronous site is reachable; if "
 			"one is permanently lost, add --without-quorum",
 			g->name, conductor_site_name(c, g->view.primary));
+	if (tenure_check_failover(r, g) < 0)
+		return -ERR_REFUSED;
 	if (damage_in_journal(g)) {
 		int refusal = damage_check_failover(r, g);
 

@@ -124,7 +124,7 @@ static enum group_state group_state_of(struct group *g)
 	if (damage_in_journal(g))
 		return g->follower != NULL && g->follower_state == REPL_STAGING ? GROUP_RESYNCING
 										: GROUP_BLOCKED;
-	if (g->eff.blocked)
+	if (g->eff.blocked || tenure_missing_bytes(g) != 0)
 		return GROUP_BLOCKED;
 	if (g->open_epoch == 0 && (g->eff.role == RULES_CLAIMANT || g->eff.role == RULES_OPENING))
 		return g->c->peer_count == 0 ? GROUP_STARTING : GROUP_SUSPENDED;
@@ -541,6 +541,7 @@ static void group_fill(struct group *g, struct group_status *s)
 	group_guarantee(g, s);
 	outlook_fill(g, s);
 	damage_status(g, s);
+	tenure_status(g, s);
 }
 
 bool group_why(struct group *g, char ret[REQUEST_TEXT_BYTES])

@@ -20,6 +20,10 @@ class Views(Checks):
         self.c.start(site)
         self.c.wait_admin(site)
 
+    def background(self, site, *args):
+        return subprocess.Popen([self.c.bin("twinshore"), "--admin", self.c.path(site, "admin"), *args],
+                                stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, preexec_fn=die_with_parent)
+
     def state(self, site, group):
         return (self.c.group(site, group) or {}).get("state")
 
@@ -29,7 +33,9 @@ class Views(Checks):
         wait_for(f"{group} is in sync", 60, lambda: self.state("west", group) == "in-sync")
 
     def snapshot(self, group):
-        self.c.sh(["qemu-io", "-f", "raw", "-c", "write -P 7 0 4M", self.c.uri("east", f"{group}/db")])
+        with open(self.path("image"), "wb") as f:
+            f.write(os.urandom(4 << 20))
+        self.fill("east", self.path("image"), f"{group}/db")
         self.ctl("east", "snapshot", "create", group, "--name", "s")
         wait_for("west has the snapshot", 60, lambda: "s" in self.c.snapshots("west", group))
 
@@ -44,15 +50,16 @@ class Views(Checks):
             self.create(group)
         self.snapshot("archived")
         self.ctl("east", "snapshot", "export", "archived@s", self.path("archive"))
-        for i in range(20):  # a log that takes several steps to replay
-            self.ctl("east", "group", "set", "archived", "--keep-branches", f"{i + 1}h")
+        for i in range(512):  # the quorum takes a snapshot, which a restarted member sees first
+            c.ctl("east", "group", "set", "archived", "--keep-branches", f"{i + 1}h")
         self.ctl("east", "group", "delete", "archived", "--force")
         wait_for("west deletes its replica", 60, lambda: not c.group("west", "archived"))
         self.ctl("west", "snapshot", "import", self.path("archive"))
+        self.create("later")  # rewrites the floors without the deleted group
         c.kill("west")
         self.ctl("east", "group", "delete", "missed", "--force")
         c.start("west")
-        for _ in range(3):
+        for _ in range(2):
             c.wait_state("west", "in-sync", 30)
             wait_for("west deletes the replica of the missed group", 30, lambda: not c.group("west", "missed"))
             self.check("the import is kept", "s" in c.snapshots("west", "archived"))
@@ -88,20 +95,21 @@ class Views(Checks):
         self.check("nor is it listed", "pg/db" not in listing, listing)
 
     def added_back_during_delete(self):
-        """A stalled client delays `group delete --force` of a removed site's copy."""
+        """A stalled export delays `group delete --force` of a removed site's copy."""
         c = self.c
         self.snapshot("pg")
         self.ctl("east", "group", "set", "pg", "--remove", "west")
         wait_for("west is removed", 30, lambda: c.group("west")["role"] == "none")
-        stall = "buffers = [nbd.Buffer(4 << 20) for _ in range(4)]\n" \
-                "for b in buffers: h.aio_pread(b, 0)\nh.poll(-1)\nprint(flush=True)\nimport sys\nsys.stdin.read()"
-        with subprocess.Popen(["/usr/bin/python3", "-m", "nbd", "-u", c.uri("west", "pg/db@s"), "-c", stall],
-                              stdin=subprocess.PIPE, stdout=subprocess.PIPE, preexec_fn=die_with_parent) as reader:
-            self.check("the reader is connected", reader.stdout.readline())
-            delete = subprocess.Popen([c.bin("twinshore"), "--admin", c.path("west", "admin"), "group", "delete", "pg",
-                                       "--force"], stdout=subprocess.DEVNULL, preexec_fn=die_with_parent)
+        os.mkfifo(self.path("pipe"))
+        export = self.background("west", "snapshot", "export", "pg@s", self.path("pipe"))
+        with open(self.path("pipe"), "rb") as pipe:
+            self.check("the export has begun", pipe.read(1))
+            delete = self.background("west", "group", "delete", "pg", "--force")
             wait_for("the deletion begins", 30, lambda: not self.readable_over_tcp("west"))
             self.ctl("east", "group", "set", "pg", "--sync", "west")
+            wait_for("west hears of it", 30, lambda: c.status("west")["quorum"]["applied"] >=
+                     c.status("east")["quorum"]["applied"])
+        export.wait(60)
         self.check("the deletion completes", delete.wait(60) == 0)
         c.wait_state("west", "in-sync")
         wait_for("west serves the snapshot again", 30, lambda: self.readable_over_tcp("west"))

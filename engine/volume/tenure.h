@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Binding in-sync membership to one running copy of a store; see tenure.c. */
+#ifndef TS_VOLUME_TENURE_H
+#define TS_VOLUME_TENURE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "engine/base/attr.h"
+#include "engine/base/types.h"
+
+struct conductor;
+struct conductor_request;
+struct group;
+struct group_status;
+struct rules_facts;
+struct vg_view;
+
+/* Of one group.  The numbers are configuration numbers (vg_view.cfg). */
+struct tenure {
+	uint64_t earned;	 /* the highest `joined` that can refer to this process */
+	uint64_t first;		 /* of the first confirmed view since the start; 0: none yet */
+	struct mono_ns moved_at; /* when the view went beyond `first`; 0: not yet */
+	/* As primary: */
+	uint64_t shared;  /* another process may have earned this much; 0: nothing to do */
+	bool peer_is_new; /* the peer's membership was granted to another process */
+	struct mono_ns propose_at;
+};
+
+/* Before `next` replaces the group's view. */
+void tenure_view(struct group *g, const struct vg_view *next);
+void tenure_facts(struct group *g, struct rules_facts *f);
+/* After each step of the rules. */
+void tenure_step(struct group *g);
+/* In each step of the conductor: proposals and reports of duplicates. */
+void tenure_progress(struct conductor *c);
+/* The primary pinged this process while at configuration `cfg`. */
+void tenure_pinged(struct group *g, uint64_t cfg);
+/* The pair's other site connected from another process than before. */
+void tenure_peer_restarted(struct group *g);
+/* False while that site's acknowledgements and leases must not count. */
+bool tenure_trusts(const struct group *g, uint32_t site);
+/* Bytes that the quorum knows were committed, and that this nominally in-sync store lacks. */
+uint64_t tenure_missing_bytes(const struct group *g);
+/* 0, or -ERR_REFUSED until the operator accepts losing them. */
+MUST_CHECK int tenure_check_failover(struct conductor_request *r, struct group *g);
+void tenure_status(const struct group *g, struct group_status *s);
+
+#endif
