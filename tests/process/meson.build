@@ -69,6 +69,10 @@ if get_option('tests')
   endforeach
   test('degrade', find_program('degrade_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
        depends: [twinshored_exe, twinshore_exe], is_parallel: false)
+  foreach name : ['views', 'signals', 'duplicate']
+    test(name, find_program(name + '_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 400,
+         depends: [twinshored_exe, twinshore_exe, witness_exe])
+  endforeach
   test('explain', find_program('explain_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 400,
        depends: [twinshored_exe, twinshore_exe, witness_exe], is_parallel: false)
   test('options', find_program('options_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,

@@ -8,6 +8,7 @@ import os
 import shutil
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from cluster import BACK_SOON, Cluster, die_with_parent, wait_for  # noqa: E402
@@ -39,6 +40,11 @@ class Views(Checks):
         self.ctl("east", "snapshot", "create", group, "--name", "s")
         wait_for("west has the snapshot", 60, lambda: "s" in self.c.snapshots("west", group))
 
+    def log_entries(self, group):
+        self.c.ctl("east", "group", "create", group)
+        for hours in range(1, 32):
+            self.c.ctl("east", "group", "set", group, "--keep-branches", f"{hours}h")
+
     def readable_over_tcp(self, site):
         return subprocess.run(["nbdinfo", "--size", f"nbd://127.0.0.1:{self.c.nbd_port(site)}/pg/db@s"],
                               capture_output=True, timeout=30, check=False).returncode == 0
@@ -50,8 +56,8 @@ class Views(Checks):
             self.create(group)
         self.snapshot("archived")
         self.ctl("east", "snapshot", "export", "archived@s", self.path("archive"))
-        for i in range(512):  # the quorum takes a snapshot, which a restarted member sees first
-            c.ctl("east", "group", "set", "archived", "--keep-branches", f"{i + 1}h")
+        with ThreadPoolExecutor(16) as pool:  # the quorum takes a snapshot, which a restarted member sees first
+            list(pool.map(self.log_entries, (f"filler{i}" for i in range(16))))
         self.ctl("east", "group", "delete", "archived", "--force")
         wait_for("west deletes its replica", 60, lambda: not c.group("west", "archived"))
         self.ctl("west", "snapshot", "import", self.path("archive"))

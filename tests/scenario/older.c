@@ -52,6 +52,7 @@ static struct sim_disk *copied(struct sim *s, struct sim_site *x)
 		return copy;
 	sim_disk_copy(copy, x->disk);
 	sim_site_boot(x);
+	writes(s); /* until then the view may still be the one from before the stop */
 	expect(s, 20 * SEC_NS, sim_is_in_sync, "in sync again");
 	writes(s);
 	return copy;
