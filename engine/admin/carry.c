@@ -123,6 +123,7 @@ static void export_send(struct session *s)
 	part.data.data = (uint8_t *)(uintptr_t)archive_write_part(w, &bytes, &last);
 	part.data.len = bytes;
 	part.last = last;
+	archive_write_progress(w, &part.done, &part.total);
 	if (last)
 		snprintf(digest, sizeof(digest), "%016llx",
 			 (unsigned long long)archive_write_digest(w));

@@ -3,7 +3,7 @@
  * engine/admin/command.c
  * Purpose.     What each request of the admin protocol does.
  * Failure.     Bad arguments are refused here with a sentence; the conductor says the rest.
- * Limits.      A change waits TIMEOUT_MS_MAX at most.
+ * Limits.      A change waits TIMEOUT_MS_MAX at most; a scrub or growth as long as the client asks.
  */
 #include <stdio.h>
 #include <string.h>
@@ -15,6 +15,7 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/base/size.h"
+#include "engine/base/utf8.h"
 
 #define TIMEOUT_MS_DEFAULT 30000u
 #define TIMEOUT_MS_MAX 600000u
@@ -61,6 +62,8 @@ static struct conductor_request *change_new(struct session *s, enum request_kind
 	r->deadline_ms = timeout_ms == 0	       ? TIMEOUT_MS_DEFAULT
 			 : timeout_ms > TIMEOUT_MS_MAX ? TIMEOUT_MS_MAX
 						       : timeout_ms;
+	if (timeout_ms != 0 && (kind == REQUEST_SCRUB || kind == REQUEST_STORE_GROW))
+		r->deadline_ms = timeout_ms;
 	return r;
 }
 
@@ -344,8 +347,9 @@ static void failover(struct session *s, const Adm__Failover *m, uint32_t timeout
 		fill(f->fenced[f->fenced_count++], sizeof(f->fenced[0]), m->fenced[i]);
 	}
 	net_peer_name(s->channel.net, f->who, sizeof(f->who));
-	for (size_t i = 0; m->reason[i] != '\0' && i + 1 < sizeof(f->reason); i++)
-		f->reason[i] = m->reason[i] >= ' ' && m->reason[i] <= '~' ? m->reason[i] : '?';
+	if (!utf8_escape(m->reason, f->reason, sizeof(f->reason)))
+		log_warn(s->server->env->log, "admin", "truncated the failover reason: %s",
+			 m->reason);
 	role_change(s, r, m->group, m->site);
 }
 

@@ -52,6 +52,8 @@ static Adm__Store *status_store(struct arena *a, const struct admin_server *s)
 {
 	Adm__Store *m = arena_take(a, sizeof(*m));
 	struct store_status st;
+	struct scrub_status scrub;
+	struct store_growth growth;
 
 	if (m == NULL)
 		return NULL;
@@ -67,6 +69,14 @@ static Adm__Store *status_store(struct arena *a, const struct admin_server *s)
 	m->journal_size = st.journal_bytes;
 	m->journal_used = st.journal_used_bytes;
 	m->incarnation = st.incarnation;
+	conductor_scrub_status(s->o.conductor, &scrub);
+	m->scrub_done = scrub.done_bytes;
+	m->scrub_total = scrub.total_bytes;
+	store_growth(s->o.store, &growth);
+	if (growth.busy && growth.to > growth.from) {
+		m->grow_done = growth.written;
+		m->grow_total = growth.to - growth.from;
+	}
 	return m->path != NULL && m->state != NULL && m->uuid != NULL && m->room != NULL ? m : NULL;
 }
 
@@ -303,6 +313,9 @@ static Adm__Group *status_group(struct arena *a, const struct admin_server *s,
 	m->orphan = g->orphan;
 	m->taken = g->taken;
 	m->snapshots = g->snapshot_count;
+	m->resync_done = g->resync_done_bytes;
+	m->resync_total = g->resync_total_bytes;
+	m->branch_keep_hours = g->branch_keep_h;
 	if (m->allow == NULL || !group_texts(a, s, g, m) || !status_peers(a, s, g, m) ||
 	    !status_volumes(a, s, m) || !status_recoverable(a, s, g, m))
 		return NULL;

@@ -61,6 +61,7 @@ struct archive_write {
 	struct completion opened;
 	struct replica_volume volumes[VOLUMES_MAX];
 	uint32_t volume_count, at;
+	uint64_t position; /* the last block requested from volumes[at] */
 	struct snapshot_delta delta;
 	uint32_t run;	   /* of delta.runs */
 	uint64_t run_done; /* blocks of it */
@@ -321,6 +322,7 @@ static void read_start(struct archive_write *w, uint64_t block, uint32_t count)
 					    .data = w->data + (size_t)w->filled * BLOCK_BYTES,
 					    .crcs = &w->crcs[w->filled]};
 	w->filled += count;
+	w->position = block;
 	w->reading[i] = true;
 	completion_arm(&w->reads[i].done, &w->op, 1u << i);
 	snapshot_read(w->to, &w->reads[i]);
@@ -432,6 +434,7 @@ static int opened(struct archive_write *w, const char *name)
 
 static void volume_begin(struct archive_write *w)
 {
+	w->position = 0;
 	if (w->at == w->volume_count) {
 		w->phase = WRITE_END;
 		return;
@@ -546,6 +549,18 @@ const char *archive_write_text(const struct archive_write *w)
 uint64_t archive_write_digest(const struct archive_write *w)
 {
 	return w->end.digest;
+}
+
+void archive_write_progress(const struct archive_write *w, uint64_t *ret_done, uint64_t *ret_total)
+{
+	bool delta = w->begin.is_delta;
+
+	*ret_done = (delta ? w->position : w->end.data_blocks) * BLOCK_BYTES;
+	*ret_total = 0;
+	for (uint32_t i = 0; i < w->volume_count; i++) {
+		*ret_total += delta ? w->volumes[i].bytes : w->volumes[i].used_bytes;
+		*ret_done += delta && i < w->at ? w->volumes[i].bytes : 0;
+	}
 }
 
 void archive_write_close(struct archive_write **wp)

@@ -37,4 +37,7 @@ uint64_t archive_write_digest(const struct archive_write *w); /* of the content;
 void archive_write_close(struct archive_write **w);
 void archive_write_abandon(struct archive_write **w); /* the world is dead: memory only */
 
+/* Bytes of data exported; for an incremental archive, the position within the volumes. */
+void archive_write_progress(const struct archive_write *w, uint64_t *ret_done, uint64_t *ret_total);
+
 #endif

@@ -46,6 +46,7 @@ static inline struct lsn lsn_max(struct lsn a, struct lsn b)
 #define LEAF_BLOCKS 512u
 #define LEAF_CHUNKS 32u
 #define NAME_BYTES_MAX 63u	/* [A-Za-z0-9][A-Za-z0-9._-]{0,62} */
+#define OPERATOR_REASON_BYTES 256u
 #define SITE_NAME_BYTES_MAX 32u /* [a-z0-9-]{1,32} */
 #define SITES_MAX 4u		/* data sites of one group */
 #define IO_BYTES_MAX (1u << 20) /* one write or read operation inside the engine */

@@ -8,7 +8,7 @@ repl_sources = files(
   'intake.c',
   'link.c',
   'pace.c',
-  'peer.c',
+  'peer.c', 'progress.c',
   'readahead.c',
   'repair.c',
   'repl.c',

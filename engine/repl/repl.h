@@ -242,6 +242,8 @@ struct repl_follower_status {
 	bool wants_full; /* FAILED: a record needs what is not in this store (the base of a clone) */
 };
 void repl_follower_status(const struct repl_follower *f, struct repl_follower_status *ret);
+/* Bytes copied or compared by the running resync; both are 0 if there is none. */
+void repl_follower_progress(const struct repl_follower *f, uint64_t *ret_done, uint64_t *ret_total);
 /* R5: accept no more frames, now.  done fires when nothing of it is in flight (appends, cuts,
  * imports); then f is freed and *f NULL already. */
 void repl_follower_close(struct repl_follower **f, struct completion *done);

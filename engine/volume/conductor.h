@@ -158,7 +158,7 @@ struct failover_spec {
 	uint64_t accept_bytes;
 	uint32_t fenced_count; /* sites that the operator says can write no more */
 	char fenced[SITES_MAX][SITE_NAME_BYTES_MAX + 1];
-	char who[64], reason[96]; /* for the event; "": not told */
+	char who[64], reason[OPERATOR_REASON_BYTES]; /* for the event; "": not told */
 };
 
 #define LOSS_ASKED_MAX 7u
@@ -327,6 +327,8 @@ struct group_status {
 	struct group_peer_status peers[SITES_MAX];
 	uint32_t peer_count;
 	uint32_t volume_count, snapshot_count;
+	uint64_t resync_done_bytes, resync_total_bytes; /* at a secondary */
+	uint16_t branch_keep_h;
 	uint64_t state_age_ms; /* secondary: how old what it knows of the primary is */
 	bool on_peer_loss_stop;
 	bool on_full_stop;
@@ -375,6 +377,7 @@ const char *conductor_room_word(const struct conductor *c); /* ok, low, little, 
 
 struct scrub_status {
 	bool running;
+	uint64_t done_bytes, total_bytes; /* while running; the total excludes snapshots */
 	uint64_t
 		last_success_s; /* wall clock, of the last pass over all groups; 0: none since the start */
 };
@@ -400,7 +403,7 @@ struct event {
 	char group[NAME_BYTES_MAX + 1];
 	char site[SITE_NAME_BYTES_MAX + 1];
 	char from[64], to[64];
-	char reason[192];
+	char reason[REQUEST_TEXT_BYTES];
 	uint64_t bytes;
 	double seconds;
 };

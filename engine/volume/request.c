@@ -31,6 +31,17 @@ static int request_group_change(struct conductor_request *r);
 static int request_volume(struct conductor_request *r);
 static int request_store_grow(struct conductor_request *r);
 
+/* The operator's reason is recorded first, whichever path the failover takes. */
+static void record_reason(const struct conductor_request *r)
+{
+	const char *name = r->group.name;
+
+	conductor_event(r->c, EVENT_ROLE, conductor_group_named(r->c, name, (uint32_t)strlen(name)),
+			"failover", "requested", 0, 0, "%s requested a failover to %s: %s",
+			r->failover.who[0] != '\0' ? r->failover.who : "an operator", r->site,
+			r->failover.reason);
+}
+
 void conductor_submit(struct conductor *c, struct conductor_request *r)
 {
 	struct request_state *s = request_state(r);
@@ -43,6 +54,8 @@ void conductor_submit(struct conductor *c, struct conductor_request *r)
 		clock_now(c->env->clock).v + (r->deadline_ms != 0 ? r->deadline_ms : 30000) * MS_NS;
 	list_link_init(&r->link);
 	list_push_back(&c->requests, &r->link);
+	if (r->kind == REQUEST_FAILOVER && r->failover.reason[0] != '\0')
+		record_reason(r);
 	op_wake(&r->op);
 }
 
@@ -75,14 +88,16 @@ static void request_step(struct op *op)
 	if (rc == -ERR_AGAIN && op->waits != 0)
 		return; /* wait: what it has begun is in its memory, also when its time is over */
 	if (rc == -ERR_AGAIN && clock_now(r->c->env->clock).v >= s->deadline.v) {
-		if (r->text[0] == '\0')
-			snprintf(r->text, sizeof(r->text),
-				 "timed out waiting for the change to commit");
 		rc = s->phase == REQ_NEW && r->kind != REQUEST_STORE_GROW &&
 				     r->kind != REQUEST_SCRUB &&
 				     !authority_has_quorum(r->c->authority)
 			     ? -ERR_NO_QUORUM
 			     : -ERR_TIMEOUT;
+		if (r->text[0] == '\0')
+			snprintf(r->text, sizeof(r->text), "%s",
+				 rc == -ERR_NO_QUORUM
+					 ? "cannot make the change: no quorum"
+					 : "timed out waiting for the change to commit");
 	}
 	if (rc == -ERR_AGAIN)
 		return; /* wait: authority, commit, or the deadline (the conductor's ping wakes us) */

@@ -268,7 +268,7 @@ static void force_event(struct conductor_request *r, const struct group *g)
 		snprintf(bytes, sizeof(bytes), "%llu", (unsigned long long)l->bytes);
 	conductor_event(g->c, EVENT_LOSS, g, conductor_site_name(g->c, g->view.primary), r->site,
 			l->bytes_known ? l->bytes : l->least, l->seconds,
-			"%s by %.60s, loss accepted: %s bytes%s%.80s",
+			"%s by %.60s, loss accepted: %s bytes%s%s",
 			r->failover.without_quorum ? "force-promoted without the quorum" : "forced",
 			r->failover.who[0] != '\0' ? r->failover.who : "an operator", bytes,
 			r->failover.reason[0] != '\0' ? "; " : "", r->failover.reason);

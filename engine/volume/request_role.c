@@ -193,7 +193,7 @@ static int failover_forgetful(struct conductor_request *r, struct group *g)
 			g->name, other);
 	}
 	conductor_event(g->c, EVENT_LOSS, g, other, r->site, 0, 0,
-			"forced by %.60s, accepting the loss of unflushed writes%s%.60s",
+			"forced by %.60s, accepting the loss of unflushed writes%s%s",
 			r->failover.who[0] != '\0' ? r->failover.who : "an operator",
 			r->failover.reason[0] != '\0' ? "; " : "", r->failover.reason);
 	g->loss_accepted_until = request_state(r)->deadline;

@@ -433,7 +433,7 @@ static int rollback_clients(struct conductor_request *r, struct group *g)
 	}
 	if (clients != 0 && !r->force)
 		return request_fail(r, -ERR_IN_USE,
-				    "cannot roll back: group %s has clients (%s); detach them, "
+				    "cannot roll back: group %s has clients on %s; detach them, "
 				    "or use --force to disconnect them",
 				    g->name, who);
 	g->rollback = r;

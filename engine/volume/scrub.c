@@ -38,6 +38,7 @@ struct scrubs {
 	char group[NAME_BYTES_MAX + 1];
 	uint64_t pass; /* number of the one under way, or of the last */
 	struct scrub_result sum;
+	uint64_t total_bytes;
 	struct mono_ns last_full; /* or the boot */
 	bool had_full;
 	uint64_t success_s; /* wall clock at the end of the last full pass; 0: none yet */
@@ -76,6 +77,10 @@ void conductor_scrub_status(const struct conductor *c, struct scrub_status *ret)
 {
 	*ret = (struct scrub_status){.running = c->scrubs->running,
 				     .last_success_s = c->scrubs->success_s};
+	if (ret->running) {
+		ret->done_bytes = c->scrubs->sum.bytes + c->scrubs->scrub.result.bytes;
+		ret->total_bytes = c->scrubs->total_bytes;
+	}
 }
 
 /* --- pacing --- */
@@ -138,6 +143,25 @@ static void pace_tick(struct conductor *c)
 
 /* --- a pass --- */
 
+/* The data in the live volumes.  It only serves as an estimate, so 0 is an acceptable failure. */
+static uint64_t pass_bytes(struct conductor *c, const struct uuid *only)
+{
+	struct replica_volume *volumes = calloc(VOLUMES_MAX, sizeof(*volumes));
+	uint64_t bytes = 0;
+
+	LIST_FOR_EACH(n, &c->groups) {
+		const struct group *g = container_of(n, struct group, link);
+		const struct replica *r = replica_find(c->store, &g->uuid);
+
+		if (volumes == NULL || r == NULL || (only != NULL && !uuid_equal(only, &g->uuid)))
+			continue;
+		for (uint32_t i = replica_volumes(r, volumes, VOLUMES_MAX); i-- > 0;)
+			bytes += volumes[i].deleted ? 0 : volumes[i].used_bytes;
+	}
+	free(volumes);
+	return bytes;
+}
+
 /* `only` NULL: all groups. */
 static void pass_begin(struct conductor *c, const struct uuid *only)
 {
@@ -150,6 +174,7 @@ static void pass_begin(struct conductor *c, const struct uuid *only)
 	x->only = only != NULL ? *only : (struct uuid){{0}};
 	x->group[0] = '\0';
 	x->sum = (struct scrub_result){0};
+	x->total_bytes = pass_bytes(c, only);
 	times_of_clients(c, &x->before);
 	x->baseline_ns = hist_quantile_ns(&x->before, SLOW_PPM);
 	x->bytes_s = x->baseline_ns == 0 ? bytes_s_max(c) : bytes_s_max(c) / 2;

@@ -501,6 +501,9 @@ static void group_fill(struct group *g, struct group_status *s)
 	s->on_peer_loss_stop = g->view.config.on_peer_loss == VG_PEER_LOSS_STOP;
 	s->on_full_stop = g->view.config.on_full == VG_FULL_STOP;
 	s->min_isr = g->view.config.min_isr;
+	s->branch_keep_h = g->view.config.branch_keep_h;
+	if (g->follower != NULL)
+		repl_follower_progress(g->follower, &s->resync_done_bytes, &s->resync_total_bytes);
 	s->strict_reads = g->view.config.strict_reads != 0;
 	s->solo_lease = g->view.config.solo == VG_SOLO_LEASE;
 	memcpy(s->allow, g->view.config.allow, sizeof(s->allow));

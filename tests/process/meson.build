@@ -67,6 +67,8 @@ if get_option('tests')
     test(name, find_program(name + '_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
          depends: [twinshored_exe, twinshore_exe, witness_exe])
   endforeach
+  test('input', find_program('input_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
+       depends: [twinshored_exe, twinshore_exe, witness_exe])
   test('degrade', find_program('degrade_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
        depends: [twinshored_exe, twinshore_exe], is_parallel: false)
   foreach name : ['views', 'signals', 'duplicate']

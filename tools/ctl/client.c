@@ -267,7 +267,14 @@ void client_patient(struct client *c)
 	c->deadline_ms = 0;
 }
 
-int client_change(struct ctl *ctl, Adm__Request *request, const char *key, const char *value)
+bool client_is_waiting(const struct client *c, int wait_ms)
+{
+	struct pollfd p = {.fd = c->fd, .events = POLLIN};
+
+	return poll(&p, 1, wait_ms) == 0 && (c->deadline_ms == 0 || now_ms() < c->deadline_ms);
+}
+
+int client_call(const struct ctl *ctl, Adm__Request *request)
 {
 	Adm__Response *response;
 	struct client c;
@@ -285,5 +292,12 @@ int client_change(struct ctl *ctl, Adm__Request *request, const char *key, const
 			      "invalid response from the daemon at %s", ctl->admin);
 	arena_fini(&arena);
 	client_close(&c);
+	return rc;
+}
+
+int client_change(struct ctl *ctl, Adm__Request *request, const char *key, const char *value)
+{
+	int rc = client_call(ctl, request);
+
 	return rc == 0 ? ctl_done(ctl, key, value) : rc;
 }

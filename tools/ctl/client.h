@@ -25,7 +25,12 @@ int client_take(struct client *c, struct arena *arena, Adm__Response **ret_respo
 /* No deadline any more: a stream. */
 void client_patient(struct client *c);
 
+/* Wait up to `wait_ms`.  True if there is no response yet and the deadline has not passed. */
+bool client_is_waiting(const struct client *c, int wait_ms);
+
 /* Open, send, wait for Done, close. */
+int client_call(const struct ctl *ctl, Adm__Request *request);
+/* The same, and print the result. */
 int client_change(struct ctl *ctl, Adm__Request *request, const char *key, const char *value);
 
 #endif

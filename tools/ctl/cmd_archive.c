@@ -21,6 +21,7 @@
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/json.h"
 #include "tools/ctl/overwrite.h"
+#include "tools/ctl/progress.h"
 
 #define PART_BYTES (768u * 1024)
 
@@ -142,6 +143,7 @@ static int output_end(const struct ctl *ctl, struct output *o, int rc)
 
 static int export_run(const struct ctl *ctl, struct client *c, struct output *o)
 {
+	struct progress progress = {.label = "export", .enabled = ctl->progress};
 	struct arena arena;
 	Adm__Response *r;
 	bool more;
@@ -157,10 +159,13 @@ static int export_run(const struct ctl *ctl, struct client *c, struct output *o)
 		if (rc == 0)
 			rc = output_write(ctl, o, r->archive_part->data.data,
 					  r->archive_part->data.len);
+		if (rc == 0)
+			progress_update(&progress, r->archive_part->done, r->archive_part->total);
 		if (rc == 0 && r->archive_part->last)
 			snprintf(o->digest, sizeof(o->digest), "%s", r->archive_part->digest);
 		arena_fini(&arena);
 	} while (rc == 0 && more);
+	progress_end(&progress);
 	return rc;
 }
 
@@ -270,7 +275,7 @@ static void import_show(const struct ctl *ctl, const Adm__ImportReply *r)
 }
 
 static int import_part(const struct ctl *ctl, struct client *c, Adm__SnapshotImport *m,
-		       bool *ret_complete)
+		       struct progress *progress, bool *ret_complete)
 {
 	Adm__Request request = ADM__REQUEST__INIT;
 	struct arena arena;
@@ -288,6 +293,7 @@ static int import_part(const struct ctl *ctl, struct client *c, Adm__SnapshotImp
 		rc = not_understood(ctl);
 	if (rc == 0 && r->import->complete) {
 		*ret_complete = true;
+		progress_end(progress);
 		import_show(ctl, r->import);
 	}
 	arena_fini(&arena);
@@ -313,11 +319,16 @@ int cmd_snapshot_import(struct ctl *ctl, int argc, char **argv)
 	rc = m.data.data == NULL ? ctl_fail(ctl, CTL_FAILED, "no_memory", "", "out of memory")
 				 : client_open(&c, ctl);
 	if (rc == 0) {
-		while (rc == 0 && !complete) {
+		struct progress progress = {.label = "import", .enabled = ctl->progress};
+		struct stat st;
+		uint64_t total = fstat(fd, &st) == 0 ? (uint64_t)st.st_size : 0;
+
+		for (uint64_t done = 0; rc == 0 && !complete; done += m.data.len) {
+			progress_update(&progress, done, total);
 			rc = input_read(ctl, fd, path, m.data.data, &m.data.len);
 			m.last = m.data.len < PART_BYTES;
 			if (rc == 0)
-				rc = import_part(ctl, &c, &m, &complete);
+				rc = import_part(ctl, &c, &m, &progress, &complete);
 		}
 		client_close(&c);
 	}

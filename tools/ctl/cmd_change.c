@@ -7,12 +7,14 @@
 #include <strings.h>
 #include <time.h>
 
+#include "engine/admin/frame.h"
 #include "engine/base/allow.h"
 #include "engine/base/err.h"
 #include "engine/base/size.h"
 #include "proto/volume_options.h"
 #include "tools/ctl/client.h"
 #include "tools/ctl/ctl.h"
+#include "tools/ctl/job.h"
 #include "tools/ctl/status_query.h"
 
 /* A copy that protobuf-c may point to. */
@@ -538,11 +540,16 @@ int cmd_store_grow(struct ctl *ctl, int argc, char **argv)
 	const struct opt opts[] = {{"--size", &size, NULL, false}, {NULL, NULL, NULL, false}};
 	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__StoreGrow m = ADM__STORE_GROW__INIT;
+	Adm__Response *response;
+	struct arena arena;
 	int rc = ctl_parse(ctl, argc, argv, opts, 0, 0, NULL);
 
 	if (rc != 0 || (size != NULL && (rc = grown_size(ctl, size, "", "", &m.bytes)) != 0))
 		return rc;
 	request.command_case = ADM__REQUEST__COMMAND_STORE_GROW;
 	request.store_grow = &m;
-	return client_change(ctl, &request, "store", "grow");
+	arena_init(&arena, FRAME_ARENA_BYTES);
+	rc = job_run(ctl, &request, &arena, &response);
+	arena_fini(&arena);
+	return rc != 0 ? rc : ctl_done(ctl, "store", "grow");
 }

@@ -6,8 +6,10 @@
 #include <string.h>
 
 #include "engine/base/size.h"
+#include "engine/base/utf8.h"
 #include "tools/ctl/client.h"
 #include "tools/ctl/ctl.h"
+#include "tools/ctl/job.h"
 
 /* Option --to, which must be there; copied for protobuf-c. */
 static int take_site(const struct ctl *ctl, const char *to, char text[SITE_NAME_BYTES_MAX + 1])
@@ -99,7 +101,8 @@ int cmd_failover(struct ctl *ctl, int argc, char **argv)
 				   {"--reason", &reason, NULL, false},
 				   {"--without-quorum", NULL, &alone, false},
 				   {NULL, NULL, NULL, false}};
-	char group[NAME_BYTES_MAX + 1], site[SITE_NAME_BYTES_MAX + 1], why[96] = "";
+	char group[NAME_BYTES_MAX + 1], site[SITE_NAME_BYTES_MAX + 1],
+		why[OPERATOR_REASON_BYTES] = "";
 	char sites[SITES_MAX][SITE_NAME_BYTES_MAX + 1], *list[SITES_MAX];
 	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__Failover m = ADM__FAILOVER__INIT;
@@ -110,8 +113,8 @@ int cmd_failover(struct ctl *ctl, int argc, char **argv)
 	    (rc = take_fenced(ctl, &m, sites, list)) != 0)
 		return rc;
 	snprintf(group, sizeof(group), "%s", name);
-	if (reason != NULL)
-		snprintf(why, sizeof(why), "%s", reason);
+	if (reason != NULL && !utf8_escape(reason, why, sizeof(why)))
+		ctl_note("--reason is too long; recording its first %zu bytes", strlen(why));
 	m.group = group;
 	m.site = site;
 	m.reason = why;
@@ -161,7 +164,10 @@ int cmd_resume(struct ctl *ctl, int argc, char **argv)
 int cmd_resync(struct ctl *ctl, int argc, char **argv)
 {
 	const char *name, *from = NULL;
-	const struct opt opts[] = {{"--from", &from, NULL, false}, {NULL, NULL, NULL, false}};
+	bool wait = false;
+	const struct opt opts[] = {{"--from", &from, NULL, false},
+				   {"--wait", NULL, &wait, false},
+				   {NULL, NULL, NULL, false}};
 	char group[NAME_BYTES_MAX + 1], site[SITE_NAME_BYTES_MAX + 1] = "";
 	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__Resync m = ADM__RESYNC__INIT;
@@ -175,5 +181,9 @@ int cmd_resync(struct ctl *ctl, int argc, char **argv)
 	m.from = site;
 	request.command_case = ADM__REQUEST__COMMAND_RESYNC;
 	request.resync = &m;
-	return client_change(ctl, &request, "group", group);
+	rc = wait ? job_resync(ctl, &request) : client_call(ctl, &request);
+	if (rc == 0 && !wait && ctl->progress)
+		ctl_note(
+			"the resync runs in the background; 'twinshore status' shows its progress");
+	return rc != 0 ? rc : ctl_done(ctl, "group", group);
 }

@@ -6,6 +6,7 @@
 #include "engine/admin/frame.h"
 #include "tools/ctl/client.h"
 #include "tools/ctl/ctl.h"
+#include "tools/ctl/job.h"
 #include "tools/ctl/json.h"
 
 static void show(const struct ctl *ctl, const Adm__ScrubReply *n)
@@ -37,7 +38,6 @@ int cmd_scrub(struct ctl *ctl, int argc, char **argv)
 	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__Scrub m = ADM__SCRUB__INIT;
 	Adm__Response *r;
-	struct client c;
 	struct arena arena;
 	int rc = ctl_parse(ctl, argc, argv, opts, 0, 1, &name);
 
@@ -48,13 +48,8 @@ int cmd_scrub(struct ctl *ctl, int argc, char **argv)
 	m.group = group;
 	request.command_case = ADM__REQUEST__COMMAND_SCRUB;
 	request.scrub = &m;
-	rc = client_open(&c, ctl);
-	if (rc != 0)
-		return rc;
 	arena_init(&arena, FRAME_ARENA_BYTES);
-	rc = client_send(&c, &request);
-	if (rc == 0)
-		rc = client_take(&c, &arena, &r);
+	rc = job_run(ctl, &request, &arena, &r);
 	if (rc == 0 && r->body_case != ADM__RESPONSE__BODY_SCRUB) {
 		rc = ctl_fail(ctl, CTL_FAILED, "protocol", "",
 			      "invalid response from the daemon at %s", ctl->admin);
@@ -63,6 +58,5 @@ int cmd_scrub(struct ctl *ctl, int argc, char **argv)
 		rc = r->scrub->unrepairable > 0 ? CTL_FAILED : CTL_DONE;
 	}
 	arena_fini(&arena);
-	client_close(&c);
 	return rc;
 }

@@ -19,6 +19,7 @@
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/json.h"
 #include "tools/ctl/offline.h"
+#include "tools/ctl/progress.h"
 #include "tools/ctl/store_file.h"
 
 #define ZERO_BYTES (1u << 20)
@@ -33,11 +34,11 @@ struct format {
 };
 
 /* Fill the disk with zeroes, so that no block has to be allocated later. */
-static int zero_disk(struct offline *o)
+static int zero_disk(const struct ctl *ctl, struct offline *o)
 {
 	struct iovec iov[ZERO_IOVS];
 	struct disk_req req;
-	uint64_t told = 0;
+	struct progress progress = {.label = "format", .enabled = ctl->progress};
 	void *zeroes = NULL;
 	int rc = 0;
 
@@ -62,13 +63,9 @@ static int zero_disk(struct offline *o)
 		offline_arm(o, &req.done);
 		disk_submit(o->disk, &req);
 		rc = offline_wait(o, &req.done);
-		if (isatty(STDERR_FILENO) && (at * 100 / o->disk->bytes != told || at == 0)) {
-			told = at * 100 / o->disk->bytes;
-			fprintf(stderr, "\rwriting zeroes: %3u%%", (unsigned)told);
-		}
+		progress_update(&progress, at + req.bytes, o->disk->bytes);
 	}
-	if (isatty(STDERR_FILENO))
-		fprintf(stderr, "\rwriting zeroes: done\n");
+	progress_end(&progress);
 	free(zeroes);
 	return rc;
 }
@@ -120,7 +117,7 @@ static int format_disk(struct format *f, struct offline *o)
 		return rc;
 	rc = f->is_new || f->sparse ? 0 : store_file_reserve(f->path);
 	if ((f->is_new && !f->sparse) || rc > 0)
-		rc = zero_disk(o); /* O2 */
+		rc = zero_disk(f->ctl, o); /* O2 */
 	if (rc < 0)
 		return format_fail(f, "cannot write", rc);
 	o->env->random->fill(o->env->random, random, sizeof(random));

@@ -13,6 +13,7 @@
 #include "tools/ctl/show.h"
 
 #define LABEL "%-15s"
+#define KEEP_BRANCHES_DEFAULT_H 720u
 #define KEEP_SHIPPED_DEFAULT 3u
 
 static void print_text(FILE *out, const char *label, const char *text, const char *if_empty)
@@ -50,6 +51,13 @@ static void print_settings(FILE *out, const Adm__Group *g)
 		fprintf(out, LABEL "%u\n", "keep-shipped",
 			g->ship_keep != 0 ? g->ship_keep : KEEP_SHIPPED_DEFAULT);
 	}
+	if (g->branch_keep_hours == UINT16_MAX)
+		print_text(out, "keep-branches", "forever", "");
+	else
+		print_seconds(out, "keep-branches",
+			      UINT64_C(3600) * (g->branch_keep_hours != 0
+							? g->branch_keep_hours
+							: KEEP_BRANCHES_DEFAULT_H));
 	print_text(out, "allow", g->allow, "off");
 }
 

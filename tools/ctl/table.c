@@ -161,7 +161,12 @@ static void trouble_line(FILE *out, const Adm__Group *g)
 			continue;
 		size_format_short(g->peers[i]->resync_bytes_left, left);
 		fprintf(out, "; %s to copy to %s", left, g->peers[i]->site);
+		if (g->peers[i]->resync_eta_seconds > 0)
+			fprintf(out, ", ETA %.0f s", g->peers[i]->resync_eta_seconds);
 	}
+	if (g->resync_done < g->resync_total)
+		fprintf(out, "; %.0f%% done",
+			100.0 * (double)g->resync_done / (double)g->resync_total);
 	if (g->is_stale && g->age_seconds > 2)
 		fprintf(out, "; the primary was last seen %.0f s ago", g->age_seconds);
 	fputc('\n', out);

@@ -38,6 +38,11 @@ const char *archive_write_text(const struct archive_write *w)
 	return "";
 }
 
+void archive_write_progress(const struct archive_write *w, uint64_t *ret_done, uint64_t *ret_total)
+{
+	*ret_done = *ret_total = 0;
+}
+
 uint64_t archive_write_digest(const struct archive_write *w)
 {
 	return 0;

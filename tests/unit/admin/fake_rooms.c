@@ -291,6 +291,11 @@ enum store_room store_room(const struct store *s)
 	return STORE_ROOM_OK;
 }
 
+void store_growth(const struct store *s, struct store_growth *ret)
+{
+	*ret = (struct store_growth){0};
+}
+
 void store_status(const struct store *s, struct store_status *ret)
 {
 	*ret = s->status;

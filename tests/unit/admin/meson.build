@@ -3,6 +3,7 @@ admin_test_sources = {
   'frame': [],
   'http': [],
   'moment': [],
+  'progress': [],
   'timestamp': [],
   'outlook': ['fake_rooms.c'],
   'show': ['fake_rooms.c'],

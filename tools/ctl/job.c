@@ -1,0 +1,108 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Long-running work in the daemon: scrub, store grow and resync.
+ *
+ * The daemon publishes the progress of each in its status.  While a request is outstanding, we poll
+ * the status over a second connection.  A failed poll only skips an update, and a daemon that is too
+ * old to publish progress still completes the request.
+ */
+#include "tools/ctl/job.h"
+
+#include <poll.h>
+#include <string.h>
+
+#include "tools/ctl/progress.h"
+#include "tools/ctl/status_query.h"
+
+#define POLL_MS 500
+
+static void report(const struct ctl *ctl, bool scrub, struct progress *progress)
+{
+	struct ctl quiet = {.admin = ctl->admin, .timeout_ms = POLL_MS, .quiet = true};
+	struct snapshot s;
+	struct arena arena;
+
+	if (status_query(&quiet, "", &arena, &s) == 0) {
+		const Adm__Store *store = s.head->store;
+
+		if (scrub && store->scrub_done != 0)
+			progress_update(progress, store->scrub_done, store->scrub_total);
+		else if (!scrub && store->grow_total != 0)
+			progress_update(progress, store->grow_done, store->grow_total);
+	}
+	arena_fini(&arena);
+}
+
+int job_run(struct ctl *ctl, Adm__Request *request, struct arena *arena, Adm__Response **ret)
+{
+	bool scrub = request->command_case == ADM__REQUEST__COMMAND_SCRUB;
+	struct progress progress = {.label = scrub ? "scrub" : "grow", .enabled = true};
+	struct client c;
+	int rc = client_open(&c, ctl);
+
+	if (rc != 0)
+		return rc;
+	if (ctl->progress && !ctl->timeout_given) {
+		ctl->timeout_ms = CTL_TIMEOUT_MAX_MS;
+		c.deadline_ms += CTL_TIMEOUT_MAX_MS;
+	}
+	rc = client_send(&c, request);
+	while (rc == 0 && ctl->progress && client_is_waiting(&c, POLL_MS))
+		report(ctl, scrub, &progress);
+	progress_end(&progress);
+	if (rc == 0)
+		rc = client_take(&c, arena, ret);
+	client_close(&c);
+	return rc;
+}
+
+static bool has_caught_up(const Adm__Group *g)
+{
+	for (size_t i = 0; i < g->n_peers; i++)
+		if (strcmp(g->peers[i]->site, g->primary) == 0)
+			return strcmp(g->peers[i]->state, "streaming") == 0;
+	return strcmp(g->role, "primary") == 0;
+}
+
+static int resync_poll(const struct ctl *ctl, const char *group, struct progress *progress,
+		       bool *ret_done)
+{
+	struct snapshot s;
+	struct arena arena;
+	int rc = status_query(ctl, group, &arena, &s);
+
+	for (size_t i = 0; rc == 0 && i < s.group_count; i++) {
+		const Adm__Group *g = s.groups[i];
+
+		*ret_done = has_caught_up(g);
+		if (strcmp(g->state, "failed") == 0)
+			rc = ctl_fail(ctl, CTL_FAILED, "failed", "", "cannot resync group %s: %s",
+				      group, g->reason);
+		else if (g->resync_total != 0)
+			progress_update(progress, g->resync_done, g->resync_total);
+	}
+	arena_fini(&arena);
+	return rc;
+}
+
+int job_resync(struct ctl *ctl, Adm__Request *request)
+{
+	uint32_t limit_ms = ctl->timeout_given ? ctl->timeout_ms : CTL_TIMEOUT_MAX_MS;
+	struct progress progress = {.label = "resync", .enabled = ctl->progress};
+	const char *group = request->resync->group;
+	bool done = false;
+	int rc = client_call(ctl, request);
+
+	for (uint32_t waited_ms = 0; rc == 0; waited_ms += POLL_MS) {
+		rc = resync_poll(ctl, group, &progress, &done);
+		if (rc != 0 || done)
+			break;
+		if (waited_ms >= limit_ms)
+			rc = ctl_fail(ctl, CTL_TIMEOUT, "timeout", "Check 'twinshore status'.",
+				      "the resync of group %s has not completed yet", group);
+		else
+			poll(NULL, 0, POLL_MS);
+	}
+	progress_end(&progress);
+	return rc;
+}

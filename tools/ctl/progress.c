@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Progress reporting.
+ *
+ * The rate is the average since the first sample, so a command that joins a running operation does
+ * not count earlier work.  Totals can be estimates: once one is exceeded, the percentage and ETA are
+ * left out.  A terminal gets one line that is overwritten, and a file gets a line per second.
+ */
+#include "tools/ctl/progress.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "engine/base/size.h"
+
+#define INTERVAL_MS 1000u
+
+void progress_line(struct progress *p, uint64_t now_ms, uint64_t done, uint64_t total,
+		   char ret[PROGRESS_LINE_BYTES])
+{
+	char size[SIZE_TEXT_BYTES], share[64] = "", rate[64] = "", eta[48] = "";
+	bool bounded = total > 0 && done <= total;
+	uint64_t bytes_s = 0;
+
+	if (p->first_ms == 0 || done < p->first_done) {
+		p->first_ms = now_ms;
+		p->first_done = done;
+	}
+	if (now_ms > p->first_ms)
+		bytes_s = (done - p->first_done) * 1000 / (now_ms - p->first_ms);
+	if (bounded) {
+		size_format_short(total, size);
+		snprintf(share, sizeof(share), " of %s (%hhu%%)", size,
+			 (unsigned char)(100.0 * (double)done / (double)total));
+	}
+	if (bytes_s > 0) {
+		size_format_short(bytes_s, size);
+		snprintf(rate, sizeof(rate), ", %s/s", size);
+	}
+	if (bytes_s > 0 && bounded) {
+		uint64_t left_s = (total - done + bytes_s / 2) / bytes_s;
+
+		snprintf(eta, sizeof(eta), ", ETA %" PRIu64 ":%02u:%02u", left_s / 3600,
+			 (unsigned)(left_s / 60 % 60), (unsigned)(left_s % 60));
+	}
+	size_format_short(done, size);
+	snprintf(ret, PROGRESS_LINE_BYTES, "%.16s: %s%s%s%s", p->label, size, share, rate, eta);
+}
+
+void progress_update(struct progress *p, uint64_t done, uint64_t total)
+{
+	char line[PROGRESS_LINE_BYTES];
+	struct timespec now;
+	uint64_t now_ms;
+
+	clock_gettime(CLOCK_MONOTONIC, &now);
+	now_ms = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+	if (!p->enabled || now_ms - p->shown_ms < INTERVAL_MS)
+		return;
+	p->shown_ms = now_ms;
+	progress_line(p, now_ms, done, total, line);
+	fprintf(stderr, "%s%s", line, isatty(STDERR_FILENO) ? "\033[K\r" : "\n");
+}
+
+void progress_end(struct progress *p)
+{
+	if (p->shown_ms != 0 && isatty(STDERR_FILENO))
+		fputs("\033[K", stderr);
+	p->shown_ms = 0;
+}
