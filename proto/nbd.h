@@ -26,6 +26,7 @@
 #define NBD_OPTION_BYTES 16u	  /* header of an option */
 #define NBD_REP_BYTES 20u	  /* header of a reply to an option */
 #define NBD_EXPORT_INFO_BYTES 12u /* payload of NBD_INFO_EXPORT */
+#define NBD_GROUP_INFO_BYTES 26u  /* payload of NBD_INFO_TWINSHORE_GROUP */
 #define NBD_BLOCK_INFO_BYTES 14u  /* payload of NBD_INFO_BLOCK_SIZE */
 #define NBD_EXPORT_NAME_PAD 124u  /* zeroes after the answer to EXPORT_NAME, unless NO_ZEROES */
 #define NBD_REQUEST_BYTES 28u
@@ -72,7 +73,8 @@ enum nbd_info {
 	NBD_INFO_EXPORT = 0,
 	NBD_INFO_NAME = 1,
 	NBD_INFO_DESCRIPTION = 2,
-	NBD_INFO_BLOCK_SIZE = 3
+	NBD_INFO_BLOCK_SIZE = 3,
+	NBD_INFO_TWINSHORE_GROUP = 0x5453 /* private: group UUID and epoch */
 };
 
 /* Transmission flags of an export. */

@@ -35,10 +35,12 @@
 #define NOT_AVAILABLE "not available in this version"
 #define MESSAGE_BYTES_MAX 256u
 #define DESCRIPTION_BYTES 96u
+#define INFOS_GROUP (1u << 31) /* stands for NBD_INFO_TWINSHORE_GROUP in infos */
 
-/* H4: four infos and the ACK, each with its header. */
-_Static_assert(5 * (NBD_REP_BYTES + 2) + NBD_EXPORT_INFO_BYTES + NBD_BLOCK_INFO_BYTES +
-			       sizeof(((struct volume_info *)0)->name) + DESCRIPTION_BYTES <=
+/* H4: five infos and the ACK, each with its header. */
+_Static_assert(6 * (NBD_REP_BYTES + 2) + NBD_GROUP_INFO_BYTES + NBD_EXPORT_INFO_BYTES +
+			       NBD_BLOCK_INFO_BYTES + sizeof(((struct volume_info *)0)->name) +
+			       DESCRIPTION_BYTES <=
 		       NBD_HANDSHAKE_OUT_BYTES,
 	       "the longest answer fits");
 
@@ -291,7 +293,9 @@ static enum nbd_handshake_effect option_info(struct nbd_handshake *h, const uint
 	for (uint32_t i = 0; i < count; i++) {
 		uint16_t info = get_u16_be(&c);
 
-		if (info <= NBD_INFO_BLOCK_SIZE)
+		if (info == NBD_INFO_TWINSHORE_GROUP)
+			h->infos |= INFOS_GROUP;
+		else if (info <= NBD_INFO_BLOCK_SIZE)
 			h->infos |= 1u << info; /* unknown ones are ignored */
 	}
 	assert(cursor_ok(&c) && cursor_left(&c) == 0);
@@ -485,6 +489,12 @@ static void put_infos(struct nbd_handshake *h, const struct volume_info *info, s
 		nbd_put_rep(out, h->option, NBD_REP_INFO, 2 + n);
 		put_u16_be(out, NBD_INFO_DESCRIPTION);
 		put_bytes(out, text, n);
+	}
+	if ((h->infos & INFOS_GROUP) != 0) {
+		nbd_put_rep(out, h->option, NBD_REP_INFO, NBD_GROUP_INFO_BYTES);
+		put_u16_be(out, NBD_INFO_TWINSHORE_GROUP);
+		put_bytes(out, info->group.b, sizeof(info->group.b));
+		put_u64_be(out, info->epoch);
 	}
 	if ((h->infos & 1u << NBD_INFO_BLOCK_SIZE) != 0) {
 		nbd_put_rep(out, h->option, NBD_REP_INFO, NBD_BLOCK_INFO_BYTES);

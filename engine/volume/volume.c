@@ -165,6 +165,8 @@ void volume_info(const struct volume *v, struct volume_info *ret)
 	else
 		snprintf(ret->name, sizeof(ret->name), "%s/%s", v->g->name, v->name);
 	ret->uuid = v->uuid;
+	ret->group = v->g->uuid;
+	ret->epoch = v->g->view.epoch;
 	ret->bytes = v->bytes;
 	ret->block_bytes = v->block_bytes;
 	ret->read_only = v->export != NULL;

@@ -28,7 +28,9 @@ struct volume_info {
 	bool exclusive;	    /* one client at a time: the front door's rule */
 	bool allow_unknown; /* the list is not confirmed: `allow` names local administrators */
 	char allow[ALLOW_BYTES_MAX + 1]; /* who may open it: base/allow.h; "": everybody */
-	uint64_t content_generation;	 /* J14; 0: of a snapshot */
+	struct uuid group;
+	uint64_t epoch;		     /* of the group; 0: unknown */
+	uint64_t content_generation; /* J14; 0: of a snapshot */
 };
 
 /*

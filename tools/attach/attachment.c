@@ -11,6 +11,8 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
+#include <openssl/sha.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -22,17 +24,27 @@
 
 #define FILE_BYTES_MAX 8192u
 
+/* The state file of volume "db.lock" must not be the lock file of volume "db". */
+static bool has_reserved_suffix(const char *volume)
+{
+	const char *dot = strrchr(volume, '.');
+
+	return dot != NULL &&
+	       (strcmp(dot, ".lock") == 0 || strcmp(dot, ".sock") == 0 || strcmp(dot, ".new") == 0);
+}
+
 static void path_of(const char *folder, const char *volume, const char *end, char path[PATH_MAX])
 {
-	int n = snprintf(path, PATH_MAX, "%s/%s%s", folder, volume, end);
+	int n = snprintf(path, PATH_MAX, "%s/%s%s", folder, volume,
+			 end[0] == '\0' && has_reserved_suffix(volume) ? "+" : end);
 	char *slash = n > 0 && n < PATH_MAX ? strchr(path + strlen(folder) + 1, '/') : NULL;
 
 	if (slash != NULL)
 		*slash = '+'; /* which no name has */
 }
 
-/* The process that holds the lock, or 0. */
-static int holder(const char *folder, const char *volume)
+/* Whether a helper holds the lock.  The kernel reports pid 0 for one in another PID namespace. */
+static bool is_locked(const char *folder, const char *volume, int *ret_pid)
 {
 	struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
 	char path[PATH_MAX];
@@ -41,10 +53,13 @@ static int holder(const char *folder, const char *volume)
 	path_of(folder, volume, ".lock", path);
 	fd = open(path, O_RDWR | O_CLOEXEC);
 	if (fd < 0)
-		return 0;
+		return false;
 	rc = fcntl(fd, F_GETLK, &lock);
 	close(fd);
-	return rc == 0 && lock.l_type != F_UNLCK ? (int)lock.l_pid : 0;
+	if (rc != 0 || lock.l_type == F_UNLCK)
+		return false;
+	*ret_pid = (int)lock.l_pid;
+	return true;
 }
 
 static void copy(char *to, size_t bytes, const char *value)
@@ -64,6 +79,14 @@ static bool take(struct attachment *a, const char *key, const char *value)
 		copy(a->device, sizeof(a->device), value);
 	else if (strcmp(key, "direct") == 0)
 		a->direct = number != 0;
+	else if (strcmp(key, "read_only") == 0)
+		a->read_only = number != 0;
+	else if (strcmp(key, "unique_backend") == 0)
+		a->unique_backend = number != 0;
+	else if (strcmp(key, "group") == 0)
+		return uuid_parse(value, &a->export.group) == 0;
+	else if (strcmp(key, "epoch") == 0)
+		a->export.epoch = number;
 	else if (strcmp(key, "certs") == 0)
 		copy(a->certs, sizeof(a->certs), value);
 	else if (strcmp(key, "site") == 0 && a->site_count < REMOTE_SITES_MAX)
@@ -119,7 +142,7 @@ int attachment_load(const char *folder, const char *volume, struct attachment *r
 	}
 	if (strcmp(ret->volume, volume) != 0 || ret->site_count == 0 || uuid_is_nil(&ret->session))
 		return -ERR_CORRUPT;
-	ret->pid = holder(folder, volume);
+	ret->running = is_locked(folder, volume, &ret->pid);
 	return 0;
 }
 
@@ -143,6 +166,9 @@ int attachment_save(const char *folder, const struct attachment *a)
 		fprintf(f, "site %s\n", a->sites[i]);
 	fprintf(f, "uuid %s\ncontent %" PRIu64 "\nbytes %" PRIu64 "\nblock_bytes %u\n", uuid,
 		a->export.content, a->export.bytes, a->export.block_bytes);
+	uuid_format(&a->export.group, uuid);
+	fprintf(f, "group %s\nepoch %" PRIu64 "\nread_only %d\nunique_backend %d\n", uuid,
+		a->export.epoch, a->read_only, a->unique_backend);
 	fprintf(f, "state %s\nserved_by %s\nreason %s\nsince_ns %" PRIu64 "\npauses %" PRIu64 "\n",
 		a->state, a->site, a->reason, a->since_ns, a->pauses);
 	rc = fclose(f) != 0 ? -ERR_NOMEM : 0;
@@ -159,16 +185,87 @@ void attachment_forget(const char *folder, const char *volume)
 
 	path_of(folder, volume, "", path);
 	(void)unlink(path);
+	path_of(folder, volume, "@stop", path);
+	(void)unlink(path);
 	path_of(folder, volume, ".lock", path);
 	(void)unlink(path);
 }
 
-void attachment_socket(const char *folder, const char *volume, char path[ATTACHMENT_PATH_BYTES])
+int attachment_socket(const char *folder, const char *volume, char path[ATTACHMENT_PATH_BYTES])
 {
+	uint64_t digest[SHA256_DIGEST_LENGTH / sizeof(uint64_t)];
 	char full[PATH_MAX];
 
 	path_of(folder, volume, ".sock", full);
-	snprintf(path, ATTACHMENT_PATH_BYTES, "%.*s", (int)ATTACHMENT_PATH_BYTES - 1, full);
+	if (strlen(full) >= ATTACHMENT_PATH_BYTES) {
+		if (SHA256((const uint8_t *)volume, strlen(volume), (uint8_t *)digest) == NULL)
+			return -ERR_NOMEM;
+		snprintf(full, sizeof(full), "%s/%016" PRIx64 "%016" PRIx64 ".sock", folder,
+			 digest[0], digest[1]);
+	}
+	if (strlen(full) >= ATTACHMENT_PATH_BYTES)
+		return -ERR_INVALID;
+	memcpy(path, full, strlen(full) + 1);
+	return 0;
+}
+
+void attachment_backend(const struct attachment *a, char backend[DEVICE_BACKEND_BYTES])
+{
+	char volume[UUID_TEXT_BYTES], session[UUID_TEXT_BYTES];
+
+	uuid_format(&a->export.uuid, volume);
+	uuid_format(&a->session, session);
+	if (a->unique_backend)
+		snprintf(backend, DEVICE_BACKEND_BYTES, "%s:%s", volume, session);
+	else
+		snprintf(backend, DEVICE_BACKEND_BYTES, "%s", volume);
+}
+
+bool attachment_owns_device(const struct attachment *a)
+{
+	char own[DEVICE_BACKEND_BYTES], present[DEVICE_BACKEND_BYTES];
+
+	attachment_backend(a, own);
+	if (a->device[0] == '\0' || !device_backend(device_index(a->device), present))
+		return false;
+	/* Kernels before 5.14 keep no identifier. */
+	return present[0] == '\0' ? a->running : strcmp(own, present) == 0;
+}
+
+/* A FIFO in signal-driven mode: the kernel signals its owner, so the writer needs no pid. */
+int attachment_accept_stop(const char *folder, const char *volume)
+{
+	char path[PATH_MAX];
+	int fd, rc;
+
+	path_of(folder, volume, "@stop", path);
+	(void)unlink(path);
+	if (mkfifo(path, 0600) < 0)
+		return err_from_errno(errno);
+	fd = open(path, O_RDWR | O_CLOEXEC);
+	if (fd < 0)
+		return err_from_errno(errno);
+	if (fcntl(fd, F_SETOWN, getpid()) == 0 && fcntl(fd, F_SETSIG, SIGTERM) == 0 &&
+	    fcntl(fd, F_SETFL, O_ASYNC) == 0)
+		return 0; /* the descriptor stays open until the process exits */
+	rc = err_from_errno(errno);
+	close(fd);
+	return rc;
+}
+
+void attachment_stop(const char *folder, const struct attachment *a)
+{
+	char path[PATH_MAX];
+	int fd;
+
+	if (!a->running || (a->pid > 0 && kill(a->pid, SIGTERM) == 0))
+		return;
+	path_of(folder, a->volume, "@stop", path);
+	fd = open(path, O_RDWR | O_NONBLOCK | O_CLOEXEC);
+	if (fd < 0)
+		return;
+	(void)!write(fd, "", 1);
+	close(fd);
 }
 
 static int make_folders(const char *folder)
@@ -215,9 +312,10 @@ bool attachment_next(const char *folder, void **at, struct attachment *ret)
 
 		snprintf(name, sizeof(name), "%s", d->d_name);
 		plus = strchr(name, '+');
-		if (plus == NULL)
+		if (plus == NULL || has_reserved_suffix(name) || strchr(name, '@') != NULL)
 			continue;
 		*plus = '/';
+		name[strcspn(name, "+")] = '\0';
 		if (attachment_load(folder, name, ret) == 0)
 			return true;
 	}

@@ -11,6 +11,7 @@
 
 #include "engine/base/attr.h"
 #include "engine/base/uuid.h"
+#include "tools/attach/device.h"
 #include "tools/attach/remote.h"
 #include "tools/attach/talk.h"
 
@@ -22,8 +23,10 @@
 struct attachment {
 	char volume[TALK_VOLUME_BYTES + 1];
 	char socket[ATTACHMENT_PATH_BYTES];
-	char device[16];		    /* /dev/nbdN, or "" */
-	bool direct;			    /* the device is connected to the site itself; no socket */
+	char device[16]; /* /dev/nbdN, or "" */
+	bool direct;	 /* the device is connected to the site itself; no socket */
+	bool read_only;
+	bool unique_backend; /* false if release 0.1.0 made it: see attachment_backend */
 	char certs[ATTACHMENT_CERTS_BYTES]; /* folder of pass.h; "": no TLS */
 	char sites[REMOTE_SITES_MAX][ATTACHMENT_SITE_BYTES];
 	uint32_t site_count;
@@ -37,7 +40,9 @@ struct attachment {
 	char reason[2 * TALK_MESSAGE_BYTES];
 	uint64_t since_ns; /* UTC */
 	uint64_t pauses;
-	int pid; /* of the helper; 0: none runs.  Not in the file */
+	/* not in the file */
+	bool running; /* a helper holds the lock */
+	int pid;      /* of the helper; 0: none runs, or it is in another PID namespace */
 };
 
 /* -ERR_NOT_FOUND, -ERR_CORRUPT, -ERR_IO, -ERR_PERMISSION.  With pid. */
@@ -48,8 +53,22 @@ void attachment_forget(const char *folder, const char *volume);
 /* Make the folder, and be the helper of the volume: a descriptor to be kept open, or -ERR_LOCKED: another one is. */
 MUST_CHECK int attachment_lock(const char *folder, const char *volume);
 
-/* Where the socket of a volume is when nobody says where. */
-void attachment_socket(const char *folder, const char *volume, char path[ATTACHMENT_PATH_BYTES]);
+/* The default socket of a volume.  Long names are hashed; -ERR_INVALID if the folder is too long. */
+MUST_CHECK int attachment_socket(const char *folder, const char *volume,
+				 char path[ATTACHMENT_PATH_BYTES]);
+
+/*
+ * The identifier that the kernel keeps for the device.  Clones share a volume UUID, so it includes
+ * the session: only the attachment that connected a device can resume or disconnect it.
+ */
+void attachment_backend(const struct attachment *a, char backend[DEVICE_BACKEND_BYTES]);
+bool attachment_owns_device(const struct attachment *a);
+
+/* In the helper: receive SIGTERM when any process calls attachment_stop. */
+MUST_CHECK int attachment_accept_stop(const char *folder, const char *volume);
+
+/* Ask the helper to exit, from any PID namespace. */
+void attachment_stop(const char *folder, const struct attachment *a);
 
 /* Every attachment in turn, in no order; false at the end.  *at is NULL at first. */
 bool attachment_next(const char *folder, void **at, struct attachment *ret);

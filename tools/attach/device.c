@@ -150,7 +150,7 @@ static int helper_connect(const char *path, uint64_t *ret_bytes, uint16_t *ret_f
 
 /* --- the device --- */
 
-bool device_backend(int index, char backend[64])
+bool device_backend(int index, char backend[DEVICE_BACKEND_BYTES])
 {
 	char path[64];
 	FILE *f;
@@ -162,11 +162,29 @@ bool device_backend(int index, char backend[64])
 	backend[0] = '\0';
 	f = fopen(path, "re");
 	if (f != NULL) {
-		if (fgets(backend, 64, f) != NULL)
+		if (fgets(backend, DEVICE_BACKEND_BYTES, f) != NULL)
 			backend[strcspn(backend, "\n")] = '\0';
 		fclose(f);
 	}
 	return true;
+}
+
+bool device_reserve(int index)
+{
+	struct sockaddr_un name = {.sun_family = AF_UNIX};
+	char present[DEVICE_BACKEND_BYTES];
+	int fd;
+
+	if (device_backend(index, present))
+		return false;
+	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	if (fd < 0)
+		return false;
+	snprintf(name.sun_path + 1, sizeof(name.sun_path) - 1, "twinshore-nbd%d", index);
+	if (bind(fd, (const struct sockaddr *)(const void *)&name, sizeof(name)) == 0)
+		return true;
+	close(fd);
+	return false;
 }
 
 uint64_t device_bytes(int index)
@@ -212,7 +230,7 @@ int device_connect(const char *device, const char *path, const char *backend, ui
 	uint64_t bytes = 0;
 	uint16_t flags = 0;
 	struct genl_message m;
-	char present[64];
+	char present[DEVICE_BACKEND_BYTES];
 	bool again;
 
 	driver = device_driver(&family, reason);
@@ -250,7 +268,7 @@ int device_connect(const char *device, const char *path, const char *backend, ui
 /* --- growth --- */
 
 struct growth {
-	char device[16], backend[64];
+	char device[16], backend[DEVICE_BACKEND_BYTES];
 	uint64_t bytes;
 	struct log *log;
 };
@@ -301,39 +319,36 @@ void device_grow(const char *device, const char *backend, uint64_t bytes, struct
 		  strerror(error));
 }
 
-/* Nobody has it mounted, and what was written is where it belongs. */
-static int device_settle(const char *device, bool write_back, char reason[DEVICE_REASON_BYTES])
+static int device_end(const char *device, char reason[DEVICE_REASON_BYTES])
 {
-	int fd = open(device, O_RDWR | O_EXCL | O_CLOEXEC), rc = 0;
-
-	if (fd < 0)
-		return errno == EBUSY
-			       ? fail(-ERR_IN_USE, reason, "%s is in use: unmount it first", device)
-			       : fail(-ERR_IO, reason, "%s: %s", device, strerror(errno));
-	if (write_back && fsync(fd) < 0)
-		rc = fail(-ERR_IO, reason, "cannot flush %s: %s", device, strerror(errno));
-	close(fd);
-	return rc;
-}
-
-int device_disconnect(const char *device, enum device_care care,
-		      char reason[DEVICE_REASON_BYTES])
-{
-	int family = 0, driver, rc, index = device_index(device);
+	int family = 0, driver = device_driver(&family, reason), rc;
 	struct genl_message m;
-	char present[64];
 
-	if (index < 0 || !device_backend(index, present))
-		return 0;
-	rc = care == DEVICE_END ? 0 : device_settle(device, care == DEVICE_WRITE_BACK, reason);
-	if (rc == -ERR_IN_USE)
-		return rc;
-	driver = device_driver(&family, reason);
 	if (driver < 0)
 		return driver;
 	genl_begin(&m, family, NBD_CMD_DISCONNECT);
-	genl_u32(&m, NBD_ATTR_INDEX, (uint32_t)index);
+	genl_u32(&m, NBD_ATTR_INDEX, (uint32_t)device_index(device));
 	rc = genl_exchange(driver, &m);
 	close(driver);
 	return rc < 0 ? device_refused(rc, device, reason) : 0;
+}
+
+int device_disconnect(const char *device, enum device_care care, char reason[DEVICE_REASON_BYTES])
+{
+	int fd, rc;
+
+	if (care == DEVICE_END)
+		return device_end(device, reason);
+	/* The exclusive open finds mounts in every namespace and prevents new ones. */
+	fd = open(device, O_RDONLY | O_EXCL | O_CLOEXEC);
+	if (fd < 0 && errno == EBUSY)
+		return fail(-ERR_IN_USE, reason, "%s is in use: unmount it first", device);
+	if (fd < 0)
+		return fail(-ERR_IN_USE, reason, "cannot check whether %s is mounted: %s", device,
+			    strerror(errno));
+	if (care == DEVICE_WRITE_BACK)
+		(void)fsync(fd); /* fails only for a failed attachment, which has to be detached */
+	rc = device_end(device, reason);
+	close(fd);
+	return rc;
 }

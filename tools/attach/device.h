@@ -13,6 +13,8 @@
 #include "engine/base/attr.h"
 
 #define DEVICE_REASON_BYTES 256u
+#define DEVICE_BACKEND_BYTES 80u
+#define DEVICE_COUNT_MAX 10000
 
 struct genl_message;
 struct log;
@@ -21,7 +23,13 @@ struct log;
 MUST_CHECK int device_index(const char *device);
 
 /*
- * Let the kernel use the helper's socket for the device.  backend names what is on it (the volume's UUID): a device that
+ * Reserve a disconnected device against concurrent callers until this process and its children
+ * exit.  False if it is connected or reserved.
+ */
+MUST_CHECK bool device_reserve(int index);
+
+/*
+ * Let the kernel use the helper's socket for the device.  backend names what is on it (attachment_backend): a device that
  * has it already gets the new socket and goes on, its requests with it.  -ERR_IN_USE: it has something else;
  * -ERR_UNSUPPORTED: the kernel has no nbd; -ERR_PERMISSION; -ERR_IO; a sentence is in reason.
  */
@@ -56,7 +64,7 @@ void device_socket(struct genl_message *m, int fd);
 MUST_CHECK int device_refused(int rc, const char *device, char reason[DEVICE_REASON_BYTES]);
 
 /* The backend that the device has now; false: it is free. */
-MUST_CHECK bool device_backend(int index, char backend[64]);
+MUST_CHECK bool device_backend(int index, char backend[DEVICE_BACKEND_BYTES]);
 uint64_t device_bytes(int index);
 
 #endif

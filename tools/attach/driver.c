@@ -32,6 +32,7 @@
 #include "engine/base/log.h"
 #include "engine/port/net.h"
 #include "engine/uring/socket.h"
+#include "proto/nbd.h"
 #include "tools/attach/device.h"
 #include "tools/attach/genl.h"
 
@@ -44,15 +45,16 @@ _Static_assert(DIRECT_REASON_BYTES == DEVICE_REASON_BYTES, "one says what the ot
 struct driver {
 	struct direct_driver port;
 	struct log *log;
-	char device[16], backend[UUID_TEXT_BYTES];
+	char device[16], backend[DEVICE_BACKEND_BYTES];
 	int index;
+	bool read_only;
 	int netlink, family;
 	struct net_conn *conn; /* the driver's: DR4 */
 	bool connected;	       /* the device was there: it is not made again */
 };
 
-static int driver_take(struct direct_driver *port, struct net_conn **conn,
-		       const struct talk *terms, char reason[DIRECT_REASON_BYTES]);
+static int driver_take(struct direct_driver *port, struct net_conn **conn, const struct talk *terms,
+		       char reason[DIRECT_REASON_BYTES]);
 static bool driver_stands(struct direct_driver *port);
 static void driver_cut(struct direct_driver *port);
 static void driver_end(struct direct_driver *port);
@@ -85,11 +87,11 @@ int driver_check(char reason[DIRECT_REASON_BYTES])
 	return 0;
 }
 
-int driver_open(const char *device, const struct uuid *volume, struct log *log,
+int driver_open(const char *device, const char *backend, bool read_only, struct log *log,
 		struct driver **ret_driver, char reason[DIRECT_REASON_BYTES])
 {
 	struct driver *d = calloc(1, sizeof(*d));
-	char present[64];
+	char present[DEVICE_BACKEND_BYTES];
 
 	if (d == NULL)
 		return -ERR_NOMEM;
@@ -100,14 +102,13 @@ int driver_open(const char *device, const struct uuid *volume, struct log *log,
 		free(d);
 		return rc;
 	}
-	d->port = (struct direct_driver){.take = driver_take,
-					 .stands = driver_stands,
-					 .cut = driver_cut,
-					 .end = driver_end};
+	d->port = (struct direct_driver){
+		.take = driver_take, .stands = driver_stands, .cut = driver_cut, .end = driver_end};
 	d->log = log;
 	snprintf(d->device, sizeof(d->device), "%s", device);
 	d->index = device_index(device);
-	uuid_format(volume, d->backend);
+	snprintf(d->backend, sizeof(d->backend), "%s", backend);
+	d->read_only = read_only;
 	d->connected = device_backend(d->index, present) && strcmp(present, d->backend) == 0;
 	*ret_driver = d;
 	return 0;
@@ -182,7 +183,7 @@ static int driver_create(struct driver *d, int fd, const struct talk *t)
 	genl_u64(&m, NBD_ATTR_BLOCK_SIZE_BYTES, t->export.block_bytes);
 	genl_u64(&m, NBD_ATTR_TIMEOUT, 0);
 	genl_u64(&m, NBD_ATTR_DEAD_CONN_TIMEOUT, WAIT_SECONDS); /* DR3 */
-	genl_u64(&m, NBD_ATTR_SERVER_FLAGS, t->flags);
+	genl_u64(&m, NBD_ATTR_SERVER_FLAGS, t->flags | (d->read_only ? NBD_FLAG_READ_ONLY : 0u));
 	device_socket(&m, fd);
 	rc = genl_exchange(d->netlink, &m);
 	d->connected = rc == 0;
@@ -216,12 +217,12 @@ static int driver_replace(const struct driver *d, int fd)
 
 /* --- the port --- */
 
-static int driver_take(struct direct_driver *port, struct net_conn **conn,
-		       const struct talk *terms, char reason[DIRECT_REASON_BYTES])
+static int driver_take(struct direct_driver *port, struct net_conn **conn, const struct talk *terms,
+		       char reason[DIRECT_REASON_BYTES])
 {
 	struct driver *d = container_of(port, struct driver, port);
 	int fd = socket_descriptor(*conn), rc;
-	char present[64];
+	char present[DEVICE_BACKEND_BYTES];
 	bool there = device_backend(d->index, present);
 
 	assert(d->conn == NULL);
@@ -263,7 +264,7 @@ static bool driver_stands(struct direct_driver *port)
 static void driver_cut(struct direct_driver *port)
 {
 	struct driver *d = container_of(port, struct driver, port);
-	char present[64];
+	char present[DEVICE_BACKEND_BYTES];
 
 	if (d->conn == NULL)
 		return;
@@ -277,7 +278,7 @@ static void driver_end(struct direct_driver *port)
 {
 	struct driver *d = container_of(port, struct driver, port);
 	struct genl_message m;
-	char present[64];
+	char present[DEVICE_BACKEND_BYTES];
 
 	if (d->conn != NULL)
 		net_shutdown(d->conn);

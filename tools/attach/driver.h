@@ -8,7 +8,6 @@
 #include <stdbool.h>
 
 #include "engine/base/attr.h"
-#include "engine/base/uuid.h"
 #include "tools/attach/direct.h"
 
 struct driver;
@@ -17,8 +16,8 @@ struct log;
 /* Can this kernel do it at all, for us?  -ERR_UNSUPPORTED, -ERR_PERMISSION, with a sentence. */
 MUST_CHECK int driver_check(char reason[DIRECT_REASON_BYTES]);
 
-/* volume is what the device has, or gets; log is borrowed.  -ERR_NOMEM, -ERR_UNSUPPORTED with a sentence. */
-MUST_CHECK int driver_open(const char *device, const struct uuid *volume, struct log *log,
+/* backend is what the device has, or gets; log is borrowed.  -ERR_NOMEM, -ERR_UNSUPPORTED with a sentence. */
+MUST_CHECK int driver_open(const char *device, const char *backend, bool read_only, struct log *log,
 			   struct driver **ret_driver, char reason[DIRECT_REASON_BYTES]);
 
 /* The device goes on with the connection that it has. */

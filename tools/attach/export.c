@@ -40,6 +40,7 @@ void volume_info(const struct volume *v, struct volume_info *ret)
 	memset(ret, 0, sizeof(*ret));
 	snprintf(ret->name, sizeof(ret->name), "%s", v->name);
 	ret->uuid = view.export.uuid;
+	ret->read_only = v->read_only;
 	ret->bytes = view.export.bytes;
 	ret->block_bytes = view.export.block_bytes;
 	ret->content_generation = view.export.content;

@@ -12,6 +12,7 @@ struct remote;
 struct volume {
 	struct remote *remote; /* NULL: closed, nothing is answered any more */
 	char name[3 * NAME_BYTES_MAX + 3];
+	bool read_only;
 };
 
 struct conductor {

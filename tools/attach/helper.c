@@ -94,12 +94,12 @@ static void timer_set(struct helper *h, uint64_t ns)
 static void grow(const struct helper *h)
 {
 	const struct attachment *a = h->a;
-	char uuid[UUID_TEXT_BYTES];
+	char backend[DEVICE_BACKEND_BYTES];
 
 	if (a->device[0] == '\0')
 		return;
-	uuid_format(&a->export.uuid, uuid);
-	device_grow(a->device, uuid, a->export.bytes, h->env->log);
+	attachment_backend(a, backend);
+	device_grow(a->device, backend, a->export.bytes, h->env->log);
 }
 
 /* The remote's view; while the driver of a direct device has no connection, that is what matters to its user. */
@@ -184,8 +184,11 @@ static void open_direct(struct helper *h)
 				      .session = a->session,
 				      .gen = a->starts << 32,
 				      .silent_ns = a->silent_ms * MS_NS};
-	int rc = driver_open(a->device, &a->export.uuid, h->env->log, &h->driver, a->reason);
+	char backend[DEVICE_BACKEND_BYTES];
+	int rc;
 
+	attachment_backend(a, backend);
+	rc = driver_open(a->device, backend, a->read_only, h->env->log, &h->driver, a->reason);
 	if (rc == 0)
 		rc = direct_open(h->env, &o, h->remote, driver_port(h->driver), &h->op, &h->direct);
 	h->rc = rc;
@@ -376,6 +379,7 @@ static int helper_begin(struct helper *h)
 		return rc;
 	h->conductor.volume.remote = h->remote;
 	snprintf(h->conductor.volume.name, sizeof(h->conductor.volume.name), "%s", a->volume);
+	h->conductor.volume.read_only = a->read_only;
 	h->find_ns = h->opts->find_ns;
 	look_later(h);
 	return 0;

@@ -37,6 +37,7 @@
 #define WATCH_TICK_NS (100 * MS_NS)
 #define ASK_OTHERS_NS (500 * MS_NS) /* a request without an answer for so long */
 
+#define RIVAL_NS SEC_NS /* how long an offer waits for a site that may have a newer epoch */
 #define LOOK_NS (2 * SEC_NS)
 #define REACH_NS (2 * SEC_NS) /* who is not connected to by then does not answer: R6 */
 
@@ -169,6 +170,41 @@ static void fail(struct remote *r, const char *reason)
 	op_wake(r->owner);
 }
 
+/* Clones share volume UUIDs, so the group has to match too, where both sides know it. */
+static bool is_same_volume(const struct talk_export *a, const struct talk_export *b)
+{
+	return uuid_equal(&a->uuid, &b->uuid) &&
+	       (uuid_is_nil(&a->group) || uuid_is_nil(&b->group) ||
+		uuid_equal(&a->group, &b->group));
+}
+
+static bool is_older(const struct talk_export *a, const struct talk_export *b)
+{
+	return is_same_volume(a, b) && a->epoch != 0 && a->epoch < b->epoch;
+}
+
+/* A primary that is cut off from a force-promoted site keeps offering the volume. */
+static bool is_superseded(const struct remote *r, const struct line *l)
+{
+	for (uint32_t i = 0; i < r->line_count; i++)
+		if (r->lines[i].state == LINE_READY &&
+		    is_older(&l->talk.export, &r->lines[i].talk.export))
+			return true;
+	return is_older(&l->talk.export, &r->export);
+}
+
+/* Whether the offer should wait for other handshakes.  A failover, which raises the epoch, does not. */
+static bool awaits_rivals(const struct remote *r, const struct line *l)
+{
+	if (l->talk.export.epoch == 0 || (r->known && l->talk.export.epoch > r->export.epoch) ||
+	    clock_now(r->env.clock).v - l->began.v >= RIVAL_NS)
+		return false;
+	for (uint32_t i = 0; i < r->line_count; i++)
+		if (r->lines[i].state == LINE_CONNECT || r->lines[i].state == LINE_TALK)
+			return true;
+	return false;
+}
+
 /* R2.  Is this what was attached?  If not, the volume fails. */
 static bool judge(struct remote *r, const struct line *l)
 {
@@ -180,7 +216,7 @@ static bool judge(struct remote *r, const struct line *l)
 		r->export = *x;
 		return true;
 	}
-	if (!uuid_equal(&x->uuid, &r->export.uuid)) {
+	if (!is_same_volume(x, &r->export)) {
 		snprintf(text, sizeof(text), "%s was replaced by another volume with the same name",
 			 l->address);
 	} else if (x->content != r->export.content) {
@@ -193,6 +229,10 @@ static bool judge(struct remote *r, const struct line *l)
 		snprintf(text, sizeof(text), "the volume's size changed unexpectedly");
 	} else {
 		r->export.bytes = x->bytes; /* it may have grown */
+		if (x->epoch != 0) {
+			r->export.group = x->group;
+			r->export.epoch = x->epoch;
+		}
 		return true;
 	}
 	fail(r, text);
@@ -369,6 +409,10 @@ static void seek(struct remote *r)
 			continue;
 		if (l->state != LINE_READY) {
 			seek_on(r, l);
+		} else if (is_superseded(r, l)) {
+			line_end(l, "the site is a stale primary: another site has a newer epoch");
+		} else if (awaits_rivals(r, l)) {
+			continue;
 		} else if (!judge(r, l)) {
 			return;
 		} else if (r->serving != NULL) {

@@ -72,10 +72,11 @@ static void ask_go(const struct talk *t, struct cursor *out)
 	bytes = snprintf(name, sizeof(name), "%s?session=%s&slot=%u&gen=%" PRIu64, t->volume,
 			 session, t->for_kernel ? 1u : 0u, t->gen);
 	assert(bytes > 0 && bytes < (int)sizeof(name));
-	nbd_put_option(out, NBD_OPT_GO, 4 + (uint32_t)bytes + 2 + 4);
+	nbd_put_option(out, NBD_OPT_GO, 4 + (uint32_t)bytes + 2 + 6);
 	put_u32_be(out, (uint32_t)bytes);
 	put_bytes(out, name, (uint32_t)bytes);
-	put_u16_be(out, 2);
+	put_u16_be(out, 3);
+	put_u16_be(out, NBD_INFO_TWINSHORE_GROUP);
 	put_u16_be(out, NBD_INFO_DESCRIPTION);
 	put_u16_be(out, NBD_INFO_BLOCK_SIZE);
 }
@@ -151,6 +152,9 @@ static void take_info(struct talk *t, const uint8_t *at, uint32_t bytes)
 		t->flags = get_u16_be(&c);
 	} else if (kind == NBD_INFO_BLOCK_SIZE && bytes == NBD_BLOCK_INFO_BYTES) {
 		t->export.block_bytes = get_u32_be(&c);
+	} else if (kind == NBD_INFO_TWINSHORE_GROUP && bytes == NBD_GROUP_INFO_BYTES) {
+		get_bytes(&c, t->export.group.b, sizeof(t->export.group.b));
+		t->export.epoch = get_u64_be(&c);
 	} else if (kind == NBD_INFO_DESCRIPTION && bytes > 2) {
 		take_description(t, at + 2, bytes - 2);
 	}

@@ -31,6 +31,8 @@ struct talk_export {
 	uint64_t content; /* generation: greater when acknowledged writes were given up */
 	uint64_t bytes;
 	uint32_t block_bytes;
+	struct uuid group; /* nil, and epoch 0, if the site does not report them */
+	uint64_t epoch;
 };
 
 struct talk {
@@ -45,7 +47,7 @@ struct talk {
 	bool has_map;
 	uint32_t map_id; /* context of BLOCK_STATUS answers */
 	struct talk_export export;
-	uint16_t flags; /* NBD_FLAG_... of the transmission */
+	uint16_t flags;	  /* NBD_FLAG_... of the transmission */
 	uint32_t refusal; /* NBD_REP_ERR_..., or 0: this is no site that we can talk to */
 	char message[TALK_MESSAGE_BYTES]; /* REFUSED: a sentence */
 };
@@ -53,7 +55,8 @@ struct talk {
 /* volume: GROUP/VOLUME. */
 void talk_init(struct talk *t, const char *volume, const struct uuid *session, uint64_t gen,
 	       bool tls);
-void talk_for_kernel(struct talk *t); /* GREETING: the requests will be those of the kernel's driver */
+void talk_for_kernel(
+	struct talk *t); /* GREETING: the requests will be those of the kernel's driver */
 
 /* Take what can be taken of `in`: the bytes used; 0: more are needed, or the talk is over. */
 uint32_t talk_step(struct talk *t, const uint8_t *in, uint32_t bytes, struct cursor *out);

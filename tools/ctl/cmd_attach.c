@@ -115,22 +115,46 @@ static int check_direct(const struct ctl *ctl, const char *socket, const char *d
 	return rc < 0 ? ctl_fail(ctl, CTL_FAILED, err_admin_code(rc), "", "%s", reason) : 0;
 }
 
+/* --device auto: the device that the volume already has, or the first free one. */
+static int choose_device(const struct ctl *ctl, const char *folder, struct attachment *a)
+{
+	struct attachment old;
+
+	if (attachment_load(folder, a->volume, &old) == 0 && old.device[0] != '\0') {
+		memcpy(a->device, old.device, sizeof(a->device));
+		return 0;
+	}
+	for (uint16_t index = 0; index < DEVICE_COUNT_MAX; index++) {
+		snprintf(a->device, sizeof(a->device), "/dev/nbd%u", index);
+		if (device_reserve(index))
+			return 0;
+	}
+	return ctl_fail(ctl, CTL_FAILED, "in_use", "Detach another volume first.",
+			"cannot attach %s: no nbd device is free", a->volume);
+}
+
 static int take_places(const struct ctl *ctl, const char *socket, const char *device,
 		       const char *folder, struct attachment *a)
 {
 	char full[PATH_MAX], own[ATTACHMENT_PATH_BYTES];
+	bool automatic = device != NULL && strcmp(device, "auto") == 0;
 
 	if (device == NULL && socket == NULL)
 		return ctl_usage(ctl, "--socket PATH or --device /dev/nbdN is required");
-	if (device != NULL && device_index(device) < 0)
-		return ctl_usage(ctl,
-				 "invalid --device '%.40s': expected a device such as /dev/nbd0",
-				 device);
+	if (device != NULL && !automatic && device_index(device) < 0)
+		return ctl_usage(
+			ctl,
+			"invalid --device '%.40s': expected auto or a device such as /dev/nbd0",
+			device);
 	snprintf(a->device, sizeof(a->device), "%s", device != NULL ? device : "");
+	if (automatic && choose_device(ctl, folder, a) != 0)
+		return CTL_FAILED;
 	if (a->direct)
 		return 0;
 	if (socket == NULL) {
-		attachment_socket(folder, a->volume, own);
+		if (attachment_socket(folder, a->volume, own) < 0)
+			return ctl_usage(
+				ctl, "the path of --state is too long for a socket; pass --socket");
 		socket = own;
 	}
 	socket = absolute(socket, full);
@@ -167,11 +191,16 @@ static int take_earlier(const struct ctl *ctl, const char *folder, struct attach
 		return ctl_fail(ctl, CTL_FAILED, err_admin_code(rc), "Detach it first.",
 				"cannot read the state of %s in %s: %s", a->volume, folder,
 				err_text(rc));
+	if (!old.unique_backend && old.device[0] != '\0' &&
+	    strlen(old.socket) == sizeof(old.socket) - 1)
+		memcpy(a->socket, old.socket, sizeof(a->socket)); /* cut by release 0.1.0 */
 	if (strcmp(old.socket, a->socket) != 0 || strcmp(old.device, a->device) != 0 ||
-	    old.direct != a->direct)
+	    old.direct != a->direct || old.read_only != a->read_only)
 		return ctl_fail(ctl, CTL_FAILED, "exists", "Detach it first.",
-				"%s is already attached at %s%s", a->volume, place_of(&old),
-				old.direct ? " (--direct)" : "");
+				"%s is already attached at %s%s%s", a->volume, place_of(&old),
+				old.direct ? " (--direct)" : "",
+				old.read_only ? " (--read-only)" : "");
+	a->unique_backend = old.unique_backend || !attachment_owns_device(&old);
 	a->session = old.session;
 	a->starts = old.starts;
 	a->export = old.export;
@@ -215,6 +244,7 @@ static void places_json(struct json *j, const struct attachment *a)
 	text_or_null(j, "socket", a->socket);
 	text_or_null(j, "device", a->device);
 	json_bool(j, "direct", a->direct);
+	json_bool(j, "read_only", a->read_only);
 }
 
 static int say_attached(const struct ctl *ctl, const struct attachment *a)
@@ -258,7 +288,7 @@ static bool needs_device(const struct start *s)
 /* Give it to the kernel.  Never in the helper: it has to answer meanwhile. */
 static int use_device(struct start *s)
 {
-	char reason[DEVICE_REASON_BYTES] = "", uuid[UUID_TEXT_BYTES];
+	char reason[DEVICE_REASON_BYTES] = "", backend[DEVICE_BACKEND_BYTES];
 	struct attachment a;
 	int rc;
 
@@ -267,8 +297,8 @@ static int use_device(struct start *s)
 	rc = attachment_load(s->opts.folder, s->a.volume, &a);
 	if (rc < 0)
 		return rc;
-	uuid_format(&a.export.uuid, uuid);
-	rc = device_connect(a.device, a.socket, uuid, a.export.block_bytes, reason);
+	attachment_backend(&a, backend);
+	rc = device_connect(a.device, a.socket, backend, a.export.block_bytes, reason);
 	snprintf(s->a.reason, sizeof(s->a.reason), "%s", reason);
 	return rc;
 }
@@ -314,12 +344,14 @@ static void attached(void *arg)
 
 static int helper(struct start *s)
 {
-	int lock = attachment_lock(s->opts.folder, s->a.volume), rc;
+	int rc = attachment_lock(s->opts.folder, s->a.volume);
 
-	if (lock < 0) {
+	if (rc >= 0)
+		rc = attachment_accept_stop(s->opts.folder, s->a.volume);
+	if (rc < 0) {
 		snprintf(s->a.reason, sizeof(s->a.reason),
-			 "cannot access the state files in %s: %s", s->opts.folder, err_text(lock));
-		return lock;
+			 "cannot access the state files in %s: %s", s->opts.folder, err_text(rc));
+		return rc;
 	}
 	rc = helper_run(&s->opts, &s->a);
 	if (rc < 0 && uuid_is_nil(&s->a.export.uuid))
@@ -374,25 +406,29 @@ static int helper_background(struct start *s)
 
 static int helper_foreground(struct start *s)
 {
-	int rc = helper(s), status = 0;
+	bool first = s->a.starts == 0;
+	int rc = helper(s), status = 0, exit_code = CTL_DONE;
 
 	if (rc < 0)
-		return explain(s->ctl, &s->a, rc);
-	if (s->worker > 0 && waitpid(s->worker, &status, 0) == s->worker && WIFEXITED(status))
-		return WEXITSTATUS(status); /* it has said why */
-	return CTL_DONE;
+		exit_code = explain(s->ctl, &s->a, rc);
+	else if (s->worker > 0 && waitpid(s->worker, &status, 0) == s->worker && WIFEXITED(status))
+		exit_code = WEXITSTATUS(status); /* it has said why */
+	if (exit_code != CTL_DONE && first && rc != -ERR_LOCKED && !attachment_owns_device(&s->a))
+		attachment_forget(s->opts.folder, s->a.volume);
+	return exit_code;
 }
 
 int cmd_attach(struct ctl *ctl, int argc, char **argv)
 {
 	const char *volume, *site = NULL, *socket = NULL, *device = NULL, *certs = NULL;
 	const char *folder = ATTACHMENT_FOLDER;
-	bool foreground = false, direct = false;
+	bool foreground = false, direct = false, read_only = false;
 	const struct opt opts[] = {
 		{"--site", &site, NULL, false},	    {"--socket", &socket, NULL, false},
 		{"--device", &device, NULL, false}, {"--tls-certs", &certs, NULL, false},
 		{"--state", &folder, NULL, false},  {"--foreground", NULL, &foreground, false},
-		{"--direct", NULL, &direct, false}, {NULL, NULL, NULL, false}};
+		{"--direct", NULL, &direct, false}, {"--read-only", NULL, &read_only, false},
+		{NULL, NULL, NULL, false}};
 	char group[NAME_BYTES_MAX + 1], name[NAME_BYTES_MAX + 1], full[PATH_MAX];
 	struct log log = {LOG_INFO, log_stderr_write};
 	struct start s = {.ctl = ctl, .told = -1};
@@ -403,6 +439,8 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 		return rc;
 	snprintf(s.a.volume, sizeof(s.a.volume), "%s/%s", group, name);
 	s.a.direct = direct;
+	s.a.read_only = read_only;
+	s.a.unique_backend = true;
 	folder = absolute(folder, full);
 	if ((direct && (rc = check_direct(ctl, socket, device, certs)) != 0) ||
 	    (rc = take_places(ctl, socket, device, folder, &s.a)) != 0 ||
@@ -432,7 +470,7 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 
 static const char *state_of(const struct attachment *a)
 {
-	return a->pid == 0 ? "stopped" : a->state;
+	return !a->running ? "stopped" : a->state;
 }
 
 static void show_json(struct json *j, const struct attachment *a)
@@ -442,8 +480,8 @@ static void show_json(struct json *j, const struct attachment *a)
 	places_json(j, a);
 	json_number(j, "size", a->export.bytes);
 	json_text(j, "state", state_of(a));
-	json_text(j, "site", a->pid == 0 ? "" : a->site);
-	json_text(j, "reason", a->pid == 0 ? "its helper is not running" : a->reason);
+	json_text(j, "site", !a->running ? "" : a->site);
+	json_text(j, "reason", !a->running ? "its helper is not running" : a->reason);
 	json_time(j, "since", a->since_ns);
 	json_number(j, "pauses", a->pauses);
 	json_number(j, "content_generation", a->export.content);
@@ -457,8 +495,9 @@ static void show_json(struct json *j, const struct attachment *a)
 
 static void show(const struct attachment *a)
 {
-	printf("%-24s %-8s %s%s", a->volume, state_of(a), place_of(a), a->direct ? " (direct)" : "");
-	if (a->pid == 0)
+	printf("%-24s %-8s %s%s", a->volume, state_of(a), place_of(a),
+	       a->direct ? " (direct)" : "");
+	if (!a->running)
 		printf("  (its helper is not running; attach it again or detach it)\n");
 	else if (strcmp(a->state, "served") == 0)
 		printf("  by %s\n", a->site);
@@ -498,18 +537,20 @@ int cmd_attached(struct ctl *ctl, int argc, char **argv)
 
 /* --- detach --- */
 
+/* A stale attachment may name a device that now belongs to another one; the owner is preferred. */
 static bool find(const char *folder, const char *what, struct attachment *ret)
 {
+	struct attachment a;
 	bool found = false;
 	void *at = NULL;
 
-	while (!found && attachment_next(folder, &at, ret))
-		found = strcmp(ret->volume, what) == 0 || strcmp(ret->socket, what) == 0 ||
-			strcmp(ret->device, what) == 0;
-	while (at != NULL) { /* to its end, which closes it */
-		struct attachment rest;
-
-		(void)attachment_next(folder, &at, &rest);
+	while (what[0] != '\0' && attachment_next(folder, &at, &a)) {
+		if (strcmp(a.volume, what) != 0 && strcmp(a.socket, what) != 0 &&
+		    strcmp(a.device, what) != 0)
+			continue;
+		if (!found || (a.device[0] != '\0' ? attachment_owns_device(&a) : a.running))
+			*ret = a;
+		found = true;
 	}
 	return found;
 }
@@ -519,23 +560,23 @@ static bool end_helper(const char *folder, struct attachment *a, uint32_t timeou
 {
 	const struct timespec pause = {0, 10000000};
 
-	if (a->pid > 0)
-		(void)kill(a->pid, SIGTERM);
-	for (uint32_t ms = 0; a->pid > 0 && ms < timeout_ms; ms += 10) {
+	attachment_stop(folder, a);
+	for (uint32_t ms = 0; a->running && ms < timeout_ms; ms += 10) {
 		(void)nanosleep(&pause, NULL);
 		if (attachment_load(folder, a->volume, a) < 0)
 			break;
 	}
-	return a->pid == 0;
+	return !a->running;
 }
 
-/* A helper that does not run answers nothing: who uses its device waits for this.  A direct one goes on without. */
+/* A flush would wait for a stopped helper, and for a direct device that has no site. */
 static enum device_care care_of(const struct attachment *a, bool force)
 {
-	if (force || (a->pid == 0 && !a->direct))
+	if (force)
 		return DEVICE_END;
-	return a->direct && strcmp(state_of(a), "served") != 0 ? DEVICE_END_UNUSED
-							       : DEVICE_WRITE_BACK;
+	if (!a->running || (a->direct && strcmp(a->state, "served") != 0))
+		return DEVICE_END_UNUSED;
+	return DEVICE_WRITE_BACK;
 }
 
 int cmd_detach(struct ctl *ctl, int argc, char **argv)
@@ -558,7 +599,7 @@ int cmd_detach(struct ctl *ctl, int argc, char **argv)
 				"Run 'twinshore attached' to list attachments.",
 				"'%.140s' is not attached to this machine", what);
 	}
-	if (a.device[0] != '\0' &&
+	if (attachment_owns_device(&a) &&
 	    (rc = device_disconnect(a.device, care_of(&a, force), reason)) < 0)
 		return ctl_fail(ctl, CTL_FAILED, err_admin_code(rc),
 				rc == -ERR_IN_USE

@@ -414,6 +414,27 @@ START_TEST(a_storm_of_takeovers_leaves_every_write_in_its_place)
 }
 END_TEST
 
+START_TEST(the_newest_epoch_is_preferred_and_an_older_one_is_never_used_again)
+{
+	struct site *newer = &sites[_i], *older = &sites[1 - _i];
+	struct remote_view view;
+
+	sites[1].conductor->refuse_rc = 0;
+	older->volume->info.epoch = 3;
+	newer->volume->info.epoch = 4;
+	fake_run_for(f, 2 * SEC_NS);
+	remote_view(remote, &view);
+	ck_assert_str_eq(view.site, _i == 0 ? "fake:1" : "west:1");
+	newer->conductor->refuse_rc = -ERR_NOT_PRIMARY;
+	fake_revoke(newer->volume);
+	fake_run_for(f, 10 * SEC_NS);
+	ck_assert_int_eq(state(), REMOTE_SEEKING);
+	older->volume->info.epoch = 5;
+	fake_run_for(f, 2 * SEC_NS);
+	ck_assert_int_eq(state(), REMOTE_SERVED);
+}
+END_TEST
+
 int main(void)
 {
 	Suite *s = suite_create("attach_remote");
@@ -431,6 +452,8 @@ int main(void)
 	tcase_add_test(tc, a_site_that_does_nothing_is_not_asked_without_end);
 	tcase_add_test(tc, a_volume_that_has_grown_is_known_by_its_new_size);
 	tcase_add_test(tc, closing_ends_what_waits_without_an_answer);
+	tcase_add_loop_test(tc, the_newest_epoch_is_preferred_and_an_older_one_is_never_used_again,
+			    0, 2);
 	tcase_add_loop_test(tc, a_storm_of_takeovers_leaves_every_write_in_its_place, 0, 40);
 	suite_add_tcase(s, tls);
 	tcase_set_timeout(tls, 60);

@@ -1,0 +1,84 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""An attachment refers to one volume and one helper. tests/vm/identity_test.py covers kernel devices.
+
+usage: attach_identity_test.py BUILD [CASE]...
+"""
+import contextlib
+import json
+import subprocess
+import sys
+
+from cases import Sites, main
+from cluster import die_with_parent, wait_for
+from scenes import expect
+
+OTHER_PID_NAMESPACE = ["unshare", "--user", "--map-root-user", "--pid", "--fork"]
+
+
+def command(c, *args):
+    return [c.bin("twinshore"), "--json", *args, "--state", f"{c.dir}/attached"]
+
+
+def states(c, prefix=()):
+    return {a["volume"]: a["state"] for a in json.loads(c.sh([*prefix, *command(c, "attached")]))["attached"]}
+
+
+@contextlib.contextmanager
+def attached(c, volume, *options):
+    """Yields the helper and its NBD URI."""
+    path = f"{c.dir}/{volume.replace('/', '-')}"
+    args = command(c, "attach", volume, "--foreground", "--socket", path, f"--site=unix:{c.path('east', 'nbd')}")
+    with subprocess.Popen([*args, *options], stdout=subprocess.PIPE, preexec_fn=die_with_parent) as helper:
+        try:
+            helper.stdout.readline()
+            wait_for(f"{volume} is served", 30, lambda: states(c).get(volume) == "served")
+            yield helper, f"nbd+unix:///?socket={path}"
+        finally:
+            helper.kill()
+
+
+def a_helper_is_seen_and_stopped_from_another_pid_namespace():
+    with Sites() as c:
+        c.create_local()
+        with attached(c, "pg/db") as (helper, _):
+            expect("it is running", states(c, OTHER_PID_NAMESPACE) == {"pg/db": "served"})
+            c.sh(OTHER_PID_NAMESPACE + command(c, "detach", "pg/db"))
+            expect("the helper exits cleanly", helper.wait(30) == 0)
+
+
+def volume_names_do_not_collide_with_state_files():
+    with Sites() as c, contextlib.ExitStack() as stack:
+        c.create_local()
+        names = ["pg/db.lock", "pg/db.new"]
+        for name in names:
+            c.ctl("east", "volume", "create", name, "--size", "1MiB")
+            stack.enter_context(attached(c, name))
+        with attached(c, "pg/db"):
+            c.sh(command(c, "detach", "pg/db"))
+        expect("the others are still attached", states(c) == dict.fromkeys(names, "served"), states(c))
+
+
+def a_recreated_clone_is_not_the_attached_volume():
+    with Sites() as c:
+        c.create_local()
+        c.snapshot("east", "base")
+        c.ctl("east", "clone", "pg@base", "test")
+        with attached(c, "test/db"):
+            c.ctl("east", "group", "delete", "test", "--force")
+            wait_for("the name is free", 30, lambda: c.run("east", "clone", "pg@base", "test")[0] == 0)
+            wait_for("the attachment fails", 30, lambda: states(c) == {"test/db": "failed"})
+
+
+def a_read_only_attachment_refuses_writes():
+    with Sites() as c:
+        c.create_local()
+        c.do_io("east", "write -P 7 0 4k")
+        with attached(c, "pg/db", "--read-only") as (_, uri):
+            c.sh(["nbdinfo", "--is", "read-only", uri])
+            c.sh(["qemu-io", "-r", "-f", "raw", "-c", "read -P 7 0 4k", uri])
+
+
+if __name__ == "__main__":
+    sys.exit(main(a_helper_is_seen_and_stopped_from_another_pid_namespace, volume_names_do_not_collide_with_state_files,
+                  a_recreated_clone_is_not_the_attached_volume, a_read_only_attachment_refuses_writes))
