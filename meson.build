@@ -43,6 +43,14 @@ dep_threads = dependency('threads')
 
 root_inc = include_directories('.')
 
+if meson.can_run_host_binaries()
+  raft_probe = cc.run('#include "engine/quorum/raft_probe.c"\nint main(void) { return !raft_probe_is_compatible(); }',
+                      include_directories: root_inc, dependencies: dep_raft, name: 'raft memory ownership')
+  if not raft_probe.compiled() or raft_probe.returncode() != 0
+    error('cannot use this raft library: its memory ownership differs from the cowsql/raft 0.22.1 release; install that release')
+  endif
+endif
+
 subdir('engine/base')
 subdir('proto')
 subdir('engine/store')

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * engine/admin/admin_server.c
- * Purpose.     Two doors (admin socket, HTTP), a bounded number of clients behind each.
- * Invariants.  D1  At ADMIN_SESSIONS_MAX or ADMIN_WEB_MAX no accept is started: clients wait in the
+ * Purpose.     The admin socket, with a bounded number of clients.
+ * Invariants.  D1  At ADMIN_SESSIONS_MAX no accept is started: clients wait in the
  *                  listener's backlog.
  *              D2  done fires only when no accept, retry or client is left.
  * States.      open -> stopping [admin_server_stop] -> quiet [done fired] -> closed.
@@ -16,7 +16,6 @@
 
 #include "engine/admin/server_state.h"
 #include "engine/admin/session.h"
-#include "engine/admin/web.h"
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
@@ -30,7 +29,7 @@ static void server_step(struct op *op);
 int admin_server_open(struct env *env, const struct admin_server_opts *opts,
 		      struct admin_server **ret_server, const char **ret_which)
 {
-	const char *addresses[DOOR_COUNT] = {opts->admin_address, opts->metrics_address};
+	const char *addresses[DOOR_COUNT] = {opts->admin_address};
 	struct admin_server *s = calloc(1, sizeof(*s));
 	int rc;
 
@@ -42,7 +41,6 @@ int admin_server_open(struct env *env, const struct admin_server_opts *opts,
 	s->env = env;
 	s->o = *opts;
 	list_init(&s->sessions);
-	list_init(&s->webs);
 	for (uint32_t i = 0; i < DOOR_COUNT; i++) {
 		if (addresses[i] == NULL)
 			continue;
@@ -85,13 +83,12 @@ static void server_reap(struct admin_server *s)
 		}
 		if (s->stopping)
 			net_close(&d->req.conn);
-		else if ((i == ADMIN_DOOR ? session_new(s, d->req.conn) : web_new(s, d->req.conn)) <
-			 0)
+		else if (session_new(s, d->req.conn) < 0)
 			log_warn(s->env->log, "admin", "cannot accept a client: out of memory");
 	}
 	if (s->retrying && (s->op.waits & WAIT_RETRY) == 0) {
 		s->retrying = false;
-		s->doors[ADMIN_DOOR].failed = s->doors[WEB_DOOR].failed = false;
+		s->doors[ADMIN_DOOR].failed = false;
 	}
 }
 
@@ -101,8 +98,7 @@ static void server_accept(struct admin_server *s)
 
 	for (uint32_t i = 0; i < DOOR_COUNT; i++) {
 		struct admin_door *d = &s->doors[i];
-		bool full = i == ADMIN_DOOR ? s->session_count >= ADMIN_SESSIONS_MAX
-					    : s->web_count >= ADMIN_WEB_MAX;
+		bool full = s->session_count >= ADMIN_SESSIONS_MAX;
 
 		retry |= d->failed;
 		if (d->listener == NULL || d->accepting || d->failed || full) /* D1 */
@@ -124,10 +120,6 @@ static void server_wake_clients(struct admin_server *s)
 {
 	LIST_FOR_EACH(n, &s->sessions)
 		op_wake(&container_of(n, struct session, link)->channel.op);
-	if (!s->stopping)
-		return;
-	LIST_FOR_EACH(w, &s->webs)
-		op_wake(&container_of(w, struct web, link)->channel.op);
 }
 
 static void server_step(struct op *op)
@@ -141,7 +133,7 @@ static void server_step(struct op *op)
 		server_accept(s);
 		return; /* wait: clients, events, stop */
 	}
-	if (op->waits != 0 || s->session_count != 0 || s->web_count != 0)
+	if (op->waits != 0 || s->session_count != 0)
 		return; /* wait: canceled accepts, ends of connections */
 	s->done = NULL;
 	if (done != NULL)
@@ -168,7 +160,7 @@ void admin_server_close(struct admin_server **sp)
 
 	*sp = NULL;
 	assert(s->stopping && s->done == NULL);
-	assert(s->op.waits == 0 && s->session_count == 0 && s->web_count == 0); /* D2 */
+	assert(s->op.waits == 0 && s->session_count == 0); /* D2 */
 	op_unqueue(&s->op);
 	free(s);
 }
@@ -180,8 +172,6 @@ void admin_server_abandon(struct admin_server **sp)
 	*sp = NULL;
 	LIST_FOR_EACH_SAFE(n, &s->sessions)
 		session_abandon(container_of(n, struct session, link));
-	LIST_FOR_EACH_SAFE(w, &s->webs)
-		web_abandon(container_of(w, struct web, link));
 	op_unqueue(&s->op);
 	free(s);
 }

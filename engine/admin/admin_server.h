@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/admin/admin_server.h: answers the `twinshore` command on a unix socket, and HTTP (/metrics,
- * /healthz).  One per environment, over its ports only.
+ * engine/admin/admin_server.h: answers the `twinshore` command on a unix socket.
+ * One per environment, over its ports only.
  */
 #ifndef TS_ADMIN_SERVER_H
 #define TS_ADMIN_SERVER_H
@@ -15,7 +15,6 @@
 #include "engine/port/env.h"
 
 #define ADMIN_SESSIONS_MAX 64u
-#define ADMIN_WEB_MAX 16u
 
 struct admin_server;
 struct authority;
@@ -27,7 +26,6 @@ struct store;
 /* Everything is borrowed until the server is quiet.  At a witness only `member` is there. */
 struct admin_server_opts {
 	const char *admin_address;     /* "unix:/path"; NULL: none */
-	const char *metrics_address;   /* "HOST:PORT"; NULL: none */
 	const char *program, *version; /* "twinshored", "0.1.0" */
 	const char *site;	       /* own name */
 	const char *store_path;

@@ -7,7 +7,6 @@ admin_sources = files(
   'command.c',
   'explain.c',
   'frame.c',
-  'http.c',
   'look.c',
   'members.c',
   'metrics.c',
@@ -16,7 +15,6 @@ admin_sources = files(
   'session.c',
   'status.c',
   'text.c',
-  'web.c',
 )
 # The rooms it shows are parameters: programs link admin_dep, tests link admin_alone_dep and a conductor of their own.
 # protoc-c's initialisers cast away const

@@ -8,6 +8,7 @@
 #include "engine/admin/metrics.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/assert.h"
@@ -39,6 +40,25 @@ static const struct metric metrics[METRIC_COUNT] = {
 static const char *const op_words[IO_OP_COUNT] = {"read", "write", "flush", "trim"};
 static const char *const stage_words[IO_STAGE_COUNT] = {"total", "journal", "remote"};
 
+#define STEP_VOLUMES 32u
+#define STEP_GROUPS 16u
+
+struct io_sample {
+	char labels[256];
+	uint64_t cumulative[HIST_EXPORT_COUNT], count, sum_ns;
+};
+
+struct metrics_scrape {
+	enum { SCRAPE_SITE, SCRAPE_VOLUMES, SCRAPE_GROUPS, SCRAPE_DONE } phase;
+	uint32_t group,
+		volume; /* the next to read; a deletion meanwhile makes the scrape skip one */
+	struct text site;
+	struct text groups[METRIC_RESYNC_LEFT + 1]; /* the samples of each group metric: M1 */
+	char bounds[HIST_EXPORT_COUNT][24];
+	uint32_t sample_count;
+	struct io_sample samples[STEP_VOLUMES * IO_OP_COUNT * IO_STAGE_COUNT];
+};
+
 static void metric_head(struct text *t, enum metric_id id)
 {
 	text_add(t, "# HELP %s %s\n# TYPE %s %s\n", metrics[id].name, metrics[id].help,
@@ -51,45 +71,56 @@ static void metric_number(struct text *t, enum metric_id id, uint64_t value)
 	text_add(t, "%s %llu\n", metrics[id].name, (unsigned long long)value);
 }
 
-static void io_hist_write(struct text *t, const char *labels, const struct hist *h)
+static void io_sample_write(struct text *t, const struct metrics_scrape *m,
+			    const struct io_sample *s)
 {
 	const char *name = metrics[METRIC_IO_SECONDS].name;
-	uint64_t cumulative[HIST_EXPORT_COUNT];
 
-	hist_export(h, cumulative);
 	for (uint32_t i = 0; i < HIST_EXPORT_COUNT; i++)
-		text_add(t, "%s_bucket{%s,le=\"%.9g\"} %llu\n", name, labels,
-			 (double)hist_export_bound_ns(i) / 1e9, (unsigned long long)cumulative[i]);
-	text_add(t, "%s_bucket{%s,le=\"+Inf\"} %llu\n", name, labels, (unsigned long long)h->count);
-	text_add(t, "%s_sum{%s} %.9g\n", name, labels, (double)h->sum_ns / 1e9);
-	text_add(t, "%s_count{%s} %llu\n", name, labels, (unsigned long long)h->count);
+		text_add(t, "%s_bucket{%s,le=\"%s\"} %llu\n", name, s->labels, m->bounds[i],
+			 (unsigned long long)s->cumulative[i]);
+	text_add(t, "%s_bucket{%s,le=\"+Inf\"} %llu\n", name, s->labels,
+		 (unsigned long long)s->count);
+	text_add(t, "%s_sum{%s} %.9g\n", name, s->labels, (double)s->sum_ns / 1e9);
+	text_add(t, "%s_count{%s} %llu\n", name, s->labels, (unsigned long long)s->count);
 }
 
 /* What has no sample yet is left out: there may be many volumes. */
-static void volume_write(struct text *t, const struct volume_times *v)
+static void volume_collect(struct metrics_scrape *m, const struct volume_times *v)
 {
-	char labels[256];
-
 	for (uint32_t op = 0; op < IO_OP_COUNT; op++) {
-		for (uint32_t s = 0; s < IO_STAGE_COUNT; s++) {
-			if (v->hist[op][s] == NULL || v->hist[op][s]->count == 0)
+		for (uint32_t stage = 0; stage < IO_STAGE_COUNT; stage++) {
+			const struct hist *h = v->hist[op][stage];
+			struct io_sample *s;
+
+			if (h == NULL || h->count == 0)
 				continue;
-			snprintf(labels, sizeof(labels),
+			s = &m->samples[m->sample_count++];
+			snprintf(s->labels, sizeof(s->labels),
 				 "group=\"%s\",volume=\"%s\",op=\"%s\",stage=\"%s\"", v->group,
-				 v->volume, op_words[op], stage_words[s]);
-			io_hist_write(t, labels, v->hist[op][s]);
+				 v->volume, op_words[op], stage_words[stage]);
+			hist_export(h, s->cumulative);
+			s->count = h->count;
+			s->sum_ns = h->sum_ns;
 		}
 	}
 }
 
-static void io_write(struct text *t, struct conductor *c)
+static void volumes_collect(struct metrics_scrape *m, struct conductor *c)
 {
 	struct volume_times v;
 
-	metric_head(t, METRIC_IO_SECONDS);
-	for (uint32_t g = 0; conductor_group_name(c, g) != NULL; g++)
-		for (uint32_t i = 0; conductor_volume_times(c, g, i, &v); i++)
-			volume_write(t, &v);
+	for (uint32_t i = 0; i < STEP_VOLUMES && m->phase == SCRAPE_VOLUMES; i++) {
+		if (conductor_group_name(c, m->group) == NULL) {
+			m->group = 0;
+			m->phase = SCRAPE_GROUPS;
+		} else if (conductor_volume_times(c, m->group, m->volume++, &v)) {
+			volume_collect(m, &v);
+		} else {
+			m->group++;
+			m->volume = 0;
+		}
+	}
 }
 
 /* The samples of one metric for one group. */
@@ -136,19 +167,19 @@ static void group_samples(struct text *t, struct conductor *c, const struct grou
 }
 
 /* Each group is looked at once, for there may be a thousand; its samples go to one text for each metric. */
-static void groups_write(struct text *t, struct conductor *c)
+static void groups_collect(struct metrics_scrape *m, struct conductor *c)
 {
-	struct text parts[METRIC_RESYNC_LEFT + 1];
 	struct group_status g;
 
-	for (uint32_t id = METRIC_GROUP_ROLE; id <= METRIC_RESYNC_LEFT; id++)
-		text_init(&parts[id], t->bytes_max);
-	for (uint32_t i = 0; conductor_group_status(c, i, &g); i++)
-		for (uint32_t id = METRIC_GROUP_ROLE; id <= METRIC_RESYNC_LEFT; id++)
-			group_samples(&parts[id], c, &g, (enum metric_id)id);
-	for (uint32_t id = METRIC_GROUP_ROLE; id <= METRIC_RESYNC_LEFT; id++) {
-		metric_head(t, (enum metric_id)id); /* M1 */
-		text_join(t, &parts[id]);
+	for (uint32_t id = METRIC_GROUP_ROLE; m->group == 0 && id < ARRAY_COUNT(m->groups); id++)
+		metric_head(&m->groups[id], (enum metric_id)id);
+	for (uint32_t i = 0; i < STEP_GROUPS; i++) {
+		if (!conductor_group_status(c, m->group++, &g)) {
+			m->phase = SCRAPE_DONE;
+			return;
+		}
+		for (uint32_t id = METRIC_GROUP_ROLE; id < ARRAY_COUNT(m->groups); id++)
+			group_samples(&m->groups[id], c, &g, (enum metric_id)id);
 	}
 }
 
@@ -218,15 +249,11 @@ static void counters_write(struct text *t, const struct counters *c)
 	}
 }
 
-void metrics_write(const struct admin_server *s, struct text *t)
+static void site_write(const struct admin_server *s, struct text *t)
 {
 	metric_head(t, METRIC_BUILD);
 	text_add(t, "%s{site=\"%s\",version=\"%s\"} 1\n", metrics[METRIC_BUILD].name, s->o.site,
 		 s->o.version);
-	if (s->o.conductor != NULL) {
-		io_write(t, s->o.conductor);
-		groups_write(t, s->o.conductor);
-	}
 	if (s->o.store != NULL)
 		store_write(t, s->o.conductor, s->o.store);
 	if (s->o.nbd != NULL) {
@@ -240,6 +267,56 @@ void metrics_write(const struct admin_server *s, struct text *t)
 	quorum_write(s, t);
 	if (s->o.conductor != NULL)
 		counters_write(t, s->env->counters);
+}
+
+struct metrics_scrape *metrics_scrape_new(void)
+{
+	struct metrics_scrape *m = calloc(1, sizeof(*m));
+
+	if (m == NULL)
+		return NULL;
+	text_init(&m->site, METRICS_TEXT_BYTES_MAX);
+	for (uint32_t id = 0; id < ARRAY_COUNT(m->groups); id++)
+		text_init(&m->groups[id], METRICS_TEXT_BYTES_MAX);
+	for (uint32_t i = 0; i < HIST_EXPORT_COUNT; i++)
+		snprintf(m->bounds[i], sizeof(m->bounds[i]), "%.9g",
+			 (double)hist_export_bound_ns(i) / 1e9);
+	return m;
+}
+
+void metrics_scrape_free(struct metrics_scrape *m)
+{
+	if (m == NULL)
+		return;
+	text_fini(&m->site);
+	for (uint32_t id = 0; id < ARRAY_COUNT(m->groups); id++)
+		text_fini(&m->groups[id]);
+	free(m);
+}
+
+void metrics_scrape_collect(struct metrics_scrape *m, const struct admin_server *s)
+{
+	m->sample_count = 0;
+	if (m->phase == SCRAPE_VOLUMES) {
+		volumes_collect(m, s->o.conductor);
+	} else if (m->phase == SCRAPE_GROUPS) {
+		groups_collect(m, s->o.conductor);
+	} else if (m->phase == SCRAPE_SITE) {
+		site_write(s, &m->site);
+		m->phase = s->o.conductor != NULL ? SCRAPE_VOLUMES : SCRAPE_DONE;
+		if (m->phase == SCRAPE_VOLUMES)
+			metric_head(&m->site, METRIC_IO_SECONDS);
+	}
+}
+
+bool metrics_scrape_format(struct metrics_scrape *m, struct text *t)
+{
+	text_join(t, &m->site);
+	for (uint32_t i = 0; i < m->sample_count; i++)
+		io_sample_write(t, m, &m->samples[i]);
+	for (uint32_t id = 0; m->phase == SCRAPE_DONE && id < ARRAY_COUNT(m->groups); id++)
+		text_join(t, &m->groups[id]);
+	return m->phase == SCRAPE_DONE;
 }
 
 bool health_write(const struct admin_server *s, struct text *t)

@@ -6,7 +6,18 @@
 #include "engine/admin/server_state.h"
 #include "engine/admin/text.h"
 
-void metrics_write(const struct admin_server *s, struct text *out);
+#define METRICS_TEXT_BYTES_MAX (32u << 20) /* of the output of one step */
+
+/* A scrape alternates between collect and format, so that the engine is never held for long. */
+struct metrics_scrape;
+
+struct metrics_scrape *metrics_scrape_new(void);    /* NULL: out of memory */
+void metrics_scrape_free(struct metrics_scrape *m); /* accepts NULL */
+/* In the engine's thread: read the next few volumes or groups. */
+void metrics_scrape_collect(struct metrics_scrape *m, const struct admin_server *s);
+/* In any thread: append what was collected; true when the scrape is complete. */
+bool metrics_scrape_format(struct metrics_scrape *m, struct text *out);
+
 /* One line: "ok", or what is wrong; true: healthy. */
 bool health_write(const struct admin_server *s, struct text *out);
 

@@ -15,7 +15,7 @@ struct admin_door {
 	bool failed; /* the last accept; tried again when the timer fires */
 };
 
-enum { ADMIN_DOOR, WEB_DOOR, DOOR_COUNT };
+enum { ADMIN_DOOR, DOOR_COUNT };
 
 struct admin_server {
 	struct op op;
@@ -24,11 +24,11 @@ struct admin_server {
 	struct admin_door doors[DOOR_COUNT];
 	struct timer retry;
 	bool retrying;
-	struct list sessions, webs;
-	uint32_t session_count, web_count;
+	struct list sessions;
+	uint32_t session_count;
 	bool stopping;
 	struct completion *done;
-	uint64_t web_requests, admin_requests; /* answered */
+	uint64_t admin_requests; /* answered */
 };
 
 #endif

@@ -67,6 +67,10 @@ struct config_timers {
 	uint32_t hang_ms; /* 0: never */
 };
 
+struct config_socket {
+	char group[64], mode[8];
+};
+
 struct config {
 	enum config_kind kind;
 	char name[CONFIG_NAME_BYTES]; /* of the site or the witness */
@@ -101,6 +105,7 @@ struct config {
 	char tls_key[CONFIG_PATH_BYTES];
 	char tls_crl[CONFIG_PATH_BYTES];
 	bool insecure;
+	struct config_socket admin_socket, nbd_socket;
 	char metrics_listen[CONFIG_ADDRESS_BYTES];
 	uint32_t io;
 	uint32_t

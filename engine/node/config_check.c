@@ -23,6 +23,7 @@
 #include "engine/base/err.h"
 #include "engine/node/certs.h"
 #include "engine/node/config_access.h"
+#include "engine/node/socket_access.h"
 #include "engine/uring/address.h"
 #include "engine/uring/file.h"
 
@@ -39,6 +40,7 @@ static int check_listeners(const struct config *c, const struct config_notes *n)
 static void timers_fill(struct config_timers *t);
 static int check_timers(const struct config_timers *t, const struct config_notes *n);
 static int check_hang(struct config_timers *t, const struct config_notes *n);
+static int check_sockets(const struct config *c, const struct config_notes *n);
 
 int config_check(struct config *config, const struct config_notes *notes)
 {
@@ -58,6 +60,8 @@ int config_check(struct config *config, const struct config_notes *notes)
 		rc = config_access_check(config, notes);
 	if (rc == 0)
 		rc = check_listeners(config, notes);
+	if (rc == 0 && config->kind == CONFIG_SITE)
+		rc = check_sockets(config, notes);
 	timers_fill(&config->timers);
 	if (rc == 0)
 		rc = check_timers(&config->timers, notes);
@@ -461,6 +465,26 @@ static int check_listeners(const struct config *c, const struct config_notes *n)
 						   "%s is already used by %s", a, paths[j]);
 		}
 	return 0;
+}
+
+static int check_socket(const struct config_socket *s, const char *group_key, const char *mode_key,
+			const struct config_notes *n)
+{
+	if (!socket_access_group_exists(s->group))
+		return config_fail(n, line_of(n, group_key, 0), group_key,
+				   "group '%s' does not exist; create it with groupadd", s->group);
+	if (socket_access_mode(s->mode) < 0)
+		return config_fail(n, line_of(n, mode_key, 0), mode_key,
+				   "invalid mode '%s': expected octal permissions such as 0660",
+				   s->mode);
+	return 0;
+}
+
+static int check_sockets(const struct config *c, const struct config_notes *n)
+{
+	int rc = check_socket(&c->admin_socket, "admin_group", "admin_mode", n);
+
+	return rc < 0 ? rc : check_socket(&c->nbd_socket, "nbd.socket_group", "nbd.socket_mode", n);
 }
 
 /* --- timers --- */

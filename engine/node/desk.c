@@ -15,9 +15,12 @@
 #include "engine/admin/admin_server.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/node/http_server.h"
+#include "engine/node/socket_access.h"
 
 struct desk {
 	struct admin_server *server;
+	struct http_server *http;
 	char admin[CONFIG_PATH_BYTES + 8];
 };
 
@@ -71,19 +74,21 @@ int desk_open(struct env *env, struct site *site, const struct desk_opts *opts,
 	assert(o.conductor != NULL);
 	snprintf(d->admin, sizeof(d->admin), "unix:%s", config->admin);
 	o.admin_address = config->admin[0] != '\0' ? d->admin : NULL;
-	o.metrics_address = config->metrics_listen[0] != '\0' ? config->metrics_listen : NULL;
 	rc = admin_server_open(env, &o, &d->server, &which);
 	if (rc < 0) {
 		desk_explain(opts, which, rc);
 		free(d);
 		return rc;
 	}
+	socket_access_apply(config, opts->log);
+	d->http = http_server_start(opts->loop, config->metrics_listen, d->server);
 	*ret_desk = d;
 	return 0;
 }
 
 void desk_stop(struct desk *d, struct completion *done)
 {
+	http_server_stop(d->http);
 	admin_server_stop(d->server, done);
 }
 
@@ -92,6 +97,7 @@ void desk_close(struct desk **dp)
 	struct desk *d = *dp;
 
 	*dp = NULL;
+	http_server_close(&d->http);
 	admin_server_close(&d->server);
 	free(d);
 }
@@ -101,6 +107,7 @@ void desk_abandon(struct desk **dp)
 	struct desk *d = *dp;
 
 	*dp = NULL;
+	http_server_close(&d->http);
 	admin_server_abandon(&d->server);
 	free(d);
 }

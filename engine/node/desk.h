@@ -11,10 +11,12 @@
 
 struct desk;
 struct log;
+struct uring_loop;
 
 struct desk_opts {
 	const struct config *config; /* borrowed for life */
 	struct log *log;
+	struct uring_loop *loop;
 	const char *const *access_warning;     /* admin_server_opts */
 	const struct wall_ns *certificate_end; /* NULL: no TLS */
 };

@@ -8,20 +8,12 @@
 #include "engine/node/log_stderr.h"
 
 #include <stdio.h>
-#include <string.h>
+#include <stdlib.h>
 #include <time.h>
 #include <unistd.h>
 
-static void log_stderr_write(struct log *log, enum log_level level, const char *room,
-			     const char *line);
-
-void log_stderr_init(struct log_stderr *ret_log, int fd, enum log_level level, bool json)
-{
-	ret_log->log.level = level;
-	ret_log->log.write = log_stderr_write;
-	ret_log->fd = fd;
-	ret_log->json = json;
-}
+#include "engine/base/utf8.h"
+#include "engine/node/log_queue.h"
 
 static void time_format(char *text, size_t bytes)
 {
@@ -35,43 +27,75 @@ static void time_format(char *text, size_t bytes)
 	snprintf(text + n, bytes - n, ".%03ldZ", ts.tv_nsec / 1000000);
 }
 
-/* Quotes and backslashes only: log_line leaves no control characters, and what is not UTF-8 (a
- * client may have sent it) becomes '?'. */
-static size_t json_escape(const char *line, char *out, size_t bytes)
+static size_t line_format(bool json, enum log_level level, const char *room, const char *line,
+			  char out[LOG_QUEUE_LINE_BYTES])
 {
-	size_t n = 0;
+	static const char *const names[] = {"error", "warn", "info", "debug", "trace"};
+	char when[48];
+	int n;
 
-	for (; *line != '\0' && n + 3 < bytes; line++) {
-		if (*line == '"' || *line == '\\')
-			out[n++] = '\\';
-		out[n++] = (unsigned char)*line < 0x80 ? *line : '?';
+	time_format(when, sizeof(when));
+	if (json) {
+		char *text = utf8_to_json(line);
+
+		n = snprintf(out, LOG_QUEUE_LINE_BYTES,
+			     "{\"time\":\"%s\",\"level\":\"%s\",\"room\":\"%s\",\"text\":%s}\n",
+			     when, names[level], room, text != NULL ? text : "\"out of memory\"");
+		free(text);
+	} else {
+		n = snprintf(out, LOG_QUEUE_LINE_BYTES, "%s %-5s %s: %s\n", when, names[level],
+			     room, line);
 	}
-	out[n] = '\0';
-	return n;
+	if (n < (int)LOG_QUEUE_LINE_BYTES)
+		return n < 0 ? 0 : (size_t)n;
+	out[LOG_QUEUE_LINE_BYTES - 1] = '\n';
+	return LOG_QUEUE_LINE_BYTES;
+}
+
+static size_t notice_format(bool json, uint64_t count, char out[LOG_QUEUE_LINE_BYTES])
+{
+	char line[96];
+
+	snprintf(line, sizeof(line), "dropped %llu log lines because stderr was blocked",
+		 (unsigned long long)count);
+	return line_format(json, LOG_WARN, "node", line, out);
+}
+
+static size_t notice_json(uint64_t count, char out[LOG_QUEUE_LINE_BYTES])
+{
+	return notice_format(true, count, out);
+}
+
+static size_t notice_text(uint64_t count, char out[LOG_QUEUE_LINE_BYTES])
+{
+	return notice_format(false, count, out);
 }
 
 static void log_stderr_write(struct log *log, enum log_level level, const char *room,
 			     const char *line)
 {
-	static const char *const names[] = {"error", "warn", "info", "debug", "trace"};
 	struct log_stderr *l = container_of(log, struct log_stderr, log);
-	char when[48], escaped[2200], out[2400];
-	int n;
+	char out[LOG_QUEUE_LINE_BYTES];
+	size_t bytes = line_format(l->json, level, room, line, out);
 
-	time_format(when, sizeof(when));
-	if (l->json) {
-		json_escape(line, escaped, sizeof(escaped));
-		n = snprintf(out, sizeof(out),
-			     "{\"time\":\"%s\",\"level\":\"%s\",\"room\":\"%s\",\"text\":\"%s\"}\n",
-			     when, names[level], room, escaped);
-	} else {
-		n = snprintf(out, sizeof(out), "%s %-5s %s: %s\n", when, names[level], room, line);
-	}
-	if (n < 0)
-		return;
-	if ((size_t)n >= sizeof(out)) {
-		n = (int)sizeof(out);
-		out[n - 1] = '\n';
-	}
-	(void)!write(l->fd, out, (size_t)n);
+	if (l->queue != NULL)
+		log_queue_put(l->queue, out, bytes);
+	else
+		(void)!write(l->fd, out, bytes);
+}
+
+void log_stderr_init(struct log_stderr *ret_log, int fd, enum log_level level, bool json)
+{
+	ret_log->log.level = level;
+	ret_log->log.write = log_stderr_write;
+	ret_log->fd = fd;
+	ret_log->json = json;
+	if (log_queue_open(fd, json ? notice_json : notice_text, &ret_log->queue) < 0)
+		ret_log->queue = NULL;
+}
+
+void log_stderr_fini(struct log_stderr *log)
+{
+	if (log->queue != NULL)
+		log_queue_close(&log->queue);
 }

@@ -13,9 +13,13 @@ struct log_stderr {
 	/* fields below are private */
 	int fd;
 	bool json;
+	struct log_queue
+		*queue; /* NULL: no thread could be started, so lines are written directly */
 };
 
-/* No fini: the descriptor stays the caller's. */
+/* The descriptor stays the caller's. */
 void log_stderr_init(struct log_stderr *ret_log, int fd, enum log_level level, bool json);
+/* At exit, when no other thread logs: write what is queued. */
+void log_stderr_fini(struct log_stderr *log);
 
 #endif

@@ -20,10 +20,12 @@
 #include "engine/base/log.h"
 #include "engine/node/certs.h"
 #include "engine/node/desk.h"
+#include "engine/node/http_server.h"
 #include "engine/node/seal.h"
 #include "engine/node/watchdog.h"
 #include "engine/port/env.h"
 #include "engine/quorum/member.h"
+#include "engine/quorum/raft_probe.h"
 #include "engine/uring/disk.h"
 #include "engine/uring/file.h"
 #include "engine/uring/loop.h"
@@ -53,6 +55,7 @@ struct quorum_thread {
 	struct uring_thread *thread;
 	struct op op;
 	struct member *member;
+	struct http_server *http;
 	struct admin_server *metrics; /* of a witness; a site has its own in the engine */
 	struct completion stopped, metrics_stopped, seal_stopped;
 	char detail[160], notice[200]; /* as logged last */
@@ -103,6 +106,12 @@ int quorum_thread_start(const struct config *config, struct log *log, struct mai
 		return -ERR_IO;
 	}
 	rc = quorum_certs(q);
+	if (rc == 0 && !raft_probe_is_compatible()) {
+		log_error(log, "node",
+			  "cannot use the installed raft library: its memory ownership differs "
+			  "from the cowsql/raft 0.22.1 release; install that release");
+		rc = -ERR_UNSUPPORTED;
+	}
 	if (rc == 0)
 		rc = uring_thread_start(&to, &q->thread);
 	if (rc < 0)
@@ -196,8 +205,7 @@ static int quorum_open_member(struct quorum_thread *q, struct uring_loop *loop, 
 /* A witness tells of itself here: its member lives in this loop. */
 static void quorum_open_metrics(struct quorum_thread *q, struct uring_loop *loop)
 {
-	struct admin_server_opts o = {.metrics_address = q->config->metrics_listen,
-				      .program = "twinshore-witness",
+	struct admin_server_opts o = {.program = "twinshore-witness",
 				      .version = TWINSHORE_VERSION,
 				      .site = q->config->name,
 				      .member = q->member,
@@ -210,8 +218,9 @@ static void quorum_open_metrics(struct quorum_thread *q, struct uring_loop *loop
 		return;
 	rc = admin_server_open(uring_loop_env(loop), &o, &q->metrics, &which);
 	if (rc < 0)
-		log_error(q->log, "node", "cannot listen on %s: %s; continuing without metrics",
-			  which, err_text(rc));
+		log_error(q->log, "node", "cannot serve metrics: %s", err_text(rc));
+	else
+		q->http = http_server_start(loop, q->config->metrics_listen, q->metrics);
 }
 
 static int quorum_run(struct uring_loop *loop, void *arg)
@@ -249,6 +258,7 @@ static int quorum_run(struct uring_loop *loop, void *arg)
 			  "without it");
 	rc = uring_loop_run(loop, &q->stop);
 	watchdog_stop(&watchdog);
+	http_server_close(&q->http);
 	if (q->metrics != NULL && rc == 0)
 		admin_server_close(&q->metrics);
 	member_close(&q->member);
@@ -350,6 +360,7 @@ static void quorum_step(struct op *op)
 		member_watch(q->member, NULL);
 		completion_arm(&q->stopped, op, W_STOP);
 		member_stop(q->member, &q->stopped);
+		http_server_stop(q->http);
 		if (q->metrics != NULL) {
 			completion_arm(&q->metrics_stopped, op, W_METRICS);
 			admin_server_stop(q->metrics, &q->metrics_stopped);

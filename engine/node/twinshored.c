@@ -25,6 +25,7 @@
 #include "engine/node/quorum_thread.h"
 #include "engine/node/seal.h"
 #include "engine/node/site.h"
+#include "engine/node/socket_access.h"
 #include "engine/node/watchdog.h"
 #include "engine/quorum/authority.h"
 #include "engine/quorum/member.h"
@@ -101,8 +102,9 @@ int main(int argc, char **argv)
 	bool check = false;
 	int opt, rc;
 
-	if (d == NULL || mallopt(M_MMAP_THRESHOLD, MMAP_BYTES) == 0)
+	if (d == NULL)
 		return 1;
+	(void)mallopt(M_MMAP_THRESHOLD, MMAP_BYTES); /* other allocators may refuse it */
 	d->config_path = "/etc/twinshore/twinshored.yaml";
 	while ((opt = getopt_long(argc, argv, "", options, NULL)) != -1) {
 		if (opt == 'c')
@@ -144,6 +146,7 @@ int main(int argc, char **argv)
 		rc = uring_loop_run(d->loop, &d->stop);
 	watchdog_stop(&d->watchdog);
 	daemon_close(d);
+	log_stderr_fini(&d->log);
 	rc = rc < 0 ? 1 : d->exit_code;
 	free(d);
 	return rc;
@@ -310,6 +313,7 @@ static int daemon_open(struct daemon *d)
 	static const int signals[] = {SIGTERM, SIGINT, SIGHUP, 0};
 	struct uring_options uo = {.entries = 4096, /* an idle client has a receive in flight */
 				   .register_arena = true,
+				   .unix_mode = SOCKET_ACCESS_INITIAL_MODE,
 				   .log = &d->log.log,
 				   .io = (enum uring_io)d->config.io};
 	struct uring_disk_options dopts = {.lock_wait_ms = URING_LOCK_WAIT_MS};
@@ -355,7 +359,7 @@ static int daemon_open(struct daemon *d)
 
 static void daemon_serving(struct daemon *d)
 {
-	struct desk_opts o = {.config = &d->config, .log = &d->log.log};
+	struct desk_opts o = {.loop = d->loop, .config = &d->config, .log = &d->log.log};
 	int rc;
 
 	for (uint32_t use = 0; use < SEALS && o.certificate_end == NULL; use++)

@@ -26,6 +26,7 @@
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/node/log_queue.h"
 #include "engine/uring/file.h"
 #include "engine/uring/loop.h"
 #include "engine/uring/notify.h"
@@ -103,6 +104,7 @@ static void give_up(const struct watchdog *w, uint64_t late_ns)
 		  "the service can restart",
 		  (unsigned long long)(late_ns / MS_NS), place);
 	connections_shut();
+	log_queue_linger();
 	_exit(1);
 }
 

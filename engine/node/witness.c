@@ -164,6 +164,7 @@ int main(int argc, char **argv)
 		config_print(&w->config, stdout);
 	else
 		rc = witness_run(w);
+	log_stderr_fini(&w->log);
 	free(w);
 	return rc < 0 ? 1 : 0;
 }

@@ -15,6 +15,7 @@ quorum_sources = files(
   'qlog.c',
   'qlog_load.c',
   'raft_conf.c',
+  'raft_probe.c',
   'rules.c',
 )
 if quorum_sources.length() > 0

@@ -10,7 +10,7 @@
 
 #define ADDRESS_BYTES_MAX 127u /* of the text */
 #define ADDRESS_UNIX_BYTES_MAX 107u
-#define ADDRESS_RESOLVED_MAX 4u
+#define ADDRESS_RESOLVED_MAX 8u
 
 struct address {
 	bool is_unix;

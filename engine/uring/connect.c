@@ -35,10 +35,11 @@
 #include "engine/uring/socket.h"
 
 #define CONNECT_NS (5 * SEC_NS)
+#define TRY_NS (1200 * MS_NS) /* for an address that is not the last; allows one lost SYN */
 #define RESOLVERS_MAX 16u
 
 enum connect_phase { CONNECT_RESOLVE, CONNECT_TRY, CONNECT_END };
-enum connect_wait { WAIT_TIMER = 1 };
+enum connect_wait { WAIT_TIMER = 1, WAIT_TRY = 2 };
 
 struct connector {
 	struct uring_loop *loop;
@@ -55,7 +56,7 @@ struct connect_op {
 	struct connector *connector;
 	enum connect_phase phase;
 	struct net_connect_req *user; /* NULL: it was told */
-	struct timer timer;
+	struct timer timer, try_timer;
 	struct uring_req req;
 	struct uring_cancel cancel;
 	bool in_ring, canceling, late;
@@ -198,11 +199,14 @@ static void connect_op_step(struct op *op)
 				try_next(c);
 			continue;
 		case CONNECT_TRY:
-			if (c->late && c->in_ring && !c->canceling)
+			if ((c->late || (op->waits & WAIT_TRY) == 0) && c->in_ring && !c->canceling)
 				try_cancel(c);
-			if (c->in_ring)
+			if (c->in_ring || c->canceling)
 				return; /* wait: the connect, or its cancellation */
-			c->phase = CONNECT_END;
+			if (c->user != NULL)
+				try_next(c);
+			else
+				c->phase = CONNECT_END;
 			continue;
 		case CONNECT_END:
 			if (c->canceling)
@@ -274,6 +278,21 @@ static void mail_op_step(struct op *op)
 
 /* --- one address after the other --- */
 
+/* A silent address gets only its share of the remaining time. */
+static void try_set_deadline(struct connect_op *c)
+{
+	struct clock *clock = c->connector->env->clock;
+	uint64_t now = clock_now(clock).v, end = c->timer.deadline.v;
+	uint64_t left = (uint64_t)(c->socket_count - c->socket_next);
+	uint64_t share = end > now ? (end - now) / left : 0;
+
+	if (timer_armed(&c->try_timer))
+		clock_timer_disarm(clock, &c->try_timer);
+	c->try_timer.deadline.v = now + (left > 1 && share > TRY_NS ? TRY_NS : share);
+	completion_arm(&c->try_timer.done, &c->op, WAIT_TRY);
+	clock_timer_arm(clock, &c->try_timer);
+}
+
 static void try_next(struct connect_op *c)
 {
 	assert(!c->in_ring);
@@ -285,6 +304,7 @@ static void try_next(struct connect_op *c)
 
 		c->fd = socket(sa->sa_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
 		if (c->fd >= 0) {
+			try_set_deadline(c);
 			c->in_ring = true;
 			c->req.prep = try_prep;
 			c->req.done = try_done;
@@ -311,7 +331,7 @@ static int connect_error(int res)
 {
 	if (res == -EACCES || res == -EPERM)
 		return -ERR_PERMISSION;
-	if (res == -ETIMEDOUT)
+	if (res == -ETIMEDOUT || res == -ECANCELED)
 		return -ERR_TIMEOUT;
 	if (res == -EMFILE || res == -ENFILE || res == -ENOMEM || res == -ENOBUFS)
 		return err_from_errno(-res);
@@ -338,7 +358,6 @@ static void try_done(struct uring_req *r, int res)
 		return;
 	c->rc = connect_error(res);
 	c->socket_next++;
-	try_next(c);
 }
 
 static void try_cancel(struct connect_op *c)
@@ -375,6 +394,8 @@ static void connect_give(struct connect_op *c)
 	assert(!c->resolving); /* K2 */
 	if (timer_armed(&c->timer))
 		clock_timer_disarm(c->connector->env->clock, &c->timer);
+	if (timer_armed(&c->try_timer))
+		clock_timer_disarm(c->connector->env->clock, &c->try_timer);
 	if (c->fd >= 0)
 		close(c->fd);
 	op_unqueue(&c->op);

@@ -18,7 +18,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "engine/base/err.h"
@@ -26,20 +25,17 @@
 #include "engine/base/types.h"
 #include "engine/port/net.h"
 #include "engine/uring/address.h"
+#include "engine/uring/bind.h"
 #include "engine/uring/net.h"
 #include "engine/uring/req.h"
 #include "engine/uring/socket.h"
 
-#define BACKLOG 128
 #define PAUSE_MS 100u
 
 struct listener {
 	struct net_listener listener;
 	struct uring_loop *loop;
-	int fd;
-	char *unix_path; /* NULL: TCP */
-	dev_t unix_dev;
-	ino_t unix_ino;
+	struct bound_socket bound;
 	struct net_accept_req *user; /* A1 */
 	struct uring_req req;
 	struct uring_cancel cancel;
@@ -47,8 +43,6 @@ struct listener {
 	bool pausing, accepting, canceling, closing;
 };
 
-static int listener_bind(struct listener *l, const struct address *a, uint32_t unix_mode);
-static int unix_clear_stale(const char *path, const struct address_socket *s);
 static void accept_prep(struct uring_req *r, struct io_uring_sqe *sqe);
 static void accept_done(struct uring_req *r, int res);
 static void accept_finish(struct listener *l, int fd);
@@ -59,104 +53,24 @@ int listener_open(struct uring_loop *loop, const char *address, uint32_t unix_mo
 		  struct net_listener **ret_listener)
 {
 	struct listener *l;
-	struct address a;
 	int rc;
 
-	rc = address_parse(address, &a);
-	if (rc < 0)
-		return rc;
 	l = calloc(1, sizeof(*l));
 	if (l == NULL)
 		return -ERR_NOMEM;
 	l->listener.ops = &uring_net_ops;
 	l->loop = loop;
-	l->fd = -1;
 	l->pause.tv_nsec = (long long)(PAUSE_MS * MS_NS);
 	l->req.prep = accept_prep;
 	l->req.done = accept_done;
-	rc = listener_bind(l, &a, unix_mode);
+	rc = bind_listen(address, unix_mode, uring_log(loop), &l->bound);
 	if (rc < 0) {
 		log_debug(uring_log(loop), "net", "cannot listen on %s: %s", address, err_text(rc));
-		if (l->fd >= 0)
-			close(l->fd);
-		free(l->unix_path);
 		free(l);
 		return rc;
 	}
 	*ret_listener = &l->listener;
 	return 0;
-}
-
-static int listener_error(void)
-{
-	if (errno == EADDRINUSE)
-		return -ERR_IN_USE;
-	if (errno == EACCES || errno == EPERM)
-		return -ERR_PERMISSION;
-	if (errno == EADDRNOTAVAIL)
-		return -ERR_UNREACHABLE;
-	return errno == ENOENT ? -ERR_NOT_FOUND : err_from_errno(errno);
-}
-
-static int listener_bind(struct listener *l, const struct address *a, uint32_t unix_mode)
-{
-	struct address_socket sockets[ADDRESS_RESOLVED_MAX];
-	const struct sockaddr *sa = (const struct sockaddr *)(const void *)sockets[0].storage;
-	struct stat st;
-	int rc, one = 1;
-
-	rc = address_resolve(a, true, sockets);
-	if (rc < 0)
-		return rc;
-	if (a->is_unix) {
-		rc = unix_clear_stale(a->host, &sockets[0]);
-		if (rc < 0)
-			return rc;
-	}
-	l->fd = socket(sa->sa_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
-	if (l->fd < 0)
-		return err_from_errno(errno);
-	if (a->is_unix)
-		(void)fchmod(l->fd,
-			     unix_mode); /* never wider than asked for, not even for a moment */
-	else
-		(void)setsockopt(l->fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof(one));
-	if (bind(l->fd, sa, (socklen_t)sockets[0].bytes) < 0)
-		return listener_error();
-	if (a->is_unix) {
-		l->unix_path = strdup(a->host);
-		if (l->unix_path == NULL || chmod(a->host, unix_mode) < 0 ||
-		    stat(a->host, &st) < 0) {
-			rc = l->unix_path == NULL ? -ERR_NOMEM : listener_error();
-			unlink(a->host);
-			return rc;
-		}
-		l->unix_dev = st.st_dev;
-		l->unix_ino = st.st_ino;
-	}
-	return listen(l->fd, BACKLOG) < 0 ? listener_error() : 0;
-}
-
-/* A2: somebody answers or it is no socket: in use; nobody answers: remove it. */
-static int unix_clear_stale(const char *path, const struct address_socket *s)
-{
-	struct stat st;
-	int fd, rc;
-
-	if (lstat(path, &st) < 0)
-		return 0; /* bind will say what is wrong, if anything is */
-	if (!S_ISSOCK(st.st_mode))
-		return -ERR_IN_USE;
-	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	if (fd < 0)
-		return err_from_errno(errno);
-	rc = connect(fd, (const struct sockaddr *)(const void *)s->storage, (socklen_t)s->bytes);
-	if (rc < 0 && errno == ECONNREFUSED)
-		rc = unlink(path) < 0 && errno != ENOENT ? listener_error() : 0;
-	else
-		rc = rc < 0 && errno == EACCES ? -ERR_PERMISSION : -ERR_IN_USE;
-	close(fd);
-	return rc;
 }
 
 void listener_address(struct net_listener *listener, char *text, uint32_t bytes)
@@ -166,7 +80,7 @@ void listener_address(struct net_listener *listener, char *text, uint32_t bytes)
 	socklen_t n = sizeof(s.storage);
 
 	memset(&s, 0, sizeof(s));
-	(void)getsockname(l->fd, (struct sockaddr *)(void *)s.storage, &n);
+	(void)getsockname(l->bound.fd, (struct sockaddr *)(void *)s.storage, &n);
 	s.bytes = n;
 	address_format(&s, text, bytes);
 }
@@ -187,15 +101,12 @@ void listener_accept(struct net_listener *listener, struct net_accept_req *req)
 void listener_close(struct net_listener **listener)
 {
 	struct listener *l = container_of(*listener, struct listener, listener);
-	struct stat st;
 
 	*listener = NULL;
 	assert(!l->closing);
 	l->closing = true;
-	if (l->unix_path != NULL && lstat(l->unix_path, &st) == 0 && st.st_dev == l->unix_dev &&
-	    st.st_ino == l->unix_ino)
-		unlink(l->unix_path); /* A2 */
-	(void)shutdown(l->fd,
+	bind_unlink(&l->bound); /* A2 */
+	(void)shutdown(l->bound.fd,
 		       SHUT_RDWR); /* the address is free for others now, not when accept returns */
 	if (l->accepting) {
 		l->canceling = true;
@@ -213,7 +124,7 @@ static void accept_prep(struct uring_req *r, struct io_uring_sqe *sqe)
 	if (l->pausing)
 		io_uring_prep_timeout(sqe, &l->pause, 0, 0);
 	else
-		io_uring_prep_accept(sqe, l->fd, NULL, NULL, SOCK_CLOEXEC);
+		io_uring_prep_accept(sqe, l->bound.fd, NULL, NULL, SOCK_CLOEXEC);
 }
 
 static void accept_done(struct uring_req *r, int res)
@@ -275,7 +186,6 @@ static void listener_free_if_idle(struct listener *l)
 {
 	if (l->accepting || l->canceling)
 		return;
-	close(l->fd);
-	free(l->unix_path);
+	close(l->bound.fd);
 	free(l);
 }

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 admin_test_sources = {
   'frame': [],
-  'http': [],
   'moment': [],
   'progress': [],
   'timestamp': [],

@@ -7,13 +7,13 @@
 
 #include "engine/admin/admin_server.h"
 #include "engine/admin/frame.h"
+#include "engine/admin/metrics.h"
 #include "engine/base/err.h"
 #include "tests/lib/fakes.h"
 #include "tests/unit/admin/fake_rooms.h"
 #include "tests/unit/nbd/raw_client.h"
 
 #define ADMIN "tcp:fake:1000"
-#define WEB "tcp:fake:1001"
 
 static struct fake_rooms rooms;
 static struct fake *fake;
@@ -24,7 +24,6 @@ static struct arena arena;
 static void setup(void)
 {
 	struct admin_server_opts o = {.admin_address = ADMIN,
-				      .metrics_address = WEB,
 				      .program = "twinshored",
 				      .version = "0.1.0",
 				      .site = "east",
@@ -557,17 +556,34 @@ END_TEST
 
 static char page[1 << 16];
 
-static const char *get(const char *request)
+static const char *page_take(struct text *t)
 {
-	struct raw_client c;
-	uint32_t n;
-
-	raw_connect(&c, fake, client_env, WEB);
-	ck_assert_int_eq(raw_send(&c, request, (uint32_t)strlen(request)), 0);
-	n = raw_recv(&c, page, sizeof(page) - 1);
-	page[n] = '\0';
-	raw_close(&c);
+	ck_assert(!t->failed);
+	snprintf(page, sizeof(page), "%.*s", (int)t->bytes, t->data);
+	text_fini(t);
 	return page;
+}
+
+static const char *scrape(void)
+{
+	struct metrics_scrape *m = metrics_scrape_new();
+	struct text t;
+
+	text_init(&t, sizeof(page) - 1);
+	do
+		metrics_scrape_collect(m, server);
+	while (!metrics_scrape_format(m, &t));
+	metrics_scrape_free(m);
+	return page_take(&t);
+}
+
+static const char *health(bool healthy)
+{
+	struct text t;
+
+	text_init(&t, sizeof(page) - 1);
+	ck_assert(health_write(server, &t) == healthy);
+	return page_take(&t);
 }
 
 static void has(const char *text, const char *piece)
@@ -575,19 +591,11 @@ static void has(const char *text, const char *piece)
 	ck_assert_msg(strstr(text, piece) != NULL, "no %s in %s", piece, text);
 }
 
-START_TEST(web_answers_once_and_closes)
+START_TEST(a_failed_store_is_unhealthy)
 {
-	has(get("GET /healthz HTTP/1.1\r\n\r\n"), "HTTP/1.1 200 OK\r\n");
-	has(page, "Connection: close\r\n\r\nok\n");
-	has(get("GET /nothing HTTP/1.0\r\n\r\n"), "HTTP/1.1 404 ");
-	has(get("PUT /metrics HTTP/1.1\r\nContent-Length: 3\r\n\r\nabc"), "HTTP/1.1 405 ");
-	has(page, "\r\nAllow: GET, HEAD\r\n");
-	has(get("bad\r\n\r\n"), "HTTP/1.1 400 ");
-	has(get("HEAD /metrics HTTP/1.1\r\n\r\n"), "HTTP/1.1 200 OK\r\n");
-	ck_assert_ptr_null(strstr(page, "twinshore_"));
+	ck_assert_str_eq(health(true), "ok\n");
 	rooms.store.status.failed = true;
-	has(get("GET /healthz HTTP/1.1\r\n\r\n"), "HTTP/1.1 503 Service Unavailable\r\n");
-	has(page, "the store has failed");
+	has(health(false), "the store has failed");
 }
 END_TEST
 
@@ -617,7 +625,7 @@ START_TEST(metrics_have_the_names_of_the_contract)
 	rooms.conductor.groups[0].peers[0].lag_bytes = 4096;
 	rooms.conductor.groups[0].peers[0].lag_seconds = 1.5;
 	counter_add(fake->env->counters, CTR_FAILOVERS, 2);
-	get("GET /metrics HTTP/1.1\r\n\r\n");
+	scrape();
 	for (uint32_t i = 0; i < ARRAY_COUNT(lines); i++)
 		has(page, lines[i]);
 }
@@ -625,8 +633,7 @@ END_TEST
 
 START_TEST(crashed_server_leaves_no_memory)
 {
-	struct admin_server_opts o = {.metrics_address = "tcp:fake:1002",
-				      .program = "twinshore-witness",
+	struct admin_server_opts o = {.program = "twinshore-witness",
 				      .version = "0.1.0",
 				      .site = "w",
 				      .member = &rooms.member};
@@ -635,8 +642,6 @@ START_TEST(crashed_server_leaves_no_memory)
 	const char *which;
 
 	ck_assert_int_eq(admin_server_open(fake->env, &o, &witness, &which), 0);
-	raw_connect(&c, fake, client_env, "tcp:fake:1002");
-	ck_assert_int_eq(raw_send(&c, "GET /heal", 9), 0);
 	hello(&c, 1, 1);
 	ask_delete(&c, "pg");
 	fake_run_for(fake, SEC_NS);
@@ -645,15 +650,13 @@ START_TEST(crashed_server_leaves_no_memory)
 	admin_server_abandon(&server);
 	fake_boot(fake);
 	fake_rooms_init(&rooms);
-	o = (struct admin_server_opts){.metrics_address = WEB,
-				       .program = "twinshore-witness",
+	o = (struct admin_server_opts){.program = "twinshore-witness",
 				       .version = "0.1.0",
 				       .site = "w",
 				       .member = &rooms.member};
 	ck_assert_int_eq(admin_server_open(fake->env, &o, &server, &which), 0);
-	has(get("GET /healthz HTTP/1.1\r\n\r\n"), "\r\n\r\nok\n");
-	has(get("GET /metrics HTTP/1.1\r\n\r\n"),
-	    "twinshore_quorum_member_reachable{member=\"west\"} 1\n");
+	ck_assert_str_eq(health(true), "ok\n");
+	has(scrape(), "twinshore_quorum_member_reachable{member=\"west\"} 1\n");
 }
 END_TEST
 
@@ -681,7 +684,7 @@ int main(void)
 	tcase_add_test(t, followed_events_arrive_as_they_happen);
 	tcase_add_test(t, watched_status_comes_each_second_and_at_events);
 	tcase_add_test(t, more_clients_than_the_bound_wait_until_one_leaves);
-	tcase_add_test(t, web_answers_once_and_closes);
+	tcase_add_test(t, a_failed_store_is_unhealthy);
 	tcase_add_test(t, metrics_have_the_names_of_the_contract);
 	tcase_add_test(t, crashed_server_leaves_no_memory);
 	suite_add_tcase(s, t);

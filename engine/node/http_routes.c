@@ -1,0 +1,180 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The responses to GET /metrics and GET /healthz.
+ *
+ * This code runs in the thread of an HTTP connection and calls into the engine's loop for data.  A
+ * scrape alternates between a short collection step in the engine and formatting here.  A small
+ * result is sent with its length.  A large one is streamed as the client reads it, so memory does
+ * not grow with the number of volumes; if it fails midway, the chunked encoding is left unfinished.
+ */
+#include "engine/node/http_routes.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "engine/admin/metrics.h"
+#include "engine/uring/call.h"
+
+#define ENGINE_TIMEOUT_S 5u
+#define SCRAPES_MAX 32u
+#define HEAD_BYTES_MAX 8192u
+#define PATH_BYTES_MAX 255u
+#define SEND_BYTES (64u << 10)
+#define REFILL_BYTES (1u << 20)
+
+struct stream {
+	struct http_routes *routes;
+	struct metrics_scrape *scrape;
+	struct text text;
+	size_t sent_bytes;
+	bool complete; /* text holds the end of the response */
+};
+
+struct health {
+	const struct admin_server *admin;
+	struct text text;
+	bool ok;
+};
+
+/* Takes the response, which may be NULL. */
+static enum MHD_Result respond(struct MHD_Connection *c, unsigned status, const char *type,
+			       struct MHD_Response *response)
+{
+	enum MHD_Result result;
+
+	if (response == NULL)
+		return MHD_NO;
+	MHD_add_response_header(response, "Content-Type", type);
+	MHD_add_response_header(response, "Cache-Control", "no-store");
+	MHD_add_response_header(response, "Connection", "close");
+	if (status == MHD_HTTP_METHOD_NOT_ALLOWED)
+		MHD_add_response_header(response, "Allow", "GET, HEAD");
+	result = MHD_queue_response(c, status, response);
+	MHD_destroy_response(response);
+	return result;
+}
+
+static enum MHD_Result respond_text(struct MHD_Connection *c, unsigned status, const char *text)
+{
+	return respond(c, status, "text/plain; charset=utf-8",
+		       MHD_create_response_from_buffer(strlen(text), (void *)(uintptr_t)text,
+						       MHD_RESPMEM_MUST_COPY));
+}
+
+static void health_collect(void *arg)
+{
+	struct health *h = arg;
+
+	h->ok = health_write(h->admin, &h->text);
+	text_add(&h->text, "%c", '\0');
+}
+
+static enum MHD_Result answer_health(struct http_routes *r, struct MHD_Connection *c)
+{
+	struct health h = {.admin = r->admin};
+	enum MHD_Result result;
+
+	text_init(&h.text, SEND_BYTES);
+	if (call_queue_run(r->engine, health_collect, &h, ENGINE_TIMEOUT_S) < 0 || h.text.failed)
+		result = respond_text(c, MHD_HTTP_SERVICE_UNAVAILABLE,
+				      "the engine is not responding\n");
+	else
+		result = respond_text(c, h.ok ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE,
+				      h.text.data);
+	text_fini(&h.text);
+	return result;
+}
+
+static void stream_collect(void *arg)
+{
+	struct stream *s = arg;
+
+	metrics_scrape_collect(s->scrape, s->routes->admin);
+}
+
+static bool stream_refill(struct stream *s)
+{
+	s->text.bytes = 0;
+	s->sent_bytes = 0;
+	while (!s->complete && !s->text.failed && s->text.bytes < REFILL_BYTES) {
+		if (call_queue_run(s->routes->engine, stream_collect, s, ENGINE_TIMEOUT_S) < 0)
+			return false;
+		s->complete = metrics_scrape_format(s->scrape, &s->text);
+	}
+	return !s->text.failed;
+}
+
+static ssize_t stream_read(void *arg, uint64_t offset, char *out, size_t bytes)
+{
+	struct stream *s = arg;
+
+	if (s->sent_bytes == s->text.bytes && !stream_refill(s))
+		return MHD_CONTENT_READER_END_WITH_ERROR;
+	if (s->text.bytes == 0)
+		return MHD_CONTENT_READER_END_OF_STREAM;
+	if (bytes > s->text.bytes - s->sent_bytes)
+		bytes = s->text.bytes - s->sent_bytes;
+	memcpy(out, s->text.data + s->sent_bytes, bytes);
+	s->sent_bytes += bytes;
+	return (ssize_t)bytes;
+}
+
+static void stream_free(void *arg)
+{
+	struct stream *s = arg;
+
+	atomic_fetch_sub(&s->routes->scrapes, 1);
+	metrics_scrape_free(s->scrape);
+	text_fini(&s->text);
+	free(s);
+}
+
+static enum MHD_Result answer_metrics(struct http_routes *r, struct MHD_Connection *c)
+{
+	struct stream *s = calloc(1, sizeof(*s));
+	struct MHD_Response *response = NULL;
+
+	if (s == NULL)
+		return MHD_NO;
+	s->routes = r;
+	text_init(&s->text, METRICS_TEXT_BYTES_MAX);
+	if (atomic_fetch_add(&r->scrapes, 1) >= SCRAPES_MAX) {
+		stream_free(s);
+		return respond_text(c, MHD_HTTP_SERVICE_UNAVAILABLE,
+				    "too many concurrent scrapes\n");
+	}
+	s->scrape = metrics_scrape_new();
+	if (s->scrape != NULL && stream_refill(s))
+		response = MHD_create_response_from_callback(
+			s->complete ? s->text.bytes : MHD_SIZE_UNKNOWN, SEND_BYTES, stream_read, s,
+			stream_free);
+	if (response != NULL)
+		return respond(c, MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8",
+			       response);
+	stream_free(s);
+	return respond_text(c, MHD_HTTP_SERVICE_UNAVAILABLE,
+			    "the engine is not responding or is out of memory\n");
+}
+
+enum MHD_Result http_routes_answer(void *arg, struct MHD_Connection *c, const char *path,
+				   const char *method, const char *version, const char *upload,
+				   size_t *upload_bytes, void **state)
+{
+	const union MHD_ConnectionInfo *head =
+		MHD_get_connection_info(c, MHD_CONNECTION_INFO_REQUEST_HEADER_SIZE);
+
+	if (head != NULL && head->header_size > HEAD_BYTES_MAX)
+		return respond_text(c, MHD_HTTP_REQUEST_HEADER_FIELDS_TOO_LARGE,
+				    "the request header is too large\n");
+	if (strcmp(method, "GET") != 0 && strcmp(method, "HEAD") != 0)
+		return respond_text(c, MHD_HTTP_METHOD_NOT_ALLOWED, "use GET or HEAD\n");
+	if (path[0] != '/')
+		return respond_text(c, MHD_HTTP_BAD_REQUEST, "the path must begin with /\n");
+	if (strlen(path) > PATH_BYTES_MAX)
+		return respond_text(c, MHD_HTTP_URI_TOO_LONG, "the path is too long\n");
+	if (strcmp(path, "/metrics") == 0)
+		return answer_metrics(arg, c);
+	if (strcmp(path, "/healthz") == 0)
+		return answer_health(arg, c);
+	return respond_text(c, MHD_HTTP_NOT_FOUND, "not found; use /metrics or /healthz\n");
+}

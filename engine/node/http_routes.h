@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The responses to GET /metrics and GET /healthz. */
+#ifndef TS_NODE_HTTP_ROUTES_H
+#define TS_NODE_HTTP_ROUTES_H
+
+#include <microhttpd.h>
+#include <stdatomic.h>
+
+struct admin_server;
+struct call_queue;
+
+struct http_routes {
+	const struct admin_server *admin; /* read only through `engine` */
+	struct call_queue *engine;
+	atomic_uint scrapes; /* in progress */
+};
+
+/* The access handler for libmicrohttpd; arg is a struct http_routes. */
+enum MHD_Result http_routes_answer(void *arg, struct MHD_Connection *c, const char *path,
+				   const char *method, const char *version, const char *upload,
+				   size_t *upload_bytes, void **state);
+
+#endif

@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The HTTP server for monitoring.  All functions are called in the thread of the loop. */
+#ifndef TS_NODE_HTTP_SERVER_H
+#define TS_NODE_HTTP_SERVER_H
+
+struct admin_server;
+struct http_server;
+struct uring_loop;
+
+/*
+ * Serve the metrics of `admin` on `address`; both are borrowed.  Returns NULL if the address is
+ * empty or resources are exhausted, which is logged.  The other functions accept NULL.
+ */
+struct http_server *http_server_start(struct uring_loop *loop, const char *address,
+				      const struct admin_server *admin);
+
+/* Stop reading from the admin server.  Does not block. */
+void http_server_stop(struct http_server *s);
+
+/* Stop, and wait for the server's threads. */
+void http_server_close(struct http_server **server);
+
+#endif

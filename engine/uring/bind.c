@@ -1,0 +1,159 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Creation of listening sockets.
+ *
+ * A Unix socket replaces a file only if that is a socket on which nobody listens.  For a host name,
+ * the first address that this machine has is used, and loopback addresses come last because Debian
+ * maps the machine's own name to 127.0.1.1.  An address that no interface has yet is bound with
+ * IP_FREEBIND, so the daemon starts before the network does and serves once the address appears.
+ */
+#include "engine/uring/bind.h"
+
+#include <errno.h>
+#include <netinet/in.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "engine/base/err.h"
+#include "engine/base/log.h"
+
+#define BACKLOG 128
+
+static int bind_error(void)
+{
+	if (errno == EADDRINUSE)
+		return -ERR_IN_USE;
+	if (errno == EACCES || errno == EPERM)
+		return -ERR_PERMISSION;
+	if (errno == EADDRNOTAVAIL)
+		return -ERR_UNREACHABLE;
+	return errno == ENOENT ? -ERR_NOT_FOUND : err_from_errno(errno);
+}
+
+static int unix_clear_stale(const char *path, const struct address_socket *s)
+{
+	struct stat st;
+	int fd, rc;
+
+	if (lstat(path, &st) < 0)
+		return 0; /* bind will say what is wrong, if anything is */
+	if (!S_ISSOCK(st.st_mode))
+		return -ERR_IN_USE;
+	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	if (fd < 0)
+		return err_from_errno(errno);
+	rc = connect(fd, (const struct sockaddr *)(const void *)s->storage, (socklen_t)s->bytes);
+	if (rc < 0 && errno == ECONNREFUSED)
+		rc = unlink(path) < 0 && errno != ENOENT ? bind_error() : 0;
+	else
+		rc = rc < 0 && errno == EACCES ? -ERR_PERMISSION : -ERR_IN_USE;
+	close(fd);
+	return rc;
+}
+
+/* A listening descriptor, or a negative code. */
+static int listen_on(const struct address_socket *s, uint32_t unix_mode, int freebind)
+{
+	const struct sockaddr *sa = (const struct sockaddr *)(const void *)s->storage;
+	int fd = socket(sa->sa_family, SOCK_STREAM | SOCK_CLOEXEC, 0), one = 1, rc;
+
+	if (fd < 0)
+		return errno == EAFNOSUPPORT ? -ERR_UNREACHABLE : err_from_errno(errno);
+	if (sa->sa_family == AF_UNIX) {
+		(void)fchmod(fd, unix_mode); /* the file is never more open than requested */
+	} else {
+		(void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof(one));
+		(void)setsockopt(fd, IPPROTO_IP, IP_FREEBIND, &freebind, sizeof(freebind));
+	}
+	if (bind(fd, sa, (socklen_t)s->bytes) == 0 && listen(fd, BACKLOG) == 0)
+		return fd;
+	rc = bind_error();
+	close(fd);
+	return rc;
+}
+
+static int bind_unix(struct bound_socket *b, const struct address_socket *s, uint32_t mode)
+{
+	const char *path = b->address.host;
+	int rc = unix_clear_stale(path, s);
+	struct stat st;
+
+	if (rc < 0)
+		return rc;
+	b->fd = listen_on(s, mode, false);
+	if (b->fd < 0)
+		return b->fd;
+	if (chmod(path, mode) < 0 || stat(path, &st) < 0) {
+		rc = bind_error();
+		unlink(path);
+		close(b->fd);
+		return rc;
+	}
+	b->dev = st.st_dev;
+	b->ino = st.st_ino;
+	return 0;
+}
+
+static int bind_tcp(struct bound_socket *b, const struct address_socket *sockets, int count,
+		    struct log *log)
+{
+	static const struct {
+		bool loopback, freebind;
+	} passes[] = {{false, false}, {false, true}, {true, false}, {true, true}};
+
+	for (uint32_t pass = 0; pass < ARRAY_COUNT(passes); pass++) {
+		for (int i = 0; i < count; i++) {
+			char text[ADDRESS_BYTES_MAX + 1];
+			struct address numeric;
+			bool loopback;
+
+			address_format(&sockets[i], text, sizeof(text));
+			loopback =
+				address_parse(text, &numeric) == 0 && address_is_loopback(&numeric);
+			if (loopback != passes[pass].loopback)
+				continue;
+			b->fd = listen_on(&sockets[i], 0, passes[pass].freebind);
+			if (b->fd == -ERR_UNREACHABLE)
+				continue;
+			if (b->fd < 0)
+				return b->fd;
+			if (passes[pass].freebind)
+				log_warn(log, "net",
+					 "no interface has the address %s yet; connections "
+					 "will be accepted once it is configured",
+					 text);
+			if (loopback && !address_is_loopback(&b->address))
+				log_warn(log, "net",
+					 "%s resolves to the loopback address %s, which other "
+					 "machines cannot reach; correct /etc/hosts or listen on "
+					 "an IP address",
+					 b->address.host, text);
+			return 0;
+		}
+	}
+	return -ERR_UNREACHABLE;
+}
+
+int bind_listen(const char *address, uint32_t unix_mode, struct log *log, struct bound_socket *ret)
+{
+	struct address_socket sockets[ADDRESS_RESOLVED_MAX];
+	int rc = address_parse(address, &ret->address), count;
+
+	if (rc < 0)
+		return rc;
+	count = address_resolve(&ret->address, true, sockets);
+	if (count < 0)
+		return count;
+	return ret->address.is_unix ? bind_unix(ret, &sockets[0], unix_mode)
+				    : bind_tcp(ret, sockets, count, log);
+}
+
+void bind_unlink(const struct bound_socket *b)
+{
+	struct stat st;
+
+	if (b->address.is_unix && lstat(b->address.host, &st) == 0 && st.st_dev == b->dev &&
+	    st.st_ino == b->ino)
+		unlink(b->address.host);
+}
