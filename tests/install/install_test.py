@@ -1,0 +1,100 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""What a user installs is hardened, has no seeded bugs and survives a failover outside the checkout.
+
+usage: install_test.py TEST_BUILD source|package
+
+The sources are copied as a clone would have them, built, installed under a temporary root and then deleted.
+'source' runs meson install on a release build. 'package' builds the Debian packages, runs lintian and unpacks them.
+"""
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(ROOT / "tests/process"))
+from cluster import Cluster  # noqa: E402
+from scenes import Checks, Writer, Writes, count  # noqa: E402
+
+PROGRAMS = {"twinshore": "usr/bin", "twinshored": "usr/sbin", "twinshore-witness": "usr/sbin"}
+SEEDED_BUG_MARKER = b"seeded bug: "
+sh = Cluster.sh
+
+
+class Installed(Cluster):
+    def bin(self, name):
+        return os.path.join(self.build, PROGRAMS[name], name)
+
+
+def copy_sources(to):
+    """The files that git tracks, with uncommitted changes; from a tarball, everything but the builds."""
+    listed = subprocess.run(["git", "-C", ROOT, "ls-files"], capture_output=True, text=True, check=False).stdout
+    if not listed:
+        shutil.copytree(ROOT, to, ignore=shutil.ignore_patterns("build", ".git"))
+    for name in listed.splitlines():
+        if (ROOT / name).exists():
+            (to / name).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(ROOT / name, to / name)
+
+
+def install_source(source, root):
+    sh(["meson", "setup", "build", "--prefix=/usr", "--buildtype=release", "--werror"], cwd=source)
+    sh(["ninja", "-C", "build", f"-j{os.cpu_count()}"], cwd=source)
+    sh(["meson", "install", "-C", "build", f"--destdir={root}"], cwd=source)
+
+
+def install_package(source, root):
+    sh(["dpkg-buildpackage", "--no-sign", "--build=binary"], cwd=source)
+    packages = [str(p) for p in source.parent.glob("*.deb") if "dbgsym" not in p.name]
+    print(sh(["lintian", "--fail-on", "error", *packages]))
+    for package in packages:
+        sh(["dpkg", "--extract", package, str(root)])
+
+
+def inspect(t, root, test_build):
+    t.check("test builds mark seeded bugs", SEEDED_BUG_MARKER in (test_build / "engine/node/twinshored").read_bytes())
+    for name in PROGRAMS:
+        t.check(f"{name} has no seeded bugs", SEEDED_BUG_MARKER not in Path(t.c.bin(name)).read_bytes())
+        elf = sh(["readelf", "--wide", "--segments", "--dynamic", "--dyn-syms", t.c.bin(name)])
+        for feature in ("GNU_RELRO", "BIND_NOW", " PIE", "__stack_chk_fail", "printf_chk"):
+            t.check(f"{name} has {feature}", feature in elf)
+        t.check(f"{name} has a man page", any(root.glob(f"usr/share/man/man?/{name}.[18]*")))
+    for unit in ("twinshored", "twinshore-witness", "twinshore-attach@"):
+        text = next(root.glob(f"**/systemd/system/{unit}.service")).read_text()
+        program = text.split("\nExecStart=/")[1].split()[0]
+        t.check(f"{unit}.service starts an installed program", os.access(root / program, os.X_OK), program)
+
+
+def fail_over(c, test_build):
+    writes = Writes(c, str(test_build / "tests/process/ack_writer"))
+    c.create("32MiB")
+    writer = Writer(writes, "east")
+    c.kill("east")
+    c.wait_serving("west")
+    writer.some()
+    c.start("east")
+    writes.in_sync_under(writer)
+
+
+def run(test_build, install):
+    with tempfile.TemporaryDirectory(prefix="ts-install-") as work:
+        source, root = Path(work, "source"), Path(work, "root")
+        copy_sources(source)
+        install(source, root)
+        shutil.rmtree(source)
+        os.chdir("/")
+        with Installed(root, tls=True) as c:
+            checks = Checks(c)
+            inspect(checks, root, test_build)
+            fail_over(c, test_build)
+            return checks.checks + 1
+
+
+if __name__ == "__main__":
+    METHODS = {"source": install_source, "package": install_package}
+    if len(sys.argv) != 3 or sys.argv[2] not in METHODS:
+        sys.exit(__doc__)
+    sys.exit(count(lambda: run(Path(sys.argv[1]).resolve(), METHODS[sys.argv[2]])))
