@@ -18,7 +18,7 @@ import time
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from cluster import Cluster, Failed, wait_for  # noqa: E402
 from restart_test import Scenes  # noqa: E402
-from scenes import Writer, play  # noqa: E402
+from scenes import Writer, expect_timing, play  # noqa: E402
 
 LAG = 0.5  # seconds under light load on one machine; usual are 0.02
 GAP = 2.0  # seconds without an acknowledgement while only south is disturbed; usual are 0.05
@@ -39,7 +39,7 @@ class Async(Scenes):
         return wait_for(f"south has what {site} has", seconds, check)
 
     def quiet(self, report):
-        self.expect("no write waited for the async site", report["longest_gap_seconds"] <= GAP, report)
+        expect_timing("no write waited for the async site", report["longest_gap_seconds"] <= GAP, report)
         return f"gap {report['longest_gap_seconds']:.3f} s"
 
     def primary_now(self):
@@ -58,7 +58,7 @@ class Async(Scenes):
         self.caught_up(primary)
         p = self.peer(primary)
         self.expect("the newest write there is known", p["newest_time"] is not None and p["lag_seconds"] == 0, p)
-        self.expect("the lag is small", statistics.quantiles(lags, n=100)[98] <= LAG, lags)
+        expect_timing("the lag is small", statistics.quantiles(lags, n=100)[98] <= LAG, lags)
         return f"lag median {statistics.median(lags):.3f}, most {max(lags):.3f} s of {len(lags)} looks"
 
     def frozen(self):
@@ -69,6 +69,7 @@ class Async(Scenes):
             lambda p: p and p["lag_bytes"] > 0 and p["lag_seconds"] > AWAY)(self.peer(primary)))
         g = self.c.group(primary)
         self.expect("the group is as it was", g["state"] == ("async" if self.c.south == "pair" else "in-sync"), g)
+        w.some()
         self.c.thaw("south")
         said = self.quiet(w.join())
         self.caught_up(primary)
@@ -127,7 +128,7 @@ class Async(Scenes):
         self.c.wait_serving(other)
         self.caught_up(other)
         self.expect("from the last common LSN", self.c.sent(other)["base"] == base, self.c.sent(other))
-        self.expect("the gap is bounded", report["longest_gap_seconds"] <= 5, report)
+        expect_timing("the gap is bounded", report["longest_gap_seconds"] <= 5, report)
         self.c.start(primary)
         self.in_sync()
         self.caught_up(other)

@@ -7,59 +7,67 @@ if dep_nbd.found()
   if get_option('tests')
     test('failover', find_program('failover_test.py'),
          args: [meson.project_build_root(), '--rounds', '12'],
-         suite: 'process', timeout: 1200, depends: [ack_writer], is_parallel: false)
+         suite: 'process', timeout: 1200, depends: [ack_writer])
     test('chaos', find_program('chaos.py'), args: ['--build', meson.project_build_root(), '--rounds', '4', '--seed', '3'],
-         suite: 'process', timeout: 300, depends: [ack_writer, wan_relay, twinshored_exe, witness_exe, twinshore_exe], is_parallel: false)
+         suite: 'process', timeout: 300, depends: [ack_writer, wan_relay, twinshored_exe, witness_exe, twinshore_exe])
     test('switchover', find_program('failover_test.py'),
          args: [meson.project_build_root(), '--rounds', '6', '--kinds', 'switch,switch,takeover'],
-         suite: 'process', timeout: 300, depends: [ack_writer], is_parallel: false)
+         suite: 'process', timeout: 300, depends: [ack_writer])
     test('io', find_program('io_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
-         depends: [ack_writer, twinshored_exe, witness_exe, twinshore_exe], is_parallel: false)
-    test('many', find_program('many_test.py'), args: [meson.project_build_root(), '--groups', '200'], suite: 'process', timeout: 600,
-         depends: [ack_writer, twinshored_exe, witness_exe, twinshore_exe], is_parallel: false)
+         depends: [ack_writer, twinshored_exe, witness_exe, twinshore_exe])
+    test('many', find_program('many_test.py'), args: [meson.project_build_root(), '--groups', '200'], suite: 'process', priority: 10, timeout: 600,
+         depends: [ack_writer, twinshored_exe, witness_exe, twinshore_exe])
     test('hang', find_program('hang_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
-         depends: [ack_writer, twinshored_exe, witness_exe, twinshore_exe], is_parallel: false)
+         depends: [ack_writer, twinshored_exe, witness_exe, twinshore_exe])
     test('members', find_program('members_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
-         depends: [ack_writer, twinshored_exe, witness_exe, twinshore_exe], is_parallel: false)
+         depends: [ack_writer, twinshored_exe, witness_exe, twinshore_exe])
     test('move', find_program('move_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
-         depends: [ack_writer, twinshored_exe, twinshore_exe], is_parallel: false)
-    test('etcd', find_program('etcd_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
-         depends: [ack_writer, twinshored_exe, twinshore_exe], is_parallel: false)
+         depends: [ack_writer, twinshored_exe, twinshore_exe])
+    test('etcd', find_program('etcd_test.py'), args: [meson.project_build_root()], suite: 'process', priority: 10, timeout: 300,
+         depends: [ack_writer, twinshored_exe, twinshore_exe])
     test('restart', find_program('restart_test.py'), args: [meson.project_build_root()],
-         suite: 'process', timeout: 600, depends: [ack_writer, twinshored_exe], is_parallel: false)
+         suite: ['process', 'timing'], priority: 10, timeout: 600, depends: [ack_writer, twinshored_exe])
     test('tls', find_program('tls_test.py'), args: [meson.project_build_root()],
-         suite: 'process', timeout: 300, depends: [ack_writer, twinshored_exe, witness_exe, twinshore_exe], is_parallel: false)
+         suite: 'process', timeout: 300, depends: [ack_writer, twinshored_exe, witness_exe, twinshore_exe])
     test('attach', find_program('attach_test.py'), args: [meson.project_build_root()],
-         suite: 'process', timeout: 300, depends: [ack_writer, twinshored_exe, twinshore_exe], is_parallel: false)
+         suite: 'process', timeout: 300, depends: [ack_writer, twinshored_exe, twinshore_exe])
     test('attach-tls', find_program('attach_tls_test.py'), args: [meson.project_build_root()],
-         suite: 'process', timeout: 300, depends: [ack_writer, twinshored_exe, twinshore_exe], is_parallel: false)
+         suite: 'process', timeout: 300, depends: [ack_writer, twinshored_exe, twinshore_exe])
     test('received', find_program('received_test.py'), args: [meson.project_build_root()],
-         suite: 'process', timeout: 300, depends: [ack_writer, twinshored_exe, twinshore_exe], is_parallel: false)
+         suite: 'process', timeout: 300, depends: [ack_writer, twinshored_exe, twinshore_exe])
     test('snapshot', find_program('snapshot_test.py'), args: [meson.project_build_root()],
-         suite: 'process', timeout: 600, depends: [ack_writer, twinshored_exe, twinshore_exe], is_parallel: false)
+         suite: ['process', 'timing'], timeout: 600, depends: [ack_writer, twinshored_exe, twinshore_exe])
     test('async', find_program('async_test.py'), args: [meson.project_build_root(), '--south', 'distant', '--south', 'pair'],
-         suite: 'process', timeout: 600, depends: [ack_writer, twinshored_exe, twinshore_exe], is_parallel: false)
-    test('previous', find_program('previous_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 1200,
-         depends: [ack_writer, twinshored_exe, twinshore_exe], is_parallel: false)
+         suite: ['process', 'timing'], timeout: 600, depends: [ack_writer, twinshored_exe, twinshore_exe])
+    test('previous', find_program('upgrade_test.py'), args: [meson.project_build_root()], suite: 'upgrade', timeout: 1200,
+         depends: [ack_writer, twinshored_exe, witness_exe, twinshore_exe])
+    test('previous-oldest', find_program('previous_test.py'), args: [meson.project_build_root()], suite: ['upgrade', 'full'],
+         timeout: 1200, depends: [ack_writer, twinshored_exe, twinshore_exe])
+    foreach name : ['attach_identity', 'auxiliary', 'http']
+      test(name.replace('_', '-'), find_program(name + '_test.py'), args: [meson.project_build_root()], suite: 'process',
+           timeout: 300, depends: [ack_writer, twinshored_exe, witness_exe, twinshore_exe])
+    endforeach
+    test('http-10000-volumes', find_program('http_test.py'), args: [meson.project_build_root(), 'many_volumes_are_scraped'],
+         env: ['TS_VOLUMES=10000'], suite: ['process', 'full'], timeout: 900, depends: [twinshored_exe, twinshore_exe])
     test('heal', find_program('heal_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 400,
-         depends: [ack_writer, wan_relay, twinshored_exe, twinshore_exe], is_parallel: false)
-    test('ship', find_program('ship_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
-         depends: [ack_writer, twinshored_exe, twinshore_exe], is_parallel: false)
-    test('wan', find_program('wan_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
-         depends: [ack_writer, wan_relay, twinshored_exe, twinshore_exe], is_parallel: false)
+         depends: [ack_writer, wan_relay, twinshored_exe, twinshore_exe])
+    test('ship', find_program('ship_test.py'), args: [meson.project_build_root()], suite: ['process', 'timing'], timeout: 300,
+         depends: [ack_writer, twinshored_exe, twinshore_exe])
+    test('wan', find_program('wan_test.py'), args: [meson.project_build_root()], suite: ['process', 'timing'], timeout: 300,
+         depends: [ack_writer, wan_relay, twinshored_exe, twinshore_exe])
     test('archive', find_program('archive_test.py'), args: [meson.project_build_root()],
-         suite: 'process', timeout: 300, depends: [twinshored_exe, twinshore_exe], is_parallel: false)
+         suite: 'process', timeout: 300, depends: [twinshored_exe, twinshore_exe])
     test('verify', find_program('verify_test.py'), args: [meson.project_build_root()],
-         suite: 'process', timeout: 300, depends: [twinshored_exe, twinshore_exe], is_parallel: false)
+         suite: 'process', timeout: 300, depends: [twinshored_exe, twinshore_exe])
     test('force', find_program('force_test.py'), args: [meson.project_build_root()],
-         suite: 'process', timeout: 600, depends: [twinshored_exe, twinshore_exe], is_parallel: false)
+         suite: 'process', timeout: 600, depends: [twinshored_exe, twinshore_exe])
     test('taken', find_program('taken_test.py'), args: [meson.project_build_root()],
-         suite: 'process', timeout: 600, depends: [twinshored_exe, twinshore_exe], is_parallel: false)
+         suite: 'process', timeout: 600, depends: [twinshored_exe, twinshore_exe])
     test('clients-of-two-sites', find_program('clients_test.py'), args: [meson.project_build_root()],
-         suite: 'clients', timeout: 900, is_parallel: false)
+         suite: 'clients', timeout: 900)
     test('power-cut', find_program('power_cut_test.py'),
          args: [meson.project_build_root(), '--points', '40'],
-         suite: 'power-cut', timeout: 600, depends: [ack_writer, twinshored_exe, twinshore_exe], is_parallel: false)
+         suite: 'power-cut', timeout: 600, depends: [ack_writer, twinshored_exe, twinshore_exe])
   endif
 endif
 if get_option('tests')
@@ -70,21 +78,20 @@ if get_option('tests')
   test('input', find_program('input_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
        depends: [twinshored_exe, twinshore_exe, witness_exe])
   test('degrade', find_program('degrade_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
-       depends: [twinshored_exe, twinshore_exe], is_parallel: false)
+       depends: [twinshored_exe, twinshore_exe])
   foreach name : ['views', 'signals', 'duplicate']
     test(name, find_program(name + '_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 400,
          depends: [twinshored_exe, twinshore_exe, witness_exe])
   endforeach
   test('explain', find_program('explain_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 400,
-       depends: [twinshored_exe, twinshore_exe, witness_exe], is_parallel: false)
+       depends: [twinshored_exe, twinshore_exe, witness_exe])
   test('options', find_program('options_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
-       depends: [twinshored_exe, twinshore_exe], is_parallel: false)
+       depends: [twinshored_exe, twinshore_exe])
   test('backup', find_program('backup_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
-       depends: [twinshored_exe, twinshore_exe], is_parallel: false)
+       depends: [twinshored_exe, twinshore_exe])
   test('repair', find_program('repair_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
-       depends: [twinshored_exe, twinshore_exe], is_parallel: false)
-  test('limits', find_program('limits_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
-       depends: [twinshored_exe, twinshore_exe], is_parallel: false)
-  test('admin', find_program('admin_test'), args: [twinshored_exe, twinshore_exe], suite: 'process', timeout: 300,
-       is_parallel: false)
+       depends: [twinshored_exe, twinshore_exe])
+  test('limits', find_program('limits_test.py'), args: [meson.project_build_root()], suite: 'process', priority: 10, timeout: 300,
+       depends: [twinshored_exe, twinshore_exe])
+  test('admin', find_program('admin_test'), args: [twinshored_exe, twinshore_exe], suite: 'process', timeout: 300)
 endif

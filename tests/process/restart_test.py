@@ -16,7 +16,7 @@ import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from cluster import BACK_BY_TAIL, SITES, Cluster, Failed, wait_for  # noqa: E402
-from scenes import Writer, Writes  # noqa: E402
+from scenes import Writer, Writes, expect_timing  # noqa: E402
 
 ENTRY = struct.Struct("<QQQQQQ")
 ISSUED, ACKED = 1, 2
@@ -63,7 +63,7 @@ class Scenes(Writes):
         self.c.start(other)
         _, report = self.in_sync_under(w)
         said = self.bounded(primary, before, since)
-        self.expect("the gap is bounded", report["longest_gap_seconds"] <= 3, report)
+        expect_timing("the gap is bounded", report["longest_gap_seconds"] <= 3, report)
         return f"{said}, gap {report['longest_gap_seconds']:.2f} s"
 
     def primary_restarts(self):
@@ -76,7 +76,7 @@ class Scenes(Writes):
         now, report = self.in_sync_under(w)
         self.expect("the other site serves", now == other, now)
         said = self.bounded(other, before, since)
-        self.expect("the gap is bounded", report["longest_gap_seconds"] <= 3, report)
+        expect_timing("the gap is bounded", report["longest_gap_seconds"] <= 3, report)
         return f"{said}, gap {report['longest_gap_seconds']:.2f} s"
 
     def _all_at_once(self, names, sig):
@@ -111,7 +111,7 @@ class Scenes(Writes):
         wait_for("the witness is back", 60, lambda: witness_is(True))
         now, report = self.in_sync_under(w)
         self.expect("the same primary", now == primary, now)
-        self.expect("no gap over 1 s", report["longest_gap_seconds"] <= 1, report)
+        expect_timing("no gap over 1 s", report["longest_gap_seconds"] <= 1, report)
         self.expect("one connection all the time", report["connects"] == 1, report)
         return f"gap {report['longest_gap_seconds']:.2f} s"
 
@@ -125,7 +125,7 @@ class Scenes(Writes):
         self.c.start(other)
         now, report = self.in_sync_under(w)
         self.expect("the same primary", now == primary, now)
-        self.expect("the gap is bounded", report["longest_gap_seconds"] <= 5, report)
+        expect_timing("the gap is bounded", report["longest_gap_seconds"] <= 5, report)
         return f"gap {report['longest_gap_seconds']:.2f} s"
 
     def stop_on_peer_loss(self):

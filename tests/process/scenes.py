@@ -17,6 +17,11 @@ def expect(fact, ok, detail=""):
         raise Failed(f"not so: {fact}: {detail}")
 
 
+def expect_timing(fact, ok, detail=""):
+    """A limit in real time, which holds only on an idle machine: enforced by the timing step of tools/test --full."""
+    expect(fact, ok or os.environ.get("TS_TIMING") != "1", detail)
+
+
 class Checks:
     def __init__(self, cluster):
         self.c, self.checks, self.files = cluster, 0, 0

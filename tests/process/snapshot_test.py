@@ -13,7 +13,7 @@ from datetime import datetime, timezone
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from cluster import SITES, Cluster, wait_for  # noqa: E402
-from scenes import Checks, Writer, Writes, count, play  # noqa: E402
+from scenes import Checks, Writer, Writes, count, expect_timing, play  # noqa: E402
 
 MIB = 1 << 20
 SIZE = 16 * MIB
@@ -48,7 +48,7 @@ class Test(Checks):
         w = Writer(self.writes, "east")
         made = [self.ctl("east", "snapshot", "create", "pg") for _ in range(3)]
         report = w.join()
-        self.check("writes went on", report["longest_gap_seconds"] < 2, report)
+        expect_timing("writes went on", report["longest_gap_seconds"] < 2, report)
         for m in made:
             self.check("a name of the time", m["name"].startswith("snap-20"), m)
             got = self.read("east", f"pg/db@{m['name']}")
@@ -109,7 +109,7 @@ class Test(Checks):
         wait_for("it goes back a second", 60, lambda: self.reaches_back(1))
         made = [self.ctl("east", "snapshot", "create", "pg", "--at", at) for at in ("-1s", "500ms ago", "-100ms")]
         report = w.join()
-        self.check("writes went on", report["longest_gap_seconds"] < 2, report)
+        expect_timing("writes went on", report["longest_gap_seconds"] < 2, report)
         self.check("in order of time", [m["lsn"] for m in made] == sorted(m["lsn"] for m in made), made)
         for m in made:
             self.check("a name of that time", m["name"].startswith("at-20"), m)

@@ -66,7 +66,7 @@ class Direct(Scenes):
         self.m.do("attach", DIRECT, self.sites)
         self.m.do("run", "exec 3< /dev/nbd0")
         self.c.ctl(primary, "rollback", "pg@s", "--force")
-        self.m.do("run", "until twinshore attached | grep 'failed.*given up'; do sleep 0.1; done")
+        self.m.do("run", "until twinshore attached | grep 'failed.*discarded'; do sleep 0.1; done")
         self.m.do("run", "! dd if=/dev/nbd0 of=/dev/null bs=4096 count=1 iflag=direct; failed=$?; exec 3<&-; [ $failed = 0 ]")
         self.m.do("detach")
 

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """count.py TESTLOG.json: what meson ran, counted in checks.
 
-Prints a line "FAIL name" per failed test and, last, "passed failed skipped".  A program that says
+Prints a line "FAIL name" per failed test, "SKIPPED name count" per test with skips and, last, "passed failed skipped".  A program that says
 "100%: Checks: 6, Failures: 0, Errors: 0" (libcheck) or "6 passed, 0 failed, 0 skipped" counts as
 that many; any other as one.  A program that failed without saying where counts as one failure.
 """
@@ -33,5 +33,7 @@ with open(sys.argv[1], encoding="utf-8") as f:
             print(f"FAIL {test['name']} ({result.lower()})")
             for shown in re.findall(r"(?m)^.*:[FE]:.*$", out)[:20]:
                 print(f"    {shown}")
+        if s:
+            print(f"SKIPPED {test['name'].split()[-1].split(':')[-1]} {s}")
         passed, failed, skipped = passed + p, failed + bad, skipped + s
 print(passed, failed, skipped)

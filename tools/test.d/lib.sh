@@ -15,6 +15,43 @@ counts() {
 	printf 'passed %d failed %d skipped %d\n' "$total_passed" "$total_failed" "$total_skipped"
 }
 
+# Keep temporary stores in memory if there is space, so that parallel tests do not stall each
+# other's flushes.  --full uses the disk.  The logs of failed tests are moved to $TS_LOGS/kept.
+use_memory_tmpdir() {
+	local free_kib
+	free_kib=$(df -Pk /dev/shm | awk 'NR == 2 { print $4 }')
+	[ "$TS_FULL" = 0 ] && [ "${free_kib:-0}" -ge $((10 << 20)) ] || return 0
+	TMPDIR=$(mktemp -d /dev/shm/ts.XXXX) || exit
+	export TMPDIR
+	chmod 755 "$TMPDIR"
+	trap remove_memory_tmpdir EXIT
+}
+
+remove_memory_tmpdir() {
+	mkdir -p "$TS_LOGS/kept"
+	(cd "$TMPDIR" && find . -type f -name '*log' ! -name quorum.log -exec cp --parents -t "$TS_LOGS/kept" {} +)
+	rm -rf "$TMPDIR"
+}
+
+# Build the programs without the tests: $1 compiler, $2 directory, then options of meson setup.
+build_programs() {
+	local compiler=$1 build=$2
+	shift 2
+	if ! command -v "$compiler" >/dev/null; then
+		echo "SKIPPED $compiler 1"
+		count 0 0 1
+		return 1
+	fi
+	if command -v ccache >/dev/null; then compiler="ccache $compiler"; fi
+	if { [ -f "$build/build.ninja" ] || CC=$compiler meson setup "$build" -Dwerror=true "$@"; } &&
+		ninja -j "$(nproc)" -C "$build"; then
+		return 0
+	fi
+	echo "FAIL cannot build $build"
+	count 0 1 0
+	return 1
+}
+
 # Run a program that ends with a line "N passed, N failed, N skipped" (and FAILED before, with reasons).
 program() {
 	local out rc=0
@@ -32,9 +69,10 @@ program() {
 }
 
 # Run suite $2 of build $1 (further arguments go to meson test) and count.  A suite without tests
-# counts nothing.  With TS_QUICK=1 the tests that are in suite long, too, are skipped.
+# fails.  With TS_QUICK=1 the tests that are in suite long, too, are left out; those in
+# suite full run only with TS_FULL=1.
 suite() {
-	local build=$1 name=$2 base result long
+	local build=$1 name=$2 base result
 	shift 2
 	if [ -z "$build" ]; then
 		return 0
@@ -48,14 +86,14 @@ suite() {
 	fi
 	rm -f "$build/meson-logs/$base.json"
 	if [ "${TS_QUICK:-0}" = 1 ]; then
-		long=$(meson test -C "$build" --no-rebuild --list --suite long 2>/dev/null | grep -Ec "^twinshore:([a-z]+\+)*$name\b")
-		count 0 0 "$long"
 		set -- --no-suite long "$@"
 	fi
+	[ "$TS_FULL" = 1 ] || set -- --no-suite full "$@"
 	meson test -C "$build" --no-rebuild --suite "$name" \
 		--print-errorlogs "$@" </dev/null
 	if [ ! -f "$build/meson-logs/$base.json" ]; then
-		echo "no tests in suite $name of $(basename "$build")"
+		echo "FAIL no test of suite $name ran in $(basename "$build")"
+		count 0 1 0
 		return 0
 	fi
 	cp "$build/meson-logs/$base".* "$TS_LOGS/" 2>/dev/null
