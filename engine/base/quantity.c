@@ -99,13 +99,22 @@ static int decimal_scan(const char **text, struct decimal *d)
 	return exponent_scan(text, d);
 }
 
+/* Multiply and round up, one fractional digit at a time.  Ten times any factor fits in 64 bits. */
+static bool decimal_times(struct decimal d, uint64_t factor, uint64_t *ret)
+{
+	uint64_t fraction = 0, whole;
+
+	for (; d.scale > 1; d.scale /= 10, d.value /= 10)
+		fraction = u64_div_up(d.value % 10 * factor + fraction, 10);
+	return u64_mul(d.value, factor, &whole) && u64_add(whole, fraction, ret);
+}
+
 /* Add one term to *sum.  A term without a unit must stand alone: "1h30" and "1 000" are errors. */
 static int term_scan(const char **text, unit_fn *factor_of, bool first, uint64_t *sum)
 {
 	char unit[UNIT_BYTES] = "";
 	struct decimal d;
-	__uint128_t value;
-	uint64_t factor;
+	uint64_t factor, value;
 	size_t n;
 	int rc = decimal_scan(text, &d);
 
@@ -122,8 +131,7 @@ static int term_scan(const char **text, unit_fn *factor_of, bool first, uint64_t
 		d = (struct decimal){d.value / 10, 1};
 	if (factor == 0 || (n == 0 && factor == 1 && d.scale > 1))
 		return -ERR_INVALID;
-	value = ((__uint128_t)d.value * factor + d.scale - 1) / d.scale;
-	return value <= UINT64_MAX && u64_add(*sum, (uint64_t)value, sum) ? 0 : -ERR_TOO_BIG;
+	return decimal_times(d, factor, &value) && u64_add(*sum, value, sum) ? 0 : -ERR_TOO_BIG;
 }
 
 static int terms_parse(const char *text, unit_fn *factor_of, uint64_t *ret)

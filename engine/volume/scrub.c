@@ -21,6 +21,7 @@
 #include "engine/base/err.h"
 #include "engine/policy/pace.h"
 #include "engine/store/scrub.h"
+#include "engine/store/snapshot.h"
 #include "engine/volume/request.h"
 
 #define W_SCRUB 8u /* of the conductor */
@@ -143,7 +144,7 @@ static void pace_tick(struct conductor *c)
 
 /* --- a pass --- */
 
-/* The data in the live volumes.  It only serves as an estimate, so 0 is an acceptable failure. */
+/* An estimate: the live volumes and one snapshot.  Other snapshots add only their differences. */
 static uint64_t pass_bytes(struct conductor *c, const struct uuid *only)
 {
 	struct replica_volume *volumes = calloc(VOLUMES_MAX, sizeof(*volumes));
@@ -152,11 +153,14 @@ static uint64_t pass_bytes(struct conductor *c, const struct uuid *only)
 	LIST_FOR_EACH(n, &c->groups) {
 		const struct group *g = container_of(n, struct group, link);
 		const struct replica *r = replica_find(c->store, &g->uuid);
+		struct snapshot_info oldest;
 
 		if (volumes == NULL || r == NULL || (only != NULL && !uuid_equal(only, &g->uuid)))
 			continue;
 		for (uint32_t i = replica_volumes(r, volumes, VOLUMES_MAX); i-- > 0;)
 			bytes += volumes[i].deleted ? 0 : volumes[i].used_bytes;
+		if (replica_snapshot_at(r, 0, &oldest))
+			bytes += oldest.used_bytes;
 	}
 	free(volumes);
 	return bytes;

@@ -114,14 +114,14 @@ def a_partial_last_block_survives_everything():
 def long_commands_report_progress():
     with Sites() as c:
         with open(c.path("east", "config"), "a", encoding="utf-8") as config:
-            config.write("\nscrub: {bandwidth: 2MiB/s}\n")
+            config.write("\nscrub: {bandwidth: 4MiB/s}\n")
         c.create_local()
         c.do_io("east", "write 0 8M")
         c.snapshot("east", "full")
         c.restart("east")
         c.wait_state("east", "single", role="primary")
         east, archive = c.path("east", "admin"), c.path("east", "archive")
-        for args, pattern in ((["scrub"], r"scrub: .* of 8 MiB \(\d+%\)"),
+        for args, pattern in ((["scrub"], r"scrub: .* of 16 MiB \(\d+%\)"),
                               (["snapshot", "export", "pg@full", archive], r"export: .* of 8 MiB")):
             progress = typed(*args, "--progress", admin=east).stderr
             expect(f"{args} reports progress", re.search(pattern, progress), progress)

@@ -71,8 +71,24 @@ def one_machine():
     expect_failover_and_failback(run(commands(ONE_MACHINE)))
 
 
+def the_installer_handles_a_service_user_and_a_custom_store():
+    run("""
+        machines 10.0.0.1
+        ssh 10.0.0.1 'id twinshore || useradd --system --no-log-init --user-group twinshore'
+        twinshore init first --site east=10.0.0.1 --store '/var/lib/my data/store' --store-size 64M
+        scp -r first/east 10.0.0.1:
+        ssh 10.0.0.1 sh east/install.sh
+        ssh 10.0.0.1 "runuser -u twinshore -- test -w '/var/lib/my data/store' -a -r /etc/twinshore/east.key"
+        ssh 10.0.0.1 cat /etc/systemd/system/twinshored.service.d/store.conf | grep 'Paths="/var/lib/my data"'
+        twinshore init second --site east=10.0.0.1
+        scp -r second/east 10.0.0.1:
+        ssh 10.0.0.1 sh east/install.sh 2>&1 | grep 'a different file exists'
+        ssh 10.0.0.1 cat /etc/twinshore/east.key | cmp - first/east/east.key
+    """)
+
+
 if __name__ == "__main__":
     if subprocess.run([*UNSHARE, "true"], check=False).returncode != 0:
         print("skipped: cannot create namespaces")
         sys.exit(77)
-    sys.exit(main(three_machines, one_machine))
+    sys.exit(main(three_machines, one_machine, the_installer_handles_a_service_user_and_a_custom_store))

@@ -135,7 +135,7 @@ static int format_done(const struct format *f, uint64_t bytes)
 	struct json j;
 
 	if (hazard != NULL)
-		ctl_note("warning: %s %s", f->path, hazard);
+		ctl_note("%s %s", f->path, hazard);
 	uuid_format(&f->opts.uuid, uuid);
 	size_format_short(bytes, size);
 	if (!f->ctl->json) {

@@ -27,6 +27,7 @@ struct probe {
 	double rtt_limit_ms; /* 0 for no limit */
 	const char *rtt_advice;
 	bool check_tls;
+	bool repeated; /* the same certificate has been reported already */
 };
 
 /* Returns a connected socket, or -1 and the cause.  Tries every address of a host name. */
@@ -70,8 +71,9 @@ static SSL *tls_client(const struct config *c)
 	return ssl;
 }
 
-static void check_tls(struct doctor *d, const char *name, int fd)
+static void check_tls(struct doctor *d, const struct probe *p, int fd)
 {
+	const char *name = p->name;
 	SSL *ssl = tls_client(&d->config);
 
 	if (ssl == NULL || SSL_set_fd(ssl, fd) != 1 || SSL_connect(ssl) != 1) {
@@ -86,12 +88,12 @@ static void check_tls(struct doctor *d, const char *name, int fd)
 		char names[NAMES_TEXT_BYTES];
 
 		names_text(cert, false, names);
-		if (names_has(cert, name, false))
-			doctor_report_expiry(d, name, names_end_ns(cert));
-		else
+		if (!names_has(cert, name, false))
 			doctor_report(d, DOCTOR_ERROR, "certificate",
 				      "the machine at the address of %s has a certificate for %s",
 				      name, names);
+		else if (!p->repeated)
+			doctor_report_expiry(d, name, names_end_ns(cert));
 		SSL_shutdown(ssl);
 	}
 	SSL_free(ssl);
@@ -118,7 +120,7 @@ static void check_peer(struct doctor *d, const struct probe *p)
 		      "%s (%s) at %s: RTT %.2f ms%s", p->name, p->service, p->address, rtt_ms,
 		      slow ? p->rtt_advice : "");
 	if (p->check_tls && d->config.tls_ca[0] != '\0')
-		check_tls(d, p->name, fd);
+		check_tls(d, p, fd);
 	close(fd);
 }
 
@@ -154,7 +156,8 @@ void doctor_check_peers(struct doctor *d)
 			.service = "quorum",
 			.rtt_limit_ms = c->timers.election_ms / ROUND_TRIPS_PER_ELECTION,
 			.rtt_advice = "; raise the timers, for example with the preset 'far'",
-			.check_tls = i != c->member_self && !is_site(c, c->members[i].name)};
+			.check_tls = true,
+			.repeated = i == c->member_self || is_site(c, c->members[i].name)};
 
 		/* A witness has no admin socket, so its own port shows whether it is running. */
 		if (i != c->member_self || c->kind == CONFIG_WITNESS)

@@ -118,8 +118,19 @@ void init_print_config(FILE *out, const struct init_plan *plan, const struct ini
 		fprintf(out, "metrics:\n  listen: '127.0.0.1:%d'\n", PORT_METRICS + m->port_offset);
 }
 
+/* The unit is sandboxed, so a store outside its state directory needs a drop-in. */
+static void print_drop_in(FILE *out, const char *settings)
+{
+	fprintf(out,
+		"install -D -m 644 /dev/stdin /etc/systemd/system/$service.service.d/store.conf <<END\n"
+		"[Service]\n%sEND\n"
+		"systemctl daemon-reload\n",
+		settings);
+}
+
 static void print_store_setup(FILE *out, const struct init_plan *plan)
 {
+	static const char state_dir[] = "/var/lib/twinshore/";
 	char size[SIZE_TEXT_BYTES];
 
 	size_format(plan->store_bytes, size);
@@ -128,13 +139,21 @@ static void print_store_setup(FILE *out, const struct init_plan *plan)
 		fputs("twinshore store inspect \"$store\" superblock >/dev/null 2>&1 ||\n"
 		      "\ttwinshore store format \"$store\"\n",
 		      out);
+		print_drop_in(out, "DeviceAllow=$store rw\nExecStartPre=+chown $user $store\n");
 		return;
 	}
 	fprintf(out,
-		"[ -d \"${store%%/*}/\" ] || install -d -m 700 -o $user -g $user \"${store%%/*}\"\n"
+		"dir=$(dirname \"$store\")\n"
+		"[ -d \"$dir\" ] || install -d -m 700 -o $user -g $user \"$dir\"\n"
+		"if ! runuser -u $user -- test -w \"$dir\"; then\n"
+		"\techo \"cannot use $dir: it must be writable by the user $user\" >&2\n"
+		"\texit 1\n"
+		"fi\n"
 		"[ -s \"$store\" ] || twinshore store format \"$store\" --size %s\n"
 		"chown $user: \"$store\"\n",
 		size);
+	if (strncmp(plan->store, state_dir, strlen(state_dir)) != 0)
+		print_drop_in(out, "ReadWritePaths=\"$dir\"\n");
 }
 
 void init_print_installer(FILE *out, const struct init_plan *plan, const struct init_machine *m)
