@@ -56,7 +56,7 @@ def demo(c, writer):
     say("site east was killed with SIGKILL while it was the primary")
     out, _ = p.communicate(timeout=90)
     report = json.loads(out)
-    say("site west has taken over by itself; the client went on there")
+    say("site west took over automatically, and the client continued there")
     r = subprocess.run([writer, "verify", "--record", record, c.uri("west")], capture_output=True, text=True,
                        check=False)
     verdict = json.loads(r.stdout) if r.stdout else {"sectors_wrong": -1}
@@ -65,7 +65,7 @@ def demo(c, writer):
     gap = longest_pause(times, killed - 1_000_000_000) if times and times[-1] > killed else None
     c.start("east")
     c.wait_state("west", "in-sync", 90, role="primary")
-    say("site east was started again and is in sync again, as the secondary")
+    say("site east was restarted and has resynced as the secondary")
     return report, verdict, before, gap, r.returncode == 0
 
 
@@ -93,7 +93,7 @@ def main():
    seconds without service      {gap:.2f}
 """ if gap is not None else "\n== report\n   the other site acknowledged nothing\n")
     if not enough:
-        print("   too few writes to say much: this machine is very slow or busy")
+        print("   too few writes for a meaningful result: this machine is very slow or busy")
     if a.keep:
         print(f"""== still running
    twinshore --admin {c.path('west', 'admin')} status
@@ -102,7 +102,7 @@ def main():
 """)
     else:
         c.__exit__(None, None, None)
-    print("== next: README.md shows how to set up two machines and a witness; tools/test runs every test")
+    print("== next: docs/metro-pair.md shows how to set up two machines and a witness; tools/test runs the tests")
     return 0 if good and gap is not None and enough else 1
 
 
