@@ -111,7 +111,8 @@ void replica_stable(struct replica *r, struct lsn lsn);
 /* Forget everything beyond lsn (a record boundary >= commit): tail, durable := lsn.  No append may
  * be in flight.  done 0 when the cut is durable.  -ERR_INVALID below commit (QUORUM J7). */
 void replica_cut(struct replica *r, struct lsn lsn, struct completion *done);
-/* has_hole, and commit is at tail: discard everything beyond the damage and take appends again. */
+/* has_hole, and commit is at tail: discard everything beyond the damage and take appends again.
+ * Until the next checkpoint, a crash may bring the damage back: acknowledge nothing before it. */
 void replica_discard_damage(struct replica *r);
 
 /* Volumes as of commit. slot order; returns count. */

@@ -10,6 +10,7 @@ struct group;
 struct group_damage {
 	struct mono_ns accepted_until; /* an operator has accepted losing the end of the journal */
 	bool reported;
+	bool discard_unsaved; /* the last checkpoint still describes the discarded writes */
 };
 
 /* Whether acknowledged writes are unreadable because the local journal is corrupt. */

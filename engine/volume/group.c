@@ -21,6 +21,7 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/store/snapshot.h"
+#include "engine/store/snapshot_catalog.h"
 
 #define W_TIMER 1u
 #define W_FLOOR 2u
@@ -311,7 +312,7 @@ static void group_harvest(struct group *g)
 		g->replica_busy = false;
 		op_wake(&g->c->op);
 		if (g->replica_done.rc < 0)
-			group_refused(g, "cannot create or delete its replica", g->replica_done.rc);
+			group_refused(g, "cannot update its replica", g->replica_done.rc);
 	}
 	if (g->space_busy && !completion_armed(&g->space_done))
 		g->space_busy = false;
@@ -425,6 +426,7 @@ static void group_open_progress(struct group *g)
 		if (st.has_hole) {
 			re.last_forced_epoch = g->view.epoch;
 			replica_discard_damage(r);
+			g->damage.discard_unsaved = true;
 		}
 		re.content_generation = group_content_generation(g, r);
 		g->open_epoch = g->view.epoch;
@@ -438,6 +440,13 @@ static void group_open_progress(struct group *g)
 	}
 	if (st.durable.v < st.tail.v || g->stuck != NULL)
 		return; /* wait: durable */
+	if (g->damage.discard_unsaved) {
+		g->damage.discard_unsaved = false;
+		g->replica_busy = true;
+		completion_arm(&g->replica_done, &g->op, W_REPLICA);
+		replica_catalog_flush(r, &g->replica_done);
+		return; /* wait: the checkpoint */
+	}
 	if (replica_is_restoring(r))
 		return; /* wait: fold; until then volumes are neither the old ones nor the target's */
 	g->open_phase = OPEN_DONE;

@@ -126,6 +126,7 @@ START_TEST(damage_below_a_checkpointed_snapshot_stays_until_it_is_discarded)
 		checkpoint(b);
 	}
 	replica_discard_damage(b->r);
+	checkpoint(b);
 	b->count = surviving;
 	b->acked = st.tail.v;
 	ck_assert_int_eq(sb_create(b, 2), 0);
