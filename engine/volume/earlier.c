@@ -145,6 +145,18 @@ static struct uuid choose_like(const struct group *g, struct lsn lsn)
 	return like;
 }
 
+static bool copy_is_due(struct group *g)
+{
+	struct group_earlier *e = &g->earlier;
+	struct store_status store;
+
+	store_status(g->c->store, &store);
+	if (store.bytes != e->store_bytes)
+		e->copy_at.v = e->retry_ms = 0;
+	e->store_bytes = store.bytes;
+	return now_of(g) >= e->copy_at.v;
+}
+
 static void copy_begin(struct group *g)
 {
 	struct group_earlier *e = &g->earlier;
@@ -259,7 +271,7 @@ void earlier_progress(struct group *g)
 	if (e->staged && ((site == 0 && !snapshot_sync_is_pending(g)) ||
 			  store_room(g->c->store) != STORE_ROOM_OK))
 		staged_drop(g);
-	if (site != 0 && now_of(g) >= e->copy_at.v) {
+	if (site != 0 && copy_is_due(g)) {
 		e->site = site;
 		copy_begin(g);
 	}

@@ -55,7 +55,8 @@ struct group_earlier {
 	struct completion closed;
 	struct mono_ns copy_at;
 	uint64_t retry_ms, epoch;
-	uint32_t site; /* that `want` comes from */
+	uint64_t store_bytes; /* a store that has grown retries at once */
+	uint32_t site;	      /* that `want` comes from */
 	struct earlier_one want;
 	bool dense;	 /* the local trees were unreadable: share nothing with them */
 	bool staged;	 /* an unfinished copy may occupy space */

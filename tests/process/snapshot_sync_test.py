@@ -4,6 +4,8 @@
 
 usage: snapshot_sync_test.py BUILD [CASE...]
 """
+import pathlib
+import re
 import sys
 
 from cases import Sites, main
@@ -55,6 +57,8 @@ def new_primary_fetches_what_only_its_peer_has():
         old = c.snapshots("east")["daily"]["uuid"][:8]
         c.do_io("west", "write -P 3 0 1M")
         c.snapshot("west", "daily")
+        wait_for("the copy runs out of space", 30,
+                 lambda: re.search("almost full|no space", pathlib.Path(c.path("west", "log")).read_text()))
         c.ctl("west", "store", "grow", "--size", "160MiB")
         converged(c, 3)
         for site in ("east", "west"):
