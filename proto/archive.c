@@ -177,6 +177,15 @@ static bool begin_epochs(struct cursor *c, struct archive_begin *m)
 	return cursor_ok(c);
 }
 
+/* Whether an earlier volume has the same name, and neither is deleted. */
+static bool volume_repeats(const struct archive_begin *m, const struct archive_volume *v)
+{
+	for (const struct archive_volume *other = m->volumes; other < v; other++)
+		if (!other->deleted && !v->deleted && strcmp(other->name, v->name) == 0)
+			return true;
+	return false;
+}
+
 static bool begin_volumes(struct cursor *c, struct archive_begin *m)
 {
 	for (uint32_t i = 0; i < m->volume_count; i++) {
@@ -194,7 +203,7 @@ static bool begin_volumes(struct cursor *c, struct archive_begin *m)
 		if (!named || v->slot >= VOLUMES_MAX || uuid_is_nil(&v->uuid) ||
 		    (v->block_bytes != 512 && v->block_bytes != 4096) || v->bytes == 0 ||
 		    v->bytes % v->block_bytes != 0 || v->bytes > BLOCKS_MAX * BLOCK_BYTES ||
-		    (i > 0 && v->slot <= m->volumes[i - 1].slot))
+		    (i > 0 && v->slot <= m->volumes[i - 1].slot) || volume_repeats(m, v))
 			return false;
 	}
 	return cursor_ok(c);
@@ -229,7 +238,7 @@ int archive_begin_decode(const uint8_t *in, uint32_t bytes, struct archive_begin
 	ret->volume_count = get_u32(&c);
 	if (!cursor_ok(&c) || !named || delta > 1 || uuid_is_nil(&ret->group) ||
 	    uuid_is_nil(&ret->snapshot) || (ret->snapshot_flags & ~RECORD_SNAP_FLAGS) != 0 ||
-	    ret->lsn.v == 0 || ret->lsn.v % BLOCK_BYTES != 0 ||
+	    ret->lsn.v == 0 || ret->lsn.v > INT64_MAX || ret->lsn.v % BLOCK_BYTES != 0 ||
 	    ret->epoch_count > ARCHIVE_EPOCHS_MAX || ret->volume_count > VOLUMES_MAX)
 		return -ERR_CORRUPT;
 	if (!begin_epochs(&c, ret) || !begin_volumes(&c, ret) || cursor_left(&c) != 0)

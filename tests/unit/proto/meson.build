@@ -8,3 +8,6 @@ test('proto-record',
 test('proto-record-snap',
      executable('proto_record_snap_test', 'record_snap_test.c', dependencies: [proto_dep, dep_check]),
      suite: 'unit', timeout: 60)
+test('proto-archive-begin',
+     executable('proto_archive_begin_test', 'archive_begin_test.c', dependencies: [proto_dep, dep_check]),
+     suite: 'unit', timeout: 60)
