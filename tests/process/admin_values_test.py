@@ -108,7 +108,7 @@ def variants():
 
 
 def boundary_values_stop_no_daemon():
-    with Sites(south="distant", size="256MiB") as c:
+    with Sites(south="distant", size="512MiB") as c:
         c.create_local()
         c.ctl("east", "group", "set", "pg", "--sync", "west")
         c.in_sync()

@@ -65,10 +65,10 @@ class Sites(Cluster):
         return self.run(site, "store", "check", self.path(site, "store"))[0] == 0
 
 
-def main(*cases):
-    """Run the cases named after BUILD on the command line, or all; returns the exit status."""
+def main(*cases, on_request=()):
+    """Run the cases named after BUILD on the command line, or all of `cases`; returns the exit status."""
     def part(case):
         play([(case.__name__, case)])
         return 1
-    known = {case.__name__: case for case in cases}
-    return count(*[lambda name=name: part(known[name]) for name in sys.argv[2:] or known])
+    known = {case.__name__: case for case in cases + on_request}
+    return count(*[lambda case=case: part(case) for case in [known[name] for name in sys.argv[2:]] or cases])

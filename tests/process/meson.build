@@ -83,6 +83,14 @@ if get_option('tests')
     test(name, find_program(name + '_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 400,
          depends: [twinshored_exe, twinshore_exe, witness_exe])
   endforeach
+  foreach name : ['store_limits', 'damage', 'snapshot_sync', 'client_access']
+    test(name.replace('_', '-'), find_program(name + '_test.py'), args: [meson.project_build_root()], suite: 'process',
+         timeout: 400, depends: [twinshored_exe, twinshore_exe, witness_exe])
+  endforeach
+  test('store-mounts', find_program('store_limits_test.py'), suite: ['process', 'full'], depends: [twinshore_exe],
+       args: [meson.project_build_root(), 'mistyped_device_is_refused', 'btrfs_files_are_not_copied_on_write'])
+  test('admin-values', find_program('admin_values_test.py'), args: [meson.project_build_root()], suite: ['process', 'full'],
+       timeout: 400, depends: [twinshored_exe, twinshore_exe, witness_exe])
   test('explain', find_program('explain_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 400,
        depends: [twinshored_exe, twinshore_exe, witness_exe])
   test('options', find_program('options_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,

@@ -35,7 +35,7 @@ def journal_of_a_grown_store_exceeds_the_original_size():
         c.create_local()
         c.ctl("east", "store", "grow", "--size", "544MiB", timeout=200)
         c.ctl("east", "group", "set", "pg", "--history", "1GiB")
-        c.do_io("east", *["write -P 1 0 8M"] * 18, "read -P 1 0 8M")
+        c.do_io("east", *["write -P 1 0 60k"] * 2400, "read -P 1 0 60k")  # larger writes bypass the journal
         c.stop("east")
 
 
@@ -163,10 +163,23 @@ def sparse_file_is_allocated_and_tmpfs_is_reported():
 
 
 def mistyped_device_is_refused():
+    """Needs a mount namespace, so it runs only when named."""
     script = 'mount -t tmpfs none /dev && ! "$0" store format /dev/sdbb --size 64MiB && ! test -e /dev/sdbb'
     p = subprocess.run(["unshare", "--map-root-user", "--mount", "sh", "-c", script,
                         find_bin(sys.argv[1], "twinshore")], capture_output=True, text=True, timeout=120, check=False)
     expect("no file is created", p.returncode == 0 and "no such block device" in p.stderr, p.stdout + p.stderr)
+
+
+def btrfs_files_are_not_copied_on_write():
+    """Needs root, so it runs only when named.  The loop device goes away with the mount namespace."""
+    script = ('truncate -s 400M image && mkfs.btrfs -q image && mkdir fs && mount -o loop image fs && '
+              '"$0" store format fs/new --size 64MiB && fallocate -l 64M fs/old && "$0" store format fs/old && '
+              'lsattr -l fs/new fs/old')
+    with tempfile.TemporaryDirectory() as where:
+        p = subprocess.run(["unshare", "--mount", "sh", "-c", script,
+                            os.path.abspath(find_bin(sys.argv[1], "twinshore"))],
+                           cwd=where, capture_output=True, text=True, timeout=120, check=False)
+    expect("both files have the attribute", p.stdout.count("No_COW") == 2, p.stdout + p.stderr)
 
 
 if __name__ == "__main__":
@@ -174,4 +187,4 @@ if __name__ == "__main__":
                   largest_volume_is_usable_to_its_last_block, largest_group_reopens,
                   incremental_archive_of_a_shrunken_volume_imports, two_groups_never_share_a_name,
                   export_never_overwrites_a_store_or_its_state, sparse_file_is_allocated_and_tmpfs_is_reported,
-                  mistyped_device_is_refused))
+                  on_request=(mistyped_device_is_refused, btrfs_files_are_not_copied_on_write)))
