@@ -48,9 +48,7 @@ static bool bind_with_retries(struct http_server *s)
 
 		if (rc != logged)
 			log_warn(s->log, "node", "cannot listen on %s for metrics: %s; retrying",
-				 s->address,
-				 rc == -ERR_UNREACHABLE ? "the name does not resolve"
-							: err_text(rc));
+				 s->address, err_text(rc));
 		logged = rc;
 		clock_gettime(CLOCK_MONOTONIC, &retry);
 		retry.tv_sec++;

@@ -96,7 +96,7 @@ static inline void net_unlisten(struct net_listener **l)
 		(*l)->ops->unlisten(l);
 }
 
-/* Connect with the port's own deadline (5 s); rc -ERR_UNREACHABLE or -ERR_TIMEOUT on failure. */
+/* Connect with the port's own deadline (5 s); rc -ERR_UNREACHABLE, -ERR_UNRESOLVED or -ERR_TIMEOUT. */
 static inline void net_connect(struct net *n, struct net_connect_req *req)
 {
 	n->ops->connect(n, req);

@@ -434,6 +434,8 @@ static void conn_connected(struct qconn *c)
 	c->connecting = false;
 	if (c->connect.done.rc == 0)
 		c->conn = c->connect.conn;
+	if (c->connect.done.rc == -ERR_UNRESOLVED)
+		note_refusal(c->links, c->peer, "is unreachable", err_text(-ERR_UNRESOLVED));
 	if (c->conn == NULL || c->state == CONN_ENDING) {
 		if (c->conn != NULL)
 			net_shutdown(c->conn);

@@ -126,7 +126,7 @@ int address_resolve(const struct address *address, bool to_listen,
 	hints.ai_flags |= (to_listen ? AI_PASSIVE : 0) | (address->numeric ? AI_NUMERICHOST : 0);
 	snprintf(port, sizeof(port), "%u", (unsigned)address->port);
 	if (getaddrinfo(address->host, port, &hints, &info) != 0)
-		return -ERR_UNREACHABLE;
+		return -ERR_UNRESOLVED;
 	for (struct addrinfo *i = info; i != NULL && count < ADDRESS_RESOLVED_MAX; i = i->ai_next) {
 		if (i->ai_addrlen > sizeof(ret_sockets[0].storage))
 			continue;
@@ -135,7 +135,7 @@ int address_resolve(const struct address *address, bool to_listen,
 		count++;
 	}
 	freeaddrinfo(info);
-	return count > 0 ? (int)count : -ERR_UNREACHABLE;
+	return count > 0 ? (int)count : -ERR_UNRESOLVED;
 }
 
 void address_format(const struct address_socket *socket, char *text, uint32_t bytes)

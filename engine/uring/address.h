@@ -32,7 +32,7 @@ MUST_CHECK int address_parse(const char *text, struct address *ret_address);
 bool address_is_loopback(const struct address *address);
 
 /*
- * Socket addresses of it, at most ADDRESS_RESOLVED_MAX: a count, or -ERR_UNREACHABLE (no such
+ * Socket addresses of it, at most ADDRESS_RESOLVED_MAX: a count, or -ERR_UNRESOLVED (no such
  * name).  Blocks for the name service unless it is unix or numeric.
  */
 MUST_CHECK int address_resolve(const struct address *address, bool to_listen,

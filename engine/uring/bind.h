@@ -19,7 +19,7 @@ struct bound_socket {
 };
 
 /*
- * Listen on an address.  Blocks while a host name is resolved.  -ERR_INVALID, -ERR_UNREACHABLE (no
+ * Listen on an address.  Blocks while a host name is resolved.  -ERR_INVALID, -ERR_UNRESOLVED (no
  * such name), -ERR_IN_USE, -ERR_PERMISSION, -ERR_NOT_FOUND (the directory of a Unix socket), -ERR_IO.
  */
 MUST_CHECK int bind_listen(const char *address, uint32_t unix_mode, struct log *log,

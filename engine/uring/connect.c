@@ -8,7 +8,8 @@
  * States.      RESOLVE -> TRY -> END.  RESOLVE only for names: getaddrinfo blocks, so a short-lived
  *              thread calls it and mails the answer.  TRY again for each address.
  * Ownership.   connect_ops are ours; the user's request is borrowed until it fires.
- * Failure.     Refused, no route, no such name: -ERR_UNREACHABLE; too late: -ERR_TIMEOUT.
+ * Failure.     Refused, no route: -ERR_UNREACHABLE; no such name: -ERR_UNRESOLVED;
+ *              too late: -ERR_TIMEOUT.
  * Limits.      RESOLVERS_MAX look-ups at a time, more are -ERR_BUSY.
  */
 #include "engine/uring/connect.h"

@@ -11,7 +11,7 @@ struct net_accept_req;
 struct net_listener;
 struct uring_loop;
 
-/* -ERR_INVALID, -ERR_UNREACHABLE (no such name), -ERR_IN_USE, -ERR_PERMISSION, -ERR_NOT_FOUND (the
+/* -ERR_INVALID, -ERR_UNRESOLVED (no such name), -ERR_IN_USE, -ERR_PERMISSION, -ERR_NOT_FOUND (the
  * folder of a unix socket), -ERR_NOMEM, -ERR_IO.  A name of a host is resolved here, blocking. */
 MUST_CHECK int listener_open(struct uring_loop *loop, const char *address, uint32_t unix_mode,
 			     struct net_listener **ret_listener);

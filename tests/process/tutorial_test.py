@@ -87,8 +87,23 @@ def the_installer_handles_a_service_user_and_a_custom_store():
     """)
 
 
+def a_name_that_does_not_resolve_is_reported_as_such():
+    run("""
+        ip link set lo up
+        twinshore init lab --in-place --site east=127.0.0.1 --site west=west.invalid --witness witness.invalid:7791
+        twinshore store format lab/east/store --size 64M
+        twinshored --config lab/east/twinshored.yaml 2> lab/east/log &
+        until grep 'site west: .* does not resolve' lab/east/log; do sleep 0.1; done
+        until twinshore --admin lab/east/admin.sock ping; do sleep 0.1; done
+        twinshore doctor --config lab/east/twinshored.yaml | grep 'cannot reach witness .* does not resolve'
+        twinshore-witness --config lab/witness/witness.yaml 2> lab/witness/log &
+        until grep 'west is unreachable: .* does not resolve' lab/witness/log; do sleep 0.1; done
+    """)
+
+
 if __name__ == "__main__":
     if subprocess.run([*UNSHARE, "true"], check=False).returncode != 0:
         print("skipped: cannot create namespaces")
         sys.exit(77)
-    sys.exit(main(three_machines, one_machine, the_installer_handles_a_service_user_and_a_custom_store))
+    sys.exit(main(three_machines, one_machine, the_installer_handles_a_service_user_and_a_custom_store,
+                  a_name_that_does_not_resolve_is_reported_as_such))

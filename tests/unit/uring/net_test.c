@@ -292,7 +292,7 @@ START_TEST(net_connect_says_unreachable_when_nobody_listens)
 	snprintf(path, sizeof(path), "unix:%s/absent", w.folder);
 	ck_assert_int_eq(connect_rc(&w, path), -ERR_UNREACHABLE);
 	ck_assert_int_eq(connect_rc(&w, "nonsense"), -ERR_INVALID);
-	ck_assert_int_eq(connect_rc(&w, "no.such.host.invalid:1"), -ERR_UNREACHABLE);
+	ck_assert_int_eq(connect_rc(&w, "no.such.host.invalid:1"), -ERR_UNRESOLVED);
 	world_close(&w);
 }
 END_TEST
