@@ -295,6 +295,7 @@ static void start_due(struct keeper *k)
 	keeper_announce(k);
 	keeper_ask_next(k);
 	keeper_ended_tidy(k);
+	keeper_probe(k);
 }
 
 /* --- answers --- */
@@ -314,7 +315,11 @@ void keeper_answered(struct keeper *k, struct http_call *http, struct mono_ns no
 		failed(k, call);
 	else if (call->kind != CALL_HEALTH && a != NULL && a->revision > k->newest)
 		k->newest = a->revision;
+	keeper_probe_note(k, call, a != NULL);
 	switch (call->kind) {
+	case CALL_PROBE:
+		k->probe.busy = false;
+		break;
 	case CALL_LOOK:
 		looked(k, call, a);
 		break;
@@ -365,7 +370,7 @@ static void failed(struct keeper *k, struct keeper_call *call)
 	struct authority_member *m = &k->status.member[http->endpoint];
 	char said[HTTP_WHY_BYTES], text[sizeof(k->fault)];
 
-	if (http->rc == -ERR_CANCELED)
+	if (http->rc == -ERR_CANCELED || (call->kind == CALL_HEALTH && keeper_was_denied(http)))
 		return;
 	if (http->why[0] != '\0')
 		memcpy(said, http->why, sizeof(said));
@@ -467,12 +472,15 @@ static void healthy(struct keeper *k, struct keeper_call *call, const struct wir
 	uint32_t i = call->http.endpoint;
 	struct authority_member *m = &k->status.member[i];
 
-	m->reachable = a != NULL;
+	/* Some versions of etcd show their status to root only. */
+	m->reachable = a != NULL || keeper_was_denied(&call->http);
 	k->no_space[i] = a != NULL && a->no_space;
-	if (a == NULL)
+	if (!m->reachable)
 		return;
 	m->heard = k->now;
 	m->note[0] = '\0';
+	if (a == NULL)
+		return;
 	k->member_id[i] = a->member;
 	k->leader_id = a->leader;
 }
@@ -516,7 +524,9 @@ static void fill_status(struct keeper *k)
 		if (k->member_id[i] != 0 && k->member_id[i] == k->leader_id)
 			s->leader = s->member[i].id;
 	}
-	s->has_quorum = k->loaded && s->rc == 0 && !full && k->now.v < k->heard.v + lost_ms * MS_NS;
+	s->has_quorum = k->loaded && s->rc == 0 && !full && k->probe.refusal[0] == '\0' &&
+			k->now.v < k->heard.v + lost_ms * MS_NS;
+	s->read_only = (full || k->probe.refusal[0] != '\0') && k->failures == 0;
 	s->applied = k->revision;
 	s->leader_seen = k->now;
 	s->site_count = k->o.site_count;
@@ -529,6 +539,7 @@ static void fill_status(struct keeper *k)
 	snprintf(s->notice, sizeof(s->notice), "%s",
 		 full ? "etcd's quota is exhausted and it rejects writes; compact it and run "
 			"'etcdctl alarm disarm'"
+		 : s->read_only				 ? k->probe.refusal
 		 : !s->has_quorum && k->fault[0] != '\0' ? k->fault
 							 : k->warning);
 }

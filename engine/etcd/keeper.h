@@ -24,6 +24,7 @@ struct keeper_opts {
 	uint32_t site_count;
 	const char *prefix;			  /* of all keys; ends in '/' */
 	const char *endpoint[HTTP_ENDPOINTS_MAX]; /* for people; all texts are copied */
+	bool prefix_is_default; /* another cluster with the same site names would share it */
 	uint32_t endpoint_count;
 	const char *user, *password; /* "": none */
 	uint32_t try_ms;	     /* how long one request may take */

@@ -191,7 +191,7 @@ void keeper_asked(struct keeper *k, struct keeper_call *call, const struct wire_
 
 void keeper_announce(struct keeper *k)
 {
-	struct value_site self = {.commands = VG_FSM_VERSION};
+	struct value_site self = {0};
 	struct wire_if only = {
 		.value = k->own.value, .value_bytes = k->own.value_bytes, .mod = k->own.mod};
 	struct wire_change change;
@@ -201,7 +201,8 @@ void keeper_announce(struct keeper *k)
 
 	for (uint32_t i = 0; i < k->o.site_count; i++)
 		if (k->o.sites[i].id == k->o.self)
-			memcpy(self.name, k->o.sites[i].name, sizeof(self.name));
+			self = k->o.sites[i];
+	self.commands = VG_FSM_VERSION;
 	value = k->announce_at.v > k->now.v ? NULL : value_site(&self);
 	if (value == NULL || (k->own.value != NULL && strcmp(value, k->own.value) == 0)) {
 		free(value);

@@ -201,6 +201,16 @@ void keeper_read_group(struct keeper *k, const struct uuid *vg, const struct wir
 	}
 }
 
+/* A site that shares no address with its namesake in etcd belongs to another cluster. */
+static bool is_unrelated(const struct value_site *own, const struct value_site *found)
+{
+	for (uint32_t i = 0; i < SITES_MAX && found->addresses[i][0] != '\0'; i++)
+		for (uint32_t j = 0; j < SITES_MAX; j++)
+			if (strcmp(found->addresses[i], own->addresses[j]) == 0)
+				return false;
+	return found->addresses[0][0] != '\0';
+}
+
 /* R3 */
 static void read_site(struct keeper *k, uint32_t id, const struct wire_kv *kv)
 {
@@ -219,6 +229,16 @@ static void read_site(struct keeper *k, uint32_t id, const struct wire_kv *kv)
 				 "site %u is %.32s in this configuration but '%.32s' in etcd; "
 				 "list sites in the same order everywhere, or use another prefix",
 				 id, s->name, found.name);
+			keeper_fail(k, -ERR_CONFIG, why);
+			return;
+		}
+		if (id == k->o.self && k->o.prefix_is_default && !k->loaded &&
+		    is_unrelated(s, &found)) {
+			snprintf(
+				why, sizeof(why),
+				"cannot use the default etcd prefix: another cluster (%.48s) uses it. "
+				"Set quorum.etcd.prefix to a value that is unique to this cluster",
+				found.addresses[0]);
 			keeper_fail(k, -ERR_CONFIG, why);
 			return;
 		}

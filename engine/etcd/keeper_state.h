@@ -18,6 +18,7 @@ enum keeper_call_kind {
 	CALL_ANNOUNCE, /* the same on this site's key */
 	CALL_TIDY,     /* the document of a group that was deleted long ago goes */
 	CALL_HEALTH,   /* how one endpoint is */
+	CALL_PROBE,    /* would a write be accepted? */
 	CALL_LOGIN,
 	CALL_WATCH,
 };
@@ -96,6 +97,11 @@ struct keeper {
 	uint64_t member_id[HTTP_ENDPOINTS_MAX]; /* by endpoint; 0: not known */
 	uint64_t leader_id;
 	bool no_space[HTTP_ENDPOINTS_MAX];
+	struct {
+		struct mono_ns at;
+		bool busy;
+		char refusal[200]; /* why etcd rejects writes; "": it accepts them */
+	} probe;
 	char fault[200];   /* why the last request came to nothing; "" */
 	char warning[200]; /* what etcd holds and should not; stays */
 };
@@ -128,6 +134,12 @@ uint64_t keeper_ended_at(const struct keeper *k,
 void keeper_ended_tidy(struct keeper *k);
 void keeper_tidied(struct keeper *k, const struct keeper_call *call, const struct wire_answer *a);
 void keeper_ended_close(struct keeper *k);
+
+/* keeper_probe.c: does etcd accept writes? */
+void keeper_probe(struct keeper *k);
+void keeper_probe_note(struct keeper *k, const struct keeper_call *call, bool accepted);
+/* The endpoint is up, but did not let this user do that. */
+bool keeper_was_denied(const struct http_call *http);
 
 /* keeper_ask.c: commands become transactions. */
 void keeper_ask(struct keeper *k, const struct vg_cmd *cmd);

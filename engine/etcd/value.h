@@ -20,6 +20,8 @@ struct value_site {
 	uint32_t id;
 	char name[SITE_NAME_BYTES_MAX + 1];
 	uint32_t commands; /* newest version of the commands that it knows; 0: it never said */
+	/* Replication addresses of all sites, as this one has them configured; "": none. */
+	char addresses[SITES_MAX][128];
 };
 
 /* A text to be freed; NULL: no memory. */

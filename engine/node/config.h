@@ -95,6 +95,7 @@ struct config {
 			   [CONFIG_ADDRESS_BYTES]; /* in the place of members */
 	uint32_t etcd_endpoint_count;
 	char etcd_prefix[CONFIG_PREFIX_BYTES];
+	bool etcd_prefix_is_default;
 	char etcd_ca[CONFIG_PATH_BYTES];
 	char etcd_cert[CONFIG_PATH_BYTES]; /* with its key, or neither */
 	char etcd_key[CONFIG_PATH_BYTES];

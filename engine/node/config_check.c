@@ -261,6 +261,17 @@ static void prefix_default(struct config *c)
 					       c->sites[i].name);
 }
 
+static void prefix_resolve(struct config *c)
+{
+	char given[sizeof(c->etcd_prefix)];
+
+	memcpy(given, c->etcd_prefix, sizeof(given));
+	prefix_default(c);
+	c->etcd_prefix_is_default = given[0] == '\0' || strcmp(given, c->etcd_prefix) == 0;
+	if (!c->etcd_prefix_is_default)
+		memcpy(c->etcd_prefix, given, sizeof(given));
+}
+
 /* Whether they are good, the first connection tells. */
 static int check_etcd_files(const struct config *c, const struct config_notes *n)
 {
@@ -338,8 +349,7 @@ static int check_etcd(struct config *c, const struct config_notes *n)
 	if (c->sites[c->site_self].async)
 		return config_fail(n, line_of(n, "quorum.etcd.endpoints[]", 0), "quorum.etcd",
 				   "is not used at an async site; remove it");
-	if (c->etcd_prefix[0] == '\0')
-		prefix_default(c);
+	prefix_resolve(c);
 	rc = check_etcd_endpoints(c, n);
 	return rc < 0 ? rc : check_etcd_files(c, n);
 }

@@ -128,6 +128,7 @@ static int open_parts(struct etcd_thread *t, const struct config *c, struct log 
 	snprintf(prefix, sizeof(prefix), "%s%s", c->etcd_prefix,
 		 bytes > 0 && c->etcd_prefix[bytes - 1] == '/' ? "" : "/");
 	k.prefix = prefix;
+	k.prefix_is_default = c->etcd_prefix_is_default;
 	k.password = password;
 	k.try_ms = c->timers.election_ms > TRY_MS_MIN ? c->timers.election_ms : TRY_MS_MIN;
 	h.connect_ms = k.try_ms;
@@ -140,6 +141,10 @@ static int open_parts(struct etcd_thread *t, const struct config *c, struct log 
 			continue;
 		s->id = config_site_id(c, i);
 		snprintf(s->name, sizeof(s->name), "%s", c->sites[i].name);
+		for (uint32_t j = 0, n = 0; j < c->site_count; j++)
+			if (!config_site_is_distant(c, j))
+				snprintf(s->addresses[n++], sizeof(s->addresses[0]), "%s",
+					 c->sites[j].address);
 		k.site_count++;
 	}
 	rc = http_open(&h, &t->http);

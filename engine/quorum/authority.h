@@ -73,6 +73,7 @@ struct authority_status {
 	uint64_t applied;	    /* index of the last applied entry */
 	uint64_t generation;	    /* of the authority (WITHOUT-QUORUM raises it) */
 	struct mono_ns leader_seen; /* on our clock; has_quorum's age */
+	bool read_only;		    /* foreign: it answers but rejects writes; `notice` says why */
 	bool forgot; /* foreign: it knew more once, so it renews no session until this site starts again */
 	uint64_t session; /* mark of authority_renew that the quorum confirmed last; 0: none */
 	uint64_t flushes; /* of the file, since it was opened; up to a second old */

@@ -29,7 +29,8 @@ bool session_is_asked(const struct group *g)
 /* When the quorum has answered, those groups look at their lease again. */
 static bool look(struct conductor *c, bool news)
 {
-	bool wanted = !currency_is_established(c) && authority_has_quorum(c->authority);
+	bool wanted = !currency_is_established(c) && (authority_has_quorum(c->authority) ||
+						      authority_status(c->authority)->read_only);
 
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);

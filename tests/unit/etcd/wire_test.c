@@ -180,7 +180,8 @@ static struct vg_view a_view(void)
 
 START_TEST(documents_come_back_as_they_were)
 {
-	const struct value_site sites[] = {{1, "east", 3}, {2, "west", 3}};
+	const struct value_site sites[] = {{.id = 1, .name = "east", .commands = 3},
+					   {.id = 2, .name = "west", .commands = 3}};
 	struct vg_view v = a_view(), back;
 	struct value_site site;
 	char *text = value_group(&v, sites, 2);
