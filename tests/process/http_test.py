@@ -75,9 +75,9 @@ def many_volumes_are_scraped():
     count = int(os.environ.get("TS_VOLUMES", "1000"))
     volumes = [f"g{i // 250}/a-volume-with-a-long-descriptive-name-{i}" for i in range(count)]
     with Sites(south="pair", sizes={"east": f"{256 + count // 4}MiB"}, memory="512MiB") as c:
-        for i, volume in enumerate(volumes):
-            if i % 250 == 0:
-                c.ctl("east", "group", "create", volume.split("/")[0])
+        for volume in volumes[::250]:
+            c.ctl("east", "group", "create", volume.split("/")[0])
+        for volume in volumes:
             c.ctl("east", "volume", "create", volume, "--size", "1MiB")
         c.sh(["/usr/bin/python3", "-c", USE_VOLUMES], input=" ".join(c.uri("east", v) for v in volumes))
         began = time.monotonic()

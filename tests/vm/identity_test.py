@@ -59,7 +59,10 @@ UNIT_SCENES = {
         "twinshore group create pg && twinshore volume create pg/db --size 8MiB",
         "systemctl start twinshore-attach@db && mkfs.ext4 -q /dev/nbd0",
         "systemctl show -p After twinshore-attach@db | grep -q twinshored.service",
-        "systemctl stop twinshored twinshore-attach@db && test ! -e /sys/block/nbd0/pid"],
+        "U='twinshored.service twinshore-attach@db.service'",  # stopped in one transaction, as at shutdown
+        r'printf "[Unit]\nConflicts=$U\nAfter=$U\n" > /etc/systemd/system/down.target',
+        "systemctl daemon-reload && systemctl start down.target",
+        "! systemctl is-failed $U && test ! -e /sys/block/nbd0/pid"],
 }
 
 
