@@ -171,8 +171,8 @@ static void room_tell(struct conductor *c)
 		[STORE_ROOM_LOW] = "free space is low: less than an eighth of the store is free",
 		[STORE_ROOM_LITTLE] = "the store is almost full: less than a sixteenth is free",
 		[ROOM_WORD_FULL] =
-			"the store is full: writes fail or wait according to --on-full; reads, "
-			"trims and deletions still work"};
+			("the store is full: writes fail or wait according to --on-full; reads, "
+			 "trims and deletions still work")};
 	struct store_status st;
 	uint32_t now = room_word(c);
 

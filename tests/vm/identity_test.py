@@ -63,6 +63,10 @@ UNIT_SCENES = {
         r'printf "[Unit]\nConflicts=$U\nAfter=$U\n" > /etc/systemd/system/down.target',
         "systemctl daemon-reload && systemctl start down.target",
         "! systemctl is-failed $U && test ! -e /sys/block/nbd0/pid"],
+    "detach gives up when no site can take the flush": [
+        "systemctl start twinshored && systemctl start twinshore-attach@db && systemctl stop twinshored",
+        "until twinshore attached | grep -q seeking; do sleep 0.1; done",
+        "twinshore detach pg/db --timeout 1s; test $? = 5", "twinshore detach pg/db --force"],
 }
 
 

@@ -579,6 +579,20 @@ static enum device_care care_of(const struct attachment *a, bool force)
 	return DEVICE_WRITE_BACK;
 }
 
+/* A flush cannot be interrupted, so it is not started while no site serves the volume. */
+static bool wait_for_site(const char *folder, const struct attachment *a, uint32_t timeout_ms)
+{
+	const struct timespec pause = {0, 10000000};
+	struct attachment now = *a;
+
+	for (uint32_t ms = 0; strcmp(now.state, "seeking") == 0; ms += 10) {
+		(void)nanosleep(&pause, NULL);
+		if (ms >= timeout_ms || attachment_load(folder, a->volume, &now) < 0)
+			return false;
+	}
+	return true;
+}
+
 int cmd_detach(struct ctl *ctl, int argc, char **argv)
 {
 	const char *folder = ATTACHMENT_FOLDER, *what;
@@ -599,6 +613,11 @@ int cmd_detach(struct ctl *ctl, int argc, char **argv)
 				"Run 'twinshore attached' to list attachments.",
 				"'%.140s' is not attached to this machine", what);
 	}
+	if (attachment_owns_device(&a) && care_of(&a, force) == DEVICE_WRITE_BACK &&
+	    !wait_for_site(folder, &a, ctl->timeout_ms))
+		return ctl_fail(ctl, CTL_TIMEOUT, "timeout",
+				"Use --force to detach it without flushing.",
+				"cannot flush %s: no site serves %s", a.device, a.volume);
 	if (attachment_owns_device(&a) &&
 	    (rc = device_disconnect(a.device, care_of(&a, force), reason)) < 0)
 		return ctl_fail(ctl, CTL_FAILED, err_admin_code(rc),
