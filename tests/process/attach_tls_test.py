@@ -48,7 +48,7 @@ class Sealed(Attached):
         self.refused("attach with --tls-certs")
         self.refused("nobody/ca-cert.pem does not exist", "--tls-certs", os.path.join(self.c.dir, "nobody"))
         stranger = ("--tls-certs", self.user("eve", "strangers"))
-        self.refused("certificate ('Twinshore CA') is refused", *stranger)
+        self.refused("certificate ('Twinshore CA') was rejected", *stranger)
         self.refused("must come from the same CA", f"--site=127.0.0.1:{self.c.nbd_port('west')}", f"--site=unix:{self.c.dir}/nobody", *stranger)
 
     def misnamed(self):

@@ -66,7 +66,7 @@ def strangers(c):
     c.sh([c.bin("twinshore"), "pki", "client", c.path("pki", ""), "alice"])
     subprocess.run(["openssl", "s_client", "-connect", port, "-cert", c.path("pki", "alice.pem"),
                     "-key", c.path("pki", "alice.key")], input="x", capture_output=True, text=True, timeout=20, check=False)
-    expect_log(c, "east", "its certificate is for 'alice', not a configured site")
+    expect_log(c, "east", "its certificate ('alice') was rejected: unsuitable certificate purpose")
 
 
 def client_files(c):
