@@ -7,12 +7,13 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "engine/admin/advice.h"
 #include "engine/admin/outlook.h"
 #include "engine/base/assert.h"
 #include "engine/base/size.h"
 #include "engine/quorum/authority.h"
 
-#define LINES_MAX 16u
+#define LINES_MAX 32u
 
 struct lines {
 	struct arena *arena;
@@ -31,19 +32,25 @@ static void line_add(struct lines *l, char *text)
 }
 
 static void explain_peer(struct lines *l, const struct admin_server *s,
-			 const struct group_peer_status *p)
+			 const struct group_peer_status *p, bool is_primary)
 {
 	char lag[SIZE_TEXT_BYTES], left[SIZE_TEXT_BYTES];
 
 	size_format_short(p->lag_bytes, lag);
 	size_format_short(p->resync_bytes_left, left);
-	if (!p->durable_known && p->lag_bytes == 0)
+	if (p->lag_unknown && p->lag_bytes == 0)
 		snprintf(lag, sizeof(lag), "an unknown amount");
-	line_add(l, arena_format(l->arena, "%s is %s, %s behind%s%s%s",
-				 conductor_site_name(s->o.conductor, p->site), p->state, lag,
+	line_add(l, arena_format(l->arena, "%s is %s, %s%s %s%s%s%s",
+				 conductor_site_name(s->o.conductor, p->site), p->state,
+				 p->lag_unknown && p->lag_bytes != 0 ? "at least " : "", lag,
+				 is_primary ? "ahead" : "behind",
 				 p->resync_bytes_left != 0 ? ", " : "",
 				 p->resync_bytes_left != 0 ? left : "",
 				 p->resync_bytes_left != 0 ? " to copy" : ""));
+	if (p->recovery_time.v != 0)
+		line_add(l, arena_format(l->arena, "the recovery point at %s is %.1f s old",
+					 conductor_site_name(s->o.conductor, p->recovery_site),
+					 p->recovery_age_seconds));
 	if (p->reason[0] != '\0')
 		line_add(l, arena_text(l->arena, p->reason));
 	if (p->ships && p->shipped[0] != '\0')
@@ -102,7 +109,9 @@ static void explain_evidence(struct lines *l, const struct admin_server *s,
 	else if (q->foreign)
 		line_add(l,
 			 arena_format(l->arena, "the quorum is an etcd cluster, which %s%s%s%s%s",
-				      q->has_quorum ? "answers" : "is unavailable",
+				      q->has_quorum  ? "answers"
+				      : q->read_only ? "rejects writes"
+						     : "is unavailable",
 				      o->away[0] != '\0' ? "; unreachable from this site: " : "",
 				      o->away, q->notice[0] != '\0' ? "; " : "", q->notice));
 	else if (!q->alone)
@@ -113,7 +122,7 @@ static void explain_evidence(struct lines *l, const struct admin_server *s,
 					 o->away));
 	line_add(l, arena_format(l->arena, "the store %s", st.failed ? "has failed" : "is ok"));
 	for (uint32_t i = 0; i < g->peer_count; i++)
-		explain_peer(l, s, &g->peers[i]);
+		explain_peer(l, s, &g->peers[i], g->peers[i].site == g->primary);
 	if (g->role == GROUP_ROLE_SECONDARY && g->outlook.never_heard)
 		line_add(l, arena_text(l->arena,
 				       "the primary has not been seen since this site started"));
@@ -129,6 +138,7 @@ Adm__ExplainReply *explain_group(struct arena *a, const struct admin_server *s,
 	Adm__ExplainReply *m = arena_take(a, sizeof(*m));
 	struct lines l = {.arena = a};
 	struct outlook o;
+	char advice[ADVICE_BYTES];
 
 	if (m == NULL)
 		return NULL;
@@ -148,7 +158,10 @@ Adm__ExplainReply *explain_group(struct arena *a, const struct admin_server *s,
 	explain_evidence(&l, s, g, &o);
 	l.text = m->advice;
 	l.count = &m->n_advice;
-	line_add(&l, outlook_advice(a, &o));
+	if (advice_specific(&o, s->o.conductor, advice))
+		line_add(&l, arena_text(a, advice));
+	else
+		line_add(&l, outlook_advice(a, &o));
 	l.text = m->next;
 	l.count = &m->n_next;
 	line_add(&l, outlook_next(a, &o));

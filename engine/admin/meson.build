@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 admin_sources = files(
   'admin_server.c',
+  'advice.c',
   'arena.c',
   'carry.c',
   'channel.c',

@@ -123,6 +123,24 @@ static void volumes_collect(struct metrics_scrape *m, struct conductor *c)
 	}
 }
 
+static void recovery_samples(struct text *t, struct conductor *c, const struct group_status *g,
+			     enum metric_id id)
+{
+	for (uint32_t i = 0; i < g->peer_count; i++) {
+		const struct group_peer_status *p = &g->peers[i];
+		uint32_t site = id == METRIC_PEER_CONNECTED ? p->site : p->recovery_site;
+		double value = id == METRIC_PEER_CONNECTED ? p->connected : p->recovery_age_seconds;
+
+		if (site == 0 || (id == METRIC_RECOVERY_AGE && p->recovery_time.v == 0) ||
+		    (id == METRIC_RPO_OK && g->rpo_s == 0))
+			continue;
+		if (id == METRIC_RPO_OK)
+			value = p->recovery_time.v != 0 && p->recovery_age_seconds <= g->rpo_s;
+		text_add(t, "%s{group=\"%s\",site=\"%s\"} %.15g\n", metrics[id].name, g->name,
+			 conductor_site_name(c, site), value);
+	}
+}
+
 /* The samples of one metric for one group. */
 static void group_samples(struct text *t, struct conductor *c, const struct group_status *g,
 			  enum metric_id id)
@@ -139,6 +157,8 @@ static void group_samples(struct text *t, struct conductor *c, const struct grou
 			text_add(t, "%s{group=\"%s\",state=\"%s\"} %d\n", name, g->name,
 				 group_state_word((enum group_state)s),
 				 g->state == (enum group_state)s);
+	} else if (id >= METRIC_RECOVERY_AGE && id <= METRIC_PEER_CONNECTED) {
+		recovery_samples(t, c, g, id);
 	} else if (id >= METRIC_PEER_LAG_BYTES && id <= METRIC_RESYNC_LEFT) {
 		for (uint32_t i = 0; i < g->peer_count; i++) {
 			const struct group_peer_status *p = &g->peers[i];
@@ -148,7 +168,8 @@ static void group_samples(struct text *t, struct conductor *c, const struct grou
 					       ? (double)(p->last_verified.v / SEC_NS)
 					       : (double)p->resync_bytes_left;
 
-			if (id < METRIC_LAST_VERIFIED && !p->durable_known && p->lag_bytes == 0)
+			if (id < METRIC_LAST_VERIFIED && (!p->durable_known || p->lag_unknown) &&
+			    p->lag_bytes == 0)
 				continue; /* not known, which is not 0 */
 			text_add(t, "%s{group=\"%s\",site=\"%s\"} %.15g\n", name, g->name,
 				 conductor_site_name(c, p->site), value);

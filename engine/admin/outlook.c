@@ -302,7 +302,10 @@ static char *advice_suspended(struct arena *a, const struct outlook *o)
 			"restart %s, or let %s continue without redundancy with 'twinshore "
 			"group set %s %s'",
 			o->peer, o->self, g->name,
-			g->min_isr > 1 ? "--min-isr 1" : "--on-peer-loss continue");
+			g->min_isr > 1 && g->on_peer_loss_stop
+				? "--min-isr 1 --on-peer-loss continue"
+			: g->min_isr > 1 ? "--min-isr 1"
+					 : "--on-peer-loss continue");
 	return arena_format(
 		a, "wait; if this persists, restart %s or restore its network connection", o->peer);
 }

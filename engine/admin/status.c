@@ -171,6 +171,12 @@ static Adm__Peer *status_peer(struct arena *a, const struct admin_server *s,
 	m->durable_lsn = p->durable.v;
 	m->lag_bytes = p->lag_bytes;
 	m->lag_seconds = p->lag_seconds;
+	m->lag_unknown = p->lag_unknown;
+	m->recovery_site = arena_text(
+		a,
+		p->recovery_site != 0 ? conductor_site_name(s->o.conductor, p->recovery_site) : "");
+	m->recovery_time_ns = p->recovery_time.v;
+	m->recovery_age_seconds = p->recovery_age_seconds;
 	m->resync_bytes_left = p->resync_bytes_left;
 	m->resync_eta_seconds = p->resync_eta_seconds;
 	m->resync_rung = arena_text(a, p->resync_rung);
@@ -189,7 +195,7 @@ static Adm__Peer *status_peer(struct arena *a, const struct admin_server *s,
 	m->shipped_age_seconds = p->shipped_age_seconds;
 	m->ship_next_time_ns = p->ship_next.v;
 	m->rpo = arena_text(a, p->rpo_word);
-	if (m->shipped_name == NULL || m->rpo == NULL)
+	if (m->shipped_name == NULL || m->rpo == NULL || m->recovery_site == NULL)
 		return NULL;
 	return m->reason != NULL && m->site != NULL && m->mode != NULL && m->state != NULL &&
 			       m->resync_rung != NULL

@@ -265,6 +265,12 @@ struct group_peer_status {
 	const char *
 		state; /* streaming | catching-up | resyncing | joining | connecting | down | paused */
 	bool durable_known;
+	bool connected;
+	bool lag_unknown; /* lag_bytes is only a lower bound */
+	uint32_t
+		recovery_site; /* the asynchronous end of this link; 0: no recovery point is reported */
+	struct wall_ns recovery_time; /* it has every write acknowledged until then; 0: unknown */
+	double recovery_age_seconds;
 	struct lsn durable;
 	uint64_t lag_bytes;    /* as last known, also while it is away */
 	double lag_seconds;    /* age of the oldest write that it lacks */
@@ -308,6 +314,8 @@ struct group_outlook {
 	bool forgotten;	       /* by a quorum that was formed anew (forgotten.c) */
 	bool store_stale;      /* it lacks writes that the quorum knows were committed */
 	bool duplicate;	       /* two processes run with one identity */
+	bool store_replaced;   /* the group counts on another store at this site */
+	bool store_short;      /* this site lacks the space to follow */
 	bool no_takeover;      /* in sync, and no quorum would be left without the primary */
 };
 

@@ -279,6 +279,7 @@ static void group_step(struct op *op)
 	export_reap(g);
 	group_track_suspension(g);
 	group_set_history(g);
+	recovery_point_progress(g);
 	group_note_changes(g);
 	group_arm(g);
 }

@@ -17,6 +17,7 @@
 #include "engine/volume/flow.h"
 #include "engine/volume/gate.h"
 #include "engine/volume/lag.h"
+#include "engine/volume/recovery_point.h"
 #include "engine/volume/ship.h"
 #include "engine/volume/snapshot_sync.h"
 #include "engine/volume/tenure.h"
@@ -202,6 +203,7 @@ struct group {
 	uint64_t boot_cfg;	 /* floor as it was found at boot */
 	uint64_t peer_floor_cfg; /* of the pair's other site, in its newest grant */
 	struct tenure tenure;
+	struct recovery_point recovery;
 
 	struct list queued; /* operations ready for the next record, struct volume_io.link */
 	struct list held;   /* writes that wait for room in a full store (--on-full stop) */

@@ -23,6 +23,7 @@ void heard_ping(struct group *g, const struct link_group *lg, bool final)
 	g->heard_cfg = lg->cfg;
 	g->heard_wall = clock_wall(g->c->env->clock);
 	g->heard_final = final; /* HE1 */
+	recovery_point_heard(g);
 }
 
 /* Somebody said it in an earlier epoch, or before a restart: it is still so. */

@@ -51,10 +51,15 @@ void outlook_fill(struct group *g, struct group_status *s)
 	o->grace_ms = t->grace_ms;
 	o->held = !list_empty(&g->held);
 	o->waits_memory = g->eff.waits_memory;
+	o->store_replaced = vg_is_replaced(&g->view, c->o.site, &c->store_uuid);
+	o->store_short = g->shortage.is;
 	o->forked = g->forked;
 	o->outsider = g->view_seen && vg_site_index(&g->view, c->o.site) < 0;
 	o->forgotten = group_is_forgotten(g);
 	o->no_takeover = s->state == GROUP_IN_SYNC && outlook_no_takeover(g, &away);
+	if (o->no_takeover && authority_status(c->authority)->read_only && s->reason[0] == '\0')
+		snprintf(s->reason, sizeof(s->reason), "automatic failover is impossible: %s",
+			 authority_status(c->authority)->notice);
 	if (o->no_takeover && s->role == GROUP_ROLE_PRIMARY && s->reason[0] == '\0')
 		snprintf(s->reason, sizeof(s->reason),
 			 "automatic failover is unavailable: %s%s is unreachable", away,

@@ -216,9 +216,9 @@ static int request_create_cmd(struct conductor_request *r, struct vg_cmd *cmd)
 	cmd->config.suspend_max_ms = (uint32_t)c->o.timers.suspend_max_ms;
 	if (g->mode_snapshot) {
 		cmd->config.ship_every_s = g->every_s != 0 ? g->every_s : SHIP_EVERY_S;
-		cmd->config.rpo_s = g->rpo_s;
 		cmd->config.ship_keep = g->ship_keep;
 	}
+	cmd->config.rpo_s = g->rpo_s;
 	return request_create_sites(r, cmd);
 }
 

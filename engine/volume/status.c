@@ -128,6 +128,10 @@ static enum group_state group_state_of(struct group *g)
 		return GROUP_BLOCKED;
 	if (g->open_epoch == 0 && (g->eff.role == RULES_CLAIMANT || g->eff.role == RULES_OPENING))
 		return g->c->peer_count == 0 ? GROUP_STARTING : GROUP_SUSPENDED;
+	if (recovery_point_is_cut_off(g))
+		return GROUP_ASYNC; /* the state of the pair is unknown here */
+	if (g->open_phase == OPEN_DONE && g->eff.session && !g->eff.may_read && !ping_asks_anew(g))
+		return GROUP_SUSPENDED;
 	if (g->open_epoch == 0 && vg_isr_count(&g->view) < 2 && sync_peer)
 		return g->follower != NULL && g->follower_state == REPL_STAGING ? GROUP_RESYNCING
 										: GROUP_DEGRADED;
@@ -213,8 +217,6 @@ static const char *rung_word(enum repl_rung rung)
 
 static void group_ship_status(const struct group *g, struct group_peer_status *p)
 {
-	static const char *const words[] = {
-		[SHIP_IN_TIME] = "ok", [SHIP_LATE] = "late", [SHIP_MISSED] = "missed"};
 	struct ship_status s;
 
 	if (!ships_status(g, p->site, &s))
@@ -226,24 +228,6 @@ static void group_ship_status(const struct group *g, struct group_peer_status *p
 	if (s.time.v != 0)
 		p->shipped_age_seconds = (double)s.age_ns / 1e9;
 	p->ship_next = s.next;
-	if (g->view.config.rpo_s != 0)
-		p->rpo_word = words[s.word];
-}
-
-/* A promise that is not kept, or will not be. */
-static void group_rpo_reason(const struct group *g, struct group_status *s)
-{
-	for (uint32_t i = 0; i < s->peer_count && s->reason[0] == '\0'; i++) {
-		const struct group_peer_status *p = &s->peers[i];
-
-		if (p->rpo_word[0] == '\0' || strcmp(p->rpo_word, "ok") == 0)
-			continue;
-		snprintf(s->reason, sizeof(s->reason),
-			 "the newest copy at %s %s older than its RPO of %u s",
-			 conductor_site_name(g->c, p->site),
-			 strcmp(p->rpo_word, "missed") == 0 ? "is" : "will soon be",
-			 g->view.config.rpo_s);
-	}
 }
 
 static void group_peer_status(struct group *g, const struct vg_site *site,
@@ -314,8 +298,7 @@ static void group_peer_status(struct group *g, const struct vg_site *site,
 static uint32_t group_peer_away(const struct group *g)
 {
 	for (uint32_t i = 0; i < g->view.site_count; i++)
-		if (g->view.site[i].mode == VG_SITE_SYNC && (g->view.isr >> i & 1u) == 0 &&
-		    g->view.site[i].id != g->c->o.site)
+		if (g->view.site[i].mode == VG_SITE_SYNC && (g->view.isr >> i & 1u) == 0)
 			return g->view.site[i].id;
 	return group_pair_peer(g);
 }
@@ -415,7 +398,7 @@ static void group_reason(struct group *g, struct group_status *s)
 		flow_describe(g, s->reason, sizeof(s->reason));
 		break;
 	case GROUP_SUSPENDED:
-		group_suspended_reason(g, peer, s);
+		group_suspended_reason(g, conductor_site_name(c, group_pair_peer(g)), s);
 		break;
 	case GROUP_BLOCKED:
 		snprintf(s->reason, sizeof(s->reason),
@@ -540,11 +523,11 @@ static void group_fill(struct group *g, struct group_status *s)
 		s->state_age_ms = (now - g->heard.v) / MS_NS;
 	s->volume_count = g->volume_count;
 	group_reason(g, s);
-	group_rpo_reason(g, s);
 	group_guarantee(g, s);
 	outlook_fill(g, s);
 	damage_status(g, s);
 	tenure_status(g, s);
+	recovery_point_status(g, s);
 }
 
 bool group_why(struct group *g, char ret[REQUEST_TEXT_BYTES])

@@ -121,8 +121,13 @@ static void peer_json(struct json *j, const Adm__Peer *p)
 		json_number(j, "durable_lsn", p->durable_lsn);
 	else
 		json_null(j, "durable_lsn");
-	json_number(j, "lag_bytes", p->lag_bytes);
-	json_real(j, "lag_seconds", p->lag_seconds);
+	if (p->lag_unknown && p->lag_bytes == 0) {
+		json_null(j, "lag_bytes");
+		json_null(j, "lag_seconds");
+	} else {
+		json_number(j, "lag_bytes", p->lag_bytes);
+		json_real(j, "lag_seconds", p->lag_seconds);
+	}
 	json_object(j, "resync");
 	json_number(j, "bytes_left", p->resync_bytes_left);
 	json_real(j, "eta_seconds", p->resync_eta_seconds);
@@ -136,6 +141,18 @@ static void peer_json(struct json *j, const Adm__Peer *p)
 		json_time(j, "time", p->shipped_time_ns);
 		json_real(j, "age_seconds", p->shipped_age_seconds);
 		json_time(j, "next", p->ship_next_time_ns);
+		text_or_null(j, "rpo", p->rpo);
+		json_close_object(j);
+	}
+	json_bool(j, "lag_known", !p->lag_unknown);
+	if (p->recovery_site[0] != '\0') {
+		json_object(j, "recovery_point");
+		json_text(j, "site", p->recovery_site);
+		json_time(j, "time", p->recovery_time_ns);
+		if (p->recovery_time_ns != 0)
+			json_real(j, "age_seconds", p->recovery_age_seconds);
+		else
+			json_null(j, "age_seconds");
 		text_or_null(j, "rpo", p->rpo);
 		json_close_object(j);
 	}

@@ -78,14 +78,18 @@ static void group_cells(struct table *t, const Adm__Group *g)
 {
 	char sites[CELL_BYTES];
 	uint64_t clients = 0, lag = 0;
-	bool known = true;
+	bool known = !g->is_stale;
 
 	for (size_t i = 0; i < g->n_volumes; i++)
 		clients += g->volumes[i]->clients;
 	for (size_t i = 0; i < g->n_peers; i++)
 		lag = g->peers[i]->lag_bytes > lag ? g->peers[i]->lag_bytes : lag;
 	for (size_t i = 0; i < g->n_peers; i++)
-		known = known && (g->peers[i]->durable_known || g->is_stale);
+		if (!g->is_stale)
+			known = known && !g->peers[i]->lag_unknown &&
+				(g->peers[i]->durable_known || g->peers[i]->recovery_time_ns != 0);
+		else if (strcmp(g->peers[i]->site, g->primary) == 0)
+			known = !g->peers[i]->lag_unknown;
 	join(sites, sizeof(sites), g->n_in_sync, g->in_sync);
 	t->columns = 0;
 	cell(t, g->name);
@@ -125,6 +129,30 @@ static void site_line(FILE *out, const Adm__StatusReply *h)
 			"site --force' and reload the daemon\n",
 			h->certificate_days == 0 ? "has expired or expires within" : "expires in",
 			h->certificate_days == 0 ? 1 : h->certificate_days);
+}
+
+static void recovery_lines(FILE *out, const Adm__Group *g)
+{
+	for (size_t i = 0; i < g->n_peers; i++) {
+		const Adm__Peer *p = g->peers[i];
+		char when[32], lag[SIZE_TEXT_BYTES];
+
+		if (p->recovery_site[0] == '\0')
+			continue;
+		time_text(p->recovery_time_ns, when);
+		size_format_short(p->lag_bytes, lag);
+		fprintf(out, "  %s: %s, recovery point ", p->recovery_site,
+			strcmp(p->state, "down") == 0 ? "disconnected" : p->state);
+		if (p->recovery_time_ns != 0)
+			fprintf(out, "%s (%.0f s old)", when, p->recovery_age_seconds);
+		else
+			fputs("unknown", out);
+		if (p->lag_unknown && p->lag_bytes == 0)
+			fputs(", lag unknown", out);
+		else
+			fprintf(out, ", lag %s%s", p->lag_unknown ? "at least " : "", lag);
+		fprintf(out, "%s%s\n", p->rpo[0] != '\0' ? ", RPO " : "", p->rpo);
+	}
 }
 
 /* Sites that get snapshots: which is the newest there, and how old. */
@@ -194,6 +222,7 @@ void show_status(FILE *out, const struct snapshot *s)
 	for (size_t i = 0; i < s->group_count; i++) {
 		group_cells(&t, s->groups[i]);
 		row_put(&t, out);
+		recovery_lines(out, s->groups[i]);
 		shipped_lines(out, s->groups[i]);
 		trouble_line(out, s->groups[i]);
 	}

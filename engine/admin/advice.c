@@ -1,0 +1,174 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Advice for causes that a group's state alone does not identify.
+ *
+ * The checks run from this site outwards: its own copy, its quorum membership, the pair, then
+ * asynchronous replicas.  The first match wins.  A command is quoted in full, so that it can be pasted,
+ * and a site is named as one to restart only if it is not connected.
+ */
+#include "engine/admin/advice.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+PRINTF_LIKE(2, 3) static bool advise(char *ret, const char *format, ...)
+{
+	va_list args;
+
+	va_start(args, format);
+	vsnprintf(ret, ADVICE_BYTES, format, args);
+	va_end(args);
+	return true;
+}
+
+static const struct group_peer_status *primary_of(const struct group_status *g)
+{
+	for (uint32_t i = 0; i < g->peer_count; i++)
+		if (g->peers[i].site == g->primary)
+			return &g->peers[i];
+	return NULL;
+}
+
+static bool advise_failover(const struct outlook *o, const char *lost, bool without_quorum,
+			    char *ret)
+{
+	return advise(
+		ret,
+		"restart %s or restore its network connection; if it is permanently lost, run "
+		"'twinshore failover %s --to %s%s' to see the data loss of a forced failover",
+		lost, o->g->name, o->self, without_quorum ? " --without-quorum" : "");
+}
+
+static bool about_this_copy(const struct outlook *o, char *ret)
+{
+	const struct group_status *g = o->g;
+	bool stopped = g->state == GROUP_SUSPENDED || g->state == GROUP_BLOCKED;
+
+	if (g->outlook.forked)
+		return advise(ret,
+			      "if %s has the correct data, run 'twinshore resync %s' on this site",
+			      o->primary, g->name);
+	if (g->outlook.outsider)
+		return advise(
+			ret,
+			"to replicate again, run 'twinshore group set %s --async %s' on %s; to free "
+			"the space, run 'twinshore group delete %s --force' on this site",
+			g->name, o->self, o->primary, g->name);
+	if (g->outlook.store_short)
+		return advise(ret, "run 'twinshore store grow' on this site, or delete snapshots");
+	if (stopped && g->outlook.store_replaced && g->outlook.primary_silent && g->head.v != 0)
+		return advise_failover(o, o->peer, true, ret);
+	return g->outlook.waits_memory && o->quorum && advise_failover(o, o->peer, false, ret);
+}
+
+static bool about_the_quorum(const struct outlook *o, char *ret)
+{
+	const struct authority_status *q = o->q;
+
+	if (q->read_only)
+		return advise(ret, "%s", q->notice);
+	if (q->foreign && o->g->outlook.no_takeover)
+		return advise(ret, "restore the etcd cluster or this site's access to it");
+	for (uint32_t i = 0; i < q->member_count; i++) {
+		const struct authority_member *m = &q->member[i];
+
+		if (m->reachable || strstr(m->note, "quorum replace") == NULL)
+			continue;
+		if (q->has_quorum && o->g->role == GROUP_ROLE_PRIMARY)
+			return advise(
+				ret,
+				"%s has lost quorum state; make sure that it runs with an empty quorum "
+				"directory, then run 'twinshore quorum replace %s' on this site",
+				m->name, m->name);
+		if (q->forming)
+			return advise(
+				ret,
+				"this site has lost its quorum state; run 'twinshore quorum replace %s' "
+				"on another site",
+				o->self);
+	}
+	return false;
+}
+
+static bool about_the_pair(const struct outlook *o, const struct conductor *c, char *ret)
+{
+	const struct group_status *g = o->g;
+	const struct group_peer_status *subject = primary_of(g);
+
+	if (g->state != GROUP_DEGRADED && g->state != GROUP_BLOCKED)
+		return false;
+	for (uint32_t i = 0; i < g->peer_count; i++)
+		if (!g->peers[i].is_async && (g->isr_mask >> g->peers[i].site & 1u) == 0)
+			subject = &g->peers[i];
+	if (subject == NULL || subject->missing_bytes != 0)
+		return false;
+	if (subject->connected && g->state == GROUP_DEGRADED)
+		return advise(
+			ret,
+			"wait for the automatic resync; %s is connected, so check both sites' logs "
+			"if it does not start",
+			conductor_site_name(c, subject->site));
+	for (uint32_t i = 0; i < o->q->member_count && !subject->connected; i++)
+		if (o->q->member[i].id == subject->site && o->q->member[i].reachable &&
+		    o->q->member[i].heard.v != 0)
+			return advise(
+				ret,
+				"%s is running; restore the connection to its replication port",
+				o->q->member[i].name);
+	return g->role != GROUP_ROLE_PRIMARY && subject->site != g->primary &&
+	       advise(ret, "restart %s or restore its network connection",
+		      conductor_site_name(c, subject->site));
+}
+
+static bool about_a_replica(const struct outlook *o, const struct group_peer_status *p,
+			    const char *name, char *ret)
+{
+	const struct group_status *g = o->g;
+
+	if (p->site == g->primary && !p->connected)
+		return advise_failover(o, name, o->q->told || o->q->alone || g->taken || !o->quorum,
+				       ret);
+	if (p->site == g->primary)
+		return g->reason[0] != '\0' &&
+		       advise(ret, "run 'twinshore explain %s' on %s", g->name, name);
+	if (strcmp(p->state, "paused") == 0)
+		return advise(ret, "run 'twinshore resume %s %s'", g->name, name);
+	if (!p->connected)
+		return advise(
+			ret,
+			"restart %s or restore its network connection; if it is permanently lost, run "
+			"'twinshore group set %s --remove %s'",
+			name, g->name, name);
+	if (p->missing_bytes != 0)
+		return advise(ret, "run 'twinshore store grow' on %s, or delete snapshots", name);
+	if (p->lag_unknown)
+		return advise(ret, "wait for the copy to %s to complete", name);
+	if (p->rpo_word[0] == '\0' || strcmp(p->rpo_word, "ok") == 0)
+		return false;
+	if (p->limit_holds)
+		return advise(
+			ret,
+			"raise the bandwidth limit, or run 'twinshore group set %s --bandwidth off'",
+			g->name);
+	return advise(ret,
+		      "%s is not keeping up; check its link and disk, or reduce the write rate",
+		      name);
+}
+
+bool advice_specific(const struct outlook *o, const struct conductor *c, char ret[ADVICE_BYTES])
+{
+	const struct group_status *g = o->g;
+
+	if (g->outlook.duplicate || g->outlook.store_stale || g->outlook.journal_corrupt)
+		return false;
+	if (about_this_copy(o, ret) || about_the_quorum(o, ret) || about_the_pair(o, c, ret))
+		return true;
+	if ((g->state != GROUP_ASYNC && g->state != GROUP_IN_SYNC) || g->outlook.no_takeover)
+		return false;
+	for (uint32_t i = 0; i < g->peer_count; i++)
+		if (g->peers[i].recovery_site != 0 &&
+		    about_a_replica(o, &g->peers[i], conductor_site_name(c, g->peers[i].site), ret))
+			return true;
+	return false;
+}
