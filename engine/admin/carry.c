@@ -172,6 +172,11 @@ void carry_import(struct session *s, const Adm__SnapshotImport *m)
 		session_refuse(s, -ERR_NOMEM, "", "cannot import the archive: out of memory");
 		return;
 	}
+	if (m->new_group[0] != '\0' && !name_is_valid(m->new_group)) {
+		session_refuse(s, -ERR_INVALID, "", "cannot import the archive: invalid group name");
+		return;
+	}
+	archive_read_rename(c->read, m->new_group);
 	free(c->data);
 	c->data = malloc(m->data.len + 1);
 	if (c->data == NULL) {

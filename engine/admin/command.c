@@ -281,6 +281,7 @@ static void clone_group(struct session *s, const Adm__Clone *m, uint32_t timeout
 	if (!snapshot_named(s, r, m->group, m->name) || !name_ok(s, "group", m->new_group))
 		return;
 	fill(r->group.name, sizeof(r->group.name), m->new_group);
+	r->local = m->local;
 	change_submit(s);
 }
 
@@ -327,6 +328,36 @@ static void resync(struct session *s, const Adm__Resync *m, uint32_t timeout_ms)
 	change_submit(s);
 }
 
+static bool fenced_ok(struct session *s, struct failover_spec *f, char **sites, size_t count)
+{
+	if (count > SITES_MAX) {
+		session_refuse(s, -ERR_INVALID, "", "at most %u sites can be fenced", SITES_MAX);
+		return false;
+	}
+	for (size_t i = 0; i < count; i++) {
+		if (!site_ok(s, sites[i]))
+			return false;
+		fill(f->fenced[f->fenced_count++], sizeof(f->fenced[0]), sites[i]);
+	}
+	return true;
+}
+
+static void promote(struct session *s, const Adm__Promote *m, uint32_t timeout_ms)
+{
+	struct conductor_request *r = change_new(s, REQUEST_PROMOTE, timeout_ms);
+
+	if (fenced_ok(s, &r->failover, m->fenced, m->n_fenced))
+		role_change(s, r, m->group, s->server->o.site);
+}
+
+static void group_adopt(struct session *s, const Adm__GroupAdopt *m, uint32_t timeout_ms)
+{
+	struct conductor_request *r = change_new(s, REQUEST_ADOPT, timeout_ms);
+
+	r->force = m->force;
+	role_change(s, r, m->name, s->server->o.site);
+}
+
 static void failover(struct session *s, const Adm__Failover *m, uint32_t timeout_ms)
 {
 	struct conductor_request *r = change_new(s, REQUEST_FAILOVER, timeout_ms);
@@ -337,15 +368,8 @@ static void failover(struct session *s, const Adm__Failover *m, uint32_t timeout
 	f->accept_unknown = m->accept_unknown;
 	f->accept = m->accept;
 	f->accept_bytes = m->accept_bytes;
-	if (m->n_fenced > SITES_MAX) {
-		session_refuse(s, -ERR_INVALID, "", "at most %u sites can be fenced", SITES_MAX);
+	if (!fenced_ok(s, f, m->fenced, m->n_fenced))
 		return;
-	}
-	for (size_t i = 0; i < m->n_fenced; i++) {
-		if (!site_ok(s, m->fenced[i]))
-			return;
-		fill(f->fenced[f->fenced_count++], sizeof(f->fenced[0]), m->fenced[i]);
-	}
 	net_peer_name(s->channel.net, f->who, sizeof(f->who));
 	if (!utf8_escape(m->reason, f->reason, sizeof(f->reason)))
 		log_warn(s->server->env->log, "admin", "truncated the failover reason: %s",
@@ -733,6 +757,17 @@ static void change_run(struct session *s, const Adm__Request *m)
 		pause_site(s, m->pause, m->timeout_ms);
 	else if (m->command_case == ADM__REQUEST__COMMAND_RESYNC)
 		resync(s, m->resync, m->timeout_ms);
+	else if (m->command_case == ADM__REQUEST__COMMAND_DEMOTE)
+		role_change(s, change_new(s, REQUEST_DEMOTE, m->timeout_ms), m->demote->group,
+			    s->server->o.site);
+	else if (m->command_case == ADM__REQUEST__COMMAND_PROMOTE)
+		promote(s, m->promote, m->timeout_ms);
+	else if (m->command_case == ADM__REQUEST__COMMAND_GROUP_ADOPT)
+		group_adopt(s, m->group_adopt, m->timeout_ms);
+	else if (m->command_case == ADM__REQUEST__COMMAND_ROLLBACK)
+		rollback(s, m->rollback, m->timeout_ms);
+	else if (m->command_case == ADM__REQUEST__COMMAND_CLONE)
+		clone_group(s, m->clone, m->timeout_ms);
 	else if (m->command_case == ADM__REQUEST__COMMAND_QUORUM_CHANGE)
 		members_change(s, m->quorum_change, m->timeout_ms);
 	else if (m->command_case == ADM__REQUEST__COMMAND_FAILOVER)
@@ -786,7 +821,12 @@ void command_run(struct session *s, const Adm__Request *m)
 	case ADM__REQUEST__COMMAND_FAILOVER:
 	case ADM__REQUEST__COMMAND_PAUSE:
 	case ADM__REQUEST__COMMAND_RESYNC:
+	case ADM__REQUEST__COMMAND_DEMOTE:
+	case ADM__REQUEST__COMMAND_PROMOTE:
+	case ADM__REQUEST__COMMAND_GROUP_ADOPT:
 	case ADM__REQUEST__COMMAND_QUORUM_CHANGE:
+	case ADM__REQUEST__COMMAND_ROLLBACK:
+	case ADM__REQUEST__COMMAND_CLONE:
 		change_run(s, m);
 		return;
 	case ADM__REQUEST__COMMAND_SNAPSHOT_CREATE:
@@ -794,12 +834,6 @@ void command_run(struct session *s, const Adm__Request *m)
 		return;
 	case ADM__REQUEST__COMMAND_SNAPSHOT_DELETE:
 		snapshot_delete(s, m->snapshot_delete, m->timeout_ms);
-		return;
-	case ADM__REQUEST__COMMAND_ROLLBACK:
-		rollback(s, m->rollback, m->timeout_ms);
-		return;
-	case ADM__REQUEST__COMMAND_CLONE:
-		clone_group(s, m->clone, m->timeout_ms);
 		return;
 	case ADM__REQUEST__COMMAND_SNAPSHOT_LIST:
 	case ADM__REQUEST__COMMAND_DIFF:

@@ -99,8 +99,7 @@ static void explain_evidence(struct lines *l, const struct admin_server *s,
 		line_add(l,
 			 arena_format(l->arena,
 				      "%s was force-promoted and controls the group without the "
-				      "quorum; to fail back, add a quorum member with 'group set "
-				      "--sync' and switch over to it",
+				      "quorum; to fail back, run 'switchover' there",
 				      conductor_site_name(s->o.conductor, g->primary)));
 	if (q->told)
 		line_add(l,

@@ -18,6 +18,7 @@ static char *next_degraded(struct arena *a, const struct outlook *o);
 static char *next_resyncing(struct arena *a, const struct outlook *o);
 static char *next_suspended(struct arena *a, const struct outlook *o);
 static char *next_takeover(struct arena *a, const struct outlook *o);
+static char *advice_by_state(struct arena *a, const struct outlook *o);
 static char *advice_suspended(struct arena *a, const struct outlook *o);
 static char *advice_no_quorum(struct arena *a, const struct outlook *o);
 
@@ -77,7 +78,8 @@ char *outlook_next(struct arena *a, const struct outlook *o)
 	case GROUP_RESYNCING:
 		return next_resyncing(a, o);
 	case GROUP_SUSPENDED:
-		return next_suspended(a, o);
+		return o->g->demoted ? arena_text(a, "the replicas receive the remaining writes")
+				     : next_suspended(a, o);
 	case GROUP_FAILED:
 		return arena_text(a, "no automatic recovery at this site; its data is preserved");
 	case GROUP_BLOCKED:
@@ -223,18 +225,30 @@ char *outlook_advice(struct arena *a, const struct outlook *o)
 				    "start a site that has a current copy; if there is none, run "
 				    "'twinshore failover %s --to %s' to see what would be lost",
 				    g->name, o->self);
-
+	if (g->demoted && g->state != GROUP_FAILED)
+		return arena_format(a, "run 'twinshore promote %s' on the site that should serve it",
+				    g->name);
+	if (g->split_brain)
+		return arena_text(a, g->reason);
 	if (g->outlook.journal_corrupt)
 		return arena_format(
 			a,
 			"start or promote a site that has a good copy; if there is none, 'twinshore failover %s --to %s --accept-loss unknown' continues from the last readable write",
 			g->name, o->self);
+	return advice_by_state(a, o);
+}
+
+static char *advice_by_state(struct arena *a, const struct outlook *o)
+{
+	const struct group_status *g = o->g;
+
 	switch (g->state) {
 	case GROUP_STARTING:
 		if (g->orphan)
-			return arena_text(
-				a, "no action is needed if the group was deleted at another site; "
-				   "the local copy is kept until that is confirmed");
+			return arena_format(a,
+					    "to serve this copy, run 'twinshore group adopt %s'; it "
+					    "states the risk first",
+					    g->name);
 		return o->quorum
 			       ? arena_text(a, "wait, and check the daemon's log if this persists")
 			       : advice_no_quorum(a, o);

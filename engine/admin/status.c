@@ -318,6 +318,8 @@ static Adm__Group *status_group(struct arena *a, const struct admin_server *s,
 	m->solo_lease = g->solo_lease;
 	m->orphan = g->orphan;
 	m->taken = g->taken;
+	m->demoted = g->demoted;
+	m->split_brain = g->split_brain;
 	m->snapshots = g->snapshot_count;
 	m->resync_done = g->resync_done_bytes;
 	m->resync_total = g->resync_total_bytes;

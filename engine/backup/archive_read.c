@@ -25,6 +25,7 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/base/pack.h"
+#include "engine/port/random.h"
 #include "engine/store/snapshot.h"
 #include "engine/volume/conductor.h"
 #include "proto/archive.h"
@@ -69,6 +70,7 @@ struct archive_read {
 	uint64_t frame_at; /* byte of the archive */
 	uint64_t frames, sum;
 
+	char new_name[NAME_BYTES_MAX + 1];
 	struct archive_begin begin;
 	struct archive_end end, counted;
 	struct snapshot *base;
@@ -188,6 +190,32 @@ static int begin_base(struct archive_read *a, struct replica *r)
 	return 1;
 }
 
+void archive_read_rename(struct archive_read *a, const char *name)
+{
+	if (name[0] != '\0')
+		snprintf(a->new_name, sizeof(a->new_name), "%s", name);
+}
+
+/* A new UUID, unless this continues an import under that name whose group is not served yet. */
+static void rename_group(struct archive_read *a)
+{
+	const struct replica *r = conductor_replica(a->c, a->new_name);
+	struct archive_begin *b = &a->begin;
+	struct snapshot_info info;
+	struct replica_status st;
+	uint8_t random[16];
+
+	memcpy(b->group_name, a->new_name, sizeof(b->group_name));
+	if (r != NULL && conductor_group_is_unregistered(a->c, a->new_name) &&
+	    (b->is_delta || replica_snapshot_by_uuid(r, &b->snapshot, &info) == 0)) {
+		replica_status(r, &st);
+		b->group = st.group;
+		return;
+	}
+	a->env->random->fill(a->env->random, random, sizeof(random));
+	uuid_from_random(&b->group, random);
+}
+
 static int begin_frame(struct archive_read *a)
 {
 	const struct archive_begin *b = &a->begin;
@@ -200,6 +228,8 @@ static int begin_frame(struct archive_read *a)
 	    0)
 		return fail_frame(a, "does not describe a snapshot");
 	a->begun = true;
+	if (a->new_name[0] != '\0')
+		rename_group(a);
 	r = replica_find(a->store, &b->group);
 	if (r != NULL && replica_snapshot_by_uuid(r, &b->snapshot, &info) == 0) {
 		a->had_it = true;

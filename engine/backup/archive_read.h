@@ -26,6 +26,8 @@ MUST_CHECK int archive_read_open(struct env *env, struct conductor *c, struct st
  */
 void archive_read_feed(struct archive_read *a, const uint8_t *data, uint32_t bytes, bool last,
 		       struct completion *done);
+/* Before the first bytes: import as an unrelated group of this name.  "" changes nothing. */
+void archive_read_rename(struct archive_read *a, const char *name);
 const char *archive_read_text(const struct archive_read *a);
 
 struct archive_read_status {

@@ -161,10 +161,11 @@ static int site_open_authority(struct site *s)
 	int rc;
 
 	if (s->o.inbox == NULL && s->o.alone_disk != NULL)
-		return authority_alone_open(s->env, s->o.alone_disk, &ao, &s->authority);
-	rc = s->o.inbox != NULL
-		     ? authority_open(s->env, s->o.id, s->o.inbox, s->o.outbox, &s->authority)
-		     : authority_told_open(s->env, s->o.id, &s->authority);
+		rc = authority_alone_open(s->env, s->o.alone_disk, &ao, &s->authority);
+	else if (s->o.inbox != NULL)
+		rc = authority_open(s->env, s->o.id, s->o.inbox, s->o.outbox, &s->authority);
+	else
+		rc = authority_told_open(s->env, s->o.id, &s->authority);
 	return rc == 0 && s->o.own_disk != NULL
 		       ? authority_own_open(s->authority, s->o.own_disk, &own)
 		       : rc;

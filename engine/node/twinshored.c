@@ -5,6 +5,7 @@
  * States.      opening -> serving -> stopping (SIGTERM, SIGINT) -> exit.
  * Failure.     Exit codes: 0 stopped, 1 failed, 2 bad configuration (INTERFACE).
  */
+#include <errno.h>
 #include <getopt.h>
 #include <malloc.h>
 #include <signal.h>
@@ -163,9 +164,19 @@ static void daemon_pools(const struct config *config, struct uring_options *o)
 	o->bufs.count[BUF_4K] = small < 1024 ? 1024 : (uint32_t)small;
 }
 
+/* A former standalone site of an earlier version knows its groups only from its authority file. */
+static void inherit_authority(const char *path)
+{
+	char from[CONFIG_PATH_BYTES + 32];
+
+	snprintf(from, sizeof(from), "%.*s.authority", (int)(strrchr(path, '.') - path), path);
+	if (access(path, F_OK) < 0 && errno == ENOENT)
+		(void)rename(from, path); /* usually there is none */
+}
+
 /* A small file of the authority, beside the store. */
-static int daemon_open_beside(struct daemon *d, const char *kind, struct disk **ret_disk,
-			      bool *ret_new)
+static int daemon_open_beside(struct daemon *d, const char *kind, bool inherit,
+			      struct disk **ret_disk, bool *ret_new)
 {
 	char path[CONFIG_PATH_BYTES + 16];
 	struct uring_disk_options o = {.create = true,
@@ -184,6 +195,8 @@ static int daemon_open_beside(struct daemon *d, const char *kind, struct disk **
 	} else {
 		snprintf(path, sizeof(path), "%s.%s", d->config.store, kind);
 	}
+	if (inherit)
+		inherit_authority(path);
 	*ret_new = file_is_blank(path);
 	return uring_disk_open(d->loop, path, &o, ret_disk);
 }
@@ -254,9 +267,10 @@ static int daemon_open_quorum(struct daemon *d)
 	bool distant = d->config.site_count != 0 &&
 		       config_site_is_distant(&d->config, d->config.site_self);
 	bool alone = !distant && d->config.member_count == 0 && d->config.etcd_endpoint_count == 0;
-	int rc = alone ? daemon_open_beside(d, "authority", &d->alone_disk, &d->alone_format)
-		       : daemon_open_beside(d, "taken", &d->own_disk, &d->own_format);
+	int rc = daemon_open_beside(d, "taken", !alone, &d->own_disk, &d->own_format);
 
+	if (rc == 0 && alone)
+		rc = daemon_open_beside(d, "authority", false, &d->alone_disk, &d->alone_format);
 	if (rc < 0)
 		log_error(&d->log.log, "node", "cannot open the group registry of store %s: %s",
 			  d->config.store, err_text(rc));

@@ -64,10 +64,10 @@ void authority_stop(struct authority *a, struct completion *done)
 {
 	assert(!a->stopping);
 	a->stopping = true;
-	if (a->own != NULL)
+	if (a->alone != NULL)
+		alone_stop(a, done); /* then its own file */
+	else if (a->own != NULL)
 		authority_stop(a->own, done);
-	else if (a->alone != NULL)
-		alone_stop(a, done);
 	else
 		completion_fire(done, 0);
 }
@@ -127,7 +127,7 @@ const struct vg_view *authority_view_by_name(const struct authority *a, const ch
 {
 	const struct vg_view *v = is_ready(a) ? fsm_find_name(a->fsm, name) : NULL;
 
-	if (v != NULL)
+	if (v != NULL && authority_view(a, &v->vg) != NULL)
 		return authority_view(a, &v->vg);
 	v = is_ready(a) && a->own != NULL ? authority_view_by_name(a->own, name) : NULL;
 	return v != NULL ? authority_view(a, &v->vg) : NULL;
@@ -137,8 +137,8 @@ const struct vg_view *authority_view_at(const struct authority *a, uint32_t inde
 {
 	const struct vg_view *v = is_ready(a) ? fsm_at(a->fsm, index) : NULL;
 
-	if (v != NULL)
-		return authority_view(a, &v->vg);
+	if (v != NULL) /* the quorum's outdated view stands in for one that a tombstone hides */
+		return authority_view(a, &v->vg) != NULL ? authority_view(a, &v->vg) : v;
 	return is_ready(a) ? own_only_at(a, index - fsm_count(a->fsm)) : NULL;
 }
 
@@ -273,7 +273,7 @@ int base_propose(struct authority *a, const struct vg_cmd *cmds, uint32_t n)
 		return -ERR_FAILED;
 	if (a->status.told)
 		return -ERR_REFUSED;
-	if (!a->status.ready)
+	if (!a->status.ready || a->status.forming)
 		return -ERR_AGAIN;
 	if (n == 0 || n > VG_BATCH_MAX)
 		return -ERR_INVALID;
@@ -313,7 +313,7 @@ int authority_members(struct authority *a, const struct members_ask *ask, uint64
 		return -ERR_UNSUPPORTED;
 	if (a->stopping || a->status.rc < 0)
 		return -ERR_FAILED;
-	if (!a->status.ready)
+	if (!a->status.ready || a->status.forming)
 		return -ERR_AGAIN;
 	if (a->ticket != 0 && (a->status.change.ticket != a->ticket || !a->status.change.done))
 		return -ERR_BUSY;
@@ -440,6 +440,8 @@ static bool take_mail(struct authority *a, const struct authority_mail *mail)
 	a->status = mail->status;
 	if (a->status.foreign && !a->status.ready)
 		a->status.ready = was.ready || remembers(a);
+	else if (a->own != NULL && a->status.forming)
+		a->status.ready = true; /* the same: groups in its own file need no quorum */
 	if (rc < 0)
 		a->status.rc = rc;
 	if (views)

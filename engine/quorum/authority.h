@@ -196,6 +196,8 @@ MUST_CHECK int authority_own_open(struct authority *a, struct disk *disk,
 				  const struct authority_alone_opts *opts);
 int authority_own_rc(const struct authority *a); /* why that file cannot be used */
 const struct vg_view *authority_own_view(const struct authority *a, const struct uuid *vg);
+/* Every view of that file, tombstones too: index 0.., NULL at the end. */
+const struct vg_view *authority_own_at(const struct authority *a, uint32_t index);
 const struct vg_view *authority_base_view(const struct authority *a, const struct uuid *vg);
 bool authority_is_held(const struct authority *a,
 		       const struct uuid *vg); /* this site decides alone */

@@ -191,7 +191,10 @@ static void alone_step(struct op *op)
 		return; /* wait: the log */
 	if (done != NULL && al->entries == 0 && al->snapshots == 0 && al->notes == 0) {
 		al->stop_done = NULL;
-		completion_fire(done, 0);
+		if (a->own != NULL)
+			authority_stop(a->own, done);
+		else
+			completion_fire(done, 0);
 		return;
 	}
 	if (a->stopping)

@@ -22,13 +22,14 @@
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 #include "engine/quorum/authority_state.h"
+#include "engine/quorum/move.h"
 
 int authority_own_open(struct authority *a, struct disk *disk,
 		       const struct authority_alone_opts *opts)
 {
 	int rc;
 
-	assert(a->own == NULL && a->alone == NULL);
+	assert(a->own == NULL && a->parent == NULL);
 	rc = authority_alone_open(a->env, disk, opts, &a->own);
 	if (rc == 0)
 		a->own->parent = a;
@@ -45,6 +46,11 @@ const struct vg_view *authority_own_view(const struct authority *a, const struct
 	return a->own != NULL ? authority_view(a->own, vg) : NULL;
 }
 
+const struct vg_view *authority_own_at(const struct authority *a, uint32_t index)
+{
+	return a->own != NULL ? authority_view_at(a->own, index) : NULL;
+}
+
 const struct vg_view *authority_base_view(const struct authority *a, const struct uuid *vg)
 {
 	return a->status.ready ? fsm_find(a->fsm, vg) : NULL;
@@ -55,7 +61,8 @@ bool authority_is_held(const struct authority *a, const struct uuid *vg)
 	const struct vg_view *own = authority_own_view(a, vg);
 
 	return own != NULL && own->primary == a->status.self &&
-	       (own->flags & (VG_FLAG_TAKEN | VG_FLAG_GIVEN)) == VG_FLAG_TAKEN; /* OW1, OW5 */
+	       (own->flags & (VG_FLAG_TAKEN | VG_FLAG_GIVEN | VG_FLAG_ENDED)) ==
+		       VG_FLAG_TAKEN; /* OW1, OW5 */
 }
 
 /* By the quorum; of a group that was taken it does not decide. */
@@ -71,6 +78,8 @@ const struct vg_view *own_or_base(const struct authority *a, const struct uuid *
 
 	if (own == NULL)
 		return base;
+	if ((own->flags & VG_FLAG_ENDED) != 0)
+		return NULL;
 	if (authority_is_held(a, vg))
 		return own; /* OW2 */
 	if (base == NULL)
@@ -94,6 +103,33 @@ const struct vg_view *own_only_at(const struct authority *a, uint32_t index)
 	return NULL;
 }
 
+/* A site outside the quorum holds the groups that it creates. */
+static int create_held(struct authority *a, const struct vg_cmd *cmd)
+{
+	struct fsm *empty = NULL;
+	struct vg_view v;
+	int rc = fsm_open(&empty);
+
+	if (rc == 0)
+		rc = fsm_apply(empty, cmd, &v);
+	fsm_close(&empty);
+	if (rc < 0)
+		return rc;
+	v.flags = VG_FLAGS_LOCAL | VG_FLAG_PLANNED;
+	return authority_own_put(a, &v);
+}
+
+/* The tombstone frees the name at once. */
+static int delete_held(struct authority *a, const struct vg_view *own)
+{
+	struct vg_view v = *own;
+
+	v.cfg++;
+	v.flags = (v.flags & ~VG_FLAGS_SETTLED) | VG_FLAG_ENDED;
+	uuid_format(&v.vg, v.name);
+	return authority_own_put(a, &v);
+}
+
 /* Each command to whoever decides of its group; what nobody here may decide is dropped (OW1). */
 int own_propose(struct authority *a, const struct vg_cmd *cmds, uint32_t n)
 {
@@ -109,7 +145,11 @@ int own_propose(struct authority *a, const struct vg_cmd *cmds, uint32_t n)
 	for (uint32_t i = 0; i < n; i++) {
 		const struct vg_view *own = authority_own_view(a, &cmds[i].vg);
 
-		if (own == NULL || own != own_or_base(a, &cmds[i].vg))
+		if (cmds[i].kind == VG_CREATE && a->status.told)
+			rc = create_held(a, &cmds[i]);
+		else if (cmds[i].kind == VG_DELETE && authority_is_held(a, &cmds[i].vg))
+			rc = delete_held(a, own);
+		else if (own == NULL || own != own_or_base(a, &cmds[i].vg))
 			others[other_count++] = cmds[i];
 		else if (authority_is_held(a, &cmds[i].vg))
 			mine[mine_count++] = cmds[i];

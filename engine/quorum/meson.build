@@ -11,6 +11,7 @@ quorum_sources = files(
   'member_heads.c',
   'member_run.c', 'member_session.c',
   'memlog.c',
+  'move.c',
   'qlink.c',
   'qlog.c',
   'qlog_load.c',

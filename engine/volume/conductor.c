@@ -344,6 +344,8 @@ static void conductor_links(struct conductor *c)
 			break;
 		case LINK_TAIL_TOLD:
 			if (g != NULL)
+				survey_told(g, m->site, m->tail);
+			if (g != NULL)
 				group_tail_told(g, m->tail,
 						m->group_count == 1 && m->groups[0].granted != 0);
 			break;
@@ -485,7 +487,7 @@ static void conductor_views(struct conductor *c)
 	c->currency.established = currency_is_established(c);
 	c->version_seen = version;
 	for (uint32_t i = 0; (v = authority_view_at(c->authority, i)) != NULL; i++)
-		if (vg_site_index(v, c->o.site) >= 0 && currency_view(c, &v->vg) != NULL)
+		if (vg_site_index(v, c->o.site) >= 0 && authority_view(c->authority, &v->vg) != NULL && currency_view(c, &v->vg) != NULL)
 			conductor_add_group(c, &v->vg, v->name);
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
@@ -600,6 +602,14 @@ struct conductor_peer *conductor_peer(struct conductor *c, uint32_t site)
 		if (c->peers[i].site == site)
 			return &c->peers[i];
 	return NULL;
+}
+
+bool conductor_site_is_distant(const struct conductor *c, uint32_t site)
+{
+	for (uint32_t i = 0; i < c->o.site_count; i++)
+		if (c->sites[i].id == site)
+			return c->sites[i].is_distant;
+	return false;
 }
 
 const char *conductor_site_name(const struct conductor *c, uint32_t site)

@@ -74,6 +74,7 @@ bool conductor_has_io(const struct conductor *c);
  */
 MUST_CHECK int conductor_import_begin(struct conductor *c, const struct uuid *group,
 				      const char *name, char *text);
+bool conductor_group_is_unregistered(struct conductor *c, const char *name); /* but in the store */
 void conductor_import_end(struct conductor *c);
 
 /* --- what the desk asks; every request has a deadline of its own (deadline_ms) --- */
@@ -135,6 +136,9 @@ enum request_kind {
 	REQUEST_RESYNC, /* group; site: from whom, "": the primary.  This site is rebuilt */
 	REQUEST_SCRUB,	/* group or all; at any site; joins one that is under way */
 	REQUEST_VERIFY, /* group: do its sites hold the same?  joins one that is under way */
+	REQUEST_DEMOTE, /* group: stop its clients and drain it to the replicas */
+	REQUEST_PROMOTE, /* group, a demoted one; failover.fenced */
+	REQUEST_ADOPT,	 /* group; force: serve the copy in this store */
 };
 
 enum snapshot_at { SNAPSHOT_AT_NOW, SNAPSHOT_AT_LSN, SNAPSHOT_AT_TIME, SNAPSHOT_AT_AGE };
@@ -231,6 +235,7 @@ struct conductor_request {
 	char remove_site[SITE_NAME_BYTES_MAX + 1]; /* GROUP_SET: it leaves the group; "": none */
 	bool all; /* SWITCHOVER: every group that is primary here; SCRUB: every group */
 	bool force;
+	bool local; /* CLONE: at this site alone, which may be any replica */
 	bool set_on_peer_loss, set_min_isr; /* GROUP_SET: which fields of `group` count */
 	bool set_on_full, set_history, set_branch_keep, set_allow, set_ack, set_bandwidth;
 	bool set_every, set_rpo, set_ship_keep, set_strict_reads, set_solo;
@@ -352,6 +357,7 @@ struct group_status {
 	struct lsn history_lsn;
 	struct wall_ns history_time;
 	bool taken;  /* without the quorum: its primary decides alone until it is given back */
+	bool demoted, split_brain;
 	bool orphan; /* in the store, unknown to the authority: never served */
 	struct wall_ns newest_time; /* newest record here */
 	struct group_outlook outlook;

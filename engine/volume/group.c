@@ -209,6 +209,7 @@ void group_facts(struct group *g, struct rules_facts *f)
 	}
 	f->elsewhere = v != NULL && v == authority_own_view(c->authority, &g->uuid) &&
 		       !authority_is_held(c->authority, &g->uuid);
+	f->elsewhere = f->elsewhere || survey_delays_start(g);
 	older_look(g);
 	repairs_rebuild(g);
 	f->floor_epoch = g->floor.epoch;
@@ -268,6 +269,8 @@ static void group_step(struct op *op)
 	tenure_step(g);
 	group_apply(g, &f);
 	group_io_progress(g);
+	handover_progress(g);
+	survey_progress(g);
 	ships_progress(g);
 	damage_progress(g);
 	snapshot_sync_progress(g);
@@ -480,6 +483,7 @@ static void group_shut(struct group *g)
 	memset(g->marks, 0, sizeof(g->marks));
 	memset(&g->lag, 0, sizeof(g->lag));
 	memset(&g->flow, 0, sizeof(g->flow));
+	memset(&g->handover, 0, sizeof(g->handover));
 	memset(g->rooms, 0, sizeof(g->rooms));
 	memset(g->deleted, 0, sizeof(g->deleted));
 	g->paused = 0;
@@ -547,6 +551,7 @@ static void group_arm(struct group *g)
 
 	/* Anything that is polled is looked at again within 50 ms.  A follower that streams tells its news. */
 	if (g->open_phase == OPEN_COMMIT || g->open_phase == OPEN_RECORD || g->eff.ask_tail ||
+	    handover_is_running(g) ||
 	    (g->eff.follow && !group_streams(g)) || g->eff.set_floor || !list_empty(&g->flights) ||
 	    !list_empty(&g->queued) || !list_empty(&g->held) || g->suspended_since.v != 0)
 		next = next < soon ? next : soon;

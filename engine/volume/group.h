@@ -16,10 +16,13 @@
 #include "engine/volume/damage.h"
 #include "engine/volume/flow.h"
 #include "engine/volume/gate.h"
+#include "engine/volume/handover.h"
 #include "engine/volume/lag.h"
 #include "engine/volume/recovery_point.h"
 #include "engine/volume/ship.h"
 #include "engine/volume/snapshot_sync.h"
+#include "engine/volume/split_brain.h"
+#include "engine/volume/survey.h"
 #include "engine/volume/tenure.h"
 #include "engine/volume/throttle.h"
 #include "engine/volume/volume.h"
@@ -178,6 +181,9 @@ struct group {
 	uint32_t deleted_next;
 	struct group_slow slow;
 	struct flow flow;
+	struct handover handover;
+	struct survey survey;
+	struct split_brain split;
 	uint64_t follower_epoch;
 	enum repl_state follower_state;
 	struct mono_ns follow_next; /* back-off after a refusal */
@@ -346,6 +352,7 @@ struct conductor {
 	struct timer gather;  /* runs while others may join them */
 	uint64_t proposed_at; /* version of the authority when the last ones left */
 	struct mono_ns heard_next, taken_next;
+	uint64_t taken_version; /* of the authority, when views were last sent */
 	struct head heads[HEARD_BATCH]; /* heard.c */
 	struct link_msg msg;
 	struct link_tail tail_out;
@@ -360,6 +367,7 @@ bool group_streams(const struct group *g); /* it follows, and has caught up */
 struct group *conductor_group(struct conductor *c, const struct uuid *uuid);
 struct group *conductor_group_named(struct conductor *c, const char *name, uint32_t bytes);
 struct conductor_peer *conductor_peer(struct conductor *c, uint32_t site);
+bool conductor_site_is_distant(const struct conductor *c, uint32_t site); /* no quorum member */
 uint32_t group_pair_peer(const struct group *g); /* vg_pair_peer: site id, 0: none */
 
 /* ping.c */
@@ -433,6 +441,8 @@ void branches_progress(struct conductor *c); /* those whose time is over */
 /* taken.c: groups taken without the quorum */
 void taken_progress(struct conductor *c);
 void taken_told(struct conductor *c, const struct link_msg *m);
+/* Raise the epoch and cfg of v above anything that the group's other sites may still decide. */
+void taken_outrank(const struct group *g, struct vg_view *v);
 void taken_view(struct group *g, struct vg_view *ret); /* what it is when this site takes it now */
 
 /* forgotten.c: groups that a quorum which was formed anew does not know */

@@ -494,7 +494,7 @@ int group_append_control(struct group *g, enum record_type type, const void *bod
 	struct flight *f;
 	int rc;
 
-	if (g->stuck != NULL)
+	if (g->stuck != NULL || handover_is_sealed(g))
 		return -ERR_AGAIN;
 	f = flight_take(g);
 	if (f == NULL)

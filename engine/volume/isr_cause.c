@@ -65,9 +65,10 @@ void isr_cause_describe(struct group *g, uint64_t epoch_was, char *text, size_t 
 	else if (epoch_was != g->view.epoch)
 		snprintf(text, bytes, "%s left because %s %s", first_site(g, left),
 			 conductor_site_name(g->c, g->view.primary),
-			 g->view.last_forced_epoch > epoch_was
+			 g->view.last_forced_epoch > epoch_was &&
+					 (g->view.flags & VG_FLAG_PLANNED) == 0
 				 ? "was force-promoted"
-				 : "became primary after a failover or restart");
+				 : "became primary after a failover, restart or planned move");
 	else if (joined != 0)
 		snprintf(text, bytes, "the sites of the group were changed");
 	else

@@ -38,6 +38,23 @@ static bool outlook_no_takeover(const struct group *g, const char **ret_away)
 	return left < q->member_count / 2 + 1;
 }
 
+/* Conditions of a move between sites, which take precedence over the reason of the state. */
+static void outlook_moves(struct group *g, struct group_status *s)
+{
+	s->demoted = vg_is_demoted(&g->view);
+	if (s->state == GROUP_FAILED)
+		return;
+	s->split_brain = split_brain_describe(g, s->reason, sizeof(s->reason));
+	if (survey_delays_start(g))
+		snprintf(s->reason, sizeof(s->reason),
+			 "checking whether another site was promoted while this one was down");
+	else if (s->demoted && handover_is_running(g))
+		snprintf(s->reason, sizeof(s->reason), "a switchover to %s is in progress",
+			 conductor_site_name(g->c, g->handover.target));
+	else if (s->demoted)
+		snprintf(s->reason, sizeof(s->reason), "the group is demoted, so no site serves it");
+}
+
 void outlook_fill(struct group *g, struct group_status *s)
 {
 	const struct conductor *c = g->c;
@@ -48,6 +65,7 @@ void outlook_fill(struct group *g, struct group_status *s)
 	const char *away;
 	bool silent = p != NULL && !p->up;
 
+	outlook_moves(g, s);
 	o->grace_ms = t->grace_ms;
 	o->held = !list_empty(&g->held);
 	o->waits_memory = g->eff.waits_memory;

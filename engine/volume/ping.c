@@ -47,6 +47,9 @@ void ping_asked(struct conductor *c, const struct link_msg *m)
 			heard_ping(g, lg, false);
 			tenure_pinged(g, lg->cfg);
 		}
+		if (g->open_epoch != 0 && lg->epoch < g->view.last_forced_epoch &&
+		    (g->view.flags & VG_FLAG_PLANNED) == 0)
+			split_brain_seen(g, m->site, false);
 		out->granted = rules_ping(&g->rules, &f, m->site, lg->epoch, m->lease_ms,
 					  g->tenure.earned != 0 &&
 						  g->floor.promise_ms >= c->o.timers.grace_ms);

@@ -18,6 +18,7 @@
 #include "engine/base/err.h"
 #include "engine/port/random.h"
 #include "engine/quorum/fsm.h"
+#include "engine/volume/adopt.h"
 #include "engine/store/snapshot.h"
 #include "engine/volume/request.h"
 
@@ -160,6 +161,12 @@ static int request_run(struct conductor_request *r)
 		return request_scrub(r);
 	case REQUEST_VERIFY:
 		return request_verify(r);
+	case REQUEST_DEMOTE:
+		return request_demote(r);
+	case REQUEST_PROMOTE:
+		return request_promote(r);
+	case REQUEST_ADOPT:
+		return request_adopt(r);
 	}
 	UNREACHABLE("request kind");
 }
@@ -174,6 +181,9 @@ uint32_t request_site_named(const struct conductor *c, const char *name)
 
 int request_older(struct conductor_request *r, const struct vg_cmd *cmd)
 {
+	if (authority_is_held(r->c->authority, &cmd->vg) &&
+	    fsm_batch_version(cmd, 1) <= VG_LARGE_VERSION)
+		return 0; /* no member applies it, and they may all be lost */
 	return request_needs(r, fsm_batch_version(cmd, 1));
 }
 
@@ -247,11 +257,6 @@ static int request_group_create(struct conductor_request *r)
 		c->env->random->fill(c->env->random, random, sizeof(random));
 		uuid_from_random(&s->uuid, random);
 	}
-	if (authority_status(c->authority)->told)
-		return request_fail(
-			r, -ERR_NOT_PRIMARY,
-			"cannot create a group at this site: it is not a quorum member; run this "
-			"command on a member");
 	rc = request_create_cmd(r, &cmd);
 	if (rc < 0)
 		return rc;
@@ -290,12 +295,20 @@ static int request_group_create(struct conductor_request *r)
 
 int request_group_refusal(struct conductor_request *r, const struct group *g, const char *name)
 {
+	if (g != NULL && !g->view_seen && !g->dropped && group_is_orphan(g))
+		return request_fail(r, -ERR_NOT_FOUND,
+				    "group %s is in this store but is not registered; to serve it, "
+				    "run 'twinshore group adopt %s'",
+				    name, name);
 	if (g == NULL || !g->view_seen || g->dropped)
 		return request_fail(r, -ERR_NOT_FOUND, "no group named %s", name);
 	if (g->open_epoch == 0 && g->view.primary != g->c->o.site)
 		return request_fail(r, -ERR_NOT_PRIMARY,
 				    "cannot change group %s on a secondary; its primary is %s",
 				    name, conductor_site_name(g->c, g->view.primary));
+	if (vg_is_demoted(&g->view) && r->kind != REQUEST_DEMOTE && r->kind != REQUEST_RESUME &&
+	    (r->kind != REQUEST_GROUP_DELETE || handover_is_running(g)))
+		return request_refuse_demoted(r, g);
 	return g->open_phase == OPEN_DONE ? 0 : -ERR_AGAIN;
 }
 

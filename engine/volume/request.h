@@ -68,6 +68,8 @@ MUST_CHECK int request_resync(struct conductor_request *r);
 /* request_force.c: to a site that may lack acknowledged writes */
 MUST_CHECK int request_force(struct conductor_request *r, struct group *g);
 
+bool request_is_fenced(const struct conductor_request *r, const char *site);
+
 /* branch.c: -ERR_NOT_FOUND: there is no branch of that name here */
 MUST_CHECK int branch_delete(struct conductor_request *r, struct group *g);
 

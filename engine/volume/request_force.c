@@ -154,6 +154,19 @@ static void force_asked(const struct conductor *c, struct failover_loss *l)
 				 as->member[i].name);
 }
 
+/*
+ * The only site that could serve announced its shutdown, and this one has listened ever since.  It
+ * may still have run behind a broken link, so even a loss of zero has to be accepted.
+ */
+static bool saw_last_stop(struct group *g)
+{
+	const struct conductor_peer *p = conductor_peer(g->c, g->view.primary);
+	const struct authority_status *as = authority_status(g->c->authority);
+
+	return g->heard_final && g->heard_epoch == g->view.epoch && p != NULL && p->gone &&
+	       g->c->peer_count == 1 && (as->told || as->alone);
+}
+
 static void force_state(struct conductor_request *r, struct group *g)
 {
 	struct conductor *c = g->c;
@@ -176,7 +189,7 @@ static void force_state(struct conductor_request *r, struct group *g)
 		l->heard_time = heard.told;
 		l->heard_final = heard.final;
 		l->least = related && end.v > st.tail.v ? end.v - st.tail.v : 0;
-		l->bytes_known = related && !r->failover.without_quorum &&
+		l->bytes_known = related && (!r->failover.without_quorum || saw_last_stop(g)) &&
 				 (heard.final ||
 				  SEEDED_BUG(c->o.mutant, RULES_MUTANT_LOSS_GUESSED)); /* FO2 */
 		if (vg_is_sync(&g->view, c->o.site) && heard.synced.v > since.v)
@@ -207,13 +220,13 @@ static bool loss_is_accepted(const struct conductor_request *r)
 {
 	const struct failover_loss *l = &r->loss;
 
-	if (l->bytes_known && l->bytes == 0)
+	if (l->bytes_known && l->bytes == 0 && !r->failover.without_quorum)
 		return true;
 	return r->failover.accept_unknown ||
 	       (r->failover.accept && l->bytes_known && r->failover.accept_bytes >= l->bytes);
 }
 
-static bool is_fenced(const struct conductor_request *r, const char *site)
+bool request_is_fenced(const struct conductor_request *r, const char *site)
 {
 	for (uint32_t i = 0; i < r->failover.fenced_count; i++)
 		if (strcmp(r->failover.fenced[i], site) == 0)
@@ -225,12 +238,12 @@ static bool is_fenced(const struct conductor_request *r, const char *site)
 static int force_refused(struct conductor_request *r, const struct group *g)
 {
 	const struct failover_loss *l = &r->loss;
-	char loss[96], fence[SITES_MAX * (SITE_NAME_BYTES_MAX + 12) + 1] = "";
+	char loss[128], fence[SITES_MAX * (SITE_NAME_BYTES_MAX + 12) + 1] = "";
 	bool accepted = loss_is_accepted(r);
 	uint32_t open = 0;
 
 	for (uint32_t i = 0; i < l->fence_count; i++) {
-		if (is_fenced(r, l->fence[i]))
+		if (request_is_fenced(r, l->fence[i]))
 			continue;
 		snprintf(fence + strlen(fence), sizeof(fence) - strlen(fence), " --fenced %s",
 			 l->fence[i]);
@@ -239,8 +252,11 @@ static int force_refused(struct conductor_request *r, const struct group *g)
 	if (accepted && open == 0)
 		return 0;
 	if (l->bytes_known)
-		snprintf(loss, sizeof(loss), "%llu bytes of acknowledged writes",
-			 (unsigned long long)l->bytes);
+		snprintf(loss, sizeof(loss), "%llu bytes of acknowledged writes%s",
+			 (unsigned long long)l->bytes,
+			 r->failover.without_quorum
+				 ? " (more if the primary has run since its clean shutdown)"
+				 : "");
 	else
 		snprintf(loss, sizeof(loss),
 			 "an unknown amount of acknowledged writes (at least %llu bytes)",
@@ -293,6 +309,17 @@ static int force_propose(struct conductor_request *r, struct group *g)
 
 		taken_view(g, &taken);
 		(void)!authority_own_put(g->c->authority, &taken); /* again: refused, it is there */
+		return -ERR_AGAIN;
+	}
+	if (!vg_is_sync(&g->view, cmd.site) ||
+	    (g->view.flags & (VG_FLAG_DEMOTED | VG_FLAG_PLANNED)) != 0) {
+		struct vg_view v = g->view; /* VG_FORCE would keep the modes and the flags */
+
+		vg_move(&v, cmd.site, cmd.incarnation, &g->c->store_uuid);
+		v.last_forced_epoch = v.epoch;
+		v.content_generation++;
+		v.flags |= VG_FLAG_DATA_LOSS;
+		handover_propose(g, &v);
 		return -ERR_AGAIN;
 	}
 	(void)!authority_propose(g->c->authority, &cmd, 1); /* R8: proposed again */

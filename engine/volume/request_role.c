@@ -29,7 +29,13 @@ static uint64_t now_of(const struct conductor *c)
 
 static bool wished(const struct group *g)
 {
-	return g->switch_to != 0 && now_of(g->c) < g->switch_until.v;
+	return (g->switch_to != 0 && now_of(g->c) < g->switch_until.v) || handover_is_running(g);
+}
+
+/* The target is not one that every write waits for, so the group is demoted first. */
+static bool needs_handover(const struct group *g, uint32_t to)
+{
+	return !vg_is_sync(&g->view, to) || vg_is_demoted(&g->view);
 }
 
 /* May this group change to site `to` now?  1: ask; 0: it is there already; or the refusal. */
@@ -37,10 +43,14 @@ static int switch_check(struct conductor_request *r, struct group *g, uint32_t t
 {
 	struct conductor *c = r->c;
 	struct conductor_peer *p = conductor_peer(c, to);
+	uint32_t going = handover_is_running(g) ? g->handover.target : g->switch_to;
+	int rc;
 
 	if (vg_site_index(&g->view, to) < 0)
 		return request_fail(r, -ERR_NOT_FOUND, "group %s has no replica at %s", g->name,
 				    conductor_site_name(c, to));
+	if (g->view.primary == to && vg_is_demoted(&g->view))
+		return request_refuse_demoted(r, g);
 	if (g->view.primary == to)
 		return to != c->o.site || g->open_phase == OPEN_DONE ? 0 : -ERR_AGAIN;
 	if (g->view.primary != c->o.site)
@@ -49,7 +59,11 @@ static int switch_check(struct conductor_request *r, struct group *g, uint32_t t
 				    g->name, conductor_site_name(c, g->view.primary));
 	if (g->open_phase != OPEN_DONE)
 		return -ERR_AGAIN;
-	if (!vg_in_isr(&g->view, to))
+	if ((g->paused >> to & 1u) != 0)
+		return request_fail(r, -ERR_BUSY,
+				    "replication to %s is paused; run 'twinshore resume %s %s'",
+				    r->site, g->name, r->site);
+	if (!vg_in_isr(&g->view, to) && !needs_handover(g, to))
 		return request_fail(
 			r, -ERR_BUSY,
 			"%s is not in the in-sync set of group %s; wait until 'twinshore status' "
@@ -58,20 +72,29 @@ static int switch_check(struct conductor_request *r, struct group *g, uint32_t t
 	if (p == NULL || !p->up)
 		return request_fail(r, -ERR_UNREACHABLE, "%s is not connected",
 				    conductor_site_name(c, to));
-	if (wished(g) && g->switch_to != to)
+	if (wished(g) && going != to)
 		return request_fail(r, -ERR_BUSY,
 				    "a switchover of group %s to %s is already in progress",
-				    g->name, conductor_site_name(c, g->switch_to));
-	return 1;
+				    g->name, conductor_site_name(c, going));
+	rc = needs_handover(g, to) ? request_needs_handover(r, g) : 0;
+	return rc < 0 ? rc : 1;
 }
 
-static void switch_ask(struct group *g, uint32_t to)
+static void switch_ask(struct conductor_request *r, struct group *g, uint32_t to)
 {
+	struct mono_ns until = request_state(r)->deadline;
+
 	if (!wished(g))
 		conductor_event(g->c, EVENT_ROLE, g, "primary", "draining", 0, 0,
 				"an operator requested a switchover to %s",
 				conductor_site_name(g->c, to));
-	g->switch_to = to;
+	if (until.v > now_of(g->c)) /* leave time to revert a demotion */
+		until.v -= (until.v - now_of(g->c)) / 8;
+	if (needs_handover(g, to))
+		handover_start(g, to, until);
+	else
+		g->switch_to = to;
+	g->follower_state = REPL_ATTACHING;
 	g->switch_until.v = now_of(g->c) + SWITCH_MS * MS_NS;
 	op_wake(&g->op);
 }
@@ -86,6 +109,10 @@ static int switch_outcome(struct conductor_request *r, struct group *g, uint32_t
 
 		if (to == c->o.site)
 			return g->open_phase == OPEN_DONE ? 0 : -ERR_AGAIN;
+		if (!vg_is_sync(&g->view, c->o.site)) /* in snapshot mode no stream follows */
+			return g->heard_epoch == g->view.epoch && g->heard_commit.v > g->told_commit.v
+				       ? 0
+				       : -ERR_AGAIN;
 		return g->follower_state == REPL_STREAMING || now_of(c) >= served ? 0 : -ERR_AGAIN;
 	}
 	if (g->view.epoch > epoch)
@@ -93,6 +120,15 @@ static int switch_outcome(struct conductor_request *r, struct group *g, uint32_t
 				    conductor_site_name(c, g->view.primary));
 	if (wished(g) || (g->rules.proposed && g->rules.proposed_kind == VG_SWITCH))
 		return -ERR_AGAIN;
+	if (needs_handover(g, to))
+		return request_fail(r, -ERR_BUSY,
+				    "cannot move group %s: %s. Retry with a longer --timeout, or stop "
+				    "its clients first with 'twinshore demote %s'",
+				    g->name,
+				    authority_may_decide(c->authority, &g->uuid)
+					    ? "the replica did not catch up in time"
+					    : "no quorum",
+				    g->name);
 	return request_fail(r, -ERR_BUSY,
 			    "cannot drain the writes of group %s to %s within %u ms; %s remains "
 			    "the primary",
@@ -117,7 +153,7 @@ static int switch_all(struct conductor_request *r, uint32_t to)
 			continue;
 		rc = switch_check(r, g, to);
 		if (rc == 1 && s->phase == REQ_NEW)
-			switch_ask(g, to);
+			switch_ask(r, g, to);
 		if (rc == -ERR_AGAIN || (rc == 1 && (wished(g) || g->rules.proposed))) {
 			left++;
 			continue;
@@ -161,7 +197,7 @@ int request_switchover(struct conductor_request *r)
 			       : switch_all(r, to);
 	g = conductor_group_named(c, r->group.name, (uint32_t)strlen(r->group.name));
 	if (g == NULL || !g->view_seen || g->dropped)
-		return request_fail(r, -ERR_NOT_FOUND, "no group named %s", r->group.name);
+		return request_group_refusal(r, g, r->group.name);
 	if (s->phase == REQ_ASKED)
 		return switch_outcome(r, g, to, s->epoch);
 	rc = switch_check(r, g, to);
@@ -169,7 +205,7 @@ int request_switchover(struct conductor_request *r)
 		return rc;
 	s->phase = REQ_ASKED;
 	s->epoch = g->view.epoch;
-	switch_ask(g, to);
+	switch_ask(r, g, to);
 	return -ERR_AGAIN;
 }
 
@@ -234,7 +270,7 @@ int request_failover(struct conductor_request *r)
 		return request_fail(r, -ERR_NOT_FOUND,
 				    "no site named %s in this site's configuration", r->site);
 	if (g == NULL || !g->view_seen || g->dropped)
-		return request_fail(r, -ERR_NOT_FOUND, "no group named %s", r->group.name);
+		return request_group_refusal(r, g, r->group.name);
 	if (to != c->o.site)
 		return request_fail(r, -ERR_INVALID,
 				    "cannot promote another site; run this command on %s", r->site);
@@ -256,6 +292,9 @@ int request_failover(struct conductor_request *r)
 		if (refusal < 0)
 			return refusal;
 	}
+	if (vg_is_demoted(&g->view) && vg_in_isr(&g->view, to) &&
+	    authority_may_decide(c->authority, &g->uuid))
+		return request_promote(r);
 	/* It is there already; but one that waits for a quorum to drop its dead peer has to take the group. */
 	if (g->open_phase == OPEN_DONE && g->open_epoch == g->view.epoch &&
 	    !request_state(r)->forced &&

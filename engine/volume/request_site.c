@@ -70,7 +70,7 @@ int request_create_sites(struct conductor_request *r, struct vg_cmd *cmd)
 				    "to create a group that exists only at %s, run this "
 				    "command on that site",
 				    g->primary_site);
-	rc = site_may_sync(r, first);
+	rc = second != 0 ? site_may_sync(r, first) : 0;
 	if (rc == 0)
 		rc = site_may_sync(r, second);
 	if (rc < 0)
@@ -184,8 +184,12 @@ int request_set_sites(struct conductor_request *r, struct group *g, struct vg_cm
 {
 	int rc;
 
-	cmd->site_count = g->view.site_count;
-	memcpy(cmd->sites, g->view.site, sizeof(cmd->sites));
+	/* A change of sites also removes replicas that are no longer configured and have no name. */
+	cmd->site_count = 0;
+	for (uint32_t i = 0; i < g->view.site_count; i++)
+		if ((g->view.isr >> i & 1u) != 0 || conductor_peer(r->c, g->view.site[i].id) != NULL ||
+		    (r->group.async_site[0] == '\0' && r->group.sync_site[0] == '\0'))
+			cmd->sites[cmd->site_count++] = g->view.site[i];
 	rc = site_remove(r, g, cmd);
 	if (rc == 0)
 		rc = site_add(r, g, cmd, r->group.async_site,

@@ -25,6 +25,7 @@
 #include "engine/base/seeded_bug.h"
 #include "engine/port/random.h"
 #include "engine/store/snapshot.h"
+#include "engine/volume/adopt.h"
 #include "engine/volume/request.h"
 #include "proto/record_snap.h"
 
@@ -462,7 +463,14 @@ int request_clone(struct conductor_request *r)
 					r->snapshot.group, r->snapshot.name);
 		return rc;
 	}
-	rc = request_group_refusal(r, g, r->snapshot.group);
+	rc = r->local && g != NULL && !g->dropped && replica_find(r->c->store, &g->uuid) != NULL
+		     ? 0
+		     : request_group_refusal(r, g, r->snapshot.group);
+	if (rc == -ERR_NOT_PRIMARY)
+		return request_fail(r, rc,
+				    "cannot create a replicated clone on a secondary: the primary of "
+				    "%s is %s. For a clone at this site alone, add --local",
+				    g->name, conductor_site_name(r->c, g->view.primary));
 	if (rc == 0 && s->held == NULL)
 		rc = clone_open(r, g);
 	if (rc == 0 && s->phase == REQ_NEW)
@@ -490,6 +498,11 @@ static int clone_exists(struct conductor_request *r, const struct group *source)
 	if (!uuid_equal(&v->vg, &s->uuid) &&
 	    (replica == NULL || replica_volumes(replica, &any, 1) != 0))
 		return request_fail(r, -ERR_EXISTS, "group %s already exists", r->group.name);
+	if (v->primary != r->c->o.site || (r->local && v->site_count > 1))
+		return request_fail(r, -ERR_EXISTS,
+				    "cannot create clone %s: an empty group of that name is primary "
+				    "at %s. If an interrupted clone left it, delete it and retry",
+				    r->group.name, conductor_site_name(r->c, v->primary));
 	s->uuid = v->vg; /* left empty by a clone that was interrupted, or ours */
 	s->phase = REQ_ASKED;
 	return 0;
@@ -551,6 +564,11 @@ static int clone_group(struct conductor_request *r, struct group *g)
 	memcpy(cmd.name, r->group.name, sizeof(cmd.name));
 	cmd.site_count = g->view.site_count;
 	memcpy(cmd.sites, g->view.site, sizeof(cmd.sites));
+	if (r->local) {
+		cmd.site_count = 1;
+		cmd.sites[0] = (struct vg_site){.id = c->o.site, .replica = c->store_uuid};
+		cmd.config = adopt_config(g);
+	}
 	rc = authority_check(c->authority, &cmd);
 	if (rc == -ERR_INVALID || rc == -ERR_FULL)
 		return request_fail(r, rc, "the quorum rejected the change to group %s: %s",

@@ -127,6 +127,8 @@ static void ship_learn(struct group *g, struct group_ship *s)
 	struct snapshot_info info, has = {0};
 
 	s->known = true;
+	if (a->tail.v != s->delivered.v)
+		s->delivered.v = 0;
 	s->has_lsn.v = 0;
 	s->has_time.v = 0;
 	s->has_name[0] = '\0';
@@ -206,6 +208,7 @@ static bool ship_find(const struct group *g, const struct group_ship *s, struct 
 	for (uint32_t i = 0; replica_snapshot_at(r, i, &info); i++) {
 		if (!is_shipped(&info) || info.lsn.v <= s->has_lsn.v || info.lsn.v < s->lost.v ||
 		    info.lsn.v < s->attach.tail.v || info.lsn.v < st.trim.v ||
+		    info.lsn.v + BLOCK_BYTES < g->handover.ship_until.v ||
 		    ship_taken(g, &info) + every <= ship_now(g))
 			continue;
 		*ret = info;
@@ -232,8 +235,10 @@ static void ship_begin(struct group *g, struct group_ship *s)
 	uint8_t body[RECORD_BODY_BYTES_MAX];
 	struct snapshot_info info;
 	uint8_t random[16];
+	bool due = s->delivered.v < g->handover.ship_until.v ||
+		   (!vg_is_demoted(&g->view) && f.now >= ship_next(&f));
 
-	if (f.now < ship_next(&f) || g->volumes_at.v != UINT64_MAX || group_is_rolling_back(g))
+	if (!due || g->volumes_at.v != UINT64_MAX || group_is_rolling_back(g))
 		return; /* wait: it is not due; Q1 of request.c */
 	if (ship_find(g, s, &info)) {
 		ship_choose(g, s, &info);
@@ -319,6 +324,8 @@ static void ship_watch(struct group *g, struct group_ship *s)
 	if (replica_snapshot_by_uuid(ship_replica(g), &s->snapshot, &info) == 0)
 		ship_has(g, s, &info);
 	s->took_ns = ship_now(g) - s->taken;
+	s->delivered = s->end;
+	op_wake(&g->op); /* a handover may wait for it */
 	group_mark_set(g, s->site, ss.durable);
 	conductor_event(g->c, EVENT_SNAPSHOT, g, "", s->has_name, ss.sent_bytes,
 			(double)s->took_ns / 1e9, "snapshot %.64s@%.64s is complete at %s", g->name,
@@ -534,7 +541,7 @@ void ships_progress(struct group *g)
 			ship_watch(g, s);
 		ship_tell(g, s);
 	}
-	if (any)
+	if (any && !vg_is_demoted(&g->view))
 		ship_prune(g);
 }
 
@@ -544,6 +551,13 @@ void ships_shut(struct group *g)
 	for (uint32_t i = 0; i < REPL_PEERS_MAX; i++)
 		if (g->ships[i].site != 0)
 			ship_leave(g, &g->ships[i]);
+}
+
+struct lsn ships_delivered(struct group *g, uint32_t site)
+{
+	const struct group_ship *s = ship_of(g, site);
+
+	return s != NULL ? s->delivered : (struct lsn){0};
 }
 
 bool ships_are_idle(const struct group *g)

@@ -32,6 +32,7 @@ struct group_ship {
 	bool opening;
 	struct mono_ns again;
 	struct lsn lost; /* up to here no snapshot is sent: DS7 */
+	struct lsn delivered; /* ships_delivered */
 	uint64_t took_ns;
 	/* the newest that it has and that is here, too */
 	bool known;	  /* it has attached in this reign */
@@ -58,6 +59,8 @@ bool ships_attach(struct group *g, const struct repl_attach *a);
 void ships_record_lost(struct group *g, uint32_t site);
 void ships_progress(struct group *g);
 void ships_shut(struct group *g); /* this reign is over */
+/* The end of the last snapshot that this primary delivered to that site; 0: none. */
+struct lsn ships_delivered(struct group *g, uint32_t site);
 bool ships_are_idle(const struct group *g);
 /* False: not a site that gets snapshots, or this one is not the primary. */
 bool ships_status(const struct group *g, uint32_t site, struct ship_status *ret);

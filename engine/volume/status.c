@@ -124,6 +124,10 @@ static enum group_state group_state_of(struct group *g)
 	if (damage_in_journal(g))
 		return g->follower != NULL && g->follower_state == REPL_STAGING ? GROUP_RESYNCING
 										: GROUP_BLOCKED;
+	if (vg_is_demoted(&g->view))
+		return GROUP_SUSPENDED;
+	if (survey_delays_start(g))
+		return GROUP_STARTING;
 	if (g->eff.blocked || tenure_missing_bytes(g) != 0)
 		return GROUP_BLOCKED;
 	if (g->open_epoch == 0 && (g->eff.role == RULES_CLAIMANT || g->eff.role == RULES_OPENING))
@@ -478,7 +482,7 @@ static void group_fill(struct group *g, struct group_status *s)
 	s->content_generation =
 		r != NULL ? group_content_generation(g, r) : g->view.content_generation;
 	s->snapshot_count = r != NULL ? replica_snapshots(r, NULL, 0) : 0;
-	s->taken = (g->view.flags & VG_FLAG_TAKEN) != 0;
+	s->taken = (g->view.flags & (VG_FLAG_TAKEN | VG_FLAG_PLANNED)) == VG_FLAG_TAKEN;
 	s->orphan = !g->view_seen && currency_is_established(c) &&
 		    !authority_status(c->authority)->told;
 	s->on_peer_loss_stop = g->view.config.on_peer_loss == VG_PEER_LOSS_STOP;

@@ -28,12 +28,16 @@
 #include "engine/base/log.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/quorum/fsm.h"
+#include "engine/volume/adopt.h"
 #include "engine/volume/group.h"
+#include "engine/volume/tombstone.h"
 
 #define LOOK_NS (100 * MS_NS)
 #define TELL_NS SEC_NS
 #define SITE_SHARE \
 	(1u << 16) /* TA5: of epochs, and of content generations, for each site's number */
+
+static void taken_follow(struct conductor *c, struct vg_view v);
 
 static uint64_t max_u64(uint64_t a, uint64_t b)
 {
@@ -86,22 +90,32 @@ static void taken_rival(struct conductor *c, const struct vg_view *mine, const s
 
 void taken_told(struct conductor *c, const struct link_msg *m)
 {
-	const struct vg_view *mine;
 	struct vg_view v;
-	struct group *g;
 
 	if (fsm_view_decode(m->view, m->view_bytes, &v) < 0)
 		return;
 	if ((v.flags & VG_FLAG_DELETED) != 0) {
 		forgotten_ended(c, m->site, &v.vg);
+		tombstone_confirmed(c, m->site, &v.vg);
 		return;
 	}
 	if (vg_site_index(&v, c->o.site) < 0)
 		return;
-	if ((v.flags & VG_FLAG_TAKEN) == 0) {
+	if ((v.flags & VG_FLAG_TAKEN) == 0)
 		forgotten_told(c, m, &v);
-		return;
-	}
+	else if ((v.flags & VG_FLAG_ENDED) != 0)
+		tombstone_told(c, m->site, &v);
+	else if (authority_is_loaded(c->authority))
+		taken_follow(c, v);
+}
+
+static void taken_follow(struct conductor *c, struct vg_view v)
+{
+	const struct vg_view *mine = authority_view_by_name(c->authority, v.name);
+	struct group *g;
+
+	if (mine != NULL && !uuid_equal(&mine->vg, &v.vg))
+		return; /* another group has its name here */
 	mine = authority_view(c->authority, &v.vg);
 	g = conductor_group(c, &v.vg);
 	if (mine != NULL && v.epoch > mine->epoch && v.cfg <= mine->cfg &&
@@ -120,6 +134,11 @@ void taken_told(struct conductor *c, const struct link_msg *m)
 		return; /* TA1 */
 	if (authority_own_put(c->authority, &v) < 0)
 		return; /* told again */
+	if (mine != NULL ? mine->content_generation == v.content_generation
+			 : (v.flags & VG_FLAG_PLANNED) != 0)
+		return;
+	if (g != NULL && g->open_epoch != 0 && v.primary != c->o.site)
+		split_brain_seen(g, v.primary, true);
 	if (v.primary != c->o.site && (mine == NULL || mine->primary != v.primary))
 		conductor_event(
 			c, EVENT_EPOCH, g, conductor_site_name(c, mine != NULL ? mine->primary : 0),
@@ -134,6 +153,26 @@ static bool is_served(const struct group *g, const struct vg_view *own)
 {
 	return g->open_phase == OPEN_DONE && g->open_epoch == own->epoch &&
 	       vg_is_primary(own, g->c->o.site, g->c->incarnation);
+}
+
+/* The sites and modes with which v returns to the quorum. */
+static void taken_sites(const struct conductor *c, struct vg_view *v, const struct vg_view *base)
+{
+	if ((v->flags & VG_FLAG_OWN_SITES) != 0) {
+		for (struct vg_site *s = v->site; s < v->site + v->site_count; s++) {
+			int was = base != NULL ? vg_site_index(base, s->id) : -1;
+
+			if (s->mode == VG_SITE_SYNC && conductor_site_is_distant(c, s->id))
+				s->mode = was >= 0 ? base->site[was].mode : VG_SITE_ASYNC;
+		}
+	} else if (base != NULL) {
+		v->site_count = base->site_count;
+		memcpy(v->site, base->site, sizeof(v->site));
+	} else {
+		for (uint32_t i = 0; i < v->site_count; i++)
+			if (v->site[i].joined != 0)
+				v->site[i].mode = VG_SITE_SYNC; /* it was: taken_view */
+	}
 }
 
 /* TA3.  Modes of the other sites are those that the quorum knew: metro sites are sync again. */
@@ -153,7 +192,8 @@ static void taken_give_back(struct conductor *c, struct group *g, const struct v
 		(void)!authority_give_back(c->authority, &v);
 		return;
 	}
-	if (!given && !is_served(g, own))
+	if (!given && (!is_served(g, own) || vg_is_demoted(own) || handover_is_running(g) ||
+		       authority_view_by_name(c->authority, own->name) != own))
 		return;
 	if (older != NULL) {
 		if (!g->taken_older)
@@ -169,21 +209,15 @@ static void taken_give_back(struct conductor *c, struct group *g, const struct v
 		(void)!authority_own_put(c->authority, &v);
 		return; /* wait: it is durable */
 	}
-	if (base != NULL) {
-		v.site_count = base->site_count;
-		memcpy(v.site, base->site, sizeof(v.site));
-		v.cfg = max_u64(own->cfg, base->cfg);
-	}
-	for (uint32_t i = 0; i < v.site_count && base == NULL; i++)
-		if (v.site[i].joined != 0)
-			v.site[i].mode = VG_SITE_SYNC; /* it was: taken_view */
-	v.cfg++;
-	v.flags &= ~(VG_FLAG_TAKEN | VG_FLAG_GIVEN);
+	taken_sites(c, &v, base);
+	v.cfg = max_u64(own->cfg, base != NULL ? base->cfg : 0) + 1;
+	v.flags &= ~(VG_FLAGS_LOCAL | VG_FLAG_GIVEN);
 	self = vg_site_index(&v, c->o.site);
 	if (self < 0)
 		return;
 	v.isr = 1u << self;
-	v.site[self].mode = VG_SITE_SYNC;
+	vg_reverse(&v);
+	vg_restore_pair(&v);
 	v.site[self].replica = own->site[vg_site_index(own, c->o.site)].replica;
 	v.site[self].joined = 0;
 	(void)!authority_give_back(c->authority, &v);
@@ -194,7 +228,10 @@ static void taken_look(struct conductor *c, struct group *g)
 	const struct vg_view *own = authority_own_view(c->authority, &g->uuid);
 	const struct vg_view *base = authority_base_view(c->authority, &g->uuid);
 
-	if (base != NULL && (own == NULL || (base->epoch >= own->epoch && base->cfg > own->cfg))) {
+	if (own != NULL && (own->flags & VG_FLAG_ENDED) != 0)
+		return;
+	if (base != NULL && !handover_is_sealed(g) &&
+	    (own == NULL || (base->epoch >= own->epoch && base->cfg > own->cfg))) {
 		if (own != NULL && (own->flags & VG_FLAG_TAKEN) != 0 && !g->taken_back)
 			conductor_event(c, EVENT_POLICY, g, "by hand", "quorum", 0, 0,
 					"the quorum controls group %.64s again", g->name);
@@ -202,6 +239,8 @@ static void taken_look(struct conductor *c, struct group *g)
 		(void)!authority_own_put(c->authority, base); /* TA4 */
 		return;
 	}
+	if (adopt_progress(g))
+		return;
 	if (group_is_forgotten(g))
 		forgotten_progress(g);
 	if (own == NULL || (own->flags & VG_FLAG_TAKEN) == 0)
@@ -219,11 +258,28 @@ static void taken_look(struct conductor *c, struct group *g)
 		taken_give_back(c, g, own, base);
 }
 
+/* News does not wait for the next look: a planned move pauses writes until it has arrived. */
+static void taken_tell_all(struct conductor *c)
+{
+	const struct vg_view *own;
+
+	for (uint32_t i = 0; (own = authority_own_at(c->authority, i)) != NULL; i++)
+		if ((own->flags & (VG_FLAG_TAKEN | VG_FLAG_ENDED)) == VG_FLAG_TAKEN &&
+		    conductor_group(c, &own->vg) != NULL)
+			taken_tell(c, conductor_group(c, &own->vg), own);
+}
+
 void taken_progress(struct conductor *c)
 {
 	uint64_t now = clock_now(c->env->clock).v;
 
-	if (now < c->taken_next.v || c->stopping || c->store_failed)
+	if (c->stopping || c->store_failed)
+		return;
+	if (c->taken_version != authority_version(c->authority)) {
+		c->taken_version = authority_version(c->authority);
+		taken_tell_all(c);
+	}
+	if (now < c->taken_next.v)
 		return;
 	c->taken_next.v = now + LOOK_NS;
 	LIST_FOR_EACH(n, &c->groups) {
@@ -233,10 +289,17 @@ void taken_progress(struct conductor *c)
 			taken_look(c, g);
 	}
 	if (c->currency.established)
-		authority_own_tidy(c->authority);
+		tombstones_progress(c);
+	authority_own_tidy(c->authority);
 }
 
 /* --- taking --- */
+
+void taken_outrank(const struct group *g, struct vg_view *v)
+{
+	v->epoch = max_u64(v->epoch, g->floor.epoch) + VG_GENERATION + g->c->o.site * SITE_SHARE;
+	v->cfg = max_u64(v->cfg, g->floor.cfg) + VG_GENERATION;
+}
 
 void taken_view(struct group *g, struct vg_view *ret)
 {
@@ -256,13 +319,19 @@ void taken_view(struct group *g, struct vg_view *ret)
 	ret->content_generation += 1 + own;
 	ret->flags = (ret->flags & ~VG_FLAG_GIVEN) | VG_FLAG_DATA_LOSS | VG_FLAG_TAKEN;
 	ret->isr = 1u << self;
+	ret->flags &= ~(VG_FLAG_PLANNED | VG_FLAG_DEMOTED | VG_FLAGS_SETTLED);
+	if ((g->view.flags & VG_FLAG_TAKEN) == 0 && !vg_is_sync(&g->view, c->o.site))
+		ret->flags |= VG_FLAG_OWN_SITES;
+	if ((ret->flags & VG_FLAG_OWN_SITES) != 0)
+		vg_reverse(ret);
 	for (uint32_t i = 0; i < ret->site_count; i++) {
 		struct vg_site *x = &ret->site[i];
 
 		/* Who shall be sync again: taken_give_back. */
 		if ((g->view.flags & VG_FLAG_TAKEN) == 0)
-			x->joined = x->mode != VG_SITE_SYNC ? 0 : max_u64(x->joined, 1);
-		x->mode = i == (uint32_t)self ? VG_SITE_SYNC : VG_SITE_ASYNC;
+			x->joined = !vg_is_sync(&g->view, x->id) ? 0 : max_u64(x->joined, 1);
+		if (i == (uint32_t)self || x->mode == VG_SITE_SYNC)
+			x->mode = i == (uint32_t)self ? VG_SITE_SYNC : VG_SITE_ASYNC;
 	}
 	ret->site[self].replica = c->store_uuid;
 	ret->site[self].joined = 0; /* an operator believes it */

@@ -63,7 +63,9 @@ static int volume_refusal(struct group *g, char *message, uint32_t bytes)
 			 conductor_site_name(c, c->o.site));
 		return -ERR_NOT_PRIMARY;
 	}
-	if (group_is_rolling_back(g))
+	if (vg_is_demoted(&g->view))
+		snprintf(message, bytes, "group %s is demoted", g->name);
+	else if (group_is_rolling_back(g))
 		snprintf(message, bytes, "group %s is being rolled back: try again", g->name);
 	else if (g->open_epoch != 0 && group_why(g, why))
 		snprintf(message, bytes, "group %s is suspended: %s", g->name, why);
@@ -80,7 +82,7 @@ static int volume_refusal(struct group *g, char *message, uint32_t bytes)
  * undecided then is decided (V4).  A rollback lets nobody in, too. */
 static bool group_is_shut(const struct group *g)
 {
-	return g->orphans != 0 || group_is_rolling_back(g) ||
+	return g->orphans != 0 || group_is_rolling_back(g) || vg_is_demoted(&g->view) ||
 	       (g->suspended_since.v != 0 && clock_now(g->c->env->clock).v - g->suspended_since.v >
 						     g->c->o.timers.suspend_max_ms * MS_NS);
 }

@@ -77,6 +77,11 @@ if get_option('tests')
   endforeach
   test('input', find_program('input_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
        depends: [twinshored_exe, twinshore_exe, witness_exe])
+  foreach name : ['async-pair', 'standalone', 'standalone-to-metro', 'async-pair-snapshots', 'async-witness',
+                  'async-witness-snapshots', 'sync-pair', 'sync-distant', 'sync-distant-snapshots', 'three-members', 'etcd']
+    test('topology-' + name, find_program('topology_test.py'), args: [meson.project_build_root(), name], suite: 'process',
+         timeout: 400, depends: [twinshored_exe, twinshore_exe, witness_exe])
+  endforeach
   test('degrade', find_program('degrade_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
        depends: [twinshored_exe, twinshore_exe])
   foreach name : ['views', 'signals', 'duplicate', 'etcd_refusals', 'recovery_point', 'advice']

@@ -232,6 +232,8 @@ int cmd_snapshot_export(struct ctl *ctl, int argc, char **argv)
 
 /* --- import --- */
 
+#define CHAIN_FILES_MAX 1024u
+
 /* As much as there is, up to PART_BYTES: less only at the end. */
 static int input_read(const struct ctl *ctl, int fd, const char *path, uint8_t *data,
 		      size_t *ret_bytes)
@@ -294,23 +296,21 @@ static int import_part(const struct ctl *ctl, struct client *c, Adm__SnapshotImp
 	if (rc == 0 && r->import->complete) {
 		*ret_complete = true;
 		progress_end(progress);
-		import_show(ctl, r->import);
+		if (m->new_group[0] == '\0')
+			import_show(ctl, r->import);
 	}
 	arena_fini(&arena);
 	return rc;
 }
 
-int cmd_snapshot_import(struct ctl *ctl, int argc, char **argv)
+static int import_file(struct ctl *ctl, const char *path, char *new_group)
 {
-	const struct opt opts[] = {{NULL, NULL, NULL, false}};
 	Adm__SnapshotImport m = ADM__SNAPSHOT_IMPORT__INIT;
 	bool complete = false;
-	const char *path;
 	struct client c;
-	int fd, rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &path);
+	int fd, rc;
 
-	if (rc != 0)
-		return rc;
+	m.new_group = new_group;
 	fd = is_std(path) ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC);
 	if (fd < 0)
 		return ctl_fail(ctl, errno == ENOENT ? CTL_NOT_FOUND : CTL_FAILED, "io", "",
@@ -336,4 +336,21 @@ int cmd_snapshot_import(struct ctl *ctl, int argc, char **argv)
 	if (!is_std(path))
 		close(fd);
 	return rc;
+}
+
+int cmd_snapshot_import(struct ctl *ctl, int argc, char **argv)
+{
+	const char *as = NULL, *paths[CHAIN_FILES_MAX + 1] = {NULL};
+	const struct opt opts[] = {{"--as", &as, NULL, false}, {NULL, NULL, NULL, false}};
+	char new_group[NAME_BYTES_MAX + 1];
+	int rc = ctl_parse(ctl, argc, argv, opts, 1, CHAIN_FILES_MAX, paths);
+
+	if (rc != 0 || (as != NULL && (rc = ctl_name(ctl, "group", as)) != 0))
+		return rc;
+	if (as == NULL && paths[1] != NULL)
+		return ctl_usage(ctl, "several archives can be given only with --as");
+	snprintf(new_group, sizeof(new_group), "%s", as != NULL ? as : "");
+	for (const char **path = paths; *path != NULL && rc == 0; path++)
+		rc = import_file(ctl, *path, new_group);
+	return rc == 0 && as != NULL ? ctl_adopt(ctl, as, true) : rc;
 }

@@ -124,6 +124,76 @@ int cmd_failover(struct ctl *ctl, int argc, char **argv)
 	return client_change(ctl, &request, "group", group);
 }
 
+int cmd_demote(struct ctl *ctl, int argc, char **argv)
+{
+	static const struct opt opts[] = {{NULL, NULL, NULL, false}};
+	Adm__Request request = ADM__REQUEST__INIT;
+	Adm__Demote m = ADM__DEMOTE__INIT;
+	char group[NAME_BYTES_MAX + 1];
+	const char *name;
+	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
+
+	if (rc != 0 || (rc = ctl_name(ctl, "group", name)) != 0)
+		return rc;
+	snprintf(group, sizeof(group), "%s", name);
+	m.group = group;
+	request.command_case = ADM__REQUEST__COMMAND_DEMOTE;
+	request.demote = &m;
+	return client_change(ctl, &request, "group", group);
+}
+
+int cmd_promote(struct ctl *ctl, int argc, char **argv)
+{
+	const char *name, *fenced = NULL;
+	const struct opt opts[] = {{"--fenced", &fenced, NULL, false}, {NULL, NULL, NULL, false}};
+	char group[NAME_BYTES_MAX + 1], sites[SITES_MAX][SITE_NAME_BYTES_MAX + 1], *list[SITES_MAX];
+	Adm__Request request = ADM__REQUEST__INIT;
+	Adm__Failover fences = ADM__FAILOVER__INIT;
+	Adm__Promote m = ADM__PROMOTE__INIT;
+	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
+
+	if (rc != 0 || (rc = ctl_name(ctl, "group", name)) != 0 ||
+	    (rc = take_fenced(ctl, &fences, sites, list)) != 0)
+		return rc;
+	snprintf(group, sizeof(group), "%s", name);
+	m.group = group;
+	m.fenced = fences.fenced;
+	m.n_fenced = fences.n_fenced;
+	request.command_case = ADM__REQUEST__COMMAND_PROMOTE;
+	request.promote = &m;
+	return client_change(ctl, &request, "group", group);
+}
+
+int ctl_adopt(struct ctl *ctl, const char *name, bool force)
+{
+	Adm__Request request = ADM__REQUEST__INIT;
+	Adm__GroupAdopt m = ADM__GROUP_ADOPT__INIT;
+	char group[NAME_BYTES_MAX + 1];
+	int rc;
+
+	snprintf(group, sizeof(group), "%s", name);
+	m.name = group;
+	m.force = force;
+	request.command_case = ADM__REQUEST__COMMAND_GROUP_ADOPT;
+	request.group_adopt = &m;
+	rc = client_change(ctl, &request, "group", group);
+	if (rc == 0)
+		ctl_note("to admit TCP clients, run 'twinshore group set %s --allow CLIENT'", group);
+	return rc;
+}
+
+int cmd_group_adopt(struct ctl *ctl, int argc, char **argv)
+{
+	bool force = false;
+	const struct opt opts[] = {{"--force", NULL, &force, false}, {NULL, NULL, NULL, false}};
+	const char *name;
+	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
+
+	if (rc != 0 || (rc = ctl_name(ctl, "group", name)) != 0)
+		return rc;
+	return ctl_adopt(ctl, name, force);
+}
+
 /* pause and resume. */
 static int site_flow(struct ctl *ctl, int argc, char **argv, bool resume)
 {

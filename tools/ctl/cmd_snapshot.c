@@ -129,7 +129,8 @@ int cmd_snapshot_delete(struct ctl *ctl, int argc, char **argv)
 
 int cmd_clone(struct ctl *ctl, int argc, char **argv)
 {
-	const struct opt opts[] = {{NULL, NULL, NULL, false}};
+	bool local = false;
+	const struct opt opts[] = {{"--local", NULL, &local, false}, {NULL, NULL, NULL, false}};
 	const char *args[2];
 	char group[NAME_BYTES_MAX + 1], name[NAME_BYTES_MAX + 1], made[NAME_BYTES_MAX + 1];
 	Adm__Request request = ADM__REQUEST__INIT;
@@ -143,6 +144,7 @@ int cmd_clone(struct ctl *ctl, int argc, char **argv)
 	m.group = group;
 	m.name = name;
 	m.new_group = made;
+	m.local = local;
 	request.command_case = ADM__REQUEST__COMMAND_CLONE;
 	request.clone = &m;
 	return client_change(ctl, &request, "group", made);

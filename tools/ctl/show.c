@@ -216,6 +216,8 @@ static void group_head_json(struct json *j, const Adm__Group *g)
 	json_text(j, "solo", g->solo_lease ? "lease" : "quorum-free");
 	json_bool(j, "orphan", g->orphan);
 	json_bool(j, "taken_without_quorum", g->taken);
+	json_bool(j, "demoted", g->demoted);
+	json_bool(j, "split_brain", g->split_brain);
 	if (g->is_stale)
 		json_real(j, "age_seconds", g->age_seconds);
 	else

@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Asking the other sites how far their replicas of a group reach. */
+#ifndef TS_VOLUME_SURVEY_H
+#define TS_VOLUME_SURVEY_H
+
+#include "engine/repl/repl.h"
+
+struct group;
+
+/* All zero is the survey at startup. */
+struct survey {
+	uint64_t round;
+	struct mono_ns began, ask_at;
+	uint32_t answered; /* a bit for each site id */
+	/* The newest replica among the answers. */
+	uint32_t site;
+	uint64_t epoch;
+	struct lsn tail;
+};
+
+void survey_start(struct group *g); /* forget the answers and ask again */
+void survey_progress(struct group *g);
+void survey_told(struct group *g, uint32_t site, const struct link_tail *t);
+bool survey_has_answer(const struct group *g, uint32_t site);
+bool survey_is_complete(const struct group *g); /* every connected peer answered, or time is up */
+
+/* This site has restarted as a primary that no quorum can depose, and must not serve yet. */
+bool survey_delays_start(const struct group *g);
+
+#endif
