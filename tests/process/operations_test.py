@@ -13,11 +13,15 @@ import subprocess
 import sys
 import time
 
-from cluster import Cluster, Failed
+import topology
+from cluster import Failed
 from operations.audit import audit
 from operations.commands import OPERATIONS, group_create, pick
 from operations.faults import Faults
 from operations.run import Run
+
+TOPOLOGIES = (topology.STANDALONE, topology.SYNC_PAIR, topology.ASYNC_PAIR, topology.SYNC_DISTANT, topology.SYNC_PAIR,
+              topology.ASYNC_WITNESS, topology.SYNC_PAIR, topology.ASYNC_PAIR, topology.SYNC_DISTANT, topology.SYNC_PAIR)
 
 
 def operate(run, steps):
@@ -32,7 +36,7 @@ def operate(run, steps):
 def run_seed(build, seed, steps):
     rng = random.Random(f"cluster {seed}")
     sizes = {site: f"{rng.choice((96, 128, 192))}MiB" for site in ("east", "west", "south")}
-    with Cluster(build, sizes=sizes, south="distant" if seed % 3 == 0 else None) as cluster:
+    with topology.TopologyCluster(build, TOPOLOGIES[seed % len(TOPOLOGIES)], sizes=sizes) as cluster:
         run = Run(cluster, seed)
         group_create(run, None)
         run.faults = Faults(run, seed)

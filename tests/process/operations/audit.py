@@ -7,7 +7,7 @@ from alone import Alone
 from cluster import Failed, wait_for
 
 from .client import read_export
-from .commands import group_delete, grow, other
+from .commands import group_delete, grow
 from .model import expect_equal
 
 SPARE_MIB = 256
@@ -18,7 +18,7 @@ def wait_in_sync(run):
     for group in run.groups.values():
         for _ in run.attempts(f"{group.name} in sync"):
             status = run.cluster.group(run.primary(group), group.name)
-            if status and status["state"] == "in-sync":
+            if status and status["state"] in ("in-sync", "async", "single"):
                 break
             run.last = status and f"{status['state']}: {status['reason']}"
 
@@ -114,8 +114,9 @@ def audit(run):
     for group in run.groups.values():
         check_snapshots(run, group)
         check_volumes(run, group)
-        run.command(group, "switchover", group.name, "--to", other(run, run.primary(group)))
-        check_volumes(run, group)
+        for site in run.cluster.sites:
+            run.command(group, "switchover", group.name, "--to", site)
+            check_volumes(run, group)
     check_space_returns(run)
     if any(report["chunks"] for report in stop_and_check_stores(run)):
         raise Failed("a store without groups still holds data")

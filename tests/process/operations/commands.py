@@ -33,18 +33,18 @@ def pick_snapshot(run, group):
 
 
 def settled_snapshot(run, group):
-    """A snapshot that both synchronous sites have, so that a failover cannot hide it from a command."""
+    """A snapshot that all sites have, so that a failover cannot hide it from a command."""
     name = pick_snapshot(run, group)
-    lists = [run.snapshots(site, group) or {} for site in run.cluster.sites[:2]]
+    lists = [run.snapshots(site, group) or {} for site in run.cluster.sites]
     return name if name and all(s.get(name) == group.snapshots[name].uuid for s in lists) else None
 
 
-def other(run, site):
-    return pick(run, run.cluster.sites[:2], [site])
-
-
 def replicas(run, site):
-    return ["--sync", other(run, site)] + (["--async", "south"] if run.cluster.south else [])
+    return [word for name in run.cluster.sites if name != site for word in (mode_between(site, name), name)]
+
+
+def mode_between(*sites):
+    return "--async" if "south" in sites else "--sync"
 
 
 @operation(3)
@@ -59,19 +59,20 @@ def group_create(run, _group):
 @operation(2)
 def group_delete(run, group):
     group.load.stop()
-    site = run.primary(group)
+    site, missing = run.primary(group), set()
     for _ in run.attempts(f"the deletion of {group.name}"):
         code, _ = run.ask(site, "group", "delete", group.name, "--force")
-        if code in (None, "not_found"):
+        missing |= {site} if code == "not_found" else set()
+        if code is None or missing == set(run.cluster.sites):
             run.counts["group delete"] += 1
             del run.groups[group.name]
             return
         if code == "in_use":
             group.load.start()
             return
-        if code not in TRANSIENT:
+        if code not in TRANSIENT | {"not_found"}:
             raise Failed(f"group delete {group.name}: {run.last}")
-        site = other(run, site)
+        site = pick(run, run.cluster.sites)
 
 
 @operation(4)
@@ -85,10 +86,11 @@ def group_set(run, group):
 
 @operation(1)
 def remove_and_add_site(run, group):
-    site = "south" if run.cluster.south else other(run, run.primary(group))
-    run.command(group, "group", "set", group.name, "--remove", site, refusals={"invalid", "not_found"})
-    run.command(group, "group", "set", group.name, "--async" if site == "south" else "--sync", site,
-                refusals={"invalid"})
+    primary = run.primary(group)
+    site = [None, *(s for s in run.cluster.sites if s != primary)][-1]
+    if site:
+        run.command(group, "group", "set", group.name, "--remove", site, refusals={"in_use"})
+        run.command(group, "group", "set", group.name, mode_between(primary, site), site)
 
 
 @operation(3)
@@ -242,22 +244,53 @@ def diff(run, group):
 @operation(5)
 def move_primary(run, group):
     site = run.primary(group)
-    target = other(run, site)
+    target = pick(run, run.cluster.sites, [site])
+    if not target:
+        return
     where, *command = run.rng.choice(((site, "switchover", group.name), (site, "switchover", "--all"),
                                       (target, "failover", group.name)))
-    run.command(where, *command, "--to", target, "--timeout", "3s", refusals=TRANSIENT | {"refused", "not_found"})
+    run.command(where, *command, "--to", target, "--timeout", "3s",
+                refusals=TRANSIENT | {"refused", "not_found", "invalid", "read_only"})
+    for moved in run.groups.values() if "south" in (site, target) or "--all" in command else ():
+        resume_service(run, moved)
+
+
+def resume_service(run, group):
+    """An interrupted move may leave a group demoted."""
+    for _ in run.attempts(f"the promotion of {group.name}"):
+        if run.command(group, "promote", group.name, "--timeout", "3s", refusals={"refused"}):
+            return
+
+
+@operation(2)
+def demote_and_promote(run, group):
+    if run.command(group, "demote", group.name, "--timeout", "3s", refusals={"timeout"}):
+        run.command(pick(run, run.cluster.sites), "promote", group.name, "--timeout", "3s",
+                    refusals={"refused", "timeout", "not_found", "not_primary"})
+    resume_service(run, group)
+
+
+@operation(2)
+def local_clone(run, group):
+    name, site = settled_snapshot(run, group), pick(run, run.cluster.sites)
+    if name and run.command(site, "clone", f"{group.name}@{name}", "drill", "--local", refusals={"full"}):
+        run.add_group(Group("drill", copy_of(group.snapshots[name].image)))
+        look(run, group)
+        run.groups.pop("drill").load.stop()
+        run.command(site, "group", "delete", "drill", "--force", done_before="not_found")
 
 
 @operation(2)
 def resync(run, group):
     site = pick(run, run.cluster.sites, [run.primary(group)])
-    run.command(site, "resync", group.name, "--timeout", "1s",
-                refusals=TRANSIENT | {"invalid", "refused", "not_found", "full"})
+    if site:
+        run.command(site, "resync", group.name, "--timeout", "1s",
+                    refusals=TRANSIENT | {"invalid", "refused", "not_found", "full"})
 
 
 @operation(1)
 def pause_and_resume(run, group):
-    if run.cluster.south:
+    if "south" in run.cluster.sites and run.primary(group) != "south":
         run.command(group, "pause", group.name, "south")
         snapshot_create(run, group)
         run.command(group, "resume", group.name, "south")
@@ -278,13 +311,15 @@ def scrub_and_verify(run, group):
     found = run.command(pick(run, run.cluster.sites), "scrub", "--timeout", "1s", refusals=TRANSIENT)
     if found and found["bad"]:
         raise Failed(f"scrub found corruption: {found}")
-    found = run.command(group, "verify", group.name, "--timeout", "1s", refusals=TRANSIENT | {"full"})
+    found = run.command(group, "verify", group.name, "--timeout", "1s", refusals=TRANSIENT | {"full", "invalid"})
     if found and any(site["state"] == "differs" for site in found["sites"]):
         raise Failed(f"verify found a difference: {found}")
 
 
 @operation(0.5)
 def replace_witness(run, _group):
+    if "witness" not in run.cluster.members:
+        return
     with run.faults.busy:
         for _ in run.attempts("a quorum that can lose its witness"):
             if all(run.command(site, "status")["quorum"]["state"] == "ok" for site in run.cluster.sites[:2]):
