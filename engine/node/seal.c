@@ -84,6 +84,14 @@ int seal_open(struct env *env, const struct config *config, enum seal_use use,
 	return 0;
 }
 
+void seal_set_sites(struct seal *s, const struct config *config)
+{
+	struct tls_opts o = {.peer_count = 0};
+
+	peers_set(&o, config, SEAL_REPLICATION);
+	tls_peers_set(s->tls, o.peers, o.peer_count);
+}
+
 struct tls *seal_tls(struct seal *s)
 {
 	return s->tls;

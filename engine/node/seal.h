@@ -26,4 +26,7 @@ void seal_renew(struct seal *s, struct identity **identity);
 void seal_stop(struct seal *s, struct completion *done);
 void seal_close(struct seal **s);
 
+/* Admit the sites of a reloaded configuration. */
+void seal_set_sites(struct seal *s, const struct config *config);
+
 #endif

@@ -267,6 +267,29 @@ static int site_open_rooms(struct site *s)
 	return rc;
 }
 
+int site_set_sites(struct site *s, const struct site_opts *opts, char *text)
+{
+	int rc = conductor_check_sites(s->conductor, opts->sites, opts->site_count, text);
+
+	if (rc < 0)
+		return rc;
+	if (s->repl == NULL) { /* a standalone site gets its first peer */
+		s->o.replication_listen = opts->replication_listen;
+		s->link_env.net = opts->links != NULL ? opts->links : s->env->net;
+		rc = site_open_repl(s);
+		s->o.replication_listen = NULL; /* borrowed for this call only */
+	}
+	if (rc < 0) {
+		snprintf(text, REQUEST_TEXT_BYTES, "cannot listen on %s: %s",
+			 opts->replication_listen, err_text(rc));
+		return rc;
+	}
+	if (s->repl != NULL)
+		repl_set_peers(s->repl, opts->peers, opts->peer_count);
+	conductor_set_sites(s->conductor, s->repl, opts->sites, opts->site_count);
+	return 0;
+}
+
 enum site_state site_state(const struct site *s)
 {
 	switch (s->phase) {

@@ -73,4 +73,8 @@ struct repl *site_repl(struct site *s);
 struct nbd_server *site_nbd(struct site *s);
 const struct site_opts *site_opts(const struct site *s);
 
+/* Apply the sites, peers and links of `opts` while serving.  On failure nothing changes, and `text`
+ * (REQUEST_TEXT_BYTES) has the cause. */
+MUST_CHECK int site_set_sites(struct site *s, const struct site_opts *opts, char *text);
+
 #endif

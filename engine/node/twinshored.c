@@ -68,7 +68,7 @@ struct daemon {
 	struct desk *desk;
 	struct seal *seals[SEALS]; /* TLS of this loop by use; NULL: none */
 	struct completion stopped, desk_stopped, seals_stopped[SEALS];
-	bool announced, stopping, parting, stop;
+	bool announced, reload, stopping, parting, stop;
 	int exit_code;
 };
 
@@ -209,10 +209,8 @@ static void daemon_apply_access(struct daemon *d)
 		log_warn(&d->log.log, "node", "%s", d->access_warning);
 }
 
-static void daemon_site_opts(struct daemon *d, struct site_opts *o)
+static void daemon_site_opts(struct daemon *d, const struct config *c, struct site_opts *o)
 {
-	const struct config *c = &d->config;
-
 	memset(o, 0, sizeof(*o));
 	o->id = c->site_count != 0 ? config_site_id(c, c->site_self) : 1;
 	snprintf(o->name, sizeof(o->name), "%s", c->name);
@@ -295,7 +293,7 @@ static bool seal_is_used(const struct config *c, enum seal_use use)
 }
 
 /* What config_check accepted may have changed since. */
-static int daemon_open_seals(struct daemon *d)
+static int daemon_open_seals(struct daemon *d, const struct config *config)
 {
 	int rc = 0;
 
@@ -303,14 +301,14 @@ static int daemon_open_seals(struct daemon *d)
 		struct identity *identity = NULL;
 		struct identity_fault fault;
 
-		if (!seal_is_used(&d->config, (enum seal_use)use))
+		if (d->seals[use] != NULL || !seal_is_used(config, (enum seal_use)use))
 			continue;
-		rc = certs_load(&d->config, use == SEAL_NBD ? IDENTITY_NBD : IDENTITY_LINK,
-				&identity, &fault);
+		rc = certs_load(config, use == SEAL_NBD ? IDENTITY_NBD : IDENTITY_LINK, &identity,
+				&fault);
 		if (rc < 0)
 			log_error(&d->log.log, "node", "cannot load certificates: %s", fault.text);
 		else
-			rc = seal_open(uring_loop_env(d->loop), &d->config, (enum seal_use)use,
+			rc = seal_open(uring_loop_env(d->loop), config, (enum seal_use)use,
 				       &identity, &d->seals[use]);
 		identity_close(&identity);
 	}
@@ -360,14 +358,14 @@ static int daemon_open(struct daemon *d)
 	rc = daemon_open_quorum(d);
 	if (rc < 0)
 		return rc;
-	rc = daemon_open_seals(d);
+	rc = daemon_open_seals(d, &d->config);
 	if (rc < 0)
 		return rc;
 	if (file_store_hazard(d->config.store) != NULL)
 		log_warn(&d->log.log, "node", "the store %s %s", d->config.store,
 			 file_store_hazard(d->config.store));
 	daemon_apply_access(d);
-	daemon_site_opts(d, &so);
+	daemon_site_opts(d, &d->config, &so);
 	return site_open(uring_loop_env(d->loop), d->disk, &so, &d->op, &d->site);
 }
 
@@ -419,7 +417,63 @@ static bool daemon_renew(struct daemon *d, const struct config *fresh)
 	return rc == 0;
 }
 
-/* SIGHUP: log level and certificates; what is bad changes nothing. */
+static uint32_t voting_sites(const struct config *c)
+{
+	uint32_t count = 0;
+
+	for (uint32_t i = 0; i < c->site_count; i++)
+		count += !config_site_is_distant(c, i);
+	return count;
+}
+
+/* A changed setting that the list of sites depends on and that needs a restart; NULL: none. */
+static const char *restart_needed(const struct config *running, const struct config *fresh)
+{
+	if ((running->member_count == 0) != (fresh->member_count == 0) ||
+	    (running->etcd_endpoint_count == 0) != (fresh->etcd_endpoint_count == 0))
+		return "the kind of quorum";
+	if (running->etcd_endpoint_count != 0 && voting_sites(running) != voting_sites(fresh))
+		return "the synchronous sites of an etcd quorum";
+	if (running->site_count == 0 || fresh->site_count == 0)
+		return NULL;
+	if ((running->tls_ca[0] == '\0') != (fresh->tls_ca[0] == '\0'))
+		return "whether TLS is used";
+	return strcmp(running->replication_listen, fresh->replication_listen) != 0
+		       ? "replication.listen"
+		       : NULL;
+}
+
+static void daemon_reload_sites(struct daemon *d, const struct config *fresh)
+{
+	const char *setting = restart_needed(&d->config, fresh);
+	char text[REQUEST_TEXT_BYTES];
+	struct site_opts so;
+
+	if (setting != NULL) {
+		log_error(&d->log.log, "node",
+			  "cannot reload the list of sites: changing %s requires a restart",
+			  setting);
+		return;
+	}
+	if (site_repl(d->site) == NULL && fresh->site_count != 0 && daemon_open_seals(d, fresh) < 0)
+		return;
+	daemon_site_opts(d, fresh, &so);
+	if (site_set_sites(d->site, &so, text) < 0) {
+		log_error(&d->log.log, "node", "cannot reload the list of sites: %s", text);
+		return;
+	}
+	if (d->seals[SEAL_REPLICATION] != NULL)
+		seal_set_sites(d->seals[SEAL_REPLICATION], fresh);
+	if (d->config.site_count == 0) { /* what later reloads compare with */
+		d->config.site_count = fresh->site_count;
+		memcpy(d->config.replication_listen, fresh->replication_listen,
+		       sizeof(fresh->replication_listen));
+		if (d->config.tls_ca[0] == '\0' && d->seals[SEAL_REPLICATION] != NULL)
+			memcpy(d->config.tls_ca, fresh->tls_ca, sizeof(fresh->tls_ca));
+	}
+}
+
+/* SIGHUP: log level, certificates, access list and sites; what is bad changes nothing. */
 static void daemon_reload(struct daemon *d)
 {
 	struct config fresh;
@@ -435,6 +489,7 @@ static void daemon_reload(struct daemon *d)
 	memcpy(d->config.nbd_allow, fresh.nbd_allow, sizeof(fresh.nbd_allow));
 	d->config.nbd_allow_count = fresh.nbd_allow_count;
 	daemon_apply_access(d);
+	daemon_reload_sites(d, &fresh);
 	d->log.log.level = (enum log_level)fresh.log_level;
 	log_info(&d->log.log, "node", "reloaded the log level and certificates");
 }
@@ -442,8 +497,7 @@ static void daemon_reload(struct daemon *d)
 static void daemon_signal(struct daemon *d, int signal)
 {
 	if (signal == SIGHUP) {
-		if (!d->stopping)
-			daemon_reload(d);
+		d->reload = true; /* once the site is open */
 		return;
 	}
 	if (d->stopping || d->site == NULL)
@@ -470,6 +524,10 @@ static void daemon_step(struct op *op)
 		return;
 	if (site_state(d->site) == SITE_SERVING && !d->announced && !d->stopping)
 		daemon_serving(d);
+	if (d->reload && site_state(d->site) == SITE_SERVING && !d->stopping) {
+		d->reload = false;
+		daemon_reload(d);
+	}
 	if (site_state(d->site) == SITE_FAILED && !d->stopping) {
 		d->exit_code = 1;
 		daemon_signal(d, SIGTERM);

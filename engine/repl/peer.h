@@ -42,6 +42,7 @@ struct repl_peer {
 	struct repl *repl;
 	struct env *env;
 	struct repl_peer_opts opts;
+	bool retired;	/* removed from the configuration (peer_list.c) */
 	bool connector; /* our site id is the smaller one */
 
 	struct op op;

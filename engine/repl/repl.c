@@ -363,7 +363,7 @@ static bool repl_first_frame(struct repl *r, struct conn *c)
 		return true;
 	}
 	p = repl_find_peer(r, hello.site);
-	if (p == NULL || p->connector) {
+	if (p == NULL || p->connector || p->retired) {
 		snprintf(text, sizeof(text),
 			 "site %u (%s) is not configured to connect to site %u (%s)", hello.site,
 			 hello.name, r->opts.site, r->opts.name);

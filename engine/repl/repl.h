@@ -53,6 +53,8 @@ struct repl_opts {
 
 /* -ERR_INVALID, -ERR_IN_USE, -ERR_NOMEM.  Connects and reconnects by itself (100 ms to 1 s). */
 MUST_CHECK int repl_open(struct env *env, const struct repl_opts *opts, struct repl **ret_repl);
+/* Replace the configured peers.  Sessions with unchanged ones continue. */
+void repl_set_peers(struct repl *r, const struct repl_peer_opts *peers, uint32_t count);
 /* All sources and followers must have been closed. done fires when every connection is gone. */
 void repl_close(struct repl **repl, struct completion *done);
 /* A crash in the simulator: free all memory of it, its sources and followers at once; queues,

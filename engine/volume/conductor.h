@@ -57,6 +57,12 @@ bool conductor_store_is_older(const struct conductor *c);
 /* The op that repl and authority must wake. */
 struct op *conductor_op(struct conductor *c);
 void conductor_start(struct conductor *c, struct repl *repl); /* repl NULL: a site alone */
+/* May the sites be replaced by these?  0, or -ERR_IN_USE with the cause in `text`. */
+MUST_CHECK int conductor_check_sites(const struct conductor *c, const struct conductor_site *sites,
+				     uint32_t count, char *text);
+/* After that check, and after `repl` was given the same peers. */
+void conductor_set_sites(struct conductor *c, struct repl *repl, const struct conductor_site *sites,
+			 uint32_t count);
 /* Stop serving: tell peers (they take over without waiting), revoke clients, wait for what is in
  * flight; done when nothing is. Then close frees. */
 void conductor_stop(struct conductor *c, struct completion *done);
@@ -133,10 +139,10 @@ enum request_kind {
 	REQUEST_FAILOVER,   /* group; site, which is this one; failover; -ERR_REFUSED: see loss */
 	REQUEST_PAUSE,	    /* group; site, an async one: nothing is sent to it until RESUME */
 	REQUEST_RESUME,
-	REQUEST_RESYNC, /* group; site: from whom, "": the primary.  This site is rebuilt */
-	REQUEST_SCRUB,	/* group or all; at any site; joins one that is under way */
-	REQUEST_VERIFY, /* group: do its sites hold the same?  joins one that is under way */
-	REQUEST_DEMOTE, /* group: stop its clients and drain it to the replicas */
+	REQUEST_RESYNC,	 /* group; site: from whom, "": the primary.  This site is rebuilt */
+	REQUEST_SCRUB,	 /* group or all; at any site; joins one that is under way */
+	REQUEST_VERIFY,	 /* group: do its sites hold the same?  joins one that is under way */
+	REQUEST_DEMOTE,	 /* group: stop its clients and drain it to the replicas */
 	REQUEST_PROMOTE, /* group, a demoted one; failover.fenced */
 	REQUEST_ADOPT,	 /* group; force: serve the copy in this store */
 };
@@ -356,9 +362,9 @@ struct group_status {
 	bool history_reachable; /* a snapshot can be made of a moment from these on: */
 	struct lsn history_lsn;
 	struct wall_ns history_time;
-	bool taken;  /* without the quorum: its primary decides alone until it is given back */
+	bool taken; /* without the quorum: its primary decides alone until it is given back */
 	bool demoted, split_brain;
-	bool orphan; /* in the store, unknown to the authority: never served */
+	bool orphan;		    /* in the store, unknown to the authority: never served */
 	struct wall_ns newest_time; /* newest record here */
 	struct group_outlook outlook;
 };

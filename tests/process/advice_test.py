@@ -120,6 +120,19 @@ class Operator(Checks):
         self.follow("south", "failover")
         self.serves("south")
 
+    def pair_demoted_then_registry_lost(self):
+        self.add_south()
+        self.ctl("east", "demote", "pg")
+        self.follow("east", "promote")
+        self.serves("east")
+        self.c.kill("south")
+        self.c.stop("east")
+        for name in ("store.authority", "store.taken"):
+            os.unlink(self.c.path("east", name))
+        self.c.start("east")
+        self.follow("east", "adopt")
+        self.serves("east")
+
     def pair_primary_lost(self):
         self.add_south()
         self.c.kill("east")
@@ -128,7 +141,7 @@ class Operator(Checks):
 
 
 CASES = {"policy_then_blocked": None, "quorum_state_then_quorum_lost": None, "memory_lost": None, "stale_store": None,
-         "distant_replica": "distant", "pair_primary_lost": "pair"}
+         "distant_replica": "distant", "pair_primary_lost": "pair", "pair_demoted_then_registry_lost": "pair"}
 
 
 def run(case):

@@ -84,7 +84,7 @@ if get_option('tests')
   endforeach
   test('degrade', find_program('degrade_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
        depends: [twinshored_exe, twinshore_exe])
-  foreach name : ['views', 'signals', 'duplicate', 'etcd_refusals', 'recovery_point', 'advice']
+  foreach name : ['views', 'signals', 'duplicate', 'etcd_refusals', 'recovery_point', 'advice', 'reload_sites']
     test(name, find_program(name + '_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 400,
          depends: [twinshored_exe, twinshore_exe, witness_exe])
   endforeach

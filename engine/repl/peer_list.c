@@ -1,0 +1,59 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Changing the configured peers without disturbing the sessions of those that stay.
+ *
+ * A peer's struct owns timers and operations, so it is never moved or freed.  A removed peer is
+ * retired in place: it neither connects nor is accepted, and the next added peer takes its slot.
+ */
+#include <string.h>
+
+#include "engine/repl/peer.h"
+
+static bool is_listed(const struct repl_peer *p, const struct repl_peer_opts *peers, uint32_t count)
+{
+	for (uint32_t i = 0; i < count; i++)
+		if (peers[i].site == p->opts.site)
+			return true;
+	return false;
+}
+
+static struct repl_peer *slot_for(struct repl *r, const struct repl_peer_opts *opts)
+{
+	struct repl_peer *p = repl_find_peer(r, opts->site);
+
+	for (uint32_t i = 0; i < r->peer_count && p == NULL; i++)
+		if (r->peers[i].retired)
+			p = &r->peers[i];
+	if (p == NULL) {
+		p = &r->peers[r->peer_count++];
+		peer_init(p, r, opts);
+	}
+	return p;
+}
+
+void repl_set_peers(struct repl *r, const struct repl_peer_opts *peers, uint32_t count)
+{
+	assert(count <= REPL_PEERS_MAX);
+	for (uint32_t i = 0; i < r->peer_count; i++) {
+		struct repl_peer *p = &r->peers[i];
+
+		p->retired = !is_listed(p, peers, count);
+		if (p->retired) {
+			peer_down(p, "it was removed from the configuration");
+			p->connector = false;
+		}
+	}
+	for (uint32_t i = 0; i < count; i++) {
+		struct repl_peer *p = slot_for(r, &peers[i]);
+		bool other = p->retired || strcmp(p->opts.name, peers[i].name) != 0;
+
+		if (other || strcmp(p->opts.address, peers[i].address) != 0)
+			peer_down(p, "its configuration changed");
+		if (other)
+			p->store = (struct uuid){{0}};
+		p->opts = peers[i];
+		p->retired = false;
+		p->connector = r->opts.site < peers[i].site;
+		peer_start(p);
+	}
+}
