@@ -41,6 +41,8 @@ if dep_nbd.found()
          suite: ['process', 'timing'], timeout: 600, depends: [ack_writer, twinshored_exe, twinshore_exe])
     test('previous', find_program('upgrade_test.py'), args: [meson.project_build_root()], suite: 'upgrade', timeout: 1200,
          depends: [ack_writer, twinshored_exe, witness_exe, twinshore_exe])
+    test('previous-stores', find_program('upgrade_store_test.py'), args: [meson.project_build_root()], suite: ['upgrade', 'full'],
+         timeout: 1200, depends: [twinshored_exe, witness_exe, twinshore_exe])
     test('previous-oldest', find_program('previous_test.py'), args: [meson.project_build_root()], suite: ['upgrade', 'full'],
          timeout: 1200, depends: [ack_writer, twinshored_exe, twinshore_exe])
     foreach name : ['attach_identity', 'auxiliary', 'http']

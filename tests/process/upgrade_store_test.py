@@ -1,0 +1,84 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Stores that release 0.1.0 wrote but cannot reopen, and snapshot backfill between the versions.
+
+usage: upgrade_store_test.py BUILD [RELEASE_BUILD]
+"""
+import functools
+import sys
+
+from cluster import wait_for
+from previous_test import build_of
+from scenes import count, expect
+from upgrade_test import RELEASE, Upgrading
+
+EIB = 1 << 60
+
+
+def upgrade_and_read(c, volume, *reads):
+    c.kill("east")
+    c.upgraded.add("east")
+    c.start("east")
+    c.wait_serving("east")
+    c.do_io("east", *reads, volume=volume)
+    c.snapshot("east", "upgraded")
+    c.do_io("east", *reads, volume="pg/db@upgraded")
+    c.stop("east")
+    c.build = c.current
+    expect("the store is consistent", c.checks_clean("east"))
+
+
+def grown_store_opens(c):
+    c.create_local("1TiB")
+    c.ctl("east", "store", "grow", "--size", "640MiB")
+    c.do_io("east", "write -P 1 0 280M", *[f"write -P 2 {i}G 4k" for i in range(1, 800)])
+    c.snapshot("east", "one")
+    c.do_io("east", "read -P 2 799G 4k", volume="pg/db@one")
+    c.stop("east")
+    c.start("east")
+    expect("the release cannot open the store", c.procs["east"].wait(30) != 0)
+    upgrade_and_read(c, "pg/db@one", "read -P 1 0 280M", "read -P 2 799G 4k")
+
+
+def write_at_the_end_of_the_largest_volume_survives(c):
+    c.create_local(str(EIB))
+    c.do_io("east", "write -P 1 0 4k", f"write -P 2 {EIB - 4096} 4k")
+    wait_for("the release aborts while destaging", 60, lambda: c.run("east", "status")[0] != 0)
+    upgrade_and_read(c, "pg/db", "read -P 1 0 4k", f"read -P 2 {EIB - 4096} 4k")
+
+
+def snapshots_are_backfilled(c, upgraded):
+    c.wait_admin(upgraded)
+    c.upgraded.add(upgraded)
+    c.restart(upgraded)
+    c.create_local()
+    for i in range(15):  # more than one page of the list
+        c.do_io("east", f"write -P {i} 0 4k")
+        c.snapshot("east", f"s{i}")
+    c.ctl("east", "snapshot", "delete", "pg@s3")
+    for _ in range(3):
+        c.outrun_journal("east")
+    c.ctl("east", "group", "set", "pg", "--sync", "west")
+    c.in_sync()
+    wait_for("all snapshots reach west", 60, lambda: len(c.snapshots("west")) == 14)
+    c.do_io("west", "read -P 14 0 4k", volume="pg/db@s14")
+    c.ctl("east", "verify", "pg")
+
+
+def main():
+    release = sys.argv[2] if len(sys.argv) > 2 else build_of(sys.argv[1], RELEASE)
+    if release is None:
+        print(f"skipped: commit {RELEASE} is not in this clone")
+        return 77
+
+    def run(case, *args):
+        with Upgrading(release) as c:
+            case(c, *args)
+        return 1
+    cases = [(grown_store_opens,), (write_at_the_end_of_the_largest_volume_survives,),
+             (snapshots_are_backfilled, "east"), (snapshots_are_backfilled, "west")]
+    return count(*[functools.partial(run, *case) for case in cases])
+
+
+if __name__ == "__main__":
+    sys.exit(main())
