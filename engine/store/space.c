@@ -355,6 +355,14 @@ uint64_t space_journal_share_bytes(const struct space *sp)
 	return sp->share_segments * sp->segment_bytes;
 }
 
+uint64_t space_replica_cost_bytes(const struct space *sp)
+{
+	uint32_t now = sp->replicas * JOURNAL_GUARANTEED, then = now + JOURNAL_GUARANTEED;
+
+	now = now > sp->share_segments ? now : sp->share_segments;
+	return then > now ? (then - now) * sp->segment_bytes : 0;
+}
+
 uint64_t space_journal_used_bytes(const struct space *sp)
 {
 	return sp->journal_count * sp->segment_bytes;

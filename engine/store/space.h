@@ -85,6 +85,8 @@ uint64_t space_segment_bytes(const struct space *sp);
 uint64_t space_segment_off(const struct space *sp, uint32_t segment); /* byte offset on disk */
 uint64_t space_free_bytes(const struct space *sp);		      /* what HOME may still take */
 uint64_t space_journal_share_bytes(const struct space *sp);
+/* The free space that one more replica would set aside for its journal. */
+uint64_t space_replica_cost_bytes(const struct space *sp);
 uint64_t space_journal_used_bytes(const struct space *sp);
 /* op is woken (op_wake) once, when journal segments became takeable; then it is forgotten.  Asking
  * again while waiting is harmless; space_unwatch_journal before op is freed. */

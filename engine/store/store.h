@@ -108,6 +108,7 @@ struct store_status {
 	uint64_t bytes, used_bytes, journal_bytes, journal_used_bytes;
 	uint64_t free_bytes; /* what home may still take: beyond it fold stops with -ERR_FULL */
 	uint64_t segment_bytes;
+	uint64_t replica_cost_bytes; /* by how much one more replica would lower free_bytes */
 	uint64_t index_entries, index_entries_max;
 	uint64_t recovery_read_bytes;
 	uint64_t checkpoint_seq;

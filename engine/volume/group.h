@@ -352,7 +352,7 @@ struct conductor {
 	struct timer gather;  /* runs while others may join them */
 	uint64_t proposed_at; /* version of the authority when the last ones left */
 	struct mono_ns heard_next, taken_next;
-	uint64_t taken_version; /* of the authority, when views were last sent */
+	uint64_t taken_version;		/* of the authority, when views were last sent */
 	struct head heads[HEARD_BATCH]; /* heard.c */
 	struct link_msg msg;
 	struct link_tail tail_out;
@@ -479,6 +479,8 @@ enum room_state room_state(struct conductor *c);
 void room_take(struct conductor *c, uint64_t begin, uint64_t end); /* blocks of one write */
 void room_harvest(struct group *g);
 void room_poll(struct conductor *c);
+/* 0, or the request fails: this site cannot take another group without stopping the others' writes. */
+MUST_CHECK int room_check_new_group(struct conductor_request *r);
 
 /* shortage.c: a follower without room */
 void shortage_begin(struct group *g, enum repl_rung rung);

@@ -18,8 +18,8 @@
 #include "engine/base/err.h"
 #include "engine/port/random.h"
 #include "engine/quorum/fsm.h"
-#include "engine/volume/adopt.h"
 #include "engine/store/snapshot.h"
+#include "engine/volume/adopt.h"
 #include "engine/volume/request.h"
 
 #define SHIP_EVERY_S 900u
@@ -273,12 +273,9 @@ static int request_group_create(struct conductor_request *r)
 	}
 	if (!authority_status(c->authority)->ready)
 		return -ERR_AGAIN;
-	if (c->group_count >= c->o.groups_max && s->phase == REQ_NEW)
-		return request_fail(r, -ERR_FULL,
-				    "cannot create the group: this site has reached the "
-				    "limit of %u groups",
-				    c->group_count);
-	rc = request_older(r, &cmd);
+	rc = s->phase == REQ_NEW ? room_check_new_group(r) : 0;
+	if (rc == 0)
+		rc = request_older(r, &cmd);
 	if (rc < 0)
 		return rc;
 	if (now >= s->again.v) {

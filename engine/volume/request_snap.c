@@ -551,11 +551,9 @@ static int clone_group(struct conductor_request *r, struct group *g)
 
 	if (rc != 0 || s->phase == REQ_ASKED)
 		return rc;
-	if (c->group_count >= c->o.groups_max)
-		return request_fail(r, -ERR_FULL,
-				    "cannot create the group: this site has reached the "
-				    "limit of %u groups",
-				    c->group_count);
+	rc = room_check_new_group(r);
+	if (rc < 0)
+		return rc;
 	if (uuid_is_nil(&s->uuid))
 		uuid_draw(c, &s->uuid);
 	if (!authority_status(c->authority)->ready || now < s->again.v)

@@ -17,6 +17,7 @@
 
 #include "engine/base/err.h"
 #include "engine/volume/group.h"
+#include "engine/volume/request.h"
 
 #define RESERVE_SEGMENTS 2u
 #define LOOK_AGAIN_MS 100u
@@ -182,6 +183,28 @@ static void room_tell(struct conductor *c)
 	conductor_event(c, EVENT_STORE, NULL, room_words[c->room.told], room_words[now],
 			st.free_bytes, 0, "%s", says[now]);
 	c->room.told = now;
+}
+
+int room_check_new_group(struct conductor_request *r)
+{
+	struct conductor *c = r->c;
+	struct store_status st;
+	uint64_t left;
+
+	if (c->group_count >= c->o.groups_max)
+		return request_fail(r, -ERR_FULL,
+				    "cannot create the group: this site has reached the "
+				    "limit of %u groups",
+				    c->group_count);
+	store_status(c->store, &st);
+	left = st.free_bytes > st.replica_cost_bytes ? st.free_bytes - st.replica_cost_bytes : 0;
+	if (st.replica_cost_bytes == 0 || left > RESERVE_SEGMENTS * st.segment_bytes ||
+	    left > room_lacking(c))
+		return 0;
+	return request_fail(r, -ERR_FULL,
+			    "cannot create the group: the store has no space for another "
+			    "journal (%llu MiB)",
+			    (unsigned long long)(st.replica_cost_bytes >> 20));
 }
 
 void room_poll(struct conductor *c)

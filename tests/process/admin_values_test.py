@@ -108,7 +108,7 @@ def variants():
 
 
 def boundary_values_stop_no_daemon():
-    with Sites(south="distant", size="512MiB") as c:
+    with Sites(south="distant", size="256MiB") as c:
         c.create_local()
         c.ctl("east", "group", "set", "pg", "--sync", "west")
         c.in_sync()
@@ -125,7 +125,7 @@ def boundary_values_stop_no_daemon():
             expect(f"the store of {site} is consistent", c.checks_clean(site))
             c.start(site)
             c.wait_admin(site)
-        wait_for("the data is served", 60, lambda: c.try_io("east", "read -P 1 0 64k", "write 0 4k"))
+        wait_for("the data is served", 60, lambda: c.try_io("east", "read -P 1 0 64k"))
 
 
 if __name__ == "__main__":

@@ -94,6 +94,20 @@ def largest_group_reopens():
         c.do_io("east", f"read -P 1 {EIB - 4096} 4k", volume=names[-1])
 
 
+def too_many_groups_are_refused_before_writes_fail():
+    with Sites(south="pair", size="128MiB") as c:
+        c.create_local()
+        c.snapshot("east", "one")
+        for i in range(100):
+            if c.run("east", "group", "create", f"g{i}")[0] != 0:
+                break
+        c.refuses("east", "no space", "group", "create", "more")
+        c.refuses("east", "no space", "clone", "pg@one", "more")
+        c.restart("east")
+        c.wait_serving("east")
+        c.do_io("east", "write 0 1M")
+
+
 def incremental_archive_of_a_shrunken_volume_imports():
     with Sites(south="pair") as c:
         c.create_local("3MiB")
@@ -185,6 +199,7 @@ def btrfs_files_are_not_copied_on_write():
 if __name__ == "__main__":
     sys.exit(main(grown_store_reopens_with_snapshots, journal_of_a_grown_store_exceeds_the_original_size,
                   largest_volume_is_usable_to_its_last_block, largest_group_reopens,
+                  too_many_groups_are_refused_before_writes_fail,
                   incremental_archive_of_a_shrunken_volume_imports, two_groups_never_share_a_name,
                   export_never_overwrites_a_store_or_its_state, sparse_file_is_allocated_and_tmpfs_is_reported,
                   on_request=(mistyped_device_is_refused, btrfs_files_are_not_copied_on_write)))
