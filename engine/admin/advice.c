@@ -160,10 +160,16 @@ bool advice_specific(const struct outlook *o, const struct conductor *c, char re
 {
 	const struct group_status *g = o->g;
 
-	if (g->outlook.duplicate || g->outlook.store_stale || g->outlook.journal_corrupt)
+	if (g->outlook.duplicate || g->outlook.store_stale || g->outlook.journal_corrupt ||
+	    g->split_brain)
 		return false;
 	if (about_this_copy(o, ret) || about_the_quorum(o, ret) || about_the_pair(o, c, ret))
 		return true;
+	if (g->state == GROUP_STARTING && g->primary == 0 && !g->orphan)
+		return advise(ret,
+			      "start the other sites; if they are permanently lost, run "
+			      "'twinshore group adopt %s', which states the risk first",
+			      g->name);
 	if ((g->state != GROUP_ASYNC && g->state != GROUP_IN_SYNC) || g->outlook.no_takeover)
 		return false;
 	for (uint32_t i = 0; i < g->peer_count; i++)

@@ -16,6 +16,7 @@ from cluster import BACK_SOON, Cluster, Failed, wait_for  # noqa: E402
 from scenes import Checks, count  # noqa: E402
 
 EXIT_REFUSED = 3
+OPTIONS = r"--fenced \w+|--accept-loss \w+|--force"
 
 
 class Operator(Checks):
@@ -39,7 +40,7 @@ class Operator(Checks):
         self.check(f"'{found[1]}' is accepted", result.returncode in (0, EXIT_REFUSED), result.stdout)
         if result.returncode == EXIT_REFUSED:
             message = json.loads(result.stdout)["error"]["message"]
-            self.ctl(site, *args, *" ".join(re.findall(r"--(?:fenced|accept-loss) \w+", message)).split())
+            self.ctl(site, *args, *" ".join(re.findall(OPTIONS, message)).split())
 
     def serves(self, site):
         wait_for(f"{site} serves the data", 30, lambda: subprocess.run(
@@ -120,18 +121,21 @@ class Operator(Checks):
         self.follow("south", "failover")
         self.serves("south")
 
+    def only_a_store_is_left(self, site="west"):
+        for member in self.c.all:
+            self.c.kill(member)
+        self.c.sh(["rm", "-rf", *(self.c.path(site, name) for name in ("store.authority", "store.taken", "quorum"))])
+        self.c.start(site)
+        self.follow(site, "adopt")
+        self.serves(site)
+
     def pair_demoted_then_registry_lost(self):
         self.add_south()
         self.ctl("east", "demote", "pg")
         self.follow("east", "promote")
         self.serves("east")
-        self.c.kill("south")
-        self.c.stop("east")
-        for name in ("store.authority", "store.taken"):
-            os.unlink(self.c.path("east", name))
-        self.c.start("east")
-        self.follow("east", "adopt")
-        self.serves("east")
+        self.only_a_store_is_left("south")
+        self.only_a_store_is_left("east")
 
     def pair_primary_lost(self):
         self.add_south()
@@ -141,7 +145,8 @@ class Operator(Checks):
 
 
 CASES = {"policy_then_blocked": None, "quorum_state_then_quorum_lost": None, "memory_lost": None, "stale_store": None,
-         "distant_replica": "distant", "pair_primary_lost": "pair", "pair_demoted_then_registry_lost": "pair"}
+         "distant_replica": "distant", "pair_primary_lost": "pair", "pair_demoted_then_registry_lost": "pair",
+         "only_a_store_is_left": None}
 
 
 def run(case):
