@@ -9,7 +9,8 @@
 
 /* Load the CAs and revocation lists of `pem`.  NULL, or what is wrong with the CA file.
  * *ret_expires is when the last CA expires. */
-const char *trust_load(SSL_CTX *context, const struct identity_pem *pem, struct wall_ns *ret_expires);
+const char *trust_load(SSL_CTX *context, const struct identity_pem *pem,
+		       struct wall_ns *ret_expires);
 /* An OpenSSL verify callback that applies the revocation policy. */
 int trust_verify(int good, X509_STORE_CTX *store);
 /* Within a verify callback: 1 if the current certificate may belong to a site, or issue one. */

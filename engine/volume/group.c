@@ -385,6 +385,18 @@ static void group_set_floor(struct group *g)
 	store_floor_set(g->c->store, &g->uuid, &g->floor_asked, &g->floor_done);
 }
 
+/* Start a checkpoint if a corrupt end of the journal was discarded; returns whether it did. */
+static bool group_save_discard(struct group *g, struct replica *r)
+{
+	if (!g->damage.discard_unsaved)
+		return false;
+	g->damage.discard_unsaved = false;
+	g->replica_busy = true;
+	completion_arm(&g->replica_done, &g->op, W_REPLICA);
+	replica_catalog_flush(r, &g->replica_done);
+	return true;
+}
+
 /* J5. */
 static void group_open_progress(struct group *g)
 {
@@ -444,13 +456,8 @@ static void group_open_progress(struct group *g)
 	}
 	if (st.durable.v < st.tail.v || g->stuck != NULL)
 		return; /* wait: durable */
-	if (g->damage.discard_unsaved) {
-		g->damage.discard_unsaved = false;
-		g->replica_busy = true;
-		completion_arm(&g->replica_done, &g->op, W_REPLICA);
-		replica_catalog_flush(r, &g->replica_done);
+	if (group_save_discard(g, r))
 		return; /* wait: the checkpoint */
-	}
 	if (replica_is_restoring(r))
 		return; /* wait: fold; until then volumes are neither the old ones nor the target's */
 	g->open_phase = OPEN_DONE;
@@ -551,9 +558,9 @@ static void group_arm(struct group *g)
 
 	/* Anything that is polled is looked at again within 50 ms.  A follower that streams tells its news. */
 	if (g->open_phase == OPEN_COMMIT || g->open_phase == OPEN_RECORD || g->eff.ask_tail ||
-	    handover_is_running(g) ||
-	    (g->eff.follow && !group_streams(g)) || g->eff.set_floor || !list_empty(&g->flights) ||
-	    !list_empty(&g->queued) || !list_empty(&g->held) || g->suspended_since.v != 0)
+	    handover_is_running(g) || (g->eff.follow && !group_streams(g)) || g->eff.set_floor ||
+	    !list_empty(&g->flights) || !list_empty(&g->queued) || !list_empty(&g->held) ||
+	    g->suspended_since.v != 0)
 		next = next < soon ? next : soon;
 	if (next == UINT64_MAX)
 		next = now + SEC_NS;

@@ -223,10 +223,8 @@ static void compare_entry(struct group *g, struct snapshot_scan *s, struct earli
 		pass->stale |= tombstone->lsn.v <= s->since.v;
 		pass->unsettled = true;
 		return;
-	} else if (ship_is_made(remote.s.flags, remote.s.name)) {
-		return; /* replaced at every shipping interval */
-	} else if (remote.lsn.v >= commit_of(g).v) {
-		return; /* its record is on the way */
+	} else if (ship_is_made(remote.s.flags, remote.s.name) || remote.lsn.v >= commit_of(g).v) {
+		return; /* replaced at every shipping interval, or its record is on the way */
 	} else {
 		resolve_name(g, &remote);
 	}

@@ -37,13 +37,19 @@ int store_file_check_place(const struct ctl *ctl, const char *path)
 	if (stat(path, &st) == 0 && !S_ISREG(st.st_mode))
 		return 0;
 	if (place == NULL && lstat(path, &st) == 0)
-		return ctl_fail(ctl, CTL_FAILED, "not_found", "check the link, or pass its target", "cannot format %s: it is a symbolic link to something that does not exist", path);
+		return ctl_fail(
+			ctl, CTL_FAILED, "not_found", "check the link, or pass its target",
+			"cannot format %s: it is a symbolic link to something that does not exist",
+			path);
 	snprintf(copy, sizeof(copy), "%s", path);
 	if (place == NULL)
 		place = realpath(dirname(copy), real) != NULL ? real : path;
 	if (!is_within(place, "/dev") || is_within(place, "/dev/shm"))
 		return 0;
-	return ctl_fail(ctl, CTL_FAILED, "not_found", "check the device name with lsblk", "cannot format %s: no such block device, and a file in /dev would be lost at a reboot", path);
+	return ctl_fail(
+		ctl, CTL_FAILED, "not_found", "check the device name with lsblk",
+		"cannot format %s: no such block device, and a file in /dev would be lost at a reboot",
+		path);
 }
 
 static int reserve(int fd, off_t bytes)

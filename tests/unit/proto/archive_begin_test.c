@@ -18,9 +18,18 @@ static int round_trip(void)
 
 static void setup(void)
 {
-	begin = (struct archive_begin){.group = {{1}}, .snapshot = {{2}}, .group_name = "pg", .snapshot_name = "one", .lsn = {BLOCK_BYTES}, .volume_count = 2};
+	begin = (struct archive_begin){.group = {{1}},
+				       .snapshot = {{2}},
+				       .group_name = "pg",
+				       .snapshot_name = "one",
+				       .lsn = {BLOCK_BYTES},
+				       .volume_count = 2};
 	for (uint8_t i = 0; i < 2; i++)
-		begin.volumes[i] = (struct archive_volume){.slot = i, .uuid = {{3, i}}, .name = {(char)('a' + i)}, .bytes = 1ull << 60, .block_bytes = BLOCK_BYTES};
+		begin.volumes[i] = (struct archive_volume){.slot = i,
+							   .uuid = {{3, i}},
+							   .name = {(char)('a' + i)},
+							   .bytes = 1ull << 60,
+							   .block_bytes = BLOCK_BYTES};
 	ck_assert_int_eq(round_trip(), 0);
 }
 
