@@ -102,9 +102,10 @@ const char *frame_kind_name(enum frame_kind kind);
 #define REPL_FEATURE_VERIFY 64ull /* link messages VERIFY_ASK and VERIFY_TOLD */
 #define REPL_FEATURE_EARLIER \
 	512ull /* ATTACH for a snapshot; link messages SNAPS_ASK and SNAPS_TOLD */
-#define REPL_FEATURE_VIEWS 256ull	/* link messages VIEW and VIEW_ASK */
-#define REPL_FEATURE_OPTIONS 1024ull	/* FULL with options of volumes */
-#define REPL_FEATURE_HANDOVER 16384ull	/* honors the view flags of engine/quorum/move.h */
+#define REPL_FEATURE_VIEWS 256ull      /* link messages VIEW and VIEW_ASK */
+#define REPL_FEATURE_TENURE 8192ull    /* the cfg of a PONG may become `joined` before it streams */
+#define REPL_FEATURE_OPTIONS 1024ull   /* FULL with options of volumes */
+#define REPL_FEATURE_HANDOVER 16384ull /* honors the view flags of engine/quorum/move.h */
 #define REPL_FEATURE_TOMBSTONES 4096ull /* SNAPS_DELETED; a follower lists and sends snapshots */
 
 #define FRAME_HELLO_BYTES 96u

@@ -189,6 +189,7 @@ int repl_peer_status(const struct repl *r, uint32_t site, struct repl_peer_statu
 					  ? p->duplicate_from
 					  : NULL,
 		.calls_us_duplicate = p->calls_us_duplicate,
+		.has_tenure = (p->features & REPL_FEATURE_TENURE) != 0,
 	};
 	if (!ret->up)
 		snprintf(ret->error, sizeof(ret->error), "%s", p->error);
@@ -254,10 +255,10 @@ void repl_hello(const struct repl *r, enum frame_conn conn, uint64_t session,
 		.store = r->opts.store,
 		.incarnation = r->opts.incarnation,
 		.session = session,
-		.features = REPL_FEATURE_OPTIONS | REPL_FEATURE_TOMBSTONES | REPL_FEATURE_EARLIER |
-			    REPL_FEATURE_VIEWS | REPL_FEATURE_ROOM | REPL_FEATURE_TAKEN |
-			    REPL_FEATURE_COMPARE | REPL_FEATURE_SHIP | REPL_FEATURE_VERIFY |
-			    REPL_FEATURE_HANDOVER |
+		.features = REPL_FEATURE_TENURE | REPL_FEATURE_OPTIONS | REPL_FEATURE_TOMBSTONES |
+			    REPL_FEATURE_EARLIER | REPL_FEATURE_VIEWS | REPL_FEATURE_ROOM |
+			    REPL_FEATURE_TAKEN | REPL_FEATURE_COMPARE | REPL_FEATURE_SHIP |
+			    REPL_FEATURE_VERIFY | REPL_FEATURE_HANDOVER |
 			    (r->opts.local != NULL ? REPL_FEATURE_REPAIR : 0),
 	};
 	ret->features &= ~r->opts.features_off;

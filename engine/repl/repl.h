@@ -70,6 +70,7 @@ struct repl_peer_status {
 	uint64_t features;	    /* REPL_FEATURE_* of the last handshake */
 	const char *duplicate_from; /* address of a copy of it that is being refused; NULL: none */
 	bool calls_us_duplicate;
+	bool has_tenure; /* REPL_FEATURE_TENURE, as of the last handshake */
 	char error[128]; /* why it is not up, in words; "" when up */
 };
 /* -ERR_NOT_FOUND */

@@ -53,6 +53,15 @@ static bool peer_is_up(const struct group *g)
 	return p != NULL && p->up;
 }
 
+/* An earlier version calls its store stale if `joined` rises before it has streamed. */
+static bool peer_is_earlier_version(const struct group *g)
+{
+	struct repl_peer_status ps;
+
+	return g->c->repl != NULL && repl_peer_status(g->c->repl, group_pair_peer(g), &ps) == 0 &&
+	       ps.incarnation != 0 && !ps.has_tenure;
+}
+
 static bool is_only_touched(const struct vg_view *was, const struct vg_view *next)
 {
 	uint8_t before[FSM_VIEW_BYTES_MAX], after[FSM_VIEW_BYTES_MAX];
@@ -75,6 +84,10 @@ void tenure_view(struct group *g, const struct vg_view *next)
 	if (next->cfg <= g->view.cfg)
 		return;
 	t->propose_at.v = 0;
+	/* Such a primary may not record the number that we reported. */
+	if ((g->whole || g->follower != NULL) && next->primary != g->c->o.site &&
+	    peer_is_earlier_version(g))
+		earn(g, next->cfg);
 	if (t->shared == 0 && is_primary(g) && !decides_alone(g) && is_only_touched(&g->view, next))
 		t->shared = g->view.cfg;
 }
@@ -91,7 +104,7 @@ void tenure_peer_restarted(struct group *g)
 
 	g->peer_floor_cfg = 0;
 	if (v == NULL || !vg_is_primary(v, g->c->o.site, g->c->incarnation) ||
-	    !authority_can_adopt(g->c->authority))
+	    !authority_can_adopt(g->c->authority) || peer_is_earlier_version(g))
 		return;
 	g->tenure.shared = v->cfg;
 	g->tenure.peer_is_new = true;
@@ -132,8 +145,9 @@ uint64_t tenure_missing_bytes(const struct group *g)
 	const struct head *head;
 	struct replica_status st;
 
-	if (g->whole || decides_alone(g) || !vg_in_isr(&g->view, g->c->o.site) ||
-	    (vg_isr_count(&g->view) > 1 && peer_is_up(g)))
+	if (g->whole || decides_alone(g) ||
+	    vg_is_replaced(&g->view, g->c->o.site, &g->c->store_uuid) ||
+	    !vg_in_isr(&g->view, g->c->o.site) || (vg_isr_count(&g->view) > 1 && peer_is_up(g)))
 		return 0; /* a connected in-sync peer supplies what is missing (J4) */
 	r = replica_find(g->c->store, &g->uuid);
 	head = authority_head(g->c->authority, &g->uuid);
@@ -149,7 +163,8 @@ void tenure_facts(struct group *g, struct rules_facts *f)
 		return;
 	f->claim_held = claim_is_held(g, f->now);
 	f->damaged = f->damaged || tenure_missing_bytes(g) != 0;
-	if (!vg_in_isr(f->view, group_pair_peer(g)) && g->peer_floor_cfg <= g->tenure.shared)
+	if (!vg_in_isr(f->view, group_pair_peer(g)) && g->peer_floor_cfg <= g->tenure.shared &&
+	    f->source_ready && !peer_is_earlier_version(g))
 		f->source_ready = false; /* ADD would record a number that is not its alone */
 }
 
@@ -169,7 +184,7 @@ static bool is_settled(const struct group *g)
 	const struct tenure *t = &g->tenure;
 	uint32_t peer = group_pair_peer(g), subject = t->peer_is_new ? peer : g->c->o.site;
 
-	if (!is_primary(g) || subject == 0)
+	if (!is_primary(g) || subject == 0 || peer_is_earlier_version(g))
 		return true;
 	if (!vg_in_isr(&g->view, subject))
 		return g->peer_floor_cfg > t->shared && g->view.cfg > t->shared;

@@ -27,11 +27,20 @@ class Duplicates(Checks):
         with open(self.c.path(member, "log"), encoding="utf-8") as f:
             return f.read()
 
+    def copy_live_store(self, site, target):
+        """Like a disk snapshot: a copy that overlapped a write is taken again."""
+        def stable():
+            self.c.sh(["cp", "--sparse=always", self.c.path(site, "store"), target])
+            return subprocess.run(["cmp", "-s", self.c.path(site, "store"), target], check=False).returncode == 0
+        wait_for("a consistent copy", 60, stable)
+
     def clone(self, member):
         """Copy the files of a member into the directory "copy", without disturbing it."""
         c = self.c
         shutil.rmtree(c.path("copy", ""))
         c.sh(["cp", "-a", "--sparse=always", c.path(member, ""), self.path("copy")])
+        if member in c.sites:
+            self.copy_live_store(member, c.path("copy", "store"))
         with open(c.path("copy", "config"), "r+", encoding="utf-8") as f:
             text = f.read().replace(c.path(member, ""), c.path("copy", ""))
             moved = (c.address(member, 0), c.address(member, 1), f"127.0.0.1:{c.metrics_port(member)}")
@@ -64,7 +73,8 @@ class Duplicates(Checks):
             self.start_copy(member)
             wait_for(f"{observer} names the duplicate of {member}", 30, lambda: any(
                 "duplicate" in text and member in text
-                for text in [c.group(observer)["reason"], *(m["note"] for m in c.status(observer)["quorum"]["members"])]))
+                for text in [c.group(observer)["reason"],
+                             *(m["note"] for m in c.status(observer)["quorum"]["members"])]))
             wait_for("the copy is told", 30, lambda: "duplicate" in self.log("copy"))
             self.check("status warns", "duplicate" in c.group(observer)["reason"])
             c.kill("copy")
@@ -120,7 +130,7 @@ class Duplicates(Checks):
     def copy_is_all_that_is_left(self):
         c = self.c
         self.ctl("east", "group", "set", "pg", "--on-peer-loss", "stop")
-        c.sh(["cp", "--sparse=always", c.path("west", "store"), self.path("original")])
+        self.copy_live_store("west", self.path("original"))
         self.write("east", 2)
         c.kill("west")
         c.stop("east")  # tells the witness where the journal ends
@@ -140,7 +150,7 @@ class Duplicates(Checks):
 
 
 def run(case):
-    with (EtcdCluster if case.startswith("etcd") else Cluster)(sys.argv[1], timers=BACK_SOON) as c:
+    with (EtcdCluster if case.startswith("etcd") else Cluster)(sys.argv[1], size="128MiB", timers=BACK_SOON) as c:
         c.create(size="4MiB")
         test = Duplicates(c)
         test.write("east", 1)
