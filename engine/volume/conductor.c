@@ -635,7 +635,9 @@ bool conductor_group_probe(struct conductor *c, const struct uuid *group, struct
 		return false;
 	replica_status(r, &st);
 	ret->is_open = g->open_phase == OPEN_DONE;
-	ret->has_lease = g->eff.may_read && clock_now(c->env->clock).v < g->eff.lease_until.v;
+	ret->demoted = vg_is_demoted(&g->view);
+	ret->has_lease = !ret->demoted && g->eff.may_read &&
+			 clock_now(c->env->clock).v < g->eff.lease_until.v;
 	ret->epoch = g->open_epoch;
 	ret->incarnation = c->incarnation;
 	ret->ack_mask = g->eff.ack_mask;

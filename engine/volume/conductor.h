@@ -436,7 +436,8 @@ void conductor_watch_events(struct conductor *c, struct op *op);
 /* For the simulator's checkers: what this site believes and may do now. */
 struct group_probe {
 	bool is_open;	/* serves under `epoch`: admits and answers */
-	bool has_lease; /* or needs none */
+	bool has_lease; /* or needs none; never while it is demoted */
+	bool demoted;
 	uint64_t epoch, incarnation;
 	uint32_t ack_mask;
 	struct lsn commit, durable, tail;

@@ -84,6 +84,8 @@ static void record_drained_sites(struct group *g)
 		if (handover_durable_at(g, &v.site[i]).v < g->handover.quiesced.v ||
 		    repl_peer_status(g->c->repl, v.site[i].id, &peer) < 0)
 			continue;
+		if (v.site[i].mode == VG_SITE_SYNC && !vg_in_isr(&v, v.site[i].id))
+			continue; /* it is about to rejoin */
 		v.flags |= VG_FLAG_SETTLED(i);
 		v.site[i].replica = peer.store;
 	}

@@ -168,7 +168,9 @@ static void promoted_view(struct group *g, struct vg_view *v)
 	}
 	vg_move(v, c->o.site, c->incarnation, &c->store_uuid);
 	v->flags |= VG_FLAG_PLANNED;
-	v->last_forced_epoch = v->epoch; /* the old primary may have opened another epoch since */
+	/* The old primary may have committed the record of another epoch without this site. */
+	if (!vg_in_isr(&g->view, c->o.site) || (v->flags & VG_FLAG_TAKEN) != 0)
+		v->last_forced_epoch = v->epoch;
 }
 
 int request_promote(struct conductor_request *r)

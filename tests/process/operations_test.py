@@ -8,6 +8,8 @@ logs of the daemons.
 """
 import argparse
 import collections
+import concurrent.futures
+import functools
 import random
 import subprocess
 import sys
@@ -16,12 +18,14 @@ import time
 import topology
 from cluster import Failed
 from operations.audit import audit
+from operations.client import Disconnected
 from operations.commands import OPERATIONS, group_create, pick
 from operations.faults import Faults
 from operations.run import Run
 
 TOPOLOGIES = (topology.STANDALONE, topology.SYNC_PAIR, topology.ASYNC_PAIR, topology.SYNC_DISTANT, topology.SYNC_PAIR,
-              topology.ASYNC_WITNESS, topology.SYNC_PAIR, topology.ASYNC_PAIR, topology.SYNC_DISTANT, topology.SYNC_PAIR)
+              topology.ASYNC_WITNESS, topology.SYNC_PAIR, topology.ASYNC_PAIR, topology.SYNC_DISTANT,
+              topology.SYNC_PAIR)
 
 
 def operate(run, steps):
@@ -31,6 +35,7 @@ def operate(run, steps):
             operation(run, run.groups[pick(run, run.groups)])
         else:
             group_create(run, None)
+        run.steps_done += 1
 
 
 def run_seed(build, seed, steps):
@@ -54,22 +59,29 @@ def run_seed(build, seed, steps):
     return run.counts
 
 
+def report_seed(build, steps, seed):
+    began = time.monotonic()
+    try:
+        counts = run_seed(build, seed, steps)
+    except (Failed, Disconnected, subprocess.SubprocessError) as e:
+        print(f"FAILED seed {seed}: {e}", flush=True)
+        return None
+    print(f"ok seed {seed} ({time.monotonic() - began:.0f} s)", flush=True)
+    return counts
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("build")
     parser.add_argument("--seeds", default="1..3", metavar="FIRST..LAST")
     parser.add_argument("--steps", type=int, default=60, help="operations per seed")
+    parser.add_argument("--jobs", type=int, default=1, help="seeds that run at the same time")
     args = parser.parse_args()
     first, _, last = args.seeds.partition("..")
-    seeds, failed, counts = range(int(first), int(last or first) + 1), 0, collections.Counter()
-    for seed in seeds:
-        began = time.monotonic()
-        try:
-            counts += run_seed(args.build, seed, args.steps)
-            print(f"ok seed {seed} ({time.monotonic() - began:.0f} s)", flush=True)
-        except (Failed, subprocess.SubprocessError) as e:
-            failed += 1
-            print(f"FAILED seed {seed}: {e}", flush=True)
+    seeds = range(int(first), int(last or first) + 1)
+    with concurrent.futures.ProcessPoolExecutor(args.jobs) as pool:
+        results = list(pool.map(functools.partial(report_seed, args.build, args.steps), seeds))
+    failed, counts = results.count(None), sum(filter(None, results), collections.Counter())
     print(", ".join(f"{name}: {count}" for name, count in sorted(counts.items())))
     print(f"{len(seeds) - failed} passed, {failed} failed, 0 skipped")
     return 1 if failed else 0

@@ -91,7 +91,8 @@ class Wan(Cluster):
                 for name, dev in ((ns, "eth0"), (gate, "site")):
                     self.sh(["tc", "-n", name, "qdisc", "add", "dev", dev, "root", "tbf", "rate", self.rate,
                              "burst", "256k", "latency", "20ms"])
-        self.metro = self._line("metro", [(a, b) for a in self.all for b in self.all if a != b and "south" not in (a, b)])
+        if self.south != "pair":
+            self.metro = self._line("metro", [(a, b) for a in self.all for b in self.all if a != b and "south" not in (a, b)])
         if self.south:
             self.far = self._line("far", [(a, b) for a in self.all for b in self.all if a != b and "south" in (a, b)])
 

@@ -35,6 +35,7 @@ scenarios = executable('scenarios', '../scenario/scenarios.c', '../scenario/clie
 test('sim-store', sim_store, args: ['--seeds', '1..12', '--twice', '2'], suite: 'sim', timeout: 120)
 test('sim-store-every-io', sim_store, args: ['--exhaustive', '--seeds', '1..1'], suite: 'sim', timeout: 300)
 test('sim-sites', sim_sites, args: ['--seeds', '1..20', '--twice', '3'], suite: 'sim', timeout: 240)
+test('sim-operations', sim_operations, args: ['--seeds', '1..12', '--twice', '1'], suite: 'sim', timeout: 240)
 test('sim-authority', sim_authority, args: ['--seeds', '1..25', '--twice', '2'], suite: 'sim', timeout: 240)
 test('sim-etcd', sim_etcd, args: ['--seeds', '171..180'], suite: 'sim', timeout: 120)
 test('sim-scenarios', scenarios, args: ['--seeds', '1..2'], suite: 'sim', timeout: 120, priority: 10)

@@ -59,7 +59,7 @@ struct sim_site *ops_primary(struct ops *o, const char *group)
 				continue;
 			replica_status(ops_replica(x, group), &st);
 			if (conductor_group_probe(site_conductor(x->site), &st.group, &p) &&
-			    p.is_open && p.has_lease)
+			    p.is_open && (p.has_lease || p.demoted))
 				return x;
 		}
 		sim_run(s, 50 * MS_NS, NULL);

@@ -144,16 +144,17 @@ void ops_group_delete(struct ops *o, const char *name)
 {
 	struct conductor_request q = request_of(REQUEST_GROUP_DELETE, "");
 	uint64_t end = o->sim.w->now + OPS_PATIENCE_NS;
+	uint32_t where = ops_primary(o, name) == &o->sim.sites[0] ? 0 : 1;
 	int rc;
 
 	SET_NAME(q.group.name, name);
 	q.force = true;
-	rc = ops_try(o, OPS_PRIMARY, &q);
+	rc = ops_try(o, where, &q);
 	/* A group that is gone has no primary to ask. */
 	for (o->repeated = true; rc < 0 && err_is_retryable(rc) && o->sim.w->now < end;) {
 		if (!sim_run(&o->sim, 200 * MS_NS, NULL))
 			return;
-		rc = ops_try(o, below(o, SIM_SITES), &q);
+		rc = ops_try(o, o->sim.no_quorum ? where : below(o, SIM_SITES), &q);
 	}
 	o->repeated = false;
 	ops_expect(o, rc == -ERR_NOT_FOUND ? 0 : rc, "group delete");
@@ -174,7 +175,10 @@ static void change_side_group(struct ops *o)
 		ops_group_delete(o, m->name);
 		return;
 	}
-	SET_NAME(q.group.sync_site, o->sim.sites[1 - where].name);
+	if (o->sim.no_quorum)
+		SET_NAME(q.group.async_site, o->sim.sites[1 - where].name);
+	else
+		SET_NAME(q.group.sync_site, o->sim.sites[1 - where].name);
 	if (base != NULL) {
 		q = request_of(REQUEST_CLONE, base->name);
 		where = OPS_PRIMARY;
@@ -213,6 +217,72 @@ static void store_grow_once(struct ops *o)
 	ops_expect(o, ops_ask(o, where, &q, 0), "store grow");
 }
 
+/* End a demotion.  That is refused while the other site may have been promoted unseen. */
+static void resume_service(struct ops *o)
+{
+	const struct conductor_request q = request_of(REQUEST_PROMOTE, "");
+	uint64_t end = o->sim.w->now + OPS_PATIENCE_NS;
+	int rc;
+
+	do
+		rc = ops_ask(o, OPS_PRIMARY, &q, 0);
+	while (rc == -ERR_REFUSED && o->sim.w->now < end && sim_run(&o->sim, 200 * MS_NS, NULL));
+	ops_expect(o, rc, "promote");
+}
+
+static void demote_and_promote(struct ops *o)
+{
+	struct conductor_request q = request_of(REQUEST_DEMOTE, "");
+
+	ops_expect(o, ops_ask(o, OPS_PRIMARY, &q, 0), "demote");
+	q.kind = REQUEST_PROMOTE;
+	(void)ops_try(o, below(o, SIM_SITES), &q);
+	resume_service(o);
+}
+
+static bool client_has_stopped(struct sim *s)
+{
+	return client_is_idle(s->clients[0]);
+}
+
+/* The primary of an asynchronous pair dies under load, the replica is forced, and the other returns. */
+static void disaster(struct ops *o)
+{
+	struct sim *s = &o->sim;
+	struct oracle *oracle = client_oracle(s->clients[0]);
+	struct conductor_request q = request_of(REQUEST_FAILOVER, "");
+	struct sim_site *lost, *heir;
+	uint8_t *image;
+	uint32_t read;
+
+	if (!s->no_quorum)
+		return;
+	o->crashes = false;
+	read = oracle_read_begin(oracle, s->w->now);
+	demote_and_promote(o); /* the replica has every earlier command and write */
+	sim_run(s, 4 * SEC_NS, NULL);
+	lost = ops_primary(o, "g");
+	if (lost == NULL)
+		return;
+	heir = &s->sites[lost == s->sites ? 1 : 0];
+	client_quiesce(s->clients[0]);
+	sim_site_crash(lost, WORLD_CRASH_POWER, 8 * SEC_NS);
+	sim_run(s, 5 * SEC_NS, client_has_stopped);
+	q.failover = (struct failover_spec){
+		.without_quorum = true, .accept_unknown = true, .fenced_count = 1};
+	SET_NAME(q.failover.fenced[0], lost->name);
+	SET_NAME(q.site, heir->name);
+	ops_expect(o, ops_ask(o, heir->id - 1, &q, 0), "failover");
+	image = ops_read(o, heir, "g", NULL);
+	if (!s->failed && !oracle_read_check(oracle, read, s->w->now, 0, OPS_VOLUME_BYTES, image))
+		sim_fail(s, "after a forced failover: %s", oracle_error(oracle));
+	oracle_adopt(oracle, OPS_VOLUME_BYTES, image);
+	free(image);
+	client_resume(s->clients[0]);
+	sim_run(s, 12 * SEC_NS, NULL);
+	o->crashes = true;
+}
+
 /* These may be refused; the invariants and the audit judge what they did. */
 static void maintain(struct ops *o)
 {
@@ -227,13 +297,16 @@ static void maintain(struct ops *o)
 	if (ops_try(o, at_primary ? OPS_PRIMARY : secondary, &q) == 0 &&
 	    (o->request.verify.range_count > 0 || o->request.scrub.bad > 0))
 		sim_fail(&o->sim, "verify or scrub found damage");
+	if (q.kind == REQUEST_SWITCHOVER)
+		resume_service(o);
 }
 
 void ops_random_command(struct ops *o)
 {
 	static void (*const commands[])(struct ops *) = {
-		snapshot_create,   snapshot_create, snapshot_delete, rollback, change_volume,
-		change_side_group, group_set,	    store_grow_once, maintain, maintain,
+		snapshot_create, snapshot_create,   snapshot_delete,	rollback,
+		change_volume,	 change_side_group, group_set,		store_grow_once,
+		maintain,	 maintain,	    demote_and_promote, disaster,
 	};
 
 	commands[below(o, ARRAY_COUNT(commands))](o);

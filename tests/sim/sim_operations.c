@@ -3,13 +3,16 @@
  * Administration in the simulator: random commands, interrupted by crashes and clean stops, while a
  * client writes without pause.  Afterwards the pair must return to sync under that load, hold the
  * model's snapshots and clones at both sites before and after a restart, and free all space once
- * everything is deleted.  The invariants of site_check.c hold throughout.
+ * everything is deleted.  The invariants of site_check.c hold throughout.  Every third seed
+ * has an asynchronous pair without a quorum instead.
  */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "engine/quorum/move.h"
 #include "engine/store/snapshot.h"
+#include "proto/record_snap.h"
 #include "tests/sim/operations.h"
 
 #define COMMANDS 30u
@@ -22,7 +25,8 @@ static bool all_in_sync(struct sim *s)
 	uint32_t expected = 1;
 	struct group_status st;
 
-	if (!sim_is_in_sync(s))
+	if (s->no_quorum ? !sim_site_serving(&s->sites[0]) || !sim_site_serving(&s->sites[1])
+			 : !sim_is_in_sync(s))
 		return false;
 	for (uint32_t i = 0; i < OPS_SIDE_GROUPS; i++)
 		expected += o->groups[i].exists;
@@ -30,13 +34,47 @@ static bool all_in_sync(struct sim *s)
 		uint32_t count = 0;
 
 		for (; conductor_group_status(site_conductor(x->site), count, &st); count++)
-			if (st.state != GROUP_IN_SYNC ||
+			if (st.state != (s->no_quorum ? GROUP_ASYNC : GROUP_IN_SYNC) ||
+			    strcmp(st.peers[0].state, "streaming") != 0 ||
 			    (strcmp(st.name, "g") != 0 && st.commit.v < st.head.v))
 				return false;
 		if (count != expected)
 			return false;
 	}
 	return true;
+}
+
+static uint32_t shared_count(const struct sim_site *x)
+{
+	struct snapshot_info info;
+	uint32_t count = 0;
+
+	for (uint32_t i = 0; replica_snapshot_at(sim_site_replica(x), i, &info); i++)
+		count += (info.flags & RECORD_SNAP_BRANCH) == 0;
+	return count;
+}
+
+/* The invariants without a quorum: the client's oracle holds, and at most one site admits it. */
+static void check_pair(struct world *w, void *context)
+{
+	struct ops *o = container_of((struct sim *)context, struct ops, sim);
+	struct sim *s = &o->sim;
+	uint32_t serving = 0;
+
+	for (struct sim_site *x = s->sites; x < s->sites + SIM_SITES && s->group_known; x++) {
+		const struct vg_view *v;
+		struct group_probe p;
+
+		if (!sim_site_serving(x) ||
+		    !conductor_group_probe(site_conductor(x->site), &s->group, &p))
+			continue;
+		v = authority_view(site_authority(x->site), &s->group);
+		serving += p.is_open && v != NULL && !vg_is_demoted(v);
+	}
+	if (serving > 1)
+		sim_fail(s, "both sites serve the group");
+	if (s->client_count > 0 && client_violation(s->clients[0]) != NULL)
+		sim_fail(s, "%s", client_violation(s->clients[0]));
 }
 
 static bool snapshots_agree(struct sim *s)
@@ -57,8 +95,7 @@ static bool snapshots_agree(struct sim *s)
 				return false;
 		}
 	}
-	return replica_snapshots(sim_site_replica(&s->sites[0]), NULL, 0) ==
-	       replica_snapshots(sim_site_replica(&s->sites[1]), NULL, 0);
+	return shared_count(&s->sites[0]) == shared_count(&s->sites[1]);
 }
 
 static bool stores_are_empty(struct sim *s)
@@ -162,7 +199,10 @@ static void run(const struct runner_opts *opts, uint64_t seed, struct runner_res
 	o->sim.kinds = counts;
 	o->sim.has_own = true;
 	sim_set_mutant(&o->sim, opts->mutant);
+	o->sim.no_quorum = seed % 3 == 0;
 	sim_open(&o->sim, seed);
+	if (o->sim.no_quorum)
+		o->sim.w->check = check_pair;
 	if (sim_setup(&o->sim, OPS_VOLUME_BYTES))
 		operate(o, seed);
 	*ret = (struct runner_result){

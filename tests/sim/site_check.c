@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "engine/quorum/move.h"
 #include "tests/sim/site_sim.h"
 
 /* --- I3, I8 --- */
@@ -77,7 +78,7 @@ static void check_new_cfg(struct sim *s, const struct vg_view *v, struct sim_cfg
 			 v->primary, v->isr);
 	check_epoch_holder(s, v);
 	if (v->last_forced_epoch > s->newest.epoch) { /* perhaps claimed again since */
-		if (!s->force_on)
+		if (!s->force_on && (v->flags & VG_FLAG_PLANNED) == 0) /* or by `promote` */
 			sim_fail(s, "I4: nobody forced epoch %llu",
 				 (unsigned long long)v->last_forced_epoch);
 		s->acked.v = 0; /* the loss was declared: site_force.c looks at what is lost */

@@ -187,6 +187,7 @@ struct sim {
 	bool strict;   /* the group has --strict-reads */
 	bool solo;     /* the group has --solo lease: who is forced away need not be fenced */
 	bool waits;    /* ... and gives no peer up (--on-peer-loss stop) */
+	bool no_quorum; /* b is a distant site, and there is no witness; before sim_open */
 	bool has_third;
 	bool third_ships; /* it gets snapshots, no stream */
 	bool has_silent; /* a fourth site, d, is in the configurations and never starts; before sim_open */

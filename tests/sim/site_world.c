@@ -96,7 +96,7 @@ static void boot_site(struct sim_site *x, struct mailbox *inbox, struct mailbox 
 {
 	struct site_opts so = {
 		.id = x->id,
-		.sites = {{1, "a", false}, {2, "b", false}, {sim_third_id(), "c", true}},
+		.sites = {{1, "a", false}, {2, "b", x->sim->no_quorum}, {sim_third_id(), "c", true}},
 		.site_count = x->sim->has_third ? 3 : 2,
 		.timers = {.ping_ms = 100,
 			   .drop_ms = 600,
@@ -124,7 +124,8 @@ static void boot_site(struct sim_site *x, struct mailbox *inbox, struct mailbox 
 	so.replication_listen = x->replication;
 	so.nbd_listen[0] = x->nbd;
 	so.own_disk = x->odisk != NULL ? &x->odisk->disk : NULL;
-	so.own_format = !x->owned;
+	so.own_format = so.alone_format = !x->owned;
+	so.alone_disk = x->sim->no_quorum && x->id == 1 ? &x->qdisk->disk : NULL;
 	for (uint32_t i = 0; i < so.site_count; i++) {
 		struct repl_peer_opts *p = &so.peers[so.peer_count];
 
@@ -150,7 +151,7 @@ void sim_site_boot(struct sim_site *x)
 	x->stopping = false;
 	x->flipped = false;
 	x->seen_cfg = x->seen_epoch = x->seen_applied = 0;
-	if (x->id == sim_third_id()) {
+	if (x->id == sim_third_id() || (x->sim->no_quorum && x->id <= SIM_SITES)) {
 		boot_site(x, NULL, NULL);
 	} else if (x->id <= SIM_SITES) {
 		struct mailbox *engine = world_mailbox_new(x->engine),
@@ -163,7 +164,7 @@ void sim_site_boot(struct sim_site *x)
 		else
 			boot_member(x, quorum, engine);
 		boot_site(x, engine, quorum);
-	} else if (x->sim->etcd == NULL) {
+	} else if (x->sim->etcd == NULL && !x->sim->no_quorum) {
 		boot_member(x, NULL, NULL);
 	}
 	x->owned = x->odisk != NULL;
@@ -425,7 +426,8 @@ static bool authority_ready(struct sim *s)
 	for (uint32_t i = 0; i < SIM_SITES; i++) {
 		struct sim_site *x = &s->sites[i];
 
-		if (!sim_site_serving(x) || !authority_has_quorum(site_authority(x->site)))
+		if (!sim_site_serving(x) ||
+		    (!s->no_quorum && !authority_has_quorum(site_authority(x->site))))
 			return false;
 	}
 	return true;
@@ -527,7 +529,8 @@ bool sim_setup(struct sim *s, uint64_t volume_bytes)
 	}
 	q->kind = REQUEST_GROUP_CREATE;
 	snprintf(q->group.name, sizeof(q->group.name), "g");
-	snprintf(q->group.sync_site, sizeof(q->group.sync_site), "b");
+	snprintf(s->no_quorum ? q->group.async_site : q->group.sync_site,
+		 sizeof(q->group.sync_site), "b");
 	if (s->has_third)
 		snprintf(q->group.async_site, sizeof(q->group.async_site), "c");
 	q->group.mode_snapshot = s->has_third && s->third_ships;
@@ -550,7 +553,7 @@ bool sim_setup(struct sim *s, uint64_t volume_bytes)
 	q->volume.bytes = volume_bytes;
 	q->volume.block_bytes = 512;
 	ok = ok && sim_request(s, q, "creating the volume");
-	if (ok && !sim_run(s, 30 * SEC_NS, sim_is_in_sync)) {
+	if (ok && !s->no_quorum && !sim_run(s, 30 * SEC_NS, sim_is_in_sync)) {
 		sim_fail(s, "not in sync 30 s after the group was made");
 		ok = false;
 	}

@@ -19,7 +19,12 @@ class Faults:
             self.stopping.set()
 
     def _main(self):
-        while not self.stopping.wait(self.rng.uniform(0.3, 3.5)):
+        while not self.stopping.is_set():
+            # Counting operations keeps the number of faults independent of the machine's speed.
+            due = self.run.steps_done + self.rng.randrange(10)
+            while self.run.steps_done < due and not self.stopping.wait(0.01):
+                pass
+            self.stopping.wait(self.rng.choice((0.02, 0.1, 1)) * self.rng.random())
             with self.busy:
                 if not self.stopping.is_set():
                     self.run.guarded(self._one)

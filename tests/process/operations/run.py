@@ -23,7 +23,7 @@ class Run:
         self.groups, self.chains = {}, []
         self.counts = collections.Counter()
         self.failures, self.over = [], False
-        self.faults = None
+        self.faults, self.steps_done = None, 0
         self.empty_bytes = {site: cluster.wait_admin(site)["store"]["used"] for site in cluster.sites}
         self.last, self.repeated = "", False  # the newest error; whether the last command needed several attempts
 
