@@ -96,7 +96,6 @@ static void mailbox_post(struct mailbox *mailbox, struct mail *mail)
 	struct uring_mailbox *m = container_of(mailbox, struct uring_mailbox, mailbox);
 	uint64_t one = 1;
 
-	assert(mailbox->receiver != NULL);
 	pthread_mutex_lock(&m->lock);
 	if (list_empty(&m->mails)) { /* M1, M3 */
 		ssize_t n = write(m->fd, &one, sizeof(one));
