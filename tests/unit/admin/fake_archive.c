@@ -72,6 +72,12 @@ void archive_read_feed(struct archive_read *a, const uint8_t *data, uint32_t byt
 	completion_fire(done, last ? -ERR_CORRUPT : 0);
 }
 
+void archive_read_rename(struct archive_read *a, const char *name)
+{
+	(void)a;
+	(void)name;
+}
+
 const char *archive_read_text(const struct archive_read *a)
 {
 	return "this is no archive of a snapshot";
