@@ -207,7 +207,7 @@ static bool import_taken(struct session *s)
 	archive_read_status(c->read, &st);
 	uuid_format(&st.uuid, uuid);
 	reply.bytes = st.bytes;
-	reply.complete = c->last || st.had_it;
+	reply.complete = c->last;
 	reply.had_it = st.had_it;
 	reply.group = st.group;
 	reply.name = st.name;

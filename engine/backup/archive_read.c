@@ -131,7 +131,8 @@ static int fail(struct archive_read *a, int rc, const char *fmt, ...)
 static int fail_frame(struct archive_read *a, const char *what)
 {
 	return fail(a, -ERR_CORRUPT,
-		    "the archive is damaged: frame %llu at byte %llu %s; nothing was imported",
+		    "the archive is damaged: frame %llu at byte %llu %s; nothing "
+		    "was imported from it",
 		    (unsigned long long)a->frames, (unsigned long long)a->frame_at, what);
 }
 
@@ -232,11 +233,13 @@ static int begin_frame(struct archive_read *a)
 		rename_group(a);
 	r = replica_find(a->store, &b->group);
 	if (r != NULL && replica_snapshot_by_uuid(r, &b->snapshot, &info) == 0) {
-		a->had_it = true;
-		a->phase = READ_COMPLETE;
+		a->had_it = true; /* the remaining frames are verified but not stored */
 		return 0;
 	}
 	rc = conductor_import_begin(a->c, &b->group, b->group_name, text);
+	if (rc == -ERR_EXISTS && a->new_name[0] != '\0')
+		return fail(a, rc, "cannot create group %s: it already exists; choose another name",
+			    a->new_name);
 	if (rc < 0)
 		return fail(a, rc, "%s", text);
 	a->importing = true;
@@ -368,7 +371,8 @@ static int data_frame(struct archive_read *a)
 		 0)
 		return fail_frame(a, "cannot be decompressed");
 	a->counted.data_blocks += m->count;
-	archive_slot_data(slot, a->staging, a->begin.is_delta);
+	if (!a->had_it)
+		archive_slot_data(slot, a->staging, a->begin.is_delta);
 	return 0;
 }
 
@@ -383,7 +387,8 @@ static int hole_frame(struct archive_read *a)
 	    !a->begin.is_delta || !block_fits(a, m.volume, m.block + m.count - 1))
 		return fail_frame(a, "has a hole outside any volume");
 	a->counted.hole_blocks += m.count;
-	archive_slot_hole(slot, a->staging, &m);
+	if (!a->had_it)
+		archive_slot_hole(slot, a->staging, &m);
 	return 0;
 }
 
@@ -423,14 +428,14 @@ static int frame_missing(struct archive_read *a)
 	if (a->frame_bytes != 0)
 		return fail(a, -ERR_CORRUPT,
 			    "the archive is truncated at byte %llu, within frame %llu; nothing "
-			    "was imported",
+			    "was imported from it",
 			    (unsigned long long)a->bytes, (unsigned long long)a->frames);
 	if (!a->ended)
 		return fail(a, -ERR_CORRUPT,
 			    "the archive is truncated at byte %llu, after frame %llu; nothing "
-			    "was imported",
+			    "was imported from it",
 			    (unsigned long long)a->bytes, (unsigned long long)a->frames - 1);
-	a->phase = READ_SETTLE;
+	a->phase = a->had_it ? READ_COMPLETE : READ_SETTLE;
 	return 0;
 }
 
@@ -525,7 +530,7 @@ static int digested(struct archive_read *a)
 	if (a->digest.digest != a->end.digest) /* AI2 */
 		return fail(a, -ERR_CORRUPT,
 			    "the imported data has digest %016llx instead of %016llx; nothing "
-			    "was imported",
+			    "was imported from it",
 			    (unsigned long long)a->digest.digest,
 			    (unsigned long long)a->end.digest);
 	memcpy(keep.name, a->begin.snapshot_name, sizeof(keep.name));

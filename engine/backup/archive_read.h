@@ -32,7 +32,7 @@ const char *archive_read_text(const struct archive_read *a);
 
 struct archive_read_status {
 	uint64_t bytes; /* taken so far */
-	bool had_it;	/* the snapshot was here already: the rest need not be read */
+	bool had_it;	/* the snapshot was here already: the archive is only verified */
 	bool is_known;	/* its first frame has come: */
 	char group[NAME_BYTES_MAX + 1], name[NAME_BYTES_MAX + 1];
 	struct uuid uuid;
