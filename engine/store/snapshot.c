@@ -34,13 +34,15 @@ static void opening_step(struct op *op);
 
 /* --- lists --- */
 
+/* A group restored from an archive has the same snapshot UUIDs as the original, but not its clones. */
 static uint32_t clones_of(const struct snapshot *snap)
 {
 	struct store *s = snap->r->s;
 	uint32_t n = 0;
 
 	for (struct replica *r = store_first_replica(s); r != NULL; r = store_next_replica(s, r))
-		n += r->snaps.cloned && uuid_equal(&r->snaps.base.snapshot, &snap->uuid);
+		n += r->snaps.cloned && uuid_equal(&r->snaps.base.snapshot, &snap->uuid) &&
+		     uuid_equal(&r->snaps.base.source, &snap->r->group);
 	return n;
 }
 

@@ -205,8 +205,11 @@ static int snapshot_admit(struct conductor_request *r, const struct replica *rep
 }
 
 /* Names of the groups here that are clones of it. */
-static void clones_text(struct conductor *c, const struct uuid *snapshot, char *ret, uint32_t bytes)
+static void clones_text(const struct group *source, const struct uuid *snapshot, char *ret,
+			uint32_t bytes)
 {
+	struct conductor *c = source->c;
+
 	ret[0] = '\0';
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
@@ -215,7 +218,8 @@ static void clones_text(struct conductor *c, const struct uuid *snapshot, char *
 		size_t at = strlen(ret);
 
 		if (replica == NULL || !replica_clone_base(replica, &base) ||
-		    !uuid_equal(&base.snapshot, snapshot))
+		    !uuid_equal(&base.snapshot, snapshot) ||
+		    !uuid_equal(&base.source, &source->uuid))
 			continue;
 		if (at + NAME_BYTES_MAX + 8 > bytes) {
 			snprintf(ret + at, bytes - at, ", ...");
@@ -234,7 +238,7 @@ static int snapshot_delete(struct conductor_request *r, struct group *g, struct 
 	if (rc < 0)
 		return rc;
 	if (info.clones != 0) {
-		clones_text(r->c, &info.uuid, clones, sizeof(clones));
+		clones_text(g, &info.uuid, clones, sizeof(clones));
 		return request_fail(r, -ERR_IN_USE,
 				    "cannot delete %s@%s: it is the base of %s; delete %s first",
 				    g->name, info.name, clones[0] != '\0' ? clones : "a clone",
