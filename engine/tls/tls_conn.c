@@ -466,6 +466,12 @@ static void conn_judge(struct tls_conn *c, int ret)
 		c->state = TLS_OVER; /* S3 */
 		return;
 	}
+	if (error == SSL_ERROR_WANT_READ && c->is_server &&
+	    BIO_number_read(SSL_get_rbio(c->ssl)) == 0) {
+		/* A port check, such as that of `twinshore doctor`, needs no warning. */
+		conn_break(c, c->end_rc < 0 ? c->end_rc : -ERR_CLOSED, "");
+		return;
+	}
 	if (error == SSL_ERROR_WANT_READ) {
 		conn_break(c, c->end_rc < 0 ? c->end_rc : -ERR_CLOSED,
 			   shaking ? "the peer closed the connection during the TLS handshake; "

@@ -156,8 +156,8 @@ void doctor_check_peers(struct doctor *d)
 			.service = "quorum",
 			.rtt_limit_ms = c->timers.election_ms / ROUND_TRIPS_PER_ELECTION,
 			.rtt_advice = "; raise the timers, for example with the preset 'far'",
-			.check_tls = true,
-			.repeated = i == c->member_self || is_site(c, c->members[i].name)};
+			.check_tls = i != c->member_self, /* it would reject its own certificate */
+			.repeated = is_site(c, c->members[i].name)};
 
 		/* A witness has no admin socket, so its own port shows whether it is running. */
 		if (i != c->member_self || c->kind == CONFIG_WITNESS)
