@@ -35,15 +35,22 @@ static bool name_ok(struct session *s, const char *what, const char *name)
 static bool site_ok(struct session *s, const char *name)
 {
 	const struct conductor *c = s->server->o.conductor;
+	char known[REQUEST_TEXT_BYTES] = "";
 
-	for (uint32_t id = 0; name[0] != '\0' && id < 32; id++)
-		if (strcmp(conductor_site_name(c, id), name) == 0)
+	for (uint32_t id = 0; name[0] != '\0' && id < 32; id++) {
+		const char *site = conductor_site_name(c, id);
+		size_t at = strlen(known);
+
+		if (strcmp(site, name) == 0)
 			return true;
+		if (site_name_is_valid(site))
+			snprintf(known + at, sizeof(known) - at, "%s%s", at != 0 ? ", " : "", site);
+	}
 	if (name[0] == '\0')
 		return true;
 	session_refuse(s, -ERR_NOT_FOUND,
 		       "List the site under 'sites' in the configuration of every daemon.",
-		       "no site named %.40s", name);
+		       "no site named %.40s; known sites: %s", name, known);
 	return false;
 }
 
@@ -437,6 +444,7 @@ static void answer_made(struct session *s)
 	made.name = s->change.snapshot.name;
 	made.uuid = uuid;
 	made.lsn = s->change.snapshot.lsn.v;
+	made.at_time_ns = s->change.snapshot.at_time.v;
 	response.id = s->id;
 	response.body_case = ADM__RESPONSE__BODY_SNAPSHOT_MADE;
 	response.snapshot_made = &made;

@@ -500,7 +500,7 @@ void source_send_full(struct repl_source *s, uint64_t chain)
 			 "starting a resync of %s at LSN %llu, up to %llu MiB: %s",
 			 s->member.peer->opts.name, (unsigned long long)s->base_lsn.v,
 			 (unsigned long long)(s->full->base_bytes >> 20),
-			 s->why != NULL ? s->why : "");
+			 s->why != NULL ? s->why : "sending a snapshot that it does not have");
 	op_wake(s->wake);
 }
 

@@ -16,6 +16,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/base/plural.h"
 #include "engine/store/snapshot.h"
 #include "engine/volume/request.h"
 
@@ -37,13 +38,13 @@ void branch_follower(struct group *g, const struct repl_follower_status *fs)
 		char ranges[48] = "writes"; /* the journal that would tell is gone: all is folded */
 
 		if (b->ranges != 0)
-			snprintf(ranges, sizeof(ranges), "%s%u ranges", b->whole ? "" : "at least ",
-				 b->ranges);
+			snprintf(ranges, sizeof(ranges), "%s%u range%s",
+				 b->whole ? "" : "at least ", b->ranges, plural(b->ranges));
 		g->branch_told = true;
 		conductor_event(g->c, EVENT_LOSS, g, "primary", b->name, b->bytes, seconds,
-				"after a forced failover, %s that only this site has were saved as "
+				"after a forced failover, %s that only this site has %s saved as "
 				"%.64s@%.64s",
-				ranges, g->name, b->name);
+				ranges, b->ranges == 1 ? "was" : "were", g->name, b->name);
 	}
 	if (fs->state == REPL_CATCHING_UP || fs->state == REPL_STAGING ||
 	    fs->state == REPL_STREAMING)

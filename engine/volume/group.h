@@ -283,6 +283,7 @@ struct group {
 	struct wall_ns synced; /* as primary: when the pair last was in sync; heard.c */
 	enum group_state state_was;
 	enum group_role role_was;
+	bool primary_was_elsewhere; /* becoming the primary then counts as a failover */
 	uint32_t isr_was;
 	uint64_t epoch_was;
 };

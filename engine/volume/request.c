@@ -16,6 +16,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/base/plural.h"
 #include "engine/port/random.h"
 #include "engine/quorum/fsm.h"
 #include "engine/store/snapshot.h"
@@ -301,25 +302,35 @@ int request_group_refusal(struct conductor_request *r, const struct group *g, co
 		return request_fail(r, -ERR_NOT_FOUND, "no group named %s", name);
 	if (g->open_epoch == 0 && g->view.primary != g->c->o.site)
 		return request_fail(r, -ERR_NOT_PRIMARY,
-				    "cannot change group %s on a secondary; its primary is %s",
-				    name, conductor_site_name(g->c, g->view.primary));
+				    "cannot %s group %s on a secondary; its primary is %s",
+				    r->kind == REQUEST_VERIFY ? "verify" : "change", name,
+				    conductor_site_name(g->c, g->view.primary));
 	if (vg_is_demoted(&g->view) && r->kind != REQUEST_DEMOTE && r->kind != REQUEST_RESUME &&
 	    (r->kind != REQUEST_GROUP_DELETE || handover_is_running(g)))
 		return request_refuse_demoted(r, g);
 	return g->open_phase == OPEN_DONE ? 0 : -ERR_AGAIN;
 }
 
-static int request_group_is_empty(struct conductor_request *r, const struct group *g)
+static int request_group_is_empty(struct conductor_request *r, struct group *g)
 {
 	struct replica *replica = replica_find(g->c->store, &g->uuid);
 	uint32_t snapshots = replica != NULL ? replica_snapshots(replica, NULL, 0) : 0;
+	uint32_t clients = 0;
 
 	if (g->volume_count == 0 && snapshots == 0)
 		return 0;
+	LIST_FOR_EACH(n, &g->volumes) {
+		struct volume *v = container_of(n, struct volume, link);
+
+		LIST_FOR_EACH(m, &v->clients)
+			clients++;
+	}
 	return request_fail(r, -ERR_IN_USE,
-			    "cannot delete group %s: it has %u volumes and %u snapshots; delete "
-			    "them first or use --force",
-			    g->name, g->volume_count, snapshots);
+			    "cannot delete group %s: it has %u volume%s, %u snapshot%s and %u "
+			    "connected client%s; use --force to disconnect any clients and delete "
+			    "the data of every replica, at all sites",
+			    g->name, g->volume_count, plural(g->volume_count), snapshots,
+			    plural(snapshots), clients, plural(clients));
 }
 
 /* J12: whoever believes the new configuration may forget its memory. */

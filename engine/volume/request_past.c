@@ -29,6 +29,7 @@ static void find(struct conductor_request *r, struct replica *replica)
 	s->moment.time = want->at_time;
 	if (want->at == SNAPSHOT_AT_AGE)
 		s->moment.time.v = now > want->at_age_ns ? now - want->at_age_ns : 0;
+	r->snapshot.at_time = s->moment.time; /* reported to the client */
 	s->finding = true;
 	completion_arm(&s->moment.done, &r->op, W_FOUND);
 	replica_moment_find(replica, &s->moment);

@@ -172,7 +172,8 @@ static int switch_all(struct conductor_request *r, uint32_t to)
 		return -ERR_AGAIN;
 	if (refused == 0)
 		return 0;
-	return request_fail(r, first, "%u groups remain at %s; first error: %.300s", refused,
+	return request_fail(r, first, "%u %s at %s; first error: %.300s", refused,
+			    refused == 1 ? "group remains" : "groups remain",
 			    conductor_site_name(c, c->o.site), why);
 }
 

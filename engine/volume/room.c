@@ -152,6 +152,13 @@ void room_harvest(struct group *g)
 			op_wake(&container_of(n, struct group, link)->op);
 }
 
+static const char *growth_text(int rc)
+{
+	if (rc == -ERR_RANGE)
+		return "cannot grow the store: the added space is less than one segment";
+	return rc == 0 ? "the store has grown" : err_text(rc);
+}
+
 /* Told once when it is over. */
 static void growth_poll(struct conductor *c)
 {
@@ -160,7 +167,7 @@ static void growth_poll(struct conductor *c)
 	store_growth(c->store, &g);
 	if (g.ended != c->room.growths)
 		conductor_event(c, EVENT_STORE, NULL, "growing", g.rc == 0 ? "grown" : "as before",
-				g.to, 0, "%s", g.rc == 0 ? "the store has grown" : err_text(g.rc));
+				g.to, 0, "%s", growth_text(g.rc));
 	c->room.growths = g.ended;
 }
 

@@ -19,6 +19,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/base/plural.h"
 #include "engine/policy/pace.h"
 #include "engine/store/scrub.h"
 #include "engine/store/snapshot.h"
@@ -232,8 +233,8 @@ static void group_ended(struct conductor *c)
 		conductor_event(
 			c, EVENT_REPAIR, conductor_group(c, &x->scrub.group), "bad",
 			n->unrepairable > 0 ? "bad" : "repaired", n->bad * BLOCK_BYTES, 0,
-			"scrub found %llu corrupt blocks: %llu repaired, %llu unrecoverable",
-			(unsigned long long)n->bad, (unsigned long long)n->repaired,
+			"scrub found %llu corrupt block%s: %llu repaired, %llu unrecoverable",
+			(unsigned long long)n->bad, plural(n->bad), (unsigned long long)n->repaired,
 			(unsigned long long)n->unrepairable);
 }
 

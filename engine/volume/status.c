@@ -13,6 +13,7 @@
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/plural.h"
 #include "engine/policy/ship.h"
 #include "engine/store/snapshot.h"
 #include "engine/volume/group.h"
@@ -183,9 +184,15 @@ void group_note_changes(struct group *g)
 		snprintf(from, sizeof(from), "%d", __builtin_popcount(g->isr_was));
 		snprintf(to, sizeof(to), "%d", __builtin_popcount(g->view.isr));
 		isr_cause_describe(g, epoch_was, cause, sizeof(cause));
-		conductor_event(c, EVENT_ISR, g, from, to, 0, 0, "in-sync set has %s sites: %s", to,
-				cause);
+		conductor_event(c, EVENT_ISR, g, from, to, 0, 0, "in-sync set has %s site%s: %s",
+				to, plural((uint64_t)__builtin_popcount(g->view.isr)), cause);
 		g->isr_was = g->view.isr;
+	}
+	if (g->view_seen && g->view.primary != c->o.site) {
+		g->primary_was_elsewhere = true;
+	} else if (role == GROUP_ROLE_PRIMARY && g->primary_was_elsewhere) {
+		g->primary_was_elsewhere = false;
+		counter_add(c->env->counters, CTR_FAILOVERS, 1);
 	}
 	if (role != g->role_was || state != g->state_was) {
 		char from[64], to[64];
@@ -193,8 +200,6 @@ void group_note_changes(struct group *g)
 		snprintf(from, sizeof(from), "%s/%s", group_role_word(g->role_was),
 			 group_state_word(g->state_was));
 		snprintf(to, sizeof(to), "%s/%s", group_role_word(role), group_state_word(state));
-		if (role == GROUP_ROLE_PRIMARY && g->role_was != GROUP_ROLE_PRIMARY)
-			counter_add(c->env->counters, CTR_FAILOVERS, 1);
 		conductor_event(c, EVENT_ROLE, g, from, to, 0, 0, "epoch %llu",
 				(unsigned long long)g->view.epoch);
 		g->role_was = role;
