@@ -5,6 +5,8 @@ import os
 import re
 import subprocess
 import sys
+import time
+from datetime import datetime
 from pathlib import Path
 
 from cases import MIB, Sites, main
@@ -125,10 +127,83 @@ def long_commands_report_progress():
                               (["snapshot", "export", "pg@full", archive], r"export: .* of 8 MiB")):
             progress = typed(*args, "--progress", admin=east).stderr
             expect(f"{args} reports progress", re.search(pattern, progress), progress)
-        expect("scripts get no progress", typed("store", "grow", "--size", "+8M", admin=east).stderr == "")
+        expect("scripts get no progress", typed("store", "grow", "--size", "+8M", admin=east).stderr ==
+               "twinshore: note: the size of the store is now 72MiB\n")
         expect("the store has grown", c.status("east")["store"]["size"] == 72 * MIB)
+
+
+def archives_are_protected_and_verified():
+    with Sites() as c:
+        def snapshot(*args, want=0):
+            return typed("snapshot", *args, admin=c.path("east", "admin"), want=want).stderr
+
+        full, delta, bad = (Path(c.path("east", name)) for name in ("full.tsa", "delta.tsa", "bad.tsa"))
+        c.create_local()
+        bad.write_bytes(os.urandom(2 * MIB))  # incompressible, so the import takes several messages
+        c.do_io("east", f"write -s {bad} 0 2M")
+        c.snapshot("east", "one")
+        c.do_io("east", "write -P 7 0 4k", "discard 1M 1M")
+        c.snapshot("east", "two")
+        expect("a new file needs no note", snapshot("export", "pg@two", full, "--no-clobber") == "")
+        expect("a replacement is reported", "replaced" in snapshot("export", "pg@one", full))
+        good = full.read_bytes()
+        snapshot("export", "pg@two", full, "--no-clobber", want=1)
+        snapshot("export", "pg@absent", full, want=4)
+        expect("failed exports keep the file", full.read_bytes() == good)
+        snapshot("export", "pg@two", delta, "--since", "one")
+        for intact in (full, delta):
+            expect("an intact archive passes", c.ctl("east", "snapshot", "import", str(intact))["existed"])
+        for damaged in (good[:-1], good + b"x", good[:MIB] + bytes(16) + good[MIB + 16:], delta.read_bytes()[:-1]):
+            bad.write_bytes(damaged)
+            expect("damage is found", "bad.tsa: the archive is" in snapshot("import", bad, want=1))
+        for group in ("resumed", "adopted", "removed"):
+            error = snapshot("import", full, bad, "--as", group, want=1)
+            expect("the remainder is named", f"{group} remains with the archives up to {full}" in error, error)
+        snapshot("import", full, delta, "--as", "resumed")
+        c.do_io("east", "read -P 7 0 4k", volume="resumed/db")
+        c.ctl("east", "group", "adopt", "adopted", "--force")
+        c.ctl("east", "group", "delete", "removed", "--force")
+        expect("a name in use", "choose another name" in snapshot("import", full, "--as", "pg", want=1))
+        c.ctl("east", "clone", "pg@one", "test")
+        c.ctl("east", "snapshot", "delete", "resumed@one")  # same UUID as pg@one, but it has no clone
+        c.refuses("east", "base of test", "snapshot", "delete", "pg@one")
+
+
+def commands_report_what_they_did():
+    with Sites() as c:
+        def east(line, want=0):
+            p = typed(*line.split(), admin=c.path("east", "admin"), want=want)
+            return p.stdout + p.stderr
+
+        c.create("8MiB")
+        east("group set pg --history 1h")
+        c.refuses("west", "cannot verify", "verify", "pg")
+        c.refuses("east", "known sites: east, west", "group", "create", "other", "--sync", "wset")
+        with subprocess.Popen(["qemu-io", "-f", "raw", c.uri("east")],
+                              stdin=subprocess.PIPE, stdout=subprocess.DEVNULL):
+            wait_for("the refusal counts the client", 30, lambda:
+                     "1 volume, 0 snapshots and 1 connected client;" in east("group delete pg", want=1))
+        for word in ("all", "none", "any", "*"):
+            expect(f"{word} gets a note", "--allow off" in east(f"group set pg --allow {word}"))
+        east("group set pg --allow alice:rw,uid:root:ro")
+        expect("entries are normalized", "alice,uid:0:ro\n" in east("group show pg"))
+        east("group set pg --allow off")
+        expect("the new size", "now 9MiB" in east("volume resize pg/db --size +1M"))
+        expect("events by age", east("events --since 1h").startswith("1 "))
+        expect("events by time", east("events --since 2200-01-01T00:00:00Z") == "")
+        before = time.time()
+        at = wait_for("a point in time", 30, lambda: c.run("east", "snapshot", "create", "pg", "--at=-1s")[1].get("at"))
+        expect("the recovered time", before - 1.001 <= datetime.fromisoformat(at).timestamp() <= time.time() - 1, at)
+        c.do_io("east", *["write 0 4M"] * 6)
+        wait_for("a short history is shown", 30, lambda:
+                 all("shorter than configured" in east(line) for line in ("status", "group show pg")))
+        c.in_sync()
+        east("switchover pg --to west")
+        wait_for("only the takeover is counted", 30, lambda:
+                 [c.metric(site, "twinshore_failovers_total") for site in ("east", "west")] == [0, 1])
 
 
 if __name__ == "__main__":
     sys.exit(main(mistakes_name_their_cause, help_covers_every_command_and_option, values_take_effect,
-                  a_partial_last_block_survives_everything, long_commands_report_progress))
+                  a_partial_last_block_survives_everything, long_commands_report_progress,
+                  archives_are_protected_and_verified, commands_report_what_they_did))

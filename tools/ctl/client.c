@@ -175,6 +175,20 @@ static int client_hello(struct client *c)
 	return rc;
 }
 
+static int connect_failed(const struct ctl *ctl, int error)
+{
+	const char *hint = "Check that twinshored is running, or pass its socket with --admin. "
+			   "On a witness, use 'twinshore doctor'.";
+
+	if (error == EACCES)
+		hint = "Run this command as root or as a member of the socket's group.";
+	else if (ctl_on_witness())
+		hint = "This machine is a witness, which has no admin socket. Run 'twinshore "
+		       "doctor' here, or 'twinshore quorum status' on a site.";
+	return ctl_fail(ctl, CTL_FAILED, error == EACCES ? "permission" : "unreachable", hint,
+			"cannot connect to the daemon at %s: %s", ctl->admin, strerror(error));
+}
+
 int client_open(struct client *c, const struct ctl *ctl)
 {
 	struct sockaddr_un sa = {.sun_family = AF_UNIX};
@@ -191,12 +205,7 @@ int client_open(struct client *c, const struct ctl *ctl)
 		return ctl_fail(ctl, CTL_FAILED, "io", "", "cannot create a socket: %s",
 				strerror(errno));
 	if (connect(c->fd, (struct sockaddr *)&sa, sizeof(sa)) < 0) {
-		rc = ctl_fail(
-			ctl, CTL_FAILED, errno == EACCES ? "permission" : "unreachable",
-			errno == EACCES
-				? "Run this command as root or as a member of the socket's group."
-				: "Check that twinshored is running, or pass its socket with --admin.",
-			"cannot connect to the daemon at %s: %s", ctl->admin, strerror(errno));
+		rc = connect_failed(ctl, errno);
 		close(c->fd);
 		return rc;
 	}

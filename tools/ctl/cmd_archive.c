@@ -44,6 +44,7 @@ struct output {
 	int fd;
 	uint64_t bytes;
 	char digest[32];
+	bool no_clobber, replaced;
 };
 
 static int output_fail(const struct ctl *ctl, const struct output *o, const char *what)
@@ -73,11 +74,38 @@ static int output_check(const struct ctl *ctl, const char *path)
 			"cannot write the archive to %s: %s", path, obstacle);
 }
 
-static int output_open(const struct ctl *ctl, struct output *o, const char *path)
+/* Whether an export to this path would replace something.  A pipe or /dev/null holds no data. */
+static bool is_occupied(const char *path)
+{
+	struct stat sb;
+
+	if (stat(path, &sb) == 0)
+		return S_ISREG(sb.st_mode) || S_ISBLK(sb.st_mode);
+	return lstat(path, &sb) == 0;
+}
+
+/* Give the finished file its name.  Returns 0, or -1 and errno. */
+static int output_rename(struct output *o)
+{
+	if (!o->no_clobber) {
+		o->replaced = is_occupied(o->path);
+		return rename(o->part, o->path);
+	}
+	if (renameat2(AT_FDCWD, o->part, AT_FDCWD, o->path, RENAME_NOREPLACE) == 0)
+		return 0;
+	/* NFS does not support the flag. */
+	return errno == EINVAL && link(o->part, o->path) == 0 ? unlink(o->part) : -1;
+}
+
+static int output_open(const struct ctl *ctl, struct output *o, const char *path, bool no_clobber)
 {
 	size_t n = strlen(path);
 
-	*o = (struct output){.path = path, .fd = -1};
+	*o = (struct output){.path = path, .fd = -1, .no_clobber = no_clobber};
+	if (no_clobber && !is_std(path) && is_occupied(path))
+		return ctl_fail(ctl, CTL_FAILED, "exists",
+				"Choose another destination, or omit --no-clobber to replace it.",
+				"cannot write the archive to %s: it already exists", path);
 	if (output_check(ctl, is_std(path) ? "/dev/stdout" : path) != 0)
 		return CTL_FAILED;
 	if (is_std(path)) {
@@ -133,8 +161,10 @@ static int output_end(const struct ctl *ctl, struct output *o, int rc)
 		rc = output_fail(ctl, o, "cannot write");
 	if (o->part == NULL)
 		return rc;
-	if (rc == 0 && (rename(o->part, o->path) < 0 || file_sync_folder_of(o->path) < 0))
+	if (rc == 0 && (output_rename(o) < 0 || file_sync_folder_of(o->path) < 0))
 		rc = output_fail(ctl, o, "cannot rename");
+	if (rc == 0 && o->replaced)
+		ctl_note("replaced the existing file %s; --no-clobber prevents this", o->path);
 	if (rc != 0 && o->fd >= 0)
 		unlink(o->part);
 	free(o->part);
@@ -195,7 +225,10 @@ static void export_show(const struct ctl *ctl, const struct output *o, const cha
 int cmd_snapshot_export(struct ctl *ctl, int argc, char **argv)
 {
 	const char *args[2], *since = "";
-	const struct opt opts[] = {{"--since", &since, NULL, false}, {NULL, NULL, NULL, false}};
+	bool no_clobber = false;
+	const struct opt opts[] = {{"--since", &since, NULL, false},
+				   {"--no-clobber", NULL, &no_clobber, false},
+				   {NULL, NULL, NULL, false}};
 	char group[NAME_BYTES_MAX + 1], name[NAME_BYTES_MAX + 1], from[2 * NAME_BYTES_MAX + 2];
 	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__SnapshotExport m = ADM__SNAPSHOT_EXPORT__INIT;
@@ -218,7 +251,7 @@ int cmd_snapshot_export(struct ctl *ctl, int argc, char **argv)
 	rc = client_open(&c, ctl);
 	if (rc != 0)
 		return rc;
-	rc = output_open(ctl, &o, args[1]);
+	rc = output_open(ctl, &o, args[1], no_clobber);
 	if (rc == 0)
 		rc = client_send(&c, &request);
 	if (rc == 0)
@@ -327,8 +360,10 @@ static int import_file(struct ctl *ctl, const char *path, char *new_group)
 			progress_update(&progress, done, total);
 			rc = input_read(ctl, fd, path, m.data.data, &m.data.len);
 			m.last = m.data.len < PART_BYTES;
+			ctl->error_subject = is_std(path) ? "standard input" : path;
 			if (rc == 0)
 				rc = import_part(ctl, &c, &m, &progress, &complete);
+			ctl->error_subject = NULL;
 		}
 		client_close(&c);
 	}
@@ -342,7 +377,7 @@ int cmd_snapshot_import(struct ctl *ctl, int argc, char **argv)
 {
 	const char *as = NULL, *paths[CHAIN_FILES_MAX + 1] = {NULL};
 	const struct opt opts[] = {{"--as", &as, NULL, false}, {NULL, NULL, NULL, false}};
-	char new_group[NAME_BYTES_MAX + 1];
+	char new_group[NAME_BYTES_MAX + 1], remains[1024];
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, CHAIN_FILES_MAX, paths);
 
 	if (rc != 0 || (as != NULL && (rc = ctl_name(ctl, "group", as)) != 0))
@@ -350,7 +385,16 @@ int cmd_snapshot_import(struct ctl *ctl, int argc, char **argv)
 	if (as == NULL && paths[1] != NULL)
 		return ctl_usage(ctl, "several archives can be given only with --as");
 	snprintf(new_group, sizeof(new_group), "%s", as != NULL ? as : "");
-	for (const char **path = paths; *path != NULL && rc == 0; path++)
+	for (const char **path = paths; *path != NULL && rc == 0; path++) {
 		rc = import_file(ctl, *path, new_group);
+		snprintf(remains, sizeof(remains),
+			 "Group %s remains with the archives up to %.400s and is not writable. "
+			 "Correct the problem and repeat the command, keep this state with "
+			 "'twinshore group adopt %s --force', or remove it with "
+			 "'twinshore group delete %s --force'.",
+			 new_group, *path, new_group, new_group);
+		ctl->error_hint = remains;
+	}
+	ctl->error_hint = NULL;
 	return rc == 0 && as != NULL ? ctl_adopt(ctl, as, true) : rc;
 }

@@ -3,6 +3,7 @@
  * tools/ctl/cmd_change.c
  * Purpose.     The commands that change groups and volumes.
  */
+#include <pwd.h>
 #include <string.h>
 #include <strings.h>
 #include <time.h>
@@ -173,11 +174,54 @@ static int branches_check(const struct ctl *ctl, const char *text, Adm__GroupSet
 	return 0;
 }
 
-static int allow_append(const struct ctl *ctl, const char *entry, char list[ALLOW_BYTES_MAX + 1])
+/* Words that look like keywords are valid certificate names, so they only get a note. */
+static void allow_note_keyword(const char *client)
 {
-	size_t at = strlen(list);
+	if (strcasecmp(client, "all") == 0 || strcasecmp(client, "any") == 0 ||
+	    strcasecmp(client, "everyone") == 0 || strcmp(client, "*") == 0)
+		ctl_note("--allow '%s' read as a certificate name; use '--allow 0.0.0.0/0,::/0' "
+			 "for every address, or '--allow off' to remove the list",
+			 client);
+	else if (strcasecmp(client, "none") == 0 || strcasecmp(client, "off") == 0)
+		ctl_note("--allow '%s' read as a certificate name, so unlisted TCP clients are "
+			 "denied; use '--allow off' to remove the list",
+			 client);
+}
 
-	if (allow_is_mistyped_address(entry))
+/* Convert CLIENT:rw and uid:USERNAME to the stored form, which every version understands. */
+static int allow_normalize(const struct ctl *ctl, const char *text, char entry[ALLOW_ENTRY_BYTES])
+{
+	bool read_only;
+	char *suffix;
+	size_t at;
+
+	read_only = allow_strip_read_only(keep(entry, ALLOW_ENTRY_BYTES, text));
+	suffix = strrchr(entry, ':');
+	if (!read_only && suffix != NULL && strcmp(suffix, ":rw") == 0)
+		*suffix = '\0';
+	if (strncmp(entry, "uid:", 4) == 0 && allow_kind(entry) == ALLOW_BAD) {
+		const struct passwd *user = getpwnam(entry + 4);
+
+		if (user == NULL)
+			return ctl_invalid(ctl, "--allow", text, 0, "no such user on this machine");
+		snprintf(entry, ALLOW_ENTRY_BYTES, "uid:%u", (unsigned)user->pw_uid);
+		ctl_note("--allow %s read as %s; this number applies at every site", text, entry);
+	}
+	allow_note_keyword(entry);
+	at = strlen(entry);
+	keep(entry + at, ALLOW_ENTRY_BYTES - at, read_only ? ALLOW_READ_ONLY : "");
+	return 0;
+}
+
+static int allow_append(const struct ctl *ctl, const char *text, char list[ALLOW_BYTES_MAX + 1])
+{
+	char entry[ALLOW_ENTRY_BYTES];
+	size_t at = strlen(list);
+	int rc = allow_normalize(ctl, text, entry);
+
+	if (rc != 0)
+		return rc;
+	if (strcmp(entry, "*") != 0 && allow_is_mistyped_address(entry))
 		return ctl_invalid(ctl, "--allow", entry, 0,
 				   "not a valid IP address; write a network as 10.1.0.0/16");
 	if (allow_kind(entry) == ALLOW_BAD)
@@ -439,6 +483,17 @@ static int grown_size(const struct ctl *ctl, const char *text, const char *group
 	return rc != 0 ? rc : ctl_round_size(ctl, text, block_bytes, ret_bytes);
 }
 
+/* Report the result of +SIZE. */
+static void note_new_size(const char *what, const char *size, uint64_t bytes)
+{
+	char text[SIZE_TEXT_BYTES];
+
+	if (size == NULL || size[0] != '+')
+		return;
+	size_format(bytes, text);
+	ctl_note("the size of %s is now %s", what, text);
+}
+
 int cmd_volume_resize(struct ctl *ctl, int argc, char **argv)
 {
 	const char *name, *size = NULL;
@@ -458,7 +513,10 @@ int cmd_volume_resize(struct ctl *ctl, int argc, char **argv)
 	m.name = volume;
 	request.command_case = ADM__REQUEST__COMMAND_VOLUME_RESIZE;
 	request.volume_resize = &m;
-	return client_change(ctl, &request, "volume", name);
+	rc = client_change(ctl, &request, "volume", name);
+	if (rc == 0)
+		note_new_size(name, size, m.bytes);
+	return rc;
 }
 
 /* A number of something per second, at least `least`, or "off". */
@@ -551,5 +609,7 @@ int cmd_store_grow(struct ctl *ctl, int argc, char **argv)
 	arena_init(&arena, FRAME_ARENA_BYTES);
 	rc = job_run(ctl, &request, &arena, &response);
 	arena_fini(&arena);
+	if (rc == 0)
+		note_new_size("the store", size, m.bytes);
 	return rc != 0 ? rc : ctl_done(ctl, "store", "grow");
 }

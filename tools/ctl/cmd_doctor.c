@@ -15,8 +15,6 @@
 #include "tools/ctl/doctor.h"
 #include "tools/ctl/status_query.h"
 
-#define SITE_CONFIG "/etc/twinshore/twinshored.yaml"
-#define WITNESS_CONFIG "/etc/twinshore/witness.yaml"
 #define TIMEOUT_DEFAULT_MS 3000u
 #define CLOCK_AHEAD_MAX_S 2
 
@@ -136,7 +134,7 @@ static void show_summary(struct doctor *d)
 
 int cmd_doctor(struct ctl *ctl, int argc, char **argv)
 {
-	bool is_witness = access(SITE_CONFIG, F_OK) != 0 && access(WITNESS_CONFIG, F_OK) == 0;
+	bool is_witness = ctl_on_witness();
 	const char *path = is_witness ? WITNESS_CONFIG : SITE_CONFIG;
 	const struct opt opts[] = {{"--config", &path, NULL, false}, {NULL, NULL, NULL, false}};
 	struct doctor d = {.ctl = ctl};

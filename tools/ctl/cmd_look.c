@@ -6,6 +6,7 @@
  */
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "engine/admin/frame.h"
@@ -13,6 +14,7 @@
 #include "tools/ctl/client.h"
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/json.h"
+#include "tools/ctl/moment.h"
 #include "tools/ctl/show.h"
 #include "tools/ctl/status_query.h"
 
@@ -248,11 +250,13 @@ int cmd_ping(struct ctl *ctl, int argc, char **argv)
 
 /* Followed events are one document per line, the others one document in all. */
 static void events_shown(const struct ctl *ctl, struct json *whole, const Adm__EventsReply *m,
-			 bool follow)
+			 bool follow, uint64_t since_ns)
 {
 	for (size_t i = 0; i < m->n_events; i++) {
 		struct json line;
 
+		if (m->events[i]->time_ns < since_ns)
+			continue;
 		if (!ctl->json) {
 			show_event(stdout, m->events[i]);
 		} else if (follow) {
@@ -265,7 +269,7 @@ static void events_shown(const struct ctl *ctl, struct json *whole, const Adm__E
 	}
 }
 
-static int events_run(struct ctl *ctl, struct client *c, bool follow)
+static int events_run(struct ctl *ctl, struct client *c, bool follow, uint64_t since_ns)
 {
 	struct json whole;
 	struct arena arena;
@@ -284,7 +288,7 @@ static int events_run(struct ctl *ctl, struct client *c, bool follow)
 				json_array(&whole, "events");
 			}
 			started = true;
-			events_shown(ctl, &whole, r->events, follow);
+			events_shown(ctl, &whole, r->events, follow, since_ns);
 		}
 		arena_fini(&arena);
 		if (follow && fflush(stdout) != 0)
@@ -298,10 +302,30 @@ static int events_run(struct ctl *ctl, struct client *c, bool follow)
 	return rc;
 }
 
+/* A plain number is an event number; anything else is an age or a time. */
+static int since_parse(const struct ctl *ctl, const char *text, uint64_t *ret_seq, uint64_t *ret_ns)
+{
+	struct moment m = {.kind = MOMENT_AGE};
+	uint64_t now_ns = (uint64_t)time(NULL) * SEC_NS;
+
+	*ret_ns = 0;
+	if (number_parse(text, ret_seq) == 0)
+		return 0;
+	if (duration_parse(text, &m.age_ns) < 0 && moment_parse(text, &m) < 0)
+		return ctl_invalid(ctl, "--since", text, 0,
+				   "expected an event number, an age such as 10m, or a time");
+	if (m.kind == MOMENT_TIME)
+		*ret_ns = m.time_ns;
+	else if (m.age_ns < now_ns)
+		*ret_ns = now_ns - m.age_ns;
+	return 0;
+}
+
 int cmd_events(struct ctl *ctl, int argc, char **argv)
 {
 	bool follow = false;
 	const char *since = "0", *none;
+	uint64_t since_ns;
 	const struct opt opts[] = {{"--follow", NULL, &follow, false},
 				   {"--since", &since, NULL, false},
 				   {NULL, NULL, NULL, false}};
@@ -312,9 +336,9 @@ int cmd_events(struct ctl *ctl, int argc, char **argv)
 
 	if (rc != 0)
 		return rc;
-	if (number_parse(since, &events.since) < 0)
-		return ctl_usage(ctl, "invalid --since '%.40s': expected an event number", since);
-	rc = client_open(&c, ctl);
+	rc = since_parse(ctl, since, &events.since, &since_ns);
+	if (rc == 0)
+		rc = client_open(&c, ctl);
 	if (rc != 0)
 		return rc;
 	events.follow = follow;
@@ -324,7 +348,7 @@ int cmd_events(struct ctl *ctl, int argc, char **argv)
 	if (follow)
 		client_patient(&c);
 	if (rc == 0)
-		rc = events_run(ctl, &c, follow);
+		rc = events_run(ctl, &c, follow, since_ns);
 	client_close(&c);
 	return rc;
 }

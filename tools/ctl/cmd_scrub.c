@@ -4,6 +4,8 @@
  * Purpose.     The command that has everything read and checked.
  */
 #include "engine/admin/frame.h"
+#include "engine/base/plural.h"
+#include "engine/base/size.h"
 #include "tools/ctl/client.h"
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/job.h"
@@ -11,12 +13,14 @@
 
 static void show(const struct ctl *ctl, const Adm__ScrubReply *n)
 {
+	char size[SIZE_TEXT_BYTES];
 	struct json j;
 
 	if (!ctl->json) {
-		printf("%llu bytes checked, %llu corrupt blocks, %llu repaired, %llu unrepairable\n",
-		       (unsigned long long)n->bytes, (unsigned long long)n->bad,
-		       (unsigned long long)n->repaired, (unsigned long long)n->unrepairable);
+		size_format_short(n->bytes, size);
+		printf("%s checked, %llu corrupt block%s, %llu repaired, %llu unrepairable\n", size,
+		       (unsigned long long)n->bad, plural(n->bad), (unsigned long long)n->repaired,
+		       (unsigned long long)n->unrepairable);
 		return;
 	}
 	json_begin(&j, stdout);

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "engine/admin/frame.h"
+#include "engine/base/plural.h"
 #include "engine/base/size.h"
 #include "tools/ctl/client.h"
 #include "tools/ctl/ctl.h"
@@ -48,10 +49,18 @@ static int make(struct ctl *ctl, Adm__Request *request, const char *group)
 		json_text(&j, "name", r->snapshot_made->name);
 		json_text(&j, "uuid", r->snapshot_made->uuid);
 		json_number(&j, "lsn", r->snapshot_made->lsn);
+		if (r->snapshot_made->at_time_ns != 0)
+			json_time(&j, "at", r->snapshot_made->at_time_ns);
 		json_close_object(&j);
 		json_end(&j);
 	} else if (rc == 0) {
 		printf("%s@%s\n", group, r->snapshot_made->name);
+	}
+	if (rc == 0 && r->snapshot_made->at_time_ns != 0) {
+		char utc[32];
+
+		time_text(r->snapshot_made->at_time_ns, utc);
+		ctl_note("%s@%s has the content as of %s", group, r->snapshot_made->name, utc);
 	}
 	arena_fini(&arena);
 	client_close(&c);
@@ -295,7 +304,8 @@ static void differ_end(struct ctl *ctl, struct differ *d)
 
 	if (!ctl->json) {
 		size_format_short(all, text);
-		printf("%llu ranges, %s\n", (unsigned long long)d->ranges, text);
+		printf("%llu range%s, %s\n", (unsigned long long)d->ranges, plural(d->ranges),
+		       text);
 		return;
 	}
 	json_close_array(&d->j);

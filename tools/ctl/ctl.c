@@ -23,6 +23,11 @@ static void print_escaped(const char *prefix, const char *text)
 	fprintf(stderr, "%s%s%s\n", isatty(STDERR_FILENO) ? "\033[K" : "", prefix, shown);
 }
 
+bool ctl_on_witness(void)
+{
+	return access(SITE_CONFIG, F_OK) != 0 && access(WITNESS_CONFIG, F_OK) == 0;
+}
+
 void ctl_note(const char *fmt, ...)
 {
 	char text[1024];
@@ -38,11 +43,16 @@ int ctl_fail(const struct ctl *ctl, int exit_code, const char *code, const char 
 	     const char *fmt, ...)
 {
 	char text[1024];
+	size_t at = 0;
 	struct json j;
 	va_list ap;
 
+	if (ctl->error_subject != NULL)
+		at = (size_t)snprintf(text, sizeof(text), "%.500s: ", ctl->error_subject);
+	if (ctl->error_hint != NULL && hint[0] == '\0')
+		hint = ctl->error_hint;
 	va_start(ap, fmt);
-	vsnprintf(text, sizeof(text), fmt, ap);
+	vsnprintf(text + at, sizeof(text) - at, fmt, ap);
 	va_end(ap);
 	if (ctl->quiet)
 		return exit_code;

@@ -11,6 +11,8 @@
 #include "engine/base/types.h"
 
 #define CTL_VERSION "0.1.0"
+#define SITE_CONFIG "/etc/twinshore/twinshored.yaml"
+#define WITNESS_CONFIG "/etc/twinshore/witness.yaml"
 #define CTL_ARGS_MAX 16u
 #define CTL_VALUES_MAX 128
 #define CTL_TIMEOUT_MAX_MS 86400000u
@@ -36,6 +38,8 @@ struct ctl {
 	bool timeout_given;
 	bool progress; /* report progress on stderr */
 	bool quiet;    /* do not print errors */
+	const char *error_subject; /* if set, errors start with it */
+	const char *error_hint;	   /* if set, the hint of errors that have none */
 	const struct command *command;
 	struct ctl_value values[CTL_VALUES_MAX]; /* every option value, in order */
 	int value_count;
@@ -65,6 +69,8 @@ int ctl_fail(const struct ctl *ctl, int exit_code, const char *code, const char 
 PRINTF_LIKE(2, 3)
 int ctl_usage(const struct ctl *ctl, const char *fmt, ...); /* exit code 2, with the synopsis */
 int ctl_later(const struct ctl *ctl, const char *what); /* "... is not available in this version" */
+/* Whether this machine has a witness's configuration and no site's. */
+bool ctl_on_witness(void);
 /* Print a note on stderr, also with --json. */
 PRINTF_LIKE(1, 2)
 void ctl_note(const char *fmt, ...);

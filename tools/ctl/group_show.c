@@ -10,6 +10,7 @@
 
 #include "engine/base/size.h"
 #include "engine/base/types.h"
+#include "tools/ctl/json.h"
 #include "tools/ctl/show.h"
 
 #define LABEL "%-15s"
@@ -77,6 +78,19 @@ static void print_peer(FILE *out, const Adm__Peer *p)
 	fputc('\n', out);
 }
 
+void show_history(FILE *out, const Adm__Group *g)
+{
+	char earliest[32];
+
+	time_text(u64_round_up(g->history_time_ns, MS_NS), earliest);
+	if (g->history_reachable)
+		fprintf(out, "back to %s", earliest);
+	else
+		fputs("no point in time yet", out);
+	fputs(g->history_short ? " (shorter than configured: not enough journal space)\n" : "\n",
+	      out);
+}
+
 void show_group(FILE *out, const struct snapshot *s)
 {
 	for (size_t i = 0; i < s->group_count; i++) {
@@ -93,6 +107,10 @@ void show_group(FILE *out, const struct snapshot *s)
 		for (size_t k = 0; k < g->n_peers; k++)
 			print_peer(out, g->peers[k]);
 		fprintf(out, LABEL "%" PRIu64 "\n", "epoch", g->epoch);
+		if (g->history_seconds != 0 || g->history_bytes != 0) {
+			fprintf(out, LABEL, "recoverable");
+			show_history(out, g);
+		}
 		fprintf(out, LABEL "%u\n\n", "snapshots", g->snapshots);
 		print_settings(out, g);
 		fputc('\n', out);

@@ -17,6 +17,8 @@ struct snapshot {
 void show_status_json(FILE *out, const struct snapshot *s);
 void show_status(FILE *out, const struct snapshot *s);
 void show_group(FILE *out, const struct snapshot *s);
+/* One line: how far back point-in-time recovery can go. */
+void show_history(FILE *out, const Adm__Group *g);
 void show_groups_json(FILE *out, const struct snapshot *s);
 void show_volumes_json(FILE *out, const struct snapshot *s);
 void show_volumes(FILE *out, const struct snapshot *s);

@@ -224,6 +224,10 @@ void show_status(FILE *out, const struct snapshot *s)
 		row_put(&t, out);
 		recovery_lines(out, s->groups[i]);
 		shipped_lines(out, s->groups[i]);
+		if (s->groups[i]->history_short) {
+			fputs("  history: ", out);
+			show_history(out, s->groups[i]);
+		}
 		trouble_line(out, s->groups[i]);
 	}
 }
