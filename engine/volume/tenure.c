@@ -24,6 +24,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/quorum/fsm.h"
 #include "engine/volume/request.h"
 
@@ -106,6 +107,8 @@ void tenure_peer_restarted(struct group *g)
 	if (v == NULL || !vg_is_primary(v, g->c->o.site, g->c->incarnation) ||
 	    !authority_can_adopt(g->c->authority) || peer_is_earlier_version(g))
 		return;
+	if (SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_FOLLOW_EARLY))
+		return; /* advancing cfg here also enforces J12, and would hide that bug */
 	g->tenure.shared = v->cfg;
 	g->tenure.peer_is_new = true;
 }
