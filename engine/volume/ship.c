@@ -134,10 +134,15 @@ static void ship_learn(struct group *g, struct group_ship *s)
 	s->has_name[0] = '\0';
 	if (!a->known || a->commit.v != a->tail.v)
 		return;
-	for (uint32_t i = 0; replica_snapshot_at(ship_replica(g), i, &info); i++)
-		if ((info.flags & RECORD_SNAP_BRANCH) == 0 && !info.past && !info.missing &&
-		    (info.lsn.v == a->tail.v || info.lsn.v + BLOCK_BYTES == a->tail.v))
-			has = info;
+	for (uint32_t i = 0; replica_snapshot_at(ship_replica(g), i, &info); i++) {
+		if ((info.flags & RECORD_SNAP_BRANCH) != 0 || info.past || info.missing ||
+		    (info.lsn.v != a->tail.v && info.lsn.v + BLOCK_BYTES != a->tail.v))
+			continue;
+		has = info;
+		/* A snapshot taken right after the shipped one matches too, but is not at the site. */
+		if (uuid_equal(&info.uuid, &s->has) || uuid_equal(&info.uuid, &s->snapshot))
+			break;
+	}
 	if (has.lsn.v != 0)
 		ship_has(g, s, &has);
 	group_mark_set(g, a->site, a->commit);

@@ -85,6 +85,10 @@ def verify_names_the_point_of_a_site_in_snapshot_mode():
     with Sites(south="pair") as c:
         c.create_local()
         c.ctl("east", "group", "set", "pg", "--async", "south", "--mode", "snapshot", "--every", "1h")
+        wait_for("a snapshot is shipped", 30, lambda: c.group("south") and c.snapshots("south"))
+        c.snapshot("east", "adjacent")  # begins where south's history ends, but south does not have it
+        c.restart("south")
+        c.wait_state("south", "async")
         wait_for("the sites are the same", 30, lambda: c.run("east", "verify", "pg")[0] == 0)
         c.do_io("east", "write -P 1 0 4k")
         south = c.run("east", "verify", "pg")[1]["sites"][1]
