@@ -131,7 +131,8 @@ static int check_drained(struct conductor_request *r, struct group *g)
 	const struct vg_view *v = &g->view;
 	const char *self = conductor_site_name(r->c, r->c->o.site);
 	const char *primary = conductor_site_name(r->c, v->primary);
-	bool drained = (v->flags & VG_FLAG_SETTLED(vg_site_index(v, r->c->o.site))) != 0 &&
+	int index = vg_site_index(v, r->c->o.site);
+	bool drained = index >= 0 && (v->flags & VG_FLAG_SETTLED(index)) != 0 &&
 		       !vg_is_replaced(v, r->c->o.site, &r->c->store_uuid) &&
 		       replica_find(r->c->store, &g->uuid) != NULL && !damage_in_journal(g);
 
