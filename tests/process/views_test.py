@@ -122,7 +122,7 @@ class Views(Checks):
 
 
 def run(case):
-    with Cluster(sys.argv[1], timers=BACK_SOON, nbd_tcp=True,
+    with Cluster(sys.argv[1], sizes={"east": "512MiB"}, segment="4MiB", timers=BACK_SOON, nbd_tcp=True,
                  south="distant" if case == "imported_group" else None) as c:
         c.create(size="4MiB")
         test = Views(c)

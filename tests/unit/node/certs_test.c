@@ -113,7 +113,7 @@ START_TEST(a_bad_file_is_named_with_its_line_and_key)
 	expect(try(ALONE SITES, "ca.pem", "east.pem", "west.key"), "8: tls.key", "west.key",
 	       "does not match");
 	expect(try(ALONE SITES, "ca.pem", "west.pem", "west.key"), "7: tls.cert", "west.pem",
-	       "issued to 'west', but this machine's name is 'east'");
+	       "is issued to 'west', but this machine's name is 'east'");
 	expect(try(ALONE SITES, "ca.pem", "old.pem", "old.key"), "7: tls.cert", "old.pem",
 	       "has expired");
 	expect(try(ALONE SITES, "east.pem", "east.pem", "east.key"), "7: tls.cert", "east.pem",
