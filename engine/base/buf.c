@@ -177,6 +177,15 @@ void buf_wait_cancel(struct buf_pool *pool, struct buf_waiter *w)
 	completion_fire(&w->done, -ERR_CANCELED); /* B4 */
 }
 
+uint32_t buf_pool_used_count(const struct buf_pool *pool)
+{
+	uint32_t used = 0;
+
+	for (int i = 0; i < BUF_CLASS_COUNT; i++)
+		used += pool->count[i] - pool->free_count[i];
+	return used;
+}
+
 uint32_t buf_pool_free_count(const struct buf_pool *pool, enum buf_class class)
 {
 	return pool->free_count[class];

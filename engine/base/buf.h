@@ -82,5 +82,6 @@ static inline void buf_unref(struct buf **b)
 }
 
 uint32_t buf_pool_free_count(const struct buf_pool *pool, enum buf_class class);
+uint32_t buf_pool_used_count(const struct buf_pool *pool); /* of all classes */
 
 #endif

@@ -732,6 +732,7 @@ static void scrub_end(struct scrub *x, int rc)
 {
 	struct store_scrub *q = x->q;
 
+	record_unref(&x->record.record);
 	let_go(x);
 	x->q = NULL;
 	memory_free(x);

@@ -261,6 +261,8 @@ void sim_tick_site(struct sim_site *x)
 		return;
 	}
 	if (x->stopping && x->stop_op.waits == 0) { /* stopped cleanly: the process ends */
+		if (buf_pool_used_count(x->engine->env.bufs) != 0)
+			sim_fail(x->sim, "%s leaked a buffer", x->name);
 		sim_site_crash(x, WORLD_CRASH_KILL, x->down_until > now ? x->down_until - now : 0);
 		return;
 	}

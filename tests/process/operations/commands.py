@@ -39,6 +39,14 @@ def settled_snapshot(run, group):
     return name if name and all(s.get(name) == group.snapshots[name].uuid for s in lists) else None
 
 
+def unused_group_name(run):
+    """A name that the model does not have, once every running site has learned of its deletion."""
+    name = pick(run, GROUP_NAMES, run.groups)
+    for _ in run.attempts(f"every site to forget group {name}"):
+        if not name or not any(run.cluster.group(site, name) for site in run.cluster.sites):
+            return name
+
+
 def replicas(run, site):
     return [word for name in run.cluster.sites if name != site for word in (mode_between(site, name), name)]
 
@@ -49,7 +57,7 @@ def mode_between(*sites):
 
 @operation(3)
 def group_create(run, _group):
-    name, site = pick(run, GROUP_NAMES, run.groups), pick(run, run.cluster.sites[:2])
+    name, site = unused_group_name(run), pick(run, run.cluster.sites[:2])
     if name and run.command(site, "group", "create", name, *replicas(run, site), refusals={"full"},
                             done_before="exists"):
         run.add_group(Group(name))
@@ -197,7 +205,7 @@ def rollback(run, group):
 
 @operation(3)
 def clone(run, group):
-    name, new = settled_snapshot(run, group), pick(run, GROUP_NAMES, run.groups)
+    name, new = settled_snapshot(run, group), unused_group_name(run)
     if not name or not new:
         return
     if run.command(group, "clone", f"{group.name}@{name}", new, refusals={"full", "exists"}):

@@ -227,6 +227,29 @@ static void scrub(struct rb *b)
 	ck_assert_uint_eq(q.result.bad, 0); /* content is in home */
 }
 
+START_TEST(a_scrub_stopped_while_it_reads_a_record_releases_it)
+{
+	struct rb *b = rb_open(9, 0);
+	struct store_scrub q = {0};
+	struct fake_wait wait;
+
+	ck_assert_int_eq(rb_start(b), 0);
+	history(b, 600 * SEC_NS, 0);
+	append_bytes(b, 2 * MIB);
+	fold(b);
+	ck_assert_uint_eq(buf_pool_used_count(b->f->env->bufs), 0);
+	q.group = b->group;
+	fake_arm_on(b->f->env, &wait, &q.done);
+	ck_assert_int_eq(store_scrub_start(b->store, &q, 1ull << 40), 0);
+	while (completion_armed(&q.done) && buf_pool_used_count(b->f->env->bufs) == 0)
+		fake_run_for(b->f, 1000);
+	store_scrub_stop(b->store);
+	ck_assert_int_eq(fake_wait(b->f, &wait), -ERR_CLOSED);
+	ck_assert_uint_eq(buf_pool_used_count(b->f->env->bufs), 0);
+	rb_close(&b);
+}
+END_TEST
+
 /* A record in the middle of what is kept rots: in its header, or in its payload. */
 START_TEST(a_scrub_gives_up_history_up_to_a_damaged_record)
 {
@@ -285,6 +308,7 @@ int main(void)
 	tcase_add_test(c, history_gives_way_when_the_journal_is_full);
 	tcase_add_test(c, history_outlives_a_crash);
 	tcase_add_test(c, a_scrub_gives_up_history_up_to_a_damaged_record);
+	tcase_add_test(c, a_scrub_stopped_while_it_reads_a_record_releases_it);
 	suite_add_tcase(suite, c);
 	runner = srunner_create(suite);
 	srunner_set_fork_status(runner, CK_NOFORK);
