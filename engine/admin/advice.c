@@ -40,6 +40,41 @@ static bool advise_failover(const struct outlook *o, const char *lost, bool with
 		lost, o->g->name, o->self, without_quorum ? " --without-quorum" : "");
 }
 
+static bool bypasses_quorum(const struct outlook *o)
+{
+	return o->q->told || o->q->alone || o->g->outlook.no_quorum_role || !o->quorum;
+}
+
+/* The primary lacks data or cannot hand over, and no synchronous peer can take its place. */
+static bool about_the_role(const struct outlook *o, const struct conductor *c, char *ret)
+{
+	const struct group_status *g = o->g;
+	const struct group_peer_status *primary = primary_of(g);
+	const char *flag = bypasses_quorum(o) ? " --without-quorum" : "";
+	uint32_t better = g->outlook.site_ahead;
+
+	if (better != 0 && g->role == GROUP_ROLE_PRIMARY)
+		return advise(
+			ret,
+			"to keep this site's data, run 'twinshore failover %s --to %s%s' here; "
+			"otherwise stop this site and promote %s. The other copy becomes a branch",
+			g->name, o->self, flag, conductor_site_name(c, better));
+	if (better == 0 && g->outlook.store_replaced && o->peer[0] == '\0' && g->peer_count > 0)
+		better = g->peers[0].site;
+	if (better != 0)
+		return advise(ret, "run 'twinshore failover %s --to %s%s' on %s", g->name,
+			      conductor_site_name(c, better), flag, conductor_site_name(c, better));
+	if (g->outlook.primary_idle && g->peer_count == 1 && g->state == GROUP_ASYNC)
+		return advise(ret,
+			      "check the status of %s; if it has lost data, run "
+			      "'twinshore failover %s --to %s%s' here",
+			      o->primary, g->name, o->self, flag);
+	if (primary != NULL && !primary->connected &&
+	    (g->outlook.undrained || (g->state == GROUP_STARTING && o->q->told)))
+		return advise_failover(o, o->primary, bypasses_quorum(o), ret);
+	return false;
+}
+
 static bool about_this_copy(const struct outlook *o, char *ret)
 {
 	const struct group_status *g = o->g;
@@ -127,8 +162,7 @@ static bool about_a_replica(const struct outlook *o, const struct group_peer_sta
 	const struct group_status *g = o->g;
 
 	if (p->site == g->primary && !p->connected)
-		return advise_failover(o, name, o->q->told || o->q->alone || g->taken || !o->quorum,
-				       ret);
+		return advise_failover(o, name, bypasses_quorum(o), ret);
 	if (p->site == g->primary)
 		return g->reason[0] != '\0' &&
 		       advise(ret, "run 'twinshore explain %s' on %s", g->name, name);
@@ -163,7 +197,8 @@ bool advice_specific(const struct outlook *o, const struct conductor *c, char re
 	if (g->outlook.duplicate || g->outlook.store_stale || g->outlook.journal_corrupt ||
 	    g->split_brain)
 		return false;
-	if (about_this_copy(o, ret) || about_the_quorum(o, ret) || about_the_pair(o, c, ret))
+	if (about_this_copy(o, ret) || about_the_role(o, c, ret) || about_the_quorum(o, ret) ||
+	    about_the_pair(o, c, ret))
 		return true;
 	if (g->state == GROUP_STARTING && g->primary == 0 && !g->orphan)
 		return advise(ret,

@@ -57,6 +57,8 @@ char *outlook_next(struct arena *a, const struct outlook *o)
 		return arena_text(
 			a,
 			"this site is resynced automatically once a site with a good copy is primary");
+	if (o->g->outlook.site_ahead != 0 || (o->g->outlook.store_replaced && o->peer[0] == '\0'))
+		return arena_text(a, "no change until a site is promoted");
 	switch (o->g->state) {
 	case GROUP_STARTING:
 		if (o->g->orphan)
@@ -69,7 +71,7 @@ char *outlook_next(struct arena *a, const struct outlook *o)
 				     : "no change until a majority of the quorum is reachable");
 	case GROUP_SINGLE:
 	case GROUP_ASYNC:
-		return arena_format(a, "no change; if %s fails, there is no automatic failover",
+		return arena_format(a, "no change; there is no automatic failover from %s",
 				    o->primary);
 	case GROUP_IN_SYNC:
 		return next_in_sync(a, o);

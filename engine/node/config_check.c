@@ -233,7 +233,7 @@ static int state_default(struct config *c, const struct config_notes *n)
 
 	if (c->state[0] != '\0')
 		return 0;
-	if (strncmp(c->store, "/dev/", 5) == 0)
+	if (strncmp(c->store, "/dev/", 5) == 0 && strncmp(c->store, "/dev/shm/", 9) != 0)
 		return config_fail(
 			n, line_of(n, "quorum.members[].name", 0), "quorum.state",
 			"is required when the store is a block device; use a directory on "

@@ -529,6 +529,9 @@ static int peer_attach(struct repl_peer *p, const struct conn_frame *f)
 		.incarnation = a->body.incarnation,
 		.ticket = ++r->tickets,
 		.known = a->body.known,
+		.last_epoch = a->body.epoch_count > 0
+				      ? a->body.epochs[a->body.epoch_count - 1].epoch
+				      : (struct epoch){0},
 		.tail = a->body.tail,
 		.commit = a->body.commit,
 		.can_ship = (p->features & REPL_FEATURE_SHIP) != 0,

@@ -262,6 +262,7 @@ struct repl_attach {
 	uint64_t incarnation; /* follower's boot */
 	uint64_t ticket;      /* names this request */
 	bool known;	      /* it has a replica of the group: */
+	struct epoch last_epoch;
 	struct lsn tail, commit;
 	bool can_ship;	      /* it knows what a shipped snapshot is */
 	struct uuid snapshot; /* EARLIER: which */

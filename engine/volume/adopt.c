@@ -119,8 +119,9 @@ static int check_unmanaged(struct conductor_request *r, struct group *g)
 			g->name, conductor_site_name(c, v->primary), g->name);
 	return request_fail(r, -ERR_IN_USE,
 			    "cannot adopt group %s: this site is already one of its replicas. Run "
-			    "'twinshore failover %s --to %s' instead",
-			    g->name, g->name, conductor_site_name(c, c->o.site));
+			    "'twinshore failover %s --to %s%s' instead",
+			    g->name, g->name, conductor_site_name(c, c->o.site),
+			    handover_bypasses_quorum(g, c->o.site) ? " --without-quorum" : "");
 }
 
 static int state_risk(struct conductor_request *r, const struct group *g,

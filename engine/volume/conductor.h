@@ -315,6 +315,10 @@ struct group_outlook {
 	uint64_t drop_ms;      /* until it may go on without the silent peer; 0: it may */
 	uint64_t claim_ms;     /* until this secondary may take over; 0: it may */
 	uint64_t grace_ms;     /* from the loss of a primary to a takeover, at least */
+	uint32_t site_ahead;   /* a replica that has writes which this primary lacks; 0: none */
+	bool primary_idle;     /* it is connected, but does not serve */
+	bool undrained;	       /* demoted, and this replica may lack writes */
+	bool no_quorum_role;   /* the primary decides without a quorum */
 	bool primary_silent;   /* this secondary has no connection to it */
 	bool never_heard;      /* ... and had none since it started */
 	bool waits_memory;     /* J12: for the other member's answer, however long */

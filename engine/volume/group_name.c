@@ -44,6 +44,19 @@ bool group_name_is_taken(struct conductor *c, const char *name, const struct uui
 	return (v != NULL && !uuid_equal(&v->vg, group)) || is_taken_here(c, name, group);
 }
 
+/* Sites without a quorum can create two groups under one name; the one served here keeps it. */
+static bool is_held_namesake(const struct conductor *c, const struct vg_view *v)
+{
+	const struct vg_view *own;
+
+	if (authority_own_view(c->authority, &v->vg) != NULL)
+		return false;
+	for (uint32_t i = 0; (own = authority_own_at(c->authority, i)) != NULL; i++)
+		if (strcmp(own->name, v->name) == 0)
+			return authority_is_held(c->authority, &own->vg);
+	return false;
+}
+
 static void rename_to(struct group *g, const char *name)
 {
 	snprintf(g->name, sizeof(g->name), "%s", name);
@@ -58,6 +71,8 @@ void group_names_resolve(struct conductor *c)
 		const struct vg_view *v = authority_view(c->authority, &g->uuid);
 		char name[NAME_BYTES_MAX + 1];
 
+		if (v != NULL && is_held_namesake(c, v))
+			v = NULL;
 		if (v != NULL && strcmp(v->name, g->name) != 0)
 			rename_to(g, v->name);
 		if (v != NULL || g->dropped || !is_taken_here(c, g->name, &g->uuid))

@@ -21,6 +21,7 @@ struct handover {
 	uint64_t sealed_cfg;   /* the move is proposed and may win while cfg is at most this */
 	uint64_t incarnation;  /* of the target when it had every write */
 	struct uuid store;
+	uint64_t stored_cfg[SITES_MAX]; /* demoted: the view that each replica has on disk */
 	uint64_t proposed_cfg;
 	struct mono_ns propose_at;
 };

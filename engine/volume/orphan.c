@@ -17,6 +17,7 @@
 #include "engine/store/snapshot.h"
 #include "engine/volume/group_name.h"
 #include "engine/volume/request.h"
+#include "engine/volume/tombstone.h"
 
 bool conductor_has_io(const struct conductor *c)
 {
@@ -122,6 +123,8 @@ int request_orphan_delete(struct conductor_request *r, struct group *g)
 		return request_fail(r, -ERR_BUSY, "group %s is being imported", g->name);
 	if (forgotten && authority_own_drop(g->c->authority, &g->uuid) < 0)
 		return -ERR_AGAIN; /* wait: its file */
+	if (tombstone_for_removed_site(g) < 0)
+		return -ERR_AGAIN;
 	g->dropped = true;	   /* OR3 */
 	s->alone = true;
 	s->uuid = g->uuid;

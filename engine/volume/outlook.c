@@ -41,11 +41,22 @@ static bool outlook_no_takeover(const struct group *g, const char **ret_away)
 /* Conditions of a move between sites, which take precedence over the reason of the state. */
 static void outlook_moves(struct group *g, struct group_status *s)
 {
+	int self = vg_site_index(&g->view, g->c->o.site);
+
 	s->demoted = vg_is_demoted(&g->view);
+	s->outlook.undrained = s->demoted && self >= 0 && !vg_in_isr(&g->view, g->c->o.site) &&
+			       (g->view.flags & VG_FLAG_SETTLED(self)) == 0;
+	s->outlook.site_ahead = survey_site_ahead(g);
+	s->outlook.no_quorum_role = (g->view.flags & VG_FLAG_TAKEN) != 0;
 	if (s->state == GROUP_FAILED)
 		return;
 	s->split_brain = split_brain_describe(g, s->reason, sizeof(s->reason));
-	if (survey_delays_start(g))
+	if (s->outlook.site_ahead != 0)
+		snprintf(s->reason, sizeof(s->reason),
+			 "%s has writes that this site lacks, so this store is outdated or was replaced; %s",
+			 conductor_site_name(g->c, s->outlook.site_ahead),
+			 g->open_epoch != 0 ? "replication has stopped" : "it does not serve");
+	else if (survey_delays_start(g))
 		snprintf(s->reason, sizeof(s->reason),
 			 "checking whether another site was promoted while this one was down");
 	else if (s->demoted && handover_is_running(g))

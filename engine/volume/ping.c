@@ -54,6 +54,12 @@ void ping_asked(struct conductor *c, const struct link_msg *m)
 					  g->tenure.earned != 0 &&
 						  g->floor.promise_ms >= c->o.timers.grace_ms);
 		out->cfg = g->tenure.earned;
+		if (vg_is_demoted(&g->view) && !vg_is_sync(&g->view, c->o.site)) {
+			const struct vg_view *stored = authority_own_view(c->authority, &g->uuid);
+
+			out->granted = 0;
+			out->cfg = stored != NULL ? stored->cfg : 0;
+		}
 		if (g->eff.role != RULES_SECONDARY || g->rules.role != RULES_SECONDARY ||
 		    !group_streams(g))
 			op_wake(&g->op); /* PG5 */
@@ -81,6 +87,8 @@ void ping_answered(struct conductor *c, const struct link_msg *m)
 		const struct link_group *lg = &m->groups[i];
 		struct group *g = conductor_group(c, &lg->group);
 
+		if (g != NULL && vg_is_demoted(&g->view) && vg_site_index(&g->view, m->site) >= 0)
+			g->handover.stored_cfg[vg_site_index(&g->view, m->site)] = lg->cfg;
 		if (g == NULL || lg->granted == 0 || m->site != group_pair_peer(g))
 			continue; /* J11: an async site's word is no lease */
 		g->peer_floor_cfg = lg->cfg;

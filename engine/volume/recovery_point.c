@@ -65,7 +65,9 @@ bool recovery_point_is_cut_off(const struct group *g)
 /* Positions on the two sides of a forced failover cannot be compared. */
 static bool shares_history(const struct group *g, const struct replica_status *st)
 {
-	return st->epoch.number >= g->view.last_forced_epoch;
+	return st->epoch.number >= g->view.last_forced_epoch ||
+	       ((g->view.flags & VG_FLAG_PLANNED) != 0 && st->epoch.number != 0 &&
+		(uint32_t)st->content_generation == (uint32_t)g->view.content_generation);
 }
 
 void recovery_point_heard(struct group *g)
@@ -246,6 +248,7 @@ static void status_at_replica(struct group *g, struct group_status *s, struct gr
 	if (!is_async_replica(g))
 		return;
 	size_format_short(p->lag_bytes, size);
+	s->outlook.primary_idle = p->connected && !hears_primary(g);
 	if (!hears_primary(g))
 		snprintf(text, sizeof(text), "the primary, %s, is %s; this site lacks %s%s",
 			 conductor_site_name(g->c, p->site),

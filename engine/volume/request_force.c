@@ -56,11 +56,14 @@ static int taking_possible(struct conductor_request *r, const struct group *g)
 	if (group_is_forgotten(g))
 		return 0;
 	if (!taken && !replaced && !authority_status(c->authority)->told &&
-	    authority_has_quorum(c->authority))
+	    authority_has_quorum(c->authority) && survey_site_ahead(g) == 0)
 		return request_fail(
 			r, -ERR_INVALID,
 			"quorum is available for group %s; retry without --without-quorum",
 			g->name);
+	/* A primary that has lost its data is connected, but sends no pings. */
+	if (vg_sync_count(&g->view) == 1 && !is_alive(g))
+		return clock_now(c->env->clock).v > c->boot.v + SEC_NS ? 0 : -ERR_AGAIN;
 	for (uint32_t i = 0; i < g->view.site_count; i++) {
 		uint32_t id = g->view.site[i].id;
 		struct conductor_peer *p = conductor_peer(c, id);
@@ -108,7 +111,7 @@ static int force_possible(struct conductor_request *r, struct group *g)
 	if ((g->view.flags & VG_FLAG_TAKEN) != 0 && !is_alive(g))
 		return request_fail(
 			r, -ERR_INVALID,
-			"group %s was force-promoted at %s, which is unreachable; if that site "
+			"group %s is controlled by %s, which does not serve it; if that site "
 			"is permanently lost, add --without-quorum",
 			g->name, primary);
 	if (authority_status(c->authority)->told)
@@ -211,6 +214,9 @@ static void force_state(struct conductor_request *r, struct group *g)
 		snprintf(l->fence[l->fence_count++], sizeof(l->fence[0]), "%s",
 			 conductor_site_name(c, id));
 	}
+	if (survey_site_ahead(g) != 0)
+		snprintf(l->newer_at, sizeof(l->newer_at), "%s",
+			 conductor_site_name(c, survey_site_ahead(g)));
 	if ((!l->bytes_known || l->bytes != 0) && g->view.primary != c->o.site)
 		snprintf(l->newer_at, sizeof(l->newer_at), "%s",
 			 conductor_site_name(c, g->view.primary));

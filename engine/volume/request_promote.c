@@ -51,6 +51,34 @@ static uint32_t undrained_site(const struct group *g)
 	return 0;
 }
 
+/* A replica that no quorum informs must have the demotion on disk before this site may go away. */
+static bool replicas_remember(const struct group *g)
+{
+	const struct vg_view *v = &g->view;
+
+	for (uint32_t i = 0; i < v->site_count; i++)
+		if (v->site[i].mode != VG_SITE_SYNC && is_connected(g->c, v->site[i].id) &&
+		    handover_bypasses_quorum(g, v->site[i].id) &&
+		    g->handover.stored_cfg[i] < v->cfg)
+			return false;
+	return true;
+}
+
+static int check_unpaused(struct conductor_request *r, const struct group *g)
+{
+	for (uint32_t i = 0; i < g->view.site_count; i++) {
+		const char *name = conductor_site_name(r->c, g->view.site[i].id);
+
+		if ((g->paused >> g->view.site[i].id & 1u) != 0 &&
+		    is_connected(r->c, g->view.site[i].id))
+			return request_fail(
+				r, -ERR_BUSY,
+				"cannot demote group %s: replication to %s is paused. Run 'twinshore resume %s %s'",
+				g->name, name, g->name, name);
+	}
+	return 0;
+}
+
 int request_demote(struct conductor_request *r)
 {
 	struct group *g = group_of(r);
@@ -59,6 +87,8 @@ int request_demote(struct conductor_request *r)
 
 	if (rc == 0)
 		rc = request_needs_handover(r, g);
+	if (rc == 0)
+		rc = check_unpaused(r, g);
 	if (rc < 0)
 		return rc;
 	if (handover_is_running(g))
@@ -72,7 +102,7 @@ int request_demote(struct conductor_request *r)
 				r, -ERR_AGAIN,
 				"group %s is demoted, but %s does not have all its writes yet",
 				g->name, conductor_site_name(r->c, undrained_site(g)));
-		return g->handover.quiesced.v != 0 ? 0 : -ERR_AGAIN;
+		return g->handover.quiesced.v != 0 && replicas_remember(g) ? 0 : -ERR_AGAIN;
 	}
 	if (!authority_may_decide(r->c->authority, &g->uuid))
 		return request_fail(r, -ERR_AGAIN, "cannot demote group %s: no quorum", g->name);
@@ -131,6 +161,7 @@ static int check_drained(struct conductor_request *r, struct group *g)
 	const struct vg_view *v = &g->view;
 	const char *self = conductor_site_name(r->c, r->c->o.site);
 	const char *primary = conductor_site_name(r->c, v->primary);
+	const char *flag = handover_bypasses_quorum(g, r->c->o.site) ? " --without-quorum" : "";
 	int index = vg_site_index(v, r->c->o.site);
 	bool drained = index >= 0 && (v->flags & VG_FLAG_SETTLED(index)) != 0 &&
 		       !vg_is_replaced(v, r->c->o.site, &r->c->store_uuid) &&
@@ -142,15 +173,15 @@ static int check_drained(struct conductor_request *r, struct group *g)
 			clock_now(r->c->env->clock).v < request_state(r)->again.v ? -ERR_AGAIN
 										  : -ERR_REFUSED,
 			"cannot promote group %s: its primary %s is not demoted. Run 'twinshore demote "
-			"%s' there or, if it is lost, 'twinshore failover %s --to %s' here",
-			g->name, primary, g->name, g->name, self);
+			"%s' there or, if it is lost, 'twinshore failover %s --to %s%s' here",
+			g->name, primary, g->name, g->name, self, flag);
 	if (drained || v->primary == r->c->o.site)
 		return 0;
 	return request_fail(
 		r, is_connected(r->c, v->primary) ? -ERR_AGAIN : -ERR_REFUSED,
 		"cannot promote group %s: this site may lack writes from %s. Let it catch "
-		"up or, if %s is lost, run 'twinshore failover %s --to %s'",
-		g->name, primary, primary, g->name, self);
+		"up or, if %s is lost, run 'twinshore failover %s --to %s%s'",
+		g->name, primary, primary, g->name, self, flag);
 }
 
 static void promoted_view(struct group *g, struct vg_view *v)

@@ -293,7 +293,9 @@ int request_failover(struct conductor_request *r)
 		if (refusal < 0)
 			return refusal;
 	}
-	if (vg_is_demoted(&g->view) && vg_in_isr(&g->view, to) &&
+	if (survey_site_ahead(g) != 0 && r->failover.without_quorum)
+		request_state(r)->forced = true;
+	if (!request_state(r)->forced && vg_is_demoted(&g->view) && vg_in_isr(&g->view, to) &&
 	    authority_may_decide(c->authority, &g->uuid))
 		return request_promote(r);
 	/* It is there already; but one that waits for a quorum to drop its dead peer has to take the group. */

@@ -120,6 +120,12 @@ static void ship_has(const struct group *g, struct group_ship *s, const struct s
 	memcpy(s->has_name, i->name, sizeof(s->has_name));
 }
 
+/* The site's last epoch goes on beyond where it ends here, so equal positions mean nothing. */
+static bool is_diverged(const struct group *g, const struct repl_attach *a)
+{
+	return a->tail.v != 0 && !survey_has_history(g, &a->last_epoch, a->tail);
+}
+
 /* DS2 */
 static void ship_learn(struct group *g, struct group_ship *s)
 {
@@ -143,6 +149,8 @@ static void ship_learn(struct group *g, struct group_ship *s)
 		if (uuid_equal(&info.uuid, &s->has) || uuid_equal(&info.uuid, &s->snapshot))
 			break;
 	}
+	if (is_diverged(g, a))
+		return;
 	if (has.lsn.v != 0)
 		ship_has(g, s, &has);
 	group_mark_set(g, a->site, a->commit);
@@ -212,7 +220,9 @@ static bool ship_find(const struct group *g, const struct group_ship *s, struct 
 	replica_status(r, &st);
 	for (uint32_t i = 0; replica_snapshot_at(r, i, &info); i++) {
 		if (!is_shipped(&info) || info.lsn.v <= s->has_lsn.v || info.lsn.v < s->lost.v ||
-		    info.lsn.v < s->attach.tail.v || info.lsn.v < st.trim.v ||
+		    (info.lsn.v < s->attach.tail.v &&
+		     (s->attach.tail.v <= st.tail.v || !uuid_equal(&info.uuid, &s->snapshot))) ||
+		    info.lsn.v < st.trim.v ||
 		    info.lsn.v + BLOCK_BYTES < g->handover.ship_until.v ||
 		    ship_taken(g, &info) + every <= ship_now(g))
 			continue;

@@ -5,7 +5,7 @@
  * If a site is force-promoted while the old primary is only cut off, both accept writes.  At first
  * contact the older epoch stops and keeps its writes as a branch snapshot.  What happens to those
  * writes is an administrator's decision, so that site reports the split brain until its branches
- * are deleted.  The other site reports it until its rival has stopped.
+ * are deleted or it restarts.  The other site reports it until its rival has stopped.
  */
 #include "engine/volume/split_brain.h"
 
@@ -33,7 +33,27 @@ void split_brain_seen(struct group *g, uint32_t rival, bool lost)
 			"'twinshore explain %s' there",
 			conductor_site_name(c, rival),
 			conductor_site_name(c, lost ? c->o.site : rival), g->name);
-	g->split = (struct split_brain){rival, lost, clock_now(c->env->clock)};
+	g->split = (struct split_brain){
+		.rival = rival, .lost = lost, .heard = clock_now(c->env->clock)};
+}
+
+void split_brain_namesake(struct group *g, const struct vg_view *other)
+{
+	if (g == NULL || g->open_epoch == 0 || other->primary == g->c->o.site)
+		return;
+	g->split.namesake = other->primary;
+	g->split.namesake_heard = clock_now(g->c->env->clock);
+}
+
+static uint32_t namesake_site(const struct group *g)
+{
+	const struct vg_view *named = authority_view_by_name(g->c->authority, g->name);
+
+	if (g->open_epoch != 0 && named != NULL && !uuid_equal(&named->vg, &g->uuid))
+		return named->primary;
+	return clock_now(g->c->env->clock).v < g->split.namesake_heard.v + RIVAL_SILENT_NS
+		       ? g->split.namesake
+		       : 0;
 }
 
 bool split_brain_describe(struct group *g, char *text, size_t bytes)
@@ -57,6 +77,12 @@ bool split_brain_describe(struct group *g, char *text, size_t bytes)
 			"split brain: %s also acted as primary; run 'twinshore explain %s' there, and "
 			"stop it if it is still serving",
 			rival, g->name);
+	else if (namesake_site(g) != 0)
+		snprintf(
+			text, bytes,
+			"split brain: %s serves a different group with this name; save what you need, "
+			"then run 'twinshore group delete %s --force' on one of the two sites",
+			conductor_site_name(g->c, namesake_site(g)), g->name);
 	else
 		return false;
 	return true;

@@ -128,7 +128,7 @@ static enum group_state group_state_of(struct group *g)
 	if (vg_is_demoted(&g->view))
 		return GROUP_SUSPENDED;
 	if (survey_delays_start(g))
-		return GROUP_STARTING;
+		return survey_site_ahead(g) != 0 ? GROUP_BLOCKED : GROUP_STARTING;
 	if (g->eff.blocked || tenure_missing_bytes(g) != 0)
 		return GROUP_BLOCKED;
 	if (g->open_epoch == 0 && (g->eff.role == RULES_CLAIMANT || g->eff.role == RULES_OPENING))
@@ -332,8 +332,11 @@ static void group_resync_reason(struct group *g, const char *peer, struct group_
 		 ss.state == REPL_STAGING ? ss.why : "");
 }
 
-static void group_suspended_reason(const struct group *g, const char *peer, struct group_status *s)
+static void group_suspended_reason(const struct group *g, struct group_status *s)
 {
+	uint32_t pair = group_pair_peer(g);
+	const char *peer = pair != 0 ? conductor_site_name(g->c, pair) : "a replica";
+
 	if (!list_empty(&g->held))
 		return; /* the store is full: told by the caller */
 	if (group_is_forgotten(g)) {
@@ -407,7 +410,7 @@ static void group_reason(struct group *g, struct group_status *s)
 		flow_describe(g, s->reason, sizeof(s->reason));
 		break;
 	case GROUP_SUSPENDED:
-		group_suspended_reason(g, conductor_site_name(c, group_pair_peer(g)), s);
+		group_suspended_reason(g, s);
 		break;
 	case GROUP_BLOCKED:
 		snprintf(s->reason, sizeof(s->reason),

@@ -16,6 +16,9 @@ struct survey {
 	uint32_t site;
 	uint64_t epoch;
 	struct lsn tail;
+	/* A replica whose committed history this primary lacks, and the epoch in which that ends. */
+	uint32_t ahead_site;
+	uint64_t ahead_epoch;
 };
 
 void survey_start(struct group *g); /* forget the answers and ask again */
@@ -26,5 +29,11 @@ bool survey_is_complete(const struct group *g); /* every connected peer answered
 
 /* This site has restarted as a primary that no quorum can depose, and must not serve yet. */
 bool survey_delays_start(const struct group *g);
+
+/* The local journal continues a history that ends at `until` in that epoch. */
+bool survey_has_history(const struct group *g, const struct epoch *epoch, struct lsn until);
+
+/* The replica that has writes which this primary lacks, as after a restore from backup; or 0. */
+uint32_t survey_site_ahead(const struct group *g);
 
 #endif

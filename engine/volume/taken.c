@@ -88,6 +88,26 @@ static void taken_rival(struct conductor *c, const struct vg_view *mine, const s
 	(void)!authority_own_put(c->authority, &raised);
 }
 
+/* The group's primary reports a view without this site.  Nobody else may remove it. */
+static bool is_removal(const struct conductor *c, uint32_t sender, const struct vg_view *v)
+{
+	const struct vg_view *mine = authority_view(c->authority, &v->vg);
+
+	return mine != NULL && mine->primary == sender && v->primary == sender &&
+	       (v->flags & VG_FLAG_TAKEN) != 0;
+}
+
+/* This site was, or may have been, accepting writes when another one was promoted. */
+static bool was_rival(const struct group *g, const struct vg_view *mine, const struct vg_view *v)
+{
+	if (g == NULL || mine == NULL || mine->primary != g->c->o.site || v->primary == mine->primary)
+		return false;
+	if (mine->content_generation == v->content_generation)
+		return !vg_is_demoted(mine) && g->floor.cfg <= mine->cfg;
+	return g->open_epoch != 0 || (mine->last_forced_epoch >= VG_GENERATION &&
+				      v->epoch < mine->last_forced_epoch + VG_GENERATION);
+}
+
 void taken_told(struct conductor *c, const struct link_msg *m)
 {
 	struct vg_view v;
@@ -99,7 +119,7 @@ void taken_told(struct conductor *c, const struct link_msg *m)
 		tombstone_confirmed(c, m->site, &v.vg);
 		return;
 	}
-	if (vg_site_index(&v, c->o.site) < 0)
+	if (vg_site_index(&v, c->o.site) < 0 && !is_removal(c, m->site, &v))
 		return;
 	if ((v.flags & VG_FLAG_TAKEN) == 0)
 		forgotten_told(c, m, &v);
@@ -114,10 +134,14 @@ static void taken_follow(struct conductor *c, struct vg_view v)
 	const struct vg_view *mine = authority_view_by_name(c->authority, v.name);
 	struct group *g;
 
-	if (mine != NULL && !uuid_equal(&mine->vg, &v.vg))
+	if (mine != NULL && !uuid_equal(&mine->vg, &v.vg)) {
+		split_brain_namesake(conductor_group(c, &mine->vg), &v);
 		return; /* another group has its name here */
+	}
 	mine = authority_view(c->authority, &v.vg);
 	g = conductor_group(c, &v.vg);
+	if (tombstone_was_missed(c, &v))
+		return;
 	if (mine != NULL && v.epoch > mine->epoch && v.cfg <= mine->cfg &&
 	    authority_is_held(c->authority, &v.vg))
 		return; /* TA2: its turn */
@@ -134,11 +158,11 @@ static void taken_follow(struct conductor *c, struct vg_view v)
 		return; /* TA1 */
 	if (authority_own_put(c->authority, &v) < 0)
 		return; /* told again */
+	if (was_rival(g, mine, &v))
+		split_brain_seen(g, v.primary, true);
 	if (mine != NULL ? mine->content_generation == v.content_generation
 			 : (v.flags & VG_FLAG_PLANNED) != 0)
 		return;
-	if (g != NULL && g->open_epoch != 0 && v.primary != c->o.site)
-		split_brain_seen(g, v.primary, true);
 	if (v.primary != c->o.site && (mine == NULL || mine->primary != v.primary))
 		conductor_event(
 			c, EVENT_EPOCH, g, conductor_site_name(c, mine != NULL ? mine->primary : 0),
@@ -278,6 +302,8 @@ void taken_progress(struct conductor *c)
 	if (c->taken_version != authority_version(c->authority)) {
 		c->taken_version = authority_version(c->authority);
 		taken_tell_all(c);
+		if (authority_status(c->authority)->alone)
+			c->taken_next.v = now; /* only what is remembered survives gaining a quorum */
 	}
 	if (now < c->taken_next.v)
 		return;

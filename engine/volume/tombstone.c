@@ -68,6 +68,30 @@ void tombstones_progress(struct conductor *c)
 			tombstone_progress(c, v);
 }
 
+int tombstone_for_removed_site(struct group *g)
+{
+	struct authority *a = g->c->authority;
+	const struct vg_view *own = authority_own_view(a, &g->uuid);
+	struct vg_view v;
+
+	if (own == NULL || (own->flags & VG_FLAG_TAKEN) == 0 ||
+	    (!authority_status(a)->alone && !authority_status(a)->told))
+		return 0;
+	v = *own;
+	v.cfg++;
+	v.flags |= VG_FLAG_ENDED;
+	uuid_format(&v.vg, v.name);
+	return authority_own_put(a, &v);
+}
+
+bool tombstone_was_missed(struct conductor *c, const struct vg_view *v)
+{
+	return (v->flags & VG_FLAG_TAKEN) != 0 && v->primary == c->o.site &&
+	       !vg_is_replaced(v, c->o.site, &c->store_uuid) &&
+	       authority_view(c->authority, &v->vg) == NULL &&
+	       replica_find(c->store, &v->vg) == NULL;
+}
+
 void tombstone_told(struct conductor *c, uint32_t site, const struct vg_view *tombstone)
 {
 	const struct vg_view *own = authority_own_view(c->authority, &tombstone->vg);

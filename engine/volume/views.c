@@ -16,6 +16,7 @@
 #include "engine/base/log.h"
 #include "engine/quorum/fsm.h"
 #include "engine/volume/group.h"
+#include "engine/volume/tombstone.h"
 
 #define ASK_NS SEC_NS
 
@@ -79,6 +80,8 @@ void views_told(struct conductor *c, const struct link_msg *m)
 			 conductor_site_name(c, m->site));
 		return;
 	}
+	if (tombstone_was_missed(c, &v))
+		return;
 	if (authority_tell(c->authority, m->view, m->view_bytes) < 0)
 		return; /* D1 */
 	g = conductor_group(c, &v.vg);

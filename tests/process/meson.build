@@ -84,6 +84,8 @@ if get_option('tests')
     test('topology-' + name, find_program('topology_test.py'), args: [meson.project_build_root(), name], suite: 'process',
          timeout: 400, depends: [twinshored_exe, twinshore_exe, witness_exe])
   endforeach
+  test('async-mishaps', find_program('async_mishaps_test.py'), args: [meson.project_build_root()], suite: 'process',
+       timeout: 600, depends: [twinshored_exe, twinshore_exe])
   test('operations', find_program('operations_test.py'), args: [meson.project_build_root(), '--seeds', '1..3', '--steps', '30'],
        suite: 'process', priority: 10, timeout: 600, depends: [twinshored_exe, twinshore_exe, witness_exe])
   test('degrade', find_program('degrade_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,

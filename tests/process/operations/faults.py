@@ -30,10 +30,17 @@ class Faults:
                     self.run.guarded(self._one)
         self.released.wait()  # the daemons die with the thread that started them
 
-    def _end(self, member, how, starting=False):
+    def _handles_sigterm(self, member):
+        """False until the program has been loaded and has taken over the signal."""
+        with open(f"/proc/{self.cluster.procs[member].pid}/status", encoding="ascii") as status:
+            masks = [int(line.split()[1], 16) for line in status if line.startswith(("SigBlk", "SigCgt"))]
+        return any(mask >> (signal.SIGTERM - 1) & 1 for mask in masks)
+
+    def _end(self, member, how):
         self.run.check()
         self.run.note(f"{how.name} to {member}")
         self.run.counts[how.name] += 1
+        starting = not self._handles_sigterm(member)
         code = self.cluster.kill(member, how)
         expected = {-how} if how == signal.SIGKILL else {0, -how} if starting else {0}
         if code not in expected:
@@ -57,6 +64,6 @@ class Faults:
             while rng.random() < 0.25:
                 cluster.start(member)
                 self.stopping.wait(rng.choice((0.01, 0.05, 0.4)) * rng.random())
-                self._end(member, rng.choice(signals), starting=True)
+                self._end(member, rng.choice(signals))
             self.run.note(f"start {member}")
             cluster.start(member)
