@@ -197,6 +197,13 @@ def canaries(rng, entries, flushes, acks):
     return found
 
 
+def serves(site):
+    """Fails at once if the site has found its journal damaged, as it may for a canary."""
+    if any(g["state"] == "blocked" for g in (site.status() or {}).get("groups", [])):
+        raise Failed("the group is blocked")
+    return site.is_primary()
+
+
 class Test:
     def __init__(self, build, folder, a):
         self.build, self.dir, self.a = build, folder, a
@@ -215,6 +222,7 @@ class Test:
                 site.create(VOLUME)
                 begin = os.stat(disk.log).st_size
                 shutil.copyfile(os.path.join(var_lib, "twinshore", "east.authority"), self.authority)
+                shutil.copyfile(os.path.join(var_lib, "twinshore", "east.taken"), self.authority + ".taken")
                 r = subprocess.run([self.writer, "write", "--record", self.record, "--mark", disk.log, "--seconds",
                                     str(self.a.seconds), "--seed", str(self.a.seed), "--window-mib", str(WINDOW_MIB),
                                     site.uri()], capture_output=True, text=True, check=False)
@@ -241,10 +249,11 @@ class Test:
         site = Alone(self.build, os.path.join(self.dir, "again"), os.path.join(self.dir, "again.raw"), memory="64MiB")
         image.copy_with(site.store, cut.later)
         shutil.copyfile(self.authority, site.store + ".authority")
+        shutil.copyfile(self.authority + ".taken", site.store + ".taken")
         try:
             site.start()
             try:
-                site.wait_primary(20)
+                wait_for("the site alone serves", 20, lambda: serves(site))
             except Failed as e:
                 return f"the site does not serve: {e}; {site.log_tail()}"
             r = subprocess.run([self.writer, "verify", "--record", self.record, "--until-mark", str(cut.until),
