@@ -30,7 +30,7 @@ def build_of(build, commit):
         os.makedirs(source, exist_ok=True)
         with subprocess.Popen(["git", "-C", ROOT, "archive", commit], stdout=subprocess.PIPE) as p:
             subprocess.run(["tar", "-x", "-C", source], stdin=p.stdout, check=True)
-        Cluster.sh(["meson", "setup", target, source, "-Dbuildtype=plain", "-Dtests=false"])
+        Cluster.sh(["meson", "setup", target, source, "-Dbuildtype=plain", "-Dtests=false", "-Dwerror=false"])
     Cluster.sh(["ninja", "-C", target, *TARGETS])
     return target
 
