@@ -148,7 +148,9 @@ static enum group_state group_state_of(struct group *g)
 	if (g->suspended_since.v != 0 ||
 	    (g->open_epoch != 0 && !ping_asks_anew(g) && (!g->eff.may_read || !g->eff.admit)))
 		return GROUP_SUSPENDED;
-	if (vg_isr_count(&g->view) > 1 && (source == NULL || !group_leaves_peer(g)))
+	if (source == NULL && group_leaves_peer(g))
+		return GROUP_SUSPENDED;
+	if (vg_isr_count(&g->view) > 1 && !group_leaves_peer(g))
 		return currency_confirms(g) &&
 				       (g->open_epoch != 0 || g->view.primary != g->c->o.site)
 			       ? GROUP_IN_SYNC

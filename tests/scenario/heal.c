@@ -2,6 +2,8 @@
 /* tests/scenario/heal.c: a site comes back by itself, or by a word. */
 #include "tests/scenario/heal.h"
 
+#include <string.h>
+
 #include <stdio.h>
 
 #include "engine/base/err.h"
@@ -392,5 +394,27 @@ void verify_names_what_differs(struct sim *s)
 	if (!s->failed)
 		sim_verify_differs(s, SCENARIO_VOLUME_BYTES);
 	s->repl_mutant = was;
+	client_resume(s->clients[0]);
+}
+
+static bool a_has_lost_b(struct sim *s)
+{
+	struct group_status g;
+
+	return conductor_group_status(site_conductor(s->sites[0].site), 0, &g) &&
+	       strcmp(g.peers[0].state, "down") == 0;
+}
+
+/* The witness is far away, so a still has its lease while the quorum decides to drop b. */
+void stopped_peer_is_not_in_sync(struct sim *s)
+{
+	client_quiesce(s->clients[0]);
+	sim_run(s, SEC_NS, NULL);
+	world_link_set(s->sites[0].node, s->sites[2].node, 100 * MS_NS, 0);
+	world_link_set(s->sites[1].node, s->sites[2].node, 100 * MS_NS, 0);
+	sim_site_stop(&s->sites[1], 3 * SEC_NS);
+	expect(s, SEC_NS, a_has_lost_b, "a notices that b has stopped");
+	if (sim_run(s, SEC_NS, a_says_in_sync))
+		sim_fail(s, "a reports in-sync after b has stopped");
 	client_resume(s->clients[0]);
 }
