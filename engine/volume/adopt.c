@@ -36,9 +36,11 @@ static bool needs_new_home(const struct group *g, const struct vg_view *own)
 		return false;
 	if ((own->flags & VG_FLAG_TAKEN) != 0)
 		return vg_site_index(own, g->c->o.site) < 0;
-	return authority_base_view(a, &g->uuid) == NULL && has_no_other_member(own) &&
-	       g->open_epoch == 0 && (status->alone || status->forming || group_is_forgotten(g)) &&
-	       (status->alone || g->floor.cfg <= own->cfg);
+	if (!has_no_other_member(own) || g->open_epoch != 0)
+		return false;
+	return status->alone || /* its authority file is missing, or was restored from a backup */
+	       (authority_base_view(a, &g->uuid) == NULL && g->floor.cfg <= own->cfg &&
+		(status->forming || group_is_forgotten(g)));
 }
 
 /* Track the store of each asynchronous replica, and follow it if its site id has changed. */

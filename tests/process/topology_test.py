@@ -80,8 +80,10 @@ class Life:
 
     def replicates(self, site, modes=None):
         """The primary reaches all replicas, in the modes that its position implies."""
-        if not modes:
-            modes = self.home if site == "east" else {s: self.home[site] for s in self.c.sites if s != site}
+        if not modes and site == "east":
+            modes = self.home
+        elif not modes:
+            modes = {s: self.home["south"] if "south" in (s, site) else "sync" for s in self.c.sites if s != site}
         seen = []
 
         def settled():
@@ -215,6 +217,18 @@ class Life:
         self.serves("east")
         self.add_replicas()
 
+    def backup_without_the_taken_file(self):
+        files = [self.c.path("east", name) for name in ("store", "store.authority")]
+        self.c.stop("east")
+        saved, image = [pathlib.Path(name).read_bytes() for name in files], list(self.image)
+        for _ in range(2):
+            self.restart("east")
+        self.c.stop("east")
+        for name, content in zip(files, saved):
+            pathlib.Path(name).write_bytes(content)
+        self.image = image
+        self.restart("east")
+
     def all_stores(self):
         self.drain("east")
         self.c.stop(self.replica)
@@ -229,7 +243,7 @@ class Life:
         self.ctl(self.replica, "group", "adopt", "pg", "--force", want=1)
 
     def grow(self, topology, earlier_version=False):
-        had_quorum, known = self.c.topology.is_member("east"), self.home
+        had_quorum, known, members = self.c.topology.is_member("east"), self.home, self.c.members
         self.c.become(topology)
         if earlier_version:  # a standalone site had no such file
             os.unlink(self.c.path("east", "store.taken"))
@@ -240,6 +254,10 @@ class Life:
             self.replicates("east", known)
         else:
             self.restart("east")
+            for name in set(members) - set(topology.members):
+                self.ctl("east", "quorum", "remove", name)
+            for name in set(topology.members) - set(members):
+                self.ctl("east", "quorum", "add", name, self.c.address(name, 1))
         self.home = self.home_modes()
         self.replica = list(self.home)[-1]
         self.add_replicas()
@@ -347,12 +365,14 @@ CYCLE = (Life.planned_move, Life.two_steps, Life.local_clone, Life.disaster, Lif
 NO_QUORUM = (Life.clean_stop_states_the_loss, Life.split_brain, Life.unseen_promotion_is_fenced,
              Life.failed_move_is_reverted, Life.groups_at_the_distant_site, Life.all_stores)
 EAST_SECOND = shapes.Topology(("west", "east"), ("west", "east", "witness"))
+WEST_FOR_WITNESS = shapes.Topology(("east", "south", "west"), ("east", "south", "west"))
 CASES = {  # the topology, the mode of south, the steps, and the arguments of Life.grow
-    "standalone": (shapes.STANDALONE, (), (Life.only_a_store, Life.archives), [shapes.ASYNC_PAIR]),
+    "standalone": (shapes.STANDALONE, (), (Life.backup_without_the_taken_file, Life.only_a_store, Life.archives),
+                   [shapes.ASYNC_PAIR]),
     "standalone-to-metro": (shapes.STANDALONE, (), (), [EAST_SECOND, True]),
     "async-pair": (shapes.ASYNC_PAIR, (), CYCLE + NO_QUORUM, [shapes.ASYNC_WITNESS]),
     "async-pair-snapshots": (shapes.ASYNC_PAIR, SHIP, CYCLE, [shapes.SYNC_DISTANT]),
-    "async-witness": (shapes.ASYNC_WITNESS, (), CYCLE, None),
+    "async-witness": (shapes.ASYNC_WITNESS, (), CYCLE, [WEST_FOR_WITNESS]),
     "async-witness-snapshots": (shapes.ASYNC_WITNESS, SHIP, CYCLE, None),
     "sync-pair": (shapes.SYNC_PAIR, (), CYCLE + (Life.all_stores,), [shapes.SYNC_DISTANT]),
     "sync-distant": (shapes.SYNC_DISTANT, (), CYCLE + (Life.groups_at_the_distant_site,), None),
