@@ -179,6 +179,8 @@ def snapshot_of_the_past(run, group):
     if made:
         got = remember(run, group, name, made.get("uuid") or listed(run, group)[name], image)
         expect_equal(f"{group.name}@{name}", image, got)
+    elif run.last.endswith("delete the snapshot"):  # the history was trimmed after the request was accepted
+        run.command(group, "snapshot", "delete", f"{group.name}@{name}", done_before="not_found")
 
 
 @operation(6)
