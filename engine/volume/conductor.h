@@ -330,7 +330,7 @@ struct group_outlook {
 	bool store_stale;      /* it lacks writes that the quorum knows were committed */
 	bool duplicate;	       /* two processes run with one identity */
 	bool store_replaced;   /* the group counts on another store at this site */
-	bool store_short;      /* this site lacks the space to follow */
+	bool store_short;      /* this site lacks the space to write or to follow */
 	bool no_takeover;      /* in sync, and no quorum would be left without the primary */
 };
 

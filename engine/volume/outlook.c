@@ -81,7 +81,7 @@ void outlook_fill(struct group *g, struct group_status *s)
 	o->held = !list_empty(&g->held);
 	o->waits_memory = g->eff.waits_memory;
 	o->store_replaced = vg_is_replaced(&g->view, c->o.site, &c->store_uuid);
-	o->store_short = g->shortage.is;
+	o->store_short = g->shortage.is || (c->room.full && g->eff.may_read && g->open_epoch != 0);
 	o->forked = g->forked;
 	o->outsider = g->view_seen && vg_site_index(&g->view, c->o.site) < 0;
 	o->forgotten = group_is_forgotten(g);

@@ -137,6 +137,17 @@ class Operator(Checks):
         self.only_a_store_is_left("south")
         self.only_a_store_is_left("east")
 
+    def store_full(self):
+        c = self.c
+        self.ctl("east", "volume", "resize", "pg/db", "--size", "300MiB")
+        fill = ["qemu-io", "-f", "raw", "-c", "write 4M 296M", c.uri("east")]
+        self.check("the store fills", subprocess.run(fill, capture_output=True, timeout=90, check=False).returncode)
+        os.truncate(c.path("east", "store"), 640 << 20)
+        self.follow("east", "store grow")
+        self.healthy("east")
+        c.sh(fill)
+        self.serves("east")
+
     def pair_primary_lost(self):
         self.add_south()
         self.c.kill("east")
@@ -146,7 +157,7 @@ class Operator(Checks):
 
 CASES = {"policy_then_blocked": None, "quorum_state_then_quorum_lost": None, "memory_lost": None, "stale_store": None,
          "distant_replica": "distant", "pair_primary_lost": "pair", "pair_demoted_then_registry_lost": "pair",
-         "only_a_store_is_left": None}
+         "only_a_store_is_left": None, "store_full": "pair"}
 
 
 def run(case):
