@@ -67,9 +67,9 @@ static int volume_refusal(struct group *g, char *message, uint32_t bytes)
 		snprintf(message, bytes, "group %s is demoted", g->name);
 	else if (group_is_rolling_back(g))
 		snprintf(message, bytes, "group %s is being rolled back: try again", g->name);
-	else if (g->open_epoch != 0 && group_why(g, why))
+	else if (g->open_phase == OPEN_DONE && group_why(g, why))
 		snprintf(message, bytes, "group %s is suspended: %s", g->name, why);
-	else if (g->open_epoch != 0)
+	else if (g->open_phase == OPEN_DONE)
 		snprintf(message, bytes, "group %s is suspended: see 'twinshore explain %s'",
 			 g->name, g->name);
 	else
@@ -112,7 +112,7 @@ static int volume_find_only(struct conductor *c, struct volume **ret, char *mess
 		snprintf(message, bytes, "this site has no volume yet");
 		return -ERR_NOT_FOUND;
 	}
-	if (only->g->open_epoch == 0 || group_is_shut(only->g))
+	if (only->g->open_phase != OPEN_DONE || group_is_shut(only->g))
 		return volume_refusal(only->g, message, bytes);
 	*ret = only;
 	return 0;
@@ -144,7 +144,7 @@ int volume_find(struct conductor *c, const char *name, uint32_t name_bytes,
 		return export_find(g, slash + 1, name_bytes - left - 1, ret_volume, message,
 				   message_bytes);
 	v = volume_named(g, slash + 1, name_bytes - left - 1);
-	if (g->open_epoch == 0)
+	if (g->open_phase != OPEN_DONE) /* until then, the volumes are those of an earlier epoch */
 		return volume_refusal(g, message, message_bytes);
 	if (v == NULL) {
 		snprintf(message, message_bytes, "group %s has no such volume", g->name);
@@ -184,7 +184,7 @@ bool volume_list(struct conductor *c, uint32_t index, struct volume_info *ret)
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
 
-		if (g->open_epoch == 0)
+		if (g->open_phase != OPEN_DONE)
 			continue;
 		LIST_FOR_EACH(m, &g->volumes) {
 			struct volume *v = container_of(m, struct volume, link);
@@ -201,7 +201,7 @@ bool volume_list(struct conductor *c, uint32_t index, struct volume_info *ret)
 int volume_attach(struct volume *v, struct volume_client *client)
 {
 	assert(completion_armed(&client->revoked));
-	if (v->export == NULL && (v->g->open_epoch == 0 || v->gone))
+	if (v->export == NULL && (v->g->open_phase != OPEN_DONE || v->gone))
 		return -ERR_NOT_PRIMARY;
 	if (v->gone || (v->export == NULL && group_is_shut(v->g)))
 		return -ERR_SUSPENDED; /* V4 */

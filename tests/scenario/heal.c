@@ -2,13 +2,13 @@
 /* tests/scenario/heal.c: a site comes back by itself, or by a word. */
 #include "tests/scenario/heal.h"
 
-#include <string.h>
-
 #include <stdio.h>
+#include <string.h>
 
 #include "engine/base/err.h"
 #include "engine/repl/repl.h"
 #include "engine/store/snapshot.h"
+#include "engine/volume/volume.h"
 #include "proto/record.h"
 #include "tests/scenario/force.h"
 #include "proto/repl.h"
@@ -416,5 +416,48 @@ void stopped_peer_is_not_in_sync(struct sim *s)
 	expect(s, SEC_NS, a_has_lost_b, "a notices that b has stopped");
 	if (sim_run(s, SEC_NS, a_says_in_sync))
 		sim_fail(s, "a reports in-sync after b has stopped");
+	client_resume(s->clients[0]);
+}
+
+/* The size that a client of a would be told; 0 if it is refused. */
+static uint64_t size_offered_by_a(struct sim *s)
+{
+	struct volume_info info = {0};
+	char refusal[256];
+	struct volume *v;
+
+	if (volume_find(site_conductor(s->sites[0].site), "g/w", 3, &v, refusal, sizeof(refusal)) == 0)
+		volume_info(v, &info);
+	return info.bytes;
+}
+
+static bool a_offers_the_volume(struct sim *s)
+{
+	return size_offered_by_a(s) != 0;
+}
+
+/* Make x the primary, then create or resize the volume g/w there. */
+static void size_volume_at(struct sim_site *x, enum request_kind kind, uint64_t bytes)
+{
+	sim_ask_role(x, REQUEST_FAILOVER);
+	sim_run(x->sim, 6 * SEC_NS, NULL);
+	*x->role = (struct conductor_request){
+		.kind = kind,
+		.deadline_ms = 1000,
+		.volume = {.group = "g", .name = "w", .bytes = bytes, .block_bytes = BLOCK_BYTES}};
+	completion_arm(&x->role->done, &x->role_op, 1);
+	conductor_submit(site_conductor(x->site), x->role);
+	sim_run(x->sim, 2 * SEC_NS, NULL);
+}
+
+void role_returns_after_a_resize(struct sim *s)
+{
+	client_quiesce(s->clients[0]);
+	size_volume_at(&s->sites[0], REQUEST_VOLUME_CREATE, BLOCK_BYTES);
+	size_volume_at(&s->sites[1], REQUEST_VOLUME_RESIZE, 2 * BLOCK_BYTES);
+	sim_ask_role(&s->sites[1], REQUEST_SWITCHOVER);
+	expect(s, 5 * SEC_NS, a_offers_the_volume, "a serves again");
+	if (size_offered_by_a(s) != 2 * BLOCK_BYTES)
+		sim_fail(s, "a offers the size from when it was last primary");
 	client_resume(s->clients[0]);
 }

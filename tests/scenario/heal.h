@@ -10,6 +10,7 @@ void restarted_after_many_writes(struct sim *s);
 void promoted_before_it_is_rebuilt(struct sim *s);
 void primary_restarts_with_a_rotten_tail(struct sim *s);
 void rebuilt_in_a_moment(struct sim *s);
+void role_returns_after_a_resize(struct sim *s);
 void stopped_peer_is_not_in_sync(struct sim *s);
 void rebuilt_again_and_again(struct sim *s);
 void earlier_snapshots_come(struct sim *s);

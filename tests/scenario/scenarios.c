@@ -685,6 +685,7 @@ static const struct scenario scenarios[] = {
 	{"restarted-beside-the-witness", restarted_beside_the_witness, false},
 	{"restarted-after-many-writes", restarted_after_many_writes, false},
 	{"rebuilt-in-a-moment", rebuilt_in_a_moment, false},
+	{"role-returns-after-a-resize", role_returns_after_a_resize, false},
 	{"stopped-peer-is-not-in-sync", stopped_peer_is_not_in_sync, false},
 	{"rebuilt-again-and-again", rebuilt_again_and_again, false},
 	{"promoted-before-it-is-rebuilt", promoted_before_it_is_rebuilt, false},
