@@ -360,6 +360,9 @@ uint64_t space_replica_cost_bytes(const struct space *sp)
 	uint32_t now = sp->replicas * JOURNAL_GUARANTEED, then = now + JOURNAL_GUARANTEED;
 
 	now = now > sp->share_segments ? now : sp->share_segments;
+	/* Journals that cannot be destaged may hold the whole share indefinitely. */
+	if (then < sp->journal_count + JOURNAL_GUARANTEED)
+		then = (sp->journal_count < now ? sp->journal_count : now) + JOURNAL_GUARANTEED;
 	return then > now ? (then - now) * sp->segment_bytes : 0;
 }
 

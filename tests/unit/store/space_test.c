@@ -81,9 +81,11 @@ START_TEST(journal_stops_at_its_share_unless_guaranteed)
 	uint32_t s;
 
 	space_set_share(sp, 25);
+	ck_assert_uint_eq(space_replica_cost_bytes(sp), 0);
 	for (int i = 0; i < 16; i++)
 		ck_assert_int_eq(space_segment_take(sp, SEGMENT_JOURNAL, false, &s), 0);
 	ck_assert_int_eq(space_segment_take(sp, SEGMENT_JOURNAL, false, &s), -ERR_JOURNAL_FULL);
+	ck_assert_uint_eq(space_replica_cost_bytes(sp), 3 * 2 * MIB);
 	ck_assert_int_eq(space_segment_take(sp, SEGMENT_JOURNAL, true, &s), 0);
 	ck_assert_uint_eq(space_journal_used_bytes(sp), 17 * 2 * MIB);
 	space_close(&sp);
