@@ -220,7 +220,15 @@ void lost_while_it_gives_back(struct sim *s)
 	force_at(s, 0, false);
 	client_resume(s->clients[0]);
 	expect_acks(s, 12 * SEC_NS, "at a");
+	/* b starts alone, so that neither its survey of the replicas nor the quorum can stop it. */
+	sim_site_crash(&s->sites[0], WORLD_CRASH_KILL, FOREVER);
+	sim_site_crash(&s->sites[SIM_SITES], WORLD_CRASH_KILL, FOREVER);
 	sim_site_boot(&s->sites[1]);
+	sim_run(s, 5 * SEC_NS, NULL);
+	if (is_open_at(s, 1))
+		sim_fail(s, "b serves a group that it has handed back");
+	sim_site_boot(&s->sites[0]);
+	sim_site_boot(&s->sites[SIM_SITES]);
 	expect(s, 60 * SEC_NS, sim_is_in_sync, "b follows a");
 	s->force_on = false;
 	expect_acks(s, 12 * SEC_NS, "at the end");
