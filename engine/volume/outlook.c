@@ -82,6 +82,11 @@ void outlook_fill(struct group *g, struct group_status *s)
 	o->waits_memory = g->eff.waits_memory;
 	o->store_replaced = vg_is_replaced(&g->view, c->o.site, &c->store_uuid);
 	o->store_short = g->shortage.is || (c->room.full && g->eff.may_read && g->open_epoch != 0);
+	if (g->open_phase == OPEN_RECORD && g->stuck != NULL && !c->store_failed) {
+		o->store_short = true;
+		snprintf(s->reason, sizeof(s->reason),
+			 "the group cannot start until the store has space for its journal");
+	}
 	o->forked = g->forked;
 	o->outsider = g->view_seen && vg_site_index(&g->view, c->o.site) < 0;
 	o->forgotten = group_is_forgotten(g);
