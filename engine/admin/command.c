@@ -21,7 +21,7 @@
 #define TIMEOUT_MS_MAX 600000u
 #define EVENTS_PER_PART 64u
 
-static bool name_ok(struct session *s, const char *what, const char *name)
+bool name_ok(struct session *s, const char *what, const char *name)
 {
 	if (name_is_valid(name))
 		return true;
@@ -59,8 +59,7 @@ static void fill(char *to, size_t bytes, const char *from)
 	snprintf(to, bytes, "%s", from);
 }
 
-static struct conductor_request *change_new(struct session *s, enum request_kind kind,
-					    uint32_t timeout_ms)
+struct conductor_request *change_new(struct session *s, enum request_kind kind, uint32_t timeout_ms)
 {
 	struct conductor_request *r = &s->change;
 
@@ -74,7 +73,7 @@ static struct conductor_request *change_new(struct session *s, enum request_kind
 	return r;
 }
 
-static void change_submit(struct session *s)
+void change_submit(struct session *s)
 {
 	s->state = SESSION_CHANGE;
 	completion_arm(&s->change.done, &s->channel.op, SESSION_WAIT_REQUEST);
@@ -669,7 +668,7 @@ bool command_events_next(struct session *s)
 	return true;
 }
 
-static void status_start(struct session *s, const Adm__StatusRequest *m)
+static void status_start(struct session *s, const Adm__StatusRequest *m, uint32_t timeout_ms)
 {
 	struct group_status g;
 
@@ -687,7 +686,7 @@ static void status_start(struct session *s, const Adm__StatusRequest *m)
 }
 
 /* Numbers begin anew with the daemon: who goes on from one that is not reached yet has missed all there are. */
-static void events_start(struct session *s, const Adm__EventsRequest *m)
+static void events_start(struct session *s, const Adm__EventsRequest *m, uint32_t timeout_ms)
 {
 	struct event e;
 	bool is_known =
@@ -698,7 +697,7 @@ static void events_start(struct session *s, const Adm__EventsRequest *m)
 	s->state = SESSION_EVENTS;
 }
 
-static void explain(struct session *s, const Adm__ExplainRequest *m)
+static void explain(struct session *s, const Adm__ExplainRequest *m, uint32_t timeout_ms)
 {
 	Adm__Response response = ADM__RESPONSE__INIT;
 	struct group_status g;
@@ -716,7 +715,7 @@ static void explain(struct session *s, const Adm__ExplainRequest *m)
 	arena_fini(&arena);
 }
 
-static void quorum(struct session *s)
+static void quorum(struct session *s, const Adm__QuorumRequest *m, uint32_t timeout_ms)
 {
 	Adm__Response response = ADM__RESPONSE__INIT;
 	Adm__QuorumReply reply = ADM__QUORUM_REPLY__INIT;
@@ -730,142 +729,77 @@ static void quorum(struct session *s)
 	arena_fini(&arena);
 }
 
-static void grow(struct session *s, uint64_t bytes, uint32_t timeout_ms)
+static void grow(struct session *s, const Adm__StoreGrow *m, uint32_t timeout_ms)
 {
-	struct conductor_request *r = change_new(s, REQUEST_STORE_GROW, timeout_ms);
-
-	r->bytes = bytes;
+	change_new(s, REQUEST_STORE_GROW, timeout_ms)->bytes = m->bytes;
 	change_submit(s);
 }
 
-static void change_run(struct session *s, const Adm__Request *m)
+static void ping(struct session *s, const Adm__Ping *m, uint32_t timeout_ms)
 {
-	if (m->command_case == ADM__REQUEST__COMMAND_STORE_GROW)
-		grow(s, m->store_grow->bytes, m->timeout_ms);
-	else if (m->command_case == ADM__REQUEST__COMMAND_GROUP_CREATE)
-		group_create(s, m->group_create, m->timeout_ms);
-	else if (m->command_case == ADM__REQUEST__COMMAND_GROUP_CREATE_RESTRICTED)
-		group_create(s, m->group_create_restricted, m->timeout_ms);
-	else if (m->command_case == ADM__REQUEST__COMMAND_GROUP_SET)
-		group_set(s, m->group_set, m->timeout_ms);
-	else if (m->command_case == ADM__REQUEST__COMMAND_GROUP_DELETE)
-		group_delete(s, m->group_delete, m->timeout_ms);
-	else if (m->command_case == ADM__REQUEST__COMMAND_VOLUME_CREATE)
-		volume_change(s, REQUEST_VOLUME_CREATE, m->volume_create->group,
-			      m->volume_create->name, m->volume_create->bytes,
-			      m->volume_create->block_bytes, m->timeout_ms);
-	else if (m->command_case == ADM__REQUEST__COMMAND_VOLUME_RESIZE)
-		volume_change(s, REQUEST_VOLUME_RESIZE, m->volume_resize->group,
-			      m->volume_resize->name, m->volume_resize->bytes, 0, m->timeout_ms);
-	else if (m->command_case == ADM__REQUEST__COMMAND_VOLUME_SET)
-		volume_set(s, m->volume_set, m->timeout_ms);
-	else if (m->command_case == ADM__REQUEST__COMMAND_SWITCHOVER)
-		switchover(s, m->switchover, m->timeout_ms);
-	else if (m->command_case == ADM__REQUEST__COMMAND_PAUSE)
-		pause_site(s, m->pause, m->timeout_ms);
-	else if (m->command_case == ADM__REQUEST__COMMAND_RESYNC)
-		resync(s, m->resync, m->timeout_ms);
-	else if (m->command_case == ADM__REQUEST__COMMAND_DEMOTE)
-		role_change(s, change_new(s, REQUEST_DEMOTE, m->timeout_ms), m->demote->group,
-			    s->server->o.site);
-	else if (m->command_case == ADM__REQUEST__COMMAND_PROMOTE)
-		promote(s, m->promote, m->timeout_ms);
-	else if (m->command_case == ADM__REQUEST__COMMAND_GROUP_ADOPT)
-		group_adopt(s, m->group_adopt, m->timeout_ms);
-	else if (m->command_case == ADM__REQUEST__COMMAND_ROLLBACK)
-		rollback(s, m->rollback, m->timeout_ms);
-	else if (m->command_case == ADM__REQUEST__COMMAND_CLONE)
-		clone_group(s, m->clone, m->timeout_ms);
-	else if (m->command_case == ADM__REQUEST__COMMAND_QUORUM_CHANGE)
-		members_change(s, m->quorum_change, m->timeout_ms);
-	else if (m->command_case == ADM__REQUEST__COMMAND_FAILOVER)
-		failover(s, m->failover, m->timeout_ms);
-	else
-		volume_change(s, REQUEST_VOLUME_DELETE, m->volume_delete->group,
-			      m->volume_delete->name, 0, 0, m->timeout_ms);
+	command_done(s);
 }
 
-/* What is answered part by part. */
-static void command_snapshots(struct session *s, const Adm__Request *m)
+static void other(struct session *s, const Adm__Other *m, uint32_t timeout_ms)
 {
-	if (m->command_case == ADM__REQUEST__COMMAND_SNAPSHOT_LIST)
-		look_snapshots(s, m->snapshot_list);
-	else if (m->command_case == ADM__REQUEST__COMMAND_DIFF)
-		look_diff(s, m->diff);
-	else if (m->command_case == ADM__REQUEST__COMMAND_SNAPSHOT_EXPORT)
-		carry_export(s, m->snapshot_export);
-	else
-		carry_import(s, m->snapshot_import);
+	session_refuse(s, -ERR_UNSUPPORTED, "", "%.80s is not available in this version", m->name);
+}
+
+static void volume_create(struct session *s, const Adm__VolumeCreate *m, uint32_t timeout_ms)
+{
+	volume_change(s, REQUEST_VOLUME_CREATE, m->group, m->name, m->bytes, m->block_bytes,
+		      timeout_ms);
+}
+
+static void volume_resize(struct session *s, const Adm__VolumeResize *m, uint32_t timeout_ms)
+{
+	volume_change(s, REQUEST_VOLUME_RESIZE, m->group, m->name, m->bytes, 0, timeout_ms);
+}
+
+static void volume_delete(struct session *s, const Adm__VolumeDelete *m, uint32_t timeout_ms)
+{
+	volume_change(s, REQUEST_VOLUME_DELETE, m->group, m->name, 0, 0, timeout_ms);
+}
+
+static void demote(struct session *s, const Adm__Demote *m, uint32_t timeout_ms)
+{
+	role_change(s, change_new(s, REQUEST_DEMOTE, timeout_ms), m->group, s->server->o.site);
+}
+
+static void snapshot_list(struct session *s, const Adm__SnapshotList *m, uint32_t timeout_ms)
+{
+	look_snapshots(s, m);
+}
+
+static void diff(struct session *s, const Adm__Diff *m, uint32_t timeout_ms)
+{
+	look_diff(s, m);
+}
+
+static void snapshot_export(struct session *s, const Adm__SnapshotExport *m, uint32_t timeout_ms)
+{
+	carry_export(s, m);
+}
+
+static void snapshot_import(struct session *s, const Adm__SnapshotImport *m, uint32_t timeout_ms)
+{
+	carry_import(s, m);
 }
 
 void command_run(struct session *s, const Adm__Request *m)
 {
+	if (!access_admit(s, m))
+		return;
 	switch (m->command_case) {
-	case ADM__REQUEST__COMMAND_PING:
-		command_done(s);
+#define ADMIN_COMMAND(CASE, field, handler, ...)     \
+	case ADM__REQUEST__COMMAND_##CASE:           \
+		handler(s, m->field, m->timeout_ms); \
 		return;
-	case ADM__REQUEST__COMMAND_STATUS:
-		status_start(s, m->status);
-		return;
-	case ADM__REQUEST__COMMAND_EVENTS:
-		events_start(s, m->events);
-		return;
-	case ADM__REQUEST__COMMAND_EXPLAIN:
-		explain(s, m->explain);
-		return;
-	case ADM__REQUEST__COMMAND_QUORUM:
-		quorum(s);
-		return;
-	case ADM__REQUEST__COMMAND_GROUP_CREATE:
-	case ADM__REQUEST__COMMAND_GROUP_CREATE_RESTRICTED:
-	case ADM__REQUEST__COMMAND_GROUP_SET:
-	case ADM__REQUEST__COMMAND_GROUP_DELETE:
-	case ADM__REQUEST__COMMAND_VOLUME_CREATE:
-	case ADM__REQUEST__COMMAND_VOLUME_RESIZE:
-	case ADM__REQUEST__COMMAND_VOLUME_DELETE:
-	case ADM__REQUEST__COMMAND_VOLUME_SET:
-	case ADM__REQUEST__COMMAND_STORE_GROW:
-	case ADM__REQUEST__COMMAND_SWITCHOVER:
-	case ADM__REQUEST__COMMAND_FAILOVER:
-	case ADM__REQUEST__COMMAND_PAUSE:
-	case ADM__REQUEST__COMMAND_RESYNC:
-	case ADM__REQUEST__COMMAND_DEMOTE:
-	case ADM__REQUEST__COMMAND_PROMOTE:
-	case ADM__REQUEST__COMMAND_GROUP_ADOPT:
-	case ADM__REQUEST__COMMAND_QUORUM_CHANGE:
-	case ADM__REQUEST__COMMAND_ROLLBACK:
-	case ADM__REQUEST__COMMAND_CLONE:
-		change_run(s, m);
-		return;
-	case ADM__REQUEST__COMMAND_SNAPSHOT_CREATE:
-		snapshot_create(s, m->snapshot_create, m->timeout_ms);
-		return;
-	case ADM__REQUEST__COMMAND_SNAPSHOT_DELETE:
-		snapshot_delete(s, m->snapshot_delete, m->timeout_ms);
-		return;
-	case ADM__REQUEST__COMMAND_SNAPSHOT_LIST:
-	case ADM__REQUEST__COMMAND_DIFF:
-	case ADM__REQUEST__COMMAND_SNAPSHOT_EXPORT:
-	case ADM__REQUEST__COMMAND_SNAPSHOT_IMPORT:
-		command_snapshots(s, m);
-		return;
-	case ADM__REQUEST__COMMAND_SCRUB:
-		scrub(s, m->scrub, m->timeout_ms);
-		return;
-	case ADM__REQUEST__COMMAND_VERIFY:
-		verify(s, m->verify, m->timeout_ms);
-		return;
-	case ADM__REQUEST__COMMAND_OTHER:
-		session_refuse(s, -ERR_UNSUPPORTED, "", "%.80s is not available in this version",
-			       m->other->name);
-		return;
+#include "engine/admin/commands.tbl"
+#undef ADMIN_COMMAND
 	case ADM__REQUEST__COMMAND__NOT_SET:
 	case _ADM__REQUEST__COMMAND__CASE_IS_INT_SIZE:
 	default:
-		session_refuse(s, -ERR_UNSUPPORTED,
-			       "The daemon is older than the twinshore command. Upgrade "
-			       "and restart it.",
-			       "this command is not available in this version");
-		return;
+		UNREACHABLE("access_admit refuses unknown commands");
 	}
 }

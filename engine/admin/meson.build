@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 admin_sources = files(
+  'access.c',
   'admin_server.c',
   'advice.c',
   'arena.c',
   'carry.c',
   'channel.c',
   'command.c',
+  'command_table.c',
   'explain.c',
   'frame.c',
   'look.c',

@@ -123,6 +123,7 @@ void session_refuse_loss(struct session *s, int rc, const char *hint, char *text
 	error.message = text;
 	error.hint = advice;
 	error.exit_code = error_exit_code(rc);
+	access_redirect(s, rc, &error);
 	response.id = s->id;
 	response.body_case = ADM__RESPONSE__BODY_ERROR;
 	response.error = &error;
@@ -155,6 +156,7 @@ static void session_hello(struct session *s, const Adm__Hello *hello)
 	answer.version_min = ADMIN_VERSION_MIN;
 	answer.version_max = ADMIN_VERSION_MAX;
 	answer.program = program;
+	answer.site = (char *)s->server->o.site;
 	s->state = SESSION_IDLE;
 	if (frame_version(hello->version_min, hello->version_max) == 0) {
 		snprintf(text, sizeof(text),

@@ -3,6 +3,7 @@
 #ifndef TS_ADMIN_SESSION_H
 #define TS_ADMIN_SESSION_H
 
+#include "engine/admin/access.h"
 #include "engine/admin/arena.h"
 #include "engine/admin/channel.h"
 #include "engine/admin/server_state.h"
@@ -31,6 +32,7 @@ struct session {
 	enum session_state state;
 	bool closing; /* after what is being sent */
 	uint32_t id;  /* of the request being answered */
+	struct admin_access access;
 	struct conductor_request change;
 	/* streams */
 	bool repeat;		       /* --watch, --follow */
@@ -60,6 +62,11 @@ bool command_status_next(struct session *s);
 bool command_events_next(struct session *s);
 
 void command_done(struct session *s); /* answers that it is done */
+
+/* For handlers.  name_ok refuses the request when it returns false. */
+bool name_ok(struct session *s, const char *what, const char *name);
+struct conductor_request *change_new(struct session *s, enum request_kind kind, uint32_t timeout_ms);
+void change_submit(struct session *s);
 
 /* --- members.c: the members of the quorum --- */
 

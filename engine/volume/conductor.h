@@ -418,7 +418,8 @@ enum event_kind {
 	EVENT_POLICY,
 	EVENT_REPAIR,
 	EVENT_LOSS,
-	EVENT_SNAPSHOT
+	EVENT_SNAPSHOT,
+	EVENT_AUDIT,
 };
 struct event {
 	uint64_t seq;
@@ -434,6 +435,9 @@ struct event {
 const char *event_kind_word(enum event_kind k);
 /* The oldest kept event with seq > since; false: none yet. */
 bool conductor_event_after(const struct conductor *c, uint64_t since, struct event *ret);
+/* Records who sent an admin request and how it ended.  The group need not exist. */
+void conductor_audit(struct conductor *c, const char *group, const char *who, const char *result,
+		     const char *request);
 /* op_wake(op) at each new event; one watcher. */
 void conductor_watch_events(struct conductor *c, struct op *op);
 

@@ -47,7 +47,8 @@ const char *event_kind_word(enum event_kind k)
 	static const char *const words[] = {
 		[EVENT_ROLE] = "role",	   [EVENT_EPOCH] = "epoch", [EVENT_ISR] = "isr",
 		[EVENT_PEER] = "peer",	   [EVENT_STORE] = "store", [EVENT_POLICY] = "policy",
-		[EVENT_REPAIR] = "repair", [EVENT_LOSS] = "loss",   [EVENT_SNAPSHOT] = "snapshot"};
+		[EVENT_REPAIR] = "repair", [EVENT_LOSS] = "loss",   [EVENT_SNAPSHOT] = "snapshot",
+		[EVENT_AUDIT] = "audit"};
 
 	return words[k];
 }
@@ -76,6 +77,13 @@ void conductor_event(struct conductor *c, enum event_kind kind, const struct gro
 		 g != NULL ? " of group " : "", e->group, from, to, e->reason);
 	if (c->event_watcher != NULL)
 		op_wake(c->event_watcher);
+}
+
+void conductor_audit(struct conductor *c, const char *group, const char *who, const char *result,
+		     const char *request)
+{
+	conductor_event(c, EVENT_AUDIT, NULL, who, result, 0, 0, "%s", request);
+	snprintf(c->events[c->event_seq % EVENTS_KEPT].group, NAME_BYTES_MAX + 1, "%s", group);
 }
 
 bool conductor_event_after(const struct conductor *c, uint64_t since, struct event *ret)

@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The client library's connection to one site.  Private to the library. */
+#ifndef TS_CLIENT_CONNECTION_H
+#define TS_CLIENT_CONNECTION_H
+
+#include "engine/base/attr.h"
+#include "engine/tls/identity.h"
+#include "engine/uring/address.h"
+#include "tools/client/twinshore.h"
+
+#define TSI_NEVER UINT64_MAX
+
+struct tsi_connection {
+	char text[ADDRESS_BYTES_MAX + 1]; /* the address as the caller wrote it */
+	struct address address;
+	char site[SITE_NAME_BYTES_MAX + 1]; /* from the last Hello */
+	int fd;				    /* -1 when closed */
+	struct ssl_st *ssl;
+	uint64_t deadline_ms; /* of every wait, on the clock of tsi_now_ms */
+};
+
+uint64_t tsi_now_ms(void);
+
+/* Replaces the error and returns -1. */
+PRINTF_LIKE(4, 5)
+int tsi_fail(struct ts_error *error, const char *code, const char *hint, const char *fmt, ...);
+int tsi_fail_remote(struct ts_error *error, const Adm__Error *remote);
+
+int tsi_parse(struct tsi_connection *c, const char *text, size_t bytes, struct ts_error *error);
+int tsi_identity(const struct ts_options *options, struct identity **ret, struct ts_error *error);
+
+/* After a failure of these three, the caller disconnects. */
+int tsi_connect(struct tsi_connection *c, const struct ts_options *options, struct ts_error *error);
+int tsi_write(struct tsi_connection *c, const uint8_t *data, size_t bytes, struct ts_error *error);
+int tsi_read(struct tsi_connection *c, const ProtobufCMessageDescriptor *type,
+	     ProtobufCAllocator *allocator, ProtobufCMessage **ret, struct ts_error *error);
+
+/* True if input or the end of the stream arrives before `until_ms`. */
+bool tsi_readable(const struct tsi_connection *c, uint64_t until_ms);
+void tsi_disconnect(struct tsi_connection *c);
+
+#endif
