@@ -13,7 +13,7 @@ nbd_sources = files(
   'nbd_session.c',
   'nbd_slot.c',
 )
-# The volume room is a parameter: programs link nbd_dep, tests link nbd_alone_dep and their own volumes.
+# The daemon links nbd_dep; programs with another back end link nbd_alone_dep.
 nbd_lib = static_library('ts_nbd', nbd_sources, include_directories: root_inc)
 nbd_alone_dep = declare_dependency(link_with: nbd_lib, include_directories: root_inc, dependencies: [base_dep])
 nbd_dep = declare_dependency(link_with: nbd_lib, include_directories: root_inc, dependencies: [base_dep, proto_dep, volume_dep])

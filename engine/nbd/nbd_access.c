@@ -12,7 +12,7 @@
 
 #include "engine/base/allow.h"
 #include "engine/base/err.h"
-#include "engine/volume/volume.h"
+#include "engine/bdev/bdev.h"
 
 enum nbd_access nbd_access_of(struct net_conn *net, const struct volume_info *info,
 			      const char *site_allow)

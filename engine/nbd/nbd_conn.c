@@ -197,7 +197,7 @@ void nbd_conn_break(struct nbd_conn *c)
 	conn_move(c, NBD_CONN_CLOSE);
 	net_shutdown(c->net);
 	if (c->attached)
-		volume_forsake(&c->client);
+		c->world->bdev.ops->forsake(&c->client);
 	if (c->buf_waiting)
 		buf_wait_cancel(c->world->env->bufs, &c->buf_waiter);
 }
@@ -355,11 +355,11 @@ static enum nbd_handshake_effect conn_options(struct nbd_conn *c)
 static bool conn_list_next(struct nbd_conn *c, struct volume_info *ret)
 {
 	if (c->handshake.option != NBD_OPT_LIST)
-		return volume_list_snapshots(c->world->conductor, c->info.name, &c->list_index,
-					     ret);
+		return c->world->bdev.ops->list_snapshots(c->world->bdev.context, c->info.name,
+							  &c->list_index, ret);
 	if (c->list_index > c->listed)
 		c->listed = c->list_index;
-	return volume_list(c->world->conductor, c->list_index++, ret);
+	return c->world->bdev.ops->list(c->world->bdev.context, c->list_index++, ret);
 }
 
 /* False: `out` is full before the list is over, or others come first. */
@@ -396,10 +396,10 @@ static enum nbd_handshake_effect conn_find(struct nbd_conn *c, struct cursor *ou
 			return NBD_HANDSHAKE_WAIT;
 		c->world->census->looks++;
 	}
-	rc = volume_find(c->world->conductor, c->handshake.name, c->handshake.name_bytes, &v,
-			 message, sizeof(message));
+	rc = c->world->bdev.ops->find(c->world->bdev.context, c->handshake.name,
+				      c->handshake.name_bytes, &v, message, sizeof(message));
 	if (rc == 0) {
-		volume_info(v, &c->info);
+		c->world->bdev.ops->info(v, &c->info);
 		rc = nbd_access_check(c->net, &c->info, c->world->allow, message, sizeof(message));
 		if (rc < 0 && c->info.allow_unknown)
 			snprintf(
@@ -435,8 +435,8 @@ static int conn_find_snapshot(struct nbd_conn *c, const char *snapshot, struct v
 
 	if (n >= (int)sizeof(name))
 		return -ERR_NOT_FOUND;
-	return volume_find(c->world->conductor, name, (uint32_t)n, ret_volume, message,
-			   sizeof(message));
+	return c->world->bdev.ops->find(c->world->bdev.context, name, (uint32_t)n, ret_volume,
+					message, sizeof(message));
 }
 
 static void conn_find_deltas(struct nbd_conn *c)
@@ -454,9 +454,9 @@ static void conn_detach(struct nbd_conn *c)
 		uint32_t i = --c->terms.contexts;
 
 		if (c->contexts[i].id != NBD_ALLOCATION_ID)
-			volume_detach(&c->contexts[i].client);
+			c->world->bdev.ops->detach(&c->contexts[i].client);
 	}
-	volume_detach(&c->client);
+	c->world->bdev.ops->detach(&c->client);
 	c->attached = false;
 }
 
@@ -481,7 +481,7 @@ static int conn_attach_contexts(struct nbd_conn *c)
 		if (rc < 0)
 			return rc; /* deleted meanwhile */
 		completion_arm(&client->revoked, &c->op, NBD_CONN_WAIT_CONTEXT(at));
-		rc = volume_attach(v, client);
+		rc = c->world->bdev.ops->attach(v, client);
 		if (rc < 0) {
 			completion_fire(&client->revoked, -ERR_CANCELED);
 			return rc;
@@ -499,7 +499,7 @@ static int conn_attach(struct nbd_conn *c, struct volume *v)
 	if (c->world->census->clients >= c->world->clients_max)
 		return -ERR_BUSY;
 	completion_arm(&c->client.revoked, &c->op, NBD_CONN_WAIT_REVOKED);
-	rc = volume_attach(v, &c->client);
+	rc = c->world->bdev.ops->attach(v, &c->client);
 	if (rc < 0)
 		completion_fire(&c->client.revoked, -ERR_CANCELED);
 	c->attached = rc == 0;

@@ -18,7 +18,7 @@
 #include "engine/nbd/nbd_request.h"
 #include "engine/port/env.h"
 #include "engine/port/net.h"
-#include "engine/volume/volume.h"
+#include "engine/bdev/bdev.h"
 
 #define NBD_STAGE_BYTES (128u << 10) /* what is received before it is parsed */
 #define NBD_OUT_BYTES 8192u	     /* answers of the handshake; then heads of replies */
@@ -41,7 +41,7 @@ struct nbd_census {
 /* What the server tells its connections; read only to them. */
 struct nbd_conn_world {
 	const struct env *env;
-	struct conductor *conductor;
+	struct bdev bdev;
 	struct op *server_op; /* woken when a connection is GONE, or has become a client */
 	struct nbd_census *census;
 	uint32_t clients_max;

@@ -141,7 +141,7 @@ static void terms_grow(struct nbd_conn *c, const struct nbd_request *q)
 
 	if (q->length <= c->terms.bytes && q->offset <= c->terms.bytes - q->length)
 		return;
-	volume_info(c->client.volume, &info);
+	c->world->bdev.ops->info(c->client.volume, &info);
 	if (info.bytes > c->terms.bytes)
 		c->terms.bytes = info.bytes;
 }

@@ -210,7 +210,7 @@ void nbd_piece_submit(struct nbd_conn *c, struct nbd_piece *p)
 	p->req->in_flight++;
 	c->in_flight++;
 	completion_arm(&p->io.done, &p->op, PIECE_WAIT_IO);
-	volume_submit(&c->client, &p->io);
+	c->world->bdev.ops->submit(&c->client, &p->io);
 }
 
 uint8_t *nbd_piece_data(const struct nbd_piece *p)

@@ -69,8 +69,7 @@ struct nbd_server {
 
 static int opts_check(const struct nbd_server_opts *o);
 static void server_step(struct op *op);
-static void server_world(struct nbd_server *s, const struct nbd_server_opts *o,
-			 struct conductor *conductor);
+static void server_world(struct nbd_server *s, const struct nbd_server_opts *o, struct bdev bdev);
 static void server_reap_doors(struct nbd_server *s);
 static void server_reap_conns(struct nbd_server *s);
 static void server_welcome(struct nbd_server *s, struct net_conn *net, enum nbd_tls tls);
@@ -105,8 +104,8 @@ static int opts_check(const struct nbd_server_opts *o)
 	return 0;
 }
 
-int nbd_server_open(const struct env *env, struct conductor *conductor,
-		    const struct nbd_server_opts *opts, struct nbd_server **ret_server)
+int nbd_server_open(const struct env *env, struct bdev bdev, const struct nbd_server_opts *opts,
+		    struct nbd_server **ret_server)
 {
 	struct nbd_server *s;
 	int rc = opts_check(opts);
@@ -126,7 +125,7 @@ int nbd_server_open(const struct env *env, struct conductor *conductor,
 	list_init(&s->census.halves);
 	list_init(&s->census.gone);
 	s->connections_max = opts->connections_max;
-	server_world(s, opts, conductor);
+	server_world(s, opts, bdev);
 	s->world.conns = &s->conns;
 	for (uint32_t i = 0; i < opts->address_count; i++) {
 		rc = net_listen(env->net, opts->addresses[i], &s->doors[i].listener);
@@ -151,8 +150,7 @@ err_after_listen:
 	return rc;
 }
 
-static void server_world(struct nbd_server *s, const struct nbd_server_opts *o,
-			 struct conductor *conductor)
+static void server_world(struct nbd_server *s, const struct nbd_server_opts *o, struct bdev bdev)
 {
 	struct nbd_conn_world *w = &s->world;
 	uint64_t arena_bytes, least = o->handshake_ns;
@@ -164,7 +162,7 @@ static void server_world(struct nbd_server *s, const struct nbd_server_opts *o,
 	s->tick_ns = s->tick_ns < TICK_NS_MIN ? TICK_NS_MIN : s->tick_ns;
 	s->tick_ns = s->tick_ns > TICK_NS_MAX ? TICK_NS_MAX : s->tick_ns;
 	w->env = &s->env;
-	w->conductor = conductor;
+	w->bdev = bdev;
 	w->server_op = &s->op;
 	w->census = &s->census;
 	w->clients_max = o->connections_max;

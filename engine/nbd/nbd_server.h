@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/nbd/nbd_server.h: listens for NBD clients and serves the volumes of one conductor.
+ * engine/nbd/nbd_server.h: listens for NBD clients and serves the volumes of one back end.
  */
 #ifndef TS_NBD_SERVER_H
 #define TS_NBD_SERVER_H
@@ -10,6 +10,7 @@
 
 #include "engine/base/attr.h"
 #include "engine/base/op.h"
+#include "engine/bdev/bdev.h"
 #include "engine/port/env.h"
 
 #define NBD_ADDRESSES_MAX 8u
@@ -17,7 +18,6 @@
 #define NBD_HALVES_MAX 1024u /* in the handshake; one more ends the oldest */
 #define NBD_REQUESTS_MAX 1024u
 
-struct conductor;
 struct nbd_server;
 struct net_sealer;
 
@@ -45,8 +45,8 @@ struct nbd_server_opts {
 void nbd_server_opts_init(struct nbd_server_opts *opts);
 
 /* -ERR_INVALID (options or an address), -ERR_IN_USE, -ERR_PERMISSION, -ERR_IO, -ERR_NOMEM.
- * env, which must have bufs, and conductor are borrowed until closed. */
-MUST_CHECK int nbd_server_open(const struct env *env, struct conductor *conductor,
+ * env, which must have bufs, and the back end are borrowed until closed. */
+MUST_CHECK int nbd_server_open(const struct env *env, struct bdev bdev,
 			       const struct nbd_server_opts *opts, struct nbd_server **ret_server);
 
 /*

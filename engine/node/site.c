@@ -23,6 +23,7 @@
 #include "engine/base/seeded_bug.h"
 #include "engine/quorum/authority.h"
 #include "engine/quorum/rules.h"
+#include "engine/volume/volume.h"
 
 #define W_OPEN 1u
 #define W_STOP 2u
@@ -233,7 +234,7 @@ static int site_open_nbd(struct site *s, const char **ret_which)
 	no.allow = s->o.nbd_allow;
 	no.tls_required = s->o.nbd_tls_required;
 	no.two_clients = SEEDED_BUG(s->o.rules_mutant, RULES_MUTANT_TWO_CLIENTS);
-	return nbd_server_open(s->env, s->conductor, &no, &s->nbd);
+	return nbd_server_open(s->env, volume_bdev(s->conductor), &no, &s->nbd);
 }
 
 static int site_open_rooms(struct site *s)

@@ -84,7 +84,7 @@ int main(int argc, char **argv)
 	opts.addresses[0] = argv[1];
 	opts.address_count = 1;
 	opts.connections_max = 10240; /* nbd_crowd.py */
-	rc = nbd_server_open(uring_loop_env(loop), c, &opts, &p.server);
+	rc = nbd_server_open(uring_loop_env(loop), fake_bdev(c), &opts, &p.server);
 	if (rc < 0) {
 		(void)fprintf(stderr, "nbd_mem: cannot listen on %s: %s\n", argv[1], err_text(rc));
 		return 1;

@@ -354,7 +354,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
 	opts.address_count = 1;
 	opts.buf_reserve = 0;
 	opts.requests_max = 1 + (data[2] >> 6) * 10u;
-	rc = nbd_server_open(&s.env, c, &opts, &server);
+	rc = nbd_server_open(&s.env, fake_bdev(c), &opts, &server);
 	assert(rc == 0);
 	s.log.level = LOG_DEBUG;
 	for (uint32_t i = (data[3] & 32) != 0 ? 99900 : 0; i < 100000; i++) {

@@ -50,7 +50,7 @@ static void stage_open(struct stage *s, uint64_t seed)
 	nbd_server_opts_init(&no);
 	no.addresses[0] = "tcp:a:10809";
 	no.address_count = 1;
-	ck_assert_int_eq(nbd_server_open(env, s->conductor, &no, &s->server), 0);
+	ck_assert_int_eq(nbd_server_open(env, fake_bdev(s->conductor), &no, &s->server), 0);
 	s->client = client_new(s->w, &co);
 	client_start(s->client);
 }

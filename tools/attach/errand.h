@@ -12,7 +12,7 @@
 
 #include "engine/base/list.h"
 #include "engine/base/types.h"
-#include "engine/volume/volume.h"
+#include "engine/bdev/bdev.h"
 
 #define ERRANDS_MAX 4096u
 

@@ -12,10 +12,10 @@
 #include "engine/base/err.h"
 #include "tools/attach/remote.h"
 
-int volume_find(struct conductor *c, const char *name, uint32_t name_bytes,
-		struct volume **ret_volume, char *message, uint32_t message_bytes)
+static int export_find(void *context, const char *name, uint32_t name_bytes,
+		       struct volume **ret_volume, char *message, uint32_t message_bytes)
 {
-	struct volume *v = &c->volume;
+	struct export *v = context;
 	struct remote_view view;
 
 	if (name_bytes != 0 &&
@@ -28,12 +28,13 @@ int volume_find(struct conductor *c, const char *name, uint32_t name_bytes,
 		snprintf(message, message_bytes, "%s", view.reason);
 		return -ERR_STALE;
 	}
-	*ret_volume = v;
+	*ret_volume = context;
 	return 0;
 }
 
-void volume_info(const struct volume *v, struct volume_info *ret)
+static void export_info(const struct volume *handle, struct volume_info *ret)
 {
+	const struct export *v = (const void *)handle;
 	struct remote_view view;
 
 	remote_view(v->remote, &view);
@@ -46,28 +47,30 @@ void volume_info(const struct volume *v, struct volume_info *ret)
 	ret->content_generation = view.export.content;
 }
 
-bool volume_list(struct conductor *c, uint32_t index, struct volume_info *ret)
+static bool export_list(void *context, uint32_t index, struct volume_info *ret)
 {
-	if (index > 0 || c->volume.remote == NULL)
+	struct export *v = context;
+
+	if (index > 0 || v->remote == NULL)
 		return false;
-	volume_info(&c->volume, ret);
+	export_info(context, ret);
 	return true;
 }
 
 /* An attachment exports one volume and no snapshots. */
-bool volume_list_snapshots(struct conductor *c, const char *name, uint32_t *cursor,
-			   struct volume_info *ret)
+static bool export_list_snapshots(void *context, const char *name, uint32_t *cursor,
+				  struct volume_info *ret)
 {
 	return false;
 }
 
-int volume_attach(struct volume *v, struct volume_client *client)
+static int export_attach(struct volume *v, struct volume_client *client)
 {
 	client->volume = v;
 	return 0;
 }
 
-void volume_detach(struct volume_client *client)
+static void export_detach(struct volume_client *client)
 {
 	if (completion_armed(&client->revoked))
 		completion_fire(&client->revoked, -ERR_CANCELED);
@@ -75,15 +78,33 @@ void volume_detach(struct volume_client *client)
 }
 
 /* Nothing waits for a turn here: what was asked for goes on to the server, and ends. */
-void volume_forsake(struct volume_client *client)
+static void export_forsake(struct volume_client *client)
 {
 	assert(client->volume != NULL);
 }
 
-void volume_submit(struct volume_client *client, struct volume_io *io)
+static void export_submit(struct volume_client *client, struct volume_io *io)
 {
-	if (client->volume->remote != NULL)
-		remote_submit(client->volume->remote, io);
+	const struct export *v = (const void *)client->volume;
+
+	if (v->remote != NULL)
+		remote_submit(v->remote, io);
 	else
 		completion_fire(&io->done, -ERR_CLOSED);
+}
+
+struct bdev export_bdev(struct export *export)
+{
+	static const struct bdev_ops ops = {
+		.find = export_find,
+		.info = export_info,
+		.list = export_list,
+		.list_snapshots = export_list_snapshots,
+		.attach = export_attach,
+		.detach = export_detach,
+		.forsake = export_forsake,
+		.submit = export_submit,
+	};
+
+	return (struct bdev){&ops, export};
 }

@@ -1,22 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tools/attach/export.h: the one volume that the helper's front door serves (engine/volume/volume.h): a remote one.
+ * tools/attach/export.h: the one volume that the helper's front door serves (engine/bdev/bdev.h): a remote one.
  */
 #ifndef TS_ATTACH_EXPORT_H
 #define TS_ATTACH_EXPORT_H
 
-#include "engine/volume/volume.h"
+#include "engine/bdev/bdev.h"
 
 struct remote;
 
-struct volume {
+struct export {
 	struct remote *remote; /* NULL: closed, nothing is answered any more */
 	char name[3 * NAME_BYTES_MAX + 3];
 	bool read_only;
 };
 
-struct conductor {
-	struct volume volume;
-};
+struct bdev export_bdev(struct export *export);
 
 #endif

@@ -52,7 +52,7 @@ struct helper {
 	struct attachment *a;
 	struct env *env;
 	enum phase phase;
-	struct conductor conductor;
+	struct export export;
 	struct pass *pass; /* NULL: no TLS */
 	struct remote *remote;
 	struct nbd_server *door; /* or: */
@@ -163,7 +163,7 @@ static void open_door(struct helper *h)
 	opts.connections_max = CLIENTS_MAX;
 	opts.requests_max = REQUESTS_MAX;
 	opts.buf_reserve = 0;
-	rc = nbd_server_open(h->env, &h->conductor, &opts, &h->door);
+	rc = nbd_server_open(h->env, export_bdev(&h->export), &opts, &h->door);
 	if (rc < 0) {
 		snprintf(h->a->reason, sizeof(h->a->reason), "cannot listen on %s: %s",
 			 h->a->socket, err_text(rc));
@@ -287,7 +287,7 @@ static void step_close(struct helper *h)
 	if ((h->op.waits & WAIT_DOOR) != 0 && (h->op.waits & WAIT_TIMER) != 0)
 		return; /* wait: the door, or the end of its time */
 	h->phase = HELPER_DROP;
-	h->conductor.volume.remote = NULL;
+	h->export.remote = NULL;
 	completion_arm(&h->remote_closed, &h->op, WAIT_REMOTE);
 	remote_close(&h->remote, &h->remote_closed);
 }
@@ -377,9 +377,9 @@ static int helper_begin(struct helper *h)
 	rc = remote_open(h->env, &o, &h->op, &h->remote);
 	if (rc < 0)
 		return rc;
-	h->conductor.volume.remote = h->remote;
-	snprintf(h->conductor.volume.name, sizeof(h->conductor.volume.name), "%s", a->volume);
-	h->conductor.volume.read_only = a->read_only;
+	h->export.remote = h->remote;
+	snprintf(h->export.name, sizeof(h->export.name), "%s", a->volume);
+	h->export.read_only = a->read_only;
 	h->find_ns = h->opts->find_ns;
 	look_later(h);
 	return 0;

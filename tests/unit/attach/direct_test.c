@@ -239,7 +239,7 @@ static void site_open(struct site *s, struct env *env, const char *address)
 	opts.addresses[0] = address;
 	opts.address_count = 1;
 	opts.buf_reserve = 0;
-	ck_assert_int_eq(nbd_server_open(env, s->conductor, &opts, &s->server), 0);
+	ck_assert_int_eq(nbd_server_open(env, fake_bdev(s->conductor), &opts, &s->server), 0);
 }
 
 static void helper_open(uint64_t starts)

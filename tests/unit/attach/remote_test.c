@@ -73,7 +73,7 @@ static void site_open(struct site *s, struct env *env, const char *address, bool
 	opts.buf_reserve = 0;
 	opts.sealer = &sealer;
 	opts.tls_required = tls;
-	ck_assert_int_eq(nbd_server_open(env, s->conductor, &opts, &s->server), 0);
+	ck_assert_int_eq(nbd_server_open(env, fake_bdev(s->conductor), &opts, &s->server), 0);
 }
 
 /* tls_count: so many of them demand TLS. */

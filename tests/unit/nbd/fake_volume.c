@@ -62,9 +62,10 @@ struct volume *fake_volume_add(struct conductor *c, const char *name, uint64_t b
 	return v;
 }
 
-int volume_find(struct conductor *c, const char *name, uint32_t name_bytes,
-		struct volume **ret_volume, char *message, uint32_t message_bytes)
+static int memory_find(void *context, const char *name, uint32_t name_bytes,
+		       struct volume **ret_volume, char *message, uint32_t message_bytes)
 {
+	struct conductor *c = context;
 	c->finds++;
 	for (uint32_t i = 0; i < c->count; i++) {
 		struct volume *v = &c->volumes[i];
@@ -83,13 +84,14 @@ int volume_find(struct conductor *c, const char *name, uint32_t name_bytes,
 	return -ERR_NOT_FOUND;
 }
 
-void volume_info(const struct volume *v, struct volume_info *ret)
+static void memory_info(const struct volume *v, struct volume_info *ret)
 {
 	*ret = v->info;
 }
 
-bool volume_list(struct conductor *c, uint32_t index, struct volume_info *ret)
+static bool memory_list(void *context, uint32_t index, struct volume_info *ret)
 {
+	struct conductor *c = context;
 	c->looks++;
 	if (index >= c->count)
 		return false;
@@ -98,13 +100,14 @@ bool volume_list(struct conductor *c, uint32_t index, struct volume_info *ret)
 }
 
 /* The handshake skips exports of other volumes. */
-bool volume_list_snapshots(struct conductor *c, const char *name, uint32_t *cursor,
-			   struct volume_info *ret)
+static bool memory_list_snapshots(void *context, const char *name, uint32_t *cursor,
+				  struct volume_info *ret)
 {
-	return volume_list(c, (*cursor)++, ret);
+	struct conductor *c = context;
+	return memory_list(c, (*cursor)++, ret);
 }
 
-int volume_attach(struct volume *v, struct volume_client *client)
+static int memory_attach(struct volume *v, struct volume_client *client)
 {
 	if (v->conductor->attach_rc != 0)
 		return v->conductor->attach_rc;
@@ -116,7 +119,7 @@ int volume_attach(struct volume *v, struct volume_client *client)
 	return 0;
 }
 
-void volume_detach(struct volume_client *client)
+static void memory_detach(struct volume_client *client)
 {
 	assert(client->in_flight == 0);
 	list_remove(&client->link);
@@ -126,12 +129,12 @@ void volume_detach(struct volume_client *client)
 }
 
 /* Everything here has begun. */
-void volume_forsake(struct volume_client *client)
+static void memory_forsake(struct volume_client *client)
 {
 	assert(client->volume != NULL);
 }
 
-void volume_submit(struct volume_client *client, struct volume_io *io)
+static void memory_submit(struct volume_client *client, struct volume_io *io)
 {
 	struct conductor *c = client->volume->conductor;
 
@@ -309,4 +312,20 @@ void fake_revoke(struct volume *v)
 			completion_fire(&client->revoked, -ERR_CLOSED);
 	}
 	fake_release(v->conductor, UINT32_MAX, -ERR_CLOSED);
+}
+
+struct bdev fake_bdev(struct conductor *c)
+{
+	static const struct bdev_ops ops = {
+		.find = memory_find,
+		.info = memory_info,
+		.list = memory_list,
+		.list_snapshots = memory_list_snapshots,
+		.attach = memory_attach,
+		.detach = memory_detach,
+		.forsake = memory_forsake,
+		.submit = memory_submit,
+	};
+
+	return (struct bdev){&ops, c};
 }

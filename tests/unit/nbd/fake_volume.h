@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tests/unit/nbd/fake_volume.h: the volume room as a test wants it: exports in memory, results on
- * demand.  It implements engine/volume/volume.h and checks its contract with assertions.
+ * demand.  It implements engine/bdev/bdev.h and checks its contract with assertions.
  */
 #ifndef TS_TESTS_FAKE_VOLUME_H
 #define TS_TESTS_FAKE_VOLUME_H
 
 #include "engine/port/env.h"
-#include "engine/volume/volume.h"
+#include "engine/bdev/bdev.h"
 
 #define FAKE_VOLUMES_MAX 600u
 
@@ -46,5 +46,7 @@ void fake_release(struct conductor *c, uint32_t n, int rc);
 
 /* The site loses its role: revoke every client and end what is held with -ERR_CLOSED. */
 void fake_revoke(struct volume *v);
+
+struct bdev fake_bdev(struct conductor *c);
 
 #endif

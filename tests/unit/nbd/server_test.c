@@ -43,7 +43,7 @@ static void setup(void)
 
 static void start(void)
 {
-	ck_assert_int_eq(nbd_server_open(f->env, world, &opts, &server), 0);
+	ck_assert_int_eq(nbd_server_open(f->env, fake_bdev(world), &opts, &server), 0);
 }
 
 static int stop_server(void)
@@ -817,14 +817,14 @@ START_TEST(bad_options_are_refused)
 	struct nbd_server_opts o = opts;
 
 	o.address_count = 0;
-	ck_assert_int_eq(nbd_server_open(f->env, world, &o, &none), -ERR_INVALID);
+	ck_assert_int_eq(nbd_server_open(f->env, fake_bdev(world), &o, &none), -ERR_INVALID);
 	o = opts;
 	o.requests_max = 0;
-	ck_assert_int_eq(nbd_server_open(f->env, world, &o, &none), -ERR_INVALID);
+	ck_assert_int_eq(nbd_server_open(f->env, fake_bdev(world), &o, &none), -ERR_INVALID);
 	o = opts;
 	o.addresses[o.address_count++] = ADDRESS;
 	o.ret_which = &which;
-	ck_assert_int_eq(nbd_server_open(f->env, world, &o, &none), -ERR_IN_USE);
+	ck_assert_int_eq(nbd_server_open(f->env, fake_bdev(world), &o, &none), -ERR_IN_USE);
 	ck_assert_ptr_eq(which, o.addresses[1]);
 	ck_assert_ptr_null(none);
 	start(); /* the first address was given back */

@@ -35,7 +35,7 @@ static void setup(void)
 	opts.address_count = 1;
 	opts.buf_reserve = 0;
 	opts.requests_max = 1;
-	ck_assert_int_eq(nbd_server_open(f->env, world, &opts, &server), 0);
+	ck_assert_int_eq(nbd_server_open(f->env, fake_bdev(world), &opts, &server), 0);
 }
 
 static void teardown(void)

@@ -60,7 +60,7 @@ static void setup_bufs(const struct buf_pool_sizes *bufs, const char *const *que
 	opts.addresses[0] = ADDRESS;
 	opts.address_count = 1;
 	opts.buf_reserve = 0;
-	ck_assert_int_eq(nbd_server_open(f->env, world, &opts, &server), 0);
+	ck_assert_int_eq(nbd_server_open(f->env, fake_bdev(world), &opts, &server), 0);
 	raw_connect(&c, f, fake_node_new(f, "client"), ADDRESS);
 	raw_greet(&c, 3);
 	raw_option(&c, option, NULL, 0);

@@ -55,7 +55,7 @@ static void start(bool required)
 	o.address_count = 2;
 	o.sealer = tls_sealer(server_tls);
 	o.tls_required = required;
-	ck_assert_int_eq(nbd_server_open(f->env, world, &o, &server), 0);
+	ck_assert_int_eq(nbd_server_open(f->env, fake_bdev(world), &o, &server), 0);
 }
 
 static void teardown(void)

@@ -1,0 +1,165 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The block-device interface between the NBD server and a back end.
+ *
+ * The server finds an export by name, attaches a client to it and submits requests.  A back end
+ * supplies these steps as a callback table.  All callbacks are required and run in the server's thread.
+ */
+#ifndef TS_BDEV_BDEV_H
+#define TS_BDEV_BDEV_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "engine/base/allow.h"
+#include "engine/base/buf.h"
+#include "engine/base/list.h"
+#include "engine/base/op.h"
+#include "engine/base/types.h"
+#include "engine/base/uuid.h"
+
+struct volume; /* a back end's handle of one export */
+
+struct volume_info {
+	char name[3 * NAME_BYTES_MAX + 3]; /* "GROUP/VOLUME" or "GROUP/VOLUME@SNAPSHOT" */
+	struct uuid uuid;
+	uint64_t bytes;
+	uint32_t block_bytes; /* 512 or 4096 */
+	bool read_only;
+	bool restricted;    /* read_only for this client only; set by the NBD server */
+	bool exclusive;	    /* one client at a time: the front door's rule */
+	bool allow_unknown; /* the list is not confirmed: `allow` names local administrators */
+	char allow[ALLOW_BYTES_MAX + 1]; /* who may open it: base/allow.h; "": everybody */
+	struct uuid group;
+	uint64_t epoch;		     /* of the group; 0: unknown */
+	uint64_t content_generation; /* J14; 0: of a snapshot */
+};
+
+/*
+ * A connected client.  While attached, `v` stays valid.  When the volume can no longer be served
+ * under the epoch of the attachment (role change, deletion, suspend_max over), `revoked` fires
+ * -ERR_CLOSED once: the client must submit nothing more, wait for what is in flight (it ends soon:
+ * success, or -ERR_CLOSED which must not be answered), close its socket and detach.
+ */
+struct volume_client {
+	struct completion revoked; /* armed by the client before attach */
+	/* fields below are private to volume */
+	struct volume *volume;
+	struct list_link link;
+	uint64_t epoch;
+	uint32_t in_flight;
+	bool forsaken;
+};
+
+enum volume_io_kind {
+	VOLUME_READ,
+	VOLUME_WRITE,
+	VOLUME_FLUSH,
+	VOLUME_TRIM,
+	VOLUME_ZERO,
+	VOLUME_STATUS
+};
+
+#define VOLUME_IO_FUA 1u
+#define VOLUME_IO_NO_HOLE 2u
+
+/*
+ * One request, or one piece of it: byte range [off, off+bytes) inside the volume, any alignment.
+ * READ and WRITE: at most 1 MiB and within one 1 MiB-aligned window of the volume, so that with
+ * the rounding to 4 KiB it fits one buf; the first byte is at buf->data + off % 4096, and the buf
+ * holds the range rounded out to 4096.  STATUS: any range, see below.  For WRITE the rest of the first and last block is filled in
+ * by volume.  TRIM and ZERO: at most one block less than 64 GiB, no buf.  FLUSH: no range.
+ *
+ * Takes a reference on buf until done (READ fills it).  The struct is borrowed until done.
+ * done.rc: 0; -ERR_RANGE, -ERR_IO, -ERR_CORRUPT, -ERR_FULL, -ERR_READONLY: answer the client so;
+ * -ERR_CLOSED: never answer, close the connection (role change; QUORUM J13).
+ * Writes on overlapping blocks take effect in order of submission; an ack means durable in the
+ * journal of every member of the ack set, so FLUSH waits for nothing; in a group that acknowledges `received` FLUSH and FUA
+ * wait for the journals.
+ */
+struct volume_io {
+	struct completion done;
+	enum volume_io_kind kind;
+	uint32_t flags;
+	uint64_t off;
+	uint64_t bytes;
+	struct buf *buf;
+	uint64_t holes[4]; /* READ, out: a bit for each block of buf that has no data (zeroes) */
+	/* fields below are private to volume; zero them or not, volume_submit initialises */
+	struct volume_client *client;
+	struct op op;
+	struct list_link link;
+	struct list_link gate_link;
+	uint64_t private[64];
+};
+
+/*
+ * STATUS: where the range has data, and what has changed in it.  The buf (VOLUME_STATUS_BYTES) begins with the
+ * question; the extents of each context follow.  They cover the range from io->off on, maybe not to its end (the
+ * store bounds the work of one look), and neighbours differ.  Flags are those of base:allocation (1: hole, 2: reads
+ * as zeroes); with `since`, a client of a snapshot's export of the same volume: 1: maybe changed since, 2: and reads as
+ * zeroes now.  What was answered before is seen; it waits for no other operation.
+ */
+#define VOLUME_CONTEXTS_MAX 4u
+#define VOLUME_STATUS_BYTES 65536u
+#define VOLUME_STATUS_HEAD 128u
+
+struct volume_extent {
+	uint64_t bytes;
+	uint32_t flags;
+	uint32_t zero;
+};
+
+struct volume_look {
+	uint32_t count; /* of contexts, 1.. */
+	bool one;	/* one extent is enough */
+	struct {
+		struct volume_client *since; /* attached until done; NULL: allocation */
+		uint32_t extent_count;	     /* out, 1.. */
+	} contexts[VOLUME_CONTEXTS_MAX];
+};
+_Static_assert(sizeof(struct volume_look) <= VOLUME_STATUS_HEAD, "extents begin behind it");
+
+static inline struct volume_look *volume_look(const struct buf *buf)
+{
+	return (struct volume_look *)(void *)buf->data;
+}
+
+/* Extents each of `count` contexts has room for. */
+static inline uint32_t volume_look_room(uint32_t count)
+{
+	return (VOLUME_STATUS_BYTES - VOLUME_STATUS_HEAD) / (uint32_t)sizeof(struct volume_extent) /
+	       count;
+}
+
+static inline struct volume_extent *volume_look_extents(struct volume_look *q, uint32_t context)
+{
+	uint8_t *begin = (uint8_t *)(void *)q + VOLUME_STATUS_HEAD;
+
+	return (struct volume_extent *)(void *)begin + context * volume_look_room(q->count);
+}
+
+struct bdev_ops {
+	/* `name` is not terminated.  On failure, `message` may hold a sentence for the client. */
+	int (*find)(void *context, const char *name, uint32_t name_bytes,
+		    struct volume **ret_volume, char *message, uint32_t message_bytes);
+	void (*info)(const struct volume *v, struct volume_info *ret);
+	/* Both start at 0 and return false at the end. */
+	bool (*list)(void *context, uint32_t index, struct volume_info *ret);
+	bool (*list_snapshots)(void *context, const char *name, uint32_t *cursor,
+			       struct volume_info *ret);
+	int (*attach)(struct volume *v, struct volume_client *client);
+	/* Nothing is in flight.  Fires `revoked` with -ERR_CANCELED if it has not fired. */
+	void (*detach)(struct volume_client *client);
+	/* The client's connection is broken, so requests that have not begun may be dropped. */
+	void (*forsake)(struct volume_client *client);
+	/* Never completes synchronously. */
+	void (*submit)(struct volume_client *client, struct volume_io *io);
+};
+
+struct bdev {
+	const struct bdev_ops *ops;
+	void *context;
+};
+
+#endif

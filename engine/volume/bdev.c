@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The site's volumes as a back end of the NBD server.  The context is the conductor. */
+#include "engine/volume/volume.h"
+
+static int find(void *context, const char *name, uint32_t name_bytes, struct volume **ret_volume,
+		char *message, uint32_t message_bytes)
+{
+	return volume_find(context, name, name_bytes, ret_volume, message, message_bytes);
+}
+
+static bool list(void *context, uint32_t index, struct volume_info *ret)
+{
+	return volume_list(context, index, ret);
+}
+
+static bool list_snapshots(void *context, const char *name, uint32_t *cursor,
+			   struct volume_info *ret)
+{
+	return volume_list_snapshots(context, name, cursor, ret);
+}
+
+struct bdev volume_bdev(struct conductor *c)
+{
+	static const struct bdev_ops ops = {
+		.find = find,
+		.info = volume_info,
+		.list = list,
+		.list_snapshots = list_snapshots,
+		.attach = volume_attach,
+		.detach = volume_detach,
+		.forsake = volume_forsake,
+		.submit = volume_submit,
+	};
+
+	return (struct bdev){&ops, c};
+}
