@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 proto_sources = files(
   'archive.c',
+  'labels.c',
+  'record_extension.c',
   'quorum.c',
   'record.c',
   'record_place.c',

@@ -18,6 +18,7 @@
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "proto/cursor.h"
+#include "proto/record_extension.h"
 #include "proto/record_snap.h"
 
 #define OFF_CHAIN 8u /* the chain field; the checksum leaves it out */
@@ -25,7 +26,6 @@
 #define RESERVED_BYTES 26u
 #define LOCAL_CRC_OFF 56u
 #define LOCAL_RESERVED_BYTES 20u
-#define VOLUME_BODY_BYTES (4u + 4u + 16u + 8u + 4u + 64u)
 #define EPOCH_BODY_BYTES 16u
 
 _Static_assert(4 + 2 + 2 + 8 + 16 + 8 * 5 + 4 + 4 + 8 + 8 + 2 * 3 + RESERVED_BYTES ==
@@ -250,6 +250,7 @@ static int check_values(const uint8_t *header, const struct record_view *v)
 	case RECORD_SNAP:
 	case RECORD_RESTORE:
 	case RECORD_CLONE:
+	case RECORD_LABEL:
 		return v->extent_count == 0 && v->payload_blocks == 0 ? 0 : -ERR_CORRUPT;
 	case RECORD_DELTA_BEGIN:
 	case RECORD_DELTA_COMMIT:
@@ -280,6 +281,11 @@ static int check_body(const uint8_t *header, const struct record_view *v)
 		return record_restore_decode(record_body(header, v), v->body_bytes, &out.restore);
 	case RECORD_CLONE:
 		return record_clone_decode(record_body(header, v), v->body_bytes, &out.clone);
+	case RECORD_LABEL:
+		return v->body_bytes > 0 && record_extension_fits(record_body(header, v),
+								  v->body_bytes, 0)
+			       ? 0
+			       : -ERR_CORRUPT;
 	case RECORD_WRITE:
 	case RECORD_NOTE:
 	case RECORD_DELTA_BEGIN:
@@ -375,7 +381,7 @@ int record_volume_decode(const uint8_t *body, uint32_t bytes, struct record_volu
 	struct cursor c;
 	struct record_volume v;
 
-	if (bytes != VOLUME_BODY_BYTES)
+	if (!record_extension_fits(body, bytes, VOLUME_BODY_BYTES))
 		return -ERR_CORRUPT;
 	cursor_init_read(&c, body, bytes);
 	v.op = get_u32(&c);

@@ -50,7 +50,8 @@ enum record_type {
 	/* refused until their feature bit is known: */
 	RECORD_DELTA_BEGIN = 8,
 	RECORD_DELTA_COMMIT = 9,
-	RECORD_PAD = 10, /* local only, takes no LSN */
+	RECORD_PAD = 10,   /* local only, takes no LSN */
+	RECORD_LABEL = 11, /* body: proto/record_extension.h */
 };
 
 enum extent_kind { EXTENT_DATA = 0, EXTENT_ZERO = 1, EXTENT_DISCARD = 2 };

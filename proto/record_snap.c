@@ -13,9 +13,9 @@
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 #include "proto/cursor.h"
+#include "proto/record_extension.h"
 
 #define NAME_FIELD (NAME_BYTES_MAX + 1u)
-#define SNAP_BODY_BYTES (4u + 4u + 16u + 8u + NAME_FIELD)
 #define RESTORE_BODY_BYTES (16u + 16u + 8u + NAME_FIELD)
 #define CLONE_BODY_BYTES (16u + 16u)
 
@@ -60,7 +60,7 @@ int record_snap_decode(const uint8_t *body, uint32_t bytes, struct record_snap *
 	struct cursor c;
 	struct record_snap s;
 
-	if (bytes != SNAP_BODY_BYTES)
+	if (!record_extension_fits(body, bytes, SNAP_BODY_BYTES))
 		return -ERR_CORRUPT;
 	cursor_init_read(&c, body, bytes);
 	s.op = get_u32(&c);

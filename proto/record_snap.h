@@ -16,6 +16,9 @@ enum record_snap_flag {
 	RECORD_SNAP_SCHEDULED = 4, /* made by a policy or for shipping */
 };
 #define RECORD_SNAP_FLAGS 7u
+/* Of chosen volumes only.  In a record this follows from the extension and is not a flag. */
+#define SNAPSHOT_PARTIAL 16u
+#define SNAPSHOT_FLAGS (RECORD_SNAP_FLAGS | SNAPSHOT_PARTIAL)
 
 struct record_snap {
 	uint32_t op;

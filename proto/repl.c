@@ -14,6 +14,7 @@
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "proto/cursor.h"
+#include "proto/labels.h"
 #include "proto/record.h"
 
 _Static_assert(FRAME_ATTACH_BYTES_MAX <= FRAME_HEAD_BYTES_MAX, "an ATTACH fits a head");
@@ -63,6 +64,7 @@ static const struct kind_rule kind_rules[] = {
 	{FRAME_COMPARE_TOLD, ON_BULK, 16, FRAME_COMPARE_TOLD_BYTES_MAX, 0, "COMPARE_TOLD"},
 	{FRAME_SHIP, ON_DATA, FRAME_NUMBER_BYTES, FRAME_NUMBER_BYTES, 0, "SHIP"},
 	{FRAME_PACK, ON_BULK, 26, FRAME_PACK_BYTES_MAX, FRAME_PACK_BLOCKS_MAX *BLOCK_BYTES, "PACK"},
+	{FRAME_LABELS, ON_DATA, LABEL_OVERHEAD_BYTES, LABEL_CHUNK_BYTES, 0, "LABELS"},
 };
 
 static const struct kind_rule *kind_rule(uint32_t kind);

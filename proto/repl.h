@@ -20,7 +20,7 @@
 
 #define FRAME_MAGIC 0x31465354u /* "TSF1" */
 #define FRAME_HEADER_BYTES 72u
-#define FRAME_HEAD_BYTES_MAX 32768u
+#define FRAME_HEAD_BYTES_MAX 36864u
 #define FRAME_PAYLOAD_BYTES_MAX (1u << 20)
 #define FRAME_TEXT_BYTES_MAX 255u
 #define FRAME_EPOCHS_MAX 120u
@@ -62,6 +62,8 @@ enum frame_kind {
 	/* To a site with REPL_FEATURE_SHIP: a snapshot, in the place of a base (engine/repl/ship.c) */
 	FRAME_SHIP = 39, /* source, before FULL: which LSN of the follower it can begin from */
 	FRAME_PACK = 40, /* source: some of what differs, compressed */
+
+	FRAME_LABELS = 41, /* source, before FULL: some of the group's labels (proto/labels.h) */
 };
 
 struct frame_header {
@@ -107,6 +109,7 @@ const char *frame_kind_name(enum frame_kind kind);
 #define REPL_FEATURE_OPTIONS 1024ull   /* FULL with options of volumes */
 #define REPL_FEATURE_HANDOVER 16384ull /* honors the view flags of engine/quorum/move.h */
 #define REPL_FEATURE_TOMBSTONES 4096ull /* SNAPS_DELETED; a follower lists and sends snapshots */
+#define REPL_FEATURE_LABELS (1ull << 15) /* LABELS, record extensions, options for all volumes */
 
 #define FRAME_HELLO_BYTES 96u
 struct frame_hello {
@@ -178,7 +181,8 @@ struct frame_volume {
 	struct volume_options options; /* to a site with REPL_FEATURE_OPTIONS */
 };
 #define FRAME_VOLUME_BYTES 108u
-#define FRAME_OPTIONS_MAX 64u /* volumes of a group that have some */
+#define FRAME_OPTIONS_MAX VOLUMES_MAX /* volumes of a group that have some */
+#define FRAME_OPTIONS_OLD_MAX 64u     /* the same, without REPL_FEATURE_LABELS */
 
 /* frame_header.lsn of FULL is the LSN of the base. */
 #define FRAME_FULL_BYTES_MAX                                                                  \

@@ -52,9 +52,10 @@
 #define STORE_INCOMPAT_GROWN (1ull << 4) /* larger than it was formatted: grown_bytes counts */
 #define STORE_INCOMPAT_PAST \
 	(1ull << 5) /* anchors, or snapshots of the past: who does not know them gives them away */
+#define STORE_INCOMPAT_LABELS (1ull << 6) /* the label table, and records with extensions */
 #define STORE_INCOMPAT_KNOWN                                                               \
 	(STORE_INCOMPAT_SHARING | STORE_INCOMPAT_BY_REFERENCE | STORE_INCOMPAT_SNAPSHOTS | \
-	 STORE_INCOMPAT_GROWN | STORE_INCOMPAT_PAST)
+	 STORE_INCOMPAT_GROWN | STORE_INCOMPAT_PAST | STORE_INCOMPAT_LABELS)
 
 struct disk_super {
 	uint64_t magic;
@@ -158,6 +159,7 @@ enum page_kind {
 	PAGE_REFS = 9,
 	PAGE_SNAPSHOTS = 10,
 	PAGE_SNAPSHOT_VOLUMES = 11,
+	PAGE_LABELS = 12,
 };
 
 struct disk_page {
@@ -214,7 +216,8 @@ struct disk_root {
 	struct disk_table segments, bitmaps, groups, volumes;
 	struct disk_table refs; /* zero before STORE_INCOMPAT_SHARING: no pages */
 	struct disk_table snapshots, snapshot_volumes; /* zero before STORE_INCOMPAT_SNAPSHOTS */
-	uint8_t zero[PAGE_BYTES - 64 - 16 - 7 * 24];
+	struct disk_table labels;		       /* zero before STORE_INCOMPAT_LABELS */
+	uint8_t zero[PAGE_BYTES - 64 - 16 - 8 * 24];
 };
 _Static_assert(sizeof(struct disk_root) == PAGE_BYTES, "root");
 _Static_assert(offsetof(struct disk_root, snapshots) == 200, "root");
@@ -317,7 +320,8 @@ struct disk_volume {
 	char name[64];
 	uint32_t iops, options; /* volume_options.h */
 	uint64_t bandwidth;
-	uint8_t zero[32];
+	uint64_t deleted_lsn; /* end of the record that deleted it; 0: unknown */
+	uint8_t zero[24];
 };
 _Static_assert(sizeof(struct disk_volume) == 192, "volume entry");
 struct disk_volumes {
@@ -354,6 +358,14 @@ struct disk_snapshots {
 };
 _Static_assert(sizeof(struct disk_snapshots) == PAGE_BYTES, "snapshot page");
 /* Volumes of snapshots: struct disk_volumes, `group` an index in the snapshot table. */
+
+struct disk_labels {
+	struct disk_page page;
+	uint32_t group; /* index in the group table */
+	uint32_t bytes;
+	uint8_t changes[PAGE_BYTES - 64 - 8]; /* labels.h */
+};
+_Static_assert(sizeof(struct disk_labels) == PAGE_BYTES, "label page");
 
 /* --- the map of a volume --- */
 

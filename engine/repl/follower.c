@@ -373,6 +373,8 @@ int follower_frame(struct repl_member *m, const struct conn_frame *frame)
 		return follower_start(f, frame);
 	case FRAME_FULL:
 		return stage_full(f, frame);
+	case FRAME_LABELS:
+		return stage_labels(f, frame);
 	case FRAME_RECORD:
 		rc = intake_record(f, frame);
 		break;
@@ -741,6 +743,7 @@ void follower_abandon_all(struct repl *r)
 		unpack_free(&f->unpack);
 		free(f->imports);
 		free(f->full);
+		label_set_clear(&f->labels);
 		free(f->volumes);
 		free(f->epochs);
 		free(f);

@@ -8,7 +8,9 @@
 #include "engine/repl/peer.h"
 #include "engine/repl/unpack.h"
 #include "engine/repl/walk.h"
+#include "engine/store/labels.h"
 #include "engine/store/snapshot.h"
+#include "engine/store/volume_create.h"
 
 #define FOLLOWER_APPENDS 128u /* appends in flight */
 #define FOLLOWER_IMPORTS 8u   /* base imports in flight */
@@ -125,6 +127,7 @@ struct repl_follower {
 
 	struct repl_follower_branch branch;
 	struct frame_full *full;
+	struct label_set labels; /* received before FULL */
 	struct replica_stage_spec spec;
 	struct replica_volume *volumes;
 	struct epoch_entry *epochs;
@@ -179,6 +182,7 @@ void intake_ack(struct repl_follower *f);
 
 /* stage.c: FULL, BASE, BASE_END */
 int stage_full(struct repl_follower *f, const struct conn_frame *frame);
+int stage_labels(struct repl_follower *f, const struct conn_frame *frame);
 void stage_go_on(struct repl_follower *f,
 		 struct lsn begin); /* a FULL that had to wait for a branch */
 void stage_begun(struct repl_follower *f, int rc);

@@ -20,6 +20,8 @@
 #include "engine/store/snapshot.h"
 #include "proto/record_snap.h"
 
+#define ORIGIN_WAIT_NS (500 * MS_NS) /* for the commit of a clone's snapshot */
+
 static int intake_base(struct repl_follower *f, const struct record *rec);
 static int intake_open(struct repl_follower *f, const struct conn_frame *frame,
 		       struct record **ret_rec);
@@ -116,6 +118,23 @@ static bool intake_knows_target(const struct repl_follower *f, const struct reco
 	return st.commit.v >= lsn_min(f->told, rec->view.begin).v;
 }
 
+/* A cloned volume needs its origin.  Other groups share the connection, so the wait is short. */
+static int intake_origin(struct repl_follower *f, const struct record *rec)
+{
+	struct record_extension x;
+	int rc;
+
+	if (!record_extension_of(rec->head->data, &rec->view, &x) ||
+	    uuid_is_nil(&x.origin.snapshot))
+		return 0;
+	rc = replica_origin_check(f->replica, &x.origin);
+	if (rc == -ERR_AGAIN && f->stall_since.v != 0 &&
+	    clock_now(f->env->clock).v - f->stall_since.v > ORIGIN_WAIT_NS)
+		rc = -ERR_NOT_FOUND;
+	f->wants_full = rc == -ERR_NOT_FOUND;
+	return rc;
+}
+
 /* W7.  Also while staging: the copy may be switched in, and acknowledged, before the record commits. */
 static int intake_base(struct repl_follower *f, const struct record *rec)
 {
@@ -124,6 +143,8 @@ static int intake_base(struct repl_follower *f, const struct record *rec)
 	struct record_clone base;
 	int rc;
 
+	if (v->type == RECORD_VOLUME)
+		return intake_origin(f, rec);
 	if (v->type == RECORD_CLONE) {
 		rc = record_clone_decode(record_body(rec->head->data, v), v->body_bytes, &base);
 	} else if (v->type == RECORD_RESTORE) {

@@ -231,6 +231,8 @@ static void source_step(struct op *op)
 		s->chain_flying = false;
 		source_chain_read(s);
 	}
+	if (s->phase == SOURCE_BASE_CHAIN && !s->chain_flying)
+		source_send_full(s, s->full->chain); /* its labels waited for the connection */
 	if (s->phase == SOURCE_SENDING)
 		tail_pump(s);
 	if (s->phase == SOURCE_SENDING && s->base != NULL)
@@ -266,6 +268,7 @@ static void source_free(struct repl_source *s)
 	op_unqueue(&s->op);
 	free(s->attach);
 	free(s->full);
+	label_set_clear(&s->labels);
 	free(s);
 	if (r->closing)
 		op_wake(&r->op);
@@ -448,7 +451,9 @@ void source_fill_full(struct repl_source *s, const struct replica_status *st)
 	m->head = tail_head(s, st);
 	for (uint32_t i = 0; i < count && own[i].first.v < s->base_lsn.v; i++)
 		m->epochs[m->epoch_count++] = own[i];
-	if (v == NULL) {
+	if (v == NULL || (s->purpose != REPL_EARLIER &&
+			  label_set_merge(&s->labels, replica_labels(s->replica)) < 0)) {
+		free(v);
 		source_fail(s, -ERR_NOMEM, "starting a full copy");
 		return;
 	}
@@ -471,6 +476,29 @@ void source_fill_full(struct repl_source *s, const struct replica_status *st)
 	free(v);
 }
 
+/* False while the connection has no space for the rest, or if the source has failed. */
+static bool source_send_labels(struct repl_source *s)
+{
+	uint8_t head[LABEL_CHUNK_BYTES];
+	struct frame_header h;
+
+	if (s->labels.count > 0 && (s->member.peer->features & REPL_FEATURE_LABELS) == 0) {
+		source_fail(s, -ERR_VERSION, "sending labels to an older version");
+		return false;
+	}
+	while (s->labels_sent < s->labels.count) {
+		uint32_t next = s->labels_sent;
+		uint32_t bytes = label_set_encode(&s->labels, &next, head, sizeof(head));
+
+		member_header(&s->member, FRAME_LABELS, s->epoch.number, s->base_lsn, &h);
+		if (member_send(&s->member, FRAME_CONN_DATA, &h, head, bytes) < 0)
+			return false;
+		s->labels_sent = next;
+	}
+	label_set_clear(&s->labels);
+	return true;
+}
+
 void source_send_full(struct repl_source *s, uint64_t chain)
 {
 	uint8_t *head;
@@ -480,6 +508,8 @@ void source_send_full(struct repl_source *s, uint64_t chain)
 	if (s->phase != SOURCE_BASE_CHAIN)
 		return; /* it failed meanwhile */
 	s->full->chain = chain;
+	if (!source_send_labels(s))
+		return;
 	for (uint32_t i = 0; i < s->full->volume_count; i++)
 		if ((s->member.peer->features & REPL_FEATURE_OPTIONS) == 0)
 			s->full->volumes[i].options = (struct volume_options){0};
@@ -682,6 +712,7 @@ void source_abandon_all(struct repl *r)
 		ship_abandon(&s->ship);
 		free(s->attach);
 		free(s->full);
+		label_set_clear(&s->labels);
 		free(s);
 	}
 }

@@ -10,6 +10,7 @@
 #include "engine/repl/peer.h"
 #include "engine/repl/readahead.h"
 #include "engine/repl/ship.h"
+#include "engine/store/labels.h"
 
 #define SOURCE_RING 256u		/* records held in memory for one follower */
 #define SOURCE_WINDOW_BYTES (16u << 20) /* sent and not yet received */
@@ -94,6 +95,8 @@ struct repl_source {
 	/* the base */
 	struct lsn base_lsn;
 	struct frame_full *full;
+	struct label_set labels; /* as of the base; they are sent before FULL */
+	uint32_t labels_sent;
 	struct base_copy *base;
 	struct compare
 		*compare; /* in the place of base, when the follower asks for what it lacks */

@@ -41,6 +41,18 @@ static void stage_begin(struct repl_follower *f, struct lsn begin);
 static void import_step(struct op *op);
 static bool stage_not_needed(const struct repl_follower *f, const struct replica_import *im);
 
+int stage_labels(struct repl_follower *f, const struct conn_frame *frame)
+{
+	int rc;
+
+	if (f->phase != FOLLOWER_ATTACHED || f->labels.bytes > LABEL_SET_BYTES_MAX)
+		return -ERR_PROTOCOL;
+	rc = label_set_apply(&f->labels, frame->head, frame->h.head_bytes);
+	if (rc < 0)
+		follower_fail(f, rc, "receiving labels");
+	return 0;
+}
+
 int stage_full(struct repl_follower *f, const struct conn_frame *frame)
 {
 	struct frame_full *m;
@@ -240,6 +252,12 @@ void stage_begun(struct repl_follower *f, int rc)
 	}
 	f->replica = f->staging;
 	f->staged = true;
+	rc = replica_stage_labels(f->staging, &f->labels);
+	label_set_clear(&f->labels);
+	if (rc < 0) {
+		follower_fail(f, rc, "storing labels");
+		return;
+	}
 	if (f->ships && unpack_open(f, &f->unpack) < 0) {
 		follower_fail(f, -ERR_NOMEM, "starting to receive a snapshot");
 		return;
@@ -339,6 +357,7 @@ static bool stage_not_needed(const struct repl_follower *f, const struct replica
 	for (uint32_t i = 0; i < count; i++)
 		if (f->volumes[i].slot == im->volume)
 			return f->volumes[i].deleted ||
+			       replica_slot_was_reused(f->replica, im->volume) ||
 			       f->volumes[i].bytes < (im->block + im->count) * BLOCK_BYTES;
 	return false;
 }
@@ -472,6 +491,7 @@ void stage_free(struct repl_follower *f)
 	unpack_free(&f->unpack);
 	free(f->imports);
 	free(f->full);
+	label_set_clear(&f->labels);
 	free(f->volumes);
 	free(f->epochs);
 }

@@ -435,8 +435,8 @@ static int ghosts_step(struct checking *k, bool durable)
 static int tables_step(struct checking *k)
 {
 	static const char *const names[TABLE_COUNT] = {
-		"segment table",    "page bitmaps",   "group table",	 "volume table",
-		"reference counts", "snapshot table", "snapshot volumes"};
+		"segment table",    "page bitmaps",   "group table",	  "volume table",
+		"reference counts", "snapshot table", "snapshot volumes", "label table"};
 	struct replica_volume *volumes = calloc(VOLUMES_MAX, sizeof(*volumes));
 	int rc = volumes == NULL ? -ERR_NOMEM : 0;
 	uint32_t nth = 0;

@@ -99,6 +99,7 @@ struct checkpoint {
 	struct captured_volume *volumes;
 	uint32_t volume_count;
 	struct snapshot_capture snaps; /* only when they changed */
+	struct label_pages labels;     /* the same */
 	uint32_t snap_entries, snap_volume_entries;
 	bool any_past; /* of those entries */
 	_Alignas(8) uint8_t page[PAGE_BYTES];
@@ -121,8 +122,8 @@ static void volumes_encode(const struct checkpoint *cp, uint32_t page, struct di
 int checkpoint_open(struct store *s, struct checkpoint **ret_checkpoint)
 {
 	static const uint16_t kinds[TABLE_COUNT] = {
-		PAGE_SEGMENTS, PAGE_BITMAPS,   PAGE_GROUP,	     PAGE_VOLUMES,
-		PAGE_REFS,     PAGE_SNAPSHOTS, PAGE_SNAPSHOT_VOLUMES};
+		PAGE_SEGMENTS,	PAGE_BITMAPS,	       PAGE_GROUP, PAGE_VOLUMES, PAGE_REFS,
+		PAGE_SNAPSHOTS, PAGE_SNAPSHOT_VOLUMES, PAGE_LABELS};
 	struct checkpoint *cp = calloc(1, sizeof(*cp));
 	int rc;
 
@@ -155,6 +156,7 @@ static void roots_free(struct checkpoint *cp)
 	free(cp->roots);
 	free(cp->volumes);
 	snapshot_capture_free(&cp->snaps);
+	label_pages_free(&cp->labels);
 	cp->roots = NULL;
 	cp->volumes = NULL;
 	cp->root_count = 0;
@@ -406,6 +408,8 @@ static void finish(struct checkpoint *cp, int rc)
 
 	if (rc == 0 && whole) {
 		cp->seq++;
+		s->labels.enabled =
+			(supers_content(s->supers)->incompat & STORE_INCOMPAT_LABELS) != 0;
 		space_durable(s->space); /* K4 */
 		s->cache->seq = cp->seq + 1;
 		counter_add(s->env->counters, CTR_CHECKPOINTS, 1);
@@ -564,6 +568,8 @@ static void content_encode(struct checkpoint *cp, uint32_t table, uint32_t i)
 {
 	if (table == TABLE_GROUPS)
 		root_group_encode(&cp->roots[i].root, (struct disk_group *)(void *)cp->page);
+	else if (table == TABLE_LABELS)
+		memcpy(cp->page, &cp->labels.pages[i], PAGE_BYTES);
 	else if (table == TABLE_SNAPSHOTS)
 		snapshots_encode(&cp->snaps, i, (struct disk_snapshots *)(void *)cp->page);
 	else if (table == TABLE_SNAPSHOT_VOLUMES)
@@ -590,6 +596,17 @@ static int assign_changed(struct checkpoint *cp, uint32_t table, uint32_t pages)
 		t->pages[0][i].content = content_crc(cp);
 	}
 	return rc;
+}
+
+/* Before assign_snapshots, whose flag also tells that the indexes of groups have moved. */
+static int assign_labels(struct checkpoint *cp)
+{
+	int rc;
+
+	if (!cp->s->labels.changed && !cp->s->snapshots_changed)
+		return 0;
+	rc = label_pages_capture(cp->s, &cp->labels);
+	return rc < 0 ? rc : assign_changed(cp, TABLE_LABELS, cp->labels.count);
 }
 
 /* Thousands of them may be there and seldom change: then their pages stay as they are. */
@@ -637,6 +654,8 @@ static int assign_tables(struct checkpoint *cp)
 	if (rc == 0)
 		rc = assign_changed(cp, TABLE_VOLUMES,
 				    (cp->volume_count + VOLUMES_PER_PAGE - 1) / VOLUMES_PER_PAGE);
+	if (rc == 0)
+		rc = assign_labels(cp);
 	if (rc == 0)
 		rc = assign_snapshots(cp);
 	if (rc == 0)
@@ -758,6 +777,7 @@ static int step_root(struct checkpoint *cp)
 	root->snapshots = table_root(&cp->tables[TABLE_SNAPSHOTS], cp->snap_entries);
 	root->snapshot_volumes =
 		table_root(&cp->tables[TABLE_SNAPSHOT_VOLUMES], cp->snap_volume_entries);
+	root->labels = table_root(&cp->tables[TABLE_LABELS], 0);
 	cp->root_crc = page_seal(root, &name, cp->seq + 1, &cp->s->uuid);
 	page_writer_put(&cp->writer, cp->root_address, root);
 	page_writer_push(&cp->writer);
@@ -776,6 +796,7 @@ static void write_super(struct checkpoint *cp)
 	next.incompat |= STORE_INCOMPAT_SHARING;
 	next.incompat |= cp->snap_entries > 0 ? STORE_INCOMPAT_SNAPSHOTS : 0;
 	next.incompat |= cp->any_past ? STORE_INCOMPAT_PAST : 0;
+	next.incompat |= cp->s->labels.wanted ? STORE_INCOMPAT_LABELS : 0;
 	if (space_grown_bytes(cp->s->space) != 0) { /* the root counts these segments, too */
 		next.grown_bytes = space_grown_bytes(cp->s->space);
 		next.incompat |= STORE_INCOMPAT_GROWN;

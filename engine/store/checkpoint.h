@@ -21,6 +21,7 @@ struct volume_root {
 	uint64_t root_crc;    /* CRC64 of that page */
 	uint64_t root_digest; /* logical digest */
 	uint32_t depth;
+	struct lsn deleted_lsn; /* of a deleted volume; 0: unknown */
 };
 
 struct replica_root {

@@ -34,6 +34,7 @@
 #include "engine/store/checkpoint.h"
 #include "engine/store/map_edit.h"
 #include "engine/store/store_state.h"
+#include "engine/store/volume_create.h"
 
 #define JOBS 16u
 #define REQS 8u
@@ -248,7 +249,8 @@ static int leaf_step(struct replica_import *im)
 		return rc;
 	if (j->leaf == NULL) {
 		m = replica_map(im->r, im->volume);
-		if (m == NULL || replica_is_deleted(im->r))
+		if (m == NULL || replica_is_deleted(im->r) ||
+		    replica_slot_was_reused(im->r, im->volume))
 			return -ERR_NOT_FOUND;
 		if (rc == 0)
 			rc = map_leaf_edit(m, im->block / LEAF_BLOCKS, &j->leaf);

@@ -35,6 +35,8 @@ static const char *type_text(enum record_type type)
 		return "restore";
 	case RECORD_CLONE:
 		return "clone";
+	case RECORD_LABEL:
+		return "label";
 	case RECORD_DELTA_BEGIN:
 	case RECORD_DELTA_COMMIT:
 	case RECORD_PAD:

@@ -25,6 +25,9 @@ journal_sources = files(
   'replica_root.c',
   'replica_snap.c',
   'snapshot_catalog.c',
+  'labels.c',
+  'label_table.c',
+  'volume_create.c',
 )
 space_sources = files(
   'beside.c',

@@ -46,6 +46,7 @@ struct store_opening {
 	uint32_t table;
 	struct root_list roots;
 	struct snapshot_capture snaps;
+	struct label_pages labels;
 	struct replica_entry *recovering;
 };
 
@@ -95,6 +96,7 @@ void store_opening_abandon(struct store *s)
 		return;
 	root_list_free(&o->roots);
 	snapshot_capture_free(&o->snaps);
+	label_pages_free(&o->labels);
 	table_load_abandon(&o->load, s->abandoned);
 	free(o->root);
 	free(o);
@@ -229,6 +231,7 @@ static int root_check(struct store_opening *o)
 		return rc;
 	if (o->root_twin)
 		twins_suspect(o->s->twins, super->root_address);
+	o->s->labels.enabled = (super->incompat & STORE_INCOMPAT_LABELS) != 0;
 	checkpoint_set_durable(o->s->checkpoint, super->root_seq, super->root_address);
 	return 0;
 }
@@ -236,8 +239,8 @@ static int root_check(struct store_opening *o)
 static void table_start(struct store_opening *o)
 {
 	const struct disk_table tables[TABLE_COUNT] = {
-		o->root->segments, o->root->bitmaps,   o->root->groups,		 o->root->volumes,
-		o->root->refs,	   o->root->snapshots, o->root->snapshot_volumes};
+		o->root->segments, o->root->bitmaps,   o->root->groups,		  o->root->volumes,
+		o->root->refs,	   o->root->snapshots, o->root->snapshot_volumes, o->root->labels};
 	struct table_load *l = &o->load;
 
 	memset(l, 0, sizeof(*l));
@@ -271,6 +274,8 @@ static int table_leaf(void *ctx, uint32_t i, const void *page)
 				       super_disk_bytes(supers_content(o->s->supers)));
 	else if (o->table == TABLE_REFS)
 		rc = space_refs_decode(sp, i, page);
+	else if (o->table == TABLE_LABELS)
+		rc = label_pages_load(&o->labels, page, o->roots.count);
 	else if (o->table == TABLE_SNAPSHOTS)
 		rc = snapshots_decode(&o->snaps, page, o->root->snapshots.entries, o->roots.count);
 	else if (o->table == TABLE_SNAPSHOT_VOLUMES)
@@ -323,6 +328,8 @@ static int replicas_make(struct store_opening *o)
 			break;
 		store_add_replica(o->s, r);
 		rc = snapshots_attach(&o->snaps, i, r);
+		if (rc == 0)
+			rc = label_pages_attach(&o->labels, i, r);
 	}
 	if (rc == 0 && (o->snaps.count != o->root->snapshots.entries ||
 			o->snaps.volume_count != o->root->snapshot_volumes.entries))

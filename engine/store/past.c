@@ -480,6 +480,7 @@ static int apply_volume(struct past *p, const struct journal_uncommitted *u)
 {
 	struct volume_root root = {.root = CHUNK_NONE};
 	struct record_volume rv;
+	struct record_extension x;
 	struct replica_volume *v;
 	int rc = record_volume_decode(record_body(u->header, &u->view), u->view.body_bytes, &rv);
 
@@ -488,7 +489,10 @@ static int apply_volume(struct past *p, const struct journal_uncommitted *u)
 	if (SEEDED_BUG(p->s->opts.mutant, STORE_MUTANT_PAST_VOLUMES))
 		return 0;
 	v = &p->volumes[rv.slot];
-	if (rv.op == RECORD_VOLUME_CREATE && !p->used[rv.slot]) {
+	if (record_extension_of(u->header, &u->view, &x) && !uuid_is_nil(&x.origin.snapshot))
+		return -ERR_NOT_FOUND; /* PA6 */
+	if (rv.op == RECORD_VOLUME_CREATE &&
+	    (!p->used[rv.slot] || (v->deleted && !uuid_equal(&v->uuid, &rv.uuid)))) {
 		root.volume = (struct replica_volume){.slot = rv.slot,
 						      .uuid = rv.uuid,
 						      .bytes = rv.bytes,
@@ -528,6 +532,7 @@ static int apply(struct past *p, const struct journal_uncommitted *u)
 	case RECORD_EPOCH:
 	case RECORD_SNAP:
 	case RECORD_NOTE:
+	case RECORD_LABEL:
 	case RECORD_DELTA_BEGIN:
 	case RECORD_DELTA_COMMIT:
 	case RECORD_PAD:

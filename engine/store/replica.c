@@ -113,6 +113,7 @@ void replica_abandon(struct replica **replica)
 			map_free(&r->volumes[i].map);
 	}
 	replica_snaps_free(r);
+	label_set_clear(&r->labels.set);
 	journal_abandon(&r->journal);
 	index_close(&r->index);
 	replica_jobs_close(r);
@@ -320,6 +321,8 @@ static void release_step(struct op *op)
 {
 	struct replica *r = container_of(op, struct replica, release_op);
 
+	if (r->s->labels.wanted && !r->s->labels.enabled)
+		replica_space_freed(r); /* format_admits asks for another checkpoint */
 	op_wake(&r->op); /* someone may wait for us to be idle */
 }
 
@@ -362,6 +365,23 @@ static void make_room_wanted(struct replica *r)
 	store_kick(r->s);
 }
 
+/* An earlier version would truncate the journal at an extended record, so a checkpoint must lock it
+ * out before the first one is written.  The caller waits as it does for journal space. */
+static bool format_admits(struct replica *r, const struct record *rec)
+{
+	struct record_extension x;
+
+	if (rec->view.type == RECORD_WRITE || r->s->labels.enabled ||
+	    !record_extension_of(rec->head->data, &rec->view, &x))
+		return true;
+	r->s->labels.wanted = r->was_full = true;
+	if (r->release_op.waits == 0) {
+		completion_arm(&r->released, &r->release_op, 1);
+		store_checkpoint(r->s, &r->released);
+	}
+	return false;
+}
+
 int replica_append(struct replica *r, struct record *rec, struct completion *done)
 {
 	int rc;
@@ -370,6 +390,8 @@ int replica_append(struct replica *r, struct record *rec, struct completion *don
 		return -ERR_FAILED;
 	if (store_opts(r->s)->read_only)
 		return -ERR_READONLY;
+	if (!format_admits(r, rec))
+		return -ERR_JOURNAL_FULL;
 	rc = journal_append(r->journal, rec, done);
 	if (rc == -ERR_JOURNAL_FULL)
 		make_room_wanted(r);
@@ -377,6 +399,8 @@ int replica_append(struct replica *r, struct record *rec, struct completion *don
 		return rc;
 	if (rec->view.type == RECORD_EPOCH)
 		replica_epoch_add(r, &rec->view);
+	if (origin_claim(r, rec->head->data, &rec->view) < 0)
+		store_fail(r->s, -ERR_NOMEM, "append of a clone's record");
 	return 0;
 }
 
@@ -395,6 +419,7 @@ void replica_cut(struct replica *r, struct lsn lsn, struct completion *done)
 	while (r->epoch_count > 0 && r->epochs[r->epoch_count - 1].first.v >= lsn.v)
 		r->epoch_count--;
 	journal_cut(r->journal, lsn, chain, done);
+	origin_claims_release(r, lsn);
 	r->seen_durable = journal_durable(r->journal);
 	assert(r->commit.v <= journal_tail(r->journal).v); /* L1 */
 }

@@ -36,6 +36,8 @@
 #define ANCHORS_LOW 2u /* while space runs low */
 #define RETRY_NS SEC_NS
 
+static void anchor_give(struct snapshot *snap);
+
 static struct snapshot *anchor_newest(const struct replica *r)
 {
 	struct snapshot *newest = NULL;
@@ -53,7 +55,9 @@ static struct snapshot *anchor_newest(const struct replica *r)
 static bool is_asked(const struct replica *r)
 {
 	LIST_FOR_EACH(link, &r->snaps.marks) {
-		if (container_of(link, struct mark, link)->kind == MARK_ANCHOR)
+		const struct mark *m = container_of(link, struct mark, link);
+
+		if (m->kind == MARK_ANCHOR && m->begin.v >= r->history.clone_end.v)
 			return true;
 	}
 	return false;
@@ -67,18 +71,24 @@ static bool is_due(const struct replica *r)
 	if (!replica_history_wanted(r) || r->failed || r->deleted || r->s->closing ||
 	    r->s->opts.read_only || now < r->history.anchor_again.v)
 		return false;
-	if (last == NULL || last->lsn.v < r->history.begin.v)
+	if (last == NULL || last->lsn.v < lsn_max(r->history.begin, r->history.clone_end).v)
 		return last == NULL || r->commit.v > last->lsn.v;
 	replica_history_interval(r, &ns, &bytes);
 	return r->commit.v > last->lsn.v &&
 	       (r->commit.v - last->lsn.v >= bytes || now - r->history.anchored.v >= ns);
 }
 
+/* Of a replica with anchors: none of them leads past the newest cloned volume. */
+static bool follows_clone(const struct replica *r)
+{
+	return anchor_newest(r)->lsn.v < r->history.clone_end.v;
+}
+
 void replica_anchor_ask(struct replica *r)
 {
 	struct mark *m;
 
-	if (!is_due(r) || is_asked(r) || r->snaps.anchors >= ANCHORS_MAX ||
+	if (!is_due(r) || is_asked(r) || (r->snaps.anchors >= ANCHORS_MAX && !follows_clone(r)) ||
 	    store_room(r->s) != STORE_ROOM_OK)
 		return;
 	m = calloc(1, sizeof(*m));
@@ -135,10 +145,25 @@ static int roots_share(struct replica *r, struct snapshot *snap, const struct sn
 	return rc;
 }
 
+/* A clone needs an anchor even at the limit.  A shorter history is better than one with a gap. */
+static void oldest_yield(struct replica *r)
+{
+	LIST_FOR_EACH(link, &r->snaps.list) {
+		struct snapshot *snap = container_of(link, struct snapshot, link);
+
+		if (snap->anchor) {
+			anchor_give(snap);
+			return;
+		}
+	}
+}
+
 static int anchor_make(struct replica *r, struct snapshot *snap, const struct snapshot *target)
 {
 	int rc;
 
+	if (r->snaps.anchors >= ANCHORS_MAX && r->snaps.pasts == 0 && follows_clone(r))
+		oldest_yield(r);
 	if (r->snaps.anchors >= ANCHORS_MAX || store_room(r->s) != STORE_ROOM_OK ||
 	    store_roots(r->s) + snap->volume_count > STORE_ROOTS_MAX)
 		return -ERR_FULL;

@@ -236,6 +236,10 @@ int replica_snapshot_forget(struct replica *r, const struct uuid *uuid, struct c
 		return -ERR_NOT_FOUND;
 	if (r->failed || r->s->opts.read_only)
 		return r->failed ? -ERR_FAILED : -ERR_READONLY;
+	if (replica_snapshot_held_until(r, uuid).v != 0)
+		return -ERR_IN_USE;
+	if ((snap->flags & RECORD_SNAP_BRANCH) != 0)
+		labels_remove(r, uuid, NULL);
 	snapshot_unlist(snap);
 	store_checkpoint(r->s, done);
 	return 0;

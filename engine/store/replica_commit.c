@@ -76,29 +76,6 @@ static int apply_write(struct replica *r, const struct journal_uncommitted *u, b
 	return rc;
 }
 
-static int volume_create(struct replica *r, const struct record_volume *rv)
-{
-	struct rvolume *v = &r->volumes[rv->slot];
-	struct volume_root root = {.root = UINT64_MAX};
-	int rc;
-
-	if (v->used)
-		return 0; /* a slot is never used again */
-	root.volume.slot = rv->slot;
-	root.volume.uuid = rv->uuid;
-	root.volume.bytes = rv->bytes;
-	root.volume.block_bytes = rv->block_bytes;
-	memcpy(root.volume.name, rv->name, sizeof(root.volume.name));
-	rc = map_open(r->s, &root, &v->map);
-	if (rc < 0)
-		return rc;
-	v->v = root.volume;
-	v->used = true;
-	if (r->volume_count <= rv->slot)
-		r->volume_count = rv->slot + 1;
-	return 0;
-}
-
 static int apply_volume(struct replica *r, const struct journal_uncommitted *u)
 {
 	struct record_volume rv;
@@ -107,11 +84,11 @@ static int apply_volume(struct replica *r, const struct journal_uncommitted *u)
 
 	if (rc < 0)
 		return 0; /* the decoder of the record had accepted it: cannot be */
+	if (rv.op == RECORD_VOLUME_CREATE)
+		return volume_create_apply(r, u, &rv);
 	if (u->view.end.v <= r->snaps.applied.v)
 		return 0; /* C2 */
 	v = &r->volumes[rv.slot];
-	if (rv.op == RECORD_VOLUME_CREATE)
-		return volume_create(r, &rv);
 	if (!v->used || v->v.deleted || !uuid_equal(&v->v.uuid, &rv.uuid))
 		return 0;
 	if (rv.op == RECORD_VOLUME_RESIZE) {
@@ -121,8 +98,7 @@ static int apply_volume(struct replica *r, const struct journal_uncommitted *u)
 		}
 		return 0;
 	}
-	v->v.deleted = true;
-	v->v.options = (struct volume_options){0};
+	volume_retire(r, rv.slot, u->view.end);
 	index_drop_volume(r->index, rv.slot);
 	if (list_empty(&r->snaps.marks))
 		map_discard(&v->map); /* else a snapshot below may need it */
@@ -147,6 +123,7 @@ int replica_apply_first(struct replica *r, bool may_grow)
 {
 	struct journal_uncommitted u;
 	struct record_epoch epoch;
+	struct record_extension x;
 	int rc = 0;
 
 	if (!journal_uncommitted_first(r->journal, &u))
@@ -175,9 +152,13 @@ int replica_apply_first(struct replica *r, bool may_grow)
 		break;
 	case RECORD_DELTA_BEGIN:
 	case RECORD_DELTA_COMMIT:
+	case RECORD_LABEL:
 	case RECORD_PAD:
 		break;
 	}
+	if (rc == 0 && u.view.type != RECORD_WRITE && u.view.end.v > r->snaps.applied.v &&
+	    record_extension_of(u.header, &u.view, &x))
+		rc = labels_commit(r, &x);
 	if (rc < 0)
 		return rc;
 	assert(u.view.begin.v >= r->commit.v || u.view.end.v <= r->commit.v);
@@ -185,6 +166,11 @@ int replica_apply_first(struct replica *r, bool may_grow)
 		r->commit = u.view.end;
 	r->commit_wall = u.view.wall;
 	journal_committed_first(r->journal);
+	if (u.view.type == RECORD_VOLUME)
+		origin_claims_release(r, (struct lsn){UINT64_MAX});
+	if (r->history.clone_end.v == r->commit.v && r->s->ready &&
+	    r->commit.v >= r->snaps.applied.v)
+		replica_anchor_ask(r);
 	return 0;
 }
 

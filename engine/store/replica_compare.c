@@ -99,6 +99,7 @@ void replica_page(struct replica *r, struct replica_page *q)
 	q->r = r;
 	op_init(&q->op, r->env->ready, page_step);
 	read_wait_begin(r, (struct read_wait *)(void *)q->private, &q->op);
+	((struct read_wait *)(void *)q->private)->slot = q->volume;
 }
 
 /* --- checksums --- */
@@ -171,6 +172,7 @@ void replica_sums(struct replica *r, struct replica_sums *q)
 	q->r = r;
 	op_init(&q->op, r->env->ready, sums_step);
 	read_wait_begin(r, (struct read_wait *)(void *)q->private, &q->op);
+	((struct read_wait *)(void *)q->private)->slot = q->volume;
 }
 
 /* --- of a snapshot --- */

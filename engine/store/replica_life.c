@@ -249,6 +249,7 @@ static int stage_volumes(struct replica *r, const struct replica_stage_spec *spe
 				return rc;
 		}
 		v->v = root.volume;
+		v->deleted_lsn = spec->begin;
 		v->used = true;
 		if (r->volume_count <= root.volume.slot)
 			r->volume_count = root.volume.slot + 1;

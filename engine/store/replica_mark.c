@@ -44,7 +44,7 @@ int replica_marks_run(struct replica *r, struct lsn *folded)
 		if (rc < 0)
 			return rc;
 		*folded = m->end;
-		if (m->target != NULL && replica_history_wanted(r))
+		if (m->target != NULL && m->kind != MARK_VOLUME && replica_history_wanted(r))
 			replica_anchor_restored(r, m->end, m->target);
 		replica_mark_end(r, m);
 		n++;
@@ -146,6 +146,8 @@ static int mark_run(struct replica *r, struct mark *m)
 	}
 	if (m->kind == MARK_BRANCH)
 		return branch_pin(r, m);
+	if (m->kind == MARK_VOLUME)
+		return volume_clone_run(r, m);
 	if (m->target != NULL && !m->target->pinned)
 		return -ERR_AGAIN; /* of a clone: fold of its source is on the way */
 	if (m->target != NULL)
@@ -179,6 +181,10 @@ void replica_mark_end(struct replica *r, struct mark *m)
 		free(m);
 		return;
 	}
+	if (m->kind == MARK_VOLUME)
+		r->volumes[m->slot].cloning = false;
+	else if (target != NULL)
+		r->snaps.restoring--;
 	free(m);
 	if (snap != NULL) {
 		snap->marked = false;
@@ -187,7 +193,6 @@ void replica_mark_end(struct replica *r, struct mark *m)
 	if (target == NULL)
 		return;
 	snapshot_unhold(target);
-	r->snaps.restoring--;
 	replica_reads_go(r);
 }
 

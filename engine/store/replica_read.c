@@ -59,7 +59,8 @@ static int volume_find(const struct replica *r, const struct read_wait *w, uint3
 		*ret_volume = root == NULL ? NULL : &root->volume;
 		return root == NULL ? -ERR_NOT_FOUND : 0;
 	}
-	if (r->snaps.restoring > 0 && replica_restore_is_hopeless(r))
+	if ((r->snaps.restoring > 0 || replica_slot_is_cloning(r, slot)) &&
+	    replica_restore_is_hopeless(r))
 		return -ERR_FAILED;
 	if (slot >= r->volume_count || !r->volumes[slot].used || r->volumes[slot].v.deleted)
 		return -ERR_NOT_FOUND;
@@ -410,6 +411,7 @@ static void read_begin(struct replica *r, struct snapshot *snap, struct replica_
 	op_init(&rd->op, r->env->ready, read_step);
 	read_wait_begin(r, wait_of(rd), &rd->op);
 	wait_of(rd)->snap = snap;
+	wait_of(rd)->slot = rd->volume;
 }
 
 void replica_read(struct replica *r, struct replica_read *rd)
@@ -516,6 +518,7 @@ static void allocated_begin(struct replica *r, struct snapshot *snap, struct rep
 	op_init(&q->op, r->env->ready, allocated_step);
 	read_wait_begin(r, w, &q->op);
 	w->snap = snap;
+	w->slot = q->volume;
 }
 
 void replica_allocated(struct replica *r, struct replica_allocated *q)

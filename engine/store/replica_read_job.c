@@ -47,7 +47,7 @@ void replica_jobs_close(struct replica *r)
 
 void read_wait_begin(struct replica *r, struct read_wait *w, struct op *op)
 {
-	*w = (struct read_wait){.op = op};
+	*w = (struct read_wait){.op = op, .slot = VOLUMES_MAX};
 	r->reads++;
 	op_wake(op);
 }
@@ -60,7 +60,8 @@ bool read_wait_job(struct replica *r, struct read_wait *w)
 		return true;
 	if (list_linked(&w->link))
 		return false;
-	if (w->snap == NULL && r->snaps.restoring > 0 && !replica_restore_is_hopeless(r)) {
+	if (w->snap == NULL && (r->snaps.restoring > 0 || replica_slot_is_cloning(r, w->slot)) &&
+	    !replica_restore_is_hopeless(r)) {
 		list_push_back(&r->snaps.waiting, &w->link); /* K1 */
 		return false;
 	}

@@ -41,6 +41,8 @@ static int volumes_from_root(struct replica *r, const struct replica_root *root)
 				return rc;
 		}
 		v->v = vr->volume;
+		if (vr->volume.deleted)
+			v->deleted_lsn = vr->deleted_lsn.v != 0 ? vr->deleted_lsn : root->commit;
 		v->used = true;
 		if (r->volume_count <= vr->volume.slot)
 			r->volume_count = vr->volume.slot + 1;
@@ -112,6 +114,8 @@ static int recover_record(void *ctx, const struct record_view *view, const uint8
 		replica_epoch_add(r, view);
 	r->recover_commit = lsn_max(r->recover_commit, view->commit);
 	rc = journal_keep_uncommitted(r->journal, view, header, place);
+	if (rc == 0)
+		rc = origin_claim(r, header, view);
 	return rc < 0 ? rc : recover_commit(r);
 }
 
@@ -166,6 +170,8 @@ void replica_discard_damage(struct replica *r)
 	assert(journal_has_hole(r->journal) && r->commit.v == journal_tail(r->journal).v);
 	journal_close_hole(r->journal);
 	tombstones_cut(r, r->commit);
+	for (uint32_t i = 0; i < r->volume_count; i++)
+		r->volumes[i].deleted_lsn = lsn_min(r->volumes[i].deleted_lsn, r->commit);
 	r->snaps.applied = lsn_min(r->snaps.applied, r->commit);
 	e->commit_durable = lsn_min(e->commit_durable, r->commit);
 	r->history.bad = r->commit; /* the tables may hold effects of discarded records */
@@ -226,6 +232,7 @@ int replica_to_root(struct replica *r, struct lsn fold, struct replica_root *ret
 		if (v->map != NULL)
 			map_root_get(v->map, &ret_root->volumes[n]);
 		ret_root->volumes[n].volume = v->v;
+		ret_root->volumes[n].deleted_lsn = v->deleted_lsn;
 		ret_root->volumes[n].volume.used_bytes =
 			v->map != NULL ? map_used_bytes(v->map) : 0;
 		n++;

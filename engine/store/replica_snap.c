@@ -44,6 +44,7 @@ void replica_snaps_init(struct replica *r)
 {
 	list_init(&r->snaps.list);
 	list_init(&r->snaps.marks);
+	list_init(&r->snaps.claims);
 	list_init(&r->snaps.openings);
 	list_init(&r->snaps.waiting);
 }
@@ -78,6 +79,7 @@ void replica_snaps_free(struct replica *r)
 {
 	struct list_link *link;
 
+	origin_claims_free(r);
 	free(r->snaps.tombstones);
 	r->snaps.tombstones = NULL;
 	r->snaps.tombstone_count = 0;
@@ -209,7 +211,10 @@ void snapshot_hold(struct snapshot *snap)
 
 static void give_unneeded(struct snapshot *snap)
 {
-	if (!snap->listed && !snap->anchor && snap->holds == 0 && snap->readers == 0)
+	if (snap->r->s->opening != NULL && !snap->r->snaps.recovered)
+		return;
+	if (!snap->listed && !snap->anchor && snap->holds == 0 && snap->readers == 0 &&
+	    !origin_is_claimed(snap->r, &snap->uuid))
 		snapshot_give(snap);
 }
 
@@ -380,6 +385,28 @@ static const char *snap_refused(struct replica *r, const struct record_snap *s, 
 		       : NULL;
 }
 
+/* Keep only the volumes that the record names, if it names any. */
+static void members_select(struct snapshot *snap, const struct journal_uncommitted *u)
+{
+	struct record_extension x;
+	uint32_t kept = 0;
+
+	(void)record_extension_of(u->header, &u->view, &x);
+	for (uint32_t i = 0; i < snap->volume_count; i++) {
+		uint32_t slot = snap->volumes[i].volume.slot;
+
+		if ((x.members[slot / 8] >> slot % 8 & 1) != 0)
+			snap->volumes[kept++] = snap->volumes[i];
+	}
+	if (kept > 0) {
+		struct volume_root *fewer = realloc(snap->volumes, (kept + 1) * sizeof(*fewer));
+
+		snap->volumes = fewer != NULL ? fewer : snap->volumes;
+		snap->volume_count = kept;
+		snap->flags |= SNAPSHOT_PARTIAL;
+	}
+}
+
 static int apply_create(struct replica *r, const struct journal_uncommitted *u,
 			const struct record_snap *s)
 {
@@ -418,6 +445,7 @@ static int apply_create(struct replica *r, const struct journal_uncommitted *u,
 		snap->past = true;
 		snap->lsn = s->at;
 	} else {
+		members_select(snap, u);
 		snap->point = (struct snapshot_point){.known = true,
 						      .chain = u->view.prev_chain,
 						      .content_generation = r->content_generation,
@@ -447,10 +475,18 @@ static int apply_snap(struct replica *r, const struct journal_uncommitted *u)
 }
 
 /* The volume table as the target had it, but for the options; volumes made since are deleted. */
-static void volumes_revert(struct replica *r, const struct snapshot *target)
+static void volumes_revert(struct replica *r, const struct snapshot *target, struct lsn end)
 {
+	bool stays[VOLUMES_MAX] = {false};
+
+	for (uint32_t i = 0; i < target->volume_count; i++) {
+		const struct replica_volume *v = &target->volumes[i].volume;
+
+		stays[v->slot] = uuid_equal(&v->uuid, &r->volumes[v->slot].v.uuid);
+	}
 	for (uint32_t i = 0; i < r->volume_count; i++)
-		r->volumes[i].v.deleted = r->volumes[i].used;
+		if (r->volumes[i].used && !r->volumes[i].v.deleted && !stays[i])
+			volume_retire(r, i, end);
 	for (uint32_t i = 0; i < target->volume_count; i++) {
 		uint32_t slot = target->volumes[i].volume.slot;
 		struct volume_options options = r->volumes[slot].v.options;
@@ -461,9 +497,6 @@ static void volumes_revert(struct replica *r, const struct snapshot *target)
 		if (r->volume_count <= slot)
 			r->volume_count = slot + 1;
 	}
-	for (uint32_t i = 0; i < r->volume_count; i++)
-		if (r->volumes[i].v.deleted)
-			r->volumes[i].v.options = (struct volume_options){0};
 }
 
 /* Maps for those that have none, empty until the mark is run. */
@@ -518,7 +551,7 @@ static int restore_begin(struct replica *r, const struct journal_uncommitted *u,
 	if (!replay) {
 		kept->flags = RECORD_SNAP_KEPT;
 		snapshot_link(r, kept);
-		volumes_revert(r, target);
+		volumes_revert(r, target, u->view.end);
 	}
 	mark_add(r, m, kept, target);
 	r->content_generation = b->content_generation;
@@ -563,7 +596,7 @@ static int apply_clone(struct replica *r, const struct journal_uncommitted *u)
 		return -ERR_NOMEM;
 	}
 	if (!is_applied(r, u))
-		volumes_revert(r, base);
+		volumes_revert(r, base, u->view.end);
 	r->snaps.base = b;
 	r->snaps.cloned = true;
 	r->s->snapshots_changed = true;
@@ -604,6 +637,7 @@ int replica_snap_maps(struct replica *r, const struct snapshot *snap)
 
 void replica_snaps_recovered(struct replica *r)
 {
+	r->snaps.recovered = true;
 	LIST_FOR_EACH_SAFE(link, &r->snaps.list)
 		give_unneeded(container_of(link, struct snapshot, link));
 	if (list_empty(&r->snaps.marks))
@@ -643,13 +677,14 @@ bool replica_snaps_needed(struct replica *r)
 				return true;
 		}
 	}
-	return false;
+	return origin_is_claimed(r, NULL);
 }
 
 void replica_snaps_give_all(struct replica *r)
 {
 	struct list_link *link;
 
+	origin_claims_release(r, (struct lsn){0});
 	while ((link = list_first(&r->snaps.marks)) != NULL)
 		replica_mark_end(r, container_of(link, struct mark, link));
 	LIST_FOR_EACH_SAFE(one, &r->snaps.list) {

@@ -8,6 +8,7 @@
 #include "engine/port/disk.h"
 #include "engine/store/index.h"
 #include "engine/store/journal.h"
+#include "engine/store/label_state.h"
 #include "engine/store/map.h"
 #include "engine/store/replica.h"
 #include "engine/store/replica_fold.h"
@@ -15,6 +16,7 @@
 #include "engine/store/snapshot_state.h"
 #include "engine/store/stall.h"
 #include "engine/store/store_parts.h"
+#include "engine/store/volume_create.h"
 
 #define REPLICA_SPACE_WAITERS_MAX 16u
 #define READ_JOBS 32u
@@ -26,6 +28,8 @@ struct rvolume {
 	bool used; /* the slot was ever taken */
 	struct replica_volume v;
 	struct map *map; /* NULL when deleted */
+	struct lsn deleted_lsn; /* end of the record that last freed the slot */
+	bool reused, cloning;	/* volume_create.h */
 };
 
 /* Where one block of a read comes from. */
@@ -64,6 +68,7 @@ struct read_wait {
 	struct read_job *job;
 	struct snapshot *snap; /* whose content; NULL: the replica's */
 	uint32_t phase;
+	uint32_t slot; /* the volume that it reads; VOLUMES_MAX: none */
 };
 
 #define HISTORY_SAMPLES 72u
@@ -79,6 +84,7 @@ struct replica_history_state {
 	struct lsn floor; /* nothing below is kept */
 	struct lsn begin; /* the newest captured root keeps the journal from here on */
 	struct lsn bad;	  /* what is kept below is damaged somewhere: H6 */
+	struct lsn clone_end; /* of the newest cloned volume, which no earlier anchor leads past */
 	struct mono_ns anchored,
 		anchor_again; /* the last anchor was asked for; the next: not before */
 	struct history_sample samples[HISTORY_SAMPLES];
@@ -107,6 +113,7 @@ struct replica {
 	uint32_t epoch_count;
 
 	struct replica_snaps snaps;
+	struct replica_label_state labels;
 	struct lsn fold, commit;
 	struct lsn stable;	/* replica_stable */
 	struct lsn fold_cap;	/* replica_fold_cap */
@@ -182,6 +189,19 @@ void replica_destroy_unqueue(struct replica *r);
 /* replica_commit.c */
 int replica_apply_first(struct replica *r, bool may_grow); /* 0, -ERR_AGAIN, -ERR_NOMEM */
 bool replica_commit_next(struct replica *r, struct lsn upto, struct lsn *ret_end);
+
+/* volume_create.c */
+MUST_CHECK int volume_create_apply(struct replica *r, const struct journal_uncommitted *u,
+				   const struct record_volume *rv);
+MUST_CHECK int volume_clone_run(struct replica *r, const struct mark *m); /* in a capture */
+void volume_retire(struct replica *r, uint32_t slot, struct lsn end); /* by deletion or rollback */
+/* Claim the origin of a record in the journal, if it has one.  0 or -ERR_NOMEM. */
+MUST_CHECK int origin_claim(struct replica *r, const uint8_t *header,
+			    const struct record_view *view);
+/* Without a snapshot: does another replica claim any snapshot of `source`? */
+bool origin_is_claimed(const struct replica *source, const struct uuid *snapshot);
+void origin_claims_release(struct replica *r, struct lsn tail); /* committed, or beyond tail */
+void origin_claims_free(struct replica *r);			/* memory only */
 
 /* replica_read_job.c */
 MUST_CHECK int replica_jobs_open(struct replica *r);

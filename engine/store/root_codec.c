@@ -105,6 +105,7 @@ void root_volume_encode(const struct volume_root *v, uint32_t group, struct disk
 	d->root.crc = v->root_crc;
 	d->root_digest = v->root_digest;
 	d->depth = v->depth;
+	d->deleted_lsn = v->deleted_lsn.v;
 	d->iops = v->volume.options.iops;
 	d->options = v->volume.options.exclusive ? VOLUME_OPTIONS_FLAG_EXCLUSIVE : 0;
 	d->bandwidth = v->volume.options.bandwidth;
@@ -130,6 +131,7 @@ int root_volume_decode(const struct disk_volume *d, uint64_t disk_bytes, struct 
 	ret->root_crc = d->root.crc;
 	ret->root_digest = d->root_digest;
 	ret->depth = d->depth;
+	ret->deleted_lsn.v = d->deleted_lsn;
 	ret->volume.options = (struct volume_options){
 		.iops = d->iops,
 		.exclusive = (d->options & VOLUME_OPTIONS_FLAG_EXCLUSIVE) != 0,

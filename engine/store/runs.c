@@ -65,6 +65,7 @@ static void runs_begin(struct replica *r, struct snapshot *snap, struct replica_
 	op_init(&q->op, r->env->ready, runs_step);
 	read_wait_begin(r, wait_of(q), &q->op);
 	wait_of(q)->snap = snap;
+	wait_of(q)->slot = q->volume;
 }
 
 void replica_runs(struct replica *r, struct replica_runs *q)
@@ -127,7 +128,7 @@ static int sides_find(struct replica_runs *q, struct sides *s)
 	} else {
 		const struct rvolume *live = &q->r->volumes[q->volume];
 
-		if (q->r->snaps.restoring > 0)
+		if (q->r->snaps.restoring > 0 || replica_slot_is_cloning(q->r, q->volume))
 			return -ERR_FAILED; /* it began after we did, or never ends */
 		if (q->volume >= q->r->volume_count || !live->used || live->v.deleted)
 			return -ERR_NOT_FOUND;

@@ -61,6 +61,8 @@ void snapshot_info_get(const struct snapshot *snap, struct snapshot_info *ret)
 		.clones = clones_of(snap),
 		.volume_count = snap->volume_count,
 		.point = snap->point,
+		.held_until = replica_snapshot_held_until(snap->r, &snap->uuid),
+		.deferred = replica_label(snap->r, &snap->uuid, LABEL_DEFERRED) != NULL,
 	};
 	memcpy(ret->name, snap->name, sizeof(ret->name));
 	for (uint32_t i = 0; i < snap->volume_count; i++)

@@ -42,6 +42,8 @@ struct snapshot_info {
 	uint32_t volume_count;
 	uint64_t used_bytes; /* home blocks it names, shared or not; 0 until pinned */
 	struct snapshot_point point;
+	struct wall_ns held_until; /* 0: it has no hold now */
+	bool deferred;		   /* it is deleted when nothing needs it any more */
 };
 
 /* Listed snapshots as of commit, oldest LSN first; returns how many there are (maybe more than max). */

@@ -60,6 +60,7 @@ void replica_tombstone_apply(struct replica *r, const struct tombstone *t)
 		memset(&r->snaps.awaited, 0, sizeof(r->snaps.awaited));
 	if (replica_tombstone(r, &t->snapshot) == NULL)
 		tombstone_add(r, t);
+	labels_remove(r, &t->snapshot, NULL);
 	if (snap != NULL && snap->listed)
 		snapshot_unlist(snap);
 }

@@ -41,7 +41,7 @@ struct snapshot {
 	struct map **maps;	     /* of each volume, while it is open */
 };
 
-enum mark_kind { MARK_SNAP, MARK_RESTORE, MARK_CLONE, MARK_ANCHOR, MARK_BRANCH };
+enum mark_kind { MARK_SNAP, MARK_RESTORE, MARK_CLONE, MARK_ANCHOR, MARK_BRANCH, MARK_VOLUME };
 
 /* A committed record, or a moment (ANCHOR, BRANCH: no record), that a capture is to run when fold has reached its begin. */
 struct mark {
@@ -51,10 +51,14 @@ struct mark {
 	struct snapshot *
 		snap; /* to pin: of SNAP, or what a RESTORE keeps; CLONE: NULL; ANCHOR, BRANCH: the mark's own */
 	struct snapshot *target; /* RESTORE, CLONE: what the volumes become */
+	const struct volume_root *origin; /* VOLUME: the volume of target that `slot` clones */
+	uint32_t slot;
 };
 
 struct replica_snaps {
 	struct list list, marks;
+	struct list claims;   /* volume_create.c */
+	bool recovered;	      /* until then a journal that is not read yet may claim a snapshot */
 	struct list openings; /* snapshot.c */
 	struct list waiting;  /* read_wait.link: reads that wait for the end of a restore */
 	uint32_t listed, unpinned, restoring;

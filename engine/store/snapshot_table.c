@@ -253,8 +253,7 @@ static bool entry_ok(const struct snapshot_capture *c, const struct disk_snapsho
 	if (d->kind == DISK_CLONE_BASE)
 		return before == NULL || before->group < d->group;
 	return d->kind == DISK_SNAPSHOT && memchr(d->name, 0, sizeof(d->name)) != NULL &&
-	       d->lsn % BLOCK_BYTES == 0 && (d->flags & ~RECORD_SNAP_FLAGS) == 0 &&
-	       state_ok(d->state);
+	       d->lsn % BLOCK_BYTES == 0 && (d->flags & ~SNAPSHOT_FLAGS) == 0 && state_ok(d->state);
 }
 
 int snapshots_decode(struct snapshot_capture *c, const struct disk_snapshots *d, uint32_t entries,

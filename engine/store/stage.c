@@ -89,7 +89,8 @@ static void switch_turn(struct fold_turn *t)
 		completion_fire(&w->part, -ERR_AGAIN); /* SG2: looked at again in a moment */
 		return;
 	}
-	if (replica_keep_mark(staging) < 0) {
+	if ((old != NULL && labels_keep_local(old, staging) < 0) ||
+	    replica_keep_mark(staging) < 0) {
 		completion_fire(&w->part, -ERR_NOMEM);
 		return;
 	}

@@ -6,6 +6,7 @@
 #ifndef TS_STORE_STORE_STATE_H
 #define TS_STORE_STORE_STATE_H
 
+#include "engine/store/label_state.h"
 #include "engine/store/map_cache.h"
 #include "engine/store/replica_fold.h"
 #include "engine/store/space_tables.h"
@@ -80,6 +81,7 @@ struct store {
 	struct list shelvings;	  /* shelving.link: the same */
 	struct list ghosts;	  /* ghost.link */
 	bool snapshots_changed;	  /* since their tables were assigned */
+	struct store_labels labels;
 
 	struct mono_ns history_given; /* when it had to make room last; 0: never */
 	bool failed, ready, closing, abandoned;

@@ -108,7 +108,7 @@ static int one_get(struct cursor *c, struct earlier_one *one)
 	get_bytes(c, one->s.name, name);
 	return name_is_valid(one->s.name) && strlen(one->s.name) == name &&
 			       one->lsn.v % BLOCK_BYTES == 0 &&
-			       (one->s.flags & ~RECORD_SNAP_FLAGS) == 0
+			       (one->s.flags & ~SNAPSHOT_FLAGS) == 0
 		       ? 0
 		       : -ERR_PROTOCOL;
 }

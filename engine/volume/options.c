@@ -32,7 +32,7 @@ static bool options_have_room(const struct group *g, const struct volume *but)
 
 		n += v != but && !v->gone && volume_options_set(&v->options);
 	}
-	return n < FRAME_OPTIONS_MAX;
+	return n < FRAME_OPTIONS_OLD_MAX;
 }
 
 static int options_append(struct conductor_request *r, struct group *g, const struct volume *v,
@@ -79,6 +79,6 @@ int request_volume_set(struct conductor_request *r)
 		return request_fail(r, -ERR_FULL,
 				    "cannot set limits: %u volumes of group %s already have "
 				    "limits, which is the maximum",
-				    FRAME_OPTIONS_MAX, group);
+				    FRAME_OPTIONS_OLD_MAX, group);
 	return options_append(r, g, v, &want);
 }
