@@ -2,17 +2,153 @@
 /*
  * Admission of admin requests.
  *
+ * Whoever can open the Unix socket is an admin.  A remote client has the role in its certificate and
+ * is subject to limits on sessions, frame size and request rate.  Excess requests are delayed, not
+ * refused.  Remote clients never take the place of local ones.
+ *
  * Daemons do not forward requests.  A site that cannot answer for a group names its primary, and
  * the client resends the request there.
  */
 #include "engine/admin/access.h"
 
 #include <stdio.h>
+#include <string.h>
 
+#include "engine/admin/frame.h"
 #include "engine/admin/session.h"
 #include "engine/admin/status.h"
 #include "engine/base/err.h"
+#include "engine/base/log.h"
 #include "engine/base/size.h"
+
+#define HELLO_BYTES_MAX 4096u
+#define VIEWER_BYTES_MAX 65536u
+#define DENIAL_COST \
+	(ADMIN_REQUESTS_PER_S / 10) /* bounds the audit events that a viewer can cause */
+#define RECHECK_NS (60 * SEC_NS)
+
+static struct mono_ns now_of(const struct session *s)
+{
+	return clock_now(s->server->env->clock);
+}
+
+static void limit_handshakes(struct admin_server *server)
+{
+	struct session *oldest = NULL;
+	uint32_t count = 0;
+
+	LIST_FOR_EACH(n, &server->sessions) {
+		struct session *s = container_of(n, struct session, link);
+
+		if (s->access.door == REMOTE_DOOR && s->state == SESSION_HELLO && count++ == 0)
+			oldest = s;
+	}
+	if (count > ADMIN_HANDSHAKES_MAX) {
+		oldest->state = SESSION_CLOSE;
+		op_wake(&oldest->channel.op);
+	}
+}
+
+void access_open(struct session *s, uint32_t door)
+{
+	s->access.door = door;
+	s->server->doors[door].session_count++;
+	net_peer_name(s->channel.net, s->access.peer, sizeof(s->access.peer));
+	if (door == REMOTE_DOOR) {
+		s->channel.in_max = HELLO_BYTES_MAX;
+		limit_handshakes(s->server);
+	} else {
+		s->access.principal = (struct admin_principal){"local", ADMIN_ROLE_ADMIN};
+	}
+}
+
+void access_close(struct session *s)
+{
+	s->server->doors[s->access.door].session_count--;
+	if (s->access.quota != NULL)
+		s->access.quota->session_count--;
+}
+
+static struct admin_quota *quota_find(const struct session *s)
+{
+	struct admin_quota *spare = NULL;
+
+	for (uint32_t i = 0; i < ADMIN_REMOTE_SESSIONS_MAX; i++) {
+		struct admin_quota *q = &s->server->quotas[i];
+
+		if (strcmp(q->name, s->access.principal.name) == 0)
+			return q;
+		if (q->session_count == 0 && (spare == NULL || q->name[0] == '\0'))
+			spare = q;
+	}
+	assert(spare != NULL); /* there are as many quotas as sessions */
+	memset(spare, 0, sizeof(*spare));
+	memcpy(spare->name, s->access.principal.name, sizeof(spare->name));
+	bucket_credit(&spare->requests, SEC_NS);
+	bucket_limit(&spare->requests, now_of(s), ADMIN_REQUESTS_PER_S);
+	return spare;
+}
+
+bool access_identify(struct session *s, Adm__Error *refusal, char *text, size_t bytes)
+{
+	struct admin_access *a = &s->access;
+	struct admin_quota *quota;
+	const char *why;
+
+	if (a->door != REMOTE_DOOR)
+		return true;
+	why = s->server->o.identify(s->channel.net, &a->principal);
+	quota = why == NULL ? quota_find(s) : NULL;
+	if (quota != NULL && quota->session_count < ADMIN_SESSIONS_MAX) {
+		a->quota = quota;
+		quota->session_count++;
+		a->recheck_at.v = now_of(s).v + RECHECK_NS;
+		s->channel.in_max = FRAME_HEAD_BYTES + (a->principal.role == ADMIN_ROLE_VIEWER
+								? VIEWER_BYTES_MAX
+								: FRAME_BYTES_MAX);
+		return true;
+	}
+	a->principal.role = ADMIN_ROLE_NONE;
+	snprintf(text, bytes, "cannot admit '%s' from %s: %s", a->principal.name, a->peer,
+		 why != NULL ? why : "it has too many connections");
+	log_warn(s->server->env->log, "admin", "%s", text);
+	refusal->code = (char *)err_admin_code(why != NULL ? -ERR_PERMISSION : -ERR_BUSY);
+	refusal->message = text;
+	refusal->hint =
+		(char *)(why != NULL ? "Issue a certificate with 'twinshore pki admin'." : "");
+	refusal->exit_code = 1;
+	return false;
+}
+
+void access_recheck(struct session *s)
+{
+	struct admin_access *a = &s->access;
+	const char *why;
+
+	if (a->quota == NULL || s->closing || s->state == SESSION_CLOSE ||
+	    now_of(s).v < a->recheck_at.v)
+		return;
+	a->recheck_at.v = now_of(s).v + RECHECK_NS;
+	why = s->server->o.identify(s->channel.net, &a->principal);
+	if (why == NULL)
+		return;
+	log_warn(s->server->env->log, "admin", "disconnecting '%s' at %s: %s", a->principal.name,
+		 a->peer, why);
+	s->closing = true;
+}
+
+bool access_delay(struct session *s)
+{
+	struct admin_access *a = &s->access;
+	uint64_t wait_ns = 0;
+
+	if (a->quota != NULL && channel_bytes(&s->channel) != 0)
+		wait_ns = bucket_wait_ns(&a->quota->requests, now_of(s));
+	if (wait_ns != 0 || a->delayed)
+		channel_deadline(&s->channel, wait_ns != 0 ? wait_ns : SESSION_IDLE_NS);
+	a->delayed = wait_ns != 0;
+	return a->delayed;
+}
 
 static bool admit_primary(struct session *s)
 {
@@ -31,13 +167,27 @@ bool access_admit(struct session *s, const Adm__Request *request)
 {
 	const struct admin_command *command = admin_command_find(request);
 	const char *group = command != NULL ? admin_command_group(command, request) : "";
+	const struct admin_principal *who = &s->access.principal;
+	bool denied = command != NULL && who->role < command->role;
 
+	if (s->access.quota != NULL)
+		bucket_take(&s->access.quota->requests, now_of(s), denied ? DENIAL_COST : 1);
 	snprintf(s->access.group, sizeof(s->access.group), "%s", name_is_valid(group) ? group : "");
 	if (command == NULL) {
 		session_refuse(
 			s, -ERR_UNSUPPORTED,
 			"The daemon is older than the twinshore command. Upgrade and restart it.",
 			"this command is not available in this version");
+		return false;
+	}
+	if (command->audited || denied)
+		audit_begin(s, command, request);
+	if (denied) {
+		session_refuse(s, -ERR_PERMISSION,
+			       "Use another certificate, or the site's Unix socket.",
+			       "cannot run %s: it requires the role %s, but '%s' has the role %s",
+			       command->name, admin_role_name(command->role), who->name,
+			       admin_role_name(who->role));
 		return false;
 	}
 	return !request->primary_only || admit_primary(s);

@@ -29,7 +29,7 @@ static void server_step(struct op *op);
 int admin_server_open(struct env *env, const struct admin_server_opts *opts,
 		      struct admin_server **ret_server, const char **ret_which)
 {
-	const char *addresses[DOOR_COUNT] = {opts->admin_address};
+	const char *addresses[DOOR_COUNT] = {opts->admin_address, opts->remote_address};
 	struct admin_server *s = calloc(1, sizeof(*s));
 	int rc;
 
@@ -44,7 +44,8 @@ int admin_server_open(struct env *env, const struct admin_server_opts *opts,
 	for (uint32_t i = 0; i < DOOR_COUNT; i++) {
 		if (addresses[i] == NULL)
 			continue;
-		rc = net_listen(env->net, addresses[i], &s->doors[i].listener);
+		rc = net_listen(i == REMOTE_DOOR ? opts->remote_net : env->net, addresses[i],
+				&s->doors[i].listener);
 		if (rc < 0) {
 			*ret_which = addresses[i];
 			goto err_after_listen;
@@ -83,12 +84,13 @@ static void server_reap(struct admin_server *s)
 		}
 		if (s->stopping)
 			net_close(&d->req.conn);
-		else if (session_new(s, d->req.conn) < 0)
+		else if (session_new(s, d->req.conn, i) < 0)
 			log_warn(s->env->log, "admin", "cannot accept a client: out of memory");
 	}
 	if (s->retrying && (s->op.waits & WAIT_RETRY) == 0) {
 		s->retrying = false;
-		s->doors[ADMIN_DOOR].failed = false;
+		for (uint32_t i = 0; i < DOOR_COUNT; i++)
+			s->doors[i].failed = false;
 	}
 }
 
@@ -98,7 +100,8 @@ static void server_accept(struct admin_server *s)
 
 	for (uint32_t i = 0; i < DOOR_COUNT; i++) {
 		struct admin_door *d = &s->doors[i];
-		bool full = s->session_count >= ADMIN_SESSIONS_MAX;
+		bool full = d->session_count >=
+			    (i == REMOTE_DOOR ? ADMIN_REMOTE_SESSIONS_MAX : ADMIN_SESSIONS_MAX);
 
 		retry |= d->failed;
 		if (d->listener == NULL || d->accepting || d->failed || full) /* D1 */
@@ -138,6 +141,13 @@ static void server_step(struct op *op)
 	s->done = NULL;
 	if (done != NULL)
 		completion_fire(done, 0); /* D2; s may be closed from now on */
+}
+
+void admin_server_recheck(struct admin_server *s)
+{
+	LIST_FOR_EACH(n, &s->sessions)
+		container_of(n, struct session, link)->access.recheck_at.v = 0;
+	op_wake(&s->op);
 }
 
 void admin_server_stop(struct admin_server *s, struct completion *done)

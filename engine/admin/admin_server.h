@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/admin/admin_server.h: answers the `twinshore` command on a unix socket.
+ * engine/admin/admin_server.h: answers the `twinshore` command on a unix socket and over TLS.
  * One per environment, over its ports only.
  */
 #ifndef TS_ADMIN_SERVER_H
@@ -11,16 +11,20 @@
 
 #include "engine/base/attr.h"
 #include "engine/base/op.h"
+#include "engine/base/role.h"
 #include "engine/base/types.h"
 #include "engine/port/env.h"
 
-#define ADMIN_SESSIONS_MAX 64u
+#define ADMIN_SESSIONS_MAX 64u /* on the Unix socket, and for each certificate name */
+#define ADMIN_REMOTE_SESSIONS_MAX 256u
+#define ADMIN_HANDSHAKES_MAX 64u /* one more ends the oldest */
 
 struct admin_server;
 struct authority;
 struct conductor;
 struct member;
 struct nbd_server;
+struct net_conn;
 struct store;
 
 /* Everything is borrowed until the server is quiet.  At a witness only `member` is there. */
@@ -36,11 +40,21 @@ struct admin_server_opts {
 	struct member *member;		       /* a witness, else NULL */
 	const char *const *access_warning;     /* for status; NULL or NULL there: none */
 	const struct wall_ns *certificate_end; /* of TLS; NULL or 0 there: none */
+	const char *remote_address;	       /* NULL: no remote administration */
+	struct net *remote_net;
+	/* Returns NULL, or why a remote client has no access. */
+	const char *(*identify)(struct net_conn *conn, struct admin_principal *ret);
+	/* Describes each listener that is down, for status; false at the end.  May be NULL. */
+	bool (*listener_fault)(void *listeners, uint32_t index, char *text, size_t bytes);
+	void *listeners;
 };
 
 /* Errors of net_listen, -ERR_NOMEM; *ret_which is the address that could not be listened on. */
 MUST_CHECK int admin_server_open(struct env *env, const struct admin_server_opts *opts,
 				 struct admin_server **ret_server, const char **ret_which);
+
+/* Identifies the remote clients again and disconnects those that have lost their access. */
+void admin_server_recheck(struct admin_server *s);
 
 /* Accept nothing more and break every connection; fires done when nothing is in flight.  Requests
  * that the conductor has are waited for: it answers them when it is stopped. */

@@ -376,7 +376,8 @@ static void failover(struct session *s, const Adm__Failover *m, uint32_t timeout
 	f->accept_bytes = m->accept_bytes;
 	if (!fenced_ok(s, f, m->fenced, m->n_fenced))
 		return;
-	net_peer_name(s->channel.net, f->who, sizeof(f->who));
+	fill(f->who, sizeof(f->who),
+	     s->access.door == REMOTE_DOOR ? s->access.principal.name : s->access.peer);
 	if (!utf8_escape(m->reason, f->reason, sizeof(f->reason)))
 		log_warn(s->server->env->log, "admin", "truncated the failover reason: %s",
 			 m->reason);

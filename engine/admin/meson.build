@@ -4,6 +4,7 @@ admin_sources = files(
   'admin_server.c',
   'advice.c',
   'arena.c',
+  'audit.c',
   'carry.c',
   'channel.c',
   'command.c',
@@ -24,6 +25,6 @@ admin_sources = files(
 admin_c_args = ['-Wno-cast-qual']
 admin_lib = static_library('ts_admin', admin_sources, c_args: admin_c_args, include_directories: root_inc, dependencies: [admin_pb_dep])
 admin_alone_dep = declare_dependency(link_with: admin_lib, include_directories: root_inc,
-                                     dependencies: [base_dep, admin_pb_dep])
+                                     dependencies: [base_dep, policy_dep, admin_pb_dep])
 admin_dep = declare_dependency(link_with: admin_lib, include_directories: root_inc,
                                dependencies: [base_dep, proto_dep, store_dep, quorum_dep, volume_dep, nbd_dep, backup_dep, admin_pb_dep])

@@ -3,6 +3,7 @@
 #ifndef TS_ADMIN_SERVER_STATE_H
 #define TS_ADMIN_SERVER_STATE_H
 
+#include "engine/admin/access.h"
 #include "engine/admin/admin_server.h"
 #include "engine/base/list.h"
 #include "engine/port/clock.h"
@@ -11,11 +12,12 @@
 struct admin_door {
 	struct net_listener *listener; /* NULL: none */
 	struct net_accept_req req;
+	uint32_t session_count;
 	bool accepting;
 	bool failed; /* the last accept; tried again when the timer fires */
 };
 
-enum { ADMIN_DOOR, DOOR_COUNT };
+enum { ADMIN_DOOR, REMOTE_DOOR, DOOR_COUNT };
 
 struct admin_server {
 	struct op op;
@@ -26,6 +28,7 @@ struct admin_server {
 	bool retrying;
 	struct list sessions;
 	uint32_t session_count;
+	struct admin_quota quotas[ADMIN_REMOTE_SESSIONS_MAX];
 	bool stopping;
 	struct completion *done;
 	uint64_t admin_requests; /* answered */

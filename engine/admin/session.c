@@ -10,7 +10,7 @@
  *              any -> CLOSE                        [end, failure, deadline, protocol broken, stop]
  * Ownership.   Owns its channel; the conductor borrows `change` until it fires.
  * Failure.     Whatever a client does costs only its own connection.
- * Limits.      One frame in, one frame out; HELLO_NS, IDLE_NS, SEND_NS.
+ * Limits.      One frame in, one frame out; HELLO_NS, SESSION_IDLE_NS, SEND_NS.
  */
 #include "engine/admin/session.h"
 
@@ -24,13 +24,12 @@
 #include "engine/base/err.h"
 
 #define HELLO_NS (10 * SEC_NS)
-#define IDLE_NS (300 * SEC_NS)
 #define SEND_NS (30 * SEC_NS)
 #define WATCH_NS SEC_NS
 
 static void session_step(struct op *op);
 
-int session_new(struct admin_server *server, struct net_conn *net)
+int session_new(struct admin_server *server, struct net_conn *net, uint32_t door)
 {
 	struct session *s = calloc(1, sizeof(*s));
 
@@ -45,12 +44,15 @@ int session_new(struct admin_server *server, struct net_conn *net)
 	list_link_init(&s->link);
 	list_push_back(&server->sessions, &s->link);
 	server->session_count++;
+	access_open(s, door);
 	return 0;
 }
 
 void session_free(struct session *s)
 {
 	assert(s->channel.op.waits == 0); /* S2 */
+	audit_end(s, "interrupted");
+	access_close(s);
 	look_free(s);
 	list_remove(&s->link);
 	s->server->session_count--;
@@ -84,6 +86,7 @@ static void session_send(struct session *s, const ProtobufCMessage *message)
 
 void session_answer(struct session *s, const Adm__Response *response)
 {
+	audit_response(s, response);
 	if (!response->more)
 		s->server->admin_requests++;
 	session_send(s, &response->base);
@@ -137,6 +140,8 @@ static int session_take(struct session *s, struct arena *arena,
 	uint32_t bytes;
 	int rc = frame_find(channel_data(&s->channel), channel_bytes(&s->channel), &bytes);
 
+	if (rc == -ERR_AGAIN && channel_bytes(&s->channel) >= s->channel.in_max)
+		return -ERR_PROTOCOL;
 	if (rc < 0)
 		return rc;
 	rc = frame_decode(arena, type, channel_data(&s->channel) + FRAME_HEAD_BYTES, bytes,
@@ -170,6 +175,9 @@ static void session_hello(struct session *s, const Adm__Hello *hello)
 		refusal.exit_code = 1;
 		answer.refusal = &refusal;
 		s->closing = true;
+	} else if (!access_identify(s, &refusal, text, sizeof(text))) {
+		answer.refusal = &refusal;
+		s->closing = true;
 	}
 	session_send(s, &answer.base);
 }
@@ -182,6 +190,8 @@ static bool session_read(struct session *s)
 	struct arena arena;
 	int rc;
 
+	if (access_delay(s))
+		return false;
 	arena_init(&arena, FRAME_ARENA_BYTES);
 	rc = session_take(s, &arena, is_hello ? &adm__hello__descriptor : &adm__request__descriptor,
 			  &message);
@@ -205,7 +215,7 @@ static bool session_is_over(const struct session *s)
 
 	if (c->broken || s->server->stopping)
 		return true;
-	if (c->late)
+	if (c->late && !s->access.delayed)
 		return channel_sending(c) || s->state == SESSION_HELLO || s->state == SESSION_IDLE;
 	if (c->ended && (s->state == SESSION_STATUS || s->state == SESSION_EVENTS ||
 			 s->state == SESSION_SNAPSHOTS || s->state == SESSION_MEMBERS ||
@@ -245,6 +255,7 @@ static void session_step(struct op *op)
 	channel_events(&s->channel);
 	if (was_sending && !channel_sending(&s->channel))
 		channel_deadline(&s->channel, 0); /* each state sets its own */
+	access_recheck(s);
 	if (s->state != SESSION_CLOSE && session_is_over(s) && s->state != SESSION_CHANGE)
 		s->state = SESSION_CLOSE;
 	while (s->state != SESSION_CLOSE && !channel_sending(&s->channel)) {
@@ -266,7 +277,7 @@ static void session_step(struct op *op)
 				break; /* wait: a part */
 		} else {
 			if (s->state == SESSION_IDLE && s->channel.deadline.v == 0)
-				channel_deadline(&s->channel, IDLE_NS);
+				channel_deadline(&s->channel, SESSION_IDLE_NS);
 			if (!session_read(s))
 				break; /* wait: a whole frame */
 		}

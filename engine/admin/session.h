@@ -5,6 +5,7 @@
 
 #include "engine/admin/access.h"
 #include "engine/admin/arena.h"
+#include "engine/admin/audit.h"
 #include "engine/admin/channel.h"
 #include "engine/admin/server_state.h"
 #include "engine/quorum/authority.h"
@@ -12,6 +13,7 @@
 #include "proto/admin.pb-c.h"
 
 #define SESSION_WAIT_REQUEST CHANNEL_WAIT_OWNER
+#define SESSION_IDLE_NS (300 * SEC_NS)
 
 enum session_state {
 	SESSION_HELLO,	   /* waits for the client's Hello */
@@ -33,6 +35,7 @@ struct session {
 	bool closing; /* after what is being sent */
 	uint32_t id;  /* of the request being answered */
 	struct admin_access access;
+	struct admin_audit audit;
 	struct conductor_request change;
 	/* streams */
 	bool repeat;		       /* --watch, --follow */
@@ -46,8 +49,8 @@ struct session {
 	struct carry *carry;	       /* an archive on its way, else NULL (carry.c) */
 };
 
-int session_new(struct admin_server *server,
-		struct net_conn *net); /* takes net; -ERR_NOMEM (net is closed) */
+/* Takes net, which is closed after -ERR_NOMEM. */
+int session_new(struct admin_server *server, struct net_conn *net, uint32_t door);
 void session_free(struct session *s);  /* closed */
 void session_abandon(struct session *s);
 

@@ -340,6 +340,31 @@ bool status_find(const struct admin_server *s, const char *group, struct group_s
 	return false;
 }
 
+#define WARNINGS_MAX 32u
+
+static bool warning_add(struct arena *a, Adm__StatusReply *m, const char *text)
+{
+	if (text == NULL || m->n_warnings == WARNINGS_MAX)
+		return true;
+	m->warnings[m->n_warnings] = arena_text(a, text);
+	return m->warnings[m->n_warnings++] != NULL;
+}
+
+static bool status_warnings(struct arena *a, const struct admin_server *s, Adm__StatusReply *m)
+{
+	char text[REQUEST_TEXT_BYTES];
+	uint32_t index = 0;
+
+	m->warnings = arena_take(a, WARNINGS_MAX * sizeof(*m->warnings));
+	if (m->warnings == NULL)
+		return false;
+	while (s->o.listener_fault != NULL &&
+	       s->o.listener_fault(s->o.listeners, index++, text, sizeof(text)))
+		if (!warning_add(a, m, text))
+			return false;
+	return s->o.access_warning == NULL || warning_add(a, m, *s->o.access_warning);
+}
+
 static bool status_head(struct arena *a, const struct admin_server *s, Adm__StatusReply *m)
 {
 	m->first = true;
@@ -351,13 +376,8 @@ static bool status_head(struct arena *a, const struct admin_server *s, Adm__Stat
 	}
 	m->site = arena_text(a, s->o.site);
 	m->version = arena_text(a, s->o.version);
-	if (s->o.access_warning != NULL && *s->o.access_warning != NULL) {
-		m->warnings = arena_take(a, sizeof(*m->warnings));
-		if (m->warnings == NULL ||
-		    (m->warnings[0] = arena_text(a, *s->o.access_warning)) == NULL)
-			return false;
-		m->n_warnings = 1;
-	}
+	if (!status_warnings(a, s, m))
+		return false;
 	m->store = status_store(a, s);
 	m->quorum = status_quorum(a, s);
 	return m->site != NULL && m->version != NULL && m->store != NULL && m->quorum != NULL;

@@ -139,6 +139,9 @@ static inline struct volume_extent *volume_look_extents(struct volume_look *q, u
 	return (struct volume_extent *)(void *)begin + context * volume_look_room(q->count);
 }
 
+/* Starts the message of a refusal that is final: the client has lost its right to the volume. */
+#define BDEV_FENCED "fenced: "
+
 struct bdev_ops {
 	/* `name` is not terminated.  On failure, `message` may hold a sentence for the client. */
 	int (*find)(void *context, const char *name, uint32_t name_bytes,

@@ -77,6 +77,7 @@ struct config {
 	char store[CONFIG_PATH_BYTES];
 	char state[CONFIG_PATH_BYTES]; /* the quorum's folder; empty in a site alone */
 	char admin[CONFIG_PATH_BYTES];
+	char admin_listen[CONFIG_ADDRESS_BYTES];
 	char nbd_listen[CONFIG_LISTEN_MAX][CONFIG_ADDRESS_BYTES];
 	uint32_t nbd_listen_count;
 	uint32_t nbd_tls;
@@ -111,6 +112,7 @@ struct config {
 	uint32_t io;
 	uint32_t
 		io_mask; /* no key: features that the first loop found absent; the next need not try */
+	struct rebind_list *listener_retries; /* no key: shared by the loops of the process */
 	struct config_share journal;
 	uint64_t memory_bytes;
 	uint32_t threads; /* 0: auto */

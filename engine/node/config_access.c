@@ -20,6 +20,13 @@ static uint32_t line_of(const struct config_notes *notes, const char *path, uint
 
 int config_access_check(const struct config *c, const struct config_notes *notes)
 {
+	if (c->admin_listen[0] != '\0' && c->tls_ca[0] == '\0')
+		return config_fail(
+			notes, line_of(notes, "admin_listen", 0), "admin_listen",
+			"requires a certificate; add a 'tls' section (see 'twinshore pki')");
+	if (strncmp(c->admin_listen, "unix:", 5) == 0)
+		return config_fail(notes, line_of(notes, "admin_listen", 0), "admin_listen",
+				   "must be a TCP address; the Unix socket is set with 'admin'");
 	if (c->tls_crl[0] != '\0' && c->tls_ca[0] == '\0')
 		return config_fail(notes, line_of(notes, "tls.crl", 0), "tls.crl",
 				   "requires tls.ca, tls.cert and tls.key");

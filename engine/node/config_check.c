@@ -450,8 +450,8 @@ static int check_certs(const struct config *c, const struct config_notes *n)
 /* Two listeners of one process on one address cannot be. */
 static int check_listeners(const struct config *c, const struct config_notes *n)
 {
-	const char *addresses[CONFIG_LISTEN_MAX + 3], *paths[CONFIG_LISTEN_MAX + 3];
-	uint32_t indexes[CONFIG_LISTEN_MAX + 3] = {0}, count = 0;
+	const char *addresses[CONFIG_LISTEN_MAX + 4], *paths[CONFIG_LISTEN_MAX + 4];
+	uint32_t indexes[CONFIG_LISTEN_MAX + 4] = {0}, count = 0;
 
 	addresses[count] = c->replication_listen;
 	paths[count++] = "replication.listen";
@@ -459,6 +459,8 @@ static int check_listeners(const struct config *c, const struct config_notes *n)
 	paths[count++] = "quorum.listen";
 	addresses[count] = c->metrics_listen;
 	paths[count++] = "metrics.listen";
+	addresses[count] = c->admin_listen;
+	paths[count++] = "admin_listen";
 	for (uint32_t i = 0; i < c->nbd_listen_count; i++) {
 		indexes[count] = i;
 		addresses[count] = c->nbd_listen[i];

@@ -17,6 +17,8 @@
 #include "engine/base/log.h"
 #include "engine/node/http_server.h"
 #include "engine/node/socket_access.h"
+#include "engine/tls/principal.h"
+#include "engine/uring/rebind.h"
 
 struct desk {
 	struct admin_server *server;
@@ -51,6 +53,11 @@ static void desk_explain(const struct desk_opts *o, const char *which, int rc)
 	log_error(o->log, "node", "cannot listen on %s: %s%s", which, err_text(rc), why);
 }
 
+static bool listener_fault(void *retries, uint32_t index, char *text, size_t bytes)
+{
+	return retries != NULL && rebind_list_describe(retries, index, text, bytes);
+}
+
 int desk_open(struct env *env, struct site *site, const struct desk_opts *opts,
 	      struct desk **ret_desk)
 {
@@ -74,6 +81,11 @@ int desk_open(struct env *env, struct site *site, const struct desk_opts *opts,
 	assert(o.conductor != NULL);
 	snprintf(d->admin, sizeof(d->admin), "unix:%s", config->admin);
 	o.admin_address = config->admin[0] != '\0' ? d->admin : NULL;
+	o.remote_address = opts->remote_net != NULL ? config->admin_listen : NULL;
+	o.remote_net = opts->remote_net;
+	o.identify = principal_identify;
+	o.listener_fault = listener_fault;
+	o.listeners = config->listener_retries;
 	rc = admin_server_open(env, &o, &d->server, &which);
 	if (rc < 0) {
 		desk_explain(opts, which, rc);
@@ -84,6 +96,11 @@ int desk_open(struct env *env, struct site *site, const struct desk_opts *opts,
 	d->http = http_server_start(opts->loop, config->metrics_listen, d->server);
 	*ret_desk = d;
 	return 0;
+}
+
+void desk_recheck_clients(struct desk *d)
+{
+	admin_server_recheck(d->server);
 }
 
 void desk_stop(struct desk *d, struct completion *done)

@@ -17,6 +17,7 @@ struct desk_opts {
 	const struct config *config; /* borrowed for life */
 	struct log *log;
 	struct uring_loop *loop;
+	struct net *remote_net; /* TLS for config->admin_listen; NULL: none */
 	const char *const *access_warning;     /* admin_server_opts */
 	const struct wall_ns *certificate_end; /* NULL: no TLS */
 };
@@ -25,6 +26,9 @@ struct desk_opts {
  * net_listen; what is wrong was logged. */
 MUST_CHECK int desk_open(struct env *env, struct site *site, const struct desk_opts *opts,
 			 struct desk **ret_desk);
+
+/* The CA or its revocation lists have been reloaded. */
+void desk_recheck_clients(struct desk *d);
 
 /* Call it before site_stop; done fires when nothing is in flight, which may need the site to stop:
  * changes in flight are answered by it. */

@@ -30,6 +30,7 @@
 #include "engine/uring/file.h"
 #include "engine/uring/loop.h"
 #include "engine/uring/mailbox.h"
+#include "engine/uring/net.h"
 #include "engine/uring/thread.h"
 
 #define W_STOP 1u
@@ -231,6 +232,7 @@ static int quorum_run(struct uring_loop *loop, void *arg)
 	bool is_new;
 	int rc;
 
+	uring_net_retry_listeners(uring_loop_env(loop)->net, q->config->listener_retries);
 	op_init(&q->op, uring_loop_env(loop)->ready, quorum_step);
 	rc = uring_mailbox_open(loop, &q->control);
 	if (rc < 0)

@@ -39,11 +39,18 @@ struct seal {
 static void seal_step(struct op *op);
 static void seal_tell_end(struct seal *s);
 
+enum identity_use seal_identity_use(enum seal_use use)
+{
+	return use == SEAL_NBD ? IDENTITY_NBD : use == SEAL_ADMIN ? IDENTITY_ADMIN : IDENTITY_LINK;
+}
+
 static void peers_set(struct tls_opts *o, const struct config *c, enum seal_use use)
 {
 	const struct config_place *places = use == SEAL_QUORUM ? c->members : c->sites;
-	uint32_t count = use == SEAL_NBD ? 0 : use == SEAL_QUORUM ? c->member_count : c->site_count;
+	uint32_t count = use == SEAL_QUORUM ? c->member_count : c->site_count;
 
+	if (seal_identity_use(use) != IDENTITY_LINK)
+		return;
 	for (uint32_t i = 0; i < count; i++) {
 		struct tls_peer *p = &o->peers[o->peer_count];
 
@@ -58,7 +65,7 @@ static void peers_set(struct tls_opts *o, const struct config *c, enum seal_use 
 int seal_open(struct env *env, const struct config *config, enum seal_use use,
 	      struct identity **identity, struct seal **ret_seal)
 {
-	static const char *const whats[] = {"replication", "quorum", "nbd"};
+	static const char *const whats[] = {"replication", "quorum", "nbd", "admin"};
 	struct seal *s = calloc(1, sizeof(*s));
 	struct tls_opts o = {.peer_count = 0};
 	int rc;
@@ -68,7 +75,7 @@ int seal_open(struct env *env, const struct config *config, enum seal_use use,
 	peers_set(&o, config, use);
 	o.owner = &s->op;
 	o.client_cert_required = config->nbd_client_certs == CONFIG_CLIENT_CERTS_REQUIRED;
-	o.clear_allowed = config->insecure && use != SEAL_NBD;
+	o.clear_allowed = config->insecure && seal_identity_use(use) == IDENTITY_LINK;
 	s->env = env;
 	s->what = whats[use];
 	s->tells_end = use == SEAL_REPLICATION || config->site_count == 0;

@@ -10,9 +10,11 @@
 #include "engine/port/env.h"
 #include "engine/tls/tls.h"
 
-enum seal_use { SEAL_REPLICATION, SEAL_QUORUM, SEAL_NBD };
+enum seal_use { SEAL_REPLICATION, SEAL_QUORUM, SEAL_NBD, SEAL_ADMIN };
 
 struct seal;
+
+enum identity_use seal_identity_use(enum seal_use use);
 
 /* Takes *identity.  -ERR_NOMEM. */
 MUST_CHECK int seal_open(struct env *env, const struct config *config, enum seal_use use,

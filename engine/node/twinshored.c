@@ -34,7 +34,9 @@
 #include "engine/uring/file.h"
 #include "engine/uring/loop.h"
 #include "engine/uring/mailbox.h"
+#include "engine/uring/net.h"
 #include "engine/uring/notify.h"
+#include "engine/uring/rebind.h"
 #include "engine/uring/signals.h"
 
 /*
@@ -47,11 +49,12 @@
 #define W_DESK 2u
 #define W_SEALS 4u /* and the bits above, one per seal */
 
-enum { SEALS = SEAL_NBD + 1 };
+enum { SEALS = SEAL_ADMIN + 1 };
 
 struct daemon {
 	struct op op;
 	struct config config;
+	struct rebind_list listener_retries;
 	char nbd_allow[CONFIG_ALLOW_LIST_BYTES]; /* the NBD server reads it at each handshake */
 	const char *access_warning;
 	const char *config_path;
@@ -289,6 +292,8 @@ static bool seal_is_used(const struct config *c, enum seal_use use)
 {
 	if (c->tls_ca[0] == '\0' || use == SEAL_QUORUM)
 		return false;
+	if (use == SEAL_ADMIN)
+		return c->admin_listen[0] != '\0';
 	return use == SEAL_NBD ? c->nbd_tls != CONFIG_TLS_OFF : c->site_count > 0;
 }
 
@@ -303,7 +308,7 @@ static int daemon_open_seals(struct daemon *d, const struct config *config)
 
 		if (d->seals[use] != NULL || !seal_is_used(config, (enum seal_use)use))
 			continue;
-		rc = certs_load(config, use == SEAL_NBD ? IDENTITY_NBD : IDENTITY_LINK, &identity,
+		rc = certs_load(config, seal_identity_use((enum seal_use)use), &identity,
 				&fault);
 		if (rc < 0)
 			log_error(&d->log.log, "node", "cannot load certificates: %s", fault.text);
@@ -343,6 +348,9 @@ static int daemon_open(struct daemon *d)
 		log_error(&d->log.log, "node", "cannot set up I/O: %s", err_text(rc));
 		return rc;
 	}
+	rebind_list_init(&d->listener_retries);
+	d->config.listener_retries = &d->listener_retries;
+	uring_net_retry_listeners(uring_loop_env(d->loop)->net, &d->listener_retries);
 	d->config.io_mask = ~uring_loop_features(d->loop) & URING_KERNEL_RING;
 	op_init(&d->op, uring_loop_env(d->loop)->ready, daemon_step);
 	rc = uring_signals_open(d->loop, signals, &d->op, &d->signals);
@@ -377,6 +385,8 @@ static void daemon_serving(struct daemon *d)
 	for (uint32_t use = 0; use < SEALS && o.certificate_end == NULL; use++)
 		if (d->seals[use] != NULL)
 			o.certificate_end = seal_end(d->seals[use]);
+	if (d->seals[SEAL_ADMIN] != NULL)
+		o.remote_net = tls_net(seal_tls(d->seals[SEAL_ADMIN]));
 	o.access_warning = &d->access_warning;
 	d->announced = true;
 	rc = desk_open(uring_loop_env(d->loop), d->site, &o, &d->desk);
@@ -401,7 +411,7 @@ static bool daemon_renew(struct daemon *d, const struct config *fresh)
 		return true; /* with or without TLS: at the next start */
 	for (uint32_t use = 0; use < SEALS && rc == 0; use++)
 		if (d->seals[use] != NULL || (use == SEAL_QUORUM && d->quorum != NULL))
-			rc = certs_load(fresh, use == SEAL_NBD ? IDENTITY_NBD : IDENTITY_LINK,
+			rc = certs_load(fresh, seal_identity_use((enum seal_use)use),
 					&fresh_ids[use], &fault);
 	for (uint32_t use = 0; use < SEALS && rc == 0; use++) {
 		if (d->seals[use] != NULL)
@@ -486,6 +496,10 @@ static void daemon_reload(struct daemon *d)
 	}
 	if (!daemon_renew(d, &fresh))
 		return;
+	if (d->desk != NULL)
+		desk_recheck_clients(d->desk);
+	if (strcmp(d->config.admin_listen, fresh.admin_listen) != 0)
+		log_warn(&d->log.log, "node", "changing admin_listen requires a restart");
 	memcpy(d->config.nbd_allow, fresh.nbd_allow, sizeof(fresh.nbd_allow));
 	d->config.nbd_allow_count = fresh.nbd_allow_count;
 	daemon_apply_access(d);

@@ -18,11 +18,13 @@
 #include "engine/node/quorum_thread.h"
 #include "engine/uring/loop.h"
 #include "engine/uring/notify.h"
+#include "engine/uring/rebind.h"
 #include "engine/uring/signals.h"
 
 struct witness {
 	struct op op;
 	struct config config;
+	struct rebind_list listener_retries;
 	struct log_stderr log;
 	struct uring_signals *signals;
 	const char *config_path;
@@ -80,6 +82,8 @@ static int witness_run(struct witness *w)
 		log_error(&w->log.log, "node", "cannot set up I/O: %s", err_text(rc));
 		return rc;
 	}
+	rebind_list_init(&w->listener_retries);
+	w->config.listener_retries = &w->listener_retries;
 	w->config.io_mask = ~uring_loop_features(loop) & URING_KERNEL_RING;
 	op_init(&w->op, uring_loop_env(loop)->ready, witness_step);
 	rc = uring_signals_open(loop, signals, &w->op, &w->signals);

@@ -233,7 +233,7 @@ static int check_cert(struct identity *i, const char *name, struct wall_ns now,
 		return identity_fail(f, IDENTITY_CERT, "has expired; renew it");
 	if (i->use != IDENTITY_USER)
 		why = check_purpose(i, now, X509_PURPOSE_SSL_SERVER);
-	if (why == X509_V_OK && i->use != IDENTITY_NBD)
+	if (why == X509_V_OK && i->use != IDENTITY_NBD && i->use != IDENTITY_ADMIN)
 		why = check_purpose(i, now, X509_PURPOSE_SSL_CLIENT);
 	if (why != X509_V_OK)
 		return identity_fail(f, IDENTITY_CERT, "cannot be verified with the CA in 'ca': %s",

@@ -18,6 +18,7 @@ enum identity_use {
 	IDENTITY_LINK, /* sites and members: TLS 1.3, certificates on both sides */
 	IDENTITY_NBD,  /* server of NBD clients: TLS 1.2 and 1.3, their certificate is welcome */
 	IDENTITY_USER, /* such a client: TLS 1.3, a site must be at the other end */
+	IDENTITY_ADMIN, /* server of the admin API: TLS 1.3, a client certificate is required */
 };
 enum identity_part { IDENTITY_CA, IDENTITY_CERT, IDENTITY_KEY, IDENTITY_PARTS };
 

@@ -14,6 +14,7 @@
 
 #include "engine/base/err.h"
 #include "engine/tls/names.h"
+#include "engine/tls/principal.h"
 
 #define DAY_S 86400
 
@@ -44,7 +45,9 @@ int pki_make_ca(const char *name, struct wall_ns now, struct pki_pair *ret)
 static bool cert_fill(X509 *cert, X509 *issuer, const struct pki_request *r)
 {
 	const ASN1_TIME *end = X509_get0_notAfter(issuer);
+	char role[64];
 
+	snprintf(role, sizeof(role), "URI:" PRINCIPAL_ROLE_URI "%s", admin_role_name(r->role));
 	if (ASN1_TIME_compare(X509_get0_notAfter(cert), end) > 0 &&
 	    X509_set1_notAfter(cert, end) != 1)
 		return false;
@@ -55,6 +58,8 @@ static bool cert_fill(X509 *cert, X509 *issuer, const struct pki_request *r)
 			   r->kind == PKI_SITE ? "serverAuth,clientAuth" : "clientAuth") &&
 	       cert_extend(cert, issuer, NID_subject_key_identifier, "hash") &&
 	       cert_extend(cert, issuer, NID_authority_key_identifier, "keyid") &&
+	       (r->role == ADMIN_ROLE_NONE ||
+		cert_extend(cert, issuer, NID_subject_alt_name, role)) &&
 	       (r->kind != PKI_SITE || cert_name_site(cert, r)); /* P1 */
 }
 
@@ -163,7 +168,7 @@ bool pki_fits(const char *cert, const struct pki_request *r, struct wall_ns *ret
 	BIO *b = BIO_new_mem_buf(cert, -1);
 	X509 *x = b == NULL ? NULL : PEM_read_bio_X509(b, NULL, NULL, NULL);
 	bool fits = x != NULL && names_has(x, r->name, false) == (r->kind == PKI_SITE) && /* P1 */
-		    names_has(x, r->name, true);
+		    names_has(x, r->name, true) && principal_role(x) == r->role;
 
 	for (uint32_t i = 0; fits && i < r->address_count; i++)
 		fits = X509_check_ip_asc(x, r->addresses[i], 0) == 1 ||

@@ -10,6 +10,7 @@
 #include <stdint.h>
 
 #include "engine/base/attr.h"
+#include "engine/base/role.h"
 #include "engine/base/types.h"
 
 #define PKI_CA_DAYS 7300u
@@ -32,6 +33,7 @@ struct pki_request {
 	const char *name;
 	const char *addresses[PKI_ADDRESSES_MAX]; /* of a site: IP addresses and host names */
 	uint32_t address_count;
+	enum admin_role role; /* of a client: its rights in the admin API */
 };
 
 /* Valid from a day before `now`, for clocks that are late.  -ERR_NOMEM, -ERR_IO (no randomness). */

@@ -88,7 +88,8 @@ static bool conn_open_ssl(struct tls_conn *c)
 		return false;
 	SSL_set_bio(c->ssl, bio, bio);
 	SSL_set_app_data(c->ssl, c);
-	if (c->is_server && (identity_use(i) == IDENTITY_LINK || c->tls->opts.client_cert_required))
+	if (c->is_server && (identity_use(i) == IDENTITY_LINK || identity_use(i) == IDENTITY_ADMIN ||
+			     c->tls->opts.client_cert_required))
 		mode |= SSL_VERIFY_FAIL_IF_NO_PEER_CERT;
 	SSL_set_verify(c->ssl, mode, conn_verify);
 	X509_VERIFY_PARAM_set_time(SSL_get0_param(c->ssl),
@@ -103,7 +104,8 @@ static bool conn_open_ssl(struct tls_conn *c)
 struct tls_conn *tls_conn_new(struct tls *t, bool is_server)
 {
 	struct tls_conn *c = calloc(1, sizeof(*c));
-	bool many = identity_use(t->identity) == IDENTITY_NBD;
+	bool many = identity_use(t->identity) == IDENTITY_NBD ||
+		    identity_use(t->identity) == IDENTITY_ADMIN;
 
 	if (c == NULL)
 		return NULL;
@@ -332,6 +334,8 @@ static int conn_verify(int good, X509_STORE_CTX *store)
 	good = trust_verify(good, store);
 	if (good == 1 && identity_use(c->tls->identity) == IDENTITY_LINK)
 		good = trust_verify_site(store);
+	if (good == 1 && identity_use(c->tls->identity) == IDENTITY_NBD)
+		good = trust_verify_nbd_client(store);
 	if (good != 1) {
 		snprintf(c->fault, sizeof(c->fault), "its certificate (%s) was rejected: %s", names,
 			 X509_verify_cert_error_string(X509_STORE_CTX_get_error(store)));

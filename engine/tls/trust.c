@@ -13,6 +13,7 @@
 #include <openssl/x509v3.h>
 
 #include "engine/tls/names.h"
+#include "engine/tls/principal.h"
 
 #define ADVERTISED_CAS_MAX 32 /* with more, none is named and clients choose a certificate freely */
 
@@ -113,7 +114,16 @@ int trust_verify_site(X509_STORE_CTX *store)
 	X509 *cert = X509_STORE_CTX_get_current_cert(store);
 	const uint32_t both = XKU_SSL_SERVER | XKU_SSL_CLIENT;
 
-	if (cert != NULL && (X509_get_extended_key_usage(cert) & both) == both)
+	if (cert != NULL && (X509_get_extended_key_usage(cert) & both) == both &&
+	    principal_role(cert) == ADMIN_ROLE_NONE)
+		return 1;
+	X509_STORE_CTX_set_error(store, X509_V_ERR_INVALID_PURPOSE);
+	return 0;
+}
+
+int trust_verify_nbd_client(X509_STORE_CTX *store)
+{
+	if (principal_role(X509_STORE_CTX_get0_cert(store)) != ADMIN_ROLE_VIEWER)
 		return 1;
 	X509_STORE_CTX_set_error(store, X509_V_ERR_INVALID_PURPOSE);
 	return 0;

@@ -15,5 +15,7 @@ const char *trust_load(SSL_CTX *context, const struct identity_pem *pem,
 int trust_verify(int good, X509_STORE_CTX *store);
 /* Within a verify callback: 1 if the current certificate may belong to a site, or issue one. */
 int trust_verify_site(X509_STORE_CTX *store);
+/* Refuses the certificate of a viewer, who has no right to volume data. */
+int trust_verify_nbd_client(X509_STORE_CTX *store);
 
 #endif

@@ -27,6 +27,7 @@
 #include "engine/uring/address.h"
 #include "engine/uring/bind.h"
 #include "engine/uring/net.h"
+#include "engine/uring/rebind.h"
 #include "engine/uring/req.h"
 #include "engine/uring/socket.h"
 
@@ -36,6 +37,7 @@ struct listener {
 	struct net_listener listener;
 	struct uring_loop *loop;
 	struct bound_socket bound;
+	struct rebind *rebind; /* until the address is bound */
 	struct net_accept_req *user; /* A1 */
 	struct uring_req req;
 	struct uring_cancel cancel;
@@ -50,7 +52,7 @@ static void cancel_done(struct uring_req *r, int res);
 static void listener_free_if_idle(struct listener *l);
 
 int listener_open(struct uring_loop *loop, const char *address, uint32_t unix_mode,
-		  struct net_listener **ret_listener)
+		  struct rebind_list *retries, struct net_listener **ret_listener)
 {
 	struct listener *l;
 	int rc;
@@ -64,7 +66,11 @@ int listener_open(struct uring_loop *loop, const char *address, uint32_t unix_mo
 	l->req.prep = accept_prep;
 	l->req.done = accept_done;
 	rc = bind_listen(address, unix_mode, uring_log(loop), &l->bound);
-	if (rc < 0) {
+	if (rc < 0 && retries != NULL) {
+		l->bound.fd = -1;
+		l->rebind = rebind_start(retries, address, rc, uring_log(loop));
+	}
+	if (rc < 0 && l->rebind == NULL) {
 		log_debug(uring_log(loop), "net", "cannot listen on %s: %s", address, err_text(rc));
 		free(l);
 		return rc;
@@ -105,6 +111,7 @@ void listener_close(struct net_listener **listener)
 	*listener = NULL;
 	assert(!l->closing);
 	l->closing = true;
+	rebind_cancel(&l->rebind);
 	bind_unlink(&l->bound); /* A2 */
 	(void)shutdown(l->bound.fd,
 		       SHUT_RDWR); /* the address is free for others now, not when accept returns */
@@ -121,6 +128,9 @@ static void accept_prep(struct uring_req *r, struct io_uring_sqe *sqe)
 {
 	struct listener *l = container_of(r, struct listener, req);
 
+	if (l->rebind != NULL)
+		rebind_collect(&l->rebind, &l->bound);
+	l->pausing |= l->bound.fd < 0;
 	if (l->pausing)
 		io_uring_prep_timeout(sqe, &l->pause, 0, 0);
 	else
@@ -186,6 +196,7 @@ static void listener_free_if_idle(struct listener *l)
 {
 	if (l->accepting || l->canceling)
 		return;
-	close(l->bound.fd);
+	if (l->bound.fd >= 0)
+		close(l->bound.fd);
 	free(l);
 }

@@ -18,6 +18,7 @@ struct uring_net {
 	struct net net;
 	struct uring_loop *loop;
 	uint32_t unix_mode;
+	struct rebind_list *retries; /* may be NULL */
 	struct connector *connector;
 };
 
@@ -76,6 +77,11 @@ struct net *uring_net_port(struct uring_net *net)
 	return &net->net;
 }
 
+void uring_net_retry_listeners(struct net *net, struct rebind_list *retries)
+{
+	container_of(net, struct uring_net, net)->retries = retries;
+}
+
 void uring_listener_address(struct net_listener *listener, char *text, uint32_t bytes)
 {
 	listener_address(listener, text, bytes);
@@ -85,7 +91,7 @@ static int net_port_listen(struct net *net, const char *address, struct net_list
 {
 	struct uring_net *n = container_of(net, struct uring_net, net);
 
-	return listener_open(n->loop, address, n->unix_mode, ret_listener);
+	return listener_open(n->loop, address, n->unix_mode, n->retries, ret_listener);
 }
 
 static void net_port_connect(struct net *net, struct net_connect_req *req)

@@ -11,6 +11,7 @@ struct env;
 struct net;
 struct net_listener;
 struct net_ops;
+struct rebind_list;
 struct uring_loop;
 struct uring_net;
 
@@ -21,6 +22,9 @@ MUST_CHECK int uring_net_open(struct uring_loop *loop, uint32_t unix_mode,
 void uring_net_stop(struct uring_net *net);
 void uring_net_close(struct uring_net **net); /* after the ring is gone */
 struct net *uring_net_port(struct uring_net *net);
+
+/* Later listeners retry a TCP address that is busy or does not resolve.  `retries` is borrowed. */
+void uring_net_retry_listeners(struct net *net, struct rebind_list *retries);
 
 /* Where a listener really listens ("127.0.0.1:34567" after port 0). */
 void uring_listener_address(struct net_listener *listener, char *text, uint32_t bytes);

@@ -79,6 +79,18 @@ def fail_over(c, test_build):
     writes.in_sync_under(writer)
 
 
+def use_library(t, root):
+    libdir = next(root.glob("usr/lib*/**/libtwinshore.so")).parent
+    flags = sh(["pkg-config", f"--define-variable=prefix={root}/usr", "--cflags", "--libs",
+                f"{libdir}/pkgconfig/twinshore.pc"]).split()
+    sh(["cc", "-Wall", "-Werror", "-pthread", f"{ROOT}/tests/process/library_user.c", "-o", f"{root}/user", *flags])
+    out = sh([f"{root}/user", ",".join(t.c.path(site, "admin") for site in t.c.sites)], input="\n",
+             env={"LD_LIBRARY_PATH": libdir})
+    t.check("a program built with pkg-config finds the primary", out == "west 5\n", out)
+    symbols = sh(["nm", "--dynamic", "--defined-only", "--format=just-symbols", f"{libdir}/libtwinshore.so"]).split()
+    t.check("the library exports only its interface", all(s.startswith(("ts_", "adm__")) for s in symbols), symbols)
+
+
 def run(test_build, install):
     with tempfile.TemporaryDirectory(prefix="ts-install-") as work:
         source, root = Path(work, "source"), Path(work, "root")
@@ -90,6 +102,7 @@ def run(test_build, install):
             checks = Checks(c)
             inspect(checks, root, test_build)
             fail_over(c, test_build)
+            use_library(checks, root)
             return checks.checks + 1
 
 

@@ -4,6 +4,7 @@
 
 usage: auxiliary_test.py BUILD [CASE]...
 """
+import contextlib
 import fcntl
 import os
 import signal
@@ -67,6 +68,53 @@ def a_busy_metrics_port_is_retried():
             c.create("8MiB")
             wait_log(c, "east", "for metrics")
         wait_for("metrics are served", 30, lambda: has_metrics(c, "east"))
+
+
+def listener_warnings(c, site):
+    return [text for text in c.wait_admin(site).get("warnings", []) if "cannot listen" in text]
+
+
+def busy_ports_are_reported_and_retried():
+    with Sites(tls=True, admin_tcp=True) as c:
+        c.stop("west")
+        ports = [int(address.split(":")[1]) for address in
+                 (c.address("west", 0), c.address("west", 1), c.admin_address("west"))] + [c.nbd_port("west")]
+        with contextlib.ExitStack() as stack:
+            for port in ports:
+                stack.enter_context(socket.create_server(("127.0.0.1", port)))
+            c.start("west")
+            warnings = listener_warnings(c, "west")
+            expect("status names each port", all(f":{port}: in use" in str(warnings) for port in ports), warnings)
+            c.restart("west")
+        wait_for("the warnings end", 30, lambda: not listener_warnings(c, "west"))
+        c.create("8MiB")
+        with socket.create_connection(("127.0.0.1", c.nbd_port("west")), 30) as s:
+            expect("NBD is served", s.recv(8) == b"NBDMAGIC")
+
+
+def a_second_daemon_is_refused():
+    def start(member, program):
+        return subprocess.Popen([c.bin(program), "--config", c.path(member, "config")], stderr=subprocess.PIPE,
+                                text=True, preexec_fn=die_with_parent)
+
+    with Sites() as c:
+        wait_log(c, "witness", "is ready")
+        c.stop("west")
+        edit_config(c, "west", c.path("west", "admin"), c.path("east", "admin"))
+        for p in [start("east", "twinshored"), start("witness", "twinshore-witness"), start("west", "twinshored")]:
+            log = p.communicate(timeout=60)[1]
+            expect("a store, quorum state or socket has one owner", p.returncode == 1 and "in use" in log, log)
+        expect("the first one is undisturbed", c.wait_admin("east")["site"] == "east")
+
+
+def an_unresolvable_listener_is_retried():
+    with Sites(netns=True) as c:
+        c.stop("west")
+        edit_config(c, "west", "listen: 10.99.0.2:", "listen: late:")
+        start_with_hosts(c, "west", "")
+        expect("status has the cause", "does not resolve" in str(listener_warnings(c, "west")))
+        Path(c.path("west", "hosts")).write_text("10.99.0.2 late\n")
+        c.create("8MiB")
 
 
 def every_listener_waits_for_its_address():
@@ -150,9 +198,9 @@ def threads_work_together_and_stop_cleanly():
 
 if __name__ == "__main__":
     cases = [a_full_stderr_pipe_stops_nothing, a_busy_metrics_port_is_retried, sockets_get_their_group_and_mode,
-             threads_work_together_and_stop_cleanly]
+             threads_work_together_and_stop_cleanly, busy_ports_are_reported_and_retried, a_second_daemon_is_refused]
     need_root = [every_listener_waits_for_its_address, a_silent_first_address_is_passed_over,
-                 a_name_that_resolves_to_loopback_is_reported_or_passed_over]
+                 a_name_that_resolves_to_loopback_is_reported_or_passed_over, an_unresolvable_listener_is_retried]
     if os.geteuid() == 0:
         cases += need_root
     else:

@@ -108,7 +108,7 @@ def inside(ns):
 class Cluster:
     def __init__(self, build, size="256MiB", netns=False, timers="default", memory="128MiB", base=None,
                  log_level="info", south=None, tls=False, sizes=None, journal=None,
-                 nbd_tcp=False, io=None, before_exec=None, segment=None):
+                 nbd_tcp=False, io=None, before_exec=None, segment=None, admin_tcp=False):
         self.build = build
         self.sizes = sizes or {}  # of stores that are not of the common size
         self.segment = ["--segment", segment] if segment else []
@@ -128,6 +128,7 @@ class Cluster:
         self.io = io or {}  # the key of that name, by site
         self.before_exec = before_exec or {}  # by member: runs in the child
         self.nbd_tcp = nbd_tcp  # serve NBD over TCP, too, in clear
+        self.admin_tcp = admin_tcp  # serve the admin API over TCP; requires tls
         self.keep = False  # True: the processes outlive this one
         signal.signal(signal.SIGTERM, end_in_order)
 
@@ -200,6 +201,14 @@ class Cluster:
         """Where it serves NBD over TCP; only with tls or nbd_tcp."""
         return self.port + 20 + self.all.index(member)
 
+    def admin_address(self, site):
+        return f"127.0.0.1:{self.port + 16 + self.all.index(site)}"
+
+    def make_admin_cert(self, name, role):
+        """The paths of the CA, the certificate and the key."""
+        self.sh([self.bin("twinshore"), "pki", "admin", self.path("pki", ""), name, "--role", role])
+        return [self.path("pki", file) for file in ("ca.pem", name + ".pem", name + ".key")]
+
     def make_certs(self):
         self.sh([self.bin("twinshore"), "pki", "init", self.path("pki", "")])
         for m in self.all:
@@ -233,6 +242,8 @@ class Cluster:
                     f"nbd:\n  listen: [\"unix:{self.path(m, 'nbd')}\"{nbd}\n"
                     f"replication:\n  listen: {self.address(m, 0)}\nsites:\n{sites}\n{quorum}"
                     f"memory: {self.memory}\n")
+            if self.admin_tcp:
+                text += f"admin_listen: {self.admin_address(m)}\n"
             if m in self.io:
                 text += f"io: {self.io[m]}\n"
             if self.journal:

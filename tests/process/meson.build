@@ -77,6 +77,10 @@ if get_option('tests')
     test(name, find_program(name + '_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
          depends: [twinshored_exe, twinshore_exe, witness_exe])
   endforeach
+  library_user = executable('library_user', 'library_user.c', admin_pb[1], c_args: admin_c_args, link_with: client_shared,
+                            include_directories: [root_inc, '../../tools/client'], dependencies: [dep_protobuf, dep_threads])
+  test('remote-admin', find_program('remote_admin_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
+       depends: [library_user, twinshored_exe, twinshore_exe, witness_exe])
   test('input', find_program('input_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
        depends: [twinshored_exe, twinshore_exe, witness_exe])
   foreach name : ['async-pair', 'standalone', 'standalone-to-metro', 'async-pair-snapshots', 'async-witness',

@@ -1,18 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tools/ctl/client.h: a blocking client of the admin protocol (proto/admin.proto). */
+/* tools/ctl/client.h: the client library with errors printed and turned into exit codes. */
 #ifndef TS_CTL_CLIENT_H
 #define TS_CTL_CLIENT_H
 
 #include "engine/admin/arena.h"
-#include "proto/admin.pb-c.h"
+#include "tools/client/twinshore.h"
 #include "tools/ctl/ctl.h"
 
 struct client {
 	const struct ctl *ctl;
-	int fd;
-	uint64_t deadline_ms; /* on CLOCK_MONOTONIC; 0: none */
-	uint32_t id;
+	struct ts_client *handle;
+	bool patient;
 };
+
+/* The library's options from the command line and the environment.  They borrow from `ctl`. */
+struct ts_options client_options(const struct ctl *ctl);
 
 /* Connect and say hello: 0, or an exit code (told already). */
 int client_open(struct client *c, const struct ctl *ctl);

@@ -30,6 +30,8 @@ struct pki {
 	struct ctl *ctl;
 	const char *dir;
 	bool force;
+	bool takes_role;
+	const char *role;
 	struct pki_pair ca;
 };
 
@@ -154,6 +156,10 @@ static int pki_told(const struct pki *p, const char *name, const char *cert, boo
 		       "tls: {ca: /etc/twinshore/ca.pem, cert: /etc/twinshore/%s.pem, key: "
 		       "/etc/twinshore/%s.key}\n",
 		       name, name, name, name, name);
+	else if (r->role != ADMIN_ROLE_NONE)
+		printf("# Use it with: twinshore --admin HOST:PORT --admin-ca %s --admin-cert %s "
+		       "--admin-key %s\n",
+		       ca_path, cert_path, key_path);
 	else
 		printf("# Copy ca.pem, %s.pem and %s.key to one directory on the client, as\n"
 		       "# ca-cert.pem, client-cert.pem and client-key.pem.\n",
@@ -166,7 +172,9 @@ static int pki_told(const struct pki *p, const char *name, const char *cert, boo
 static int pki_args(struct pki *p, int argc, char **argv, uint32_t min, uint32_t max,
 		    const char **args)
 {
-	const struct opt opts[] = {{"--force", NULL, &p->force, false}, {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {{"--force", NULL, &p->force, false},
+				   {p->takes_role ? "--role" : NULL, &p->role, NULL, false},
+				   {NULL, NULL, NULL, false}};
 	int rc = ctl_parse(p->ctl, argc, argv, opts, min, max, args);
 
 	p->dir = args[0];
@@ -216,7 +224,7 @@ static int pki_cert(struct pki *p, const struct pki_request *r)
 		return ctl_fail(
 			p->ctl, CTL_FAILED, "exists",
 			"Use --force to replace it. The old certificate stays valid until it expires.",
-			"%s/%s.pem already exists with a different purpose, name or address",
+			"%s/%s.pem already exists with a different purpose, role, name or address",
 			p->dir, r->name);
 	}
 	if (rc != 0)
@@ -265,16 +273,21 @@ int cmd_pki_site(struct ctl *ctl, int argc, char **argv)
 	return pki_cert(&p, &r);
 }
 
-int cmd_pki_client(struct ctl *ctl, int argc, char **argv)
+static int pki_client(struct ctl *ctl, int argc, char **argv, bool takes_role)
 {
 	struct pki_request r = {.kind = PKI_CLIENT};
-	struct pki p = {.ctl = ctl};
+	struct pki p = {.ctl = ctl, .takes_role = takes_role};
 	const char *args[2];
 	int rc = pki_args(&p, argc, argv, 2, 2, args);
 
 	if (rc != 0)
 		return rc;
 	r.name = args[1];
+	for (enum admin_role role = ADMIN_ROLE_VIEWER; role <= ADMIN_ROLE_ADMIN; role++)
+		if (p.role != NULL && strcasecmp(p.role, admin_role_name(role)) == 0)
+			r.role = role;
+	if (takes_role && r.role == ADMIN_ROLE_NONE)
+		return ctl_usage(ctl, "--role must be viewer, operator or admin");
 	if (!name_is_valid(r.name) || strcmp(r.name, "ca") == 0)
 		return ctl_usage(
 			ctl,
@@ -282,4 +295,14 @@ int cmd_pki_client(struct ctl *ctl, int argc, char **argv)
 			"'-', starting with a letter or digit; 'ca' is reserved",
 			r.name);
 	return pki_cert(&p, &r);
+}
+
+int cmd_pki_client(struct ctl *ctl, int argc, char **argv)
+{
+	return pki_client(ctl, argc, argv, false);
+}
+
+int cmd_pki_admin(struct ctl *ctl, int argc, char **argv)
+{
+	return pki_client(ctl, argc, argv, true);
 }

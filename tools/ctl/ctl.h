@@ -32,7 +32,9 @@ struct ctl_value {
 };
 
 struct ctl {
-	const char *admin; /* path of the socket */
+	const char *admin; /* addresses, separated by commas */
+	const char *admin_ca, *admin_cert, *admin_key, *admin_crl;
+	char admin_list[2048]; /* holds `admin` if --admin was repeated */
 	bool json;
 	uint32_t timeout_ms;
 	bool timeout_given;
@@ -149,6 +151,7 @@ int cmd_store_inspect(struct ctl *ctl, int argc, char **argv);
 int cmd_store_check(struct ctl *ctl, int argc, char **argv);
 int cmd_pki_init(struct ctl *ctl, int argc, char **argv);
 int cmd_pki_site(struct ctl *ctl, int argc, char **argv);
+int cmd_pki_admin(struct ctl *ctl, int argc, char **argv);
 int cmd_pki_client(struct ctl *ctl, int argc, char **argv);
 int cmd_attach(struct ctl *ctl, int argc, char **argv);
 int cmd_attached(struct ctl *ctl, int argc, char **argv);

@@ -18,10 +18,12 @@
 
 static void report(const struct ctl *ctl, bool scrub, struct progress *progress)
 {
-	struct ctl quiet = {.admin = ctl->admin, .timeout_ms = POLL_MS, .quiet = true};
+	struct ctl quiet = *ctl;
 	struct snapshot s;
 	struct arena arena;
 
+	quiet.timeout_ms = POLL_MS;
+	quiet.quiet = true;
 	if (status_query(&quiet, "", &arena, &s) == 0) {
 		const Adm__Store *store = s.head->store;
 
@@ -42,10 +44,8 @@ int job_run(struct ctl *ctl, Adm__Request *request, struct arena *arena, Adm__Re
 
 	if (rc != 0)
 		return rc;
-	if (ctl->progress && !ctl->timeout_given) {
+	if (ctl->progress && !ctl->timeout_given)
 		ctl->timeout_ms = CTL_TIMEOUT_MAX_MS;
-		c.deadline_ms += CTL_TIMEOUT_MAX_MS;
-	}
 	rc = client_send(&c, request);
 	while (rc == 0 && ctl->progress && client_is_waiting(&c, POLL_MS))
 		report(ctl, scrub, &progress);

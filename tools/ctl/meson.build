@@ -7,4 +7,4 @@ twinshore_exe = executable('twinshore',
   files('cmd_doctor.c', 'cmd_init.c', 'doctor_host.c', 'doctor_peers.c', 'init_files.c',
         'client.c', 'cmd_archive.c', 'cmd_attach.c', 'cmd_change.c', 'cmd_look.c', 'cmd_pki.c', 'cmd_quorum.c', 'cmd_role.c', 'cmd_scrub.c', 'cmd_snapshot.c', 'cmd_store.c', 'cmd_store_look.c', 'cmd_verify.c', 'ctl.c', 'job.c', 'main.c', 'offline.c', 'options.c', 'values.c', 'overwrite.c', 'store_file.c'),
   c_args: admin_c_args, include_directories: root_inc,
-  dependencies: [ctl_show_dep, admin_alone_dep, store_dep, uring_dep, tls_dep, config_dep, dep_ssl, attach_helper_dep], install: true)
+  dependencies: [ctl_show_dep, client_dep, admin_alone_dep, store_dep, uring_dep, tls_dep, config_dep, dep_ssl, attach_helper_dep], install: true)

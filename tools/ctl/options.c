@@ -18,7 +18,7 @@
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/help.h"
 
-#define OPTIONS_MAX 48u
+#define OPTIONS_MAX 64u
 #define CODE_POSITIONAL 1 /* getopt's code for an argument that is not an option */
 #define CODE_FIRST 256	  /* the code of opts[0] */
 
@@ -153,11 +153,36 @@ static int take_timeout(struct ctl *ctl, const char *text)
 	return 0;
 }
 
+/*
+ * Repeated addresses form a list.  A bare socket path replaces the addresses before it, so that a
+ * wrapper's --admin can be overridden as in earlier releases.
+ */
+static int join_addresses(struct ctl *ctl)
+{
+	const char *address;
+	size_t used = 0;
+
+	for (int at = 0; (address = ctl_next(ctl, "--admin", &at)) != NULL;) {
+		if (strchr(address, ':') == NULL || address[0] == '/')
+			used = 0;
+		used += (size_t)snprintf(ctl->admin_list + used, sizeof(ctl->admin_list) - used,
+					 "%s%s", used != 0 ? "," : "", address);
+		if (used >= sizeof(ctl->admin_list))
+			return ctl_usage(ctl, "the value of --admin is too long");
+		ctl->admin = ctl->admin_list;
+	}
+	return 0;
+}
+
 int ctl_parse(struct ctl *ctl, int argc, char **argv, const struct opt *opts, uint32_t args_min,
 	      uint32_t args_max, const char **args)
 {
 	struct parser p = {.ctl = ctl, .args = args, .args_max = args_max};
 	const struct opt globals[] = {{"--admin", &ctl->admin, NULL, false},
+				      {"--admin-ca", &ctl->admin_ca, NULL, false},
+				      {"--admin-cert", &ctl->admin_cert, NULL, false},
+				      {"--admin-key", &ctl->admin_key, NULL, false},
+				      {"--admin-crl", &ctl->admin_crl, NULL, false},
 				      {"--json", NULL, &ctl->json, false},
 				      {"--timeout", &p.timeout, NULL, false},
 				      {"--progress", NULL, &ctl->progress, false},
@@ -176,6 +201,8 @@ int ctl_parse(struct ctl *ctl, int argc, char **argv, const struct opt *opts, ui
 	if (p.help || p.version)
 		return CTL_HELP_SHOWN;
 	rc = scan_all(&p, argc, argv);
+	if (rc == 0)
+		rc = join_addresses(ctl);
 	if (rc == 0 && p.timeout != NULL)
 		rc = take_timeout(ctl, p.timeout);
 	if (rc == 0 && p.arg_count < args_min)

@@ -208,6 +208,13 @@ const char *group_role_word(enum group_role r)
 					   : "none";
 }
 
+void conductor_audit(struct conductor *c, const char *group, const char *who, const char *result,
+		     const char *request)
+{
+	c->audit_count++;
+	snprintf(c->audit, sizeof(c->audit), "%s|%s|%s|%s", group, who, result, request);
+}
+
 const char *event_kind_word(enum event_kind k)
 {
 	return k == EVENT_ROLE ? "role" : "other";

@@ -25,6 +25,8 @@ struct conductor {
 	struct op *watcher;
 	struct conductor_request *request; /* submitted and not answered */
 	uint32_t submitted;
+	uint32_t audit_count;
+	char audit[1024]; /* the last one: GROUP|WHO|RESULT|REQUEST */
 	struct hist hist;
 	uint32_t attached;
 	struct replica *replica; /* of every group */
