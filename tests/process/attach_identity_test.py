@@ -6,8 +6,10 @@ usage: attach_identity_test.py BUILD [CASE]...
 """
 import contextlib
 import json
+import re
 import subprocess
 import sys
+from pathlib import Path
 
 from cases import Sites, main
 from cluster import die_with_parent, wait_for
@@ -79,6 +81,20 @@ def a_read_only_attachment_refuses_writes():
             c.sh(["qemu-io", "-r", "-f", "raw", "-c", "read -P 7 0 4k", uri])
 
 
+def an_idle_helper_returns_its_memory():
+    with Sites() as c:
+        c.create_local("16MiB")
+        with attached(c, "pg/db") as (helper, uri):
+            def is_small():
+                status = Path(f"/proc/{helper.pid}/status").read_text()
+                return max(map(int, re.findall(r"Vm(?:RSS|Lck):\s*(\d+)", status))) <= 8192
+
+            for command in ("write", "read"):
+                c.sh(["qemu-io", "-f", "raw", "-c", f"{command} -P 7 0 16M", uri])
+                wait_for("the helper has at most 8 MiB", 30, is_small)
+
+
 if __name__ == "__main__":
     sys.exit(main(a_helper_is_seen_and_stopped_from_another_pid_namespace, volume_names_do_not_collide_with_state_files,
-                  a_recreated_clone_is_not_the_attached_volume, a_read_only_attachment_refuses_writes))
+                  a_recreated_clone_is_not_the_attached_volume, a_read_only_attachment_refuses_writes,
+                  an_idle_helper_returns_its_memory))

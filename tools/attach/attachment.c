@@ -87,6 +87,8 @@ static bool take(struct attachment *a, const char *key, const char *value)
 		return uuid_parse(value, &a->export.group) == 0;
 	else if (strcmp(key, "epoch") == 0)
 		a->export.epoch = number;
+	else if (strcmp(key, "holder_token") == 0)
+		copy(a->holder_token, sizeof(a->holder_token), value);
 	else if (strcmp(key, "certs") == 0)
 		copy(a->certs, sizeof(a->certs), value);
 	else if (strcmp(key, "site") == 0 && a->site_count < REMOTE_SITES_MAX)
@@ -121,6 +123,7 @@ static bool take(struct attachment *a, const char *key, const char *value)
 int attachment_load(const char *folder, const char *volume, struct attachment *ret)
 {
 	char path[PATH_MAX], text[FILE_BYTES_MAX + 1], *at = text, *line;
+	char backend[DEVICE_BACKEND_BYTES];
 	int rc;
 
 	path_of(folder, volume, "", path);
@@ -142,6 +145,8 @@ int attachment_load(const char *folder, const char *volume, struct attachment *r
 	}
 	if (strcmp(ret->volume, volume) != 0 || ret->site_count == 0 || uuid_is_nil(&ret->session))
 		return -ERR_CORRUPT;
+	attachment_backend(ret, backend);
+	device_resolve(ret->device, backend);
 	ret->running = is_locked(folder, volume, &ret->pid);
 	return 0;
 }
@@ -169,6 +174,7 @@ int attachment_save(const char *folder, const struct attachment *a)
 	uuid_format(&a->export.group, uuid);
 	fprintf(f, "group %s\nepoch %" PRIu64 "\nread_only %d\nunique_backend %d\n", uuid,
 		a->export.epoch, a->read_only, a->unique_backend);
+	fprintf(f, "holder_token %s\n", a->holder_token);
 	fprintf(f, "state %s\nserved_by %s\nreason %s\nsince_ns %" PRIu64 "\npauses %" PRIu64 "\n",
 		a->state, a->site, a->reason, a->since_ns, a->pauses);
 	rc = fclose(f) != 0 ? -ERR_NOMEM : 0;

@@ -23,9 +23,10 @@
 struct attachment {
 	char volume[TALK_VOLUME_BYTES + 1];
 	char socket[ATTACHMENT_PATH_BYTES];
-	char device[16]; /* /dev/nbdN, or "" */
+	char device[16]; /* /dev/nbdN, "", or DEVICE_AUTO while the kernel has not chosen one */
 	bool direct;	 /* the device is connected to the site itself; no socket */
 	bool read_only;
+	char holder_token[TALK_TOKEN_BYTES + 1]; /* hexadecimal, or "" */
 	bool unique_backend; /* false if release 0.1.0 made it: see attachment_backend */
 	char certs[ATTACHMENT_CERTS_BYTES]; /* folder of pass.h; "": no TLS */
 	char sites[REMOTE_SITES_MAX][ATTACHMENT_SITE_BYTES];

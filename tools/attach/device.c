@@ -12,6 +12,7 @@
  */
 #include "tools/attach/device.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -91,7 +92,8 @@ void device_begin(struct genl_message *m, int family, uint8_t command, int index
 		  const char *backend)
 {
 	genl_begin(m, family, command);
-	genl_u32(m, NBD_ATTR_INDEX, (uint32_t)index);
+	if (index >= 0)
+		genl_u32(m, NBD_ATTR_INDEX, (uint32_t)index);
 	genl_text(m, NBD_ATTR_BACKEND_IDENTIFIER, backend);
 }
 
@@ -156,7 +158,7 @@ bool device_backend(int index, char backend[DEVICE_BACKEND_BYTES])
 	FILE *f;
 
 	snprintf(path, sizeof(path), "/sys/block/nbd%d/pid", index);
-	if (access(path, F_OK) < 0)
+	if (index < 0 || access(path, F_OK) < 0)
 		return false;
 	snprintf(path, sizeof(path), "/sys/block/nbd%d/backend", index);
 	backend[0] = '\0';
@@ -169,22 +171,23 @@ bool device_backend(int index, char backend[DEVICE_BACKEND_BYTES])
 	return true;
 }
 
-bool device_reserve(int index)
+void device_resolve(char device[DEVICE_NAME_BYTES], const char *backend)
 {
-	struct sockaddr_un name = {.sun_family = AF_UNIX};
-	char present[DEVICE_BACKEND_BYTES];
-	int fd;
+	DIR *devices = strcmp(device, DEVICE_AUTO) == 0 ? opendir("/sys/block") : NULL;
+	const struct dirent *entry;
 
-	if (device_backend(index, present))
-		return false;
-	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-	if (fd < 0)
-		return false;
-	snprintf(name.sun_path + 1, sizeof(name.sun_path) - 1, "twinshore-nbd%d", index);
-	if (bind(fd, (const struct sockaddr *)(const void *)&name, sizeof(name)) == 0)
-		return true;
-	close(fd);
-	return false;
+	if (devices == NULL)
+		return;
+	while ((entry = readdir(devices)) != NULL) {
+		char name[DEVICE_NAME_BYTES] = "", present[DEVICE_BACKEND_BYTES];
+
+		snprintf(name, sizeof(name), "/dev/%.10s", entry->d_name);
+		if (device_backend(device_index(name), present) && strcmp(present, backend) == 0) {
+			memcpy(device, name, sizeof(name));
+			break;
+		}
+	}
+	closedir(devices);
 }
 
 uint64_t device_bytes(int index)
@@ -279,10 +282,12 @@ static void *grow(void *arg)
 	const struct timespec pause = {.tv_sec = 1};
 	char reason[DEVICE_REASON_BYTES] = "";
 	struct growth *g = arg;
-	int rc = device_size(g->device, g->backend, g->bytes, reason);
+	int rc = -ERR_AGAIN;
 
-	for (uint32_t i = 0; i < GROW_ATTEMPTS && rc < 0; i++) {
-		(void)nanosleep(&pause, NULL);
+	for (uint32_t i = 0; i <= GROW_ATTEMPTS && rc < 0; i++) {
+		if (i > 0)
+			(void)nanosleep(&pause, NULL);
+		device_resolve(g->device, g->backend);
 		rc = device_size(g->device, g->backend, g->bytes, reason);
 	}
 	if (rc < 0)

@@ -14,7 +14,8 @@
 
 #define DEVICE_REASON_BYTES 256u
 #define DEVICE_BACKEND_BYTES 80u
-#define DEVICE_COUNT_MAX 10000
+#define DEVICE_NAME_BYTES 16u
+#define DEVICE_AUTO "auto" /* in place of a name: the kernel chooses a free device or creates one */
 
 struct genl_message;
 struct log;
@@ -22,11 +23,8 @@ struct log;
 /* N of "/dev/nbdN", or -ERR_INVALID. */
 MUST_CHECK int device_index(const char *device);
 
-/*
- * Reserve a disconnected device against concurrent callers until this process and its children
- * exit.  False if it is connected or reserved.
- */
-MUST_CHECK bool device_reserve(int index);
+/* Replaces DEVICE_AUTO with the name of the device that has this backend, if there is one. */
+void device_resolve(char device[DEVICE_NAME_BYTES], const char *backend);
 
 /*
  * Let the kernel use the helper's socket for the device.  backend names what is on it (attachment_backend): a device that

@@ -41,7 +41,8 @@ struct direct {
 	struct op *owner;
 	const struct remote *remote;
 	struct direct_driver *driver;
-	const char *volume;
+	const char *export_name;
+	char volume[TALK_VOLUME_BYTES + 1]; /* for the log: without the holder token */
 	struct uuid session;
 	uint64_t gen, silent_ns;
 	enum direct_state state;
@@ -79,7 +80,8 @@ int direct_open(const struct env *env, const struct direct_opts *o, const struct
 	d->owner = owner;
 	d->remote = remote;
 	d->driver = driver;
-	d->volume = o->volume;
+	d->export_name = o->volume;
+	snprintf(d->volume, sizeof(d->volume), "%.*s", (int)strcspn(o->volume, "+"), o->volume);
 	d->session = o->session;
 	d->gen = o->gen;
 	d->silent_ns = o->silent_ns;
@@ -187,7 +189,7 @@ static void step_apart(struct direct *d, const struct remote_view *view)
 	op_unqueue(&d->line.op);
 	line_init(&d->line, &d->env, &d->op, d->stage, d->at.site);
 	d->line.for_kernel = true;
-	line_open(&d->line, d->volume, &d->session, ++d->gen); /* DI2 */
+	line_open(&d->line, d->export_name, &d->session, ++d->gen); /* DI2 */
 	direct_move(d, DIRECT_TALK);
 }
 

@@ -187,6 +187,8 @@ static int driver_create(struct driver *d, int fd, const struct talk *t)
 	device_socket(&m, fd);
 	rc = genl_exchange(d->netlink, &m);
 	d->connected = rc == 0;
+	device_resolve(d->device, d->backend);
+	d->index = device_index(d->device);
 	return rc;
 }
 

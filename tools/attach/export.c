@@ -85,8 +85,9 @@ static void export_forsake(struct volume_client *client)
 
 static void export_submit(struct volume_client *client, struct volume_io *io)
 {
-	const struct export *v = (const void *)client->volume;
+	struct export *v = (void *)client->volume;
 
+	memory_use(&v->memory);
 	if (v->remote != NULL)
 		remote_submit(v->remote, io);
 	else

@@ -6,6 +6,7 @@
 #define TS_ATTACH_EXPORT_H
 
 #include "engine/bdev/bdev.h"
+#include "tools/attach/memory.h"
 
 struct remote;
 
@@ -13,6 +14,7 @@ struct export {
 	struct remote *remote; /* NULL: closed, nothing is answered any more */
 	char name[3 * NAME_BYTES_MAX + 3];
 	bool read_only;
+	struct helper_memory memory;
 };
 
 struct bdev export_bdev(struct export *export);

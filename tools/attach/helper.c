@@ -3,8 +3,7 @@
  * tools/attach/helper.c
  * Purpose.     The NBD front door of engine/nbd on this machine's side, over a volume that is somewhere else; or, for a direct
  *              device, the one who finds the site for the kernel's driver.
- * Invariants.  HP1 Nothing that a request needs is allocated while it waits: the bufs are there from the start, and locked,
- *                  because the memory that the kernel wants to free may have to be written through this very process.
+ * Invariants.  HP1 The bufs are allocated at the start, and memory that is in use is locked (memory.c).
  *              HP2 The door opens when the volume is known: its size is then told.
  *              HP3 A direct device does not need this process but for a takeover: it keeps its connection when this ends.
  * States.      SEEK -> SERVE [the volume is known] -> CLOSE [a signal] -> DROP [nobody answers] -> PART [no connection is
@@ -18,8 +17,6 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/mman.h>
-#include <sys/prctl.h>
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
@@ -53,6 +50,7 @@ struct helper {
 	struct env *env;
 	enum phase phase;
 	struct export export;
+	char remote_name[TALK_VOLUME_BYTES + 1]; /* with the holder token */
 	struct pass *pass; /* NULL: no TLS */
 	struct remote *remote;
 	struct nbd_server *door; /* or: */
@@ -68,20 +66,6 @@ struct helper {
 
 static void helper_step(struct op *op);
 static void look_later(struct helper *h);
-
-/* HP1.  What is refused is no failure: the device works, but for a machine that is out of memory. */
-static void keep_memory(const struct helper_opts *o)
-{
-	if (mlockall(MCL_CURRENT | MCL_FUTURE) < 0)
-		log_info(o->log, "attach",
-			 "cannot lock memory, so the helper may be swapped out; check "
-			 "LimitMEMLOCK and CAP_IPC_LOCK");
-#ifdef PR_SET_IO_FLUSHER
-	if (prctl(PR_SET_IO_FLUSHER, 1, 0, 0, 0) < 0)
-		log_debug(o->log, "attach",
-			  "cannot set PR_SET_IO_FLUSHER without CAP_SYS_RESOURCE");
-#endif
-}
 
 static void timer_set(struct helper *h, uint64_t ns)
 {
@@ -172,7 +156,7 @@ static void open_door(struct helper *h)
 		return;
 	}
 	h->phase = HELPER_SERVE;
-	keep_memory(h->opts);
+	memory_start(&h->export.memory, h->env, h->pass != NULL);
 	h->opts->attached(h->opts->arg);
 }
 
@@ -180,7 +164,7 @@ static void open_door(struct helper *h)
 static void open_direct(struct helper *h)
 {
 	struct attachment *a = h->a;
-	const struct direct_opts o = {.volume = a->volume,
+	const struct direct_opts o = {.volume = h->remote_name,
 				      .session = a->session,
 				      .gen = a->starts << 32,
 				      .silent_ns = a->silent_ms * MS_NS};
@@ -243,7 +227,7 @@ static void step_join(struct helper *h)
 	if (view.state == DIRECT_JOINED ||
 	    (view.state != DIRECT_OVER && driver_has_device(h->driver))) {
 		h->phase = HELPER_SERVE;
-		keep_memory(h->opts);
+		memory_start(&h->export.memory, h->env, h->pass != NULL);
 		h->opts->attached(h->opts->arg);
 		return;
 	}
@@ -355,7 +339,7 @@ static int open_pass(struct helper *h)
 static int helper_begin(struct helper *h)
 {
 	struct attachment *a = h->a;
-	struct remote_opts o = {.volume = a->volume,
+	struct remote_opts o = {.volume = h->remote_name,
 				.site_count = a->site_count,
 				.silent_ns = a->silent_ms * MS_NS,
 				.session = a->session,
@@ -373,6 +357,10 @@ static int helper_begin(struct helper *h)
 	}
 	for (uint32_t i = 0; i < a->site_count; i++)
 		o.sites[i] = a->sites[i];
+	if (snprintf(h->remote_name, sizeof(h->remote_name), "%s%s%s", a->volume,
+		     a->holder_token[0] != '\0' ? "+" : "",
+		     a->holder_token) >= (int)sizeof(h->remote_name))
+		return -ERR_INVALID;
 	o.tls = h->pass == NULL ? NULL : pass_tls(h->pass);
 	rc = remote_open(h->env, &o, &h->op, &h->remote);
 	if (rc < 0)
@@ -390,7 +378,9 @@ int helper_run(const struct helper_opts *opts, struct attachment *a)
 	static const int signals[] = {SIGTERM, SIGINT, SIGHUP, 0};
 	struct uring_options uo = {
 		.log = opts->log,
-		.bufs = {.count = {[BUF_4K] = 512, [BUF_64K] = 64, [BUF_1M] = 32}}};
+		.bufs = {.count = {[BUF_4K] = MEMORY_BUFS_4K,
+				   [BUF_64K] = MEMORY_BUFS_64K,
+				   [BUF_1M] = MEMORY_BUFS_1M}}};
 	struct helper h = {.opts = opts, .a = a};
 	struct uring_loop *loop;
 	int rc = uring_loop_open(&uo, &loop);
@@ -406,6 +396,7 @@ int helper_run(const struct helper_opts *opts, struct attachment *a)
 		rc = helper_begin(&h);
 		if (rc == 0)
 			rc = uring_loop_run(loop, &h.over);
+		memory_stop(&h.export.memory);
 		uring_signals_close(&h.signals);
 		driver_close(&h.driver);
 		pass_close(&h.pass);

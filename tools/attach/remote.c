@@ -48,7 +48,8 @@ struct remote {
 	struct op op;
 	struct env env;
 	struct op *owner;
-	char volume[TALK_VOLUME_BYTES + 1];
+	const char *export_name;
+	char volume[TALK_VOLUME_BYTES + 1]; /* for the log: without the holder token */
 	struct uuid session;
 	uint64_t gen, silent_ns;
 	enum remote_state state;
@@ -60,6 +61,7 @@ struct remote {
 	uint64_t pauses;
 	struct mono_ns lost;  /* when the pause began */
 	struct mono_ns found; /* when it ended */
+	struct mono_ns fenced; /* when a site first fenced us in this pause; 0: none has */
 	struct line *serving;
 	struct timer timer;
 	struct { /* R5 */
@@ -102,7 +104,8 @@ int remote_open(const struct env *env, const struct remote_opts *o, struct op *o
 	r->env = *env;
 	r->owner = owner;
 	op_init(&r->op, env->ready, remote_step);
-	snprintf(r->volume, sizeof(r->volume), "%s", o->volume);
+	snprintf(r->volume, sizeof(r->volume), "%.*s", (int)strcspn(o->volume, "+"), o->volume);
+	r->export_name = o->volume;
 	snprintf(r->reason, sizeof(r->reason), "no site has been contacted yet");
 	r->session = o->session;
 	r->gen = o->gen;
@@ -250,6 +253,7 @@ static void serve(struct remote *r, struct line *l)
 	r->state = REMOTE_SERVED;
 	r->reason[0] = '\0';
 	r->refusal = 0;
+	r->fenced.v = 0;
 	log_info(r->env.log, "attach", "%s is served by %s after %.2f s; %u requests waited",
 		 r->volume, l->address, seconds, r->errands.count);
 	line_serve(l, &r->errands);
@@ -379,6 +383,19 @@ static bool is_shut_out(const struct remote *r)
 	return refused && r->state == REMOTE_SEEKING;
 }
 
+/* A stale primary does not know the current holder, so the other sites get time to serve us. */
+static bool is_fenced(struct remote *r, const struct line *l)
+{
+	struct mono_ns now = clock_now(r->env.clock);
+
+	if (l->refusal != NBD_REP_ERR_POLICY ||
+	    strncmp(l->fault, BDEV_FENCED, strlen(BDEV_FENCED)) != 0 || r->serving != NULL)
+		return false;
+	if (r->fenced.v == 0)
+		r->fenced = now;
+	return r->line_count == 1 || now.v - r->fenced.v >= 2 * RIVAL_NS;
+}
+
 static void seek_on(struct remote *r, struct line *l)
 {
 	struct mono_ns now = clock_now(r->env.clock);
@@ -386,6 +403,10 @@ static void seek_on(struct remote *r, struct line *l)
 
 	if (l->state == LINE_IDLE) {
 		if (l->due.v == UINT64_MAX) { /* an attempt has ended */
+			if (is_fenced(r, l)) {
+				fail(r, l->fault);
+				return;
+			}
 			note_refusal(r, l);
 			r->heard[l - r->lines] = heard_from(l);
 			pause = pause < RETRY_NS_MIN ? RETRY_NS_MIN : pause;
@@ -394,7 +415,7 @@ static void seek_on(struct remote *r, struct line *l)
 		if (now.v < l->due.v)
 			return;
 		l->due.v = UINT64_MAX;
-		line_open(l, r->volume, &r->session, ++r->gen); /* R3 */
+		line_open(l, r->export_name, &r->session, ++r->gen); /* R3 */
 	} else if (l->state == LINE_TALK && now.v - l->began.v > r->silent_ns) {
 		line_end(l, "the site is not responding");
 	}

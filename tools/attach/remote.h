@@ -30,7 +30,7 @@ enum remote_state {
 };
 
 struct remote_opts {
-	const char *volume;		     /* GROUP/VOLUME */
+	const char *volume;		     /* GROUP/VOLUME[+TOKEN] */
 	const char *sites[REMOTE_SITES_MAX]; /* NBD addresses as of port/net.h */
 	uint32_t site_count;		     /* 1.. */
 	struct tls *tls;    /* for all sites that are not on this machine; NULL: in clear */

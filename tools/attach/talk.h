@@ -20,7 +20,8 @@
 #include "proto/cursor.h"
 
 #define TALK_OUT_BYTES 1024u /* room `out` must have for a step */
-#define TALK_VOLUME_BYTES (2 * NAME_BYTES_MAX + 1)
+#define TALK_TOKEN_BYTES 16u
+#define TALK_VOLUME_BYTES (2 * NAME_BYTES_MAX + 2 + TALK_TOKEN_BYTES) /* GROUP/VOLUME[+TOKEN] */
 #define TALK_MESSAGE_BYTES 256u
 
 enum talk_state { TALK_GREETING, TALK_CLEAR, TALK_SEAL, TALK_OPTIONS, TALK_READY, TALK_REFUSED };

@@ -5,6 +5,7 @@
  * Ownership.   `attach` starts the helper (tools/attach) as a process of its own, and returns when clients can connect;
  *              with --foreground it is the helper.
  */
+#include <ctype.h>
 #include <limits.h>
 #include <signal.h>
 #include <string.h>
@@ -115,29 +116,47 @@ static int check_direct(const struct ctl *ctl, const char *socket, const char *d
 	return rc < 0 ? ctl_fail(ctl, CTL_FAILED, err_admin_code(rc), "", "%s", reason) : 0;
 }
 
-/* --device auto: the device that the volume already has, or the first free one. */
-static int choose_device(const struct ctl *ctl, const char *folder, struct attachment *a)
+/* With --device auto, use the device that the attachment has by now, if any. */
+static void learn_device(const char *folder, struct attachment *a)
 {
-	struct attachment old;
+	struct attachment saved;
 
-	if (attachment_load(folder, a->volume, &old) == 0 && old.device[0] != '\0') {
-		memcpy(a->device, old.device, sizeof(a->device));
+	if (strcmp(a->device, DEVICE_AUTO) == 0 &&
+	    attachment_load(folder, a->volume, &saved) == 0 && saved.device[0] != '\0')
+		memcpy(a->device, saved.device, sizeof(a->device));
+}
+
+/* GROUP/VOLUME[+TOKEN], and --holder-token. */
+static int take_volume(const struct ctl *ctl, const char *text, const char *token,
+		       struct attachment *a)
+{
+	char group[NAME_BYTES_MAX + 1], name[NAME_BYTES_MAX + 1];
+	const char *plus = strchrnul(text, '+');
+
+	snprintf(a->volume, sizeof(a->volume), "%.*s", (int)(plus - text), text);
+	if (ctl_split(ctl, a->volume, group, name) != 0)
+		return CTL_USAGE;
+	snprintf(a->volume, sizeof(a->volume), "%s/%s", group, name);
+	if (*plus == '+' && token != NULL)
+		return ctl_usage(ctl, "the holder token was given twice");
+	if (*plus == '+')
+		token = plus + 1;
+	if (token == NULL)
 		return 0;
-	}
-	for (uint16_t index = 0; index < DEVICE_COUNT_MAX; index++) {
-		snprintf(a->device, sizeof(a->device), "/dev/nbd%u", index);
-		if (device_reserve(index))
-			return 0;
-	}
-	return ctl_fail(ctl, CTL_FAILED, "in_use", "Detach another volume first.",
-			"cannot attach %s: no nbd device is free", a->volume);
+	if (strspn(token, "0123456789abcdefABCDEF") != TALK_TOKEN_BYTES ||
+	    token[TALK_TOKEN_BYTES] != '\0')
+		return ctl_usage(ctl, "invalid holder token: expected %u hexadecimal digits",
+				 TALK_TOKEN_BYTES);
+	for (uint32_t i = 0; i < TALK_TOKEN_BYTES; i++)
+		a->holder_token[i] = (char)tolower((unsigned char)token[i]);
+	return 0;
 }
 
 static int take_places(const struct ctl *ctl, const char *socket, const char *device,
 		       const char *folder, struct attachment *a)
 {
 	char full[PATH_MAX], own[ATTACHMENT_PATH_BYTES];
-	bool automatic = device != NULL && strcmp(device, "auto") == 0;
+	bool automatic = device != NULL && strcmp(device, DEVICE_AUTO) == 0;
 
 	if (device == NULL && socket == NULL)
 		return ctl_usage(ctl, "--socket PATH or --device /dev/nbdN is required");
@@ -147,8 +166,7 @@ static int take_places(const struct ctl *ctl, const char *socket, const char *de
 			"invalid --device '%.40s': expected auto or a device such as /dev/nbd0",
 			device);
 	snprintf(a->device, sizeof(a->device), "%s", device != NULL ? device : "");
-	if (automatic && choose_device(ctl, folder, a) != 0)
-		return CTL_FAILED;
+	learn_device(folder, a);
 	if (a->direct)
 		return 0;
 	if (socket == NULL) {
@@ -200,6 +218,11 @@ static int take_earlier(const struct ctl *ctl, const char *folder, struct attach
 				"%s is already attached at %s%s%s", a->volume, place_of(&old),
 				old.direct ? " (--direct)" : "",
 				old.read_only ? " (--read-only)" : "");
+	/* Another node may have written in between, so the device's cache cannot be trusted. */
+	if (strcmp(old.holder_token, a->holder_token) != 0)
+		return ctl_fail(ctl, CTL_FAILED, "exists", "Detach it first.",
+				"%s is already attached at %s with another holder token", a->volume,
+				place_of(&old));
 	a->unique_backend = old.unique_backend || !attachment_owns_device(&old);
 	a->session = old.session;
 	a->starts = old.starts;
@@ -247,11 +270,13 @@ static void places_json(struct json *j, const struct attachment *a)
 	json_bool(j, "read_only", a->read_only);
 }
 
-static int say_attached(const struct ctl *ctl, const struct attachment *a)
+static int say_attached(const struct start *s)
 {
+	struct attachment shown = s->a, *a = &shown;
 	struct json j;
 
-	if (!ctl->json) {
+	learn_device(s->opts.folder, a);
+	if (!s->ctl->json) {
 		if (a->device[0] != '\0')
 			printf("%s is %s\n", a->volume, a->device);
 		else
@@ -316,7 +341,7 @@ static void finish_foreground(struct start *s)
 	rc = use_device(s);
 	if (rc == 0) {
 		uring_notify("READY=1");
-		say_attached(s->ctl, &s->a);
+		say_attached(s);
 	} else {
 		rc = explain(s->ctl, &s->a, rc);
 		(void)kill(getppid(), SIGTERM);
@@ -413,6 +438,7 @@ static int helper_foreground(struct start *s)
 		exit_code = explain(s->ctl, &s->a, rc);
 	else if (s->worker > 0 && waitpid(s->worker, &status, 0) == s->worker && WIFEXITED(status))
 		exit_code = WEXITSTATUS(status); /* it has said why */
+	learn_device(s->opts.folder, &s->a);
 	if (exit_code != CTL_DONE && first && rc != -ERR_LOCKED && !attachment_owns_device(&s->a))
 		attachment_forget(s->opts.folder, s->a.volume);
 	return exit_code;
@@ -421,23 +447,22 @@ static int helper_foreground(struct start *s)
 int cmd_attach(struct ctl *ctl, int argc, char **argv)
 {
 	const char *volume, *site = NULL, *socket = NULL, *device = NULL, *certs = NULL;
-	const char *folder = ATTACHMENT_FOLDER;
+	const char *folder = ATTACHMENT_FOLDER, *token = NULL;
 	bool foreground = false, direct = false, read_only = false;
 	const struct opt opts[] = {
-		{"--site", &site, NULL, false},	    {"--socket", &socket, NULL, false},
-		{"--device", &device, NULL, false}, {"--tls-certs", &certs, NULL, false},
-		{"--state", &folder, NULL, false},  {"--foreground", NULL, &foreground, false},
-		{"--direct", NULL, &direct, false}, {"--read-only", NULL, &read_only, false},
-		{NULL, NULL, NULL, false}};
-	char group[NAME_BYTES_MAX + 1], name[NAME_BYTES_MAX + 1], full[PATH_MAX];
+		{"--site", &site, NULL, false},		 {"--socket", &socket, NULL, false},
+		{"--device", &device, NULL, false},	 {"--tls-certs", &certs, NULL, false},
+		{"--state", &folder, NULL, false},	 {"--foreground", NULL, &foreground, false},
+		{"--direct", NULL, &direct, false},	 {"--read-only", NULL, &read_only, false},
+		{"--holder-token", &token, NULL, false}, {NULL, NULL, NULL, false}};
+	char full[PATH_MAX];
 	struct log log = {LOG_INFO, log_stderr_write};
 	struct start s = {.ctl = ctl, .told = -1};
 	struct attachment running;
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &volume);
 
-	if (rc != 0 || (rc = ctl_split(ctl, volume, group, name)) != 0)
+	if (rc != 0 || (rc = take_volume(ctl, volume, token, &s.a)) != 0)
 		return rc;
-	snprintf(s.a.volume, sizeof(s.a.volume), "%s/%s", group, name);
 	s.a.direct = direct;
 	s.a.read_only = read_only;
 	s.a.unique_backend = true;
@@ -462,8 +487,8 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 	rc = helper_background(&s);
 	if (rc == -ERR_LOCKED && attachment_load(folder, s.a.volume, &running) == 0 &&
 	    strcmp(running.socket, s.a.socket) == 0 && strcmp(running.device, s.a.device) == 0)
-		return say_attached(ctl, &s.a); /* it runs */
-	return rc < 0 ? explain(ctl, &s.a, rc) : say_attached(ctl, &s.a);
+		return say_attached(&s); /* it runs */
+	return rc < 0 ? explain(ctl, &s.a, rc) : say_attached(&s);
 }
 
 /* --- attached --- */
