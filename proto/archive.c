@@ -15,6 +15,7 @@
 #include "engine/base/err.h"
 #include "engine/base/pack.h"
 #include "proto/cursor.h"
+#include "proto/labels.h"
 #include "proto/record.h"
 #include "proto/record_snap.h"
 
@@ -25,6 +26,11 @@ _Static_assert(ARCHIVE_PAYLOAD_BYTES_MAX <= PACK_BYTES_MAX, "a frame's blocks ca
 
 /* --- frames --- */
 
+static uint16_t version_of(enum archive_kind kind)
+{
+	return kind == ARCHIVE_LABELS ? ARCHIVE_LABELS_VERSION : ARCHIVE_VERSION;
+}
+
 uint32_t archive_frame_encode(uint8_t *frame, const struct archive_header *h, uint64_t *sum)
 {
 	uint32_t body = h->head_bytes + h->payload_bytes;
@@ -33,7 +39,7 @@ uint32_t archive_frame_encode(uint8_t *frame, const struct archive_header *h, ui
 	*sum = crc64(*sum, frame + ARCHIVE_HEADER_BYTES, body);
 	cursor_init(&c, frame, ARCHIVE_HEADER_BYTES);
 	put_u32(&c, ARCHIVE_MAGIC);
-	put_u16(&c, ARCHIVE_VERSION);
+	put_u16(&c, version_of(h->kind));
 	put_u16(&c, (uint16_t)h->kind);
 	put_u32(&c, h->head_bytes);
 	put_u32(&c, h->payload_bytes);
@@ -55,6 +61,8 @@ static bool sizes_fit(const struct archive_header *h)
 		       h->payload_bytes <= ARCHIVE_PAYLOAD_BYTES_MAX;
 	case ARCHIVE_HOLE:
 		return h->head_bytes == ARCHIVE_HOLE_BYTES && h->payload_bytes == 0;
+	case ARCHIVE_LABELS:
+		return h->head_bytes <= LABEL_CHUNK_BYTES && h->payload_bytes == 0;
 	case ARCHIVE_END:
 		return h->head_bytes == ARCHIVE_END_BYTES && h->payload_bytes == 0;
 	}
@@ -79,7 +87,7 @@ int archive_header_decode(const uint8_t in[ARCHIVE_HEADER_BYTES], struct archive
 	crc = get_u32(&c);
 	if (crc != crc32c(in, HEADER_SUMMED_BYTES) || get_u32(&c) != 0)
 		return -ERR_CORRUPT;
-	if (version != ARCHIVE_VERSION)
+	if (version != version_of(h.kind))
 		return -ERR_VERSION;
 	if (!sizes_fit(&h))
 		return -ERR_CORRUPT;

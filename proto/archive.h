@@ -18,6 +18,7 @@
 
 #define ARCHIVE_MAGIC 0x31415354u /* "TSA1" */
 #define ARCHIVE_VERSION 1u
+#define ARCHIVE_LABELS_VERSION 2u /* of LABELS frames only, so that other archives stay readable */
 #define ARCHIVE_HEADER_BYTES 40u
 #define ARCHIVE_BLOCKS_MAX 32u /* of one DATA frame: 128 KiB */
 #define ARCHIVE_EPOCHS_MAX 120u
@@ -27,7 +28,13 @@
 #define ARCHIVE_FRAME_BYTES_MAX \
 	(ARCHIVE_HEADER_BYTES + ARCHIVE_BEGIN_BYTES_MAX + ARCHIVE_PAYLOAD_BYTES_MAX)
 
-enum archive_kind { ARCHIVE_BEGIN = 1, ARCHIVE_DATA = 2, ARCHIVE_HOLE = 3, ARCHIVE_END = 4 };
+enum archive_kind {
+	ARCHIVE_BEGIN = 1,
+	ARCHIVE_DATA = 2,
+	ARCHIVE_HOLE = 3,
+	ARCHIVE_END = 4,
+	ARCHIVE_LABELS = 5
+};
 
 struct archive_header {
 	enum archive_kind kind;

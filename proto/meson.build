@@ -2,6 +2,7 @@
 proto_sources = files(
   'archive.c',
   'labels.c',
+  'label_terms.c',
   'record_extension.c',
   'quorum.c',
   'record.c',

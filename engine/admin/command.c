@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "engine/admin/frame.h"
+#include "engine/admin/objects.h"
 #include "engine/admin/session.h"
 #include "engine/admin/status.h"
 #include "engine/base/assert.h"
@@ -80,16 +81,16 @@ void change_submit(struct session *s)
 	conductor_submit(s->server->o.conductor, &s->change);
 }
 
-static void group_create(struct session *s, const Adm__GroupCreate *m, uint32_t timeout_ms)
+static bool group_create_ok(struct session *s, const Adm__GroupCreate *m, uint32_t timeout_ms)
 {
 	struct conductor_request *r = change_new(s, REQUEST_GROUP_CREATE, timeout_ms);
 
 	if (!name_ok(s, "group", m->name) || !site_ok(s, m->sync_site) ||
 	    !site_ok(s, m->async_site) || !site_ok(s, m->primary_site))
-		return;
+		return false;
 	if (m->min_isr > 2) {
 		session_refuse(s, -ERR_INVALID, "", "--min-isr must be 1 or 2");
-		return;
+		return false;
 	}
 	fill(r->group.name, sizeof(r->group.name), m->name);
 	fill(r->group.sync_site, sizeof(r->group.sync_site), m->sync_site);
@@ -99,7 +100,7 @@ static void group_create(struct session *s, const Adm__GroupCreate *m, uint32_t 
 	if (!allow_is_valid(m->allow)) {
 		session_refuse(s, -ERR_INVALID, "",
 			       "the allow list is too long or has an invalid entry");
-		return;
+		return false;
 	}
 	fill(r->group.allow, sizeof(r->group.allow), m->allow);
 	fill(r->group.primary_site, sizeof(r->group.primary_site), m->primary_site);
@@ -107,7 +108,19 @@ static void group_create(struct session *s, const Adm__GroupCreate *m, uint32_t 
 	r->group.on_full_stop = m->on_full_stop;
 	r->group.ack_received = m->ack_received;
 	r->group.min_isr = m->min_isr == 0 ? 1 : m->min_isr;
-	change_submit(s);
+	return true;
+}
+
+static void group_create(struct session *s, const Adm__GroupCreate *m, uint32_t timeout_ms)
+{
+	if (group_create_ok(s, m, timeout_ms))
+		change_submit(s);
+}
+
+static void group_ensure(struct session *s, const Adm__GroupCreate *m, uint32_t timeout_ms)
+{
+	if (group_create_ok(s, m, timeout_ms) && object_take_group(s, m))
+		change_submit(s);
 }
 
 static void group_set(struct session *s, const Adm__GroupSet *m, uint32_t timeout_ms)
@@ -213,13 +226,8 @@ static void volume_set(struct session *s, const Adm__VolumeSet *m, uint32_t time
 
 	if (!name_ok(s, "group", m->group) || !name_ok(s, "volume", m->name))
 		return;
-	if ((m->iops != 0 && m->iops < VOLUME_IOPS_MIN) ||
-	    (m->bandwidth_bytes_s != 0 && m->bandwidth_bytes_s < VOLUME_BANDWIDTH_MIN)) {
-		session_refuse(s, -ERR_INVALID, "",
-			       "limits must be at least %u operations and %u KiB per second",
-			       VOLUME_IOPS_MIN, VOLUME_BANDWIDTH_MIN / 1024);
+	if (!limits_ok(s, m->iops, m->bandwidth_bytes_s))
 		return;
-	}
 	fill(r->volume.group, sizeof(r->volume.group), m->group);
 	fill(r->volume.name, sizeof(r->volume.name), m->name);
 	r->volume_set = (struct volume_set_spec){.options = {.iops = m->iops,
@@ -242,32 +250,54 @@ static bool snapshot_named(struct session *s, struct conductor_request *r, const
 	return true;
 }
 
-static void snapshot_create(struct session *s, const Adm__SnapshotCreate *m, uint32_t timeout_ms)
+static bool snapshot_create_ok(struct session *s, const Adm__SnapshotCreate *m, uint32_t timeout_ms)
 {
 	struct conductor_request *r = change_new(s, REQUEST_SNAPSHOT_CREATE, timeout_ms);
 
 	if (!name_ok(s, "group", m->group) ||
 	    (m->name[0] != '\0' && !name_ok(s, "snapshot", m->name)))
-		return;
+		return false;
 	fill(r->snapshot.group, sizeof(r->snapshot.group), m->group);
 	fill(r->snapshot.name, sizeof(r->snapshot.name), m->name);
 	if (m->at > SNAPSHOT_AT_AGE) {
 		session_refuse(s, -ERR_INVALID, "",
 			       "cannot create the snapshot: unsupported point-in-time type %u",
 			       m->at);
-		return;
+		return false;
 	}
 	r->snapshot.at = (enum snapshot_at)m->at;
 	r->snapshot.at_lsn.v = m->at_lsn;
 	r->snapshot.at_time.v = m->at_time_ns;
 	r->snapshot.at_age_ns = m->at_age_ns;
-	change_submit(s);
+	return true;
+}
+
+static void snapshot_create(struct session *s, const Adm__SnapshotCreate *m, uint32_t timeout_ms)
+{
+	if (snapshot_create_ok(s, m, timeout_ms))
+		change_submit(s);
+}
+
+static void snapshot_ensure(struct session *s, const Adm__SnapshotCreate *m, uint32_t timeout_ms)
+{
+	if (snapshot_create_ok(s, m, timeout_ms) && object_take_snapshot(s, m))
+		change_submit(s);
 }
 
 static void snapshot_delete(struct session *s, const Adm__SnapshotDelete *m, uint32_t timeout_ms)
 {
 	if (snapshot_named(s, change_new(s, REQUEST_SNAPSHOT_DELETE, timeout_ms), m->group,
 			   m->name))
+		change_submit(s);
+}
+
+static void snapshot_delete_deferred(struct session *s, const Adm__SnapshotDelete *m,
+				     uint32_t timeout_ms)
+{
+	struct conductor_request *r = change_new(s, REQUEST_SNAPSHOT_DELETE, timeout_ms);
+
+	r->object.defer = true;
+	if (snapshot_named(s, r, m->group, m->name))
 		change_submit(s);
 }
 
@@ -549,8 +579,10 @@ void command_changed(struct session *s)
 	const char *text = s->change.text;
 
 	s->state = SESSION_IDLE;
-	if (rc == 0 &&
-	    (s->change.kind == REQUEST_SNAPSHOT_CREATE || s->change.kind == REQUEST_ROLLBACK))
+	if (rc == 0 && s->change.object.group[0] != '\0')
+		object_answer(s);
+	else if (rc == 0 &&
+		 (s->change.kind == REQUEST_SNAPSHOT_CREATE || s->change.kind == REQUEST_ROLLBACK))
 		answer_made(s);
 	else if (rc == 0 && s->change.kind == REQUEST_SCRUB)
 		answer_scrubbed(s);

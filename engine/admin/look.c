@@ -44,6 +44,8 @@ struct look {
 	struct snapshot *from, *to;
 	struct completion opened;
 	struct snapshot_delta delta;
+	char only[NAME_BYTES_MAX + 1]; /* "": all volumes */
+	uint64_t offset;
 	struct look_volume volumes[2 * VOLUMES_MAX];
 };
 
@@ -104,12 +106,15 @@ void look_snapshots(struct session *s, const Adm__SnapshotList *m)
 
 void look_diff(struct session *s, const Adm__Diff *m)
 {
-	struct look *l = look_new(s, m->group);
+	bool one = m->volume[0] != '\0', from_nothing = one && m->from[0] == '\0';
+	struct look *l = !one || name_ok(s, "volume", m->volume) ? look_new(s, m->group) : NULL;
 	const char *missing = NULL;
 
 	if (l == NULL)
 		return;
-	if (replica_snapshot_by_name(look_replica(l), m->from, &l->from_info) < 0)
+	memcpy(l->only, m->volume, strlen(m->volume));
+	l->offset = one ? m->offset : 0;
+	if (!from_nothing && replica_snapshot_by_name(look_replica(l), m->from, &l->from_info) < 0)
 		missing = m->from;
 	else if (replica_snapshot_by_name(look_replica(l), m->to, &l->to_info) < 0)
 		missing = m->to;
@@ -122,6 +127,8 @@ void look_diff(struct session *s, const Adm__Diff *m)
 	}
 	l->phase = LOOK_OPEN_FROM;
 	s->state = SESSION_SNAPSHOTS;
+	if (from_nothing)
+		return;
 	completion_arm(&l->opened, &s->channel.op, SESSION_WAIT_REQUEST);
 	replica_snapshot_open(look_replica(l), &l->from_info.uuid, &l->from, &l->opened);
 }
@@ -207,6 +214,9 @@ static Adm__Snapshot *look_snapshot_message(struct arena *a, const struct look *
 	m->pinned = i->pinned;
 	m->past = i->past;
 	m->missing = i->missing;
+	m->partial = (i->flags & SNAPSHOT_PARTIAL) != 0;
+	m->deferred = i->deferred;
+	m->hold_until_ns = i->held_until.v;
 	m->kept = (i->flags & RECORD_SNAP_KEPT) != 0;
 	m->branch = (i->flags & RECORD_SNAP_BRANCH) != 0;
 	m->scheduled = (i->flags & RECORD_SNAP_SCHEDULED) != 0;
@@ -304,6 +314,42 @@ static bool look_volumes(struct look *l)
 	return v != NULL;
 }
 
+static int look_member(const struct snapshot *snap, const char *name, struct look_volume *ret)
+{
+	struct replica_volume *v = calloc(VOLUMES_MAX, sizeof(*v));
+	uint32_t n = v != NULL ? snapshot_volumes(snap, v, VOLUMES_MAX) : 0;
+	int rc = v != NULL ? -ERR_NOT_FOUND : -ERR_NOMEM;
+
+	for (uint32_t i = 0; i < n; i++) {
+		if (strcmp(v[i].name, name) != 0)
+			continue;
+		*ret = (struct look_volume){.uuid = v[i].uuid, .bytes = v[i].bytes};
+		memcpy(ret->name, v[i].name, sizeof(ret->name));
+		rc = 0;
+	}
+	free(v);
+	return rc;
+}
+
+/* The diff of one volume, which both snapshots must contain. */
+static bool look_one_volume(struct session *s)
+{
+	struct look *l = s->look;
+	int rc = look_member(l->to, l->only, &l->volumes[0]);
+
+	if (rc == 0 && l->from != NULL)
+		rc = look_member(l->from, l->only, &l->volumes[1]);
+	if (rc == 0 && l->from != NULL && !uuid_equal(&l->volumes[0].uuid, &l->volumes[1].uuid))
+		rc = -ERR_NOT_FOUND; /* it was deleted and created again in between */
+	if (rc < 0)
+		return look_fail(s, rc, "find that volume in these snapshots");
+	if (l->offset > l->volumes[0].bytes)
+		return look_fail(s, -ERR_RANGE, "start at that offset in a snapshot");
+	l->count = l->offset < l->volumes[0].bytes;
+	l->phase = LOOK_VOLUME;
+	return true;
+}
+
 static bool look_diff_send(struct session *s, bool last)
 {
 	struct look *l = s->look;
@@ -331,6 +377,7 @@ static bool look_diff_send(struct session *s, bool last)
 		reply.n_runs++;
 	}
 	reply.runs = list;
+	reply.volume_size = l->only[0] != '\0' ? l->volumes[0].bytes : 0;
 	response.id = s->id;
 	response.more = !last;
 	response.body_case = ADM__RESPONSE__BODY_DIFF;
@@ -376,6 +423,8 @@ static bool look_diff_next(struct session *s)
 	case LOOK_OPEN_TO:
 		if (l->opened.rc < 0)
 			return look_fail(s, l->opened.rc, "open a snapshot");
+		if (l->only[0] != '\0')
+			return look_one_volume(s);
 		if (!look_volumes(l))
 			return look_fail(s, -ERR_NOMEM, "volumes");
 		l->phase = LOOK_VOLUME;
@@ -386,8 +435,8 @@ static bool look_diff_next(struct session *s)
 		l->delta.from = l->from;
 		l->delta.to = l->to;
 		l->delta.volume = l->volumes[l->at].uuid;
-		l->delta.by_checksum = true;
-		l->delta.block = 0;
+		l->delta.by_checksum = l->only[0] == '\0'; /* backups need the exact answer */
+		l->delta.block = l->offset / BLOCK_BYTES;
 		return look_delta(s);
 	case LOOK_RUNS:
 		if (l->delta.done.rc < 0)

@@ -15,6 +15,8 @@ admin_sources = files(
   'members.c',
   'metrics.c',
   'metrics_manual.c',
+  'object_change.c',
+  'object_list.c',
   'outlook.c',
   'session.c',
   'status.c',
@@ -25,6 +27,6 @@ admin_sources = files(
 admin_c_args = ['-Wno-cast-qual']
 admin_lib = static_library('ts_admin', admin_sources, c_args: admin_c_args, include_directories: root_inc, dependencies: [admin_pb_dep])
 admin_alone_dep = declare_dependency(link_with: admin_lib, include_directories: root_inc,
-                                     dependencies: [base_dep, policy_dep, admin_pb_dep])
+                                     dependencies: [proto_dep, base_dep, policy_dep, admin_pb_dep])
 admin_dep = declare_dependency(link_with: admin_lib, include_directories: root_inc,
                                dependencies: [base_dep, proto_dep, store_dep, quorum_dep, volume_dep, nbd_dep, backup_dep, admin_pb_dep])

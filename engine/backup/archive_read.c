@@ -73,6 +73,7 @@ struct archive_read {
 	char new_name[NAME_BYTES_MAX + 1];
 	struct archive_begin begin;
 	struct archive_end end, counted;
+	struct label_set labels;
 	struct snapshot *base;
 	struct snapshot_delta excess;	     /* data of the base beyond the new end of a volume */
 	uint32_t excess_volumes, excess_run; /* volumes begun; next run of the last one */
@@ -392,6 +393,34 @@ static int hole_frame(struct archive_read *a)
 	return 0;
 }
 
+static int labels_frame(struct archive_read *a)
+{
+	int rc = label_set_apply(&a->labels, a->frame + ARCHIVE_HEADER_BYTES, a->header.head_bytes);
+
+	if (rc == -ERR_NOMEM)
+		return fail(a, rc, "cannot import the labels: out of memory");
+	return rc < 0 || a->labels.bytes > LABEL_SET_BYTES_MAX ? fail_frame(a, "has invalid labels")
+							       : 0;
+}
+
+/* A seed needs every label.  An unrelated group gets the users' labels of the objects that it has. */
+static int labels_store(struct archive_read *a)
+{
+	const struct replica *r = replica_find(a->store, &a->begin.group);
+	struct snapshot_info info;
+
+	for (uint32_t i = a->labels.count; a->new_name[0] != '\0' && i-- > 0;) {
+		const struct label *l = a->labels.items[i];
+		bool absent = l->kind == OBJECT_SNAPSHOT &&
+			      !uuid_equal(&l->owner, &a->begin.snapshot) &&
+			      (r == NULL || replica_snapshot_by_uuid(r, &l->owner, &info) < 0);
+
+		if (absent || l->key[0] == '.')
+			label_set_remove(&a->labels, &l->owner, l->key);
+	}
+	return replica_stage_labels(a->staging, &a->labels);
+}
+
 static int end_frame(struct archive_read *a)
 {
 	if (archive_end_decode(a->frame + ARCHIVE_HEADER_BYTES, a->header.head_bytes, &a->end) <
@@ -461,6 +490,8 @@ static int frame_run(struct archive_read *a)
 		return data_frame(a);
 	case ARCHIVE_HOLE:
 		return hole_frame(a);
+	case ARCHIVE_LABELS:
+		return labels_frame(a);
 	case ARCHIVE_END:
 		return end_frame(a);
 	}
@@ -535,6 +566,8 @@ static int digested(struct archive_read *a)
 			    (unsigned long long)a->end.digest);
 	memcpy(keep.name, a->begin.snapshot_name, sizeof(keep.name));
 	rc = replica_stage_keep(a->staging, &keep);
+	if (rc == 0)
+		rc = labels_store(a);
 	if (rc < 0)
 		return fail(a, rc, "cannot store snapshot %s@%s: %s", a->begin.group_name,
 			    a->begin.snapshot_name, err_text(rc));
@@ -702,6 +735,7 @@ void archive_read_abandon(struct archive_read **ap)
 	op_unqueue(&a->op);
 	archive_slots_free(&a->slots);
 	pack_close(&a->pack);
+	label_set_clear(&a->labels);
 	free(a->frame);
 	free(a);
 }

@@ -40,6 +40,7 @@ enum write_phase {
 	WRITE_OPEN_TO,
 	WRITE_OPEN_FROM,
 	WRITE_BEGIN,
+	WRITE_LABELS,
 	WRITE_VOLUME,
 	WRITE_DELTA,
 	WRITE_FILL,
@@ -57,6 +58,8 @@ struct archive_write {
 	struct archive_write_spec spec;
 	struct archive_begin begin;
 	struct archive_end end;
+	struct label_set labels; /* of the group, as of the start of the export */
+	uint32_t labels_written;
 	struct snapshot *to, *from;
 	struct completion opened;
 	struct replica_volume volumes[VOLUMES_MAX];
@@ -185,6 +188,13 @@ static int begin_fill(struct archive_write *w, const struct replica *r, char *te
 		b->epochs[b->epoch_count++] =
 			(struct archive_epoch){epochs[i].epoch, epochs[i].first};
 	begin_volumes(w, r, &to);
+	if (((to.flags | (b->is_delta ? from.flags : 0)) & SNAPSHOT_PARTIAL) != 0)
+		return begin_refuse(
+			text, -ERR_INVALID,
+			"cannot export %s@%s: an archive needs snapshots of the whole group",
+			w->spec.group, w->spec.name);
+	if (label_set_merge(&w->labels, replica_labels(r)) < 0)
+		return begin_refuse(text, -ERR_NOMEM, "cannot process the archive: out of memory");
 	return 0;
 }
 
@@ -194,6 +204,7 @@ static void write_free(struct archive_write **wp)
 
 	*wp = NULL;
 	pack_close(&w->pack);
+	label_set_clear(&w->labels);
 	free(w->data);
 	free(w->part);
 	free(w);
@@ -447,6 +458,20 @@ static void volume_begin(struct archive_write *w)
 	w->phase = WRITE_DELTA;
 }
 
+static int labels_put(struct archive_write *w)
+{
+	while (w->labels_written < w->labels.count) {
+		if (!part_has_room(w, ARCHIVE_HEADER_BYTES + LABEL_CHUNK_BYTES))
+			return 2;
+		frame_put(w, ARCHIVE_LABELS,
+			  label_set_encode(&w->labels, &w->labels_written, frame_head(w),
+					   LABEL_CHUNK_BYTES),
+			  0);
+	}
+	w->phase = WRITE_VOLUME;
+	return 0;
+}
+
 /* 0: go on; 1: wait for something; 2: the part is full; an error is in w->rc. */
 static int write_run(struct archive_write *w)
 {
@@ -467,8 +492,10 @@ static int write_run(struct archive_write *w)
 		return 0;
 	case WRITE_BEGIN:
 		frame_put(w, ARCHIVE_BEGIN, archive_begin_encode(frame_head(w), &w->begin), 0);
-		w->phase = WRITE_VOLUME;
+		w->phase = WRITE_LABELS;
 		return 0;
+	case WRITE_LABELS:
+		return labels_put(w);
 	case WRITE_VOLUME:
 		volume_begin(w);
 		return 0;

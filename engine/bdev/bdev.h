@@ -26,7 +26,7 @@ struct volume_info {
 	uint64_t bytes;
 	uint32_t block_bytes; /* 512 or 4096 */
 	bool read_only;
-	bool restricted;    /* read_only for this client only; set by the NBD server */
+	bool restricted;    /* read_only for this client only */
 	bool exclusive;	    /* one client at a time: the front door's rule */
 	bool allow_unknown; /* the list is not confirmed: `allow` names local administrators */
 	char allow[ALLOW_BYTES_MAX + 1]; /* who may open it: base/allow.h; "": everybody */
@@ -39,10 +39,12 @@ struct volume_info {
  * A connected client.  While attached, `v` stays valid.  When the volume can no longer be served
  * under the epoch of the attachment (role change, deletion, suspend_max over), `revoked` fires
  * -ERR_CLOSED once: the client must submit nothing more, wait for what is in flight (it ends soon:
- * success, or -ERR_CLOSED which must not be answered), close its socket and detach.
+ * success, or -ERR_CLOSED which must not be answered), close its socket and detach.  A fenced client
+ * gets -ERR_PERMISSION instead, and its socket is closed at once.
  */
 struct volume_client {
 	struct completion revoked; /* armed by the client before attach */
+	char peer[64];		   /* set before attach, as by net_peer_name */
 	/* fields below are private to volume */
 	struct volume *volume;
 	struct list_link link;

@@ -50,7 +50,7 @@ int nbd_access_check(struct net_conn *net, struct volume_info *info, const char 
 	enum nbd_access access = nbd_access_of(net, info, site_allow);
 	char peer[128];
 
-	info->restricted = access == NBD_ACCESS_READ && !info->read_only;
+	info->restricted |= access == NBD_ACCESS_READ && !info->read_only;
 	info->read_only |= info->restricted;
 	if (access != NBD_ACCESS_NONE)
 		return 0;

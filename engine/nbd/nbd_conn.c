@@ -227,7 +227,8 @@ static void conn_events(struct nbd_conn *c)
 	if (c->state == NBD_CONN_CLOSE)
 		return;
 	conn_deadlines(c);
-	if (c->net_failed)
+	if (c->net_failed || (c->attached && !completion_armed(&c->client.revoked) &&
+			      c->client.revoked.rc == -ERR_PERMISSION))
 		nbd_conn_break(c);
 	else if (c->state == NBD_CONN_HANDSHAKE && (leave || c->revoked))
 		nbd_conn_break(c);
@@ -418,6 +419,9 @@ static enum nbd_handshake_effect conn_find(struct nbd_conn *c, struct cursor *ou
 		if (rc == 0 && nbd_handshake_enters(&c->handshake))
 			rc = conn_attach(c, v);
 	}
+	if (rc == -ERR_PERMISSION && message[0] == '\0')
+		(void)snprintf(message, sizeof(message),
+			       "access denied: this client is on the group's deny list");
 	if (rc == -ERR_BUSY && message[0] == '\0')
 		(void)snprintf(message, sizeof(message), "the limit of %u clients has been reached",
 			       c->world->clients_max);
@@ -480,6 +484,7 @@ static int conn_attach_contexts(struct nbd_conn *c)
 		rc = conn_find_snapshot(c, x->deltas[i], &v);
 		if (rc < 0)
 			return rc; /* deleted meanwhile */
+		memcpy(client->peer, c->client.peer, sizeof(client->peer));
 		completion_arm(&client->revoked, &c->op, NBD_CONN_WAIT_CONTEXT(at));
 		rc = c->world->bdev.ops->attach(v, client);
 		if (rc < 0) {
@@ -498,6 +503,7 @@ static int conn_attach(struct nbd_conn *c, struct volume *v)
 	assert(!c->attached);
 	if (c->world->census->clients >= c->world->clients_max)
 		return -ERR_BUSY;
+	net_peer_name(c->net, c->client.peer, sizeof(c->client.peer));
 	completion_arm(&c->client.revoked, &c->op, NBD_CONN_WAIT_REVOKED);
 	rc = c->world->bdev.ops->attach(v, &c->client);
 	if (rc < 0)

@@ -46,6 +46,12 @@ struct snapshot_info {
 	bool deferred;		   /* it is deleted when nothing needs it any more */
 };
 
+/* A reader, a cloned group or a hold prevents its deletion. */
+static inline bool snapshot_is_needed(const struct snapshot_info *info)
+{
+	return info->readers != 0 || info->clones != 0 || info->held_until.v != 0;
+}
+
 /* Listed snapshots as of commit, oldest LSN first; returns how many there are (maybe more than max). */
 uint32_t replica_snapshots(const struct replica *r, struct snapshot_info *ret, uint32_t max);
 /* 0; -ERR_NOT_FOUND. */

@@ -86,7 +86,7 @@ static bool is_over(const struct group *g, const struct snapshot_info *i)
 	store_floor_get(g->c->store, &jumped, &floor);
 	since = since > floor.epoch ? since : floor.epoch;				   /* BK4 */
 	return (i->flags & RECORD_SNAP_BRANCH) != 0 && branch_name_is_reserved(i->name) && /* BK2 */
-	       i->readers == 0 && i->clones == 0 && now > since && now - since > keep_ns(g);
+	       !snapshot_is_needed(i) && now > since && now - since > keep_ns(g);
 }
 
 /* BK4.  false: wait, it is being noted. */

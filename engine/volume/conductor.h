@@ -13,6 +13,7 @@
 #include "engine/port/env.h"
 #include "engine/store/replica.h"
 #include "engine/store/scrub.h"
+#include "engine/volume/objects.h"
 
 struct authority;
 struct repl;
@@ -145,6 +146,9 @@ enum request_kind {
 	REQUEST_DEMOTE,	 /* group: stop its clients and drain it to the replicas */
 	REQUEST_PROMOTE, /* group, a demoted one; failover.fenced */
 	REQUEST_ADOPT,	 /* group; force: serve the copy in this store */
+	REQUEST_LABEL,	 /* object; -ERR_STALE if a test fails */
+	REQUEST_HOLDER,	 /* object; force */
+	REQUEST_HOLD,	 /* object */
 };
 
 enum snapshot_at { SNAPSHOT_AT_NOW, SNAPSHOT_AT_LSN, SNAPSHOT_AT_TIME, SNAPSHOT_AT_AGE };
@@ -232,6 +236,7 @@ struct conductor_request {
 	struct volume_set_spec volume_set; /* VOLUME_SET */
 	uint64_t bytes;			   /* STORE_GROW: 0: what the disk has */
 	struct snapshot_spec snapshot;
+	struct object_spec object;
 	struct failover_spec failover; /* FAILOVER */
 	struct failover_loss loss;     /* FAILOVER: out, with -ERR_REFUSED */
 	struct scrub_result scrub;     /* SCRUB: out */
@@ -251,7 +256,7 @@ struct conductor_request {
 	struct op op;
 	struct list_link link;
 	struct conductor *c;
-	uint64_t private[72];
+	uint64_t private[80];
 };
 void conductor_submit(struct conductor *c, struct conductor_request *req);
 

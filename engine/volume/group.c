@@ -281,6 +281,8 @@ static void group_step(struct op *op)
 	group_reap_volumes(g);
 	export_reap(g);
 	group_track_suspension(g);
+	(void)fence_progress(g);
+	sweep_progress(g);
 	group_set_history(g);
 	recovery_point_progress(g);
 	group_note_changes(g);

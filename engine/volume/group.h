@@ -14,6 +14,7 @@
 #include "engine/volume/conductor.h"
 #include "engine/volume/currency.h"
 #include "engine/volume/damage.h"
+#include "engine/volume/fence.h"
 #include "engine/volume/flow.h"
 #include "engine/volume/gate.h"
 #include "engine/volume/handover.h"
@@ -23,6 +24,7 @@
 #include "engine/volume/snapshot_sync.h"
 #include "engine/volume/split_brain.h"
 #include "engine/volume/survey.h"
+#include "engine/volume/sweep.h"
 #include "engine/volume/tenure.h"
 #include "engine/volume/throttle.h"
 #include "engine/volume/volume.h"
@@ -63,6 +65,7 @@ struct volume {
 	struct hist hist[IO_OP_COUNT][IO_STAGE_COUNT];
 	struct volume_options options;
 	struct throttle throttle;
+	bool fencing;	       /* a change of its holder is not committed yet */
 	uint64_t share;	       /* of the group that it has taken, in blocks (fair.c) */
 	bool gone;	       /* deleted: freed when its last client has left */
 	struct export *export; /* a volume of a snapshot; NULL: of the group, and in its list */
@@ -175,6 +178,8 @@ struct group {
 	struct group_earlier earlier;
 	struct snapshot_sync snapshot_sync;
 	struct group_damage damage;
+	struct group_fence fence;
+	struct group_sweep sweep;
 	struct group_shortage shortage;
 	struct group_peer_room rooms[SITES_MAX];
 	struct uuid deleted[GROUP_DELETED_KEPT]; /* snapshots, by this primary: the newest */

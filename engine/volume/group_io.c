@@ -575,12 +575,12 @@ void group_io_give_up(struct group *g)
 	group_io_end_waiting(g);
 }
 
-static struct volume *group_volume(struct group *g, uint32_t slot)
+static struct volume *group_volume(struct group *g, const struct replica_volume *stored)
 {
 	LIST_FOR_EACH(n, &g->volumes) {
 		struct volume *v = container_of(n, struct volume, link);
 
-		if (v->slot == slot)
+		if (v->slot == stored->slot && uuid_equal(&v->uuid, &stored->uuid))
 			return v;
 	}
 	return NULL;
@@ -600,7 +600,7 @@ void group_refresh_volumes(struct group *g)
 	LIST_FOR_EACH(l, &g->volumes)
 		container_of(l, struct volume, link)->gone = true;
 	for (uint32_t i = 0; i < n; i++) {
-		struct volume *v = group_volume(g, list[i].slot);
+		struct volume *v = group_volume(g, &list[i]);
 
 		if (list[i].deleted)
 			continue;
@@ -615,7 +615,7 @@ void group_refresh_volumes(struct group *g)
 			throttle_init(&v->throttle, g->c->env);
 			list_push_back(&g->volumes, &v->link);
 		}
-		v->gone = false;
+		v->gone = v->fencing = false;
 		v->uuid = list[i].uuid;
 		v->bytes = list[i].bytes;
 		v->block_bytes = list[i].block_bytes;
@@ -643,6 +643,8 @@ void group_reap_volumes(struct group *g)
 			free(v);
 		} else {
 			volume_revoke(v);
+			fence_volume(
+				v); /* its queued writes must not reach the slot's next volume */
 		}
 	}
 }

@@ -17,6 +17,7 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/volume/group.h"
+#include "engine/volume/request_object.h"
 
 #define W_CLOSE 4u
 #define FOLLOW_RETRY_MS 100u
@@ -341,6 +342,9 @@ void group_tail_ask(struct group *g, uint32_t site, uint64_t question)
 
 static bool group_may_source(const struct group *g, const struct repl_attach *a, const char **why)
 {
+	*why = "the group uses features that the requesting site's version lacks; upgrade that site";
+	if (group_excludes_version(g, a->site))
+		return false;
 	if (a->purpose == REPL_FETCH) {
 		*why = "this site is the primary";
 		return g->open_epoch == 0;

@@ -5,12 +5,13 @@
  *              it holds at whichever site is primary next.
  * Failure.     A site of an older version passes over the note, and would not have the options after its update: refused while
  *              a member is older.
- * Limits.      FRAME_OPTIONS_MAX volumes of a group: what a full copy can tell.
+ * Limits.      More than FRAME_OPTIONS_OLD_MAX volumes with options need sites that can receive them in a full copy.
  */
 #include <string.h>
 
 #include "engine/base/err.h"
 #include "engine/volume/request.h"
+#include "engine/volume/request_object.h"
 #include "proto/repl.h"
 
 static struct volume_options options_wanted(const struct volume_set_spec *w,
@@ -22,7 +23,7 @@ static struct volume_options options_wanted(const struct volume_set_spec *w,
 		.exclusive = w->set_exclusive ? w->options.exclusive : now->exclusive};
 }
 
-/* Nobody else of the group may have some while so many have. */
+/* Can an earlier version receive the options of one more volume? */
 static bool options_have_room(const struct group *g, const struct volume *but)
 {
 	uint32_t n = 0;
@@ -76,9 +77,6 @@ int request_volume_set(struct conductor_request *r)
 	if (rc < 0)
 		return rc;
 	if (volume_options_set(&want) && !options_have_room(g, v))
-		return request_fail(r, -ERR_FULL,
-				    "cannot set limits: %u volumes of group %s already have "
-				    "limits, which is the maximum",
-				    FRAME_OPTIONS_OLD_MAX, group);
-	return options_append(r, g, v, &want);
+		rc = request_extend_group(r, g);
+	return rc < 0 ? rc : options_append(r, g, v, &want);
 }

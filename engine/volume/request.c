@@ -22,6 +22,7 @@
 #include "engine/store/snapshot.h"
 #include "engine/volume/adopt.h"
 #include "engine/volume/request.h"
+#include "engine/volume/request_object.h"
 
 #define SHIP_EVERY_S 900u
 #define VOLUME_BYTES_MAX (1ull << 60) /* proto/record.h */
@@ -117,6 +118,8 @@ static int request_group_delete(struct conductor_request *r)
 	struct group *g =
 		conductor_group_named(r->c, r->group.name, (uint32_t)strlen(r->group.name));
 
+	if (request_check_holds(r, g, NULL) < 0)
+		return -ERR_IN_USE;
 	if (request_state(r)->phase == REQ_NEW && g != NULL &&
 	    (group_is_orphan(g) || (g->open_epoch == 0 && group_is_forgotten(g))))
 		return request_orphan_delete(r, g);
@@ -168,6 +171,10 @@ static int request_run(struct conductor_request *r)
 		return request_promote(r);
 	case REQUEST_ADOPT:
 		return request_adopt(r);
+	case REQUEST_LABEL:
+	case REQUEST_HOLDER:
+	case REQUEST_HOLD:
+		return request_object(r);
 	}
 	UNREACHABLE("request kind");
 }
@@ -270,7 +277,7 @@ static int request_group_create(struct conductor_request *r)
 					    r->group.name);
 		if (v->primary == c->o.site && (g == NULL || g->open_phase != OPEN_DONE))
 			return -ERR_AGAIN; /* wait: it is served */
-		return 0;
+		return request_group_labels(r, g);
 	}
 	if (!authority_status(c->authority)->ready)
 		return -ERR_AGAIN;
@@ -316,7 +323,12 @@ static int request_group_is_empty(struct conductor_request *r, struct group *g)
 	struct replica *replica = replica_find(g->c->store, &g->uuid);
 	uint32_t snapshots = replica != NULL ? replica_snapshots(replica, NULL, 0) : 0;
 	uint32_t clients = 0;
+	struct snapshot_info info;
 
+	for (uint32_t i = 0; snapshots > 0 && replica_snapshot_at(replica, i, &info) &&
+			     info.deferred && !snapshot_is_needed(&info);
+	     i++)
+		snapshots--; /* it is about to be deleted anyway */
 	if (g->volume_count == 0 && snapshots == 0)
 		return 0;
 	LIST_FOR_EACH(n, &g->volumes) {
@@ -481,16 +493,6 @@ static const struct replica_volume *volume_in(const struct replica_volume *list,
 	return NULL;
 }
 
-static uint32_t volume_slot_next(const struct replica_volume *list, uint32_t n)
-{
-	uint32_t slot = 0;
-
-	for (uint32_t i = 0; i < n; i++)
-		if (list[i].slot >= slot)
-			slot = list[i].slot + 1;
-	return slot;
-}
-
 /* What record does the request need?  0: none, it is so already; 1: rec is filled; else the refusal. */
 static int request_volume_record(struct conductor_request *r, struct group *g,
 				 const struct replica_volume *list, uint32_t n,
@@ -513,20 +515,14 @@ static int request_volume_record(struct conductor_request *r, struct group *g,
 	if (r->kind == REQUEST_VOLUME_CREATE) {
 		if (v != NULL)
 			return v->bytes == w->bytes && v->block_bytes == w->block_bytes
-				       ? 0
+				       ? provision_same_volume(r, g, &v->uuid)
 				       : request_fail(
 						 r, -ERR_EXISTS,
 						 "volume %s/%s already exists with different parameters",
 						 g->name, w->name);
 		rec->op = RECORD_VOLUME_CREATE;
-		rec->slot = volume_slot_next(list, n);
 		rec->bytes = w->bytes;
 		rec->block_bytes = w->block_bytes;
-		if (rec->slot >= VOLUMES_MAX)
-			return request_fail(r, -ERR_FULL,
-					    "cannot create the volume: group %s has reached its "
-					    "lifetime limit of %u volumes",
-					    g->name, VOLUMES_MAX);
 		g->c->env->random->fill(g->c->env->random, random, sizeof(random));
 		uuid_from_random(&rec->uuid, random);
 		memcpy(rec->name, w->name, sizeof(rec->name));
@@ -584,6 +580,7 @@ static int request_volume(struct conductor_request *r)
 		conductor_group_named(r->c, r->volume.group, (uint32_t)strlen(r->volume.group));
 	struct replica_volume *list;
 	struct record_volume rec;
+	struct holder holder;
 	uint8_t body[RECORD_BODY_BYTES_MAX];
 	int rc = request_group_refusal(r, g, r->volume.group);
 
@@ -593,6 +590,9 @@ static int request_volume(struct conductor_request *r)
 		return rc;
 	if (g->volumes_at.v != UINT64_MAX)
 		return -ERR_AGAIN; /* Q1 */
+	rc = provision_prepare(r, g);
+	if (rc < 0)
+		return rc;
 	list = calloc(VOLUMES_MAX, sizeof(*list));
 	if (list == NULL)
 		return -ERR_NOMEM;
@@ -602,6 +602,14 @@ static int request_volume(struct conductor_request *r)
 	free(list);
 	if (rc != 1)
 		return rc;
+	if (rec.op == RECORD_VOLUME_CREATE)
+		return provision_volume(r, g, &rec);
+	if (rec.op == RECORD_VOLUME_DELETE &&
+	    holder_get(replica_labels(group_replica(g)), &rec.uuid, &holder))
+		return request_fail(
+			r, -ERR_IN_USE,
+			"cannot delete volume %s/%s: it is held by %s; release it first", g->name,
+			rec.name, holder.node);
 	if (rec.op == RECORD_VOLUME_DELETE && volume_has_clients(g, rec.slot) && !r->force)
 		return request_fail(r, -ERR_IN_USE,
 				    "cannot delete volume %s/%s: it has clients attached", g->name,

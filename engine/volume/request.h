@@ -5,6 +5,7 @@
 
 #include "engine/store/snapshot.h"
 #include "engine/volume/group.h"
+#include "proto/record_extension.h"
 
 #define REQUEST_AGAIN_MS 80u /* R8 */
 
@@ -24,6 +25,7 @@ struct request_state {
 	struct uuid snapshot;
 	struct snapshot *held;
 	struct completion opened;
+	struct volume_origin origin; /* request_provision.c */
 	/* request_past.c */
 	struct replica_moment moment;
 	bool finding; /* or found, when nothing is waited for */

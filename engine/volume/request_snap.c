@@ -27,6 +27,7 @@
 #include "engine/store/snapshot.h"
 #include "engine/volume/adopt.h"
 #include "engine/volume/request.h"
+#include "engine/volume/request_object.h"
 #include "proto/record_snap.h"
 
 #define W_OPENED 1u
@@ -103,6 +104,8 @@ static int snapshot_written(struct conductor_request *r, struct group *g)
 	if (rc < 0)
 		return rc;
 	rc = replica_snapshot_by_uuid(replica_find(r->c->store, &g->uuid), &s->uuid, &info);
+	if (r->kind == REQUEST_SNAPSHOT_DELETE && rc == 0)
+		return 0; /* its deletion was deferred */
 	if (r->kind == REQUEST_SNAPSHOT_DELETE) {
 		conductor_event(r->c, EVENT_SNAPSHOT, g, r->snapshot.name, "deleted", 0, 0,
 				"deleted snapshot %s@%s", g->name, r->snapshot.name);
@@ -122,17 +125,28 @@ static int snapshot_written(struct conductor_request *r, struct group *g)
 	return 0;
 }
 
+/* sweep.c deletes it when nothing needs it any more. */
+static int snapshot_defer(struct conductor_request *r, struct group *g)
+{
+	struct record_draft d;
+
+	draft_begin(&d, RECORD_LABEL, OBJECT_SNAPSHOT, &request_state(r)->uuid);
+	draft_label(&d, LABEL_DEFERRED, "");
+	return draft_finish(r, g, &d, REQ_WRITTEN);
+}
+
 int request_snapshot(struct conductor_request *r)
 {
 	struct request_state *s = request_state(r);
 	struct group *g = request_snap_group(r);
 	struct record_snap rec = {0};
-	uint8_t body[RECORD_BODY_BYTES_MAX];
 	int rc;
 
 	if (s->phase == REQ_WRITTEN)
 		return snapshot_written(r, g);
 	if (r->kind == REQUEST_SNAPSHOT_DELETE) {
+		if (!r->object.defer && request_check_holds(r, g, r->snapshot.name) < 0)
+			return -ERR_IN_USE;
 		rc = branch_delete(r, g);
 		if (rc == -ERR_NOT_FOUND)
 			rc = request_orphan_snapshot_delete(r, g);
@@ -146,12 +160,15 @@ int request_snapshot(struct conductor_request *r)
 		return rc;
 	if (g->volumes_at.v != UINT64_MAX)
 		return -ERR_AGAIN; /* Q1 */
+	rc = provision_same_snapshot(r, g);
+	if (rc != 0)
+		return rc < 0 ? rc : 0;
 	rc = r->kind == REQUEST_SNAPSHOT_CREATE ? snapshot_create(r, g, &rec)
 						: snapshot_delete(r, g, &rec);
-	if (rc < 0)
-		return rc;
 	s->uuid = rec.uuid;
-	return request_write(r, g, RECORD_SNAP, body, record_snap_encode(&rec, body));
+	if (rc == -ERR_IN_USE && r->object.defer)
+		return snapshot_defer(r, g);
+	return rc < 0 ? rc : provision_snapshot(r, g, &rec);
 }
 
 static int snapshot_create(struct conductor_request *r, struct group *g, struct record_snap *rec)
@@ -237,6 +254,7 @@ static int snapshot_delete(struct conductor_request *r, struct group *g, struct 
 
 	if (rc < 0)
 		return rc;
+	rec->uuid = info.uuid;
 	if (info.clones != 0) {
 		clones_text(g, &info.uuid, clones, sizeof(clones));
 		return request_fail(r, -ERR_IN_USE,
@@ -253,8 +271,7 @@ static int snapshot_delete(struct conductor_request *r, struct group *g, struct 
 	if (rc < 0)
 		return rc;
 	rec->op = RECORD_SNAP_DELETE;
-	rec->uuid = info.uuid;
-	return 0;
+	return request_check_holds(r, g, info.name);
 }
 
 /* --- names --- */
@@ -391,6 +408,12 @@ int request_rollback(struct conductor_request *r)
 	rc = snapshot_find(r, replica, &target);
 	if (rc < 0)
 		return rc;
+	if ((target.flags & SNAPSHOT_PARTIAL) != 0)
+		return request_fail(
+			r, -ERR_INVALID,
+			"cannot roll back to %s@%s: it has only some of the group's volumes; "
+			"use 'twinshore volume clone' to restore them",
+			g->name, target.name);
 	if (g->rollback != r && group_is_rolling_back(g))
 		return -ERR_AGAIN; /* another one */
 	if (target.past || target.missing)

@@ -141,7 +141,8 @@ static void ship_learn(struct group *g, struct group_ship *s)
 	if (!a->known || a->commit.v != a->tail.v)
 		return;
 	for (uint32_t i = 0; replica_snapshot_at(ship_replica(g), i, &info); i++) {
-		if ((info.flags & RECORD_SNAP_BRANCH) != 0 || info.past || info.missing ||
+		if ((info.flags & (RECORD_SNAP_BRANCH | SNAPSHOT_PARTIAL)) != 0 || info.past ||
+		    info.missing ||
 		    (info.lsn.v != a->tail.v && info.lsn.v + BLOCK_BYTES != a->tail.v))
 			continue;
 		has = info;
@@ -418,6 +419,14 @@ static bool ship_needs(const struct group *g, const struct snapshot_info *i)
 	return false;
 }
 
+bool ships_need(const struct group *g, const struct snapshot_info *i)
+{
+	for (uint32_t k = 0; k < REPL_PEERS_MAX; k++)
+		if (is_shipped(i) && ship_may_have(&g->ships[k], i))
+			return true;
+	return ship_needs(g, i);
+}
+
 /* Shipped ones there are; and for each site, those that it may have. */
 struct ship_counts {
 	uint32_t all, of[REPL_PEERS_MAX];
@@ -465,7 +474,7 @@ static bool ship_find_old(const struct group *g, bool serves, struct snapshot_in
 		if (!is_shipped(&info))
 			continue;
 		seen++;
-		if (info.readers != 0 || info.clones != 0 ||
+		if (snapshot_is_needed(&info) ||
 		    ship_is_kept(counts.all - seen, keep,
 				 serves ? ship_needs(g, &info) ||
 						  ship_may_need(g, &info, &counts, seen, keep)
@@ -627,7 +636,7 @@ const char *ships_find_old(const struct group *g, struct snapshot_info *ret)
 	if (!g->shortage.is || SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_HOLD_SHIPPED))
 		return NULL;
 	for (uint32_t i = 0; replica_snapshot_at(ship_replica(g), i, ret); i++)
-		if (is_shipped(ret) && ret->readers == 0 && ret->clones == 0) /* DS5 */
+		if (is_shipped(ret) && !snapshot_is_needed(ret)) /* DS5 */
 			return "was created for an async site, and this store needs the space";
 	return NULL;
 }

@@ -69,6 +69,8 @@ MUST_CHECK int ships_may_delete(struct conductor_request *r, const struct group 
 				const struct snapshot_info *info);
 /* It is the newest that was sent to that site. */
 bool ships_has(const struct group *g, uint32_t site, const struct snapshot_info *i);
+/* It is, or may be, the base of the next transfer to some site. */
+bool ships_need(const struct group *g, const struct snapshot_info *i);
 bool ship_is_made(uint32_t flags, const char *name); /* a snapshot: by this, for a distant site */
 /* At a site that does not serve: one that is not kept any more, and why; NULL: none is. */
 const char *ships_find_old(const struct group *g, struct snapshot_info *ret);

@@ -285,7 +285,7 @@ static bool delete_by_record(struct group *g, const struct snapshot_info *local)
 	uint8_t body[RECORD_BODY_BYTES_MAX];
 	struct lsn end;
 
-	return local->readers == 0 && local->clones == 0 && g->eff.admit &&
+	return !snapshot_is_needed(local) && g->eff.admit &&
 	       group_append_control(g, RECORD_SNAP, body, record_snap_encode(&record, body),
 				    &end) == 0;
 }

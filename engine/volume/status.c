@@ -18,6 +18,7 @@
 #include "engine/store/snapshot.h"
 #include "engine/volume/group.h"
 #include "engine/volume/isr_cause.h"
+#include "engine/volume/request_object.h"
 
 static enum group_state group_state_of(struct group *g);
 static void group_reason(struct group *g, struct group_status *s);
@@ -269,6 +270,10 @@ static void group_peer_status(struct group *g, const struct vg_site *site,
 	p->missing_bytes = shortage_missing(g, site->id);
 	if (p->missing_bytes != 0)
 		shortage_say(g, site->id, p->reason, sizeof(p->reason));
+	else if (group_excludes_version(g, site->id))
+		snprintf(p->reason, sizeof(p->reason),
+			 "%s runs an older version that cannot replicate this group; upgrade it",
+			 conductor_site_name(g->c, site->id));
 	else if (g->open_epoch != 0 && site->id == group_pair_peer(g))
 		(void)!slow_peer_say(g, p->reason, sizeof(p->reason));
 	if (g->open_epoch != 0 && site->id == group_pair_peer(g))

@@ -118,8 +118,8 @@ static int volume_find_only(struct conductor *c, struct volume **ret, char *mess
 	return 0;
 }
 
-int volume_find(struct conductor *c, const char *name, uint32_t name_bytes,
-		struct volume **ret_volume, char *message, uint32_t message_bytes)
+static int volume_lookup(struct conductor *c, const char *name, uint32_t name_bytes,
+			 struct volume **ret_volume, char *message, uint32_t message_bytes)
 {
 	const char *slash = memchr(name, '/', name_bytes);
 	struct volume *v;
@@ -156,9 +156,22 @@ int volume_find(struct conductor *c, const char *name, uint32_t name_bytes,
 	return 0;
 }
 
+int volume_find(struct conductor *c, const char *name, uint32_t name_bytes,
+		struct volume **ret_volume, char *message, uint32_t message_bytes)
+{
+	const char *mark = memchr(name, FENCE_TOKEN_MARK, name_bytes);
+	uint32_t own = mark != NULL ? (uint32_t)(mark - name) : name_bytes;
+	int rc = volume_lookup(c, name, own, ret_volume, message, message_bytes);
+
+	return rc < 0 ? rc
+		      : fence_admit(*ret_volume, name + own, name_bytes - own, message,
+				    message_bytes);
+}
+
 void volume_info(const struct volume *v, struct volume_info *ret)
 {
 	const struct replica *r;
+	struct holder holder;
 
 	memset(ret, 0, sizeof(*ret));
 	if (v->export != NULL)
@@ -177,6 +190,8 @@ void volume_info(const struct volume *v, struct volume_info *ret)
 	r = v->export == NULL ? replica_find(v->g->c->store, &v->g->uuid) : NULL;
 	if (r != NULL)
 		ret->content_generation = group_content_generation(v->g, r);
+	if (r != NULL && holder_get(replica_labels(r), &v->uuid, &holder))
+		ret->read_only = ret->restricted = holder.read_only;
 }
 
 bool volume_list(struct conductor *c, uint32_t index, struct volume_info *ret)
@@ -205,6 +220,8 @@ int volume_attach(struct volume *v, struct volume_client *client)
 		return -ERR_NOT_PRIMARY;
 	if (v->gone || (v->export == NULL && group_is_shut(v->g)))
 		return -ERR_SUSPENDED; /* V4 */
+	if (fence_denies(v->g, client))
+		return -ERR_PERMISSION;
 	client->volume = v;
 	client->epoch = v->g->open_epoch;
 	client->in_flight = 0;

@@ -366,3 +366,32 @@ void nbd_server_status(const struct nbd_server *server, struct nbd_server_status
 {
 	memset(ret, 0, sizeof(*ret));
 }
+
+/* Listings of objects find no groups here; tests/process/labels_test.py covers them. */
+bool conductor_catalog_next(struct conductor *c, struct group_catalog *catalog)
+{
+	return false;
+}
+
+bool conductor_catalog_is_complete(const struct conductor *c)
+{
+	return true;
+}
+
+int catalog_volumes(const struct group_catalog *catalog, struct volume_status *ret)
+{
+	return 0;
+}
+
+const struct label_set *replica_labels(const struct replica *r)
+{
+	static const struct label_set none;
+
+	return &none;
+}
+
+uint32_t replica_snapshot_volumes(const struct replica *r, const struct uuid *uuid,
+				  struct replica_volume *ret, uint32_t max)
+{
+	return snapshot_volumes(NULL, ret, max);
+}

@@ -1,0 +1,387 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Listings of groups, volumes and snapshots with their labels.
+ *
+ * A page is built and sent in one step, so it is consistent and can point at the store's own strings.
+ * Pages continue after a name rather than an index: an object that exists throughout a listing
+ * appears exactly once, whatever is created or deleted between pages.
+ */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "engine/admin/frame.h"
+#include "engine/admin/objects.h"
+#include "engine/base/err.h"
+#include "engine/store/snapshot.h"
+
+#define PAGE_OBJECTS_MAX 512u
+#define PAGE_BYTES_MAX (FRAME_BYTES_MAX / 4) /* the largest object fits in the rest of a frame */
+
+struct listing {
+	const Adm__ObjectList *query;
+	struct label_terms selector;
+	char after_group[NAME_BYTES_MAX + 1];
+	const char *after_name;
+	struct group_catalog catalog;
+	struct arena arena;
+	Adm__Object *objects[PAGE_OBJECTS_MAX];
+	uint32_t count;
+	size_t bytes;
+	bool more, failed;
+	struct volume_status volumes[VOLUMES_MAX];
+	struct replica_volume members[VOLUMES_MAX];
+};
+
+static void *take(struct listing *l, size_t bytes)
+{
+	void *memory = arena_take(&l->arena, bytes + 1);
+
+	l->failed |= memory == NULL;
+	return memory;
+}
+
+static void *message_new(struct listing *l, const ProtobufCMessageDescriptor *type)
+{
+	void *m = take(l, type->sizeof_message);
+
+	if (m != NULL)
+		protobuf_c_message_init(type, m);
+	return m;
+}
+
+static char *text(struct listing *l, const char *from)
+{
+	char *copy = arena_text(&l->arena, from);
+
+	l->failed |= copy == NULL;
+	return copy;
+}
+
+static char *uuid_text(struct listing *l, const struct uuid *uuid)
+{
+	char formatted[UUID_TEXT_BYTES];
+
+	uuid_format(uuid, formatted);
+	return text(l, formatted);
+}
+
+static void add_labels(struct listing *l, Adm__Object *m, const struct uuid *owner)
+{
+	const struct label_set *set = replica_labels(l->catalog.replica);
+	struct label_range range = label_set_range(set, owner, "");
+
+	m->labels = take(l, (range.end - range.begin) * sizeof(Adm__Label *));
+	m->denied = take(l, (range.end - range.begin) * sizeof(char *));
+	for (uint32_t i = range.begin; i < range.end && m->labels != NULL && m->denied != NULL;
+	     i++) {
+		const struct label *from = set->items[i];
+		Adm__Label *label =
+			from->key[0] != '.' ? message_new(l, &adm__label__descriptor) : NULL;
+
+		if (strncmp(from->key, LABEL_DENY, strlen(LABEL_DENY)) == 0)
+			m->denied[m->n_denied++] = (char *)from->key + strlen(LABEL_DENY);
+		if (label != NULL) {
+			label->key = (char *)from->key;
+			label->value = (char *)from->value;
+			m->labels[m->n_labels++] = label;
+		}
+	}
+}
+
+/* Add an object with its common fields.  NULL if it is not wanted or the page is full. */
+static Adm__Object *add_object(struct listing *l, const char *name, const struct uuid *owner)
+{
+	const Adm__ObjectList *q = l->query;
+	Adm__Object *m;
+
+	if (l->more || l->failed || (q->name[0] != '\0' && strcmp(q->name, name) != 0) ||
+	    (strcmp(l->catalog.name, l->after_group) == 0 && strcmp(name, l->after_name) <= 0) ||
+	    label_terms_failed(&l->selector, replica_labels(l->catalog.replica), owner) != NULL)
+		return NULL;
+	if (l->count > 0) {
+		l->bytes += adm__object__get_packed_size(l->objects[l->count - 1]);
+		l->more = l->count == q->limit || l->count == PAGE_OBJECTS_MAX ||
+			  l->bytes > PAGE_BYTES_MAX;
+	}
+	m = l->more ? NULL : message_new(l, &adm__object__descriptor);
+	if (m == NULL)
+		return NULL;
+	m->kind = q->kind;
+	m->group = (char *)l->catalog.name;
+	m->name = text(l, name);
+	m->uuid = uuid_text(l, owner != NULL ? owner : &l->catalog.uuid);
+	m->primary = (char *)l->catalog.primary;
+	m->current = l->catalog.current;
+	add_labels(l, m, owner);
+	l->objects[l->count++] = m;
+	return m;
+}
+
+static uint32_t load_volumes(struct listing *l)
+{
+	int count = catalog_volumes(&l->catalog, l->volumes);
+
+	l->failed |= count < 0;
+	return count < 0 ? 0 : (uint32_t)count;
+}
+
+static void list_group(struct listing *l)
+{
+	Adm__Object *m = add_object(l, l->catalog.name, NULL);
+	const struct label_set *set = replica_labels(l->catalog.replica);
+	struct snapshot_info info;
+
+	if (m == NULL)
+		return;
+	m->volume_count = load_volumes(l);
+	m->snapshot_count = replica_snapshots(l->catalog.replica, NULL, 0);
+	for (uint32_t i = 0; i < set->count && !l->query->with_deferred; i++)
+		if (strcmp(set->items[i]->key, LABEL_DEFERRED) == 0 &&
+		    replica_snapshot_by_uuid(l->catalog.replica, &set->items[i]->owner, &info) == 0)
+			m->snapshot_count--;
+}
+
+static Adm__Volume *volume_message(struct listing *l, const char *name,
+				   const struct volume_status *v)
+{
+	Adm__Volume *m = message_new(l, &adm__volume__descriptor);
+
+	if (m == NULL)
+		return NULL;
+	m->name = text(l, name);
+	m->uuid = uuid_text(l, &v->uuid);
+	m->size = v->bytes;
+	m->used = v->used_bytes;
+	m->block_size = v->block_bytes;
+	m->clients = v->clients;
+	m->iops = v->options.iops;
+	m->bandwidth_bytes_s = v->options.bandwidth;
+	m->exclusive = v->options.exclusive;
+	return m;
+}
+
+static void add_holder(struct listing *l, Adm__Object *m, const struct holder *holder)
+{
+	m->holder = message_new(l, &adm__holder__descriptor);
+	if (m->holder == NULL)
+		return;
+	m->holder->node = text(l, holder->node);
+	m->holder->token = text(l, holder->token);
+	m->holder->mode = text(l, holder->mode);
+	m->holder->read_only = holder->read_only;
+}
+
+static void add_origin(struct listing *l, Adm__Object *m, const char *origin)
+{
+	char *rest = text(l, origin);
+
+	m->origin = message_new(l, &adm__origin__descriptor);
+	if (m->origin == NULL)
+		return;
+	m->origin->group = strsep(&rest, "/");
+	m->origin->volume = strsep(&rest, "@");
+	m->origin->snapshot = rest;
+}
+
+static int volume_order(const void *a, const void *b)
+{
+	return strcmp(((const struct volume_status *)a)->name,
+		      ((const struct volume_status *)b)->name);
+}
+
+static void list_volumes(struct listing *l)
+{
+	const struct label_set *set = replica_labels(l->catalog.replica);
+	uint32_t count = load_volumes(l);
+
+	if (l->query->name[0] == '\0')
+		qsort(l->volumes, count, sizeof(l->volumes[0]), volume_order);
+	for (const struct volume_status *v = l->volumes; v < l->volumes + count; v++) {
+		Adm__Object *m = add_object(l, v->name, &v->uuid);
+		struct holder holder;
+		const char *origin;
+
+		if (m == NULL)
+			continue;
+		m->volume = volume_message(l, v->name, v);
+		if (holder_get(set, &v->uuid, &holder))
+			add_holder(l, m, &holder);
+		origin = label_set_get(set, &v->uuid, LABEL_ORIGIN);
+		if (origin != NULL)
+			add_origin(l, m, origin);
+	}
+}
+
+static void add_snapshot(struct listing *l, const struct snapshot_info *info)
+{
+	Adm__Object *m = info->deferred && !l->query->with_deferred
+				 ? NULL
+				 : add_object(l, info->name, &info->uuid);
+	uint32_t count;
+
+	if (m == NULL)
+		return;
+	m->time_ns = info->time.v;
+	m->lsn = info->lsn.v;
+	m->ready = !info->past && !info->missing && !info->damaged;
+	m->partial = (info->flags & SNAPSHOT_PARTIAL) != 0;
+	m->deferred = info->deferred;
+	m->hold_until_ns = info->held_until.v;
+	count = replica_snapshot_volumes(l->catalog.replica, &info->uuid, l->members, VOLUMES_MAX);
+	m->members = take(l, count * sizeof(Adm__Volume *));
+	for (const struct replica_volume *v = l->members;
+	     v < l->members + count && m->members != NULL; v++) {
+		struct volume_status member = {.uuid = v->uuid,
+					       .bytes = v->bytes,
+					       .used_bytes = v->used_bytes,
+					       .block_bytes = v->block_bytes};
+
+		m->members[m->n_members++] = volume_message(l, v->name, &member);
+	}
+}
+
+static int snapshot_order(const void *a, const void *b)
+{
+	return strcmp(((const struct snapshot_info *)a)->name,
+		      ((const struct snapshot_info *)b)->name);
+}
+
+static void list_snapshots(struct listing *l)
+{
+	struct snapshot_info one, *all;
+	uint32_t count;
+
+	if (l->query->name[0] != '\0') {
+		if (replica_snapshot_by_name(l->catalog.replica, l->query->name, &one) == 0)
+			add_snapshot(l, &one);
+		return;
+	}
+	count = replica_snapshots(l->catalog.replica, NULL, 0);
+	all = calloc(count + 1, sizeof(*all));
+	if (all == NULL) {
+		l->failed = true;
+		return;
+	}
+	(void)replica_snapshots(l->catalog.replica, all, count);
+	qsort(all, count, sizeof(*all), snapshot_order);
+	for (uint32_t i = 0; i < count; i++)
+		add_snapshot(l, &all[i]);
+	free(all);
+}
+
+/* Can this site answer about the query's group?  If not, the request is refused. */
+static bool group_ok(struct session *s, const Adm__ObjectList *q)
+{
+	struct conductor *c = s->server->o.conductor;
+	struct group_catalog g = {0};
+	bool found = false;
+
+	while (!found && conductor_catalog_next(c, &g))
+		found = strcmp(g.name, q->group) == 0;
+	if (found && g.replica != NULL && (g.current || !q->authoritative))
+		return true;
+	if (!found && (!q->authoritative || conductor_catalog_is_complete(c)))
+		session_refuse(s, -ERR_NOT_FOUND, "Run 'twinshore group list' to list groups.",
+			       "no group named %.80s", q->group);
+	else if (found && !g.is_primary && g.primary[0] != '\0')
+		session_refuse(s, -ERR_NOT_PRIMARY, "",
+			       "cannot list group %s at this site: its primary is %s", g.name,
+			       g.primary);
+	else
+		session_refuse(
+			s, -ERR_SUSPENDED, "",
+			"cannot list group %.80s: this site cannot confirm its current state",
+			q->group);
+	return false;
+}
+
+static void collect(struct conductor *c, struct listing *l)
+{
+	const Adm__ObjectList *q = l->query;
+	size_t slash = strcspn(q->after, "/");
+
+	snprintf(l->after_group, sizeof(l->after_group), "%.*s", (int)slash, q->after);
+	l->after_name = q->after + slash + (q->after[slash] == '/');
+	while (!l->more && conductor_catalog_next(c, &l->catalog)) {
+		if (l->catalog.replica == NULL || strcmp(l->catalog.name, l->after_group) < 0 ||
+		    (q->group[0] != '\0' && strcmp(l->catalog.name, q->group) != 0))
+			continue;
+		if (q->kind == ADM__OBJECT_KIND__GROUP)
+			list_group(l);
+		else if (q->kind == ADM__OBJECT_KIND__VOLUME)
+			list_volumes(l);
+		else
+			list_snapshots(l);
+	}
+}
+
+static void send_page(struct session *s, struct listing *l)
+{
+	Adm__Response response = ADM__RESPONSE__INIT;
+	Adm__ObjectsReply reply = ADM__OBJECTS_REPLY__INIT;
+	char next[2 * (NAME_BYTES_MAX + 1)] = "";
+
+	if (l->more)
+		snprintf(next, sizeof(next), "%s/%s", l->objects[l->count - 1]->group,
+			 l->objects[l->count - 1]->name);
+	reply.objects = l->objects;
+	reply.n_objects = l->count;
+	reply.next = next;
+	response.id = s->id;
+	response.body_case = ADM__RESPONSE__BODY_OBJECTS;
+	response.objects = &reply;
+	session_answer(s, &response);
+}
+
+/* `change` is the request that is answered with its object, or NULL for a listing. */
+static void answer(struct session *s, const Adm__ObjectList *query,
+		   const struct conductor_request *change)
+{
+	struct listing *l = calloc(1, sizeof(*l));
+
+	if (l == NULL) {
+		session_refuse(s, -ERR_NOMEM, "", "cannot build the response: out of memory");
+		return;
+	}
+	l->query = query;
+	arena_init(&l->arena, FRAME_ARENA_BYTES);
+	if (object_take_tests(s, &l->selector, query->selector, query->n_selector)) {
+		collect(s->server->o.conductor, l);
+		/* A later request may have set another holder, whose token is not for this client. */
+		if (change != NULL && change->kind == REQUEST_HOLDER && !change->object.release &&
+		    l->count == 1)
+			add_holder(l, l->objects[0], &change->object.holder);
+		if (l->failed)
+			session_refuse(s, -ERR_NOMEM, "",
+				       "cannot build the response: out of memory");
+		else if (change != NULL && l->count == 0)
+			session_refuse(
+				s, -ERR_BUSY, "Repeat the command.",
+				"the change was made, but its object is not at this site now");
+		else
+			send_page(s, l);
+	}
+	arena_fini(&l->arena);
+	free(l);
+}
+
+void object_list(struct session *s, const Adm__ObjectList *m, uint32_t timeout_ms)
+{
+	if ((uint32_t)m->kind > ADM__OBJECT_KIND__SNAPSHOT)
+		session_refuse(s, -ERR_INVALID, "", "cannot list objects of unknown kind %d",
+			       m->kind);
+	else if (m->group[0] == '\0' || group_ok(s, m))
+		answer(s, m, NULL);
+}
+
+void object_answer(struct session *s)
+{
+	struct conductor_request *r = &s->change;
+	Adm__ObjectList query = ADM__OBJECT_LIST__INIT;
+
+	query.kind = (Adm__ObjectKind)r->object.kind;
+	query.group = r->object.group;
+	query.name = r->kind == REQUEST_SNAPSHOT_CREATE ? r->snapshot.name : r->object.name;
+	query.with_deferred = true;
+	answer(s, &query, r);
+}

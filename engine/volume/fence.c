@@ -1,0 +1,146 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Fencing of clients.
+ *
+ * A holder is checked twice.  At connect, the export name must carry its token.  When a record that
+ * changes the holder is appended, all sessions of the volume are revoked and their queued writes
+ * dropped in the same step, and no client is admitted until the record commits.  In the journal,
+ * every write of the old holder therefore precedes the change and every write of the new one follows.
+ *
+ * The deny list takes effect at each site when its record commits there.  Fenced connections are
+ * closed without draining their replies, because a frozen node would never read them.
+ */
+#include "engine/volume/fence.h"
+
+#include <stdio.h>
+
+#include "engine/base/err.h"
+#include "engine/volume/export.h"
+#include "engine/volume/io.h"
+#include "engine/volume/request_object.h"
+
+int fence_admit(const struct volume *v, const char *suffix, uint32_t suffix_bytes, char *message,
+		uint32_t message_bytes)
+{
+	const struct replica *r = group_replica(v->g);
+	struct holder holder;
+	bool held =
+		r != NULL && v->export == NULL && holder_get(replica_labels(r), &v->uuid, &holder);
+
+	if (v->fencing) {
+		snprintf(message, message_bytes, "the holder of %s/%s is changing: try again",
+			 v->g->name, v->name);
+		return -ERR_SUSPENDED;
+	}
+	if (held ? suffix_bytes == 1 + HOLDER_TOKEN_BYTES &&
+			    memcmp(suffix + 1, holder.token, HOLDER_TOKEN_BYTES) == 0
+		 : suffix_bytes == 0)
+		return 0;
+	if (v->export == NULL &&
+	    !group_is_current(v->g)) { /* a newer primary may have issued the token */
+		snprintf(message, message_bytes,
+			 "cannot check the holder of %s/%s at this site: try again", v->g->name,
+			 v->name);
+		return -ERR_SUSPENDED;
+	}
+	if (suffix_bytes == 0)
+		snprintf(message, message_bytes,
+			 BDEV_FENCED "%s/%s is held by %s; connect with its token", v->g->name,
+			 v->name, holder.node);
+	else
+		snprintf(message, message_bytes,
+			 BDEV_FENCED "the holder token of %s/%s is invalid or was revoked",
+			 v->g->name, v->name);
+	return -ERR_PERMISSION;
+}
+
+bool fence_denies(const struct group *g, const struct volume_client *client)
+{
+	const struct replica *r = group_replica(g);
+	struct label_range range;
+
+	if (r == NULL)
+		return false;
+	range = label_set_range(replica_labels(r), NULL, LABEL_DENY);
+	for (uint32_t i = range.begin; i < range.end; i++)
+		if (allow_fits_peer(replica_labels(r)->items[i]->key + strlen(LABEL_DENY),
+				    client->peer))
+			return true;
+	return false;
+}
+
+/* End the operations of revoked clients.  Returns their payload, in blocks. */
+static uint32_t drop_revoked(struct list *ios)
+{
+	uint32_t blocks = 0;
+
+	LIST_FOR_EACH_SAFE(link, ios) {
+		struct volume_io *io = container_of(link, struct volume_io, link);
+
+		if (completion_armed(&io->client->revoked))
+			continue;
+		blocks += io_payload_blocks(io);
+		list_remove(link);
+		volume_io_ended(io, -ERR_CLOSED);
+	}
+	return blocks;
+}
+
+/* Revoke all clients of a volume, or the denied ones. */
+static void revoke_clients(struct volume *v, bool all)
+{
+	struct group *g = v->g;
+	bool any = all;
+
+	LIST_FOR_EACH(link, &v->clients) {
+		struct volume_client *client = container_of(link, struct volume_client, link);
+
+		if (completion_armed(&client->revoked) && (all || fence_denies(g, client))) {
+			completion_fire(&client->revoked, -ERR_PERMISSION);
+			any = true;
+		}
+	}
+	if (!any)
+		return;
+	g->fence.closing = true;
+	g->queued_blocks -= drop_revoked(&g->queued);
+	(void)drop_revoked(&g->held);
+	throttle_wake(&v->throttle);
+}
+
+void fence_volume(struct volume *v)
+{
+	v->fencing = true;
+	revoke_clients(v, true);
+}
+
+static bool enforce(struct volume *v)
+{
+	revoke_clients(v, false);
+	LIST_FOR_EACH(link, &v->clients) {
+		const struct volume_client *client = container_of(link, struct volume_client, link);
+
+		if (!completion_armed(&client->revoked) && client->revoked.rc == -ERR_PERMISSION)
+			return true;
+	}
+	return false;
+}
+
+bool fence_progress(struct group *g)
+{
+	const struct replica *r = group_replica(g);
+	bool closing = false;
+
+	if (r == NULL ||
+	    (!g->fence.closing && g->fence.labels_version == replica_labels_version(r)))
+		return false;
+	g->fence.labels_version = replica_labels_version(r);
+	LIST_FOR_EACH(link, &g->volumes)
+		closing |= enforce(container_of(link, struct volume, link));
+	LIST_FOR_EACH(link, &g->exports)
+		closing |= enforce(&container_of(link, struct export, link)->v);
+	if (g->fence.closing && !closing)
+		conductor_wake_requests(g->c);
+	g->fence.closing = closing;
+	return closing;
+}
