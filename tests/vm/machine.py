@@ -85,7 +85,7 @@ def put(root, path, name=None):
         shutil.copy(library, root + library)
 
 
-def initramfs(packages, root, twinshore):
+def initramfs(packages, root, twinshore, more_modules=()):
     """Everything the machine has, as one file."""
     for folder in ("bin", "proc", "sys", "dev", "run", "mnt", "tmp"):
         os.makedirs(os.path.join(root, folder), exist_ok=True)
@@ -95,7 +95,7 @@ def initramfs(packages, root, twinshore):
         put(root, program)
     sh(["depmod", "-b", packages, version])
     order = []
-    for module in MODULES:
+    for module in MODULES + more_modules:
         shown = sh(["modprobe", "-d", packages, "-S", version, "--show-depends", module])
         order += [m for m in re.findall(r"insmod (\S+)", shown) if m not in order]
     for i, path in enumerate(order):
