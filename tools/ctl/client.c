@@ -138,7 +138,8 @@ int client_call(const struct ctl *ctl, Adm__Request *request)
 	rc = client_send(&c, request);
 	if (rc == 0)
 		rc = client_take(&c, &arena, &response);
-	if (rc == 0 && response->body_case != ADM__RESPONSE__BODY_DONE)
+	if (rc == 0 && response->body_case != ADM__RESPONSE__BODY_DONE &&
+	    response->body_case != ADM__RESPONSE__BODY_OBJECTS)
 		rc = ctl_fail(ctl, CTL_FAILED, "protocol", "",
 			      "invalid response from the daemon at %s", ctl->admin);
 	arena_fini(&arena);

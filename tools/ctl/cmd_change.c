@@ -16,6 +16,7 @@
 #include "tools/ctl/client.h"
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/job.h"
+#include "tools/ctl/objects.h"
 #include "tools/ctl/status_query.h"
 
 /* A copy that protobuf-c may point to. */
@@ -80,6 +81,8 @@ static int allow_take(const struct ctl *ctl, char list[ALLOW_BYTES_MAX + 1]);
 
 int cmd_group_create(struct ctl *ctl, int argc, char **argv)
 {
+	struct label_args labels = {0};
+	const char *label = NULL;
 	char allow_list[ALLOW_BYTES_MAX + 1];
 	const char *allow = NULL;
 	struct policy p = {0};
@@ -87,6 +90,7 @@ int cmd_group_create(struct ctl *ctl, int argc, char **argv)
 	bool snapshot = false;
 	const struct opt opts[] = {{"--sync", &sync, NULL, false},
 				   {"--primary", &primary, NULL, false},
+				   {"--label", &label, NULL, false},
 				   {"--ack", &p.ack, NULL, false},
 				   {"--on-peer-loss", &p.on_peer_loss, NULL, false},
 				   {"--on-full", &p.on_full, NULL, false},
@@ -128,7 +132,12 @@ int cmd_group_create(struct ctl *ctl, int argc, char **argv)
 	request.command_case = allow != NULL ? ADM__REQUEST__COMMAND_GROUP_CREATE_RESTRICTED
 					     : ADM__REQUEST__COMMAND_GROUP_CREATE;
 	request.group_create = &m;
-	return client_change(ctl, &request, "group", name);
+	if (label != NULL)
+		request.command_case = ADM__REQUEST__COMMAND_GROUP_ENSURE;
+	rc = label_args_take(ctl, &labels);
+	m.labels = labels.list;
+	m.n_labels = labels.count;
+	return rc != 0 ? rc : client_change(ctl, &request, "group", name);
 }
 
 /* A time, a size or "off". */
@@ -417,9 +426,12 @@ int cmd_group_delete(struct ctl *ctl, int argc, char **argv)
 
 int cmd_volume_create(struct ctl *ctl, int argc, char **argv)
 {
+	struct label_args labels = {0};
+	const char *label = NULL;
 	const char *name, *size = NULL, *block = NULL;
 	const struct opt opts[] = {{"--size", &size, NULL, false},
 				   {"--block-size", &block, NULL, false},
+				   {"--label", &label, NULL, false},
 				   {NULL, NULL, NULL, false}};
 	char group[NAME_BYTES_MAX + 1], volume[NAME_BYTES_MAX + 1];
 	Adm__Request request = ADM__REQUEST__INIT;
@@ -443,7 +455,12 @@ int cmd_volume_create(struct ctl *ctl, int argc, char **argv)
 	m.block_bytes = (uint32_t)block_bytes;
 	request.command_case = ADM__REQUEST__COMMAND_VOLUME_CREATE;
 	request.volume_create = &m;
-	return client_change(ctl, &request, "volume", name);
+	if (label != NULL)
+		request.command_case = ADM__REQUEST__COMMAND_VOLUME_ENSURE;
+	rc = label_args_take(ctl, &labels);
+	m.labels = labels.list;
+	m.n_labels = labels.count;
+	return rc != 0 ? rc : client_change(ctl, &request, "volume", name);
 }
 
 /* The current size and block size of a volume, or of the store if `group` is "". */

@@ -14,6 +14,7 @@
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/json.h"
 #include "tools/ctl/moment.h"
+#include "tools/ctl/objects.h"
 #include "tools/ctl/show.h"
 
 #define LIST_BYTES_MAX (64u << 20)
@@ -88,11 +89,33 @@ static int moment_set(const struct ctl *ctl, const char *at, Adm__SnapshotCreate
 	return 0;
 }
 
+static int ensure(struct ctl *ctl, Adm__SnapshotCreate m, bool may_exist)
+{
+	Adm__Request request = ADM__REQUEST__INIT;
+	const char *volumes[CTL_VALUES_MAX + 1];
+	struct label_args labels = {0};
+	int rc = label_args_take(ctl, &labels);
+
+	for (int at = 0; (volumes[m.n_volumes] = ctl_next(ctl, "--volume", &at)) != NULL;)
+		m.n_volumes++;
+	m.volumes = (char **)volumes;
+	m.labels = labels.list;
+	m.n_labels = labels.count;
+	m.must_be_new = !may_exist;
+	request.command_case = ADM__REQUEST__COMMAND_SNAPSHOT_ENSURE;
+	request.snapshot_ensure = &m;
+	return rc != 0 ? rc : object_change(ctl, &request, object_print_name);
+}
+
 int cmd_snapshot_create(struct ctl *ctl, int argc, char **argv)
 {
-	const char *group, *name = "", *at = NULL;
+	const char *group, *name = "", *at = NULL, *label = NULL, *volume = NULL;
+	bool may_exist = false;
 	const struct opt opts[] = {{"--name", &name, NULL, false},
 				   {"--at", &at, NULL, false},
+				   {"--label", &label, NULL, false},
+				   {"--volume", &volume, NULL, false},
+				   {"--if-not-exists", NULL, &may_exist, false},
 				   {NULL, NULL, NULL, false}};
 	char texts[2][NAME_BYTES_MAX + 1], halves[2][NAME_BYTES_MAX + 1];
 	Adm__Request request = ADM__REQUEST__INIT;
@@ -113,6 +136,8 @@ int cmd_snapshot_create(struct ctl *ctl, int argc, char **argv)
 	snprintf(texts[1], sizeof(texts[1]), "%s", name);
 	m.group = texts[0];
 	m.name = texts[1];
+	if (label != NULL || volume != NULL || may_exist)
+		return ensure(ctl, m, may_exist);
 	request.command_case = ADM__REQUEST__COMMAND_SNAPSHOT_CREATE;
 	request.snapshot_create = &m;
 	return make(ctl, &request, group);
@@ -120,7 +145,8 @@ int cmd_snapshot_create(struct ctl *ctl, int argc, char **argv)
 
 int cmd_snapshot_delete(struct ctl *ctl, int argc, char **argv)
 {
-	const struct opt opts[] = {{NULL, NULL, NULL, false}};
+	bool defer = false;
+	const struct opt opts[] = {{"--defer", NULL, &defer, false}, {NULL, NULL, NULL, false}};
 	const char *text;
 	char group[NAME_BYTES_MAX + 1], name[NAME_BYTES_MAX + 1];
 	Adm__Request request = ADM__REQUEST__INIT;
@@ -131,7 +157,8 @@ int cmd_snapshot_delete(struct ctl *ctl, int argc, char **argv)
 		return rc;
 	m.group = group;
 	m.name = name;
-	request.command_case = ADM__REQUEST__COMMAND_SNAPSHOT_DELETE;
+	request.command_case = defer ? ADM__REQUEST__COMMAND_SNAPSHOT_DELETE_DEFERRED
+				     : ADM__REQUEST__COMMAND_SNAPSHOT_DELETE;
 	request.snapshot_delete = &m;
 	return client_change(ctl, &request, "snapshot", text);
 }
@@ -340,28 +367,55 @@ static int differ_run(struct ctl *ctl, struct client *c, struct differ *d)
 	return rc;
 }
 
+static int diff_name(const struct ctl *ctl, const char *text, struct object_name *ret)
+{
+	if (strchr(text, '/') == NULL || strchr(text, '@') == NULL)
+		return ctl_split_snapshot(ctl, text, ret->group, ret->snapshot);
+	return object_name_parse(ctl, text, ret);
+}
+
+static int diff_names(const struct ctl *ctl, const char *args[2], struct object_name *from,
+		      struct object_name *to)
+{
+	int rc = diff_name(ctl, args[0], args[1] != NULL ? from : to);
+
+	if (rc == 0 && args[1] == NULL)
+		return to->volume[0] != '\0' ? 0 : ctl_usage(ctl, "missing argument");
+	if (rc != 0 || (rc = diff_name(ctl, args[1], to)) != 0)
+		return rc;
+	if (strcmp(from->group, to->group) != 0)
+		return ctl_usage(ctl, "cannot compare snapshots of different groups (%s and %s)",
+				 from->group, to->group);
+	return strcmp(from->volume, to->volume) == 0
+		       ? 0
+		       : ctl_usage(ctl, "name the same volume in both snapshots");
+}
+
 int cmd_diff(struct ctl *ctl, int argc, char **argv)
 {
-	const struct opt opts[] = {{NULL, NULL, NULL, false}};
-	const char *args[2];
-	char group[2][NAME_BYTES_MAX + 1], name[2][NAME_BYTES_MAX + 1];
-	struct differ d = {.group = group[0], .from = name[0], .to = name[1]};
+	const char *args[2] = {NULL}, *offset = NULL;
+	const struct opt opts[] = {{"--offset", &offset, NULL, false}, {NULL, NULL, NULL, false}};
+	struct object_name from = {0}, to = {0};
+	struct differ d = {.group = to.group, .from = from.snapshot, .to = to.snapshot};
 	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__Diff m = ADM__DIFF__INIT;
 	struct client c;
-	int rc = ctl_parse(ctl, argc, argv, opts, 2, 2, args);
+	int rc = ctl_parse(ctl, argc, argv, opts, 1, 2, args);
 
-	for (int i = 0; i < 2 && rc == 0; i++)
-		rc = ctl_split_snapshot(ctl, args[i], group[i], name[i]);
-	if (rc == 0 && strcmp(group[0], group[1]) != 0)
-		rc = ctl_usage(ctl, "cannot compare snapshots of different groups (%s and %s)",
-			       group[0], group[1]);
-	if (rc != 0 || (rc = client_open(&c, ctl)) != 0)
+	if (rc != 0 || (rc = diff_names(ctl, args, &from, &to)) != 0)
 		return rc;
-	m.group = group[0];
-	m.from = name[0];
-	m.to = name[1];
-	request.command_case = ADM__REQUEST__COMMAND_DIFF;
+	if (offset != NULL && to.volume[0] == '\0')
+		return ctl_usage(ctl, "--offset requires a volume, as in GROUP/VOLUME@SNAPSHOT");
+	if (offset != NULL && (rc = size_parse(offset, &m.offset)) < 0)
+		return ctl_invalid(ctl, "--offset", offset, rc, "expected a size such as 1GiB");
+	if ((rc = client_open(&c, ctl)) != 0)
+		return rc;
+	m.group = to.group;
+	m.from = from.snapshot;
+	m.to = to.snapshot;
+	m.volume = to.volume;
+	request.command_case = to.volume[0] != '\0' ? ADM__REQUEST__COMMAND_VOLUME_DIFF
+						    : ADM__REQUEST__COMMAND_DIFF;
 	request.diff = &m;
 	rc = client_send(&c, &request);
 	if (rc == 0)

@@ -378,6 +378,12 @@ static void snapshot_json(struct json *j, const Adm__Snapshot *s)
 		json_text(j, NULL, "branch");
 	if (s->scheduled)
 		json_text(j, NULL, "scheduled");
+	if (s->partial)
+		json_text(j, NULL, "partial");
+	if (s->hold_until_ns != 0)
+		json_text(j, NULL, "held");
+	if (s->deferred)
+		json_text(j, NULL, "deferred");
 	if (s->past)
 		json_text(j, NULL, "making");
 	if (s->missing)

@@ -286,12 +286,14 @@ void show_volumes(FILE *out, const struct snapshot *s)
 
 static void snapshot_cells(struct table *t, const Adm__Snapshot *s)
 {
-	char when[32], flags[64], sites[128] = "";
+	char when[32], flags[80], sites[128] = "";
 
 	time_text(s->time_ns, when);
-	snprintf(flags, sizeof(flags), "%s%s%s%s%s%s", s->kept ? ",kept" : "",
+	snprintf(flags, sizeof(flags), "%s%s%s%s%s%s%s%s%s", s->kept ? ",kept" : "",
 		 s->branch ? ",branch" : "", s->scheduled ? ",scheduled" : "",
-		 s->clones != 0 ? ",base" : "", s->readers != 0 ? ",read" : "",
+		 s->partial ? ",partial" : "", s->hold_until_ns != 0 ? ",held" : "",
+		 s->deferred ? ",deferred" : "", s->clones != 0 ? ",base" : "",
+		 s->readers != 0 ? ",read" : "",
 		 s->pinned    ? ""
 		 : s->past    ? ",making"
 		 : s->missing ? ",missing"

@@ -1,0 +1,305 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Helpers for the commands that name, change and list labeled objects.  All of them print an object
+ * as the same JSON members, so that a script can treat the result of a change like a listing's entry.
+ */
+#include "tools/ctl/objects.h"
+
+#include <stdlib.h>
+
+#define ANSWERS_BYTES_MAX (1u << 30)
+
+static int take_name(const struct ctl *ctl, const char *what, const char **text, const char *stop,
+		     char ret[NAME_BYTES_MAX + 1])
+{
+	char part[NAME_BYTES_MAX + 2]; /* one more, so that a long name stays invalid */
+	size_t bytes = strcspn(*text, stop);
+
+	snprintf(part, sizeof(part), "%.*s", (int)bytes, *text);
+	snprintf(ret, NAME_BYTES_MAX + 1, "%.*s", (int)NAME_BYTES_MAX, part);
+	*text += bytes;
+	return ctl_name(ctl, what, part);
+}
+
+int object_name_parse(const struct ctl *ctl, const char *text, struct object_name *ret)
+{
+	int rc;
+
+	memset(ret, 0, sizeof(*ret));
+	rc = take_name(ctl, "group", &text, "/@", ret->group);
+	if (rc == 0 && *text == '/') {
+		text++;
+		rc = take_name(ctl, "volume", &text, "@", ret->volume);
+	}
+	if (rc == 0 && *text++ == '@')
+		rc = take_name(ctl, "snapshot", &text, "", ret->snapshot);
+	return rc;
+}
+
+static int take_key(const struct ctl *ctl, const char *text, size_t bytes,
+		    char ret[LABEL_KEY_BYTES_MAX + 1])
+{
+	snprintf(ret, LABEL_KEY_BYTES_MAX + 1, "%.*s", (int)bytes, text);
+	if (bytes <= LABEL_KEY_BYTES_MAX && label_key_is_valid(ret))
+		return 0;
+	return ctl_usage(
+		ctl,
+		"invalid label key '%s': use 1 to 127 letters, digits, '.', '_', '/' or '-', "
+		"starting with a letter or digit",
+		ret);
+}
+
+int label_args_add(const struct ctl *ctl, struct label_args *labels, const char *text)
+{
+	Adm__Label *m = &labels->items[labels->count];
+	const char *equals = strchr(text, '=');
+
+	if (equals == NULL)
+		return ctl_usage(ctl, "invalid label '%.140s': expected KEY=VALUE", text);
+	adm__label__init(m);
+	m->key = labels->keys[labels->count];
+	m->value = (char *)equals + 1;
+	labels->list[labels->count++] = m;
+	return take_key(ctl, text, (size_t)(equals - text), m->key);
+}
+
+int label_args_take(const struct ctl *ctl, struct label_args *labels)
+{
+	const char *text;
+	int rc = 0;
+
+	for (int at = 0; rc == 0 && (text = ctl_next(ctl, "--label", &at)) != NULL;)
+		rc = label_args_add(ctl, labels, text);
+	return rc;
+}
+
+static int condition_parse(const struct ctl *ctl, const char *text, Adm__LabelMatch *m)
+{
+	const char *equals = strchr(text, '=');
+	bool negated = equals == NULL ? text[0] == '!' : equals > text && equals[-1] == '!';
+
+	if (equals == NULL) {
+		m->test =
+			negated ? ADM__LABEL_MATCH__TEST__ABSENT : ADM__LABEL_MATCH__TEST__PRESENT;
+		return take_key(ctl, text + negated, strlen(text + negated), m->key);
+	}
+	m->test = negated ? ADM__LABEL_MATCH__TEST__NOT_EQUAL : ADM__LABEL_MATCH__TEST__EQUAL;
+	m->value = (char *)equals + 1;
+	return take_key(ctl, text, (size_t)(equals - text) - negated, m->key);
+}
+
+int condition_args_take(const struct ctl *ctl, const char *option,
+			struct condition_args *conditions)
+{
+	const char *text;
+	int rc = 0;
+
+	for (int at = 0; rc == 0 && (text = ctl_next(ctl, option, &at)) != NULL;) {
+		Adm__LabelMatch *m = conditions->items + conditions->count;
+
+		if (conditions->count == LABEL_TESTS_MAX)
+			return ctl_usage(ctl, "%s can be given at most %u times", option,
+					 LABEL_TESTS_MAX);
+		adm__label_match__init(m);
+		m->key = conditions->keys[conditions->count];
+		conditions->list[conditions->count++] = m;
+		rc = condition_parse(ctl, text, m);
+	}
+	return rc;
+}
+
+void objects_init(struct objects *o)
+{
+	*o = (struct objects){0};
+	arena_init(&o->arena, ANSWERS_BYTES_MAX);
+}
+
+void objects_free(struct objects *o)
+{
+	arena_fini(&o->arena);
+	free(o->list);
+}
+
+/* One request.  `next` receives the start of the next page; without it, one object is expected. */
+static int ask(struct client *c, Adm__Request *request, struct objects *o, char **next)
+{
+	Adm__Response *r;
+	Adm__Object **list;
+	int rc = client_send(c, request);
+
+	if (rc != 0 || (rc = client_take(c, &o->arena, &r)) != 0)
+		return rc;
+	if (r->body_case != ADM__RESPONSE__BODY_OBJECTS ||
+	    (next == NULL && r->objects->n_objects != 1))
+		return ctl_fail(c->ctl, CTL_FAILED, "protocol", "",
+				"invalid response from the daemon at %s", c->ctl->admin);
+	list = realloc(o->list, (o->count + r->objects->n_objects + 1) * sizeof(Adm__Object *));
+	if (list == NULL)
+		return ctl_fail(c->ctl, CTL_FAILED, "no_memory", "",
+				"the daemon's response is too large");
+	o->list = list;
+	for (size_t i = 0; i < r->objects->n_objects; i++)
+		list[o->count++] = r->objects->objects[i];
+	if (next != NULL)
+		*next = r->objects->next;
+	return 0;
+}
+
+static int ask_all(const struct ctl *ctl, Adm__Request *request, struct objects *o, char **next)
+{
+	struct client c;
+	int rc = client_open(&c, ctl);
+
+	if (rc != 0)
+		return rc;
+	do
+		rc = ask(&c, request, o, next);
+	while (rc == 0 && next != NULL && **next != '\0');
+	client_close(&c);
+	return rc;
+}
+
+int objects_list(const struct ctl *ctl, Adm__ObjectList *query, struct objects *o)
+{
+	Adm__Request request = ADM__REQUEST__INIT;
+
+	request.command_case = ADM__REQUEST__COMMAND_OBJECT_LIST;
+	request.object_list = query;
+	query->with_deferred = true;
+	return ask_all(ctl, &request, o, &query->after);
+}
+
+int objects_change(const struct ctl *ctl, Adm__Request *request, struct objects *o)
+{
+	return ask_all(ctl, request, o, NULL);
+}
+
+void object_print_name(const Adm__Object *m)
+{
+	if (m->kind == ADM__OBJECT_KIND__GROUP)
+		printf("%s\n", m->group);
+	else
+		printf("%s%c%s\n", m->group, m->kind == ADM__OBJECT_KIND__VOLUME ? '/' : '@',
+		       m->name);
+}
+
+static void sizes_json(struct json *j, const Adm__Volume *v)
+{
+	json_number(j, "size", v->size);
+	json_number(j, "used", v->used);
+	json_number(j, "block_size", v->block_size);
+}
+
+static void volume_json(struct json *j, const Adm__Object *m)
+{
+	if (m->volume != NULL)
+		sizes_json(j, m->volume);
+	if (m->holder != NULL) {
+		json_object(j, "holder");
+		json_text(j, "node", m->holder->node);
+		json_text(j, "token", m->holder->token);
+		json_bool(j, "read_only", m->holder->read_only);
+		json_text(j, "mode", m->holder->mode);
+		json_close_object(j);
+	} else {
+		json_null(j, "holder");
+	}
+	if (m->origin != NULL) {
+		json_object(j, "origin");
+		json_text(j, "group", m->origin->group);
+		json_text(j, "volume", m->origin->volume);
+		json_text(j, "snapshot", m->origin->snapshot);
+		json_close_object(j);
+	} else {
+		json_null(j, "origin");
+	}
+}
+
+static void snapshot_json(struct json *j, const Adm__Object *m)
+{
+	json_number(j, "lsn", m->lsn);
+	json_time(j, "time", m->time_ns);
+	json_bool(j, "ready", m->ready);
+	json_bool(j, "partial", m->partial);
+	json_bool(j, "deferred", m->deferred);
+	json_time(j, "held_until", m->hold_until_ns);
+	json_array(j, "volumes");
+	for (size_t i = 0; i < m->n_members; i++) {
+		json_object(j, NULL);
+		json_text(j, "name", m->members[i]->name);
+		json_text(j, "uuid", m->members[i]->uuid);
+		sizes_json(j, m->members[i]);
+		json_close_object(j);
+	}
+	json_close_array(j);
+}
+
+void object_json(struct json *j, const Adm__Object *m)
+{
+	json_text(j, "group", m->group);
+	json_text(j, "name", m->name);
+	json_text(j, "uuid", m->uuid);
+	json_object(j, "labels");
+	for (size_t i = 0; i < m->n_labels; i++)
+		json_text(j, m->labels[i]->key, m->labels[i]->value);
+	json_close_object(j);
+	if (m->kind == ADM__OBJECT_KIND__VOLUME) {
+		json_text(j, "kind", "volume");
+		volume_json(j, m);
+	} else if (m->kind == ADM__OBJECT_KIND__SNAPSHOT) {
+		json_text(j, "kind", "snapshot");
+		snapshot_json(j, m);
+	} else {
+		json_text(j, "kind", "group");
+		json_array(j, "denied");
+		for (size_t i = 0; i < m->n_denied; i++)
+			json_text(j, NULL, m->denied[i]);
+		json_close_array(j);
+	}
+}
+
+void objects_print(const struct ctl *ctl, const struct objects *o, object_printer *print)
+{
+	struct json j;
+
+	if (!ctl->json) {
+		for (size_t i = 0; i < o->count; i++)
+			print(o->list[i]);
+		return;
+	}
+	json_begin(&j, stdout);
+	json_object(&j, NULL);
+	json_array(&j, "objects");
+	for (size_t i = 0; i < o->count; i++) {
+		json_object(&j, NULL);
+		object_json(&j, o->list[i]);
+		json_close_object(&j);
+	}
+	json_close_array(&j);
+	json_close_object(&j);
+	json_end(&j);
+}
+
+int object_change(const struct ctl *ctl, Adm__Request *request, object_printer *print)
+{
+	struct objects o;
+	struct json j;
+	int rc;
+
+	objects_init(&o);
+	rc = objects_change(ctl, request, &o);
+	if (o.count == 1 && ctl->json) {
+		json_begin(&j, stdout);
+		json_object(&j, NULL);
+		json_text(&j, "result", "done");
+		object_json(&j, o.list[0]);
+		json_close_object(&j);
+		json_end(&j);
+	} else if (o.count == 1 && print != NULL) {
+		print(o.list[0]);
+	} else if (rc == 0) {
+		rc = ctl_done(ctl, NULL, NULL);
+	}
+	objects_free(&o);
+	return rc;
+}
