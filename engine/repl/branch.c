@@ -65,7 +65,7 @@ void branch_begin(struct repl_follower *f, struct lsn common)
 		 "before resyncing from %s",
 		 f->name,
 		 f->rebuild ? "the replica is being rebuilt"
-			    : "a failover was forced while this site was unreachable",
+			    : "the primary was forced or restarted while this site was unreachable",
 		 (unsigned long long)common.v, (unsigned long long)b->report.bytes, f->peer_name);
 	f->phase = FOLLOWER_BRANCH_LOOK;
 	branch_look(f);

@@ -8,6 +8,7 @@ repl_sources = files(
   'intake.c',
   'link.c',
   'pace.c',
+  'probe.c',
   'peer.c',
   'peer_list.c', 'progress.c',
   'readahead.c',

@@ -102,6 +102,7 @@ static void peer_step(struct op *op)
 		peer_frames(p);
 	if (p->state == PEER_UP)
 		peer_room(p);
+	probe_step(p);
 	peer_arm(p);
 	/* wait: frames, room, the tick */
 }
@@ -249,7 +250,7 @@ static void peer_refused(struct repl_peer *p, const struct conn_frame *f)
 			 "the peer refused the connection with an invalid message");
 	else
 		snprintf(text, sizeof(text), "%.120s", m.text);
-	p->calls_us_duplicate = m.rc == -ERR_EXISTS;
+	probe_take_verdict(p, m.rc);
 	if (m.rc == -ERR_BUSY)
 		p->retry_ms = RETRY_MS_MIN; /* our previous session is about to time out */
 	if (f->h.head_bytes >= 24 && m.session_seen > p->session_seen &&
@@ -301,6 +302,10 @@ void peer_take_hello(struct repl_peer *p, struct conn **c, const struct frame_he
 
 	if (!joins && peer_refuses_duplicate(p, c, hello))
 		return;
+	if ((hello->features & REPL_FEATURE_PROBE) != 0) {
+		repl_refuse(p->repl, c, 0, -ERR_AGAIN, "no duplicate is known");
+		return;
+	}
 	if (!joins && hello->session <= p->session_seen) { /* P2 */
 		repl_refuse(p->repl, c, p->session_seen, -ERR_STALE, "stale session");
 		return;
@@ -338,7 +343,7 @@ static void peer_check_up(struct repl_peer *p)
 			return;
 	p->state = PEER_UP; /* P1 */
 	duplicate_admit(&p->duplicates, p->incarnation);
-	p->calls_us_duplicate = false;
+	probe_take_verdict(p, 0);
 	p->error[0] = '\0';
 	p->retry_ms = RETRY_MS_MIN;
 	p->last_heard = clock_now(p->env->clock);

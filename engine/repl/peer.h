@@ -61,6 +61,12 @@ struct repl_peer {
 	struct duplicate_guard duplicates;
 	char duplicate_from[64]; /* address of the last one */
 	bool calls_us_duplicate; /* in its last answer to our HELLO */
+	struct mono_ns contested_until; /* that answer was undecided */
+	struct peer_probe {
+		bool wanted, sent;
+		struct conn *conn;
+		struct mono_ns due; /* of the answer, or of the next probe */
+	} probe;
 
 	struct mono_ns full_at; /* when it last reported a full journal, of any group */
 	struct mono_ns last_heard;
@@ -133,6 +139,9 @@ void peer_start(struct repl_peer *p); /* first step soon */
 /* The session ends, or what there is of one; `why` is for people. */
 void peer_down(struct repl_peer *p, const char *why);
 /* Takes *c, an accepted connection whose HELLO is `hello`.  Answers it, or refuses. */
+void probe_step(struct repl_peer *p);
+void probe_end(struct repl_peer *p);
+void probe_take_verdict(struct repl_peer *p, int rc); /* of a refused HELLO */
 void peer_take_hello(struct repl_peer *p, struct conn **c, const struct frame_hello *hello);
 
 void peer_add_follower(struct repl_peer *p, struct repl_member *m);

@@ -99,6 +99,7 @@ void repl_close(struct repl **repl, struct completion *done)
 	net_unlisten(&r->listener);
 	for (uint32_t i = 0; i < r->peer_count; i++) {
 		peer_down(&r->peers[i], "this site is shutting down");
+		probe_end(&r->peers[i]);
 		if (timer_armed(&r->peers[i].timer))
 			clock_timer_disarm(r->env->clock, &r->peers[i].timer);
 		if (timer_armed(&r->peers[i].pace))
@@ -156,6 +157,7 @@ void repl_abandon(struct repl **repl)
 	for (uint32_t i = 0; i < r->peer_count; i++) {
 		for (uint32_t k = 0; k < FRAME_CONN_COUNT; k++)
 			conn_abandon(&r->peers[i].conns[k]);
+		conn_abandon(&r->peers[i].probe.conn);
 		LIST_FOR_EACH_SAFE(link, &r->peers[i].attaches)
 			free(container_of(link, struct attach_pending, link));
 	}
@@ -189,6 +191,7 @@ int repl_peer_status(const struct repl *r, uint32_t site, struct repl_peer_statu
 					  ? p->duplicate_from
 					  : NULL,
 		.calls_us_duplicate = p->calls_us_duplicate,
+		.contests_us = clock_now(r->env->clock).v < p->contested_until.v,
 		.has_tenure = (p->features & REPL_FEATURE_TENURE) != 0,
 	};
 	if (!ret->up)
@@ -364,7 +367,7 @@ static bool repl_first_frame(struct repl *r, struct conn *c)
 		return true;
 	}
 	p = repl_find_peer(r, hello.site);
-	if (p == NULL || p->connector || p->retired) {
+	if (p == NULL || p->retired || (p->connector && (hello.features & REPL_FEATURE_PROBE) == 0)) {
 		snprintf(text, sizeof(text),
 			 "site %u (%s) is not configured to connect to site %u (%s)", hello.site,
 			 hello.name, r->opts.site, r->opts.name);

@@ -61,6 +61,9 @@ void repl_close(struct repl **repl, struct completion *done);
  * requests, bufs and connections are gone already. */
 void repl_abandon(struct repl **repl);
 
+/* Keep calls_us_duplicate and contests_us current also for peers that connect to this site. */
+void repl_probe_peers(struct repl *r);
+
 struct repl_peer_status {
 	bool up;		   /* all three connections are handshaken */
 	uint64_t session;	   /* grows with each time it came up; the current one when up */
@@ -70,6 +73,7 @@ struct repl_peer_status {
 	uint64_t features;	    /* REPL_FEATURE_* of the last handshake */
 	const char *duplicate_from; /* address of a copy of it that is being refused; NULL: none */
 	bool calls_us_duplicate;
+	bool contests_us; /* it still has a session with another process of this site */
 	bool has_tenure; /* REPL_FEATURE_TENURE, as of the last handshake */
 	char error[128]; /* why it is not up, in words; "" when up */
 };

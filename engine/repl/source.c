@@ -315,6 +315,10 @@ static void source_find_common(struct repl_source *s)
 					    epoch_end(a->epochs, j, a->epoch_count, a->tail));
 			s->common_epoch = own[i].epoch.number;
 			s->common_first = own[i].first;
+			/* A primary restarted with less of its own epoch than the follower has. */
+			if (i + 1 < count && own[i + 1].epoch.site == own[i].epoch.site &&
+			    a->commit.v <= s->common.v && s->common.v < a->tail.v)
+				s->unverified_epoch = own[i + 1].epoch.number;
 			s->common_known = true;
 			return;
 		}
@@ -323,6 +327,12 @@ static void source_find_common(struct repl_source *s)
 			  (a->epoch_count == 0 || a->epochs[0].first.v == 0);
 	if (!a->known || a->tail.v == 0)
 		s->common_known = true; /* it has nothing: nothing can be forked */
+}
+
+static uint64_t source_forced_epoch(const struct repl_source *s, const struct replica_status *st)
+{
+	return st->last_forced_epoch > s->unverified_epoch ? st->last_forced_epoch
+							   : s->unverified_epoch;
 }
 
 /* First step: is the tail enough? */
@@ -396,7 +406,7 @@ static void source_send_start(struct repl_source *s, uint64_t chain)
 		.chain = chain,
 		.common_epoch = s->common_epoch,
 		.common_first = s->common_first,
-		.last_forced_epoch = st.last_forced_epoch,
+		.last_forced_epoch = source_forced_epoch(s, &st),
 		.head = s->purpose == REPL_FETCH ? st.durable : tail_head(s, &st),
 	};
 	s->phase = SOURCE_STARTED;
@@ -446,7 +456,7 @@ void source_fill_full(struct repl_source *s, const struct replica_status *st)
 	m->common_known = s->common_known;
 	m->common = s->common;
 	m->common_epoch = s->common_epoch;
-	m->last_forced_epoch = st->last_forced_epoch;
+	m->last_forced_epoch = source_forced_epoch(s, st);
 	m->content_generation = st->content_generation;
 	m->head = tail_head(s, st);
 	for (uint32_t i = 0; i < count && own[i].first.v < s->base_lsn.v; i++)

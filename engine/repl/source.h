@@ -64,6 +64,7 @@ struct repl_source {
 	struct lsn common;
 	bool common_known;
 	uint64_t common_epoch;
+	uint64_t unverified_epoch; /* counts as forced for this follower (J6); 0: none */
 	struct lsn common_first;
 	struct replica_chain_at chain;
 	bool chain_flying, decided;

@@ -576,6 +576,11 @@ static void step_scan(struct recovery *v)
 		stop(v, true);
 		break;
 	case VERDICT_CUT:
+		if (f.header_ok)
+			log_warn(v->j->o.env->log, "store",
+				 "discarding the last journal record at LSN %" PRIu64
+				 ": it is incomplete or corrupt",
+				 v->pos);
 		stop(v, false);
 		break;
 	}

@@ -42,8 +42,10 @@ void branch_follower(struct group *g, const struct repl_follower_status *fs)
 				 b->whole ? "" : "at least ", b->ranges, plural(b->ranges));
 		g->branch_told = true;
 		conductor_event(g->c, EVENT_LOSS, g, "primary", b->name, b->bytes, seconds,
-				"after a forced failover, %s that only this site has %s saved as "
-				"%.64s@%.64s",
+				"after %s, %s that only this site has %s saved as %.64s@%.64s",
+				g->view.last_forced_epoch == g->view.epoch
+					? "a forced failover"
+					: "a forced failover or a restart without this site",
 				ranges, b->ranges == 1 ? "was" : "were", g->name, b->name);
 	}
 	if (fs->state == REPL_CATCHING_UP || fs->state == REPL_STAGING ||

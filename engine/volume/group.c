@@ -436,7 +436,7 @@ static void group_open_progress(struct group *g)
 			return; /* wait: the same */
 		if (re.last_forced_epoch < st.last_forced_epoch)
 			re.last_forced_epoch = st.last_forced_epoch;
-		if (g->rules.raised_epoch == g->view.epoch)
+		if (g->rules.raised_epoch == g->view.epoch || tenure_is_unverified(g, &st.epoch))
 			re.last_forced_epoch =
 				g->view.epoch; /* J6: what the other has more was acknowledged */
 		if (st.has_hole && !damage_is_accepted(g))

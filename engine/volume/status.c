@@ -136,6 +136,8 @@ static enum group_state group_state_of(struct group *g)
 										: GROUP_BLOCKED;
 	if (vg_is_demoted(&g->view))
 		return GROUP_SUSPENDED;
+	if (survey_found_original(g))
+		return GROUP_BLOCKED;
 	if (survey_delays_start(g))
 		return survey_site_ahead(g) != 0 ? GROUP_BLOCKED : GROUP_STARTING;
 	if (g->eff.blocked || tenure_missing_bytes(g) != 0)

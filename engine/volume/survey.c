@@ -9,6 +9,9 @@
  *
  * The answers also expose a primary that was restored from an older copy, because an asynchronous
  * replica receives only committed records.  A replica that connects late is asked for that reason.
+ *
+ * The replicas also arbitrate between a primary and a running copy of it: the process that they
+ * refuse as a duplicate does not start, or stops serving.
  */
 #include "engine/volume/survey.h"
 
@@ -65,13 +68,29 @@ uint32_t survey_site_ahead(const struct group *g)
 	return s->ahead_site;
 }
 
+static bool is_refused(const struct conductor *c, bool or_contested)
+{
+	struct repl_peer_status ps;
+
+	for (uint32_t i = 0; i < c->peer_count && c->repl != NULL; i++)
+		if (!c->peers[i].up && repl_peer_status(c->repl, c->peers[i].site, &ps) == 0 &&
+		    (ps.calls_us_duplicate || (or_contested && ps.contests_us)))
+			return true;
+	return false;
+}
+
+bool survey_found_original(const struct group *g)
+{
+	return is_refused(g->c, false) && decides_alone(g);
+}
+
 bool survey_delays_start(const struct group *g)
 {
 	const struct conductor *c = g->c;
 
 	if (g->view.primary_incarnation == c->incarnation || !decides_alone(g))
 		return false;
-	if (survey_site_ahead(g) != 0)
+	if (survey_site_ahead(g) != 0 || is_refused(c, true))
 		return true;
 	return clock_now(c->env->clock).v < c->boot.v + PATIENCE_NS &&
 	       (lacks_answers(g) || g->survey.epoch > g->view.epoch); /* a view is on its way */
@@ -94,6 +113,8 @@ void survey_progress(struct group *g)
 	bool urgent = !is_over(g) && (s->round != 0 || survey_delays_start(g));
 	uint64_t next = now + (urgent ? ASK_NS : ASK_LATE_NS);
 
+	if (c->repl != NULL && decides_alone(g))
+		repl_probe_peers(c->repl);
 	s->ahead_site = survey_site_ahead(g);
 	if (!urgent && s->ahead_site == 0 && !(lacks_answers(g) && decides_alone(g)))
 		return;

@@ -35,5 +35,7 @@ bool survey_has_history(const struct group *g, const struct epoch *epoch, struct
 
 /* The replica that has writes which this primary lacks, as after a restore from backup; or 0. */
 uint32_t survey_site_ahead(const struct group *g);
+/* A peer is connected to another process of this site, so this one must not serve the group. */
+bool survey_found_original(const struct group *g);
 
 #endif

@@ -16,6 +16,8 @@
  *
  * A copy that starts while no other site runs looks exactly like a restart.  The remaining evidence
  * is the commit position that the quorum members note once a second.
+ * Since that is not proof, such a claim counts as forced: a peer that returns with more keeps it as
+ * a branch.  For a primary that succeeds itself, the table of epochs shows this (repl/source.c).
  */
 #include "engine/volume/tenure.h"
 
@@ -194,6 +196,25 @@ static bool is_settled(const struct group *g)
 	return g->view.site[vg_site_index(&g->view, subject)].joined > t->shared;
 }
 
+/* Whether this process has followed the primary up to its failure, or has compared journals with it. */
+static bool knows_the_tail(const struct group *g)
+{
+	const struct conductor *c = g->c;
+	uint64_t failover_ns = 2 * (c->o.timers.grace_ms + c->o.timers.drop_ms) * MS_NS;
+
+	if (g->tail == RULES_TAIL_DONE)
+		return true;
+	/* During an outage of etcd, a copy of this site may have acknowledged in its place. */
+	return g->whole && (!authority_status(c->authority)->foreign ||
+			    clock_now(c->env->clock).v < g->heard.v + failover_ns);
+}
+
+bool tenure_is_unverified(const struct group *g, const struct epoch *newest)
+{
+	return g->tenure.unverified_epoch == g->view.epoch && newest->site != g->c->o.site &&
+	       g->view.site_count > 1;
+}
+
 void tenure_step(struct group *g)
 {
 	struct tenure *t = &g->tenure;
@@ -203,8 +224,12 @@ void tenure_step(struct group *g)
 
 	if (is_primary(g))
 		earn(g, g->floor.cfg);
-	if (g->eff.propose && g->eff.cmd.kind == VG_CLAIM)
+	if (g->eff.propose && g->eff.cmd.kind == VG_CLAIM) {
 		earn(g, g->eff.cmd.cfg);
+		t->unverified_epoch = knows_the_tail(g) ? 0 : g->view.epoch + 1;
+	}
+	if (survey_found_original(g))
+		g->eff.admit = g->eff.may_read = false;
 	if (t->shared != 0 && is_settled(g)) {
 		t->shared = 0;
 		t->peer_is_new = false;
@@ -340,6 +365,8 @@ void tenure_status(const struct group *g, struct group_status *s)
 			s->reason, sizeof(s->reason),
 			"this store is a stale copy: it lacks at least %llu bytes of acknowledged writes",
 			(unsigned long long)missing);
+	if (survey_found_original(g))
+		s->reason[0] = '\0';
 	s->outlook.duplicate = describe_duplicate(g->c, text, sizeof(text));
 	used = strlen(s->reason);
 	if (s->outlook.duplicate)

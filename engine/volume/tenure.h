@@ -18,9 +18,10 @@ struct vg_view;
 
 /* Of one group.  The numbers are configuration numbers (vg_view.cfg). */
 struct tenure {
-	uint64_t earned;	 /* the highest `joined` that can refer to this process */
-	uint64_t first;		 /* of the first confirmed view since the start; 0: none yet */
-	struct mono_ns moved_at; /* when the view went beyond `first`; 0: not yet */
+	uint64_t earned;	   /* the highest `joined` that can refer to this process */
+	uint64_t first;		   /* of the first confirmed view since the start; 0: none yet */
+	struct mono_ns moved_at;   /* when the view went beyond `first`; 0: not yet */
+	uint64_t unverified_epoch; /* was claimed on the evidence of the local disk alone */
 	/* As primary: */
 	uint64_t shared;  /* another process may have earned this much; 0: nothing to do */
 	bool peer_is_new; /* the peer's membership was granted to another process */
@@ -40,6 +41,8 @@ void tenure_pinged(struct group *g, uint64_t cfg);
 void tenure_peer_restarted(struct group *g);
 /* False while that site's acknowledgements and leases must not count. */
 bool tenure_trusts(const struct group *g, uint32_t site);
+/* Whether the epoch being opened may lack acknowledged writes of another site's epoch (J6). */
+bool tenure_is_unverified(const struct group *g, const struct epoch *newest);
 /* Bytes that the quorum knows were committed, and that this nominally in-sync store lacks. */
 uint64_t tenure_missing_bytes(const struct group *g);
 /* 0, or -ERR_REFUSED until the operator accepts losing them. */

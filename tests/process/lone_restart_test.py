@@ -1,0 +1,139 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""A site that restarts without its peer may lack writes and not know it. The peer never discards them.
+
+usage: lone_restart_test.py BUILD [CASE...]
+"""
+import os
+import signal
+import socket
+import struct
+import sys
+
+from cases import Sites, main
+from cluster import wait_for
+from damage_test import BLOCK, corrupt
+from duplicate_test import Duplicates
+from etcd import EtcdCluster
+from scenes import expect
+
+PATTERN = 77
+WRITTEN = f"read -P {PATTERN} 0 4k"
+OTHER = {"east": "west", "west": "east"}
+
+
+class EtcdSites(Sites, EtcdCluster):
+    pass
+
+
+def write_and_crash(c):
+    """Kill the sites within microseconds of an acknowledgement, long before a checkpoint records it."""
+    with socket.socket(socket.AF_UNIX) as s, s.makefile("rb") as replies:
+        s.settimeout(60)
+        s.connect(c.path("east", "nbd"))
+        replies.read(18)
+        s.sendall(struct.pack(">I8sII5s", 3, b"IHAVEOPT", 1, 5, b"pg/db"))
+        replies.read(10)
+        s.sendall(struct.pack(">IHHQQI", 0x25609513, 1, 1, 1, 0, BLOCK) + bytes([PATTERN]) * BLOCK)
+        reply = replies.read(16)
+        for site in c.sites:
+            c.procs[site].send_signal(signal.SIGKILL)
+    expect("the write is acknowledged", reply[4:8] == bytes(4), reply)
+    for site in c.sites:
+        c.kill(site)
+
+
+def write_survives(c, first):
+    """A checkpoint or the quorum may have noted the write after all. The group then stops instead of branching."""
+    second = OTHER[first]
+
+    def group(site):
+        return c.group(site) or {"role": "", "state": ""}
+
+    c.start(first)
+    wait_for("a verdict", 60, lambda: group(first)["role"] == "primary" or group(first)["state"] == "blocked")
+    c.start(second)
+    wait_for("the peer's verdict", 60, lambda: group(second)["state"] in ("in-sync", "failed"))
+    if group(second)["state"] == "failed":
+        c.ctl(second, "resync", "pg")
+    if c.try_io(c.in_sync(), WRITTEN):
+        return
+    expect("the peer has a branch", c.branches(second))
+    c.do_io(second, WRITTEN, volume=f"pg/db@{c.branches(second)[0]}")
+    expect("it reports the loss", any(e["kind"] == "loss" for e in c.ctl(second, "events")["events"]))
+
+
+def last_write_is_corrupt(site):
+    with Sites() as c:
+        c.create("8MiB")
+        write_and_crash(c)
+        corrupt(c, site, lambda pair: pair[:BLOCK] == bytes([PATTERN]) * BLOCK)
+        write_survives(c, site)
+
+
+def store_is_a_copy(cluster, site):
+    with cluster() as c:
+        c.create("8MiB")
+        Duplicates(c).copy_live_store(site, c.path(site, "copy"))
+        write_and_crash(c)
+        os.replace(c.path(site, "copy"), c.path(site, "store"))
+        write_survives(c, site)
+
+
+def last_write_is_corrupt_at_the_primary():
+    last_write_is_corrupt("east")
+
+
+def last_write_is_corrupt_at_the_secondary():
+    last_write_is_corrupt("west")
+
+
+def copy_of_the_primary_starts_alone():
+    store_is_a_copy(Sites, "east")
+
+
+def copy_of_the_secondary_starts_alone_under_etcd():
+    store_is_a_copy(EtcdSites, "west")
+
+
+def clone_of_a_primary_without_a_quorum_does_not_serve():
+    """East opens the replication link and south accepts it, so their copies find out in different ways."""
+    with Sites(south="pair") as c:
+        test = Duplicates(c)
+        c.create_local()
+        c.ctl("east", "group", "set", "pg", "--async", "south")
+        wait_for("south follows", 60, lambda: c.group("east")["peers"][0]["state"] == "streaming")
+        for pattern, site in enumerate(c.sites, 1):
+            c.ctl("east", "switchover", "pg", "--to", site)
+            test.write(site, pattern)
+            test.clone(site)
+            test.start_copy(site)
+            expect("status names the cause", "duplicate" in c.wait_state("copy", "blocked", 20)["reason"])
+            expect("the copy refuses clients", not test.io("copy", "write -P 9"))
+            c.kill("copy")
+            c.restart(site)
+            test.write(site, pattern)
+
+
+def clone_that_already_serves_stops_at_first_contact():
+    with Sites(south="pair", timers="default, suspend_max: 3s") as c:
+        test = Duplicates(c)
+        c.create_local()
+        c.ctl("east", "group", "set", "pg", "--async", "south")
+        test.clone("east")
+        c.stop("south")
+        test.start_copy("east")
+        test.write("copy", 1)
+        c.freeze("copy")
+        c.start("south")
+        wait_for("south follows", 60, lambda: c.group("east")["peers"][0]["state"] == "streaming")
+        c.thaw("copy")
+        c.wait_state("copy", "blocked", 20)
+        expect("the copy acknowledges nothing more", not test.io("copy", "write -P 2"))
+        test.write("east", 3)
+
+
+if __name__ == "__main__":
+    sys.exit(main(last_write_is_corrupt_at_the_primary, last_write_is_corrupt_at_the_secondary,
+                  copy_of_the_primary_starts_alone, copy_of_the_secondary_starts_alone_under_etcd,
+                  clone_of_a_primary_without_a_quorum_does_not_serve, clone_that_already_serves_stops_at_first_contact))
