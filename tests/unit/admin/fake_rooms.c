@@ -338,7 +338,7 @@ void authority_watch_attach(struct authority *a, struct authority_watch *w)
 
 void authority_watch_detach(struct authority *a, struct authority_watch *w)
 {
-	ck_assert_ptr_eq(a->watch, w);
+	assert(a->watch == w);
 	a->watch = NULL;
 }
 

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "engine/admin/access.h"
 #include "engine/admin/admin_server.h"
 #include "engine/admin/frame.h"
 #include "engine/admin/metrics.h"
@@ -20,6 +21,16 @@ static struct fake *fake;
 static struct env *client_env;
 static struct admin_server *server;
 static struct arena arena;
+
+#define REMOTE "tcp:fake:1001"
+
+static struct admin_principal principal; /* of the next remote client */
+
+static const char *identify(struct net_conn *conn, struct admin_principal *ret)
+{
+	*ret = principal;
+	return NULL;
+}
 
 static void setup(void)
 {
@@ -38,6 +49,9 @@ static void setup(void)
 	fake = fake_open(1, 0);
 	client_env = fake_node_new(fake, "client");
 	arena_init(&arena, 64u << 20);
+	o.remote_address = REMOTE;
+	o.remote_net = fake->env->net;
+	o.identify = identify;
 	ck_assert_int_eq(admin_server_open(fake->env, &o, &server, &which), 0);
 }
 
@@ -660,6 +674,91 @@ START_TEST(crashed_server_leaves_no_memory)
 }
 END_TEST
 
+/* Returns the refusal, or NULL. */
+static Adm__Error *viewer_hello(struct raw_client *c, const char *name)
+{
+	Adm__Hello m = ADM__HELLO__INIT;
+
+	principal.role = ADMIN_ROLE_VIEWER;
+	snprintf(principal.name, sizeof(principal.name), "%s", name);
+	raw_connect(c, fake, client_env, REMOTE);
+	m.version_min = m.version_max = 1;
+	put(c, &m.base);
+	return ((Adm__Hello *)(void *)take(c, &adm__hello__descriptor))->refusal;
+}
+
+START_TEST(remote_requests_are_delayed_to_the_rate_limit)
+{
+	uint64_t began = clock_now(fake->env->clock).v;
+	struct raw_client c;
+
+	for (int i = 0; i < 50; i++) { /* reconnecting does not reset the limit */
+		ck_assert_ptr_null(viewer_hello(&c, "alice"));
+		ask_delete(&c, "pg");
+		ck_assert_str_eq(response(&c)->error->code, "permission");
+		raw_close(&c);
+	}
+	ck_assert_uint_eq((clock_now(fake->env->clock).v - began) / SEC_NS, 4);
+	ck_assert_uint_eq(rooms.conductor.audit_count, 50);
+	ck_assert_ptr_nonnull(strstr(rooms.conductor.audit, "pg|alice|permission|viewer"));
+}
+END_TEST
+
+START_TEST(remote_connections_are_limited_per_name)
+{
+	struct raw_client c[ADMIN_SESSIONS_MAX + 3];
+	uint32_t n = 0;
+
+	while (n < ADMIN_SESSIONS_MAX)
+		ck_assert_ptr_null(viewer_hello(&c[n++], "alice"));
+	ck_assert_str_eq(viewer_hello(&c[n++], "alice")->code, "busy");
+	ck_assert_ptr_null(viewer_hello(&c[n++], "bob"));
+	ck_assert_ptr_null(hello(&c[n++], 1, 1)->refusal);
+	while (n > 0)
+		raw_close(&c[--n]);
+}
+END_TEST
+
+START_TEST(a_viewer_cannot_send_large_frames)
+{
+	static const uint8_t frame[70000] = {0, 0, 2}; /* announces 128 KiB */
+	uint64_t began = clock_now(fake->env->clock).v;
+	struct raw_client c;
+
+	ck_assert_ptr_null(viewer_hello(&c, "alice"));
+	raw_send(&c, frame, sizeof(frame));
+	ck_assert_ptr_null(response(&c));
+	ck_assert_uint_lt(clock_now(fake->env->clock).v - began, SEC_NS);
+	raw_close(&c);
+}
+END_TEST
+
+START_TEST(every_command_has_a_role_and_viewers_change_nothing)
+{
+	for (unsigned i = 0; i < adm__request__descriptor.n_fields; i++) {
+		const ProtobufCFieldDescriptor *field = &adm__request__descriptor.fields[i];
+		const struct admin_command *command;
+		Adm__Request r = ADM__REQUEST__INIT;
+		struct raw_client c;
+
+		if ((field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) == 0)
+			continue;
+		r.command_case = (Adm__Request__CommandCase)field->id;
+		r.ping = (void *)protobuf_c_message_unpack(field->descriptor, &arena.allocator, 0,
+							   NULL);
+		command = admin_command_find(&r);
+		ck_assert_msg(command != NULL, "%s is not in commands.tbl", field->name);
+		if (!command->audited)
+			continue;
+		ck_assert_ptr_null(viewer_hello(&c, "alice"));
+		put(&c, &r.base);
+		ck_assert_str_eq(response(&c)->error->code, "permission");
+		raw_close(&c);
+	}
+	ck_assert_uint_eq(rooms.conductor.submitted, 0);
+}
+END_TEST
+
 int main(void)
 {
 	Suite *s = suite_create("admin-server");
@@ -687,6 +786,10 @@ int main(void)
 	tcase_add_test(t, a_failed_store_is_unhealthy);
 	tcase_add_test(t, metrics_have_the_names_of_the_contract);
 	tcase_add_test(t, crashed_server_leaves_no_memory);
+	tcase_add_test(t, remote_requests_are_delayed_to_the_rate_limit);
+	tcase_add_test(t, remote_connections_are_limited_per_name);
+	tcase_add_test(t, a_viewer_cannot_send_large_frames);
+	tcase_add_test(t, every_command_has_a_role_and_viewers_change_nothing);
 	suite_add_tcase(s, t);
 	srunner_run_all(r, CK_NORMAL);
 	failed = srunner_ntests_failed(r);
