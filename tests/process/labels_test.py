@@ -143,7 +143,7 @@ def state_follows_every_kind_of_copy():
         c.ctl("east", "holder", "set", "pg/v0", "node1")
         c.outrun_journal("east")
         c.ctl("east", "group", "set", "pg", "--sync", "west", "--async", "south", "--mode", "snapshot", "--every", "1s")
-        c.in_sync()
+        c.wait_state("east", "in-sync")
         converges(c, "west", state(c, "east"))
         limited = [v for v in c.group("west")["volumes"] if v["iops"] == 500]
         expect("a full copy has all options", c.sent("east")["base"] > 0 and len(limited) == 70)
@@ -161,7 +161,8 @@ def state_follows_every_kind_of_copy():
         c.ctl("east", "label", "set", "pg/db", "streamed=yes")
         want = state(c, "east")
         converges(c, "south", want)
-        c.ctl(c.in_sync(), "switchover", "pg", "--to", "west")
+        c.wait_state("east", "in-sync")
+        c.ctl("east", "switchover", "pg", "--to", "west")
         wait_for("the clone is at west", 60, lambda: c.try_io("west", "read -P 99 4M 4M", volume="pg/copy"))
         for site in c.sites:
             c.kill(site)

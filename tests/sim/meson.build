@@ -18,7 +18,7 @@ simsite = static_library('ts_simsite', 'site_world.c', 'site_faults.c', 'site_ch
                          dependencies: [node_dep, testlib_dep], include_directories: root_inc, build_by_default: false)
 sim_sites = executable('sim_sites', 'site_sim.c', 'runner.c', link_with: simsite,
                        dependencies: [node_dep, testlib_dep], include_directories: root_inc)
-sim_operations = executable('sim_operations', 'sim_operations.c', 'operations_admin.c', 'operations_commands.c', 'runner.c',
+sim_operations = executable('sim_operations', 'sim_operations.c', 'operations_admin.c', 'operations_commands.c', 'operations_objects.c', 'runner.c',
                             link_with: simsite, dependencies: [node_dep, testlib_dep], include_directories: root_inc)
 test('sim-catchup', executable('catchup_test', 'catchup_test.c', link_with: simsite,
                                dependencies: [node_dep, testlib_dep, dep_check], include_directories: root_inc),

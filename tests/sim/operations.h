@@ -8,6 +8,8 @@
 #define OPS_VOLUME_BYTES (4ull << 20)
 #define OPS_SNAPSHOTS 3u
 #define OPS_SIDE_GROUPS 2u
+#define OPS_CLONES 2u
+#define OPS_OBJECTS "objects"	      /* the group of operations_objects.c */
 #define OPS_PATIENCE_NS (90 * SEC_NS) /* longer than the longest hold-down */
 #define OPS_PRIMARY SIM_SITES	      /* in place of a site's index */
 
@@ -24,6 +26,12 @@ struct ops_group {
 	uint8_t *image; /* of a clone */
 };
 
+struct ops_clone {
+	bool exists;
+	char token[HOLDER_TOKEN_BYTES + 1]; /* "": no holder */
+	uint8_t image[OPS_VOLUME_BYTES];
+};
+
 struct ops {
 	struct sim sim;
 	struct conductor_request request; /* the last one submitted, with its answer */
@@ -36,6 +44,8 @@ struct ops {
 	struct ops_snapshot snapshots[OPS_SNAPSHOTS];
 	struct ops_group groups[OPS_SIDE_GROUPS];
 	uint64_t extra_bytes; /* size of the volume g/extra; 0: it does not exist */
+	struct ops_clone clones[OPS_CLONES];
+	uint32_t counter, holds;
 };
 
 /* operations_admin.c */
@@ -49,8 +59,16 @@ bool ops_expect(struct ops *o, int rc, const char *what); /* rc is 0, or the run
 /* Volume v of a group, or of its snapshot; the caller frees it. */
 uint8_t *ops_read(struct ops *o, struct sim_site *x, const char *group,
 		  const struct uuid *snapshot);
+uint8_t *ops_read_slot(struct ops *o, struct sim_site *x, const char *group,
+		       const struct uuid *snapshot, uint32_t slot);
 bool ops_has_snapshot(struct sim_site *x, const struct uuid *uuid);
 void ops_verify_volume(struct ops *o); /* the client reads everything, and stays quiet */
+
+/* operations_objects.c */
+void ops_objects_setup(struct ops *o);
+void ops_objects_command(struct ops *o);
+bool ops_objects_settled(struct sim *s); /* both sites have the model's labels, and no garbage */
+void ops_objects_audit(struct ops *o, struct sim_site *x);
 
 /* operations_commands.c */
 void ops_random_command(struct ops *o);

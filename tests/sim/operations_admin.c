@@ -144,6 +144,12 @@ bool ops_has_snapshot(struct sim_site *x, const struct uuid *uuid)
 
 uint8_t *ops_read(struct ops *o, struct sim_site *x, const char *group, const struct uuid *snapshot)
 {
+	return ops_read_slot(o, x, group, snapshot, 0);
+}
+
+uint8_t *ops_read_slot(struct ops *o, struct sim_site *x, const char *group,
+		       const struct uuid *snapshot, uint32_t slot)
+{
 	uint8_t *image = aligned_alloc(BLOCK_BYTES, OPS_VOLUME_BYTES);
 	struct snapshot *snap = NULL;
 	struct replica_read rd;
@@ -158,8 +164,10 @@ uint8_t *ops_read(struct ops *o, struct sim_site *x, const char *group, const st
 	}
 	for (uint64_t b = 0; b < OPS_VOLUME_BYTES / BLOCK_BYTES && !o->sim.failed;
 	     b += READ_BLOCKS) {
-		rd = (struct replica_read){
-			.block = b, .count = READ_BLOCKS, .data = image + b * BLOCK_BYTES};
+		rd = (struct replica_read){.volume = slot,
+					   .block = b,
+					   .count = READ_BLOCKS,
+					   .data = image + b * BLOCK_BYTES};
 		arm(o, x, &rd.done);
 		if (snap != NULL)
 			snapshot_read(snap, &rd);

@@ -310,4 +310,6 @@ void ops_random_command(struct ops *o)
 	};
 
 	commands[below(o, ARRAY_COUNT(commands))](o);
+	if (below(o, 2) == 0)
+		ops_objects_command(o);
 }

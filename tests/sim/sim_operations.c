@@ -22,7 +22,7 @@
 static bool all_in_sync(struct sim *s)
 {
 	const struct ops *o = container_of(s, struct ops, sim);
-	uint32_t expected = 1;
+	uint32_t expected = 2; /* "g" and OPS_OBJECTS */
 	struct group_status st;
 
 	if (s->no_quorum ? !sim_site_serving(&s->sites[0]) || !sim_site_serving(&s->sites[1])
@@ -142,6 +142,9 @@ static void audit(struct ops *o)
 	eventually(&o->sim, all_in_sync, "exactly the model's groups are in sync");
 	eventually(&o->sim, snapshots_agree, "both sites have the model's snapshots");
 	ops_verify_volume(o);
+	eventually(&o->sim, ops_objects_settled, "both sites have the model's labels");
+	for (uint32_t i = 0; i < SIM_SITES && !o->sim.failed; i++)
+		ops_objects_audit(o, &o->sim.sites[i]);
 	for (uint32_t i = 0; i < OPS_SNAPSHOTS; i++)
 		compare(o, "g", &o->snapshots[i].uuid, o->snapshots[i].image);
 	for (uint32_t i = 0; i < OPS_SIDE_GROUPS; i++)
@@ -166,6 +169,7 @@ static void operate(struct ops *o, uint64_t seed)
 					 .max_bytes = 256u << 10,
 					 .hot_bytes = 1u << 20};
 
+	ops_objects_setup(o);
 	s->sites[0].disk->slow = s->sites[1].disk->slow = DISK_SLOWDOWN;
 	s->clients[s->client_count++] = client_new(s->w, &load);
 	client_start(s->clients[0]);
@@ -181,6 +185,7 @@ static void operate(struct ops *o, uint64_t seed)
 	for (uint32_t i = 0; i < OPS_SIDE_GROUPS; i++)
 		if (o->groups[i].exists)
 			ops_group_delete(o, o->groups[i].name);
+	ops_group_delete(o, OPS_OBJECTS);
 	s->group_known = false; /* its invariants end here */
 	ops_group_delete(o, "g");
 	eventually(s, stores_are_empty, "all space is free");

@@ -28,3 +28,7 @@ test('volume-verify',
      executable('volume_verify_test', 'verify_test.c', 'volume_bench.c',
                 dependencies: [volume_dep, testlib_dep, dep_check]),
      suite: 'unit', timeout: 120)
+test('volume-objects',
+     executable('volume_objects_test', 'objects_test.c', 'volume_bench.c', '../store/check_bench.c',
+                dependencies: [volume_dep, testlib_dep, dep_check]),
+     suite: 'unit', timeout: 240)

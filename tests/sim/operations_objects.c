@@ -1,0 +1,201 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The commands of sim_operations for labels, holders, deny lists, holds and cloned volumes.
+ *
+ * They act on a group of their own, "objects", which clones the client's volume from "g".  The two
+ * groups fail over and resync independently, so a replica often lacks a clone's origin.  In every
+ * second run the group has only two free slots, which are then reused all the time.
+ */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "engine/base/err.h"
+#include "engine/store/snapshot.h"
+#include "tests/sim/operations.h"
+
+#define NAME(field, ...) snprintf(field, sizeof(field), __VA_ARGS__)
+#define DENIED LABEL_DENY "192.0.2.0/24"
+
+static uint32_t below(struct ops *o, uint32_t count)
+{
+	return (uint32_t)prng_below(&o->sim.prng, count);
+}
+
+static struct conductor_request request_of(enum request_kind kind, uint32_t volume)
+{
+	struct conductor_request q = {
+		.kind = kind,
+		.group = {.name = OPS_OBJECTS, .min_isr = 1},
+		.volume = {.group = OPS_OBJECTS,
+			   .bytes = OPS_VOLUME_BYTES,
+			   .block_bytes = BLOCK_BYTES},
+		.snapshot = {.group = OPS_OBJECTS},
+		.object = {.kind = OBJECT_VOLUME, .group = OPS_OBJECTS, .holder.node = "node"}};
+
+	NAME(q.volume.name, "c%u", volume);
+	NAME(q.object.name, "c%u", volume);
+	return q;
+}
+
+static bool ask(struct ops *o, const struct conductor_request *q, int done_before)
+{
+	return ops_expect(o, ops_ask(o, OPS_PRIMARY, q, done_before), "a command for objects");
+}
+
+void ops_objects_setup(struct ops *o)
+{
+	struct conductor_request q = request_of(REQUEST_GROUP_CREATE, 0);
+	uint32_t slots = below(o, 2) * VOLUMES_MAX;
+
+	if (o->sim.no_quorum)
+		NAME(q.group.async_site, "b");
+	else
+		NAME(q.group.sync_site, "b");
+	label_terms_add(&q.object.terms, TERM_SET, "counter", "0");
+	ops_expect(o, ops_ask(o, 0, &q, 0), "group create");
+	for (uint32_t i = OPS_CLONES; i < slots && !o->sim.failed; i++) {
+		q = request_of(REQUEST_VOLUME_CREATE, i);
+		ask(o, &q, 0);
+	}
+}
+
+/* A compare-and-set that was lost or applied twice makes the next one fail. */
+static void count_up(struct ops *o)
+{
+	struct conductor_request q = request_of(REQUEST_LABEL, 0);
+	char value[16];
+
+	q.object.kind = OBJECT_GROUP;
+	NAME(value, "%u", o->counter++);
+	label_terms_add(&q.object.terms, TERM_EQUAL, "counter", value);
+	NAME(value, "%u", o->counter);
+	label_terms_add(&q.object.terms, TERM_SET, "counter", value);
+	label_terms_add(&q.object.terms, o->counter % 2 != 0 ? TERM_SET : TERM_REMOVE, DENIED, "");
+	ask(o, &q, -ERR_STALE);
+}
+
+static void change_holder(struct ops *o, uint32_t i, bool release)
+{
+	struct conductor_request q = request_of(REQUEST_HOLDER, i);
+
+	q.force = true;
+	q.object.release = release;
+	if (o->clones[i].exists && ask(o, &q, 0))
+		NAME(o->clones[i].token, "%s", release ? "" : o->request.object.holder.token);
+}
+
+static void replace_clone(struct ops *o, uint32_t i)
+{
+	const struct ops_snapshot *snapshot = &o->snapshots[below(o, OPS_SNAPSHOTS)];
+	struct conductor_request q = request_of(REQUEST_VOLUME_DELETE, i);
+	struct ops_clone *clone = &o->clones[i], *other = &o->clones[1 - i];
+
+	if (clone->token[0] != '\0')
+		change_holder(o, i, true);
+	if (clone->exists)
+		ask(o, &q, -ERR_NOT_FOUND);
+	q.kind = REQUEST_VOLUME_CREATE;
+	memset(clone->image, 0, OPS_VOLUME_BYTES);
+	if (snapshot->image != NULL && ops_has_snapshot(&o->sim.sites[0], &snapshot->uuid) &&
+	    ops_has_snapshot(&o->sim.sites[1], &snapshot->uuid)) {
+		q.object.origin = (struct origin_spec){"g", "v"};
+		NAME(q.object.origin.snapshot, "%s", snapshot->name);
+		memcpy(clone->image, snapshot->image, OPS_VOLUME_BYTES);
+	} else if (other->exists && below(o, 4) != 0) {
+		q.object.origin = (struct origin_spec){OPS_OBJECTS};
+		NAME(q.object.origin.volume, "c%u", 1 - i);
+		memcpy(clone->image, other->image, OPS_VOLUME_BYTES);
+	}
+	if (q.object.origin.group[0] != '\0')
+		q.volume.block_bytes = 0;
+	clone->exists = ask(o, &q, 0);
+}
+
+/* The audit expects that the snapshot is gone once its hold has ended. */
+static void hold_and_defer(struct ops *o, uint32_t i)
+{
+	struct conductor_request q = request_of(REQUEST_SNAPSHOT_CREATE, i);
+	struct sim_site *x;
+	int rc;
+
+	NAME(q.snapshot.name, "held%u", o->holds++);
+	q.object.may_exist = true;
+	label_terms_add(&q.object.terms, TERM_MEMBER, q.volume.name, "");
+	if (!o->clones[i].exists || !ask(o, &q, 0) || (x = ops_primary(o, OPS_OBJECTS)) == NULL)
+		return;
+	q.kind = REQUEST_HOLD;
+	q.object = (struct object_spec){OBJECT_SNAPSHOT, OPS_OBJECTS};
+	NAME(q.object.name, "%s", q.snapshot.name);
+	q.object.hold_until.v = clock_wall(x->engine->env.clock).v + 20 * SEC_NS;
+	rc = ops_ask(o, OPS_PRIMARY, &q, -ERR_INVALID); /* crashes can outlast the hold */
+	q.kind = REQUEST_SNAPSHOT_DELETE;
+	q.object.defer = true;
+	if (ops_expect(o, rc, "snapshot hold"))
+		ask(o, &q, -ERR_NOT_FOUND);
+}
+
+void ops_objects_command(struct ops *o)
+{
+	uint32_t i = below(o, OPS_CLONES), choice = below(o, 8);
+
+	if (choice == 0) {
+		count_up(o);
+	} else if (choice == 1) {
+		change_holder(o, i, false);
+	} else if (choice == 2) {
+		hold_and_defer(o, i);
+	} else if (choice == 3) {
+		struct conductor_request q = request_of(REQUEST_RESYNC, 0);
+
+		(void)ops_try(o, below(o, SIM_SITES), &q); /* the primary refuses */
+		replace_clone(o, i);
+	} else {
+		replace_clone(o, i);
+	}
+}
+
+bool ops_objects_settled(struct sim *s)
+{
+	const struct ops *o = container_of(s, struct ops, sim);
+	char counter[16];
+
+	NAME(counter, "%u", o->counter);
+	for (struct sim_site *x = s->sites; x < s->sites + SIM_SITES; x++) {
+		const struct replica *r = ops_replica(x, OPS_OBJECTS);
+		const char *value = r != NULL ? replica_label(r, NULL, "counter") : NULL;
+		struct uuid unowned;
+
+		if (value == NULL || strcmp(value, counter) != 0 ||
+		    replica_snapshots(r, NULL, 0) != 0 ||
+		    (replica_label(r, NULL, DENIED) != NULL) != (o->counter % 2 != 0) ||
+		    replica_labels_unowned(r, &unowned, 1) != 0)
+			return false;
+	}
+	return true;
+}
+
+void ops_objects_audit(struct ops *o, struct sim_site *x)
+{
+	struct replica_volume volumes[VOLUMES_MAX];
+	uint32_t count = replica_volumes(ops_replica(x, OPS_OBJECTS), volumes, VOLUMES_MAX);
+	uint32_t found = 0;
+
+	for (const struct replica_volume *v = volumes; v < volumes + count && !o->sim.failed; v++) {
+		unsigned long i = strtoul(v->name + 1, NULL, 10);
+		struct holder holder;
+		uint8_t *image;
+
+		if (v->deleted || i >= OPS_CLONES)
+			continue;
+		found++;
+		(void)holder_get(replica_labels(ops_replica(x, OPS_OBJECTS)), &v->uuid, &holder);
+		image = ops_read_slot(o, x, OPS_OBJECTS, NULL, v->slot);
+		if (strcmp(holder.token, o->clones[i].token) != 0 ||
+		    memcmp(image, o->clones[i].image, OPS_VOLUME_BYTES) != 0)
+			sim_fail(&o->sim, "the holder or data of %s differs from the model at %s",
+				 v->name, x->name);
+		free(image);
+	}
+	if (found != (uint32_t)o->clones[0].exists + o->clones[1].exists)
+		sim_fail(&o->sim, "%s has %u cloned volumes", x->name, found);
+}
