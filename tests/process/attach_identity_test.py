@@ -81,6 +81,25 @@ def a_read_only_attachment_refuses_writes():
             c.sh(["qemu-io", "-r", "-f", "raw", "-c", "read -P 7 0 4k", uri])
 
 
+def a_revoked_hold_fails_the_attachment():
+    def writes(uri):
+        return subprocess.run(["qemu-io", "-f", "raw", "-c", "write 0 4k", uri], capture_output=True, timeout=60,
+                              check=False).returncode == 0
+
+    with Sites() as c:
+        c.create("8MiB")
+        west = f"--site=unix:{c.path('west', 'nbd')}"
+        token = c.ctl("east", "holder", "set", "pg/db", "one")["token"]
+        with attached(c, "pg/db", west, "--holder-token", token) as (_, uri):
+            c.ctl("east", "switchover", "pg", "--to", "west")
+            expect("the token is valid at the next primary", writes(uri))
+            token = c.ctl("west", "holder", "set", "pg/db", "two", "--force")["token"]
+            expect("the former holder gets an error", not writes(uri))
+            wait_for("the attachment fails", 30, lambda: states(c) == {"pg/db": "failed"})
+        c.refuses("west", "another holder token", "attach", f"pg/db+{token}", west, "--socket", f"{c.dir}/pg-db",
+                  "--state", f"{c.dir}/attached")
+
+
 def an_idle_helper_returns_its_memory():
     with Sites() as c:
         c.create_local("16MiB")
@@ -97,4 +116,4 @@ def an_idle_helper_returns_its_memory():
 if __name__ == "__main__":
     sys.exit(main(a_helper_is_seen_and_stopped_from_another_pid_namespace, volume_names_do_not_collide_with_state_files,
                   a_recreated_clone_is_not_the_attached_volume, a_read_only_attachment_refuses_writes,
-                  an_idle_helper_returns_its_memory))
+                  an_idle_helper_returns_its_memory, a_revoked_hold_fails_the_attachment))

@@ -472,6 +472,7 @@ static void force(struct sim *s, uint64_t volume_bytes, bool alive, bool taking)
 	f.kept = aligned_alloc(4096, volume_bytes);
 	f.now = aligned_alloc(4096, volume_bytes);
 	assert(f.kept != NULL && f.now != NULL);
+	drop_branches(&f, sim_site_replica(f.lost)); /* left by a site that restarted alone */
 	f.stale->asked = true;
 	s->force_on = true;
 	s->force_alive = (alive && !s->solo) || taking; /* F7 */
