@@ -89,11 +89,11 @@ def a_revoked_hold_fails_the_attachment():
     with Sites() as c:
         c.create("8MiB")
         west = f"--site=unix:{c.path('west', 'nbd')}"
-        token = c.ctl("east", "holder", "set", "pg/db", "one")["token"]
+        token = c.ctl("east", "holder", "set", "pg/db", "one")["holder"]["token"]
         with attached(c, "pg/db", west, "--holder-token", token) as (_, uri):
             c.ctl("east", "switchover", "pg", "--to", "west")
             expect("the token is valid at the next primary", writes(uri))
-            token = c.ctl("west", "holder", "set", "pg/db", "two", "--force")["token"]
+            token = c.ctl("west", "holder", "set", "pg/db", "two", "--force")["holder"]["token"]
             expect("the former holder gets an error", not writes(uri))
             wait_for("the attachment fails", 30, lambda: states(c) == {"pg/db": "failed"})
         c.refuses("west", "another holder token", "attach", f"pg/db+{token}", west, "--socket", f"{c.dir}/pg-db",

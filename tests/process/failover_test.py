@@ -136,6 +136,8 @@ def main():
             for i in range(a.rounds):
                 kind = kinds[i % len(kinds)]
                 report = rounds.round(kind)
+                if any(c.branches(site) for site in c.sites):
+                    raise Failed(f"an ordinary failover ({kind}) has left a branch")
                 passed += 1
                 print(f"round {i + 1} {kind}: {report['acknowledged']} acknowledged, none lost, "
                       f"gap {report['longest_gap_seconds']:.2f} s", flush=True)

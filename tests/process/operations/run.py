@@ -103,7 +103,8 @@ class Run:
         code, document = self.ask(site, "snapshot", "list", group.name)
         if code:
             return None
-        listed = [s for s in document["snapshots"] if not s["name"].startswith(("branch-", "ship-", "verify-"))]
+        listed = [s for s in document["snapshots"]
+                  if "branch" not in s["flags"] and not s["name"].startswith(("ship-", "verify-"))]
         if len({s["name"] for s in listed}) < len(listed):
             raise Failed(f"{site} has snapshots of {group.name} with the same name: {listed}")
         return {s["name"]: s["uuid"] for s in listed}
