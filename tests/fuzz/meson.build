@@ -10,12 +10,17 @@ foreach name : ['nbd_handshake_fuzz', 'nbd_server_fuzz']
              include_directories: root_inc, dependencies: [dep_isal, dep_jansson, dep_zstd], c_args: fuzz_args, link_args: fuzz_args,
              build_by_default: true)
 endforeach
-executable('journal_fuzz', 'journal_fuzz.c',
+fuzz_extension = files('../../proto/labels.c', '../../proto/record_extension.c', '../../proto/volume_options.c')
+executable('labels_fuzz', 'labels_fuzz.c', fuzz_extension,
+           files('../../proto/label_terms.c', '../../proto/record.c', '../../proto/record_snap.c'), link_with: fuzz_base,
+           include_directories: root_inc, dependencies: [dep_isal, dep_jansson, dep_zstd], c_args: fuzz_args, link_args: fuzz_args,
+           build_by_default: true)
+executable('journal_fuzz', 'journal_fuzz.c', fuzz_extension,
            files('../../proto/record.c', '../../proto/record_place.c', '../../proto/record_snap.c',
                  '../../proto/segment.c'), link_with: fuzz_base,
            include_directories: root_inc, dependencies: [dep_isal, dep_jansson, dep_zstd], c_args: fuzz_args, link_args: fuzz_args,
            build_by_default: true)
-executable('archive_fuzz', 'archive_fuzz.c', files('../../proto/archive.c', '../../proto/record.c', '../../proto/record_snap.c'), link_with: fuzz_base,
+executable('archive_fuzz', 'archive_fuzz.c', fuzz_extension, files('../../proto/archive.c', '../../proto/record.c', '../../proto/record_snap.c'), link_with: fuzz_base,
            include_directories: root_inc, dependencies: [dep_isal, dep_jansson, dep_zstd], c_args: fuzz_args, link_args: fuzz_args,
            build_by_default: true)
 executable('repl_fuzz', 'repl_fuzz.c', files('../../proto/repl.c', '../../proto/volume_options.c', '../../engine/repl/link.c'), link_with: fuzz_base,

@@ -117,4 +117,8 @@ if get_option('tests')
   test('limits', find_program('limits_test.py'), args: [meson.project_build_root()], suite: 'process', priority: 10, timeout: 300,
        depends: [twinshored_exe, twinshore_exe])
   test('admin', find_program('admin_test'), args: [twinshored_exe, twinshore_exe], suite: 'process', timeout: 300)
+  test('labels', find_program('labels_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 400,
+       depends: [twinshored_exe, twinshore_exe, witness_exe])
+  test('previous-labels', find_program('upgrade_labels_test.py'), args: [meson.project_build_root()], suite: 'upgrade',
+       is_parallel: false, timeout: 1200, depends: [twinshored_exe, twinshore_exe, witness_exe])
 endif

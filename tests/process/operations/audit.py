@@ -9,6 +9,7 @@ from cluster import Failed, wait_for
 from .client import read_export
 from .commands import group_delete, grow
 from .model import expect_equal
+from .objects import check_labels
 
 SPARE_MIB = 256
 METADATA_BYTES_MAX = 256 << 10  # of a store without groups
@@ -114,6 +115,7 @@ def audit(run):
     for group in run.groups.values():
         check_snapshots(run, group)
         check_volumes(run, group)
+        check_labels(run, group)
         for site in run.cluster.sites:
             run.command(group, "switchover", group.name, "--to", site)
             check_volumes(run, group)

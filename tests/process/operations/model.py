@@ -28,6 +28,7 @@ class Group:
     chain: list = field(default_factory=list)  # the newest full archive and its increments
     needs_flush: bool = False  # it has used --ack received
     load: object = None
+    counter: int = 0  # the value of its label
 
 
 def copy_of(image):

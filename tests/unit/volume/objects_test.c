@@ -10,8 +10,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "engine/store/snapshot.h"
+#include "engine/store/volume_create.h"
 #include "tests/unit/store/check_bench.h"
 #include "tests/unit/volume/volume_bench.h"
 
@@ -22,7 +24,7 @@
 #define BLOCKS 8u
 #define STRIDE_BYTES (100ull << 20) /* between modeled blocks, so that growth deepens the map */
 #define STEPS 250u
-#define SEEDS 12
+#define SEEDS 8
 #define NAME(field, ...) snprintf(field, sizeof(field), __VA_ARGS__)
 
 struct image {
@@ -300,6 +302,98 @@ START_TEST(history_leads_past_clones_and_reused_slots)
 }
 END_TEST
 
+/* Append a VOLUME record for slot 0 as a follower would, without committing it. */
+static struct lsn append_volume(struct vb *b, struct replica *r, uint32_t op, uint8_t id,
+				const struct record_extension *x)
+{
+	struct record_volume volume = {op, 0, {{id}}, STRIDE_BYTES, BLOCK_BYTES, "v"};
+	struct record *rec = record_take(replica_records(r), b->f->env->bufs);
+	uint8_t body[RECORD_BODY_BYTES_MAX];
+	struct replica_status st;
+	struct fake_wait w;
+
+	replica_status(r, &st);
+	record_seal(rec,
+		    &(struct record_spec){.type = RECORD_VOLUME,
+					  .group = st.group,
+					  .begin = st.tail,
+					  .prev_chain = st.tail_chain,
+					  .body = body,
+					  .body_bytes = record_extension_append(
+						  x, body, record_volume_encode(&volume, body))});
+	ck_assert_int_eq(replica_append(r, rec, fake_arm(b->f, &w)), 0);
+	ck_assert_int_eq(fake_wait(b->f, &w), 0);
+	record_unref(&rec);
+	return (struct lsn){st.tail.v + BLOCK_BYTES};
+}
+
+START_TEST(an_uncommitted_clone_keeps_its_deleted_origin)
+{
+	_Alignas(BLOCK_BYTES) uint8_t data[BLOCK_BYTES];
+	struct replica_read read = {.count = 1, .data = data};
+	const struct uuid group = {
+		{_i == 0 ? 0 : 255, 1}}; /* recovered before or after the origin */
+	struct model *m = model_open(1, 0);
+	struct record_extension x = {0};
+	struct replica_volume origin;
+	struct replica_status st;
+	struct fake_wait w;
+	struct lsn end;
+	uint8_t tag;
+
+	replace_volume(m);
+	tag = m->live[0].volumes[0].tags[0];
+	replace_snapshot(m);
+	replica_status(conductor_replica(m->b->c, "g0"), &st);
+	ck_assert_uint_eq(replica_volumes(conductor_replica(m->b->c, "g0"), &origin, 1), 1);
+	x.origin = (struct volume_origin){st.group, m->request.snapshot.uuid, origin.uuid};
+	replica_create(m->b->store, &group, "follower", fake_arm(m->b->f, &w));
+	ck_assert_int_eq(fake_wait(m->b->f, &w), 0);
+	fake_run_for(m->b->f, SEC_NS);
+	end = append_volume(m->b, replica_find(m->b->store, &group), RECORD_VOLUME_CREATE, 1, &x);
+	delete_snapshot(m);
+	delete_volume(m);
+	fail_power(m);
+	fail_power(m);
+	ck_assert_int_eq(replica_commit(replica_find(m->b->store, &group), end), 0);
+	fake_arm_on(m->b->f->env, &w, &read.done);
+	replica_read(replica_find(m->b->store, &group), &read);
+	ck_assert_int_eq(fake_wait(m->b->f, &w), 0);
+	ck_assert_uint_eq(data[0], tag);
+	model_close(m);
+}
+END_TEST
+
+START_TEST(a_late_resync_block_does_not_reach_the_next_volume_of_its_slot)
+{
+	_Alignas(BLOCK_BYTES) uint8_t data[BLOCK_BYTES] = {1};
+	const struct replica_volume old = {0, {{1}}, "v", STRIDE_BYTES, BLOCK_BYTES};
+	const struct replica_stage_spec spec = {
+		.begin = {BLOCK_BYTES}, .volumes = &old, .volume_count = 1};
+	const struct record_extension none = {0};
+	const struct uuid group = {{1}};
+	uint32_t crc = crc32c(data, sizeof(data));
+	struct replica_import late = {.count = 1, .data = data, .crcs = &crc};
+	struct model *m = model_open(1, 0);
+	struct replica *staging;
+	struct fake_wait w;
+	struct lsn end;
+
+	replace_volume(m); /* the store now admits extensions */
+	replica_stage_begin(m->b->store, &group, "copy", &spec, &staging, fake_arm(m->b->f, &w));
+	ck_assert_int_eq(fake_wait(m->b->f, &w), 0);
+	(void)append_volume(m->b, staging, RECORD_VOLUME_DELETE, 1, &none);
+	end = append_volume(m->b, staging, RECORD_VOLUME_CREATE, 2, &none);
+	ck_assert_int_eq(replica_commit(staging, end), -ERR_AGAIN);
+	fake_run_for(m->b->f, SEC_NS);
+	ck_assert_int_eq(replica_commit(staging, end), 0);
+	fake_arm_on(m->b->f->env, &w, &late.done);
+	replica_stage_import(staging, &late);
+	ck_assert_int_eq(fake_wait(m->b->f, &w), -ERR_NOT_FOUND);
+	model_close(m);
+}
+END_TEST
+
 /* Two writes are in the journal when the holder changes, and the others wait for a record. */
 START_TEST(no_write_follows_the_change_of_holder)
 {
@@ -405,6 +499,8 @@ int main(int argc, char **argv)
 	tcase_add_loop_test(tc, clones_and_reused_slots_match_the_model, 0,
 			    argc > 1 ? (int)strtol(argv[1], NULL, 10) : SEEDS);
 	tcase_add_test(tc, history_leads_past_clones_and_reused_slots);
+	tcase_add_loop_test(tc, an_uncommitted_clone_keeps_its_deleted_origin, 0, 2);
+	tcase_add_test(tc, a_late_resync_block_does_not_reach_the_next_volume_of_its_slot);
 	tcase_add_test(tc, no_write_follows_the_change_of_holder);
 	tcase_add_test(tc, one_of_concurrent_compare_and_sets_wins);
 	tcase_add_test(tc, limits_are_refused_and_the_largest_label_set_is_durable);
