@@ -211,8 +211,10 @@ static bool knows_the_tail(const struct group *g)
 
 bool tenure_is_unverified(const struct group *g, const struct epoch *newest)
 {
-	return g->tenure.unverified_epoch == g->view.epoch && newest->site != g->c->o.site &&
-	       g->view.site_count > 1;
+	bool succeeds_itself = newest->site == g->c->o.site && newest->number + 1 == g->view.epoch;
+
+	return g->tenure.unverified_epoch == g->view.epoch && !succeeds_itself &&
+	       vg_sync_count(&g->view) > 1 && !decides_alone(g);
 }
 
 void tenure_step(struct group *g)

@@ -19,6 +19,7 @@ int tsi_fail(struct ts_error *error, const char *code, const char *hint, const c
 	snprintf(error->code, sizeof(error->code), "%s", code);
 	snprintf(error->hint, sizeof(error->hint), "%s", hint);
 	va_start(args, fmt);
+	/* NOLINTNEXTLINE(clang-analyzer-valist.Uninitialized): false for a file with two builds */
 	vsnprintf(error->message, sizeof(error->message), fmt, args);
 	va_end(args);
 	error->exit_code = ts_error_is(error, "timeout") ? 5 : ts_error_is(error, "usage") ? 2 : 1;
