@@ -182,7 +182,9 @@ static void follower_step(struct op *op)
 	if (f->phase == FOLLOWER_ENDED && f->closing && follower_is_quiet(f)) {
 		if (store_room(f->store) == STORE_ROOM_LITTLE)
 			f->spoiled = true; /* what is half done gives its room back */
-		if (f->staged && (f->compares || f->delta) && !f->spoiled) { /* G4 */
+		/* A full copy that a clone or rollback interrupted continues as a comparison. */
+		if (f->staged && (f->compares || f->delta || f->wants_full) &&
+		    !f->spoiled) { /* G4 */
 			replica_fold_cap(f->replica, (struct lsn){UINT64_MAX});
 			if (f->walk != NULL)
 				walk_leave_mark(f->walk);
@@ -361,10 +363,9 @@ int follower_frame(struct repl_member *m, const struct conn_frame *frame)
 	int rc = 0;
 
 	f->last_frame = clock_now(f->env->clock);
-	if (f->phase == FOLLOWER_ENDED || f->phase == FOLLOWER_DISCARD)
+	if (f->phase == FOLLOWER_ENDED || f->phase == FOLLOWER_DISCARD ||
+	    follower_epoch_check(f, frame) < 0)
 		return 0; /* W1 */
-	if (follower_epoch_check(f, frame) < 0)
-		return 0;
 	switch ((uint32_t)frame->h.kind) {
 	case FRAME_ATTACH_REFUSE:
 	case FRAME_STOP:

@@ -53,8 +53,11 @@ int intake_record(struct repl_follower *f, const struct conn_frame *frame)
 		}
 		if (rc < 0) {
 			counter_add(f->env->counters, CTR_CHECKSUM_WIRE, rc == -ERR_CORRUPT);
-			follower_fail(f, rc,
-				      "received a record that does not continue the journal");
+			follower_fail(
+				f, rc,
+				f->wants_full
+					? "received a record that needs a snapshot which is not available here"
+					: "received a record that does not continue the journal");
 			return 0;
 		}
 	}

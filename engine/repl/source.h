@@ -72,6 +72,7 @@ struct repl_source {
 	/* the stream: [.., next) was sent */
 	struct lsn next, received, durable, commit, commit_told, fetch_end;
 	struct lsn commit_linked; /* the last one told on the link connection */
+	struct lsn snapshot_end;  /* of the newest SNAP record sent */
 	bool told_once;
 	uint64_t window_bytes;
 	uint64_t sent_bytes;

@@ -165,10 +165,12 @@ static struct lsn stage_since(const struct repl_follower *f)
 /* Can what is here be compared with what the source has? */
 static bool stage_compares(const struct repl_follower *f)
 {
-	return f->replica != NULL && f->member.peer != NULL && !f->dense &&
+	bool comparable = f->replica != NULL ? !replica_trees_are_bad(f->replica)
+					     : replica_staging(f->store, &f->member.group) != NULL;
+
+	return comparable && f->member.peer != NULL && !f->dense &&
 	       (f->member.peer->features & REPL_FEATURE_COMPARE) != 0 &&
-	       (f->repl->opts.features_off & REPL_FEATURE_COMPARE) == 0 &&
-	       !replica_trees_are_bad(f->replica);
+	       (f->repl->opts.features_off & REPL_FEATURE_COMPARE) == 0;
 }
 
 /* G5 */

@@ -173,6 +173,8 @@ static int tail_send(struct repl_source *s, struct record *rec)
 		return rc;
 	}
 	s->next = rec->view.end; /* S2 */
+	if (rec->view.type == RECORD_SNAP)
+		s->snapshot_end = rec->view.end;
 	s->commit_told = s->commit;
 	s->tell_at.v = 0;
 	source_sent(s, bytes);
@@ -253,6 +255,9 @@ static void tail_tell(struct repl_source *s, struct lsn head, bool now)
 
 	if (tail_may_be_stuck(s) && t.v - s->last_ack.v >= STUCK_NS)
 		now = true; /* T5 */
+	/* A clone in another group would block the data connection until its snapshot is committed. */
+	if (s->commit.v >= s->snapshot_end.v && s->commit_told.v < s->snapshot_end.v)
+		now = true;
 	if (!now && s->commit.v <= s->commit_told.v)
 		return;
 	if (!now && s->tell_at.v == 0)

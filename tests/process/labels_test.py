@@ -206,6 +206,26 @@ def single_volumes_are_snapshotted_and_cloned():
         expect("no data was copied", c.sent("east")["base"] == 0, c.sent("east"))
 
 
+def replicas_without_the_origin_copy_a_clone():
+    with Sites(south="distant", timers=BACK_SOON) as c:
+        c.create("8MiB")
+        c.outrun_journal("east")
+        c.ctl("east", "group", "create", "local")
+        c.ctl("east", "volume", "create", "local/v", "--size", "1MiB")
+        c.do_io("east", "write -P 5 0 64k", volume="local/v")
+        c.ctl("east", "group", "set", "pg", "--min-isr", "2")
+        c.refuses("east", "may not run without", "volume", "clone", "local/v", "pg/copy")
+        c.ctl("east", "group", "set", "pg", "--min-isr", "1", "--async", "south", "--bandwidth", "64KiB/s")
+        wait_for("the first copy is under way", 60, lambda: c.sent("east")["base"] > 0)
+        c.ctl("east", "volume", "clone", "local/v", "pg/copy")
+        wait_for("it continues as a comparison", 60,
+                 lambda: any(p["site"] == "south" and p["resync"].get("rung") == "compare"
+                             for p in c.group("east")["peers"]))
+        c.ctl("east", "group", "set", "pg", "--bandwidth", "off")
+        c.wait_state("east", "in-sync")
+        wait_for("all sites match", 60, lambda: c.run("east", "verify", "pg")[0] == 0)
+
+
 def holds_and_deferred_deletion():
     with Sites(south="pair") as c:
         c.create_local()
@@ -251,4 +271,5 @@ def archives_carry_labels():
 if __name__ == "__main__":
     sys.exit(main(labels_are_atomic_and_checked, holder_fences_across_failover_and_rollback,
                   deny_list_ends_sessions_at_every_site, state_follows_every_kind_of_copy,
-                  single_volumes_are_snapshotted_and_cloned, holds_and_deferred_deletion, archives_carry_labels))
+                  single_volumes_are_snapshotted_and_cloned, replicas_without_the_origin_copy_a_clone,
+                  holds_and_deferred_deletion, archives_carry_labels))

@@ -61,6 +61,7 @@ uint8_t *ops_read(struct ops *o, struct sim_site *x, const char *group,
 		  const struct uuid *snapshot);
 uint8_t *ops_read_slot(struct ops *o, struct sim_site *x, const char *group,
 		       const struct uuid *snapshot, uint32_t slot);
+uint32_t ops_shared_snapshots(const struct replica *r); /* how many are not branches */
 bool ops_has_snapshot(struct sim_site *x, const struct uuid *uuid);
 void ops_verify_volume(struct ops *o); /* the client reads everything, and stays quiet */
 

@@ -134,6 +134,16 @@ bool ops_expect(struct ops *o, int rc, const char *what)
 	return !o->sim.failed;
 }
 
+uint32_t ops_shared_snapshots(const struct replica *r)
+{
+	struct snapshot_info info;
+	uint32_t count = 0;
+
+	for (uint32_t i = 0; replica_snapshot_at(r, i, &info); i++)
+		count += (info.flags & RECORD_SNAP_BRANCH) == 0;
+	return count;
+}
+
 bool ops_has_snapshot(struct sim_site *x, const struct uuid *uuid)
 {
 	struct replica *r = sim_site_replica(x);

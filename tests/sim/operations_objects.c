@@ -165,8 +165,7 @@ bool ops_objects_settled(struct sim *s)
 		const char *value = r != NULL ? replica_label(r, NULL, "counter") : NULL;
 		struct uuid unowned;
 
-		if (value == NULL || strcmp(value, counter) != 0 ||
-		    replica_snapshots(r, NULL, 0) != 0 ||
+		if (value == NULL || strcmp(value, counter) != 0 || ops_shared_snapshots(r) != 0 ||
 		    (replica_label(r, NULL, DENIED) != NULL) != (o->counter % 2 != 0) ||
 		    replica_labels_unowned(r, &unowned, 1) != 0)
 			return false;

@@ -44,16 +44,6 @@ static bool all_in_sync(struct sim *s)
 	return true;
 }
 
-static uint32_t shared_count(const struct sim_site *x)
-{
-	struct snapshot_info info;
-	uint32_t count = 0;
-
-	for (uint32_t i = 0; replica_snapshot_at(sim_site_replica(x), i, &info); i++)
-		count += (info.flags & RECORD_SNAP_BRANCH) == 0;
-	return count;
-}
-
 /* The invariants without a quorum: the client's oracle holds, and at most one site admits it. */
 static void check_pair(struct world *w, void *context)
 {
@@ -95,7 +85,8 @@ static bool snapshots_agree(struct sim *s)
 				return false;
 		}
 	}
-	return shared_count(&s->sites[0]) == shared_count(&s->sites[1]);
+	return ops_shared_snapshots(sim_site_replica(&s->sites[0])) ==
+	       ops_shared_snapshots(sim_site_replica(&s->sites[1]));
 }
 
 static bool stores_are_empty(struct sim *s)

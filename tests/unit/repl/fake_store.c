@@ -9,9 +9,7 @@
 #include "engine/base/err.h"
 #include "engine/port/clock.h"
 #include "engine/store/journal_run.h"
-#include "engine/store/labels.h"
 #include "engine/store/snapshot.h"
-#include "engine/store/volume_create.h"
 
 #define RECORDS_MAX 8192u
 #define VOLS 4u
@@ -884,27 +882,4 @@ uint32_t snapshot_volumes(const struct snapshot *snap, struct replica_volume *re
 void snapshot_delta(struct snapshot_delta *d)
 {
 	UNREACHABLE("no snapshot is ever opened");
-}
-
-/* This store has no labels or clones and never reuses a slot. */
-const struct label_set *replica_labels(const struct replica *r)
-{
-	static const struct label_set none;
-
-	return &none;
-}
-
-int replica_stage_labels(struct replica *staging, const struct label_set *labels)
-{
-	return labels->count == 0 ? 0 : -ERR_UNSUPPORTED;
-}
-
-bool replica_slot_was_reused(const struct replica *r, uint32_t slot)
-{
-	return false;
-}
-
-int replica_origin_check(const struct replica *r, const struct volume_origin *origin)
-{
-	return -ERR_NOT_FOUND;
 }
