@@ -152,10 +152,9 @@ void origin_claims_release(struct replica *r, struct lsn tail)
 
 void origin_claims_free(struct replica *r)
 {
-	struct list_link *link;
-
-	while ((link = list_pop_front(&r->snaps.claims)) != NULL)
+	LIST_FOR_EACH_SAFE(link, &r->snaps.claims)
 		free(container_of(link, struct origin_claim, link));
+	list_init(&r->snaps.claims);
 }
 
 static int clone_begin(struct replica *r, const struct record_view *view, uint32_t slot,

@@ -13,6 +13,7 @@
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "engine/store/snapshot.h"
+#include "engine/store/store_state.h"
 #include "engine/store/volume_create.h"
 #include "tests/unit/store/check_bench.h"
 #include "tests/unit/volume/volume_bench.h"
@@ -439,6 +440,18 @@ START_TEST(no_write_follows_the_change_of_holder)
 }
 END_TEST
 
+START_TEST(earlier_versions_are_locked_out_with_the_first_extension)
+{
+	struct model *m = model_open(1, 1);
+
+	fake_run_for(m->b->f, SEC_NS);
+	ck_assert((supers_content(m->b->store->supers)->incompat & STORE_INCOMPAT_LABELS) == 0);
+	replace_volume(m);
+	ck_assert((supers_content(m->b->store->supers)->incompat & STORE_INCOMPAT_LABELS) != 0);
+	model_close(m);
+}
+END_TEST
+
 START_TEST(one_of_concurrent_compare_and_sets_wins)
 {
 	struct model *m = model_open(1, 0);
@@ -502,6 +515,7 @@ int main(int argc, char **argv)
 	tcase_add_loop_test(tc, an_uncommitted_clone_keeps_its_deleted_origin, 0, 2);
 	tcase_add_test(tc, a_late_resync_block_does_not_reach_the_next_volume_of_its_slot);
 	tcase_add_test(tc, no_write_follows_the_change_of_holder);
+	tcase_add_test(tc, earlier_versions_are_locked_out_with_the_first_extension);
 	tcase_add_test(tc, one_of_concurrent_compare_and_sets_wins);
 	tcase_add_test(tc, limits_are_refused_and_the_largest_label_set_is_durable);
 	suite_add_tcase(suite, tc);
