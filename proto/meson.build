@@ -11,6 +11,7 @@ proto_sources = files(
   'repl.c',
   'segment.c',
   'store.c',
+  'store_leaf.c',
   'volume_options.c',
 )
 if proto_sources.length() > 0

@@ -201,6 +201,7 @@ bool page_is_whole(const void *page, uint64_t address, const struct uuid *store)
 void leaf_init(struct disk_leaf *leaf)
 {
 	memset(leaf, 0, sizeof(*leaf));
+	leaf->flags = LEAF_BY_BLOCK;
 	for (uint32_t i = 0; i < LEAF_CHUNKS; i++) {
 		leaf->chunks[i].chunk = DISK_NONE;
 		leaf->chunks[i].base = DISK_NONE;
@@ -216,21 +217,30 @@ void inner_init(struct disk_inner *inner)
 
 int leaf_check(const struct disk_leaf *leaf, uint64_t disk_bytes)
 {
+	bool by_block = leaf->flags == LEAF_BY_BLOCK, packed = false;
+
 	for (uint32_t i = 0; i < LEAF_CHUNKS; i++) {
 		const struct disk_chunk *c = &leaf->chunks[i];
 
 		if ((c->valid & c->zero) != 0 || ((c->valid | c->zero) & c->based) != 0)
 			return -ERR_CORRUPT;
+		if (((c->valid | c->zero | c->based) & c->packed) != 0 ||
+		    (leaf->reserved[i] & ~c->zero) != 0 ||
+		    (by_block && c->valid == 0 && c->chunk != DISK_NONE))
+			return -ERR_CORRUPT;
+		packed = packed || c->packed != 0;
 		if (c->chunk == DISK_NONE ? c->valid != 0
 					  : !place_ok(c->chunk, CHUNK_BYTES, disk_bytes))
 			return -ERR_CORRUPT;
 		if ((c->base == DISK_NONE) != (c->based == 0))
 			return -ERR_CORRUPT;
-		if (c->base != DISK_NONE && (c->base == c->chunk || c->valid == 0 ||
+		if (c->base != DISK_NONE && (c->base == c->chunk || (c->valid == 0 && !by_block) ||
 					     !place_ok(c->base, CHUNK_BYTES, disk_bytes)))
 			return -ERR_CORRUPT;
 	}
-	return 0;
+	if (packed != (leaf->addresses.address != 0) || (!by_block && (packed || leaf->flags != 0)))
+		return -ERR_CORRUPT;
+	return place_ok(leaf->addresses.address, PAGE_BYTES, disk_bytes) ? 0 : -ERR_CORRUPT;
 }
 
 int inner_check(const struct disk_inner *inner, uint64_t disk_bytes)
@@ -255,7 +265,7 @@ uint64_t leaf_digest(const struct disk_leaf *leaf)
 		const struct disk_chunk *c = &leaf->chunks[i / CHUNK_BLOCKS];
 		uint32_t b = i % CHUNK_BLOCKS;
 
-		crcs[i] = ((c->valid | c->based) >> b & 1) != 0 ? c->crcs[b] : zero; /* D2 */
+		crcs[i] = (chunk_stored(c) >> b & 1) != 0 ? c->crcs[b] : zero; /* D2 */
 		any = any || crcs[i] != zero;
 	}
 	if (!any)
@@ -303,7 +313,7 @@ void leaf_summary(const struct disk_leaf *leaf, struct disk_inner_entry *ret)
 	for (uint32_t i = 0; i < LEAF_CHUNKS; i++) {
 		const struct disk_chunk *c = &leaf->chunks[i];
 
-		ret->used += (uint64_t)__builtin_popcount(c->valid | c->based);
+		ret->used += (uint64_t)__builtin_popcount(chunk_stored(c));
 		if (c->last > ret->newest)
 			ret->newest = c->last;
 	}

@@ -53,9 +53,11 @@
 #define STORE_INCOMPAT_PAST \
 	(1ull << 5) /* anchors, or snapshots of the past: who does not know them gives them away */
 #define STORE_INCOMPAT_LABELS (1ull << 6) /* the label table, and records with extensions */
+/* Blocks are counted one by one, and journals can have small segments. */
+#define STORE_INCOMPAT_BLOCKS (1ull << 8)
 #define STORE_INCOMPAT_KNOWN                                                               \
 	(STORE_INCOMPAT_SHARING | STORE_INCOMPAT_BY_REFERENCE | STORE_INCOMPAT_SNAPSHOTS | \
-	 STORE_INCOMPAT_GROWN | STORE_INCOMPAT_PAST | STORE_INCOMPAT_LABELS)
+	 STORE_INCOMPAT_GROWN | STORE_INCOMPAT_PAST | STORE_INCOMPAT_LABELS | STORE_INCOMPAT_BLOCKS)
 
 struct disk_super {
 	uint64_t magic;
@@ -160,6 +162,7 @@ enum page_kind {
 	PAGE_SNAPSHOTS = 10,
 	PAGE_SNAPSHOT_VOLUMES = 11,
 	PAGE_LABELS = 12,
+	PAGE_ADDRESSES = 14,
 };
 
 struct disk_page {
@@ -305,6 +308,7 @@ _Static_assert(offsetof(struct disk_group, epochs) == 256, "group page");
 
 #define VOLUMES_PER_PAGE 21u
 #define VOLUME_GROUP_NONE UINT32_MAX
+#define DISK_VOLUME_MERGED 256u /* flag: the map has nothing left to merge */
 struct disk_volume {
 	uint32_t group; /* index in the group table; VOLUME_GROUP_NONE: a tree being discarded */
 	uint32_t slot;
@@ -321,7 +325,8 @@ struct disk_volume {
 	uint32_t iops, options; /* volume_options.h */
 	uint64_t bandwidth;
 	uint64_t deleted_lsn; /* end of the record that deleted it; 0: unknown */
-	uint8_t zero[24];
+	uint8_t zero[8];
+	uint64_t reserved_blocks, owned_blocks;
 };
 _Static_assert(sizeof(struct disk_volume) == 192, "volume entry");
 struct disk_volumes {
@@ -380,18 +385,28 @@ struct disk_chunk {
 		base; /* byte offset on disk of the chunk that has the based blocks; DISK_NONE: none */
 	uint16_t valid; /* bit i: block i is in the chunk, with crcs[i] */
 	uint16_t zero;	/* bit i: written as zeroes */
-	uint16_t based; /* bit i: block i is in the base, with crcs[i]; of the three one at most */
-	uint16_t zero0;
+	uint16_t based; /* bit i: block i is in the base, with crcs[i]; of the four one at most */
+	uint16_t packed; /* bit i: block i is where the address page says, with crcs[i] */
 	uint64_t birth; /* checkpoint in which the chunk was taken; 0: not known */
 	uint64_t last;	/* newest LSN that changed it */
 	uint32_t crcs[CHUNK_BLOCKS];
 };
 _Static_assert(sizeof(struct disk_chunk) == 104, "chunk entry");
 
+/* The blocks of an entry that have data. */
+static inline uint16_t chunk_stored(const struct disk_chunk *c)
+{
+	return c->valid | c->based | c->packed;
+}
+
+#define LEAF_BY_BLOCK 1u /* the leaf holds references only to the blocks that it uses */
 struct disk_leaf {
 	struct disk_page page;
 	struct disk_chunk chunks[LEAF_CHUNKS];
-	uint8_t zero[PAGE_BYTES - 64 - 32 * 104];
+	uint64_t flags;
+	struct disk_ref addresses;	/* store_leaf.h; address 0: no block is packed */
+	uint16_t reserved[LEAF_CHUNKS]; /* zero blocks for which space is set aside */
+	uint8_t zero[PAGE_BYTES - 64 - 32 * 104 - 88];
 };
 _Static_assert(sizeof(struct disk_leaf) == PAGE_BYTES, "leaf page");
 

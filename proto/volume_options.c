@@ -13,15 +13,18 @@
 void volume_options_put(struct cursor *c, const struct volume_options *o)
 {
 	put_u32(c, o->iops);
-	put_u32(c, o->exclusive ? VOLUME_OPTIONS_FLAG_EXCLUSIVE : 0);
+	put_u32(c, (o->exclusive ? VOLUME_OPTIONS_FLAG_EXCLUSIVE : 0) |
+			   (o->reserve ? VOLUME_OPTIONS_FLAG_RESERVE : 0));
 	put_u64(c, o->bandwidth);
 }
 
 struct volume_options volume_options_get(struct cursor *c)
 {
 	struct volume_options o = {.iops = get_u32(c)};
+	uint32_t flags = get_u32(c);
 
-	o.exclusive = (get_u32(c) & VOLUME_OPTIONS_FLAG_EXCLUSIVE) != 0;
+	o.reserve = (flags & VOLUME_OPTIONS_FLAG_RESERVE) != 0;
+	o.exclusive = (flags & VOLUME_OPTIONS_FLAG_EXCLUSIVE) != 0;
 	o.bandwidth = get_u64(c);
 	return o;
 }

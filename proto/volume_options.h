@@ -16,6 +16,7 @@ struct volume_options {
 	uint64_t bandwidth; /* bytes per second, read and written together; 0: no limit */
 	uint32_t iops;	    /* operations per second; 0: no limit */
 	bool exclusive;	    /* one client at a time */
+	bool reserve;	    /* thick: space for the whole volume is set aside */
 };
 
 /* Lower limits would keep a client waiting longer than it waits: a kernel has 128 requests of 128 KiB under way, and gives up
@@ -25,17 +26,19 @@ struct volume_options {
 
 static inline bool volume_options_set(const struct volume_options *o)
 {
-	return o->bandwidth != 0 || o->iops != 0 || o->exclusive;
+	return o->bandwidth != 0 || o->iops != 0 || o->exclusive || o->reserve;
 }
 
 static inline bool volume_options_same(const struct volume_options *a,
 				       const struct volume_options *b)
 {
-	return a->bandwidth == b->bandwidth && a->iops == b->iops && a->exclusive == b->exclusive;
+	return a->bandwidth == b->bandwidth && a->iops == b->iops && a->exclusive == b->exclusive &&
+	       a->reserve == b->reserve;
 }
 
 #define VOLUME_OPTIONS_BYTES 16u
 #define VOLUME_OPTIONS_FLAG_EXCLUSIVE 1u
+#define VOLUME_OPTIONS_FLAG_RESERVE 2u
 void volume_options_put(struct cursor *c, const struct volume_options *o);
 struct volume_options volume_options_get(struct cursor *c); /* flags not known here are left out */
 

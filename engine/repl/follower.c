@@ -87,6 +87,7 @@ int repl_follow(struct repl *r, const struct repl_follow_spec *spec, struct stor
 	f->asked = spec->asked;
 	f->quiet = spec->quiet;
 	f->dense = spec->dense;
+	f->measure = spec->measure;
 	f->earlier = spec->earlier;
 	f->earlier_lsn = spec->earlier_lsn;
 	f->like = spec->like;
@@ -130,6 +131,9 @@ void repl_follower_status(const struct repl_follower *f, struct repl_follower_st
 		.branch_failed = f->branch.failed,
 		.rung = f->rung,
 		.had_all = f->had_all,
+		.can_measure = f->can_measure,
+		.measured = f->measured,
+		.differing_bytes = f->differing_bytes,
 	};
 }
 
@@ -674,7 +678,7 @@ int follower_wait(struct repl_follower *f)
 	if (f->stall_since.v == 0)
 		f->stall_since = now;
 	if (now.v - f->stall_since.v > FULL_NS && f->replica != NULL &&
-	    replica_lacks_room(f->replica)) {
+	    (f->admission_waiting || replica_lacks_room(f->replica))) {
 		follower_fail(f, -ERR_FULL, "destaging the full journal");
 		return 0;
 	}
@@ -692,6 +696,7 @@ void follower_end(struct repl_follower *f, enum repl_state state, int rc)
 {
 	if (f->phase == FOLLOWER_ENDED || f->phase == FOLLOWER_DISCARD)
 		return;
+	f->can_measure = !f->ships && replica_find(f->store, &f->member.group) != NULL;
 	f->phase = FOLLOWER_ENDED;
 	f->state = state;
 	f->rc = rc;

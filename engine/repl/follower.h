@@ -116,6 +116,9 @@ struct repl_follower {
 
 	struct record *pending;	    /* checked, not appended yet */
 	struct mono_ns full_told; /* when an ACK last reported a full journal */
+	bool measure, measured, can_measure;
+	uint64_t differing_bytes;
+	bool admission_waiting;
 	struct mono_ns stall_since; /* 0: no frame waits for us */
 	struct completion space_done;
 	bool space_waiting;

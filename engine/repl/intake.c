@@ -17,6 +17,7 @@
 #include "engine/base/err.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/repl/follower.h"
+#include "engine/store/admission.h"
 #include "engine/store/snapshot.h"
 #include "proto/record_snap.h"
 
@@ -39,6 +40,8 @@ int intake_record(struct repl_follower *f, const struct conn_frame *frame)
 		follower_fail(f, -ERR_PROTOCOL, "received a record too early");
 		return 0;
 	}
+	if (f->measure && f->phase == FOLLOWER_STAGING)
+		return 0;
 	if (f->pending == NULL) {
 		rc = intake_open(f, frame, &f->pending);
 		if (rc == -ERR_AGAIN)
@@ -166,9 +169,18 @@ static int intake_base(struct repl_follower *f, const struct record *rec)
 
 static int intake_append(struct repl_follower *f)
 {
+	struct mono_ns since = f->stall_since.v != 0 ? f->stall_since : clock_now(f->env->clock);
+	enum admit_result admitted = replica_admit_record(f->replica, f->pending, since);
 	struct append_slot *slot;
 	int rc;
 
+	f->admission_waiting = admitted == ADMIT_WAIT;
+	if (f->admission_waiting)
+		return follower_wait(f);
+	if (admitted != ADMIT_OK) {
+		follower_fail(f, -ERR_FULL, "appending a record");
+		return 0;
+	}
 	if (list_empty(&f->append_free))
 		return follower_wait(f); /* until one is durable */
 	slot = container_of(list_first(&f->append_free), struct append_slot, link);
@@ -228,7 +240,7 @@ static uint64_t intake_pressure(const struct repl_follower *f)
 	if (!replica_is_destaging(f->replica, drop_ns))
 		return 0;
 	pressure = replica_delay_us(f->replica) & FRAME_ACK_DELAY_US_MASK;
-	if ((f->space_waiting || f->commit_again) &&
+	if ((f->space_waiting || f->admission_waiting || f->commit_again) &&
 	    clock_now(f->env->clock).v >= f->full_told.v + drop_ns / 8)
 		pressure |= FRAME_ACK_JOURNAL_FULL;
 	return pressure;

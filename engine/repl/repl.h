@@ -206,6 +206,7 @@ struct repl_follow_spec {
 	bool rebuild;
 	bool asked; /* with rebuild: by an operator; the source is told */
 	bool quiet; /* a refusal was in the log not long ago */
+	bool measure; /* a comparison only counts the differing blocks, and fails with -ERR_FULL */
 	bool dense; /* a copy of everything, though there is something to compare with */
 	/* EARLIER: it becomes this snapshot of the replica here, which goes on; `like`: one that is here, to begin with. */
 	struct replica_stage_snapshot earlier;
@@ -245,6 +246,8 @@ struct repl_follower_status {
 	uint64_t cut_bytes; /* discarded as never acknowledged fork */
 	struct repl_branch_report branch;
 	bool branch_failed; /* FAILED (rc): no branch can be made, so nothing is followed and nothing is cut */
+	bool can_measure, measured; /* see repl_follow_spec.measure; the result follows */
+	uint64_t differing_bytes;
 	bool had_all;	 /* it had all that the source had committed, whatever it has now */
 	bool wants_full; /* FAILED: a record needs what is not in this store (the base of a clone) */
 };

@@ -198,6 +198,8 @@ static void stage_begin(struct repl_follower *f, struct lsn begin)
 	f->rung = f->compares			   ? REPL_RUNG_COMPARE
 		  : f->delta && f->replica != NULL ? REPL_RUNG_DELTA
 						   : REPL_RUNG_FULL;
+	f->measure = f->measure && f->compares && !f->ships;
+	f->spoiled |= f->measure;
 	f->spec = (struct replica_stage_spec){
 		.from_own = f->ships ? !bad && !f->dense : f->compares,
 		.since = f->compares ? stage_since(f) : (struct lsn){0},
@@ -395,6 +397,11 @@ void stage_step(struct repl_follower *f)
 		unpack_step(f->unpack);
 	if (f->phase != FOLLOWER_STAGING)
 		return;
+	if (f->measure && f->base_ended) {
+		f->measured = true;
+		follower_fail(f, -ERR_FULL, "measuring the resync");
+		return;
+	}
 	if (f->walk == NULL && f->base_done > f->base_acked) {
 		member_header(&f->member, FRAME_BASE_ACK, f->epoch.number, (struct lsn){0}, &h);
 		if (member_send(&f->member, FRAME_CONN_BULK, &h, head,

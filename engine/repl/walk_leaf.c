@@ -228,6 +228,14 @@ static bool fetch_run(struct walk *w, struct walk_leaf *l)
 		.kind = COMPARE_BLOCKS, .volume = l->volume, .index = l->leaf};
 	uint64_t bytes;
 
+	if (w->f->measure) {
+		uint64_t blocks = bits_count(l->want);
+
+		/* A leaf that changes needs two pages, and space for their next versions. */
+		w->f->differing_bytes += blocks == 0 ? 0 : (blocks + 4) * BLOCK_BYTES;
+		l->phase = LEAF_FREE;
+		return true;
+	}
 	if (!holes_run(w, l))
 		return false;
 	l->want_count = bits_count(l->want);

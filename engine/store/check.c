@@ -43,11 +43,11 @@
 #include "engine/store/map_edit.h"
 #include "engine/store/refs.h"
 #include "engine/store/snapshot_state.h"
+#include "engine/store/space_blocks.h"
 #include "engine/store/store_state.h"
 #include "engine/store/table.h"
 
 #define CHUNK_READS 8u
-#define HOME_PLACES (2 * LEAF_CHUNKS)
 #define LINE_BYTES 240
 #define BIT_PART 1u
 #define BIT_CHUNK(i) (2u << (i))
@@ -58,6 +58,7 @@ enum check_phase {
 	CHECK_TABLES,
 	CHECK_TREE,
 	CHECK_PAGE,
+	CHECK_ADDRESSES,
 	CHECK_HOME,
 	CHECK_CLOSE
 };
@@ -98,8 +99,9 @@ struct checking {
 	struct replica_journal_read jr;
 	bool reading;
 
-	uint8_t *pages_seen, *chunks_seen;   /* one bit per page, chunk of the disk */
-	struct refs pages_more, chunks_more; /* how often again, in units of 256 pages, chunks */
+	uint8_t *seen;	  /* one bit per 4 KiB of the disk */
+	struct refs more; /* how often again, in units of 256 */
+	struct disk_addresses *addresses; /* of the leaf in the topmost frame */
 	struct check_tree *trees;
 	uint32_t tree_count, tree;
 	uint32_t read_count; /* trees that somebody reads stand first */
@@ -122,6 +124,7 @@ static int journal_step(struct checking *k);
 static int tables_step(struct checking *k);
 static int tree_step(struct checking *k);
 static int page_step(struct checking *k);
+static int addresses_step(struct checking *k);
 static int home_step(struct checking *k);
 static void suspects_judge(struct checking *k);
 static void unreached(struct checking *k);
@@ -189,6 +192,9 @@ static void check_step(struct op *op)
 		case CHECK_PAGE:
 			rc = page_step(k);
 			break;
+		case CHECK_ADDRESSES:
+			rc = addresses_step(k);
+			break;
 		case CHECK_HOME:
 			rc = home_step(k);
 			break;
@@ -206,10 +212,8 @@ static void check_end(struct checking *k, int rc)
 {
 	struct store_check *c = k->c;
 
-	free(k->pages_seen);
-	free(k->chunks_seen);
-	refs_fini(&k->pages_more);
-	refs_fini(&k->chunks_more);
+	free(k->seen);
+	refs_fini(&k->more);
 	for (uint32_t i = 0; i < k->tree_count; i++)
 		free(k->trees[i].leaves.items);
 	free(k->trees);
@@ -243,15 +247,15 @@ static int opened(struct checking *k)
 		say(k, CHECK_NOTE,
 		    "floors: %u of %u copies are good; opening for writing repairs them",
 		    supers_good_floors(k->s->supers), SUPER_COPIES);
-	k->pages_seen = calloc(pages / 8 + 1, 1);
-	k->chunks_seen = calloc(pages / CHUNK_BLOCKS / 8 + 1, 1);
+	k->seen = calloc(pages / 8 + 1, 1);
 	k->arena = aligned_alloc(PAGE_BYTES,
-				 (MAP_DEPTH_MAX + 1) * PAGE_BYTES + CHUNK_READS * CHUNK_BYTES);
-	if (k->pages_seen == NULL || k->chunks_seen == NULL || k->arena == NULL)
+				 (MAP_DEPTH_MAX + 2) * PAGE_BYTES + CHUNK_READS * CHUNK_BYTES);
+	if (k->seen == NULL || k->arena == NULL)
 		return -ERR_NOMEM;
 	for (uint32_t i = 0; i <= MAP_DEPTH_MAX; i++)
 		k->frames[i].page = k->arena + i * PAGE_BYTES;
 	k->chunk_data = k->arena + (MAP_DEPTH_MAX + 1) * PAGE_BYTES;
+	k->addresses = (void *)(k->chunk_data + CHUNK_READS * CHUNK_BYTES);
 	k->r = store_first_replica(k->s);
 	k->phase = CHECK_JOURNAL;
 	return 0;
@@ -342,11 +346,11 @@ static bool mark(uint8_t *bits, uint64_t i)
 }
 
 /* One reference more to a unit; false: it is the first.  CK1 */
-static bool see(struct checking *k, uint8_t *seen, struct refs *more, uint64_t unit)
+static bool see(struct checking *k, uint64_t unit)
 {
-	if (!mark(seen, unit))
+	if (!mark(k->seen, unit))
 		return false;
-	if (refs_add(more, (uint32_t)(unit / REFS_PER_SLOT), (uint32_t)(unit % REFS_PER_SLOT)) < 0)
+	if (refs_add(&k->more, (uint32_t)(unit / REFS_PER_SLOT), (uint32_t)(unit % REFS_PER_SLOT)) < 0)
 		say(k, CHECK_BAD, "cannot count references: out of memory");
 	return true;
 }
@@ -357,7 +361,7 @@ static bool see_page(struct checking *k, uint64_t address, const char *what)
 	if (!space_page_is_used(k->s->space, address))
 		say(k, CHECK_BAD, "page at %" PRIu64 " (%s) is in use but marked free", address,
 		    what);
-	if (see(k, k->pages_seen, &k->pages_more, address / PAGE_BYTES))
+	if (see(k, address / PAGE_BYTES))
 		return true;
 	k->c->pages++;
 	return false;
@@ -610,6 +614,69 @@ static int page_arrived(struct checking *k, struct check_frame *f)
 	return 0;
 }
 
+/* Count the references of a leaf, then read its blocks. */
+static void see_blocks(struct checking *k, const struct disk_leaf *leaf)
+{
+	struct chunk_part part;
+
+	for (uint32_t at = 0; leaf_next_part(leaf, k->addresses, &at, &part);) {
+		uint64_t first = part.chunk / BLOCK_BYTES;
+		bool is_free = false;
+
+		k->c->chunks += (k->seen[first / 8] | k->seen[first / 8 + 1]) == 0;
+		for (uint32_t b = 0; b < CHUNK_BLOCKS; b++)
+			if (mask_has(part.blocks, b) && !see(k, first + b))
+				is_free |= space_block_refs(k->s->space, (first + b) * BLOCK_BYTES) == 0;
+		if (is_free)
+			say(k, CHECK_BAD, "%s: chunk at %" PRIu64 " is in use but marked free",
+			    k->trees[k->tree].name, part.chunk);
+	}
+	k->chunk_next = k->c->skip_home ? LEAF_BLOCKS : 0;
+}
+
+static void addresses_read(struct checking *k, uint64_t at)
+{
+	k->phase = CHECK_ADDRESSES;
+	completion_arm(&k->page_req.done, &k->op, BIT_PART);
+	disk_io(k->disk, &k->page_req, DISK_READ, 0, at, k->addresses, PAGE_BYTES);
+}
+
+static void leaf_begin(struct checking *k, const struct check_frame *f)
+{
+	const struct disk_leaf *leaf = (const void *)f->page;
+
+	k->chunk_next = LEAF_BLOCKS;
+	k->phase = CHECK_HOME;
+	if (f->again)
+		return;
+	if (!leaf_has_packed(leaf)) {
+		see_blocks(k, leaf);
+		return;
+	}
+	see_page(k, leaf->addresses.address, k->trees[k->tree].name);
+	addresses_read(k, leaf->addresses.address);
+}
+
+static int addresses_step(struct checking *k)
+{
+	const struct disk_leaf *leaf = (const void *)k->frames[k->depth - 1].page;
+	uint64_t at = leaf->addresses.address;
+	bool twin = k->page_req.off != at;
+	bool good = k->page_req.done.rc == 0 &&
+		    addresses_check(k->addresses, leaf, k->s->cache->opts.disk_bytes) == 0;
+
+	k->phase = CHECK_HOME;
+	if (good)
+		see_blocks(k, leaf);
+	else if (!twin)
+		addresses_read(k, page_twin(at, space_segment_bytes(k->s->space)));
+	if (twin)
+		say(k, good ? CHECK_NOTE : CHECK_BAD, "%s: address page at %" PRIu64 " is corrupt, %s",
+		    k->trees[k->tree].name, at,
+		    good ? "but its second copy is intact" : "and so is its second copy");
+	return 0;
+}
+
 static int page_step(struct checking *k)
 {
 	struct check_frame *f = &k->frames[k->depth - 1];
@@ -627,8 +694,7 @@ static int page_step(struct checking *k)
 				check_digest_add(
 					&t->leaves, (const struct disk_leaf *)(const void *)f->page,
 					f->index, replica_index(t->r), t->root.volume.slot);
-			k->chunk_next = f->again ? HOME_PLACES : 0;
-			k->phase = CHECK_HOME;
+			leaf_begin(k, f);
 			return 0;
 		} else {
 			f->next = 1;
@@ -682,24 +748,21 @@ static void chunk_check(struct checking *k, uint32_t r)
 {
 	struct check_frame *f = &k->frames[k->depth - 1];
 	const struct check_tree *t = &k->trees[k->tree];
-	uint32_t i = k->chunk_of[r] / 2;
-	bool base = k->chunk_of[r] % 2 != 0;
-	const struct disk_chunk *c = &((const struct disk_leaf *)(const void *)f->page)->chunks[i];
-	uint64_t at = base ? c->base : c->chunk;
-	uint64_t first = f->index * LEAF_BLOCKS + i * CHUNK_BLOCKS;
-	uint16_t blocks = base ? c->based : c->valid, doubtful = 0;
+	const struct disk_leaf *leaf = (const void *)f->page;
+	uint64_t at = k->chunk_reqs[r].off, first = f->index * LEAF_BLOCKS + k->chunk_of[r];
+	const uint32_t *crcs =
+		&leaf->chunks[k->chunk_of[r] / CHUNK_BLOCKS].crcs[k->chunk_of[r] % CHUNK_BLOCKS];
+	uint16_t doubtful = 0;
 
 	if (k->chunk_reqs[r].done.rc < 0) {
 		say(k, CHECK_BAD, "%s: chunk at %" PRIu64 " cannot be read", t->name, at);
 		return;
 	}
-	for (uint32_t b = 0; b < CHUNK_BLOCKS; b++) {
+	for (uint32_t b = 0; b < k->chunk_reqs[r].bytes / BLOCK_BYTES; b++) {
 		const uint8_t *data = k->chunk_data + r * CHUNK_BYTES + b * BLOCK_BYTES;
 
-		if ((blocks >> b & 1) == 0)
-			continue;
 		k->c->blocks++;
-		if (crc32c(data, BLOCK_BYTES) == c->crcs[b])
+		if (crc32c(data, BLOCK_BYTES) == crcs[b])
 			continue;
 		if (t->r == NULL && !t->strict)
 			continue; /* of no use to anybody */
@@ -712,16 +775,14 @@ static void chunk_check(struct checking *k, uint32_t r)
 		suspect(k, first, at, doubtful);
 }
 
-/* References found so far to a page, or to a chunk. */
-static uint32_t found(const struct checking *k, bool page, uint64_t at)
+/* References found so far to a page, or to a block. */
+static uint32_t found(const struct checking *k, uint64_t at)
 {
-	uint64_t i = at / (page ? PAGE_BYTES : CHUNK_BYTES);
-	const uint8_t *bits = page ? k->pages_seen : k->chunks_seen;
+	uint64_t i = at / BLOCK_BYTES;
 
-	if ((bits[i / 8] >> i % 8 & 1) == 0)
+	if ((k->seen[i / 8] >> i % 8 & 1) == 0)
 		return 0;
-	return 1 + refs_extra(page ? &k->pages_more : &k->chunks_more,
-			      (uint32_t)(i / REFS_PER_SLOT), (uint32_t)(i % REFS_PER_SLOT));
+	return 1 + refs_extra(&k->more, (uint32_t)(i / REFS_PER_SLOT), (uint32_t)(i % REFS_PER_SLOT));
 }
 
 /* Every tree that is read has been walked.  CK2 (2) */
@@ -729,33 +790,35 @@ static void suspects_judge(struct checking *k)
 {
 	for (uint32_t n = 0; n < k->suspects.count; n++) {
 		const struct suspect *u = &k->suspects.list[n];
-		bool shared = found(k, false, u->chunk) > 1;
+		bool shared = false;
 
 		for (uint32_t i = 0; i < u->page_count; i++)
-			shared = shared || found(k, true, u->pages[i]) > 1;
-		for (uint32_t b = 0; b < CHUNK_BLOCKS && shared; b++)
-			if ((u->blocks >> b & 1) != 0)
+			shared = shared || found(k, u->pages[i]) > 1;
+		for (uint32_t b = 0; b < CHUNK_BLOCKS; b++)
+			if (mask_has(u->blocks, b) &&
+			    (shared || found(k, u->chunk + b * BLOCK_BYTES) > 1))
 				block_is_bad(k, &k->trees[u->tree], u->block + b,
 					     u->chunk + b * BLOCK_BYTES);
 	}
 	k->suspects.count = 0;
 }
 
-static void see_chunk(struct checking *k, uint64_t chunk)
+/* Read the next blocks of one entry that are adjacent on the disk, if there are any. */
+static void run_read(struct checking *k, const struct disk_leaf *leaf, uint32_t r)
 {
-	const struct check_tree *t = &k->trees[k->tree];
+	uint64_t at = DISK_NONE, bytes = BLOCK_BYTES;
 
-	if (!space_chunk_is_used(k->s->space, chunk))
-		say(k, CHECK_BAD, "%s: chunk at %" PRIu64 " is in use but marked free", t->name,
-		    chunk);
-	if (!see(k, k->chunks_seen, &k->chunks_more, chunk / CHUNK_BYTES))
-		k->c->chunks++;
-}
-
-/* Place n of a leaf's chunks and bases. */
-static uint64_t home_place(const struct disk_leaf *leaf, uint32_t n)
-{
-	return n % 2 != 0 ? leaf->chunks[n / 2].base : leaf->chunks[n / 2].chunk;
+	while (k->chunk_next < LEAF_BLOCKS && at == DISK_NONE)
+		at = leaf_address(leaf, k->addresses, k->chunk_next++);
+	if (at == DISK_NONE)
+		return;
+	k->chunk_of[r] = k->chunk_next;
+	for (; k->chunk_next % CHUNK_BLOCKS != 0 &&
+	       leaf_address(leaf, k->addresses, k->chunk_next) == at + bytes;
+	     k->chunk_next++)
+		bytes += BLOCK_BYTES;
+	completion_arm(&k->chunk_reqs[r].done, &k->op, BIT_CHUNK(r));
+	disk_io(k->disk, &k->chunk_reqs[r], DISK_READ, 0, at, k->chunk_data + r * CHUNK_BYTES, bytes);
 }
 
 /* All chunks of the leaf in the topmost frame. */
@@ -772,21 +835,7 @@ static int home_step(struct checking *k)
 			chunk_check(k, r);
 			k->chunk_of[r] = 0;
 		}
-		while (k->chunk_next < HOME_PLACES && home_place(leaf, k->chunk_next) == DISK_NONE)
-			k->chunk_next++;
-		if (k->chunk_next == HOME_PLACES)
-			continue;
-		see_chunk(k, home_place(leaf, k->chunk_next));
-		if (k->c->skip_home) {
-			k->chunk_next++;
-			r--;
-			continue;
-		}
-		k->chunk_of[r] = k->chunk_next + 1;
-		completion_arm(&k->chunk_reqs[r].done, &k->op, BIT_CHUNK(r));
-		disk_io(k->disk, &k->chunk_reqs[r], DISK_READ, 0, home_place(leaf, k->chunk_next),
-			k->chunk_data + r * CHUNK_BYTES, CHUNK_BYTES);
-		k->chunk_next++;
+		run_read(k, leaf, r);
 	}
 	if (k->op.waits != 0)
 		return 1;
@@ -798,16 +847,20 @@ static int home_step(struct checking *k)
 
 /* --- what nobody reached --- */
 
-static void unit_compare(struct checking *k, uint64_t at, uint64_t unit_bytes)
+/* One page, or the blocks of a chunk from `at` on that have the same counts; returns their number. */
+static uint32_t unit_compare(struct checking *k, uint64_t at, bool page)
 {
-	bool page = unit_bytes == PAGE_BYTES;
-	uint32_t count = space_refs(k->s->space, at), is = found(k, page, at);
+	uint32_t count = space_refs(k->s->space, at), is = found(k, at);
+	uint8_t blocks = 1;
 	bool unsure;
 
 	if (count == is || count == 0)
-		return; /* in use and marked free: said where it was found */
+		return 1; /* in use and marked free: said where it was found */
+	for (uint64_t next = at + BLOCK_BYTES; !page && next % CHUNK_BYTES != 0 &&
+	     space_refs(k->s->space, next) == count && found(k, next) == is; next += BLOCK_BYTES)
+		blocks++;
 	if (is < count && k->c->leaks != NULL &&
-	    leaks_add(k->c->leaks, &(struct leak){at, count, is, page}) < 0)
+	    leaks_add(k->c->leaks, &(struct leak){at, count, is, page, blocks}) < 0)
 		say(k, CHECK_BAD, "cannot track leaked space: out of memory");
 	unsure = k->c->unsure || is > count;
 	if (is == 0)
@@ -818,6 +871,7 @@ static void unit_compare(struct checking *k, uint64_t at, uint64_t unit_bytes)
 		    "%s at %" PRIu64 " has %u references, but its reference count is %u",
 		    page ? "page" : "chunk", at, is, count);
 	k->c->unsure = unsure; /* what is counted too often says nothing of what is reached */
+	return blocks;
 }
 
 static void unreached(struct checking *k)
@@ -827,14 +881,12 @@ static void unreached(struct checking *k)
 
 	for (uint32_t i = 0; i < space_segment_count(sp); i++) {
 		uint64_t off = space_segment_off(sp, i);
+		enum segment_kind kind = space_segment_kind(sp, i);
 
-		if (space_segment_kind(sp, i) == SEGMENT_META) {
-			for (uint64_t at = off; at < off + bytes; at += PAGE_BYTES)
-				unit_compare(k, at, PAGE_BYTES);
-		} else if (space_segment_kind(sp, i) == SEGMENT_HOME) {
-			for (uint64_t at = off; at < off + bytes; at += CHUNK_BYTES)
-				unit_compare(k, at, CHUNK_BYTES);
-		}
+		if (kind != SEGMENT_META && kind != SEGMENT_HOME)
+			continue;
+		for (uint64_t at = off; at < off + bytes;)
+			at += unit_compare(k, at, kind == SEGMENT_META) * BLOCK_BYTES;
 	}
 	say(k, CHECK_NOTE,
 	    "%" PRIu64 " pages, %" PRIu64 " chunks, %" PRIu64 " data blocks, %" PRIu64

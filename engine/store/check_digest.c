@@ -25,6 +25,7 @@ static uint64_t check_digest_leaf(const struct disk_leaf *leaf, uint64_t leaf_no
 			continue;
 		c->valid = (uint16_t)(c->valid & ~bit);
 		c->based = (uint16_t)(c->based & ~bit);
+		c->packed = (uint16_t)(c->packed & ~bit);
 		if (hit.kind != INDEX_DATA)
 			continue;
 		c->valid = (uint16_t)(c->valid | bit);

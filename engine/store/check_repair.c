@@ -25,6 +25,7 @@
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 #include "engine/store/leaks.h"
+#include "engine/store/space_blocks.h"
 #include "engine/store/store_parts.h"
 #include "engine/store/superblock.h"
 
@@ -86,8 +87,8 @@ int leaks_drop(const struct leaks *l, struct space *sp)
 		for (uint32_t n = k->reached; n < k->counted; n++) {
 			if (k->page)
 				space_page_drop(sp, k->at);
-			else
-				space_chunk_drop(sp, k->at);
+			for (uint64_t b = 0; b < k->blocks && !k->page; b++)
+				(void)space_part_drop(sp, chunk_part_at(k->at + b * BLOCK_BYTES));
 		}
 	}
 	return 0;

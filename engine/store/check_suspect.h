@@ -9,11 +9,11 @@
 #include "engine/base/types.h"
 #include "engine/store/map_cache.h"
 
-/* Some blocks of one chunk, as one tree reaches them. */
+/* Up to 16 consecutive blocks, as one tree reaches them. */
 struct suspect {
 	uint32_t tree;	 /* of the check's */
 	uint16_t blocks; /* those in doubt, one bit each */
-	uint64_t block;	 /* of the volume, the chunk's first */
+	uint64_t block;	 /* of the volume, the first one */
 	uint64_t chunk;	 /* byte offset on the disk; the pages too, from the root to the leaf */
 	uint64_t pages[MAP_DEPTH_MAX + 1];
 	uint32_t page_count;

@@ -41,6 +41,7 @@
 #include "engine/store/past.h"
 #include "engine/store/root_codec.h"
 #include "engine/store/snapshot_state.h"
+#include "engine/store/space_blocks.h"
 #include "engine/store/stall.h"
 #include "engine/store/store_state.h"
 #include "engine/store/table.h"
@@ -274,6 +275,12 @@ static int step_twins(struct checkpoint *cp)
 
 		if (!may_put(cp))
 			return 1; /* wait: see may_put */
+		if (p->addresses != NULL && p->addresses->needs_twin) {
+			p->addresses->needs_twin = false;
+			if (!p->addresses->dirty && cpage_leaf(p)->addresses.address != 0)
+				put_twin(cp, cpage_leaf(p)->addresses.address, p->addresses->image);
+			continue;
+		}
 		if (!p->dirty &&
 		    p->address != DISK_NONE) /* an import's change: written again soon */
 			put_twin(cp, p->address, p->image);
@@ -455,7 +462,7 @@ static int step_steal(struct checkpoint *cp)
 
 	if (rc != 0)
 		return rc;
-	if (cp->level < MAP_DEPTH_MAX && c->dirty_count > c->page_count / 4) {
+	if (cp->level < MAP_DEPTH_MAX && cache_dirty_slots(c) > c->page_count / 4) {
 		cp->level++;
 		return 0;
 	}
@@ -633,8 +640,10 @@ static int assign_snapshots(struct checkpoint *cp)
 static int assign_refs(struct checkpoint *cp)
 {
 	struct table *t = &cp->tables[TABLE_REFS];
-	int rc = table_resize(t, cp->s->space, space_refs_pages(cp->s->space));
+	int rc = space_blocks_error(cp->s->space);
 
+	if (rc == 0)
+		rc = table_resize(t, cp->s->space, space_refs_pages(cp->s->space));
 	for (uint32_t i = 0; i < t->count[0] && rc == 0; i++)
 		if (space_refs_dirty(cp->s->space, i))
 			rc = table_freshen(t, cp->s->space, i);

@@ -15,6 +15,13 @@ struct table;
 
 #define REPLICA_FLAG_STAGING 1u
 
+/* Space accounting of one map. */
+struct map_usage {
+	uint64_t reserved_blocks; /* zeroed with a guarantee that they can be written */
+	uint64_t owned_blocks;	  /* at least so many blocks are shared with no other map */
+	bool merged;		  /* merge.c has nothing to do here */
+};
+
 struct volume_root {
 	struct replica_volume volume;
 	uint64_t root;	      /* page address; CHUNK_NONE: empty tree */
@@ -22,6 +29,7 @@ struct volume_root {
 	uint64_t root_digest; /* logical digest */
 	uint32_t depth;
 	struct lsn deleted_lsn; /* of a deleted volume; 0: unknown */
+	struct map_usage usage;
 };
 
 struct replica_root {

@@ -24,7 +24,7 @@
  *              F10 Nothing from a replica's fold cap on is folded (import.c I5): no checkpoint helps then.
  *              F11 No step takes long: what grows with the window is done in parts, with a turn of the loop between.
  * States.      IDLE -> WINDOW -> GATHER -> MOVE (loads, locks and journal reads) -> WRITE -> GATHER ...
- *              -> FORGET -> IDLE;  IDLE -> DISCARD -> IDLE;  IDLE -> REWRITE -> IDLE (repair.c, twins.c);  IDLE -> PAST -> IDLE (past.c);  IDLE -> STEAL, CHECKPOINT ->
+ *              -> FORGET -> IDLE;  IDLE -> DISCARD -> IDLE;  IDLE -> REWRITE -> IDLE (repair.c, twins.c);  IDLE -> PAST -> IDLE (past.c, merge.c);  IDLE -> STEAL, CHECKPOINT ->
  *              back.
  * Ownership.   The replica of a window is held; leaves of a batch are pinned.
  * Failure.     A bad journal record or a full store ends the window; the replica is retried later and
@@ -45,6 +45,7 @@
 #include "engine/store/fold_batch.h"
 #include "engine/store/index.h"
 #include "engine/store/map_edit.h"
+#include "engine/store/merge.h"
 #include "engine/store/past.h"
 #include "engine/store/rewrite.h"
 #include "engine/store/snapshot_state.h"
@@ -53,10 +54,11 @@
 #define WINDOW_ITEMS_MAX 131072u
 #define WINDOW_ITEMS_MIN 4096u
 #define WINDOWS_PER_CHECKPOINT 8u
-#define RETRY_NS (1000 * MS_NS)
+#define RETRY_NS (100 * MS_NS)
 #define RETRY_BAD_NS (30 * SEC_NS) /* a damaged record does not mend itself */
 #define POLL_MS 100u
 #define DISCARD_LEAVES 32u
+#define GHOST_TURNS 8u
 #define PAST_TURNS 8u /* between two windows */
 
 #define BIT_LOAD (1u << 0)
@@ -85,10 +87,11 @@ struct fold {
 	enum fold_phase phase, after;
 	struct fold_batch *batch;
 	struct completion batch_done, checkpoint_done, rewrite_done, past_done;
-	uint32_t past_turns; /* since the last window */
+	uint32_t past_turns, ghost_turns; /* since the last window */
 	struct leaf_load load;
 	bool loading;	     /* load was started and not looked at */
 	struct ghost *ghost; /* FOLD_DISCARD: being given back */
+	uint32_t discarded;  /* leaves, in this turn */
 	struct timer timer;
 
 	struct replica_entry *entry; /* of the window; NULL: it left meanwhile */
@@ -109,6 +112,7 @@ struct fold {
 
 static void fold_step(struct op *op);
 static int idle_step(struct fold *f);
+static int work_step(struct fold *f);
 static int window_step(struct fold *f);
 static int batch_step(struct fold *f);
 static int forget_step(struct fold *f);
@@ -117,6 +121,7 @@ static void window_end(struct fold *f, int rc);
 static void waits_check(struct fold *f);
 static void timer_set(struct fold *f);
 static void timer_arm(struct fold *f);
+static void timer_arm_at(struct fold *f, struct mono_ns deadline);
 static void past_ended(struct fold *f);
 
 int fold_open(struct store *s, struct fold **ret_fold)
@@ -173,6 +178,12 @@ void fold_want_checkpoint(struct fold *f, struct completion *done)
 {
 	waits_add(&f->checkpoint_waits, done);
 	op_wake(&f->op);
+}
+
+void fold_want_space(struct fold *f)
+{
+	f->freed = true;
+	fold_kick(f);
 }
 
 void fold_want_fold(struct fold *f, struct replica_entry *e, struct completion *done)
@@ -280,7 +291,7 @@ static void fold_step(struct op *op)
 			break;
 		case FOLD_PAST:
 			if ((op->waits & BIT_PAST) != 0)
-				return; /* wait: past.c */
+				return; /* wait: past.c, merge.c */
 			past_ended(f);
 			break;
 		case FOLD_STEAL:
@@ -290,6 +301,7 @@ static void fold_step(struct op *op)
 			if (f->phase == FOLD_CHECKPOINT) {
 				waits_fire_all(&f->checkpoint_now, f->checkpoint_done.rc);
 				waits_check(f);
+				usage_refresh(f->s);
 			}
 			f->phase = f->after;
 			break;
@@ -306,7 +318,7 @@ static void fold_step(struct op *op)
 
 static bool too_dirty(const struct fold *f)
 {
-	return f->s->cache->dirty_count > f->s->cache->page_count / 2;
+	return cache_dirty_slots(f->s->cache) > f->s->cache->page_count / 2;
 }
 
 static void start_checkpoint(struct fold *f)
@@ -385,7 +397,8 @@ static bool entry_may_run(const struct fold *f, const struct replica_entry *e)
 		return false;
 	if (e->retry.v != 0 && clock_now(f->s->env->clock).v < e->retry.v)
 		return false;
-	return e->wait_count > 0 || replica_fold_wanted(e->r) || store_room(f->s) != STORE_ROOM_OK;
+	return e->wait_count > 0 || replica_fold_wanted(e->r) || ledger_is_urgent(f->s) ||
+	       store_room(f->s) != STORE_ROOM_OK;
 }
 
 /* The next replica after `last` in uuid order that wants a window; NULL: none. */
@@ -458,8 +471,6 @@ static struct ghost *ghost_next(struct fold *f)
 /* What next?  0: go on; 1: nothing to do now. */
 static int idle_step(struct fold *f)
 {
-	struct replica_entry *e;
-
 	if (f->stopped || f->s->failed || !f->s->ready || f->s->opts.read_only)
 		return 1;
 	turns_run(f);
@@ -472,6 +483,8 @@ static int idle_step(struct fold *f)
 			clock_timer_disarm(f->s->env->clock, &f->timer);
 		return 1;
 	}
+	if (journal_pool_poll(f->s))
+		timer_arm(f);
 	if (rewrites_wait(f->s->rewrites)) {
 		f->phase = FOLD_REWRITE;
 		completion_arm(&f->rewrite_done, &f->op, BIT_REWRITE);
@@ -484,9 +497,20 @@ static int idle_step(struct fold *f)
 		twins_run(f->s->twins, &f->rewrite_done);
 		return 0;
 	}
-	e = entry_next(f);
+	return work_step(f);
+}
+
+/* Destaging, and what frees space.  Returns as idle_step. */
+static int work_step(struct fold *f)
+{
+	struct replica_entry *e = entry_next(f);
+
 	if (checkpoint_due(f, e != NULL)) {
 		start_checkpoint(f);
+		return 0;
+	}
+	if (too_dirty(f)) { /* by imports */
+		start_steal(f);
 		return 0;
 	}
 	if (past_wants_turn(f->s->past) && (e == NULL || f->past_turns < PAST_TURNS)) {
@@ -494,7 +518,15 @@ static int idle_step(struct fold *f)
 		return 0;
 	}
 	f->past_turns = 0;
+	/* Freeing deleted data takes turns with destaging, which never pauses under load. */
+	f->ghost = e == NULL || f->ghost_turns < GHOST_TURNS ? ghost_next(f) : NULL;
+	if (f->ghost != NULL) {
+		f->ghost_turns++;
+		f->phase = FOLD_DISCARD;
+		return 0;
+	}
 	if (e != NULL) {
+		f->ghost_turns = 0;
 		f->entry = e;
 		f->r = e->r;
 		f->last = *replica_uuid(e->r);
@@ -502,9 +534,10 @@ static int idle_step(struct fold *f)
 		f->phase = FOLD_WINDOW;
 		return 0;
 	}
-	f->ghost = ghost_next(f);
-	if (f->ghost != NULL) {
-		f->phase = FOLD_DISCARD;
+	if (!f->freed && merge_wants_turn(f->s->merge)) {
+		f->phase = FOLD_PAST;
+		completion_arm(&f->past_done, &f->op, BIT_PAST);
+		merge_turn(f->s->merge, f->batch, &f->past_done);
 		return 0;
 	}
 	if (f->freed)
@@ -516,8 +549,11 @@ static int idle_step(struct fold *f)
 /* Look again soon while something could be folded: idleness is seen by looking. */
 static void timer_set(struct fold *f)
 {
-	bool any = false;
+	struct mono_ns merge = merge_next_turn(f->s->merge);
+	bool any = merge.v != 0;
 
+	if (any && merge.v < clock_now(f->s->env->clock).v + POLL_MS * MS_NS)
+		timer_arm_at(f, merge);
 	LIST_FOR_EACH(link, &f->s->entries)
 		any = any || entry_has_work(container_of(link, struct replica_entry, link));
 	if (any)
@@ -526,9 +562,14 @@ static void timer_set(struct fold *f)
 
 static void timer_arm(struct fold *f)
 {
+	timer_arm_at(f, (struct mono_ns){clock_now(f->s->env->clock).v + POLL_MS * MS_NS});
+}
+
+static void timer_arm_at(struct fold *f, struct mono_ns deadline)
+{
 	if ((f->op.waits & BIT_TIMER) != 0)
 		return;
-	f->timer.deadline.v = clock_now(f->s->env->clock).v + POLL_MS * MS_NS;
+	f->timer.deadline = deadline;
 	completion_arm(&f->timer.done, &f->op, BIT_TIMER);
 	clock_timer_arm(f->s->env->clock, &f->timer);
 }
@@ -591,6 +632,7 @@ static int batch_step(struct fold *f)
 {
 	if ((f->op.waits & BIT_BATCH) != 0)
 		return 1; /* wait: the batch */
+	usage_refresh(f->s);
 	if (f->batch_done.rc < 0) {
 		if (f->batch_done.rc == -ERR_IO)
 			store_fail(f->s, -ERR_IO, "destage write");
@@ -644,7 +686,7 @@ static void room_tell(struct fold *f)
 			 f->s->disk->name,
 			 room == STORE_ROOM_LITTLE ? "the store is almost full"
 						   : "free space is low",
-			 space_free_bytes(f->s->space) >> 20);
+			 store_writable_bytes(f->s) >> 20);
 	f->room = room;
 }
 
@@ -657,6 +699,8 @@ static void window_end(struct fold *f, int rc)
 				 f->window.upto); /* F2: nothing is left by now */
 		assert(f->window.upto.v >= e->folded.v);
 		e->folded = f->window.upto;
+		ledger_settle(f->r, e->folded);
+		merge_suggest(f->s->merge, false);
 		e->retry.v = 0;
 		e->retry_rc = 0;
 		f->windows++;
@@ -671,7 +715,8 @@ static void window_end(struct fold *f, int rc)
 		e->retry.v = clock_now(f->s->env->clock).v +
 			     (rc == -ERR_CORRUPT ? RETRY_BAD_NS : RETRY_NS);
 		entry_waits_fire(e, rc);
-		f->freed = f->freed || rc == -ERR_FULL; /* what discards gave comes back */
+		if (rc == -ERR_FULL)
+			journal_pool_reclaim(f->s); /* what discards gave comes back, too */
 	}
 	f->entry = NULL;
 	f->taking = false;
@@ -716,7 +761,7 @@ static int discard_step(struct fold *f)
 	}
 	f->loading = false;
 	f->load.leaf_no = g->next;
-	for (uint32_t i = 0; i < DISCARD_LEAVES && rc == 0; i++)
+	for (; f->discarded < DISCARD_LEAVES && rc == 0; f->discarded += rc == 0)
 		rc = map_discard_next(g->map, &f->load);
 	g->next = f->load.leaf_no;
 	if (rc == -ERR_AGAIN) {
@@ -725,6 +770,8 @@ static int discard_step(struct fold *f)
 		map_leaf_load(g->map, &f->load);
 		return 1; /* wait: a page of the tree */
 	}
+	f->discarded = 0;
+	merge_suggest(f->s->merge, true);
 	f->phase = FOLD_IDLE;
 	if (rc == -ERR_NOT_FOUND && !ghost_end(f, g)) {
 		timer_arm(f);

@@ -16,6 +16,7 @@ void fold_close(struct fold **f);
 
 void fold_kick(struct fold *f);
 void fold_want_checkpoint(struct fold *f, struct completion *done);
+void fold_want_space(struct fold *f); /* a checkpoint, so that what was freed can be reused */
 void fold_want_fold(struct fold *f, struct replica_entry *e, struct completion *done);
 /* Run `turn` once, when neither a window nor a checkpoint is under way (nothing is held). */
 struct fold_turn {

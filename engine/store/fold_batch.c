@@ -9,20 +9,17 @@
  *                  first (repair.h), in the journal, too: nothing moves it while the batch runs.
  *              FB4 A chunk is taken and comes into its leaf between two captures: the worker does a batch
  *                  or a checkpoint.
- *              FB5 Where a chunk is shared its wanted blocks stay (map_leaf.c); those that must be copied
- *                  keep the checksum of their leaf: a damaged one stays damaged, is never made good, and
- *                  holds up nothing.
+ *              FB5 Only the blocks of the window are read and written; their neighbors stay (map_leaf.c).
  *              FB6 A block of zeroes is a mark in its leaf and takes no room.
  *              FB7 A chunk of which all 16 blocks win, as one record named it, becomes the leaf's without
  *                  being read or written: it was durable before its record, its checksums are the
  *                  record's, and nobody writes it while it is named (SN3).  One that a map has
  *                  already (a window done again after a crash) is copied.
  *              FB8 No step takes long: leaves and blocks are dealt with some at a time, with a turn of the loop between.
- * States.      IDLE -> GATHER -> MOVE (leaves and payload, in parallel) -> PLAN -> COPY (blocks to copy up are
- *              read) -> WRITE -> APPLY -> IDLE.
+ * States.      IDLE -> GATHER -> MOVE (leaves and payload, in parallel) -> PLAN -> WRITE -> APPLY -> IDLE.
  * Ownership.   Buffers are ours for life; requests and loads are embedded.
  * Failure.     Before WRITE everything is undone; after it a failed write fails the store.
- * Limits.      BATCH_BLOCKS of payload, COPY_BLOCKS copied, BATCH_LEAVES leaves, LOADS leaf loads, REQS requests in flight.
+ * Limits.      BATCH_BLOCKS of payload, BATCH_LEAVES leaves, LOADS leaf loads, REQS requests in flight.
  */
 
 #include <stdlib.h>
@@ -47,7 +44,6 @@ static int leaves_step(struct fold_batch *b);
 static int verify(struct fold_batch *b);
 static int plan(struct fold_batch *b);
 static void plan_give(struct fold_batch *b);
-static int copies_verify(struct fold_batch *b);
 static int apply(struct fold_batch *b);
 static void release(struct fold_batch *b);
 static void finish(struct fold_batch *b, int rc);
@@ -60,9 +56,7 @@ int fold_batch_open(struct store *s, struct fold_batch **ret_batch)
 		return -ERR_NOMEM;
 	b->s = s;
 	op_init(&b->op, s->env->ready, batch_step);
-	b->leaf_max = s->cache->page_count / 8;
-	b->leaf_max = b->leaf_max < BATCH_LEAVES ? b->leaf_max : BATCH_LEAVES;
-	b->data = aligned_alloc(BLOCK_BYTES, (BATCH_BLOCKS + COPY_BLOCKS) * BLOCK_BYTES);
+	b->data = aligned_alloc(BLOCK_BYTES, BATCH_BLOCKS * BLOCK_BYTES);
 	b->scratch = aligned_alloc(BLOCK_BYTES, BLOCK_BYTES);
 	if (b->data == NULL || b->scratch == NULL) {
 		fold_batch_close(&b);
@@ -96,6 +90,7 @@ void fold_batch_begin(struct fold_batch *b, struct replica *r, const struct inde
 	assert(b->phase == BATCH_IDLE);
 	b->r = r;
 	b->maps = NULL;
+	b->merging = false;
 	b->staging = replica_is_staging(r);
 	b->items = items;
 	b->item_count = count;
@@ -108,6 +103,13 @@ void fold_batch_begin_past(struct fold_batch *b, struct replica *r, struct map *
 	fold_batch_begin(b, r, items, count);
 	b->maps = maps;
 	assert(!b->staging);
+}
+
+void fold_batch_begin_merge(struct fold_batch *b, struct replica *r, struct map *const *maps,
+			    const struct index_item *items, uint32_t count)
+{
+	fold_batch_begin_past(b, r, maps, items, count);
+	b->merging = true;
 }
 
 uint32_t fold_batch_done(const struct fold_batch *b)
@@ -126,8 +128,8 @@ void fold_batch_run(struct fold_batch *b, struct completion *done)
 	b->done = done;
 	b->rc = 0;
 	memset(b->load_used, 0, sizeof(b->load_used));
-	b->leaf_count = b->leaves_ready = b->block_count = b->copy_count = b->entry_count = 0;
-	b->verified = 0;
+	b->leaf_count = b->leaves_ready = b->block_count = b->entry_count = 0;
+	b->verified = b->slots = 0;
 	b->mend.done.rc = 0;
 	batch_order_clear(b);
 	b->phase = BATCH_GATHER;
@@ -165,22 +167,6 @@ static int move_step(struct fold_batch *b)
 	return b->rc == -ERR_IO ? -ERR_CORRUPT : b->rc; /* a read error equals a bad checksum */
 }
 
-/* What must be copied up: 1: wait; 0: all there; or an error: nothing has changed. */
-static int copy_step(struct fold_batch *b)
-{
-	int rc = b->s->failed ? -ERR_FAILED : batch_reqs_rc(b);
-
-	b->rc = b->rc == 0 ? rc : b->rc;
-	if (b->rc == 0)
-		batch_submit(b, DISK_READ);
-	if ((b->op.waits & BITS_REQ) != 0)
-		return 1;
-	if (b->rc == 0)
-		return copies_verify(b);
-	plan_give(b);
-	return b->rc == -ERR_IO ? -ERR_CORRUPT : b->rc;
-}
-
 /* Home writes: 1: wait; 0: all written; or -ERR_IO. */
 static int write_step(struct fold_batch *b)
 {
@@ -195,13 +181,10 @@ static int write_step(struct fold_batch *b)
 }
 
 /* The blocks that the next phase reads or writes, in the order of their places. */
-static void order_make(struct fold_batch *b, bool payload, bool copies, bool home)
+static void order_make(struct fold_batch *b, bool home)
 {
 	batch_order_clear(b);
-	if (payload)
-		batch_order_add(b, 0, b->block_count);
-	if (copies)
-		batch_order_add(b, BATCH_BLOCKS, b->copy_count);
+	batch_order_add(b, 0, b->block_count);
 	batch_order_by(b, home);
 }
 
@@ -217,8 +200,6 @@ static int phase_step(struct fold_batch *b)
 		return move_step(b);
 	case BATCH_PLAN:
 		return plan(b);
-	case BATCH_COPY:
-		return copy_step(b);
 	case BATCH_WRITE:
 		return write_step(b);
 	case BATCH_APPLY:
@@ -231,14 +212,8 @@ static void phase_next(struct fold_batch *b)
 {
 	b->phase++;
 	b->leaf_at = b->block_at = b->entry_at = 0;
-	if (b->phase == BATCH_MOVE) {
-		order_make(b, true, false, false);
-	} else if (b->phase == BATCH_COPY) {
-		b->verified = BATCH_BLOCKS;
-		order_make(b, false, true, false);
-	} else if (b->phase == BATCH_WRITE) {
-		order_make(b, true, true, true);
-	}
+	if (b->phase == BATCH_MOVE || b->phase == BATCH_WRITE)
+		order_make(b, b->phase == BATCH_WRITE);
 }
 
 static void batch_step(struct op *op)
@@ -280,7 +255,8 @@ static int gather(struct fold_batch *b)
 	uint32_t begin = b->leaf_count;
 
 	for (uint32_t i = 0; i < SKIPS_PER_STEP && b->leaf_count < begin + LEAVES_PER_STEP; i++)
-		if (b->leaf_count == b->leaf_max || b->at == b->item_count || !gather_leaf(b))
+		if (b->leaf_count == BATCH_LEAVES || b->slots > b->s->cache->page_count / 3 ||
+		    b->at == b->item_count || !gather_leaf(b))
 			return 0;
 	return breathe(b);
 }
@@ -349,6 +325,15 @@ static uint32_t adoptable(const struct fold_batch *b, const struct batch_leaf *l
 	return mask;
 }
 
+/* A primary can reserve more than this store holds. */
+static bool reserves(const struct fold_batch *b, const struct batch_leaf *l, uint32_t end)
+{
+	for (uint32_t i = b->at; i < end; i++)
+		if (b->items[i].kind == INDEX_ZERO)
+			return b->s->ledger.reserved_bytes < usage_room_bytes(b->s, true);
+	return false;
+}
+
 /* Take the items of one leaf; false: they do not fit this batch any more. */
 static bool gather_leaf(struct fold_batch *b)
 {
@@ -369,7 +354,8 @@ static bool gather_leaf(struct fold_batch *b)
 		b->at = end;
 		return true;
 	}
-	if (first->kind != INDEX_DATA && !b->staging &&
+	l->reserves = reserves(b, l, end);
+	if (first->kind != INDEX_DATA && !b->staging && !l->reserves &&
 	    map_leaf_get(l->map, l->leaf_no, &there) == 0) {
 		if (there != NULL)
 			leaf_unpin(there);
@@ -397,6 +383,7 @@ static bool gather_leaf(struct fold_batch *b)
 	}
 	b->at = end;
 	b->leaf_count++;
+	b->slots += 2 + MAP_DEPTH_MAX;
 	return true;
 }
 
@@ -410,7 +397,7 @@ static int leaf_step(struct fold_batch *b, uint32_t i)
 	int rc;
 
 	if (l->leaf == NULL) {
-		if (l->has_data || b->staging)
+		if (l->has_data || l->reserves || b->staging)
 			rc = map_leaf_edit(l->map, l->leaf_no, &l->leaf);
 		else
 			rc = map_leaf_get(l->map, l->leaf_no, &l->leaf);
@@ -539,30 +526,6 @@ static void leaf_masks(const struct fold_batch *b, uint32_t n, uint32_t *at, uin
 	}
 }
 
-/* Take the chunk of an entry and say where its blocks go; the copied ones, too. */
-static int plan_entry(struct fold_batch *b, struct batch_entry *e)
-{
-	struct leaf *l = b->leaves[e->leaf].leaf;
-	int rc = leaf_plan_take(l, &e->plan);
-
-	if (rc < 0)
-		return rc;
-	b->entry_count++;
-	for (uint32_t k = 0; k < CHUNK_BLOCKS; k++) {
-		uint32_t block = e->chunk * CHUNK_BLOCKS + k;
-
-		if ((e->plan.copy >> k & 1) == 0)
-			continue;
-		b->blocks[BATCH_BLOCKS + b->copy_count++] =
-			(struct batch_block){.from = e->plan.from + (uint64_t)k * BLOCK_BYTES,
-					     .to = e->plan.chunk + (uint64_t)k * BLOCK_BYTES,
-					     .crc = leaf_crc(l, block),
-					     .leaf = e->leaf,
-					     .block = (uint16_t)block};
-	}
-	return 0;
-}
-
 /* Where blocks [first, end) go, of the entries from e on; both are in the order of the leaf. */
 static void blocks_place(struct fold_batch *b, uint32_t first, uint32_t end,
 			 const struct batch_entry *e)
@@ -572,39 +535,36 @@ static void blocks_place(struct fold_batch *b, uint32_t first, uint32_t end,
 
 		if (blk->zero)
 			continue;
-		while (e->chunk != blk->block / CHUNK_BLOCKS)
+		while (e->plan.entry != blk->block / CHUNK_BLOCKS)
 			e++;
-		blk->to = e->plan.chunk + (uint64_t)(blk->block % CHUNK_BLOCKS) * BLOCK_BYTES;
+		blk->to = e->plan.to[blk->block % CHUNK_BLOCKS];
 	}
 }
 
-/* Leaf n: 0; 1: what it has to copy does not fit this batch any more; or an error.  *at: in blocks. */
+/* Leaf n: 0, or an error.  *at: in blocks. */
 static int plan_leaf(struct fold_batch *b, uint32_t n, uint32_t *at)
 {
 	struct leaf *l = b->leaves[n].leaf;
 	uint16_t dirty[LEAF_CHUNKS], gone[LEAF_CHUNKS];
-	uint32_t first = *at, copies = b->copy_count, begin = b->entry_count, entry = begin;
+	uint32_t first = *at, begin = b->entry_count;
 	int rc = leaf_own(l);
 
 	leaf_masks(b, n, at, dirty, gone);
 	for (uint32_t i = 0; i < LEAF_CHUNKS && rc == 0; i++) {
-		struct batch_entry *e = &b->entries[entry];
+		struct batch_entry *e = &b->entries[b->entry_count];
 
 		if (dirty[i] == 0 && !is_adopted(&b->leaves[n], i * CHUNK_BLOCKS))
 			continue;
 		e->leaf = (uint16_t)n;
-		e->chunk = (uint16_t)i;
 		if (is_adopted(&b->leaves[n], i * CHUNK_BLOCKS))
-			e->plan = leaf_plan_adopt(adoptable_chunk(b, &b->leaves[n], i));
+			e->plan = leaf_plan_adopt(i, adoptable_chunk(b, &b->leaves[n], i));
 		else
 			leaf_plan(l, i, dirty[i], gone[i], &e->plan);
-		copies += (uint32_t)__builtin_popcount(e->plan.copy);
-		entry++;
+		if (b->merging)
+			e->plan.moved = e->plan.dirty;
+		rc = leaf_plan_take(l, &e->plan);
+		b->entry_count++;
 	}
-	if (rc == 0 && copies > COPY_BLOCKS)
-		return 1;
-	while (b->entry_count < entry && rc == 0)
-		rc = plan_entry(b, &b->entries[b->entry_count]);
 	if (rc == 0)
 		blocks_place(b, first, *at, &b->entries[begin]);
 	return rc;
@@ -620,32 +580,16 @@ static void leaf_release(struct batch_leaf *l)
 	l->leaf = NULL;
 }
 
-/* Leaves from n on do not fit: they are left to the next batch. */
-static void leave_out(struct fold_batch *b, uint32_t n, uint32_t first_block)
-{
-	assert(n > 0);
-	for (uint32_t k = n; k < b->leaf_count; k++)
-		leaf_release(&b->leaves[k]);
-	b->at = b->leaves[n].begin;
-	b->leaf_count = n;
-	b->block_count = first_block;
-}
-
 /* Places for everything, some leaves at a time: 1: go on in the next turn; or an error: nothing is taken. */
 static int plan(struct fold_batch *b)
 {
 	for (uint32_t i = 0; b->leaf_at < b->leaf_count; i++, b->leaf_at++) {
-		uint32_t first = b->block_at;
 		int rc = 0;
 
 		if (i == LEAVES_PER_STEP)
 			return breathe(b);
 		if (b->leaves[b->leaf_at].leaf != NULL)
 			rc = plan_leaf(b, b->leaf_at, &b->block_at);
-		if (rc > 0) {
-			leave_out(b, b->leaf_at, first);
-			return 0;
-		}
 		if (rc < 0) {
 			plan_give(b);
 			return rc == -ERR_IO ? -ERR_CORRUPT : rc;
@@ -661,44 +605,41 @@ static void plan_give(struct fold_batch *b)
 	b->entry_count = 0;
 }
 
-/* FB5.  1: go on in the next turn. */
-static int copies_verify(struct fold_batch *b)
+static enum leaf_empty empty_kind(const struct fold_batch *b, const struct batch_leaf *l,
+				  const struct index_item *it)
 {
-	for (uint32_t n = 0; b->verified < BATCH_BLOCKS + b->copy_count; b->verified++) {
-		const struct batch_block *k = &b->blocks[b->verified];
+	if (it->kind == INDEX_ZERO && l->reserves)
+		return LEAF_RESERVED;
+	return it->kind != INDEX_DISCARD || b->staging ? LEAF_ZERO : LEAF_HOLE; /* F6 */
+}
 
-		if (n++ == BLOCKS_PER_STEP)
-			return breathe(b);
-		if (crc32c(b->data + (uint64_t)b->verified * BLOCK_BYTES, BLOCK_BYTES) == k->crc)
+static void apply_entry(struct fold_batch *b, const struct batch_leaf *l, uint32_t i, uint32_t *at)
+{
+	uint16_t empty[LEAF_EMPTY_KINDS] = {0};
+	struct lsn newest = {0};
+
+	for (uint32_t k = i * CHUNK_BLOCKS; k < (i + 1) * CHUNK_BLOCKS; k++) {
+		const struct index_item *it = l->wins[k] == 0 ? NULL : &b->items[l->wins[k] - 1];
+
+		if (it == NULL)
 			continue;
-		counter_add(b->s->env->counters, CTR_CHECKSUM_HOME, 1);
-		log_error(
-			b->s->env->log, "store",
-			"checksum mismatch in the data block at %llu of %s and in its copy at %llu",
-			(unsigned long long)k->from, b->s->disk->name, (unsigned long long)k->to);
+		newest = lsn_max(newest, (struct lsn){it->lsn.v & ~(uint64_t)(BLOCK_BYTES - 1)});
+		if (it->kind == INDEX_DATA && (is_adopted(l, k) || !b->blocks[(*at)++].zero))
+			leaf_put_home(l->leaf, k, it->crc, newest);
+		else
+			empty[empty_kind(b, l, it)] |= (uint16_t)(1u << k % CHUNK_BLOCKS);
 	}
-	return 0;
+	for (enum leaf_empty how = LEAF_HOLE; how < LEAF_EMPTY_KINDS; how++)
+		if (empty[how] != 0)
+			leaf_put_empty(l->leaf, i, empty[how], how, newest);
 }
 
 static void apply_leaf(struct fold_batch *b, const struct batch_leaf *l, uint32_t *at)
 {
-	for (uint32_t k = 0; k < LEAF_BLOCKS; k++) {
-		const struct index_item *it = l->wins[k] == 0 ? NULL : &b->items[l->wins[k] - 1];
-		struct lsn lsn;
-		bool zero;
-
-		if (it == NULL)
-			continue;
-		lsn.v = it->lsn.v & ~(uint64_t)(BLOCK_BYTES - 1);
-		zero = it->kind == INDEX_DATA && !is_adopted(l, k) && b->blocks[(*at)++].zero;
-		if (it->kind == INDEX_DATA && !zero)
-			leaf_put_home(l->leaf, k, it->crc, lsn);
-		else if (zero || it->kind == INDEX_ZERO || b->staging) /* F6 */
-			leaf_put_zero(l->leaf, k, lsn);
-		else
-			leaf_put_hole(l->leaf, k, lsn);
-	}
-	leaf_tidy(l->leaf, b->staging);
+	for (uint32_t i = 0; i < LEAF_CHUNKS; i++)
+		apply_entry(b, l, i, at);
+	if (!b->staging)
+		leaf_tidy(l->leaf);
 }
 
 /* What was written is in the leaves, some at a time: a reader finds the same in the journal until the window ends. */
@@ -714,7 +655,7 @@ static int apply(struct fold_batch *b)
 
 			if (e->leaf != b->leaf_at)
 				break;
-			leaf_plan_apply(l, e->chunk, &e->plan);
+			leaf_plan_apply(l, &e->plan);
 		}
 		if (l != NULL)
 			apply_leaf(b, &b->leaves[b->leaf_at], &b->block_at);

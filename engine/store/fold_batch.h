@@ -22,6 +22,9 @@ void fold_batch_begin(struct fold_batch *b, struct replica *r, const struct inde
 /* The same for trees that are not the replica's (past.c): maps has VOLUMES_MAX, by slot, NULL: no such volume. */
 void fold_batch_begin_past(struct fold_batch *b, struct replica *r, struct map *const *maps,
 			   const struct index_item *items, uint32_t count);
+/* The same for items that name blocks of these maps at their present address (merge.c). */
+void fold_batch_begin_merge(struct fold_batch *b, struct replica *r, struct map *const *maps,
+			    const struct index_item *items, uint32_t count);
 uint32_t fold_batch_done(const struct fold_batch *b); /* items of the window that need no more */
 bool fold_batch_more(const struct fold_batch *b);     /* something of the window is left */
 /* Do the next batch: read, write home, change leaves.  done: 0, -ERR_CORRUPT (journal or map),

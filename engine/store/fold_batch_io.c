@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * engine/store/fold_batch_io.c
- * Purpose.     The requests of a batch of fold: payload and copied blocks in the order of the disk, side by side
+ * Purpose.     The requests of a batch of fold: payload in the order of the disk, side by side
  *              in as few requests as they fit.
  * Invariants.  FI1 A request has blocks that lie side by side; a read may read along what lies in small gaps
  *                  between them, into a scratch.
@@ -10,6 +10,7 @@
 #include "engine/base/err.h"
 #include "engine/store/beside.h"
 #include "engine/store/fold_batch_state.h"
+#include "engine/store/gather.h"
 
 #define GAP_BLOCKS 2u /* headers between payloads: read along */
 
@@ -64,30 +65,13 @@ void batch_order_by(struct fold_batch *b, bool home)
 	}
 }
 
-static void iov_add(struct disk_req *q, struct iovec *iov, uint8_t *data)
-{
-	struct iovec *last = q->iov_count == 0 ? NULL : &iov[q->iov_count - 1];
-
-	q->bytes += BLOCK_BYTES;
-	if (last != NULL && (uint8_t *)last->iov_base + last->iov_len == data) {
-		last->iov_len += BLOCK_BYTES;
-		return;
-	}
-	iov[q->iov_count++] = (struct iovec){.iov_base = data, .iov_len = BLOCK_BYTES};
-}
-
 /* One request of blocks that lie side by side, from order[next] on. */
 static void request_fill(struct fold_batch *b, struct disk_req *q, struct iovec *iov,
 			 enum disk_kind kind)
 {
 	bool home = kind == DISK_WRITE;
 
-	q->kind = kind;
-	q->flags = 0;
-	q->off = place_of(b, b->order[b->next], home);
-	q->bytes = 0;
-	q->iov = iov;
-	q->iov_count = 0;
+	gather_begin(q, iov, kind, place_of(b, b->order[b->next], home));
 	for (; b->next < b->order_count; b->next++) {
 		uint32_t i = b->order[b->next];
 		uint64_t at = place_of(b, i, home), end = q->off + q->bytes;
@@ -98,8 +82,8 @@ static void request_fill(struct fold_batch *b, struct disk_req *q, struct iovec 
 			break;
 		for (; end < at;
 		     end += BLOCK_BYTES) /* the same scratch again and again: never merged */
-			iov_add(q, iov, b->scratch);
-		iov_add(q, iov, b->data + (uint64_t)i * BLOCK_BYTES);
+			gather_block(q, iov, b->scratch);
+		gather_block(q, iov, b->data + (uint64_t)i * BLOCK_BYTES);
 	}
 }
 

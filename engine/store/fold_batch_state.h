@@ -15,7 +15,6 @@
 
 #define BATCH_BLOCKS 1024u
 #define BATCH_LEAVES 128u
-#define COPY_BLOCKS 512u
 #define LOADS 12u
 #define REQS 16u
 
@@ -28,15 +27,13 @@
 
 _Static_assert(LOADS + REQS <= 28, "bits of one op");
 _Static_assert(BATCH_BLOCKS >= LEAF_BLOCKS, "one leaf fits a batch");
-_Static_assert(BATCH_BLOCKS + COPY_BLOCKS <= UINT16_MAX, "order[]");
-_Static_assert(COPY_BLOCKS >= LEAF_CHUNKS * (CHUNK_BLOCKS / 2), "what one leaf may have to copy");
+_Static_assert(BATCH_BLOCKS <= UINT16_MAX, "order[]");
 
 enum batch_phase {
 	BATCH_IDLE,
 	BATCH_GATHER,
 	BATCH_MOVE,
 	BATCH_PLAN,
-	BATCH_COPY,
 	BATCH_WRITE,
 	BATCH_APPLY,
 };
@@ -46,13 +43,14 @@ struct batch_leaf {
 	uint64_t leaf_no;
 	struct leaf *leaf; /* pinned; NULL: a hole that stays one */
 	bool has_data, ready, loading;
+	bool reserves; /* its zeroed blocks get a reservation */
 	uint32_t adopted;	    /* FB7, one bit per chunk */
 	uint32_t begin;		    /* its first item */
 	uint32_t wins[LEAF_BLOCKS]; /* index of the winning item plus 1; 0: untouched */
 };
 
 struct batch_block {
-	uint64_t from; /* byte offset in the journal; of a copied one, in home */
+	uint64_t from; /* byte offset in the journal; of a merged one, in home */
 	uint64_t to;   /* in home */
 	uint32_t crc;
 	uint32_t volume;
@@ -65,7 +63,6 @@ struct batch_block {
 struct batch_entry {
 	struct leaf_plan plan;
 	uint16_t leaf;
-	uint16_t chunk; /* in the leaf */
 };
 
 struct fold_batch {
@@ -77,18 +74,19 @@ struct fold_batch {
 
 	struct replica *r;
 	bool staging;
+	bool merging; /* the items are blocks of the map that move to a better place */
 	struct map *const *maps; /* by slot; NULL: the replica's */
 	const struct index_item *items;
 	uint32_t item_count, at; /* next item to gather */
 
 	struct batch_leaf leaves[BATCH_LEAVES];
-	uint32_t leaf_count, leaf_max, leaves_ready;
-	/* Copied blocks are those from BATCH_BLOCKS on. */
-	struct batch_block blocks[BATCH_BLOCKS + COPY_BLOCKS];
-	uint32_t block_count, copy_count;
+	uint32_t leaf_count, leaves_ready;
+	uint32_t slots; /* of the cache that these leaves and their paths can pin */
+	struct batch_block blocks[BATCH_BLOCKS];
+	uint32_t block_count;
 	struct batch_entry entries[BATCH_LEAVES * LEAF_CHUNKS];
 	uint32_t entry_count;
-	uint16_t order[BATCH_BLOCKS + COPY_BLOCKS]; /* of blocks, by the place read or written */
+	uint16_t order[BATCH_BLOCKS]; /* of blocks, by the place read or written */
 	uint32_t order_count, next;		    /* next in order: not yet submitted */
 
 	struct leaf_load loads[LOADS];
@@ -98,7 +96,7 @@ struct fold_batch {
 	struct iovec iov[REQS][DISK_IOV_MAX];
 	struct timer timer;
 	struct mend mend;
-	uint32_t verified; /* blocks; then copied ones */
+	uint32_t verified; /* blocks */
 	uint32_t leaf_at;  /* PLAN, APPLY: the next leaf; its first block and entry */
 	uint32_t block_at, entry_at;
 	struct timer breath;

@@ -14,7 +14,7 @@
 #include "engine/store/checkpoint.h"
 #include "engine/store/store_state.h"
 
-#define SEGMENTS_WANTED 64u
+#define SEGMENTS_WANTED 256u
 #define JOURNAL_PERCENT_DEFAULT 25u
 #define PROBE_BYTES (64u << 10)
 #define PROBE_PIECES 8u

@@ -16,8 +16,7 @@
  *                  least the cap, so whatever fold has brought here is older or the same, and what is newer
  *                  is in the journal and will be folded on top.  It needs no memory of what was written
  *                  since, and never waits for a block to be left alone.
- * States.      JOB -> LEAF -> GATE -> COPY (entry by entry, where a chunk must be copied up) -> WRITE ->
- *              done.
+ * States.      JOB -> LEAF -> GATE -> WRITE -> done.
  * Ownership.   Jobs are a pool; the caller's data is borrowed; the replica is held.
  * Failure.     -ERR_CORRUPT, -ERR_FULL, -ERR_RANGE, -ERR_INVALID without effect; a failed write fails
  *              the store.
@@ -44,10 +43,7 @@
 #define BITS_REQ (((1u << REQS) - 1) << 2)
 #define RETRY_NS (5 * MS_NS)
 
-#define COPY_BYTES (CHUNK_BLOCKS / 2 * BLOCK_BYTES)
-
-enum import_phase { IMPORT_JOB, IMPORT_LEAF, IMPORT_GATE, IMPORT_COPY, IMPORT_WRITE };
-enum import_copying { COPYING_NOTHING, COPYING_READ, COPYING_WRITE };
+enum import_phase { IMPORT_JOB, IMPORT_LEAF, IMPORT_GATE, IMPORT_WRITE };
 
 struct import_job {
 	struct list_link link; /* free, or store.import_queue */
@@ -59,9 +55,6 @@ struct import_job {
 	struct disk_req reqs[REQS];
 	struct leaf_plan plans[LEAF_CHUNKS]; /* dirty: blocks of the entry that we write */
 	uint16_t gone[LEAF_CHUNKS];	     /* blocks of the entry that become holes */
-	uint8_t *copy;			     /* COPY_BYTES: blocks on their way up */
-	uint32_t copy_at;		     /* entry */
-	enum import_copying copying;	     /* of that entry */
 	uint32_t next;			     /* block of the import: not yet submitted */
 	int rc;
 };
@@ -69,7 +62,6 @@ struct import_job {
 struct import_pool {
 	struct store *s;
 	struct import_job jobs[JOBS];
-	uint8_t *copies; /* of each job */
 	struct list free;
 	struct list waiting; /* import_wait.link */
 };
@@ -89,7 +81,6 @@ _Static_assert(sizeof(struct import_private) <= sizeof(((struct replica_import *
 static void import_step(struct op *op);
 static int leaf_step(struct replica_import *im);
 static int begin(struct replica_import *im);
-static int copy_step(struct replica_import *im);
 static void plans_give(struct import_job *j);
 static int write_step(struct replica_import *im);
 static void import_end(struct replica_import *im, int rc);
@@ -106,11 +97,6 @@ int import_pool_open(struct store *s, struct import_pool **ret_pool)
 	if (p == NULL)
 		return -ERR_NOMEM;
 	p->s = s;
-	p->copies = aligned_alloc(BLOCK_BYTES, JOBS * COPY_BYTES);
-	if (p->copies == NULL) {
-		free(p);
-		return -ERR_NOMEM;
-	}
 	list_init(&p->free);
 	list_init(&p->waiting);
 	for (uint32_t i = 0; i < JOBS; i++)
@@ -121,8 +107,6 @@ int import_pool_open(struct store *s, struct import_pool **ret_pool)
 
 void import_pool_close(struct import_pool **pool)
 {
-	if (*pool != NULL)
-		free((*pool)->copies);
 	free(*pool);
 	*pool = NULL;
 }
@@ -156,7 +140,6 @@ static void job_take(struct replica_import *im)
 	p->job = container_of(link, struct import_job, link);
 	memset(p->job, 0, sizeof(*p->job));
 	p->job->im = im;
-	p->job->copy = pool->copies + (size_t)(p->job - pool->jobs) * COPY_BYTES;
 }
 
 static int import_check(const struct replica_import *im)
@@ -208,11 +191,6 @@ static void import_step(struct op *op)
 				return; /* wait: the capture ends, or the checkpoint */
 			}
 			if (rc == 0)
-				p->phase = IMPORT_COPY;
-			break;
-		case IMPORT_COPY:
-			rc = copy_step(im);
-			if (rc == 0)
 				p->phase = IMPORT_WRITE;
 			break;
 		case IMPORT_WRITE:
@@ -223,7 +201,7 @@ static void import_step(struct op *op)
 			return;
 		}
 		if (rc > 0)
-			return; /* wait: the leaf, its lock, memory for it; a copy */
+			return; /* wait: the leaf, its lock, memory for it */
 		if (rc < 0) {
 			import_end(im, rc);
 			return;
@@ -319,7 +297,8 @@ static int begin(struct replica_import *im)
 	uint16_t dirty[LEAF_CHUNKS] = {0};
 	int rc = 0;
 
-	if (captured && !leaf_is_private(j->leaf))
+	if (captured && (!leaf_is_private(j->leaf) ||
+			 (cpage_leaf(&j->leaf->page)->flags & LEAF_BY_BLOCK) == 0))
 		return 1;
 	rc = leaf_own(j->leaf); /* I4 */
 	memset(j->gone, 0, sizeof(j->gone));
@@ -332,9 +311,12 @@ static int begin(struct replica_import *im)
 		if (dirty[i] == 0 || rc != 0)
 			continue;
 		leaf_plan(j->leaf, i, dirty[i], j->gone[i], plan);
-		if (captured && leaf_plan_drops(j->leaf, i, plan)) {
+		if (captured && leaf_plan_drops(j->leaf, plan)) {
 			memset(plan, 0, sizeof(*plan));
 			rc = 1;
+		} else if (mask_count(plan->moved) * BLOCK_BYTES >
+			   store_import_bytes(p->s, replica_uuid(im->r))) {
+			rc = -ERR_FULL;
 		} else {
 			rc = leaf_plan_take(j->leaf, plan);
 		}
@@ -361,6 +343,8 @@ static void change_end(struct replica_import *im)
 	struct store *s = private_of(im)->s;
 
 	s->imports--;
+	if (cache_dirty_slots(s->cache) > s->cache->page_count / 2)
+		store_kick(s);
 	if (s->imports == 0 && s->capturing)
 		checkpoint_wake(s->checkpoint);
 }
@@ -379,62 +363,6 @@ static void reqs_rc(struct replica_import *im)
 	}
 }
 
-/* Read or write the copied blocks of an entry: a request for each run of them. */
-static void copy_submit(struct replica_import *im, enum disk_kind kind)
-{
-	struct import_job *j = private_of(im)->job;
-	const struct leaf_plan *plan = &j->plans[j->copy_at];
-	uint64_t chunk = kind == DISK_READ ? plan->from : plan->chunk;
-	uint32_t n = 0, r = 0;
-
-	for (uint32_t k = 0, end; k < CHUNK_BLOCKS; k = end + 1) {
-		for (end = k; end < CHUNK_BLOCKS && (plan->copy >> end & 1) != 0;)
-			end++;
-		if (end == k)
-			continue;
-		assert(r < REQS);
-		completion_arm(&j->reqs[r].done, &im->op, BIT_REQ(r));
-		disk_io(private_of(im)->s->disk, &j->reqs[r], kind, 0,
-			chunk + (uint64_t)k * BLOCK_BYTES, j->copy + (size_t)n * BLOCK_BYTES,
-			(uint64_t)(end - k) * BLOCK_BYTES);
-		n += end - k;
-		r++;
-	}
-}
-
-/* 1: wait; 0: all copied up; or an error.  A damaged block keeps its checksum (fold FB5). */
-static int copy_step(struct replica_import *im)
-{
-	struct import_private *p = private_of(im);
-	struct import_job *j = p->job;
-
-	reqs_rc(im);
-	if ((im->op.waits & BITS_REQ) != 0)
-		return 1;
-	if (j->rc < 0 || p->s->failed) {
-		if (j->copying == COPYING_WRITE && j->rc < 0)
-			store_fail(p->s, -ERR_IO, "write of imported data");
-		if (!p->s->failed)
-			plans_give(j);
-		change_end(im);
-		return p->s->failed ? -ERR_FAILED : -ERR_CORRUPT;
-	}
-	if (j->copying == COPYING_READ) {
-		j->copying = COPYING_WRITE;
-		copy_submit(im, DISK_WRITE);
-		return 1;
-	}
-	j->copy_at += j->copying == COPYING_WRITE;
-	j->copying = COPYING_NOTHING;
-	while (j->copy_at < LEAF_CHUNKS && j->plans[j->copy_at].copy == 0)
-		j->copy_at++;
-	if (j->copy_at == LEAF_CHUNKS)
-		return 0;
-	j->copying = COPYING_READ;
-	copy_submit(im, DISK_READ);
-	return 1;
-}
-
 static void submit(struct replica_import *im)
 {
 	struct import_job *j = private_of(im)->job;
@@ -451,8 +379,7 @@ static void submit(struct replica_import *im)
 		from = j->next;
 		while (j->next < im->count && taken(j, first + j->next)) {
 			uint32_t block = first + j->next;
-			uint64_t at = j->plans[block / CHUNK_BLOCKS].chunk +
-				      (uint64_t)(block % CHUNK_BLOCKS) * BLOCK_BYTES;
+			uint64_t at = j->plans[block / CHUNK_BLOCKS].to[block % CHUNK_BLOCKS];
 
 			if (n == 0)
 				off = at;
@@ -476,19 +403,15 @@ static void apply(struct replica_import *im)
 	uint32_t first = (uint32_t)(im->block % LEAF_BLOCKS);
 	struct lsn lsn = replica_fold_lsn(im->r);
 
-	for (uint32_t i = 0; i < LEAF_CHUNKS; i++)
+	for (uint32_t i = 0; i < LEAF_CHUNKS; i++) {
 		if (j->plans[i].dirty != 0)
-			leaf_plan_apply(j->leaf, i, &j->plans[i]);
-	for (uint32_t i = 0; i < im->count; i++) {
-		uint32_t block = first + i;
-
-		if (taken(j, block))
-			leaf_put_home(j->leaf, block, im->crcs[i], lsn);
-		else if ((j->gone[block / CHUNK_BLOCKS] >> block % CHUNK_BLOCKS & 1) != 0)
-			leaf_put_hole(j->leaf, block, lsn);
+			leaf_plan_apply(j->leaf, &j->plans[i]);
+		if (j->gone[i] != 0)
+			leaf_put_empty(j->leaf, i, j->gone[i], LEAF_HOLE, lsn);
 	}
-	if (im->over)
-		leaf_tidy(j->leaf, true);
+	for (uint32_t i = 0; i < im->count; i++)
+		if (taken(j, first + i))
+			leaf_put_home(j->leaf, first + i, im->crcs[i], lsn);
 }
 
 /* 1: wait; 0: in home and in the leaf. */

@@ -228,7 +228,7 @@ static void bitmaps_show(struct inspecting *i)
 		for (uint64_t at = 0; unit != 0 && at < space_segment_bytes(sp); at += unit) {
 			bool was = used;
 
-			used = space_refs(sp, off + at) != 0;
+			used = space_page_is_used(sp, off + at) || space_chunk_is_used(sp, off + at);
 			runs += used && !was;
 		}
 		if (unit == 0)

@@ -219,7 +219,7 @@ static void leaf_show(struct inspecting *i, const struct disk_leaf *leaf, uint64
 	for (uint32_t k = 0; k < LEAF_CHUNKS; k++) {
 		const struct disk_chunk *c = &leaf->chunks[k];
 
-		if (c->chunk == DISK_NONE && c->base == DISK_NONE && c->zero == 0)
+		if (c->chunk == DISK_NONE && chunk_stored(c) == 0 && c->zero == 0)
 			continue;
 		object_begin(i);
 		field_u64(i, "block", index * LEAF_BLOCKS + k * CHUNK_BLOCKS);
@@ -230,10 +230,14 @@ static void leaf_show(struct inspecting *i, const struct disk_leaf *leaf, uint64
 		field_hex(i, "valid", c->valid);
 		field_hex(i, "zero", c->zero);
 		field_hex(i, "based", c->based);
+		field_hex(i, "packed", c->packed);
+		field_hex(i, "reserved", leaf->reserved[k]);
 		field_u64(i, "birth", c->birth);
 		field_u64(i, "newest", c->last);
-		if (c->chunk != DISK_NONE)
-			field_u64(i, "references", space_refs(i->s->space, c->chunk));
+		if (c->valid != 0)
+			field_u64(i, "references",
+				  space_refs(i->s->space,
+					     c->chunk + (uint64_t)__builtin_ctz(c->valid) * BLOCK_BYTES));
 		object_end(i);
 	}
 }

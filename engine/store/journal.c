@@ -16,8 +16,6 @@
  *                  forward only, but for a cut, which removes records beyond both.
  *              J7  low and end of the segments are monotonic along the chain, [low, end) are
  *                  disjoint and cover [trim, tail); what their records name is in that order, too.
- *              J8  A segment that was opened because a control record had to go somewhere takes no writes
- *                  until there is room in the share again: they cannot use up what deletes need.
  * States.      recovering -> closed tail -> open tail (first append) -> failed (store_fail).
  * Ownership.   A queued record holds one reference.
  * Failure.     Any failed write: store_fail; queued appends end with -ERR_FAILED.
@@ -29,7 +27,6 @@
 #include <string.h>
 
 #include "engine/base/assert.h"
-#include "engine/base/counters.h"
 #include "engine/base/err.h"
 #include "engine/port/env.h"
 #include "engine/port/random.h"
@@ -91,10 +88,9 @@ int journal_create(const struct journal_opts *opts, struct lsn begin, uint64_t c
 
 	if (rc < 0)
 		return rc;
-	rc = space_segment_take(opts->space, SEGMENT_JOURNAL, true, &id);
-	if (rc < 0) {
+	if (!journal_segment_take(j, &id)) {
 		journal_free(&j);
-		return rc == -ERR_JOURNAL_FULL ? -ERR_FULL : rc;
+		return -ERR_FULL;
 	}
 	j->next_id = id;
 	j->next_seq = 1;
@@ -169,9 +165,9 @@ void journal_give_all(struct journal *j)
 {
 	journal_names_trim(j, j->names.tail);
 	for (; j->segment_head < j->segment_tail; j->segment_head++)
-		space_segment_give(j->o.space, journal_segment(j, j->segment_head)->id);
+		journal_segment_give(j, journal_segment(j, j->segment_head)->id, true);
 	if (j->next_id != SEGMENT_NONE)
-		space_segment_give(j->o.space, j->next_id);
+		journal_segment_give(j, j->next_id, true);
 	j->next_id = SEGMENT_NONE;
 	j->failed = true;
 }
@@ -182,97 +178,6 @@ void journal_segment_append(struct journal *j, const struct jsegment *s)
 	assert(j->segment_tail == j->segment_head ||
 	       journal_segment(j, j->segment_tail - 1)->end <= s->low); /* J7 */
 	*journal_segment(j, j->segment_tail++) = *s;
-}
-
-/* Make the reserved segment the open one; `id` follows it. */
-static void segment_open(struct journal *j, uint32_t id)
-{
-	struct jsegment s = {
-		.id = j->next_id, .next = id, .seq = j->next_seq, .link = j->next_link};
-
-	s.alone = !j->tail_open && !j->fresh;
-	s.salt = s.alone ? random_u64(j->o.env->random) : s.link;
-	s.next_link = random_u64(j->o.env->random);
-	s.first = s.low = s.end = j->tail;
-	s.chain_before = j->tail_chain;
-	s.named_end = j->names.tail;
-	journal_segment_append(j, &s);
-	j->tail_open = true;
-	j->control_only = false;
-	j->used = BLOCK_BYTES;
-	j->footer_used = 0;
-	j->next_id = id;
-	j->next_seq++;
-	j->next_link = s.next_link;
-	if (j->o.env->counters != NULL)
-		counter_add(j->o.env->counters, CTR_JOURNAL_WRAPS, 1);
-}
-
-/* The ring was sized for the store as it was opened; the journal of a grown store can outgrow it. */
-static int segments_enlarge(struct journal *j)
-{
-	uint64_t mask = j->segment_mask * 2 + 1;
-	struct jsegment *ring = calloc(mask + 1, sizeof(*ring));
-
-	if (ring == NULL)
-		return -ERR_NOMEM;
-	for (uint64_t n = j->segment_head; n < j->segment_tail; n++)
-		ring[n & mask] = *journal_segment(j, n);
-	free(j->segments);
-	j->segments = ring;
-	j->segment_mask = mask;
-	return 0;
-}
-
-static int segment_reserve(struct journal *j, bool must, uint32_t *ret_id)
-{
-	uint64_t held = j->segment_tail - j->segment_head + 1;
-	int rc = held > j->segment_mask ? segments_enlarge(j) : 0;
-
-	if (rc == 0)
-		rc = space_segment_take(j->o.space, SEGMENT_JOURNAL,
-					must || held < JOURNAL_GUARANTEED_SEGMENTS, ret_id);
-
-	return rc < 0 ? -ERR_JOURNAL_FULL : 0;
-}
-
-static bool fits(const struct journal *j, const struct record_view *v, uint32_t chunks,
-		 uint32_t reserve)
-{
-	uint64_t footer = j->footer_used + footer_entry_bytes(v, chunks);
-	uint64_t padded = (footer + BLOCK_BYTES - 1) / BLOCK_BYTES * BLOCK_BYTES;
-
-	return j->tail_open && footer <= j->footer_max && /* J3 */
-	       j->used + (v->end.v - v->begin.v) + reserve + padded + BLOCK_BYTES <=
-		       j->segment_bytes;
-}
-
-/* Room for the record in the open segment, in a new one, or -ERR_JOURNAL_FULL. */
-static int make_room(struct journal *j, const struct record_view *v, uint32_t chunks)
-{
-	bool is_control = v->type != RECORD_WRITE, beyond = false;
-	uint32_t id;
-	int rc;
-
-	j->control_only = j->control_only && !space_journal_room(j->o.space); /* J8 */
-	if ((is_control || !j->control_only) && fits(j, v, chunks, JOURNAL_CONTROL_RESERVE_BYTES))
-		return 0;
-	rc = segment_reserve(j, false, &id);
-	if (rc < 0 && is_control) {
-		if (fits(j, v, chunks, 0))
-			return 0;
-		rc = segment_reserve(j, true, &id);
-		beyond = true;
-	}
-	if (rc < 0) {
-		if (j->o.env->counters != NULL)
-			counter_add(j->o.env->counters, CTR_QUEUE_FULL_JOURNAL, 1);
-		return rc;
-	}
-	segment_open(j, id); /* J4 */
-	j->control_only = beyond;
-	assert(fits(j, v, chunks, 0));
-	return 0;
 }
 
 int journal_append(struct journal *j, struct record *rec, struct completion *done)
@@ -292,7 +197,7 @@ int journal_append(struct journal *j, struct record *rec, struct completion *don
 	if (j->queue_tail - j->head > j->queue_mask)
 		return -ERR_JOURNAL_FULL;
 	chunks = journal_chunks_want(j, rec);
-	rc = make_room(j, v, chunks);
+	rc = journal_make_room(j, v, chunks);
 	if (rc < 0)
 		return rc;
 	s = journal_segment(j, j->segment_tail - 1);
@@ -302,7 +207,7 @@ int journal_append(struct journal *j, struct record *rec, struct completion *don
 	p->header = NULL;
 	p->done = done;
 	p->view = *v;
-	p->off = space_segment_off(j->o.space, s->id) + j->used;
+	p->off = journal_segment_off(j, s->id) + j->used;
 	p->segment = j->segment_tail - 1;
 	p->chunks.count = p->chunks_left = 0;
 	if (chunks > 0)
@@ -334,9 +239,8 @@ static void queue_cut(struct journal *j, uint64_t lsn)
 void journal_cut(struct journal *j, struct lsn lsn, uint64_t chain, struct completion *done)
 {
 	uint32_t id;
-	int rc;
 
-	assert(j->write_count == 0 && j->submit_at == j->queue_tail && j->cut_done == NULL);
+	assert(j->submit_at == j->queue_tail && j->cut_done == NULL);
 	assert(lsn.v <= j->tail);
 	if (j->failed || j->hole) {
 		completion_fire(done, j->failed ? -ERR_FAILED : -ERR_CORRUPT);
@@ -346,8 +250,8 @@ void journal_cut(struct journal *j, struct lsn lsn, uint64_t chain, struct compl
 		completion_fire(done, 0);
 		return;
 	}
-	rc = segment_reserve(j, true, &id);
-	if (rc < 0) {
+	assert(j->write_count == 0);
+	if (!journal_segment_take(j, &id)) {
 		completion_fire(done, -ERR_FULL);
 		return;
 	}
@@ -367,7 +271,7 @@ void journal_cut(struct journal *j, struct lsn lsn, uint64_t chain, struct compl
 	j->tail_chain = chain;
 	j->tail_open = false;
 	j->fresh = false;
-	segment_open(j, id); /* its header, written alone, is the cut */
+	journal_segment_open(j, id); /* its header, written alone, is the cut */
 	assert(journal_segment(j, j->segment_tail - 1)->alone);
 	j->cut_done = done;
 	op_wake(&j->op);
@@ -395,11 +299,6 @@ struct lsn journal_trim(const struct journal *j)
 	return (struct lsn){journal_segment(j, j->segment_head)->low};
 }
 
-uint64_t journal_used_bytes(const struct journal *j)
-{
-	return (j->segment_tail - j->segment_head) * j->segment_bytes;
-}
-
 bool journal_has_hole(const struct journal *j)
 {
 	return j->hole;
@@ -415,7 +314,9 @@ bool journal_is_busy(const struct journal *j)
 	if (j->write_count > 0 || journal_chunks_busy(j) || j->footers[0].state == FOOTER_WRITING ||
 	    j->footers[1].state == FOOTER_WRITING)
 		return true;
-	return !j->failed && (j->submit_at < j->queue_tail || j->cut_done != NULL);
+	return !j->failed && (j->submit_at < j->queue_tail || j->cut_done != NULL ||
+			      (j->tail_open &&
+			       journal_segment(j, j->segment_tail - 1)->header != HEADER_DURABLE));
 }
 
 void journal_segments(const struct journal *j, uint64_t *ret_begin, uint64_t *ret_end)
@@ -451,10 +352,10 @@ int journal_locate(const struct journal *j, struct lsn lsn, struct journal_posit
 	s = journal_segment(j, low);
 	assert(lsn.v >= s->low && lsn.v < s->end); /* J7 */
 	ret->block = (uint32_t)(1 + (lsn.v - s->first) / BLOCK_BYTES);
-	ret->off = space_segment_off(j->o.space, s->id) + (uint64_t)ret->block * BLOCK_BYTES;
+	ret->off = journal_segment_off(j, s->id) + (uint64_t)ret->block * BLOCK_BYTES;
 	ret->seq = s->seq;
 	ret->salt = s->salt;
-	ret->segment_end = space_segment_off(j->o.space, s->id) + j->segment_bytes;
+	ret->segment_end = journal_segment_off(j, s->id) + journal_segment_bytes(j, s->id);
 	ret->last.v = s->end;
 	ret->is_segment_first = lsn.v == s->first;
 	ret->chain_before = s->chain_before;
@@ -465,6 +366,8 @@ int journal_locate(const struct journal *j, struct lsn lsn, struct journal_posit
  * footer lands in what somebody else put there. */
 static bool awaits_footer(const struct journal *j, uint64_t n)
 {
+	if (journal_segment(j, n)->header != HEADER_DURABLE)
+		return true;
 	for (uint32_t i = 0; i < 2; i++) {
 		const struct jfooter *f = &j->footers[i];
 
@@ -501,6 +404,15 @@ void journal_root_at(const struct journal *j, struct lsn keep, struct journal_ro
 	ret->tail_seq = j->next_seq - 1;
 }
 
+bool journal_can_trim(const struct journal *j, struct lsn keep)
+{
+	struct journal_root root;
+
+	journal_root_at(j, keep, &root);
+	return !j->hole && j->segment_head < j->segment_tail &&
+	       journal_segment(j, j->segment_head)->seq < root.segment_seq;
+}
+
 bool journal_trim_to(struct journal *j, const struct journal_root *root)
 {
 	bool any = false;
@@ -508,7 +420,7 @@ bool journal_trim_to(struct journal *j, const struct journal_root *root)
 	while (j->segment_head < j->segment_tail &&
 	       journal_segment(j, j->segment_head)->seq < root->segment_seq) {
 		assert(!j->tail_open || j->segment_head < j->segment_tail - 1);
-		space_segment_untake(j->o.space, journal_segment(j, j->segment_head)->id);
+		journal_segment_give(j, journal_segment(j, j->segment_head)->id, false);
 		journal_names_trim(j, journal_segment(j, j->segment_head)->named_end);
 		j->segment_head++;
 		any = true;

@@ -98,6 +98,14 @@ void journal_store_failed(struct journal *j);
 /* How many looks in a row nothing in flight has ended (stall.h). */
 uint32_t journal_stalled(struct journal *j);
 
+/* Move on to small segments, so that the full-size ones can be trimmed once they are destaged. */
+void journal_shrink(struct journal *j);
+uint32_t journal_full_segments(const struct journal *j);
+/* The records come from a primary, which waits for them while it holds segments of its own. */
+void journal_set_follower(struct journal *j, bool follower);
+/* Would a checkpoint that keeps everything from `keep` on free a segment? */
+bool journal_can_trim(const struct journal *j, struct lsn keep);
+
 /* Uncommitted records: a queue beside the durable one.  The oldest (NULL: none) with its place. */
 struct journal_uncommitted {
 	struct record_view view;

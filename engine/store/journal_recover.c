@@ -134,7 +134,12 @@ static const uint8_t *loaded(const struct recovery *v, uint64_t off, uint64_t by
 
 static uint64_t segment_off(const struct recovery *v, const struct jsegment *s)
 {
-	return space_segment_off(v->j->o.space, s->id);
+	return journal_segment_off(v->j, s->id);
+}
+
+static uint64_t segment_bytes(const struct recovery *v, const struct jsegment *s)
+{
+	return journal_segment_bytes(v->j, s->id);
 }
 
 static void know(struct recovery *v, uint64_t lsn, uint64_t limit)
@@ -145,13 +150,6 @@ static void know(struct recovery *v, uint64_t lsn, uint64_t limit)
 }
 
 /* --- HEADERS --- */
-
-static int mark_reserved(struct journal *j)
-{
-	if (j->next_id >= j->o.disk->bytes / j->segment_bytes)
-		return -ERR_CORRUPT;
-	return space_segment_mark_journal(j->o.space, j->next_id);
-}
 
 static bool header_fits(const struct journal *j, const struct segment_header *h)
 {
@@ -164,14 +162,13 @@ static bool header_fits(const struct journal *j, const struct segment_header *h)
 }
 
 /* The header of the reserved segment is loaded: does the chain go on there? */
-static bool header_take(struct recovery *v)
+static bool header_take(struct recovery *v, const uint8_t *block)
 {
 	struct journal *j = v->j;
 	struct segment_header h;
 	struct jsegment s = {0};
 
-	if (segment_header_decode(v->buffer, &h) < 0 || !header_fits(j, &h) ||
-	    j->segment_tail - j->segment_head > j->segment_mask)
+	if (segment_header_decode(block, &h) < 0 || !header_fits(j, &h))
 		return false;
 	s.id = j->next_id;
 	s.seq = h.seq;
@@ -218,7 +215,7 @@ static void step_headers(struct recovery *v)
 			finish(v, -ERR_IO);
 			return;
 		}
-		if (!header_take(v)) {
+		if (!header_take(v, v->buffer) && !header_take(v, v->buffer + BLOCK_BYTES)) {
 			limits_compute(v);
 			v->at = j->segment_head;
 			v->pos = j->tail;
@@ -227,11 +224,11 @@ static void step_headers(struct recovery *v)
 			return;
 		}
 	}
-	v->rc = mark_reserved(j);
+	v->rc = journal_segment_mark(j, j->next_id);
 	if (v->rc < 0)
-		finish(v, -ERR_CORRUPT);
+		finish(v, v->rc);
 	else
-		load(v, space_segment_off(j->o.space, j->next_id), BLOCK_BYTES);
+		load(v, journal_segment_off(j, j->next_id), 2 * BLOCK_BYTES);
 }
 
 /* --- SEGMENT: enter the one at v->at, skip it, or the end --- */
@@ -270,7 +267,8 @@ static void step_segment(struct recovery *v)
 	}
 	move(v, RECOVER_TRAILER);
 	guess = segment_is_skippable(v, s) ? BLOCK_BYTES : v->footer_guess;
-	load(v, segment_off(v, s) + j->segment_bytes - guess, guess);
+	guess = guess < segment_bytes(v, s) ? guess : segment_bytes(v, s);
+	load(v, segment_off(v, s) + segment_bytes(v, s) - guess, guess);
 }
 
 /* --- TRAILER and FOOTER --- */
@@ -287,13 +285,13 @@ static bool trailer_fits(const struct recovery *v, const struct jsegment *s)
 	return t->seq == s->seq && t->salt == s->salt && t->first.v == s->first &&
 	       t->entries_bytes <= v->j->footer_max &&
 	       t->end.v - t->first.v + padded(t->entries_bytes) + 2 * BLOCK_BYTES <=
-		       v->j->segment_bytes;
+		       segment_bytes(v, s);
 }
 
 static void step_trailer(struct recovery *v)
 {
 	struct jsegment *s = journal_segment(v->j, v->at);
-	uint64_t end = segment_off(v, s) + v->j->segment_bytes;
+	uint64_t end = segment_off(v, s) + segment_bytes(v, s);
 
 	if (v->req.done.rc < 0)
 		v->buffer_bytes = 0;
@@ -371,7 +369,7 @@ static void step_footer(struct recovery *v)
 {
 	struct jsegment *s = journal_segment(v->j, v->at);
 	uint32_t bytes = padded(v->trailer.entries_bytes);
-	uint64_t off = segment_off(v, s) + v->j->segment_bytes - BLOCK_BYTES - bytes;
+	uint64_t off = segment_off(v, s) + segment_bytes(v, s) - BLOCK_BYTES - bytes;
 	const uint8_t *entries = bytes > 0 ? loaded(v, off, bytes) : v->buffer;
 
 	if (v->req.done.rc < 0 || entries == NULL ||
@@ -459,7 +457,7 @@ static bool facts_gather(struct recovery *v, struct journal_facts *f, struct sca
 	if (f->at_limit)
 		return true;
 	off = segment_off(v, s) + BLOCK_BYTES + (v->pos - s->first);
-	end = segment_off(v, s) + v->j->segment_bytes;
+	end = segment_off(v, s) + segment_bytes(v, s);
 	for (;;) {
 		if (off + want > end)
 			return true;
@@ -599,7 +597,7 @@ static bool look_segment(const struct recovery *v, uint64_t *ret_seq, uint64_t *
 	    j->segment_tail) { /* its header was torn; its records, if any, name the link */
 		*ret_seq = j->next_seq;
 		*ret_salt = j->next_link;
-		*ret_off = space_segment_off(j->o.space, j->next_id);
+		*ret_off = journal_segment_off(j, j->next_id);
 		*ret_limit = UINT64_MAX;
 		return true;
 	}
@@ -616,6 +614,10 @@ static void look_block(struct recovery *v, const uint8_t *at, uint64_t seq, uint
 	struct segment_trailer t;
 	struct scanned r;
 
+	/* Without its header, only the part of the salt that it shares with the link is known. */
+	if (v->look_at == v->j->segment_tail && record_decode_local(at, &r.local) == 0 &&
+	    (r.local.segment_salt ^ salt) <= JOURNAL_SALT_BITS)
+		salt = r.local.segment_salt;
 	if (record_is_of(v->j, at, seq, salt, block, &r))
 		know(v, r.local.durable.v, limit);
 	else if (segment_trailer_decode(at, &t) == 0 && t.seq == seq && t.salt == salt)
@@ -645,14 +647,16 @@ static void step_look(struct recovery *v)
 		v->look_off = v->buffer_off + v->buffer_bytes;
 	} else {
 		const struct jsegment *s = journal_segment(v->j, v->look_at);
+		uint64_t bytes = journal_segment_bytes(
+			v->j, v->look_at == v->j->segment_tail ? v->j->next_id : s->id);
 
 		pos_off = off + BLOCK_BYTES;
 		if (v->look_at == v->at && v->at < v->j->segment_tail && v->pos >= s->first)
 			pos_off += v->pos - s->first;
 		v->look_off = pos_off;
 		v->look_end = pos_off + LOOK_BYTES;
-		if (v->look_end > off + v->j->segment_bytes)
-			v->look_end = off + v->j->segment_bytes;
+		if (v->look_end > off + bytes)
+			v->look_end = off + bytes;
 	}
 	if (!counts || v->look_off >= v->look_end || v->known > v->pos) {
 		v->look_at = v->known > v->pos ? v->j->segment_tail + 1 : v->look_at + 1;

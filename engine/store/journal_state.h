@@ -17,8 +17,7 @@
 #define JOURNAL_PIECES 4u /* of one write: it leaves out payload that lies in chunks */
 #define JOURNAL_WRITE_BYTES_MAX (2u << 20)
 #define JOURNAL_WRITE_SPAN_MAX (7u << 19)	  /* of the segment, with what is left out */
-#define JOURNAL_CONTROL_RESERVE_BYTES (64u << 10) /* at a segment's end, for control records */
-#define JOURNAL_GUARANTEED_SEGMENTS 3u
+#define JOURNAL_SALT_BITS 0xffffffull /* in which a salt can differ from its link */
 
 /* What the journal's op waits for. */
 #define JOURNAL_WAIT_PIECE(w, i) (1u << ((w)*JOURNAL_PIECES + (i)))
@@ -33,6 +32,8 @@ _Static_assert(RECORD_HEADER_BYTES + (RECORD_PAYLOAD_BLOCKS_MAX + 1) * BLOCK_BYT
 		       JOURNAL_WRITE_BYTES_MAX,
 	       "by their bytes, too");
 
+enum jheader_state { HEADER_DURABLE, HEADER_QUEUED, HEADER_WRITING };
+
 /* One segment of the chain. */
 struct jsegment {
 	uint32_t id;
@@ -42,6 +43,7 @@ struct jsegment {
 	uint64_t low, end; /* [low, end) of its records survive; end grows while it is the tail */
 	uint64_t chain_before; /* chain before `first` */
 	bool alone;	       /* its header is written by itself before any record (after a cut) */
+	enum jheader_state header;
 	uint64_t named_end;    /* of the ring of names: what its records name ends here */
 };
 
@@ -78,6 +80,7 @@ struct jwrite {
 	uint8_t *header; /* 4 KiB for a segment header */
 	bool busy;
 	bool is_header_alone;
+	uint64_t header_of; /* the number of the segment whose header it has, plus 1; or 0 */
 	uint64_t upto; /* queue position after its last record */
 };
 
@@ -94,7 +97,8 @@ struct journal {
 	struct jsegment *segments;
 	uint64_t segment_mask, segment_head, segment_tail;
 	bool tail_open; /* the last one takes records; else the next append opens the reserved one */
-	bool control_only; /* J8: the last one was opened with a segment beyond the share */
+	bool follower;
+	uint32_t full_held, small_held; /* segments, including the reserved one */
 	bool fresh;	   /* never written: the first segment's header goes with its records */
 	uint32_t next_id;
 	uint64_t next_seq, next_link;
@@ -142,6 +146,16 @@ static inline struct jpending *journal_pending(const struct journal *j, uint64_t
 
 /* journal.c */
 void journal_segment_append(struct journal *j, const struct jsegment *s);
+/* journal_segment.c */
+uint64_t journal_segment_off(const struct journal *j, uint32_t id);
+uint64_t journal_segment_bytes(const struct journal *j, uint32_t id);
+MUST_CHECK bool journal_segment_take(struct journal *j, uint32_t *ret_id); /* of either size */
+MUST_CHECK int journal_segment_mark(struct journal *j, uint32_t id);	   /* recovery */
+void journal_segment_give(struct journal *j, uint32_t id, bool in_checkpoint);
+/* Make the reserved segment the open one; `next` follows it. */
+void journal_segment_open(struct journal *j, uint32_t next);
+/* Make sure that the open segment can take the record.  Returns 0 or -ERR_JOURNAL_FULL. */
+MUST_CHECK int journal_make_room(struct journal *j, const struct record_view *v, uint32_t chunks);
 /* journal_queue.c */
 void journal_durable_move(struct journal *j, uint64_t upto);
 /* journal_recover.c */

@@ -75,6 +75,8 @@ static bool reap_writes(struct journal *j)
 			store_fail(j->o.s, write_rc(w), "write to the journal");
 		if (j->failed)
 			continue;
+		if (w->header_of != 0)
+			journal_segment(j, w->header_of - 1)->header = HEADER_DURABLE;
 		if (w->is_header_alone)
 			header_is_durable(j);
 		if (w->upto > j->durable_at)
@@ -97,7 +99,7 @@ static void footer_write(struct journal *j, uint32_t i)
 		.record_count = f->count,
 		.chunk_count = f->chunks,
 	};
-	uint64_t end = space_segment_off(j->o.space, f->segment.id) + j->segment_bytes;
+	uint64_t end = journal_segment_off(j, f->segment.id) + journal_segment_bytes(j, f->segment.id);
 
 	assert(f->bytes <= j->footer_max && f->running.lsn.v <= j->durable); /* J3, W5 */
 	memset(f->data + f->bytes, 0, padded - f->bytes);
@@ -139,7 +141,7 @@ static bool enter_segment(struct journal *j, uint64_t n)
 
 	if (now->state == FOOTER_FILLING) {
 		now->segment = *journal_segment(j, j->submit_segment);
-		now->state = FOOTER_SEALED;
+		now->state = now->count > 0 ? FOOTER_SEALED : FOOTER_FREE;
 	}
 	if (now->state == FOOTER_FREE)
 		other = j->footer_now;
@@ -182,7 +184,7 @@ static void put(struct jwrite *w, uint64_t off, const struct iovec *iov, uint32_
 
 static void add_header(struct journal *j, struct jwrite *w)
 {
-	const struct jsegment *s = journal_segment(j, j->submit_segment);
+	struct jsegment *s = journal_segment(j, j->submit_segment);
 	struct segment_header h = {
 		.store = j->o.store,
 		.group = j->o.group,
@@ -200,8 +202,13 @@ static void add_header(struct journal *j, struct jwrite *w)
 
 	assert(j->durable <= s->first);
 	segment_header_encode(w->header, &h);
-	w->begin = space_segment_off(j->o.space, s->id);
+	w->begin = journal_segment_off(j, s->id);
 	put(w, w->begin, &iov, 1);
+	/* An empty segment has no records that would reveal damage to its header. */
+	if (s->first == s->end)
+		put(w, w->begin + BLOCK_BYTES, &iov, 1);
+	s->header = HEADER_WRITING;
+	w->header_of = j->submit_segment + 1;
 	j->header_written = true;
 }
 
@@ -265,7 +272,7 @@ static bool add_record(struct journal *j, struct jwrite *w)
 	if (w->piece_count == 0)
 		w->begin = p->off;
 	local.segment_block =
-		(uint32_t)((p->off - space_segment_off(j->o.space, s->id)) / BLOCK_BYTES);
+		(uint32_t)((p->off - journal_segment_off(j, s->id)) / BLOCK_BYTES);
 	local.chunks = p->chunks;
 	record_encode_local(p->rec->head->data, &local);
 	put_record(w, p); /* W1 */
@@ -281,15 +288,15 @@ static bool add_record(struct journal *j, struct jwrite *w)
 /* Is there a segment to enter or continue, and for what? */
 static bool submit_next_segment(const struct journal *j, uint64_t *ret_segment)
 {
-	if (j->submit_at < j->queue_tail) {
-		*ret_segment = journal_pending(j, j->submit_at)->segment;
-		return true;
-	}
+	bool records = j->submit_at < j->queue_tail;
+	uint64_t n = records ? journal_pending(j, j->submit_at)->segment : j->segment_tail - 1;
+
 	if (!j->tail_open)
 		return false;
-	*ret_segment = j->segment_tail - 1; /* a cut: its header alone */
-	return journal_segment(j, *ret_segment)->alone &&
-	       (j->submit_segment != *ret_segment || !j->header_written);
+	while (n > j->segment_head && journal_segment(j, n - 1)->header == HEADER_QUEUED)
+		n--; /* an empty segment comes first */
+	*ret_segment = n;
+	return records || journal_segment(j, n)->header == HEADER_QUEUED;
 }
 
 /* What is to be written is in w: on its way. */
@@ -332,9 +339,12 @@ static bool submit_one(struct journal *j)
 	w->piece_count = w->iov_count = 0;
 	w->bytes = 0;
 	w->is_header_alone = false;
+	w->header_of = 0;
 	if (!j->header_written) {
 		add_header(j, w);
-		w->is_header_alone = journal_segment(j, segment)->alone;
+		/* The first record must not overtake the copy of the header that it replaces. */
+		w->is_header_alone = journal_segment(j, segment)->alone ||
+				     (w->bytes > BLOCK_BYTES && segment + 1 == j->segment_tail);
 	}
 	if (w->is_header_alone)
 		j->header_waiting = true; /* W3 */

@@ -10,10 +10,11 @@
 #include "engine/store/space.h"
 
 struct leak {
-	uint64_t at;	  /* page or chunk */
+	uint64_t at;	  /* page, or the first of some blocks of one chunk */
 	uint32_t counted; /* references by the table */
 	uint32_t reached; /* fewer; 0: nothing refers to it */
 	bool page;
+	uint8_t blocks;
 };
 
 /* A growing array: 24 bytes for each unit that is leaked. */

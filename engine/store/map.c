@@ -5,7 +5,7 @@
  * Invariants.  M1  A leaf beyond the tree, below an entry without address, or an empty one is a hole;
  *                  a page in memory counts more than its parent's entry.
  *              M2  A block is valid only in a chunk that is there, based only in a base (map_leaf.c).
- *              M3  used_blocks is the number of valid and based blocks of the whole tree.
+ *              M3  used_blocks is the number of blocks with data of the whole tree.
  *              M4  The tree grows at the root only; depth never shrinks.
  *              M5  A page is private if and only if it and every page above it have one reference.  Only
  *                  private pages are changed: leaf_own copies the shared ones of a path, from the root
@@ -21,6 +21,7 @@
 #include "engine/base/err.h"
 #include "engine/store/map_cache.h"
 #include "engine/store/map_edit.h"
+#include "engine/store/space_blocks.h"
 #include "engine/store/store_parts.h"
 
 static struct disk_inner *inner_of(const struct cpage *p);
@@ -44,6 +45,7 @@ int map_create(struct map_cache *c, const struct volume_root *root, struct map *
 	m->root.crc = root->root_crc;
 	m->root.digest = root->root == CHUNK_NONE ? 0 : root->root_digest;
 	m->used_blocks = root->root == CHUNK_NONE ? 0 : root->volume.used_bytes / BLOCK_BYTES;
+	m->usage = root->root == CHUNK_NONE ? (struct map_usage){.merged = true} : root->usage;
 	*ret_map = m;
 	return 0;
 }
@@ -129,6 +131,7 @@ void map_root_get(const struct map *m, struct volume_root *ret)
 	ret->root_crc = m->root.crc;
 	ret->root_digest = m->root.digest;
 	ret->depth = m->depth;
+	ret->usage = m->usage;
 	ret->volume.used_bytes = map_used_bytes(m);
 }
 
@@ -285,6 +288,18 @@ static struct cpage *page_make(struct map *m, struct cpage *parent, uint32_t lev
 	return p;
 }
 
+/* Hand out a pinned leaf, ready to receive packed blocks. */
+static int edit_begin(struct cpage *p, struct leaf **ret_leaf)
+{
+	int rc = addresses_attach(p);
+
+	if (rc < 0)
+		cpage_unpin(p);
+	else
+		*ret_leaf = container_of(p, struct leaf, page);
+	return rc;
+}
+
 int map_leaf_edit(struct map *m, uint64_t leaf_no, struct leaf **ret_leaf)
 {
 	struct cpage *p, *parent = NULL;
@@ -295,8 +310,7 @@ int map_leaf_edit(struct map *m, uint64_t leaf_no, struct leaf **ret_leaf)
 	p = cache_find(m->cache, m, 0, leaf_no);
 	if (p != NULL && !p->loading) {
 		cpage_pin(p);
-		*ret_leaf = container_of(p, struct leaf, page);
-		return 0;
+		return edit_begin(p, ret_leaf);
 	}
 	while (!map_covers(m, leaf_no)) {
 		rc = map_grow(m);
@@ -338,8 +352,7 @@ int map_leaf_edit(struct map *m, uint64_t leaf_no, struct leaf **ret_leaf)
 		}
 		p = page_make(m, parent, level, below);
 	}
-	*ret_leaf = container_of(p, struct leaf, page); /* pinned */
-	return 0;
+	return edit_begin(p, ret_leaf);
 }
 
 /* --- sharing --- */
@@ -357,42 +370,53 @@ bool leaf_is_private(const struct leaf *l)
 	return true;
 }
 
-_Static_assert(MAP_FAN == 2 * LEAF_CHUNKS, "page_names");
-
-/* What entry k of the page names, or DISK_NONE. */
-static uint64_t page_names(const struct cpage *p, uint32_t k)
+/* Add a reference to every child of an inner page, or to none. */
+static int children_share(struct space *sp, const struct disk_inner *inner)
 {
-	const struct disk_chunk *chunks =
-		((const struct disk_leaf *)(const void *)p->image)->chunks;
+	for (uint32_t k = 0; k < MAP_FAN; k++) {
+		uint64_t child = inner->entries[k].address;
+		int rc = child == DISK_NONE ? 0 : space_ref_add(sp, child);
 
-	if (p->level > 0)
-		return inner_of(p)->entries[k].address;
-	return k % 2 == 0 ? chunks[k / 2].chunk : chunks[k / 2].base;
+		if (rc == 0)
+			continue;
+		while (k-- > 0)
+			if (inner->entries[k].address != DISK_NONE)
+				space_page_drop(sp, inner->entries[k].address);
+		return rc;
+	}
+	return 0;
+}
+
+/* The same for the blocks of a leaf.  Its address page stays with the original. */
+static int blocks_share(struct space *sp, struct cpage *p)
+{
+	struct disk_leaf *leaf = cpage_leaf(p);
+	struct chunk_part part;
+	uint32_t end = 0, undo = 0;
+	int rc = leaf_has_packed(leaf) ? cpage_promise(p->map->cache, p->addresses) : 0;
+
+	while (rc == 0 && leaf_next_part(leaf, cpage_addresses(p), &end, &part))
+		rc = space_part_share(sp, part);
+	while (rc < 0 && leaf_next_part(leaf, cpage_addresses(p), &undo, &part) && undo < end)
+		(void)space_part_drop(sp, part);
+	if (rc == 0 && leaf_has_packed(leaf)) {
+		leaf->addresses = (struct disk_ref){0};
+		p->addresses->dirty = true;
+	}
+	return rc;
 }
 
 /* The tree gets a page of its own in the place of this shared one.  M5 */
 static int page_copy(struct cpage *p)
 {
-	struct map_cache *c = p->map->cache;
-	struct space *sp = c->opts.space;
-	int rc = space_page_room(sp, 2 * c->dirty_count) ? 0 : -ERR_FULL;
-	uint32_t k = 0;
+	struct space *sp = p->map->cache->opts.space;
+	int rc = cpage_promise(p->map->cache, p);
 
 	assert(!p->dirty && !p->loading);
-	for (; k < MAP_FAN && rc == 0; k++)
-		if (page_names(p, k) != DISK_NONE)
-			rc = space_ref_add(sp, page_names(p, k));
-	if (rc < 0) {
-		for (k = k == 0 ? 0 : k - 1; k > 0; k--) { /* the last one was not added */
-			uint64_t at = page_names(p, k - 1);
-
-			if (at != DISK_NONE && p->level > 0)
-				space_page_drop(sp, at);
-			else if (at != DISK_NONE)
-				space_chunk_drop(sp, at);
-		}
+	if (rc == 0)
+		rc = p->level > 0 ? children_share(sp, inner_of(p)) : blocks_share(sp, p);
+	if (rc < 0)
 		return rc;
-	}
 	space_page_drop(sp, p->address);
 	p->address = DISK_NONE;
 	p->birth = 0;
@@ -413,9 +437,12 @@ int leaf_own(struct leaf *l)
 	while (n-- > 0) {
 		int rc = page_is_shared(path[n]) ? page_copy(path[n]) : 0;
 
+		if (rc == 0 && path[n]->address == DISK_NONE)
+			rc = cpage_promise(l->page.map->cache, path[n]);
 		if (rc < 0)
 			return rc;
 	}
+	leaf_count_by_block(l);
 	return 0;
 }
 
@@ -426,9 +453,11 @@ int map_root_share(struct map *m, struct volume_root *ret)
 	assert(m->root_page == NULL || !m->root_page->dirty); /* M6 */
 	if (m->root.address != DISK_NONE)
 		rc = space_ref_add(m->cache->opts.space, m->root.address);
-	if (rc == 0)
-		map_root_get(m, ret);
-	return rc;
+	if (rc < 0)
+		return rc;
+	m->usage.owned_blocks = m->recount.owned_blocks = 0;
+	map_root_get(m, ret);
+	return 0;
 }
 
 /* --- giving a tree back --- */

@@ -37,6 +37,7 @@ struct cache_load {
 	struct cpage *page; /* NULL: slot is free */
 	struct disk_ref ref;
 	bool twin;	     /* C6: the second copy is being read */
+	struct cpage *into;  /* the page, or its address page */
 	struct list waiters; /* leaf_load.link */
 };
 
@@ -121,29 +122,64 @@ struct cpage *cache_find(const struct map_cache *c, const struct map *m, uint32_
 	return p;
 }
 
+uint32_t cache_dirty_slots(const struct map_cache *c)
+{
+	return c->dirty_count +
+	       (c->address_count < c->dirty_count ? c->address_count : c->dirty_count);
+}
+
+struct cpage *cache_slot_take(struct map_cache *c)
+{
+	struct cpage *p;
+
+	if (list_empty(&c->free) && !list_empty(&c->lru))
+		cache_forget(c, container_of(list_first(&c->lru), struct cpage, link));
+	if (list_empty(&c->free))
+		return NULL;
+	p = container_of(list_first(&c->free), struct cpage, link);
+	cpage_unlist(p);
+	memset(p->image, 0, PAGE_BYTES);
+	return p;
+}
+
+void cache_slot_give(struct map_cache *c, struct cpage *p)
+{
+	cpage_unpromise(c, p);
+	p->dirty = p->needs_twin = false;
+	p->map = NULL;
+	p->parent = NULL;
+	p->on = ON_FREE;
+	list_push_front(&c->free, &p->link);
+}
+
+int cpage_promise(struct map_cache *c, struct cpage *p)
+{
+	int rc = p->promised ? 0 : space_page_promise(c->opts.space);
+
+	p->promised = rc == 0;
+	return rc;
+}
+
+void cpage_unpromise(struct map_cache *c, struct cpage *p)
+{
+	if (p->promised)
+		space_page_unpromise(c->opts.space);
+	p->promised = false;
+}
+
 struct cpage *cache_create(struct map_cache *c, struct map *m, struct cpage *parent, uint32_t level,
 			   uint64_t index)
 {
-	struct list_link *link = list_first(&c->free);
 	uint32_t h = hash_of(c, m, level, index);
 	struct cpage *p;
 
-	if (link == NULL) {
-		if (parent != NULL)
-			cpage_pin(
-				parent); /* neither the victim, nor forgotten with its last child */
-		link = list_first(&c->lru);
-		if (link != NULL)
-			cache_forget(c, container_of(link, struct cpage, link));
-		if (parent != NULL)
-			cpage_unpin(parent);
-		link = list_first(&c->free);
-		if (link == NULL)
-			return NULL;
-	}
-	p = container_of(link, struct cpage, link);
-	cpage_unlist(p);
-	memset(p->image, 0, PAGE_BYTES);
+	if (parent != NULL)
+		cpage_pin(parent); /* neither the victim, nor forgotten with its last child */
+	p = cache_slot_take(c);
+	if (parent != NULL)
+		cpage_unpin(parent);
+	if (p == NULL)
+		return NULL;
 	p->map = m;
 	p->parent = parent;
 	p->level = (uint8_t)level;
@@ -175,10 +211,8 @@ void cache_forget(struct map_cache *c, struct cpage *p)
 	p->map->pages--;
 	if (p->map->root_page == p)
 		p->map->root_page = NULL;
-	p->map = NULL;
-	p->parent = NULL;
-	p->on = ON_FREE;
-	list_push_front(&c->free, &p->link);
+	addresses_detach(p);
+	cache_slot_give(c, p);
 	if (parent != NULL) {
 		assert(parent->children > 0);
 		parent->children--;
@@ -198,11 +232,8 @@ void cache_forget_map(struct map_cache *c, struct map *m)
 		c->dirty_count -= p->dirty;
 		hash_remove(c, p);
 		m->pages--;
-		p->dirty = false;
-		p->map = NULL;
-		p->parent = NULL;
-		p->on = ON_FREE;
-		list_push_front(&c->free, &p->link);
+		addresses_detach(p);
+		cache_slot_give(c, p);
 	}
 	m->root_page = NULL;
 }
@@ -217,6 +248,10 @@ void cpage_unpin(struct cpage *p)
 {
 	assert(p->pins > 0);
 	p->pins--;
+	if (p->pins == 0 && p->addresses != NULL && !leaf_has_packed(cpage_leaf(p)))
+		addresses_detach(p);
+	if (p->pins == 0 && p->level == 0 && !p->dirty)
+		cpage_unpromise(p->map->cache, p);
 	cpage_settle(p);
 }
 
@@ -259,7 +294,7 @@ void cache_read(struct map_cache *c, struct map *m, struct cpage *parent, uint32
 	}
 	p->loading = true;
 	p->address = ref->address;
-	slot->page = p;
+	slot->page = slot->into = p;
 	slot->ref = *ref;
 	slot->twin = false;
 	list_push_back(&slot->waiters, &load->link);
@@ -278,9 +313,11 @@ static int load_check(struct cache_load *slot)
 				 .index = p->index};
 	int rc = slot->req.done.rc;
 
-	if (rc == 0)
+	if (rc == 0 && slot->into != p)
+		rc = addresses_check(cpage_addresses(p), cpage_leaf(p), c->opts.disk_bytes);
+	else if (rc == 0)
 		rc = page_check(p->image, &name, &c->opts.store);
-	if (rc == 0)
+	if (rc == 0 && slot->into == p)
 		rc = p->level == 0 ? leaf_check((const struct disk_leaf *)(const void *)p->image,
 						c->opts.disk_bytes)
 				   : inner_check((const struct disk_inner *)(const void *)p->image,
@@ -305,8 +342,26 @@ static bool load_twin(struct cache_load *slot)
 	slot->twin = true;
 	completion_arm(&slot->req.done, &slot->op, 1);
 	disk_io(c->opts.disk, &slot->req, DISK_READ, 0, page_twin(slot->ref.address, segment_bytes),
-		slot->page->image, PAGE_BYTES);
+		slot->into->image, PAGE_BYTES);
 	return true;
+}
+
+/* A valid page has arrived.  Returns 1 if its address page is now being read, 0 or -ERR_NOMEM. */
+static int load_addresses(struct cache_load *slot)
+{
+	struct cpage *p = slot->page;
+
+	if (p->level > 0 || slot->into != p || cpage_leaf(p)->addresses.address == 0)
+		return 0;
+	if (addresses_attach(p) < 0)
+		return -ERR_NOMEM;
+	slot->into = p->addresses;
+	slot->ref = cpage_leaf(p)->addresses;
+	slot->twin = false;
+	completion_arm(&slot->req.done, &slot->op, 1);
+	disk_io(slot->cache->opts.disk, &slot->req, DISK_READ, 0, slot->ref.address,
+		slot->into->image, PAGE_BYTES);
+	return 1;
 }
 
 static void load_step(struct op *op)
@@ -328,6 +383,10 @@ static void load_step(struct op *op)
 	if (rc < 0 && p->map->store != NULL)
 		repair_page_lost(p->map->store, p->map, slot->ref.address,
 				 (p->index << p->level * MAP_FAN_SHIFT) * LEAF_BLOCKS);
+	if (rc == 0)
+		rc = load_addresses(slot);
+	if (rc > 0)
+		return; /* wait: the address page */
 	slot->page = NULL;
 	list_init(&waiters); /* who continues may take this very slot for the next level */
 	while ((link = list_pop_front(&slot->waiters)) != NULL)
@@ -422,7 +481,7 @@ static bool page_is_empty(const struct cpage *p)
 		const struct disk_leaf *l = (const void *)p->image;
 
 		for (uint32_t i = 0; i < LEAF_CHUNKS; i++)
-			if (l->chunks[i].chunk != DISK_NONE || l->chunks[i].zero != 0)
+			if (chunk_stored(&l->chunks[i]) != 0 || l->chunks[i].zero != 0)
 				return false;
 		return true;
 	}
@@ -441,6 +500,10 @@ int cache_write_page(struct map_cache *c, struct cpage *p, struct page_writer *w
 
 	assert(p->dirty && !p->loading && page_writer_room(w));
 	assert_slow(at == DISK_NONE || space_refs(c->opts.space, at) == 1); /* M6 */
+	rc = p->level == 0 ? addresses_write(p, w) : 0;
+	if (rc != 0)
+		return rc < 0 ? rc : 0;
+	cpage_unpromise(c, p);
 	if (p->level == 0)
 		leaf_summary((const struct disk_leaf *)(const void *)p->image, &entry);
 	else

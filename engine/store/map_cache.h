@@ -8,10 +8,11 @@
 
 #include "engine/port/disk.h"
 #include "engine/port/env.h"
+#include "engine/store/checkpoint.h"
 #include "engine/store/map.h"
 #include "engine/store/page_writer.h"
 #include "engine/store/space.h"
-#include "proto/store.h"
+#include "proto/store_leaf.h"
 
 #define CACHE_LOADS_MAX 32u
 
@@ -35,6 +36,7 @@ struct cpage {
 	struct map *map;
 	struct cpage *parent; /* NULL: root of its map, or free */
 	struct cpage *hash_next;
+	struct cpage *addresses; /* of a leaf: the slot with its address page (map_addresses.c) */
 	struct list_link link;
 	uint64_t index, address, birth; /* address DISK_NONE: not on disk */
 	uint32_t children;		/* in memory */
@@ -42,6 +44,8 @@ struct cpage {
 	uint8_t level; /* 0: leaf */
 	uint8_t on;    /* enum cpage_list */
 	bool dirty, loading, locked;
+	bool promised;	 /* space_page_promise */
+	bool needs_twin; /* an address page whose second copy is still to be written */
 };
 
 /* struct leaf of map.h */
@@ -58,7 +62,7 @@ struct map_cache {
 	uint64_t next_map_id;
 	struct leaf *pages;
 	uint8_t *arena;
-	uint32_t page_count, dirty_count;
+	uint32_t page_count, dirty_count, address_count;
 	struct cpage **hash;
 	uint32_t hash_size; /* power of two */
 	bool closing;	    /* all maps go; nothing is asserted about pins any more */
@@ -92,7 +96,23 @@ struct map {
 	struct cpage *root_page;
 	struct disk_inner_entry root; /* as of the last write-out */
 	uint64_t used_blocks;
+	struct map_usage usage;
+	struct map_recount { /* what merge.c has found in the leaves below leaf_no */
+		uint64_t leaf_no, owned_blocks;
+		uint64_t round; /* the last one that finished this map */
+		bool merged;
+	} recount;
 };
+
+static inline struct disk_leaf *cpage_leaf(const struct cpage *p)
+{
+	return (void *)p->image;
+}
+
+static inline struct disk_addresses *cpage_addresses(const struct cpage *p)
+{
+	return p->addresses == NULL ? NULL : (void *)p->addresses->image;
+}
 
 MUST_CHECK int map_cache_open(const struct map_cache_opts *opts, struct map_cache **ret_cache);
 void map_cache_close(struct map_cache **c, bool abandoned);
@@ -112,6 +132,21 @@ void cpage_set_dirty(struct cpage *p);
 void cache_read(struct map_cache *c, struct map *m, struct cpage *parent, uint32_t level,
 		uint64_t index, const struct disk_ref *ref, struct leaf_load *load);
 
+/* Slots that cannot be evicted before a write-out. */
+uint32_t cache_dirty_slots(const struct map_cache *c);
+/* A zero-filled slot outside all lists, or NULL if everything is pinned; and its return. */
+struct cpage *cache_slot_take(struct map_cache *c);
+void cache_slot_give(struct map_cache *c, struct cpage *p);
+/* Set disk space aside for a page that has none yet.  Idempotent.  Returns 0 or -ERR_FULL. */
+MUST_CHECK int cpage_promise(struct map_cache *c, struct cpage *p);
+void cpage_unpromise(struct map_cache *c, struct cpage *p);
+
+/* --- address pages (map_addresses.c) --- */
+MUST_CHECK int addresses_attach(struct cpage *leaf); /* pinned; 0 or -ERR_NOMEM */
+void addresses_detach(struct cpage *leaf);
+/* Precedes the write of the leaf.  Returns 1 if a page was put into w, 0 if not, or -ERR_FULL. */
+MUST_CHECK int addresses_write(struct cpage *leaf, struct page_writer *w);
+
 /* Locks: one who changes a leaf over several steps.  The op is woken at the next unlock. */
 bool leaf_lock(struct leaf *l); /* false: someone has it */
 void leaf_unlock(struct leaf *l);
@@ -121,6 +156,7 @@ void leaf_lock_forget(struct map_cache *c, struct op *op);
 /* --- write-out, by checkpoint.c --- */
 struct cpage *cache_dirty_first(struct map_cache *c, uint32_t level);
 /* Give p its place under c->seq and put it into w; an empty page is dropped instead.  0; -ERR_FULL.
+ * A leaf stays dirty if its address page had to be written first.
  * Only with room in w; p is pinned until cache_written. */
 MUST_CHECK int cache_write_page(struct map_cache *c, struct cpage *p, struct page_writer *w);
 void cache_written(struct map_cache *c); /* all that was put has reached the disk */

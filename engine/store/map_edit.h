@@ -22,44 +22,48 @@ MUST_CHECK int map_leaf_edit(struct map *m, uint64_t leaf_no, struct leaf **ret_
 /*
  * Before the first change: pages of its path that other trees have, too, are copied, so that this tree
  * alone has the leaf.  Pinned and locked; not while a checkpoint is captured and not yet durable, unless
- * the leaf is private already.  0; -ERR_FULL (no room for pages), -ERR_NOMEM: no content has changed.
+ * the leaf is private and counts by block.  0; -ERR_FULL (no room for pages), -ERR_NOMEM: no content has changed.
  */
 MUST_CHECK int leaf_own(struct leaf *l);
 bool leaf_is_private(const struct leaf *l);
 
+/* Convert a private leaf that holds whole chunks, which frees the blocks that it does not use. */
+void leaf_count_by_block(struct leaf *l);
+/* Those of the given blocks of entry i that no other leaf refers to. */
+uint16_t leaf_unshared(const struct leaf *l, uint32_t i, uint16_t blocks);
+
 /* Blocks of one entry on their way home (map_leaf.c). */
 struct leaf_plan {
-	uint64_t chunk; /* gets the dirty and the copied blocks, each at its own place */
-	uint64_t from;	/* copied blocks are there now */
-	uint64_t base;	/* of the entry afterwards, with the blocks `based` */
-	uint16_t dirty, gone, copy, based;
-	bool fresh; /* chunk is one that leaf_plan_take takes */
+	uint64_t to[CHUNK_BLOCKS]; /* where each dirty block is written */
+	uint64_t chunk;		   /* receives the aligned blocks */
+	uint16_t entry, dirty, gone;
+	uint16_t moved;		  /* the dirty blocks that need a new address */
+	uint16_t aligned, packed; /* the moved blocks, by where they were allocated */
 	bool adopt; /* chunk is one that a record names: all 16 blocks are there already */
 };
 /*
- * How blocks `dirty` (not empty) of entry i are stored, when blocks `gone` become zeroes or holes: in place,
- * or, where the chunk is shared, in a fresh one.  Changes nothing.  Then: take; read the copied blocks;
- * write; apply, which makes room in the entry, and leaf_put_home each dirty block, leaf_put_zero or
- * leaf_put_hole the others.  The leaf stays locked from plan to apply.
+ * Plan a write of the blocks `dirty` (not empty) of entry i, while the blocks `gone` become zeroes or
+ * holes.  This changes nothing.  Then take, write and apply, and call leaf_put_home for each dirty
+ * block and leaf_put_empty for the others.  The leaf comes from map_leaf_edit and stays locked.
  */
 void leaf_plan(const struct leaf *l, uint32_t i, uint16_t dirty, uint16_t gone,
 	       struct leaf_plan *ret);
 /* The entry takes over a chunk that a record names, with all its blocks: nothing is written. */
-struct leaf_plan leaf_plan_adopt(uint64_t chunk);
-MUST_CHECK int leaf_plan_take(const struct leaf *l, struct leaf_plan *p); /* -ERR_FULL */
-void leaf_plan_give(const struct leaf *l, struct leaf_plan *p);		  /* it is not applied */
-void leaf_plan_apply(struct leaf *l, uint32_t i, const struct leaf_plan *p);
+struct leaf_plan leaf_plan_adopt(uint32_t i, uint64_t chunk);
+MUST_CHECK int leaf_plan_take(struct leaf *l, struct leaf_plan *p); /* -ERR_FULL */
+void leaf_plan_give(const struct leaf *l, struct leaf_plan *p);	    /* it is not applied */
+void leaf_plan_apply(struct leaf *l, const struct leaf_plan *p);
 /* Applying it drops references: not while a checkpoint is captured. */
-bool leaf_plan_drops(const struct leaf *l, uint32_t i, const struct leaf_plan *p);
-uint32_t leaf_crc(const struct leaf *l, uint32_t block); /* of a block in home */
+bool leaf_plan_drops(const struct leaf *l, const struct leaf_plan *p);
 
 bool leaf_block_is_set(const struct leaf *l, uint32_t block); /* in home, or zero */
 void leaf_put_home(struct leaf *l, uint32_t block, uint32_t crc, struct lsn lsn);
-void leaf_put_zero(struct leaf *l, uint32_t block, struct lsn lsn);
-void leaf_put_hole(struct leaf *l, uint32_t block, struct lsn lsn);
-/* Drop chunks without a wanted block.  Unless keep_zeroes (a staging tree: QUORUM J8), a leaf
- * that holds nothing else forgets its zeroes, too. */
-void leaf_tidy(struct leaf *l, bool keep_zeroes);
+/* LEAF_ZERO keeps an existing reservation, LEAF_RESERVED makes one, and LEAF_HOLE ends it. */
+enum leaf_empty { LEAF_HOLE, LEAF_ZERO, LEAF_RESERVED, LEAF_EMPTY_KINDS };
+void leaf_put_empty(struct leaf *l, uint32_t i, uint16_t blocks, enum leaf_empty how,
+		    struct lsn lsn);
+/* A leaf with nothing but unreserved zeroes forgets them.  Not for a staging tree (QUORUM J8). */
+void leaf_tidy(struct leaf *l);
 /* Drop everything in it. */
 void leaf_clear(struct leaf *l);
 

@@ -178,6 +178,7 @@ static void opening_end(struct store_opening *o, int rc)
 		rc = stall_watch_open(s, &s->stall);
 	if (rc == 0) {
 		s->ready = true;
+		usage_refresh(s);
 		fold_kick(s->fold);
 		past_kick(s->past);
 	} else {
@@ -384,6 +385,7 @@ static int raise_incarnation(struct store_opening *o)
 	if (o->s->opts.read_only)
 		return 2;
 	next.incarnation += incarnation_step(o->s->env); /* O3 */
+	next.incompat |= STORE_INCOMPAT_BLOCKS;
 	next.incompat |= STORE_INCOMPAT_BY_REFERENCE;	 /* before the first record that needs it */
 	completion_arm(&o->part, &o->op, 1);
 	supers_write(o->s->supers, &next, &o->part);

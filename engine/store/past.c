@@ -688,6 +688,7 @@ void past_pin(struct past *p)
 		if (!p->used[i] || p->volumes[i].deleted)
 			continue;
 		volumes[n].volume = p->volumes[i];
+		p->maps[i]->usage.owned_blocks = 0; /* a clone of the snapshot will own nothing */
 		map_root_get(p->maps[i], &volumes[n++]);
 	}
 	snapshot_past_pinned(p->snap, volumes, n);

@@ -174,21 +174,33 @@ uint32_t refs_extra(const struct refs *t, uint32_t segment, uint32_t unit)
 	return s == NULL ? 0 : s->counts[unit % UNITS];
 }
 
-int refs_add(struct refs *t, uint32_t segment, uint32_t unit)
+int refs_set(struct refs *t, uint32_t segment, uint32_t unit, uint16_t value)
 {
 	struct refs_slot *s = slot_find(t, segment, unit);
-	int rc = s == NULL ? slot_make(t, segment, unit, &s) : 0;
+	uint16_t old = s == NULL ? 0 : s->counts[unit % UNITS];
 
-	if (rc < 0)
-		return rc;
-	if (s->counts[unit % UNITS] == UINT16_MAX)
-		return -ERR_FULL;
-	if (s->counts[unit % UNITS]++ == 0) {
+	if (old == value)
+		return 0;
+	if (s == NULL && slot_make(t, segment, unit, &s) < 0)
+		return -ERR_NOMEM;
+	s->counts[unit % UNITS] = value;
+	if (old == 0) {
 		s->used++;
 		t->shared_count++;
+	} else if (value == 0) {
+		s->used--;
+		t->shared_count--;
+		t->dropped = true;
 	}
 	slot_touch(t, s);
 	return 0;
+}
+
+int refs_add(struct refs *t, uint32_t segment, uint32_t unit)
+{
+	uint32_t count = refs_extra(t, segment, unit);
+
+	return count == UINT16_MAX ? -ERR_FULL : refs_set(t, segment, unit, (uint16_t)(count + 1));
 }
 
 bool refs_drop(struct refs *t, uint32_t segment, uint32_t unit)

@@ -31,6 +31,8 @@ uint64_t refs_memory_bytes(const struct refs *t);
 uint32_t refs_extra(const struct refs *t, uint32_t segment, uint32_t unit);
 /* One more. -ERR_NOMEM, -ERR_FULL (65535 already): nothing changed. */
 MUST_CHECK int refs_add(struct refs *t, uint32_t segment, uint32_t unit);
+/* Replace the value of a unit.  -ERR_NOMEM: nothing changed. */
+MUST_CHECK int refs_set(struct refs *t, uint32_t segment, uint32_t unit, uint16_t value);
 /* One fewer; false: the unit has only its first. */
 bool refs_drop(struct refs *t, uint32_t segment, uint32_t unit);
 /* refs_drop took one since the last refs_durable: what is durable still counts it. */

@@ -52,6 +52,7 @@ int replica_make(struct store *s, const struct replica_spec *spec, struct replic
 	r->staging = spec->staging;
 	list_link_init(&r->link);
 	replica_snaps_init(r);
+	ledger_init(r);
 	r->fold_cap.v = r->stable.v = UINT64_MAX;
 	for (uint32_t i = 0; i < REPLICA_PINS; i++)
 		r->pins[i].v = UINT64_MAX;
@@ -95,6 +96,7 @@ void replica_free(struct replica **replica)
 	op_unqueue(&r->op);
 	op_unqueue(&r->recover_op);
 	op_unqueue(&r->release_op);
+	op_unqueue(&r->ledger.op);
 	replica_destroy_unqueue(r);
 	replica_jobs_release(r);
 	journal_free(&r->journal);
@@ -327,23 +329,17 @@ static void release_step(struct op *op)
 }
 
 /* Journal before fold that only an old checkpoint names: make another. */
-static void release(struct replica *r)
+void replica_journal_release(struct replica *r)
 {
-	struct journal_root root;
-
-	journal_root_at(r->journal, replica_journal_keep(r, r->fold), &root);
-	if (root.trim.v <= journal_trim(r->journal).v || r->release_op.waits != 0)
+	if (!journal_can_trim(r->journal, replica_journal_keep(r, r->fold)) ||
+	    r->release_op.waits != 0)
 		return;
 	completion_arm(&r->released, &r->release_op, 1);
 	store_checkpoint(r->s, &r->released);
 }
 
-/* No room: if a pin holds the journal back, it goes; if history does, half of it; if snapshots in the making
- * do, they.  Space is shared: so
- * is the loss. */
-static void make_room_wanted(struct replica *r)
+static void pins_break(struct replica *r)
 {
-	r->was_full = true;
 	for (uint32_t i = 0; i < REPLICA_PINS; i++) {
 		if (r->pins[i].v >= r->fold.v)
 			continue;
@@ -356,12 +352,32 @@ static void make_room_wanted(struct replica *r)
 		r->pins[i].v = UINT64_MAX;
 		r->pin_broken[i] = true;
 	}
+}
+
+static bool history_give_way(struct replica *r)
+{
+	return replica_history_shrink(r) ||
+	       (replica_past_keep(r).v < r->fold.v && replica_pasts_give(r));
+}
+
+void replica_journal_give_way(struct replica *r)
+{
+	pins_break(r);
+	(void)history_give_way(r);
+}
+
+/* No room: if a pin holds the journal back, it goes; if history does, half of it; if snapshots in the making
+ * do, they.  Space is shared: so
+ * is the loss. */
+static void make_room_wanted(struct replica *r)
+{
+	r->was_full = true;
+	pins_break(r);
 	for (struct replica *x = store_first_replica(r->s); x != NULL;
 	     x = store_next_replica(r->s, x))
-		if (replica_history_shrink(x) ||
-		    (replica_past_keep(x).v < x->fold.v && replica_pasts_give(x)))
-			release(x);
-	release(r);
+		if (history_give_way(x))
+			replica_journal_release(x);
+	replica_journal_release(r);
 	store_kick(r->s);
 }
 
@@ -397,6 +413,7 @@ int replica_append(struct replica *r, struct record *rec, struct completion *don
 		make_room_wanted(r);
 	if (rc < 0)
 		return rc;
+	ledger_appended(r, rec);
 	if (rec->view.type == RECORD_EPOCH)
 		replica_epoch_add(r, &rec->view);
 	if (origin_claim(r, rec->head->data, &rec->view) < 0)
@@ -456,7 +473,7 @@ static void replica_step(struct op *op)
 		replica_wake(r);
 	}
 	if (r->space_waiter_count > 0)
-		release(r); /* a footer that held its segment back may have been written */
+		replica_journal_release(r); /* a footer that held its segment back may have been written */
 	if (r->idle_wake != NULL && is_idle(r)) {
 		struct op *wake = r->idle_wake;
 
@@ -574,6 +591,9 @@ bool replica_fold_wanted(const struct replica *r)
 	if (!list_empty(&r->snaps.marks))
 		return true; /* a snapshot holds index entries back, a restore holds readers back */
 	if (r->was_full || index_count(r->index) > index_max(r->index) / 2 || journal_fill(r) > 500)
+		return true;
+	if (!space_journals_are_few(r->s->space) && journal_full_segments(r->journal) > 0 &&
+	    space_journal_used_bytes(r->s->space) > space_journal_share_bytes(r->s->space) / 2)
 		return true;
 	return clock_now(r->env->clock).v >= r->commit_time.v + idle_ms * MS_NS;
 }

@@ -23,6 +23,7 @@
 #include "engine/port/clock.h"
 #include "engine/port/env.h"
 #include "engine/store/extents.h"
+#include "engine/store/merge.h"
 #include "engine/store/replica_state.h"
 #include "engine/store/store_state.h"
 
@@ -115,6 +116,8 @@ static void apply_note(struct replica *r, const struct journal_uncommitted *u)
 	    u->view.end.v <= r->snaps.applied.v) /* C2 */
 		return;
 	v = &r->volumes[n.slot];
+	if (n.options.reserve)
+		merge_suggest(r->s->merge, true);
 	if (v->used && !v->v.deleted && uuid_equal(&v->v.uuid, &n.uuid))
 		v->v.options = n.options;
 }
@@ -165,6 +168,8 @@ int replica_apply_first(struct replica *r, bool may_grow)
 	if (u.view.end.v > r->commit.v)
 		r->commit = u.view.end;
 	r->commit_wall = u.view.wall;
+	if (u.view.type != RECORD_WRITE && u.view.type != RECORD_EPOCH && r->s->ready)
+		usage_refresh(r->s);
 	journal_committed_first(r->journal);
 	if (u.view.type == RECORD_VOLUME)
 		origin_claims_release(r, (struct lsn){UINT64_MAX});

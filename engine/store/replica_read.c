@@ -14,6 +14,7 @@
  * States.      PLAN -> (LOAD -> PLAN)* -> READ -> VERIFY -> PLAN or done;  PLAN -> ASK -> PLAN.
  * Limits.      READ_REQS requests in flight for one read; ATTEMPTS_MAX rounds.
  */
+#include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/assert.h"
@@ -21,6 +22,7 @@
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "engine/port/env.h"
+#include "engine/store/gather.h"
 #include "engine/store/map_edit.h"
 #include "engine/store/replica_state.h"
 
@@ -28,6 +30,7 @@
 #define WAIT_LOAD (1u << READ_REQS)
 #define WAIT_ASK (1u << (READ_REQS + 1))
 #define ATTEMPTS_MAX 64u
+#define GAP_BLOCKS_MAX 4u /* reading so many unwanted blocks is cheaper than another request */
 
 #define PLAN_LOADING 1
 #define PLAN_BAD 2 /* bad_block says which */
@@ -257,36 +260,65 @@ static bool place_is_disk(const struct read_place *p)
 	return p->source == READ_JOURNAL || p->source == READ_HOME;
 }
 
-/* Serve what needs no disk, start requests for runs of neighbours; number started. */
+static int by_offset(const void *a, const void *b)
+{
+	return *(const uint64_t *)a < *(const uint64_t *)b ? -1 : 1;
+}
+
+/* Serve what needs no disk, and put the rest into job->order; returns their number. */
+static uint32_t read_order(struct replica_read *rd, struct read_job *job)
+{
+	uint32_t count = 0;
+	bool sorted = true;
+
+	for (uint32_t i = 0; i < rd->count; i++) {
+		struct read_place *p = &job->places[i];
+
+		if (p->wanted && place_is_disk(p)) {
+			sorted = sorted && (count == 0 || job->order[count - 1] < p->off);
+			job->order[count++] = p->off + i;
+		} else if (p->wanted && p->source == READ_ZERO) {
+			memset(rd->data + (size_t)i * BLOCK_BYTES, 0, BLOCK_BYTES);
+			p->crc = crc32c_block_of_zeroes();
+			p->wanted = 0;
+			rd->holes[i / 64] |= 1ull << i % 64;
+		} else if (p->wanted && read_memory(rd, i) == 0) {
+			p->wanted = 0;
+		}
+	}
+	if (!sorted)
+		qsort(job->order, count, sizeof(job->order[0]), by_offset);
+	return count;
+}
+
+/* Start requests for blocks that are close together on the disk; returns the number started. */
 static uint32_t read_issue(struct replica_read *rd, struct read_job *job)
 {
-	job->runs = 0;
-	for (uint32_t i = 0; i < rd->count && job->runs < READ_REQS;) {
-		struct read_place *p = &job->places[i];
-		uint32_t n = 1;
+	uint32_t count = read_order(rd, job), n = 0;
+	uint64_t gaps_left = READ_BLOCKS_MAX;
+	struct iovec *iov = job->iov;
 
-		if (!p->wanted || !place_is_disk(p)) {
-			if (p->wanted && p->source == READ_ZERO) {
-				memset(rd->data + (size_t)i * BLOCK_BYTES, 0, BLOCK_BYTES);
-				p->crc = crc32c_block_of_zeroes();
-				p->wanted = 0;
-				rd->holes[i / 64] |= 1ull << i % 64;
-			} else if (p->wanted && read_memory(rd, i) == 0) {
-				p->wanted = 0;
-			}
-			i++;
-			continue;
+	for (job->runs = 0; n < count && job->runs < READ_REQS; job->runs++) {
+		struct disk_req *q = &job->reqs[job->runs];
+
+		gather_begin(q, iov, DISK_READ, job->places[job->order[n] % BLOCK_BYTES].off);
+		for (job->run_begin[job->runs] = n; n < count; n++) {
+			uint32_t i = job->order[n] % BLOCK_BYTES;
+			uint64_t gap = (job->places[i].off - q->off - q->bytes) / BLOCK_BYTES;
+
+			/* A retry must not depend on the unwanted blocks being readable. */
+			if (gap > (job->places[i].tried > 0 ? 0 : GAP_BLOCKS_MAX) ||
+			    gap > gaps_left || q->iov_count + gap >= DISK_IOV_MAX ||
+			    q->bytes + gap * BLOCK_BYTES >= IO_BYTES_MAX)
+				break;
+			for (gaps_left -= gap; gap > 0; gap--)
+				gather_block(q, iov, job->scratch);
+			gather_block(q, iov, rd->data + (size_t)i * BLOCK_BYTES);
 		}
-		while (i + n < rd->count && p[n].wanted && place_is_disk(&p[n]) &&
-		       p[n].off == p->off + (uint64_t)n * BLOCK_BYTES)
-			n++;
-		job->run_begin[job->runs] = i;
-		job->run_count[job->runs] = n;
-		completion_arm(&job->reqs[job->runs].done, &rd->op, WAIT_REQ(job->runs));
-		disk_io(store_disk(rd->r->s), &job->reqs[job->runs], DISK_READ, 0, p->off,
-			rd->data + (size_t)i * BLOCK_BYTES, (uint64_t)n * BLOCK_BYTES);
-		job->runs++;
-		i += n;
+		job->run_count[job->runs] = n - job->run_begin[job->runs];
+		iov += q->iov_count;
+		completion_arm(&q->done, &rd->op, WAIT_REQ(job->runs));
+		disk_submit(store_disk(rd->r->s), q);
 	}
 	return job->runs;
 }
@@ -296,8 +328,8 @@ static void read_verify(struct replica_read *rd, struct read_job *job)
 	for (uint32_t k = 0; k < job->runs; k++) {
 		bool io_failed = job->reqs[k].done.rc < 0;
 
-		for (uint32_t i = job->run_begin[k]; i < job->run_begin[k] + job->run_count[k];
-		     i++) {
+		for (uint32_t n = 0; n < job->run_count[k]; n++) {
+			uint32_t i = job->order[job->run_begin[k] + n] % BLOCK_BYTES;
 			struct read_place *p = &job->places[i];
 
 			if (!io_failed &&

@@ -185,6 +185,7 @@ int replica_recovered(struct replica *r)
 		snapshots_beyond_hole_drop(r);
 	if (rc == 0)
 		replica_snaps_recovered(r);
+	ledger_recovered(r);
 	return rc;
 }
 
@@ -253,6 +254,10 @@ void replica_checkpointed(struct replica *r, const struct replica_root *root)
 	index_drop_below(r->index, root->fold); /* L2 */
 	freed = journal_trim_to(r->journal, &root->journal);
 	if (freed) {
+		/* Those after r go first, so that every group gets a turn at the segments. */
+		for (struct replica *x = store_next_replica(s, r); x != NULL;
+		     x = store_next_replica(s, x))
+			replica_space_freed(x);
 		for (struct replica *x = store_first_replica(s); x != NULL;
 		     x = store_next_replica(s, x))
 			replica_space_freed(x);

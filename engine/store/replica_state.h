@@ -9,6 +9,7 @@
 #include "engine/store/index.h"
 #include "engine/store/journal.h"
 #include "engine/store/label_state.h"
+#include "engine/store/ledger.h"
 #include "engine/store/map.h"
 #include "engine/store/replica.h"
 #include "engine/store/replica_fold.h"
@@ -49,7 +50,8 @@ struct read_place {
 struct read_job {
 	struct list_link link;
 	struct disk_req reqs[READ_REQS];
-	uint32_t run_begin[READ_REQS], run_count[READ_REQS]; /* blocks of each request in flight */
+	uint32_t run_begin[READ_REQS], run_count[READ_REQS]; /* of each request, in `order` */
+	uint64_t order[READ_BLOCKS_MAX]; /* disk offset plus index of the blocks to read, ascending */
 	uint32_t runs;
 	struct leaf_load load;
 	struct repair_request repair; /* of one block */
@@ -59,6 +61,7 @@ struct read_job {
 	struct record_chunks chunks; /* that record's */
 	uint32_t next;		     /* its first payload block that is not yet asked for */
 	struct read_place places[READ_BLOCKS_MAX];
+	struct iovec iov[2 * READ_BLOCKS_MAX]; /* of all requests */
 };
 
 /* In the `private` of a request: its job, or its place in the queue for one. */
@@ -130,6 +133,7 @@ struct replica {
 	bool was_full; /* an append was refused since space was freed last */
 
 	struct replica_history_state history;
+	struct replica_ledger ledger;
 
 	struct op release_op; /* a checkpoint that lets go of journal nobody needs */
 	struct completion released;
@@ -165,6 +169,8 @@ MUST_CHECK int replica_make(struct store *s, const struct replica_spec *spec, st
 void replica_journal_opts(struct replica *r, struct journal_opts *ret);
 void replica_wake(struct replica *r);
 void replica_space_freed(struct replica *r);
+void replica_journal_release(struct replica *r);  /* trim what nobody needs */
+void replica_journal_give_way(struct replica *r); /* retain less for peers and history */
 void replica_epoch_add(struct replica *r, const struct record_view *v);
 
 /* replica_history.c */

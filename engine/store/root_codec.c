@@ -106,8 +106,12 @@ void root_volume_encode(const struct volume_root *v, uint32_t group, struct disk
 	d->root_digest = v->root_digest;
 	d->depth = v->depth;
 	d->deleted_lsn = v->deleted_lsn.v;
+	d->flags |= v->usage.merged ? DISK_VOLUME_MERGED : 0;
+	d->reserved_blocks = v->usage.reserved_blocks;
+	d->owned_blocks = v->usage.owned_blocks;
 	d->iops = v->volume.options.iops;
 	d->options = v->volume.options.exclusive ? VOLUME_OPTIONS_FLAG_EXCLUSIVE : 0;
+	d->options |= v->volume.options.reserve ? VOLUME_OPTIONS_FLAG_RESERVE : 0;
 	d->bandwidth = v->volume.options.bandwidth;
 }
 
@@ -132,8 +136,11 @@ int root_volume_decode(const struct disk_volume *d, uint64_t disk_bytes, struct 
 	ret->root_digest = d->root_digest;
 	ret->depth = d->depth;
 	ret->deleted_lsn.v = d->deleted_lsn;
+	ret->usage = (struct map_usage){d->reserved_blocks, d->owned_blocks,
+					(d->flags & DISK_VOLUME_MERGED) != 0};
 	ret->volume.options = (struct volume_options){
 		.iops = d->iops,
+		.reserve = (d->options & VOLUME_OPTIONS_FLAG_RESERVE) != 0,
 		.exclusive = (d->options & VOLUME_OPTIONS_FLAG_EXCLUSIVE) != 0,
 		.bandwidth = d->bandwidth};
 	return 0;

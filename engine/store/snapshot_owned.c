@@ -2,7 +2,7 @@
 /*
  * engine/store/snapshot_owned.c
  * Purpose.     How much space one snapshot alone holds.
- * Invariants.  SO1 A page is its own if it has one reference and so has every page above it; a chunk, if its
+ * Invariants.  SO1 A page is its own if it has one reference and so has every page above it; a block, if its
  *                  one reference is in such a leaf.  Only own pages are read, so the cost follows the answer.
  *              SO2 The snapshot is held: its own pages stay what they are.
  * States.      per volume: down and up one path of pages; then done.
@@ -15,6 +15,7 @@
 #include "engine/base/err.h"
 #include "engine/port/env.h"
 #include "engine/store/replica_state.h"
+#include "engine/store/space_blocks.h"
 #include "engine/store/store_state.h"
 
 struct owned_frame {
@@ -28,7 +29,8 @@ struct owned_frame {
 struct owned_walk {
 	struct snapshot *snap;
 	uint32_t volume, depth; /* frames in use */
-	bool reading;
+	bool reading, reading_addresses;
+	struct disk_addresses *addresses;
 	struct owned_frame frames[MAP_DEPTH_MAX + 1];
 	struct disk_req req;
 	uint8_t *arena;
@@ -66,7 +68,7 @@ void replica_snapshot_owned(struct replica *r, struct snapshot_owned *q)
 	}
 	w = calloc(1, sizeof(*w));
 	if (w != NULL)
-		w->arena = aligned_alloc(PAGE_BYTES, (MAP_DEPTH_MAX + 1) * PAGE_BYTES);
+		w->arena = aligned_alloc(PAGE_BYTES, (MAP_DEPTH_MAX + 2) * PAGE_BYTES);
 	if (w == NULL || w->arena == NULL) {
 		free(w);
 		completion_fire(&q->done, -ERR_NOMEM);
@@ -74,6 +76,7 @@ void replica_snapshot_owned(struct replica *r, struct snapshot_owned *q)
 	}
 	for (uint32_t i = 0; i <= MAP_DEPTH_MAX; i++)
 		w->frames[i].page = w->arena + i * PAGE_BYTES;
+	w->addresses = (void *)(w->arena + (MAP_DEPTH_MAX + 1) * PAGE_BYTES);
 	w->snap = snap;
 	snapshot_hold(snap); /* SO2 */
 	replica_hold(r);
@@ -104,18 +107,28 @@ static bool owned_read(struct snapshot_owned *q, const struct disk_inner_entry *
 	return true;
 }
 
-static void leaf_count(struct snapshot_owned *q, const struct disk_leaf *leaf)
+/* Returns 0, 1 while the address page is being read, or an error. */
+static int leaf_count(struct snapshot_owned *q, const struct disk_leaf *leaf)
 {
-	struct space *sp = store_space(q->r->s);
+	struct owned_walk *w = walk_of(q);
+	struct store *s = q->r->s;
+	struct chunk_part part;
 
-	for (uint32_t i = 0; i < LEAF_CHUNKS; i++) {
-		const struct disk_chunk *c = &leaf->chunks[i];
-
-		if (c->chunk != DISK_NONE && space_refs(sp, c->chunk) == 1)
-			q->bytes += CHUNK_BYTES;
-		if (c->base != DISK_NONE && space_refs(sp, c->base) == 1)
-			q->bytes += CHUNK_BYTES;
+	if (leaf_has_packed(leaf) && !w->reading_addresses) {
+		w->reading = w->reading_addresses = true;
+		completion_arm(&w->req.done, &q->op, 1);
+		disk_io(s->disk, &w->req, DISK_READ, 0, leaf->addresses.address, w->addresses,
+			PAGE_BYTES);
+		return 1;
 	}
+	w->reading_addresses = false;
+	if (leaf_has_packed(leaf) &&
+	    addresses_check(w->addresses, leaf, s->cache->opts.disk_bytes) < 0)
+		return -ERR_CORRUPT;
+	for (uint32_t at = 0; leaf_next_part(leaf, w->addresses, &at, &part);)
+		q->bytes += mask_count(space_part_unshared(s->space, part)) * BLOCK_BYTES;
+	w->depth--;
+	return 0;
 }
 
 /* The page of the topmost frame has come. */
@@ -140,11 +153,7 @@ static int page_arrived(struct snapshot_owned *q)
 	if (rc < 0)
 		return rc;
 	q->bytes += PAGE_BYTES;
-	if (f->level == 0) {
-		leaf_count(q, (const void *)f->page);
-		w->depth--;
-	}
-	return 0;
+	return f->level == 0 ? leaf_count(q, (const void *)f->page) : 0;
 }
 
 /* From the topmost inner page on: true: a page is being read. */
@@ -174,6 +183,8 @@ static void owned_step(struct op *op)
 		return; /* wait: a page */
 	if (w->reading)
 		rc = page_arrived(q);
+	if (rc > 0)
+		return; /* wait: an address page */
 	while (rc == 0) {
 		const struct volume_root *root;
 		struct disk_inner_entry entry;

@@ -8,7 +8,7 @@
  *                  before a capture leave `busy` when that checkpoint is durable.
  *              S3  HOME never takes the segments that META and the journals need to go on: a full
  *                  store can still checkpoint, fold in place, discard, and take the records that give
- *                  space back: CONTROL_SEGMENTS are left for them when the journals have all of their share.
+ *                  space back (space_budget.c).
  *              S4  Between capture and durable no chunk or page is given (checkpoint and fold are one
  *                  operation after the other), so then busy := used where something was given.
  *              S5  Segments that the disk has grown by are taken only when a checkpoint that counts them
@@ -23,14 +23,8 @@
 #include "engine/base/err.h"
 
 #define WATCHERS_STEP 16u
-#define META_SLACK_PAGES 64u
-#define JOURNAL_GUARANTEED 3u
-#define CONTROL_SEGMENTS 2u /* an opening's first record, a cut; then deletes */
 
 static uint32_t segment_of(const struct space *sp, uint64_t off);
-static uint32_t journal_need(const struct space *sp);
-static uint32_t meta_need(const struct space *sp);
-static uint64_t table_pages(const struct space *sp);
 static int slot_take(struct space *sp, uint32_t segment);
 static void segment_make_free(struct space *sp, uint32_t segment);
 static void watchers_wake(struct space *sp);
@@ -95,6 +89,8 @@ void space_close(struct space **spp)
 	*spp = NULL;
 	if (sp == NULL)
 		return;
+	for (uint32_t i = 0; i < sp->segment_count && sp->segments != NULL; i++)
+		free(sp->segments[i].gaps);
 	free(sp->segments);
 	free(sp->segments_dirty);
 	free(sp->segments_freed);
@@ -120,8 +116,16 @@ void space_set_share(struct space *sp, uint32_t journal_percent)
 {
 	uint64_t n = (uint64_t)sp->segment_count * journal_percent / 100;
 
+	if (sp->share_bytes_max != 0)
+		n = min_u64(n, sp->share_bytes_max / sp->segment_bytes);
 	sp->share_percent = journal_percent;
 	sp->share_segments = n < 2 ? 2 : (uint32_t)n;
+}
+
+void space_cap_share(struct space *sp, uint64_t bytes)
+{
+	sp->share_bytes_max = bytes;
+	space_set_share(sp, sp->share_percent);
 }
 
 void space_set_replicas(struct space *sp, uint32_t count)
@@ -138,12 +142,12 @@ int space_segment_take(struct space *sp, enum segment_kind kind, bool guaranteed
 	assert(kind == SEGMENT_JOURNAL || kind == SEGMENT_HOME || kind == SEGMENT_META);
 	if (sp->recovering)
 		return -ERR_AGAIN;
-	if (kind == SEGMENT_JOURNAL && !guaranteed && sp->journal_count >= sp->share_segments)
+	if (kind == SEGMENT_JOURNAL && !guaranteed && sp->journal_count >= space_journal_share(sp))
 		return -ERR_JOURNAL_FULL;
 	if (kind == SEGMENT_HOME)
-		keep = meta_need(sp) + journal_need(sp); /* S3 */
+		keep = guaranteed ? space_meta_need(sp) : space_reserve(sp); /* S3 */
 	else if (kind == SEGMENT_JOURNAL)
-		keep = guaranteed ? 1 : meta_need(sp);
+		keep = guaranteed ? 1 : space_meta_need(sp);
 	if (sp->free_count <= keep)
 		return kind == SEGMENT_JOURNAL ? -ERR_JOURNAL_FULL : -ERR_FULL;
 	while (sp->segments[i].kind != SEGMENT_FREE)
@@ -213,18 +217,20 @@ int space_segment_mark_journal(struct space *sp, uint32_t segment)
 	return 0;
 }
 
-int space_chunk_find(struct space *sp, uint32_t *ret_segment, uint32_t *ret_bit)
+int space_chunk_find(struct space *sp, bool for_journal, uint32_t *ret_segment, uint32_t *ret_bit)
 {
 	uint32_t i = sp->home_from;
 	int bit = -1;
 
 	if (sp->recovering)
 		return -ERR_AGAIN;
+	if (!for_journal && space_empty_chunks(sp) == 0)
+		return -ERR_FULL;
 	for (; i < sp->segment_count && bit < 0; i++)
 		if (sp->segments[i].kind == SEGMENT_HOME)
 			bit = bit_find_clear(sp->segments[i].chunks_busy, sp->chunks_per_segment);
 	if (bit < 0) {
-		int rc = space_segment_take(sp, SEGMENT_HOME, false, &i);
+		int rc = space_segment_take(sp, SEGMENT_HOME, for_journal, &i);
 
 		if (rc < 0) {
 			sp->home_from = sp->segment_count;
@@ -244,7 +250,7 @@ int space_chunk_take(struct space *sp, uint64_t *ret_chunk)
 {
 	uint32_t i, bit;
 	struct segment *g;
-	int rc = space_chunk_find(sp, &i, &bit);
+	int rc = space_chunk_find(sp, false, &i, &bit);
 
 	if (rc < 0)
 		return rc;
@@ -316,20 +322,6 @@ void space_page_give(struct space *sp, uint64_t page)
 	segment_touch(sp, i);
 }
 
-bool space_page_room(const struct space *sp, uint64_t pages)
-{
-	uint32_t need = journal_need(sp);
-	uint64_t segments = sp->free_count > need ? sp->free_count - need : 0;
-	uint64_t have = (sp->meta_count + segments) * sp->pages_per_segment - sp->pages_busy;
-
-	return have >= pages + 2 * table_pages(sp) + META_SLACK_PAGES;
-}
-
-bool space_journal_room(const struct space *sp)
-{
-	return sp->journal_count <= sp->share_segments && sp->free_count >= meta_need(sp);
-}
-
 uint64_t space_segment_bytes(const struct space *sp)
 {
 	return sp->segment_bytes;
@@ -341,29 +333,9 @@ uint64_t space_segment_off(const struct space *sp, uint32_t segment)
 	return segment * sp->segment_bytes;
 }
 
-uint64_t space_free_bytes(const struct space *sp)
-{
-	uint64_t keep = (uint64_t)meta_need(sp) + journal_need(sp);
-	uint64_t segments = sp->free_count > keep ? sp->free_count - keep : 0;
-	uint64_t chunks = (uint64_t)sp->home_count * sp->chunks_per_segment - sp->chunks_busy;
-
-	return segments * sp->segment_bytes + chunks * CHUNK_BYTES;
-}
-
 uint64_t space_journal_share_bytes(const struct space *sp)
 {
-	return sp->share_segments * sp->segment_bytes;
-}
-
-uint64_t space_replica_cost_bytes(const struct space *sp)
-{
-	uint32_t now = sp->replicas * JOURNAL_GUARANTEED, then = now + JOURNAL_GUARANTEED;
-
-	now = now > sp->share_segments ? now : sp->share_segments;
-	/* Journals that cannot be destaged may hold the whole share indefinitely. */
-	if (then < sp->journal_count + JOURNAL_GUARANTEED)
-		then = (sp->journal_count < now ? sp->journal_count : now) + JOURNAL_GUARANTEED;
-	return then > now ? (then - now) * sp->segment_bytes : 0;
+	return space_journal_share(sp) * sp->segment_bytes;
 }
 
 uint64_t space_journal_used_bytes(const struct space *sp)
@@ -373,9 +345,8 @@ uint64_t space_journal_used_bytes(const struct space *sp)
 
 uint64_t space_used_bytes(const struct space *sp)
 {
-	return sp->chunks_used * CHUNK_BYTES + sp->pages_used * PAGE_BYTES +
-	       (uint64_t)(sp->journal_count - sp->journal_given + sp->super_count) *
-		       sp->segment_bytes;
+	return space_data_bytes(sp) + space_meta_bytes(sp) + space_small_bytes(sp) +
+	       (sp->journal_count - sp->journal_given) * sp->segment_bytes;
 }
 
 void space_watch_journal(struct space *sp, struct op *op)
@@ -419,6 +390,7 @@ void space_recovery_begin(struct space *sp)
 void space_recovery_end(struct space *sp)
 {
 	for (uint32_t i = 0; i < sp->segment_count; i++) {
+		sp->blocks.gaps += space_gaps_settle(sp, i);
 		if (sp->segments[i].kind != SEGMENT_JOURNAL || sp->segments[i].claimed)
 			continue;
 		sp->journal_count--;
@@ -635,6 +607,7 @@ static bool segment_durable(struct space *sp, uint32_t i)
 		for (uint32_t w = 0; w < CHUNK_WORDS; w++)
 			g->chunks_busy[w] = g->chunks[w] | g->chunks_named[w]; /* S4 */
 		sp->chunks_busy += bits_count(g->chunks_busy, CHUNK_WORDS);
+		(void)space_gaps_settle(sp, i);
 		if (g->used == 0 && g->named == 0) {
 			sp->home_count--;
 			segment_make_free(sp, i);
@@ -731,41 +704,6 @@ static uint32_t segment_of(const struct space *sp, uint64_t off)
 
 	assert(i < sp->segment_count);
 	return (uint32_t)i;
-}
-
-/* Segments that journals may still ask for. */
-static uint32_t journal_need(const struct space *sp)
-{
-	uint32_t want = sp->replicas * JOURNAL_GUARANTEED;
-
-	want = want > sp->share_segments ? want : sp->share_segments;
-	want += CONTROL_SEGMENTS;
-	return want > sp->journal_count ? want - sp->journal_count : 0;
-}
-
-/* Pages of the tables at their largest. */
-static uint64_t table_pages(const struct space *sp)
-{
-	uint64_t slots =
-		sp->home_count + (uint64_t)sp->meta_count * sp->pages_per_segment / REFS_PER_SLOT;
-
-	return space_segments_pages(sp) + space_bitmaps_pages(sp) + slots / REFS_SLOTS_PER_PAGE + 1;
-}
-
-/* Free segments that META needs so that everything there is can be written anew once, and a page per
- * chunk of one more HOME segment. */
-static uint32_t meta_need(const struct space *sp)
-{
-	uint64_t tables = table_pages(sp);
-	uint64_t pages = 2 * (sp->pages_used + tables + sp->chunks_per_segment + META_SLACK_PAGES);
-	uint64_t want = (pages + sp->pages_per_segment - 1) / sp->pages_per_segment;
-
-	return want > sp->meta_count ? (uint32_t)(want - sp->meta_count) : 1;
-}
-
-uint32_t space_reserve(const struct space *sp)
-{
-	return meta_need(sp) + journal_need(sp);
 }
 
 static int slot_take(struct space *sp, uint32_t segment)

@@ -23,13 +23,19 @@ enum segment_kind { SEGMENT_FREE, SEGMENT_JOURNAL, SEGMENT_HOME, SEGMENT_META, S
 #define CHUNK_NONE UINT64_MAX /* chunk and page addresses are byte offsets on the disk */
 
 /* A free segment now becomes `kind`; -ERR_FULL.  JOURNAL: also -ERR_JOURNAL_FULL past the journal's
- * share (three segments per replica are guaranteed: `guaranteed` true skips the share).  HOME leaves a
- * reserve for META and guaranteed journal segments. */
+ * share.  HOME leaves a reserve for META and journals.  `guaranteed` skips the share or the reserve. */
 MUST_CHECK int space_segment_take(struct space *sp, enum segment_kind kind, bool guaranteed,
 				  uint32_t *ret_segment);
-/* Within the share, and with room for META beside: records of data may go where there is place.  Else what a
- * journal was guaranteed is for records that give space back. */
-bool space_journal_room(const struct space *sp);
+/* May a journal that holds `held` full-size segments take another? */
+bool space_journal_may_grow(const struct space *sp, uint32_t held, bool follower);
+/* There are so few journals that even idle ones can keep full-size segments. */
+bool space_journals_are_few(const struct space *sp);
+/* The journals hold segments that data needs by now. */
+bool space_journals_exceed(const struct space *sp);
+/* Small journal segments are single chunks, which are named like those of records (see below). */
+MUST_CHECK int space_small_take(struct space *sp, uint64_t *ret_chunk); /* -ERR_FULL */
+MUST_CHECK int space_small_mark(struct space *sp, uint64_t chunk);	/* recovery; -ERR_CORRUPT */
+void space_small_give(struct space *sp, uint64_t chunk);
 /* Becomes FREE for taking only after the next checkpoint is durable. */
 void space_segment_give(struct space *sp, uint32_t segment);
 /* FREE at once: taken but never part of anything durable, or (journals) named by no durable root any
@@ -68,18 +74,27 @@ void space_page_give(struct space *sp, uint64_t page);
  * References (space_refs.c).  What is taken has one; each further parent page, or root in a table, that
  * names a chunk or page adds one.  Counts are durable with the next checkpoint; nothing may be
  * added or dropped while one is captured and not yet durable.
+ * A chunk whose blocks can have different counts goes through space_blocks.h instead.
  */
 uint32_t space_refs(const struct space *sp, uint64_t addr); /* 0: not in use */
 /* -ERR_NOMEM, -ERR_FULL (65536 of them): nothing changed. */
 MUST_CHECK int space_ref_add(struct space *sp, uint64_t addr);
 void space_chunk_drop(struct space *sp, uint64_t chunk); /* the last one gives it */
 void space_page_drop(struct space *sp, uint64_t page);
-/* One reference, also in what is durable: only then a chunk may be written in place. */
-bool space_chunk_is_exclusive(const struct space *sp, uint64_t chunk);
 bool space_is_captured(const struct space *sp);
-/* Would `pages` more be found, besides those that the tables of the next checkpoint need?  Asked before a
- * tree is changed that must then be written out. */
-bool space_page_room(const struct space *sp, uint64_t pages);
+
+/* Set a page aside for a map that is about to grow, until it is written.  -ERR_FULL */
+MUST_CHECK int space_page_promise(struct space *sp);
+void space_page_unpromise(struct space *sp);
+uint64_t space_spare_pages(const struct space *sp); /* how many more can be promised */
+/* Empty chunks are plentiful, so locality matters more than filling gaps. */
+bool space_has_spare_chunks(const struct space *sp);
+/* Free space that admitted writes will need.  Records do not name chunks from it. */
+void space_set_committed(struct space *sp, uint64_t bytes);
+/* What data can still take after the journals have shrunk and all frees are durable. */
+uint64_t space_capacity_bytes(const struct space *sp);
+uint64_t space_data_bytes(const struct space *sp);
+uint64_t space_meta_bytes(const struct space *sp);
 
 uint64_t space_segment_bytes(const struct space *sp);
 uint64_t space_segment_off(const struct space *sp, uint32_t segment); /* byte offset on disk */
@@ -87,7 +102,8 @@ uint64_t space_free_bytes(const struct space *sp);		      /* what HOME may still
 uint64_t space_journal_share_bytes(const struct space *sp);
 /* The free space that one more replica would set aside for its journal. */
 uint64_t space_replica_cost_bytes(const struct space *sp);
-uint64_t space_journal_used_bytes(const struct space *sp);
+uint64_t space_journal_used_bytes(const struct space *sp); /* in full-size segments */
+uint64_t space_small_bytes(const struct space *sp);
 /* op is woken (op_wake) once, when journal segments became takeable; then it is forgotten.  Asking
  * again while waiting is harmless; space_unwatch_journal before op is freed. */
 void space_watch_journal(struct space *sp, struct op *op);

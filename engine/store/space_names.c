@@ -36,10 +36,10 @@ static void name(struct space *sp, struct segment *g, uint32_t bit)
 	}
 }
 
-int space_chunk_name(struct space *sp, uint64_t *ret_chunk)
+static int name_new(struct space *sp, bool for_journal, uint64_t *ret_chunk)
 {
 	uint32_t segment, bit;
-	int rc = space_chunk_find(sp, &segment, &bit);
+	int rc = space_chunk_find(sp, for_journal, &segment, &bit);
 
 	if (rc < 0)
 		return rc;
@@ -47,6 +47,39 @@ int space_chunk_name(struct space *sp, uint64_t *ret_chunk)
 	name(sp, &sp->segments[segment], bit);
 	*ret_chunk = segment * sp->segment_bytes + (uint64_t)bit * CHUNK_BYTES;
 	return 0;
+}
+
+int space_chunk_name(struct space *sp, uint64_t *ret_chunk)
+{
+	return space_free_bytes(sp) > sp->committed_bytes ? name_new(sp, false, ret_chunk)
+							  : -ERR_FULL;
+}
+
+int space_small_take(struct space *sp, uint64_t *ret_chunk)
+{
+	int rc = name_new(sp, true, ret_chunk);
+
+	sp->small_count += rc == 0;
+	return rc;
+}
+
+int space_small_mark(struct space *sp, uint64_t chunk)
+{
+	int rc = space_chunk_is_used(sp, chunk) ? -ERR_CORRUPT : space_chunk_name_again(sp, chunk);
+
+	sp->small_count += rc == 0;
+	return rc;
+}
+
+void space_small_give(struct space *sp, uint64_t chunk)
+{
+	sp->small_count--;
+	space_chunk_unname(sp, chunk);
+}
+
+uint64_t space_small_bytes(const struct space *sp)
+{
+	return (uint64_t)sp->small_count * CHUNK_BYTES;
 }
 
 /* The checkpoint knows nothing in it: what it says of a segment is older than the record. */
@@ -93,13 +126,9 @@ void space_chunk_unname(struct space *sp, uint64_t chunk)
 	assert(bit_get(g->chunks_named, bit) && g->named > 0);
 	bit_clear(g->chunks_named, bit);
 	g->named--;
-	if (bit_get(g->chunks, bit))
+	if (bit_get(g->chunks, bit) && g->planes == 0)
 		return; /* a map has it */
-	if (sp->captured)
-		g->late = true; /* SN4 */
-	else
-		g->freed = true;
-	sp->segments_freed[chunk / sp->segment_bytes / SEGMENTS_PER_PAGE] = 1;
+	segment_note_freed(sp, (uint32_t)(chunk / sp->segment_bytes)); /* SN4 */
 }
 
 void space_chunk_adopt(struct space *sp, uint64_t chunk)

@@ -13,6 +13,7 @@
 #include "engine/store/space_state.h"
 
 #include "engine/base/err.h"
+#include "engine/store/space_blocks.h"
 
 static uint32_t place_of(const struct space *sp, uint64_t addr, uint32_t *ret_unit)
 {
@@ -34,8 +35,8 @@ uint32_t space_refs(const struct space *sp, uint64_t addr)
 {
 	uint32_t unit, segment;
 
-	if (!in_use(sp, addr))
-		return 0;
+	if (!space_page_is_used(sp, addr))
+		return space_block_refs(sp, addr);
 	segment = place_of(sp, addr, &unit);
 	return 1 + refs_extra(&sp->refs, segment, unit);
 }
@@ -67,15 +68,6 @@ void space_page_drop(struct space *sp, uint64_t page)
 		space_page_give(sp, page);
 }
 
-bool space_chunk_is_exclusive(const struct space *sp, uint64_t chunk)
-{
-	uint32_t unit, segment = place_of(sp, chunk, &unit);
-
-	return refs_extra(&sp->refs, segment, unit) == 0 &&
-	       !refs_dropped(&sp->refs, segment, unit) && /* SR2 */
-	       !space_chunk_is_named(sp, chunk);	  /* SN3 */
-}
-
 bool space_is_captured(const struct space *sp)
 {
 	return sp->captured;
@@ -104,7 +96,7 @@ int space_refs_decode(struct space *sp, uint32_t page, const struct disk_refs *d
 }
 
 /* Only what is in use is counted.  Segments and bitmaps are known to fit together. */
-int space_refs_decoded(const struct space *sp)
+int space_refs_decoded(struct space *sp)
 {
 	uint32_t segment, first;
 	const uint16_t *counts;
@@ -115,6 +107,11 @@ int space_refs_decoded(const struct space *sp)
 		if (!refs_slot_at(&sp->refs, i, &segment, &first, &counts))
 			continue;
 		unit = sp->segments[segment].kind == SEGMENT_HOME ? CHUNK_BYTES : PAGE_BYTES;
+		if (unit == CHUNK_BYTES) { /* slots after the first are bit planes */
+			sp->segments[segment].planes = (uint8_t)max_u64(
+				sp->segments[segment].planes, first / REFS_PER_SLOT);
+			first = 0;
+		}
 		for (uint32_t k = 0; k < REFS_PER_SLOT; k++)
 			if (counts[k] != 0 &&
 			    ((first + k) * unit >= sp->segment_bytes ||
@@ -127,8 +124,17 @@ int space_refs_decoded(const struct space *sp)
 uint32_t space_segment_shared(const struct space *sp, uint32_t segment)
 {
 	enum segment_kind kind = space_segment_kind(sp, segment);
+	uint32_t shared = 0;
 
-	return kind == SEGMENT_HOME   ? refs_of_segment(&sp->refs, segment, sp->chunks_per_segment)
-	       : kind == SEGMENT_META ? refs_of_segment(&sp->refs, segment, sp->pages_per_segment)
-				      : 0;
+	if (kind == SEGMENT_META)
+		return refs_of_segment(&sp->refs, segment, sp->pages_per_segment);
+	for (uint32_t i = 0; kind == SEGMENT_HOME && i < sp->chunks_per_segment; i++) {
+		uint64_t chunk = space_segment_off(sp, segment) + (uint64_t)i * CHUNK_BYTES;
+		bool any = false;
+
+		for (uint64_t k = 0; k < CHUNK_BLOCKS && !any; k++)
+			any = space_block_refs(sp, chunk + k * BLOCK_BYTES) > 1;
+		shared += any;
+	}
+	return shared;
 }

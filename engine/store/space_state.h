@@ -6,6 +6,7 @@
 #define TS_STORE_SPACE_STATE_H
 
 #include "engine/base/assert.h"
+#include "engine/base/saturate.h"
 #include "engine/store/refs.h"
 #include "engine/store/space_tables.h"
 
@@ -22,6 +23,8 @@ struct segment {
 	bool claimed; /* JOURNAL, recovery: some journal marked it */
 	bool freed;   /* HOME, META: something was given since the last capture */
 	bool late;    /* HOME: a name was let go between capture and durable */
+	uint8_t planes; /* HOME: no chunk has more bit planes (space_blocks.c) */
+	struct segment_gaps *gaps;
 	uint32_t used;
 	uint32_t named; /* HOME: chunks that records name */
 	uint32_t slot;	/* META */
@@ -32,6 +35,14 @@ struct segment {
 struct meta_slot {
 	uint32_t segment; /* SEGMENT_NONE: slot not in use */
 	uint64_t used[PAGE_WORDS], busy[PAGE_WORDS];
+};
+
+/* The state of space_blocks.c. */
+struct space_blocks {
+	uint64_t gaps, vacant; /* in blocks */
+	uint64_t packing;      /* the chunk that received the last packed block */
+	uint32_t vacant_from;  /* no segment below has a vacant block */
+	int error;
 };
 
 struct space {
@@ -57,15 +68,36 @@ struct space {
 
 	struct refs refs; /* references beyond the first of chunks and pages */
 
+	struct space_blocks blocks;
+	uint64_t pages_promised, committed_bytes, share_bytes_max;
+	uint32_t small_count; /* chunks that serve as journal segments */
+
 	struct op **watchers;
 	uint32_t watcher_count, watcher_max;
 };
 
-/* space.c: free segments that META and journals may still need. */
-uint32_t space_reserve(const struct space *sp);
+/* space_budget.c */
+uint32_t space_reserve(const struct space *sp);	  /* free segments that data must leave */
+uint32_t space_meta_need(const struct space *sp); /* the part of them that is for metadata */
+uint32_t space_journal_share(const struct space *sp);
+uint64_t space_empty_chunks(const struct space *sp); /* that data may take */
 
-/* space.c: a chunk that may be taken; the caller marks it. */
-MUST_CHECK int space_chunk_find(struct space *sp, uint32_t *ret_segment, uint32_t *ret_bit);
+/* space_blocks.c: the segment's counts are durable; make its gaps vacant, and return their number. */
+uint32_t space_gaps_settle(struct space *sp, uint32_t segment);
+
+/* space.c: a chunk that may be taken; the caller marks it.  A journal can take from the reserve. */
+MUST_CHECK int space_chunk_find(struct space *sp, bool for_journal, uint32_t *ret_segment,
+				uint32_t *ret_bit);
+
+/* Something in a HOME segment becomes reusable with the next checkpoint that is captured. */
+static inline void segment_note_freed(struct space *sp, uint32_t segment)
+{
+	if (sp->captured)
+		sp->segments[segment].late = true;
+	else
+		sp->segments[segment].freed = true;
+	sp->segments_freed[segment / SEGMENTS_PER_PAGE] = 1;
+}
 
 static inline void segment_touch(struct space *sp, uint32_t segment)
 {

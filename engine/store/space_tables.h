@@ -21,7 +21,8 @@ uint64_t space_grown_bytes(const struct space *sp); /* 0: as formatted */
 uint32_t space_segment_count(const struct space *sp);
 uint64_t space_memory_bytes(const struct space *sp);
 void space_set_share(struct space *sp, uint32_t journal_percent);
-void space_set_replicas(struct space *sp, uint32_t count); /* three segments each are guaranteed */
+void space_set_replicas(struct space *sp, uint32_t count);
+void space_cap_share(struct space *sp, uint64_t bytes); /* 0: no cap */
 
 /* --- loading --- */
 void space_recovery_begin(struct space *sp);
@@ -31,7 +32,7 @@ MUST_CHECK int space_segments_decode(struct space *sp, uint32_t page,
 MUST_CHECK int space_bitmaps_decode(struct space *sp, uint32_t page, const struct disk_bitmaps *d);
 MUST_CHECK int space_refs_decode(struct space *sp, uint32_t page, const struct disk_refs *d);
 MUST_CHECK int space_decoded(struct space *sp); /* the tables fit together: 0, -ERR_CORRUPT */
-MUST_CHECK int space_refs_decoded(const struct space *sp); /* part of it */
+MUST_CHECK int space_refs_decoded(struct space *sp); /* part of it */
 
 /* --- checkpoint --- */
 uint32_t space_segments_pages(const struct space *sp);

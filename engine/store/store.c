@@ -16,6 +16,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/port/clock.h"
 #include "engine/store/beside.h"
@@ -24,6 +25,7 @@
 #include "engine/store/grow.h"
 #include "engine/store/import.h"
 #include "engine/store/map_edit.h"
+#include "engine/store/merge.h"
 #include "engine/store/past.h"
 #include "engine/store/record.h"
 #include "engine/store/rewrite.h"
@@ -124,6 +126,7 @@ int store_create_parts(struct store *s)
 		return rc == -ERR_INVALID ? -ERR_CORRUPT : rc;
 	space_set_share(s->space, s->opts.journal_percent != 0 ? s->opts.journal_percent
 							       : super->journal_percent);
+	space_cap_share(s->space, s->opts.journal_bytes_max);
 	memory = space_memory_bytes(s->space);
 	memory = s->opts.memory_bytes > memory + MEMORY_MIN ? s->opts.memory_bytes - memory
 							    : MEMORY_MIN;
@@ -131,7 +134,8 @@ int store_create_parts(struct store *s)
 	co.space = s->space;
 	co.store = s->uuid;
 	co.disk_bytes = super_disk_bytes(super);
-	co.memory_bytes = memory / 2;
+	/* The counts of blocks that snapshots share take up to a byte per block. */
+	co.memory_bytes = memory / 2 - min_u64(memory / 4, co.disk_bytes / BLOCK_BYTES);
 	rc = map_cache_open(&co, &s->cache);
 	if (rc == 0)
 		rc = record_pool_open(RECORDS_MAX, &s->records);
@@ -151,6 +155,8 @@ int store_create_parts(struct store *s)
 		rc = scrub_open(s, &s->scrub);
 	if (rc == 0)
 		rc = past_open(s, &s->past);
+	if (rc == 0)
+		rc = merge_open(s, &s->merge);
 	return rc;
 }
 
@@ -174,6 +180,7 @@ void store_free(struct store **sp)
 	rewrites_close(&s->rewrites);
 	twins_close(&s->twins);
 	past_close(&s->past);
+	merge_close(&s->merge);
 	fold_close(&s->fold);
 	checkpoint_close(&s->checkpoint);
 	beside_close(&s->beside);
@@ -361,7 +368,7 @@ void store_status(const struct store *s, struct store_status *ret)
 }
 
 /* Trees that nobody uses are on their way to be free space: the worker walks them between checkpoints. */
-static bool gives_back(const struct store *s)
+bool store_gives_back(const struct store *s)
 {
 	LIST_FOR_EACH(link, &s->ghosts)
 		if (!container_of(link, struct ghost, link)->stuck)
@@ -380,13 +387,13 @@ bool store_history_give(struct store *s)
 		s->history_given.v = now;
 		fold_kick(s->fold);
 	}
-	return any || (gives_back(s) && now - s->history_given.v < GIVE_NS_MAX);
+	return any || (store_gives_back(s) && now - s->history_given.v < GIVE_NS_MAX);
 }
 
 enum store_room store_room(const struct store *s)
 {
 	uint64_t bytes = super_disk_bytes(supers_content(s->supers));
-	uint64_t free_bytes = space_free_bytes(s->space);
+	uint64_t free_bytes = store_writable_bytes(s);
 
 	return free_bytes < bytes / 16	? STORE_ROOM_LITTLE
 	       : free_bytes < bytes / 8 ? STORE_ROOM_LOW
@@ -477,7 +484,7 @@ void store_fold_now(struct store *s, struct replica *r, struct completion *done)
 		completion_fire(done, s->failed ? -ERR_FAILED : -ERR_NOT_FOUND);
 	else if (s->opts.read_only)
 		completion_fire(done, -ERR_READONLY);
-	else if (replica_fold_lsn(r).v >= replica_commit_lsn(r).v && gives_back(s))
+	else if (replica_fold_lsn(r).v >= replica_commit_lsn(r).v && store_gives_back(s))
 		store_checkpoint(s, done); /* who asks for room has it sooner */
 	else if (replica_fold_lsn(r).v >= replica_commit_lsn(r).v)
 		completion_fire(done, 0);
@@ -569,6 +576,7 @@ void store_remove_replica(struct store *s, struct replica *r)
 	if (e == NULL)
 		return;
 	e->leaving = true;
+	ledger_settle(r, (struct lsn){UINT64_MAX});
 	s->entries_version++;
 	fold_replica_gone(s->fold, e);
 }

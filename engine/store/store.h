@@ -35,6 +35,7 @@ void store_probe(struct env *env, struct disk *disk, struct completion *done);
 struct store_opts {
 	uint64_t memory_bytes;	  /* bound for index, leaf cache and tables together */
 	uint32_t journal_percent; /* of the store; 0: as formatted */
+	uint64_t journal_bytes_max; /* a cap on that; 0: none */
 	uint32_t fold_idle_ms; /* fold when this long idle even if there is room; 0: default 200 */
 	uint32_t
 		disk_stall_ms; /* a journal write or flush that takes longer fails the store; 0: never */
@@ -91,8 +92,8 @@ void store_abandon(struct store **store);
 /* True after any failed write or flush: nothing more is promised (STYLE 16). */
 bool store_is_failed(const struct store *s);
 
-/* Room for data: below an eighth and below a sixteenth of the store fold becomes eager and people are
- * warned.  Who refuses writes decides by store_status (free_bytes, index_entries). */
+/* Writable space: below an eighth and below a sixteenth of the store fold becomes eager and people are
+ * warned.  Who refuses writes decides with admission.h. */
 enum store_room { STORE_ROOM_OK, STORE_ROOM_LOW, STORE_ROOM_LITTLE };
 enum store_room store_room(const struct store *s);
 /* Writes find no room: what is kept to go back in goes first.  True: something of it is on its way out, since this call or

@@ -7,6 +7,8 @@
 #define TS_STORE_STORE_STATE_H
 
 #include "engine/store/label_state.h"
+#include "engine/store/journal_pool.h"
+#include "engine/store/ledger.h"
 #include "engine/store/map_cache.h"
 #include "engine/store/replica_fold.h"
 #include "engine/store/space_tables.h"
@@ -68,6 +70,9 @@ struct store {
 	struct checkpoint *checkpoint;
 	struct fold *fold;
 	struct rewrites *rewrites;
+	struct merge *merge;
+	struct store_ledger ledger;
+	struct journal_pool journal_pool;
 	struct twins *twins;
 	struct scrub *scrub;
 	struct stall_watch *stall;
@@ -105,6 +110,7 @@ MUST_CHECK int store_create(struct env *env, struct disk *disk, const struct sto
 			    struct store **ret);
 MUST_CHECK int store_create_parts(
 	struct store *s); /* after the superblock is known: space, cache, ... */
+bool store_gives_back(const struct store *s);
 void store_free(struct store **s);
 void store_opening_abandon(struct store *s);
 void stage_switches_abandon(struct store *s); /* stage.c: the world is dead */

@@ -622,7 +622,7 @@ const char *conductor_site_name(const struct conductor *c, uint32_t site)
 
 bool conductor_store_is_full(const struct conductor *c)
 {
-	return c->room.full;
+	return room_is_full(c);
 }
 
 bool conductor_group_probe(struct conductor *c, const struct uuid *group, struct group_probe *ret)

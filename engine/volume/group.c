@@ -87,7 +87,7 @@ struct group *group_open(struct conductor *c, const struct uuid *uuid, const cha
 bool group_is_idle(const struct group *g)
 {
 	return g->ios == 0 && !g->close_busy && !g->floor_busy && !g->replica_busy &&
-	       !g->space_busy && !completion_armed(&g->shortage.forgot) && !g->fold_busy &&
+	       !g->space_busy && !completion_armed(&g->shortage.forgot) &&
 	       g->follower == NULL && !group_has_source(g) && g->fetch_source == NULL &&
 	       g->flight_count == 0 && list_empty(&g->exports) && ships_are_idle(g) &&
 	       earlier_is_idle(g);
@@ -322,7 +322,6 @@ static void group_harvest(struct group *g)
 	}
 	if (g->space_busy && !completion_armed(&g->space_done))
 		g->space_busy = false;
-	room_harvest(g);
 }
 
 static void group_apply(struct group *g, const struct rules_facts *f)

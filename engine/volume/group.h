@@ -20,6 +20,7 @@
 #include "engine/volume/handover.h"
 #include "engine/volume/lag.h"
 #include "engine/volume/recovery_point.h"
+#include "engine/volume/room.h"
 #include "engine/volume/ship.h"
 #include "engine/volume/snapshot_sync.h"
 #include "engine/volume/split_brain.h"
@@ -71,19 +72,6 @@ struct volume {
 	struct export *export; /* a volume of a snapshot; NULL: of the group, and in its list */
 };
 
-/* Room in the store for what writes may need (room.c). */
-enum room_state { ROOM_OK, ROOM_WAIT, ROOM_FULL };
-struct room {
-	bool full;  /* writes are answered -ERR_FULL */
-	bool tight; /* less than the reserve is free, however much is folded */
-	bool fold_failed;
-	uint32_t growths;      /* of the store, ended: told */
-	uint32_t told;	       /* room word of the last event */
-	uint32_t folds, tries; /* in flight; since there was room */
-	uint64_t chunks;       /* that may be given to writes before looking again */
-	struct mono_ns looked;
-};
-
 /* A site that this one, as primary, sends the group to. */
 struct group_source {
 	uint32_t site;		    /* 0: free */
@@ -104,6 +92,12 @@ struct group_shortage {
 	bool dense;    /* a copy of everything would fit */
 	bool gave;     /* snapshots were deleted for it since it gave up */
 	uint64_t retry_ms, free, needed, missing;
+	bool measure;	      /* the next attempt only counts the blocks that differ */
+	bool measured;	      /* differing_bytes is known */
+	bool fits;	      /* the next attempt is a comparison, which should fit */
+	bool in_place;	      /* an operator has allowed the replica to be discarded (in_place.c) */
+	uint64_t differing_bytes;
+	struct mono_ns since, primary_heard;
 	uint64_t free_last; /* at the last look */
 	struct mono_ns tell_at, look_at;
 	uint32_t snap_next;	  /* to be named to the primary */
@@ -153,10 +147,10 @@ struct group {
 	uint64_t open_epoch;	  /* the epoch we serve; 0: none */
 	struct store_floor floor; /* durable */
 	struct store_floor floor_asked;
-	struct completion floor_done, replica_done, close_done, space_done, fold_done;
+	struct completion floor_done, replica_done, close_done, space_done;
 	struct mono_ns retry_at; /* after a refusal of the store */
 	struct timer timer, pace;
-	bool floor_busy, replica_busy, close_busy, space_busy, fold_busy;
+	bool floor_busy, replica_busy, close_busy, space_busy;
 	uint64_t solo_asked; /* session.c: cfg at which --solo lease was proposed; 0: never */
 	struct mono_ns suspended_since; /* 0: not */
 	bool suspension_counted;	/* somebody waits */
@@ -480,16 +474,8 @@ void views_asked(struct conductor *c, const struct link_msg *m);
 void views_told(struct conductor *c, const struct link_msg *m);
 void views_tell(struct conductor *c);
 
-/* room.c */
-enum room_state room_state(struct conductor *c);
-void room_take(struct conductor *c, uint64_t begin, uint64_t end); /* blocks of one write */
-void room_harvest(struct group *g);
-void room_poll(struct conductor *c);
-/* 0, or the request fails: this site cannot take another group without stopping the others' writes. */
-MUST_CHECK int room_check_new_group(struct conductor_request *r);
-
 /* shortage.c: a follower without room */
-void shortage_begin(struct group *g, enum repl_rung rung);
+void shortage_begin(struct group *g, const struct repl_follower_status *fs);
 void shortage_end(struct group *g);
 void shortage_gave(struct group *g); /* a snapshot is being deleted here: that gives room */
 void shortage_progress(struct group *g);

@@ -248,7 +248,7 @@ static void flight_give(struct group *g, struct flight *f)
 static bool group_may_seal(struct group *g)
 {
 	if (g->open_phase != OPEN_DONE || !g->eff.admit || g->stuck != NULL ||
-	    list_empty(&g->queued))
+	    (list_empty(&g->queued) && list_empty(&g->held)))
 		return false;
 	if (g->flight_count == 0)
 		return true;
@@ -279,52 +279,6 @@ static bool group_paced(struct group *g, struct replica *r)
 	return false;
 }
 
-/* Writes that were held are the oldest ones: they come first. */
-static void group_unhold(struct group *g)
-{
-	struct list_link *n;
-
-	while ((n = list_last(&g->held)) != NULL) {
-		list_remove(n);
-		list_push_front(&g->queued, n);
-		g->queued_blocks += io_payload_blocks(container_of(n, struct volume_io, link));
-	}
-}
-
-/* Writes that find no room end, or are held, before they have an LSN (J13); trims and zeroes go on. */
-static bool group_has_room(struct group *g)
-{
-	bool stop = g->view.config.on_full == VG_FULL_STOP, writes = !list_empty(&g->held);
-	enum room_state room = ROOM_OK;
-
-	if (g->open_phase != OPEN_DONE || (list_empty(&g->queued) && !writes))
-		return true;
-	LIST_FOR_EACH(n, &g->queued)
-		if (container_of(n, struct volume_io, link)->kind == VOLUME_WRITE) {
-			writes = true;
-			break;
-		}
-	if (writes)
-		room = room_state(g->c);
-	if (room == ROOM_OK || !stop)
-		group_unhold(g);
-	if (room != ROOM_FULL)
-		return room == ROOM_OK; /* wait: a fold */
-	LIST_FOR_EACH_SAFE(n, &g->queued) {
-		struct volume_io *io = container_of(n, struct volume_io, link);
-
-		if (io->kind != VOLUME_WRITE)
-			continue;
-		list_remove(n);
-		g->queued_blocks -= io_payload_blocks(io);
-		if (stop)
-			list_push_back(&g->held, n); /* suspended: group_track_suspension */
-		else
-			volume_io_ended(io, -ERR_FULL);
-	}
-	return true;
-}
-
 static void group_seal_all(struct group *g)
 {
 	struct replica *r = replica_find(g->c->store, &g->uuid);
@@ -337,11 +291,11 @@ static void group_seal_all(struct group *g)
 		if (group_append(g, f) < 0)
 			return;
 	}
-	while (group_has_room(g) && group_may_seal(g) && !group_paced(g, r)) {
+	while (group_may_seal(g) && !group_paced(g, r)) {
 		uint32_t before = g->flight_count;
 
 		group_seal_one(g);
-		if (g->flight_count == before)
+		if (g->flight_count == before && g->pace_until.v <= clock_now(g->c->env->clock).v)
 			return; /* no record free: a commit wakes us */
 	}
 }
@@ -377,6 +331,7 @@ struct batch {
 	uint32_t crcs[RECORD_PAYLOAD_BLOCKS_MAX];
 	uint32_t extent_count, blocks;
 	uint64_t range_blocks; /* of extents without data */
+	bool waiting;	       /* an operation was passed over because it waits for space */
 };
 
 static void batch_add(struct batch *b, struct record *rec, const struct volume *v,
@@ -409,27 +364,39 @@ static bool batch_has_room(const struct batch *b, const struct io_piece *pieces,
 	       (b->range_blocks == 0 || range_blocks <= SEAL_RANGE_BLOCKS_MAX);
 }
 
-/* Move queued operations into the batch until one does not fit. */
-static void group_gather(struct group *g, struct batch *b, struct flight *f)
+/* An operation without space ends, or is held, before it has an LSN (J13). */
+static void group_refuse(struct group *g, struct volume_io *io)
 {
-	struct list_link *n;
+	if (g->view.config.on_full == VG_FULL_STOP && io->kind == VOLUME_WRITE)
+		list_push_back(&g->held, &io->link); /* suspended: group_track_suspension */
+	else
+		volume_io_ended(io, -ERR_FULL);
+}
 
-	b->extent_count = b->blocks = 0;
-	b->range_blocks = 0;
-	while ((n = list_first(&g->queued)) != NULL) {
+/* Move queued or held operations into the batch until one does not fit. */
+static void group_gather(struct group *g, struct list *from, struct batch *b, struct flight *f)
+{
+	LIST_FOR_EACH_SAFE(n, from) {
 		struct volume_io *io = container_of(n, struct volume_io, link);
 		struct io_piece pieces[IO_EXTENTS_MAX];
 		uint32_t blocks = io_payload_blocks(io), count = io_pieces(io, pieces);
+		enum room_state room;
 
-		if (!batch_has_room(b, pieces, count, blocks) ||
-		    (io->kind == VOLUME_WRITE && b->extent_count != 0 && g->c->room.chunks == 0))
+		if (!batch_has_room(b, pieces, count, blocks))
 			return;
-		if (io->kind == VOLUME_WRITE)
-			room_take(g->c, io_state(io)->begin, io_state(io)->end);
-		fair_taken(g, io);
+		room = room_admit(g, io, b->waiting);
+		if (room != ROOM_OK && from == &g->held && g->view.config.on_full == VG_FULL_STOP)
+			return;
+		b->waiting |= room == ROOM_WAIT;
+		if (room == ROOM_WAIT)
+			continue;
 		list_remove(n);
-		assert(g->queued_blocks >= blocks);
-		g->queued_blocks -= blocks;
+		g->queued_blocks -= from == &g->queued ? blocks : 0;
+		if (room == ROOM_FULL) {
+			group_refuse(g, io);
+			continue;
+		}
+		fair_taken(g, io);
 		for (uint32_t i = 0; i < count; i++)
 			batch_add(b, f->record, io_state(io)->v, &pieces[i]);
 		list_push_back(&f->ios, &io->link);
@@ -474,7 +441,16 @@ static void group_seal_one(struct group *g)
 				clock_now(g->c->env->clock).v + MS_NS; /* look again soon */
 		return;
 	}
-	group_gather(g, &b, f);
+	b.range_blocks = b.extent_count = b.blocks = 0;
+	b.waiting = false;
+	group_gather(g, &g->held, &b, f);
+	group_gather(g, &g->queued, &b, f);
+	if (b.extent_count == 0) {
+		flight_give(g, f);
+		if (b.waiting)
+			g->pace_until.v = clock_now(g->c->env->clock).v + MS_NS;
+		return;
+	}
 	spec.extents = b.extents;
 	spec.extent_count = b.extent_count;
 	spec.crcs = b.crcs;

@@ -190,7 +190,8 @@ static void group_follow_from(struct group *g, uint32_t site, enum repl_purpose 
 		.site = site, .group = g->uuid, .purpose = purpose, .wake = &g->op};
 	uint64_t now = clock_now(c->env->clock).v;
 
-	if (g->follower != NULL || g->close_busy || g->forked || c->repl == NULL || c->stopping ||
+	if (g->follower != NULL || g->close_busy || g->replica_busy || g->forked ||
+	    c->repl == NULL || c->stopping ||
 	    group_is_imported(g) || now < g->follow_next.v || !earlier_stop(g))
 		return;
 	memcpy(spec.name, g->name, sizeof(spec.name));
@@ -201,6 +202,10 @@ static void group_follow_from(struct group *g, uint32_t site, enum repl_purpose 
 	spec.quiet = g->refused.v != 0 && now < g->refused.v + REFUSED_TELL_NS;
 	spec.want_full = spec.rebuild || (g->base_missing.v != 0 &&
 					  now - g->base_missing.v >= BASE_WAIT_MS * MS_NS);
+	if (g->shortage.is && purpose == REPL_STREAM) {
+		spec.measure = g->shortage.measure;
+		spec.want_full |= spec.measure || g->shortage.fits;
+	}
 	if (repl_follow(c->repl, &spec, c->store, &g->follower) < 0) {
 		g->follower = NULL;
 		g->follow_next.v = now + FOLLOW_RETRY_MS * MS_NS;
@@ -503,7 +508,7 @@ static void group_follower_progress(struct group *g)
 	g->follow_next.v =
 		clock_now(g->c->env->clock).v + branch_retry_ms(g, FOLLOW_RETRY_MS) * MS_NS;
 	if (fs.rc == -ERR_FULL && !fs.branch_failed && !g->follower_fetches)
-		shortage_begin(g, fs.rung);
+		shortage_begin(g, &fs);
 	group_close_follower(g);
 	g->follower_fetches = false;
 }

@@ -32,7 +32,7 @@ struct io_state {
 		struct replica_runs runs;
 	};
 	uint32_t context; /* of a STATUS, being looked at */
-	struct mono_ns began;
+	struct mono_ns began, admit_since;
 	uint64_t ping_mark; /* of the newest ping when it came: ping.c PG2 */
 	struct lsn stable;  /* FLUSH, FUA: answered when this is durable everywhere (J12) */
 	struct volume *v;

@@ -81,7 +81,7 @@ void outlook_fill(struct group *g, struct group_status *s)
 	o->held = !list_empty(&g->held);
 	o->waits_memory = g->eff.waits_memory;
 	o->store_replaced = vg_is_replaced(&g->view, c->o.site, &c->store_uuid);
-	o->store_short = g->shortage.is || (c->room.full && g->eff.may_read && g->open_epoch != 0);
+	o->store_short = g->shortage.is || (room_is_full(c) && g->eff.may_read && g->open_epoch != 0);
 	if (g->open_phase == OPEN_RECORD && g->stuck != NULL && !c->store_failed) {
 		o->store_short = true;
 		snprintf(s->reason, sizeof(s->reason),

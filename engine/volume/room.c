@@ -1,155 +1,78 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/volume/room.c
- * Purpose.     Volumes are thin: is there room in the store for what a write may need?
- * Invariants.  S1 A write gets an LSN only while the store can fold everything before it and it, in the
- *                 worst case: a whole chunk for each block that is not folded yet, but, where nothing
- *                 is shared, never more than the volumes lack (J13: -ERR_FULL comes before the LSN, and what is journaled can
- *                 always go home).  A group with on-full 'stop' holds such writes instead.
- *              S2 "Full" is said only after a fold has shown that the worst case is the case.
- *              S3 What is kept to go back in goes before a write is refused.
- * States.      OK -> WAIT [the worst case does not fit: everything is folded] -> OK or FULL [it really
- *              does not];  FULL -> OK [space was freed: room_poll].
- * Failure.     A fold that fails counts as full.
- * Limits.      RESERVE_SEGMENTS are never given to writes: trims, zeroes and the store's own pages go on.
+ * Free space at a primary, and the events that report it.
+ *
+ * An operation gets an LSN only after the store has admitted it (store/admission.h), so ENOSPC is
+ * never reported for a write that may still take effect (J13).  A group that cannot acknowledge
+ * writes without its peer is also limited by that peer's space.
  */
-#include <stdlib.h>
-
 #include "engine/base/err.h"
-#include "engine/volume/group.h"
+#include "engine/store/admission.h"
+#include "engine/volume/io.h"
 #include "engine/volume/request.h"
 
-#define RESERVE_SEGMENTS 2u
-#define LOOK_AGAIN_MS 100u
-#define FOLD_TRIES_MAX 4u
-#define W_FOLD 128u
-#define ROOM_WORD_FULL 3u /* after enum store_room */
+#define FULL_BYTES (IO_BYTES_MAX + 2 * CHUNK_BYTES) /* the largest write and its metadata */
+#define PEER_WAIT_NS (10 * SEC_NS)
+#define PEER_FREEING_NS (2 * SEC_NS)
+#define BETTER_NS (500 * MS_NS) /* an improvement is reported when it has lasted this long */
+#define ROOM_WORD_FULL 3u	/* after enum store_room */
 #define ROOM_WORDS 4u
 
 static const char *const room_words[ROOM_WORDS] = {"ok", "low", "little", "full"};
 
-static bool room_look(struct conductor *c);
-static uint64_t room_lacking(struct conductor *c);
-static void room_fold(struct conductor *c);
-static void room_set_full(struct conductor *c, bool full);
 static uint32_t room_word(const struct conductor *c);
-static void room_tell(struct conductor *c);
 
-enum room_state room_state(struct conductor *c)
+static struct peer_space *required_peer(struct group *g)
 {
-	struct room *m = &c->room;
+	if (g->view.config.on_peer_loss != VG_PEER_LOSS_STOP && g->view.config.min_isr <= 1)
+		return NULL;
+	return peer_space_of(g->c, group_pair_peer(g), true);
+}
 
-	if (!m->full && m->chunks > 0 &&
-	    clock_now(c->env->clock).v - m->looked.v < LOOK_AGAIN_MS * MS_NS)
+/* The peer may still be settling earlier writes, or freeing what the group has just deleted. */
+static bool peer_may_admit(const struct group *g, const struct peer_space *peer,
+			   const struct admit_request *q)
+{
+	uint64_t now = clock_now(g->c->env->clock).v;
+
+	return (q->cost_bytes <= peer->writable_bytes && now < q->since.v + PEER_WAIT_NS) ||
+	       (now < g->c->room.freeing.v + PEER_FREEING_NS && now < q->since.v + PEER_FREEING_NS);
+}
+
+enum room_state room_admit(struct group *g, struct volume_io *io, bool behind)
+{
+	struct replica *r = replica_find(g->c->store, &g->uuid);
+	struct peer_space *peer = required_peer(g);
+	struct io_state *s = io_state(io);
+	struct io_piece pieces[IO_EXTENTS_MAX];
+	struct record_extent extents[IO_EXTENTS_MAX];
+	struct admit_request q = {.extents = extents, .extent_count = io_pieces(io, pieces)};
+
+	for (uint32_t i = 0; i < q.extent_count; i++)
+		extents[i] = (struct record_extent){.volume = s->v->slot,
+						    .kind = pieces[i].kind,
+						    .block = pieces[i].block,
+						    .count = pieces[i].count};
+	if (s->admit_since.v == 0)
+		s->admit_since = clock_now(g->c->env->clock);
+	if (io->kind == VOLUME_TRIM)
+		g->c->room.freeing = s->admit_since;
+	q.since = s->admit_since;
+	q.limit_bytes = behind ? 0 : peer != NULL ? peer_space_credit(peer) : UINT64_MAX;
+	switch (replica_admit(r, &q)) {
+	case ADMIT_OK:
+		if (peer != NULL)
+			peer->sent_bytes[0] += q.cost_bytes;
 		return ROOM_OK;
-	if (room_look(c))
-		return ROOM_OK;
-	if (m->full)
-		return ROOM_FULL;
-	if (m->folds > 0)
+	case ADMIT_WAIT:
 		return ROOM_WAIT;
-	if (m->tries >= FOLD_TRIES_MAX || m->fold_failed || (m->tries > 0 && m->tight)) {
-		if (!store_history_give(c->store)) {
-			room_set_full(c, true); /* S2 */
-			return ROOM_FULL;
-		}
-		m->tries = 0; /* S3 */
-		m->fold_failed = false;
+	case ADMIT_LIMIT:
+		return behind || peer_may_admit(g, peer, &q) ? ROOM_WAIT : ROOM_FULL;
+	case ADMIT_QUOTA:
+	case ADMIT_FULL:
+		break;
 	}
-	room_fold(c);
-	return ROOM_WAIT;
-}
-
-void room_take(struct conductor *c, uint64_t begin, uint64_t end)
-{
-	uint64_t chunks = (end + CHUNK_BLOCKS - 1) / CHUNK_BLOCKS - begin / CHUNK_BLOCKS;
-
-	c->room.chunks -= chunks < c->room.chunks ? chunks : c->room.chunks;
-}
-
-/* What the volumes here may still take: a full one that shares nothing takes nothing more, however it is
- * written. */
-static uint64_t room_lacking(struct conductor *c)
-{
-	struct replica_volume *list = calloc(VOLUMES_MAX, sizeof(*list));
-	uint64_t lacking = 0;
-
-	if (list == NULL)
-		return UINT64_MAX;
-	for (struct replica *r = replica_next(c->store, NULL); r != NULL;
-	     r = replica_next(c->store, r)) {
-		uint32_t n = replica_volumes(r, list, VOLUMES_MAX);
-
-		for (uint32_t i = 0; i < n; i++) {
-			uint64_t bytes =
-				(list[i].bytes + CHUNK_BYTES - 1) / CHUNK_BYTES * CHUNK_BYTES;
-
-			if (list[i].deleted || bytes <= list[i].used_bytes)
-				continue;
-			bytes -= list[i].used_bytes;
-			lacking = bytes < UINT64_MAX - lacking ? lacking + bytes : UINT64_MAX;
-		}
-	}
-	free(list);
-	return lacking;
-}
-
-/* S1.  True: there is room for m->chunks more. */
-static bool room_look(struct conductor *c)
-{
-	struct room *m = &c->room;
-	struct store_status st;
-	uint64_t unfolded, reserve, need;
-
-	store_status(c->store, &st);
-	unfolded = st.index_entries;
-	LIST_FOR_EACH(n, &c->groups)
-		unfolded += container_of(n, struct group, link)->flight_blocks;
-	reserve = st.segment_bytes * (m->full ? RESERVE_SEGMENTS + 1 : RESERVE_SEGMENTS);
-	need = unfolded * CHUNK_BYTES + reserve;
-	m->looked = clock_now(c->env->clock);
-	m->tight = st.free_bytes < reserve + CHUNK_BYTES;
-	m->chunks = st.free_bytes > need ? (st.free_bytes - need) / CHUNK_BYTES : 0;
-	if (m->chunks < UINT16_MAX && !st.shares && room_lacking(c) <= st.free_bytes)
-		m->chunks = UINT16_MAX; /* all volumes fit whole */
-	if (m->chunks == 0)
-		return false;
-	m->tries = 0;
-	m->fold_failed = false;
-	if (m->full)
-		room_set_full(c, false);
-	return true;
-}
-
-static void room_fold(struct conductor *c)
-{
-	c->room.tries++;
-	LIST_FOR_EACH(n, &c->groups) {
-		struct group *g = container_of(n, struct group, link);
-		struct replica *r = replica_find(c->store, &g->uuid);
-
-		if (r == NULL || g->fold_busy)
-			continue;
-		g->fold_busy = true;
-		c->room.folds++;
-		completion_arm(&g->fold_done, &g->op, W_FOLD);
-		replica_fold(r, &g->fold_done);
-	}
-}
-
-void room_harvest(struct group *g)
-{
-	struct conductor *c = g->c;
-
-	if (!g->fold_busy || completion_armed(&g->fold_done))
-		return;
-	g->fold_busy = false;
-	c->room.folds--;
-	if (g->fold_done.rc < 0)
-		c->room.fold_failed = true;
-	if (c->room.folds == 0)
-		LIST_FOR_EACH(n, &c->groups)
-			op_wake(&container_of(n, struct group, link)->op);
+	return ROOM_FULL;
 }
 
 static const char *growth_text(int rc)
@@ -176,27 +99,32 @@ static void room_tell(struct conductor *c)
 {
 	static const char *const says[ROOM_WORDS] = {
 		[STORE_ROOM_OK] = "free space is back to normal",
-		[STORE_ROOM_LOW] = "free space is low: less than an eighth of the store is free",
-		[STORE_ROOM_LITTLE] = "the store is almost full: less than a sixteenth is free",
+		[STORE_ROOM_LOW] = "free space is low: less than an eighth of the store is writable",
+		[STORE_ROOM_LITTLE] = "the store is almost full: less than a sixteenth is writable",
 		[ROOM_WORD_FULL] =
-			("the store is full: writes fail or wait according to --on-full; reads, "
-			 "trims and deletions still work")};
-	struct store_status st;
-	uint32_t now = room_word(c);
+			("the store is full: writes that need new space fail or wait according to "
+			 "--on-full; overwrites, trims and deletions still work")};
+	struct mono_ns now = clock_now(c->env->clock);
+	uint32_t word = room_word(c);
 
-	if (now == c->room.told)
+	if (word >= c->room.told)
+		c->room.better_since = now;
+	if (word == c->room.told ||
+	    (word < c->room.told && now.v < c->room.better_since.v + BETTER_NS))
 		return;
-	store_status(c->store, &st);
-	conductor_event(c, EVENT_STORE, NULL, room_words[c->room.told], room_words[now],
-			st.free_bytes, 0, "%s", says[now]);
-	c->room.told = now;
+	while (c->room.told != word) { /* a fast writer can pass several levels between two looks */
+		uint32_t next = word > c->room.told ? c->room.told + 1 : word;
+
+		conductor_event(c, EVENT_STORE, NULL, room_words[c->room.told], room_words[next],
+				store_writable_bytes(c->store), 0, "%s", says[next]);
+		c->room.told = next;
+	}
 }
 
 int room_check_new_group(struct conductor_request *r)
 {
 	struct conductor *c = r->c;
 	struct store_status st;
-	uint64_t left;
 
 	if (c->group_count >= c->o.groups_max)
 		return request_fail(r, -ERR_FULL,
@@ -204,33 +132,31 @@ int room_check_new_group(struct conductor_request *r)
 				    "limit of %u groups",
 				    c->group_count);
 	store_status(c->store, &st);
-	left = st.free_bytes > st.replica_cost_bytes ? st.free_bytes - st.replica_cost_bytes : 0;
-	if (st.replica_cost_bytes == 0 || left > RESERVE_SEGMENTS * st.segment_bytes ||
-	    left > room_lacking(c))
+	if (store_writable_bytes(c->store) >= FULL_BYTES + st.replica_cost_bytes)
 		return 0;
 	return request_fail(r, -ERR_FULL,
 			    "cannot create the group: the store has no space for another "
-			    "journal (%llu MiB)",
-			    (unsigned long long)(st.replica_cost_bytes >> 20));
+			    "journal (%llu KiB); see 'twinshore df'",
+			    (unsigned long long)(st.replica_cost_bytes >> 10));
 }
 
 void room_poll(struct conductor *c)
 {
 	growth_poll(c);
 	room_tell(c);
-	if (c->room.full)
-		(void)room_look(c);
+	peer_space_report(c);
+	if (store_is_freeing(c->store))
+		c->room.freeing = clock_now(c->env->clock);
 }
 
-static void room_set_full(struct conductor *c, bool full)
+bool room_is_full(const struct conductor *c)
 {
-	c->room.full = full;
-	room_tell(c);
+	return store_writable_bytes(c->store) < FULL_BYTES;
 }
 
 static uint32_t room_word(const struct conductor *c)
 {
-	return c->room.full ? ROOM_WORD_FULL : (uint32_t)store_room(c->store);
+	return room_is_full(c) ? ROOM_WORD_FULL : (uint32_t)store_room(c->store);
 }
 
 const char *conductor_room_word(const struct conductor *c)

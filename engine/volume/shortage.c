@@ -12,16 +12,19 @@
  *              SH3 Snapshots that were deleted at the primary meanwhile are deleted here, too, unless this site has
  *                  a branch: then they may be of what only it has.  Only what the primary knows that it has deleted: one whose
  *                  copy was made by a resync never had the older snapshots, and these may be the last (QUORUM P5).
+ *              SH4 Until it has more space, a site only measures the resync, which takes none.  That gives the exact shortfall,
+ *                  and shows when trims and deletions at the primary have made the resync fit.
  * Failure.     A message that is lost is sent again after TELL_MS; a word that is not repeated lapses.
  * Limits.      One shortage per group here, one per peer; one snapshot at a time goes.
  */
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/saturate.h"
 #include "engine/base/size.h"
+#include "engine/store/admission.h"
 #include "engine/store/snapshot.h"
 #include "engine/volume/group.h"
 #include "proto/record_snap.h"
@@ -37,14 +40,11 @@
 static uint64_t group_used(struct group *g)
 {
 	struct replica *r = replica_find(g->c->store, &g->uuid);
-	struct replica_volume *list = calloc(VOLUMES_MAX, sizeof(*list));
-	uint64_t used = 0;
-	uint32_t n = list != NULL && r != NULL ? replica_volumes(r, list, VOLUMES_MAX) : 0;
+	struct replica_usage usage = {0};
 
-	for (uint32_t i = 0; i < n; i++)
-		used += list[i].deleted ? 0 : list[i].used_bytes;
-	free(list);
-	return used;
+	if (r != NULL)
+		replica_usage(r, &usage);
+	return usage.live_bytes;
 }
 
 /* SH3.  The next ones in each message. */
@@ -135,9 +135,9 @@ static void shortage_tell(struct group *g, uint32_t site, enum link_kind kind,
 	m->room = (struct link_room){
 		.group = g->uuid,
 		.is_short = g->shortage.is ? 1 : 0,
-		.free = st.free_bytes,
+		.free = store_writable_bytes(g->c->store),
 		.used = group_used(g),
-		.reserve = st.segment_bytes,
+		.reserve = max_u64(st.segment_bytes, g->shortage.missing),
 	};
 	if (kind == LINK_ROOM && g->shortage.is)
 		shortage_name_snapshots(g, &m->room);
@@ -146,40 +146,52 @@ static void shortage_tell(struct group *g, uint32_t site, enum link_kind kind,
 	(void)!repl_link_send(g->c->repl, site, m);
 }
 
-/* Never 0: it does not fit, whatever the sums say. */
-static uint64_t missing(uint64_t needed, uint64_t used, uint64_t free_bytes, uint64_t segment)
+/* By how much the store must grow for the resync, including metadata and rounding to segments. */
+static uint64_t missing(const struct group *g, const struct store_status *st)
 {
-	uint64_t has = used + free_bytes;
+	const struct group_shortage *s = &g->shortage;
+	uint64_t bytes = s->measured ? s->differing_bytes : s->needed;
 
-	return needed > has ? needed - has + segment : segment;
+	bytes = sub_or_zero(bytes, store_import_bytes(g->c->store, &g->uuid));
+	return bytes + bytes / 16 + 3 * st->segment_bytes;
 }
 
-void shortage_begin(struct group *g, enum repl_rung rung)
+void shortage_begin(struct group *g, const struct repl_follower_status *fs)
 {
 	struct group_shortage *s = &g->shortage;
 	uint64_t now = clock_now(g->c->env->clock).v;
+	bool first = !s->is;
 
 	if (!s->is) {
 		s->retry_ms = RETRY_MIN_MS;
+		s->since.v = now;
+		s->missing = 0;
+		s->measured = false;
 		conductor_event(g->c, EVENT_PEER, g, "following", "no space", 0, 0,
 				"the store of %s is full; run 'twinshore store grow' or delete "
 				"snapshots, and replication will resume automatically",
 				conductor_site_name(g->c, g->c->o.site));
-	} else {
+	} else if (s->measured || !fs->measured) {
 		s->retry_ms = s->retry_ms * 2 > RETRY_MAX_MS ? RETRY_MAX_MS : s->retry_ms * 2;
 	}
 	s->is = true;
-	s->compared = rung == REPL_RUNG_COMPARE;
+	s->compared = fs->rung == REPL_RUNG_COMPARE && !fs->measured;
+	s->measured |= fs->measured;
+	if (fs->measured)
+		s->differing_bytes = fs->differing_bytes;
+	s->fits = fs->measured && fs->differing_bytes <= store_import_bytes(g->c->store, &g->uuid);
+	s->measure = fs->can_measure && !s->fits; /* SH4 */
 	s->look_at.v =
 		now + LOOK_MS * MS_NS; /* what a failed copy had taken comes back meanwhile */
 	s->free = 0;
 	s->gave = false;
 	s->tell_at.v = 0;
-	g->follow_next.v = now + s->retry_ms * MS_NS;
+	g->follow_next.v = now + (s->fits || (first && s->measure) ? LOOK_MS : s->retry_ms) * MS_NS;
 }
 
 void shortage_end(struct group *g)
 {
+	g->shortage.in_place = false;
 	if (!g->shortage.is)
 		return;
 	g->shortage.is = false;
@@ -198,11 +210,12 @@ void shortage_gave(struct group *g)
 static bool shortage_has_more(struct group *g, const struct store_status *st)
 {
 	struct group_shortage *s = &g->shortage;
-	bool grows = st->free_bytes > s->free_last;
+	uint64_t free_bytes = store_import_bytes(g->c->store, &g->uuid);
+	bool grows = free_bytes > s->free_last;
 	struct snapshot_info next;
 
-	s->free_last = st->free_bytes;
-	if (st->free_bytes >= s->free + st->segment_bytes)
+	s->free_last = free_bytes;
+	if (free_bytes >= s->free + st->segment_bytes)
 		return true;
 	return s->gave && !grows && !completion_armed(&g->c->branch_gone) &&
 	       !completion_armed(&s->forgot) && ships_find_old(g, &next) == NULL;
@@ -214,6 +227,7 @@ void shortage_progress(struct group *g)
 	struct group_shortage *s = &g->shortage;
 	uint64_t now = clock_now(g->c->env->clock).v;
 	struct store_status st;
+	uint64_t free_bytes, before = s->missing;
 
 	if (!s->is || g->c->repl == NULL)
 		return;
@@ -229,12 +243,16 @@ void shortage_progress(struct group *g)
 		return;
 	s->look_at.v = now + LOOK_MS * MS_NS;
 	store_status(g->c->store, &st);
+	free_bytes = store_import_bytes(g->c->store, &g->uuid);
 	if (s->free == 0)
-		s->free = st.free_bytes + 1;
-	s->dense = s->compared && s->needed != 0 && st.free_bytes >= s->needed + st.segment_bytes;
-	s->missing = missing(s->needed, group_used(g), st.free_bytes, st.segment_bytes);
+		s->free = free_bytes + 1;
+	s->dense = s->compared && s->needed != 0 && free_bytes >= s->needed + st.segment_bytes;
+	s->missing = missing(g, &st);
+	if (s->missing != before)
+		s->tell_at.v = 0;
 	if (shortage_has_more(g, &st)) {
-		s->free = st.free_bytes + 1;
+		s->free = free_bytes + 1;
+		s->measure = false;
 		s->gave = false;
 		g->follow_next.v = 0;
 	}
@@ -269,7 +287,7 @@ static void shortage_note(struct group *g, uint32_t site, const struct link_room
 		return;
 	}
 	news = p->site == 0 || now >= p->heard.v + LAPSE_MS * MS_NS;
-	p->missing = missing(group_used(g), m->used, m->free, m->reserve);
+	p->missing = max_u64(m->reserve, sub_or_zero(group_used(g), add_or_max(m->used, m->free)));
 	p->heard.v = now;
 	size_format_short(p->missing, text);
 	if (news)
@@ -285,9 +303,13 @@ void shortage_told(struct conductor *c, const struct link_msg *m)
 {
 	struct group *g = conductor_group(c, &m->room.group);
 
+	if (m->kind == LINK_ROOM && uuid_is_nil(&m->room.group))
+		peer_space_told(c, m);
 	if (g == NULL)
 		return;
 	if (m->kind == LINK_ROOM_NEEDED) {
+		if (m->site == g->view.primary)
+			g->shortage.primary_heard = clock_now(c->env->clock);
 		g->shortage.needed = m->room.used;
 		shortage_forget(g, &m->room);
 		return;

@@ -453,7 +453,7 @@ static void group_reason(struct group *g, struct group_status *s)
 	case GROUP_ASYNC:
 		break;
 	}
-	if (c->room.full && s->reason[0] == '\0')
+	if (room_is_full(c) && s->reason[0] == '\0')
 		snprintf(
 			s->reason, sizeof(s->reason),
 			"the store of %s is full: writes %s until you free space or grow the store",

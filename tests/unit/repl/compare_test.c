@@ -328,6 +328,7 @@ START_TEST(a_journal_that_is_damaged_is_compared_instead)
 		struct duo d;
 
 		begin(&d, 11 + i, &(struct duo_setup){0});
+		replica_pin(visible(&d, &d.a), REPLICA_PIN_AWAY, tail_of(&d, &d.a));
 		write_value(&d, 100, 10, ++d.next_value);
 		run(&d, 50);
 		lsn = tail_of(&d, &d.a);
@@ -498,7 +499,7 @@ START_TEST(no_room_at_the_target_costs_nothing_else)
 	struct duo d;
 
 	begin(&d, 9, &(struct duo_setup){.b_disk_bytes = 96ull << 20});
-	fill(&d, 8);
+	fill(&d, 24);
 	memcpy(before, d.values, sizeof(before));
 	run(&d, 2000);
 	store_status(d.b.store, &st);

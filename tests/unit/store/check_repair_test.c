@@ -9,6 +9,7 @@
 
 #include "engine/base/err.h"
 #include "engine/store/replica_fold.h"
+#include "engine/store/space_blocks.h"
 #include "engine/store/space_tables.h"
 #include "engine/store/store_parts.h"
 #include "proto/store.h"
@@ -114,7 +115,7 @@ static uint64_t root_page(struct rb *b)
 	return root.root;
 }
 
-/* Two chunks and two pages that nothing refers to, and a chunk and a page counted too often: LEAKS. */
+/* Two chunks and two pages that nothing refers to, and a block and a page counted too often: LEAKS. */
 static void leak(struct rb *b)
 {
 	struct space *sp = store_space(b->store);
@@ -127,9 +128,9 @@ static void leak(struct rb *b)
 		ck_assert_int_eq(space_chunk_take(sp, &at), 0);
 		ck_assert_int_eq(space_page_take(sp, &at), 0);
 	}
-	while (!space_chunk_is_used(sp, chunk))
-		chunk += CHUNK_BYTES;
-	ck_assert_int_eq(space_ref_add(sp, chunk), 0);
+	while (space_block_refs(sp, chunk) == 0)
+		chunk += BLOCK_BYTES;
+	ck_assert_int_eq(space_part_share(sp, chunk_part_at(chunk)), 0);
 	ck_assert_int_eq(space_ref_add(sp, root_page(b)), 0);
 }
 

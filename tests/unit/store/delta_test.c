@@ -132,14 +132,13 @@ static void put(struct bench *b, struct map *m, uint64_t block, enum put what, u
 	if (what == PUT_DATA) {
 		leaf_plan(l, i / CHUNK_BLOCKS, (uint16_t)(1u << i % CHUNK_BLOCKS), 0, &plan);
 		ck_assert_int_eq(leaf_plan_take(l, &plan), 0);
-		leaf_plan_apply(l, i / CHUNK_BLOCKS, &plan);
+		leaf_plan_apply(l, &plan);
 		leaf_put_home(l, i, crc, (struct lsn){4096});
-	} else if (what == PUT_ZERO) {
-		leaf_put_zero(l, i, (struct lsn){4096});
 	} else {
-		leaf_put_hole(l, i, (struct lsn){4096});
+		leaf_put_empty(l, i / CHUNK_BLOCKS, (uint16_t)(1u << i % CHUNK_BLOCKS),
+			       what == PUT_ZERO ? LEAF_ZERO : LEAF_HOLE, (struct lsn){4096});
 	}
-	leaf_tidy(l, false);
+	leaf_tidy(l);
 	leaf_unlock(l);
 	leaf_unpin(l);
 }
@@ -486,6 +485,7 @@ START_TEST(delta_waits_while_all_pages_are_pinned)
 	one = freeze(&b, m);
 	while (map_leaf_edit(other, n, &pinned[n]) == 0)
 		n++;
+	(void)cache_slot_take(b.c); /* a leaf takes two, so one may be left */
 	fake_arm_on(b.f->env, &wait, &d.done);
 	delta_walk(&d, b.f->env, NULL, one);
 	fake_run_for(b.f, SEC_NS);

@@ -34,10 +34,29 @@ int space_segment_take(struct space *sp, enum segment_kind kind, bool guaranteed
 	return -ERR_JOURNAL_FULL;
 }
 
-bool space_journal_room(const struct space *sp)
+bool space_journal_may_grow(const struct space *sp, uint32_t held, bool follower)
 {
-	(void)sp;
 	return true;
+}
+
+bool space_journals_are_few(const struct space *sp)
+{
+	return true;
+}
+
+int space_small_take(struct space *sp, uint64_t *ret_chunk)
+{
+	return -ERR_FULL; /* small_journal_test.c has them, in a real store */
+}
+
+int space_small_mark(struct space *sp, uint64_t chunk)
+{
+	return -ERR_CORRUPT;
+}
+
+void space_small_give(struct space *sp, uint64_t chunk)
+{
+	ck_abort_msg("no small segment was taken");
 }
 
 void space_segment_give(struct space *sp, uint32_t segment)

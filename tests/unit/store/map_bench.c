@@ -94,26 +94,19 @@ int put_entry(struct bench *b, struct map *m, uint64_t entry, uint16_t dirty, ui
 		leaf_plan(l, i, dirty, gone, &plan);
 		rc = leaf_plan_take(l, &plan);
 	}
-	for (uint32_t k = 0; k < CHUNK_BLOCKS && rc == 0 && dirty != 0; k++)
-		if ((plan.copy >> k & 1) != 0) {
-			b->home[plan.chunk / BLOCK_BYTES + k] =
-				b->home[plan.from / BLOCK_BYTES + k];
-			ck_assert_uint_eq(b->home[plan.from / BLOCK_BYTES + k],
-					  leaf_crc(l, i * CHUNK_BLOCKS + k));
-		}
 	if (rc == 0 && dirty != 0)
-		leaf_plan_apply(l, i, &plan);
+		leaf_plan_apply(l, &plan);
 	for (uint32_t k = 0; k < CHUNK_BLOCKS && rc == 0; k++) {
 		if ((dirty >> k & 1) != 0) {
-			b->home[plan.chunk / BLOCK_BYTES + k] = crc + k;
+			b->home[plan.to[k] / BLOCK_BYTES] = crc + k;
 			leaf_put_home(l, i * CHUNK_BLOCKS + k, crc + k, (struct lsn){4096});
 		} else if ((gone >> k & 1) != 0) {
-			leaf_put_zero(l, i * CHUNK_BLOCKS + k, (struct lsn){4096});
+			leaf_put_empty(l, i, (uint16_t)(1u << k), LEAF_ZERO, (struct lsn){4096});
 		}
 	}
 	if (rc == 0) {
-		leaf_tidy(l, false);
-		rc = __builtin_popcount(dirty) + __builtin_popcount(plan.copy);
+		leaf_tidy(l);
+		rc = __builtin_popcount(dirty);
 	}
 	leaf_unlock(l);
 	leaf_unpin(l);

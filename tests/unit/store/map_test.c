@@ -91,8 +91,8 @@ START_TEST(emptied_leaves_and_trees_give_their_pages_back)
 	for (uint64_t i = 0; i < 100; i++) {
 		struct leaf *l = edit(&b, m, i * 7);
 
-		leaf_put_hole(l, 0, (struct lsn){8192});
-		leaf_tidy(l, false);
+		leaf_put_empty(l, 0, 1, LEAF_HOLE, (struct lsn){8192});
+		leaf_tidy(l);
 		leaf_unpin(l);
 	}
 	write_out(&b);
@@ -121,8 +121,8 @@ START_TEST(equal_content_has_equal_digests_wherever_it_lies)
 	put(&b, m2, 5, 50);
 	put(&b, m2, 99, 1);
 	l = edit(&b, m2, 0);
-	leaf_put_zero(l, 99, (struct lsn){4096});
-	leaf_put_zero(l, 100, (struct lsn){4096});
+	leaf_put_empty(l, 99 / CHUNK_BLOCKS, 1u << 99 % CHUNK_BLOCKS, LEAF_ZERO, (struct lsn){4096});
+	leaf_put_empty(l, 100 / CHUNK_BLOCKS, 1u << 100 % CHUNK_BLOCKS, LEAF_ZERO, (struct lsn){4096});
 	leaf_unpin(l);
 	put(&b, m2, 64 * 64 * 512ull, zero); /* a deeper tree of zeroes */
 	write_out(&b);
@@ -181,7 +181,7 @@ START_TEST(all_pinned_is_told)
 	while ((rc = map_leaf_edit(m, n, &l)) == 0)
 		pinned[n++] = l;
 	ck_assert_int_eq(rc, -ERR_NOMEM);
-	ck_assert_uint_gt(n, 200);
+	ck_assert_uint_gt(2 * n, 200); /* a leaf that is being edited has two slots */
 	while (n > 0)
 		leaf_unpin(pinned[--n]);
 	ck_assert_int_eq(map_leaf_edit(m, 5000, &l), 0);

@@ -8,6 +8,7 @@ journal_bench_lib = static_library('ts_journal_bench', 'journal_bench.c', '../..
                                    '../../../engine/store/journal_chunks.c', '../../../engine/store/journal_queue.c',
                                    '../../../engine/store/journal_recover.c', '../../../engine/store/journal_rules.c',
                                    '../../../engine/store/journal_write.c', '../../../engine/store/record.c',
+                                   '../../../engine/store/journal_segment.c',
                                    dependencies: [testlib_dep, proto_dep, dep_check], build_by_default: false)
 journal_bench_dep = declare_dependency(link_with: journal_bench_lib, dependencies: [testlib_dep, proto_dep, dep_check])
 foreach name : ['journal', 'journal_chunks']

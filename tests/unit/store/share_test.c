@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Trees that share pages and chunks: what is written to one is not seen in another, at most two sources,
+ * Trees that share pages and chunks: what is written to one is not seen in another, nothing is copied,
  * and space counts exactly what is reached.
  */
 #include <check.h>
@@ -22,7 +22,7 @@ struct tree {
 
 static struct bench b;
 static struct tree trees[TREES];
-static uint32_t refs[PAGES]; /* by address of a page; a chunk by that of its first block */
+static uint32_t refs[PAGES]; /* by address of a page or block */
 static uint64_t random_state, page_words[MAP_DEPTH_MAX + 1][PAGE_BYTES / 8];
 
 static uint32_t next_random(uint32_t n)
@@ -52,6 +52,8 @@ static void read_page(uint64_t at, void *page)
 static void walk(uint64_t at, uint32_t level)
 {
 	void *page = page_words[level];
+	const struct disk_leaf *leaf = page;
+	struct disk_addresses addresses;
 
 	if (at == DISK_NONE || refs[at / PAGE_BYTES]++ > 0)
 		return;
@@ -61,14 +63,14 @@ static void walk(uint64_t at, uint32_t level)
 	if (level > 0)
 		return;
 	ck_assert_int_eq(leaf_check(page, DISK_BYTES), 0);
-	for (uint32_t i = 0; i < LEAF_CHUNKS; i++) {
-		const struct disk_chunk *c = &((struct disk_leaf *)page)->chunks[i];
-
-		if (c->chunk != DISK_NONE)
-			refs[c->chunk / PAGE_BYTES]++;
-		if (c->base != DISK_NONE)
-			refs[c->base / PAGE_BYTES]++;
+	if (leaf_has_packed(leaf)) {
+		refs[leaf->addresses.address / PAGE_BYTES]++;
+		read_page(leaf->addresses.address, &addresses);
+		ck_assert_int_eq(addresses_check(&addresses, leaf, DISK_BYTES), 0);
 	}
+	for (uint32_t i = 0; i < LEAF_BLOCKS; i++)
+		if (leaf_address(leaf, &addresses, i) != DISK_NONE)
+			refs[leaf_address(leaf, &addresses, i) / PAGE_BYTES]++;
 }
 
 /* After a write-out: every count is what is reached. */
@@ -79,8 +81,7 @@ static void check_counts(void)
 		if (trees[i].m != NULL)
 			walk(trees[i].m->root.address, trees[i].m->depth);
 	for (uint64_t i = 0; i < PAGES; i++)
-		ck_assert_msg(space_refs(b.sp, i * PAGE_BYTES) == refs[i] ||
-				      (i % CHUNK_BLOCKS != 0 && refs[i] == 0),
+		ck_assert_msg(space_refs(b.sp, i * PAGE_BYTES) == refs[i],
 			      "at %llu: %u, counted %u", (unsigned long long)i * PAGE_BYTES,
 			      refs[i], space_refs(b.sp, i * PAGE_BYTES));
 }
@@ -166,7 +167,8 @@ START_TEST(first_write_to_a_shared_chunk_costs_its_own_blocks_only)
 	ck_assert_int_eq(tree_put(&trees[0], 0, 0xffff, 0), 16);
 	tree_share(&trees[0], &trees[1]);
 	ck_assert_int_eq(tree_put(&trees[0], 0, 0x0010, 0), 1);
-	ck_assert_int_eq(tree_put(&trees[0], 0, 0x0300, 0), 2); /* in place: the chunk is ours */
+	ck_assert_int_eq(tree_put(&trees[0], 0, 0x0300, 0), 2);
+	ck_assert_uint_eq(space_data_bytes(b.sp), 19 * BLOCK_BYTES);
 	check_content(&trees[0]);
 	check_content(&trees[1]);
 	write_out(&b);
@@ -175,20 +177,21 @@ START_TEST(first_write_to_a_shared_chunk_costs_its_own_blocks_only)
 }
 END_TEST
 
-START_TEST(second_generation_copies_the_fewer_and_has_two_sources)
+START_TEST(later_generations_cost_their_own_blocks_only)
 {
 	trees_open(2);
 	ck_assert_int_eq(tree_put(&trees[0], 0, 0xffff, 0), 16);
 	tree_share(&trees[0], &trees[1]);
-	ck_assert_int_eq(tree_put(&trees[0], 0, 0x000f, 0), 4); /* 4 valid, 12 based */
+	ck_assert_int_eq(tree_put(&trees[0], 0, 0x000f, 0), 4);
 	tree_share(&trees[0], &trees[2]);
-	ck_assert_int_eq(tree_put(&trees[0], 0, 0x0001, 0), 1 + 3);
+	ck_assert_int_eq(tree_put(&trees[0], 0, 0x0001, 0), 1);
 	check_content(&trees[0]);
 	tree_share(&trees[0], &trees[3]);
-	ck_assert_int_eq(tree_put(&trees[0], 0, 0xff00, 0), 8 + 4); /* 4 valid, 4 based, equal */
+	ck_assert_int_eq(tree_put(&trees[0], 0, 0xff00, 0), 8);
 	check_content(&trees[0]);
 	tree_share(&trees[0], &trees[4]);
-	ck_assert_int_eq(tree_put(&trees[0], 0, 0xffff, 0), 16); /* everything: no base */
+	ck_assert_int_eq(tree_put(&trees[0], 0, 0xffff, 0), 16);
+	ck_assert_uint_eq(space_data_bytes(b.sp), (16 + 4 + 1 + 8 + 16) * BLOCK_BYTES);
 	for (uint32_t i = 0; i < 5; i++)
 		check_content(&trees[i]);
 	write_out(&b);
@@ -197,19 +200,14 @@ START_TEST(second_generation_copies_the_fewer_and_has_two_sources)
 }
 END_TEST
 
-START_TEST(base_that_nobody_else_has_is_merged_when_little_of_it_is_wanted)
+START_TEST(blocks_that_only_a_deleted_tree_had_are_free_at_once)
 {
-	uint64_t used;
-
 	trees_open(3);
 	ck_assert_int_eq(tree_put(&trees[0], 0, 0xffff, 0), 16);
 	tree_share(&trees[0], &trees[1]);
 	ck_assert_int_eq(tree_put(&trees[0], 0, 0x0fff, 0), 12);
 	tree_discard(&trees[1]);
-	used = space_used_bytes(b.sp);
-	ck_assert_int_eq(tree_put(&trees[0], 0, 0x0001, 0), 1 + 4);
-	write_out(&b);
-	ck_assert_uint_eq(space_used_bytes(b.sp), used - CHUNK_BYTES);
+	ck_assert_uint_eq(space_data_bytes(b.sp), CHUNK_BYTES);
 	check_content(&trees[0]);
 	check_counts();
 	trees_close();
@@ -226,7 +224,7 @@ START_TEST(discards_in_a_shared_chunk_change_masks_only)
 	check_content(&trees[1]);
 	ck_assert_int_eq(tree_put(&trees[0], 0, 0x0001, 0x0002), 1);
 	ck_assert_int_eq(tree_put(&trees[0], 0, 0, 0x0001),
-			 0); /* nothing valid: the base is the chunk */
+			 0);
 	check_content(&trees[0]);
 	ck_assert_int_eq(tree_put(&trees[0], 0, 0, 0xffff), 0);
 	check_content(&trees[0]);
@@ -352,8 +350,8 @@ int main(void)
 
 	tcase_set_timeout(c, 120);
 	tcase_add_test(c, first_write_to_a_shared_chunk_costs_its_own_blocks_only);
-	tcase_add_test(c, second_generation_copies_the_fewer_and_has_two_sources);
-	tcase_add_test(c, base_that_nobody_else_has_is_merged_when_little_of_it_is_wanted);
+	tcase_add_test(c, later_generations_cost_their_own_blocks_only);
+	tcase_add_test(c, blocks_that_only_a_deleted_tree_had_are_free_at_once);
 	tcase_add_test(c, discards_in_a_shared_chunk_change_masks_only);
 	tcase_add_test(
 		c, chunk_whose_other_reference_went_is_not_written_in_place_before_that_is_durable);

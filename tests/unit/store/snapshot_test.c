@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/store/admission.h"
 #include "engine/port/clock.h"
 #include "engine/port/env.h"
 #include "tests/unit/store/check_bench.h"
@@ -167,12 +168,20 @@ static uint64_t owned(struct rb *b, uint32_t id)
 	return q.bytes;
 }
 
-/* What is promised is what becomes free: chunks and pages, but for those that the deletion itself writes anew. */
+static uint64_t stored(struct rb *b)
+{
+	struct store_usage u;
+
+	store_usage(b->store, &u);
+	return u.live_bytes + u.snapshot_bytes + u.metadata_bytes;
+}
+
+/* What is promised is what becomes free: blocks and pages, but for those that the deletion itself writes anew. */
 START_TEST(owned_is_what_deleting_one_gives_back)
 {
 	struct rb *b = started(14);
 	struct store_check c = {0};
-	uint64_t chunks, promised;
+	uint64_t freed, promised;
 
 	ck_assert_int_eq(fold(b), 0);
 	for (uint32_t id = 1; id <= 3; id++) {
@@ -189,16 +198,17 @@ START_TEST(owned_is_what_deleting_one_gives_back)
 	ck_assert_uint_gt(promised, 0);
 	rb_crash(b);
 	ck_assert_uint_eq(check_bench_run(b->f, &c), 0);
-	chunks = c.chunks * CHUNK_BYTES + c.pages * 4096;
 	ck_assert_int_eq(rb_reopen(b), 0);
+	freed = stored(b);
 	ck_assert_int_eq(sb_delete(b, 2), 0);
 	rb_settle(b);
 	ck_assert_int_eq(fold(b), 0);
 	fake_run_for(b->f, 5 * SEC_NS);
+	freed -= stored(b);
 	rb_crash(b);
 	ck_assert_uint_eq(check_bench_run(b->f, &c), 0);
-	ck_assert_uint_ge(chunks - (c.chunks * CHUNK_BYTES + c.pages * 4096) + 4 * 4096, promised);
-	ck_assert_uint_le(chunks - (c.chunks * CHUNK_BYTES + c.pages * 4096), promised + 4 * 4096);
+	ck_assert_uint_ge(freed + 4 * 4096, promised);
+	ck_assert_uint_le(freed, promised + 4 * 4096);
 	ck_assert_int_eq(rb_reopen(b), 0);
 	end(&b);
 }

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
+#include "engine/store/space_blocks.h"
 #include "engine/store/space_tables.h"
 
 #define MIB (1ull << 20)
@@ -13,6 +14,11 @@ static struct space *opened(uint64_t bytes)
 
 	ck_assert_int_eq(space_open(bytes, 2 * MIB, &sp), 0);
 	return sp;
+}
+
+static bool space_chunk_is_exclusive(const struct space *sp, uint64_t chunk)
+{
+	return space_part_exclusive(sp, (struct chunk_part){chunk, WHOLE_CHUNK}) == WHOLE_CHUNK;
 }
 
 static void checkpoint(struct space *sp)
@@ -81,11 +87,10 @@ START_TEST(journal_stops_at_its_share_unless_guaranteed)
 	uint32_t s;
 
 	space_set_share(sp, 25);
-	ck_assert_uint_eq(space_replica_cost_bytes(sp), 0);
 	for (int i = 0; i < 16; i++)
 		ck_assert_int_eq(space_segment_take(sp, SEGMENT_JOURNAL, false, &s), 0);
 	ck_assert_int_eq(space_segment_take(sp, SEGMENT_JOURNAL, false, &s), -ERR_JOURNAL_FULL);
-	ck_assert_uint_eq(space_replica_cost_bytes(sp), 3 * 2 * MIB);
+	ck_assert_uint_eq(space_replica_cost_bytes(sp), 4 * CHUNK_BYTES);
 	ck_assert_int_eq(space_segment_take(sp, SEGMENT_JOURNAL, true, &s), 0);
 	ck_assert_uint_eq(space_journal_used_bytes(sp), 17 * 2 * MIB);
 	space_close(&sp);

@@ -345,7 +345,7 @@ END_TEST
 static uint32_t write_until_full(struct vb *b, struct vb_client *c, uint32_t from, uint32_t stride)
 {
 	for (uint32_t i = from; i < 4096; i++) {
-		int rc = vb_io(b, c, VOLUME_WRITE, (uint64_t)i * stride, 4096, bytes_now);
+		int rc = vb_io(b, c, VOLUME_WRITE, (uint64_t)i * stride, stride, bytes_now);
 
 		if (rc == -ERR_FULL)
 			return i;
@@ -354,7 +354,6 @@ static uint32_t write_until_full(struct vb *b, struct vb_client *c, uint32_t fro
 	ck_abort_msg("a volume of more than the store never fills it");
 }
 
-/* Each block takes a whole chunk: the worst that a client can do to a thin store. */
 START_TEST(a_full_store_says_so_before_the_journal_and_ends_by_itself)
 {
 	struct vb *b = vb_open(24, 64 << 20);
@@ -370,7 +369,9 @@ START_TEST(a_full_store_says_so_before_the_journal_and_ends_by_itself)
 	ck_assert(conductor_store_is_full(b->c));
 	ck_assert(conductor_group_status(b->c, 0, &st));
 	ck_assert_ptr_nonnull(strstr(st.reason, "full"));
-	ck_assert_int_eq(vb_io(b, &c, VOLUME_WRITE, 1 << 29, 4096, bytes_now), -ERR_FULL);
+	ck_assert_int_eq(vb_io(b, &c, VOLUME_WRITE, 1 << 29, 65536, bytes_now), -ERR_FULL);
+	for (uint64_t i = 0; i < n; i++)
+		ck_assert_int_eq(vb_io(b, &c, VOLUME_WRITE, i * 65536, 65536, bytes_now), 0);
 	ck_assert_int_eq(vb_io(b, &c, VOLUME_FLUSH, 0, 0, NULL), 0);
 	ck_assert_int_eq(vb_io(b, &c, VOLUME_READ, 0, 4096, bytes_now), 0);
 	ck_assert_uint_eq(bytes_now[0], 9);
@@ -407,7 +408,7 @@ static uint32_t write_until_held(struct vb *b, struct vb_client *c, struct vb_io
 {
 	memset(bytes_now, 9, sizeof(bytes_now)); /* zeroes take no room */
 	for (uint32_t i = 0; i < 4096; i++) {
-		vb_submit(b, c, x, VOLUME_WRITE, (uint64_t)i * 65536, 4096, 0, bytes_now);
+		vb_submit(b, c, x, VOLUME_WRITE, (uint64_t)i * 65536, 65536, 0, bytes_now);
 		for (uint32_t k = 0; k < 200 && !vb_io_done(x); k++)
 			fake_run_for(b->f, 10 * MS_NS);
 		if (!vb_io_done(x))

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Returns full-size journal segments to the pool when other groups or data need them. */
+#ifndef TS_STORE_JOURNAL_POOL_H
+#define TS_STORE_JOURNAL_POOL_H
+
+#include <stdbool.h>
+
+#include "engine/base/types.h"
+
+struct store;
+
+struct journal_pool {
+	struct mono_ns next_poll;
+	struct mono_ns pressure_since, pressure_last; /* of the present shortage */
+};
+
+/* Data is waiting for space that journals hold, or that a checkpoint would free. */
+void journal_pool_reclaim(struct store *s);
+/* Called by the background worker.  Returns true if it should be called again soon. */
+bool journal_pool_poll(struct store *s);
+
+#endif
