@@ -78,7 +78,8 @@ bool leaf_next_part(const struct disk_leaf *leaf, const struct disk_addresses *a
 		else if (k == 1 && c->base != DISK_NONE)
 			*ret = (struct chunk_part){c->base, by_block ? c->based : WHOLE_CHUNK};
 		else if (k >= 2 && mask_has(c->packed, k - 2))
-			*ret = chunk_part_at(leaf_address(leaf, addresses, i * CHUNK_BLOCKS + k - 2));
+			*ret = chunk_part_at(
+				leaf_address(leaf, addresses, i * CHUNK_BLOCKS + k - 2));
 		else
 			continue;
 		return true;

@@ -232,7 +232,9 @@ static void volume_set(struct session *s, const Adm__VolumeSet *m, uint32_t time
 	fill(r->volume.name, sizeof(r->volume.name), m->name);
 	r->volume_set = (struct volume_set_spec){.options = {.iops = m->iops,
 							     .bandwidth = m->bandwidth_bytes_s,
+							     .reserve = m->reserve,
 							     .exclusive = m->exclusive},
+						 .set_reserve = m->set_reserve,
 						 .set_iops = m->set_iops,
 						 .set_bandwidth = m->set_bandwidth,
 						 .set_exclusive = m->set_exclusive};
@@ -353,14 +355,34 @@ static void pause_site(struct session *s, const Adm__Pause *m, uint32_t timeout_
 		    m->group, m->site);
 }
 
-static void resync(struct session *s, const Adm__Resync *m, uint32_t timeout_ms)
+static void resync_submit(struct session *s, const Adm__Resync *m, struct conductor_request *r)
 {
-	struct conductor_request *r = change_new(s, REQUEST_RESYNC, timeout_ms);
-
+	r->force = m->discard_snapshots;
 	if (!name_ok(s, "group", m->group) || !site_ok(s, m->from))
 		return;
 	fill(r->group.name, sizeof(r->group.name), m->group);
 	fill(r->site, sizeof(r->site), m->from);
+	change_submit(s);
+}
+
+static void resync(struct session *s, const Adm__Resync *m, uint32_t timeout_ms)
+{
+	resync_submit(s, m, change_new(s, REQUEST_RESYNC, timeout_ms));
+}
+
+static void resync_in_place(struct session *s, const Adm__Resync *m, uint32_t timeout_ms)
+{
+	resync_submit(s, m, change_new(s, REQUEST_RESYNC_IN_PLACE, timeout_ms));
+}
+
+static void group_quota(struct session *s, const Adm__GroupQuota *m, uint32_t timeout_ms)
+{
+	struct conductor_request *r = change_new(s, REQUEST_QUOTA, timeout_ms);
+
+	if (!name_ok(s, "group", m->group))
+		return;
+	fill(r->object.group, sizeof(r->object.group), m->group);
+	r->bytes = m->bytes;
 	change_submit(s);
 }
 

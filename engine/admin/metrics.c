@@ -17,6 +17,7 @@
 #include "engine/nbd/nbd_server.h"
 #include "engine/quorum/authority.h"
 #include "engine/quorum/member.h"
+#include "engine/store/admission.h"
 #include "engine/store/store.h"
 #include "engine/volume/conductor.h"
 
@@ -180,6 +181,9 @@ static void group_samples(struct text *t, struct conductor *c, const struct grou
 					 ? (uint64_t)__builtin_popcount(g->isr_mask)
 				 : id == METRIC_GROUP_HEAD   ? g->head.v
 				 : id == METRIC_GROUP_COMMIT ? g->commit.v
+				 : id == METRIC_GROUP_LIVE ? g->usage.live_bytes
+				 : id == METRIC_GROUP_QUOTA ? g->usage.quota_bytes
+				 : id == METRIC_GROUP_WRITABLE ? g->usage.writable_bytes
 				 : id == METRIC_SNAPSHOTS    ? g->snapshot_count
 							     : g->fold.v;
 
@@ -204,16 +208,35 @@ static void groups_collect(struct metrics_scrape *m, struct conductor *c)
 	}
 }
 
+static void usage_write(struct text *t, const struct store_usage *u)
+{
+	const struct {
+		const char *use;
+		unsigned long long bytes;
+	} parts[] = {{"live", u->live_bytes},	      {"snapshots", u->snapshot_bytes},
+		     {"journal", u->journal_bytes},   {"metadata", u->metadata_bytes},
+		     {"reserved", u->reserved_bytes}, {"writable", u->writable_bytes}};
+
+	metric_number(t, METRIC_STORE_FREE, u->writable_bytes);
+	metric_number(t, METRIC_STORE_PROVISIONED, u->provisioned_bytes);
+	metric_head(t, METRIC_STORE_SPACE);
+	for (uint32_t i = 0; i < ARRAY_COUNT(parts); i++)
+		text_add(t, "twinshore_store_space_bytes{use=\"%s\"} %llu\n", parts[i].use,
+			 parts[i].bytes);
+}
+
 static void store_write(struct text *t, const struct conductor *c, const struct store *store)
 {
 	struct scrub_status scrub;
+	struct store_usage usage;
 	struct store_status st;
 
 	store_status(store, &st);
 	metric_number(t, METRIC_JOURNAL_USED, st.journal_used_bytes);
 	metric_number(t, METRIC_JOURNAL_SIZE, st.journal_bytes);
 	metric_number(t, METRIC_STORE_USED, st.used_bytes);
-	metric_number(t, METRIC_STORE_FREE, st.free_bytes);
+	store_usage(store, &usage);
+	usage_write(t, &usage);
 	metric_number(t, METRIC_STORE_FULL, conductor_store_is_full(c));
 	metric_number(t, METRIC_STORE_ROOM, store_room(store));
 	metric_number(t, METRIC_STORE_SIZE, st.bytes);

@@ -161,8 +161,10 @@ void volume_ensure(struct session *s, const Adm__VolumeCreate *m, uint32_t timeo
 	r->volume.bytes = m->bytes;
 	r->volume.block_bytes =
 		m->block_bytes == 0 && m->source == NULL ? BLOCK_BYTES : m->block_bytes;
-	r->volume_set.options = (struct volume_options){
-		.iops = m->iops, .bandwidth = m->bandwidth_bytes_s, .exclusive = m->exclusive};
+	r->volume_set.options = (struct volume_options){.iops = m->iops,
+							.bandwidth = m->bandwidth_bytes_s,
+							.exclusive = m->exclusive,
+							.reserve = m->reserve};
 	change_submit(s);
 }
 

@@ -157,6 +157,7 @@ static Adm__Volume *volume_message(struct listing *l, const char *name,
 	m->iops = v->options.iops;
 	m->bandwidth_bytes_s = v->options.bandwidth;
 	m->exclusive = v->options.exclusive;
+	m->reserve = v->options.reserve;
 	return m;
 }
 

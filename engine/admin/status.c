@@ -15,6 +15,7 @@
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 #include "engine/quorum/authority.h"
+#include "engine/store/admission.h"
 #include "engine/store/store.h"
 
 #define DAY_NS (86400 * SEC_NS)
@@ -48,6 +49,42 @@ static bool sites_text(struct arena *a, const struct conductor *c, uint32_t mask
 	return true;
 }
 
+static Adm__Usage *store_usage_of(struct arena *a, const struct store *store)
+{
+	Adm__Usage *m = arena_take(a, sizeof(*m));
+	struct store_usage u;
+
+	if (m == NULL)
+		return NULL;
+	adm__usage__init(m);
+	store_usage(store, &u);
+	m->live = u.live_bytes;
+	m->snapshots = u.snapshot_bytes;
+	m->journal = u.journal_bytes;
+	m->metadata = u.metadata_bytes;
+	m->reserved = u.reserved_bytes;
+	m->writable = u.writable_bytes;
+	m->provisioned = u.provisioned_bytes;
+	m->limit = u.provision_limit_bytes;
+	return m;
+}
+
+static Adm__Usage *group_usage_of(struct arena *a, const struct group_usage *u)
+{
+	Adm__Usage *m = arena_take(a, sizeof(*m));
+
+	if (m == NULL)
+		return NULL;
+	adm__usage__init(m);
+	m->live = u->live_bytes;
+	m->journal = u->journal_bytes;
+	m->reserved = u->reserved_bytes;
+	m->writable = u->writable_bytes;
+	m->provisioned = u->provisioned_bytes;
+	m->limit = u->quota_bytes;
+	return m;
+}
+
 static Adm__Store *status_store(struct arena *a, const struct admin_server *s)
 {
 	Adm__Store *m = arena_take(a, sizeof(*m));
@@ -62,7 +99,8 @@ static Adm__Store *status_store(struct arena *a, const struct admin_server *s)
 	m->path = arena_text(a, s->o.store_path);
 	m->state = arena_text(a, st.failed ? "failed" : "ok");
 	m->room = arena_text(a, conductor_room_word(s->o.conductor));
-	m->free = st.free_bytes;
+	m->usage = store_usage_of(a, s->o.store);
+	m->free = m->usage != NULL ? m->usage->writable : 0;
 	m->uuid = uuid_text(a, &st.uuid);
 	m->size = st.bytes;
 	m->used = st.used_bytes;
@@ -241,6 +279,7 @@ static bool status_volumes(struct arena *a, const struct admin_server *s, Adm__G
 		x->iops = v.options.iops;
 		x->bandwidth_bytes_s = v.options.bandwidth;
 		x->exclusive = v.options.exclusive;
+		x->reserve = v.options.reserve;
 		if (x->name == NULL || x->uuid == NULL)
 			return false;
 		m->volumes[m->n_volumes++] = x;
@@ -321,6 +360,7 @@ static Adm__Group *status_group(struct arena *a, const struct admin_server *s,
 	m->demoted = g->demoted;
 	m->split_brain = g->split_brain;
 	m->snapshots = g->snapshot_count;
+	m->usage = group_usage_of(a, &g->usage);
 	m->resync_done = g->resync_done_bytes;
 	m->resync_total = g->resync_total_bytes;
 	m->branch_keep_hours = g->branch_keep_h;

@@ -40,6 +40,7 @@ static int check_listeners(const struct config *c, const struct config_notes *n)
 static void timers_fill(struct config_timers *t);
 static int check_timers(const struct config_timers *t, const struct config_notes *n);
 static int check_hang(struct config_timers *t, const struct config_notes *n);
+static uint32_t line_of(const struct config_notes *n, const char *path, uint32_t index);
 static int check_sockets(const struct config *c, const struct config_notes *n);
 
 int config_check(struct config *config, const struct config_notes *notes)
@@ -65,6 +66,9 @@ int config_check(struct config *config, const struct config_notes *notes)
 	timers_fill(&config->timers);
 	if (rc == 0)
 		rc = check_timers(&config->timers, notes);
+	if (config->kind == CONFIG_SITE && line_of(notes, "journal", 0) != 0 &&
+	    line_of(notes, "journal_max", 0) == 0)
+		config->journal_max_bytes = config_row_find("journal_max", config->kind)->max;
 	return rc < 0 ? rc : check_hang(&config->timers, notes);
 }
 

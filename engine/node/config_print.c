@@ -13,7 +13,7 @@ static void print_share(const struct config_share *share, char *text, size_t byt
 {
 	if (share->percent > 0)
 		snprintf(text, bytes, "%u%%", share->percent);
-	else
+	else if (share->bytes > 0)
 		size_format(share->bytes, text);
 }
 

@@ -245,6 +245,9 @@ static void daemon_site_opts(struct daemon *d, const struct config *c, struct si
 	o->scrub_bytes_s = c->scrub_bytes_s;
 	o->owner_uid = geteuid();
 	o->store.disk_stall_ms = c->timers.disk_stall_ms;
+	o->store.journal_bytes_max = c->journal_max_bytes;
+	o->store.overcommit_bytes = c->overcommit.bytes;
+	o->store.overcommit_percent = c->overcommit.percent;
 	o->store.journal_percent = config_journal_percent(c, d->disk->bytes);
 	for (uint32_t i = 0; i < c->nbd_listen_count; i++)
 		o->nbd_listen[o->nbd_listen_count++] = c->nbd_listen[i];

@@ -42,11 +42,12 @@ struct store_usage {
 	uint64_t journal_bytes, metadata_bytes;
 	uint64_t reserved_bytes; /* for volumes, and for the store's own operation */
 	uint64_t writable_bytes;
-	uint64_t volume_reserved_bytes; /* the part of reserved_bytes that is for volumes */
 	uint64_t provisioned_bytes;	/* the sizes of all volumes */
+	uint64_t provision_limit_bytes; /* 0: none */
 	uint64_t bytes;
 };
-void store_usage(struct store *s, struct store_usage *ret);
+void store_usage(const struct store *s, struct store_usage *ret);
+uint64_t store_provision_limit(const struct store *s);
 /* How much new data thin volumes can still write, and how much of that is admitted already. */
 uint64_t store_writable_bytes(const struct store *s);
 uint64_t store_admitted_bytes(const struct store *s);
@@ -58,7 +59,7 @@ bool store_is_freeing(const struct store *s);
 struct replica_usage {
 	uint64_t live_bytes, reserved_bytes, provisioned_bytes;
 	uint64_t quota_bytes;	 /* what counts against a quota: data, and reservations for holes */
-	uint64_t snapshot_bytes; /* by how much a snapshot would raise reserved_bytes */
+	uint64_t snapshot_bytes; /* by how much a snapshot could raise reserved_bytes */
 };
 void replica_usage(const struct replica *r, struct replica_usage *ret);
 /* The usage of one volume if it had this size and were thick or thin. */

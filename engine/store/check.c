@@ -35,7 +35,7 @@
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "engine/store/check_digest.h"
-#include "engine/store/check_suspect.h"
+#include "engine/store/check_state.h"
 #include "engine/store/checkpoint.h"
 #include "engine/store/digest.h"
 #include "engine/store/index.h"
@@ -43,80 +43,8 @@
 #include "engine/store/map_edit.h"
 #include "engine/store/refs.h"
 #include "engine/store/snapshot_state.h"
-#include "engine/store/space_blocks.h"
 #include "engine/store/store_state.h"
 #include "engine/store/table.h"
-
-#define CHUNK_READS 8u
-#define LINE_BYTES 240
-#define BIT_PART 1u
-#define BIT_CHUNK(i) (2u << (i))
-
-enum check_phase {
-	CHECK_OPEN,
-	CHECK_JOURNAL,
-	CHECK_TABLES,
-	CHECK_TREE,
-	CHECK_PAGE,
-	CHECK_ADDRESSES,
-	CHECK_HOME,
-	CHECK_CLOSE
-};
-
-/* One tree to walk. */
-struct check_tree {
-	char name[3 * NAME_BYTES_MAX + 8];
-	struct replica *r; /* NULL: a ghost, or a snapshot's */
-	struct lsn upto;   /* of r: fold was at work on no record from here on */
-	bool strict;	   /* a snapshot's: no journal excuses what is in home */
-	struct volume_root root;
-	struct leaf_digests leaves;
-	uint64_t leaf_count; /* of the volume; 0: no digest was asked for */
-};
-
-/* A page on the way from the root down. */
-struct check_frame {
-	uint8_t *page;
-	struct disk_inner_entry entry; /* what its parent says */
-	uint16_t level;
-	uint64_t index;
-	uint32_t next; /* entry to look at, of an inner page */
-	bool again;    /* reached before: for the digest only */
-	bool twin;     /* its second copy was read */
-	int rc;	       /* is the page right? */
-};
-
-struct checking {
-	struct op op;
-	struct store_check *c;
-	struct env *env;
-	struct disk *disk;
-	struct store *s;
-	struct completion part;
-	enum check_phase phase;
-
-	struct replica *r; /* whose journal is read */
-	struct replica_journal_read jr;
-	bool reading;
-
-	uint8_t *seen;	  /* one bit per 4 KiB of the disk */
-	struct refs more; /* how often again, in units of 256 */
-	struct disk_addresses *addresses; /* of the leaf in the topmost frame */
-	struct check_tree *trees;
-	uint32_t tree_count, tree;
-	uint32_t read_count; /* trees that somebody reads stand first */
-	struct lsn *uptos;   /* of each replica in order: check_tree.upto */
-	uint32_t upto_count;
-	struct suspects suspects;
-	struct check_frame frames[MAP_DEPTH_MAX + 1];
-	uint32_t depth; /* frames in use */
-	struct disk_req page_req;
-	struct disk_req chunk_reqs[CHUNK_READS];
-	uint32_t chunk_of[CHUNK_READS];
-	uint8_t *chunk_data;
-	uint32_t chunk_next;
-	uint8_t *arena;
-};
 
 static void check_step(struct op *op);
 static int opened(struct checking *k);
@@ -124,15 +52,13 @@ static int journal_step(struct checking *k);
 static int tables_step(struct checking *k);
 static int tree_step(struct checking *k);
 static int page_step(struct checking *k);
-static int addresses_step(struct checking *k);
 static int home_step(struct checking *k);
 static void suspects_judge(struct checking *k);
 static void unreached(struct checking *k);
 static void digests(struct checking *k);
 static void check_end(struct checking *k, int rc);
 
-PRINTF_LIKE(3, 4)
-static void say(struct checking *k, enum check_line kind, const char *fmt, ...)
+void check_say(struct checking *k, enum check_line kind, const char *fmt, ...)
 {
 	char line[LINE_BYTES];
 	va_list ap;
@@ -193,7 +119,7 @@ static void check_step(struct op *op)
 			rc = page_step(k);
 			break;
 		case CHECK_ADDRESSES:
-			rc = addresses_step(k);
+			rc = check_addresses_step(k);
 			break;
 		case CHECK_HOME:
 			rc = home_step(k);
@@ -234,19 +160,20 @@ static int opened(struct checking *k)
 		k->s = NULL;
 		if (k->part.rc != -ERR_CORRUPT)
 			return k->part.rc;
-		say(k, CHECK_BAD, "cannot open %s: %s", k->disk->name, err_text(k->part.rc));
+		check_say(k, CHECK_BAD, "cannot open %s: %s", k->disk->name, err_text(k->part.rc));
 		k->part.rc = 0;
 		k->phase = CHECK_CLOSE;
 		return 0;
 	}
 	if (supers_good_copies(k->s->supers) < SUPER_COPIES)
-		say(k, CHECK_NOTE,
-		    "superblock: %u of %u copies are good and equal; opening for writing repairs them",
-		    supers_good_copies(k->s->supers), SUPER_COPIES);
+		check_say(
+			k, CHECK_NOTE,
+			"superblock: %u of %u copies are good and equal; opening for writing repairs them",
+			supers_good_copies(k->s->supers), SUPER_COPIES);
 	if (supers_good_floors(k->s->supers) < SUPER_COPIES)
-		say(k, CHECK_NOTE,
-		    "floors: %u of %u copies are good; opening for writing repairs them",
-		    supers_good_floors(k->s->supers), SUPER_COPIES);
+		check_say(k, CHECK_NOTE,
+			  "floors: %u of %u copies are good; opening for writing repairs them",
+			  supers_good_floors(k->s->supers), SUPER_COPIES);
 	k->seen = calloc(pages / 8 + 1, 1);
 	k->arena = aligned_alloc(PAGE_BYTES,
 				 (MAP_DEPTH_MAX + 2) * PAGE_BYTES + CHUNK_READS * CHUNK_BYTES);
@@ -268,14 +195,15 @@ static void journal_begin(struct checking *k)
 	struct replica_status st;
 
 	replica_status(k->r, &st);
-	say(k, CHECK_NOTE,
-	    "group %s: journal starts at %" PRIu64 ", destaged to %" PRIu64
-	    ", committed to %" PRIu64 ", "
-	    "ends at %" PRIu64,
-	    st.name, st.trim.v, st.fold.v, st.commit.v, st.tail.v);
+	check_say(k, CHECK_NOTE,
+		  "group %s: journal starts at %" PRIu64 ", destaged to %" PRIu64
+		  ", committed to %" PRIu64 ", "
+		  "ends at %" PRIu64,
+		  st.name, st.trim.v, st.fold.v, st.commit.v, st.tail.v);
 	if (st.has_hole)
-		say(k, CHECK_BAD,
-		    "group %s: the journal has a damaged record below a durable position", st.name);
+		check_say(k, CHECK_BAD,
+			  "group %s: the journal has a damaged record below a durable position",
+			  st.name);
 	k->jr.lsn = st.trim;
 }
 
@@ -295,10 +223,10 @@ static int journal_end(struct checking *k)
 		      st.commit); /* CK2 (1): what is below stays to be found */
 	rc = st.has_hole || k->c->leaks != NULL ? 0 : replica_commit(k->r, st.tail);
 	if (rc < 0)
-		say(k, CHECK_NOTE,
-		    "group %s: the journal does not fit in memory, so the digest omits its "
-		    "newest records",
-		    st.name);
+		check_say(k, CHECK_NOTE,
+			  "group %s: the journal does not fit in memory, so the digest omits its "
+			  "newest records",
+			  st.name);
 	k->r = store_next_replica(k->s, k->r);
 	return 0;
 }
@@ -323,8 +251,8 @@ static int journal_step(struct checking *k)
 			k->jr.lsn = k->jr.record->view.end;
 			record_unref(&k->jr.record);
 		} else if (rc != -ERR_RANGE) {
-			say(k, CHECK_BAD, "group %s: journal record at %" PRIu64 ": %s", st.name,
-			    k->jr.lsn.v, err_text(rc));
+			check_say(k, CHECK_BAD, "group %s: journal record at %" PRIu64 ": %s",
+				  st.name, k->jr.lsn.v, err_text(rc));
 		}
 	}
 	if (rc < 0 || k->c->skip_journal || k->jr.lsn.v >= st.tail.v)
@@ -346,22 +274,23 @@ static bool mark(uint8_t *bits, uint64_t i)
 }
 
 /* One reference more to a unit; false: it is the first.  CK1 */
-static bool see(struct checking *k, uint64_t unit)
+bool check_see(struct checking *k, uint64_t unit)
 {
 	if (!mark(k->seen, unit))
 		return false;
-	if (refs_add(&k->more, (uint32_t)(unit / REFS_PER_SLOT), (uint32_t)(unit % REFS_PER_SLOT)) < 0)
-		say(k, CHECK_BAD, "cannot count references: out of memory");
+	if (refs_add(&k->more, (uint32_t)(unit / REFS_PER_SLOT), (uint32_t)(unit % REFS_PER_SLOT)) <
+	    0)
+		check_say(k, CHECK_BAD, "cannot count references: out of memory");
 	return true;
 }
 
 /* Was it reached before? */
-static bool see_page(struct checking *k, uint64_t address, const char *what)
+bool check_see_page(struct checking *k, uint64_t address, const char *what)
 {
 	if (!space_page_is_used(k->s->space, address))
-		say(k, CHECK_BAD, "page at %" PRIu64 " (%s) is in use but marked free", address,
-		    what);
-	if (see(k, address / PAGE_BYTES))
+		check_say(k, CHECK_BAD, "page at %" PRIu64 " (%s) is in use but marked free",
+			  address, what);
+	if (check_see(k, address / PAGE_BYTES))
 		return true;
 	k->c->pages++;
 	return false;
@@ -407,8 +336,8 @@ static int snapshots_step(struct checking *k, struct replica *r)
 		char group[2 * NAME_BYTES_MAX + 2];
 
 		if (k->c->digest && snap->listed && snap->pinned)
-			say(k, CHECK_DIGEST, "snapshot %s@%s %016" PRIx64, replica_name(r),
-			    snap->name, snapshot_digest(snap));
+			check_say(k, CHECK_DIGEST, "snapshot %s@%s %016" PRIx64, replica_name(r),
+				  snap->name, snapshot_digest(snap));
 		snprintf(group, sizeof(group), "%s@%s", replica_name(r), snap->name);
 		for (uint32_t i = 0; i < snap->volume_count && rc == 0; i++) {
 			rc = tree_add(k, NULL, &snap->volumes[i], group);
@@ -445,13 +374,13 @@ static int tables_step(struct checking *k)
 	int rc = volumes == NULL ? -ERR_NOMEM : 0;
 	uint32_t nth = 0;
 
-	see_page(k, supers_content(k->s->supers)->root_address, "checkpoint root");
+	check_see_page(k, supers_content(k->s->supers)->root_address, "checkpoint root");
 	for (uint32_t t = 0; t < TABLE_COUNT; t++) {
 		const struct table *table = checkpoint_table(k->s->checkpoint, t);
 
 		for (uint32_t level = 0; level < table->levels; level++)
 			for (uint32_t i = 0; i < table->count[level]; i++)
-				see_page(k, table->pages[level][i].ref.address, names[t]);
+				check_see_page(k, table->pages[level][i].ref.address, names[t]);
 	}
 	for (struct replica *r = store_first_replica(k->s); r != NULL && rc == 0;
 	     r = store_next_replica(k->s, r), nth++) {
@@ -542,17 +471,18 @@ static void compare(struct checking *k, const struct check_frame *f,
 	const struct check_tree *t = &k->trees[k->tree];
 
 	if (f->entry.digest != is->digest)
-		say(k, CHECK_BAD,
-		    "%s: map page at %" PRIu64 " does not match the digest in its parent", t->name,
-		    f->entry.address);
+		check_say(k, CHECK_BAD,
+			  "%s: map page at %" PRIu64 " does not match the digest in its parent",
+			  t->name, f->entry.address);
 	if (k->depth > 1 && f->entry.used != is->used)
-		say(k, CHECK_BAD,
-		    "%s: map page at %" PRIu64 ": its parent counts %" PRIu64
-		    " blocks, but it has %" PRIu64,
-		    t->name, f->entry.address, f->entry.used, is->used);
+		check_say(k, CHECK_BAD,
+			  "%s: map page at %" PRIu64 ": its parent counts %" PRIu64
+			  " blocks, but it has %" PRIu64,
+			  t->name, f->entry.address, f->entry.used, is->used);
 	if (k->depth > 1 && f->entry.newest < is->newest)
-		say(k, CHECK_BAD, "%s: map page at %" PRIu64 " is newer than its parent records",
-		    t->name, f->entry.address);
+		check_say(k, CHECK_BAD,
+			  "%s: map page at %" PRIu64 " is newer than its parent records", t->name,
+			  f->entry.address);
 }
 
 static int page_verify(struct checking *k, const struct check_frame *f)
@@ -578,11 +508,11 @@ static bool page_is_bad(struct checking *k, struct check_frame *f)
 {
 	f->rc = page_verify(k, f);
 	if (f->twin && f->rc == 0)
-		say(k, CHECK_NOTE,
-		    "%s: map page at %" PRIu64
-		    " is corrupt, but its second copy is intact; the next "
-		    "scrub will repair it",
-		    k->trees[k->tree].name, f->entry.address);
+		check_say(k, CHECK_NOTE,
+			  "%s: map page at %" PRIu64
+			  " is corrupt, but its second copy is intact; the next "
+			  "scrub will repair it",
+			  k->trees[k->tree].name, f->entry.address);
 	if (f->rc == 0 || f->twin)
 		return false;
 	f->twin = true;
@@ -598,12 +528,13 @@ static int page_arrived(struct checking *k, struct check_frame *f)
 	struct disk_inner_entry is = {0};
 
 	if (!f->again)
-		f->again = see_page(k, f->entry.address, t->name);
+		f->again = check_see_page(k, f->entry.address, t->name);
 	if (f->again && t->leaf_count == 0)
 		return 1;
 	if (f->rc < 0) {
-		say(k, CHECK_BAD, "%s: map page at %" PRIu64 " (level %u, number %" PRIu64 "): %s",
-		    t->name, f->entry.address, f->level, f->index, err_text(f->rc));
+		check_say(k, CHECK_BAD,
+			  "%s: map page at %" PRIu64 " (level %u, number %" PRIu64 "): %s", t->name,
+			  f->entry.address, f->level, f->index, err_text(f->rc));
 		return f->rc;
 	}
 	if (f->level == 0)
@@ -611,69 +542,6 @@ static int page_arrived(struct checking *k, struct check_frame *f)
 	else
 		inner_summary(page, &is);
 	compare(k, f, &is);
-	return 0;
-}
-
-/* Count the references of a leaf, then read its blocks. */
-static void see_blocks(struct checking *k, const struct disk_leaf *leaf)
-{
-	struct chunk_part part;
-
-	for (uint32_t at = 0; leaf_next_part(leaf, k->addresses, &at, &part);) {
-		uint64_t first = part.chunk / BLOCK_BYTES;
-		bool is_free = false;
-
-		k->c->chunks += (k->seen[first / 8] | k->seen[first / 8 + 1]) == 0;
-		for (uint32_t b = 0; b < CHUNK_BLOCKS; b++)
-			if (mask_has(part.blocks, b) && !see(k, first + b))
-				is_free |= space_block_refs(k->s->space, (first + b) * BLOCK_BYTES) == 0;
-		if (is_free)
-			say(k, CHECK_BAD, "%s: chunk at %" PRIu64 " is in use but marked free",
-			    k->trees[k->tree].name, part.chunk);
-	}
-	k->chunk_next = k->c->skip_home ? LEAF_BLOCKS : 0;
-}
-
-static void addresses_read(struct checking *k, uint64_t at)
-{
-	k->phase = CHECK_ADDRESSES;
-	completion_arm(&k->page_req.done, &k->op, BIT_PART);
-	disk_io(k->disk, &k->page_req, DISK_READ, 0, at, k->addresses, PAGE_BYTES);
-}
-
-static void leaf_begin(struct checking *k, const struct check_frame *f)
-{
-	const struct disk_leaf *leaf = (const void *)f->page;
-
-	k->chunk_next = LEAF_BLOCKS;
-	k->phase = CHECK_HOME;
-	if (f->again)
-		return;
-	if (!leaf_has_packed(leaf)) {
-		see_blocks(k, leaf);
-		return;
-	}
-	see_page(k, leaf->addresses.address, k->trees[k->tree].name);
-	addresses_read(k, leaf->addresses.address);
-}
-
-static int addresses_step(struct checking *k)
-{
-	const struct disk_leaf *leaf = (const void *)k->frames[k->depth - 1].page;
-	uint64_t at = leaf->addresses.address;
-	bool twin = k->page_req.off != at;
-	bool good = k->page_req.done.rc == 0 &&
-		    addresses_check(k->addresses, leaf, k->s->cache->opts.disk_bytes) == 0;
-
-	k->phase = CHECK_HOME;
-	if (good)
-		see_blocks(k, leaf);
-	else if (!twin)
-		addresses_read(k, page_twin(at, space_segment_bytes(k->s->space)));
-	if (twin)
-		say(k, good ? CHECK_NOTE : CHECK_BAD, "%s: address page at %" PRIu64 " is corrupt, %s",
-		    k->trees[k->tree].name, at,
-		    good ? "but its second copy is intact" : "and so is its second copy");
 	return 0;
 }
 
@@ -694,7 +562,7 @@ static int page_step(struct checking *k)
 				check_digest_add(
 					&t->leaves, (const struct disk_leaf *)(const void *)f->page,
 					f->index, replica_index(t->r), t->root.volume.slot);
-			leaf_begin(k, f);
+			check_leaf_begin(k, f);
 			return 0;
 		} else {
 			f->next = 1;
@@ -722,9 +590,9 @@ static int page_step(struct checking *k)
 static void block_is_bad(struct checking *k, const struct check_tree *t, uint64_t block,
 			 uint64_t at)
 {
-	say(k, CHECK_BAD,
-	    "%s: block %" PRIu64 " in the data area at %" PRIu64 " has a wrong checksum", t->name,
-	    block, at);
+	check_say(k, CHECK_BAD,
+		  "%s: block %" PRIu64 " in the data area at %" PRIu64 " has a wrong checksum",
+		  t->name, block, at);
 }
 
 /* CK2 (1) */
@@ -741,7 +609,7 @@ static void suspect(struct checking *k, uint64_t first, uint64_t chunk, uint16_t
 	for (uint32_t i = 0; i < k->depth; i++)
 		one.pages[one.page_count++] = k->frames[i].entry.address;
 	if (suspects_add(&k->suspects, &one) < 0)
-		say(k, CHECK_BAD, "cannot track suspect blocks: out of memory");
+		check_say(k, CHECK_BAD, "cannot track suspect blocks: out of memory");
 }
 
 static void chunk_check(struct checking *k, uint32_t r)
@@ -755,7 +623,7 @@ static void chunk_check(struct checking *k, uint32_t r)
 	uint16_t doubtful = 0;
 
 	if (k->chunk_reqs[r].done.rc < 0) {
-		say(k, CHECK_BAD, "%s: chunk at %" PRIu64 " cannot be read", t->name, at);
+		check_say(k, CHECK_BAD, "%s: chunk at %" PRIu64 " cannot be read", t->name, at);
 		return;
 	}
 	for (uint32_t b = 0; b < k->chunk_reqs[r].bytes / BLOCK_BYTES; b++) {
@@ -782,7 +650,8 @@ static uint32_t found(const struct checking *k, uint64_t at)
 
 	if ((k->seen[i / 8] >> i % 8 & 1) == 0)
 		return 0;
-	return 1 + refs_extra(&k->more, (uint32_t)(i / REFS_PER_SLOT), (uint32_t)(i % REFS_PER_SLOT));
+	return 1 +
+	       refs_extra(&k->more, (uint32_t)(i / REFS_PER_SLOT), (uint32_t)(i % REFS_PER_SLOT));
 }
 
 /* Every tree that is read has been walked.  CK2 (2) */
@@ -818,7 +687,8 @@ static void run_read(struct checking *k, const struct disk_leaf *leaf, uint32_t 
 	     k->chunk_next++)
 		bytes += BLOCK_BYTES;
 	completion_arm(&k->chunk_reqs[r].done, &k->op, BIT_CHUNK(r));
-	disk_io(k->disk, &k->chunk_reqs[r], DISK_READ, 0, at, k->chunk_data + r * CHUNK_BYTES, bytes);
+	disk_io(k->disk, &k->chunk_reqs[r], DISK_READ, 0, at, k->chunk_data + r * CHUNK_BYTES,
+		bytes);
 }
 
 /* All chunks of the leaf in the topmost frame. */
@@ -856,20 +726,22 @@ static uint32_t unit_compare(struct checking *k, uint64_t at, bool page)
 
 	if (count == is || count == 0)
 		return 1; /* in use and marked free: said where it was found */
-	for (uint64_t next = at + BLOCK_BYTES; !page && next % CHUNK_BYTES != 0 &&
-	     space_refs(k->s->space, next) == count && found(k, next) == is; next += BLOCK_BYTES)
+	for (uint64_t next = at + BLOCK_BYTES;
+	     !page && next % CHUNK_BYTES != 0 && space_refs(k->s->space, next) == count &&
+	     found(k, next) == is;
+	     next += BLOCK_BYTES)
 		blocks++;
 	if (is < count && k->c->leaks != NULL &&
 	    leaks_add(k->c->leaks, &(struct leak){at, count, is, page, blocks}) < 0)
-		say(k, CHECK_BAD, "cannot track leaked space: out of memory");
+		check_say(k, CHECK_BAD, "cannot track leaked space: out of memory");
 	unsure = k->c->unsure || is > count;
 	if (is == 0)
-		say(k, CHECK_BAD, "%s at %" PRIu64 " is marked used but nothing refers to it",
-		    page ? "page" : "chunk", at);
+		check_say(k, CHECK_BAD, "%s at %" PRIu64 " is marked used but nothing refers to it",
+			  page ? "page" : "chunk", at);
 	else
-		say(k, CHECK_BAD,
-		    "%s at %" PRIu64 " has %u references, but its reference count is %u",
-		    page ? "page" : "chunk", at, is, count);
+		check_say(k, CHECK_BAD,
+			  "%s at %" PRIu64 " has %u references, but its reference count is %u",
+			  page ? "page" : "chunk", at, is, count);
 	k->c->unsure = unsure; /* what is counted too often says nothing of what is reached */
 	return blocks;
 }
@@ -888,10 +760,10 @@ static void unreached(struct checking *k)
 		for (uint64_t at = off; at < off + bytes;)
 			at += unit_compare(k, at, kind == SEGMENT_META) * BLOCK_BYTES;
 	}
-	say(k, CHECK_NOTE,
-	    "%" PRIu64 " pages, %" PRIu64 " chunks, %" PRIu64 " data blocks, %" PRIu64
-	    " journal records",
-	    k->c->pages, k->c->chunks, k->c->blocks, k->c->records);
+	check_say(k, CHECK_NOTE,
+		  "%" PRIu64 " pages, %" PRIu64 " chunks, %" PRIu64 " data blocks, %" PRIu64
+		  " journal records",
+		  k->c->pages, k->c->chunks, k->c->blocks, k->c->records);
 }
 
 /* --- digests --- */
@@ -908,7 +780,7 @@ static void digests(struct checking *k)
 
 		if (r != NULL && (t == NULL || t->r != r)) {
 			uuid_format(replica_uuid(r), id);
-			say(k, CHECK_DIGEST, "group %s %s %016" PRIx64, group, id, digest);
+			check_say(k, CHECK_DIGEST, "group %s %s %016" PRIx64, group, id, digest);
 			k->c->digest_all = crc64(k->c->digest_all, &digest, sizeof(digest));
 			digest = 0;
 		}
@@ -920,12 +792,12 @@ static void digests(struct checking *k)
 		v.root = 0;
 		v.root_digest = check_digest_tree(&t->leaves, replica_index(r), v.volume.slot);
 		if (t->leaves.no_memory) {
-			say(k, CHECK_BAD, "volume %s: cannot compute the digest: out of memory",
-			    t->name);
+			check_say(k, CHECK_BAD,
+				  "volume %s: cannot compute the digest: out of memory", t->name);
 			continue;
 		}
 		v.depth = MAP_DEPTH_MAX;
-		say(k, CHECK_DIGEST, "volume %s %016" PRIx64, t->name, v.root_digest);
+		check_say(k, CHECK_DIGEST, "volume %s %016" PRIx64, t->name, v.root_digest);
 		digest = digest_volume(digest, &v);
 	}
 }

@@ -146,7 +146,8 @@ static bool holds(const struct journal *j, uint32_t id, uint64_t bytes, uint64_t
 {
 	uint64_t padded = (footer + BLOCK_BYTES - 1) / BLOCK_BYTES * BLOCK_BYTES;
 
-	return footer <= j->footer_max && bytes + padded + BLOCK_BYTES <= journal_segment_bytes(j, id);
+	return footer <= j->footer_max &&
+	       bytes + padded + BLOCK_BYTES <= journal_segment_bytes(j, id);
 }
 
 static uint32_t open_id(const struct journal *j)

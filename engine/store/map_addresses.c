@@ -37,7 +37,8 @@ int addresses_write(struct cpage *leaf, struct page_writer *w)
 	struct map_cache *c = leaf->map->cache;
 	struct disk_ref *ref = &cpage_leaf(leaf)->addresses;
 	struct cpage *p = leaf->addresses;
-	struct page_name name = {.address = ref->address, .kind = PAGE_ADDRESSES, .index = leaf->index};
+	struct page_name name = {
+		.address = ref->address, .kind = PAGE_ADDRESSES, .index = leaf->index};
 
 	if (!leaf_has_packed(cpage_leaf(leaf))) {
 		if (ref->address != 0)

@@ -88,7 +88,8 @@ static void entry_clear(struct leaf *l, uint32_t i, uint16_t blocks)
 		freed += space_part_drop(sp, (struct chunk_part){c->base, c->based & blocks});
 	for (uint32_t k = 0; (c->packed & blocks) >> k != 0; k++)
 		if (mask_has(c->packed & blocks, k))
-			freed += space_part_drop(sp, chunk_part_at(address_of(l, i * CHUNK_BLOCKS + k)));
+			freed += space_part_drop(
+				sp, chunk_part_at(address_of(l, i * CHUNK_BLOCKS + k)));
 	owned_change(l, 0, freed);
 	m->used_blocks = sub_or_zero(m->used_blocks, mask_count(chunk_stored(c) & blocks));
 	c->valid &= keep;
@@ -282,7 +283,8 @@ void leaf_plan_apply(struct leaf *l, const struct leaf_plan *p)
 		return;
 	for (uint32_t k = 0; k < CHUNK_BLOCKS; k++)
 		if (mask_has(p->packed, k))
-			addresses_set(cpage_addresses(&l->page), p->entry * CHUNK_BLOCKS + k, p->to[k]);
+			addresses_set(cpage_addresses(&l->page), p->entry * CHUNK_BLOCKS + k,
+				      p->to[k]);
 	l->page.addresses->dirty = true;
 	m->usage.merged = m->recount.merged = false;
 }
@@ -305,7 +307,9 @@ void leaf_put_empty(struct leaf *l, uint32_t i, uint16_t blocks, enum leaf_empty
 	if (how != LEAF_HOLE)
 		leaf_of(l)->chunks[i].zero |= blocks;
 	if (how != LEAF_ZERO)
-		reserved_set(l, i, how == LEAF_RESERVED ? reserved | blocks : reserved & (uint16_t)~blocks);
+		reserved_set(l, i,
+			     how == LEAF_RESERVED ? reserved | blocks
+						  : reserved & (uint16_t)~blocks);
 	entry_stamp(l, i, lsn);
 }
 

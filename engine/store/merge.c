@@ -26,7 +26,7 @@
 
 #define ROUND_DELAY_NS (3 * SEC_NS)
 #define BUSY_NS (500 * MS_NS)
-#define TURN_LEAVES 32u		    /* no more than one destaging batch takes */
+#define TURN_LEAVES 32u /* no more than one destaging batch takes */
 #define TURN_BLOCKS 1024u
 #define TURNS_PER_CHECKPOINT 16u
 #define RELOCATE_BLOCKS_MIN 4u /* a sparser entry gains nothing from a chunk of its own */
@@ -37,7 +37,7 @@ struct merge {
 	struct store *s;
 	struct op op;
 	uint64_t round;
-	bool running, recounts;		  /* this round */
+	bool running, recounts;		   /* this round */
 	bool suggested, recount_suggested; /* the next one */
 	struct mono_ns resume;
 	uint32_t changes; /* turns that have changed a map since we asked for a checkpoint */
@@ -163,7 +163,8 @@ static void leaf_visit(struct merge *m, struct leaf *l)
 		const struct disk_chunk *c = &leaf->chunks[i];
 		uint16_t unshared = leaf_unshared(l, i, WHOLE_CHUNK);
 
-		if (leaf->flags != LEAF_BY_BLOCK && c->chunk != DISK_NONE && c->valid != WHOLE_CHUNK) {
+		if (leaf->flags != LEAF_BY_BLOCK && c->chunk != DISK_NONE &&
+		    c->valid != WHOLE_CHUNK) {
 			leaf_count_by_block(l);
 			m->changed = true;
 		}

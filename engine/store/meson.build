@@ -66,6 +66,7 @@ space_sources = files(
   'snapshot_table.c',
   'refs.c',
   'admission.c',
+  'check_leaf.c',
   'journal_pool.c',
   'merge.c',
   'usage.c',

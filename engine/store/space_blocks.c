@@ -307,7 +307,8 @@ uint16_t space_part_exclusive(const struct space *sp, struct chunk_part part)
 
 	if (sp->blocks.error != 0 || c.held == 0 || space_chunk_is_named(sp, part.chunk))
 		return 0;
-	return (uint16_t)(part.blocks & c.planes[0] & ~planes_from(&c, 1) & ~dropped_blocks(sp, &c));
+	return (uint16_t)(part.blocks & c.planes[0] & ~planes_from(&c, 1) &
+			  ~dropped_blocks(sp, &c));
 }
 
 int space_blocks_error(const struct space *sp)

@@ -169,7 +169,8 @@ bool space_journal_may_grow(const struct space *sp, uint32_t held, bool follower
 
 bool space_journals_are_few(const struct space *sp)
 {
-	return sp->replicas <= FEW_REPLICAS && sp->replicas * JOURNAL_PER_REPLICA <= journal_limit(sp);
+	return sp->replicas <= FEW_REPLICAS &&
+	       sp->replicas * JOURNAL_PER_REPLICA <= journal_limit(sp);
 }
 
 bool space_journals_exceed(const struct space *sp)

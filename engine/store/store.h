@@ -36,6 +36,8 @@ struct store_opts {
 	uint64_t memory_bytes;	  /* bound for index, leaf cache and tables together */
 	uint32_t journal_percent; /* of the store; 0: as formatted */
 	uint64_t journal_bytes_max; /* a cap on that; 0: none */
+	uint64_t overcommit_bytes; /* a limit on the sizes of all volumes; both 0: none */
+	uint32_t overcommit_percent;
 	uint32_t fold_idle_ms; /* fold when this long idle even if there is room; 0: default 200 */
 	uint32_t
 		disk_stall_ms; /* a journal write or flush that takes longer fails the store; 0: never */

@@ -44,6 +44,8 @@ static void usage_add(struct replica_usage *sum, const struct replica_usage *u)
 
 void replica_usage(const struct replica *r, struct replica_usage *ret)
 {
+	uint64_t thick_bytes = 0;
+
 	*ret = (struct replica_usage){0};
 	for (uint32_t i = 0; i < r->volume_count; i++) {
 		const struct replica_volume *v = &r->volumes[i].v;
@@ -53,15 +55,24 @@ void replica_usage(const struct replica *r, struct replica_usage *ret)
 			continue;
 		replica_volume_usage(r, i, v->bytes, v->options.reserve, &u);
 		usage_add(ret, &u);
+		thick_bytes = add_or_max(thick_bytes, v->options.reserve ? v->bytes : 0);
 	}
+	for (uint32_t i = 0; i < r->ledger.count;
+	     i++) /* what is still in the journal counts, too */
+		ret->snapshot_bytes += r->ledger.entries[i].charge.blocks * BLOCK_BYTES;
+	ret->snapshot_bytes = min_u64(ret->snapshot_bytes, thick_bytes);
 }
 
-static struct replica_usage replicas_usage(struct store *s)
+static struct replica_usage replicas_usage(const struct store *s)
 {
 	struct replica_usage sum = {0}, u;
 
-	for (struct replica *r = replica_next(s, NULL); r != NULL; r = replica_next(s, r)) {
-		replica_usage(r, &u);
+	LIST_FOR_EACH(link, &s->entries) {
+		const struct replica_entry *e = container_of(link, struct replica_entry, link);
+
+		if (e->leaving || e->r->staging)
+			continue;
+		replica_usage(e->r, &u);
 		usage_add(&sum, &u);
 	}
 	return sum;
@@ -99,12 +110,20 @@ uint64_t store_import_bytes(struct store *s, const struct uuid *group)
 			   sub_or_zero(s->ledger.reserved_bytes, own.reserved_bytes));
 }
 
-void store_usage(struct store *s, struct store_usage *ret)
+uint64_t store_provision_limit(const struct store *s)
+{
+	uint64_t bytes = super_disk_bytes(supers_content(s->supers)),
+		 percent = s->opts.overcommit_percent;
+
+	return percent != 0 ? bytes / 100 * percent + bytes % 100 * percent / 100
+			    : s->opts.overcommit_bytes;
+}
+
+void store_usage(const struct store *s, struct store_usage *ret)
 {
 	struct replica_usage volumes = replicas_usage(s);
 	uint64_t data = space_data_bytes(s->space), rest;
 
-	s->ledger.reserved_bytes = volumes.reserved_bytes;
 	*ret = (struct store_usage){.bytes = super_disk_bytes(supers_content(s->supers)),
 				    .live_bytes = min_u64(volumes.live_bytes, data),
 				    .metadata_bytes = space_meta_bytes(s->space),
@@ -118,5 +137,5 @@ void store_usage(struct store *s, struct store_usage *ret)
 	ret->writable_bytes =
 		min_u64(ret->writable_bytes, sub_or_zero(rest, volumes.reserved_bytes));
 	ret->reserved_bytes = rest - ret->writable_bytes;
-	ret->volume_reserved_bytes = min_u64(volumes.reserved_bytes, ret->reserved_bytes);
+	ret->provision_limit_bytes = store_provision_limit(s);
 }

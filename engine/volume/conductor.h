@@ -120,7 +120,7 @@ struct volume_create_spec {
 /* volume set; what is not set stays. */
 struct volume_set_spec {
 	struct volume_options options;
-	bool set_iops, set_bandwidth, set_exclusive;
+	bool set_iops, set_bandwidth, set_exclusive, set_reserve;
 };
 
 enum request_kind {
@@ -149,6 +149,8 @@ enum request_kind {
 	REQUEST_LABEL,	 /* object; -ERR_STALE if a test fails */
 	REQUEST_HOLDER,	 /* object; force */
 	REQUEST_HOLD,	 /* object */
+	REQUEST_QUOTA,	 /* object; bytes, 0: none */
+	REQUEST_RESYNC_IN_PLACE, /* as RESYNC; force: its snapshots may go, too */
 };
 
 enum snapshot_at { SNAPSHOT_AT_NOW, SNAPSHOT_AT_LSN, SNAPSHOT_AT_TIME, SNAPSHOT_AT_AGE };
@@ -339,6 +341,12 @@ struct group_outlook {
 	bool no_takeover;      /* in sync, and no quorum would be left without the primary */
 };
 
+struct group_usage {
+	uint64_t live_bytes, journal_bytes, reserved_bytes, provisioned_bytes, writable_bytes;
+	uint64_t quota_bytes; /* 0: none */
+	bool quota_reached, peer_full;
+};
+
 struct group_status {
 	char name[NAME_BYTES_MAX + 1];
 	struct uuid uuid;
@@ -355,6 +363,7 @@ struct group_status {
 	struct group_peer_status peers[SITES_MAX];
 	uint32_t peer_count;
 	uint32_t volume_count, snapshot_count;
+	struct group_usage usage;
 	uint64_t resync_done_bytes, resync_total_bytes; /* at a secondary */
 	uint16_t branch_keep_h;
 	uint64_t state_age_ms; /* secondary: how old what it knows of the primary is */

@@ -368,6 +368,13 @@ static void group_delete(struct group *g)
 	if (!group_is_idle(g) || !group_may_retry(g) || group_is_imported(g) ||
 	    replica_find(g->c->store, &g->uuid) == NULL)
 		return; /* wait: what is in flight */
+	group_delete_replica(g);
+}
+
+void group_delete_replica(struct group *g)
+{
+	if (g->c->stopping)
+		return; /* the group may be freed before the deletion completes */
 	g->replica_busy = true;
 	completion_arm(&g->replica_done, &g->op, W_REPLICA);
 	replica_delete(g->c->store, &g->uuid, &g->replica_done);

@@ -96,6 +96,8 @@ struct group_shortage {
 	bool measured;	      /* differing_bytes is known */
 	bool fits;	      /* the next attempt is a comparison, which should fit */
 	bool in_place;	      /* an operator has allowed the replica to be discarded (in_place.c) */
+	bool discard_snapshots;
+	struct lsn warned[SITES_MAX]; /* at a primary, by room.peers: its position at the last warning */
 	uint64_t differing_bytes;
 	struct mono_ns since, primary_heard;
 	uint64_t free_last; /* at the last look */
@@ -361,6 +363,7 @@ struct conductor {
 /* group.c */
 struct group *group_open(struct conductor *c, const struct uuid *uuid, const char *name);
 void group_free(struct group *g); /* nothing of it in flight (or the world is dead) */
+void group_delete_replica(struct group *g); /* the group is idle */
 bool group_is_idle(const struct group *g);
 void group_facts(struct group *g, struct rules_facts *f);
 bool group_streams(const struct group *g); /* it follows, and has caught up */

@@ -20,6 +20,7 @@ static struct volume_options options_wanted(const struct volume_set_spec *w,
 	return (struct volume_options){
 		.iops = w->set_iops ? w->options.iops : now->iops,
 		.bandwidth = w->set_bandwidth ? w->options.bandwidth : now->bandwidth,
+		.reserve = w->set_reserve ? w->options.reserve : now->reserve,
 		.exclusive = w->set_exclusive ? w->options.exclusive : now->exclusive};
 }
 
@@ -76,7 +77,9 @@ int request_volume_set(struct conductor_request *r)
 	rc = request_needs(r, VG_OPTIONS_VERSION);
 	if (rc < 0)
 		return rc;
-	if (volume_options_set(&want) && !options_have_room(g, v))
+	if (want.reserve || (volume_options_set(&want) && !options_have_room(g, v)))
 		rc = request_extend_group(r, g);
+	if (rc == 0 && want.reserve && !v->options.reserve)
+		rc = room_check_volume(r, g);
 	return rc < 0 ? rc : options_append(r, g, v, &want);
 }

@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "engine/base/saturate.h"
-#include "engine/store/admission.h"
+#include "engine/base/size.h"
 #include "engine/volume/group.h"
 
 #define REPORT_NS (2 * SEC_NS)
@@ -81,6 +81,38 @@ void peer_space_told(struct conductor *c, const struct link_msg *m)
 	p->writable_bytes = m->room.free;
 	p->admitted_bytes = m->room.used;
 	p->heard = clock_now(c->env->clock);
+}
+
+void peer_space_warn(struct group *g)
+{
+	const struct replica *r = replica_find(g->c->store, &g->uuid);
+	char changed_text[SIZE_TEXT_BYTES], writable_text[SIZE_TEXT_BYTES];
+	struct replica_status st;
+	struct replica_usage usage;
+	struct lsn mark;
+
+	for (uint32_t i = 0; i < SITES_MAX && r != NULL && g->open_phase == OPEN_DONE; i++) {
+		const struct peer_space *p = &g->c->room.peers[i];
+		uint64_t changed;
+
+		if (p->site == 0 || group_source(g, p->site) != NULL ||
+		    !group_mark(g, p->site, &mark) || vg_site_index(&g->view, p->site) < 0 ||
+		    g->shortage.warned[i].v == mark.v)
+			continue;
+		replica_status(r, &st);
+		replica_usage(r, &usage);
+		changed = min_u64(sub_or_zero(st.tail.v, mark.v), usage.live_bytes);
+		if (changed <= p->writable_bytes / 2 ||
+		    usage.provisioned_bytes <= p->writable_bytes)
+			continue;
+		g->shortage.warned[i] = mark;
+		size_format_short(changed, changed_text);
+		size_format_short(p->writable_bytes, writable_text);
+		conductor_event(
+			g->c, EVENT_STORE, g, "ok", "low", p->writable_bytes, 0,
+			"the resync of %s may not fit: up to %s have changed, and it last had %s of writable space",
+			conductor_site_name(g->c, p->site), changed_text, writable_text);
+	}
 }
 
 uint64_t peer_space_credit(const struct peer_space *p)

@@ -160,6 +160,7 @@ static int request_run(struct conductor_request *r)
 	case REQUEST_RESUME:
 		return request_pause(r);
 	case REQUEST_RESYNC:
+	case REQUEST_RESYNC_IN_PLACE:
 		return request_resync(r);
 	case REQUEST_SCRUB:
 		return request_scrub(r);
@@ -174,6 +175,7 @@ static int request_run(struct conductor_request *r)
 	case REQUEST_LABEL:
 	case REQUEST_HOLDER:
 	case REQUEST_HOLD:
+	case REQUEST_QUOTA:
 		return request_object(r);
 	}
 	UNREACHABLE("request kind");
@@ -514,7 +516,8 @@ static int request_volume_record(struct conductor_request *r, struct group *g,
 			"4096) and at most 1 EiB");
 	if (r->kind == REQUEST_VOLUME_CREATE) {
 		if (v != NULL)
-			return v->bytes == w->bytes && v->block_bytes == w->block_bytes
+			return v->bytes == w->bytes && v->block_bytes == w->block_bytes &&
+					       (v->options.reserve || !r->volume_set.options.reserve)
 				       ? provision_same_volume(r, g, &v->uuid)
 				       : request_fail(
 						 r, -ERR_EXISTS,
@@ -601,6 +604,9 @@ static int request_volume(struct conductor_request *r)
 		&rec);
 	free(list);
 	if (rc != 1)
+		return rc;
+	rc = rec.op == RECORD_VOLUME_DELETE ? 0 : room_check_volume(r, g);
+	if (rc < 0)
 		return rc;
 	if (rec.op == RECORD_VOLUME_CREATE)
 		return provision_volume(r, g, &rec);

@@ -99,6 +99,8 @@ static int change_object(struct conductor_request *r, struct group *g)
 	struct snapshot_info info;
 	struct record_draft d;
 
+	if (r->kind == REQUEST_QUOTA)
+		return room_set_quota(r, g);
 	if (o->kind == OBJECT_GROUP) {
 		draft_begin(&d, RECORD_LABEL, o->kind, NULL);
 		return change_labels(r, g, &d);

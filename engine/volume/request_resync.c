@@ -77,6 +77,8 @@ int request_resync(struct conductor_request *r)
 	if (g == NULL || !g->view_seen || g->dropped)
 		return request_fail(r, -ERR_NOT_FOUND, "no group named %s", r->group.name);
 	rc = resync_refusal(r, g); /* it may have taken over meanwhile */
+	if (rc == 0 && s->phase == REQ_NEW && r->kind == REQUEST_RESYNC_IN_PLACE)
+		rc = in_place_allow(r, g);
 	if (rc < 0)
 		return rc;
 	if (s->phase == REQ_NEW) {
@@ -93,7 +95,11 @@ int request_resync(struct conductor_request *r)
 			"cannot save this site's unreplicated writes as a branch: %s; the "
 			"replica is unchanged",
 			err_text(g->branch_rc));
-	if (!g->rebuild || (g->follower != NULL && g->follower_state == REPL_STAGING))
+	if (r->kind == REQUEST_RESYNC_IN_PLACE && g->shortage.is && g->shortage.in_place &&
+	    replica_find(r->c->store, &g->uuid) != NULL)
+		return request_fail(r, -ERR_AGAIN, "the resync will start when %s is reachable and no snapshot is open",
+				    conductor_site_name(r->c, g->view.primary));
+	if (!g->rebuild || g->shortage.in_place || (g->follower != NULL && g->follower_state == REPL_STAGING))
 		return 0;
 	request_fail(r, -ERR_AGAIN, "the resync will start when %s is reachable",
 		     conductor_site_name(r->c, g->view.primary));

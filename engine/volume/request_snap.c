@@ -205,6 +205,8 @@ static int snapshot_admit(struct conductor_request *r, const struct replica *rep
 	int rc = replica_snapshot_check(replica, name, 0);
 
 	r->text[0] = '\0';
+	if (rc == 0)
+		return room_check_snapshot(r, replica);
 	if (rc == -ERR_EXISTS)
 		return request_fail(r, rc, "snapshot %s@%s already exists", r->snapshot.group,
 				    name);
@@ -578,7 +580,7 @@ static int clone_group(struct conductor_request *r, struct group *g)
 
 	if (rc != 0 || s->phase == REQ_ASKED)
 		return rc;
-	rc = room_check_new_group(r);
+	rc = room_check_clone(r);
 	if (rc < 0)
 		return rc;
 	if (uuid_is_nil(&s->uuid))

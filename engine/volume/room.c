@@ -6,8 +6,10 @@
  * never reported for a write that may still take effect (J13).  A group that cannot acknowledge
  * writes without its peer is also limited by that peer's space.
  */
+#include <stdio.h>
+
 #include "engine/base/err.h"
-#include "engine/store/admission.h"
+#include "engine/base/saturate.h"
 #include "engine/volume/io.h"
 #include "engine/volume/request.h"
 
@@ -22,11 +24,70 @@ static const char *const room_words[ROOM_WORDS] = {"ok", "low", "little", "full"
 
 static uint32_t room_word(const struct conductor *c);
 
-static struct peer_space *required_peer(struct group *g)
+static struct peer_space *required_peer(const struct group *g)
 {
 	if (g->view.config.on_peer_loss != VG_PEER_LOSS_STOP && g->view.config.min_isr <= 1)
 		return NULL;
 	return peer_space_of(g->c, group_pair_peer(g), true);
+}
+
+static bool is_freeing(const struct conductor *c)
+{
+	return store_is_freeing(c->store) ||
+	       store_writable_bytes(c->store) > c->room.polled_bytes + FULL_BYTES;
+}
+
+bool room_peers_may_be_freeing(const struct conductor *c)
+{
+	return is_freeing(c) || clock_now(c->env->clock).v < c->room.freeing.v + PEER_FREEING_NS;
+}
+
+void room_group_usage(const struct group *g, struct group_usage *ret)
+{
+	const struct replica *r = replica_find(g->c->store, &g->uuid);
+	const struct peer_space *peer = required_peer(g);
+	struct replica_status st;
+	struct replica_usage u;
+
+	*ret = (struct group_usage){.writable_bytes = store_writable_bytes(g->c->store)};
+	if (r == NULL)
+		return;
+	replica_usage(r, &u);
+	replica_status(r, &st);
+	ret->live_bytes = u.live_bytes;
+	ret->journal_bytes = st.journal_bytes;
+	ret->reserved_bytes = u.reserved_bytes;
+	ret->provisioned_bytes = u.provisioned_bytes;
+	ret->quota_bytes = room_quota_bytes(r);
+	if (peer != NULL)
+		ret->writable_bytes = min_u64(ret->writable_bytes, peer->writable_bytes);
+	ret->peer_full = peer != NULL && peer->writable_bytes < FULL_BYTES;
+	if (ret->quota_bytes == 0)
+		return;
+	ret->writable_bytes =
+		min_u64(ret->writable_bytes, sub_or_zero(ret->quota_bytes, u.quota_bytes));
+	ret->quota_reached = sub_or_zero(ret->quota_bytes, u.quota_bytes) < IO_BYTES_MAX &&
+			     u.quota_bytes < u.provisioned_bytes;
+}
+
+void room_explain(const struct group *g, struct group_status *s)
+{
+	const char *effect = g->view.config.on_full == VG_FULL_STOP ? "wait" : "fail with ENOSPC";
+	struct group_usage u;
+
+	room_group_usage(g, &u);
+	if (room_is_full(g->c) || u.peer_full)
+		snprintf(
+			s->reason, sizeof(s->reason),
+			"the store of %s is full: writes %s if they need new space; free some space or run 'twinshore store grow' there",
+			conductor_site_name(g->c,
+					    room_is_full(g->c) ? g->c->o.site : group_pair_peer(g)),
+			effect);
+	else if (u.quota_reached)
+		snprintf(
+			s->reason, sizeof(s->reason),
+			"the group has reached its quota: writes %s if they need new space; free some space or raise --quota",
+			effect);
 }
 
 /* The peer may still be settling earlier writes, or freeing what the group has just deleted. */
@@ -36,7 +97,7 @@ static bool peer_may_admit(const struct group *g, const struct peer_space *peer,
 	uint64_t now = clock_now(g->c->env->clock).v;
 
 	return (q->cost_bytes <= peer->writable_bytes && now < q->since.v + PEER_WAIT_NS) ||
-	       (now < g->c->room.freeing.v + PEER_FREEING_NS && now < q->since.v + PEER_FREEING_NS);
+	       (room_peers_may_be_freeing(g->c) && now < q->since.v + PEER_FREEING_NS);
 }
 
 enum room_state room_admit(struct group *g, struct volume_io *io, bool behind)
@@ -57,6 +118,7 @@ enum room_state room_admit(struct group *g, struct volume_io *io, bool behind)
 		s->admit_since = clock_now(g->c->env->clock);
 	if (io->kind == VOLUME_TRIM)
 		g->c->room.freeing = s->admit_since;
+	q.quota_bytes = room_quota_bytes(r);
 	q.since = s->admit_since;
 	q.limit_bytes = behind ? 0 : peer != NULL ? peer_space_credit(peer) : UINT64_MAX;
 	switch (replica_admit(r, &q)) {
@@ -99,7 +161,8 @@ static void room_tell(struct conductor *c)
 {
 	static const char *const says[ROOM_WORDS] = {
 		[STORE_ROOM_OK] = "free space is back to normal",
-		[STORE_ROOM_LOW] = "free space is low: less than an eighth of the store is writable",
+		[STORE_ROOM_LOW] =
+			"free space is low: less than an eighth of the store is writable",
 		[STORE_ROOM_LITTLE] = "the store is almost full: less than a sixteenth is writable",
 		[ROOM_WORD_FULL] =
 			("the store is full: writes that need new space fail or wait according to "
@@ -145,8 +208,9 @@ void room_poll(struct conductor *c)
 	growth_poll(c);
 	room_tell(c);
 	peer_space_report(c);
-	if (store_is_freeing(c->store))
+	if (is_freeing(c))
 		c->room.freeing = clock_now(c->env->clock);
+	c->room.polled_bytes = store_writable_bytes(c->store);
 }
 
 bool room_is_full(const struct conductor *c)

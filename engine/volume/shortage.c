@@ -229,16 +229,20 @@ void shortage_progress(struct group *g)
 	struct store_status st;
 	uint64_t free_bytes, before = s->missing;
 
+	peer_space_warn(g);
 	if (!s->is || g->c->repl == NULL)
 		return;
 	if (g->open_epoch != 0 || g->view.primary == g->c->o.site) {
-		s->is = false; /* it serves: room.c speaks of the store */
+		s->is = s->in_place = false; /* it serves: room.c speaks of the store */
 		return;
 	}
 	if (now >= s->tell_at.v) {
 		s->tell_at.v = now + TELL_MS * MS_NS;
 		shortage_tell(g, g->view.primary, LINK_ROOM, NULL);
 	}
+	in_place_progress(g);
+	if (s->in_place && replica_find(g->c->store, &g->uuid) == NULL)
+		return;
 	if (now < s->look_at.v || g->follower != NULL)
 		return;
 	s->look_at.v = now + LOOK_MS * MS_NS;
@@ -340,6 +344,7 @@ void shortage_say(const struct group *g, uint32_t site, char *text, uint32_t byt
 	size_format_short(shortage_missing(g, site), size);
 	snprintf(text, bytes,
 		 "the store of %s is full and needs %s more for this group; run 'twinshore "
-		 "store grow' there or delete snapshots, and it will rejoin automatically",
+		 "store grow' there or delete snapshots, and it will rejoin automatically; or run "
+		 "'twinshore resync --in-place' there",
 		 conductor_site_name(g->c, site), size);
 }

@@ -453,12 +453,8 @@ static void group_reason(struct group *g, struct group_status *s)
 	case GROUP_ASYNC:
 		break;
 	}
-	if (room_is_full(c) && s->reason[0] == '\0')
-		snprintf(
-			s->reason, sizeof(s->reason),
-			"the store of %s is full: writes %s until you free space or grow the store",
-			conductor_site_name(c, c->o.site),
-			s->on_full_stop ? "wait" : "fail with ENOSPC");
+	if (s->reason[0] == '\0' || !list_empty(&g->held))
+		room_explain(g, s);
 }
 
 static void group_guarantee(struct group *g, struct group_status *s)
@@ -506,6 +502,7 @@ static void group_fill(struct group *g, struct group_status *s)
 	s->cfg = g->view.cfg;
 	s->content_generation =
 		r != NULL ? group_content_generation(g, r) : g->view.content_generation;
+	room_group_usage(g, &s->usage);
 	s->snapshot_count = r != NULL ? replica_snapshots(r, NULL, 0) : 0;
 	s->taken = (g->view.flags & (VG_FLAG_TAKEN | VG_FLAG_PLANNED)) == VG_FLAG_TAKEN;
 	s->orphan = !g->view_seen && currency_is_established(c) &&

@@ -28,9 +28,9 @@ static char *keep(char *to, size_t bytes, const char *text)
 
 /* What group create and group set have in common. */
 struct policy {
-	const char *ack, *on_peer_loss, *on_full, *min_isr, *strict_reads, *solo;
+	const char *ack, *on_peer_loss, *on_full, *min_isr, *strict_reads, *solo, *quota;
 	bool received, stop, full_stop, strict, lease;
-	uint64_t min;
+	uint64_t min, quota_bytes;
 };
 
 static int policy_check(const struct ctl *ctl, struct policy *p)
@@ -48,10 +48,29 @@ static int policy_check(const struct ctl *ctl, struct policy *p)
 		rc = ctl_bool(ctl, "--strict-reads", p->strict_reads, &p->strict);
 	if (rc == 0 && p->solo != NULL)
 		rc = ctl_choice(ctl, "--solo", p->solo, "quorum-free", "lease", &p->lease);
+	if (rc == 0 && p->quota != NULL && !quantity_is_off(p->quota) &&
+	    !quantity_is_unlimited(p->quota) && size_parse(p->quota, &p->quota_bytes) < 0)
+		rc = ctl_invalid(ctl, "--quota", p->quota, 0, "expected a size (100GiB) or 'off'");
 	if (rc == 0 && p->min_isr != NULL &&
 	    (number_parse(p->min_isr, &p->min) < 0 || p->min < 1 || p->min > 2))
 		rc = ctl_usage(ctl, "invalid --min-isr '%.40s': expected 1 or 2", p->min_isr);
 	return rc;
+}
+
+/* Send the request, and then the quota, which is not a setting of the quorum. */
+static int group_change(struct ctl *ctl, Adm__Request *request, char *name, const struct policy *p)
+{
+	Adm__GroupQuota m = ADM__GROUP_QUOTA__INIT;
+	int rc = request->command_case != 0 ? client_call(ctl, request) : 0;
+
+	m.group = name;
+	m.bytes = p->quota_bytes;
+	request->command_case = ADM__REQUEST__COMMAND_GROUP_QUOTA;
+	request->group_quota = &m;
+	if (rc == 0 && p->quota != NULL)
+		rc = client_call(ctl, request);
+	request->group_quota = NULL;
+	return rc != 0 ? rc : ctl_done(ctl, "group", name);
 }
 
 static int site_check(const struct ctl *ctl, const char *site)
@@ -91,6 +110,7 @@ int cmd_group_create(struct ctl *ctl, int argc, char **argv)
 	const struct opt opts[] = {{"--sync", &sync, NULL, false},
 				   {"--primary", &primary, NULL, false},
 				   {"--label", &label, NULL, false},
+				   {"--quota", &p.quota, NULL, false},
 				   {"--ack", &p.ack, NULL, false},
 				   {"--on-peer-loss", &p.on_peer_loss, NULL, false},
 				   {"--on-full", &p.on_full, NULL, false},
@@ -137,7 +157,7 @@ int cmd_group_create(struct ctl *ctl, int argc, char **argv)
 	rc = label_args_take(ctl, &labels);
 	m.labels = labels.list;
 	m.n_labels = labels.count;
-	return rc != 0 ? rc : client_change(ctl, &request, "group", name);
+	return rc != 0 ? rc : group_change(ctl, &request, m.name, &p);
 }
 
 /* A time, a size or "off". */
@@ -347,6 +367,7 @@ int cmd_group_set(struct ctl *ctl, int argc, char **argv)
 				   {"--on-full", &p.on_full, NULL, false},
 				   {"--min-isr", &p.min_isr, NULL, false},
 				   {"--history", &history, NULL, false},
+				   {"--quota", &p.quota, NULL, false},
 				   {"--sync", &sync, NULL, false},
 				   {"--async", &async, NULL, false},
 				   {"--remove", &remove, NULL, false},
@@ -378,12 +399,13 @@ int cmd_group_set(struct ctl *ctl, int argc, char **argv)
 	    (rc = bandwidth_check(ctl, bandwidth, &m)) != 0 ||
 	    (rc = allow_take(ctl, allowed)) != 0 || (rc = ship_check(ctl, &ship, async, &m)) != 0)
 		return rc;
+	m.name = keep(texts[0], sizeof(texts[0]), name);
 	if (allow == NULL && p.ack == NULL && p.on_peer_loss == NULL && p.on_full == NULL &&
 	    p.min_isr == NULL && p.strict_reads == NULL && p.solo == NULL && history == NULL &&
 	    branches == NULL && bandwidth == NULL && sync == NULL && async == NULL &&
 	    remove == NULL && ship.every == NULL && ship.rpo == NULL && ship.keep == NULL)
-		return ctl_usage(ctl, "specify at least one setting to change");
-	m.name = keep(texts[0], sizeof(texts[0]), name);
+		return p.quota != NULL ? group_change(ctl, &request, m.name, &p)
+				       : ctl_usage(ctl, "specify at least one setting to change");
 	m.sync_site = keep(texts[1], sizeof(texts[1]), sync);
 	m.async_site = keep(texts[2], sizeof(texts[2]), async);
 	m.remove_site = keep(texts[3], sizeof(texts[3]), remove);
@@ -402,7 +424,7 @@ int cmd_group_set(struct ctl *ctl, int argc, char **argv)
 	m.min_isr = (uint32_t)p.min;
 	request.command_case = ADM__REQUEST__COMMAND_GROUP_SET;
 	request.group_set = &m;
-	return client_change(ctl, &request, "group", name);
+	return group_change(ctl, &request, m.name, &p);
 }
 
 int cmd_group_delete(struct ctl *ctl, int argc, char **argv)
@@ -429,9 +451,11 @@ int cmd_volume_create(struct ctl *ctl, int argc, char **argv)
 	struct label_args labels = {0};
 	const char *label = NULL;
 	const char *name, *size = NULL, *block = NULL;
+	bool reserve = false;
 	const struct opt opts[] = {{"--size", &size, NULL, false},
 				   {"--block-size", &block, NULL, false},
 				   {"--label", &label, NULL, false},
+				   {"--reserve", NULL, &reserve, false},
 				   {NULL, NULL, NULL, false}};
 	char group[NAME_BYTES_MAX + 1], volume[NAME_BYTES_MAX + 1];
 	Adm__Request request = ADM__REQUEST__INIT;
@@ -453,7 +477,9 @@ int cmd_volume_create(struct ctl *ctl, int argc, char **argv)
 	m.group = group;
 	m.name = volume;
 	m.block_bytes = (uint32_t)block_bytes;
-	request.command_case = ADM__REQUEST__COMMAND_VOLUME_CREATE;
+	m.reserve = reserve;
+	request.command_case =
+		reserve ? ADM__REQUEST__COMMAND_VOLUME_ENSURE : ADM__REQUEST__COMMAND_VOLUME_CREATE;
 	request.volume_create = &m;
 	if (label != NULL)
 		request.command_case = ADM__REQUEST__COMMAND_VOLUME_ENSURE;
@@ -558,10 +584,11 @@ static int limit_check(const struct ctl *ctl, const char *option, const char *te
 
 int cmd_volume_set(struct ctl *ctl, int argc, char **argv)
 {
-	const char *name, *iops = NULL, *bandwidth = NULL, *exclusive = NULL;
+	const char *name, *iops = NULL, *bandwidth = NULL, *exclusive = NULL, *reserve = NULL;
 	const struct opt opts[] = {{"--iops", &iops, NULL, false},
 				   {"--bandwidth", &bandwidth, NULL, false},
 				   {"--exclusive", &exclusive, NULL, false},
+				   {"--reserve", &reserve, NULL, false},
 				   {NULL, NULL, NULL, false}};
 	char group[NAME_BYTES_MAX + 1], volume[NAME_BYTES_MAX + 1];
 	Adm__Request request = ADM__REQUEST__INIT;
@@ -577,7 +604,7 @@ int cmd_volume_set(struct ctl *ctl, int argc, char **argv)
 		return rc;
 	if (exclusive != NULL && (rc = ctl_bool(ctl, "--exclusive", exclusive, &on)) != 0)
 		return rc;
-	if (iops == NULL && bandwidth == NULL && exclusive == NULL)
+	if (iops == NULL && bandwidth == NULL && exclusive == NULL && reserve == NULL)
 		return ctl_usage(ctl, "specify at least one setting to change");
 	m.group = group;
 	m.name = volume;
@@ -586,7 +613,12 @@ int cmd_volume_set(struct ctl *ctl, int argc, char **argv)
 	m.set_bandwidth = bandwidth != NULL;
 	m.set_exclusive = exclusive != NULL;
 	m.exclusive = on;
-	request.command_case = ADM__REQUEST__COMMAND_VOLUME_SET;
+	if (reserve != NULL && (rc = ctl_bool(ctl, "--reserve", reserve, &on)) != 0)
+		return rc;
+	m.set_reserve = reserve != NULL;
+	m.reserve = on;
+	request.command_case = reserve != NULL ? ADM__REQUEST__COMMAND_VOLUME_RESERVE
+					       : ADM__REQUEST__COMMAND_VOLUME_SET;
 	request.volume_set = &m;
 	return client_change(ctl, &request, "volume", name);
 }

@@ -234,8 +234,10 @@ int cmd_resume(struct ctl *ctl, int argc, char **argv)
 int cmd_resync(struct ctl *ctl, int argc, char **argv)
 {
 	const char *name, *from = NULL;
-	bool wait = false;
+	bool wait = false, in_place = false, discard = false;
 	const struct opt opts[] = {{"--from", &from, NULL, false},
+				   {"--in-place", NULL, &in_place, false},
+				   {"--discard-snapshots", NULL, &discard, false},
 				   {"--wait", NULL, &wait, false},
 				   {NULL, NULL, NULL, false}};
 	char group[NAME_BYTES_MAX + 1], site[SITE_NAME_BYTES_MAX + 1] = "";
@@ -249,7 +251,14 @@ int cmd_resync(struct ctl *ctl, int argc, char **argv)
 	snprintf(group, sizeof(group), "%s", name);
 	m.group = group;
 	m.from = site;
-	request.command_case = ADM__REQUEST__COMMAND_RESYNC;
+	m.discard_snapshots = discard;
+	if (discard && !in_place)
+		return ctl_usage(ctl, "--discard-snapshots requires --in-place");
+	if (in_place)
+		ctl_note("a replica that is resynced in place is unusable until the resync ends: it "
+			 "cannot take over, even by force");
+	request.command_case =
+		in_place ? ADM__REQUEST__COMMAND_RESYNC_IN_PLACE : ADM__REQUEST__COMMAND_RESYNC;
 	request.resync = &m;
 	rc = wait ? job_resync(ctl, &request) : client_call(ctl, &request);
 	if (rc == 0 && !wait && ctl->progress)

@@ -155,6 +155,7 @@ int cmd_group_adopt(struct ctl *ctl, int argc, char **argv);
 int ctl_adopt(struct ctl *ctl, const char *name, bool force);
 int cmd_switchover(struct ctl *ctl, int argc, char **argv);
 int cmd_pause(struct ctl *ctl, int argc, char **argv);
+int cmd_df(struct ctl *ctl, int argc, char **argv);
 int cmd_resync(struct ctl *ctl, int argc, char **argv);
 int cmd_resume(struct ctl *ctl, int argc, char **argv);
 int cmd_failover(struct ctl *ctl, int argc, char **argv);

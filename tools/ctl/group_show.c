@@ -38,6 +38,8 @@ static void print_settings(FILE *out, const Adm__Group *g)
 	print_text(out, "ack", g->ack_received ? "received" : "journaled", "");
 	print_text(out, "on-peer-loss", g->on_peer_loss_stop ? "stop" : "continue", "");
 	print_text(out, "on-full", g->on_full_stop ? "stop" : "enospc", "");
+	size_format(g->usage != NULL ? g->usage->limit : 0, size);
+	print_text(out, "quota", g->usage != NULL && g->usage->limit != 0 ? size : "", "off");
 	fprintf(out, LABEL "%u\n", "min-isr", g->min_isr);
 	print_text(out, "strict-reads", g->strict_reads ? "on" : "off", "");
 	print_text(out, "solo", g->solo_lease ? "lease" : "quorum-free", "");

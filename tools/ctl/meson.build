@@ -4,7 +4,7 @@ ctl_show_lib = static_library('ts_ctl_show', files('group_show.c', 'help.c', 'js
                               include_directories: root_inc, dependencies: [admin_alone_dep])
 ctl_show_dep = declare_dependency(link_with: ctl_show_lib, include_directories: root_inc, dependencies: [admin_alone_dep])
 twinshore_exe = executable('twinshore',
-  files('cmd_fence.c', 'cmd_object.c', 'objects.c',
+  files('cmd_df.c', 'cmd_fence.c', 'cmd_object.c', 'objects.c',
         'cmd_doctor.c', 'cmd_init.c', 'doctor_host.c', 'doctor_peers.c', 'init_files.c',
         'client.c', 'cmd_archive.c', 'cmd_attach.c', 'cmd_change.c', 'cmd_look.c', 'cmd_pki.c', 'cmd_quorum.c', 'cmd_role.c', 'cmd_scrub.c', 'cmd_snapshot.c', 'cmd_store.c', 'cmd_store_look.c', 'cmd_verify.c', 'ctl.c', 'job.c', 'main.c', 'offline.c', 'options.c', 'values.c', 'overwrite.c', 'store_file.c'),
   c_args: admin_c_args, include_directories: root_inc,

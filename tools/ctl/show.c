@@ -86,6 +86,7 @@ static void volume_json(struct json *j, const char *group, const Adm__Volume *v)
 	json_number(j, "iops", v->iops);
 	json_number(j, "bandwidth", v->bandwidth_bytes_s);
 	json_bool(j, "exclusive", v->exclusive);
+	json_bool(j, "reserve", v->reserve);
 	json_close_object(j);
 }
 

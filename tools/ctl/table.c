@@ -106,13 +106,24 @@ static void group_cells(struct table *t, const Adm__Group *g)
 		cell(t, "?");
 }
 
+static const char *store_word(const Adm__Store *s)
+{
+	if (strcmp(s->state, "ok") != 0)
+		return s->state;
+	if (strcmp(s->room, "low") == 0)
+		return "low on space";
+	if (strcmp(s->room, "little") == 0)
+		return "almost full";
+	return strcmp(s->room, "full") == 0 ? "FULL" : "ok";
+}
+
 static void site_line(FILE *out, const Adm__StatusReply *h)
 {
 	char used[SIZE_TEXT_BYTES], size[SIZE_TEXT_BYTES];
 
 	size_format_short(h->store->used, used);
 	size_format_short(h->store->size, size);
-	fprintf(out, "site %s  store %s, %s of %s used  quorum %s%s", h->site, h->store->state,
+	fprintf(out, "site %s  store %s, %s of %s used  quorum %s%s", h->site, store_word(h->store),
 		used, size, h->quorum->state,
 		strcmp(h->quorum->authority, "etcd") == 0 ? " (etcd)" : "");
 	if (h->quorum->leader[0] != '\0')
@@ -246,7 +257,9 @@ static void volume_limits(const Adm__Volume *v, char text[CELL_BYTES])
 		n += snprintf(text + n, CELL_BYTES - (size_t)n, "%s%s/s", n > 0 ? ", " : "", size);
 	}
 	if (v->exclusive)
-		snprintf(text + n, CELL_BYTES - (size_t)n, "%sexclusive", n > 0 ? ", " : "");
+		n += snprintf(text + n, CELL_BYTES - (size_t)n, "%sexclusive", n > 0 ? ", " : "");
+	if (v->reserve && (size_t)n < CELL_BYTES)
+		snprintf(text + n, CELL_BYTES - (size_t)n, "%sthick", n > 0 ? ", " : "");
 }
 
 static void volume_cells(struct table *t, const char *group, const Adm__Volume *v)

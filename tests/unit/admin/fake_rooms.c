@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/store/admission.h"
 #include "engine/nbd/nbd_server.h"
 
 void fake_rooms_init(struct fake_rooms *f)
@@ -291,6 +292,14 @@ void conductor_scrub_status(const struct conductor *c, struct scrub_status *ret)
 const char *conductor_room_word(const struct conductor *c)
 {
 	return "ok";
+}
+
+void store_usage(const struct store *s, struct store_usage *ret)
+{
+	struct store_status st;
+
+	store_status(s, &st);
+	*ret = (struct store_usage){.bytes = st.bytes, .writable_bytes = st.free_bytes};
 }
 
 enum store_room store_room(const struct store *s)

@@ -7,7 +7,6 @@
 
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
-#include "engine/store/admission.h"
 #include "engine/port/clock.h"
 #include "engine/store/journal_run.h"
 #include "engine/store/snapshot.h"
@@ -806,12 +805,6 @@ void replica_branch(struct replica *r, struct replica_branch *b)
 void replica_fold(struct replica *r, struct completion *done)
 {
 	completion_fire(done, 0);
-}
-
-enum admit_result replica_admit_record(struct replica *r, const struct record *rec,
-				       struct mono_ns since)
-{
-	return ADMIT_OK;
 }
 
 enum store_room store_room(const struct store *s)

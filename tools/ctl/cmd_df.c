@@ -1,0 +1,123 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * `twinshore df`: where the space of this site's store is, in total and by group.
+ *
+ * The figures come from one status request.  Those of the store add up to its size.
+ */
+#include <string.h>
+
+#include "engine/base/size.h"
+#include "tools/ctl/json.h"
+#include "tools/ctl/status_query.h"
+
+static void print_size(uint64_t bytes, bool is_limit)
+{
+	char text[SIZE_TEXT_BYTES];
+
+	size_format_short(bytes, text);
+	printf(" %11s", is_limit && bytes == 0 ? "-" : text);
+}
+
+static void print_share(const char *label, uint64_t bytes, const Adm__Store *store)
+{
+	printf("%-16s", label);
+	print_size(bytes, false);
+	printf(" %5.1f%%\n", 100.0 * (double)bytes / (double)store->size);
+}
+
+static void print_text(const struct snapshot *s)
+{
+	const Adm__Store *store = s->head->store;
+	const Adm__Usage *u = store->usage;
+	int width = 16;
+
+	print_share("live data", u->live, store);
+	print_share("snapshots", u->snapshots, store);
+	print_share("journal", u->journal, store);
+	print_share("metadata", u->metadata, store);
+	print_share("reserved", u->reserved, store);
+	print_share("writable", u->writable, store);
+	print_share("size", store->size, store);
+	putchar('\n');
+	print_share("provisioned", u->provisioned, store);
+	if (u->limit != 0)
+		print_share("overcommit limit", u->limit, store);
+	for (size_t i = 0; i < s->group_count; i++)
+		if ((int)strlen(s->groups[i]->name) > width)
+			width = (int)strlen(s->groups[i]->name);
+	if (s->group_count > 0)
+		printf("\n%-*s %11s %11s %11s %11s %11s %11s\n", width, "GROUP", "PROVISIONED",
+		       "LIVE", "JOURNAL", "RESERVED", "QUOTA", "WRITABLE");
+	for (size_t i = 0; i < s->group_count; i++) {
+		if ((u = s->groups[i]->usage) == NULL)
+			continue;
+		printf("%-*s", width, s->groups[i]->name);
+		print_size(u->provisioned, false);
+		print_size(u->live, false);
+		print_size(u->journal, false);
+		print_size(u->reserved, false);
+		print_size(u->limit, true);
+		print_size(u->writable, false);
+		putchar('\n');
+	}
+}
+
+static void json_usage(struct json *j, const Adm__Usage *u, const char *limit_key)
+{
+	json_number(j, "live", u->live);
+	json_number(j, "journal", u->journal);
+	json_number(j, "reserved", u->reserved);
+	json_number(j, "writable", u->writable);
+	json_number(j, "provisioned", u->provisioned);
+	if (u->limit != 0)
+		json_number(j, limit_key, u->limit);
+	else
+		json_null(j, limit_key);
+}
+
+static void print_json(const struct snapshot *s)
+{
+	const Adm__Store *store = s->head->store;
+	struct json j;
+
+	json_begin(&j, stdout);
+	json_object(&j, NULL);
+	json_text(&j, "site", s->head->site);
+	json_number(&j, "size", store->size);
+	json_number(&j, "snapshots", store->usage->snapshots);
+	json_number(&j, "metadata", store->usage->metadata);
+	json_usage(&j, store->usage, "overcommit_limit");
+	json_array(&j, "groups");
+	for (size_t i = 0; i < s->group_count; i++) {
+		if (s->groups[i]->usage == NULL)
+			continue;
+		json_object(&j, NULL);
+		json_text(&j, "name", s->groups[i]->name);
+		json_usage(&j, s->groups[i]->usage, "quota");
+		json_close_object(&j);
+	}
+	json_close_array(&j);
+	json_close_object(&j);
+	json_end(&j);
+}
+
+int cmd_df(struct ctl *ctl, int argc, char **argv)
+{
+	const struct opt opts[] = {{NULL, NULL, NULL, false}};
+	const char *group = NULL;
+	struct snapshot s;
+	struct arena arena;
+	int rc = ctl_parse(ctl, argc, argv, opts, 0, 1, &group);
+
+	if (rc != 0 || (group != NULL && (rc = ctl_name(ctl, "group", group)) != 0))
+		return rc;
+	rc = status_query(ctl, group != NULL ? group : "", &arena, &s);
+	if (rc == 0 && s.head->store->usage == NULL)
+		rc = ctl_fail(ctl, CTL_FAILED, "unsupported",
+			      "Upgrade twinshored, or run 'twinshore status'.",
+			      "cannot show space usage: the daemon is too old");
+	else if (rc == 0)
+		(ctl->json ? print_json : print_text)(&s);
+	arena_fini(&arena);
+	return rc;
+}
