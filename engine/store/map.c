@@ -441,6 +441,8 @@ int leaf_own(struct leaf *l)
 			rc = cpage_promise(l->page.map->cache, path[n]);
 		if (rc < 0)
 			return rc;
+		if (n > 0) /* it cannot leave the cache before the leaf does, so it counts */
+			cpage_set_dirty(path[n]);
 	}
 	leaf_count_by_block(l);
 	return 0;
