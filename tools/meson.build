@@ -2,6 +2,7 @@
 subdir('client')
 subdir('attach')
 subdir('ctl')
+subdir('csi')
 subdir('man')
 subdir('systemd')
 subdir('completion')

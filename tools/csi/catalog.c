@@ -1,0 +1,255 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Lookups in the pools.  The driver caches nothing, so any number of restarts or controllers see
+ * the same state.
+ *
+ * An id is resolved at the primary of its group.  The tag at the end of the group's name selects
+ * the pool; a group without a known tag, such as one created by hand, is searched for in all pools.
+ * Lookups by CSI name and listings start with a survey, which asks every site for its groups and
+ * notes the best source for each.
+ */
+#include "tools/csi/catalog.h"
+
+#include <stdlib.h>
+
+#define PAGE_OBJECTS 128u
+
+bool group_is_foreign(const struct call *call, const Adm__Object *group)
+{
+	const char *owner = label_of(group, LABEL_OWNER);
+
+	return owner[0] != '\0' && !streq(owner, call->config->cluster);
+}
+
+bool catalog_may_delete(const struct call *call, const struct found *found)
+{
+	if (!group_is_foreign(call, found->group) &&
+	    label_of(found->object, LABEL_REQUEST)[0] != '\0')
+		return true;
+	csi_log("keeping %s of group %s, which this cluster does not own", found->object->name,
+		found->id.group);
+	return false;
+}
+
+int catalog_get(struct call *call, const struct pool *pool, Adm__ObjectKind kind, char *group,
+		char *name, Adm__Object **ret)
+{
+	Adm__ObjectList query = ADM__OBJECT_LIST__INIT;
+
+	query.kind = kind;
+	query.group = group;
+	query.name = name;
+	query.authoritative = true;
+	return pool_object(call, pool, REQUEST(OBJECT_LIST, object_list, &query), ret);
+}
+
+static int find_group(struct call *call, struct found *found)
+{
+	const struct csi_config *config = call->config;
+	const char *dash = strrchr(found->id.group, '-'), *failure = NULL;
+	const struct pool *tagged = NULL;
+	int status = GRPC_NOT_FOUND;
+
+	for (size_t i = 0; dash != NULL && i < config->n_pools; i++)
+		if (streq(config->pools[i]->tag, dash + 1))
+			tagged = config->pools[i];
+	for (size_t i = 0; i < config->n_pools; i++) {
+		const struct pool *pool = config->pools[i];
+		int rc;
+
+		if (tagged != NULL && pool != tagged)
+			continue;
+		rc = catalog_get(call, pool, ADM__OBJECT_KIND__GROUP, found->id.group, "",
+				 &found->group);
+		if (rc == 0 && found->pool != NULL)
+			return call_fail(call, GRPC_FAILED_PRECONDITION,
+					 "group %s exists in pools %s and %s", found->id.group,
+					 found->pool->name, pool->name);
+		if (rc == 0) {
+			found->pool = pool;
+		} else if (rc != GRPC_NOT_FOUND) {
+			failure = call_printf(call, "%s", call->error);
+			status = rc;
+		}
+	}
+	if (failure != NULL)
+		return call_fail(call, status, "%s", failure);
+	return found->pool != NULL ? 0 : status;
+}
+
+int catalog_find(struct call *call, const char *id, enum id_kind kind, struct found *ret)
+{
+	int rc;
+
+	*ret = (struct found){0};
+	rc = id_parse(call, id, kind, &ret->id);
+	if (rc == 0)
+		rc = find_group(call, ret);
+	if (rc != 0)
+		return rc;
+	if (kind == ID_VOLUME)
+		rc = catalog_get(call, ret->pool, ADM__OBJECT_KIND__VOLUME, ret->id.group,
+				 ret->id.volume, &ret->object);
+	else
+		rc = catalog_get(call, ret->pool, ADM__OBJECT_KIND__SNAPSHOT, ret->id.group,
+				 ret->id.snapshot, &ret->object);
+	if (rc == 0) {
+		ret->volume = ret->object->volume;
+		for (size_t i = 0; i < ret->object->n_members; i++)
+			if (streq(ret->object->members[i]->name, ret->id.volume))
+				ret->volume = ret->object->members[i];
+		if (ret->volume == NULL && kind != ID_GROUP_SNAPSHOT)
+			rc = GRPC_NOT_FOUND;
+	}
+	return rc == GRPC_NOT_FOUND ? call_fail(call, rc, "%s does not exist", id) : rc;
+}
+
+int catalog_find_ours(struct call *call, const char *id, enum id_kind kind, struct found *ret)
+{
+	int rc = catalog_find(call, id, kind, ret);
+
+	if (rc == 0 && group_is_foreign(call, ret->group))
+		return call_fail(call, GRPC_FAILED_PRECONDITION,
+				 "cannot use %s: cluster %s owns its group", id,
+				 label_of(ret->group, LABEL_OWNER));
+	return rc;
+}
+
+/* Holds one page at a time in memory. */
+static int list_at(struct call *call, const struct pool *pool, const struct site *site,
+		   Adm__ObjectList query, catalog_visitor *visit, void *arg)
+{
+	query.limit = PAGE_OBJECTS;
+	do {
+		struct call page = {.config = call->config};
+		Adm__Response *response;
+		int rc = pool_call(&page, pool, site, REQUEST(OBJECT_LIST, object_list, &query),
+				   ADM__RESPONSE__BODY_OBJECTS, &response);
+
+		if (rc == 0) {
+			for (size_t i = 0; i < response->objects->n_objects; i++)
+				visit(call, response->objects->objects[i], arg);
+			query.after = call_printf(call, "%s", response->objects->next);
+		}
+		call_end(&page);
+		if (rc != 0)
+			return call_fail(call, rc, "%s", page.error);
+	} while (query.after[0] != '\0');
+	return 0;
+}
+
+struct scan {
+	struct survey *survey;
+	const struct pool *pool;
+	const struct site *site;
+	catalog_visitor *visit;
+	void *arg;
+};
+
+const struct surveyed_group *survey_group(const struct survey *survey, const struct pool *pool,
+					  const char *name)
+{
+	for (size_t i = 0; i < survey->n_groups; i++)
+		if (survey->groups[i]->pool == pool && streq(survey->groups[i]->object->name, name))
+			return survey->groups[i];
+	return NULL;
+}
+
+static void note_group(struct call *call, const Adm__Object *object, void *arg)
+{
+	const struct scan *scan = arg;
+	struct surveyed_group *group =
+		(struct surveyed_group *)survey_group(scan->survey, scan->pool, object->name);
+
+	if (group == NULL) {
+		group = call_alloc(call, sizeof(*group));
+		APPEND(call, scan->survey, groups, group);
+	} else if (group->object->current || !streq(object->primary, scan->site->name)) {
+		return;
+	}
+	*group = (struct surveyed_group){scan->pool, scan->site, call_copy(call, &object->base)};
+}
+
+static int by_name(const void *a, const void *b)
+{
+	const struct surveyed_group *const *x = a, *const *y = b;
+
+	return strcmp((*x)->object->name, (*y)->object->name);
+}
+
+void catalog_survey(struct call *call, struct survey *ret)
+{
+	const Adm__ObjectList groups = ADM__OBJECT_LIST__INIT;
+
+	*ret = (struct survey){0};
+	for (size_t p = 0; p < call->config->n_pools; p++) {
+		struct scan scan = {ret, call->config->pools[p]};
+		bool answered = false;
+
+		for (size_t s = 0; s < scan.pool->n_sites; s++) {
+			scan.site = scan.pool->sites[s];
+			answered |=
+				list_at(call, scan.pool, scan.site, groups, note_group, &scan) == 0;
+		}
+		if (!answered)
+			ret->outage = call_printf(call, "%s", call->error);
+	}
+	if (ret->n_groups > 0)
+		qsort(ret->groups, ret->n_groups, sizeof(*ret->groups), by_name);
+}
+
+static void visit_if_best_source(struct call *call, const Adm__Object *object, void *arg)
+{
+	const struct scan *scan = arg;
+	const struct surveyed_group *group = survey_group(scan->survey, scan->pool, object->group);
+
+	if (group != NULL && group->site == scan->site && !group_is_foreign(call, group->object))
+		scan->visit(call, object, scan->arg);
+}
+
+int catalog_search(struct call *call, const struct survey *survey, Adm__ObjectKind kind, char *name,
+		   catalog_visitor *visit, void *arg)
+{
+	Adm__ObjectList query = ADM__OBJECT_LIST__INIT;
+	int rc = 0;
+
+	query.kind = kind;
+	query.name = name;
+	for (size_t i = 0; rc == 0 && i < survey->n_groups; i++) {
+		const struct surveyed_group *group = survey->groups[i];
+		struct scan scan = {(struct survey *)survey, group->pool, group->site, visit, arg};
+		size_t first = 0;
+
+		while (survey->groups[first]->site != group->site)
+			first++;
+		if (first == i) /* each site is asked once */
+			rc = list_at(call, group->pool, group->site, query, visit_if_best_source,
+				     &scan);
+	}
+	return rc;
+}
+
+static void note_location(struct call *call, const Adm__Object *object, void *arg)
+{
+	if (label_of(object, LABEL_REQUEST)[0] != '\0')
+		*(char **)arg = call_printf(call, "%s", object->group);
+}
+
+int catalog_locate(struct call *call, const struct survey *survey, Adm__ObjectKind kind, char *name,
+		   char **ret_group)
+{
+	*ret_group = NULL;
+	return catalog_search(call, survey, kind, name, note_location, ret_group);
+}
+
+int catalog_list(struct call *call, const struct surveyed_group *group, Adm__ObjectKind kind,
+		 catalog_visitor *visit, void *arg)
+{
+	Adm__ObjectList query = ADM__OBJECT_LIST__INIT;
+	int rc;
+
+	query.kind = kind;
+	query.group = group->object->name;
+	rc = list_at(call, group->pool, group->site, query, visit, arg);
+	return rc == GRPC_NOT_FOUND ? 0 : rc; /* it was deleted after the survey */
+}

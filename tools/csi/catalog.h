@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Finding groups, volumes and snapshots in the pools. */
+#ifndef TS_CSI_CATALOG_H
+#define TS_CSI_CATALOG_H
+
+#include "tools/csi/id.h"
+#include "tools/csi/pool.h"
+
+#define LABEL_OWNER "csi/owner"		/* of a group: the cluster that may use it */
+#define LABEL_NAMESPACE "csi/namespace" /* of a group */
+#define LABEL_CLASS "csi/class"		/* of a group: storage_class.key */
+#define LABEL_CLOSED "csi/closed"	/* of a group: it is about to be deleted */
+#define LABEL_REQUEST "csi/request"	/* of a volume or snapshot: identifies what was asked for */
+#define LABEL_CLAIM "csi/claim"		/* of a volume: the name of its PersistentVolumeClaim */
+
+#define label_of(object, key) pairs_get(PAIRS(object, labels), key)
+
+/* An object and its group, as their primary reports them. */
+struct found {
+	struct id id;
+	const struct pool *pool;
+	Adm__Object *group;  /* NULL if it was not found */
+	Adm__Object *object; /* the volume or snapshot */
+	Adm__Volume *volume; /* the volume, or that member of the snapshot */
+};
+
+/* GRPC_NOT_FOUND only if the object certainly does not exist. */
+MUST_CHECK int catalog_find(struct call *call, const char *id, enum id_kind kind,
+			    struct found *ret);
+/* The same for a change: GRPC_FAILED_PRECONDITION if another cluster owns the group. */
+MUST_CHECK int catalog_find_ours(struct call *call, const char *id, enum id_kind kind,
+				 struct found *ret);
+/* One object from its primary.  `name` is "" for a group. */
+MUST_CHECK int catalog_get(struct call *call, const struct pool *pool, Adm__ObjectKind kind,
+			   char *group, char *name, Adm__Object **ret);
+
+bool group_is_foreign(const struct call *call, const Adm__Object *group);
+/* Whether a delete call may remove the object: the driver created it, and its group is ours. */
+bool catalog_may_delete(const struct call *call, const struct found *found);
+
+struct surveyed_group {
+	const struct pool *pool;
+	const struct site *site; /* its primary, or a replica if that does not answer */
+	Adm__Object *object;
+};
+
+/* The groups at all reachable sites, sorted by name. */
+struct survey {
+	size_t n_groups;
+	struct surveyed_group **groups;
+	char *outage; /* why no site of some pool has answered, or NULL */
+};
+
+void catalog_survey(struct call *call, struct survey *ret);
+const struct surveyed_group *survey_group(const struct survey *survey, const struct pool *pool,
+					  const char *name);
+
+/* `object` is valid only until the visitor returns. */
+typedef void catalog_visitor(struct call *call, const Adm__Object *object, void *arg);
+
+/* Visit the volumes or snapshots with this name ("" for all), except in other clusters' groups. */
+MUST_CHECK int catalog_search(struct call *call, const struct survey *survey, Adm__ObjectKind kind,
+			      char *name, catalog_visitor *visit, void *arg);
+/* The group in which the driver has created an object of this name, or NULL. */
+MUST_CHECK int catalog_locate(struct call *call, const struct survey *survey, Adm__ObjectKind kind,
+			      char *name, char **ret_group);
+/* Visit the objects of one group. */
+MUST_CHECK int catalog_list(struct call *call, const struct surveyed_group *group,
+			    Adm__ObjectKind kind, catalog_visitor *visit, void *arg);
+
+#endif

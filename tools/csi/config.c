@@ -1,0 +1,205 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The configuration file.
+ *
+ * libyaml loads the whole document.  Each of its three kinds of mapping (the top level, a pool and
+ * a site) is read against a table of keys, and errors carry the line number.
+ */
+#include "tools/csi/config.h"
+
+#include <ctype.h>
+#include <yaml.h>
+
+#include "engine/base/size.h"
+#include "engine/uring/address_input.h"
+#include "tools/csi/id.h"
+#include "tools/csi/system.h"
+
+struct reader {
+	struct call *call;
+	const char *path;
+	yaml_document_t document;
+};
+
+/* A key has either a text, or a list whose items are passed to read_item. */
+struct key {
+	const char *name;
+	bool required;
+	char **text;
+	int (*read_item)(struct reader *r, yaml_node_t *node, void *owner);
+	bool seen;
+};
+
+#define invalid(r, node, format, ...)                                             \
+	call_fail((r)->call, GRPC_INVALID_ARGUMENT, "%s:%zu: " format, (r)->path, \
+		  (node)->start_mark.line + 1, ##__VA_ARGS__)
+
+static const char *text_of(const yaml_node_t *node)
+{
+	return node->type == YAML_SCALAR_NODE ? (const char *)node->data.scalar.value : "";
+}
+
+static int read_value(struct reader *r, yaml_node_t *node, const struct key *key, void *owner)
+{
+	int rc = 0;
+
+	if (key->text != NULL) {
+		*key->text = call_printf(r->call, "%s", text_of(node));
+		return **key->text == '\0' ? invalid(r, node, "%s needs a single value", key->name)
+					   : 0;
+	}
+	if (node->type != YAML_SEQUENCE_NODE ||
+	    node->data.sequence.items.start == node->data.sequence.items.top)
+		return invalid(r, node, "%s must be a list with at least one item", key->name);
+	for (yaml_node_item_t *item = node->data.sequence.items.start;
+	     rc == 0 && item < node->data.sequence.items.top; item++)
+		rc = key->read_item(r, yaml_document_get_node(&r->document, *item), owner);
+	return rc;
+}
+
+static int read_mapping(struct reader *r, yaml_node_t *node, struct key *keys, void *owner)
+{
+	if (node->type != YAML_MAPPING_NODE)
+		return invalid(r, node, "expected keys with values");
+	for (yaml_node_pair_t *pair = node->data.mapping.pairs.start;
+	     pair < node->data.mapping.pairs.top; pair++) {
+		yaml_node_t *name = yaml_document_get_node(&r->document, pair->key);
+		struct key *key = keys;
+		int rc;
+
+		while (key->name != NULL && !streq(key->name, text_of(name)))
+			key++;
+		if (key->name == NULL || key->seen)
+			return invalid(r, name, "%s key '%s'", key->seen ? "duplicate" : "unknown",
+				       text_of(name));
+		key->seen = true;
+		rc = read_value(r, yaml_document_get_node(&r->document, pair->value), key, owner);
+		if (rc != 0)
+			return rc;
+	}
+	for (const struct key *key = keys; key->name != NULL; key++)
+		if (key->required && !key->seen)
+			return invalid(r, node, "%s is required", key->name);
+	return 0;
+}
+
+static int read_site(struct reader *r, yaml_node_t *node, void *owner)
+{
+	struct site *site = call_alloc(r->call, sizeof(*site));
+	struct pool *pool = owner;
+	char *async = "false", address[ADDRESS_BYTES_MAX + 1];
+	struct key keys[] = {{"name", true, &site->name},
+			     {"admin", true, &site->admin},
+			     {"nbd", true, &site->nbd},
+			     {"async", false, &async},
+			     {NULL}};
+	int rc = read_mapping(r, node, keys, site);
+
+	if (rc != 0)
+		return rc;
+	if (!site_name_is_valid(site->name) || site_named(pool, site->name) != NULL)
+		return invalid(r, node, "site name '%s' is invalid or used twice", site->name);
+	if (bool_parse(async, &site->async) < 0)
+		return invalid(r, node, "async must be true or false");
+	if (address_complete(site->nbd, PORT_NBD, false, address) < 0)
+		return invalid(r, node, "nbd must be HOST, HOST:PORT or unix:/PATH");
+	if (pool->n_sites == POOL_SITES_MAX)
+		return invalid(r, node, "a pool has at most %u sites", POOL_SITES_MAX);
+	APPEND(r->call, pool, sites, site);
+	return 0;
+}
+
+static int read_pool(struct reader *r, yaml_node_t *node, void *owner)
+{
+	struct pool *pool = call_alloc(r->call, sizeof(*pool));
+	struct csi_config *config = owner;
+	struct key keys[] = {{"name", true, &pool->name},
+			     {"admin_certs", false, &pool->admin_certs},
+			     {"nbd_certs", false, &pool->nbd_certs},
+			     {"sites", true, NULL, read_site},
+			     {NULL}};
+	int rc = read_mapping(r, node, keys, pool);
+
+	if (rc != 0)
+		return rc;
+	if (!name_is_valid(pool->name))
+		return invalid(r, node, "invalid pool name '%s'", pool->name);
+	pool->tag = id_hash(r->call, pool->name, POOL_TAG_CHARS);
+	for (size_t i = 0; i < config->n_pools; i++)
+		if (streq(config->pools[i]->tag, pool->tag))
+			return invalid(r, node,
+				       "pool %s conflicts with pool %s; choose another name",
+				       pool->name, config->pools[i]->name);
+	APPEND(r->call, config, pools, pool);
+	return 0;
+}
+
+static int read_top(struct reader *r, yaml_node_t *node, struct csi_config *config)
+{
+	char *volumes = "128";
+	struct key keys[] = {{"driver", false, &config->driver},
+			     {"cluster", true, &config->cluster},
+			     {"max_volumes_per_node", false, &volumes},
+			     {"pools", true, NULL, read_pool},
+			     {NULL}};
+	int rc;
+
+	if (node == NULL)
+		return call_fail(r->call, GRPC_INVALID_ARGUMENT, "%s is empty", r->path);
+	config->driver = "csi.twinshore";
+	rc = read_mapping(r, node, keys, config);
+	if (rc != 0)
+		return rc;
+	if (!name_is_valid(config->driver) || !isalpha(config->driver[0]) ||
+	    !isalpha(config->driver[strlen(config->driver) - 1]))
+		return invalid(r, node,
+			       "driver must have at most 63 characters and a letter at both ends");
+	if (!name_is_valid(config->cluster))
+		return invalid(r, node, "cluster must be 1 to 63 letters, digits, '.', '_' or '-'");
+	if (number_parse(volumes, &config->max_volumes_per_node) < 0 ||
+	    config->max_volumes_per_node == 0 || config->max_volumes_per_node > 4096)
+		return invalid(r, node, "max_volumes_per_node must be between 1 and 4096");
+	return 0;
+}
+
+int csi_config_load(struct call *call, const char *path, struct csi_config *config)
+{
+	struct reader r = {call, path};
+	FILE *file = fopen(path, "re");
+	yaml_parser_t parser;
+	int rc;
+
+	if (file == NULL)
+		return system_fail(call, "read", path);
+	if (!yaml_parser_initialize(&parser)) {
+		fclose(file);
+		return system_fail(call, "parse", path);
+	}
+	yaml_parser_set_input_file(&parser, file);
+	if (yaml_parser_load(&parser, &r.document)) {
+		rc = read_top(&r, yaml_document_get_root_node(&r.document), config);
+		yaml_document_delete(&r.document);
+	} else {
+		rc = call_fail(call, GRPC_INVALID_ARGUMENT, "%s:%zu: %s", path,
+			       parser.problem_mark.line + 1, parser.problem);
+	}
+	yaml_parser_delete(&parser);
+	fclose(file);
+	return rc;
+}
+
+const struct pool *pool_named(const struct csi_config *config, const char *name)
+{
+	for (size_t i = 0; i < config->n_pools; i++)
+		if (streq(config->pools[i]->name, name))
+			return config->pools[i];
+	return NULL;
+}
+
+const struct site *site_named(const struct pool *pool, const char *name)
+{
+	for (size_t i = 0; i < pool->n_sites; i++)
+		if (streq(pool->sites[i]->name, name))
+			return pool->sites[i];
+	return NULL;
+}

@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Creating, checking and growing the filesystem of an attached volume. */
+#ifndef TS_CSI_FILESYSTEM_H
+#define TS_CSI_FILESYSTEM_H
+
+#include "tools/attach/attachment.h"
+#include "tools/csi/capability.h"
+
+/*
+ * Make the device ready for the access: format it if it is empty and `may_format` is set, or check
+ * its filesystem.  If the request names no type, access->fs_type becomes the one that was found.
+ */
+MUST_CHECK int filesystem_prepare(struct call *call, const struct attachment *attachment,
+				  struct access *access, bool may_format);
+
+/* Grow the filesystem that is mounted writable at `path` to the size of its device. */
+MUST_CHECK int filesystem_grow(struct call *call, char *device, char *path, const char *fs_type);
+
+#endif

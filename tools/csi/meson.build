@@ -1,0 +1,25 @@
+# SPDX-License-Identifier: Apache-2.0
+csi_pb_sources = []
+csi_pb_headers = []
+foreach name : ['csi', 'registration', 'staging']
+  generated = custom_target(name + '.pb-c', input: name + '.proto', output: [name + '.pb-c.c', name + '.pb-c.h'],
+                            command: [protoc_c, '--c_out=@OUTDIR@', '--proto_path=@CURRENT_SOURCE_DIR@', '@INPUT@'])
+  csi_pb_sources += generated
+  csi_pb_headers += generated[1]
+endforeach
+csi_pb_lib = static_library('ts_csi_pb', csi_pb_sources, c_args: ['-w'], dependencies: dep_protobuf)
+csi_transport_dep = declare_dependency(link_with: csi_pb_lib, sources: csi_pb_headers, include_directories: root_inc,
+  dependencies: [dep_protobuf, dep_jansson, dep_threads, dependency('libnghttp2', include_type: sys)])
+
+# protobuf-c declares all strings without const.
+csi_c_args = admin_c_args + ['-Wno-write-strings', '-DCSI_VENDOR_VERSION="@0@"'.format(meson.project_version())]
+csi_c_args += cc.get_supported_arguments('-Wno-incompatible-pointer-types-discards-qualifiers')
+csi_framing_sources = files('call.c', 'grpc_decode.c', 'grpc_session.c')
+csi_exe = executable('twinshore-csi', csi_framing_sources,
+  files('capability.c', 'catalog.c', 'config.c', 'filesystem.c', 'groups.c', 'grpc_server.c', 'id.c', 'identity.c',
+        'listing.c', 'main.c', 'mounts.c', 'node.c', 'placement.c', 'pool.c', 'provision.c', 'snapshot.c',
+        'snapshot_metadata.c', 'staging.c', 'storage_class.c', 'supervisor.c', 'system.c', 'volume.c'),
+  c_args: csi_c_args, install: true, install_dir: get_option('sbindir'),
+  dependencies: [csi_transport_dep, client_dep, attach_helper_dep, dep_ssl, dep_yaml,
+                 dependency('blkid', include_type: sys), dependency('mount', include_type: sys),
+                 dependency('libnbd', include_type: sys)])

@@ -1,0 +1,157 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Placement of new groups.
+ *
+ * In each pool, the roles that the class asks for go to the sites that it names.  Otherwise the
+ * primary is the first reachable site in the configuration, and a replica is the eligible site with
+ * the most free space.  Pools whose chosen sites are all reachable are preferred, then the pool
+ * whose fullest chosen site has the most free space.
+ */
+#include "tools/csi/placement.h"
+
+enum role { PRIMARY, SYNC, ASYNC };
+
+struct candidate {
+	const struct site *site;
+	bool reachable, chosen;
+	uint64_t free_bytes;
+};
+
+struct choice {
+	const struct storage_class *class;
+	const char *near;
+	struct candidate candidates[POOL_SITES_MAX];
+	struct placement placement;
+};
+
+static void measure(struct call *call, const struct pool *pool, struct candidate *candidate)
+{
+	Adm__StatusRequest status = ADM__STATUS_REQUEST__INIT;
+	Adm__Response *response;
+
+	if (pool_call(call, pool, candidate->site, REQUEST(STATUS, status, &status),
+		      ADM__RESPONSE__BODY_STATUS, &response) != 0)
+		return;
+	candidate->reachable =
+		response->status->store != NULL && streq(response->status->store->state, "ok");
+	if (candidate->reachable)
+		candidate->free_bytes = response->status->store->free;
+	else
+		call_set_error(call, "the store of site %s has failed", candidate->site->name);
+}
+
+static bool is_eligible(const struct storage_class *class, const struct site *site, enum role role)
+{
+	const char *named[] = {class->primary.text, class->sync.text, class->async.text};
+
+	if (named[role][0] != '\0')
+		return streq(named[role], site->name);
+	return !streq(named[SYNC], site->name) && !streq(named[ASYNC], site->name) &&
+	       (role == ASYNC || !site->async);
+}
+
+static bool is_better(const struct choice *choice, enum role role, const struct candidate *a,
+		      const struct candidate *b)
+{
+	if (a->site->async != b->site->async)
+		return a->site->async;
+	if (a->reachable != b->reachable)
+		return a->reachable;
+	return role == PRIMARY ? streq(a->site->name, choice->near) : a->free_bytes > b->free_bytes;
+}
+
+/* NULL if no site is eligible. */
+static const struct site *assign(struct choice *choice, enum role role)
+{
+	struct placement *placement = &choice->placement;
+	struct candidate *best = NULL;
+
+	for (size_t i = 0; i < placement->pool->n_sites; i++) {
+		struct candidate *c = &choice->candidates[i];
+
+		if (!c->chosen && is_eligible(choice->class, c->site, role) &&
+		    (best == NULL || is_better(choice, role, c, best)))
+			best = c;
+	}
+	if (best == NULL)
+		return NULL;
+	best->chosen = true;
+	placement->degraded |= !best->reachable;
+	if (best->reachable && best->free_bytes < placement->free_bytes)
+		placement->free_bytes = best->free_bytes;
+	return best->site;
+}
+
+static bool tunes_async(const struct storage_class *class)
+{
+	return class->mode.value != 0 || class->rpo.value != 0 || class->async_bandwidth.value != 0;
+}
+
+static int place_in_pool(struct call *call, struct choice *choice)
+{
+	const struct storage_class *class = choice->class;
+	struct placement *p = &choice->placement;
+	uint64_t kind = class->replication.value;
+	bool sync = kind == REPLICATE_SYNC || kind == REPLICATE_BOTH ||
+		    class->sync.text[0] != '\0' || class->min_isr.value != 0;
+	bool async =
+		kind == REPLICATE_ASYNC || kind == REPLICATE_BOTH || class->async.text[0] != '\0';
+	bool automatic = kind == REPLICATE_AUTO && !sync && !async, reachable;
+
+	if ((sync && (kind == REPLICATE_NONE || kind == REPLICATE_ASYNC)) ||
+	    (async && (kind == REPLICATE_NONE || kind == REPLICATE_SYNC)))
+		return call_fail(call, GRPC_INVALID_ARGUMENT,
+				 "sync, async or min-isr contradicts 'replication: %s'",
+				 class->replication.text);
+	for (size_t i = 0; i < p->pool->n_sites; i++) {
+		choice->candidates[i].site = p->pool->sites[i];
+		measure(call, p->pool, &choice->candidates[i]);
+	}
+	p->primary = assign(choice, PRIMARY);
+	reachable = !p->degraded;
+	if (sync || automatic)
+		p->sync = assign(choice, SYNC);
+	if (async || (automatic && p->sync == NULL))
+		p->async = assign(choice, ASYNC);
+	if (p->primary == NULL || (sync && p->sync == NULL) ||
+	    ((async || tunes_async(class)) && p->async == NULL))
+		return call_fail(
+			call, GRPC_INVALID_ARGUMENT,
+			"cannot choose %s in pool %s; check the class's replication and site names",
+			p->primary == NULL	  ? "a primary"
+			: sync && p->sync == NULL ? "a sync site"
+						  : "an async site",
+			p->pool->name);
+	return reachable ? 0 : GRPC_UNAVAILABLE; /* measure has recorded the cause */
+}
+
+int placement_choose(struct call *call, const struct storage_class *class, const struct pool *pool,
+		     const char *near, struct placement *ret)
+{
+	const char *outage = NULL;
+
+	*ret = (struct placement){0};
+	if (pool == NULL)
+		pool = pool_named(call->config, class->pool.text);
+	for (size_t i = 0; i < call->config->n_pools; i++) {
+		struct choice choice = {
+			class, near,
+			.placement = {call->config->pools[i], .free_bytes = UINT64_MAX}};
+		const struct placement *p = &choice.placement;
+		int rc;
+
+		if (pool != NULL && p->pool != pool)
+			continue;
+		rc = place_in_pool(call, &choice);
+		if (rc == GRPC_UNAVAILABLE)
+			outage = call_printf(call, "%s", call->error);
+		if (rc == 0 && (ret->pool == NULL ||
+				(p->degraded != ret->degraded ? ret->degraded
+							      : p->free_bytes > ret->free_bytes)))
+			*ret = *p;
+	}
+	if (ret->pool != NULL)
+		return 0;
+	return outage != NULL ? call_fail(call, GRPC_UNAVAILABLE, "%s", outage)
+			      : GRPC_INVALID_ARGUMENT;
+}

@@ -1,0 +1,243 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Connections to the sites.
+ *
+ * A route leads to one site, or to whichever site is a group's primary.  It keeps a few client
+ * handles, which calls borrow for one request; this also bounds the load on the sites.  A site that
+ * has timed out is skipped for a while, so that a dead machine does not delay every call.
+ */
+#include "tools/csi/pool.h"
+
+#include <pthread.h>
+#include <stdatomic.h>
+
+#include "tools/client/twinshore.h"
+
+#define ROUTE_CLIENTS 4u
+#define PRIMARY_TIMEOUT_MS 15000u /* outlasts a failover */
+#define SITE_TIMEOUT_MS 5000u
+#define SKIP_MS 15000u
+#define BORROW_SECONDS 30
+
+struct route {
+	struct ts_options options;
+	pthread_mutex_t mutex;
+	pthread_cond_t returned;
+	struct ts_client *idle[ROUTE_CLIENTS];
+	unsigned idle_count;
+	_Atomic uint64_t skip_until_ms;
+};
+
+int engine_status(const char *code)
+{
+	static const struct {
+		const char *code;
+		int status;
+	} table[] = {
+		{"invalid", GRPC_INVALID_ARGUMENT},
+		{"too_big", GRPC_INVALID_ARGUMENT},
+		{"not_found", GRPC_NOT_FOUND},
+		{"exists", GRPC_ALREADY_EXISTS},
+		{"in_use", GRPC_FAILED_PRECONDITION},
+		{"refused", GRPC_FAILED_PRECONDITION},
+		{"version", GRPC_FAILED_PRECONDITION},
+		{"unsupported", GRPC_FAILED_PRECONDITION},
+		{"full", GRPC_RESOURCE_EXHAUSTED},
+		{"range", GRPC_OUT_OF_RANGE},
+		{"permission", GRPC_PERMISSION_DENIED},
+		{"busy", GRPC_ABORTED},
+		{"stale", GRPC_ABORTED},
+		{"locked", GRPC_ABORTED},
+		{"again", GRPC_UNAVAILABLE},
+		{"journal_full", GRPC_UNAVAILABLE},
+		{"no_quorum", GRPC_UNAVAILABLE},
+		{"suspended", GRPC_UNAVAILABLE},
+		{"unreachable", GRPC_UNAVAILABLE},
+		{"not_primary", GRPC_UNAVAILABLE},
+		{"closed", GRPC_UNAVAILABLE},
+		{"canceled", GRPC_UNAVAILABLE},
+		{"timeout", GRPC_DEADLINE_EXCEEDED},
+	};
+
+	for (size_t i = 0; i < ARRAY_COUNT(table); i++)
+		if (streq(table[i].code, code))
+			return table[i].status;
+	return GRPC_INTERNAL;
+}
+
+/* Callers treat most statuses as final, so those are only used when the outcome is certain. */
+static int engine_fail(struct call *call, const struct pool *pool, const struct ts_error *error)
+{
+	int status = engine_status(error->code);
+
+	if (status == GRPC_NOT_FOUND && error->incomplete)
+		return call_fail(call, GRPC_UNAVAILABLE,
+				 "pool %s: %s, but not every site is reachable", pool->name,
+				 error->message);
+	if (error->uncertain && status != GRPC_DEADLINE_EXCEEDED)
+		status = GRPC_UNAVAILABLE;
+	return call_fail(call, status, "pool %s: %s%s%s", pool->name, error->message,
+			 error->hint[0] != '\0' ? ". " : "", error->hint);
+}
+
+static int route_open(struct call *call, const struct pool *pool, const char *addresses,
+		      uint32_t timeout_ms, struct route **ret)
+{
+	struct route *route = *ret = call_alloc(call, sizeof(*route));
+	struct ts_error error;
+
+	route->options = (struct ts_options){.addresses = addresses,
+					     .program = "twinshore-csi " CSI_VENDOR_VERSION,
+					     .timeout_ms = timeout_ms};
+	if (pool->admin_certs != NULL) {
+		route->options.tls_ca = call_printf(call, "%s/ca-cert.pem", pool->admin_certs);
+		route->options.tls_cert =
+			call_printf(call, "%s/client-cert.pem", pool->admin_certs);
+		route->options.tls_key = call_printf(call, "%s/client-key.pem", pool->admin_certs);
+	}
+	pthread_mutex_init(&route->mutex, NULL);
+	pthread_cond_init(&route->returned, NULL);
+	while (route->idle_count < ROUTE_CLIENTS)
+		if (ts_open(&route->options, &route->idle[route->idle_count++], &error) < 0)
+			return call_fail(call, GRPC_INVALID_ARGUMENT,
+					 "pool %s: %s. Check admin and admin_certs.", pool->name,
+					 error.message);
+	return 0;
+}
+
+int pool_open(struct call *call, struct pool *pool)
+{
+	const char *all = "";
+
+	for (size_t i = 0; i < pool->n_sites; i++) {
+		struct site *site = pool->sites[i];
+		int rc = route_open(call, pool, site->admin, SITE_TIMEOUT_MS, &site->route);
+
+		if (rc != 0)
+			return rc;
+		all = call_printf(call, "%s%s%s", all, i > 0 ? "," : "", site->admin);
+	}
+	return route_open(call, pool, all, PRIMARY_TIMEOUT_MS, &pool->route);
+}
+
+/* NULL if none becomes free in time, or if the site is being skipped. */
+static struct ts_client *route_borrow(struct route *route)
+{
+	struct timespec end = {.tv_sec = (time_t)(monotonic_ms() / 1000) + BORROW_SECONDS};
+	struct ts_client *client = NULL;
+	int late = 0;
+
+	pthread_mutex_lock(&route->mutex);
+	while (route->idle_count == 0 && !late)
+		late = pthread_cond_clockwait(&route->returned, &route->mutex, CLOCK_MONOTONIC,
+					      &end);
+	if (route->idle_count > 0 && monotonic_ms() >= route->skip_until_ms)
+		client = route->idle[--route->idle_count];
+	pthread_mutex_unlock(&route->mutex);
+	return client;
+}
+
+static void route_return(struct route *route, struct ts_client *client)
+{
+	pthread_mutex_lock(&route->mutex);
+	route->idle[route->idle_count++] = client;
+	pthread_cond_broadcast(&route->returned);
+	pthread_mutex_unlock(&route->mutex);
+}
+
+/* Further responses are read and dropped, which keeps the connection usable. */
+static int exchange(struct call *call, struct ts_client *client, const Adm__Request *request,
+		    unsigned flags, Adm__Response **ret, struct ts_error *error)
+{
+	ProtobufCAllocator allocator = call_allocator(call);
+
+	if (ts_send(client, request, flags, error) < 0 ||
+	    ts_receive(client, &allocator, ret, error) < 0)
+		return -1;
+	for (bool more = (*ret)->more; more;) {
+		Adm__Response *next;
+
+		if (ts_receive(client, NULL, &next, error) < 0)
+			return -1;
+		more = next->more;
+		ts_response_free(next);
+	}
+	return 0;
+}
+
+int pool_call(struct call *call, const struct pool *pool, const struct site *site,
+	      Adm__Request *request, Adm__Response__BodyCase body, Adm__Response **ret)
+{
+	struct route *route = site != NULL ? site->route : pool->route;
+	struct ts_client *client = route_borrow(route);
+	uint64_t began_ms = monotonic_ms();
+	Adm__Response *response = NULL;
+	struct ts_error error;
+	int rc = 0;
+
+	if (client == NULL)
+		return call_fail(call, GRPC_UNAVAILABLE, "pool %s: %s is not responding",
+				 pool->name, site != NULL ? site->name : "the primary");
+	if (exchange(call, client, request, site != NULL ? 0 : TS_PRIMARY | TS_RETRY, &response,
+		     &error) < 0) {
+		rc = engine_fail(call, pool, &error);
+		if (site != NULL && error.detail == NULL &&
+		    monotonic_ms() - began_ms > SITE_TIMEOUT_MS / 2)
+			route->skip_until_ms = monotonic_ms() + SKIP_MS;
+	} else if (site != NULL && !streq(ts_site_name(client), site->name)) {
+		rc = call_fail(call, GRPC_FAILED_PRECONDITION,
+			       "pool %s: %s belongs to site '%s', not %s", pool->name, site->admin,
+			       ts_site_name(client), site->name);
+	} else if (response->body_case != body) {
+		rc = call_fail(call, GRPC_INTERNAL, "pool %s: unexpected response", pool->name);
+	}
+	route_return(route, client);
+	if (ret != NULL)
+		*ret = response;
+	return rc;
+}
+
+int pool_change(struct call *call, const struct pool *pool, Adm__Request *request)
+{
+	return pool_call(call, pool, NULL, request, ADM__RESPONSE__BODY_DONE, NULL);
+}
+
+int pool_object(struct call *call, const struct pool *pool, Adm__Request *request,
+		Adm__Object **ret)
+{
+	Adm__Response *response = NULL;
+	int rc = pool_call(call, pool, NULL, request, ADM__RESPONSE__BODY_OBJECTS, &response);
+
+	if (rc != 0 || response == NULL)
+		return rc;
+	if (response->objects->n_objects == 0)
+		return call_fail(call, GRPC_NOT_FOUND, "pool %s has no such object", pool->name);
+	*ret = response->objects->objects[0];
+	return 0;
+}
+
+/* A stream has its own connection, so that a slow reader cannot hold up other calls. */
+int pool_stream(struct call *call, const struct pool *pool, Adm__Request *request,
+		int (*each)(const Adm__Response *response, void *arg), void *arg)
+{
+	struct ts_client *client = NULL;
+	struct ts_error error;
+	int rc = 0;
+
+	if (ts_open(&pool->route->options, &client, &error) < 0 ||
+	    ts_send(client, request, TS_PRIMARY | TS_RETRY, &error) < 0)
+		rc = engine_fail(call, pool, &error);
+	for (bool more = true; rc == 0 && more;) {
+		Adm__Response *response;
+
+		if (ts_receive(client, NULL, &response, &error) < 0) {
+			rc = engine_fail(call, pool, &error);
+			break;
+		}
+		more = response->more;
+		rc = each(response, arg);
+		ts_response_free(response);
+	}
+	ts_close(client);
+	return rc;
+}

@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Admin requests to the sites of a pool. */
+#ifndef TS_CSI_POOL_H
+#define TS_CSI_POOL_H
+
+#include "proto/admin.pb-c.h"
+#include "tools/csi/config.h"
+
+/* A temporary Adm__Request, as in REQUEST(GROUP_SET, group_set, &set). */
+#define REQUEST(CASE, field, message)                                                \
+	(&(Adm__Request){.base = PROTOBUF_C_MESSAGE_INIT(&adm__request__descriptor), \
+			 .command_case = ADM__REQUEST__COMMAND_##CASE,               \
+			 .field = (message)})
+
+/* Validate the pool's admin addresses and certificates.  Does not connect. */
+MUST_CHECK int pool_open(struct call *call, struct pool *pool);
+
+/*
+ * Send a request, which must be safe to repeat, to `site` or, if that is NULL, to the primary of its
+ * group.  The first response must have the body `body`, which is returned unless `ret` is NULL.
+ */
+MUST_CHECK int pool_call(struct call *call, const struct pool *pool, const struct site *site,
+			 Adm__Request *request, Adm__Response__BodyCase body, Adm__Response **ret);
+
+/* A change at the primary that is answered with Done. */
+MUST_CHECK int pool_change(struct call *call, const struct pool *pool, Adm__Request *request);
+/* A request to the primary that is answered with one object.  None is GRPC_NOT_FOUND. */
+MUST_CHECK int pool_object(struct call *call, const struct pool *pool, Adm__Request *request,
+			   Adm__Object **ret);
+
+/* Pass each response of the primary to `each`, which may block, until it fails. */
+MUST_CHECK int pool_stream(struct call *call, const struct pool *pool, Adm__Request *request,
+			   int (*each)(const Adm__Response *response, void *arg), void *arg);
+
+/* The gRPC status for an error code of the admin protocol. */
+int engine_status(const char *code);
+
+#endif

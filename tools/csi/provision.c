@@ -1,0 +1,248 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * CreateVolume, DeleteVolume and GetCapacity.
+ *
+ * The engine creates a volume together with its labels, limits and content.  One label is a hash
+ * of the request, which tells a retry from a different request for the same name.  Both calls also
+ * finish whatever an interrupted attempt has left to do about the group.
+ */
+#include <inttypes.h>
+
+#include "tools/csi/capability.h"
+#include "tools/csi/groups.h"
+#include "tools/csi/placement.h"
+#include "tools/csi/services.h"
+#include "tools/csi/volume.h"
+
+#define DEFAULT_BYTES (1ull << 30)
+#define REQUEST_HASH_CHARS 16u
+
+struct order {
+	const Csi__V1__CapacityRange *range;
+	struct storage_class class;
+	char *name, *hash;
+	const char *source_id; /* "" for an empty volume */
+	enum id_kind source_kind;
+	uint64_t bytes_min;
+};
+
+static int parse_source(struct call *call, const Csi__V1__VolumeContentSource *source,
+			struct order *order)
+{
+	order->source_id = "";
+	if (source == NULL)
+		return 0;
+	if (source->type_case == CSI__V1__VOLUME_CONTENT_SOURCE__TYPE_SNAPSHOT) {
+		order->source_id = source->snapshot->snapshot_id;
+		order->source_kind = ID_SNAPSHOT;
+	} else if (source->type_case == CSI__V1__VOLUME_CONTENT_SOURCE__TYPE_VOLUME) {
+		order->source_id = source->volume->volume_id;
+		order->source_kind = ID_VOLUME;
+	}
+	if (order->source_id[0] == '\0')
+		return call_fail(call, GRPC_INVALID_ARGUMENT,
+				 "volume_content_source needs a snapshot id or a volume id");
+	return 0;
+}
+
+static int parse_order(struct call *call, const Csi__V1__CreateVolumeRequest *request,
+		       struct order *order)
+{
+	const struct storage_class *class = &order->class;
+	int rc = id_name(call, request->name, VOLUME_NAME_CHARS, &order->name);
+
+	order->range = request->capacity_range;
+	for (size_t i = 0; rc == 0 && i < request->n_volume_capabilities; i++) {
+		struct access access;
+
+		rc = capability_parse(call, request->volume_capabilities[i], &access);
+		if (access.bytes_min > order->bytes_min)
+			order->bytes_min = access.bytes_min;
+	}
+	if (rc == 0)
+		rc = range_check(call, order->range);
+	if (rc == 0)
+		rc = parse_source(call, request->volume_content_source, order);
+	if (rc == 0)
+		rc = storage_class_parse(call, PAIRS(request, parameters),
+					 PAIRS(request, mutable_parameters), &order->class);
+	if (rc == 0) {
+		const char *normalized =
+			call_printf(call, "%s %s %" PRIu64 " %" PRIu64 " %" PRIu64 " %s",
+				    class->key, class->namespace, class->block_size.value,
+				    class->iops.value, class->bandwidth.value, order->source_id);
+
+		order->hash = id_hash(call, normalized, REQUEST_HASH_CHARS);
+	}
+	return rc;
+}
+
+/* GRPC_NOT_FOUND if no volume has this name. */
+static int find_existing(struct call *call, const struct survey *survey, const struct order *order,
+			 struct found *ret)
+{
+	char *group;
+	int rc = catalog_locate(call, survey, ADM__OBJECT_KIND__VOLUME, order->name, &group);
+
+	if (rc != 0 || group == NULL)
+		return rc != 0 ? rc : GRPC_NOT_FOUND;
+	rc = catalog_find(call, call_printf(call, "%s/%s", group, order->name), ID_VOLUME, ret);
+	if (rc != 0)
+		return rc;
+	if (!streq(label_of(ret->object, LABEL_REQUEST), order->hash))
+		return call_fail(call, GRPC_ALREADY_EXISTS,
+				 "volume %s/%s exists with other parameters or another source",
+				 group, order->name);
+	if (!range_contains(order->range, ret->volume->size) ||
+	    (ret->object->origin == NULL && ret->volume->size < order->bytes_min))
+		return call_fail(call, GRPC_ALREADY_EXISTS,
+				 "volume %s/%s exists with %" PRIu64 " bytes", group, order->name,
+				 ret->volume->size);
+	return 0;
+}
+
+static int prepare_clone(struct call *call, const struct order *order, struct found *source,
+			 Adm__VolumeCreate *create)
+{
+	int rc = catalog_find(call, order->source_id, order->source_kind, source);
+
+	if (rc != 0)
+		return rc;
+	create->source = NEW(call, adm__origin);
+	create->source->group = source->id.group;
+	create->source->volume = source->id.volume;
+	create->source->snapshot = source->id.snapshot;
+	create->block_bytes = source->volume->block_size;
+	return range_choose(call, order->range, source->volume->size, source->volume->size,
+			    &create->bytes);
+}
+
+static int create_new(struct call *call, const struct survey *survey, const struct order *order,
+		      struct found *ret)
+{
+	Adm__VolumeCreate create = ADM__VOLUME_CREATE__INIT;
+	const struct storage_class *class = &order->class;
+	bool clones = order->source_id[0] != '\0';
+	struct found source;
+	int rc;
+
+	create.name = order->name;
+	create.block_bytes = class->block_size.value != 0 ? 512 : 4096;
+	create.iops = (uint32_t)(class->iops.value);
+	create.bandwidth_bytes_s = class->bandwidth.value;
+	PUT(call, &create, labels, LABEL_REQUEST, order->hash);
+	if (class->claim[0] != '\0')
+		PUT(call, &create, labels, LABEL_CLAIM, class->claim);
+	rc = clones ? prepare_clone(call, order, &source, &create)
+		    : range_choose(call, order->range, order->bytes_min, DEFAULT_BYTES,
+				   &create.bytes);
+	if (rc == 0)
+		rc = groups_provide(call, survey, class, order->name, clones ? &source : NULL, ret);
+	if (rc != 0)
+		return rc;
+	create.group = ret->group->name;
+	if (clones && order->source_kind == ID_VOLUME &&
+	    !streq(source.group->primary, ret->group->primary))
+		rc = call_fail(call, GRPC_INVALID_ARGUMENT,
+			       "cannot clone %s into group %s: their primaries differ. "
+			       "Restore from a snapshot instead.",
+			       order->source_id, create.group);
+	else
+		rc = pool_object(call, ret->pool, REQUEST(VOLUME_ENSURE, volume_ensure, &create),
+				 &ret->object);
+	if (rc == 0)
+		return catalog_get(call, ret->pool, ADM__OBJECT_KIND__GROUP, create.group, "",
+				   &ret->group);
+	if (!status_is_uncertain(rc)) {
+		const char *cause = call_printf(call, "%s", call->error);
+
+		if (status_is_uncertain(groups_prune(call, ret->pool, ret->group)))
+			rc = GRPC_ABORTED;
+		call_set_error(call, "%s", cause);
+	}
+	return rc;
+}
+
+static int remove_volume(struct call *call, const struct found *found)
+{
+	Adm__VolumeDelete request = ADM__VOLUME_DELETE__INIT;
+
+	request.group = found->object->group;
+	request.name = found->object->name;
+	return pool_change(call, found->pool, REQUEST(VOLUME_DELETE, volume_delete, &request));
+}
+
+static int create_volume(struct call *call, const void *in, void *out)
+{
+	const Csi__V1__CreateVolumeRequest *request = in;
+	Csi__V1__CreateVolumeResponse *response = out;
+	struct order order = {0};
+	struct survey survey;
+	struct found found;
+	int rc = parse_order(call, request, &order);
+
+	if (rc == 0)
+		rc = groups_lock(call, order.class.namespace, order.class.key);
+	if (rc != 0)
+		return rc;
+	catalog_survey(call, &survey);
+	rc = find_existing(call, &survey, &order, &found);
+	if (rc == GRPC_NOT_FOUND) {
+		rc = create_new(call, &survey, &order, &found);
+		if (rc == 0 && label_of(found.group, LABEL_CLOSED)[0] != '\0') {
+			(void)remove_volume(call, &found);
+			rc = call_fail(call, GRPC_ABORTED,
+				       "another controller is deleting group %s",
+				       found.group->name);
+		}
+	}
+	if (rc != 0)
+		return rc;
+	response->volume = volume_describe(call, found.object);
+	response->volume->content_source = request->volume_content_source;
+	return 0;
+}
+
+static int delete_volume(struct call *call, const void *in, void *out)
+{
+	const Csi__V1__DeleteVolumeRequest *request = in;
+	struct found found;
+	int rc = catalog_find(call, request->volume_id, ID_VOLUME, &found);
+
+	if (rc == 0 && catalog_may_delete(call, &found))
+		rc = remove_volume(call, &found);
+	return rc == 0 || rc == GRPC_NOT_FOUND ? groups_prune(call, found.pool, found.group) : rc;
+}
+
+static int get_capacity(struct call *call, const void *in, void *out)
+{
+	const Csi__V1__GetCapacityRequest *request = in;
+	Csi__V1__GetCapacityResponse *response = out;
+	struct storage_class class;
+	struct placement placement;
+	int rc = storage_class_parse(call, PAIRS(request, parameters), (struct pairs){0}, &class);
+
+	for (size_t i = 0; rc == 0 && i < request->n_volume_capabilities; i++) {
+		const Csi__V1__VolumeCapability *capability = request->volume_capabilities[i];
+		struct access access;
+
+		/* An incomplete capability is a wildcard here. */
+		if (capability_check_complete(call, capability) == 0 &&
+		    capability_parse(call, capability, &access) != 0)
+			return 0;
+	}
+	if (rc == 0)
+		rc = placement_choose(call, &class, NULL, "", &placement);
+	if (rc == 0)
+		response->available_capacity = (int64_t)placement.free_bytes;
+	return rc;
+}
+
+static const struct grpc_method methods[] = {
+	{"CreateVolume", create_volume, "name volume_capabilities", "volume name"},
+	{"DeleteVolume", delete_volume, "volume_id", "volume"},
+	{"GetCapacity", get_capacity},
+	{NULL},
+};
+
+const struct grpc_service provision_service = {&csi__v1__controller__descriptor, methods};

@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The gRPC services of the driver, and the context keys that the controller passes to nodes. */
+#ifndef TS_CSI_SERVICES_H
+#define TS_CSI_SERVICES_H
+
+#include "tools/csi/config.h"
+#include "tools/csi/csi.pb-c.h"
+#include "tools/csi/grpc.h"
+
+#define CONTEXT_POOL "pool" /* in publish_context */
+#define CONTEXT_TOKEN "token"
+#define CONTEXT_READ_ONLY "read-only"
+#define CONTEXT_CLONED "cloned" /* in volume_context */
+
+extern const struct grpc_service identity_service, registration_service, node_service;
+extern const struct grpc_service group_snapshot_service, snapshot_metadata_service;
+/* The parts of csi.v1.Controller. */
+extern const struct grpc_service provision_service, volume_service, snapshot_service;
+
+#endif
