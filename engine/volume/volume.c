@@ -25,6 +25,7 @@
 #include "engine/base/err.h"
 #include "engine/volume/export.h"
 #include "engine/volume/io.h"
+#include "engine/volume/request_object.h"
 
 #define W_EDGE 1u
 #define W_READ 2u
@@ -156,6 +157,16 @@ static int volume_lookup(struct conductor *c, const char *name, uint32_t name_by
 	return 0;
 }
 
+/* For a name that was not found: only the current primary can tell a holder to stop waiting. */
+static bool volume_is_deleted(struct conductor *c, const char *name, uint32_t name_bytes)
+{
+	const char *slash = memchr(name, '/', name_bytes);
+	const struct group *g =
+		slash != NULL ? conductor_group_named(c, name, (uint32_t)(slash - name)) : NULL;
+
+	return g != NULL && group_is_current(g);
+}
+
 int volume_find(struct conductor *c, const char *name, uint32_t name_bytes,
 		struct volume **ret_volume, char *message, uint32_t message_bytes)
 {
@@ -163,6 +174,10 @@ int volume_find(struct conductor *c, const char *name, uint32_t name_bytes,
 	uint32_t own = mark != NULL ? (uint32_t)(mark - name) : name_bytes;
 	int rc = volume_lookup(c, name, own, ret_volume, message, message_bytes);
 
+	if (rc == -ERR_NOT_FOUND && mark != NULL && volume_is_deleted(c, name, own)) {
+		snprintf(message, message_bytes, BDEV_FENCED "the volume does not exist");
+		return -ERR_PERMISSION;
+	}
 	return rc < 0 ? rc
 		      : fence_admit(*ret_volume, name + own, name_bytes - own, message,
 				    message_bytes);

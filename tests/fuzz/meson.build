@@ -49,3 +49,5 @@ executable('tls_fuzz', 'tls_fuzz.c', '../unit/tls/bench.c', tls_sources, link_wi
 executable('admin_fuzz', 'admin_fuzz.c', '../unit/admin/fake_rooms.c', '../unit/admin/fake_archive.c', admin_sources, testlib_sources,
            link_with: fuzz_base, include_directories: root_inc, dependencies: [admin_alone_dep],
            c_args: fuzz_args + admin_c_args, link_args: fuzz_args, build_by_default: true)
+executable('grpc_fuzz', 'grpc_fuzz.c', csi_framing_sources, link_with: fuzz_base, dependencies: csi_transport_dep,
+           c_args: fuzz_args + csi_c_args, link_args: fuzz_args, build_by_default: true)

@@ -19,7 +19,8 @@ sys.path.insert(0, str(ROOT / "tests/process"))
 from cluster import Cluster  # noqa: E402
 from scenes import Checks, Writer, Writes, count  # noqa: E402
 
-PROGRAMS = {"twinshore": "usr/bin", "twinshored": "usr/sbin", "twinshore-witness": "usr/sbin"}
+PROGRAMS = {"twinshore": "usr/bin", "twinshored": "usr/sbin", "twinshore-witness": "usr/sbin",
+            "twinshore-csi": "usr/sbin"}
 SEEDED_BUG_MARKER = b"seeded bug: "
 sh = Cluster.sh
 

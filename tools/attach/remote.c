@@ -62,6 +62,10 @@ struct remote {
 	struct mono_ns lost;  /* when the pause began */
 	struct mono_ns found; /* when it ended */
 	struct mono_ns fenced; /* when a site first fenced us in this pause; 0: none has */
+	struct {
+		uint32_t sites;	      /* one bit for each that last answered "no such export" */
+		struct mono_ns since; /* when that became all of them */
+	} unknown;
 	struct line *serving;
 	struct timer timer;
 	struct { /* R5 */
@@ -254,6 +258,7 @@ static void serve(struct remote *r, struct line *l)
 	r->reason[0] = '\0';
 	r->refusal = 0;
 	r->fenced.v = 0;
+	r->unknown.sites = 0;
 	log_info(r->env.log, "attach", "%s is served by %s after %.2f s; %u requests waited",
 		 r->volume, l->address, seconds, r->errands.count);
 	line_serve(l, &r->errands);
@@ -396,6 +401,21 @@ static bool is_fenced(struct remote *r, const struct line *l)
 	return r->line_count == 1 || now.v - r->fenced.v >= 2 * RIVAL_NS;
 }
 
+/* Once its group is deleted, no site is left to tell a former holder that it is fenced. */
+static bool is_deleted(struct remote *r, const struct line *l)
+{
+	struct mono_ns now = clock_now(r->env.clock);
+	uint32_t site = 1u << (l - r->lines), all = (1u << r->line_count) - 1;
+
+	if (r->unknown.sites != all)
+		r->unknown.since = now;
+	r->unknown.sites &= ~site;
+	if (l->refusal == NBD_REP_ERR_UNKNOWN && r->serving == NULL)
+		r->unknown.sites |= site;
+	return r->unknown.sites == all && now.v - r->unknown.since.v >= 2 * RIVAL_NS && r->known &&
+	       strchr(r->export_name, '+') != NULL;
+}
+
 static void seek_on(struct remote *r, struct line *l)
 {
 	struct mono_ns now = clock_now(r->env.clock);
@@ -403,7 +423,7 @@ static void seek_on(struct remote *r, struct line *l)
 
 	if (l->state == LINE_IDLE) {
 		if (l->due.v == UINT64_MAX) { /* an attempt has ended */
-			if (is_fenced(r, l)) {
+			if (is_fenced(r, l) || is_deleted(r, l)) {
 				fail(r, l->fault);
 				return;
 			}

@@ -123,15 +123,19 @@ static int complete_group(struct call *call, const struct storage_class *class, 
 {
 	Adm__LabelChange labels = ADM__LABEL_CHANGE__INIT;
 	Adm__GroupCreate unused = ADM__GROUP_CREATE__INIT;
+	Adm__GroupQuota quota = ADM__GROUP_QUOTA__INIT;
 	Adm__GroupSet set = ADM__GROUP_SET__INIT;
 	int rc = 0;
 
-	set.name = labels.group = name;
+	set.name = quota.group = labels.group = name;
+	quota.bytes = class->quota.value;
 	PUT(call, &labels, set, LABEL_OWNER, call->config->cluster);
 	PUT(call, &labels, set, LABEL_NAMESPACE, class->namespace);
 	PUT(call, &labels, set, LABEL_CLASS, class->key);
 	if (storage_class_group_options(class, &unused, &set))
 		rc = pool_change(call, ret->pool, REQUEST(GROUP_SET, group_set, &set));
+	if (rc == 0 && quota.bytes != 0)
+		rc = pool_change(call, ret->pool, REQUEST(GROUP_QUOTA, group_quota, &quota));
 	if (rc == 0)
 		rc = pool_object(call, ret->pool, REQUEST(LABEL_CHANGE, label_change, &labels),
 				 &ret->group);

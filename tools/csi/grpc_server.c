@@ -2,8 +2,8 @@
 /*
  * The gRPC server's sockets and threads.
  *
- * The main thread polls all connections.  Each complete request gets a thread of its own, so a
- * handler can block on a site or on mkfs without delaying any other call.  One mutex protects all
+ * The main thread polls all connections.  Up to a limit, each request gets its own thread, so a
+ * handler can block on a site or on mkfs without delaying other calls.  One mutex protects all
  * sessions; a handler takes it only to queue its reply, and then wakes the main thread.  Handlers
  * ignore the client's deadline: the change completes, and the client's retry finds it done.
  */
@@ -20,7 +20,8 @@
 #include "tools/csi/system.h"
 
 #define CONNECTIONS_MAX 256u
-#define CALLS_MAX 256u
+#define WORKERS_MAX 64u
+#define CALLS_MAX 4096u		       /* running or queued */
 #define BACKLOG_BYTES_MAX (256u << 10) /* of a streamed reply */
 #define STALL_SECONDS_MAX 120
 
@@ -31,6 +32,7 @@ struct connection {
 };
 
 struct job {
+	struct job *next;
 	struct call call;
 	const struct grpc_method *method;
 	const ProtobufCMethodDescriptor *types;
@@ -41,7 +43,8 @@ static struct {
 	pthread_cond_t flushed;
 	const struct csi_config *config;
 	struct connection connections[CONNECTIONS_MAX];
-	unsigned calls;
+	struct job *queue, **queue_end;
+	unsigned calls, workers;
 	int wake_fd;
 } server = {PTHREAD_MUTEX_INITIALIZER, PTHREAD_COND_INITIALIZER};
 
@@ -62,9 +65,8 @@ int grpc_send(struct call *call, const ProtobufCMessage *message)
 	return sent ? 0 : call_fail(call, GRPC_CANCELLED, "the client is not reading the reply");
 }
 
-static void *job_run(void *arg)
+static int job_run(struct job *job)
 {
-	struct job *job = arg;
 	struct call *call = &job->call;
 	const struct grpc_method *method = job->method;
 	const struct grpc_buffer *in = &call->stream->request;
@@ -85,13 +87,45 @@ static void *job_run(void *arg)
 		rc = grpc_send(call, response);
 	call_end(call); /* before the status, so that the client's next call finds no lock */
 
+	return rc;
+}
+
+/* Runs its first job and then queued ones.  A job that was canceled before it began is dropped. */
+static void *work(void *first)
+{
 	pthread_mutex_lock(&server.mutex);
-	grpc_stream_finish(call->stream, rc, call->error);
-	server.calls--;
+	for (struct job *job = first; job != NULL;) {
+		int rc = GRPC_CANCELLED;
+
+		if (job->call.stream->session != NULL) {
+			pthread_mutex_unlock(&server.mutex);
+			rc = job_run(job);
+			pthread_mutex_lock(&server.mutex);
+		}
+		grpc_stream_finish(job->call.stream, rc, job->call.error);
+		eventfd_write(server.wake_fd, 1);
+		server.calls--;
+		free(job);
+		job = server.queue;
+		if (job != NULL)
+			server.queue = job->next;
+	}
+	server.workers--;
 	pthread_mutex_unlock(&server.mutex);
-	eventfd_write(server.wake_fd, 1);
-	free(job);
 	return NULL;
+}
+
+static bool job_submit(struct job *job)
+{
+	if (server.workers < WORKERS_MAX && thread_start(work, job)) {
+		server.workers++;
+		return true;
+	}
+	if (server.workers == 0)
+		return false;
+	*(server.queue != NULL ? server.queue_end : &server.queue) = job;
+	server.queue_end = &job->next;
+	return true;
 }
 
 /* `path` is /PACKAGE.SERVICE/METHOD. */
@@ -128,7 +162,7 @@ static void dispatch(void *arg, struct grpc_stream *stream)
 	job = server.calls < CALLS_MAX ? malloc(sizeof(*job)) : NULL;
 	if (job != NULL)
 		*job = routed;
-	if (job != NULL && thread_start(job_run, job)) {
+	if (job != NULL && job_submit(job)) {
 		server.calls++;
 		return;
 	}

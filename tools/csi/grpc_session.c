@@ -18,7 +18,7 @@
 
 #define MESSAGE_BYTES_MAX (4u << 20)
 #define SESSION_BYTES_MAX (8u << 20) /* of all requests on one connection */
-#define STREAMS_MAX 64u		     /* clients queue further calls */
+#define STREAMS_MAX 2048u /* generous, because nghttp2 ends a connection that exceeds it */
 #define CONTENT_TYPE "application/grpc"
 
 struct grpc_session {

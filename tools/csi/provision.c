@@ -67,10 +67,8 @@ static int parse_order(struct call *call, const Csi__V1__CreateVolumeRequest *re
 		rc = storage_class_parse(call, PAIRS(request, parameters),
 					 PAIRS(request, mutable_parameters), &order->class);
 	if (rc == 0) {
-		const char *normalized =
-			call_printf(call, "%s %s %" PRIu64 " %" PRIu64 " %" PRIu64 " %s",
-				    class->key, class->namespace, class->block_size.value,
-				    class->iops.value, class->bandwidth.value, order->source_id);
+		const char *normalized = call_printf(call, "%s %s %s", class->full_key,
+						     class->namespace, order->source_id);
 
 		order->hash = id_hash(call, normalized, REQUEST_HASH_CHARS);
 	}
@@ -128,6 +126,7 @@ static int create_new(struct call *call, const struct survey *survey, const stru
 
 	create.name = order->name;
 	create.block_bytes = class->block_size.value != 0 ? 512 : 4096;
+	create.reserve = class->reserve.value != 0;
 	create.iops = (uint32_t)(class->iops.value);
 	create.bandwidth_bytes_s = class->bandwidth.value;
 	PUT(call, &create, labels, LABEL_REQUEST, order->hash);

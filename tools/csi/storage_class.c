@@ -69,6 +69,8 @@ static const struct parameter table[] = {
 	{"history", AT(history), GROUP, "a duration such as 1h", seconds_parse, 1, UINT32_MAX},
 	{"strict-reads", AT(strict_reads), GROUP, "on or off", switch_parse, 1, 1},
 	{"solo", AT(solo), GROUP, "quorum-free|lease"},
+	{"quota", AT(quota), GROUP, "a size such as 100Gi", size_parse, 1, INT64_MAX},
+	{"reserve", AT(reserve), VOLUME, "true or false", switch_parse, 1, 1},
 	{"block-size", AT(block_size), VOLUME, "4096|512"},
 	{"iops", AT(iops), MUTABLE, "off, or at least 20", iops_parse, 20, UINT32_MAX},
 	{"bandwidth", AT(bandwidth), MUTABLE, "off, or at least 2MiB/s", rate_parse, 2 << 20,
@@ -123,10 +125,25 @@ static int parse_pair(struct call *call, const struct pair *pair, bool mutable,
 	return call_fail(call, GRPC_INVALID_ARGUMENT, "unknown parameter '%.64s'", pair->key);
 }
 
+/* Covers the scopes up to `last`. */
+static char *hash_settings(struct call *call, struct storage_class *class, enum scope last)
+{
+	const char *normalized = "";
+
+	for (const struct parameter *p = table; p < table + ARRAY_COUNT(table); p++) {
+		const struct setting *s = setting_of(class, p);
+		const char *text = p->expected == NULL ? s->text : "";
+
+		if (p->scope <= last && (s->value != 0 || text[0] != '\0'))
+			normalized = call_printf(call, "%s%s=%" PRIu64 "%s\n", normalized, p->name,
+						 s->value, text);
+	}
+	return id_hash(call, normalized, KEY_CHARS);
+}
+
 int storage_class_parse(struct call *call, struct pairs parameters, struct pairs mutable_parameters,
 			struct storage_class *ret)
 {
-	const char *normalized = "";
 	int rc = 0;
 
 	for (size_t i = 0; i < ARRAY_COUNT(table); i++)
@@ -148,15 +165,8 @@ int storage_class_parse(struct call *call, struct pairs parameters, struct pairs
 	if (ret->pool.text[0] != '\0' && pool_named(call->config, ret->pool.text) == NULL)
 		return call_fail(call, GRPC_INVALID_ARGUMENT, "pool '%s' is not configured",
 				 ret->pool.text);
-	for (const struct parameter *p = table; p < table + ARRAY_COUNT(table); p++) {
-		const struct setting *s = setting_of(ret, p);
-		const char *text = p->expected == NULL ? s->text : "";
-
-		if (p->scope == GROUP && (s->value != 0 || text[0] != '\0'))
-			normalized = call_printf(call, "%s%s=%" PRIu64 "%s\n", normalized, p->name,
-						 s->value, text);
-	}
-	ret->key = id_hash(call, normalized, KEY_CHARS);
+	ret->key = hash_settings(call, ret, GROUP);
+	ret->full_key = hash_settings(call, ret, MUTABLE);
 	return 0;
 }
 

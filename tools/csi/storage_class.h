@@ -21,10 +21,11 @@ enum replication {
 struct storage_class {
 	struct setting pool, replication, primary, sync, async, grouping;
 	struct setting mode, every, ack, on_peer_loss, on_full, min_isr, allow, rpo, keep_shipped;
-	struct setting async_bandwidth, history, strict_reads, solo;
-	struct setting block_size, iops, bandwidth;
+	struct setting async_bandwidth, history, strict_reads, solo, quota;
+	struct setting block_size, reserve, iops, bandwidth;
 	char *namespace, *claim; /* "" unless the provisioner passes them */
 	char *key;		 /* a hash of the settings that a group's volumes have in common */
+	char *full_key;		 /* a hash of all settings */
 };
 
 /* Mutable parameters take precedence. */

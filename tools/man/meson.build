@@ -6,3 +6,4 @@ foreach page : ['twinshore.1', 'twinshored.yaml.5', 'twinshored.8', 'twinshore-w
   custom_target('man ' + page, input: page + '.in', output: page, feed: true, capture: true, command: [gen_man],
                 install: true, install_dir: get_option('mandir') / 'man' + section)
 endforeach
+install_man('twinshore-csi.8')

@@ -1,0 +1,129 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""failure_test.py BUILD [CASE...]: the controller when it is killed, when sites fail, and with several pools."""
+import contextlib
+import itertools
+import socket
+import sys
+import threading
+
+from csi_client import NAMESPACE, volume_request
+from csi_driver import Controller, Pool
+from csi_life import life_cycle
+from cases import main
+from cluster import wait_for
+from etcd import EtcdCluster
+from scenes import expect
+
+
+class EtcdPool(Pool, EtcdCluster):
+    """A pool whose quorum is etcd."""
+
+
+class Tripwire:
+    """Relays a site's admin socket, and calls `action` instead of delivering a chosen response."""
+
+    def __init__(self, path):
+        self.site, self.path, self.left, self.action = path, path + ".relay", 0, None
+        listener = socket.create_server(self.path, family=socket.AF_UNIX)
+        threading.Thread(target=self.accept, args=(listener,), daemon=True).start()
+
+    def accept(self, listener):
+        while True:
+            driver, site = listener.accept()[0], socket.socket(socket.AF_UNIX)
+            site.connect(self.site)
+            for ends in ((driver, site, False), (site, driver, True)):
+                threading.Thread(target=self.copy, args=ends, daemon=True).start()
+
+    def copy(self, source, sink, counts):
+        with contextlib.suppress(OSError), source.makefile("rb") as frames:
+            for number, head in enumerate(iter(lambda: frames.read(4), b"")):
+                body = frames.read(int.from_bytes(head, "little"))
+                if counts and number > 0:  # the first frame is the greeting
+                    self.left -= 1
+                    if self.left == 0:
+                        self.action()
+                        break
+                sink.sendall(head + body)
+        with contextlib.suppress(OSError):
+            sink.shutdown(socket.SHUT_RDWR)
+
+
+def every_call_survives_a_kill_after_each_step():
+    """Run the life cycle with the first step of each call interrupted, then with the second, and so on."""
+    with Pool(sys.argv[1], size="128MiB") as pool:
+        wire, entry = Tripwire(pool.path("east", "admin")), pool.entry()
+        entry["sites"][0]["admin"] = f"unix:{wire.path}"
+        with Controller(pool.build, entry) as csi:
+            hits = []
+            wire.action = csi.kill
+
+            def interrupted(method, **fields):
+                wire.left = step
+                code = csi.code(method, **fields)
+                tripped, wire.left = wire.left <= 0, 0
+                expect(f"{method} gives no final error at step {step}", code in ("OK", "UNAVAILABLE"), code)
+                if tripped:
+                    hits.append(step)
+                    csi.restart()
+                return csi.retry(method, **fields)
+            for step in itertools.count(1):
+                life_cycle(pool, csi, interrupted)
+                if step not in hits:
+                    break
+            expect("the calls were interrupted", len(hits) > 60, hits)
+            return f"{len(hits)} interruptions"
+
+
+def calls_follow_a_failover():
+    with Pool(sys.argv[1], size="256MiB") as pool, Controller(pool.build, pool.entry()) as csi:
+        volume = csi.create("before")
+        only_at_east = csi.create("alone", parameters={"replication": "none"})
+        context = csi.publish(volume, "one@test")
+        pool.wait_in_sync(volume)
+        pool.kill("east")
+        after = csi.retry("CreateVolume", **volume_request("after")).volume.volume_id
+        expect("a new volume joins the same group", after == volume.replace("before", "after"))
+        expect("the holder is kept", csi.publish(volume, "one@test") == context)
+        condition = csi.ControllerGetVolume(volume_id=volume).status.volume_condition
+        expect("the volume is reported as degraded", condition.abnormal and "degraded" in condition.message, condition)
+        csi.refuses("UNAVAILABLE", "DeleteVolume", volume_id=only_at_east)
+        elsewhere = csi.retry("CreateVolume", **volume_request("new", parameters={NAMESPACE: "new"})).volume.volume_id
+        expect("a new group starts at the survivor", pool.try_io(elsewhere, "write 0 4k", site="west"))
+        pool.start("east")
+        wait_for("all volumes are healthy", 60, lambda: [
+            e.status.volume_condition.abnormal for e in csi.retry("ListVolumes").entries] == [False] * 4)
+
+
+def groups_are_placed_by_class_and_free_space():
+    with EtcdPool(sys.argv[1], "small", size="128MiB") as small, \
+            Pool(sys.argv[1], "large", size="256MiB", south="pair") as large, \
+            Controller(small.build, small.entry(), large.entry()) as csi:
+        def pool_of(volume):
+            return [p.name for p in (small, large) if volume.split("/")[0] in p.groups()]
+
+        def capacity(**parameters):
+            return csi.GetCapacity(parameters=parameters).available_capacity
+        expect("capacity depends on the class", 0 < capacity(pool="small") < capacity())
+        free, pinned = csi.create("a"), csi.create("b", parameters={"pool": "small"})
+        expect("by free space", pool_of(free) == ["large"])
+        expect("by name", pool_of(pinned) == ["small"])
+        expect("by the sites needed", pool_of(csi.create("c", parameters={"replication": "sync"})) == ["small"])
+        csi.restart()
+        expect("an id leads to its pool", csi.publish(pinned, "one@test")["pool"] == "small")
+        expect("a clone stays with its source", pool_of(csi.create("d", source=pinned)) == ["small"])
+        csi.refuses("INVALID_ARGUMENT", "CreateVolume", "from pool large",
+                    **volume_request("e", source=free, parameters={"pool": "small"}))
+        csi.refuses("ALREADY_EXISTS", "CreateVolume", **volume_request("a", parameters={"pool": "small"}))
+        expect("all pools are listed", len(csi.volumes()) == 4)
+        for site in large.sites:
+            large.kill(site)
+        expect("an outage does not fail the probe", csi.Probe().ready.value)
+        csi.DeleteVolume(volume_id=csi.create("f", parameters={"pool": "small"}))
+        csi.refuses("UNAVAILABLE", "ListVolumes", "pool large")
+        csi.refuses("UNAVAILABLE", "CreateVolume", "pool large", **volume_request("g", parameters={NAMESPACE: "new"}))
+
+
+if __name__ == "__main__":
+    sys.exit(main(every_call_survives_a_kill_after_each_step, calls_follow_a_failover,
+                  groups_are_placed_by_class_and_free_space))

@@ -1,0 +1,232 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""node_test.py BUILD [CASE...]: the node's calls on a real kernel. Each case must leave nothing behind."""
+import json
+import os
+import sys
+
+from csi_client import MIB, capability, volume_request
+from csi_driver import Controller, Pool
+from csi_guest import HOST, Guest
+from cluster import wait_for
+from machine import outcome
+from scenes import expect, play
+
+NODE = "guest@test"
+STATE = "/run/twinshore-csi"
+
+
+class Claim:
+    """A volume that is published to the guest, with the fields of each node call for it."""
+
+    def __init__(self, csi, name, kind="ext4", size=32 * MIB, mode="SINGLE_NODE_WRITER", **more):
+        volume = csi.CreateVolume(**volume_request(name, size, kind, **more)).volume
+        self.csi, self.id, self.path = csi, volume.volume_id, f"/mnt/pods/{name}"
+        context = csi.publish(self.id, NODE, kind)
+        self.export = f"{self.id}+{context['token']}"
+        self.unstage = dict(volume_id=self.id, staging_target_path=f"/mnt/{'long ' * 30}/{name}")
+        self.stage = dict(self.unstage, volume_capability=capability(kind, mode), publish_context=context,
+                          volume_context=dict(volume.volume_context))
+        self.unpublish = dict(volume_id=self.id, target_path=self.path)
+        self.publish = {**self.stage, **self.unpublish}
+        self.at = dict(volume_id=self.id, volume_path=self.path)
+
+    def mount(self, call=None):
+        (call or self.csi.call)("NodeStageVolume", **self.stage)
+        (call or self.csi.call)("NodePublishVolume", **self.publish)
+        return self
+
+    def unmount(self, call=None):
+        (call or self.csi.call)("NodeUnpublishVolume", **self.unpublish)
+        (call or self.csi.call)("NodeUnstageVolume", **self.unstage)
+
+    def grow(self, size):
+        """Expand it at the controller, and return the fields for NodeExpandVolume."""
+        self.csi.ControllerExpandVolume(volume_id=self.id, capacity_range={"required_bytes": size})
+        return dict(self.at, capacity_range={"required_bytes": size})
+
+    def stats(self):
+        return self.csi.NodeGetVolumeStats(**self.at)
+
+    def write(self, text, path=None):
+        return self.csi.run(f"echo {text} | dd of={path or self.path + '/file'} conv=fsync")[0] == 0
+
+    def read(self):
+        return self.csi.sh(f"cat {self.path}/file")
+
+
+def expect_clean(csi):
+    left = csi.run(f"grep nbd /proc/self/mountinfo; find /sys/block/nbd*/pid /mnt/pods/* {STATE}/*/* 2> /dev/null; "
+                   "ps | grep '[j]son attach'")[1]
+    expect("no mount, device, state or helper is left", not left, left)
+
+
+def every_call_can_be_repeated_and_raced(csi):
+    expect("the node's id", csi.race("NodeGetInfo").node_id == NODE)
+    expect("its capabilities", len(csi.race("NodeGetCapabilities").capabilities) == 5)
+    v = Claim(csi, "ext4", size=10 << 30)
+    csi.refuses("FAILED_PRECONDITION", "NodePublishVolume", "not staged", **v.publish)
+    v.mount(csi.race)
+    expect("written", v.write("one"))
+    csi.race("NodeExpandVolume", **v.grow(11 << 30))
+    stats = csi.race("NodeGetVolumeStats", **v.at)
+    expect("it has grown", stats.usage[0].total > 10 << 30 and not stats.volume_condition.abnormal, stats)
+    check_refusals(csi, v)
+    v.unmount(csi.race)
+    v.publish["readonly"] = True
+    expect("a read-only mount has the data", v.mount().read() == "one" and not v.write("two"))
+    v.unmount()
+
+
+def check_refusals(csi, v):
+    for method, fields in (("NodeStageVolume", v.stage), ("NodeUnstageVolume", v.unstage),
+                           ("NodeUnpublishVolume", v.unpublish), ("NodeGetVolumeStats", v.at),
+                           ("NodeExpandVolume", v.at),
+                           ("NodePublishVolume", dict(v.unpublish, volume_capability=capability()))):
+        for missing in set(fields) - {"volume_context"}:
+            csi.refuses("INVALID_ARGUMENT", method, missing, **{**fields, missing: None})
+    for method in ("NodeGetVolumeStats", "NodeExpandVolume"):
+        for change in (dict(volume_path="some/path"), dict(volume_path="/tmp"), dict(volume_id="fake-id")):
+            csi.refuses("NOT_FOUND", method, **{**v.at, **change})
+    csi.refuses("ALREADY_EXISTS", "NodeStageVolume", **dict(v.stage, volume_capability=capability(flags=["noatime"])))
+    csi.refuses("ALREADY_EXISTS", "NodeStageVolume", **dict(v.stage, volume_id="another/volume"))
+    csi.refuses("INVALID_ARGUMENT", "NodeStageVolume", **dict(v.stage, staging_target_path="relative"))
+    csi.refuses("ALREADY_EXISTS", "NodePublishVolume", readonly=True, **v.publish)
+    csi.refuses("FAILED_PRECONDITION", "NodePublishVolume", **dict(v.publish, target_path="/mnt/pods/second"))
+    csi.refuses("FAILED_PRECONDITION", "NodePublishVolume", **dict(v.publish, staging_target_path=""))
+    csi.refuses("FAILED_PRECONDITION", "NodeUnstageVolume", "still published", **v.unstage)
+    for other in ("fake-id", "another/volume"):
+        csi.NodeUnpublishVolume(**dict(v.unpublish, volume_id=other))
+        csi.NodeUnstageVolume(**dict(v.unstage, volume_id=other))
+    expect("the volume is still mounted", v.read() == "one")
+
+
+def xfs_restores_beside_its_source(csi):
+    v = Claim(csi, "xfs", "xfs")
+    interrupt(csi, "pwrite64", 6, "NodeStageVolume", v.stage)  # in the middle of mkfs
+    expect("written", v.mount().write("before"))
+    snapshot = csi.snapshot("s", v.id)
+    expect("overwritten", v.write("after"))
+    copy = Claim(csi, "copy", "xfs", 600 * MIB, source=snapshot).mount()
+    expect("the copy has the old data and its own size",
+           copy.read() == "before" and copy.stats().usage[0].total > 500 * MIB)
+    csi.DeleteSnapshot(snapshot_id=snapshot)
+    v.unmount()
+    copy.unmount()
+    csi.refuses("FAILED_PRECONDITION", "NodeStageVolume", "contains xfs",
+                **dict(v.stage, volume_capability=capability("ext4")))
+
+
+def raw_data_is_never_formatted(csi):
+    v = Claim(csi, "raw", "block", 8 << 30, "SINGLE_NODE_MULTI_WRITER").mount(csi.race)
+    second = dict(target_path="/mnt/pods/second")
+    csi.refuses("FAILED_PRECONDITION", "NodePublishVolume", readonly=True, **{**v.publish, **second})
+    csi.NodePublishVolume(**{**v.publish, **second})
+    csi.sh("printf x | dd of=/mnt/pods/second bs=1M seek=5000 conv=fsync")
+    csi.NodeUnpublishVolume(volume_id=v.id, **second)
+    csi.NodeExpandVolume(**v.grow(9 << 30))
+    expect("it has grown", int(csi.sh(f"blockdev --getsize64 {v.path}")) == v.stats().usage[0].total == 9 << 30)
+    csi.NodeUnpublishVolume(**v.unpublish)
+    csi.NodePublishVolume(readonly=True, **v.publish)
+    expect("a read-only device refuses writes", not v.write("y", v.path))
+    v.unmount(csi.race)
+    csi.refuses("FAILED_PRECONDITION", "NodeStageVolume", f"data near offset {5000 * MIB}",
+                **dict(v.stage, volume_capability=capability("ext4")))
+    expect("the data is untouched", csi.pool.try_io(v.export, "read -P 120 5000M 1", "read -P 0 0 1M"))
+    csi.refuses("FAILED_PRECONDITION", "NodeStageVolume", "never formatted",
+                **Claim(csi, "clone", source=csi.create("blank")).stage)
+
+
+def interrupt(csi, syscall, number, method, fields):
+    """Make the call, kill the plugin or its child on entry to its nth use of a system call, and restart the plugin."""
+    csi.sh(f"p=$(cat /run/plugin.pid); strace -f -o /dev/null -e inject={syscall}:signal=KILL:when={number} "
+           f"-e trace={syscall} -p $p 2> /run/strace & until grep -qs attached /run/strace; do sleep 0.02; done; "
+           "rm /run/strace")
+    code = csi.code(method, **fields)
+    expect(f"{method} is interrupted at {syscall}", code in ("UNAVAILABLE", "DEADLINE_EXCEEDED"), code)
+    csi.kill("plugin")
+    csi.start("plugin")
+
+
+def every_call_survives_a_kill(csi):
+    def survives(method, fields, *points):
+        for syscall, number in points:
+            interrupt(csi, syscall, number, method, fields)
+        return csi.retry(method, **fields)
+    v = Claim(csi, "killed")
+    interrupt(csi, "recvfrom", 1, "NodeStageVolume", v.stage)  # attached
+    csi.NodeUnstageVolume(**v.unstage)
+    expect_clean(csi)
+    # In the middle of mkfs, after mkfs, and after mounting.
+    survives("NodeStageVolume", v.stage, ("pwrite64", 6), ("wait4", 1), ("rename", 2))
+    survives("NodePublishVolume", v.publish, ("move_mount", 1))
+    expect("written", v.write("kept"))
+    survives("NodeExpandVolume", v.grow(64 * MIB), ("pidfd_open", 1))
+    expect("it has grown", survives("NodeGetVolumeStats", v.at, ("statfs", 1)).usage[0].total > 40 * MIB)
+    survives("NodeUnpublishVolume", v.unpublish, ("rename", 1))
+    survives("NodeUnstageVolume", v.unstage, ("unlink", 1), ("connect", 1))
+    expect_clean(csi)
+    expect("the data is kept", v.mount().read() == "kept")
+    v.unmount()
+
+
+def helper_pids(csi):
+    attached = json.loads(csi.sh(f"twinshore --json attached --state {STATE}/attached").replace("|", ""))["attached"]
+    return " ".join(str(a["pid"]) for a in attached)
+
+
+def attachments_resume_unless_they_are_revoked(csi):
+    kept, revoked = (Claim(csi, name).mount() for name in ("kept", "revoked"))
+    expect("written", revoked.write("one"))
+    csi.kill("supervisor")
+    csi.sh(f"kill -9 {helper_pids(csi)}")
+    wait_for("the pause is reported", 60, lambda: kept.stats().volume_condition.abnormal)
+    csi.ControllerUnpublishVolume(volume_id=revoked.id, node_id=NODE)
+    csi.start("supervisor")
+    expect("I/O resumes", kept.write("two"))
+    csi.ControllerUnpublishVolume(volume_id=kept.id, node_id=NODE)
+    for v in (revoked, kept):
+        expect("a revoked node cannot write", not v.write("three"))
+        expect("and reports why", "fenced" in v.stats().volume_condition.message, v.stats())
+    kept.unmount()
+    revoked.stage["publish_context"] = csi.publish(revoked.id, NODE)
+    csi.refuses("FAILED_PRECONDITION", "NodeStageVolume", "still published", **revoked.stage)
+    csi.NodeUnpublishVolume(**revoked.unpublish)
+    expect("it can be staged afresh", revoked.mount().read() == "one")
+    revoked.unmount()
+
+
+def a_deleted_volume_can_be_unstaged(csi):
+    csi.create("remaining")
+    claims = [Claim(csi, "shared", "block").mount(),
+              Claim(csi, "alone", "block", parameters={"grouping": "volume"}).mount()]
+    helpers = helper_pids(csi)
+    csi.sh(f"kill -STOP {helpers}")
+    for v in claims:
+        csi.ControllerUnpublishVolume(volume_id=v.id, node_id=NODE)
+        csi.DeleteVolume(volume_id=v.id)
+    csi.sh(f"kill -CONT {helpers}")
+    for v in claims:
+        v.unmount(csi.retry)
+
+
+CASES = (every_call_can_be_repeated_and_raced, xfs_restores_beside_its_source, raw_data_is_never_formatted,
+         every_call_survives_a_kill, attachments_resume_unless_they_are_revoked, a_deleted_volume_can_be_unstaged)
+
+
+def run(arguments):
+    cases = [globals()[name] for name in arguments[1:]] or CASES
+    with Pool(os.path.abspath(arguments[0]), host=HOST) as pool, \
+            Controller(pool.build, pool.entry(local=True)) as controller, Guest(pool, controller=controller) as csi:
+        for case in cases:
+            play([(case.__name__, lambda case=case: case(csi))])
+            expect_clean(csi)
+            for volume in csi.volumes():
+                csi.ControllerUnpublishVolume(volume_id=volume)
+                csi.DeleteVolume(volume_id=volume)
+            pool.expect_empty()
+    return len(cases)
+
+
+if __name__ == "__main__":
+    sys.exit(outcome(run, sys.argv[1:]))

@@ -1,0 +1,70 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A test bed with the chart installed, and the objects that scenes create in it."""
+import contextlib
+import pathlib
+
+from bed_images import BUSYBOX, ROOT, image, write
+from csi_client import Client
+from csi_driver import program
+from stand_in import STORAGE, StandIn, snapshot_definitions
+from testbed import ControlPlane, Node, is_ready, wait
+
+IMAGE = {"repository": "localhost/twinshore", "tag": "test", "pullPolicy": "Never"}
+IMAGE_NAME = "{repository}:{tag}".format(**IMAGE)
+SYSTEM = "twinshore"  # the chart's release and namespace
+
+
+def secret(pool, name):
+    files = {"ca.crt": "ca.pem", "tls.crt": f"{name}.pem", "tls.key": f"{name}.key"}
+    return {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name, "namespace": SYSTEM},
+            "stringData": {key: pathlib.Path(pool.path("pki", file)).read_text() for key, file in files.items()}}
+
+
+def claim(name, size="64Mi", **spec):
+    return {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name},
+            "spec": {"accessModes": ["ReadWriteOnce"], "storageClassName": "twinshore-sync",
+                     "resources": {"requests": {"storage": size}}, **spec}}
+
+
+def pod_spec(script, **container):
+    return {"terminationGracePeriodSeconds": 1, "automountServiceAccountToken": False, "containers": [{
+        "name": "main", "image": BUSYBOX, "imagePullPolicy": "Never", "command": ["sh", "-c", script],
+        "env": [{"name": "NODE", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}}],
+        "volumeMounts": [{"name": "data", "mountPath": "/data"}], **container}]}
+
+
+def chart_values(node, cluster):
+    """The sidecars give way to a relay, through which the stand-in on the host reaches the controller's socket."""
+    relay = {"name": "relay", "image": IMAGE_NAME, "imagePullPolicy": "Never",
+             "command": ["socat", f"TCP-LISTEN:{node.spare_port},fork,reuseaddr", "UNIX:/csi/csi.sock"],
+             "volumeMounts": [{"name": "socket", "mountPath": "/csi"}]}
+    return {"cluster": cluster, "image": IMAGE, "snapshots": {"enabled": True},
+            "sidecars": {name: {"image": ""} for name in ("provisioner", "attacher", "resizer", "snapshotter")},
+            "controller": {"hostNetwork": True, "extraContainers": [relay],
+                           "nodeSelector": {"kubernetes.io/hostname": node.name}}}
+
+
+@contextlib.contextmanager
+def deployed(pool, node_count, values=None, cluster="test"):
+    """Yield a control plane and its nodes. The driver uses `pool`, and its controller runs on the last node."""
+    sites = pool.entry()["sites"]
+    ports = [int(site[kind].split(":")[1]) for site in sites for kind in ("admin", "nbd")]
+    programs = [program(pool.build), *map(pool.bin, ("twinshore", "twinshored", "twinshore-witness")),
+                "mkfs.ext4", "e2fsck", "resize2fs", "mkfs.xfs", "xfs_growfs", "socat"]
+    with ControlPlane() as plane:
+        archive = image(f"{plane.dir}/twinshore.tar", IMAGE_NAME, programs)
+        nodes = [Node(plane, i + 1, [archive], ports) for i in range(node_count)]
+        plane.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": SYSTEM}}, *snapshot_definitions(),
+                    *(secret(pool, name) for name in ("csi-admin", "csi-nbd", *pool.all)))
+        for node in nodes:
+            node.wait_ready()
+        pools = [{"name": pool.name, "adminSecret": "csi-admin", "nbdSecret": "csi-nbd", "sites": sites}]
+        file = write(f"{plane.dir}/values.json", {**chart_values(nodes[-1], cluster), "pools": pools, **(values or {})})
+        plane.run_tool("helm", "install", SYSTEM, f"{ROOT}/tools/deploy/chart", "-n", SYSTEM, "-f", file)
+        for node in nodes:
+            wait("registration", lambda node=node: plane.get(f"{STORAGE}/csinodes/{node.name}")["spec"]["drivers"])
+        wait("the chart's pods", lambda: all(map(is_ready, plane.items(f"/api/v1/namespaces/{SYSTEM}/pods"))))
+        csi = Client(f"{nodes[-1].name}:{nodes[-1].spare_port}")
+        csi.wait_ready()
+        with StandIn(plane, plane.as_account(SYSTEM, f"{SYSTEM}-controller"), csi):
+            yield plane, nodes

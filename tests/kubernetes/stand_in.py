@@ -1,0 +1,159 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A stand-in for the upstream provisioner, attacher, resizer and snapshotter, and for the snapshot controller.
+
+No distribution packages those programs. This polls the API and makes the calls that they would make, using the
+chart's service account for all but the snapshot controller's part. It is for tests only.
+"""
+import threading
+
+from cluster import Failed
+from csi_client import NAMESPACE, capability, volume_request
+
+DRIVER = "csi.twinshore"
+VOLUMES = "/api/v1/persistentvolumes"
+STORAGE = "/apis/storage.k8s.io/v1"
+ATTACHMENTS = f"{STORAGE}/volumeattachments"
+SNAPSHOT_GROUP = "snapshot.storage.k8s.io"
+SNAPSHOTS = f"/apis/{SNAPSHOT_GROUP}/v1"
+CONTENTS = f"{SNAPSHOTS}/volumesnapshotcontents"
+
+
+def snapshot_definitions():
+    """The snapshot CRDs, without their schemas."""
+    version = {"name": "v1", "served": True, "storage": True, "subresources": {"status": {}},
+               "schema": {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}}
+    return [{"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
+             "metadata": {"name": f"{plural}.{SNAPSHOT_GROUP}",
+                          "annotations": {"api-approved.kubernetes.io": "unapproved, a test stand-in"}},
+             "spec": {"group": SNAPSHOT_GROUP, "scope": scope, "names": {"kind": kind, "plural": plural},
+                      "versions": [version]}}
+            for kind, plural, scope in (("VolumeSnapshot", "volumesnapshots", "Namespaced"),
+                                        ("VolumeSnapshotContent", "volumesnapshotcontents", "Cluster"),
+                                        ("VolumeSnapshotClass", "volumesnapshotclasses", "Cluster"))]
+
+
+def size_of(resources):
+    text = resources["storage"]
+    return int(text[:-2]) << 10 * " KMGT".index(text[-2]) if text.endswith("i") else int(text)
+
+
+def claim_path(namespace, name):
+    return f"/api/v1/namespaces/{namespace}/persistentvolumeclaims/{name}"
+
+
+class StandIn:
+    def __init__(self, admin, api, csi):
+        self.admin, self.api, self.csi = admin, api, csi
+        self.stopping, self.thread = threading.Event(), threading.Thread(target=self.loop, daemon=True)
+
+    def __enter__(self):
+        self.thread.start()
+        return self
+
+    def __exit__(self, *_):
+        self.stopping.set()
+        self.thread.join(60)
+
+    def loop(self):
+        while not self.stopping.wait(1):
+            for path, handle in (("/api/v1/persistentvolumeclaims", self.claim), (VOLUMES, self.volume),
+                                 (ATTACHMENTS, self.attachment), (f"{SNAPSHOTS}/volumesnapshots", self.snapshot),
+                                 (CONTENTS, self.content)):
+                for item in self.api.items(path):
+                    try:
+                        handle(item["metadata"], item["spec"], item.get("status", {}))
+                    except (Failed, OSError) as e:
+                        print(f"stand-in: retrying {item['metadata']['name']}: {e}", flush=True)
+
+    def bound_volume(self, namespace, claim):
+        return self.api.get(f"{VOLUMES}/{self.api.get(claim_path(namespace, claim))['spec']['volumeName']}")["spec"]
+
+    def source_id(self, namespace, source):
+        if source["kind"] == "PersistentVolumeClaim":
+            return self.bound_volume(namespace, source["name"])["csi"]["volumeHandle"]
+        content = self.api.get(f"{CONTENTS}/{namespace}-{source['name']}")
+        if "status" not in content:
+            raise Failed("the snapshot is not ready")
+        return content["status"]["snapshotHandle"]
+
+    def claim(self, meta, spec, status):
+        wanted = size_of(spec["resources"]["requests"])
+        if "volumeName" not in spec:
+            if meta.get("annotations", {}).get("volume.kubernetes.io/storage-provisioner") == DRIVER:
+                self.provision(meta, spec, wanted)
+        elif status.get("phase") == "Bound":
+            volume = self.bound_volume(meta["namespace"], meta["name"])
+            if wanted > size_of(volume["capacity"]):
+                self.resize(meta, spec, volume["csi"]["volumeHandle"], wanted)
+
+    def provision(self, meta, spec, size):
+        name = f"pvc-{meta['uid']}"
+        storage_class = self.api.get(f"{STORAGE}/storageclasses/{spec['storageClassName']}")
+        parameters = {**storage_class.get("parameters", {}), NAMESPACE: meta["namespace"],
+                      "csi.storage.k8s.io/pvc/name": meta["name"]}
+        fs_type = "" if spec["volumeMode"] == "Block" else parameters.get("csi.storage.k8s.io/fstype", "ext4")
+        source = self.source_id(meta["namespace"], spec["dataSource"]) if "dataSource" in spec else None
+        made = self.csi.CreateVolume(**volume_request(name, size, fs_type or "block", source, parameters=parameters))
+        self.api.request("POST", VOLUMES, {
+            "metadata": {"name": name, "annotations": {"pv.kubernetes.io/provisioned-by": DRIVER}},
+            "spec": {**{key: spec[key] for key in ("accessModes", "storageClassName", "volumeMode")},
+                     "capacity": {"storage": f"{made.volume.capacity_bytes >> 10}Ki"},
+                     "claimRef": {key: meta[key] for key in ("namespace", "name", "uid")},
+                     "persistentVolumeReclaimPolicy": storage_class["reclaimPolicy"],
+                     "csi": {"driver": DRIVER, "volumeHandle": made.volume.volume_id, "fsType": fs_type,
+                             "volumeAttributes": dict(made.volume.volume_context)}}})
+
+    def resize(self, meta, spec, volume, size):
+        grown = self.csi.ControllerExpandVolume(volume_id=volume, capacity_range={"required_bytes": size})
+        capacity = {"storage": f"{grown.capacity_bytes >> 10}Ki"}
+        self.api.patch(claim_path(meta["namespace"], meta["name"]) + "/status", status={
+            "allocatedResources": capacity, "allocatedResourceStatuses": {"storage": "NodeResizePending"},
+            "conditions": [{"type": "FileSystemResizePending", "status": "True"}]})
+        self.api.patch(f"{VOLUMES}/{spec['volumeName']}", spec={"capacity": capacity})
+
+    def volume(self, meta, spec, status):
+        if status.get("phase") == "Released" and spec["persistentVolumeReclaimPolicy"] == "Delete" and not any(
+                a["spec"]["source"]["persistentVolumeName"] == meta["name"] for a in self.api.items(ATTACHMENTS)):
+            self.csi.DeleteVolume(volume_id=spec["csi"]["volumeHandle"])
+            self.api.request("DELETE", f"{VOLUMES}/{meta['name']}")
+
+    def attachment(self, meta, spec, status):
+        if status.get("attached") and "deletionTimestamp" not in meta:
+            return
+        path = f"{ATTACHMENTS}/{meta['name']}"
+        volume = self.api.get(f"{VOLUMES}/{spec['source']['persistentVolumeName']}")["spec"]["csi"]
+        drivers = self.api.get(f"{STORAGE}/csinodes/{spec['nodeName']}")["spec"]["drivers"]
+        if not drivers:
+            raise Failed(f"the driver is not registered on {spec['nodeName']}")
+        ids = dict(volume_id=volume["volumeHandle"], node_id=drivers[0]["nodeID"])
+        if "deletionTimestamp" in meta:
+            self.csi.ControllerUnpublishVolume(**ids)
+            self.api.patch(path, metadata={"finalizers": None})
+            return
+        self.api.patch(path, metadata={"finalizers": ["stand-in/attacher"]})
+        made = self.csi.ControllerPublishVolume(
+            volume_capability=capability(volume.get("fsType", "block"), "SINGLE_NODE_MULTI_WRITER"), **ids)
+        self.api.patch(f"{path}/status", status={"attached": True, "attachmentMetadata": dict(made.publish_context)})
+
+    def snapshot(self, meta, spec, status):
+        """The snapshot controller's part: one content object for each snapshot."""
+        name = f"{meta['namespace']}-{meta['name']}"
+        if any(content["metadata"]["name"] == name for content in self.admin.items(CONTENTS)):
+            return
+        volume = self.bound_volume(meta["namespace"], spec["source"]["persistentVolumeClaimName"])
+        self.admin.request("POST", CONTENTS, {
+            "apiVersion": f"{SNAPSHOT_GROUP}/v1", "kind": "VolumeSnapshotContent",
+            "metadata": {"name": name, "finalizers": ["stand-in/snapshotter"]},
+            "spec": {"source": {"volumeHandle": volume["csi"]["volumeHandle"]},
+                     "volumeSnapshotRef": {"uid": meta["uid"]}}})
+
+    def content(self, meta, spec, status):
+        path, uid = f"{CONTENTS}/{meta['name']}", spec["volumeSnapshotRef"]["uid"]
+        if not status:
+            snapshot = self.csi.snapshot(f"snapshot-{uid}", spec["source"]["volumeHandle"])
+            self.api.patch(f"{path}/status", status={"snapshotHandle": snapshot, "readyToUse": True})
+        elif "deletionTimestamp" in meta:
+            self.csi.DeleteSnapshot(snapshot_id=status["snapshotHandle"])
+            self.api.patch(path, metadata={"finalizers": None})
+        elif all(s["metadata"]["uid"] != uid for s in self.admin.items(f"{SNAPSHOTS}/volumesnapshots")):
+            self.admin.request("DELETE", path)

@@ -1,0 +1,90 @@
+{{- define "twinshore.image" -}}
+image: {{ printf "%s:%v" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+{{- end }}
+
+{{/* Takes the root context and a component. */}}
+{{- define "twinshore.labels" -}}
+{{ dict "app.kubernetes.io/name" "twinshore" "app.kubernetes.io/instance" (first .).Release.Name "app.kubernetes.io/component" (last .) | toJson }}
+{{- end }}
+
+{{- define "twinshore.metadata" -}}
+metadata:
+  name: {{ (first .).Release.Name }}-{{ last . }}
+  namespace: {{ (first .).Release.Namespace | quote }}
+  labels: {{ include "twinshore.labels" . }}
+{{- end }}
+
+{{- define "twinshore.unprivileged" -}}
+securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
+{{- end }}
+
+{{/* Takes the path of the CSI socket. */}}
+{{- define "twinshore.liveness" -}}
+livenessProbe:
+  exec: {command: [twinshore-csi, --probe, --endpoint, {{ quote . }}]}
+  initialDelaySeconds: 30
+  periodSeconds: 60
+  timeoutSeconds: 30
+{{- end }}
+
+{{/* Takes a member of the in-cluster pool and a default port. */}}
+{{- define "twinshore.address" -}}
+{{- $host := required "each of sites.members needs an address" (first .).address -}}
+{{ contains ":" $host | ternary (printf "[%s]" $host) $host }}:{{ add (last .) ((first .).portOffset | default 0) }}
+{{- end }}
+
+{{/* All pools, including the one in this cluster, as a JSON array. */}}
+{{- define "twinshore.pools" -}}
+{{- $pools := .Values.pools }}
+{{- $sites := list }}
+{{- range .Values.sites.members }}
+  {{- if not .witness }}
+    {{- $admin := include "twinshore.address" (list . 7782) }}
+    {{- $nbd := include "twinshore.address" (list . 10809) }}
+    {{- $sites = append $sites (dict "name" .name "admin" $admin "nbd" $nbd "async" (.async | default false)) }}
+  {{- end }}
+{{- end }}
+{{- if $sites }}
+  {{- $secrets := pick .Values.sites "adminSecret" "nbdSecret" }}
+  {{- $pools = append $pools (merge (dict "name" .Values.sites.pool "sites" $sites) $secrets) }}
+{{- end }}
+{{- if not $pools }}{{ fail "set pools, or sites.members to run the sites in this cluster" }}{{ end }}
+{{- toJson $pools }}
+{{- end }}
+
+{{/* The volume for /etc/twinshore. Takes the root context and the certificates to include: admin, nbd or none. */}}
+{{- define "twinshore.configVolume" -}}
+{{- $kind := last . -}}
+- name: config
+  projected:
+    defaultMode: 0440
+    sources:
+      - configMap: {name: {{ (first .).Release.Name }}-csi}
+      {{- range $pool := include "twinshore.pools" (first .) | fromJsonArray }}
+      {{- with get $pool (print $kind "Secret") }}
+      - secret:
+          name: {{ quote . }}
+          items:
+            - {key: ca.crt, path: {{ $kind }}/{{ $pool.name }}/ca-cert.pem}
+            - {key: tls.crt, path: {{ $kind }}/{{ $pool.name }}/client-cert.pem}
+            - {key: tls.key, path: {{ $kind }}/{{ $pool.name }}/client-key.pem}
+      {{- end }}
+      {{- end }}
+{{- end }}
+
+{{- define "twinshore.config" -}}
+driver: {{ quote .Values.driver }}
+cluster: {{ required "set cluster to a name for this Kubernetes cluster" .Values.cluster | quote }}
+max_volumes_per_node: {{ .Values.node.maxVolumes }}
+pools:
+  {{- range include "twinshore.pools" . | fromJsonArray }}
+  {{- $_ := required "each pool needs an adminSecret" .adminSecret }}
+  - name: {{ quote .name }}
+    admin_certs: /etc/twinshore/admin/{{ .name }}
+    {{- if .nbdSecret }}
+    nbd_certs: /etc/twinshore/nbd/{{ .name }}
+    {{- end }}
+    sites: {{ toJson .sites }}
+  {{- end }}
+{{- end }}

@@ -1,0 +1,40 @@
+apiVersion: storage.k8s.io/v1
+kind: CSIDriver
+metadata:
+  name: {{ .Values.driver }}
+spec:
+  attachRequired: true # publishing is the fence
+  fsGroupPolicy: File
+  volumeLifecycleModes: [Persistent]
+---
+apiVersion: v1
+kind: ConfigMap
+{{ include "twinshore.metadata" (list . "csi") }}
+data:
+  csi.yaml: |
+    {{- include "twinshore.config" . | nindent 4 }}
+{{- range $name, $class := .Values.storageClasses }}
+---
+apiVersion: storage.k8s.io/v1
+kind: StorageClass
+metadata:
+  name: {{ $name }}
+  annotations: {{ $class.annotations | default dict | toJson }}
+provisioner: {{ $.Values.driver }}
+allowVolumeExpansion: true
+reclaimPolicy: {{ $class.reclaimPolicy | default "Delete" }}
+mountOptions: {{ $class.mountOptions | default list | toJson }}
+parameters:
+  {{- range $key, $value := $class.parameters }}
+  {{ $key }}: {{ quote $value }}
+  {{- end }}
+{{- end }}
+{{- if .Values.snapshots.enabled }}
+---
+apiVersion: snapshot.storage.k8s.io/v1
+kind: VolumeSnapshotClass
+metadata:
+  name: {{ .Release.Name }}
+driver: {{ .Values.driver }}
+deletionPolicy: Delete
+{{- end }}

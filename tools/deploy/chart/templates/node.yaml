@@ -1,0 +1,62 @@
+{{- $kubelet := .Values.node.kubeletDir }}
+{{- $socket := printf "%s/plugins/%s/csi.sock" $kubelet .Values.driver }}
+{{- range $role := list "node" "supervisor" }}
+{{- $labels := include "twinshore.labels" (list $ $role) }}
+---
+apiVersion: apps/v1
+kind: DaemonSet
+{{ include "twinshore.metadata" (list $ $role) }}
+spec:
+  {{- if eq $role "supervisor" }}
+  updateStrategy: {type: OnDelete} # a restart pauses the node's I/O, so the administrator chooses when
+  {{- end }}
+  selector:
+    matchLabels: {{ $labels }}
+  template:
+    metadata:
+      labels: {{ $labels }}
+      annotations:
+        checksum/config: {{ include "twinshore.config" $ | sha256sum | quote }}
+    spec:
+      automountServiceAccountToken: false
+      priorityClassName: system-node-critical
+      hostNetwork: true # the nbd driver's netlink family exists only there
+      dnsPolicy: ClusterFirstWithHostNet
+      imagePullSecrets: {{ toJson $.Values.image.pullSecrets }}
+      nodeSelector: {{ toJson $.Values.node.nodeSelector }}
+      tolerations: {{ toJson $.Values.node.tolerations }}
+      containers:
+        - name: {{ $role }}
+          {{- include "twinshore.image" $ | nindent 10 }}
+          command: [twinshore-csi, --{{ $role }}]
+          resources: {{ toJson $.Values.node.resources }}
+          securityContext: {privileged: true}
+          {{- if eq $role "node" }}
+          args:
+            - --node-name=$(NODE_NAME)
+            - --endpoint={{ $socket }}
+            - --registration={{ $kubelet }}/plugins_registry/{{ $.Values.driver }}.sock
+          env:
+            - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+          {{- include "twinshore.liveness" $socket | nindent 10 }}
+          {{- end }}
+          volumeMounts:
+            - {name: config, mountPath: /etc/twinshore, readOnly: true}
+            - {name: state, mountPath: /run/twinshore-csi}
+            - {name: dev, mountPath: /dev}
+            {{- if eq $role "node" }}
+            - {name: kubelet, mountPath: {{ $kubelet }}, mountPropagation: Bidirectional}
+            {{- else }}
+            - {name: modules, mountPath: /lib/modules, readOnly: true}
+            {{- end }}
+      volumes:
+        - {name: state, hostPath: {path: /run/{{ $.Values.driver }}, type: DirectoryOrCreate}}
+        - {name: dev, hostPath: {path: /dev, type: Directory}}
+        {{- if eq $role "node" }}
+        - {name: kubelet, hostPath: {path: {{ $kubelet }}, type: Directory}}
+        {{- include "twinshore.configVolume" (list $ "none") | nindent 8 }}
+        {{- else }}
+        - {name: modules, hostPath: {path: /lib/modules}}
+        {{- include "twinshore.configVolume" (list $ "nbd") | nindent 8 }}
+        {{- end }}
+{{- end }}

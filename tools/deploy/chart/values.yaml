@@ -1,0 +1,84 @@
+# docs/kubernetes.md explains the installation. Every TLS Secret has the keys ca.crt, tls.crt and tls.key.
+
+# Required. Clusters that share a pool must have different names. Do not change it later.
+cluster: ""
+driver: csi.twinshore
+
+image:
+  repository: twinshore # built from tools/deploy/Containerfile
+  tag: "" # default: the chart's appVersion
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+# Sites that run outside this release.
+pools: []
+#  - name: main
+#    adminSecret: twinshore-admin # for the controller, with the operator role
+#    nbdSecret: twinshore-nbd # for the nodes; omit it for NBD without TLS
+#    sites:
+#      - {name: east, admin: 10.0.0.1, nbd: 10.0.0.1}
+#      - {name: west, admin: 10.0.0.2, nbd: 10.0.0.2}
+#      - {name: south, admin: 10.1.0.1, nbd: 10.1.0.1, async: true}
+
+# A pool that runs in this cluster, if it has members. Each member uses the network and a directory of one node.
+sites:
+  pool: local
+  adminSecret: twinshore-admin
+  nbdSecret: twinshore-nbd
+  members: []
+  #  - {name: east, node: node-1, address: 10.0.0.1, secret: twinshore-east}
+  #  - {name: west, node: node-2, address: 10.0.0.2, secret: twinshore-west}
+  #  - {name: witness, node: node-3, address: 10.0.0.3, secret: twinshore-witness, witness: true}
+  # A member can also have "async: true", and a portOffset if it shares its node with another.
+  hostPath: /var/lib/twinshore
+  storeSize: 100GiB # of a new store
+  config: {} # further keys of twinshored.yaml
+  resources:
+    requests: {cpu: 500m, memory: 768Mi}
+
+storageClasses:
+  twinshore-sync:
+    parameters: {replication: sync}
+    # Optional: annotations, mountOptions, reclaimPolicy
+
+controller:
+  replicas: 1
+  hostNetwork: false
+  nodeSelector: {}
+  tolerations: # volumes cannot leave a failed node until the controller runs again
+    - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 10}
+    - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 10}
+  extraArgs: []
+  extraContainers: [] # the volume "socket" holds csi.sock
+  resources:
+    requests: {cpu: 10m, memory: 32Mi}
+
+node:
+  kubeletDir: /var/lib/kubelet
+  maxVolumes: 128
+  nodeSelector: {kubernetes.io/os: linux}
+  tolerations:
+    - operator: Exists
+  # Of the plugin and the supervisor. Set no limits: all I/O passes through the supervisor's pod.
+  resources:
+    requests: {cpu: 10m, memory: 32Mi}
+
+# Requires the snapshot CRDs and the snapshot controller. Creates the VolumeSnapshotClass "twinshore".
+snapshots:
+  enabled: false
+  groups: false
+
+# A sidecar with an empty image is left out.
+sidecars:
+  provisioner:
+    image: registry.k8s.io/sig-storage/csi-provisioner:v5.3.0
+    args: [--extra-create-metadata, --default-fstype=ext4, --worker-threads=16]
+  attacher:
+    image: registry.k8s.io/sig-storage/csi-attacher:v4.9.0
+    args: []
+  resizer:
+    image: registry.k8s.io/sig-storage/csi-resizer:v1.14.0
+    args: [--handle-volume-inuse-error=false]
+  snapshotter:
+    image: registry.k8s.io/sig-storage/csi-snapshotter:v8.3.0
+    args: []
