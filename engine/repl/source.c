@@ -317,6 +317,7 @@ static void source_find_common(struct repl_source *s)
 			s->common_first = own[i].first;
 			/* A primary restarted with less of its own epoch than the follower has. */
 			if (i + 1 < count && own[i + 1].epoch.site == own[i].epoch.site &&
+			    own[i + 1].epoch.incarnation != own[i].epoch.incarnation &&
 			    a->commit.v <= s->common.v &&
 			    s->common.v < epoch_end(a->epochs, j, a->epoch_count, a->tail).v)
 				s->unverified_epoch = own[i + 1].epoch.number;
