@@ -31,3 +31,8 @@ endforeach
 test('fault-snapshot-crash',
      executable('snapshot_crash_test', 'snapshot_crash_test.c', dependencies: [store_bench_dep]),
      env: fault_env, suite: 'fault', timeout: 600)
+chunks_image = custom_target(input: '../images/v1/shared_chunks.xz', output: 'shared_chunks', capture: true,
+                             command: ['xz', '--decompress', '--stdout', '@INPUT@'], build_by_default: true)
+test('fault-space-crash',
+     executable('space_crash_test', 'space_crash_test.c', dependencies: [store_bench_dep]),
+     args: [chunks_image], env: fault_env, suite: 'fault', timeout: 600)

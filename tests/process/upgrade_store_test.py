@@ -47,6 +47,25 @@ def write_at_the_end_of_the_largest_volume_survives(c):
     upgrade_and_read(c, "pg/db", "read -P 1 0 4k", f"read -P 2 {EIB - 4096} 4k")
 
 
+def wasted_space_returns_and_the_release_refuses_the_store(c):
+    c.create_local()
+    c.do_io("east", "write -P 1 0 8M")
+    c.snapshot("east", "one")
+    c.do_io("east", *[f"write -P 2 {64 * i}k 4k" for i in range(128)])
+    wait_for("the writes are destaged", 60, lambda: (g := c.group("east"))["fold_lsn"] == g["head_lsn"])
+    c.stop("east")
+    release, c.build = c.build, c.current
+    c.upgraded.add("east")
+    c.start("east")
+    c.wait_serving("east")
+    c.ctl("east", "snapshot", "delete", "pg@one")
+    wait_for("only live data remains", 60, lambda: c.ctl("east", "df")["snapshots"] == 0)
+    c.do_io("east", "read -P 2 64k 4k", "read -P 1 68k 60k")
+    c.stop("east")
+    c.build = release
+    c.refuses("east", "version", "store", "check", c.path("east", "store"))
+
+
 def snapshots_are_backfilled(c, upgraded):
     c.wait_admin(upgraded)
     c.upgraded.add(upgraded)

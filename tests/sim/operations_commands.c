@@ -207,6 +207,21 @@ static void group_set(struct ops *o)
 	ops_expect(o, ops_ask(o, OPS_PRIMARY, &q, 0), "group set");
 }
 
+/* The quota is above what the volumes can hold, but low enough that every write is looked up. */
+static void space_set(struct ops *o)
+{
+	struct conductor_request q = request_of(REQUEST_VOLUME_SET, "");
+
+	SET_NAME(q.volume.name, "v");
+	q.volume_set.set_reserve = true;
+	q.volume_set.options.reserve = below(o, 2) == 0;
+	ops_expect(o, ops_ask(o, OPS_PRIMARY, &q, 0), "volume set --reserve");
+	q = request_of(REQUEST_QUOTA, "");
+	SET_NAME(q.object.group, "g");
+	q.bytes = (uint64_t)below(o, 2) * 8 * OPS_VOLUME_BYTES;
+	ops_expect(o, ops_ask(o, OPS_PRIMARY, &q, 0), "group set --quota");
+}
+
 static void store_grow_once(struct ops *o)
 {
 	struct conductor_request q = request_of(REQUEST_STORE_GROW, "");
@@ -287,7 +302,8 @@ static void disaster(struct ops *o)
 static void maintain(struct ops *o)
 {
 	static const enum request_kind kinds[] = {REQUEST_SWITCHOVER, REQUEST_FAILOVER,
-						  REQUEST_RESYNC, REQUEST_SCRUB, REQUEST_VERIFY};
+						  REQUEST_RESYNC,     REQUEST_RESYNC_IN_PLACE,
+						  REQUEST_SCRUB,      REQUEST_VERIFY};
 	struct conductor_request q = request_of(kinds[below(o, ARRAY_COUNT(kinds))], "");
 	uint32_t secondary = ops_primary(o, "g") == &o->sim.sites[0] ? 1 : 0;
 	bool at_primary = q.kind == REQUEST_SWITCHOVER || q.kind == REQUEST_VERIFY;
@@ -304,9 +320,9 @@ static void maintain(struct ops *o)
 void ops_random_command(struct ops *o)
 {
 	static void (*const commands[])(struct ops *) = {
-		snapshot_create, snapshot_create,   snapshot_delete,	rollback,
-		change_volume,	 change_side_group, group_set,		store_grow_once,
-		maintain,	 maintain,	    demote_and_promote, disaster,
+		snapshot_create,    snapshot_create, snapshot_delete, rollback, change_volume,
+		change_side_group,  group_set,	     store_grow_once, maintain, maintain,
+		demote_and_promote, disaster,	     space_set,
 	};
 
 	commands[below(o, ARRAY_COUNT(commands))](o);

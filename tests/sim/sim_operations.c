@@ -13,6 +13,7 @@
 #include "engine/quorum/move.h"
 #include "engine/store/snapshot.h"
 #include "proto/record_snap.h"
+#include "proto/store.h"
 #include "tests/sim/operations.h"
 
 #define COMMANDS 30u
@@ -97,8 +98,7 @@ static bool stores_are_empty(struct sim *s)
 		if (!sim_site_serving(x))
 			return false;
 		store_status(site_store(x->site), &st);
-		/* Each of the four superblocks occupies a segment. */
-		if (st.used_bytes > 4 * st.segment_bytes + METADATA_BYTES_MAX)
+		if (st.used_bytes > SUPER_COPIES * SUPER_REGION_BYTES + METADATA_BYTES_MAX)
 			return false;
 	}
 	return true;

@@ -10,6 +10,7 @@ from .client import read_export
 from .commands import group_delete, grow
 from .model import expect_equal
 from .objects import check_labels
+from .space import df
 
 SPARE_MIB = 256
 METADATA_BYTES_MAX = 256 << 10  # of a store without groups
@@ -84,6 +85,7 @@ def stop_and_check_stores(run):
 
 
 def check_space_returns(run):
+    df(run, None)
     for _ in run.attempts("the deletion of all groups"):
         for group in reversed(list(run.groups.values())):
             group_delete(run, group)

@@ -9,6 +9,7 @@ from cluster import Failed
 
 BLOCK = 4096
 READ, WRITE, FLUSH, TRIM, WRITE_ZEROES = 0, 1, 3, 4, 6
+NO_HOLE = 2
 FUA = 1
 OPT_GO, REP_ACK, REP_INFO = 7, 1, 3
 REQUEST_BLOCKS_MAX = 256

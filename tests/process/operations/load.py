@@ -12,7 +12,7 @@ import time
 
 from cluster import Failed, wait_for
 
-from .client import FUA, PATIENCE_S, TRIM, WRITE, WRITE_ZEROES, Client, Disconnected
+from .client import FUA, NO_HOLE, PATIENCE_S, TRIM, WRITE, WRITE_ZEROES, Client, Disconnected
 from .model import copy_of, expect_equal
 
 TAGS = itertools.count(1)
@@ -105,7 +105,8 @@ class Load:
             tags = list(itertools.islice(TAGS, count)) if command == WRITE else []
             keys[first] = [(volume, block) for block in range(first, first + count)]
             self.unanswered.update(zip(keys[first], tags or itertools.repeat(0)))
-            client.send(command, first, count, tags, FUA if rng.random() < 0.1 else 0)
+            flags = FUA if rng.random() < 0.1 else NO_HOLE if command == WRITE_ZEROES and rng.random() < 0.5 else 0
+            client.send(command, first, count, tags, flags)
         for _ in keys:
             first, ok = client.reply(tolerated=errno.ENOSPC)
             self.run.counts["writes" if ok else "writes refused for space"] += 1

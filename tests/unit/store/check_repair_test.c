@@ -10,6 +10,7 @@
 #include "engine/base/err.h"
 #include "engine/store/replica_fold.h"
 #include "engine/store/space_blocks.h"
+#include "engine/store/store_state.h"
 #include "engine/store/space_tables.h"
 #include "engine/store/store_parts.h"
 #include "proto/store.h"
@@ -279,6 +280,8 @@ START_TEST(what_snapshots_and_clones_share_is_not_leaked)
 	ck_assert_int_eq(sb_create(b, 3), 0); /* in the journal only */
 	rb_work(b, 10);
 	rb_settle(b);
+	while (!checkpoint_is_idle(b->store->checkpoint)) /* or a superblock needs repair, too */
+		fake_run_for(b->f, MS_NS / 10);
 	rb_crash(b);
 	ck_assert_uint_eq(check_bench_run(b->f, &c), LEAKS);
 	c.digest = true;
