@@ -168,6 +168,12 @@ class Single(Twinshore):
     def uri(self):
         return self.site.uri()
 
+    def ctl(self, *args):
+        self.site.ctl(*args)
+
+    def grow(self, size):
+        self.ctl("store", "grow", "--size", str(size), "--timeout", "60s")
+
     def pids(self):
         return [self.site.proc.pid]
 
@@ -201,6 +207,13 @@ class Sync(Twinshore):
 
     def uri(self):
         return self.cluster.uri("east")
+
+    def ctl(self, *args):
+        self.cluster.ctl("east", *args)
+
+    def grow(self, size):
+        for site in SITES:
+            self.cluster.ctl(site, "store", "grow", "--size", str(size), "--timeout", "1h", timeout=3600)
 
     def pids(self):
         return [p.pid for p in self.cluster.procs.values()]

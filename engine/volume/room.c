@@ -2,8 +2,8 @@
 /*
  * Free space at a primary, and the events that report it.
  *
- * An operation gets an LSN only after the store has admitted it (store/admission.h), so ENOSPC is
- * never reported for a write that may still take effect (J13).  A group that cannot acknowledge
+ * An operation gets an LSN only after the store has admitted it (store/admission.h), so one that
+ * fails with ENOSPC never takes effect (J13).  A group that cannot acknowledge
  * writes without its peer is also limited by that peer's space.
  */
 #include <stdio.h>

@@ -95,6 +95,7 @@ def main():
             case(c, *args)
         return 1
     cases = [(grown_store_opens,), (write_at_the_end_of_the_largest_volume_survives,),
+             (wasted_space_returns_and_the_release_refuses_the_store,),
              (snapshots_are_backfilled, "east"), (snapshots_are_backfilled, "west")]
     return count(*[functools.partial(run, *case) for case in cases])
 

@@ -16,6 +16,7 @@ from .client import FUA, NO_HOLE, PATIENCE_S, TRIM, WRITE, WRITE_ZEROES, Client,
 from .model import copy_of, expect_equal
 
 TAGS = itertools.count(1)
+PIECE_BLOCKS = 256  # the server admits the part of a write in each MiB separately
 SHAPES = ((1, 4), (1, 32), (3, 16), (16, 8), (256, 2))  # blocks per request, requests per batch
 
 
@@ -99,7 +100,7 @@ class Load:
             self.batch = {}
             if self.history is not None:
                 self.history.append(self.batch)
-        keys, written = {}, []
+        keys, written, partial = {}, [], False
         for first in rng.sample(starts, min(depth, len(starts))):
             command = rng.choices((WRITE, TRIM, WRITE_ZEROES), (30, 1, 1))[0]
             tags = list(itertools.islice(TAGS, count)) if command == WRITE else []
@@ -110,7 +111,9 @@ class Load:
         for _ in keys:
             first, ok = client.reply(tolerated=errno.ENOSPC)
             self.run.counts["writes" if ok else "writes refused for space"] += 1
-            if not ok:
+            if not ok and first // PIECE_BLOCKS != (first + count - 1) // PIECE_BLOCKS:
+                partial = True
+            elif not ok:
                 for key in keys[first]:
                     del self.unanswered[key]
             elif self.group.needs_flush:
@@ -120,3 +123,5 @@ class Load:
         if written:
             client.flush()
             self._settle(written)
+        if partial:
+            self._verify("the primary", clients)
