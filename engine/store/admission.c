@@ -19,6 +19,7 @@
 #include "engine/store/store_state.h"
 
 #define PLENTY_PART 8u		     /* of the free space can be charged without looking */
+#define GRACE_PART 4u		     /* of the margin is for all volumes, and of that for each */
 #define LEAVES_LOADED_MAX 64u	     /* for one extent; others are assumed to need space */
 #define URGENT_NS (200 * MS_NS)	     /* destaging hurries for this long after a write waited */
 #define FREEING_WAIT_NS (2 * SEC_NS) /* for trims and deletions to take effect */
@@ -27,6 +28,7 @@
 struct cost {
 	struct charge charge;
 	uint64_t covered; /* of charge.blocks: by a reservation */
+	uint64_t infill;  /* of charge.blocks: holes in entries that have other blocks */
 	bool zeroes;	  /* it reserves blocks instead of allocating them */
 	bool unsure;	  /* it may be lower when a leaf is loaded or a record is destaged */
 };
@@ -83,6 +85,10 @@ void ledger_settle(struct replica *r, struct lsn lsn)
 		r->s->ledger.pages -= l->entries[0].charge.pages;
 		memmove(l->entries, l->entries + 1, --l->count * sizeof(l->entries[0]));
 	}
+	for (uint32_t i = 0; i < r->volume_count; i++)
+		if (r->volumes[i].map != NULL && r->volumes[i].map->grace_blocks != 0 &&
+		    store_writable_bytes(r->s) > usage_margin_bytes(r->s))
+			r->volumes[i].map->grace_blocks = 0;
 	r->s->ledger.settled.v = now_ns(r->s);
 	space_set_committed(r->s->space, store_admitted_bytes(r->s));
 }
@@ -168,6 +174,9 @@ static void leaf_discount(const struct replica *r, const struct record_extent *x
 			c->charge.blocks--;
 		else
 			c->covered += reserved;
+		c->infill += in_map && !stored &&
+			     (chunk_stored(&cpage_leaf(&l->page)->chunks[i]) |
+			      cpage_leaf(&l->page)->chunks[i].zero) != 0;
 		c->charge.growth -= newer == INDEX_DATA || stored || reserved;
 	}
 }
@@ -230,6 +239,7 @@ static struct cost cost_of(struct replica *r, const struct admit_request *q, boo
 		sum.charge.growth += thick ? 0 : c.charge.growth;
 		sum.covered += thick ? c.charge.blocks : c.covered;
 		sum.zeroes |= x->kind == EXTENT_ZERO;
+		sum.infill += c.infill;
 		sum.unsure |= c.unsure;
 	}
 	return sum;
@@ -264,6 +274,23 @@ static bool fits_now(const struct store *s, const struct cost *c, bool follower,
 	       (fits_eventually(s, c, follower, all - own) &&
 		(c->zeroes || all <= space_free_bytes(s->space)) &&
 		(s->ledger.pages + c->charge.pages) * factor <= space_spare_pages(s->space));
+}
+
+/*
+ * A filesystem writes its bitmaps and inode tables later than the data that they describe, and stops
+ * if that fails.  So on a full store, each volume can still fill a few holes next to its blocks.
+ */
+static bool grace_take(struct replica *r, const struct admit_request *q, const struct cost *c)
+{
+	struct map *m = replica_map(r, q->extents[0].volume);
+	uint64_t pool = usage_margin_bytes(r->s) / GRACE_PART, pending = store_admitted_bytes(r->s);
+
+	if (m == NULL || c->infill < c->charge.blocks || fits_eventually(r->s, c, false, 0) ||
+	    (m->grace_blocks + c->charge.blocks) * BLOCK_BYTES > pool / GRACE_PART ||
+	    !fits_eventually(r->s, c, true, pending + pool) || !fits_now(r->s, c, true, 1))
+		return false;
+	m->grace_blocks += c->charge.blocks;
+	return true;
 }
 
 static uint64_t quota_left(const struct replica *r, const struct admit_request *q)
@@ -333,7 +360,7 @@ static enum admit_result admit(struct replica *r, struct admit_request *q, bool 
 	if (c.charge.growth > 0 && r->ledger.growth + c.charge.growth > quota)
 		return wait_or(ADMIT_QUOTA, r, q, c.unsure || c.charge.growth <= quota,
 			       has_pending_trims(r));
-	if (!fits_now(r->s, &c, follower, 1))
+	if (!fits_now(r->s, &c, follower, 1) && !grace_take(r, q, &c))
 		return wait_for_space(r, q, &c, follower);
 	if (q->cost_bytes > q->limit_bytes)
 		return wait_or(ADMIT_LIMIT, r, q, c.unsure, false);

@@ -10,7 +10,7 @@
  *              FB4 A chunk is taken and comes into its leaf between two captures: the worker does a batch
  *                  or a checkpoint.
  *              FB5 Only the blocks of the window are read and written; their neighbors stay (map_leaf.c).
- *              FB6 A block of zeroes is a mark in its leaf and takes no room.
+ *              FB6 A block of zeroes is a mark in its leaf and takes no block.
  *              FB7 A chunk of which all 16 blocks win, as one record named it, becomes the leaf's without
  *                  being read or written: it was durable before its record, its checksums are the
  *                  record's, and nobody writes it while it is named (SN3).  One that a map has
@@ -28,6 +28,7 @@
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/saturate.h"
 #include "engine/port/clock.h"
 #include "engine/store/breath.h"
 #include "engine/store/fold_batch_state.h"
@@ -35,6 +36,7 @@
 #define SKIPS_PER_STEP 4096u
 #define LEAVES_PER_STEP 16u
 #define BLOCKS_PER_STEP 64u
+#define ZERO_DATA_BYTES_MAX (2ull << 30)
 #define RETRY_NS (5 * MS_NS)
 
 static void batch_step(struct op *op);
@@ -605,10 +607,22 @@ static void plan_give(struct fold_batch *b)
 	b->entry_count = 0;
 }
 
+/*
+ * Filesystems and databases write zeroes to allocate their journals, and cannot survive ENOSPC there.
+ * So zeroes that arrive as data are reserved, but only up to a limit: copies of sparse images stay thin.
+ */
+static bool reserves_zero_data(const struct fold_batch *b, const struct map *m)
+{
+	uint64_t limit = min_u64(min_u64(m->bytes / 8, b->s->disk->bytes / 4), ZERO_DATA_BYTES_MAX);
+
+	return m->usage.reserved_blocks * BLOCK_BYTES < limit;
+}
+
 static enum leaf_empty empty_kind(const struct fold_batch *b, const struct batch_leaf *l,
 				  const struct index_item *it)
 {
-	if (it->kind == INDEX_ZERO && l->reserves)
+	if (it->kind == INDEX_DATA ? reserves_zero_data(b, l->map)
+				   : it->kind == INDEX_ZERO && l->reserves)
 		return LEAF_RESERVED;
 	return it->kind != INDEX_DISCARD || b->staging ? LEAF_ZERO : LEAF_HOLE; /* F6 */
 }

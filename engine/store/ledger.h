@@ -47,6 +47,7 @@ bool ledger_is_urgent(const struct store *s);
 
 /* usage.c */
 void usage_refresh(struct store *s); /* after maps or volumes have changed */
+uint64_t usage_margin_bytes(const struct store *s);
 /* The space for new data, before reservations are subtracted. */
 uint64_t usage_room_bytes(const struct store *s, bool follower);
 

@@ -97,6 +97,7 @@ struct map {
 	struct disk_inner_entry root; /* as of the last write-out */
 	uint64_t used_blocks;
 	struct map_usage usage;
+	uint64_t grace_blocks; /* admitted since the store became full (admission.c) */
 	struct map_recount { /* what merge.c has found in the leaves below leaf_no */
 		uint64_t leaf_no, owned_blocks;
 		uint64_t round; /* the last one that finished this map */

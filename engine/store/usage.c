@@ -83,11 +83,16 @@ void usage_refresh(struct store *s)
 	s->ledger.reserved_bytes = replicas_usage(s).reserved_bytes;
 }
 
+uint64_t usage_margin_bytes(const struct store *s)
+{
+	return max_u64(MARGIN_SEGMENTS, space_segment_count(s->space) / MARGIN_PART) *
+	       space_segment_bytes(s->space);
+}
+
 uint64_t usage_room_bytes(const struct store *s, bool follower)
 {
-	uint64_t segments = max_u64(MARGIN_SEGMENTS, space_segment_count(s->space) / MARGIN_PART);
-	uint64_t margin = segments * space_segment_bytes(s->space) >> follower;
-	uint64_t room = sub_or_zero(space_capacity_bytes(s->space), margin);
+	uint64_t room =
+		sub_or_zero(space_capacity_bytes(s->space), usage_margin_bytes(s) >> follower);
 
 	if (space_spare_pages(s->space) < SPARE_PAGES_MIN >> follower)
 		return 0;

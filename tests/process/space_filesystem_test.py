@@ -29,7 +29,8 @@ def ext4(c):
     with subprocess.Popen(["nbdfuse", device, c.uri("east", "pg/fs")]):
         try:
             wait_for("nbdfuse serves", 30, lambda: os.path.exists(device))
-            c.sh(["mkfs.ext4", "-q", "-b", "4096", device])
+            # Zeroes are written as data, as on a kernel NBD device.
+            c.sh(["env", "UNIX_IO_NOZEROOUT=1", "mkfs.ext4", "-q", "-b", "4096", "-E", "nodiscard", device])
             c.sh(["mount", "-o", "loop,noinit_itable", device, mount])  # the loop device goes with the mount
             try:
                 yield mount
@@ -55,12 +56,14 @@ def ext4_deletes_trims_and_carries_on():
             with contextlib.suppress(OSError):
                 for count in range(200):
                     write_file(f"{mount}/{count}", data)
-            expect("the files filled the store", 40 < count < 64 and c.status("east")["store"]["room"] == "full", count)
+            expect("the files filled the store", 30 < count < 64 and c.status("east")["store"]["room"] == "full", count)
+            expect("not one block is left", not c.try_io("east", *[f"write -P 1 {4 * i}k 4k" for i in range(600)]))
+            subprocess.run(["sync", "-f", mount], capture_output=True, check=False)  # reports the failed writes
             for i in range(count, 19, -1):
                 os.unlink(f"{mount}/{i}")
-            c.sh(["sync", "-f", mount])
+            c.sh(["sync", mount])
             c.sh(["fstrim", mount])
-            for i in range(20, 40):
+            for i in range(20, 30):
                 write_file(f"{mount}/{i}", data)
         c.in_sync()
         c.ctl("east", "verify", "pg")
