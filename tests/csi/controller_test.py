@@ -258,6 +258,13 @@ def the_last_deletion_does_not_take_a_new_volume_with_it(pool, csi):
 
 
 @case
+def deletions_are_visible_at_once(pool, csi):
+    for replication in ("sync", "async") * 3:
+        csi.DeleteVolume(volume_id=csi.create("v", parameters={"replication": replication}))
+        expect("a replica that lags is not listed", not csi.volumes())
+
+
+@case
 def data_of_other_owners_is_never_deleted(pool, csi):
     volume = csi.create("v")
     snapshot = csi.snapshot("s", volume)
@@ -286,5 +293,6 @@ if __name__ == "__main__":
             bad_volume_requests_create_nothing, names_and_sizes_follow_the_specification,
             classes_select_groups_and_their_settings, publishing_fences_other_nodes, copies_outlive_their_sources,
             group_snapshots_are_handled_as_a_whole, changed_blocks_are_streamed, many_volumes_spill_over_and_are_paged,
-            the_last_deletion_does_not_take_a_new_volume_with_it, data_of_other_owners_is_never_deleted)
+            the_last_deletion_does_not_take_a_new_volume_with_it, deletions_are_visible_at_once,
+            data_of_other_owners_is_never_deleted)
     sys.exit(STATUS)

@@ -177,23 +177,35 @@ static int by_name(const void *a, const void *b)
 	return strcmp((*x)->object->name, (*y)->object->name);
 }
 
-void catalog_survey(struct call *call, struct survey *ret)
+/* Returns false if no site has answered. */
+static bool survey_pool(struct call *call, const struct pool *pool, struct survey *survey)
 {
 	const Adm__ObjectList groups = ADM__OBJECT_LIST__INIT;
+	const struct site *answered[POOL_SITES_MAX];
+	size_t count = 0, first = survey->n_groups;
 
-	*ret = (struct survey){0};
-	for (size_t p = 0; p < call->config->n_pools; p++) {
-		struct scan scan = {ret, call->config->pools[p]};
-		bool answered = false;
+	for (size_t i = 0; i < pool->n_sites; i++) {
+		struct scan scan = {survey, pool, pool->sites[i]};
 
-		for (size_t s = 0; s < scan.pool->n_sites; s++) {
-			scan.site = scan.pool->sites[s];
-			answered |=
-				list_at(call, scan.pool, scan.site, groups, note_group, &scan) == 0;
-		}
-		if (!answered)
-			ret->outage = call_printf(call, "%s", call->error);
+		if (list_at(call, pool, scan.site, groups, note_group, &scan) == 0)
+			answered[count++] = scan.site;
 	}
+	for (size_t g = first; g < survey->n_groups; g++) {
+		struct surveyed_group *group = survey->groups[g];
+
+		for (size_t i = 0; i < count; i++)
+			group->disowned |= answered[i] != group->site &&
+					   streq(answered[i]->name, group->object->primary);
+	}
+	return count > 0;
+}
+
+void catalog_survey(struct call *call, struct survey *ret)
+{
+	*ret = (struct survey){0};
+	for (size_t i = 0; i < call->config->n_pools; i++)
+		if (!survey_pool(call, call->config->pools[i], ret))
+			ret->outage = call_printf(call, "%s", call->error);
 	if (ret->n_groups > 0)
 		qsort(ret->groups, ret->n_groups, sizeof(*ret->groups), by_name);
 }
@@ -250,6 +262,6 @@ int catalog_list(struct call *call, const struct surveyed_group *group, Adm__Obj
 
 	query.kind = kind;
 	query.group = group->object->name;
-	rc = list_at(call, group->pool, group->site, query, visit, arg);
+	rc = list_at(call, group->pool, group->disowned ? NULL : group->site, query, visit, arg);
 	return rc == GRPC_NOT_FOUND ? 0 : rc; /* it was deleted after the survey */
 }

@@ -42,6 +42,7 @@ struct surveyed_group {
 	const struct pool *pool;
 	const struct site *site; /* its primary, or a replica if that does not answer */
 	Adm__Object *object;
+	bool disowned; /* its primary answers but does not claim it: it was just deleted or moved */
 };
 
 /* The groups at all reachable sites, sorted by name. */

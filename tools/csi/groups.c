@@ -135,7 +135,8 @@ static int complete_group(struct call *call, const struct storage_class *class, 
 	if (storage_class_group_options(class, &unused, &set))
 		rc = pool_change(call, ret->pool, REQUEST(GROUP_SET, group_set, &set));
 	if (rc == 0 && quota.bytes != 0)
-		rc = pool_change(call, ret->pool, REQUEST(GROUP_QUOTA, group_quota, &quota));
+		rc = pool_object(call, ret->pool, REQUEST(GROUP_QUOTA, group_quota, &quota),
+				 &ret->group);
 	if (rc == 0)
 		rc = pool_object(call, ret->pool, REQUEST(LABEL_CHANGE, label_change, &labels),
 				 &ret->group);

@@ -149,7 +149,9 @@ static int tear_down(struct call *call, const Staging__Volume *staged)
 		return rc;
 	rc = mount_source(call, staged->path, &source);
 	if (rc == 0 && device_index(source) >= 0 &&
-	    (staged->complete || streq(source, attachment.device)) && !is_block(staged))
+	    (attachment_owns_device(&attachment) ? streq(source, attachment.device)
+						 : staged->complete) &&
+	    !is_block(staged))
 		rc = mount_undo(call, staged->path);
 	if (rc == 0 && attachment_owns_device(&attachment))
 		(void)protect_device(call, attachment.device, false);
