@@ -10,6 +10,7 @@ subdir('images')
 subdir('sim')
 subdir('clients')
 subdir('process')
+subdir('csi')
 if get_option('fuzz')
   subdir('fuzz')
 endif
