@@ -1,0 +1,115 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Encrypted, incremental backups of snapshots in an S3 bucket or a directory.
+ *
+ * Load or fill in a target, open its repository and call one of the operations.  They block, do not
+ * print, and return 0 or fill in `error` and return -1.  A client handle must lead to one site: give
+ * it one address or call ts_select_site.  proto/backup.md specifies the format.
+ */
+#ifndef TS_BACKUP_BACKUP_H
+#define TS_BACKUP_BACKUP_H
+
+#include "engine/base/uuid.h"
+#include "tools/backup/util.h"
+
+#define BACKUP_JOBS_DEFAULT 4u
+#define BACKUP_JOBS_MAX 16u
+
+/* Where backups go.  It names the files that hold secrets, and contains none itself. */
+struct backup_target {
+	char name[NAME_BYTES];
+	char location[PATH_BYTES]; /* s3://BUCKET[/PREFIX], or an absolute path */
+	char key_file[PATH_BYTES];
+	char endpoint[PATH_BYTES], region[NAME_BYTES], ca_file[PATH_BYTES];
+	char credentials_file[PATH_BYTES]; /* "": the AWS_* environment variables */
+	int64_t lock_s;			   /* the Object Lock period; 0: none */
+	bool lock_governance;		   /* false: compliance mode */
+	uint64_t bandwidth_bytes_s;	   /* 0: unlimited */
+	uint32_t jobs;			   /* parallel transfers; 0: the default */
+};
+
+/* A site keeps its targets in its state directory, which StatusReply.protect names. */
+MUST_CHECK int backup_target_load(const char *state, const char *name, struct backup_target *ret,
+				  struct ts_error *error);
+MUST_CHECK int backup_target_save(const char *state, const struct backup_target *target,
+				  struct ts_error *error);
+MUST_CHECK int backup_target_remove(const char *state, const char *name, struct ts_error *error);
+json_t *backup_target_names(const char *state, struct ts_error *error); /* NULL on failure */
+json_t *backup_target_document(const struct backup_target *target);
+
+struct backup_repo;
+
+/* Check the key.  With `initialize`, an empty location becomes a repository for this key. */
+MUST_CHECK int backup_open(const struct backup_target *target, bool initialize,
+			   struct backup_repo **ret, struct ts_error *error);
+void backup_close(struct backup_repo *repo); /* accepts NULL */
+/* Have the following operations report their progress in bytes, on the calling thread. */
+void backup_watch(struct backup_repo *repo,
+		  void (*progress)(void *arg, uint64_t done, uint64_t total), void *arg);
+
+/* One snapshot that can be restored. */
+struct backup_point {
+	char group[NAME_BYTES], name[NAME_BYTES];
+	char id[UUID_TEXT_BYTES],
+		group_id[UUID_TEXT_BYTES]; /* the UUIDs of the snapshot and its group */
+	char policy[NAME_BYTES];	   /* that created it; "": a command */
+	int64_t time_s;			   /* of the snapshot */
+	uint64_t lsn;
+	int64_t locked_until_s;
+	uint64_t data_bytes;   /* allocated in its volumes */
+	uint64_t stored_bytes; /* of its newest layer */
+	uint32_t layers;       /* that a restore reads; 0: one of them is missing */
+};
+
+struct backup_result {
+	struct backup_point point; /* that was created or restored */
+	uint64_t transferred_bytes;
+	uint64_t resumed_bytes;	    /* that an interrupted backup had already uploaded */
+	uint64_t recovered_objects; /* deleted or overwritten, and read from an earlier version */
+	uint32_t verified_points;
+	bool existed;
+};
+
+typedef void backup_visit(void *arg, const struct backup_point *point);
+
+/* Visit the points of a group, or of all groups if it is "", oldest first.  If some metadata is
+ * damaged, the intact points are visited and the call then fails with "corrupt". */
+MUST_CHECK int backup_list(struct backup_repo *repo, const char *group, backup_visit *visit,
+			   void *arg, struct ts_error *error);
+
+struct backup_source {
+	const char *group, *snapshot;
+	const char *policy; /* may be NULL */
+	bool full; /* upload everything, even if the repository has a base or this snapshot */
+};
+MUST_CHECK int backup_create(struct backup_repo *repo, struct ts_client *client,
+			     const struct backup_source *source, struct backup_result *ret,
+			     struct ts_error *error);
+
+/* Create the writable group `new_group` from a point, given by name or ID; "" means the newest.
+ * The group appears complete or not at all.  An interrupted call can be repeated. */
+MUST_CHECK int backup_restore(struct backup_repo *repo, struct ts_client *client, const char *group,
+			      const char *point, const char *new_group, struct backup_result *ret,
+			      struct ts_error *error);
+
+/* Download and check what a point needs.  "" means every point, or every group. */
+MUST_CHECK int backup_verify(struct backup_repo *repo, const char *group, const char *point,
+			     struct backup_result *ret, struct ts_error *error);
+
+struct backup_retention {
+	const char *group;
+	const char *point;	       /* if set, remove only this point */
+	const char *policy, *group_id; /* if set, other points are neither counted nor removed */
+	uint32_t keep;		       /* the newest points; at least one is kept */
+	int64_t keep_within_s;	       /* and those at most this much older than the newest */
+	bool compact;		       /* rewrite layers even if that frees little space */
+	bool dry_run;
+	backup_visit *removed, *locked; /* called for each expired point; may be NULL */
+	void *arg;
+};
+/* Remove expired points and the objects that no other point needs, and renew the others' locks.
+ * Fails with "busy" while another operation uses the group's backups. */
+MUST_CHECK int backup_prune(struct backup_repo *repo, const struct backup_retention *rule,
+			    uint64_t *ret_deleted_bytes, struct ts_error *error);
+
+#endif

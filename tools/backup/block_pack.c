@@ -1,0 +1,98 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The plaintext of a data object: a table of runs and CRCs, then one zstd frame with the blocks.
+ *
+ * The CRCs are the store's own.  They are checked before compression and after decompression, so
+ * they cover the whole path from the source's disk to the restored one.
+ */
+#include "tools/backup/block_pack.h"
+
+#include "engine/base/crc.h"
+#include "proto/cursor.h"
+
+#define HOLE_BIT (1u << 31)
+#define COMPRESSION_LEVEL 1
+
+static int check_blocks(struct transfer *t)
+{
+	for (uint32_t i = 0; i < t->pack->block_count; i++)
+		if (crc32c(t->pack->data + i * BLOCK_BYTES, BLOCK_BYTES) != t->pack->crcs[i])
+			return FAIL(&t->error, "corrupt",
+				    "block %u of object %s has a checksum mismatch", i,
+				    t->entry.key);
+	return 0;
+}
+
+void block_pack_encode_table(struct transfer *t)
+{
+	uint8_t *table = t->blob.data + OBJECT_HEADER_BYTES;
+	struct block_pack *p = t->pack;
+	struct cursor c;
+
+	cursor_init(&c, table, t->blob.capacity - OBJECT_HEADER_BYTES);
+	put_u32(&c, p->run_count);
+	for (uint32_t i = 0; i < p->run_count; i++) {
+		put_u32(&c, p->runs[i].first);
+		put_u32(&c, p->runs[i].count | (p->runs[i].is_hole ? HOLE_BIT : 0));
+	}
+	put_bytes(&c, p->crcs, p->block_count * sizeof(p->crcs[0]));
+	t->blob.bytes = (size_t)(c.at - t->blob.data);
+	put_bytes(&c, t->entry.key, strlen(t->entry.key)); /* only for the fingerprint */
+	object_fingerprint(t->pipeline->repo, table, (size_t)(c.at - table), p->fingerprint);
+	memcpy(t->blob.data + OBJECT_FINGERPRINT_OFFSET, p->fingerprint, FINGERPRINT_BYTES);
+}
+
+int block_pack_encode_data(struct transfer *t)
+{
+	size_t bytes;
+
+	if (check_blocks(t) < 0)
+		return -1;
+	bytes = ZSTD_compressCCtx(t->compressor, t->blob.data + t->blob.bytes,
+				  t->blob.capacity - t->blob.bytes, t->pack->data,
+				  t->pack->block_count * BLOCK_BYTES, COMPRESSION_LEVEL);
+	if (ZSTD_isError(bytes))
+		return FAIL(&t->error, "io", "cannot compress object %s: %s", t->entry.key,
+			    ZSTD_getErrorName(bytes));
+	t->blob.bytes += bytes;
+	return 0;
+}
+
+static bool decode_table(struct cursor *c, struct block_pack *p)
+{
+	p->run_count = get_u32(c);
+	p->block_count = 0;
+	if (p->run_count > PACK_RUNS)
+		return false;
+	for (uint32_t i = 0; i < p->run_count; i++) {
+		uint32_t first = get_u32(c), word = get_u32(c), count = word & ~HOLE_BIT;
+
+		p->runs[i] = (struct pack_run){first, count, (word & HOLE_BIT) != 0};
+		p->block_count += p->runs[i].is_hole ? 0 : count;
+		if (first >= ZONE_BLOCKS || count > ZONE_BLOCKS - first ||
+		    p->block_count > PACK_BLOCKS)
+			return false;
+	}
+	get_bytes(c, p->crcs, p->block_count * sizeof(p->crcs[0]));
+	return cursor_ok(c);
+}
+
+int block_pack_decode(struct transfer *t)
+{
+	struct block_pack *p = t->pack;
+	struct cursor c;
+
+	cursor_init(&c, t->blob.data + OBJECT_HEADER_BYTES, t->blob.bytes - OBJECT_HEADER_BYTES);
+	memcpy(p->fingerprint, t->blob.data + OBJECT_FINGERPRINT_OFFSET, FINGERPRINT_BYTES);
+	if (!decode_table(&c, p) ||
+	    ZSTD_decompressDCtx(t->decompressor, p->data, sizeof(p->data), c.at, cursor_left(&c)) !=
+		    p->block_count * BLOCK_BYTES)
+		return FAIL(&t->error, "corrupt", "object %s is malformed", t->entry.key);
+	return check_blocks(t);
+}
+
+void block_pack_sum(const struct block_pack *pack, uint8_t sum[FINGERPRINT_BYTES])
+{
+	for (uint32_t i = 0; i < FINGERPRINT_BYTES; i++)
+		sum[i] ^= pack->fingerprint[i];
+}

@@ -1,0 +1,137 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A directory as object storage.
+ *
+ * A key is a relative path.  An object is written to a dot file, flushed and renamed, so listings
+ * report dot files as debris.  There are no versions and no locks.
+ */
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
+#include <limits.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "engine/uring/file.h"
+#include "tools/backup/bucket.h"
+
+static int directory_get(struct bucket *b, const char *key, const char *version, bool beginning,
+			 struct blob *ret, struct ts_error *error)
+{
+	char path[PATH_MAX];
+	FILE *file;
+	int rc = 0;
+
+	FORMAT(path, "%s/%s", b->target->location, key);
+	file = fopen(path, "re");
+	if (file == NULL)
+		return FAIL_ERRNO(error, "read", path);
+	ret->bytes = fread(ret->data, 1, ret->capacity, file);
+	ret->locked_until_s = 0;
+	if (ferror(file))
+		rc = FAIL_ERRNO(error, "read", path);
+	else if (!beginning && !feof(file) && fgetc(file) != EOF)
+		rc = FAIL(error, "corrupt", "object %s was altered: it is too large", key);
+	fclose(file);
+	bucket_pace(b, ret->bytes);
+	return rc;
+}
+
+static int directory_put(struct bucket *b, const char *key, const struct blob *blob, bool exclusive,
+			 struct ts_error *error)
+{
+	char path[PATH_MAX];
+
+	FORMAT(path, "%s/%s", b->target->location, key);
+	bucket_pace(b, blob->bytes);
+	return file_publish(path, blob->data, blob->bytes, exclusive, error);
+}
+
+static int directory_list(struct bucket *b, const char *prefix, bool versions, bucket_visit *visit,
+			  void *arg, struct ts_error *error)
+{
+	const char *slash = strrchr(prefix, '/');
+	int parent_bytes = slash != NULL ? (int)(slash + 1 - prefix) : 0, rc = 0;
+	char path[PATH_MAX];
+	DIR *directory;
+
+	FORMAT(path, "%s/%.*s", b->target->location, parent_bytes, prefix);
+	directory = opendir(path);
+	if (directory == NULL)
+		return errno == ENOENT ? 0 : FAIL_ERRNO(error, "list", path);
+	while (rc == 0) {
+		struct bucket_entry entry = {0};
+		const struct dirent *d;
+		struct stat st;
+
+		errno = 0;
+		d = readdir(directory);
+		if (d == NULL) {
+			rc = errno != 0 ? FAIL_ERRNO(error, "list", path) : 0;
+			break;
+		}
+		if (!starts_with(d->d_name, prefix + parent_bytes) ||
+		    parent_bytes + NAME_MAX + 2 > KEY_BYTES)
+			continue;
+		if (fstatat(dirfd(directory), d->d_name, &st, AT_SYMLINK_NOFOLLOW) < 0) {
+			rc = errno != ENOENT ? FAIL_ERRNO(error, "list", path) : 0;
+			continue;
+		}
+		FORMAT(entry.key, "%.*s%s%s", parent_bytes, prefix, d->d_name,
+		       S_ISDIR(st.st_mode) ? "/" : "");
+		entry.bytes = (uint64_t)st.st_size;
+		entry.modified_s = st.st_mtime;
+		entry.is_debris = d->d_name[0] == '.';
+		if (!S_ISDIR(st.st_mode))
+			rc = visit(arg, &entry, error);
+		else if (!entry.is_debris)
+			rc = directory_list(b, entry.key, versions, visit, arg, error);
+	}
+	closedir(directory);
+	return rc;
+}
+
+static int directory_remove(struct bucket *b, const char *key, const char *version,
+			    struct ts_error *error)
+{
+	char path[PATH_MAX];
+
+	FORMAT(path, "%s/%s", b->target->location, key);
+	if (unlink(path) < 0)
+		return errno == ENOENT ? 0 : FAIL_ERRNO(error, "delete", path);
+	/* After a power cut, metadata must not reappear without the data that it describes. */
+	if (!starts_with(key, "data/"))
+		return file_sync_folder_of(path) < 0 ? FAIL_ERRNO(error, "delete", path) : 0;
+	rmdir(dirname(path)); /* succeeds after the last object of a layer */
+	return 0;
+}
+
+static void directory_close(struct bucket *b)
+{
+	free(b);
+}
+
+struct bucket *bucket_open_directory(const struct backup_target *target, struct ts_error *error)
+{
+	struct bucket *b;
+
+	if (target->location[0] != '/') {
+		error_set(error, "usage", "",
+			  "invalid location '%s': expected s3://BUCKET[/PREFIX] or a directory",
+			  target->location);
+		return NULL;
+	}
+	if (target->lock_s != 0) {
+		error_set(error, "usage", "",
+			  "cannot lock objects in a directory: Object Lock requires S3");
+		return NULL;
+	}
+	b = allocate(sizeof(*b));
+	*b = (struct bucket){.get = directory_get,
+			     .put = directory_put,
+			     .list = directory_list,
+			     .remove = directory_remove,
+			     .close = directory_close};
+	return b;
+}

@@ -1,0 +1,300 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Loading a group's catalog.
+ *
+ * There is no index object that could be lost or updated concurrently.  We list and download all
+ * points and layers, and link the layers into chains.  A damaged object is left out and remembered,
+ * so that it affects only the operations that depend on it.
+ */
+#include "tools/backup/catalog.h"
+
+#include "engine/base/size.h"
+
+struct loader {
+	struct catalog *catalog;
+	struct pipeline pipeline;
+	char last_key[KEY_BYTES];
+};
+
+static int load_fetch(void *arg, struct transfer *t)
+{
+	t->skipped = object_get(t->pipeline->repo, t->bucket, t->entry.key, object_decrypt,
+				&t->blob, &t->error) < 0;
+	return t->skipped && !error_is_damage(&t->error) ? -1 : 0;
+}
+
+static int load_decode(void *arg, struct transfer *t, struct ts_error *error)
+{
+	struct catalog *c = ((struct loader *)arg)->catalog;
+	bool is_point = starts_with(t->entry.key, "points/");
+
+	if (!t->skipped && is_point)
+		return point_decode(t->entry.key, &t->blob, APPEND(c->points, c->point_count), NULL,
+				    error);
+	if (!t->skipped)
+		return layer_decode(t->entry.key, &t->blob, APPEND(c->layers, c->layer_count),
+				    error);
+	if (!c->damaged_point)
+		c->damage = t->error;
+	c->damaged = true;
+	c->damaged_point |= is_point;
+	return 0;
+}
+
+static int load_entry(void *arg, const struct bucket_entry *entry, struct ts_error *error)
+{
+	const char *name = strrchr(entry->key, '/') + 1;
+	size_t bytes = starts_with(entry->key, "points/") ? UUID_TEXT_BYTES - 1 : ID_BYTES - 1;
+	struct loader *l = arg;
+
+	if (entry->is_debris || strlen(name) != bytes || strcmp(entry->key, l->last_key) == 0)
+		return 0;
+	COPY(l->last_key, entry->key);
+	return pipeline_submit(&l->pipeline, entry, error);
+}
+
+static int compare_points(const void *a, const void *b)
+{
+	const struct point *x = a, *y = b;
+
+	return x->order_ns != y->order_ns ? (x->order_ns > y->order_ns ? 1 : -1)
+					  : strcmp(x->info.id, y->info.id);
+}
+
+static int compare_layers(const void *a, const void *b)
+{
+	return strncmp(a, b, ID_BYTES - 1); /* a layer begins with its ID */
+}
+
+/* Of the layers that lead to a snapshot, the one with the shortest chain, and then the newest. */
+static struct layer *best_layer(const struct catalog *c, const char *snapshot)
+{
+	struct layer *best = NULL;
+
+	for (size_t i = 0; i < c->layer_count; i++) {
+		struct layer *l = &c->layers[i];
+
+		if (l->depth != 0 && strcmp(l->to, snapshot) == 0 &&
+		    (best == NULL || l->depth < best->depth ||
+		     (l->depth == best->depth && l->sequence > best->sequence)))
+			best = l;
+	}
+	return best;
+}
+
+static void link_children(struct catalog *c, struct layer *parent)
+{
+	for (size_t i = 0; i < c->layer_count; i++) {
+		struct layer *l = &c->layers[i];
+
+		if (l->depth == 0 && strcmp(l->from, parent != NULL ? parent->to : "") == 0) {
+			l->parent = parent;
+			l->depth = parent != NULL ? parent->depth + 1 : 1;
+		}
+	}
+}
+
+/* A breadth-first search from the full layers. */
+static void link_chains(struct catalog *c)
+{
+	link_children(c, NULL);
+	for (uint32_t depth = 1; depth < c->layer_count; depth++)
+		for (size_t i = 0; i < c->layer_count; i++)
+			if (c->layers[i].depth == depth)
+				link_children(c, best_layer(c, c->layers[i].to));
+	for (size_t i = 0; i < c->point_count; i++) {
+		struct point *p = &c->points[i];
+
+		COPY(p->info.group, c->group);
+		p->layer = best_layer(c, p->info.id);
+		p->info.layers = p->layer != NULL ? p->layer->depth : 0;
+		p->info.stored_bytes = p->layer != NULL ? p->layer->stored_bytes : 0;
+	}
+}
+
+int catalog_load(struct catalog *c, struct ts_error *error)
+{
+	/* A backup writes its point last, so in this order no point lacks its layer. */
+	static const char *const kinds[] = {"points", "layers"};
+	struct loader l = {.catalog = c, .pipeline = {c->repo, load_fetch, load_decode, &l}};
+	char prefix[KEY_BYTES];
+	int rc = 0;
+
+	catalog_free(c);
+	for (size_t i = 0; rc == 0 && i < ARRAY_COUNT(kinds); i++) {
+		FORMAT(prefix, "%s/%s/", kinds[i], c->group);
+		rc = c->repo->bucket->list(c->repo->bucket, prefix, true, load_entry, &l, error);
+	}
+	if (pipeline_finish(&l.pipeline, rc, error) < 0)
+		return -1;
+	if (c->point_count > 0)
+		qsort(c->points, c->point_count, sizeof(*c->points), compare_points);
+	if (c->layer_count > 0)
+		qsort(c->layers, c->layer_count, sizeof(*c->layers), compare_layers);
+	for (size_t i = 0; i < c->layer_count; i++)
+		if (c->layers[i].sequence >= c->next_sequence)
+			c->next_sequence = c->layers[i].sequence + 1;
+	link_chains(c);
+	return 0;
+}
+
+void catalog_free(struct catalog *c)
+{
+	for (size_t i = 0; i < c->layer_count; i++)
+		layer_free(&c->layers[i]);
+	free(c->layers);
+	free(c->points);
+	*c = (struct catalog){.repo = c->repo, .group = c->group};
+}
+
+struct point *catalog_point(const struct catalog *c, const char *id)
+{
+	for (size_t i = 0; i < c->point_count; i++)
+		if (strcmp(c->points[i].info.id, id) == 0)
+			return &c->points[i];
+	return NULL;
+}
+
+struct point *catalog_find(const struct catalog *c, const char *name, struct ts_error *error)
+{
+	for (size_t i = c->point_count; i-- > 0;) {
+		struct point *p = &c->points[i];
+
+		/* A damaged point might be the newest. */
+		if (name[0] == '\0'
+			    ? !c->damaged_point
+			    : strcmp(p->info.name, name) == 0 || strcmp(p->info.id, name) == 0)
+			return p;
+	}
+	if (c->damaged_point)
+		error_set(error, c->damage.code,
+			  "Run 'twinshore backup list' and name an intact backup.", "%s",
+			  c->damage.message);
+	else
+		error_set(error, "not_found", "Run 'twinshore backup list' to list backups.",
+			  "%s has no backup of %s%s%s", c->repo->target.location, c->group,
+			  name[0] != '\0' ? "@" : "", name);
+	return NULL;
+}
+
+struct layer *catalog_layer_of(const struct catalog *c, const char *key)
+{
+	const char *id = strchr(key, '/') + strlen(c->group) + 2;
+
+	return c->layer_count > 0
+		       ? bsearch(id, c->layers, c->layer_count, sizeof(*c->layers), compare_layers)
+		       : NULL;
+}
+
+static int count_pack(void *arg, const struct bucket_entry *entry, struct ts_error *error)
+{
+	struct loader *loader = arg;
+	struct layer *l = catalog_layer_of(loader->catalog, entry->key);
+	uint64_t number = strtoull(strrchr(entry->key, '/') + 1, NULL, 10);
+	char expected[KEY_BYTES];
+
+	if (l == NULL || entry->is_debris || strcmp(entry->key, loader->last_key) == 0)
+		return 0;
+	COPY(loader->last_key, entry->key);
+	pack_key(loader->catalog, l, number, expected);
+	l->packs_found += number < l->pack_count && strcmp(entry->key, expected) == 0;
+	return 0;
+}
+
+int catalog_count_packs(struct catalog *c, struct ts_error *error)
+{
+	struct loader loader = {.catalog = c};
+	char prefix[KEY_BYTES];
+
+	FORMAT(prefix, "data/%s/", c->group);
+	return c->repo->bucket->list(c->repo->bucket, prefix, true, count_pack, &loader, error);
+}
+
+bool point_is_complete(const struct point *p)
+{
+	for (const struct layer *l = p->layer; l != NULL; l = l->parent)
+		if (l->packs_found < l->pack_count)
+			return false;
+	return p->layer != NULL;
+}
+
+int catalog_check_damage(const struct catalog *c, struct ts_error *error)
+{
+	if (!c->damaged)
+		return 0;
+	return FAIL_HINT(
+		error, "corrupt",
+		"Restore the object from a copy, or delete it to give up the backups that need it.",
+		"%s", c->damage.message);
+}
+
+int catalog_check_chain(const struct catalog *c, const struct point *p, struct ts_error *error)
+{
+	if (p->layer != NULL)
+		return 0;
+	if (catalog_check_damage(c, error) < 0)
+		return -1;
+	return FAIL(error, "missing",
+		    "an object below layers/%s/ that %s@%s needs is missing from %s", c->group,
+		    c->group, p->info.name, c->repo->target.location);
+}
+
+static int note_group(void *arg, const struct bucket_entry *entry, struct ts_error *error)
+{
+	const char *name = strchr(entry->key, '/') + 1;
+	size_t bytes = strcspn(name, "/");
+	char group[NAME_BYTES];
+
+	FORMAT(group, "%.*s", (int)bytes, name);
+	if (!entry->is_debris && name[bytes] == '/' && name_bytes_valid(name, bytes))
+		json_object_set_new(arg, group, json_true());
+	return 0;
+}
+
+int catalog_each(struct backup_repo *repo, const char *group,
+		 int (*visit)(void *arg, struct catalog *c, struct ts_error *error), void *arg,
+		 struct ts_error *error)
+{
+	json_t *groups = json_object();
+	int rc = 0;
+
+	if (group[0] != '\0')
+		json_object_set_new(groups, group, json_true());
+	else
+		rc = repo->bucket->list(repo->bucket, "points/", true, note_group, groups, error);
+	for (void *i = json_object_iter(groups); i != NULL && (rc == 0 || error_is_damage(error));
+	     i = json_object_iter_next(groups, i)) {
+		struct catalog c = {.repo = repo, .group = json_object_iter_key(i)};
+		struct ts_error failure;
+
+		if (visit(arg, &c, &failure) < 0) {
+			*error = failure;
+			rc = -1;
+		}
+		catalog_free(&c);
+	}
+	json_decref(groups);
+	return rc;
+}
+
+struct listing {
+	backup_visit *visit;
+	void *arg;
+};
+
+static int list_group(void *arg, struct catalog *c, struct ts_error *error)
+{
+	const struct listing *l = arg;
+
+	if (catalog_load(c, error) < 0)
+		return -1;
+	for (size_t i = 0; i < c->point_count; i++)
+		l->visit(l->arg, &c->points[i].info);
+	return catalog_check_damage(c, error);
+}
+
+int backup_list(struct backup_repo *repo, const char *group, backup_visit *visit, void *arg,
+		struct ts_error *error)
+{
+	return catalog_each(repo, group, list_group, &(struct listing){visit, arg}, error);
+}

@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The points and layers of one group.  Private to tools/backup.
+ *
+ * A layer holds the blocks that differ between two snapshots; a full layer starts from nothing.  A
+ * point names a snapshot.  Its chain is the shortest sequence of layers from nothing to it.
+ */
+#ifndef TS_BACKUP_CATALOG_H
+#define TS_BACKUP_CATALOG_H
+
+#include "proto/archive.h"
+#include "proto/labels.h"
+#include "tools/backup/repo.h"
+
+struct layer_volume {
+	struct uuid uuid;
+	uint64_t inherited_blocks; /* earlier layers count only below this block */
+};
+
+/* Consecutive packs that belong to one zone of one volume. */
+struct layer_section {
+	size_t volume; /* index in the layer */
+	uint64_t zone, first_pack, pack_count;
+};
+
+struct layer {
+	char id[ID_BYTES];
+	char from[UUID_TEXT_BYTES], to[UUID_TEXT_BYTES]; /* `from` is "" in a full layer */
+	int64_t sequence; /* greater than that of every layer that existed before */
+	uint64_t pack_count, data_blocks, hole_blocks, stored_bytes;
+	uint8_t sum[FINGERPRINT_BYTES]; /* of the packs' fingerprints */
+	struct layer_volume *volumes;
+	struct layer_section *sections;
+	size_t volume_count, section_count;
+	/* Not stored: */
+	int64_t locked_until_s;
+	struct layer *parent;
+	uint32_t depth; /* the length of its chain; 0: the chain is broken */
+	uint32_t uses;	/* scratch counter for the current operation */
+	uint64_t packs_found;
+};
+
+struct point {
+	struct backup_point info;
+	int64_t order_ns; /* the snapshot's time, but after its base even if the clock was set back */
+	struct layer *layer; /* the last of its chain; NULL: the chain is broken */
+};
+
+/* What a restore needs besides the blocks. */
+struct point_content {
+	struct archive_begin begin;
+	uint64_t digest;
+	struct label_set
+		labels; /* of the group, its volumes and this snapshot; the owner clears it */
+};
+
+struct catalog {
+	struct backup_repo *repo;
+	const char *group;
+	struct point *points; /* oldest first */
+	struct layer *layers;
+	size_t point_count, layer_count;
+	int64_t next_sequence;
+	bool damaged, damaged_point; /* some object, or some point, was left out */
+	struct ts_error damage;
+};
+
+/* --- catalog.c --- */
+
+/* Read or reread the catalog.  Initially, `repo` and `group` are set and the rest is zero. */
+MUST_CHECK int catalog_load(struct catalog *c, struct ts_error *error);
+void catalog_free(struct catalog *c);
+/* Call `visit` with an unloaded catalog for this group, or for each one if it is "".  Damage in one
+ * group fails the call only after the others have been visited. */
+MUST_CHECK int catalog_each(struct backup_repo *repo, const char *group,
+			    int (*visit)(void *arg, struct catalog *c, struct ts_error *error),
+			    void *arg, struct ts_error *error);
+/* The newest point with this name or ID, or the newest of all for "".  NULL on failure. */
+struct point *catalog_find(const struct catalog *c, const char *name, struct ts_error *error);
+struct point *catalog_point(const struct catalog *c, const char *id); /* NULL if there is none */
+/* The layer that a key below layers/ or data/ belongs to, or NULL. */
+struct layer *catalog_layer_of(const struct catalog *c, const char *key);
+/* List the packs.  Afterwards, point_is_complete tells whether all objects of a chain exist. */
+MUST_CHECK int catalog_count_packs(struct catalog *c, struct ts_error *error);
+bool point_is_complete(const struct point *p);
+MUST_CHECK int catalog_check_chain(const struct catalog *c, const struct point *p,
+				   struct ts_error *error);
+MUST_CHECK int catalog_check_damage(const struct catalog *c, struct ts_error *error);
+
+/* --- metadata.c --- */
+
+void pack_key(const struct catalog *c, const struct layer *l, uint64_t number, char ret[KEY_BYTES]);
+MUST_CHECK int layer_store(const struct catalog *c, const struct layer *l, struct ts_error *error);
+MUST_CHECK int layer_decode(const char *key, const struct blob *blob, struct layer *ret,
+			    struct ts_error *error);
+void layer_free(struct layer *l);
+MUST_CHECK int point_store(const struct catalog *c, const struct point *p,
+			   const struct point_content *content, struct ts_error *error);
+/* `ret_content` is zeroed or NULL. */
+MUST_CHECK int point_decode(const char *key, const struct blob *blob, struct point *ret,
+			    struct point_content *ret_content, struct ts_error *error);
+void point_describe(struct point *p, const struct archive_begin *begin);
+
+/* --- object_lock.c: without Object Lock the deadline is 0, and locking does nothing --- */
+
+int64_t lock_deadline(const struct backup_repo *repo);
+MUST_CHECK int lock_config(struct backup_repo *repo, int64_t until_s, struct ts_error *error);
+/* Lock the config, the layer and all layers before it. */
+MUST_CHECK int lock_chain(const struct catalog *c, struct layer *last, int64_t until_s,
+			  struct ts_error *error);
+MUST_CHECK int lock_point(const struct catalog *c, struct point *p, int64_t until_s,
+			  struct ts_error *error);
+/* When the lock of t->entry ends; 0 if it has none or cannot be read. */
+int64_t lock_query(struct transfer *t);
+
+#endif

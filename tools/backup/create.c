@@ -1,0 +1,155 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Creating a backup.
+ *
+ * The base is the newest earlier snapshot that both the site and the repository have.  A listing
+ * first confirms that all of its packs exist, so that a lost object leads to a new full backup
+ * instead of a growing chain that cannot be restored.  We then write the layer, lock its chain and
+ * finally write the point, which makes the backup visible.
+ */
+#include <sys/param.h>
+
+#include "tools/backup/export.h"
+#include "tools/backup/site.h"
+
+struct creation {
+	struct ts_client *client;
+	const struct backup_source *source;
+	struct catalog catalog;
+	struct lease *lease;
+	struct site_snapshots snapshots;
+	const struct site_snapshot *snapshot;
+	struct point *existing; /* an earlier backup of the same snapshot */
+	const struct point *base;
+	const char *base_name;
+	int64_t after_ns; /* the order of the newest point that precedes the snapshot */
+	struct layer layer;
+	struct point_content content;
+};
+
+static void choose_base(struct creation *c)
+{
+	c->base_name = "";
+	for (size_t i = 0; i < c->snapshots.count; i++) {
+		const struct site_snapshot *s = &c->snapshots.items[i];
+		const struct point *p = catalog_point(&c->catalog, s->id);
+
+		if (p == NULL || s->lsn >= c->snapshot->lsn)
+			continue;
+		c->after_ns = MAX(c->after_ns, p->order_ns);
+		if (!c->source->full && c->existing == NULL && s->readable && s->ordinary &&
+		    point_is_complete(p)) {
+			c->base = p;
+			c->base_name = s->name;
+		}
+	}
+}
+
+/* The same for a repeated attempt at this site, and different from any layer that is replaced. */
+static void resumable_id(const struct creation *c, uint8_t ret[FINGERPRINT_BYTES])
+{
+	char facts[KEY_BYTES];
+
+	FORMAT(facts, "%s %s %s %lld", ts_site_name(c->client),
+	       c->base != NULL ? c->base->info.id : "", c->snapshot->id,
+	       c->existing != NULL || c->source->full ? (long long)c->catalog.next_sequence : -1);
+	object_fingerprint(c->catalog.repo, facts, strlen(facts), ret);
+}
+
+static int upload_layer(struct creation *c, const uint8_t id[FINGERPRINT_BYTES],
+			struct backup_result *result, struct ts_error *error)
+{
+	struct layer *l = &c->layer;
+	struct layer_writer writer;
+	int rc;
+
+	layer_free(l);
+	hex_format(id, FINGERPRINT_BYTES, l->id);
+	COPY(l->to, c->snapshot->id);
+	if (c->base != NULL) {
+		COPY(l->from, c->base->info.id);
+		l->parent = c->base->layer;
+	}
+	l->locked_until_s = lock_deadline(c->catalog.repo);
+	rc = layer_write_begin(&writer, &c->catalog, l, error);
+	if (rc == 0)
+		rc = export_snapshot(c->client, c->snapshot->name, c->base_name, &writer,
+				     &c->content, error);
+	rc = layer_write_end(&writer, rc, c->lease, error);
+	result->resumed_bytes = writer.resumed_bytes;
+	return rc;
+}
+
+static int publish(struct creation *c, struct backup_result *result, struct ts_error *error)
+{
+	struct point p = {.order_ns = MAX((int64_t)c->content.begin.time.v, c->after_ns + 1)};
+
+	COPY(p.info.group, c->source->group);
+	COPY(p.info.policy, c->source->policy != NULL ? c->source->policy : "");
+	if (c->existing != NULL)
+		p = *c->existing;
+	point_describe(&p, &c->content.begin);
+	p.info.layers = c->base != NULL ? c->base->info.layers + 1 : 1;
+	p.info.stored_bytes = c->layer.stored_bytes;
+	p.info.locked_until_s = lock_deadline(c->catalog.repo);
+	result->point = p.info;
+	if (lock_chain(&c->catalog, &c->layer, p.info.locked_until_s, error) < 0 ||
+	    lease_check(c->lease, error) < 0)
+		return -1;
+	return point_store(&c->catalog, &p, &c->content, error);
+}
+
+static int create(struct creation *c, struct backup_result *result, struct ts_error *error)
+{
+	struct backup_repo *repo = c->catalog.repo;
+	uint8_t id[FINGERPRINT_BYTES];
+	int rc;
+
+	if (site_snapshots(c->client, c->source->group, &c->snapshots, error) < 0)
+		return -1;
+	c->snapshot = site_snapshot_find(&c->snapshots, c->source->snapshot);
+	if (c->snapshot == NULL)
+		return FAIL_HINT(error, "not_found",
+				 "Run 'twinshore snapshot list GROUP' to list snapshots.",
+				 "this site has no such snapshot");
+	c->lease = lease_acquire(repo, c->source->group, LEASE_WRITE, error);
+	if (c->lease == NULL || catalog_load(&c->catalog, error) < 0 ||
+	    catalog_count_packs(&c->catalog, error) < 0)
+		return -1;
+	c->existing = catalog_point(&c->catalog, c->snapshot->id);
+	if (c->existing != NULL && !c->source->full && point_is_complete(c->existing)) {
+		rc = lock_point(&c->catalog, c->existing, lock_deadline(repo), error);
+		result->point = c->existing->info;
+		result->existed = true;
+		return rc;
+	}
+	choose_base(c);
+	resumable_id(c, id);
+	rc = upload_layer(c, id, result, error);
+	if (rc < 0 && ts_error_is(error, "fork")) {
+		random_fill(id, sizeof(id));
+		rc = upload_layer(c, id, result, error);
+	}
+	return rc < 0 ? -1 : publish(c, result, error);
+}
+
+int backup_create(struct backup_repo *repo, struct ts_client *client,
+		  const struct backup_source *source, struct backup_result *ret,
+		  struct ts_error *error)
+{
+	struct creation c = {.client = client, .source = source, .catalog = {repo, source->group}};
+	int rc;
+
+	*ret = (struct backup_result){0};
+	rc = create(&c, ret, error);
+	repo_take_counters(repo, ret);
+	lease_release(c.lease);
+	layer_free(&c.layer);
+	label_set_clear(&c.content.labels);
+	catalog_free(&c.catalog);
+	free(c.snapshots.items);
+	if (rc == 0)
+		return 0;
+	return FAIL_HINT(error, error->code, error->hint, "cannot back up %s@%s: %s", source->group,
+			 source->snapshot, error->message);
+}

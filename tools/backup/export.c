@@ -1,0 +1,167 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * From a site's archive stream (proto/archive.md) to extents.
+ *
+ * The stream carries the store's block checksums and the content digest, and needs no NBD access.
+ * We ask for it uncompressed, so that the daemon's thread only reads.
+ * Each part of the stream holds whole frames.
+ */
+#include "tools/backup/export.h"
+
+#include "engine/base/size.h"
+#include "tools/backup/site.h"
+
+struct archive_parser {
+	struct layer_writer *writer;
+	struct point_content *content;
+	size_t volume_of_slot[VOLUMES_MAX]; /* the index in the layer plus one */
+	uint64_t frames, sum;
+	bool ended;
+};
+
+static int malformed(struct ts_error *error)
+{
+	return FAIL(error, "protocol", "the daemon sent an archive that this version cannot read");
+}
+
+static int take_begin(struct archive_parser *x, const uint8_t *head, uint32_t bytes,
+		      struct ts_error *error)
+{
+	struct archive_begin *b = &x->content->begin;
+	char to[UUID_TEXT_BYTES], from[UUID_TEXT_BYTES] = "";
+	struct layer *l = x->writer->layer;
+
+	if (archive_begin_decode(head, bytes, b) < 0)
+		return malformed(error);
+	uuid_format(&b->snapshot, to);
+	if (b->is_delta)
+		uuid_format(&b->base, from);
+	if (strcmp(to, l->to) != 0 || strcmp(from, l->from) != 0)
+		return FAIL_HINT(error, "stale", "Repeat the command.",
+				 "a snapshot was replaced while the backup was starting");
+	b->is_delta = false; /* a point is restored as a full archive */
+	for (uint32_t i = 0; i < b->volume_count; i++) {
+		const struct archive_volume *v = &b->volumes[i];
+
+		if (v->deleted)
+			continue;
+		*APPEND(l->volumes, l->volume_count) =
+			(struct layer_volume){v->uuid, u64_div_up(v->bytes, BLOCK_BYTES)};
+		x->volume_of_slot[v->slot] = l->volume_count;
+	}
+	return 0;
+}
+
+static int take_data(struct archive_parser *x, const uint8_t *head, const struct archive_header *h,
+		     struct ts_error *error)
+{
+	const uint8_t *data = head + h->head_bytes;
+	struct archive_data m;
+
+	if (archive_data_decode(head, h->head_bytes, h->payload_bytes, &m) < 0 ||
+	    x->volume_of_slot[m.volume] == 0 || m.packed_bytes != 0)
+		return malformed(error);
+	for (uint32_t i = 0; i < m.count; i++) {
+		struct extent e = {x->volume_of_slot[m.volume] - 1, m.blocks[i], 1,
+				   data + i * BLOCK_BYTES, &m.crcs[i]};
+
+		if (layer_write(x->writer, &e, error) < 0)
+			return -1;
+	}
+	return 0;
+}
+
+/* A restored group has neither the other snapshots nor the engine's state, such as holders. */
+static int take_labels(struct point_content *content, const uint8_t *head, uint32_t bytes,
+		       struct ts_error *error)
+{
+	struct label_set all = {0};
+	int rc = label_set_apply(&all, head, bytes);
+
+	for (uint32_t i = 0; rc == 0 && i < all.count; i++) {
+		const struct label *l = all.items[i];
+
+		if (l->key[0] != '.' &&
+		    (l->kind != OBJECT_SNAPSHOT || uuid_equal(&l->owner, &content->begin.snapshot)))
+			rc = label_set_add(&content->labels, l);
+	}
+	label_set_clear(&all);
+	return rc < 0 ? malformed(error) : 0;
+}
+
+static int take_frame(struct archive_parser *x, const uint8_t *head, const struct archive_header *h,
+		      struct ts_error *error)
+{
+	struct archive_hole hole;
+	struct archive_end end;
+
+	switch (h->kind) {
+	case ARCHIVE_BEGIN:
+		return take_begin(x, head, h->head_bytes, error);
+	case ARCHIVE_LABELS:
+		return take_labels(x->content, head, h->head_bytes, error);
+	case ARCHIVE_DATA:
+		return take_data(x, head, h, error);
+	case ARCHIVE_HOLE:
+		if (archive_hole_decode(head, h->head_bytes, &hole) < 0 ||
+		    x->volume_of_slot[hole.volume] == 0)
+			break;
+		return layer_write(x->writer,
+				   &(struct extent){x->volume_of_slot[hole.volume] - 1, hole.block,
+						    hole.count},
+				   error);
+	case ARCHIVE_END:
+		if (archive_end_decode(head, h->head_bytes, &end) < 0 ||
+		    end.data_blocks != x->writer->layer->data_blocks)
+			break;
+		x->content->digest = end.digest;
+		x->ended = true;
+		return 0;
+	}
+	return malformed(error);
+}
+
+static int take_part(void *arg, const Adm__Response *response, struct ts_error *error)
+{
+	const Adm__ArchivePart *part = response->archive_part;
+	struct archive_parser *x = arg;
+
+	for (size_t at = 0; at < part->data.len; x->frames++) {
+		const uint8_t *frame = part->data.data + at;
+		struct archive_header h;
+
+		if (x->ended || part->data.len - at < ARCHIVE_HEADER_BYTES ||
+		    archive_header_decode(frame, &h) < 0)
+			return malformed(error);
+		at += ARCHIVE_HEADER_BYTES + h.head_bytes + h.payload_bytes;
+		if (at > part->data.len || (h.kind == ARCHIVE_BEGIN) != (x->frames == 0) ||
+		    archive_frame_check(frame, &h, x->frames, &x->sum) < 0)
+			return malformed(error);
+		if (take_frame(x, frame + ARCHIVE_HEADER_BYTES, &h, error) < 0)
+			return -1;
+	}
+	repo_progress(x->writer->catalog->repo, part->done, part->total);
+	return 0;
+}
+
+int export_snapshot(struct ts_client *client, const char *snapshot, const char *base,
+		    struct layer_writer *writer, struct point_content *ret, struct ts_error *error)
+{
+	Adm__SnapshotExport m = ADM__SNAPSHOT_EXPORT__INIT;
+	Adm__Request request = REQUEST(SNAPSHOT_EXPORT, snapshot_export, &m);
+	struct archive_parser *x = allocate(sizeof(*x));
+	int rc;
+
+	x->writer = writer;
+	x->content = ret;
+	m.group = (char *)writer->catalog->group;
+	m.name = (char *)snapshot;
+	m.since = (char *)base;
+	m.for_backup = true;
+	request.timeout_ms = SITE_BULK_TIMEOUT_MS;
+	rc = site_stream(client, &request, ADM__RESPONSE__BODY_ARCHIVE_PART, take_part, x, error);
+	if (rc == 0 && !x->ended)
+		rc = malformed(error);
+	free(x);
+	return rc;
+}

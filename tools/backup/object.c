@@ -1,0 +1,148 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Encrypted objects.
+ *
+ * Each object is encrypted with AES-256-GCM under its own key, derived from a random salt in its
+ * header.  Its name is authenticated too, so objects cannot be exchanged.
+ *
+ * Object Lock protects versions, not names: anyone with write access can hide a locked object behind
+ * a delete marker or a newer version.  A read therefore falls back to the earlier versions.
+ */
+#include <openssl/evp.h>
+#include <openssl/hmac.h>
+
+#include "engine/base/assert.h"
+#include "tools/backup/repo.h"
+
+#define SALT_OFFSET 4u
+#define SALT_BYTES 32u
+#define TAG_OFFSET 52
+#define TAG_BYTES 16
+
+static const uint8_t magic[SALT_OFFSET] = {'T', 'S', 'B', '1'};
+
+void object_fingerprint(const struct backup_repo *repo, const void *data, size_t bytes,
+			uint8_t ret[FINGERPRINT_BYTES])
+{
+	uint8_t digest[EVP_MAX_MD_SIZE];
+
+	if (HMAC(EVP_sha256(), repo->keys[1], MASTER_KEY_BYTES, data, bytes, digest, NULL) == NULL)
+		UNREACHABLE("HMAC-SHA-256, which scrypt has already used");
+	memcpy(ret, digest, FINGERPRINT_BYTES);
+}
+
+static bool run_cipher(const struct backup_repo *repo, const char *name, struct blob *blob,
+		       bool encrypt)
+{
+	static const uint8_t nonce[12]; /* each key is used once */
+	uint8_t key[EVP_MAX_MD_SIZE], *body = blob->data + OBJECT_HEADER_BYTES,
+				      *tag = blob->data + TAG_OFFSET;
+	EVP_CIPHER_CTX *c = EVP_CIPHER_CTX_new();
+	int n;
+	bool ok = c != NULL &&
+		  HMAC(EVP_sha256(), repo->keys[0], MASTER_KEY_BYTES, blob->data + SALT_OFFSET,
+		       SALT_BYTES, key, NULL) != NULL &&
+		  EVP_CipherInit_ex(c, EVP_aes_256_gcm(), NULL, key, nonce, encrypt) == 1 &&
+		  EVP_CipherUpdate(c, NULL, &n, blob->data, TAG_OFFSET) == 1 &&
+		  EVP_CipherUpdate(c, NULL, &n, (const uint8_t *)name, (int)strlen(name)) == 1 &&
+		  EVP_CipherUpdate(c, body, &n, body, (int)(blob->bytes - OBJECT_HEADER_BYTES)) ==
+			  1 &&
+		  (encrypt || EVP_CIPHER_CTX_ctrl(c, EVP_CTRL_GCM_SET_TAG, TAG_BYTES, tag) == 1) &&
+		  EVP_CipherFinal_ex(c, body + n, &n) == 1 &&
+		  (!encrypt || EVP_CIPHER_CTX_ctrl(c, EVP_CTRL_GCM_GET_TAG, TAG_BYTES, tag) == 1);
+
+	EVP_CIPHER_CTX_free(c);
+	OPENSSL_cleanse(key, sizeof(key));
+	return ok;
+}
+
+int object_put(struct backup_repo *repo, struct bucket *b, const char *key, struct blob *blob,
+	       struct ts_error *error)
+{
+	memcpy(blob->data, magic, sizeof(magic));
+	random_fill(blob->data + SALT_OFFSET, SALT_BYTES);
+	if (!run_cipher(repo, key, blob, true))
+		return FAIL(error, "io", "cannot encrypt object %s: AES-256-GCM failed", key);
+	repo->transferred_bytes += blob->bytes;
+	return b->put(b, key, blob, false, error);
+}
+
+int object_put_document(struct backup_repo *repo, const char *key, json_t *document,
+			int64_t lock_until_s, struct ts_error *error)
+{
+	size_t bytes = json_dumpb(document, NULL, 0, JSON_COMPACT);
+	struct blob blob = {.bytes = OBJECT_HEADER_BYTES + bytes, .locked_until_s = lock_until_s};
+	int rc;
+
+	blob.data = allocate(blob.bytes);
+	if (bytes == 0 || blob.bytes > OBJECT_BYTES_MAX ||
+	    json_dumpb(document, (char *)blob.data + OBJECT_HEADER_BYTES, bytes, JSON_COMPACT) !=
+		    bytes)
+		rc = FAIL(error, "too_big", "cannot encode object %s: it is too large", key);
+	else
+		rc = object_put(repo, repo->bucket, key, &blob, error);
+	json_decref(document);
+	free(blob.data);
+	return rc;
+}
+
+int object_decrypt(struct backup_repo *repo, const char *key, struct blob *blob,
+		   struct ts_error *error)
+{
+	if (blob->bytes < OBJECT_HEADER_BYTES || !run_cipher(repo, key, blob, false))
+		return FAIL(error, "corrupt", "object %s in %s was altered: authentication failed",
+			    key, repo->target.location);
+	return 0;
+}
+
+bool error_is_damage(const struct ts_error *error)
+{
+	return ts_error_is(error, "missing") || ts_error_is(error, "corrupt") ||
+	       ts_error_is(error, "wrong_key") || ts_error_is(error, "version");
+}
+
+struct search {
+	struct backup_repo *repo;
+	struct bucket *bucket;
+	const char *key;
+	object_decoder *decode;
+	struct blob *blob;
+	struct ts_error damage; /* of the last version tried */
+};
+
+/* 1: this version is intact; 0: try another; -1: the storage failed. */
+static int try_version(struct search *s, const char *version, struct ts_error *error)
+{
+	if (s->bucket->get(s->bucket, s->key, version, false, s->blob, error) == 0 &&
+	    s->decode(s->repo, s->key, s->blob, error) == 0)
+		return 1;
+	if (ts_error_is(error, "not_found"))
+		error_set(error, "missing", "", "object %s is missing from %s", s->key,
+			  s->repo->target.location);
+	s->damage = *error;
+	return error_is_damage(error) ? 0 : -1;
+}
+
+static int try_entry(void *arg, const struct bucket_entry *entry, struct ts_error *error)
+{
+	struct search *s = arg;
+
+	if (entry->is_debris || entry->version[0] == '\0' || strcmp(entry->key, s->key) != 0)
+		return 0;
+	return try_version(s, entry->version, error);
+}
+
+int object_get(struct backup_repo *repo, struct bucket *b, const char *key, object_decoder *decode,
+	       struct blob *ret, struct ts_error *error)
+{
+	struct search s = {.repo = repo, .bucket = b, .key = key, .decode = decode, .blob = ret};
+	int found = try_version(&s, "", error);
+
+	if (found == 0) {
+		found = b->list(b, key, true, try_entry, &s, error);
+		repo->recovered_objects += found > 0;
+	}
+	if (found == 0)
+		*error = s.damage;
+	return found > 0 ? 0 : -1;
+}

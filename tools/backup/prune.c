@@ -1,0 +1,262 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Removing points and reclaiming their space.
+ *
+ * Prune takes four steps.  The catalog is reread after each one that changed it, and a kill at any
+ * time leaves every remaining point restorable:
+ *
+ * 1. Delete the expired points, and renew the locks of the retained ones.
+ * 2. Merge layers that lead only to deleted points into their successor.  The merged layer is a new
+ *    object that offers a shorter chain; no object is ever modified.
+ * 3. Delete the layers that are in no chain.
+ * 4. Delete the packs that belong to no layer, including those of interrupted backups.
+ */
+#include <sys/param.h>
+
+#include "tools/backup/layer.h"
+
+struct prune {
+	const struct backup_retention *rule;
+	struct catalog catalog;
+	struct lease *lease;
+	struct pipeline deletions;
+	uint64_t deleted_bytes;
+	bool changed; /* since the catalog was read */
+};
+
+static int delete_version(void *arg, struct transfer *t)
+{
+	if (t->bucket->remove(t->bucket, t->entry.key, t->entry.version, &t->error) == 0)
+		return 0;
+	t->skipped = lock_query(t) + 1 >= wall_s(); /* a later prune deletes it */
+	return t->skipped ? 0 : -1;
+}
+
+static int deleted(void *arg, struct transfer *t, struct ts_error *error)
+{
+	struct prune *p = arg;
+
+	p->deleted_bytes += t->skipped ? 0 : t->entry.bytes;
+	p->changed = true;
+	return 0;
+}
+
+static int delete_entry(void *arg, const struct bucket_entry *entry, struct ts_error *error)
+{
+	struct prune *p = arg;
+
+	return lease_check(p->lease, error) < 0 ? -1 : pipeline_submit(&p->deletions, entry, error);
+}
+
+static int delete_if_orphaned(void *arg, const struct bucket_entry *entry, struct ts_error *error)
+{
+	struct prune *p = arg;
+	bool unfinished = entry->is_debris && entry->version[0] == '\0';
+
+	return unfinished || catalog_layer_of(&p->catalog, entry->key) == NULL
+		       ? delete_entry(p, entry, error)
+		       : 0;
+}
+
+static int sweep(struct prune *p, const char *kind, const char *id, bucket_visit *visit,
+		 struct ts_error *error)
+{
+	struct bucket *b = p->catalog.repo->bucket;
+	char prefix[KEY_BYTES];
+
+	FORMAT(prefix, "%s/%s/%s", kind, p->rule->group, id);
+	return b->list(b, prefix, true, visit, p, error);
+}
+
+static int expire(struct prune *p, const struct point *point, struct ts_error *error)
+{
+	bool locked = point->info.locked_until_s >= wall_s();
+	backup_visit *report = locked ? p->rule->locked : p->rule->removed;
+
+	if (report != NULL)
+		report(p->rule->arg, &point->info);
+	return locked || p->rule->dry_run ? 0
+					  : sweep(p, "points", point->info.id, delete_entry, error);
+}
+
+static int expire_one(struct prune *p, struct ts_error *error)
+{
+	const struct point *point = catalog_find(&p->catalog, p->rule->point, error);
+	char until[UTC_BYTES];
+
+	if (point != NULL && point->info.locked_until_s >= wall_s())
+		return FAIL(error, "locked", "backup %s is locked until %s", point->info.name,
+			    utc_format(point->info.locked_until_s, false, until));
+	return point != NULL ? expire(p, point, error) : -1;
+}
+
+static int expire_by_rule(struct prune *p, struct ts_error *error)
+{
+	const struct backup_retention *rule = p->rule;
+	struct catalog *c = &p->catalog;
+	int64_t newest_s = 0, until_s = rule->dry_run ? 0 : lock_deadline(c->repo);
+	uint32_t kept = 0;
+	int rc = catalog_find(c, "", error) != NULL ? 0 : -1;
+
+	for (size_t i = c->point_count; rc == 0 && i-- > 0;) {
+		struct point *point = &c->points[i];
+
+		if ((rule->policy != NULL && strcmp(rule->policy, point->info.policy) != 0) ||
+		    (rule->group_id != NULL && strcmp(rule->group_id, point->info.group_id) != 0))
+			continue;
+		if (kept == 0)
+			newest_s = MIN(point->info.time_s, wall_s());
+		if (kept == 0 || kept < rule->keep ||
+		    (rule->keep_within_s != 0 &&
+		     point->info.time_s >= newest_s - rule->keep_within_s)) {
+			kept += point_is_complete(
+				point); /* a broken point does not displace an intact one */
+			rc = lock_point(c, point, until_s, error);
+		} else {
+			rc = expire(p, point, error);
+		}
+	}
+	return rc;
+}
+
+/* Reread the catalog, and count for each layer the points and needed layers directly above it. */
+static int recount(struct prune *p, struct ts_error *error)
+{
+	struct catalog *c = &p->catalog;
+
+	if (pipeline_drain(&p->deletions, error) < 0 ||
+	    (p->changed && catalog_load(c, error) < 0) || catalog_check_damage(c, error) < 0)
+		return -1;
+	p->changed = false;
+	for (size_t i = 0; i < c->layer_count; i++)
+		c->layers[i].uses = 0;
+	for (size_t i = 0; i < c->point_count; i++) {
+		struct layer *l = c->points[i].layer;
+
+		/* The rest of a broken chain would look unused, but its missing object may return. */
+		if (catalog_check_chain(c, &c->points[i], error) < 0) {
+			FORMAT(error->hint,
+			       "Run 'twinshore backup prune %s@%s' to give up that backup.",
+			       c->group, c->points[i].info.name);
+			return -1;
+		}
+		while (l != NULL && l->uses++ == 0)
+			l = l->parent;
+	}
+	return 0;
+}
+
+/*
+ * How many layers at the end of a point's chain to merge.  Merging transfers all their data twice,
+ * so an incremental layer is included once the later ones amount to half of it, which keeps the
+ * number of layers logarithmic.  The full layer is included once a third of the chain is obsolete.
+ */
+static uint32_t merge_count(const struct point *point, bool force)
+{
+	uint64_t data = point->layer->data_blocks, holes = point->layer->hole_blocks;
+	uint32_t count = 1, n = 1;
+
+	for (const struct layer *l = point->layer->parent; l != NULL && l->uses == 1;
+	     l = l->parent) {
+		bool pays = l->parent != NULL ? 2 * (data + holes) + 1 >= l->data_blocks
+					      : 2 * (data + l->data_blocks) >
+							3 * (point->info.data_bytes / BLOCK_BYTES);
+
+		n++;
+		if (force || pays)
+			count = n;
+		data += l->data_blocks;
+		holes += l->hole_blocks;
+	}
+	return count;
+}
+
+static int merge(struct prune *p, const struct layer *last, uint32_t count, struct ts_error *error)
+{
+	int64_t until_s = lock_deadline(p->catalog.repo);
+	const struct layer *first = last;
+	uint8_t id[FINGERPRINT_BYTES];
+	struct layer_writer writer;
+	struct layer merged = {0};
+	int rc;
+
+	for (uint32_t i = 1; i < count; i++)
+		first = first->parent;
+	random_fill(id, sizeof(id));
+	hex_format(id, sizeof(id), merged.id);
+	COPY(merged.from, first->from);
+	COPY(merged.to, last->to);
+	merged.locked_until_s = until_s;
+	for (size_t i = 0; i < last->volume_count; i++) {
+		const struct uuid *uuid = &last->volumes[i].uuid;
+
+		*APPEND(merged.volumes, merged.volume_count) =
+			(struct layer_volume){*uuid, layers_inherited_blocks(last, count, uuid)};
+	}
+	rc = layer_write_begin(&writer, &p->catalog, &merged, error);
+	if (rc == 0)
+		rc = layers_read(&p->catalog, last, count, layer_write, &writer, error);
+	rc = layer_write_end(&writer, rc, p->lease, error);
+	if (rc == 0 && until_s != 0)
+		rc = lock_chain(&p->catalog, &merged,
+				MAX(lock_deadline(p->catalog.repo), last->locked_until_s), error);
+	layer_free(&merged);
+	p->changed = true;
+	return rc;
+}
+
+static int reclaim(struct prune *p, struct ts_error *error)
+{
+	const struct catalog *c = &p->catalog;
+
+	if (recount(p, error) < 0)
+		return -1;
+	for (size_t i = 0; i < c->point_count; i++) {
+		uint32_t count = merge_count(&c->points[i], p->rule->compact);
+
+		if (count > 1 && merge(p, c->points[i].layer, count, error) < 0)
+			return -1;
+	}
+	if (recount(p, error) < 0)
+		return -1;
+	for (size_t i = 0; i < c->layer_count; i++) {
+		const struct layer *l = &c->layers[i];
+
+		if (l->uses == 0 && l->locked_until_s < wall_s() &&
+		    sweep(p, "layers", l->id, delete_entry, error) < 0)
+			return -1;
+	}
+	return recount(p, error) < 0 ? -1 : sweep(p, "data", "", delete_if_orphaned, error);
+}
+
+static int prune(struct prune *p, struct ts_error *error)
+{
+	if (!p->rule->dry_run) {
+		p->lease = lease_acquire(p->catalog.repo, p->rule->group, LEASE_PRUNE, error);
+		if (p->lease == NULL)
+			return -1;
+	}
+	if (catalog_load(&p->catalog, error) < 0 || catalog_check_damage(&p->catalog, error) < 0 ||
+	    catalog_count_packs(&p->catalog, error) < 0)
+		return -1;
+	if ((p->rule->point != NULL ? expire_one(p, error) : expire_by_rule(p, error)) < 0)
+		return -1;
+	return p->rule->dry_run ? 0 : reclaim(p, error);
+}
+
+int backup_prune(struct backup_repo *repo, const struct backup_retention *rule,
+		 uint64_t *ret_deleted_bytes, struct ts_error *error)
+{
+	struct prune p = {.rule = rule,
+			  .catalog = {repo, rule->group},
+			  .deletions = {repo, delete_version, deleted, &p}};
+	int rc = pipeline_finish(&p.deletions, prune(&p, error), error);
+
+	*ret_deleted_bytes = p.deleted_bytes;
+	lease_release(p.lease);
+	catalog_free(&p.catalog);
+	return rc == 0 ? 0
+		       : FAIL_HINT(error, error->code, error->hint,
+				   "cannot prune the backups of %s: %s", rule->group,
+				   error->message);
+}

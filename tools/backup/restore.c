@@ -1,0 +1,205 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Restoring a point.
+ *
+ * The point's chain is merged into one full archive (proto/archive.md) and streamed to the site.
+ * The daemon imports it into a staging replica, which becomes visible only if its content digest is
+ * that of the original snapshot.  Adopting the imported group then makes it writable.  We build the
+ * next part of the stream while the daemon stores the previous one.
+ */
+#include "tools/backup/layer.h"
+#include "tools/backup/site.h"
+
+#define PART_BYTES (960u << 10)
+#define KEEPALIVE_NS (20 * SEC_NS) /* the daemon closes an idle connection */
+
+struct restore {
+	struct ts_client *client;
+	const char *new_group;
+	struct point_content content;
+	uint32_t slots[VOLUMES_MAX]; /* of the layer's volumes */
+	uint64_t frames, sum, data_blocks;
+	bool awaiting;		  /* the response to a part */
+	struct archive_data head; /* of the frame that is being filled */
+	uint32_t part_bytes;
+	uint64_t sent_ns;
+	uint8_t part[OBJECT_BYTES_MAX]; /* first holds the point's object */
+};
+
+static int await_part(struct restore *r, struct ts_error *error)
+{
+	Adm__Response *response = NULL;
+	int rc = r->awaiting ? ts_receive(r->client, NULL, &response, error) : 0;
+
+	r->awaiting = false;
+	if (rc == 0)
+		ts_response_free(response);
+	return rc;
+}
+
+static int send_part(struct restore *r, bool last, struct ts_error *error)
+{
+	Adm__SnapshotImport m = ADM__SNAPSHOT_IMPORT__INIT;
+	Adm__Request request = REQUEST(SNAPSHOT_IMPORT, snapshot_import, &m);
+
+	m.data = (ProtobufCBinaryData){r->part_bytes, r->part};
+	m.last = last;
+	m.new_group = (char *)r->new_group;
+	request.timeout_ms = SITE_BULK_TIMEOUT_MS;
+	r->part_bytes = 0;
+	if (await_part(r, error) < 0 || ts_send(r->client, &request, 0, error) < 0)
+		return -1;
+	r->awaiting = true;
+	r->sent_ns = monotonic_ns();
+	return last ? await_part(r, error) : 0;
+}
+
+static uint8_t *frame_head(struct restore *r)
+{
+	return r->part + r->part_bytes + ARCHIVE_HEADER_BYTES;
+}
+
+static int frame_end(struct restore *r, enum archive_kind kind, uint32_t head_bytes,
+		     uint32_t payload_bytes, struct ts_error *error)
+{
+	struct archive_header h = {kind, head_bytes, payload_bytes, r->frames++};
+
+	r->part_bytes += archive_frame_encode(r->part + r->part_bytes, &h, &r->sum);
+	if (kind == ARCHIVE_DATA && r->part_bytes + ARCHIVE_FRAME_BYTES_MAX <= PART_BYTES)
+		return 0;
+	return send_part(r, kind == ARCHIVE_END, error);
+}
+
+/* The blocks were placed behind a head of the maximum size, which a full frame has. */
+static int flush_blocks(struct restore *r, struct ts_error *error)
+{
+	uint32_t payload_bytes = r->head.count * BLOCK_BYTES, head_bytes;
+
+	if (r->head.count == 0)
+		return 0;
+	head_bytes = archive_data_encode(frame_head(r), &r->head);
+	if (head_bytes != ARCHIVE_DATA_BYTES_MAX)
+		memmove(frame_head(r) + head_bytes, frame_head(r) + ARCHIVE_DATA_BYTES_MAX,
+			payload_bytes);
+	r->data_blocks += r->head.count;
+	r->head.count = 0;
+	return frame_end(r, ARCHIVE_DATA, head_bytes, payload_bytes, error);
+}
+
+static int add_extent(void *arg, const struct extent *e, struct ts_error *error)
+{
+	struct restore *r = arg;
+	struct archive_data *h = &r->head;
+
+	if (e->count == 0 && monotonic_ns() - r->sent_ns > KEEPALIVE_NS)
+		return flush_blocks(r, error) < 0 ? -1 : send_part(r, false, error);
+	for (uint64_t i = 0; e->data != NULL && i < e->count; i++) {
+		bool fits = h->count == 0 ||
+			    (h->count < ARCHIVE_BLOCKS_MAX && h->volume == r->slots[e->volume] &&
+			     h->blocks[h->count - 1] < e->block + i);
+
+		if (!fits && flush_blocks(r, error) < 0)
+			return -1;
+		memcpy(frame_head(r) + ARCHIVE_DATA_BYTES_MAX + h->count * BLOCK_BYTES,
+		       e->data + i * BLOCK_BYTES, BLOCK_BYTES);
+		h->volume = r->slots[e->volume];
+		h->blocks[h->count] = e->block + i;
+		h->crcs[h->count++] = e->crcs[i];
+	}
+	return 0;
+}
+
+static int load_content(struct restore *r, const struct catalog *c, struct point *p,
+			struct ts_error *error)
+{
+	struct blob blob = {.data = r->part, .capacity = sizeof(r->part)};
+	const struct archive_begin *b = &r->content.begin;
+	char key[KEY_BYTES];
+	size_t count = 0;
+
+	FORMAT(key, "points/%s/%s", c->group, p->info.id);
+	if (object_get(c->repo, c->repo->bucket, key, object_decrypt, &blob, error) < 0 ||
+	    point_decode(key, &blob, p, &r->content, error) < 0)
+		return -1;
+	for (uint32_t i = 0; i < b->volume_count; i++)
+		if (!b->volumes[i].deleted)
+			r->slots[count++] = b->volumes[i].slot;
+	return count == p->layer->volume_count
+		       ? 0
+		       : FAIL(error, "corrupt", "object %s does not match its layer", key);
+}
+
+static int import(struct restore *r, const struct catalog *c, const struct point *p,
+		  struct ts_error *error)
+{
+	struct archive_end end = {.digest = r->content.digest};
+	struct ts_error ignored;
+
+	if (frame_end(r, ARCHIVE_BEGIN, archive_begin_encode(frame_head(r), &r->content.begin), 0,
+		      error) < 0 ||
+	    await_part(r, error) < 0)
+		return -1;
+	for (uint32_t next = 0; next < r->content.labels.count;)
+		if (frame_end(r, ARCHIVE_LABELS,
+			      label_set_encode(&r->content.labels, &next, frame_head(r),
+					       LABEL_CHUNK_BYTES),
+			      0, error) < 0)
+			return -1;
+	if (layers_read(c, p->layer, p->layer->depth, add_extent, r, error) < 0 ||
+	    flush_blocks(r, error) < 0) {
+		/* The daemon rejects a truncated archive after it has freed the staging replica. */
+		r->part_bytes = 0;
+		send_part(r, true, &ignored);
+		return -1;
+	}
+	end.data_blocks = r->data_blocks;
+	return frame_end(r, ARCHIVE_END, archive_end_encode(frame_head(r), &end), 0, error);
+}
+
+static int restore(struct restore *r, struct catalog *c, const char *name,
+		   struct backup_result *result, struct ts_error *error)
+{
+	Adm__GroupAdopt m = ADM__GROUP_ADOPT__INIT;
+	Adm__Request adopt = REQUEST(GROUP_ADOPT, group_adopt, &m);
+	struct point *p = catalog_load(c, error) == 0 ? catalog_find(c, name, error) : NULL;
+	int rc;
+
+	if (p == NULL || catalog_check_chain(c, p, error) < 0 || load_content(r, c, p, error) < 0)
+		return -1;
+	result->point = p->info;
+	rc = import(r, c, p, error);
+	ts_disconnect(r->client); /* a connection carries only one import */
+	if (rc < 0)
+		return -1;
+	m.name = (char *)r->new_group;
+	m.force = true;
+	if (ts_call(r->client, &adopt, 0, NULL, error) == 0)
+		return 0;
+	FORMAT(error->hint,
+	       "The data is complete. Run 'twinshore group adopt %s --force' to make it writable.",
+	       r->new_group);
+	return -1;
+}
+
+int backup_restore(struct backup_repo *repo, struct ts_client *client, const char *group,
+		   const char *point, const char *new_group, struct backup_result *ret,
+		   struct ts_error *error)
+{
+	struct lease *lease = lease_acquire(repo, group, LEASE_READ, error);
+	struct restore *r = allocate(sizeof(*r));
+	struct catalog c = {repo, group};
+	int rc;
+
+	*ret = (struct backup_result){0};
+	r->client = client;
+	r->new_group = new_group;
+	rc = restore(r, &c, point, ret, error);
+	repo_take_counters(repo, ret);
+	lease_release(lease);
+	catalog_free(&c);
+	label_set_clear(&r->content.labels);
+	free(r);
+	return rc == 0 ? 0
+		       : FAIL_HINT(error, error->code, error->hint, "cannot restore %s: %s", group,
+				   error->message);
+}

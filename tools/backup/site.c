@@ -1,0 +1,128 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Typed wrappers around the client library's raw requests. */
+#include "tools/backup/site.h"
+
+static int unexpected(const struct ts_client *client, struct ts_error *error)
+{
+	return FAIL(error, "protocol", "invalid response from the daemon at %s",
+		    ts_site_address(client));
+}
+
+int site_stream(struct ts_client *client, const Adm__Request *request, Adm__Response__BodyCase body,
+		site_visit *visit, void *arg, struct ts_error *error)
+{
+	Adm__Response *response;
+	int rc = ts_call(client, request, 0, &response, error);
+
+	while (rc == 0) {
+		bool more = response->more;
+
+		rc = response->body_case == body ? visit(arg, response, error)
+						 : unexpected(client, error);
+		ts_response_free(response);
+		if (rc < 0 || !more)
+			break;
+		rc = ts_receive(client, NULL, &response, error);
+	}
+	return rc;
+}
+
+static int add_snapshots(void *arg, const Adm__Response *response, struct ts_error *error)
+{
+	struct site_snapshots *list = arg;
+
+	for (size_t i = 0; i < response->snapshots->n_snapshots; i++) {
+		const Adm__Snapshot *m = response->snapshots->snapshots[i];
+		struct site_snapshot *s = APPEND(list->items, list->count);
+
+		COPY(s->name, m->name);
+		COPY(s->id, m->uuid);
+		s->lsn = m->lsn;
+		s->time_s = (int64_t)(m->time_ns / SEC_NS);
+		s->readable = !m->missing && !m->past;
+		s->ordinary = !m->branch && !m->kept && !m->partial && !m->deferred;
+		s->in_use = m->readers != 0 || m->clones != 0 ||
+			    (int64_t)(m->hold_until_ns / SEC_NS) >= wall_s();
+	}
+	return 0;
+}
+
+int site_snapshots(struct ts_client *client, const char *group, struct site_snapshots *ret,
+		   struct ts_error *error)
+{
+	Adm__SnapshotList m = ADM__SNAPSHOT_LIST__INIT;
+	Adm__Request request = REQUEST(SNAPSHOT_LIST, snapshot_list, &m);
+
+	m.group = (char *)group;
+	ret->count = 0;
+	return site_stream(client, &request, ADM__RESPONSE__BODY_SNAPSHOTS, add_snapshots, ret,
+			   error);
+}
+
+const struct site_snapshot *site_snapshot_find(const struct site_snapshots *list, const char *name)
+{
+	for (size_t i = list->count; i-- > 0;) {
+		const struct site_snapshot *s = &list->items[i];
+
+		if (name[0] != '\0' ? strcmp(s->name, name) == 0 : s->readable && s->ordinary)
+			return s;
+	}
+	return NULL;
+}
+
+int site_snapshot_create(struct ts_client *client, const char *group, const char *name,
+			 struct ts_error *error)
+{
+	Adm__SnapshotCreate m = ADM__SNAPSHOT_CREATE__INIT;
+	Adm__Request request = REQUEST(SNAPSHOT_CREATE, snapshot_create, &m);
+
+	m.group = (char *)group;
+	m.name = (char *)name;
+	return ts_call(client, &request, 0, NULL, error);
+}
+
+static int call_delete(struct ts_client *client, const Adm__Request *request,
+		       struct ts_error *error)
+{
+	return ts_call(client, request, 0, NULL, error) == 0 || ts_error_is(error, "not_found")
+		       ? 0
+		       : -1;
+}
+
+int site_snapshot_delete(struct ts_client *client, const char *group, const char *name,
+			 struct ts_error *error)
+{
+	Adm__SnapshotDelete m = ADM__SNAPSHOT_DELETE__INIT;
+	Adm__Request request = REQUEST(SNAPSHOT_DELETE, snapshot_delete, &m);
+
+	m.group = (char *)group;
+	m.name = (char *)name;
+	return call_delete(client, &request, error);
+}
+
+int site_group_delete(struct ts_client *client, const char *group, struct ts_error *error)
+{
+	Adm__GroupDelete m = ADM__GROUP_DELETE__INIT;
+	Adm__Request request = REQUEST(GROUP_DELETE, group_delete, &m);
+
+	m.name = (char *)group;
+	m.force = true;
+	return call_delete(client, &request, error);
+}
+
+Adm__Response *site_status(struct ts_client *client, const char *group, struct ts_error *error)
+{
+	Adm__StatusRequest m = ADM__STATUS_REQUEST__INIT;
+	Adm__Request request = REQUEST(STATUS, status, &m);
+	Adm__Response *response;
+
+	m.group = (char *)group;
+	if (ts_call(client, &request, 0, &response, error) < 0)
+		return NULL;
+	if (response->body_case == ADM__RESPONSE__BODY_STATUS &&
+	    (group[0] == '\0' || response->status->n_groups == 1))
+		return response;
+	ts_response_free(response);
+	unexpected(client, error);
+	return NULL;
+}

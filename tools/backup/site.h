@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The admin requests that backups, policies and drills share.  All return 0, or -1 and an error. */
+#ifndef TS_BACKUP_SITE_H
+#define TS_BACKUP_SITE_H
+
+#include "engine/base/uuid.h"
+#include "tools/backup/util.h"
+
+#define SITE_BULK_TIMEOUT_MS (30u * 60 * 1000) /* for one part of an export or import */
+
+/* An initializer for a request, as in REQUEST(GROUP_DELETE, group_delete, &message). */
+#define REQUEST(command, member, message)                                            \
+	{                                                                            \
+		.base = PROTOBUF_C_MESSAGE_INIT(&adm__request__descriptor),          \
+		.command_case = ADM__REQUEST__COMMAND_##command, .member = (message) \
+	}
+
+typedef int site_visit(void *arg, const Adm__Response *response, struct ts_error *error);
+
+/* Pass each response, which must have this kind of body, to `visit`. */
+MUST_CHECK int site_stream(struct ts_client *client, const Adm__Request *request,
+			   Adm__Response__BodyCase body, site_visit *visit, void *arg,
+			   struct ts_error *error);
+
+struct site_snapshot {
+	char name[NAME_BYTES], id[UUID_TEXT_BYTES];
+	uint64_t lsn;
+	int64_t time_s;
+	bool readable; /* its content is at this site */
+	bool ordinary; /* a state of the whole group that was not replaced or abandoned */
+	bool in_use;   /* by a reader, a clone or a hold */
+};
+
+/* Zero it before the first use, and free `items` after the last. */
+struct site_snapshots {
+	struct site_snapshot *items; /* oldest first */
+	size_t count;
+};
+
+MUST_CHECK int site_snapshots(struct ts_client *client, const char *group,
+			      struct site_snapshots *ret, struct ts_error *error);
+/* The snapshot of this name, or for "" the newest ordinary one that is readable; NULL if none. */
+const struct site_snapshot *site_snapshot_find(const struct site_snapshots *list, const char *name);
+MUST_CHECK int site_snapshot_create(struct ts_client *client, const char *group, const char *name,
+				    struct ts_error *error);
+/* These succeed if the object does not exist. */
+MUST_CHECK int site_snapshot_delete(struct ts_client *client, const char *group, const char *name,
+				    struct ts_error *error);
+MUST_CHECK int site_group_delete(struct ts_client *client, const char *group,
+				 struct ts_error *error);
+
+/* The status with exactly this group, or the first part of the site's status for "".  NULL on
+ * failure; free it with ts_response_free. */
+Adm__Response *site_status(struct ts_client *client, const char *group, struct ts_error *error);
+
+#endif

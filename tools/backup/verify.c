@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Verifying backups without a site.
+ *
+ * Each layer of the selected chains is read once, which authenticates and decompresses every object
+ * and checks every block's CRC.
+ */
+#include "tools/backup/layer.h"
+
+struct verification {
+	const char *point;
+	struct backup_result *result;
+};
+
+static int discard(void *arg, const struct extent *extent, struct ts_error *error)
+{
+	return 0;
+}
+
+static int verify_point(const struct catalog *c, const struct point *p,
+			struct backup_result *result, struct ts_error *error)
+{
+	int rc = catalog_check_chain(c, p, error);
+
+	for (struct layer *l = p->layer; rc == 0 && l != NULL && l->uses++ == 0; l = l->parent)
+		rc = layers_read(c, l, 1, discard, NULL, error);
+	if (rc < 0 && error_is_damage(error))
+		return FAIL_HINT(error, error->code,
+				 "Run 'twinshore backup create --full' to start a new chain.",
+				 "backup %s@%s is damaged: %s", c->group, p->info.name,
+				 error->message);
+	result->verified_points += rc == 0;
+	return rc;
+}
+
+static int verify_points(const struct verification *v, const struct catalog *c,
+			 struct ts_error *error)
+{
+	const struct point *p = catalog_find(c, v->point, error);
+
+	if (p == NULL)
+		return -1;
+	if (v->point[0] != '\0')
+		return verify_point(c, p, v->result, error);
+	for (size_t i = 0; i < c->point_count; i++)
+		if (verify_point(c, &c->points[i], v->result, error) < 0)
+			return -1;
+	return catalog_check_damage(c, error);
+}
+
+static int verify_group(void *arg, struct catalog *c, struct ts_error *error)
+{
+	struct lease *lease = lease_acquire(c->repo, c->group, LEASE_READ, error);
+	int rc = catalog_load(c, error) < 0 ? -1 : verify_points(arg, c, error);
+
+	lease_release(lease);
+	return rc;
+}
+
+int backup_verify(struct backup_repo *repo, const char *group, const char *point,
+		  struct backup_result *ret, struct ts_error *error)
+{
+	int rc;
+
+	*ret = (struct backup_result){0};
+	rc = catalog_each(repo, group, verify_group, &(struct verification){point, ret}, error);
+	repo_take_counters(repo, ret);
+	if (rc == 0 && ret->verified_points == 0)
+		return FAIL(error, "not_found", "cannot verify %s: it contains no backups",
+			    repo->target.location);
+	return rc;
+}
