@@ -110,6 +110,7 @@ const char *frame_kind_name(enum frame_kind kind);
 #define REPL_FEATURE_HANDOVER 16384ull /* honors the view flags of engine/quorum/move.h */
 #define REPL_FEATURE_TOMBSTONES 4096ull /* SNAPS_DELETED; a follower lists and sends snapshots */
 #define REPL_FEATURE_PROBE (1ull << 22)	 /* this HELLO only asks whether its sender is a duplicate */
+#define REPL_FEATURE_RELAY (1ull << 30)	 /* link message RELAY */
 #define REPL_FEATURE_LABELS (1ull << 15) /* LABELS, record extensions, options for all volumes */
 
 #define FRAME_HELLO_BYTES 96u

@@ -2,6 +2,8 @@
 subdir('client')
 subdir('attach')
 subdir('ctl')
+subdir('backup')
+subdir('protect')
 subdir('csi')
 subdir('man')
 subdir('systemd')

@@ -14,6 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "engine/admin/protect.h"
 #include "engine/admin/server_state.h"
 #include "engine/admin/session.h"
 #include "engine/base/assert.h"
@@ -172,6 +173,7 @@ void admin_server_close(struct admin_server **sp)
 	assert(s->stopping && s->done == NULL);
 	assert(s->op.waits == 0 && s->session_count == 0); /* D2 */
 	op_unqueue(&s->op);
+	protect_free(s);
 	free(s);
 }
 
@@ -183,5 +185,6 @@ void admin_server_abandon(struct admin_server **sp)
 	LIST_FOR_EACH_SAFE(n, &s->sessions)
 		session_abandon(container_of(n, struct session, link));
 	op_unqueue(&s->op);
+	protect_free(s);
 	free(s);
 }

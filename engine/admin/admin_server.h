@@ -27,6 +27,15 @@ struct nbd_server;
 struct net_conn;
 struct store;
 
+#define AGENT_FAULT_BYTES 384u
+
+/* See ProtectSettings in admin.proto. */
+struct agent_settings {
+	const char *state, *hooks, *nbd_socket;
+	uint32_t hook_timeout_ms;
+	char fault[AGENT_FAULT_BYTES]; /* why the agent is needed but not running, or "" */
+};
+
 /* Everything is borrowed until the server is quiet.  At a witness only `member` is there. */
 struct admin_server_opts {
 	const char *admin_address;     /* "unix:/path"; NULL: none */
@@ -47,6 +56,7 @@ struct admin_server_opts {
 	/* Describes each listener that is down, for status; false at the end.  May be NULL. */
 	bool (*listener_fault)(void *listeners, uint32_t index, char *text, size_t bytes);
 	void *listeners;
+	const struct agent_settings *agent; /* may be NULL */
 };
 
 /* Errors of net_listen, -ERR_NOMEM; *ret_which is the address that could not be listened on. */

@@ -20,12 +20,14 @@
 #include "engine/base/err.h"
 #include "engine/base/size.h"
 
+#define BACKUP_SEND_NS (1800 * SEC_NS) /* the client may be throttled, or retrying an upload */
+
 struct carry {
 	struct archive_write *write; /* an export */
 	struct archive_read *read;   /* an import */
 	struct completion done;
 	uint8_t *data; /* what is being taken in */
-	bool last;
+	bool last, for_backup;
 };
 
 static struct carry *carry_new(struct session *s)
@@ -95,6 +97,7 @@ void carry_export(struct session *s, const Adm__SnapshotExport *m)
 	}
 	if (carry_new(s) == NULL)
 		return;
+	spec.for_backup = s->carry->for_backup = m->for_backup;
 	memcpy(spec.group, m->group, strlen(m->group));
 	memcpy(spec.name, m->name, strlen(m->name));
 	memcpy(spec.since, m->since, strlen(m->since));
@@ -135,6 +138,8 @@ static void export_send(struct session *s)
 	session_answer(s, &response);
 	if (s->state == SESSION_CLOSE)
 		return;
+	if (s->carry->for_backup)
+		channel_deadline(&s->channel, BACKUP_SEND_NS);
 	if (!last) {
 		export_next(s); /* made while this one is on its way: CA1 */
 		return;

@@ -10,6 +10,7 @@
 
 #include "engine/admin/frame.h"
 #include "engine/admin/objects.h"
+#include "engine/admin/protect.h"
 #include "engine/admin/session.h"
 #include "engine/admin/status.h"
 #include "engine/base/assert.h"

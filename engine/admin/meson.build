@@ -18,6 +18,8 @@ admin_sources = files(
   'object_change.c',
   'object_list.c',
   'outlook.c',
+  'protect.c',
+  'protect_request.c',
   'session.c',
   'status.c',
   'text.c',

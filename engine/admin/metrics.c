@@ -11,8 +11,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "engine/admin/protect.h"
+#include "engine/admin/status.h"
 #include "engine/base/assert.h"
 #include "engine/base/counters.h"
+#include "engine/base/err.h"
 #include "engine/base/hist.h"
 #include "engine/nbd/nbd_server.h"
 #include "engine/quorum/authority.h"
@@ -20,6 +23,7 @@
 #include "engine/store/admission.h"
 #include "engine/store/store.h"
 #include "engine/volume/conductor.h"
+#include "proto/protect.h"
 
 enum metric_id {
 #define METRIC(id, name, type, labels, help) METRIC_##id,
@@ -293,6 +297,16 @@ static void counters_write(struct text *t, const struct counters *c)
 	}
 }
 
+static void protect_write(const struct admin_server *s, struct text *t)
+{
+	_Static_assert(METRIC_AGENT_FAILING - METRIC_POLICY_NEXT == PROTECT_AGENT_FAILING, "order");
+
+	for (uint32_t i = 0; i < PROTECT_METRIC_COUNT; i++) {
+		metric_head(t, (enum metric_id)(METRIC_POLICY_NEXT + i));
+		protect_samples(s, (enum protect_metric)i, metrics[METRIC_POLICY_NEXT + i].name, t);
+	}
+}
+
 static void site_write(const struct admin_server *s, struct text *t)
 {
 	metric_head(t, METRIC_BUILD);
@@ -309,6 +323,8 @@ static void site_write(const struct admin_server *s, struct text *t)
 	metric_number(t, METRIC_CERTIFICATE_END,
 		      s->o.certificate_end != NULL ? s->o.certificate_end->v / SEC_NS : 0);
 	quorum_write(s, t);
+	if (s->o.conductor != NULL)
+		protect_write(s, t);
 	if (s->o.conductor != NULL)
 		counters_write(t, s->env->counters);
 }
@@ -384,4 +400,24 @@ bool health_write(const struct admin_server *s, struct text *t)
 	}
 	text_add(t, "ok\n");
 	return true;
+}
+
+int health_write_group(const struct admin_server *s, const char *group, struct text *t)
+{
+	struct group_catalog catalog = {0};
+	struct group_status g;
+
+	if (s->o.conductor == NULL || !status_find(s, group, &g)) {
+		text_add(t, "this site has no such group\n");
+		return -ERR_NOT_FOUND;
+	}
+	while (conductor_catalog_next(s->o.conductor, &catalog))
+		if (uuid_equal(&catalog.uuid, &g.uuid) && catalog.current && !g.demoted &&
+		    g.role == GROUP_ROLE_PRIMARY && group_state_serves(group_state_word(g.state))) {
+			text_add(t, "ok\n");
+			return 0;
+		}
+	text_add(t, "not serving: role %s, state %s\n", group_role_word(g.role),
+		 g.demoted ? "demoted" : group_state_word(g.state));
+	return -ERR_NOT_PRIMARY;
 }

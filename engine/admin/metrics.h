@@ -20,6 +20,8 @@ bool metrics_scrape_format(struct metrics_scrape *m, struct text *out);
 
 /* One line: "ok", or what is wrong; true: healthy. */
 bool health_write(const struct admin_server *s, struct text *out);
+/* 0 if this site serves the group as its primary; otherwise -ERR_NOT_PRIMARY or -ERR_NOT_FOUND. */
+int health_write_group(const struct admin_server *s, const char *group, struct text *out);
 
 /* The same tables as troff, for the manual (metrics_manual.c). */
 void metrics_manual(struct text *out);

@@ -7,6 +7,7 @@
 
 #include "engine/admin/objects.h"
 #include "engine/base/err.h"
+#include "proto/record_snap.h"
 
 #define COPY(field, text) snprintf(field, sizeof(field), "%s", text)
 
@@ -123,6 +124,8 @@ bool object_take_snapshot(struct session *s, const Adm__SnapshotCreate *m)
 	struct object_spec *o = &s->change.object;
 
 	o->kind = OBJECT_SNAPSHOT;
+	if (m->scheduled && m->at == SNAPSHOT_AT_NOW)
+		s->change.snapshot.flags = RECORD_SNAP_SCHEDULED;
 	o->may_exist = !m->must_be_new;
 	COPY(o->group, m->group);
 	if (!require(s, m->n_volumes == 0 || m->at == SNAPSHOT_AT_NOW,

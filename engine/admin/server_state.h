@@ -29,6 +29,7 @@ struct admin_server {
 	struct list sessions;
 	uint32_t session_count;
 	struct admin_quota quotas[ADMIN_REMOTE_SESSIONS_MAX];
+	struct protect_entry *protect; /* the agent's reports */
 	bool stopping;
 	struct completion *done;
 	uint64_t admin_requests; /* answered */

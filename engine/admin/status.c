@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "engine/admin/protect.h"
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 #include "engine/quorum/authority.h"
@@ -365,7 +366,8 @@ static Adm__Group *status_group(struct arena *a, const struct admin_server *s,
 	m->resync_total = g->resync_total_bytes;
 	m->branch_keep_hours = g->branch_keep_h;
 	if (m->allow == NULL || !group_texts(a, s, g, m) || !status_peers(a, s, g, m) ||
-	    !status_volumes(a, s, m) || !status_recoverable(a, s, g, m))
+	    !status_volumes(a, s, m) || !status_recoverable(a, s, g, m) ||
+	    !protect_group_status(a, s, m))
 		return NULL;
 	return m;
 }
@@ -402,6 +404,9 @@ static bool status_warnings(struct arena *a, const struct admin_server *s, Adm__
 	       s->o.listener_fault(s->o.listeners, index++, text, sizeof(text)))
 		if (!warning_add(a, m, text))
 			return false;
+	if (s->o.agent != NULL && s->o.agent->fault[0] != '\0' &&
+	    !warning_add(a, m, s->o.agent->fault))
+		return false;
 	return s->o.access_warning == NULL || warning_add(a, m, *s->o.access_warning);
 }
 
@@ -416,7 +421,7 @@ static bool status_head(struct arena *a, const struct admin_server *s, Adm__Stat
 	}
 	m->site = arena_text(a, s->o.site);
 	m->version = arena_text(a, s->o.version);
-	if (!status_warnings(a, s, m))
+	if (!status_warnings(a, s, m) || !protect_site_status(a, s, m))
 		return false;
 	m->store = status_store(a, s);
 	m->quorum = status_quorum(a, s);

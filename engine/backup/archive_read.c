@@ -29,6 +29,7 @@
 #include "engine/store/snapshot.h"
 #include "engine/volume/conductor.h"
 #include "proto/archive.h"
+#include "proto/protect.h"
 
 #define BIT_STORE 1u
 #define TEXT_BYTES REQUEST_TEXT_BYTES
@@ -415,7 +416,9 @@ static int labels_store(struct archive_read *a)
 			      !uuid_equal(&l->owner, &a->begin.snapshot) &&
 			      (r == NULL || replica_snapshot_by_uuid(r, &l->owner, &info) < 0);
 
-		if (absent || l->key[0] == '.')
+		/* A copy must not run the original's policies and hooks. */
+		if (absent || l->key[0] == '.' ||
+		    strncmp(l->key, PROTECT_PREFIX, strlen(PROTECT_PREFIX)) == 0)
 			label_set_remove(&a->labels, &l->owner, l->key);
 	}
 	return replica_stage_labels(a->staging, &a->labels);

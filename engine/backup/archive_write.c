@@ -30,6 +30,7 @@
 #include "proto/archive.h"
 
 #define WINDOW 256u
+#define BUSY_WINDOW ARCHIVE_BLOCKS_MAX /* of a backup while clients are active */
 #define READS 8u
 #define BIT_PART (1u << READS) /* a snapshot, or a part of the difference */
 #define BIT_REST (BIT_PART << 1)
@@ -78,6 +79,14 @@ struct archive_write {
 	bool reading[READS];
 	struct mono_ns window_begun;
 	struct timer rest;
+
+	/* An incremental backup also reads the window's blocks from the base. */
+	uint8_t *base_data;
+	struct replica_volume base_volumes[VOLUMES_MAX];
+	const struct replica_volume *base_volume; /* of volumes[at]; NULL: it is new */
+	uint32_t base_volume_count;
+	bool reading_base[READS], base_valid[WINDOW];
+	uint32_t window_blocks, omitted_blocks; /* the latter since the part began */
 
 	struct pack *pack;
 	uint8_t *part;
@@ -182,6 +191,9 @@ static int begin_fill(struct archive_write *w, const struct replica *r, char *te
 		b->base = from.uuid;
 		memcpy(b->base_name, from.name, sizeof(b->base_name));
 		b->base_lsn = from.lsn;
+		if (w->spec.for_backup)
+			w->base_volume_count = replica_snapshot_volumes(
+				r, &from.uuid, w->base_volumes, VOLUMES_MAX);
 	}
 	n = replica_epochs(r, epochs, EPOCHS_MAX);
 	for (uint32_t i = 0; i < n && epochs[i].first.v < to.lsn.v; i++)
@@ -226,7 +238,9 @@ int archive_write_open(struct env *env, struct conductor *c, const struct archiv
 	w->env = env;
 	w->c = c;
 	w->spec = *spec;
-	w->data = aligned_alloc(BLOCK_BYTES, WINDOW * BLOCK_BYTES);
+	w->data = aligned_alloc(BLOCK_BYTES, 2 * WINDOW * BLOCK_BYTES);
+	w->base_data = w->data != NULL ? w->data + WINDOW * BLOCK_BYTES : NULL;
+	w->window_blocks = WINDOW;
 	w->part = malloc(ARCHIVE_PART_BYTES);
 	op_init(&w->op, env->ready, write_step);
 	rc = w->data == NULL || w->part == NULL || pack_open(&w->pack) < 0
@@ -278,7 +292,7 @@ static void pack_frame(struct archive_write *w)
 
 	memcpy(m.blocks, &w->blocks[w->packed], m.count * sizeof(m.blocks[0]));
 	memcpy(m.crcs, &w->crcs[w->packed], m.count * sizeof(m.crcs[0]));
-	m.packed_bytes = pack_compress(w->pack, from, plain, out + head);
+	m.packed_bytes = w->spec.for_backup ? 0 : pack_compress(w->pack, from, plain, out + head);
 	if (m.packed_bytes == 0)
 		memcpy(out + head, from, plain);
 	if (archive_data_encode(out, &m) != head)
@@ -312,31 +326,68 @@ static int reads_reap(struct archive_write *w)
 			continue;
 		}
 		w->reading[i] = false;
-		if (w->reads[i].done.rc < 0 && w->rc == 0)
+		if (w->reading_base[i])
+			memset(&w->base_valid[(w->reads[i].data - w->base_data) / BLOCK_BYTES],
+			       w->reads[i].done.rc == 0, w->reads[i].count);
+		else if (w->reads[i].done.rc < 0 && w->rc == 0)
 			w->rc = read_failed(w, &w->reads[i]);
 	}
 	return n;
 }
 
-static void read_start(struct archive_write *w, uint64_t block, uint32_t count)
+/* Read into the end of the window. */
+static void read_submit(struct archive_write *w, bool base, uint64_t block, uint32_t count)
 {
 	uint32_t i = 0;
 
 	while (w->reading[i])
 		i++;
 	assert(i < READS && w->filled + count <= WINDOW);
-	for (uint32_t k = 0; k < count; k++)
-		w->blocks[w->filled + k] = block + k;
-	w->reads[i] = (struct replica_read){.volume = w->volumes[w->at].slot,
-					    .block = block,
-					    .count = count,
-					    .data = w->data + (size_t)w->filled * BLOCK_BYTES,
-					    .crcs = &w->crcs[w->filled]};
-	w->filled += count;
-	w->position = block;
+	w->reads[i] = (struct replica_read){
+		.volume = base ? w->base_volume->slot : w->volumes[w->at].slot,
+		.block = block,
+		.count = count,
+		.data = (base ? w->base_data : w->data) + (size_t)w->filled * BLOCK_BYTES,
+		.crcs = base ? NULL : &w->crcs[w->filled]};
 	w->reading[i] = true;
+	w->reading_base[i] = base;
 	completion_arm(&w->reads[i].done, &w->op, 1u << i);
-	snapshot_read(w->to, &w->reads[i]);
+	snapshot_read(base ? w->from : w->to, &w->reads[i]);
+}
+
+static void read_start(struct archive_write *w, uint64_t block, uint32_t count)
+{
+	uint64_t base_end = w->base_volume != NULL ? w->base_volume->bytes / BLOCK_BYTES : 0;
+
+	read_submit(w, false, block, count);
+	if (block < base_end)
+		read_submit(w, true, block,
+			    base_end - block < count ? (uint32_t)(base_end - block) : count);
+	for (uint32_t k = 0; k < count; k++, w->filled++) {
+		w->blocks[w->filled] = block + k;
+		w->base_valid[w->filled] = false;
+	}
+	w->position = block;
+}
+
+/* A delta also lists blocks that copy-on-write has only moved.  Equal CRCs would prove nothing. */
+static void omit_unchanged(struct archive_write *w)
+{
+	uint32_t kept = 0;
+
+	for (uint32_t i = 0; i < w->filled; i++) {
+		const uint8_t *data = w->data + i * BLOCK_BYTES;
+
+		if (w->base_valid[i] &&
+		    memcmp(data, w->base_data + i * BLOCK_BYTES, BLOCK_BYTES) == 0)
+			continue;
+		if (kept != i)
+			memcpy(w->data + kept * BLOCK_BYTES, data, BLOCK_BYTES);
+		w->blocks[kept] = w->blocks[i];
+		w->crcs[kept++] = w->crcs[i];
+	}
+	w->omitted_blocks += w->filled - kept;
+	w->filled = kept;
 }
 
 /* The run under way: true when it could go on. */
@@ -344,7 +395,7 @@ static bool run_take(struct archive_write *w, uint32_t in_flight)
 {
 	const struct delta_run *run = &w->delta.runs[w->run];
 	uint64_t left = run->count - w->run_done;
-	uint32_t room = WINDOW - w->filled;
+	uint32_t room = w->window_blocks - w->filled;
 
 	if (run->kind != DELTA_DATA) {
 		struct archive_hole m = {w->volumes[w->at].slot, run->block, run->count};
@@ -356,7 +407,7 @@ static bool run_take(struct archive_write *w, uint32_t in_flight)
 		w->run++;
 		return true;
 	}
-	if (room == 0 || in_flight == READS)
+	if (room == 0 || in_flight + (w->base_volume != NULL) >= READS)
 		return false;
 	if (w->filled == 0)
 		w->window_begun = clock_now(w->env->clock);
@@ -386,9 +437,12 @@ static int fill(struct archive_write *w)
 		return 1; /* wait: reads */
 	if (w->rc < 0)
 		return 0;
-	if (w->filled > 0)
-		w->phase = WRITE_PACK;
-	else if (w->run == w->delta.run_count)
+	if (w->filled > 0) {
+		omit_unchanged(w);
+		w->phase = w->filled > 0 ? WRITE_PACK : WRITE_REST;
+		return 0;
+	}
+	if (w->run == w->delta.run_count)
 		w->phase = WRITE_VOLUME;
 	else
 		return 2; /* no room for a hole */
@@ -397,11 +451,15 @@ static int fill(struct archive_write *w)
 	return 0;
 }
 
-/* AW3: 1: rests. */
+/* AW3: 1: rests; 2: the part ends first. */
 static int rest(struct archive_write *w)
 {
 	uint64_t now = clock_now(w->env->clock).v, took = now - w->window_begun.v;
 
+	/* Clients wait while a part is sent, and a client that has gone is noticed between parts. */
+	if ((w->window_blocks == BUSY_WINDOW && w->part_bytes > 0) || w->omitted_blocks >= WINDOW)
+		return 2;
+	w->window_blocks = w->spec.for_backup && conductor_has_io(w->c) ? BUSY_WINDOW : WINDOW;
 	w->filled = w->packed = 0;
 	w->phase = WRITE_FILL;
 	if (!conductor_has_io(w->c))
@@ -450,6 +508,10 @@ static void volume_begin(struct archive_write *w)
 		w->phase = WRITE_END;
 		return;
 	}
+	w->base_volume = NULL;
+	for (uint32_t i = 0; i < w->base_volume_count; i++)
+		if (uuid_equal(&w->base_volumes[i].uuid, &w->volumes[w->at].uuid))
+			w->base_volume = &w->base_volumes[i];
 	memset(&w->delta, 0, sizeof(w->delta));
 	w->delta.from = w->from;
 	w->delta.to = w->to;
@@ -557,7 +619,7 @@ void archive_write_next(struct archive_write *w, struct completion *done)
 {
 	assert(w->done == NULL && completion_armed(done));
 	w->done = done;
-	w->part_bytes = 0;
+	w->part_bytes = w->omitted_blocks = 0;
 	op_wake(&w->op);
 }
 

@@ -119,6 +119,8 @@ struct config {
 	uint32_t threads; /* 0: auto */
 	uint64_t scrub_bytes_s;
 	struct config_timers timers;
+	char protect_state[CONFIG_PATH_BYTES], hooks_directory[CONFIG_PATH_BYTES];
+	uint32_t hook_timeout_ms;
 	uint32_t log_level;
 	uint32_t log_format;
 };

@@ -17,12 +17,14 @@
 #include "engine/base/log.h"
 #include "engine/node/http_server.h"
 #include "engine/node/socket_access.h"
+#include "engine/node/supervisor.h"
 #include "engine/tls/principal.h"
 #include "engine/uring/rebind.h"
 
 struct desk {
 	struct admin_server *server;
 	struct http_server *http;
+	struct supervisor *supervisor;
 	char admin[CONFIG_PATH_BYTES + 8];
 };
 
@@ -86,9 +88,17 @@ int desk_open(struct env *env, struct site *site, const struct desk_opts *opts,
 	o.identify = principal_identify;
 	o.listener_fault = listener_fault;
 	o.listeners = config->listener_retries;
+	d->supervisor = supervisor_start(opts->loop, config, o.conductor);
+	if (d->supervisor == NULL) {
+		log_error(opts->log, "node", "cannot start a thread: out of resources");
+		free(d);
+		return -ERR_NOMEM;
+	}
+	o.agent = supervisor_settings(d->supervisor);
 	rc = admin_server_open(env, &o, &d->server, &which);
 	if (rc < 0) {
 		desk_explain(opts, which, rc);
+		supervisor_close(&d->supervisor);
 		free(d);
 		return rc;
 	}
@@ -105,6 +115,7 @@ void desk_recheck_clients(struct desk *d)
 
 void desk_stop(struct desk *d, struct completion *done)
 {
+	supervisor_stop(d->supervisor);
 	http_server_stop(d->http);
 	admin_server_stop(d->server, done);
 }
@@ -116,6 +127,7 @@ void desk_close(struct desk **dp)
 	*dp = NULL;
 	http_server_close(&d->http);
 	admin_server_close(&d->server);
+	supervisor_close(&d->supervisor);
 	free(d);
 }
 
@@ -126,5 +138,6 @@ void desk_abandon(struct desk **dp)
 	*dp = NULL;
 	http_server_close(&d->http);
 	admin_server_abandon(&d->server);
+	supervisor_close(&d->supervisor);
 	free(d);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The responses to GET /metrics and GET /healthz.
+ * The responses to GET /metrics and GET /healthz[/GROUP].
  *
  * This code runs in the thread of an HTTP connection and calls into the engine's loop for data.  A
  * scrape alternates between a short collection step in the engine and formatting here.  A small
@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "engine/admin/metrics.h"
+#include "engine/base/err.h"
 #include "engine/uring/call.h"
 
 #define ENGINE_TIMEOUT_S 5u
@@ -33,7 +34,8 @@ struct stream {
 struct health {
 	const struct admin_server *admin;
 	struct text text;
-	bool ok;
+	const char *group; /* NULL: the site */
+	int rc;
 };
 
 /* Takes the response, which may be NULL. */
@@ -65,21 +67,27 @@ static void health_collect(void *arg)
 {
 	struct health *h = arg;
 
-	h->ok = health_write(h->admin, &h->text);
+	if (h->group != NULL)
+		h->rc = health_write_group(h->admin, h->group, &h->text);
+	else
+		h->rc = health_write(h->admin, &h->text) ? 0 : -ERR_FAILED;
 	text_add(&h->text, "%c", '\0');
 }
 
-static enum MHD_Result answer_health(struct http_routes *r, struct MHD_Connection *c)
+static enum MHD_Result answer_health(struct http_routes *r, struct MHD_Connection *c,
+				     const char *group)
 {
-	struct health h = {.admin = r->admin};
+	struct health h = {.admin = r->admin, .group = group};
 	enum MHD_Result result;
 
 	text_init(&h.text, SEND_BYTES);
 	if (call_queue_run(r->engine, health_collect, &h, ENGINE_TIMEOUT_S) < 0 || h.text.failed)
 		result = respond_text(c, MHD_HTTP_SERVICE_UNAVAILABLE,
 				      "the engine is not responding\n");
+	else if (h.rc == -ERR_NOT_FOUND)
+		result = respond_text(c, MHD_HTTP_NOT_FOUND, h.text.data);
 	else
-		result = respond_text(c, h.ok ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE,
+		result = respond_text(c, h.rc == 0 ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE,
 				      h.text.data);
 	text_fini(&h.text);
 	return result;
@@ -175,6 +183,8 @@ enum MHD_Result http_routes_answer(void *arg, struct MHD_Connection *c, const ch
 	if (strcmp(path, "/metrics") == 0)
 		return answer_metrics(arg, c);
 	if (strcmp(path, "/healthz") == 0)
-		return answer_health(arg, c);
+		return answer_health(arg, c, NULL);
+	if (strncmp(path, "/healthz/", strlen("/healthz/")) == 0)
+		return answer_health(arg, c, path + strlen("/healthz/"));
 	return respond_text(c, MHD_HTTP_NOT_FOUND, "not found; use /metrics or /healthz\n");
 }

@@ -28,12 +28,12 @@ static bool link_has_view(enum link_kind kind)
 {
 	return kind == LINK_VIEW || kind == LINK_TAKEN || kind == LINK_VERIFY_ASK ||
 	       kind == LINK_VERIFY_TOLD || kind == LINK_SNAPS_ASK || kind == LINK_SNAPS_DELETED ||
-	       kind == LINK_SNAPS_TOLD;
+	       kind == LINK_SNAPS_TOLD || kind == LINK_RELAY;
 }
 
 static bool link_is_known(uint32_t kind)
 {
-	return (kind >= LINK_PING && kind <= LINK_TAKEN) ||
+	return (kind >= LINK_PING && kind <= LINK_TAKEN) || kind == LINK_RELAY ||
 	       (kind >= LINK_VERIFY_ASK && kind <= LINK_ROOM_NEEDED) ||
 	       kind == LINK_SNAPS_DELETED || kind == LINK_SNAPS_ASK || kind == LINK_SNAPS_TOLD;
 }
@@ -122,6 +122,8 @@ static void get_group(struct cursor *c, struct link_group *g)
 
 uint64_t link_feature(enum link_kind kind)
 {
+	if (kind == LINK_RELAY)
+		return REPL_FEATURE_RELAY;
 	if (kind == LINK_TAKEN)
 		return REPL_FEATURE_TAKEN;
 	if (kind == LINK_VERIFY_ASK || kind == LINK_VERIFY_TOLD)

@@ -262,6 +262,7 @@ void repl_hello(const struct repl *r, enum frame_conn conn, uint64_t session,
 			    REPL_FEATURE_EARLIER | REPL_FEATURE_VIEWS | REPL_FEATURE_ROOM |
 			    REPL_FEATURE_TAKEN | REPL_FEATURE_COMPARE | REPL_FEATURE_SHIP |
 			    REPL_FEATURE_VERIFY | REPL_FEATURE_HANDOVER | REPL_FEATURE_LABELS |
+			    REPL_FEATURE_RELAY |
 			    (r->opts.local != NULL ? REPL_FEATURE_REPAIR : 0),
 	};
 	ret->features &= ~r->opts.features_off;

@@ -100,6 +100,7 @@ enum link_kind {
 	LINK_SNAPS_ASK = 20,	 /* follower -> primary: which snapshots are there? */
 	LINK_SNAPS_TOLD = 21,	 /* both opaque here (engine/volume/earlier.h) */
 	LINK_SNAPS_DELETED = 24, /* these snapshots of the receiver's list were deleted */
+	LINK_RELAY = 40,	 /* replica -> primary; opaque here (engine/volume/relay.h) */
 };
 
 #define LINK_VIEW_BYTES_MAX 512u

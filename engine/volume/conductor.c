@@ -17,6 +17,7 @@
 #include "engine/base/log.h"
 #include "engine/volume/group.h"
 #include "engine/volume/group_name.h"
+#include "engine/volume/relay.h"
 
 #define W_FAILURE 2u
 #define W_GATHER 16u /* of the conductor, as W_PING, W_OLDER, W_SCRUB and W_EXPIRED */
@@ -321,10 +322,24 @@ static void conductor_gone(struct conductor *c, const struct link_msg *m)
 	}
 }
 
+static void conductor_attaches(struct conductor *c)
+{
+	struct repl_attach a;
+
+	while (repl_attach_take(c->repl, &a)) {
+		struct group *g = conductor_group(c, &a.group);
+
+		if (g != NULL)
+			group_attach(g, &a);
+		else
+			repl_attach_refuse(c->repl, &a,
+					   "the group does not exist at this site yet");
+	}
+}
+
 static void conductor_links(struct conductor *c)
 {
 	struct link_msg *m = calloc(1, sizeof(*m));
-	struct repl_attach a;
 
 	if (m == NULL)
 		return; /* messages stay queued, bounded by repl */
@@ -371,6 +386,9 @@ static void conductor_links(struct conductor *c)
 		case LINK_SNAPS_DELETED:
 			earlier_link(c, m);
 			break;
+		case LINK_RELAY:
+			relay_receive(c, m);
+			break;
 		case LINK_VERIFY_ASK:
 			verifies_asked(c, m);
 			break;
@@ -380,15 +398,7 @@ static void conductor_links(struct conductor *c)
 		}
 	}
 	free(m);
-	while (repl_attach_take(c->repl, &a)) {
-		struct group *g = conductor_group(c, &a.group);
-
-		if (g != NULL)
-			group_attach(g, &a);
-		else
-			repl_attach_refuse(c->repl, &a,
-					   "the group does not exist at this site yet");
-	}
+	conductor_attaches(c);
 }
 
 static void conductor_add_group(struct conductor *c, const struct uuid *uuid, const char *name)

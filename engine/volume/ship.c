@@ -34,11 +34,13 @@
 #include "engine/policy/ship.h"
 #include "engine/port/random.h"
 #include "engine/volume/request.h"
+#include "proto/protect.h"
 #include "proto/record_snap.h"
 
 #define W_SHIP 512u
 #define PREFIX "ship-"
 #define AGAIN_NS (20 * MS_NS)
+#define SEARCH_NS (20 * MS_NS)
 #define PRUNE_NS SEC_NS
 #define BOOT_NS (1ull << 62) /* DS6: when this machine was started, by the clock of this file */
 
@@ -233,6 +235,30 @@ static bool ship_find(const struct group *g, const struct group_ship *s, struct 
 	return found;
 }
 
+/* The oldest snapshot that a policy wants at this site and that can still be sent. */
+static bool ship_find_requested(const struct group *g, const struct group_ship *s,
+				struct snapshot_info *ret)
+{
+	struct replica *r = ship_replica(g);
+	struct replica_status st;
+
+	if (replica_labels(r)->count == 0 || s->delivered.v < g->handover.ship_until.v ||
+	    vg_is_demoted(&g->view))
+		return false;
+	replica_status(r, &st);
+	for (uint32_t i = 0; replica_snapshot_at(r, i, ret); i++) {
+		const char *site;
+
+		if (ret->lsn.v < s->attach.tail.v || ret->lsn.v < s->lost.v ||
+		    ret->lsn.v < st.trim.v || ret->flags != RECORD_SNAP_SCHEDULED || ret->missing)
+			continue;
+		site = replica_label(r, &ret->uuid, PROTECT_SHIP);
+		if (site != NULL && strcmp(site, conductor_site_name(g->c, s->site)) == 0)
+			return true;
+	}
+	return false;
+}
+
 static void ship_choose(const struct group *g, struct group_ship *s, const struct snapshot_info *i)
 {
 	s->taken = ship_taken(g, i);
@@ -254,12 +280,18 @@ static void ship_begin(struct group *g, struct group_ship *s)
 	bool due = s->delivered.v < g->handover.ship_until.v ||
 		   (!vg_is_demoted(&g->view) && f.now >= ship_next(&f));
 
-	if (!due || g->volumes_at.v != UINT64_MAX || group_is_rolling_back(g))
-		return; /* wait: it is not due; Q1 of request.c */
-	if (ship_find(g, s, &info)) {
-		ship_choose(g, s, &info);
-		return;
+	if (g->volumes_at.v != UINT64_MAX || group_is_rolling_back(g))
+		return; /* wait: Q1 of request.c */
+	if (due || f.now >= s->search_at) {
+		s->search_at = f.now + SEARCH_NS;
+		if (ship_find_requested(g, s, &info) || (due && ship_find(g, s, &info))) {
+			ship_choose(g, s, &info);
+			op_wake(&g->op);
+			return;
+		}
 	}
+	if (!due)
+		return; /* wait: it is not due */
 	request_snapshot_name(g, &name, rec.name);
 	if (replica_snapshot_check(ship_replica(g), rec.name, 0) < 0)
 		return; /* wait: fold, or room for one more */
@@ -625,10 +657,25 @@ bool ships_has(const struct group *g, uint32_t site, const struct snapshot_info 
 	return s != NULL && s->has_lsn.v != 0 && uuid_equal(&s->has, &i->uuid);
 }
 
+/* A site in snapshot mode receives no deletions, but each shipment brings the primary's labels. */
+static bool ship_find_expired(const struct group *g, struct snapshot_info *ret)
+{
+	const struct replica *r = ship_replica(g);
+	uint32_t count = replica_labels(r)->count > 0 ? replica_snapshots(r, NULL, 0) : 0;
+
+	for (uint32_t i = 0; i + 1 < count && replica_snapshot_at(r, i, ret); i++)
+		if (ret->flags == RECORD_SNAP_SCHEDULED && !is_shipped(ret) &&
+		    !snapshot_is_needed(ret) && replica_label(r, &ret->uuid, PROTECT_OWNER) == NULL)
+			return true;
+	return false;
+}
+
 const char *ships_find_old(const struct group *g, struct snapshot_info *ret)
 {
 	if (!g->view_seen || ship_replica(g) == NULL || g->open_phase != OPEN_NOT)
 		return NULL;
+	if (ship_wants(g, g->c->o.site) && ship_find_expired(g, ret))
+		return "was created by a policy and has been deleted at the primary";
 	if (ship_wants(g, g->c->o.site))
 		return ship_find_old(g, false, ret)
 			       ? "has been superseded by newer shipped snapshots"

@@ -33,6 +33,7 @@ struct group_ship {
 	struct mono_ns again;
 	struct lsn lost; /* up to here no snapshot is sent: DS7 */
 	struct lsn delivered; /* ships_delivered */
+	uint64_t search_at;   /* when to look for a policy's snapshot again; as `taken` */
 	uint64_t took_ns;
 	/* the newest that it has and that is here, too */
 	bool known;	  /* it has attached in this reign */

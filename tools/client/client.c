@@ -121,13 +121,18 @@ static void call_reset(struct ts_client *c, uint32_t timeout_ms)
 	c->call.deadline_ms = tsi_now_ms() + c->call.timeout_ms;
 }
 
+void ts_disconnect(struct ts_client *c)
+{
+	call_reset(c, 0);
+	for (uint32_t i = 0; i < c->count; i++)
+		tsi_disconnect(&c->sites[i]);
+}
+
 void ts_close(struct ts_client *c)
 {
 	if (c == NULL)
 		return;
-	call_reset(c, 0);
-	for (uint32_t i = 0; i < c->count; i++)
-		tsi_disconnect(&c->sites[i]);
+	ts_disconnect(c);
 	free((void *)c->options.tls_ca);
 	free((void *)c->options.tls_cert);
 	free((void *)c->options.tls_key);

@@ -62,6 +62,8 @@ void ts_close(struct ts_client *client); /* accepts NULL */
 
 /* Connects to a site now instead of at the next request. */
 int ts_connect(struct ts_client *client, struct ts_error *error);
+/* Closes the connections, which ends an export or import.  The next request connects again. */
+void ts_disconnect(struct ts_client *client);
 
 /*
  * Restricts the following requests to the site of that name; NULL lifts the restriction.  A handle

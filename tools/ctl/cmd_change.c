@@ -28,9 +28,10 @@ static char *keep(char *to, size_t bytes, const char *text)
 
 /* What group create and group set have in common. */
 struct policy {
-	const char *ack, *on_peer_loss, *on_full, *min_isr, *strict_reads, *solo, *quota;
+	const char *ack, *on_peer_loss, *on_full, *min_isr, *strict_reads, *solo, *quota, *rto;
 	bool received, stop, full_stop, strict, lease;
 	uint64_t min, quota_bytes;
+	uint32_t rto_s;
 };
 
 static int policy_check(const struct ctl *ctl, struct policy *p)
@@ -48,6 +49,8 @@ static int policy_check(const struct ctl *ctl, struct policy *p)
 		rc = ctl_bool(ctl, "--strict-reads", p->strict_reads, &p->strict);
 	if (rc == 0 && p->solo != NULL)
 		rc = ctl_choice(ctl, "--solo", p->solo, "quorum-free", "lease", &p->lease);
+	if (rc == 0 && p->rto != NULL && !quantity_is_off(p->rto))
+		rc = ctl_seconds(ctl, "--rto", p->rto, &p->rto_s);
 	if (rc == 0 && p->quota != NULL && !quantity_is_off(p->quota) &&
 	    !quantity_is_unlimited(p->quota) && size_parse(p->quota, &p->quota_bytes) < 0)
 		rc = ctl_invalid(ctl, "--quota", p->quota, 0, "expected a size (100GiB) or 'off'");
@@ -57,12 +60,14 @@ static int policy_check(const struct ctl *ctl, struct policy *p)
 	return rc;
 }
 
-/* Send the request, and then the quota, which is not a setting of the quorum. */
+/* Send the request, and then the quota and the RTO, which are not settings of the quorum. */
 static int group_change(struct ctl *ctl, Adm__Request *request, char *name, const struct policy *p)
 {
 	Adm__GroupQuota m = ADM__GROUP_QUOTA__INIT;
 	int rc = request->command_case != 0 ? client_call(ctl, request) : 0;
 
+	if (request->command_case == 0 && p->quota == NULL && p->rto == NULL)
+		return ctl_usage(ctl, "specify at least one setting to change");
 	m.group = name;
 	m.bytes = p->quota_bytes;
 	request->command_case = ADM__REQUEST__COMMAND_GROUP_QUOTA;
@@ -70,6 +75,8 @@ static int group_change(struct ctl *ctl, Adm__Request *request, char *name, cons
 	if (rc == 0 && p->quota != NULL)
 		rc = client_call(ctl, request);
 	request->group_quota = NULL;
+	if (rc == 0 && p->rto != NULL)
+		rc = ctl_set_rto(ctl, name, p->rto_s);
 	return rc != 0 ? rc : ctl_done(ctl, "group", name);
 }
 
@@ -377,6 +384,7 @@ int cmd_group_set(struct ctl *ctl, int argc, char **argv)
 				   {"--mode", &ship.mode, NULL, false},
 				   {"--every", &ship.every, NULL, false},
 				   {"--rpo", &ship.rpo, NULL, false},
+				   {"--rto", &p.rto, NULL, false},
 				   {"--keep-shipped", &ship.keep, NULL, false},
 				   {"--allow", &allow, NULL, false},
 				   {"--keep-branches", &branches, NULL, false},
@@ -404,8 +412,7 @@ int cmd_group_set(struct ctl *ctl, int argc, char **argv)
 	    p.min_isr == NULL && p.strict_reads == NULL && p.solo == NULL && history == NULL &&
 	    branches == NULL && bandwidth == NULL && sync == NULL && async == NULL &&
 	    remove == NULL && ship.every == NULL && ship.rpo == NULL && ship.keep == NULL)
-		return p.quota != NULL ? group_change(ctl, &request, m.name, &p)
-				       : ctl_usage(ctl, "specify at least one setting to change");
+		return group_change(ctl, &request, m.name, &p);
 	m.sync_site = keep(texts[1], sizeof(texts[1]), sync);
 	m.async_site = keep(texts[2], sizeof(texts[2]), async);
 	m.remove_site = keep(texts[3], sizeof(texts[3]), remove);

@@ -6,6 +6,7 @@
 #include "tools/ctl/ctl.h"
 
 #include <stdarg.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -13,6 +14,29 @@
 #include "engine/base/size.h"
 #include "engine/base/utf8.h"
 #include "tools/ctl/json.h"
+
+#define ADMIN_DEFAULT "/run/twinshore/admin.sock"
+#define TIMEOUT_DEFAULT_MS 30000u
+
+void ctl_init(struct ctl *ctl)
+{
+	*ctl = (struct ctl){.admin = getenv("TWINSHORE_ADMIN"),
+			    .timeout_ms = TIMEOUT_DEFAULT_MS,
+			    .progress = isatty(STDERR_FILENO) != 0};
+	if (ctl->admin == NULL || ctl->admin[0] == '\0')
+		ctl->admin = ADMIN_DEFAULT;
+}
+
+int ctl_exit_status(int rc)
+{
+	if (rc == CTL_HELP_SHOWN)
+		rc = CTL_DONE;
+	if ((fflush(stdout) != 0 || ferror(stdout)) && rc == 0) {
+		fputs("twinshore: cannot write to standard output\n", stderr);
+		rc = CTL_FAILED;
+	}
+	return rc;
+}
 
 /* On a terminal, the line replaces any unfinished progress line. */
 static void print_escaped(const char *prefix, const char *text)

@@ -64,6 +64,10 @@ struct opt {
 	bool later; /* not available in this version */
 };
 
+/* The defaults from the environment, and the process's status after a command has returned `rc`. */
+void ctl_init(struct ctl *ctl);
+int ctl_exit_status(int rc);
+
 /* The document {"error": ...} on stdout with --json, a sentence on stderr without.  Returns exit_code. */
 PRINTF_LIKE(5, 6)
 int ctl_fail(const struct ctl *ctl, int exit_code, const char *code, const char *hint,
@@ -108,6 +112,8 @@ int ctl_choice(const struct ctl *ctl, const char *option, const char *text, cons
 
 int cmd_init(struct ctl *ctl, int argc, char **argv);
 int cmd_doctor(struct ctl *ctl, int argc, char **argv);
+int cmd_protect(struct ctl *ctl, int argc, char **argv);
+int ctl_set_rto(const struct ctl *ctl, const char *group, uint32_t seconds); /* 0: none */
 int cmd_status(struct ctl *ctl, int argc, char **argv);
 int cmd_events(struct ctl *ctl, int argc, char **argv);
 int cmd_explain(struct ctl *ctl, int argc, char **argv);

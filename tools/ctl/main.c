@@ -2,7 +2,7 @@
 /*
  * The entry point of `twinshore`.
  *
- * main() finds the one or two words that name the command, removes them from argv and runs the
+ * main() finds the words that name the command, removes them from argv and runs the
  * command.  The command parses all remaining arguments, including global options (options.c).
  */
 #include <stdlib.h>
@@ -13,8 +13,6 @@
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/help.h"
 
-#define ADMIN_DEFAULT "/run/twinshore/admin.sock"
-#define TIMEOUT_DEFAULT_MS 30000u
 #define COMMAND_BYTES 128u
 
 static const struct command commands[] = {
@@ -27,7 +25,7 @@ static const struct command commands[] = {
 #include "tools/ctl/commands.tbl"
 };
 
-/* Are there commands of two words that begin with this one? */
+/* Are there longer commands that begin with these words? */
 static bool command_begins(const char *word)
 {
 	size_t n = strlen(word);
@@ -92,7 +90,7 @@ static int reject_command(const struct ctl *ctl, const char *first, const char *
 	bool family = command_begins(first);
 
 	if (family)
-		snprintf(hint, sizeof(hint), "Run 'twinshore %s --help' to list commands.", first);
+		snprintf(hint, sizeof(hint), "Run 'twinshore %.60s --help' to list commands.", first);
 	if (first[0] == '\0' || (family && second[0] == '\0'))
 		return ctl_fail(ctl, CTL_USAGE, "usage", hint, "missing command");
 	snprintf(typed, sizeof(typed), "%.60s%s%.60s", first, family ? " " : "",
@@ -108,12 +106,17 @@ static int dispatch(struct ctl *ctl, int argc, char **argv)
 {
 	const char *first = take_word(&argc, argv), *second = "";
 	bool help = strcmp(first, "help") == 0;
-	char name[COMMAND_BYTES];
+	char family[COMMAND_BYTES], name[COMMAND_BYTES];
 
 	if (help)
 		first = take_word(&argc, argv);
 	if (command_begins(first))
 		second = take_word(&argc, argv);
+	snprintf(family, sizeof(family), "%.30s %.30s", first, second);
+	if (command_begins(family)) {
+		first = family;
+		second = take_word(&argc, argv);
+	}
 	snprintf(name, sizeof(name), "%.60s%s%.60s", first, second[0] != '\0' ? " " : "", second);
 	ctl->command = command_find(name);
 	if (!help && ctl->command != NULL && ctl->command->run != NULL)
@@ -135,19 +138,8 @@ static int dispatch(struct ctl *ctl, int argc, char **argv)
 
 int main(int argc, char **argv)
 {
-	struct ctl ctl = {.admin = getenv("TWINSHORE_ADMIN"),
-			  .timeout_ms = TIMEOUT_DEFAULT_MS,
-			  .progress = isatty(STDERR_FILENO) != 0};
-	int rc;
+	struct ctl ctl;
 
-	if (ctl.admin == NULL || ctl.admin[0] == '\0')
-		ctl.admin = ADMIN_DEFAULT;
-	rc = dispatch(&ctl, argc, argv);
-	if (rc == CTL_HELP_SHOWN)
-		rc = CTL_DONE;
-	if ((fflush(stdout) != 0 || ferror(stdout)) && rc == 0) {
-		fputs("twinshore: cannot write to standard output\n", stderr);
-		rc = CTL_FAILED;
-	}
-	return rc;
+	ctl_init(&ctl);
+	return ctl_exit_status(dispatch(&ctl, argc, argv));
 }

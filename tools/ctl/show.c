@@ -9,6 +9,7 @@
 
 #include "engine/base/allow.h"
 #include "tools/ctl/json.h"
+#include "tools/ctl/task_show.h"
 
 static void names_json(struct json *j, const char *key, size_t n, char *const *names)
 {
@@ -219,6 +220,7 @@ static void group_head_json(struct json *j, const Adm__Group *g)
 	json_bool(j, "taken_without_quorum", g->taken);
 	json_bool(j, "demoted", g->demoted);
 	json_bool(j, "split_brain", g->split_brain);
+	tasks_json(j, g);
 	if (g->is_stale)
 		json_real(j, "age_seconds", g->age_seconds);
 	else

@@ -9,6 +9,7 @@
 #include "engine/base/size.h"
 #include "tools/ctl/json.h"
 #include "tools/ctl/show.h"
+#include "tools/ctl/task_show.h"
 
 #define COLUMNS_MAX 10u
 #define CELL_BYTES 132u
@@ -240,6 +241,7 @@ void show_status(FILE *out, const struct snapshot *s)
 			show_history(out, s->groups[i]);
 		}
 		trouble_line(out, s->groups[i]);
+		tasks_print(out, s->groups[i]);
 	}
 }
 

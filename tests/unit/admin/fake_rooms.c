@@ -9,6 +9,7 @@
 #include "engine/base/err.h"
 #include "engine/store/admission.h"
 #include "engine/nbd/nbd_server.h"
+#include "engine/volume/relay.h"
 
 void fake_rooms_init(struct fake_rooms *f)
 {
@@ -207,6 +208,17 @@ const char *group_role_word(enum group_role r)
 	return r == GROUP_ROLE_PRIMARY	   ? "primary"
 	       : r == GROUP_ROLE_SECONDARY ? "secondary"
 					   : "none";
+}
+
+int conductor_relay(struct conductor *c, const char *group, const struct relay_request *request)
+{
+	return -ERR_CLOSED;
+}
+
+void conductor_agent_event(struct conductor *c, const char *group, const char *subject, bool failed,
+			   const char *text)
+{
+	conductor_audit(c, group, subject, failed ? "failed" : "done", text);
 }
 
 void conductor_audit(struct conductor *c, const char *group, const char *who, const char *result,

@@ -1,0 +1,11 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Where the daemon and the command-line tool find twinshore-protect. */
+#ifndef TS_NODE_PROTECT_PATH_H
+#define TS_NODE_PROTECT_PATH_H
+
+#include <limits.h>
+
+/* The result is a bare name, for a search of $PATH, if the program is not near the running one. */
+void protect_path(char ret[PATH_MAX]);
+
+#endif

@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The labels that hold policies and their results, which the daemon and its agent share. */
+#ifndef TS_PROTECT_H
+#define TS_PROTECT_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <string.h>
+
+#include "engine/base/attr.h"
+
+#define PROTECT_PREFIX "protect/"
+/* Of a group: */
+#define PROTECT_POLICY "protect/policy/"     /* + POLICY: its definition */
+#define PROTECT_REQUEST "protect/request/"   /* + POLICY: when an extra run was requested */
+#define PROTECT_SNAPSHOT "protect/snapshot/" /* + POLICY: its last snapshot and completed runs */
+#define PROTECT_UPLOAD "protect/upload/"     /* + POLICY: its last backup */
+#define PROTECT_SITE "protect/site/" /* + SITE/NAME: a drill or manual backup at that site */
+#define PROTECT_RTO "protect/rto"    /* in seconds */
+/* Of a snapshot: */
+#define PROTECT_OWNER "protect/owner" /* the policy that created it and will delete it */
+#define PROTECT_SHIP "protect/ship"   /* the site that should receive it */
+
+/* The fields of a ProtectRelay, which must fit one link message. */
+#define PROTECT_RELAY_BYTES_MAX 480u
+
+/* The value of ProtectTask.state.  Times are in seconds since 1970, and 0 means never. */
+static inline const char *protect_task_state(const char *error, int64_t success_s,
+					     int64_t overdue_s, int64_t now_s)
+{
+	if (error[0] != '\0')
+		return "failing";
+	if (overdue_s != 0 && now_s > overdue_s)
+		return "overdue";
+	return success_s != 0 ? "ok" : "pending";
+}
+
+/* Whether a primary accepts I/O in this Group.state. */
+static inline bool group_state_serves(const char *state)
+{
+	static const char *const serving[] = {"in-sync", "degraded", "resyncing", "single",
+					      "async"};
+
+	for (size_t i = 0; i < ARRAY_COUNT(serving); i++)
+		if (strcmp(state, serving[i]) == 0)
+			return true;
+	return false;
+}
+
+#endif

@@ -1,0 +1,3 @@
+# SPDX-License-Identifier: Apache-2.0
+test('policy-year', executable('policy_year_test', 'year_test.c', c_args: admin_c_args, dependencies: [scheduler_dep, dep_check]),
+     suite: 'unit', timeout: 300)

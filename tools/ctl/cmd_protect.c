@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The commands that twinshore-protect implements.
+ *
+ * They need libcurl and libnbd.  A separate program keeps those libraries out of every other
+ * command's start-up time and out of the locked memory of each attachment.
+ */
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "engine/node/protect_path.h"
+#include "proto/protect.h"
+#include "tools/ctl/client.h"
+
+int cmd_protect(struct ctl *ctl, int argc, char **argv)
+{
+	char program[PATH_MAX], **arguments = calloc((size_t)argc + 2, sizeof(*arguments));
+
+	protect_path(program);
+	if (arguments != NULL) {
+		arguments[0] = program;
+		arguments[1] = (char *)ctl->command->name;
+		memcpy(arguments + 2, argv + 1, (size_t)(argc - 1) * sizeof(*argv));
+		execvp(program, arguments);
+		free(arguments);
+	}
+	for (int i = 1; i < argc; i++)
+		ctl->json |= strcmp(argv[i], "--json") == 0;
+	return ctl_fail(ctl, CTL_FAILED, "io", "Install it in the same directory as twinshore.",
+			"cannot run %s: %m", program);
+}
+
+int ctl_set_rto(const struct ctl *ctl, const char *group, uint32_t seconds)
+{
+	Adm__Label label = ADM__LABEL__INIT, *labels = &label;
+	Adm__LabelChange m = ADM__LABEL_CHANGE__INIT;
+	Adm__Request request = ADM__REQUEST__INIT;
+	char value[16];
+
+	snprintf(value, sizeof(value), "%u", seconds);
+	label.key = (char *)PROTECT_RTO;
+	label.value = value;
+	m.group = (char *)group;
+	m.set = &labels;
+	m.n_set = seconds != 0;
+	m.remove = &label.key;
+	m.n_remove = seconds == 0;
+	request.command_case = ADM__REQUEST__COMMAND_LABEL_CHANGE;
+	request.label_change = &m;
+	return client_call(ctl, &request);
+}

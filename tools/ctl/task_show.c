@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Each task is one indented line below its group, marked with "!" if it needs attention. */
+#include "tools/ctl/task_show.h"
+
+#include <string.h>
+
+#include "engine/base/types.h"
+#include "engine/base/utf8.h"
+
+static void print_time(FILE *out, const char *label, int64_t time_s)
+{
+	char text[32];
+
+	if (time_s == 0)
+		return;
+	time_text((uint64_t)time_s * SEC_NS, text);
+	fprintf(out, ", %s %.19sZ", label, text);
+}
+
+void tasks_print(FILE *out, const Adm__Group *g)
+{
+	for (size_t i = 0; i < g->n_tasks; i++) {
+		const Adm__ProtectTask *t = g->tasks[i];
+		char error[1024];
+
+		fputs(strcmp(t->state, "ok") == 0 || strcmp(t->state, "pending") == 0 ? "  "
+										      : "  ! ",
+		      out);
+		if (t->policy[0] != '\0')
+			fprintf(out, "policy %s, ", t->policy);
+		fputs(t->kind, out);
+		if (t->target[0] != '\0')
+			fprintf(out, " %s %s", strcmp(t->kind, "drill") == 0 ? "from" : "to",
+				t->target);
+		if (t->site[0] != '\0')
+			fprintf(out, " at %s", t->site);
+		fprintf(out, ": %s", t->state);
+		print_time(out, "last success", t->last_success_s);
+		print_time(out, "next run", t->next_run_s);
+		utf8_escape(t->error, error, sizeof(error));
+		fprintf(out, "%s%s\n", error[0] != '\0' ? ": " : "", error);
+	}
+}
+
+void tasks_json(struct json *j, const Adm__Group *g)
+{
+	json_array(j, "protection");
+	for (size_t i = 0; i < g->n_tasks; i++) {
+		const Adm__ProtectTask *t = g->tasks[i];
+
+		json_object(j, NULL);
+		json_text(j, "kind", t->kind);
+		json_text(j, "policy", t->policy);
+		json_text(j, "target", t->target);
+		json_text(j, "site", t->site);
+		json_text(j, "state", t->state);
+		json_text(j, "error", t->error);
+		json_time(j, "last_success", (uint64_t)t->last_success_s * SEC_NS);
+		json_time(j, "next_run", (uint64_t)t->next_run_s * SEC_NS);
+		json_time(j, "recovery_point", (uint64_t)t->point_s * SEC_NS);
+		if (strcmp(t->kind, "drill") == 0 && t->last_success_s != 0) {
+			json_real(j, "rpo_seconds", (double)t->rpo_ms / 1e3);
+			json_real(j, "rto_seconds", (double)t->rto_ms / 1e3);
+		}
+		json_close_object(j);
+	}
+	json_close_array(j);
+}

@@ -1,0 +1,196 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The agent, which twinshored starts and supervises.
+ *
+ * At each full second, and whenever a job ends, the agent reads the groups' labels, offers the jobs
+ * that are due and reports what has changed.  It keeps nothing in memory that a successor needs.
+ * When the daemon stops or dies, the agent kills its jobs, runs the outstanding post hooks and the
+ * demote hooks, and exits.
+ */
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <sys/file.h>
+#include <sys/signalfd.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "tools/protect/command.h"
+#include "tools/protect/drill.h"
+#include "tools/protect/tasks.h"
+
+#define PUBLISH_NS (5 * SEC_NS)
+#define DAEMON_EXIT_MS 500 /* a service manager signals the daemon and us together */
+
+struct agent {
+	const struct context *context;
+	struct jobs jobs;
+	json_t *reported; /* the checksum of each group's last report */
+	json_t *hook_memory;
+	uint64_t publish_ns;
+};
+
+/* A random start, here and among the groups, keeps a job that is always due from starving others. */
+static size_t random_start(void)
+{
+	uint16_t start;
+
+	random_fill(&start, sizeof(start));
+	return start;
+}
+
+static void offer_policies(struct agent *a, const struct group_view *g)
+{
+	struct policy *policies = NULL, p;
+	struct ts_error reported_as_task;
+	size_t count = 0;
+
+	for (const char *name = NULL; (name = label_next(g->labels, PROTECT_POLICY, name)) != NULL;)
+		if (policy_load(g->labels, name, &p, &reported_as_task) == 0)
+			*APPEND(policies, count) = p;
+	for (size_t i = 0, start = random_start(); i < count; i++)
+		policy_offer_jobs(&a->jobs, g, &policies[(start + i) % count]);
+	free(policies);
+}
+
+/* A report that fails is sent again in the next round. */
+static void report_group(const struct agent *a, const struct group_view *g, struct tasks tasks,
+			 json_t *sums)
+{
+	uint64_t sum = (uint64_t)member_number(a->reported, g->name);
+	struct ts_error ignored;
+
+	if (tasks_report(a->context, g, &tasks, &sum, &ignored) < 0 || sum != 0)
+		json_object_set_new(sums, g->name, json_integer((json_int_t)sum));
+	free(tasks.items);
+}
+
+static void report(struct agent *a, const struct group_views *views)
+{
+	bool publish = monotonic_ns() >= a->publish_ns;
+	json_t *sums = json_object();
+
+	if (publish)
+		a->publish_ns = monotonic_ns() + PUBLISH_NS;
+	for (size_t i = 0; i < views->count; i++) {
+		const struct group_view *g = &views->items[i];
+
+		report_group(a, g, tasks_collect(a->context, g, &a->jobs), sums);
+		json_object_del(a->reported, g->name);
+		if (publish)
+			results_publish(a->context, g);
+	}
+	for (const char *name = NULL; (name = label_next(a->reported, "", name)) != NULL;) {
+		struct group_view deleted = {0};
+
+		COPY(deleted.name, name);
+		report_group(a, &deleted, (struct tasks){0}, sums);
+	}
+	json_decref(a->reported);
+	a->reported = sums;
+}
+
+static void run_round(struct agent *a)
+{
+	struct group_views views = {0};
+	struct ts_error error; /* the daemon is busy or stopping, and marks late tasks as overdue */
+
+	jobs_reap(&a->jobs);
+	policy_offer_post_hooks(&a->jobs);
+	if (events_offer_hooks(&a->jobs, a->hook_memory, false, &error) == 0 &&
+	    views_load(a->context, "", &views, &error) == 0) {
+		for (size_t i = 0, start = random_start(); i < views.count; i++)
+			offer_policies(a, &views.items[(start + i) % views.count]);
+		drill_offer_cleanups(&a->jobs);
+		jobs_forget_unneeded(&a->jobs);
+		report(a, &views);
+	}
+	views_free(&views);
+}
+
+/* False if it is time to stop. */
+static bool await_round(int signals)
+{
+	struct pollfd fds[] = {{STDIN_FILENO, POLLIN}, {signals, POLLIN}};
+	struct signalfd_siginfo info;
+	struct timespec now;
+
+	clock_gettime(CLOCK_REALTIME, &now);
+	poll(fds, ARRAY_COUNT(fds), 1001 - (int)(now.tv_nsec / 1000000));
+	while (read(signals, &info, sizeof(info)) == sizeof(info))
+		if (info.ssi_signo == SIGTERM || info.ssi_signo == SIGINT)
+			return false;
+	return fds[0].revents == 0;
+}
+
+static void wind_down(struct agent *a)
+{
+	uint64_t deadline = monotonic_ns() + 2 * MS_NS * a->context->hook_timeout_ms + SEC_NS;
+	struct pollfd lifeline = {STDIN_FILENO, POLLIN};
+	struct ts_error ignored;
+	bool daemon_is_gone;
+
+	jobs_kill(&a->jobs);
+	daemon_is_gone = poll(&lifeline, 1, DAEMON_EXIT_MS) > 0;
+	do {
+		sleep_ns(20 * MS_NS);
+		jobs_reap(&a->jobs);
+		policy_offer_post_hooks(&a->jobs);
+		if (daemon_is_gone)
+			(void)!events_offer_hooks(&a->jobs, a->hook_memory, true, &ignored);
+	} while (jobs_running(&a->jobs) > 0 && monotonic_ns() < deadline);
+}
+
+/* Wait for an earlier agent and its children, which inherit the lock.  Snapshots need no state
+ * directory, so the agent also runs without one, and the jobs that need it report the error. */
+static void exclude_predecessor(const struct context *c)
+{
+	struct ts_error ignored;
+	int fd = directory_create(c->state, &ignored) == 0 ? open(c->state, O_DIRECTORY | O_CLOEXEC)
+							   : -1;
+
+	if (fd >= 0)
+		flock(fd, LOCK_EX);
+}
+
+static int open_signals(void)
+{
+	static const int handled[] = {SIGTERM, SIGINT, SIGHUP, SIGCHLD};
+	sigset_t set;
+
+	sigemptyset(&set);
+	for (size_t i = 0; i < ARRAY_COUNT(handled); i++)
+		sigaddset(&set, handled[i]);
+	sigprocmask(SIG_SETMASK, &set, NULL);
+	return signalfd(-1, &set, SFD_NONBLOCK | SFD_CLOEXEC);
+}
+
+int run_agent(struct invocation *v)
+{
+	Adm__ProtectReport nothing = ADM__PROTECT_REPORT__INIT;
+	Adm__Request reset = REQUEST(PROTECT_REPORT, protect_report, &nothing);
+	struct agent a = {.context = &v->context};
+	int signals = open_signals();
+
+	if (signals < 0)
+		return FAIL_ERRNO(&v->error, "handle", "signals");
+	if (!command_parse(v, NULL, 0, 0))
+		return -1;
+	v->ctl.quiet = true; /* standard error is the daemon's log, which may be JSON */
+	if (!command_connect(v, NULL, NULL))
+		return -1;
+	exclude_predecessor(a.context);
+	if (ts_call(a.context->client, &reset, 0, NULL, &v->error) < 0 ||
+	    jobs_open(&a.jobs, a.context, &v->error) < 0)
+		return -1;
+	a.reported = json_object();
+	a.hook_memory = json_object();
+	do
+		run_round(&a);
+	while (await_round(signals));
+	wind_down(&a);
+	jobs_close(&a.jobs);
+	json_decref(a.reported);
+	json_decref(a.hook_memory);
+	return 0;
+}

@@ -1,0 +1,144 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* `assess`: gathers each group's status and tasks, runs the checks and prints the results. */
+#include "engine/base/size.h"
+#include "tools/ctl/overwrite.h"
+#include "tools/protect/assess.h"
+#include "tools/protect/command.h"
+#include "tools/protect/drill.h"
+
+#define DRILL_AGE_S_DEFAULT (90 * 86400)
+
+static bool take_target(struct invocation *v, const char *option, const char *text, int64_t *ret_s)
+{
+	uint64_t ns = 0;
+	int rc = text != NULL ? duration_parse(text, &ns) : 0;
+
+	if (text != NULL)
+		*ret_s = (int64_t)(ns / SEC_NS);
+	return rc == 0 || command_accept(v, ctl_invalid(&v->ctl, option, text, rc,
+							"expected a duration such as 15m"));
+}
+
+static json_t *target_value(int64_t seconds)
+{
+	return seconds != NO_TARGET ? json_integer(seconds) : json_null();
+}
+
+/* `a` holds the view and the targets from the command line.  Returns the number of misses, or -1. */
+static int assess_one(struct assessment a, FILE *plan, json_t *groups, struct ts_error *error)
+{
+	Adm__Response *response = site_status(a.context->client, a.view->name, error);
+	int64_t rto_s = label_number(a.view->labels, PROTECT_RTO, "");
+
+	if (response == NULL)
+		return -1;
+	a.status = response->status->groups[0];
+	a.quorum = response->status->quorum;
+	if (a.rpo_s == NO_TARGET && a.status->rpo_seconds != 0)
+		a.rpo_s = a.status->rpo_seconds;
+	if (a.rto_s == NO_TARGET && rto_s != 0)
+		a.rto_s = rto_s;
+	a.tasks = tasks_collect(a.context, a.view, NULL);
+	assess_group(&a);
+	dr_plan_add(plan, &a);
+	json_array_append_new(groups, json_pack("{ss sb so so so}", "name", a.view->name, "ok",
+						!a.missed, "rpo_target_seconds",
+						target_value(a.rpo_s), "rto_target_seconds",
+						target_value(a.rto_s), "checks", a.checks));
+	free(a.tasks.items);
+	ts_response_free(response);
+	return a.missed;
+}
+
+static void print_groups(const json_t *groups, int misses)
+{
+	json_t *rows = json_pack("[[ssss]]", "GROUP", "CHECK", "RESULT", "DETAIL");
+
+	for (size_t i = 0; i < json_array_size(groups); i++) {
+		const json_t *group = json_array_get(groups, i),
+			     *checks = json_object_get(group, "checks");
+
+		for (size_t k = 0; k < json_array_size(checks); k++) {
+			const json_t *c = json_array_get(checks, k);
+
+			json_array_append_new(rows, json_pack("[ssss]", member_text(group, "name"),
+							      member_text(c, "check"),
+							      member_text(c, "result"),
+							      member_text(c, "detail")));
+		}
+	}
+	table_print(rows);
+	printf("\ngroups with a miss: %d of %zu\n", misses, json_array_size(groups));
+}
+
+static int write_plan(const char *path, const char *text, struct ts_error *error)
+{
+	const char *obstacle = overwrite_obstacle(path);
+	bool written;
+	FILE *file;
+
+	if (obstacle != NULL)
+		return FAIL(error, "exists", "cannot write the plan to %s: %s", path, obstacle);
+	file = fopen(path, "we");
+	if (file == NULL)
+		return FAIL_ERRNO(error, "write the plan to", path);
+	written = fputs(text, file) >= 0;
+	return fclose(file) == 0 && written ? 0 : FAIL_ERRNO(error, "write the plan to", path);
+}
+
+static int assess_all(struct invocation *v, struct assessment *a, const char *path, json_t *groups)
+{
+	char *text = NULL;
+	size_t bytes;
+	FILE *plan = open_memstream(&text, &bytes);
+	int rc = 0, misses = 0;
+
+	if (plan == NULL)
+		return FAIL(&v->error, "no_memory", "out of memory");
+	dr_plan_begin(plan, &v->context);
+	for (size_t i = 0; rc >= 0 && i < v->views.count; i++) {
+		a->view = &v->views.items[i];
+		rc = drill_owns_group(a->view->name) ? 0 : assess_one(*a, plan, groups, &v->error);
+		misses += rc > 0;
+	}
+	fclose(plan);
+	if (rc >= 0 && path != NULL && strcmp(path, "-") != 0)
+		rc = write_plan(path, text, &v->error);
+	if (rc >= 0 && path != NULL && strcmp(path, "-") == 0)
+		fputs(text, stdout);
+	else if (rc >= 0 && !command_print_json(v, json_pack("{ss sb sO}", "site", v->context.site,
+							     "ok", misses == 0, "groups", groups)))
+		print_groups(groups, misses);
+	free(text);
+	return rc >= 0 && command_accept(v, misses > 0 ? CTL_FAILED : 0) ? 0 : -1;
+}
+
+int run_assess(struct invocation *v)
+{
+	struct assessment a = {.context = &v->context,
+			       .rpo_s = NO_TARGET,
+			       .rto_s = NO_TARGET,
+			       .drill_age_s = DRILL_AGE_S_DEFAULT};
+	const char *rpo = NULL, *rto = NULL, *age = NULL, *path = NULL;
+	const struct opt opts[] = {{"--rpo", &rpo},
+				   {"--rto", &rto},
+				   {"--max-drill-age", &age},
+				   {"--plan", &path},
+				   {NULL}};
+	json_t *groups;
+	int rc;
+
+	if (!command_parse(v, opts, 0, 1) || !command_name(v, "group", v->args[0], v->group) ||
+	    !take_target(v, "--rpo", rpo, &a.rpo_s) || !take_target(v, "--rto", rto, &a.rto_s) ||
+	    !take_target(v, "--max-drill-age", age, &a.drill_age_s))
+		return -1;
+	if (v->ctl.json && path != NULL && strcmp(path, "-") == 0)
+		return FAIL(&v->error, "usage",
+			    "cannot use --json while writing the plan to standard output");
+	if (!command_connect(v, NULL, v->group) || !command_load_views(v))
+		return -1;
+	groups = json_array();
+	rc = assess_all(v, &a, path, groups);
+	json_decref(groups);
+	return rc;
+}

@@ -1,0 +1,380 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * `backup create`, `list`, `restore`, `verify` and `prune`.
+ *
+ * Without a snapshot's name, `create` at the primary takes one named after the target.  It
+ * first completes the backup of the previous such snapshot, which resumes an interrupted command,
+ * and afterwards deletes all of them but the new one, which is the next base.
+ */
+#include <unistd.h>
+
+#include "engine/base/crc.h"
+#include "engine/base/size.h"
+#include "tools/protect/command.h"
+
+struct target_options {
+	const char *name, *bandwidth, *jobs;
+	struct backup_target target;
+};
+
+#define TARGET_OPTIONS(o)                                         \
+	{"--target", &(o).name}, {"--bandwidth", &(o).bandwidth}, \
+	{                                                         \
+		"--jobs", &(o).jobs                               \
+	}
+
+static void show_progress(void *arg, uint64_t done, uint64_t total)
+{
+	progress_update(arg, done, total);
+}
+
+static int only_target(struct invocation *v, char ret[NAME_BYTES])
+{
+	json_t *names = backup_target_names(v->context.state, &v->error);
+	size_t count = json_array_size(names);
+
+	if (names == NULL)
+		return -1;
+	if (count == 1)
+		format_into(ret, NAME_BYTES, "%s", json_string_value(json_array_get(names, 0)));
+	json_decref(names);
+	if (count == 0)
+		return FAIL_HINT(&v->error, "not_found",
+				 "Add one with 'twinshore backup target add'.",
+				 "site %s has no backup target", v->context.site);
+	return count == 1 ? 0
+			  : FAIL(&v->error, "usage",
+				 "this site has several backup targets; choose one with --target");
+}
+
+static bool open_target(struct invocation *v, struct target_options *o)
+{
+	char name[NAME_BYTES];
+
+	if (!command_name(v, "target", o->name, name) || !command_connect(v, NULL, NULL) ||
+	    (o->name == NULL && only_target(v, name) < 0) ||
+	    backup_target_load(v->context.state, name, &o->target, &v->error) < 0 ||
+	    !target_take_limits(v, o->bandwidth, o->jobs, &o->target) ||
+	    backup_open(&o->target, false, &v->repo, &v->error) < 0)
+		return false;
+	v->progress = (struct progress){.label = v->ctl.command->name, .enabled = v->ctl.progress};
+	backup_watch(v->repo, show_progress, &v->progress);
+	return true;
+}
+
+static json_t *point_document(const struct backup_point *p)
+{
+	return json_pack("{ss ss ss so ss sI sI si sb so}", "group", p->group, "name", p->name,
+			 "id", p->id, "time", time_value(p->time_s), "policy", p->policy,
+			 "data_bytes", (json_int_t)p->data_bytes, "stored_bytes",
+			 (json_int_t)p->stored_bytes, "layers", (int)p->layers, "incremental",
+			 p->layers > 1, "locked_until", time_value(p->locked_until_s));
+}
+
+/* Takes the document. */
+static int print_result(struct invocation *v, const struct backup_result *r, const char *direction,
+			const char *summary, json_t *document)
+{
+	char size[SIZE_TEXT_BYTES], key[NAME_BYTES];
+
+	progress_end(&v->progress);
+	if (r->recovered_objects != 0)
+		ctl_note(
+			"someone has deleted or overwritten objects in the bucket; their earlier versions were used");
+	FORMAT(key, "%s_bytes", direction);
+	json_object_update_new(document,
+			       json_pack("{ss sI sI}", "result", "done", key,
+					 (json_int_t)r->transferred_bytes, "recovered_objects",
+					 (json_int_t)r->recovered_objects));
+	size_format_short(r->transferred_bytes, size);
+	if (!command_print_json(v, document))
+		printf("%s, %s %s\n", summary, size, direction);
+	return 0;
+}
+
+static bool is_automatic(const char *name, const char *prefix)
+{
+	return starts_with(name, prefix) &&
+	       strlen(name) == strlen(prefix) + strlen("YYYYMMDDTHHMMSSZ");
+}
+
+/* Backups within one second borrow later seconds, so that their names stay distinct. */
+static void name_automatic(const struct site_snapshots *old, const char *prefix,
+			   char ret[NAME_BYTES])
+{
+	int64_t now_s = wall_s(), free_s = now_s;
+	char stamp[UTC_BYTES];
+
+	for (int64_t s = now_s; s < free_s + 60; s++) {
+		format_into(ret, NAME_BYTES, "%s%s", prefix, utc_format(s, true, stamp));
+		if (site_snapshot_find(old, ret) != NULL)
+			free_s = s + 1;
+	}
+	format_into(ret, NAME_BYTES, "%s%s", prefix, utc_format(free_s, true, stamp));
+}
+
+static int back_up_current(struct invocation *v, const char *target, bool full,
+			   struct site_snapshots *old, struct backup_result *r)
+{
+	struct backup_source source = {v->group, NULL, NULL, full};
+	struct ts_client *client = v->context.client;
+	char prefix[2 * NAME_BYTES];
+	struct backup_result earlier = {0};
+	struct outcome last;
+
+	FORMAT(prefix, "backup.%s", target);
+	result_load(&v->context, &v->views.items[0], prefix, &last);
+	/* The checksum keeps the prefix apart from users' names and from other targets'. */
+	FORMAT(prefix, "backup-%.30s-%04x-", target, crc32c(target, strlen(target)) & 0xffff);
+	if (site_snapshots(client, v->group, old, &v->error) < 0)
+		return -1;
+	for (size_t i = 0; i < old->count; i++)
+		if (is_automatic(old->items[i].name, prefix) && old->items[i].readable &&
+		    (int64_t)old->items[i].lsn > last.lsn)
+			source.snapshot = old->items[i].name;
+	if (source.snapshot != NULL &&
+	    backup_create(v->repo, client, &source, &earlier, &v->error) < 0)
+		return -1;
+	source.full = full && source.snapshot == NULL;
+	name_automatic(old, prefix, v->snapshot);
+	source.snapshot = v->snapshot;
+	if (site_snapshot_create(client, v->group, v->snapshot, &v->error) < 0 ||
+	    backup_create(v->repo, client, &source, r, &v->error) < 0)
+		return -1;
+	r->transferred_bytes += earlier.transferred_bytes;
+	r->resumed_bytes += earlier.resumed_bytes;
+	for (size_t i = 0; i < old->count; i++)
+		if (is_automatic(old->items[i].name, prefix) &&
+		    site_snapshot_delete(client, v->group, old->items[i].name, &v->error) < 0)
+			ctl_note("%s", v->error.message);
+	return 0;
+}
+
+static int back_up(struct invocation *v, const char *target, bool full, struct site_snapshots *list,
+		   struct backup_result *r)
+{
+	if (v->snapshot[0] == '\0' && v->views.items[0].current)
+		return back_up_current(v, target, full, list, r);
+	if (v->snapshot[0] == '\0') {
+		const struct site_snapshot *newest;
+		char time[UTC_BYTES];
+
+		if (site_snapshots(v->context.client, v->group, list, &v->error) < 0)
+			return -1;
+		newest = site_snapshot_find(list, "");
+		if (newest == NULL)
+			return FAIL_HINT(
+				&v->error, "not_found", "Create a snapshot on the primary first.",
+				"cannot back up %s: this site is not its primary and has no snapshot",
+				v->group);
+		COPY(v->snapshot, newest->name);
+		ctl_note("this site is not the primary; using its newest snapshot, from %s",
+			 utc_format(newest->time_s, false, time));
+	}
+	return backup_create(v->repo, v->context.client,
+			     &(struct backup_source){v->group, v->snapshot, NULL, full}, r,
+			     &v->error);
+}
+
+static void record_backup(struct invocation *v, const char *target, const struct backup_point *p)
+{
+	char name[2 * NAME_BYTES];
+	struct outcome o;
+
+	FORMAT(name, "backup.%s", target);
+	result_load(&v->context, &v->views.items[0], name, &o);
+	if (p->time_s >= o.point_s || (int64_t)p->lsn >= o.lsn) {
+		o = (struct outcome){.point_s = p->time_s, .lsn = (int64_t)p->lsn};
+		COPY(o.snapshot, p->name);
+		COPY(o.target, target);
+	}
+	o.success_s = wall_s();
+	if (result_save(&v->context, &v->views.items[0], name, &o, &v->error) < 0)
+		ctl_note("the backup is complete, but status will not show it: %s",
+			 v->error.message);
+	context_event(&v->context, v->group, "backup", false, "backed up %s@%s to %s", v->group,
+		      p->name, target);
+}
+
+int run_backup_create(struct invocation *v)
+{
+	struct target_options o = {0};
+	bool full = false;
+	const struct opt opts[] = {TARGET_OPTIONS(o), {"--full", NULL, &full}, {NULL}};
+	struct site_snapshots list = {0};
+	char summary[PATH_BYTES];
+	struct backup_result r;
+	int rc;
+
+	if (!command_parse(v, opts, 1, 1) || !command_subject(v) || !open_target(v, &o) ||
+	    !command_load_views(v))
+		return -1;
+	yield_to_foreground();
+	rc = back_up(v, o.target.name, full, &list, &r);
+	free(list.items);
+	if (rc < 0)
+		return -1;
+	record_backup(v, o.target.name, &r.point);
+	FORMAT(summary, "%s@%s: %s in %s", v->group, r.point.name,
+	       r.existed	    ? "already"
+	       : r.point.layers > 1 ? "incremental backup"
+				    : "full backup",
+	       o.target.name);
+	return print_result(v, &r, "uploaded", summary,
+			    json_pack("{so sb sI}", "backup", point_document(&r.point), "existed",
+				      r.existed, "resumed_bytes", (json_int_t)r.resumed_bytes));
+}
+
+static void add_document(void *arg, const struct backup_point *p)
+{
+	json_array_append_new(arg, point_document(p));
+}
+
+static void add_row(void *arg, const struct backup_point *p)
+{
+	json_array_append_new(arg, json_pack("[s++ o s o o s o]", p->group, "@", p->name,
+					     time_value(p->time_s),
+					     p->layers == 0   ? "broken"
+					     : p->layers == 1 ? "full"
+							      : "incremental",
+					     size_value(p->data_bytes), size_value(p->stored_bytes),
+					     p->policy, time_value(p->locked_until_s)));
+}
+
+int run_backup_list(struct invocation *v)
+{
+	struct target_options o = {0};
+	const struct opt opts[] = {{"--target", &o.name}, {NULL}};
+	json_t *items, *problem = NULL;
+	int rc;
+
+	if (!command_parse(v, opts, 0, 1) || !command_name(v, "group", v->args[0], v->group) ||
+	    !open_target(v, &o))
+		return -1;
+	items = v->ctl.json ? json_array()
+			    : json_pack("[[sssssss]]", "BACKUP", "TIME", "KIND", "DATA", "STORED",
+					"POLICY", "LOCKED UNTIL");
+	rc = backup_list(v->repo, v->group, v->ctl.json ? add_document : add_row, items, &v->error);
+	if (!v->ctl.json) {
+		table_print(items);
+		return rc;
+	}
+	if (rc < 0) {
+		problem = json_pack("{ss ss ss}", "code", v->error.code, "message",
+				    v->error.message, "hint", v->error.hint);
+		v->exit_code = v->error.exit_code;
+	}
+	command_print_json(v, json_pack("{ss so so*}", "target", o.target.name, "backups", items,
+					"error", problem));
+	return rc;
+}
+
+int run_backup_restore(struct invocation *v)
+{
+	struct target_options o = {0};
+	const char *as = NULL;
+	const struct opt opts[] = {TARGET_OPTIONS(o), {"--as", &as}, {NULL}};
+	char name[NAME_BYTES], summary[PATH_BYTES], time[UTC_BYTES];
+	struct backup_result r;
+
+	if (!command_parse(v, opts, 1, 1) || !command_subject(v) ||
+	    !command_name(v, "group", as != NULL ? as : v->group, name) || !open_target(v, &o))
+		return -1;
+	if (backup_restore(v->repo, v->context.client, v->group, v->snapshot, name, &r, &v->error) <
+	    0) {
+		if (ts_error_is(&v->error, "exists"))
+			COPY(v->error.hint,
+			     "Pass --as NAME to restore it beside the existing group.");
+		return -1;
+	}
+	ctl_note("the new group has no replicas or policies; "
+		 "to admit TCP clients, run 'twinshore group set %s --allow CLIENT'",
+		 name);
+	FORMAT(summary, "restored %s@%s of %s as group %s", v->group, r.point.name,
+	       utc_format(r.point.time_s, false, time), name);
+	return print_result(
+		v, &r, "downloaded", summary,
+		json_pack("{ss so}", "group", name, "backup", point_document(&r.point)));
+}
+
+int run_backup_verify(struct invocation *v)
+{
+	struct target_options o = {0};
+	const struct opt opts[] = {TARGET_OPTIONS(o), {NULL}};
+	char summary[NAME_BYTES];
+	struct backup_result r;
+
+	if (!command_parse(v, opts, 0, 1) || !command_subject(v) || !open_target(v, &o) ||
+	    backup_verify(v->repo, v->group, v->snapshot, &r, &v->error) < 0)
+		return -1;
+	FORMAT(summary, "%u %s intact", r.verified_points,
+	       r.verified_points == 1 ? "backup is" : "backups are");
+	return print_result(v, &r, "downloaded", summary,
+			    json_pack("{si}", "verified", (int)r.verified_points));
+}
+
+static void note_removed(void *arg, const struct backup_point *p)
+{
+	add_document(json_object_get(arg, "removed"), p);
+}
+
+static void note_locked(void *arg, const struct backup_point *p)
+{
+	add_document(json_object_get(arg, "locked"), p);
+}
+
+static void print_pruned(const struct backup_retention *rule, uint64_t deleted_bytes)
+{
+	const json_t *removed = json_object_get(rule->arg, "removed"),
+		     *locked = json_object_get(rule->arg, "locked");
+	char size[SIZE_TEXT_BYTES];
+
+	for (size_t i = 0; i < json_array_size(removed); i++)
+		printf("%s %s@%s\n", rule->dry_run ? "would remove" : "removed", rule->group,
+		       member_text(json_array_get(removed, i), "name"));
+	for (size_t i = 0; i < json_array_size(locked); i++)
+		printf("kept %s@%s: locked until %s\n", rule->group,
+		       member_text(json_array_get(locked, i), "name"),
+		       member_text(json_array_get(locked, i), "locked_until"));
+	size_format_short(deleted_bytes, size);
+	printf("%s of objects deleted\n", size);
+}
+
+int run_backup_prune(struct invocation *v)
+{
+	struct backup_retention rule = {
+		.group = v->group, .removed = note_removed, .locked = note_locked};
+	const char *keep = NULL, *within = NULL;
+	struct target_options o = {0};
+	const struct opt opts[] = {TARGET_OPTIONS(o),
+				   {"--keep", &keep},
+				   {"--keep-within", &within},
+				   {"--policy", &rule.policy},
+				   {"--compact", NULL, &rule.compact},
+				   {"--dry-run", NULL, &rule.dry_run},
+				   {NULL}};
+	uint32_t within_s = 0;
+	uint64_t deleted;
+	int rc;
+
+	if (!command_parse(v, opts, 1, 1) || !command_subject(v) ||
+	    !command_count(v, "--keep", keep, INT32_MAX, &rule.keep) ||
+	    !command_seconds(v, "--keep-within", within, &within_s))
+		return -1;
+	rule.keep_within_s = within_s;
+	rule.point = v->snapshot[0] != '\0' ? v->snapshot : NULL;
+	if ((rule.point != NULL) == (keep != NULL || within != NULL))
+		return FAIL(&v->error, "usage",
+			    "specify either GROUP@BACKUP, or GROUP with --keep or --keep-within");
+	if (!open_target(v, &o))
+		return -1;
+	rule.arg = json_pack("{ss sb s[] s[]}", "result", "done", "dry_run", rule.dry_run,
+			     "removed", "locked");
+	rc = backup_prune(v->repo, &rule, &deleted, &v->error);
+	progress_end(&v->progress);
+	json_object_set_new(rule.arg, "deleted_bytes", json_integer((json_int_t)deleted));
+	if (rc == 0 && !command_print_json(v, json_incref(rule.arg)))
+		print_pruned(&rule, deleted);
+	json_decref(rule.arg);
+	return rc;
+}

@@ -1,0 +1,370 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* `policy set`, `list`, `delete` and `run`.  They change the group's labels, and the agents follow. */
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "tools/protect/command.h"
+#include "tools/protect/drill.h"
+#include "tools/protect/tasks.h"
+
+#define KEEP_BACKUPS_MAX 10000u
+#define POLL_NS (100 * MS_NS)
+#define REACTION_NS (3 * SEC_NS) /* after this, an error is no longer that of an earlier run */
+
+struct policy_options {
+	const char *when[4], *zone, *keep, *keep_backups, *ship, *backup, *hook, *pre, *post,
+		*on_failure, *drill, *from, *check, *check_timeout;
+};
+
+static bool take_names(struct invocation *v, char ret_policy[NAME_BYTES])
+{
+	return command_name(v, "group", v->args[0], v->group) &&
+	       command_name(v, "policy", v->args[1], ret_policy);
+}
+
+static int check_name(const char *name, struct ts_error *error)
+{
+	/* The daemon deletes or refuses scheduled snapshots with these prefixes. */
+	static const char *const reserved[] = {"branch-", "ship-", "verify-"};
+	char prefix[2 * NAME_BYTES];
+
+	if (strlen(name) > POLICY_NAME_BYTES_MAX)
+		return FAIL(error, "usage", "invalid policy name: the limit is %u characters",
+			    POLICY_NAME_BYTES_MAX);
+	FORMAT(prefix, "%s-", name);
+	for (size_t i = 0; i < ARRAY_COUNT(reserved); i++)
+		if (starts_with(prefix, reserved[i]))
+			return FAIL(
+				error, "usage",
+				"invalid policy name '%s': snapshot names that start with '%s' are reserved",
+				name, reserved[i]);
+	return 0;
+}
+
+static int take_schedule(const struct policy_options *o, struct schedule *ret,
+			 struct ts_error *error)
+{
+	static const char *const words[] = {"every", "daily", "weekly", "monthly"};
+	char text[PATH_BYTES];
+	int given = 0;
+
+	for (size_t i = 0; i < ARRAY_COUNT(words); i++) {
+		given += o->when[i] != NULL;
+		if (o->when[i] != NULL)
+			FORMAT(text, "%s %s", words[i], o->when[i]);
+	}
+	if (given != 1)
+		return FAIL(error, "usage",
+			    "specify exactly one of --every, --daily, --weekly and --monthly");
+	if (o->zone != NULL && o->when[SCHEDULE_EVERY] != NULL)
+		ctl_note("--timezone has no effect on --every, whose runs are aligned to UTC");
+	return schedule_parse(text, o->zone != NULL ? o->zone : "UTC", ret, error);
+}
+
+static int take_actions(struct invocation *v, const struct policy_options *o, struct policy *p)
+{
+	if (!command_count(v, "--keep", o->keep, POLICY_KEEP_MAX, &p->keep))
+		return -1;
+	p->keep_backups = o->backup != NULL ? p->keep : 0;
+	p->check_timeout_s = o->drill != NULL ? DRILL_TIMEOUT_S_DEFAULT : 0;
+	if (!command_count(v, "--keep-backups", o->keep_backups, KEEP_BACKUPS_MAX,
+			   &p->keep_backups) ||
+	    !command_name(v, "site", o->ship, p->ship) ||
+	    !command_name(v, "target", o->backup, p->backup) ||
+	    !command_name(v, "hook", o->pre != NULL ? o->pre : o->hook, p->pre) ||
+	    !command_name(v, "hook", o->post != NULL ? o->post : o->hook, p->post) ||
+	    !command_accept(v, ctl_choice(&v->ctl, "--on-hook-failure", o->on_failure, "abort",
+					  "continue", &p->despite_hook)) ||
+	    !command_name(v, "site", o->drill, p->drill) ||
+	    !command_name(v, "target", o->from, p->from) ||
+	    !command_name(v, "hook", o->check, p->check) ||
+	    !command_seconds(v, "--check-timeout", o->check_timeout, &p->check_timeout_s))
+		return -1;
+	if (o->drill != NULL && (o->keep != NULL || o->ship != NULL || o->backup != NULL ||
+				 p->pre[0] != '\0' || p->post[0] != '\0'))
+		return FAIL(
+			&v->error, "usage",
+			"a drill policy cannot have --keep, --ship, --backup or snapshot hooks");
+	if (o->drill == NULL && (o->from != NULL || o->check != NULL || o->check_timeout != NULL))
+		return FAIL(&v->error, "usage",
+			    "--from, --check and --check-timeout require --drill");
+	if (o->drill == NULL && o->keep == NULL)
+		return FAIL(&v->error, "usage", "--keep is required");
+	if (o->keep_backups != NULL && o->backup == NULL)
+		return FAIL(&v->error, "usage", "--keep-backups requires --backup");
+	return 0;
+}
+
+static int check_against_site(struct invocation *v, const struct policy *p)
+{
+	const char *site = p->drill[0] != '\0' ? p->drill : p->ship,
+		   *address = ts_site_address(v->context.client);
+	Adm__Response *status = site_status(v->context.client, v->group, &v->error);
+	bool is_replica;
+
+	if (status == NULL)
+		return -1;
+	is_replica = strcmp(site, v->context.site) == 0 ||
+		     peer_find(status->status->groups[0], site) != NULL;
+	ts_response_free(status);
+	if (site[0] != '\0' && !is_replica)
+		return FAIL_HINT(&v->error, "not_found",
+				 "Add it with 'twinshore group set GROUP --async SITE'.",
+				 "cannot set policy %s: %s is not a site of group %s", p->name,
+				 site, v->group);
+	/* A remote or unprivileged caller cannot see the site's files.  The agent then reports a mistake. */
+	if (access(address + (starts_with(address, "unix:") ? 5 : 0), F_OK) < 0 ||
+	    policy_check_site(&v->context, p, &v->error) == 0)
+		return 0;
+	return ts_error_is(&v->error, "permission") && geteuid() != 0 ? 0 : -1;
+}
+
+static int store_policy(struct invocation *v, struct policy *p)
+{
+	const struct group_view *g = &v->views.items[0];
+	size_t others = 0;
+	struct policy old;
+	json_t *document;
+	char *text;
+	int rc;
+
+	for (const char *name = NULL; (name = label_next(g->labels, PROTECT_POLICY, name)) != NULL;)
+		others += strcmp(name, p->name) != 0;
+	if (others >= POLICIES_MAX)
+		return FAIL(&v->error, "full",
+			    "cannot set policy %s: a group has at most %u policies", p->name,
+			    POLICIES_MAX);
+	p->since_s = wall_s();
+	if (policy_load(g->labels, p->name, &old, &v->error) == 0 &&
+	    strcmp(old.schedule.text, p->schedule.text) == 0 &&
+	    strcmp(old.schedule.zone, p->schedule.zone) == 0)
+		p->since_s = old.since_s;
+	document = policy_encode(p);
+	text = json_dumps(document, JSON_COMPACT);
+	rc = text != NULL ? view_set_label(&v->context, g, PROTECT_POLICY, p->name, text, &v->error)
+			  : FAIL(&v->error, "no_memory", "out of memory");
+	json_decref(document);
+	free(text);
+	return rc;
+}
+
+int run_policy_set(struct invocation *v)
+{
+	struct policy_options o = {.on_failure = "abort"};
+	const struct opt opts[] = {{"--every", &o.when[SCHEDULE_EVERY]},
+				   {"--daily", &o.when[SCHEDULE_DAILY]},
+				   {"--weekly", &o.when[SCHEDULE_WEEKLY]},
+				   {"--monthly", &o.when[SCHEDULE_MONTHLY]},
+				   {"--timezone", &o.zone},
+				   {"--keep", &o.keep},
+				   {"--ship", &o.ship},
+				   {"--backup", &o.backup},
+				   {"--keep-backups", &o.keep_backups},
+				   {"--hook", &o.hook},
+				   {"--pre-hook", &o.pre},
+				   {"--post-hook", &o.post},
+				   {"--on-hook-failure", &o.on_failure},
+				   {"--drill", &o.drill},
+				   {"--from", &o.from},
+				   {"--check", &o.check},
+				   {"--check-timeout", &o.check_timeout},
+				   {NULL}};
+	struct policy p = {0};
+	char next[UTC_BYTES];
+
+	if (!command_parse(v, opts, 2, 2) || !take_names(v, p.name) ||
+	    check_name(p.name, &v->error) < 0 || take_schedule(&o, &p.schedule, &v->error) < 0 ||
+	    take_actions(v, &o, &p) < 0)
+		return -1;
+	if (!command_connect(v, NULL, v->group) || !command_load_views(v) ||
+	    (v->views.items[0].current && check_against_site(v, &p) < 0) || store_policy(v, &p) < 0)
+		return -1;
+	utc_format(schedule_next(&p.schedule, wall_s()), false, next);
+	if (!command_print_json(v, json_pack("{ss ss ss}", "result", "done", "policy", p.name,
+					     "next_run", next)))
+		printf("done; the next run is at %s\n", next);
+	return 0;
+}
+
+/* The policy's definition, the times of its first task and the state of its worst. */
+static json_t *describe(const struct group_view *g, const struct tasks *tasks, size_t first)
+{
+	const struct task *t = &tasks->items[first], *worst = t;
+	struct ts_error shown_as_task;
+	json_t *document;
+	struct policy p;
+
+	for (size_t i = first; i < tasks->count && !task_needs_attention(worst); i++)
+		if (strcmp(tasks->items[i].policy, t->policy) == 0 &&
+		    task_needs_attention(&tasks->items[i]))
+			worst = &tasks->items[i];
+	document = json_pack("{ss ss ss ss so ss so}", "group", g->name, "name", t->policy, "state",
+			     task_state(worst), "error", worst->outcome.error, "last_success",
+			     time_value(t->outcome.success_s), "last_snapshot", t->outcome.snapshot,
+			     "next_run", time_value(t->next_run_s));
+	if (policy_load(g->labels, t->policy, &p, &shown_as_task) == 0) {
+		json_object_update_new(document, policy_encode(&p));
+		json_object_set_new(document, "since", time_value(p.since_s));
+	}
+	return document;
+}
+
+static json_t *policy_row(const json_t *d)
+{
+	static const char *const keys[] = {"ship",	"backup", "pre_hook",
+					   "post_hook", "from",	  "check"};
+	bool interval = starts_with(member_text(d, "schedule"), "every");
+	char action[PATH_BYTES];
+
+	if (member_text(d, "drill")[0] != '\0')
+		FORMAT(action, "drill at %s", member_text(d, "drill"));
+	else
+		FORMAT(action, "keep %d", (int)member_number(d, "keep"));
+	for (size_t i = 0; i < ARRAY_COUNT(keys); i++)
+		if (member_text(d, keys[i])[0] != '\0')
+			format_into(action + strlen(action), sizeof(action) - strlen(action),
+				    ", %.*s %s", (int)strcspn(keys[i], "_"), keys[i],
+				    member_text(d, keys[i]));
+	return json_pack("[s s s++ s s s s++]", member_text(d, "group"), member_text(d, "name"),
+			 member_text(d, "schedule"), interval ? "" : " ",
+			 interval ? "" : member_text(d, "timezone"), action,
+			 member_text(d, "last_success"), member_text(d, "next_run"),
+			 member_text(d, "state"), member_text(d, "error")[0] != '\0' ? ": " : "",
+			 member_text(d, "error"));
+}
+
+static json_t *describe_all(const struct invocation *v)
+{
+	json_t *policies = json_array();
+
+	for (size_t i = 0; i < v->views.count; i++) {
+		struct tasks tasks = tasks_collect(&v->context, &v->views.items[i], NULL);
+
+		for (size_t k = 0; k < tasks.count; k++) {
+			const char *name = tasks.items[k].policy;
+
+			if (name[0] != '\0' &&
+			    (k == 0 || strcmp(name, tasks.items[k - 1].policy) != 0))
+				json_array_append_new(policies,
+						      describe(&v->views.items[i], &tasks, k));
+		}
+		free(tasks.items);
+	}
+	return policies;
+}
+
+int run_policy_list(struct invocation *v)
+{
+	json_t *policies;
+
+	if (!command_parse(v, NULL, 0, 1) || !command_name(v, "group", v->args[0], v->group) ||
+	    !command_connect(v, NULL, v->group) || !command_load_views(v))
+		return -1;
+	policies = describe_all(v);
+	if (!command_print_json(v, json_pack("{sO}", "policies", policies))) {
+		json_t *rows = json_pack("[[sssssss]]", "GROUP", "POLICY", "SCHEDULE", "ACTION",
+					 "LAST SUCCESS", "NEXT RUN", "STATE");
+
+		for (size_t i = 0; i < json_array_size(policies); i++)
+			json_array_append_new(rows, policy_row(json_array_get(policies, i)));
+		table_print(rows);
+	}
+	json_decref(policies);
+	return 0;
+}
+
+/* Sets p->name even if the stored policy is invalid. */
+static int load_named(struct invocation *v, struct policy *p)
+{
+	char name[NAME_BYTES];
+
+	if (!command_parse(v, NULL, 2, 2) || !take_names(v, name) ||
+	    !command_connect(v, NULL, v->group) || !command_load_views(v))
+		return -1;
+	return policy_load(v->views.items[0].labels, name, p, &v->error);
+}
+
+int run_policy_delete(struct invocation *v)
+{
+	static const char *const prefixes[] = {PROTECT_POLICY, PROTECT_REQUEST, PROTECT_SNAPSHOT,
+					       PROTECT_UPLOAD};
+	char keys[ARRAY_COUNT(prefixes)][2 * NAME_BYTES], *pointers[ARRAY_COUNT(prefixes)];
+	Adm__LabelChange m = ADM__LABEL_CHANGE__INIT;
+	Adm__Request request = REQUEST(LABEL_CHANGE, label_change, &m);
+	struct policy p = {0};
+
+	if (load_named(v, &p) < 0 && (p.name[0] == '\0' || ts_error_is(&v->error, "not_found")))
+		return -1;
+	m.group = v->group;
+	for (m.remove = pointers; m.n_remove < ARRAY_COUNT(prefixes); m.n_remove++) {
+		FORMAT(keys[m.n_remove], "%s%s", prefixes[m.n_remove], p.name);
+		pointers[m.n_remove] = keys[m.n_remove];
+	}
+	return ts_call(v->context.client, &request, 0, NULL, &v->error) < 0
+		       ? -1
+		       : ctl_done(&v->ctl, "policy", p.name);
+}
+
+/* Fails if the daemon shows that the snapshot could not be taken. */
+static int check_progress(struct invocation *v, const struct policy *p, const struct outcome *last)
+{
+	struct tasks tasks = tasks_collect(&v->context, &v->views.items[0], NULL);
+	int rc = 0;
+
+	for (size_t i = 0; i < tasks.count; i++) {
+		const struct task *t = &tasks.items[i];
+
+		if (strcmp(t->policy, p->name) == 0 && strcmp(t->kind, "snapshot") == 0 &&
+		    strcmp(t->outcome.error, last->error) != 0)
+			rc = FAIL_HINT(&v->error, "failed", "The run is retried until it succeeds.",
+				       "policy %s is failing: %s", p->name, t->outcome.error);
+	}
+	free(tasks.items);
+	return rc;
+}
+
+static int await_run(struct invocation *v, const struct policy *p, int64_t request_s,
+		     struct outcome *o)
+{
+	for (uint64_t begun = monotonic_ns(); monotonic_ns() - begun < v->ctl.timeout_ms * MS_NS;) {
+		sleep_ns(POLL_NS);
+		if (!command_load_views(v))
+			return -1;
+		policy_outcome(v->views.items[0].labels, p, o);
+		if (o->request_s >= request_s)
+			return o->error[0] == '\0'
+				       ? 0
+				       : FAIL(&v->error, "failed",
+					      "policy %s ran with an error: %s", p->name, o->error);
+		if (monotonic_ns() - begun > REACTION_NS && check_progress(v, p, o) < 0)
+			return -1;
+	}
+	v->exit_code = ctl_fail(&v->ctl, CTL_TIMEOUT, "timeout",
+				"The run continues; see 'twinshore policy list'.",
+				"policy %s did not finish in time", p->name);
+	return -1;
+}
+
+int run_policy_run(struct invocation *v)
+{
+	struct outcome o;
+	struct policy p;
+	int64_t request_s;
+	char text[32];
+
+	if (load_named(v, &p) < 0)
+		return -1;
+	/* The time names the snapshot, so it must differ from earlier requests and from every slot. */
+	request_s =
+		MAX(wall_s(), label_number(v->views.items[0].labels, PROTECT_REQUEST, p.name) + 1);
+	request_s += schedule_previous(&p.schedule, request_s) == request_s;
+	FORMAT(text, "%lld", (long long)request_s);
+	if (view_set_label(&v->context, &v->views.items[0], PROTECT_REQUEST, p.name, text,
+			   &v->error) < 0 ||
+	    await_run(v, &p, request_s, &o) < 0)
+		return -1;
+	if (v->ctl.json || p.drill[0] != '\0')
+		return ctl_done(&v->ctl, "snapshot", o.snapshot);
+	printf("%s@%s\n", v->group, o.snapshot);
+	return 0;
+}

@@ -1,0 +1,145 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Arguments and output.  Options and errors go through the same code as in `twinshore`. */
+#include "tools/protect/command.h"
+
+#include <sys/param.h>
+
+#include "engine/base/size.h"
+#include "engine/base/utf8.h"
+#include "tools/ctl/client.h"
+
+#define COLUMNS_MAX 12u
+
+bool command_accept(struct invocation *v, int exit_code)
+{
+	v->exit_code = exit_code;
+	return exit_code == 0;
+}
+
+bool command_parse(struct invocation *v, const struct opt *opts, uint32_t args_min,
+		   uint32_t args_max)
+{
+	static const struct opt none[] = {{NULL}};
+
+	return command_accept(v, ctl_parse(&v->ctl, v->argc, v->argv, opts != NULL ? opts : none,
+					   args_min, args_max, v->args));
+}
+
+bool command_name(struct invocation *v, const char *what, const char *text, char ret[NAME_BYTES])
+{
+	if (text == NULL)
+		return true;
+	format_into(ret, NAME_BYTES, "%s", text);
+	return command_accept(v, ctl_name(&v->ctl, what, text));
+}
+
+bool command_count(struct invocation *v, const char *option, const char *text, uint32_t max,
+		   uint32_t *ret)
+{
+	uint64_t value;
+
+	if (text == NULL)
+		return true;
+	if (number_parse(text, &value) < 0 || value < 1 || value > max)
+		return command_accept(
+			v, ctl_usage(&v->ctl, "invalid %s '%.80s': expected a number from 1 to %u",
+				     option, text, max));
+	*ret = (uint32_t)value;
+	return true;
+}
+
+bool command_seconds(struct invocation *v, const char *option, const char *text, uint32_t *ret)
+{
+	uint64_t ns = 0;
+	int rc;
+
+	if (text == NULL)
+		return true;
+	rc = duration_parse(text, &ns);
+	if (rc < 0 || ns < SEC_NS || ns / SEC_NS >= INT32_MAX)
+		return command_accept(
+			v, ctl_invalid(&v->ctl, option, text, rc,
+				       "expected a duration of at least 1s, such as 30d"));
+	*ret = (uint32_t)u64_div_up(ns, SEC_NS);
+	return true;
+}
+
+bool command_subject(struct invocation *v)
+{
+	if (v->args[0] != NULL && strchr(v->args[0], '@') != NULL)
+		return command_accept(
+			v, ctl_split_snapshot(&v->ctl, v->args[0], v->group, v->snapshot));
+	return command_name(v, "group", v->args[0], v->group);
+}
+
+bool command_connect(struct invocation *v, const char *site, const char *group)
+{
+	v->context.options = client_options(&v->ctl);
+	if (context_open(&v->context, site, group, &v->error) == 0)
+		return true;
+	if (v->error.sys_errno != 0 && v->error.hint[0] == '\0')
+		COPY(v->error.hint,
+		     "Check that twinshored is running, or pass its socket with --admin.");
+	return false;
+}
+
+bool command_load_views(struct invocation *v)
+{
+	return views_load(&v->context, v->group, &v->views, &v->error) == 0;
+}
+
+bool command_print_json(const struct invocation *v, json_t *document)
+{
+	if (v->ctl.json) {
+		json_dumpf(document, stdout, JSON_ENSURE_ASCII | JSON_REAL_PRECISION(12));
+		putchar('\n');
+	}
+	json_decref(document);
+	return v->ctl.json;
+}
+
+static int cell_text(const json_t *row, size_t column, char ret[PATH_BYTES])
+{
+	const json_t *cell = json_array_get(row, column);
+
+	utf8_escape(json_string_length(cell) > 0 ? json_string_value(cell) : "-", ret, PATH_BYTES);
+	return (int)strlen(ret);
+}
+
+void table_print(json_t *rows)
+{
+	size_t columns = MIN(json_array_size(json_array_get(rows, 0)), COLUMNS_MAX);
+	int widths[COLUMNS_MAX] = {0};
+	char text[PATH_BYTES];
+
+	for (size_t i = 0; i < json_array_size(rows); i++) {
+		for (size_t k = 0; k + 1 < columns; k++) {
+			int width = cell_text(json_array_get(rows, i), k, text) + 2;
+
+			widths[k] = MAX(widths[k], width);
+		}
+	}
+	for (size_t i = 0; i < json_array_size(rows); i++) {
+		for (size_t k = 0; k < columns; k++) {
+			cell_text(json_array_get(rows, i), k, text);
+			printf("%-*s", widths[k], text);
+		}
+		putchar('\n');
+	}
+	json_decref(rows);
+}
+
+json_t *time_value(int64_t time_s)
+{
+	char text[UTC_BYTES];
+
+	return time_s != 0 ? json_string(utc_format(time_s, false, text)) : json_null();
+}
+
+json_t *size_value(uint64_t bytes)
+{
+	char text[SIZE_TEXT_BYTES];
+
+	size_format_short(bytes, text);
+	return json_string(text);
+}

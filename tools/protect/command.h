@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * What the commands of twinshore-protect share.
+ *
+ * A command returns 0, or -1 after it has set `error` or `exit_code`.  The helpers that return bool
+ * have done so when they return false.  main() prints the error and frees the invocation's members.
+ */
+#ifndef TS_PROTECT_COMMAND_H
+#define TS_PROTECT_COMMAND_H
+
+#include "tools/ctl/ctl.h"
+#include "tools/ctl/progress.h"
+#include "tools/protect/context.h"
+
+struct invocation {
+	struct ctl ctl;
+	int argc;
+	char **argv;
+	const char *args[2];
+	char group[NAME_BYTES], snapshot[NAME_BYTES];
+	struct context context;
+	struct group_views views;
+	struct backup_repo *repo;
+	struct progress progress;
+	struct ts_error error;
+	int exit_code; /* of a problem that has already been printed */
+};
+
+/* Take the result of a ctl_* function, which prints its own errors. */
+bool command_accept(struct invocation *v, int exit_code);
+bool command_parse(struct invocation *v, const struct opt *opts, uint32_t args_min,
+		   uint32_t args_max);
+/* These leave the result alone if the text is NULL. */
+bool command_name(struct invocation *v, const char *what, const char *text, char ret[NAME_BYTES]);
+bool command_count(struct invocation *v, const char *option, const char *text, uint32_t max,
+		   uint32_t *ret);
+bool command_seconds(struct invocation *v, const char *option, const char *text, uint32_t *ret);
+/* Split the first argument, GROUP[@SNAPSHOT], into `group` and `snapshot`. */
+bool command_subject(struct invocation *v);
+bool command_connect(struct invocation *v, const char *site,
+		     const char *group);       /* see context_open */
+bool command_load_views(struct invocation *v); /* of `group`, or of all if it is "" */
+
+/* With --json, print the document and return true.  Always frees it. */
+bool command_print_json(const struct invocation *v, json_t *document);
+/* Print and free an array of rows, each an array of strings. */
+void table_print(json_t *rows);
+json_t *time_value(int64_t time_s); /* null for 0, which a table shows as "-" */
+json_t *size_value(uint64_t bytes);
+
+int run_agent(struct invocation *v);
+int run_assess(struct invocation *v);
+int run_backup_create(struct invocation *v);
+int run_backup_list(struct invocation *v);
+int run_backup_prune(struct invocation *v);
+int run_backup_restore(struct invocation *v);
+int run_backup_verify(struct invocation *v);
+int run_drill(struct invocation *v);
+int run_plan_capacity(struct invocation *v);
+int run_policy_delete(struct invocation *v);
+int run_policy_list(struct invocation *v);
+int run_policy_run(struct invocation *v);
+int run_policy_set(struct invocation *v);
+int run_target_add(struct invocation *v);
+int run_target_list(struct invocation *v);
+int run_target_remove(struct invocation *v);
+
+/* Apply --bandwidth and --jobs, either of which may be NULL. */
+bool target_take_limits(struct invocation *v, const char *bandwidth, const char *jobs,
+			struct backup_target *t);
+
+#endif

@@ -1,0 +1,195 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Admin requests for labels, events and the site's settings. */
+#include "tools/protect/context.h"
+
+#include <stdarg.h>
+
+int context_open(struct context *c, const char *site, const char *group, struct ts_error *error)
+{
+	Adm__StatusRequest m = ADM__STATUS_REQUEST__INIT;
+	Adm__Request locate = REQUEST(STATUS, status, &m);
+	const Adm__ProtectSettings *settings;
+	Adm__Response *response;
+
+	if (ts_open(&c->options, &c->client, error) < 0)
+		return -1;
+	ts_select_site(c->client, site);
+	m.group = (char *)group;
+	if (site == NULL && group != NULL && group[0] != '\0' &&
+	    strchr(c->options.addresses, ',') != NULL)
+		ts_call(c->client, &locate, TS_PRIMARY, NULL,
+			error); /* without a primary, any site will do */
+	response = site_status(c->client, "", error);
+	if (response == NULL)
+		return -1;
+	COPY(c->site, response->status->site);
+	settings = response->status->protect;
+	if (settings != NULL) {
+		COPY(c->state, settings->state);
+		COPY(c->hooks, settings->hooks);
+		COPY(c->nbd_socket, settings->nbd_socket);
+		c->hook_timeout_ms = settings->hook_timeout_ms;
+	}
+	ts_response_free(response);
+	ts_select_site(c->client, c->site);
+	if (c->state[0] == '\0')
+		return FAIL_HINT(error, "unsupported", "Upgrade and restart twinshored.",
+				 "site %s runs a version without policies, backups and drills",
+				 c->site);
+	return 0;
+}
+
+int context_open_target(const struct context *c, const char *name, struct backup_repo **ret,
+			struct ts_error *error)
+{
+	struct backup_target target;
+
+	*ret = NULL;
+	return backup_target_load(c->state, name, &target, error) < 0
+		       ? -1
+		       : backup_open(&target, false, ret, error);
+}
+
+void context_event(const struct context *c, const char *group, const char *subject, bool failed,
+		   const char *fmt, ...)
+{
+	Adm__ProtectEvent m = ADM__PROTECT_EVENT__INIT;
+	Adm__Request request = REQUEST(PROTECT_EVENT, protect_event, &m);
+	struct ts_error ignored;
+	char text[sizeof(ignored.message)];
+	va_list ap;
+
+	va_start(ap, fmt);
+	vsnprintf(text, sizeof(text), fmt, ap);
+	va_end(ap);
+	m.group = (char *)group;
+	m.subject = (char *)subject;
+	m.failed = failed;
+	m.text = text;
+	ts_call(c->client, &request, 0, NULL, &ignored);
+}
+
+int context_relay(const struct context *c, const char *group, Adm__ProtectRelay__Action action,
+		  const char *name, const char *value, struct ts_error *error)
+{
+	Adm__ProtectRelay m = ADM__PROTECT_RELAY__INIT;
+	Adm__Request request = REQUEST(PROTECT_RELAY, protect_relay, &m);
+
+	m.group = (char *)group;
+	m.action = action;
+	m.name = (char *)name;
+	m.value = (char *)value;
+	return ts_call(c->client, &request, 0, NULL, error);
+}
+
+struct pager {
+	site_visit *visit;
+	void *arg;
+	char after[2 * NAME_BYTES];
+};
+
+static int take_page(void *arg, const Adm__Response *response, struct ts_error *error)
+{
+	struct pager *p = arg;
+
+	COPY(p->after, response->objects->next);
+	return p->visit(p->arg, response, error);
+}
+
+int context_list(const struct context *c, Adm__ObjectList *list, site_visit *visit, void *arg,
+		 struct ts_error *error)
+{
+	Adm__ObjectList page = *list;
+	Adm__Request request = REQUEST(OBJECT_LIST, object_list, &page);
+	struct pager p = {visit, arg};
+
+	page.after = p.after;
+	do {
+		if (site_stream(c->client, &request, ADM__RESPONSE__BODY_OBJECTS, take_page, &p,
+				error) < 0)
+			return -1;
+	} while (p.after[0] != '\0');
+	return 0;
+}
+
+static int add_views(void *arg, const Adm__Response *response, struct ts_error *error)
+{
+	struct group_views *views = arg;
+
+	for (size_t i = 0; i < response->objects->n_objects; i++) {
+		const Adm__Object *o = response->objects->objects[i];
+		struct group_view *g = APPEND(views->items, views->count);
+
+		COPY(g->name, o->name);
+		COPY(g->id, o->uuid);
+		g->current = o->current;
+		g->replicated = json_object();
+		for (size_t k = 0; k < o->n_labels; k++)
+			if (starts_with(o->labels[k]->key, PROTECT_PREFIX))
+				json_object_set_new(g->replicated, o->labels[k]->key,
+						    json_string(o->labels[k]->value));
+		g->labels = json_copy(g->replicated);
+	}
+	return 0;
+}
+
+int views_load(const struct context *c, const char *group, struct group_views *ret,
+	       struct ts_error *error)
+{
+	Adm__ObjectList list = ADM__OBJECT_LIST__INIT;
+
+	views_free(ret);
+	list.group = (char *)group;
+	if (context_list(c, &list, add_views, ret, error) < 0)
+		return -1;
+	for (size_t i = 0; i < ret->count; i++)
+		results_overlay(c, &ret->items[i]);
+	return group[0] != '\0' && ret->count == 0
+		       ? FAIL(error, "not_found", "group %s does not exist", group)
+		       : 0;
+}
+
+void views_free(struct group_views *views)
+{
+	for (size_t i = 0; i < views->count; i++) {
+		json_decref(views->items[i].labels);
+		json_decref(views->items[i].replicated);
+	}
+	free(views->items);
+	*views = (struct group_views){0};
+}
+
+int view_set_label(const struct context *c, const struct group_view *g, const char *prefix,
+		   const char *policy, const char *value, struct ts_error *error)
+{
+	Adm__LabelMatch match = ADM__LABEL_MATCH__INIT, *matches = &match;
+	Adm__Label label = ADM__LABEL__INIT, *labels = &label;
+	Adm__LabelChange m = ADM__LABEL_CHANGE__INIT;
+	Adm__Request request = REQUEST(LABEL_CHANGE, label_change, &m);
+	char key[PATH_BYTES], policy_key[PATH_BYTES];
+
+	FORMAT(key, "%s%s", prefix, policy);
+	FORMAT(policy_key, PROTECT_POLICY "%s", policy);
+	label.key = key;
+	label.value = (char *)value;
+	match.key = policy_key;
+	match.value = (char *)member_text(g->labels, policy_key);
+	match.test = match.value[0] != '\0' ? ADM__LABEL_MATCH__TEST__EQUAL
+					    : ADM__LABEL_MATCH__TEST__ABSENT;
+	m.group = (char *)g->name;
+	m.set = &labels;
+	m.expect = &matches;
+	m.n_set = m.n_expect = 1;
+	if (ts_call(c->client, &request, 0, NULL, error) < 0)
+		return -1;
+	json_object_set_new(g->labels, key, json_string(value));
+	return 0;
+}
+
+const Adm__Peer *peer_find(const Adm__Group *status, const char *site)
+{
+	for (size_t i = 0; i < status->n_peers; i++)
+		if (strcmp(status->peers[i]->site, site) == 0)
+			return status->peers[i];
+	return NULL;
+}

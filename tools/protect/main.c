@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The entry point of twinshore-protect.
+ *
+ * `twinshore` and twinshored execute it with the whole name of a command as the first argument.  The
+ * help texts are those of tools/ctl/commands.tbl.
+ */
+#include <signal.h>
+#include <unistd.h>
+
+#include "tools/ctl/help.h"
+#include "tools/protect/command.h"
+
+static const struct {
+	const char *name;
+	int (*run)(struct invocation *v);
+} commands[] = {
+	{"agent", run_agent},
+	{"assess", run_assess},
+	{"backup create", run_backup_create},
+	{"backup list", run_backup_list},
+	{"backup prune", run_backup_prune},
+	{"backup restore", run_backup_restore},
+	{"backup target add", run_target_add},
+	{"backup target list", run_target_list},
+	{"backup target remove", run_target_remove},
+	{"backup verify", run_backup_verify},
+	{"drill", run_drill},
+	{"plan capacity", run_plan_capacity},
+	{"policy delete", run_policy_delete},
+	{"policy list", run_policy_list},
+	{"policy run", run_policy_run},
+	{"policy set", run_policy_set},
+};
+
+static int invoke(int (*run)(struct invocation *v), int argc, char **argv)
+{
+	const struct help_row *help = help_command(argv[0]);
+	const struct command command = {argv[0], help != NULL ? help->arguments : ""};
+	struct invocation v = {.argc = argc, .argv = argv};
+	const struct ts_error *e = &v.error;
+
+	ctl_init(&v.ctl);
+	v.ctl.command = &command;
+	if (run(&v) < 0 && v.exit_code == 0)
+		v.exit_code = ts_error_is(e, "usage") && e->hint[0] == '\0'
+				      ? ctl_usage(&v.ctl, "%s", e->message)
+				      : ctl_fail(&v.ctl, e->exit_code, e->code, e->hint, "%s",
+						 e->message);
+	backup_close(v.repo);
+	views_free(&v.views);
+	ts_close(v.context.client);
+	return ctl_exit_status(v.exit_code);
+}
+
+int main(int argc, char **argv)
+{
+	signal(SIGPIPE, SIG_IGN);
+	signal(SIGCHLD, SIG_DFL);
+	for (size_t i = 0; argc > 1 && i < ARRAY_COUNT(commands); i++)
+		if (strcmp(argv[1], commands[i].name) == 0)
+			return invoke(commands[i].run, argc - 1, argv + 1);
+	fputs("twinshore-protect is run by twinshore and twinshored. See 'twinshore --help'.\n",
+	      stderr);
+	return CTL_USAGE;
+}

@@ -1,0 +1,12 @@
+# SPDX-License-Identifier: Apache-2.0
+# The scheduler does no I/O, and its tests link it alone.
+scheduler_lib = static_library('ts_scheduler', files('policy.c', 'policy_label.c', 'schedule.c'), c_args: admin_c_args,
+                               dependencies: repository_dep)
+scheduler_dep = declare_dependency(link_with: scheduler_lib, dependencies: repository_dep)
+protect_exe = executable('twinshore-protect',
+  files('agent.c', 'assess.c', 'cmd_assess.c', 'cmd_backup.c', 'cmd_drill.c', 'cmd_plan.c', 'cmd_policy.c', 'cmd_target.c',
+        'command.c', 'context.c', 'dr_plan.c', 'drill.c', 'event_hooks.c', 'hook.c', 'jobs.c', 'main.c', 'policy_jobs.c',
+        'results.c', 'tasks.c'),
+  c_args: admin_c_args, install: true,
+  dependencies: [scheduler_dep, ctl_common_dep, dependency('libnbd', include_type: 'system'), cc.find_library('m')])
+install_data('hooks/fsfreeze', 'hooks/postgresql', install_dir: get_option('datadir') / 'twinshore/hooks', install_mode: 'rwxr-xr-x')

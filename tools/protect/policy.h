@@ -1,0 +1,87 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A policy and one run of it.  Time and state are arguments, and effects go through a callback
+ * table, so the simulated year in the tests runs this code.
+ *
+ * `labels` is a JSON object with the group's labels (proto/protect.h).
+ */
+#ifndef TS_PROTECT_POLICY_H
+#define TS_PROTECT_POLICY_H
+
+#include "tools/backup/site.h"
+#include "tools/protect/schedule.h"
+
+#define POLICY_NAME_BYTES_MAX 46u /* leaves space for the time in a snapshot's name */
+#define POLICIES_MAX 32u	  /* of one group */
+#define POLICY_KEEP_MAX 4000u
+
+struct policy {
+	char name[NAME_BYTES];
+	struct schedule schedule;
+	int64_t since_s; /* when the schedule was set */
+	uint32_t keep, keep_backups;
+	char ship[NAME_BYTES], backup[NAME_BYTES];
+	char pre[NAME_BYTES], post[NAME_BYTES];
+	bool despite_hook; /* take the snapshot even if the pre hook fails */
+	/* With `drill` set to a site, the policy runs drills instead of taking snapshots. */
+	char drill[NAME_BYTES], from[NAME_BYTES], check[NAME_BYTES];
+	uint32_t check_timeout_s;
+};
+
+/* The last snapshot, backup or drill. */
+struct outcome {
+	int64_t success_s;
+	char snapshot[NAME_BYTES], target[NAME_BYTES];
+	int64_t lsn, point_s; /* of that snapshot */
+	int64_t rpo_ms, rto_ms;
+	char error[320]; /* of the last run */
+	int64_t since_s; /* of the schedule that the ledger belongs to */
+	struct ledger ledger;
+	int64_t request_s; /* the last extra run that was served */
+};
+
+/* --- policy_label.c --- */
+
+const char *label_text(const json_t *labels, const char *prefix, const char *name); /* "": unset */
+int64_t label_number(const json_t *labels, const char *prefix, const char *name);
+/* Iterate over the labels with this prefix, from NULL to NULL, yielding the rest of their keys. */
+const char *label_next(json_t *labels, const char *prefix, const char *previous);
+
+json_t *policy_encode(const struct policy *p);
+MUST_CHECK int policy_load(const json_t *labels, const char *name, struct policy *ret,
+			   struct ts_error *error);
+char *outcome_encode(const struct outcome *o); /* the caller frees it */
+void outcome_load(const json_t *labels, const char *prefix, const char *name, struct outcome *ret);
+void outcome_set_error(struct outcome *o, const char *text);
+/* Of the policy's snapshot or drill, with a ledger that fits its current schedule. */
+void policy_outcome(const json_t *labels, const struct policy *p, struct outcome *ret);
+
+/* --- policy.c --- */
+
+struct policy_host {
+	/* The policy's own snapshots. */
+	int (*list)(struct policy_host *h, struct site_snapshots *ret, struct ts_error *error);
+	int (*pre_hook)(struct policy_host *h, const char *snapshot, struct ts_error *error);
+	int (*create)(struct policy_host *h, const char *snapshot, struct ts_error *error);
+	int (*post_hook)(struct policy_host *h, const char *snapshot, bool created,
+			 struct ts_error *error);
+	int (*remove)(struct policy_host *h, const char *snapshot, struct ts_error *error);
+	/* Store the outcome in the label `prefix` + policy, and in `labels`. */
+	int (*record)(struct policy_host *h, const char *prefix, const struct outcome *o,
+		      struct ts_error *error);
+	const struct policy *policy;
+	json_t *labels;
+};
+
+/* The time that names the run which is due, or 0.  Updates `o` as if that run had taken place. */
+int64_t policy_claim_run(const json_t *labels, const struct policy *p, int64_t now_s,
+			 struct outcome *o);
+/* Take the snapshot that is due, if any, and apply retention.  Can be repeated at any site. */
+MUST_CHECK int policy_run(struct policy_host *h, int64_t now_s, struct ts_error *error);
+MUST_CHECK int policy_retain(struct policy_host *h, struct ts_error *error);
+bool policy_upload_is_due(const json_t *labels, const struct policy *p);
+/* The oldest of the policy's snapshots that still has to be backed up, or NULL. */
+const struct site_snapshot *policy_next_upload(const json_t *labels, const struct policy *p,
+					       const struct site_snapshots *own);
+
+#endif

@@ -1,0 +1,171 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Policies and outcomes as JSON in group labels.
+ *
+ * Anyone with the operator role can write labels, so a policy is validated whenever it is loaded.
+ */
+#include "engine/base/size.h"
+#include "engine/base/utf8.h"
+#include "proto/protect.h"
+#include "tools/protect/policy.h"
+
+#define TIME_S_MAX (INT64_C(1) << 36)
+
+const char *label_text(const json_t *labels, const char *prefix, const char *name)
+{
+	char key[PATH_BYTES];
+
+	FORMAT(key, "%s%s", prefix, name);
+	return member_text(labels, key);
+}
+
+static int64_t valid_time(int64_t time_s)
+{
+	return time_s > 0 && time_s < TIME_S_MAX ? time_s : 0;
+}
+
+int64_t label_number(const json_t *labels, const char *prefix, const char *name)
+{
+	return valid_time(strtoll(label_text(labels, prefix, name), NULL, 10));
+}
+
+const char *label_next(json_t *labels, const char *prefix, const char *previous)
+{
+	void *i = previous == NULL
+			  ? json_object_iter(labels)
+			  : json_object_iter_next(
+				    labels, json_object_key_to_iter(previous - strlen(prefix)));
+
+	while (i != NULL && !starts_with(json_object_iter_key(i), prefix))
+		i = json_object_iter_next(labels, i);
+	return i != NULL ? json_object_iter_key(i) + strlen(prefix) : NULL;
+}
+
+json_t *policy_encode(const struct policy *p)
+{
+	return json_pack("{ss ss sI si si ss ss ss ss ss ss ss ss si}", "schedule",
+			 p->schedule.text, "timezone", p->schedule.zone, "since",
+			 (json_int_t)p->since_s, "keep", p->keep, "keep_backups", p->keep_backups,
+			 "ship", p->ship, "backup", p->backup, "pre_hook", p->pre, "post_hook",
+			 p->post, "on_hook_failure", p->despite_hook ? "continue" : "abort",
+			 "drill", p->drill, "from", p->from, "check", p->check,
+			 "check_timeout_seconds", p->check_timeout_s);
+}
+
+static bool take_name(const json_t *document, const char *key, char ret[NAME_BYTES])
+{
+	const char *text = member_text(document, key);
+
+	format_into(ret, NAME_BYTES, "%s", name_is_valid(text) ? text : "");
+	return strcmp(text, ret) == 0;
+}
+
+int policy_load(const json_t *labels, const char *name, struct policy *ret, struct ts_error *error)
+{
+	const char *text = label_text(labels, PROTECT_POLICY, name);
+	json_t *d = json_loads(text, 0, NULL);
+	bool valid;
+	int rc;
+
+	*ret = (struct policy){
+		.since_s = valid_time(member_number(d, "since")),
+		.keep = (uint32_t)member_number(d, "keep"),
+		.keep_backups = (uint32_t)member_number(d, "keep_backups"),
+		.despite_hook = strcmp(member_text(d, "on_hook_failure"), "continue") == 0,
+		.check_timeout_s = (uint32_t)member_number(d, "check_timeout_seconds")};
+	COPY(ret->name, name);
+	valid = name_is_valid(name) && strlen(name) <= POLICY_NAME_BYTES_MAX &&
+		take_name(d, "ship", ret->ship) && take_name(d, "backup", ret->backup) &&
+		take_name(d, "pre_hook", ret->pre) && take_name(d, "post_hook", ret->post) &&
+		take_name(d, "drill", ret->drill) && take_name(d, "from", ret->from) &&
+		take_name(d, "check", ret->check) && (ret->keep > 0 || ret->drill[0] != '\0') &&
+		(ret->keep_backups > 0 || ret->backup[0] == '\0');
+	if (text[0] == '\0')
+		rc = FAIL_HINT(error, "not_found",
+			       "Run 'twinshore policy list GROUP' to list policies.",
+			       "the group has no policy named %s", name);
+	else if (!valid)
+		rc = FAIL(error, "invalid", "the label " PROTECT_POLICY "%s is not a valid policy",
+			  name);
+	else
+		rc = schedule_parse(member_text(d, "schedule"), member_text(d, "timezone"),
+				    &ret->schedule, error);
+	json_decref(d);
+	return rc;
+}
+
+char *outcome_encode(const struct outcome *o)
+{
+	json_t *runs = json_array(), *value;
+	json_t *d =
+		json_pack("{sI ss ss sI sI sI sI ss sI sI sI so}", "success",
+			  (json_int_t)o->success_s, "snapshot", o->snapshot, "target", o->target,
+			  "lsn", (json_int_t)o->lsn, "point", (json_int_t)o->point_s, "rpo_ms",
+			  (json_int_t)o->rpo_ms, "rto_ms", (json_int_t)o->rto_ms, "error", o->error,
+			  "since", (json_int_t)o->since_s, "request", (json_int_t)o->request_s,
+			  "slot", (json_int_t)o->ledger.last_s, "runs", runs);
+	const char *key;
+	void *next;
+	char *text;
+
+	for (size_t i = 0; d != NULL && i < o->ledger.count; i++)
+		json_array_append_new(runs,
+				      json_pack("[II]", (json_int_t)o->ledger.ranges[i].first_s,
+						(json_int_t)o->ledger.ranges[i].last_s));
+	json_object_foreach_safe(d, next, key, value)
+	{
+		if (json_integer_value(value) == 0 && json_string_length(value) == 0 &&
+		    json_array_size(value) == 0)
+			json_object_del(d, key);
+	}
+	text = json_dumps(d, JSON_COMPACT);
+	json_decref(d);
+	return text != NULL ? text : allocate(1);
+}
+
+/* The text must not grow when it is encoded, because a label's size is limited. */
+void outcome_set_error(struct outcome *o, const char *text)
+{
+	utf8_escape(text, o->error, sizeof(o->error));
+	for (char *c = o->error; (c = strpbrk(c, "\"\\")) != NULL;)
+		*c = *c == '"' ? '\'' : '/';
+}
+
+void outcome_load(const json_t *labels, const char *prefix, const char *name, struct outcome *ret)
+{
+	json_t *d = json_loads(label_text(labels, prefix, name), 0, NULL);
+	json_int_t first, last;
+
+	*ret = (struct outcome){.success_s = valid_time(member_number(d, "success")),
+				.lsn = member_number(d, "lsn"),
+				.point_s = valid_time(member_number(d, "point")),
+				.rpo_ms = member_number(d, "rpo_ms"),
+				.rto_ms = member_number(d, "rto_ms"),
+				.since_s = member_number(d, "since"),
+				.request_s = valid_time(member_number(d, "request")),
+				.ledger.last_s = valid_time(member_number(d, "slot"))};
+	take_name(d, "snapshot", ret->snapshot);
+	take_name(d, "target", ret->target);
+	outcome_set_error(ret, member_text(d, "error"));
+	while (ret->ledger.count < LEDGER_RANGES_MAX &&
+	       json_unpack(json_array_get(json_object_get(d, "runs"), ret->ledger.count), "[II]",
+			   &first, &last) == 0)
+		ret->ledger.ranges[ret->ledger.count++] =
+			(struct ledger_range){valid_time(first), valid_time(last)};
+	json_decref(d);
+}
+
+void policy_outcome(const json_t *labels, const struct policy *p, struct outcome *ret)
+{
+	char prefix[PATH_BYTES] = PROTECT_SNAPSHOT;
+
+	if (p->drill[0] != '\0')
+		FORMAT(prefix, PROTECT_SITE "%s/policy.", p->drill);
+	outcome_load(labels, prefix, p->name, ret);
+	if (ret->since_s != p->since_s) {
+		ret->since_s = p->since_s;
+		ret->ledger =
+			(struct ledger){.last_s = schedule_previous(&p->schedule, p->since_s)};
+	}
+	ledger_add(&ret->ledger, &p->schedule, ret->ledger.last_s);
+}

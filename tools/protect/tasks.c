@@ -1,0 +1,252 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * From labels to tasks.
+ *
+ * A policy has a task for its snapshot or drill, one for its shipment and one for its backup.  Each
+ * manual backup target and drill has one too.  Every site derives the same tasks from the labels, and
+ * adds the errors of its own jobs.  A secondary also reports a hook or target that it lacks, because
+ * the policy would fail there after a failover.
+ */
+#include "tools/protect/tasks.h"
+
+#include <sys/param.h>
+
+#include "engine/base/crc.h"
+#include "engine/base/size.h"
+#include "tools/protect/hook.h"
+
+#define GRACE_S 120
+#define TASKS_MAX 100u
+
+struct collector {
+	const struct context *context;
+	const struct group_view *group;
+	const struct jobs *jobs;
+	struct tasks tasks;
+	Adm__Response *status;
+};
+
+const char *task_state(const struct task *t)
+{
+	return protect_task_state(t->outcome.error, t->outcome.success_s, t->overdue_s, wall_s());
+}
+
+bool task_needs_attention(const struct task *t)
+{
+	return t->outcome.error[0] != '\0' || strcmp(task_state(t), "overdue") == 0;
+}
+
+int policy_check_site(const struct context *c, const struct policy *p, struct ts_error *error)
+{
+	const char *hooks[] = {p->pre, p->post, p->check},
+		   *target = p->drill[0] != '\0' ? p->from : p->backup;
+	struct backup_target unused;
+
+	if (p->drill[0] != '\0' && strcmp(p->drill, c->site) != 0)
+		return 0;
+	for (size_t i = 0; i < ARRAY_COUNT(hooks); i++)
+		if (hooks[i][0] != '\0' && hook_check(c, hooks[i], error) < 0)
+			return -1;
+	return target[0] != '\0' ? backup_target_load(c->state, target, &unused, error) : 0;
+}
+
+/* Fetched on first use; NULL if that fails. */
+static const Adm__Group *group_status(struct collector *x)
+{
+	struct ts_error ignored;
+
+	if (x->status == NULL)
+		x->status = site_status(x->context->client, x->group->name, &ignored);
+	return x->status != NULL ? x->status->status->groups[0] : NULL;
+}
+
+static struct task *add_task(struct collector *x, const char *kind, const char *policy,
+			     const char *target)
+{
+	struct task *t = APPEND(x->tasks.items, x->tasks.count);
+
+	t->kind = kind;
+	COPY(t->policy, name_is_valid(policy) ? policy : "");
+	COPY(t->target, target);
+	return t;
+}
+
+static const char *job_error(struct collector *x, const char *kind, const char *policy)
+{
+	const Adm__Group *g;
+
+	if (x->jobs != NULL)
+		return jobs_error(x->jobs, kind, x->group->name,
+				  policy[0] != '\0' ? policy : "events");
+	g = group_status(x);
+	for (size_t i = 0; g != NULL && i < g->n_tasks; i++)
+		if (strcmp(g->tasks[i]->kind, kind) == 0 &&
+		    strcmp(g->tasks[i]->policy, policy) == 0)
+			return g->tasks[i]->error;
+	return "";
+}
+
+static void add_job_error(struct collector *x, struct task *t)
+{
+	const char *text = job_error(x, t->kind, t->policy);
+
+	if (text[0] != '\0')
+		outcome_set_error(&t->outcome, text);
+}
+
+/* A snapshot-mode replica learns of a run only with the next shipment. */
+static int64_t grace_s(struct collector *x, int64_t due_s)
+{
+	const Adm__Group *g = !x->group->current && wall_s() > due_s ? group_status(x) : NULL;
+
+	return GRACE_S + (g != NULL ? 2 * (int64_t)g->ship_every_seconds : 0);
+}
+
+static void add_run(struct collector *x, const struct policy *p, const struct outcome *last)
+{
+	struct task *t = add_task(x, p->drill[0] != '\0' ? "drill" : "snapshot", p->name, p->from);
+	struct ts_error error;
+
+	COPY(t->site, p->drill);
+	t->outcome = *last;
+	t->period_s = p->schedule.period_s;
+	t->next_run_s = ledger_next(&last->ledger, &p->schedule, wall_s());
+	t->overdue_s =
+		t->next_run_s + grace_s(x, t->next_run_s) + p->check_timeout_s + last->rto_ms / 500;
+	if (t->next_run_s > wall_s() + 2 * t->period_s + 3600)
+		outcome_set_error(&t->outcome, "the clock is behind the recorded runs; "
+					       "correct it, or delete the policy and set it again");
+	if (x->jobs != NULL && !x->group->current && policy_check_site(x->context, p, &error) < 0)
+		outcome_set_error(&t->outcome, error.message);
+	add_job_error(x, t);
+}
+
+/* Overdue once a snapshot has waited for a whole period. */
+static void add_backup(struct collector *x, const struct policy *p)
+{
+	struct task *t = add_task(x, "backup", p->name, p->backup);
+
+	outcome_load(x->group->labels, PROTECT_UPLOAD, p->name, &t->outcome);
+	if (strcmp(t->outcome.target, p->backup) != 0)
+		t->outcome = (struct outcome){0};
+	t->period_s = p->schedule.period_s;
+	t->overdue_s =
+		schedule_next(&p->schedule, MAX(t->outcome.point_s, p->since_s)) + t->period_s;
+	t->overdue_s += grace_s(x, t->overdue_s);
+	add_job_error(x, t);
+}
+
+static bool has_received(const Adm__Peer *peer, const struct outcome *last)
+{
+	if (strcmp(peer->mode, "snapshot") != 0)
+		return peer->durable_known && (int64_t)peer->durable_lsn > last->lsn;
+	return strcmp(peer->shipped_name, last->snapshot) == 0 ||
+	       (int64_t)(peer->shipped_time_ns / SEC_NS) > last->point_s;
+}
+
+static void add_shipment(struct collector *x, const struct policy *p, const struct outcome *last)
+{
+	const Adm__Group *g = group_status(x);
+	const Adm__Peer *peer = g != NULL ? peer_find(g, p->ship) : NULL;
+	struct task *t = add_task(x, "shipment", p->name, p->ship);
+
+	if (peer == NULL)
+		FORMAT(t->outcome.error, "site %s is not a replica of the group", p->ship);
+	else if (has_received(peer, last))
+		t->outcome.success_s = t->outcome.point_s = last->point_s;
+	else if (strcmp(peer->state, "down") == 0 || strcmp(peer->state, "paused") == 0)
+		FORMAT(t->outcome.error, "replication to %s is %s", p->ship, peer->state);
+	else if (peer->recovery_time_ns != 0)
+		t->overdue_s = (int64_t)(peer->recovery_time_ns / SEC_NS) +
+			       2 * p->schedule.period_s + GRACE_S;
+}
+
+static void add_policy(struct collector *x, const char *name)
+{
+	struct ts_error error;
+	struct outcome last;
+	struct policy p;
+
+	if (policy_load(x->group->labels, name, &p, &error) < 0) {
+		outcome_set_error(&add_task(x, "snapshot", name, "")->outcome, error.message);
+		return;
+	}
+	policy_outcome(x->group->labels, &p, &last);
+	add_run(x, &p, &last);
+	if (p.ship[0] != '\0' && x->group->current && strcmp(p.ship, x->context->site) != 0)
+		add_shipment(x, &p, &last);
+	if (p.backup[0] != '\0')
+		add_backup(x, &p);
+}
+
+/* `name` is SITE/RESULT. */
+static void add_manual(struct collector *x, const char *name)
+{
+	size_t site_bytes = strcspn(name, "/");
+	bool is_backup = starts_with(name + site_bytes, "/backup.");
+	struct outcome o;
+	struct task *t;
+
+	if (!name_bytes_valid(name, site_bytes) ||
+	    (!is_backup && !starts_with(name + site_bytes, "/drill")))
+		return;
+	outcome_load(x->group->labels, PROTECT_SITE, name, &o);
+	t = add_task(x, is_backup ? "backup" : "drill", "", o.target);
+	t->outcome = o;
+	FORMAT(t->site, "%.*s", (int)site_bytes, name);
+}
+
+struct tasks tasks_collect(const struct context *c, const struct group_view *g,
+			   const struct jobs *jobs)
+{
+	struct collector x = {c, g, jobs};
+
+	if (job_error(&x, "hook", "")[0] != '\0')
+		add_job_error(&x, add_task(&x, "hook", "", ""));
+	for (const char *name = NULL; (name = label_next(g->labels, PROTECT_POLICY, name)) != NULL;)
+		add_policy(&x, name);
+	for (const char *name = NULL; (name = label_next(g->labels, PROTECT_SITE, name)) != NULL;)
+		add_manual(&x, name);
+	ts_response_free(x.status);
+	return x.tasks;
+}
+
+static void task_encode(struct task *t, Adm__ProtectTask *m)
+{
+	adm__protect_task__init(m);
+	m->kind = (char *)t->kind;
+	m->policy = t->policy;
+	m->target = t->target;
+	m->site = t->site;
+	m->error = t->outcome.error;
+	m->last_success_s = t->outcome.success_s;
+	m->point_s = t->outcome.point_s;
+	m->next_run_s = t->next_run_s;
+	m->overdue_s = t->overdue_s;
+	m->rpo_ms = t->outcome.rpo_ms;
+	m->rto_ms = t->outcome.rto_ms;
+}
+
+int tasks_report(const struct context *c, const struct group_view *g, const struct tasks *tasks,
+		 uint64_t *sum, struct ts_error *error)
+{
+	Adm__ProtectTask messages[TASKS_MAX], *pointers[TASKS_MAX];
+	Adm__ProtectReport m = ADM__PROTECT_REPORT__INIT;
+	Adm__Request request = REQUEST(PROTECT_REPORT, protect_report, &m);
+	uint64_t fresh;
+	uint8_t *packed;
+
+	m.group = (char *)g->name;
+	m.uuid = (char *)g->id;
+	for (m.tasks = pointers; m.n_tasks < MIN(tasks->count, TASKS_MAX); m.n_tasks++) {
+		pointers[m.n_tasks] = &messages[m.n_tasks];
+		task_encode(&tasks->items[m.n_tasks], pointers[m.n_tasks]);
+	}
+	packed = allocate(adm__protect_report__get_packed_size(&m));
+	fresh = m.n_tasks > 0 ? crc64(0, packed, adm__protect_report__pack(&m, packed)) : 0;
+	free(packed);
+	if (fresh != *sum && ts_call(c->client, &request, 0, NULL, error) < 0)
+		return -1;
+	*sum = fresh;
+	return 0;
+}

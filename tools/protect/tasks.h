@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The state of a group's policies, backups and drills, as status and `assess` show it. */
+#ifndef TS_PROTECT_TASKS_H
+#define TS_PROTECT_TASKS_H
+
+#include "tools/protect/jobs.h"
+
+/* See ProtectTask in admin.proto. */
+struct task {
+	const char *kind;
+	char policy[NAME_BYTES], target[NAME_BYTES], site[NAME_BYTES];
+	struct outcome outcome;
+	int64_t next_run_s, overdue_s, period_s;
+};
+
+struct tasks {
+	struct task *items; /* the caller frees them */
+	size_t count;
+};
+
+/* The agent passes its jobs.  A command passes NULL, and gets their errors from the daemon. */
+struct tasks tasks_collect(const struct context *c, const struct group_view *g,
+			   const struct jobs *jobs);
+const char *task_state(const struct task *t);
+bool task_needs_attention(const struct task *t);
+/* Send the tasks to the daemon, unless their checksum is `*sum`; then update that. */
+MUST_CHECK int tasks_report(const struct context *c, const struct group_view *g,
+			    const struct tasks *tasks, uint64_t *sum, struct ts_error *error);
+/* Whether this site has the hooks and targets that the policy names. */
+MUST_CHECK int policy_check_site(const struct context *c, const struct policy *p,
+				 struct ts_error *error);
+
+#endif
