@@ -27,6 +27,8 @@
 
 struct cost {
 	struct charge charge;
+	/* Paid for by a write that this one replaces, whose charge is settled before ours. */
+	struct charge prepaid;
 	uint64_t covered; /* of charge.blocks: by a reservation */
 	uint64_t infill;  /* of charge.blocks: holes in entries that have other blocks */
 	bool zeroes;	  /* it reserves blocks instead of allocating them */
@@ -148,36 +150,57 @@ static void leaf_request(struct replica *r, uint32_t volume, uint64_t block)
 	replica_allocated(r, &l->load);
 }
 
+/* What is known about a block that is about to be written. */
+struct block_state {
+	enum index_kind journaled;
+	bool stored, unshared, reserved, has_neighbors; /* in the map */
+};
+
+static void block_discount(struct block_state b, bool zeroing, struct cost *c)
+{
+	if (b.journaled == INDEX_DATA) {
+		c->charge.blocks--;
+		c->charge.growth--;
+		c->prepaid.blocks += !b.unshared;
+		c->prepaid.growth += !b.stored;
+		return;
+	}
+	if (b.journaled != INDEX_NONE)
+		b = (struct block_state){.reserved = b.journaled == INDEX_ZERO};
+	if (b.unshared || (b.reserved && zeroing))
+		c->charge.blocks--;
+	else
+		c->covered += b.reserved;
+	c->infill += !b.stored && b.has_neighbors;
+	c->charge.growth -= b.stored || b.reserved;
+}
+
 /* Subtract the blocks of [begin, end), which lies in one leaf, that need less than the worst case. */
 static void leaf_discount(const struct replica *r, const struct record_extent *x,
 			  const struct leaf *l, uint64_t begin, uint64_t end, struct cost *c)
 {
+	const struct disk_leaf *leaf = l != NULL ? cpage_leaf(&l->page) : NULL;
 	bool journaled = index_may_have(r->index, x->volume, begin / LEAF_BLOCKS);
 	bool is_private = l != NULL && leaf_is_private(l);
 	uint16_t unshared = 0;
 
 	for (uint64_t block = begin; block < end && (journaled || l != NULL); block++) {
 		uint32_t i = block % LEAF_BLOCKS / CHUNK_BLOCKS, k = block % CHUNK_BLOCKS;
-		enum index_kind newer =
-			journaled ? index_get(r->index, x->volume, block).kind : INDEX_NONE;
-		bool in_map = newer == INDEX_NONE && l != NULL;
-		bool reserved = newer == INDEX_ZERO ||
-				(in_map && mask_has(cpage_leaf(&l->page)->reserved[i], k));
-		bool stored = in_map && mask_has(chunk_stored(&cpage_leaf(&l->page)->chunks[i]), k);
+		uint32_t rest = ((1u << min_u64(end - block, CHUNK_BLOCKS)) - 1) << k;
+		struct block_state b = {.journaled = INDEX_NONE};
 
 		if (is_private && (k == 0 || block == begin))
-			unshared = leaf_unshared(
-				l, i,
-				(uint16_t)(((1u << min_u64(end - block, CHUNK_BLOCKS)) - 1) << k));
-		if (newer == INDEX_DATA || (stored && mask_has(unshared, k)) ||
-		    (reserved && x->kind == EXTENT_ZERO))
-			c->charge.blocks--;
-		else
-			c->covered += reserved;
-		c->infill += in_map && !stored &&
-			     (chunk_stored(&cpage_leaf(&l->page)->chunks[i]) |
-			      cpage_leaf(&l->page)->chunks[i].zero) != 0;
-		c->charge.growth -= newer == INDEX_DATA || stored || reserved;
+			unshared = leaf_unshared(l, i, (uint16_t)rest);
+		if (journaled)
+			b.journaled = index_get(r->index, x->volume, block).kind;
+		if (leaf != NULL) {
+			b.stored = mask_has(chunk_stored(&leaf->chunks[i]), k);
+			b.unshared = mask_has(unshared, k);
+			b.reserved = mask_has(leaf->reserved[i], k);
+			b.has_neighbors =
+				(chunk_stored(&leaf->chunks[i]) | leaf->chunks[i].zero) != 0;
+		}
+		block_discount(b, x->kind == EXTENT_ZERO, c);
 	}
 }
 
@@ -239,6 +262,8 @@ static struct cost cost_of(struct replica *r, const struct admit_request *q, boo
 		sum.charge.growth += thick ? 0 : c.charge.growth;
 		sum.covered += thick ? c.charge.blocks : c.covered;
 		sum.zeroes |= x->kind == EXTENT_ZERO;
+		sum.prepaid.blocks += c.prepaid.blocks;
+		sum.prepaid.growth += thick ? 0 : c.prepaid.growth;
 		sum.infill += c.infill;
 		sum.unsure |= c.unsure;
 	}
@@ -371,6 +396,7 @@ static enum admit_result admit(struct replica *r, struct admit_request *q, bool 
 			(void)extent_pages(r, &q->extents[i], true);
 	}
 	ledger_charge(r, tail, &c.charge);
+	ledger_charge(r, tail, &c.prepaid);
 	return ADMIT_OK;
 }
 

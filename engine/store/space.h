@@ -102,6 +102,7 @@ uint64_t space_free_bytes(const struct space *sp);		      /* what HOME may still
 uint64_t space_journal_share_bytes(const struct space *sp);
 /* The free space that one more replica would set aside for its journal. */
 uint64_t space_replica_cost_bytes(const struct space *sp);
+bool space_has_chunks_for_replica(const struct space *sp); /* gaps cannot hold a journal */
 uint64_t space_journal_used_bytes(const struct space *sp); /* in full-size segments */
 uint64_t space_small_bytes(const struct space *sp);
 /* op is woken (op_wake) once, when journal segments became takeable; then it is forgotten.  Asking

@@ -182,3 +182,13 @@ uint64_t space_replica_cost_bytes(const struct space *sp)
 {
 	return (uint64_t)SMALL_PER_REPLICA * CHUNK_BYTES;
 }
+
+bool space_has_chunks_for_replica(const struct space *sp)
+{
+	uint64_t segments =
+		sub_or_zero(sp->free_count + sp->journal_count,
+			    space_meta_need(sp) + journal_floor(sp) + FOLLOWER_SEGMENTS);
+
+	return (segments + sp->home_count) * sp->chunks_per_segment >=
+	       sp->chunks_used + small_chunks(sp) + SMALL_PER_REPLICA;
+}

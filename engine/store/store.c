@@ -347,6 +347,7 @@ void store_status(const struct store *s, struct store_status *ret)
 	ret->free_bytes = space_free_bytes(s->space);
 	ret->journal_bytes = space_journal_share_bytes(s->space);
 	ret->replica_cost_bytes = space_replica_cost_bytes(s->space);
+	ret->has_chunks_for_replica = space_has_chunks_for_replica(s->space);
 	ret->journal_used_bytes = space_journal_used_bytes(s->space);
 	ret->segment_bytes = space_segment_bytes(s->space);
 	LIST_FOR_EACH(link, &s->entries) {

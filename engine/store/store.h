@@ -115,6 +115,7 @@ struct store_status {
 	uint64_t index_entries, index_entries_max;
 	uint64_t recovery_read_bytes;
 	uint64_t checkpoint_seq;
+	bool has_chunks_for_replica;
 	bool shares; /* snapshots, clones or trees being given back: overwriting may take room */
 	bool failed;
 };

@@ -195,7 +195,8 @@ int room_check_new_group(struct conductor_request *r)
 				    "limit of %u groups",
 				    c->group_count);
 	store_status(c->store, &st);
-	if (store_writable_bytes(c->store) >= FULL_BYTES + st.replica_cost_bytes)
+	if (st.has_chunks_for_replica &&
+	    store_writable_bytes(c->store) >= FULL_BYTES + st.replica_cost_bytes)
 		return 0;
 	return request_fail(r, -ERR_FULL,
 			    "cannot create the group: the store has no space for another "

@@ -196,6 +196,20 @@ def full_store_takes_overwrites_trims_and_restarts():
         c.ends_clean("west", "east")
 
 
+def scattered_free_blocks_are_reused():
+    with Store(256, south="pair") as c:
+        c.create_local(str(mib(256)))
+        c.fio("east", mib(256), fails=True)
+        size = mib(128)
+        c.fio("east", size, "--rw=trim:4k", "--bs=4k", "--iodepth=32", f"--io_size={size // 2}")
+        writable, live = (c.df("east")[use] for use in ("writable", "live"))
+        expect("every second block is writable again", writable > 0.47 * size, writable)
+        c.fill("east")
+        expect("and can be written", c.df("east")["live"] - live > 0.97 * writable, c.df("east"))
+        c.fio("east", size // 4, volume="pg/filler")
+        c.ends_clean("east")
+
+
 def full_secondary_limits_a_group_that_requires_it():
     size = mib(32)
     with Store(256) as c:
@@ -322,4 +336,4 @@ if __name__ == "__main__":
                   resync_in_place_needs_no_extra_space, full_store_takes_overwrites_trims_and_restarts,
                   full_secondary_limits_a_group_that_requires_it, full_secondary_rejoins_after_a_trim_and_can_take_over,
                   idle_groups_take_little_space, zeroes_without_holes_are_reserved_or_refused,
-                  thick_volume_is_always_writable, quota_and_overcommit_limit_apply))
+                  scattered_free_blocks_are_reused, thick_volume_is_always_writable, quota_and_overcommit_limit_apply))
