@@ -193,3 +193,14 @@ const Adm__Peer *peer_find(const Adm__Group *status, const char *site)
 			return status->peers[i];
 	return NULL;
 }
+
+const char *replica_mode(const Adm__Group *status, const Adm__Peer *peer)
+{
+	bool ships_here = status->ship_every_seconds != 0;
+
+	if (strcmp(peer->site, status->primary) != 0)
+		return peer->mode;
+	for (size_t i = 0; i < status->n_peers; i++)
+		ships_here &= strcmp(status->peers[i]->mode, "snapshot") != 0;
+	return peer->recovery_site[0] == '\0' ? "sync" : ships_here ? "snapshot" : "async";
+}

@@ -53,6 +53,8 @@ MUST_CHECK int view_set_label(const struct context *c, const struct group_view *
 			      const char *prefix, const char *policy, const char *value,
 			      struct ts_error *error);
 const Adm__Peer *peer_find(const Adm__Group *status, const char *site); /* NULL if it is no peer */
+/* The mode of the replica on this link, which for the link to the primary is this site. */
+const char *replica_mode(const Adm__Group *status, const Adm__Peer *peer);
 
 /* --- results.c.  Names are backup.TARGET, drill, drill.TARGET and policy.POLICY. --- */
 

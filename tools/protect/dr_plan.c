@@ -56,8 +56,8 @@ static void print_failover(FILE *out, const struct assessment *a, const Adm__Pee
 	const char *group = a->status->name, *primary = a->status->primary,
 		   *site = replica_name(a, peer);
 
-	fprintf(out, "\n### Recover at %s (%s replica)\n\n", site, peer->mode);
-	if (strcmp(peer->mode, "sync") == 0 && fails_over_automatically(a))
+	fprintf(out, "\n### Recover at %s (%s replica)\n\n", site, replica_mode(a->status, peer));
+	if (strcmp(replica_mode(a->status, peer), "sync") == 0 && fails_over_automatically(a))
 		fprintf(out,
 			"If %s fails while the group is in sync, %s takes over automatically.\n",
 			primary, site);
@@ -72,7 +72,7 @@ static void print_failover(FILE *out, const struct assessment *a, const Adm__Pee
 		"    %s# twinshore failover %s --to %s --accept-loss unknown --fenced %s",
 		site, group, site, primary);
 	for (size_t i = 0; i < a->status->n_peers; i++)
-		if (a->status->peers[i] != peer && strcmp(a->status->peers[i]->mode, "sync") == 0)
+		if (a->status->peers[i] != peer && strcmp(replica_mode(a->status, a->status->peers[i]), "sync") == 0)
 			print_argument(out, "--fenced", replica_name(a, a->status->peers[i]));
 	fprintf(out,
 		"\n\nPoint the clients at %s, where `GET /healthz/%s` now returns 200.\n"

@@ -90,8 +90,7 @@ static int64_t stream_lag_ms(const Adm__Group *g, const char *site)
 		return -1;
 	if (strcmp(g->primary, site) == 0)
 		return 0;
-	if (p == NULL || strcmp(p->mode, "snapshot") == 0 ||
-	    (strcmp(p->state, "streaming") != 0 && strcmp(p->state, "catching-up") != 0))
+	if (p == NULL || strcmp(replica_mode(g, p), "snapshot") == 0 || (strcmp(p->state, "streaming") != 0 && strcmp(p->state, "catching-up") != 0))
 		return -1;
 	for (size_t i = 0; i < g->n_in_sync; i++)
 		if (strcmp(g->in_sync[i], site) == 0)

@@ -10,6 +10,7 @@ from .client import read_export
 from .commands import group_delete, grow
 from .model import expect_equal
 from .objects import check_labels
+from .protection import check_backups, check_policies
 from .space import df
 
 SPARE_MIB = 256
@@ -113,11 +114,13 @@ def audit(run):
         run.cluster.start(member)
     for chain in run.chains:
         check_archives(run, chain)
+    check_backups(run)
     wait_in_sync(run)
     for group in run.groups.values():
         check_snapshots(run, group)
         check_volumes(run, group)
         check_labels(run, group)
+        check_policies(run, group)
         for site in run.cluster.sites:
             run.command(group, "switchover", group.name, "--to", site)
             check_volumes(run, group)

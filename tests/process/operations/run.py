@@ -20,7 +20,7 @@ TRANSIENT = {"again", "busy", "canceled", "closed", "no_quorum", "not_primary", 
 class Run:
     def __init__(self, cluster, seed):
         self.cluster, self.rng = cluster, random.Random(seed)
-        self.groups, self.chains = {}, []
+        self.groups, self.chains, self.backups = {}, [], {}
         self.counts = collections.Counter()
         self.failures, self.over = [], False
         self.faults, self.steps_done = None, 0
@@ -104,7 +104,7 @@ class Run:
         if code:
             return None
         listed = [s for s in document["snapshots"]
-                  if "branch" not in s["flags"] and not s["name"].startswith(("ship-", "verify-"))]
+                  if "branch" not in s["flags"] and not s["name"].startswith(("ship-", "verify-", "auto-", "drill-"))]
         if len({s["name"] for s in listed}) < len(listed):
             raise Failed(f"{site} has snapshots of {group.name} with the same name: {listed}")
         return {s["name"]: s["uuid"] for s in listed}
