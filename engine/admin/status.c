@@ -344,6 +344,8 @@ static Adm__Group *status_group(struct arena *a, const struct admin_server *s,
 	m->on_full_stop = g->on_full_stop;
 	m->allow = arena_text(a, g->allow);
 	m->ship_every_seconds = g->ship_every_s;
+	if (g->mode != NULL)
+		m->mode = (char *)g->mode;
 	m->rpo_seconds = g->rpo_s;
 	m->ship_keep = g->ship_keep;
 	m->history_seconds = g->history_s;

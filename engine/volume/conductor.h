@@ -385,6 +385,7 @@ struct group_status {
 	bool orphan;		    /* in the store, unknown to the authority: never served */
 	struct wall_ns newest_time; /* newest record here */
 	struct group_outlook outlook;
+	const char *mode; /* of this site: sync, async or snapshot; NULL: not a site of the group */
 };
 
 struct volume_status {

@@ -252,6 +252,17 @@ static void group_ship_status(const struct group *g, struct group_peer_status *p
 	p->ship_next = s.next;
 }
 
+static const char *own_mode(const struct group *g)
+{
+	int i = vg_site_index(&g->view, g->c->o.site);
+
+	if (i < 0)
+		return NULL;
+	if (g->view.site[i].mode == VG_SITE_SNAPSHOT)
+		return "snapshot";
+	return g->view.site[i].mode == VG_SITE_SYNC ? "sync" : "async";
+}
+
 static void group_peer_status(struct group *g, const struct vg_site *site,
 			      const struct replica_status *st, struct group_peer_status *p)
 {
@@ -516,6 +527,7 @@ static void group_fill(struct group *g, struct group_status *s)
 	s->strict_reads = g->view.config.strict_reads != 0;
 	s->solo_lease = g->view.config.solo == VG_SOLO_LEASE;
 	memcpy(s->allow, g->view.config.allow, sizeof(s->allow));
+	s->mode = own_mode(g);
 	s->ship_every_s = g->view.config.ship_every_s;
 	s->rpo_s = g->view.config.rpo_s;
 	s->ship_keep = g->view.config.ship_keep;

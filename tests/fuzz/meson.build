@@ -51,3 +51,7 @@ executable('admin_fuzz', 'admin_fuzz.c', '../unit/admin/fake_rooms.c', '../unit/
            c_args: fuzz_args + admin_c_args, link_args: fuzz_args, build_by_default: true)
 executable('grpc_fuzz', 'grpc_fuzz.c', csi_framing_sources, link_with: fuzz_base, dependencies: csi_transport_dep,
            c_args: fuzz_args + csi_c_args, link_args: fuzz_args, build_by_default: true)
+executable('protect_fuzz', 'protect_fuzz.c', scheduler_sources,
+           files('../../tools/backup/block_pack.c', '../../tools/backup/metadata.c', '../../tools/backup/s3_reply.c'),
+           link_with: fuzz_base, dependencies: repository_dep, c_args: fuzz_args + admin_c_args, link_args: fuzz_args,
+           build_by_default: true)

@@ -37,8 +37,10 @@ static void decode_policy(const char *text)
 	struct outcome o;
 	struct policy p;
 
-	if (policy_load(labels, "p", &p, &error) == 0 || schedule_parse(text, "Europe/Berlin", &p.schedule, &error) == 0) {
-		assert(schedule_previous(&p.schedule, NOW_S) <= NOW_S && schedule_next(&p.schedule, NOW_S) > NOW_S);
+	if (policy_load(labels, "p", &p, &error) == 0 ||
+	    schedule_parse(text, "Europe/Berlin", &p.schedule, &error) == 0) {
+		assert(schedule_previous(&p.schedule, NOW_S) <= NOW_S &&
+		       schedule_next(&p.schedule, NOW_S) > NOW_S);
 		policy_outcome(labels, &p, &o);
 		policy_claim_run(labels, &p, NOW_S, &o);
 		ledger_next(&o.ledger, &p.schedule, NOW_S);

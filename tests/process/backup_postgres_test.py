@@ -32,7 +32,8 @@ class Database(contextlib.ExitStack):
             directory.mkdir(exist_ok=True)
         sites.root.chmod(0o711)
         shutil.chown(self.sockets, "postgres")
-        self.options = {"user": "postgres", "cwd": "/", "env": {"PGHOST": str(self.sockets), "PGDATA": f"{self.mount}/data"}}
+        self.options = {"user": "postgres", "cwd": "/",
+                        "env": {"PGHOST": str(self.sockets), "PGDATA": f"{self.mount}/data"}}
 
     def run(self, program, *args):
         return self.sites.sh([str(PROGRAMS / program), *args], timeout=300, **self.options).strip()
@@ -93,10 +94,11 @@ def postgresql_survives_the_loss_of_all_sites_and_objects():
     with Minio() as minio:
         minio.create_bucket("vault", locking=True)
         with Protected(size="1GiB", hook_timeout="120s") as c, Database(c) as db:
-            c.create("512MiB")
+            c.create("1MiB")
+            c.ctl("east", "volume", "create", "pg/data", "--size", "512MiB", "--block-size", "512")
             c.in_sync()
             c.add_target("east", *minio.target("vault"), "--lock", "1d")
-            db.start("pg/db", new=True)
+            db.start("pg/data", new=True)
             db.start_load()
             points = {hook: back_up_under_load(c, db, hook) for hook in ("fsfreeze", "postgresql")}
             expect("the hook ran checkpoints", (db.sockets / "log").read_text().count("checkpoint starting") >= 3)
@@ -109,7 +111,7 @@ def postgresql_survives_the_loss_of_all_sites_and_objects():
             for hook, (name, commits) in points.items():
                 c.ctl("east", "backup", "restore", f"pg@{name}", "--as", hook, timeout=300)
                 with Database(c) as db:
-                    db.start(f"{hook}/db")
+                    db.start(f"{hook}/data")
                     expect("only a frozen filesystem needs no recovery", db.was_clean == (hook == "fsfreeze"))
                     db.run("pg_amcheck", "--all", "--install-missing", "--heapallindexed", "--parent-check")
                     expect("no commit is lost or torn", db.commits() >= commits and db.sql(BALANCED) == "t")

@@ -54,7 +54,7 @@ def a_policy_and_its_backups_continue_after_a_failover():
 
         c.ctl("west", "policy", "set", "pg", "p", *ON_REQUEST, "--keep", "1", "--backup", "t", "--keep-backups", "2")
         last = run(c, "west")
-        wait_for("retention applies", 60, lambda: own(c, "west") == [last] and len(os.listdir(c.repo / "points/pg")) == 2)
+        wait_for("retention", 60, lambda: own(c, "west") == [last] and len(os.listdir(c.repo / "points/pg")) == 2)
         c.ctl("west", "backup", "restore", "pg", "--as", "copy")
         expect("the backup is current", c.content("west", "copy") == c.content("west"))
         expect("the copy has no policy", [p["group"] for p in c.ctl("west", "policy", "list")["policies"]] == ["pg"])

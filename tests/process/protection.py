@@ -34,7 +34,8 @@ class Protected(Sites):
         else:
             super()._write_config(m)
         if self.hook_timeout and m != "witness":
-            config.write_text(config.read_text() + f"hooks: {{directory: {self.hooks}, timeout: {self.hook_timeout}}}\n")
+            hooks = f"hooks: {{directory: {self.hooks}, timeout: {self.hook_timeout}}}\n"
+            config.write_text(config.read_text() + hooks)
 
     def hook(self, name, script=""):
         """Install a hook that logs each call before it runs the script."""

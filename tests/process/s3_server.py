@@ -91,9 +91,10 @@ class Minio:
         headers = dict(sorted({"host": f"127.0.0.1:{self.port}", "x-amz-date": now, "x-amz-content-sha256": payload,
                                **(headers or {})}.items()))
         query, scope = urlencode(sorted((query or {}).items()), quote_via=quote), f"{now[:8]}/us-east-1/s3/aws4_request"
-        canonical = "\n".join([method, f"/{path}", query, *map(":".join, headers.items()), "", ";".join(headers), payload])
+        lines = [method, f"/{path}", query, *map(":".join, headers.items()), "", ";".join(headers), payload]
+        digest = hashlib.sha256("\n".join(lines).encode()).hexdigest()
         key = f"AWS4{self.secret}".encode()
-        for part in *scope.split("/"), f"AWS4-HMAC-SHA256\n{now}\n{scope}\n{hashlib.sha256(canonical.encode()).hexdigest()}":
+        for part in *scope.split("/"), f"AWS4-HMAC-SHA256\n{now}\n{scope}\n{digest}":
             key = hmac.digest(key, part.encode(), "sha256")
         headers["authorization"] = (f"AWS4-HMAC-SHA256 Credential=tester/{scope}, SignedHeaders={';'.join(headers)}, "
                                     f"Signature={key.hex()}")

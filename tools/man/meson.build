@@ -7,3 +7,4 @@ foreach page : ['twinshore.1', 'twinshored.yaml.5', 'twinshored.8', 'twinshore-w
                 install: true, install_dir: get_option('mandir') / 'man' + section)
 endforeach
 install_man('twinshore-csi.8')
+install_man('twinshore-protect.1')

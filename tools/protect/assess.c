@@ -119,8 +119,9 @@ static void check_rpo(struct assessment *a)
 
 	for (size_t i = 0; i < a->status->n_peers; i++) {
 		const Adm__Peer *p = a->status->peers[i];
-		double interval_s = strcmp(replica_mode(a->status, p), "snapshot") == 0 ? a->status->ship_every_seconds
-								     : STREAM_RPO_S;
+		double interval_s = strcmp(replica_mode(a->status, p), "snapshot") == 0
+					    ? a->status->ship_every_seconds
+					    : STREAM_RPO_S;
 
 		if (a->status->rpo_seconds != 0) /* shipments start early to meet it */
 			interval_s = fmin(interval_s, a->status->rpo_seconds);

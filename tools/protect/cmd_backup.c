@@ -51,7 +51,7 @@ static bool open_target(struct invocation *v, struct target_options *o)
 {
 	char name[NAME_BYTES];
 
-	if (!command_name(v, "target", o->name, name) || !command_connect(v, NULL, NULL) ||
+	if (!command_name(v, "target", o->name, name) || !command_connect_locally(v, NULL) ||
 	    (o->name == NULL && only_target(v, name) < 0) ||
 	    backup_target_load(v->context.state, name, &o->target, &v->error) < 0 ||
 	    !target_take_limits(v, o->bandwidth, o->jobs, &o->target) ||

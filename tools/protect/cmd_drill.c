@@ -44,7 +44,7 @@ int run_drill(struct invocation *v)
 		return -1;
 	if (at == NULL)
 		return FAIL(&v->error, "usage", "--at is required");
-	if (!command_connect(v, strchr(v->ctl.admin, ',') != NULL ? site : NULL, NULL))
+	if (!command_connect_locally(v, strchr(v->ctl.admin, ',') != NULL ? site : NULL))
 		return -1;
 	if (strcmp(site, v->context.site) != 0)
 		return FAIL_HINT(

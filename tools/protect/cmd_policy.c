@@ -97,8 +97,7 @@ static int take_actions(struct invocation *v, const struct policy_options *o, st
 
 static int check_against_site(struct invocation *v, const struct policy *p)
 {
-	const char *site = p->drill[0] != '\0' ? p->drill : p->ship,
-		   *address = ts_site_address(v->context.client);
+	const char *site = p->drill[0] != '\0' ? p->drill : p->ship;
 	Adm__Response *status = site_status(v->context.client, v->group, &v->error);
 	bool is_replica;
 
@@ -113,8 +112,7 @@ static int check_against_site(struct invocation *v, const struct policy *p)
 				 "cannot set policy %s: %s is not a site of group %s", p->name,
 				 site, v->group);
 	/* A remote or unprivileged caller cannot see the site's files.  The agent then reports a mistake. */
-	if (access(address + (starts_with(address, "unix:") ? 5 : 0), F_OK) < 0 ||
-	    policy_check_site(&v->context, p, &v->error) == 0)
+	if (!v->context.is_local || policy_check_site(&v->context, p, &v->error) == 0)
 		return 0;
 	return ts_error_is(&v->error, "permission") && geteuid() != 0 ? 0 : -1;
 }

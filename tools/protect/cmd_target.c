@@ -122,7 +122,7 @@ int run_target_add(struct invocation *v)
 	    (endpoint != NULL || region != NULL || credentials != NULL || ca != NULL))
 		return FAIL(&v->error, "usage",
 			    "the S3 options require a location of the form s3://BUCKET[/PREFIX]");
-	if (!command_connect(v, NULL, NULL) || (!replace && refuse_change(v, &t) < 0) ||
+	if (!command_connect_locally(v, NULL) || (!replace && refuse_change(v, &t) < 0) ||
 	    (generate && generate_key(t.key_file, &v->error) < 0) ||
 	    backup_open(&t, true, &v->repo, &v->error) < 0 ||
 	    backup_target_save(v->context.state, &t, &v->error) < 0)
@@ -138,7 +138,7 @@ int run_target_list(struct invocation *v)
 	json_t *names, *items;
 	int rc = 0;
 
-	if (!command_parse(v, NULL, 0, 0) || !command_connect(v, NULL, NULL))
+	if (!command_parse(v, NULL, 0, 0) || !command_connect_locally(v, NULL))
 		return -1;
 	names = backup_target_names(v->context.state, &v->error);
 	if (names == NULL)
@@ -171,7 +171,7 @@ int run_target_remove(struct invocation *v)
 	struct policy p;
 
 	if (!command_parse(v, NULL, 1, 1) || !command_name(v, "target", v->args[0], target) ||
-	    !command_connect(v, NULL, NULL) || !command_load_views(v))
+	    !command_connect_locally(v, NULL) || !command_load_views(v))
 		return -1;
 	for (size_t i = 0; i < v->views.count; i++) {
 		const struct group_view *g = &v->views.items[i];

@@ -83,6 +83,19 @@ bool command_connect(struct invocation *v, const char *site, const char *group)
 	return false;
 }
 
+bool command_connect_locally(struct invocation *v, const char *site)
+{
+	if (!command_connect(v, site, NULL))
+		return false;
+	if (!v->context.is_local)
+		error_set(
+			&v->error, "invalid",
+			"Run it on the site's machine, or schedule it with 'twinshore policy set'.",
+			"cannot run '%s' remotely: it needs the site's files",
+			v->ctl.command->name);
+	return v->context.is_local;
+}
+
 bool command_load_views(struct invocation *v)
 {
 	return views_load(&v->context, v->group, &v->views, &v->error) == 0;

@@ -38,7 +38,8 @@ bool command_seconds(struct invocation *v, const char *option, const char *text,
 /* Split the first argument, GROUP[@SNAPSHOT], into `group` and `snapshot`. */
 bool command_subject(struct invocation *v);
 bool command_connect(struct invocation *v, const char *site,
-		     const char *group);       /* see context_open */
+		     const char *group); /* see context_open */
+bool command_connect_locally(struct invocation *v, const char *site);
 bool command_load_views(struct invocation *v); /* of `group`, or of all if it is "" */
 
 /* With --json, print the document and return true.  Always frees it. */

@@ -22,6 +22,9 @@ int context_open(struct context *c, const char *site, const char *group, struct 
 	response = site_status(c->client, "", error);
 	if (response == NULL)
 		return -1;
+	c->is_local = strchr(ts_site_address(c->client), ':') == NULL ||
+		      strchr(ts_site_address(c->client), '/') != NULL ||
+		      starts_with(ts_site_address(c->client), "unix:");
 	COPY(c->site, response->status->site);
 	settings = response->status->protect;
 	if (settings != NULL) {
@@ -142,7 +145,7 @@ int views_load(const struct context *c, const char *group, struct group_views *r
 	list.group = (char *)group;
 	if (context_list(c, &list, add_views, ret, error) < 0)
 		return -1;
-	for (size_t i = 0; i < ret->count; i++)
+	for (size_t i = 0; c->is_local && i < ret->count; i++)
 		results_overlay(c, &ret->items[i]);
 	return group[0] != '\0' && ret->count == 0
 		       ? FAIL(error, "not_found", "group %s does not exist", group)
@@ -196,11 +199,5 @@ const Adm__Peer *peer_find(const Adm__Group *status, const char *site)
 
 const char *replica_mode(const Adm__Group *status, const Adm__Peer *peer)
 {
-	bool ships_here = status->ship_every_seconds != 0;
-
-	if (strcmp(peer->site, status->primary) != 0)
-		return peer->mode;
-	for (size_t i = 0; i < status->n_peers; i++)
-		ships_here &= strcmp(status->peers[i]->mode, "snapshot") != 0;
-	return peer->recovery_site[0] == '\0' ? "sync" : ships_here ? "snapshot" : "async";
+	return strcmp(peer->site, status->primary) == 0 ? status->mode : peer->mode;
 }

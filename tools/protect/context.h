@@ -13,6 +13,7 @@ struct context {
 	char site[NAME_BYTES];
 	char state[PATH_BYTES], hooks[PATH_BYTES], nbd_socket[PATH_BYTES];
 	uint32_t hook_timeout_ms;
+	bool is_local; /* connected by a Unix socket, so the paths are on this machine */
 };
 
 struct group_view {

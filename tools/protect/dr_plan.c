@@ -72,7 +72,8 @@ static void print_failover(FILE *out, const struct assessment *a, const Adm__Pee
 		"    %s# twinshore failover %s --to %s --accept-loss unknown --fenced %s",
 		site, group, site, primary);
 	for (size_t i = 0; i < a->status->n_peers; i++)
-		if (a->status->peers[i] != peer && strcmp(replica_mode(a->status, a->status->peers[i]), "sync") == 0)
+		if (a->status->peers[i] != peer &&
+		    strcmp(replica_mode(a->status, a->status->peers[i]), "sync") == 0)
 			print_argument(out, "--fenced", replica_name(a, a->status->peers[i]));
 	fprintf(out,
 		"\n\nPoint the clients at %s, where `GET /healthz/%s` now returns 200.\n"

@@ -90,7 +90,8 @@ static int64_t stream_lag_ms(const Adm__Group *g, const char *site)
 		return -1;
 	if (strcmp(g->primary, site) == 0)
 		return 0;
-	if (p == NULL || strcmp(replica_mode(g, p), "snapshot") == 0 || (strcmp(p->state, "streaming") != 0 && strcmp(p->state, "catching-up") != 0))
+	if (p == NULL || strcmp(replica_mode(g, p), "snapshot") == 0 ||
+	    (strcmp(p->state, "streaming") != 0 && strcmp(p->state, "catching-up") != 0))
 		return -1;
 	for (size_t i = 0; i < g->n_in_sync; i++)
 		if (strcmp(g->in_sync[i], site) == 0)
@@ -174,20 +175,45 @@ static int recover_backup(struct drill *d, struct ts_error *error)
 	return rc;
 }
 
+/* Wait for a command, or for the handshake if its cookie is 0. */
+static int await_nbd(struct nbd_handle *nbd, int64_t cookie, struct ts_error *error)
+{
+	int state = cookie < 0 ? -1 : 0;
+
+	while (state == 0) {
+		state = cookie != 0 ? nbd_aio_command_completed(nbd, (uint64_t)cookie)
+				    : nbd_aio_is_ready(nbd);
+		if (state == 0) {
+			int polled = nbd_poll(nbd, WAIT_NS / MS_NS);
+
+			if (polled == 0)
+				return FAIL(error, "io", "the request timed out");
+			state = polled < 0 ? -1 : 0;
+		}
+	}
+	return state > 0 ? 0 : FAIL(error, "io", "%s", nbd_get_error());
+}
+
 /* Open the volume as a client would, and read and rewrite its first block. */
 static int probe(const char *uri, const Adm__Volume *v, struct ts_error *error)
 {
 	struct nbd_handle *nbd = nbd_create();
 	size_t bytes = MIN(v->size, BLOCK_BYTES);
 	uint8_t block[BLOCK_BYTES];
-	int rc = 0;
+	int rc = await_nbd(nbd, nbd != NULL ? nbd_aio_connect_uri(nbd, uri) : -1, error);
 
-	if (nbd == NULL || nbd_connect_uri(nbd, uri) < 0 ||
-	    nbd_pread(nbd, block, bytes, 0, 0) < 0 ||
-	    nbd_pwrite(nbd, block, bytes, 0, LIBNBD_CMD_FLAG_FUA) < 0 || nbd_shutdown(nbd, 0) < 0)
-		rc = FAIL(error, "io", "cannot use volume %s: %s", v->name, nbd_get_error());
+	if (rc == 0)
+		rc = await_nbd(nbd, nbd_aio_pread(nbd, block, bytes, 0, NBD_NULL_COMPLETION, 0),
+			       error);
+	if (rc == 0)
+		rc = await_nbd(nbd,
+			       nbd_aio_pwrite(nbd, block, bytes, 0, NBD_NULL_COMPLETION,
+					      LIBNBD_CMD_FLAG_FUA),
+			       error);
+	if (rc == 0)
+		nbd_aio_disconnect(nbd, 0);
 	nbd_close(nbd);
-	return rc;
+	return rc == 0 ? 0 : FAIL(error, "io", "cannot use volume %s: %s", v->name, error->message);
 }
 
 static void volume_uri(const struct drill *d, const char *volume, char ret[PATH_MAX])

@@ -72,7 +72,8 @@ static void finish(struct jobs *j, struct job_slot *slot, bool succeeded)
 	outcome_set_error(&text, quiet ? "" : error->message);
 	if (!quiet && strcmp(member_text(old, "error"), text.error) != 0)
 		context_event(j->context, slot->group, slot->subject, true, "%s", error->message);
-	backoff_s = MIN(2 * member_number(old, "backoff_s") + 1, slot->queue == QUEUE_CLEANUP ? CLEANUP_BACKOFF_S_MAX : BACKOFF_S_MAX);
+	backoff_s = MIN(2 * member_number(old, "backoff_s") + 1,
+			slot->queue == QUEUE_CLEANUP ? CLEANUP_BACKOFF_S_MAX : BACKOFF_S_MAX);
 	json_object_set_new(j->failures, key,
 			    json_pack("{ss sI sI sI}", "error", text.error, "backoff_s", backoff_s,
 				      "retry_ns",

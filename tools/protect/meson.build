@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # The scheduler does no I/O, and its tests link it alone.
-scheduler_lib = static_library('ts_scheduler', files('policy.c', 'policy_label.c', 'schedule.c'), c_args: admin_c_args,
+scheduler_sources = files('policy.c', 'policy_label.c', 'schedule.c')
+scheduler_lib = static_library('ts_scheduler', scheduler_sources, c_args: admin_c_args,
                                dependencies: repository_dep)
 scheduler_dep = declare_dependency(link_with: scheduler_lib, dependencies: repository_dep)
 protect_exe = executable('twinshore-protect',

@@ -31,7 +31,8 @@ def back_up(run, group):
 @operation(2)
 def toggle_policy(run, group):
     if not run.command(group, "policy", "delete", group.name, "auto", refusals={"not_found"}):
-        run.command(group, "policy", "set", group.name, "auto", "--every", "2s", "--keep", "2", refusals={"full", "stale"})
+        run.command(group, "policy", "set", group.name, "auto", "--every", "2s", "--keep", "2",
+                    refusals={"full", "stale"})
 
 
 @operation(1)
