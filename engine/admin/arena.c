@@ -24,7 +24,13 @@ struct arena_chunk {
 
 static void *arena_allocate(void *ctx, size_t bytes)
 {
-	return arena_take(ctx, bytes);
+	struct arena *a = ctx;
+	void *spare = a->spare;
+
+	if (spare == NULL || bytes <= CHUNK_ROOM || bytes > a->spare_bytes)
+		return arena_take(a, bytes);
+	a->spare = NULL;
+	return spare;
 }
 
 static void arena_free(void *ctx, void *piece)

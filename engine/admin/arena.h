@@ -13,6 +13,9 @@ struct arena_chunk;
 
 struct arena {
 	ProtobufCAllocator allocator; /* for protobuf_c_message_unpack; its free does nothing */
+	/* Optional and borrowed: the allocator returns it for the first large field that fits. */
+	void *spare;
+	size_t spare_bytes;
 	/* fields below are private */
 	struct arena_chunk *chunks; /* the newest first */
 	size_t bytes, bytes_max;

@@ -166,6 +166,13 @@ static bool export_ended(struct session *s)
 
 /* --- in --- */
 
+/* Fresh memory for each part would cost more in page faults than the rest of the import. */
+void carry_lend(struct session *s, struct arena *arena)
+{
+	arena->spare = s->carry != NULL ? s->carry->data : NULL;
+	arena->spare_bytes = FRAME_BYTES_MAX;
+}
+
 void carry_import(struct session *s, const Adm__SnapshotImport *m)
 {
 	struct carry *c = carry_new(s);
@@ -182,13 +189,14 @@ void carry_import(struct session *s, const Adm__SnapshotImport *m)
 		return;
 	}
 	archive_read_rename(c->read, m->new_group);
-	free(c->data);
-	c->data = malloc(m->data.len + 1);
+	s->channel.bulk = !m->last;
+	if (c->data == NULL)
+		c->data = malloc(FRAME_BYTES_MAX);
 	if (c->data == NULL) {
 		session_refuse(s, -ERR_NOMEM, "", "cannot import the archive: out of memory");
 		return;
 	}
-	if (m->data.len != 0)
+	if (m->data.len != 0 && m->data.data != c->data)
 		memcpy(c->data, m->data.data, m->data.len);
 	c->last = m->last;
 	s->state = SESSION_ARCHIVE;

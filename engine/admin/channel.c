@@ -67,7 +67,8 @@ static bool channel_make_room(struct channel *c)
 		c->in_bytes -= c->in_at;
 		c->in_at = 0;
 	}
-	if (c->in_bytes == 0 && c->in_room > IN_ROOM_FIRST) { /* an idle client holds little */
+	/* An idle client holds little. */
+	if (c->in_bytes == 0 && c->in_room > IN_ROOM_FIRST && !c->bulk) {
 		free(c->in);
 		c->in = NULL;
 		c->in_room = 0;

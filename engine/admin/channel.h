@@ -26,6 +26,7 @@ struct channel {
 	struct env *env;
 	struct net_conn *net;
 	/* read by the owner */
+	bool bulk; /* set by the owner: keep the large input buffer between frames */
 	bool ended;  /* nothing more comes from the client */
 	bool broken; /* a receive or send failed, or memory ran out */
 	bool late;   /* the deadline has passed; cleared by channel_deadline */

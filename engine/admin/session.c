@@ -193,6 +193,7 @@ static bool session_read(struct session *s)
 	if (access_delay(s))
 		return false;
 	arena_init(&arena, FRAME_ARENA_BYTES);
+	carry_lend(s, &arena);
 	rc = session_take(s, &arena, is_hello ? &adm__hello__descriptor : &adm__request__descriptor,
 			  &message);
 	if (rc == 0 && is_hello) {

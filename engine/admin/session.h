@@ -90,6 +90,7 @@ void look_abandon(struct session *s); /* the world is dead: memory only */
 
 void carry_export(struct session *s, const Adm__SnapshotExport *m);
 void carry_import(struct session *s, const Adm__SnapshotImport *m);
+void carry_lend(struct session *s, struct arena *arena); /* before a request is decoded */
 bool carry_next(struct session *s);  /* the next answer; false: wait */
 bool carry_close(struct session *s); /* nothing of it is in flight.  False: wait, then again */
 void carry_abandon(struct session *s);

@@ -22,6 +22,7 @@
 #include <string.h>
 
 #include "engine/base/assert.h"
+#include "engine/base/counters.h"
 #include "engine/base/err.h"
 #include "engine/base/pack.h"
 #include "engine/port/clock.h"
@@ -30,7 +31,9 @@
 #include "proto/archive.h"
 
 #define WINDOW 256u
-#define BUSY_WINDOW ARCHIVE_BLOCKS_MAX /* of a backup while clients are active */
+#define BUSY_WINDOW 24u /* of a backup while clients are active; malloc would map a larger part */
+#define BUSY_REST_FACTOR 3u
+#define ACTIVE_NS (20 * MS_NS)
 #define READS 8u
 #define BIT_PART (1u << READS) /* a snapshot, or a part of the difference */
 #define BIT_REST (BIT_PART << 1)
@@ -47,6 +50,7 @@ enum write_phase {
 	WRITE_FILL,
 	WRITE_PACK,
 	WRITE_REST,
+	WRITE_YIELD,
 	WRITE_END,
 	WRITE_ENDED,
 };
@@ -79,6 +83,8 @@ struct archive_write {
 	bool reading[READS];
 	struct mono_ns window_begun;
 	struct timer rest;
+	uint64_t requests_seen;
+	struct mono_ns active_until;
 
 	/* An incremental backup also reads the window's blocks from the base. */
 	uint8_t *base_data;
@@ -241,6 +247,7 @@ int archive_write_open(struct env *env, struct conductor *c, const struct archiv
 	w->data = aligned_alloc(BLOCK_BYTES, 2 * WINDOW * BLOCK_BYTES);
 	w->base_data = w->data != NULL ? w->data + WINDOW * BLOCK_BYTES : NULL;
 	w->window_blocks = WINDOW;
+	w->requests_seen = env->counters->v[CTR_NBD_REQUESTS];
 	w->part = malloc(ARCHIVE_PART_BYTES);
 	op_init(&w->op, env->ready, write_step);
 	rc = w->data == NULL || w->part == NULL || pack_open(&w->pack) < 0
@@ -451,18 +458,30 @@ static int fill(struct archive_write *w)
 	return 0;
 }
 
-/* AW3: 1: rests; 2: the part ends first. */
+/* A client that waits for each reply rarely has a request in flight when we look. */
+static bool clients_are_active(struct archive_write *w, uint64_t now)
+{
+	uint64_t requests = w->env->counters->v[CTR_NBD_REQUESTS];
+
+	if (requests != w->requests_seen || conductor_has_io(w->c))
+		w->active_until.v = now + ACTIVE_NS;
+	w->requests_seen = requests;
+	return now < w->active_until.v;
+}
+
+/* AW3: 1: rests. */
 static int rest(struct archive_write *w)
 {
 	uint64_t now = clock_now(w->env->clock).v, took = now - w->window_begun.v;
+	bool gentle = w->spec.for_backup && clients_are_active(w, now);
 
-	/* Clients wait while a part is sent, and a client that has gone is noticed between parts. */
-	if ((w->window_blocks == BUSY_WINDOW && w->part_bytes > 0) || w->omitted_blocks >= WINDOW)
-		return 2;
-	w->window_blocks = w->spec.for_backup && conductor_has_io(w->c) ? BUSY_WINDOW : WINDOW;
+	w->window_blocks = gentle ? BUSY_WINDOW : WINDOW;
 	w->filled = w->packed = 0;
-	w->phase = WRITE_FILL;
-	if (!conductor_has_io(w->c))
+	/* Clients wait while a part is sent, and a reader that has gone is noticed between parts. */
+	w->phase = gentle || w->omitted_blocks >= WINDOW ? WRITE_YIELD : WRITE_FILL;
+	if (gentle)
+		took *= BUSY_REST_FACTOR;
+	else if (!conductor_has_io(w->c))
 		return 0;
 	w->rest.deadline.v = now + (took < REST_NS_MAX ? took : REST_NS_MAX);
 	completion_arm(&w->rest.done, &w->op, BIT_REST);
@@ -586,6 +605,9 @@ static int write_run(struct archive_write *w)
 		return 1; /* wait: our next turn */
 	case WRITE_REST:
 		return rest(w);
+	case WRITE_YIELD:
+		w->phase = WRITE_FILL;
+		return 2;
 	case WRITE_END:
 		if (!part_has_room(w, ARCHIVE_HEADER_BYTES + ARCHIVE_END_BYTES))
 			return 2;

@@ -78,7 +78,7 @@ def the_plan_recovers_an_asynchronous_replica():
         c.kill("east")
         c.add_target("south")
         expect("a secondary backs up alone", c.ctl("south", "backup", "create", "pg")["backup"]["name"] == "s")
-        wait_for("east counts as lost", 60, lambda: c.run("south", "failover", "pg", "--to", "south")[0] == 3)
+        wait_for("east is lost", 60, lambda: c.run("south", *"failover pg --to south --without-quorum".split())[0] == 3)
         codes = run_plan(c, (c.root / "plan").read_text(), "south", "south", "explain", "failover")
         expect("the loss is stated, then accepted", codes == [0, 3, 0], codes)
         c.wait_serving("south")

@@ -51,10 +51,19 @@ void dr_plan_begin(FILE *out, const struct context *c)
 		c->site, utc_format(wall_s(), false, now));
 }
 
+static bool uses_quorum(const struct assessment *a, const Adm__Peer *peer)
+{
+	for (size_t i = 0; a->quorum != NULL && i < a->quorum->n_members; i++)
+		if (strcmp(a->quorum->members[i]->name, replica_name(a, peer)) == 0)
+			return strcmp(a->quorum->authority, "members") == 0;
+	return strcmp(replica_mode(a->status, peer), "sync") == 0;
+}
+
 static void print_failover(FILE *out, const struct assessment *a, const Adm__Peer *peer)
 {
 	const char *group = a->status->name, *primary = a->status->primary,
 		   *site = replica_name(a, peer);
+	const char *quorum = uses_quorum(a, peer) ? "" : " --without-quorum";
 
 	fprintf(out, "\n### Recover at %s (%s replica)\n\n", site, replica_mode(a->status, peer));
 	if (strcmp(replica_mode(a->status, peer), "sync") == 0 && fails_over_automatically(a))
@@ -64,13 +73,13 @@ static void print_failover(FILE *out, const struct assessment *a, const Adm__Pee
 	fprintf(out,
 		"Check the state and request the failover. If data could be lost, the command\n"
 		"changes nothing and states the loss:\n\n"
-		"    %s# twinshore explain %s\n    %s# twinshore failover %s --to %s\n\n",
-		site, group, site, group, site);
+		"    %s# twinshore explain %s\n    %s# twinshore failover %s --to %s%s\n\n",
+		site, group, site, group, site, quorum);
 	fprintf(out,
-		"To accept that loss, first power off or isolate each site named by `--fenced`.\n"
-		"Add `--without-quorum` if the previous command asked for it.\n\n"
-		"    %s# twinshore failover %s --to %s --accept-loss unknown --fenced %s",
-		site, group, site, primary);
+		"To accept that loss, first power off or isolate each site named by `--fenced`.\n%s\n"
+		"    %s# twinshore failover %s --to %s%s --accept-loss unknown --fenced %s",
+		quorum[0] == '\0' ? "Add `--without-quorum` if the quorum is lost too.\n" : "",
+		site, group, site, quorum, primary);
 	for (size_t i = 0; i < a->status->n_peers; i++)
 		if (a->status->peers[i] != peer &&
 		    strcmp(replica_mode(a->status, a->status->peers[i]), "sync") == 0)
