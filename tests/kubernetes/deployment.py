@@ -39,6 +39,7 @@ def chart_values(node, cluster):
              "command": ["socat", f"TCP-LISTEN:{node.spare_port},fork,reuseaddr", "UNIX:/csi/csi.sock"],
              "volumeMounts": [{"name": "socket", "mountPath": "/csi"}]}
     return {"cluster": cluster, "image": IMAGE, "snapshots": {"enabled": True},
+            "livenessProbe": {"periodSeconds": 300, "timeoutSeconds": 200},
             "sidecars": {name: {"image": ""} for name in ("provisioner", "attacher", "resizer", "snapshotter")},
             "controller": {"hostNetwork": True, "extraContainers": [relay],
                            "nodeSelector": {"kubernetes.io/hostname": node.name}}}

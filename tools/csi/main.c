@@ -164,7 +164,10 @@ static void leave_init_behind(sigset_t signals)
 
 	sigaddset(&signals, SIGCHLD);
 	sigprocmask(SIG_BLOCK, &signals, NULL);
-	for (worker = fork(); worker > 0;) {
+	worker = fork();
+	if (worker <= 0)
+		return;
+	for (;;) {
 		int signal_number = sigwaitinfo(&signals, NULL), status;
 
 		if (signal_number > 0 && signal_number != SIGCHLD)

@@ -63,6 +63,8 @@ node:
   resources:
     requests: {cpu: 10m, memory: 32Mi}
 
+livenessProbe: {initialDelaySeconds: 30, periodSeconds: 60, timeoutSeconds: 30}
+
 # Requires the snapshot CRDs and the snapshot controller. Creates the VolumeSnapshotClass "twinshore".
 snapshots:
   enabled: false

@@ -19,13 +19,11 @@ metadata:
 securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
 {{- end }}
 
-{{/* Takes the path of the CSI socket. */}}
+{{/* Takes the root context and the path of the CSI socket. */}}
 {{- define "twinshore.liveness" -}}
 livenessProbe:
-  exec: {command: [twinshore-csi, --probe, --endpoint, {{ quote . }}]}
-  initialDelaySeconds: 30
-  periodSeconds: 60
-  timeoutSeconds: 30
+  exec: {command: [twinshore-csi, --probe, --endpoint, {{ last . | quote }}]}
+  {{- toYaml (first .).Values.livenessProbe | nindent 2 }}
 {{- end }}
 
 {{/* Takes a member of the in-cluster pool and a default port. */}}

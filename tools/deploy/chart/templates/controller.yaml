@@ -32,7 +32,7 @@ spec:
           args: {{ toJson .Values.controller.extraArgs }}
           resources: {{ toJson .Values.controller.resources }}
           {{- include "twinshore.unprivileged" . | nindent 10 }}
-          {{- include "twinshore.liveness" "/csi/csi.sock" | nindent 10 }}
+          {{- include "twinshore.liveness" (list . "/csi/csi.sock") | nindent 10 }}
           volumeMounts:
             - {name: socket, mountPath: /csi}
             - {name: config, mountPath: /etc/twinshore, readOnly: true}

@@ -38,7 +38,7 @@ spec:
             - --registration={{ $kubelet }}/plugins_registry/{{ $.Values.driver }}.sock
           env:
             - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
-          {{- include "twinshore.liveness" $socket | nindent 10 }}
+          {{- include "twinshore.liveness" (list $ $socket) | nindent 10 }}
           {{- end }}
           volumeMounts:
             - {name: config, mountPath: /etc/twinshore, readOnly: true}
