@@ -741,7 +741,7 @@ static void status_start(struct session *s, const Adm__StatusRequest *m, uint32_
 	s->state = SESSION_STATUS;
 }
 
-/* Numbers begin anew with the daemon: who goes on from one that is not reached yet has missed all there are. */
+/* Numbers restart if the event file is lost: who goes on from one that is not reached yet has missed all there are. */
 static void events_start(struct session *s, const Adm__EventsRequest *m, uint32_t timeout_ms)
 {
 	struct event e;

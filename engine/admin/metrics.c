@@ -43,7 +43,7 @@ static const struct metric metrics[METRIC_COUNT] = {
 };
 
 static const char *const op_words[IO_OP_COUNT] = {"read", "write", "flush", "trim"};
-static const char *const stage_words[IO_STAGE_COUNT] = {"total", "journal", "remote"};
+static const char *const stage_words[IO_STAGE_COUNT] = {"total", "journal", "remote", "network"};
 
 #define STEP_VOLUMES 32u
 #define STEP_GROUPS 16u
@@ -162,6 +162,10 @@ static void group_samples(struct text *t, struct conductor *c, const struct grou
 			text_add(t, "%s{group=\"%s\",state=\"%s\"} %d\n", name, g->name,
 				 group_state_word((enum group_state)s),
 				 g->state == (enum group_state)s);
+	} else if (id == METRIC_FAILOVER_SECONDS) {
+		if (g->failover_ns != 0)
+			text_add(t, "%s{group=\"%s\"} %.6f\n", name, g->name,
+				 (double)g->failover_ns / 1e9);
 	} else if (id >= METRIC_RECOVERY_AGE && id <= METRIC_PEER_CONNECTED) {
 		recovery_samples(t, c, g, id);
 	} else if (id >= METRIC_PEER_LAG_BYTES && id <= METRIC_RESYNC_LEFT) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The responses to GET /metrics and GET /healthz[/GROUP].
+ * The responses to GET /metrics, GET /healthz[/GROUP] and the requests of the web page.
  *
  * This code runs in the thread of an HTTP connection and calls into the engine's loop for data.  A
  * scrape alternates between a short collection step in the engine and formatting here.  A small
@@ -14,10 +14,12 @@
 
 #include "engine/admin/metrics.h"
 #include "engine/base/err.h"
+#include "engine/node/dashboard.h"
 #include "engine/uring/call.h"
 
 #define ENGINE_TIMEOUT_S 5u
 #define SCRAPES_MAX 32u
+#define PAGES_MAX 8u
 #define HEAD_BYTES_MAX 8192u
 #define PATH_BYTES_MAX 255u
 #define SEND_BYTES (64u << 10)
@@ -49,6 +51,10 @@ static enum MHD_Result respond(struct MHD_Connection *c, unsigned status, const 
 	MHD_add_response_header(response, "Content-Type", type);
 	MHD_add_response_header(response, "Cache-Control", "no-store");
 	MHD_add_response_header(response, "Connection", "close");
+	MHD_add_response_header(response, "X-Content-Type-Options", "nosniff");
+	MHD_add_response_header(
+		response, "Content-Security-Policy",
+		"default-src 'self'; img-src data:; style-src 'self' 'unsafe-inline'");
 	if (status == MHD_HTTP_METHOD_NOT_ALLOWED)
 		MHD_add_response_header(response, "Allow", "GET, HEAD");
 	result = MHD_queue_response(c, status, response);
@@ -164,6 +170,37 @@ static enum MHD_Result answer_metrics(struct http_routes *r, struct MHD_Connecti
 			    "the engine is not responding or is out of memory\n");
 }
 
+/* Browsers have a limit of their own, so that they cannot lock out Prometheus. */
+static enum MHD_Result answer_dashboard(struct http_routes *r, struct MHD_Connection *c)
+{
+	bool admitted = atomic_fetch_add(&r->pages, 1) < PAGES_MAX;
+	char *json = admitted ? dashboard_json(r->admin, r->engine, ENGINE_TIMEOUT_S) : NULL;
+	struct MHD_Response *response;
+
+	atomic_fetch_sub(&r->pages, 1);
+	if (json == NULL)
+		return respond_text(c, MHD_HTTP_SERVICE_UNAVAILABLE,
+				    admitted ? "the engine is not responding or is out of memory\n"
+					     : "too many concurrent requests\n");
+	response = MHD_create_response_from_buffer(strlen(json), json, MHD_RESPMEM_MUST_COPY);
+	free(json);
+	return respond(c, MHD_HTTP_OK, "application/json", response);
+}
+
+static enum MHD_Result answer_file(struct MHD_Connection *c, const char *path)
+{
+	const struct dashboard_file *f = dashboard_files;
+
+	while (f->path != NULL && strcmp(f->path, path) != 0)
+		f++;
+	if (f->path == NULL)
+		return respond_text(c, MHD_HTTP_NOT_FOUND,
+				    "not found; use /, /metrics or /healthz\n");
+	return respond(c, MHD_HTTP_OK, f->type,
+		       MHD_create_response_from_buffer(f->bytes, (void *)(uintptr_t)f->data,
+						       MHD_RESPMEM_PERSISTENT));
+}
+
 enum MHD_Result http_routes_answer(void *arg, struct MHD_Connection *c, const char *path,
 				   const char *method, const char *version, const char *upload,
 				   size_t *upload_bytes, void **state)
@@ -186,5 +223,7 @@ enum MHD_Result http_routes_answer(void *arg, struct MHD_Connection *c, const ch
 		return answer_health(arg, c, NULL);
 	if (strncmp(path, "/healthz/", strlen("/healthz/")) == 0)
 		return answer_health(arg, c, path + strlen("/healthz/"));
-	return respond_text(c, MHD_HTTP_NOT_FOUND, "not found; use /metrics or /healthz\n");
+	if (strcmp(path, "/dashboard.json") == 0)
+		return answer_dashboard(arg, c);
+	return answer_file(c, strcmp(path, "/") == 0 ? "/index.html" : path);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The responses to GET /metrics and GET /healthz. */
+/* The responses to GET /metrics, GET /healthz and the requests of the web page. */
 #ifndef TS_NODE_HTTP_ROUTES_H
 #define TS_NODE_HTTP_ROUTES_H
 
@@ -12,7 +12,7 @@ struct call_queue;
 struct http_routes {
 	const struct admin_server *admin; /* read only through `engine` */
 	struct call_queue *engine;
-	atomic_uint scrapes; /* in progress */
+	atomic_uint scrapes, pages; /* in progress */
 };
 
 /* The access handler for libmicrohttpd; arg is a struct http_routes. */

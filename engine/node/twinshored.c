@@ -22,6 +22,7 @@
 #include "engine/node/config_access.h"
 #include "engine/node/desk.h"
 #include "engine/node/etcd_thread.h"
+#include "engine/node/event_file.h"
 #include "engine/node/log_stderr.h"
 #include "engine/node/quorum_thread.h"
 #include "engine/node/seal.h"
@@ -38,12 +39,15 @@
 #include "engine/uring/notify.h"
 #include "engine/uring/rebind.h"
 #include "engine/uring/signals.h"
+#include "engine/volume/event_history.h"
 
 /*
  * What is larger comes from the kernel, zeroed when it is touched.  The rooms count on it: each group has tables of a few
  * MiB of which it uses a few pages.  Without this word glibc clears them itself as soon as a large block was freed once.
  */
 #define MMAP_BYTES (128 << 10)
+
+#define BESIDE_PATH_BYTES (CONFIG_PATH_BYTES + 16)
 
 #define W_STOP 1u
 #define W_DESK 2u
@@ -69,6 +73,7 @@ struct daemon {
 	struct watchdog *watchdog;
 	struct site *site;
 	struct desk *desk;
+	struct event_file *events;
 	struct seal *seals[SEALS]; /* TLS of this loop by use; NULL: none */
 	struct completion stopped, desk_stopped, seals_stopped[SEALS];
 	bool announced, reload, stopping, parting, stop;
@@ -177,27 +182,42 @@ static void inherit_authority(const char *path)
 		(void)rename(from, path); /* usually there is none */
 }
 
+/* The path is filled in even if its directory cannot be created. */
+static int path_beside(const struct config *c, const char *kind, char ret[BESIDE_PATH_BYTES])
+{
+	struct stat sb;
+
+	if (stat(c->store, &sb) == 0 && S_ISBLK(sb.st_mode)) {
+		/* Not beside a device node: /dev is made anew at each boot. */
+		snprintf(ret, BESIDE_PATH_BYTES, "/var/lib/twinshore/%s.%s", c->name, kind);
+		return file_make_folder("/var/lib/twinshore");
+	}
+	snprintf(ret, BESIDE_PATH_BYTES, "%s.%s", c->store, kind);
+	return 0;
+}
+
+/* The lock on the store also keeps a second daemon away from this file. */
+static void daemon_open_events(struct daemon *d)
+{
+	char path[BESIDE_PATH_BYTES];
+
+	(void)path_beside(&d->config, "events", path);
+	d->events = event_file_open(path, &d->log.log);
+}
+
 /* A small file of the authority, beside the store. */
 static int daemon_open_beside(struct daemon *d, const char *kind, bool inherit,
 			      struct disk **ret_disk, bool *ret_new)
 {
-	char path[CONFIG_PATH_BYTES + 16];
+	char path[BESIDE_PATH_BYTES];
 	struct uring_disk_options o = {.create = true,
 				       .allocate = true,
 				       .bytes = MEMBER_FILE_BYTES,
 				       .lock_wait_ms = URING_LOCK_WAIT_MS};
-	struct stat sb;
-	int rc;
+	int rc = path_beside(&d->config, kind, path);
 
-	if (stat(d->config.store, &sb) == 0 && S_ISBLK(sb.st_mode)) {
-		/* Not beside a device node: /dev is made anew at each boot. */
-		rc = file_make_folder("/var/lib/twinshore");
-		if (rc < 0)
-			return rc;
-		snprintf(path, sizeof(path), "/var/lib/twinshore/%s.%s", d->config.name, kind);
-	} else {
-		snprintf(path, sizeof(path), "%s.%s", d->config.store, kind);
-	}
+	if (rc < 0)
+		return rc;
 	if (inherit)
 		inherit_authority(path);
 	*ret_new = file_is_blank(path);
@@ -366,6 +386,7 @@ static int daemon_open(struct daemon *d)
 			  rc == -ERR_NOT_FOUND ? "; create it with 'twinshore store format'" : "");
 		return rc;
 	}
+	daemon_open_events(d);
 	rc = daemon_open_quorum(d);
 	if (rc < 0)
 		return rc;
@@ -392,6 +413,7 @@ static void daemon_serving(struct daemon *d)
 		o.remote_net = tls_net(seal_tls(d->seals[SEAL_ADMIN]));
 	o.access_warning = &d->access_warning;
 	d->announced = true;
+	event_file_attach(d->events, conductor_events(site_conductor(d->site)));
 	rc = desk_open(uring_loop_env(d->loop), d->site, &o, &d->desk);
 	if (rc < 0) {
 		d->exit_code = 1;
@@ -570,6 +592,7 @@ static void daemon_close(struct daemon *d)
 		quorum_thread_stop_member(d->quorum);
 	if (d->etcd != NULL)
 		etcd_thread_stop(d->etcd);
+	event_file_close(&d->events);
 	if (d->site != NULL && site_state(d->site) == SITE_STOPPED)
 		site_close(&d->site);
 	for (uint32_t use = 0; use < SEALS; use++)

@@ -366,6 +366,7 @@ struct group_status {
 	struct group_usage usage;
 	uint64_t resync_done_bytes, resync_total_bytes; /* at a secondary */
 	uint16_t branch_keep_h;
+	uint64_t failover_ns;  /* duration of the last takeover by this site; 0: unknown or none */
 	uint64_t state_age_ms; /* secondary: how old what it knows of the primary is */
 	bool on_peer_loss_stop;
 	bool on_full_stop;
@@ -422,7 +423,7 @@ struct scrub_status {
 };
 void conductor_scrub_status(const struct conductor *c, struct scrub_status *ret);
 
-/* --- events: numbered, the last EVENTS_KEPT are kept in memory --- */
+/* --- events: numbered, the last EVENTS_KEPT of each class are kept (event_history.h) --- */
 #define EVENTS_KEPT 1024u
 enum event_kind {
 	EVENT_ROLE,
@@ -479,6 +480,7 @@ enum io_stage {
 	IO_STAGE_TOTAL,	  /* submission to answer */
 	IO_STAGE_JOURNAL, /* submission to durable here; writes and trims */
 	IO_STAGE_REMOTE,  /* submission to the peer's acknowledgement */
+	IO_STAGE_NETWORK, /* the part of that which is the round trip of the link */
 	IO_STAGE_COUNT,
 };
 struct volume_times {

@@ -14,6 +14,7 @@
 #include "engine/volume/conductor.h"
 #include "engine/volume/currency.h"
 #include "engine/volume/damage.h"
+#include "engine/volume/event_history.h"
 #include "engine/volume/fence.h"
 #include "engine/volume/flow.h"
 #include "engine/volume/gate.h"
@@ -285,6 +286,8 @@ struct group {
 	enum group_state state_was;
 	enum group_role role_was;
 	bool primary_was_elsewhere; /* becoming the primary then counts as a failover */
+	uint64_t failover_ns;	    /* from the last ping of the old primary until then */
+	uint64_t round_trip_ns;	    /* of the last ping to the synchronous peer; 0: none */
 	uint32_t isr_was;
 	uint64_t epoch_was;
 };
@@ -346,8 +349,7 @@ struct conductor {
 	struct bulk *bulk;
 	struct verifies *verifies;
 	struct list requests;
-	struct event events[EVENTS_KEPT];
-	uint64_t event_seq;
+	struct event_history events;
 	struct op *event_watcher;
 	struct vg_cmd proposals[VG_BATCH_MAX]; /* for the next log entry */
 	uint32_t proposal_count;

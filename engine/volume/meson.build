@@ -2,7 +2,7 @@
 volume_sources = files(
   'branch.c', 'heard.c', 'request_force.c',
   'conductor.c', 'currency.c', 'site_list.c', 'recovery_point.c', 'tenure.c', 'earlier.c',
-  'earlier_msg.c',
+  'earlier_msg.c', 'event_history.c',
   'fence.c', 'objects.c', 'record_draft.c', 'request_label.c', 'request_provision.c', 'sweep.c',
   'export.c', 'gate.c', 'group.c', 'group_io.c', 'group_repl.c', 'repair.c', 'relay.c', 'request.c', 'request_last.c', 'request_past.c', 'request_role.c', 'request_site.c', 'request_snap.c',
   'adopt.c', 'handover.c', 'request_promote.c', 'split_brain.c', 'survey.c', 'tombstone.c',

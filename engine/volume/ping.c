@@ -80,6 +80,7 @@ static bool ping_is_routine(const struct group *g)
 void ping_answered(struct conductor *c, const struct link_msg *m)
 {
 	uint64_t lease_ms = m->lease_ms < c->o.timers.lease_ms ? m->lease_ms : c->o.timers.lease_ms;
+	uint64_t now = clock_now(c->env->clock).v;
 
 	if (m->sent.v > c->ping_mark)
 		return; /* no ping of ours (PG1) */
@@ -91,6 +92,7 @@ void ping_answered(struct conductor *c, const struct link_msg *m)
 			g->handover.stored_cfg[vg_site_index(&g->view, m->site)] = lg->cfg;
 		if (g == NULL || lg->granted == 0 || m->site != group_pair_peer(g))
 			continue; /* J11: an async site's word is no lease */
+		g->round_trip_ns = now > m->sent.v ? now - m->sent.v : 0;
 		g->peer_floor_cfg = lg->cfg;
 		if (g->tenure.shared != 0) {
 			c->tenure_pending = true;

@@ -3,7 +3,7 @@
  * engine/volume/status.c
  * Purpose.     What a person is told of groups, and the numbered events.
  * Invariants.  E1 Event numbers grow by one and are never reused in one boot.
- * Limits.      The last EVENTS_KEPT events.
+ * Limits.      The last EVENTS_KEPT events of each class.
  */
 #include <stdarg.h>
 #include <stdio.h>
@@ -54,48 +54,61 @@ const char *event_kind_word(enum event_kind k)
 	return words[k];
 }
 
+static void event_publish(struct conductor *c, struct event *e, const char *group, const char *from,
+			  const char *to)
+{
+	bool names_group = group[0] != '\0' && e->kind != EVENT_AUDIT;
+
+	e->seq = c->events.last_seq + 1; /* E1 */
+	e->time = clock_wall(c->env->clock);
+	snprintf(e->group, sizeof(e->group), "%s", group);
+	snprintf(e->site, sizeof(e->site), "%s", conductor_site_name(c, c->o.site));
+	snprintf(e->from, sizeof(e->from), "%s", from);
+	snprintf(e->to, sizeof(e->to), "%s", to);
+	log_info(c->env->log, "volume", "%s%s%s %s -> %s: %s", event_kind_word(e->kind),
+		 names_group ? " of group " : "", names_group ? group : "", from, to, e->reason);
+	event_history_add(&c->events, e);
+	event_history_sync(&c->events);
+	if (c->event_watcher != NULL)
+		op_wake(c->event_watcher);
+}
+
 void conductor_event(struct conductor *c, enum event_kind kind, const struct group *g,
 		     const char *from, const char *to, uint64_t bytes, double seconds,
 		     const char *fmt, ...)
 {
-	struct event *e = &c->events[++c->event_seq % EVENTS_KEPT]; /* E1 */
+	struct event e = {.kind = kind, .bytes = bytes, .seconds = seconds};
 	va_list ap;
 
-	memset(e, 0, sizeof(*e));
-	e->seq = c->event_seq;
-	e->time = clock_wall(c->env->clock);
-	e->kind = kind;
-	snprintf(e->group, sizeof(e->group), "%s", g != NULL ? g->name : "");
-	snprintf(e->site, sizeof(e->site), "%s", conductor_site_name(c, c->o.site));
-	snprintf(e->from, sizeof(e->from), "%s", from);
-	snprintf(e->to, sizeof(e->to), "%s", to);
-	e->bytes = bytes;
-	e->seconds = seconds;
 	va_start(ap, fmt);
-	vsnprintf(e->reason, sizeof(e->reason), fmt, ap);
+	vsnprintf(e.reason, sizeof(e.reason), fmt, ap);
 	va_end(ap);
-	log_info(c->env->log, "volume", "%s%s%s %s -> %s: %s", event_kind_word(kind),
-		 g != NULL ? " of group " : "", e->group, from, to, e->reason);
-	if (c->event_watcher != NULL)
-		op_wake(c->event_watcher);
+	event_publish(c, &e, g != NULL ? g->name : "", from, to);
 }
 
 void conductor_audit(struct conductor *c, const char *group, const char *who, const char *result,
 		     const char *request)
 {
-	conductor_event(c, EVENT_AUDIT, NULL, who, result, 0, 0, "%s", request);
-	snprintf(c->events[c->event_seq % EVENTS_KEPT].group, NAME_BYTES_MAX + 1, "%s", group);
+	struct event e = {.kind = EVENT_AUDIT};
+
+	snprintf(e.reason, sizeof(e.reason), "%s", request);
+	event_publish(c, &e, group, who, result);
 }
 
 bool conductor_event_after(const struct conductor *c, uint64_t since, struct event *ret)
 {
-	uint64_t oldest = c->event_seq >= EVENTS_KEPT ? c->event_seq - EVENTS_KEPT + 1 : 1;
-	uint64_t next = since + 1 > oldest ? since + 1 : oldest;
+	const struct event *e;
 
-	if (next > c->event_seq)
-		return false;
-	*ret = c->events[next % EVENTS_KEPT];
-	return true;
+	event_history_sync(&c->events);
+	e = event_history_after(&c->events, since);
+	if (e != NULL)
+		*ret = *e;
+	return e != NULL;
+}
+
+struct event_history *conductor_events(struct conductor *c)
+{
+	return &c->events;
 }
 
 void conductor_watch_events(struct conductor *c, struct op *op)
@@ -206,6 +219,9 @@ void group_note_changes(struct group *g)
 	} else if (role == GROUP_ROLE_PRIMARY && g->primary_was_elsewhere) {
 		g->primary_was_elsewhere = false;
 		counter_add(c->env->counters, CTR_FAILOVERS, 1);
+		g->failover_ns = g->heard.v != 0 && g->heard_epoch + 1 == g->view.epoch
+					 ? clock_now(c->env->clock).v - g->heard.v
+					 : 0;
 	}
 	if (role != g->role_was || state != g->state_was) {
 		char from[64], to[64];
@@ -559,6 +575,7 @@ static void group_fill(struct group *g, struct group_status *s)
 	s->ack_mask = g->open_epoch != 0 ? g->eff.ack_mask : s->isr_mask;
 	if (s->role == GROUP_ROLE_SECONDARY && g->heard.v != 0)
 		s->state_age_ms = (now - g->heard.v) / MS_NS;
+	s->failover_ns = g->failover_ns;
 	s->volume_count = g->volume_count;
 	group_reason(g, s);
 	group_guarantee(g, s);

@@ -572,9 +572,14 @@ void volume_io_time(struct volume_io *io, enum io_stage stage)
 					 [VOLUME_TRIM] = IO_OP_TRIM,
 					 [VOLUME_ZERO] = IO_OP_TRIM};
 	struct io_state *s = io_state(io);
+	struct hist *stages = s->v->hist[ops[io->kind]];
+	const struct group *g = s->v->g;
+	uint64_t ns = clock_now(g->c->env->clock).v - s->began.v;
 
-	hist_record(&s->v->hist[ops[io->kind]][stage],
-		    clock_now(s->v->g->c->env->clock).v - s->began.v);
+	hist_record(&stages[stage], ns);
+	if (stage == IO_STAGE_REMOTE && g->round_trip_ns != 0)
+		hist_record(&stages[IO_STAGE_NETWORK],
+			    g->round_trip_ns < ns ? g->round_trip_ns : ns);
 }
 
 static void io_count(struct volume_io *io, struct group *g)

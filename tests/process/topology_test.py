@@ -274,9 +274,11 @@ class Life:
         expect("no loss", "--accept-loss 0" in self.ctl("south", *force, want=3)["error"]["message"])
         self.ctl("south", *force, "--accept-loss", "0")
         self.serves("south")
+        with open(self.c.path("east", "store.events"), encoding="utf-8") as saved:
+            since = str(len(saved.readlines()))
         self.c.start_all()
         self.replicates("south")
-        roles = [e["to"] for e in self.ctl("east", "events")["events"] if e["kind"] == "role"]
+        roles = [e["to"] for e in self.ctl("east", "events", "--since", since)["events"] if e["kind"] == "role"]
         expect("the returning site never served", roles and not any("primary" in role for role in roles), roles)
         self.fail_back()
 

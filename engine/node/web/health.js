@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+// Rates what the site reports. A rating is a level and a text; only states known to be good are "ok".
+
+const LEVELS = ["critical", "warning", "unknown", "ok", "neutral"];
+const HEARTBEAT_MAX_S = 5;
+const CERTIFICATE_WARNING_S = 30 * 86400;
+
+export const rating = (level, text) => ({level, text});
+export const worstFirst = (a, b) => LEVELS.indexOf(a.level) - LEVELS.indexOf(b.level);
+
+function rate(state, states) {
+  return rating(LEVELS.find((level) => states[level]?.includes(state)) ?? "unknown", state);
+}
+
+// A secondary knows the state of a group only while it hears from the primary.
+export function isCurrent(group) {
+  const link = group.peers.find((peer) => peer.site === group.primary);
+  return !group.is_stale || (link !== undefined && link.state !== "down" && group.age_seconds < HEARTBEAT_MAX_S);
+}
+
+// At a secondary, only the link to the primary carries the group's data.
+export const replicationLinks = (group) => group.peers.filter((peer) => !group.is_stale || peer.site === group.primary);
+
+export function isLagKnown(group, peer) {
+  return isCurrent(group) && !peer.lag_unknown && (peer.durable_known || peer.recovery_time_ns > 0);
+}
+
+export function rateGroup(group) {
+  if (group.split_brain) return rating("critical", "split brain");
+  if (group.orphan) return rating("warning", "orphaned");
+  if (group.demoted) return rating("warning", "demoted");
+  const result = rate(group.state, {
+    ok: ["in-sync", "async", "single"], warning: ["degraded", "resyncing"], critical: ["suspended", "blocked", "failed"],
+  });
+  if (result.level !== "ok") return result;
+  if (!isCurrent(group)) return rating("unknown", "unknown");
+  return group.reason ? rating("warning", `${group.state}, see details`) : result;
+}
+
+export function rateLink(group, peer) {
+  const result = rate(peer.state, {
+    ok: ["streaming", "waiting"], warning: ["catching-up", "resyncing", "joining", "connecting", "paused"], critical: ["down"],
+  });
+  // In snapshot mode, a replica passes through these states with every shipment.
+  const ships = group.is_stale ? peer.recovery_site && group.ship_every_seconds : peer.mode === "snapshot";
+  if (ships && ["catching-up", "resyncing"].includes(peer.state)) return rating("neutral", peer.state);
+  return result.level === "ok" && !isCurrent(group) ? rating("unknown", "unknown") : result;
+}
+
+// The connection to a site, from its entries in all groups. A paused entry says nothing about it.
+export function rateConnection(peers) {
+  if (peers.some((peer) => peer.state === "down")) return rating("critical", "down");
+  return peers.every((peer) => peer.state === "paused") ? rating("warning", "paused") : rating("ok", "up");
+}
+
+export const rateRpo = (peer) => rate(peer.rpo, {ok: ["ok"], warning: ["late"], critical: ["missed"]});
+export const rateTask = (task) => rate(task.state, {ok: ["ok"], neutral: ["pending"], critical: ["overdue", "failing"]});
+export const rateReach = (reachable) => reachable ? rating("ok", "reachable") : rating("critical", "unreachable");
+
+export function rateQuorum(quorum) {
+  if (["alone", "none"].includes(quorum.state)) return rating("neutral", "not a member");
+  return rate(quorum.state, {ok: ["ok"], critical: ["lost", "failed"]});
+}
+
+export function rateStore(store) {
+  if (store.state !== "ok") return rating("critical", store.state);
+  if (store.room === "little") return rating("critical", "almost full");
+  return rate(store.room, {ok: ["ok"], warning: ["low"], critical: ["full"]});
+}
+
+// Everything that is not known to be good, worst first.
+export function problems(data) {
+  const found = [];
+  const check = (subject, {level, text}) => {
+    if (level !== "ok" && level !== "neutral") found.push(rating(level, `${subject}: ${text}`));
+  };
+  check("Quorum", rateQuorum(data.quorum));
+  data.quorum.members.forEach((member) => check(member.name, rateReach(member.reachable)));
+  if (data.store) check("Store", rateStore(data.store));
+  if (data.warnings) check("Site warnings", rating("warning", `${data.warnings} (run twinshore status)`));
+  if (data.certificate_end_ns) {
+    const left = data.certificate_end_ns / 1e9 - data.time;
+    if (left <= 0) check("Certificate", rating("critical", "expired"));
+    else if (left < CERTIFICATE_WARNING_S) check("Certificate", rating("warning", "expires within 30 days"));
+  }
+  for (const group of data.groups ?? []) {
+    check(`Group ${group.name}`, rateGroup(group));
+    for (const peer of replicationLinks(group)) {
+      check(`Link of ${group.name} to ${peer.site}`, rateLink(group, peer));
+      if (peer.rpo) check(`RPO of ${group.name}`, rateRpo(peer));
+    }
+    group.tasks.forEach((task) => check(`${group.name} ${task.kind}`, rateTask(task)));
+  }
+  return found.sort(worstFirst);
+}

@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+// Polls the site and redraws the page. When a poll fails or is late, the last data stays visible but
+// every state becomes "unknown".
+import {element, timestamp} from "./format.js";
+import {problems} from "./health.js";
+import {addGap, addSample} from "./plots.js";
+import * as tables from "./tables.js";
+
+const POLL_MS = 1000;
+const POLL_MAX_MS = 10000;
+const LATE_MS = 4000;
+const TIMEOUT_MS = 15000;
+const PROBLEMS_SHOWN = 4;
+
+const byId = (id) => document.getElementById(id);
+let data = null;
+let fault = null;
+let staleAt = Date.now() + LATE_MS;
+
+function summarize(level, text) {
+  const summary = byId("summary");
+  summary.className = level;
+  if (summary.textContent !== text) summary.textContent = text;
+  document.title = `${level === "ok" ? "" : "(!) "}Twinshore ${data?.site ?? ""}`;
+}
+
+function drawSection(name) {
+  const filter = byId("filter").value.trim().toLowerCase();
+  const fresh = element("div", "", ...tables[name](data, (group) => group.toLowerCase().includes(filter)));
+  if (fault) fresh.querySelectorAll(".badge").forEach((badge) => badge.replaceWith(element("span", "badge unknown", "unknown")));
+  if (!fresh.isEqualNode(byId(name).firstChild)) byId(name).replaceChildren(fresh); // keeps the reader's selection
+}
+
+function draw() {
+  document.body.classList.toggle("stale", fault !== null);
+  if (fault) summarize("critical", `Cannot reach this site: ${fault}. Its current state is unknown.`);
+  if (!data) return;
+  document.querySelector("main").hidden = false;
+  document.body.classList.toggle("witness", !data.store);
+  byId("site").textContent = data.site;
+  byId("version").textContent = data.version;
+  byId("updated").textContent = `Updated ${timestamp(data.time)}`;
+  (data.store ? Object.keys(tables) : ["sites"]).forEach(drawSection);
+  if (fault) return;
+  const found = problems(data);
+  const texts = found.slice(0, PROBLEMS_SHOWN).map((problem) => problem.text);
+  if (found.length > PROBLEMS_SHOWN) texts.push(`${found.length - PROBLEMS_SHOWN} more`);
+  summarize(found[0]?.level ?? "ok", texts.join(" · ") || "This site reports no problems.");
+}
+
+function fail(cause) {
+  fault = cause;
+  draw();
+  addGap();
+}
+
+async function load() {
+  const response = await fetch("dashboard.json", {signal: AbortSignal.timeout(TIMEOUT_MS)}).catch(() => null);
+  if (!response?.ok) throw new Error(response ? `HTTP status ${response.status}` : "no response");
+  return response.json();
+}
+
+// A site that is slow to answer is polled less often.
+async function poll() {
+  const began = performance.now();
+  let pause = POLL_MS;
+  try {
+    data = await load();
+    if (!fault) pause = Math.min(Math.max(POLL_MS, 10 * (performance.now() - began)), POLL_MAX_MS);
+    staleAt = Date.now() + pause + LATE_MS;
+    fault = null;
+    draw();
+    if (data.io) addSample(data);
+  } catch (error) {
+    fail(error.message);
+  } finally {
+    setTimeout(poll, pause);
+  }
+}
+
+function checkAge() {
+  if (!fault && Date.now() > staleAt) fail("no response");
+}
+
+// Browsers delay the timers of a hidden tab, which must not look like an outage.
+setInterval(() => document.hidden || checkAge(), POLL_MS / 2);
+byId("filter").addEventListener("input", draw);
+poll();

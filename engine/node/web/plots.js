@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+// The plots. The daemon reports totals, so a point is the difference between two polls. A value that is
+// unknown is null, which leaves a gap.
+import {bytes, duration, element, legendEntry} from "./format.js";
+import {isLagKnown, replicationLinks} from "./health.js";
+
+const WINDOW_MS = 3600e3;
+const COLORS = ["#2b7bd6", "#e08a2b", "#18a5a7", "#9467d8"];
+
+class Plot {
+  rows = [];
+  canvas = element("div", "plot");
+  legend = element("div", "legend");
+
+  constructor(id, names, format, binary) {
+    Object.assign(this, {names, format, binary});
+    document.getElementById(id).append(this.canvas, this.legend);
+  }
+
+  describe(row) {
+    const text = (value) => value === null ? "–" : this.format(value);
+    this.legend.replaceChildren(...this.names.map((name, i) => legendEntry(COLORS[i], `${name} ${text(row[i + 1])}`)));
+  }
+
+  create() {
+    return new Dygraph(this.canvas, this.rows, {
+      labels: ["time", ...this.names], colors: COLORS, legend: "never", includeZero: true, labelsKMG2: this.binary,
+      strokeWidth: 1.5, fillGraph: true, fillAlpha: 0.08, gridLineColor: "#8fa3b8", axisLineColor: "#8fa3b8",
+      axes: {
+        x: {drawGrid: false, pixelsPerLabel: 65},
+        y: {axisLabelWidth: 64, axisLabelFormatter: (value) => this.format(value)},
+      },
+      highlightCallback: (event, x, points, index) => this.describe(this.rows[index]),
+      unhighlightCallback: () => this.describe(this.rows.at(-1)),
+    });
+  }
+
+  add(values = this.names.map(() => null)) {
+    const now = new Date();
+    this.rows = [...this.rows.filter(([time]) => time < now && now - time < WINDOW_MS), [now, ...values]];
+    this.describe(this.rows.at(-1));
+    if (!window.Dygraph) this.canvas.textContent = "The plot library (dygraphs) is not available.";
+    else if (this.graph) this.graph.updateOptions({file: this.rows});
+    else this.graph = this.create();
+  }
+}
+
+const lag = new Plot("lag", ["worst sync", "worst async"], duration, false);
+const latency = new Plot("latency", ["write mean", "write p99", "read mean", "read p99"], duration, false);
+const throughput = new Plot("throughput", ["write", "read", "replication"], (value) => `${bytes(value)}/s`, true);
+let previous = null;
+
+function worstLag(groups, synchronous) {
+  const lags = groups.flatMap((group) => replicationLinks(group)
+    .filter((peer) => (peer.mode === "sync" && !peer.recovery_site) === synchronous)
+    .map((peer) => isLagKnown(group, peer) ? peer.lag_seconds : null));
+  return lags.length && !lags.includes(null) ? Math.max(...lags) : null;
+}
+
+// The percentile is interpolated within its bucket, as by Prometheus.
+function meanAndP99(before, after) {
+  const count = after.count - before.count;
+  if (count <= 0 || after.sum < before.sum) return [null, null];
+  const mean = (after.sum - before.sum) / count;
+  const rank = 0.99 * count;
+  let [lower, below] = [0, 0];
+  for (const [i, [bound, total]] of after.buckets.entries()) {
+    const within = total - before.buckets[i][1];
+    if (within >= rank) return [mean, lower + (bound - lower) * (rank - below) / (within - below)];
+    [lower, below] = [bound, within];
+  }
+  return [mean, lower];
+}
+
+export function addSample({groups, io}) {
+  const before = previous ?? io;
+  const elapsed = io.clock - before.clock;
+  const rate = (key) => elapsed > 0 && io[key] >= before[key] ? (io[key] - before[key]) / elapsed : null;
+  lag.add([worstLag(groups, true), worstLag(groups, false)]);
+  latency.add([...meanAndP99(before.writes, io.writes), ...meanAndP99(before.reads, io.reads)]);
+  throughput.add(["write_bytes", "read_bytes", "sent_bytes"].map(rate));
+  previous = io;
+}
+
+export function addGap() {
+  if (previous) [lag, latency, throughput].forEach((plot) => plot.add());
+  previous = null;
+}
