@@ -6,6 +6,7 @@ subdir('backup')
 subdir('protect')
 subdir('csi')
 subdir('man')
+subdir('monitoring')
 subdir('systemd')
 subdir('completion')
 

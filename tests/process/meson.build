@@ -51,6 +51,8 @@ if dep_nbd.found()
     endforeach
     test('http-10000-volumes', find_program('http_test.py'), args: [meson.project_build_root(), 'many_volumes_are_scraped'],
          env: ['TS_VOLUMES=10000'], suite: ['process', 'full'], timeout: 900, depends: [twinshored_exe, twinshore_exe])
+    test('dashboard', find_program('dashboard_test.py'), args: [meson.project_build_root()], suite: ['process', 'full'],
+         timeout: 600, depends: [ack_writer, protect_exe, twinshored_exe, witness_exe, twinshore_exe])
     test('heal', find_program('heal_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 400,
          depends: [ack_writer, wan_relay, twinshored_exe, twinshore_exe])
     test('ship', find_program('ship_test.py'), args: [meson.project_build_root()], suite: ['process', 'timing'], timeout: 300,
@@ -114,7 +116,7 @@ if get_option('tests')
        depends: [twinshored_exe, twinshore_exe])
   test('backup', find_program('backup_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
        depends: [twinshored_exe, twinshore_exe])
-  foreach name : ['backup_directory', 'backup_s3', 'drill', 'policy']
+  foreach name : ['backup_directory', 'backup_s3', 'drill', 'events', 'monitoring', 'policy']
     test(name.replace('_', '-'), find_program(name + '_test.py'), args: [meson.project_build_root()], suite: 'process',
          timeout: 600, depends: [protect_exe, twinshored_exe, twinshore_exe, witness_exe])
   endforeach

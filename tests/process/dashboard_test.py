@@ -1,0 +1,120 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""The web page in Chromium, through a failover.  If TS_SCREENSHOTS names a directory, each stage is saved there."""
+import os
+import re
+import shutil
+import sys
+
+from selenium import webdriver
+from selenium.webdriver.chrome.service import Service
+
+from cases import main
+from cluster import wait_for
+from monitoring_test import Monitored
+from scenes import Writer, Writes, expect
+
+MARKUP = '<img src=x> & <b id="markup">"flööd"</b>'
+FLAGS = ("--headless --disable-gpu --disable-quic --no-first-run --disable-background-networking "
+         "--disable-component-update --disable-sync --hide-scrollbars --window-size=1320,1400")
+
+
+class Page(webdriver.Chrome):
+    def __init__(self, cluster):
+        expect("Chromium is installed (tools/deps --test)", shutil.which("chromium") and shutil.which("chromedriver"))
+        options = webdriver.ChromeOptions()
+        options.binary_location = shutil.which("chromium")
+        options.arguments.extend(FLAGS.split() + ["--no-sandbox"] * (os.geteuid() == 0))
+        options.add_argument("--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1")
+        super().__init__(service=Service(shutil.which("chromedriver")), options=options)
+        self.cluster = cluster
+
+    def visit(self, site):
+        self.get(f"http://127.0.0.1:{self.cluster.metrics_port(site)}/")
+        self.shows("#site", site)
+
+    def text(self, selector):
+        """The text of the first such element, or None."""
+        return self.execute_script("return document.querySelector(arguments[0])?.innerText", selector)
+
+    def shows(self, selector, pattern):
+        wait_for(f"{selector} shows {pattern}", 60, lambda: re.search(pattern, self.text(selector) or ""))
+
+    def is_stale(self):
+        self.shows("#summary.critical", "Cannot reach this site")
+        expect("nothing looks healthy", self.text(".ok") is None, self.text(".ok"))
+
+    def capture(self, name):
+        if "TS_SCREENSHOTS" in os.environ:
+            self.save_screenshot(os.path.join(os.environ["TS_SCREENSHOTS"], name + ".png"))
+
+
+def healthy_site(c, page):
+    page.visit("east")
+    writer = Writer(Writes(c, os.path.join(sys.argv[1], "tests/process/ack_writer")), "east")
+    page.shows("#summary.ok", "no problems")
+    page.shows("#groups", r"pg\s+in-sync\s+primary")
+    page.shows("#replicas", r"east → south\s+async\s+streaming.* old\)\s+5 min: ok")
+    page.shows("#tasks", r"RPO .*, RTO ")
+    page.shows("#space", "writable of 256 MiB")
+    page.shows("#lag .legend", r"worst sync \d")
+    page.shows("#latency .legend", "write p99 [1-9]")
+    page.shows("#throughput .legend", "write [1-9]")
+    page.shows("#throughput .plot", "iB/s")
+    page.capture("healthy")
+    writer.join()
+    messages = page.get_log("browser")
+    expect("the console has no errors", not messages, messages)
+    page.find_element("id", "filter").send_keys("other")
+    page.shows("#groups", "No groups")
+
+
+def failover(c, page):
+    c.in_sync()
+    page.visit("west")
+    page.shows("#groups", r"pg\s+in-sync\s+secondary")
+    c.kill("east")
+    page.shows("#groups", r"pg\s+degraded\s+primary\s+west")
+    page.shows("#sites", r"east\s+down\s+unreachable")
+    page.shows("#events", "granted to site west")
+    page.shows("#summary.critical", "east")
+    page.capture("failover")
+    page.visit("witness")
+    page.shows("#summary.critical", "east: unreachable")
+    page.capture("witness")
+
+
+def frozen_and_dead_site(c, page):
+    page.visit("west")
+    c.freeze("west")
+    page.is_stale()
+    page.capture("stale")
+    c.thaw("west")
+    page.shows("#groups", "degraded")
+    c.kill("west")
+    page.is_stale()
+
+
+def disaster(c, page):
+    page.visit("south")
+    page.shows("#groups .unknown", "unknown")
+    page.capture("cut-off")
+    c.ctl("south", "failover", "pg", "--to", "south", "--without-quorum", "--accept-loss", "unknown",
+          "--fenced", "east", "--fenced", "west", "--reason", MARKUP)
+    page.shows("#events", re.escape(MARKUP))
+    expect("a user's text stays text", page.text("img, #markup") is None)
+
+
+def the_page_follows_a_failover():
+    with Monitored(size="256MiB") as c, Page(c) as page:
+        c.populate("32MiB")
+        for stage in (healthy_site, failover, frozen_and_dead_site, disaster):
+            try:
+                stage(c, page)
+            except Exception:
+                print(page.text("body"), page.get_log("browser"))
+                raise
+
+
+if __name__ == "__main__":
+    sys.exit(main(the_page_follows_a_failover))

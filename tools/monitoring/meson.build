@@ -1,0 +1,2 @@
+# SPDX-License-Identifier: Apache-2.0
+install_data('alerts.yaml', 'grafana.json', install_dir: get_option('datadir') / 'twinshore' / 'monitoring')
