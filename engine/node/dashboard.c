@@ -36,8 +36,7 @@ static const struct {
 	{&adm__member__descriptor, " name reachable "},
 	{&adm__group__descriptor,
 	 " name role state primary epoch reason peers is_stale age_seconds orphan snapshots"
-	 " rpo_seconds history_reachable history_time_ns usage demoted split_brain tasks"
-	 " ship_every_seconds "},
+	 " rpo_seconds history_reachable history_time_ns usage demoted split_brain tasks mode "},
 	{&adm__peer__descriptor,
 	 " site mode state durable_known lag_bytes lag_seconds lag_unknown resync_bytes_left rpo"
 	 " recovery_site recovery_time_ns recovery_age_seconds "},

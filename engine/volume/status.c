@@ -511,12 +511,26 @@ static void group_guarantee(struct group *g, struct group_status *s)
 			 "an acknowledged write is on stable storage at %s", where);
 }
 
+static void history_fill(const struct group *g, struct replica *r, struct group_status *s)
+{
+	struct replica_history_status history = {0};
+
+	s->history_s = g->view.config.history_s;
+	s->history_bytes = g->view.config.history_bytes;
+	if (r != NULL)
+		replica_history_status(r, &history);
+	s->history_kept = history.bytes;
+	s->history_short = history.is_short;
+	s->history_reachable = history.reachable;
+	s->history_lsn = history.earliest;
+	s->history_time = history.earliest_time;
+}
+
 static void group_fill(struct group *g, struct group_status *s)
 {
 	struct conductor *c = g->c;
 	struct replica *r = replica_find(c->store, &g->uuid);
 	struct replica_status st = {0};
-	struct replica_history_status history = {0};
 	uint64_t now = clock_now(c->env->clock).v;
 
 	memset(s, 0, sizeof(*s));
@@ -547,17 +561,9 @@ static void group_fill(struct group *g, struct group_status *s)
 	s->ship_every_s = g->view.config.ship_every_s;
 	s->rpo_s = g->view.config.rpo_s;
 	s->ship_keep = g->view.config.ship_keep;
-	s->history_s = g->view.config.history_s;
-	s->history_bytes = g->view.config.history_bytes;
+	history_fill(g, r, s);
 	if (r != NULL)
 		replica_status(r, &st);
-	if (r != NULL)
-		replica_history_status(r, &history);
-	s->history_kept = history.bytes;
-	s->history_short = history.is_short;
-	s->history_reachable = history.reachable;
-	s->history_lsn = history.earliest;
-	s->history_time = history.earliest_time;
 	s->newest_time = lag_time(&g->lag, st.commit);
 	s->head = st.tail;
 	s->commit = st.visible;

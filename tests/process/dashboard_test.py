@@ -73,6 +73,7 @@ def failover(c, page):
     c.in_sync()
     page.visit("west")
     page.shows("#groups", r"pg\s+in-sync\s+secondary")
+    page.shows("#replicas", r"east → west\s+sync\s+streaming.*every acknowledged write")
     c.kill("east")
     page.shows("#groups", r"pg\s+degraded\s+primary\s+west")
     page.shows("#sites", r"east\s+down\s+unreachable")
@@ -98,6 +99,7 @@ def frozen_and_dead_site(c, page):
 def disaster(c, page):
     page.visit("south")
     page.shows("#groups .unknown", "unknown")
+    page.shows("#replicas", r"west → south\s+async\s+down")
     page.capture("cut-off")
     c.ctl("south", "failover", "pg", "--to", "south", "--without-quorum", "--accept-loss", "unknown",
           "--fenced", "east", "--fenced", "west", "--reason", MARKUP)

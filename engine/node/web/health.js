@@ -20,6 +20,7 @@ export function isCurrent(group) {
 
 // At a secondary, only the link to the primary carries the group's data.
 export const replicationLinks = (group) => group.peers.filter((peer) => !group.is_stale || peer.site === group.primary);
+export const linkMode = (group, peer) => group.is_stale ? group.mode : peer.mode;
 
 export function isLagKnown(group, peer) {
   return isCurrent(group) && !peer.lag_unknown && (peer.durable_known || peer.recovery_time_ns > 0);
@@ -42,7 +43,7 @@ export function rateLink(group, peer) {
     ok: ["streaming", "waiting"], warning: ["catching-up", "resyncing", "joining", "connecting", "paused"], critical: ["down"],
   });
   // In snapshot mode, a replica passes through these states with every shipment.
-  const ships = group.is_stale ? peer.recovery_site && group.ship_every_seconds : peer.mode === "snapshot";
+  const ships = linkMode(group, peer) === "snapshot";
   if (ships && ["catching-up", "resyncing"].includes(peer.state)) return rating("neutral", peer.state);
   return result.level === "ok" && !isCurrent(group) ? rating("unknown", "unknown") : result;
 }

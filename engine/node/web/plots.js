@@ -2,7 +2,7 @@
 // The plots. The daemon reports totals, so a point is the difference between two polls. A value that is
 // unknown is null, which leaves a gap.
 import {bytes, duration, element, legendEntry} from "./format.js";
-import {isLagKnown, replicationLinks} from "./health.js";
+import {isLagKnown, linkMode, replicationLinks} from "./health.js";
 
 const WINDOW_MS = 3600e3;
 const COLORS = ["#2b7bd6", "#e08a2b", "#18a5a7", "#9467d8"];
@@ -52,7 +52,7 @@ let previous = null;
 
 function worstLag(groups, synchronous) {
   const lags = groups.flatMap((group) => replicationLinks(group)
-    .filter((peer) => (peer.mode === "sync" && !peer.recovery_site) === synchronous)
+    .filter((peer) => (linkMode(group, peer) === "sync") === synchronous)
     .map((peer) => isLagKnown(group, peer) ? peer.lag_seconds : null));
   return lags.length && !lags.includes(null) ? Math.max(...lags) : null;
 }

@@ -77,14 +77,14 @@ function lag(group, peer) {
 
 function recoveryPoint(group, peer) {
   if (peer.recovery_time_ns) return `${timestamp(peer.recovery_time_ns / 1e9)} (${duration(peer.recovery_age_seconds)} old)`;
-  const inSync = peer.mode === "sync" && !peer.recovery_site && group.state === "in-sync";
+  const inSync = health.linkMode(group, peer) === "sync" && group.state === "in-sync";
   return inSync && health.rateLink(group, peer).level === "ok" ? "every acknowledged write" : "unknown";
 }
 
 export function replicas(data, matches) {
   const row = (group, peer) => [
     element("b", "", group.name), group.is_stale ? `${peer.site} → ${data.site}` : `${data.site} → ${peer.site}`,
-    peer.mode === "sync" && peer.recovery_site ? "async" : peer.mode, health.rateLink(group, peer), lag(group, peer),
+    health.linkMode(group, peer), health.rateLink(group, peer), lag(group, peer),
     peer.resync_bytes_left ? bytes(peer.resync_bytes_left) : NONE, recoveryPoint(group, peer),
     peer.rpo ? health.rating(health.rateRpo(peer).level, `${duration(group.rpo_seconds)}: ${peer.rpo}`) : NONE,
   ];
