@@ -104,8 +104,11 @@ void member_change_run(struct member *m)
 	if (consensus_role(m->consensus) == CONSENSUS_LEADER) {
 		if (!consensus_is_settled(m->consensus))
 			return; /* wait: the change before */
-		if (member_change_busy(m) || somebody_joins(m))
-			member_carry_out(m, consensus_begin_term(m->consensus, now));
+		/*
+		 * Even with no change pending: only an entry of this term truncates the uncommitted
+		 * tail of a deposed leader, which a session would otherwise wait for (SE1).
+		 */
+		member_carry_out(m, consensus_begin_term(m->consensus, now));
 		if (member_change_busy(m) && consensus_may_change(m->consensus))
 			work(m);
 		if (m->state == MEMBER_RUNNING && consensus_is_settled(m->consensus))

@@ -168,6 +168,46 @@ START_TEST(a_session_is_renewed_by_a_majority_and_nothing_is_written_for_it)
 }
 END_TEST
 
+static void set_isolated(struct cluster *c, uint32_t member, bool isolated)
+{
+	for (uint32_t i = 0; i < c->count; i++) {
+		world_cut(c->n[member].node, c->n[i].node, isolated && i != member);
+		world_cut(c->n[i].node, c->n[member].node, isolated && i != member);
+	}
+}
+
+START_TEST(uncommitted_entries_of_a_deposed_leader_do_not_block_its_session)
+{
+	struct vg_cmd cmd = {.kind = VG_TOUCH, .vg = {{1}}, .cfg = 1, .from = 1, .site = 1};
+	uint64_t committed;
+	uint32_t deposed;
+	struct cluster c;
+
+	cluster_open(&c, 22, 3);
+	c.opts.preferred = NULL;
+	for (uint32_t i = 0; i < 3; i++)
+		cluster_boot(&c, i);
+	ck_assert(run_until_settled(&c, 5000));
+	cluster_run_ms(&c, 5000);
+	deposed = (uint32_t)cluster_leader(&c);
+	committed = cluster_status(&c, deposed).last_index;
+	set_isolated(&c, deposed, true);
+	for (uint32_t i = 0; i < 3; i++) {
+		ck_assert_int_eq(authority_propose(c.n[deposed].authority, &cmd, 1), 0);
+		cluster_run_ms(&c, 20);
+	}
+	ck_assert_uint_eq(cluster_status(&c, deposed).last_index, committed + 3);
+	cluster_run_ms(&c, 10000);
+	set_isolated(&c, deposed, false);
+	cluster_run_ms(&c, 10000);
+	authority_renew(c.n[deposed].authority, 7);
+	cluster_run_ms(&c, 100);
+	ck_assert_uint_eq(authority_status(c.n[deposed].authority)->session, 7);
+	ck_assert_str_eq(c.fault, "");
+	cluster_close(&c);
+}
+END_TEST
+
 /* Else a site that remembers the group (authority_own.c) would have it for ever, and its data. */
 START_TEST(a_deletion_that_is_in_a_snapshot_only_is_known_after_a_restart)
 {
@@ -573,6 +613,7 @@ int main(void)
 	tcase_add_test(t, what_an_older_member_cannot_apply_is_not_proposed);
 	tcase_add_test(t, a_deletion_that_is_in_a_snapshot_only_is_known_after_a_restart);
 	tcase_add_test(t, a_session_is_renewed_by_a_majority_and_nothing_is_written_for_it);
+	tcase_add_test(t, uncommitted_entries_of_a_deposed_leader_do_not_block_its_session);
 	tcase_add_test(t, leadership_goes_to_the_preferred_member);
 	tcase_add_test(t, a_rolled_back_member_is_refused);
 	tcase_add_test(t, an_emptied_member_takes_part_in_nothing);
