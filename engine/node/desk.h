@@ -7,7 +7,7 @@
 #include "engine/node/config.h"
 #include "engine/node/site.h"
 
-#define TWINSHORE_VERSION "0.2.0"
+#define TWINSHORE_VERSION "0.3.0"
 
 struct desk;
 struct log;
