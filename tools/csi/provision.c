@@ -115,42 +115,27 @@ static int prepare_clone(struct call *call, const struct order *order, struct fo
 			    &create->bytes);
 }
 
-static int create_new(struct call *call, const struct survey *survey, const struct order *order,
-		      struct found *ret)
+/* On success, ret->group is the group as it was after the volume had been created. */
+static int create_in_group(struct call *call, const struct survey *survey,
+			   const struct order *order, const struct found *source,
+			   Adm__VolumeCreate *create, struct found *ret)
 {
-	Adm__VolumeCreate create = ADM__VOLUME_CREATE__INIT;
-	const struct storage_class *class = &order->class;
-	bool clones = order->source_id[0] != '\0';
-	struct found source;
-	int rc;
+	int rc = groups_provide(call, survey, &order->class, order->name, source, ret);
 
-	create.name = order->name;
-	create.block_bytes = class->block_size.value != 0 ? 512 : 4096;
-	create.reserve = class->reserve.value != 0;
-	create.iops = (uint32_t)(class->iops.value);
-	create.bandwidth_bytes_s = class->bandwidth.value;
-	PUT(call, &create, labels, LABEL_REQUEST, order->hash);
-	if (class->claim[0] != '\0')
-		PUT(call, &create, labels, LABEL_CLAIM, class->claim);
-	rc = clones ? prepare_clone(call, order, &source, &create)
-		    : range_choose(call, order->range, order->bytes_min, DEFAULT_BYTES,
-				   &create.bytes);
-	if (rc == 0)
-		rc = groups_provide(call, survey, class, order->name, clones ? &source : NULL, ret);
 	if (rc != 0)
 		return rc;
-	create.group = ret->group->name;
-	if (clones && order->source_kind == ID_VOLUME &&
-	    !streq(source.group->primary, ret->group->primary))
+	create->group = ret->group->name;
+	if (source != NULL && order->source_kind == ID_VOLUME &&
+	    !streq(source->group->primary, ret->group->primary))
 		rc = call_fail(call, GRPC_INVALID_ARGUMENT,
 			       "cannot clone %s into group %s: their primaries differ. "
 			       "Restore from a snapshot instead.",
-			       order->source_id, create.group);
+			       order->source_id, create->group);
 	else
-		rc = pool_object(call, ret->pool, REQUEST(VOLUME_ENSURE, volume_ensure, &create),
+		rc = pool_object(call, ret->pool, REQUEST(VOLUME_ENSURE, volume_ensure, create),
 				 &ret->object);
 	if (rc == 0)
-		return catalog_get(call, ret->pool, ADM__OBJECT_KIND__GROUP, create.group, "",
+		return catalog_get(call, ret->pool, ADM__OBJECT_KIND__GROUP, create->group, "",
 				   &ret->group);
 	if (!status_is_uncertain(rc)) {
 		const char *cause = call_printf(call, "%s", call->error);
@@ -171,6 +156,39 @@ static int remove_volume(struct call *call, const struct found *found)
 	return pool_change(call, found->pool, REQUEST(VOLUME_DELETE, volume_delete, &request));
 }
 
+static int create_new(struct call *call, const struct survey *survey, const struct order *order,
+		      struct found *ret)
+{
+	Adm__VolumeCreate create = ADM__VOLUME_CREATE__INIT;
+	const struct storage_class *class = &order->class;
+	bool clones = order->source_id[0] != '\0';
+	struct found source;
+	int rc;
+
+	create.name = order->name;
+	create.block_bytes = class->block_size.value != 0 ? 512 : 4096;
+	create.reserve = class->reserve.value != 0;
+	create.iops = (uint32_t)(class->iops.value);
+	create.bandwidth_bytes_s = class->bandwidth.value;
+	PUT(call, &create, labels, LABEL_REQUEST, order->hash);
+	if (class->claim[0] != '\0')
+		PUT(call, &create, labels, LABEL_CLAIM, class->claim);
+	rc = clones ? prepare_clone(call, order, &source, &create)
+		    : range_choose(call, order->range, order->bytes_min, DEFAULT_BYTES,
+				   &create.bytes);
+	if (rc != 0)
+		return rc;
+	rc = create_in_group(call, survey, order, clones ? &source : NULL, &create, ret);
+	if (rc == 0 && label_of(ret->group, LABEL_CLOSED)[0] != '\0') {
+		if (remove_volume(call, ret) == 0 && groups_prune(call, ret->pool, ret->group) != 0)
+			return GRPC_ABORTED;
+		return call_fail(call, GRPC_ABORTED, "another controller is deleting group %s",
+				 create.group);
+	}
+	return rc == GRPC_NOT_FOUND ? GRPC_ABORTED
+				    : rc; /* the group or the source was just deleted */
+}
+
 static int create_volume(struct call *call, const void *in, void *out)
 {
 	const Csi__V1__CreateVolumeRequest *request = in;
@@ -186,15 +204,8 @@ static int create_volume(struct call *call, const void *in, void *out)
 		return rc;
 	catalog_survey(call, &survey);
 	rc = find_existing(call, &survey, &order, &found);
-	if (rc == GRPC_NOT_FOUND) {
+	if (rc == GRPC_NOT_FOUND)
 		rc = create_new(call, &survey, &order, &found);
-		if (rc == 0 && label_of(found.group, LABEL_CLOSED)[0] != '\0') {
-			(void)remove_volume(call, &found);
-			rc = call_fail(call, GRPC_ABORTED,
-				       "another controller is deleting group %s",
-				       found.group->name);
-		}
-	}
 	if (rc != 0)
 		return rc;
 	response->volume = volume_describe(call, found.object);
