@@ -201,16 +201,32 @@ static enum MHD_Result answer_file(struct MHD_Connection *c, const char *path)
 						       MHD_RESPMEM_PERSISTENT));
 }
 
+/* libmicrohttpd accepts empty names and control characters. */
+static enum MHD_Result check_header(void *arg, enum MHD_ValueKind kind, const char *name,
+				    const char *value)
+{
+	bool *malformed = arg;
+
+	*malformed |= name[0] == '\0';
+	for (; value != NULL && *value != '\0'; value++)
+		*malformed |= (unsigned char)*value < ' ' && *value != '\t';
+	return MHD_YES;
+}
+
 enum MHD_Result http_routes_answer(void *arg, struct MHD_Connection *c, const char *path,
 				   const char *method, const char *version, const char *upload,
 				   size_t *upload_bytes, void **state)
 {
 	const union MHD_ConnectionInfo *head =
 		MHD_get_connection_info(c, MHD_CONNECTION_INFO_REQUEST_HEADER_SIZE);
+	bool malformed = false;
 
 	if (head != NULL && head->header_size > HEAD_BYTES_MAX)
 		return respond_text(c, MHD_HTTP_REQUEST_HEADER_FIELDS_TOO_LARGE,
 				    "the request header is too large\n");
+	MHD_get_connection_values(c, MHD_HEADER_KIND, check_header, &malformed);
+	if (malformed)
+		return respond_text(c, MHD_HTTP_BAD_REQUEST, "the request header is malformed\n");
 	if (strcmp(method, "GET") != 0 && strcmp(method, "HEAD") != 0)
 		return respond_text(c, MHD_HTTP_METHOD_NOT_ALLOWED, "use GET or HEAD\n");
 	if (path[0] != '/')
