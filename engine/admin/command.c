@@ -189,6 +189,10 @@ static void group_delete(struct session *s, const Adm__GroupDelete *m, uint32_t 
 
 	if (!name_ok(s, "group", m->name))
 		return;
+	if (m->uuid[0] != '\0' && uuid_parse(m->uuid, &r->only_group) < 0) {
+		session_refuse(s, -ERR_INVALID, "", "'%.80s' is not a UUID", m->uuid);
+		return;
+	}
 	fill(r->group.name, sizeof(r->group.name), m->name);
 	r->force = m->force;
 	change_submit(s);

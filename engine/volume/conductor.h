@@ -239,6 +239,7 @@ struct conductor_request {
 	uint64_t bytes;			   /* STORE_GROW: 0: what the disk has */
 	struct snapshot_spec snapshot;
 	struct object_spec object;
+	struct uuid only_group;	       /* GROUP_DELETE: nil for any group of that name */
 	struct failover_spec failover; /* FAILOVER */
 	struct failover_loss loss;     /* FAILOVER: out, with -ERR_REFUSED */
 	struct scrub_result scrub;     /* SCRUB: out */

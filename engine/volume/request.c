@@ -118,6 +118,8 @@ static int request_group_delete(struct conductor_request *r)
 	struct group *g =
 		conductor_group_named(r->c, r->group.name, (uint32_t)strlen(r->group.name));
 
+	if (g != NULL && !uuid_is_nil(&r->only_group) && !uuid_equal(&r->only_group, &g->uuid))
+		return request_fail(r, -ERR_NOT_FOUND, "group %s has another UUID", g->name);
 	if (request_check_holds(r, g, NULL) < 0)
 		return -ERR_IN_USE;
 	if (request_state(r)->phase == REQ_NEW && g != NULL &&
@@ -517,7 +519,8 @@ static int request_volume_record(struct conductor_request *r, struct group *g,
 	if (r->kind == REQUEST_VOLUME_CREATE) {
 		if (v != NULL)
 			return v->bytes == w->bytes && v->block_bytes == w->block_bytes &&
-					       (v->options.reserve || !r->volume_set.options.reserve)
+					       (v->options.reserve ||
+						!r->volume_set.options.reserve)
 				       ? provision_same_volume(r, g, &v->uuid)
 				       : request_fail(
 						 r, -ERR_EXISTS,

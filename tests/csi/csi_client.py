@@ -132,7 +132,8 @@ class Client:
                 expect("a concurrent call is aborted", e.code == "ABORTED", e)
         expect(f"one concurrent {method} succeeds", responses)
         again = self.call(method, **fields)
-        expect(f"{method} is idempotent", all(r == again for r in responses), (responses, again))
+        measures = method in ("GetCapacity", "NodeGetVolumeStats")  # free space changes in the background
+        expect(f"{method} is idempotent", measures or all(r == again for r in responses), (responses, again))
         return again
 
     def create(self, name, *args, **options):

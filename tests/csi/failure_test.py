@@ -21,7 +21,7 @@ class EtcdPool(Pool, EtcdCluster):
 
 
 class Tripwire:
-    """Relays a site's admin socket, and calls `action` instead of delivering a chosen response."""
+    """Relays a site's admin socket, and calls `action` before delivering a chosen response."""
 
     def __init__(self, path):
         self.site, self.path, self.left, self.action = path, path + ".relay", 0, None
@@ -43,7 +43,6 @@ class Tripwire:
                     self.left -= 1
                     if self.left == 0:
                         self.action()
-                        break
                 sink.sendall(head + body)
         with contextlib.suppress(OSError):
             sink.shutdown(socket.SHUT_RDWR)
@@ -73,6 +72,31 @@ def every_call_survives_a_kill_after_each_step():
                     break
             expect("the calls were interrupted", len(hits) > 60, hits)
             return f"{len(hits)} interruptions"
+
+
+def a_stalled_deletion_spares_a_new_volume():
+    """A group with shipped snapshots is deleted by force, so only the driver's protocol protects the volume."""
+    parameters = {"replication": "async", "mode": "snapshot", "every": "1s"}
+    with Pool(sys.argv[1], size="128MiB") as pool:
+        wire, entry = Tripwire(pool.path("east", "admin")), pool.entry()
+        entry["sites"][0]["admin"] = f"unix:{wire.path}"
+        with Controller(pool.build, entry) as stalled, Controller(pool.build, pool.entry()) as other:
+            volumes = []
+
+            def create():
+                request = volume_request(f"v{len(volumes)}", parameters=parameters)
+                volumes.append(other.retry("CreateVolume", **request).volume.volume_id)
+            create()
+            wire.action = create
+            for step in itertools.count(1):
+                wait_for("a shipped snapshot", 60, lambda: pool.snapshots("east", volumes[-1].split("/")[0]))
+                wire.left = step
+                stalled.retry("DeleteVolume", volume_id=volumes[-1])
+                if wire.left > 0:
+                    break
+                expect(f"a volume created at step {step} remains", other.volumes() == volumes[step:] != [], volumes)
+            expect("the deletion was stalled at each step", step > 6, step)
+            pool.expect_empty()
 
 
 def calls_follow_a_failover():
@@ -125,5 +149,5 @@ def groups_are_placed_by_class_and_free_space():
 
 
 if __name__ == "__main__":
-    sys.exit(main(every_call_survives_a_kill_after_each_step, calls_follow_a_failover,
-                  groups_are_placed_by_class_and_free_space))
+    sys.exit(main(every_call_survives_a_kill_after_each_step, a_stalled_deletion_spares_a_new_volume,
+                  calls_follow_a_failover, groups_are_placed_by_class_and_free_space))

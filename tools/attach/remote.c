@@ -59,8 +59,8 @@ struct remote {
 	uint32_t refusal;
 	const struct line *refuser;
 	uint64_t pauses;
-	struct mono_ns lost;  /* when the pause began */
-	struct mono_ns found; /* when it ended */
+	struct mono_ns lost;   /* when the pause began */
+	struct mono_ns found;  /* when it ended */
 	struct mono_ns fenced; /* when a site first fenced us in this pause; 0: none has */
 	struct {
 		uint32_t sites;	      /* one bit for each that last answered "no such export" */

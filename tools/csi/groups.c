@@ -64,11 +64,14 @@ static int check_empty(struct call *call, const struct pool *pool, const Adm__Ob
 			   refuse_kept_snapshots, NULL);
 }
 
-static int delete_group(struct call *call, const struct pool *pool, char *name, bool force)
+/* Names are reused, so the UUID keeps a late request away from a group's successor. */
+static int delete_group(struct call *call, const struct pool *pool, char *name, char *uuid,
+			bool force)
 {
 	Adm__GroupDelete request = ADM__GROUP_DELETE__INIT;
 
 	request.name = name;
+	request.uuid = uuid;
 	request.force = force;
 	return pool_change(call, pool, REQUEST(GROUP_DELETE, group_delete, &request));
 }
@@ -92,7 +95,7 @@ int groups_prune(struct call *call, const struct pool *pool, Adm__Object *group)
 	if (rc == 0)
 		rc = check_empty(call, pool, group);
 	if (rc == 0)
-		rc = delete_group(call, pool, group->name, group->snapshot_count > 0);
+		rc = delete_group(call, pool, group->name, group->uuid, group->snapshot_count > 0);
 	return rc == GRPC_NOT_FOUND || rc == GRPC_FAILED_PRECONDITION ? 0 : rc;
 }
 
@@ -143,7 +146,7 @@ static int complete_group(struct call *call, const struct storage_class *class, 
 	if (rc != 0 && !status_is_uncertain(rc)) {
 		const char *cause = call_printf(call, "%s", call->error);
 
-		if (delete_group(call, ret->pool, name, false) != 0)
+		if (delete_group(call, ret->pool, name, "", false) != 0)
 			rc = GRPC_ABORTED;
 		call_set_error(call, "%s", cause);
 	}
