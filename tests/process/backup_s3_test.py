@@ -64,7 +64,7 @@ def prune_renews_retained_locks_and_deletes_expired_versions():
         for name in "ab":
             c.write("east", os.urandom(MIB))
             c.back_up(name)
-        c.add_target("east", *minio.target("expiring"), "--lock", "3s")
+        c.add_target("east", *minio.target("expiring"), "--lock", "5s")
         c.ctl("east", "backup", "prune", "pg", "--keep", "2")
         expect("both are locked now", all(b["locked_until"] for b in c.ctl("east", "backup", "list")["backups"]))
         c.add_target("east", *minio.target("expiring"))
