@@ -153,13 +153,55 @@ def a_killed_backup_resumes_and_excludes_prune():
         c.expect_restore("pg", c.content("east"))
 
 
+def lost_and_damaged_backups_do_not_count():
+    with sites(1) as c:
+        def passes():
+            return c.run("east", "assess")[0] == 0
+
+        c.back_up("a")
+        expect("a backup counts", passes())
+        objects(c, "data")[0].write_bytes(b"bad")
+        c.refuses("east", "altered", "backup", "verify")
+        expect("a damaged one does not", not passes() and c.ctl("west", "backup", "list")["backups"][0]["damaged"])
+        c.wait_task("east", "backup", "failing", "damaged")
+        expect("the next one is full", not c.back_up("b")["backup"]["incremental"])
+        wait_for("it counts", 60, passes)
+        c.ctl("east", "backup", "prune", "pg", "--keep", "1")
+        expect("the marker goes with its layer", passes() and not objects(c, "damaged"))
+        c.ctl("east", "backup", "prune", "pg@b")
+        expect("a pruned backup does not count", not passes())
+        c.ctl("east", "backup", "create", "pg@b")
+        wait_for("it counts again", 60, passes)
+        c.ctl("east", "backup", "target", "remove", "t")
+        expect("nor does one in a removed target", not passes())
+
+
+def a_restored_copy_does_not_replace_the_original():
+    with sites(1) as c:
+        c.back_up("production")
+        c.ctl("west", "backup", "restore", "pg")
+        c.write("west", bytes(4096))
+        c.back_up("test", "west")
+        c.ctl("west", "backup", "prune", "pg", "--keep", "1")
+        expect("both remain", [b["site"] for b in c.ctl("east", "backup", "list")["backups"]] == ["east", "west"])
+        c.expect_restore("pg", c.content("east"), "east")
+        c.ctl("west", "group", "delete", "pg", "--force")
+        c.refuses("west", "different groups named pg", "backup", "restore", "pg")
+        c.expect_restore("pg@production", c.content("east"))
+
+
 def mistakes_are_explained():
     with sites(1) as c:
+        c.key.write_text(c.key.read_text() + " \t\r\n ")
         (c.root / "short").write_text("abc")
         add, key = ("backup", "target", "add"), ("--key-file", str(c.key))
         for cause, *args in [
                 ("shorter than", *add, "u", str(c.root / "u"), "--key-file", str(c.root / "short")),
                 ("other settings", *add, "t", str(c.root / "u"), *key),
+                ("does not exist", *add, "u", "typo", *key),
+                ("already has one", *add, "u", str(c.repo), "--key-file", str(c.root / "new"), "--generate-key"),
+                ("unit", "backup", "prune", "pg", "--keep-within", "90"),
+                ("% sign", "plan", "capacity", "--data", "1G", "--change", "0.1"),
                 ("requires S3", *add, "u", str(c.root / "u"), "--lock", "1d", *key),
                 ("--endpoint", *add, "u", "s3://bucket", *key),
                 ("invalid location", *add, "u", "s3:bucket", *key),
@@ -170,6 +212,9 @@ def mistakes_are_explained():
                 ("--keep", "backup", "prune", "pg"),
                 ("--keep", "backup", "prune", "pg", "--keep", "0")]:
             c.refuses("east", cause, *args)
+        expect("no useless key remains", not (c.root / "new").exists())
+        c.repo.rename(c.root / "unmounted")
+        c.refuses("east", "does not exist", "backup", "list")
         c.ctl("east", "backup", "target", "remove", "t")
         expect("no target remains", c.ctl("east", "backup", "target", "list")["targets"] == [])
 
@@ -177,4 +222,5 @@ def mistakes_are_explained():
 if __name__ == "__main__":
     sys.exit(main(every_point_restores_before_and_after_pruning,
                   increments_are_as_small_as_the_changes_and_space_is_reclaimed, damage_and_a_wrong_key_leave_no_group,
-                  a_killed_backup_resumes_and_excludes_prune, mistakes_are_explained))
+                  a_killed_backup_resumes_and_excludes_prune, lost_and_damaged_backups_do_not_count,
+                  a_restored_copy_does_not_replace_the_original, mistakes_are_explained))

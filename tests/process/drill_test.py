@@ -37,6 +37,7 @@ def a_drill_checks_current_data_and_leaves_nothing():
         c.refuses("east", "this is site east", *drill, "true")
         c.refuses("west", "status 5: broken", *drill, "echo broken; exit 5")
         c.wait_task("east", "drill", "failing", "broken")
+        expect("assess names the site", "drill at west failed" in str(c.run("east", "assess")))
         result = c.ctl("west", *drill, CHECK + " && sleep 1.1")
         expect("it measures the check", result["rpo_seconds"] == 0 and result["rto_seconds"] > 1.1, result)
         expect("the primary has the result", c.wait_task("east", "drill", "ok")["rto_seconds"] == result["rto_seconds"])

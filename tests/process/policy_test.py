@@ -4,6 +4,7 @@
 import http.client
 import os
 import signal
+import subprocess
 import sys
 
 from cases import MIB, main
@@ -189,7 +190,20 @@ def role_hooks_and_health_follow_the_primary():
         wait_for("an isolated primary is not", 60, lambda: health(c, "east") == 503)
 
 
+def remote_commands_state_their_limits():
+    with Protected(tls=True, admin_tcp=True) as c:
+        c.create_local()
+        for role, line, message in [("operator", "policy set pg p --every 1h --keep 1 --backup typo", "be checked"),
+                                    ("viewer", "policy delete pg p", "cannot run 'policy delete'"),
+                                    ("admin", "backup list", "remotely")]:
+            files = [f"--admin-{k}={v}" for k, v in zip(("ca", "cert", "key"), c.make_admin_cert(role, role))]
+            p = subprocess.run([c.bin("twinshore"), "--admin", c.admin_address("east"), *files, *line.split()],
+                               capture_output=True, text=True, timeout=90, check=False)
+            expect(line, message in p.stderr, p.stderr)
+        c.wait_task("east", "snapshot", "failing", "typo is not defined")
+
+
 if __name__ == "__main__":
     sys.exit(main(a_policy_and_its_backups_continue_after_a_failover, a_failing_backup_is_loud_and_keeps_its_base,
                   snapshots_are_shipped_and_expire_at_a_snapshot_mode_replica, the_post_hook_runs_after_any_failure,
-                  role_hooks_and_health_follow_the_primary))
+                  role_hooks_and_health_follow_the_primary, remote_commands_state_their_limits))

@@ -42,7 +42,8 @@ struct backup_repo;
 /* Check the key.  With `initialize`, an empty location becomes a repository for this key. */
 MUST_CHECK int backup_open(const struct backup_target *target, bool initialize,
 			   struct backup_repo **ret, struct ts_error *error);
-void backup_close(struct backup_repo *repo); /* accepts NULL */
+bool backup_is_new(const struct backup_repo *repo); /* whether backup_open has initialized it */
+void backup_close(struct backup_repo *repo);	    /* accepts NULL */
 /* Have the following operations report their progress in bytes, on the calling thread. */
 void backup_watch(struct backup_repo *repo,
 		  void (*progress)(void *arg, uint64_t done, uint64_t total), void *arg);
@@ -55,6 +56,8 @@ struct backup_point {
 	char policy[NAME_BYTES];	   /* that created it; "": a command */
 	int64_t time_s;			   /* of the snapshot */
 	uint64_t lsn;
+	char site[NAME_BYTES]; /* that uploaded it */
+	bool damaged;	       /* a layer is missing, or a read has found damage in one */
 	int64_t locked_until_s;
 	uint64_t data_bytes;   /* allocated in its volumes */
 	uint64_t stored_bytes; /* of its newest layer */
@@ -87,6 +90,8 @@ MUST_CHECK int backup_create(struct backup_repo *repo, struct ts_client *client,
 			     struct ts_error *error);
 
 /* Create the writable group `new_group` from a point, given by name or ID; "" means the newest.
+ * If several groups of this name have such a point, the site's own is used; without one, the call
+ * fails with "ambiguous".
  * The group appears complete or not at all.  An interrupted call can be repeated. */
 MUST_CHECK int backup_restore(struct backup_repo *repo, struct ts_client *client, const char *group,
 			      const char *point, const char *new_group, struct backup_result *ret,
@@ -100,9 +105,9 @@ struct backup_retention {
 	const char *group;
 	const char *point;	       /* if set, remove only this point */
 	const char *policy, *group_id; /* if set, other points are neither counted nor removed */
-	uint32_t keep;		       /* the newest points; at least one is kept */
-	int64_t keep_within_s;	       /* and those at most this much older than the newest */
-	bool compact;		       /* rewrite layers even if that frees little space */
+	uint32_t keep;	       /* the newest points of each group UUID; at least one is kept */
+	int64_t keep_within_s; /* and those at most this much older than the newest */
+	bool compact;	       /* rewrite layers even if that frees little space */
 	bool dry_run;
 	backup_visit *removed, *locked; /* called for each expired point; may be NULL */
 	void *arg;

@@ -107,9 +107,35 @@ static void link_chains(struct catalog *c)
 
 		COPY(p->info.group, c->group);
 		p->layer = best_layer(c, p->info.id);
+		p->info.damaged = p->layer == NULL;
+		for (const struct layer *l = p->layer; l != NULL; l = l->parent)
+			p->info.damaged |= l->damaged;
 		p->info.layers = p->layer != NULL ? p->layer->depth : 0;
 		p->info.stored_bytes = p->layer != NULL ? p->layer->stored_bytes : 0;
 	}
+}
+
+static int note_marker(void *arg, const struct bucket_entry *entry, struct ts_error *error)
+{
+	struct layer *l = catalog_layer_of(arg, entry->key);
+
+	if (l != NULL)
+		l->damaged = true;
+	return 0;
+}
+
+void catalog_mark(const struct catalog *c, const struct layer *l, bool damaged)
+{
+	struct bucket *b = c->repo->bucket;
+	struct ts_error ignored;
+	uint8_t content = '\n';
+	char key[KEY_BYTES];
+
+	FORMAT(key, "damaged/%s/%s", c->group, l->id);
+	if (damaged && !l->damaged)
+		b->put(b, key, &(struct blob){.data = &content, .bytes = 1}, false, &ignored);
+	else if (!damaged && l->damaged)
+		b->remove(b, key, "", &ignored);
 }
 
 int catalog_load(struct catalog *c, struct ts_error *error)
@@ -134,8 +160,10 @@ int catalog_load(struct catalog *c, struct ts_error *error)
 	for (size_t i = 0; i < c->layer_count; i++)
 		if (c->layers[i].sequence >= c->next_sequence)
 			c->next_sequence = c->layers[i].sequence + 1;
+	FORMAT(prefix, "damaged/%s/", c->group);
+	rc = c->repo->bucket->list(c->repo->bucket, prefix, false, note_marker, c, error);
 	link_chains(c);
-	return 0;
+	return rc;
 }
 
 void catalog_free(struct catalog *c)
@@ -177,6 +205,32 @@ struct point *catalog_find(const struct catalog *c, const char *name, struct ts_
 	return NULL;
 }
 
+struct point *catalog_select(const struct catalog *c, const char *name, const char *group_id,
+			     struct ts_error *error)
+{
+	struct point *newest = catalog_find(c, name, error), *rival = NULL;
+
+	for (size_t i = c->point_count; newest != NULL && i-- > 0;) {
+		struct point *p = &c->points[i];
+
+		if (name[0] != '\0' && strcmp(p->info.name, name) != 0)
+			continue;
+		if (strcmp(p->info.group_id, group_id) == 0)
+			return p;
+		if (rival == NULL && strcmp(p->info.group_id, newest->info.group_id) != 0)
+			rival = p;
+	}
+	if (rival == NULL)
+		return newest;
+	error_set(error, "ambiguous",
+		  "Run 'twinshore backup list', and choose one as GROUP@NAME or GROUP@ID.",
+		  "different groups named %s have backups here, including %s from site %s (ID %s) "
+		  "and %s from site %s (ID %s)",
+		  c->group, newest->info.name, newest->info.site, newest->info.id, rival->info.name,
+		  rival->info.site, rival->info.id);
+	return NULL;
+}
+
 struct layer *catalog_layer_of(const struct catalog *c, const char *key)
 {
 	const char *id = strchr(key, '/') + strlen(c->group) + 2;
@@ -213,7 +267,7 @@ int catalog_count_packs(struct catalog *c, struct ts_error *error)
 bool point_is_complete(const struct point *p)
 {
 	for (const struct layer *l = p->layer; l != NULL; l = l->parent)
-		if (l->packs_found < l->pack_count)
+		if (l->damaged || l->packs_found < l->pack_count)
 			return false;
 	return p->layer != NULL;
 }

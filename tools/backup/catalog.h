@@ -38,6 +38,7 @@ struct layer {
 	uint32_t depth; /* the length of its chain; 0: the chain is broken */
 	uint32_t uses;	/* scratch counter for the current operation */
 	uint64_t packs_found;
+	bool damaged; /* it has a marker below damaged/ */
 };
 
 struct point {
@@ -77,10 +78,15 @@ MUST_CHECK int catalog_each(struct backup_repo *repo, const char *group,
 			    void *arg, struct ts_error *error);
 /* The newest point with this name or ID, or the newest of all for "".  NULL on failure. */
 struct point *catalog_find(const struct catalog *c, const char *name, struct ts_error *error);
+/* Like catalog_find, but never guesses among groups that share the name.  `group_id` may be "". */
+struct point *catalog_select(const struct catalog *c, const char *name, const char *group_id,
+			     struct ts_error *error);
+/* Record for all sites whether the layer is damaged, if the credentials allow it. */
+void catalog_mark(const struct catalog *c, const struct layer *l, bool damaged);
 struct point *catalog_point(const struct catalog *c, const char *id); /* NULL if there is none */
 /* The layer that a key below layers/ or data/ belongs to, or NULL. */
 struct layer *catalog_layer_of(const struct catalog *c, const char *key);
-/* List the packs.  Afterwards, point_is_complete tells whether all objects of a chain exist. */
+/* List the packs.  Afterwards, point_is_complete tells whether a chain is usable. */
 MUST_CHECK int catalog_count_packs(struct catalog *c, struct ts_error *error);
 bool point_is_complete(const struct point *p);
 MUST_CHECK int catalog_check_chain(const struct catalog *c, const struct point *p,

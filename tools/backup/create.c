@@ -2,10 +2,10 @@
 /*
  * Creating a backup.
  *
- * The base is the newest earlier snapshot that both the site and the repository have.  A listing
- * first confirms that all of its packs exist, so that a lost object leads to a new full backup
- * instead of a growing chain that cannot be restored.  We then write the layer, lock its chain and
- * finally write the point, which makes the backup visible.
+ * The base is the newest earlier snapshot that both the site and the repository have.  All of its
+ * packs must exist and none be known as damaged, so a bad object leads to a new full backup instead
+ * of a growing chain that cannot be restored.  We then write the layer, lock its chain and finally
+ * write the point, which makes the backup visible.
  */
 #include <sys/param.h>
 
@@ -88,6 +88,8 @@ static int publish(struct creation *c, struct backup_result *result, struct ts_e
 	COPY(p.info.policy, c->source->policy != NULL ? c->source->policy : "");
 	if (c->existing != NULL)
 		p = *c->existing;
+	COPY(p.info.site, ts_site_name(c->client));
+	p.info.damaged = false;
 	point_describe(&p, &c->content.begin);
 	p.info.layers = c->base != NULL ? c->base->info.layers + 1 : 1;
 	p.info.stored_bytes = c->layer.stored_bytes;

@@ -52,10 +52,13 @@ static int download(void *arg, struct transfer *t)
 {
 	struct backup_repo *repo = t->pipeline->repo;
 
-	if (object_get(repo, t->bucket, t->entry.key, object_decrypt, &t->blob, &t->error) < 0)
-		return -1;
+	if (object_get(repo, t->bucket, t->entry.key, object_decrypt, &t->blob, &t->error) < 0 ||
+	    block_pack_decode(t) < 0) {
+		t->skipped = error_is_damage(&t->error);
+		return t->skipped ? 0 : -1;
+	}
 	repo->transferred_bytes += t->blob.bytes;
-	return block_pack_decode(t);
+	return 0;
 }
 
 /* Mark a block of the zone as seen.  False if it already was. */
@@ -91,17 +94,31 @@ static int emit_run(struct reader *r, const struct transfer *t, const struct pac
 	return 0;
 }
 
-static int downloaded(void *arg, struct transfer *t, struct ts_error *error)
+static int check_pack(struct reader *r, const struct transfer *t, struct ts_error *error)
 {
-	struct reader *r = arg;
 	struct source *s = &r->sources[t->tag];
 
+	if (t->skipped) {
+		*error = t->error;
+		return -1;
+	}
 	block_pack_sum(t->pack, s->sum);
 	if (++s->packs_read == s->layer->pack_count &&
 	    memcmp(s->sum, s->layer->sum, sizeof(s->sum)) != 0)
 		return FAIL(error, "corrupt",
 			    "an object below data/%s/%s/ was replaced with one from another upload",
 			    r->catalog->group, s->layer->id);
+	return 0;
+}
+
+static int downloaded(void *arg, struct transfer *t, struct ts_error *error)
+{
+	struct reader *r = arg;
+
+	if (check_pack(r, t, error) < 0) {
+		catalog_mark(r->catalog, r->sources[t->tag].layer, true);
+		return -1;
+	}
 	for (uint32_t i = 0, index = 0; i < t->pack->run_count; i++) {
 		const struct pack_run *run = &t->pack->runs[i];
 

@@ -167,10 +167,11 @@ int point_store(const struct catalog *c, const struct point *p, const struct poi
 {
 	uint8_t begin[ARCHIVE_BEGIN_BYTES_MAX];
 	uint32_t bytes = archive_begin_encode(begin, &content->begin);
-	json_t *document = json_pack("{so so so ss sI}", "labels", encode_labels(&content->labels),
-				     "begin", hex_string(begin, bytes), "digest",
-				     hex_string(&content->digest, sizeof(content->digest)),
-				     "policy", p->info.policy, "order_ns", (json_int_t)p->order_ns);
+	json_t *document =
+		json_pack("{ss so so so ss sI}", "site", p->info.site, "labels",
+			  encode_labels(&content->labels), "begin", hex_string(begin, bytes),
+			  "digest", hex_string(&content->digest, sizeof(content->digest)), "policy",
+			  p->info.policy, "order_ns", (json_int_t)p->order_ns);
 	char key[KEY_BYTES];
 
 	FORMAT(key, "points/%s/%s", c->group, p->info.id);
@@ -189,6 +190,7 @@ int point_decode(const char *key, const struct blob *blob, struct point *ret,
 		     (ret_content == NULL || decode_content(document, ret_content));
 
 	COPY(ret->info.policy, member_text(document, "policy"));
+	COPY(ret->info.site, member_text(document, "site"));
 	ret->order_ns = member_number(document, "order_ns");
 	ret->info.locked_until_s = blob->locked_until_s;
 	json_decref(document);

@@ -81,7 +81,7 @@ static int expire(struct prune *p, const struct point *point, struct ts_error *e
 
 static int expire_one(struct prune *p, struct ts_error *error)
 {
-	const struct point *point = catalog_find(&p->catalog, p->rule->point, error);
+	const struct point *point = catalog_select(&p->catalog, p->rule->point, "", error);
 	char until[UTC_BYTES];
 
 	if (point != NULL && point->info.locked_until_s >= wall_s())
@@ -90,19 +90,19 @@ static int expire_one(struct prune *p, struct ts_error *error)
 	return point != NULL ? expire(p, point, error) : -1;
 }
 
-static int expire_by_rule(struct prune *p, struct ts_error *error)
+static int expire_of_group(struct prune *p, const char *group_id, struct ts_error *error)
 {
 	const struct backup_retention *rule = p->rule;
 	struct catalog *c = &p->catalog;
 	int64_t newest_s = 0, until_s = rule->dry_run ? 0 : lock_deadline(c->repo);
 	uint32_t kept = 0;
-	int rc = catalog_find(c, "", error) != NULL ? 0 : -1;
+	int rc = 0;
 
 	for (size_t i = c->point_count; rc == 0 && i-- > 0;) {
 		struct point *point = &c->points[i];
 
 		if ((rule->policy != NULL && strcmp(rule->policy, point->info.policy) != 0) ||
-		    (rule->group_id != NULL && strcmp(rule->group_id, point->info.group_id) != 0))
+		    strcmp(group_id, point->info.group_id) != 0)
 			continue;
 		if (kept == 0)
 			newest_s = MIN(point->info.time_s, wall_s());
@@ -116,6 +116,25 @@ static int expire_by_rule(struct prune *p, struct ts_error *error)
 			rc = expire(p, point, error);
 		}
 	}
+	return rc;
+}
+
+/* The backups of a restored copy must not displace those of the original. */
+static int expire_by_rule(struct prune *p, struct ts_error *error)
+{
+	const struct catalog *c = &p->catalog;
+	int rc = catalog_find(c, "", error) != NULL ? 0 : -1;
+	json_t *done = json_object();
+
+	for (size_t i = 0; rc == 0 && i < c->point_count; i++) {
+		const char *id =
+			p->rule->group_id != NULL ? p->rule->group_id : c->points[i].info.group_id;
+
+		if (json_object_get(done, id) == NULL)
+			rc = expire_of_group(p, id, error);
+		json_object_set_new(done, id, json_true());
+	}
+	json_decref(done);
 	return rc;
 }
 
@@ -214,7 +233,8 @@ static int reclaim(struct prune *p, struct ts_error *error)
 	for (size_t i = 0; i < c->point_count; i++) {
 		uint32_t count = merge_count(&c->points[i], p->rule->compact);
 
-		if (count > 1 && merge(p, c->points[i].layer, count, error) < 0)
+		if (count > 1 && !c->points[i].info.damaged &&
+		    merge(p, c->points[i].layer, count, error) < 0)
 			return -1;
 	}
 	if (recount(p, error) < 0)
@@ -226,7 +246,9 @@ static int reclaim(struct prune *p, struct ts_error *error)
 		    sweep(p, "layers", l->id, delete_entry, error) < 0)
 			return -1;
 	}
-	return recount(p, error) < 0 ? -1 : sweep(p, "data", "", delete_if_orphaned, error);
+	if (recount(p, error) < 0 || sweep(p, "damaged", "", delete_if_orphaned, error) < 0)
+		return -1;
+	return sweep(p, "data", "", delete_if_orphaned, error);
 }
 
 static int prune(struct prune *p, struct ts_error *error)

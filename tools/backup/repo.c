@@ -7,7 +7,9 @@
  */
 #include "tools/backup/repo.h"
 
+#include <ctype.h>
 #include <openssl/evp.h>
+#include <unistd.h>
 
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
@@ -42,7 +44,7 @@ static int derive_keys(struct backup_repo *repo, const struct repo_config *confi
 	if (bytes < 0)
 		return FAIL(error, "config", "cannot read the key file %s: %s", path,
 			    bytes == -ERR_NOT_FOUND ? "no such file" : err_text(bytes));
-	while (bytes > 0 && (key[bytes - 1] == '\n' || key[bytes - 1] == '\r'))
+	while (bytes > 0 && isspace((unsigned char)key[bytes - 1]))
 		bytes--;
 	if (bytes < USER_KEY_BYTES_MIN)
 		return FAIL_HINT(error, "config", "Create a key with 'openssl rand -hex 32'.",
@@ -115,6 +117,7 @@ static int config_create(struct backup_repo *repo, struct ts_error *error)
 	if (repo->bucket->put(repo->bucket, "config", &blob, true, error) < 0 &&
 	    !ts_error_is(error, "exists"))
 		return -1;
+	repo->is_new = true;
 	return config_load(repo, error); /* another site may have been first */
 }
 
@@ -135,12 +138,22 @@ int backup_open(const struct backup_target *target, bool initialize, struct back
 	rc = repo->bucket != NULL ? config_load(repo, error) : -1;
 	if (rc < 0 && repo->bucket != NULL && initialize && ts_error_is(error, "missing"))
 		rc = config_create(repo, error);
+	if (rc < 0 && !initialize && target->location[0] == '/' && ts_error_is(error, "missing"))
+		error_set(error, "missing", "Check that the filesystem is mounted.",
+			  "cannot open the backup directory %s: %s", target->location,
+			  access(target->location, F_OK) < 0 ? "it does not exist"
+							     : "object config is missing");
 	if (rc == 0 && initialize)
 		rc = lock_config(repo, lock_deadline(repo), error);
 	if (rc < 0)
 		backup_close(repo);
 	*ret = rc == 0 ? repo : NULL;
 	return rc;
+}
+
+bool backup_is_new(const struct backup_repo *repo)
+{
+	return repo->is_new;
 }
 
 void backup_close(struct backup_repo *repo)

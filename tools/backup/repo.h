@@ -21,6 +21,7 @@ struct backup_repo {
 	struct pacer pacer;
 	struct bucket *bucket;		   /* the calling thread's handle */
 	uint8_t keys[2][MASTER_KEY_BYTES]; /* for encryption and for fingerprints */
+	bool is_new;
 	int64_t config_locked_until_s;
 	_Atomic uint64_t transferred_bytes, recovered_objects;
 	void (*progress)(void *arg, uint64_t done, uint64_t total);

@@ -156,12 +156,23 @@ static int import(struct restore *r, const struct catalog *c, const struct point
 	return frame_end(r, ARCHIVE_END, archive_end_encode(frame_head(r), &end), 0, error);
 }
 
+static struct point *select_point(struct restore *r, const struct catalog *c, const char *name,
+				  struct ts_error *error)
+{
+	Adm__Response *own = site_status(r->client, c->group, error);
+	struct point *p =
+		catalog_select(c, name, own != NULL ? own->status->groups[0]->uuid : "", error);
+
+	ts_response_free(own);
+	return p;
+}
+
 static int restore(struct restore *r, struct catalog *c, const char *name,
 		   struct backup_result *result, struct ts_error *error)
 {
 	Adm__GroupAdopt m = ADM__GROUP_ADOPT__INIT;
 	Adm__Request adopt = REQUEST(GROUP_ADOPT, group_adopt, &m);
-	struct point *p = catalog_load(c, error) == 0 ? catalog_find(c, name, error) : NULL;
+	struct point *p = catalog_load(c, error) == 0 ? select_point(r, c, name, error) : NULL;
 	int rc;
 
 	if (p == NULL || catalog_check_chain(c, p, error) < 0 || load_content(r, c, p, error) < 0)

@@ -22,8 +22,11 @@ static int verify_point(const struct catalog *c, const struct point *p,
 {
 	int rc = catalog_check_chain(c, p, error);
 
-	for (struct layer *l = p->layer; rc == 0 && l != NULL && l->uses++ == 0; l = l->parent)
+	for (struct layer *l = p->layer; rc == 0 && l != NULL && l->uses++ == 0; l = l->parent) {
 		rc = layers_read(c, l, 1, discard, NULL, error);
+		if (rc == 0)
+			catalog_mark(c, l, false);
+	}
 	if (rc < 0 && error_is_damage(error))
 		return FAIL_HINT(error, error->code,
 				 "Run 'twinshore backup create --full' to start a new chain.",
@@ -37,15 +40,22 @@ static int verify_points(const struct verification *v, const struct catalog *c,
 			 struct ts_error *error)
 {
 	const struct point *p = catalog_find(c, v->point, error);
+	int rc = 0;
 
 	if (p == NULL)
 		return -1;
 	if (v->point[0] != '\0')
 		return verify_point(c, p, v->result, error);
-	for (size_t i = 0; i < c->point_count; i++)
-		if (verify_point(c, &c->points[i], v->result, error) < 0)
-			return -1;
-	return catalog_check_damage(c, error);
+	/* Continue after damage, so that later chains are checked and marked too. */
+	for (size_t i = 0; i < c->point_count && (rc == 0 || error_is_damage(error)); i++) {
+		struct ts_error failure;
+
+		if (verify_point(c, &c->points[i], v->result, &failure) < 0) {
+			*error = failure;
+			rc = -1;
+		}
+	}
+	return rc < 0 ? -1 : catalog_check_damage(c, error);
 }
 
 static int verify_group(void *arg, struct catalog *c, struct ts_error *error)

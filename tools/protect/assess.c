@@ -186,6 +186,21 @@ static void check_rto(struct assessment *a)
 		compare(a, "rto", &best, a->rto_s);
 }
 
+static void report_task(struct assessment *a, const struct task *t)
+{
+	const char *error = t->outcome.error;
+
+	if (t->policy[0] != '\0')
+		add_check(a, t->kind, MISS, "policy %s is %s%s%s", t->policy, task_state(t),
+			  error[0] != '\0' ? ": " : "", error);
+	else if (strcmp(t->kind, "drill") == 0)
+		add_check(a, t->kind, MISS, "the last drill at %s%s%s failed; repeat it there: %s",
+			  t->site, t->target[0] != '\0' ? " from " : "", t->target, error);
+	else
+		add_check(a, t->kind, MISS, "%s%s%s", t->target, t->target[0] != '\0' ? ": " : "",
+			  error);
+}
+
 static void check_tasks(struct assessment *a)
 {
 	const struct task *backup = NULL;
@@ -195,17 +210,14 @@ static void check_tasks(struct assessment *a)
 		const struct task *t = &a->tasks.items[i];
 
 		if (task_needs_attention(t))
-			add_check(a, t->kind, MISS, "%s%s is %s%s%s",
-				  t->policy[0] != '\0' ? "policy " : "the last run", t->policy,
-				  task_state(t), t->outcome.error[0] != '\0' ? ": " : "",
-				  t->outcome.error);
+			report_task(a, t);
 		if (strcmp(t->kind, "backup") == 0 &&
 		    t->outcome.point_s > (backup != NULL ? backup->outcome.point_s : 0))
 			backup = t;
 	}
 	if (backup == NULL)
 		add_check(a, "backup", WARNING,
-			  "none is recorded; replicas do not protect against deletion");
+			  "none is known to be intact; replicas do not protect against deletion");
 	else
 		add_check(a, "backup", OK, "the newest, in %s, is %s old", backup->target,
 			  span_text((double)(wall_s() - backup->outcome.point_s), age));

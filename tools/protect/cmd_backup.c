@@ -11,6 +11,7 @@
 #include "engine/base/crc.h"
 #include "engine/base/size.h"
 #include "tools/protect/command.h"
+#include "tools/protect/tasks.h"
 
 struct target_options {
 	const char *name, *bandwidth, *jobs;
@@ -64,11 +65,12 @@ static bool open_target(struct invocation *v, struct target_options *o)
 
 static json_t *point_document(const struct backup_point *p)
 {
-	return json_pack("{ss ss ss so ss sI sI si sb so}", "group", p->group, "name", p->name,
-			 "id", p->id, "time", time_value(p->time_s), "policy", p->policy,
-			 "data_bytes", (json_int_t)p->data_bytes, "stored_bytes",
-			 (json_int_t)p->stored_bytes, "layers", (int)p->layers, "incremental",
-			 p->layers > 1, "locked_until", time_value(p->locked_until_s));
+	return json_pack("{ss ss ss sb ss ss so ss sI sI si sb so}", "group", p->group, "group_id",
+			 p->group_id, "site", p->site, "damaged", p->damaged, "name", p->name, "id",
+			 p->id, "time", time_value(p->time_s), "policy", p->policy, "data_bytes",
+			 (json_int_t)p->data_bytes, "stored_bytes", (json_int_t)p->stored_bytes,
+			 "layers", (int)p->layers, "incremental", p->layers > 1, "locked_until",
+			 time_value(p->locked_until_s));
 }
 
 /* Takes the document. */
@@ -176,6 +178,59 @@ static int back_up(struct invocation *v, const char *target, bool full, struct s
 			     &v->error);
 }
 
+struct review {
+	const char *group_id;
+	struct outcome found;
+};
+
+static void review_point(void *arg, const struct backup_point *p)
+{
+	struct review *r = arg;
+
+	if (strcmp(p->group_id, r->group_id) != 0)
+		return;
+	r->found.error[0] = '\0';
+	if (p->damaged)
+		FORMAT(r->found.error, "the newest backup, %s, is damaged; create a new one",
+		       p->name);
+	else
+		r->found.point_s = p->time_s;
+}
+
+static void review_group(struct invocation *v, const struct group_view *g, const char *target)
+{
+	struct tasks tasks = tasks_collect(&v->context, g, NULL);
+	struct review r = {g->id,
+			   {.success_s = wall_s(),
+			    .lsn = tasks_backup_lsn(&tasks, target),
+			    .error = "the target has no backup of the group"}};
+	char name[2 * NAME_BYTES];
+	struct ts_error error;
+
+	free(tasks.items);
+	if (r.found.lsn == 0)
+		return;
+	if (backup_list(v->repo, g->name, review_point, &r, &error) < 0)
+		outcome_set_error(&r.found, error.message);
+	COPY(r.found.target, target);
+	FORMAT(name, "review.%s", target);
+	if (result_save(&v->context, g, name, &r.found, &error) < 0)
+		ctl_note("status may be out of date: %s", error.message);
+	if (r.found.error[0] != '\0')
+		context_event(&v->context, g->name, "backup", true, "%s: %s", target,
+			      r.found.error);
+}
+
+/* Record what the target holds now, so that status and `assess` count no lost or damaged backup. */
+static void review_target(struct invocation *v, const char *target)
+{
+	struct ts_error ignored; /* this site need not have the group */
+
+	if (views_load(&v->context, v->group, &v->views, &ignored) == 0)
+		for (size_t i = 0; i < v->views.count; i++)
+			review_group(v, &v->views.items[i], target);
+}
+
 static void record_backup(struct invocation *v, const char *target, const struct backup_point *p)
 {
 	char name[2 * NAME_BYTES];
@@ -194,6 +249,10 @@ static void record_backup(struct invocation *v, const char *target, const struct
 			 v->error.message);
 	context_event(&v->context, v->group, "backup", false, "backed up %s@%s to %s", v->group,
 		      p->name, target);
+	FORMAT(name, "review.%s", target);
+	result_load(&v->context, &v->views.items[0], name, &o);
+	if (o.lsn >= (int64_t)p->lsn)
+		review_target(v, target);
 }
 
 int run_backup_create(struct invocation *v)
@@ -232,9 +291,9 @@ static void add_document(void *arg, const struct backup_point *p)
 
 static void add_row(void *arg, const struct backup_point *p)
 {
-	json_array_append_new(arg, json_pack("[s++ o s o o s o]", p->group, "@", p->name,
-					     time_value(p->time_s),
-					     p->layers == 0   ? "broken"
+	json_array_append_new(arg, json_pack("[s++ o s s# s o o s o]", p->group, "@", p->name,
+					     time_value(p->time_s), p->site, p->group_id, 8,
+					     p->damaged	      ? "damaged"
 					     : p->layers == 1 ? "full"
 							      : "incremental",
 					     size_value(p->data_bytes), size_value(p->stored_bytes),
@@ -252,8 +311,8 @@ int run_backup_list(struct invocation *v)
 	    !open_target(v, &o))
 		return -1;
 	items = v->ctl.json ? json_array()
-			    : json_pack("[[sssssss]]", "BACKUP", "TIME", "KIND", "DATA", "STORED",
-					"POLICY", "LOCKED UNTIL");
+			    : json_pack("[[sssssssss]]", "BACKUP", "TIME", "SITE", "GROUP ID",
+					"KIND", "DATA", "STORED", "POLICY", "LOCKED UNTIL");
 	rc = backup_list(v->repo, v->group, v->ctl.json ? add_document : add_row, items, &v->error);
 	if (!v->ctl.json) {
 		table_print(items);
@@ -282,6 +341,8 @@ int run_backup_restore(struct invocation *v)
 		return -1;
 	if (backup_restore(v->repo, v->context.client, v->group, v->snapshot, name, &r, &v->error) <
 	    0) {
+		if (ts_error_is(&v->error, "corrupt") || ts_error_is(&v->error, "missing"))
+			review_target(v, o.target.name);
 		if (ts_error_is(&v->error, "exists"))
 			COPY(v->error.hint,
 			     "Pass --as NAME to restore it beside the existing group.");
@@ -303,9 +364,13 @@ int run_backup_verify(struct invocation *v)
 	const struct opt opts[] = {TARGET_OPTIONS(o), {NULL}};
 	char summary[NAME_BYTES];
 	struct backup_result r;
+	int rc;
 
-	if (!command_parse(v, opts, 0, 1) || !command_subject(v) || !open_target(v, &o) ||
-	    backup_verify(v->repo, v->group, v->snapshot, &r, &v->error) < 0)
+	if (!command_parse(v, opts, 0, 1) || !command_subject(v) || !open_target(v, &o))
+		return -1;
+	rc = backup_verify(v->repo, v->group, v->snapshot, &r, &v->error);
+	review_target(v, o.target.name);
+	if (rc < 0)
 		return -1;
 	FORMAT(summary, "%u %s intact", r.verified_points,
 	       r.verified_points == 1 ? "backup is" : "backups are");
@@ -337,7 +402,10 @@ static void print_pruned(const struct backup_retention *rule, uint64_t deleted_b
 		       member_text(json_array_get(locked, i), "name"),
 		       member_text(json_array_get(locked, i), "locked_until"));
 	size_format_short(deleted_bytes, size);
-	printf("%s of objects deleted\n", size);
+	if (rule->dry_run)
+		puts("dry run; nothing was changed");
+	else
+		printf("%s of objects deleted\n", size);
 }
 
 int run_backup_prune(struct invocation *v)
@@ -371,6 +439,8 @@ int run_backup_prune(struct invocation *v)
 	rule.arg = json_pack("{ss sb s[] s[]}", "result", "done", "dry_run", rule.dry_run,
 			     "removed", "locked");
 	rc = backup_prune(v->repo, &rule, &deleted, &v->error);
+	if (!rule.dry_run)
+		review_target(v, o.target.name);
 	progress_end(&v->progress);
 	json_object_set_new(rule.arg, "deleted_bytes", json_integer((json_int_t)deleted));
 	if (rc == 0 && !command_print_json(v, json_incref(rule.arg)))

@@ -153,8 +153,10 @@ int run_plan_capacity(struct invocation *v)
 	e = (struct estimate){(double)bytes, strtod(change, &end) / 100};
 	if (end == change || strcmp(end + strspn(end, " "), "%") != 0 ||
 	    !(e.change >= 0 && e.change <= 1))
-		return FAIL(&v->error, "usage", "invalid --change '%.80s': expected 0%% to 100%%",
-			    change);
+		return FAIL(
+			&v->error, "usage",
+			"invalid --change '%.80s': expected a percentage with its %% sign, such as 10%%",
+			change);
 	if (spans[2].seconds > spans[0].seconds)
 		return FAIL(&v->error, "usage",
 			    "--incremental must not be less frequent than --full");

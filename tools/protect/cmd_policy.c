@@ -112,9 +112,17 @@ static int check_against_site(struct invocation *v, const struct policy *p)
 				 "cannot set policy %s: %s is not a site of group %s", p->name,
 				 site, v->group);
 	/* A remote or unprivileged caller cannot see the site's files.  The agent then reports a mistake. */
-	if (!v->context.is_local || policy_check_site(&v->context, p, &v->error) == 0)
+	if (v->context.is_local && policy_check_site(&v->context, p, &v->error) < 0) {
+		if (!ts_error_is(&v->error, "permission") || geteuid() == 0)
+			return -1;
+	} else if (v->context.is_local &&
+		   (p->drill[0] == '\0' || strcmp(p->drill, v->context.site) == 0)) {
 		return 0;
-	return ts_error_is(&v->error, "permission") && geteuid() != 0 ? 0 : -1;
+	}
+	if ((p->backup[0] | p->from[0] | p->pre[0] | p->post[0] | p->check[0]) != '\0')
+		ctl_note("the policy's targets and hooks cannot be checked from here; "
+			 "see 'twinshore policy list' at the site that runs it");
+	return 0;
 }
 
 static int store_policy(struct invocation *v, struct policy *p)

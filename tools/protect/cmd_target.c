@@ -55,11 +55,29 @@ static int generate_key(const char *path, struct ts_error *error)
 	rc = file_publish(path, text, sizeof(text), true, error);
 	OPENSSL_cleanse(key, sizeof(key));
 	OPENSSL_cleanse(text, sizeof(text));
-	if (rc == 0)
-		ctl_note(
-			"created the key %s; keep a copy off-site, because no backup can be restored without it",
-			path);
-	return rc == 0 || ts_error_is(error, "exists") ? 0 : -1;
+	return rc;
+}
+
+static int open_repository(struct invocation *v, const struct backup_target *t, bool generate)
+{
+	generate = generate && access(t->key_file, F_OK) < 0;
+	if (generate && generate_key(t->key_file, &v->error) < 0)
+		return -1;
+	if (backup_open(t, true, &v->repo, &v->error) < 0) {
+		/* After other errors, the location may already depend on the new key. */
+		if (generate &&
+		    (ts_error_is(&v->error, "wrong_key") || ts_error_is(&v->error, "usage")))
+			unlink(t->key_file);
+		if (generate && ts_error_is(&v->error, "wrong_key"))
+			error_set(&v->error, "wrong_key", v->error.hint,
+				  "cannot generate a key for %s: it already has one", t->location);
+		return -1;
+	}
+	if (backup_is_new(v->repo))
+		ctl_note("initialized an empty repository in %s; keep a copy of %s off-site, "
+			 "because no backup can be restored without it",
+			 t->location, t->key_file);
+	return 0;
 }
 
 static int refuse_change(struct invocation *v, const struct backup_target *t)
@@ -122,9 +140,11 @@ int run_target_add(struct invocation *v)
 	    (endpoint != NULL || region != NULL || credentials != NULL || ca != NULL))
 		return FAIL(&v->error, "usage",
 			    "the S3 options require a location of the form s3://BUCKET[/PREFIX]");
+	if (t.location[0] == '/' && strchr(location, '/') == NULL && access(location, F_OK) < 0)
+		return FAIL_HINT(&v->error, "not_found", "Give its full path to create it.",
+				 "directory %s does not exist", t.location);
 	if (!command_connect_locally(v, NULL) || (!replace && refuse_change(v, &t) < 0) ||
-	    (generate && generate_key(t.key_file, &v->error) < 0) ||
-	    backup_open(&t, true, &v->repo, &v->error) < 0 ||
+	    open_repository(v, &t, generate) < 0 ||
 	    backup_target_save(v->context.state, &t, &v->error) < 0)
 		return -1;
 	if (endpoint != NULL && credentials == NULL)

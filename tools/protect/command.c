@@ -58,8 +58,9 @@ bool command_seconds(struct invocation *v, const char *option, const char *text,
 	rc = duration_parse(text, &ns);
 	if (rc < 0 || ns < SEC_NS || ns / SEC_NS >= INT32_MAX)
 		return command_accept(
-			v, ctl_invalid(&v->ctl, option, text, rc,
-				       "expected a duration of at least 1s, such as 30d"));
+			v, ctl_invalid(
+				   &v->ctl, option, text, rc,
+				   "expected a duration with a unit, such as 30d, of at least 1s"));
 	*ret = (uint32_t)u64_div_up(ns, SEC_NS);
 	return true;
 }

@@ -57,13 +57,15 @@ const Adm__Peer *peer_find(const Adm__Group *status, const char *site); /* NULL 
 /* The mode of the replica on this link, which for the link to the primary is this site. */
 const char *replica_mode(const Adm__Group *status, const Adm__Peer *peer);
 
-/* --- results.c.  Names are backup.TARGET, drill, drill.TARGET and policy.POLICY. --- */
+/* --- results.c.  Names: backup.TARGET, review.TARGET, drill, drill.TARGET and policy.POLICY. --- */
 
 void results_overlay(const struct context *c, struct group_view *g);
 void result_load(const struct context *c, const struct group_view *g, const char *name,
 		 struct outcome *ret);
 MUST_CHECK int result_save(const struct context *c, const struct group_view *g, const char *name,
 			   const struct outcome *o, struct ts_error *error);
+/* Whether the policy or target that a result is named after has been deleted. */
+bool result_is_obsolete(const struct context *c, const struct group_view *g, const char *name);
 /* Ask the primary to update the replicated copies that differ. */
 void results_publish(const struct context *c, const struct group_view *g);
 

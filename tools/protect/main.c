@@ -33,20 +33,31 @@ static const struct {
 	{"policy set", run_policy_set},
 };
 
+static int report(struct invocation *v)
+{
+	const struct ts_error *e = &v->error;
+	const char *cause = strchr(e->message, ':');
+
+	if (ts_error_is(e, "usage") && e->hint[0] == '\0')
+		return ctl_usage(&v->ctl, "%s", e->message);
+	/* The daemon names the request that it refused, which the user has not typed. */
+	if (e->detail != NULL && ts_error_is(e, "permission") &&
+	    starts_with(e->message, "cannot run ") && cause != NULL)
+		return ctl_fail(&v->ctl, e->exit_code, e->code, e->hint, "cannot run '%s'%s",
+				v->ctl.command->name, cause);
+	return ctl_fail(&v->ctl, e->exit_code, e->code, e->hint, "%s", e->message);
+}
+
 static int invoke(int (*run)(struct invocation *v), int argc, char **argv)
 {
 	const struct help_row *help = help_command(argv[0]);
 	const struct command command = {argv[0], help != NULL ? help->arguments : ""};
 	struct invocation v = {.argc = argc, .argv = argv};
-	const struct ts_error *e = &v.error;
 
 	ctl_init(&v.ctl);
 	v.ctl.command = &command;
 	if (run(&v) < 0 && v.exit_code == 0)
-		v.exit_code = ts_error_is(e, "usage") && e->hint[0] == '\0'
-				      ? ctl_usage(&v.ctl, "%s", e->message)
-				      : ctl_fail(&v.ctl, e->exit_code, e->code, e->hint, "%s",
-						 e->message);
+		v.exit_code = report(&v);
 	backup_close(v.repo);
 	views_free(&v.views);
 	ts_close(v.context.client);

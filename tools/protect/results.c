@@ -83,8 +83,7 @@ int result_save(const struct context *c, const struct group_view *g, const char 
 	return rc;
 }
 
-/* Whether the policy or target that a result is named after has been deleted. */
-static bool is_obsolete(const struct context *c, const struct group_view *g, const char *name)
+bool result_is_obsolete(const struct context *c, const struct group_view *g, const char *name)
 {
 	const char *dot = strchr(name, '.');
 	char path[PATH_MAX];
@@ -108,7 +107,7 @@ void results_publish(const struct context *c, const struct group_view *g)
 	for (const char *name = NULL; (name = label_next(g->labels, prefix, name)) != NULL;) {
 		if (strchr(name, '/') != NULL)
 			continue; /* an operator's label, not one of our files */
-		if (is_obsolete(c, g, name)) {
+		if (result_is_obsolete(c, g, name)) {
 			FORMAT(path, "%s/results/%s/%s", c->state, g->id, name);
 			unlink(path);
 			(void)!context_relay(c, g->name, ADM__PROTECT_RELAY__ACTION__RESULT, name,

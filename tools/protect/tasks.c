@@ -4,8 +4,8 @@
  *
  * A policy has a task for its snapshot or drill, one for its shipment and one for its backup.  Each
  * manual backup target and drill has one too.  Every site derives the same tasks from the labels, and
- * adds the errors of its own jobs.  A secondary also reports a hook or target that it lacks, because
- * the policy would fail there after a failover.
+ * adds the errors of its own jobs.  It also reports a hook or target that it lacks, on which the
+ * policy would fail at its next run or after a failover.
  */
 #include "tools/protect/tasks.h"
 
@@ -116,7 +116,7 @@ static void add_run(struct collector *x, const struct policy *p, const struct ou
 	if (t->next_run_s > wall_s() + 2 * t->period_s + 3600)
 		outcome_set_error(&t->outcome, "the clock is behind the recorded runs; "
 					       "correct it, or delete the policy and set it again");
-	if (x->jobs != NULL && !x->group->current && policy_check_site(x->context, p, &error) < 0)
+	if (x->jobs != NULL && policy_check_site(x->context, p, &error) < 0)
 		outcome_set_error(&t->outcome, error.message);
 	add_job_error(x, t);
 }
@@ -190,10 +190,53 @@ static void add_manual(struct collector *x, const char *name)
 	if (!name_bytes_valid(name, site_bytes) ||
 	    (!is_backup && !starts_with(name + site_bytes, "/drill")))
 		return;
+	if (x->context->is_local && strlen(x->context->site) == site_bytes &&
+	    starts_with(name, x->context->site) &&
+	    result_is_obsolete(x->context, x->group, name + site_bytes + 1))
+		return;
 	outcome_load(x->group->labels, PROTECT_SITE, name, &o);
 	t = add_task(x, is_backup ? "backup" : "drill", "", o.target);
 	t->outcome = o;
 	FORMAT(t->site, "%.*s", (int)site_bytes, name);
+}
+
+static bool is_backup_to(const struct task *t, const char *target)
+{
+	return strcmp(t->kind, "backup") == 0 && strcmp(t->target, target) == 0;
+}
+
+int64_t tasks_backup_lsn(const struct tasks *tasks, const char *target)
+{
+	int64_t lsn = 0;
+
+	for (size_t i = 0; i < tasks->count; i++)
+		if (is_backup_to(&tasks->items[i], target))
+			lsn = MAX(lsn, tasks->items[i].outcome.lsn);
+	return lsn;
+}
+
+/* What a prune or verification found in a target overrides the results, until the next backup. */
+static void apply_review(struct collector *x, const char *name)
+{
+	struct outcome review;
+
+	outcome_load(x->group->labels, PROTECT_SITE, name, &review);
+	for (size_t i = 0; i < x->tasks.count; i++) {
+		const struct task *t = &x->tasks.items[i];
+
+		if (is_backup_to(t, review.target) &&
+		    (t->outcome.lsn > review.lsn || t->outcome.success_s > review.success_s))
+			return;
+	}
+	for (size_t i = 0; i < x->tasks.count; i++) {
+		struct task *t = &x->tasks.items[i];
+
+		if (!is_backup_to(t, review.target) || t->outcome.success_s == 0)
+			continue;
+		t->outcome.point_s = MIN(t->outcome.point_s, review.point_s);
+		if (review.error[0] != '\0')
+			COPY(t->outcome.error, review.error);
+	}
 }
 
 struct tasks tasks_collect(const struct context *c, const struct group_view *g,
@@ -207,6 +250,9 @@ struct tasks tasks_collect(const struct context *c, const struct group_view *g,
 		add_policy(&x, name);
 	for (const char *name = NULL; (name = label_next(g->labels, PROTECT_SITE, name)) != NULL;)
 		add_manual(&x, name);
+	for (const char *name = NULL; (name = label_next(g->labels, PROTECT_SITE, name)) != NULL;)
+		if (strstr(name, "/review.") != NULL)
+			apply_review(&x, name);
 	ts_response_free(x.status);
 	return x.tasks;
 }

@@ -21,6 +21,8 @@ struct tasks {
 /* The agent passes its jobs.  A command passes NULL, and gets their errors from the daemon. */
 struct tasks tasks_collect(const struct context *c, const struct group_view *g,
 			   const struct jobs *jobs);
+int64_t tasks_backup_lsn(const struct tasks *tasks,
+			 const char *target); /* of the newest; 0: none */
 const char *task_state(const struct task *t);
 bool task_needs_attention(const struct task *t);
 /* Send the tasks to the daemon, unless their checksum is `*sum`; then update that. */
