@@ -19,6 +19,9 @@ from stand_in import CONTENTS, SNAPSHOT_GROUP, VOLUMES, claim_path
 from testbed import HOST_IN_GUEST, NODE_ADDRESS, is_ready, wait
 
 PODS = "/api/v1/namespaces/default/pods"
+# For three members that share one emulated CPU with kubelet.
+SLOW_TIMERS = {"heartbeat": "1s", "election": "8s", "ping": "1s", "peer_drop": "10s", "lease": "14s",
+               "suspend_max": "2m", "disk_stall": "5m"}
 WRITER = """touch /data/log; n=$(wc -l < /data/log)
 while n=$((n + 1)); echo "$n $NODE" | dd of=/data/log oflag=append conv=notrunc,fsync status=none; do
     echo "$n $NODE"; sleep 0.5
@@ -171,7 +174,8 @@ def internal(build):
     members = [{"name": name, "node": "127.0.1.1", "address": NODE_ADDRESS, "secret": name, "portOffset": 10 * i,
                 "witness": name == "witness"} for i, name in enumerate(pool.all)]
     sites = {"members": members, "adminSecret": "csi-admin", "nbdSecret": "csi-nbd", "storeSize": "128MiB",
-             "config": {"memory": "64MiB"}, "resources": {"requests": {"cpu": "200m", "memory": "100Mi"}}}
+             "config": {"memory": "64MiB", "timers": SLOW_TIMERS},
+             "resources": {"requests": {"cpu": "200m", "memory": "100Mi"}}}
     with deployed(pool, 1, {"pools": [], "sites": sites}) as bed:
         shutil.rmtree(pool.dir)
         s = Scenes(pool, *bed)

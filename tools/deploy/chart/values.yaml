@@ -32,7 +32,7 @@ sites:
   # A member can also have "async: true", and a portOffset if it shares its node with another.
   hostPath: /var/lib/twinshore
   storeSize: 100GiB # of a new store
-  config: {} # further keys of twinshored.yaml
+  config: {} # further keys of twinshored.yaml; timers and log also apply to the witness
   resources:
     requests: {cpu: 500m, memory: 768Mi}
 

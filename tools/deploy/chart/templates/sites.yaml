@@ -11,6 +11,9 @@ data:
     {{- if .witness }}
     name: {{ quote .name }}
     state: /data/quorum
+    {{- with pick $pool.config "timers" "log" }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
     {{- else }}
     site: {{ quote .name }}
     store: /data/store
