@@ -475,7 +475,7 @@ static const char *change_hint(int rc)
 	if (rc == -ERR_NO_QUORUM)
 		return "Check 'twinshore quorum status', and retry when the quorum is available.";
 	if (rc == -ERR_FULL)
-		return "Delete unused snapshots or volumes, or run 'twinshore store grow'.";
+		return "Free some space, or raise the limit: 'twinshore store grow', or 'twinshore group set --quota'.";
 	return "";
 }
 

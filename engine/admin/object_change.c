@@ -216,9 +216,10 @@ static bool take_denied(struct session *s, enum term_kind kind, char *const *ent
 {
 	for (size_t i = 0; i < count; i++) {
 		enum allow_kind what = allow_kind(entries[i]);
-		char key[LABEL_KEY_BYTES_MAX + 1];
+		char key[LABEL_KEY_BYTES_MAX + 1], entry[ALLOW_ENTRY_BYTES];
 
-		snprintf(key, sizeof(key), LABEL_DENY "%s", entries[i]);
+		allow_canonical(entries[i], entry);
+		snprintf(key, sizeof(key), LABEL_DENY "%s", entry);
 		if ((what != ALLOW_NETWORK && what != ALLOW_UID) || allow_strip_read_only(key)) {
 			session_refuse(s, -ERR_INVALID,
 				       "Use an address, a network such as 10.1.0.0/16, or uid:N.",

@@ -240,6 +240,15 @@ char *outlook_advice(struct arena *a, const struct outlook *o)
 	return advice_by_state(a, o);
 }
 
+static char *advice_healthy(struct arena *a, const struct group_status *g)
+{
+	if (g->usage.store_full || g->usage.peer_full)
+		return arena_text(a, "trim, delete snapshots or run 'twinshore store grow'");
+	if (g->usage.quota_reached)
+		return arena_format(a, "trim, or run 'twinshore group set %s --quota SIZE'", g->name);
+	return arena_text(a, "nothing");
+}
+
 static char *advice_by_state(struct arena *a, const struct outlook *o)
 {
 	const struct group_status *g = o->g;
@@ -256,12 +265,12 @@ static char *advice_by_state(struct arena *a, const struct outlook *o)
 			       : advice_no_quorum(a, o);
 	case GROUP_SINGLE:
 	case GROUP_ASYNC:
-		return arena_text(a, "nothing");
+		return advice_healthy(a, g);
 	case GROUP_IN_SYNC:
 		if (g->outlook.no_takeover)
 			return arena_format(a, "restart %s or restore its network connection",
 					    o->away);
-		return arena_text(a, "nothing");
+		return advice_healthy(a, g);
 	case GROUP_DEGRADED:
 		for (uint32_t i = 0; i < g->peer_count; i++)
 			if (g->peers[i].missing_bytes != 0)

@@ -9,6 +9,7 @@
 
 #include <arpa/inet.h>
 #include <ctype.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -98,6 +99,23 @@ bool allow_strip_read_only(char *entry)
 		return false;
 	*suffix = '\0';
 	return true;
+}
+
+void allow_canonical(const char *entry, char ret[ALLOW_ENTRY_BYTES])
+{
+	uint32_t length = 0;
+	struct ip ip = network_parse(entry, &length);
+	char host[INET6_ADDRSTRLEN];
+
+	for (uint32_t bit = length; bit < ip.bits; bit++)
+		ip.b[bit / 8] &= (uint8_t) ~(0x80u >> bit % 8);
+	if (ip.bits == 0 ||
+	    inet_ntop(ip.bits == 32 ? AF_INET : AF_INET6, ip.b, host, sizeof(host)) == NULL)
+		snprintf(ret, ALLOW_ENTRY_BYTES, "%s", entry);
+	else if (length == ip.bits)
+		snprintf(ret, ALLOW_ENTRY_BYTES, "%s", host);
+	else
+		snprintf(ret, ALLOW_ENTRY_BYTES, "%s/%u", host, length);
 }
 
 uint32_t allow_specificity(const char *entry)

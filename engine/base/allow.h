@@ -25,6 +25,8 @@ bool allow_strip_read_only(char *entry);
 /* Of two matching entries without suffix the higher decides: names and users, then longer prefixes. */
 uint32_t allow_specificity(const char *entry);
 enum allow_kind allow_kind(const char *entry);
+/* The one spelling of an address or network: 10.1.0.7/16 is 10.1.0.0/16.  Other entries are copied. */
+void allow_canonical(const char *entry, char ret[ALLOW_ENTRY_BYTES]);
 /* A "name" such as 127.0.0.300 or 10.0.0.*.  New input is rejected; stored lists stay valid. */
 bool allow_is_mistyped_address(const char *entry);
 /* At most ALLOW_BYTES_MAX and every entry of a kind; an empty list is valid: everybody. */

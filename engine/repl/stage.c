@@ -18,7 +18,7 @@
  *                  place of what that knows.  Then the next one begins with the visible replica.
  *              G5  A shipped snapshot (SHIP came): what differs from the content that is here is pushed only if that is
  *                  wholly folded and ends where the source says, or if nothing is here.  Else it is compared, and
- *                  so it is when an operator doubts it (rebuild), or, with nothing, when there is no room beside it (dense).
+ *                  so it is when an operator doubts it (rebuild), or, with nothing, when its own trees are unreadable (dense).
  *              G6  An earlier snapshot (REPL_EARLIER) replaces nothing: it is compared with what is here into a staging
  *                  replica of its own (aside), and becomes a snapshot of the visible one, which is streamed to meanwhile.  The
  *                  owner has one follower that stages at a time.

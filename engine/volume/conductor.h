@@ -345,7 +345,7 @@ struct group_outlook {
 struct group_usage {
 	uint64_t live_bytes, journal_bytes, reserved_bytes, provisioned_bytes, writable_bytes;
 	uint64_t quota_bytes; /* 0: none */
-	bool quota_reached, peer_full;
+	bool quota_reached, store_full, peer_full;
 };
 
 struct group_status {

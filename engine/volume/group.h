@@ -89,8 +89,6 @@ struct group_mark {
 /* This site cannot follow: its store has no room (shortage.c). */
 struct group_shortage {
 	bool is;
-	bool compared; /* a comparison found no room */
-	bool dense;    /* a copy of everything would fit */
 	bool gave;     /* snapshots were deleted for it since it gave up */
 	uint64_t retry_ms, free, needed, missing;
 	bool measure;	      /* the next attempt only counts the blocks that differ */
@@ -98,6 +96,7 @@ struct group_shortage {
 	bool fits;	      /* the next attempt is a comparison, which should fit */
 	bool in_place;	      /* an operator has allowed the replica to be discarded (in_place.c) */
 	bool discard_snapshots;
+	bool discarded;	      /* and it was: the copy has first claim on the freed space */
 	struct lsn warned[SITES_MAX]; /* at a primary, by room.peers: its position at the last warning */
 	uint64_t differing_bytes;
 	struct mono_ns since, primary_heard;
@@ -482,6 +481,7 @@ void views_tell(struct conductor *c);
 /* shortage.c: a follower without room */
 void shortage_begin(struct group *g, const struct repl_follower_status *fs);
 void shortage_end(struct group *g);
+bool in_place_takes_precedence(const struct group *g); /* of another group, over this one */
 void shortage_gave(struct group *g); /* a snapshot is being deleted here: that gives room */
 void shortage_progress(struct group *g);
 void shortage_told(struct conductor *c, const struct link_msg *m);

@@ -192,11 +192,11 @@ static void group_follow_from(struct group *g, uint32_t site, enum repl_purpose 
 
 	if (g->follower != NULL || g->close_busy || g->replica_busy || g->forked ||
 	    c->repl == NULL || c->stopping ||
-	    group_is_imported(g) || now < g->follow_next.v || !earlier_stop(g))
+	    group_is_imported(g) || now < g->follow_next.v || in_place_takes_precedence(g) ||
+	    !earlier_stop(g))
 		return;
 	memcpy(spec.name, g->name, sizeof(spec.name));
 	spec.epoch = (struct epoch){g->view.epoch, g->view.primary_incarnation, g->view.primary};
-	spec.dense = g->shortage.is && g->shortage.dense;
 	spec.rebuild = g->rebuild && purpose == REPL_STREAM;
 	spec.asked = spec.rebuild && g->rebuild_asked;
 	spec.quiet = g->refused.v != 0 && now < g->refused.v + REFUSED_TELL_NS;

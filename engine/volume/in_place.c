@@ -14,6 +14,7 @@
 
 #define SETTLE_NS (2 * SEC_NS) /* for the primary to learn that this site has stopped following */
 #define HEARD_NS (3 * SEC_NS)
+#define PRECEDENCE_NS (15 * SEC_NS) /* since the primary of the discarded replica last answered */
 
 static bool is_temporary(const struct snapshot_info *info)
 {
@@ -97,5 +98,21 @@ void in_place_progress(struct group *g)
 			"resyncing in place: the replica at %s is unusable until the resync ends",
 			conductor_site_name(g->c, g->c->o.site));
 	g->follow_next.v = now + SEC_NS;
+	s->discarded = true;
 	group_delete_replica(g);
+}
+
+bool in_place_takes_precedence(const struct group *g)
+{
+	uint64_t now = clock_now(g->c->env->clock).v;
+
+	if (!g->shortage.is || g->shortage.discarded)
+		return false;
+	LIST_FOR_EACH(n, &g->c->groups) {
+		const struct group_shortage *s = &container_of(n, struct group, link)->shortage;
+
+		if (s->discarded && now < s->primary_heard.v + PRECEDENCE_NS)
+			return true;
+	}
+	return false;
 }

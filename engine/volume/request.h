@@ -26,6 +26,7 @@ struct request_state {
 	struct snapshot *held;
 	struct completion opened;
 	struct volume_origin origin; /* request_provision.c */
+	uint64_t origin_used_bytes;
 	/* request_past.c */
 	struct replica_moment moment;
 	bool finding; /* or found, when nothing is waited for */

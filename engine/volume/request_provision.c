@@ -185,6 +185,7 @@ int provision_prepare(struct conductor_request *r, struct group *g)
 	if (r->volume.block_bytes != origin.block_bytes)
 		return clone_fail(r, -ERR_INVALID, "the block size differs from the origin's");
 	s->origin = (struct volume_origin){source->uuid, s->snapshot, origin.uuid};
+	s->origin_used_bytes = origin.used_bytes;
 	return check_sync_peer(r, g, source);
 }
 

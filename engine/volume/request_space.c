@@ -115,7 +115,8 @@ int room_check_volume(struct conductor_request *r, struct group *g)
 			     &after);
 	after.reserved_bytes = sub_or_zero(after.reserved_bytes, before.reserved_bytes);
 	after.provisioned_bytes = sub_or_zero(after.provisioned_bytes, before.provisioned_bytes);
-	after.quota_bytes = sub_or_zero(after.quota_bytes, before.quota_bytes);
+	after.quota_bytes = max_u64(sub_or_zero(after.quota_bytes, before.quota_bytes),
+				    request_state(r)->origin_used_bytes);
 	return check_usage(r, g, &after,
 			   v == NULL ? "create the volume"
 			   : resize  ? "grow the volume"

@@ -61,6 +61,7 @@ void room_group_usage(const struct group *g, struct group_usage *ret)
 	ret->quota_bytes = room_quota_bytes(r);
 	if (peer != NULL)
 		ret->writable_bytes = min_u64(ret->writable_bytes, peer->writable_bytes);
+	ret->store_full = room_is_full(g->c);
 	ret->peer_full = peer != NULL && peer->writable_bytes < FULL_BYTES;
 	if (ret->quota_bytes == 0)
 		return;

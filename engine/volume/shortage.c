@@ -7,8 +7,7 @@
  * Invariants.  SH1 A site without room follows again when its store has more than when it gave up, or, in case deletes
  *                  and trims of the primary make room, after a back-off.  What was deleted here for its sake counts: it
  *                  follows as soon as that is free, which is when no more becomes free.
- *              SH2 After a comparison that found no room a copy without anything of the old one is tried, if
- *                  that fits beside it.
+ *              SH2 It never falls back to a full copy, which needs more space and shares none with the snapshots.
  *              SH3 Snapshots that were deleted at the primary meanwhile are deleted here, too, unless this site has
  *                  a branch: then they may be of what only it has.  Only what the primary knows that it has deleted: one whose
  *                  copy was made by a resync never had the older snapshots, and these may be the last (QUORUM P5).
@@ -175,7 +174,7 @@ void shortage_begin(struct group *g, const struct repl_follower_status *fs)
 		s->retry_ms = s->retry_ms * 2 > RETRY_MAX_MS ? RETRY_MAX_MS : s->retry_ms * 2;
 	}
 	s->is = true;
-	s->compared = fs->rung == REPL_RUNG_COMPARE && !fs->measured;
+	s->discarded = false;
 	s->measured |= fs->measured;
 	if (fs->measured)
 		s->differing_bytes = fs->differing_bytes;
@@ -183,7 +182,7 @@ void shortage_begin(struct group *g, const struct repl_follower_status *fs)
 	s->measure = fs->can_measure && !s->fits; /* SH4 */
 	s->look_at.v =
 		now + LOOK_MS * MS_NS; /* what a failed copy had taken comes back meanwhile */
-	s->free = 0;
+	s->free = fs->measured ? store_import_bytes(g->c->store, &g->uuid) + 1 : 0;
 	s->gave = false;
 	s->tell_at.v = 0;
 	g->follow_next.v = now + (s->fits || (first && s->measure) ? LOOK_MS : s->retry_ms) * MS_NS;
@@ -191,7 +190,7 @@ void shortage_begin(struct group *g, const struct repl_follower_status *fs)
 
 void shortage_end(struct group *g)
 {
-	g->shortage.in_place = false;
+	g->shortage.in_place = g->shortage.discarded = false;
 	if (!g->shortage.is)
 		return;
 	g->shortage.is = false;
@@ -221,7 +220,7 @@ static bool shortage_has_more(struct group *g, const struct store_status *st)
 	       !completion_armed(&s->forgot) && ships_find_old(g, &next) == NULL;
 }
 
-/* SH1, SH2: before the group is followed again. */
+/* SH1: before the group is followed again. */
 void shortage_progress(struct group *g)
 {
 	struct group_shortage *s = &g->shortage;
@@ -250,7 +249,6 @@ void shortage_progress(struct group *g)
 	free_bytes = store_import_bytes(g->c->store, &g->uuid);
 	if (s->free == 0)
 		s->free = free_bytes + 1;
-	s->dense = s->compared && s->needed != 0 && free_bytes >= s->needed + st.segment_bytes;
 	s->missing = missing(g, &st);
 	if (s->missing != before)
 		s->tell_at.v = 0;
@@ -344,7 +342,7 @@ void shortage_say(const struct group *g, uint32_t site, char *text, uint32_t byt
 	size_format_short(shortage_missing(g, site), size);
 	snprintf(text, bytes,
 		 "the store of %s is full and needs %s more for this group; run 'twinshore "
-		 "store grow' there or delete snapshots, and it will rejoin automatically; or run "
-		 "'twinshore resync --in-place' there",
+		 "store grow' there or delete snapshots, and it will rejoin automatically; see also "
+		 "--in-place in 'twinshore resync --help'",
 		 conductor_site_name(g->c, site), size);
 }

@@ -117,6 +117,10 @@ def deny_list_ends_sessions_at_every_site():
         over_tcp = f"qemu-img info nbd://127.0.0.1:{c.nbd_port('east')}/pg/db 2>&1 || true"
         c.ctl("east", "deny", "add", "pg", "10.0.0.0/8", "fd00::/8")
         expect("other networks connect", "virtual size" in c.sh(["sh", "-c", over_tcp]))
+        c.ctl("east", "deny", "add", "pg", "172.16.0.7/16", "fd01:0::1/128")
+        c.ctl("east", "deny", "remove", "pg", "172.16.0.0/16", "FD01::1")
+        listed = str(c.ctl("east", "deny", "list", "pg"))
+        expect("any spelling removes an entry", "fd00" in listed and "172." not in listed and "fd01" not in listed)
         c.ctl("east", "deny", "add", "--all", "127.0.0.0/8")
         expect("the network is refused", "deny list" in c.sh(["sh", "-c", over_tcp]))
         expect("other sessions continue", not is_closed(writer))

@@ -90,11 +90,13 @@ class Store(Sites):
             self.fio("east", MIB, f"--loops={mib(300) // MIB}")
         return size
 
+    def logged(self, site, text):
+        with open(self.path(site, "log"), encoding="utf-8") as log:
+            return log.read().count(text)
+
     def shortfall(self):
-        def measured():
-            with open(self.path("west", "log"), encoding="utf-8") as log:
-                return "measuring the resync" in log.read() and self.ctl("west", "df")["snapshots"] == 0
-        wait_for("the secondary has measured the resync", PATIENCE, measured)
+        wait_for("the secondary has measured the resync", PATIENCE,
+                 lambda: self.logged("west", "measuring the resync") and self.ctl("west", "df")["snapshots"] == 0)
         return lambda: self.group("east")["peers"][0].get("missing_bytes", 0)
 
 
@@ -164,6 +166,27 @@ def resync_in_place_needs_no_extra_space():
         c.refuses("west", "--discard-snapshots", "resync", "pg", "--in-place")
         c.refuses("east", "primary", "resync", "pg", "--in-place")
         c.ends_clean("west", "east")
+
+
+def resync_after_a_shortage_keeps_sharing_blocks_with_snapshots():
+    size = mib(64)
+    with Store(256) as c:
+        c.create(str(size))
+        c.fio("east", size)
+        c.snapshot("east", "kept")
+        c.rejoins()
+        c.ctl("west", "group", "create", "local")
+        c.fill("west", "local")
+        c.stop("west")
+        c.fio("east", size // 4, "--loops=8")
+        c.start("west")
+        wait_for("west has measured the resync", PATIENCE, lambda: c.logged("west", "measuring the resync"))
+        attempts = c.logged("west", "storing a resync block")
+        c.fio("west", size // 8, "--rw=trim", volume="local/filler")
+        wait_for("west runs out of space again", PATIENCE, lambda: c.logged("west", "storing a resync block") > attempts)
+        c.ctl("west", "group", "delete", "local", "--force")
+        c.rejoins()
+        wait_for("the snapshot holds only what changed", 30, lambda: c.df("west")["snapshots"] <= size // 2)
 
 
 def full_store_takes_overwrites_trims_and_restarts():
@@ -324,6 +347,8 @@ def quota_and_overcommit_limit_apply():
         expect("status names it", "quota" in c.group("west")["reason"])
         c.scatter("west", mib(8), 100)
         c.refuses("west", "quota", "volume", "create", "pg/thick", "--size", "1MiB", "--reserve")
+        c.refuses("west", "quota", "volume", "clone", "pg/db", "pg/twin")
+        expect("explain says what to do", "--quota SIZE" in str(c.ctl("west", "explain", "pg")))
         c.refuses("west", "overcommit", "volume", "create", "pg/more", "--size", str(mib(14)))
         c.ctl("west", "volume", "create", "pg/more", "--size", str(mib(12)))
         c.ctl("west", "group", "set", "pg", "--quota", "off")
@@ -336,4 +361,5 @@ if __name__ == "__main__":
                   resync_in_place_needs_no_extra_space, full_store_takes_overwrites_trims_and_restarts,
                   full_secondary_limits_a_group_that_requires_it, full_secondary_rejoins_after_a_trim_and_can_take_over,
                   idle_groups_take_little_space, zeroes_without_holes_are_reserved_or_refused,
+                  resync_after_a_shortage_keeps_sharing_blocks_with_snapshots,
                   scattered_free_blocks_are_reused, thick_volume_is_always_writable, quota_and_overcommit_limit_apply))

@@ -14,6 +14,7 @@
 #include "tools/ctl/progress.h"
 #include "tools/ctl/status_query.h"
 
+#define EXPLAIN_MS 15000u
 #define POLL_MS 500
 
 static void report(const struct ctl *ctl, bool scrub, struct progress *progress)
@@ -65,7 +66,7 @@ static bool has_caught_up(const Adm__Group *g)
 }
 
 static int resync_poll(const struct ctl *ctl, const char *group, struct progress *progress,
-		       bool *ret_done)
+		       bool explain, bool *ret_done)
 {
 	struct snapshot s;
 	struct arena arena;
@@ -80,6 +81,8 @@ static int resync_poll(const struct ctl *ctl, const char *group, struct progress
 				      group, g->reason);
 		else if (g->resync_total != 0)
 			progress_update(progress, g->resync_done, g->resync_total);
+		else if (explain && !*ret_done && !ctl->quiet && g->reason[0] != '\0')
+			ctl_note("still waiting: %s", g->reason);
 	}
 	arena_fini(&arena);
 	return rc;
@@ -94,7 +97,8 @@ int job_resync(struct ctl *ctl, Adm__Request *request)
 	int rc = client_call(ctl, request);
 
 	for (uint32_t waited_ms = 0; rc == 0; waited_ms += POLL_MS) {
-		rc = resync_poll(ctl, group, &progress, &done);
+		rc = resync_poll(ctl, group, &progress, (waited_ms + POLL_MS) % EXPLAIN_MS == 0,
+				 &done);
 		if (rc != 0 || done)
 			break;
 		if (waited_ms >= limit_ms)
