@@ -27,6 +27,7 @@ struct request_state {
 	struct completion opened;
 	struct volume_origin origin; /* request_provision.c */
 	uint64_t origin_used_bytes;
+	struct mono_ns space_until; /* request_space.c: the end of the wait for space */
 	/* request_past.c */
 	struct replica_moment moment;
 	bool finding; /* or found, when nothing is waited for */

@@ -14,6 +14,8 @@
 #include "engine/base/size.h"
 #include "engine/volume/request_object.h"
 
+#define SPACE_WAIT_NS (10 * SEC_NS)
+
 uint64_t room_quota_bytes(const struct replica *replica)
 {
 	const char *text = replica_label(replica, NULL, LABEL_QUOTA);
@@ -33,6 +35,18 @@ static int refuse(struct conductor_request *r, const char *action, uint64_t need
 			    action, need_text, who, has_text, what);
 }
 
+/* A busy store is always freeing something, so the wait is short, and ends in the refusal `rc`. */
+static int wait_for_space(struct conductor_request *r, int rc)
+{
+	struct request_state *s = request_state(r);
+	uint64_t now = clock_now(r->c->env->clock).v;
+
+	if (s->space_until.v == 0)
+		s->space_until.v =
+			now + min_u64(SPACE_WAIT_NS, sub_or_zero(s->deadline.v, now) / 2);
+	return now < s->space_until.v ? -ERR_AGAIN : rc;
+}
+
 static int check_reservation(struct conductor_request *r, const struct group *g, uint64_t bytes,
 			     const char *action)
 {
@@ -44,7 +58,7 @@ static int check_reservation(struct conductor_request *r, const struct group *g,
 		int rc = refuse(r, action, bytes, conductor_site_name(c, c->o.site),
 				sub_or_zero(writable, admitted), "of writable space");
 
-		return bytes <= writable || store_is_freeing(c->store) ? -ERR_AGAIN : rc;
+		return bytes <= writable || store_is_freeing(c->store) ? wait_for_space(r, rc) : rc;
 	}
 	for (uint32_t i = 0; i < c->peer_count; i++) {
 		const struct peer_space *p = peer_space_of(c, c->peers[i].site, true);
@@ -54,7 +68,7 @@ static int check_reservation(struct conductor_request *r, const struct group *g,
 			continue;
 		rc = refuse(r, action, bytes, conductor_site_name(c, p->site), p->writable_bytes,
 			    "of writable space");
-		return room_peers_may_be_freeing(c) ? -ERR_AGAIN : rc;
+		return room_peers_may_be_freeing(c) ? wait_for_space(r, rc) : rc;
 	}
 	return 0;
 }
