@@ -36,7 +36,7 @@ static int keep_holder(struct conductor_request *r, const struct holder *now)
 	if (strcmp(now->node, o->holder.node) != 0)
 		return request_fail(
 			r, -ERR_IN_USE,
-			"cannot set the holder of %s/%s: it is held by %s; release it, or use --force to fence that node",
+			"cannot set the holder of %s/%s: it is held by %s; release it, or fence that node with 'twinshore holder set --force'",
 			o->group, o->name, now->node);
 	if (now->read_only != o->holder.read_only || strcmp(now->mode, o->holder.mode) != 0)
 		return request_fail(

@@ -98,6 +98,7 @@ def bad_settings_are_named():
                 ("sites is required", [{"name": "a"}], {}), ("used twice", [{**POOL, "sites": [SITE, SITE]}], {}),
                 ("unknown key 'adress'", with_site(adress="x"), {}), ("nbd must be", with_site(nbd="a:b:c:"), {}),
                 ("admin_certs", with_site(admin="127.0.0.1:7782"), {}), ("cluster must", [POOL], {"cluster": "a@b"}),
+                ("admin_certs", with_site(admin="127.0.0.1"), {}), ("admin must be", with_site(admin="a:b:c:"), {}),
                 ("a letter at both ends", [POOL], {"driver": "csi.1"}),
                 ("max_volumes_per_node", [POOL], {"max_volumes_per_node": 0})):
             write_config(path, pools, **settings)

@@ -103,6 +103,9 @@ static int read_site(struct reader *r, yaml_node_t *node, void *owner)
 		return invalid(r, node, "async must be true or false");
 	if (address_complete(site->nbd, PORT_NBD, false, address) < 0)
 		return invalid(r, node, "nbd must be HOST, HOST:PORT or unix:/PATH");
+	if (address_complete(site->admin, PORT_ADMIN, false, address) < 0)
+		return invalid(r, node, "admin must be HOST, HOST:PORT or unix:/PATH");
+	site->admin = call_printf(r->call, "%s", address);
 	if (pool->n_sites == POOL_SITES_MAX)
 		return invalid(r, node, "a pool has at most %u sites", POOL_SITES_MAX);
 	APPEND(r->call, pool, sites, site);

@@ -87,6 +87,18 @@ static bool tunes_async(const struct storage_class *class)
 	return class->mode.value != 0 || class->rpo.value != 0 || class->async_bandwidth.value != 0;
 }
 
+static int no_site(struct call *call, const struct pool *pool, const char *role, const char *named)
+{
+	const char *sites = pool->sites[0]->name;
+
+	for (size_t i = 1; i < pool->n_sites; i++)
+		sites = call_printf(call, "%s, %s", sites, pool->sites[i]->name);
+	return call_fail(call, GRPC_INVALID_ARGUMENT,
+			 "cannot choose %s%s in pool %s, whose sites are %s",
+			 named[0] != '\0' ? call_printf(call, "'%s' as ", named) : "", role,
+			 pool->name, sites);
+}
+
 static int place_in_pool(struct call *call, struct choice *choice)
 {
 	const struct storage_class *class = choice->class;
@@ -113,15 +125,16 @@ static int place_in_pool(struct call *call, struct choice *choice)
 		p->sync = assign(choice, SYNC);
 	if (async || (automatic && p->sync == NULL))
 		p->async = assign(choice, ASYNC);
-	if (p->primary == NULL || (sync && p->sync == NULL) ||
-	    ((async || tunes_async(class)) && p->async == NULL))
-		return call_fail(
-			call, GRPC_INVALID_ARGUMENT,
-			"cannot choose %s in pool %s; check the class's replication and site names",
-			p->primary == NULL	  ? "a primary"
-			: sync && p->sync == NULL ? "a sync site"
-						  : "an async site",
-			p->pool->name);
+	if (p->primary == NULL)
+		return no_site(call, p->pool, "the primary", class->primary.text);
+	if (sync && p->sync == NULL)
+		return no_site(call, p->pool, "a sync site", class->sync.text);
+	if (async && p->async == NULL)
+		return no_site(call, p->pool, "an async site", class->async.text);
+	if (tunes_async(class) && p->async == NULL)
+		return call_fail(call, GRPC_INVALID_ARGUMENT,
+				 "mode, rpo and async-bandwidth need an async site; "
+				 "set replication to async or both");
 	return reachable ? 0 : GRPC_UNAVAILABLE; /* measure has recorded the cause */
 }
 

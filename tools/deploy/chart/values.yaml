@@ -8,7 +8,7 @@ image:
   repository: twinshore # built from tools/deploy/Containerfile
   tag: "" # default: the chart's appVersion
   pullPolicy: IfNotPresent
-  pullSecrets: []
+  pullSecrets: [] # items of the form {name: SECRET}
 
 # Sites that run outside this release.
 pools: []

@@ -32,6 +32,23 @@ livenessProbe:
 {{ contains ":" $host | ternary (printf "[%s]" $host) $host }}:{{ add (last .) ((first .).portOffset | default 0) }}
 {{- end }}
 
+{{/* Takes the members. The names of those in the quorum, as a JSON array: an async site votes only to break a tie. */}}
+{{- define "twinshore.voters" -}}
+{{- $voters := list }}
+{{- $addresses := list }}
+{{- range . }}
+  {{- if not .async }}{{ $voters = append $voters .name }}{{ end }}
+  {{- $address := include "twinshore.address" (list . 7780) }}
+  {{- if has $address $addresses }}{{ fail "sites.members that share an address need different portOffsets" }}{{ end }}
+  {{- $addresses = append $addresses $address }}
+{{- end }}
+{{- range . }}
+  {{- if and .async (eq (mod (len $voters) 2) 0) }}{{ $voters = append $voters .name }}{{ end }}
+{{- end }}
+{{- if and . (eq (mod (len $voters) 2) 0) }}{{ fail "sites.members needs an odd number of voters; add a witness" }}{{ end }}
+{{- toJson $voters }}
+{{- end }}
+
 {{/* All pools, including the one in this cluster, as a JSON array. */}}
 {{- define "twinshore.pools" -}}
 {{- $pools := .Values.pools }}

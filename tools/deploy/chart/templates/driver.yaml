@@ -37,4 +37,6 @@ metadata:
   name: {{ .Release.Name }}
 driver: {{ .Values.driver }}
 deletionPolicy: Delete
+{{- else if .Values.snapshots.groups }}
+{{- fail "snapshots.groups requires snapshots.enabled" }}
 {{- end }}

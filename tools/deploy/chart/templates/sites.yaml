@@ -1,4 +1,5 @@
 {{- $pool := .Values.sites }}
+{{- $voters := include "twinshore.voters" $pool.members | fromJsonArray }}
 {{- range $pool.members }}
 {{- $component := list $ (print "site-" .name) }}
 {{- $labels := include "twinshore.labels" $component }}
@@ -36,11 +37,13 @@ data:
     {{- toYaml . | nindent 4 }}
     {{- end }}
     {{- end }}
-    {{- if gt (len $pool.members) 1 }}
+    {{- if and (gt (len $voters) 1) (has .name $voters) }}
     quorum:
       members:
         {{- range $pool.members }}
+        {{- if has .name $voters }}
         - {name: {{ quote .name }}, address: {{ include "twinshore.address" (list . 7781) | quote }}}
+        {{- end }}
         {{- end }}
     {{- end }}
     metrics: {listen: {{ include "twinshore.address" (list . 9780) | quote }}}

@@ -1,0 +1,74 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""chart_test.py BUILD: the programs accept the configurations that the Helm chart renders from the manual's values."""
+import json
+import pathlib
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import textwrap
+
+from csi_client import ROOT
+from csi_driver import program
+from alone import find_bin
+from machine import outcome, sh
+from scenes import expect
+
+sys.path.append(f"{ROOT}/tests/kubernetes")
+from bed_images import HELM, install, tool  # noqa: E402
+
+EAST, WEST, WITNESS, SOUTH = ({"name": name, "node": name, "address": f"127.0.0.{i + 1}", "secret": name,
+                               "witness": name == "witness", "async": name == "south"}
+                              for i, name in enumerate(("east", "west", "witness", "south")))
+MANUAL = re.search(r"```yaml\n(cluster:.*?)```", pathlib.Path(ROOT, "docs/kubernetes.md").read_text(), re.S)[1]
+
+
+def render(values):
+    settings = [f"--set-json={key}={json.dumps(value)}" for key, value in values.items()]
+    return subprocess.run([tool("helm"), "template", "t", f"{ROOT}/tools/deploy/chart", "-f", "-", *settings],
+                          input=MANUAL, capture_output=True, text=True, timeout=60, check=False)
+
+
+def check_configs(build, directory, members):
+    """Returns how many members are in the quorum."""
+    chart = render({"sites.members": members})
+    configs = [textwrap.dedent(text) for text in re.findall(r"\.yaml: \|\n((?:    .*\n)+)", chart.stdout)]
+    expect("the driver and each member have a configuration", len(configs) == 1 + len(members), chart.stderr)
+    for config in configs:
+        key, name = re.match(r'(\w+): "(.*)"', config).groups()
+        for mounted, file in {"ca.crt": "ca.pem", "tls.crt": f"{name}.pem", "tls.key": f"{name}.key"}.items():
+            config = config.replace(f"/etc/twinshore/{mounted}", f"{directory}/{file}")
+        config = re.sub(r"/etc/twinshore/\w+/\w+|/data", directory, config)
+        pathlib.Path(directory, "config").write_text(config)
+        daemon = find_bin(build, "twinshored" if key == "site" else "twinshore-witness")
+        sh([program(build) if key == "driver" else daemon, "--check", "--config", f"{directory}/config"])
+    return sum("quorum:" in config for config in configs)
+
+
+def run(arguments):
+    install(HELM)
+    topologies = (([], 0), ([EAST, SOUTH], 0), ([EAST, WEST, SOUTH], 3), ([EAST, WEST, WITNESS, SOUTH], 3))
+    mistakes = {"nbdsecret": {"sites.nbdsecret": "a"}, "'snapshot'": {"snapshot.enabled": True},
+                "snapshots.enabled": {"snapshots.groups": True}, "pullSecrets": {"image.pullSecrets": ["a"]},
+                "add a witness": {"sites.members": [EAST, WEST]}, "config/nbd": {"sites.config.nbd.tls": "off"},
+                "portOffset": {"sites.members": [EAST, {**SOUTH, "address": EAST["address"]}]}}
+    ctl = find_bin(arguments[0], "twinshore")
+    with tempfile.TemporaryDirectory() as directory:
+        sh([ctl, "pki", "init", directory])
+        sh([ctl, "store", "format", f"{directory}/store", "--size", "64MiB"])
+        for member in EAST, WEST, WITNESS, SOUTH:
+            sh([ctl, "pki", "site", directory, member["name"], member["address"]])
+        for file, mounted in {"ca.pem": "ca-cert", "east.pem": "client-cert", "east.key": "client-key"}.items():
+            shutil.copy(f"{directory}/{file}", f"{directory}/{mounted}.pem")
+        for members, voters in topologies:
+            expect(f"{voters} of {len(members)} vote", check_configs(arguments[0], directory, members) == voters)
+    for cause, values in mistakes.items():
+        chart = render(values)
+        expect(f"{values} is refused", chart.returncode != 0 and cause in chart.stderr, chart.stderr)
+    return len(topologies) + len(mistakes)
+
+
+if __name__ == "__main__":
+    sys.exit(outcome(run, sys.argv[1:]))
