@@ -10,6 +10,8 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -44,7 +46,7 @@ static bool is_quorum_state(int fd)
 	       has_magic(fd, QUORUM_META_OFF(1), "TTSQMETA", 8);
 }
 
-const char *overwrite_obstacle(const char *path)
+static const char *content_obstacle(const char *path)
 {
 	const char *obstacle = NULL;
 	struct stat st;
@@ -62,4 +64,21 @@ const char *overwrite_obstacle(const char *path)
 		obstacle = "it holds Twinshore quorum state";
 	close(fd);
 	return obstacle;
+}
+
+/* The event file has no header and can be empty, so it is recognized by the store beside it. */
+static bool is_event_file(const char *path)
+{
+	const char *suffix = strrchr(path, '.');
+	char store[PATH_MAX];
+
+	if (suffix == NULL || strcmp(suffix, ".events") != 0)
+		return false;
+	snprintf(store, sizeof(store), "%.*s", (int)(suffix - path), path);
+	return content_obstacle(store) != NULL;
+}
+
+const char *overwrite_obstacle(const char *path)
+{
+	return is_event_file(path) ? "it is a Twinshore event file" : content_obstacle(path);
 }
