@@ -15,6 +15,7 @@
 
 #define FULL_BYTES (IO_BYTES_MAX + 2 * CHUNK_BYTES) /* the largest write and its metadata */
 #define PEER_WAIT_NS (10 * SEC_NS)
+#define HEADROOM_BYTES (4 * FULL_BYTES) /* that new groups leave for the existing ones */
 #define PEER_FREEING_NS (2 * SEC_NS)
 #define BETTER_NS (500 * MS_NS) /* an improvement is reported when it has lasted this long */
 #define ROOM_WORD_FULL 3u	/* after enum store_room */
@@ -197,7 +198,7 @@ int room_check_new_group(struct conductor_request *r)
 				    c->group_count);
 	store_status(c->store, &st);
 	if (st.has_chunks_for_replica &&
-	    store_writable_bytes(c->store) >= FULL_BYTES + st.replica_cost_bytes)
+	    store_writable_bytes(c->store) >= HEADROOM_BYTES + st.replica_cost_bytes)
 		return 0;
 	return request_fail(r, -ERR_FULL,
 			    "cannot create the group: the store has no space for another "

@@ -342,7 +342,7 @@ void shortage_say(const struct group *g, uint32_t site, char *text, uint32_t byt
 	size_format_short(shortage_missing(g, site), size);
 	snprintf(text, bytes,
 		 "the store of %s is full and needs %s more for this group; run 'twinshore "
-		 "store grow' there or delete snapshots, and it will rejoin automatically; see also "
-		 "--in-place in 'twinshore resync --help'",
+		 "store grow' there or delete snapshots, and it will rejoin automatically; if the group's "
+		 "data alone would fit, 'twinshore resync --in-place GROUP' there also works",
 		 conductor_site_name(g->c, site), size);
 }

@@ -183,7 +183,7 @@ def resync_after_a_shortage_keeps_sharing_blocks_with_snapshots():
         wait_for("west has measured the resync", PATIENCE, lambda: c.logged("west", "measuring the resync"))
         attempts = c.logged("west", "storing a resync block")
         c.fio("west", size // 8, "--rw=trim", volume="local/filler")
-        wait_for("west runs out of space again", PATIENCE, lambda: c.logged("west", "storing a resync block") > attempts)
+        wait_for("west is full again", PATIENCE, lambda: c.logged("west", "storing a resync block") > attempts)
         c.ctl("west", "group", "delete", "local", "--force")
         c.rejoins()
         wait_for("the snapshot holds only what changed", 30, lambda: c.df("west")["snapshots"] <= size // 2)

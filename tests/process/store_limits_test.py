@@ -95,10 +95,10 @@ def largest_group_reopens():
 
 
 def too_many_groups_are_refused_before_writes_fail():
-    with Sites(south="pair", size="128MiB") as c:
+    with Sites(south="pair", size="64MiB") as c:
         c.create_local()
         c.snapshot("east", "one")
-        for i in range(100):
+        for i in range(256):  # each takes at least 256 KiB
             if c.run("east", "group", "create", f"g{i}")[0] != 0:
                 break
         c.refuses("east", "no space", "group", "create", "more")
