@@ -14,7 +14,7 @@ import time
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path.insert(0, os.path.join(ROOT, "tests/process"))
 from alone import Alone  # noqa: E402
-from cluster import SITES, Cluster, Failed, wait_for  # noqa: E402
+from cluster import SITES, Cluster, Failed, own_ports, wait_for  # noqa: E402
 
 JOURNAL_PERCENT = 12
 STORE_FACTOR = 2  # a store's size in sizes of the volume
@@ -202,6 +202,7 @@ class Sync(Twinshore):
 
     def start(self):
         self.cluster = BenchCluster(self.build, size=str(self.bytes * STORE_FACTOR), memory="512MiB", base=self.dir)
+        self.cluster.port, self.port_lock = own_ports.__wrapped__()  # an earlier release may run beside it
         self.cluster.__enter__()
         self.cluster.create(size=str(self.bytes))
 
