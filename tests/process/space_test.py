@@ -74,7 +74,7 @@ class Store(Sites):
     def ends_clean(self, *sites):
         for site in sites:
             self.stop(site)
-            expect(f"the store of {site} checks clean", self.checks_clean(site))
+            self.ctl(site, "store", "check", self.path(site, "store"), timeout=PATIENCE)  # fails unless clean
 
     def diverge(self, used_percent, changed_percent):
         """A pair whose secondary has missed more than the journal holds; returns the volume's size."""
