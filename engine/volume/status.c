@@ -140,6 +140,8 @@ static enum group_state group_state_of(struct group *g)
 
 	if (g->c->store_failed || g->forked || g->branch_rc != 0)
 		return GROUP_FAILED;
+	if (survey_found_original(g))
+		return GROUP_BLOCKED;
 	if (!g->view_seen || g->eff.role == RULES_IDLE)
 		return GROUP_STARTING;
 	if (group_is_forgotten(g))
@@ -149,8 +151,6 @@ static enum group_state group_state_of(struct group *g)
 										: GROUP_BLOCKED;
 	if (vg_is_demoted(&g->view))
 		return GROUP_SUSPENDED;
-	if (survey_found_original(g))
-		return GROUP_BLOCKED;
 	if (survey_delays_start(g))
 		return survey_site_ahead(g) != 0 ? GROUP_BLOCKED : GROUP_STARTING;
 	if (g->eff.blocked || tenure_missing_bytes(g) != 0)

@@ -4,6 +4,7 @@
 
 usage: duplicate_test.py BUILD [CASE...]
 """
+import filecmp
 import os
 import shutil
 import subprocess
@@ -13,6 +14,8 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from cluster import BACK_SOON, Cluster, die_with_parent, wait_for  # noqa: E402
 from etcd import EtcdCluster  # noqa: E402
 from scenes import Checks, count  # noqa: E402
+
+VIEW_FILES = ("store.authority", "store.taken")
 
 
 class Duplicates(Checks):
@@ -37,10 +40,15 @@ class Duplicates(Checks):
     def clone(self, member):
         """Copy the files of a member into the directory "copy", without disturbing it."""
         c = self.c
-        shutil.rmtree(c.path("copy", ""))
-        c.sh(["cp", "-a", "--sparse=always", c.path(member, ""), self.path("copy")])
-        if member in c.sites:
-            self.copy_live_store(member, c.path("copy", "store"))
+
+        def all_of_one_moment():
+            shutil.rmtree(c.path("copy", ""))
+            c.sh(["cp", "-a", "--sparse=always", c.path(member, ""), self.path("copy")])
+            if member in c.sites:
+                self.copy_live_store(member, c.path("copy", "store"))
+            filecmp.clear_cache()
+            return not filecmp.cmpfiles(c.path(member, ""), c.path("copy", ""), VIEW_FILES, shallow=False)[1]
+        wait_for("a copy whose views match its store", 60, all_of_one_moment)
         with open(c.path("copy", "config"), "r+", encoding="utf-8") as f:
             text = f.read().replace(c.path(member, ""), c.path("copy", ""))
             moved = (c.address(member, 0), c.address(member, 1), f"127.0.0.1:{c.metrics_port(member)}")

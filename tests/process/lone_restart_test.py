@@ -5,6 +5,7 @@
 usage: lone_restart_test.py BUILD [CASE...]
 """
 import os
+import shutil
 import signal
 import socket
 import struct
@@ -13,7 +14,7 @@ import sys
 from cases import Sites, main
 from cluster import wait_for
 from damage_test import BLOCK, corrupt
-from duplicate_test import Duplicates
+from duplicate_test import VIEW_FILES, Duplicates
 from etcd import EtcdCluster
 from scenes import expect
 
@@ -115,6 +116,30 @@ def clone_of_a_primary_without_a_quorum_does_not_serve():
             test.write(site, pattern)
 
 
+def clone_with_stale_views_is_named_and_can_be_adopted():
+    """The files of a machine were not copied at one moment."""
+    with Sites(south="pair") as c:
+        test = Duplicates(c)
+        c.create_local()
+        c.ctl("east", "group", "set", "pg", "--async", "south")
+        c.stop("east")
+        for name in VIEW_FILES:
+            shutil.copy(c.path("east", name), c.path("earlier", name))
+        c.start("east")
+        test.write("east", 1)
+        wait_for("south follows", 60, lambda: c.group("east")["peers"][0]["state"] == "streaming")
+        test.clone("east")
+        for name in VIEW_FILES:
+            shutil.copy(c.path("earlier", name), c.path("copy", name))
+        test.start_copy("east")
+        expect("status names the cause", "duplicate" in c.wait_state("copy", "blocked", 20)["reason"])
+        c.kill("copy")
+        c.kill("east")
+        test.start_copy("east")
+        wait_for("the copy adopts the group", 20, lambda: c.run("copy", "group", "adopt", "pg", "--force")[0] == 0)
+        c.do_io("copy", "read -P 1 0 1M")
+
+
 def clone_that_already_serves_stops_at_first_contact():
     with Sites(south="pair", timers="default, suspend_max: 3s") as c:
         test = Duplicates(c)
@@ -136,4 +161,5 @@ def clone_that_already_serves_stops_at_first_contact():
 if __name__ == "__main__":
     sys.exit(main(last_write_is_corrupt_at_the_primary, last_write_is_corrupt_at_the_secondary,
                   copy_of_the_primary_starts_alone, copy_of_the_secondary_starts_alone_under_etcd,
-                  clone_of_a_primary_without_a_quorum_does_not_serve, clone_that_already_serves_stops_at_first_contact))
+                  clone_of_a_primary_without_a_quorum_does_not_serve, clone_that_already_serves_stops_at_first_contact,
+                  clone_with_stale_views_is_named_and_can_be_adopted))
