@@ -20,9 +20,9 @@
 #include "engine/nbd/nbd_server.h"
 #include "engine/quorum/authority.h"
 #include "engine/quorum/member.h"
+#include "engine/shard/conductor.h"
 #include "engine/store/admission.h"
 #include "engine/store/store.h"
-#include "engine/volume/conductor.h"
 #include "proto/protect.h"
 
 enum metric_id {

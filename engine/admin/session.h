@@ -9,7 +9,7 @@
 #include "engine/admin/channel.h"
 #include "engine/admin/server_state.h"
 #include "engine/quorum/authority.h"
-#include "engine/volume/conductor.h"
+#include "engine/shard/conductor.h"
 #include "proto/admin.pb-c.h"
 
 #define SESSION_WAIT_REQUEST CHANNEL_WAIT_OWNER

@@ -5,7 +5,7 @@
 
 #include "engine/admin/arena.h"
 #include "engine/admin/server_state.h"
-#include "engine/volume/conductor.h"
+#include "engine/shard/conductor.h"
 #include "proto/admin.pb-c.h"
 
 #define STATUS_GROUPS_PER_PART 4u /* 256 volumes each fit a frame */

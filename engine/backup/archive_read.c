@@ -26,8 +26,8 @@
 #include "engine/base/log.h"
 #include "engine/base/pack.h"
 #include "engine/port/random.h"
+#include "engine/shard/conductor.h"
 #include "engine/store/snapshot.h"
-#include "engine/volume/conductor.h"
 #include "proto/archive.h"
 #include "proto/protect.h"
 

@@ -26,8 +26,8 @@
 #include "engine/base/err.h"
 #include "engine/base/pack.h"
 #include "engine/port/clock.h"
+#include "engine/shard/conductor.h"
 #include "engine/store/snapshot.h"
-#include "engine/volume/conductor.h"
 #include "proto/archive.h"
 
 #define WINDOW 256u

@@ -16,10 +16,10 @@
 #include "engine/admin/status.h"
 #include "engine/base/counters.h"
 #include "engine/base/hist.h"
+#include "engine/event/event_history.h"
 #include "engine/node/event_json.h"
 #include "engine/quorum/member.h"
 #include "engine/uring/call.h"
-#include "engine/volume/event_history.h"
 
 #define STEP_VOLUMES 64u
 #define EVENTS_PER_CLASS 40u

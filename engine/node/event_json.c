@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "engine/base/utf8.h"
-#include "engine/volume/conductor.h"
+#include "engine/shard/conductor.h"
 
 json_t *text_to_json(const char *text)
 {

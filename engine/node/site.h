@@ -13,8 +13,8 @@
 #include "engine/port/env.h"
 #include "engine/port/mailbox.h"
 #include "engine/repl/repl.h"
+#include "engine/shard/conductor.h"
 #include "engine/store/store.h"
-#include "engine/volume/conductor.h"
 
 struct site;
 struct authority;

@@ -23,9 +23,9 @@
 
 #include "engine/base/log.h"
 #include "engine/node/protect_path.h"
+#include "engine/ops/objects.h"
 #include "engine/uring/call.h"
 #include "engine/uring/loop.h"
-#include "engine/volume/objects.h"
 #include "proto/protect.h"
 
 #define CHECK_MS 1000

@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "engine/base/err.h"
+#include "engine/event/event_history.h"
 #include "engine/node/certs.h"
 #include "engine/node/config.h"
 #include "engine/node/config_access.h"
@@ -39,7 +40,6 @@
 #include "engine/uring/notify.h"
 #include "engine/uring/rebind.h"
 #include "engine/uring/signals.h"
-#include "engine/volume/event_history.h"
 
 /*
  * What is larger comes from the kernel, zeroed when it is touched.  The rooms count on it: each group has tables of a few

@@ -52,7 +52,7 @@ static int snapshot_volume(const struct replica *r, const struct uuid *snapshot,
 
 static struct export *export_of(struct group *g, const struct uuid *snapshot, uint32_t slot)
 {
-	LIST_FOR_EACH(n, &g->exports) {
+	LIST_FOR_EACH(n, &g->catalog.exports) {
 		struct export *e = container_of(n, struct export, link);
 
 		if (!e->v.gone && e->v.slot == slot && uuid_equal(&e->snapshot.uuid, snapshot))
@@ -81,7 +81,7 @@ static struct export *export_new(struct group *g, const struct snapshot_info *sn
 	gate_init(&e->v.gate);
 	throttle_init(&e->v.throttle, g->c->env);
 	list_init(&e->waiting);
-	list_push_back(&g->exports, &e->link);
+	list_push_back(&g->catalog.exports, &e->link);
 	op_wake(&g->op); /* reaped unless a client attaches in this step */
 	return e;
 }
@@ -98,7 +98,7 @@ int export_find(struct group *g, const char *name, uint32_t bytes, struct volume
 	struct export *e;
 	int rc;
 
-	if (g->c->stopping || g->c->store_failed || g->dropped) { /* X3 */
+	if (g->c->stopping || g->c->store_failed || g->known.dropped) { /* X3 */
 		snprintf(message, message_bytes, "group %s is no longer served at this site",
 			 g->name);
 		return -ERR_SUSPENDED;
@@ -144,7 +144,7 @@ bool export_list(struct conductor *c, uint32_t index, struct volume_info *ret)
 		return false;
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
-		struct replica *r = g->dropped ? NULL : replica_find(c->store, &g->uuid);
+		struct replica *r = g->known.dropped ? NULL : replica_find(c->store, &g->uuid);
 		struct replica_volume v;
 		struct snapshot_info s;
 
@@ -161,7 +161,8 @@ bool volume_list_snapshots(struct conductor *c, const char *name, uint32_t *curs
 {
 	const char *volume = strchr(name, '/') + 1;
 	struct group *g = conductor_group_named(c, name, (uint32_t)(volume - 1 - name));
-	struct replica *r = g != NULL && !g->dropped ? replica_find(c->store, &g->uuid) : NULL;
+	struct replica *r =
+		g != NULL && !g->known.dropped ? replica_find(c->store, &g->uuid) : NULL;
 	struct replica_volume v;
 	struct snapshot_info s;
 
@@ -265,13 +266,13 @@ static bool export_is_over(const struct export *e)
 {
 	const struct group *g = e->v.g;
 
-	return g->c->stopping || g->c->store_failed || g->dropped ||
+	return g->c->stopping || g->c->store_failed || g->known.dropped ||
 	       replica_find(g->c->store, &g->uuid) == NULL;
 }
 
 void export_reap(struct group *g)
 {
-	LIST_FOR_EACH_SAFE(n, &g->exports) {
+	LIST_FOR_EACH_SAFE(n, &g->catalog.exports) {
 		struct export *e = container_of(n, struct export, link);
 
 		if (!e->v.gone && export_is_over(e))
@@ -290,7 +291,7 @@ void export_free_all(struct group *g)
 {
 	struct list_link *n;
 
-	while ((n = list_pop_front(&g->exports)) != NULL) {
+	while ((n = list_pop_front(&g->catalog.exports)) != NULL) {
 		struct export *e = container_of(n, struct export, link);
 
 		op_unqueue(&e->op);

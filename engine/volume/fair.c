@@ -20,15 +20,15 @@ void fair_queue(struct group *g, struct volume_io *io)
 {
 	struct io_state *s = io_state(io);
 	struct volume *v = s->v;
-	struct list_link *front = list_first(&g->queued), *back = list_last(&g->queued);
+	struct list_link *front = list_first(&g->io.queued), *back = list_last(&g->io.queued);
 
-	if (v->share < g->share)
-		v->share = g->share; /* FA2 */
+	if (v->share < g->io.share)
+		v->share = g->io.share; /* FA2 */
 	s->share = v->share;
 	v->share += io_payload_blocks(io) + 1;
-	g->queued_blocks += io_payload_blocks(io);
+	g->io.queued_blocks += io_payload_blocks(io);
 	if (back == NULL) {
-		list_push_back(&g->queued, &io->link);
+		list_push_back(&g->io.queued, &io->link);
 		return;
 	}
 	while (share_of(back) > s->share && share_of(front) <= s->share) {
@@ -43,6 +43,6 @@ void fair_queue(struct group *g, struct volume_io *io)
 
 void fair_taken(struct group *g, struct volume_io *io)
 {
-	if (g->share < io_state(io)->share)
-		g->share = io_state(io)->share;
+	if (g->io.share < io_state(io)->share)
+		g->io.share = io_state(io)->share;
 }

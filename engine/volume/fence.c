@@ -15,9 +15,9 @@
 #include <stdio.h>
 
 #include "engine/base/err.h"
+#include "engine/ops/request_object.h"
 #include "engine/volume/export.h"
 #include "engine/volume/io.h"
-#include "engine/volume/request_object.h"
 
 int fence_admit(const struct volume *v, const char *suffix, uint32_t suffix_bytes, char *message,
 		uint32_t message_bytes)
@@ -102,9 +102,9 @@ static void revoke_clients(struct volume *v, bool all)
 	}
 	if (!any)
 		return;
-	g->fence.closing = true;
-	g->queued_blocks -= drop_revoked(&g->queued);
-	(void)drop_revoked(&g->held);
+	g->io.fence.closing = true;
+	g->io.queued_blocks -= drop_revoked(&g->io.queued);
+	(void)drop_revoked(&g->io.held);
 	throttle_wake(&v->throttle);
 }
 
@@ -132,15 +132,15 @@ bool fence_progress(struct group *g)
 	bool closing = false;
 
 	if (r == NULL ||
-	    (!g->fence.closing && g->fence.labels_version == replica_labels_version(r)))
+	    (!g->io.fence.closing && g->io.fence.labels_version == replica_labels_version(r)))
 		return false;
-	g->fence.labels_version = replica_labels_version(r);
-	LIST_FOR_EACH(link, &g->volumes)
+	g->io.fence.labels_version = replica_labels_version(r);
+	LIST_FOR_EACH(link, &g->catalog.volumes)
 		closing |= enforce(container_of(link, struct volume, link));
-	LIST_FOR_EACH(link, &g->exports)
+	LIST_FOR_EACH(link, &g->catalog.exports)
 		closing |= enforce(&container_of(link, struct export, link)->v);
-	if (g->fence.closing && !closing)
+	if (g->io.fence.closing && !closing)
 		conductor_wake_requests(g->c);
-	g->fence.closing = closing;
+	g->io.fence.closing = closing;
 	return closing;
 }

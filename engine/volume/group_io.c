@@ -110,9 +110,9 @@ static void group_commit_progress(struct group *g, const struct replica_status *
 		return;
 	group_commit(g, st, &now);
 	assert(now.commit.v >= st->commit.v); /* J2 */
-	if (now.commit.v > g->told_commit.v)
+	if (now.commit.v > g->io.told_commit.v)
 		group_sources_commit(g, now.commit);
-	g->told_commit = now.commit;
+	g->io.told_commit = now.commit;
 	group_sources_mark(g, now.commit);
 	group_time(g, IO_STAGE_JOURNAL, now.durable);
 	if (peer != NULL) {
@@ -123,8 +123,10 @@ static void group_commit_progress(struct group *g, const struct replica_status *
 	}
 	group_answer(g, &now);
 	group_answer_stable(g, now.commit);
-	if (now.commit.v >= g->volumes_at.v) {
-		g->volumes_at.v = g->volumes_last.v > now.commit.v ? g->volumes_last.v : UINT64_MAX;
+	if (now.commit.v >= g->catalog.volumes_at.v) {
+		g->catalog.volumes_at.v = g->catalog.volumes_last.v > now.commit.v
+						  ? g->catalog.volumes_last.v
+						  : UINT64_MAX;
 		group_refresh_volumes(g);
 		conductor_wake_requests(g->c);
 	}
@@ -133,10 +135,10 @@ static void group_commit_progress(struct group *g, const struct replica_status *
 /* For /metrics: what is durable below `lsn` reached this stage now. */
 static void group_time(struct group *g, enum io_stage stage, struct lsn lsn)
 {
-	LIST_FOR_EACH(n, &g->flights) {
+	LIST_FOR_EACH(n, &g->io.flights) {
 		struct flight *f = container_of(n, struct flight, link);
 
-		if (f->end.v > lsn.v || f->record == g->stuck)
+		if (f->end.v > lsn.v || f->record == g->io.stuck)
 			return;
 		if (f->timed[stage])
 			continue;
@@ -153,12 +155,12 @@ static void group_time(struct group *g, enum io_stage stage, struct lsn lsn)
 /* J12: no answer to FLUSH and FUA from memory. */
 static void group_wait_stable(struct group *g, struct volume_io *io, struct lsn lsn)
 {
-	struct list_link *n = list_last(&g->unstable);
+	struct list_link *n = list_last(&g->io.unstable);
 
 	assert(n == NULL ||
 	       io_state(container_of(n, struct volume_io, link))->stable.v <= lsn.v); /* J12 */
 	io_state(io)->stable = lsn;
-	list_push_back(&g->unstable, &io->link);
+	list_push_back(&g->io.unstable, &io->link);
 }
 
 bool group_flush_waits(struct group *g, struct volume_io *io)
@@ -179,7 +181,7 @@ static void group_answer_stable(struct group *g, struct lsn stable)
 {
 	struct list_link *n;
 
-	while ((n = list_first(&g->unstable)) != NULL) {
+	while ((n = list_first(&g->io.unstable)) != NULL) {
 		struct volume_io *io = container_of(n, struct volume_io, link);
 
 		if (io_state(io)->stable.v > stable.v)
@@ -194,10 +196,10 @@ static void group_answer(struct group *g, const struct replica_status *now)
 {
 	struct list_link *n;
 
-	while ((n = list_first(&g->flights)) != NULL) {
+	while ((n = list_first(&g->io.flights)) != NULL) {
 		struct flight *f = container_of(n, struct flight, link);
 
-		if (f->end.v > now->visible.v || f->record == g->stuck)
+		if (f->end.v > now->visible.v || f->record == g->io.stuck)
 			return;
 		list_remove(&f->link);
 		while ((n = list_pop_front(&f->ios)) != NULL) {
@@ -214,7 +216,7 @@ static void group_answer(struct group *g, const struct replica_status *now)
 
 static struct flight *flight_take(struct group *g)
 {
-	struct list_link *n = list_pop_front(&g->flights_free);
+	struct list_link *n = list_pop_front(&g->io.flights_free);
 	struct flight *f;
 
 	if (n == NULL)
@@ -226,7 +228,7 @@ static struct flight *flight_take(struct group *g)
 	f->blocks = 0;
 	f->durable_at.v = 0;
 	memset(f->timed, 0, sizeof(f->timed));
-	g->flight_count++;
+	g->io.flight_count++;
 	return f;
 }
 
@@ -235,28 +237,28 @@ static void flight_give(struct group *g, struct flight *f)
 	assert(list_empty(&f->ios));
 	if (f->record != NULL)
 		record_unref(&f->record);
-	assert(g->flight_blocks >= f->blocks);
-	g->flight_blocks -= f->blocks;
+	assert(g->io.flight_blocks >= f->blocks);
+	g->io.flight_blocks -= f->blocks;
 	if (f->orphan) {
-		assert(g->orphans > 0);
-		g->orphans--;
+		assert(g->io.orphans > 0);
+		g->io.orphans--;
 	}
-	g->flight_count--;
-	list_push_back(&g->flights_free, &f->link);
+	g->io.flight_count--;
+	list_push_back(&g->io.flights_free, &f->link);
 }
 
 static bool group_may_seal(struct group *g)
 {
-	if (g->open_phase != OPEN_DONE || !g->eff.admit || g->stuck != NULL ||
-	    (list_empty(&g->queued) && list_empty(&g->held)))
+	if (g->open_phase != OPEN_DONE || !g->eff.admit || g->io.stuck != NULL ||
+	    (list_empty(&g->io.queued) && list_empty(&g->io.held)))
 		return false;
-	if (g->flight_count == 0)
+	if (g->io.flight_count == 0)
 		return true;
-	if (g->flight_count >= FLIGHTS_MAX - 2) /* the rest is for control records */
+	if (g->io.flight_count >= FLIGHTS_MAX - 2) /* the rest is for control records */
 		return false;
-	return g->flight_count < SEAL_EAGER_FLIGHTS ||
-	       (g->queued_blocks >= SEAL_EAGER_BLOCKS &&
-		g->flight_blocks < SEAL_EAGER_FLIGHT_BLOCKS);
+	return g->io.flight_count < SEAL_EAGER_FLIGHTS ||
+	       (g->io.queued_blocks >= SEAL_EAGER_BLOCKS &&
+		g->io.flight_blocks < SEAL_EAGER_FLIGHT_BLOCKS);
 }
 
 /* Slow writers down smoothly while the journal fills. */
@@ -265,17 +267,17 @@ static bool group_paced(struct group *g, struct replica *r)
 	uint64_t now = clock_now(g->c->env->clock).v;
 	uint32_t delay_us;
 
-	if (now < g->pace_until.v) {
-		if (!timer_armed(&g->pace) && !completion_armed(&g->pace.done)) {
-			completion_arm(&g->pace.done, &g->op, W_PACE);
-			g->pace.deadline = g->pace_until;
-			clock_timer_arm(g->c->env->clock, &g->pace);
+	if (now < g->io.pace_until.v) {
+		if (!timer_armed(&g->wait.pace) && !completion_armed(&g->wait.pace.done)) {
+			completion_arm(&g->wait.pace.done, &g->op, W_PACE);
+			g->wait.pace.deadline = g->io.pace_until;
+			clock_timer_arm(g->c->env->clock, &g->wait.pace);
 		}
 		return true;
 	}
 	delay_us = replica_delay_us(r);
 	if (delay_us != 0)
-		g->pace_until.v = now + delay_us * 1000ull;
+		g->io.pace_until.v = now + delay_us * 1000ull;
 	return false;
 }
 
@@ -283,19 +285,20 @@ static void group_seal_all(struct group *g)
 {
 	struct replica *r = replica_find(g->c->store, &g->uuid);
 
-	if (g->stuck != NULL && !g->space_busy) {
-		struct flight *f = container_of(list_last(&g->flights), struct flight, link);
+	if (g->io.stuck != NULL && !g->wait.space_busy) {
+		struct flight *f = container_of(list_last(&g->io.flights), struct flight, link);
 
-		assert(f->record == g->stuck);
-		g->stuck = NULL;
+		assert(f->record == g->io.stuck);
+		g->io.stuck = NULL;
 		if (group_append(g, f) < 0)
 			return;
 	}
 	while (group_may_seal(g) && !group_paced(g, r)) {
-		uint32_t before = g->flight_count;
+		uint32_t before = g->io.flight_count;
 
 		group_seal_one(g);
-		if (g->flight_count == before && g->pace_until.v <= clock_now(g->c->env->clock).v)
+		if (g->io.flight_count == before &&
+		    g->io.pace_until.v <= clock_now(g->c->env->clock).v)
 			return; /* no record free: a commit wakes us */
 	}
 }
@@ -308,16 +311,16 @@ static int group_append(struct group *g, struct flight *f)
 
 	if (rc == -ERR_JOURNAL_FULL) {
 		counter_add(g->c->env->counters, CTR_QUEUE_FULL_JOURNAL, 1);
-		g->stuck = f->record;
-		if (!g->space_busy) {
-			g->space_busy = true;
-			completion_arm(&g->space_done, &g->op, W_SPACE);
-			replica_space_wait(r, &g->space_done);
+		g->io.stuck = f->record;
+		if (!g->wait.space_busy) {
+			g->wait.space_busy = true;
+			completion_arm(&g->wait.space_done, &g->op, W_SPACE);
+			replica_space_wait(r, &g->wait.space_done);
 		}
 		return rc;
 	}
 	if (rc < 0) {
-		g->stuck =
+		g->io.stuck =
 			f->record; /* the store has failed: the role ends in this step or the next */
 		return rc;
 	}
@@ -368,7 +371,7 @@ static bool batch_has_room(const struct batch *b, const struct io_piece *pieces,
 static void group_refuse(struct group *g, struct volume_io *io)
 {
 	if (g->view.config.on_full == VG_FULL_STOP && io->kind == VOLUME_WRITE)
-		list_push_back(&g->held, &io->link); /* suspended: group_track_suspension */
+		list_push_back(&g->io.held, &io->link); /* suspended: group_track_suspension */
 	else
 		volume_io_ended(io, -ERR_FULL);
 }
@@ -385,13 +388,14 @@ static void group_gather(struct group *g, struct list *from, struct batch *b, st
 		if (!batch_has_room(b, pieces, count, blocks))
 			return;
 		room = room_admit(g, io, b->waiting);
-		if (room != ROOM_OK && from == &g->held && g->view.config.on_full == VG_FULL_STOP)
+		if (room != ROOM_OK && from == &g->io.held &&
+		    g->view.config.on_full == VG_FULL_STOP)
 			return;
 		b->waiting |= room == ROOM_WAIT;
 		if (room == ROOM_WAIT)
 			continue;
 		list_remove(n);
-		g->queued_blocks -= from == &g->queued ? blocks : 0;
+		g->io.queued_blocks -= from == &g->io.queued ? blocks : 0;
 		if (room == ROOM_FULL) {
 			group_refuse(g, io);
 			continue;
@@ -417,9 +421,9 @@ static void group_seal(struct group *g, struct flight *f, struct record_spec *sp
 	record_seal(f->record, spec);
 	f->end = f->record->view.end;
 	f->blocks = f->record->view.payload_blocks;
-	g->flight_blocks += f->blocks;
+	g->io.flight_blocks += f->blocks;
 	f->at = clock_now(g->c->env->clock);
-	list_push_back(&g->flights, &f->link);
+	list_push_back(&g->io.flights, &f->link);
 }
 
 static void group_seal_one(struct group *g)
@@ -436,19 +440,19 @@ static void group_seal_one(struct group *g)
 	if (f->record == NULL) {
 		counter_add(g->c->env->counters, CTR_QUEUE_FULL_RECORD, 1);
 		flight_give(g, f);
-		if (g->flight_count == 0 && g->pace_until.v <= clock_now(g->c->env->clock).v)
-			g->pace_until.v =
+		if (g->io.flight_count == 0 && g->io.pace_until.v <= clock_now(g->c->env->clock).v)
+			g->io.pace_until.v =
 				clock_now(g->c->env->clock).v + MS_NS; /* look again soon */
 		return;
 	}
 	b.range_blocks = b.extent_count = b.blocks = 0;
 	b.waiting = false;
-	group_gather(g, &g->held, &b, f);
-	group_gather(g, &g->queued, &b, f);
+	group_gather(g, &g->io.held, &b, f);
+	group_gather(g, &g->io.queued, &b, f);
 	if (b.extent_count == 0) {
 		flight_give(g, f);
 		if (b.waiting)
-			g->pace_until.v = clock_now(g->c->env->clock).v + MS_NS;
+			g->io.pace_until.v = clock_now(g->c->env->clock).v + MS_NS;
 		return;
 	}
 	spec.extents = b.extents;
@@ -457,8 +461,8 @@ static void group_seal_one(struct group *g)
 	spec.payload_blocks = b.blocks;
 	group_seal(g, f, &spec);
 	pause_ns = flow_charge(g, f->end.v - spec.begin.v);
-	if (pause_ns > 0 && f->at.v + pause_ns > g->pace_until.v)
-		g->pace_until.v = f->at.v + pause_ns;
+	if (pause_ns > 0 && f->at.v + pause_ns > g->io.pace_until.v)
+		g->io.pace_until.v = f->at.v + pause_ns;
 	(void)!group_append(g, f);
 }
 
@@ -470,7 +474,7 @@ int group_append_control(struct group *g, enum record_type type, const void *bod
 	struct flight *f;
 	int rc;
 
-	if (g->stuck != NULL || handover_is_sealed(g))
+	if (g->io.stuck != NULL || handover_is_sealed(g))
 		return -ERR_AGAIN;
 	f = flight_take(g);
 	if (f == NULL)
@@ -488,9 +492,9 @@ int group_append_control(struct group *g, enum record_type type, const void *bod
 	if (type == RECORD_SNAP)
 		shortage_snapshot_record(g, body, body_bytes);
 	if (type != RECORD_EPOCH) { /* Q1 */
-		g->volumes_last = f->end;
-		if (g->volumes_at.v == UINT64_MAX)
-			g->volumes_at = f->end;
+		g->catalog.volumes_last = f->end;
+		if (g->catalog.volumes_at.v == UINT64_MAX)
+			g->catalog.volumes_at = f->end;
 	}
 	return 0;
 }
@@ -500,14 +504,14 @@ static void group_io_end_waiting(struct group *g)
 {
 	struct list_link *n;
 
-	while ((n = list_pop_front(&g->queued)) != NULL)
+	while ((n = list_pop_front(&g->io.queued)) != NULL)
 		volume_io_ended(container_of(n, struct volume_io, link), -ERR_CLOSED);
-	g->queued_blocks = 0;
-	while ((n = list_pop_front(&g->held)) != NULL)
+	g->io.queued_blocks = 0;
+	while ((n = list_pop_front(&g->io.held)) != NULL)
 		volume_io_ended(container_of(n, struct volume_io, link), -ERR_CLOSED);
-	while ((n = list_pop_front(&g->parked)) != NULL)
+	while ((n = list_pop_front(&g->io.parked)) != NULL)
 		volume_io_ended(container_of(n, struct volume_io, link), -ERR_CLOSED);
-	while ((n = list_pop_front(&g->unstable)) != NULL)
+	while ((n = list_pop_front(&g->io.unstable)) != NULL)
 		volume_io_ended(container_of(n, struct volume_io, link), -ERR_CLOSED);
 }
 
@@ -516,14 +520,14 @@ void group_io_abort(struct group *g)
 {
 	struct list_link *n;
 
-	g->stuck = NULL;
-	if (g->space_busy) {
+	g->io.stuck = NULL;
+	if (g->wait.space_busy) {
 		struct replica *r = replica_find(g->c->store, &g->uuid);
 
-		if (r != NULL && completion_armed(&g->space_done))
-			replica_space_wait_cancel(r, &g->space_done);
+		if (r != NULL && completion_armed(&g->wait.space_done))
+			replica_space_wait_cancel(r, &g->wait.space_done);
 	}
-	while ((n = list_pop_front(&g->flights)) != NULL) {
+	while ((n = list_pop_front(&g->io.flights)) != NULL) {
 		struct flight *f = container_of(n, struct flight, link);
 
 		while ((n = list_pop_front(&f->ios)) != NULL)
@@ -538,12 +542,12 @@ void group_io_give_up(struct group *g)
 {
 	struct list_link *n;
 
-	LIST_FOR_EACH(l, &g->flights) {
+	LIST_FOR_EACH(l, &g->io.flights) {
 		struct flight *f = container_of(l, struct flight, link);
 
 		if (!f->orphan && !list_empty(&f->ios)) {
 			f->orphan = true;
-			g->orphans++;
+			g->io.orphans++;
 		}
 		while ((n = list_pop_front(&f->ios)) != NULL)
 			volume_io_ended(container_of(n, struct volume_io, link), -ERR_CLOSED);
@@ -553,7 +557,7 @@ void group_io_give_up(struct group *g)
 
 static struct volume *group_volume(struct group *g, const struct replica_volume *stored)
 {
-	LIST_FOR_EACH(n, &g->volumes) {
+	LIST_FOR_EACH(n, &g->catalog.volumes) {
 		struct volume *v = container_of(n, struct volume, link);
 
 		if (v->slot == stored->slot && uuid_equal(&v->uuid, &stored->uuid))
@@ -570,10 +574,10 @@ void group_refresh_volumes(struct group *g)
 	uint32_t n = list != NULL && r != NULL ? replica_volumes(r, list, VOLUMES_MAX) : 0;
 
 	if (list == NULL) {
-		g->volumes_at.v = 0; /* looked at again in the next step */
+		g->catalog.volumes_at.v = 0; /* looked at again in the next step */
 		return;
 	}
-	LIST_FOR_EACH(l, &g->volumes)
+	LIST_FOR_EACH(l, &g->catalog.volumes)
 		container_of(l, struct volume, link)->gone = true;
 	for (uint32_t i = 0; i < n; i++) {
 		struct volume *v = group_volume(g, &list[i]);
@@ -589,7 +593,7 @@ void group_refresh_volumes(struct group *g)
 			list_init(&v->clients);
 			gate_init(&v->gate);
 			throttle_init(&v->throttle, g->c->env);
-			list_push_back(&g->volumes, &v->link);
+			list_push_back(&g->catalog.volumes, &v->link);
 		}
 		v->gone = v->fencing = false;
 		v->uuid = list[i].uuid;
@@ -607,12 +611,12 @@ void group_refresh_volumes(struct group *g)
 /* Deleted volumes go when their last client has. */
 void group_reap_volumes(struct group *g)
 {
-	g->volume_count = 0;
-	LIST_FOR_EACH_SAFE(l, &g->volumes) {
+	g->catalog.volume_count = 0;
+	LIST_FOR_EACH_SAFE(l, &g->catalog.volumes) {
 		struct volume *v = container_of(l, struct volume, link);
 
 		if (!v->gone) {
-			g->volume_count++;
+			g->catalog.volume_count++;
 		} else if (list_empty(&v->clients)) {
 			list_remove(&v->link);
 			throttle_fini(&v->throttle);

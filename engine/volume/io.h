@@ -3,8 +3,8 @@
 #ifndef TS_VOLUME_IO_H
 #define TS_VOLUME_IO_H
 
+#include "engine/group/group.h"
 #include "engine/store/runs.h"
-#include "engine/volume/group.h"
 
 enum io_phase {
 	IO_GATE,     /* wait: earlier overlapping operations, and a turn */

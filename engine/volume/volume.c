@@ -23,9 +23,9 @@
 
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
+#include "engine/ops/request_object.h"
 #include "engine/volume/export.h"
 #include "engine/volume/io.h"
-#include "engine/volume/request_object.h"
 
 #define W_EDGE 1u
 #define W_READ 2u
@@ -41,7 +41,7 @@ static void io_finish(struct volume_io *io);
 
 struct volume *volume_named(struct group *g, const char *name, uint32_t bytes)
 {
-	LIST_FOR_EACH(n, &g->volumes) {
+	LIST_FOR_EACH(n, &g->catalog.volumes) {
 		struct volume *v = container_of(n, struct volume, link);
 
 		if (!v->gone && strlen(v->name) == bytes && memcmp(v->name, name, bytes) == 0)
@@ -83,9 +83,10 @@ static int volume_refusal(struct group *g, char *message, uint32_t bytes)
  * undecided then is decided (V4).  A rollback lets nobody in, too. */
 static bool group_is_shut(const struct group *g)
 {
-	return g->orphans != 0 || group_is_rolling_back(g) || vg_is_demoted(&g->view) ||
-	       (g->suspended_since.v != 0 && clock_now(g->c->env->clock).v - g->suspended_since.v >
-						     g->c->o.timers.suspend_max_ms * MS_NS);
+	return g->io.orphans != 0 || group_is_rolling_back(g) || vg_is_demoted(&g->view) ||
+	       (g->suspension.suspended_since.v != 0 &&
+		clock_now(g->c->env->clock).v - g->suspension.suspended_since.v >
+			g->c->o.timers.suspend_max_ms * MS_NS);
 }
 
 static int volume_find_only(struct conductor *c, struct volume **ret, char *message, uint32_t bytes)
@@ -95,7 +96,7 @@ static int volume_find_only(struct conductor *c, struct volume **ret, char *mess
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
 
-		LIST_FOR_EACH(m, &g->volumes) {
+		LIST_FOR_EACH(m, &g->catalog.volumes) {
 			struct volume *v = container_of(m, struct volume, link);
 
 			if (v->gone)
@@ -216,7 +217,7 @@ bool volume_list(struct conductor *c, uint32_t index, struct volume_info *ret)
 
 		if (g->open_phase != OPEN_DONE)
 			continue;
-		LIST_FOR_EACH(m, &g->volumes) {
+		LIST_FOR_EACH(m, &g->catalog.volumes) {
 			struct volume *v = container_of(m, struct volume, link);
 
 			if (!v->gone && index-- == 0) {
@@ -280,7 +281,7 @@ void volume_forsake(struct volume_client *client)
 
 void volume_revoke_all(struct group *g)
 {
-	LIST_FOR_EACH(n, &g->volumes)
+	LIST_FOR_EACH(n, &g->catalog.volumes)
 		volume_revoke(container_of(n, struct volume, link));
 }
 
@@ -308,7 +309,7 @@ static int io_check(const struct volume *v, const struct volume_io *io)
 /* Where operations of a volume are counted. */
 static uint32_t *volume_ios(const struct volume *v)
 {
-	return v->export != NULL ? &v->g->export_ios : &v->g->ios;
+	return v->export != NULL ? &v->g->catalog.export_ios : &v->g->io.ios;
 }
 
 void volume_submit(struct volume_client *client, struct volume_io *io)
@@ -432,7 +433,7 @@ static bool io_run(struct volume_io *io)
 			return true;
 		}
 		if (!list_linked(&io->link))
-			list_push_back(&g->parked, &io->link);
+			list_push_back(&g->io.parked, &io->link);
 		op_wake(&g->op);
 		return false; /* wait: a lease, or the end of the epoch */
 	case IO_QUEUED:
@@ -577,9 +578,9 @@ void volume_io_time(struct volume_io *io, enum io_stage stage)
 	uint64_t ns = clock_now(g->c->env->clock).v - s->began.v;
 
 	hist_record(&stages[stage], ns);
-	if (stage == IO_STAGE_REMOTE && g->round_trip_ns != 0)
+	if (stage == IO_STAGE_REMOTE && g->lease.round_trip_ns != 0)
 		hist_record(&stages[IO_STAGE_NETWORK],
-			    g->round_trip_ns < ns ? g->round_trip_ns : ns);
+			    g->lease.round_trip_ns < ns ? g->lease.round_trip_ns : ns);
 }
 
 static void io_count(struct volume_io *io, struct group *g)

@@ -7,9 +7,9 @@
 #include <string.h>
 
 #include "engine/base/err.h"
-#include "engine/store/admission.h"
 #include "engine/nbd/nbd_server.h"
-#include "engine/volume/relay.h"
+#include "engine/ops/relay.h"
+#include "engine/store/admission.h"
 
 void fake_rooms_init(struct fake_rooms *f)
 {

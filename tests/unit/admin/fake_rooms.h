@@ -9,9 +9,9 @@
 #include "engine/base/hist.h"
 #include "engine/quorum/authority.h"
 #include "engine/quorum/member.h"
+#include "engine/shard/conductor.h"
 #include "engine/store/snapshot.h"
 #include "engine/store/store.h"
-#include "engine/volume/conductor.h"
 
 #define FAKE_GROUPS_MAX 24u
 

@@ -7,8 +7,8 @@
 #define TS_TESTS_VOLUME_BENCH_H
 
 #include "engine/quorum/authority.h"
+#include "engine/shard/conductor.h"
 #include "engine/store/store.h"
-#include "engine/volume/conductor.h"
 #include "engine/volume/volume.h"
 #include "tests/lib/fakes.h"
 

@@ -1,0 +1,597 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/group/group.c
+ * Purpose.     One group at this site: facts in, rules stepped, effects carried out.
+ * Invariants.  J5 The end of the contiguous chain is committed, and the EPOCH record appended, only
+ *                 when the CLAIM is known committed and the floors are durable.
+ *              J10 Floors are durable before anything of the epoch is done.
+ *              R5 A role begins only when nothing of the one before is in flight.
+ *              G3 open_epoch != 0 only between group_opened and group_shut.
+ * States.      open_phase: NOT -> REPLICA -> COMMIT -> RECORD -> DONE, any -> NOT [group_shut]
+ * Ownership.   The conductor owns groups; a group its volumes, sources and followers.
+ * Failure.     A failed store ends the role; the peer is told so.
+ * Limits.      groups_max of the conductor.
+ */
+#include "engine/group/group.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "engine/base/counters.h"
+#include "engine/base/err.h"
+#include "engine/base/log.h"
+#include "engine/store/snapshot.h"
+#include "engine/store/snapshot_catalog.h"
+
+#define W_TIMER 1u
+#define W_FLOOR 2u
+#define W_CLOSE 4u
+#define W_SPACE 8u
+#define W_REPLICA 16u
+#define W_PACE 64u
+
+static void group_step(struct op *op);
+static void group_apply(struct group *g, const struct rules_facts *f);
+static void group_open_progress(struct group *g);
+static void group_shut(struct group *g);
+static void group_set_floor(struct group *g);
+static void group_arm(struct group *g);
+static void group_harvest(struct group *g);
+static void group_track_suspension(struct group *g);
+static void group_delete(struct group *g);
+static void group_refused(struct group *g, const char *what, int rc);
+
+struct group *group_open(struct conductor *c, const struct uuid *uuid, const char *name)
+{
+	struct group *g = calloc(1, sizeof(*g));
+	struct rules_opts ro = {.self = c->o.site,
+				.incarnation = c->incarnation,
+				.disk = c->store_uuid,
+				.boot = c->boot,
+				.drop_ms = c->o.timers.drop_ms,
+				.lease_ms = c->o.timers.lease_ms,
+				.grace_ms = c->o.timers.grace_ms,
+				.hold_down_ms = c->o.timers.hold_down_ms,
+				.mutant = c->o.mutant};
+
+	if (g == NULL)
+		return NULL;
+	op_init(&g->op, c->env->ready, group_step);
+	g->c = c;
+	g->uuid = *uuid;
+	memcpy(g->name, name, strnlen(name, NAME_BYTES_MAX));
+	list_link_init(&g->link);
+	list_link_init(&g->bucket);
+	list_init(&g->io.queued);
+	list_init(&g->io.held);
+	list_init(&g->io.flights);
+	list_init(&g->io.flights_free);
+	list_init(&g->io.parked);
+	list_init(&g->io.unstable);
+	list_init(&g->catalog.volumes);
+	list_init(&g->catalog.exports);
+	for (uint32_t i = 0; i < FLIGHTS_MAX; i++) {
+		list_link_init(&g->io.flight_pool[i].link);
+		list_push_back(&g->io.flights_free, &g->io.flight_pool[i].link);
+	}
+	store_floor_get(c->store, uuid, &g->floor);
+	ro.old_promise_ms = g->floor.promise_ms;
+	g->claim.boot_cfg = g->tenure.earned = g->floor.cfg;
+	rules_init(&g->rules, &ro);
+	g->catalog.volumes_at.v = UINT64_MAX;
+	g->known.born = clock_now(c->env->clock);
+	op_wake(&g->op);
+	return g;
+}
+
+bool group_is_idle(const struct group *g)
+{
+	return g->io.ios == 0 && !g->wait.close_busy && !g->wait.floor_busy &&
+	       !g->wait.replica_busy && !g->wait.space_busy &&
+	       !completion_armed(&g->space.shortage.forgot) && g->follow.follower == NULL &&
+	       !group_has_source(g) && g->send.fetch_source == NULL && g->io.flight_count == 0 &&
+	       list_empty(&g->catalog.exports) && ships_are_idle(g) && earlier_is_idle(g);
+}
+
+void group_free(struct group *g)
+{
+	struct list_link *n;
+
+	op_unqueue(&g->op);
+	export_free_all(g);
+	while ((n = list_pop_front(&g->catalog.volumes)) != NULL) {
+		struct volume *v = container_of(n, struct volume, link);
+
+		throttle_fini(&v->throttle);
+		free(v);
+	}
+	free(g);
+}
+
+uint32_t group_pair_peer(const struct group *g)
+{
+	return vg_pair_peer(&g->view, g->c->o.site);
+}
+
+static void group_peer_facts(struct group *g, struct rules_facts *f)
+{
+	struct conductor_peer *p = conductor_peer(g->c, group_pair_peer(g));
+	struct repl_peer_status ps;
+
+	f->peer_heard = g->c->boot;
+	if (p == NULL || g->c->repl == NULL || repl_peer_status(g->c->repl, p->site, &ps) < 0)
+		return;
+	f->peer_up = ps.up;
+	f->peer_gone = p->gone;
+	f->peer_heard = ps.up || ps.last_heard.v > p->lost_at.v ? ps.last_heard : p->lost_at;
+	f->peer_incarnation = ps.incarnation;
+	f->peer_store = ps.store;
+	f->peer_floor_cfg = g->lease.peer_floor_cfg;
+}
+
+/* J12: what the peer has received must become durable there within the time that a write has. */
+static void group_unstable_facts(struct group *g, struct rules_facts *f, struct lsn visible)
+{
+	if (g->view.config.ack != VG_ACK_RECEIVED || f->source_durable.v >= visible.v ||
+	    !vg_in_isr(&g->view, group_pair_peer(g)))
+		g->io.unstable_since.v = 0;
+	else if (g->io.unstable_since.v == 0 || f->source_durable.v > g->io.unstable_at.v)
+		g->io.unstable_since = f->now;
+	g->io.unstable_at = f->source_durable;
+	if (g->io.unstable_since.v != 0 &&
+	    (f->unacked_since.v == 0 || g->io.unstable_since.v < f->unacked_since.v))
+		f->unacked_since = g->io.unstable_since;
+}
+
+static void group_source_facts(struct group *g, struct rules_facts *f)
+{
+	struct repl_source *source = group_source(g, group_pair_peer(g));
+	struct repl_source_status ss;
+
+	if (source == NULL) {
+		f->source_ready = false;
+	} else {
+		repl_source_status(source, &ss);
+		f->source_ready = ss.state == REPL_STREAMING &&
+				  !snapshot_sync_holds_back(g, group_pair_peer(g));
+		f->source_durable = ss.durable;
+		f->source_short = ss.state == REPL_STAGING ||
+				  (ss.state == REPL_CATCHING_UP && ss.durable.v != 0 &&
+				   ss.durable.v < f->commit.v);
+		f->source_asked = ss.asked;
+		f->behind_ns = lag_age_ns(&g->send.lag, ss.durable, f->now);
+	}
+	if ((g->eff.ack_mask & ~(1u << g->c->o.site)) == 0)
+		return;
+	LIST_FOR_EACH(n, &g->io.flights) {
+		struct flight *fl = container_of(n, struct flight, link);
+
+		if (fl->record == g->io.stuck)
+			break; /* not appended here yet, not offered to the peer */
+		if (source == NULL || fl->end.v > f->source_durable.v) {
+			/* Dropping the peer gains nothing while the local journal is as late. */
+			f->unacked_since = g->eff.from_memory ? fl->at : fl->durable_at;
+			break;
+		}
+	}
+}
+
+/* Also when another replica has taken the place of the old one. */
+static void group_set_history(struct group *g)
+{
+	struct replica *r = replica_find(g->c->store, &g->uuid);
+	const struct replica_history want = {
+		.ns = g->view.config.history_s * SEC_NS,
+		.bytes = g->view.config.history_bytes,
+	};
+
+	if (r != NULL && g->known.view_seen)
+		replica_history_set(r, &want);
+}
+
+void group_facts(struct group *g, struct rules_facts *f)
+{
+	struct conductor *c = g->c;
+	/* A deletion that has begun is completed, even if this site is added back meanwhile. */
+	const struct vg_view *v = g->known.dropped ? NULL : currency_view(c, &g->uuid);
+	struct replica *r = replica_find(c->store, &g->uuid);
+	struct replica_status st;
+
+	memset(f, 0, sizeof(*f));
+	f->now = clock_now(c->env->clock);
+	if (v != NULL) {
+		tenure_view(g, v);
+		g->view = *v;
+		g->known.view_seen = true;
+		g->known.currency_member =
+			g->known.currency_member ||
+			(currency_confirms(g) && vg_site_index(v, c->o.site) >= 0);
+		f->view = &g->view;
+	}
+	f->elsewhere = v != NULL && v == authority_own_view(c->authority, &g->uuid) &&
+		       !authority_is_held(c->authority, &g->uuid);
+	f->elsewhere = f->elsewhere || survey_delays_start(g);
+	older_look(g);
+	repairs_rebuild(g);
+	f->floor_epoch = g->floor.epoch;
+	f->floor_cfg = g->floor.cfg;
+	f->boot_cfg = g->claim.boot_cfg;
+	f->has_replica = r != NULL;
+	f->session_until = session_until(g);
+	f->solo_asked = session_is_asked(g);
+	f->store_failed = c->store_failed || c->stopping || c->older || g->follow.forked;
+	f->take_over = f->now.v < g->wish.take_over_until.v;
+	if (f->take_over && g->follow.follower != NULL && !g->follow.follower_fetches &&
+	    g->follow.follower_state == REPL_STREAMING && g->follow.follower_epoch == g->view.epoch)
+		g->claim.tail =
+			RULES_TAIL_DONE; /* J3: all that was acknowledged is here, told in this session */
+	f->forgetful = v != NULL && v->config.ack == VG_ACK_RECEIVED && !g->claim.whole;
+	f->loss_accepted = f->now.v < g->wish.loss_accepted_until.v;
+	f->journaled_wanted = f->now.v < g->wish.journaled_until.v;
+	f->tail = g->claim.tail == RULES_TAIL_DONE && f->forgetful && !g->claim.other_whole
+			  ? RULES_TAIL_FORGOT
+			  : g->claim.tail;
+	f->switch_to = f->now.v < g->wish.switch_until.v ? g->wish.switch_to : 0;
+	f->let_go = f->now.v < g->wish.let_go_until.v ? g->wish.let_go : 0;
+	f->opened = g->open_phase == OPEN_DONE && v != NULL && g->open_epoch == v->epoch;
+	f->local_io = g->wait.close_busy || g->follow.follower != NULL || g->io.ios != 0 ||
+		      g->wait.replica_busy;
+	if (r != NULL) {
+		replica_status(r, &st);
+		f->opened_epoch = st.epoch.site == c->o.site ? st.epoch.number : 0;
+		f->newest_epoch = st.epoch.number;
+		f->commit = st.commit;
+		f->damaged = st.has_hole;
+		f->damage_accepted = damage_is_accepted(g);
+		f->only_in_memory = st.visible.v > st.durable.v;
+		f->drained =
+			g->io.flight_count == 0 && g->io.stuck == NULL && st.commit.v == st.tail.v;
+		f->local_io = f->local_io || st.durable.v < st.tail.v;
+	}
+	group_peer_facts(g, f);
+	group_source_facts(g, f);
+	tenure_facts(g, f);
+	if (g->open_phase == OPEN_DONE && r != NULL)
+		group_unstable_facts(g, f, st.visible);
+	f->unacked_since = flow_waiting_since(g, f->unacked_since);
+	f->peer_slow = slow_peer_look(g, f->now.v);
+}
+
+static void group_step(struct op *op)
+{
+	struct group *g = container_of(op, struct group, op);
+	struct rules_facts f;
+
+	group_harvest(g);
+	if (!g->c->started)
+		return; /* wait: conductor_start */
+	group_repl_progress(g);
+	if (g->open_phase == OPEN_DONE)
+		flow_progress(g);
+	group_facts(g, &f);
+	rules_step(&g->rules, &f, &g->eff);
+	tenure_step(g);
+	group_apply(g, &f);
+	group_io_progress(g);
+	handover_progress(g);
+	survey_progress(g);
+	ships_progress(g);
+	damage_progress(g);
+	snapshot_sync_progress(g);
+	earlier_progress(g);
+	ping_reads(g);
+	shortage_progress(g);
+	group_restore_progress(g);
+	group_reap_volumes(g);
+	export_reap(g);
+	group_track_suspension(g);
+	(void)fence_progress(g);
+	sweep_progress(g);
+	group_set_history(g);
+	recovery_point_progress(g);
+	group_note_changes(g);
+	group_arm(g);
+}
+
+/* The store said no, perhaps at once: asked again after a while, not in the next step. */
+static void group_refused(struct group *g, const char *what, int rc)
+{
+	g->wait.retry_at.v = clock_now(g->c->env->clock).v + SEC_NS;
+	log_error(g->c->env->log, "volume", "group %s: %s: %s; retrying in a second", g->name, what,
+		  err_text(rc));
+}
+
+static bool group_may_retry(const struct group *g)
+{
+	return clock_now(g->c->env->clock).v >= g->wait.retry_at.v;
+}
+
+/* Results of what we waited for. */
+static void group_harvest(struct group *g)
+{
+	if (g->wait.floor_busy && !completion_armed(&g->wait.floor_done)) {
+		g->wait.floor_busy = false;
+		if (g->wait.floor_done.rc == 0)
+			store_floor_get(g->c->store, &g->uuid, &g->floor);
+		else
+			group_refused(g, "cannot store its epoch floor", g->wait.floor_done.rc);
+	}
+	if (g->wait.close_busy && !completion_armed(&g->wait.close_done))
+		g->wait.close_busy = false;
+	if (g->wait.replica_busy && !completion_armed(&g->wait.replica_done)) {
+		g->wait.replica_busy = false;
+		op_wake(&g->c->op);
+		if (g->wait.replica_done.rc < 0)
+			group_refused(g, "cannot update its replica", g->wait.replica_done.rc);
+	}
+	if (g->wait.space_busy && !completion_armed(&g->wait.space_done))
+		g->wait.space_busy = false;
+}
+
+static void group_apply(struct group *g, const struct rules_facts *f)
+{
+	struct rules_effects *e = &g->eff;
+
+	if (g->open_phase != OPEN_NOT && ((e->role != RULES_OPENING && e->role != RULES_PRIMARY) ||
+					  (g->open_epoch != 0 && g->open_epoch != g->view.epoch)))
+		group_shut(g);
+	if (e->quiesce)
+		group_close_repl(g);
+	if (e->role == RULES_IDLE || e->role == RULES_FAILED)
+		group_close_fetches(g);
+	if (g->known.dropped)
+		group_delete(g);
+	if (f->view == NULL || g->c->stopping)
+		return;
+	if (e->set_floor)
+		group_set_floor(g);
+	if (g->follow.follower != NULL && !g->follow.follower_fetches &&
+	    g->follow.follower_epoch != g->view.epoch)
+		group_close_repl(g); /* R4 */
+	if (e->follow)
+		group_follow(g);
+	else if (g->follow.follower != NULL && !g->follow.follower_fetches &&
+		 e->role != RULES_SECONDARY)
+		group_close_repl(g);
+	if (e->role != RULES_CLAIMANT && !g->follow.follower_fetches) {
+		g->claim.tail = RULES_TAIL_NONE;
+		g->claim.tail_trimmed = g->claim.tail_unfit = false;
+		g->claim.tail_asked.v = 0;
+	}
+	if (e->ask_tail)
+		group_ask_tail(g);
+	if (e->propose)
+		conductor_propose(g->c, &e->cmd);
+	if (e->role == RULES_OPENING)
+		group_open_progress(g);
+}
+
+/* The authority has deleted the group: volumes go with their clients, then the replica. */
+static void group_delete(struct group *g)
+{
+	LIST_FOR_EACH(n, &g->catalog.volumes)
+		container_of(n, struct volume, link)->gone = true;
+	if (!group_is_idle(g) || !group_may_retry(g) || group_is_imported(g) ||
+	    replica_find(g->c->store, &g->uuid) == NULL)
+		return; /* wait: what is in flight */
+	group_delete_replica(g);
+}
+
+void group_delete_replica(struct group *g)
+{
+	if (g->c->stopping)
+		return; /* the group may be freed before the deletion completes */
+	g->wait.replica_busy = true;
+	completion_arm(&g->wait.replica_done, &g->op, W_REPLICA);
+	replica_delete(g->c->store, &g->uuid, &g->wait.replica_done);
+}
+
+static void group_set_floor(struct group *g)
+{
+	if (g->wait.floor_busy || !group_may_retry(g))
+		return;
+	g->wait.floor_busy = true;
+	g->wait.floor_asked = g->floor;
+	g->wait.floor_asked.epoch = g->view.epoch;
+	g->wait.floor_asked.cfg = g->view.cfg;
+	g->wait.floor_asked.promise_ms = g->c->o.timers.grace_ms;
+	completion_arm(&g->wait.floor_done, &g->op, W_FLOOR);
+	store_floor_set(g->c->store, &g->uuid, &g->wait.floor_asked, &g->wait.floor_done);
+}
+
+/* Start a checkpoint if a corrupt end of the journal was discarded; returns whether it did. */
+static bool group_save_discard(struct group *g, struct replica *r)
+{
+	if (!g->damage.discard_unsaved)
+		return false;
+	g->damage.discard_unsaved = false;
+	g->wait.replica_busy = true;
+	completion_arm(&g->wait.replica_done, &g->op, W_REPLICA);
+	replica_catalog_flush(r, &g->wait.replica_done);
+	return true;
+}
+
+/* J5. */
+static void group_open_progress(struct group *g)
+{
+	struct conductor *c = g->c;
+	struct replica *r = replica_find(c->store, &g->uuid);
+	struct replica_status st;
+	uint8_t body[RECORD_BODY_BYTES_MAX];
+	struct record_epoch re = {.last_forced_epoch = g->view.last_forced_epoch};
+	struct lsn end;
+
+	if (g->floor.epoch < g->view.epoch || g->floor.cfg < g->view.cfg)
+		return; /* J10; wait: floor */
+	if (g->follow.follower != NULL || g->wait.close_busy || g->wait.replica_busy ||
+	    !earlier_stop(g))
+		return; /* R5; wait: the follower's end */
+	if (r == NULL) {
+		g->open_phase = OPEN_REPLICA;
+		if (!group_may_retry(g))
+			return; /* wait: a while */
+		g->wait.replica_busy = true;
+		completion_arm(&g->wait.replica_done, &g->op, W_REPLICA);
+		replica_create(c->store, &g->uuid, g->name, &g->wait.replica_done);
+		return; /* wait: replica */
+	}
+	replica_watch(r, &g->op);
+	replica_status(r, &st);
+	if (g->open_phase != OPEN_RECORD) {
+		if (g->eff.held)
+			return; /* R11; wait: the old primary's session ends */
+		g->open_phase = OPEN_COMMIT;
+		(void)replica_stage_drop(c->store, &g->uuid); /* J8: it opens at the old point */
+		if (st.durable.v < st.tail.v || replica_commit(r, st.tail) < 0)
+			return; /* wait: fold makes room in the index */
+		replica_status(r, &st);
+		if (st.commit.v < st.tail.v)
+			return; /* wait: the same */
+		if (re.last_forced_epoch < st.last_forced_epoch)
+			re.last_forced_epoch = st.last_forced_epoch;
+		if (g->rules.raised_epoch == g->view.epoch || tenure_is_unverified(g, &st.epoch))
+			re.last_forced_epoch =
+				g->view.epoch; /* J6: what the other has more was acknowledged */
+		if (st.has_hole && !damage_is_accepted(g))
+			return; /* wait: an operator */
+		if (st.has_hole) {
+			re.last_forced_epoch = g->view.epoch;
+			replica_discard_damage(r);
+			g->damage.discard_unsaved = true;
+		}
+		re.content_generation = group_content_generation(g, r);
+		g->open_epoch = g->view.epoch;
+		if (group_append_control(g, RECORD_EPOCH, body, record_epoch_encode(&re, body),
+					 &end) < 0) {
+			g->open_epoch = 0;
+			return; /* wait: a record, looked at again by the timer */
+		}
+		g->open_phase = OPEN_RECORD;
+		return; /* wait: durable */
+	}
+	if (st.durable.v < st.tail.v || g->io.stuck != NULL)
+		return; /* wait: durable */
+	if (group_save_discard(g, r))
+		return; /* wait: the checkpoint */
+	if (replica_is_restoring(r))
+		return; /* wait: fold; until then volumes are neither the old ones nor the target's */
+	g->open_phase = OPEN_DONE;
+	g->wish.take_over_until.v = 0; /* done: it may be given away again */
+	g->claim.whole = true;
+	g->follow.rebuild = false; /* what it has is the group's content now */
+	g->io.told_commit = st.commit;
+	group_refresh_volumes(g);
+	op_wake(&g->op);
+}
+
+static void group_shut(struct group *g)
+{
+	struct replica *r = replica_find(g->c->store, &g->uuid);
+
+	g->open_phase = OPEN_NOT;
+	g->open_epoch = 0; /* G3 */
+	g->lease.confirmed = g->lease.confirm_asked = 0;
+	g->wish.switch_to = 0;
+	g->suspension.suspended_since.v = 0;
+	g->catalog.volumes_at.v =
+		UINT64_MAX; /* what was not committed may be cut: nobody waits for it */
+	g->catalog.volumes_last.v = 0;
+	g->catalog.rollback = NULL;
+	g->catalog.restore_end.v = 0;
+	volume_revoke_all(g);
+	group_io_abort(g);
+	ships_shut(g);
+	earlier_shut(g);
+	group_close_sources(g);
+	memset(g->send.marks, 0, sizeof(g->send.marks));
+	memset(&g->send.lag, 0, sizeof(g->send.lag));
+	memset(&g->send.flow, 0, sizeof(g->send.flow));
+	memset(&g->handover, 0, sizeof(g->handover));
+	memset(g->space.rooms, 0, sizeof(g->space.rooms));
+	memset(g->space.deleted, 0, sizeof(g->space.deleted));
+	g->send.paused = 0;
+	g->io.unstable_since.v = g->wish.journaled_until.v = 0;
+	if (r != NULL) {
+		replica_stable(r, (struct lsn){UINT64_MAX});
+		replica_watch(r, &g->op); /* appends in flight end: R5 */
+	}
+}
+
+/* P7: how long have clients been waiting? */
+static void group_track_suspension(struct group *g)
+{
+	uint64_t now = clock_now(g->c->env->clock).v;
+	bool waiting = !list_empty(&g->io.flights) || !list_empty(&g->io.queued) ||
+		       !list_empty(&g->io.parked) || !list_empty(&g->io.held) ||
+		       !list_empty(&g->io.unstable);
+	/* A record on its way to a disk or a peer that does not answer; one that waits for room in
+	 * a full journal only slows its writers down. */
+	struct list_link *n = list_first(&g->io.flights);
+	struct flight *oldest = n != NULL ? container_of(n, struct flight, link) : NULL;
+	bool silent = oldest != NULL && oldest->record != g->io.stuck &&
+		      now - flow_waiting_since(g, oldest->at).v >= g->c->o.timers.drop_ms * MS_NS;
+
+	if (g->open_epoch == 0 || ping_asks_anew(g) ||
+	    (g->eff.may_read && g->eff.admit && !silent && list_empty(&g->io.held))) {
+		g->suspension.suspended_since.v = 0;
+		g->suspension.suspension_counted = false;
+		g->suspension.told_shut = false;
+		return;
+	}
+	/* Slow is not suspended: the time counts from the oldest that is not answered. */
+	if (g->suspension.suspended_since.v != 0 && g->eff.may_read && g->eff.admit &&
+	    oldest != NULL && oldest->at.v > g->suspension.suspended_since.v)
+		g->suspension.suspended_since.v = oldest->at.v;
+	/* The time runs although nobody waits: clients that come later are refused, not kept waiting. */
+	if (g->suspension.suspended_since.v == 0)
+		g->suspension.suspended_since.v = now;
+	if (waiting && !g->suspension.suspension_counted) {
+		g->suspension.suspension_counted = true;
+		counter_add(g->c->env->counters, CTR_AUTHORITY_WAITS, 1);
+	}
+	if (now - g->suspension.suspended_since.v > g->c->o.timers.suspend_max_ms * MS_NS) {
+		if (!g->suspension.told_shut)
+			log_warn(g->c->env->log, "volume",
+				 "group %s has been suspended for %llu ms; clients are "
+				 "disconnected and refused until I/O resumes",
+				 g->name, (unsigned long long)g->c->o.timers.suspend_max_ms);
+		g->suspension.told_shut = true;
+		volume_revoke_all(g);
+		group_io_give_up(
+			g); /* else their sockets stay open until the end of the suspension */
+	}
+}
+
+bool group_streams(const struct group *g)
+{
+	return g->follow.follower != NULL && !g->follow.follower_fetches && !g->wait.close_busy &&
+	       g->follow.follower_state == REPL_STREAMING;
+}
+
+static void group_arm(struct group *g)
+{
+	uint64_t now = clock_now(g->c->env->clock).v, next = g->eff.next.v, soon = now + 50 * MS_NS;
+
+	/* Anything that is polled is looked at again within 50 ms.  A follower that streams tells its news. */
+	if (g->open_phase == OPEN_COMMIT || g->open_phase == OPEN_RECORD || g->eff.ask_tail ||
+	    handover_is_running(g) || (g->eff.follow && !group_streams(g)) || g->eff.set_floor ||
+	    !list_empty(&g->io.flights) || !list_empty(&g->io.queued) || !list_empty(&g->io.held) ||
+	    g->suspension.suspended_since.v != 0)
+		next = next < soon ? next : soon;
+	if (next == UINT64_MAX)
+		next = now + SEC_NS;
+	if (snapshot_sync_next_ns(g) < next)
+		next = snapshot_sync_next_ns(g);
+	if (next <= now)
+		next = now + MS_NS;
+	if (timer_armed(&g->wait.timer)) {
+		if (g->wait.timer.deadline.v <= next && g->wait.timer.deadline.v > now)
+			return;
+		clock_timer_disarm(g->c->env->clock, &g->wait.timer);
+	}
+	if (completion_armed(&g->wait.timer.done))
+		return;
+	completion_arm(&g->wait.timer.done, &g->op, W_TIMER);
+	g->wait.timer.deadline.v = next;
+	clock_timer_arm(g->c->env->clock, &g->wait.timer);
+}

@@ -1,0 +1,87 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/group/slow_peer.c
+ * Purpose.     How long the journal here and the pair's other site take for a record, judged once per window.
+ * Invariants.  SP1 Only a site in the in-sync set is judged: nobody waits for another.
+ */
+#include <stdio.h>
+#include <string.h>
+
+#include "engine/group/group.h"
+#include "engine/policy/slow.h"
+
+static double ms_of(uint64_t ns)
+{
+	return (double)ns / 1e6;
+}
+
+void slow_peer_note(struct group *g, enum io_stage stage, uint64_t ns)
+{
+	hist_record(&g->send.slow.acks[stage == IO_STAGE_REMOTE], ns);
+}
+
+static void slow_peer_tell(struct group *g, uint32_t peer)
+{
+	char took[64];
+
+	snprintf(took, sizeof(took), "%.0f", ms_of(g->send.slow.remote_p99_ns));
+	conductor_event(g->c, EVENT_PEER, g, "answering", "slow", 0,
+			ms_of(g->send.slow.remote_p99_ns) / 1e3,
+			"%s takes %s ms to acknowledge (p99), compared with %.1f ms for the local "
+			"journal; %s",
+			conductor_site_name(g->c, peer), took, ms_of(g->send.slow.local_p99_ns),
+			g->view.config.on_peer_loss == VG_PEER_LOSS_STOP ||
+					g->view.config.min_isr >= 2
+				? "the group's policy makes writes wait for it"
+				: "continuing without it until it recovers");
+}
+
+bool slow_peer_look(struct group *g, uint64_t now)
+{
+	struct group_slow *s = &g->send.slow;
+	uint32_t peer = group_pair_peer(g);
+	struct slow_facts f = {
+		.bound_ns = g->c->o.timers.slow_ms * MS_NS, .begin = s->begin, .since = s->since};
+
+	if (g->open_phase != OPEN_DONE || peer == 0 || !vg_in_isr(&g->view, peer)) {
+		s->since = s->begin = 0; /* SP1 */
+		return false;
+	}
+	if (s->begin == 0) {
+		memset(s, 0, sizeof(*s));
+		s->begin = now;
+	}
+	if (now >= s->begin + SLOW_WINDOW_NS && s->acks[1].count >= SLOW_COUNT_MIN) {
+		f.local_p99_ns = s->local_p99_ns = hist_quantile_ns(&s->acks[0], 990000);
+		f.remote_p99_ns = s->remote_p99_ns = hist_quantile_ns(&s->acks[1], 990000);
+		s->since = slow_since(&f);
+		s->told = s->told && s->since != 0;
+		s->begin = now;
+		hist_init(&s->acks[0]);
+		hist_init(&s->acks[1]);
+	}
+	if (!slow_is_too_long(s->since, now))
+		return false;
+	if (!s->told)
+		slow_peer_tell(g, peer);
+	s->told = true;
+	return true;
+}
+
+bool slow_peer_say(const struct group *g, char *text, uint32_t bytes)
+{
+	uint32_t peer = group_pair_peer(g);
+
+	if (!g->send.slow.told || peer == 0)
+		return false;
+	snprintf(text, bytes,
+		 "%s is responding too slowly: %.0f ms per acknowledgement (p99), compared with "
+		 "%.1f ms for the local journal; %s",
+		 conductor_site_name(g->c, peer), ms_of(g->send.slow.remote_p99_ns),
+		 ms_of(g->send.slow.local_p99_ns),
+		 vg_in_isr(&g->view, peer)
+			 ? "writes wait for it; check its disk and link, or use 'group set "
+			   "--on-peer-loss continue'"
+			 : "it will rejoin when it recovers; check its disk and link");
+	return true;
+}

@@ -1,0 +1,319 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Reconciliation of a group's snapshot list with its peers.
+ *
+ * A resync by copy skips the records that create and delete snapshots, and the role can move before
+ * the difference is repaired, so neither side's list is authoritative.  The primary and each
+ * streaming replica read each other's list, page by page, and apply the same rules:
+ *
+ *  - If there is a local tombstone for the snapshot, the peer is told to delete it.
+ *  - If it is absent or damaged here, it is copied (earlier.c).
+ *  - If two snapshots have one name, the older one is renamed to NAME-XXXXXXXX.
+ *
+ * Nothing is deleted without a tombstone, so the only copy of a snapshot is never lost.  A returning
+ * peer joins the in-sync set only after it has durably applied the deletions that it missed.
+ */
+#include "engine/group/snapshot_sync.h"
+
+#include <string.h>
+
+#include "engine/base/err.h"
+#include "engine/group/group.h"
+#include "engine/store/snapshot_catalog.h"
+#include "proto/repl.h"
+
+#define WAIT_FLUSH (1u << 20) /* of the group */
+#define PAUSE_MIN_MS 20u
+#define PAUSE_MAX_MS 30000u
+#define ANSWER_MS 1000u
+#define FIRST_PASS_MS 10000u /* longest delay of a join or a command */
+#define FEATURES (REPL_FEATURE_EARLIER | REPL_FEATURE_TOMBSTONES)
+
+static uint64_t now_ns(const struct group *g)
+{
+	return clock_now(g->c->env->clock).v;
+}
+
+static struct replica *replica_of(const struct group *g)
+{
+	return replica_find(g->c->store, &g->uuid);
+}
+
+static struct lsn commit_of(const struct group *g)
+{
+	struct replica_status st;
+
+	replica_status(replica_of(g), &st);
+	return st.commit;
+}
+
+static size_t partner_index(const struct group *g, uint32_t site)
+{
+	return (size_t)(conductor_peer(g->c, site) - g->c->peers);
+}
+
+bool snapshot_sync_is_partner(const struct group *g, uint32_t site)
+{
+	struct repl_source *source = group_source(g, site);
+	int at = vg_site_index(&g->view, site);
+	struct repl_source_status ss;
+	struct repl_peer_status ps;
+
+	if (at < 0 || g->c->stopping || g->c->store_failed || g->known.dropped)
+		return false;
+	if (g->open_epoch == 0)
+		return site == g->view.primary && g->follow.follower != NULL &&
+		       !g->follow.follower_fetches &&
+		       (g->follow.follower_state == REPL_STREAMING ||
+			g->follow.follower_state == REPL_CATCHING_UP);
+	if (source == NULL || g->view.site[at].mode == VG_SITE_SNAPSHOT)
+		return false;
+	repl_source_status(source, &ss);
+	return ss.state == REPL_STREAMING && repl_peer_status(g->c->repl, site, &ps) == 0 &&
+	       (ps.features & FEATURES) == FEATURES;
+}
+
+bool snapshot_sync_holds_back(const struct group *g, uint32_t site)
+{
+	const struct snapshot_scan *s;
+
+	if (vg_in_isr(&g->view, site) || !snapshot_sync_is_partner(g, site) ||
+	    !replica_has_tombstones(replica_of(g)))
+		return false;
+	s = &g->catalog.snapshot_sync.scans[partner_index(g, site)];
+	return s->epoch != g->view.epoch || (!s->reconciled && now_ns(g) < s->deadline.v);
+}
+
+bool snapshot_sync_is_pending(const struct group *g)
+{
+	for (uint32_t i = 0; i < g->c->peer_count; i++) {
+		const struct snapshot_scan *s = &g->catalog.snapshot_sync.scans[i];
+
+		if (s->epoch != 0 && !s->known && now_ns(g) < s->deadline.v)
+			return true;
+		if (s->epoch == 0 && g->c->peers[i].up &&
+		    vg_is_sync(&g->view, g->c->peers[i].site) &&
+		    now_ns(g) < g->rules.epoch_at.v + ANSWER_MS * MS_NS)
+			return true; /* the role has just moved, and the peer is about to attach */
+	}
+	return g->catalog.earlier.follower != NULL || g->catalog.earlier.closing;
+}
+
+uint32_t snapshot_sync_wanted(const struct group *g, struct earlier_one *ret)
+{
+	uint32_t site = 0;
+
+	for (uint32_t i = 0; i < g->c->peer_count; i++) {
+		const struct snapshot_scan *s = &g->catalog.snapshot_sync.scans[i];
+
+		if (s->known && s->last.lacks.count > 0 &&
+		    (site == 0 || g->c->peers[i].site == group_pair_peer(g))) {
+			site = g->c->peers[i].site;
+			*ret = s->last.oldest;
+		}
+	}
+	return site;
+}
+
+void snapshot_sync_rescan(struct group *g)
+{
+	for (uint32_t i = 0; i < g->c->peer_count; i++) {
+		struct snapshot_scan *s = &g->catalog.snapshot_sync.scans[i];
+
+		s->known = false;
+		s->cursor = 0;
+		s->ask_at.v = 0;
+		if (s->reconciled)
+			s->deadline.v = now_ns(g) + FIRST_PASS_MS * MS_NS;
+	}
+	op_wake(&g->op);
+}
+
+uint64_t snapshot_sync_next_ns(const struct group *g)
+{
+	uint64_t next = UINT64_MAX;
+
+	for (uint32_t i = 0; i < g->c->peer_count; i++) {
+		const struct snapshot_scan *s = &g->catalog.snapshot_sync.scans[i];
+
+		if (s->epoch != 0 && s->ask_at.v < next)
+			next = s->ask_at.v;
+	}
+	return next;
+}
+
+static void scan_progress(struct group *g, struct snapshot_scan *s, uint32_t site)
+{
+	struct earlier_ask ask;
+	uint64_t wait_ms;
+
+	if (!snapshot_sync_is_partner(g, site) || (g->open_epoch == 0 && !group_streams(g))) {
+		s->epoch = 0;
+		s->known = false;
+		return;
+	}
+	if (s->epoch != g->view.epoch)
+		*s = (struct snapshot_scan){.epoch = g->view.epoch,
+					    .since = commit_of(g),
+					    .deadline = {now_ns(g) + FIRST_PASS_MS * MS_NS},
+					    .pause_ms = PAUSE_MIN_MS};
+	if (now_ns(g) < s->ask_at.v)
+		return;
+	ask = (struct earlier_ask){
+		.group = g->uuid, .from = s->cursor, .known = s->known, .lacks = s->last.lacks};
+	wait_ms = earlier_ask_send(g, site, &ask) == -ERR_UNSUPPORTED ? PAUSE_MAX_MS : ANSWER_MS;
+	s->ask_at.v = now_ns(g) + wait_ms * MS_NS;
+}
+
+void snapshot_sync_progress(struct group *g)
+{
+	struct snapshot_sync *x = &g->catalog.snapshot_sync;
+
+	for (uint32_t i = 0; i < g->c->peer_count; i++)
+		scan_progress(g, &x->scans[i], g->c->peers[i].site);
+	if (!x->dirty || completion_armed(&x->flushed))
+		return;
+	x->dirty = false;
+	if (replica_of(g) != NULL && !g->c->stopping && !g->c->store_failed) {
+		completion_arm(&x->flushed, &g->op, WAIT_FLUSH);
+		replica_catalog_flush(replica_of(g), &x->flushed);
+	}
+}
+
+static void yield_name(struct group *g, const struct snapshot_info *local)
+{
+	replica_snapshot_yield_name(replica_of(g), &local->uuid);
+	g->catalog.snapshot_sync.dirty = true;
+}
+
+/* Settle the name of a snapshot that only the peer has.  Both sites reach the same result. */
+static void resolve_name(struct group *g, struct earlier_one *remote)
+{
+	struct snapshot_info local;
+
+	if (replica_snapshot_by_name(replica_of(g), remote->s.name, &local) < 0 ||
+	    (local.flags & RECORD_SNAP_BRANCH) != 0)
+		return;
+	if (local.lsn.v < remote->lsn.v ||
+	    (local.lsn.v == remote->lsn.v && uuid_compare(&local.uuid, &remote->s.uuid) < 0))
+		yield_name(g, &local);
+	else
+		uuid_qualify_name(&remote->s.uuid, remote->s.name, remote->s.name,
+				  sizeof(remote->s.name));
+}
+
+/* Compare one entry of the peer's list; appends to `deleted` if the peer should delete it. */
+static void compare_entry(struct group *g, struct snapshot_scan *s, struct earlier_one remote,
+			  struct earlier_told *deleted)
+{
+	const struct tombstone *tombstone = replica_tombstone(replica_of(g), &remote.s.uuid);
+	struct snapshot_pass *pass = &s->pass;
+	struct snapshot_info local;
+
+	if (replica_snapshot_by_uuid(replica_of(g), &remote.s.uuid, &local) == 0) {
+		char yielded[NAME_BYTES_MAX + 1];
+
+		uuid_qualify_name(&local.uuid, local.name, yielded, sizeof(yielded));
+		if (strcmp(remote.s.name, yielded) == 0 && strcmp(local.name, yielded) != 0)
+			yield_name(g, &local);
+		if (!local.damaged && !local.missing)
+			return;
+	} else if (tombstone != NULL) {
+		remote.lsn = tombstone->lsn;
+		deleted->snaps[deleted->count++] = remote;
+		pass->stale |= tombstone->lsn.v <= s->since.v;
+		pass->unsettled = true;
+		return;
+	} else if (ship_is_made(remote.s.flags, remote.s.name) || remote.lsn.v >= commit_of(g).v) {
+		return; /* replaced at every shipping interval, or its record is on the way */
+	} else {
+		resolve_name(g, &remote);
+	}
+	if (!remote.whole) {
+		pass->unsettled = true;
+		return;
+	}
+	if (pass->lacks.count++ == 0 || remote.lsn.v < pass->oldest.lsn.v)
+		pass->oldest = remote;
+	if (pass->lacks.named < EARLIER_NAMED_MAX)
+		pass->lacks.snaps[pass->lacks.named++] = remote.s.uuid;
+}
+
+static void pass_end(struct group *g, struct snapshot_scan *s)
+{
+	/* The next request carries the result to the primary, which shows it in `snapshot list`. */
+	bool report =
+		g->open_epoch == 0 && (!s->known || s->pass.lacks.count != s->last.lacks.count);
+
+	s->last = s->pass;
+	s->known = true;
+	s->reconciled |= !s->pass.stale;
+	if (!report)
+		s->ask_at.v = now_ns(g) + (s->pass.unsettled ? s->pause_ms : PAUSE_MAX_MS) * MS_NS;
+	if (!s->pass.unsettled)
+		s->pause_ms = PAUSE_MIN_MS;
+	else if (s->pause_ms * 2 < PAUSE_MAX_MS)
+		s->pause_ms *= 2;
+}
+
+void snapshot_sync_listed(struct group *g, uint32_t site, const struct earlier_told *t)
+{
+	struct earlier_told deleted = {.group = g->uuid};
+	struct snapshot_scan *s;
+
+	if (!snapshot_sync_is_partner(g, site))
+		return;
+	s = &g->catalog.snapshot_sync.scans[partner_index(g, site)];
+	if (s->epoch != g->view.epoch || t->from != s->cursor)
+		return;
+	if (s->cursor == 0)
+		memset(&s->pass, 0, sizeof(s->pass));
+	for (uint32_t i = 0; i < t->count; i++)
+		compare_entry(g, s, t->snaps[i], &deleted);
+	if (deleted.count > 0)
+		earlier_list_send(g, site, LINK_SNAPS_DELETED, &deleted);
+	s->cursor = t->next;
+	s->ask_at.v = 0;
+	if (t->next == 0)
+		pass_end(g, s);
+	op_wake(&g->op);
+}
+
+/* The primary deletes with a record, which orders the deletion against rollbacks and clones. */
+static bool delete_by_record(struct group *g, const struct snapshot_info *local)
+{
+	const struct record_snap record = {.op = RECORD_SNAP_DELETE, .uuid = local->uuid};
+	uint8_t body[RECORD_BODY_BYTES_MAX];
+	struct lsn end;
+
+	return !snapshot_is_needed(local) && g->eff.admit &&
+	       group_append_control(g, RECORD_SNAP, body, record_snap_encode(&record, body),
+				    &end) == 0;
+}
+
+void snapshot_sync_deleted(struct group *g, uint32_t site, const struct earlier_told *t)
+{
+	if (!snapshot_sync_is_partner(g, site) || g->catalog.volumes_at.v != UINT64_MAX)
+		return; /* the peer repeats it after its next pass */
+	for (uint32_t i = 0; i < t->count; i++) {
+		const struct tombstone tombstone = {t->snaps[i].s.uuid, t->snaps[i].lsn};
+		struct snapshot_info local;
+
+		/* Records before the deletion may still need the snapshot. */
+		if (tombstone.lsn.v > commit_of(g).v ||
+		    replica_snapshot_by_uuid(replica_of(g), &tombstone.snapshot, &local) < 0 ||
+		    (local.flags & RECORD_SNAP_BRANCH) != 0)
+			continue;
+		if (g->open_epoch == 0) {
+			replica_tombstone_apply(replica_of(g), &tombstone);
+			g->catalog.snapshot_sync.dirty = true;
+		} else if (!delete_by_record(g, &local)) {
+			continue;
+		}
+		conductor_event(
+			g->c, EVENT_SNAPSHOT, g, local.name, "deleted", 0, 0,
+			"deleted snapshot %s: it was deleted at %s while this site was out of sync",
+			local.name, conductor_site_name(g->c, site));
+	}
+	op_wake(&g->op);
+}

@@ -1,0 +1,378 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Binding in-sync membership to one running copy of a store (rule R12).
+ *
+ * A cloned machine has the store's UUID, floors and keys, so nothing on disk identifies the copy
+ * that acknowledged a write.  Instead, the view records for each in-sync site a configuration
+ * number, `joined`, that only one process has earned.  A process earns a number by making it durable
+ * as its floor and then either reporting it to the primary or claiming with it; a restart inherits
+ * the floor.  A process that finds itself in sync with a number it has not earned is stale (older.c).
+ *
+ * Whenever a new process appears, the number moves beyond what its predecessor could earn.  The
+ * primary advances the configuration (TOUCH), waits for the new peer to report it, and records it
+ * (ADD, or ADOPT if the peer never left the set) before it counts that peer.  A new process that
+ * wants to claim advances the configuration first.  A live primary answers that by renewing both
+ * numbers, which exposes a copy that can reach the quorum but not the pair.
+ *
+ * A copy that starts while no other site runs looks exactly like a restart.  The remaining evidence
+ * is the commit position that the quorum members note once a second.
+ * Since that is not proof, such a claim counts as forced: a peer that returns with more keeps it as
+ * a branch.  For a primary that succeeds itself, the table of epochs shows this (repl/source.c).
+ */
+#include "engine/group/tenure.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
+#include "engine/ops/request.h"
+#include "engine/quorum/fsm.h"
+
+#define RETRY_NS (REQUEST_AGAIN_MS * MS_NS)
+#define RENEWALS_MAX 48u /* whole views that fit one log entry */
+
+static void earn(struct group *g, uint64_t cfg)
+{
+	if (cfg > g->tenure.earned)
+		g->tenure.earned = cfg;
+}
+
+static bool is_primary(const struct group *g)
+{
+	return vg_is_primary(&g->view, g->c->o.site, g->c->incarnation);
+}
+
+static bool decides_alone(const struct group *g)
+{
+	return authority_status(g->c->authority)->alone || (g->view.flags & VG_FLAG_TAKEN) != 0;
+}
+
+static bool peer_is_up(const struct group *g)
+{
+	const struct conductor_peer *p = conductor_peer(g->c, group_pair_peer(g));
+
+	return p != NULL && p->up;
+}
+
+/* An earlier version calls its store stale if `joined` rises before it has streamed. */
+static bool peer_is_earlier_version(const struct group *g)
+{
+	struct repl_peer_status ps;
+
+	return g->c->repl != NULL && repl_peer_status(g->c->repl, group_pair_peer(g), &ps) == 0 &&
+	       ps.incarnation != 0 && !ps.has_tenure;
+}
+
+static bool is_only_touched(const struct vg_view *was, const struct vg_view *next)
+{
+	uint8_t before[FSM_VIEW_BYTES_MAX], after[FSM_VIEW_BYTES_MAX];
+	struct vg_view touched = *was;
+	int bytes;
+
+	touched.cfg = next->cfg;
+	bytes = fsm_view_encode(&touched, before);
+	return bytes == fsm_view_encode(next, after) && memcmp(before, after, (size_t)bytes) == 0;
+}
+
+void tenure_view(struct group *g, const struct vg_view *next)
+{
+	struct tenure *t = &g->tenure;
+
+	if (t->first == 0 && currency_is_established(g->c))
+		t->first = next->cfg;
+	if (t->first != 0 && next->cfg > t->first && t->moved_at.v == 0)
+		t->moved_at = clock_now(g->c->env->clock);
+	if (next->cfg <= g->view.cfg)
+		return;
+	t->propose_at.v = 0;
+	/* Such a primary may not record the number that we reported. */
+	if ((g->claim.whole || g->follow.follower != NULL) && next->primary != g->c->o.site &&
+	    peer_is_earlier_version(g))
+		earn(g, next->cfg);
+	if (t->shared == 0 && is_primary(g) && !decides_alone(g) && is_only_touched(&g->view, next))
+		t->shared = g->view.cfg;
+}
+
+void tenure_pinged(struct group *g, uint64_t cfg)
+{
+	if (cfg <= g->view.cfg && !g->c->older) /* else `joined` may have moved unseen */
+		earn(g, cfg < g->floor.cfg ? cfg : g->floor.cfg);
+}
+
+void tenure_peer_restarted(struct group *g)
+{
+	const struct vg_view *v = authority_view(g->c->authority, &g->uuid);
+
+	g->lease.peer_floor_cfg = 0;
+	if (v == NULL || !vg_is_primary(v, g->c->o.site, g->c->incarnation) ||
+	    !authority_can_adopt(g->c->authority) || peer_is_earlier_version(g))
+		return;
+	if (SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_FOLLOW_EARLY))
+		return; /* advancing cfg here also enforces J12, and would hide that bug */
+	g->tenure.shared = v->cfg;
+	g->tenure.peer_is_new = true;
+}
+
+bool tenure_trusts(const struct group *g, uint32_t site)
+{
+	const struct authority_status *as = authority_status(g->c->authority);
+
+	if (!g->tenure.peer_is_new || site != group_pair_peer(g))
+		return true;
+	/* Two sites are a majority of the built-in quorum, but they cannot bring etcd back. */
+	if (as->foreign && !as->has_quorum)
+		return true;
+	if (vg_in_isr(&g->view, site))
+		return false;
+	return !g->rules.proposed || g->rules.proposed_kind != VG_ADD;
+}
+
+static bool claim_is_held(const struct group *g, struct mono_ns now)
+{
+	const struct tenure *t = &g->tenure;
+	int self = vg_site_index(&g->view, g->c->o.site);
+
+	if (self < 0 || g->claim.boot_cfg == 0 || decides_alone(g) ||
+	    g->view.site[self].joined > g->claim.boot_cfg)
+		return false;
+	if (t->moved_at.v == 0)
+		return true;
+	/* etcd admits a duplicate, so give a live primary time to answer. */
+	return authority_status(g->c->authority)->foreign && !peer_is_up(g) &&
+	       now.v < t->moved_at.v + 2 * g->c->o.timers.drop_ms * MS_NS;
+}
+
+uint64_t tenure_missing_bytes(const struct group *g)
+{
+	const struct replica *r;
+	const struct head *head;
+	struct replica_status st;
+
+	if (g->claim.whole || decides_alone(g) ||
+	    vg_is_replaced(&g->view, g->c->o.site, &g->c->store_uuid) ||
+	    !vg_in_isr(&g->view, g->c->o.site) || (vg_isr_count(&g->view) > 1 && peer_is_up(g)))
+		return 0; /* a connected in-sync peer supplies what is missing (J4) */
+	r = replica_find(g->c->store, &g->uuid);
+	head = authority_head(g->c->authority, &g->uuid);
+	if (r == NULL || head == NULL || head->epoch != g->view.epoch || !currency_confirms(g))
+		return 0;
+	replica_status(r, &st);
+	return !st.has_hole && head->commit.v > st.tail.v ? head->commit.v - st.tail.v : 0;
+}
+
+void tenure_facts(struct group *g, struct rules_facts *f)
+{
+	if (f->view == NULL)
+		return;
+	f->claim_held = claim_is_held(g, f->now);
+	f->damaged = f->damaged || tenure_missing_bytes(g) != 0;
+	if (!vg_in_isr(f->view, group_pair_peer(g)) &&
+	    g->lease.peer_floor_cfg <= g->tenure.shared && f->source_ready &&
+	    !peer_is_earlier_version(g))
+		f->source_ready = false; /* ADD would record a number that is not its alone */
+}
+
+static bool is_due(struct group *g)
+{
+	uint64_t now = clock_now(g->c->env->clock).v;
+
+	if (now < g->tenure.propose_at.v || g->rules.proposed ||
+	    !authority_may_decide(g->c->authority, &g->uuid))
+		return false;
+	g->tenure.propose_at.v = now + RETRY_NS;
+	return true;
+}
+
+static bool is_settled(const struct group *g)
+{
+	const struct tenure *t = &g->tenure;
+	uint32_t peer = group_pair_peer(g), subject = t->peer_is_new ? peer : g->c->o.site;
+
+	if (!is_primary(g) || subject == 0 || peer_is_earlier_version(g))
+		return true;
+	if (!vg_in_isr(&g->view, subject))
+		return g->lease.peer_floor_cfg > t->shared && g->view.cfg > t->shared;
+	return g->view.site[vg_site_index(&g->view, subject)].joined > t->shared;
+}
+
+/* Whether this process has followed the primary up to its failure, or has compared journals with it. */
+static bool knows_the_tail(const struct group *g)
+{
+	const struct conductor *c = g->c;
+	uint64_t failover_ns = 2 * (c->o.timers.grace_ms + c->o.timers.drop_ms) * MS_NS;
+
+	if (g->claim.tail == RULES_TAIL_DONE)
+		return true;
+	/* During an outage of etcd, a copy of this site may have acknowledged in its place. */
+	return g->claim.whole && (!authority_status(c->authority)->foreign ||
+				  clock_now(c->env->clock).v < g->primary.heard.v + failover_ns);
+}
+
+bool tenure_is_unverified(const struct group *g, const struct epoch *newest)
+{
+	bool succeeds_itself = newest->site == g->c->o.site && newest->number + 1 == g->view.epoch;
+
+	return g->tenure.unverified_epoch == g->view.epoch && !succeeds_itself &&
+	       vg_sync_count(&g->view) > 1 && !decides_alone(g);
+}
+
+void tenure_step(struct group *g)
+{
+	struct tenure *t = &g->tenure;
+	uint32_t self = g->c->o.site;
+	bool announces = g->eff.role == RULES_CLAIMANT && t->first != 0 && t->moved_at.v == 0 &&
+			 claim_is_held(g, clock_now(g->c->env->clock));
+
+	if (is_primary(g))
+		earn(g, g->floor.cfg);
+	if (g->eff.propose && g->eff.cmd.kind == VG_CLAIM) {
+		earn(g, g->eff.cmd.cfg);
+		t->unverified_epoch = knows_the_tail(g) ? 0 : g->view.epoch + 1;
+	}
+	if (survey_found_original(g))
+		g->eff.admit = g->eff.may_read = false;
+	if (t->shared != 0 && is_settled(g)) {
+		t->shared = 0;
+		t->peer_is_new = false;
+	}
+	if (t->shared != 0)
+		g->c->tenure_pending = true;
+	if ((announces || (t->shared != 0 && g->view.cfg <= t->shared)) && is_due(g))
+		conductor_propose(g->c, &(struct vg_cmd){.kind = VG_TOUCH,
+							 .vg = g->uuid,
+							 .cfg = g->view.cfg,
+							 .from = self,
+							 .site = self});
+}
+
+/* The command that records what the in-sync sites have earned; false: not now. */
+static bool renewal(struct group *g, struct vg_cmd *ret)
+{
+	const struct tenure *t = &g->tenure;
+	uint32_t self = g->c->o.site, peer = group_pair_peer(g);
+	bool paired = vg_in_isr(&g->view, peer);
+
+	if (t->shared == 0 || g->eff.role != RULES_PRIMARY || is_settled(g) ||
+	    t->earned <= t->shared ||
+	    (paired ? g->lease.peer_floor_cfg <= t->shared : t->peer_is_new) || !is_due(g))
+		return false;
+	*ret = (struct vg_cmd){.kind = VG_ADOPT,
+			       .vg = g->uuid,
+			       .cfg = g->view.cfg,
+			       .from = self,
+			       .site = self,
+			       .view = g->view};
+	ret->view.cfg++;
+	ret->view.site[vg_site_index(&g->view, self)].joined = t->earned;
+	if (paired)
+		ret->view.site[vg_site_index(&g->view, peer)].joined = g->lease.peer_floor_cfg;
+	return true;
+}
+
+static void propose_renewals(struct conductor *c)
+{
+	struct vg_cmd *cmds = malloc(RENEWALS_MAX * sizeof(*cmds));
+	uint32_t count = 0;
+
+	if (cmds == NULL)
+		return;
+	c->tenure_pending = false;
+	LIST_FOR_EACH(n, &c->groups) {
+		count += renewal(container_of(n, struct group, link), &cmds[count]);
+		if (count == RENEWALS_MAX || (count != 0 && list_next(&c->groups, n) == NULL)) {
+			(void)!authority_propose(c->authority, cmds,
+						 count); /* repeated until cfg moves */
+			count = 0;
+		}
+	}
+	free(cmds);
+}
+
+static bool describe_duplicate(const struct conductor *c, char *text, size_t bytes)
+{
+	const struct authority_status *as = authority_status(c->authority);
+
+	for (uint32_t i = 0; i < c->peer_count && c->repl != NULL; i++) {
+		const char *name = conductor_site_name(c, c->peers[i].site);
+		struct repl_peer_status ps;
+
+		if (repl_peer_status(c->repl, c->peers[i].site, &ps) < 0)
+			continue;
+		if (ps.duplicate_from != NULL)
+			snprintf(text, bytes,
+				 "a duplicate of site %s at %s is being refused; stop the copy",
+				 name, ps.duplicate_from);
+		else if (ps.calls_us_duplicate)
+			snprintf(
+				text, bytes,
+				"%s refuses this process as a duplicate: another one runs from a copy of the same store",
+				name);
+		else
+			continue;
+		return true;
+	}
+	for (uint32_t i = 0; i < as->member_count; i++) {
+		if (!as->member[i].duplicated || !as->member[i].reachable)
+			continue;
+		snprintf(text, bytes, "a copy of quorum member %s", as->member[i].note);
+		return true;
+	}
+	return false;
+}
+
+void tenure_progress(struct conductor *c)
+{
+	char text[REQUEST_TEXT_BYTES];
+	bool duplicate = describe_duplicate(c, text, sizeof(text));
+
+	if (duplicate && !c->duplicate_reported)
+		conductor_event(c, EVENT_PEER, NULL, "ok", "duplicate", 0, 0, "%.190s", text);
+	c->duplicate_reported = duplicate;
+	if (c->tenure_pending && !c->stopping)
+		propose_renewals(c);
+}
+
+int tenure_check_failover(struct conductor_request *r, struct group *g)
+{
+	uint64_t missing = tenure_missing_bytes(g);
+
+	if (missing == 0 || damage_is_accepted(g))
+		return 0;
+	if (!r->failover.accept_unknown) {
+		r->loss = (struct failover_loss){.stated = true, .least = missing};
+		return request_fail(
+			r, -ERR_REFUSED,
+			"cannot fail over group %s: the store at %s lacks at least %llu bytes "
+			"of acknowledged writes. Start a site with a current copy; if there is "
+			"none, add: --accept-loss unknown",
+			g->name, r->site, (unsigned long long)missing);
+	}
+	conductor_event(g->c, EVENT_LOSS, g, "stale", r->site, missing, 0,
+			"%s accepted the loss of the writes that this stale store lacks",
+			r->failover.who[0] != '\0' ? r->failover.who : "an operator");
+	g->damage.accepted_until = request_state(r)->deadline;
+	return 0;
+}
+
+void tenure_status(const struct group *g, struct group_status *s)
+{
+	uint64_t missing = tenure_missing_bytes(g);
+	size_t used;
+	char text[256];
+
+	s->outlook.store_stale = missing != 0;
+	if (missing != 0)
+		snprintf(
+			s->reason, sizeof(s->reason),
+			"this store is a stale copy: it lacks at least %llu bytes of acknowledged writes",
+			(unsigned long long)missing);
+	if (survey_found_original(g))
+		s->reason[0] = '\0';
+	s->outlook.duplicate = describe_duplicate(g->c, text, sizeof(text));
+	used = strlen(s->reason);
+	if (s->outlook.duplicate)
+		snprintf(s->reason + used, sizeof(s->reason) - used, "%s%s", used != 0 ? "; " : "",
+			 text);
+}

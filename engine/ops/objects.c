@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A read-only view of this site's groups for listings.  Unlike group status it computes nothing
+ * about replication, so that a client can afford to look up objects for each of its requests.
+ */
+#include "engine/ops/objects.h"
+
+#include <stdlib.h>
+
+#include "engine/base/err.h"
+#include "engine/ops/request_object.h"
+
+bool group_is_current(const struct group *g)
+{
+	return g->open_phase == OPEN_DONE && g->eff.may_read &&
+	       clock_now(g->c->env->clock).v < g->eff.lease_until.v;
+}
+
+bool conductor_catalog_is_complete(const struct conductor *c)
+{
+	return currency_is_established(c);
+}
+
+bool conductor_catalog_next(struct conductor *c, struct group_catalog *catalog)
+{
+	struct group *g = catalog->group;
+
+	do {
+		struct list_link *link =
+			g == NULL ? list_first(&c->groups) : list_next(&c->groups, &g->link);
+
+		if (link == NULL)
+			return false;
+		g = container_of(link, struct group, link);
+	} while (g->known.dropped);
+	*catalog = (struct group_catalog){
+		.group = g,
+		.name = g->name,
+		.primary = g->view.primary != 0 ? conductor_site_name(c, g->view.primary) : "",
+		.uuid = g->uuid,
+		.replica = group_replica(g),
+		.is_primary = g->view.primary == c->o.site,
+		.current = group_is_current(g),
+	};
+	return true;
+}
+
+int catalog_volumes(const struct group_catalog *catalog, struct volume_status *ret)
+{
+	struct replica_volume *list = malloc(VOLUMES_MAX * sizeof(*list));
+	uint32_t clients[VOLUMES_MAX] = {0}, slots;
+	int count = 0;
+
+	if (list == NULL)
+		return -ERR_NOMEM;
+	LIST_FOR_EACH(link, &catalog->group->catalog.volumes) {
+		const struct volume *v = container_of(link, struct volume, link);
+
+		LIST_FOR_EACH(client, &v->clients)
+			clients[v->slot] += !v->gone;
+	}
+	slots = replica_volumes(catalog->replica, list, VOLUMES_MAX);
+	for (const struct replica_volume *v = list; v < list + slots; v++) {
+		if (v->deleted)
+			continue;
+		ret[count] = (struct volume_status){.uuid = v->uuid,
+						    .bytes = v->bytes,
+						    .used_bytes = v->used_bytes,
+						    .block_bytes = v->block_bytes,
+						    .clients = clients[v->slot],
+						    .options = v->options};
+		memcpy(ret[count++].name, v->name, sizeof(v->name));
+	}
+	free(list);
+	return count;
+}

@@ -1,0 +1,85 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/ops/options.c
+ * Purpose.     'volume set': a note in the journal says what the clients of a volume are allowed; every replica keeps it, so
+ *              it holds at whichever site is primary next.
+ * Failure.     A site of an older version passes over the note, and would not have the options after its update: refused while
+ *              a member is older.
+ * Limits.      More than FRAME_OPTIONS_OLD_MAX volumes with options need sites that can receive them in a full copy.
+ */
+#include <string.h>
+
+#include "engine/base/err.h"
+#include "engine/ops/request.h"
+#include "engine/ops/request_object.h"
+#include "proto/repl.h"
+
+static struct volume_options options_wanted(const struct volume_set_spec *w,
+					    const struct volume_options *now)
+{
+	return (struct volume_options){
+		.iops = w->set_iops ? w->options.iops : now->iops,
+		.bandwidth = w->set_bandwidth ? w->options.bandwidth : now->bandwidth,
+		.reserve = w->set_reserve ? w->options.reserve : now->reserve,
+		.exclusive = w->set_exclusive ? w->options.exclusive : now->exclusive};
+}
+
+/* Can an earlier version receive the options of one more volume? */
+static bool options_have_room(const struct group *g, const struct volume *but)
+{
+	uint32_t n = 0;
+
+	LIST_FOR_EACH(l, &g->catalog.volumes) {
+		const struct volume *v = container_of(l, struct volume, link);
+
+		n += v != but && !v->gone && volume_options_set(&v->options);
+	}
+	return n < FRAME_OPTIONS_OLD_MAX;
+}
+
+static int options_append(struct conductor_request *r, struct group *g, const struct volume *v,
+			  const struct volume_options *want)
+{
+	struct request_state *s = request_state(r);
+	struct volume_note note = {.slot = v->slot, .uuid = v->uuid, .options = *want};
+	uint8_t body[VOLUME_NOTE_BYTES];
+	int rc = group_append_control(g, RECORD_NOTE, body, volume_note_encode(&note, body),
+				      &s->end);
+
+	if (rc == 0) {
+		s->phase = REQ_ASKED;
+		s->epoch = g->open_epoch;
+	}
+	op_wake(&g->op);
+	return rc == 0 ? -ERR_AGAIN : rc;
+}
+
+int request_volume_set(struct conductor_request *r)
+{
+	const char *group = r->volume.group, *name = r->volume.name;
+	struct group *g = conductor_group_named(r->c, group, (uint32_t)strlen(group));
+	struct volume_options want;
+	const struct volume *v;
+	int rc = request_group_refusal(r, g, group);
+
+	if (request_state(r)->phase == REQ_ASKED)
+		return request_committed(r, g, "twinshore volume list");
+	if (rc < 0)
+		return rc;
+	if (g->catalog.volumes_at.v != UINT64_MAX)
+		return -ERR_AGAIN; /* Q1 */
+	v = volume_named(g, name, (uint32_t)strlen(name));
+	if (v == NULL)
+		return request_fail(r, -ERR_NOT_FOUND, "group %s has no volume %s", group, name);
+	want = options_wanted(&r->volume_set, &v->options);
+	if (volume_options_same(&want, &v->options))
+		return 0;
+	rc = request_needs(r, VG_OPTIONS_VERSION);
+	if (rc < 0)
+		return rc;
+	if (want.reserve || (volume_options_set(&want) && !options_have_room(g, v)))
+		rc = request_extend_group(r, g);
+	if (rc == 0 && want.reserve && !v->options.reserve)
+		rc = room_check_volume(r, g);
+	return rc < 0 ? rc : options_append(r, g, v, &want);
+}

@@ -1,0 +1,113 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/ops/outlook.c
+ * Purpose.     When the rules will do what next to a group, for people: nothing is decided by it.
+ */
+#include <stdio.h>
+
+#include "engine/group/group.h"
+
+static uint64_t left_ms(uint64_t now, uint64_t until)
+{
+	return until > now ? (until - now + MS_NS - 1) / MS_NS : 0;
+}
+
+/* Without the primary no majority of the quorum would be left.  *ret_away: a member that is missing. */
+static bool outlook_no_takeover(const struct group *g, const char **ret_away)
+{
+	const struct authority_status *q = authority_status(g->c->authority);
+	uint32_t left = 0;
+
+	*ret_away = "";
+	if (q->foreign && !q->has_quorum) {
+		*ret_away = "the etcd cluster";
+		return true;
+	}
+	if (q->alone || q->told || q->foreign || !q->ready || q->member_count < 3)
+		return false;
+	for (uint32_t i = 0; i < q->member_count; i++) {
+		const struct authority_member *m = &q->member[i];
+
+		if (m->id == g->view.primary)
+			continue;
+		if (m->reachable || m->id == q->self)
+			left++;
+		else
+			*ret_away = m->name;
+	}
+	return left < q->member_count / 2 + 1;
+}
+
+/* Conditions of a move between sites, which take precedence over the reason of the state. */
+static void outlook_moves(struct group *g, struct group_status *s)
+{
+	int self = vg_site_index(&g->view, g->c->o.site);
+
+	s->demoted = vg_is_demoted(&g->view);
+	s->outlook.undrained = s->demoted && self >= 0 && !vg_in_isr(&g->view, g->c->o.site) &&
+			       (g->view.flags & VG_FLAG_SETTLED(self)) == 0;
+	s->outlook.site_ahead = survey_site_ahead(g);
+	s->outlook.no_quorum_role = (g->view.flags & VG_FLAG_TAKEN) != 0;
+	if (s->state == GROUP_FAILED)
+		return;
+	s->split_brain = split_brain_describe(g, s->reason, sizeof(s->reason));
+	if (s->outlook.site_ahead != 0)
+		snprintf(s->reason, sizeof(s->reason),
+			 "%s has writes that this site lacks, so this store is outdated or was replaced; %s",
+			 conductor_site_name(g->c, s->outlook.site_ahead),
+			 g->open_epoch != 0 ? "replication has stopped" : "it does not serve");
+	else if (survey_delays_start(g))
+		snprintf(s->reason, sizeof(s->reason),
+			 "checking whether another site was promoted while this one was down");
+	else if (s->demoted && handover_is_running(g))
+		snprintf(s->reason, sizeof(s->reason), "a switchover to %s is in progress",
+			 conductor_site_name(g->c, g->handover.target));
+	else if (s->demoted)
+		snprintf(s->reason, sizeof(s->reason), "the group is demoted, so no site serves it");
+}
+
+void outlook_fill(struct group *g, struct group_status *s)
+{
+	const struct conductor *c = g->c;
+	const struct conductor_timers *t = &c->o.timers;
+	struct group_outlook *o = &s->outlook;
+	struct conductor_peer *p = conductor_peer(g->c, group_pair_peer(g));
+	uint64_t now = clock_now(c->env->clock).v;
+	const char *away;
+	bool silent = p != NULL && !p->up;
+
+	outlook_moves(g, s);
+	o->grace_ms = t->grace_ms;
+	o->held = !list_empty(&g->io.held);
+	o->waits_memory = g->eff.waits_memory;
+	o->store_replaced = vg_is_replaced(&g->view, c->o.site, &c->store_uuid);
+	o->store_short =
+		g->space.shortage.is || (room_is_full(c) && g->eff.may_read && g->open_epoch != 0);
+	if (g->open_phase == OPEN_RECORD && g->io.stuck != NULL && !c->store_failed) {
+		o->store_short = true;
+		snprintf(s->reason, sizeof(s->reason),
+			 "the group cannot start until the store has space for its journal");
+	}
+	o->forked = g->follow.forked;
+	o->outsider = g->known.view_seen && vg_site_index(&g->view, c->o.site) < 0;
+	o->forgotten = group_is_forgotten(g);
+	o->no_takeover = s->state == GROUP_IN_SYNC && outlook_no_takeover(g, &away);
+	if (o->no_takeover && authority_status(c->authority)->read_only && s->reason[0] == '\0')
+		snprintf(s->reason, sizeof(s->reason), "automatic failover is impossible: %s",
+			 authority_status(c->authority)->notice);
+	if (o->no_takeover && s->role == GROUP_ROLE_PRIMARY && s->reason[0] == '\0')
+		snprintf(s->reason, sizeof(s->reason),
+			 "automatic failover is unavailable: %s%s is unreachable", away,
+			 authority_status(c->authority)->foreign ? "" : ", a quorum member,");
+	if (g->open_epoch != 0 && g->suspension.suspended_since.v != 0) {
+		o->suspended_ms = (now - g->suspension.suspended_since.v) / MS_NS + 1;
+		o->close_ms =
+			left_ms(now, g->suspension.suspended_since.v + t->suspend_max_ms * MS_NS);
+	}
+	if (g->open_epoch != 0 && silent)
+		o->drop_ms = left_ms(now, p->lost_at.v + t->drop_ms * MS_NS);
+	o->primary_silent = g->open_epoch == 0 && silent;
+	o->never_heard = g->open_epoch == 0 && g->primary.heard.v == 0;
+	if (o->primary_silent && g->eff.role == RULES_SECONDARY && g->eff.next.v != UINT64_MAX)
+		o->claim_ms = left_ms(now, g->eff.next.v);
+}

@@ -1,0 +1,205 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Requests that change labels, the deny list, a holder or a hold.
+ *
+ * Each one examines the committed labels and appends one LABEL record.  It does so only while no
+ * other control record of the group is in flight, which makes test and change atomic.  A request that
+ * changes nothing writes nothing, so the primary must hold its lease to answer.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "engine/base/err.h"
+#include "engine/ops/request_object.h"
+#include "engine/port/random.h"
+
+static int change_labels(struct conductor_request *r, struct group *g, struct record_draft *d)
+{
+	const struct label_set *set = replica_labels(group_replica(g));
+	const char *key = label_terms_failed(&r->object.terms, set, &d->owner);
+	int rc;
+
+	if (key != NULL)
+		return request_fail(r, -ERR_STALE,
+				    "cannot change the labels: the condition on %s does not hold",
+				    key);
+	if (label_terms_changed(&r->object.terms, set, &d->owner) == NULL)
+		return 0;
+	rc = draft_terms(r, g, d);
+	return rc < 0 ? rc : draft_finish(r, g, d, REQ_WRITTEN);
+}
+
+static int keep_holder(struct conductor_request *r, const struct holder *now)
+{
+	struct object_spec *o = &r->object;
+
+	if (strcmp(now->node, o->holder.node) != 0)
+		return request_fail(
+			r, -ERR_IN_USE,
+			"cannot set the holder of %s/%s: it is held by %s; release it, or fence that node with 'twinshore holder set --force'",
+			o->group, o->name, now->node);
+	if (now->read_only != o->holder.read_only || strcmp(now->mode, o->holder.mode) != 0)
+		return request_fail(
+			r, -ERR_EXISTS,
+			"cannot set the holder of %s/%s: %s already holds it in another mode",
+			o->group, o->name, now->node);
+	o->holder = *now;
+	return 0;
+}
+
+static int change_holder(struct conductor_request *r, struct volume *v, struct record_draft *d)
+{
+	struct holder now, *want = &r->object.holder;
+	bool held = holder_get(replica_labels(group_replica(v->g)), &v->uuid, &now);
+	char value[LABEL_VALUE_BYTES_MAX + 1];
+	uint64_t token;
+	int rc;
+
+	if (r->object.release &&
+	    (!held || (want->node[0] != '\0' && strcmp(want->node, now.node) != 0)))
+		return 0;
+	if (!r->object.release && held && !r->force)
+		return keep_holder(r, &now);
+	/* Random, because a counter would repeat a token after a failover that lost its record. */
+	r->c->env->random->fill(r->c->env->random, &token, sizeof(token));
+	snprintf(want->token, sizeof(want->token), "%016" PRIx64, token);
+	holder_format(want, value);
+	draft_label(d, LABEL_HOLDER, r->object.release ? NULL : value);
+	rc = draft_finish(r, v->g, d, REQ_WRITTEN);
+	if (request_state(r)->phase == REQ_WRITTEN)
+		fence_volume(v);
+	return rc;
+}
+
+static int extend_hold(struct conductor_request *r, struct group *g,
+		       const struct snapshot_info *info, struct record_draft *d)
+{
+	uint64_t until = r->object.hold_until.v;
+	char text[WALL_TEXT_BYTES];
+
+	if (until <= clock_wall(r->c->env->clock).v)
+		return request_fail(r, -ERR_INVALID, "cannot hold %s@%s: the time is in the past",
+				    g->name, info->name);
+	if (until == info->held_until.v)
+		return 0;
+	if (until < info->held_until.v) {
+		wall_format_up(info->held_until, text);
+		return request_fail(r, -ERR_REFUSED,
+				    "cannot shorten the hold of %s@%s: it lasts until %s", g->name,
+				    info->name, text);
+	}
+	snprintf(text, sizeof(text), "%" PRIu64, until);
+	draft_label(d, LABEL_HOLD, text);
+	return draft_finish(r, g, d, REQ_WRITTEN);
+}
+
+static int change_object(struct conductor_request *r, struct group *g)
+{
+	const struct object_spec *o = &r->object;
+	struct snapshot_info info;
+	struct record_draft d;
+
+	if (r->kind == REQUEST_QUOTA)
+		return room_set_quota(r, g);
+	if (o->kind == OBJECT_GROUP) {
+		draft_begin(&d, RECORD_LABEL, o->kind, NULL);
+		return change_labels(r, g, &d);
+	}
+	if (o->kind == OBJECT_VOLUME) {
+		struct volume *v = volume_named(g, o->name, (uint32_t)strlen(o->name));
+
+		if (v == NULL)
+			return request_fail(r, -ERR_NOT_FOUND, "group %s has no volume %s", g->name,
+					    o->name);
+		draft_begin(&d, RECORD_LABEL, o->kind, &v->uuid);
+		return r->kind == REQUEST_HOLDER ? change_holder(r, v, &d)
+						 : change_labels(r, g, &d);
+	}
+	if (replica_snapshot_by_name(group_replica(g), o->name, &info) < 0)
+		return request_fail(r, snapshot_sync_is_pending(g) ? -ERR_AGAIN : -ERR_NOT_FOUND,
+				    "group %s has no snapshot %s", g->name, o->name);
+	draft_begin(&d, RECORD_LABEL, o->kind, &info.uuid);
+	return r->kind == REQUEST_HOLD ? extend_hold(r, g, &info, &d) : change_labels(r, g, &d);
+}
+
+int request_object(struct conductor_request *r)
+{
+	const char *name = r->object.group;
+	struct group *g = conductor_group_named(r->c, name, (uint32_t)strlen(name));
+	int rc;
+
+	if (request_state(r)->phase == REQ_WRITTEN) {
+		rc = request_committed(r, g, "twinshore label list");
+	} else {
+		rc = request_group_refusal(r, g, name);
+		if (rc == 0)
+			rc = g->catalog.volumes_at.v == UINT64_MAX && group_is_current(g)
+				     ? change_object(r, g)
+				     : -ERR_AGAIN;
+	}
+	return rc == 0 && fence_progress(g) ? -ERR_AGAIN : rc;
+}
+
+int request_same_labels(struct conductor_request *r, const struct group *g,
+			const struct uuid *owner, const char *name)
+{
+	const char *key =
+		label_terms_changed(&r->object.terms, replica_labels(group_replica(g)), owner);
+
+	return key == NULL
+		       ? 0
+		       : request_fail(
+				 r, -ERR_EXISTS,
+				 "cannot create %s: it already exists, and its label %s differs",
+				 name, key);
+}
+
+/* The quorum creates the group and its journal the labels, so a repeated request may find none yet. */
+int request_group_labels(struct conductor_request *r, struct group *g)
+{
+	const struct label_set *set;
+	struct record_draft d;
+	int rc;
+
+	if (r->object.terms.bytes == 0)
+		return 0;
+	rc = g != NULL ? request_group_refusal(r, g, r->group.name) : -ERR_AGAIN;
+	if (rc < 0 || g->catalog.volumes_at.v != UINT64_MAX)
+		return rc < 0 ? rc : -ERR_AGAIN;
+	set = replica_labels(group_replica(g));
+	if (g->catalog.volume_count > 0 ||
+	    label_set_range(set, NULL, "").end > label_set_range(set, NULL, ".").end)
+		return request_same_labels(r, g, NULL, g->name);
+	draft_begin(&d, RECORD_LABEL, OBJECT_GROUP, NULL);
+	return change_labels(r, g, &d);
+}
+
+int request_check_holds(struct conductor_request *r, const struct group *g, const char *snapshot)
+{
+	const struct replica *replica = g != NULL && !g->known.dropped ? group_replica(g) : NULL;
+	const struct label_set *set = replica != NULL ? replica_labels(replica) : NULL;
+	struct snapshot_info info = {.name = "(at another site)"};
+	char text[WALL_TEXT_BYTES];
+
+	if (replica == NULL ||
+	    (snapshot != NULL && replica_snapshot_by_name(replica, snapshot, &info) < 0))
+		return 0;
+	for (uint32_t i = 0; snapshot == NULL && i < set->count && info.held_until.v == 0; i++) {
+		struct wall_ns until = replica_snapshot_held_until(replica, &set->items[i]->owner);
+
+		/* Deleting a registered group also deletes snapshots that only other sites have. */
+		if (until.v != 0 &&
+		    replica_snapshot_by_uuid(replica, &set->items[i]->owner, &info) < 0 &&
+		    !group_is_orphan(g))
+			info.held_until = until;
+	}
+	if (info.held_until.v == 0)
+		return 0;
+	wall_format_up(info.held_until, text);
+	if (snapshot != NULL)
+		return request_fail(r, -ERR_IN_USE, "cannot delete %s@%s: it is held until %s",
+				    g->name, snapshot, text);
+	return request_fail(r, -ERR_IN_USE,
+			    "cannot delete group %s: its snapshot %s is held until %s", g->name,
+			    info.name, text);
+}

@@ -1,0 +1,247 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The commands `demote` and `promote`: a planned move in two durable steps (see handover.c).
+ *
+ * Under a quorum, compare-and-set lets only one promotion win.  A drained replica that bypasses the
+ * quorum can promote itself unseen, so any other site must be in contact with it, or be told that
+ * it is fenced.  The demoted primary is the exception: it may be switched off, because it cannot be
+ * promoted again without the same check.
+ */
+#include <string.h>
+
+#include "engine/base/err.h"
+#include "engine/ops/request.h"
+#include "proto/repl.h"
+
+#define NEWS_NS SEC_NS /* for a demotion that was just answered to arrive here */
+
+static struct group *group_of(struct conductor_request *r)
+{
+	return conductor_group_named(r->c, r->group.name, (uint32_t)strlen(r->group.name));
+}
+
+static bool is_connected(struct conductor *c, uint32_t site)
+{
+	const struct conductor_peer *p = conductor_peer(c, site);
+
+	return p != NULL && p->up;
+}
+
+int request_refuse_demoted(struct conductor_request *r, const struct group *g)
+{
+	if (handover_is_running(g))
+		return request_fail(r, -ERR_BUSY,
+				    "cannot change group %s: a switchover is in progress", g->name);
+	return request_fail(
+		r, -ERR_READONLY,
+		"cannot change group %s: it is demoted. Run 'twinshore promote %s' on the "
+		"site that should serve it",
+		g->name, g->name);
+}
+
+/* A replica that is still waited for: any connected one, or any at all while none has drained. */
+static uint32_t undrained_site(const struct group *g)
+{
+	const struct vg_view *v = &g->view;
+
+	for (uint32_t i = 0; i < v->site_count; i++)
+		if (v->site[i].id != v->primary && (v->flags & VG_FLAG_SETTLED(i)) == 0 &&
+		    ((v->flags & VG_FLAGS_SETTLED) == 0 || is_connected(g->c, v->site[i].id)))
+			return v->site[i].id;
+	return 0;
+}
+
+/* A replica that no quorum informs must have the demotion on disk before this site may go away. */
+static bool replicas_remember(const struct group *g)
+{
+	const struct vg_view *v = &g->view;
+
+	for (uint32_t i = 0; i < v->site_count; i++)
+		if (v->site[i].mode != VG_SITE_SYNC && is_connected(g->c, v->site[i].id) &&
+		    handover_bypasses_quorum(g, v->site[i].id) &&
+		    g->handover.stored_cfg[i] < v->cfg)
+			return false;
+	return true;
+}
+
+static int check_unpaused(struct conductor_request *r, const struct group *g)
+{
+	for (uint32_t i = 0; i < g->view.site_count; i++) {
+		const char *name = conductor_site_name(r->c, g->view.site[i].id);
+
+		if ((g->send.paused >> g->view.site[i].id & 1u) != 0 &&
+		    is_connected(r->c, g->view.site[i].id))
+			return request_fail(
+				r, -ERR_BUSY,
+				"cannot demote group %s: replication to %s is paused. Run 'twinshore resume %s %s'",
+				g->name, name, g->name, name);
+	}
+	return 0;
+}
+
+int request_demote(struct conductor_request *r)
+{
+	struct group *g = group_of(r);
+	int rc = request_group_refusal(r, g, r->group.name);
+	struct vg_view v;
+
+	if (rc == 0)
+		rc = request_needs_handover(r, g);
+	if (rc == 0)
+		rc = check_unpaused(r, g);
+	if (rc < 0)
+		return rc;
+	if (handover_is_running(g))
+		return request_refuse_demoted(r, g);
+	g->handover.undo = false;
+	op_wake(&g->op);
+	if (vg_is_demoted(&g->view)) {
+		request_state(r)->phase = REQ_ASKED;
+		if (undrained_site(g) != 0)
+			return request_fail(
+				r, -ERR_AGAIN,
+				"group %s is demoted, but %s does not have all its writes yet",
+				g->name, conductor_site_name(r->c, undrained_site(g)));
+		return g->handover.quiesced.v != 0 && replicas_remember(g) ? 0 : -ERR_AGAIN;
+	}
+	if (!authority_may_decide(r->c->authority, &g->uuid))
+		return request_fail(r, -ERR_AGAIN, "cannot demote group %s: no quorum", g->name);
+	if (request_state(r)->phase == REQ_NEW)
+		conductor_event(r->c, EVENT_ROLE, g, "primary", "demoted", 0, 0,
+				"an administrator requested the demotion");
+	request_state(r)->phase = REQ_ASKED;
+	v = g->view;
+	v.cfg++;
+	v.flags |= VG_FLAG_DEMOTED;
+	handover_propose(g, &v);
+	return -ERR_AGAIN;
+}
+
+int request_needs_handover(struct conductor_request *r, const struct group *g)
+{
+	struct repl_peer_status peer;
+
+	for (uint32_t i = 0; i < g->view.site_count && r->c->repl != NULL; i++)
+		if (repl_peer_status(r->c->repl, g->view.site[i].id, &peer) == 0 &&
+		    peer.incarnation != 0 && (peer.features & REPL_FEATURE_HANDOVER) == 0)
+			return request_fail(
+				r, -ERR_VERSION,
+				"cannot demote group %s: %s runs an older version; upgrade it first",
+				g->name, conductor_site_name(r->c, g->view.site[i].id));
+	return 0;
+}
+
+static int check_rivals(struct conductor_request *r, struct group *g)
+{
+	const struct vg_view *v = &g->view;
+
+	for (uint32_t i = 0; i < v->site_count; i++) {
+		uint32_t id = v->site[i].id;
+		const char *name = conductor_site_name(r->c, id);
+
+		if (id == r->c->o.site || id == v->primary ||
+		    (v->flags & VG_FLAG_SETTLED(i)) == 0 || !handover_bypasses_quorum(g, id) ||
+		    request_is_fenced(r, name))
+			continue;
+		if (!is_connected(r->c, id))
+			return request_fail(
+				r, -ERR_REFUSED,
+				"cannot promote group %s: %s is unreachable and may have been "
+				"promoted. Make sure that it was not and will not be, then add "
+				"--fenced %s",
+				g->name, name, name);
+		if (!survey_has_answer(g, id) || g->survey.epoch > v->epoch)
+			return -ERR_AGAIN;
+	}
+	return 0;
+}
+
+static int check_drained(struct conductor_request *r, struct group *g)
+{
+	const struct vg_view *v = &g->view;
+	const char *self = conductor_site_name(r->c, r->c->o.site);
+	const char *primary = conductor_site_name(r->c, v->primary);
+	const char *flag = handover_bypasses_quorum(g, r->c->o.site) ? " --without-quorum" : "";
+	int index = vg_site_index(v, r->c->o.site);
+	bool drained = index >= 0 && (v->flags & VG_FLAG_SETTLED(index)) != 0 &&
+		       !vg_is_replaced(v, r->c->o.site, &r->c->store_uuid) &&
+		       replica_find(r->c->store, &g->uuid) != NULL && !damage_in_journal(g);
+
+	if (!vg_is_demoted(v))
+		return request_fail(
+			r,
+			clock_now(r->c->env->clock).v < request_state(r)->again.v ? -ERR_AGAIN
+										  : -ERR_REFUSED,
+			"cannot promote group %s: its primary %s is not demoted. Run 'twinshore demote "
+			"%s' there or, if it is lost, 'twinshore failover %s --to %s%s' here",
+			g->name, primary, g->name, g->name, self, flag);
+	if (drained || v->primary == r->c->o.site)
+		return 0;
+	return request_fail(
+		r, is_connected(r->c, v->primary) ? -ERR_AGAIN : -ERR_REFUSED,
+		"cannot promote group %s: this site may lack writes from %s. Let it catch "
+		"up or, if %s is lost, run 'twinshore failover %s --to %s%s'",
+		g->name, primary, primary, g->name, self, flag);
+}
+
+static void promoted_view(struct group *g, struct vg_view *v)
+{
+	const struct conductor *c = g->c;
+
+	*v = g->view;
+	if (v->primary == c->o.site) {
+		v->cfg++;
+		v->flags &= ~(VG_FLAG_DEMOTED | VG_FLAGS_SETTLED);
+		return;
+	}
+	if (handover_bypasses_quorum(g, c->o.site)) {
+		v->flags |= VG_FLAGS_LOCAL;
+		taken_outrank(g, v);
+	}
+	vg_move(v, c->o.site, c->incarnation, &c->store_uuid);
+	v->flags |= VG_FLAG_PLANNED;
+	/* The old primary may have committed the record of another epoch without this site. */
+	if (!vg_in_isr(&g->view, c->o.site) || (v->flags & VG_FLAG_TAKEN) != 0)
+		v->last_forced_epoch = v->epoch;
+}
+
+int request_promote(struct conductor_request *r)
+{
+	struct request_state *s = request_state(r);
+	struct conductor *c = r->c;
+	struct group *g = group_of(r);
+	struct vg_view v;
+	int rc;
+
+	if (g == NULL || !g->known.view_seen || g->known.dropped ||
+	    vg_site_index(&g->view, c->o.site) < 0)
+		return request_group_refusal(r, g, r->group.name);
+	if (s->again.v == 0) {
+		s->again.v = clock_now(c->env->clock).v + NEWS_NS;
+		survey_start(g);
+	}
+	r->text[0] = '\0';
+	if (g->view.primary == c->o.site && (g->open_phase != OPEN_DONE || handover_is_running(g)))
+		return -ERR_AGAIN;
+	if (g->view.primary == c->o.site && !vg_is_demoted(&g->view))
+		return 0;
+	rc = check_drained(r, g);
+	if (rc == 0)
+		rc = check_rivals(r, g);
+	if (rc < 0)
+		return rc;
+	if (g->view.primary == c->o.site || !handover_bypasses_quorum(g, c->o.site)) {
+		if (!authority_may_decide(c->authority, &g->uuid))
+			return request_fail(r, -ERR_AGAIN, "cannot promote group %s: no quorum",
+					    g->name);
+	} else if (is_connected(c, g->view.primary) && !survey_has_answer(g, g->view.primary)) {
+		return -ERR_AGAIN; /* its answer follows the news that it was promoted again */
+	}
+	if (s->phase == REQ_NEW)
+		conductor_event(c, EVENT_ROLE, g, "demoted", "primary", 0, 0,
+				"an administrator requested the promotion");
+	s->phase = REQ_ASKED;
+	promoted_view(g, &v);
+	handover_propose(g, &v);
+	return -ERR_AGAIN;
+}

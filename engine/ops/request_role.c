@@ -1,0 +1,316 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/ops/request_role.c
+ * Purpose.     An operator changes the primary: switchover (planned, said at the primary) and failover
+ *              (by hand, said at the site that takes over).
+ * Invariants.  R7 A switchover only asks: the rules end admission, drain and propose.  The wish ends by
+ *                 itself after SWITCH_MS, and then admission goes on, unless the proposal is out: then
+ *                 cfg decides (R8).
+ *              R3 A failover to an in-sync member is a CLAIM that does not wait for silence; the grace
+ *                 stays.  Nothing is lost.
+ * States.      REQ_NEW -> REQ_ASKED -> done, as request.c.
+ * Failure.     A sentence: what stands in the way, and which site is the primary now.
+ * Limits.      A wish holds admission back for SWITCH_MS, less than suspend_max.
+ */
+#include <stdio.h>
+#include <string.h>
+
+#include "engine/base/err.h"
+#include "engine/ops/request.h"
+
+#define SWITCH_MS 4000u
+#define SERVE_MS \
+	2000u /* after the grant: how long the answer waits for the new primary to stream */
+
+static uint64_t now_of(const struct conductor *c)
+{
+	return clock_now(c->env->clock).v;
+}
+
+static bool wished(const struct group *g)
+{
+	return (g->wish.switch_to != 0 && now_of(g->c) < g->wish.switch_until.v) ||
+	       handover_is_running(g);
+}
+
+/* The target is not one that every write waits for, so the group is demoted first. */
+static bool needs_handover(const struct group *g, uint32_t to)
+{
+	return !vg_is_sync(&g->view, to) || vg_is_demoted(&g->view);
+}
+
+/* May this group change to site `to` now?  1: ask; 0: it is there already; or the refusal. */
+static int switch_check(struct conductor_request *r, struct group *g, uint32_t to)
+{
+	struct conductor *c = r->c;
+	struct conductor_peer *p = conductor_peer(c, to);
+	uint32_t going = handover_is_running(g) ? g->handover.target : g->wish.switch_to;
+	int rc;
+
+	if (vg_site_index(&g->view, to) < 0)
+		return request_fail(r, -ERR_NOT_FOUND, "group %s has no replica at %s", g->name,
+				    conductor_site_name(c, to));
+	if (g->view.primary == to && vg_is_demoted(&g->view))
+		return request_refuse_demoted(r, g);
+	if (g->view.primary == to)
+		return to != c->o.site || g->open_phase == OPEN_DONE ? 0 : -ERR_AGAIN;
+	if (g->view.primary != c->o.site)
+		return request_fail(r, -ERR_NOT_PRIMARY,
+				    "cannot change group %s on a secondary; its primary is %s",
+				    g->name, conductor_site_name(c, g->view.primary));
+	if (g->open_phase != OPEN_DONE)
+		return -ERR_AGAIN;
+	if ((g->send.paused >> to & 1u) != 0)
+		return request_fail(r, -ERR_BUSY,
+				    "replication to %s is paused; run 'twinshore resume %s %s'",
+				    r->site, g->name, r->site);
+	if (!vg_in_isr(&g->view, to) && !needs_handover(g, to))
+		return request_fail(
+			r, -ERR_BUSY,
+			"%s is not in the in-sync set of group %s; wait until 'twinshore status' "
+			"shows in-sync",
+			conductor_site_name(c, to), g->name);
+	if (p == NULL || !p->up)
+		return request_fail(r, -ERR_UNREACHABLE, "%s is not connected",
+				    conductor_site_name(c, to));
+	if (wished(g) && going != to)
+		return request_fail(r, -ERR_BUSY,
+				    "a switchover of group %s to %s is already in progress",
+				    g->name, conductor_site_name(c, going));
+	rc = needs_handover(g, to) ? request_needs_handover(r, g) : 0;
+	return rc < 0 ? rc : 1;
+}
+
+static void switch_ask(struct conductor_request *r, struct group *g, uint32_t to)
+{
+	struct mono_ns until = request_state(r)->deadline;
+
+	if (!wished(g))
+		conductor_event(g->c, EVENT_ROLE, g, "primary", "draining", 0, 0,
+				"an operator requested a switchover to %s",
+				conductor_site_name(g->c, to));
+	if (until.v > now_of(g->c)) /* leave time to revert a demotion */
+		until.v -= (until.v - now_of(g->c)) / 8;
+	if (needs_handover(g, to))
+		handover_start(g, to, until);
+	else
+		g->wish.switch_to = to;
+	g->follow.follower_state = REPL_ATTACHING;
+	g->wish.switch_until.v = now_of(g->c) + SWITCH_MS * MS_NS;
+	op_wake(&g->op);
+}
+
+/* What became of it: -ERR_AGAIN: not decided yet. */
+static int switch_outcome(struct conductor_request *r, struct group *g, uint32_t to, uint64_t epoch)
+{
+	struct conductor *c = r->c;
+
+	if (g->view.epoch > epoch && g->view.primary == to) {
+		uint64_t served = g->wish.switch_until.v + SERVE_MS * MS_NS;
+
+		if (to == c->o.site)
+			return g->open_phase == OPEN_DONE ? 0 : -ERR_AGAIN;
+		if (!vg_is_sync(&g->view, c->o.site)) /* in snapshot mode no stream follows */
+			return g->primary.heard_epoch == g->view.epoch &&
+					       g->primary.heard_commit.v > g->io.told_commit.v
+				       ? 0
+				       : -ERR_AGAIN;
+		return g->follow.follower_state == REPL_STREAMING || now_of(c) >= served
+			       ? 0
+			       : -ERR_AGAIN;
+	}
+	if (g->view.epoch > epoch)
+		return request_fail(r, -ERR_BUSY, "group %s moved to %s in the meantime", g->name,
+				    conductor_site_name(c, g->view.primary));
+	if (wished(g) || (g->rules.proposed && g->rules.proposed_kind == VG_SWITCH))
+		return -ERR_AGAIN;
+	if (needs_handover(g, to))
+		return request_fail(r, -ERR_BUSY,
+				    "cannot move group %s: %s. Retry with a longer --timeout, or stop "
+				    "its clients first with 'twinshore demote %s'",
+				    g->name,
+				    authority_may_decide(c->authority, &g->uuid)
+					    ? "the replica did not catch up in time"
+					    : "no quorum",
+				    g->name);
+	return request_fail(r, -ERR_BUSY,
+			    "cannot drain the writes of group %s to %s within %u ms; %s remains "
+			    "the primary",
+			    g->name, conductor_site_name(c, to), SWITCH_MS,
+			    conductor_site_name(c, c->o.site));
+}
+
+/* Every group that is primary here and has a copy there; one that cannot go is named, the others go. */
+static int switch_all(struct conductor_request *r, uint32_t to)
+{
+	struct conductor *c = r->c;
+	struct request_state *s = request_state(r);
+	uint32_t left = 0, refused = 0;
+	char why[REQUEST_TEXT_BYTES] = "";
+	int rc = -ERR_AGAIN, first = 0;
+
+	LIST_FOR_EACH(n, &c->groups) {
+		struct group *g = container_of(n, struct group, link);
+
+		if (!g->known.view_seen || g->known.dropped || g->view.primary != c->o.site ||
+		    vg_site_index(&g->view, to) < 0)
+			continue;
+		rc = switch_check(r, g, to);
+		if (rc == 1 && s->phase == REQ_NEW)
+			switch_ask(r, g, to);
+		if (rc == -ERR_AGAIN || (rc == 1 && (wished(g) || g->rules.proposed))) {
+			left++;
+			continue;
+		}
+		if (rc == 1)
+			rc = request_fail(r, -ERR_BUSY, "cannot drain the writes of group %s",
+					  g->name);
+		if (first == 0) {
+			first = rc;
+			memcpy(why, r->text, sizeof(why));
+		}
+		refused++;
+	}
+	s->phase = REQ_ASKED;
+	if (left > 0)
+		return -ERR_AGAIN;
+	if (refused == 0)
+		return 0;
+	return request_fail(r, first, "%u %s at %s; first error: %.300s", refused,
+			    refused == 1 ? "group remains" : "groups remain",
+			    conductor_site_name(c, c->o.site), why);
+}
+
+int request_switchover(struct conductor_request *r)
+{
+	struct conductor *c = r->c;
+	struct request_state *s = request_state(r);
+	uint32_t to = request_site_named(c, r->site);
+	struct group *g;
+	int rc;
+
+	if (to == 0)
+		return request_fail(r, -ERR_NOT_FOUND,
+				    "no site named %s in this site's configuration", r->site);
+	if (r->all)
+		return to == c->o.site
+			       ? request_fail(
+					 r, -ERR_INVALID,
+					 "cannot switch over to %s from the same site; run this "
+					 "command on the current primary",
+					 r->site)
+			       : switch_all(r, to);
+	g = conductor_group_named(c, r->group.name, (uint32_t)strlen(r->group.name));
+	if (g == NULL || !g->known.view_seen || g->known.dropped)
+		return request_group_refusal(r, g, r->group.name);
+	if (s->phase == REQ_ASKED)
+		return switch_outcome(r, g, to, s->epoch);
+	rc = switch_check(r, g, to);
+	if (rc != 1)
+		return rc;
+	s->phase = REQ_ASKED;
+	s->epoch = g->view.epoch;
+	switch_ask(r, g, to);
+	return -ERR_AGAIN;
+}
+
+/* --- failover by hand --- */
+
+/* J12: this site has restarted, and the other member, which may have more, does not answer. */
+static int failover_forgetful(struct conductor_request *r, struct group *g)
+{
+	const char *other = conductor_site_name(g->c, group_pair_peer(g));
+
+	if (!g->eff.waits_memory || clock_now(g->c->env->clock).v < g->wish.loss_accepted_until.v)
+		return 0;
+	if (!r->failover.accept_unknown) {
+		r->loss.stated = true;
+		snprintf(r->loss.newer_at, sizeof(r->loss.newer_at), "%s", other);
+		return request_fail(
+			r, -ERR_REFUSED,
+			"group %s uses --ack received and this site has restarted, so it may "
+			"lack unflushed writes that %s has; restore that site, or add: "
+			"--accept-loss unknown",
+			g->name, other);
+	}
+	conductor_event(g->c, EVENT_LOSS, g, other, r->site, 0, 0,
+			"forced by %.60s, accepting the loss of unflushed writes%s%s",
+			r->failover.who[0] != '\0' ? r->failover.who : "an operator",
+			r->failover.reason[0] != '\0' ? "; " : "", r->failover.reason);
+	g->wish.loss_accepted_until = request_state(r)->deadline;
+	return 0;
+}
+
+/* This site has everything acknowledged: it only has to want it.  R3 */
+static int failover_in_sync(struct conductor_request *r, struct group *g)
+{
+	struct request_state *s = request_state(r);
+
+	if (s->phase == REQ_NEW && !authority_may_decide(g->c->authority, &g->uuid)) {
+		request_fail(r, -ERR_AGAIN, "cannot change the primary of group %s: no quorum",
+			     g->name);
+		return -ERR_AGAIN; /* wait: perhaps it is choosing a leader */
+	}
+	if (s->phase == REQ_NEW)
+		conductor_event(g->c, EVENT_ROLE, g, "secondary", "claiming", 0, 0,
+				"an operator asked %s to take over",
+				conductor_site_name(g->c, g->c->o.site));
+	if (failover_forgetful(r, g) < 0) {
+		g->wish.take_over_until.v = 0;
+		return -ERR_REFUSED;
+	}
+	g->wish.take_over_until = s->deadline;
+	s->phase = REQ_ASKED;
+	op_wake(&g->op);
+	return -ERR_AGAIN;
+}
+
+int request_failover(struct conductor_request *r)
+{
+	struct conductor *c = r->c;
+	uint32_t to = request_site_named(c, r->site);
+	struct group *g = conductor_group_named(c, r->group.name, (uint32_t)strlen(r->group.name));
+
+	if (to == 0)
+		return request_fail(r, -ERR_NOT_FOUND,
+				    "no site named %s in this site's configuration", r->site);
+	if (g == NULL || !g->known.view_seen || g->known.dropped)
+		return request_group_refusal(r, g, r->group.name);
+	if (to != c->o.site)
+		return request_fail(r, -ERR_INVALID,
+				    "cannot promote another site; run this command on %s", r->site);
+	if (vg_site_index(&g->view, to) < 0)
+		return request_fail(r, -ERR_NOT_FOUND, "group %s has no replica at %s", g->name,
+				    r->site);
+	if (group_is_forgotten(g) && !r->failover.without_quorum)
+		return request_fail(
+			r, -ERR_INVALID,
+			"the quorum was recreated without group %s; its last primary, %s, will "
+			"register it automatically when every synchronous site is reachable; if "
+			"one is permanently lost, add --without-quorum",
+			g->name, conductor_site_name(c, g->view.primary));
+	if (tenure_check_failover(r, g) < 0)
+		return -ERR_REFUSED;
+	if (damage_in_journal(g)) {
+		int refusal = damage_check_failover(r, g);
+
+		if (refusal < 0)
+			return refusal;
+	}
+	if (survey_site_ahead(g) != 0 && r->failover.without_quorum)
+		request_state(r)->forced = true;
+	if (!request_state(r)->forced && vg_is_demoted(&g->view) && vg_in_isr(&g->view, to) &&
+	    authority_may_decide(c->authority, &g->uuid))
+		return request_promote(r);
+	/* It is there already; but one that waits for a quorum to drop its dead peer has to take the group. */
+	if (g->open_phase == OPEN_DONE && g->open_epoch == g->view.epoch &&
+	    !request_state(r)->forced &&
+	    (!r->failover.without_quorum || authority_may_decide(c->authority, &g->uuid)))
+		return 0;
+	if (request_state(r)->forced || !vg_in_isr(&g->view, to) || r->failover.without_quorum ||
+	    vg_is_replaced(&g->view, to, &c->store_uuid)) {
+		request_state(r)->forced = true;
+		return request_force(r, g);
+	}
+	return failover_in_sync(r, g);
+}

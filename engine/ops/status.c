@@ -1,0 +1,713 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/ops/status.c
+ * Purpose.     What a person is told of groups, and the numbered events.
+ * Invariants.  E1 Event numbers grow by one and are never reused in one boot.
+ * Limits.      The last EVENTS_KEPT events of each class.
+ */
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "engine/base/counters.h"
+#include "engine/base/err.h"
+#include "engine/base/log.h"
+#include "engine/base/plural.h"
+#include "engine/group/group.h"
+#include "engine/ops/isr_cause.h"
+#include "engine/ops/request_object.h"
+#include "engine/policy/ship.h"
+#include "engine/store/snapshot.h"
+
+static enum group_state group_state_of(struct group *g);
+static void group_reason(struct group *g, struct group_status *s);
+static void group_guarantee(struct group *g, struct group_status *s);
+
+const char *group_state_word(enum group_state s)
+{
+	static const char *const words[] = {
+		[GROUP_STARTING] = "starting",	 [GROUP_SINGLE] = "single",
+		[GROUP_IN_SYNC] = "in-sync",	 [GROUP_DEGRADED] = "degraded",
+		[GROUP_RESYNCING] = "resyncing", [GROUP_SUSPENDED] = "suspended",
+		[GROUP_FAILED] = "failed",	 [GROUP_BLOCKED] = "blocked",
+		[GROUP_ASYNC] = "async"};
+
+	return words[s];
+}
+
+const char *group_role_word(enum group_role r)
+{
+	return r == GROUP_ROLE_PRIMARY	   ? "primary"
+	       : r == GROUP_ROLE_SECONDARY ? "secondary"
+					   : "none";
+}
+
+const char *event_kind_word(enum event_kind k)
+{
+	static const char *const words[] = {
+		[EVENT_ROLE] = "role",	   [EVENT_EPOCH] = "epoch", [EVENT_ISR] = "isr",
+		[EVENT_PEER] = "peer",	   [EVENT_STORE] = "store", [EVENT_POLICY] = "policy",
+		[EVENT_REPAIR] = "repair", [EVENT_LOSS] = "loss",   [EVENT_SNAPSHOT] = "snapshot",
+		[EVENT_AUDIT] = "audit"};
+
+	return words[k];
+}
+
+static void event_publish(struct conductor *c, struct event *e, const char *group, const char *from,
+			  const char *to)
+{
+	bool names_group = group[0] != '\0' && e->kind != EVENT_AUDIT;
+
+	e->seq = c->events.last_seq + 1; /* E1 */
+	e->time = clock_wall(c->env->clock);
+	snprintf(e->group, sizeof(e->group), "%s", group);
+	snprintf(e->site, sizeof(e->site), "%s", conductor_site_name(c, c->o.site));
+	snprintf(e->from, sizeof(e->from), "%s", from);
+	snprintf(e->to, sizeof(e->to), "%s", to);
+	log_info(c->env->log, "volume", "%s%s%s %s -> %s: %s", event_kind_word(e->kind),
+		 names_group ? " of group " : "", names_group ? group : "", from, to, e->reason);
+	event_history_add(&c->events, e);
+	event_history_sync(&c->events);
+	if (c->event_watcher != NULL)
+		op_wake(c->event_watcher);
+}
+
+void conductor_event(struct conductor *c, enum event_kind kind, const struct group *g,
+		     const char *from, const char *to, uint64_t bytes, double seconds,
+		     const char *fmt, ...)
+{
+	struct event e = {.kind = kind, .bytes = bytes, .seconds = seconds};
+	va_list ap;
+
+	va_start(ap, fmt);
+	vsnprintf(e.reason, sizeof(e.reason), fmt, ap);
+	va_end(ap);
+	event_publish(c, &e, g != NULL ? g->name : "", from, to);
+}
+
+void conductor_audit(struct conductor *c, const char *group, const char *who, const char *result,
+		     const char *request)
+{
+	struct event e = {.kind = EVENT_AUDIT};
+
+	snprintf(e.reason, sizeof(e.reason), "%s", request);
+	event_publish(c, &e, group, who, result);
+}
+
+bool conductor_event_after(const struct conductor *c, uint64_t since, struct event *ret)
+{
+	const struct event *e;
+
+	event_history_sync(&c->events);
+	e = event_history_after(&c->events, since);
+	if (e != NULL)
+		*ret = *e;
+	return e != NULL;
+}
+
+struct event_history *conductor_events(struct conductor *c)
+{
+	return &c->events;
+}
+
+void conductor_watch_events(struct conductor *c, struct op *op)
+{
+	c->event_watcher = op;
+}
+
+static enum group_role group_role_of(const struct group *g)
+{
+	if (g->open_epoch != 0)
+		return GROUP_ROLE_PRIMARY;
+	return g->known.view_seen && vg_site_index(&g->view, g->c->o.site) >= 0
+		       ? GROUP_ROLE_SECONDARY
+		       : GROUP_ROLE_NONE;
+}
+
+/* A DROP is on its way to the quorum: it may come true whatever the peer has told since (R8). */
+static bool group_leaves_peer(const struct group *g)
+{
+	return g->rules.proposed && g->rules.proposed_kind == VG_DROP &&
+	       g->rules.proposed_cfg == g->view.cfg;
+}
+
+/* The states, as the words of the command line. */
+static enum group_state group_state_of(struct group *g)
+{
+	bool sync_peer = vg_sync_count(&g->view) > 1;
+	struct repl_source *source = group_source(g, group_pair_peer(g));
+	struct repl_source_status ss;
+
+	if (g->c->store_failed || g->follow.forked || g->follow.branch_rc != 0)
+		return GROUP_FAILED;
+	if (survey_found_original(g))
+		return GROUP_BLOCKED;
+	if (!g->known.view_seen || g->eff.role == RULES_IDLE)
+		return GROUP_STARTING;
+	if (group_is_forgotten(g))
+		return GROUP_SUSPENDED;
+	if (damage_in_journal(g))
+		return g->follow.follower != NULL && g->follow.follower_state == REPL_STAGING
+			       ? GROUP_RESYNCING
+			       : GROUP_BLOCKED;
+	if (vg_is_demoted(&g->view))
+		return GROUP_SUSPENDED;
+	if (survey_delays_start(g))
+		return survey_site_ahead(g) != 0 ? GROUP_BLOCKED : GROUP_STARTING;
+	if (g->eff.blocked || tenure_missing_bytes(g) != 0)
+		return GROUP_BLOCKED;
+	if (g->open_epoch == 0 && (g->eff.role == RULES_CLAIMANT || g->eff.role == RULES_OPENING))
+		return g->c->peer_count == 0 ? GROUP_STARTING : GROUP_SUSPENDED;
+	if (recovery_point_is_cut_off(g))
+		return GROUP_ASYNC; /* the state of the pair is unknown here */
+	if (g->open_phase == OPEN_DONE && g->eff.session && !g->eff.may_read && !ping_asks_anew(g))
+		return GROUP_SUSPENDED;
+	if (g->open_epoch == 0 && vg_isr_count(&g->view) < 2 && sync_peer)
+		return g->follow.follower != NULL && g->follow.follower_state == REPL_STAGING
+			       ? GROUP_RESYNCING
+			       : GROUP_DEGRADED;
+	if (!list_empty(&g->io.held) || (vg_in_isr(&g->view, g->c->o.site) &&
+					 vg_is_replaced(&g->view, g->c->o.site, &g->c->store_uuid)))
+		return GROUP_SUSPENDED;
+	if (!sync_peer)
+		return g->view.site_count > 1 ? GROUP_ASYNC : GROUP_SINGLE;
+	if (g->suspension.suspended_since.v != 0 ||
+	    (g->open_epoch != 0 && !ping_asks_anew(g) && (!g->eff.may_read || !g->eff.admit)))
+		return GROUP_SUSPENDED;
+	if (source == NULL && group_leaves_peer(g))
+		return GROUP_SUSPENDED;
+	if (vg_isr_count(&g->view) > 1 && !group_leaves_peer(g))
+		return currency_confirms(g) &&
+				       (g->open_epoch != 0 || g->view.primary != g->c->o.site)
+			       ? GROUP_IN_SYNC
+			       : GROUP_STARTING;
+	if (source == NULL)
+		return GROUP_DEGRADED;
+	repl_source_status(source, &ss);
+	return ss.state == REPL_STAGING || ss.state == REPL_CATCHING_UP ||
+			       ss.state == REPL_STREAMING
+		       ? GROUP_RESYNCING
+		       : GROUP_DEGRADED;
+}
+
+void group_note_changes(struct group *g)
+{
+	struct conductor *c = g->c;
+	enum group_role role = group_role_of(g);
+	enum group_state state = group_state_of(g);
+	uint64_t epoch_was = g->report.epoch_was;
+
+	if (g->view.epoch != g->report.epoch_was) {
+		char from[32], to[32];
+
+		snprintf(from, sizeof(from), "%llu", (unsigned long long)g->report.epoch_was);
+		snprintf(to, sizeof(to), "%llu", (unsigned long long)g->view.epoch);
+		conductor_event(c, EVENT_EPOCH, g, from, to, 0, 0, "granted to site %s",
+				conductor_site_name(c, g->view.primary));
+		g->report.epoch_was = g->view.epoch;
+	}
+	if (g->view.isr != g->report.isr_was) {
+		char from[32], to[32], cause[REQUEST_TEXT_BYTES];
+
+		snprintf(from, sizeof(from), "%d", __builtin_popcount(g->report.isr_was));
+		snprintf(to, sizeof(to), "%d", __builtin_popcount(g->view.isr));
+		isr_cause_describe(g, epoch_was, cause, sizeof(cause));
+		conductor_event(c, EVENT_ISR, g, from, to, 0, 0, "in-sync set has %s site%s: %s",
+				to, plural((uint64_t)__builtin_popcount(g->view.isr)), cause);
+		g->report.isr_was = g->view.isr;
+	}
+	if (g->known.view_seen && g->view.primary != c->o.site) {
+		g->report.primary_was_elsewhere = true;
+	} else if (role == GROUP_ROLE_PRIMARY && g->report.primary_was_elsewhere) {
+		g->report.primary_was_elsewhere = false;
+		counter_add(c->env->counters, CTR_FAILOVERS, 1);
+		g->report.failover_ns =
+			g->primary.heard.v != 0 && g->primary.heard_epoch + 1 == g->view.epoch
+				? clock_now(c->env->clock).v - g->primary.heard.v
+				: 0;
+	}
+	if (role != g->report.role_was || state != g->report.state_was) {
+		char from[64], to[64];
+
+		snprintf(from, sizeof(from), "%s/%s", group_role_word(g->report.role_was),
+			 group_state_word(g->report.state_was));
+		snprintf(to, sizeof(to), "%s/%s", group_role_word(role), group_state_word(state));
+		conductor_event(c, EVENT_ROLE, g, from, to, 0, 0, "epoch %llu",
+				(unsigned long long)g->view.epoch);
+		g->report.role_was = role;
+		g->report.state_was = state;
+	}
+}
+
+static const char *rung_word(enum repl_rung rung)
+{
+	switch (rung) {
+	case REPL_RUNG_NONE:
+		return "";
+	case REPL_RUNG_JOURNAL:
+		return "journal";
+	case REPL_RUNG_COMPARE:
+		return "compare";
+	case REPL_RUNG_FULL:
+		return "full";
+	case REPL_RUNG_DELTA:
+		return "delta";
+	}
+	UNREACHABLE("rung of the ladder");
+}
+
+static void group_ship_status(const struct group *g, struct group_peer_status *p)
+{
+	struct ship_status s;
+
+	if (!ships_status(g, p->site, &s))
+		return;
+	if (s.waits)
+		p->state = "waiting";
+	memcpy(p->shipped, s.name, sizeof(p->shipped));
+	p->shipped_time = s.time;
+	if (s.time.v != 0)
+		p->shipped_age_seconds = (double)s.age_ns / 1e9;
+	p->ship_next = s.next;
+}
+
+static const char *own_mode(const struct group *g)
+{
+	int i = vg_site_index(&g->view, g->c->o.site);
+
+	if (i < 0)
+		return NULL;
+	if (g->view.site[i].mode == VG_SITE_SNAPSHOT)
+		return "snapshot";
+	return g->view.site[i].mode == VG_SITE_SYNC ? "sync" : "async";
+}
+
+static void group_peer_status(struct group *g, const struct vg_site *site,
+			      const struct replica_status *st, struct group_peer_status *p)
+{
+	struct conductor_peer *cp = conductor_peer(g->c, site->id);
+	struct repl_source *source = group_source(g, site->id);
+	struct repl_source_status ss;
+	struct lsn durable = {0};
+
+	memset(p, 0, sizeof(*p));
+	p->site = site->id;
+	p->is_async = site->mode != VG_SITE_SYNC;
+	p->state = cp != NULL && cp->up ? "connecting" : "down";
+	p->resync_rung = "";
+	p->rpo_word = "";
+	p->hold_down_ms = g->eff.hold_down_ms;
+	limit_status(g, p);
+	p->ships = site->mode == VG_SITE_SNAPSHOT;
+	p->missing_bytes = shortage_missing(g, site->id);
+	if (p->missing_bytes != 0)
+		shortage_say(g, site->id, p->reason, sizeof(p->reason));
+	else if (group_excludes_version(g, site->id))
+		snprintf(p->reason, sizeof(p->reason),
+			 "%s runs an older version that cannot replicate this group; upgrade it",
+			 conductor_site_name(g->c, site->id));
+	else if (g->open_epoch != 0 && site->id == group_pair_peer(g))
+		(void)!slow_peer_say(g, p->reason, sizeof(p->reason));
+	if (g->open_epoch != 0 && site->id == group_pair_peer(g))
+		p->ack_p99_ns = g->send.slow.remote_p99_ns;
+	for (uint32_t i = 0; i < SITES_MAX; i++)
+		if (g->verify.verified[i].site == site->id)
+			p->last_verified = g->verify.verified[i].time;
+	if (g->open_epoch == 0) {
+		if (g->view.primary == site->id && g->follow.follower != NULL)
+			p->state = g->follow.follower_state == REPL_STREAMING ? "streaming"
+				   : g->follow.follower_state == REPL_STAGING ? "resyncing"
+									      : "catching-up";
+		else if (g->view.primary != site->id && cp != NULL && cp->up &&
+			 vg_in_isr(&g->view, site->id))
+			p->state = "streaming"; /* from the primary, as the view says */
+		p->durable_known = g->view.primary == site->id;
+		p->durable = g->primary.heard_commit;
+		return;
+	}
+	if (group_mark(g, site->id, &durable)) {
+		p->lag_bytes = st->tail.v > durable.v ? st->tail.v - durable.v : 0;
+		p->lag_seconds =
+			(double)lag_age_ns(&g->send.lag, durable, clock_now(g->c->env->clock)) /
+			1e9;
+		p->newest = lag_time(&g->send.lag, durable);
+	}
+	group_ship_status(g, p);
+	if ((g->send.paused >> site->id & 1u) != 0)
+		p->state = "paused";
+	if (source == NULL)
+		return;
+	repl_source_status(source, &ss);
+	p->state = ss.state == REPL_STAGING			  ? "resyncing"
+		   : ss.state == REPL_CATCHING_UP		  ? "catching-up"
+		   : ss.state != REPL_STREAMING			  ? "connecting"
+		   : p->is_async || vg_in_isr(&g->view, site->id) ? "streaming"
+								  : "joining";
+	p->durable_known = ss.state == REPL_STREAMING || ss.state == REPL_CATCHING_UP;
+	p->durable = ss.durable;
+	p->resync_bytes_left = ss.base_bytes_left;
+	p->resync_eta_seconds = (double)ss.base_left_ns / 1e9;
+	p->resync_rung =
+		ss.state == REPL_STAGING || ss.state == REPL_CATCHING_UP ? rung_word(ss.rung) : "";
+}
+
+/* The site that a state other than healthy is about. */
+static uint32_t group_peer_away(const struct group *g)
+{
+	for (uint32_t i = 0; i < g->view.site_count; i++)
+		if (g->view.site[i].mode == VG_SITE_SYNC && (g->view.isr >> i & 1u) == 0)
+			return g->view.site[i].id;
+	return group_pair_peer(g);
+}
+
+/* How it catches up, and why not by less. */
+static void group_resync_reason(struct group *g, const char *peer, struct group_status *s)
+{
+	struct repl_source *source = group_source(g, group_peer_away(g));
+	struct repl_source_status ss = {.why = ""};
+	const char *how = "";
+
+	if (source != NULL)
+		repl_source_status(source, &ss);
+	if (ss.state == REPL_STAGING && ss.rung == REPL_RUNG_COMPARE)
+		how = " by comparison";
+	else if (ss.state == REPL_STAGING && ss.rung == REPL_RUNG_FULL)
+		how = " by a full copy";
+	else if (ss.rung == REPL_RUNG_JOURNAL)
+		how = " from the journal";
+	snprintf(s->reason, sizeof(s->reason), "%s is catching up%s%s%s", peer, how,
+		 ss.state == REPL_STAGING && ss.why[0] != '\0' ? ": " : "",
+		 ss.state == REPL_STAGING ? ss.why : "");
+}
+
+static void group_suspended_reason(const struct group *g, struct group_status *s)
+{
+	uint32_t pair = group_pair_peer(g);
+	const char *peer = pair != 0 ? conductor_site_name(g->c, pair) : "a replica";
+
+	if (!list_empty(&g->io.held))
+		return; /* the store is full: told by the caller */
+	if (group_is_forgotten(g)) {
+		forgotten_say(g, s->reason, sizeof(s->reason));
+		return;
+	}
+	if (g->open_epoch != 0 && (s->on_peer_loss_stop || s->min_isr > 1)) {
+		snprintf(s->reason, sizeof(s->reason),
+			 "waiting for %s: the group's policy requires both sites (%s)", peer,
+			 s->min_isr > 1 ? "--min-isr 2" : "--on-peer-loss stop");
+		return;
+	}
+	if ((g->eff.session && !g->eff.may_read) || g->eff.held) {
+		snprintf(s->reason, sizeof(s->reason), "%s",
+			 g->eff.held ? "the forced failover is waiting for the old primary's lease "
+				       "with the quorum to expire"
+			 : authority_status(g->c->authority)->forgot
+				 ? "the peer is unreachable and etcd has lost data, so another "
+				   "site may have been promoted; check that no other site serves "
+				   "the group, then restart twinshored"
+				 : "neither the peer nor the quorum is reachable, and --solo "
+				   "lease requires one of them");
+		return;
+	}
+	snprintf(
+		s->reason, sizeof(s->reason),
+		vg_is_replaced(&g->view, g->c->o.site, &g->c->store_uuid)
+			? "this site's store was replaced; waiting to resync from %s"
+		: g->eff.waits_memory
+			? "this site has restarted and may lack writes that were acknowledged "
+			  "from memory; waiting for %s, which may have them"
+			: "waiting for the quorum or for %s; writes are suspended and no data is lost",
+		peer);
+}
+
+static void group_reason(struct group *g, struct group_status *s)
+{
+	struct conductor *c = g->c;
+	uint32_t away = g->space.shortage.is ? c->o.site : group_peer_away(g);
+	const char *peer = conductor_site_name(c, away);
+
+	if (shortage_missing(g, away) != 0 &&
+	    (s->state == GROUP_DEGRADED || s->state == GROUP_RESYNCING ||
+	     s->state == GROUP_SUSPENDED)) {
+		shortage_say(g, away, s->reason, sizeof(s->reason));
+		return;
+	}
+	switch (s->state) {
+	case GROUP_STARTING:
+		snprintf(
+			s->reason, sizeof(s->reason), "%s",
+			s->orphan ? "the quorum does not know this group; its data is preserved, "
+				    "but only its snapshots can be read"
+			: g->known.view_seen && vg_site_index(&g->view, c->o.site) < 0
+				? "this site is no longer part of the group; its data is "
+				  "preserved, but only its snapshots can be read"
+			: g->known.view_seen && g->eff.role != RULES_IDLE
+				? "the quorum has not confirmed this site's role since it started or was cut off"
+			: g->known.view_seen
+				? "this site's view of the group is stale; its data is "
+				  "preserved, but only its snapshots can be read"
+				: "waiting for the group's state from the quorum");
+		break;
+	case GROUP_DEGRADED:
+		if (!slow_peer_say(g, s->reason, sizeof(s->reason)))
+			snprintf(s->reason, sizeof(s->reason), "%s is not in the in-sync set",
+				 peer);
+		break;
+	case GROUP_RESYNCING:
+		if (!slow_peer_say(g, s->reason, sizeof(s->reason)))
+			group_resync_reason(g, peer, s);
+		flow_describe(g, s->reason, sizeof(s->reason));
+		break;
+	case GROUP_SUSPENDED:
+		group_suspended_reason(g, s);
+		break;
+	case GROUP_BLOCKED:
+		snprintf(s->reason, sizeof(s->reason),
+			 "the only in-sync site, %s, is unreachable, and this site may lack its "
+			 "latest writes",
+			 conductor_site_name(c, g->view.primary));
+		break;
+	case GROUP_FAILED:
+		snprintf(s->reason, sizeof(s->reason), "%s",
+			 g->follow.branch_rc != 0
+				 ? "cannot save the writes discarded by a forced failover as a "
+				   "branch (see events); free some space or repair the store"
+			 : g->follow.forked
+				 ? "the replicas have diverged; 'twinshore resync' rebuilds this "
+				   "site and saves its unreplicated writes as a branch"
+				 : "the store has failed; check the log, repair the disk and "
+				   "restart the daemon");
+		break;
+	case GROUP_IN_SYNC:
+		(void)!slow_peer_say(g, s->reason, sizeof(s->reason)); /* --on-peer-loss stop */
+		break;
+	case GROUP_SINGLE:
+	case GROUP_ASYNC:
+		break;
+	}
+	if (s->reason[0] == '\0' || !list_empty(&g->io.held))
+		room_explain(g, s);
+}
+
+static void group_guarantee(struct group *g, struct group_status *s)
+{
+	struct conductor *c = g->c;
+	char where[2 * SITE_NAME_BYTES_MAX + 16] = "";
+
+	for (uint32_t i = 0; i < g->view.site_count; i++) {
+		uint32_t id = g->view.site[i].id;
+
+		if ((s->ack_mask >> id & 1u) == 0)
+			continue;
+		snprintf(where + strlen(where), sizeof(where) - strlen(where), "%s%s",
+			 where[0] != '\0' ? " and " : "", conductor_site_name(c, id));
+	}
+	if (where[0] == '\0')
+		snprintf(s->guarantee, sizeof(s->guarantee),
+			 "this site does not acknowledge writes");
+	else if (g->eff.from_memory ||
+		 (g->open_epoch == 0 && s->ack_received && vg_isr_count(&g->view) > 1))
+		snprintf(s->guarantee, sizeof(s->guarantee),
+			 "an acknowledged write is in the memory of %s, and a flushed write is on "
+			 "stable storage; a power failure at both sites loses unflushed writes",
+			 where);
+	else
+		snprintf(s->guarantee, sizeof(s->guarantee),
+			 "an acknowledged write is on stable storage at %s", where);
+}
+
+static void history_fill(const struct group *g, struct replica *r, struct group_status *s)
+{
+	struct replica_history_status history = {0};
+
+	s->history_s = g->view.config.history_s;
+	s->history_bytes = g->view.config.history_bytes;
+	if (r != NULL)
+		replica_history_status(r, &history);
+	s->history_kept = history.bytes;
+	s->history_short = history.is_short;
+	s->history_reachable = history.reachable;
+	s->history_lsn = history.earliest;
+	s->history_time = history.earliest_time;
+}
+
+static void group_fill(struct group *g, struct group_status *s)
+{
+	struct conductor *c = g->c;
+	struct replica *r = replica_find(c->store, &g->uuid);
+	struct replica_status st = {0};
+	uint64_t now = clock_now(c->env->clock).v;
+
+	memset(s, 0, sizeof(*s));
+	memcpy(s->name, g->name, sizeof(s->name));
+	s->uuid = g->uuid;
+	s->role = group_role_of(g);
+	s->state = group_state_of(g);
+	s->primary = g->view.primary;
+	s->epoch = g->view.epoch;
+	s->cfg = g->view.cfg;
+	s->content_generation =
+		r != NULL ? group_content_generation(g, r) : g->view.content_generation;
+	room_group_usage(g, &s->usage);
+	s->snapshot_count = r != NULL ? replica_snapshots(r, NULL, 0) : 0;
+	s->taken = (g->view.flags & (VG_FLAG_TAKEN | VG_FLAG_PLANNED)) == VG_FLAG_TAKEN;
+	s->orphan = !g->known.view_seen && currency_is_established(c) &&
+		    !authority_status(c->authority)->told;
+	s->on_peer_loss_stop = g->view.config.on_peer_loss == VG_PEER_LOSS_STOP;
+	s->on_full_stop = g->view.config.on_full == VG_FULL_STOP;
+	s->min_isr = g->view.config.min_isr;
+	s->branch_keep_h = g->view.config.branch_keep_h;
+	if (g->follow.follower != NULL)
+		repl_follower_progress(g->follow.follower, &s->resync_done_bytes,
+				       &s->resync_total_bytes);
+	s->strict_reads = g->view.config.strict_reads != 0;
+	s->solo_lease = g->view.config.solo == VG_SOLO_LEASE;
+	memcpy(s->allow, g->view.config.allow, sizeof(s->allow));
+	s->mode = own_mode(g);
+	s->ship_every_s = g->view.config.ship_every_s;
+	s->rpo_s = g->view.config.rpo_s;
+	s->ship_keep = g->view.config.ship_keep;
+	history_fill(g, r, s);
+	if (r != NULL)
+		replica_status(r, &st);
+	s->newest_time = lag_time(&g->send.lag, st.commit);
+	s->head = st.tail;
+	s->commit = st.visible;
+	s->stable = st.commit;
+	s->ack_received = g->view.config.ack == VG_ACK_RECEIVED;
+	s->fold = st.fold;
+	for (uint32_t i = 0; i < g->view.site_count; i++) {
+		const struct vg_site *site = &g->view.site[i];
+
+		if ((g->view.isr >> i & 1u) != 0)
+			s->isr_mask |= 1u << site->id;
+		if (site->id != c->o.site && s->peer_count < SITES_MAX)
+			group_peer_status(g, site, &st, &s->peers[s->peer_count++]);
+	}
+	s->ack_mask = g->open_epoch != 0 ? g->eff.ack_mask : s->isr_mask;
+	if (s->role == GROUP_ROLE_SECONDARY && g->primary.heard.v != 0)
+		s->state_age_ms = (now - g->primary.heard.v) / MS_NS;
+	s->failover_ns = g->report.failover_ns;
+	s->volume_count = g->catalog.volume_count;
+	group_reason(g, s);
+	group_guarantee(g, s);
+	outlook_fill(g, s);
+	damage_status(g, s);
+	tenure_status(g, s);
+	recovery_point_status(g, s);
+}
+
+bool group_why(struct group *g, char ret[REQUEST_TEXT_BYTES])
+{
+	struct group_status s;
+
+	group_fill(g, &s);
+	memcpy(ret, s.reason, sizeof(s.reason));
+	return s.reason[0] != '\0';
+}
+
+struct replica *conductor_replica(struct conductor *c, const char *group)
+{
+	struct group *g = conductor_group_named(c, group, (uint32_t)strlen(group));
+
+	return g != NULL ? replica_find(c->store, &g->uuid) : NULL;
+}
+
+/* From the one that was looked at last on, if that is not too far. */
+static struct group *group_at(struct conductor *c, uint32_t index)
+{
+	if (c->at.link == NULL || c->at.index > index) {
+		c->at.link = list_first(&c->groups);
+		c->at.index = 0;
+	}
+	while (c->at.link != NULL && c->at.index < index) {
+		c->at.link = list_next(&c->groups, c->at.link);
+		c->at.index++;
+	}
+	return c->at.link != NULL ? container_of(c->at.link, struct group, link) : NULL;
+}
+
+const char *conductor_group_name(struct conductor *c, uint32_t index)
+{
+	const struct group *g = group_at(c, index);
+
+	return g != NULL ? g->name : NULL;
+}
+
+bool conductor_group_status(struct conductor *c, uint32_t index, struct group_status *ret)
+{
+	struct group *g = group_at(c, index);
+
+	if (g != NULL)
+		group_fill(g, ret);
+	return g != NULL;
+}
+
+bool conductor_volume_times(struct conductor *c, uint32_t group, uint32_t index,
+			    struct volume_times *ret)
+{
+	const struct group *g = group_at(c, group);
+
+	if (g == NULL)
+		return false;
+	LIST_FOR_EACH(m, &g->catalog.volumes) {
+		const struct volume *v = container_of(m, struct volume, link);
+
+		if (v->gone || index-- != 0)
+			continue;
+		ret->group = g->name;
+		ret->volume = v->name;
+		for (uint32_t op = 0; op < IO_OP_COUNT; op++)
+			for (uint32_t s = 0; s < IO_STAGE_COUNT; s++)
+				ret->hist[op][s] = &v->hist[op][s];
+		return true;
+	}
+	return false;
+}
+
+static uint32_t volume_clients(const struct group *g, uint32_t slot)
+{
+	uint32_t n = 0;
+
+	LIST_FOR_EACH(l, &g->catalog.volumes) {
+		struct volume *v = container_of(l, struct volume, link);
+
+		if (v->slot == slot)
+			LIST_FOR_EACH(m, &v->clients)
+				n++;
+	}
+	return n;
+}
+
+bool conductor_volume_status(struct conductor *c, const char *group, uint32_t index,
+			     struct volume_status *ret)
+{
+	struct group *g = conductor_group_named(c, group, (uint32_t)strlen(group));
+	struct replica *r = g != NULL ? replica_find(c->store, &g->uuid) : NULL;
+	struct replica_volume *list;
+	uint32_t n;
+	bool found = false;
+
+	if (r == NULL)
+		return false;
+	list = calloc(VOLUMES_MAX, sizeof(*list));
+	if (list == NULL)
+		return false;
+	n = replica_volumes(r, list, VOLUMES_MAX);
+	for (uint32_t i = 0; i < n && !found; i++) {
+		if (list[i].deleted || index-- != 0)
+			continue;
+		memset(ret, 0, sizeof(*ret));
+		memcpy(ret->name, list[i].name, sizeof(ret->name));
+		ret->uuid = list[i].uuid;
+		ret->bytes = list[i].bytes;
+		ret->used_bytes = list[i].used_bytes;
+		ret->block_bytes = list[i].block_bytes;
+		ret->options = list[i].options;
+		ret->clients = volume_clients(g, list[i].slot);
+		found = true;
+	}
+	free(list);
+	return found;
+}

@@ -1,0 +1,89 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The primary looks for garbage once a second and removes it with ordinary journal records, so that
+ * all replicas agree.  What is to be removed follows from the labels alone, and a new primary
+ * continues where the old one stopped.
+ */
+#include "engine/ops/sweep.h"
+
+#include "engine/ops/request_object.h"
+
+#define OWNERS_PER_RECORD (RECORD_LABEL_BYTES_MAX / LABEL_OVERHEAD_BYTES)
+#define RESCAN_NS (60 * SEC_NS) /* history expires without a change of labels */
+
+static bool is_requested(const struct group *g, const struct uuid *snapshot)
+{
+	LIST_FOR_EACH(link, &g->c->requests)
+		if (uuid_equal(&request_state(container_of(link, struct conductor_request, link))
+					->snapshot,
+			       snapshot))
+			return true;
+	return false;
+}
+
+/* Each of these returns true if it appended a record. */
+static bool sweep_snapshot(struct group *g, const struct replica *replica)
+{
+	const struct label_set *set = replica_labels(replica);
+
+	for (uint32_t i = 0; i < set->count; i++) {
+		struct record_snap rec = {.op = RECORD_SNAP_DELETE, .uuid = set->items[i]->owner};
+		uint8_t body[RECORD_BODY_BYTES_MAX];
+		struct snapshot_info info;
+		struct lsn end;
+
+		if (strcmp(set->items[i]->key, LABEL_DEFERRED) != 0 ||
+		    replica_snapshot_by_uuid(replica, &rec.uuid, &info) < 0 ||
+		    snapshot_is_needed(&info) || ships_need(g, &info) || is_requested(g, &rec.uuid))
+			continue;
+		if (group_append_control(g, RECORD_SNAP, body, record_snap_encode(&rec, body),
+					 &end) < 0)
+			return false;
+		conductor_event(g->c, EVENT_SNAPSHOT, g, info.name, "deleted", 0, 0,
+				"deleting snapshot %s@%s: it is no longer in use", g->name,
+				info.name);
+		return true;
+	}
+	return false;
+}
+
+static bool sweep_labels(struct group *g, const struct replica *replica, uint64_t now)
+{
+	struct uuid owners[OWNERS_PER_RECORD];
+	struct record_draft d;
+	struct lsn end;
+	uint32_t count;
+
+	if (snapshot_sync_is_pending(g) ||
+	    (g->catalog.sweep.labels_version == replica_labels_version(replica) &&
+	     now < g->catalog.sweep.labels_next.v))
+		return false;
+	count = replica_labels_unowned(replica, owners, OWNERS_PER_RECORD);
+	if (count == 0) {
+		g->catalog.sweep.labels_version = replica_labels_version(replica);
+		g->catalog.sweep.labels_next.v = now + RESCAN_NS;
+		return false;
+	}
+	draft_begin(&d, RECORD_LABEL, OBJECT_VOLUME, &owners[0]);
+	for (uint32_t i = 0; i < count; i++)
+		label_put(&d.cursor, LABEL_REMOVE_ALL,
+			  &(struct label){OBJECT_VOLUME, owners[i], "", ""});
+	return draft_append(g, &d, &end) == 0;
+}
+
+void sweep_progress(struct group *g)
+{
+	uint64_t now = clock_now(g->c->env->clock).v;
+	const struct replica *replica;
+
+	if (now < g->catalog.sweep.next.v || g->open_phase != OPEN_DONE || !g->eff.admit ||
+	    g->catalog.volumes_at.v != UINT64_MAX || group_is_rolling_back(g) ||
+	    vg_is_demoted(&g->view))
+		return;
+	replica = group_replica(g);
+	if (replica != NULL && replica_labels(replica)->count > 0 &&
+	    (sweep_snapshot(g, replica) || sweep_labels(g, replica, now)))
+		op_wake(&g->op);
+	else
+		g->catalog.sweep.next.v = now + SEC_NS;
+}

@@ -1,0 +1,658 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/shard/conductor.c
+ * Purpose.     All groups of a site: follows the authority's views, routes the peers' messages.
+ * Invariants.  C1 Every group the authority names this site in has a struct group, and every replica
+ *                 in the store has one too (an orphan when the authority does not know it).
+ * Ownership.   Groups are the conductor's; requests are their callers' until done.
+ * Failure.     When the store fails the peers are told at once and every role ends.
+ * Limits.      groups_max groups, SITES_MAX sites, EVENTS_KEPT events.
+ */
+#include "engine/shard/conductor.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "engine/base/err.h"
+#include "engine/base/log.h"
+#include "engine/group/group.h"
+#include "engine/ops/relay.h"
+#include "engine/shard/group_name.h"
+
+#define W_FAILURE 2u
+#define W_GATHER 16u /* of the conductor, as W_PING, W_OLDER, W_SCRUB and W_EXPIRED */
+#define GATHER_NS (20 * MS_NS)
+
+static void conductor_step(struct op *op);
+static void conductor_links(struct conductor *c);
+static void conductor_views(struct conductor *c);
+static void conductor_peers(struct conductor *c);
+static void conductor_tell_all(struct conductor *c, enum link_kind kind);
+static void conductor_last_head(struct group *g, struct link_msg *m);
+static void conductor_wake_groups(struct conductor *c);
+static void conductor_propose_all(struct conductor *c);
+static void conductor_stop_progress(struct conductor *c);
+static void conductor_stop_unstarted(struct conductor *c);
+static void conductor_failure(struct conductor *c);
+
+int conductor_open(struct env *env, const struct conductor_opts *opts, struct conductor **ret)
+{
+	struct conductor *c = calloc(1, sizeof(*c));
+	struct store_status st;
+
+	if (c == NULL)
+		return -ERR_NOMEM;
+	assert(opts->site_count >= 1 && opts->site_count <= SITES_MAX);
+	op_init(&c->op, env->ready, conductor_step);
+	c->env = env;
+	c->o = *opts;
+	memcpy(c->sites, opts->sites, opts->site_count * sizeof(*opts->sites));
+	c->o.sites = c->sites;
+	c->store = opts->store;
+	c->authority = opts->authority;
+	store_status(c->store, &st);
+	conductor_store_identity(c->store, &c->store_uuid);
+	c->incarnation = st.incarnation;
+	c->boot = clock_now(env->clock);
+	list_init(&c->groups);
+	for (uint32_t i = 0; i < UUID_BUCKETS; i++)
+		list_init(&c->buckets[i]);
+	list_init(&c->requests);
+	list_link_init(&c->watch.link);
+	c->watch.op = &c->op;
+	for (uint32_t i = 0; i < opts->site_count; i++) {
+		if (c->sites[i].id == opts->site)
+			continue;
+		c->peers[c->peer_count++] =
+			(struct conductor_peer){.site = c->sites[i].id, .lost_at = c->boot};
+	}
+	if (scrubs_open(c) < 0 || verifies_open(c) < 0 || bulk_open(c) < 0 || repairs_open(c) < 0) {
+		free(c->bulk);
+		verifies_free(c);
+		free(c->scrubs);
+		free(c);
+		return -ERR_NOMEM;
+	}
+	*ret = c;
+	return 0;
+}
+
+struct op *conductor_op(struct conductor *c)
+{
+	return &c->op;
+}
+
+void conductor_start(struct conductor *c, struct repl *repl)
+{
+	assert(!c->started);
+	c->repl = repl;
+	c->started = true;
+	authority_watch_attach(c->authority, &c->watch);
+	completion_arm(&c->failure, &c->op, W_FAILURE);
+	store_watch_failure(c->store, &c->failure);
+	op_wake(&c->op);
+}
+
+void conductor_stop(struct conductor *c, struct completion *done)
+{
+	assert(c->stop_done == NULL);
+	c->stopping = true;
+	c->stop_done = done;
+	op_wake(&c->op);
+}
+
+bool conductor_attach(struct conductor *c)
+{
+	if (c->stopping || c->store_failed)
+		return false;
+	c->attached++;
+	return true;
+}
+
+void conductor_detach(struct conductor *c)
+{
+	assert(c->attached > 0);
+	c->attached--;
+	op_wake(&c->op);
+}
+
+void conductor_abandon(struct conductor **cp)
+{
+	struct conductor *c = *cp;
+	struct list_link *n;
+
+	*cp = NULL;
+	while ((n = list_pop_front(&c->groups)) != NULL)
+		group_free(container_of(n, struct group, link));
+	op_unqueue(&c->op);
+	free(c->repairs);
+	free(c->bulk);
+	free(c->scrubs);
+	verifies_free(c);
+	free(c);
+}
+
+void conductor_close(struct conductor **cp)
+{
+	struct conductor *c = *cp;
+
+	assert(c->stopping || !c->started);
+	repairs_close(c);
+	if (timer_armed(&c->ping))
+		clock_timer_disarm(c->env->clock, &c->ping);
+	if (timer_armed(&c->gather))
+		clock_timer_disarm(c->env->clock, &c->gather);
+	LIST_FOR_EACH(n, &c->groups) {
+		struct group *g = container_of(n, struct group, link);
+		struct replica *r = replica_find(c->store, &g->uuid);
+
+		if (r != NULL)
+			replica_watch(r, NULL);
+		if (timer_armed(&g->wait.timer))
+			clock_timer_disarm(c->env->clock, &g->wait.timer);
+		if (timer_armed(&g->wait.pace))
+			clock_timer_disarm(c->env->clock, &g->wait.pace);
+	}
+	if (c->started) {
+		authority_watch_detach(c->authority, &c->watch);
+		store_watch_failure(c->store, NULL);
+	}
+	conductor_abandon(cp);
+}
+
+static void conductor_step(struct op *op)
+{
+	struct conductor *c = container_of(op, struct conductor, op);
+
+	if (!c->started) {
+		conductor_stop_unstarted(c);
+		return; /* wait: start */
+	}
+	conductor_failure(c);
+	repairs_tell(c);
+	older_progress(c);
+	branches_progress(c);
+	scrubs_progress(c);
+	verifies_progress(c);
+	if (c->repl != NULL) {
+		conductor_peers(c);
+		conductor_links(c);
+		bulk_progress(c);
+	}
+	conductor_views(c);
+	currency_progress(c);
+	tenure_progress(c);
+	views_ask(c);
+	views_tell(c);
+	heard_tell(c);
+	taken_progress(c);
+	pings_send(c);
+	session_progress(c);
+	conductor_wake_requests(c);
+	conductor_propose_all(c);
+	if (c->stopping)
+		conductor_stop_progress(c);
+}
+
+/*
+ * One entry for many groups: while the last one is on its way, until there is news or for GATHER_NS, the next is gathered.
+ * Groups see the end of their leases a few ms apart, so a failover of a thousand takes two or three entries.
+ */
+static void conductor_propose_all(struct conductor *c)
+{
+	uint32_t count = c->proposal_count, max = authority_batch_max(c->authority);
+
+	if (count == 0 || (completion_armed(&c->gather.done) && count < VG_BATCH_MAX &&
+			   authority_version(c->authority) == c->proposed_at))
+		return; /* wait: news, the timer, or more of them */
+	c->proposal_count = 0;
+	c->proposed_at = authority_version(c->authority);
+	if (!completion_armed(&c->gather.done)) {
+		completion_arm(&c->gather.done, &c->op, W_GATHER);
+		c->gather.deadline.v = clock_now(c->env->clock).v + GATHER_NS;
+		clock_timer_arm(c->env->clock, &c->gather);
+	}
+	for (uint32_t i = 0; i < count; i += max)
+		(void)!authority_propose(c->authority, &c->proposals[i],
+					 count - i < max ? count - i : max); /* R8: again */
+}
+
+void conductor_propose(struct conductor *c, const struct vg_cmd *cmd)
+{
+	if (c->proposal_count == VG_BATCH_MAX)
+		conductor_propose_all(c);
+	c->proposals[c->proposal_count++] = *cmd;
+	op_wake(&c->op);
+}
+
+/* Stopped before it was started, because a room after it could not be opened. */
+static void conductor_stop_unstarted(struct conductor *c)
+{
+	struct completion *done = c->stop_done;
+
+	c->stop_done = NULL;
+	if (done != NULL)
+		completion_fire(done, 0);
+}
+
+/* R2: the peers may claim without waiting, so they hear of it only when nothing is served any more. */
+static void conductor_failure(struct conductor *c)
+{
+	bool open = false;
+
+	if (!c->store_failed && store_is_failed(c->store)) {
+		c->store_failed = true;
+		conductor_event(c, EVENT_STORE, NULL, "ok", "failed", 0, 0,
+				"a write or flush to the store failed; this site stops serving and "
+				"replicating");
+		conductor_wake_groups(c);
+	}
+	if (!c->store_failed || c->failure_told)
+		return;
+	LIST_FOR_EACH(n, &c->groups)
+		open = open || container_of(n, struct group, link)->open_epoch != 0;
+	if (open) {
+		op_wake(&c->op); /* after the groups' steps */
+		return;
+	}
+	c->failure_told = true;
+	heard_last_words(c);
+	conductor_tell_all(c, LINK_FAILED);
+}
+
+static void conductor_peers(struct conductor *c)
+{
+	for (uint32_t i = 0; i < c->peer_count; i++) {
+		struct conductor_peer *p = &c->peers[i];
+		struct repl_peer_status ps;
+
+		if (repl_peer_status(c->repl, p->site, &ps) < 0 ||
+		    (ps.up == p->up && (!ps.up || ps.session == p->session)))
+			continue;
+		if (p->up) /* silence began before the session was given up for it */
+			p->lost_at =
+				ps.last_heard.v != 0 ? ps.last_heard : clock_now(c->env->clock);
+		conductor_event(c, EVENT_PEER, NULL, p->up ? "up" : "down", ps.up ? "up" : "down",
+				0, 0, "%s: %s", conductor_site_name(c, p->site),
+				ps.up ? "connected" : ps.error);
+		LIST_FOR_EACH(n, &c->groups) {
+			struct group *g = container_of(n, struct group, link);
+
+			if (p->up && p->site == group_pair_peer(g))
+				rules_session_lost(&g->rules, p->gone);
+			if (ps.up && p->incarnation != 0 && ps.incarnation != p->incarnation &&
+			    p->site == group_pair_peer(g))
+				tenure_peer_restarted(g);
+			g->follow.follow_next.v = 0;
+			op_wake(&g->op);
+		}
+		p->up = ps.up;
+		if (!ps.up)
+			continue;
+		p->wants_views = false;
+		p->ask_at.v = 0;
+		p->gone = false; /* what it said in an older session is over */
+		p->session = ps.session;
+		p->incarnation = ps.incarnation;
+	}
+}
+
+static void conductor_gone(struct conductor *c, const struct link_msg *m)
+{
+	uint32_t site = m->site;
+	struct conductor_peer *p = conductor_peer(c, site);
+
+	if (p == NULL || m->session != p->session)
+		return; /* said in an older session: it is back */
+	p->gone = true;
+	for (uint32_t i = 0; i < m->group_count; i++) {
+		const struct link_group *lg = &m->groups[i];
+		struct group *g = conductor_group(c, &lg->group);
+
+		if (g == NULL || g->view.primary != site || g->view.epoch != lg->epoch)
+			continue;
+		heard_ping(g, lg, true);
+	}
+	LIST_FOR_EACH(n, &c->groups) {
+		struct group *g = container_of(n, struct group, link);
+
+		if (g->view.primary == site)
+			rules_released(&g->rules);
+		op_wake(&g->op);
+	}
+}
+
+static void conductor_attaches(struct conductor *c)
+{
+	struct repl_attach a;
+
+	while (repl_attach_take(c->repl, &a)) {
+		struct group *g = conductor_group(c, &a.group);
+
+		if (g != NULL)
+			group_attach(g, &a);
+		else
+			repl_attach_refuse(c->repl, &a,
+					   "the group does not exist at this site yet");
+	}
+}
+
+static void conductor_links(struct conductor *c)
+{
+	struct link_msg *m = calloc(1, sizeof(*m));
+
+	if (m == NULL)
+		return; /* messages stay queued, bounded by repl */
+	while (repl_link_take(c->repl, m)) {
+		struct group *g = m->tail != NULL ? conductor_group(c, &m->tail->group) : NULL;
+
+		switch (m->kind) {
+		case LINK_PING:
+			ping_asked(c, m);
+			break;
+		case LINK_PONG:
+			ping_answered(c, m);
+			break;
+		case LINK_TAIL_ASK:
+			if (g != NULL)
+				group_tail_ask(g, m->site, m->tail->question);
+			break;
+		case LINK_TAIL_TOLD:
+			if (g != NULL)
+				survey_told(g, m->site, m->tail);
+			if (g != NULL)
+				group_tail_told(g, m->tail,
+						m->group_count == 1 && m->groups[0].granted != 0);
+			break;
+		case LINK_FAILED:
+		case LINK_GOODBYE:
+			conductor_gone(c, m);
+			break;
+		case LINK_VIEW:
+			views_told(c, m);
+			break;
+		case LINK_VIEW_ASK:
+			views_asked(c, m);
+			break;
+		case LINK_TAKEN:
+			taken_told(c, m);
+			break;
+		case LINK_ROOM:
+		case LINK_ROOM_NEEDED:
+			shortage_told(c, m);
+			break;
+		case LINK_SNAPS_ASK:
+		case LINK_SNAPS_TOLD:
+		case LINK_SNAPS_DELETED:
+			earlier_link(c, m);
+			break;
+		case LINK_RELAY:
+			relay_receive(c, m);
+			break;
+		case LINK_VERIFY_ASK:
+			verifies_asked(c, m);
+			break;
+		case LINK_VERIFY_TOLD:
+			verifies_told(c, m);
+			break;
+		}
+	}
+	free(m);
+	conductor_attaches(c);
+}
+
+static void conductor_add_group(struct conductor *c, const struct uuid *uuid, const char *name)
+{
+	struct group *g;
+
+	if (conductor_group(c, uuid) != NULL || c->group_count >= c->o.groups_max)
+		return;
+	g = group_open(c, uuid, name);
+	if (g == NULL)
+		return;
+	c->group_count++;
+	c->at.link = NULL;
+	list_push_back(&c->buckets[uuid_bucket(uuid)], &g->bucket);
+	group_name_insert(g);
+	c->version_seen = 0; /* its name may be in use */
+}
+
+/* Deleted groups whose replica is gone. */
+static void conductor_reap(struct conductor *c)
+{
+	LIST_FOR_EACH_SAFE(n, &c->groups) {
+		struct group *g = container_of(n, struct group, link);
+
+		if (g->known.dropped && replica_find(c->store, &g->uuid) == NULL)
+			group_refresh_volumes(
+				g); /* none is left: they go with their last clients */
+		group_reap_volumes(g);
+		if (!g->known.dropped || !group_is_idle(g) ||
+		    replica_find(c->store, &g->uuid) != NULL || !list_empty(&g->catalog.volumes))
+			continue;
+		if (timer_armed(&g->wait.timer))
+			clock_timer_disarm(c->env->clock, &g->wait.timer);
+		if (timer_armed(&g->wait.pace))
+			clock_timer_disarm(c->env->clock, &g->wait.pace);
+		c->at.link = NULL;
+		list_remove(&g->link);
+		list_remove(&g->bucket);
+		c->group_count--;
+		currency_forget_floor(c, &g->uuid);
+		group_free(g);
+		c->version_seen = c->replicas_seen =
+			0; /* C1: it may have got this site again meanwhile */
+	}
+}
+
+/* C1: those of the store's replicas. */
+static void conductor_replicas(struct conductor *c)
+{
+	uint64_t version = store_replicas_version(c->store);
+
+	if (version == c->replicas_seen)
+		return;
+	c->replicas_seen = version;
+	for (struct replica *r = replica_next(c->store, NULL); r != NULL;
+	     r = replica_next(c->store, r)) {
+		struct replica_status st;
+
+		replica_status(r, &st);
+		conductor_add_group(c, &st.group, st.name);
+	}
+}
+
+/* Of a thousand groups one has changed: the others need no step for it. */
+static bool group_view_moved(struct group *g, const struct vg_view *v)
+{
+	bool own = v == authority_own_view(g->c->authority, &g->uuid);
+	uint64_t boots = 0;
+
+	for (uint32_t i = 0; i < v->site_count; i++)
+		boots += v->site[i].boot;
+	if (g->known.woken.cfg == v->cfg && g->known.woken.epoch == v->epoch &&
+	    g->known.woken.boots == boots && g->known.woken.own == own)
+		return false;
+	g->known.woken.own = own;
+	g->known.woken.cfg = v->cfg;
+	g->known.woken.epoch = v->epoch;
+	g->known.woken.boots = boots;
+	return true;
+}
+
+/* C1, and what the authority has deleted goes. */
+static void conductor_views(struct conductor *c)
+{
+	uint64_t version = authority_version(c->authority);
+	const struct authority_status *as = authority_status(c->authority);
+	const struct vg_view *v;
+
+	conductor_replicas(c);
+	conductor_reap(c);
+	if (!as->ready ||
+	    (version == c->version_seen && c->currency.established == currency_is_established(c)))
+		return;
+	if (!c->currency.established)
+		conductor_wake_groups(c);
+	c->currency.established = currency_is_established(c);
+	c->version_seen = version;
+	for (uint32_t i = 0; (v = authority_view_at(c->authority, i)) != NULL; i++)
+		if (vg_site_index(v, c->o.site) >= 0 && authority_view(c->authority, &v->vg) != NULL && currency_view(c, &v->vg) != NULL)
+			conductor_add_group(c, &v->vg, v->name);
+	LIST_FOR_EACH(n, &c->groups) {
+		struct group *g = container_of(n, struct group, link);
+
+		v = authority_view(c->authority, &g->uuid);
+		if (v == NULL)
+			currency_view_missing(g);
+		if (v == NULL || group_view_moved(g, v))
+			op_wake(&g->op);
+	}
+	group_names_resolve(c);
+}
+
+/* Where the history ends of a group that this site was primary of: so that a loss can be stated before it happens. */
+static void conductor_last_head(struct group *g, struct link_msg *m)
+{
+	struct replica *r = replica_find(g->c->store, &g->uuid);
+	struct replica_status st;
+
+	if (r == NULL || !vg_is_primary(&g->view, g->c->o.site, g->c->incarnation))
+		return;
+	replica_status(r, &st);
+	m->groups[m->group_count++] = (struct link_group){.group = g->uuid,
+							  .epoch = g->view.epoch,
+							  .cfg = g->view.cfg,
+							  .head = st.tail,
+							  .commit = st.commit};
+}
+
+static void conductor_tell_all(struct conductor *c, enum link_kind kind)
+{
+	for (uint32_t i = 0; i < c->peer_count && c->repl != NULL; i++) {
+		memset(&c->msg, 0, sizeof(c->msg));
+		c->msg.kind = kind;
+		LIST_FOR_EACH(n, &c->groups) {
+			if (c->msg.group_count == LINK_GROUPS_MAX) {
+				(void)!repl_link_send(c->repl, c->peers[i].site, &c->msg);
+				c->msg.group_count = 0;
+			}
+			conductor_last_head(container_of(n, struct group, link), &c->msg);
+		}
+		(void)!repl_link_send(c->repl, c->peers[i].site, &c->msg);
+	}
+}
+
+static void conductor_wake_groups(struct conductor *c)
+{
+	LIST_FOR_EACH(n, &c->groups)
+		op_wake(&container_of(n, struct group, link)->op);
+}
+
+/* Groups see `stopping` as a failed store: they close everything.  Only when no group serves any
+ * more may the peers be told that they can take over. */
+static void conductor_stop_progress(struct conductor *c)
+{
+	bool open = false;
+	bool busy = c->attached != 0 || !list_empty(&c->requests) || !scrubs_are_idle(c) ||
+		    !verifies_are_idle(c) || (c->older && completion_armed(&c->older_done)) ||
+		    completion_armed(&c->currency.floors_written) ||
+		    completion_armed(&c->branch_gone) || completion_armed(&c->jump_noted);
+
+	LIST_FOR_EACH(n, &c->groups) {
+		struct group *g = container_of(n, struct group, link);
+
+		open = open || g->open_epoch != 0;
+		busy = busy || !group_is_idle(g);
+		op_wake(&g->op);
+	}
+	if (c->stop_done == NULL || open)
+		return;
+	if (c->stop_done->op != NULL && !busy) {
+		struct completion *done = c->stop_done;
+
+		heard_last_words(c);
+		conductor_tell_all(c, LINK_GOODBYE);
+		c->stop_done = NULL;
+		completion_fire(done, 0);
+	}
+}
+
+struct group *conductor_group(struct conductor *c, const struct uuid *uuid)
+{
+	LIST_FOR_EACH(n, &c->buckets[uuid_bucket(uuid)]) {
+		struct group *g = container_of(n, struct group, bucket);
+
+		if (uuid_equal(&g->uuid, uuid))
+			return g;
+	}
+	return NULL;
+}
+
+struct group *conductor_group_named(struct conductor *c, const char *name, uint32_t bytes)
+{
+	struct group *found = NULL;
+
+	/* An orphan, or one that is being deleted, may have the name of a newer one. */
+	LIST_FOR_EACH(n, &c->groups) {
+		struct group *g = container_of(n, struct group, link);
+
+		if (strlen(g->name) != bytes || memcmp(g->name, name, bytes) != 0)
+			continue;
+		if (g->known.view_seen && !g->known.dropped)
+			return g;
+		found = g;
+	}
+	return found;
+}
+
+struct conductor_peer *conductor_peer(struct conductor *c, uint32_t site)
+{
+	for (uint32_t i = 0; i < c->peer_count; i++)
+		if (c->peers[i].site == site)
+			return &c->peers[i];
+	return NULL;
+}
+
+bool conductor_site_is_distant(const struct conductor *c, uint32_t site)
+{
+	for (uint32_t i = 0; i < c->o.site_count; i++)
+		if (c->sites[i].id == site)
+			return c->sites[i].is_distant;
+	return false;
+}
+
+const char *conductor_site_name(const struct conductor *c, uint32_t site)
+{
+	for (uint32_t i = 0; i < c->o.site_count; i++)
+		if (c->sites[i].id == site)
+			return c->sites[i].name;
+	return "?";
+}
+
+bool conductor_store_is_full(const struct conductor *c)
+{
+	return room_is_full(c);
+}
+
+bool conductor_group_probe(struct conductor *c, const struct uuid *group, struct group_probe *ret)
+{
+	struct group *g = conductor_group(c, group);
+	struct replica *r = replica_find(c->store, group);
+	struct replica_status st;
+
+	if (g == NULL || r == NULL)
+		return false;
+	replica_status(r, &st);
+	ret->is_open = g->open_phase == OPEN_DONE;
+	ret->demoted = vg_is_demoted(&g->view);
+	ret->has_lease = !ret->demoted && g->eff.may_read &&
+			 clock_now(c->env->clock).v < g->eff.lease_until.v;
+	ret->epoch = g->open_epoch;
+	ret->incarnation = c->incarnation;
+	ret->ack_mask = g->eff.ack_mask;
+	ret->commit = st.commit;
+	ret->durable = st.durable;
+	ret->tail = st.tail;
+	return true;
+}

@@ -1,0 +1,137 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Decisions that need a current view.
+ *
+ * A quorum member that starts replays its log, so the engine first sees the past: groups that were
+ * deleted since, old in-sync sets, old access lists.  Proposals are safe, because they compare and
+ * set, and a group's durable floor hides the views that it has outlived.  Everything else waits here
+ * until a majority has confirmed the table once (session.c): groups without a floor, deleting a
+ * replica, admitting snapshot readers, reporting "in-sync" and answering commands.
+ *
+ * A replica is deleted only if the quorum records the deletion and the replica took part in the
+ * group, which its floor proves.  An archive of the same group that was imported later has no floor.
+ * Earlier versions could leave the floor of a deleted group behind, so floors count as proof only
+ * once this version has cleaned them, as recorded in the floor of the nil UUID.
+ */
+#include "engine/shard/currency.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "engine/group/group.h"
+
+#define W_FLOORS (1u << 12) /* of the conductor */
+#define ELECTION_WAIT_NS (3 * SEC_NS)
+#define REPLAY_WAIT_NS (20 * SEC_NS)
+
+static const struct uuid store_mark = {{0}};
+
+static struct store_floor floor_of(const struct conductor *c, const struct uuid *group)
+{
+	struct store_floor floor;
+
+	store_floor_get(c->store, group, &floor);
+	return floor;
+}
+
+bool currency_is_established(const struct conductor *c)
+{
+	const struct authority_status *as = authority_status(c->authority);
+
+	return authority_is_loaded(c->authority) &&
+	       (as->alone || as->told || as->session != 0 || as->forgot);
+}
+
+bool currency_is_pending(const struct conductor *c)
+{
+	uint64_t wait = authority_has_quorum(c->authority) ? REPLAY_WAIT_NS : ELECTION_WAIT_NS;
+
+	return !c->currency.established && clock_now(c->env->clock).v < c->boot.v + wait;
+}
+
+const struct vg_view *currency_view(const struct conductor *c, const struct uuid *group)
+{
+	const struct vg_view *v = authority_view(c->authority, group);
+
+	if (v == NULL || currency_is_established(c))
+		return v;
+	if ((v->flags & VG_FLAG_TAKEN) != 0 && v == authority_own_view(c->authority, group))
+		return v;
+	return floor_of(c, group).cfg != 0 ? v : NULL;
+}
+
+bool currency_confirms(const struct group *g)
+{
+	const struct authority *a = g->c->authority;
+
+	if (g->open_epoch != 0)
+		return true;
+	if (!g->known.view_seen || g->view.cfg < g->floor.cfg || g->view.epoch < g->floor.epoch)
+		return false;
+	if (g->primary.heard_cfg == g->view.cfg || authority_is_held(a, &g->uuid))
+		return true;
+	if (g->primary.heard_cfg > g->view.cfg && !authority_has_quorum(a))
+		return false;
+	return currency_is_established(g->c) && authority_base_view(a, &g->uuid) != NULL;
+}
+
+void currency_forget_floor(struct conductor *c, const struct uuid *group)
+{
+	store_floor_forget(c->store, group);
+	c->currency.floors_dirty = true;
+}
+
+static bool took_part(const struct group *g)
+{
+	if (g->floor.cfg == 0)
+		return false;
+	return floor_of(g->c, &store_mark).cfg != 0 || g->known.currency_member ||
+	       authority_own_view(g->c->authority, &g->uuid) != NULL;
+}
+
+void currency_view_missing(struct group *g)
+{
+	struct conductor *c = g->c;
+	bool deleted;
+
+	if (g->known.currency_member && (g->view.flags & VG_FLAG_TAKEN) != 0)
+		g->known.dropped = true; /* by its primary, which does not ask the quorum */
+	if (g->known.dropped || !currency_is_established(c) || group_is_imported(g))
+		return;
+	deleted = authority_was_deleted(c->authority, &g->uuid);
+	if ((deleted && took_part(g)) ||
+	    (g->known.view_seen && replica_find(c->store, &g->uuid) == NULL)) {
+		g->known.dropped = true;
+		return;
+	}
+	g->known.view_seen = false;
+	if (deleted && g->floor.cfg != 0 && !g->wait.floor_busy) {
+		currency_forget_floor(c, &g->uuid);
+		g->floor = (struct store_floor){0};
+	}
+}
+
+void currency_progress(struct conductor *c)
+{
+	struct currency *cur = &c->currency;
+	struct store_floor mark;
+
+	if (!cur->established || c->store_failed || completion_armed(&cur->floors_written))
+		return;
+	mark = floor_of(c, &store_mark);
+	if (!cur->floors_dirty && (mark.cfg != 0 || c->stopping || cur->floors_written.rc < 0))
+		return;
+	cur->floors_dirty = false;
+	mark.cfg++; /* raising any floor writes all of them */
+	completion_arm(&cur->floors_written, &c->op, W_FLOORS);
+	store_floor_set(c->store, &store_mark, &mark, &cur->floors_written);
+}
+
+void currency_access(const struct group *g, struct volume_info *ret)
+{
+	ret->allow_unknown = !currency_confirms(g);
+	if (ret->allow_unknown) /* these users can read the store anyway */
+		snprintf(ret->allow, sizeof(ret->allow), "uid:0,uid:%u", g->c->o.owner_uid);
+	else
+		memcpy(ret->allow, g->view.config.allow, sizeof(ret->allow));
+}

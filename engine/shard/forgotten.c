@@ -1,0 +1,230 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/shard/forgotten.c
+ * Purpose.     Groups that the quorum has never heard of: its members lost what they knew, all of them, and have formed anew.
+ *              Every site remembers its groups (TA4), and the last primary gives them back; nobody has to do anything.
+ * Invariants.  FG1 Forgotten is what this site's own file has and the quorum has not, neither as a group nor as one that was
+ *                  deleted.
+ *              FG2 It is given back by the site that opened the newest epoch which any sync site's journal knows: that one has all
+ *                  that was acknowledged.  Each sync site must be connected and say what it has; one that is away, has another
+ *                  disk, or does not know the group, may have been primary later, or may know that it was deleted.
+ *              FG3 What is given back is above every floor (J10) and every memory, or somebody could not follow it.
+ *              FG4 Only this site is in the in-sync set then, and the others come back to it by R6; but a primary that
+ *                  serves at this moment goes on as it is.
+ *              FG5 What was acknowledged from memory may be at another site only, or nowhere any more.  Who has at least what is
+ *                  durable here is in the in-sync set, too, and a CLAIM finds out (J4, J12); with nobody there the generation rises (J14).
+ *              FG6 A site that was away while more groups were deleted than the quorum remembers believes them forgotten: whoever
+ *                  heard of the end tells it.  If nobody is left who did, an operator deletes the copy (orphan.c).
+ * Failure.     What is lost is said again.  When FG2 cannot be had an operator takes the group (request_force.c), at the site
+ *              that he believes.
+ */
+#include <stdio.h>
+#include <string.h>
+
+#include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
+#include "engine/group/group.h"
+#include "engine/quorum/fsm.h"
+
+static uint64_t max_u64(uint64_t a, uint64_t b)
+{
+	return a > b ? a : b;
+}
+
+bool group_is_unknown(const struct group *g)
+{
+	const struct authority *a = g->c->authority;
+	const struct authority_status *as = authority_status(a);
+	const struct vg_view *own = authority_own_view(a, &g->uuid);
+
+	return own != NULL && (own->flags & (VG_FLAG_TAKEN | VG_FLAG_GIVEN)) == 0 && !as->told &&
+	       !as->alone && authority_has_quorum(a) && authority_base_view(a, &g->uuid) == NULL &&
+	       !authority_was_deleted(a, &g->uuid); /* FG1 */
+}
+
+/* A member that comes in, or was away, knows less than the others for a while: until it has had a session (session.c). */
+bool group_is_forgotten(const struct group *g)
+{
+	return authority_status(g->c->authority)->session != 0 && group_is_unknown(g);
+}
+
+/* FG6 */
+static void forgotten_tell_end(struct conductor *c, uint32_t site, const struct uuid *vg)
+{
+	const struct vg_view gone = {.vg = *vg, .flags = VG_FLAG_DELETED};
+	struct link_msg *m = &c->msg;
+
+	memset(m, 0, sizeof(*m));
+	m->kind = LINK_TAKEN; /* who does not know of this ignores it */
+	m->view_bytes = (uint32_t)fsm_view_encode(&gone, m->view);
+	(void)!repl_link_send(c->repl, site, m);
+}
+
+void forgotten_ended(struct conductor *c, uint32_t site, const struct uuid *vg)
+{
+	const struct group *g = conductor_group(c, vg);
+
+	if (g == NULL || !group_is_forgotten(g))
+		return;
+	conductor_event(c, EVENT_POLICY, g, "forgotten", "deleted", 0, 0,
+			"group %.64s was deleted while this site was unreachable, according to %s",
+			g->name, conductor_site_name(c, site));
+	authority_note_deleted(c->authority, vg);
+}
+
+void forgotten_told(struct conductor *c, const struct link_msg *m, const struct vg_view *v)
+{
+	struct group *g = conductor_group(c, &v->vg);
+
+	if (authority_view(c->authority, &v->vg) == NULL &&
+	    authority_was_deleted(c->authority, &v->vg)) {
+		forgotten_tell_end(c, m->site, &v->vg);
+		return;
+	}
+	for (uint32_t i = 0; i < c->peer_count && g != NULL && m->group_count == 1; i++)
+		if (c->peers[i].site == m->site && c->peers[i].up) {
+			g->gossip.remembered[i].session = c->peers[i].session;
+			g->gossip.remembered[i].cfg = v->cfg;
+			g->gossip.remembered[i].epoch = v->epoch;
+			g->gossip.remembered[i].opened = m->groups[0].epoch;
+			g->gossip.remembered[i].durable = m->groups[0].head;
+		}
+}
+
+bool forgotten_is_said(const struct group *g, uint32_t site)
+{
+	const struct conductor *c = g->c;
+
+	for (uint32_t i = 0; i < c->peer_count; i++)
+		if (c->peers[i].site == site)
+			return c->peers[i].up &&
+			       g->gossip.remembered[i].session == c->peers[i].session;
+	return false;
+}
+
+/* FG3.  *ret_st: of the copy here; its epoch is the newest of its journal.  false: this site has nothing to say. */
+static bool forgotten_mine(const struct group *g, struct vg_view *ret,
+			   struct replica_status *ret_st)
+{
+	const struct conductor *c = g->c;
+	const struct replica *r = replica_find(c->store, &g->uuid);
+
+	*ret = *authority_own_view(c->authority, &g->uuid);
+	if (r == NULL || vg_is_replaced(ret, c->o.site, &c->store_uuid))
+		return false;
+	replica_status(r, ret_st);
+	ret->epoch = max_u64(ret->epoch, g->floor.epoch);
+	ret->cfg = max_u64(ret->cfg, g->floor.cfg);
+	return !ret_st->has_hole;
+}
+
+static void forgotten_tell(struct group *g, const struct vg_view *mine,
+			   const struct replica_status *st)
+{
+	struct conductor *c = g->c;
+	struct link_msg *m = &c->msg;
+
+	for (uint32_t i = 0; i < c->peer_count && c->repl != NULL; i++) {
+		if (!c->peers[i].up || !vg_is_sync(mine, c->peers[i].site))
+			continue;
+		memset(m, 0, sizeof(*m));
+		m->kind =
+			LINK_TAKEN; /* who does not know of this ignores it: VG_FLAG_TAKEN is not set */
+		m->view_bytes = (uint32_t)fsm_view_encode(mine, m->view);
+		m->groups[m->group_count++] = (struct link_group){
+			.group = g->uuid, .epoch = st->epoch.number, .head = st->durable};
+		(void)!repl_link_send(c->repl, c->peers[i].site, m);
+	}
+}
+
+/* FG2: the index in v->site of one that has not said what it has, or has a later epoch; -1: none.  Raises v (FG3). */
+static int forgotten_missing(const struct group *g, struct vg_view *v, uint64_t opened)
+{
+	const struct conductor *c = g->c;
+
+	for (uint32_t s = 0; s < v->site_count; s++) {
+		uint32_t id = v->site[s].id, i = 0;
+
+		if (id == c->o.site || v->site[s].mode != VG_SITE_SYNC)
+			continue;
+		while (i < c->peer_count && c->peers[i].site != id)
+			i++;
+		if (i == c->peer_count || !c->peers[i].up ||
+		    g->gossip.remembered[i].session != c->peers[i].session ||
+		    g->gossip.remembered[i].opened > opened)
+			return (int)s;
+		v->epoch = max_u64(v->epoch, g->gossip.remembered[i].epoch);
+		v->cfg = max_u64(v->cfg, g->gossip.remembered[i].cfg);
+	}
+	return -1;
+}
+
+/* Who is in sync, and who may open: FG4, FG5. */
+static void forgotten_isr(const struct group *g, struct vg_view *v, const struct replica_status *st)
+{
+	const struct conductor *c = g->c;
+
+	v->primary = c->o.site;
+	v->isr = 1u << vg_site_index(v, c->o.site);
+	for (uint32_t i = 0; i < c->peer_count && v->config.ack == VG_ACK_RECEIVED; i++) {
+		int s = vg_site_index(v, c->peers[i].site);
+
+		if (s < 0 || v->site[s].mode != VG_SITE_SYNC || !c->peers[i].up ||
+		    g->gossip.remembered[i].session != c->peers[i].session ||
+		    g->gossip.remembered[i].opened != st->epoch.number ||
+		    g->gossip.remembered[i].durable.v < st->durable.v)
+			continue;
+		v->isr |= 1u << s;
+		v->site[s].joined = 0; /* it has said what it has */
+	}
+	v->primary_incarnation = st->epoch.incarnation;
+	if (vg_isr_count(v) > 1)
+		return; /* whoever claims it asks the other one */
+	v->epoch++;
+	v->primary_incarnation = c->incarnation;
+	v->content_generation += v->config.ack == VG_ACK_RECEIVED;
+}
+
+void forgotten_progress(struct group *g)
+{
+	struct conductor *c = g->c;
+	uint64_t now = clock_now(c->env->clock).v;
+	struct replica_status st;
+	struct vg_view v;
+
+	if (now < g->gossip.taken_next.v || !forgotten_mine(g, &v, &st))
+		return;
+	g->gossip.taken_next.v = now + SEC_NS;
+	forgotten_tell(g, &v, &st);
+	if (st.epoch.site != c->o.site || authority_older(c->authority, VG_ADOPT_VERSION) != NULL ||
+	    (forgotten_missing(g, &v, st.epoch.number) >= 0 &&
+	     !SEEDED_BUG(c->o.mutant, RULES_MUTANT_GIVE_UNASKED)))
+		return;
+	v.cfg++;
+	if (g->open_epoch == 0 || g->open_epoch != v.epoch)
+		forgotten_isr(g, &v, &st);
+	if (authority_give_back(c->authority, &v) == 0)
+		conductor_event(c, EVENT_POLICY, g, "forgotten", "known", 0, 0,
+				"the quorum was recreated without group %.64s; this site, its last "
+				"primary, is registering it again",
+				v.name);
+}
+
+void forgotten_say(const struct group *g, char *text, size_t bytes)
+{
+	struct replica_status st;
+	struct vg_view v;
+	int missing;
+
+	if (!forgotten_mine(g, &v, &st)) {
+		snprintf(text, bytes,
+			 "the quorum was recreated without this group, and this site has no "
+			 "intact replica");
+		return;
+	}
+	missing = forgotten_missing(g, &v, st.epoch.number);
+	snprintf(text, bytes, "the quorum was recreated without this group: %s%s",
+		 missing >= 0 ? "waiting for the state of "
+			      : "it will be registered again by its last primary, ",
+		 conductor_site_name(g->c, missing >= 0 ? v.site[missing].id : st.epoch.site));
+}

@@ -1,0 +1,88 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Unique group names at one site.
+ *
+ * The quorum keeps the names of its groups unique, but a store can also hold copies that the quorum
+ * does not know: imports, and groups deleted while this site was down.  A later group may reuse
+ * such a name.  The unserved copy is then addressed as NAME-XXXXXXXX, with the start of its UUID,
+ * so that no command meant for it can reach the live group.  The name in the store is unchanged.
+ */
+#include "engine/shard/group_name.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "engine/quorum/authority.h"
+
+void group_name_insert(struct group *g)
+{
+	g->c->at.link = NULL;
+	LIST_FOR_EACH(n, &g->c->groups) {
+		if (strcmp(container_of(n, struct group, link)->name, g->name) > 0) {
+			list_insert_between_(&g->link, n->prev, n);
+			return;
+		}
+	}
+	list_push_back(&g->c->groups, &g->link);
+}
+
+static bool is_taken_here(struct conductor *c, const char *name, const struct uuid *group)
+{
+	LIST_FOR_EACH(n, &c->groups) {
+		const struct group *g = container_of(n, struct group, link);
+
+		if (!g->known.dropped && strcmp(g->name, name) == 0 && !uuid_equal(&g->uuid, group))
+			return true;
+	}
+	return false;
+}
+
+bool group_name_is_taken(struct conductor *c, const char *name, const struct uuid *group)
+{
+	const struct vg_view *v = authority_view_by_name(c->authority, name);
+
+	return (v != NULL && !uuid_equal(&v->vg, group)) || is_taken_here(c, name, group);
+}
+
+/* Sites without a quorum can create two groups under one name; the one served here keeps it. */
+static bool is_held_namesake(const struct conductor *c, const struct vg_view *v)
+{
+	const struct vg_view *own;
+
+	if (authority_own_view(c->authority, &v->vg) != NULL)
+		return false;
+	for (uint32_t i = 0; (own = authority_own_at(c->authority, i)) != NULL; i++)
+		if (strcmp(own->name, v->name) == 0)
+			return authority_is_held(c->authority, &own->vg);
+	return false;
+}
+
+static void rename_to(struct group *g, const char *name)
+{
+	snprintf(g->name, sizeof(g->name), "%s", name);
+	list_remove(&g->link);
+	group_name_insert(g);
+}
+
+void group_names_resolve(struct conductor *c)
+{
+	LIST_FOR_EACH_SAFE(n, &c->groups) {
+		struct group *g = container_of(n, struct group, link);
+		const struct vg_view *v = authority_view(c->authority, &g->uuid);
+		char name[NAME_BYTES_MAX + 1];
+
+		if (v != NULL && is_held_namesake(c, v))
+			v = NULL;
+		if (v != NULL && strcmp(v->name, g->name) != 0)
+			rename_to(g, v->name);
+		if (v != NULL || g->known.dropped || !is_taken_here(c, g->name, &g->uuid))
+			continue;
+		uuid_qualify_name(&g->uuid, g->name, name, sizeof(name));
+		if (strcmp(name, g->name) == 0)
+			continue;
+		conductor_event(
+			c, EVENT_STORE, g, g->name, name, 0, 0,
+			"another group has this name; the unserved copy is now listed as %s", name);
+		rename_to(g, name);
+	}
+}

@@ -1,0 +1,150 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/shard/orphan.c
+ * Purpose.     Groups whose data is here and that nobody serves here: what an import brings, and what the authority
+ *              does not know.  They are read by snapshot, and deleted by hand.
+ * Invariants.  OR1 One import at a time; while it runs its group is not followed, so that the staging replica is the
+ *                  import's.  Following begins when it has ended, with what it brought.
+ *              OR2 Nothing is imported into a group that this site serves or follows: its content is the primary's.
+ *              OR3 What is deleted here alone, and only by force, is of a group that the authority does not know, or has
+ *                  forgotten, or that does not have this site: the copy goes, the group stays where it is.
+ * Ownership.   Whoever imports holds the conductor (conductor_attach), too.
+ */
+#include <stdio.h>
+#include <string.h>
+
+#include "engine/base/err.h"
+#include "engine/ops/request.h"
+#include "engine/shard/group_name.h"
+#include "engine/shard/tombstone.h"
+#include "engine/store/snapshot.h"
+
+bool conductor_has_io(const struct conductor *c)
+{
+	LIST_FOR_EACH(n, &c->groups) {
+		const struct group *g = container_of(n, struct group, link);
+
+		if (g->io.ios != 0 || g->catalog.export_ios != 0 || g->io.flight_count != 0)
+			return true;
+	}
+	return false;
+}
+
+static int import_refuse(char *text, int rc, const char *name, const char *why)
+{
+	snprintf(text, REQUEST_TEXT_BYTES, "group %s: %s", name, why);
+	return rc;
+}
+
+int conductor_import_begin(struct conductor *c, const struct uuid *group, const char *name,
+			   char *text)
+{
+	const struct vg_view *v = authority_view(c->authority, group);
+	const struct group *g = conductor_group(c, group);
+
+	if (c->importing)
+		return import_refuse(text, -ERR_BUSY, name,
+				     "another import is in progress at this site; wait for it to "
+				     "finish");
+	if (g == NULL && group_name_is_taken(c, name, group))
+		return import_refuse(
+			text, -ERR_EXISTS, name,
+			"cannot import the archive: a different group now has this name. "
+			"Import it under another name with --as NAME");
+	if (v != NULL && vg_site_index(v, c->o.site) >= 0) /* OR2 */
+		return import_refuse(
+			text, -ERR_IN_USE, name,
+			v->primary == c->o.site
+				? "this site is its primary, and an archive cannot replace a "
+				  "live replica"
+				: "this site already replicates it, and an archive cannot "
+				  "replace a live replica");
+	if (g != NULL && (g->follow.follower != NULL || g->wait.close_busy || g->open_epoch != 0))
+		return import_refuse(text, -ERR_IN_USE, name, "it is still in use at this site");
+	if (g != NULL && (g->known.dropped || !authority_status(c->authority)->ready ||
+			  (g->floor.cfg != 0 && !c->currency.established)))
+		return import_refuse(
+			text, -ERR_AGAIN, name,
+			"it exists at this site, and its quorum state is not known yet");
+	if (!conductor_attach(c))
+		return import_refuse(text, -ERR_CLOSED, name,
+				     "the daemon is stopping, or its store has failed");
+	c->importing = true; /* OR1 */
+	c->imported = *group;
+	return 0;
+}
+
+void conductor_import_end(struct conductor *c)
+{
+	assert(c->importing);
+	c->importing = false;
+	conductor_detach(c); /* wakes it: the group is found, or followed */
+	LIST_FOR_EACH(n, &c->groups)
+		op_wake(&container_of(n, struct group, link)->op);
+}
+
+bool group_is_imported(const struct group *g)
+{
+	return g->c->importing && uuid_equal(&g->c->imported, &g->uuid);
+}
+
+/* --- by hand --- */
+
+bool group_is_orphan(const struct group *g)
+{
+	const struct conductor *c = g->c;
+	const struct vg_view *v = authority_view(c->authority, &g->uuid);
+
+	if (g->known.dropped || !authority_status(c->authority)->ready)
+		return false;
+	if (g->floor.cfg != 0 && !currency_is_established(c) && v != NULL)
+		return false; /* an old view may predate this site's membership */
+	return v != NULL ? vg_site_index(v, c->o.site) < 0 : !g->known.view_seen;
+}
+
+/* The group's own step does it, as for one that the authority has deleted. */
+int request_orphan_delete(struct conductor_request *r, struct group *g)
+{
+	struct request_state *s = request_state(r);
+	bool forgotten = group_is_forgotten(g);
+
+	if (!r->force && forgotten)
+		return request_fail(
+			r, -ERR_IN_USE,
+			"group %s is unknown to the quorum, so this may be its only copy; use "
+			"--force to delete it",
+			g->name);
+	if (!r->force)
+		return request_fail(r, -ERR_IN_USE,
+				    "this site is not part of group %s but has a copy%s; use "
+				    "--force to delete it",
+				    g->name, g->known.view_seen ? "" : ", possibly the only one");
+	if (group_is_imported(g))
+		return request_fail(r, -ERR_BUSY, "group %s is being imported", g->name);
+	if (forgotten && authority_own_drop(g->c->authority, &g->uuid) < 0)
+		return -ERR_AGAIN; /* wait: its file */
+	if (tombstone_for_removed_site(g) < 0)
+		return -ERR_AGAIN;
+	g->known.dropped = true; /* OR3 */
+	s->alone = true;
+	s->uuid = g->uuid;
+	s->phase = REQ_ASKED;
+	op_wake(&g->op);
+	return -ERR_AGAIN; /* wait: its replica is gone */
+}
+
+/* -ERR_NOT_FOUND: it is no orphan's. */
+int request_orphan_snapshot_delete(struct conductor_request *r, struct group *g)
+{
+	struct replica *replica = g != NULL ? replica_find(r->c->store, &g->uuid) : NULL;
+	struct snapshot_info info;
+
+	if (replica == NULL || !group_is_orphan(g))
+		return -ERR_NOT_FOUND;
+	if (group_is_imported(g))
+		return request_fail(r, -ERR_BUSY, "group %s is being imported", g->name);
+	if (replica_snapshot_by_name(replica, r->snapshot.name, &info) < 0)
+		return request_fail(r, -ERR_NOT_FOUND, "group %s has no snapshot %s", g->name,
+				    r->snapshot.name);
+	return request_snapshot_forget(r, g, replica, &info);
+}

@@ -1,0 +1,122 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The writable space of other sites.
+ *
+ * Each site reports its writable space in a ROOM message without a group, at every ping while the
+ * figure changes and every two seconds otherwise.  A primary that cannot continue without its peer
+ * uses the reports to refuse what the peer could not store.  Otherwise one such write would block
+ * the trims and deletions that follow it.
+ */
+#include <string.h>
+
+#include "engine/base/saturate.h"
+#include "engine/base/size.h"
+#include "engine/group/group.h"
+
+#define REPORT_NS (2 * SEC_NS)
+#define RECENT_NS (3 * REPORT_NS)
+#define REPORTS_PER_CHANGE 3u /* enough to clear peer_space.sent_bytes */
+
+void peer_space_report(struct conductor *c)
+{
+	struct room *room = &c->room;
+	struct link_msg *m = &c->msg;
+	uint64_t writable = store_writable_bytes(c->store),
+		 admitted = store_admitted_bytes(c->store);
+	struct mono_ns now = clock_now(c->env->clock);
+
+	if (writable - admitted != room->reported_bytes)
+		room->reports_due = REPORTS_PER_CHANGE;
+	if (c->repl == NULL || c->stopping ||
+	    (room->reports_due == 0 && now.v < room->reported.v + REPORT_NS))
+		return;
+	room->reports_due -= room->reports_due > 0;
+	room->reported_bytes = writable - admitted;
+	room->reported = now;
+	memset(m, 0, sizeof(*m));
+	m->kind = LINK_ROOM;
+	m->room = (struct link_room){.free = writable, .used = admitted};
+	for (uint32_t i = 0; i < c->peer_count; i++)
+		(void)!repl_link_send(c->repl, c->peers[i].site, m);
+}
+
+struct peer_space *peer_space_of(struct conductor *c, uint32_t site, bool recent)
+{
+	for (struct peer_space *p = c->room.peers; p < c->room.peers + SITES_MAX && site != 0; p++)
+		if (p->site == site)
+			return !recent || clock_now(c->env->clock).v < p->heard.v + RECENT_NS
+				       ? p
+				       : NULL;
+	return NULL;
+}
+
+/* Is a record from before the last report still unacknowledged? */
+static bool has_old_flights(struct conductor *c, const struct peer_space *p)
+{
+	LIST_FOR_EACH(n, &c->groups) {
+		struct group *g = container_of(n, struct group, link);
+		struct list_link *first = list_first(&g->io.flights);
+
+		if (first != NULL && group_pair_peer(g) == p->site &&
+		    container_of(first, struct flight, link)->at.v <= p->heard.v)
+			return true;
+	}
+	return false;
+}
+
+void peer_space_told(struct conductor *c, const struct link_msg *m)
+{
+	struct peer_space *p = peer_space_of(c, m->site, false);
+
+	if (p == NULL) {
+		p = c->room.peers;
+		for (uint32_t i = 1; i < SITES_MAX; i++)
+			p = c->room.peers[i].heard.v < p->heard.v ? &c->room.peers[i] : p;
+		*p = (struct peer_space){.site = m->site};
+	}
+	if (p->sent_bytes[1] != 0 && !has_old_flights(c, p))
+		p->sent_bytes[1] = 0;
+	p->sent_bytes[1] += p->sent_bytes[0];
+	p->sent_bytes[0] = 0;
+	p->writable_bytes = m->room.free;
+	p->admitted_bytes = m->room.used;
+	p->heard = clock_now(c->env->clock);
+}
+
+void peer_space_warn(struct group *g)
+{
+	const struct replica *r = replica_find(g->c->store, &g->uuid);
+	char changed_text[SIZE_TEXT_BYTES], writable_text[SIZE_TEXT_BYTES];
+	struct replica_status st;
+	struct replica_usage usage;
+	struct lsn mark;
+
+	for (uint32_t i = 0; i < SITES_MAX && r != NULL && g->open_phase == OPEN_DONE; i++) {
+		const struct peer_space *p = &g->c->room.peers[i];
+		uint64_t changed;
+
+		if (p->site == 0 || group_source(g, p->site) != NULL ||
+		    !group_mark(g, p->site, &mark) || vg_site_index(&g->view, p->site) < 0 ||
+		    g->space.shortage.warned[i].v == mark.v)
+			continue;
+		replica_status(r, &st);
+		replica_usage(r, &usage);
+		changed = min_u64(sub_or_zero(st.tail.v, mark.v), usage.live_bytes);
+		if (changed <= p->writable_bytes / 2 ||
+		    usage.provisioned_bytes <= p->writable_bytes)
+			continue;
+		g->space.shortage.warned[i] = mark;
+		size_format_short(changed, changed_text);
+		size_format_short(p->writable_bytes, writable_text);
+		conductor_event(
+			g->c, EVENT_STORE, g, "ok", "low", p->writable_bytes, 0,
+			"the resync of %s may not fit: up to %s have changed, and it last had %s of writable space",
+			conductor_site_name(g->c, p->site), changed_text, writable_text);
+	}
+}
+
+uint64_t peer_space_credit(const struct peer_space *p)
+{
+	return sub_or_zero(sub_or_zero(p->writable_bytes, p->admitted_bytes),
+			   p->sent_bytes[0] + p->sent_bytes[1]);
+}
