@@ -16,4 +16,7 @@ MUST_CHECK int filesystem_prepare(struct call *call, const struct attachment *at
 /* Grow the filesystem that is mounted writable at `path` to the size of its device. */
 MUST_CHECK int filesystem_grow(struct call *call, char *device, char *path, const char *fs_type);
 
+/* Discard the free space of the filesystem that is mounted writable at `path`. */
+MUST_CHECK int filesystem_trim(struct call *call, const char *path);
+
 #endif

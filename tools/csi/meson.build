@@ -16,7 +16,8 @@ csi_c_args = admin_c_args + ['-Wno-write-strings', '-DCSI_VENDOR_VERSION="@0@"'.
 csi_c_args += cc.get_supported_arguments('-Wno-incompatible-pointer-types-discards-qualifiers')
 csi_framing_sources = files('call.c', 'grpc_decode.c', 'grpc_session.c')
 csi_exe = executable('twinshore-csi', csi_framing_sources,
-  files('capability.c', 'catalog.c', 'config.c', 'filesystem.c', 'groups.c', 'grpc_server.c', 'id.c', 'identity.c',
+  files('allocation.c', 'format.c',
+        'capability.c', 'catalog.c', 'config.c', 'filesystem.c', 'groups.c', 'grpc_server.c', 'id.c', 'identity.c',
         'listing.c', 'main.c', 'mounts.c', 'node.c', 'placement.c', 'pool.c', 'provision.c', 'snapshot.c',
         'snapshot_metadata.c', 'staging.c', 'storage_class.c', 'supervisor.c', 'system.c', 'volume.c'),
   c_args: csi_c_args, install: true, install_dir: get_option('sbindir'),
