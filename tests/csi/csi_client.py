@@ -21,6 +21,7 @@ os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"  # its fork handler can hang, and o
 
 MIB = 1 << 20
 NAMESPACE = "csi.storage.k8s.io/pvc/namespace"
+ADDONS = ("identity", "replication", "volumegroup", "fence", "reclaimspace")
 RETRYABLE = ("ABORTED", "UNAVAILABLE", "DEADLINE_EXCEEDED")
 
 
@@ -45,16 +46,17 @@ def descriptor(name="csi"):
 
 
 @functools.cache
-def methods(name):
-    """The path, request class, response class and streaming flag of each method of a .proto file."""
-    file, pool = descriptor(name), descriptor_pool.DescriptorPool()
-    pool.Add(file)
+def methods(*names):
+    """The path, request class, response class and streaming flag of each method of some .proto files."""
+    pool = descriptor_pool.DescriptorPool()
+    for name in dict.fromkeys(("csi", *names)):
+        pool.Add(descriptor(name))
     build = getattr(message_factory, "GetMessageClass", None) or message_factory.MessageFactory(pool).GetPrototype
 
     def message(type_name):
         return build(pool.FindMessageTypeByName(type_name[1:]))
     return {m.name: (f"/{file.package}.{s.name}/{m.name}", message(m.input_type), message(m.output_type),
-                     m.server_streaming) for s in file.service for m in s.method}
+                     m.server_streaming) for file in map(descriptor, names) for s in file.service for m in s.method}
 
 
 class Refused(Failed):
@@ -64,8 +66,8 @@ class Refused(Failed):
 
 
 class Client:
-    def __init__(self, target, proto="csi"):
-        self.target, self.methods, self.channel = target, methods(proto), None
+    def __init__(self, target, *protos):
+        self.target, self.methods, self.channel = target, methods(*protos or ["csi"]), None
         self.reconnect()
 
     def reconnect(self):
@@ -132,7 +134,8 @@ class Client:
                 expect("a concurrent call is aborted", e.code == "ABORTED", e)
         expect(f"one concurrent {method} succeeds", responses)
         again = self.call(method, **fields)
-        measures = method in ("GetCapacity", "NodeGetVolumeStats")  # free space changes in the background
+        measures = method in ("GetCapacity", "NodeGetVolumeStats", "NodeReclaimSpace", "GetVolumeReplicationInfo",
+                              "ResyncVolume")  # these results change in the background
         expect(f"{method} is idempotent", measures or all(r == again for r in responses), (responses, again))
         return again
 

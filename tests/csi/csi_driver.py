@@ -1,13 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 """Pools of real sites, and a controller process for them on this machine."""
+import contextlib
 import json
 import os
 import pathlib
 import shutil
+import socket
 import subprocess
 import tempfile
+import threading
 
-from csi_client import Client
+from csi_client import ADDONS, Client
 from cluster import Cluster, die_with_parent, own_ports, wait_for
 
 
@@ -53,9 +56,10 @@ class Pool(Cluster):
         return {"admin": self.admin_address(site).replace("127.0.0.1", self.host),
                 "nbd": f"{self.host}:{self.nbd_port(site)}"}
 
-    def entry(self, certs=None, local=False):
-        """Its item in the driver's list of pools. `local` selects the Unix sockets."""
-        sites = [{"name": site, "async": site == "south", **self.addresses(site, local)} for site in self.sites]
+    def entry(self, certs=None, local=False, home=None):
+        """Its item in the driver's list of pools. `local` selects the Unix sockets, and `home` the local site."""
+        sites = [{"name": site, "async": site == "south", "local": site == home, **self.addresses(site, local)}
+                 for site in self.sites]
         tls = {f"{kind}_certs": f"{certs or self.dir + '/certs'}/{kind}"
                for kind, used in (("admin", self.host), ("nbd", self.nbd_tls)) if used}
         return {"name": self.name, "sites": sites, **tls}
@@ -66,6 +70,11 @@ class Pool(Cluster):
     def wait_in_sync(self, volume, site="east"):
         group = volume.split("/")[0]
         wait_for(f"{group} is in sync", 120, lambda: (self.group(site, group) or {}).get("state") == "in-sync")
+
+    def wait_copied(self, group, primary, replica):
+        lsn = self.groups(primary)[group]["commit_lsn"]
+        wait_for(f"{replica} has all of {group}", 120,
+                 lambda: (self.group(replica, group) or {}).get("commit_lsn", 0) >= lsn)
 
     def expect_empty(self):
         for site in self.sites:
@@ -90,14 +99,16 @@ class Controller(Client):
     def __init__(self, build, *pools, options=(), **settings):
         self.dir, self.process = tempfile.mkdtemp(prefix="ts-csi-"), None
         super().__init__(f"unix://{self.dir}/csi.sock")
+        self.addons = Client(f"unix://{self.dir}/addons.sock", *ADDONS)
         write_config(f"{self.dir}/csi.yaml", pools, **settings)
         self.command = [program(build), "--controller", "--config", f"{self.dir}/csi.yaml", "--endpoint", self.target,
-                        *options]
+                        "--addons", self.addons.target, *options]
 
     def __enter__(self):
         with open(f"{self.dir}/log", "ab") as log:
             self.process = subprocess.Popen(self.command, stderr=log, preexec_fn=die_with_parent)
         self.wait_ready()
+        self.addons.reconnect()
         return self
 
     def __exit__(self, failure, *_):
@@ -117,6 +128,35 @@ class Controller(Client):
     def log(self):
         with open(f"{self.dir}/log", encoding="utf-8") as f:
             return f.read()
+
+
+class Tripwire:
+    """Relays admin sockets at PATH.relay, and calls `action` before delivering a chosen response."""
+
+    def __init__(self, *paths):
+        self.path, self.left, self.action = paths[0] + ".relay", 0, None
+        for path in paths:
+            listener = socket.create_server(path + ".relay", family=socket.AF_UNIX)
+            threading.Thread(target=self.accept, args=(listener, path), daemon=True).start()
+
+    def accept(self, listener, path):
+        while True:
+            driver, site = listener.accept()[0], socket.socket(socket.AF_UNIX)
+            site.connect(path)
+            for ends in ((driver, site, False), (site, driver, True)):
+                threading.Thread(target=self.copy, args=ends, daemon=True).start()
+
+    def copy(self, source, sink, counts):
+        with contextlib.suppress(OSError), source.makefile("rb") as frames:
+            for number, head in enumerate(iter(lambda: frames.read(4), b"")):
+                body = frames.read(int.from_bytes(head, "little"))
+                if counts and number > 0:  # the first frame is the greeting
+                    self.left -= 1
+                    if self.left == 0:
+                        self.action()
+                sink.sendall(head + body)
+        with contextlib.suppress(OSError):
+            sink.shutdown(socket.SHUT_RDWR)
 
 
 def process_status(pid, key):

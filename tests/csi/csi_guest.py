@@ -3,14 +3,15 @@
 import os
 import shutil
 
-from csi_client import Client
+from csi_client import ADDONS, Client
 from csi_driver import program, write_config
 from cluster import Failed
 import machine
 
 HOST = "10.0.2.2"  # the host's loopback address, as QEMU presents it to the guest
 PROGRAMS = ("mkfs.xfs", "xfs_growfs", "socat", "strace")
-ROLES = {"plugin": "--node --node-name guest --endpoint /run/csi.sock", "supervisor": "--supervisor"}
+ROLES = {"plugin": "--node --node-name guest --endpoint /run/csi.sock --addons /run/addons.sock",
+         "supervisor": "--supervisor"}
 
 
 class Guest(Client):
@@ -23,6 +24,7 @@ class Guest(Client):
         self.controller = controller
         self.pool, self.share, self.options, self.machine, self.port = pool, share, options, None, pool.port + 30
         super().__init__(f"127.0.0.1:{self.port}")
+        self.addons = Client(f"127.0.0.1:{self.port + 1}", *ADDONS)
 
     def __enter__(self):
         packages, root = machine.kernel(self.pool.build), self.pool.path("guest", "root")
@@ -39,9 +41,10 @@ class Guest(Client):
         shutil.rmtree(f"{root}/lib")
         sharing = ("-virtfs", f"local,path={self.share},mount_tag=host,security_model=none") if self.share else ()
         self.machine = machine.Machine(packages, initrd, False, ("-cpu", "qemu64", *sharing),
-                                       f",hostfwd=tcp:127.0.0.1:{self.port}-:10000")
+                                       "".join(f",hostfwd=tcp:127.0.0.1:{self.port + i}-:{10000 + i}" for i in (0, 1)))
         self.machine.wait("up", 300)
-        self.sh("dmesg -n 1; socat TCP-LISTEN:10000,fork,nodelay UNIX:/run/csi.sock 2> /dev/null &")
+        self.sh("dmesg -n 1; socat TCP-LISTEN:10000,fork,nodelay UNIX:/run/csi.sock 2> /dev/null & "
+                "socat TCP-LISTEN:10001,fork,nodelay UNIX:/run/addons.sock 2> /dev/null &")
         if self.share:
             self.sh(f"mkdir -p '{self.share}' && mount -t 9p -o trans=virtio host '{self.share}'")
         self.start("supervisor")
@@ -56,6 +59,8 @@ class Guest(Client):
             self.machine.end()
 
     def begin(self, method, **fields):
+        if method not in self.methods:
+            return self.addons.begin(method, **fields)
         if self.controller and not method.startswith(("Node", "Probe")):
             return self.controller.begin(method, **fields)
         return super().begin(method, **fields)
@@ -78,6 +83,7 @@ class Guest(Client):
         if role == "plugin":
             self.sh("until grep -q csi.sock /proc/net/unix; do sleep 0.1; done")
             self.wait_ready()
+            self.addons.reconnect()
 
     def kill(self, role):
         self.sh(f"p=$(cat /run/{role}.pid); kill -9 $p; while [ -e /proc/$p/exe ]; do sleep 0.05; done")

@@ -1,14 +1,11 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
 """failure_test.py BUILD [CASE...]: the controller when it is killed, when sites fail, and with several pools."""
-import contextlib
 import itertools
-import socket
 import sys
-import threading
 
-from csi_client import NAMESPACE, volume_request
-from csi_driver import Controller, Pool
+from csi_client import NAMESPACE, capability, volume_request
+from csi_driver import Controller, Pool, Tripwire
 from csi_life import life_cycle
 from cases import main
 from cluster import wait_for
@@ -18,34 +15,6 @@ from scenes import expect
 
 class EtcdPool(Pool, EtcdCluster):
     """A pool whose quorum is etcd."""
-
-
-class Tripwire:
-    """Relays a site's admin socket, and calls `action` before delivering a chosen response."""
-
-    def __init__(self, path):
-        self.site, self.path, self.left, self.action = path, path + ".relay", 0, None
-        listener = socket.create_server(self.path, family=socket.AF_UNIX)
-        threading.Thread(target=self.accept, args=(listener,), daemon=True).start()
-
-    def accept(self, listener):
-        while True:
-            driver, site = listener.accept()[0], socket.socket(socket.AF_UNIX)
-            site.connect(self.site)
-            for ends in ((driver, site, False), (site, driver, True)):
-                threading.Thread(target=self.copy, args=ends, daemon=True).start()
-
-    def copy(self, source, sink, counts):
-        with contextlib.suppress(OSError), source.makefile("rb") as frames:
-            for number, head in enumerate(iter(lambda: frames.read(4), b"")):
-                body = frames.read(int.from_bytes(head, "little"))
-                if counts and number > 0:  # the first frame is the greeting
-                    self.left -= 1
-                    if self.left == 0:
-                        self.action()
-                sink.sendall(head + body)
-        with contextlib.suppress(OSError):
-            sink.shutdown(socket.SHUT_RDWR)
 
 
 def every_call_survives_a_kill_after_each_step():
@@ -119,6 +88,33 @@ def calls_follow_a_failover():
             e.status.volume_condition.abnormal for e in csi.retry("ListVolumes").entries] == [False] * 4)
 
 
+def a_lossy_failover_does_not_restore_a_former_holder():
+    with Pool(sys.argv[1], size="128MiB", south="member") as pool, Controller(pool.build, pool.entry()) as csi:
+        moved, deleted = volumes = [csi.create(name, parameters={"replication": "async"}) for name in "ab"]
+        group = moved.split("/")[0]
+        tokens = [csi.publish(volume, "one@test")["token"] for volume in volumes]
+        pool.wait_copied(group, "east", "south")
+        pool.ctl("east", "pause", group, "south")
+        for volume in volumes:
+            csi.ControllerUnpublishVolume(volume_id=volume, node_id="one@test")
+        pool.kill("east")
+        wait_for("south notices", 60, lambda: pool.group("south", group)["peers"][0]["state"] == "down")
+        pool.ctl("south", "failover", group, "--to", "south", "--accept-loss", "unknown", "--fenced", "east")
+        expect("the release was lost", csi.retry("ControllerGetVolume", volume_id=moved).status.published_node_ids)
+        token = csi.publish(moved, "two@test")["token"]
+        expect("only the new node can write",
+               [pool.try_io(f"{moved}+{t}", "write 0 4k", site="south") for t in (tokens[0], token)] == [False, True])
+        csi.refuses("FAILED_PRECONDITION", "ControllerPublishVolume", "two@test", volume_id=moved, node_id="one@test",
+                    volume_capability=capability())
+        csi.DeleteVolume(volume_id=deleted)
+        expect("the other volume is deleted", csi.volumes() == [moved])
+
+        entry = pool.entry()
+        entry["sites"][1]["name"] = "wets"
+        with Controller(pool.build, entry) as misnamed:
+            misnamed.refuses("INVALID_ARGUMENT", "CreateVolume", "is named 'west'. Correct", **volume_request("c"))
+
+
 def groups_are_placed_by_class_and_free_space():
     with EtcdPool(sys.argv[1], "small", size="128MiB") as small, \
             Pool(sys.argv[1], "large", size="256MiB", south="pair") as large, \
@@ -150,4 +146,5 @@ def groups_are_placed_by_class_and_free_space():
 
 if __name__ == "__main__":
     sys.exit(main(every_call_survives_a_kill_after_each_step, a_stalled_deletion_spares_a_new_volume,
-                  calls_follow_a_failover, groups_are_placed_by_class_and_free_space))
+                  calls_follow_a_failover, a_lossy_failover_does_not_restore_a_former_holder,
+                  groups_are_placed_by_class_and_free_space))

@@ -123,6 +123,7 @@ def raw_data_is_never_formatted(csi):
     csi.refuses("FAILED_PRECONDITION", "NodePublishVolume", readonly=True, **{**v.publish, **second})
     csi.NodePublishVolume(**{**v.publish, **second})
     csi.sh("printf x | dd of=/mnt/pods/second bs=1M seek=5000 conv=fsync")
+    csi.NodeReclaimSpace(**v.at)
     csi.NodeUnpublishVolume(volume_id=v.id, **second)
     csi.NodeExpandVolume(**v.grow(9 << 30))
     expect("it has grown", int(csi.sh(f"blockdev --getsize64 {v.path}")) == v.stats().usage[0].total == 9 << 30)
@@ -137,11 +138,11 @@ def raw_data_is_never_formatted(csi):
                 **Claim(csi, "clone", source=csi.create("blank")).stage)
 
 
-def interrupt(csi, syscall, number, method, fields):
+def interrupt(csi, syscall, number, method, fields, options=""):
     """Make the call, kill the plugin or its child on entry to its nth use of a system call, and restart the plugin."""
     csi.sh(f"p=$(cat /run/plugin.pid); strace -f -o /dev/null -e inject={syscall}:signal=KILL:when={number} "
-           f"-e trace={syscall} -p $p 2> /run/strace & until grep -qs attached /run/strace; do sleep 0.02; done; "
-           "rm /run/strace")
+           f"-e trace={syscall} {options} -p $p 2> /run/strace & "
+           "until grep -qs attached /run/strace; do sleep 0.02; done; rm /run/strace")
     code = csi.code(method, **fields)
     expect(f"{method} is interrupted at {syscall}", code in ("UNAVAILABLE", "DEADLINE_EXCEEDED"), code)
     csi.kill("plugin")
@@ -163,11 +164,42 @@ def every_call_survives_a_kill(csi):
     expect("written", v.write("kept"))
     survives("NodeExpandVolume", v.grow(64 * MIB), ("pidfd_open", 1))
     expect("it has grown", survives("NodeGetVolumeStats", v.at, ("statfs", 1)).usage[0].total > 40 * MIB)
+    check_reclaim(csi, v)
     survives("NodeUnpublishVolume", v.unpublish, ("rename", 1))
     survives("NodeUnstageVolume", v.unstage, ("unlink", 1), ("connect", 1))
     expect_clean(csi)
     expect("the data is kept", v.mount().read() == "kept")
     v.unmount()
+
+
+def an_interrupted_format_never_erases_later_data(csi):
+    v = Claim(csi, "half", size=4 << 30)
+    interrupt(csi, "pwrite64", 300, "NodeStageVolume", v.stage, "-b execve")  # while the filesystem is copied
+    csi.NodeUnstageVolume(**v.unstage)
+    expect("a part of it is there", not csi.pool.try_io(v.export, "read -P 0 4k 4k"))
+    csi.ControllerExpandVolume(volume_id=v.id, capacity_range={"required_bytes": 5 << 30})
+    for offset in (3000 * MIB, 4096):  # in a free block, and in one that mkfs has written
+        expect("written", csi.pool.try_io(v.export, f"write -P 120 {offset + 9} 1"))
+        csi.refuses("FAILED_PRECONDITION", "NodeStageVolume", f"data near offset {offset}", **v.stage)
+    csi.NodeStageVolume(**dict(v.stage, volume_capability=capability("block")))
+    csi.NodeUnstageVolume(**v.unstage)
+    for offset in (3000 * MIB, 4096):
+        expect("the data is kept", csi.pool.try_io(v.export, f"read -P 120 {offset + 9} 1", f"write -z {offset} 4k"))
+    interrupt(csi, "pwrite64", 100, "NodeStageVolume", v.stage, "-b execve")  # while that part is erased
+    expect("without the data, it is formatted", v.mount().write("one"))
+    v.unmount()
+
+
+def check_reclaim(csi, v):
+    kinds = [(c.WhichOneof("type"), c.ListFields()[0][1].type) for c in csi.GetCapabilities().capabilities]
+    expect("a node offers online reclaim", kinds == [("service", 2), ("reclaim_space", 2)], kinds)
+    csi.sh(f"yes | head -c {2 * MIB} > {v.path}/junk && sync && rm {v.path}/junk")
+    interrupt(csi, "syncfs", 1, "NodeReclaimSpace", v.unstage)
+    done = csi.NodeReclaimSpace(**v.unstage)
+    expect("the file's space is freed", done.pre_usage.usage_bytes - done.post_usage.usage_bytes > MIB, done)
+    csi.race("NodeReclaimSpace", **v.at)
+    csi.refuses("NOT_FOUND", "NodeReclaimSpace", volume_id=v.id, volume_path="/tmp")
+    csi.refuses("INVALID_ARGUMENT", "NodeReclaimSpace", volume_id=v.id)
 
 
 def helper_pids(csi):
@@ -211,7 +243,8 @@ def a_deleted_volume_can_be_unstaged(csi):
 
 
 CASES = (every_call_can_be_repeated_and_raced, xfs_restores_beside_its_source, raw_data_is_never_formatted,
-         every_call_survives_a_kill, attachments_resume_unless_they_are_revoked, a_deleted_volume_can_be_unstaged)
+         every_call_survives_a_kill, an_interrupted_format_never_erases_later_data,
+         attachments_resume_unless_they_are_revoked, a_deleted_volume_can_be_unstaged)
 
 
 def run(arguments):

@@ -96,6 +96,14 @@ static inline bool streq(const char *a, const char *b)
 	return strcmp(a, b) == 0;
 }
 
+static inline bool strings_contain(char *const *strings, size_t count, const char *wanted)
+{
+	for (size_t i = 0; i < count; i++)
+		if (streq(strings[i], wanted))
+			return true;
+	return false;
+}
+
 uint64_t monotonic_ms(void);
 /* Write one line to standard error, with control characters escaped. */
 PRINTF_LIKE(1, 2) void csi_log(const char *format, ...);

@@ -14,11 +14,27 @@
 
 #define PAGE_OBJECTS 128u
 
+bool group_is_released(const Adm__Object *group)
+{
+	return label_of(group, LABEL_RELEASED)[0] != '\0';
+}
+
 bool group_is_foreign(const struct call *call, const Adm__Object *group)
 {
 	const char *owner = label_of(group, LABEL_OWNER);
 
-	return owner[0] != '\0' && !streq(owner, call->config->cluster);
+	return group_is_released(group) ||
+	       (owner[0] != '\0' && !streq(owner, call->config->cluster));
+}
+
+int catalog_check_ours(struct call *call, const Adm__Object *group, const char *what)
+{
+	if (!group_is_foreign(call, group))
+		return 0;
+	return call_fail(call, GRPC_FAILED_PRECONDITION, "cannot use %s: cluster %s %s", what,
+			 label_of(group, LABEL_OWNER),
+			 group_is_released(group) ? "has demoted its group; promote it first"
+						  : "owns its group");
 }
 
 bool catalog_may_delete(const struct call *call, const struct found *found)
@@ -43,16 +59,40 @@ int catalog_get(struct call *call, const struct pool *pool, Adm__ObjectKind kind
 	return pool_object(call, pool, REQUEST(OBJECT_LIST, object_list, &query), ret);
 }
 
-static int find_group(struct call *call, struct found *found)
+int catalog_label(struct call *call, const struct pool *pool, Adm__Object **object, char *key,
+		  const char *value)
 {
-	const struct csi_config *config = call->config;
-	const char *dash = strrchr(found->id.group, '-'), *failure = NULL;
-	const struct pool *tagged = NULL;
-	int status = GRPC_NOT_FOUND;
+	Adm__LabelChange change = ADM__LABEL_CHANGE__INIT;
+
+	if (streq(label_of(*object, key), value))
+		return 0;
+	change.group = (*object)->group;
+	if ((*object)->kind == ADM__OBJECT_KIND__VOLUME)
+		change.volume = (*object)->name;
+	if (value[0] != '\0')
+		PUT(call, &change, set, key, value);
+	else
+		APPEND(call, &change, remove, key);
+	return pool_object(call, pool, REQUEST(LABEL_CHANGE, label_change, &change), object);
+}
+
+const struct pool *catalog_tagged_pool(const struct csi_config *config, const char *group)
+{
+	const char *dash = strrchr(group, '-');
 
 	for (size_t i = 0; dash != NULL && i < config->n_pools; i++)
 		if (streq(config->pools[i]->tag, dash + 1))
-			tagged = config->pools[i];
+			return config->pools[i];
+	return NULL;
+}
+
+static int find_group(struct call *call, struct found *found)
+{
+	const struct csi_config *config = call->config;
+	const struct pool *tagged = catalog_tagged_pool(config, found->id.group);
+	const char *failure = NULL;
+	int status = GRPC_NOT_FOUND;
+
 	for (size_t i = 0; i < config->n_pools; i++) {
 		const struct pool *pool = config->pools[i];
 		int rc;
@@ -108,11 +148,7 @@ int catalog_find_ours(struct call *call, const char *id, enum id_kind kind, stru
 {
 	int rc = catalog_find(call, id, kind, ret);
 
-	if (rc == 0 && group_is_foreign(call, ret->group))
-		return call_fail(call, GRPC_FAILED_PRECONDITION,
-				 "cannot use %s: cluster %s owns its group", id,
-				 label_of(ret->group, LABEL_OWNER));
-	return rc;
+	return rc != 0 ? rc : catalog_check_ours(call, ret->group, id);
 }
 
 /* Holds one page at a time in memory. */

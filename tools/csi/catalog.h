@@ -10,8 +10,11 @@
 #define LABEL_NAMESPACE "csi/namespace" /* of a group */
 #define LABEL_CLASS "csi/class"		/* of a group: storage_class.key */
 #define LABEL_CLOSED "csi/closed"	/* of a group: it is about to be deleted */
-#define LABEL_REQUEST "csi/request"	/* of a volume or snapshot: identifies what was asked for */
-#define LABEL_CLAIM "csi/claim"		/* of a volume: the name of its PersistentVolumeClaim */
+#define LABEL_RELEASED "csi/released"	/* of a group: its owner has demoted it */
+#define LABEL_ADDED_REPLICA \
+	"csi/added-replica"	    /* of a group: a site that its class did not ask for */
+#define LABEL_REQUEST "csi/request" /* of a volume or snapshot: identifies what was asked for */
+#define LABEL_CLAIM "csi/claim"	    /* of a volume: the name of its PersistentVolumeClaim */
 
 #define label_of(object, key) pairs_get(PAIRS(object, labels), key)
 
@@ -34,7 +37,17 @@ MUST_CHECK int catalog_find_ours(struct call *call, const char *id, enum id_kind
 MUST_CHECK int catalog_get(struct call *call, const struct pool *pool, Adm__ObjectKind kind,
 			   char *group, char *name, Adm__Object **ret);
 
+/* The pool that a group's name points to, or NULL. */
+const struct pool *catalog_tagged_pool(const struct csi_config *config, const char *group);
+/* Set a label of a group or volume, or remove it for "", and update *object. */
+MUST_CHECK int catalog_label(struct call *call, const struct pool *pool, Adm__Object **object,
+			     char *key, const char *value);
+
+bool group_is_released(const Adm__Object *group);
+/* Another cluster owns it, or may take it at any time. */
 bool group_is_foreign(const struct call *call, const Adm__Object *group);
+/* GRPC_FAILED_PRECONDITION if it is foreign.  `what` is the object that the call is about. */
+MUST_CHECK int catalog_check_ours(struct call *call, const Adm__Object *group, const char *what);
 /* Whether a delete call may remove the object: the driver created it, and its group is ours. */
 bool catalog_may_delete(const struct call *call, const struct found *found);
 

@@ -87,12 +87,10 @@ static int read_site(struct reader *r, yaml_node_t *node, void *owner)
 {
 	struct site *site = call_alloc(r->call, sizeof(*site));
 	struct pool *pool = owner;
-	char *async = "false", address[ADDRESS_BYTES_MAX + 1];
-	struct key keys[] = {{"name", true, &site->name},
-			     {"admin", true, &site->admin},
-			     {"nbd", true, &site->nbd},
-			     {"async", false, &async},
-			     {NULL}};
+	char *async = "false", *local = "false", address[ADDRESS_BYTES_MAX + 1];
+	struct key keys[] = {{"name", true, &site->name}, {"admin", true, &site->admin},
+			     {"nbd", true, &site->nbd},	  {"async", false, &async},
+			     {"local", false, &local},	  {NULL}};
 	int rc = read_mapping(r, node, keys, site);
 
 	if (rc != 0)
@@ -101,6 +99,8 @@ static int read_site(struct reader *r, yaml_node_t *node, void *owner)
 		return invalid(r, node, "site name '%s' is invalid or used twice", site->name);
 	if (bool_parse(async, &site->async) < 0)
 		return invalid(r, node, "async must be true or false");
+	if (bool_parse(local, &site->local) < 0)
+		return invalid(r, node, "local must be true or false");
 	if (address_complete(site->nbd, PORT_NBD, false, address) < 0)
 		return invalid(r, node, "nbd must be HOST, HOST:PORT or unix:/PATH");
 	if (address_complete(site->admin, PORT_ADMIN, false, address) < 0)
@@ -109,6 +109,11 @@ static int read_site(struct reader *r, yaml_node_t *node, void *owner)
 	if (pool->n_sites == POOL_SITES_MAX)
 		return invalid(r, node, "a pool has at most %u sites", POOL_SITES_MAX);
 	APPEND(r->call, pool, sites, site);
+	for (size_t i = pool->n_sites - 1; site->local && i > 0 && !pool->sites[i - 1]->local;
+	     i--) {
+		pool->sites[i] = pool->sites[i - 1];
+		pool->sites[i - 1] = site;
+	}
 	return 0;
 }
 
@@ -127,6 +132,7 @@ static int read_pool(struct reader *r, yaml_node_t *node, void *owner)
 		return rc;
 	if (!name_is_valid(pool->name))
 		return invalid(r, node, "invalid pool name '%s'", pool->name);
+	pool->sites[0]->local = true;
 	pool->tag = id_hash(r->call, pool->name, POOL_TAG_CHARS);
 	for (size_t i = 0; i < config->n_pools; i++)
 		if (streq(config->pools[i]->tag, pool->tag))

@@ -9,7 +9,8 @@
 
 struct site {
 	char *name, *admin, *nbd;
-	bool async; /* never chosen as a primary or a synchronous replica */
+	bool async; /* never a synchronous replica, and a primary only if it is local */
+	bool local; /* in this cluster's data center; a pool has at least one, and lists them first */
 	struct route *route;
 };
 
@@ -31,7 +32,7 @@ struct csi_config {
 	struct pool **pools;
 	/* From the command line. */
 	char *path, *node_id, *state_dir, *endpoint;
-	bool snapshot_metadata, get_snapshot;
+	bool is_controller, is_node, snapshot_metadata, get_snapshot;
 };
 
 /* Read the file into `config`.  The result lives in the memory of `call`. */

@@ -13,7 +13,7 @@
 #include "tools/csi/groups.h"
 
 #include "engine/base/types.h"
-#include "tools/csi/placement.h"
+#include "tools/csi/network_fence.h"
 
 #define LOCK_WAIT_MS 30000u
 #define NAME_HASH_CHARS 12u
@@ -65,8 +65,7 @@ static int check_empty(struct call *call, const struct pool *pool, const Adm__Ob
 }
 
 /* Names are reused, so the UUID keeps a late request away from a group's successor. */
-static int delete_group(struct call *call, const struct pool *pool, char *name, char *uuid,
-			bool force)
+int groups_delete(struct call *call, const struct pool *pool, char *name, char *uuid, bool force)
 {
 	Adm__GroupDelete request = ADM__GROUP_DELETE__INIT;
 
@@ -95,7 +94,7 @@ int groups_prune(struct call *call, const struct pool *pool, Adm__Object *group)
 	if (rc == 0)
 		rc = check_empty(call, pool, group);
 	if (rc == 0)
-		rc = delete_group(call, pool, group->name, group->uuid, group->snapshot_count > 0);
+		rc = groups_delete(call, pool, group->name, group->uuid, group->snapshot_count > 0);
 	return rc == GRPC_NOT_FOUND || rc == GRPC_FAILED_PRECONDITION ? 0 : rc;
 }
 
@@ -128,14 +127,17 @@ static int complete_group(struct call *call, const struct storage_class *class, 
 	Adm__GroupCreate unused = ADM__GROUP_CREATE__INIT;
 	Adm__GroupQuota quota = ADM__GROUP_QUOTA__INIT;
 	Adm__GroupSet set = ADM__GROUP_SET__INIT;
-	int rc = 0;
+	struct survey survey;
+	int rc;
 
 	set.name = quota.group = labels.group = name;
 	quota.bytes = class->quota.value;
 	PUT(call, &labels, set, LABEL_OWNER, call->config->cluster);
 	PUT(call, &labels, set, LABEL_NAMESPACE, class->namespace);
 	PUT(call, &labels, set, LABEL_CLASS, class->key);
-	if (storage_class_group_options(class, &unused, &set))
+	catalog_survey(call, &survey);
+	rc = fence_inherit(call, &survey, ret->pool, &(Adm__Object){.name = name});
+	if (rc == 0 && storage_class_group_options(class, &unused, &set))
 		rc = pool_change(call, ret->pool, REQUEST(GROUP_SET, group_set, &set));
 	if (rc == 0 && quota.bytes != 0)
 		rc = pool_object(call, ret->pool, REQUEST(GROUP_QUOTA, group_quota, &quota),
@@ -146,15 +148,15 @@ static int complete_group(struct call *call, const struct storage_class *class, 
 	if (rc != 0 && !status_is_uncertain(rc)) {
 		const char *cause = call_printf(call, "%s", call->error);
 
-		if (delete_group(call, ret->pool, name, "", false) != 0)
+		if (groups_delete(call, ret->pool, name, "", false) != 0)
 			rc = GRPC_ABORTED;
 		call_set_error(call, "%s", cause);
 	}
 	return rc;
 }
 
-static int create_group(struct call *call, const struct storage_class *class,
-			const struct placement *placement, char *name)
+int groups_create(struct call *call, const struct storage_class *class,
+		  const struct placement *placement, char *name)
 {
 	Adm__GroupCreate create = ADM__GROUP_CREATE__INIT;
 	Adm__GroupSet unused = ADM__GROUP_SET__INIT;
@@ -188,7 +190,7 @@ static int add_group(struct call *call, const struct wish *wish, struct found *r
 		if (group != NULL && label_of(group, LABEL_OWNER)[0] != '\0')
 			continue;
 		if (group == NULL && (rc == 0 || rc == GRPC_NOT_FOUND))
-			rc = create_group(call, wish->class, &placement, name);
+			rc = groups_create(call, wish->class, &placement, name);
 		if (rc == 0)
 			return complete_group(call, wish->class, name, ret);
 	}
@@ -214,7 +216,7 @@ static int consider(struct call *call, struct wish *wish, const struct surveyed_
 		wish->near = group->primary;
 	if (is_of_class(call, wish, group) && group->volume_count < VOLUMES_MAX)
 		ret->group = group;
-	return 0;
+	return ret->group != NULL ? catalog_check_ours(call, group, wish->volume) : 0;
 }
 
 int groups_provide(struct call *call, const struct survey *survey,

@@ -4,7 +4,7 @@
 #define TS_CSI_GROUPS_H
 
 #include "tools/csi/catalog.h"
-#include "tools/csi/storage_class.h"
+#include "tools/csi/placement.h"
 
 /* Serialize the creation of volumes in a namespace with the deletion of its groups. */
 MUST_CHECK int groups_lock(struct call *call, const char *namespace, const char *class_key);
@@ -19,6 +19,12 @@ MUST_CHECK int groups_provide(struct call *call, const struct survey *survey,
 
 /* Delete a group of this cluster if nothing is left in it.  `group` may be NULL or out of date. */
 MUST_CHECK int groups_prune(struct call *call, const struct pool *pool, Adm__Object *group);
+
+/* The engine's requests alone, without labels or checks. */
+MUST_CHECK int groups_create(struct call *call, const struct storage_class *class,
+			     const struct placement *placement, char *name);
+MUST_CHECK int groups_delete(struct call *call, const struct pool *pool, char *name, char *uuid,
+			     bool force);
 
 /* Whether a caller must assume that the failed change may still happen. */
 static inline bool status_is_uncertain(int rc)

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The Identity service and registration with kubelet.
+ * The Identity services of CSI and csi-addons, and registration with kubelet.
  *
- * Neither contacts a site: a storage outage must not make Kubernetes restart the driver.
+ * None contacts a site: a storage outage must not make Kubernetes restart the driver.
  */
 #include <stdlib.h>
 
+#include "tools/csi/identity.pb-c.h"
 #include "tools/csi/registration.pb-c.h"
 #include "tools/csi/services.h"
 
@@ -64,6 +65,59 @@ static const struct grpc_method identity_methods[] = {
 };
 
 const struct grpc_service identity_service = {&csi__v1__identity__descriptor, identity_methods};
+
+static int get_identity(struct call *call, const void *in, void *out)
+{
+	Identity__GetIdentityResponse *response = out;
+
+	response->name = call->config->driver;
+	response->vendor_version = CSI_VENDOR_VERSION;
+	return 0;
+}
+
+static int get_addons(struct call *call, const void *in, void *out)
+{
+	static const struct {
+		Identity__Capability__TypeCase kind;
+		int32_t type;
+		bool of_node;
+	} addons[] = {
+		{IDENTITY__CAPABILITY__TYPE_SERVICE, 1},	     /* CONTROLLER_SERVICE */
+		{IDENTITY__CAPABILITY__TYPE_SERVICE, 2, true},	     /* NODE_SERVICE */
+		{IDENTITY__CAPABILITY__TYPE_RECLAIM_SPACE, 2, true}, /* ONLINE */
+		{IDENTITY__CAPABILITY__TYPE_NETWORK_FENCE, 1},
+		{IDENTITY__CAPABILITY__TYPE_VOLUME_REPLICATION, 1},
+		{IDENTITY__CAPABILITY__TYPE_VOLUME_GROUP, 1},
+		{IDENTITY__CAPABILITY__TYPE_VOLUME_GROUP, 2}, /* LIMIT_VOLUME_TO_ONE_VOLUME_GROUP */
+		{IDENTITY__CAPABILITY__TYPE_VOLUME_GROUP,
+		 3}, /* DO_NOT_ALLOW_VG_TO_DELETE_VOLUMES */
+		{IDENTITY__CAPABILITY__TYPE_VOLUME_GROUP, 4}, /* MODIFY_VOLUME_GROUP */
+		{IDENTITY__CAPABILITY__TYPE_VOLUME_GROUP, 5}, /* GET_VOLUME_GROUP */
+		{IDENTITY__CAPABILITY__TYPE_VOLUME_GROUP, 6}, /* LIST_VOLUME_GROUPS */
+	};
+	Identity__GetCapabilitiesResponse *response = out;
+
+	for (size_t i = 0; i < ARRAY_COUNT(addons); i++) {
+		Identity__Capability *capability = NEW(call, identity__capability);
+
+		capability->type_case = addons[i].kind;
+		capability->service = NEW(call, identity__capability__feature); /* a union */
+		capability->service->type = addons[i].type;
+		if (addons[i].of_node ? call->config->is_node : call->config->is_controller)
+			APPEND(call, response, capabilities, capability);
+	}
+	return 0;
+}
+
+static const struct grpc_method addons_methods[] = {
+	{"GetIdentity", get_identity},
+	{"GetCapabilities", get_addons},
+	{"Probe", probe},
+	{NULL},
+};
+
+const struct grpc_service addons_identity_service = {&identity__identity__descriptor,
+						     addons_methods};
 
 static int get_info(struct call *call, const void *in, void *out)
 {

@@ -28,7 +28,7 @@
 
 enum role { CONTROLLER = 1, NODE = 2 };
 /* In the order of creation: kubelet connects to the CSI socket once it sees the registration. */
-enum socket_kind { SOCKET_CSI, SOCKET_REGISTRATION, SOCKET_COUNT };
+enum socket_kind { SOCKET_CSI, SOCKET_ADDONS, SOCKET_REGISTRATION, SOCKET_COUNT };
 
 static const struct {
 	const struct grpc_service *service;
@@ -42,6 +42,11 @@ static const struct {
 	{&group_snapshot_service, CONTROLLER, SOCKET_CSI},
 	{&snapshot_metadata_service, CONTROLLER, SOCKET_CSI},
 	{&node_service, NODE, SOCKET_CSI},
+	{&addons_identity_service, CONTROLLER | NODE, SOCKET_ADDONS},
+	{&replication_service, CONTROLLER, SOCKET_ADDONS},
+	{&volume_group_service, CONTROLLER, SOCKET_ADDONS},
+	{&fence_service, CONTROLLER, SOCKET_ADDONS},
+	{&reclaim_service, NODE, SOCKET_ADDONS},
 	{&registration_service, NODE, SOCKET_REGISTRATION},
 };
 
@@ -65,6 +70,7 @@ static const struct {
 	{"supervisor", NULL, AT(supervisor), "Run this node's attachments"},
 	{"config", "FILE", AT(config.path), "Default: /etc/twinshore/csi.yaml"},
 	{"endpoint", "SOCKET", AT(sockets[SOCKET_CSI]), "unix:///PATH (default: $CSI_ENDPOINT)"},
+	{"addons", "SOCKET", AT(sockets[SOCKET_ADDONS]), "Serve the csi-addons services here"},
 	{"registration", "SOCKET", AT(sockets[SOCKET_REGISTRATION]), "Register with kubelet here"},
 	{"node-name", "NAME", AT(node_name), "Default: the host name"},
 	{"state", "DIRECTORY", AT(config.state_dir), "Default: /run/twinshore-csi"},
@@ -148,6 +154,8 @@ static int configure(struct call *call, struct arguments *args)
 		rc = pool_open(call, config->pools[i]);
 	if (rc != 0)
 		return rc;
+	config->is_controller = args->controller;
+	config->is_node = args->node;
 	gethostname(host, sizeof(host) - 1);
 	config->node_id = call_printf(
 		call, "%s@%s", args->node_name != NULL ? args->node_name : host, config->cluster);

@@ -17,9 +17,11 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "tools/csi/allocation.h"
 #include "tools/csi/filesystem.h"
 #include "tools/csi/id.h"
 #include "tools/csi/mounts.h"
+#include "tools/csi/reclaimspace.pb-c.h"
 #include "tools/csi/services.h"
 #include "tools/csi/staging.h"
 #include "tools/csi/supervisor.h"
@@ -522,3 +524,43 @@ static const struct grpc_method methods[] = {
 };
 
 const struct grpc_service node_service = {&csi__v1__node__descriptor, methods};
+
+static int count_bytes(uint64_t begin, uint64_t end, void *usage)
+{
+	((Reclaimspace__Usage *)usage)->usage_bytes += (int64_t)(end - begin);
+	return 0;
+}
+
+/* The csi-addons sidecar passes only the staging path.  A raw volume has no known free space. */
+static int reclaim_space(struct call *call, const void *in, void *out)
+{
+	const Reclaimspace__NodeRequest *request = in;
+	Reclaimspace__NodeResponse *response = out;
+	const char *path = request->volume_path[0] != '\0' ? request->volume_path
+							   : request->staging_target_path;
+	struct attachment attachment;
+	Staging__Volume *staged;
+	int rc;
+
+	if (path[0] == '\0')
+		return call_fail(call, GRPC_INVALID_ARGUMENT,
+				 "volume_path or staging_target_path is required");
+	response->pre_usage = NEW(call, reclaimspace__usage);
+	response->post_usage = NEW(call, reclaimspace__usage);
+	rc = load_at(call, request->volume_id, path, &staged);
+	if (rc == 0)
+		rc = check_staged(call, staged, SERVED_WAIT_MS, &attachment);
+	if (rc == 0)
+		rc = allocation_scan(call, &attachment, count_bytes, response->pre_usage);
+	if (rc == 0 && !is_block(staged) && !staged->read_only)
+		rc = filesystem_trim(call, staged->path);
+	return rc != 0 ? rc : allocation_scan(call, &attachment, count_bytes, response->post_usage);
+}
+
+static const struct grpc_method reclaim_methods[] = {
+	{"NodeReclaimSpace", reclaim_space, "volume_id", "mount"},
+	{NULL},
+};
+
+const struct grpc_service reclaim_service = {&reclaimspace__reclaim_space_node__descriptor,
+					     reclaim_methods};

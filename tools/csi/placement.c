@@ -24,20 +24,30 @@ struct choice {
 	struct placement placement;
 };
 
-static void measure(struct call *call, const struct pool *pool, struct candidate *candidate)
+/* An outage is not an error, but a site that answers under another name is. */
+static int measure(struct call *call, const struct pool *pool, struct candidate *candidate)
 {
 	Adm__StatusRequest status = ADM__STATUS_REQUEST__INIT;
 	Adm__Response *response;
+	int rc = pool_call(call, pool, candidate->site, REQUEST(STATUS, status, &status),
+			   ADM__RESPONSE__BODY_STATUS, &response);
 
-	if (pool_call(call, pool, candidate->site, REQUEST(STATUS, status, &status),
-		      ADM__RESPONSE__BODY_STATUS, &response) != 0)
-		return;
+	if (rc != 0)
+		return rc == GRPC_INVALID_ARGUMENT ? rc : 0;
 	candidate->reachable =
 		response->status->store != NULL && streq(response->status->store->state, "ok");
 	if (candidate->reachable)
 		candidate->free_bytes = response->status->store->free;
 	else
 		call_set_error(call, "the store of site %s has failed", candidate->site->name);
+	return 0;
+}
+
+static bool needs_sync(const struct storage_class *class)
+{
+	return class->replication.value == REPLICATE_SYNC ||
+	       class->replication.value == REPLICATE_BOTH || class->sync.text[0] != '\0' ||
+	       class->min_isr.value != 0;
 }
 
 static bool is_eligible(const struct storage_class *class, const struct site *site, enum role role)
@@ -47,13 +57,14 @@ static bool is_eligible(const struct storage_class *class, const struct site *si
 	if (named[role][0] != '\0')
 		return streq(named[role], site->name);
 	return !streq(named[SYNC], site->name) && !streq(named[ASYNC], site->name) &&
-	       (role == ASYNC || !site->async);
+	       (role == ASYNC || !site->async ||
+		(role == PRIMARY && site->local && !needs_sync(class)));
 }
 
 static bool is_better(const struct choice *choice, enum role role, const struct candidate *a,
 		      const struct candidate *b)
 {
-	if (a->site->async != b->site->async)
+	if (role == ASYNC && a->site->async != b->site->async)
 		return a->site->async;
 	if (a->reachable != b->reachable)
 		return a->reachable;
@@ -104,8 +115,7 @@ static int place_in_pool(struct call *call, struct choice *choice)
 	const struct storage_class *class = choice->class;
 	struct placement *p = &choice->placement;
 	uint64_t kind = class->replication.value;
-	bool sync = kind == REPLICATE_SYNC || kind == REPLICATE_BOTH ||
-		    class->sync.text[0] != '\0' || class->min_isr.value != 0;
+	bool sync = needs_sync(class);
 	bool async =
 		kind == REPLICATE_ASYNC || kind == REPLICATE_BOTH || class->async.text[0] != '\0';
 	bool automatic = kind == REPLICATE_AUTO && !sync && !async, reachable;
@@ -117,11 +127,12 @@ static int place_in_pool(struct call *call, struct choice *choice)
 				 class->replication.text);
 	for (size_t i = 0; i < p->pool->n_sites; i++) {
 		choice->candidates[i].site = p->pool->sites[i];
-		measure(call, p->pool, &choice->candidates[i]);
+		if (measure(call, p->pool, &choice->candidates[i]) != 0)
+			return GRPC_INVALID_ARGUMENT;
 	}
 	p->primary = assign(choice, PRIMARY);
 	reachable = !p->degraded;
-	if (sync || automatic)
+	if (sync || (automatic && p->primary != NULL && !p->primary->async))
 		p->sync = assign(choice, SYNC);
 	if (async || (automatic && p->sync == NULL))
 		p->async = assign(choice, ASYNC);

@@ -40,6 +40,7 @@ int engine_status(const char *code)
 		{"exists", GRPC_ALREADY_EXISTS},
 		{"in_use", GRPC_FAILED_PRECONDITION},
 		{"refused", GRPC_FAILED_PRECONDITION},
+		{"read_only", GRPC_FAILED_PRECONDITION},
 		{"version", GRPC_FAILED_PRECONDITION},
 		{"unsupported", GRPC_FAILED_PRECONDITION},
 		{"full", GRPC_RESOURCE_EXHAUSTED},
@@ -165,8 +166,9 @@ static int exchange(struct call *call, struct ts_client *client, const Adm__Requ
 	return 0;
 }
 
-int pool_call(struct call *call, const struct pool *pool, const struct site *site,
-	      Adm__Request *request, Adm__Response__BodyCase body, Adm__Response **ret)
+static int converse(struct call *call, const struct pool *pool, const struct site *site,
+		    Adm__Request *request, Adm__Response__BodyCase body, Adm__Response **ret,
+		    Adm__Loss **ret_loss)
 {
 	struct route *route = site != NULL ? site->route : pool->route;
 	struct ts_client *client = route_borrow(route);
@@ -181,13 +183,18 @@ int pool_call(struct call *call, const struct pool *pool, const struct site *sit
 	if (exchange(call, client, request, site != NULL ? 0 : TS_PRIMARY | TS_RETRY, &response,
 		     &error) < 0) {
 		rc = engine_fail(call, pool, &error);
+		if (ret_loss != NULL && error.detail != NULL && error.detail->loss != NULL)
+			*ret_loss = call_copy(call, &error.detail->loss->base);
 		if (site != NULL && error.detail == NULL &&
 		    monotonic_ms() - began_ms > SITE_TIMEOUT_MS / 2)
 			route->skip_until_ms = monotonic_ms() + SKIP_MS;
 	} else if (site != NULL && !streq(ts_site_name(client), site->name)) {
-		rc = call_fail(call, GRPC_FAILED_PRECONDITION,
-			       "pool %s: %s belongs to site '%s', not %s", pool->name, site->admin,
-			       ts_site_name(client), site->name);
+		rc = call_fail(
+			call, GRPC_INVALID_ARGUMENT,
+			"cannot use site '%s' of pool %s: the site at %s is named '%s'. "
+			"Correct its name or admin address in %s (the chart's value 'pools').",
+			site->name, pool->name, site->admin, ts_site_name(client),
+			call->config->path);
 	} else if (response->body_case != body) {
 		rc = call_fail(call, GRPC_INTERNAL, "pool %s: unexpected response", pool->name);
 	}
@@ -195,6 +202,19 @@ int pool_call(struct call *call, const struct pool *pool, const struct site *sit
 	if (ret != NULL)
 		*ret = response;
 	return rc;
+}
+
+int pool_call(struct call *call, const struct pool *pool, const struct site *site,
+	      Adm__Request *request, Adm__Response__BodyCase body, Adm__Response **ret)
+{
+	return converse(call, pool, site, request, body, ret, NULL);
+}
+
+int pool_command(struct call *call, const struct pool *pool, const struct site *site,
+		 Adm__Request *request, Adm__Loss **ret_loss)
+{
+	request->timeout_ms = PRIMARY_TIMEOUT_MS;
+	return converse(call, pool, site, request, ADM__RESPONSE__BODY_DONE, NULL, ret_loss);
 }
 
 int pool_change(struct call *call, const struct pool *pool, Adm__Request *request)

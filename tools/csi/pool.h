@@ -24,6 +24,9 @@ MUST_CHECK int pool_call(struct call *call, const struct pool *pool, const struc
 
 /* A change at the primary that is answered with Done. */
 MUST_CHECK int pool_change(struct call *call, const struct pool *pool, Adm__Request *request);
+/* A slow change at one site.  If it is refused with a statement of loss, *ret_loss is set to that. */
+MUST_CHECK int pool_command(struct call *call, const struct pool *pool, const struct site *site,
+			    Adm__Request *request, Adm__Loss **ret_loss);
 /* A request to the primary that is answered with one object.  None is GRPC_NOT_FOUND. */
 MUST_CHECK int pool_object(struct call *call, const struct pool *pool, Adm__Request *request,
 			   Adm__Object **ret);

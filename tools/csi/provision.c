@@ -10,6 +10,7 @@
 
 #include "tools/csi/capability.h"
 #include "tools/csi/groups.h"
+#include "tools/csi/ownership.h"
 #include "tools/csi/placement.h"
 #include "tools/csi/services.h"
 #include "tools/csi/volume.h"
@@ -150,7 +151,10 @@ static int create_in_group(struct call *call, const struct survey *survey,
 static int remove_volume(struct call *call, const struct found *found)
 {
 	Adm__VolumeDelete request = ADM__VOLUME_DELETE__INIT;
+	int rc = ownership_drop_stale_hold(call, found);
 
+	if (rc != 0)
+		return rc;
 	request.group = found->object->group;
 	request.name = found->object->name;
 	return pool_change(call, found->pool, REQUEST(VOLUME_DELETE, volume_delete, &request));

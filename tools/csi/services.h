@@ -16,5 +16,8 @@ extern const struct grpc_service identity_service, registration_service, node_se
 extern const struct grpc_service group_snapshot_service, snapshot_metadata_service;
 /* The parts of csi.v1.Controller. */
 extern const struct grpc_service provision_service, volume_service, snapshot_service;
+/* csi-addons. */
+extern const struct grpc_service addons_identity_service, replication_service, volume_group_service;
+extern const struct grpc_service fence_service, reclaim_service;
 
 #endif

@@ -60,14 +60,6 @@ static Csi__V1__VolumeGroupSnapshot *describe_group(struct call *call, const Adm
 	return group;
 }
 
-static bool contains(char *const *ids, size_t count, const char *id)
-{
-	for (size_t i = 0; i < count; i++)
-		if (streq(ids[i], id))
-			return true;
-	return false;
-}
-
 /* Whether the volume or snapshot ids name exactly the members, in any order. */
 static bool has_members(struct call *call, const Adm__Object *object, char *const *ids,
 			size_t count, enum id_kind kind)
@@ -75,8 +67,9 @@ static bool has_members(struct call *call, const Adm__Object *object, char *cons
 	for (size_t i = 0; i < object->n_members; i++) {
 		const Csi__V1__Snapshot *member = describe(call, object, object->members[i]);
 
-		if (!contains(ids, count,
-			      kind == ID_VOLUME ? member->source_volume_id : member->snapshot_id))
+		if (!strings_contain(ids, count,
+				     kind == ID_VOLUME ? member->source_volume_id
+						       : member->snapshot_id))
 			return false;
 	}
 	return object->n_members == count;
@@ -92,7 +85,7 @@ static int take(struct call *call, char *name, const char *kind, char *const *so
 
 		if (rc != 0)
 			return rc;
-		if (contains(sources, i, sources[i]))
+		if (strings_contain(sources, i, sources[i]))
 			return call_fail(call, GRPC_INVALID_ARGUMENT, "%s is listed twice",
 					 sources[i]);
 		if (i > 0 && !streq(create.group, ret->id.group))

@@ -12,6 +12,9 @@
 
 #include "tools/csi/capability.h"
 #include "tools/csi/listing.h"
+#include "tools/csi/network_fence.h"
+#include "tools/csi/ownership.h"
+#include "tools/csi/roles.h"
 #include "tools/csi/services.h"
 #include "tools/csi/storage_class.h"
 
@@ -75,16 +78,11 @@ static void count_held(struct call *call, const Adm__Object *object, void *arg)
 	load->volumes += object->holder != NULL && streq(object->holder->node, load->node);
 }
 
-static int check_node_limit(struct call *call, const char *node)
+static int check_node_limit(struct call *call, const struct survey *survey, const char *node)
 {
 	struct node_load load = {node};
-	struct survey survey;
-	int rc = call_lock(call, "node", node, NODE_LOCK_WAIT_MS);
+	int rc = catalog_search(call, survey, ADM__OBJECT_KIND__VOLUME, "", count_held, &load);
 
-	if (rc != 0)
-		return rc;
-	catalog_survey(call, &survey);
-	rc = catalog_search(call, &survey, ADM__OBJECT_KIND__VOLUME, "", count_held, &load);
 	if (rc == 0 && load.volumes >= call->config->max_volumes_per_node)
 		return call_fail(call, GRPC_RESOURCE_EXHAUSTED,
 				 "node %s already has %" PRIu64 " volumes (max_volumes_per_node)",
@@ -100,30 +98,51 @@ static int change_holder(struct call *call, struct found *found, Adm__HolderChan
 			   &found->object);
 }
 
+static int find_for_node(struct call *call, const char *volume, const char *node, struct found *ret)
+{
+	int rc = id_parse(call, volume, ID_VOLUME, &ret->id);
+
+	if (rc == 0)
+		rc = replicas_lock(call, ret->id.group);
+	if (rc == 0)
+		rc = catalog_find(call, volume, ID_VOLUME, ret);
+	if (rc == 0 && !id_is_our_node(call->config, node))
+		return call_fail(call, GRPC_NOT_FOUND,
+				 "'%.256s' is not a node of this cluster: expected NODE@%s", node,
+				 call->config->cluster);
+	if (rc != 0 || !group_is_foreign(call, ret->group))
+		return rc;
+	rc = roles_take_fenced(call, ret->id.group);
+	return rc != 0 ? rc : catalog_find_ours(call, volume, ID_VOLUME, ret);
+}
+
 static int publish(struct call *call, const void *in, void *out)
 {
 	const Csi__V1__ControllerPublishVolumeRequest *request = in;
 	Csi__V1__ControllerPublishVolumeResponse *response = out;
 	Adm__HolderChange change = ADM__HOLDER_CHANGE__INIT;
 	struct access access;
+	struct survey survey;
 	struct found found;
 	int rc = capability_parse(call, request->volume_capability, &access);
 
 	if (rc == 0)
-		rc = catalog_find_ours(call, request->volume_id, ID_VOLUME, &found);
+		rc = find_for_node(call, request->volume_id, request->node_id, &found);
+	if (rc == 0)
+		rc = call_lock(call, "node", request->node_id, NODE_LOCK_WAIT_MS);
 	if (rc != 0)
 		return rc;
-	if (!id_is_our_node(call->config, request->node_id))
-		return call_fail(call, GRPC_NOT_FOUND,
-				 "'%.256s' is not a node of this cluster: expected NODE@%s",
-				 request->node_id, call->config->cluster);
-	if (found.object->holder == NULL)
-		rc = check_node_limit(call, request->node_id);
+	catalog_survey(call, &survey);
+	rc = fence_inherit(call, &survey, found.pool, found.group);
+	if (rc == 0 && found.object->holder == NULL)
+		rc = check_node_limit(call, &survey, request->node_id);
 	change.node = request->node_id;
 	change.read_only = request->readonly;
 	change.mode =
 		call_printf(call, "%s%s", access.fs_type[0] != '\0' ? access.fs_type : "block",
 			    access.read_only ? ",ro" : "");
+	if (rc == 0)
+		rc = ownership_prepare_hold(call, &found, &change);
 	if (rc == 0)
 		rc = change_holder(call, &found, &change);
 	if (rc != 0)
@@ -151,6 +170,9 @@ static int unpublish(struct call *call, const void *in, void *out)
 		change.node = found.object->holder->node;
 	if (rc == 0 && id_is_our_node(call->config, change.node))
 		rc = change_holder(call, &found, &change);
+	if (rc == GRPC_FAILED_PRECONDITION && found.object != NULL &&
+	    (found.object->holder == NULL || !streq(found.object->holder->node, change.node)))
+		return 0; /* a demoted group refuses even a change without effect */
 	return rc == GRPC_NOT_FOUND ? 0 : rc;
 }
 

@@ -1,0 +1,131 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Lookups during a disaster.
+ *
+ * The catalog waits for a group's primary.  Here every site is asked once instead, and the one with
+ * the latest epoch is believed, so a former primary that has not heard of its successor is ignored.
+ * The result can be stale; the engine checks each change that is based on it.
+ */
+#include "tools/csi/replicas.h"
+
+#define LOCK_WAIT_MS 30000u
+
+int replicas_lock(struct call *call, const char *group)
+{
+	return call_lock(call, "group", group, LOCK_WAIT_MS);
+}
+
+int replicas_ask(struct call *call, const struct pool *pool, const struct site *site, char *group,
+		 struct report *ret)
+{
+	Adm__StatusRequest request = ADM__STATUS_REQUEST__INIT;
+	const Adm__StatusReply *reply;
+	Adm__Response *response;
+	int rc;
+
+	request.group = group;
+	rc = pool_call(call, pool, site, REQUEST(STATUS, status, &request),
+		       ADM__RESPONSE__BODY_STATUS, &response);
+	if (rc != 0)
+		return rc;
+	reply = response->status;
+	if (reply->n_groups == 0)
+		return call_fail(call, GRPC_NOT_FOUND, "group %s does not exist", group);
+	*ret = (struct report){site, reply->groups[0],
+			       reply->quorum != NULL && streq(reply->quorum->state, "ok")};
+	return 0;
+}
+
+const Adm__Peer *report_peer(const struct report *report, const char *site)
+{
+	for (size_t i = 0; i < report->status->n_peers; i++)
+		if (streq(report->status->peers[i]->site, site))
+			return report->status->peers[i];
+	return NULL;
+}
+
+static bool is_newer(const struct report *a, const struct report *b)
+{
+	if (b->site == NULL || a->status->epoch != b->status->epoch)
+		return b->site == NULL || a->status->epoch > b->status->epoch;
+	return streq(a->status->primary, a->site->name) ||
+	       (!streq(b->status->primary, b->site->name) &&
+		a->status->commit_lsn > b->status->commit_lsn);
+}
+
+static void note_group(struct call *call, const Adm__Object *object, void *arg)
+{
+	((struct replicas *)arg)->group = call_copy(call, &object->base);
+}
+
+static void note_volume(struct call *call, const Adm__Object *object, void *arg)
+{
+	APPEND(call, (struct replicas *)arg, volumes, call_copy(call, &object->base));
+}
+
+static int load_objects(struct call *call, char *name, struct replicas *replicas)
+{
+	struct surveyed_group source = {replicas->pool, replicas->newest.site,
+					&(Adm__Object){.name = name}};
+	int rc = catalog_list(call, &source, ADM__OBJECT_KIND__GROUP, note_group, replicas);
+
+	if (rc == 0 && replicas->group == NULL)
+		return call_fail(call, GRPC_ABORTED, "group %s is being deleted", name);
+	return rc != 0 ? rc
+		       : catalog_list(call, &source, ADM__OBJECT_KIND__VOLUME, note_volume,
+				      replicas);
+}
+
+int replicas_load(struct call *call, char *group, struct replicas *ret)
+{
+	const struct pool *tagged = catalog_tagged_pool(call->config, group);
+	const char *outage = NULL;
+
+	*ret = (struct replicas){0};
+	for (size_t p = 0; p < call->config->n_pools; p++) {
+		const struct pool *pool = call->config->pools[p];
+
+		for (size_t i = 0; (tagged == NULL || pool == tagged) && i < pool->n_sites; i++) {
+			struct report report;
+			int rc = replicas_ask(call, pool, pool->sites[i], group, &report);
+
+			if (rc != 0 && rc != GRPC_NOT_FOUND)
+				outage = call_printf(call, "%s", call->error);
+			if (rc == 0 && report.status->mode[0] == '\0')
+				outage = report.status->reason;
+			if (rc != 0 || report.status->mode[0] == '\0')
+				continue;
+			if (ret->pool != NULL && ret->pool != pool)
+				return call_fail(call, GRPC_INVALID_ARGUMENT,
+						 "group %s exists in pools %s and %s", group,
+						 ret->pool->name, pool->name);
+			ret->pool = pool;
+			if (is_newer(&report, &ret->newest))
+				ret->newest = report;
+			if (report.site->local && is_newer(&report, &ret->local))
+				ret->local = report;
+		}
+	}
+	if (ret->pool != NULL)
+		return load_objects(call, group, ret);
+	if (outage != NULL)
+		return call_fail(call, GRPC_UNAVAILABLE, "cannot find group %s: %s", group, outage);
+	return call_fail(call, GRPC_NOT_FOUND, "group %s does not exist", group);
+}
+
+int replicas_volume(struct call *call, const struct replicas *replicas, const char *name,
+		    Adm__Object **ret)
+{
+	const Adm__Object *group = replicas->group;
+
+	for (size_t i = 0; i < replicas->n_volumes; i++) {
+		*ret = replicas->volumes[i];
+		if (streq((*ret)->name, name))
+			return 0;
+	}
+	if (group->current)
+		return call_fail(call, GRPC_NOT_FOUND, "%s/%s does not exist", group->name, name);
+	return call_fail(call, GRPC_UNAVAILABLE,
+			 "cannot find %s/%s: %s has no copy of it, and no primary is reachable",
+			 group->name, name, replicas->newest.site->name);
+}
