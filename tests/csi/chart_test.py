@@ -33,7 +33,8 @@ def render(values):
 
 def check_configs(build, directory, members):
     """Returns how many members are in the quorum."""
-    chart = render({"sites.members": members})
+    chart = render({"sites.members": members, "addons.enabled": True, "addons.reclaimSpace": bool(members),
+                    "agent.enabled": True})
     configs = [textwrap.dedent(text) for text in re.findall(r"\.yaml: \|\n((?:    .*\n)+)", chart.stdout)]
     expect("the driver and each member have a configuration", len(configs) == 1 + len(members), chart.stderr)
     for config in configs:
@@ -53,6 +54,7 @@ def run(arguments):
     mistakes = {"nbdsecret": {"sites.nbdsecret": "a"}, "'snapshot'": {"snapshot.enabled": True},
                 "snapshots.enabled": {"snapshots.groups": True}, "pullSecrets": {"image.pullSecrets": ["a"]},
                 "add a witness": {"sites.members": [EAST, WEST]}, "config/nbd": {"sites.config.nbd.tls": "off"},
+                "addons.enabled": {"addons.reclaimSpace": True}, "agent.enabled": {"agent.standby": True},
                 "portOffset": {"sites.members": [EAST, {**SOUTH, "address": EAST["address"]}]}}
     ctl = find_bin(arguments[0], "twinshore")
     with tempfile.TemporaryDirectory() as directory:

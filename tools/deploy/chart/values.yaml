@@ -16,7 +16,7 @@ pools: []
 #    adminSecret: twinshore-admin # for the controller, with the operator role
 #    nbdSecret: twinshore-nbd # for the nodes; omit it for NBD without TLS
 #    sites:
-#      - {name: east, admin: 10.0.0.1, nbd: 10.0.0.1}
+#      - {name: east, admin: 10.0.0.1, nbd: 10.0.0.1, local: true} # near this cluster; default: the first site
 #      - {name: west, admin: 10.0.0.2, nbd: 10.0.0.2}
 #      - {name: south, admin: 10.1.0.1, nbd: 10.1.0.1, async: true}
 
@@ -69,6 +69,22 @@ livenessProbe: {initialDelaySeconds: 30, periodSeconds: 60, timeoutSeconds: 30}
 snapshots:
   enabled: false
   groups: false
+
+# The agent of `twinshore app`. It can read every object, including Secrets, and runs where the controller may.
+agent:
+  enabled: false
+  standby: false # for warm standby and automatic failover into this cluster: the agent may then change every object
+  extraArgs: []
+  resources:
+    requests: {cpu: 10m, memory: 64Mi}
+
+# Requires the csi-addons CRDs and controller; see docs/csi-addons.md.
+addons:
+  enabled: false
+  reclaimSpace: false # adds the sidecar to the node pods too
+  image: quay.io/csiaddons/k8s-sidecar:v0.13.0
+  controllerPort: 7790
+  nodePort: 7791 # on the host's network
 
 # A sidecar with an empty image is left out.
 sidecars:

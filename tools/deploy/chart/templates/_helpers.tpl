@@ -19,6 +19,47 @@ metadata:
 securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
 {{- end }}
 
+{{/* What the pods of the controller and the agent have in common. */}}
+{{- define "twinshore.controllerPod" -}}
+priorityClassName: system-cluster-critical
+hostNetwork: {{ .Values.controller.hostNetwork }}
+dnsPolicy: ClusterFirstWithHostNet
+imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
+nodeSelector: {{ toJson .Values.controller.nodeSelector }}
+tolerations: {{ toJson .Values.controller.tolerations }}
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  seccompProfile: {type: RuntimeDefault}
+{{- end }}
+
+{{/* Takes the root context and the port at which the csi-addons controller reaches the sidecar. */}}
+{{- define "twinshore.addonsSidecar" -}}
+{{- $values := (first .).Values -}}
+- name: csi-addons
+  image: {{ quote $values.addons.image }}
+  args:
+    - --csi-addons-address=unix:///csi/addons.sock
+    - --controller-port={{ last . }}
+    - --node-id=$(NODE_NAME)
+    - --pod=$(POD_NAME)
+    - --pod-uid=$(POD_UID)
+    - --namespace={{ (first .).Release.Namespace }}
+    - --stagingpath={{ $values.node.kubeletDir }}/plugins/kubernetes.io/csi/
+  env:
+    - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+    - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+    - {name: POD_UID, valueFrom: {fieldRef: {fieldPath: metadata.uid}}}
+  ports:
+    - {name: csi-addons, containerPort: {{ last . }}}
+  resources: {{ toJson $values.controller.resources }}
+  {{- include "twinshore.unprivileged" . | nindent 2 }}
+  volumeMounts:
+    - {name: socket, mountPath: /csi}
+{{- end }}
+
 {{/* Takes the root context and the path of the CSI socket. */}}
 {{- define "twinshore.liveness" -}}
 livenessProbe:
@@ -68,15 +109,16 @@ livenessProbe:
 {{- toJson $pools }}
 {{- end }}
 
-{{/* The volume for /etc/twinshore. Takes the root context and the certificates to include: admin, nbd or none. */}}
+{{/* The volume for /etc/twinshore. Takes the root context and the certificates to include: admin, nbd, both or none. */}}
 {{- define "twinshore.configVolume" -}}
-{{- $kind := last . -}}
+{{- $kinds := rest . -}}
 - name: config
   projected:
     defaultMode: 0440
     sources:
       - configMap: {name: {{ (first .).Release.Name }}-csi}
       {{- range $pool := include "twinshore.pools" (first .) | fromJsonArray }}
+      {{- range $kind := $kinds }}
       {{- with get $pool (print $kind "Secret") }}
       - secret:
           name: {{ quote . }}
@@ -84,6 +126,7 @@ livenessProbe:
             - {key: ca.crt, path: {{ $kind }}/{{ $pool.name }}/ca-cert.pem}
             - {key: tls.crt, path: {{ $kind }}/{{ $pool.name }}/client-cert.pem}
             - {key: tls.key, path: {{ $kind }}/{{ $pool.name }}/client-key.pem}
+      {{- end }}
       {{- end }}
       {{- end }}
 {{- end }}

@@ -13,22 +13,11 @@ spec:
         checksum/config: {{ include "twinshore.config" . | sha256sum | quote }}
     spec:
       serviceAccountName: {{ .Release.Name }}-controller
-      priorityClassName: system-cluster-critical
-      hostNetwork: {{ .Values.controller.hostNetwork }}
-      dnsPolicy: ClusterFirstWithHostNet
-      imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
-      nodeSelector: {{ toJson .Values.controller.nodeSelector }}
-      tolerations: {{ toJson .Values.controller.tolerations }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        seccompProfile: {type: RuntimeDefault}
+      {{- include "twinshore.controllerPod" . | nindent 6 }}
       containers:
         - name: driver
           {{- include "twinshore.image" . | nindent 10 }}
-          command: [twinshore-csi, --controller, --endpoint, /csi/csi.sock]
+          command: [twinshore-csi, --controller, --endpoint, /csi/csi.sock{{ if .Values.addons.enabled }}, --addons, /csi/addons.sock{{ end }}]
           args: {{ toJson .Values.controller.extraArgs }}
           resources: {{ toJson .Values.controller.resources }}
           {{- include "twinshore.unprivileged" . | nindent 10 }}
@@ -55,6 +44,9 @@ spec:
           volumeMounts:
             - {name: socket, mountPath: /csi}
         {{- end }}
+        {{- end }}
+        {{- if .Values.addons.enabled }}
+        {{- include "twinshore.addonsSidecar" (list . .Values.addons.controllerPort) | nindent 8 }}
         {{- end }}
         {{- range .Values.controller.extraContainers }}
         - {{ toJson . }}

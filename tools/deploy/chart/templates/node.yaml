@@ -2,6 +2,7 @@
 {{- $socket := printf "%s/plugins/%s/csi.sock" $kubelet .Values.driver }}
 {{- range $role := list "node" "supervisor" }}
 {{- $labels := include "twinshore.labels" (list $ $role) }}
+{{- $reclaims := and (eq $role "node") $.Values.addons.reclaimSpace }}
 ---
 apiVersion: apps/v1
 kind: DaemonSet
@@ -18,7 +19,11 @@ spec:
       annotations:
         checksum/config: {{ include "twinshore.config" $ | sha256sum | quote }}
     spec:
-      automountServiceAccountToken: false
+      automountServiceAccountToken: {{ $reclaims }}
+      {{- if $reclaims }}
+      serviceAccountName: {{ $.Release.Name }}-node
+      securityContext: {runAsUser: 0} # the owner of the socket
+      {{- end }}
       priorityClassName: system-node-critical
       hostNetwork: true # the nbd driver's netlink family exists only there
       dnsPolicy: ClusterFirstWithHostNet
@@ -36,6 +41,9 @@ spec:
             - --node-name=$(NODE_NAME)
             - --endpoint={{ $socket }}
             - --registration={{ $kubelet }}/plugins_registry/{{ $.Values.driver }}.sock
+            {{- if $reclaims }}
+            - --addons=/csi/addons.sock
+            {{- end }}
           env:
             - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
           {{- include "twinshore.liveness" (list $ $socket) | nindent 10 }}
@@ -49,7 +57,14 @@ spec:
             {{- else }}
             - {name: modules, mountPath: /lib/modules, readOnly: true}
             {{- end }}
+        {{- if $reclaims }}
+            - {name: socket, mountPath: /csi}
+        {{- include "twinshore.addonsSidecar" (list $ $.Values.addons.nodePort) | nindent 8 }}
+        {{- end }}
       volumes:
+        {{- if $reclaims }}
+        - {name: socket, emptyDir: {}}
+        {{- end }}
         - {name: state, hostPath: {path: /run/{{ $.Values.driver }}, type: DirectoryOrCreate}}
         - {name: dev, hostPath: {path: /dev, type: Directory}}
         {{- if eq $role "node" }}

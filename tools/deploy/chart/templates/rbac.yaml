@@ -1,4 +1,4 @@
-# These rights are for the sidecars. The driver does not use the Kubernetes API, and node pods have no token.
+# These rights are for the sidecars. The driver does not use the Kubernetes API.
 {{- $name := printf "%s-controller" .Release.Name }}
 apiVersion: v1
 kind: ServiceAccount
@@ -20,7 +20,8 @@ rules:
   - {apiGroups: [storage.k8s.io], resources: [volumeattachments], verbs: [get, list, watch, patch]}
   - {apiGroups: [storage.k8s.io], resources: [volumeattachments/status], verbs: [patch]}
   {{- if .Values.snapshots.enabled }}
-  - {apiGroups: [snapshot.storage.k8s.io], resources: [volumesnapshots, volumesnapshotclasses], verbs: [get, list, watch]}
+  - {apiGroups: [snapshot.storage.k8s.io], resources: [volumesnapshotclasses], verbs: [get, list, watch]}
+  - {apiGroups: [snapshot.storage.k8s.io], resources: [volumesnapshots], verbs: [get, list, watch, update]}
   - apiGroups: [snapshot.storage.k8s.io]
     resources: [volumesnapshotcontents, volumesnapshotcontents/status]
     verbs: [get, list, watch, update, patch]
