@@ -69,13 +69,18 @@ def busybox_root(root, programs=()):
         os.symlink("busybox", f"{root}/bin/{applet}")
 
 
-def image(path, name, programs=()):
-    """Write an image archive of busybox and `programs`. It is not compressed, because the guest's CPU is slow."""
+def image(path, name, programs=(), files=None):
+    """Write an image archive of busybox, `programs`, and `files`, which maps paths in the image to paths here.
+
+    It is not compressed, because the guest's CPU is slow.
+    """
     layer = io.BytesIO()
     with tempfile.TemporaryDirectory() as root, tarfile.open(fileobj=layer, mode="w") as tar:
         os.chmod(root, 0o755)
         busybox_root(root, programs)
         tar.add(root, ".")
+        for inside, here in (files or {}).items():
+            tar.add(here, f".{inside}")
     config = {"architecture": "amd64", "os": "linux", "config": {"Env": ["PATH=/bin"], "Cmd": ["sleep", "1000000"]},
               "rootfs": {"type": "layers", "diff_ids": ["sha256:" + hashlib.sha256(layer.getvalue()).hexdigest()]}}
     manifest = [{"Config": "config.json", "RepoTags": [name], "Layers": ["layer.tar"]}]

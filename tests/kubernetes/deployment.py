@@ -46,15 +46,17 @@ def chart_values(node, cluster):
 
 
 @contextlib.contextmanager
-def deployed(pool, node_count, values=None, cluster="test"):
+def deployed(pool, node_count, values=None, cluster="test", home=None, images=()):
     """Yield a control plane and its nodes. The driver uses `pool`, and its controller runs on the last node."""
-    sites = pool.entry()["sites"]
+    sites = pool.entry(home=home)["sites"]
     ports = [int(site[kind].split(":")[1]) for site in sites for kind in ("admin", "nbd")]
     programs = [program(pool.build), *map(pool.bin, ("twinshore", "twinshored", "twinshore-witness")),
                 "mkfs.ext4", "e2fsck", "resize2fs", "mkfs.xfs", "xfs_growfs", "socat"]
+    if "agent" in (values or {}):
+        programs.append(f"{pool.build}/tools/app/twinshore-app")
     with ControlPlane() as plane:
         archive = image(f"{plane.dir}/twinshore.tar", IMAGE_NAME, programs)
-        nodes = [Node(plane, i + 1, [archive], ports) for i in range(node_count)]
+        nodes = [Node(plane, i + 1, [archive, *images], [*ports, plane.etcd_ports[0]]) for i in range(node_count)]
         plane.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": SYSTEM}}, *snapshot_definitions(),
                     *(secret(pool, name) for name in ("csi-admin", "csi-nbd", *pool.all)))
         for node in nodes:

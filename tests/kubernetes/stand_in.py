@@ -4,6 +4,7 @@
 No distribution packages those programs. This polls the API and makes the calls that they would make, using the
 chart's service account for all but the snapshot controller's part. It is for tests only.
 """
+import http.client
 import threading
 
 from cluster import Failed
@@ -54,12 +55,18 @@ class StandIn:
         self.stopping.set()
         self.thread.join(60)
 
+    def listed(self, path):
+        try:
+            return self.api.items(path)
+        except (OSError, http.client.HTTPException):  # a scene has killed the control plane
+            return []
+
     def loop(self):
         while not self.stopping.wait(1):
             for path, handle in (("/api/v1/persistentvolumeclaims", self.claim), (VOLUMES, self.volume),
                                  (ATTACHMENTS, self.attachment), (f"{SNAPSHOTS}/volumesnapshots", self.snapshot),
                                  (CONTENTS, self.content)):
-                for item in self.api.items(path):
+                for item in self.listed(path):
                     try:
                         handle(item["metadata"], item["spec"], item.get("status", {}))
                     except (Failed, OSError) as e:

@@ -25,6 +25,7 @@ from machine import kernel, sh
 # Services lie inside QEMU's private network, so that QEMU itself can carry the service "kubernetes".
 SERVICES, API_IN_GUEST = "10.0.2.128/25", "10.0.2.129"
 NODE_ADDRESS, HOST_IN_GUEST = "10.0.2.15", "10.0.2.4"
+SERVICE_PORT = 5432
 
 
 def wait(what, condition, seconds=600):
@@ -101,6 +102,15 @@ class ControlPlane(Api):
                                                     stderr=log, env={}, preexec_fn=die_with_parent)
 
     def __enter__(self):
+        return self.boot()
+
+    def kill(self):
+        """The nodes keep running. `boot` resumes with the same state."""
+        for name in ("kube-scheduler", "kube-controller-manager", "kube-apiserver", "etcd"):
+            self.processes[name].kill()
+            self.processes[name].wait()
+
+    def boot(self):
         etcd, peer = (f"http://127.0.0.1:{port}" for port in self.etcd_ports)
         tokens = write(f"{self.dir}/tokens", f"{self.token},admin,admin,system:masters\n")
         self.start("etcd", f"--data-dir={self.dir}/etcd", f"--listen-client-urls={etcd}",
@@ -151,11 +161,12 @@ class ControlPlane(Api):
 class Node:
     """A guest with containerd and kubelet. Its name is a loopback address, at which the host reaches it.
 
-    The guest reaches the host's `host_ports` at HOST_IN_GUEST. Its own `spare_port` is forwarded for the test's use.
+    The guest reaches the host's `host_ports` at HOST_IN_GUEST. Its own `spare_port` is forwarded for the test's use,
+    and `service_port` on the host leads to SERVICE_PORT.
     """
 
     def __init__(self, plane, number, images=(), host_ports=()):
-        self.name, (port, self.spare_port) = f"127.0.1.{number}", free_ports(2)
+        self.name, (port, self.spare_port, self.service_port) = f"127.0.1.{number}", free_ports(3)
         seed = f"{plane.dir}/node{number}"
         write(f"{seed}/settings", f"NAME={self.name}\nPORT={port}\n")
         write(f"{seed}/kubeconfig", plane.config(f"https://{API_IN_GUEST}"))
@@ -168,19 +179,25 @@ class Node:
         targets = {f"{API_IN_GUEST}:443": plane.port, **{f"{HOST_IN_GUEST}:{p}": p for p in host_ports}}
         network = ["user,id=net,restrict=on,ipv6=off",
                    *(f"hostfwd=tcp:{self.name}:{p}-:{p}" for p in (port, self.spare_port)),
+                   f"hostfwd=tcp:{self.name}:{self.service_port}-:{SERVICE_PORT}",
                    *(f"guestfwd=tcp:{at}-cmd:socat -lf/dev/null - TCP:127.0.0.1:{p},,nodelay"
                      for at, p in targets.items())]
-        self.qemu = plane.processes[self.name] = subprocess.Popen(
+        self.plane, self.qemu = plane, None
+        self.command = (
             ["qemu-system-x86_64", "-accel", "tcg,thread=single,tb-size=256", "-cpu", "qemu64", "-m", "1536",
              "-nographic", "-no-reboot", "-nodefaults", "-serial", "stdio", "-kernel", f"{kernel(CACHE)}/boot/vmlinux",
              "-initrd", f"{CACHE}/initramfs",
              "-append", "console=ttyS0 quiet loglevel=1 panic=-1 mitigations=off no_timer_check apparmor=0",
              "-drive", f"file={CACHE}/node.img,format=raw,if=virtio,snapshot=on",
              "-drive", f"file={seed}.tar,format=raw,if=virtio",
-             "-netdev", ",".join(network), "-device", "virtio-net-pci,netdev=net,romfile="],
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-            env={"PATH": os.environ["PATH"], "TMPDIR": plane.dir}, preexec_fn=die_with_parent)
-        self.plane = plane
+             "-netdev", ",".join(network), "-device", "virtio-net-pci,netdev=net,romfile="])
+        self.boot()
+
+    def boot(self):
+        """Each boot starts from a fresh disk."""
+        self.qemu = self.plane.processes[self.name] = subprocess.Popen(
+            self.command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+            env={"PATH": os.environ["PATH"], "TMPDIR": self.plane.dir}, preexec_fn=die_with_parent)
 
     def wait_ready(self):
         self.answer(900)
