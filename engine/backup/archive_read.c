@@ -64,7 +64,8 @@ struct archive_read {
 	struct completion *done;
 
 	/* the frame under way */
-	uint8_t *frame;
+	const uint8_t *frame; /* in what is fed if it is whole there, otherwise in `pieces` */
+	uint8_t *pieces;
 	uint32_t frame_bytes; /* of it there */
 	bool checked;	      /* its sums are right */
 	struct archive_header header;
@@ -107,7 +108,7 @@ int archive_read_open(struct env *env, struct conductor *c, struct store *store,
 	a->c = c;
 	a->store = store;
 	op_init(&a->op, env->ready, read_step);
-	a->frame = malloc(ARCHIVE_FRAME_BYTES_MAX);
+	a->frame = a->pieces = malloc(ARCHIVE_FRAME_BYTES_MAX);
 	if (a->frame == NULL || pack_open(&a->pack) < 0 ||
 	    archive_slots_open(env, &a->op, &a->slots) < 0) {
 		archive_read_abandon(&a);
@@ -444,7 +445,16 @@ static bool frame_collect(struct archive_read *a, uint32_t want)
 
 	if (n > a->data_bytes)
 		n = a->data_bytes;
-	memcpy(a->frame + a->frame_bytes, a->data, n);
+	if (a->frame_bytes == 0)
+		a->frame = a->data;
+	/* What was fed may go once it is used up, so an unfinished frame moves out of it. */
+	if (a->frame != a->pieces && n == a->data_bytes &&
+	    (a->frame_bytes + n < want || want == ARCHIVE_HEADER_BYTES)) {
+		memcpy(a->pieces, a->frame, a->frame_bytes);
+		a->frame = a->pieces;
+	}
+	if (a->frame == a->pieces)
+		memcpy(a->pieces + a->frame_bytes, a->data, n);
 	a->frame_bytes += n;
 	a->data += n;
 	a->data_bytes -= n;
@@ -739,6 +749,6 @@ void archive_read_abandon(struct archive_read **ap)
 	archive_slots_free(&a->slots);
 	pack_close(&a->pack);
 	label_set_clear(&a->labels);
-	free(a->frame);
+	free(a->pieces);
 	free(a);
 }

@@ -13,7 +13,7 @@
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 
-#define SLOTS 8u
+#define SLOTS 32u
 #define PIECE_BLOCKS_MAX (IO_BYTES_MAX / BLOCK_BYTES)
 
 struct archive_slots {

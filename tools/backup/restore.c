@@ -4,13 +4,14 @@
  *
  * The point's chain is merged into one full archive (proto/archive.md) and streamed to the site.
  * The daemon imports it into a staging replica, which becomes visible only if its content digest is
- * that of the original snapshot.  Adopting the imported group then makes it writable.  We build the
- * next part of the stream while the daemon stores the previous one.
+ * that of the original snapshot.  Adopting the imported group then makes it writable.  Several parts
+ * of the stream are in flight, so that neither side waits for the other.
  */
 #include "tools/backup/layer.h"
 #include "tools/backup/site.h"
 
 #define PART_BYTES (960u << 10)
+#define PARTS_IN_FLIGHT 4u
 #define KEEPALIVE_NS (20 * SEC_NS) /* the daemon closes an idle connection */
 
 struct restore {
@@ -19,22 +20,25 @@ struct restore {
 	struct point_content content;
 	uint32_t slots[VOLUMES_MAX]; /* of the layer's volumes */
 	uint64_t frames, sum, data_blocks;
-	bool awaiting;		  /* the response to a part */
+	uint32_t unanswered;	  /* parts */
 	struct archive_data head; /* of the frame that is being filled */
 	uint32_t part_bytes;
 	uint64_t sent_ns;
 	uint8_t part[OBJECT_BYTES_MAX]; /* first holds the point's object */
 };
 
-static int await_part(struct restore *r, struct ts_error *error)
+/* Wait until at most this many parts are unanswered. */
+static int await_parts(struct restore *r, uint32_t unanswered, struct ts_error *error)
 {
-	Adm__Response *response = NULL;
-	int rc = r->awaiting ? ts_receive(r->client, NULL, &response, error) : 0;
+	while (r->unanswered > unanswered) {
+		Adm__Response *response;
 
-	r->awaiting = false;
-	if (rc == 0)
+		r->unanswered--;
+		if (ts_receive(r->client, NULL, &response, error) < 0)
+			return -1;
 		ts_response_free(response);
-	return rc;
+	}
+	return 0;
 }
 
 static int send_part(struct restore *r, bool last, struct ts_error *error)
@@ -47,11 +51,12 @@ static int send_part(struct restore *r, bool last, struct ts_error *error)
 	m.new_group = (char *)r->new_group;
 	request.timeout_ms = SITE_BULK_TIMEOUT_MS;
 	r->part_bytes = 0;
-	if (await_part(r, error) < 0 || ts_send(r->client, &request, 0, error) < 0)
+	if (await_parts(r, PARTS_IN_FLIGHT - 1, error) < 0 ||
+	    ts_send(r->client, &request, TS_PIPELINE, error) < 0)
 		return -1;
-	r->awaiting = true;
+	r->unanswered++;
 	r->sent_ns = monotonic_ns();
-	return last ? await_part(r, error) : 0;
+	return last ? await_parts(r, 0, error) : 0;
 }
 
 static uint8_t *frame_head(struct restore *r)
@@ -137,7 +142,7 @@ static int import(struct restore *r, const struct catalog *c, const struct point
 
 	if (frame_end(r, ARCHIVE_BEGIN, archive_begin_encode(frame_head(r), &r->content.begin), 0,
 		      error) < 0 ||
-	    await_part(r, error) < 0)
+	    await_parts(r, 0, error) < 0)
 		return -1;
 	for (uint32_t next = 0; next < r->content.labels.count;)
 		if (frame_end(r, ARCHIVE_LABELS,

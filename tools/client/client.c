@@ -38,6 +38,7 @@ struct call {
 	unsigned flags;
 	bool changes, follows; /* from the command table */
 	bool pending;	       /* a response is due from the current site */
+	uint32_t queued;       /* responses that are due after that one */
 	bool answered, uncertain, unlimited;
 	uint32_t timeout_ms;
 	uint64_t deadline_ms;
@@ -278,14 +279,53 @@ int ts_connect(struct ts_client *c, struct ts_error *error)
 	return call_route(c, error);
 }
 
+static int call_encode(struct ts_client *c, const Adm__Request *request, unsigned flags,
+		       struct ts_error *error)
+{
+	Adm__Request copy = *request;
+	int rc;
+
+	copy.id = ++c->id;
+	copy.timeout_ms = c->call.timeout_ms;
+	copy.primary_only |= (flags & TS_PRIMARY) != 0;
+	free(c->call.frame);
+	c->call.frame = NULL;
+	rc = frame_encode(&copy.base, &c->call.frame, &c->call.bytes);
+	if (rc < 0)
+		return tsi_fail(error, err_admin_code(rc), "", "cannot send the request: %s",
+				err_text(rc));
+	return 0;
+}
+
+static int call_append(struct ts_client *c, const Adm__Request *request, unsigned flags,
+		       struct ts_error *error)
+{
+	struct tsi_connection *site = &c->sites[c->current];
+	struct call *call = &c->call;
+
+	call->answered = true; /* binds the call to this site */
+	call->deadline_ms = tsi_now_ms() + call->timeout_ms;
+	site->deadline_ms = call_limit_ms(call);
+	if (call_encode(c, request, flags, error) == 0 &&
+	    tsi_write(site, call->frame, call->bytes, error) == 0) {
+		call->queued++;
+		return 0;
+	}
+	error->uncertain = call->changes;
+	call_reset(c, 0);
+	return -1;
+}
+
 int ts_send(struct ts_client *c, const Adm__Request *request, unsigned flags,
 	    struct ts_error *error)
 {
 	const struct admin_command *command = admin_command_find(request);
 	bool is_local = command != NULL && admin_command_is_local(command, request);
-	Adm__Request copy = *request;
-	int rc;
 
+	if ((flags & TS_PIPELINE) != 0 && c->call.pending) {
+		c->call.changes |= command == NULL || command->audited;
+		return call_append(c, request, flags, error);
+	}
 	call_reset(c, request->timeout_ms);
 	if (is_local && c->count > 1 && c->selected[0] == '\0')
 		return tsi_fail(error, "usage", "Pass only the address of that site.",
@@ -294,14 +334,7 @@ int ts_send(struct ts_client *c, const Adm__Request *request, unsigned flags,
 	c->call.flags = flags;
 	c->call.changes = command == NULL || command->audited;
 	c->call.follows = c->selected[0] == '\0' && !is_local;
-	copy.id = ++c->id;
-	copy.timeout_ms = c->call.timeout_ms;
-	copy.primary_only |= (flags & TS_PRIMARY) != 0;
-	rc = frame_encode(&copy.base, &c->call.frame, &c->call.bytes);
-	if (rc < 0)
-		return tsi_fail(error, err_admin_code(rc), "", "cannot send the request: %s",
-				err_text(rc));
-	return call_route(c, error);
+	return call_encode(c, request, flags, error) < 0 ? -1 : call_route(c, error);
 }
 
 /* Handles a broken connection.  True if the request may go to another site. */
@@ -362,9 +395,13 @@ int ts_receive(struct ts_client *c, ProtobufCAllocator *allocator, Adm__Response
 			continue;
 		}
 		response = (Adm__Response *)message;
+		if (call->queued > 0 && !response->more) {
+			call->queued--;
+			call->pending = true;
+		}
 		if (response->body_case != ADM__RESPONSE__BODY_ERROR) {
 			call->answered = true;
-			call->pending = response->more;
+			call->pending |= response->more;
 			call->deadline_ms = tsi_now_ms() + call->timeout_ms;
 			*ret_response = response;
 			return 0;

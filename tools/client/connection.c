@@ -31,6 +31,7 @@
 #define TLS_CHUNK_BYTES 16384
 #define BACKLOG_RETRY_MS 10
 #define KEEPALIVE_S 5
+#define SEND_BUFFER_BYTES (2 << 20) /* unlike TCP, a Unix socket does not grow its buffer */
 
 uint64_t tsi_now_ms(void)
 {
@@ -288,7 +289,9 @@ static int socket_connect(struct tsi_connection *c, const struct address_socket 
 	c->fd = socket(sa->sa_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	if (c->fd < 0)
 		return errno;
-	if (!c->address.is_unix) {
+	if (c->address.is_unix) {
+		setsockopt(c->fd, SOL_SOCKET, SO_SNDBUF, &(int){SEND_BUFFER_BYTES}, sizeof(int));
+	} else {
 		setsockopt(c->fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
 		setsockopt(c->fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof(on));
 		setsockopt(c->fd, IPPROTO_TCP, TCP_KEEPIDLE, &keepalive_s, sizeof(keepalive_s));

@@ -53,6 +53,11 @@ enum ts_flags {
 	TS_PRIMARY = 1,
 	/* The request is safe to repeat.  Resend it until its timeout while no primary answers. */
 	TS_RETRY = 2,
+	/*
+	 * For ts_send: queue the request behind the unanswered ones on the same connection.  Each must
+	 * have one small response, and ts_receive returns these in order.  None of them is rerouted.
+	 */
+	TS_PIPELINE = 4,
 };
 
 /* Validates and copies the options.  Does not connect. */
