@@ -21,6 +21,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "engine/backup/backup_pace.h"
 #include "engine/base/assert.h"
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
@@ -32,8 +33,7 @@
 
 #define WINDOW 256u
 #define BUSY_WINDOW 24u /* of a backup while clients are active; malloc would map a larger part */
-#define BUSY_REST_FACTOR 3u
-#define ACTIVE_NS (20 * MS_NS)
+#define ACTIVE_NS (100 * MS_NS)
 #define READS 8u
 #define BIT_PART (1u << READS) /* a snapshot, or a part of the difference */
 #define BIT_REST (BIT_PART << 1)
@@ -85,6 +85,9 @@ struct archive_write {
 	struct timer rest;
 	uint64_t requests_seen;
 	struct mono_ns active_until;
+	struct backup_pace pace;
+	struct hist reads_seen, writes_seen;
+	uint32_t read_blocks; /* of the window, including those that are then omitted */
 
 	/* An incremental backup also reads the window's blocks from the base. */
 	uint8_t *base_data;
@@ -393,6 +396,7 @@ static void omit_unchanged(struct archive_write *w)
 		w->blocks[kept] = w->blocks[i];
 		w->crcs[kept++] = w->crcs[i];
 	}
+	w->read_blocks = w->filled;
 	w->omitted_blocks += w->filled - kept;
 	w->filled = kept;
 }
@@ -469,6 +473,31 @@ static bool clients_are_active(struct archive_write *w, uint64_t now)
 	return now < w->active_until.v;
 }
 
+/* Of what `total` has gained over `seen`, which then catches up. */
+static uint64_t recent_p99_ns(const struct hist *total, struct hist *seen)
+{
+	struct hist recent = *total;
+
+	recent.count -= seen->count;
+	for (uint32_t i = 0; i < HIST_BUCKET_COUNT; i++)
+		recent.buckets[i] -= seen->buckets[i];
+	*seen = *total;
+	return hist_quantile_ns(&recent, 990000);
+}
+
+static uint64_t backup_rest_ns(struct archive_write *w, uint64_t now, uint64_t took)
+{
+	const struct counters *c = w->env->counters;
+
+	if (now >= w->pace.due_ns) {
+		const uint64_t p99_ns[] = {recent_p99_ns(&c->client_reads, &w->reads_seen),
+					   recent_p99_ns(&c->client_writes, &w->writes_seen)};
+
+		backup_pace_advance(&w->pace, now, p99_ns);
+	}
+	return backup_pace_rest_ns(&w->pace, now, (uint64_t)w->read_blocks * BLOCK_BYTES, took);
+}
+
 /* AW3: 1: rests. */
 static int rest(struct archive_write *w)
 {
@@ -480,10 +509,11 @@ static int rest(struct archive_write *w)
 	/* Clients wait while a part is sent, and a reader that has gone is noticed between parts. */
 	w->phase = gentle || w->omitted_blocks >= WINDOW ? WRITE_YIELD : WRITE_FILL;
 	if (gentle)
-		took *= BUSY_REST_FACTOR;
-	else if (!conductor_has_io(w->c))
+		w->rest.deadline.v = now + backup_rest_ns(w, now, took);
+	else if (conductor_has_io(w->c))
+		w->rest.deadline.v = now + (took < REST_NS_MAX ? took : REST_NS_MAX);
+	else
 		return 0;
-	w->rest.deadline.v = now + (took < REST_NS_MAX ? took : REST_NS_MAX);
 	completion_arm(&w->rest.done, &w->op, BIT_REST);
 	clock_timer_arm(w->env->clock, &w->rest);
 	return 1;

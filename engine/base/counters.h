@@ -5,6 +5,8 @@
 
 #include <stdint.h>
 
+#include "engine/base/hist.h"
+
 enum counter_id {
 #define COUNTER(id, metric, labels, help) CTR_##id,
 #include "engine/base/counters.tbl"
@@ -14,6 +16,7 @@ enum counter_id {
 
 struct counters {
 	uint64_t v[CTR_COUNT];
+	struct hist client_reads, client_writes; /* the latency of all volumes together */
 };
 
 static inline void counter_add(struct counters *c, enum counter_id id, uint64_t n)

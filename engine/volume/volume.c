@@ -578,6 +578,10 @@ void volume_io_time(struct volume_io *io, enum io_stage stage)
 	uint64_t ns = clock_now(g->c->env->clock).v - s->began.v;
 
 	hist_record(&stages[stage], ns);
+	if (stage == IO_STAGE_TOTAL && io->kind == VOLUME_READ)
+		hist_record(&g->c->env->counters->client_reads, ns);
+	if (stage == IO_STAGE_TOTAL && io->kind == VOLUME_WRITE)
+		hist_record(&g->c->env->counters->client_writes, ns);
 	if (stage == IO_STAGE_REMOTE && g->lease.round_trip_ns != 0)
 		hist_record(&stages[IO_STAGE_NETWORK],
 			    g->lease.round_trip_ns < ns ? g->lease.round_trip_ns : ns);

@@ -11,7 +11,9 @@
 #include <sched.h>
 #include <stdarg.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -98,9 +100,22 @@ void sleep_ns(uint64_t ns)
 	nanosleep(&t, NULL);
 }
 
+/* From Linux 6.12 on, a waking task preempts one with a longer time slice.  SCHED_IDLE would have
+ * the same effect, but would starve the backup on a busy machine. */
 void yield_to_foreground(void)
 {
-	sched_setscheduler(0, SCHED_BATCH, &(struct sched_param){0});
+	struct {
+		uint32_t size, policy;
+		uint64_t flags;
+		int32_t nice;
+		uint32_t priority;
+		uint64_t slice_ns, deadline_ns, period_ns;
+	} attributes = {.size = sizeof(attributes),
+			.policy = SCHED_BATCH,
+			.nice = getpriority(PRIO_PROCESS, 0),
+			.slice_ns = 20 * MS_NS};
+
+	syscall(SYS_sched_setattr, 0, &attributes, 0); /* glibc before 2.41 has no wrapper */
 }
 
 const char *utc_format(int64_t time_s, bool compact, char ret[UTC_BYTES])
