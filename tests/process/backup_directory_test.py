@@ -2,8 +2,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Backups to a directory.  East makes them, and west has only the directory and the key."""
 import contextlib
+import os
 import random
 import sys
+import time
 
 from cases import MIB, main
 from cluster import wait_for
@@ -176,6 +178,45 @@ def lost_and_damaged_backups_do_not_count():
         expect("nor does one in a removed target", not passes())
 
 
+def decay(paths):
+    """Damage that shows in neither the size nor the modification time."""
+    for path in paths:
+        path.write_bytes(path.read_bytes()[:-64] + bytes(64))
+        os.utime(path, (1, 1))
+
+
+def prune_keeps_what_only_damaged_data_would_replace():
+    with sites(1) as c:
+        c.back_up("intact")
+        content = c.content("east")
+        for name, *options in ("incremental",), ("full", "--full"), ("intact", "--full"):
+            before = set(objects(c, "data"))
+            if name != "intact":
+                scatter(c, 10)
+                c.snapshot("east", name)
+            c.ctl("east", "backup", "create", f"pg@{name}", *options)
+            decay(set(objects(c, "data")) - before)
+            c.refuses("east", "altered", "backup", "prune", "pg", "--keep", "1")
+            c.ctl("east", "backup", "prune", "pg", "--keep", "1")
+            c.expect_restore("pg@intact", content)
+
+
+def a_backup_does_not_build_on_unreported_damage():
+    with sites(1) as c:
+        c.add_target("east", str(c.repo), "--verify-every", "off")
+        c.back_up("a")
+        objects(c, "data")[0].write_bytes(b"overwritten")
+        expect("an overwritten pack is found at once", not c.back_up("b")["backup"]["incremental"])
+        expect("an event reports it", "is damaged" in str(c.ctl("east", "events")))
+        decay(objects(c, "data"))
+        expect("unchanged packs are not downloaded", c.back_up("c")["backup"]["incremental"])
+        second = int(time.time())
+        c.add_target("east", str(c.repo), "--verify-every", "1s")
+        wait_for("the period passes", 60, lambda: int(time.time()) > second)
+        expect("decay is found within the period", not c.back_up("d")["backup"]["incremental"])
+        c.expect_restore("pg", c.content("east"))
+
+
 def a_restored_copy_does_not_replace_the_original():
     with sites(1) as c:
         c.back_up("production")
@@ -223,4 +264,5 @@ if __name__ == "__main__":
     sys.exit(main(every_point_restores_before_and_after_pruning,
                   increments_are_as_small_as_the_changes_and_space_is_reclaimed, damage_and_a_wrong_key_leave_no_group,
                   a_killed_backup_resumes_and_excludes_prune, lost_and_damaged_backups_do_not_count,
+                  prune_keeps_what_only_damaged_data_would_replace, a_backup_does_not_build_on_unreported_damage,
                   a_restored_copy_does_not_replace_the_original, mistakes_are_explained))

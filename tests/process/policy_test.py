@@ -63,6 +63,19 @@ def a_policy_and_its_backups_continue_after_a_failover():
         wait_for("status forgets it", 60, lambda: c.group("west")["protection"] == [])
 
 
+def snapshots_wait_for_an_unavailable_target():
+    with Protected(alone=True) as c:
+        c.create_local()
+        c.add_target("east")
+        c.ctl("east", "policy", "set", "pg", "p", *ON_REQUEST, "--keep", "1", "--backup", "t", "--keep-backups", "9")
+        c.repo.rename(c.root / "away")
+        names = [run(c) for _ in range(3)]
+        (c.root / "away").rename(c.repo)
+        c.restart("east")
+        wait_for("it catches up", 60, lambda: own(c, "east") == names[-1:] and names[-1] in c.backups("east"))
+        expect("none was skipped", c.backups("east") == names)
+
+
 def a_failing_backup_is_loud_and_keeps_its_base():
     with Protected(alone=True) as c:
         c.create_local()
@@ -74,11 +87,12 @@ def a_failing_backup_is_loud_and_keeps_its_base():
         c.key.rename(c.root / "away")
         pending, held = run(c), run(c)
         c.ctl("east", "snapshot", "hold", f"pg@{held}", "--until", "2100-01-01T00:00:00Z")
-        _, last = run(c), run(c)
+        skipped, last = run(c), run(c)
         wait_for("retention", 60, lambda: own(c, "east") == ["p-20200101T000000Z", base, pending, held, last])
         c.wait_task("east", "backup", "failing", "key file")
         expect("a metric shows it", 'kind="backup"} 1' in c.metrics("east"))
         expect("an event shows it", "key file" in str(c.ctl("east", "events")))
+        wait_for("the gap is reported", 60, lambda: f"{skipped} expired before" in str(c.ctl("east", "events")))
         expect("the list shows it", c.ctl("east", "policy", "list", "pg")["policies"][0]["state"] == "failing")
         (c.root / "away").rename(c.key)
         c.restart("east")
@@ -204,6 +218,7 @@ def remote_commands_state_their_limits():
 
 
 if __name__ == "__main__":
-    sys.exit(main(a_policy_and_its_backups_continue_after_a_failover, a_failing_backup_is_loud_and_keeps_its_base,
+    sys.exit(main(snapshots_wait_for_an_unavailable_target,
+                  a_policy_and_its_backups_continue_after_a_failover, a_failing_backup_is_loud_and_keeps_its_base,
                   snapshots_are_shipped_and_expire_at_a_snapshot_mode_replica, the_post_hook_runs_after_any_failure,
                   role_hooks_and_health_follow_the_primary, remote_commands_state_their_limits))

@@ -14,6 +14,7 @@
 
 #define BACKUP_JOBS_DEFAULT 4u
 #define BACKUP_JOBS_MAX 16u
+#define BACKUP_VERIFY_S_DEFAULT (30u * 86400)
 
 /* Where backups go.  It names the files that hold secrets, and contains none itself. */
 struct backup_target {
@@ -24,8 +25,9 @@ struct backup_target {
 	char credentials_file[PATH_BYTES]; /* "": the AWS_* environment variables */
 	int64_t lock_s;			   /* the Object Lock period; 0: none */
 	bool lock_governance;		   /* false: compliance mode */
-	uint64_t bandwidth_bytes_s;	   /* 0: unlimited */
-	uint32_t jobs;			   /* parallel transfers; 0: the default */
+	uint32_t verify_s; /* new backups reread their chain once in this period; 0: never */
+	uint64_t bandwidth_bytes_s; /* 0: unlimited */
+	uint32_t jobs;		    /* parallel transfers; 0: the default */
 };
 
 /* A site keeps its targets in its state directory, which StatusReply.protect names. */
@@ -71,6 +73,7 @@ struct backup_result {
 	uint64_t recovered_objects; /* deleted or overwritten, and read from an earlier version */
 	uint32_t verified_points;
 	bool existed;
+	bool found_damage; /* in an earlier backup, which the new one does not depend on */
 };
 
 typedef void backup_visit(void *arg, const struct backup_point *point);
@@ -113,6 +116,7 @@ struct backup_retention {
 	void *arg;
 };
 /* Remove expired points and the objects that no other point needs, and renew the others' locks.
+ * What replaces them is read first; if it is damaged, they stay and the call fails.
  * Fails with "busy" while another operation uses the group's backups. */
 MUST_CHECK int backup_prune(struct backup_repo *repo, const struct backup_retention *rule,
 			    uint64_t *ret_deleted_bytes, struct ts_error *error);

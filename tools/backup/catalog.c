@@ -28,9 +28,13 @@ static int load_decode(void *arg, struct transfer *t, struct ts_error *error)
 	struct catalog *c = ((struct loader *)arg)->catalog;
 	bool is_point = starts_with(t->entry.key, "points/");
 
-	if (!t->skipped && is_point)
-		return point_decode(t->entry.key, &t->blob, APPEND(c->points, c->point_count), NULL,
-				    error);
+	if (!t->skipped && is_point) {
+		struct point *p = APPEND(c->points, c->point_count);
+		int rc = point_decode(t->entry.key, &t->blob, p, NULL, error);
+
+		p->modified_s = t->entry.modified_s;
+		return rc;
+	}
 	if (!t->skipped)
 		return layer_decode(t->entry.key, &t->blob, APPEND(c->layers, c->layer_count),
 				    error);
@@ -66,8 +70,14 @@ static int compare_layers(const void *a, const void *b)
 	return strncmp(a, b, ID_BYTES - 1); /* a layer begins with its ID */
 }
 
-/* Of the layers that lead to a snapshot, the one with the shortest chain, and then the newest. */
-static struct layer *best_layer(const struct catalog *c, const char *snapshot)
+static bool is_better(const struct layer *a, const struct layer *b)
+{
+	if (a->chain_damaged != b->chain_damaged)
+		return b->chain_damaged;
+	return a->depth != b->depth ? a->depth < b->depth : a->sequence > b->sequence;
+}
+
+struct layer *catalog_best_layer(const struct catalog *c, const char *snapshot)
 {
 	struct layer *best = NULL;
 
@@ -75,41 +85,46 @@ static struct layer *best_layer(const struct catalog *c, const char *snapshot)
 		struct layer *l = &c->layers[i];
 
 		if (l->depth != 0 && strcmp(l->to, snapshot) == 0 &&
-		    (best == NULL || l->depth < best->depth ||
-		     (l->depth == best->depth && l->sequence > best->sequence)))
+		    (best == NULL || is_better(l, best)))
 			best = l;
 	}
 	return best;
 }
 
-static void link_children(struct catalog *c, struct layer *parent)
+static void link_children(struct catalog *c, struct layer *parent, bool damaged)
 {
 	for (size_t i = 0; i < c->layer_count; i++) {
 		struct layer *l = &c->layers[i];
 
-		if (l->depth == 0 && strcmp(l->from, parent != NULL ? parent->to : "") == 0) {
+		if (l->depth == 0 && (damaged || !l->damaged) &&
+		    strcmp(l->from, parent != NULL ? parent->to : "") == 0) {
 			l->parent = parent;
+			l->chain_damaged = damaged;
 			l->depth = parent != NULL ? parent->depth + 1 : 1;
 		}
 	}
 }
 
-/* A breadth-first search from the full layers. */
-static void link_chains(struct catalog *c)
+/* A breadth-first search from the full layers, with or without the damaged ones. */
+static void link_layers(struct catalog *c, bool damaged)
 {
-	link_children(c, NULL);
+	link_children(c, NULL, damaged);
 	for (uint32_t depth = 1; depth < c->layer_count; depth++)
 		for (size_t i = 0; i < c->layer_count; i++)
 			if (c->layers[i].depth == depth)
-				link_children(c, best_layer(c, c->layers[i].to));
+				link_children(c, catalog_best_layer(c, c->layers[i].to), damaged);
+}
+
+static void link_chains(struct catalog *c)
+{
+	link_layers(c, false);
+	link_layers(c, true);
 	for (size_t i = 0; i < c->point_count; i++) {
 		struct point *p = &c->points[i];
 
 		COPY(p->info.group, c->group);
-		p->layer = best_layer(c, p->info.id);
-		p->info.damaged = p->layer == NULL;
-		for (const struct layer *l = p->layer; l != NULL; l = l->parent)
-			p->info.damaged |= l->damaged;
+		p->layer = catalog_best_layer(c, p->info.id);
+		p->info.damaged = p->layer == NULL || p->layer->chain_damaged;
 		p->info.layers = p->layer != NULL ? p->layer->depth : 0;
 		p->info.stored_bytes = p->layer != NULL ? p->layer->stored_bytes : 0;
 	}
@@ -251,6 +266,8 @@ static int count_pack(void *arg, const struct bucket_entry *entry, struct ts_err
 		return 0;
 	COPY(loader->last_key, entry->key);
 	pack_key(loader->catalog, l, number, expected);
+	if (entry->modified_s > l->modified_s)
+		l->modified_s = entry->modified_s;
 	l->packs_found += number < l->pack_count && strcmp(entry->key, expected) == 0;
 	return 0;
 }

@@ -3,7 +3,8 @@
  * The points and layers of one group.  Private to tools/backup.
  *
  * A layer holds the blocks that differ between two snapshots; a full layer starts from nothing.  A
- * point names a snapshot.  Its chain is the shortest sequence of layers from nothing to it.
+ * point names a snapshot.  Its chain is the shortest sequence of layers from nothing to it,
+ * preferably without known damage.
  */
 #ifndef TS_BACKUP_CATALOG_H
 #define TS_BACKUP_CATALOG_H
@@ -38,12 +39,16 @@ struct layer {
 	uint32_t depth; /* the length of its chain; 0: the chain is broken */
 	uint32_t uses;	/* scratch counter for the current operation */
 	uint64_t packs_found;
-	bool damaged; /* it has a marker below damaged/ */
+	int64_t modified_s; /* of its newest pack, by the storage's clock */
+	bool damaged;	    /* it has a marker below damaged/ */
+	bool chain_damaged; /* it or a layer before it has one */
+	bool verified;	    /* since the catalog was read */
 };
 
 struct point {
 	struct backup_point info;
 	int64_t order_ns; /* the snapshot's time, but after its base even if the clock was set back */
+	int64_t modified_s;  /* by the storage's clock */
 	struct layer *layer; /* the last of its chain; NULL: the chain is broken */
 };
 
@@ -84,6 +89,8 @@ struct point *catalog_select(const struct catalog *c, const char *name, const ch
 /* Record for all sites whether the layer is damaged, if the credentials allow it. */
 void catalog_mark(const struct catalog *c, const struct layer *l, bool damaged);
 struct point *catalog_point(const struct catalog *c, const char *id); /* NULL if there is none */
+/* The last layer of the chain to a snapshot, or NULL. */
+struct layer *catalog_best_layer(const struct catalog *c, const char *snapshot);
 /* The layer that a key below layers/ or data/ belongs to, or NULL. */
 struct layer *catalog_layer_of(const struct catalog *c, const char *key);
 /* List the packs.  Afterwards, point_is_complete tells whether a chain is usable. */
@@ -92,6 +99,15 @@ bool point_is_complete(const struct point *p);
 MUST_CHECK int catalog_check_chain(const struct catalog *c, const struct point *p,
 				   struct ts_error *error);
 MUST_CHECK int catalog_check_damage(const struct catalog *c, struct ts_error *error);
+
+/* --- recheck.c: these mark a damaged layer in the repository, and fail --- */
+
+/* Read the layers of a chain that the chain of `other`, which may be NULL, does not have. */
+MUST_CHECK int recheck_unshared(const struct catalog *c, struct layer *last,
+				const struct layer *other, struct ts_error *error);
+/* Read the packs of a chain that changed after its point, or whose turn came by `until_s`. */
+MUST_CHECK int recheck_due(const struct catalog *c, const struct point *p, int64_t until_s,
+			   struct ts_error *error);
 
 /* --- metadata.c --- */
 

@@ -3,7 +3,7 @@
  * Creating a backup.
  *
  * The base is the newest earlier snapshot that both the site and the repository have.  All of its
- * packs must exist and none be known as damaged, so a bad object leads to a new full backup instead
+ * packs must exist and pass recheck.c, so a bad object leads to an earlier base or a full backup instead
  * of a growing chain that cannot be restored.  We then write the layer, lock its chain and finally
  * write the point, which makes the backup visible.
  */
@@ -29,6 +29,7 @@ struct creation {
 
 static void choose_base(struct creation *c)
 {
+	c->base = NULL;
 	c->base_name = "";
 	for (size_t i = 0; i < c->snapshots.count; i++) {
 		const struct site_snapshot *s = &c->snapshots.items[i];
@@ -43,6 +44,17 @@ static void choose_base(struct creation *c)
 			c->base_name = s->name;
 		}
 	}
+}
+
+/* Afterwards, point_is_complete tells whether the point has passed. */
+static int recheck(struct creation *c, const struct point *p, int64_t until_s,
+		   struct backup_result *result, struct ts_error *error)
+{
+	if (p == NULL || c->source->full || !point_is_complete(p) ||
+	    recheck_due(&c->catalog, p, until_s, error) == 0)
+		return 0;
+	result->found_damage |= error_is_damage(error);
+	return error_is_damage(error) ? 0 : -1;
 }
 
 /* The same for a repeated attempt at this site, and different from any layer that is replaced. */
@@ -119,13 +131,19 @@ static int create(struct creation *c, struct backup_result *result, struct ts_er
 	    catalog_count_packs(&c->catalog, error) < 0)
 		return -1;
 	c->existing = catalog_point(&c->catalog, c->snapshot->id);
+	if (recheck(c, c->existing, wall_s(), result, error) < 0)
+		return -1;
 	if (c->existing != NULL && !c->source->full && point_is_complete(c->existing)) {
 		rc = lock_point(&c->catalog, c->existing, lock_deadline(repo), error);
 		result->point = c->existing->info;
 		result->existed = true;
 		return rc;
 	}
-	choose_base(c);
+	do {
+		choose_base(c);
+		if (recheck(c, c->base, c->snapshot->time_s, result, error) < 0)
+			return -1;
+	} while (c->base != NULL && !point_is_complete(c->base));
 	resumable_id(c, id);
 	rc = upload_layer(c, id, result, error);
 	if (rc < 0 && ts_error_is(error, "fork")) {

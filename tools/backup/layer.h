@@ -36,6 +36,7 @@ MUST_CHECK int layer_write_end(struct layer_writer *w, int rc, const struct leas
  * passed at most once, in no particular order.  An empty extent follows each pack. */
 MUST_CHECK int layers_read(const struct catalog *c, const struct layer *last, uint32_t count,
 			   extent_sink *sink, void *arg, struct ts_error *error);
+MUST_CHECK int layer_verify(const struct catalog *c, const struct layer *l, struct ts_error *error);
 /* Below which block a volume's content from before these layers is still valid. */
 uint64_t layers_inherited_blocks(const struct layer *last, uint32_t count,
 				 const struct uuid *volume);

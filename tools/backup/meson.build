@@ -4,7 +4,7 @@ repository_deps = [client_dep, proto_dep, dep_expat, dep_jansson, dep_ssl, dep_t
                    dependency('libcurl', version: '>=7.88', include_type: 'system')]
 repository_lib = static_library('ts_repository',
   files('block_pack.c', 'bucket.c', 'bucket_directory.c', 'bucket_s3.c', 'catalog.c', 'create.c', 'export.c', 'layer_read.c',
-        'layer_write.c', 'lease.c', 'metadata.c', 'object.c', 'object_lock.c', 'pipeline.c', 'prune.c', 'repo.c', 'restore.c',
+        'layer_write.c', 'lease.c', 'metadata.c', 'object.c', 'object_lock.c', 'pipeline.c', 'prune.c', 'recheck.c', 'repo.c', 'restore.c',
         's3_reply.c', 's3_request.c', 'site.c', 'target.c', 'util.c', 'verify.c'),
   c_args: admin_c_args, include_directories: root_inc, dependencies: repository_deps)
 repository_dep = declare_dependency(link_with: repository_lib, include_directories: root_inc, dependencies: repository_deps)

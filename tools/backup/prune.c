@@ -10,6 +10,8 @@
  *    object that offers a shorter chain; no object is ever modified.
  * 3. Delete the layers that are in no chain.
  * 4. Delete the packs that belong to no layer, including those of interrupted backups.
+ *
+ * Steps 1 and 3 first read what takes the place of the deleted objects (recheck.c).
  */
 #include <sys/param.h>
 
@@ -79,6 +81,18 @@ static int expire(struct prune *p, const struct point *point, struct ts_error *e
 					  : sweep(p, "points", point->info.id, delete_entry, error);
 }
 
+static int check_replacement(struct prune *p, struct layer *replacement, const struct layer *old,
+			     struct ts_error *error)
+{
+	if (p->rule->dry_run || recheck_unshared(&p->catalog, replacement, old, error) == 0)
+		return 0;
+	if (error_is_damage(error))
+		FORMAT(error->hint,
+		       "The older data was kept. Run 'twinshore backup create %s', then prune again.",
+		       p->rule->group);
+	return -1;
+}
+
 static int expire_one(struct prune *p, struct ts_error *error)
 {
 	const struct point *point = catalog_select(&p->catalog, p->rule->point, "", error);
@@ -95,6 +109,7 @@ static int expire_of_group(struct prune *p, const char *group_id, struct ts_erro
 	const struct backup_retention *rule = p->rule;
 	struct catalog *c = &p->catalog;
 	int64_t newest_s = 0, until_s = rule->dry_run ? 0 : lock_deadline(c->repo);
+	struct layer *oldest_kept = NULL;
 	uint32_t kept = 0;
 	int rc = 0;
 
@@ -109,11 +124,17 @@ static int expire_of_group(struct prune *p, const char *group_id, struct ts_erro
 		if (kept == 0 || kept < rule->keep ||
 		    (rule->keep_within_s != 0 &&
 		     point->info.time_s >= newest_s - rule->keep_within_s)) {
-			kept += point_is_complete(
-				point); /* a broken point does not displace an intact one */
+			/* A broken point does not displace an intact one. */
+			if (point_is_complete(point)) {
+				kept++;
+				oldest_kept = point->layer;
+			}
 			rc = lock_point(c, point, until_s, error);
 		} else {
-			rc = expire(p, point, error);
+			if (point->info.locked_until_s < wall_s())
+				rc = check_replacement(p, oldest_kept, point->layer, error);
+			if (rc == 0)
+				rc = expire(p, point, error);
 		}
 	}
 	return rc;
@@ -224,6 +245,23 @@ static int merge(struct prune *p, const struct layer *last, uint32_t count, stru
 	return rc;
 }
 
+/* A merge or a repeated full backup leaves two chains to one snapshot. */
+static int check_rewritten(struct prune *p, struct ts_error *error)
+{
+	const struct catalog *c = &p->catalog;
+
+	for (size_t i = 0; i < c->layer_count; i++) {
+		const struct layer *l = &c->layers[i];
+		struct layer *best = catalog_best_layer(c, l->to);
+
+		if (l->uses == 0 && l->depth != 0 && !l->chain_damaged &&
+		    l->locked_until_s < wall_s() && best->uses != 0 &&
+		    check_replacement(p, best, l, error) < 0)
+			return -1;
+	}
+	return 0;
+}
+
 static int reclaim(struct prune *p, struct ts_error *error)
 {
 	const struct catalog *c = &p->catalog;
@@ -237,7 +275,7 @@ static int reclaim(struct prune *p, struct ts_error *error)
 		    merge(p, c->points[i].layer, count, error) < 0)
 			return -1;
 	}
-	if (recount(p, error) < 0)
+	if (recount(p, error) < 0 || check_rewritten(p, error) < 0)
 		return -1;
 	for (size_t i = 0; i < c->layer_count; i++) {
 		const struct layer *l = &c->layers[i];

@@ -7,12 +7,13 @@
 
 json_t *backup_target_document(const struct backup_target *t)
 {
-	return json_pack("{ss ss ss ss ss ss ss sI ss sI si}", "name", t->name, "location",
+	return json_pack("{ss ss ss ss ss ss ss sI ss sI si si}", "name", t->name, "location",
 			 t->location, "key_file", t->key_file, "endpoint", t->endpoint, "region",
 			 t->region, "ca_file", t->ca_file, "credentials_file", t->credentials_file,
 			 "lock_seconds", (json_int_t)t->lock_s, "lock_mode",
 			 t->lock_governance ? "governance" : "compliance", "bandwidth",
-			 (json_int_t)t->bandwidth_bytes_s, "jobs", (int)t->jobs);
+			 (json_int_t)t->bandwidth_bytes_s, "jobs", (int)t->jobs, "verify_seconds",
+			 (int)t->verify_s);
 }
 
 static int explain_missing(const char *name, struct ts_error *error)
@@ -45,6 +46,9 @@ int backup_target_load(const char *state, const char *name, struct backup_target
 	ret->lock_governance = strcmp(member_text(document, "lock_mode"), "governance") == 0;
 	ret->bandwidth_bytes_s = (uint64_t)member_number(document, "bandwidth");
 	ret->jobs = (uint32_t)member_number(document, "jobs");
+	ret->verify_s = json_object_get(document, "verify_seconds") != NULL
+				? (uint32_t)member_number(document, "verify_seconds")
+				: BACKUP_VERIFY_S_DEFAULT;
 	json_decref(document);
 	return 0;
 }

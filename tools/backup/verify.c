@@ -17,13 +17,18 @@ static int discard(void *arg, const struct extent *extent, struct ts_error *erro
 	return 0;
 }
 
+int layer_verify(const struct catalog *c, const struct layer *l, struct ts_error *error)
+{
+	return layers_read(c, l, 1, discard, NULL, error);
+}
+
 static int verify_point(const struct catalog *c, const struct point *p,
 			struct backup_result *result, struct ts_error *error)
 {
 	int rc = catalog_check_chain(c, p, error);
 
 	for (struct layer *l = p->layer; rc == 0 && l != NULL && l->uses++ == 0; l = l->parent) {
-		rc = layers_read(c, l, 1, discard, NULL, error);
+		rc = layer_verify(c, l, error);
 		if (rc == 0)
 			catalog_mark(c, l, false);
 	}

@@ -265,14 +265,19 @@ int run_backup_create(struct invocation *v)
 	struct backup_result r;
 	int rc;
 
+	yield_to_foreground();
 	if (!command_parse(v, opts, 1, 1) || !command_subject(v) || !open_target(v, &o) ||
 	    !command_load_views(v))
 		return -1;
-	yield_to_foreground();
 	rc = back_up(v, o.target.name, full, &list, &r);
 	free(list.items);
 	if (rc < 0)
 		return -1;
+	if (r.found_damage) {
+		ctl_note(DAMAGE_FOUND_FORMAT, v->group, o.target.name);
+		context_event(&v->context, v->group, "backup", true, DAMAGE_FOUND_FORMAT, v->group,
+			      o.target.name);
+	}
 	record_backup(v, o.target.name, &r.point);
 	FORMAT(summary, "%s@%s: %s in %s", v->group, r.point.name,
 	       r.existed	    ? "already"

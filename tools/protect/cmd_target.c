@@ -102,7 +102,8 @@ static int refuse_change(struct invocation *v, const struct backup_target *t)
 int run_target_add(struct invocation *v)
 {
 	const char *key = NULL, *endpoint = NULL, *region = NULL, *credentials = NULL, *ca = NULL,
-		   *lock = NULL, *mode = "compliance", *bandwidth = NULL, *jobs = NULL, *location;
+		   *lock = NULL, *mode = "compliance", *bandwidth = NULL, *jobs = NULL,
+		   *verify = NULL, *location;
 	bool generate = false, replace = false;
 	const struct opt opts[] = {{"--key-file", &key},
 				   {"--generate-key", NULL, &generate},
@@ -114,9 +115,10 @@ int run_target_add(struct invocation *v)
 				   {"--lock-mode", &mode},
 				   {"--bandwidth", &bandwidth},
 				   {"--jobs", &jobs},
+				   {"--verify-every", &verify},
 				   {"--replace", NULL, &replace},
 				   {NULL}};
-	struct backup_target t = {.jobs = BACKUP_JOBS_DEFAULT};
+	struct backup_target t = {.jobs = BACKUP_JOBS_DEFAULT, .verify_s = BACKUP_VERIFY_S_DEFAULT};
 	uint32_t lock_s = 0;
 
 	if (!command_parse(v, opts, 2, 2))
@@ -133,6 +135,10 @@ int run_target_add(struct invocation *v)
 	    !target_take_limits(v, bandwidth, jobs, &t))
 		return -1;
 	t.lock_s = lock_s;
+	if (verify != NULL && strcmp(verify, "off") == 0)
+		t.verify_s = 0;
+	else if (!command_seconds(v, "--verify-every", verify, &t.verify_s))
+		return -1;
 	if (key == NULL)
 		return FAIL(&v->error, "usage",
 			    "--key-file is required; add --generate-key to create the file");

@@ -6,9 +6,12 @@
  * in the group's journal.  If the primary fails in between, its successor finds the slot still due
  * and the snapshot present, so it runs the post hook and records the slot without a second snapshot.
  *
- * Retention counts snapshots in journal order and never looks at a clock.
+ * Retention counts snapshots in journal order and never looks at a clock.  While the target is
+ * down, it also keeps the snapshots that the target would retain, unless the store is full.
  */
 #include "tools/protect/policy.h"
+
+#include <sys/param.h>
 
 #include "proto/protect.h"
 
@@ -67,7 +70,8 @@ static bool is_backup_base(const struct policy_host *h, const struct site_snapsh
 	       (int64_t)s->lsn == uploaded_lsn(h->labels, h->policy);
 }
 
-int policy_retain(struct policy_host *h, struct ts_error *error)
+/* The newest `backlog` snapshots stay until they are backed up. */
+static int retain(struct policy_host *h, uint32_t backlog, struct ts_error *error)
 {
 	struct site_snapshots own = {0};
 	int rc = h->list(h, &own, error);
@@ -75,15 +79,25 @@ int policy_retain(struct policy_host *h, struct ts_error *error)
 
 	for (size_t i = 0; rc == 0 && i + h->policy->keep < own.count; i++) {
 		const struct site_snapshot *s = &own.items[i];
+		bool pending = h->policy->backup[0] != '\0' &&
+			       (int64_t)s->lsn > uploaded_lsn(h->labels, h->policy);
 
-		if (s == uploading || s->in_use || is_backup_base(h, s))
+		if (s == uploading || (pending && i + backlog >= own.count) || s->in_use ||
+		    is_backup_base(h, s))
 			continue;
 		/* The daemon refuses while a reader, a clone, a hold or a replica needs it. */
-		if (h->remove(h, s->name, error) < 0 && !ts_error_is(error, "in_use"))
-			rc = -1;
+		if (h->remove(h, s->name, error) < 0)
+			rc = ts_error_is(error, "in_use") ? 0 : -1;
+		else if (pending)
+			h->skipped(h, s->name);
 	}
 	free(own.items);
 	return rc;
+}
+
+int policy_retain(struct policy_host *h, struct ts_error *error)
+{
+	return retain(h, MIN(h->policy->keep_backups, POLICY_BACKLOG_MAX), error);
 }
 
 /* A hook failure that does not prevent the snapshot is left in the outcome. */
@@ -139,7 +153,7 @@ int policy_run(struct policy_host *h, int64_t now_s, struct ts_error *error)
 		struct ts_error
 			ignored; /* lowering --keep must free space without a new snapshot */
 
-		(void)!policy_retain(h, &ignored);
+		(void)!retain(h, 0, &ignored);
 	}
 	if (rc < 0 || policy_retain(h, error) == 0)
 		return rc;

@@ -14,6 +14,9 @@
 #define POLICY_NAME_BYTES_MAX 46u /* leaves space for the time in a snapshot's name */
 #define POLICIES_MAX 32u	  /* of one group */
 #define POLICY_KEEP_MAX 4000u
+#define POLICY_BACKLOG_MAX 1000u /* snapshots that wait for their backup */
+#define DAMAGE_FOUND_FORMAT \
+	"an earlier backup of %s in %s is damaged; the new one does not depend on it. Run 'twinshore backup verify'."
 
 struct policy {
 	char name[NAME_BYTES];
@@ -69,6 +72,8 @@ struct policy_host {
 	/* Store the outcome in the label `prefix` + policy, and in `labels`. */
 	int (*record)(struct policy_host *h, const char *prefix, const struct outcome *o,
 		      struct ts_error *error);
+	/* Report a snapshot that has expired without its backup. */
+	void (*skipped)(struct policy_host *h, const char *snapshot);
 	const struct policy *policy;
 	json_t *labels;
 };

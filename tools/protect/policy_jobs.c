@@ -110,6 +110,15 @@ static int host_record(struct policy_host *h, const char *prefix, const struct o
 	return rc;
 }
 
+static void host_skipped(struct policy_host *h, const char *snapshot)
+{
+	const struct host *host = host_of(h);
+
+	context_event(host->context, host->group->name, "backup", true,
+		      "snapshot %s@%s expired before it could be backed up to %s",
+		      host->group->name, snapshot, h->policy->backup);
+}
+
 static json_t *note_new(const struct host *h, const char *snapshot)
 {
 	return json_pack("{ss ss ss ss}", "group", h->group->name, "policy", h->base.policy->name,
@@ -188,7 +197,7 @@ static int host_post_hook(struct policy_host *h, const char *snapshot, bool crea
 static struct host host_for(const struct context *c, const struct job *job)
 {
 	return (struct host){{host_list, host_pre_hook, host_create, host_post_hook, host_remove,
-			      host_record, job->policy, job->view->labels},
+			      host_record, host_skipped, job->policy, job->view->labels},
 			     c,
 			     job->view};
 }
@@ -216,6 +225,9 @@ static int upload(struct host *h, struct backup_repo *repo, const struct site_sn
 
 	if (backup_create(repo, h->context->client, &source, &result, error) < 0)
 		return -1;
+	if (result.found_damage)
+		context_event(h->context, source.group, "backup", true, DAMAGE_FOUND_FORMAT,
+			      source.group, p->backup);
 	o.success_s = wall_s();
 	COPY(o.snapshot, s->name);
 	COPY(o.target, p->backup);

@@ -26,8 +26,8 @@ struct world {
 	int64_t now;
 	unsigned seed;
 	int steps_to_failover; /* 0: the primary has failed; negative: it will not */
-	unsigned failovers;
-	bool frozen;
+	unsigned failovers, skipped;
+	bool frozen, full;
 };
 
 static struct world w;
@@ -58,6 +58,8 @@ static int sim_create(struct policy_host *h, const char *name, struct ts_error *
 	struct site_snapshot s = {.lsn = w.created.count + 1, .time_s = w.now, .readable = true};
 
 	ck_assert(w.frozen);
+	if (w.full)
+		return FAIL(error, "full", "the store is full");
 	COPY(s.name, name);
 	*APPEND(w.snapshots.items, w.snapshots.count) = s;
 	*APPEND(w.created.items, w.created.count) = s;
@@ -99,12 +101,17 @@ static int sim_record(struct policy_host *h, const char *prefix, const struct ou
 	return step(error);
 }
 
+static void sim_skipped(struct policy_host *h, const char *snapshot)
+{
+	w.skipped++;
+}
+
 static void begin(const char *schedule, const char *zone)
 {
 	struct ts_error error;
 
 	w = (struct world){.host = {sim_list, sim_pre, sim_create, sim_post, sim_remove, sim_record,
-				    &w.policy, json_object()},
+				    sim_skipped, &w.policy, json_object()},
 			   .policy = {.name = "p", .keep = KEEP, .since_s = YEAR_BEGIN},
 			   .now = YEAR_BEGIN,
 			   .seed = 1};
@@ -249,6 +256,26 @@ START_TEST(retention_keeps_holds_the_backup_base_and_the_next_upload)
 }
 END_TEST
 
+START_TEST(a_target_outage_keeps_what_the_target_would_retain_until_the_store_is_full)
+{
+	struct ts_error error;
+
+	begin("daily 02:00", "UTC");
+	COPY(w.policy.backup, "t");
+	w.policy.keep_backups = 20;
+	run_until(YEAR_BEGIN + 20 * DAY);
+	ck_assert_uint_eq(w.snapshots.count, 20);
+	ck_assert_uint_eq(w.skipped, 0);
+	run_until(YEAR_BEGIN + 30 * DAY);
+	ck_assert_uint_eq(w.snapshots.count, 21);
+	ck_assert_uint_eq(w.skipped, 9);
+	w.full = true;
+	ck_assert_int_lt(policy_run(&w.host, w.now + DAY, &error), 0);
+	ck_assert_uint_eq(w.snapshots.count, KEEP + 1);
+	ck_assert_uint_eq(w.skipped, 30 - KEEP - 1);
+}
+END_TEST
+
 static const char *const unusual[][4] = {
 	{"monthly 30@00:00", "UTC", "2027-01-30T00:00:00Z", "2027-02-28T00:00:00Z"},
 	{"monthly last@23:59:30", "Pacific/Kiritimati", "2027-04-01T00:00:00Z",
@@ -285,6 +312,8 @@ int main(void)
 	tcase_add_test(c, a_clock_that_was_ahead_neither_stops_the_policy_nor_expires_snapshots);
 	tcase_add_test(c, a_step_back_after_an_outage_does_not_make_it_up_twice);
 	tcase_add_test(c, retention_keeps_holds_the_backup_base_and_the_next_upload);
+	tcase_add_test(c,
+		       a_target_outage_keeps_what_the_target_would_retain_until_the_store_is_full);
 	tcase_add_loop_test(c, unusual_zones_and_months_have_one_slot, 0, ARRAY_COUNT(unusual));
 	suite_add_tcase(s, c);
 	r = srunner_create(s);
