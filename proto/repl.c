@@ -161,7 +161,7 @@ uint32_t frame_hello_encode(uint8_t out[FRAME_HELLO_BYTES], const struct frame_h
 	put_u32(&c, m->version_min);
 	put_u32(&c, m->version_max);
 	put_u64(&c, m->features);
-	put_u32(&c, m->site);
+	put_u32(&c, m->site | (uint32_t)m->shard << 16 | (uint32_t)m->to_shard << 24);
 	put_u32(&c, (uint32_t)m->conn);
 	put_bytes(&c, m->store.b, sizeof(m->store.b));
 	put_u64(&c, m->incarnation);
@@ -182,6 +182,9 @@ int frame_hello_decode(const uint8_t *in, uint32_t bytes, struct frame_hello *re
 	m.version_max = get_u32(&c);
 	m.features = get_u64(&c);
 	m.site = get_u32(&c);
+	m.shard = (uint8_t)(m.site >> 16);
+	m.to_shard = (uint8_t)(m.site >> 24);
+	m.site &= UINT16_MAX;
 	conn = get_u32(&c);
 	get_bytes(&c, m.store.b, sizeof(m.store.b));
 	m.incarnation = get_u64(&c);

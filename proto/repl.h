@@ -110,6 +110,8 @@ const char *frame_kind_name(enum frame_kind kind);
 #define REPL_FEATURE_HANDOVER 16384ull /* honors the view flags of engine/quorum/move.h */
 #define REPL_FEATURE_TOMBSTONES 4096ull /* SNAPS_DELETED; a follower lists and sends snapshots */
 #define REPL_FEATURE_PROBE (1ull << 22)	 /* this HELLO only asks whether its sender is a duplicate */
+#define REPL_FEATURE_ROUTES (1ull << 24) /* link message ROUTES; connects to every shard */
+#define REPL_FEATURE_SHARDED (1ull << 25) /* the sender has only some groups of its site */
 #define REPL_FEATURE_RELAY (1ull << 30)	 /* link message RELAY */
 #define REPL_FEATURE_LABELS (1ull << 15) /* LABELS, record extensions, options for all volumes */
 
@@ -118,6 +120,7 @@ struct frame_hello {
 	uint32_t version_min, version_max; /* HELLO_OK: both the version chosen */
 	uint64_t features;
 	uint32_t site;
+	uint8_t shard, to_shard; /* of the sender and of the receiver */
 	enum frame_conn conn;
 	struct uuid store;
 	uint64_t incarnation;

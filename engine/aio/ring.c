@@ -293,6 +293,11 @@ static void socket_wait(struct aio_ring *s, struct aio_req *q)
 		list_push_back(waiting_of(s, q->sqe.fd), &q->link);
 }
 
+void aio_ring_forget(struct aio_ring *s, int fd)
+{
+	(void)epoll_ctl(s->epoll_fd, EPOLL_CTL_DEL, fd, NULL); /* it may never have waited */
+}
+
 static int events_get(struct aio_ring *s, struct epoll_event *events, uint64_t wait_ns)
 {
 	struct timespec ts = {(time_t)(wait_ns / SEC_NS), (long)(wait_ns % SEC_NS)};

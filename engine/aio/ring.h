@@ -30,6 +30,8 @@ void aio_ring_submit(struct aio_ring *ring, const struct io_uring_sqe *sqe);
 /* Start what was submitted, then wait until something completes, at most wait_ns. */
 void aio_ring_wait(struct aio_ring *ring, uint64_t wait_ns);
 
+/* Stop watching a socket that has no request in flight. */
+void aio_ring_forget(struct aio_ring *ring, int fd);
 /* The next completion, false if there is none. */
 bool aio_ring_next(struct aio_ring *ring, uint64_t *ret_user_data, int *ret_res);
 

@@ -48,6 +48,7 @@ static inline struct lsn lsn_max(struct lsn a, struct lsn b)
 #define NAME_BYTES_MAX 63u	/* [A-Za-z0-9][A-Za-z0-9._-]{0,62} */
 #define OPERATOR_REASON_BYTES 256u
 #define SITE_NAME_BYTES_MAX 32u /* [a-z0-9-]{1,32} */
+#define SHARDS_MAX 16u		/* stores of one site */
 #define SITES_MAX 4u		/* data sites of one group */
 #define IO_BYTES_MAX (1u << 20) /* one write or read operation inside the engine */
 #define VOLUMES_MAX 256u	/* of one group; slots 0..255 are never reused */

@@ -66,7 +66,7 @@ int earlier_ask_send(struct group *g, uint32_t site, const struct earlier_ask *a
 	memset(m, 0, sizeof(*m));
 	m->kind = LINK_SNAPS_ASK;
 	m->view_bytes = earlier_ask_encode(m->view, a);
-	return repl_link_send(g->c->repl, site, m);
+	return group_send(g, site, m);
 }
 
 void earlier_list_send(struct group *g, uint32_t site, enum link_kind kind,
@@ -77,7 +77,7 @@ void earlier_list_send(struct group *g, uint32_t site, enum link_kind kind,
 	memset(m, 0, sizeof(*m));
 	m->kind = kind;
 	m->view_bytes = earlier_told_encode(m->view, t);
-	(void)!repl_link_send(g->c->repl, site, m);
+	(void)!group_send(g, site, m);
 }
 
 /* --- is one there? --- */
@@ -160,7 +160,7 @@ static bool copy_is_due(struct group *g)
 static void copy_begin(struct group *g)
 {
 	struct group_earlier *e = &g->catalog.earlier;
-	struct repl_follow_spec spec = {.site = e->site,
+	struct repl_follow_spec spec = {.site = group_link(g, e->site),
 					.dense = e->dense,
 					.group = g->uuid,
 					.purpose = REPL_EARLIER,
@@ -340,7 +340,7 @@ void earlier_link(struct conductor *c, const struct link_msg *m)
 	if (m->kind == LINK_SNAPS_ASK) {
 		if (earlier_ask_decode(m->view, m->view_bytes, &a) < 0)
 			return;
-		g = conductor_group(c, &a.group);
+		g = route_group(c, m, &a.group);
 		if (g != NULL && g->open_phase == OPEN_DONE) {
 			asked(g, site, &a);
 		} else if (g != NULL && site == g->view.primary) {
@@ -352,7 +352,7 @@ void earlier_link(struct conductor *c, const struct link_msg *m)
 	}
 	if (earlier_told_decode(m->view, m->view_bytes, &t) < 0)
 		return;
-	g = conductor_group(c, &t.group);
+	g = route_group(c, m, &t.group);
 	if (g == NULL)
 		return;
 	if (m->kind == LINK_SNAPS_DELETED) {

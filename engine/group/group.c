@@ -78,6 +78,7 @@ struct group *group_open(struct conductor *c, const struct uuid *uuid, const cha
 	ro.old_promise_ms = g->floor.promise_ms;
 	g->claim.boot_cfg = g->tenure.earned = g->floor.cfg;
 	rules_init(&g->rules, &ro);
+	routes_open(g);
 	g->catalog.volumes_at.v = UINT64_MAX;
 	g->known.born = clock_now(c->env->clock);
 	op_wake(&g->op);
@@ -115,11 +116,11 @@ uint32_t group_pair_peer(const struct group *g)
 
 static void group_peer_facts(struct group *g, struct rules_facts *f)
 {
-	struct conductor_peer *p = conductor_peer(g->c, group_pair_peer(g));
+	struct conductor_peer *p = group_peer(g, group_pair_peer(g));
 	struct repl_peer_status ps;
 
 	f->peer_heard = g->c->boot;
-	if (p == NULL || g->c->repl == NULL || repl_peer_status(g->c->repl, p->site, &ps) < 0)
+	if (p == NULL || g->c->repl == NULL || group_link_status(g, p->site, &ps) < 0)
 		return;
 	f->peer_up = ps.up;
 	f->peer_gone = p->gone;

@@ -25,7 +25,10 @@
 #include "engine/repl/repl.h"
 #include "engine/shard/conductor.h"
 #include "engine/shard/currency.h"
+#include "engine/shard/ownership.h"
 #include "engine/shard/room.h"
+#include "engine/shard/route.h"
+#include "engine/shard/shard_map.h"
 #include "engine/volume/fence.h"
 #include "engine/volume/gate.h"
 #include "engine/volume/throttle.h"
@@ -97,7 +100,8 @@ struct group_shortage {
 	bool in_place;	      /* an operator has allowed the replica to be discarded (in_place.c) */
 	bool discard_snapshots;
 	bool discarded;	      /* and it was: the copy has first claim on the freed space */
-	struct lsn warned[SITES_MAX]; /* at a primary, by room.peers: its position at the last warning */
+	struct lsn warned
+		[SITES_MAX]; /* at a primary, by conductor.peers: its position at the last warning */
 	uint64_t differing_bytes;
 	struct mono_ns since, primary_heard;
 	uint64_t free_last; /* at the last look */
@@ -336,6 +340,7 @@ struct group {
 	struct handover handover;
 	struct survey survey;
 	struct tenure tenure;
+	struct route routes[SITES_MAX]; /* by index of conductor.peers */
 	struct recovery_point recovery;
 	struct group_waits wait;
 	struct group_registration known;
@@ -355,22 +360,13 @@ struct group {
 	struct group_report report;
 };
 
-struct conductor_peer {
-	uint32_t site;
-	uint64_t session;     /* last seen; 0 none */
-	uint64_t incarnation; /* of that session */
-	bool wants_views;     /* views.c: it asked, in this session */
-	struct mono_ns ask_at;
-	bool up, gone;
-	struct mono_ns lost_at;
-};
-
 struct conductor {
 	struct op op;
 	struct env *env;
 	struct conductor_opts o;
 	struct conductor_site sites[SITES_MAX];
-	struct conductor_peer peers[SITES_MAX];
+	struct peer_site peers[SITES_MAX];
+	struct routing routing;
 	uint32_t peer_count;
 	struct store *store;
 	struct authority *authority;
@@ -434,7 +430,7 @@ void group_facts(struct group *g, struct rules_facts *f);
 bool group_streams(const struct group *g); /* it follows, and has caught up */
 struct group *conductor_group(struct conductor *c, const struct uuid *uuid);
 struct group *conductor_group_named(struct conductor *c, const char *name, uint32_t bytes);
-struct conductor_peer *conductor_peer(struct conductor *c, uint32_t site);
+struct peer_site *conductor_peer(struct conductor *c, uint32_t site);
 bool conductor_site_is_distant(const struct conductor *c, uint32_t site); /* no quorum member */
 uint32_t group_pair_peer(const struct group *g); /* vg_pair_peer: site id, 0: none */
 

@@ -187,7 +187,7 @@ static void group_follow_from(struct group *g, uint32_t site, enum repl_purpose 
 {
 	struct conductor *c = g->c;
 	struct repl_follow_spec spec = {
-		.site = site, .group = g->uuid, .purpose = purpose, .wake = &g->op};
+		.site = group_link(g, site), .group = g->uuid, .purpose = purpose, .wake = &g->op};
 	uint64_t now = clock_now(c->env->clock).v;
 
 	if (g->follow.follower != NULL || g->wait.close_busy || g->wait.replica_busy ||
@@ -238,7 +238,7 @@ void group_ask_tail(struct group *g)
 	struct conductor *c = g->c;
 	uint64_t now = clock_now(c->env->clock).v, drop = c->o.timers.drop_ms * MS_NS;
 	uint32_t site = group_pair_peer(g);
-	struct conductor_peer *p = conductor_peer(c, site);
+	struct conductor_peer *p = group_peer(g, site);
 	struct link_msg *m = &c->msg;
 	struct link_tail t = {.group = g->uuid};
 
@@ -268,7 +268,7 @@ void group_ask_tail(struct group *g)
 	m->kind = LINK_TAIL_ASK;
 	t.question = ++g->claim.tail_question;
 	m->tail = &t;
-	(void)!repl_link_send(c->repl, site, m);
+	(void)!group_send(g, site, m);
 }
 
 /* The other member's answer: fetch what it has more of the same history. */
@@ -343,7 +343,7 @@ void group_tail_ask(struct group *g, uint32_t site, uint64_t question)
 	c->msg.tail = t;
 	c->msg.group_count = 1; /* J12: older versions pass over it */
 	c->msg.groups[0] = (struct link_group){.group = g->uuid, .granted = g->claim.whole};
-	(void)!repl_link_send(c->repl, site, &c->msg);
+	(void)!group_send(g, site, &c->msg);
 }
 
 static bool group_may_source(const struct group *g, const struct repl_attach *a, const char **why)

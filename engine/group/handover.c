@@ -82,7 +82,7 @@ static void record_drained_sites(struct group *g)
 
 	for (uint32_t i = 0; i < v.site_count; i++) {
 		if (handover_durable_at(g, &v.site[i]).v < g->handover.quiesced.v ||
-		    repl_peer_status(g->c->repl, v.site[i].id, &peer) < 0)
+		    group_link_status(g, v.site[i].id, &peer) < 0)
 			continue;
 		if (v.site[i].mode == VG_SITE_SYNC && !vg_in_isr(&v, v.site[i].id))
 			continue; /* it is about to rejoin */
@@ -101,7 +101,7 @@ static void propose_move(struct group *g)
 	struct repl_peer_status peer;
 	struct vg_view v = g->view;
 
-	if (repl_peer_status(g->c->repl, h->target, &peer) < 0)
+	if (group_link_status(g, h->target, &peer) < 0)
 		return;
 	if (!handover_is_sealed(g)) {
 		h->incarnation = peer.incarnation;

@@ -21,7 +21,8 @@
 #define TELL_NS (10 * SEC_NS) /* between two events of doubt */
 
 static void ping_begin(struct conductor *c, struct link_msg *m);
-static void ping_add(struct conductor *c, struct group *g, uint32_t site, struct link_msg *m);
+static void ping_add(struct conductor *c, struct group *g, const struct conductor_peer *p,
+		     struct link_msg *m);
 static void ping_doubt_clock(struct conductor *c);
 
 void ping_asked(struct conductor *c, const struct link_msg *m)
@@ -30,7 +31,7 @@ void ping_asked(struct conductor *c, const struct link_msg *m)
 
 	for (uint32_t i = 0; i < m->group_count; i++) {
 		const struct link_group *lg = &m->groups[i];
-		struct group *g = conductor_group(c, &lg->group);
+		struct group *g = route_group(c, m, &lg->group);
 		struct link_group *out = &pong.groups[pong.group_count++];
 		struct rules_facts f;
 
@@ -64,7 +65,7 @@ void ping_asked(struct conductor *c, const struct link_msg *m)
 		    !group_streams(g))
 			op_wake(&g->op); /* PG5 */
 	}
-	(void)!repl_link_send(c->repl, m->site, &pong);
+	(void)!link_reply(c, m, &pong);
 }
 
 /* PG5: in sync and served, with nobody waiting for the answer. */
@@ -88,6 +89,8 @@ void ping_answered(struct conductor *c, const struct link_msg *m)
 		const struct link_group *lg = &m->groups[i];
 		struct group *g = conductor_group(c, &lg->group);
 
+		if (g != NULL && group_link(g, m->site) != repl_link(m->site, m->shard))
+			continue;
 		if (g != NULL && vg_is_demoted(&g->view) && vg_site_index(&g->view, m->site) >= 0)
 			g->handover.stored_cfg[vg_site_index(&g->view, m->site)] = lg->cfg;
 		if (g == NULL || lg->granted == 0 || m->site != group_pair_peer(g))
@@ -118,12 +121,14 @@ void pings_send(struct conductor *c)
 	ping_doubt_clock(c);
 	room_poll(c);
 	ping_begin(c, m);
-	for (uint32_t i = 0; i < c->peer_count && c->repl != NULL && !c->stopping; i++) {
+	FOR_EACH_LINK(p, c) {
+		if (!p->up || c->stopping)
+			continue;
 		m->group_count = 0;
 		LIST_FOR_EACH(n, &c->groups)
-			ping_add(c, container_of(n, struct group, link), c->peers[i].site, m);
+			ping_add(c, container_of(n, struct group, link), p, m);
 		if (m->group_count > 0)
-			(void)!repl_link_send(c->repl, c->peers[i].site, m);
+			(void)!repl_link_send(c->repl, p->link, m);
 	}
 	completion_arm(&c->ping.done, &c->op, W_PING);
 	c->ping.deadline.v = clock_now(c->env->clock).v + c->o.timers.ping_ms * MS_NS;
@@ -142,15 +147,17 @@ static void ping_begin(struct conductor *c, struct link_msg *m)
 	m->lease_ms = c->o.timers.lease_ms;
 }
 
-static void ping_add(struct conductor *c, struct group *g, uint32_t site, struct link_msg *m)
+static void ping_add(struct conductor *c, struct group *g, const struct conductor_peer *p,
+		     struct link_msg *m)
 {
 	struct replica *r = replica_find(c->store, &g->uuid);
 	struct replica_status st;
 
-	if (!g->eff.ping || r == NULL || vg_site_index(&g->view, site) < 0)
+	if (!g->eff.ping || r == NULL || p == NULL || vg_site_index(&g->view, p->site) < 0 ||
+	    group_peer(g, p->site) != p)
 		return;
 	if (m->group_count == LINK_GROUPS_MAX) {
-		(void)!repl_link_send(c->repl, site, m);
+		(void)!repl_link_send(c->repl, p->link, m);
 		m->group_count = 0;
 	}
 	replica_status(r, &st);
@@ -190,10 +197,10 @@ void ping_reads(struct group *g)
 	    c->repl == NULL)
 		return; /* PG3 */
 	ping_begin(c, &c->msg);
-	ping_add(c, g, group_pair_peer(g), &c->msg);
+	ping_add(c, g, group_peer(g, group_pair_peer(g)), &c->msg);
 	g->lease.confirm_asked = c->ping_mark;
 	if (c->msg.group_count > 0)
-		(void)!repl_link_send(c->repl, group_pair_peer(g), &c->msg);
+		(void)!group_send(g, group_pair_peer(g), &c->msg);
 }
 
 bool ping_asks_anew(const struct group *g)

@@ -40,7 +40,7 @@ static struct replica_status local_status(const struct group *g)
 
 static bool is_connected(const struct group *g, uint32_t site)
 {
-	const struct conductor_peer *p = conductor_peer(g->c, site);
+	const struct conductor_peer *p = group_peer(g, site);
 
 	return p != NULL && p->up && !p->gone;
 }

@@ -573,7 +573,7 @@ void ships_progress(struct group *g)
 		}
 	for (uint32_t i = 0; i < REPL_PEERS_MAX; i++) {
 		struct group_ship *s = &g->shipping.ships[i];
-		struct conductor_peer *p = conductor_peer(g->c, s->site);
+		struct conductor_peer *p = group_peer(g, s->site);
 
 		if (s->site == 0)
 			continue;

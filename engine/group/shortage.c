@@ -142,7 +142,7 @@ static void shortage_tell(struct group *g, uint32_t site, enum link_kind kind,
 		shortage_name_snapshots(g, &m->room);
 	if (kind == LINK_ROOM_NEEDED)
 		shortage_mark_gone(g, asked, &m->room);
-	(void)!repl_link_send(g->c->repl, site, m);
+	(void)!group_send(g, site, m);
 }
 
 /* By how much the store must grow for the resync, including metadata and rounding to segments. */
@@ -304,7 +304,7 @@ static void shortage_note(struct group *g, uint32_t site, const struct link_room
 
 void shortage_told(struct conductor *c, const struct link_msg *m)
 {
-	struct group *g = conductor_group(c, &m->room.group);
+	struct group *g = route_group(c, m, &m->room.group);
 
 	if (m->kind == LINK_ROOM && uuid_is_nil(&m->room.group))
 		peer_space_told(c, m);

@@ -69,7 +69,7 @@ bool snapshot_sync_is_partner(const struct group *g, uint32_t site)
 	if (source == NULL || g->view.site[at].mode == VG_SITE_SNAPSHOT)
 		return false;
 	repl_source_status(source, &ss);
-	return ss.state == REPL_STREAMING && repl_peer_status(g->c->repl, site, &ps) == 0 &&
+	return ss.state == REPL_STREAMING && group_link_status(g, site, &ps) == 0 &&
 	       (ps.features & FEATURES) == FEATURES;
 }
 
@@ -91,7 +91,7 @@ bool snapshot_sync_is_pending(const struct group *g)
 
 		if (s->epoch != 0 && !s->known && now_ns(g) < s->deadline.v)
 			return true;
-		if (s->epoch == 0 && g->c->peers[i].up &&
+		if (s->epoch == 0 && group_peer(g, g->c->peers[i].site)->up &&
 		    vg_is_sync(&g->view, g->c->peers[i].site) &&
 		    now_ns(g) < g->rules.epoch_at.v + ANSWER_MS * MS_NS)
 			return true; /* the role has just moved, and the peer is about to attach */

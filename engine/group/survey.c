@@ -37,7 +37,8 @@ bool survey_has_answer(const struct group *g, uint32_t site)
 bool survey_is_complete(const struct group *g)
 {
 	for (uint32_t i = 0; i < g->c->peer_count; i++)
-		if (g->c->peers[i].up && !survey_has_answer(g, g->c->peers[i].site))
+		if (group_contact(g, g->c->peers[i].site)->up &&
+		    !survey_has_answer(g, g->c->peers[i].site))
 			return is_over(g);
 	return true;
 }
@@ -72,8 +73,8 @@ static bool is_refused(const struct conductor *c, bool or_contested)
 {
 	struct repl_peer_status ps;
 
-	for (uint32_t i = 0; i < c->peer_count && c->repl != NULL; i++)
-		if (!c->peers[i].up && repl_peer_status(c->repl, c->peers[i].site, &ps) == 0 &&
+	FOR_EACH_LINK(p, c)
+		if (!p->up && c->repl != NULL && repl_peer_status(c->repl, p->link, &ps) == 0 &&
 		    (ps.calls_us_duplicate || (or_contested && ps.contests_us)))
 			return true;
 	return false;
@@ -128,9 +129,9 @@ void survey_progress(struct group *g)
 					     .question = QUESTION_BASE + s->round};
 		struct link_msg m = {.kind = LINK_TAIL_ASK, .tail = &question};
 
-		if (c->peers[i].up &&
+		if (group_peer(g, c->peers[i].site)->up &&
 		    (!survey_has_answer(g, c->peers[i].site) || c->peers[i].site == s->ahead_site))
-			(void)!repl_link_send(c->repl, c->peers[i].site, &m);
+			(void)!group_send(g, c->peers[i].site, &m);
 	}
 }
 

@@ -51,7 +51,7 @@ static bool decides_alone(const struct group *g)
 
 static bool peer_is_up(const struct group *g)
 {
-	const struct conductor_peer *p = conductor_peer(g->c, group_pair_peer(g));
+	const struct conductor_peer *p = group_peer(g, group_pair_peer(g));
 
 	return p != NULL && p->up;
 }
@@ -61,8 +61,8 @@ static bool peer_is_earlier_version(const struct group *g)
 {
 	struct repl_peer_status ps;
 
-	return g->c->repl != NULL && repl_peer_status(g->c->repl, group_pair_peer(g), &ps) == 0 &&
-	       ps.incarnation != 0 && !ps.has_tenure;
+	return group_link_status(g, group_pair_peer(g), &ps) == 0 && ps.incarnation != 0 &&
+	       !ps.has_tenure;
 }
 
 static bool is_only_touched(const struct vg_view *was, const struct vg_view *next)
@@ -294,11 +294,11 @@ static bool describe_duplicate(const struct conductor *c, char *text, size_t byt
 {
 	const struct authority_status *as = authority_status(c->authority);
 
-	for (uint32_t i = 0; i < c->peer_count && c->repl != NULL; i++) {
-		const char *name = conductor_site_name(c, c->peers[i].site);
+	FOR_EACH_LINK(p, c) {
+		const char *name = conductor_site_name(c, p->site);
 		struct repl_peer_status ps;
 
-		if (repl_peer_status(c->repl, c->peers[i].site, &ps) < 0)
+		if (c->repl == NULL || repl_peer_status(c->repl, p->link, &ps) < 0)
 			continue;
 		if (ps.duplicate_from != NULL)
 			snprintf(text, bytes,

@@ -31,6 +31,7 @@
 #include "engine/nbd/nbd_access.h"
 #include "engine/nbd/nbd_intake.h"
 #include "engine/nbd/nbd_reply.h"
+#include "engine/nbd/nbd_server.h"
 
 #define MESSAGE_BYTES 256u
 #define LISTED_PER_TICK 4u /* a client that has listed exports gets time to ask about each */
@@ -108,6 +109,16 @@ void nbd_conn_start(struct nbd_conn *c, struct net_conn *net, enum nbd_tls tls)
 	nbd_handshake_offer_tls(&c->handshake, c->world->sealer != NULL ? tls : NBD_TLS_OFF);
 	c->out_bytes = (uint32_t)(sizeof(c->out) - cursor_left(&out));
 	op_wake(&c->op);
+}
+
+void nbd_conn_continue(struct nbd_conn *c, struct nbd_conn *from)
+{
+	nbd_conn_start(c, from->net, NBD_TLS_OFF);
+	from->net = NULL;
+	c->out_bytes = 0;
+	c->handshake = from->handshake;
+	c->stage_end = from->stage_end - from->stage_at;
+	memcpy(c->stage, from->stage + from->stage_at, c->stage_end);
 }
 
 void nbd_conn_ask_close(struct nbd_conn *c)
@@ -195,7 +206,8 @@ void nbd_conn_break(struct nbd_conn *c)
 	if (c->state == NBD_CONN_CLOSE)
 		return;
 	conn_move(c, NBD_CONN_CLOSE);
-	net_shutdown(c->net);
+	if (c->net != NULL) /* otherwise another server has adopted it */
+		net_shutdown(c->net);
 	if (c->attached)
 		c->world->bdev.ops->forsake(&c->client);
 	if (c->buf_waiting)
@@ -407,6 +419,13 @@ static enum nbd_handshake_effect conn_find(struct nbd_conn *c, struct cursor *ou
 				message, sizeof(message),
 				"cannot check access: this site does not know the group's current "
 				"allow list. Retry later, or connect as root over the Unix socket");
+	}
+	if (rc == 0 && c->world->router != NULL && nbd_handshake_enters(&c->handshake)) {
+		if (cursor_left(out) != sizeof(c->out))
+			return NBD_HANDSHAKE_WAIT; /* earlier answers go first */
+		rc = c->world->router->route(c->world->router, c);
+		if (rc == 0 || rc == -ERR_AGAIN)
+			return rc == 0 ? NBD_HANDSHAKE_CLOSE : NBD_HANDSHAKE_WAIT;
 	}
 	if (rc == 0) {
 		if (nbd_handshake_asks_deltas(&c->handshake))

@@ -45,6 +45,7 @@ struct nbd_conn_world {
 	struct op *server_op; /* woken when a connection is GONE, or has become a client */
 	struct nbd_census *census;
 	uint32_t clients_max;
+	struct nbd_router *router; /* nbd_server_opts */
 	const struct list *conns; /* all of them, struct nbd_conn.link */
 	uint64_t ticks;		  /* coarse time, counted by the server */
 	uint64_t handshake_ticks; /* limits in ticks */
@@ -150,6 +151,8 @@ void nbd_conn_free(struct nbd_conn **c);
 /* Start serving net, which is taken.  c is new or GONE.  tls: what this client may or must do. */
 void nbd_conn_start(struct nbd_conn *c, struct net_conn *net, enum nbd_tls tls);
 
+/* Like nbd_conn_start, but takes the stream and the handshake of `from`. */
+void nbd_conn_continue(struct nbd_conn *c, struct nbd_conn *from);
 void nbd_conn_ask_close(struct nbd_conn *c); /* finish what is in flight, then close */
 
 /* A newer connection of its slot is here: nothing more of it is executed, nothing more answered. */

@@ -93,7 +93,7 @@ void nbd_server_opts_init(struct nbd_server_opts *o)
 
 static int opts_check(const struct nbd_server_opts *o)
 {
-	if (o->address_count == 0 || o->address_count > NBD_ADDRESSES_MAX)
+	if ((o->address_count == 0 && !o->adopts_only) || o->address_count > NBD_ADDRESSES_MAX)
 		return -ERR_INVALID;
 	if (o->connections_max == 0 || o->connections_max > NBD_CONNECTIONS_MAX)
 		return -ERR_INVALID;
@@ -176,6 +176,7 @@ static void server_world(struct nbd_server *s, const struct nbd_server_opts *o, 
 	w->buf_bytes_max = arena_bytes / 4 < o->buf_bytes_max ? arena_bytes / 4 : o->buf_bytes_max;
 	w->buf_reserve = o->buf_reserve;
 	w->sealer = o->sealer;
+	w->router = o->router;
 	w->allow = o->allow;
 	w->two_clients = o->two_clients;
 }
@@ -306,18 +307,34 @@ static void server_reap_doors(struct nbd_server *s)
 	}
 }
 
+static struct nbd_conn *server_take_conn(struct nbd_server *s)
+{
+	if (list_empty(&s->spare))
+		return nbd_conn_new(&s->world);
+	s->spare_count--;
+	return container_of(list_pop_front(&s->spare), struct nbd_conn, link);
+}
+
+int nbd_server_adopt(struct nbd_server *s, struct nbd_conn *from, const struct net_home *home)
+{
+	struct nbd_conn *c = server_take_conn(s);
+	int rc = c == NULL ? -ERR_NOMEM : net_move(from->net, home);
+
+	if (rc < 0) {
+		nbd_conn_free(&c);
+		return rc;
+	}
+	list_push_back(&s->conns, &c->link);
+	s->conn_count++;
+	nbd_conn_continue(c, from);
+	op_wake(&s->op);
+	return 0;
+}
+
 static void server_welcome(struct nbd_server *s, struct net_conn *net, enum nbd_tls tls)
 {
-	struct nbd_conn *c = NULL;
+	struct nbd_conn *c = s->closing ? NULL : server_take_conn(s);
 
-	if (!s->closing) {
-		if (!list_empty(&s->spare)) {
-			c = container_of(list_pop_front(&s->spare), struct nbd_conn, link);
-			s->spare_count--;
-		} else {
-			c = nbd_conn_new(&s->world);
-		}
-	}
 	if (c == NULL) {
 		net_close(&net);
 		return;

@@ -21,6 +21,16 @@
 struct nbd_server;
 struct net_sealer;
 
+/*
+ * A server with a router only negotiates.  Once a client has chosen an export that was found, `route`
+ * passes the connection to nbd_server_adopt of the server that has it, and returns the result.
+ */
+struct nbd_conn;
+struct net_home;
+struct nbd_router {
+	int (*route)(struct nbd_router *router, struct nbd_conn *conn);
+};
+
 struct nbd_server_opts {
 	const char
 		*addresses[NBD_ADDRESSES_MAX]; /* as of port/net.h; borrowed until open returns */
@@ -36,7 +46,9 @@ struct nbd_server_opts {
 	struct net_sealer *sealer; /* for STARTTLS; NULL: there is no TLS */
 	bool tls_required;	   /* over TCP; what stays on this machine may always be in clear */
 	const char *allow;	/* for groups without a list; may be NULL; borrowed until closed */
-	const char **ret_which; /* the address that could not be listened on; may be NULL */
+	struct nbd_router *router; /* may be NULL */
+	bool adopts_only;	   /* it needs no address */
+	const char **ret_which;	   /* the address that could not be listened on; may be NULL */
 	bool two_clients;	/* a seeded bug: SE4 of nbd_slot.c is not kept */
 };
 
@@ -59,6 +71,10 @@ void nbd_server_close(struct nbd_server **server, struct completion *done);
 
 /* Forget everything at once (a simulated crash): frees memory, touches no port, fires nothing. */
 void nbd_server_abandon(struct nbd_server **server);
+
+/* Continue the handshake of another server, whose thread waits.  Errors of net_move, -ERR_NOMEM. */
+MUST_CHECK int nbd_server_adopt(struct nbd_server *server, struct nbd_conn *from,
+				const struct net_home *home);
 
 struct nbd_server_status {
 	uint32_t connections; /* now, in the handshake too */

@@ -51,8 +51,8 @@ static void match_replicas(struct group *g)
 	struct repl_peer_status peer;
 	bool changed = false;
 
-	for (const struct conductor_peer *p = c->peers; p < c->peers + c->peer_count; p++) {
-		if (!p->up || repl_peer_status(c->repl, p->site, &peer) < 0)
+	for (const struct peer_site *p = c->peers; p < c->peers + c->peer_count; p++) {
+		if (!group_peer(g, p->site)->up || group_link_status(g, p->site, &peer) < 0)
 			continue;
 		for (struct vg_site *s = v.site; s < v.site + v.site_count; s++) {
 			bool same = uuid_equal(&s->replica, &peer.store);

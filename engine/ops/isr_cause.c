@@ -39,7 +39,7 @@ static const char *cause_at_primary(const struct group *g)
 
 static const char *cause_at_replica(struct group *g)
 {
-	const struct conductor_peer *primary = conductor_peer(g->c, g->view.primary);
+	const struct conductor_peer *primary = group_peer(g, g->view.primary);
 
 	if (!vg_is_sync(&g->view, g->c->o.site))
 		return "the primary decided so; its events have the details";

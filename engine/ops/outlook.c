@@ -71,7 +71,7 @@ void outlook_fill(struct group *g, struct group_status *s)
 	const struct conductor *c = g->c;
 	const struct conductor_timers *t = &c->o.timers;
 	struct group_outlook *o = &s->outlook;
-	struct conductor_peer *p = conductor_peer(g->c, group_pair_peer(g));
+	struct conductor_peer *p = group_peer(g, group_pair_peer(g));
 	uint64_t now = clock_now(c->env->clock).v;
 	const char *away;
 	bool silent = p != NULL && !p->up;

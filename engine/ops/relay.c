@@ -30,7 +30,7 @@ static bool may_use_labels(const struct group *g)
 		struct repl_peer_status peer;
 
 		if (site != g->c->o.site &&
-		    (g->c->repl == NULL || repl_peer_status(g->c->repl, site, &peer) < 0 ||
+		    (g->c->repl == NULL || group_link_status(g, site, &peer) < 0 ||
 		     (peer.features & REPL_FEATURE_LABELS) == 0))
 			return false;
 	}
@@ -125,7 +125,7 @@ int conductor_relay(struct conductor *c, const char *group, const struct relay_r
 	put_bytes(&out, r->name, strlen(r->name) + 1);
 	put_bytes(&out, r->value, strlen(r->value) + 1);
 	m->view_bytes = (uint32_t)(out.at - m->view);
-	return c->repl != NULL ? repl_link_send(c->repl, g->view.primary, m) : -ERR_CLOSED;
+	return c->repl != NULL ? group_send(g, g->view.primary, m) : -ERR_CLOSED;
 }
 
 static const char *get_string(struct cursor *in)
@@ -145,7 +145,7 @@ void relay_receive(struct conductor *c, const struct link_msg *m)
 	r.action = (enum relay_action)get_u32(&in);
 	r.name = get_string(&in);
 	r.value = get_string(&in);
-	g = conductor_group(c, &uuid);
+	g = route_group(c, m, &uuid);
 	if (g != NULL && r.name != NULL && r.value != NULL &&
 	    (uint32_t)r.action <= RELAY_SNAPSHOT_DELETE)
 		apply(g, m->site, &r);

@@ -279,6 +279,11 @@ static int request_group_create(struct conductor_request *r)
 			return request_fail(r, -ERR_EXISTS,
 					    "group %s already exists with different parameters",
 					    r->group.name);
+		if (!shard_may_act(c, &v->vg))
+			return request_fail(
+				r, -ERR_BUSY,
+				"group %s was just created on another store; repeat the command",
+				r->group.name);
 		if (v->primary == c->o.site && (g == NULL || g->open_phase != OPEN_DONE))
 			return -ERR_AGAIN; /* wait: it is served */
 		return request_group_labels(r, g);

@@ -33,7 +33,7 @@
 static bool is_alive(const struct group *g)
 {
 	const struct conductor *c = g->c;
-	struct conductor_peer *p = conductor_peer(g->c, g->view.primary);
+	struct conductor_peer *p = group_peer(g, g->view.primary);
 
 	return p != NULL && p->up && !p->gone && g->primary.heard.v != 0 &&
 	       clock_now(c->env->clock).v - g->primary.heard.v < c->o.timers.drop_ms * MS_NS;
@@ -66,7 +66,7 @@ static int taking_possible(struct conductor_request *r, const struct group *g)
 		return clock_now(c->env->clock).v > c->boot.v + SEC_NS ? 0 : -ERR_AGAIN;
 	for (uint32_t i = 0; i < g->view.site_count; i++) {
 		uint32_t id = g->view.site[i].id;
-		struct conductor_peer *p = conductor_peer(c, id);
+		struct conductor_peer *p = group_peer(g, id);
 
 		if (p != NULL && p->up && (vg_is_sync(&g->view, id) || id == g->view.primary))
 			return request_fail(r, -ERR_BUSY,
@@ -163,7 +163,7 @@ static void force_asked(const struct conductor *c, struct failover_loss *l)
  */
 static bool saw_last_stop(struct group *g)
 {
-	const struct conductor_peer *p = conductor_peer(g->c, g->view.primary);
+	const struct conductor_peer *p = group_peer(g, g->view.primary);
 	const struct authority_status *as = authority_status(g->c->authority);
 
 	return g->primary.heard_final && g->primary.heard_epoch == g->view.epoch && p != NULL &&

@@ -29,7 +29,7 @@ static int refuse_elsewhere(struct conductor_request *r, const struct group *g)
 /* RL1.  0: the primary has it not. */
 static int ask_primary(struct conductor_request *r, struct group *g, const struct uuid *snapshot)
 {
-	struct conductor_peer *p = conductor_peer(g->c, g->view.primary);
+	struct conductor_peer *p = group_peer(g, g->view.primary);
 	int rc;
 
 	if (p == NULL || !p->up)

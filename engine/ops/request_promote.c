@@ -20,9 +20,9 @@ static struct group *group_of(struct conductor_request *r)
 	return conductor_group_named(r->c, r->group.name, (uint32_t)strlen(r->group.name));
 }
 
-static bool is_connected(struct conductor *c, uint32_t site)
+static bool is_connected(const struct group *g, uint32_t site)
 {
-	const struct conductor_peer *p = conductor_peer(c, site);
+	const struct conductor_peer *p = group_peer(g, site);
 
 	return p != NULL && p->up;
 }
@@ -46,7 +46,7 @@ static uint32_t undrained_site(const struct group *g)
 
 	for (uint32_t i = 0; i < v->site_count; i++)
 		if (v->site[i].id != v->primary && (v->flags & VG_FLAG_SETTLED(i)) == 0 &&
-		    ((v->flags & VG_FLAGS_SETTLED) == 0 || is_connected(g->c, v->site[i].id)))
+		    ((v->flags & VG_FLAGS_SETTLED) == 0 || is_connected(g, v->site[i].id)))
 			return v->site[i].id;
 	return 0;
 }
@@ -57,7 +57,7 @@ static bool replicas_remember(const struct group *g)
 	const struct vg_view *v = &g->view;
 
 	for (uint32_t i = 0; i < v->site_count; i++)
-		if (v->site[i].mode != VG_SITE_SYNC && is_connected(g->c, v->site[i].id) &&
+		if (v->site[i].mode != VG_SITE_SYNC && is_connected(g, v->site[i].id) &&
 		    handover_bypasses_quorum(g, v->site[i].id) &&
 		    g->handover.stored_cfg[i] < v->cfg)
 			return false;
@@ -70,7 +70,7 @@ static int check_unpaused(struct conductor_request *r, const struct group *g)
 		const char *name = conductor_site_name(r->c, g->view.site[i].id);
 
 		if ((g->send.paused >> g->view.site[i].id & 1u) != 0 &&
-		    is_connected(r->c, g->view.site[i].id))
+		    is_connected(g, g->view.site[i].id))
 			return request_fail(
 				r, -ERR_BUSY,
 				"cannot demote group %s: replication to %s is paused. Run 'twinshore resume %s %s'",
@@ -122,8 +122,8 @@ int request_needs_handover(struct conductor_request *r, const struct group *g)
 	struct repl_peer_status peer;
 
 	for (uint32_t i = 0; i < g->view.site_count && r->c->repl != NULL; i++)
-		if (repl_peer_status(r->c->repl, g->view.site[i].id, &peer) == 0 &&
-		    peer.incarnation != 0 && (peer.features & REPL_FEATURE_HANDOVER) == 0)
+		if (group_link_status(g, g->view.site[i].id, &peer) == 0 && peer.incarnation != 0 &&
+		    (peer.features & REPL_FEATURE_HANDOVER) == 0)
 			return request_fail(
 				r, -ERR_VERSION,
 				"cannot demote group %s: %s runs an older version; upgrade it first",
@@ -143,7 +143,7 @@ static int check_rivals(struct conductor_request *r, struct group *g)
 		    (v->flags & VG_FLAG_SETTLED(i)) == 0 || !handover_bypasses_quorum(g, id) ||
 		    request_is_fenced(r, name))
 			continue;
-		if (!is_connected(r->c, id))
+		if (!is_connected(g, id))
 			return request_fail(
 				r, -ERR_REFUSED,
 				"cannot promote group %s: %s is unreachable and may have been "
@@ -178,7 +178,7 @@ static int check_drained(struct conductor_request *r, struct group *g)
 	if (drained || v->primary == r->c->o.site)
 		return 0;
 	return request_fail(
-		r, is_connected(r->c, v->primary) ? -ERR_AGAIN : -ERR_REFUSED,
+		r, is_connected(g, v->primary) ? -ERR_AGAIN : -ERR_REFUSED,
 		"cannot promote group %s: this site may lack writes from %s. Let it catch "
 		"up or, if %s is lost, run 'twinshore failover %s --to %s%s'",
 		g->name, primary, primary, g->name, self, flag);
@@ -234,7 +234,7 @@ int request_promote(struct conductor_request *r)
 		if (!authority_may_decide(c->authority, &g->uuid))
 			return request_fail(r, -ERR_AGAIN, "cannot promote group %s: no quorum",
 					    g->name);
-	} else if (is_connected(c, g->view.primary) && !survey_has_answer(g, g->view.primary)) {
+	} else if (is_connected(g, g->view.primary) && !survey_has_answer(g, g->view.primary)) {
 		return -ERR_AGAIN; /* its answer follows the news that it was promoted again */
 	}
 	if (s->phase == REQ_NEW)

@@ -43,7 +43,7 @@ static bool needs_handover(const struct group *g, uint32_t to)
 static int switch_check(struct conductor_request *r, struct group *g, uint32_t to)
 {
 	struct conductor *c = r->c;
-	struct conductor_peer *p = conductor_peer(c, to);
+	struct conductor_peer *p = group_peer(g, to);
 	uint32_t going = handover_is_running(g) ? g->handover.target : g->wish.switch_to;
 	int rc;
 

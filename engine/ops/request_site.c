@@ -35,17 +35,21 @@ static int site_may_sync(struct conductor_request *r, uint32_t id)
 	return 0;
 }
 
-static void site_fill(struct conductor *c, struct vg_site *s, uint32_t id, enum vg_site_mode mode)
+static void site_fill(struct conductor_request *r, struct vg_site *s, uint32_t id,
+		      enum vg_site_mode mode)
 {
-	struct repl_peer_status ps;
+	struct conductor *c = r->c;
+	/* A site that is added may have been seeded with a copy of the group. */
+	const char *near = r->kind == REQUEST_GROUP_CREATE ? r->group.near : r->group.name;
 
 	memset(s, 0, sizeof(*s));
 	s->id = id;
 	s->mode = (uint8_t)mode;
-	if (id == c->o.site)
-		s->replica = c->store_uuid;
-	else if (c->repl != NULL && repl_peer_status(c->repl, id, &ps) == 0)
-		s->replica = ps.store;
+	s->replica =
+		id == c->o.site
+			? c->store_uuid
+			: route_choose_store(
+				  c, id, conductor_group_named(c, near, (uint32_t)strlen(near)));
 }
 
 int request_create_sites(struct conductor_request *r, struct vg_cmd *cmd)
@@ -80,11 +84,11 @@ int request_create_sites(struct conductor_request *r, struct vg_cmd *cmd)
 				    distant == first ? "the primary" : "a sync site", g->name);
 	cmd->site = first;
 	cmd->incarnation = first == c->o.site ? c->incarnation : 0;
-	site_fill(c, &cmd->sites[cmd->site_count++], first, VG_SITE_SYNC);
+	site_fill(r, &cmd->sites[cmd->site_count++], first, VG_SITE_SYNC);
 	if (second != 0)
-		site_fill(c, &cmd->sites[cmd->site_count++], second, VG_SITE_SYNC);
+		site_fill(r, &cmd->sites[cmd->site_count++], second, VG_SITE_SYNC);
 	if (distant != 0)
-		site_fill(c, &cmd->sites[cmd->site_count++], distant,
+		site_fill(r, &cmd->sites[cmd->site_count++], distant,
 			  g->mode_snapshot ? VG_SITE_SNAPSHOT : VG_SITE_ASYNC);
 	return 0;
 }
@@ -151,7 +155,7 @@ static int site_add(struct conductor_request *r, struct group *g, struct vg_cmd 
 		return request_fail(r, -ERR_FULL, "group %s has reached the limit of %u sites",
 				    g->name, SITES_MAX);
 	if (i < 0)
-		site_fill(r->c, &cmd->sites[cmd->site_count++], id, mode);
+		site_fill(r, &cmd->sites[cmd->site_count++], id, mode);
 	else
 		cmd->sites[i].mode = (uint8_t)mode;
 	return 0;

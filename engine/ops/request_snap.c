@@ -593,6 +593,13 @@ static int clone_group(struct conductor_request *r, struct group *g)
 	memcpy(cmd.name, r->group.name, sizeof(cmd.name));
 	cmd.site_count = g->view.site_count;
 	memcpy(cmd.sites, g->view.site, sizeof(cmd.sites));
+	for (struct vg_site *x = cmd.sites; x < cmd.sites + cmd.site_count;
+	     x++) /* next to its base */
+		if (x->id == c->o.site && c->o.map != NULL)
+			x->replica = c->store_uuid;
+		else if (conductor_peer(c, x->id) != NULL &&
+			 peer_is_sharded(conductor_peer(c, x->id)) && group_peer(g, x->id)->up)
+			x->replica = route_choose_store(c, x->id, g);
 	if (r->local) {
 		cmd.site_count = 1;
 		cmd.sites[0] = (struct vg_site){.id = c->o.site, .replica = c->store_uuid};

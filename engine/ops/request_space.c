@@ -61,7 +61,7 @@ static int check_reservation(struct conductor_request *r, const struct group *g,
 		return bytes <= writable || store_is_freeing(c->store) ? wait_for_space(r, rc) : rc;
 	}
 	for (uint32_t i = 0; i < c->peer_count; i++) {
-		const struct peer_space *p = peer_space_of(c, c->peers[i].site, true);
+		const struct peer_space *p = peer_space_of(g, c->peers[i].site, true);
 		int rc;
 
 		if (p == NULL || vg_site_index(&g->view, p->site) < 0 || bytes <= p->writable_bytes)

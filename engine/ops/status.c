@@ -286,7 +286,7 @@ static const char *own_mode(const struct group *g)
 static void group_peer_status(struct group *g, const struct vg_site *site,
 			      const struct replica_status *st, struct group_peer_status *p)
 {
-	struct conductor_peer *cp = conductor_peer(g->c, site->id);
+	struct conductor_peer *cp = group_peer(g, site->id);
 	struct repl_source *source = group_source(g, site->id);
 	struct repl_source_status ss;
 	struct lsn durable = {0};

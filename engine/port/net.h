@@ -13,6 +13,7 @@
 #include <sys/uio.h>
 
 #include "engine/base/attr.h"
+#include "engine/base/err.h"
 #include "engine/base/op.h"
 
 #define NET_SILENCE_S 40
@@ -49,6 +50,12 @@ enum net_named {
 	NET_NAMED_OTHER, /* it names somebody else */
 };
 
+/* The ports of the thread that a connection moves to. */
+struct net_home {
+	struct net *plain;
+	struct net *encrypted; /* NULL: no TLS */
+};
+
 struct net_ops {
 	int (*listen)(struct net *net, const char *address, struct net_listener **ret_listener);
 	void (*accept)(struct net_listener *l, struct net_accept_req *req);
@@ -63,6 +70,7 @@ struct net_ops {
 	/* Both may be NULL: a stream that knows nobody and has no words. */
 	enum net_named (*peer_named)(struct net_conn *c, const char *name);
 	void (*fault)(struct net_conn *c, char *text, uint32_t bytes);
+	int (*move)(struct net_conn *c, const struct net_home *to); /* may be NULL */
 };
 
 struct net {
@@ -149,6 +157,15 @@ static inline void net_fault(struct net_conn *c, char *text, uint32_t bytes)
 	text[0] = '\0';
 	if (c->ops->fault != NULL)
 		c->ops->fault(c, text, bytes);
+}
+
+/*
+ * Give a connection without requests in flight to another thread.  That thread calls this while the
+ * previous owner waits for it.  -ERR_AGAIN: the connection is busy for a moment; -ERR_UNSUPPORTED.
+ */
+MUST_CHECK static inline int net_move(struct net_conn *c, const struct net_home *to)
+{
+	return c->ops->move == NULL ? -ERR_UNSUPPORTED : c->ops->move(c, to);
 }
 
 /*

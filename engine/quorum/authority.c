@@ -173,6 +173,10 @@ void authority_note_deleted(struct authority *a, const struct uuid *vg)
 {
 	const struct vg_view gone = {.vg = *vg, .flags = VG_FLAG_DELETED};
 
+	if (a->mirror != NULL) {
+		(void)mirror_queue(a, MIRROR_DELETED, vg, sizeof(*vg));
+		return;
+	}
 	if (fsm_find(a->fsm, vg) != NULL || base_was_deleted(a, vg) || base_mirror(a, &gone) < 0)
 		return;
 	a->version++;
@@ -201,6 +205,10 @@ void authority_heard(struct authority *a, const struct head *heads, uint32_t cou
 {
 	struct authority_proposal *p;
 
+	if (a->mirror != NULL) {
+		(void)mirror_queue(a, MIRROR_HEARD, heads, count * sizeof(*heads));
+		return;
+	}
 	for (uint32_t i = 0; i < count; i++) {
 		(void)heads_learn(a->heads, &heads[i]);
 		if (keeps_heads(a))
@@ -287,12 +295,14 @@ int base_propose(struct authority *a, const struct vg_cmd *cmds, uint32_t n)
 	/* What we could not read back must never be in a log. */
 	if (rc == 0 && fsm_batch_decode(p->data, (uint32_t)bytes, back) != (int)n)
 		rc = -ERR_INVALID;
-	if (rc == 0 && a->alone != NULL)
+	if (rc == 0 && a->mirror != NULL)
+		rc = mirror_queue(a, MIRROR_PROPOSE, cmds, n * sizeof(*cmds));
+	else if (rc == 0 && a->alone != NULL)
 		rc = alone_propose(a, p->data, (uint32_t)bytes);
 	else if (rc == 0 && a->posted >= AUTHORITY_BATCHES_MAX)
 		rc = -ERR_BUSY;
 	free(back);
-	if (rc < 0 || a->alone != NULL) {
+	if (rc < 0 || a->alone != NULL || a->mirror != NULL) {
 		free(p);
 		return rc;
 	}
@@ -334,6 +344,8 @@ void authority_renew(struct authority *a, uint64_t mark)
 	const uint32_t magic = SESSION_ASK_MAGIC;
 	struct authority_proposal *p;
 
+	if (a->mirror != NULL)
+		mirror_renew(a, mark);
 	if (a->status.alone || a->status.told || a->outbox == NULL || a->stopping ||
 	    a->status.rc < 0 || !a->status.ready)
 		return;

@@ -150,6 +150,8 @@ int alone_put(struct authority *a, const struct vg_cmd *cmd)
 		return -ERR_FAILED;
 	if (!a->status.ready)
 		return -ERR_AGAIN;
+	if (a->mirror != NULL)
+		return mirror_queue(a, MIRROR_PUT, cmd, sizeof(*cmd));
 	if (al->puts == NULL)
 		al->puts = calloc(PUTS_MAX, sizeof(*al->puts));
 	if (al->puts == NULL)

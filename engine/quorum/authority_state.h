@@ -23,11 +23,14 @@ struct authority {
 	/* reached by mail */
 	struct mailbox *inbox, *outbox;
 	uint32_t posted; /* proposals since the member's last mail */
-	uint64_t ticket; /* of the last change of members asked for */
+	uint64_t renew_mark; /* the last one sent for a mirror */
+	uint64_t ticket;     /* of the last change of members asked for */
 	/* Groups that were deleted in this boot, the last ones: the state machine remembers fewer, and a site that
 	 * remembers a group for longer would think that the quorum has forgotten it. */
 	struct uuid ended[VG_COUNT_MAX];
 	uint32_t ended_next;
+	struct authority_mirror *mirror; /* not NULL: a copy, whose changes are queued there */
+
 	/* alone; NULL otherwise */
 	struct alone *alone;
 	/* authority_own.c */
@@ -49,6 +52,11 @@ const struct vg_view *own_only_at(const struct authority *a,
 				  uint32_t index); /* unknown to the base */
 int own_propose(struct authority *a, const struct vg_cmd *cmds, uint32_t n);
 bool own_is_given(const struct authority *a); /* a group of it: every member had announced ADOPT */
+
+/* authority_mirror.c: queue a change for the original.  0, -ERR_BUSY or -ERR_NOMEM. */
+enum mirror_change { MIRROR_PROPOSE, MIRROR_PUT, MIRROR_HEARD, MIRROR_TELL, MIRROR_DELETED };
+int mirror_queue(struct authority *a, enum mirror_change kind, const void *data, size_t bytes);
+void mirror_renew(struct authority *a, uint64_t mark);
 
 /* authority_alone.c */
 int alone_propose(struct authority *a, const void *batch, uint32_t bytes);

@@ -48,6 +48,8 @@ int authority_tell(struct authority *a, const void *data, uint32_t bytes)
 	if ((v.flags & VG_FLAG_DELETED) == 0 && was != NULL &&
 	    (v.epoch < was->epoch || v.cfg <= was->cfg))
 		return -ERR_STALE; /* D1 */
+	if (a->mirror != NULL)
+		return mirror_queue(a, MIRROR_TELL, data, bytes);
 	rc = base_mirror(a, &v);
 	if (rc < 0)
 		return rc;

@@ -66,6 +66,19 @@ void fsm_reset(struct fsm *f)
 	memset(f, 0, sizeof(*f));
 }
 
+void fsm_copy(struct fsm *f, const struct fsm *from)
+{
+	struct fsm copy = *from;
+
+	for (f->count = 0; f->count < from->count; f->count++) {
+		make_room(f);
+		f->vg[f->count] = from->vg[f->count];
+	}
+	copy.vg = f->vg;
+	copy.capacity = f->capacity;
+	*f = copy;
+}
+
 uint32_t fsm_count(const struct fsm *f)
 {
 	return f->count;

@@ -42,6 +42,13 @@ int heads_open(struct heads **ret_h)
 	return 0;
 }
 
+void heads_copy(struct heads *h, const struct heads *from)
+{
+	h->count = from->count;
+	h->version = from->version;
+	memcpy(h->entry, from->entry, from->count * sizeof(*from->entry));
+}
+
 void heads_close(struct heads **h)
 {
 	free(*h);

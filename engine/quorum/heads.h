@@ -31,6 +31,7 @@ struct head {
 struct heads;
 
 MUST_CHECK int heads_open(struct heads **ret_h); /* -ERR_NOMEM */
+void heads_copy(struct heads *h, const struct heads *from);
 void heads_close(struct heads **h);
 
 /* Take it if it is newer than what is known of that group: a later epoch, a longer history, or the last word of this one.

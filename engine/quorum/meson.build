@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 quorum_sources = files(
   'authority.c',
-  'authority_alone.c', 'authority_own.c', 'authority_told.c',
+  'authority_alone.c', 'authority_mirror.c',
+  'authority_own.c', 'authority_told.c',
   'consensus.c', 'consensus_members.c',
   'fsm.c',
   'fsm_codec.c',

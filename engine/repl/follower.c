@@ -63,12 +63,9 @@ static void append_step(struct op *op);
 int repl_follow(struct repl *r, const struct repl_follow_spec *spec, struct store *store,
 		struct repl_follower **ret_follower)
 {
-	struct repl_peer *p = NULL;
+	struct repl_peer *p = repl_find_peer(r, spec->site);
 	struct repl_follower *f;
 
-	for (uint32_t i = 0; i < r->peer_count; i++)
-		if (r->peers[i].opts.site == spec->site)
-			p = &r->peers[i];
 	if (p == NULL || p->state != PEER_UP)
 		return -ERR_CLOSED;
 	if (spec->purpose == REPL_EARLIER && (p->features & REPL_FEATURE_EARLIER) == 0)

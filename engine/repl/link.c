@@ -31,10 +31,15 @@ static bool link_has_view(enum link_kind kind)
 	       kind == LINK_SNAPS_TOLD || kind == LINK_RELAY;
 }
 
+static bool link_has_room(enum link_kind kind)
+{
+	return kind == LINK_ROOM || kind == LINK_ROOM_NEEDED || kind == LINK_ROUTES;
+}
+
 static bool link_is_known(uint32_t kind)
 {
-	return (kind >= LINK_PING && kind <= LINK_TAKEN) || kind == LINK_RELAY ||
-	       (kind >= LINK_VERIFY_ASK && kind <= LINK_ROOM_NEEDED) ||
+	return (kind >= LINK_PING && kind <= LINK_TAKEN) || kind == LINK_ROUTES ||
+	       kind == LINK_RELAY || (kind >= LINK_VERIFY_ASK && kind <= LINK_ROOM_NEEDED) ||
 	       kind == LINK_SNAPS_DELETED || kind == LINK_SNAPS_ASK || kind == LINK_SNAPS_TOLD;
 }
 
@@ -69,7 +74,7 @@ uint32_t link_encode(uint8_t out[LINK_BYTES_MAX], const struct link_msg *msg)
 		put_u32(&c, msg->view_bytes);
 		put_bytes(&c, msg->view, msg->view_bytes);
 	}
-	if (msg->kind == LINK_ROOM || msg->kind == LINK_ROOM_NEEDED)
+	if (link_has_room(msg->kind))
 		put_room(&c, &msg->room);
 	assert(cursor_ok(&c)); /* K1 */
 	return (uint32_t)(c.at - out);
@@ -104,7 +109,7 @@ int link_decode(const uint8_t *in, uint32_t bytes, struct link_msg *ret, struct 
 	    ret->view_bytes > LINK_VIEW_BYTES_MAX)
 		return -ERR_PROTOCOL;
 	get_bytes(&c, ret->view, ret->view_bytes);
-	if ((kind == LINK_ROOM || kind == LINK_ROOM_NEEDED) && get_room(&c, &ret->room) < 0)
+	if (link_has_room(ret->kind) && get_room(&c, &ret->room) < 0)
 		return -ERR_PROTOCOL;
 	return cursor_ok(&c) && cursor_left(&c) == 0 ? 0 : -ERR_PROTOCOL;
 }
@@ -122,6 +127,8 @@ static void get_group(struct cursor *c, struct link_group *g)
 
 uint64_t link_feature(enum link_kind kind)
 {
+	if (kind == LINK_ROUTES)
+		return REPL_FEATURE_ROUTES;
 	if (kind == LINK_RELAY)
 		return REPL_FEATURE_RELAY;
 	if (kind == LINK_TAKEN)

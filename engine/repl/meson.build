@@ -14,6 +14,7 @@ repl_sources = files(
   'readahead.c',
   'repair.c',
   'repl.c',
+  'shards.c',
   'ship.c',
   'source.c',
   'stage.c',

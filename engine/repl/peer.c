@@ -94,7 +94,8 @@ static void peer_step(struct op *op)
 		op_wake(&p->repl->op);
 		return; /* wait: for ever */
 	}
-	if (p->state == PEER_IDLE && p->connector && clock_now(p->env->clock).v >= p->retry_at.v)
+	if (p->state == PEER_IDLE && p->connector && !p->absent &&
+	    clock_now(p->env->clock).v >= p->retry_at.v)
 		peer_connect(p);
 	if (p->state == PEER_CONNECTING)
 		peer_shake(p);
@@ -202,7 +203,7 @@ static bool peer_shake_one(struct repl_peer *p, uint32_t k)
 	struct conn_frame *f;
 
 	if (!p->hello_sent[k]) {
-		repl_hello(p->repl, (enum frame_conn)k, p->session, &hello);
+		repl_hello(p, (enum frame_conn)k, p->session, &hello);
 		p->hello_sent[k] = true;
 		if (conn_send(p->conns[k], &h, head, frame_hello_encode(head, &hello)) < 0)
 			return true; /* it is broken: seen in the next step */
@@ -218,7 +219,7 @@ static bool peer_shake_one(struct repl_peer *p, uint32_t k)
 	}
 	if (f->h.kind != FRAME_HELLO_OK ||
 	    frame_hello_decode(f->head, f->h.head_bytes, &hello) < 0 ||
-	    hello.site != p->opts.site || hello.session != p->session ||
+	    hello.site != p->opts.site || hello.shard != p->shard || hello.session != p->session ||
 	    (uint32_t)hello.conn != k || hello.version_min < REPL_VERSION_MIN ||
 	    hello.version_max > REPL_VERSION_MAX) {
 		peer_down(p, "the responding site is not the configured peer");
@@ -251,6 +252,7 @@ static void peer_refused(struct repl_peer *p, const struct conn_frame *f)
 	else
 		snprintf(text, sizeof(text), "%.120s", m.text);
 	probe_take_verdict(p, m.rc);
+	shards_refused(p, &m);
 	if (m.rc == -ERR_BUSY)
 		p->retry_ms = RETRY_MS_MIN; /* our previous session is about to time out */
 	if (f->h.head_bytes >= 24 && m.session_seen > p->session_seen &&
@@ -321,7 +323,7 @@ void peer_take_hello(struct repl_peer *p, struct conn **c, const struct frame_he
 		memset(p->shaken, 0, sizeof(p->shaken));
 	}
 	p->features = hello->features;
-	repl_hello(p->repl, hello->conn, hello->session, &answer);
+	repl_hello(p, hello->conn, hello->session, &answer);
 	answer.version_min = answer.version_max =
 		hello->version_max < REPL_VERSION_MAX ? hello->version_max : REPL_VERSION_MAX;
 	if (conn_send(*c, &h, head, frame_hello_encode(head, &answer)) < 0) {
@@ -344,6 +346,7 @@ static void peer_check_up(struct repl_peer *p)
 	p->state = PEER_UP; /* P1 */
 	duplicate_admit(&p->duplicates, p->incarnation);
 	probe_take_verdict(p, 0);
+	shards_connected(p);
 	p->error[0] = '\0';
 	p->retry_ms = RETRY_MS_MIN;
 	p->last_heard = clock_now(p->env->clock);
@@ -528,6 +531,7 @@ static int peer_attach(struct repl_peer *p, const struct conn_frame *f)
 	a->group_session = f->h.group_session;
 	a->attach = (struct repl_attach){
 		.site = p->opts.site,
+		.shard = p->shard,
 		.session = p->session,
 		.group = f->h.group,
 		.epoch_number = f->h.epoch,

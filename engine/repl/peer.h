@@ -42,6 +42,8 @@ struct repl_peer {
 	struct repl *repl;
 	struct env *env;
 	struct repl_peer_opts opts;
+	uint32_t shard;
+	bool absent;	/* the site has fewer shards now */
 	bool retired;	/* removed from the configuration (peer_list.c) */
 	bool connector; /* our site id is the smaller one */
 
@@ -111,7 +113,7 @@ struct repl {
 	struct env *env;
 	struct repl_opts opts;
 	struct repl_peer_opts peer_opts[REPL_PEERS_MAX];
-	struct repl_peer peers[REPL_PEERS_MAX];
+	struct repl_peer peers[REPL_PEERS_MAX * SHARDS_MAX];
 	uint32_t peer_count;
 
 	struct op op;
@@ -164,9 +166,17 @@ void repl_bury(struct repl *r, struct conn **c, uint64_t linger_ms);
 void repl_misnamed(char *text, size_t bytes, const struct repl *r, const struct repl_peer *p,
 		   const char *name);
 void repl_refuse(struct repl *r, struct conn **c, uint64_t session_seen, int rc, const char *text);
-void repl_hello(const struct repl *r, enum frame_conn conn, uint64_t session,
+void repl_hello(const struct repl_peer *p, enum frame_conn conn, uint64_t session,
 		struct frame_hello *ret);
 void repl_wake(struct repl *r);
+/* Takes `c`: gives it to the peer that sent `hello`, or refuses it. */
+void repl_greet(struct repl *r, struct conn *c, const struct frame_hello *hello);
+/* peer_list.c: the peer for that shard, created if necessary. */
+struct repl_peer *peer_slot(struct repl *r, const struct repl_peer_opts *opts, uint32_t shard);
+/* shards.c */
+void shards_take_hello(struct repl_peer *first, struct conn **c, const struct frame_hello *hello);
+void shards_refused(struct repl_peer *p, struct frame_refuse *m);
+void shards_connected(struct repl_peer *p);
 /* Keep the journal of `replica` from where its slowest source reads. */
 void repl_pin(struct repl *r, struct replica *replica);
 void repl_check_closed(struct repl *r); /* a source or follower was freed */

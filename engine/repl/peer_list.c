@@ -17,10 +17,26 @@ static bool is_listed(const struct repl_peer *p, const struct repl_peer_opts *pe
 	return false;
 }
 
-static struct repl_peer *slot_for(struct repl *r, const struct repl_peer_opts *opts)
+static void configure(struct repl_peer *p, const struct repl_peer_opts *opts)
 {
-	struct repl_peer *p = repl_find_peer(r, opts->site);
+	bool other = p->retired || strcmp(p->opts.name, opts->name) != 0;
 
+	if (other || strcmp(p->opts.address, opts->address) != 0)
+		peer_down(p, "its configuration changed");
+	if (other)
+		p->store = (struct uuid){{0}};
+	p->opts = *opts;
+	p->retired = p->absent = false;
+	p->connector = p->repl->opts.site < opts->site;
+	peer_start(p);
+}
+
+struct repl_peer *peer_slot(struct repl *r, const struct repl_peer_opts *opts, uint32_t shard)
+{
+	struct repl_peer *p = repl_find_peer(r, repl_link(opts->site, shard));
+
+	if (p != NULL && !p->retired)
+		return p;
 	for (uint32_t i = 0; i < r->peer_count && p == NULL; i++)
 		if (r->peers[i].retired)
 			p = &r->peers[i];
@@ -28,6 +44,8 @@ static struct repl_peer *slot_for(struct repl *r, const struct repl_peer_opts *o
 		p = &r->peers[r->peer_count++];
 		peer_init(p, r, opts);
 	}
+	p->shard = shard;
+	configure(p, opts);
 	return p;
 }
 
@@ -44,16 +62,9 @@ void repl_set_peers(struct repl *r, const struct repl_peer_opts *peers, uint32_t
 		}
 	}
 	for (uint32_t i = 0; i < count; i++) {
-		struct repl_peer *p = slot_for(r, &peers[i]);
-		bool other = p->retired || strcmp(p->opts.name, peers[i].name) != 0;
-
-		if (other || strcmp(p->opts.address, peers[i].address) != 0)
-			peer_down(p, "its configuration changed");
-		if (other)
-			p->store = (struct uuid){{0}};
-		p->opts = peers[i];
-		p->retired = false;
-		p->connector = r->opts.site < peers[i].site;
-		peer_start(p);
+		(void)peer_slot(r, &peers[i], 0);
+		for (uint32_t k = 0; k < r->peer_count; k++)
+			if (r->peers[k].opts.site == peers[i].site)
+				configure(&r->peers[k], &peers[i]);
 	}
 }

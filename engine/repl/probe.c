@@ -42,7 +42,7 @@ static bool probe_send(struct repl_peer *p)
 	uint8_t head[FRAME_HELLO_BYTES];
 	struct frame_hello hello;
 
-	repl_hello(p->repl, FRAME_CONN_LINK, header.session, &hello);
+	repl_hello(p, FRAME_CONN_LINK, header.session, &hello);
 	hello.features |= REPL_FEATURE_PROBE;
 	return conn_send(p->probe.conn, &header, head, frame_hello_encode(head, &hello)) == 0;
 }
@@ -54,6 +54,7 @@ static void probe_answered(struct repl_peer *p, const struct conn_frame *f)
 	if (f->h.kind == FRAME_REFUSE && frame_refuse_decode(f->head, f->h.head_bytes, &m) == 0)
 		probe_take_verdict(p, m.rc);
 	probe_end(p);
+	shards_refused(p, &m);
 	if (m.rc == -ERR_PERMISSION)
 		p->probe.due.v += REJECTED_PAUSE_NS;
 	repl_wake(p->repl);
@@ -65,7 +66,7 @@ void probe_step(struct repl_peer *p)
 	const struct conn_frame *f;
 	uint64_t now;
 
-	if (!probe->wanted || p->connector || p->retired || p->state != PEER_IDLE) {
+	if (!probe->wanted || p->connector || p->retired || p->absent || p->state != PEER_IDLE) {
 		probe_end(p);
 		return;
 	}

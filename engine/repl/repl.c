@@ -169,7 +169,7 @@ void repl_abandon(struct repl **repl)
 struct repl_peer *repl_find_peer(const struct repl *r, uint32_t site)
 {
 	for (uint32_t i = 0; i < r->peer_count; i++)
-		if (r->peers[i].opts.site == site)
+		if (repl_link(r->peers[i].opts.site, r->peers[i].shard) == site)
 			return (struct repl_peer *)(uintptr_t)&r->peers[i];
 	return NULL;
 }
@@ -234,6 +234,7 @@ bool repl_link_take(struct repl *r, struct link_msg *ret_msg)
 			continue;
 		}
 		ret_msg->site = p->opts.site;
+		ret_msg->shard = p->shard;
 		ret_msg->session = p->session;
 		r->link_next = (r->link_next + i + 1) % r->peer_count;
 		return true;
@@ -247,13 +248,17 @@ void repl_wake(struct repl *r)
 		op_wake(r->opts.wake);
 }
 
-void repl_hello(const struct repl *r, enum frame_conn conn, uint64_t session,
+void repl_hello(const struct repl_peer *p, enum frame_conn conn, uint64_t session,
 		struct frame_hello *ret)
 {
+	const struct repl *r = p->repl;
+
 	*ret = (struct frame_hello){
 		.version_min = REPL_VERSION_MIN,
 		.version_max = REPL_VERSION_MAX,
 		.site = r->opts.site,
+		.shard = (uint8_t)r->opts.shard,
+		.to_shard = (uint8_t)p->shard,
 		.conn = conn,
 		.store = r->opts.store,
 		.incarnation = r->opts.incarnation,
@@ -262,9 +267,10 @@ void repl_hello(const struct repl *r, enum frame_conn conn, uint64_t session,
 			    REPL_FEATURE_EARLIER | REPL_FEATURE_VIEWS | REPL_FEATURE_ROOM |
 			    REPL_FEATURE_TAKEN | REPL_FEATURE_COMPARE | REPL_FEATURE_SHIP |
 			    REPL_FEATURE_VERIFY | REPL_FEATURE_HANDOVER | REPL_FEATURE_LABELS |
-			    REPL_FEATURE_RELAY |
-			    (r->opts.local != NULL ? REPL_FEATURE_REPAIR : 0),
+			    REPL_FEATURE_RELAY | (r->opts.local != NULL ? REPL_FEATURE_REPAIR : 0),
 	};
+	ret->features |=
+		REPL_FEATURE_ROUTES | (r->opts.shard_count != NULL ? REPL_FEATURE_SHARDED : 0);
 	ret->features &= ~r->opts.features_off;
 	memcpy(ret->name, r->opts.name, sizeof(ret->name));
 }
@@ -343,8 +349,6 @@ static bool repl_first_frame(struct repl *r, struct conn *c)
 {
 	struct conn_frame *f = conn_frame(c);
 	struct frame_hello hello;
-	struct repl_peer *p;
-	char text[FRAME_TEXT_BYTES_MAX + 1];
 	int rc;
 
 	if (f == NULL)
@@ -358,29 +362,39 @@ static bool repl_first_frame(struct repl *r, struct conn *c)
 		repl_refuse(r, &c, 0, rc, "a connection must begin with a HELLO");
 		return true;
 	}
-	if (hello.version_max < REPL_VERSION_MIN || hello.version_min > REPL_VERSION_MAX) {
+	repl_greet(r, c, &hello);
+	return true;
+}
+
+void repl_greet(struct repl *r, struct conn *c, const struct frame_hello *hello)
+{
+	char text[FRAME_TEXT_BYTES_MAX + 1];
+	struct repl_peer *p;
+
+	if (hello->version_max < REPL_VERSION_MIN || hello->version_min > REPL_VERSION_MAX) {
 		snprintf(text, sizeof(text),
 			 "no common version: site %s speaks %u to %u, site %s speaks %u to %u",
-			 r->opts.name, REPL_VERSION_MIN, REPL_VERSION_MAX, hello.name,
-			 hello.version_min, hello.version_max);
-		log_warn(r->env->log, "repl", "rejected site %s: %s", hello.name, text);
+			 r->opts.name, REPL_VERSION_MIN, REPL_VERSION_MAX, hello->name,
+			 hello->version_min, hello->version_max);
+		log_warn(r->env->log, "repl", "rejected site %s: %s", hello->name, text);
 		repl_refuse(r, &c, 0, -ERR_VERSION, text);
-		return true;
+		return;
 	}
-	p = repl_find_peer(r, hello.site);
-	if (p == NULL || p->retired || (p->connector && (hello.features & REPL_FEATURE_PROBE) == 0)) {
+	p = repl_find_peer(r, hello->site);
+	if (p == NULL || p->retired ||
+	    (p->connector && (hello->features & REPL_FEATURE_PROBE) == 0)) {
 		snprintf(text, sizeof(text),
-			 "site %u (%s) is not configured to connect to site %u (%s)", hello.site,
-			 hello.name, r->opts.site, r->opts.name);
+			 "site %u (%s) is not configured to connect to site %u (%s)", hello->site,
+			 hello->name, r->opts.site, r->opts.name);
 		log_warn(r->env->log, "repl", "connection refused: %s", text);
 		repl_refuse(r, &c, 0, -ERR_PERMISSION, text);
-		return true;
+		return;
 	}
-	if (strcmp(hello.name, p->opts.name) != 0) {
-		repl_misnamed(text, sizeof(text), r, p, hello.name);
+	if (strcmp(hello->name, p->opts.name) != 0) {
+		repl_misnamed(text, sizeof(text), r, p, hello->name);
 		log_warn(r->env->log, "repl", "connection refused: %s", text);
 		repl_refuse(r, &c, 0, -ERR_PERMISSION, text);
-		return true;
+		return;
 	}
 	if (conn_is_anothers(c, p->opts.name)) {
 		snprintf(text, sizeof(text),
@@ -388,10 +402,9 @@ static bool repl_first_frame(struct repl *r, struct conn *c)
 			 p->opts.name);
 		log_warn(r->env->log, "repl", "connection refused: %s", text);
 		repl_refuse(r, &c, 0, -ERR_PERMISSION, text);
-		return true;
+		return;
 	}
-	peer_take_hello(p, &c, &hello);
-	return true;
+	shards_take_hello(p, &c, hello);
 }
 
 /* Numbers of sites come from the order in which the configurations list them. */
@@ -474,7 +487,7 @@ bool repl_attach_take(struct repl *r, struct repl_attach *ret)
 
 void repl_attach_refuse(struct repl *r, const struct repl_attach *a, const char *why)
 {
-	struct repl_peer *p = repl_find_peer(r, a->site);
+	struct repl_peer *p = repl_find_peer(r, repl_link(a->site, a->shard));
 	struct attach_pending *found = NULL;
 	struct frame_refuse m = {.rc = -ERR_REFUSED};
 	struct repl_member tmp = {.peer = p, .group = a->group};

@@ -29,6 +29,15 @@ struct repl_follower;
 #define REPL_PEERS_MAX 3u
 #define REPL_GROUPS_MAX 1024u
 
+/*
+ * Each shard of a peer is a link of its own, with its own session.  Wherever this header takes a
+ * `site` to address a peer, it takes a link number; that of shard 0 is the site's number.
+ */
+static inline uint32_t repl_link(uint32_t site, uint32_t shard)
+{
+	return site | shard << 16;
+}
+
 struct repl_peer_opts {
 	uint32_t site; /* raft id of its quorum member: 1.. */
 	char name[SITE_NAME_BYTES_MAX + 1];
@@ -45,6 +54,8 @@ struct repl_opts {
 	const struct repl_peer_opts *peers;
 	uint32_t peer_count;
 	uint32_t groups_max;
+	uint32_t shard;
+	const uint32_t *shard_count; /* of this site, borrowed; NULL: it is not sharded */
 	struct op *wake;       /* link messages, attaches, peers up or down */
 	struct store *local;   /* its replicas answer peers' repairs; NULL: none does */
 	uint32_t mutant;       /* enum repl_mutant, for followers; 0 in products */
@@ -60,6 +71,15 @@ void repl_close(struct repl **repl, struct completion *done);
 /* A crash in the simulator: free all memory of it, its sources and followers at once; queues,
  * requests, bufs and connections are gone already. */
 void repl_abandon(struct repl **repl);
+
+/* shards.c: connect to so many shards of a peer. */
+void repl_set_shards(struct repl *r, uint32_t site, uint32_t count);
+/* The process behind a link as of its last handshake, or 0 if that was not sharded. */
+uint64_t repl_shard_incarnation(const struct repl *r, uint32_t link);
+/* Take a connection whose HELLO was read by the site's listener (acceptor.h). */
+struct frame_hello;
+struct net_conn;
+void repl_adopt(struct repl *r, struct net_conn **net, const struct frame_hello *hello);
 
 /* Keep calls_us_duplicate and contests_us current also for peers that connect to this site. */
 void repl_probe_peers(struct repl *r);
@@ -100,6 +120,7 @@ enum link_kind {
 	LINK_SNAPS_ASK = 20,	 /* follower -> primary: which snapshots are there? */
 	LINK_SNAPS_TOLD = 21,	 /* both opaque here (engine/group/earlier.h) */
 	LINK_SNAPS_DELETED = 24, /* these snapshots of the receiver's list were deleted */
+	LINK_ROUTES = 44,	 /* which shard has which group (engine/shard/route.c) */
 	LINK_RELAY = 40,	 /* replica -> primary; opaque here (engine/ops/relay.h) */
 };
 
@@ -146,6 +167,7 @@ struct link_room {
 struct link_msg {
 	enum link_kind kind;
 	uint32_t site;	     /* taken: who sent it */
+	uint32_t shard;	     /* taken: of that site */
 	uint64_t session;    /* taken: in which pair session */
 	struct mono_ns sent; /* PING: the sender's clock; PONG: echo of it */
 	uint64_t lease_ms;   /* PING: L */
@@ -262,7 +284,7 @@ void repl_follower_close(struct repl_follower **f, struct completion *done);
 /* --- sourcing: this site sends group `group` to peer `site` --- */
 
 struct repl_attach {
-	uint32_t site;
+	uint32_t site, shard;
 	uint64_t session; /* pair session */
 	struct uuid group;
 	uint64_t epoch_number; /* the session epoch the follower accepts */

@@ -66,11 +66,8 @@ int repl_source_open(struct repl *r, const struct repl_source_spec *spec,
 	struct attach_pending *a = NULL;
 	struct replica_status st;
 	struct repl_source *s;
-	struct repl_peer *p = NULL;
+	struct repl_peer *p = repl_find_peer(r, repl_link(spec->attach.site, spec->attach.shard));
 
-	for (uint32_t i = 0; i < r->peer_count; i++)
-		if (r->peers[i].opts.site == spec->attach.site)
-			p = &r->peers[i];
 	if (p == NULL || p->state != PEER_UP || p->session != spec->attach.session)
 		return -ERR_CLOSED;
 	LIST_FOR_EACH(link, &p->attaches) {

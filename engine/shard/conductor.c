@@ -26,7 +26,6 @@
 static void conductor_step(struct op *op);
 static void conductor_links(struct conductor *c);
 static void conductor_views(struct conductor *c);
-static void conductor_peers(struct conductor *c);
 static void conductor_tell_all(struct conductor *c, enum link_kind kind);
 static void conductor_last_head(struct group *g, struct link_msg *m);
 static void conductor_wake_groups(struct conductor *c);
@@ -63,8 +62,7 @@ int conductor_open(struct env *env, const struct conductor_opts *opts, struct co
 	for (uint32_t i = 0; i < opts->site_count; i++) {
 		if (c->sites[i].id == opts->site)
 			continue;
-		c->peers[c->peer_count++] =
-			(struct conductor_peer){.site = c->sites[i].id, .lost_at = c->boot};
+		links_init(&c->peers[c->peer_count++], c->sites[i].id, c->boot);
 	}
 	if (scrubs_open(c) < 0 || verifies_open(c) < 0 || bulk_open(c) < 0 || repairs_open(c) < 0) {
 		free(c->bulk);
@@ -175,11 +173,12 @@ static void conductor_step(struct op *op)
 	scrubs_progress(c);
 	verifies_progress(c);
 	if (c->repl != NULL) {
-		conductor_peers(c);
+		links_progress(c);
 		conductor_links(c);
 		bulk_progress(c);
 	}
 	conductor_views(c);
+	routes_progress(c);
 	currency_progress(c);
 	tenure_progress(c);
 	views_ask(c);
@@ -260,54 +259,17 @@ static void conductor_failure(struct conductor *c)
 	conductor_tell_all(c, LINK_FAILED);
 }
 
-static void conductor_peers(struct conductor *c)
-{
-	for (uint32_t i = 0; i < c->peer_count; i++) {
-		struct conductor_peer *p = &c->peers[i];
-		struct repl_peer_status ps;
-
-		if (repl_peer_status(c->repl, p->site, &ps) < 0 ||
-		    (ps.up == p->up && (!ps.up || ps.session == p->session)))
-			continue;
-		if (p->up) /* silence began before the session was given up for it */
-			p->lost_at =
-				ps.last_heard.v != 0 ? ps.last_heard : clock_now(c->env->clock);
-		conductor_event(c, EVENT_PEER, NULL, p->up ? "up" : "down", ps.up ? "up" : "down",
-				0, 0, "%s: %s", conductor_site_name(c, p->site),
-				ps.up ? "connected" : ps.error);
-		LIST_FOR_EACH(n, &c->groups) {
-			struct group *g = container_of(n, struct group, link);
-
-			if (p->up && p->site == group_pair_peer(g))
-				rules_session_lost(&g->rules, p->gone);
-			if (ps.up && p->incarnation != 0 && ps.incarnation != p->incarnation &&
-			    p->site == group_pair_peer(g))
-				tenure_peer_restarted(g);
-			g->follow.follow_next.v = 0;
-			op_wake(&g->op);
-		}
-		p->up = ps.up;
-		if (!ps.up)
-			continue;
-		p->wants_views = false;
-		p->ask_at.v = 0;
-		p->gone = false; /* what it said in an older session is over */
-		p->session = ps.session;
-		p->incarnation = ps.incarnation;
-	}
-}
-
 static void conductor_gone(struct conductor *c, const struct link_msg *m)
 {
 	uint32_t site = m->site;
-	struct conductor_peer *p = conductor_peer(c, site);
+	struct conductor_peer *p = link_of(c, site, m->shard);
 
 	if (p == NULL || m->session != p->session)
 		return; /* said in an older session: it is back */
 	p->gone = true;
 	for (uint32_t i = 0; i < m->group_count; i++) {
 		const struct link_group *lg = &m->groups[i];
-		struct group *g = conductor_group(c, &lg->group);
+		struct group *g = route_group(c, m, &lg->group);
 
 		if (g == NULL || g->view.primary != site || g->view.epoch != lg->epoch)
 			continue;
@@ -316,7 +278,7 @@ static void conductor_gone(struct conductor *c, const struct link_msg *m)
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
 
-		if (g->view.primary == site)
+		if (g->view.primary == site && group_peer(g, site) == p)
 			rules_released(&g->rules);
 		op_wake(&g->op);
 	}
@@ -329,7 +291,7 @@ static void conductor_attaches(struct conductor *c)
 	while (repl_attach_take(c->repl, &a)) {
 		struct group *g = conductor_group(c, &a.group);
 
-		if (g != NULL)
+		if (g != NULL && route_offer(g, a.site, a.shard))
 			group_attach(g, &a);
 		else
 			repl_attach_refuse(c->repl, &a,
@@ -344,7 +306,7 @@ static void conductor_links(struct conductor *c)
 	if (m == NULL)
 		return; /* messages stay queued, bounded by repl */
 	while (repl_link_take(c->repl, m)) {
-		struct group *g = m->tail != NULL ? conductor_group(c, &m->tail->group) : NULL;
+		struct group *g = m->tail != NULL ? route_group(c, m, &m->tail->group) : NULL;
 
 		switch (m->kind) {
 		case LINK_PING:
@@ -386,6 +348,9 @@ static void conductor_links(struct conductor *c)
 		case LINK_SNAPS_DELETED:
 			earlier_link(c, m);
 			break;
+		case LINK_ROUTES:
+			routes_told(c, m);
+			break;
 		case LINK_RELAY:
 			relay_receive(c, m);
 			break;
@@ -405,7 +370,8 @@ static void conductor_add_group(struct conductor *c, const struct uuid *uuid, co
 {
 	struct group *g;
 
-	if (conductor_group(c, uuid) != NULL || c->group_count >= c->o.groups_max)
+	if (conductor_group(c, uuid) != NULL || c->group_count >= c->o.groups_max ||
+	    !shard_owns(c, uuid))
 		return;
 	g = group_open(c, uuid, name);
 	if (g == NULL)
@@ -438,6 +404,7 @@ static void conductor_reap(struct conductor *c)
 		list_remove(&g->link);
 		list_remove(&g->bucket);
 		c->group_count--;
+		c->routing.due = true;
 		currency_forget_floor(c, &g->uuid);
 		group_free(g);
 		c->version_seen = c->replicas_seen =
@@ -529,17 +496,19 @@ static void conductor_last_head(struct group *g, struct link_msg *m)
 
 static void conductor_tell_all(struct conductor *c, enum link_kind kind)
 {
-	for (uint32_t i = 0; i < c->peer_count && c->repl != NULL; i++) {
+	FOR_EACH_LINK(p, c) {
+		if (!p->up)
+			continue;
 		memset(&c->msg, 0, sizeof(c->msg));
 		c->msg.kind = kind;
 		LIST_FOR_EACH(n, &c->groups) {
 			if (c->msg.group_count == LINK_GROUPS_MAX) {
-				(void)!repl_link_send(c->repl, c->peers[i].site, &c->msg);
+				(void)!repl_link_send(c->repl, p->link, &c->msg);
 				c->msg.group_count = 0;
 			}
 			conductor_last_head(container_of(n, struct group, link), &c->msg);
 		}
-		(void)!repl_link_send(c->repl, c->peers[i].site, &c->msg);
+		(void)!repl_link_send(c->repl, p->link, &c->msg);
 	}
 }
 
@@ -606,7 +575,7 @@ struct group *conductor_group_named(struct conductor *c, const char *name, uint3
 	return found;
 }
 
-struct conductor_peer *conductor_peer(struct conductor *c, uint32_t site)
+struct peer_site *conductor_peer(struct conductor *c, uint32_t site)
 {
 	for (uint32_t i = 0; i < c->peer_count; i++)
 		if (c->peers[i].site == site)

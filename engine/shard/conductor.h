@@ -41,6 +41,8 @@ struct conductor_opts {
 	struct conductor_timers timers;
 	struct store *store;
 	struct authority *authority;
+	const struct shard_map *map; /* borrowed; NULL: this is the only store of the site */
+	uint32_t shard;
 	uint32_t groups_max;
 	uint32_t owner_uid;	/* the user that runs the daemon */
 	uint64_t scrub_bytes_s; /* a scrub reads at most so much per second; 0: 64 MiB */
@@ -85,6 +87,17 @@ MUST_CHECK int conductor_import_begin(struct conductor *c, const struct uuid *gr
 bool conductor_group_is_unregistered(struct conductor *c, const char *name); /* but in the store */
 void conductor_import_end(struct conductor *c);
 
+/* --- for a site with several stores --- */
+
+void conductor_map_changed(struct conductor *c);
+bool conductor_has_group(struct conductor *c, const struct uuid *group);
+const struct uuid *conductor_import_group(const struct conductor *c); /* NULL: no import runs */
+bool conductor_has_name(struct conductor *c, const char *group);
+/* A peer runs a version that replicates with the first store only. */
+bool conductor_has_older_peer(const struct conductor *c);
+/* Like conductor_attach, but also after the store has failed. */
+MUST_CHECK bool conductor_retain(struct conductor *c);
+
 /* --- what the desk asks; every request has a deadline of its own (deadline_ms) --- */
 
 #define REQUEST_TEXT_BYTES 512u
@@ -94,6 +107,7 @@ struct group_create_spec {
 	char sync_site[SITE_NAME_BYTES_MAX + 1];    /* "": none */
 	char async_site[SITE_NAME_BYTES_MAX + 1];   /* "": none; it gets the stream */
 	char primary_site[SITE_NAME_BYTES_MAX + 1]; /* "": this site */
+	char near[NAME_BYTES_MAX + 1];		    /* share the stores of this group; "": none */
 	bool ack_received;			    /* --ack received */
 	bool on_peer_loss_stop;			    /* --on-peer-loss stop */
 	uint32_t min_isr;			    /* 1 or 2 */

@@ -49,7 +49,8 @@ bool group_is_forgotten(const struct group *g)
 }
 
 /* FG6 */
-static void forgotten_tell_end(struct conductor *c, uint32_t site, const struct uuid *vg)
+static void forgotten_tell_end(struct conductor *c, const struct link_msg *to,
+			       const struct uuid *vg)
 {
 	const struct vg_view gone = {.vg = *vg, .flags = VG_FLAG_DELETED};
 	struct link_msg *m = &c->msg;
@@ -57,7 +58,7 @@ static void forgotten_tell_end(struct conductor *c, uint32_t site, const struct 
 	memset(m, 0, sizeof(*m));
 	m->kind = LINK_TAKEN; /* who does not know of this ignores it */
 	m->view_bytes = (uint32_t)fsm_view_encode(&gone, m->view);
-	(void)!repl_link_send(c->repl, site, m);
+	(void)!link_reply(c, to, m);
 }
 
 void forgotten_ended(struct conductor *c, uint32_t site, const struct uuid *vg)
@@ -74,16 +75,16 @@ void forgotten_ended(struct conductor *c, uint32_t site, const struct uuid *vg)
 
 void forgotten_told(struct conductor *c, const struct link_msg *m, const struct vg_view *v)
 {
-	struct group *g = conductor_group(c, &v->vg);
+	struct group *g = route_group(c, m, &v->vg);
 
 	if (authority_view(c->authority, &v->vg) == NULL &&
 	    authority_was_deleted(c->authority, &v->vg)) {
-		forgotten_tell_end(c, m->site, &v->vg);
+		forgotten_tell_end(c, m, &v->vg);
 		return;
 	}
 	for (uint32_t i = 0; i < c->peer_count && g != NULL && m->group_count == 1; i++)
-		if (c->peers[i].site == m->site && c->peers[i].up) {
-			g->gossip.remembered[i].session = c->peers[i].session;
+		if (c->peers[i].site == m->site && group_peer(g, c->peers[i].site)->up) {
+			g->gossip.remembered[i].session = group_peer(g, c->peers[i].site)->session;
 			g->gossip.remembered[i].cfg = v->cfg;
 			g->gossip.remembered[i].epoch = v->epoch;
 			g->gossip.remembered[i].opened = m->groups[0].epoch;
@@ -97,8 +98,9 @@ bool forgotten_is_said(const struct group *g, uint32_t site)
 
 	for (uint32_t i = 0; i < c->peer_count; i++)
 		if (c->peers[i].site == site)
-			return c->peers[i].up &&
-			       g->gossip.remembered[i].session == c->peers[i].session;
+			return group_peer(g, c->peers[i].site)->up &&
+			       g->gossip.remembered[i].session ==
+				       group_peer(g, c->peers[i].site)->session;
 	return false;
 }
 
@@ -125,7 +127,9 @@ static void forgotten_tell(struct group *g, const struct vg_view *mine,
 	struct link_msg *m = &c->msg;
 
 	for (uint32_t i = 0; i < c->peer_count && c->repl != NULL; i++) {
-		if (!c->peers[i].up || !vg_is_sync(mine, c->peers[i].site))
+		const struct conductor_peer *p = group_contact(g, c->peers[i].site);
+
+		if (!p->up || !vg_is_sync(mine, c->peers[i].site))
 			continue;
 		memset(m, 0, sizeof(*m));
 		m->kind =
@@ -133,7 +137,7 @@ static void forgotten_tell(struct group *g, const struct vg_view *mine,
 		m->view_bytes = (uint32_t)fsm_view_encode(mine, m->view);
 		m->groups[m->group_count++] = (struct link_group){
 			.group = g->uuid, .epoch = st->epoch.number, .head = st->durable};
-		(void)!repl_link_send(c->repl, c->peers[i].site, m);
+		(void)!repl_link_send(c->repl, p->link, m);
 	}
 }
 
@@ -149,8 +153,8 @@ static int forgotten_missing(const struct group *g, struct vg_view *v, uint64_t 
 			continue;
 		while (i < c->peer_count && c->peers[i].site != id)
 			i++;
-		if (i == c->peer_count || !c->peers[i].up ||
-		    g->gossip.remembered[i].session != c->peers[i].session ||
+		if (i == c->peer_count || !group_peer(g, c->peers[i].site)->up ||
+		    g->gossip.remembered[i].session != group_peer(g, c->peers[i].site)->session ||
 		    g->gossip.remembered[i].opened > opened)
 			return (int)s;
 		v->epoch = max_u64(v->epoch, g->gossip.remembered[i].epoch);
@@ -169,8 +173,9 @@ static void forgotten_isr(const struct group *g, struct vg_view *v, const struct
 	for (uint32_t i = 0; i < c->peer_count && v->config.ack == VG_ACK_RECEIVED; i++) {
 		int s = vg_site_index(v, c->peers[i].site);
 
-		if (s < 0 || v->site[s].mode != VG_SITE_SYNC || !c->peers[i].up ||
-		    g->gossip.remembered[i].session != c->peers[i].session ||
+		if (s < 0 || v->site[s].mode != VG_SITE_SYNC ||
+		    !group_peer(g, c->peers[i].site)->up ||
+		    g->gossip.remembered[i].session != group_peer(g, c->peers[i].site)->session ||
 		    g->gossip.remembered[i].opened != st->epoch.number ||
 		    g->gossip.remembered[i].durable.v < st->durable.v)
 			continue;

@@ -57,6 +57,14 @@ static bool is_held_namesake(const struct conductor *c, const struct vg_view *v)
 	return false;
 }
 
+static bool is_taken_at_site(const struct group *g)
+{
+	const struct vg_view *v = authority_view_by_name(g->c->authority, g->name);
+
+	return is_taken_here(g->c, g->name, &g->uuid) ||
+	       (v != NULL && !shard_may_act(g->c, &v->vg));
+}
+
 static void rename_to(struct group *g, const char *name)
 {
 	snprintf(g->name, sizeof(g->name), "%s", name);
@@ -75,7 +83,7 @@ void group_names_resolve(struct conductor *c)
 			v = NULL;
 		if (v != NULL && strcmp(v->name, g->name) != 0)
 			rename_to(g, v->name);
-		if (v != NULL || g->known.dropped || !is_taken_here(c, g->name, &g->uuid))
+		if (v != NULL || g->known.dropped || !is_taken_at_site(g))
 			continue;
 		uuid_qualify_name(&g->uuid, g->name, name, sizeof(name));
 		if (strcmp(name, g->name) == 0)

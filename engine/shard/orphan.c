@@ -42,7 +42,7 @@ int conductor_import_begin(struct conductor *c, const struct uuid *group, const 
 	const struct vg_view *v = authority_view(c->authority, group);
 	const struct group *g = conductor_group(c, group);
 
-	if (c->importing)
+	if (c->importing || !shard_may_act(c, group))
 		return import_refuse(text, -ERR_BUSY, name,
 				     "another import is in progress at this site; wait for it to "
 				     "finish");

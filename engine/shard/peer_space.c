@@ -36,18 +36,18 @@ void peer_space_report(struct conductor *c)
 	memset(m, 0, sizeof(*m));
 	m->kind = LINK_ROOM;
 	m->room = (struct link_room){.free = writable, .used = admitted};
-	for (uint32_t i = 0; i < c->peer_count; i++)
-		(void)!repl_link_send(c->repl, c->peers[i].site, m);
+	FOR_EACH_LINK(p, c)
+		(void)!repl_link_send(c->repl, p->link, m);
 }
 
-struct peer_space *peer_space_of(struct conductor *c, uint32_t site, bool recent)
+struct peer_space *peer_space_of(const struct group *g, uint32_t site, bool recent)
 {
-	for (struct peer_space *p = c->room.peers; p < c->room.peers + SITES_MAX && site != 0; p++)
-		if (p->site == site)
-			return !recent || clock_now(c->env->clock).v < p->heard.v + RECENT_NS
-				       ? p
-				       : NULL;
-	return NULL;
+	struct conductor_peer *p = group_peer(g, site);
+
+	if (p == NULL || p->space.site == 0)
+		return NULL;
+	return !recent || clock_now(g->c->env->clock).v < p->space.heard.v + RECENT_NS ? &p->space
+										       : NULL;
 }
 
 /* Is a record from before the last report still unacknowledged? */
@@ -57,7 +57,7 @@ static bool has_old_flights(struct conductor *c, const struct peer_space *p)
 		struct group *g = container_of(n, struct group, link);
 		struct list_link *first = list_first(&g->io.flights);
 
-		if (first != NULL && group_pair_peer(g) == p->site &&
+		if (first != NULL && peer_space_of(g, group_pair_peer(g), false) == p &&
 		    container_of(first, struct flight, link)->at.v <= p->heard.v)
 			return true;
 	}
@@ -66,14 +66,12 @@ static bool has_old_flights(struct conductor *c, const struct peer_space *p)
 
 void peer_space_told(struct conductor *c, const struct link_msg *m)
 {
-	struct peer_space *p = peer_space_of(c, m->site, false);
+	struct conductor_peer *link = link_of(c, m->site, m->shard);
+	struct peer_space *p = link != NULL ? &link->space : NULL;
 
-	if (p == NULL) {
-		p = c->room.peers;
-		for (uint32_t i = 1; i < SITES_MAX; i++)
-			p = c->room.peers[i].heard.v < p->heard.v ? &c->room.peers[i] : p;
-		*p = (struct peer_space){.site = m->site};
-	}
+	if (p == NULL)
+		return;
+	p->site = m->site;
 	if (p->sent_bytes[1] != 0 && !has_old_flights(c, p))
 		p->sent_bytes[1] = 0;
 	p->sent_bytes[1] += p->sent_bytes[0];
@@ -91,11 +89,11 @@ void peer_space_warn(struct group *g)
 	struct replica_usage usage;
 	struct lsn mark;
 
-	for (uint32_t i = 0; i < SITES_MAX && r != NULL && g->open_phase == OPEN_DONE; i++) {
-		const struct peer_space *p = &g->c->room.peers[i];
+	for (uint32_t i = 0; i < g->c->peer_count && r != NULL && g->open_phase == OPEN_DONE; i++) {
+		const struct peer_space *p = peer_space_of(g, g->c->peers[i].site, false);
 		uint64_t changed;
 
-		if (p->site == 0 || group_source(g, p->site) != NULL ||
+		if (p == NULL || group_source(g, p->site) != NULL ||
 		    !group_mark(g, p->site, &mark) || vg_site_index(&g->view, p->site) < 0 ||
 		    g->space.shortage.warned[i].v == mark.v)
 			continue;

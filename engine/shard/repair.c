@@ -127,7 +127,9 @@ static bool ask_next(struct ask *a)
 				      .data = a->q->data};
 	completion_arm(&a->out.done, &a->op, BIT_ANSWER);
 	a->asked = true;
-	rc = repl_repair_ask(c->repl, c->peers[a->next++].site, &a->out);
+	rc = repl_repair_ask(c->repl,
+			     group_link(conductor_group(c, &a->q->group), c->peers[a->next++].site),
+			     &a->out);
 	if (rc < 0)
 		completion_fire(&a->out.done, rc);
 	return true;

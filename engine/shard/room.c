@@ -29,7 +29,7 @@ static struct peer_space *required_peer(const struct group *g)
 {
 	if (g->view.config.on_peer_loss != VG_PEER_LOSS_STOP && g->view.config.min_isr <= 1)
 		return NULL;
-	return peer_space_of(g->c, group_pair_peer(g), true);
+	return peer_space_of(g, group_pair_peer(g), true);
 }
 
 static bool is_freeing(const struct conductor *c)

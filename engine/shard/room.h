@@ -25,7 +25,6 @@ struct room {
 	uint32_t told;	  /* the level of the last event */
 	struct mono_ns better_since;
 	struct mono_ns freeing; /* when space was last being freed */
-	struct peer_space peers[SITES_MAX];
 	struct uuid last_claim; /* the group of the last command that needed space */
 	uint64_t reported_bytes, polled_bytes;
 	uint32_t reports_due;
@@ -62,8 +61,8 @@ void in_place_progress(struct group *g);
 void peer_space_warn(struct group *g);
 void peer_space_report(struct conductor *c);
 void peer_space_told(struct conductor *c, const struct link_msg *m);
-/* The last report of a site, or NULL.  `recent`: only if the site is still reporting. */
-struct peer_space *peer_space_of(struct conductor *c, uint32_t site, bool recent);
+/* The last report of the group's store at a site, or NULL.  `recent`: only if the site is still reporting. */
+struct peer_space *peer_space_of(const struct group *g, uint32_t site, bool recent);
 /* How much the site can take beyond what is on its way there. */
 uint64_t peer_space_credit(const struct peer_space *p);
 

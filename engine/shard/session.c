@@ -56,7 +56,7 @@ void session_progress(struct conductor *c)
 	c->session.next = mark == 0 && !currency_is_established(c) ? now : now + LOOK_NS;
 	if (!look(c, news))
 		return;
-	if (mark > c->session.doubted && now < mark + (renewed == mark ? RENEW_NS : AGAIN_NS))
+	if (mark > c->session.doubted && now < mark + (renewed >= mark ? RENEW_NS : AGAIN_NS))
 		return; /* wait: the answer, or until it is time */
 	c->session.mark = now > mark ? now : mark + 1;
 	authority_renew(c->authority, c->session.mark);
@@ -65,6 +65,9 @@ void session_progress(struct conductor *c)
 void session_doubt(struct conductor *c)
 {
 	c->session.doubted = c->session.mark; /* SS2 */
+	if (c->o.map != NULL &&
+	    clock_now(c->env->clock).v > c->session.mark) /* other shards ask too */
+		c->session.doubted = c->session.mark = clock_now(c->env->clock).v;
 	c->session.next = 0;
 }
 

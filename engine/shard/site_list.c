@@ -88,8 +88,9 @@ void conductor_set_sites(struct conductor *c, struct repl *repl, const struct co
 		while (slot < c->peer_count && find(sites, count, c->peers[slot].site) != NULL)
 			slot++;
 		c->peer_count += slot == c->peer_count;
-		c->peers[slot] = (struct conductor_peer){.site = sites[i].id,
-							 .lost_at = clock_now(c->env->clock)};
+		links_init(&c->peers[slot], sites[i].id, clock_now(c->env->clock));
+		LIST_FOR_EACH(n, &c->groups)
+			container_of(n, struct group, link)->routes[slot] = (struct route){0};
 	}
 	LIST_FOR_EACH(n, &c->groups)
 		release_places(container_of(n, struct group, link));

@@ -52,7 +52,7 @@ static void taken_tell(struct conductor *c, struct group *g, const struct vg_vie
 	uint64_t now = clock_now(c->env->clock).v;
 
 	for (uint32_t i = 0; i < c->peer_count && c->repl != NULL; i++) {
-		struct conductor_peer *p = &c->peers[i];
+		struct conductor_peer *p = group_contact(g, c->peers[i].site);
 		struct link_msg *m = &c->msg;
 
 		if (!p->up ||
@@ -62,7 +62,7 @@ static void taken_tell(struct conductor *c, struct group *g, const struct vg_vie
 		memset(m, 0, sizeof(*m));
 		m->kind = LINK_TAKEN;
 		m->view_bytes = (uint32_t)fsm_view_encode(v, m->view);
-		if (repl_link_send(c->repl, p->site, m) == -ERR_BUSY)
+		if (repl_link_send(c->repl, p->link, m) == -ERR_BUSY)
 			continue;
 		g->gossip.taken_told[i].session = p->session;
 		g->gossip.taken_told[i].cfg = v->cfg;
@@ -113,7 +113,7 @@ void taken_told(struct conductor *c, const struct link_msg *m)
 {
 	struct vg_view v;
 
-	if (fsm_view_decode(m->view, m->view_bytes, &v) < 0)
+	if (fsm_view_decode(m->view, m->view_bytes, &v) < 0 || !shard_may_act(c, &v.vg))
 		return;
 	if ((v.flags & VG_FLAG_DELETED) != 0) {
 		forgotten_ended(c, m->site, &v.vg);

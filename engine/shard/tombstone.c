@@ -19,9 +19,10 @@ static void send_view(struct conductor *c, uint32_t site, const struct vg_view *
 	struct repl_peer_status peer;
 
 	m.view_bytes = (uint32_t)fsm_view_encode(v, m.view);
-	if (repl_peer_status(c->repl, site, &peer) == 0 &&
-	    (peer.features & REPL_FEATURE_HANDOVER) != 0)
-		(void)!repl_link_send(c->repl, site, &m);
+	FOR_EACH_LINK(p, c)
+		if (p->site == site && repl_peer_status(c->repl, p->link, &peer) == 0 &&
+		    (peer.features & REPL_FEATURE_HANDOVER) != 0)
+			(void)!repl_link_send(c->repl, p->link, &m);
 }
 
 static void delete_from_quorum(struct conductor *c, const struct vg_view *base)
@@ -64,7 +65,7 @@ void tombstones_progress(struct conductor *c)
 	const struct vg_view *v;
 
 	for (uint32_t i = 0; (v = authority_own_at(c->authority, i)) != NULL; i++)
-		if ((v->flags & VG_FLAG_ENDED) != 0)
+		if ((v->flags & VG_FLAG_ENDED) != 0 && shard_may_act(c, &v->vg))
 			tombstone_progress(c, v);
 }
 
@@ -87,8 +88,7 @@ int tombstone_for_removed_site(struct group *g)
 bool tombstone_was_missed(struct conductor *c, const struct vg_view *v)
 {
 	return (v->flags & VG_FLAG_TAKEN) != 0 && v->primary == c->o.site &&
-	       !vg_is_replaced(v, c->o.site, &c->store_uuid) &&
-	       authority_view(c->authority, &v->vg) == NULL &&
+	       !site_store_is_replaced(c, v) && authority_view(c->authority, &v->vg) == NULL &&
 	       replica_find(c->store, &v->vg) == NULL;
 }
 

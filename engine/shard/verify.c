@@ -150,7 +150,7 @@ void verifies_asked(struct conductor *c, const struct link_msg *m)
 		if (s->busy)
 			continue;
 		s->busy = true;
-		s->site = m->site;
+		s->site = repl_link(m->site, m->shard);
 		s->query.ask = ask;
 		completion_arm(&s->done, &s->op, 1);
 		verify_query(c, &s->query, &s->done);
@@ -201,7 +201,8 @@ static int ask_send(struct verifies *x)
 	m->kind = LINK_VERIFY_ASK;
 	m->view_bytes = verify_ask_encode(m->view, &x->query.ask);
 	x->sent.v = now_ns(x);
-	return repl_link_send(x->c->repl, x->ids[x->site], m);
+	return repl_link_send(x->c->repl,
+			      group_link(conductor_group(x->c, &x->group), x->ids[x->site]), m);
 }
 
 static void ask_begin(struct verifies *x, uint32_t level, uint64_t index, uint32_t row)

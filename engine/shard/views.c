@@ -29,7 +29,7 @@ static bool views_is_told(const struct conductor *c)
 
 /* --- the site that asks --- */
 
-static void views_ask_peer(struct conductor *c, uint32_t site)
+static void views_ask_peer(struct conductor *c, uint32_t link)
 {
 	struct link_msg *m = &c->msg;
 
@@ -46,10 +46,10 @@ static void views_ask_peer(struct conductor *c, uint32_t site)
 		};
 		if (m->group_count < LINK_GROUPS_MAX)
 			continue;
-		(void)!repl_link_send(c->repl, site, m);
+		(void)!repl_link_send(c->repl, link, m);
 		m->group_count = 0;
 	}
-	(void)!repl_link_send(c->repl, site, m); /* an empty one, too: V1 */
+	(void)!repl_link_send(c->repl, link, m); /* an empty one, too: V1 */
 }
 
 void views_ask(struct conductor *c)
@@ -58,13 +58,11 @@ void views_ask(struct conductor *c)
 
 	if (!views_is_told(c) || c->repl == NULL || c->stopping)
 		return;
-	for (uint32_t i = 0; i < c->peer_count; i++) {
-		struct conductor_peer *p = &c->peers[i];
-
+	FOR_EACH_LINK(p, c) {
 		if (!p->up || now < p->ask_at.v)
 			continue;
 		p->ask_at.v = now + ASK_NS;
-		views_ask_peer(c, p->site);
+		views_ask_peer(c, p->link);
 	}
 }
 
@@ -80,7 +78,7 @@ void views_told(struct conductor *c, const struct link_msg *m)
 			 conductor_site_name(c, m->site));
 		return;
 	}
-	if (tombstone_was_missed(c, &v))
+	if (!shard_may_act(c, &v.vg) || tombstone_was_missed(c, &v))
 		return;
 	if (authority_tell(c->authority, m->view, m->view_bytes) < 0)
 		return; /* D1 */
@@ -99,19 +97,19 @@ void views_told(struct conductor *c, const struct link_msg *m)
 
 /* --- a member, which tells --- */
 
-static int views_send(struct conductor *c, uint32_t site, const struct vg_view *v)
+static int views_send(struct conductor *c, uint32_t link, const struct vg_view *v)
 {
 	struct link_msg *m = &c->msg;
 
 	memset(m, 0, sizeof(*m));
 	m->kind = LINK_VIEW;
 	m->view_bytes = (uint32_t)fsm_view_encode(v, m->view);
-	return repl_link_send(c->repl, site, m);
+	return repl_link_send(c->repl, link, m);
 }
 
 void views_asked(struct conductor *c, const struct link_msg *m)
 {
-	struct conductor_peer *p = conductor_peer(c, m->site);
+	struct conductor_peer *p = link_of(c, m->site, m->shard);
 
 	if (views_is_told(c) || p == NULL || !authority_status(c->authority)->ready)
 		return;
@@ -124,9 +122,9 @@ void views_asked(struct conductor *c, const struct link_msg *m)
 		struct vg_view gone = {.vg = lg->group, .flags = VG_FLAG_DELETED};
 
 		if (v != NULL && (v->cfg > lg->cfg || v->epoch > lg->epoch))
-			(void)!views_send(c, m->site, v);
+			(void)!views_send(c, p->link, v);
 		else if (v == NULL && authority_was_deleted(c->authority, &lg->group))
-			(void)!views_send(c, m->site, &gone);
+			(void)!views_send(c, p->link, &gone);
 	}
 }
 
@@ -135,8 +133,8 @@ void views_tell(struct conductor *c)
 {
 	if (c->repl == NULL || c->stopping || views_is_told(c))
 		return;
-	for (uint32_t i = 0; i < c->peer_count; i++) {
-		struct conductor_peer *p = &c->peers[i];
+	FOR_EACH_LINK(p, c) {
+		ptrdiff_t i = conductor_peer(c, p->site) - c->peers;
 
 		if (!p->up || !p->wants_views)
 			continue;
@@ -146,18 +144,20 @@ void views_tell(struct conductor *c)
 			struct vg_view gone = {.vg = g->uuid, .flags = VG_FLAG_DELETED};
 			bool told = g->gossip.view_told[i].session == p->session;
 
+			if (group_contact(g, p->site) != p)
+				continue;
 			if (v != NULL && !currency_is_established(c) && !currency_confirms(g))
 				continue;
 
 			if (told && v == NULL && g->known.dropped) {
-				if (views_send(c, p->site, &gone) == 0)
+				if (views_send(c, p->link, &gone) == 0)
 					g->gossip.view_told[i].session = 0;
 				continue;
 			}
 			if (v == NULL || (told && v->cfg <= g->gossip.view_told[i].cfg) ||
 			    (!told && vg_site_index(v, p->site) < 0))
 				continue;
-			if (views_send(c, p->site, v) < 0)
+			if (views_send(c, p->link, v) < 0)
 				break; /* wait: room; the next ping */
 			g->gossip.view_told[i].session = p->session;
 			g->gossip.view_told[i].cfg = v->cfg;

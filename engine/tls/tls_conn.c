@@ -63,6 +63,28 @@ static void tls_conn_peer_name(struct net_conn *conn, char *text, uint32_t bytes
 static enum net_named tls_conn_peer_named(struct net_conn *conn, const char *name);
 static void tls_conn_fault(struct net_conn *conn, char *text, uint32_t bytes);
 
+/* The connection keeps the BIO method of its first struct tls, which must outlive it. */
+static int tls_conn_move(struct net_conn *conn, const struct net_home *to)
+{
+	struct tls_conn *c = container_of(conn, struct tls_conn, conn);
+	struct tls *from = c->tls;
+	int rc;
+
+	if (to->encrypted == NULL || (c->state != TLS_OPEN && c->state != TLS_CLEAR))
+		return -ERR_UNSUPPORTED;
+	rc = c->op.waits != 0 ? -ERR_AGAIN : net_move(c->below, to);
+	if (rc < 0)
+		return rc;
+	op_unqueue(&c->op);
+	list_remove(&c->link);
+	tls_check_idle(from);
+	c->tls = container_of(to->encrypted, struct tls, net);
+	list_push_back(&c->tls->conns, &c->link);
+	op_init(&c->op, c->tls->env->ready, conn_step);
+	op_wake(&c->op);
+	return 0;
+}
+
 const struct net_ops tls_conn_ops = {
 	.send = tls_conn_send,
 	.recv = tls_conn_recv,
@@ -72,6 +94,7 @@ const struct net_ops tls_conn_ops = {
 	.peer_name = tls_conn_peer_name,
 	.peer_named = tls_conn_peer_named,
 	.fault = tls_conn_fault,
+	.move = tls_conn_move,
 };
 
 /* --- the beginning --- */

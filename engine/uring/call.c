@@ -33,6 +33,7 @@ struct call_queue {
 	struct list calls;
 	struct mail wakeup;
 	bool posted, stopped;
+	bool stalled; /* a call timed out, and the loop has not run since */
 };
 
 static void queue_step(struct op *op)
@@ -41,7 +42,7 @@ static void queue_step(struct op *op)
 
 	pthread_mutex_lock(&q->lock);
 	while (q->mailbox->take(q->mailbox) != NULL)
-		q->posted = false;
+		q->posted = q->stalled = false;
 	LIST_FOR_EACH(n, &q->calls) {
 		struct call *call = container_of(n, struct call, link);
 
@@ -91,10 +92,21 @@ int call_queue_run(struct call_queue *q, call_function *function, void *arg, uin
 	while (!call.done && !q->stopped && late == 0)
 		late = pthread_cond_clockwait(&q->changed, &q->lock, CLOCK_MONOTONIC, &deadline);
 	list_remove(&call.link);
+	q->stalled |= late != 0 && !call.done;
 	pthread_mutex_unlock(&q->lock);
 	if (call.done)
 		return 0;
 	return late != 0 ? -ERR_TIMEOUT : -ERR_CLOSED;
+}
+
+bool call_queue_is_stalled(struct call_queue *q)
+{
+	bool stalled;
+
+	pthread_mutex_lock(&q->lock);
+	stalled = q->stalled;
+	pthread_mutex_unlock(&q->lock);
+	return stalled;
 }
 
 void call_queue_stop(struct call_queue *q)

@@ -3,6 +3,7 @@
 #ifndef TS_URING_CALL_H
 #define TS_URING_CALL_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "engine/base/attr.h"
@@ -22,6 +23,8 @@ MUST_CHECK int call_queue_open(struct uring_loop *loop, struct call_queue **ret_
 MUST_CHECK int call_queue_run(struct call_queue *q, call_function *function, void *arg,
 			      uint32_t timeout_s);
 
+/* In any other thread: true from a timeout until the loop runs again. */
+bool call_queue_is_stalled(struct call_queue *q);
 /* In the loop's thread: fail all waiting and future calls. */
 void call_queue_stop(struct call_queue *q);
 

@@ -239,6 +239,12 @@ bool uring_has(const struct uring_loop *loop, uint32_t feature)
 	return (loop->features & feature) == feature;
 }
 
+void uring_forget_socket(struct uring_loop *loop, int fd)
+{
+	if (loop->aio != NULL)
+		aio_ring_forget(loop->aio, fd);
+}
+
 struct log *uring_log(struct uring_loop *loop)
 {
 	return loop->log;

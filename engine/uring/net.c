@@ -26,6 +26,12 @@ static int net_port_listen(struct net *net, const char *address,
 			   struct net_listener **ret_listener);
 static void net_port_connect(struct net *net, struct net_connect_req *req);
 
+static int net_port_move(struct net_conn *conn, const struct net_home *to)
+{
+	socket_move(conn, container_of(to->plain, struct uring_net, net)->loop);
+	return 0;
+}
+
 const struct net_ops uring_net_ops = {
 	.listen = net_port_listen,
 	.accept = listener_accept,
@@ -37,6 +43,7 @@ const struct net_ops uring_net_ops = {
 	.close = socket_close,
 	.peer_closed = socket_peer_closed,
 	.peer_name = socket_peer_name,
+	.move = net_port_move,
 };
 
 int uring_net_open(struct uring_loop *loop, uint32_t unix_mode, struct uring_net **ret_net)

@@ -40,6 +40,8 @@ int uring_fixed_index(const struct uring_loop *loop, const void *data, uint64_t 
 /* True when the feature is there and not masked. */
 bool uring_has(const struct uring_loop *loop, uint32_t feature);
 
+/* The socket stays open, but this loop no longer uses it. */
+void uring_forget_socket(struct uring_loop *loop, int fd);
 struct log *uring_log(struct uring_loop *loop);
 
 #endif

@@ -106,6 +106,15 @@ void socket_close(struct net_conn **conn)
 	*conn = NULL;
 }
 
+void socket_move(struct net_conn *conn, struct uring_loop *to)
+{
+	struct conn *c = container_of(conn, struct conn, conn);
+
+	assert(!c->sending && !c->receiving);
+	uring_forget_socket(c->loop, c->fd);
+	c->loop = to;
+}
+
 void socket_shutdown(struct net_conn *conn)
 {
 	struct conn *c = container_of(conn, struct conn, conn);

@@ -17,6 +17,7 @@ MUST_CHECK int socket_open(struct uring_loop *loop, int fd, struct net_conn **re
 
 void socket_send(struct net_conn *conn, struct net_io_req *req);
 void socket_recv(struct net_conn *conn, struct net_io_req *req);
+void socket_move(struct net_conn *conn, struct uring_loop *to);
 void socket_shutdown(struct net_conn *conn);
 void socket_close(struct net_conn **conn);
 bool socket_peer_closed(struct net_conn *conn);

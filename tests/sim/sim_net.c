@@ -704,6 +704,15 @@ static void sim_peer_name(struct net_conn *base, char *text, uint32_t bytes)
 	snprintf(text, bytes, "%s", c->peer_text);
 }
 
+static int sim_move(struct net_conn *conn, const struct net_home *to)
+{
+	struct sim_conn *c = container_of(conn, struct sim_conn, base);
+
+	assert(c->send == NULL && c->recv == NULL);
+	c->env = container_of(to->plain, struct world_env, net);
+	return 0;
+}
+
 const struct net_ops sim_net_ops = {.listen = sim_listen,
 				    .accept = sim_accept,
 				    .unlisten = sim_unlisten,
@@ -712,6 +721,7 @@ const struct net_ops sim_net_ops = {.listen = sim_listen,
 				    .recv = sim_recv,
 				    .shutdown = sim_shutdown,
 				    .close = sim_close,
+				    .move = sim_move,
 				    .peer_closed = sim_peer_closed,
 				    .peer_name = sim_peer_name};
 

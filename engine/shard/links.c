@@ -1,0 +1,118 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The links of a shard to the shards of other sites.
+ *
+ * engine/repl maintains the sessions.  We notice when one begins or ends and inform the groups that are
+ * routed over it.  Events describe the site as a whole: it is up while any of its links is.
+ */
+#include "engine/group/group.h"
+#include "proto/repl.h"
+
+void links_init(struct peer_site *s, uint32_t site, struct mono_ns now)
+{
+	*s = (struct peer_site){.site = site, .link_count = 1};
+	s->nowhere = (struct conductor_peer){
+		.site = site, .link = repl_link(site, SHARD_NONE), .lost_at = now};
+	for (uint32_t shard = 0; shard < SHARDS_MAX; shard++) {
+		s->links[shard] = s->nowhere;
+		s->links[shard].link = repl_link(site, shard);
+	}
+}
+
+bool peer_is_sharded(const struct peer_site *s)
+{
+	return (s->features & REPL_FEATURE_SHARDED) != 0;
+}
+
+struct conductor_peer *link_next(const struct conductor *c, const struct conductor_peer *p)
+{
+	const struct peer_site *s = c->peers;
+
+	if (p != NULL) {
+		while (s->site != p->site)
+			s++;
+		if (p + 1 < s->links + s->link_count)
+			return (struct conductor_peer *)(uintptr_t)(p + 1);
+		s++;
+	}
+	return s < c->peers + c->peer_count ? (struct conductor_peer *)(uintptr_t)s->links : NULL;
+}
+
+struct conductor_peer *link_of(struct conductor *c, uint32_t site, uint32_t shard)
+{
+	struct peer_site *s = conductor_peer(c, site);
+
+	return s != NULL ? &s->links[shard] : NULL;
+}
+
+int link_reply(struct conductor *c, const struct link_msg *to, const struct link_msg *m)
+{
+	return repl_link_send(c->repl, repl_link(to->site, to->shard), m);
+}
+
+static bool has_other_link(const struct peer_site *s, uint32_t shard)
+{
+	for (uint32_t i = 0; i < s->link_count; i++)
+		if (i != shard && s->links[i].up)
+			return true;
+	return false;
+}
+
+static void session_began(struct conductor *c, struct peer_site *s, struct conductor_peer *p,
+			  const struct repl_peer_status *ps)
+{
+	if (p->incarnation != ps->incarnation) /* its groups get time to be found */
+		s->nowhere.lost_at = clock_now(c->env->clock);
+	s->features = ps->features;
+	p->wants_views = false;
+	p->ask_at.v = 0;
+	p->gone = false; /* what it said in an older session is over */
+	p->session = ps->session;
+	p->incarnation = ps->incarnation;
+	c->routing.due = true;
+}
+
+static void link_changed(struct conductor *c, struct peer_site *s, uint32_t shard,
+			 const struct repl_peer_status *ps)
+{
+	struct conductor_peer *p = &s->links[shard];
+	bool was_up = p->up, was_gone = p->gone;
+
+	if (was_up) /* silence began before the session was given up for it */
+		p->lost_at = ps->last_heard.v != 0 ? ps->last_heard : clock_now(c->env->clock);
+	if (!has_other_link(s, shard))
+		conductor_event(c, EVENT_PEER, NULL, was_up ? "up" : "down", ps->up ? "up" : "down",
+				0, 0, "%s: %s", conductor_site_name(c, p->site),
+				ps->up ? "connected" : ps->error);
+	p->up = ps->up;
+	if (p->up)
+		session_began(c, s, p, ps);
+	LIST_FOR_EACH(n, &c->groups) {
+		struct group *g = container_of(n, struct group, link);
+
+		if (was_up && p->site == group_pair_peer(g) &&
+		    g->routes[s - c->peers].shard == shard)
+			rules_session_lost(&g->rules, was_gone);
+		if (!peer_is_sharded(s))
+			(void)route_offer(g, s->site, 0);
+		g->follow.follow_next.v = 0;
+		op_wake(&g->op);
+	}
+}
+
+void links_progress(struct conductor *c)
+{
+	for (struct peer_site *s = c->peers; s < c->peers + c->peer_count; s++) {
+		for (uint32_t shard = 0; shard < SHARDS_MAX; shard++) {
+			const struct conductor_peer *p = &s->links[shard];
+			struct repl_peer_status ps;
+
+			if (repl_peer_status(c->repl, p->link, &ps) < 0)
+				continue;
+			if (shard >= s->link_count)
+				s->link_count = shard + 1;
+			if (ps.up != p->up || (ps.up && ps.session != p->session))
+				link_changed(c, s, shard, &ps);
+		}
+	}
+}
