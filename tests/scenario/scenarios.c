@@ -21,6 +21,7 @@
 #include "tests/scenario/heal.h"
 #include "tests/scenario/members.h"
 #include "tests/scenario/older.h"
+#include "tests/scenario/protection.h"
 #include "tests/scenario/received.h"
 #include "tests/scenario/slow.h"
 #include "tests/scenario/steps.h"
@@ -625,6 +626,8 @@ static const struct scenario scenarios[] = {
 	{"async-site-is-away", async_site_is_away, .third = true},
 	{"async-site-is-away-for-long", async_site_is_away_for_long, .third = true},
 	{"failover-with-an-async-site", failover_with_an_async_site, .third = true},
+	{"relayed-requests", relayed_requests_survive_faults, .third = true},
+	{"policy-snapshots-are-shipped", policy_snapshots_are_shipped, .third = true, .ships = true},
 	{"site-gets-snapshots-again", site_gets_snapshots_again, .third = true, .ships = true},
 	{"site-that-gets-snapshots-is-compared", site_that_gets_snapshots_is_compared,
 	 .third = true, .ships = true},
