@@ -51,6 +51,8 @@ class Page(webdriver.Chrome):
 
 def healthy_site(c, page):
     page.visit("east")
+    page.shows("#throughput .plot", r"\d\d:\d\d")
+    expect("the first labels have no fractions", "." not in page.text("#throughput .plot"))
     writer = Writer(Writes(c, os.path.join(sys.argv[1], "tests/process/ack_writer")), "east")
     page.shows("#summary.ok", "no problems")
     page.shows("#groups", r"pg\s+in-sync\s+primary")
@@ -81,7 +83,7 @@ def failover(c, page):
     page.shows("#summary.critical", "east")
     page.capture("failover")
     page.visit("witness")
-    page.shows("#summary.critical", "east: unreachable")
+    page.shows("#summary.critical", "east is unreachable")
     page.capture("witness")
 
 

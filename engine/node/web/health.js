@@ -35,7 +35,7 @@ export function rateGroup(group) {
   });
   if (result.level !== "ok") return result;
   if (!isCurrent(group)) return rating("unknown", "unknown");
-  return group.reason ? rating("warning", `${group.state}, see details`) : result;
+  return group.reason ? rating("warning", `${group.state} (see details)`) : result;
 }
 
 export function rateLink(group, peer) {
@@ -69,28 +69,34 @@ export function rateStore(store) {
   return rate(store.room, {ok: ["ok"], warning: ["low"], critical: ["full"]});
 }
 
+// How a state ends a sentence, where "is STATE" would not do.
+const PREDICATES = {
+  "split brain": "has a split brain", "failed": "has failed", "unknown": "is in an unknown state", "catching-up": "is catching up",
+  "low": "is low on space", "late": "is at risk", "missed": "is not met", "expired": "has expired",
+};
+
 // Everything that is not known to be good, worst first.
 export function problems(data) {
   const found = [];
   const check = (subject, {level, text}) => {
-    if (level !== "ok" && level !== "neutral") found.push(rating(level, `${subject}: ${text}`));
+    if (level !== "ok" && level !== "neutral") found.push(rating(level, `${subject} ${PREDICATES[text] ?? `is ${text}`}.`));
   };
-  check("Quorum", rateQuorum(data.quorum));
-  data.quorum.members.forEach((member) => check(member.name, rateReach(member.reachable)));
-  if (data.store) check("Store", rateStore(data.store));
-  if (data.warnings) check("Site warnings", rating("warning", `${data.warnings} (run twinshore status)`));
+  check("The quorum", rateQuorum(data.quorum));
+  data.quorum.members.forEach((member) => check(`Quorum member ${member.name}`, rateReach(member.reachable)));
+  if (data.store) check("The store", rateStore(data.store));
+  if (data.warnings) found.push(rating("warning", "This site has warnings; run twinshore status to see them."));
   if (data.certificate_end_ns) {
     const left = data.certificate_end_ns / 1e9 - data.time;
-    if (left <= 0) check("Certificate", rating("critical", "expired"));
-    else if (left < CERTIFICATE_WARNING_S) check("Certificate", rating("warning", "expires within 30 days"));
+    if (left <= 0) check("The certificate", rating("critical", "expired"));
+    else if (left < CERTIFICATE_WARNING_S) check("The certificate", rating("warning", "due to expire within 30 days"));
   }
   for (const group of data.groups ?? []) {
     check(`Group ${group.name}`, rateGroup(group));
     for (const peer of replicationLinks(group)) {
-      check(`Link of ${group.name} to ${peer.site}`, rateLink(group, peer));
-      if (peer.rpo) check(`RPO of ${group.name}`, rateRpo(peer));
+      check(`The link of ${group.name} to ${peer.site}`, rateLink(group, peer));
+      if (peer.rpo) check(`The RPO target of ${group.name}`, rateRpo(peer));
     }
-    group.tasks.forEach((task) => check(`${group.name} ${task.kind}`, rateTask(task)));
+    group.tasks.forEach((task) => check(`A ${task.kind} of ${group.name}`, rateTask(task)));
   }
   return found.sort(worstFirst);
 }

@@ -44,8 +44,8 @@ function draw() {
   if (fault) return;
   const found = problems(data);
   const texts = found.slice(0, PROBLEMS_SHOWN).map((problem) => problem.text);
-  if (found.length > PROBLEMS_SHOWN) texts.push(`${found.length - PROBLEMS_SHOWN} more`);
-  summarize(found[0]?.level ?? "ok", texts.join(" · ") || "This site reports no problems.");
+  if (found.length > PROBLEMS_SHOWN) texts.push(`See below for ${found.length - PROBLEMS_SHOWN} more.`);
+  summarize(found[0]?.level ?? "ok", texts.join(" ") || "This site reports no problems.");
 }
 
 function fail(cause) {

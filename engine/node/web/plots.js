@@ -5,6 +5,7 @@ import {bytes, duration, element, legendEntry} from "./format.js";
 import {isLagKnown, linkMode, replicationLinks} from "./health.js";
 
 const WINDOW_MS = 3600e3;
+const WINDOW_MIN_MS = 120e3;
 const COLORS = ["#2b7bd6", "#e08a2b", "#18a5a7", "#9467d8"];
 
 class Plot {
@@ -12,8 +13,9 @@ class Plot {
   canvas = element("div", "plot");
   legend = element("div", "legend");
 
-  constructor(id, names, format, binary) {
-    Object.assign(this, {names, format, binary});
+  // The y axis reaches at least `floor`, so that an idle plot has no labels such as 0.5 B/s.
+  constructor(id, names, format, binary, floor) {
+    Object.assign(this, {names, format, binary, floor});
     document.getElementById(id).append(this.canvas, this.legend);
   }
 
@@ -22,8 +24,15 @@ class Plot {
     this.legend.replaceChildren(...this.names.map((name, i) => legendEntry(COLORS[i], `${name} ${text(row[i + 1])}`)));
   }
 
+  ranges() {
+    const [first, last] = [this.rows[0][0], this.rows.at(-1)[0]].map(Number);
+    const isIdle = this.rows.every(([, ...values]) => values.every((value) => value < this.floor));
+    return {dateWindow: [Math.min(first, last - WINDOW_MIN_MS), last], valueRange: [0, isIdle ? 1.1 * this.floor : null]};
+  }
+
   create() {
     return new Dygraph(this.canvas, this.rows, {
+      ...this.ranges(), interactionModel: {},
       labels: ["time", ...this.names], colors: COLORS, legend: "never", includeZero: true, labelsKMG2: this.binary,
       strokeWidth: 1.5, fillGraph: true, fillAlpha: 0.08, gridLineColor: "#8fa3b8", axisLineColor: "#8fa3b8",
       axes: {
@@ -40,14 +49,14 @@ class Plot {
     this.rows = [...this.rows.filter(([time]) => time < now && now - time < WINDOW_MS), [now, ...values]];
     this.describe(this.rows.at(-1));
     if (!window.Dygraph) this.canvas.textContent = "The plot library (dygraphs) is not available.";
-    else if (this.graph) this.graph.updateOptions({file: this.rows});
+    else if (this.graph) this.graph.updateOptions({file: this.rows, ...this.ranges()});
     else this.graph = this.create();
   }
 }
 
-const lag = new Plot("lag", ["worst sync", "worst async"], duration, false);
-const latency = new Plot("latency", ["write mean", "write p99", "read mean", "read p99"], duration, false);
-const throughput = new Plot("throughput", ["write", "read", "replication"], (value) => `${bytes(value)}/s`, true);
+const lag = new Plot("lag", ["worst sync", "worst async"], duration, false, 0.01);
+const latency = new Plot("latency", ["write mean", "write p99", "read mean", "read p99"], duration, false, 0.001);
+const throughput = new Plot("throughput", ["write", "read", "replication"], (value) => `${bytes(value)}/s`, true, 1024);
 let previous = null;
 
 function worstLag(groups, synchronous) {
