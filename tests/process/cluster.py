@@ -53,14 +53,16 @@ def end_in_order(signum, _frame):
 
 def wait_for(what, seconds, check):
     """Poll check() until it is true; its last value. The deadline is far beyond what is usual."""
-    end = time.monotonic() + seconds
+    begun = time.monotonic()
+    end = begun + seconds
     while True:
         value = check()
         if value:
             return value
         if time.monotonic() > end:
             raise Failed(f"waited {seconds} s for: {what}")
-        time.sleep(0.02)
+        # Most checks start a process, so long waits poll less often.
+        time.sleep(0.02 if os.environ.get("TS_TIMING") else min(0.02 + (time.monotonic() - begun) / 5, 0.12))
 
 
 def is_free(port):
@@ -141,7 +143,7 @@ class Cluster:
                 self.make_certs()
             for site in self.sites:
                 self.sh([self.bin("twinshore"), "store", "format", self.path(site, "store"), "--size",
-                         self.sizes.get(site, self.size), *self.segment])
+                         self.sizes.get(site, self.size), *self.segment, *os.environ.get("TS_FORMAT_OPTIONS", "").split()])
             for m in self.all:
                 self._write_config(m)
                 self.start(m)

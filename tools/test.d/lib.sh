@@ -22,7 +22,7 @@ use_memory_tmpdir() {
 	free_kib=$(df -Pk /dev/shm | awk 'NR == 2 { print $4 }')
 	[ "$TS_FULL" = 0 ] && [ "${free_kib:-0}" -ge $((10 << 20)) ] || return 0
 	TMPDIR=$(mktemp -d /dev/shm/ts.XXXX) || exit
-	export TMPDIR
+	export TMPDIR TS_FORMAT_OPTIONS=--sparse # allocating them would take a fifth of the CPU time
 	chmod 755 "$TMPDIR"
 	trap remove_memory_tmpdir EXIT
 }
