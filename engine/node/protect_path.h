@@ -7,5 +7,6 @@
 
 /* The result is a bare name, for a search of $PATH, if the program is not near the running one. */
 void protect_path(char ret[PATH_MAX]);
+void companion_path(const char *module, char ret[PATH_MAX]); /* the same for twinshore-MODULE */
 
 #endif

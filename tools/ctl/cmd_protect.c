@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The commands that twinshore-protect implements.
+ * The commands that twinshore-protect and twinshore-app implement.
  *
  * They need libcurl and libnbd.  A separate program keeps those libraries out of every other
  * command's start-up time and out of the locked memory of each attachment.
@@ -17,7 +17,7 @@ int cmd_protect(struct ctl *ctl, int argc, char **argv)
 {
 	char program[PATH_MAX], **arguments = calloc((size_t)argc + 2, sizeof(*arguments));
 
-	protect_path(program);
+	companion_path(strncmp(ctl->command->name, "app ", 4) == 0 ? "app" : "protect", program);
 	if (arguments != NULL) {
 		arguments[0] = program;
 		arguments[1] = (char *)ctl->command->name;

@@ -1,0 +1,304 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The agent's scheduler.
+ *
+ * Once a second it compares the cluster's namespaces with the groups' labels, and decides which jobs
+ * are due.  A job runs when its cause, a text that describes its input, differs from that of its
+ * last success.  Jobs are child processes, so a slow one delays neither the heartbeats nor other
+ * applications, and the memory of a large capture is returned.  The agent stores nothing: after a
+ * restart every job is due once.
+ */
+#include <signal.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "tools/app/command.h"
+#include "tools/app/heartbeat.h"
+#include "tools/app/hooks.h"
+#include "tools/app/watch.h"
+
+#define TICK_MS 1000u
+#define RETRY_MS 10000
+#define RETRY_MAX_MS 120000
+#define ROUTINE_JOBS_MAX 4
+#define JOBS_MAX 16
+#define INTERVAL_DEFAULT_S 60
+#define INTERVAL_MAX_S 120 /* well below the age at which status reports "stale" */
+
+struct agent {
+	struct invocation *invocation;
+	struct cluster *cluster;
+	struct inventory namespaces;
+	json_t *jobs;	  /* by name: {kind, namespace, group, cause, tried, pid, due_ms, ...} */
+	json_t *silences; /* by group, for heartbeat_silence_ms */
+	json_t *changes;  /* by namespace: when an event last arrived */
+	int running;
+	unsigned round; /* counts the intervals */
+	char complaint[sizeof(failure.message)];
+};
+
+static volatile sig_atomic_t terminated;
+
+static int64_t now_ms(void)
+{
+	return (int64_t)(monotonic_ns() / MS_NS);
+}
+
+static void note_termination(int signal_number)
+{
+	terminated = true;
+}
+
+static void complain(struct agent *a)
+{
+	if (!equal(a->complaint, failure.message))
+		ctl_note("%s", failure.message);
+	COPY(a->complaint, failure.message);
+}
+
+static void start_job(struct agent *a, json_t *job)
+{
+	size_t count = 0;
+	char **environment;
+	pid_t pid;
+
+	while (environ[count] != NULL)
+		count++;
+	environment = memcpy(scope_allocate((count + 2) * sizeof(*environ)), environ,
+			     count * sizeof(*environ));
+	environment[count] = format(JOB_VARIABLE "=%s", serialize(job));
+	pid = fork();
+	if (pid == 0) {
+		prctl(PR_SET_PDEATHSIG, SIGTERM);
+		execve("/proc/self/exe", a->invocation->argv - 1, environment);
+		_exit(127);
+	}
+	if (pid < 0)
+		return;
+	json_object_update(job, PACK("{si sI sO}", "pid", pid, "begun_ms", (json_int_t)now_ms(),
+				     "tried", at(job, "cause")));
+	a->running++;
+}
+
+/* A job rests for as long as it ran, which bounds the load of an application that keeps changing. */
+static void end_job(struct agent *a, json_t *job, int status)
+{
+	int64_t retry_ms =
+		status == 0 ? 0 : MIN(RETRY_MAX_MS, RETRY_MS + 2 * number_at(job, "retry_ms"));
+
+	if (WIFSIGNALED(status) && !terminated)
+		ctl_note("%s: the %s job was ended by signal %d", text_at(job, "namespace"),
+			 text_at(job, "kind"), WTERMSIG(status));
+	set_at(job, "retry_ms", json_integer(retry_ms));
+	set_at(job, "due_ms",
+	       json_integer(now_ms() + MIN(RETRY_MS, now_ms() - number_at(job, "begun_ms"))));
+	json_object_del(job, "pid");
+	a->running--;
+}
+
+static void reap_jobs(struct agent *a, int options)
+{
+	FOR_KEYS(name, a->jobs) {
+		json_t *job = json_object_get(a->jobs, name);
+		int status;
+
+		if (has_key(job, "pid") &&
+		    waitpid((pid_t)number_at(job, "pid"), &status, options) > 0)
+			end_job(a, job, status);
+	}
+}
+
+static bool is_due(const struct agent *a, const json_t *job)
+{
+	bool urgent = is_among(text_at(job, "kind"), "failover hooks");
+	bool repeated = json_equal(at(job, "cause"), at(job, "tried"));
+
+	if (has_key(job, "pid") || a->running >= (urgent ? JOBS_MAX : ROUTINE_JOBS_MAX) ||
+	    (repeated && number_at(job, "retry_ms") == 0))
+		return false;
+	return now_ms() >= number_at(job, "due_ms") + (repeated ? number_at(job, "retry_ms") : 0);
+}
+
+/* Forget the jobs that this tick has not asked for, and start the others, longest waiting first. */
+static void start_jobs(struct agent *a)
+{
+	json_t *job, *first;
+	const char *name;
+	void *next;
+
+	json_object_foreach_safe(a->jobs, next, name, job) {
+		if (json_object_del(job, "wanted") < 0 && !has_key(job, "pid"))
+			json_object_del(a->jobs, name);
+	}
+	for (int i = 0; i < JOBS_MAX; i++) {
+		first = NULL;
+		json_object_foreach(a->jobs, name, job) {
+			if (is_due(a, job) && (first == NULL || number_at(job, "due_ms") <
+									number_at(first, "due_ms")))
+				first = job;
+		}
+		if (first == NULL)
+			return;
+		start_job(a, first);
+	}
+}
+
+static void want(struct agent *a, const char *kind, const char *namespace, const char *group,
+		 const char *cause)
+{
+	const char *name = format("%s %s %s", kind, namespace, group);
+
+	if (!has_key(a->jobs, name))
+		json_object_set(
+			a->jobs, name,
+			PACK("{ss ss ss}", "kind", kind, "namespace", namespace, "group", group));
+	json_object_update(json_object_get(a->jobs, name),
+			   PACK("{ss sb}", "cause", cause, "wanted", true));
+}
+
+static void want_capture(struct agent *a, const char *namespace, const char *group)
+{
+	want(a, "capture", namespace, group,
+	     format("%u %lld", a->round, (long long)member_number(a->changes, namespace)));
+}
+
+static void tend_own(struct agent *a, struct app_group *g, const char *name,
+		     const json_t *namespace)
+{
+	struct settings settings;
+
+	if (has_key(g->labels, APP_AUTO_FAILOVER) && heartbeat_send(g) < 0)
+		complain(a);
+	if (hooks_are_abandoned(g))
+		want(a, "hooks", name, g->name, group_label(g, APP_HOOKS));
+	if (has_key(g->labels, APP_AUTOMATIC))
+		want(a, "failover", name, g->name, "resume");
+	if (has_key(g->labels, APP_PHASE))
+		return;
+	want_capture(a, name, g->name);
+	if (group_runs_in(g, namespace) && settings_parse(namespace, &settings) == 0 &&
+	    settings.snapshot_every_s != 0)
+		want(a, "snapshot", name, g->name,
+		     format("%lld", (long long)(wall_s() / settings.snapshot_every_s)));
+}
+
+static bool owner_is_lost(struct agent *a, struct app_group *g)
+{
+	const Adm__Group *status =
+		g->served && g->home == g->site ? group_status(g, g->site) : NULL;
+	const char *heartbeat = group_label(g, APP_HEARTBEAT);
+	bool permitted =
+		status != NULL && heartbeat_permits_failover(heartbeat, status, g->site->name);
+
+	if (!has_key(a->silences, g->name))
+		json_object_set_new(a->silences, g->name, json_object());
+	return heartbeat_silence_ms(json_object_get(a->silences, g->name), heartbeat, permitted,
+				    now_ms()) > 1000 * group_number(g, APP_AUTO_FAILOVER);
+}
+
+static void tend_foreign(struct agent *a, struct app_group *g, const char *name,
+			 const json_t *namespace)
+{
+	bool standby = equal(group_standby(g), a->cluster->name);
+
+	if (standby && group_number(g, APP_AUTO_FAILOVER) > 0 && owner_is_lost(a, g))
+		want(a, "failover", name, g->name, group_label(g, APP_HEARTBEAT));
+	else if (standby || (equal(annotation(namespace, MARK), g->name) &&
+			     !equal(annotation(namespace, STATE), PHASE_STOPPED)))
+		want(a, "follow", name, g->name,
+		     format("%u %s", a->round, text_at(group_record(g, APP_CAPTURE), "id")));
+}
+
+static int tick(struct agent *a, struct watch *w)
+{
+	SCOPE;
+	json_t *known = PACK("{}");
+	struct app_group *g;
+
+	FOR_KEYS(name, w->changed)
+		json_object_set_new(a->changes, name, json_integer(now_ms()));
+	json_object_clear(w->changed);
+	reap_jobs(a, WNOHANG);
+	/* Without its API server, the cluster sends no heartbeat. */
+	if (w->namespaces_changed ? inventory_list(&a->namespaces, "Namespace") < 0
+				  : kube_request(a->cluster->kube, "GET", "/version", NULL) == NULL)
+		return -1;
+	w->namespaces_changed = false;
+	if (groups_survey(a->cluster, NULL, &g) < 0)
+		return -1;
+	for (; g != NULL; g = g->next) {
+		const char *name = group_label(g, APP_NAMESPACE),
+			   *key = format("Namespace/%s", name);
+		const json_t *namespace = inventory_get(&a->namespaces, key);
+
+		if (group_is_ours(g) || equal(annotation(namespace, MARK), g->name))
+			json_object_set(known, key, json_true());
+		if (!group_is_ours(g))
+			tend_foreign(a, g, name, namespace);
+		else if (g->served && !has_key(g->labels, APP_DRILL))
+			tend_own(a, g, name, namespace);
+	}
+	FOR_KEYS(key, a->namespaces.objects) {
+		const json_t *namespace = inventory_get(&a->namespaces, key);
+
+		if (!has_key(known, key) && annotation_is_true(namespace, ANNOTATION "protect") &&
+		    !is_set(annotation(namespace, STATE)) && !is_terminating(namespace))
+			want_capture(a, key_name(key), "");
+	}
+	start_jobs(a);
+	return 0;
+}
+
+/* Each round starts new watches and then captures everything, so no change falls between two. */
+static void run_round(struct agent *a, int64_t interval_s)
+{
+	SCOPE;
+	struct watch *w = watch_start(a->cluster->kube);
+	int64_t end_ms = now_ms() + 1000 * interval_s;
+
+	if (w == NULL) {
+		complain(a);
+		sleep_ns(TICK_MS * MS_NS);
+		return;
+	}
+	a->round++;
+	json_object_clear(a->changes);
+	while (!terminated && !w->outdated && now_ms() < end_ms) {
+		if (tick(a, w) < 0)
+			complain(a);
+		watch_wait(w, TICK_MS);
+	}
+	a->complaint[0] = '\0';
+}
+
+int run_agent(struct invocation *v)
+{
+	const char *interval = NULL, *job = getenv(JOB_VARIABLE);
+	const struct opt opts[] = {{"--interval", &interval}, {NULL}};
+	struct agent a = {v, .jobs = PACK("{}"), .silences = PACK("{}"), .changes = PACK("{}")};
+	int64_t interval_s = INTERVAL_DEFAULT_S;
+
+	if (command_parse(v, opts, 0, 0) < 0 ||
+	    seconds_parse("--interval", interval, 1, &interval_s) < 0)
+		return -1;
+	if (interval_s > INTERVAL_MAX_S)
+		return fail("usage", "invalid --interval '%s': the limit is 2m", interval);
+	if (job != NULL)
+		return run_agent_job(v, scoped(json_loads(job, 0, NULL)));
+	if (command_connect(v) < 0)
+		return -1;
+	a.cluster = v->cluster;
+	a.namespaces = inventory_new(a.cluster->kube, NULL);
+	signal(SIGTERM, note_termination);
+	signal(SIGINT, note_termination);
+	ctl_note("the agent of cluster %s has started", a.cluster->name);
+	while (!terminated)
+		run_round(&a, interval_s);
+	/* A job that is between its hooks finishes them first. */
+	FOR_KEYS(name, a.jobs)
+		if (has_key(json_object_get(a.jobs, name), "pid"))
+			kill((pid_t)number_at(json_object_get(a.jobs, name), "pid"), SIGTERM);
+	reap_jobs(&a, 0);
+	return 0;
+}

@@ -1,0 +1,276 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Making and storing captures.
+ *
+ * A capture's id is a hash of its portable objects, so changes of status alone write nothing.  The
+ * stored capture must never be replaced by the remains of an application: nothing is captured from
+ * a namespace that is being deleted, was recreated or has been stopped, and a kind that has become
+ * unreadable keeps its earlier objects.
+ */
+#include "tools/app/capture.h"
+
+#include "tools/app/archive.h"
+
+#define ID_DIGITS 32
+#define UPDATE_ATTEMPTS 5
+
+json_t *uids_of(json_t *objects)
+{
+	json_t *uids = PACK("{}");
+
+	FOR_KEYS(key, objects)
+		json_object_set(uids, text_at(json_object_get(objects, key), "metadata.uid"),
+				json_true());
+	return uids;
+}
+
+/* Add the definitions of the chosen kinds and the ClusterRoles of the chosen bindings. */
+static int add_dependencies(struct inventory *v, const struct selection *s, json_t *chosen)
+{
+	json_t *keys = PACK("[]");
+
+	FOR_KEYS(key, chosen) {
+		SCOPE;
+		const json_t *role = at(json_object_get(chosen, key), "roleRef");
+		const json_t *kind = json_object_get(v->kube->kinds, key_kind(key));
+		const char *needed = NULL;
+
+		if (equal(text_at(role, "kind"), "ClusterRole"))
+			needed = format(CLUSTER_ROLE "/%s", text_at(role, "name"));
+		else if (key_stage(key) == STAGE_CUSTOM)
+			needed = format(DEFINITION "/%s.%s", text_at(kind, "resource"),
+					text_at(kind, "group"));
+		if (needed != NULL && !has_item(keys, PACK("s", needed)) &&
+		    !selection_excludes(s, needed))
+			append_text(keys, needed);
+	}
+	if (inventory_fetch(v, keys) < 0) {
+		if (!failed_with("permission"))
+			return -1;
+		append_text(s->problems, failure.message);
+	}
+	FOR_ITEMS(key, keys) {
+		json_t *object = inventory_get(v, text_of(key));
+
+		if (!has_key(at(object, "metadata.labels"), "kubernetes.io/bootstrapping"))
+			json_object_set(chosen, text_of(key), object);
+	}
+	return 0;
+}
+
+static void note_unreadable(const struct inventory *v, const struct selection *s, json_t *gaps)
+{
+	FOR_KEYS(kind, v->unreadable) {
+		if (selection_excludes(s, kind))
+			continue;
+		append_text(s->problems,
+			    format("cannot list %s: %s", kind, member_text(v->unreadable, kind)));
+		json_object_set(gaps, kind, json_true());
+	}
+	FOR_KEYS(group, v->kube->unserved) {
+		if (is_among(group, s->exclude))
+			continue;
+		append_text(s->problems, format("cannot list the kinds of %s: %s", group,
+						member_text(v->kube->unserved, group)));
+		json_object_set(gaps, group, json_true());
+	}
+}
+
+static int scan(struct inventory *v, const json_t *namespace, const char *selector,
+		struct selection *s)
+{
+	struct inventory matching = inventory_new(v->kube, v->namespace);
+	const json_t *now;
+
+	if (is_set(selector) && inventory_scan(&matching, selector) < 0)
+		return -1;
+	if (inventory_scan(v, "") < 0)
+		return -1;
+	json_object_update_missing(v->unreadable, matching.unreadable);
+	s->matching = is_set(selector) ? matching.objects : NULL;
+	now = inventory_get(v, key_of(namespace));
+	if (is_terminating(now) ||
+	    !json_equal(at(now, "metadata.uid"), at(namespace, "metadata.uid")))
+		return fail("not_found", "cannot capture %s: the namespace is being deleted",
+			    v->namespace);
+	if (has_key(v->unreadable, VOLUME) || has_key(v->unreadable, CLAIM))
+		return fail("partial", "cannot capture %s: %s", v->namespace,
+			    or_else(member_text(v->unreadable, VOLUME),
+				    member_text(v->unreadable, CLAIM)));
+	return 0;
+}
+
+static int collect(struct app_group *g, const json_t *namespace, json_t *capture)
+{
+	SCOPE;
+	struct inventory v = inventory_new(g->cluster->kube, text_at(namespace, "metadata.name"));
+	struct selection s = {
+		v.objects, NULL, v.kube->kinds,		 v.namespace, g->cluster->driver,
+		g->name,   "",	 at(capture, "problems")};
+	struct settings settings;
+	json_t *chosen;
+
+	if (settings_parse(namespace, &settings) < 0 ||
+	    scan(&v, namespace, settings.selector, &s) < 0)
+		return -1;
+	s.exclude = settings.exclude;
+	chosen = selection_choose(&s);
+	note_unreadable(&v, &s, object_at(capture, "gaps"));
+	if (add_dependencies(&v, &s, chosen) < 0)
+		return -1;
+	json_object_set(chosen, key_of(namespace), (json_t *)namespace);
+	FOR_KEYS(key, chosen)
+		json_object_set(at(capture, "objects"), key,
+				object_portable(json_object_get(chosen, key)));
+	set_at(capture, "consistent", json_boolean(v.consistent));
+	return 0;
+}
+
+json_t *capture_collect(struct app_group *g, const json_t *namespace)
+{
+	const Adm__Group *status = group_status(g, g->site);
+	json_t *capture;
+
+	if (status == NULL)
+		return NULL;
+	capture = PACK("{ss ss ss ss ss s{} s[]}", "namespace", text_at(namespace, "metadata.name"),
+		       "cluster", g->cluster->name, "group", g->name, "allow", status->allow,
+		       "class", group_label(g, "csi/class"), "objects", "problems");
+	if (collect(g, namespace, capture) < 0)
+		return NULL;
+	/* A rollback reverts the volume but not the label with the id, so it must change the id. */
+	set_at(capture, "generation", json_integer((json_int_t)status->content_generation));
+	set_text(capture, "id", digest_of(serialize(capture), ID_DIGITS));
+	set_at(capture, "time", json_integer(wall_s()));
+	return capture;
+}
+
+int capture_check(const json_t *capture, const char *hint)
+{
+	if (json_array_size(at(capture, "problems")) == 0)
+		return 0;
+	return fail_hint("partial", hint, "the capture of %s is partial: %s",
+			 text_at(capture, "namespace"), summarize(at(capture, "problems")));
+}
+
+static int store(struct app_group *g, const json_t *capture, const json_t *keys)
+{
+	json_t *summary =
+		PACK("{sO sO sI sb ss}", "id", at(capture, "id"), "time", at(capture, "time"),
+		     "objects", (json_int_t)json_object_size(at(capture, "objects")), "partial",
+		     json_array_size(at(capture, "problems")) > 0, "key",
+		     key_id(json_array_get(keys, 0)));
+
+	return slots_write(g, capture, keys, serialize(summary));
+}
+
+/* Take from the stored capture the objects of unreadable kinds, and the UIDs in other clusters. */
+static int inherit(struct app_group *g, json_t *capture, const json_t *keys)
+{
+	SCOPE;
+	json_t *old = slots_read(g, g->site, "", keys), *objects = at(old, "objects");
+	json_t *former = object_at(capture, "former"), *gaps = at(capture, "gaps");
+
+	if (old == NULL)
+		return failed_with("not_found") || failed_with("corrupt") ? 0 : -1;
+	if (!equal(text_at(old, "group"), g->name))
+		return 0;
+	json_object_update(former, at(old, "former"));
+	json_object_set(former, text_at(old, "cluster"), uids_of(objects));
+	json_object_del(former, g->cluster->name);
+	FOR_KEYS(key, objects) {
+		json_t *object = json_object_get(objects, key);
+
+		if (!has_key(at(capture, "objects"), key) && json_object_size(gaps) > 0 &&
+		    (has_key(gaps, key_kind(key)) ||
+		     has_key(gaps, key_kind(text_at(object, "apiVersion"))) ||
+		     key_is(key, DEFINITION " " CLUSTER_ROLE)))
+			json_object_set(at(capture, "objects"), key, object);
+	}
+	return 0;
+}
+
+static int check_running(const struct app_group *g, const json_t *namespace)
+{
+	const char *name = group_label(g, APP_NAMESPACE);
+
+	if (!group_is_ours(g))
+		return fail_hint("not_owner", "Select that cluster with --context.",
+				 "cannot capture %s: it runs in cluster %s", name,
+				 group_label(g, OWNER));
+	if (is_set(group_label(g, APP_PHASE)))
+		return fail_hint("busy", "If a command was interrupted, repeat it.",
+				 "cannot capture %s: it is %s", name, group_label(g, APP_PHASE));
+	if (!group_runs_in(g, namespace))
+		return fail_hint(
+			"not_found",
+			"Recover it with 'twinshore app restore' or 'failover', or discard the capture with 'unprotect'.",
+			"cannot capture %s: the protected namespace was deleted or stopped", name);
+	return 0;
+}
+
+static json_t *update_once(struct app_group *g, const json_t *keys)
+{
+	json_t *namespace = cluster_namespace(g->cluster, group_label(g, APP_NAMESPACE));
+	json_t *stored = group_record(g, APP_CAPTURE), *capture;
+	int64_t begun_s = wall_s();
+	struct settings settings;
+
+	if (namespace == NULL || check_running(g, namespace) < 0 ||
+	    settings_parse(namespace, &settings) < 0)
+		return NULL;
+	capture = capture_collect(g, namespace);
+	if (capture == NULL)
+		return NULL;
+	if ((!equal(text_at(stored, "id"), text_at(capture, "id")) || has_key(stored, "writer") ||
+	     !equal(text_at(stored, "key"), key_id(json_array_get(keys, 0)))) &&
+	    (inherit(g, capture, keys) < 0 || store(g, capture, keys) < 0))
+		return NULL;
+	return group_change(g,
+			    PACK("{ss ss ss ss}", APP_ALLOW, text_at(capture, "allow"), APP_CHECKED,
+				 format("%lld", (long long)begun_s), APP_STANDBY, settings.standby,
+				 APP_AUTO_FAILOVER,
+				 settings.auto_failover_s != 0
+					 ? format("%d", (int)settings.auto_failover_s)
+					 : ""),
+			    "") == 0
+		       ? capture
+		       : NULL;
+}
+
+json_t *capture_update(struct app_group *g)
+{
+	struct backoff backoff = {deadline_after(g->cluster->wait_ms)};
+	json_t *keys = cluster_keys(g->cluster), *capture = NULL;
+
+	cluster_progress(g->cluster, "capturing the objects");
+	for (int attempt = 0; keys != NULL && attempt < UPDATE_ATTEMPTS; attempt++) {
+		capture = group_await(g, NULL, TAKEOVER_MS) == 0 ? update_once(g, keys) : NULL;
+		if (capture != NULL || !is_among(failure.code, "stale io not_primary") ||
+		    !backoff_wait(&backoff))
+			break;
+	}
+	if (group_is_ours(g) && !is_set(group_label(g, APP_PHASE)))
+		group_report(g, APP_ERROR, capture != NULL ? capture_check(capture, "") : -1);
+	return capture;
+}
+
+int capture_finalize(struct app_group *g)
+{
+	SCOPE;
+	json_t *keys = cluster_keys(g->cluster),
+	       *frozen = keys != NULL ? slots_read(g, g->site, "", keys) : NULL;
+	json_t *namespace =
+		frozen != NULL ? cluster_namespace(g->cluster, text_at(frozen, "namespace")) : NULL;
+	json_t *fresh = namespace != NULL ? capture_collect(g, namespace) : NULL,
+	       *objects = at(frozen, "objects");
+
+	if (fresh == NULL)
+		return -1;
+	/* Workloads, volumes and custom resources may show how they were stopped. */
+	FOR_KEYS(key, at(fresh, "objects"))
+		if (!has_key(objects, key) || key_is(key, "Secret ConfigMap " CLAIM))
+			json_object_set(objects, key, json_object_get(at(fresh, "objects"), key));
+	set_text(frozen, "id", digest_of(serialize(objects), ID_DIGITS));
+	return store(g, frozen, keys);
+}

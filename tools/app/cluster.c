@@ -1,0 +1,265 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Finding a cluster's sites.
+ *
+ * With --config, the driver's file names them.  Otherwise we reproduce the /etc/twinshore of the
+ * chart's pods from the ConfigMap and Secrets that they mount, so a kubeconfig is all that a user
+ * needs.  The TLS libraries want paths, but private keys should not reach a disk: the temporary
+ * directory holds only links to memory files of this process.
+ */
+#include "tools/app/cluster.h"
+
+#include <ftw.h>
+#include <libgen.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "tools/app/archive.h"
+#include "tools/app/driver.h"
+
+#define MOUNT_POINT "/etc/twinshore"
+#define KEY_SECRET "twinshore-app-key"
+#define WAIT_DEFAULT_MS 600000u
+#define CONNECT_MS 2500u
+#define REQUEST_MS 30000u
+#define SKIP_FACTOR 10 /* an unreachable site takes at most a tenth of our time */
+
+static json_t *driver_object(const struct cluster *c, const char *resource, const char *name)
+{
+	return kube_request(c->kube, "GET",
+			    format("/api/v1/namespaces/%s/%s/%s",
+				   url_escape(c->options.driver_namespace), resource, name),
+			    NULL);
+}
+
+static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *walk)
+{
+	return remove(path);
+}
+
+static void remove_tree(void *path)
+{
+	nftw(path, remove_entry, 4, FTW_DEPTH | FTW_PHYS);
+}
+
+static int link_content(const char *root, const char *name, const json_t *content)
+{
+	const char *path = format("%s/%s", root, name);
+	size_t bytes = json_string_length(content);
+	int fd;
+
+	if (strstr(name, "..") != NULL || access(path, F_OK) == 0)
+		return 0;
+	if (content == NULL || directory_create(dirname(format("%s", path)), &failure) < 0)
+		return -1;
+	fd = memfd_create("twinshore", MFD_CLOEXEC);
+	if (fd < 0 || write(fd, text_of(content), bytes) != (ssize_t)bytes ||
+	    symlink(format("/proc/self/fd/%d", fd), path) < 0)
+		return FAIL_ERRNO(&failure, "create", path);
+	return 0;
+}
+
+static int project_source(const struct cluster *c, const char *root, const json_t *source)
+{
+	const char *secret = text_at(source, "secret.name");
+	json_t *object =
+		is_set(secret) ? driver_object(c, "secrets", secret)
+			       : driver_object(c, "configmaps", text_at(source, "configMap.name"));
+	json_t *data = at(object, "data");
+
+	if (object == NULL)
+		return json_is_true(at(source, "secret.optional")) ? 0 : -1;
+	if (has_key(data, "csi.yaml"))
+		return link_content(root, "csi.yaml", json_object_get(data, "csi.yaml"));
+	FOR_ITEMS(item, at(source, "secret.items"))
+		if (link_content(root, text_at(item, "path"),
+				 base64_content(member_text(data, text_at(item, "key")), secret)) <
+		    0)
+			return -1;
+	return 0;
+}
+
+static int find_sources(const struct cluster *c, const char *resource, json_t *sources)
+{
+	json_t *list = kube_request(c->kube, "GET",
+				    format("/apis/apps/v1/namespaces/%s/%s?labelSelector=%s",
+					   url_escape(c->options.driver_namespace), resource,
+					   url_escape("app.kubernetes.io/name=twinshore")),
+				    NULL);
+
+	FOR_ITEMS(workload, at(list, "items"))
+		FOR_ITEMS(volume, at(workload, "spec.template.spec.volumes"))
+			FOR_ITEMS(source, at(volume, "projected.sources"))
+				if (equal(text_at(volume, "name"), "config") &&
+				    !has_item(sources, source))
+					json_array_append(sources, source);
+	return list != NULL ? 0 : -1;
+}
+
+/* Returns the directory that stands for MOUNT_POINT. */
+static const char *project_chart(const struct cluster *c)
+{
+	char *root = format("%s/twinshore-XXXXXX", or_else(getenv("TMPDIR"), "/tmp"));
+	json_t *sources = PACK("[]");
+
+	if (find_sources(c, "deployments", sources) < 0 ||
+	    find_sources(c, "daemonsets", sources) < 0)
+		return NULL;
+	if (json_array_size(sources) == 0)
+		return fail_null("config",
+				 "Pass --driver-namespace, or the driver's csi.yaml with --config.",
+				 "cannot find the Twinshore chart in namespace %s at %s",
+				 c->options.driver_namespace, c->kube->url);
+	if (mkdtemp(root) == NULL)
+		return fail_null("io", "", "cannot create %s: %m", root);
+	scope_own(root, remove_tree);
+	FOR_ITEMS(source, sources)
+		if (project_source(c, root, source) < 0)
+			return NULL;
+	return root;
+}
+
+static const char *rebase(const char *path, const char *root)
+{
+	return starts_with(path, MOUNT_POINT) ? format("%s%s", root, path + strlen(MOUNT_POINT))
+					      : path;
+}
+
+static void close_client(void *client)
+{
+	ts_close(client);
+}
+
+static const char *pem_path(const char *option, const char *variable, const char *directory,
+			    const char *file)
+{
+	return or_else(option,
+		       or_else(getenv(variable),
+			       is_set(directory) ? format("%s/%s", directory, file) : NULL));
+}
+
+static int add_site(struct cluster *c, const json_t *entry, const char *root)
+{
+	const char *certs = rebase(text_at(entry, "admin_certs"), root);
+	struct storage_site *site = &c->sites[c->site_count++];
+	struct ts_options options = {
+		.addresses = text_at(entry, "admin"),
+		.tls_ca = pem_path(c->ctl->admin_ca, "TWINSHORE_ADMIN_CA", certs, "ca-cert.pem"),
+		.tls_cert = pem_path(c->ctl->admin_cert, "TWINSHORE_ADMIN_CERT", certs,
+				     "client-cert.pem"),
+		.tls_key =
+			pem_path(c->ctl->admin_key, "TWINSHORE_ADMIN_KEY", certs, "client-key.pem"),
+		.tls_crl = pem_path(c->ctl->admin_crl, "TWINSHORE_ADMIN_CRL", "", ""),
+		.program = "twinshore-app",
+		.timeout_ms = CONNECT_MS,
+	};
+
+	*site = (struct storage_site){text_at(entry, "name"), text_at(entry, "pool"),
+				      text_at(entry, "tag"), text_at(entry, "nbd"),
+				      rebase(text_at(entry, "nbd_certs"), root)};
+	if (ts_open(&options, &site->client, &failure) < 0)
+		return -1;
+	scope_own(site->client, close_client);
+	options.timeout_ms = REQUEST_MS;
+	if (ts_open(&options, &site->bulk, &failure) < 0)
+		return -1;
+	scope_own(site->bulk, close_client);
+	return 0;
+}
+
+struct cluster *cluster_open(const struct ctl *ctl, const struct cluster_options *options)
+{
+	struct cluster *c = scope_allocate(sizeof(*c));
+	bool site_known = options->site == NULL;
+	const char *root = MOUNT_POINT;
+	json_t *config;
+
+	*c = (struct cluster){ctl, *options,
+			      .wait_ms = ctl->timeout_given ? ctl->timeout_ms : WAIT_DEFAULT_MS};
+	c->options.driver_namespace = or_else(options->driver_namespace, "twinshore");
+	c->kube = kube_open(options->kubeconfig, options->context);
+	if (c->kube != NULL && !is_set(options->config))
+		root = project_chart(c);
+	if (c->kube == NULL || root == NULL)
+		return NULL;
+	config = scoped(driver_config(or_else(options->config, format("%s/csi.yaml", root))));
+	if (has_key(config, "error"))
+		return fail_null("config", "", "%s", text_at(config, "error"));
+	c->name = text_at(config, "cluster");
+	c->driver = text_at(config, "driver");
+	c->sites = scope_allocate(json_array_size(at(config, "sites")) * sizeof(*c->sites));
+	FOR_ITEMS(entry, at(config, "sites")) {
+		if (add_site(c, entry, root) < 0)
+			return NULL;
+		site_known = site_known || equal(text_at(entry, "name"), options->site);
+	}
+	if (!site_known)
+		return fail_null("not_found", "",
+				 "cannot use site %s: the driver of cluster %s does not list it",
+				 options->site, c->name);
+	return kube_discover(c->kube) == 0 ? c : NULL;
+}
+
+json_t *cluster_keys(const struct cluster *c)
+{
+	const char *name = c->options.key_file;
+	json_t *content, *secret;
+
+	if (name != NULL) {
+		content = file_content(name);
+	} else {
+		name = "item 'key' of Secret " KEY_SECRET;
+		secret = driver_object(c, "secrets", KEY_SECRET);
+		if (secret == NULL && failed_with("not_found"))
+			return fail_null(
+				"config",
+				format("Create one key with 'openssl rand -hex 32 >app.key'. In each cluster, run 'kubectl -n %s create secret generic " KEY_SECRET
+				       " --from-file=key=app.key'.",
+				       c->options.driver_namespace),
+				"cannot find the encryption key: cluster %s has no Secret " KEY_SECRET,
+				c->name);
+		content = secret != NULL ? base64_content(text_at(secret, "data.key"), name) : NULL;
+	}
+	return content != NULL ? keys_parse(content, name) : NULL;
+}
+
+json_t *cluster_namespace(const struct cluster *c, const char *name)
+{
+	json_t *namespace = kube_request(c->kube, "GET",
+					 format("/api/v1/namespaces/%s", url_escape(name)), NULL);
+
+	return namespace == NULL && failed_with("not_found") ? PACK("{}") : namespace;
+}
+
+void cluster_progress(const struct cluster *c, const char *step)
+{
+	if (c->ctl->progress)
+		fprintf(stderr, "%s: %s\n", c->name, step);
+}
+
+static void free_response(void *response)
+{
+	ts_response_free(response);
+}
+
+Adm__Response *site_ask(struct storage_site *site, Adm__Request request)
+{
+	uint64_t begun_ns = monotonic_ns();
+	Adm__Response *response = NULL;
+
+	if (begun_ns < site->skip_until_ns) {
+		failure = site->outage;
+		return NULL;
+	}
+	if (ts_connect(site->client, &failure) < 0) {
+		error_set(&failure, failed_with("timeout") ? "unreachable" : failure.code,
+			  failure.hint, "site %s: %s", site->name, failure.message);
+		site->skip_until_ns = begun_ns + SKIP_FACTOR * (monotonic_ns() - begun_ns);
+		site->outage = failure;
+		return NULL;
+	}
+	if (request.timeout_ms == 0)
+		request.timeout_ms = REQUEST_MS;
+	ts_call(site->client, &request, 0, &response, &failure);
+	return scope_own(response, free_response);
+}

@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A Kubernetes cluster, with the sites that its CSI driver uses. */
+#ifndef TS_APP_CLUSTER_H
+#define TS_APP_CLUSTER_H
+
+#include "tools/app/inventory.h"
+#include "tools/backup/site.h"
+#include "tools/ctl/ctl.h"
+
+/* All of these may be NULL. */
+struct cluster_options {
+	const char *kubeconfig, *context, *config, *driver_namespace, *key_file, *site;
+};
+
+struct storage_site {
+	const char *name, *pool, *tag, *nbd, *nbd_certs;
+	struct ts_client *client;
+	struct ts_client *bulk; /* for the backup library, with the default timeout */
+	uint64_t skip_until_ns; /* after a failed connection */
+	struct ts_error outage;
+};
+
+struct cluster {
+	const struct ctl *ctl;
+	struct cluster_options options;
+	const char *name, *driver;
+	struct kube *kube;
+	struct storage_site *sites;
+	size_t site_count;
+	uint32_t wait_ms; /* the limit of each wait */
+};
+
+struct cluster *cluster_open(const struct ctl *ctl, const struct cluster_options *options);
+json_t *cluster_keys(const struct cluster *c);
+/* An empty object if the namespace does not exist. */
+json_t *cluster_namespace(const struct cluster *c, const char *name);
+/* Announce a step, if progress is wanted. */
+void cluster_progress(const struct cluster *c, const char *step);
+
+/* The first response.  ASK(site, CLONE, clone, &message) builds the request. */
+Adm__Response *site_ask(struct storage_site *site, Adm__Request request);
+#define ASK(site, command, member, message) \
+	site_ask(site, (Adm__Request)REQUEST(command, member, message))
+
+#endif

@@ -1,0 +1,266 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Running an application on a new group, made from a snapshot or a backup.
+ *
+ * The group's name is derived from the request, so a repeated command finds it.  It becomes an
+ * application only when it is labelled with its own name, because a restored backup brings the
+ * labels of the original.
+ */
+#include <limits.h>
+
+#include "engine/base/size.h"
+#include "tools/app/recovery.h"
+
+#define GROUP_PREFIX "%.13s-" /* the driver's names are NAMESPACE-HASH-POOL */
+#define NAME_HASH_CHARS 12
+
+static void close_repository(void *repo)
+{
+	backup_close(repo);
+}
+
+static int load_site_target(struct storage_site *site, const char *name, struct backup_target *ret)
+{
+	Adm__StatusRequest m = ADM__STATUS_REQUEST__INIT;
+	const Adm__Response *r = name_is_valid(name) ? ASK(site, STATUS, status, &m) : NULL;
+
+	if (r != NULL && r->body_case == ADM__RESPONSE__BODY_STATUS && r->status->protect != NULL &&
+	    backup_target_load(r->status->protect->state, name, ret, &failure) == 0)
+		return 0;
+	return fail(
+		"usage",
+		"--backup requires --backup-key-file, unless it names a target of a site on this machine");
+}
+
+struct backup_repo *repository_open(const struct backup_options *o, struct storage_site *site,
+				    bool initialize)
+{
+	bool relative = o->location[0] != '/' && strstr(o->location, "://") == NULL;
+	struct backup_target t = {.name = "app", .jobs = BACKUP_JOBS_DEFAULT};
+	struct backup_repo *repo;
+
+	COPY(t.location,
+	     relative ? format("%s/%s", or_else(scope_own(realpath(".", NULL), free), "."),
+			       o->location)
+		      : o->location);
+	COPY(t.key_file, or_else(o->key_file, ""));
+	COPY(t.endpoint, or_else(o->endpoint, ""));
+	COPY(t.region, or_else(o->region, ""));
+	COPY(t.credentials_file, or_else(o->credentials, ""));
+	COPY(t.ca_file, or_else(o->ca_file, ""));
+	if ((o->key_file == NULL && load_site_target(site, o->location, &t) < 0) ||
+	    backup_open(&t, initialize, &repo, &failure) < 0)
+		return NULL;
+	return scope_own(repo, close_repository);
+}
+
+int origin_of_snapshot(struct app_group *g, struct storage_site *site, const char *name,
+		       struct origin *ret)
+{
+	json_t *snapshots = group_list(g, site, ADM__OBJECT_KIND__SNAPSHOT),
+	       *s = json_object_get(snapshots, name);
+
+	*ret = (struct origin){g->name, name, number_at(s, "time_ns") / (int64_t)SEC_NS,
+			       site,	g,    at(s, "members")};
+	if (snapshots == NULL)
+		return -1;
+	if (!json_is_true(at(s, "ready")))
+		return fail_hint("not_found",
+				 format("'twinshore app status %s' lists the snapshots.",
+					group_label(g, APP_NAMESPACE)),
+				 "cannot find snapshot %s of group %s at site %s", name, g->name,
+				 site->name);
+	if (json_is_true(at(s, "partial")))
+		return fail("invalid",
+			    "cannot restore snapshot %s: it does not contain all volumes", name);
+	return 0;
+}
+
+struct search {
+	const struct recovery *request;
+	struct origin *found;
+	json_t *groups;
+};
+
+static void note_point(void *arg, const struct backup_point *point)
+{
+	struct search *s = arg;
+	const char *name = s->request->snapshot,
+		   *prefix = format(GROUP_PREFIX, s->request->namespace);
+
+	if (s->request->group == NULL &&
+	    (!starts_with(point->group, prefix) ||
+	     strlen(point->group) !=
+		     strlen(prefix) + NAME_HASH_CHARS + 1 + strlen(s->found->site->tag)))
+		return;
+	if (name != NULL && !equal(point->name, name) && !equal(point->id, name))
+		return;
+	json_object_set(s->groups, point->group, json_true());
+	s->found->group = format("%s", point->group);
+	s->found->point = format("%s", or_else(name, point->name));
+	s->found->time_s = point->time_s;
+}
+
+int origin_of_backup(struct recovery *r, struct origin *ret)
+{
+	struct cluster *c = r->plan.cluster;
+	struct search search = {r, ret, PACK("{}")};
+	Adm__Ping ping = ADM__PING__INIT;
+
+	*ret = (struct origin){0};
+	for (size_t i = 0; ret->site == NULL && i < c->site_count; i++)
+		if (equal(c->sites[i].name, or_else(c->options.site, c->sites[i].name)) &&
+		    ASK(&c->sites[i], PING, ping, &ping) != NULL)
+			ret->site = &c->sites[i];
+	ret->repo = ret->site != NULL ? repository_open(&r->backup, ret->site, false) : NULL;
+	if (ret->repo == NULL)
+		return -1;
+	/* Damaged metadata may hide the newest backup, but not one that was found by name. */
+	if (backup_list(ret->repo, or_else(r->group, ""), note_point, &search, &failure) < 0 &&
+	    (r->snapshot == NULL || ret->point == NULL))
+		return -1;
+	if (ret->point == NULL)
+		return fail_hint(
+			"not_found",
+			"If the CSI driver did not create the group, name it with --group.",
+			"cannot find %s of %s in %s",
+			r->snapshot != NULL ? format("backup %s", r->snapshot) : "a backup",
+			r->namespace, r->backup.location);
+	if (json_object_size(search.groups) > 1)
+		return fail_hint("ambiguous", "Select one with --group.",
+				 "cannot choose among the backed-up groups of %s: %s", r->namespace,
+				 summarize(keys_of(search.groups, NULL)));
+	return 0;
+}
+
+const char *origin_text(const struct origin *o)
+{
+	return format("%s %s@%s", o->repo != NULL ? "backup" : "snapshot", o->group, o->point);
+}
+
+const char *copy_name(const struct recovery *r, const struct storage_site *site, const char *seed)
+{
+	const char *namespace = r->plan.mapping.namespace;
+
+	return format(GROUP_PREFIX "%s-%s", namespace,
+		      digest_of(format("%s/%s/%s", r->plan.cluster->name, namespace, seed),
+				NAME_HASH_CHARS),
+		      site->tag);
+}
+
+static int create_group(const struct recovery *r, const struct origin *o, const char *name)
+{
+	Adm__Clone m = ADM__CLONE__INIT;
+	struct backup_result result;
+
+	cluster_progress(r->plan.cluster,
+			 format("creating group %s from %s", name, origin_text(o)));
+	m.group = (char *)o->group;
+	m.name = (char *)o->point;
+	m.new_group = (char *)name;
+	m.local = o->repo != NULL || r->plan.mapping.drill || !o->replica->served ||
+		  o->site != o->replica->site;
+	if (o->repo != NULL ? backup_restore(o->repo, o->site->bulk, o->group, o->point, name,
+					     &result, &failure) < 0
+			    : ASK(o->site, CLONE, clone, &m) == NULL &&
+				      !is_among(failure.code, "exists busy")) {
+		if (failed_with("permission") && failure.detail != NULL)
+			COPY(failure.hint,
+			     "Pass a certificate with the admin role in --admin-cert and --admin-key.");
+		return -1;
+	}
+	if (m.local && !r->plan.mapping.drill)
+		ctl_note(
+			"group %s has no replica; add one with 'twinshore group set %s --sync SITE'",
+			name, name);
+	return 0;
+}
+
+static int set_allow(struct app_group *g, const char *allow)
+{
+	Adm__GroupSet m = ADM__GROUP_SET__INIT;
+
+	m.name = g->name;
+	m.set_allow = true;
+	m.allow = (char *)allow;
+	return ASK(g->site, GROUP_SET, group_set, &m) != NULL ? 0 : -1;
+}
+
+static int label_group(struct recovery *r, const struct origin *o, struct app_group *g)
+{
+	json_t *labels = PACK("{ss ss ss ss ss}", APP_GROUP, g->name, APP_NAMESPACE,
+			      r->plan.mapping.namespace, APP_SOURCE, origin_text(o), APP_DRILL,
+			      r->plan.mapping.drill ? "true" : "", "csi/namespace",
+			      r->plan.mapping.namespace);
+
+	/* A restored group admits no TCP client until its allow list is set. */
+	if (o->repo != NULL && set_allow(g, group_label(g, APP_ALLOW)) < 0)
+		return -1;
+	FOR_KEYS(key, g->labels)
+		if (starts_with(key, "app/") && !has_key(labels, key))
+			json_object_set_new(labels, key, json_string(""));
+	return recovery_claim(r, PHASE_RESTORING, labels);
+}
+
+/* The driver deletes only volumes that have its labels, and a clone inherits none. */
+static int label_volumes(const struct plan *p)
+{
+	json_t *keys = keys_of(p->wanted, VOLUME);
+
+	FOR_ITEMS(key, keys) {
+		const json_t *volume = json_object_get(p->wanted, text_of(key));
+
+		if (volume_label(p->group, volume_name(volume),
+				 PACK("{ss ss}", "csi/request", "restored", "csi/claim",
+				      text_at(volume, "spec.claimRef.name"))) < 0)
+			return -1;
+	}
+	return 0;
+}
+
+static struct app_group *provide_group(struct recovery *r, const struct origin *o, const char *name)
+{
+	struct cluster *c = r->plan.cluster;
+	struct backoff backoff = {deadline_after(TAKEOVER_MS)};
+	struct app_group *g = group_open(c, name);
+
+	if ((g == NULL || (!g->served && o->repo != NULL)) && create_group(r, o, name) < 0)
+		return NULL;
+	while (g == NULL && backoff_wait(&backoff))
+		g = group_open(c, name);
+	return g != NULL && group_await(g, NULL, c->wait_ms) == 0 ? g : NULL;
+}
+
+int copy_run(struct recovery *r, const struct origin *o, const char *name)
+{
+	struct app_group *g;
+
+	r->plan.mapping.group = name;
+	json_object_update(r->report,
+			   PACK("{ss ss ss ss}", "group", name, "site", o->site->name, "source",
+				origin_text(o), "recovery_point", time_of(o->time_s)));
+	if (o->repo == NULL &&
+	    recovery_plan(r, slots_read(o->replica, o->site, o->point, r->keys), o->volumes) < 0)
+		return -1;
+	recovery_announce(r, NULL);
+	if (r->dry_run)
+		return 0;
+	g = provide_group(r, o, name);
+	if (g == NULL)
+		return -1;
+	recovery_target(r, g);
+	if (!equal(group_label(g, APP_GROUP), name) && label_group(r, o, g) < 0)
+		return -1;
+	if (recovery_replan(r) < 0) {
+		if (!r->plan.mapping.drill)
+			ctl_note(
+				"the data stays in group %s for the next attempt; 'twinshore group delete %s --force' discards it",
+				name, name);
+		return -1;
+	}
+	if (!equal(text_at(r->plan.capture, "namespace"), r->namespace))
+		return fail_hint("conflict", "Select the backup with --group.",
+				 "cannot restore %s: %s holds application %s", r->namespace,
+				 origin_text(o), text_at(r->plan.capture, "namespace"));
+	return label_volumes(&r->plan) < 0 ? -1 : recovery_complete(r);
+}

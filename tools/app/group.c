@@ -1,0 +1,396 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Admin requests for an application's group.
+ *
+ * Each site has its own connection, because a recovery must learn what a replica has while no
+ * primary answers.  A survey asks all sites and keeps the best answer for each group: that from the
+ * newest epoch, and within it the primary's.  So a deposed primary that has not noticed yet is
+ * ignored.
+ */
+#include "tools/app/group.h"
+
+#include "engine/base/utf8.h"
+
+#define GUARDED OWNER " " APP_PHASE " " APP_MOVE
+#define LIST_TIMEOUT_MS 10000u
+#define ERROR_BYTES_MAX 700
+
+static json_t *describe(const Adm__Object *o)
+{
+	json_t *labels = PACK("{}"), *members = PACK("{}");
+
+	for (size_t i = 0; i < o->n_labels; i++)
+		json_object_set_new(labels, o->labels[i]->key, json_string(o->labels[i]->value));
+	for (size_t i = 0; i < o->n_members; i++)
+		json_object_set(members, o->members[i]->name, json_true());
+	return PACK("{sO sO ss* ss* sI sI sb sb sb}", "labels", labels, "members", members,
+		    "holder", o->holder != NULL ? o->holder->node : NULL, "token",
+		    o->holder != NULL ? o->holder->token : NULL, "time_ns", (json_int_t)o->time_ns,
+		    "lsn", (json_int_t)o->lsn, "ready", o->ready, "partial", o->partial, "current",
+		    o->current);
+}
+
+static json_t *list_objects(struct storage_site *site, Adm__ObjectKind kind, const char *group)
+{
+	Adm__ObjectList query = ADM__OBJECT_LIST__INIT;
+	Adm__Request request = REQUEST(OBJECT_LIST, object_list, &query);
+	json_t *objects = PACK("{}");
+
+	query.kind = kind;
+	query.group = (char *)group;
+	request.timeout_ms = LIST_TIMEOUT_MS;
+	do {
+		const Adm__Response *r = site_ask(site, request);
+
+		if (r == NULL)
+			return NULL;
+		if (r->body_case != ADM__RESPONSE__BODY_OBJECTS)
+			return fail_null("protocol", "", "invalid response from site %s",
+					 site->name);
+		for (size_t i = 0; i < r->objects->n_objects; i++)
+			json_object_set(objects, r->objects->objects[i]->name,
+					describe(r->objects->objects[i]));
+		query.after = r->objects->next;
+	} while (is_set(query.after));
+	return objects;
+}
+
+json_t *group_list(const struct app_group *g, struct storage_site *site, Adm__ObjectKind kind)
+{
+	return list_objects(site, kind, g->name);
+}
+
+const Adm__Group *group_status(const struct app_group *g, struct storage_site *site)
+{
+	Adm__StatusRequest m = ADM__STATUS_REQUEST__INIT;
+	const Adm__Response *r;
+
+	m.group = g->name;
+	r = ASK(site, STATUS, status, &m);
+	if (r != NULL && (r->body_case != ADM__RESPONSE__BODY_STATUS || r->status->n_groups != 1))
+		return fail_null("protocol", "", "invalid response from site %s", site->name);
+	return r != NULL ? r->status->groups[0] : NULL;
+}
+
+bool status_has_in_sync(const Adm__Group *status, const char *site)
+{
+	for (size_t i = 0; i < status->n_in_sync; i++)
+		if (equal(status->in_sync[i], site))
+			return true;
+	return false;
+}
+
+static void take_labels(struct app_group *g, const json_t *description)
+{
+	json_object_clear(g->labels);
+	json_object_update(g->labels, at(description, "labels"));
+}
+
+static uint64_t epoch_at(const struct app_group *g, struct storage_site *site)
+{
+	const Adm__Group *status = group_status(g, site);
+
+	return status != NULL ? status->epoch : 0;
+}
+
+static void consider(struct app_group *g, struct storage_site *site, const json_t *description)
+{
+	bool current = json_is_true(at(description, "current"));
+
+	if (g->home == NULL && equal(site->name, or_else(g->cluster->options.site, site->name)))
+		g->home = site;
+	if (g->site != NULL &&
+	    2 * epoch_at(g, site) + current <= 2 * epoch_at(g, g->site) + g->served)
+		return;
+	g->site = site;
+	g->served = current;
+	take_labels(g, description);
+}
+
+static struct app_group *group_new(struct cluster *c, const char *name)
+{
+	struct app_group *g = scope_allocate(sizeof(*g));
+
+	*g = (struct app_group){c, format("%s", name), .labels = PACK("{}")};
+	return g;
+}
+
+/* A group that was restored under another name still has the labels of the original. */
+static bool is_application(const json_t *labels, const char *group, const char *namespace)
+{
+	return equal(member_text(labels, APP_GROUP), group) &&
+	       (namespace == NULL || equal(member_text(labels, APP_NAMESPACE), namespace));
+}
+
+int groups_survey(struct cluster *c, const char *namespace, struct app_group **ret)
+{
+	struct app_group **link;
+	bool answered = false;
+
+	*ret = NULL;
+	for (size_t i = 0; i < c->site_count; i++) {
+		json_t *groups = list_objects(&c->sites[i], ADM__OBJECT_KIND__GROUP, "");
+
+		answered |= groups != NULL;
+		FOR_KEYS(name, groups) {
+			if (!is_application(at(json_object_get(groups, name), "labels"), name,
+					    namespace))
+				continue;
+			for (link = ret; *link != NULL && !equal((*link)->name, name);)
+				link = &(*link)->next;
+			if (*link == NULL)
+				*link = group_new(c, name);
+		}
+	}
+	for (link = ret; *link != NULL;) {
+		if (group_refresh(*link) == 0 &&
+		    is_application((*link)->labels, (*link)->name, namespace))
+			link = &(*link)->next;
+		else
+			*link = (*link)->next;
+	}
+	return answered ? 0 : -1;
+}
+
+struct app_group *group_find(struct cluster *c, const char *namespace, const char *name)
+{
+	struct app_group *all, *found = NULL;
+	json_t *matches = PACK("[]");
+
+	if (groups_survey(c, namespace, &all) < 0)
+		return NULL;
+	for (struct app_group *g = all; g != NULL; g = g->next) {
+		if (name != NULL && !equal(g->name, name))
+			continue;
+		found = g;
+		append_text(matches, format("%s of cluster %s", g->name, group_label(g, OWNER)));
+	}
+	if (found == NULL)
+		return fail_null(
+			"not_found", "'twinshore app status' lists the protected applications.",
+			"cannot find application %s: no reachable site has a capture of it%s",
+			namespace, name != NULL ? " in that group" : "");
+	if (json_array_size(matches) > 1)
+		return fail_null("ambiguous", "Select one with --group.",
+				 "cannot choose among the groups of %s: %s", namespace,
+				 summarize(matches));
+	return found;
+}
+
+int group_refresh(struct app_group *g)
+{
+	SCOPE;
+	struct app_group fresh = {g->cluster, g->name, .labels = g->labels, .next = g->next};
+	bool absent = false;
+
+	for (size_t i = 0; i < g->cluster->site_count; i++) {
+		struct storage_site *site = &g->cluster->sites[i];
+		json_t *groups = group_list(g, site, ADM__OBJECT_KIND__GROUP);
+
+		if (has_key(groups, g->name))
+			consider(&fresh, site, json_object_get(groups, g->name));
+		else
+			absent |= groups != NULL || failed_with("not_found");
+	}
+	if (fresh.site == NULL)
+		return absent ? fail("not_found", "cannot find group %s at any reachable site",
+				     g->name)
+			      : -1;
+	*g = fresh;
+	return 0;
+}
+
+struct app_group *group_open(struct cluster *c, const char *name)
+{
+	struct app_group *g = group_new(c, name);
+
+	return group_refresh(g) == 0 ? g : NULL;
+}
+
+int group_await(struct app_group *g, const struct storage_site *site, uint32_t wait_ms)
+{
+	struct backoff backoff = {deadline_after(wait_ms)};
+
+	while (group_refresh(g) < 0 || !g->served || (site != NULL && g->site != site))
+		if (!backoff_wait(&backoff))
+			return fail_hint("unreachable",
+					 format("Run 'twinshore explain %s' at a site.", g->name),
+					 "cannot use group %s: %s", g->name,
+					 site != NULL
+						 ? format("site %s does not serve it", site->name)
+						 : "no reachable site serves it");
+	return 0;
+}
+
+const char *group_label(const struct app_group *g, const char *key)
+{
+	return format("%s", member_text(g->labels, key));
+}
+
+int64_t group_number(const struct app_group *g, const char *key)
+{
+	return strtoll(member_text(g->labels, key), NULL, 10);
+}
+
+json_t *group_record(const struct app_group *g, const char *key)
+{
+	return scoped(json_loads(member_text(g->labels, key), 0, NULL));
+}
+
+const char *group_next_move(const struct app_group *g)
+{
+	return format("%llu", (unsigned long long)group_number(g, APP_MOVE) + 1);
+}
+
+bool group_is_ours(const struct app_group *g)
+{
+	return equal(member_text(g->labels, OWNER), g->cluster->name);
+}
+
+bool group_runs_in(const struct app_group *g, const json_t *namespace)
+{
+	return group_is_ours(g) && !is_terminating(namespace) &&
+	       !is_set(annotation(namespace, STATE)) && has_key(g->labels, APP_INSTANCE) &&
+	       equal(group_label(g, APP_INSTANCE), text_at(namespace, "metadata.uid"));
+}
+
+const char *group_standby(const struct app_group *g)
+{
+	const char *standby = group_label(g, APP_STANDBY);
+
+	/* After a move to the standby, the two clusters have swapped roles. */
+	return equal(standby, group_label(g, OWNER)) ? group_label(g, APP_PREVIOUS) : standby;
+}
+
+/* The labels that have a value. */
+static Adm__Label **encode_labels(json_t *labels, size_t *count)
+{
+	Adm__Label **list = scope_allocate(json_object_size(labels) * sizeof(*list));
+
+	FOR_KEYS(key, labels) {
+		Adm__Label *label = scope_allocate(sizeof(*label));
+
+		adm__label__init(label);
+		label->key = (char *)key;
+		label->value = (char *)member_text(labels, key);
+		if (is_set(label->value))
+			list[(*count)++] = label;
+	}
+	return list;
+}
+
+static int moved(const struct app_group *g)
+{
+	return fail_hint("stale", "Check 'twinshore app status', then repeat the command.",
+			 "cannot continue: another command or agent has changed group %s", g->name);
+}
+
+int group_change(struct app_group *g, json_t *labels, const char *unchanged)
+{
+	SCOPE;
+	Adm__LabelChange m = ADM__LABEL_CHANGE__INIT;
+	char *rest = format(GUARDED " %s", unchanged);
+	const Adm__Response *r;
+
+	m.group = g->name;
+	m.set = encode_labels(labels, &m.n_set);
+	m.remove = scope_allocate(json_object_size(labels) * sizeof(*m.remove));
+	FOR_KEYS(key, labels)
+		if (!is_set(member_text(labels, key)))
+			m.remove[m.n_remove++] = (char *)key;
+	m.expect = scope_allocate(strlen(rest) * sizeof(*m.expect));
+	for (char *key; is_set(key = strsep(&rest, " "));) {
+		Adm__LabelMatch *match = m.expect[m.n_expect++] = scope_allocate(sizeof(*match));
+
+		adm__label_match__init(match);
+		match->key = key;
+		match->value = (char *)group_label(g, key);
+		match->test = has_key(g->labels, key) ? ADM__LABEL_MATCH__TEST__EQUAL
+						      : ADM__LABEL_MATCH__TEST__ABSENT;
+	}
+	r = ASK(g->site, LABEL_CHANGE, label_change, &m);
+	if (r == NULL)
+		return failed_with("stale") ? moved(g) : -1;
+	/* Not from the response, which may already show someone else's later change. */
+	json_object_update(g->labels, labels);
+	for (size_t i = 0; i < m.n_remove; i++)
+		json_object_del(g->labels, m.remove[i]);
+	return 0;
+}
+
+int group_confirm(struct app_group *g)
+{
+	SCOPE;
+	json_t *before = copy_of(g->labels), *changes;
+
+	if (group_refresh(g) < 0)
+		return -1;
+	changes = merge_patch(before, g->labels);
+	FOR_KEYS(key, changes) {
+		if (is_among(key, GUARDED)) {
+			/* Keep the old view, so that the caller's later changes fail too. */
+			take_labels(g, PACK("{sO}", "labels", before));
+			return moved(g);
+		}
+	}
+	return 0;
+}
+
+int group_report(struct app_group *g, const char *key, int rc)
+{
+	struct ts_error cause = failure;
+	char text[ERROR_BYTES_MAX];
+
+	utf8_escape(rc < 0 ? cause.message : "", text, sizeof(text));
+	if (g->served && !equal(text, group_label(g, key)) && !(rc < 0 && failed_with("stale")))
+		(void)!group_change(g, PACK("{ss}", key, text), APP_GROUP);
+	failure = cause;
+	failure.detail = NULL;
+	return rc;
+}
+
+int volume_label(struct app_group *g, const char *volume, json_t *labels)
+{
+	Adm__LabelChange m = ADM__LABEL_CHANGE__INIT;
+
+	m.group = g->name;
+	m.volume = (char *)volume;
+	m.set = encode_labels(labels, &m.n_set);
+	return ASK(g->site, LABEL_CHANGE, label_change, &m) != NULL ? 0 : -1;
+}
+
+int group_snapshot(struct app_group *g, const char *name, const char *volume, json_t *labels)
+{
+	Adm__SnapshotCreate m = ADM__SNAPSHOT_CREATE__INIT;
+
+	m.group = g->name;
+	m.name = (char *)name;
+	m.labels = encode_labels(labels, &m.n_labels);
+	m.volumes = (char **)&volume;
+	m.n_volumes = volume != NULL;
+	m.must_be_new = true;
+	return ASK(g->site, SNAPSHOT_ENSURE, snapshot_ensure, &m) != NULL ? 0 : -1;
+}
+
+int group_delete_snapshot(struct app_group *g, const char *name)
+{
+	Adm__SnapshotDelete m = ADM__SNAPSHOT_DELETE__INIT;
+
+	m.group = g->name;
+	m.name = (char *)name;
+	return ASK(g->site, SNAPSHOT_DELETE_DEFERRED, snapshot_delete_deferred, &m) != NULL ||
+			       failed_with("not_found")
+		       ? 0
+		       : -1;
+}
+
+int group_release(struct app_group *g, const char *volume, const char *node)
+{
+	Adm__HolderChange m = ADM__HOLDER_CHANGE__INIT;
+
+	m.group = g->name;
+	m.volume = (char *)volume;
+	m.node = (char *)node;
+	m.release = true;
+	return ASK(g->site, HOLDER_CHANGE, holder_change, &m) != NULL ? 0 : -1;
+}

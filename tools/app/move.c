@@ -1,0 +1,167 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Failover and relocation: moving an application with its group.
+ *
+ * A relocation is a failover after an orderly stop.  It freezes the capture, stops the source, and
+ * hands over the primary role.  Until the owner changes, a failover at the source reverts it.
+ */
+#include "tools/app/archive.h"
+#include "tools/app/recovery.h"
+
+/* Check what can be checked before the group is promoted. */
+static int preview(struct recovery *r, struct app_group *g)
+{
+	struct storage_site *site = g->served ? g->site : g->home;
+	const char *key = text_at(group_record(g, APP_CAPTURE), "key");
+	json_t *capture = slots_read_newest(g, site, r->keys);
+
+	if (capture != NULL)
+		return recovery_plan(r, capture, group_list(g, site, ADM__OBJECT_KIND__VOLUME));
+	/* A replica can lack the snapshot, for example just after a resync. */
+	return !g->served && failed_with("not_found") && is_set(key) &&
+			       key_with_id(r->keys, key) != NULL
+		       ? 0
+		       : -1;
+}
+
+static int take_over(struct recovery *r)
+{
+	struct app_group *g = r->plan.group;
+
+	if (recovery_replan(r) < 0)
+		return -1;
+	/* Pods from an earlier stay must be gone before this cluster can publish again. */
+	if (!(group_is_ours(g) && equal(group_label(g, APP_PHASE), PHASE_RESTORING)) &&
+	    (workloads_stop(&r->plan) < 0 || holders_revoke(g, true) < 0 ||
+	     recovery_claim(r, PHASE_RESTORING, PACK("{}")) < 0))
+		return -1;
+	return recovery_complete(r);
+}
+
+int recovery_failover(struct recovery *r)
+{
+	struct app_group *g = recovery_find(r);
+	json_t *loss = g != NULL ? promotion_loss(g) : NULL;
+	int complete = loss != NULL ? recovery_is_complete(g) : -1;
+
+	if (complete < 0)
+		return -1;
+	recovery_target(r, g);
+	json_object_set(r->report, "loss", loss);
+	if (complete)
+		return recovery_confirm(r);
+	if (preview(r, g) < 0)
+		return -1;
+	recovery_announce(r, loss);
+	if (r->dry_run)
+		return 0;
+	if (r->heartbeat == NULL && promotion_run(g, r->consent) < 0) {
+		r->refusal = failure.detail != NULL ? failure.detail->loss : NULL;
+		return -1;
+	}
+	return take_over(r);
+}
+
+static int pending_holders(struct plan *p, json_t *texts)
+{
+	json_t *volumes = group_list(p->group, p->group->site, ADM__OBJECT_KIND__VOLUME);
+
+	FOR_KEYS(name, volumes) {
+		const char *node = text_at(json_object_get(volumes, name), "holder");
+
+		if (is_set(node) && !equal(name, SLOTS_VOLUME))
+			append_text(texts, format("%s holds volume %s", node, name));
+	}
+	return volumes != NULL ? 0 : -1;
+}
+
+static int stop_source(struct recovery *r, struct app_group *source)
+{
+	SCOPE;
+	struct plan p = plan_new(source);
+	json_t *capture;
+
+	if (!is_set(group_label(source, APP_PHASE)) &&
+	    group_change(source, PACK("{ss}", APP_PHASE, PHASE_STOPPING), "") < 0)
+		return -1;
+	capture = slots_read(source, source->site, "", r->keys);
+	if (capture == NULL || plan_load(&p, capture) < 0 || workloads_stop(&p) < 0 ||
+	    plan_await(&p, "the volumes to be released",
+		       "'twinshore app failover' fences the nodes instead.", pending_holders) < 0 ||
+	    group_confirm(source) < 0 || capture_finalize(source) < 0)
+		return group_report(source, APP_ERROR, -1);
+	return group_change(source, PACK("{ss}", APP_PHASE, PHASE_STOPPED), "");
+}
+
+static struct app_group *open_source(struct recovery *r, const struct cluster_options *options)
+{
+	struct cluster *c = cluster_open(r->plan.cluster->ctl, options);
+	struct app_group *g = c != NULL ? group_open(c, r->plan.group->name) : NULL;
+
+	if (g == NULL && failed_with("unreachable"))
+		COPY(failure.hint, "If the source cluster is lost, run 'twinshore app failover'.");
+	if (g != NULL && !group_is_ours(g))
+		return fail_null("not_owner", "Check --from-context and --from-config.",
+				 "cannot relocate %s from cluster %s: it runs in cluster %s",
+				 r->namespace, c->name, group_label(g, OWNER));
+	if (g != NULL && is_among(group_label(g, APP_PHASE), PHASE_RESTORING " " PHASE_REVERTING))
+		return fail_null(
+			"busy",
+			"Repeat the interrupted command first, or run 'twinshore app failover'.",
+			"cannot relocate %s: it is still being restored in cluster %s",
+			r->namespace, c->name);
+	return g;
+}
+
+static int check_relocation(struct recovery *r, struct app_group *source)
+{
+	json_t *capture;
+
+	if (group_await(source, NULL, TAKEOVER_MS) < 0 ||
+	    promotion_check_replica(source, r->plan.group->home->name) < 0)
+		return -1;
+	if (!r->dry_run && !is_set(group_label(source, APP_PHASE)) &&
+	    capture_update(source) == NULL)
+		return -1;
+	capture = slots_read(source, source->site, "", r->keys);
+	return capture != NULL
+		       ? recovery_plan(r, capture,
+				       group_list(source, source->site, ADM__OBJECT_KIND__VOLUME))
+		       : -1;
+}
+
+int recovery_relocate(struct recovery *r, const struct cluster_options *options)
+{
+	struct app_group *g = recovery_find(r), *source;
+	struct storage_site *home;
+	bool stopped;
+
+	if (g == NULL)
+		return -1;
+	if (g->served && (group_is_ours(g) ||
+			  (g->site == g->home && equal(group_label(g, APP_PHASE), PHASE_STOPPED))))
+		return recovery_failover(r);
+	home = g->home;
+	recovery_target(r, g);
+	source = open_source(r, options);
+	if (source == NULL)
+		return -1;
+	stopped = equal(group_label(source, APP_PHASE), PHASE_STOPPED);
+	if ((!stopped || source->served) && check_relocation(r, source) < 0)
+		return -1;
+	recovery_announce(r, PACK("{sb}", "possible", false));
+	if (r->dry_run)
+		return 0;
+	if ((!stopped && stop_source(r, source) < 0) ||
+	    promotion_switch(source, home->name, g->cluster->wait_ms) < 0 ||
+	    group_await(g, home, g->cluster->wait_ms) < 0) {
+		ctl_note(
+			"%s may be stopped: repeat this command, or restart it with 'twinshore app failover' in cluster %s",
+			r->namespace, source->cluster->name);
+		return -1;
+	}
+	if (!equal(group_label(g, APP_PHASE), PHASE_STOPPED))
+		return fail("stale", "cannot relocate %s: another command has restarted it",
+			    r->namespace);
+	return take_over(r);
+}

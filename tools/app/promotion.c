@@ -1,0 +1,177 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The storage half of a failover.
+ *
+ * The engine decides what is safe.  We choose the mildest request that can work: none if the quorum
+ * has promoted the site, a switchover if the primary is alive, and otherwise a failover that carries
+ * only what the user has accepted.
+ */
+#include "tools/app/promotion.h"
+
+#define SWITCH_MS 60000u
+
+static const Adm__Peer *peer_named(const Adm__Group *status, const char *site)
+{
+	for (size_t i = 0; i < status->n_peers; i++)
+		if (equal(status->peers[i]->site, site))
+			return status->peers[i];
+	return NULL;
+}
+
+static bool is_lossless(const struct app_group *g, const Adm__Group *status)
+{
+	return g->served || status->demoted || status_has_in_sync(status, g->home->name);
+}
+
+json_t *promotion_loss(struct app_group *g)
+{
+	const Adm__Group *status = group_status(g, g->home);
+	const char *snapshot = NULL;
+	const Adm__Peer *primary;
+	int64_t point_s;
+
+	/* Only the promotion itself proves that a site which believes it is in sync really is. */
+	if (status != NULL && !g->served && !status->demoted && is_lossless(g, status) &&
+	    group_await(g, NULL, TAKEOVER_MS) < 0)
+		status = group_status(g, g->home);
+	if (status == NULL)
+		return NULL;
+	if (g->served || status->demoted)
+		return PACK("{sb sn sn sn}", "possible", false, "recovery_point", "age_seconds",
+			    "snapshot");
+	primary = peer_named(status, status->primary);
+	point_s = (int64_t)(MAX(primary != NULL ? primary->recovery_time_ns : 0,
+				status->newest_recoverable != NULL
+					? status->newest_recoverable->time_ns
+					: 0) /
+			    SEC_NS);
+	if (equal(status->mode, "snapshot"))
+		snapshot = slots_newest_snapshot(g, g->home, true);
+	if (snapshot != NULL)
+		point_s = number_at(json_object_get(
+					    group_list(g, g->home, ADM__OBJECT_KIND__SNAPSHOT),
+					    snapshot),
+				    "time_ns") /
+			  (int64_t)SEC_NS;
+	return PACK("{sb ss? so? ss?}", "possible", true, "recovery_point",
+		    point_s != 0 ? time_of(point_s) : NULL, "age_seconds",
+		    point_s != 0 ? json_integer(MAX(0, wall_s() - point_s)) : NULL, "snapshot",
+		    snapshot);
+}
+
+const char *loss_text(const json_t *loss)
+{
+	const char *snapshot = text_at(loss, "snapshot");
+
+	if (!json_is_true(at(loss, "possible")))
+		return "none";
+	if (!is_set(text_at(loss, "recovery_point")))
+		return "unknown; the primary is unreachable";
+	return format("all changes after %s (%lld s ago%s%s)", text_at(loss, "recovery_point"),
+		      (long long)number_at(loss, "age_seconds"),
+		      is_set(snapshot) ? ", snapshot " : "", snapshot);
+}
+
+int promotion_check_replica(struct app_group *g, const char *site)
+{
+	const Adm__Group *status = group_status(g, g->site);
+	const Adm__Peer *peer = status != NULL ? peer_named(status, site) : NULL;
+
+	if (status == NULL)
+		return -1;
+	if (equal(status->primary, site) || status_has_in_sync(status, site) ||
+	    (peer != NULL && !equal(peer->mode, "sync") &&
+	     is_among(peer->state, "streaming waiting catching-up resyncing")))
+		return 0;
+	return fail_hint(
+		"busy",
+		format("Wait until it has caught up, or leave the primary where it is with --site %s.",
+		       status->primary),
+		"cannot move group %s to site %s: that replica is %s", g->name, site,
+		peer != NULL ? peer->state : "not configured");
+}
+
+int promotion_switch(struct app_group *g, const char *site, uint32_t wait_ms)
+{
+	struct backoff backoff = {deadline_after(wait_ms)};
+	Adm__Switchover m = ADM__SWITCHOVER__INIT;
+	Adm__Request request = REQUEST(SWITCHOVER, switchover, &m);
+
+	m.group = g->name;
+	m.site = (char *)site;
+	request.timeout_ms = wait_ms;
+	cluster_progress(g->cluster, format("making site %s the primary", site));
+	/* The request of an interrupted command may still be running. */
+	do {
+		const Adm__Group *status = group_refresh(g) == 0 ? group_status(g, g->site) : NULL;
+		struct storage_site *primary = g->site;
+
+		if (status == NULL)
+			return -1;
+		for (size_t i = 0; i < g->cluster->site_count; i++)
+			if (equal(g->cluster->sites[i].name, status->primary) &&
+			    equal(g->cluster->sites[i].pool, g->site->pool))
+				primary = &g->cluster->sites[i];
+		if (equal(status->primary, site) || site_ask(primary, request) != NULL)
+			return 0;
+	} while (is_among(failure.code, "busy suspended not_primary") && backoff_wait(&backoff));
+	return -1;
+}
+
+static int force(struct app_group *g, Adm__Failover *m)
+{
+	const Adm__Group *status = group_status(g, g->home);
+	Adm__Promote promote = ADM__PROMOTE__INIT;
+
+	if (status == NULL)
+		return -1;
+	cluster_progress(g->cluster, format("promoting site %s", g->home->name));
+	promote.group = m->group = g->name;
+	promote.fenced = m->fenced;
+	promote.n_fenced = m->n_fenced;
+	m->site = (char *)g->home->name;
+	m->reason = format("failover of application %s to cluster %s",
+			   group_label(g, APP_NAMESPACE), g->cluster->name);
+	if ((status->demoted && ASK(g->home, PROMOTE, promote, &promote) != NULL) ||
+	    ASK(g->home, FAILOVER, failover, m) != NULL || failed_with("busy"))
+		return 0;
+	if (failed_with("permission"))
+		COPY(failure.hint,
+		     "Pass a certificate with the admin role in --admin-cert and --admin-key.");
+	return -1;
+}
+
+int promotion_run(struct app_group *g, Adm__Failover consent)
+{
+	struct storage_site *home = g->home;
+	uint32_t wait_ms = MIN(SWITCH_MS, g->cluster->wait_ms);
+
+	if (g->served && g->site == home)
+		return 0;
+	if (!g->served)
+		return force(g, &consent) < 0 ? -1 : group_await(g, home, wait_ms);
+	if (promotion_check_replica(g, home->name) == 0 &&
+	    promotion_switch(g, home->name, wait_ms) == 0)
+		return group_await(g, home, wait_ms);
+	/* The application can run with a distant primary, which is better than not at all. */
+	ctl_note("the primary stays at site %s: %s", g->site->name, failure.message);
+	return group_await(g, NULL, wait_ms);
+}
+
+int holders_revoke(struct app_group *g, bool local)
+{
+	SCOPE;
+	json_t *volumes = group_list(g, g->site, ADM__OBJECT_KIND__VOLUME);
+
+	if (volumes == NULL || group_confirm(g) < 0)
+		return -1;
+	FOR_KEYS(name, volumes) {
+		const char *node = text_at(json_object_get(volumes, name), "holder");
+
+		if (is_set(node) &&
+		    equal(strchrnul(node, '@'), format("@%s", g->cluster->name)) == local &&
+		    group_release(g, name, node) < 0)
+			return -1;
+	}
+	return 0;
+}

@@ -1,0 +1,212 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The steps that all recoveries share.
+ *
+ * A recovery keeps no state of its own.  The group's owner and phase say how far it has come, and
+ * every step compares before it changes, so repeating a command continues it.  The commit point is
+ * one compare-and-set of the owner label.  From then until the last object is applied, the phase
+ * keeps agents from capturing a half-restored namespace.
+ */
+#include "tools/app/recovery.h"
+
+#include "tools/app/driver.h"
+
+struct app_group *recovery_find(struct recovery *r)
+{
+	struct cluster *c = r->plan.cluster;
+	struct app_group *g = group_find(c, r->namespace, r->group);
+
+	if (g != NULL && g->home == NULL)
+		return fail_null(
+			"unreachable", "",
+			"cannot use site %s: it is unreachable or has no replica of group %s",
+			c->options.site, g->name);
+	return g;
+}
+
+void recovery_target(struct recovery *r, struct app_group *g)
+{
+	r->plan.group = g;
+	r->plan.mapping.group = g->name;
+	set_text(r->report, "group", g->name);
+	set_text(r->report, "site", g->home != NULL ? g->home->name : g->site->name);
+}
+
+static void report_capture(struct recovery *r)
+{
+	set_text(r->report, "group", r->plan.mapping.group);
+	set_at(r->report, "objects", json_integer((json_int_t)json_object_size(r->plan.wanted)));
+	set_text(r->report, "captured", time_of(number_at(r->plan.capture, "time")));
+}
+
+int recovery_plan(struct recovery *r, json_t *capture, json_t *volumes)
+{
+	struct plan *p = &r->plan;
+
+	if (capture == NULL || volumes == NULL)
+		return -1;
+	cluster_progress(p->cluster, "checking for conflicts");
+	if (plan_load(p, capture) < 0)
+		return -1;
+	plan_match_volumes(p, volumes);
+	report_capture(r);
+	if (capture_check(capture, "Pass --allow-partial to continue without these objects.") < 0) {
+		if (!r->allow_partial)
+			return -1;
+		ctl_note("%s", failure.message);
+	}
+	return plan_check(p);
+}
+
+int recovery_replan(struct recovery *r)
+{
+	struct app_group *g = r->plan.group;
+	json_t *capture = slots_read(g, g->site, "", r->keys);
+
+	if (capture == NULL)
+		return -1;
+	if (json_equal(at(capture, "id"), at(r->plan.capture, "id")))
+		return json_object_clear(capture);
+	return recovery_plan(r, capture, group_list(g, g->site, ADM__OBJECT_KIND__VOLUME));
+}
+
+void recovery_announce(struct recovery *r, json_t *loss)
+{
+	const struct plan *p = &r->plan;
+	FILE *out = p->cluster->ctl->json ? stderr : stdout;
+	json_t *changes = p->capture != NULL ? plan_summary(p) : NULL;
+
+	fprintf(out, "application  %s in cluster %s\n", p->mapping.namespace, p->cluster->name);
+	fprintf(out, "storage      group %s at site %s\n", p->mapping.group,
+		text_at(r->report, "site"));
+	if (has_key(r->report, "source"))
+		fprintf(out, "source       %s of %s\n", text_at(r->report, "source"),
+			text_at(r->report, "recovery_point"));
+	if (loss != NULL)
+		fprintf(out, "data loss    %s\n", loss_text(loss));
+	if (changes == NULL)
+		fputs("objects      not checked; they cannot be read before the data is available\n",
+		      out);
+	else
+		fprintf(out,
+			"objects      %zu, captured in cluster %s at %s: %zu to create, %zu to update, %zu to delete\n",
+			json_object_size(p->wanted), text_at(p->capture, "cluster"),
+			text_at(r->report, "captured"), json_array_size(at(changes, "create")),
+			json_array_size(at(changes, "update")),
+			json_array_size(at(changes, "delete")));
+	fflush(out);
+	json_object_set(r->report, "loss", loss);
+	if (r->dry_run)
+		json_object_set(r->report, "changes", changes);
+}
+
+int recovery_claim(struct recovery *r, const char *phase, json_t *labels)
+{
+	struct app_group *g = r->plan.group;
+
+	if (r->heartbeat != NULL && !equal(r->heartbeat, group_label(g, APP_HEARTBEAT)))
+		return fail("stale", "cannot take over %s: cluster %s is responding again",
+			    r->namespace, group_label(g, OWNER));
+	cluster_progress(g->cluster, "taking ownership");
+	if (!group_is_ours(g))
+		set_text(labels, APP_PREVIOUS, group_label(g, OWNER));
+	json_object_update(labels, PACK("{ss ss ss ss}", OWNER, g->cluster->name, APP_PHASE, phase,
+					APP_MOVE, group_next_move(g), APP_AUTOMATIC,
+					r->heartbeat != NULL ? "true" : ""));
+	json_object_update(labels, PACK("{ss ss ss ss ss ss ss}", APP_HEARTBEAT, "", APP_HOOKS, "",
+					APP_ERROR, "", APP_SNAPSHOT_ERROR, "", APP_STANDBY_ERROR,
+					"", "csi/released", "", "csi/added-replica", ""));
+	return group_change(g, labels, r->heartbeat != NULL ? APP_HEARTBEAT : "");
+}
+
+/* Label the group as this cluster's driver would have, so that new claims join it. */
+static int adopt_class(const struct plan *p)
+{
+	json_t *volumes = keys_of(p->wanted, VOLUME);
+	const char *name = text_at(json_object_get(p->wanted, text_of(json_array_get(volumes, 0))),
+				   "spec.storageClassName");
+	const json_t *class =
+		inventory_get(&p->existing, format("StorageClass.storage.k8s.io/%s", name));
+	const char *key = text_at(p->capture, "class");
+
+	if (!is_set(key))
+		return 0;
+	if (equal(text_at(class, "provisioner"), p->cluster->driver))
+		key = or_else(text_of(scoped(driver_class_key(at(class, "parameters"),
+							      p->group->site->pool))),
+			      key);
+	return group_change(
+		p->group, PACK("{ss ss}", "csi/class", key, "csi/namespace", p->mapping.namespace),
+		"");
+}
+
+static void report_time(struct recovery *r, const char *key)
+{
+	uint64_t ms = (monotonic_ns() - r->begun_ns) / MS_NS;
+
+	set_at(r->report, key, json_real((double)ms / 1000));
+}
+
+static void capture_again(struct app_group *g)
+{
+	SCOPE;
+
+	if (!is_set(group_label(g, APP_DRILL)) && capture_update(g) == NULL)
+		ctl_note("%s", failure.message);
+}
+
+static int finish(struct recovery *r)
+{
+	report_time(r, "applied_seconds");
+	set_text(r->report, "site", r->plan.group->site->name);
+	/* Free what the capture below would otherwise hold twice. */
+	json_object_clear(r->plan.existing.objects);
+	json_object_del(r->plan.capture, "objects");
+	capture_again(r->plan.group);
+	if (r->no_wait)
+		return 0;
+	if (workloads_await_ready(&r->plan) < 0)
+		return -1;
+	report_time(r, "ready_seconds");
+	return 0;
+}
+
+int recovery_complete(struct recovery *r)
+{
+	struct plan *p = &r->plan;
+	struct app_group *g = p->group;
+
+	cluster_progress(p->cluster, "fencing the nodes of other clusters");
+	/* The second revocation catches a publish call that had already passed its check of the owner. */
+	if (holders_revoke(g, false) < 0 || recovery_replan(r) < 0 || adopt_class(p) < 0 ||
+	    plan_prepare(p, false) < 0 || holders_revoke(g, false) < 0 || plan_start(p) < 0)
+		return group_report(g, APP_ERROR, -1);
+	if (group_change(g,
+			 PACK("{ss ss ss ss ss}", APP_PHASE, "", APP_REVERTED, "", APP_AUTOMATIC,
+			      "", APP_ERROR, "", APP_INSTANCE,
+			      text_at(plan_namespace(p), "metadata.uid")),
+			 "") < 0)
+		return -1;
+	return finish(r);
+}
+
+int recovery_is_complete(struct app_group *g)
+{
+	json_t *namespace = cluster_namespace(g->cluster, group_label(g, APP_NAMESPACE));
+
+	if (namespace == NULL)
+		return -1;
+	return g->served && group_runs_in(g, namespace) && !is_set(group_label(g, APP_PHASE));
+}
+
+int recovery_confirm(struct recovery *r)
+{
+	struct app_group *g = r->plan.group;
+	json_t *capture = slots_read(g, g->site, "", r->keys);
+
+	if (capture == NULL || plan_load(&r->plan, capture) < 0)
+		return -1;
+	report_capture(r);
+	set_at(r->report, "unchanged", json_true());
+	return r->dry_run ? 0 : finish(r);
+}

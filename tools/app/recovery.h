@@ -1,0 +1,77 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The procedures that make an application run in a cluster.  Each continues when it is repeated. */
+#ifndef TS_APP_RECOVERY_H
+#define TS_APP_RECOVERY_H
+
+#include "tools/app/plan.h"
+#include "tools/app/promotion.h"
+#include "tools/backup/backup.h"
+
+/* All of these may be NULL.  `location` may also be the name of a local site's backup target. */
+struct backup_options {
+	const char *location, *key_file, *endpoint, *region, *credentials, *ca_file;
+};
+
+struct recovery {
+	/* The request.  The caller also sets the plan's cluster, its mappings and `overwrite`. */
+	const char *namespace, *group; /* of the original; the group may be NULL */
+	const char *snapshot;	       /* restore and drill */
+	const char *heartbeat;	       /* automatic failover: the owner's last one */
+	struct backup_options backup;
+	Adm__Failover consent;
+	bool dry_run, no_wait, allow_partial;
+	struct plan plan;
+	uint64_t begun_ns;
+	json_t *keys;
+	json_t *report;		  /* the result of the command */
+	const Adm__Loss *refusal; /* the loss that the engine wants accepted */
+};
+
+MUST_CHECK int recovery_failover(struct recovery *r);
+MUST_CHECK int recovery_relocate(struct recovery *r, const struct cluster_options *source);
+MUST_CHECK int recovery_restore(struct recovery *r);
+MUST_CHECK int recovery_drill(struct recovery *r, const char *check, bool keep);
+MUST_CHECK int recovery_drill_cleanup(struct recovery *r);
+
+/* Their common steps, in recovery.c. */
+
+/* The original's group, which has a home site. */
+struct app_group *recovery_find(struct recovery *r);
+void recovery_target(struct recovery *r, struct app_group *g);
+/* Load and check the plan.  The keys of `volumes` name those that exist.  NULL arguments fail. */
+MUST_CHECK int recovery_plan(struct recovery *r, json_t *capture, json_t *volumes);
+/* Plan for the primary's capture, unless that is already the plan. */
+MUST_CHECK int recovery_replan(struct recovery *r);
+/* State what is about to happen.  `loss` may be NULL. */
+void recovery_announce(struct recovery *r, json_t *loss);
+/* Make this cluster the owner, in the given phase, and set further `labels` with that. */
+MUST_CHECK int recovery_claim(struct recovery *r, const char *phase, json_t *labels);
+/* From PHASE_RESTORING to a running application. */
+MUST_CHECK int recovery_complete(struct recovery *r);
+/* 1 if the application already runs here, 0 if not, or -1. */
+MUST_CHECK int recovery_is_complete(struct app_group *g);
+/* The end of a command that finds nothing to do. */
+MUST_CHECK int recovery_confirm(struct recovery *r);
+
+/* copy.c */
+
+struct origin {
+	const char *group, *point;
+	int64_t time_s;
+	struct storage_site *site; /* where the copy is made */
+	struct app_group *replica; /* for a snapshot */
+	json_t *volumes;
+	struct backup_repo *repo; /* for a backup */
+};
+
+struct backup_repo *repository_open(const struct backup_options *o, struct storage_site *site,
+				    bool initialize);
+MUST_CHECK int origin_of_snapshot(struct app_group *g, struct storage_site *site, const char *name,
+				  struct origin *ret);
+MUST_CHECK int origin_of_backup(struct recovery *r, struct origin *ret);
+const char *origin_text(const struct origin *o); /* the value of APP_SOURCE */
+const char *copy_name(const struct recovery *r, const struct storage_site *site, const char *seed);
+/* Create the group `name` from the origin, and run the application on it. */
+MUST_CHECK int copy_run(struct recovery *r, const struct origin *o, const char *name);
+
+#endif

@@ -1,0 +1,310 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Reading and writing captures over NBD.
+ *
+ * The volume has two slots.  A writer fills the older one, payload first and header last, so at any
+ * point in the group's write order the header with the higher sequence describes a whole capture.
+ * The writer makes itself the volume's holder, which disconnects any other, and only then confirms
+ * that its cluster still owns the group.
+ *
+ * A replica serves snapshots but not live volumes.  So the writer also keeps one snapshot of this
+ * volume alone, from which a recovery can check the objects before it promotes the replica.
+ */
+#include "tools/app/slots.h"
+
+#include <libnbd.h>
+
+#include "engine/base/size.h"
+#include "engine/uring/address.h"
+#include "engine/uring/address_input.h"
+#include "tools/app/archive.h"
+
+#define PREVIEW_PREFIX SLOTS_VOLUME "-"
+#define IO_BYTES (1u << 20)
+#define IO_TIMEOUT_MS 30000
+#define READ_ATTEMPTS 5
+
+struct slots {
+	struct nbd_handle *nbd;
+	const char *name;	   /* for messages */
+	struct slot_header newest; /* its sequence is 0 if there is none */
+	bool damaged;
+};
+
+/* Wait for a command, or for the handshake if its cookie is 0. */
+static int complete(const struct slots *s, int64_t cookie)
+{
+	for (int polled = 1; cookie >= 0 && polled >= 0; polled = nbd_poll(s->nbd, IO_TIMEOUT_MS)) {
+		int done = cookie != 0 ? nbd_aio_command_completed(s->nbd, (uint64_t)cookie)
+				       : nbd_aio_is_ready(s->nbd);
+
+		if (done > 0)
+			return 0;
+		if (done < 0)
+			break;
+		if (polled == 0)
+			return fail("timeout", "cannot access %s: the site does not respond",
+				    s->name);
+	}
+	return fail_hint("io", "Check that the site's NBD allow list admits this client.",
+			 "cannot access %s: %s", s->name, or_else(nbd_get_error(), "disconnected"));
+}
+
+static int transfer(const struct slots *s, uint8_t *data, uint64_t bytes, uint64_t offset,
+		    bool write)
+{
+	bytes = u64_round_up(bytes, BLOCK_BYTES);
+	for (uint64_t done = 0; done < bytes; done += IO_BYTES) {
+		size_t part = MIN(IO_BYTES, bytes - done);
+
+		if (complete(s, write ? nbd_aio_pwrite(s->nbd, data + done, part, offset + done,
+						       NBD_NULL_COMPLETION, LIBNBD_CMD_FLAG_FUA)
+				      : nbd_aio_pread(s->nbd, data + done, part, offset + done,
+						      NBD_NULL_COMPLETION, 0)) < 0)
+			return -1;
+	}
+	return 0;
+}
+
+static int start_connection(struct nbd_handle *nbd, const struct storage_site *site,
+			    const char *export)
+{
+	char text[ADDRESS_BYTES_MAX + 1];
+	struct address address;
+
+	if (nbd == NULL || nbd_set_export_name(nbd, export) < 0 ||
+	    address_complete(site->nbd, PORT_NBD, false, text) < 0 ||
+	    address_parse(text, &address) < 0)
+		return -1;
+	if (address.is_unix)
+		return nbd_aio_connect_unix(nbd, address.host);
+	if (is_set(site->nbd_certs) && (nbd_set_tls(nbd, LIBNBD_TLS_REQUIRE) < 0 ||
+					nbd_set_tls_certificates(nbd, site->nbd_certs) < 0))
+		return -1;
+	return nbd_aio_connect_tcp(nbd, address.host, format("%u", address.port));
+}
+
+static uint64_t slot_offset(uint64_t sequence)
+{
+	return sequence % 2 * SLOT_BYTES;
+}
+
+/* `suffix` is "@SNAPSHOT", "+TOKEN" or "".  The caller closes the slots even after a failure. */
+static int slots_open(struct slots *s, const struct app_group *g, const struct storage_site *site,
+		      const char *suffix)
+{
+	static const struct slot_header blank;
+	struct slot_header *header = scope_allocate(BLOCK_BYTES);
+
+	*s = (struct slots){nbd_create(),
+			    format("volume %s/" SLOTS_VOLUME " at site %s", g->name, site->name)};
+	if (complete(s, start_connection(s->nbd, site,
+					 format("%s/" SLOTS_VOLUME "%s", g->name, suffix))) < 0)
+		return -1;
+	for (uint64_t slot = 0; slot < 2; slot++) {
+		if (transfer(s, (uint8_t *)header, BLOCK_BYTES, slot_offset(slot), false) < 0)
+			return -1;
+		if (!slot_is_valid(header))
+			s->damaged |= memcmp(header, &blank, sizeof(blank)) != 0;
+		else if (header->sequence > s->newest.sequence)
+			s->newest = *header;
+	}
+	return 0;
+}
+
+static void slots_close(const struct slots *s)
+{
+	if (s->nbd != NULL && nbd_aio_is_ready(s->nbd) > 0)
+		nbd_aio_disconnect(s->nbd, 0);
+	nbd_close(s->nbd);
+}
+
+static json_t *read_capture(const struct slots *s, const json_t *keys)
+{
+	uint8_t *payload = scope_allocate(s->newest.payload_bytes + BLOCK_BYTES);
+
+	if (s->damaged)
+		return fail_null("corrupt", "", "cannot read %s: a header was altered", s->name);
+	if (s->newest.sequence == 0)
+		return fail_null("not_found", "", "cannot read %s: it holds no capture yet",
+				 s->name);
+	if (transfer(s, payload, s->newest.payload_bytes,
+		     slot_offset(s->newest.sequence) + BLOCK_BYTES, false) < 0)
+		return NULL;
+	return capture_decode(&s->newest, payload, keys);
+}
+
+static const char *export_suffix(struct app_group *g, struct storage_site *site,
+				 const char *snapshot)
+{
+	json_t *list = group_list(
+		g, site, is_set(snapshot) ? ADM__OBJECT_KIND__SNAPSHOT : ADM__OBJECT_KIND__VOLUME);
+	json_t *found = json_object_get(list, or_else(snapshot, SLOTS_VOLUME));
+
+	if (list == NULL)
+		return NULL;
+	if (is_set(snapshot) && found == NULL)
+		return fail_null(
+			"not_found", "'twinshore app status NAMESPACE' lists the snapshots.",
+			"cannot find snapshot %s@%s at site %s", g->name, snapshot, site->name);
+	if (!has_key(is_set(snapshot) ? at(found, "members") : list, SLOTS_VOLUME))
+		return fail_null("not_found", "", "cannot use %s: it contains no captured objects",
+				 or_else(snapshot, g->name));
+	if (is_set(snapshot))
+		return format("@%s", snapshot);
+	return has_key(found, "token") ? format("+%s", text_at(found, "token")) : "";
+}
+
+json_t *slots_read(struct app_group *g, struct storage_site *site, const char *snapshot,
+		   const json_t *keys)
+{
+	struct backoff backoff = {deadline_after(IO_TIMEOUT_MS)};
+
+	/* A writer disconnects the readers. */
+	for (int attempt = 1;; attempt++) {
+		const char *suffix = export_suffix(g, site, snapshot);
+		json_t *capture;
+		struct slots s;
+
+		if (suffix == NULL)
+			return NULL;
+		capture = slots_open(&s, g, site, suffix) == 0 ? read_capture(&s, keys) : NULL;
+		slots_close(&s);
+		if (capture != NULL || !failed_with("io") || attempt == READ_ATTEMPTS ||
+		    !backoff_wait(&backoff))
+			return capture;
+	}
+}
+
+const char *slots_newest_snapshot(struct app_group *g, struct storage_site *site, bool whole)
+{
+	json_t *snapshots = group_list(g, site, ADM__OBJECT_KIND__SNAPSHOT);
+	const char *newest = NULL;
+	int64_t lsn = -1;
+
+	FOR_KEYS(name, snapshots) {
+		const json_t *s = json_object_get(snapshots, name);
+
+		if (has_key(at(s, "members"), SLOTS_VOLUME) && number_at(s, "lsn") > lsn &&
+		    json_is_true(at(s, "ready")) && !(whole && json_is_true(at(s, "partial"))) &&
+		    !starts_with(name, "branch-") && !starts_with(name, "before-rollback-")) {
+			newest = name;
+			lsn = number_at(s, "lsn");
+		}
+	}
+	if (snapshots != NULL && newest == NULL)
+		return fail_null(
+			"not_found", "",
+			"cannot read the objects of group %s: site %s has no snapshot of them",
+			g->name, site->name);
+	return newest;
+}
+
+json_t *slots_read_newest(struct app_group *g, struct storage_site *site, const json_t *keys)
+{
+	const char *snapshot =
+		g->served && site == g->site ? "" : slots_newest_snapshot(g, site, false);
+
+	return snapshot != NULL ? slots_read(g, site, snapshot, keys) : NULL;
+}
+
+static int write_capture(const struct slots *s, const json_t *capture, const json_t *keys)
+{
+	struct slot_header *header = scope_allocate(BLOCK_BYTES);
+	uint64_t sequence = s->newest.sequence + 1;
+	uint8_t *payload = capture_encode(capture, keys, sequence, header);
+
+	if (payload == NULL ||
+	    transfer(s, payload, header->payload_bytes, slot_offset(sequence) + BLOCK_BYTES, true) <
+		    0 ||
+	    transfer(s, (uint8_t *)header, BLOCK_BYTES, slot_offset(sequence), true) < 0)
+		return -1;
+	return s->damaged ? transfer(s, scope_allocate(BLOCK_BYTES), BLOCK_BYTES,
+				     slot_offset(sequence + 1), true)
+			  : 0;
+}
+
+/* Create the volume if necessary, and return the holder's token. */
+static const char *acquire(struct app_group *g, const char *node)
+{
+	Adm__VolumeCreate create = ADM__VOLUME_CREATE__INIT;
+	Adm__HolderChange hold = ADM__HOLDER_CHANGE__INIT;
+	const Adm__Response *r;
+	const Adm__Holder *holder;
+
+	create.group = hold.group = g->name;
+	create.name = hold.volume = (char *)SLOTS_VOLUME;
+	create.bytes = 2 * SLOT_BYTES;
+	hold.node = (char *)node;
+	hold.force = true;
+	r = ASK(g->site, HOLDER_CHANGE, holder_change, &hold);
+	if (r == NULL && failed_with("not_found") &&
+	    ASK(g->site, VOLUME_ENSURE, volume_ensure, &create) != NULL)
+		r = ASK(g->site, HOLDER_CHANGE, holder_change, &hold);
+	if (r == NULL)
+		return NULL;
+	holder = r->body_case == ADM__RESPONSE__BODY_OBJECTS && r->objects->n_objects == 1
+			 ? r->objects->objects[0]->holder
+			 : NULL;
+	if (holder == NULL || !equal(holder->node, node))
+		return fail_null("stale", "",
+				 "cannot store the objects: another capture is running");
+	return holder->token;
+}
+
+/* Delete the previews, after taking the one named `successor` unless that is NULL. */
+static int replace_previews(struct app_group *g, const char *successor)
+{
+	json_t *snapshots = group_list(g, g->site, ADM__OBJECT_KIND__SNAPSHOT);
+
+	if (snapshots == NULL ||
+	    (successor != NULL && group_snapshot(g, successor, SLOTS_VOLUME, NULL) < 0))
+		return -1;
+	FOR_KEYS(name, snapshots)
+		if (starts_with(name, PREVIEW_PREFIX) &&
+		    json_is_true(at(json_object_get(snapshots, name), "partial")) &&
+		    group_delete_snapshot(g, name) < 0)
+			return -1;
+	return 0;
+}
+
+int slots_write(struct app_group *g, const json_t *capture, const json_t *keys, const char *summary)
+{
+	SCOPE;
+	const char *nonce = random_word(), *node = format("app-%s", nonce),
+		   *token = acquire(g, node);
+	json_t *intent = PACK("{ss}", "writer", nonce);
+	struct slots s = {0};
+	struct ts_error cause;
+	int rc = -1;
+
+	if (token == NULL)
+		return -1;
+	/* The intent makes every writer that listed its objects before this point start again. */
+	json_object_update_missing(intent, group_record(g, APP_CAPTURE));
+	if (group_change(g, PACK("{ss}", APP_CAPTURE, serialize(intent)), APP_CAPTURE) == 0 &&
+	    slots_open(&s, g, g->site, format("+%s", token)) == 0)
+		rc = write_capture(&s, capture, keys);
+	slots_close(&s);
+	cause = failure;
+	if (group_release(g, SLOTS_VOLUME, node) < 0 && rc == 0)
+		return -1;
+	if (rc < 0)
+		return fail_hint(cause.code, cause.hint, "%s", cause.message);
+	if (replace_previews(g, format(PREVIEW_PREFIX "%s", nonce)) < 0)
+		return -1;
+	return group_change(g, PACK("{ss}", APP_CAPTURE, summary), APP_CAPTURE);
+}
+
+int slots_remove(struct app_group *g)
+{
+	Adm__VolumeDelete m = ADM__VOLUME_DELETE__INIT;
+
+	m.group = g->name;
+	m.name = (char *)SLOTS_VOLUME;
+	if ((group_release(g, SLOTS_VOLUME, "") < 0 ||
+	     ASK(g->site, VOLUME_DELETE, volume_delete, &m) == NULL) &&
+	    !failed_with("not_found"))
+		return -1;
+	return replace_previews(g, NULL);
+}

@@ -1,0 +1,92 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Taking and expiring application snapshots.
+ *
+ * The objects are captured before the hooks, to keep the application's pause short.  If a volume is
+ * created or deleted in between, objects and data disagree, and the snapshot is taken again.
+ */
+#include "tools/app/snapshot.h"
+
+#define SCHEDULED "app/scheduled"
+#define ATTEMPTS 3
+
+static bool has_same_keys(json_t *a, const json_t *b)
+{
+	FOR_KEYS(key, a)
+		if (!has_key(b, key))
+			return false;
+	return json_object_size(a) == json_object_size(b);
+}
+
+static json_t *take(struct app_group *g, const char *name, json_t *labels, json_t *report)
+{
+	for (int attempt = 0; attempt < ATTEMPTS; attempt++) {
+		json_t *volumes = group_list(g, g->site, ADM__OBJECT_KIND__VOLUME);
+		json_t *capture = volumes != NULL ? capture_update(g) : NULL,
+		       *pods = capture != NULL ? hooks_find(g) : NULL;
+		json_t *snapshots, *made;
+
+		if (pods == NULL || hooks_snapshot(g, pods, name, labels) < 0)
+			return NULL;
+		snapshots = group_list(g, g->site, ADM__OBJECT_KIND__SNAPSHOT);
+		made = json_object_get(snapshots, name);
+		if (has_same_keys(volumes, at(made, "members"))) {
+			json_object_update(
+				report, PACK("{ss ss sI}", "snapshot", name, "time",
+					     time_of(number_at(made, "time_ns") / (int64_t)SEC_NS),
+					     "hooks", (json_int_t)json_array_size(pods)));
+			return capture;
+		}
+		if (snapshots == NULL || group_delete_snapshot(g, name) < 0)
+			return NULL;
+	}
+	return fail_null("busy", "", "cannot snapshot %s: its set of volumes keeps changing",
+			 group_label(g, APP_NAMESPACE));
+}
+
+static const char *timed_name(const char *prefix, int64_t time_s)
+{
+	return format("%s-%s", prefix, utc_format(time_s, true, scope_allocate(UTC_BYTES)));
+}
+
+json_t *app_snapshot(struct app_group *g, const char *name, json_t *report)
+{
+	json_t *snapshots = group_list(g, g->site, ADM__OBJECT_KIND__SNAPSHOT);
+
+	if (name != NULL && has_key(snapshots, name))
+		return fail_null("exists", "",
+				 "cannot create snapshot %s of group %s: it already exists", name,
+				 g->name);
+	for (int64_t time_s = wall_s(); name == NULL || has_key(snapshots, name); time_s++)
+		name = timed_name("app", time_s);
+	return snapshots != NULL ? take(g, name, NULL, report) : NULL;
+}
+
+/* The names sort by time, and the engine lists them in that order. */
+static int expire(struct app_group *g, uint64_t keep)
+{
+	json_t *snapshots = group_list(g, g->site, ADM__OBJECT_KIND__SNAPSHOT), *names = PACK("[]");
+
+	FOR_KEYS(name, snapshots)
+		if (has_key(at(json_object_get(snapshots, name), "labels"), SCHEDULED))
+			append_text(names, name);
+	for (size_t i = 0; i + keep < json_array_size(names); i++)
+		if (group_delete_snapshot(g, text_of(json_array_get(names, i))) < 0)
+			return -1;
+	return snapshots != NULL ? 0 : -1;
+}
+
+int app_snapshot_scheduled(struct app_group *g, const struct settings *settings)
+{
+	const char *name = timed_name("app-auto", wall_s() / settings->snapshot_every_s *
+							  settings->snapshot_every_s);
+	json_t *snapshots = group_list(g, g->site, ADM__OBJECT_KIND__SNAPSHOT);
+
+	if (snapshots == NULL)
+		return -1;
+	if (!has_key(snapshots, name) &&
+	    group_report(g, APP_SNAPSHOT_ERROR,
+			 take(g, name, PACK("{ss}", SCHEDULED, "true"), NULL) != NULL ? 0 : -1) < 0)
+		return -1;
+	return expire(g, settings->keep);
+}
