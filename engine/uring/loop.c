@@ -541,9 +541,10 @@ static int enter(struct uring_loop *l, uint64_t wait_ns)
 	}
 	ts.tv_sec = (int64_t)(wait_ns / SEC_NS);
 	ts.tv_nsec = (long long)(wait_ns % SEC_NS);
-	/* Wait for one even when wait_ns is 0: only an enter that asks for events runs the work that
-	 * DEFER_TASKRUN deferred. */
-	rc = io_uring_submit_and_wait_timeout(&l->ring, &cqe, 1, &ts, NULL);
+	/* Only an enter that asks for events runs the work that DEFER_TASKRUN deferred.  A timeout of 0
+	 * would do that too, but programs a timer and sleeps until it fires. */
+	rc = wait_ns == 0 ? io_uring_submit_and_get_events(&l->ring)
+			  : io_uring_submit_and_wait_timeout(&l->ring, &cqe, 1, &ts, NULL);
 	if (rc >= 0 || rc == -ETIME || rc == -EINTR || rc == -EAGAIN || rc == -EBUSY)
 		return 0;
 	log_error(l->log, "uring", "io_uring_enter failed: %s; stopping the thread", strerror(-rc));
