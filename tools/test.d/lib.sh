@@ -34,6 +34,8 @@ remove_memory_tmpdir() {
 }
 
 # Build the programs without the tests: $1 compiler, $2 directory, then options of meson setup.
+# The array `targets` limits the build to those programs.
+targets=()
 build_programs() {
 	local compiler=$1 build=$2
 	shift 2
@@ -44,7 +46,7 @@ build_programs() {
 	fi
 	if command -v ccache >/dev/null; then compiler="ccache $compiler"; fi
 	if { [ -f "$build/build.ninja" ] || CC=$compiler meson setup "$build" -Dwerror=true "$@"; } &&
-		ninja -j "$(nproc)" -C "$build"; then
+		ninja -j "$(nproc)" -C "$build" "${targets[@]}"; then
 		return 0
 	fi
 	echo "FAIL cannot build $build"
