@@ -217,6 +217,21 @@ def a_backup_does_not_build_on_unreported_damage():
         c.expect_restore("pg", c.content("east"))
 
 
+def a_backup_ends_under_load_and_a_restore_reports_a_full_store():
+    with Protected(alone=True, size="256MiB", sizes={"west": "64MiB"}) as c:
+        c.create_local("80MiB")
+        c.add_target("east")
+        c.add_target("west")
+        c.write("east", rng.randbytes(2 * MIB))
+        with c.volume("east") as v, c.spawn("east", "backup", "create", "pg") as backup:
+            wait_for("the backup ends", 60, lambda: all(v.pread(4096, 0) for _ in range(50)) and backup.poll() == 0)
+        small, content = c.backups("east")[0], c.content("east")
+        c.do_io("east", "write -P 7 0 80M")
+        c.back_up("large")
+        c.refuses("west", "grow the store", "backup", "restore", "pg")
+        c.expect_restore(f"pg@{small}", content)
+
+
 def a_restored_copy_does_not_replace_the_original():
     with sites(1) as c:
         c.back_up("production")
@@ -265,4 +280,5 @@ if __name__ == "__main__":
                   increments_are_as_small_as_the_changes_and_space_is_reclaimed, damage_and_a_wrong_key_leave_no_group,
                   a_killed_backup_resumes_and_excludes_prune, lost_and_damaged_backups_do_not_count,
                   prune_keeps_what_only_damaged_data_would_replace, a_backup_does_not_build_on_unreported_damage,
+                  a_backup_ends_under_load_and_a_restore_reports_a_full_store,
                   a_restored_copy_does_not_replace_the_original, mistakes_are_explained))

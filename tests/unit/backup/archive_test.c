@@ -117,9 +117,14 @@ static int import_from(struct vb *b, const struct file *f, uint32_t step, char *
 
 	for (uint32_t at = 0; rc == 0 && at <= f->bytes; at += step) {
 		uint32_t n = f->bytes - at < step ? f->bytes - at : step;
+		uint8_t *piece = malloc(n + 1); /* it is valid only until it has been taken */
 
-		archive_read_feed(a, f->data + at, n, at + step > f->bytes, fake_arm(b->f, &wait));
+		if (n != 0)
+			memcpy(piece, f->data + at, n);
+		archive_read_feed(a, piece, n, at + step > f->bytes, fake_arm(b->f, &wait));
 		rc = fake_wait(b->f, &wait);
+		explicit_bzero(piece, n);
+		free(piece);
 	}
 	snprintf(text, REQUEST_TEXT_BYTES, "%s", archive_read_text(a));
 	archive_read_status(a, &st);
