@@ -16,6 +16,7 @@
 
 #include "engine/admin/frame.h"
 #include "engine/admin/session.h"
+#include "engine/admin/shards.h"
 #include "engine/admin/status.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
@@ -202,5 +203,5 @@ void access_redirect(const struct session *s, int rc, Adm__Error *error)
 	if (!status_find(s->server, s->access.group, &g))
 		error->no_group = rc == -ERR_NOT_FOUND;
 	else if (rc == -ERR_NOT_PRIMARY && g.primary != 0)
-		error->primary = (char *)conductor_site_name(s->server->o.conductor, g.primary);
+		error->primary = (char *)admin_site_name(s->server, g.primary);
 }

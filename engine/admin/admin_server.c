@@ -17,6 +17,7 @@
 #include "engine/admin/protect.h"
 #include "engine/admin/server_state.h"
 #include "engine/admin/session.h"
+#include "engine/admin/shards.h"
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
@@ -37,7 +38,7 @@ int admin_server_open(struct env *env, const struct admin_server_opts *opts,
 	*ret_which = "";
 	if (s == NULL)
 		return -ERR_NOMEM;
-	assert(opts->conductor != NULL || opts->admin_address == NULL);
+	assert(admin_is_site(opts) || opts->admin_address == NULL);
 	op_init(&s->op, env->ready, server_step);
 	s->env = env;
 	s->o = *opts;
@@ -52,8 +53,7 @@ int admin_server_open(struct env *env, const struct admin_server_opts *opts,
 			goto err_after_listen;
 		}
 	}
-	if (s->o.conductor != NULL)
-		conductor_watch_events(s->o.conductor, &s->op);
+	admin_watch_events(s, &s->op);
 	op_wake(&s->op);
 	*ret_server = s;
 	return 0;
@@ -156,8 +156,7 @@ void admin_server_stop(struct admin_server *s, struct completion *done)
 	assert(!s->stopping);
 	s->stopping = true;
 	s->done = done;
-	if (s->o.conductor != NULL)
-		conductor_watch_events(s->o.conductor, NULL);
+	admin_watch_events(s, NULL);
 	if (s->retrying && (s->op.waits & WAIT_RETRY) != 0)
 		clock_timer_disarm(s->env->clock, &s->retry);
 	for (uint32_t i = 0; i < DOOR_COUNT; i++)

@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "engine/admin/session.h"
+#include "engine/admin/shards.h"
 #include "engine/base/log.h"
 #include "engine/base/utf8.h"
 
@@ -108,6 +109,9 @@ void audit_end(struct session *s, const char *result)
 	if (s->server->stopping) /* the conductor may be gone */
 		log_info(s->server->env->log, "admin", "audit %s -> %s: %s",
 			 s->access.principal.name, result, a->text);
+	else if (s->server->o.shards != NULL)
+		event_log_audit(s->server->o.shards->events, a->group, s->access.principal.name,
+				result, a->text);
 	else
 		conductor_audit(s->server->o.conductor, a->group, s->access.principal.name, result,
 				a->text);

@@ -12,6 +12,7 @@
 #include "engine/admin/objects.h"
 #include "engine/admin/protect.h"
 #include "engine/admin/session.h"
+#include "engine/admin/shards.h"
 #include "engine/admin/status.h"
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
@@ -104,6 +105,7 @@ static bool group_create_ok(struct session *s, const Adm__GroupCreate *m, uint32
 		return false;
 	}
 	fill(r->group.allow, sizeof(r->group.allow), m->allow);
+	fill(r->group.near, sizeof(r->group.near), m->near);
 	fill(r->group.primary_site, sizeof(r->group.primary_site), m->primary_site);
 	r->group.on_peer_loss_stop = m->on_peer_loss_stop;
 	r->group.on_full_stop = m->on_full_stop;
@@ -642,7 +644,7 @@ bool command_status_next(struct session *s)
 	struct event e;
 	char last[NAME_BYTES_MAX + 1];
 
-	while (s->last[0] == '\0' && conductor_event_after(s->server->o.conductor, s->since, &e))
+	while (s->last[0] == '\0' && admin_event_after(s->server, s->since, &e))
 		s->since = e.seq;
 	arena_init(&arena, FRAME_ARENA_BYTES);
 	memcpy(last, s->last, sizeof(last));
@@ -693,8 +695,7 @@ static int events_collect(struct session *s, struct arena *a, Adm__EventsReply *
 	m->events = arena_take(a, EVENTS_PER_PART * sizeof(Adm__Event *));
 	if (m->events == NULL)
 		return -ERR_NOMEM;
-	while (m->n_events < EVENTS_PER_PART &&
-	       conductor_event_after(s->server->o.conductor, s->since, &e)) {
+	while (m->n_events < EVENTS_PER_PART && admin_event_after(s->server, s->since, &e)) {
 		m->events[m->n_events] = event_message(a, &e);
 		if (m->events[m->n_events] == NULL)
 			return -ERR_NOMEM;
@@ -720,7 +721,7 @@ bool command_events_next(struct session *s)
 	}
 	response.body_case = ADM__RESPONSE__BODY_EVENTS;
 	response.events = &reply;
-	response.more = s->repeat || conductor_event_after(s->server->o.conductor, s->since, &e);
+	response.more = s->repeat || admin_event_after(s->server, s->since, &e);
 	if (!response.more)
 		s->state = SESSION_IDLE;
 	answer_built(s, &response, n < 0 ? NULL : &reply);
@@ -749,8 +750,7 @@ static void status_start(struct session *s, const Adm__StatusRequest *m, uint32_
 static void events_start(struct session *s, const Adm__EventsRequest *m, uint32_t timeout_ms)
 {
 	struct event e;
-	bool is_known =
-		m->since != 0 && conductor_event_after(s->server->o.conductor, m->since - 1, &e);
+	bool is_known = m->since != 0 && admin_event_after(s->server, m->since - 1, &e);
 
 	s->since = is_known ? m->since : 0;
 	s->repeat = m->follow;
@@ -848,8 +848,12 @@ static void snapshot_import(struct session *s, const Adm__SnapshotImport *m, uin
 
 void command_run(struct session *s, const Adm__Request *m)
 {
-	if (!access_admit(s, m))
-		return;
+	if (access_admit(s, m) && !forward_request(s, m))
+		command_dispatch(s, m);
+}
+
+void command_dispatch(struct session *s, const Adm__Request *m)
+{
 	switch (m->command_case) {
 #define ADMIN_COMMAND(CASE, field, handler, ...)     \
 	case ADM__REQUEST__COMMAND_##CASE:           \

@@ -9,6 +9,7 @@
 
 #include "engine/admin/advice.h"
 #include "engine/admin/outlook.h"
+#include "engine/admin/shards.h"
 #include "engine/base/assert.h"
 #include "engine/base/size.h"
 #include "engine/quorum/authority.h"
@@ -81,9 +82,9 @@ static void explain_evidence(struct lines *l, const struct admin_server *s,
 			     const struct group_status *g, const struct outlook *o)
 {
 	const struct authority_status *q = authority_status(s->o.authority);
-	struct store_status st;
+	struct store_report st;
 
-	store_status(s->o.store, &st);
+	store_report_read(s->o.conductor, s->o.store, &st);
 	line_add(l,
 		 arena_format(l->arena, "%s has role %s for %s in epoch %llu, configuration %llu",
 			      s->o.site, group_role_word(g->role), g->name,

@@ -5,11 +5,13 @@ admin_sources = files(
   'advice.c',
   'arena.c',
   'audit.c',
+  'bridge.c',
   'carry.c',
   'channel.c',
   'command.c',
   'command_table.c',
   'explain.c',
+  'forward.c',
   'frame.c',
   'look.c',
   'members.c',
@@ -21,13 +23,15 @@ admin_sources = files(
   'protect.c',
   'protect_request.c',
   'session.c',
+  'shards.c',
   'status.c',
+  'status_store.c',
   'text.c',
 )
 # The rooms it shows are parameters: programs link admin_dep, tests link admin_alone_dep and a conductor of their own.
 # protoc-c's initialisers cast away const
 admin_c_args = ['-Wno-cast-qual']
-admin_lib = static_library('ts_admin', admin_sources, c_args: admin_c_args, include_directories: root_inc, dependencies: [admin_pb_dep])
+admin_lib = static_library('ts_admin', admin_sources, c_args: admin_c_args, include_directories: root_inc, link_with: [query_lib, event_lib], dependencies: [admin_pb_dep])
 admin_alone_dep = declare_dependency(link_with: admin_lib, include_directories: root_inc,
                                      dependencies: [proto_dep, base_dep, policy_dep, admin_pb_dep])
 admin_dep = declare_dependency(link_with: admin_lib, include_directories: root_inc,

@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "engine/admin/protect.h"
+#include "engine/admin/shards.h"
 #include "engine/admin/status.h"
 #include "engine/base/assert.h"
 #include "engine/base/counters.h"
@@ -21,8 +22,6 @@
 #include "engine/quorum/authority.h"
 #include "engine/quorum/member.h"
 #include "engine/shard/conductor.h"
-#include "engine/store/admission.h"
-#include "engine/store/store.h"
 #include "proto/protect.h"
 
 enum metric_id {
@@ -57,6 +56,8 @@ struct metrics_scrape {
 	enum { SCRAPE_SITE, SCRAPE_VOLUMES, SCRAPE_GROUPS, SCRAPE_DONE } phase;
 	uint32_t group,
 		volume; /* the next to read; a deletion meanwhile makes the scrape skip one */
+	uint32_t shard;
+	bool shard_done;
 	struct text site;
 	struct text groups[METRIC_RESYNC_LEFT + 1]; /* the samples of each group metric: M1 */
 	char bounds[HIST_EXPORT_COUNT][24];
@@ -111,14 +112,15 @@ static void volume_collect(struct metrics_scrape *m, const struct volume_times *
 	}
 }
 
-static void volumes_collect(struct metrics_scrape *m, struct conductor *c)
+static void volumes_collect(const struct admin_server *s, void *arg)
 {
+	struct conductor *c = s->o.conductor;
+	struct metrics_scrape *m = arg;
 	struct volume_times v;
 
-	for (uint32_t i = 0; i < STEP_VOLUMES && m->phase == SCRAPE_VOLUMES; i++) {
+	for (uint32_t i = 0; i < STEP_VOLUMES && !m->shard_done; i++) {
 		if (conductor_group_name(c, m->group) == NULL) {
-			m->group = 0;
-			m->phase = SCRAPE_GROUPS;
+			m->shard_done = true;
 		} else if (conductor_volume_times(c, m->group, m->volume++, &v)) {
 			volume_collect(m, &v);
 		} else {
@@ -200,15 +202,15 @@ static void group_samples(struct text *t, struct conductor *c, const struct grou
 }
 
 /* Each group is looked at once, for there may be a thousand; its samples go to one text for each metric. */
-static void groups_collect(struct metrics_scrape *m, struct conductor *c)
+static void groups_collect(const struct admin_server *s, void *arg)
 {
+	struct conductor *c = s->o.conductor;
+	struct metrics_scrape *m = arg;
 	struct group_status g;
 
-	for (uint32_t id = METRIC_GROUP_ROLE; m->group == 0 && id < ARRAY_COUNT(m->groups); id++)
-		metric_head(&m->groups[id], (enum metric_id)id);
 	for (uint32_t i = 0; i < STEP_GROUPS; i++) {
 		if (!conductor_group_status(c, m->group++, &g)) {
-			m->phase = SCRAPE_DONE;
+			m->shard_done = true;
 			return;
 		}
 		for (uint32_t id = METRIC_GROUP_ROLE; id < ARRAY_COUNT(m->groups); id++)
@@ -216,42 +218,60 @@ static void groups_collect(struct metrics_scrape *m, struct conductor *c)
 	}
 }
 
-static void usage_write(struct text *t, const struct store_usage *u)
+static void usage_write(struct text *t, const struct store_report *r)
 {
 	const struct {
 		const char *use;
 		unsigned long long bytes;
-	} parts[] = {{"live", u->live_bytes},	      {"snapshots", u->snapshot_bytes},
-		     {"journal", u->journal_bytes},   {"metadata", u->metadata_bytes},
-		     {"reserved", u->reserved_bytes}, {"writable", u->writable_bytes}};
+	} parts[] = {{"live", r->usage.live},	      {"snapshots", r->usage.snapshots},
+		     {"journal", r->usage.journal},   {"metadata", r->usage.metadata},
+		     {"reserved", r->usage.reserved}, {"writable", r->usage.writable}};
 
-	metric_number(t, METRIC_STORE_FREE, u->writable_bytes);
-	metric_number(t, METRIC_STORE_PROVISIONED, u->provisioned_bytes);
+	metric_number(t, METRIC_STORE_FREE, r->usage.writable);
+	metric_number(t, METRIC_STORE_PROVISIONED, r->usage.provisioned);
 	metric_head(t, METRIC_STORE_SPACE);
 	for (uint32_t i = 0; i < ARRAY_COUNT(parts); i++)
 		text_add(t, "twinshore_store_space_bytes{use=\"%s\"} %llu\n", parts[i].use,
 			 parts[i].bytes);
 }
 
-static void store_write(struct text *t, const struct conductor *c, const struct store *store)
+static void store_write(struct text *t, const struct store_report *r)
 {
-	struct scrub_status scrub;
-	struct store_usage usage;
-	struct store_status st;
+	metric_number(t, METRIC_JOURNAL_USED, r->journal_used_bytes);
+	metric_number(t, METRIC_JOURNAL_SIZE, r->journal_bytes);
+	metric_number(t, METRIC_STORE_USED, r->used_bytes);
+	usage_write(t, r);
+	metric_number(t, METRIC_STORE_FULL, r->full);
+	metric_number(t, METRIC_STORE_ROOM, r->room_level);
+	metric_number(t, METRIC_STORE_SIZE, r->bytes);
+	metric_number(t, METRIC_STORE_FAILED, r->failed);
+	metric_number(t, METRIC_SCRUB_LAST, r->scrub.last_success_s);
+	metric_number(t, METRIC_INDEX_ENTRIES, r->index_entries);
+}
 
-	store_status(store, &st);
-	metric_number(t, METRIC_JOURNAL_USED, st.journal_used_bytes);
-	metric_number(t, METRIC_JOURNAL_SIZE, st.journal_bytes);
-	metric_number(t, METRIC_STORE_USED, st.used_bytes);
-	store_usage(store, &usage);
-	usage_write(t, &usage);
-	metric_number(t, METRIC_STORE_FULL, conductor_store_is_full(c));
-	metric_number(t, METRIC_STORE_ROOM, store_room(store));
-	metric_number(t, METRIC_STORE_SIZE, st.bytes);
-	metric_number(t, METRIC_STORE_FAILED, st.failed);
-	conductor_scrub_status(c, &scrub);
-	metric_number(t, METRIC_SCRUB_LAST, scrub.last_success_s);
-	metric_number(t, METRIC_INDEX_ENTRIES, st.index_entries);
+static void shard_sample(struct text *t, uint32_t id, const struct shard_summary *s,
+			 const struct store_report *r)
+{
+	const uint64_t values[] = {
+		strcmp(s->state, "ok") == 0, s->group_count,	   r->bytes, r->used_bytes,
+		r->usage.writable,	     r->journal_used_bytes};
+
+	if (id != METRIC_SHARD_UP && !s->answers)
+		return;
+	text_add(t, "%s{store=\"", metrics[id].name);
+	for (const char *c = s->path; *c != '\0'; c++)
+		text_add(t, "%s%c", strchr("\"\\\n", *c) != NULL ? "\\" : "",
+			 *c == '\n' ? 'n' : *c);
+	text_add(t, "\"} %llu\n", (unsigned long long)values[id - METRIC_SHARD_UP]);
+}
+
+static void shards_write(struct text *t, const struct site_report *r)
+{
+	for (uint32_t id = METRIC_SHARD_UP; id <= METRIC_SHARD_JOURNAL; id++) {
+		metric_head(t, (enum metric_id)id);
+		for (uint32_t i = 0; i < r->store_count; i++)
+			shard_sample(t, id, &r->stores[i].summary, &r->stores[i].figures);
+	}
 }
 
 static void members_write(struct text *t, const struct authority_member *members, uint32_t count,
@@ -313,24 +333,25 @@ static void protect_write(const struct admin_server *s, struct text *t)
 
 static void site_write(const struct admin_server *s, struct text *t)
 {
+	struct site_report r = {0};
+
 	metric_head(t, METRIC_BUILD);
 	text_add(t, "%s{site=\"%s\",version=\"%s\"} 1\n", metrics[METRIC_BUILD].name, s->o.site,
 		 s->o.version);
-	if (s->o.store != NULL)
-		store_write(t, s->o.conductor, s->o.store);
-	if (s->o.nbd != NULL) {
-		struct nbd_server_status n;
-
-		nbd_server_status(s->o.nbd, &n);
-		metric_number(t, METRIC_NBD_CLIENTS, n.connections);
+	if (admin_is_site(&s->o)) {
+		admin_site_report(s, &r);
+		store_write(t, &r.total);
+		shards_write(t, &r);
 	}
+	if (s->o.nbd != NULL)
+		metric_number(t, METRIC_NBD_CLIENTS, r.nbd_connections);
 	metric_number(t, METRIC_CERTIFICATE_END,
 		      s->o.certificate_end != NULL ? s->o.certificate_end->v / SEC_NS : 0);
 	quorum_write(s, t);
-	if (s->o.conductor != NULL)
-		protect_write(s, t);
-	if (s->o.conductor != NULL)
-		counters_write(t, s->env->counters);
+	if (!admin_is_site(&s->o))
+		return;
+	protect_write(s, t);
+	counters_write(t, &r.counters);
 }
 
 struct metrics_scrape *metrics_scrape_new(void)
@@ -358,18 +379,45 @@ void metrics_scrape_free(struct metrics_scrape *m)
 	free(m);
 }
 
+static void scrape_begin(struct metrics_scrape *m, const struct admin_server *s)
+{
+	struct group_status g;
+
+	site_write(s, &m->site);
+	m->phase = admin_is_site(&s->o) ? SCRAPE_VOLUMES : SCRAPE_DONE;
+	if (m->phase == SCRAPE_DONE)
+		return;
+	metric_head(&m->site, METRIC_IO_SECONDS);
+	for (uint32_t id = METRIC_GROUP_ROLE; id < ARRAY_COUNT(m->groups); id++)
+		metric_head(&m->groups[id], (enum metric_id)id);
+	for (uint32_t cursor = 0; admin_stranded(s, &cursor, &g);) {
+		group_samples(&m->groups[METRIC_GROUP_ROLE], NULL, &g, METRIC_GROUP_ROLE);
+		group_samples(&m->groups[METRIC_GROUP_STATE], NULL, &g, METRIC_GROUP_STATE);
+	}
+}
+
 void metrics_scrape_collect(struct metrics_scrape *m, const struct admin_server *s)
 {
+	bool volumes = m->phase == SCRAPE_VOLUMES;
+
 	m->sample_count = 0;
-	if (m->phase == SCRAPE_VOLUMES) {
-		volumes_collect(m, s->o.conductor);
-	} else if (m->phase == SCRAPE_GROUPS) {
-		groups_collect(m, s->o.conductor);
-	} else if (m->phase == SCRAPE_SITE) {
-		site_write(s, &m->site);
-		m->phase = s->o.conductor != NULL ? SCRAPE_VOLUMES : SCRAPE_DONE;
-		if (m->phase == SCRAPE_VOLUMES)
-			metric_head(&m->site, METRIC_IO_SECONDS);
+	if (m->phase == SCRAPE_SITE) {
+		scrape_begin(m, s);
+		return;
+	}
+	m->shard_done = false;
+	while (m->shard < SHARDS_MAX &&
+	       !admin_visit(s, m->shard, volumes ? volumes_collect : groups_collect, m)) {
+		m->shard++;
+		m->group = m->volume = 0;
+	}
+	if (m->shard_done) {
+		m->shard++;
+		m->group = 0;
+	}
+	if (m->shard == SHARDS_MAX) {
+		m->shard = 0;
+		m->phase = volumes ? SCRAPE_GROUPS : SCRAPE_DONE;
 	}
 }
 
@@ -385,10 +433,14 @@ bool metrics_scrape_format(struct metrics_scrape *m, struct text *t)
 
 bool health_write(const struct admin_server *s, struct text *t)
 {
+	struct site_report r = {0};
 	struct member_status m;
 
-	if (s->o.store != NULL && store_is_failed(s->o.store)) {
-		text_add(t, "the store has failed: see the log\n");
+	if (admin_is_site(&s->o))
+		admin_site_report(s, &r);
+	if (r.total.failed) {
+		text_add(t, "%s has failed: see the log\n",
+			 r.store_count > 1 ? "a store" : "the store");
 		return false;
 	}
 	if (s->o.authority != NULL && authority_status(s->o.authority)->rc < 0) {
@@ -406,21 +458,31 @@ bool health_write(const struct admin_server *s, struct text *t)
 	return true;
 }
 
+/* Sets `current` for the group that `uuid` names. */
+static void health_check_current(const struct admin_server *s, void *arg)
+{
+	struct group_catalog *wanted = arg;
+
+	for (struct group_catalog g = {0}; conductor_catalog_next(s->o.conductor, &g);)
+		wanted->current |= g.current && uuid_equal(&g.uuid, &wanted->uuid);
+}
+
 int health_write_group(const struct admin_server *s, const char *group, struct text *t)
 {
 	struct group_catalog catalog = {0};
 	struct group_status g;
 
-	if (s->o.conductor == NULL || !status_find(s, group, &g)) {
+	if (!admin_is_site(&s->o) || !status_find(s, group, &g)) {
 		text_add(t, "this site has no such group\n");
 		return -ERR_NOT_FOUND;
 	}
-	while (conductor_catalog_next(s->o.conductor, &catalog))
-		if (uuid_equal(&catalog.uuid, &g.uuid) && catalog.current && !g.demoted &&
-		    g.role == GROUP_ROLE_PRIMARY && group_state_serves(group_state_word(g.state))) {
-			text_add(t, "ok\n");
-			return 0;
-		}
+	catalog.uuid = g.uuid;
+	(void)admin_visit_group(s, group, health_check_current, &catalog);
+	if (catalog.current && !g.demoted && g.role == GROUP_ROLE_PRIMARY &&
+	    group_state_serves(group_state_word(g.state))) {
+		text_add(t, "ok\n");
+		return 0;
+	}
 	text_add(t, "not serving: role %s, state %s\n", group_role_word(g.role),
 		 g.demoted ? "demoted" : group_state_word(g.state));
 	return -ERR_NOT_PRIMARY;

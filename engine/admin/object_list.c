@@ -2,7 +2,7 @@
 /*
  * Listings of groups, volumes and snapshots with their labels.
  *
- * A page is built and sent in one step, so it is consistent and can point at the store's own strings.
+ * The objects of one group are read in one step, so they are consistent.
  * Pages continue after a name rather than an index: an object that exists throughout a listing
  * appears exactly once, whatever is created or deleted between pages.
  */
@@ -11,9 +11,11 @@
 
 #include "engine/admin/frame.h"
 #include "engine/admin/objects.h"
+#include "engine/admin/shards.h"
 #include "engine/base/err.h"
 #include "engine/store/snapshot.h"
 
+#define BEFORE_ALL_NAMES " "
 #define PAGE_OBJECTS_MAX 512u
 #define PAGE_BYTES_MAX (FRAME_BYTES_MAX / 4) /* the largest object fits in the rest of a frame */
 
@@ -23,6 +25,10 @@ struct listing {
 	char after_group[NAME_BYTES_MAX + 1];
 	const char *after_name;
 	struct group_catalog catalog;
+	char next[SHARDS_MAX]
+		 [NAME_BYTES_MAX + 1]; /* the first group of each shard that is left; "": none */
+	uint32_t shard;
+	const char *until; /* stop after this group; NULL: at the end */
 	struct arena arena;
 	Adm__Object *objects[PAGE_OBJECTS_MAX];
 	uint32_t count;
@@ -79,10 +85,10 @@ static void add_labels(struct listing *l, Adm__Object *m, const struct uuid *own
 			from->key[0] != '.' ? message_new(l, &adm__label__descriptor) : NULL;
 
 		if (strncmp(from->key, LABEL_DENY, strlen(LABEL_DENY)) == 0)
-			m->denied[m->n_denied++] = (char *)from->key + strlen(LABEL_DENY);
+			m->denied[m->n_denied++] = text(l, from->key + strlen(LABEL_DENY));
 		if (label != NULL) {
-			label->key = (char *)from->key;
-			label->value = (char *)from->value;
+			label->key = text(l, from->key);
+			label->value = text(l, from->value);
 			m->labels[m->n_labels++] = label;
 		}
 	}
@@ -107,10 +113,10 @@ static Adm__Object *add_object(struct listing *l, const char *name, const struct
 	if (m == NULL)
 		return NULL;
 	m->kind = q->kind;
-	m->group = (char *)l->catalog.name;
+	m->group = text(l, l->catalog.name);
 	m->name = text(l, name);
 	m->uuid = uuid_text(l, owner != NULL ? owner : &l->catalog.uuid);
-	m->primary = (char *)l->catalog.primary;
+	m->primary = text(l, l->catalog.primary);
 	m->current = l->catalog.current;
 	add_labels(l, m, owner);
 	l->objects[l->count++] = m;
@@ -296,23 +302,60 @@ static bool group_ok(struct session *s, const Adm__ObjectList *q)
 	return false;
 }
 
-static void collect(struct conductor *c, struct listing *l)
+static void collect_shard(const struct admin_server *s, void *arg)
 {
+	struct listing *l = arg;
 	const Adm__ObjectList *q = l->query;
-	size_t slash = strcspn(q->after, "/");
+	char *next = l->next[l->shard];
 
-	snprintf(l->after_group, sizeof(l->after_group), "%.*s", (int)slash, q->after);
-	l->after_name = q->after + slash + (q->after[slash] == '/');
-	while (!l->more && conductor_catalog_next(c, &l->catalog)) {
-		if (l->catalog.replica == NULL || strcmp(l->catalog.name, l->after_group) < 0 ||
+	l->catalog = (struct group_catalog){0};
+	while (!l->more && conductor_catalog_next(s->o.conductor, &l->catalog)) {
+		if (l->catalog.replica == NULL || strcmp(l->catalog.name, next) < 0 ||
 		    (q->group[0] != '\0' && strcmp(l->catalog.name, q->group) != 0))
 			continue;
+		if (l->until != NULL && strcmp(l->catalog.name, l->until) > 0) {
+			snprintf(next, sizeof(l->next[0]), "%s", l->catalog.name);
+			return;
+		}
 		if (q->kind == ADM__OBJECT_KIND__GROUP)
 			list_group(l);
 		else if (q->kind == ADM__OBJECT_KIND__VOLUME)
 			list_volumes(l);
 		else
 			list_snapshots(l);
+	}
+	next[0] = '\0';
+}
+
+/* The shard, other than `except`, whose next group comes first; SHARDS_MAX if there is none. */
+static uint32_t first_shard(const struct listing *l, uint32_t except)
+{
+	uint32_t first = SHARDS_MAX;
+
+	for (uint32_t i = 0; i < SHARDS_MAX; i++)
+		if (i != except && l->next[i][0] != '\0' &&
+		    (first == SHARDS_MAX || strcmp(l->next[i], l->next[first]) < 0))
+			first = i;
+	return first;
+}
+
+/* Merges the shards: each lists its groups until it is another's turn. */
+static void collect(const struct admin_server *s, struct listing *l)
+{
+	const Adm__ObjectList *q = l->query;
+	size_t slash = strcspn(q->after, "/");
+
+	snprintf(l->after_group, sizeof(l->after_group), "%.*s", (int)slash, q->after);
+	l->after_name = q->after + slash + (q->after[slash] == '/');
+	for (uint32_t i = 0; i < (s->o.shards != NULL ? SHARDS_MAX : 1); i++)
+		snprintf(l->next[i], sizeof(l->next[i]), "%s",
+			 slash != 0 ? l->after_group : BEFORE_ALL_NAMES);
+	while (!l->more && (l->shard = first_shard(l, SHARDS_MAX)) != SHARDS_MAX) {
+		uint32_t second = first_shard(l, l->shard);
+
+		l->until = second != SHARDS_MAX ? l->next[second] : NULL;
+		if (!admin_visit(s, l->shard, collect_shard, l))
+			l->next[l->shard][0] = '\0';
 	}
 }
 
@@ -347,7 +390,7 @@ static void answer(struct session *s, const Adm__ObjectList *query,
 	l->query = query;
 	arena_init(&l->arena, FRAME_ARENA_BYTES);
 	if (object_take_tests(s, &l->selector, query->selector, query->n_selector)) {
-		collect(s->server->o.conductor, l);
+		collect(s->server, l);
 		/* A later request may have set another holder, whose token is not for this client. */
 		if (change != NULL && change->kind == REQUEST_HOLDER && !change->object.release &&
 		    l->count == 1)

@@ -20,6 +20,7 @@
 #include <string.h>
 
 #include "engine/admin/frame.h"
+#include "engine/admin/shards.h"
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 
@@ -240,7 +241,7 @@ static bool session_stream(struct session *s)
 		return command_status_next(s);
 	if (s->channel.deadline.v == 0)
 		channel_deadline(&s->channel, WATCH_NS);
-	if (s->channel.late || conductor_event_after(s->server->o.conductor, s->since, &e)) {
+	if (s->channel.late || admin_event_after(s->server, s->since, &e)) {
 		s->between = false;
 		return command_status_next(s);
 	}
@@ -260,7 +261,10 @@ static void session_step(struct op *op)
 	if (s->state != SESSION_CLOSE && session_is_over(s) && s->state != SESSION_CHANGE)
 		s->state = SESSION_CLOSE;
 	while (s->state != SESSION_CLOSE && !channel_sending(&s->channel)) {
-		if (s->state == SESSION_CHANGE) {
+		if (s->forward.waiting != 0) {
+			if (!forward_next(s))
+				break; /* wait: a shard */
+		} else if (s->state == SESSION_CHANGE) {
 			if ((op->waits & SESSION_WAIT_REQUEST) != 0)
 				break; /* wait: the conductor */
 			command_changed(s);
@@ -289,7 +293,7 @@ static void session_step(struct op *op)
 	}
 	members_end(s);
 	channel_shut(&s->channel);
-	if (op->waits == 0 && carry_close(s))
+	if (op->waits == 0 && forward_close(s) && carry_close(s))
 		session_free(s); /* last: s is gone */
 				 /* else wait: what is in flight */
 }

@@ -7,6 +7,7 @@
 #include "engine/admin/arena.h"
 #include "engine/admin/audit.h"
 #include "engine/admin/channel.h"
+#include "engine/admin/forward.h"
 #include "engine/admin/server_state.h"
 #include "engine/quorum/authority.h"
 #include "engine/shard/conductor.h"
@@ -37,6 +38,7 @@ struct session {
 	struct admin_access access;
 	struct admin_audit audit;
 	struct conductor_request change;
+	struct forward forward;
 	/* streams */
 	bool repeat;		       /* --watch, --follow */
 	bool between;		       /* STATUS: a snapshot is complete, wait for the next */
@@ -58,6 +60,8 @@ void session_abandon(struct session *s);
 
 /* Answers, or moves to another state. */
 void command_run(struct session *s, const Adm__Request *request);
+/* The same for a request that has been admitted and has reached its shard. */
+void command_dispatch(struct session *s, const Adm__Request *request);
 /* The conductor has answered s->change. */
 void command_changed(struct session *s);
 /* The next part of a stream; false: nothing to tell now. */

@@ -9,15 +9,15 @@
  */
 #include "engine/admin/status.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/admin/protect.h"
+#include "engine/admin/shards.h"
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 #include "engine/quorum/authority.h"
-#include "engine/store/admission.h"
-#include "engine/store/store.h"
 
 #define DAY_NS (86400 * SEC_NS)
 
@@ -30,7 +30,7 @@ static char *uuid_text(struct arena *a, const struct uuid *u)
 }
 
 /* Site ids of a mask as names, in order of id. */
-static bool sites_text(struct arena *a, const struct conductor *c, uint32_t mask, size_t *ret_n,
+static bool sites_text(struct arena *a, const struct admin_server *s, uint32_t mask, size_t *ret_n,
 		       char ***ret)
 {
 	char **names = arena_take(a, 32 * sizeof(*names));
@@ -41,33 +41,13 @@ static bool sites_text(struct arena *a, const struct conductor *c, uint32_t mask
 	for (uint32_t id = 0; id < 32; id++) {
 		if ((mask >> id & 1u) == 0)
 			continue;
-		names[n] = arena_text(a, conductor_site_name(c, id));
+		names[n] = arena_text(a, admin_site_name(s, id));
 		if (names[n++] == NULL)
 			return false;
 	}
 	*ret_n = n;
 	*ret = names;
 	return true;
-}
-
-static Adm__Usage *store_usage_of(struct arena *a, const struct store *store)
-{
-	Adm__Usage *m = arena_take(a, sizeof(*m));
-	struct store_usage u;
-
-	if (m == NULL)
-		return NULL;
-	adm__usage__init(m);
-	store_usage(store, &u);
-	m->live = u.live_bytes;
-	m->snapshots = u.snapshot_bytes;
-	m->journal = u.journal_bytes;
-	m->metadata = u.metadata_bytes;
-	m->reserved = u.reserved_bytes;
-	m->writable = u.writable_bytes;
-	m->provisioned = u.provisioned_bytes;
-	m->limit = u.provision_limit_bytes;
-	return m;
 }
 
 static Adm__Usage *group_usage_of(struct arena *a, const struct group_usage *u)
@@ -84,39 +64,6 @@ static Adm__Usage *group_usage_of(struct arena *a, const struct group_usage *u)
 	m->provisioned = u->provisioned_bytes;
 	m->limit = u->quota_bytes;
 	return m;
-}
-
-static Adm__Store *status_store(struct arena *a, const struct admin_server *s)
-{
-	Adm__Store *m = arena_take(a, sizeof(*m));
-	struct store_status st;
-	struct scrub_status scrub;
-	struct store_growth growth;
-
-	if (m == NULL)
-		return NULL;
-	adm__store__init(m);
-	store_status(s->o.store, &st);
-	m->path = arena_text(a, s->o.store_path);
-	m->state = arena_text(a, st.failed ? "failed" : "ok");
-	m->room = arena_text(a, conductor_room_word(s->o.conductor));
-	m->usage = store_usage_of(a, s->o.store);
-	m->free = m->usage != NULL ? m->usage->writable : 0;
-	m->uuid = uuid_text(a, &st.uuid);
-	m->size = st.bytes;
-	m->used = st.used_bytes;
-	m->journal_size = st.journal_bytes;
-	m->journal_used = st.journal_used_bytes;
-	m->incarnation = st.incarnation;
-	conductor_scrub_status(s->o.conductor, &scrub);
-	m->scrub_done = scrub.done_bytes;
-	m->scrub_total = scrub.total_bytes;
-	store_growth(s->o.store, &growth);
-	if (growth.busy && growth.to > growth.from) {
-		m->grow_done = growth.written;
-		m->grow_total = growth.to - growth.from;
-	}
-	return m->path != NULL && m->state != NULL && m->uuid != NULL && m->room != NULL ? m : NULL;
 }
 
 static const char *quorum_state_word(const struct authority_status *q)
@@ -264,8 +211,9 @@ static bool status_volumes(struct arena *a, const struct admin_server *s, Adm__G
 	m->volumes = arena_take(a, VOLUMES_MAX * sizeof(Adm__Volume *));
 	if (m->volumes == NULL)
 		return false;
-	for (uint32_t i = 0;
-	     i < VOLUMES_MAX && conductor_volume_status(s->o.conductor, m->name, i, &v); i++) {
+	for (uint32_t i = 0; i < VOLUMES_MAX && s->o.conductor != NULL &&
+			     conductor_volume_status(s->o.conductor, m->name, i, &v);
+	     i++) {
 		Adm__Volume *x = arena_take(a, sizeof(*x));
 
 		if (x == NULL)
@@ -307,19 +255,19 @@ static bool status_recoverable(struct arena *a, const struct admin_server *s,
 static bool group_texts(struct arena *a, const struct admin_server *s, const struct group_status *g,
 			Adm__Group *m)
 {
-	const struct conductor *c = s->o.conductor;
-
+	if (s->o.is_shard)
+		m->store = (char *)s->o.store_path;
 	m->name = arena_text(a, g->name);
 	m->uuid = uuid_text(a, &g->uuid);
 	m->role = arena_text(a, group_role_word(g->role));
 	m->state = arena_text(a, group_state_word(g->state));
 	m->guarantee = arena_text(a, g->guarantee);
 	m->reason = arena_text(a, g->reason);
-	m->primary = arena_text(a, g->primary != 0 ? conductor_site_name(c, g->primary) : "");
+	m->primary = arena_text(a, g->primary != 0 ? admin_site_name(s, g->primary) : "");
 	return m->name != NULL && m->uuid != NULL && m->role != NULL && m->state != NULL &&
 	       m->guarantee != NULL && m->reason != NULL && m->primary != NULL &&
-	       sites_text(a, c, g->isr_mask, &m->n_in_sync, &m->in_sync) &&
-	       sites_text(a, c, g->ack_mask, &m->n_ack_set, &m->ack_set);
+	       sites_text(a, s, g->isr_mask, &m->n_in_sync, &m->in_sync) &&
+	       sites_text(a, s, g->ack_mask, &m->n_ack_set, &m->ack_set);
 }
 
 static Adm__Group *status_group(struct arena *a, const struct admin_server *s,
@@ -374,14 +322,31 @@ static Adm__Group *status_group(struct arena *a, const struct admin_server *s,
 	return m;
 }
 
-bool status_find(const struct admin_server *s, const char *group, struct group_status *ret)
+struct search {
+	const char *name;
+	struct group_status *status;
+	bool found;
+};
+
+static void search_shard(const struct admin_server *s, void *arg)
 {
+	struct search *q = arg;
 	const char *name;
 
-	for (uint32_t i = 0; (name = conductor_group_name(s->o.conductor, i)) != NULL; i++)
-		if (strcmp(name, group) == 0)
-			return conductor_group_status(s->o.conductor, i, ret);
-	return false;
+	for (uint32_t i = 0; !q->found && (name = conductor_group_name(s->o.conductor, i)) != NULL;
+	     i++)
+		q->found = strcmp(name, q->name) == 0 &&
+			   conductor_group_status(s->o.conductor, i, q->status);
+}
+
+bool status_find(const struct admin_server *s, const char *group, struct group_status *ret)
+{
+	struct search q = {group, ret, false};
+
+	if (!admin_visit_group(s, group, search_shard, &q))
+		for (uint32_t cursor = 0; !q.found && admin_stranded(s, &cursor, ret);)
+			q.found = strcmp(ret->name, group) == 0;
+	return q.found;
 }
 
 #define WARNINGS_MAX 32u
@@ -399,7 +364,7 @@ static bool status_warnings(struct arena *a, const struct admin_server *s, Adm__
 	char text[REQUEST_TEXT_BYTES];
 	uint32_t index = 0;
 
-	m->warnings = arena_take(a, WARNINGS_MAX * sizeof(*m->warnings));
+	m->warnings = arena_take(a, (WARNINGS_MAX + SHARDS_MAX) * sizeof(*m->warnings));
 	if (m->warnings == NULL)
 		return false;
 	while (s->o.listener_fault != NULL &&
@@ -425,17 +390,62 @@ static bool status_head(struct arena *a, const struct admin_server *s, Adm__Stat
 	m->version = arena_text(a, s->o.version);
 	if (!status_warnings(a, s, m) || !protect_site_status(a, s, m))
 		return false;
-	m->store = status_store(a, s);
+	if (!status_stores(a, s, m))
+		return false;
 	m->quorum = status_quorum(a, s);
 	return m->site != NULL && m->version != NULL && m->store != NULL && m->quorum != NULL;
+}
+
+/* The first groups after a name, of all shards. */
+struct part {
+	struct arena *arena;
+	const char *only, *after;
+	Adm__StatusReply *reply;
+	bool failed;
+};
+
+static bool part_wants(struct part *p, const char *name)
+{
+	Adm__StatusReply *m = p->reply;
+
+	if (p->failed || strcmp(name, p->after) <= 0 ||
+	    (p->only[0] != '\0' && strcmp(name, p->only) != 0))
+		return false; /* U1 */
+	if (m->n_groups < STATUS_GROUPS_PER_PART)
+		return true;
+	m->last = false;
+	return strcmp(name, m->groups[m->n_groups - 1]->name) < 0;
+}
+
+static void part_insert(struct part *p, const struct admin_server *s, const struct group_status *g)
+{
+	Adm__Group *group = status_group(p->arena, s, g);
+	Adm__StatusReply *m = p->reply;
+	size_t at;
+
+	p->failed = group == NULL;
+	m->n_groups += m->n_groups < STATUS_GROUPS_PER_PART;
+	for (at = m->n_groups - 1; at > 0 && strcmp(m->groups[at - 1]->name, g->name) > 0; at--)
+		m->groups[at] = m->groups[at - 1];
+	m->groups[at] = group;
+}
+
+static void part_collect(const struct admin_server *s, void *arg)
+{
+	struct group_status g;
+	const char *name;
+
+	for (uint32_t i = 0; (name = conductor_group_name(s->o.conductor, i)) != NULL; i++)
+		if (part_wants(arg, name) && conductor_group_status(s->o.conductor, i, &g))
+			part_insert(arg, s, &g);
 }
 
 Adm__StatusReply *status_part(struct arena *a, const struct admin_server *s, const char *only,
 			      const char *last, char ret_last[NAME_BYTES_MAX + 1])
 {
 	Adm__StatusReply *m = arena_take(a, sizeof(*m));
+	struct part part = {a, only, last, m, false};
 	struct group_status g;
-	const char *name;
 
 	if (m == NULL)
 		return NULL;
@@ -444,20 +454,14 @@ Adm__StatusReply *status_part(struct arena *a, const struct admin_server *s, con
 	if (m->groups == NULL || (last[0] == '\0' && !status_head(a, s, m)))
 		return NULL;
 	m->last = true;
-	for (uint32_t i = 0; (name = conductor_group_name(s->o.conductor, i)) != NULL; i++) {
-		if (strcmp(name, last) <= 0 ||
-		    (only[0] != '\0' && strcmp(name, only) != 0)) /* U1 */
-			continue;
-		if (m->n_groups == STATUS_GROUPS_PER_PART) {
-			m->last = false;
-			break;
-		}
-		(void)conductor_group_status(s->o.conductor, i, &g);
-		m->groups[m->n_groups] = status_group(a, s, &g);
-		if (m->groups[m->n_groups++] == NULL)
-			return NULL;
-		memcpy(ret_last, g.name, sizeof(g.name));
-	}
+	admin_visit_all(s, part_collect, &part);
+	for (uint32_t cursor = 0; admin_stranded(s, &cursor, &g);)
+		if (part_wants(&part, g.name))
+			part_insert(&part, s, &g);
+	if (part.failed)
+		return NULL;
+	if (m->n_groups != 0)
+		snprintf(ret_last, NAME_BYTES_MAX + 1, "%s", m->groups[m->n_groups - 1]->name);
 	assert(m->last || m->n_groups != 0);
 	return m;
 }

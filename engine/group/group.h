@@ -7,7 +7,7 @@
 #define TS_VOLUME_GROUP_H
 
 #include "engine/base/hist.h"
-#include "engine/event/event_history.h"
+#include "engine/event/event_log.h"
 #include "engine/group/damage.h"
 #include "engine/group/flow.h"
 #include "engine/group/handover.h"
@@ -408,8 +408,7 @@ struct conductor {
 	struct bulk *bulk;
 	struct verifies *verifies;
 	struct list requests;
-	struct event_history events;
-	struct op *event_watcher;
+	struct event_log events;
 	struct vg_cmd proposals[VG_BATCH_MAX]; /* for the next log entry */
 	uint32_t proposal_count;
 	struct timer gather;  /* runs while others may join them */

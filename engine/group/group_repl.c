@@ -283,7 +283,11 @@ void group_tail_told(struct group *g, const struct link_tail *t, bool whole)
 	    r == NULL)
 		return;
 	if (t->recovering) {
-		g->claim.tail_asked = clock_now(g->c->env->clock); /* longer while it says so */
+		const struct conductor_peer *p = group_peer(g, group_pair_peer(g));
+
+		if (p == NULL || !p->gone) /* the writes of a failed store never complete */
+			g->claim.tail_asked =
+				clock_now(g->c->env->clock); /* longer while it says so */
 		return;
 	}
 	g->claim.other_whole = whole;
@@ -338,6 +342,8 @@ void group_tail_ask(struct group *g, uint32_t site, uint64_t question)
 		t->epoch_count = replica_epochs(r, t->epochs, EPOCHS_MAX);
 		t->recovering = st.durable.v < st.tail.v; /* in flight: ask again */
 	}
+	if (t->recovering && c->store_failed)
+		return; /* an earlier version would wait for ever */
 	memset(&c->msg, 0, sizeof(c->msg));
 	c->msg.kind = LINK_TAIL_TOLD;
 	c->msg.tail = t;

@@ -372,6 +372,8 @@ static int set_preset(struct parse *p, const struct config_row *row)
 	if ((row->who & p->notes.kind) == 0 || row->preset == NULL ||
 	    p->notes.lines[config_row_index(row)][0] != 0)
 		return 0;
+	if (strcmp(row->path, "store") == 0 && p->config->store_count != 0)
+		return 0;
 	if (strcmp(row->preset, CONFIG_REQUIRED) == 0)
 		return config_fail(&p->notes, 0, row->path, "is required (%s)", row->help);
 	if (list != NULL)
@@ -575,10 +577,6 @@ static int set_threads(struct parse *p, const struct config_row *row, uint32_t *
 		return config_fail(&p->notes, p->line, row->path,
 				   "invalid value '%.40s': expected auto or a number from 1 to %u",
 				   text, (unsigned)row->max);
-	if (value > 1)
-		return config_fail(&p->notes, p->line, row->path,
-				   "%s threads are not available in this version; use auto or 1",
-				   text);
 	*ret = (uint32_t)value;
 	return 0;
 }

@@ -74,7 +74,11 @@ struct config_socket {
 struct config {
 	enum config_kind kind;
 	char name[CONFIG_NAME_BYTES]; /* of the site or the witness */
-	char store[CONFIG_PATH_BYTES];
+	char store
+		[CONFIG_PATH_BYTES]; /* with `stores`: the one that the site's files are named after */
+	char stores[SHARDS_MAX][CONFIG_PATH_BYTES];
+	uint32_t store_count; /* 0 with `store` */
+	char site_files[CONFIG_PATH_BYTES];
 	char state[CONFIG_PATH_BYTES]; /* the quorum's folder; empty in a site alone */
 	char admin[CONFIG_PATH_BYTES];
 	char admin_listen[CONFIG_ADDRESS_BYTES];
@@ -147,6 +151,8 @@ uint32_t config_site_id(const struct config *config, uint32_t index);
 /* sites[index] is async and no member of the quorum. */
 bool config_site_is_distant(const struct config *config, uint32_t index);
 
+/* The paths under `store` or `stores`; NULL at the end. */
+const char *config_store_at(const struct config *config, uint32_t index);
 /* `journal` as a share of a store of so many bytes, rounded up, and never more than a percentage may be. */
 uint32_t config_journal_percent(const struct config *config, uint64_t store_bytes);
 

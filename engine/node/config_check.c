@@ -23,6 +23,7 @@
 #include "engine/base/err.h"
 #include "engine/node/certs.h"
 #include "engine/node/config_access.h"
+#include "engine/node/config_stores.h"
 #include "engine/node/socket_access.h"
 #include "engine/uring/address.h"
 #include "engine/uring/file.h"
@@ -47,6 +48,8 @@ int config_check(struct config *config, const struct config_notes *notes)
 {
 	int rc = check_etcd_begun(config, notes);
 
+	if (rc == 0 && config->kind == CONFIG_SITE)
+		rc = config_stores_check(config, notes);
 	if (rc == 0 && config->kind == CONFIG_SITE)
 		rc = check_site(config, notes);
 	if (rc == 0)

@@ -159,6 +159,8 @@ void config_print(const struct config *config, FILE *out)
 		if ((row->who & config->kind) == 0 || text[0] == '\0' ||
 		    (list != NULL && (list == last || list_is_empty(config, list))))
 			continue;
+		if (strcmp(row->path, "store") == 0 && config->store_count != 0)
+			continue;
 		last = list;
 		snprintf(path, sizeof(path), "%s", row->path);
 		path[strcspn(path, "[")] = '\0';
@@ -210,8 +212,7 @@ static void man_range(const struct config_row *row, FILE *out)
 	} else if (row->type == CONFIG_TYPE_ADDRESS) {
 		fprintf(out, "The default port is %u.\n", (unsigned)row->min);
 	} else if (row->type == CONFIG_TYPE_THREADS) {
-		fprintf(out,
-			"\\fBauto\\fR or \\fB1\\fR; more are not available in this version.\n");
+		fprintf(out, "\\fBauto\\fR or a number.\n");
 	} else if (row->type == CONFIG_TYPE_BOOL) {
 		fprintf(out, "\\fBtrue\\fR or \\fBfalse\\fR.\n");
 	}

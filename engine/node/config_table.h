@@ -39,7 +39,7 @@ struct config_list {
 	uint32_t count_max;
 };
 
-#define CONFIG_ROWS_MAX 64u
+#define CONFIG_ROWS_MAX 80u
 #define CONFIG_REQUIRED "!"
 
 /* NULL after the last. */

@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "engine/admin/frame.h"
+#include "engine/admin/shards.h"
 #include "engine/admin/status.h"
 #include "engine/base/counters.h"
 #include "engine/base/hist.h"
@@ -52,7 +53,7 @@ struct survey {
 	struct admin_server_opts options;
 	struct wall_ns time;
 	struct mono_ns clock;
-	struct counters counters;
+	struct site_report report;
 	struct member_status witness;
 	struct event events[EVENT_CLASS_AUDIT * EVENTS_PER_CLASS];
 	uint32_t event_count;
@@ -62,7 +63,7 @@ struct survey {
 	uint8_t *part; /* packed, because the message borrows from the engine */
 	size_t part_bytes;
 
-	uint32_t group, volume;
+	uint32_t shard, group, volume;
 	bool volumes_done;
 	struct hist reads, writes;
 };
@@ -140,12 +141,13 @@ static void collect_site(void *arg)
 	s->options = s->admin->o;
 	s->time = clock_wall(s->admin->env->clock);
 	s->clock = clock_now(s->admin->env->clock);
-	if (s->admin->o.conductor == NULL) {
+	if (!admin_is_site(&s->options)) {
 		member_status(s->admin->o.member, &s->witness);
 		return;
 	}
-	s->counters = *s->admin->env->counters;
-	history = conductor_events(s->admin->o.conductor);
+	admin_site_report(s->admin, &s->report);
+	history = s->options.shards != NULL ? &s->options.shards->events->history
+					    : conductor_events(s->admin->o.conductor);
 	event_history_sync(history);
 	for (enum event_class which = 0; which < EVENT_CLASS_AUDIT; which++) {
 		for (uint32_t i = 0; i < EVENTS_PER_CLASS; i++) {
@@ -170,10 +172,10 @@ static void collect_groups(void *arg)
 		s->part_bytes = adm__status_reply__pack(m, s->part);
 }
 
-static void collect_volumes(void *arg)
+static void collect_shard_volumes(const struct admin_server *shard, void *arg)
 {
 	struct survey *s = arg;
-	struct conductor *c = s->admin->o.conductor;
+	struct conductor *c = shard->o.conductor;
 	struct volume_times v;
 
 	for (uint32_t i = 0; i < STEP_VOLUMES && !s->volumes_done; i++) {
@@ -184,6 +186,18 @@ static void collect_volumes(void *arg)
 			s->volume = 0;
 			s->volumes_done = conductor_group_name(c, ++s->group) == NULL;
 		}
+	}
+}
+
+static void collect_volumes(void *arg)
+{
+	struct survey *s = arg;
+
+	while (s->shard < SHARDS_MAX &&
+	       (!admin_visit(s->admin, s->shard, collect_shard_volumes, s) || s->volumes_done)) {
+		s->shard++;
+		s->group = s->volume = 0;
+		s->volumes_done = false;
 	}
 }
 
@@ -232,12 +246,12 @@ static json_t *latency_to_json(const struct hist *h)
 
 static bool add_io(struct survey *s, json_t *page)
 {
-	const uint64_t *n = s->counters.v;
+	const uint64_t *n = s->report.counters.v;
 	uint64_t sent = n[CTR_REPL_RECORD_BYTES] + n[CTR_REPL_COMPARE_BYTES] +
 			n[CTR_REPL_BASE_BYTES] + n[CTR_REPL_SHIP_BYTES];
 	json_t *io;
 
-	while (!s->volumes_done)
+	while (s->shard < SHARDS_MAX)
 		if (!collect(s, collect_volumes))
 			return false;
 	io = json_pack("{sf sI sI sI so so}", "clock", (double)s->clock.v / 1e9, "read_bytes",
@@ -293,7 +307,7 @@ char *dashboard_json(const struct admin_server *admin, struct call_queue *engine
 	if (collect(s, collect_site))
 		page = json_pack("{so ss sf}", "site", text_to_json(s->options.site), "version",
 				 s->options.version, "time", (double)s->time.v / 1e9);
-	if (page != NULL && (s->options.conductor != NULL
+	if (page != NULL && (admin_is_site(&s->options)
 				     ? add_status(s, page) && add_io(s, page) && add_events(s, page)
 				     : add_witness(&s->witness, page)))
 		text = json_dumps(page, JSON_COMPACT);

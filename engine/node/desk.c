@@ -18,6 +18,7 @@
 #include "engine/node/http_server.h"
 #include "engine/node/socket_access.h"
 #include "engine/node/supervisor.h"
+#include "engine/site/shard_set.h"
 #include "engine/tls/principal.h"
 #include "engine/uring/rebind.h"
 
@@ -80,7 +81,8 @@ int desk_open(struct env *env, struct site *site, const struct desk_opts *opts,
 
 	if (d == NULL)
 		return -ERR_NOMEM;
-	assert(o.conductor != NULL);
+	if (site_opts(site)->shards != NULL)
+		o.shards = shard_set_directory(site_opts(site)->shards);
 	snprintf(d->admin, sizeof(d->admin), "unix:%s", config->admin);
 	o.admin_address = config->admin[0] != '\0' ? d->admin : NULL;
 	o.remote_address = opts->remote_net != NULL ? config->admin_listen : NULL;
@@ -88,7 +90,7 @@ int desk_open(struct env *env, struct site *site, const struct desk_opts *opts,
 	o.identify = principal_identify;
 	o.listener_fault = listener_fault;
 	o.listeners = config->listener_retries;
-	d->supervisor = supervisor_start(opts->loop, config, o.conductor);
+	d->supervisor = supervisor_start(opts->loop, config, &d->server);
 	if (d->supervisor == NULL) {
 		log_error(opts->log, "node", "cannot start a thread: out of resources");
 		free(d);

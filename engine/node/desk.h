@@ -5,7 +5,7 @@
 
 #include "engine/base/attr.h"
 #include "engine/node/config.h"
-#include "engine/node/site.h"
+#include "engine/site/site.h"
 
 #define TWINSHORE_VERSION "0.3.0"
 

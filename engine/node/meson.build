@@ -3,13 +3,13 @@
 certs_lib = static_library('ts_certs', files('certs.c'), include_directories: root_inc, dependencies: [base_dep, uring_dep, tls_dep])
 certs_dep = declare_dependency(link_with: certs_lib, include_directories: root_inc, dependencies: [base_dep, uring_dep, tls_dep])
 config_lib = static_library('ts_config',
-                            files('config.c', 'config_access.c', 'config_check.c', 'config_print.c', 'config_table.c', 'protect_path.c', 'socket_access.c', 'config_yaml.c'),
+                            files('config.c', 'config_access.c', 'config_check.c', 'config_print.c', 'config_stores.c', 'config_table.c', 'protect_path.c', 'socket_access.c', 'config_yaml.c'),
                             include_directories: root_inc, dependencies: [certs_dep, dep_yaml])
 config_dep = declare_dependency(link_with: config_lib, include_directories: root_inc, dependencies: [certs_dep, dep_yaml])
 
 subdir('web')
-node_deps = [base_dep, proto_dep, store_dep, quorum_dep, etcd_dep, repl_dep, volume_dep, nbd_dep, admin_dep, uring_dep, tls_dep, config_dep, dep_microhttpd]
-node_lib = static_library('ts_node', web_files, files('dashboard.c', 'desk.c', 'etcd_thread.c', 'event_file.c', 'event_json.c', 'http_routes.c', 'http_server.c', 'log_queue.c', 'log_stderr.c', 'quorum_thread.c', 'seal.c', 'site.c', 'supervisor.c', 'watchdog.c'), include_directories: root_inc,
+node_deps = [base_dep, proto_dep, store_dep, quorum_dep, etcd_dep, repl_dep, volume_dep, nbd_dep, site_dep, admin_dep, uring_dep, tls_dep, config_dep, dep_microhttpd]
+node_lib = static_library('ts_node', web_files, files('dashboard.c', 'desk.c', 'etcd_thread.c', 'event_file.c', 'event_json.c', 'http_routes.c', 'http_server.c', 'log_queue.c', 'log_stderr.c', 'quorum_thread.c', 'seal.c', 'shard_threads.c', 'supervisor.c', 'watchdog.c'), include_directories: root_inc,
                           dependencies: node_deps)
 node_dep = declare_dependency(link_with: node_lib, include_directories: root_inc, dependencies: node_deps)
 

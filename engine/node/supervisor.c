@@ -21,7 +21,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "engine/admin/shards.h"
 #include "engine/base/log.h"
+#include "engine/node/config_stores.h"
 #include "engine/node/protect_path.h"
 #include "engine/ops/objects.h"
 #include "engine/uring/call.h"
@@ -37,7 +39,7 @@ struct supervisor {
 	struct agent_settings settings; /* belongs to the engine's thread */
 	char state[2 * PATH_MAX], hooks[2 * PATH_MAX], nbd_socket[CONFIG_ADDRESS_BYTES];
 	char admin[CONFIG_PATH_BYTES + 16];
-	struct conductor *conductor;
+	struct admin_server *const *server;
 	struct log *log;
 	struct call_queue *engine;
 	pthread_t thread;
@@ -47,6 +49,20 @@ struct supervisor {
 	char fault[AGENT_FAULT_BYTES];
 };
 
+static void find_policies(const struct admin_server *shard, void *arg)
+{
+	struct supervisor *s = arg;
+
+	for (struct group_catalog g = {0};
+	     !s->wanted && conductor_catalog_next(shard->o.conductor, &g);) {
+		struct label_range range = {0};
+
+		if (g.replica != NULL)
+			range = label_set_range(replica_labels(g.replica), NULL, PROTECT_PREFIX);
+		s->wanted = range.begin != range.end;
+	}
+}
+
 /* Runs in the engine's thread while ours waits. */
 static void exchange(void *arg)
 {
@@ -55,14 +71,8 @@ static void exchange(void *arg)
 	if (s->fault[0] != '\0' && strcmp(s->fault, s->settings.fault) != 0)
 		log_error(s->log, "node", "%s", s->fault);
 	memcpy(s->settings.fault, s->fault, sizeof(s->fault));
-	for (struct group_catalog g = {0};
-	     !s->wanted && conductor_catalog_next(s->conductor, &g);) {
-		struct label_range range = {0};
-
-		if (g.replica != NULL)
-			range = label_set_range(replica_labels(g.replica), NULL, PROTECT_PREFIX);
-		s->wanted = range.begin != range.end;
-	}
+	if (!s->wanted)
+		admin_visit_all(*s->server, find_policies, s);
 }
 
 static bool has_local_work(const struct supervisor *s)
@@ -144,11 +154,9 @@ static void make_absolute(const char *path, const char *suffix, char ret[2 * PAT
 
 static void read_settings(struct supervisor *s, const struct config *c)
 {
-	struct stat st;
-
 	if (c->protect_state[0] != '\0')
 		make_absolute(c->protect_state, "", s->state);
-	else if (stat(c->store, &st) == 0 && S_ISBLK(st.st_mode))
+	else if (config_store_is_device(c->store))
 		snprintf(s->state, sizeof(s->state), "/var/lib/twinshore/%s.protect", c->name);
 	else
 		make_absolute(c->store, ".protect", s->state);
@@ -162,7 +170,7 @@ static void read_settings(struct supervisor *s, const struct config *c)
 }
 
 struct supervisor *supervisor_start(struct uring_loop *loop, const struct config *config,
-				    struct conductor *conductor)
+				    struct admin_server *const *server)
 {
 	struct supervisor *s = calloc(1, sizeof(*s));
 
@@ -170,7 +178,7 @@ struct supervisor *supervisor_start(struct uring_loop *loop, const struct config
 		free(s);
 		return NULL;
 	}
-	s->conductor = conductor;
+	s->server = server;
 	s->log = uring_loop_env(loop)->log;
 	read_settings(s, config);
 	if (call_queue_open(loop, &s->engine) == 0) {

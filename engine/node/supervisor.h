@@ -11,7 +11,7 @@ struct uring_loop;
 
 /* NULL if resources run out. */
 struct supervisor *supervisor_start(struct uring_loop *loop, const struct config *config,
-				    struct conductor *conductor);
+				    struct admin_server *const *server);
 const struct agent_settings *supervisor_settings(const struct supervisor *s);
 /* Tell the agent to finish.  The conductor is not used after this. */
 void supervisor_stop(struct supervisor *s);

@@ -21,17 +21,19 @@
 #include "engine/node/certs.h"
 #include "engine/node/config.h"
 #include "engine/node/config_access.h"
+#include "engine/node/config_stores.h"
 #include "engine/node/desk.h"
 #include "engine/node/etcd_thread.h"
 #include "engine/node/event_file.h"
 #include "engine/node/log_stderr.h"
 #include "engine/node/quorum_thread.h"
 #include "engine/node/seal.h"
-#include "engine/node/site.h"
+#include "engine/node/shard_threads.h"
 #include "engine/node/socket_access.h"
 #include "engine/node/watchdog.h"
 #include "engine/quorum/authority.h"
 #include "engine/quorum/member.h"
+#include "engine/site/site.h"
 #include "engine/uring/disk.h"
 #include "engine/uring/file.h"
 #include "engine/uring/loop.h"
@@ -72,6 +74,7 @@ struct daemon {
 	struct uring_signals *signals;
 	struct watchdog *watchdog;
 	struct site *site;
+	struct shard_threads *shards; /* with `stores`, in place of `disk` */
 	struct desk *desk;
 	struct event_file *events;
 	struct seal *seals[SEALS]; /* TLS of this loop by use; NULL: none */
@@ -162,9 +165,9 @@ int main(int argc, char **argv)
 }
 
 /* Three eighths of the memory are buffers: half of them large, a quarter each middle and small. */
-static void daemon_pools(const struct config *config, struct uring_options *o)
+static void daemon_pools(uint64_t memory_bytes, struct uring_options *o)
 {
-	uint64_t bytes = config->memory_bytes / 8 * 3;
+	uint64_t bytes = memory_bytes / 8 * 3;
 	uint64_t large = bytes / 2 >> 20, middle = bytes / 4 >> 16, small = bytes / 4 >> 12;
 
 	o->bufs.count[BUF_1M] = large < 16 ? 16 : (uint32_t)large;
@@ -185,9 +188,7 @@ static void inherit_authority(const char *path)
 /* The path is filled in even if its directory cannot be created. */
 static int path_beside(const struct config *c, const char *kind, char ret[BESIDE_PATH_BYTES])
 {
-	struct stat sb;
-
-	if (stat(c->store, &sb) == 0 && S_ISBLK(sb.st_mode)) {
+	if (config_store_is_device(c->store)) {
 		/* Not beside a device node: /dev is made anew at each boot. */
 		snprintf(ret, BESIDE_PATH_BYTES, "/var/lib/twinshore/%s.%s", c->name, kind);
 		return file_make_folder("/var/lib/twinshore");
@@ -196,7 +197,7 @@ static int path_beside(const struct config *c, const char *kind, char ret[BESIDE
 	return 0;
 }
 
-/* The lock on the store also keeps a second daemon away from this file. */
+/* The lock on the group registry also keeps a second daemon away from this file. */
 static void daemon_open_events(struct daemon *d)
 {
 	char path[BESIDE_PATH_BYTES];
@@ -268,7 +269,9 @@ static void daemon_site_opts(struct daemon *d, const struct config *c, struct si
 	o->store.journal_bytes_max = c->journal_max_bytes;
 	o->store.overcommit_bytes = c->overcommit.bytes;
 	o->store.overcommit_percent = c->overcommit.percent;
-	o->store.journal_percent = config_journal_percent(c, d->disk->bytes);
+	o->shards = shard_threads_set(d->shards);
+	if (d->disk != NULL)
+		o->store.journal_percent = config_journal_percent(c, d->disk->bytes);
 	for (uint32_t i = 0; i < c->nbd_listen_count; i++)
 		o->nbd_listen[o->nbd_listen_count++] = c->nbd_listen[i];
 	o->nbd_connections_max = 10240;
@@ -348,15 +351,51 @@ _Static_assert((int)CONFIG_IO_AUTO == (int)URING_IO_AUTO &&
 		       (int)CONFIG_IO_LIBAIO == (int)URING_IO_LIBAIO,
 	       "the configuration's words are the loop's");
 
+static int daemon_open_store(struct daemon *d)
+{
+	struct uring_disk_options dopts = {.lock_wait_ms = URING_LOCK_WAIT_MS};
+	int rc = uring_disk_open(d->loop, d->config.store, &dopts, &d->disk);
+
+	if (rc < 0) {
+		log_error(&d->log.log, "node", "cannot open the store %s: %s%s", d->config.store,
+			  err_text(rc),
+			  rc == -ERR_NOT_FOUND ? "; create it with 'twinshore store format'" : "");
+		return rc;
+	}
+	if (file_store_hazard(d->config.store) != NULL)
+		log_warn(&d->log.log, "node", "the store %s %s", d->config.store,
+			 file_store_hazard(d->config.store));
+	return 0;
+}
+
+static int daemon_secure_shards(struct daemon *d, const struct config *config)
+{
+	if (d->shards == NULL)
+		return 0;
+	return shard_threads_secure(d->shards, config, d->seals[SEAL_REPLICATION] != NULL,
+				    d->seals[SEAL_NBD] != NULL);
+}
+
+static int daemon_open_shards(struct daemon *d, struct uring_options options)
+{
+	int rc;
+
+	daemon_pools(d->config.memory_bytes, &options);
+	options.register_arena = true;
+	options.mask = d->config.io_mask;
+	rc = shard_threads_open(d->loop, &options, &d->config, &d->shards);
+	if (rc == 0)
+		rc = daemon_secure_shards(d, &d->config);
+	return rc < 0 ? rc : shard_threads_apply(d->shards, &d->config);
+}
+
 static int daemon_open(struct daemon *d)
 {
 	static const int signals[] = {SIGTERM, SIGINT, SIGHUP, 0};
 	struct uring_options uo = {.entries = 4096, /* an idle client has a receive in flight */
-				   .register_arena = true,
 				   .unix_mode = SOCKET_ACCESS_INITIAL_MODE,
 				   .log = &d->log.log,
 				   .io = (enum uring_io)d->config.io};
-	struct uring_disk_options dopts = {.lock_wait_ms = URING_LOCK_WAIT_MS};
 	struct rlimit files = {65536, 65536};
 	struct site_opts so;
 	int rc;
@@ -365,7 +404,9 @@ static int daemon_open(struct daemon *d)
 		files.rlim_cur = files.rlim_max; /* not allowed more */
 		(void)setrlimit(RLIMIT_NOFILE, &files);
 	}
-	daemon_pools(&d->config, &uo);
+	/* With shards, this loop only negotiates with clients. */
+	daemon_pools(d->config.store_count == 0 ? d->config.memory_bytes : 0, &uo);
+	uo.register_arena = d->config.store_count == 0;
 	rc = uring_loop_open(&uo, &d->loop);
 	if (rc < 0) {
 		log_error(&d->log.log, "node", "cannot set up I/O: %s", err_text(rc));
@@ -379,23 +420,17 @@ static int daemon_open(struct daemon *d)
 	rc = uring_signals_open(d->loop, signals, &d->op, &d->signals);
 	if (rc < 0)
 		return rc;
-	rc = uring_disk_open(d->loop, d->config.store, &dopts, &d->disk);
-	if (rc < 0) {
-		log_error(&d->log.log, "node", "cannot open the store %s: %s%s", d->config.store,
-			  err_text(rc),
-			  rc == -ERR_NOT_FOUND ? "; create it with 'twinshore store format'" : "");
+	if (d->config.store_count == 0)
+		rc = daemon_open_store(d);
+	if (rc == 0)
+		rc = daemon_open_quorum(d);
+	if (rc == 0)
+		rc = daemon_open_seals(d, &d->config);
+	if (rc == 0 && d->config.store_count != 0)
+		rc = daemon_open_shards(d, uo);
+	if (rc < 0)
 		return rc;
-	}
 	daemon_open_events(d);
-	rc = daemon_open_quorum(d);
-	if (rc < 0)
-		return rc;
-	rc = daemon_open_seals(d, &d->config);
-	if (rc < 0)
-		return rc;
-	if (file_store_hazard(d->config.store) != NULL)
-		log_warn(&d->log.log, "node", "the store %s %s", d->config.store,
-			 file_store_hazard(d->config.store));
 	daemon_apply_access(d);
 	daemon_site_opts(d, &d->config, &so);
 	return site_open(uring_loop_env(d->loop), d->disk, &so, &d->op, &d->site);
@@ -413,7 +448,7 @@ static void daemon_serving(struct daemon *d)
 		o.remote_net = tls_net(seal_tls(d->seals[SEAL_ADMIN]));
 	o.access_warning = &d->access_warning;
 	d->announced = true;
-	event_file_attach(d->events, conductor_events(site_conductor(d->site)));
+	event_file_attach(d->events, site_events(d->site));
 	rc = desk_open(uring_loop_env(d->loop), d->site, &o, &d->desk);
 	if (rc < 0) {
 		d->exit_code = 1;
@@ -490,7 +525,8 @@ static void daemon_reload_sites(struct daemon *d, const struct config *fresh)
 			  setting);
 		return;
 	}
-	if (site_repl(d->site) == NULL && fresh->site_count != 0 && daemon_open_seals(d, fresh) < 0)
+	if (d->config.site_count == 0 && fresh->site_count != 0 &&
+	    (daemon_open_seals(d, fresh) < 0 || daemon_secure_shards(d, fresh) < 0))
 		return;
 	daemon_site_opts(d, fresh, &so);
 	if (site_set_sites(d->site, &so, text) < 0) {
@@ -506,6 +542,18 @@ static void daemon_reload_sites(struct daemon *d, const struct config *fresh)
 		if (d->config.tls_ca[0] == '\0' && d->seals[SEAL_REPLICATION] != NULL)
 			memcpy(d->config.tls_ca, fresh->tls_ca, sizeof(fresh->tls_ca));
 	}
+}
+
+static void daemon_reload_stores(struct daemon *d, const struct config *fresh)
+{
+	if ((d->shards != NULL) != (fresh->store_count != 0))
+		log_error(
+			&d->log.log, "node",
+			"cannot reload the stores: changing between 'store' and 'stores' requires a restart");
+	else if (d->shards != NULL && daemon_secure_shards(d, fresh) == 0)
+		(void)shard_threads_apply(d->shards, fresh);
+	if (d->config.threads != fresh->threads)
+		log_warn(&d->log.log, "node", "changing threads requires a restart");
 }
 
 /* SIGHUP: log level, certificates, access list and sites; what is bad changes nothing. */
@@ -529,6 +577,7 @@ static void daemon_reload(struct daemon *d)
 	d->config.nbd_allow_count = fresh.nbd_allow_count;
 	daemon_apply_access(d);
 	daemon_reload_sites(d, &fresh);
+	daemon_reload_stores(d, &fresh);
 	d->log.log.level = (enum log_level)fresh.log_level;
 	log_info(&d->log.log, "node", "reloaded the log level and certificates");
 }
@@ -595,6 +644,7 @@ static void daemon_close(struct daemon *d)
 	event_file_close(&d->events);
 	if (d->site != NULL && site_state(d->site) == SITE_STOPPED)
 		site_close(&d->site);
+	shard_threads_close(&d->shards);
 	for (uint32_t use = 0; use < SEALS; use++)
 		if (d->site == NULL || d->stop)
 			seal_close(&d->seals[use]);

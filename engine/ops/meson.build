@@ -6,7 +6,9 @@ ops_sources = files(
   'status.c', 'sweep.c',
 )
 # Everything that runs inside a shard is one library.
-volume_deps = [base_dep, proto_dep, store_dep, policy_dep, quorum_dep, repl_dep]
-volume_lib = static_library('ts_volume', event_sources, volume_sources, group_sources, shard_sources, ops_sources,
+volume_deps = [base_dep, proto_dep, store_dep, policy_dep, quorum_dep, repl_dep, event_dep]
+volume_lib = static_library('ts_volume', volume_sources, group_sources, shard_sources, ops_sources,
                             include_directories: root_inc, dependencies: volume_deps)
 volume_dep = declare_dependency(link_with: volume_lib, include_directories: root_inc, dependencies: volume_deps)
+# These use only the public interfaces of the conductor and the store, so the admin tests can link them to fakes.
+query_lib = static_library('ts_query', 'store_report.c', include_directories: root_inc)

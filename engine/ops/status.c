@@ -43,36 +43,6 @@ const char *group_role_word(enum group_role r)
 					   : "none";
 }
 
-const char *event_kind_word(enum event_kind k)
-{
-	static const char *const words[] = {
-		[EVENT_ROLE] = "role",	   [EVENT_EPOCH] = "epoch", [EVENT_ISR] = "isr",
-		[EVENT_PEER] = "peer",	   [EVENT_STORE] = "store", [EVENT_POLICY] = "policy",
-		[EVENT_REPAIR] = "repair", [EVENT_LOSS] = "loss",   [EVENT_SNAPSHOT] = "snapshot",
-		[EVENT_AUDIT] = "audit"};
-
-	return words[k];
-}
-
-static void event_publish(struct conductor *c, struct event *e, const char *group, const char *from,
-			  const char *to)
-{
-	bool names_group = group[0] != '\0' && e->kind != EVENT_AUDIT;
-
-	e->seq = c->events.last_seq + 1; /* E1 */
-	e->time = clock_wall(c->env->clock);
-	snprintf(e->group, sizeof(e->group), "%s", group);
-	snprintf(e->site, sizeof(e->site), "%s", conductor_site_name(c, c->o.site));
-	snprintf(e->from, sizeof(e->from), "%s", from);
-	snprintf(e->to, sizeof(e->to), "%s", to);
-	log_info(c->env->log, "volume", "%s%s%s %s -> %s: %s", event_kind_word(e->kind),
-		 names_group ? " of group " : "", names_group ? group : "", from, to, e->reason);
-	event_history_add(&c->events, e);
-	event_history_sync(&c->events);
-	if (c->event_watcher != NULL)
-		op_wake(c->event_watcher);
-}
-
 void conductor_event(struct conductor *c, enum event_kind kind, const struct group *g,
 		     const char *from, const char *to, uint64_t bytes, double seconds,
 		     const char *fmt, ...)
@@ -83,37 +53,28 @@ void conductor_event(struct conductor *c, enum event_kind kind, const struct gro
 	va_start(ap, fmt);
 	vsnprintf(e.reason, sizeof(e.reason), fmt, ap);
 	va_end(ap);
-	event_publish(c, &e, g != NULL ? g->name : "", from, to);
+	event_log_publish(&c->events, &e, g != NULL ? g->name : "", from, to);
 }
 
 void conductor_audit(struct conductor *c, const char *group, const char *who, const char *result,
 		     const char *request)
 {
-	struct event e = {.kind = EVENT_AUDIT};
-
-	snprintf(e.reason, sizeof(e.reason), "%s", request);
-	event_publish(c, &e, group, who, result);
+	event_log_audit(&c->events, group, who, result, request);
 }
 
 bool conductor_event_after(const struct conductor *c, uint64_t since, struct event *ret)
 {
-	const struct event *e;
-
-	event_history_sync(&c->events);
-	e = event_history_after(&c->events, since);
-	if (e != NULL)
-		*ret = *e;
-	return e != NULL;
+	return event_log_after(&c->events, since, ret);
 }
 
 struct event_history *conductor_events(struct conductor *c)
 {
-	return &c->events;
+	return &c->events.history;
 }
 
 void conductor_watch_events(struct conductor *c, struct op *op)
 {
-	c->event_watcher = op;
+	c->events.watcher = op;
 }
 
 static enum group_role group_role_of(const struct group *g)

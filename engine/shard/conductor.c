@@ -10,6 +10,7 @@
  */
 #include "engine/shard/conductor.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -47,7 +48,9 @@ int conductor_open(struct env *env, const struct conductor_opts *opts, struct co
 	c->o = *opts;
 	memcpy(c->sites, opts->sites, opts->site_count * sizeof(*opts->sites));
 	c->o.sites = c->sites;
-	c->store = opts->store;
+	c->events.env = env;
+snprintf(c->events.site, sizeof(c->events.site), "%s", conductor_site_name(c, opts->site));
+c->store = opts->store;
 	c->authority = opts->authority;
 	store_status(c->store, &st);
 	conductor_store_identity(c->store, &c->store_uuid);
@@ -243,7 +246,7 @@ static void conductor_failure(struct conductor *c)
 		c->store_failed = true;
 		conductor_event(c, EVENT_STORE, NULL, "ok", "failed", 0, 0,
 				"a write or flush to the store failed; this site stops serving and "
-				"replicating");
+"replicating%s", c->o.map != NULL ? " its groups" : "");
 		conductor_wake_groups(c);
 	}
 	if (!c->store_failed || c->failure_told)

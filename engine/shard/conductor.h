@@ -92,6 +92,7 @@ void conductor_import_end(struct conductor *c);
 void conductor_map_changed(struct conductor *c);
 bool conductor_has_group(struct conductor *c, const struct uuid *group);
 const struct uuid *conductor_import_group(const struct conductor *c); /* NULL: no import runs */
+uint32_t conductor_volume_count(const struct conductor *c);
 bool conductor_has_name(struct conductor *c, const char *group);
 /* A peer runs a version that replicates with the first store only. */
 bool conductor_has_older_peer(const struct conductor *c);

@@ -110,7 +110,7 @@ def inside(ns):
 class Cluster:
     def __init__(self, build, size="256MiB", netns=False, timers="default", memory="128MiB", base=None,
                  log_level="info", south=None, tls=False, sizes=None, journal=None,
-                 nbd_tcp=False, io=None, before_exec=None, segment=None, admin_tcp=False):
+                 nbd_tcp=False, io=None, before_exec=None, segment=None, admin_tcp=False, stores=None):
         self.build = build
         self.sizes = sizes or {}  # of stores that are not of the common size
         self.segment = ["--segment", segment] if segment else []
@@ -118,6 +118,9 @@ class Cluster:
         self.sites = {None: SITES, "pair": ("east", "south")}.get(south, SITES + ("south",))
         self.members = {"member": ("east", "west", "south"), "pair": ()}.get(south, MEMBERS)
         self.all = self.members + (() if south in (None, "member") else self.sites if south == "pair" else ("south",))
+        # The file names under `stores:`, by site. TS_SHARDED=1 runs any test with a small extra store at each site.
+        self.sharded = stores is None and bool(os.environ.get("TS_SHARDED"))
+        self.stores = stores or {site: ["spare", "store"] for site in SITES + ("south",) if self.sharded}
         self.dir = tempfile.mkdtemp(prefix="ts-", dir=base)
         self.netns = netns
         self.size, self.timers, self.memory, self.log_level, self.journal = size, timers, memory, log_level, journal
@@ -142,8 +145,8 @@ class Cluster:
             if self.tls:
                 self.make_certs()
             for site in self.sites:
-                self.sh([self.bin("twinshore"), "store", "format", self.path(site, "store"), "--size",
-                         self.sizes.get(site, self.size), *self.segment, *os.environ.get("TS_FORMAT_OPTIONS", "").split()])
+                for path in self.store_paths(site):
+                    self.format_store(path, self.sizes.get(site, self.size))
             for m in self.all:
                 self._write_config(m)
                 self.start(m)
@@ -165,10 +168,9 @@ class Cluster:
             print(f"logs are kept in {self.dir}")
             self.tell_logs()
             for site in self.sites:
-                try:
-                    os.unlink(self.path(site, "store"))
-                except OSError:
-                    pass
+                for path in self.store_paths(site):
+                    with contextlib.suppress(OSError):
+                        os.unlink(path)
 
     def tell_logs(self):
         """The last warnings and errors of each: all that is left when the machine is gone."""
@@ -226,6 +228,19 @@ class Cluster:
     def make_cert(self, m, *options):
         self.sh([self.bin("twinshore"), "pki", "site", self.path("pki", ""), m, "127.0.0.1", "localhost", *options])
 
+    def store_paths(self, site):
+        return [self.path(site, name) for name in self.stores.get(site, ["store"])]
+
+    def format_store(self, path, size):
+        size = "32MiB" if path.endswith("spare") else size
+        self.sh([self.bin("twinshore"), "store", "format", path, "--size", size, *self.segment,
+                 *os.environ.get("TS_FORMAT_OPTIONS", "").split()])
+
+    def _store_keys(self, site):
+        if site not in self.stores:
+            return f"store: {self.path(site, 'store')}"
+        return f"stores: {self.store_paths(site)}" + (f"\nsite_files: {self.path(site, 'store')}" if self.sharded else "")
+
     def _write_config(self, m):
         members = "\n".join(f"    - {{name: {n}, address: {self.address(n, 1)}}}" for n in self.members)
         quorum = f"quorum:\n  state: {self.path(m, 'quorum')}\n  listen: {self.address(m, 1)}\n  members:\n{members}\n"
@@ -240,7 +255,7 @@ class Cluster:
             nbd += "\n  tls: required" if self.tls else ""
             if self.south == "pair" or (distant and m == "south"):
                 quorum = ""
-            text = (f"site: {m}\nstore: {self.path(m, 'store')}\nadmin: {self.path(m, 'admin')}\n"
+            text = (f"site: {m}\n{self._store_keys(m)}\nadmin: {self.path(m, 'admin')}\n"
                     f"nbd:\n  listen: [\"unix:{self.path(m, 'nbd')}\"{nbd}\n"
                     f"replication:\n  listen: {self.address(m, 0)}\nsites:\n{sites}\n{quorum}"
                     f"memory: {self.memory}\n")

@@ -94,6 +94,11 @@ if get_option('tests')
        timeout: 600, depends: [twinshored_exe, twinshore_exe])
   test('operations', find_program('operations_test.py'), args: [meson.project_build_root(), '--seeds', '1..3', '--steps', '30'],
        suite: 'process', priority: 10, timeout: 600, depends: [twinshored_exe, twinshore_exe, witness_exe])
+  test('operations-stores', find_program('operations_test.py'),
+       args: [meson.project_build_root(), '--seeds', '3', '--steps', '20', '--stores', '2'],
+       suite: 'process', timeout: 600, depends: [twinshored_exe, twinshore_exe, witness_exe])
+  test('stores', find_program('stores_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 600,
+       depends: [twinshored_exe, twinshore_exe, witness_exe])
   test('degrade', find_program('degrade_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
        depends: [twinshored_exe, twinshore_exe])
   foreach name : ['views', 'signals', 'duplicate', 'lone_restart', 'etcd_refusals', 'recovery_point', 'advice', 'reload_sites']

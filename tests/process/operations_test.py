@@ -38,10 +38,11 @@ def operate(run, steps):
         run.steps_done += 1
 
 
-def run_seed(build, seed, steps):
+def run_seed(build, seed, steps, store_count):
     rng = random.Random(f"cluster {seed}")
     sizes = {site: f"{rng.choice((96, 128, 192))}MiB" for site in ("east", "west", "south")}
-    with topology.TopologyCluster(build, TOPOLOGIES[seed % len(TOPOLOGIES)], sizes=sizes) as cluster:
+    stores = {site: [f"store{n or ''}" for n in range(store_count)] for site in sizes if store_count}
+    with topology.TopologyCluster(build, TOPOLOGIES[seed % len(TOPOLOGIES)], sizes=sizes, stores=stores) as cluster:
         run = Run(cluster, seed)
         group_create(run, None)
         run.faults = Faults(run, seed)
@@ -59,10 +60,10 @@ def run_seed(build, seed, steps):
     return run.counts
 
 
-def report_seed(build, steps, seed):
+def report_seed(build, steps, store_count, seed):
     began = time.monotonic()
     try:
-        counts = run_seed(build, seed, steps)
+        counts = run_seed(build, seed, steps, store_count)
     except (Failed, Disconnected, subprocess.SubprocessError) as e:
         print(f"FAILED seed {seed}: {e}", flush=True)
         return None
@@ -76,11 +77,12 @@ def main():
     parser.add_argument("--seeds", default="1..3", metavar="FIRST..LAST")
     parser.add_argument("--steps", type=int, default=60, help="operations per seed")
     parser.add_argument("--jobs", type=int, default=1, help="seeds that run at the same time")
+    parser.add_argument("--stores", type=int, default=0, help="per site, listed under stores:")
     args = parser.parse_args()
     first, _, last = args.seeds.partition("..")
     seeds = range(int(first), int(last or first) + 1)
     with concurrent.futures.ProcessPoolExecutor(args.jobs) as pool:
-        results = list(pool.map(functools.partial(report_seed, args.build, args.steps), seeds))
+        results = list(pool.map(functools.partial(report_seed, args.build, args.steps, args.stores), seeds))
     failed, counts = results.count(None), sum(filter(None, results), collections.Counter())
     print(", ".join(f"{name}: {count}" for name, count in sorted(counts.items())))
     print(f"{len(seeds) - failed} passed, {failed} failed, 0 skipped")

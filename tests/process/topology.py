@@ -59,6 +59,8 @@ class TopologyCluster(Cluster):
                   "members": [{"name": n, "address": self.address(n, 1)} for n in self.members]}
         config = {"site": m, "store": self.path(m, "store"), "admin": self.path(m, "admin"), "memory": self.memory,
                   "nbd": {"listen": [f"unix:{self.path(m, 'nbd')}"]}}
+        if m in self.stores:
+            config.update(stores=self.store_paths(m), site_files=config.pop("store"))
         if len(self.sites) > 1:
             config["replication"] = {"listen": self.address(m, 0)}
             config["sites"] = [{"name": n, "address": self.address(n, 0),
@@ -80,8 +82,9 @@ class TopologyCluster(Cluster):
         """Start what is not running, with the current configuration and a new store if it has none."""
         starting = [m for m in only or self.all if m not in self.procs]
         for m in starting:
-            if m in self.sites and not os.path.exists(self.path(m, "store")):
-                self.sh([self.bin("twinshore"), "store", "format", self.path(m, "store"), "--size", self.size])
+            for path in self.store_paths(m):
+                if m in self.sites and not os.path.exists(path):
+                    self.format_store(path, self.size)
             self._write_config(m)
             self.start(m)
         for site in set(starting) & set(self.sites):

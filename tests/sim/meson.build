@@ -20,6 +20,9 @@ sim_sites = executable('sim_sites', 'site_sim.c', 'runner.c', link_with: simsite
                        dependencies: [node_dep, testlib_dep], include_directories: root_inc)
 sim_operations = executable('sim_operations', 'sim_operations.c', 'operations_admin.c', 'operations_commands.c', 'operations_objects.c', 'runner.c',
                             link_with: simsite, dependencies: [node_dep, testlib_dep], include_directories: root_inc)
+sim_stores = executable('sim_stores', 'sim_stores.c', 'stores_site.c', 'runner.c', link_with: simsite,
+                        dependencies: [node_dep, testlib_dep], include_directories: root_inc)
+test('sim-stores', sim_stores, args: ['--seeds', '1..6', '--twice', '1'], suite: 'sim', timeout: 240)
 test('sim-catchup', executable('catchup_test', 'catchup_test.c', link_with: simsite,
                                dependencies: [node_dep, testlib_dep, dep_check], include_directories: root_inc),
      suite: 'sim', timeout: 240)

@@ -16,7 +16,7 @@
 #ifndef TS_SIM_SITE_SIM_H
 #define TS_SIM_SITE_SIM_H
 
-#include "engine/node/site.h"
+#include "engine/site/site.h"
 #include "engine/quorum/authority.h"
 #include "engine/quorum/member.h"
 #include "tests/sim/client.h"
@@ -187,6 +187,9 @@ struct sim {
 	bool strict;   /* the group has --strict-reads */
 	bool solo;     /* the group has --solo lease: who is forced away need not be fenced */
 	bool waits;    /* ... and gives no peer up (--on-peer-loss stop) */
+	/* For sites with several stores: completes the options, and frees what it made at a crash. */
+	void (*before_boot)(struct sim_site *x, struct site_opts *opts);
+	void (*after_crash)(struct sim_site *x);
 	bool no_quorum; /* b is a distant site, and there is no witness; before sim_open */
 	bool has_third;
 	bool third_ships; /* it gets snapshots, no stream */

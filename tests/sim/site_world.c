@@ -137,6 +137,8 @@ static void boot_site(struct sim_site *x, struct mailbox *inbox, struct mailbox 
 		so.peer_count++;
 	}
 	op_init(&x->op, x->engine->env.ready, nothing_step);
+	if (x->sim->before_boot != NULL)
+		x->sim->before_boot(x, &so);
 	rc = site_open(&x->engine->env, &x->disk->disk, &so, &x->op, &x->site);
 	if (rc != 0)
 		sim_fail(x->sim, "site_open at %s answered %s", x->name, err_name(rc));
@@ -200,6 +202,8 @@ static void on_crash(struct world_node *n)
 	sim_past_crashed(x->sim, x);
 	if (x->site != NULL)
 		site_abandon(&x->site);
+	if (x->sim->after_crash != NULL)
+		x->sim->after_crash(x);
 	if (x->member != NULL)
 		member_discard(&x->member);
 	if (x->sim->etcd != NULL && x->id <= SIM_SITES)
@@ -269,7 +273,8 @@ void sim_tick_site(struct sim_site *x)
 	if (x->site == NULL || x->node->paused)
 		return;
 	sick = site_state(x->site) == SITE_FAILED ||
-	       (site_state(x->site) == SITE_SERVING && store_is_failed(site_store(x->site)));
+	       (site_state(x->site) == SITE_SERVING && site_store(x->site) != NULL &&
+		store_is_failed(site_store(x->site)));
 	if (!sick) {
 		x->sick_since = 0;
 	} else if (x->sick_since == 0) {

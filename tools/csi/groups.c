@@ -24,6 +24,7 @@ struct wish {
 	const char *volume;
 	const struct pool *pool; /* NULL: any */
 	const char *near;	 /* the preferred primary, or "" */
+	char *origin_group;	 /* of a clone, or NULL */
 };
 
 int groups_lock(struct call *call, const char *namespace, const char *class_key)
@@ -164,6 +165,8 @@ int groups_create(struct call *call, const struct storage_class *class,
 
 	storage_class_group_options(class, &create, &unused);
 	create.name = name;
+	if (placement->origin_group != NULL)
+		create.near = placement->origin_group;
 	create.sync_site = placement->sync != NULL ? placement->sync->name : "";
 	create.async_site = placement->async != NULL ? placement->async->name : "";
 	rc = pool_call(call, placement->pool, placement->primary,
@@ -180,6 +183,7 @@ static int add_group(struct call *call, const struct wish *wish, struct found *r
 	int rc = placement_choose(call, wish->class, wish->pool, wish->near, &placement);
 
 	ret->pool = placement.pool;
+	placement.origin_group = wish->origin_group;
 	for (unsigned index = 0; rc == 0; index++) {
 		char *name = group_name(call, wish, ret->pool, index);
 		Adm__Object *group = NULL;
@@ -234,6 +238,7 @@ int groups_provide(struct call *call, const struct survey *survey,
 					 source->pool->name, wish.pool->name);
 		wish.pool = source->pool;
 		wish.near = source->group->primary;
+		wish.origin_group = source->group->name;
 	}
 	for (size_t p = 0; p < call->config->n_pools; p++) {
 		const struct pool *pool = call->config->pools[p];

@@ -34,8 +34,9 @@ static int measure(struct call *call, const struct pool *pool, struct candidate 
 
 	if (rc != 0)
 		return rc == GRPC_INVALID_ARGUMENT ? rc : 0;
-	candidate->reachable =
-		response->status->store != NULL && streq(response->status->store->state, "ok");
+	candidate->reachable = response->status->store != NULL &&
+			       (streq(response->status->store->state, "ok") ||
+				streq(response->status->store->state, "degraded"));
 	if (candidate->reachable)
 		candidate->free_bytes = response->status->store->free;
 	else

@@ -9,6 +9,7 @@ struct placement {
 	const struct pool *pool;
 	const struct site *primary, *sync, *async; /* the last two may be NULL */
 	uint64_t free_bytes; /* the least of the reachable ones among these sites */
+	char *origin_group;  /* whose stores to share, for a clone; may be NULL */
 	bool degraded;	     /* one of them is unreachable */
 };
 

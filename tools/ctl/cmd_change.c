@@ -105,6 +105,25 @@ static bool is_no_limit(const char *text)
 
 static int allow_take(const struct ctl *ctl, char list[ALLOW_BYTES_MAX + 1]);
 
+static int placement_take(const struct ctl *ctl, const char *store, const char *near,
+			  Adm__GroupCreate *m)
+{
+	struct snapshot s;
+	struct arena arena;
+	int rc;
+
+	if (store != NULL && near != NULL)
+		return ctl_usage(ctl, "specify either --store or --near");
+	if (store != NULL)
+		m->store = (char *)store;
+	if (near == NULL)
+		return 0;
+	m->near = (char *)near;
+	rc = status_query(ctl, near, &arena, &s); /* the daemon takes it as a mere hint */
+	arena_fini(&arena);
+	return rc;
+}
+
 int cmd_group_create(struct ctl *ctl, int argc, char **argv)
 {
 	struct label_args labels = {0};
@@ -113,9 +132,12 @@ int cmd_group_create(struct ctl *ctl, int argc, char **argv)
 	const char *allow = NULL;
 	struct policy p = {0};
 	const char *sync = NULL, *primary = NULL, *async = NULL, *mode = NULL, *every = NULL, *name;
+	const char *store = NULL, *near = NULL;
 	bool snapshot = false;
 	const struct opt opts[] = {{"--sync", &sync, NULL, false},
 				   {"--primary", &primary, NULL, false},
+				   {"--store", &store, NULL, false},
+				   {"--near", &near, NULL, false},
 				   {"--label", &label, NULL, false},
 				   {"--quota", &p.quota, NULL, false},
 				   {"--ack", &p.ack, NULL, false},
@@ -150,6 +172,8 @@ int cmd_group_create(struct ctl *ctl, int argc, char **argv)
 	m.sync_site = keep(texts[1], sizeof(texts[1]), sync);
 	m.primary_site = keep(texts[2], sizeof(texts[2]), primary);
 	m.async_site = keep(texts[3], sizeof(texts[3]), async);
+	if ((rc = placement_take(ctl, store, near, &m)) != 0)
+		return rc;
 	m.mode_snapshot = snapshot;
 	m.ack_received = p.received;
 	m.on_peer_loss_stop = p.stop;
@@ -496,7 +520,7 @@ int cmd_volume_create(struct ctl *ctl, int argc, char **argv)
 	return rc != 0 ? rc : client_change(ctl, &request, "volume", name);
 }
 
-/* The current size and block size of a volume, or of the store if `group` is "". */
+/* The current size and block size of a volume, or of the store at path `volume` if `group` is "". */
 static int current_size(const struct ctl *ctl, const char *group, const char *volume,
 			uint64_t *ret_bytes, uint64_t *block_bytes)
 {
@@ -505,6 +529,9 @@ static int current_size(const struct ctl *ctl, const char *group, const char *vo
 	int rc = status_query(ctl, group, &arena, &s);
 
 	*ret_bytes = rc == 0 && group[0] == '\0' ? s.head->store->size : 0;
+	for (size_t i = 0; rc == 0 && group[0] == '\0' && i < s.head->n_stores; i++)
+		if (strcmp(s.head->stores[i]->path, volume) == 0 && s.head->stores[i]->size != 0)
+			*ret_bytes = s.head->stores[i]->size;
 	for (size_t i = 0; rc == 0 && s.group_count > 0 && i < s.groups[0]->n_volumes; i++) {
 		if (strcmp(s.groups[0]->volumes[i]->name, volume) == 0) {
 			*ret_bytes = s.groups[0]->volumes[i]->size;
@@ -650,15 +677,19 @@ int cmd_volume_delete(struct ctl *ctl, int argc, char **argv)
 
 int cmd_store_grow(struct ctl *ctl, int argc, char **argv)
 {
-	const char *size = NULL;
-	const struct opt opts[] = {{"--size", &size, NULL, false}, {NULL, NULL, NULL, false}};
+	const char *size = NULL, *store = NULL;
+	const struct opt opts[] = {{"--size", &size, NULL, false},
+				   {"--store", &store, NULL, false},
+				   {NULL, NULL, NULL, false}};
 	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__StoreGrow m = ADM__STORE_GROW__INIT;
 	Adm__Response *response;
 	struct arena arena;
 	int rc = ctl_parse(ctl, argc, argv, opts, 0, 0, NULL);
 
-	if (rc != 0 || (size != NULL && (rc = grown_size(ctl, size, "", "", &m.bytes)) != 0))
+	if (store != NULL)
+		m.store = (char *)store;
+	if (rc != 0 || (size != NULL && (rc = grown_size(ctl, size, "", m.store, &m.bytes)) != 0))
 		return rc;
 	request.command_case = ADM__REQUEST__COMMAND_STORE_GROW;
 	request.store_grow = &m;

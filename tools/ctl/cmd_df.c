@@ -22,7 +22,26 @@ static void print_share(const char *label, uint64_t bytes, const Adm__Store *sto
 {
 	printf("%-16s", label);
 	print_size(bytes, false);
-	printf(" %5.1f%%\n", 100.0 * (double)bytes / (double)store->size);
+	printf(" %5.1f%%\n", store->size != 0 ? 100.0 * (double)bytes / (double)store->size : 0);
+}
+
+static void print_stores(const Adm__StatusReply *h)
+{
+	if (h->n_stores > 0)
+		printf("\n%-11s %6s %11s %11s %11s %11s  %s\n", "STATE", "GROUPS", "SIZE",
+		       "PROVISIONED", "LIVE", "WRITABLE", "STORE");
+	for (size_t i = 0; i < h->n_stores; i++) {
+		const Adm__Store *store = h->stores[i];
+
+		if (store->usage == NULL)
+			continue;
+		printf("%-11s %6u", store->state, store->groups);
+		print_size(store->size, true);
+		print_size(store->usage->provisioned, store->size == 0);
+		print_size(store->usage->live, store->size == 0);
+		print_size(store->usage->writable, false);
+		printf("  %s\n", store->path);
+	}
 }
 
 static void print_text(const struct snapshot *s)
@@ -42,12 +61,14 @@ static void print_text(const struct snapshot *s)
 	print_share("provisioned", u->provisioned, store);
 	if (u->limit != 0)
 		print_share("overcommit limit", u->limit, store);
+	print_stores(s->head);
 	for (size_t i = 0; i < s->group_count; i++)
 		if ((int)strlen(s->groups[i]->name) > width)
 			width = (int)strlen(s->groups[i]->name);
 	if (s->group_count > 0)
-		printf("\n%-*s %11s %11s %11s %11s %11s %11s\n", width, "GROUP", "PROVISIONED",
-		       "LIVE", "JOURNAL", "RESERVED", "QUOTA", "WRITABLE");
+		printf("\n%-*s %11s %11s %11s %11s %11s %11s%s\n", width, "GROUP", "PROVISIONED",
+		       "LIVE", "JOURNAL", "RESERVED", "QUOTA", "WRITABLE",
+		       s->head->n_stores > 0 ? "  STORE" : "");
 	for (size_t i = 0; i < s->group_count; i++) {
 		if ((u = s->groups[i]->usage) == NULL)
 			continue;
@@ -58,7 +79,7 @@ static void print_text(const struct snapshot *s)
 		print_size(u->reserved, false);
 		print_size(u->limit, true);
 		print_size(u->writable, false);
-		putchar('\n');
+		printf("%s%s\n", s->groups[i]->store[0] != '\0' ? "  " : "", s->groups[i]->store);
 	}
 }
 
@@ -75,6 +96,28 @@ static void json_usage(struct json *j, const Adm__Usage *u, const char *limit_ke
 		json_null(j, limit_key);
 }
 
+static void json_store(struct json *j, const Adm__Store *store)
+{
+	json_number(j, "size", store->size);
+	json_number(j, "snapshots", store->usage->snapshots);
+	json_number(j, "metadata", store->usage->metadata);
+	json_usage(j, store->usage, "overcommit_limit");
+}
+
+static void json_stores(struct json *j, const Adm__StatusReply *h)
+{
+	json_array(j, "stores");
+	for (size_t i = 0; i < h->n_stores; i++) {
+		json_object(j, NULL);
+		json_text(j, "path", h->stores[i]->path);
+		json_text(j, "state", h->stores[i]->state);
+		if (h->stores[i]->usage != NULL)
+			json_store(j, h->stores[i]);
+		json_close_object(j);
+	}
+	json_close_array(j);
+}
+
 static void print_json(const struct snapshot *s)
 {
 	const Adm__Store *store = s->head->store;
@@ -83,16 +126,17 @@ static void print_json(const struct snapshot *s)
 	json_begin(&j, stdout);
 	json_object(&j, NULL);
 	json_text(&j, "site", s->head->site);
-	json_number(&j, "size", store->size);
-	json_number(&j, "snapshots", store->usage->snapshots);
-	json_number(&j, "metadata", store->usage->metadata);
-	json_usage(&j, store->usage, "overcommit_limit");
+	json_store(&j, store);
+	if (s->head->n_stores > 0)
+		json_stores(&j, s->head);
 	json_array(&j, "groups");
 	for (size_t i = 0; i < s->group_count; i++) {
 		if (s->groups[i]->usage == NULL)
 			continue;
 		json_object(&j, NULL);
 		json_text(&j, "name", s->groups[i]->name);
+		if (s->head->n_stores > 0)
+			json_text(&j, "store", s->groups[i]->store);
 		json_usage(&j, s->groups[i]->usage, "quota");
 		json_close_object(&j);
 	}

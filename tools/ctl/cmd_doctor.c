@@ -106,8 +106,10 @@ static void check_daemon(struct doctor *d)
 	} else {
 		doctor_report(d, DOCTOR_OK, "daemon", "twinshored %s is running", s.head->version);
 		if (strcmp(s.head->store->state, "ok") != 0)
-			doctor_report(d, DOCTOR_ERROR, "store",
-				      "the store has failed; see the log");
+			doctor_report(d, DOCTOR_ERROR, "store", "%s",
+				      s.head->n_stores > 1
+					      ? "a store is out of service; run 'twinshore status'"
+					      : "the store has failed; see the log");
 		if (strcmp(s.head->store->room, "ok") != 0)
 			doctor_report(d, DOCTOR_WARNING, "store",
 				      "free space is low; run 'twinshore store grow'");

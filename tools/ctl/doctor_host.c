@@ -90,9 +90,8 @@ static const char *store_file_problem(const char *path, int fd)
 	return NULL;
 }
 
-static void check_store(struct doctor *d)
+static void check_store(struct doctor *d, const char *path)
 {
-	const char *path = d->config.store;
 	int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
 	struct stat st;
 
@@ -152,7 +151,8 @@ static void check_access(struct doctor *d)
 	check_private(d, c->tls_key, S_IRWXO);
 	check_private(d, c->etcd_key, S_IRWXO);
 	check_private(d, c->etcd_password_file, S_IRWXO);
-	check_private(d, c->store, S_IRWXO);
+	for (uint32_t i = 0; config_store_at(c, i) != NULL; i++)
+		check_private(d, config_store_at(c, i), S_IRWXO);
 	check_private(d, c->admin, S_IWOTH);
 	for (uint32_t i = 0; i < c->nbd_listen_count; i++)
 		check_listener(d, c->nbd_listen[i]);
@@ -169,7 +169,8 @@ void doctor_check_host(struct doctor *d)
 	if (d->config.tls_cert[0] != '\0')
 		check_certificate(d);
 	if (d->config.kind == CONFIG_SITE)
-		check_store(d);
+		for (uint32_t i = 0; config_store_at(&d->config, i) != NULL; i++)
+			check_store(d, config_store_at(&d->config, i));
 	if (statfs(d->config.state, &fs) == 0 && is_in_memory(&fs))
 		doctor_report(d, DOCTOR_WARNING, "quorum",
 			      "%s is in RAM and will be lost at the next reboot", d->config.state);

@@ -57,9 +57,10 @@ static void quorum_json(struct json *j, const Adm__Quorum *q)
 	json_text(j, "authority", q->authority);
 }
 
-static void store_json(struct json *j, const Adm__Store *s)
+/* `key` is NULL for an element of the list of stores. */
+static void store_json(struct json *j, const char *key, const Adm__Store *s)
 {
-	json_object(j, "store");
+	json_object(j, key);
 	json_text(j, "path", s->path);
 	json_number(j, "size", s->size);
 	json_number(j, "used", s->used);
@@ -70,6 +71,10 @@ static void store_json(struct json *j, const Adm__Store *s)
 	json_number(j, "journal_used", s->journal_used);
 	json_number(j, "incarnation", s->incarnation);
 	json_text(j, "uuid", s->uuid);
+	if (key == NULL) {
+		json_number(j, "groups", s->groups);
+		json_text(j, "problem", s->problem);
+	}
 	json_close_object(j);
 }
 
@@ -183,6 +188,8 @@ static void group_head_json(struct json *j, const Adm__Group *g)
 	json_text(j, "role", g->role);
 	json_text(j, "state", g->state);
 	json_text(j, "guarantee", g->guarantee);
+	if (g->store[0] != '\0')
+		json_text(j, "store", g->store);
 	text_or_null(j, "primary", g->primary);
 	json_number(j, "epoch", g->epoch);
 	json_number(j, "cfg", g->cfg);
@@ -260,7 +267,13 @@ void show_status_json(FILE *out, const struct snapshot *s)
 	json_object(&j, NULL);
 	json_text(&j, "site", s->head->site);
 	json_text(&j, "version", s->head->version);
-	store_json(&j, s->head->store);
+	store_json(&j, "store", s->head->store);
+	if (s->head->n_stores != 0) {
+		json_array(&j, "stores");
+		for (size_t i = 0; i < s->head->n_stores; i++)
+			store_json(&j, NULL, s->head->stores[i]);
+		json_close_array(&j);
+	}
 	json_object(&j, "quorum");
 	quorum_json(&j, s->head->quorum);
 	json_close_object(&j);

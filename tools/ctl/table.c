@@ -6,6 +6,7 @@
  */
 #include <string.h>
 
+#include "engine/base/plural.h"
 #include "engine/base/size.h"
 #include "tools/ctl/json.h"
 #include "tools/ctl/show.h"
@@ -118,6 +119,19 @@ static const char *store_word(const Adm__Store *s)
 	return strcmp(s->room, "full") == 0 ? "FULL" : "ok";
 }
 
+static void store_line(FILE *out, const Adm__Store *s)
+{
+	char used[SIZE_TEXT_BYTES], size[SIZE_TEXT_BYTES];
+
+	size_format_short(s->used, used);
+	size_format_short(s->size, size);
+	fprintf(out, "  store %s  %s", s->path, store_word(s));
+	if (s->size != 0)
+		fprintf(out, ", %s of %s used, %u group%s", used, size, s->groups,
+			plural(s->groups));
+	fputc('\n', out);
+}
+
 static void site_line(FILE *out, const Adm__StatusReply *h)
 {
 	char used[SIZE_TEXT_BYTES], size[SIZE_TEXT_BYTES];
@@ -133,6 +147,8 @@ static void site_line(FILE *out, const Adm__StatusReply *h)
 		if (!h->quorum->members[i]->reachable)
 			fprintf(out, ", %s unreachable", h->quorum->members[i]->name);
 	fputc('\n', out);
+	for (size_t i = 0; i < h->n_stores; i++)
+		store_line(out, h->stores[i]);
 	for (size_t i = 0; i < h->n_warnings; i++)
 		fprintf(out, "  ! warning: %s\n", h->warnings[i]);
 	if (h->certificate_end_ns != 0 && h->certificate_days < CERTIFICATE_SOON_DAYS)

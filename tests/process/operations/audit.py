@@ -79,7 +79,8 @@ def stop_and_check_stores(run):
     for member in cluster.all:
         cluster.stop(member)
     command = [cluster.bin("twinshore"), "--json", "store", "check"]
-    reports = [json.loads(cluster.sh([*command, cluster.path(site, "store")])) for site in cluster.sites]
+    reports = [json.loads(cluster.sh([*command, path]))
+               for site in cluster.sites for path in cluster.store_paths(site)]
     if any(report["problems"] for report in reports):
         raise Failed(f"store check: {reports}")
     return reports

@@ -307,8 +307,9 @@ def pause_and_resume(run, group):
 
 
 def grow(run, site, mib):
-    size = run.command(site, "status")["store"]["size"]
-    run.command(site, "store", "grow", "--size", str(size + (mib << 20)))
+    status = run.command(site, "status")
+    for store in status.get("stores", [status["store"]]):
+        run.command(site, "store", "grow", "--store", store["path"], "--size", str(store["size"] + (mib << 20)))
 
 
 @operation(3)

@@ -69,7 +69,8 @@ def volume_clone(run, group):
         image = source.snapshots[snapshot].image if snapshot else group.image
         volume = pick(run, image)
         origin = f"{source.name}/{volume}@{snapshot}" if snapshot else f"{group.name}/{volume}"
-        if name and volume and run.command(group, "volume", "clone", origin, f"{group.name}/{name}", refusals={"full"}):
+        refusals = {"full", "unsupported"} if run.cluster.stores and source is not group else {"full"}  # another store
+        if name and volume and run.command(group, "volume", "clone", origin, f"{group.name}/{name}", refusals=refusals):
             group.image[name] = list(image[volume])
 
 

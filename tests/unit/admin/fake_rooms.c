@@ -84,6 +84,11 @@ bool conductor_attach(struct conductor *c)
 	return true;
 }
 
+bool conductor_retain(struct conductor *c)
+{
+	return conductor_attach(c);
+}
+
 void conductor_detach(struct conductor *c)
 {
 	assert(c->attached > 0);
@@ -226,11 +231,6 @@ void conductor_audit(struct conductor *c, const char *group, const char *who, co
 {
 	c->audit_count++;
 	snprintf(c->audit, sizeof(c->audit), "%s|%s|%s|%s", group, who, result, request);
-}
-
-const char *event_kind_word(enum event_kind k)
-{
-	return k == EVENT_ROLE ? "role" : "other";
 }
 
 const char *conductor_group_name(struct conductor *c, uint32_t index)

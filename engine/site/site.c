@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/node/site.c
+ * engine/site/site.c
  * Purpose.     Open the rooms of a site in order, and close them in reverse.
  * Invariants.  N1 Nothing listens to clients before the store is open and the conductor started.
  *              N3 A site whose quorum member has failed for good gives up: it could not be deposed
@@ -12,7 +12,7 @@
  * Ownership.   The site owns every room object; the disk, the environment and mailboxes are borrowed.
  * Failure.     What cannot be opened makes the site FAILED; what was opened is closed by site_stop.
  */
-#include "engine/node/site.h"
+#include "engine/site/site.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -23,6 +23,7 @@
 #include "engine/base/seeded_bug.h"
 #include "engine/quorum/authority.h"
 #include "engine/quorum/rules.h"
+#include "engine/site/shard_state.h"
 #include "engine/volume/volume.h"
 
 #define W_OPEN 1u
@@ -57,6 +58,7 @@ struct site {
 	struct repl *repl_closing; /* its last words are on the way; for site_abandon */
 	struct conductor *conductor;
 	struct nbd_server *nbd;
+struct acceptor *acceptor; /* in place of repl, with shards */
 	struct completion done;
 	struct completion *stop_done;
 	struct authority_watch watch;
@@ -84,7 +86,10 @@ int site_open(struct env *env, struct disk *disk, const struct site_opts *opts, 
 	s->wake = wake;
 	s->phase = PHASE_STORE;
 	completion_arm(&s->done, &s->op, W_OPEN);
-	store_open(env, disk, &s->o.store, &s->store, &s->done);
+	if (opts->shards != NULL)
+shard_set_begin(opts->shards, &s->o, &s->done);
+else
+store_open(env, disk, &s->o.store, &s->store, &s->done);
 	*ret = s;
 	return 0;
 }
@@ -107,18 +112,20 @@ static void site_step(struct op *op)
 	case PHASE_STORE:
 		if (s->done.rc < 0) {
 			s->store = NULL;
-			site_fail(s, s->done.rc, "opening the store");
+			site_fail(s, s->done.rc, s->o.shards != NULL ? "opening any of the stores" : "opening the store");
 			break;
 		}
 		s->phase = PHASE_ROOMS;
-		if (s->stop_done != NULL)
+if (s->o.map != NULL)
+op_wake(s->wake); /* wait: site_start_shard */
+if (s->stop_done != NULL || s->o.map != NULL)
 			break;
 		rc = site_open_rooms(s);
 		if (rc == 0)
 			site_move(s, PHASE_SERVING);
 		break;
 	case PHASE_SERVING: /* N3, N4 */
-		if (conductor_store_is_older(s->conductor))
+		if (s->conductor != NULL && conductor_store_is_older(s->conductor))
 			site_fail(s, -ERR_STALE, "the check for a stale store");
 		else if (authority_status(s->authority)->rc < 0)
 			site_fail(s, authority_status(s->authority)->rc,
@@ -185,6 +192,8 @@ static int site_open_conductor(struct site *s)
 				    .timers = s->o.timers,
 				    .store = s->store,
 				    .authority = s->authority,
+.map = s->o.map,
+.shard = s->o.shard,
 				    .groups_max = site_groups_max(s),
 				    .scrub_bytes_s = s->o.scrub_bytes_s,
 				    .owner_uid = s->o.owner_uid,
@@ -204,7 +213,9 @@ static int site_open_repl(struct site *s)
 			       .groups_max = site_groups_max(s),
 			       .mutant = s->o.repl_mutant,
 			       .features_off = s->o.repl_features_off,
-			       .local = s->store,
+			       .shard = s->o.shard,
+.shard_count = s->o.map != NULL ? &s->o.map->shard_count : NULL,
+.local = s->store,
 			       .wake = conductor_op(s->conductor)};
 
 	if (s->o.replication_listen == NULL)
@@ -217,11 +228,20 @@ static int site_open_repl(struct site *s)
 	return repl_open(&s->link_env, &ro, &s->repl);
 }
 
+static int site_open_links(struct site *s)
+{
+if (s->o.shards == NULL)
+return site_open_repl(s);
+if (s->o.replication_listen == NULL)
+return 0;
+return acceptor_open(s->o.shards, s->link_env.net, s->o.replication_listen, &s->acceptor);
+}
+
 static int site_open_nbd(struct site *s, const char **ret_which)
 {
 	struct nbd_server_opts no;
 
-	if (s->o.nbd_listen_count == 0)
+	if (s->o.nbd_listen_count == 0 && s->o.map == NULL)
 		return 0;
 	nbd_server_opts_init(&no);
 	for (uint32_t i = 0; i < s->o.nbd_listen_count; i++)
@@ -234,26 +254,31 @@ static int site_open_nbd(struct site *s, const char **ret_which)
 	no.allow = s->o.nbd_allow;
 	no.tls_required = s->o.nbd_tls_required;
 	no.two_clients = SEEDED_BUG(s->o.rules_mutant, RULES_MUTANT_TWO_CLIENTS);
-	return nbd_server_open(s->env, volume_bdev(s->conductor), &no, &s->nbd);
+	no.adopts_only = s->o.map != NULL;
+no.router = s->o.shards != NULL ? &s->o.shards->nbd.router : NULL;
+return nbd_server_open(s->env, s->o.shards != NULL ? nbd_front_bdev(s->o.shards) : volume_bdev(s->conductor), &no, &s->nbd);
 }
 
 static int site_open_rooms(struct site *s)
 {
 	const char *what = "opening the quorum state", *which = "";
 	char at[192];
-	int rc = site_open_authority(s);
+	int rc = s->authority == NULL ? site_open_authority(s) : 0;
 
-	if (rc == 0) {
+if (rc == 0 && s->o.shards == NULL) {
 		what = "opening the groups";
 		rc = site_open_conductor(s);
 	}
 	if (rc == 0) {
 		what = "listening for peers at ";
 		which = s->o.replication_listen != NULL ? s->o.replication_listen : "";
-		rc = site_open_repl(s);
+		rc = site_open_links(s);
 	}
 	if (rc == 0) {
-		conductor_start(s->conductor, s->repl); /* N1 */
+		if (s->o.shards != NULL)
+shard_set_start(s->o.shards, s->authority);
+else
+conductor_start(s->conductor, s->repl); /* N1 */
 		s->watch.op = &s->op;
 		list_link_init(&s->watch.link);
 		authority_watch_attach(s->authority, &s->watch);
@@ -268,16 +293,39 @@ static int site_open_rooms(struct site *s)
 	return rc;
 }
 
+bool site_store_is_open(const struct site *s)
+{
+return s->phase == PHASE_ROOMS;
+}
+
+void site_start_shard(struct site *s, struct authority *authority)
+{
+s->authority = authority;
+if (site_open_rooms(s) == 0)
+site_move(s, PHASE_SERVING);
+}
+
+/* The shards pick them up at their next exchange. */
+static void site_publish_sites(struct site *s, const struct site_opts *opts)
+{
+memcpy(s->o.sites, opts->sites, sizeof(opts->sites));
+memcpy(s->o.peers, opts->peers, sizeof(opts->peers));
+s->o.site_count = opts->site_count;
+s->o.peer_count = opts->peer_count;
+s->o.shards->sites_version++;
+op_wake(&s->o.shards->poll);
+}
+
 int site_set_sites(struct site *s, const struct site_opts *opts, char *text)
 {
-	int rc = conductor_check_sites(s->conductor, opts->sites, opts->site_count, text);
+	int rc = s->o.shards != NULL ? shard_set_check_sites(s->o.shards, opts, text) : conductor_check_sites(s->conductor, opts->sites, opts->site_count, text);
 
 	if (rc < 0)
 		return rc;
-	if (s->repl == NULL) { /* a standalone site gets its first peer */
+	if (s->repl == NULL && s->acceptor == NULL) { /* a standalone site gets its first peer */
 		s->o.replication_listen = opts->replication_listen;
 		s->link_env.net = opts->links != NULL ? opts->links : s->env->net;
-		rc = site_open_repl(s);
+		rc = site_open_links(s);
 		s->o.replication_listen = NULL; /* borrowed for this call only */
 	}
 	if (rc < 0) {
@@ -287,7 +335,10 @@ int site_set_sites(struct site *s, const struct site_opts *opts, char *text)
 	}
 	if (s->repl != NULL)
 		repl_set_peers(s->repl, opts->peers, opts->peer_count);
-	conductor_set_sites(s->conductor, s->repl, opts->sites, opts->site_count);
+	if (s->o.shards != NULL)
+site_publish_sites(s, opts);
+else
+conductor_set_sites(s->conductor, s->repl, opts->sites, opts->site_count);
 	return 0;
 }
 
@@ -330,6 +381,26 @@ void site_stop(struct site *s, struct completion *done)
 	op_wake(&s->op);
 }
 
+/* These two return true if s->done will fire. */
+static bool site_stop_groups(struct site *s)
+{
+if (s->o.shards != NULL)
+shard_set_stop(s->o.shards, &s->done);
+else if (s->conductor != NULL)
+conductor_stop(s->conductor, &s->done);
+return s->o.shards != NULL || s->conductor != NULL;
+}
+
+static bool site_stop_links(struct site *s)
+{
+s->repl_closing = s->repl;
+if (s->repl != NULL)
+repl_close(&s->repl, &s->done);
+else if (s->acceptor != NULL)
+acceptor_stop(s->acceptor, &s->done);
+return s->repl_closing != NULL || s->acceptor != NULL;
+}
+
 /* N2: each phase starts its stop and goes to the next when that is done. */
 static void site_stop_next(struct site *s)
 {
@@ -338,11 +409,9 @@ static void site_stop_next(struct site *s)
 		switch (s->phase) {
 		case PHASE_STOP_CONDUCTOR:
 			site_move(s, PHASE_STOP_NBD);
-			if (s->conductor != NULL && s->authority != NULL) {
-				conductor_stop(s->conductor, &s->done);
-				return; /* wait: roles ended */
-			}
-			break;
+			if (site_stop_groups(s))
+return; /* wait: roles ended */
+break;
 		case PHASE_STOP_NBD:
 			s->phase = PHASE_STOP_REPL;
 			if (s->nbd != NULL) {
@@ -354,12 +423,9 @@ static void site_stop_next(struct site *s)
 			s->phase = PHASE_STOP_AUTHORITY;
 			if (s->conductor != NULL)
 				conductor_close(&s->conductor);
-			if (s->repl != NULL) {
-				s->repl_closing = s->repl;
-				repl_close(&s->repl, &s->done);
-				return; /* wait: connections gone */
-			}
-			break;
+			if (site_stop_links(s))
+return; /* wait: connections gone */
+break;
 		case PHASE_STOP_AUTHORITY:
 			s->phase = PHASE_STOP_STORE;
 			s->repl_closing = NULL;
@@ -406,7 +472,8 @@ void site_close(struct site **sp)
 	assert(s->phase == PHASE_STOPPED && s->store == NULL);
 	if (s->authority != NULL)
 		authority_close(&s->authority);
-	op_unqueue(&s->op);
+	acceptor_free(s->acceptor);
+op_unqueue(&s->op);
 	free(s);
 }
 
@@ -427,13 +494,21 @@ void site_abandon(struct site **sp)
 		authority_discard(&s->authority);
 	if (s->store != NULL)
 		store_abandon(&s->store);
-	op_unqueue(&s->op);
+	acceptor_free(s->acceptor);
+op_unqueue(&s->op);
 	free(s);
 }
 
 struct conductor *site_conductor(struct site *s)
 {
 	return s->phase == PHASE_SERVING ? s->conductor : NULL;
+}
+
+struct event_history *site_events(struct site *s)
+{
+if (s->o.shards != NULL)
+return &s->o.shards->events.history;
+return s->conductor != NULL ? conductor_events(s->conductor) : NULL;
 }
 
 struct store *site_store(struct site *s)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/node/site.h: one site assembled from its rooms, over any ports: the daemon gives it real
+ * engine/site/site.h: one site assembled from its rooms, over any ports: the daemon gives it real
  * ones (site_main.c), the simulator its own.  Everything here runs in one environment (the engine's
  * thread); the quorum member lives in another and is reached by two mailboxes.
  */
@@ -26,6 +26,10 @@ struct site_opts {
 	uint32_t site_count;
 	struct conductor_timers timers;
 	struct store_opts store;
+/* At most one of these is set.  With `shards` there is no disk, store, conductor or repl here. */
+struct shard_set *shards; /* borrowed: this is the control plane of several stores */
+const struct shard_map *map; /* borrowed: this is shard number `shard`, without listeners */
+uint32_t shard;
 	const char *replication_listen; /* NULL: a site alone */
 	struct repl_peer_opts peers[REPL_PEERS_MAX];
 	uint32_t peer_count;
@@ -71,6 +75,7 @@ struct store *site_store(struct site *s);
 struct authority *site_authority(struct site *s);
 struct repl *site_repl(struct site *s);
 struct nbd_server *site_nbd(struct site *s);
+struct event_history *site_events(struct site *s);
 const struct site_opts *site_opts(const struct site *s);
 
 /* Apply the sites, peers and links of `opts` while serving.  On failure nothing changes, and `text`

@@ -1,0 +1,87 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The stores of a site in a status reply.  Clients that know only one store see the total. */
+#include "engine/admin/shards.h"
+#include "engine/admin/status.h"
+
+static Adm__Store *store_message(struct arena *a, const struct store_report *r, const char *path,
+				 const char *state)
+{
+	Adm__Store *m = arena_take(a, sizeof(*m));
+	Adm__Usage *u = arena_take(a, sizeof(*u));
+	char *uuid = arena_take(a, UUID_TEXT_BYTES);
+
+	if (m == NULL || u == NULL || uuid == NULL)
+		return NULL;
+	adm__usage__init(u);
+	u->live = r->usage.live;
+	u->snapshots = r->usage.snapshots;
+	u->journal = r->usage.journal;
+	u->metadata = r->usage.metadata;
+	u->reserved = r->usage.reserved;
+	u->writable = r->usage.writable;
+	u->provisioned = r->usage.provisioned;
+	u->limit = r->usage.limit;
+	if (r->bytes != 0)
+		uuid_format(&r->uuid, uuid);
+	adm__store__init(m);
+	m->path = (char *)path;
+	m->state = (char *)state;
+	m->room = (char *)(r->room != NULL ? r->room : "unknown");
+	m->uuid = uuid;
+	m->usage = u;
+	m->free = u->writable;
+	m->size = r->bytes;
+	m->used = r->used_bytes;
+	m->journal_size = r->journal_bytes;
+	m->journal_used = r->journal_used_bytes;
+	m->incarnation = r->incarnation;
+	m->scrub_done = r->scrub.done_bytes;
+	m->scrub_total = r->scrub.total_bytes;
+	m->grow_done = r->grow_done_bytes;
+	m->grow_total = r->grow_total_bytes;
+	return m;
+}
+
+static bool add_store(struct arena *a, const struct shard_summary *s, const struct store_report *r,
+		      Adm__StatusReply *reply)
+{
+	Adm__Store *m = store_message(a, r, s->path, s->state);
+	char *warning;
+
+	if (m == NULL)
+		return false;
+	m->groups = s->group_count;
+	m->problem = (char *)s->problem;
+	reply->stores[reply->n_stores++] = m;
+	if (s->problem[0] != '\0')
+		warning = arena_format(a, "store %s is out of service: %s", s->path, s->problem);
+	else if (s->shadowed != 0)
+		warning = arena_format(
+			a,
+			"store %s has unused copies of %u group(s) that are now on another store; a restart picks the later copy of each",
+			s->path, s->shadowed);
+	else
+		return true;
+	reply->warnings[reply->n_warnings++] = warning;
+	return warning != NULL;
+}
+
+bool status_stores(struct arena *a, const struct admin_server *s, Adm__StatusReply *m)
+{
+	const char *state = "ok";
+	struct site_report r;
+
+	admin_site_report(s, &r);
+	if (r.total.failed)
+		state = r.healthy_count != 0 ? "degraded" : "failed";
+	m->store = store_message(a, &r.total,
+				 r.store_count != 0 ? r.stores[0].summary.path : s->o.store_path,
+				 state);
+	m->stores = arena_take(a, SHARDS_MAX * sizeof(Adm__Store *));
+	if (m->store == NULL || m->stores == NULL)
+		return false;
+	for (uint32_t i = 0; i < r.store_count; i++)
+		if (!add_store(a, &r.stores[i].summary, &r.stores[i].figures, m))
+			return false;
+	return true;
+}

@@ -1,0 +1,182 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Which store a group lives on.
+ *
+ * Nothing records placement except the stores and the quorum, so the order and the paths of the stores can
+ * change freely.  A group belongs to the store that has its replica.  Without a replica it goes to the store
+ * that its view names, which the creating site chose.  If the site has no such store, it goes to the one with
+ * the most space per group, where the rules treat it as on a replaced disk (J15).  That last step waits while
+ * a configured store has not been read, because the replica may be there.
+ */
+#include <stdio.h>
+
+#include "engine/site/shard_state.h"
+
+static void claim(struct shard *s, const struct store *store, const struct uuid *group)
+{
+	struct shard_set *set = s->set;
+	const struct shard_map_entry *e = shard_map_find(&set->map, group);
+	struct store_floor floor;
+
+	store_floor_get(store, group, &floor);
+	/* A store that was given up has come back.  Until the shards start, the later copy can still win. */
+	if (e != NULL && e->shard != s->number && set->authority == NULL &&
+	    floor.cfg > e->floor_cfg) {
+		set->shards[e->shard].replicas_seen = 0;
+		e = NULL;
+	}
+	if (e == NULL)
+		shard_map_put(&set->map, &(struct shard_map_entry){*group, s->number, floor.cfg});
+	else if (e->shard != s->number)
+		s->shadowed++;
+}
+
+void placement_claim(struct shard *s, struct store *store)
+{
+	const struct conductor *c = s->local.view.conductor;
+	uint64_t version = store_replicas_version(store) + 1;
+	struct replica_status st;
+
+	if (c != NULL && conductor_import_group(c) != NULL)
+		claim(s, store, conductor_import_group(c));
+	if (version == s->replicas_seen && s->shadowed == 0)
+		return;
+	s->replicas_seen = version;
+	s->shadowed = 0;
+	for (struct replica *r = replica_next(store, NULL); r != NULL; r = replica_next(store, r)) {
+		replica_status(r, &st);
+		claim(s, store, &st.group);
+	}
+}
+
+static void refuse_copy(struct shard *s, const struct shard *other)
+{
+	snprintf(s->problem, sizeof(s->problem),
+		 "it has the same UUID as %.160s; remove the copy from 'stores'", other->path);
+	s->must_close = true;
+	op_wake(&s->set->poll);
+}
+
+void placement_admit(struct shard *s, struct store *store)
+{
+	struct shard_set *set = s->set;
+	struct uuid identity;
+	uint32_t twin;
+
+	conductor_store_identity(store, &identity);
+	twin = shard_map_store(&set->map, &identity);
+	if (twin != SHARD_NONE && twin != s->number) {
+		refuse_copy(s, &set->shards[twin]);
+		if (set->authority == NULL) /* either one may be the stale copy */
+			refuse_copy(&set->shards[twin], s);
+		return;
+	}
+	if (twin == SHARD_NONE)
+		placement_forget(s); /* the groups of a store that this one replaces */
+	set->map.stores[s->number] = identity;
+	set->map.version++;
+	s->surveyed = true;
+	placement_claim(s, store);
+}
+
+static bool is_member(const struct shard_set *set, const struct uuid *group)
+{
+	const struct vg_view *v = authority_view(set->authority, group);
+
+	return v != NULL && vg_site_index(v, set->opts->id) >= 0;
+}
+
+void placement_release(struct shard *s)
+{
+	struct shard_map *map = &s->set->map;
+
+	for (uint32_t i = map->count; i-- > 0;) {
+		const struct shard_map_entry *e = &map->entries[i];
+
+		if (e->shard == s->number && !is_member(s->set, &e->group) &&
+		    !conductor_has_group(s->local.view.conductor, &e->group))
+			shard_map_remove(map, i);
+	}
+}
+
+void placement_forget(struct shard *s)
+{
+	struct shard_map *map = &s->set->map;
+
+	for (uint32_t i = map->count; i-- > 0;)
+		if (map->entries[i].shard == s->number)
+			shard_map_remove(map, i);
+	map->stores[s->number] = (struct uuid){{0}};
+	map->version++;
+	s->surveyed = false;
+	s->shadowed = 0;
+}
+
+uint32_t placement_count(const struct shard *s)
+{
+	uint32_t count = 0;
+
+	for (uint32_t i = 0; i < s->set->map.count; i++)
+		count += s->set->map.entries[i].shard == s->number;
+	return count;
+}
+
+struct shard *placement_choose(struct shard_set *set)
+{
+	struct shard *best = NULL;
+	uint64_t most = 0;
+
+	for (struct shard *s = set->shards; s < set->shards + set->map.shard_count; s++) {
+		uint64_t space = shard_space_per_group(s->writable_bytes, placement_count(s));
+
+		if (!shard_answers(s) || s->failed)
+			continue;
+		if (s->has_older_peer)
+			return s;
+		if (best == NULL || space > most) {
+			best = s;
+			most = space;
+		}
+	}
+	return best;
+}
+
+static uint32_t place(struct shard_set *set, const struct vg_view *v)
+{
+	const struct vg_site *self = &v->site[vg_site_index(v, set->opts->id)];
+	uint32_t named = shard_map_store(&set->map, &self->replica);
+	const struct shard *emptiest;
+
+	if (named != SHARD_NONE || set->map.incomplete)
+		return named;
+	/* If the view names no store, an empty one would look like a stale copy until the peer drops it. */
+	if (uuid_is_nil(&self->replica) && self->joined != 0 && vg_in_isr(v, self->id))
+		return SHARD_NONE;
+	emptiest = placement_choose(set);
+	return emptiest != NULL ? emptiest->number : SHARD_NONE;
+}
+
+void placement_update(struct shard_set *set)
+{
+	const struct vg_view *v;
+	bool incomplete = false;
+
+	for (const struct shard *s = set->shards; s < set->shards + set->map.shard_count; s++)
+		incomplete |= s->phase != SHARD_UNUSED && !s->surveyed;
+	set->map.version += set->map.incomplete != incomplete;
+	set->map.incomplete = incomplete;
+	if (set->authority == NULL || !authority_is_loaded(set->authority) ||
+	    (set->placed_views == authority_version(set->authority) &&
+	     set->placed_map == set->map.version))
+		return;
+	for (uint32_t i = 0; (v = authority_view_at(set->authority, i)) != NULL; i++) {
+		struct shard_map_entry e = {.group = v->vg, .shard = SHARD_NONE};
+
+		if (shard_map_find(&set->map, &v->vg) == NULL && is_member(set, &v->vg))
+			e.shard = place(set, v);
+		if (e.shard != SHARD_NONE)
+			shard_map_put(&set->map, &e);
+	}
+	set->placed_views = authority_version(set->authority);
+	set->placed_map = set->map.version;
+}

@@ -1,0 +1,129 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The state of a shard set.  Private to engine/site. */
+#ifndef TS_SITE_SHARD_STATE_H
+#define TS_SITE_SHARD_STATE_H
+
+#include "engine/port/clock.h"
+#include "engine/port/mailbox.h"
+#include "engine/quorum/authority_mirror.h"
+#include "engine/shard/shard_map.h"
+#include "engine/site/directory.h"
+#include "engine/site/shard_set.h"
+
+#define SITE_ALLOW_BYTES (64u * ALLOW_ENTRY_BYTES)
+
+enum shard_phase {
+	SHARD_UNUSED,
+	SHARD_NEW,
+	SHARD_OPENING,
+	SHARD_READY,
+	SHARD_RUNNING,
+	SHARD_STOPPING,
+	SHARD_CLOSED
+};
+
+/* What belongs to the shard's thread. */
+struct shard_local {
+	struct op op;
+	struct shard_view view;
+	struct site_opts opts;
+	struct disk *disk;
+	struct site *engine;
+	struct completion stopped;
+	bool must_open;
+	int open_rc;
+	bool rung; /* the bell is on its way */
+	struct list notices;
+	char nbd_allow[SITE_ALLOW_BYTES];
+	struct shard_map map;
+};
+
+/* Other fields belong to the site's thread.  During a call that thread waits, so the shard may use them. */
+struct shard {
+	struct shard_set *set;
+	struct shard_host *host;
+	uint32_t number;
+	char path[STORE_PATH_BYTES];
+	enum shard_phase phase;
+	char problem[STORE_PROBLEM_BYTES];
+	struct mail bell;
+	bool bell_taken, due, stalled;
+	bool must_close, must_reopen, must_remove;
+	bool surveyed; /* the map has its groups */
+	bool failed, has_older_peer;
+	uint64_t writable_bytes, replicas_seen, event_seen, sites_seen;
+	uint32_t shadowed;
+	struct authority_mirror mirror;
+	struct shard_local local;
+};
+
+struct nbd_front {
+	struct nbd_router router;
+	struct volume_info found; /* by the last lookup */
+	struct shard *found_at;
+};
+
+struct shard_set {
+	struct op op, poll; /* the second makes every shard due */
+	struct env *env;
+	struct mailbox *inbox;
+	struct timer timer;
+	const struct site_opts *opts;
+	uint64_t sites_version;
+	struct authority *authority; /* NULL until the site starts */
+	struct authority_watch watch;
+	struct completion *opened, *stopped;
+	struct mono_ns open_deadline;
+	bool stopping;
+	uint64_t placed_views, placed_map, shared_map; /* versions that have been acted on */
+	struct shard_directory directory;
+	struct nbd_front nbd;
+	struct shard_map map;
+	struct shard shards[SHARDS_MAX];
+	struct event_log events;
+};
+
+static inline bool shard_answers(const struct shard *s)
+{
+	return s->phase == SHARD_RUNNING && !s->stalled;
+}
+
+/* shard_set.c, for site.c.  `opened` fires when the stores have been tried; rc < 0 if none is usable. */
+void shard_set_begin(struct shard_set *set, const struct site_opts *opts,
+		     struct completion *opened);
+void shard_set_start(struct shard_set *set, struct authority *authority);
+void shard_set_stop(struct shard_set *set, struct completion *done);
+MUST_CHECK int shard_set_check_sites(struct shard_set *set, const struct site_opts *opts,
+				     char *text);
+struct shard *shard_set_first(struct shard_set *set); /* that answers; NULL: none does */
+void shard_report(struct shard *s, const char *from, const char *to);
+
+/* exchange.c.  Synchronizes site and shard, then runs `f` (may be NULL).  -ERR_TIMEOUT. */
+void shard_init(struct shard *s);
+int shard_call(struct shard *s, shard_function *f, void *arg);
+
+/* site.c, for exchange.c.  site_start_shard takes `authority`. */
+bool site_store_is_open(const struct site *s);
+void site_start_shard(struct site *s, struct authority *authority);
+
+/* placement.c.  The first three run during a call. */
+void placement_admit(struct shard *s, struct store *store);
+void placement_claim(struct shard *s, struct store *store);
+void placement_release(struct shard *s);
+void placement_forget(struct shard *s);
+void placement_update(struct shard_set *set);
+struct shard *placement_choose(struct shard_set *set); /* NULL: no store is usable */
+uint32_t placement_count(const struct shard *s);
+
+/* directory.c, nbd_front.c */
+void directory_init(struct shard_set *set);
+struct bdev nbd_front_bdev(struct shard_set *set);
+
+/* acceptor.c: the replication listener. */
+struct acceptor;
+MUST_CHECK int acceptor_open(struct shard_set *set, struct net *net, const char *address,
+			     struct acceptor **ret);
+void acceptor_stop(struct acceptor *a, struct completion *done);
+void acceptor_free(struct acceptor *a);
+
+#endif
