@@ -10,6 +10,7 @@ base_sources = files(
   'heap.c',
   'hist.c',
   'log.c',
+  'memory.c',
   'op.c',
   'pack.c',
   'quantity.c',

@@ -9,6 +9,8 @@
  *              D2  Nothing is read or written before we hold the lock on this very descriptor.
  *              D3  moved counts bytes transferred; a request completes 0 only when it equals bytes.
  *              D4  A failed flush is reported once and never retried here (STYLE 16).
+ *              D5  One fdatasync is in flight at a time.  It serves the requests that needed one before it was
+ *                  submitted, and all of them get its result.
  * Ownership.   The descriptor and its lock are ours until close; requests are borrowed until done.
  * Failure.     Short transfers go on where they stopped; a read at the end of a truncated file and
  *              a write of nothing are -ERR_IO.  A discard that the device refuses is done: it
@@ -57,6 +59,11 @@ struct uring_disk {
 	bool direct;
 	bool dsync;   /* RWF_DSYNC makes one write durable (D1) */
 	bool discard; /* still worth asking for */
+	struct {
+		struct op op;
+		struct uring_req req;
+		struct list waiting, served; /* of transfer.req.link */
+	} flush;
 };
 
 /* Lives in disk_req.private. */
@@ -65,7 +72,6 @@ struct transfer {
 	struct uring_disk *disk;
 	uint32_t moved; /* D3 */
 	uint16_t retries;
-	uint16_t syncing; /* the write is there; its fdatasync is under way */
 };
 
 _Static_assert(sizeof(struct transfer) <= sizeof(((struct disk_req *)NULL)->private),
@@ -79,6 +85,7 @@ static void disk_features(struct uring_disk *d);
 static void disk_submit_req(struct disk *disk, struct disk_req *req);
 static void disk_extend(struct uring_disk *d, struct disk_req *req);
 static void extend_done(struct disk_req *req, struct transfer *t, int res);
+static void flush_init(struct uring_disk *d);
 static void transfer_prep(struct uring_req *r, struct io_uring_sqe *sqe);
 static void transfer_prep_data(struct transfer *t, struct disk_req *req, struct io_uring_sqe *sqe);
 static void transfer_done(struct uring_req *r, int res);
@@ -110,6 +117,7 @@ int uring_disk_open(struct uring_loop *loop, const char *path,
 	if (rc < 0)
 		goto err_after_fd;
 	disk_features(d);
+	flush_init(d);
 	*ret_disk = &d->disk;
 	return 0;
 
@@ -131,6 +139,7 @@ void uring_disk_close(struct disk **disk)
 		return;
 	d = container_of(*disk, struct uring_disk, disk);
 	assert(d->in_flight == 0);
+	op_unqueue(&d->flush.op);
 	close(d->fd);
 	free(d->path);
 	free(d);
@@ -380,6 +389,61 @@ static void extend_done(struct disk_req *req, struct transfer *t, int res)
 	transfer_finish(req, t, 0);
 }
 
+/* --- flushing (D5) --- */
+
+static void flush_prep(struct uring_req *r, struct io_uring_sqe *sqe)
+{
+	io_uring_prep_fsync(sqe, container_of(r, struct uring_disk, flush.req)->fd, IORING_FSYNC_DATASYNC);
+}
+
+/* Runs as an operation, so that all writes that completed in this turn share the flush. */
+static void flush_step(struct op *op)
+{
+	struct uring_disk *d = container_of(op, struct uring_disk, flush.op);
+	struct list_link *link;
+
+	if (!list_empty(&d->flush.served) || list_empty(&d->flush.waiting))
+		return; /* wait: the flush in flight, or a request */
+	while ((link = list_pop_front(&d->flush.waiting)) != NULL)
+		list_push_back(&d->flush.served, link);
+	uring_submit(d->loop, &d->flush.req);
+}
+
+static void flush_done(struct uring_req *r, int res)
+{
+	struct uring_disk *d = container_of(r, struct uring_disk, flush.req);
+	int rc = res >= 0 ? 0 : res == -ENOSPC ? -ERR_FULL : -ERR_IO;
+	struct list_link *link;
+
+	if (res < 0)
+		log_error(uring_log(d->loop), "disk", "cannot flush %s: %s", d->path, strerror(-res));
+	/* The kernel reports a lost write once, and it may be one that waits for the next flush.  D4 */
+	while ((link = list_pop_front(&d->flush.served)) != NULL ||
+	       (res < 0 && (link = list_pop_front(&d->flush.waiting)) != NULL)) {
+		struct transfer *t = container_of(link, struct transfer, req.link);
+
+		transfer_finish(container_of(t, struct disk_req, private), t, rc);
+	}
+	if (!list_empty(&d->flush.waiting))
+		op_wake(&d->flush.op);
+}
+
+static void flush_init(struct uring_disk *d)
+{
+	op_init(&d->flush.op, uring_loop_env(d->loop)->ready, flush_step);
+	d->flush.req.prep = flush_prep;
+	d->flush.req.done = flush_done;
+	list_init(&d->flush.waiting);
+	list_init(&d->flush.served);
+}
+
+static void flush_for(struct transfer *t)
+{
+	list_link_init(&t->req.link);
+	list_push_back(&t->disk->flush.waiting, &t->req.link);
+	op_wake(&t->disk->flush.op);
+}
+
 /* --- requests --- */
 
 static void disk_submit_req(struct disk *disk, struct disk_req *req)
@@ -393,18 +457,18 @@ static void disk_submit_req(struct disk *disk, struct disk_req *req)
 	t->disk = d;
 	t->moved = 0;
 	t->retries = 0;
-	t->syncing = 0;
 	t->req.prep = transfer_prep;
 	t->req.done = transfer_done;
 	d->in_flight++;
 	if (req->kind == DISK_EXTEND)
 		disk_extend(d, req);
-	else if (req->kind != DISK_FLUSH &&
-		 (req->off > disk->bytes || req->bytes > disk->bytes - req->off))
+	else if (req->kind == DISK_FLUSH)
+		flush_for(t);
+	else if (req->off > disk->bytes || req->bytes > disk->bytes - req->off)
 		transfer_finish(req, t, -ERR_IO);
 	else if (req->kind == DISK_DISCARD && (!d->discard || req->bytes == 0))
 		transfer_finish(req, t, 0);
-	else if (req->kind != DISK_FLUSH && req->bytes == 0)
+	else if (req->bytes == 0)
 		transfer_finish(req, t, 0);
 	else
 		uring_submit(d->loop, &t->req);
@@ -419,14 +483,10 @@ static void transfer_prep(struct uring_req *r, struct io_uring_sqe *sqe)
 	switch (req->kind) {
 	case DISK_READ:
 	case DISK_WRITE:
-		if (t->syncing != 0)
-			io_uring_prep_fsync(sqe, fd, IORING_FSYNC_DATASYNC);
-		else
-			transfer_prep_data(t, req, sqe);
+		transfer_prep_data(t, req, sqe);
 		return;
 	case DISK_FLUSH:
-		io_uring_prep_fsync(sqe, fd, IORING_FSYNC_DATASYNC);
-		return;
+		break;
 	case DISK_DISCARD:
 		io_uring_prep_fallocate(sqe, fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
 					(off_t)req->off, (off_t)req->bytes);
@@ -477,7 +537,7 @@ static void transfer_done(struct uring_req *r, int res)
 {
 	struct transfer *t = container_of(r, struct transfer, req);
 	struct disk_req *req = container_of(r, struct disk_req, private);
-	bool data = (req->kind == DISK_READ || req->kind == DISK_WRITE) && t->syncing == 0;
+	bool data = req->kind == DISK_READ || req->kind == DISK_WRITE;
 
 	if ((res == -EAGAIN || res == -EINTR) && t->retries < RETRIES_MAX && data) {
 		t->retries++;
@@ -496,9 +556,7 @@ static void transfer_done(struct uring_req *r, int res)
 	if (res < 0 || (data && res == 0)) {
 		log_error(uring_log(t->disk->loop), "disk", "%s: %s of %llu bytes at %llu: %s",
 			  t->disk->path,
-			  t->syncing != 0 || req->kind == DISK_FLUSH ? "flush"
-			  : req->kind == DISK_READ		     ? "read"
-								     : "write",
+			  req->kind == DISK_READ ? "read" : "write",
 			  (unsigned long long)req->bytes, (unsigned long long)req->off,
 			  res < 0 ? strerror(-res) : "unexpected end of file");
 		transfer_finish(req, t, res == -ENOSPC ? -ERR_FULL : -ERR_IO); /* D4 */
@@ -512,8 +570,7 @@ static void transfer_done(struct uring_req *r, int res)
 			return;
 		}
 		if (req->kind == DISK_WRITE && (req->flags & DISK_FUA) != 0 && !t->disk->dsync) {
-			t->syncing = 1; /* D1 */
-			uring_submit(t->disk->loop, r);
+			flush_for(t); /* D1 */
 			return;
 		}
 	}

@@ -28,6 +28,7 @@
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/memory.h"
 #include "engine/base/op.h"
 #include "engine/base/types.h"
 #include "engine/port/clock.h"
@@ -410,6 +411,7 @@ static void ring_register_arena(struct uring_loop *l)
 	buf_pool_arena(l->env.bufs, &base, &bytes);
 	if (bytes > (uint64_t)FIXED_COUNT_MAX << FIXED_SHIFT)
 		return;
+	memory_advise_huge(base, bytes); /* registering makes all of it resident anyway */
 	while (at < bytes) {
 		uint64_t part = bytes - at;
 

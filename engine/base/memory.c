@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Large I/O buffers in transparent huge pages.
+ *
+ * The kernel pins each page of a direct transfer and describes each to the device.  With huge pages
+ * a large transfer is one segment, and small ones miss the TLB less often.  The advice is optional:
+ * where the kernel ignores it, the buffers work as ordinary memory.
+ */
+#include "engine/base/memory.h"
+
+#include <stdlib.h>
+#include <sys/mman.h>
+
+#include "engine/base/types.h"
+
+#define HUGE_PAGE_BYTES ((size_t)2 << 20)
+
+void memory_advise_huge(void *base, size_t bytes)
+{
+	(void)madvise(base, bytes, MADV_HUGEPAGE);
+}
+
+void *memory_alloc_huge(size_t bytes)
+{
+	void *base;
+
+	if (posix_memalign(&base, bytes < HUGE_PAGE_BYTES ? BLOCK_BYTES : HUGE_PAGE_BYTES, bytes) !=
+	    0)
+		return NULL;
+	if (bytes >= HUGE_PAGE_BYTES)
+		memory_advise_huge(base, bytes);
+	return base;
+}

@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Allocation of large I/O buffers. */
+#ifndef TS_BASE_MEMORY_H
+#define TS_BASE_MEMORY_H
+
+#include <stddef.h>
+
+/*
+ * Uninitialized memory, aligned for direct I/O; release it with free().  Returns NULL if there is
+ * none.  It becomes resident in steps of up to 2 MiB, so use it only for densely used buffers.
+ */
+void *memory_alloc_huge(size_t bytes);
+
+/* Prefer huge pages for a range that has not been touched yet. */
+void memory_advise_huge(void *base, size_t bytes);
+
+#endif
