@@ -10,6 +10,8 @@
  *                  (replica_delay_us), and would wait longer for less of it.
  *              BE3 Nothing waits when no journal is written: the bound is for clients, not for the disk.
  *              BE4 Requests begin in the order in which they came; each completes after the disk completed it.
+ *              BE5 Within BESIDE_BYTES, a journal write admits a request for each of its blocks, so that destaging keeps up
+ *                  with batches of random writes.
  * Ownership.   Requests are their owner's until done, as on any disk.
  * Failure.     The disk's answer, passed on.
  * Limits.      SLOTS requests in flight; the queue is as long as its owners have requests.
@@ -44,6 +46,7 @@ struct beside {
 	struct mono_ns at; /* of their last write */
 	uint32_t reqs;	   /* begun since */
 	uint64_t bytes;
+	uint64_t blocks; /* of that write */
 	struct mono_ns ended; /* the last own request */
 	struct timer timer;
 };
@@ -114,7 +117,7 @@ bool replica_is_destaging(const struct replica *r, uint64_t ns)
 /* BE2: 1 while there is time. */
 static uint64_t haste(const struct beside *b)
 {
-	uint32_t most = 0;
+	uint32_t most = write_cache_pressure(b->s->write_cache) / 4;
 
 	LIST_FOR_EACH(link, &b->s->entries) {
 		const struct replica_entry *e = container_of(link, struct replica_entry, link);
@@ -147,6 +150,8 @@ static bool may_begin(struct beside *b, const struct disk_req *req)
 	if (b->in_flight < BESIDE_FLIGHT &&
 	    (b->reqs == 0 || (b->reqs < BESIDE_REQS && b->bytes + req->bytes <= BESIDE_BYTES)))
 		return true; /* BE1 */
+	if (b->reqs < b->blocks && b->bytes + req->bytes <= BESIDE_BYTES)
+		return true; /* BE5 */
 	b->journals = !is_quiet(b);
 	if (!b->journals)
 		return true;
@@ -216,6 +221,7 @@ static void front_submit(struct disk *disk, struct disk_req *req)
 	b->at = clock_now(b->s->env->clock);
 	b->journals = true;
 	b->reqs = 0;
+	b->blocks = req->bytes / BLOCK_BYTES;
 	b->bytes = 0;
 	if (b->first != NULL)
 		op_wake(&b->op);

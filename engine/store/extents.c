@@ -76,3 +76,28 @@ void extents_index(struct index *x, const struct journal_uncommitted *u,
 	}
 	assert(rc == 0); /* EX2 */
 }
+
+void extents_cache(struct write_cache_user *cached, const struct journal_uncommitted *u,
+		   const struct extents_clip *clip, const struct record *rec)
+{
+	struct record_runs runs;
+
+	record_runs(u->header, &u->view, &runs);
+	for (uint32_t i = 0; i < u->view.extent_count; i++) {
+		struct record_extent e = record_extent_at(u->header, &u->view, i);
+		struct index_item item = {.volume = e.volume, .lsn = {u->view.begin.v + i}};
+
+		for (uint32_t b = 0; b < clip->count[i] && e.kind == EXTENT_DATA; b++) {
+			uint32_t nth = e.payload_block + b;
+			struct iovec data;
+
+			item.block = e.block + b;
+			item.off = record_block_off(&runs, &u->place.chunks, u->place.off, nth,
+						    u->view.payload_blocks, NULL);
+			if (item.off != u->place.off + (uint64_t)(1 + nth) * BLOCK_BYTES)
+				continue;
+			(void)record_payload_iov(rec, nth, 1, &data);
+			write_cache_put(cached, &item, data.iov_base);
+		}
+	}
+}

@@ -9,6 +9,7 @@
 #include "engine/store/index.h"
 #include "engine/store/journal.h"
 #include "engine/store/replica.h"
+#include "engine/store/write_cache.h"
 
 /* How many blocks of each extent of a record lie in their volume. */
 struct extents_clip {
@@ -22,5 +23,9 @@ uint64_t extents_need(const struct journal_uncommitted *u, const struct extents_
 /* Put them in; there is room for extents_need. */
 void extents_index(struct index *x, const struct journal_uncommitted *u,
 		   const struct extents_clip *clip);
+
+/* Copy the blocks that lie in the journal itself; those in chunks of their own are not destaged. */
+void extents_cache(struct write_cache_user *cached, const struct journal_uncommitted *u,
+		   const struct extents_clip *clip, const struct record *rec);
 
 #endif

@@ -473,6 +473,8 @@ static int idle_step(struct fold *f)
 {
 	if (f->stopped || f->s->failed || !f->s->ready || f->s->opts.read_only)
 		return 1;
+	/* A window, and what is written while it runs, then fit the journal without throttling. */
+	write_cache_set_target(f->s->write_cache, space_journal_share_bytes(f->s->space) / 5 * 2);
 	turns_run(f);
 	if (f->checkpoint_waits.count > 0) {
 		start_checkpoint(f);
@@ -599,6 +601,7 @@ static int window_begin(struct fold *f)
 		w->items_max = need;
 	}
 	w->upto = entry_upto(f->entry); /* F1 */
+	replica_cached(f->r)->destaging = w->upto;
 	index_window_begin(x, w);
 	f->taking = true;
 	return 0;
@@ -699,6 +702,7 @@ static void window_end(struct fold *f, int rc)
 				 f->window.upto); /* F2: nothing is left by now */
 		assert(f->window.upto.v >= e->folded.v);
 		e->folded = f->window.upto;
+		write_cache_drop_below(replica_cached(f->r), e->folded);
 		ledger_settle(f->r, e->folded);
 		merge_suggest(f->s->merge, false);
 		e->retry.v = 0;

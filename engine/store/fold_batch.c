@@ -28,6 +28,7 @@
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/memory.h"
 #include "engine/base/saturate.h"
 #include "engine/port/clock.h"
 #include "engine/store/breath.h"
@@ -58,7 +59,7 @@ int fold_batch_open(struct store *s, struct fold_batch **ret_batch)
 		return -ERR_NOMEM;
 	b->s = s;
 	op_init(&b->op, s->env->ready, batch_step);
-	b->data = aligned_alloc(BLOCK_BYTES, BATCH_BLOCKS * BLOCK_BYTES);
+	b->data = memory_alloc_huge(BATCH_BLOCKS * BLOCK_BYTES);
 	b->scratch = aligned_alloc(BLOCK_BYTES, BLOCK_BYTES);
 	if (b->data == NULL || b->scratch == NULL) {
 		fold_batch_close(&b);
@@ -186,7 +187,7 @@ static int write_step(struct fold_batch *b)
 static void order_make(struct fold_batch *b, bool home)
 {
 	batch_order_clear(b);
-	batch_order_add(b, 0, b->block_count);
+	batch_order_add(b, home);
 	batch_order_by(b, home);
 }
 
@@ -254,9 +255,9 @@ static void finish(struct fold_batch *b, int rc)
 /* Fill the batch from the window: 0: filled or nothing left; 1: go on in the next turn. */
 static int gather(struct fold_batch *b)
 {
-	uint32_t begin = b->leaf_count;
+	uint32_t leaves = b->leaf_count + LEAVES_PER_STEP, blocks = b->block_count + BLOCKS_PER_STEP;
 
-	for (uint32_t i = 0; i < SKIPS_PER_STEP && b->leaf_count < begin + LEAVES_PER_STEP; i++)
+	for (uint32_t i = 0; i < SKIPS_PER_STEP && b->leaf_count < leaves && b->block_count < blocks; i++)
 		if (b->leaf_count == BATCH_LEAVES || b->slots > b->s->cache->page_count / 3 ||
 		    b->at == b->item_count || !gather_leaf(b))
 			return 0;
@@ -336,6 +337,21 @@ static bool reserves(const struct fold_batch *b, const struct batch_leaf *l, uin
 	return false;
 }
 
+/* Block k of the leaf that is being gathered. */
+static void gather_data(struct fold_batch *b, const struct index_item *it, uint32_t k)
+{
+	uint8_t *data = b->data + (uint64_t)b->block_count * BLOCK_BYTES;
+
+	b->blocks[b->block_count++] = (struct batch_block){
+		.from = it->off,
+		.crc = it->crc,
+		.volume = it->volume,
+		.leaf = (uint16_t)b->leaf_count,
+		.block = (uint16_t)k,
+		.cached = b->maps == NULL && write_cache_take(replica_cached(b->r), it, data) &&
+			  crc32c(data, BLOCK_BYTES) == it->crc};
+}
+
 /* Take the items of one leaf; false: they do not fit this batch any more. */
 static bool gather_leaf(struct fold_batch *b)
 {
@@ -375,13 +391,8 @@ static bool gather_leaf(struct fold_batch *b)
 	for (uint32_t k = 0; k < LEAF_BLOCKS && data > 0; k++) {
 		const struct index_item *it = l->wins[k] == 0 ? NULL : &b->items[l->wins[k] - 1];
 
-		if (it == NULL || it->kind != INDEX_DATA || is_adopted(l, k))
-			continue;
-		b->blocks[b->block_count++] = (struct batch_block){.from = it->off,
-								   .crc = it->crc,
-								   .volume = it->volume,
-								   .leaf = (uint16_t)b->leaf_count,
-								   .block = (uint16_t)k};
+		if (it != NULL && it->kind == INDEX_DATA && !is_adopted(l, k))
+			gather_data(b, it, k);
 	}
 	b->at = end;
 	b->leaf_count++;
@@ -488,12 +499,12 @@ static int verify(struct fold_batch *b)
 		return -ERR_CORRUPT;
 	}
 	for (uint32_t n = 0; b->verified < b->block_count; b->verified++) {
-		if (n++ == BLOCKS_PER_STEP)
+		if (!b->blocks[b->verified].cached && n++ == BLOCKS_PER_STEP)
 			return breathe(b);
 		k = &b->blocks[b->verified];
 		data = b->data + (uint64_t)b->verified * BLOCK_BYTES;
 		k->zero = block_is_zeroes(data, k->crc); /* FB6 */
-		if (crc32c(data, BLOCK_BYTES) == k->crc)
+		if (k->cached || crc32c(data, BLOCK_BYTES) == k->crc)
 			continue;
 		b->mend.off = k->from;
 		b->mend.q = (struct repair_request){

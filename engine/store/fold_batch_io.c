@@ -24,10 +24,10 @@ void batch_order_clear(struct fold_batch *b)
 	b->order_count = b->next = 0;
 }
 
-void batch_order_add(struct fold_batch *b, uint32_t first, uint32_t count)
+void batch_order_add(struct fold_batch *b, bool home)
 {
-	for (uint32_t i = first; i < first + count; i++)
-		if (!b->blocks[i].zero)
+	for (uint32_t i = 0; i < b->block_count; i++)
+		if (home ? !b->blocks[i].zero : !b->blocks[i].cached)
 			b->order[b->order_count++] = (uint16_t)i;
 }
 

@@ -57,6 +57,7 @@ struct batch_block {
 	uint16_t leaf;	/* index in leaves */
 	uint16_t block; /* in the leaf */
 	bool zero;	/* FB6 */
+	bool cached;	/* its data came from the write cache */
 };
 
 /* An entry of a leaf that gets data. */
@@ -107,8 +108,8 @@ struct fold_batch {
 /* --- fold_batch_io.c --- */
 
 void batch_order_clear(struct fold_batch *b);
-/* These blocks are to be read or written. */
-void batch_order_add(struct fold_batch *b, uint32_t first, uint32_t count);
+/* The blocks that have to be written, or read. */
+void batch_order_add(struct fold_batch *b, bool home);
 /* Sorted by where they go, or come from. */
 void batch_order_by(struct fold_batch *b, bool home);
 /* As many requests as there is room for, of what is next in order. */

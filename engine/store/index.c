@@ -70,11 +70,12 @@ static enum index_grain key_grain(uint64_t key)
 
 static uint32_t bucket_of(const struct index *x, uint64_t key)
 {
-	uint64_t h = key * 0x9e3779b97f4a7c15ull;
+	uint64_t h = key / CHUNK_BLOCKS * 0x9e3779b97f4a7c15ull;
 
 	h ^= h >> 32;
 	h *= 0xd6e8feb86659fd93ull;
-	return (uint32_t)(h >> 32) & x->bucket_mask;
+	/* Adjacent blocks get adjacent buckets, which saves large writes most cache misses. */
+	return (uint32_t)((h >> 32) + key % CHUNK_BLOCKS) & x->bucket_mask;
 }
 
 static uint32_t leaf_slot(uint32_t volume, uint64_t leaf_no)

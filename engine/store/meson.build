@@ -29,6 +29,7 @@ journal_sources = files(
   'labels.c',
   'label_table.c',
   'volume_create.c',
+  'write_cache.c',
 )
 space_sources = files(
   'beside.c',

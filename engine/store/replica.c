@@ -53,6 +53,7 @@ int replica_make(struct store *s, const struct replica_spec *spec, struct replic
 	list_link_init(&r->link);
 	replica_snaps_init(r);
 	ledger_init(r);
+	write_cache_join(s->write_cache, &r->cached);
 	r->fold_cap.v = r->stable.v = UINT64_MAX;
 	for (uint32_t i = 0; i < REPLICA_PINS; i++)
 		r->pins[i].v = UINT64_MAX;
@@ -117,6 +118,7 @@ void replica_abandon(struct replica **replica)
 	replica_snaps_free(r);
 	label_set_clear(&r->labels.set);
 	journal_abandon(&r->journal);
+	write_cache_drop_below(&r->cached, (struct lsn){UINT64_MAX});
 	index_close(&r->index);
 	replica_jobs_close(r);
 	free(r->destroy);
@@ -128,6 +130,11 @@ void replica_abandon(struct replica **replica)
 struct index *replica_index(struct replica *r)
 {
 	return r->index;
+}
+
+struct write_cache_user *replica_cached(struct replica *r)
+{
+	return &r->cached;
 }
 
 struct map *replica_map(struct replica *r, uint32_t volume)
@@ -591,6 +598,8 @@ bool replica_fold_wanted(const struct replica *r)
 	if (!list_empty(&r->snaps.marks))
 		return true; /* a snapshot holds index entries back, a restore holds readers back */
 	if (r->was_full || index_count(r->index) > index_max(r->index) / 2 || journal_fill(r) > 500)
+		return true;
+	if (write_cache_wants_destage(&r->cached))
 		return true;
 	if (!space_journals_are_few(r->s->space) && journal_full_segments(r->journal) > 0 &&
 	    space_journal_used_bytes(r->s->space) > space_journal_share_bytes(r->s->space) / 2)

@@ -67,6 +67,7 @@ static int index_make_room(struct replica *r, uint64_t need, bool may_grow)
 
 static int apply_write(struct replica *r, const struct journal_uncommitted *u, bool may_grow)
 {
+	const struct record *rec = journal_record_in_memory(r->journal, u->view.begin);
 	struct extents_clip in;
 	int rc;
 
@@ -74,6 +75,8 @@ static int apply_write(struct replica *r, const struct journal_uncommitted *u, b
 	rc = index_make_room(r, extents_need(u, &in), may_grow);
 	if (rc == 0)
 		extents_index(r->index, u, &in);
+	if (rc == 0 && rec != NULL)
+		extents_cache(&r->cached, u, &in, rec);
 	return rc;
 }
 

@@ -9,6 +9,7 @@
 #include "engine/store/checkpoint.h"
 #include "engine/store/index.h"
 #include "engine/store/map.h"
+#include "engine/store/write_cache.h"
 
 /* Make the in-memory replica of a checkpointed root (maps opened by map_open); nothing is read yet. */
 MUST_CHECK int replica_from_root(struct store *s, const struct replica_root *root,
@@ -37,6 +38,7 @@ void replica_checkpointed(struct replica *r, const struct replica_root *root);
  * (journal_root of replica_to_root uses it). */
 
 struct index *replica_index(struct replica *r);
+struct write_cache_user *replica_cached(struct replica *r);
 struct map *replica_map(struct replica *r,
 			uint32_t volume); /* NULL: no such volume (deleted: skip its items) */
 struct lsn replica_commit_lsn(const struct replica *r);

@@ -18,6 +18,7 @@
 #include "engine/store/stall.h"
 #include "engine/store/store_parts.h"
 #include "engine/store/volume_create.h"
+#include "engine/store/write_cache.h"
 
 #define REPLICA_SPACE_WAITERS_MAX 16u
 #define READ_JOBS 32u
@@ -110,6 +111,7 @@ struct replica {
 
 	struct journal *journal;
 	struct index *index;
+	struct write_cache_user cached;
 	struct rvolume volumes[VOLUMES_MAX];
 	uint32_t volume_count; /* one more than the highest used slot */
 	struct epoch_entry epochs[EPOCHS_MAX];

@@ -8,7 +8,7 @@
  *              ST3 A tree of a replica that leaves is a ghost in the same step.
  * States.      created -> ready (open.c) -> failed | closing -> gone.
  * Ownership.   Owns superblocks, space, cache, worker and replicas.
- * Limits.      memory_bytes: 3/8 for indexes, 1/2 for map pages, the rest for tables and buffers.
+ * Limits.      memory_bytes: 1/8 for indexes, 3/4 for map pages and the write cache, the rest for tables and buffers.
  */
 #include "engine/store/store.h"
 
@@ -39,6 +39,7 @@
 #define MEMORY_MIN (8ull << 20)
 #define INDEX_ENTRY_BYTES 56u /* entry and its share of the buckets */
 #define INDEX_ENTRIES_MIN 4096u
+#define DATA_PER_MAP_BYTE 512u
 #define RECORDS_MAX 512u
 #define WAITS_STEP 16u
 #define GIVE_NS_MAX (5 * SEC_NS) /* a reader may hold what was given up for longer */
@@ -112,7 +113,7 @@ int store_create_parts(struct store *s)
 {
 	const struct disk_super *super = supers_content(s->supers);
 	struct map_cache_opts co = {.env = s->env, .disk = s->disk, .mutant = s->opts.mutant};
-	uint64_t memory;
+	uint64_t memory, maps;
 	int rc;
 
 	memcpy(s->uuid.b, super->store, sizeof(s->uuid.b));
@@ -130,13 +131,17 @@ int store_create_parts(struct store *s)
 	memory = space_memory_bytes(s->space);
 	memory = s->opts.memory_bytes > memory + MEMORY_MIN ? s->opts.memory_bytes - memory
 							    : MEMORY_MIN;
-	s->index_max = (uint32_t)(memory / 8 * 3 / INDEX_ENTRY_BYTES);
+	s->index_max = (uint32_t)(memory / 8 / INDEX_ENTRY_BYTES);
 	co.space = s->space;
 	co.store = s->uuid;
 	co.disk_bytes = super_disk_bytes(super);
+	/* The write cache gets the memory that the maps of a small store cannot use. */
+	maps = min_u64(memory / 2, memory / 4 + MEMORY_MIN / 4 + co.disk_bytes / DATA_PER_MAP_BYTE);
 	/* The counts of blocks that snapshots share take up to a byte per block. */
-	co.memory_bytes = memory / 2 - min_u64(memory / 4, co.disk_bytes / BLOCK_BYTES);
+	co.memory_bytes = maps - min_u64(memory / 4, co.disk_bytes / BLOCK_BYTES);
 	rc = map_cache_open(&co, &s->cache);
+	if (rc == 0)
+		rc = write_cache_open(memory / 4 * 3 - maps, &s->write_cache);
 	if (rc == 0)
 		rc = record_pool_open(RECORDS_MAX, &s->records);
 	if (rc == 0)
@@ -200,6 +205,7 @@ void store_free(struct store **sp)
 		map_destroy(&m);
 	}
 	record_pool_close(&s->records);
+	write_cache_close(&s->write_cache);
 	map_cache_close(&s->cache, s->abandoned);
 	space_close(&s->space);
 	supers_close(&s->supers, s->abandoned);

@@ -66,6 +66,7 @@ struct store {
 	struct supers *supers;
 	struct space *space;
 	struct map_cache *cache;
+	struct write_cache *write_cache;
 	struct record_pool *records;
 	struct checkpoint *checkpoint;
 	struct fold *fold;
