@@ -19,6 +19,7 @@
 #include "engine/group/survey.h"
 #include "engine/group/tenure.h"
 #include "engine/ops/sweep.h"
+#include "engine/policy/commit_delay.h"
 #include "engine/port/clock.h"
 #include "engine/quorum/authority.h"
 #include "engine/quorum/rules.h"
@@ -256,6 +257,7 @@ struct group_io {
 	struct list
 		parked; /* reads that wait for a lease or its confirmation, struct volume_io.link */
 	struct mono_ns pace_until;
+	struct commit_delay commit_delay;
 	struct lsn told_commit;
 };
 

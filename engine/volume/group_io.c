@@ -19,6 +19,7 @@
 #include "engine/base/counters.h"
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
+#include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/volume/io.h"
 
@@ -191,6 +192,17 @@ static void group_answer_stable(struct group *g, struct lsn stable)
 	}
 }
 
+static void group_note_commit(struct group *g, const struct flight *f)
+{
+	struct commit_sample sample = {.now = clock_now(g->c->env->clock),
+				       .requests = f->record->view.extent_count,
+				       .blocks = f->blocks,
+				       .queued_blocks = g->io.queued_blocks};
+
+	sample.latency_ns = sample.now.v - f->at.v;
+	commit_delay_committed(&g->io.commit_delay, &sample);
+}
+
 /* P1: in LSN order. */
 static void group_answer(struct group *g, const struct replica_status *now)
 {
@@ -201,6 +213,7 @@ static void group_answer(struct group *g, const struct replica_status *now)
 
 		if (f->end.v > now->visible.v || f->record == g->io.stuck)
 			return;
+		group_note_commit(g, f);
 		list_remove(&f->link);
 		while ((n = list_pop_front(&f->ios)) != NULL) {
 			struct volume_io *io = container_of(n, struct volume_io, link);
@@ -261,16 +274,19 @@ static bool group_may_seal(struct group *g)
 		g->io.flight_blocks < SEAL_EAGER_FLIGHT_BLOCKS);
 }
 
-/* Slow writers down smoothly while the journal fills. */
+/* Slow writers down smoothly while the journal fills, and let a batch form. */
 static bool group_paced(struct group *g, struct replica *r)
 {
 	uint64_t now = clock_now(g->c->env->clock).v;
+	uint64_t until = g->io.pace_until.v;
 	uint32_t delay_us;
 
-	if (now < g->io.pace_until.v) {
+	if (commit_delay_holds(&g->io.commit_delay, (struct mono_ns){now}, g->io.queued_blocks))
+		until = max_u64(until, g->io.commit_delay.until.v);
+	if (now < until) {
 		if (!timer_armed(&g->wait.pace) && !completion_armed(&g->wait.pace.done)) {
 			completion_arm(&g->wait.pace.done, &g->op, W_PACE);
-			g->wait.pace.deadline = g->io.pace_until;
+			g->wait.pace.deadline.v = until;
 			clock_timer_arm(g->c->env->clock, &g->wait.pace);
 		}
 		return true;
