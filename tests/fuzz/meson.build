@@ -37,7 +37,7 @@ executable('etcd_fuzz', 'etcd_fuzz.c',
                  '../../engine/quorum/fsm.c', '../../engine/quorum/fsm_codec.c'), link_with: fuzz_base,
            include_directories: root_inc, dependencies: [dep_isal, dep_jansson, dep_zstd, dep_jansson], c_args: fuzz_args, link_args: fuzz_args,
            build_by_default: true)
-executable('store_fuzz', 'store_fuzz.c', files('../../proto/store.c', '../../engine/store/root_codec.c'), link_with: fuzz_base,
+executable('store_fuzz', 'store_fuzz.c', files('../../proto/store.c', '../../engine/store/checkpoint/root_codec.c'), link_with: fuzz_base,
            include_directories: root_inc, dependencies: [dep_isal, dep_jansson, dep_zstd], c_args: fuzz_args, link_args: fuzz_args,
            build_by_default: true)
 executable('pack_fuzz', 'pack_fuzz.c', link_with: fuzz_base,

@@ -9,7 +9,7 @@
 
 #include "engine/base/assert.h"
 #include "engine/base/attr.h"
-#include "engine/store/root_codec.h"
+#include "engine/store/checkpoint/root_codec.h"
 #include "proto/store.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

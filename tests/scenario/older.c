@@ -8,8 +8,8 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
-#include "engine/store/map_edit.h"
-#include "engine/store/replica_fold.h"
+#include "engine/store/map/map_edit.h"
+#include "engine/store/replica/replica_fold.h"
 #include "engine/store/snapshot.h"
 #include "proto/repl.h"
 #include "proto/store.h"

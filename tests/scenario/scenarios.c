@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "engine/base/err.h"
-#include "engine/store/replica_fold.h"
+#include "engine/store/replica/replica_fold.h"
 #include "proto/repl.h"
 #include "tests/scenario/clients.h"
 #include "tests/scenario/crossed.h"

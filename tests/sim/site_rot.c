@@ -12,10 +12,10 @@
 #include "engine/base/counters.h"
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
-#include "engine/store/map_cache.h"
-#include "engine/store/map_edit.h"
-#include "engine/store/replica_fold.h"
-#include "engine/store/snapshot_state.h"
+#include "engine/store/map/map_cache.h"
+#include "engine/store/map/map_edit.h"
+#include "engine/store/replica/replica_fold.h"
+#include "engine/store/snapshot/snapshot_state.h"
 #include "tests/sim/site_sim.h"
 
 #define ROTS 12u

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # Tests of repl alone: the store is a fake (fake_store.c), so repl's sources are compiled in without it.
-repl_test_lib = static_library('repl_under_test', repl_sources, '../../../engine/store/record.c',
+repl_test_lib = static_library('repl_under_test', repl_sources, '../../../engine/store/journal/record.c',
                                'fake_labels.c', 'fake_space.c', 'fake_store.c', 'sites.c', include_directories: root_inc,
                                dependencies: [base_dep, proto_dep, policy_dep, testlib_dep, dep_check],
                                build_by_default: false)

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
-#include "engine/store/replica_state.h"
+#include "engine/store/replica/replica_state.h"
 #include "engine/store/snapshot_catalog.h"
 #include "tests/unit/store/check_bench.h"
 #include "tests/unit/store/snapshot_bench.h"

@@ -8,11 +8,11 @@
 #include <unistd.h>
 
 #include "engine/base/err.h"
-#include "engine/store/replica_fold.h"
-#include "engine/store/space_blocks.h"
-#include "engine/store/store_state.h"
-#include "engine/store/space_tables.h"
-#include "engine/store/store_parts.h"
+#include "engine/store/replica/replica_fold.h"
+#include "engine/store/space/space_blocks.h"
+#include "engine/store/core/store_state.h"
+#include "engine/store/space/space_tables.h"
+#include "engine/store/core/store_parts.h"
 #include "proto/store.h"
 #include "tests/unit/store/check_bench.h"
 #include "tests/unit/store/replica_bench.h"

@@ -8,10 +8,10 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
-#include "engine/store/checkpoint.h"
-#include "engine/store/map_edit.h"
-#include "engine/store/replica_fold.h"
-#include "engine/store/store_state.h"
+#include "engine/store/checkpoint/checkpoint.h"
+#include "engine/store/map/map_edit.h"
+#include "engine/store/replica/replica_fold.h"
+#include "engine/store/core/store_state.h"
 #include "tests/unit/store/check_bench.h"
 #include "tests/unit/store/snapshot_bench.h"
 

@@ -6,11 +6,11 @@
 
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
-#include "engine/store/delta.h"
-#include "engine/store/map_cache.h"
-#include "engine/store/map_edit.h"
-#include "engine/store/space_tables.h"
-#include "engine/store/store_parts.h"
+#include "engine/store/snapshot/delta.h"
+#include "engine/store/map/map_cache.h"
+#include "engine/store/map/map_edit.h"
+#include "engine/store/space/space_tables.h"
+#include "engine/store/core/store_parts.h"
 #include "tests/lib/fakes.h"
 #include "tests/sim/prng.h"
 

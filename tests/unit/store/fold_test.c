@@ -10,11 +10,11 @@
 #include "engine/base/counters.h"
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
-#include "engine/store/map_edit.h"
+#include "engine/store/map/map_edit.h"
 #include "engine/store/replica.h"
-#include "engine/store/replica_fold.h"
+#include "engine/store/replica/replica_fold.h"
 #include "engine/store/store.h"
-#include "engine/store/store_parts.h"
+#include "engine/store/core/store_parts.h"
 #include "tests/unit/store/check_bench.h"
 
 #define VOLUME_BLOCKS (1ull << 20) /* 4 GiB: 2048 leaves */

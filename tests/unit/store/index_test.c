@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
-#include "engine/store/index.h"
+#include "engine/store/journal/index.h"
 
 #define BLOCKS 2048u
 

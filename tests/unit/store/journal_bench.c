@@ -8,7 +8,7 @@
 
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
-#include "engine/store/store_parts.h"
+#include "engine/store/core/store_parts.h"
 
 struct space {
 	bool used[BENCH_SEGMENTS];

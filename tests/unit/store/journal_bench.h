@@ -6,7 +6,7 @@
 #ifndef TS_TESTS_JOURNAL_BENCH_H
 #define TS_TESTS_JOURNAL_BENCH_H
 
-#include "engine/store/journal.h"
+#include "engine/store/journal/journal.h"
 #include "tests/lib/fakes.h"
 
 #define BENCH_SEGMENT_BYTES (2ull << 20)

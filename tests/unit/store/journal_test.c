@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "engine/base/err.h"
-#include "engine/store/journal_rules.h"
-#include "engine/store/journal_state.h"
+#include "engine/store/journal/journal_rules.h"
+#include "engine/store/journal/journal_state.h"
 #include "engine/store/store.h"
 #include "tests/unit/store/journal_bench.h"
 

@@ -6,10 +6,10 @@
 #ifndef TS_TESTS_MAP_BENCH_H
 #define TS_TESTS_MAP_BENCH_H
 
-#include "engine/store/map_cache.h"
-#include "engine/store/map_edit.h"
-#include "engine/store/space_tables.h"
-#include "engine/store/store_parts.h"
+#include "engine/store/map/map_cache.h"
+#include "engine/store/map/map_edit.h"
+#include "engine/store/space/space_tables.h"
+#include "engine/store/core/store_parts.h"
 #include "tests/lib/fakes.h"
 
 #define DISK_BYTES (128ull << 20)

@@ -4,11 +4,11 @@ store_bench_lib = static_library('ts_store_bench', 'check_bench.c', 'replica_ben
                                  dependencies: [testlib_dep, store_dep, dep_check], build_by_default: false)
 store_bench_dep = declare_dependency(link_with: store_bench_lib, dependencies: [testlib_dep, store_dep, dep_check])
 # The journal over stubs of space and store: its sources, not the library, so that no symbol is twice.
-journal_bench_lib = static_library('ts_journal_bench', 'journal_bench.c', '../../../engine/store/journal.c',
-                                   '../../../engine/store/journal_chunks.c', '../../../engine/store/journal_queue.c',
-                                   '../../../engine/store/journal_recover.c', '../../../engine/store/journal_rules.c',
-                                   '../../../engine/store/journal_write.c', '../../../engine/store/record.c',
-                                   '../../../engine/store/journal_segment.c',
+journal_bench_lib = static_library('ts_journal_bench', 'journal_bench.c', '../../../engine/store/journal/journal.c',
+                                   '../../../engine/store/journal/journal_chunks.c', '../../../engine/store/journal/journal_queue.c',
+                                   '../../../engine/store/journal/journal_recover.c', '../../../engine/store/journal/journal_rules.c',
+                                   '../../../engine/store/journal/journal_write.c', '../../../engine/store/journal/record.c',
+                                   '../../../engine/store/journal/journal_segment.c',
                                    dependencies: [testlib_dep, proto_dep, dep_check], build_by_default: false)
 journal_bench_dep = declare_dependency(link_with: journal_bench_lib, dependencies: [testlib_dep, proto_dep, dep_check])
 foreach name : ['journal', 'journal_chunks']

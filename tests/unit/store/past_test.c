@@ -7,7 +7,7 @@
 #include "engine/base/err.h"
 #include "engine/port/clock.h"
 #include "engine/port/env.h"
-#include "engine/store/snapshot_state.h"
+#include "engine/store/snapshot/snapshot_state.h"
 #include "tests/unit/store/check_bench.h"
 #include "tests/unit/store/snapshot_bench.h"
 #include "tests/unit/store/stage_bench.h"

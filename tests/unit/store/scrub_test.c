@@ -11,7 +11,7 @@
 #include "engine/base/err.h"
 #include "engine/store/repair.h"
 #include "engine/store/scrub.h"
-#include "engine/store/snapshot_state.h"
+#include "engine/store/snapshot/snapshot_state.h"
 #include "tests/unit/store/snapshot_bench.h"
 
 #define FAST (1ull << 40)

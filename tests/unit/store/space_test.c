@@ -3,8 +3,8 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
-#include "engine/store/space_blocks.h"
-#include "engine/store/space_tables.h"
+#include "engine/store/space/space_blocks.h"
+#include "engine/store/space/space_tables.h"
 
 #define MIB (1ull << 20)
 

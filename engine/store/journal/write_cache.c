@@ -1,0 +1,183 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The write cache saves destaging from reading the journal.
+ *
+ * Destaging visits blocks in volume order, so reading them back would cost one random read per
+ * random write.  Instead, each small write is copied here when it is committed, and taken out when
+ * it is destaged.  A later write to the same block replaces the copy.  Destaging starts when the
+ * cache is three quarters full, and gets more of the disk as the last quarter fills.
+ *
+ * Durability never depends on the cache.  A block that is missing, because the cache was full or the
+ * site has restarted, is read from the journal, and destaging verifies the checksum in either case.
+ */
+#include "engine/store/journal/write_cache.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "engine/base/err.h"
+#include "engine/base/memory.h"
+#include "engine/base/saturate.h"
+
+#define BLOCKS_MAX (1u << 17) /* as many as one destage window takes */
+
+struct slot {
+	struct list_link age;
+	struct slot *next; /* in its bucket, or in the free list */
+	const struct write_cache_user *user;
+	uint64_t key, off;
+	struct lsn lsn;
+};
+
+struct write_cache {
+	uint8_t *data;
+	struct slot *slots, *free;
+	struct slot **buckets;
+	uint32_t capacity, target, count;
+	uint32_t touched; /* slots from here on have never been used */
+	uint32_t users;	  /* that hold blocks */
+};
+
+int write_cache_open(uint64_t bytes, struct write_cache **ret)
+{
+	struct write_cache *c = calloc(1, sizeof(*c));
+	uint64_t blocks = bytes / (BLOCK_BYTES + sizeof(struct slot) + sizeof(struct slot *));
+
+	if (c == NULL)
+		return -ERR_NOMEM;
+	assert(blocks > 0);
+	c->capacity = (uint32_t)min_u64(blocks, BLOCKS_MAX);
+	c->target = c->capacity;
+	c->data = memory_alloc_huge((size_t)c->capacity * BLOCK_BYTES);
+	c->slots = calloc(c->capacity, sizeof(*c->slots));
+	c->buckets = calloc(c->capacity, sizeof(struct slot *));
+	if (c->data == NULL || c->slots == NULL || c->buckets == NULL) {
+		write_cache_close(&c);
+		return -ERR_NOMEM;
+	}
+	*ret = c;
+	return 0;
+}
+
+void write_cache_close(struct write_cache **cache)
+{
+	struct write_cache *c = *cache;
+
+	*cache = NULL;
+	if (c == NULL)
+		return;
+	free(c->data);
+	free(c->slots);
+	free(c->buckets);
+	free(c);
+}
+
+void write_cache_set_target(struct write_cache *cache, uint64_t bytes)
+{
+	cache->target = (uint32_t)min_u64(1 + bytes / BLOCK_BYTES, cache->capacity);
+}
+
+void write_cache_join(struct write_cache *cache, struct write_cache_user *user)
+{
+	*user = (struct write_cache_user){.cache = cache};
+	list_init(&user->blocks);
+}
+
+static uint64_t key_of(const struct index_item *item)
+{
+	return item->block * VOLUMES_MAX + item->volume;
+}
+
+static struct slot **bucket_of(const struct write_cache_user *user, uint64_t key)
+{
+	uint64_t hash = (key + (uintptr_t)user) * 0x9e3779b97f4a7c15ull >> 32;
+
+	return &user->cache->buckets[hash * user->cache->capacity >> 32];
+}
+
+static uint8_t *data_of(const struct write_cache *c, const struct slot *slot)
+{
+	return c->data + (size_t)(slot - c->slots) * BLOCK_BYTES;
+}
+
+static void release(struct write_cache_user *user, struct slot *slot)
+{
+	struct write_cache *c = user->cache;
+	struct slot **link = bucket_of(user, slot->key);
+
+	while (*link != slot)
+		link = &(*link)->next;
+	*link = slot->next;
+	list_remove(&slot->age);
+	slot->next = c->free;
+	c->free = slot;
+	c->count--;
+	c->users -= --user->count == 0;
+}
+
+void write_cache_put(struct write_cache_user *user, const struct index_item *item, const void *data)
+{
+	struct write_cache *c = user->cache;
+	uint64_t key = key_of(item);
+	struct slot **bucket = bucket_of(user, key), *slot = *bucket;
+
+	while (slot != NULL && (slot->key != key || slot->user != user))
+		slot = slot->next;
+	if (slot != NULL && slot->lsn.v >= user->destaging.v)
+		release(user, slot);
+	if (c->count == c->capacity)
+		return;
+	slot = c->free != NULL ? c->free : &c->slots[c->touched++];
+	c->free = slot->next;
+	*slot = (struct slot){
+		.next = *bucket, .user = user, .key = key, .off = item->off, .lsn = item->lsn};
+	*bucket = slot;
+	list_push_back(&user->blocks, &slot->age);
+	c->count++;
+	c->users += user->count++ == 0;
+	memcpy(data_of(c, slot), data, BLOCK_BYTES);
+}
+
+bool write_cache_take(struct write_cache_user *user, const struct index_item *item, void *data)
+{
+	uint64_t key = key_of(item);
+
+	for (struct slot *slot = *bucket_of(user, key); slot != NULL; slot = slot->next) {
+		if (slot->key != key || slot->user != user || slot->lsn.v != item->lsn.v ||
+		    slot->off != item->off)
+			continue;
+		memcpy(data, data_of(user->cache, slot), BLOCK_BYTES);
+		release(user, slot);
+		return true;
+	}
+	return false;
+}
+
+void write_cache_drop_below(struct write_cache_user *user, struct lsn lsn)
+{
+	while (user->count > 0) {
+		struct slot *oldest = container_of(list_first(&user->blocks), struct slot, age);
+
+		if (oldest->lsn.v >= lsn.v)
+			return;
+		release(user, oldest);
+	}
+}
+
+uint32_t write_cache_pressure(const struct write_cache *cache)
+{
+	uint32_t calm = cache->target / 4 * 3;
+
+	if (cache->count <= calm)
+		return 0;
+	if (cache->count >= cache->target)
+		return WRITE_CACHE_PRESSURE_MAX;
+	return (cache->count - calm) * WRITE_CACHE_PRESSURE_MAX / (cache->target - calm);
+}
+
+bool write_cache_wants_destage(const struct write_cache_user *user)
+{
+	const struct write_cache *c = user->cache;
+
+	return write_cache_pressure(c) > 0 && (uint64_t)user->count * c->users * 2 >= c->count;
+}

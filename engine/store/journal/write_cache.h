@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Copies of journaled blocks that await destaging; see write_cache.c. */
+#ifndef TS_STORE_WRITE_CACHE_H
+#define TS_STORE_WRITE_CACHE_H
+
+#include "engine/base/list.h"
+#include "engine/store/journal/index.h"
+
+struct write_cache;
+
+/* The part of the cache that one replica uses.  It must not move while it holds blocks. */
+struct write_cache_user {
+	struct write_cache *cache;
+	struct list blocks; /* oldest first */
+	uint32_t count;
+	struct lsn destaging; /* blocks below this LSN are needed even if they are overwritten */
+};
+
+/* Uses at most `bytes`, which become resident as they are needed.  -ERR_NOMEM. */
+MUST_CHECK int write_cache_open(uint64_t bytes, struct write_cache **ret);
+void write_cache_close(struct write_cache **cache);
+/* Report pressure as if the cache were no larger than this. */
+void write_cache_set_target(struct write_cache *cache, uint64_t bytes);
+void write_cache_join(struct write_cache *cache, struct write_cache_user *user);
+
+/* Keep a copy of the block that `item` describes, unless the cache is full.  Call in LSN order. */
+void write_cache_put(struct write_cache_user *user, const struct index_item *item,
+		     const void *data);
+/* Move the block into `data`.  False: it has to be read from the journal. */
+bool write_cache_take(struct write_cache_user *user, const struct index_item *item, void *data);
+void write_cache_drop_below(struct write_cache_user *user, struct lsn lsn);
+
+/* 0 while there is ample space, then rising to WRITE_CACHE_PRESSURE_MAX for a full cache. */
+#define WRITE_CACHE_PRESSURE_MAX 32u
+uint32_t write_cache_pressure(const struct write_cache *cache);
+/* The cache is under pressure, and this user holds enough of it that destaging is worthwhile. */
+bool write_cache_wants_destage(const struct write_cache_user *user);
+
+#endif

@@ -1,0 +1,82 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Recovery of full-size journal segments.
+ *
+ * In a store with many groups, a journal moves to small segments after it has been idle for a while.
+ * During a shortage all journals do so at once.  If the shortage lasts, they also give up what they
+ * retain for absent peers and for point-in-time recovery.
+ */
+#include "engine/store/replica/journal_pool.h"
+
+#include "engine/port/clock.h"
+#include "engine/store/core/store_state.h"
+#include "engine/store/destage/fold.h"
+#include "engine/store/replica/replica_state.h"
+
+#define POLL_NS (10 * MS_NS)
+#define IDLE_NS (2 * SEC_NS)
+#define PRESSURE_NS (300 * MS_NS) /* a shortage ends if nobody reports it for this long */
+#define PATIENCE_NS (200 * MS_NS)
+#define STARVING_SEGMENTS 3u /* a journal with more can wait for its own destaging */
+
+static void note_pressure(struct journal_pool *p, uint64_t now)
+{
+	if (p->pressure_last.v == 0 || now > p->pressure_last.v + PRESSURE_NS)
+		p->pressure_since.v = now;
+	p->pressure_last.v = now;
+}
+
+void journal_pool_reclaim(struct store *s)
+{
+	note_pressure(&s->journal_pool, clock_now(s->env->clock).v);
+	fold_want_space(s->fold);
+}
+
+static bool any_is_starving(struct store *s)
+{
+	for (struct replica *r = store_first_replica(s); r != NULL; r = store_next_replica(s, r))
+		if (r->was_full && r->space_waiter_count > 0 &&
+		    journal_full_segments(r->journal) < STARVING_SEGMENTS)
+			return true;
+	return false;
+}
+
+/* Returns true if the replica still has segments that it should give up later. */
+static bool replica_poll(struct replica *r, uint64_t now, bool pressure)
+{
+	struct lsn tail = journal_tail(r->journal);
+	bool surplus = !space_journals_are_few(r->s->space) && !r->staging &&
+		       replica_journal_keep(r, tail).v >= tail.v;
+
+	if (journal_full_segments(r->journal) == 0)
+		return false;
+	if (pressure && now >= r->s->journal_pool.pressure_since.v + PATIENCE_NS)
+		replica_journal_give_way(r);
+	if (pressure || (surplus && now >= r->commit_time.v + IDLE_NS)) {
+		journal_shrink(r->journal);
+		replica_journal_release(r);
+	}
+	return surplus;
+}
+
+bool journal_pool_poll(struct store *s)
+{
+	struct journal_pool *p = &s->journal_pool;
+	uint64_t now = clock_now(s->env->clock).v;
+	bool pressure, again;
+
+	if (s->closing)
+		return false;
+	if (any_is_starving(s) || space_journals_exceed(s->space))
+		note_pressure(p, now);
+	pressure = p->pressure_last.v != 0 && now <= p->pressure_last.v + PRESSURE_NS;
+	if (!pressure && space_journals_are_few(s->space))
+		return false;
+	if (now < p->next_poll.v)
+		return true;
+	p->next_poll.v = now + POLL_NS;
+	again = pressure;
+	for (struct replica *r = store_first_replica(s); r != NULL; r = store_next_replica(s, r))
+		again |= replica_poll(r, now, pressure);
+	return again;
+}

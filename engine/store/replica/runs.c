@@ -1,0 +1,282 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/store/replica/runs.c
+ * Purpose.     Say where a volume has data, and what has changed since a snapshot, for as much work as there is
+ *              to say: holes and what both trees share are passed over without a look at their leaves.
+ * Invariants.  RN1 What is committed and not folded counts before the map, and all blocks of a leaf are
+ *                  looked up in one step.
+ *              RN2 A block is unchanged if it is the same place on disk in both trees, and nothing newer than the snapshot
+ *                  is in the index: what a snapshot names is never written in place.
+ *              RN3 With two leaves needed at once the snapshot's stays pinned while the other is read: nobody
+ *                  changes it.
+ * States.      FILL <-> (wait: a page; our next turn) -> done.
+ * Limits.      A read job each; LEAVES_PER_STEP leaves before others get their turn; LOADS_MAX pages waited for
+ *              without getting on.
+ */
+#include "engine/store/runs.h"
+
+#include "engine/base/assert.h"
+#include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
+#include "engine/port/env.h"
+#include "engine/store/common/breath.h"
+#include "engine/store/map/map_edit.h"
+#include "engine/store/replica/replica_state.h"
+#include "engine/store/snapshot/snapshot_state.h"
+#include "engine/store/core/store_parts.h"
+
+#define WAIT_LOAD 1u
+#define WAIT_TURN 2u
+#define LEAVES_PER_STEP 32u
+#define TURN 65536u /* leaves passed over, or LEAVES_PER_STEP looked at */
+#define LOADS_MAX 64u
+
+enum fill { FILL_DONE, FILL_LOADING, FILL_TURN }; /* or negative */
+
+/* Both trees of a volume. */
+struct sides {
+	struct map *now, *then; /* NULL: nothing was there */
+	uint64_t end;		/* block */
+	uint32_t turn;		/* work of this step, of TURN */
+	bool full;		/* no room for another run */
+};
+
+static void runs_step(struct op *op);
+static int runs_fill(struct replica_runs *q);
+static int runs_pass(struct replica_runs *q, struct sides *s);
+static int runs_leaf(struct replica_runs *q, struct sides *s);
+static void leaf_release(struct leaf **l);
+static uint32_t block_flags(const struct replica_runs *q, const struct index_hit *hit,
+			    const struct block_place *now, const struct block_place *then);
+
+static struct read_wait *wait_of(struct replica_runs *q)
+{
+	return (struct read_wait *)(void *)q->private;
+}
+
+static void runs_begin(struct replica *r, struct snapshot *snap, struct replica_runs *q)
+{
+	assert(completion_armed(&q->done));
+	assert(q->count > 0 && q->runs_max > 0);
+	q->r = r;
+	q->at = q->block;
+	q->run_count = q->leaves = q->loads = 0;
+	q->held = NULL;
+	op_init(&q->op, r->env->ready, runs_step);
+	read_wait_begin(r, wait_of(q), &q->op);
+	wait_of(q)->snap = snap;
+	wait_of(q)->slot = q->volume;
+}
+
+void replica_runs(struct replica *r, struct replica_runs *q)
+{
+	runs_begin(r, NULL, q);
+}
+
+void snapshot_runs(struct snapshot *snap, struct replica_runs *q)
+{
+	runs_begin(snap->r, snap, q);
+}
+
+static void runs_step(struct op *op)
+{
+	struct replica_runs *q = container_of(op, struct replica_runs, op);
+	struct read_wait *w = wait_of(q);
+	int rc;
+
+	if (op->waits != 0 || !read_wait_job(q->r, w))
+		return; /* wait: a page, a job */
+	rc = q->loads > 0 ? w->job->load.done.rc : 0;
+	if (rc == 0)
+		rc = runs_fill(q);
+	if (rc == FILL_TURN)
+		breath_take(q->r->env, &q->breath, op, WAIT_TURN);
+	if (rc > 0)
+		return; /* wait: a page, our next turn */
+	leaf_release(&q->held);
+	read_wait_end(q->r, w);
+	completion_fire(&q->done, rc);
+}
+
+/* Ask for what is missing on the way to a leaf. */
+static int runs_load(struct replica_runs *q, struct map *m, uint64_t leaf_no, uint32_t level)
+{
+	struct leaf_load *load = &wait_of(q)->job->load;
+
+	if (++q->loads > LOADS_MAX)
+		return -ERR_NOMEM;
+	completion_arm(&load->done, &q->op, WAIT_LOAD);
+	load->leaf_no = leaf_no;
+	load->level = level;
+	map_leaf_load(m, load);
+	return FILL_LOADING;
+}
+
+/* The volume as it is, and as it was in the snapshot: known by UUID. */
+static int sides_find(struct replica_runs *q, struct sides *s)
+{
+	const struct snapshot *snap = wait_of(q)->snap;
+	const struct replica_volume *v;
+	uint64_t blocks;
+
+	if (snap != NULL) {
+		const struct volume_root *root = snapshot_volume(snap, q->volume, &s->now);
+
+		if (root == NULL)
+			return -ERR_NOT_FOUND;
+		v = &root->volume;
+	} else {
+		const struct rvolume *live = &q->r->volumes[q->volume];
+
+		if (q->r->snaps.restoring > 0 || replica_slot_is_cloning(q->r, q->volume))
+			return -ERR_FAILED; /* it began after we did, or never ends */
+		if (q->volume >= q->r->volume_count || !live->used || live->v.deleted)
+			return -ERR_NOT_FOUND;
+		v = &live->v;
+		s->now = live->map;
+	}
+	blocks = (v->bytes + BLOCK_BYTES - 1) / BLOCK_BYTES;
+	if (q->block > blocks || q->count > blocks - q->block)
+		return -ERR_RANGE;
+	for (uint32_t i = 0; q->since != NULL && i < q->since->volume_count; i++)
+		if (uuid_equal(&q->since->volumes[i].volume.uuid, &v->uuid))
+			s->then = q->since->maps[i];
+	return 0;
+}
+
+/* False: no room for another run. */
+static bool run_add(struct replica_runs *q, uint64_t blocks, uint32_t flags)
+{
+	struct run *last = q->run_count == 0 ? NULL : &q->runs[q->run_count - 1];
+
+	if (last == NULL || last->flags != flags) {
+		if (q->run_count == q->runs_max)
+			return false;
+		last = &q->runs[q->run_count++];
+		*last = (struct run){.flags = flags};
+	}
+	last->blocks += blocks;
+	q->at += blocks;
+	q->loads = 0;
+	return true;
+}
+
+static int runs_fill(struct replica_runs *q)
+{
+	struct sides s = {.end = q->block + q->count};
+	int rc = sides_find(q, &s);
+
+	while (rc == 0 && q->at < s.end && !s.full) {
+		uint64_t before = q->at;
+
+		if (s.turn >= TURN)
+			return FILL_TURN;
+		rc = runs_pass(q, &s);
+		if (rc != 0 || q->at != before || s.full)
+			continue;
+		if (q->leaves == RUNS_LEAVES_MAX)
+			break; /* enough for one call */
+		rc = runs_leaf(q, &s);
+	}
+	return rc;
+}
+
+/* RN1 */
+static bool journal_has(const struct replica_runs *q, uint64_t leaf_no)
+{
+	if (SEEDED_BUG(store_opts(q->r->s)->mutant, STORE_MUTANT_RUNS_HOME))
+		return false;
+	return wait_of((struct replica_runs *)(uintptr_t)q)->snap == NULL &&
+	       index_may_have(q->r->index, q->volume, leaf_no);
+}
+
+/* Leaves from here on that are holes, or in both trees. */
+static int runs_pass(struct replica_runs *q, struct sides *s)
+{
+	uint64_t leaf_no = q->at / LEAF_BLOCKS, end = leaf_no, to;
+	uint64_t last = (s->end + LEAF_BLOCKS - 1) / LEAF_BLOCKS;
+
+	s->turn++;
+	if (journal_has(q, leaf_no))
+		return 0;
+	if (q->since == NULL) {
+		end = map_hole_end(s->now, leaf_no);
+	} else {
+		struct map_missing page;
+
+		if (map_alike(s->now, s->then, leaf_no, &end, &page) < 0)
+			return runs_load(q, page.map, leaf_no, page.level);
+	}
+	end = end < last ? end : last;
+	if (end <= leaf_no)
+		return 0;
+	for (to = leaf_no + 1; to < end && s->turn < TURN && !journal_has(q, to); to++)
+		s->turn++;
+	to = to * LEAF_BLOCKS < s->end ? to * LEAF_BLOCKS : s->end;
+	s->full = !run_add(q, to - q->at, q->since == NULL ? RUN_HOLE | RUN_ZERO : 0);
+	return 0;
+}
+
+static struct block_place place_at(const struct leaf *l, uint64_t block)
+{
+	struct block_place hole = {.kind = PLACE_HOLE};
+
+	return l == NULL ? hole : leaf_place(l, (uint32_t)(block % LEAF_BLOCKS));
+}
+
+static void leaf_release(struct leaf **l)
+{
+	if (*l != NULL)
+		leaf_unpin(*l);
+	*l = NULL;
+}
+
+/* The blocks of one leaf, one by one. */
+static int runs_leaf(struct replica_runs *q, struct sides *s)
+{
+	uint64_t leaf_no = q->at / LEAF_BLOCKS, end = (leaf_no + 1) * LEAF_BLOCKS;
+	struct leaf *now = NULL, *then = NULL;
+	bool journal = journal_has(q, leaf_no);
+
+	if (s->then != NULL && map_leaf_get(s->then, leaf_no, &then) < 0)
+		return runs_load(q, s->then, leaf_no, 0);
+	if (map_leaf_get(s->now, leaf_no, &now) < 0) {
+		leaf_release(&q->held);
+		q->held = then; /* RN3 */
+		return runs_load(q, s->now, leaf_no, 0);
+	}
+	end = end < s->end ? end : s->end;
+	while (q->at < end && !s->full) {
+		struct index_hit hit = {.kind = INDEX_NONE};
+		struct block_place is = place_at(now, q->at), was = place_at(then, q->at);
+
+		if (journal)
+			hit = index_get(q->r->index, q->volume, q->at);
+		s->full = !run_add(q, 1, block_flags(q, &hit, &is, &was));
+	}
+	leaf_release(&now);
+	leaf_release(&then);
+	leaf_release(&q->held);
+	q->leaves++;
+	s->turn += TURN / LEAVES_PER_STEP;
+	return 0;
+}
+
+static uint32_t block_flags(const struct replica_runs *q, const struct index_hit *hit,
+			    const struct block_place *now, const struct block_place *then)
+{
+	bool folded = hit->kind == INDEX_NONE, was = then->kind == PLACE_HOME;
+	bool is = folded ? now->kind == PLACE_HOME : hit->kind == INDEX_DATA;
+
+	if (q->since == NULL && is)
+		return 0;
+	if (q->since == NULL)
+		return hit->kind == INDEX_DISCARD || (folded && now->kind == PLACE_HOLE)
+			       ? RUN_HOLE | RUN_ZERO
+			       : RUN_ZERO;
+	if (!is && !was)
+		return 0;
+	if (folded && is && was && now->off == then->off && now->crc == then->crc)
+		return 0; /* RN2 */
+	return is ? RUN_CHANGED : RUN_CHANGED | RUN_ZERO;
+}

@@ -1,0 +1,96 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/store/space/space_pages.c
+ * Purpose.     Take pages so that each has room for a second copy half a segment away (twins.h).
+ * Invariants.  SP1 A second copy owns nothing: no table knows it, and its place is taken for a page when there is
+ *                  no better one.  So a store without room has fewer second copies, and is full no earlier.
+ *              SP2 For the sake of second copies a segment is taken only while there are plenty.
+ * Limits.      A store in which every page is written anew in each checkpoint uses four places for a page: the
+ *              old one, the new one, and the second copies of both.
+ */
+#include "engine/store/space/space_state.h"
+
+#include "engine/base/err.h"
+
+#define PLENTY_PART 16u /* of all segments, beyond the reserve */
+
+/* The first page of the slot that is free, or (pair) that is free and has a free twin; -1: none. */
+static int page_find(const struct space *sp, const struct meta_slot *m, bool pair)
+{
+	uint32_t words = sp->pages_per_segment / 64;
+
+	for (uint32_t w = 0; w < words; w++) {
+		uint64_t busy = m->busy[w] | (pair ? m->busy[w ^ words / 2] : 0);
+
+		if (busy != UINT64_MAX)
+			return (int)(w * 64 + (uint32_t)__builtin_ctzll(~busy));
+	}
+	return -1;
+}
+
+static int slot_find(const struct space *sp, bool pair, uint32_t *from)
+{
+	for (; *from < sp->slot_count; (*from)++) {
+		const struct meta_slot *m = &sp->slots[*from];
+		int bit = m->segment == SEGMENT_NONE ? -1 : page_find(sp, m, pair);
+
+		if (bit >= 0)
+			return bit;
+	}
+	return -1;
+}
+
+/* A fresh segment: its first page. */
+static int slot_more(struct space *sp, uint32_t *ret_slot)
+{
+	uint32_t segment;
+	int rc = space_segment_take(sp, SEGMENT_META, false, &segment);
+
+	if (rc < 0)
+		return rc;
+	*ret_slot = sp->segments[segment].slot;
+	sp->pairs_from = *ret_slot;
+	if (*ret_slot < sp->meta_from)
+		sp->meta_from = *ret_slot;
+	return 0;
+}
+
+int space_page_take(struct space *sp, uint64_t *ret_page)
+{
+	uint32_t s;
+	int bit;
+
+	if (sp->recovering)
+		return -ERR_AGAIN;
+	bit = slot_find(sp, true, &sp->pairs_from);
+	s = sp->pairs_from;
+	if (bit < 0 &&
+	    sp->free_count > space_reserve(sp) + sp->segment_count / PLENTY_PART) /* SP2 */
+		bit = slot_more(sp, &s);
+	if (bit < 0) { /* SP1 */
+		bit = slot_find(sp, false, &sp->meta_from);
+		s = sp->meta_from;
+	}
+	if (bit < 0)
+		bit = slot_more(sp, &s);
+	if (bit < 0)
+		return bit;
+	bit_set(sp->slots[s].used, (uint32_t)bit);
+	bit_set(sp->slots[s].busy, (uint32_t)bit);
+	sp->segments[sp->slots[s].segment].used++;
+	sp->pages_used++;
+	sp->pages_busy++;
+	slot_touch(sp, s);
+	segment_touch(sp, sp->slots[s].segment);
+	*ret_page = sp->slots[s].segment * sp->segment_bytes + (uint64_t)bit * PAGE_BYTES;
+	return 0;
+}
+
+bool space_twin_is_free(const struct space *sp, uint64_t page)
+{
+	const struct segment *g = &sp->segments[page / sp->segment_bytes];
+	uint64_t twin = page_twin(page, sp->segment_bytes);
+
+	assert(page / sp->segment_bytes < sp->segment_count && g->kind == SEGMENT_META);
+	return !bit_get(sp->slots[g->slot].busy, (uint32_t)(twin % sp->segment_bytes / PAGE_BYTES));
+}

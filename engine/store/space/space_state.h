@@ -1,0 +1,127 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/store/space/space_state.h: the fields of struct space, for space.c and space_refs.c.
+ */
+#ifndef TS_STORE_SPACE_STATE_H
+#define TS_STORE_SPACE_STATE_H
+
+#include "engine/base/assert.h"
+#include "engine/base/saturate.h"
+#include "engine/store/space/refs.h"
+#include "engine/store/space/space_tables.h"
+
+#define CHUNK_WORDS 4u
+#define PAGE_WORDS 64u
+#define SLOT_NONE UINT32_MAX
+
+_Static_assert(SEGMENT_BYTES_MAX / CHUNK_BYTES <= CHUNK_WORDS * 64, "bitmap of a HOME segment");
+_Static_assert(SEGMENT_BYTES_MAX / PAGE_BYTES <= PAGE_WORDS * 64, "bitmap of a META segment");
+
+struct segment {
+	uint8_t kind;
+	bool given;   /* JOURNAL: free when checkpoint give_seq is durable */
+	bool claimed; /* JOURNAL, recovery: some journal marked it */
+	bool freed;   /* HOME, META: something was given since the last capture */
+	bool late;    /* HOME: a name was let go between capture and durable */
+	uint8_t planes; /* HOME: no chunk has more bit planes (space_blocks.c) */
+	struct segment_gaps *gaps;
+	uint32_t used;
+	uint32_t named; /* HOME: chunks that records name */
+	uint32_t slot;	/* META */
+	uint64_t give_seq;
+	uint64_t chunks[CHUNK_WORDS], chunks_busy[CHUNK_WORDS], chunks_named[CHUNK_WORDS];
+};
+
+struct meta_slot {
+	uint32_t segment; /* SEGMENT_NONE: slot not in use */
+	uint64_t used[PAGE_WORDS], busy[PAGE_WORDS];
+};
+
+/* The state of space_blocks.c. */
+struct space_blocks {
+	uint64_t gaps, vacant; /* in blocks */
+	uint64_t packing;      /* the chunk that received the last packed block */
+	uint32_t vacant_from;  /* no segment below has a vacant block */
+	int error;
+};
+
+struct space {
+	uint64_t bytes, segment_bytes; /* bytes: when formatted */
+	uint64_t grown_bytes;	       /* of the disk; 0: as formatted */
+	uint32_t segment_count, chunks_per_segment, pages_per_segment;
+	struct segment *segments;
+	uint8_t *segments_dirty, *segments_freed; /* one byte per table page */
+
+	struct meta_slot *slots;
+	uint8_t *slots_dirty; /* one byte per table page */
+	uint32_t slot_count, slot_max;
+
+	uint32_t free_count, super_count, journal_count, journal_given, home_count, meta_count;
+	uint64_t chunks_used, chunks_busy, pages_used, pages_busy;
+	uint32_t free_from, home_from, meta_from; /* nothing takeable below */
+	uint32_t pairs_from;			  /* space_pages.c: no free pair below */
+
+	uint32_t fresh_count; /* free segments that the disk has grown by: S5 */
+	uint32_t share_segments, share_percent, replicas;
+	uint64_t seq; /* checkpoint that the next capture belongs to */
+	bool captured, recovering;
+
+	struct refs refs; /* references beyond the first of chunks and pages */
+
+	struct space_blocks blocks;
+	uint64_t pages_promised, committed_bytes, share_bytes_max;
+	uint32_t small_count; /* chunks that serve as journal segments */
+
+	struct op **watchers;
+	uint32_t watcher_count, watcher_max;
+};
+
+/* space_budget.c */
+uint32_t space_reserve(const struct space *sp);	  /* free segments that data must leave */
+uint32_t space_meta_need(const struct space *sp); /* the part of them that is for metadata */
+uint32_t space_journal_share(const struct space *sp);
+uint64_t space_empty_chunks(const struct space *sp); /* that data may take */
+
+/* space_blocks.c: the segment's counts are durable; make its gaps vacant, and return their number. */
+uint32_t space_gaps_settle(struct space *sp, uint32_t segment);
+
+/* space.c: a chunk that may be taken; the caller marks it.  A journal can take from the reserve. */
+MUST_CHECK int space_chunk_find(struct space *sp, bool for_journal, uint32_t *ret_segment,
+				uint32_t *ret_bit);
+
+/* Something in a HOME segment becomes reusable with the next checkpoint that is captured. */
+static inline void segment_note_freed(struct space *sp, uint32_t segment)
+{
+	if (sp->captured)
+		sp->segments[segment].late = true;
+	else
+		sp->segments[segment].freed = true;
+	sp->segments_freed[segment / SEGMENTS_PER_PAGE] = 1;
+}
+
+static inline void segment_touch(struct space *sp, uint32_t segment)
+{
+	sp->segments_dirty[segment / SEGMENTS_PER_PAGE] = 1;
+}
+
+static inline void slot_touch(struct space *sp, uint32_t slot)
+{
+	sp->slots_dirty[slot / BITMAPS_PER_PAGE] = 1;
+}
+
+static inline bool bit_get(const uint64_t *words, uint32_t bit)
+{
+	return (words[bit / 64] >> (bit % 64) & 1) != 0;
+}
+
+static inline void bit_set(uint64_t *words, uint32_t bit)
+{
+	words[bit / 64] |= (uint64_t)1 << (bit % 64);
+}
+
+static inline void bit_clear(uint64_t *words, uint32_t bit)
+{
+	words[bit / 64] &= ~((uint64_t)1 << (bit % 64));
+}
+
+#endif
