@@ -233,6 +233,24 @@ static void random_work(struct wide *w, uint32_t count)
 	}
 }
 
+START_TEST(random_writes_are_destaged_without_reading_the_journal)
+{
+	struct wide *w = wide_open(9, 512 << 20, 0);
+	uint64_t reads = w->f->sim_disk->counts.reads;
+	const uint32_t writes = 5000; /* ten times what the write cache holds */
+
+	for (uint32_t i = 0; i < writes; i++)
+		write_blocks(w, next_random(w) % 4096, 1);
+	fold_now(w);
+	ck_assert_uint_le(w->f->sim_disk->counts.reads - reads, writes / 20);
+	ck_assert_uint_eq(replica_cached(w->r)->count, 0);
+	wide_crash(w);
+	wide_reopen(w);
+	check_all(w);
+	wide_close(&w);
+}
+END_TEST
+
 START_TEST(many_more_leaves_than_the_cache_holds)
 {
 	struct wide *w = wide_open(1, 512 << 20, 0);
@@ -533,6 +551,7 @@ int main(void)
 	int failed;
 
 	tcase_set_timeout(c, 240);
+	tcase_add_test(c, random_writes_are_destaged_without_reading_the_journal);
 	tcase_add_test(c, many_more_leaves_than_the_cache_holds);
 	tcase_add_test(c, discard_of_everything_gives_all_space_back);
 	tcase_add_test(c,
