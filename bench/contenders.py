@@ -6,6 +6,7 @@ volume) and, for Twinshore, groups() (status of each site). All files are writte
 before anything is measured; all are opened past the page cache where the program can (nbdkit's
 file plugin cannot).
 """
+import contextlib
 import os
 import subprocess
 import sys
@@ -73,8 +74,11 @@ class Contender:
                 p.wait(10)
         self.procs = []
 
+    def uri(self):
+        return f"nbd+unix:///?socket={self.path('nbd')}"
+
     def fio(self):
-        return ["--ioengine=nbd", f"--uri=nbd+unix:///?socket={self.path('nbd')}"]
+        return ["--ioengine=nbd", f"--uri={self.uri()}"]
 
 
 class Raw(Contender):
@@ -145,14 +149,20 @@ class Twinshore(Contender):
         end = since + 20
         while time.monotonic() < end:
             lag = [(g["head_lsn"], g["fold_lsn"]) for g in self.groups()]
+            if all(head == fold for head, fold in lag):
+                return
             if lag != seen:
                 seen, since = lag, time.monotonic()
             elif time.monotonic() - since > 0.5:
                 return
             time.sleep(0.1)
 
-    def fio(self):
-        return ["--ioengine=nbd", f"--uri={self.uri()}"]
+    def database_uri(self):
+        """mkfs and FUSE need 512-byte requests."""
+        with contextlib.suppress(Failed):
+            self.ctl("volume", "delete", "pg/fs", "--force")
+        self.ctl("volume", "create", "pg/fs", "--size", str(self.bytes), "--block-size", "512")
+        return self.uri().replace("pg/db", "pg/fs")
 
 
 class Single(Twinshore):
@@ -199,9 +209,11 @@ class BenchCluster(Cluster):
 class Sync(Twinshore):
     """East serves, west must have every write on its disk, a witness looks on; loopback TCP."""
     name = "sync"
+    tls = False
 
     def start(self):
-        self.cluster = BenchCluster(self.build, size=str(self.bytes * STORE_FACTOR), memory="512MiB", base=self.dir)
+        self.cluster = BenchCluster(self.build, size=str(self.bytes * STORE_FACTOR), memory="512MiB", base=self.dir,
+                                    tls=self.tls)
         self.cluster.port, self.port_lock = own_ports.__wrapped__()  # an earlier release may run beside it
         self.cluster.__enter__()
         self.cluster.create(size=str(self.bytes))
@@ -230,5 +242,11 @@ class Sync(Twinshore):
             self.cluster.__exit__(None, None, None)
 
 
-ALL = [Raw, QemuNbd, Nbdkit, QemuPair, Single, Sync]
+class SyncTls(Sync):
+    """The same with TLS between the sites."""
+    name = "sync-tls"
+    tls = True
+
+
+ALL = [Raw, QemuNbd, Nbdkit, QemuPair, Single, Sync, SyncTls]
 BY_NAME = ALL + [NbdkitMemory]  # the rest only when asked for

@@ -1,0 +1,56 @@
+# SPDX-License-Identifier: Apache-2.0
+"""pgbench on ext4 on an NBD export, for bench/fio.
+
+The export is mounted through nbdfuse and a loop device, so that no kernel NBD driver is needed. That detour costs
+every contender the same. Needs root, FUSE and PostgreSQL.
+"""
+import contextlib
+import glob
+import os
+import re
+import shutil
+import subprocess
+import tempfile
+
+from contenders import Failed, wait_for
+
+SERVERS = "/usr/lib/postgresql/*/bin/pgbench"
+
+
+def unavailable() -> str:
+    """Why pgbench cannot run here, or an empty string."""
+    if os.geteuid() == 0 and os.path.exists("/dev/fuse") and shutil.which("nbdfuse") and glob.glob(SERVERS):
+        return ""
+    return "it needs root, FUSE, nbdfuse and PostgreSQL"
+
+
+def run(*args: str) -> str:
+    result = subprocess.run(args, cwd="/", capture_output=True, text=True, timeout=3600, check=False)
+    if result.returncode != 0:
+        raise Failed(f"{' '.join(args)}: {result.stderr.strip()}")
+    return result.stdout
+
+
+def postgres(program: str, *args: str) -> str:
+    return run("runuser", "-u", "postgres", "--", f"{os.path.dirname(max(glob.glob(SERVERS)))}/{program}", *args)
+
+
+def transactions_per_second(uri: str, seconds: int) -> float:
+    with contextlib.ExitStack() as stack:
+        fuse, mount = (stack.enter_context(tempfile.TemporaryDirectory()) for _ in range(2))
+        device = f"{fuse}/nbd"
+        stack.enter_context(subprocess.Popen(["nbdfuse", "-C", "1", device, uri]))
+        stack.callback(run, "fusermount3", "-uz", fuse)
+        wait_for("nbdfuse serves", 30, lambda: os.path.exists(device))
+        run("env", "UNIX_IO_NOZEROOUT=1", "mkfs.ext4", "-qF", "-b", "4096", "-E", "nodiscard", device)
+        run("mount", "-o", "loop,noinit_itable", device, mount)
+        stack.callback(run, "umount", mount)  # also releases the loop device
+        shutil.chown(mount, "postgres")
+        postgres("initdb", "--no-sync", f"{mount}/db")
+        postgres("pg_ctl", "start", "-D", f"{mount}/db", "-l", f"{mount}/log", "-o",
+                 f"-k {mount} -h '' -c max_wal_size=128MB")
+        stack.callback(postgres, "pg_ctl", "stop", "-D", f"{mount}/db", "-m", "immediate")
+        postgres("pgbench", "-h", mount, "-i", "-s", "4", "postgres")
+        run("sync", "-f", mount)
+        report = postgres("pgbench", "-h", mount, "-n", "-c", "4", "-T", str(seconds), "postgres")
+    return float(re.findall(r"tps = ([\d.]+)", report)[0])
