@@ -10,6 +10,7 @@
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
 #include "engine/store/repair.h"
+#include "engine/store/replica/replica_fold.h"
 #include "tests/unit/store/replica_bench.h"
 
 struct peer {
@@ -257,6 +258,7 @@ START_TEST(fold_mends_the_journal_with_the_peer_and_waits_without)
 
 	peer_learn(&p, b);
 	ck_assert_uint_gt(rot_all(&p), 10);
+	write_cache_drop_below(replica_cached(b->r), (struct lsn){UINT64_MAX});
 	p.away = true;
 	replica_fold(b->r, fake_arm(b->f, &wait));
 	ck_assert_int_eq(fake_wait(b->f, &wait), -ERR_CORRUPT);
