@@ -9,6 +9,7 @@
  *              BK3 While a branch cannot be made the group does not follow and nothing is cut; it is tried again.
  *              BK4 A site that was lost may come back with its clock weeks behind, and make a branch, before the clock is put right:
  *                  when that jumps forward the time of all branches begins anew.  It is noted among the floors.
+ *              BK5 A branch expires only if an operator accepted the loss of its writes.
  * Failure.     A delete whose checkpoint fails has failed the store.
  * Limits.      One expiry at a time, looked for every EXPIRE_MS.
  */
@@ -88,6 +89,7 @@ static bool is_over(const struct group *g, const struct snapshot_info *i)
 	store_floor_get(g->c->store, &jumped, &floor);
 	since = since > floor.epoch ? since : floor.epoch;				   /* BK4 */
 	return (i->flags & RECORD_SNAP_BRANCH) != 0 && branch_name_is_reserved(i->name) && /* BK2 */
+	       strstr(i->name, BRANCH_KEEP_SUFFIX) == NULL &&				   /* BK5 */
 	       !snapshot_is_needed(i) && now > since && now - since > keep_ns(g);
 }
 

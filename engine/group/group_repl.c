@@ -182,6 +182,16 @@ static void group_close_follower(struct group *g)
 	assert(g->follow.follower == NULL);
 }
 
+static bool was_deposed_by_force(const struct group *g)
+{
+	const struct replica *r = replica_find(g->c->store, &g->uuid);
+	struct replica_status st = {0};
+
+	if (r != NULL)
+		replica_status(r, &st);
+	return g->view.last_forced_epoch > st.epoch.number;
+}
+
 /* R4: called when effects say follow (or J4 fetches). */
 static void group_follow_from(struct group *g, uint32_t site, enum repl_purpose purpose)
 {
@@ -192,12 +202,14 @@ static void group_follow_from(struct group *g, uint32_t site, enum repl_purpose 
 
 	if (g->follow.follower != NULL || g->wait.close_busy || g->wait.replica_busy ||
 	    g->follow.forked || c->repl == NULL || c->stopping || group_is_imported(g) ||
-	    now < g->follow.follow_next.v || in_place_takes_precedence(g) || !earlier_stop(g))
+	    now < g->follow.follow_next.v ||
+	    (purpose == REPL_STREAM && in_place_takes_precedence(g)) || !earlier_stop(g))
 		return;
 	memcpy(spec.name, g->name, sizeof(spec.name));
 	spec.epoch = (struct epoch){g->view.epoch, g->view.primary_incarnation, g->view.primary};
 	spec.rebuild = g->follow.rebuild && purpose == REPL_STREAM;
 	spec.asked = spec.rebuild && g->follow.rebuild_asked;
+	spec.keep_branch = !spec.asked && !was_deposed_by_force(g);
 	spec.quiet = g->follow.refused.v != 0 && now < g->follow.refused.v + REFUSED_TELL_NS;
 	spec.want_full = spec.rebuild || (g->follow.base_missing.v != 0 &&
 					  now - g->follow.base_missing.v >= BASE_WAIT_MS * MS_NS);

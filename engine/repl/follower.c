@@ -81,6 +81,7 @@ int repl_follow(struct repl *r, const struct repl_follow_spec *spec, struct stor
 	f->purpose = spec->purpose;
 	f->want_full = spec->want_full;
 	f->rebuild = spec->rebuild;
+	f->branch.spec.keep = spec->keep_branch;
 	f->asked = spec->asked;
 	f->quiet = spec->quiet;
 	f->dense = spec->dense;

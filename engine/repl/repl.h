@@ -227,6 +227,7 @@ struct repl_follow_spec {
 	/* With want_full, what is here is doubted: everything is compared or copied, and what only this site has is
 	 * kept as a branch instead of FORKED. */
 	bool rebuild;
+	bool keep_branch; /* no operator has accepted the loss of what a branch would hold */
 	bool asked; /* with rebuild: by an operator; the source is told */
 	bool quiet; /* a refusal was in the log not long ago */
 	bool measure; /* a comparison only counts the differing blocks, and fails with -ERR_FULL */

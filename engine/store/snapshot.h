@@ -84,6 +84,7 @@ struct replica_branch {
 	struct completion done;
 	struct lsn common;	       /* in: what records from here on made is only this site's */
 	struct wall_ns time;	       /* in: shown as its time */
+	bool keep;		       /* in: its name ends in BRANCH_KEEP_SUFFIX */
 	struct uuid uuid;	       /* out */
 	char name[NAME_BYTES_MAX + 1]; /* out: branch-EPOCH of the newest epoch here */
 	/* fields below are private */
@@ -93,6 +94,7 @@ struct replica_branch {
 	uint32_t phase, tries;
 	bool marked;
 };
+#define BRANCH_KEEP_SUFFIX "-keep"
 void replica_branch(struct replica *r, struct replica_branch *b);
 /*
  * What a staging replica holds is the content of this snapshot of its group: the switch lists it, pinned, in the

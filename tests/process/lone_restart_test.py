@@ -55,11 +55,13 @@ def write_survives(c, first):
     wait_for("a verdict", 60, lambda: group(first)["role"] == "primary" or group(first)["state"] == "blocked")
     c.start(second)
     wait_for("the peer's verdict", 60, lambda: group(second)["state"] in ("in-sync", "failed"))
-    if group(second)["state"] == "failed":
+    asked = group(second)["state"] == "failed"
+    if asked:
         c.ctl(second, "resync", "pg")
     if c.try_io(c.in_sync(), WRITTEN):
         return
     expect("the peer has a branch", c.branches(second))
+    expect("it does not expire unless an operator caused it", asked or c.branches(second)[0].endswith("-keep"))
     c.do_io(second, WRITTEN, volume=f"pg/db@{c.branches(second)[0]}")
     expect("it reports the loss", any(e["kind"] == "loss" for e in c.ctl(second, "events")["events"]))
 

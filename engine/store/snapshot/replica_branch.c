@@ -61,18 +61,18 @@ bool replica_branch_at_tail(const struct replica *r, struct snapshot_info *ret)
 }
 
 /* branch-EPOCH of the newest epoch here, or with some of its UUID where a person took that name. */
-static void branch_name(const struct replica *r, const struct uuid *uuid,
+static void branch_name(const struct replica *r, const struct uuid *uuid, const char *suffix,
 			char ret[NAME_BYTES_MAX + 1])
 {
 	uint64_t epoch = r->epoch_count > 0 ? r->epochs[r->epoch_count - 1].epoch.number : 0;
 	char id[UUID_TEXT_BYTES];
 	struct snapshot_info info;
 
-	snprintf(ret, NAME_BYTES_MAX + 1, "branch-%" PRIu64, epoch);
+	snprintf(ret, NAME_BYTES_MAX + 1, "branch-%" PRIu64 "%s", epoch, suffix);
 	if (replica_snapshot_by_name(r, ret, &info) < 0)
 		return;
 	uuid_format(uuid, id);
-	snprintf(ret, NAME_BYTES_MAX + 1, "branch-%" PRIu64 "-%.8s", epoch, id);
+	snprintf(ret, NAME_BYTES_MAX + 1, "branch-%" PRIu64 "-%.8s%s", epoch, id, suffix);
 }
 
 static struct mark *branch_mark(struct replica *r, struct replica_branch *b)
@@ -87,7 +87,7 @@ static struct mark *branch_mark(struct replica *r, struct replica_branch *b)
 	}
 	r->env->random->fill(r->env->random, random, sizeof(random));
 	uuid_from_random(&snap->uuid, random);
-	branch_name(r, &snap->uuid, snap->name);
+	branch_name(r, &snap->uuid, b->keep ? BRANCH_KEEP_SUFFIX : "", snap->name);
 	snap->lsn = r->commit;
 	snap->time = b->time;
 	snap->flags = RECORD_SNAP_BRANCH;

@@ -446,6 +446,26 @@ START_TEST(a_late_request_is_answered_when_nothing_of_it_is_under_way)
 }
 END_TEST
 
+START_TEST(a_branch_expires_only_if_its_loss_was_accepted)
+{
+	struct vb *b = vb_open(48, STORE_BYTES);
+	struct replica_branch branch = {.keep = _i == 1};
+	struct fake_wait w;
+
+	vb_make(b, VOLUME_BYTES);
+	write_all(b, "g/v", 1);
+	branch.time.v = clock_wall(b->f->env->clock).v - 31 * 24 * 3600 * SEC_NS;
+	fake_arm_on(b->f->env, &w, &branch.done);
+	replica_branch(replica_next(b->store, NULL), &branch);
+	ck_assert_int_eq(fake_wait(b->f, &w), 0);
+	ck_assert_uint_eq(listed(b), 1);
+	fake_run_for(b->f, 130 * SEC_NS);
+	ck_assert_uint_eq(listed(b), branch.keep);
+	vb_shut(b);
+	vb_close(&b);
+}
+END_TEST
+
 START_TEST(what_cannot_be_gone_back_to_is_refused_and_says_what_can)
 {
 	struct vb *b = vb_open(46, STORE_BYTES);
