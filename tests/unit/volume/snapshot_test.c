@@ -539,6 +539,7 @@ int main(void)
 	tcase_add_test(t, a_group_with_snapshots_goes_only_by_force_and_closes_their_readers);
 	tcase_add_test(t, an_earlier_moment_comes_back_by_lsn_time_and_age);
 	tcase_add_test(t, a_late_request_is_answered_when_nothing_of_it_is_under_way);
+	tcase_add_loop_test(t, a_branch_expires_only_if_its_loss_was_accepted, 0, 2);
 	tcase_add_test(t, what_cannot_be_gone_back_to_is_refused_and_says_what_can);
 	tcase_add_test(t, a_kept_history_makes_room_before_a_write_is_refused);
 	suite_add_tcase(s, t);
