@@ -83,8 +83,10 @@ if get_option('tests')
                             include_directories: [root_inc, '../../tools/client'], dependencies: [dep_protobuf, dep_threads])
   test('remote-admin', find_program('remote_admin_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
        depends: [library_user, twinshored_exe, twinshore_exe, witness_exe])
+  test('app', find_program('app_commands_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
+       depends: [app_exe, twinshored_exe, twinshore_exe, witness_exe])
   test('input', find_program('input_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
-       depends: [twinshored_exe, twinshore_exe, witness_exe])
+       depends: [app_exe, protect_exe, twinshored_exe, twinshore_exe, witness_exe])
   foreach name : ['async-pair', 'standalone', 'standalone-to-metro', 'async-pair-snapshots', 'async-witness',
                   'async-witness-snapshots', 'sync-pair', 'sync-distant', 'sync-distant-snapshots', 'three-members', 'etcd']
     test('topology-' + name, find_program('topology_test.py'), args: [meson.project_build_root(), name], suite: 'process',

@@ -138,8 +138,6 @@ json_t *capture_collect(struct app_group *g, const json_t *namespace)
 		       "class", group_label(g, "csi/class"), "objects", "problems");
 	if (collect(g, namespace, capture) < 0)
 		return NULL;
-	/* A rollback reverts the volume but not the label with the id, so it must change the id. */
-	set_at(capture, "generation", json_integer((json_int_t)status->content_generation));
 	set_text(capture, "id", digest_of(serialize(capture), ID_DIGITS));
 	set_at(capture, "time", json_integer(wall_s()));
 	return capture;
@@ -165,16 +163,13 @@ static int store(struct app_group *g, const json_t *capture, const json_t *keys)
 }
 
 /* Take from the stored capture the objects of unreadable kinds, and the UIDs in other clusters. */
-static int inherit(struct app_group *g, json_t *capture, const json_t *keys)
+static void inherit(const struct app_group *g, json_t *capture, const json_t *old)
 {
-	SCOPE;
-	json_t *old = slots_read(g, g->site, "", keys), *objects = at(old, "objects");
+	json_t *objects = at(old, "objects");
 	json_t *former = object_at(capture, "former"), *gaps = at(capture, "gaps");
 
-	if (old == NULL)
-		return failed_with("not_found") || failed_with("corrupt") ? 0 : -1;
 	if (!equal(text_at(old, "group"), g->name))
-		return 0;
+		return;
 	json_object_update(former, at(old, "former"));
 	json_object_set(former, text_at(old, "cluster"), uids_of(objects));
 	json_object_del(former, g->cluster->name);
@@ -187,7 +182,40 @@ static int inherit(struct app_group *g, json_t *capture, const json_t *keys)
 		     key_is(key, DEFINITION " " CLUSTER_ROLE)))
 			json_object_set(at(capture, "objects"), key, object);
 	}
-	return 0;
+}
+
+/* The summary alone is no proof, because the volume may have been rolled back or overwritten. */
+static int store_if_changed(struct app_group *g, json_t *capture, const json_t *keys)
+{
+	SCOPE;
+	json_t *old = slots_read(g, g->site, "", keys), *summary = group_record(g, APP_CAPTURE);
+
+	if (old == NULL && !is_among(failure.code, "not_found corrupt"))
+		return -1;
+	if (json_equal(at(old, "id"), at(capture, "id")) &&
+	    json_equal(at(summary, "id"), at(capture, "id")) && !has_key(summary, "writer") &&
+	    equal(text_at(summary, "key"), key_id(json_array_get(keys, 0))))
+		return 0;
+	inherit(g, capture, old);
+	json_object_clear(old);
+	return store(g, capture, keys);
+}
+
+static int confirm(struct app_group *g, const json_t *capture, const struct settings *settings)
+{
+	json_t *labels = PACK("{ss ss ss ss}", APP_ALLOW, text_at(capture, "allow"), APP_CHECKED,
+			      format("%lld", (long long)number_at(capture, "time")), APP_STANDBY,
+			      settings->standby, APP_AUTO_FAILOVER, "");
+
+	if (settings->auto_failover_s != 0)
+		set_text(labels, APP_AUTO_FAILOVER, format("%d", (int)settings->auto_failover_s));
+	else
+		set_text(labels, APP_HEARTBEAT, "");
+	if (!is_set(settings->standby))
+		set_text(labels, APP_STANDBY_ERROR, "");
+	if (settings->snapshot_every_s == 0)
+		set_text(labels, APP_SNAPSHOT_ERROR, "");
+	return group_change(g, labels, "");
 }
 
 static int check_running(const struct app_group *g, const json_t *namespace)
@@ -212,30 +240,17 @@ static int check_running(const struct app_group *g, const json_t *namespace)
 static json_t *update_once(struct app_group *g, const json_t *keys)
 {
 	json_t *namespace = cluster_namespace(g->cluster, group_label(g, APP_NAMESPACE));
-	json_t *stored = group_record(g, APP_CAPTURE), *capture;
-	int64_t begun_s = wall_s();
+	json_t *capture;
 	struct settings settings;
 
 	if (namespace == NULL || check_running(g, namespace) < 0 ||
 	    settings_parse(namespace, &settings) < 0)
 		return NULL;
 	capture = capture_collect(g, namespace);
-	if (capture == NULL)
+	if (capture == NULL || store_if_changed(g, capture, keys) < 0 ||
+	    confirm(g, capture, &settings) < 0)
 		return NULL;
-	if ((!equal(text_at(stored, "id"), text_at(capture, "id")) || has_key(stored, "writer") ||
-	     !equal(text_at(stored, "key"), key_id(json_array_get(keys, 0)))) &&
-	    (inherit(g, capture, keys) < 0 || store(g, capture, keys) < 0))
-		return NULL;
-	return group_change(g,
-			    PACK("{ss ss ss ss}", APP_ALLOW, text_at(capture, "allow"), APP_CHECKED,
-				 format("%lld", (long long)begun_s), APP_STANDBY, settings.standby,
-				 APP_AUTO_FAILOVER,
-				 settings.auto_failover_s != 0
-					 ? format("%d", (int)settings.auto_failover_s)
-					 : ""),
-			    "") == 0
-		       ? capture
-		       : NULL;
+	return capture;
 }
 
 json_t *capture_update(struct app_group *g)

@@ -130,6 +130,18 @@ static void close_client(void *client)
 	ts_close(client);
 }
 
+/* A certificate from the command line may suit only one pool, so a failure just disables the site. */
+static struct ts_client *open_client(struct storage_site *site, struct ts_options options,
+				     uint32_t timeout_ms)
+{
+	struct ts_client *client;
+
+	options.timeout_ms = timeout_ms;
+	if (ts_open(&options, &client, &site->outage) < 0)
+		site->skip_until_ns = UINT64_MAX;
+	return scope_own(client, close_client);
+}
+
 static const char *pem_path(const char *option, const char *variable, const char *directory,
 			    const char *file)
 {
@@ -138,7 +150,7 @@ static const char *pem_path(const char *option, const char *variable, const char
 			       is_set(directory) ? format("%s/%s", directory, file) : NULL));
 }
 
-static int add_site(struct cluster *c, const json_t *entry, const char *root)
+static void add_site(struct cluster *c, const json_t *entry, const char *root)
 {
 	const char *certs = rebase(text_at(entry, "admin_certs"), root);
 	struct storage_site *site = &c->sites[c->site_count++];
@@ -151,20 +163,14 @@ static int add_site(struct cluster *c, const json_t *entry, const char *root)
 			pem_path(c->ctl->admin_key, "TWINSHORE_ADMIN_KEY", certs, "client-key.pem"),
 		.tls_crl = pem_path(c->ctl->admin_crl, "TWINSHORE_ADMIN_CRL", "", ""),
 		.program = "twinshore-app",
-		.timeout_ms = CONNECT_MS,
 	};
 
 	*site = (struct storage_site){text_at(entry, "name"), text_at(entry, "pool"),
 				      text_at(entry, "tag"), text_at(entry, "nbd"),
 				      rebase(text_at(entry, "nbd_certs"), root)};
-	if (ts_open(&options, &site->client, &failure) < 0)
-		return -1;
-	scope_own(site->client, close_client);
-	options.timeout_ms = REQUEST_MS;
-	if (ts_open(&options, &site->bulk, &failure) < 0)
-		return -1;
-	scope_own(site->bulk, close_client);
-	return 0;
+	site->local = json_is_true(at(entry, "local"));
+	site->client = open_client(site, options, CONNECT_MS);
+	site->bulk = open_client(site, options, REQUEST_MS);
 }
 
 struct cluster *cluster_open(const struct ctl *ctl, const struct cluster_options *options)
@@ -189,8 +195,7 @@ struct cluster *cluster_open(const struct ctl *ctl, const struct cluster_options
 	c->driver = text_at(config, "driver");
 	c->sites = scope_allocate(json_array_size(at(config, "sites")) * sizeof(*c->sites));
 	FOR_ITEMS(entry, at(config, "sites")) {
-		if (add_site(c, entry, root) < 0)
-			return NULL;
+		add_site(c, entry, root);
 		site_known = site_known || equal(text_at(entry, "name"), options->site);
 	}
 	if (!site_known)
@@ -231,6 +236,20 @@ json_t *cluster_namespace(const struct cluster *c, const char *name)
 	return namespace == NULL && failed_with("not_found") ? PACK("{}") : namespace;
 }
 
+const char *cluster_outage(const struct cluster *c)
+{
+	json_t *answered = PACK("{}");
+
+	for (size_t i = 0; i < c->site_count; i++)
+		if (c->sites[i].skip_until_ns == 0)
+			json_object_set(answered, c->sites[i].pool, json_true());
+	for (size_t i = 0; i < c->site_count; i++)
+		if (!has_key(answered, c->sites[i].pool))
+			return format("pool %s is unreachable: %s", c->sites[i].pool,
+				      c->sites[i].outage.message);
+	return NULL;
+}
+
 void cluster_progress(const struct cluster *c, const char *step)
 {
 	if (c->ctl->progress)
@@ -258,6 +277,7 @@ Adm__Response *site_ask(struct storage_site *site, Adm__Request request)
 		site->outage = failure;
 		return NULL;
 	}
+	site->skip_until_ns = 0;
 	if (request.timeout_ms == 0)
 		request.timeout_ms = REQUEST_MS;
 	ts_call(site->client, &request, 0, &response, &failure);

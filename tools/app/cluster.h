@@ -14,6 +14,7 @@ struct cluster_options {
 
 struct storage_site {
 	const char *name, *pool, *tag, *nbd, *nbd_certs;
+	bool local;
 	struct ts_client *client;
 	struct ts_client *bulk; /* for the backup library, with the default timeout */
 	uint64_t skip_until_ns; /* after a failed connection */
@@ -34,6 +35,8 @@ struct cluster *cluster_open(const struct ctl *ctl, const struct cluster_options
 json_t *cluster_keys(const struct cluster *c);
 /* An empty object if the namespace does not exist. */
 json_t *cluster_namespace(const struct cluster *c, const char *name);
+/* Why no site of some pool has answered its last request, or NULL. */
+const char *cluster_outage(const struct cluster *c);
 /* Announce a step, if progress is wanted. */
 void cluster_progress(const struct cluster *c, const char *step);
 

@@ -99,6 +99,21 @@ static int check_selector(struct cluster *c, const char *namespace, const char *
 		       : 0;
 }
 
+/* It is no error, because the kind may be installed later. */
+static void note_unknown_kinds(const struct kube *k, const char *exclude)
+{
+	for (char *rest = format("%s", exclude), *rule; (rule = strsep(&rest, ", \n")) != NULL;) {
+		struct selection s = {.kinds = k->kinds, .exclude = key_kind(rule)};
+		bool known = !is_set(rule) || has_key(k->unserved, rule);
+
+		FOR_KEYS(kind, k->kinds)
+			known |= selection_excludes(&s, kind);
+		if (!known)
+			ctl_note("the exclusion '%s' names no kind or API group of this cluster",
+				 rule);
+	}
+}
+
 int run_protect(struct invocation *v)
 {
 	const struct recovery *r = &v->request;
@@ -128,6 +143,7 @@ int run_protect(struct invocation *v)
 	    check_selector(v->cluster, r->namespace, settings.selector) < 0 ||
 	    cluster_keys(v->cluster) == NULL)
 		return -1;
+	note_unknown_kinds(v->cluster->kube, settings.exclude);
 	g = protection_group(v->cluster, namespace, r->group);
 	if (g == NULL || check_replication(g, &settings) < 0)
 		return -1;

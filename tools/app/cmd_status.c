@@ -127,6 +127,7 @@ static int add_pending(struct invocation *v, json_t *applications)
 		bool possible;
 
 		if (!annotation_is_true(namespace, ANNOTATION "protect") ||
+		    is_set(annotation(namespace, STATE)) ||
 		    !equal(key_name(key), or_else(v->request.namespace, key_name(key))))
 			continue;
 		possible = settings_parse(namespace, &settings) == 0 &&
@@ -219,6 +220,8 @@ int run_status(struct invocation *v)
 	if (command_parse(v, NULL, 0, 1) < 0 || command_connect(v) < 0 ||
 	    groups_survey(v->cluster, v->request.namespace, &g) < 0)
 		return -1;
+	if (cluster_outage(v->cluster) != NULL)
+		ctl_note("%s", cluster_outage(v->cluster));
 	keys = cluster_keys(v->cluster);
 	key_error = format("%s", failure.message);
 	for (; g != NULL; g = g->next)

@@ -192,13 +192,17 @@ static int label_group(struct recovery *r, const struct origin *o, struct app_gr
 			      r->plan.mapping.namespace, APP_SOURCE, origin_text(o), APP_DRILL,
 			      r->plan.mapping.drill ? "true" : "", "csi/namespace",
 			      r->plan.mapping.namespace);
+	json_t *inherited = copy_of(g->labels);
 
 	/* A restored group admits no TCP client until its allow list is set. */
 	if (o->repo != NULL && set_allow(g, group_label(g, APP_ALLOW)) < 0)
 		return -1;
-	FOR_KEYS(key, g->labels)
-		if (starts_with(key, "app/") && !has_key(labels, key))
-			json_object_set_new(labels, key, json_string(""));
+	/* The copy of a drill must not run the original's policies either. */
+	FOR_KEYS(key, inherited)
+		if (((starts_with(key, "app/") && !equal(key, APP_ALLOW)) ||
+		     (starts_with(key, "protect/") && r->plan.mapping.drill)) &&
+		    group_change(g, PACK("{ss}", key, ""), "") < 0)
+			return -1;
 	return recovery_claim(r, PHASE_RESTORING, labels);
 }
 

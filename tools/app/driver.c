@@ -21,7 +21,8 @@ json_t *driver_config(const char *path)
 
 		for (size_t s = 0; s < pool->n_sites; s++)
 			json_array_append_new(
-				sites, json_pack("{ss ss ss ss ss ss* ss*}", "name",
+				sites, json_pack("{sb ss ss ss ss ss ss* ss*}", "local",
+						 pool->sites[s]->local, "name",
 						 pool->sites[s]->name, "pool", pool->name, "tag",
 						 pool->tag, "admin", pool->sites[s]->admin, "nbd",
 						 pool->sites[s]->nbd, "admin_certs",

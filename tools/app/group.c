@@ -165,6 +165,9 @@ struct app_group *group_find(struct cluster *c, const char *namespace, const cha
 		found = g;
 		append_text(matches, format("%s of cluster %s", g->name, group_label(g, OWNER)));
 	}
+	if (found == NULL && cluster_outage(c) != NULL)
+		return fail_null("unreachable", "", "cannot find application %s: %s", namespace,
+				 cluster_outage(c));
 	if (found == NULL)
 		return fail_null(
 			"not_found", "'twinshore app status' lists the protected applications.",

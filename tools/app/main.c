@@ -60,6 +60,8 @@ static int report(struct invocation *v)
 
 	if (v->request.refusal != NULL)
 		return report_loss(v, v->request.refusal);
+	/* A job of the agent that a command has overtaken is simply repeated. */
+	v->ctl.quiet = failed_with("stale") && v->ctl.error_subject != NULL;
 	if (failed_with("usage") && v->ctl.error_subject == NULL)
 		return ctl_usage(&v->ctl, "%s", failure.message);
 	return ctl_fail(&v->ctl, MAX(exit_code, CTL_FAILED), failure.code, failure.hint, "%s",

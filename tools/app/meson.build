@@ -3,11 +3,11 @@ app_deps = [repository_dep, ctl_common_dep, dep_yaml, dependency('libnbd', inclu
 app_driver_lib = static_library('ts_app_driver',
   files('driver.c', '../csi/call.c', '../csi/config.c', '../csi/id.c', '../csi/storage_class.c', '../csi/system.c'),
   c_args: csi_c_args, dependencies: app_deps)
-app_lib = static_library('ts_app',
-  files('apply.c', 'archive.c', 'capture.c', 'cluster.c', 'converge.c', 'copy.c', 'document.c', 'drill.c', 'group.c',
-        'heartbeat.c', 'hooks.c', 'inventory.c', 'kube.c', 'kubeconfig.c', 'mapping.c', 'move.c', 'object.c', 'plan.c',
-        'pod_exec.c', 'promotion.c', 'protection.c', 'recovery.c', 'restore.c', 'scope.c', 'selection.c', 'settings.c',
-        'slots.c', 'snapshot.c', 'watch.c', 'workloads.c'),
+app_parsing_sources = files('archive.c', 'document.c', 'mapping.c', 'object.c', 'pod_exec.c')
+app_lib = static_library('ts_app', app_parsing_sources,
+  files('apply.c', 'capture.c', 'cluster.c', 'converge.c', 'copy.c', 'drill.c', 'group.c', 'heartbeat.c', 'hooks.c',
+        'inventory.c', 'kube.c', 'kubeconfig.c', 'move.c', 'plan.c', 'promotion.c', 'protection.c', 'recovery.c',
+        'restore.c', 'scope.c', 'selection.c', 'settings.c', 'slots.c', 'snapshot.c', 'watch.c', 'workloads.c'),
   c_args: admin_c_args, link_with: app_driver_lib, dependencies: app_deps)
 app_dep = declare_dependency(link_with: app_lib, dependencies: app_deps)
 app_exe = executable('twinshore-app',

@@ -142,6 +142,12 @@ int recovery_relocate(struct recovery *r, const struct cluster_options *options)
 			  (g->site == g->home && equal(group_label(g, APP_PHASE), PHASE_STOPPED))))
 		return recovery_failover(r);
 	home = g->home;
+	if (!home->local && g->cluster->options.site == NULL)
+		return fail_hint(
+			"unreachable",
+			format("To use the data remotely, pass --site %s.", home->name),
+			"cannot relocate %s: the local site of cluster %s is unreachable or has no replica",
+			r->namespace, g->cluster->name);
 	recovery_target(r, g);
 	source = open_source(r, options);
 	if (source == NULL)

@@ -8,3 +8,4 @@ foreach page : ['twinshore.1', 'twinshored.yaml.5', 'twinshored.8', 'twinshore-w
 endforeach
 install_man('twinshore-csi.8')
 install_man('twinshore-protect.1')
+install_man('twinshore-app.1')
