@@ -27,6 +27,7 @@
 #include "engine/base/err.h"
 #include "engine/base/pack.h"
 #include "engine/port/clock.h"
+#include "engine/port/offload.h"
 #include "engine/shard/conductor.h"
 #include "engine/store/snapshot.h"
 #include "proto/archive.h"
@@ -98,6 +99,7 @@ struct archive_write {
 	uint32_t window_blocks, omitted_blocks; /* the latter since the part began */
 
 	struct pack *pack;
+	struct offload_req packing; /* while it runs, the window and the part belong to it */
 	uint8_t *part;
 	uint32_t part_bytes;
 	uint64_t frames, sum;
@@ -310,6 +312,16 @@ static void pack_frame(struct archive_write *w)
 	frame_put(w, ARCHIVE_DATA, head, m.packed_bytes != 0 ? m.packed_bytes : plain);
 	w->packed += m.count;
 	w->end.data_blocks += m.count;
+}
+
+static int pack_next(struct offload_req *req)
+{
+	struct archive_write *w = container_of(req, struct archive_write, packing);
+
+	pack_frame(w);
+	if (w->packed == w->filled)
+		w->phase = WRITE_REST;
+	return 0;
 }
 
 /* --- reading --- */
@@ -628,11 +640,10 @@ static int write_run(struct archive_write *w)
 		if (!part_has_room(w, ARCHIVE_FRAME_BYTES_MAX - ARCHIVE_BEGIN_BYTES_MAX +
 					      ARCHIVE_DATA_BYTES_MAX))
 			return 2;
-		pack_frame(w);
-		if (w->packed == w->filled)
-			w->phase = WRITE_REST;
-		op_wake(&w->op);
-		return 1; /* wait: our next turn */
+		w->packing.work = pack_next;
+		completion_arm(&w->packing.done, &w->op, BIT_PART);
+		offload_submit(w->spec.for_backup ? NULL : w->env->offload, &w->packing);
+		return 1; /* wait: the frame */
 	case WRITE_REST:
 		return rest(w);
 	case WRITE_YIELD:

@@ -19,4 +19,13 @@ struct offload {
 	void (*submit)(struct offload *o, struct offload_req *req);
 };
 
+/* Requests run one at a time.  Without a port, the work is done at once. */
+static inline void offload_submit(struct offload *o, struct offload_req *req)
+{
+	if (o != NULL)
+		o->submit(o, req);
+	else
+		completion_fire(&req->done, req->work(req));
+}
+
 #endif

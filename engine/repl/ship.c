@@ -15,7 +15,7 @@
  *                  (the follower's mark, unpack.c).
  *              H5  To a follower that has the group and lacks this snapshot of before (EARLIER) only the content goes: no
  *                  record is needed, the follower compares, and ends the session when it has it.
- * States.      of a slot: FREE -> FILLING -> READING -> READY -> FREE.
+ * States.      of a slot: FREE -> FILLING -> READING -> READY (compressed by the offload port) -> FREE.
  * Ownership.   The source owns both snapshots from repl_source_open on, until its reads have ended.
  * Failure.     A read error fails the source: a bad block is repaired first.
  * Limits.      SHIP_SLOTS packs being made; SHIP_WINDOW sent and not taken in.
@@ -28,6 +28,7 @@
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
 #include "engine/base/pack.h"
+#include "engine/port/offload.h"
 #include "engine/repl/source.h"
 #include "engine/store/snapshot.h"
 
@@ -53,6 +54,7 @@ struct ship_slot {
 	uint8_t *data;
 	struct replica_read reads[FRAME_PACK_BLOCKS_MAX];
 	uint32_t read_count;
+	struct offload_req packing; /* its result: the length of `data` after it */
 };
 
 struct ship {
@@ -60,7 +62,7 @@ struct ship {
 	struct env *env;
 	struct op op;
 	struct pack *pack;
-	uint8_t *memory; /* of the slots */
+	uint8_t *memory; /* of the slots, and one more as scratch space */
 	bool stopped, end_sent;
 	uint32_t volume_index; /* in source->full->volumes */
 	struct snapshot_delta delta;
@@ -227,7 +229,7 @@ int ship_open(struct repl_source *s, struct ship **ret_ship)
 
 	if (h == NULL)
 		return -ERR_NOMEM;
-	h->memory = aligned_alloc(BLOCK_BYTES, SHIP_SLOTS * SLOT_BYTES);
+	h->memory = aligned_alloc(BLOCK_BYTES, (SHIP_SLOTS + 1) * SLOT_BYTES);
 	if (h->memory == NULL || pack_open(&h->pack) < 0) {
 		free(h->memory);
 		free(h);
@@ -331,9 +333,29 @@ static void ship_retry(struct ship *h)
 	clock_timer_arm(h->env->clock, &h->timer);
 }
 
+static int slot_compress(struct offload_req *req)
+{
+	struct ship_slot *slot = container_of(req, struct ship_slot, packing);
+	uint8_t *scratch = slot->ship->memory + SHIP_SLOTS * SLOT_BYTES;
+	uint32_t bytes = slot->pack.data_blocks * BLOCK_BYTES;
+	uint32_t packed =
+		bytes != 0 ? pack_compress(slot->ship->pack, slot->data, bytes, scratch) : 0;
+
+	memcpy(slot->data, scratch, packed);
+	return (int)(packed != 0 ? packed : bytes);
+}
+
 static void slot_step(struct op *op)
 {
-	op_wake(&container_of(op, struct ship_slot, op)->ship->op);
+	struct ship_slot *slot = container_of(op, struct ship_slot, op);
+
+	op_wake(&slot->ship->op);
+	if (op->waits != 0 || slot->state != SLOT_READING || slot->ship->stopped)
+		return;
+	slot->state = SLOT_READY;
+	slot->packing.work = slot_compress;
+	completion_arm(&slot->packing.done, op, 1);
+	offload_submit(slot->ship->env->offload, &slot->packing);
 }
 
 static struct ship_slot *slot_at(struct ship *h, uint32_t i)
@@ -488,7 +510,7 @@ static struct buf *blocks_pack(struct repl_source *s, struct pack *pack, const u
 
 	if (b == NULL)
 		return NULL;
-	*ret_bytes = pack_compress(pack, data, bytes, b->data);
+	*ret_bytes = pack != NULL ? pack_compress(pack, data, bytes, b->data) : 0;
 	if (*ret_bytes == 0) {
 		memcpy(b->data, data, bytes);
 		*ret_bytes = bytes;
@@ -496,8 +518,9 @@ static struct buf *blocks_pack(struct repl_source *s, struct pack *pack, const u
 	return b;
 }
 
-int ship_send_blocks(struct repl_source *s, struct pack *pack, const struct frame_pack *m,
-		     const uint8_t *data)
+/* Without `pack`, the data is sent as it is. */
+static int send_pack(struct repl_source *s, struct pack *pack, const struct frame_pack *m,
+		     const uint8_t *data, uint32_t data_bytes)
 {
 	uint8_t head[FRAME_PACK_BYTES_MAX];
 	uint32_t head_bytes, bytes = 0;
@@ -508,7 +531,7 @@ int ship_send_blocks(struct repl_source *s, struct pack *pack, const struct fram
 	if (s->member.peer == NULL || !conn_can_send(s->member.peer->conns[FRAME_CONN_BULK]))
 		return -ERR_BUSY;
 	if (m->data_blocks > 0) {
-		b = blocks_pack(s, pack, data, m->data_blocks * BLOCK_BYTES, &bytes);
+		b = blocks_pack(s, pack, data, data_bytes, &bytes);
 		if (b == NULL)
 			return -ERR_BUSY;
 	}
@@ -527,12 +550,19 @@ int ship_send_blocks(struct repl_source *s, struct pack *pack, const struct fram
 	return (int)bytes;
 }
 
+int ship_send_blocks(struct repl_source *s, struct pack *pack, const struct frame_pack *m,
+		     const uint8_t *data)
+{
+	return send_pack(s, pack, m, data, m->data_blocks * BLOCK_BYTES);
+}
+
 /* H4.  True: it has gone. */
 static bool slot_send(struct ship *h, struct ship_slot *slot)
 {
 	int rc = source_copy_wait_ns(h->source) > 0
 			 ? -ERR_AGAIN /* clients first, and --bandwidth */
-			 : ship_send_blocks(h->source, h->pack, &slot->pack, slot->data);
+			 : send_pack(h->source, NULL, &slot->pack, slot->data,
+				     (uint32_t)slot->packing.done.rc);
 
 	if (rc < 0) {
 		ship_retry(h);
@@ -549,15 +579,14 @@ static void ship_send(struct ship *h)
 	while (h->used > 0 && !h->stopped) {
 		struct ship_slot *slot = slot_at(h, 0);
 
-		if (slot->state == SLOT_FILLING || slot->op.waits != 0)
-			return; /* wait: runs, reads */
-		for (uint32_t i = 0; slot->state == SLOT_READING && i < slot->read_count; i++)
+		if (slot->state != SLOT_READY || slot->op.waits != 0)
+			return; /* wait: runs, reads, compression */
+		for (uint32_t i = 0; i < slot->read_count; i++)
 			if (slot->reads[i].done.rc < 0) {
 				source_fail(h->source, slot->reads[i].done.rc,
 					    "reading a snapshot that is shipped");
 				return;
 			}
-		slot->state = SLOT_READY;
 		if (!slot_send(h, slot))
 			return;
 		slot->state = SLOT_FREE;

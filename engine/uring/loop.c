@@ -35,6 +35,7 @@
 #include "engine/port/random.h"
 #include "engine/uring/clock.h"
 #include "engine/uring/net.h"
+#include "engine/uring/offload.h"
 #include "engine/uring/random.h"
 #include "engine/uring/req.h"
 
@@ -49,6 +50,7 @@
 
 struct uring_loop {
 	struct io_uring ring;
+	struct uring_offload offload;
 	struct aio_ring *aio; /* instead of ring, or NULL */
 	uint32_t features;
 	uint32_t in_flight, in_flight_max;
@@ -111,6 +113,8 @@ int uring_loop_open(const struct uring_options *options, struct uring_loop **ret
 		ring_register_arena(l);
 	if (l->arena == NULL)
 		l->features &= ~(uint32_t)URING_FIXED_BUFFERS;
+	uring_offload_init(&l->offload, l);
+	l->env.offload = &l->offload.port;
 	*ret_loop = l;
 	return 0;
 
@@ -129,6 +133,7 @@ void uring_loop_close(struct uring_loop **loop)
 
 	if (l == NULL)
 		return;
+	uring_offload_fini(&l->offload);
 	uring_net_stop(l->net);
 	/* What was canceled by the close of its owner comes back now. */
 	until = clock_now(l->env.clock).v + CLOSE_WAIT_NS;

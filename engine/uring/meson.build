@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 uring_sources = files('address.c', 'address_input.c', 'bind.c', 'call.c', 'clock.c', 'socket.c', 'connect.c', 'disk.c', 'file.c', 'listener.c', 'loop.c',
-  'mailbox.c', 'net.c', 'notify.c', 'random.c', 'rebind.c', 'signals.c', 'thread.c',
+  'mailbox.c', 'net.c', 'notify.c', 'offload.c', 'random.c', 'rebind.c', 'signals.c', 'thread.c',
 )
 if uring_sources.length() > 0
   uring_lib = static_library('ts_uring', uring_sources, include_directories: root_inc, dependencies: [base_dep, aio_dep, dep_uring, dep_threads])

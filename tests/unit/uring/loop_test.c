@@ -12,6 +12,7 @@
 #include <sys/wait.h>
 
 #include "engine/port/mailbox.h"
+#include "engine/port/offload.h"
 #include "engine/port/random.h"
 #include "engine/uring/file.h"
 #include "engine/uring/mailbox.h"
@@ -337,11 +338,48 @@ START_TEST(file_replace_leaves_the_whole_new_content)
 }
 END_TEST
 
+struct job {
+	struct offload_req req;
+	pthread_t thread;
+	int *count;
+};
+
+static int job_work(struct offload_req *req)
+{
+	struct job *job = container_of(req, struct job, req);
+
+	job->thread = pthread_self();
+	return (*job->count)++;
+}
+
+START_TEST(loop_offloaded_work_runs_elsewhere_and_in_order)
+{
+	struct job jobs[32];
+	struct world w;
+	int count = 0;
+
+	world_open(&w, masks[_i]);
+	for (int i = 0; i < 32; i++) {
+		jobs[i] = (struct job){.req.work = job_work, .count = &count};
+		completion_arm(&jobs[i].req.done, &w.op, 1u << i);
+		offload_submit(uring_loop_env(w.loop)->offload, &jobs[i].req);
+	}
+	while (w.op.waits != 0)
+		ck_assert_int_eq(uring_loop_turn(w.loop, SEC_NS), 0);
+	for (int i = 0; i < 32; i++) {
+		ck_assert_int_eq(jobs[i].req.done.rc, i);
+		ck_assert(!pthread_equal(jobs[i].thread, pthread_self()));
+	}
+	world_close(&w);
+}
+END_TEST
+
 static void add(TCase *tc)
 {
 	tcase_add_loop_test(tc, loop_timers_fire_at_or_after_their_deadline_in_order, 0, MASKS);
 	tcase_add_loop_test(tc, loop_run_returns_when_an_op_says_stop, 0, MASKS);
 	tcase_add_loop_test(tc, loop_turn_in_which_a_step_ran_does_not_wait, 0, MASKS);
+	tcase_add_loop_test(tc, loop_offloaded_work_runs_elsewhere_and_in_order, 0, MASKS);
 	tcase_add_test(tc, loop_random_numbers_differ);
 	tcase_add_loop_test(tc, loop_mail_of_two_threads_arrives_complete_and_in_each_ones_order, 0,
 			    MASKS);
