@@ -146,6 +146,25 @@ static bool origin_ok(struct session *s, const Adm__Request *m, int shard)
 	return false;
 }
 
+/* Returns false after refusing to create the group on that shard. */
+static bool placement_ok(struct session *s, const Adm__GroupCreate *m, uint32_t shard)
+{
+	struct shard_directory *d = s->server->o.shards;
+	struct shard_summary at;
+
+	(void)d->describe(d, shard, &at);
+	if (m->store[0] != '\0' && strcmp(m->store, at.path) != 0)
+		session_refuse(s, -ERR_EXISTS, "", "group %.64s already exists on store %s",
+			       m->name, at.path);
+	else if (at.problem[0] != '\0' && d->find(d, NULL, m->name) < 0)
+		session_refuse(s, -ERR_SUSPENDED, STATUS_HINT,
+			       "cannot create group %.64s: store %s is out of service", m->name,
+			       at.path);
+	else
+		return true;
+	return false;
+}
+
 static bool send_to(struct session *s, uint32_t shard, const Adm__Request *m)
 {
 	int rc = bridge_request(s, shard, &s->forward.bridges[shard], m);
@@ -191,7 +210,8 @@ bool forward_request(struct session *s, const Adm__Request *m)
 	f->to_all = (IS(m, SCRUB) && m->scrub->group[0] == '\0') ||
 		    (IS(m, SWITCHOVER) && m->switchover->all);
 	shard = f->to_all ? -ERR_NOT_FOUND : shard_for(s, m);
-	if (shard >= 0 && !origin_ok(s, m, shard))
+	if (shard >= 0 && !(creates_group(m) ? placement_ok(s, m->group_create, (uint32_t)shard)
+					     : origin_ok(s, m, shard)))
 		return true;
 	if (f->to_all) {
 		send_to_all(s, m);

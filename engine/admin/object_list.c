@@ -13,7 +13,7 @@
 #include "engine/admin/objects.h"
 #include "engine/admin/shards.h"
 #include "engine/base/err.h"
-#include "engine/store/snapshot.h"
+#include "engine/ops/catalog.h"
 
 #define BEFORE_ALL_NAMES " "
 #define PAGE_OBJECTS_MAX 512u
@@ -35,7 +35,6 @@ struct listing {
 	size_t bytes;
 	bool more, failed;
 	struct volume_status volumes[VOLUMES_MAX];
-	struct replica_volume members[VOLUMES_MAX];
 };
 
 static void *take(struct listing *l, size_t bytes)
@@ -73,7 +72,7 @@ static char *uuid_text(struct listing *l, const struct uuid *uuid)
 
 static void add_labels(struct listing *l, Adm__Object *m, const struct uuid *owner)
 {
-	const struct label_set *set = replica_labels(l->catalog.replica);
+	const struct label_set *set = catalog_labels(&l->catalog);
 	struct label_range range = label_set_range(set, owner, "");
 
 	m->labels = take(l, (range.end - range.begin) * sizeof(Adm__Label *));
@@ -102,7 +101,7 @@ static Adm__Object *add_object(struct listing *l, const char *name, const struct
 
 	if (l->more || l->failed || (q->name[0] != '\0' && strcmp(q->name, name) != 0) ||
 	    (strcmp(l->catalog.name, l->after_group) == 0 && strcmp(name, l->after_name) <= 0) ||
-	    label_terms_failed(&l->selector, replica_labels(l->catalog.replica), owner) != NULL)
+	    label_terms_failed(&l->selector, catalog_labels(&l->catalog), owner) != NULL)
 		return NULL;
 	if (l->count > 0) {
 		l->bytes += adm__object__get_packed_size(l->objects[l->count - 1]);
@@ -134,17 +133,11 @@ static uint32_t load_volumes(struct listing *l)
 static void list_group(struct listing *l)
 {
 	Adm__Object *m = add_object(l, l->catalog.name, NULL);
-	const struct label_set *set = replica_labels(l->catalog.replica);
-	struct snapshot_info info;
 
 	if (m == NULL)
 		return;
 	m->volume_count = load_volumes(l);
-	m->snapshot_count = replica_snapshots(l->catalog.replica, NULL, 0);
-	for (uint32_t i = 0; i < set->count && !l->query->with_deferred; i++)
-		if (strcmp(set->items[i]->key, LABEL_DEFERRED) == 0 &&
-		    replica_snapshot_by_uuid(l->catalog.replica, &set->items[i]->owner, &info) == 0)
-			m->snapshot_count--;
+	m->snapshot_count = catalog_snapshot_count(&l->catalog, l->query->with_deferred);
 }
 
 static Adm__Volume *volume_message(struct listing *l, const char *name,
@@ -198,7 +191,7 @@ static int volume_order(const void *a, const void *b)
 
 static void list_volumes(struct listing *l)
 {
-	const struct label_set *set = replica_labels(l->catalog.replica);
+	const struct label_set *set = catalog_labels(&l->catalog);
 	uint32_t count = load_volumes(l);
 
 	if (l->query->name[0] == '\0')
@@ -219,59 +212,35 @@ static void list_volumes(struct listing *l)
 	}
 }
 
-static void add_snapshot(struct listing *l, const struct snapshot_info *info)
+static void add_snapshot(struct listing *l, const struct snapshot_status *info)
 {
 	Adm__Object *m = info->deferred && !l->query->with_deferred
 				 ? NULL
 				 : add_object(l, info->name, &info->uuid);
-	uint32_t count;
+	int count;
 
 	if (m == NULL)
 		return;
 	m->time_ns = info->time.v;
 	m->lsn = info->lsn.v;
 	m->ready = !info->past && !info->missing && !info->damaged;
-	m->partial = (info->flags & SNAPSHOT_PARTIAL) != 0;
+	m->partial = info->partial;
 	m->deferred = info->deferred;
 	m->hold_until_ns = info->held_until.v;
-	count = replica_snapshot_volumes(l->catalog.replica, &info->uuid, l->members, VOLUMES_MAX);
-	m->members = take(l, count * sizeof(Adm__Volume *));
-	for (const struct replica_volume *v = l->members;
-	     v < l->members + count && m->members != NULL; v++) {
-		struct volume_status member = {.uuid = v->uuid,
-					       .bytes = v->bytes,
-					       .used_bytes = v->used_bytes,
-					       .block_bytes = v->block_bytes};
-
-		m->members[m->n_members++] = volume_message(l, v->name, &member);
-	}
-}
-
-static int snapshot_order(const void *a, const void *b)
-{
-	return strcmp(((const struct snapshot_info *)a)->name,
-		      ((const struct snapshot_info *)b)->name);
+	count = catalog_members(&l->catalog, &info->uuid, l->volumes);
+	l->failed |= count < 0;
+	m->members = count >= 0 ? take(l, (size_t)count * sizeof(Adm__Volume *)) : NULL;
+	for (int i = 0; i < count && m->members != NULL; i++)
+		m->members[m->n_members++] = volume_message(l, l->volumes[i].name, &l->volumes[i]);
 }
 
 static void list_snapshots(struct listing *l)
 {
-	struct snapshot_info one, *all;
-	uint32_t count;
+	struct snapshot_status *all;
+	int count = catalog_snapshots(&l->catalog, l->query->name, &all);
 
-	if (l->query->name[0] != '\0') {
-		if (replica_snapshot_by_name(l->catalog.replica, l->query->name, &one) == 0)
-			add_snapshot(l, &one);
-		return;
-	}
-	count = replica_snapshots(l->catalog.replica, NULL, 0);
-	all = calloc(count + 1, sizeof(*all));
-	if (all == NULL) {
-		l->failed = true;
-		return;
-	}
-	(void)replica_snapshots(l->catalog.replica, all, count);
-	qsort(all, count, sizeof(*all), snapshot_order);
-	for (uint32_t i = 0; i < count; i++)
+	l->failed |= count < 0;
+	for (int i = 0; i < count; i++)
 		add_snapshot(l, &all[i]);
 	free(all);
 }

@@ -45,7 +45,7 @@ struct session {
 	uint64_t since;		       /* number of the last event told */
 	char only[NAME_BYTES_MAX + 1]; /* STATUS: this group; "" all */
 	char last[NAME_BYTES_MAX + 1]; /* STATUS: groups up to here were told; "" none */
-	struct look *look;	       /* SNAPSHOTS, else NULL (look.c) */
+	struct snapshot_walk *look;    /* SNAPSHOTS, else NULL (look.c) */
 	struct authority_watch watch;  /* MEMBERS; op NULL: not attached */
 	uint64_t ticket;	       /* MEMBERS: of the change */
 	struct carry *carry;	       /* an archive on its way, else NULL (carry.c) */

@@ -98,29 +98,29 @@ static bool clock_is_known(struct conductor *c)
 {
 	struct store_floor floor = {.epoch = clock_wall(c->env->clock).v};
 	uint64_t ahead = floor.epoch - clock_now(c->env->clock).v;
-	bool jumps = c->wall_ahead != 0 && ahead > c->wall_ahead + HOUR_NS;
+	bool jumps = c->expiry.wall_ahead != 0 && ahead > c->expiry.wall_ahead + HOUR_NS;
 
-	if (completion_armed(&c->jump_noted))
+	if (completion_armed(&c->expiry.jump_noted))
 		return false;
-	c->wall_ahead = ahead;
+	c->expiry.wall_ahead = ahead;
 	if (!jumps)
 		return true;
-	completion_arm(&c->jump_noted, &c->op, W_JUMPED);
-	store_floor_set(c->store, &jumped, &floor, &c->jump_noted);
+	completion_arm(&c->expiry.jump_noted, &c->op, W_JUMPED);
+	store_floor_set(c->store, &jumped, &floor, &c->expiry.jump_noted);
 	return false;
 }
 
-/* Begins; c->branch_gone tells when it is durable. */
+/* Begins; c->expiry.branch_gone tells when it is durable. */
 static bool forget(struct conductor *c, struct group *g, const struct snapshot_info *info,
 		   const char *why)
 {
 	struct replica *r = replica_find(c->store, &g->uuid);
 	int rc;
 
-	completion_arm(&c->branch_gone, &c->op, W_EXPIRED);
+	completion_arm(&c->expiry.branch_gone, &c->op, W_EXPIRED);
 	rc = (info->flags & RECORD_SNAP_BRANCH) != 0
-		     ? replica_branch_delete(r, &info->uuid, &c->branch_gone)
-		     : replica_snapshot_forget(r, &info->uuid, &c->branch_gone);
+		     ? replica_branch_delete(r, &info->uuid, &c->expiry.branch_gone)
+		     : replica_snapshot_forget(r, &info->uuid, &c->expiry.branch_gone);
 	if (rc == 0) {
 		shortage_gave(g);
 		conductor_event(c, EVENT_SNAPSHOT, g, info->name, "deleted", 0, 0, "%.64s@%.64s %s",
@@ -128,7 +128,7 @@ static bool forget(struct conductor *c, struct group *g, const struct snapshot_i
 		return true;
 	}
 	c->op.waits &= ~W_EXPIRED; /* without effect: disarm by hand */
-	c->branch_gone.op = NULL;
+	c->expiry.branch_gone.op = NULL;
 	return false;
 }
 
@@ -151,7 +151,7 @@ void branches_progress(struct conductor *c)
 	uint64_t now = clock_now(c->env->clock).v;
 
 	if (c->store_failed || c->stopping || !clock_is_known(c) ||
-	    completion_armed(&c->branch_gone))
+	    completion_armed(&c->expiry.branch_gone))
 		return;
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
@@ -161,13 +161,13 @@ void branches_progress(struct conductor *c)
 		if (why != NULL && forget(c, g, &info, why))
 			return;
 	}
-	if (now < c->branch_next.v)
+	if (now < c->expiry.branch_next.v)
 		return;
 	LIST_FOR_EACH(n, &c->groups) {
 		if (expire_one(c, container_of(n, struct group, link)))
 			return; /* the next one when it is gone */
 	}
-	c->branch_next.v = now + EXPIRE_MS * MS_NS;
+	c->expiry.branch_next.v = now + EXPIRE_MS * MS_NS;
 }
 
 /* --- by hand --- */

@@ -209,8 +209,8 @@ void group_facts(struct group *g, struct rules_facts *f)
 			(currency_confirms(g) && vg_site_index(v, c->o.site) >= 0);
 		f->view = &g->view;
 	}
-	f->elsewhere = v != NULL && v == authority_own_view(c->authority, &g->uuid) &&
-		       !authority_is_held(c->authority, &g->uuid);
+	f->elsewhere = v != NULL && v == authority_own_view(c->site.authority, &g->uuid) &&
+		       !authority_is_held(c->site.authority, &g->uuid);
 	f->elsewhere = f->elsewhere || survey_delays_start(g);
 	older_look(g);
 	repairs_rebuild(g);
@@ -220,7 +220,7 @@ void group_facts(struct group *g, struct rules_facts *f)
 	f->has_replica = r != NULL;
 	f->session_until = session_until(g);
 	f->solo_asked = session_is_asked(g);
-	f->store_failed = c->store_failed || c->stopping || c->older || g->follow.forked;
+	f->store_failed = c->store_failed || c->stopping || c->stale.older || g->follow.forked;
 	f->take_over = f->now.v < g->wish.take_over_until.v;
 	if (f->take_over && g->follow.follower != NULL && !g->follow.follower_fetches &&
 	    g->follow.follower_state == REPL_STREAMING && g->follow.follower_epoch == g->view.epoch)

@@ -7,7 +7,6 @@
 #define TS_VOLUME_GROUP_H
 
 #include "engine/base/hist.h"
-#include "engine/event/event_log.h"
 #include "engine/group/damage.h"
 #include "engine/group/flow.h"
 #include "engine/group/handover.h"
@@ -24,12 +23,7 @@
 #include "engine/quorum/authority.h"
 #include "engine/quorum/rules.h"
 #include "engine/repl/repl.h"
-#include "engine/shard/conductor.h"
-#include "engine/shard/currency.h"
-#include "engine/shard/ownership.h"
-#include "engine/shard/room.h"
-#include "engine/shard/route.h"
-#include "engine/shard/shard_map.h"
+#include "engine/shard/shard.h"
 #include "engine/volume/fence.h"
 #include "engine/volume/gate.h"
 #include "engine/volume/throttle.h"
@@ -43,7 +37,6 @@
 #define SEAL_EAGER_FLIGHT_BLOCKS \
 	2048u /* unless so much is in flight: whoever comes next waits for it */
 #define VIEWS_MAX VG_COUNT_MAX
-#define HEARD_BATCH 64u
 
 /* A record between append and commit, with the operations it answers. */
 struct flight {
@@ -360,66 +353,6 @@ struct group {
 	struct group_gossip gossip;
 	struct group_primary primary;
 	struct group_report report;
-};
-
-struct conductor {
-	struct op op;
-	struct env *env;
-	struct conductor_opts o;
-	struct conductor_site sites[SITES_MAX];
-	struct peer_site peers[SITES_MAX];
-	struct routing routing;
-	uint32_t peer_count;
-	struct store *store;
-	struct authority *authority;
-	struct repl *repl;
-	struct authority_watch watch;
-	struct uuid store_uuid;
-	bool older, older_told; /* the store was put back: see older.c */
-	struct completion older_done;
-	struct currency currency;
-	bool tenure_pending, duplicate_reported; /* tenure.c */
-	struct completion branch_gone;		 /* branch.c */
-	struct mono_ns branch_next;
-	uint64_t wall_ahead;	      /* branch.c BK4: of the other clock, at the last look */
-	struct completion jump_noted; /* the same */
-	uint64_t incarnation;
-	struct mono_ns boot;
-	struct list groups;		   /* name order */
-	struct list buckets[UUID_BUCKETS]; /* the same groups, by uuid_bucket */
-	uint32_t group_count;
-	struct {
-		struct list_link *link; /* NULL: none */
-		uint32_t index;
-	} at;				      /* status.c: the group that was looked at last */
-	uint64_t version_seen, replicas_seen; /* of the authority, of the store; 0: look again */
-	bool started, stopping, store_failed, failure_told;
-	struct completion failure, *stop_done;
-	uint32_t attached; /* who must be gone before stop is done */
-	bool importing;	   /* orphan.c */
-	struct uuid imported;
-	struct timer ping;
-	uint64_t ping_mark;					/* ping.c PG1: of the last one */
-	struct mono_ns ticked, ticked_raw, doubted, doubt_told; /* ping.c */
-	struct {
-		uint64_t mark, seen, doubted, next;
-	} session; /* session.c: asked last; confirmed, as seen last; void up to here; looked at again */
-	struct room room;
-	struct repairs *repairs;
-	struct scrubs *scrubs;
-	struct bulk *bulk;
-	struct verifies *verifies;
-	struct list requests;
-	struct event_log events;
-	struct vg_cmd proposals[VG_BATCH_MAX]; /* for the next log entry */
-	uint32_t proposal_count;
-	struct timer gather;  /* runs while others may join them */
-	uint64_t proposed_at; /* version of the authority when the last ones left */
-	struct mono_ns heard_next, taken_next;
-	uint64_t taken_version;		/* of the authority, when views were last sent */
-	struct head heads[HEARD_BATCH]; /* heard.c */
-	struct link_msg msg;
-	struct link_tail tail_out;
 };
 
 /* group.c */

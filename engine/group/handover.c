@@ -29,7 +29,7 @@ bool handover_bypasses_quorum(const struct group *g, uint32_t site)
 
 void handover_propose(struct group *g, const struct vg_view *v)
 {
-	struct authority *a = g->c->authority;
+	struct authority *a = g->c->site.authority;
 	const struct vg_view *current = authority_view(a, &g->uuid);
 	struct handover *h = &g->handover;
 
@@ -110,7 +110,7 @@ static void propose_move(struct group *g)
 	if (local &&
 	    (v.flags & VG_FLAG_TAKEN) == 0) { /* outrank whatever the quorum still decides */
 		v.cfg += VG_GENERATION;
-		v.epoch += authority_status(g->c->authority)->alone ? 0 : VG_GENERATION;
+		v.epoch += authority_status(g->c->site.authority)->alone ? 0 : VG_GENERATION;
 	}
 	v.flags |= local ? VG_FLAGS_LOCAL : 0;
 	vg_move(&v, h->target, h->incarnation, &h->store);
@@ -155,7 +155,7 @@ void handover_progress(struct group *g)
 		return;
 	if (vg_is_demoted(&g->view))
 		volume_revoke_all(g);
-	if (!authority_may_decide(g->c->authority, &g->uuid))
+	if (!authority_may_decide(g->c->site.authority, &g->uuid))
 		return;
 	if (now_of(g) < h->deadline.v && vg_site_index(&g->view, h->target) >= 0)
 		target = &g->view.site[vg_site_index(&g->view, h->target)];

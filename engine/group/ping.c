@@ -56,7 +56,8 @@ void ping_asked(struct conductor *c, const struct link_msg *m)
 						  g->floor.promise_ms >= c->o.timers.grace_ms);
 		out->cfg = g->tenure.earned;
 		if (vg_is_demoted(&g->view) && !vg_is_sync(&g->view, c->o.site)) {
-			const struct vg_view *stored = authority_own_view(c->authority, &g->uuid);
+			const struct vg_view *stored =
+				authority_own_view(c->site.authority, &g->uuid);
 
 			out->granted = 0;
 			out->cfg = stored != NULL ? stored->cfg : 0;
@@ -83,7 +84,7 @@ void ping_answered(struct conductor *c, const struct link_msg *m)
 	uint64_t lease_ms = m->lease_ms < c->o.timers.lease_ms ? m->lease_ms : c->o.timers.lease_ms;
 	uint64_t now = clock_now(c->env->clock).v;
 
-	if (m->sent.v > c->ping_mark)
+	if (m->sent.v > c->pings.ping_mark)
 		return; /* no ping of ours (PG1) */
 	for (uint32_t i = 0; i < m->group_count; i++) {
 		const struct link_group *lg = &m->groups[i];
@@ -98,13 +99,13 @@ void ping_answered(struct conductor *c, const struct link_msg *m)
 		g->lease.round_trip_ns = now > m->sent.v ? now - m->sent.v : 0;
 		g->lease.peer_floor_cfg = lg->cfg;
 		if (g->tenure.shared != 0) {
-			c->tenure_pending = true;
+			c->stale.tenure_pending = true;
 			op_wake(&g->op);
 		}
 		if (!tenure_trusts(g, m->site))
 			continue;
-		rules_granted(&g->rules, authority_view(c->authority, &g->uuid), lg->epoch, m->sent,
-			      lease_ms);
+		rules_granted(&g->rules, authority_view(c->site.authority, &g->uuid), lg->epoch,
+			      m->sent, lease_ms);
 		if (lg->epoch == g->open_epoch && m->sent.v > g->lease.confirmed)
 			g->lease.confirmed = m->sent.v;
 		if (!ping_is_routine(g))
@@ -116,7 +117,7 @@ void pings_send(struct conductor *c)
 {
 	struct link_msg *m = &c->msg;
 
-	if (completion_armed(&c->ping.done))
+	if (completion_armed(&c->pings.ping.done))
 		return; /* not yet time */
 	ping_doubt_clock(c);
 	room_poll(c);
@@ -130,9 +131,9 @@ void pings_send(struct conductor *c)
 		if (m->group_count > 0)
 			(void)!repl_link_send(c->repl, p->link, m);
 	}
-	completion_arm(&c->ping.done, &c->op, W_PING);
-	c->ping.deadline.v = clock_now(c->env->clock).v + c->o.timers.ping_ms * MS_NS;
-	clock_timer_arm(c->env->clock, &c->ping);
+	completion_arm(&c->pings.ping.done, &c->op, W_PING);
+	c->pings.ping.deadline.v = clock_now(c->env->clock).v + c->o.timers.ping_ms * MS_NS;
+	clock_timer_arm(c->env->clock, &c->pings.ping);
 }
 
 /* PG1 */
@@ -140,10 +141,10 @@ static void ping_begin(struct conductor *c, struct link_msg *m)
 {
 	uint64_t now = clock_now(c->env->clock).v;
 
-	c->ping_mark = now > c->ping_mark ? now : c->ping_mark + 1;
+	c->pings.ping_mark = now > c->pings.ping_mark ? now : c->pings.ping_mark + 1;
 	memset(m, 0, sizeof(*m));
 	m->kind = LINK_PING;
-	m->sent.v = c->ping_mark;
+	m->sent.v = c->pings.ping_mark;
 	m->lease_ms = c->o.timers.lease_ms;
 }
 
@@ -198,7 +199,7 @@ void ping_reads(struct group *g)
 		return; /* PG3 */
 	ping_begin(c, &c->msg);
 	ping_add(c, g, group_peer(g, group_pair_peer(g)), &c->msg);
-	g->lease.confirm_asked = c->ping_mark;
+	g->lease.confirm_asked = c->pings.ping_mark;
 	if (c->msg.group_count > 0)
 		(void)!group_send(g, group_pair_peer(g), &c->msg);
 }
@@ -207,8 +208,8 @@ bool ping_asks_anew(const struct group *g)
 {
 	const struct conductor *c = g->c;
 
-	return !g->eff.may_read && c->doubted.v != 0 &&
-	       clock_now(c->env->clock).v < c->doubted.v + c->o.timers.drop_ms * MS_NS;
+	return !g->eff.may_read && c->pings.doubted.v != 0 &&
+	       clock_now(c->env->clock).v < c->pings.doubted.v + c->o.timers.drop_ms * MS_NS;
 }
 
 /*
@@ -218,15 +219,16 @@ bool ping_asks_anew(const struct group *g)
 static void ping_doubt_clock(struct conductor *c)
 {
 	uint64_t now = clock_now(c->env->clock).v, raw = clock_raw(c->env->clock).v;
-	uint64_t late =
-		c->ping.deadline.v != 0 && now > c->ping.deadline.v ? now - c->ping.deadline.v : 0;
-	uint64_t by_now = now - c->ticked.v, by_raw = raw - c->ticked_raw.v;
+	uint64_t late = c->pings.ping.deadline.v != 0 && now > c->pings.ping.deadline.v
+				? now - c->pings.ping.deadline.v
+				: 0;
+	uint64_t by_now = now - c->pings.ticked.v, by_raw = raw - c->pings.ticked_raw.v;
 	uint64_t apart = by_now > by_raw ? by_now - by_raw : by_raw - by_now;
 	uint64_t bound = c->o.timers.lease_ms * MS_NS / 4;
-	bool first = c->ticked.v == 0, held = false;
+	bool first = c->pings.ticked.v == 0, held = false;
 
-	c->ticked.v = now;
-	c->ticked_raw.v = raw;
+	c->pings.ticked.v = now;
+	c->pings.ticked_raw.v = raw;
 	if (first || (late <= bound && apart <= bound))
 		return;
 	session_doubt(c);
@@ -237,14 +239,14 @@ static void ping_doubt_clock(struct conductor *c)
 			continue;
 		held |= g->eff.lease_until.v !=
 			UINT64_MAX; /* a lone primary needs one when its peer is back: PG4 then, too */
-		rules_doubt(&g->rules, (struct mono_ns){c->ping_mark});
+		rules_doubt(&g->rules, (struct mono_ns){c->pings.ping_mark});
 		op_wake(&g->op);
 	}
 	if (held)
-		c->doubted.v = now;
-	if (!held || now < c->doubt_told.v)
+		c->pings.doubted.v = now;
+	if (!held || now < c->pings.doubt_told.v)
 		return;
-	c->doubt_told.v = now + TELL_NS;
+	c->pings.doubt_told.v = now + TELL_NS;
 	conductor_event(c, EVENT_ROLE, NULL, "lease", "asked anew", 0,
 			(double)(apart > bound ? apart : late) / 1e9,
 			apart > bound

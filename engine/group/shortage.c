@@ -217,7 +217,7 @@ static bool shortage_has_more(struct group *g, const struct store_status *st)
 	s->free_last = free_bytes;
 	if (free_bytes >= s->free + st->segment_bytes)
 		return true;
-	return s->gave && !grows && !completion_armed(&g->c->branch_gone) &&
+	return s->gave && !grows && !completion_armed(&g->c->expiry.branch_gone) &&
 	       !completion_armed(&s->forgot) && ships_find_old(g, &next) == NULL;
 }
 

@@ -47,7 +47,7 @@ void split_brain_namesake(struct group *g, const struct vg_view *other)
 
 static uint32_t namesake_site(const struct group *g)
 {
-	const struct vg_view *named = authority_view_by_name(g->c->authority, g->name);
+	const struct vg_view *named = authority_view_by_name(g->c->site.authority, g->name);
 
 	if (g->open_epoch != 0 && named != NULL && !uuid_equal(&named->vg, &g->uuid))
 		return named->primary;

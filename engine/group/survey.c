@@ -45,7 +45,7 @@ bool survey_is_complete(const struct group *g)
 
 static bool decides_alone(const struct group *g)
 {
-	const struct authority *a = g->c->authority;
+	const struct authority *a = g->c->site.authority;
 
 	return g->view.primary == g->c->o.site &&
 	       (authority_status(a)->alone || authority_is_held(a, &g->uuid));

@@ -46,7 +46,8 @@ static bool is_primary(const struct group *g)
 
 static bool decides_alone(const struct group *g)
 {
-	return authority_status(g->c->authority)->alone || (g->view.flags & VG_FLAG_TAKEN) != 0;
+	return authority_status(g->c->site.authority)->alone ||
+	       (g->view.flags & VG_FLAG_TAKEN) != 0;
 }
 
 static bool peer_is_up(const struct group *g)
@@ -97,17 +98,17 @@ void tenure_view(struct group *g, const struct vg_view *next)
 
 void tenure_pinged(struct group *g, uint64_t cfg)
 {
-	if (cfg <= g->view.cfg && !g->c->older) /* else `joined` may have moved unseen */
+	if (cfg <= g->view.cfg && !g->c->stale.older) /* else `joined` may have moved unseen */
 		earn(g, cfg < g->floor.cfg ? cfg : g->floor.cfg);
 }
 
 void tenure_peer_restarted(struct group *g)
 {
-	const struct vg_view *v = authority_view(g->c->authority, &g->uuid);
+	const struct vg_view *v = authority_view(g->c->site.authority, &g->uuid);
 
 	g->lease.peer_floor_cfg = 0;
 	if (v == NULL || !vg_is_primary(v, g->c->o.site, g->c->incarnation) ||
-	    !authority_can_adopt(g->c->authority) || peer_is_earlier_version(g))
+	    !authority_can_adopt(g->c->site.authority) || peer_is_earlier_version(g))
 		return;
 	if (SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_FOLLOW_EARLY))
 		return; /* advancing cfg here also enforces J12, and would hide that bug */
@@ -117,7 +118,7 @@ void tenure_peer_restarted(struct group *g)
 
 bool tenure_trusts(const struct group *g, uint32_t site)
 {
-	const struct authority_status *as = authority_status(g->c->authority);
+	const struct authority_status *as = authority_status(g->c->site.authority);
 
 	if (!g->tenure.peer_is_new || site != group_pair_peer(g))
 		return true;
@@ -140,7 +141,7 @@ static bool claim_is_held(const struct group *g, struct mono_ns now)
 	if (t->moved_at.v == 0)
 		return true;
 	/* etcd admits a duplicate, so give a live primary time to answer. */
-	return authority_status(g->c->authority)->foreign && !peer_is_up(g) &&
+	return authority_status(g->c->site.authority)->foreign && !peer_is_up(g) &&
 	       now.v < t->moved_at.v + 2 * g->c->o.timers.drop_ms * MS_NS;
 }
 
@@ -155,7 +156,7 @@ uint64_t tenure_missing_bytes(const struct group *g)
 	    !vg_in_isr(&g->view, g->c->o.site) || (vg_isr_count(&g->view) > 1 && peer_is_up(g)))
 		return 0; /* a connected in-sync peer supplies what is missing (J4) */
 	r = replica_find(g->c->store, &g->uuid);
-	head = authority_head(g->c->authority, &g->uuid);
+	head = authority_head(g->c->site.authority, &g->uuid);
 	if (r == NULL || head == NULL || head->epoch != g->view.epoch || !currency_confirms(g))
 		return 0;
 	replica_status(r, &st);
@@ -179,7 +180,7 @@ static bool is_due(struct group *g)
 	uint64_t now = clock_now(g->c->env->clock).v;
 
 	if (now < g->tenure.propose_at.v || g->rules.proposed ||
-	    !authority_may_decide(g->c->authority, &g->uuid))
+	    !authority_may_decide(g->c->site.authority, &g->uuid))
 		return false;
 	g->tenure.propose_at.v = now + RETRY_NS;
 	return true;
@@ -206,7 +207,7 @@ static bool knows_the_tail(const struct group *g)
 	if (g->claim.tail == RULES_TAIL_DONE)
 		return true;
 	/* During an outage of etcd, a copy of this site may have acknowledged in its place. */
-	return g->claim.whole && (!authority_status(c->authority)->foreign ||
+	return g->claim.whole && (!authority_status(c->site.authority)->foreign ||
 				  clock_now(c->env->clock).v < g->primary.heard.v + failover_ns);
 }
 
@@ -238,7 +239,7 @@ void tenure_step(struct group *g)
 		t->peer_is_new = false;
 	}
 	if (t->shared != 0)
-		g->c->tenure_pending = true;
+		g->c->stale.tenure_pending = true;
 	if ((announces || (t->shared != 0 && g->view.cfg <= t->shared)) && is_due(g))
 		conductor_propose(g->c, &(struct vg_cmd){.kind = VG_TOUCH,
 							 .vg = g->uuid,
@@ -278,11 +279,11 @@ static void propose_renewals(struct conductor *c)
 
 	if (cmds == NULL)
 		return;
-	c->tenure_pending = false;
+	c->stale.tenure_pending = false;
 	LIST_FOR_EACH(n, &c->groups) {
 		count += renewal(container_of(n, struct group, link), &cmds[count]);
 		if (count == RENEWALS_MAX || (count != 0 && list_next(&c->groups, n) == NULL)) {
-			(void)!authority_propose(c->authority, cmds,
+			(void)!authority_propose(c->site.authority, cmds,
 						 count); /* repeated until cfg moves */
 			count = 0;
 		}
@@ -292,7 +293,7 @@ static void propose_renewals(struct conductor *c)
 
 static bool describe_duplicate(const struct conductor *c, char *text, size_t bytes)
 {
-	const struct authority_status *as = authority_status(c->authority);
+	const struct authority_status *as = authority_status(c->site.authority);
 
 	FOR_EACH_LINK(p, c) {
 		const char *name = conductor_site_name(c, p->site);
@@ -327,10 +328,10 @@ void tenure_progress(struct conductor *c)
 	char text[REQUEST_TEXT_BYTES];
 	bool duplicate = describe_duplicate(c, text, sizeof(text));
 
-	if (duplicate && !c->duplicate_reported)
+	if (duplicate && !c->stale.duplicate_reported)
 		conductor_event(c, EVENT_PEER, NULL, "ok", "duplicate", 0, 0, "%.190s", text);
-	c->duplicate_reported = duplicate;
-	if (c->tenure_pending && !c->stopping)
+	c->stale.duplicate_reported = duplicate;
+	if (c->stale.tenure_pending && !c->stopping)
 		propose_renewals(c);
 }
 

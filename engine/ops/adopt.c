@@ -29,7 +29,7 @@ static bool has_no_other_member(const struct vg_view *v)
 
 static bool needs_new_home(const struct group *g, const struct vg_view *own)
 {
-	const struct authority *a = g->c->authority;
+	const struct authority *a = g->c->site.authority;
 	const struct authority_status *status = authority_status(a);
 
 	if (!uuid_equal(&own->site[vg_site_index(own, own->primary)].replica, &g->c->store_uuid))
@@ -69,20 +69,20 @@ static void match_replicas(struct group *g)
 		}
 	}
 	v.cfg++;
-	if (changed && authority_may_decide(c->authority, &g->uuid))
+	if (changed && authority_may_decide(c->site.authority, &g->uuid))
 		handover_propose(g, &v);
 }
 
 bool adopt_progress(struct group *g)
 {
 	struct conductor *c = g->c;
-	const struct vg_view *own = authority_own_view(c->authority, &g->uuid);
+	const struct vg_view *own = authority_own_view(c->site.authority, &g->uuid);
 	struct vg_view v;
 
 	if (g->open_phase == OPEN_DONE && !vg_is_demoted(&g->view) &&
 	    g->view.site_count > vg_sync_count(&g->view))
 		match_replicas(g);
-	if (own == NULL || own != authority_view(c->authority, &g->uuid) ||
+	if (own == NULL || own != authority_view(c->site.authority, &g->uuid) ||
 	    replica_find(c->store, &g->uuid) == NULL || !needs_new_home(g, own))
 		return false;
 	v = *own;
@@ -93,7 +93,7 @@ bool adopt_progress(struct group *g)
 	if ((v.flags & VG_FLAG_TAKEN) == 0)
 		v.flags |= VG_FLAGS_LOCAL | VG_FLAG_PLANNED;
 	v.flags &= ~VG_FLAG_GIVEN;
-	(void)!authority_own_put(c->authority, &v);
+	(void)!authority_own_put(c->site.authority, &v);
 	return true;
 }
 
@@ -107,11 +107,11 @@ bool conductor_group_is_unregistered(struct conductor *c, const char *name)
 static int check_unmanaged(struct conductor_request *r, struct group *g)
 {
 	struct conductor *c = r->c;
-	const struct vg_view *v = authority_view(c->authority, &g->uuid);
+	const struct vg_view *v = authority_view(c->site.authority, &g->uuid);
 
 	if (v == NULL || group_is_forgotten(g) ||
 	    (v->primary != c->o.site && conductor_peer(c, v->primary) == NULL) ||
-	    (authority_status(c->authority)->alone && (v->flags & VG_FLAG_TAKEN) == 0))
+	    (authority_status(c->site.authority)->alone && (v->flags & VG_FLAG_TAKEN) == 0))
 		return 0;
 	if (vg_site_index(v, c->o.site) < 0)
 		return request_fail(
@@ -178,7 +178,7 @@ static void propose_adoption(struct group *g, const struct replica_status *st)
 	taken_outrank(g, &v);
 	vg_move(&v, c->o.site, c->incarnation, &c->store_uuid);
 	v.last_forced_epoch = v.epoch;
-	(void)!authority_own_put(c->authority, &v);
+	(void)!authority_own_put(c->site.authority, &v);
 }
 
 int request_adopt(struct conductor_request *r)
@@ -191,13 +191,13 @@ int request_adopt(struct conductor_request *r)
 	struct replica_status st;
 	int rc;
 
-	if (!authority_status(c->authority)->ready || (g != NULL && group_is_imported(g)))
+	if (!authority_status(c->site.authority)->ready || (g != NULL && group_is_imported(g)))
 		return -ERR_AGAIN;
 	if (replica == NULL || g->known.dropped)
 		return request_fail(r, -ERR_NOT_FOUND,
 				    "cannot adopt group %s: it is not in this store",
 				    r->group.name);
-	v = authority_view(c->authority, &g->uuid);
+	v = authority_view(c->site.authority, &g->uuid);
 	if (v != NULL && vg_is_primary(v, c->o.site, c->incarnation))
 		return g->open_phase == OPEN_DONE ? 0 : -ERR_AGAIN;
 	if (s->pass++ == 0)

@@ -11,4 +11,4 @@ volume_lib = static_library('ts_volume', volume_sources, group_sources, shard_so
                             include_directories: root_inc, dependencies: volume_deps)
 volume_dep = declare_dependency(link_with: volume_lib, include_directories: root_inc, dependencies: volume_deps)
 # These use only the public interfaces of the conductor and the store, so the admin tests can link them to fakes.
-query_lib = static_library('ts_query', 'store_report.c', include_directories: root_inc)
+query_lib = static_library('ts_query', 'catalog.c', 'snapshot_walk.c', 'store_report.c', include_directories: root_inc)

@@ -15,7 +15,7 @@ static uint64_t left_ms(uint64_t now, uint64_t until)
 /* Without the primary no majority of the quorum would be left.  *ret_away: a member that is missing. */
 static bool outlook_no_takeover(const struct group *g, const char **ret_away)
 {
-	const struct authority_status *q = authority_status(g->c->authority);
+	const struct authority_status *q = authority_status(g->c->site.authority);
 	uint32_t left = 0;
 
 	*ret_away = "";
@@ -92,13 +92,14 @@ void outlook_fill(struct group *g, struct group_status *s)
 	o->outsider = g->known.view_seen && vg_site_index(&g->view, c->o.site) < 0;
 	o->forgotten = group_is_forgotten(g);
 	o->no_takeover = s->state == GROUP_IN_SYNC && outlook_no_takeover(g, &away);
-	if (o->no_takeover && authority_status(c->authority)->read_only && s->reason[0] == '\0')
+	if (o->no_takeover && authority_status(c->site.authority)->read_only &&
+	    s->reason[0] == '\0')
 		snprintf(s->reason, sizeof(s->reason), "automatic failover is impossible: %s",
-			 authority_status(c->authority)->notice);
+			 authority_status(c->site.authority)->notice);
 	if (o->no_takeover && s->role == GROUP_ROLE_PRIMARY && s->reason[0] == '\0')
 		snprintf(s->reason, sizeof(s->reason),
 			 "automatic failover is unavailable: %s%s is unreachable", away,
-			 authority_status(c->authority)->foreign ? "" : ", a quorum member,");
+			 authority_status(c->site.authority)->foreign ? "" : ", a quorum member,");
 	if (g->open_epoch != 0 && g->suspension.suspended_since.v != 0) {
 		o->suspended_ms = (now - g->suspension.suspended_since.v) / MS_NS + 1;
 		o->close_ms =

@@ -93,7 +93,7 @@ static void request_step(struct op *op)
 	if (rc == -ERR_AGAIN && clock_now(r->c->env->clock).v >= s->deadline.v) {
 		rc = s->phase == REQ_NEW && r->kind != REQUEST_STORE_GROW &&
 				     r->kind != REQUEST_SCRUB &&
-				     !authority_has_quorum(r->c->authority)
+				     !authority_has_quorum(r->c->site.authority)
 			     ? -ERR_NO_QUORUM
 			     : -ERR_TIMEOUT;
 		if (r->text[0] == '\0')
@@ -186,14 +186,14 @@ static int request_run(struct conductor_request *r)
 uint32_t request_site_named(const struct conductor *c, const char *name)
 {
 	for (uint32_t i = 0; i < c->o.site_count; i++)
-		if (strcmp(c->sites[i].name, name) == 0)
-			return c->sites[i].id;
+		if (strcmp(c->site.sites[i].name, name) == 0)
+			return c->site.sites[i].id;
 	return 0;
 }
 
 int request_older(struct conductor_request *r, const struct vg_cmd *cmd)
 {
-	if (authority_is_held(r->c->authority, &cmd->vg) &&
+	if (authority_is_held(r->c->site.authority, &cmd->vg) &&
 	    fsm_batch_version(cmd, 1) <= VG_LARGE_VERSION)
 		return 0; /* no member applies it, and they may all be lost */
 	return request_needs(r, fsm_batch_version(cmd, 1));
@@ -201,8 +201,9 @@ int request_older(struct conductor_request *r, const struct vg_cmd *cmd)
 
 int request_needs(struct conductor_request *r, uint32_t version)
 {
-	const struct authority_member *m = authority_older(r->c->authority, version);
-	const char *who = authority_status(r->c->authority)->foreign ? "site" : "quorum member";
+	const struct authority_member *m = authority_older(r->c->site.authority, version);
+	const char *who =
+		authority_status(r->c->site.authority)->foreign ? "site" : "quorum member";
 
 	if (m == NULL)
 		return 0;
@@ -258,7 +259,7 @@ static int request_group_create(struct conductor_request *r)
 {
 	struct conductor *c = r->c;
 	struct request_state *s = request_state(r);
-	const struct vg_view *v = authority_view_by_name(c->authority, r->group.name);
+	const struct vg_view *v = authority_view_by_name(c->site.authority, r->group.name);
 	struct vg_cmd cmd;
 	uint64_t now = clock_now(c->env->clock).v;
 	int rc;
@@ -288,7 +289,7 @@ static int request_group_create(struct conductor_request *r)
 			return -ERR_AGAIN; /* wait: it is served */
 		return request_group_labels(r, g);
 	}
-	if (!authority_status(c->authority)->ready)
+	if (!authority_status(c->site.authority)->ready)
 		return -ERR_AGAIN;
 	rc = s->phase == REQ_NEW ? room_check_new_group(r) : 0;
 	if (rc == 0)
@@ -296,12 +297,12 @@ static int request_group_create(struct conductor_request *r)
 	if (rc < 0)
 		return rc;
 	if (now >= s->again.v) {
-		rc = authority_check(c->authority, &cmd);
+		rc = authority_check(c->site.authority, &cmd);
 		if (rc == -ERR_INVALID || rc == -ERR_FULL)
 			return request_fail(r, rc, "the quorum rejected the change to group %s: %s",
 					    r->group.name, err_text(rc));
 		s->again.v = now + REQUEST_AGAIN_MS * MS_NS;
-		if (authority_propose(c->authority, &cmd, 1) == 0)
+		if (authority_propose(c->site.authority, &cmd, 1) == 0)
 			s->phase = REQ_ASKED;
 	}
 	return -ERR_AGAIN;
@@ -439,7 +440,7 @@ static int request_group_change(struct conductor_request *r)
 	int rc;
 
 	if (s->phase == REQ_ASKED && r->kind == REQUEST_GROUP_DELETE &&
-	    (s->alone || authority_view(c->authority, &s->uuid) == NULL))
+	    (s->alone || authority_view(c->site.authority, &s->uuid) == NULL))
 		return conductor_group(c, &s->uuid) == NULL ||
 				       (s->alone && !conductor_group(c, &s->uuid)->known.dropped)
 			       ? 0
@@ -478,7 +479,7 @@ static int request_group_change(struct conductor_request *r)
 		if (rc < 0)
 			return rc;
 		if (cmd.kind == VG_CONFIG && cmd.config.solo != g->view.config.solo &&
-		    !authority_may_decide(c->authority, &g->uuid)) {
+		    !authority_may_decide(c->site.authority, &g->uuid)) {
 			request_fail(r, -ERR_AGAIN, "cannot change --solo of group %s: no quorum",
 				     g->name);
 			return -ERR_AGAIN; /* wait: a primary that is alone would stop at once (R11) */
@@ -487,7 +488,7 @@ static int request_group_change(struct conductor_request *r)
 			g->wish.solo_asked = cmd.cfg; /* R11: before anybody can believe it */
 			op_wake(&g->op);
 		}
-		if (authority_propose(c->authority, &cmd, 1) == 0)
+		if (authority_propose(c->site.authority, &cmd, 1) == 0)
 			s->phase = REQ_ASKED;
 	}
 	return -ERR_AGAIN;

@@ -55,8 +55,8 @@ static int taking_possible(struct conductor_request *r, const struct group *g)
 			conductor_site_name(c, g->view.primary), g->name);
 	if (group_is_forgotten(g))
 		return 0;
-	if (!taken && !replaced && !authority_status(c->authority)->told &&
-	    authority_has_quorum(c->authority) && survey_site_ahead(g) == 0)
+	if (!taken && !replaced && !authority_status(c->site.authority)->told &&
+	    authority_has_quorum(c->site.authority) && survey_site_ahead(g) == 0)
 		return request_fail(
 			r, -ERR_INVALID,
 			"quorum is available for group %s; retry without --without-quorum",
@@ -114,7 +114,7 @@ static int force_possible(struct conductor_request *r, struct group *g)
 			"group %s is controlled by %s, which does not serve it; if that site "
 			"is permanently lost, add --without-quorum",
 			g->name, primary);
-	if (authority_status(c->authority)->told)
+	if (authority_status(c->site.authority)->told)
 		return request_fail(
 			r, -ERR_INVALID,
 			"%s is not a quorum member; it can be promoted with --without-quorum "
@@ -149,7 +149,7 @@ static bool stops_by_itself(const struct conductor_request *r, const struct grou
 /* Who could be asked: the members that are heard now. */
 static void force_asked(const struct conductor *c, struct failover_loss *l)
 {
-	const struct authority_status *as = authority_status(c->authority);
+	const struct authority_status *as = authority_status(c->site.authority);
 
 	for (uint32_t i = 0; i < as->member_count; i++)
 		if (as->member[i].reachable && as->member[i].id != as->self)
@@ -164,7 +164,7 @@ static void force_asked(const struct conductor *c, struct failover_loss *l)
 static bool saw_last_stop(struct group *g)
 {
 	const struct conductor_peer *p = group_peer(g, g->view.primary);
-	const struct authority_status *as = authority_status(g->c->authority);
+	const struct authority_status *as = authority_status(g->c->site.authority);
 
 	return g->primary.heard_final && g->primary.heard_epoch == g->view.epoch && p != NULL &&
 	       p->gone && g->c->peer_count == 1 && (as->told || as->alone);
@@ -314,7 +314,8 @@ static int force_propose(struct conductor_request *r, struct group *g)
 		struct vg_view taken;
 
 		taken_view(g, &taken);
-		(void)!authority_own_put(g->c->authority, &taken); /* again: refused, it is there */
+		(void)!authority_own_put(g->c->site.authority,
+					 &taken); /* again: refused, it is there */
 		return -ERR_AGAIN;
 	}
 	if (!vg_is_sync(&g->view, cmd.site) ||
@@ -328,7 +329,7 @@ static int force_propose(struct conductor_request *r, struct group *g)
 		handover_propose(g, &v);
 		return -ERR_AGAIN;
 	}
-	(void)!authority_propose(g->c->authority, &cmd, 1); /* R8: proposed again */
+	(void)!authority_propose(g->c->site.authority, &cmd, 1); /* R8: proposed again */
 	return -ERR_AGAIN;
 }
 
@@ -363,7 +364,7 @@ int request_force(struct conductor_request *r, struct group *g)
 	rc = force_refused(r, g);
 	if (rc < 0)
 		return rc;
-	if (!r->failover.without_quorum && !authority_may_decide(g->c->authority, &g->uuid)) {
+	if (!r->failover.without_quorum && !authority_may_decide(g->c->site.authority, &g->uuid)) {
 		request_fail(
 			r, -ERR_AGAIN,
 			"cannot change the primary of group %s: no quorum; if the other members "

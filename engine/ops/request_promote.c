@@ -104,7 +104,7 @@ int request_demote(struct conductor_request *r)
 				g->name, conductor_site_name(r->c, undrained_site(g)));
 		return g->handover.quiesced.v != 0 && replicas_remember(g) ? 0 : -ERR_AGAIN;
 	}
-	if (!authority_may_decide(r->c->authority, &g->uuid))
+	if (!authority_may_decide(r->c->site.authority, &g->uuid))
 		return request_fail(r, -ERR_AGAIN, "cannot demote group %s: no quorum", g->name);
 	if (request_state(r)->phase == REQ_NEW)
 		conductor_event(r->c, EVENT_ROLE, g, "primary", "demoted", 0, 0,
@@ -231,7 +231,7 @@ int request_promote(struct conductor_request *r)
 	if (rc < 0)
 		return rc;
 	if (g->view.primary == c->o.site || !handover_bypasses_quorum(g, c->o.site)) {
-		if (!authority_may_decide(c->authority, &g->uuid))
+		if (!authority_may_decide(c->site.authority, &g->uuid))
 			return request_fail(r, -ERR_AGAIN, "cannot promote group %s: no quorum",
 					    g->name);
 	} else if (is_connected(g, g->view.primary) && !survey_has_answer(g, g->view.primary)) {

@@ -125,14 +125,15 @@ static int switch_outcome(struct conductor_request *r, struct group *g, uint32_t
 	if (wished(g) || (g->rules.proposed && g->rules.proposed_kind == VG_SWITCH))
 		return -ERR_AGAIN;
 	if (needs_handover(g, to))
-		return request_fail(r, -ERR_BUSY,
-				    "cannot move group %s: %s. Retry with a longer --timeout, or stop "
-				    "its clients first with 'twinshore demote %s'",
-				    g->name,
-				    authority_may_decide(c->authority, &g->uuid)
-					    ? "the replica did not catch up in time"
-					    : "no quorum",
-				    g->name);
+		return request_fail(
+			r, -ERR_BUSY,
+			"cannot move group %s: %s. Retry with a longer --timeout, or stop "
+			"its clients first with 'twinshore demote %s'",
+			g->name,
+			authority_may_decide(c->site.authority, &g->uuid)
+				? "the replica did not catch up in time"
+				: "no quorum",
+			g->name);
 	return request_fail(r, -ERR_BUSY,
 			    "cannot drain the writes of group %s to %s within %u ms; %s remains "
 			    "the primary",
@@ -246,7 +247,7 @@ static int failover_in_sync(struct conductor_request *r, struct group *g)
 {
 	struct request_state *s = request_state(r);
 
-	if (s->phase == REQ_NEW && !authority_may_decide(g->c->authority, &g->uuid)) {
+	if (s->phase == REQ_NEW && !authority_may_decide(g->c->site.authority, &g->uuid)) {
 		request_fail(r, -ERR_AGAIN, "cannot change the primary of group %s: no quorum",
 			     g->name);
 		return -ERR_AGAIN; /* wait: perhaps it is choosing a leader */
@@ -300,12 +301,12 @@ int request_failover(struct conductor_request *r)
 	if (survey_site_ahead(g) != 0 && r->failover.without_quorum)
 		request_state(r)->forced = true;
 	if (!request_state(r)->forced && vg_is_demoted(&g->view) && vg_in_isr(&g->view, to) &&
-	    authority_may_decide(c->authority, &g->uuid))
+	    authority_may_decide(c->site.authority, &g->uuid))
 		return request_promote(r);
 	/* It is there already; but one that waits for a quorum to drop its dead peer has to take the group. */
 	if (g->open_phase == OPEN_DONE && g->open_epoch == g->view.epoch &&
 	    !request_state(r)->forced &&
-	    (!r->failover.without_quorum || authority_may_decide(c->authority, &g->uuid)))
+	    (!r->failover.without_quorum || authority_may_decide(c->site.authority, &g->uuid)))
 		return 0;
 	if (request_state(r)->forced || !vg_in_isr(&g->view, to) || r->failover.without_quorum ||
 	    vg_is_replaced(&g->view, to, &c->store_uuid)) {

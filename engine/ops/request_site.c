@@ -27,11 +27,11 @@ static int site_known(struct conductor_request *r, const char *name, uint32_t *r
 static int site_may_sync(struct conductor_request *r, uint32_t id)
 {
 	for (uint32_t i = 0; i < r->c->o.site_count; i++)
-		if (r->c->sites[i].id == id && r->c->sites[i].is_distant)
+		if (r->c->site.sites[i].id == id && r->c->site.sites[i].is_distant)
 			return request_fail(r, -ERR_INVALID,
 					    "%s is an async site outside the quorum and can only "
 					    "hold asynchronous replicas",
-					    r->c->sites[i].name);
+					    r->c->site.sites[i].name);
 	return 0;
 }
 

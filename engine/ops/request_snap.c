@@ -514,7 +514,7 @@ int request_clone(struct conductor_request *r)
 /* Is it there already?  1: yes, a clone of this very snapshot; 0: no, or empty; else the refusal. */
 static int clone_exists(struct conductor_request *r, const struct group *source)
 {
-	const struct vg_view *v = authority_view_by_name(r->c->authority, r->group.name);
+	const struct vg_view *v = authority_view_by_name(r->c->site.authority, r->group.name);
 	struct request_state *s = request_state(r);
 	struct replica_volume any;
 	struct replica *replica;
@@ -587,7 +587,7 @@ static int clone_group(struct conductor_request *r, struct group *g)
 		return rc;
 	if (uuid_is_nil(&s->uuid))
 		uuid_draw(c, &s->uuid);
-	if (!authority_status(c->authority)->ready || now < s->again.v)
+	if (!authority_status(c->site.authority)->ready || now < s->again.v)
 		return -ERR_AGAIN;
 	cmd.vg = s->uuid;
 	memcpy(cmd.name, r->group.name, sizeof(cmd.name));
@@ -605,12 +605,12 @@ static int clone_group(struct conductor_request *r, struct group *g)
 		cmd.sites[0] = (struct vg_site){.id = c->o.site, .replica = c->store_uuid};
 		cmd.config = adopt_config(g);
 	}
-	rc = authority_check(c->authority, &cmd);
+	rc = authority_check(c->site.authority, &cmd);
 	if (rc == -ERR_INVALID || rc == -ERR_FULL)
 		return request_fail(r, rc, "the quorum rejected the change to group %s: %s",
 				    r->group.name, err_text(rc));
 	s->again.v = now + REQUEST_AGAIN_MS * MS_NS;
-	(void)!authority_propose(c->authority, &cmd, 1); /* R8 */
+	(void)!authority_propose(c->site.authority, &cmd, 1); /* R8 */
 	return -ERR_AGAIN;
 }
 

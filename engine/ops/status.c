@@ -53,28 +53,28 @@ void conductor_event(struct conductor *c, enum event_kind kind, const struct gro
 	va_start(ap, fmt);
 	vsnprintf(e.reason, sizeof(e.reason), fmt, ap);
 	va_end(ap);
-	event_log_publish(&c->events, &e, g != NULL ? g->name : "", from, to);
+	event_log_publish(&c->site.events, &e, g != NULL ? g->name : "", from, to);
 }
 
 void conductor_audit(struct conductor *c, const char *group, const char *who, const char *result,
 		     const char *request)
 {
-	event_log_audit(&c->events, group, who, result, request);
+	event_log_audit(&c->site.events, group, who, result, request);
 }
 
 bool conductor_event_after(const struct conductor *c, uint64_t since, struct event *ret)
 {
-	return event_log_after(&c->events, since, ret);
+	return event_log_after(&c->site.events, since, ret);
 }
 
 struct event_history *conductor_events(struct conductor *c)
 {
-	return &c->events.history;
+	return &c->site.events.history;
 }
 
 void conductor_watch_events(struct conductor *c, struct op *op)
 {
-	c->events.watcher = op;
+	c->site.events.watcher = op;
 }
 
 static enum group_role group_role_of(const struct group *g)
@@ -363,7 +363,7 @@ static void group_suspended_reason(const struct group *g, struct group_status *s
 		snprintf(s->reason, sizeof(s->reason), "%s",
 			 g->eff.held ? "the forced failover is waiting for the old primary's lease "
 				       "with the quorum to expire"
-			 : authority_status(g->c->authority)->forgot
+			 : authority_status(g->c->site.authority)->forgot
 				 ? "the peer is unreachable and etcd has lost data, so another "
 				   "site may have been promoted; check that no other site serves "
 				   "the group, then restart twinshored"
@@ -514,7 +514,7 @@ static void group_fill(struct group *g, struct group_status *s)
 	s->snapshot_count = r != NULL ? replica_snapshots(r, NULL, 0) : 0;
 	s->taken = (g->view.flags & (VG_FLAG_TAKEN | VG_FLAG_PLANNED)) == VG_FLAG_TAKEN;
 	s->orphan = !g->known.view_seen && currency_is_established(c) &&
-		    !authority_status(c->authority)->told;
+		    !authority_status(c->site.authority)->told;
 	s->on_peer_loss_stop = g->view.config.on_peer_loss == VG_PEER_LOSS_STOP;
 	s->on_full_stop = g->view.config.on_full == VG_FULL_STOP;
 	s->min_isr = g->view.config.min_isr;

@@ -278,7 +278,7 @@ static bool peer_refuses_duplicate(struct repl_peer *p, struct conn **c,
 	if (verdict == DUPLICATE_UNDECIDED) {
 		snprintf(text, sizeof(text), "another process is still connected as site %s",
 			 p->opts.name);
-		repl_refuse(p->repl, c, 0, -ERR_BUSY, text);
+		repl_refuse(p->repl, c, shards_count(p->repl), -ERR_BUSY, text);
 		return true;
 	}
 	if (!reported) {
@@ -288,7 +288,7 @@ static bool peer_refuses_duplicate(struct repl_peer *p, struct conn **c,
 			  p->duplicate_from);
 	}
 	snprintf(text, sizeof(text), "this process is a duplicate of site %s", p->opts.name);
-	repl_refuse(p->repl, c, 0, -ERR_EXISTS, text);
+	repl_refuse(p->repl, c, shards_count(p->repl), -ERR_EXISTS, text);
 	return true;
 }
 

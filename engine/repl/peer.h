@@ -176,6 +176,7 @@ struct repl_peer *peer_slot(struct repl *r, const struct repl_peer_opts *opts, u
 /* shards.c */
 void shards_take_hello(struct repl_peer *first, struct conn **c, const struct frame_hello *hello);
 void shards_refused(struct repl_peer *p, struct frame_refuse *m);
+uint32_t shards_count(const struct repl *r); /* of this site; 0: it is not sharded */
 void shards_connected(struct repl_peer *p);
 /* Keep the journal of `replica` from where its slowest source reads. */
 void repl_pin(struct repl *r, struct replica *replica);

@@ -41,10 +41,15 @@ void repl_adopt(struct repl *r, struct net_conn **net, const struct frame_hello 
 	op_wake(&r->op);
 }
 
+uint32_t shards_count(const struct repl *r)
+{
+	return r->opts.shard_count != NULL ? *r->opts.shard_count : 0;
+}
+
 void shards_take_hello(struct repl_peer *first, struct conn **c, const struct frame_hello *hello)
 {
 	struct repl *r = first->repl;
-	uint32_t count = r->opts.shard_count != NULL ? *r->opts.shard_count : 1;
+	uint32_t count = shards_count(r) != 0 ? shards_count(r) : 1;
 
 	if (hello->shard >= SHARDS_MAX)
 		repl_refuse(r, c, 0, -ERR_PROTOCOL, "the connecting site has too many stores");
@@ -56,7 +61,8 @@ void shards_take_hello(struct repl_peer *first, struct conn **c, const struct fr
 
 void shards_refused(struct repl_peer *p, struct frame_refuse *m)
 {
-	if (m->rc != -ERR_RANGE)
+	/* A duplicate learns the number too, so that every shard meets it and reports it. */
+	if (m->rc != -ERR_RANGE && m->rc != -ERR_BUSY && m->rc != -ERR_EXISTS)
 		return;
 	repl_set_shards(p->repl, p->opts.site, (uint32_t)m->session_seen);
 	m->session_seen = 0;

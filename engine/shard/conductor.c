@@ -46,12 +46,13 @@ int conductor_open(struct env *env, const struct conductor_opts *opts, struct co
 	op_init(&c->op, env->ready, conductor_step);
 	c->env = env;
 	c->o = *opts;
-	memcpy(c->sites, opts->sites, opts->site_count * sizeof(*opts->sites));
-	c->o.sites = c->sites;
-	c->events.env = env;
-snprintf(c->events.site, sizeof(c->events.site), "%s", conductor_site_name(c, opts->site));
-c->store = opts->store;
-	c->authority = opts->authority;
+	memcpy(c->site.sites, opts->sites, opts->site_count * sizeof(*opts->sites));
+	c->o.sites = c->site.sites;
+	c->site.events.env = env;
+	snprintf(c->site.events.site, sizeof(c->site.events.site), "%s",
+		 conductor_site_name(c, opts->site));
+	c->store = opts->store;
+	c->site.authority = opts->authority;
 	store_status(c->store, &st);
 	conductor_store_identity(c->store, &c->store_uuid);
 	c->incarnation = st.incarnation;
@@ -60,12 +61,12 @@ c->store = opts->store;
 	for (uint32_t i = 0; i < UUID_BUCKETS; i++)
 		list_init(&c->buckets[i]);
 	list_init(&c->requests);
-	list_link_init(&c->watch.link);
-	c->watch.op = &c->op;
+	list_link_init(&c->site.watch.link);
+	c->site.watch.op = &c->op;
 	for (uint32_t i = 0; i < opts->site_count; i++) {
-		if (c->sites[i].id == opts->site)
+		if (c->site.sites[i].id == opts->site)
 			continue;
-		links_init(&c->peers[c->peer_count++], c->sites[i].id, c->boot);
+		links_init(&c->peers[c->peer_count++], c->site.sites[i].id, c->boot);
 	}
 	if (scrubs_open(c) < 0 || verifies_open(c) < 0 || bulk_open(c) < 0 || repairs_open(c) < 0) {
 		free(c->bulk);
@@ -88,7 +89,7 @@ void conductor_start(struct conductor *c, struct repl *repl)
 	assert(!c->started);
 	c->repl = repl;
 	c->started = true;
-	authority_watch_attach(c->authority, &c->watch);
+	authority_watch_attach(c->site.authority, &c->site.watch);
 	completion_arm(&c->failure, &c->op, W_FAILURE);
 	store_watch_failure(c->store, &c->failure);
 	op_wake(&c->op);
@@ -139,10 +140,10 @@ void conductor_close(struct conductor **cp)
 
 	assert(c->stopping || !c->started);
 	repairs_close(c);
-	if (timer_armed(&c->ping))
-		clock_timer_disarm(c->env->clock, &c->ping);
-	if (timer_armed(&c->gather))
-		clock_timer_disarm(c->env->clock, &c->gather);
+	if (timer_armed(&c->pings.ping))
+		clock_timer_disarm(c->env->clock, &c->pings.ping);
+	if (timer_armed(&c->batch.gather))
+		clock_timer_disarm(c->env->clock, &c->batch.gather);
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
 		struct replica *r = replica_find(c->store, &g->uuid);
@@ -155,7 +156,7 @@ void conductor_close(struct conductor **cp)
 			clock_timer_disarm(c->env->clock, &g->wait.pace);
 	}
 	if (c->started) {
-		authority_watch_detach(c->authority, &c->watch);
+		authority_watch_detach(c->site.authority, &c->site.watch);
 		store_watch_failure(c->store, NULL);
 	}
 	conductor_abandon(cp);
@@ -202,28 +203,28 @@ static void conductor_step(struct op *op)
  */
 static void conductor_propose_all(struct conductor *c)
 {
-	uint32_t count = c->proposal_count, max = authority_batch_max(c->authority);
+	uint32_t count = c->batch.proposal_count, max = authority_batch_max(c->site.authority);
 
-	if (count == 0 || (completion_armed(&c->gather.done) && count < VG_BATCH_MAX &&
-			   authority_version(c->authority) == c->proposed_at))
+	if (count == 0 || (completion_armed(&c->batch.gather.done) && count < VG_BATCH_MAX &&
+			   authority_version(c->site.authority) == c->batch.proposed_at))
 		return; /* wait: news, the timer, or more of them */
-	c->proposal_count = 0;
-	c->proposed_at = authority_version(c->authority);
-	if (!completion_armed(&c->gather.done)) {
-		completion_arm(&c->gather.done, &c->op, W_GATHER);
-		c->gather.deadline.v = clock_now(c->env->clock).v + GATHER_NS;
-		clock_timer_arm(c->env->clock, &c->gather);
+	c->batch.proposal_count = 0;
+	c->batch.proposed_at = authority_version(c->site.authority);
+	if (!completion_armed(&c->batch.gather.done)) {
+		completion_arm(&c->batch.gather.done, &c->op, W_GATHER);
+		c->batch.gather.deadline.v = clock_now(c->env->clock).v + GATHER_NS;
+		clock_timer_arm(c->env->clock, &c->batch.gather);
 	}
 	for (uint32_t i = 0; i < count; i += max)
-		(void)!authority_propose(c->authority, &c->proposals[i],
+		(void)!authority_propose(c->site.authority, &c->batch.proposals[i],
 					 count - i < max ? count - i : max); /* R8: again */
 }
 
 void conductor_propose(struct conductor *c, const struct vg_cmd *cmd)
 {
-	if (c->proposal_count == VG_BATCH_MAX)
+	if (c->batch.proposal_count == VG_BATCH_MAX)
 		conductor_propose_all(c);
-	c->proposals[c->proposal_count++] = *cmd;
+	c->batch.proposals[c->batch.proposal_count++] = *cmd;
 	op_wake(&c->op);
 }
 
@@ -435,7 +436,7 @@ static void conductor_replicas(struct conductor *c)
 /* Of a thousand groups one has changed: the others need no step for it. */
 static bool group_view_moved(struct group *g, const struct vg_view *v)
 {
-	bool own = v == authority_own_view(g->c->authority, &g->uuid);
+	bool own = v == authority_own_view(g->c->site.authority, &g->uuid);
 	uint64_t boots = 0;
 
 	for (uint32_t i = 0; i < v->site_count; i++)
@@ -453,8 +454,8 @@ static bool group_view_moved(struct group *g, const struct vg_view *v)
 /* C1, and what the authority has deleted goes. */
 static void conductor_views(struct conductor *c)
 {
-	uint64_t version = authority_version(c->authority);
-	const struct authority_status *as = authority_status(c->authority);
+	uint64_t version = authority_version(c->site.authority);
+	const struct authority_status *as = authority_status(c->site.authority);
 	const struct vg_view *v;
 
 	conductor_replicas(c);
@@ -466,13 +467,15 @@ static void conductor_views(struct conductor *c)
 		conductor_wake_groups(c);
 	c->currency.established = currency_is_established(c);
 	c->version_seen = version;
-	for (uint32_t i = 0; (v = authority_view_at(c->authority, i)) != NULL; i++)
-		if (vg_site_index(v, c->o.site) >= 0 && authority_view(c->authority, &v->vg) != NULL && currency_view(c, &v->vg) != NULL)
+	for (uint32_t i = 0; (v = authority_view_at(c->site.authority, i)) != NULL; i++)
+		if (vg_site_index(v, c->o.site) >= 0 &&
+		    authority_view(c->site.authority, &v->vg) != NULL &&
+		    currency_view(c, &v->vg) != NULL)
 			conductor_add_group(c, &v->vg, v->name);
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
 
-		v = authority_view(c->authority, &g->uuid);
+		v = authority_view(c->site.authority, &g->uuid);
 		if (v == NULL)
 			currency_view_missing(g);
 		if (v == NULL || group_view_moved(g, v))
@@ -527,9 +530,11 @@ static void conductor_stop_progress(struct conductor *c)
 {
 	bool open = false;
 	bool busy = c->attached != 0 || !list_empty(&c->requests) || !scrubs_are_idle(c) ||
-		    !verifies_are_idle(c) || (c->older && completion_armed(&c->older_done)) ||
+		    !verifies_are_idle(c) ||
+		    (c->stale.older && completion_armed(&c->stale.older_done)) ||
 		    completion_armed(&c->currency.floors_written) ||
-		    completion_armed(&c->branch_gone) || completion_armed(&c->jump_noted);
+		    completion_armed(&c->expiry.branch_gone) ||
+		    completion_armed(&c->expiry.jump_noted);
 
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
@@ -589,16 +594,16 @@ struct peer_site *conductor_peer(struct conductor *c, uint32_t site)
 bool conductor_site_is_distant(const struct conductor *c, uint32_t site)
 {
 	for (uint32_t i = 0; i < c->o.site_count; i++)
-		if (c->sites[i].id == site)
-			return c->sites[i].is_distant;
+		if (c->site.sites[i].id == site)
+			return c->site.sites[i].is_distant;
 	return false;
 }
 
 const char *conductor_site_name(const struct conductor *c, uint32_t site)
 {
 	for (uint32_t i = 0; i < c->o.site_count; i++)
-		if (c->sites[i].id == site)
-			return c->sites[i].name;
+		if (c->site.sites[i].id == site)
+			return c->site.sites[i].name;
 	return "?";
 }
 

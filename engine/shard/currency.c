@@ -36,33 +36,33 @@ static struct store_floor floor_of(const struct conductor *c, const struct uuid 
 
 bool currency_is_established(const struct conductor *c)
 {
-	const struct authority_status *as = authority_status(c->authority);
+	const struct authority_status *as = authority_status(c->site.authority);
 
-	return authority_is_loaded(c->authority) &&
+	return authority_is_loaded(c->site.authority) &&
 	       (as->alone || as->told || as->session != 0 || as->forgot);
 }
 
 bool currency_is_pending(const struct conductor *c)
 {
-	uint64_t wait = authority_has_quorum(c->authority) ? REPLAY_WAIT_NS : ELECTION_WAIT_NS;
+	uint64_t wait = authority_has_quorum(c->site.authority) ? REPLAY_WAIT_NS : ELECTION_WAIT_NS;
 
 	return !c->currency.established && clock_now(c->env->clock).v < c->boot.v + wait;
 }
 
 const struct vg_view *currency_view(const struct conductor *c, const struct uuid *group)
 {
-	const struct vg_view *v = authority_view(c->authority, group);
+	const struct vg_view *v = authority_view(c->site.authority, group);
 
 	if (v == NULL || currency_is_established(c))
 		return v;
-	if ((v->flags & VG_FLAG_TAKEN) != 0 && v == authority_own_view(c->authority, group))
+	if ((v->flags & VG_FLAG_TAKEN) != 0 && v == authority_own_view(c->site.authority, group))
 		return v;
 	return floor_of(c, group).cfg != 0 ? v : NULL;
 }
 
 bool currency_confirms(const struct group *g)
 {
-	const struct authority *a = g->c->authority;
+	const struct authority *a = g->c->site.authority;
 
 	if (g->open_epoch != 0)
 		return true;
@@ -86,7 +86,7 @@ static bool took_part(const struct group *g)
 	if (g->floor.cfg == 0)
 		return false;
 	return floor_of(g->c, &store_mark).cfg != 0 || g->known.currency_member ||
-	       authority_own_view(g->c->authority, &g->uuid) != NULL;
+	       authority_own_view(g->c->site.authority, &g->uuid) != NULL;
 }
 
 void currency_view_missing(struct group *g)
@@ -98,7 +98,7 @@ void currency_view_missing(struct group *g)
 		g->known.dropped = true; /* by its primary, which does not ask the quorum */
 	if (g->known.dropped || !currency_is_established(c) || group_is_imported(g))
 		return;
-	deleted = authority_was_deleted(c->authority, &g->uuid);
+	deleted = authority_was_deleted(c->site.authority, &g->uuid);
 	if ((deleted && took_part(g)) ||
 	    (g->known.view_seen && replica_find(c->store, &g->uuid) == NULL)) {
 		g->known.dropped = true;

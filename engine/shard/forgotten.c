@@ -33,7 +33,7 @@ static uint64_t max_u64(uint64_t a, uint64_t b)
 
 bool group_is_unknown(const struct group *g)
 {
-	const struct authority *a = g->c->authority;
+	const struct authority *a = g->c->site.authority;
 	const struct authority_status *as = authority_status(a);
 	const struct vg_view *own = authority_own_view(a, &g->uuid);
 
@@ -45,7 +45,7 @@ bool group_is_unknown(const struct group *g)
 /* A member that comes in, or was away, knows less than the others for a while: until it has had a session (session.c). */
 bool group_is_forgotten(const struct group *g)
 {
-	return authority_status(g->c->authority)->session != 0 && group_is_unknown(g);
+	return authority_status(g->c->site.authority)->session != 0 && group_is_unknown(g);
 }
 
 /* FG6 */
@@ -70,15 +70,15 @@ void forgotten_ended(struct conductor *c, uint32_t site, const struct uuid *vg)
 	conductor_event(c, EVENT_POLICY, g, "forgotten", "deleted", 0, 0,
 			"group %.64s was deleted while this site was unreachable, according to %s",
 			g->name, conductor_site_name(c, site));
-	authority_note_deleted(c->authority, vg);
+	authority_note_deleted(c->site.authority, vg);
 }
 
 void forgotten_told(struct conductor *c, const struct link_msg *m, const struct vg_view *v)
 {
 	struct group *g = route_group(c, m, &v->vg);
 
-	if (authority_view(c->authority, &v->vg) == NULL &&
-	    authority_was_deleted(c->authority, &v->vg)) {
+	if (authority_view(c->site.authority, &v->vg) == NULL &&
+	    authority_was_deleted(c->site.authority, &v->vg)) {
 		forgotten_tell_end(c, m, &v->vg);
 		return;
 	}
@@ -111,7 +111,7 @@ static bool forgotten_mine(const struct group *g, struct vg_view *ret,
 	const struct conductor *c = g->c;
 	const struct replica *r = replica_find(c->store, &g->uuid);
 
-	*ret = *authority_own_view(c->authority, &g->uuid);
+	*ret = *authority_own_view(c->site.authority, &g->uuid);
 	if (r == NULL || vg_is_replaced(ret, c->o.site, &c->store_uuid))
 		return false;
 	replica_status(r, ret_st);
@@ -201,14 +201,15 @@ void forgotten_progress(struct group *g)
 		return;
 	g->gossip.taken_next.v = now + SEC_NS;
 	forgotten_tell(g, &v, &st);
-	if (st.epoch.site != c->o.site || authority_older(c->authority, VG_ADOPT_VERSION) != NULL ||
+	if (st.epoch.site != c->o.site ||
+	    authority_older(c->site.authority, VG_ADOPT_VERSION) != NULL ||
 	    (forgotten_missing(g, &v, st.epoch.number) >= 0 &&
 	     !SEEDED_BUG(c->o.mutant, RULES_MUTANT_GIVE_UNASKED)))
 		return;
 	v.cfg++;
 	if (g->open_epoch == 0 || g->open_epoch != v.epoch)
 		forgotten_isr(g, &v, &st);
-	if (authority_give_back(c->authority, &v) == 0)
+	if (authority_give_back(c->site.authority, &v) == 0)
 		conductor_event(c, EVENT_POLICY, g, "forgotten", "known", 0, 0,
 				"the quorum was recreated without group %.64s; this site, its last "
 				"primary, is registering it again",

@@ -39,7 +39,7 @@ static bool is_taken_here(struct conductor *c, const char *name, const struct uu
 
 bool group_name_is_taken(struct conductor *c, const char *name, const struct uuid *group)
 {
-	const struct vg_view *v = authority_view_by_name(c->authority, name);
+	const struct vg_view *v = authority_view_by_name(c->site.authority, name);
 
 	return (v != NULL && !uuid_equal(&v->vg, group)) || is_taken_here(c, name, group);
 }
@@ -49,17 +49,17 @@ static bool is_held_namesake(const struct conductor *c, const struct vg_view *v)
 {
 	const struct vg_view *own;
 
-	if (authority_own_view(c->authority, &v->vg) != NULL)
+	if (authority_own_view(c->site.authority, &v->vg) != NULL)
 		return false;
-	for (uint32_t i = 0; (own = authority_own_at(c->authority, i)) != NULL; i++)
+	for (uint32_t i = 0; (own = authority_own_at(c->site.authority, i)) != NULL; i++)
 		if (strcmp(own->name, v->name) == 0)
-			return authority_is_held(c->authority, &own->vg);
+			return authority_is_held(c->site.authority, &own->vg);
 	return false;
 }
 
 static bool is_taken_at_site(const struct group *g)
 {
-	const struct vg_view *v = authority_view_by_name(g->c->authority, g->name);
+	const struct vg_view *v = authority_view_by_name(g->c->site.authority, g->name);
 
 	return is_taken_here(g->c, g->name, &g->uuid) ||
 	       (v != NULL && !shard_may_act(g->c, &v->vg));
@@ -76,7 +76,7 @@ void group_names_resolve(struct conductor *c)
 {
 	LIST_FOR_EACH_SAFE(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
-		const struct vg_view *v = authority_view(c->authority, &g->uuid);
+		const struct vg_view *v = authority_view(c->site.authority, &g->uuid);
 		char name[NAME_BYTES_MAX + 1];
 
 		if (v != NULL && is_held_namesake(c, v))

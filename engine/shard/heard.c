@@ -29,7 +29,7 @@ void heard_ping(struct group *g, const struct link_group *lg, bool final)
 /* Somebody said it in an earlier epoch, or before a restart: it is still so. */
 static struct wall_ns synced_at(struct group *g)
 {
-	const struct head *told = authority_head(g->c->authority, &g->uuid);
+	const struct head *told = authority_head(g->c->site.authority, &g->uuid);
 
 	if (vg_isr_count(&g->view) > 1)
 		g->primary.synced = clock_wall(g->c->env->clock);
@@ -82,12 +82,13 @@ void heard_tell(struct conductor *c)
 	uint64_t now = clock_now(c->env->clock).v;
 	uint32_t count = 0;
 
-	if (now < c->heard_next.v || c->stopping || authority_status(c->authority)->alone)
+	if (now < c->gossip.heard_next.v || c->stopping ||
+	    authority_status(c->site.authority)->alone)
 		return;
-	c->heard_next.v = now + TELL_NS;
+	c->gossip.heard_next.v = now + TELL_NS;
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
-		struct head *h = &c->heads[count];
+		struct head *h = &c->gossip.heads[count];
 
 		if (!g->known.view_seen || g->known.dropped || !own_head(g, h) ||
 		    !is_news(g, h, now))
@@ -96,10 +97,10 @@ void heard_tell(struct conductor *c)
 		g->primary.head_told_at.v = now;
 		if (++count < HEARD_BATCH)
 			continue;
-		authority_heard(c->authority, c->heads, count);
+		authority_heard(c->site.authority, c->gossip.heads, count);
 		count = 0;
 	}
-	authority_heard(c->authority, c->heads, count);
+	authority_heard(c->site.authority, c->gossip.heads, count);
 }
 
 /* The roles have ended: this is where they did. */
@@ -109,22 +110,22 @@ void heard_last_words(struct conductor *c)
 
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
-		struct head *h = &c->heads[count];
+		struct head *h = &c->gossip.heads[count];
 
 		if (!vg_is_primary(&g->view, c->o.site, c->incarnation) || !own_head(g, h))
 			continue;
 		h->final = true; /* HE1 */
 		if (++count < HEARD_BATCH)
 			continue;
-		authority_heard(c->authority, c->heads, count);
+		authority_heard(c->site.authority, c->gossip.heads, count);
 		count = 0;
 	}
-	authority_heard(c->authority, c->heads, count);
+	authority_heard(c->site.authority, c->gossip.heads, count);
 }
 
 bool heard_newest(struct group *g, struct head *ret)
 {
-	const struct head *told = authority_head(g->c->authority, &g->uuid);
+	const struct head *told = authority_head(g->c->site.authority, &g->uuid);
 	bool own = own_head(g, ret);
 
 	if (told == NULL || (own && ret->epoch == told->epoch && ret->head.v >= told->head.v &&

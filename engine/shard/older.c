@@ -43,7 +43,7 @@ void conductor_store_identity(const struct store *s, struct uuid *ret)
 
 bool conductor_store_is_older(const struct conductor *c)
 {
-	return c->older_told;
+	return c->stale.older_told;
 }
 
 void older_look(struct group *g)
@@ -53,30 +53,31 @@ void older_look(struct group *g)
 	int x = vg_site_index(v, c->o.site);
 	struct store_floor floor = {.epoch = c->incarnation};
 
-	if (!g->known.view_seen || c->older || c->peer_count == 0 ||
-	    authority_status(c->authority)->alone || x < 0 || !vg_in_isr(v, c->o.site) ||
+	if (!g->known.view_seen || c->stale.older || c->peer_count == 0 ||
+	    authority_status(c->site.authority)->alone || x < 0 || !vg_in_isr(v, c->o.site) ||
 	    vg_is_replaced(v, c->o.site, &c->store_uuid) ||
 	    vg_is_primary(v, c->o.site, c->incarnation) || g->tenure.earned >= v->site[x].joined)
 		return; /* OL1 */
 	if (g->known.dropped ||
-	    (g->claim.boot_cfg == 0 && authority_base_view(c->authority, &g->uuid) == NULL))
+	    (g->claim.boot_cfg == 0 && authority_base_view(c->site.authority, &g->uuid) == NULL))
 		return; /* only remembered: it may have been deleted, and its floor with it */
-	c->older = true;
+	c->stale.older = true;
 	log_error(c->env->log, "volume",
 		  "group %s: this store is older than the one that site %s last had in sync; "
 		  "treating it as a new disk and resyncing from the peer",
 		  g->name, conductor_site_name(c, c->o.site));
 	conductor_event(c, EVENT_STORE, g, "ok", "older", 0, 0,
 			"the store was restored from an earlier copy and is treated as a new disk");
-	completion_arm(&c->older_done, &c->op, W_OLDER);
-	store_floor_set(c->store, &mark, &floor, &c->older_done); /* OL2 */
+	completion_arm(&c->stale.older_done, &c->op, W_OLDER);
+	store_floor_set(c->store, &mark, &floor, &c->stale.older_done); /* OL2 */
 }
 
 void older_progress(struct conductor *c)
 {
-	if (!c->older || c->older_told || completion_armed(&c->older_done) || c->older_done.rc < 0)
+	if (!c->stale.older || c->stale.older_told || completion_armed(&c->stale.older_done) ||
+	    c->stale.older_done.rc < 0)
 		return; /* a failed floor has failed the store */
-	c->older_told = true;
+	c->stale.older_told = true;
 	if (c->o.site_op != NULL)
 		op_wake(c->o.site_op);
 }

@@ -39,7 +39,7 @@ static int import_refuse(char *text, int rc, const char *name, const char *why)
 int conductor_import_begin(struct conductor *c, const struct uuid *group, const char *name,
 			   char *text)
 {
-	const struct vg_view *v = authority_view(c->authority, group);
+	const struct vg_view *v = authority_view(c->site.authority, group);
 	const struct group *g = conductor_group(c, group);
 
 	if (c->importing || !shard_may_act(c, group))
@@ -61,7 +61,7 @@ int conductor_import_begin(struct conductor *c, const struct uuid *group, const 
 				  "replace a live replica");
 	if (g != NULL && (g->follow.follower != NULL || g->wait.close_busy || g->open_epoch != 0))
 		return import_refuse(text, -ERR_IN_USE, name, "it is still in use at this site");
-	if (g != NULL && (g->known.dropped || !authority_status(c->authority)->ready ||
+	if (g != NULL && (g->known.dropped || !authority_status(c->site.authority)->ready ||
 			  (g->floor.cfg != 0 && !c->currency.established)))
 		return import_refuse(
 			text, -ERR_AGAIN, name,
@@ -93,9 +93,9 @@ bool group_is_imported(const struct group *g)
 bool group_is_orphan(const struct group *g)
 {
 	const struct conductor *c = g->c;
-	const struct vg_view *v = authority_view(c->authority, &g->uuid);
+	const struct vg_view *v = authority_view(c->site.authority, &g->uuid);
 
-	if (g->known.dropped || !authority_status(c->authority)->ready)
+	if (g->known.dropped || !authority_status(c->site.authority)->ready)
 		return false;
 	if (g->floor.cfg != 0 && !currency_is_established(c) && v != NULL)
 		return false; /* an old view may predate this site's membership */
@@ -121,7 +121,7 @@ int request_orphan_delete(struct conductor_request *r, struct group *g)
 				    g->name, g->known.view_seen ? "" : ", possibly the only one");
 	if (group_is_imported(g))
 		return request_fail(r, -ERR_BUSY, "group %s is being imported", g->name);
-	if (forgotten && authority_own_drop(g->c->authority, &g->uuid) < 0)
+	if (forgotten && authority_own_drop(g->c->site.authority, &g->uuid) < 0)
 		return -ERR_AGAIN; /* wait: its file */
 	if (tombstone_for_removed_site(g) < 0)
 		return -ERR_AGAIN;

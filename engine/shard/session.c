@@ -29,8 +29,9 @@ bool session_is_asked(const struct group *g)
 /* When the quorum has answered, those groups look at their lease again. */
 static bool look(struct conductor *c, bool news)
 {
-	bool wanted = !currency_is_established(c) && (authority_has_quorum(c->authority) ||
-						      authority_status(c->authority)->read_only);
+	bool wanted =
+		!currency_is_established(c) && (authority_has_quorum(c->site.authority) ||
+						authority_status(c->site.authority)->read_only);
 
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
@@ -47,7 +48,7 @@ static bool look(struct conductor *c, bool news)
 void session_progress(struct conductor *c)
 {
 	uint64_t now = clock_now(c->env->clock).v, mark = c->session.mark;
-	uint64_t renewed = authority_status(c->authority)->session;
+	uint64_t renewed = authority_status(c->site.authority)->session;
 	bool news = renewed != c->session.seen;
 
 	if ((!news && now < c->session.next) || c->stopping)
@@ -59,7 +60,7 @@ void session_progress(struct conductor *c)
 	if (mark > c->session.doubted && now < mark + (renewed >= mark ? RENEW_NS : AGAIN_NS))
 		return; /* wait: the answer, or until it is time */
 	c->session.mark = now > mark ? now : mark + 1;
-	authority_renew(c->authority, c->session.mark);
+	authority_renew(c->site.authority, c->session.mark);
 }
 
 void session_doubt(struct conductor *c)
@@ -74,9 +75,9 @@ void session_doubt(struct conductor *c)
 struct mono_ns session_until(const struct group *g)
 {
 	const struct conductor *c = g->c;
-	const struct authority_status *as = authority_status(c->authority);
+	const struct authority_status *as = authority_status(c->site.authority);
 
-	if (as->alone || authority_is_held(c->authority, &g->uuid))
+	if (as->alone || authority_is_held(c->site.authority, &g->uuid))
 		return (struct mono_ns){UINT64_MAX};
 	if (as->session <= c->session.doubted)
 		return (struct mono_ns){0};

@@ -25,7 +25,8 @@ int conductor_check_sites(const struct conductor *c, const struct conductor_site
 			  uint32_t count, char *text)
 {
 	for (uint32_t i = 0; i < c->o.site_count; i++) {
-		const struct conductor_site *was = &c->sites[i], *now = find(sites, count, was->id);
+		const struct conductor_site *was = &c->site.sites[i],
+					    *now = find(sites, count, was->id);
 		const struct vg_view *v;
 
 		if (now != NULL && strcmp(now->name, was->name) == 0)
@@ -38,7 +39,7 @@ int conductor_check_sites(const struct conductor *c, const struct conductor_site
 					: "the quorum has not confirmed yet which sites are in use; retry later");
 			return -ERR_IN_USE;
 		}
-		for (uint32_t k = 0; (v = authority_view_at(c->authority, k)) != NULL; k++) {
+		for (uint32_t k = 0; (v = authority_view_at(c->site.authority, k)) != NULL; k++) {
 			if (vg_site_index(v, was->id) < 0)
 				continue;
 			snprintf(
@@ -72,14 +73,14 @@ void conductor_set_sites(struct conductor *c, struct repl *repl, const struct co
 			 uint32_t count)
 {
 	for (uint32_t i = 0; i < c->o.site_count; i++)
-		if (find(sites, count, c->sites[i].id) == NULL)
+		if (find(sites, count, c->site.sites[i].id) == NULL)
 			conductor_event(c, EVENT_PEER, NULL, "configured", "removed", 0, 0,
 					"site %s was removed from the configuration",
-					c->sites[i].name);
+					c->site.sites[i].name);
 	for (uint32_t i = 0; i < count; i++) {
 		uint32_t slot = 0;
 
-		if (find(c->sites, c->o.site_count, sites[i].id) != NULL)
+		if (find(c->site.sites, c->o.site_count, sites[i].id) != NULL)
 			continue;
 		conductor_event(c, EVENT_PEER, NULL, "unknown", "configured", 0, 0,
 				"site %s was added to the configuration", sites[i].name);
@@ -94,7 +95,7 @@ void conductor_set_sites(struct conductor *c, struct repl *repl, const struct co
 	}
 	LIST_FOR_EACH(n, &c->groups)
 		release_places(container_of(n, struct group, link));
-	memcpy(c->sites, sites, count * sizeof(*sites));
+	memcpy(c->site.sites, sites, count * sizeof(*sites));
 	c->o.site_count = count;
 	c->repl = repl;
 	op_wake(&c->op);

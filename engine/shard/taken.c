@@ -86,13 +86,13 @@ static void taken_rival(struct conductor *c, const struct vg_view *mine, const s
 		 "and the other site will resync",
 		 mine->name, conductor_site_name(c, v->primary),
 		 conductor_site_name(c, mine->primary));
-	(void)!authority_own_put(c->authority, &raised);
+	(void)!authority_own_put(c->site.authority, &raised);
 }
 
 /* The group's primary reports a view without this site.  Nobody else may remove it. */
 static bool is_removal(const struct conductor *c, uint32_t sender, const struct vg_view *v)
 {
-	const struct vg_view *mine = authority_view(c->authority, &v->vg);
+	const struct vg_view *mine = authority_view(c->site.authority, &v->vg);
 
 	return mine != NULL && mine->primary == sender && v->primary == sender &&
 	       (v->flags & VG_FLAG_TAKEN) != 0;
@@ -126,38 +126,39 @@ void taken_told(struct conductor *c, const struct link_msg *m)
 		forgotten_told(c, m, &v);
 	else if ((v.flags & VG_FLAG_ENDED) != 0)
 		tombstone_told(c, m->site, &v);
-	else if (authority_is_loaded(c->authority))
+	else if (authority_is_loaded(c->site.authority))
 		taken_follow(c, v);
 }
 
 static void taken_follow(struct conductor *c, struct vg_view v)
 {
-	const struct vg_view *mine = authority_view_by_name(c->authority, v.name);
+	const struct vg_view *mine = authority_view_by_name(c->site.authority, v.name);
 	struct group *g;
 
 	if (mine != NULL && !uuid_equal(&mine->vg, &v.vg)) {
 		split_brain_namesake(conductor_group(c, &mine->vg), &v);
 		return; /* another group has its name here */
 	}
-	mine = authority_view(c->authority, &v.vg);
+	mine = authority_view(c->site.authority, &v.vg);
 	g = conductor_group(c, &v.vg);
 	if (tombstone_was_missed(c, &v))
 		return;
 	if (mine != NULL && v.epoch > mine->epoch && v.cfg <= mine->cfg &&
-	    authority_is_held(c->authority, &v.vg))
+	    authority_is_held(c->site.authority, &v.vg))
 		return; /* TA2: its turn */
 	if (mine != NULL && (v.epoch <= mine->epoch || v.cfg <= mine->cfg)) {
-		if (authority_is_held(c->authority, &v.vg) && v.primary != mine->primary &&
+		if (authority_is_held(c->site.authority, &v.vg) && v.primary != mine->primary &&
 		    (v.epoch >= mine->epoch || v.cfg >= mine->cfg))
 			taken_rival(c, mine, &v);
 		else if (v.epoch == mine->epoch && v.cfg > mine->cfg &&
-			 v.primary == mine->primary && !authority_is_held(c->authority, &v.vg))
-			(void)!authority_own_put(c->authority, &v); /* the same reign goes on */
+			 v.primary == mine->primary && !authority_is_held(c->site.authority, &v.vg))
+			(void)!authority_own_put(c->site.authority,
+						 &v); /* the same reign goes on */
 		return;
 	}
 	if (g != NULL && (v.epoch <= g->floor.epoch || v.cfg <= g->floor.cfg) && mine == NULL)
 		return; /* TA1 */
-	if (authority_own_put(c->authority, &v) < 0)
+	if (authority_own_put(c->site.authority, &v) < 0)
 		return; /* told again */
 	if (was_rival(g, mine, &v))
 		split_brain_seen(g, v.primary, true);
@@ -204,21 +205,21 @@ static void taken_sites(const struct conductor *c, struct vg_view *v, const stru
 static void taken_give_back(struct conductor *c, struct group *g, const struct vg_view *own,
 			    const struct vg_view *base)
 {
-	const struct authority_member *older = authority_older(c->authority, VG_ADOPT_VERSION);
+	const struct authority_member *older = authority_older(c->site.authority, VG_ADOPT_VERSION);
 	bool given = (own->flags & VG_FLAG_GIVEN) != 0;
 	struct vg_view v = *own;
 	int self;
 
-	if (!authority_has_quorum(c->authority))
+	if (!authority_has_quorum(c->site.authority))
 		return;
 	if (base != NULL && base->epoch > own->epoch) { /* TA6 */
 		v = *base;
 		v.cfg = own->cfg + 1;
-		(void)!authority_give_back(c->authority, &v);
+		(void)!authority_give_back(c->site.authority, &v);
 		return;
 	}
 	if (!given && (!is_served(g, own) || vg_is_demoted(own) || handover_is_running(g) ||
-		       authority_view_by_name(c->authority, own->name) != own))
+		       authority_view_by_name(c->site.authority, own->name) != own))
 		return;
 	if (older != NULL) {
 		if (!g->gossip.taken_older)
@@ -231,7 +232,7 @@ static void taken_give_back(struct conductor *c, struct group *g, const struct v
 	if (!given && !SEEDED_BUG(c->o.mutant, RULES_MUTANT_GIVE_EARLY)) {
 		v.cfg++;
 		v.flags |= VG_FLAG_GIVEN;
-		(void)!authority_own_put(c->authority, &v);
+		(void)!authority_own_put(c->site.authority, &v);
 		return; /* wait: it is durable */
 	}
 	taken_sites(c, &v, base);
@@ -245,13 +246,13 @@ static void taken_give_back(struct conductor *c, struct group *g, const struct v
 	vg_restore_pair(&v);
 	v.site[self].replica = own->site[vg_site_index(own, c->o.site)].replica;
 	v.site[self].joined = 0;
-	(void)!authority_give_back(c->authority, &v);
+	(void)!authority_give_back(c->site.authority, &v);
 }
 
 static void taken_look(struct conductor *c, struct group *g)
 {
-	const struct vg_view *own = authority_own_view(c->authority, &g->uuid);
-	const struct vg_view *base = authority_base_view(c->authority, &g->uuid);
+	const struct vg_view *own = authority_own_view(c->site.authority, &g->uuid);
+	const struct vg_view *base = authority_base_view(c->site.authority, &g->uuid);
 
 	if (own != NULL && (own->flags & VG_FLAG_ENDED) != 0)
 		return;
@@ -261,7 +262,7 @@ static void taken_look(struct conductor *c, struct group *g)
 			conductor_event(c, EVENT_POLICY, g, "by hand", "quorum", 0, 0,
 					"the quorum controls group %.64s again", g->name);
 		g->gossip.taken_back = own != NULL && (own->flags & VG_FLAG_TAKEN) != 0;
-		(void)!authority_own_put(c->authority, base); /* TA4 */
+		(void)!authority_own_put(c->site.authority, base); /* TA4 */
 		return;
 	}
 	if (adopt_progress(g))
@@ -270,16 +271,16 @@ static void taken_look(struct conductor *c, struct group *g)
 		forgotten_progress(g);
 	if (own == NULL || (own->flags & VG_FLAG_TAKEN) == 0)
 		return;
-	if (base != NULL && authority_is_held(c->authority, &g->uuid) && base->epoch < own->epoch &&
-	    base->cfg >= own->cfg) {
+	if (base != NULL && authority_is_held(c->site.authority, &g->uuid) &&
+	    base->epoch < own->epoch && base->cfg >= own->cfg) {
 		struct vg_view raised = *own;
 
 		raised.cfg = base->cfg + 1; /* TA7 */
-		(void)!authority_own_put(c->authority, &raised);
+		(void)!authority_own_put(c->site.authority, &raised);
 		return; /* wait: it is durable */
 	}
 	taken_tell(c, g, own);
-	if (!authority_status(c->authority)->told && own->primary == c->o.site)
+	if (!authority_status(c->site.authority)->told && own->primary == c->o.site)
 		taken_give_back(c, g, own, base);
 }
 
@@ -288,7 +289,7 @@ static void taken_tell_all(struct conductor *c)
 {
 	const struct vg_view *own;
 
-	for (uint32_t i = 0; (own = authority_own_at(c->authority, i)) != NULL; i++)
+	for (uint32_t i = 0; (own = authority_own_at(c->site.authority, i)) != NULL; i++)
 		if ((own->flags & (VG_FLAG_TAKEN | VG_FLAG_ENDED)) == VG_FLAG_TAKEN &&
 		    conductor_group(c, &own->vg) != NULL)
 			taken_tell(c, conductor_group(c, &own->vg), own);
@@ -300,15 +301,16 @@ void taken_progress(struct conductor *c)
 
 	if (c->stopping || c->store_failed)
 		return;
-	if (c->taken_version != authority_version(c->authority)) {
-		c->taken_version = authority_version(c->authority);
+	if (c->gossip.taken_version != authority_version(c->site.authority)) {
+		c->gossip.taken_version = authority_version(c->site.authority);
 		taken_tell_all(c);
-		if (authority_status(c->authority)->alone)
-			c->taken_next.v = now; /* only what is remembered survives gaining a quorum */
+		if (authority_status(c->site.authority)->alone)
+			c->gossip.taken_next.v =
+				now; /* only what is remembered survives gaining a quorum */
 	}
-	if (now < c->taken_next.v)
+	if (now < c->gossip.taken_next.v)
 		return;
-	c->taken_next.v = now + LOOK_NS;
+	c->gossip.taken_next.v = now + LOOK_NS;
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
 
@@ -317,7 +319,7 @@ void taken_progress(struct conductor *c)
 	}
 	if (c->currency.established)
 		tombstones_progress(c);
-	authority_own_tidy(c->authority);
+	authority_own_tidy(c->site.authority);
 }
 
 /* --- taking --- */

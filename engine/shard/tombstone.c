@@ -32,15 +32,16 @@ static void delete_from_quorum(struct conductor *c, const struct vg_view *base)
 		.kind = VG_DELETE, .vg = base->vg, .cfg = base->cfg, .from = base->primary};
 	uint8_t data[FSM_VIEW_BYTES_MAX];
 
-	if (authority_status(c->authority)->told)
-		(void)!authority_tell(c->authority, data, (uint32_t)fsm_view_encode(&gone, data));
-	else if (authority_has_quorum(c->authority))
-		(void)!authority_propose(c->authority, &cmd, 1);
+	if (authority_status(c->site.authority)->told)
+		(void)!authority_tell(c->site.authority, data,
+				      (uint32_t)fsm_view_encode(&gone, data));
+	else if (authority_has_quorum(c->site.authority))
+		(void)!authority_propose(c->site.authority, &cmd, 1);
 }
 
 static void tombstone_progress(struct conductor *c, const struct vg_view *v)
 {
-	const struct vg_view *base = authority_base_view(c->authority, &v->vg);
+	const struct vg_view *base = authority_base_view(c->site.authority, &v->vg);
 	struct group *g = conductor_group(c, &v->vg);
 	bool finished = base == NULL && g == NULL;
 
@@ -57,21 +58,21 @@ static void tombstone_progress(struct conductor *c, const struct vg_view *v)
 		send_view(c, v->site[i].id, v);
 	}
 	if (finished)
-		(void)!authority_own_drop(c->authority, &v->vg);
+		(void)!authority_own_drop(c->site.authority, &v->vg);
 }
 
 void tombstones_progress(struct conductor *c)
 {
 	const struct vg_view *v;
 
-	for (uint32_t i = 0; (v = authority_own_at(c->authority, i)) != NULL; i++)
+	for (uint32_t i = 0; (v = authority_own_at(c->site.authority, i)) != NULL; i++)
 		if ((v->flags & VG_FLAG_ENDED) != 0 && shard_may_act(c, &v->vg))
 			tombstone_progress(c, v);
 }
 
 int tombstone_for_removed_site(struct group *g)
 {
-	struct authority *a = g->c->authority;
+	struct authority *a = g->c->site.authority;
 	const struct vg_view *own = authority_own_view(a, &g->uuid);
 	struct vg_view v;
 
@@ -88,31 +89,31 @@ int tombstone_for_removed_site(struct group *g)
 bool tombstone_was_missed(struct conductor *c, const struct vg_view *v)
 {
 	return (v->flags & VG_FLAG_TAKEN) != 0 && v->primary == c->o.site &&
-	       !site_store_is_replaced(c, v) && authority_view(c->authority, &v->vg) == NULL &&
+	       !site_store_is_replaced(c, v) && authority_view(c->site.authority, &v->vg) == NULL &&
 	       replica_find(c->store, &v->vg) == NULL;
 }
 
 void tombstone_told(struct conductor *c, uint32_t site, const struct vg_view *tombstone)
 {
-	const struct vg_view *own = authority_own_view(c->authority, &tombstone->vg);
-	const struct vg_view *v = authority_view(c->authority, &tombstone->vg);
+	const struct vg_view *own = authority_own_view(c->site.authority, &tombstone->vg);
+	const struct vg_view *v = authority_view(c->site.authority, &tombstone->vg);
 	const struct vg_view gone = {.vg = tombstone->vg, .flags = VG_FLAG_DELETED};
 
-	if (!authority_is_loaded(c->authority) ||
+	if (!authority_is_loaded(c->site.authority) ||
 	    (own != NULL && (own->flags & VG_FLAG_ENDED) != 0))
 		return;
 	/* A site that never heard of a forced promotion may hold writes that its sender never saw. */
 	if (v != NULL && v->epoch <= tombstone->epoch &&
 	    (v->epoch >= tombstone->last_forced_epoch ||
 	     v->content_generation == tombstone->content_generation))
-		(void)!authority_own_put(c->authority, tombstone);
+		(void)!authority_own_put(c->site.authority, tombstone);
 	else
 		send_view(c, site, &gone);
 }
 
 void tombstone_confirmed(struct conductor *c, uint32_t site, const struct uuid *group)
 {
-	const struct vg_view *own = authority_own_view(c->authority, group);
+	const struct vg_view *own = authority_own_view(c->site.authority, group);
 	struct vg_view v;
 
 	if (own == NULL || (own->flags & VG_FLAG_ENDED) == 0 || vg_site_index(own, site) < 0)
@@ -121,5 +122,5 @@ void tombstone_confirmed(struct conductor *c, uint32_t site, const struct uuid *
 	v.cfg++;
 	v.flags |= VG_FLAG_SETTLED(vg_site_index(own, site));
 	if (v.flags != own->flags)
-		(void)!authority_own_put(c->authority, &v);
+		(void)!authority_own_put(c->site.authority, &v);
 }

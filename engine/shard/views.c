@@ -24,7 +24,7 @@ _Static_assert(FSM_VIEW_BYTES_MAX <= LINK_VIEW_BYTES_MAX, "a view fits a message
 
 static bool views_is_told(const struct conductor *c)
 {
-	return authority_status(c->authority)->told;
+	return authority_status(c->site.authority)->told;
 }
 
 /* --- the site that asks --- */
@@ -37,7 +37,7 @@ static void views_ask_peer(struct conductor *c, uint32_t link)
 	m->kind = LINK_VIEW_ASK;
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
-		const struct vg_view *v = authority_view(c->authority, &g->uuid);
+		const struct vg_view *v = authority_view(c->site.authority, &g->uuid);
 
 		m->groups[m->group_count++] = (struct link_group){
 			.group = g->uuid,
@@ -80,16 +80,16 @@ void views_told(struct conductor *c, const struct link_msg *m)
 	}
 	if (!shard_may_act(c, &v.vg) || tombstone_was_missed(c, &v))
 		return;
-	if (authority_tell(c->authority, m->view, m->view_bytes) < 0)
+	if (authority_tell(c->site.authority, m->view, m->view_bytes) < 0)
 		return; /* D1 */
 	g = conductor_group(c, &v.vg);
 	if (g == NULL)
 		return; /* conductor_views makes it */
 	if ((v.flags & VG_FLAG_DELETED) != 0) {
-		own = authority_own_view(c->authority, &v.vg);
+		own = authority_own_view(c->site.authority, &v.vg);
 		if (own != NULL && (own->flags & VG_FLAG_TAKEN) != 0 && own->primary != m->site)
 			return; /* taken without the quorum: only its primary decides of it */
-		(void)!authority_own_drop(c->authority, &v.vg);
+		(void)!authority_own_drop(c->site.authority, &v.vg);
 		/* V2: currency_view_missing decides about the replica. */
 	}
 	op_wake(&g->op);
@@ -111,19 +111,19 @@ void views_asked(struct conductor *c, const struct link_msg *m)
 {
 	struct conductor_peer *p = link_of(c, m->site, m->shard);
 
-	if (views_is_told(c) || p == NULL || !authority_status(c->authority)->ready)
+	if (views_is_told(c) || p == NULL || !authority_status(c->site.authority)->ready)
 		return;
 	p->wants_views = true; /* V1 */
 	if (!currency_is_established(c))
 		return;
 	for (uint32_t i = 0; i < m->group_count; i++) {
 		const struct link_group *lg = &m->groups[i];
-		const struct vg_view *v = authority_view(c->authority, &lg->group);
+		const struct vg_view *v = authority_view(c->site.authority, &lg->group);
 		struct vg_view gone = {.vg = lg->group, .flags = VG_FLAG_DELETED};
 
 		if (v != NULL && (v->cfg > lg->cfg || v->epoch > lg->epoch))
 			(void)!views_send(c, p->link, v);
-		else if (v == NULL && authority_was_deleted(c->authority, &lg->group))
+		else if (v == NULL && authority_was_deleted(c->site.authority, &lg->group))
 			(void)!views_send(c, p->link, &gone);
 	}
 }
@@ -140,7 +140,7 @@ void views_tell(struct conductor *c)
 			continue;
 		LIST_FOR_EACH(n, &c->groups) {
 			struct group *g = container_of(n, struct group, link);
-			const struct vg_view *v = authority_view(c->authority, &g->uuid);
+			const struct vg_view *v = authority_view(c->site.authority, &g->uuid);
 			struct vg_view gone = {.vg = g->uuid, .flags = VG_FLAG_DELETED};
 			bool told = g->gossip.view_told[i].session == p->session;
 

@@ -15,111 +15,131 @@
 
 static struct shard_set *set_of(struct shard_directory *d)
 {
-return container_of(d, struct shard_set, directory);
+	return container_of(d, struct shard_set, directory);
 }
 
 static const char *site_name(struct shard_directory *d, uint32_t site)
 {
-const struct site_opts *o = set_of(d)->opts;
+	const struct site_opts *o = set_of(d)->opts;
 
-for (uint32_t i = 0; i < o->site_count; i++)
-if (o->sites[i].id == site)
-return o->sites[i].name;
-return "?";
+	for (uint32_t i = 0; i < o->site_count; i++)
+		if (o->sites[i].id == site)
+			return o->sites[i].name;
+	return "?";
 }
 
 static bool describe(struct shard_directory *d, uint32_t shard, struct shard_summary *ret)
 {
-const struct shard *s = &set_of(d)->shards[shard];
+	const struct shard *s = &set_of(d)->shards[shard];
 
-if (s->phase == SHARD_UNUSED)
-return false;
-*ret = (struct shard_summary){.path = s->path, .state = "unavailable", .problem = s->problem, .answers = shard_answers(s), .group_count = placement_count(s), .shadowed = s->shadowed};
-if (s->stalled) {
-ret->problem = "its thread is not responding";
-} else if (s->phase < SHARD_RUNNING) {
-ret->state = "opening";
-ret->problem = "it has not been read yet";
-} else if (s->failed || s->phase == SHARD_RUNNING) {
-ret->state = s->failed ? "failed" : "ok";
-}
-return true;
+	if (s->phase == SHARD_UNUSED)
+		return false;
+	*ret = (struct shard_summary){.path = s->path,
+				      .state = "unavailable",
+				      .problem = s->problem,
+				      .answers = shard_answers(s),
+				      .group_count = placement_count(s),
+				      .unreachable_by_peer =
+					      shard != 0 && set_of(d)->shards[0].has_older_peer,
+				      .shadowed = s->shadowed};
+	if (s->stalled) {
+		ret->problem = "its thread is not responding";
+	} else if (s->phase < SHARD_RUNNING) {
+		ret->state = "opening";
+		ret->problem = "it has not been read yet";
+	} else if (s->failed || s->phase == SHARD_RUNNING) {
+		ret->state = s->failed ? "failed" : "ok";
+	}
+	return true;
 }
 
 static int call(struct shard_directory *d, uint32_t shard, shard_function *f, void *arg)
 {
-return shard_call(&set_of(d)->shards[shard], f, arg);
+	return shard_call(&set_of(d)->shards[shard], f, arg);
 }
 
 struct search {
-const char *name;
-bool found;
+	const char *name;
+	bool found;
 };
 
 static void search_name(struct shard_view *v, void *arg)
 {
-struct search *s = arg;
+	struct search *s = arg;
 
-s->found = v->conductor != NULL && conductor_has_name(v->conductor, s->name);
+	s->found = v->conductor != NULL && conductor_has_name(v->conductor, s->name);
 }
 
 static int running_owner(const struct shard_set *set, const struct uuid *group)
 {
-uint32_t owner = shard_map_owner(&set->map, group);
+	uint32_t owner = shard_map_owner(&set->map, group);
 
-return owner != SHARD_NONE && shard_answers(&set->shards[owner]) ? (int)owner : -ERR_SUSPENDED;
+	return owner != SHARD_NONE && shard_answers(&set->shards[owner]) ? (int)owner
+									 : -ERR_SUSPENDED;
 }
 
 static int find(struct shard_directory *d, const struct uuid *group, const char *name)
 {
-struct shard_set *set = set_of(d);
-const struct vg_view *v = authority_view_by_name(set->authority, name), *own;
-struct search search = {.name = name};
+	struct shard_set *set = set_of(d);
+	const struct vg_view *v = authority_view_by_name(set->authority, name), *own;
+	struct search search = {.name = name};
 
-placement_update(set);
-if (group != NULL && shard_map_find(&set->map, group) != NULL)
-return running_owner(set, group);
-/* Without a quorum, two sites can use one name; the group that this site controls keeps it. */
-for (uint32_t i = 0; (own = authority_own_at(set->authority, i)) != NULL; i++)
-if (strcmp(own->name, name) == 0 && authority_is_held(set->authority, &own->vg))
-v = own;
-if (v != NULL && vg_site_index(v, set->opts->id) >= 0)
-return running_owner(set, &v->vg);
-for (struct shard *s = set->shards; s < set->shards + set->map.shard_count; s++)
-if (shard_answers(s) && shard_call(s, search_name, &search) == 0 && search.found)
-return (int)s->number;
-return -ERR_NOT_FOUND;
+	placement_update(set);
+	if (group != NULL && shard_map_find(&set->map, group) != NULL)
+		return running_owner(set, group);
+	/* Without a quorum, two sites can use one name; the group that this site controls keeps it. */
+	for (uint32_t i = 0; (own = authority_own_at(set->authority, i)) != NULL; i++)
+		if (strcmp(own->name, name) == 0 && authority_is_held(set->authority, &own->vg))
+			v = own;
+	if (v != NULL && vg_site_index(v, set->opts->id) >= 0)
+		return running_owner(set, &v->vg);
+	for (struct shard *s = set->shards; s < set->shards + set->map.shard_count; s++)
+		if (shard_answers(s) && shard_call(s, search_name, &search) == 0 && search.found)
+			return (int)s->number;
+	return -ERR_NOT_FOUND;
 }
 
 static int choose(struct shard_directory *d)
 {
-const struct shard *s = placement_choose(set_of(d));
+	const struct shard *s = placement_choose(set_of(d));
 
-if (s == NULL)
-s = shard_set_first(set_of(d));
-return s != NULL ? (int)s->number : -ERR_SUSPENDED;
+	if (s == NULL)
+		s = shard_set_first(set_of(d));
+	return s != NULL ? (int)s->number : -ERR_SUSPENDED;
 }
 
 static bool stranded(struct shard_directory *d, uint32_t *cursor, struct group_status *ret)
 {
-struct shard_set *set = set_of(d);
-const struct vg_view *v;
+	struct shard_set *set = set_of(d);
+	const struct vg_view *v;
 
-placement_update(set);
-while ((v = authority_view_at(set->authority, (*cursor)++)) != NULL) {
-if (vg_site_index(v, set->opts->id) < 0 || running_owner(set, &v->vg) >= 0 || authority_view(set->authority, &v->vg) == NULL)
-continue;
-*ret = (struct group_status){.uuid = v->vg, .state = GROUP_FAILED, .primary = v->primary, .epoch = v->epoch, .cfg = v->cfg,
-.reason = "its store at this site is unavailable", .guarantee = "unknown at this site"};
-memcpy(ret->name, v->name, sizeof(ret->name));
-for (uint32_t i = 0; i < v->site_count; i++)
-ret->isr_mask |= (v->isr >> i & 1u) << v->site[i].id;
-return true;
-}
-return false;
+	placement_update(set);
+	while ((v = authority_view_at(set->authority, (*cursor)++)) != NULL) {
+		if (vg_site_index(v, set->opts->id) < 0 || running_owner(set, &v->vg) >= 0 ||
+		    authority_view(set->authority, &v->vg) == NULL)
+			continue;
+		*ret = (struct group_status){.uuid = v->vg,
+					     .state = GROUP_FAILED,
+					     .primary = v->primary,
+					     .epoch = v->epoch,
+					     .cfg = v->cfg,
+					     .reason = "its store at this site is unavailable",
+					     .guarantee = "unknown at this site"};
+		memcpy(ret->name, v->name, sizeof(ret->name));
+		for (uint32_t i = 0; i < v->site_count; i++)
+			ret->isr_mask |= (v->isr >> i & 1u) << v->site[i].id;
+		return true;
+	}
+	return false;
 }
 
 void directory_init(struct shard_set *set)
 {
-set->directory = (struct shard_directory){.events = &set->events, .site_name = site_name, .describe = describe, .call = call, .find = find, .choose = choose, .stranded = stranded};
+	set->directory = (struct shard_directory){.events = &set->events,
+						  .site_name = site_name,
+						  .describe = describe,
+						  .call = call,
+						  .find = find,
+						  .choose = choose,
+						  .stranded = stranded};
 }

@@ -8,48 +8,50 @@
 
 /* A shard sends this to wake an operation of the site's thread. */
 struct shard_notice {
-struct list_link link;
-struct op *op;
-bool arrived;
+	struct list_link link;
+	struct op *op;
+	bool arrived;
 };
 
 /* A shard as seen from its own thread.  The address stays valid as long as the site. */
 struct shard_view {
-struct env *env;
-struct conductor *conductor; /* NULL: the store is not open, and the next three are not valid */
-struct store *store;
-struct authority *authority;
-struct nbd_server *nbd;
-void (*notify)(struct shard_view *v, struct shard_notice *notice);
+	struct env *env;
+	struct conductor
+		*conductor; /* NULL: the store is not open, and the next three are not valid */
+	struct store *store;
+	struct authority *authority;
+	struct nbd_server *nbd;
+	void (*notify)(struct shard_view *v, struct shard_notice *notice);
 };
 
 struct shard_summary {
-const char *path;
-const char *state; /* ok, failed, opening or unavailable */
-const char *problem; /* "" if the state is ok */
-bool answers; /* it is open, and its thread responds */
-uint32_t group_count;
-uint32_t shadowed; /* replicas that are ignored because another store has their group */
+	const char *path;
+	const char *state;	  /* ok, failed, opening or unavailable */
+	const char *problem;	  /* "" if the state is ok */
+	bool answers;		  /* it is open, and its thread responds */
+	bool unreachable_by_peer; /* a peer's version replicates with the first store only */
+	uint32_t group_count;
+	uint32_t shadowed; /* replicas that are ignored because another store has their group */
 };
 
 typedef void shard_function(struct shard_view *v, void *arg);
 
 struct shard_directory {
-struct event_log *events;
-const char *(*site_name)(struct shard_directory *d, uint32_t site);
-/* False if there is no shard of that number, which is below SHARDS_MAX. */
-bool (*describe)(struct shard_directory *d, uint32_t shard, struct shard_summary *ret);
-/* Runs the function in the shard's thread and waits.  After -ERR_TIMEOUT it has not run. */
-int (*call)(struct shard_directory *d, uint32_t shard, shard_function *f, void *arg);
-/*
+	struct event_log *events;
+	const char *(*site_name)(struct shard_directory *d, uint32_t site);
+	/* False if there is no shard of that number, which is below SHARDS_MAX. */
+	bool (*describe)(struct shard_directory *d, uint32_t shard, struct shard_summary *ret);
+	/* Runs the function in the shard's thread and waits.  After -ERR_TIMEOUT it has not run. */
+	int (*call)(struct shard_directory *d, uint32_t shard, shard_function *f, void *arg);
+	/*
  * The shard of a group, by UUID (may be NULL) or else by name.  -ERR_NOT_FOUND, or -ERR_SUSPENDED if
  * its store is unavailable.
  */
-int (*find)(struct shard_directory *d, const struct uuid *group, const char *name);
-/* The shard for a new group, or -ERR_SUSPENDED. */
-int (*choose)(struct shard_directory *d);
-/* The groups whose store is unavailable, from *cursor = 0; false at the end. */
-bool (*stranded)(struct shard_directory *d, uint32_t *cursor, struct group_status *ret);
+	int (*find)(struct shard_directory *d, const struct uuid *group, const char *name);
+	/* The shard for a new group, or -ERR_SUSPENDED. */
+	int (*choose)(struct shard_directory *d);
+	/* The groups whose store is unavailable, from *cursor = 0; false at the end. */
+	bool (*stranded)(struct shard_directory *d, uint32_t *cursor, struct group_status *ret);
 };
 
 #endif

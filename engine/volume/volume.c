@@ -327,7 +327,7 @@ void volume_submit(struct volume_client *client, struct volume_io *io)
 		buf_ref(io->buf);
 	s->v = v;
 	s->began = clock_now(g->c->env->clock);
-	s->ping_mark = g->c->ping_mark;
+	s->ping_mark = g->c->pings.ping_mark;
 	client->in_flight++;
 	*volume_ios(v) += 1;
 	s->phase = IO_END;

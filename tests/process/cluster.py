@@ -232,7 +232,7 @@ class Cluster:
         return [self.path(site, name) for name in self.stores.get(site, ["store"])]
 
     def format_store(self, path, size):
-        size = "32MiB" if path.endswith("spare") else size
+        size = "64MiB" if path.endswith("spare") else size
         self.sh([self.bin("twinshore"), "store", "format", path, "--size", size, *self.segment,
                  *os.environ.get("TS_FORMAT_OPTIONS", "").split()])
 

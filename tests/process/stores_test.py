@@ -188,6 +188,7 @@ def a_failed_store_takes_only_its_groups():
         expect("its group failed over", c.group("west", "a")["role"] == "primary")
         expect("the other did not", c.group("east", "b")["epoch"] == before["epoch"])
         expect("the failure is reported", c.metric("east", "twinshore_store_failed") == 1)
+        c.refuses("east", "out of service", "group", "create", "x", "--store", path)
         c.configure("east", "b")
         c.serve_at("east")
         expect("giving the store up rebuilds its group", c.placement("east") == {"a": "b", "b": "b"})
