@@ -54,7 +54,7 @@ class Side(ControlPlane):
                    "single": {"replication": "none", "pool": "main"},
                    "shipped": {"replication": "async", "pool": "far", "mode": "snapshot", "every": "5s"}}
         values = {"cluster": self.name, "snapshots": {"enabled": True},
-                  "agent": {"enabled": True, "standby": self.name == "b"},
+                  "agent": {"enabled": True, "standby": self.name in self.bed.standbys},
                   "storageClasses": {name: {"parameters": parameters} for name, parameters in classes.items()},
                   "pools": [{"name": p.name, "adminSecret": f"{p.name}-admin", "nbdSecret": f"{p.name}-nbd",
                              "sites": p.entry(home=homes[p.name])["sites"]} for p in pools]}
@@ -132,10 +132,10 @@ class Side(ControlPlane):
 
 
 class Bed(contextlib.ExitStack):
-    def __init__(self, build):
+    def __init__(self, build, standbys=("b",)):
         super().__init__()
         install(CLUSTER)
-        self.build, self.key = os.path.abspath(build), secrets.token_hex(32)
+        self.build, self.key, self.standbys = os.path.abspath(build), secrets.token_hex(32), standbys
         self.pools = {name: Pool(self.build, name, "127.0.0.1", nbd_tls=True, base="/dev/shm", south=south, size=size)
                       for name, south, size in (("main", None, "512MiB"), ("far", "pair", "128MiB"))}
         self.twinshore = self.pools["main"].bin("twinshore")
@@ -160,7 +160,7 @@ class Bed(contextlib.ExitStack):
 
 
 def serve(build):
-    with Bed(build) as bed:
+    with Bed(build, standbys=HOMES) as bed:
         bed.start()
         print(f"export KUBECONFIG={bed.kubeconfig} PATH={os.path.dirname(bed.twinshore)}:"
               f"{os.path.dirname(bed.a.processes['etcd'].args[0])}:$PATH")

@@ -114,6 +114,18 @@ static void note_unknown_kinds(const struct kube *k, const char *exclude)
 	}
 }
 
+static void note_missing_agent(const struct cluster *c)
+{
+	const char *selector = "app.kubernetes.io/name=twinshore,app.kubernetes.io/component=agent";
+	json_t *agents = kube_request(
+		c->kube, "GET",
+		format("/apis/apps/v1/deployments?labelSelector=%s", url_escape(selector)), NULL);
+
+	if (agents != NULL && json_array_size(at(agents, "items")) == 0)
+		ctl_note(
+			"later changes are captured only by an agent: set agent.enabled in the chart, or run 'twinshore app agent'");
+}
+
 int run_protect(struct invocation *v)
 {
 	const struct recovery *r = &v->request;
@@ -156,6 +168,7 @@ int run_protect(struct invocation *v)
 		capture = capture_update(g);
 	if (capture == NULL || capture_check(capture, PARTIAL_HINT) < 0)
 		return -1;
+	note_missing_agent(v->cluster);
 	return print_protection(v, g, capture);
 }
 
@@ -222,13 +235,29 @@ static int preview_snapshot(struct invocation *v, struct app_group *g)
 	return 0;
 }
 
+static int upload(struct recovery *r, struct backup_repo *repo, const struct app_group *g)
+{
+	struct backup_result result;
+	int rc = backup_create(repo, g->site->bulk, &(struct backup_source){g->name, r->snapshot},
+			       &result, &failure);
+
+	progress_end(&r->transfer);
+	if (rc < 0)
+		return -1;
+	if (result.found_damage)
+		ctl_note("an earlier backup is damaged; this one does not depend on it");
+	set_at(r->report, "uploaded_bytes", json_integer((json_int_t)result.transferred_bytes));
+	if (!g->cluster->ctl->json)
+		printf("backed it up to %s\n", r->backup.location);
+	return 0;
+}
+
 int run_snapshot(struct invocation *v)
 {
 	struct recovery *r = &v->request;
 	const struct opt opts[] = {{"--name", &r->snapshot}, {NULL}};
 	struct app_group *g = command_parse(v, opts, 1, 1) == 0 ? own_group(v, "snapshot") : NULL;
 	struct backup_repo *repo = NULL;
-	struct backup_result result;
 	json_t *capture;
 
 	if (g == NULL)
@@ -236,7 +265,7 @@ int run_snapshot(struct invocation *v)
 	if (r->dry_run)
 		return preview_snapshot(v, g);
 	if (r->backup.location != NULL)
-		repo = repository_open(&r->backup, g->site, true);
+		repo = repository_open(r, g->site, true);
 	capture = r->backup.location == NULL || repo != NULL
 			  ? app_snapshot(g, r->snapshot, r->report)
 			  : NULL;
@@ -248,17 +277,8 @@ int run_snapshot(struct invocation *v)
 		printf("created snapshot %s of %s: data of %s, objects of %s, hooks in %d pods\n",
 		       r->snapshot, r->namespace, text_at(r->report, "time"),
 		       text_at(r->report, "captured"), (int)number_at(r->report, "hooks"));
-	if (repo != NULL) {
-		cluster_progress(v->cluster, "uploading the backup");
-		if (backup_create(repo, g->site->bulk,
-				  &(struct backup_source){g->name, r->snapshot}, &result,
-				  &failure) < 0)
-			return -1;
-		set_at(r->report, "uploaded_bytes",
-		       json_integer((json_int_t)result.transferred_bytes));
-		if (!v->ctl.json)
-			printf("backed it up to %s\n", r->backup.location);
-	}
+	if (repo != NULL && upload(r, repo, g) < 0)
+		return -1;
 	if (capture_check(capture, PARTIAL_HINT) < 0)
 		return -1;
 	command_print_json(v, r->report);

@@ -41,8 +41,10 @@ static json_t *problems_of(const struct app_group *g, const json_t *keys, const 
 		append_text(problems,
 			    format("no primary is reachable; this is what site %s last received",
 				   g->site->name));
-	if (keys == NULL || (is_set(key) && key_with_id(keys, key) == NULL))
-		append_text(problems, keys == NULL ? key_error : failure.message);
+	if (keys != NULL)
+		key_error = is_set(key) && key_with_id(keys, key) == NULL ? failure.message : "";
+	if (is_set(key_error) && !has_item(problems, PACK("s", key_error)))
+		append_text(problems, key_error);
 	return problems;
 }
 

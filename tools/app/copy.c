@@ -32,11 +32,17 @@ static int load_site_target(struct storage_site *site, const char *name, struct 
 		"--backup requires --backup-key-file, unless it names a target of a site on this machine");
 }
 
-struct backup_repo *repository_open(const struct backup_options *o, struct storage_site *site,
-				    bool initialize)
+static void show_progress(void *progress, uint64_t done, uint64_t total)
 {
+	progress_update(progress, done, total);
+}
+
+struct backup_repo *repository_open(struct recovery *r, struct storage_site *site, bool initialize)
+{
+	const struct backup_options *o = &r->backup;
 	bool relative = o->location[0] != '/' && strstr(o->location, "://") == NULL;
-	struct backup_target t = {.name = "app", .jobs = BACKUP_JOBS_DEFAULT};
+	struct backup_target t = {
+		.name = "app", .jobs = BACKUP_JOBS_DEFAULT, .verify_s = BACKUP_VERIFY_S_DEFAULT};
 	struct backup_repo *repo;
 
 	COPY(t.location,
@@ -51,6 +57,8 @@ struct backup_repo *repository_open(const struct backup_options *o, struct stora
 	if ((o->key_file == NULL && load_site_target(site, o->location, &t) < 0) ||
 	    backup_open(&t, initialize, &repo, &failure) < 0)
 		return NULL;
+	r->transfer = (struct progress){"backup", r->plan.cluster->ctl->progress};
+	backup_watch(repo, show_progress, &r->transfer);
 	return scope_own(repo, close_repository);
 }
 
@@ -112,7 +120,7 @@ int origin_of_backup(struct recovery *r, struct origin *ret)
 		if (equal(c->sites[i].name, or_else(c->options.site, c->sites[i].name)) &&
 		    ASK(&c->sites[i], PING, ping, &ping) != NULL)
 			ret->site = &c->sites[i];
-	ret->repo = ret->site != NULL ? repository_open(&r->backup, ret->site, false) : NULL;
+	ret->repo = ret->site != NULL ? repository_open(r, ret->site, false) : NULL;
 	if (ret->repo == NULL)
 		return -1;
 	/* Damaged metadata may hide the newest backup, but not one that was found by name. */
@@ -135,6 +143,8 @@ int origin_of_backup(struct recovery *r, struct origin *ret)
 
 const char *origin_text(const struct origin *o)
 {
+	if (!is_set(o->point))
+		return "a new snapshot";
 	return format("%s %s@%s", o->repo != NULL ? "backup" : "snapshot", o->group, o->point);
 }
 
@@ -148,10 +158,11 @@ const char *copy_name(const struct recovery *r, const struct storage_site *site,
 		      site->tag);
 }
 
-static int create_group(const struct recovery *r, const struct origin *o, const char *name)
+static int create_group(struct recovery *r, const struct origin *o, const char *name)
 {
 	Adm__Clone m = ADM__CLONE__INIT;
 	struct backup_result result;
+	bool created;
 
 	cluster_progress(r->plan.cluster,
 			 format("creating group %s from %s", name, origin_text(o)));
@@ -160,10 +171,14 @@ static int create_group(const struct recovery *r, const struct origin *o, const 
 	m.new_group = (char *)name;
 	m.local = o->repo != NULL || r->plan.mapping.drill || !o->replica->served ||
 		  o->site != o->replica->site;
-	if (o->repo != NULL ? backup_restore(o->repo, o->site->bulk, o->group, o->point, name,
-					     &result, &failure) < 0
-			    : ASK(o->site, CLONE, clone, &m) == NULL &&
-				      !is_among(failure.code, "exists busy")) {
+	if (o->repo != NULL)
+		created = backup_restore(o->repo, o->site->bulk, o->group, o->point, name, &result,
+					 &failure) == 0;
+	else
+		created = ASK(o->site, CLONE, clone, &m) != NULL ||
+			  is_among(failure.code, "exists busy");
+	progress_end(&r->transfer);
+	if (!created) {
 		if (failed_with("permission") && failure.detail != NULL)
 			COPY(failure.hint,
 			     "Pass a certificate with the admin role in --admin-cert and --admin-key.");

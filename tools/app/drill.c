@@ -117,6 +117,10 @@ static int choose_origin(struct recovery *r, struct origin *ret)
 		if (!backoff_wait(&backoff))
 			return fail("timeout", "cannot drill %s: site %s is not receiving new data",
 				    r->namespace, g->home->name);
+	/* A disaster would not have waited for the snapshot to arrive. */
+	for (size_t i = 0; i < status->n_peers; i++)
+		if (equal(status->peers[i]->recovery_site, g->home->name))
+			ret->time_s -= (int64_t)status->peers[i]->recovery_age_seconds;
 	return 0;
 }
 
@@ -185,7 +189,8 @@ static int check_namespace(const struct recovery *r)
 {
 	json_t *namespace = cluster_namespace(r->plan.cluster, r->plan.mapping.namespace);
 
-	if (has_key(namespace, "metadata"))
+	/* A dry run has not removed the previous copy.  Its plan checks the mark. */
+	if (has_key(namespace, "metadata") && !(r->dry_run && is_set(annotation(namespace, MARK))))
 		return fail_hint("conflict", "Choose another name with --as.",
 				 "cannot drill %s: Namespace/%s exists", r->namespace,
 				 r->plan.mapping.namespace);

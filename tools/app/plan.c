@@ -77,9 +77,21 @@ void plan_match_volumes(struct plan *p, json_t *volumes)
 		json_object_del(p->wanted, claim);
 		json_object_del(p->wanted, text_of(key));
 	}
-	FOR_KEYS(name, unclaimed)
-		ctl_note("volume %s/%s has no captured claim; its data is kept but not mounted",
-			 p->mapping.group, name);
+	FOR_KEYS(name, unclaimed) {
+		const char *key = format(
+			CLAIM "/%s", text_at(json_object_get(unclaimed, name), "labels.csi/claim"));
+		const json_t *claim = json_object_get(p->wanted, key);
+
+		if (claim != NULL && !is_set(text_at(claim, "spec.volumeName")))
+			append_text(
+				at(p->capture, "problems"),
+				format("%s was bound to volume %s after the capture, and would get an empty one",
+				       key, name));
+		else
+			ctl_note(
+				"volume %s/%s has no captured claim; its data is kept but not mounted",
+				p->mapping.group, name);
+	}
 }
 
 bool plan_has_volume(const struct plan *p, const json_t *volume)

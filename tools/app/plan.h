@@ -26,7 +26,7 @@ struct plan {
 
 struct plan plan_new(struct app_group *g);
 MUST_CHECK int plan_load(struct plan *p, json_t *capture);
-/* Forget the claims whose volumes are not among the keys of `volumes`.  That makes the capture partial. */
+/* A claim that was bound or deleted after the capture, judging by `volumes`, makes it partial. */
 void plan_match_volumes(struct plan *p, json_t *volumes);
 /* API versions, classes and conflicts.  The error names the objects. */
 MUST_CHECK int plan_check(struct plan *p);

@@ -6,6 +6,7 @@
 #include "tools/app/plan.h"
 #include "tools/app/promotion.h"
 #include "tools/backup/backup.h"
+#include "tools/ctl/progress.h"
 
 /* All of these may be NULL.  `location` may also be the name of a local site's backup target. */
 struct backup_options {
@@ -21,6 +22,7 @@ struct recovery {
 	Adm__Failover consent;
 	bool dry_run, no_wait, allow_partial;
 	struct plan plan;
+	struct progress transfer; /* of a backup */
 	uint64_t begun_ns;
 	json_t *keys;
 	json_t *report;		  /* the result of the command */
@@ -64,8 +66,7 @@ struct origin {
 	struct backup_repo *repo; /* for a backup */
 };
 
-struct backup_repo *repository_open(const struct backup_options *o, struct storage_site *site,
-				    bool initialize);
+struct backup_repo *repository_open(struct recovery *r, struct storage_site *site, bool initialize);
 MUST_CHECK int origin_of_snapshot(struct app_group *g, struct storage_site *site, const char *name,
 				  struct origin *ret);
 MUST_CHECK int origin_of_backup(struct recovery *r, struct origin *ret);

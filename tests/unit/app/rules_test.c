@@ -226,6 +226,22 @@ START_TEST(a_released_volume_never_gets_the_delete_policy)
 }
 END_TEST
 
+START_TEST(a_claim_never_silently_gets_an_empty_volume)
+{
+	struct plan p = empty_plan();
+
+	set_at(p.capture, "problems", json_array());
+	want(&p, VOLUME "/v", format(PV_SPEC, "Delete", "g", ""));
+	want(&p, CLAIM "/pending", "{}");
+	plan_match_volumes(&p, parse("{'v':{}}"));
+	ck_assert_int_eq(capture_check(p.capture, ""), 0);
+	plan_match_volumes(&p, parse("{'new':{'labels':{'csi/claim':'pending'}}}"));
+	ck_assert_int_eq(capture_check(p.capture, ""), -1);
+	ck_assert(strstr(failure.message, "/c was deleted") != NULL &&
+		  strstr(failure.message, "/pending was bound") != NULL);
+}
+END_TEST
+
 START_TEST(invalid_settings_are_named)
 {
 	static const char *const cases[][2] = {{"keep", "0"},		{"snapshot-every", "60"},
@@ -310,6 +326,7 @@ int main(void)
 		a_copy_shares_nothing_with_the_original,
 		only_our_objects_are_overwritten,
 		a_released_volume_never_gets_the_delete_policy,
+		a_claim_never_silently_gets_an_empty_volume,
 		invalid_settings_are_named,
 		automatic_failover_needs_every_condition,
 		silence_counts_only_while_it_is_observed,
