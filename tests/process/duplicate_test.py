@@ -70,6 +70,8 @@ class Duplicates(Checks):
             g = self.c.group(site) or {}
             if g.get("role") == "primary":
                 return "serves"
+            if self.c.sharded and "treating it as a new disk" in self.log(site):
+                return "refuses"  # only that shard restarts
             return "refuses" if self.c.procs[site].poll() == 1 or g.get("state") == "blocked" else None
         self.check(f"the stale store at {site} is not served", wait_for("a verdict", 60, verdict) == "refuses")
 

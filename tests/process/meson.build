@@ -43,6 +43,8 @@ if dep_nbd.found()
          depends: [ack_writer, twinshored_exe, witness_exe, twinshore_exe])
     test('previous-stores', find_program('upgrade_store_test.py'), args: [meson.project_build_root()], suite: ['upgrade', 'full'],
          timeout: 1200, depends: [twinshored_exe, witness_exe, twinshore_exe])
+    test('previous-shards', find_program('upgrade_shards_test.py'), args: [meson.project_build_root()], suite: ['upgrade', 'full'],
+         is_parallel: false, timeout: 1200, depends: [twinshored_exe, witness_exe, twinshore_exe])
     test('previous-oldest', find_program('previous_test.py'), args: [meson.project_build_root()], suite: ['upgrade', 'full'],
          timeout: 1200, depends: [ack_writer, twinshored_exe, twinshore_exe])
     foreach name : ['attach_identity', 'auxiliary', 'http']

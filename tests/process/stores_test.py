@@ -19,10 +19,13 @@ PATIENT = BACK_SOON + ", peer_drop: 4s, lease: 5s"  # a busy machine causes no f
 
 
 class Stores(Sites):
-    def __init__(self, east="ab", west="ab", timers=BACK_SOON, **options):
+    def __init__(self, east="ab", west="ab", timers=BACK_SOON, threads="auto", **options):
         stores = {site: list(names) for site, names in (("east", east), ("west", west)) if names}
         super().__init__(stores=stores, timers=timers, memory="64MiB", **options)
-        self.patterns = {}
+        self.patterns, self.threads = {}, threads
+
+    def _store_keys(self, site):
+        return f"{super()._store_keys(site)}\nthreads: {self.threads}"
 
     def add_group(self, name, *options):
         wait_for(name, 60, lambda: self.run("east", "group", "create", name, "--sync", "west", *options)[0] == 0)
@@ -77,6 +80,8 @@ def groups_spread_and_commands_reach_them():
         for site, wanted in (("east", "aaabbb"), ("west", "aabbcc")):
             expect("groups are spread", sorted(c.placement(site).values()) == list(wanted), c.placement(site))
         expect("status is in name order", list(c.placement("west")) == names)
+        listed = c.ctl("west", "label", "list", "--kind", "volume")["objects"]
+        expect("so are listings", [o["group"] for o in listed] == names, listed)
         df = c.ctl("east", "df")
         expect("df adds up", df["provisioned"] == 2 * df["stores"][1]["provisioned"] == 24 << 20, df)
         expect("metrics by store", f'twinshore_shard_groups{{store="{c.path("west", "c")}"}} 2' in c.metrics("west"))
@@ -105,6 +110,21 @@ def groups_spread_and_commands_reach_them():
         wait_for("scrub covers every store", 60, lambda: c.ctl("west", "scrub")["bytes"] >= 7 * (256 << 10))
 
 
+def an_incremental_import_finds_its_base():
+    with Stores() as c:
+        c.create_local()
+        for n, since in ((1, []), (2, ["--since", "s1"])):
+            c.do_io("east", f"write -P {n} 0 2M")
+            c.snapshot("east", f"s{n}")
+            c.ctl("east", "snapshot", "export", f"pg@s{n}", c.path("east", f"archive{n}"), *since)
+            c.ctl("west", "snapshot", "import", c.path("east", f"archive{n}"))
+        c.do_io("west", "read -P 2 0 2M", volume="pg/db@s2")
+        seeded = c.placement("west")
+        c.ctl("east", "group", "set", "pg", "--sync", "west")
+        c.settled("pg")
+        expect("replication uses the seeded store", c.placement("west") == seeded)
+
+
 def a_site_grows_from_one_store():
     with Stores(east="", west="") as c:
         c.add_group("old")
@@ -131,7 +151,7 @@ def a_site_grows_from_one_store():
 
 
 def a_store_is_missing_then_stale():
-    with Stores() as c:
+    with Stores(io={"west": "libaio"}, threads=1) as c:
         c.one_group_per_store()
         path = c.path("east", "a")
         c.stop("east")
@@ -198,4 +218,4 @@ def a_failed_store_takes_only_its_groups():
 
 if __name__ == "__main__":
     sys.exit(main(groups_spread_and_commands_reach_them, a_site_grows_from_one_store, a_store_is_missing_then_stale,
-                  a_failed_store_takes_only_its_groups))
+                  a_failed_store_takes_only_its_groups, an_incremental_import_finds_its_base))
