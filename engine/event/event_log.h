@@ -8,15 +8,17 @@
 #include "engine/port/env.h"
 
 struct event_log {
-struct env *env;
-char site[SITE_NAME_BYTES_MAX + 1];
-struct op *watcher; /* woken at each event; may be NULL */
-struct event_history history;
+	struct env *env;
+	char site[SITE_NAME_BYTES_MAX + 1];
+	struct op *watcher; /* woken at each event; may be NULL */
+	struct event_history history;
 };
 
 /* Completes `e` with its number, time and the given texts, logs it and keeps it. */
-void event_log_publish(struct event_log *l, struct event *e, const char *group, const char *from, const char *to);
-void event_log_audit(struct event_log *l, const char *group, const char *who, const char *result, const char *request);
+void event_log_publish(struct event_log *l, struct event *e, const char *group, const char *from,
+		       const char *to);
+void event_log_audit(struct event_log *l, const char *group, const char *who, const char *result,
+		     const char *request);
 /* After events were added to the history directly. */
 void event_log_changed(const struct event_log *l);
 /* The oldest kept event with seq > since; false: none yet. */

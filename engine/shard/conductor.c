@@ -247,7 +247,8 @@ static void conductor_failure(struct conductor *c)
 		c->store_failed = true;
 		conductor_event(c, EVENT_STORE, NULL, "ok", "failed", 0, 0,
 				"a write or flush to the store failed; this site stops serving and "
-"replicating%s", c->o.map != NULL ? " its groups" : "");
+				"replicating%s",
+				c->o.map != NULL ? " its groups" : "");
 		conductor_wake_groups(c);
 	}
 	if (!c->store_failed || c->failure_told)

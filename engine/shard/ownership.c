@@ -72,9 +72,9 @@ bool conductor_retain(struct conductor *c)
 
 uint32_t conductor_volume_count(const struct conductor *c)
 {
-uint32_t count = 0;
+	uint32_t count = 0;
 
-LIST_FOR_EACH(n, &c->groups)
-count += container_of(n, struct group, link)->catalog.volume_count;
-return count;
+	LIST_FOR_EACH(n, &c->groups)
+		count += container_of(n, struct group, link)->catalog.volume_count;
+	return count;
 }

@@ -58,7 +58,7 @@ struct site {
 	struct repl *repl_closing; /* its last words are on the way; for site_abandon */
 	struct conductor *conductor;
 	struct nbd_server *nbd;
-struct acceptor *acceptor; /* in place of repl, with shards */
+	struct acceptor *acceptor; /* in place of repl, with shards */
 	struct completion done;
 	struct completion *stop_done;
 	struct authority_watch watch;
@@ -87,9 +87,9 @@ int site_open(struct env *env, struct disk *disk, const struct site_opts *opts, 
 	s->phase = PHASE_STORE;
 	completion_arm(&s->done, &s->op, W_OPEN);
 	if (opts->shards != NULL)
-shard_set_begin(opts->shards, &s->o, &s->done);
-else
-store_open(env, disk, &s->o.store, &s->store, &s->done);
+		shard_set_begin(opts->shards, &s->o, &s->done);
+	else
+		store_open(env, disk, &s->o.store, &s->store, &s->done);
 	*ret = s;
 	return 0;
 }
@@ -112,13 +112,15 @@ static void site_step(struct op *op)
 	case PHASE_STORE:
 		if (s->done.rc < 0) {
 			s->store = NULL;
-			site_fail(s, s->done.rc, s->o.shards != NULL ? "opening any of the stores" : "opening the store");
+			site_fail(s, s->done.rc,
+				  s->o.shards != NULL ? "opening any of the stores"
+						      : "opening the store");
 			break;
 		}
 		s->phase = PHASE_ROOMS;
-if (s->o.map != NULL)
-op_wake(s->wake); /* wait: site_start_shard */
-if (s->stop_done != NULL || s->o.map != NULL)
+		if (s->o.map != NULL)
+			op_wake(s->wake); /* wait: site_start_shard */
+		if (s->stop_done != NULL || s->o.map != NULL)
 			break;
 		rc = site_open_rooms(s);
 		if (rc == 0)
@@ -192,8 +194,8 @@ static int site_open_conductor(struct site *s)
 				    .timers = s->o.timers,
 				    .store = s->store,
 				    .authority = s->authority,
-.map = s->o.map,
-.shard = s->o.shard,
+				    .map = s->o.map,
+				    .shard = s->o.shard,
 				    .groups_max = site_groups_max(s),
 				    .scrub_bytes_s = s->o.scrub_bytes_s,
 				    .owner_uid = s->o.owner_uid,
@@ -214,8 +216,8 @@ static int site_open_repl(struct site *s)
 			       .mutant = s->o.repl_mutant,
 			       .features_off = s->o.repl_features_off,
 			       .shard = s->o.shard,
-.shard_count = s->o.map != NULL ? &s->o.map->shard_count : NULL,
-.local = s->store,
+			       .shard_count = s->o.map != NULL ? &s->o.map->shard_count : NULL,
+			       .local = s->store,
 			       .wake = conductor_op(s->conductor)};
 
 	if (s->o.replication_listen == NULL)
@@ -230,11 +232,11 @@ static int site_open_repl(struct site *s)
 
 static int site_open_links(struct site *s)
 {
-if (s->o.shards == NULL)
-return site_open_repl(s);
-if (s->o.replication_listen == NULL)
-return 0;
-return acceptor_open(s->o.shards, s->link_env.net, s->o.replication_listen, &s->acceptor);
+	if (s->o.shards == NULL)
+		return site_open_repl(s);
+	if (s->o.replication_listen == NULL)
+		return 0;
+	return acceptor_open(s->o.shards, s->link_env.net, s->o.replication_listen, &s->acceptor);
 }
 
 static int site_open_nbd(struct site *s, const char **ret_which)
@@ -255,8 +257,11 @@ static int site_open_nbd(struct site *s, const char **ret_which)
 	no.tls_required = s->o.nbd_tls_required;
 	no.two_clients = SEEDED_BUG(s->o.rules_mutant, RULES_MUTANT_TWO_CLIENTS);
 	no.adopts_only = s->o.map != NULL;
-no.router = s->o.shards != NULL ? &s->o.shards->nbd.router : NULL;
-return nbd_server_open(s->env, s->o.shards != NULL ? nbd_front_bdev(s->o.shards) : volume_bdev(s->conductor), &no, &s->nbd);
+	no.router = s->o.shards != NULL ? &s->o.shards->nbd.router : NULL;
+	return nbd_server_open(s->env,
+			       s->o.shards != NULL ? nbd_front_bdev(s->o.shards)
+						   : volume_bdev(s->conductor),
+			       &no, &s->nbd);
 }
 
 static int site_open_rooms(struct site *s)
@@ -265,7 +270,7 @@ static int site_open_rooms(struct site *s)
 	char at[192];
 	int rc = s->authority == NULL ? site_open_authority(s) : 0;
 
-if (rc == 0 && s->o.shards == NULL) {
+	if (rc == 0 && s->o.shards == NULL) {
 		what = "opening the groups";
 		rc = site_open_conductor(s);
 	}
@@ -276,9 +281,9 @@ if (rc == 0 && s->o.shards == NULL) {
 	}
 	if (rc == 0) {
 		if (s->o.shards != NULL)
-shard_set_start(s->o.shards, s->authority);
-else
-conductor_start(s->conductor, s->repl); /* N1 */
+			shard_set_start(s->o.shards, s->authority);
+		else
+			conductor_start(s->conductor, s->repl); /* N1 */
 		s->watch.op = &s->op;
 		list_link_init(&s->watch.link);
 		authority_watch_attach(s->authority, &s->watch);
@@ -295,30 +300,32 @@ conductor_start(s->conductor, s->repl); /* N1 */
 
 bool site_store_is_open(const struct site *s)
 {
-return s->phase == PHASE_ROOMS;
+	return s->phase == PHASE_ROOMS;
 }
 
 void site_start_shard(struct site *s, struct authority *authority)
 {
-s->authority = authority;
-if (site_open_rooms(s) == 0)
-site_move(s, PHASE_SERVING);
+	s->authority = authority;
+	if (site_open_rooms(s) == 0)
+		site_move(s, PHASE_SERVING);
 }
 
 /* The shards pick them up at their next exchange. */
 static void site_publish_sites(struct site *s, const struct site_opts *opts)
 {
-memcpy(s->o.sites, opts->sites, sizeof(opts->sites));
-memcpy(s->o.peers, opts->peers, sizeof(opts->peers));
-s->o.site_count = opts->site_count;
-s->o.peer_count = opts->peer_count;
-s->o.shards->sites_version++;
-op_wake(&s->o.shards->poll);
+	memcpy(s->o.sites, opts->sites, sizeof(opts->sites));
+	memcpy(s->o.peers, opts->peers, sizeof(opts->peers));
+	s->o.site_count = opts->site_count;
+	s->o.peer_count = opts->peer_count;
+	s->o.shards->sites_version++;
+	op_wake(&s->o.shards->poll);
 }
 
 int site_set_sites(struct site *s, const struct site_opts *opts, char *text)
 {
-	int rc = s->o.shards != NULL ? shard_set_check_sites(s->o.shards, opts, text) : conductor_check_sites(s->conductor, opts->sites, opts->site_count, text);
+	int rc = s->o.shards != NULL
+			 ? shard_set_check_sites(s->o.shards, opts, text)
+			 : conductor_check_sites(s->conductor, opts->sites, opts->site_count, text);
 
 	if (rc < 0)
 		return rc;
@@ -336,9 +343,9 @@ int site_set_sites(struct site *s, const struct site_opts *opts, char *text)
 	if (s->repl != NULL)
 		repl_set_peers(s->repl, opts->peers, opts->peer_count);
 	if (s->o.shards != NULL)
-site_publish_sites(s, opts);
-else
-conductor_set_sites(s->conductor, s->repl, opts->sites, opts->site_count);
+		site_publish_sites(s, opts);
+	else
+		conductor_set_sites(s->conductor, s->repl, opts->sites, opts->site_count);
 	return 0;
 }
 
@@ -384,21 +391,21 @@ void site_stop(struct site *s, struct completion *done)
 /* These two return true if s->done will fire. */
 static bool site_stop_groups(struct site *s)
 {
-if (s->o.shards != NULL)
-shard_set_stop(s->o.shards, &s->done);
-else if (s->conductor != NULL)
-conductor_stop(s->conductor, &s->done);
-return s->o.shards != NULL || s->conductor != NULL;
+	if (s->o.shards != NULL)
+		shard_set_stop(s->o.shards, &s->done);
+	else if (s->conductor != NULL)
+		conductor_stop(s->conductor, &s->done);
+	return s->o.shards != NULL || s->conductor != NULL;
 }
 
 static bool site_stop_links(struct site *s)
 {
-s->repl_closing = s->repl;
-if (s->repl != NULL)
-repl_close(&s->repl, &s->done);
-else if (s->acceptor != NULL)
-acceptor_stop(s->acceptor, &s->done);
-return s->repl_closing != NULL || s->acceptor != NULL;
+	s->repl_closing = s->repl;
+	if (s->repl != NULL)
+		repl_close(&s->repl, &s->done);
+	else if (s->acceptor != NULL)
+		acceptor_stop(s->acceptor, &s->done);
+	return s->repl_closing != NULL || s->acceptor != NULL;
 }
 
 /* N2: each phase starts its stop and goes to the next when that is done. */
@@ -410,8 +417,8 @@ static void site_stop_next(struct site *s)
 		case PHASE_STOP_CONDUCTOR:
 			site_move(s, PHASE_STOP_NBD);
 			if (site_stop_groups(s))
-return; /* wait: roles ended */
-break;
+				return; /* wait: roles ended */
+			break;
 		case PHASE_STOP_NBD:
 			s->phase = PHASE_STOP_REPL;
 			if (s->nbd != NULL) {
@@ -424,8 +431,8 @@ break;
 			if (s->conductor != NULL)
 				conductor_close(&s->conductor);
 			if (site_stop_links(s))
-return; /* wait: connections gone */
-break;
+				return; /* wait: connections gone */
+			break;
 		case PHASE_STOP_AUTHORITY:
 			s->phase = PHASE_STOP_STORE;
 			s->repl_closing = NULL;
@@ -473,7 +480,7 @@ void site_close(struct site **sp)
 	if (s->authority != NULL)
 		authority_close(&s->authority);
 	acceptor_free(s->acceptor);
-op_unqueue(&s->op);
+	op_unqueue(&s->op);
 	free(s);
 }
 
@@ -495,7 +502,7 @@ void site_abandon(struct site **sp)
 	if (s->store != NULL)
 		store_abandon(&s->store);
 	acceptor_free(s->acceptor);
-op_unqueue(&s->op);
+	op_unqueue(&s->op);
 	free(s);
 }
 
@@ -506,9 +513,9 @@ struct conductor *site_conductor(struct site *s)
 
 struct event_history *site_events(struct site *s)
 {
-if (s->o.shards != NULL)
-return &s->o.shards->events.history;
-return s->conductor != NULL ? conductor_events(s->conductor) : NULL;
+	if (s->o.shards != NULL)
+		return &s->o.shards->events.history;
+	return s->conductor != NULL ? conductor_events(s->conductor) : NULL;
 }
 
 struct store *site_store(struct site *s)

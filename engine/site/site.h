@@ -26,10 +26,10 @@ struct site_opts {
 	uint32_t site_count;
 	struct conductor_timers timers;
 	struct store_opts store;
-/* At most one of these is set.  With `shards` there is no disk, store, conductor or repl here. */
-struct shard_set *shards; /* borrowed: this is the control plane of several stores */
-const struct shard_map *map; /* borrowed: this is shard number `shard`, without listeners */
-uint32_t shard;
+	/* At most one of these is set.  With `shards` there is no disk, store, conductor or repl here. */
+	struct shard_set *shards;    /* borrowed: this is the control plane of several stores */
+	const struct shard_map *map; /* borrowed: this is shard number `shard`, without listeners */
+	uint32_t shard;
 	const char *replication_listen; /* NULL: a site alone */
 	struct repl_peer_opts peers[REPL_PEERS_MAX];
 	uint32_t peer_count;

@@ -16,9 +16,9 @@
 #ifndef TS_SIM_SITE_SIM_H
 #define TS_SIM_SITE_SIM_H
 
-#include "engine/site/site.h"
 #include "engine/quorum/authority.h"
 #include "engine/quorum/member.h"
+#include "engine/site/site.h"
 #include "tests/sim/client.h"
 #include "tests/sim/runner.h"
 #include "tests/sim/sim_disk.h"
