@@ -197,7 +197,8 @@ class Node:
         """Each boot starts from a fresh disk."""
         self.qemu = self.plane.processes[self.name] = subprocess.Popen(
             self.command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-            env={"PATH": os.environ["PATH"], "TMPDIR": self.plane.dir}, preexec_fn=die_with_parent)
+            env={"PATH": os.environ["PATH"], "TMPDIR": self.plane.dir}, preexec_fn=die_with_parent,
+            start_new_session=True)  # Linux divides a busy CPU among sessions
 
     def wait_ready(self):
         self.answer(900)
