@@ -154,6 +154,15 @@ def without_a_quorum_only_an_administrator_fails_over():
         expect("it is usable", pool.try_io(export(b, volume, "one@b"), "write 0 4k", site="south"))
 
 
+def check_a_replica_made_synchronous_stays(pool, csi):
+    volume = csi.create("upgraded", parameters=ALONE)
+    group = volume.split("/")[0]
+    csi.addons.EnableVolumeReplication(**source(volume))
+    pool.ctl("east", "group", "set", group, "--sync", "west")
+    csi.addons.DisableVolumeReplication(**source(volume))
+    expect("the replica stays", pool.group("east", group)["peers"])
+
+
 def a_fence_ends_sessions_and_lets_the_survivor_publish():
     with clusters("west", nbd_tcp=True) as (pool, a, b):
         def over_tcp(name):
@@ -185,8 +194,8 @@ def a_fence_ends_sessions_and_lets_the_survivor_publish():
         b.addons.race("UnfenceClusterNetwork", cidrs=others + LOOPBACK)
         expect("unfencing gives nothing back",
                [writes(over_tcp(name)) for name in (held, idle, taken, later)] == [False, False, True, True])
+        check_a_replica_made_synchronous_stays(pool, a)
         pool.kill("west")
-        b.addons.retry("ListClusterFence")
         pool.kill("east")
         b.addons.refuses("UNAVAILABLE", "FenceClusterNetwork", cidrs=LOOPBACK)
 

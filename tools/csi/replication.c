@@ -230,6 +230,14 @@ static int delete_copy(struct call *call, const struct replicas *replicas, const
 	return 0;
 }
 
+/* An added replica becomes the primary or its partner only by an administrator's decision. */
+static bool is_synchronous(const struct report *report, const char *site)
+{
+	const Adm__Peer *peer = report_peer(report, site);
+
+	return streq(site, report->status->primary) || (peer != NULL && streq(peer->mode, "sync"));
+}
+
 static int disable(struct call *call, const void *in, void *out)
 {
 	const Replication__SetupRequest *request = in;
@@ -248,7 +256,7 @@ static int disable(struct call *call, const void *in, void *out)
 	if (rc != 0)
 		return rc;
 	added = site_named(replicas->pool, label_of(replicas->group, LABEL_ADDED_REPLICA));
-	if (added == NULL || is_used(replicas) || streq(added->name, replicas->group->primary))
+	if (added == NULL || is_used(replicas) || is_synchronous(&replicas->newest, added->name))
 		return 0;
 	set.remove_site = added->name;
 	rc = pool_change(call, replicas->pool, REQUEST(GROUP_SET, group_set, &set));
