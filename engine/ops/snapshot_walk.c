@@ -299,7 +299,7 @@ int snapshot_walk_next(struct snapshot_walk *w, struct walk_part *ret)
 	if ((w->op->waits & w->bit) != 0)
 		return 0;
 	*ret = (struct walk_part){.group = w->group, .is_list = w->infos != NULL, .volume = ""};
-	rc = ret->is_list ? next_snapshot(w, ret) : next_difference(w, ret);
+	rc = w->infos != NULL ? next_snapshot(w, ret) : next_difference(w, ret);
 	if (rc == 0 && (w->op->waits & w->bit) == 0)
 		op_wake(w->op);
 	return rc;

@@ -91,7 +91,7 @@ static void copy_state(struct authority *a, const struct authority *from, bool v
 		fsm_copy(a->fsm, from->fsm);
 		memcpy(a->ended, from->ended, sizeof(a->ended));
 	}
-	if (a->own != NULL)
+	if (a->own != NULL && from->own != NULL)
 		copy_state(a->own, from->own, views);
 }
 
