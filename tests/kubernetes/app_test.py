@@ -18,6 +18,7 @@ from app_shop import RBAC, Shop, settings, template, workload
 from bed_images import tool, write
 from fake_kubelet import NODE, fake_kubelet
 from machine import outcome
+from s3_server import Minio
 from scenes import expect, play
 from stand_in import VOLUMES, claim_path
 
@@ -171,7 +172,8 @@ def conflicts_and_wrong_keys_change_nothing(bed):
         shop.io(f"write -P 7 {slot} 4k", f"{shop.group}/app-objects")
     a.refuses("corrupt", "altered", "failover", shop.name, wrong)
     b.app("protect", shop.name, wrong)
-    a.app("failover", shop.name, wrong, "--dry-run")
+    a.app("failover", shop.name, wrong, "--overwrite")  # the record of its objects was in the destroyed capture
+    shop.expect_running(a, 1)
 
 
 def what_a_webhook_refuses_is_retried(bed):
@@ -252,6 +254,24 @@ def snapshots_and_backups_restore(bed):
     shop.expect_running(a, 2)
     shop.expect_furnished(a)
     a.handle(shop.name, "newer")
+
+
+def an_s3_backup_restores_in_another_pool(bed):
+    a, b, shop = bed.a, bed.b, Shop(bed)
+    with Minio() as s3:
+        s3.create_bucket("apps")
+        location = ["--backup", *s3.target("apps/a"), "--backup-key-file", write(f"{a.dir}/s3.key", "0123456789abcdef")]
+        a.app("protect", shop.name)
+        a.app("snapshot", shop.name, *location)
+        shop.pool.ctl("east", "group", "delete", shop.group, "--force")
+        shop.pool = bed.pools["far"]
+        options = [shop.name, *location, "--site=south", *bed.as_admin("far")]
+        b.refuses("not_found", "backup missing", "restore", *options, "--snapshot=missing", status=4)
+        expect("a drill passes", b.app("drill", *options)["passed"])
+        for step in range(3):
+            b.interrupt(step, "restore", *options)
+        b.app("restore", *options)
+    shop.expect_running(b, 1)
 
 
 def a_drill_leaves_nothing_behind(bed):
@@ -374,7 +394,8 @@ SCENES = [hooks_surround_the_snapshot, agents_keep_a_standby_and_fail_over, fail
           cleaning_up_deletes_no_live_data, conflicts_and_wrong_keys_change_nothing, what_a_webhook_refuses_is_retried,
           a_partial_capture_names_what_is_missing, a_selector_includes_what_is_referred_to,
           a_stuck_relocation_can_be_reverted, snapshots_and_backups_restore, a_drill_leaves_nothing_behind,
-          a_distant_failover_states_its_loss, interrupted_moves_continue, interrupted_restores_continue]
+          an_s3_backup_restores_in_another_pool, a_distant_failover_states_its_loss, interrupted_moves_continue,
+          interrupted_restores_continue]
 
 
 def run(arguments):

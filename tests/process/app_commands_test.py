@@ -171,6 +171,8 @@ def moves(a, b):
     a.sites.kill(a.sites.in_sync())
     a.app("failover", "shop")
     expect("the failback updates and deletes", a.secrets() == b.secrets())
+    a.sites.kill(a.sites.primary())
+    expect("each site's error is named", "site west" in a.app("status", error="site east")["error"]["message"])
 
 
 def an_application_moves():

@@ -20,9 +20,12 @@
 #define MOUNT_POINT "/etc/twinshore"
 #define KEY_SECRET "twinshore-app-key"
 #define WAIT_DEFAULT_MS 600000u
-#define CONNECT_MS 2500u
+#define CONNECT_MS 2500u /* short, because a failover waits this long for the lost site */
+#define CONNECT_LOCAL_MS 10000u
 #define REQUEST_MS 30000u
-#define SKIP_FACTOR 10 /* an unreachable site takes at most a tenth of our time */
+#define SKIP_FACTOR \
+	10 /* a site is left alone for this many times the duration of a failed attempt */
+#define SKIP_MAX_NS (20 * SEC_NS)
 
 static json_t *driver_object(const struct cluster *c, const char *resource, const char *name)
 {
@@ -169,7 +172,7 @@ static void add_site(struct cluster *c, const json_t *entry, const char *root)
 				      text_at(entry, "tag"), text_at(entry, "nbd"),
 				      rebase(text_at(entry, "nbd_certs"), root)};
 	site->local = json_is_true(at(entry, "local"));
-	site->client = open_client(site, options, CONNECT_MS);
+	site->client = open_client(site, options, site->local ? CONNECT_LOCAL_MS : CONNECT_MS);
 	site->bulk = open_client(site, options, REQUEST_MS);
 }
 
@@ -238,16 +241,16 @@ json_t *cluster_namespace(const struct cluster *c, const char *name)
 
 const char *cluster_outage(const struct cluster *c)
 {
-	json_t *answered = PACK("{}");
+	json_t *answered = PACK("{}"), *causes = PACK("[]");
 
 	for (size_t i = 0; i < c->site_count; i++)
 		if (c->sites[i].skip_until_ns == 0)
 			json_object_set(answered, c->sites[i].pool, json_true());
 	for (size_t i = 0; i < c->site_count; i++)
 		if (!has_key(answered, c->sites[i].pool))
-			return format("pool %s is unreachable: %s", c->sites[i].pool,
-				      c->sites[i].outage.message);
-	return NULL;
+			append_text(causes, format("pool %s: %s", c->sites[i].pool,
+						   c->sites[i].outage.message));
+	return or_else(summarize(causes), NULL);
 }
 
 void cluster_progress(const struct cluster *c, const char *step)
@@ -273,7 +276,8 @@ Adm__Response *site_ask(struct storage_site *site, Adm__Request request)
 	if (ts_connect(site->client, &failure) < 0) {
 		error_set(&failure, failed_with("timeout") ? "unreachable" : failure.code,
 			  failure.hint, "site %s: %s", site->name, failure.message);
-		site->skip_until_ns = begun_ns + SKIP_FACTOR * (monotonic_ns() - begun_ns);
+		site->skip_until_ns = monotonic_ns() +
+				      MIN(SKIP_MAX_NS, SKIP_FACTOR * (monotonic_ns() - begun_ns));
 		site->outage = failure;
 		return NULL;
 	}

@@ -122,6 +122,12 @@ static bool is_application(const json_t *labels, const char *group, const char *
 	       (namespace == NULL || equal(member_text(labels, APP_NAMESPACE), namespace));
 }
 
+static int no_site_answers(const struct cluster *c)
+{
+	return fail_hint("unreachable", failure.hint, "cannot reach any site: %s",
+			 or_else(cluster_outage(c), failure.message));
+}
+
 int groups_survey(struct cluster *c, const char *namespace, struct app_group **ret)
 {
 	struct app_group **link;
@@ -149,7 +155,7 @@ int groups_survey(struct cluster *c, const char *namespace, struct app_group **r
 		else
 			*link = (*link)->next;
 	}
-	return answered ? 0 : -1;
+	return answered ? 0 : no_site_answers(c);
 }
 
 struct app_group *group_find(struct cluster *c, const char *namespace, const char *name)
@@ -198,7 +204,7 @@ int group_refresh(struct app_group *g)
 	if (fresh.site == NULL)
 		return absent ? fail("not_found", "cannot find group %s at any reachable site",
 				     g->name)
-			      : -1;
+			      : no_site_answers(g->cluster);
 	*g = fresh;
 	return 0;
 }
