@@ -206,6 +206,7 @@ static int confirm(struct app_group *g, const json_t *capture, const struct sett
 	json_t *labels = PACK("{ss ss ss ss}", APP_ALLOW, text_at(capture, "allow"), APP_CHECKED,
 			      format("%lld", (long long)number_at(capture, "time")), APP_STANDBY,
 			      settings->standby, APP_AUTO_FAILOVER, "");
+	json_t *changes = PACK("{}");
 
 	if (settings->auto_failover_s != 0)
 		set_text(labels, APP_AUTO_FAILOVER, format("%d", (int)settings->auto_failover_s));
@@ -215,7 +216,12 @@ static int confirm(struct app_group *g, const json_t *capture, const struct sett
 		set_text(labels, APP_STANDBY_ERROR, "");
 	if (settings->snapshot_every_s == 0)
 		set_text(labels, APP_SNAPSHOT_ERROR, "");
-	return group_change(g, labels, "");
+	/* This request is frequent and audited, so it names only what changes. */
+	FOR_KEYS(key, labels)
+		if (equal(key, APP_CHECKED) ||
+		    !equal(member_text(labels, key), group_label(g, key)))
+			json_object_set(changes, key, json_object_get(labels, key));
+	return group_change(g, changes, "");
 }
 
 static int check_running(const struct app_group *g, const json_t *namespace)
