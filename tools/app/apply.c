@@ -9,6 +9,7 @@
  */
 #include "tools/app/plan.h"
 
+#define NUDGE_MS 1500u
 #define REPEAT_HINT "Inspect the objects with 'kubectl describe', then repeat the command."
 
 static json_t *apply_object(struct plan *p, const char *key)
@@ -113,6 +114,17 @@ static int pending_volumes(struct plan *p, json_t *texts)
 	return 0;
 }
 
+/* Kubernetes retries a binding only every 15 s, unless the claim changes. */
+static json_t *nudge_claim(struct plan *p, const char *key)
+{
+	json_t *patch = PACK("{}");
+
+	if (!equal(text_at(inventory_get(&p->existing, key), "status.phase"), "Pending"))
+		return NULL;
+	annotate(patch, NUDGE, time_of(wall_s()));
+	return plan_patch(p, key, patch);
+}
+
 static int pending_claims(struct plan *p, json_t *texts)
 {
 	json_t *claims = keys_of(p->wanted, CLAIM), *volumes = keys_of(p->wanted, VOLUME);
@@ -124,6 +136,15 @@ static int pending_claims(struct plan *p, json_t *texts)
 		    !equal(text_at(inventory_get(&p->existing, text_of(key)), "status.phase"),
 			   "Bound"))
 			append_text(texts, format("%s is not bound", text_of(key)));
+	/* Only when the controller has stopped making progress, because a change can also disturb it. */
+	if (json_array_size(texts) != p->unbound) {
+		p->unbound = json_array_size(texts);
+		p->nudge_ns = deadline_after(NUDGE_MS);
+	} else if (p->unbound > 0 && monotonic_ns() > p->nudge_ns) {
+		if (plan_run(p, claims, nudge_claim) < 0)
+			return -1;
+		p->nudge_ns = deadline_after(3 * NUDGE_MS);
+	}
 	/* The volume of a replaced claim still refers to its predecessor. */
 	return plan_run(p, volumes, apply_object);
 }

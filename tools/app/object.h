@@ -11,9 +11,10 @@
 #include "tools/app/document.h"
 
 #define ANNOTATION "app.twinshore/"
-#define MARK ANNOTATION "group"	  /* on each restored object: the group that it came from */
-#define STATE ANNOTATION "state"  /* on a Namespace whose workloads we have stopped */
-#define ARRIVAL ANNOTATION "move" /* on a Namespace: the move that last started it */
+#define MARK ANNOTATION "group"	      /* on each restored object: the group that it came from */
+#define STATE ANNOTATION "state"      /* on a Namespace whose workloads we have stopped */
+#define ARRIVAL ANNOTATION "move"     /* on a Namespace: the move that last started it */
+#define NUDGE ANNOTATION "bind-retry" /* on a claim that was slow to bind */
 
 #define CLAIM "PersistentVolumeClaim"
 #define VOLUME "PersistentVolume"

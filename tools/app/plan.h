@@ -16,10 +16,12 @@ struct plan {
 	json_t *capture;
 	json_t *wanted; /* objects by key */
 	struct inventory existing;
-	json_t *own_uids; /* of unmarked objects that were captured in this cluster */
-	json_t *refused;  /* key: the {status, message} of the server */
-	json_t *replaced; /* the keys of objects that must be deleted and created again */
-	bool stopped;	  /* objects are wanted in their stopped form */
+	json_t *own_uids;  /* of unmarked objects that were captured in this cluster */
+	json_t *refused;   /* key: the {status, message} of the server */
+	json_t *replaced;  /* the keys of objects that must be deleted and created again */
+	bool stopped;	   /* objects are wanted in their stopped form */
+	size_t unbound;	   /* claims, at the last poll */
+	uint64_t nudge_ns; /* when to prompt their controller */
 };
 
 /* plan.c: these change nothing. */
