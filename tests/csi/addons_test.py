@@ -61,7 +61,7 @@ def become_secondary(call, name):
 
 def lose_east(pool, survivor, group):
     pool.kill("east")
-    wait_for(f"{survivor} notices", 60, lambda: pool.group(survivor, group)["peers"][0]["state"] == "down")
+    wait_for(f"{survivor} notices", 60, lambda: pool.groups(survivor)[group]["peers"][0]["state"] == "down")
 
 
 def relocate(pool, volume, name, old, new):
@@ -115,7 +115,7 @@ def force_accepts_a_loss_but_never_replaces_fencing():
         found = b.addons.CreateVolumeGroup(name="of-b", volume_ids=[volume]).volume_group.volume_group_id
         b.addons.ModifyVolumeGroupMembership(volume_group_id=found, volume_ids=[volume])
         b.addons.EnableVolumeReplication(**source(found))
-        wait_for("a new leader", 60, lambda: pool.status("south")["quorum"]["leader"] in ("west", "south")
+        wait_for("a new leader", 60, lambda: pool.wait_admin("south")["quorum"]["leader"] in ("west", "south")
                  and b.addons.code("PromoteVolume", **source(found)) != "ABORTED")
         never_promotes(b, unfenced, "twinshore failover")
         b.addons.refuses("FAILED_PRECONDITION", "PromoteVolume", "would lose", **source(found))
@@ -135,7 +135,7 @@ def force_accepts_a_loss_but_never_replaces_fencing():
         a.DeleteVolume(volume_id=volume)
         expect("cleaning up the old cluster removes nothing", pool.try_io(taken, "write 0 4k", site="south")
                and members(b.addons.ControllerGetVolumeGroup(volume_group_id=found)) == [volume]
-               and pool.group("south", group)["peers"])
+               and pool.groups("south")[group]["peers"])
 
 
 def without_a_quorum_only_an_administrator_fails_over():
@@ -160,7 +160,7 @@ def check_a_replica_made_synchronous_stays(pool, csi):
     csi.addons.EnableVolumeReplication(**source(volume))
     pool.ctl("east", "group", "set", group, "--sync", "west")
     csi.addons.DisableVolumeReplication(**source(volume))
-    expect("the replica stays", pool.group("east", group)["peers"])
+    expect("the replica stays", pool.groups("east")[group]["peers"])
 
 
 def a_fence_ends_sessions_and_lets_the_survivor_publish():
@@ -179,7 +179,7 @@ def a_fence_ends_sessions_and_lets_the_survivor_publish():
             b.addons.refuses("INVALID_ARGUMENT", "FenceClusterNetwork", cidrs=bad)
         others = [{"cidr": f"10.0.0.{i}/32"} for i in range(40)] + [{"cidr": "fd00::/8"}]
         with over_tcp(held) as client:
-            wait_for("a session", 60, lambda: pool.group("east", volume.split("/")[0])["volumes"][0]["clients"])
+            wait_for("a session", 60, lambda: pool.groups("east")[volume.split("/")[0]]["volumes"][0]["clients"])
             b.addons.race("FenceClusterNetwork", cidrs=others)
             refuses_to_publish(b, second, "one@b", "one@a is connected")
             b.addons.FenceClusterNetwork(cidrs=LOOPBACK)

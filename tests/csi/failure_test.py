@@ -98,7 +98,7 @@ def a_lossy_failover_does_not_restore_a_former_holder():
         for volume in volumes:
             csi.ControllerUnpublishVolume(volume_id=volume, node_id="one@test")
         pool.kill("east")
-        wait_for("south notices", 60, lambda: pool.group("south", group)["peers"][0]["state"] == "down")
+        wait_for("south notices", 60, lambda: pool.groups("south")[group]["peers"][0]["state"] == "down")
         pool.ctl("south", "failover", group, "--to", "south", "--accept-loss", "unknown", "--fenced", "east")
         expect("the release was lost", csi.retry("ControllerGetVolume", volume_id=moved).status.published_node_ids)
         token = csi.publish(moved, "two@test")["token"]
