@@ -321,6 +321,9 @@ static char *advice_suspended(struct arena *a, const struct outlook *o)
 			g->name, o->self);
 	if (!o->quorum)
 		return advice_no_quorum(a, o);
+	if (o->peer[0] == '\0')
+		return arena_format(
+			a, "wait; if this persists, remove the cause that 'twinshore status' gives");
 	if (g->role == GROUP_ROLE_PRIMARY && (g->on_peer_loss_stop || g->min_isr > 1))
 		return arena_format(
 			a,

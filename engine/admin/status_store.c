@@ -63,7 +63,7 @@ static bool add_store(struct arena *a, const struct shard_summary *s, const stru
 	else if (s->shadowed != 0)
 		warning = arena_format(
 			a,
-			"store %s has unused copies of %u group(s) that are now on another store; a restart picks the later copy of each",
+			"store %s has second copies of %u group(s) that another store serves; keep it until they are in sync, because a restart picks the later copy of each",
 			s->path, s->shadowed);
 	else
 		return true;

@@ -371,6 +371,12 @@ static void group_suspended_reason(const struct group *g, struct group_status *s
 				   "lease requires one of them");
 		return;
 	}
+	if (g->view.site_count == 1 && vg_is_replaced(&g->view, g->c->o.site, &g->c->store_uuid)) {
+		snprintf(s->reason, sizeof(s->reason),
+			 "this site's store was replaced, and the group has no other replica; "
+			 "configure the original store again and restart");
+		return;
+	}
 	snprintf(
 		s->reason, sizeof(s->reason),
 		vg_is_replaced(&g->view, g->c->o.site, &g->c->store_uuid)

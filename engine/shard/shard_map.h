@@ -12,7 +12,7 @@
 struct shard_map_entry {
 	struct uuid group;
 	uint32_t shard;
-	uint64_t floor_cfg; /* of the replica that was found there */
+	uint64_t epoch, tail, floor_cfg; /* of the replica that was found there */
 };
 
 struct shard_map {

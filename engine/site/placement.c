@@ -12,21 +12,34 @@
 
 #include "engine/site/shard_state.h"
 
-static void claim(struct shard *s, const struct store *store, const struct uuid *group)
+/* The journals decide: a stale copy that stood in for a missing store has a current floor. */
+static bool is_later(const struct shard_map_entry *a, const struct shard_map_entry *b)
+{
+	if (a->epoch != b->epoch)
+		return a->epoch > b->epoch;
+	return a->tail != b->tail ? a->tail > b->tail : a->floor_cfg > b->floor_cfg;
+}
+
+static void claim(struct shard *s, struct store *store, const struct uuid *group)
 {
 	struct shard_set *set = s->set;
 	const struct shard_map_entry *e = shard_map_find(&set->map, group);
+	const struct replica *r = replica_find(store, group);
+	struct replica_status st = {0};
+	struct shard_map_entry own;
 	struct store_floor floor;
 
 	store_floor_get(store, group, &floor);
+	if (r != NULL)
+		replica_status(r, &st);
+	own = (struct shard_map_entry){*group, s->number, st.epoch.number, st.tail.v, floor.cfg};
 	/* A store that was given up has come back.  Until the shards start, the later copy can still win. */
-	if (e != NULL && e->shard != s->number && set->authority == NULL &&
-	    floor.cfg > e->floor_cfg) {
+	if (e != NULL && e->shard != s->number && set->authority == NULL && is_later(&own, e)) {
 		set->shards[e->shard].replicas_seen = 0;
 		e = NULL;
 	}
 	if (e == NULL)
-		shard_map_put(&set->map, &(struct shard_map_entry){*group, s->number, floor.cfg});
+		shard_map_put(&set->map, &own);
 	else if (e->shard != s->number)
 		s->shadowed++;
 }

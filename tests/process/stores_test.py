@@ -150,6 +150,34 @@ def a_site_grows_from_one_store():
         expect("a lost registry is noticed", check.returncode == 2 and "store.taken" in check.stderr, check)
 
 
+def the_later_of_two_copies_wins():
+    """The stale copy has stood in for the missing current one, and so knows the newest view."""
+    with Stores(threads=1) as c:
+        def restart_east(names):
+            c.stop("east")
+            c.configure("east", names)
+            c.start("east")
+            c.wait_admin("east")
+
+        c.add_group("g", "--store", c.path("east", "a"))
+        c.serve_at("west")
+        restart_east("b")
+        c.serve_at("east")
+        c.stop("west")
+        c.at_primary("g", "write 1M 3M")  # its store then takes longer to open
+        c.write("g")
+        path = c.path("east", "b")
+        os.rename(path, path + "-away")
+        restart_east("ab")
+        c.start("west")
+        wait_for("the stale copy has a view", 60, lambda: c.group("east", "g")["role"] == "secondary")
+        wait_for("the quorum is complete", 60, lambda: c.run("east", "group", "create", "other")[0] == 0)
+        os.rename(path + "-away", path)
+        restart_east("ab")
+        expect("the current copy is used", c.placement("east")["g"] == "b", c.placement("east"))
+        c.serve_at("east")
+
+
 def a_store_is_missing_then_stale():
     with Stores(io={"west": "libaio"}, threads=1) as c:
         c.one_group_per_store()
@@ -218,4 +246,5 @@ def a_failed_store_takes_only_its_groups():
 
 if __name__ == "__main__":
     sys.exit(main(groups_spread_and_commands_reach_them, a_site_grows_from_one_store, a_store_is_missing_then_stale,
-                  a_failed_store_takes_only_its_groups, an_incremental_import_finds_its_base))
+                  a_failed_store_takes_only_its_groups, an_incremental_import_finds_its_base,
+                  the_later_of_two_copies_wins))

@@ -137,7 +137,7 @@ static int force(struct app_group *g, Adm__Failover *m)
 		return 0;
 	if (failed_with("permission"))
 		COPY(failure.hint,
-		     "Pass a certificate with the admin role in --admin-cert and --admin-key.");
+		     "Pass a certificate with the admin role in --admin-cert and --admin-key. The command then names the options that accept the loss.");
 	return -1;
 }
 
