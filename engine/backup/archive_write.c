@@ -558,7 +558,9 @@ static int opened(struct archive_write *w, const char *name)
 {
 	if (w->opened.rc < 0)
 		snprintf(w->text, sizeof(w->text), "cannot open snapshot %s@%s: %s", w->spec.group,
-			 name, err_text(w->opened.rc));
+			 name,
+			 w->opened.rc == -ERR_NOT_FOUND ? "its data is not at this site"
+							: err_text(w->opened.rc));
 	return w->opened.rc;
 }
 

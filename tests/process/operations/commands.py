@@ -35,7 +35,7 @@ def pick_snapshot(run, group):
 def settled_snapshot(run, group):
     """A snapshot that all sites have, so that a failover cannot hide it from a command."""
     name = pick_snapshot(run, group)
-    lists = [run.snapshots(site, group) or {} for site in run.cluster.sites]
+    lists = [run.snapshots(site, group, without=("making", "missing")) or {} for site in run.cluster.sites]
     return name if name and all(s.get(name) == group.snapshots[name].uuid for s in lists) else None
 
 

@@ -98,7 +98,7 @@ class Run:
                 raise Failed(f"{' '.join(args)}: {self.last}")
             self.repeated = True
 
-    def snapshots(self, site, group):
+    def snapshots(self, site, group, without=()):
         """Names and UUIDs, without those that the engine manages itself; None if the site does not tell."""
         code, document = self.ask(site, "snapshot", "list", group.name)
         if code:
@@ -107,7 +107,7 @@ class Run:
                   if "branch" not in s["flags"] and not s["name"].startswith(("ship-", "verify-", "auto-", "drill-"))]
         if len({s["name"] for s in listed}) < len(listed):
             raise Failed(f"{site} has snapshots of {group.name} with the same name: {listed}")
-        return {s["name"]: s["uuid"] for s in listed}
+        return {s["name"]: s["uuid"] for s in listed if not set(without) & set(s["flags"])}
 
     def read_snapshot(self, sites, group, name, uuid, volumes):
         """The image of a snapshot, from the first of `sites` that has it."""
