@@ -258,6 +258,10 @@ void earlier_progress(struct group *g)
 		return;
 	}
 	if (e->follower != NULL) {
+		if (store_room(g->c->store) == STORE_ROOM_LITTLE)
+			log_warn(g->c->env->log, "volume",
+				 "cannot copy snapshot %s@%s to this site: the store is almost full",
+				 g->name, e->want.s.name);
 		e->copy_at.v = now_of(g) + RETRY_MAX_MS * MS_NS; /* or until the next session */
 		snapshot_sync_rescan(g);
 	}
