@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 app_deps = [repository_dep, ctl_common_dep, dep_yaml, dependency('libnbd', include_type: sys)]
 app_driver_lib = static_library('ts_app_driver',
-  files('driver.c', '../csi/call.c', '../csi/config.c', '../csi/id.c', '../csi/storage_class.c', '../csi/system.c'),
+  files('driver.c'), link_with: csi_common_lib,
   c_args: csi_c_args, dependencies: app_deps)
 app_parsing_sources = files('archive.c', 'document.c', 'mapping.c', 'object.c', 'pod_exec.c')
 app_lib = static_library('ts_app', app_parsing_sources,
