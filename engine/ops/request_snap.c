@@ -582,7 +582,7 @@ static int clone_group(struct conductor_request *r, struct group *g)
 
 	if (rc != 0 || s->phase == REQ_ASKED)
 		return rc;
-	rc = room_check_clone(r);
+	rc = s->again.v == 0 ? room_check_clone(r) : 0; /* a proposal cannot be withdrawn */
 	if (rc < 0)
 		return rc;
 	if (uuid_is_nil(&s->uuid))

@@ -153,6 +153,24 @@ def stated_shortfall_is_what_the_resync_needs():
         c.rejoins()
 
 
+def clone_is_not_refused_after_it_was_proposed():
+    with Store(128) as c, concurrent.futures.ThreadPoolExecutor() as pool:
+        c.create_local()
+        c.snapshot("east", "base")
+        c.df("east")
+        for member in ("west", "witness"):
+            c.freeze(member)
+        clone = pool.submit(c.run, "east", "clone", "pg@base", "copy", "--local", "--timeout", "60s")
+        c.fill("east")
+        concurrent.futures.wait([clone], 0.5)  # it sees the full store
+        wait_for("the filler is deleted", 30, lambda: c.run("east", "volume", "delete", "pg/filler")[0] == 0)
+        for member in ("west", "witness"):
+            c.thaw(member)
+        rc, answer = clone.result()
+        wait_for("the quorum works", 60, lambda: c.run("east", "group", "create", "later")[0] == 0)
+        expect("a refused clone leaves no group", rc == 0 or not c.group("east", "copy"), answer)
+
+
 def resync_in_place_needs_no_extra_space():
     with Store(512) as c:
         c.diverge(35, 100)
@@ -362,4 +380,5 @@ if __name__ == "__main__":
                   full_secondary_limits_a_group_that_requires_it, full_secondary_rejoins_after_a_trim_and_can_take_over,
                   idle_groups_take_little_space, zeroes_without_holes_are_reserved_or_refused,
                   resync_after_a_shortage_keeps_sharing_blocks_with_snapshots,
+                  clone_is_not_refused_after_it_was_proposed,
                   scattered_free_blocks_are_reused, thick_volume_is_always_writable, quota_and_overcommit_limit_apply))
