@@ -54,8 +54,11 @@ def broken_connections_leak_nothing():
             with socket.socket(socket.AF_UNIX) as s:
                 s.connect(f"{csi.dir}/csi.sock")
                 s.sendall(data)
-        for _ in range(100):
-            csi.channel.unary_unary(DELETE).future(b"\x0a\x01x").cancel()
+        # This client can reset a stream before it has opened it, which in HTTP/2 ends the connection.
+        with grpc.insecure_channel(csi.target, [("grpc.use_local_subchannel_pool", 1)]) as own:
+            own.unary_unary(DELETE)(b"\x0a\x01x", timeout=60)
+            for _ in range(100):
+                own.unary_unary(DELETE).future(b"\x0a\x01x").cancel()
         expect("a burst of calls is served", all(f().ready.value for f in [csi.begin("Probe") for _ in range(500)]))
         wait_for("all is released", 30,
                  lambda: descriptors() <= before and process_status(csi.process.pid, "Threads") == 1)
