@@ -52,6 +52,7 @@ class Side(ControlPlane):
                     item("v1", "Secret", "twinshore-app-key", stringData={"key": self.bed.key}))
         classes = {"twinshore-sync": {"replication": "sync", "pool": "main", "primary": homes["main"]},
                    "single": {"replication": "none", "pool": "main"},
+                   "streamed": {"replication": "async", "pool": "far"},
                    "shipped": {"replication": "async", "pool": "far", "mode": "snapshot", "every": "5s"}}
         values = {"cluster": self.name, "snapshots": {"enabled": True},
                   "agent": {"enabled": True, "standby": self.name in self.bed.standbys},
@@ -164,7 +165,8 @@ def serve(build):
         bed.start()
         print(f"export KUBECONFIG={bed.kubeconfig} PATH={os.path.dirname(bed.twinshore)}:"
               f"{os.path.dirname(bed.a.processes['etcd'].args[0])}:$PATH")
-        print("Contexts: a, b. StorageClasses: twinshore-sync, shipped, single. No pod can run, so pass --no-wait.")
+        print("Contexts: a, b. StorageClasses: twinshore-sync, streamed, shipped, single.")
+        print("No pod can run, so pass --no-wait.")
         for side in (bed.a, bed.b):
             print(f"cluster {side.name}: API server pid {side.processes['kube-apiserver'].pid}, "
                   f"agent pid {bed.enter_context(side.agent()).pid}, log {side.dir}/agent.log")

@@ -29,7 +29,7 @@ class Shop:
 
     def __init__(self, bed, storage_class="twinshore-sync"):
         self.bed, self.name = bed, f"shop-{secrets.token_hex(3)}"
-        self.pool = bed.pools["far" if storage_class == "shipped" else "main"]
+        self.pool = bed.pools["far" if storage_class in ("shipped", "streamed") else "main"]
         self.volume = bed.a.provision(self.name, "data-db-0", storage_class)
         self.group, self.node_port = self.volume.split("/")[0], None
         if storage_class == "twinshore-sync":

@@ -16,6 +16,7 @@ import threading
 from app_bed import Bed, item, until
 from app_shop import RBAC, Shop, settings, template, workload
 from bed_images import tool, write
+from deployment import claim
 from fake_kubelet import NODE, fake_kubelet
 from machine import outcome
 from s3_server import Minio
@@ -211,6 +212,25 @@ def a_partial_capture_names_what_is_missing(bed):
     shop.expect_running(b, 1)
 
 
+def claims_bound_after_the_capture_keep_their_data(bed):
+    a, b, shop = bed.a, bed.b, Shop(bed)
+    a.provision(shop.name, "data-db-7")
+    a.create(shop.name, claim("pending", "4Mi", storageClassName=shop.name))
+    a.app("protect", shop.name, "--exclude=pvc/data-db-7")
+    for side in (a, b):
+        side.apply({**side.read("default", "storageclass/twinshore-sync"), "metadata": {"name": shop.name}})
+    late = {"pending": a.handle(shop.name, "pending"), "data-db-1": a.provision(shop.name, "data-db-1")}
+    expect("both are written", all(shop.io("write -P 9 0 64k", volume) for volume in late.values()))
+    shop.pool.ctl("east", "snapshot", "create", shop.group, "--name=late")
+    b.app("restore", shop.name, "--snapshot=late", f"--as={shop.name}-copy")
+    b.app("failover", shop.name)
+    for namespace, name in itertools.product((shop.name, f"{shop.name}-copy"), late):
+        expect(f"{namespace}/{name} has its data", shop.io("read -P 9 0 64k", b.handle(namespace, name)))
+    expect("an excluded claim stays excluded", not b.read(shop.name, "pvc/data-db-7"))
+    a.app("relocate", shop.name, "--from-context=b", "--overwrite")
+    expect("the volumes are the same", {name: a.handle(shop.name, name) for name in late} == late)
+
+
 def a_selector_includes_what_is_referred_to(bed):
     a, shop = bed.a, Shop(bed)
     a.create(shop.name, settings("mounted", "1"), workload(
@@ -314,6 +334,19 @@ def a_distant_failover_states_its_loss(bed):
     shop.expect_running(a, 3)
 
 
+def a_streaming_application_relocates(bed):
+    a, b, shop = bed.a, bed.b, Shop(bed, "streamed")
+    a.app("protect", shop.name)
+    until("the capture has arrived", lambda: "app/checked" in labels(shop, "south"))
+    expect("a drill passes", b.app("drill", shop.name)["passed"])
+    shop.set_version(a, 2)
+    b.app("relocate", shop.name, "--from-context=a")
+    shop.expect_running(b, 2)
+    shop.set_version(b, 3)
+    a.app("relocate", shop.name, "--from-context=b")
+    shop.expect_running(a, 3)
+
+
 def hooks_surround_the_snapshot(bed):
     a, shop, calls, both = bed.a, Shop(bed), [], threading.Barrier(2, timeout=120)
 
@@ -348,6 +381,13 @@ def hooks_surround_the_snapshot(bed):
         process.wait()
         with a.agent():
             until("the agent thaws after a crash", lambda: calls.count("thaw") == 4 and "app/hooks" not in labels(shop))
+        released = threading.Event()
+        kubelet.run = lambda pod, command: None if pod == "p1" or released.wait(120) else "not released"
+        a.patch(f"/api/v1/namespaces/{shop.name}/pods/p0",
+                metadata={"annotations": {"app.twinshore/hook-timeout": "1s"}})
+        a.refuses("hook", "Pod/p0", "snapshot", shop.name)
+        released.set()
+        expect("a hook that hangs prevents the snapshot", snapshots(a, shop) == ["one"])
 
 
 def agents_keep_a_standby_and_fail_over(bed):
@@ -393,6 +433,7 @@ def agents_keep_a_standby_and_fail_over(bed):
 SCENES = [hooks_surround_the_snapshot, agents_keep_a_standby_and_fail_over, failover_and_failback,
           cleaning_up_deletes_no_live_data, conflicts_and_wrong_keys_change_nothing, what_a_webhook_refuses_is_retried,
           a_partial_capture_names_what_is_missing, a_selector_includes_what_is_referred_to,
+          claims_bound_after_the_capture_keep_their_data, a_streaming_application_relocates,
           a_stuck_relocation_can_be_reverted, snapshots_and_backups_restore, a_drill_leaves_nothing_behind,
           an_s3_backup_restores_in_another_pool, a_distant_failover_states_its_loss, interrupted_moves_continue,
           interrupted_restores_continue]

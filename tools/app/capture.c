@@ -129,13 +129,18 @@ static int collect(struct app_group *g, const json_t *namespace, json_t *capture
 json_t *capture_collect(struct app_group *g, const json_t *namespace)
 {
 	const Adm__Group *status = group_status(g, g->site);
+	json_t *volumes = status != NULL ? group_list(g, g->site, ADM__OBJECT_KIND__VOLUME) : NULL;
 	json_t *capture;
 
-	if (status == NULL)
+	if (volumes == NULL)
 		return NULL;
 	capture = PACK("{ss ss ss ss ss s{} s[]}", "namespace", text_at(namespace, "metadata.name"),
 		       "cluster", g->cluster->name, "group", g->name, "allow", status->allow,
 		       "class", group_label(g, "csi/class"), "objects", "problems");
+	set_at(capture, "volumes", json_array());
+	FOR_KEYS(name, volumes)
+		if (!equal(name, SLOTS_VOLUME))
+			append_text(at(capture, "volumes"), name);
 	if (collect(g, namespace, capture) < 0)
 		return NULL;
 	set_text(capture, "id", digest_of(serialize(capture), ID_DIGITS));

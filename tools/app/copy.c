@@ -67,11 +67,14 @@ int origin_of_snapshot(struct app_group *g, struct storage_site *site, const cha
 {
 	json_t *snapshots = group_list(g, site, ADM__OBJECT_KIND__SNAPSHOT),
 	       *s = json_object_get(snapshots, name);
+	json_t *live = snapshots != NULL ? group_list(g, site, ADM__OBJECT_KIND__VOLUME) : NULL;
 
 	*ret = (struct origin){g->name, name, number_at(s, "time_ns") / (int64_t)SEC_NS,
 			       site,	g,    at(s, "members")};
-	if (snapshots == NULL)
+	if (live == NULL)
 		return -1;
+	/* A snapshot does not list the labels of its volumes. */
+	json_object_update_existing(ret->volumes, live);
 	if (!json_is_true(at(s, "ready")))
 		return fail_hint("not_found",
 				 format("'twinshore app status %s' lists the snapshots.",

@@ -6,8 +6,8 @@ app_driver_lib = static_library('ts_app_driver',
 app_parsing_sources = files('archive.c', 'document.c', 'mapping.c', 'object.c', 'pod_exec.c')
 app_lib = static_library('ts_app', app_parsing_sources,
   files('apply.c', 'capture.c', 'cluster.c', 'converge.c', 'copy.c', 'drill.c', 'group.c', 'heartbeat.c', 'hooks.c',
-        'inventory.c', 'kube.c', 'kubeconfig.c', 'move.c', 'plan.c', 'promotion.c', 'protection.c', 'recovery.c',
-        'restore.c', 'scope.c', 'selection.c', 'settings.c', 'slots.c', 'snapshot.c', 'watch.c', 'workloads.c'),
+        'inventory.c', 'kube.c', 'kubeconfig.c', 'late_claims.c', 'move.c', 'plan.c', 'promotion.c', 'protection.c',
+        'recovery.c', 'restore.c', 'scope.c', 'selection.c', 'settings.c', 'slots.c', 'snapshot.c', 'watch.c', 'workloads.c'),
   c_args: admin_c_args, link_with: app_driver_lib, dependencies: app_deps)
 app_dep = declare_dependency(link_with: app_lib, dependencies: app_deps)
 app_exe = executable('twinshore-app',

@@ -208,6 +208,9 @@ static void guard_volume(const struct plan *p, const json_t *volume, json_t *pat
 
 	if (!p->stopped && (!bound || is_terminating(claim)))
 		drop_at(patch, "spec", "persistentVolumeReclaimPolicy");
+	/* The source is immutable, and a rebuilt one (late_claims.c) lacks the original's details. */
+	if (at(patch, "spec.csi.volumeHandle") == NULL)
+		drop_at(patch, "spec", "csi");
 	if (is_set(uid) && (!bound || at(patch, "spec.claimRef") != NULL)) {
 		set_at(patch, "spec.claimRef.uid", json_null());
 		set_at(patch, "spec.claimRef.resourceVersion", json_null());

@@ -10,6 +10,7 @@
 #include "tools/app/recovery.h"
 
 #include "tools/app/driver.h"
+#include "tools/app/late_claims.h"
 
 struct app_group *recovery_find(struct recovery *r)
 {
@@ -46,6 +47,7 @@ int recovery_plan(struct recovery *r, json_t *capture, json_t *volumes)
 	if (capture == NULL || volumes == NULL)
 		return -1;
 	cluster_progress(p->cluster, "checking for conflicts");
+	late_claims_add(capture, volumes, p->cluster->driver);
 	if (plan_load(p, capture) < 0)
 		return -1;
 	plan_match_volumes(p, volumes);
