@@ -11,7 +11,7 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
-#include "engine/store/core/store_parts.h"
+#include "engine/store/state/store_parts.h"
 #include "tests/fault/every.h"
 #include "tests/unit/store/check_bench.h"
 #include "tests/unit/store/snapshot_bench.h"

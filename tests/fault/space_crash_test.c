@@ -10,9 +10,9 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
-#include "engine/store/core/store_state.h"
 #include "engine/store/journal/journal_state.h"
-#include "engine/store/replica/replica_state.h"
+#include "engine/store/state/replica_state.h"
+#include "engine/store/state/store_state.h"
 #include "tests/fault/every.h"
 #include "tests/unit/store/check_bench.h"
 #include "tests/unit/store/snapshot_bench.h"

@@ -35,16 +35,19 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/base/seeded_bug.h"
-#include "engine/store/destage/beside.h"
+#include "engine/store/state/beside.h"
 #include "engine/store/common/breath.h"
 #include "engine/store/map/map_edit.h"
-#include "engine/store/snapshot/past.h"
 #include "engine/store/checkpoint/root_codec.h"
 #include "engine/store/snapshot/snapshot_state.h"
 #include "engine/store/space/space_blocks.h"
 #include "engine/store/common/stall.h"
-#include "engine/store/core/store_state.h"
+#include "engine/store/state/store_state.h"
 #include "engine/store/space/table.h"
+#include "engine/store/checkpoint/tables.h"
+#include "engine/store/replica/import.h"
+#include "engine/store/replica/replica_fold.h"
+#include "engine/store/snapshot/past_state.h"
 
 #define BIT_FLUSH (1u << 16)
 #define BIT_SUPER (1u << 17)
@@ -85,7 +88,7 @@ struct checkpoint {
 	struct list_link *twin; /* K9: of the map pages written, the last one that was copied */
 	bool twinning;		/* stealing: no page is taken */
 	struct table tables[TABLE_COUNT];
-	uint64_t seq; /* durable */
+	struct checkpoint_progress *progress;
 	uint64_t root_address, root_crc;
 	struct disk_req flush;
 	struct stall flush_stall;
@@ -131,6 +134,8 @@ int checkpoint_open(struct store *s, struct checkpoint **ret_checkpoint)
 	if (cp == NULL)
 		return -ERR_NOMEM;
 	cp->s = s;
+	cp->progress = &s->progress;
+	cp->progress->op = &cp->op;
 	op_init(&cp->op, s->env->ready, checkpoint_step);
 	rc = page_writer_init(&cp->writer, beside_own(s->beside), &cp->op, 0);
 	if (rc == 0)
@@ -188,16 +193,6 @@ bool checkpoint_is_idle(const struct checkpoint *cp)
 	return cp->phase == CHECKPOINT_IDLE;
 }
 
-uint64_t checkpoint_seq(const struct checkpoint *cp)
-{
-	return cp->seq;
-}
-
-uint64_t checkpoint_capture_seq(const struct checkpoint *cp)
-{
-	return cp->seq + (cp->phase >= CHECKPOINT_TWINS ? 2 : 1);
-}
-
 struct table *checkpoint_table(struct checkpoint *cp, uint32_t index)
 {
 	return &cp->tables[index];
@@ -205,7 +200,7 @@ struct table *checkpoint_table(struct checkpoint *cp, uint32_t index)
 
 void checkpoint_set_durable(struct checkpoint *cp, uint64_t seq, uint64_t root_address)
 {
-	cp->seq = seq;
+	cp->progress->seq = seq;
 	cp->root_address = root_address;
 	cp->s->cache->seq = seq + 1;
 }
@@ -233,11 +228,6 @@ void checkpoint_replica_gone(struct checkpoint *cp, const struct replica *r)
 	for (uint32_t i = 0; i < cp->root_count; i++)
 		if (cp->roots[i].r == r)
 			cp->roots[i].r = NULL;
-}
-
-void checkpoint_wake(struct checkpoint *cp)
-{
-	op_wake(&cp->op);
 }
 
 /* May one more page be put?  False: wait: a slot of the writer, or our next turn.  K8 */
@@ -294,6 +284,7 @@ static void move(struct checkpoint *cp, enum checkpoint_phase to)
 {
 	assert(to == cp->phase + 1 || to == CHECKPOINT_IDLE);
 	cp->phase = to;
+	cp->progress->captured = to >= CHECKPOINT_TWINS;
 }
 
 /* Dirty pages of all levels: 0 when they are on their way, or on the disk where K6 asks for it. */
@@ -414,11 +405,11 @@ static void finish(struct checkpoint *cp, int rc)
 	struct completion *done = cp->done;
 
 	if (rc == 0 && whole) {
-		cp->seq++;
+		cp->progress->seq++;
 		s->labels.enabled =
 			(supers_content(s->supers)->incompat & STORE_INCOMPAT_LABELS) != 0;
 		space_durable(s->space); /* K4 */
-		s->cache->seq = cp->seq + 1;
+		s->cache->seq = cp->progress->seq + 1;
 		counter_add(s->env->counters, CTR_CHECKPOINTS, 1);
 		tell_replicas(cp);
 	}
@@ -715,7 +706,7 @@ static int step_tables(struct checkpoint *cp)
 				space_refs_encode(sp, cp->at, (struct disk_refs *)(void *)cp->page);
 			else
 				content_encode(cp, cp->table, cp->at);
-			table_put(t, 0, cp->at, cp->page, cp->seq + 1, &cp->s->uuid, &cp->writer);
+			table_put(t, 0, cp->at, cp->page, cp->progress->seq + 1, &cp->s->uuid, &cp->writer);
 			put_twin(cp, t->pages[0][cp->at].ref.address, cp->page);
 		}
 	}
@@ -736,7 +727,7 @@ static int step_index(struct checkpoint *cp)
 					return 1; /* wait: see may_put */
 				table_index_encode(t, cp->level, cp->at,
 						   (struct disk_table_index *)(void *)cp->page);
-				table_put(t, cp->level, cp->at, cp->page, cp->seq + 1, &cp->s->uuid,
+				table_put(t, cp->level, cp->at, cp->page, cp->progress->seq + 1, &cp->s->uuid,
 					  &cp->writer);
 				put_twin(cp, t->pages[cp->level][cp->at].ref.address, cp->page);
 			}
@@ -747,7 +738,7 @@ static int step_index(struct checkpoint *cp)
 
 uint32_t checkpoint_stalled(struct checkpoint *cp)
 {
-	return stall_look(&cp->flush_stall, (cp->op.waits & BIT_FLUSH) != 0, cp->seq);
+	return stall_look(&cp->flush_stall, (cp->op.waits & BIT_FLUSH) != 0, cp->progress->seq);
 }
 
 /* All pages have reached the disk: flush, with every home write before.  K2 */
@@ -776,7 +767,7 @@ static int step_root(struct checkpoint *cp)
 	if (!page_writer_room(&cp->writer) || !page_writer_room(&cp->twins))
 		return 1; /* wait: a slot of the writer */
 	memset(root, 0, sizeof(*root));
-	root->seq = cp->seq + 1;
+	root->seq = cp->progress->seq + 1;
 	root->segment_count = space_segment_count(cp->s->space);
 	root->segments = table_root(&cp->tables[TABLE_SEGMENTS], (uint32_t)root->segment_count);
 	root->bitmaps = table_root(&cp->tables[TABLE_BITMAPS], 0);
@@ -787,7 +778,7 @@ static int step_root(struct checkpoint *cp)
 	root->snapshot_volumes =
 		table_root(&cp->tables[TABLE_SNAPSHOT_VOLUMES], cp->snap_volume_entries);
 	root->labels = table_root(&cp->tables[TABLE_LABELS], 0);
-	cp->root_crc = page_seal(root, &name, cp->seq + 1, &cp->s->uuid);
+	cp->root_crc = page_seal(root, &name, cp->progress->seq + 1, &cp->s->uuid);
 	page_writer_put(&cp->writer, cp->root_address, root);
 	page_writer_push(&cp->writer);
 	put_twin(cp, cp->root_address, root);
@@ -801,7 +792,7 @@ static void write_super(struct checkpoint *cp)
 
 	next.root_address = cp->root_address;
 	next.root_crc = cp->root_crc;
-	next.root_seq = cp->seq + 1;
+	next.root_seq = cp->progress->seq + 1;
 	next.incompat |= STORE_INCOMPAT_SHARING;
 	next.incompat |= cp->snap_entries > 0 ? STORE_INCOMPAT_SNAPSHOTS : 0;
 	next.incompat |= cp->any_past ? STORE_INCOMPAT_PAST : 0;

@@ -6,9 +6,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-struct store;
-struct stall_watch;
-
 /* What is looked at: whether something is in flight, and how many have ended so far. */
 struct stall {
 	uint64_t ended;
@@ -23,9 +20,5 @@ static inline uint32_t stall_look(struct stall *st, bool busy, uint64_t ended)
 	st->busy = busy;
 	return st->looks;
 }
-
-/* From when the store is ready to its end; store_opts.disk_stall_ms of 0: none. -ERR_NOMEM. */
-int stall_watch_open(struct store *s, struct stall_watch **ret);
-void stall_watch_close(struct stall_watch **w);
 
 #endif

@@ -12,7 +12,8 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/store/checkpoint/checkpoint.h"
-#include "engine/store/core/store_state.h"
+#include "engine/store/state/store_state.h"
+#include "engine/store/core/core.h"
 
 #define SEGMENTS_WANTED 256u
 #define JOURNAL_PERCENT_DEFAULT 25u

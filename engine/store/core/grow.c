@@ -180,14 +180,14 @@ static int phase_step(struct growing *g)
 		g->phase = GROWING_TURN;
 		g->turn.turn = growing_turn;
 		completion_arm(&g->part, &g->op, WAIT_PART);
-		fold_want_turn(s->fold, &g->turn);
+		fold_want_turn(&s->fold_queue, &g->turn);
 		return 1; /* wait: no checkpoint is under way */
 	case GROWING_TURN:
 		if (g->part.rc < 0)
 			return g->part.rc;
 		g->phase = GROWING_CHECKPOINT;
 		completion_arm(&g->part, &g->op, WAIT_PART);
-		fold_want_checkpoint(s->fold, &g->part);
+		fold_want_checkpoint(&s->fold_queue, &g->part);
 		return 1; /* wait: GR2 */
 	case GROWING_CHECKPOINT:
 		return g->part.rc < 0 ? g->part.rc : 2;
@@ -290,5 +290,5 @@ static void growing_end(struct growing *g, int rc)
 					  : err_text(rc));
 	if (g->closer != NULL)
 		op_wake(g->closer);
-	fold_kick(s->fold);
+	fold_kick(&s->fold_queue);
 }

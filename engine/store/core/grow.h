@@ -3,7 +3,7 @@
 #ifndef TS_STORE_GROW_H
 #define TS_STORE_GROW_H
 
-#include "engine/store/core/store_state.h"
+#include "engine/store/state/store_state.h"
 
 /* The store fails or closes: end it soon. */
 void growing_stop(struct store *s);

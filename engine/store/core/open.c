@@ -20,13 +20,17 @@
 #include "engine/store/destage/fold.h"
 #include "engine/store/space/leaks.h"
 #include "engine/store/map/map_edit.h"
-#include "engine/store/snapshot/past.h"
+#include "engine/store/destage/past.h"
 #include "engine/store/checkpoint/root_codec.h"
 #include "engine/store/snapshot/snapshot_state.h"
 #include "engine/store/common/stall.h"
-#include "engine/store/core/store_state.h"
+#include "engine/store/state/store_state.h"
 #include "engine/store/space/table.h"
 #include "engine/store/scrub/twins.h"
+#include "engine/store/core/core.h"
+#include "engine/store/checkpoint/tables.h"
+#include "engine/store/replica/replica_fold.h"
+#include "engine/store/snapshot/past_state.h"
 
 #define INCARNATION_STEP_MAX (1u << 24)
 
@@ -179,7 +183,7 @@ static void opening_end(struct store_opening *o, int rc)
 	if (rc == 0) {
 		s->ready = true;
 		usage_refresh(s);
-		fold_kick(s->fold);
+		fold_kick(&s->fold_queue);
 		past_kick(s->past);
 	} else {
 		*ret = NULL;

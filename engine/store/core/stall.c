@@ -22,7 +22,9 @@
 #include "engine/base/seeded_bug.h"
 #include "engine/port/clock.h"
 #include "engine/store/checkpoint/checkpoint.h"
-#include "engine/store/core/store_state.h"
+#include "engine/store/state/store_state.h"
+#include "engine/store/core/core.h"
+#include "engine/store/replica/replica_fold.h"
 
 #define LOOKS 8u
 #define READ_LOOKS (4 * LOOKS)

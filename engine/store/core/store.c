@@ -19,56 +19,67 @@
 #include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/port/clock.h"
-#include "engine/store/destage/beside.h"
+#include "engine/store/state/beside.h"
 #include "engine/store/checkpoint/checkpoint.h"
 #include "engine/store/destage/fold.h"
 #include "engine/store/core/grow.h"
 #include "engine/store/replica/import.h"
 #include "engine/store/map/map_edit.h"
 #include "engine/store/destage/merge.h"
-#include "engine/store/snapshot/past.h"
+#include "engine/store/destage/past.h"
 #include "engine/store/record.h"
-#include "engine/store/scrub/rewrite.h"
+#include "engine/store/repair/rewrite.h"
 #include "engine/store/scrub.h"
 #include "engine/store/snapshot/snapshot_state.h"
 #include "engine/store/common/stall.h"
-#include "engine/store/core/store_state.h"
+#include "engine/store/state/store_state.h"
 #include "engine/store/scrub/twins.h"
+#include "engine/store/core/core.h"
+#include "engine/store/replica/replica_fold.h"
+#include "engine/store/snapshot/past_state.h"
+#include "engine/store/state/replica_state.h"
 
 #define MEMORY_DEFAULT (256ull << 20)
 #define MEMORY_MIN (8ull << 20)
 #define INDEX_ENTRY_BYTES 56u /* entry and its share of the buckets */
-#define INDEX_ENTRIES_MIN 4096u
 #define DATA_PER_MAP_BYTE 512u
-#define RECORDS_MAX 512u
-#define WAITS_STEP 16u
-#define GIVE_NS_MAX (5 * SEC_NS) /* a reader may hold what was given up for longer */
 
 static void failed_from_supers(void *ctx, int rc, const char *what);
 
-void waits_add(struct waits *w, struct completion *done)
-{
-	if (w->count == w->max) {
-		struct completion **more =
-			realloc(w->done, (w->max + WAITS_STEP) * sizeof(struct completion *));
+/* --- events from lower modules --- */
 
-		if (more == NULL) {
-			completion_fire(done, -ERR_NOMEM);
-			return;
-		}
-		w->done = more;
-		w->max += WAITS_STEP;
-	}
-	w->done[w->count++] = done;
+static void on_failed(struct store *s)
+{
+	LIST_FOR_EACH(link, &s->entries)
+		replica_store_failed(container_of(link, struct replica_entry, link)->r);
+	if (s->fold != NULL)
+		fold_kick(&s->fold_queue);
+	if (s->past != NULL)
+		past_kick(s->past);
+	if (s->checkpoint != NULL)
+		checkpoint_wake(&s->progress);
+	growing_stop(s);
+	store_imports_go(s);
 }
 
-void waits_fire_all(struct waits *w, int rc)
+static void on_replica_removed(struct store *s, struct replica_entry *e)
 {
-	uint32_t n = w->count;
+	ledger_settle(e->r, (struct lsn){UINT64_MAX});
+	fold_replica_gone(s->fold, e);
+}
 
-	w->count = 0;
-	for (uint32_t i = 0; i < n; i++)
-		completion_fire(w->done[i], rc);
+static void on_replica_forgotten(struct store *s, const struct replica *r)
+{
+	checkpoint_replica_gone(s->checkpoint, r);
+}
+
+static const struct store_events events = {.failed = on_failed,
+					   .replica_removed = on_replica_removed,
+					   .replica_forgotten = on_replica_forgotten};
+
+static void store_page_suspect(struct store *s, uint64_t address)
+{
+	twins_suspect(s->twins, address);
 }
 
 /* --- life --- */
@@ -86,6 +97,7 @@ int store_create(struct env *env, struct disk *disk, const struct store_opts *op
 
 	if (s == NULL)
 		return -ERR_NOMEM;
+	s->events = &events;
 	s->env = env;
 	s->disk = disk;
 	s->opts = *opts;
@@ -132,6 +144,8 @@ int store_create_parts(struct store *s)
 	memory = s->opts.memory_bytes > memory + MEMORY_MIN ? s->opts.memory_bytes - memory
 							    : MEMORY_MIN;
 	s->index_max = (uint32_t)(memory / 8 / INDEX_ENTRY_BYTES);
+	co.page_suspect = store_page_suspect;
+	co.page_lost = repair_page_lost;
 	co.space = s->space;
 	co.store = s->uuid;
 	co.disk_bytes = super_disk_bytes(super);
@@ -143,7 +157,7 @@ int store_create_parts(struct store *s)
 	if (rc == 0)
 		rc = write_cache_open(memory / 4 * 3 - maps, &s->write_cache);
 	if (rc == 0)
-		rc = record_pool_open(RECORDS_MAX, &s->records);
+		rc = record_pool_open(store_records_max(s), &s->records);
 	if (rc == 0)
 		rc = beside_open(s, &s->beside);
 	if (rc == 0)
@@ -259,7 +273,7 @@ static void closing_step(struct op *op)
 		if (s->failed || s->opts.read_only)
 			completion_fire(&c->part, 0);
 		else
-			fold_want_checkpoint(s->fold, &c->part);
+			fold_want_checkpoint(&s->fold_queue, &c->part);
 		return; /* wait: the checkpoint */
 	case CLOSE_CHECKPOINT:
 		c->rc = c->part.rc;
@@ -296,51 +310,9 @@ void store_close(struct store **sp, struct completion *done)
 
 /* --- failure --- */
 
-void store_fail(struct store *s, int rc, const char *what)
-{
-	if (s->failed)
-		return; /* ST1 */
-	s->failed = true;
-	s->fail_rc = rc;
-	log_error(
-		s->env->log, "store",
-		"%s on %s failed: %s; the store is offline; repair the disk and restart the daemon",
-		what, s->disk->name, err_text(rc));
-	if (s->failure_watch != NULL) {
-		struct completion *c = s->failure_watch;
-
-		s->failure_watch = NULL;
-		completion_fire(c, -ERR_FAILED);
-	}
-	LIST_FOR_EACH(link, &s->entries)
-		replica_store_failed(container_of(link, struct replica_entry, link)->r);
-	if (s->fold != NULL)
-		fold_kick(s->fold);
-	if (s->past != NULL)
-		past_kick(s->past);
-	if (s->checkpoint != NULL)
-		checkpoint_wake(s->checkpoint);
-	growing_stop(s);
-	store_imports_go(s);
-}
-
 static void failed_from_supers(void *ctx, int rc, const char *what)
 {
 	store_fail(ctx, rc, what);
-}
-
-bool store_is_failed(const struct store *s)
-{
-	return s->failed;
-}
-
-void store_watch_failure(struct store *s, struct completion *c)
-{
-	assert(c == NULL || s->failure_watch == NULL);
-	if (c != NULL && s->failed)
-		completion_fire(c, -ERR_FAILED);
-	else
-		s->failure_watch = c;
 }
 
 void store_status(const struct store *s, struct store_status *ret)
@@ -363,7 +335,7 @@ void store_status(const struct store *s, struct store_status *ret)
 		ret->index_entries_max += index_max(x);
 	}
 	ret->recovery_read_bytes = s->recovery_read_bytes;
-	ret->checkpoint_seq = checkpoint_seq(s->checkpoint);
+	ret->checkpoint_seq = checkpoint_seq(&s->progress);
 	ret->shares = !list_empty(&s->ghosts);
 	LIST_FOR_EACH(link, &s->entries) {
 		const struct replica_snaps *n =
@@ -372,39 +344,6 @@ void store_status(const struct store *s, struct store_status *ret)
 		ret->shares = ret->shares || n->cloned || !list_empty(&n->list);
 	}
 	ret->failed = s->failed;
-}
-
-/* Trees that nobody uses are on their way to be free space: the worker walks them between checkpoints. */
-bool store_gives_back(const struct store *s)
-{
-	LIST_FOR_EACH(link, &s->ghosts)
-		if (!container_of(link, struct ghost, link)->stuck)
-			return true;
-	return false;
-}
-
-bool store_history_give(struct store *s)
-{
-	uint64_t now = clock_now(s->env->clock).v;
-	bool any = false;
-
-	for (struct replica *r = store_first_replica(s); r != NULL; r = store_next_replica(s, r))
-		any = replica_history_give(r) || any;
-	if (any) {
-		s->history_given.v = now;
-		fold_kick(s->fold);
-	}
-	return any || (store_gives_back(s) && now - s->history_given.v < GIVE_NS_MAX);
-}
-
-enum store_room store_room(const struct store *s)
-{
-	uint64_t bytes = super_disk_bytes(supers_content(s->supers));
-	uint64_t free_bytes = store_writable_bytes(s);
-
-	return free_bytes < bytes / 16	? STORE_ROOM_LITTLE
-	       : free_bytes < bytes / 8 ? STORE_ROOM_LOW
-					: STORE_ROOM_OK;
 }
 
 void store_floor_get(const struct store *s, const struct uuid *group, struct store_floor *ret)
@@ -421,246 +360,4 @@ void store_floor_set(struct store *s, const struct uuid *group, const struct sto
 void store_floor_forget(struct store *s, const struct uuid *group)
 {
 	supers_floor_forget(s->supers, group);
-}
-
-/* --- parts, for replicas and journals --- */
-
-struct env *store_env(struct store *s)
-{
-	return s->env;
-}
-
-struct disk *store_disk(struct store *s)
-{
-	return s->disk;
-}
-
-struct disk *store_journal_disk(struct store *s)
-{
-	return beside_front(s->beside);
-}
-
-struct space *store_space(struct store *s)
-{
-	return s->space;
-}
-
-const struct store_opts *store_opts(const struct store *s)
-{
-	return &s->opts;
-}
-
-const struct uuid *store_uuid(const struct store *s)
-{
-	return &s->uuid;
-}
-
-uint32_t store_index_max(const struct store *s)
-{
-	uint32_t shares = s->entry_count + 1 < 2 ? 2 : s->entry_count + 1;
-	uint32_t n = s->index_max / shares;
-
-	return n < INDEX_ENTRIES_MIN ? INDEX_ENTRIES_MIN : n;
-}
-
-uint32_t store_records_max(const struct store *s)
-{
-	return RECORDS_MAX;
-}
-
-struct record_pool *store_record_pool(struct store *s)
-{
-	return s->records;
-}
-
-void store_kick(struct store *s)
-{
-	fold_kick(s->fold);
-}
-
-void store_checkpoint(struct store *s, struct completion *done)
-{
-	fold_want_checkpoint(s->fold, done);
-}
-
-void store_fold_now(struct store *s, struct replica *r, struct completion *done)
-{
-	struct replica_entry *e = store_entry(s, r);
-
-	if (s->failed || e == NULL)
-		completion_fire(done, s->failed ? -ERR_FAILED : -ERR_NOT_FOUND);
-	else if (s->opts.read_only)
-		completion_fire(done, -ERR_READONLY);
-	else if (replica_fold_lsn(r).v >= replica_commit_lsn(r).v && store_gives_back(s))
-		store_checkpoint(s, done); /* who asks for room has it sooner */
-	else if (replica_fold_lsn(r).v >= replica_commit_lsn(r).v)
-		completion_fire(done, 0);
-	else
-		fold_want_fold(s->fold, e, done);
-}
-
-/* --- replicas --- */
-
-struct replica_entry *store_entry(struct store *s, const struct replica *r)
-{
-	struct replica_entry *e = replica_entry(r);
-
-	(void)s;
-	return e == NULL || e->leaving ? NULL : e;
-}
-
-struct replica *store_find_replica(struct store *s, const struct uuid *group, bool staging)
-{
-	LIST_FOR_EACH(link, &s->buckets[uuid_bucket(group)]) {
-		struct replica_entry *e = container_of(link, struct replica_entry, bucket);
-
-		if (!e->leaving && replica_is_staging(e->r) == staging &&
-		    uuid_equal(replica_uuid(e->r), group))
-			return e->r;
-	}
-	return NULL;
-}
-
-uint64_t store_replicas_version(const struct store *s)
-{
-	return s->entries_version;
-}
-
-static int entry_compare(const struct replica_entry *a, const struct replica_entry *b)
-{
-	int c = uuid_compare(replica_uuid(a->r), replica_uuid(b->r));
-
-	return c != 0 ? c : (int)replica_is_staging(a->r) - (int)replica_is_staging(b->r);
-}
-
-/* Before the first that is greater.  ST2 */
-static void entry_insert(struct store *s, struct replica_entry *e)
-{
-	struct list later;
-	struct list_link *link;
-
-	list_init(&later);
-	while ((link = list_last(&s->entries)) != NULL &&
-	       entry_compare(container_of(link, struct replica_entry, link), e) > 0) {
-		list_remove(link);
-		list_push_front(&later, link);
-	}
-	list_push_back(&s->entries, &e->link);
-	while ((link = list_pop_front(&later)) != NULL)
-		list_push_back(&s->entries, link);
-}
-
-void store_add_replica(struct store *s, struct replica *r)
-{
-	struct replica_entry *e = calloc(1, sizeof(*e));
-
-	assert(e != NULL && replica_entry(r) == NULL); /* a few words, control plane */
-	e->r = r;
-	replica_set_entry(r, e);
-	e->folded = e->commit_durable = replica_fold_lsn(r);
-	entry_insert(s, e);
-	list_push_back(&s->buckets[uuid_bucket(replica_uuid(r))], &e->bucket);
-	s->entry_count++;
-	s->entries_version++;
-	s->snapshots_changed = true; /* indices of groups moved */
-	space_set_replicas(s->space, s->entry_count);
-}
-
-void store_resort_replica(struct store *s, struct replica *r)
-{
-	struct replica_entry *e = replica_entry(r);
-
-	list_remove(&e->link);
-	entry_insert(s, e);
-	s->entries_version++;
-	s->snapshots_changed = true;
-}
-
-void store_remove_replica(struct store *s, struct replica *r)
-{
-	struct replica_entry *e = store_entry(s, r);
-
-	if (e == NULL)
-		return;
-	e->leaving = true;
-	ledger_settle(r, (struct lsn){UINT64_MAX});
-	s->entries_version++;
-	fold_replica_gone(s->fold, e);
-}
-
-void store_forget_replica(struct store *s, struct replica *r)
-{
-	struct replica_entry *e = replica_entry(r);
-
-	if (e == NULL)
-		return;
-	store_remove_replica(s, r);
-	checkpoint_replica_gone(s->checkpoint, r);
-	list_remove(&e->link);
-	list_remove(&e->bucket);
-	replica_set_entry(r, NULL);
-	s->entry_count--;
-	s->snapshots_changed = true;
-	space_set_replicas(s->space, s->entry_count);
-	free(e->waits);
-	free(e);
-}
-
-static struct replica *first_from(const struct store *s, struct list_link *link)
-{
-	for (; link != NULL; link = list_next(&s->entries, link)) {
-		struct replica_entry *e = container_of(link, struct replica_entry, link);
-
-		if (!e->leaving)
-			return e->r;
-	}
-	return NULL;
-}
-
-struct replica *store_first_replica(struct store *s)
-{
-	return first_from(s, list_first(&s->entries));
-}
-
-struct replica *store_next_replica(struct store *s, struct replica *r)
-{
-	struct replica_entry *e = replica_entry(r);
-
-	return e == NULL ? NULL : first_from(s, list_next(&s->entries, &e->link));
-}
-
-/* --- maps --- */
-
-void store_page_suspect(struct store *s, uint64_t address)
-{
-	twins_suspect(s->twins, address);
-}
-
-int map_open(struct store *s, const struct volume_root *root, struct map **ret_map)
-{
-	int rc = map_create(s->cache, root, ret_map);
-
-	if (rc == 0)
-		(*ret_map)->store = s;
-	return rc;
-}
-
-void map_free(struct map **m)
-{
-	map_destroy(m);
-}
-
-void map_discard(struct map **mp)
-{
-	struct map *m = *mp;
-
-	*mp = NULL;
-	if (m == NULL)
-		return;
-	m->ghost.map = m;
-	m->ghost.next = 0;
-	if (!SEEDED_BUG(m->store->opts.mutant, STORE_MUTANT_GHOST_AT_ONCE))
-		m->ghost.after = checkpoint_capture_seq(m->store->checkpoint); /* fold F8 */
-	list_push_back(&m->store->ghosts, &m->ghost.link);		       /* ST3 */
-	fold_kick(m->store->fold);
 }

@@ -46,10 +46,12 @@
 #include "engine/store/journal/index.h"
 #include "engine/store/map/map_edit.h"
 #include "engine/store/destage/merge.h"
-#include "engine/store/snapshot/past.h"
-#include "engine/store/scrub/rewrite.h"
+#include "engine/store/destage/past.h"
+#include "engine/store/repair/rewrite.h"
 #include "engine/store/snapshot/snapshot_state.h"
 #include "engine/store/scrub/twins.h"
+#include "engine/store/replica/journal_pool.h"
+#include "engine/store/replica/replica_fold.h"
 
 #define WINDOW_ITEMS_MAX 131072u
 #define WINDOW_ITEMS_MIN 4096u
@@ -83,6 +85,7 @@ enum fold_phase {
 
 struct fold {
 	struct store *s;
+	struct fold_queue *queue;
 	struct op op;
 	enum fold_phase phase, after;
 	struct fold_batch *batch;
@@ -102,12 +105,10 @@ struct fold {
 	uint32_t windows; /* since the last checkpoint */
 	struct uuid last; /* whose turn it was */
 
-	struct waits checkpoint_waits, checkpoint_now;
-	struct list turns;
+	struct waits checkpoint_now;
 	struct completion *stop;
 	bool stopped;	      /* it fired: nothing begins any more */
 	enum store_room room; /* as told last */
-	bool freed;	      /* the next checkpoint frees space */
 };
 
 static void fold_step(struct op *op);
@@ -124,6 +125,12 @@ static void timer_arm(struct fold *f);
 static void timer_arm_at(struct fold *f, struct mono_ns deadline);
 static void past_ended(struct fold *f);
 
+static void phase_set(struct fold *f, enum fold_phase phase)
+{
+	f->phase = phase;
+	f->queue->busy = phase != FOLD_IDLE;
+}
+
 int fold_open(struct store *s, struct fold **ret_fold)
 {
 	struct fold *f = calloc(1, sizeof(*f));
@@ -132,8 +139,10 @@ int fold_open(struct store *s, struct fold **ret_fold)
 	if (f == NULL)
 		return -ERR_NOMEM;
 	f->s = s;
+	f->queue = &s->fold_queue;
+	f->queue->worker = &f->op;
 	op_init(&f->op, s->env->ready, fold_step);
-	list_init(&f->turns);
+	list_init(&f->queue->turns);
 	f->window.items_max = s->index_max < WINDOW_ITEMS_MAX ? s->index_max : WINDOW_ITEMS_MAX;
 	if (f->window.items_max < WINDOW_ITEMS_MIN)
 		f->window.items_max = WINDOW_ITEMS_MIN;
@@ -163,53 +172,10 @@ void fold_close(struct fold **fp)
 	}
 	fold_batch_close(&f->batch);
 	free(f->window.items);
-	free(f->checkpoint_waits.done);
+	free(f->queue->checkpoint_waits.done);
 	free(f->checkpoint_now.done);
+	*f->queue = (struct fold_queue){0};
 	free(f);
-}
-
-void fold_kick(struct fold *f)
-{
-	if (f->phase == FOLD_IDLE)
-		op_wake(&f->op);
-}
-
-void fold_want_checkpoint(struct fold *f, struct completion *done)
-{
-	waits_add(&f->checkpoint_waits, done);
-	op_wake(&f->op);
-}
-
-void fold_want_space(struct fold *f)
-{
-	f->freed = true;
-	fold_kick(f);
-}
-
-void fold_want_fold(struct fold *f, struct replica_entry *e, struct completion *done)
-{
-	if (e->wait_count == e->wait_max) {
-		uint32_t max = e->wait_max + 8;
-		struct fold_wait *more = realloc(e->waits, max * sizeof(*more));
-
-		if (more == NULL) {
-			completion_fire(done, -ERR_NOMEM);
-			return;
-		}
-		e->waits = more;
-		e->wait_max = max;
-	}
-	e->waits[e->wait_count++] =
-		(struct fold_wait){.done = done, .upto = replica_commit_lsn(e->r)};
-	e->retry.v = 0;
-	op_wake(&f->op);
-}
-
-void fold_want_turn(struct fold *f, struct fold_turn *t)
-{
-	list_link_init(&t->link);
-	list_push_back(&f->turns, &t->link);
-	op_wake(&f->op);
 }
 
 static void entry_waits_fire(struct replica_entry *e, int rc)
@@ -241,7 +207,7 @@ static void fail_all(struct fold *f)
 	LIST_FOR_EACH(link, &f->s->entries)
 		entry_waits_fire(container_of(link, struct replica_entry, link), -ERR_FAILED);
 	waits_fire_all(&f->checkpoint_now, -ERR_FAILED);
-	waits_fire_all(&f->checkpoint_waits, -ERR_FAILED);
+	waits_fire_all(&f->queue->checkpoint_waits, -ERR_FAILED);
 	twins_fail(f->s->twins);
 }
 
@@ -249,7 +215,7 @@ static void turns_run(struct fold *f)
 {
 	struct list_link *link;
 
-	while ((link = list_pop_front(&f->turns)) != NULL) {
+	while ((link = list_pop_front(&f->queue->turns)) != NULL) {
 		struct fold_turn *t = container_of(link, struct fold_turn, link);
 
 		t->turn(t);
@@ -265,7 +231,7 @@ static void fold_step(struct op *op)
 		if (f->s->failed && (op->waits & ~BIT_TIMER) == 0) {
 			if (f->r != NULL)
 				window_end(f, -ERR_FAILED);
-			f->phase = FOLD_IDLE;
+			phase_set(f, FOLD_IDLE);
 			fail_all(f);
 		}
 		switch (f->phase) {
@@ -287,7 +253,7 @@ static void fold_step(struct op *op)
 		case FOLD_REWRITE:
 			if ((op->waits & BIT_REWRITE) != 0)
 				return; /* wait: repair.c, twins.c */
-			f->phase = FOLD_IDLE;
+			phase_set(f, FOLD_IDLE);
 			break;
 		case FOLD_PAST:
 			if ((op->waits & BIT_PAST) != 0)
@@ -303,7 +269,7 @@ static void fold_step(struct op *op)
 				waits_check(f);
 				usage_refresh(f->s);
 			}
-			f->phase = f->after;
+			phase_set(f, f->after);
 			break;
 		}
 	}
@@ -326,12 +292,12 @@ static void start_checkpoint(struct fold *f)
 	struct waits now = f->checkpoint_now;
 
 	assert(now.count == 0);
-	f->checkpoint_now = f->checkpoint_waits;
-	f->checkpoint_waits = now;
+	f->checkpoint_now = f->queue->checkpoint_waits;
+	f->queue->checkpoint_waits = now;
 	f->after = f->phase;
-	f->phase = FOLD_CHECKPOINT;
+	phase_set(f, FOLD_CHECKPOINT);
 	f->windows = 0;
-	f->freed = false;
+	f->queue->freed = false;
 	completion_arm(&f->checkpoint_done, &f->op, BIT_CHECKPOINT);
 	checkpoint_run(f->s->checkpoint, &f->checkpoint_done);
 }
@@ -339,14 +305,14 @@ static void start_checkpoint(struct fold *f)
 static void start_steal(struct fold *f)
 {
 	f->after = f->phase;
-	f->phase = FOLD_STEAL;
+	phase_set(f, FOLD_STEAL);
 	completion_arm(&f->checkpoint_done, &f->op, BIT_CHECKPOINT);
 	checkpoint_steal(f->s->checkpoint, &f->checkpoint_done);
 }
 
 static void past_ended(struct fold *f)
 {
-	f->phase = FOLD_IDLE;
+	phase_set(f, FOLD_IDLE);
 	if (too_dirty(f))
 		start_steal(f);
 }
@@ -354,7 +320,7 @@ static void past_ended(struct fold *f)
 static void start_past(struct fold *f)
 {
 	f->past_turns++;
-	f->phase = FOLD_PAST;
+	phase_set(f, FOLD_PAST);
 	completion_arm(&f->past_done, &f->op, BIT_PAST);
 	past_turn(f->s->past, f->batch, &f->past_done);
 }
@@ -422,7 +388,7 @@ static struct replica_entry *entry_next(const struct fold *f)
 /* Is it time, although nobody asked?  Something was folded and its journal is wanted, or all is quiet. */
 static bool checkpoint_due(const struct fold *f, bool more)
 {
-	if (f->windows >= WINDOWS_PER_CHECKPOINT || f->freed)
+	if (f->windows >= WINDOWS_PER_CHECKPOINT || f->queue->freed)
 		return true;
 	LIST_FOR_EACH(link, &f->s->entries) {
 		const struct replica_entry *e = container_of(link, struct replica_entry, link);
@@ -447,10 +413,10 @@ static bool ghost_begin(struct fold *f, struct ghost *g)
 
 	if (g->begun)
 		return true;
-	if (checkpoint_seq(f->s->checkpoint) >= g->after)
+	if (checkpoint_seq(&f->s->progress) >= g->after)
 		rc = map_forget(g->map);
 	if (rc == -ERR_AGAIN)
-		f->freed = true; /* a checkpoint first */
+		f->queue->freed = true; /* a checkpoint first */
 	else if (rc == -ERR_BUSY)
 		timer_arm(f);
 	g->begun = rc == 0;
@@ -476,7 +442,7 @@ static int idle_step(struct fold *f)
 	/* A window, and what is written while it runs, then fit the journal without throttling. */
 	write_cache_set_target(f->s->write_cache, space_journal_share_bytes(f->s->space) / 5 * 2);
 	turns_run(f);
-	if (f->checkpoint_waits.count > 0) {
+	if (f->queue->checkpoint_waits.count > 0) {
 		start_checkpoint(f);
 		return 0;
 	}
@@ -488,13 +454,13 @@ static int idle_step(struct fold *f)
 	if (journal_pool_poll(f->s))
 		timer_arm(f);
 	if (rewrites_wait(f->s->rewrites)) {
-		f->phase = FOLD_REWRITE;
+		phase_set(f, FOLD_REWRITE);
 		completion_arm(&f->rewrite_done, &f->op, BIT_REWRITE);
 		rewrites_run(f->s->rewrites, &f->rewrite_done);
 		return 0;
 	}
 	if (twins_wait(f->s->twins)) {
-		f->phase = FOLD_REWRITE;
+		phase_set(f, FOLD_REWRITE);
 		completion_arm(&f->rewrite_done, &f->op, BIT_REWRITE);
 		twins_run(f->s->twins, &f->rewrite_done);
 		return 0;
@@ -524,7 +490,7 @@ static int work_step(struct fold *f)
 	f->ghost = e == NULL || f->ghost_turns < GHOST_TURNS ? ghost_next(f) : NULL;
 	if (f->ghost != NULL) {
 		f->ghost_turns++;
-		f->phase = FOLD_DISCARD;
+		phase_set(f, FOLD_DISCARD);
 		return 0;
 	}
 	if (e != NULL) {
@@ -533,16 +499,16 @@ static int work_step(struct fold *f)
 		f->r = e->r;
 		f->last = *replica_uuid(e->r);
 		replica_hold(f->r);
-		f->phase = FOLD_WINDOW;
+		phase_set(f, FOLD_WINDOW);
 		return 0;
 	}
-	if (!f->freed && merge_wants_turn(f->s->merge)) {
-		f->phase = FOLD_PAST;
+	if (!f->queue->freed && merge_wants_turn(f->s->merge)) {
+		phase_set(f, FOLD_PAST);
 		completion_arm(&f->past_done, &f->op, BIT_PAST);
 		merge_turn(f->s->merge, f->batch, &f->past_done);
 		return 0;
 	}
-	if (f->freed)
+	if (f->queue->freed)
 		return 0; /* the checkpoint that a ghost waits for */
 	timer_set(f);
 	return 1; /* wait: a kick, or the timer */
@@ -625,7 +591,7 @@ static int window_step(struct fold *f)
 		return 0;
 	}
 	fold_batch_begin(f->batch, f->r, f->window.items, f->window.count);
-	f->phase = FOLD_BATCH;
+	phase_set(f, FOLD_BATCH);
 	completion_arm(&f->batch_done, &f->op, BIT_BATCH);
 	fold_batch_run(f->batch, &f->batch_done);
 	return 1; /* wait: the first batch */
@@ -647,10 +613,10 @@ static int batch_step(struct fold *f)
 		return 0;
 	}
 	if (!fold_batch_more(f->batch)) {
-		f->phase = FOLD_FORGET;
+		phase_set(f, FOLD_FORGET);
 		return 0;
 	}
-	if (f->checkpoint_waits.count > 0) {
+	if (f->queue->checkpoint_waits.count > 0) {
 		f->batch_done.rc = 0;
 		start_checkpoint(f); /* in the middle: what was folded is in the journal, too */
 		return 0;
@@ -704,7 +670,7 @@ static void window_end(struct fold *f, int rc)
 		e->folded = f->window.upto;
 		write_cache_drop_below(replica_cached(f->r), e->folded);
 		ledger_settle(f->r, e->folded);
-		merge_suggest(f->s->merge, false);
+		merge_suggest(&f->s->fold_queue, false);
 		e->retry.v = 0;
 		e->retry_rc = 0;
 		f->windows++;
@@ -726,7 +692,7 @@ static void window_end(struct fold *f, int rc)
 	f->taking = false;
 	replica_release(f->r);
 	f->r = NULL;
-	f->phase = FOLD_IDLE;
+	phase_set(f, FOLD_IDLE);
 }
 
 /* --- ghosts --- */
@@ -738,7 +704,7 @@ static bool ghost_end(struct fold *f, struct ghost *g)
 
 	if (m->root.address != DISK_NONE || (m->root_page != NULL && m->root_page->dirty)) {
 		g->stuck = g->cleared; /* a damaged page keeps it from going; check names it */
-		f->freed = f->freed ||
+		f->queue->freed = f->queue->freed ||
 			   !g->cleared; /* the checkpoint drops the pages that became empty */
 		g->cleared = true;
 		return true;
@@ -775,8 +741,8 @@ static int discard_step(struct fold *f)
 		return 1; /* wait: a page of the tree */
 	}
 	f->discarded = 0;
-	merge_suggest(f->s->merge, true);
-	f->phase = FOLD_IDLE;
+	merge_suggest(&f->s->fold_queue, true);
+	phase_set(f, FOLD_IDLE);
 	if (rc == -ERR_NOT_FOUND && !ghost_end(f, g)) {
 		timer_arm(f);
 		return 1; /* wait: a reader of it */

@@ -8,7 +8,7 @@
  * Limits.      REQS requests in flight, BESIDE_REQ_BYTES and DISK_IOV_MAX pieces each.
  */
 #include "engine/base/err.h"
-#include "engine/store/destage/beside.h"
+#include "engine/store/state/beside.h"
 #include "engine/store/destage/fold_batch_state.h"
 #include "engine/store/common/gather.h"
 

@@ -10,8 +10,8 @@
 #include "engine/store/destage/fold_batch.h"
 #include "engine/store/journal/index.h"
 #include "engine/store/map/map_edit.h"
-#include "engine/store/scrub/rewrite.h"
-#include "engine/store/core/store_state.h"
+#include "engine/store/repair/rewrite.h"
+#include "engine/store/state/store_state.h"
 
 #define BATCH_BLOCKS 1024u
 #define BATCH_LEAVES 128u

@@ -17,12 +17,12 @@
 
 #include "engine/base/err.h"
 #include "engine/port/clock.h"
-#include "engine/store/core/store_state.h"
 #include "engine/store/destage/fold.h"
 #include "engine/store/destage/fold_batch.h"
 #include "engine/store/map/map_edit.h"
-#include "engine/store/replica/replica_state.h"
 #include "engine/store/space/space_blocks.h"
+#include "engine/store/state/replica_state.h"
+#include "engine/store/state/store_state.h"
 
 #define ROUND_DELAY_NS (3 * SEC_NS)
 #define BUSY_NS (500 * MS_NS)
@@ -37,8 +37,7 @@ struct merge {
 	struct store *s;
 	struct op op;
 	uint64_t round;
-	bool running, recounts;		   /* this round */
-	bool suggested, recount_suggested; /* the next one */
+	bool running, recounts; /* this round */
 	struct mono_ns resume;
 	uint32_t changes; /* turns that have changed a map since we asked for a checkpoint */
 
@@ -59,12 +58,6 @@ static uint64_t now_ns(const struct merge *m)
 	return clock_now(m->s->env->clock).v;
 }
 
-void merge_suggest(struct merge *m, bool unshared)
-{
-	m->suggested = true;
-	m->recount_suggested |= unshared;
-}
-
 /* Find a volume that this round has not finished. */
 static bool volume_find(struct merge *m)
 {
@@ -83,10 +76,10 @@ static bool volume_find(struct merge *m)
 
 static bool is_pending(struct merge *m)
 {
-	if (!m->running && m->suggested) {
+	if (!m->running && m->s->fold_queue.suggested) {
 		m->round++;
-		m->recounts = m->recount_suggested;
-		m->suggested = m->recount_suggested = false;
+		m->recounts = m->s->fold_queue.recount_suggested;
+		m->s->fold_queue.suggested = m->s->fold_queue.recount_suggested = false;
 		m->running = volume_find(m);
 		m->resume.v = now_ns(m) + ROUND_DELAY_NS;
 	}
@@ -105,7 +98,7 @@ bool merge_wants_turn(struct merge *m)
 	m->running = volume_find(m);
 	if (m->changes >= (m->running ? TURNS_PER_CHECKPOINT : 1)) {
 		m->changes = 0;
-		fold_want_space(m->s->fold);
+		fold_want_space(&m->s->fold_queue);
 	}
 	return m->running;
 }
@@ -292,7 +285,7 @@ int merge_open(struct store *s, struct merge **ret)
 		return -ERR_NOMEM;
 	m->s = s;
 	op_init(&m->op, s->env->ready, merge_step);
-	merge_suggest(m, true);
+	merge_suggest(&m->s->fold_queue, true);
 	*ret = m;
 	return 0;
 }

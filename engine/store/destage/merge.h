@@ -14,8 +14,6 @@ struct store;
 MUST_CHECK int merge_open(struct store *s, struct merge **ret);
 void merge_close(struct merge **m);
 
-/* Maps have changed.  `unshared`: blocks may have lost their last other reference. */
-void merge_suggest(struct merge *m, bool unshared);
 /* When there will be work; 0: none. */
 struct mono_ns merge_next_turn(struct merge *m);
 bool merge_wants_turn(struct merge *m);

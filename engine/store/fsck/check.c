@@ -43,8 +43,10 @@
 #include "engine/store/map/map_edit.h"
 #include "engine/store/space/refs.h"
 #include "engine/store/snapshot/snapshot_state.h"
-#include "engine/store/core/store_state.h"
+#include "engine/store/state/store_state.h"
 #include "engine/store/space/table.h"
+#include "engine/store/core/core.h"
+#include "engine/store/state/replica_state.h"
 
 static void check_step(struct op *op);
 static int opened(struct checking *k);

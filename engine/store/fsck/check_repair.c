@@ -26,11 +26,10 @@
 #include "engine/base/err.h"
 #include "engine/store/space/leaks.h"
 #include "engine/store/space/space_blocks.h"
-#include "engine/store/core/store_parts.h"
-#include "engine/store/checkpoint/superblock.h"
+#include "engine/store/state/store_parts.h"
+#include "engine/store/super/superblock.h"
 
 #define LINE_BYTES 240
-#define LEAKS_STEP 1024u
 
 enum repair_phase {
 	REPAIR_LOAD,
@@ -54,45 +53,6 @@ struct repairing {
 	struct store *s;
 	int rc; /* of the checkpoint */
 };
-
-int leaks_add(struct leaks *l, const struct leak *leak)
-{
-	if (l->count == l->max) {
-		size_t max = l->max + l->max / 2 + LEAKS_STEP;
-		struct leak *more = realloc(l->at, max * sizeof(*more));
-
-		if (more == NULL)
-			return -ERR_NOMEM;
-		l->at = more;
-		l->max = max;
-	}
-	l->at[l->count++] = *leak;
-	return 0;
-}
-
-void leaks_fini(struct leaks *l)
-{
-	free(l->at);
-	memset(l, 0, sizeof(*l));
-}
-
-int leaks_drop(const struct leaks *l, struct space *sp)
-{
-	for (size_t i = 0; i < l->count; i++)
-		if (space_refs(sp, l->at[i].at) != l->at[i].counted)
-			return -ERR_CORRUPT;
-	for (size_t i = 0; i < l->count; i++) {
-		const struct leak *k = &l->at[i];
-
-		for (uint32_t n = k->reached; n < k->counted; n++) {
-			if (k->page)
-				space_page_drop(sp, k->at);
-			for (uint64_t b = 0; b < k->blocks && !k->page; b++)
-				(void)space_part_drop(sp, chunk_part_at(k->at + b * BLOCK_BYTES));
-		}
-	}
-	return 0;
-}
 
 PRINTF_LIKE(2, 3)
 static void say(struct repairing *p, const char *fmt, ...)

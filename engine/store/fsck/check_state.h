@@ -4,10 +4,10 @@
 #define TS_STORE_CHECK_STATE_H
 
 #include "engine/store/check.h"
-#include "engine/store/core/store_state.h"
 #include "engine/store/fsck/check_digest.h"
 #include "engine/store/fsck/check_suspect.h"
 #include "engine/store/space/refs.h"
+#include "engine/store/state/store_state.h"
 
 #define CHUNK_READS 8u
 #define LINE_BYTES 240

@@ -18,6 +18,7 @@
 #include "engine/store/journal/index.h"
 #include "engine/store/fsck/inspect_state.h"
 #include "engine/store/snapshot/snapshot_state.h"
+#include "engine/store/state/replica_state.h"
 
 static void superblock_show(struct inspecting *i);
 static void floors_show(struct inspecting *i);

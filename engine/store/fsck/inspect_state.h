@@ -8,7 +8,7 @@
 
 #include "engine/store/checkpoint/checkpoint.h"
 #include "engine/store/inspect.h"
-#include "engine/store/core/store_state.h"
+#include "engine/store/state/store_state.h"
 
 #define INSPECT_LINE_BYTES 1024
 

@@ -46,7 +46,8 @@ typedef int journal_recover_fn(void *ctx, const struct record_view *view, const 
 			       const struct journal_place *place);
 
 struct journal_opts {
-	struct store *s; /* for store_fail */
+	struct store *s; /* for `fail` */
+	void (*fail)(struct store *s, int rc, const char *what); /* a write has failed */
 	struct env *env;
 	struct disk *disk;
 	struct space *space;

@@ -28,7 +28,6 @@
 #include "engine/port/env.h"
 #include "engine/store/journal/journal_state.h"
 #include "engine/store/store.h"
-#include "engine/store/common/faults.h"
 
 #define CHUNKS_MIN 4u /* of a record: below, a second write costs less than the wait for two */
 #define NAMES_MAX (1u << 20) /* 64 GiB of content, 8 MiB of memory, touched as used */
@@ -163,7 +162,7 @@ static bool reap(struct journal *j)
 		if (w->chunks == 0 || (j->op.waits & JOURNAL_WAIT_CHUNK(i)) != 0)
 			continue;
 		if (w->req.done.rc < 0 && !j->failed)
-			store_fail(j->o.s, w->req.done.rc, "write of a chunk for the journal");
+			j->o.fail(j->o.s, w->req.done.rc, "write of a chunk for the journal");
 		if (w->req.done.rc == 0) {
 			struct jpending *p = journal_pending(j, w->at);
 

@@ -25,7 +25,6 @@
 #include "engine/port/env.h"
 #include "engine/store/journal/journal_state.h"
 #include "engine/store/store.h"
-#include "engine/store/common/faults.h"
 
 static void count(struct journal *j, enum counter_id id, uint64_t n)
 {
@@ -72,7 +71,7 @@ static bool reap_writes(struct journal *j)
 		j->write_count--;
 		moved = true;
 		if (write_rc(w) < 0 && !j->failed)
-			store_fail(j->o.s, write_rc(w), "write to the journal");
+			j->o.fail(j->o.s, write_rc(w), "write to the journal");
 		if (j->failed)
 			continue;
 		if (w->header_of != 0)
@@ -124,7 +123,7 @@ static bool step_footers(struct journal *j)
 			j->writes_ended++;
 			moved = true;
 			if (f->req.done.rc < 0 && !j->failed)
-				store_fail(j->o.s, f->req.done.rc, "write of a journal footer");
+				j->o.fail(j->o.s, f->req.done.rc, "write of a journal footer");
 		}
 		if (f->state == FOOTER_SEALED && !j->failed && j->durable >= f->segment.end)
 			footer_write(j, i);

@@ -23,7 +23,6 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/store/map/map_edit.h"
-#include "engine/store/common/faults.h"
 
 #define PAGES_MIN 256u
 #define UNLOCK_WAITERS_STEP 32u
@@ -377,10 +376,11 @@ static void load_step(struct op *op)
 	if (rc < 0 && load_twin(slot))
 		return; /* wait: the second copy */
 	if (slot->twin && p->map->store != NULL)
-		store_page_suspect(p->map->store, slot->ref.address);
+		p->map->cache->opts.page_suspect(p->map->store, slot->ref.address);
 	if (rc < 0 && p->map->store != NULL)
-		repair_page_lost(p->map->store, p->map, slot->ref.address,
-				 (p->index << p->level * MAP_FAN_SHIFT) * LEAF_BLOCKS);
+		p->map->cache->opts.page_lost(
+			p->map->store, p->map, slot->ref.address,
+			(p->index << p->level * MAP_FAN_SHIFT) * LEAF_BLOCKS);
 	if (rc == 0)
 		rc = load_addresses(slot);
 	if (rc > 0)

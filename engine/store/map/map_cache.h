@@ -18,6 +18,8 @@
 
 struct map_cache;
 
+struct store;
+
 struct map_cache_opts {
 	uint32_t mutant; /* enum store_mutant */
 	struct env *env;
@@ -26,6 +28,10 @@ struct map_cache_opts {
 	struct uuid store;
 	uint64_t disk_bytes; /* of the store's geometry */
 	uint64_t memory_bytes;
+	/* For maps of a store: the first copy of a page was bad, and the second one was read instead. */
+	void (*page_suspect)(struct store *s, uint64_t address);
+	/* Both copies of a page of m are bad; the first block below it. */
+	void (*page_lost)(struct store *s, const struct map *m, uint64_t address, uint64_t block);
 };
 
 enum cpage_list { ON_NONE, ON_FREE, ON_LRU, ON_DIRTY, ON_WRITING };

@@ -30,9 +30,8 @@
 #include "engine/base/err.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/port/clock.h"
-#include "engine/store/checkpoint/checkpoint.h"
 #include "engine/store/map/map_edit.h"
-#include "engine/store/core/store_state.h"
+#include "engine/store/state/store_state.h"
 #include "engine/store/volume_create.h"
 
 #define JOBS 16u
@@ -346,7 +345,7 @@ static void change_end(struct replica_import *im)
 	if (cache_dirty_slots(s->cache) > s->cache->page_count / 2)
 		store_kick(s);
 	if (s->imports == 0 && s->capturing)
-		checkpoint_wake(s->checkpoint);
+		checkpoint_wake(&s->progress);
 }
 
 /* First failure of requests that have ended, into j->rc. */

@@ -10,5 +10,6 @@ struct store;
 
 MUST_CHECK int import_pool_open(struct store *s, struct import_pool **ret_pool);
 void import_pool_close(struct import_pool **pool);
+void store_imports_go(struct store *s); /* the capture ended: let those who wait go on */
 
 #endif

@@ -9,9 +9,9 @@
 #include "engine/store/replica/journal_pool.h"
 
 #include "engine/port/clock.h"
-#include "engine/store/core/store_state.h"
-#include "engine/store/destage/fold.h"
-#include "engine/store/replica/replica_state.h"
+#include "engine/store/replica/replica_private.h"
+#include "engine/store/state/replica_state.h"
+#include "engine/store/state/store_state.h"
 
 #define POLL_NS (10 * MS_NS)
 #define IDLE_NS (2 * SEC_NS)
@@ -29,7 +29,7 @@ static void note_pressure(struct journal_pool *p, uint64_t now)
 void journal_pool_reclaim(struct store *s)
 {
 	note_pressure(&s->journal_pool, clock_now(s->env->clock).v);
-	fold_want_space(s->fold);
+	fold_want_space(&s->fold_queue);
 }
 
 static bool any_is_starving(struct store *s)

@@ -9,11 +9,6 @@
 
 struct store;
 
-struct journal_pool {
-	struct mono_ns next_poll;
-	struct mono_ns pressure_since, pressure_last; /* of the present shortage */
-};
-
 /* Data is waiting for space that journals hold, or that a checkpoint would free. */
 void journal_pool_reclaim(struct store *s);
 /* Called by the background worker.  Returns true if it should be called again soon. */

@@ -15,7 +15,8 @@
 #include <string.h>
 
 #include "engine/port/env.h"
-#include "engine/store/replica/replica_state.h"
+#include "engine/store/replica/replica_fold.h"
+#include "engine/store/state/replica_state.h"
 
 #define READ_BYTES_MIN (16u << 10)
 #define READ_BYTES_MAX (1u << 20)

@@ -26,11 +26,12 @@
 #include "engine/base/seeded_bug.h"
 #include "engine/port/clock.h"
 #include "engine/port/env.h"
-#include "engine/store/replica/replica_state.h"
-#include "engine/store/core/store_state.h"
+#include "engine/store/state/replica_state.h"
+#include "engine/store/state/store_state.h"
+#include "engine/store/replica/replica_private.h"
+#include "engine/store/repair/rewrite.h"
 
 #define PIN_QUOTA_SHARE 4u /* a quarter of the journal's share */
-#define DELAY_US_MAX 50000u
 
 static bool is_idle(const struct replica *r);
 static void replica_step(struct op *op);
@@ -77,6 +78,7 @@ void replica_journal_opts(struct replica *r, struct journal_opts *ret)
 {
 	*ret = (struct journal_opts){
 		.s = r->s,
+		.fail = store_fail,
 		.env = r->env,
 		.disk = store_journal_disk(r->s),
 		.space = store_space(r->s),
@@ -127,27 +129,6 @@ void replica_abandon(struct replica **replica)
 
 /* --- small facts --- */
 
-struct index *replica_index(struct replica *r)
-{
-	return r->index;
-}
-
-struct write_cache_user *replica_cached(struct replica *r)
-{
-	return &r->cached;
-}
-
-struct map *replica_map(struct replica *r, uint32_t volume)
-{
-	return volume < r->volume_count ? r->volumes[volume].map : NULL;
-}
-
-struct lsn replica_commit_lsn(const struct replica *r)
-{
-	return lsn_min(lsn_min(r->commit, r->stable),
-		       journal_durable(r->journal)); /* `received`: fold follows what is stable */
-}
-
 void replica_stable(struct replica *r, struct lsn lsn)
 {
 	bool more = lsn.v > r->stable.v;
@@ -158,16 +139,6 @@ void replica_stable(struct replica *r, struct lsn lsn)
 	r->stable = lsn;
 	if (more)
 		store_kick(r->s);
-}
-
-struct lsn replica_fold_lsn(const struct replica *r)
-{
-	return r->fold;
-}
-
-struct lsn replica_fold_cap_lsn(const struct replica *r)
-{
-	return r->fold_cap;
 }
 
 void replica_fold_cap(struct replica *r, struct lsn cap)
@@ -211,11 +182,6 @@ bool replica_trees_are_bad(const struct replica *r)
 	return r->trees_bad;
 }
 
-bool replica_is_staging(const struct replica *r)
-{
-	return r->staging;
-}
-
 void replica_set_staging(struct replica *r, bool staging)
 {
 	r->staging = staging;
@@ -231,38 +197,9 @@ struct replica *replica_of_link(struct list_link *link)
 	return container_of(link, struct replica, link);
 }
 
-const struct uuid *replica_uuid(const struct replica *r)
-{
-	return &r->group;
-}
-
-bool replica_is_deleted(const struct replica *r)
-{
-	return r->deleted;
-}
-
 struct record_pool *replica_records(struct replica *r)
 {
 	return store_record_pool(r->s);
-}
-
-struct replica *replica_find(struct store *s, const struct uuid *group)
-{
-	return store_find_replica(s, group, false);
-}
-
-struct replica *replica_staging(struct store *s, const struct uuid *group)
-{
-	return store_find_replica(s, group, true);
-}
-
-struct replica *replica_next(struct store *s, struct replica *prev)
-{
-	struct replica *r = prev == NULL ? store_first_replica(s) : store_next_replica(s, prev);
-
-	while (r != NULL && r->staging)
-		r = store_next_replica(s, r);
-	return r;
 }
 
 void replica_status(const struct replica *r, struct replica_status *ret)
@@ -450,12 +387,6 @@ void replica_cut(struct replica *r, struct lsn lsn, struct completion *done)
 
 /* --- watching --- */
 
-void replica_wake(struct replica *r)
-{
-	if (r->watcher != NULL)
-		op_wake(r->watcher);
-}
-
 void replica_watch(struct replica *r, struct op *op)
 {
 	assert(op == NULL || r->watcher == NULL || r->watcher == op);
@@ -497,11 +428,6 @@ bool replica_is_idle(struct replica *r, struct op *wake)
 	r->idle_wake = wake;
 	replica_reads_go(r);
 	return false;
-}
-
-bool replica_is_writing(const struct replica *r)
-{
-	return journal_is_busy(r->journal);
 }
 
 uint32_t replica_stalled(struct replica *r)
@@ -564,49 +490,6 @@ void replica_space_wait_cancel(struct replica *r, struct completion *done)
 	}
 }
 
-/* Thousandths of the journal's share in use, not counting what every replica holds anyhow. */
-static uint64_t journal_fill(const struct replica *r)
-{
-	struct space *sp = store_space(r->s);
-	uint64_t used = space_journal_used_bytes(sp), share = space_journal_share_bytes(sp);
-	uint64_t own = 2 * space_segment_bytes(sp) * r->s->entry_count;
-
-	used = used > own ? used - own : 0;
-	share = share > own + space_segment_bytes(sp) ? share - own : space_segment_bytes(sp);
-	return used >= share ? 1000 : used * 1000 / share;
-}
-
-uint32_t replica_delay_us(const struct replica *r)
-{
-	uint64_t fill = journal_fill(r), index;
-
-	index = (uint64_t)index_count(r->index) * 1000 / index_max(r->index);
-	fill = index > fill ? index : fill;
-	if (fill <= 500)
-		return 0;
-	fill -= 500; /* 0..500; the cube keeps the middle gentle */
-	return (uint32_t)(fill * fill * fill * DELAY_US_MAX / (500ull * 500 * 500));
-}
-
-bool replica_fold_wanted(const struct replica *r)
-{
-	uint64_t idle_ms =
-		store_opts(r->s)->fold_idle_ms != 0 ? store_opts(r->s)->fold_idle_ms : 200;
-
-	if (r->fold.v >= replica_commit_lsn(r).v || r->failed || r->deleted)
-		return false;
-	if (!list_empty(&r->snaps.marks))
-		return true; /* a snapshot holds index entries back, a restore holds readers back */
-	if (r->was_full || index_count(r->index) > index_max(r->index) / 2 || journal_fill(r) > 500)
-		return true;
-	if (write_cache_wants_destage(&r->cached))
-		return true;
-	if (!space_journals_are_few(r->s->space) && journal_full_segments(r->journal) > 0 &&
-	    space_journal_used_bytes(r->s->space) > space_journal_share_bytes(r->s->space) / 2)
-		return true;
-	return clock_now(r->env->clock).v >= r->commit_time.v + idle_ms * MS_NS;
-}
-
 bool replica_lacks_room(const struct replica *r)
 {
 	const struct replica_entry *e = store_entry(r->s, r);
@@ -630,4 +513,23 @@ uint64_t replica_pin_quota_bytes(const struct replica *r)
 	uint64_t quota = space_journal_share_bytes(store_space(r->s)) / PIN_QUOTA_SHARE;
 
 	return quota > BLOCK_BYTES ? quota : BLOCK_BYTES;
+}
+
+void replica_journal_bad(struct replica *r, struct lsn lsn)
+{
+	struct journal_position at;
+	struct lsn end;
+
+	if (lsn.v >= r->commit.v || journal_locate(r->journal, lsn, &at) < 0)
+		return; /* trimmed meanwhile; or in memory, and read from there */
+	end = lsn_min(at.last, r->commit);
+	if (end.v <= r->history.bad.v)
+		return;
+	r->history.bad = end; /* replica_history.c H6 */
+	r->history.begin = lsn_max(r->history.begin, end);
+	log_warn(r->env->log, "store",
+		 "group %s: the journal is damaged at LSN %" PRIu64
+		 "; the history now starts at %" PRIu64,
+		 r->name, lsn.v, end.v);
+	repair_journal_bad(r->s, &r->group, lsn);
 }

@@ -23,9 +23,9 @@
 #include "engine/port/clock.h"
 #include "engine/port/env.h"
 #include "engine/store/replica/extents.h"
-#include "engine/store/destage/merge.h"
-#include "engine/store/replica/replica_state.h"
-#include "engine/store/core/store_state.h"
+#include "engine/store/state/replica_state.h"
+#include "engine/store/state/store_state.h"
+#include "engine/store/replica/replica_private.h"
 
 /* The volume of an extent of the record at begin; NULL: unknown. */
 static const struct replica_volume *volume_at(const struct replica *r, struct lsn begin,
@@ -120,7 +120,7 @@ static void apply_note(struct replica *r, const struct journal_uncommitted *u)
 		return;
 	v = &r->volumes[n.slot];
 	if (n.options.reserve)
-		merge_suggest(r->s->merge, true);
+		merge_suggest(&r->s->fold_queue, true);
 	if (v->used && !v->v.deleted && uuid_equal(&v->v.uuid, &n.uuid))
 		v->v.options = n.options;
 }

@@ -19,7 +19,8 @@
 #include "engine/base/err.h"
 #include "engine/port/env.h"
 #include "engine/store/map/map_edit.h"
-#include "engine/store/replica/replica_state.h"
+#include "engine/store/state/replica_state.h"
+#include "engine/store/snapshot/snapshot_state.h"
 
 #define WAIT_LOAD 1u
 #define ATTEMPTS_MAX 64u

@@ -6,10 +6,11 @@
 #ifndef TS_STORE_REPLICA_FOLD_H
 #define TS_STORE_REPLICA_FOLD_H
 
-#include "engine/store/checkpoint/checkpoint.h"
 #include "engine/store/journal/index.h"
 #include "engine/store/map/map.h"
 #include "engine/store/journal/write_cache.h"
+#include "engine/store/replica/replica_root.h"
+#include "engine/store/state/replica_store.h"
 
 /* Make the in-memory replica of a checkpointed root (maps opened by map_open); nothing is read yet. */
 MUST_CHECK int replica_from_root(struct store *s, const struct replica_root *root,
@@ -37,39 +38,34 @@ void replica_checkpointed(struct replica *r, const struct replica_root *root);
 /* The oldest segment to keep in the *next* checkpoint, given that everything below fold is in home
  * (journal_root of replica_to_root uses it). */
 
-struct index *replica_index(struct replica *r);
-struct write_cache_user *replica_cached(struct replica *r);
-struct map *replica_map(struct replica *r,
-			uint32_t volume); /* NULL: no such volume (deleted: skip its items) */
-struct lsn replica_commit_lsn(const struct replica *r);
-struct lsn replica_fold_lsn(const struct replica *r);
-struct lsn replica_fold_cap_lsn(const struct replica *r);
-bool replica_fold_wanted(const struct replica *r); /* journal share or index above half, or idle */
 /* Staging replicas that wait for a capture to share trees in it (replica_life.c B3); make them, in one. */
 bool replica_stages_wait(const struct store *s);
 void replica_stages_share(struct store *s);
-bool replica_is_staging(const struct replica *r);
 void replica_set_staging(struct replica *r, bool staging);
 struct list_link *replica_link(struct replica *r); /* the store's list of replicas */
-/* What the store keeps of it; NULL: it is not in the store, or not any more. */
-struct replica_entry *replica_entry(const struct replica *r);
-void replica_set_entry(struct replica *r, struct replica_entry *e);
 struct replica *replica_of_link(struct list_link *link);
 /* Called by store_fail for each replica: appends in flight end with -ERR_FAILED, watchers wake. */
 void replica_store_failed(struct replica *r);
-bool replica_is_writing(const struct replica *r);  /* its journal has writes in flight or to come */
 uint32_t replica_stalled(struct replica *r);	   /* journal_stalled of its journal */
 uint32_t replica_reads_stalled(struct replica *r); /* the same of reads that wait for the disk */
 /* Nothing of r is in flight (journal writes, reads).  store_close polls it: op is woken once when it
  * may have become idle. */
 bool replica_is_idle(struct replica *r, struct op *wake);
-/* Fold holds a replica while it works on it: a deleted one is freed when the last hold ends. */
-void replica_hold(struct replica *r);
-void replica_release(struct replica *r);
-bool replica_is_deleted(const struct replica *r);	 /* fold: stop soon, then release */
-bool replica_is_held_by_others(const struct replica *r); /* than readers of its snapshots */
-struct store *replica_store(const struct replica *r);
-const char *replica_name(const struct replica *r);
-const struct uuid *replica_uuid(const struct replica *r);
+
+void ledger_init(struct replica *r);
+void ledger_recovered(struct replica *r);
+void ledger_appended(struct replica *r, const struct record *rec);
+/* Everything below `lsn` is destaged. */
+void ledger_settle(struct replica *r, struct lsn lsn);
+/* Destaging should not wait for the journal to fill. */
+bool ledger_is_urgent(const struct store *s);
+/* replica_journal_read.c: the header of the record that begins at lsn is in block (4 KiB): is it that record's?
+ * -ERR_TRIMMED, -ERR_RANGE, -ERR_INVALID (not of that place), -ERR_CORRUPT. */
+MUST_CHECK int replica_header_check(const struct replica *r, struct lsn lsn, const uint8_t *block,
+				    struct record_view *ret_view, struct record_chunks *ret_chunks);
+void stage_switches_abandon(struct store *s); /* stage.c: the world is dead */
+bool shelvings_wait(const struct store *s);   /* shelve.c: for a capture */
+void shelvings_run(struct store *s);
+void shelvings_abandon(struct store *s);
 
 #endif

@@ -14,8 +14,9 @@
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 #include "engine/port/env.h"
-#include "engine/store/replica/replica_state.h"
+#include "engine/store/state/replica_state.h"
 #include "proto/record_place.h"
+#include "engine/store/replica/replica_fold.h"
 
 #define WAIT_REQ(i) (1u << (i))
 #define WAIT_DISK WAIT_REQ(0)

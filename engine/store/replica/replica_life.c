@@ -23,9 +23,10 @@
 #include "engine/base/err.h"
 #include "engine/port/env.h"
 #include "engine/store/map/map_edit.h"
-#include "engine/store/snapshot/past.h"
-#include "engine/store/replica/replica_state.h"
-#include "engine/store/core/store_state.h"
+#include "engine/store/state/replica_state.h"
+#include "engine/store/state/store_state.h"
+#include "engine/store/replica/replica_private.h"
+#include "engine/store/snapshot/past_state.h"
 
 #define WAIT_CHECKPOINT 1u
 #define WAIT_CLEARED 2u
@@ -43,14 +44,6 @@ struct replica_maker {
 	int share_rc;
 	struct replica *made;
 	struct replica **ret_staging;
-	struct completion waited;
-	struct completion *done;
-};
-
-struct replica_destroy {
-	struct op op;
-	struct replica *r;
-	bool given;
 	struct completion waited;
 	struct completion *done;
 };
@@ -116,19 +109,6 @@ void replica_destroy_unqueue(struct replica *r)
 {
 	if (r->destroy != NULL)
 		op_unqueue(&r->destroy->op);
-}
-
-void replica_hold(struct replica *r)
-{
-	r->holds++;
-}
-
-void replica_release(struct replica *r)
-{
-	assert(r->holds > 0);
-	r->holds--;
-	if (r->holds == 0 && r->destroy != NULL)
-		op_wake(&r->destroy->op);
 }
 
 void replica_delete(struct store *s, const struct uuid *group, struct completion *done)

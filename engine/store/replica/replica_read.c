@@ -24,7 +24,9 @@
 #include "engine/port/env.h"
 #include "engine/store/common/gather.h"
 #include "engine/store/map/map_edit.h"
-#include "engine/store/replica/replica_state.h"
+#include "engine/store/state/replica_state.h"
+#include "engine/store/repair/rewrite.h"
+#include "engine/store/snapshot/snapshot_state.h"
 
 #define WAIT_REQ(i) (1u << (i))
 #define WAIT_LOAD (1u << READ_REQS)

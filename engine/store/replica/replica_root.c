@@ -20,8 +20,9 @@
 #include "engine/base/seeded_bug.h"
 #include "engine/port/clock.h"
 #include "engine/port/env.h"
-#include "engine/store/replica/replica_state.h"
-#include "engine/store/core/store_state.h"
+#include "engine/store/state/replica_state.h"
+#include "engine/store/state/store_state.h"
+#include "engine/store/replica/replica_private.h"
 
 static void recover_step(struct op *op);
 

@@ -21,9 +21,9 @@
 #include "engine/port/env.h"
 #include "engine/store/common/breath.h"
 #include "engine/store/map/map_edit.h"
-#include "engine/store/replica/replica_state.h"
+#include "engine/store/state/replica_state.h"
 #include "engine/store/snapshot/snapshot_state.h"
-#include "engine/store/core/store_parts.h"
+#include "engine/store/state/store_parts.h"
 
 #define WAIT_LOAD 1u
 #define WAIT_TURN 2u

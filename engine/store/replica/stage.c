@@ -16,12 +16,11 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/port/clock.h"
-#include "engine/store/destage/fold.h"
 #include "engine/store/map/map_edit.h"
-#include "engine/store/snapshot/past.h"
 #include "engine/store/replica/replica_fold.h"
 #include "engine/store/snapshot/snapshot_state.h"
-#include "engine/store/core/store_state.h"
+#include "engine/store/state/store_state.h"
+#include "engine/store/snapshot/past_state.h"
 
 #define RETRY_NS (5 * MS_NS)
 #define KEEP_TRIES 8u
@@ -142,7 +141,7 @@ static void switch_step(struct op *op)
 		return; /* wait: the old replica's last reader */
 	}
 	completion_arm(&w->part, op, WAIT_PART);
-	fold_want_turn(w->s->fold, &w->turn);
+	fold_want_turn(&w->s->fold_queue, &w->turn);
 }
 
 void replica_stage_switch(struct store *s, const struct uuid *group, struct completion *done)

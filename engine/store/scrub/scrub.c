@@ -36,12 +36,13 @@
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
 #include "engine/port/clock.h"
-#include "engine/store/destage/fold.h"
+#include "engine/store/state/store_state.h"
 #include "engine/store/map/map_edit.h"
 #include "engine/store/replica.h"
-#include "engine/store/scrub/rewrite.h"
+#include "engine/store/repair/rewrite.h"
 #include "engine/store/snapshot/snapshot_state.h"
 #include "engine/store/scrub/twins.h"
+#include "engine/store/state/replica_state.h"
 
 #define RUN_BLOCKS 256u
 #define RUN_BYTES (RUN_BLOCKS * BLOCK_BYTES)

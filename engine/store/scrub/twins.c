@@ -20,9 +20,8 @@
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
-#include "engine/store/destage/fold.h"
 #include "engine/store/space/space_tables.h"
-#include "engine/store/core/store_state.h"
+#include "engine/store/state/store_state.h"
 
 #define RUN_PAGES 32u
 #define SUSPECTS_MAX 16u
@@ -102,14 +101,14 @@ void twins_suspect(struct twins *t, uint64_t page)
 		if (t->suspects[i] == page)
 			return;
 	t->suspects[t->suspect_count++] = page;
-	fold_kick(t->s->fold);
+	fold_kick(&t->s->fold_queue);
 }
 
 void twins_look(struct twins *t, struct twins_look *q)
 {
 	assert(completion_armed(&q->done) && t->look == NULL);
 	t->look = q;
-	fold_kick(t->s->fold);
+	fold_kick(&t->s->fold_queue);
 }
 
 void twins_fail(struct twins *t)

@@ -3,7 +3,7 @@
 #ifndef TS_STORE_DIGEST_H
 #define TS_STORE_DIGEST_H
 
-#include "engine/store/checkpoint/checkpoint.h"
+#include "engine/store/map/map_root.h"
 
 /* The digest of the volumes before it, and this one; 0 begins. */
 uint64_t digest_volume(uint64_t digest, const struct volume_root *v);

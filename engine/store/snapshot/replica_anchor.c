@@ -28,9 +28,9 @@
 #include "engine/port/clock.h"
 #include "engine/port/env.h"
 #include "engine/store/map/map_edit.h"
-#include "engine/store/snapshot/past.h"
-#include "engine/store/replica/replica_state.h"
-#include "engine/store/core/store_state.h"
+#include "engine/store/state/replica_state.h"
+#include "engine/store/state/store_state.h"
+#include "engine/store/snapshot/past_state.h"
 
 #define ANCHORS_MAX 24u
 #define ANCHORS_LOW 2u /* while space runs low */
@@ -171,7 +171,7 @@ static int anchor_make(struct replica *r, struct snapshot *snap, const struct sn
 	if (rc < 0)
 		return rc;
 	snap->pinned = snap->anchor = true;
-	snap->seq = checkpoint_capture_seq(r->s->checkpoint);
+	snap->seq = checkpoint_capture_seq(&r->s->progress);
 	snapshot_link(r, snap);
 	return 0;
 }
@@ -232,7 +232,7 @@ struct snapshot *replica_anchor_base(const struct replica *r, struct lsn lsn)
 
 bool replica_anchor_durable(const struct snapshot *anchor)
 {
-	return checkpoint_seq(anchor->r->s->checkpoint) >= anchor->seq;
+	return checkpoint_seq(&anchor->r->s->progress) >= anchor->seq;
 }
 
 void replica_anchor_earliest(const struct replica *r, struct replica_history_status *ret)

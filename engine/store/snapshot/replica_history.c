@@ -28,9 +28,9 @@
 #include "engine/base/log.h"
 #include "engine/port/clock.h"
 #include "engine/port/env.h"
-#include "engine/store/replica/replica_state.h"
-#include "engine/store/scrub/rewrite.h"
-#include "engine/store/core/store_state.h"
+#include "engine/store/state/replica_state.h"
+#include "engine/store/state/store_state.h"
+#include "engine/store/snapshot/snapshot_state.h"
 
 #define SHARE_THOUSANDTHS 375u
 #define SAMPLES_PER_TIME 64u
@@ -188,25 +188,6 @@ bool replica_history_shrink(struct replica *r)
 		 r->name, floor, trim);
 	r->history.floor.v = floor;
 	return true;
-}
-
-void replica_journal_bad(struct replica *r, struct lsn lsn)
-{
-	struct journal_position at;
-	struct lsn end;
-
-	if (lsn.v >= r->commit.v || journal_locate(r->journal, lsn, &at) < 0)
-		return; /* trimmed meanwhile; or in memory, and read from there */
-	end = lsn_min(at.last, r->commit);
-	if (end.v <= r->history.bad.v)
-		return;
-	r->history.bad = end; /* H6 */
-	r->history.begin = lsn_max(r->history.begin, end);
-	log_warn(r->env->log, "store",
-		 "group %s: the journal is damaged at LSN %" PRIu64
-		 "; the history now starts at %" PRIu64,
-		 r->name, lsn.v, end.v);
-	repair_journal_bad(r->s, &r->group, lsn);
 }
 
 void replica_history_status(const struct replica *r, struct replica_history_status *ret)

@@ -16,8 +16,9 @@
 
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
-#include "engine/store/replica/replica_state.h"
-#include "engine/store/core/store_state.h"
+#include "engine/store/state/replica_state.h"
+#include "engine/store/state/store_state.h"
+#include "engine/store/snapshot/snapshot_state.h"
 
 int replica_stage_keep(struct replica *staging, const struct replica_stage_snapshot *s)
 {

@@ -15,8 +15,9 @@
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 #include "engine/store/map/map_edit.h"
-#include "engine/store/replica/replica_state.h"
-#include "engine/store/core/store_state.h"
+#include "engine/store/state/replica_state.h"
+#include "engine/store/state/store_state.h"
+#include "engine/store/snapshot/snapshot_state.h"
 
 static int mark_run(struct replica *r, struct mark *m);
 

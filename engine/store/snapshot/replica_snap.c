@@ -32,9 +32,9 @@
 #include "engine/base/log.h"
 #include "engine/port/env.h"
 #include "engine/store/map/map_edit.h"
-#include "engine/store/snapshot/past.h"
-#include "engine/store/replica/replica_state.h"
-#include "engine/store/core/store_state.h"
+#include "engine/store/state/replica_state.h"
+#include "engine/store/state/store_state.h"
+#include "engine/store/snapshot/past_state.h"
 
 static int apply_snap(struct replica *r, const struct journal_uncommitted *u);
 static int apply_restore(struct replica *r, const struct journal_uncommitted *u);
@@ -642,11 +642,6 @@ void replica_snaps_recovered(struct replica *r)
 		give_unneeded(container_of(link, struct snapshot, link));
 	if (list_empty(&r->snaps.marks))
 		replica_deleted_volumes_give(r);
-}
-
-bool replica_restore_is_hopeless(const struct replica *r)
-{
-	return r->failed || r->deleted || r->s->closing || r->s->opts.read_only;
 }
 
 bool replica_is_held_by_others(const struct replica *r)

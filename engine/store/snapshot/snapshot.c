@@ -19,8 +19,10 @@
 #include "engine/port/env.h"
 #include "engine/store/snapshot/delta.h"
 #include "engine/store/snapshot/digest.h"
-#include "engine/store/replica/replica_state.h"
-#include "engine/store/core/store_state.h"
+#include "engine/store/state/replica_state.h"
+#include "engine/store/state/store_state.h"
+#include "engine/base/crc.h"
+#include "engine/store/snapshot/snapshot_state.h"
 
 struct snapshot_opening {
 	struct list_link link; /* replica_snaps.openings */
@@ -377,4 +379,16 @@ void snapshot_delta(struct snapshot_delta *d)
 		completion_fire(&d->done, -ERR_NOT_FOUND);
 	else
 		delta_walk(d, d->to->r->env, from, to);
+}
+
+uint64_t digest_volume(uint64_t digest, const struct volume_root *v)
+{
+	uint64_t fields[2] = {v->volume.bytes, v->root == CHUNK_NONE
+						       ? 0
+						       : map_digest_wrap(v->root_digest, v->depth)};
+
+	if (v->volume.deleted)
+		return digest;
+	digest = crc64(digest, v->volume.uuid.b, sizeof(v->volume.uuid.b));
+	return crc64(digest, fields, sizeof(fields)); /* digest.c DG1 */
 }

@@ -13,8 +13,9 @@
 #include <string.h>
 
 #include "engine/base/log.h"
-#include "engine/store/core/store_state.h"
-#include "engine/store/replica/replica_state.h"
+#include "engine/store/snapshot/snapshot_state.h"
+#include "engine/store/state/replica_state.h"
+#include "engine/store/state/store_state.h"
 
 const struct tombstone *replica_tombstone(const struct replica *r, const struct uuid *snapshot)
 {

@@ -14,9 +14,10 @@
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 #include "engine/port/env.h"
-#include "engine/store/replica/replica_state.h"
+#include "engine/store/state/replica_state.h"
 #include "engine/store/space/space_blocks.h"
-#include "engine/store/core/store_state.h"
+#include "engine/store/state/store_state.h"
+#include "engine/store/snapshot/snapshot_state.h"
 
 struct owned_frame {
 	uint8_t *page;

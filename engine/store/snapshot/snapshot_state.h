@@ -6,9 +6,11 @@
 #ifndef TS_STORE_SNAPSHOT_STATE_H
 #define TS_STORE_SNAPSHOT_STATE_H
 
-#include "engine/store/checkpoint/checkpoint.h"
 #include "engine/store/snapshot_catalog.h"
 #include "proto/store.h"
+#include "engine/store/journal/journal.h"
+#include "engine/store/map/map_root.h"
+#include "engine/store/state/label_state.h"
 
 /* Roots in all tables together, so that no 16-bit count of references can overflow. */
 #define STORE_ROOTS_MAX 60000u
@@ -53,25 +55,6 @@ struct mark {
 	struct snapshot *target; /* RESTORE, CLONE: what the volumes become */
 	const struct volume_root *origin; /* VOLUME: the volume of target that `slot` clones */
 	uint32_t slot;
-};
-
-struct replica_snaps {
-	struct list list, marks;
-	struct list claims;   /* volume_create.c */
-	bool recovered;	      /* until then a journal that is not read yet may claim a snapshot */
-	struct list openings; /* snapshot.c */
-	struct list waiting;  /* read_wait.link: reads that wait for the end of a restore */
-	uint32_t listed, unpinned, restoring;
-	uint32_t pasts, anchors; /* those that are `past`; that are `anchor` */
-	uint32_t roots;		 /* volumes of all of them */
-	uint32_t listed_roots;	 /* ... and of the listed ones */
-	struct lsn applied; /* tables of the root held everything below: replay only sets marks */
-	struct record_clone base;
-	bool cloned;
-	struct uuid awaited; /* shelve.c */
-	uint32_t serial;     /* the last one given out */
-	struct tombstone *tombstones;
-	uint32_t tombstone_count;
 };
 
 /* --- replica_snap.c, replica_mark.c --- */
@@ -159,47 +142,35 @@ const struct volume_root *snapshot_volume(const struct snapshot *snap, uint32_t 
 					  struct map **ret_map); /* NULL: none */
 uint32_t store_roots(struct store *s);
 
-/* --- snapshot_table.c: between memory and the tables "snapshots" and "snapshot volumes" --- */
+/* replica_history.c */
+void replica_history_committed(struct replica *r); /* commit has moved */
+/* The journal is kept from here on; UINT64_MAX: no history is wanted. */
+struct lsn replica_history_keep(const struct replica *r);
+bool replica_history_shrink(struct replica *r); /* true: there is less to keep now */
+bool replica_history_wanted(const struct replica *r);
+/* An anchor is due after so much: time (UINT64_MAX: not by time), journal. */
+void replica_history_interval(const struct replica *r, uint64_t *ret_ns, uint64_t *ret_bytes);
+/* From here on a root that has `fold` keeps the journal: for peers, history, snapshots in the making. */
+struct lsn replica_journal_keep(const struct replica *r, struct lsn fold);
 
-struct captured_snapshot {
-	uint32_t group;
-	uint32_t kind, state, flags;
-	struct uuid snapshot, source;
-	struct lsn lsn;
-	struct wall_ns time;
-	char name[NAME_BYTES_MAX + 1];
-};
+/* volume_create.c */
+MUST_CHECK int volume_create_apply(struct replica *r, const struct journal_uncommitted *u,
+				   const struct record_volume *rv);
+MUST_CHECK int volume_clone_run(struct replica *r, const struct mark *m); /* in a capture */
+void volume_retire(struct replica *r, uint32_t slot, struct lsn end); /* by deletion or rollback */
+/* Claim the origin of a record in the journal, if it has one.  0 or -ERR_NOMEM. */
+MUST_CHECK int origin_claim(struct replica *r, const uint8_t *header,
+			    const struct record_view *view);
+/* Without a snapshot: does another replica claim any snapshot of `source`? */
+bool origin_is_claimed(const struct replica *source, const struct uuid *snapshot);
+void origin_claims_release(struct replica *r, struct lsn tail); /* committed, or beyond tail */
+void origin_claims_free(struct replica *r);			/* memory only */
 
-struct captured_snapshot_volume {
-	uint32_t snapshot;
-	struct volume_root root;
-};
-
-struct snapshot_capture {
-	struct captured_snapshot *snaps;
-	struct captured_snapshot_volume *volumes;
-	uint32_t count, volume_count;
-	uint32_t max, volume_max; /* while tables are read */
-	bool any_past;		  /* anchors, or snapshots of the past */
-};
-
-/* Something is to be pinned now: by a mark, an anchor, a snapshot of the past.  Asked last before the capture. */
-bool snapshots_marks_reached(struct store *s);
-/* Run the marks of all replicas; pin what else is to be. */
-void snapshots_run_marks(struct store *s);
-MUST_CHECK int snapshots_capture(struct store *s, struct snapshot_capture *ret);
-void snapshot_capture_free(struct snapshot_capture *c);
-uint32_t snapshot_capture_pages(const struct snapshot_capture *c);
-uint32_t snapshot_capture_volume_pages(const struct snapshot_capture *c);
-void snapshots_encode(const struct snapshot_capture *c, uint32_t page, struct disk_snapshots *ret);
-void snapshot_volumes_encode(const struct snapshot_capture *c, uint32_t page,
-			     struct disk_volumes *ret);
-/* Pages come in order, those of snapshots first. -ERR_CORRUPT, -ERR_NOMEM. */
-MUST_CHECK int snapshots_decode(struct snapshot_capture *c, const struct disk_snapshots *d,
-				uint32_t entries, uint32_t groups);
-MUST_CHECK int snapshot_volumes_decode(struct snapshot_capture *c, const struct disk_volumes *d,
-				       uint32_t entries, uint64_t disk_bytes);
-/* Those of group index `group` become r's. -ERR_CORRUPT, -ERR_NOMEM. */
-MUST_CHECK int snapshots_attach(struct snapshot_capture *c, uint32_t group, struct replica *r);
+bool replica_is_held_by_others(const struct replica *r); /* than readers of its snapshots */
+/* labels.c */
+MUST_CHECK int labels_commit(struct replica *r, const struct record_extension *x);
+void labels_remove(struct replica *r, const struct uuid *owner, const char *key); /* NULL: all */
+/* Before a resync replaces `from`: carry over the labels of snapshots that only this site has. */
+MUST_CHECK int labels_keep_local(const struct replica *from, struct replica *to);
 
 #endif

@@ -7,7 +7,7 @@
 #include "engine/base/counters.h"
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
-#include "engine/store/replica/replica_state.h"
+#include "engine/store/state/replica_state.h"
 #include "proto/repl.h"
 #include "proto/store.h"
 #include "tests/unit/repl/duo.h"

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
-#include "engine/store/destage/beside.h"
+#include "engine/store/state/beside.h"
 #include "tests/unit/store/snapshot_bench.h"
 
 struct counting {

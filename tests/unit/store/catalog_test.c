@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
-#include "engine/store/replica/replica_state.h"
 #include "engine/store/snapshot_catalog.h"
+#include "engine/store/state/replica_state.h"
 #include "tests/unit/store/check_bench.h"
 #include "tests/unit/store/snapshot_bench.h"
 

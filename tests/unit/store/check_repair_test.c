@@ -10,13 +10,14 @@
 #include "engine/base/err.h"
 #include "engine/store/replica/replica_fold.h"
 #include "engine/store/space/space_blocks.h"
-#include "engine/store/core/store_state.h"
+#include "engine/store/state/store_state.h"
 #include "engine/store/space/space_tables.h"
-#include "engine/store/core/store_parts.h"
+#include "engine/store/state/store_parts.h"
 #include "proto/store.h"
 #include "tests/unit/store/check_bench.h"
 #include "tests/unit/store/replica_bench.h"
 #include "tests/unit/store/snapshot_bench.h"
+#include "engine/store/checkpoint/checkpoint.h"
 
 #define LEAKS 6u
 #define IOS_MAX 2000u /* of a repair, more than enough */

@@ -11,7 +11,7 @@
 #include "engine/store/checkpoint/checkpoint.h"
 #include "engine/store/map/map_edit.h"
 #include "engine/store/replica/replica_fold.h"
-#include "engine/store/core/store_state.h"
+#include "engine/store/state/store_state.h"
 #include "tests/unit/store/check_bench.h"
 #include "tests/unit/store/snapshot_bench.h"
 
@@ -59,7 +59,7 @@ static void snapshot(struct rb *b, uint32_t id)
 
 static uint64_t checkpoint_now(const struct rb *b)
 {
-	return checkpoint_seq(b->store->checkpoint);
+	return checkpoint_seq(&b->store->progress);
 }
 
 struct moment {
@@ -80,7 +80,7 @@ static void delete_durably(struct rb *b, uint32_t id)
 	struct moment m = {b, 0};
 
 	ck_assert_int_eq(sb_delete(b, id), 0);
-	m.seq = checkpoint_capture_seq(b->store->checkpoint);
+	m.seq = checkpoint_capture_seq(&b->store->progress);
 	rb_settle(b);
 	ck_assert(!has_come(&m));
 	ck_assert(fake_run_until(b->f, 10 * SEC_NS, has_come, &m));

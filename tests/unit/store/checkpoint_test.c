@@ -8,7 +8,7 @@
 
 #include "engine/base/err.h"
 #include "engine/store/inspect.h"
-#include "engine/store/core/store_parts.h"
+#include "engine/store/state/store_parts.h"
 #include "tests/unit/store/check_bench.h"
 #include "tests/unit/store/replica_bench.h"
 

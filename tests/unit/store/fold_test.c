@@ -14,7 +14,7 @@
 #include "engine/store/replica.h"
 #include "engine/store/replica/replica_fold.h"
 #include "engine/store/store.h"
-#include "engine/store/core/store_parts.h"
+#include "engine/store/state/store_parts.h"
 #include "tests/unit/store/check_bench.h"
 
 #define VOLUME_BLOCKS (1ull << 20) /* 4 GiB: 2048 leaves */

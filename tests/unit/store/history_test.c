@@ -6,7 +6,7 @@
 
 #include "engine/base/err.h"
 #include "engine/store/repair.h"
-#include "engine/store/replica/replica_state.h"
+#include "engine/store/state/replica_state.h"
 #include "engine/store/scrub.h"
 #include "tests/unit/store/replica_bench.h"
 

@@ -8,7 +8,7 @@
 
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
-#include "engine/store/core/store_parts.h"
+#include "engine/store/state/store_parts.h"
 
 struct space {
 	bool used[BENCH_SEGMENTS];
@@ -150,7 +150,7 @@ uint64_t space_segment_off(const struct space *sp, uint32_t segment)
 	return segment * BENCH_SEGMENT_BYTES;
 }
 
-void store_fail(struct store *s, int rc, const char *what)
+static void bench_fail(struct store *s, int rc, const char *what)
 {
 	s->b->failed = true;
 	journal_store_failed(s->b->j);
@@ -177,6 +177,7 @@ static void opts_fill(struct bench *b)
 	store.b = b;
 	op_init(&b->watch, b->f->env->ready, watch_step);
 	b->opts = (struct journal_opts){.s = &store,
+					.fail = bench_fail,
 					.env = b->f->env,
 					.disk = b->f->disk,
 					.space = b->space,

@@ -9,7 +9,7 @@
 #include "engine/store/map/map_cache.h"
 #include "engine/store/map/map_edit.h"
 #include "engine/store/space/space_tables.h"
-#include "engine/store/core/store_parts.h"
+#include "engine/store/state/store_parts.h"
 #include "tests/lib/fakes.h"
 
 #define DISK_BYTES (128ull << 20)

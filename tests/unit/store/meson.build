@@ -28,3 +28,4 @@ foreach name : ['beside', 'catalog', 'check', 'check_repair', 'checkpoint', 'del
        executable('store_' + name + '_test', name + '_test.c', dependencies: [store_bench_dep]),
        suite: name == 'store' ? ['unit', 'long'] : 'unit', timeout: 240)
 endforeach
+test('store-layers', files('layers_test.py'), args: [files('../../../engine/LAYERS'), store_lib], suite: 'unit')

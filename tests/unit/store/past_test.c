@@ -11,6 +11,7 @@
 #include "tests/unit/store/check_bench.h"
 #include "tests/unit/store/snapshot_bench.h"
 #include "tests/unit/store/stage_bench.h"
+#include "engine/store/state/replica_state.h"
 
 #define MIB (1ull << 20)
 #define MAKE_S 60u

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
-#include "engine/store/core/store_parts.h"
+#include "engine/store/state/store_parts.h"
 #include "tests/unit/store/replica_bench.h"
 
 START_TEST(committed_content_is_read_before_and_after_fold)

@@ -13,6 +13,7 @@
 #include "engine/store/scrub.h"
 #include "engine/store/snapshot/snapshot_state.h"
 #include "tests/unit/store/snapshot_bench.h"
+#include "engine/store/state/replica_state.h"
 
 #define FAST (1ull << 40)
 #define MIB (1ull << 20)

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
-#include "engine/store/checkpoint/superblock.h"
+#include "engine/store/super/superblock.h"
 #include "tests/lib/fakes.h"
 
 #define DISK_BYTES (64ull << 20)

@@ -10,7 +10,7 @@
 #include "engine/base/err.h"
 #include "engine/store/repair.h"
 #include "engine/store/scrub.h"
-#include "engine/store/core/store_state.h"
+#include "engine/store/state/store_state.h"
 #include "tests/unit/store/replica_bench.h"
 
 #define FAST (1ull << 40)

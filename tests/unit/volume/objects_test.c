@@ -12,8 +12,8 @@
 
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
-#include "engine/store/core/store_state.h"
 #include "engine/store/snapshot.h"
+#include "engine/store/state/store_state.h"
 #include "engine/store/volume_create.h"
 #include "tests/unit/store/check_bench.h"
 #include "tests/unit/volume/volume_bench.h"

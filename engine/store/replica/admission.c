@@ -1,0 +1,443 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Admission of writes.
+ *
+ * Each admitted write is charged with the space that destaging it can take, and the charge is
+ * settled when it has been destaged.  While space is plentiful we charge the worst case.  Otherwise
+ * we look each block up: it is free of charge if the volume alone holds it, or if an earlier write
+ * has paid for it.  That is why a full store still accepts overwrites.
+ *
+ * A write that does not fit waits while destaging can change the answer, and is refused otherwise.
+ */
+#include "engine/base/err.h"
+#include "engine/base/saturate.h"
+#include "engine/port/clock.h"
+#include "engine/store/map/map_edit.h"
+#include "engine/store/replica/journal_pool.h"
+#include "engine/store/replica/replica_fold.h"
+#include "engine/store/snapshot/snapshot_state.h"
+#include "engine/store/state/ledger.h"
+#include "engine/store/state/replica_state.h"
+#include "engine/store/state/store_state.h"
+
+#define GIVE_NS_MAX (5 * SEC_NS)     /* a reader may hold what was given up for longer */
+#define PLENTY_PART 8u		     /* of the free space can be charged without looking */
+#define GRACE_PART 4u		     /* of the margin is for all volumes, and of that for each */
+#define LEAVES_LOADED_MAX 64u	     /* for one extent; others are assumed to need space */
+#define URGENT_NS (200 * MS_NS)	     /* destaging hurries for this long after a write waited */
+#define FREEING_WAIT_NS (2 * SEC_NS) /* for trims and deletions to take effect */
+#define STALL_NS (10 * SEC_NS)	     /* for any destaging to make progress */
+
+struct cost {
+	struct charge charge;
+	/* Paid for by a write that this one replaces, whose charge is settled before ours. */
+	struct charge prepaid;
+	uint64_t covered; /* of charge.blocks: by a reservation */
+	uint64_t infill;  /* of charge.blocks: holes in entries that have other blocks */
+	bool zeroes;	  /* it reserves blocks instead of allocating them */
+	bool unsure;	  /* it may be lower when a leaf is loaded or a record is destaged */
+};
+
+static uint64_t now_ns(const struct store *s)
+{
+	return clock_now(s->env->clock).v;
+}
+
+/* A page needs its place and one for its next version. */
+static uint64_t bytes_of(uint64_t blocks, uint64_t pages)
+{
+	return (blocks + 2 * pages) * BLOCK_BYTES;
+}
+
+uint64_t store_admitted_bytes(const struct store *s)
+{
+	return bytes_of(s->ledger.blocks, s->ledger.pages);
+}
+
+static void ledger_charge(struct replica *r, struct lsn lsn, const struct charge *c)
+{
+	struct replica_ledger *l = &r->ledger;
+	struct ledger_entry *last = l->count > 0 ? &l->entries[l->count - 1] : NULL;
+
+	if (c->blocks == 0 && c->growth == 0)
+		return;
+	/* Destaging advances to the commit LSN of a checkpoint, so entries follow checkpoints. */
+	if (last == NULL || (l->count < LEDGER_ENTRIES &&
+			     l->checkpoint != checkpoint_capture_seq(&r->s->progress))) {
+		last = &l->entries[l->count++];
+		last->charge = (struct charge){0};
+		l->checkpoint = checkpoint_capture_seq(&r->s->progress);
+	}
+	last->lsn = lsn;
+	last->charge.blocks += c->blocks;
+	last->charge.pages += c->pages;
+	last->charge.growth += c->growth;
+	l->growth += c->growth;
+	r->s->ledger.blocks += c->blocks;
+	r->s->ledger.pages += c->pages;
+	space_set_committed(r->s->space, store_admitted_bytes(r->s));
+}
+
+void ledger_settle(struct replica *r, struct lsn lsn)
+{
+	struct replica_ledger *l = &r->ledger;
+	struct lsn tail = journal_tail(r->journal);
+
+	/* A charge beyond the tail belongs to a record that was cut. */
+	while (l->count > 0 && (l->entries[0].lsn.v < lsn.v || l->entries[0].lsn.v > tail.v)) {
+		l->growth -= l->entries[0].charge.growth;
+		r->s->ledger.blocks -= l->entries[0].charge.blocks;
+		r->s->ledger.pages -= l->entries[0].charge.pages;
+		memmove(l->entries, l->entries + 1, --l->count * sizeof(l->entries[0]));
+	}
+	for (uint32_t i = 0; i < r->volume_count; i++)
+		if (r->volumes[i].map != NULL && r->volumes[i].map->grace_blocks != 0 &&
+		    store_writable_bytes(r->s) > usage_margin_bytes(r->s))
+			r->volumes[i].map->grace_blocks = 0;
+	r->s->ledger.settled.v = now_ns(r->s);
+	space_set_committed(r->s->space, store_admitted_bytes(r->s));
+}
+
+static void load_step(struct op *op)
+{
+	replica_wake(container_of(op, struct replica, ledger.op));
+}
+
+void ledger_init(struct replica *r)
+{
+	op_init(&r->ledger.op, r->env->ready, load_step);
+}
+
+void ledger_recovered(struct replica *r)
+{
+	struct lsn tail = journal_tail(r->journal);
+	uint64_t blocks = index_count(r->index) + (tail.v - r->commit.v) / BLOCK_BYTES;
+
+	r->ledger.reshaped = r->ledger.trimmed = tail;
+	ledger_charge(r, (struct lsn){tail.v - 1}, &(struct charge){blocks, 0, blocks});
+}
+
+void ledger_appended(struct replica *r, const struct record *rec)
+{
+	const struct record_view *v = &rec->view;
+
+	r->ledger.reshaped = lsn_min(r->ledger.reshaped, v->begin); /* after a cut */
+	r->ledger.trimmed = lsn_min(r->ledger.trimmed, v->end);
+	if (v->type != RECORD_WRITE && v->type != RECORD_EPOCH && v->type != RECORD_NOTE &&
+	    v->type != RECORD_LABEL)
+		r->ledger.reshaped = v->end;
+}
+
+bool ledger_is_urgent(const struct store *s)
+{
+	return now_ns(s) < s->ledger.urgent_until.v ||
+	       store_admitted_bytes(s) > space_free_bytes(s->space) / 4 * 3;
+}
+
+/* --- the cost of a write --- */
+
+/* Do the maps show what a write that is appended now will find? */
+static bool maps_are_current(const struct replica *r)
+{
+	return r->commit.v >= r->ledger.reshaped.v && list_empty(&r->snaps.marks);
+}
+
+static void leaf_request(struct replica *r, uint32_t volume, uint64_t block)
+{
+	struct replica_ledger *l = &r->ledger;
+
+	if (l->op.waits != 0)
+		return;
+	l->load = (struct replica_allocated){.volume = volume, .count = 1, .block = block};
+	completion_arm(&l->load.done, &l->op, 1);
+	replica_allocated(r, &l->load);
+}
+
+/* What is known about a block that is about to be written. */
+struct block_state {
+	enum index_kind journaled;
+	bool stored, unshared, reserved, has_neighbors; /* in the map */
+};
+
+static void block_discount(struct block_state b, bool zeroing, struct cost *c)
+{
+	if (b.journaled == INDEX_DATA) {
+		c->charge.blocks--;
+		c->charge.growth--;
+		c->prepaid.blocks += !b.unshared;
+		c->prepaid.growth += !b.stored;
+		return;
+	}
+	if (b.journaled != INDEX_NONE)
+		b = (struct block_state){.reserved = b.journaled == INDEX_ZERO};
+	if (b.unshared || (b.reserved && zeroing))
+		c->charge.blocks--;
+	else
+		c->covered += b.reserved;
+	c->infill += !b.stored && b.has_neighbors;
+	c->charge.growth -= b.stored || b.reserved;
+}
+
+/* Subtract the blocks of [begin, end), which lies in one leaf, that need less than the worst case. */
+static void leaf_discount(const struct replica *r, const struct record_extent *x,
+			  const struct leaf *l, uint64_t begin, uint64_t end, struct cost *c)
+{
+	const struct disk_leaf *leaf = l != NULL ? cpage_leaf(&l->page) : NULL;
+	bool journaled = index_may_have(r->index, x->volume, begin / LEAF_BLOCKS);
+	bool is_private = l != NULL && leaf_is_private(l);
+	uint16_t unshared = 0;
+
+	for (uint64_t block = begin; block < end && (journaled || l != NULL); block++) {
+		uint32_t i = block % LEAF_BLOCKS / CHUNK_BLOCKS, k = block % CHUNK_BLOCKS;
+		uint32_t rest = ((1u << min_u64(end - block, CHUNK_BLOCKS)) - 1) << k;
+		struct block_state b = {.journaled = INDEX_NONE};
+
+		if (is_private && (k == 0 || block == begin))
+			unshared = leaf_unshared(l, i, (uint16_t)rest);
+		if (journaled)
+			b.journaled = index_get(r->index, x->volume, block).kind;
+		if (leaf != NULL) {
+			b.stored = mask_has(chunk_stored(&leaf->chunks[i]), k);
+			b.unshared = mask_has(unshared, k);
+			b.reserved = mask_has(leaf->reserved[i], k);
+			b.has_neighbors =
+				(chunk_stored(&leaf->chunks[i]) | leaf->chunks[i].zero) != 0;
+		}
+		block_discount(b, x->kind == EXTENT_ZERO, c);
+	}
+}
+
+static void extent_discount(struct replica *r, const struct record_extent *x, struct map *m,
+			    struct cost *c)
+{
+	uint64_t end = x->block + x->count, next;
+	uint32_t leaves = 0;
+
+	for (uint64_t block = x->block; block < end; block = next, leaves++) {
+		struct leaf *l;
+
+		next = min_u64(end, (block / LEAF_BLOCKS + 1) * LEAF_BLOCKS);
+		if (map_leaf_get(m, block / LEAF_BLOCKS, &l) == 0) {
+			leaf_discount(r, x, l, block, next, c);
+		} else if (leaves < LEAVES_LOADED_MAX) {
+			leaf_request(r, x->volume, block);
+			c->unsure = true;
+		}
+		if (l != NULL)
+			leaf_unpin(l);
+	}
+}
+
+/* The pages that the leaves of an extent can need, unless an earlier write has paid for them. */
+static uint64_t extent_pages(struct replica *r, const struct record_extent *x, bool pay)
+{
+	const struct map *m = replica_map(r, x->volume);
+	uint64_t first = x->block / LEAF_BLOCKS, last = (x->block + x->count - 1) / LEAF_BLOCKS;
+	uint64_t key =
+		((m != NULL ? m->id : 0) ^ r->ledger.reshaped.v << 8) * 0x9e3779b97f4a7c15ull +
+		first;
+	uint64_t *seen = &r->s->ledger.charged_leaves[key % LEDGER_LEAVES];
+	uint64_t pages = 2 * (last - first);
+
+	if (*seen != key)
+		pages += 2 + (m != NULL ? m->depth : 0);
+	if (pay)
+		*seen = key;
+	return pages;
+}
+
+static struct cost cost_of(struct replica *r, const struct admit_request *q, bool exact)
+{
+	struct cost sum = {.unsure = !maps_are_current(r)};
+
+	for (uint32_t i = 0; i < q->extent_count; i++) {
+		const struct record_extent *x = &q->extents[i];
+		struct cost c = {.charge = {.blocks = x->count, .growth = x->count}};
+		struct map *m = replica_map(r, x->volume);
+		bool thick = m != NULL && r->volumes[x->volume].v.options.reserve;
+
+		if (x->kind == EXTENT_DISCARD)
+			continue;
+		if (exact && m != NULL && maps_are_current(r))
+			extent_discount(r, x, m, &c);
+		sum.charge.blocks += c.charge.blocks;
+		sum.charge.pages += c.charge.blocks > 0 ? extent_pages(r, x, false) : 0;
+		sum.charge.growth += thick ? 0 : c.charge.growth;
+		sum.covered += thick ? c.charge.blocks : c.covered;
+		sum.zeroes |= x->kind == EXTENT_ZERO;
+		sum.prepaid.blocks += c.prepaid.blocks;
+		sum.prepaid.growth += thick ? 0 : c.prepaid.growth;
+		sum.infill += c.infill;
+		sum.unsure |= c.unsure;
+	}
+	return sum;
+}
+
+/* --- the decision --- */
+
+static uint64_t unreserved_bytes(const struct cost *c)
+{
+	return c->covered == c->charge.blocks
+		       ? 0
+		       : bytes_of(c->charge.blocks - c->covered, c->charge.pages);
+}
+
+/* Does the write fit beside `pending` bytes, once the journals have shrunk? */
+static bool fits_eventually(const struct store *s, const struct cost *c, bool follower,
+			    uint64_t pending)
+{
+	if (unreserved_bytes(c) == 0) /* a reservation holds even if metadata has eaten into it */
+		return pending + c->charge.blocks * BLOCK_BYTES <= usage_room_bytes(s, true);
+	return pending + unreserved_bytes(c) <=
+	       sub_or_zero(usage_room_bytes(s, follower), s->ledger.reserved_bytes);
+}
+
+/* Does it fit now, even if it and all pending writes took `factor` times their charge? */
+static bool fits_now(const struct store *s, const struct cost *c, bool follower, uint64_t factor)
+{
+	uint64_t own = bytes_of(c->charge.blocks, c->charge.pages);
+	uint64_t all = (store_admitted_bytes(s) + own) * factor;
+
+	return c->charge.blocks == 0 ||
+	       (fits_eventually(s, c, follower, all - own) &&
+		(c->zeroes || all <= space_free_bytes(s->space)) &&
+		(s->ledger.pages + c->charge.pages) * factor <= space_spare_pages(s->space));
+}
+
+/*
+ * A filesystem writes its bitmaps and inode tables later than the data that they describe, and stops
+ * if that fails.  So on a full store, each volume can still fill a few holes next to its blocks.
+ */
+static bool grace_take(struct replica *r, const struct admit_request *q, const struct cost *c)
+{
+	struct map *m = replica_map(r, q->extents[0].volume);
+	uint64_t pool = usage_margin_bytes(r->s) / GRACE_PART, pending = store_admitted_bytes(r->s);
+
+	if (m == NULL || c->infill < c->charge.blocks || fits_eventually(r->s, c, false, 0) ||
+	    (m->grace_blocks + c->charge.blocks) * BLOCK_BYTES > pool / GRACE_PART ||
+	    !fits_eventually(r->s, c, true, pending + pool) || !fits_now(r->s, c, true, 1))
+		return false;
+	m->grace_blocks += c->charge.blocks;
+	return true;
+}
+
+static uint64_t quota_left(const struct replica *r, const struct admit_request *q)
+{
+	struct replica_usage u;
+
+	if (q->quota_bytes == 0)
+		return UINT64_MAX;
+	replica_usage(r, &u);
+	return sub_or_zero(q->quota_bytes, u.quota_bytes) / BLOCK_BYTES;
+}
+
+static bool has_pending_trims(const struct replica *r)
+{
+	return r->entry != NULL && r->entry->folded.v < lsn_min(r->ledger.trimmed, r->commit).v;
+}
+
+bool store_is_freeing(const struct store *s)
+{
+	LIST_FOR_EACH(link, &s->entries)
+		if (has_pending_trims(container_of(link, struct replica_entry, link)->r))
+			return true;
+	return store_gives_back(s);
+}
+
+/* Wait if it can help, or refuse.  `certain`: destaging will decide; `possible`: frees might. */
+static enum admit_result wait_or(enum admit_result refusal, struct replica *r,
+				 const struct admit_request *q, bool certain, bool possible)
+{
+	struct store *s = r->s;
+	uint64_t now = now_ns(s), progress = max_u64(q->since.v, s->ledger.settled.v);
+
+	if (!certain && !possible)
+		return refusal;
+	s->ledger.urgent_until.v = now + URGENT_NS;
+	store_kick(s);
+	if (certain && now < min_u64(progress + STALL_NS, q->since.v + 2 * STALL_NS))
+		return ADMIT_WAIT;
+	return now < q->since.v + FREEING_WAIT_NS ? ADMIT_WAIT : refusal;
+}
+
+static enum admit_result wait_for_space(struct replica *r, const struct admit_request *q,
+					const struct cost *c, bool follower)
+{
+	struct store *s = r->s;
+	uint64_t bytes = bytes_of(c->charge.blocks, c->charge.pages);
+	bool fits = fits_eventually(s, c, follower, 0);
+
+	if (fits && !c->unsure && bytes > space_free_bytes(s->space))
+		journal_pool_reclaim(s);
+	return wait_or(ADMIT_FULL, r, q, fits || c->unsure || (!c->zeroes && store_history_give(s)),
+		       store_is_freeing(s));
+}
+
+static enum admit_result admit(struct replica *r, struct admit_request *q, bool follower)
+{
+	struct lsn tail = journal_tail(r->journal);
+	struct cost c = cost_of(r, q, false);
+	uint64_t quota = quota_left(r, q);
+
+	journal_set_follower(r->journal, follower);
+	if (!fits_now(r->s, &c, follower, PLENTY_PART) ||
+	    r->ledger.growth + c.charge.growth > quota / PLENTY_PART ||
+	    unreserved_bytes(&c) > q->limit_bytes / PLENTY_PART)
+		c = cost_of(r, q, true);
+	q->cost_bytes = unreserved_bytes(&c);
+	if (c.charge.growth > 0 && r->ledger.growth + c.charge.growth > quota)
+		return wait_or(ADMIT_QUOTA, r, q, c.unsure || c.charge.growth <= quota,
+			       has_pending_trims(r));
+	if (!fits_now(r->s, &c, follower, 1) && !grace_take(r, q, &c))
+		return wait_for_space(r, q, &c, follower);
+	if (q->cost_bytes > q->limit_bytes)
+		return wait_or(ADMIT_LIMIT, r, q, c.unsure, false);
+	for (uint32_t i = 0; i < q->extent_count; i++) {
+		if (q->extents[i].kind == EXTENT_DISCARD)
+			r->ledger.trimmed.v = tail.v + 1;
+		else if (c.charge.pages > 0)
+			(void)extent_pages(r, &q->extents[i], true);
+	}
+	ledger_charge(r, tail, &c.charge);
+	ledger_charge(r, tail, &c.prepaid);
+	return ADMIT_OK;
+}
+
+enum admit_result replica_admit(struct replica *r, struct admit_request *q)
+{
+	return admit(r, q, false);
+}
+
+enum admit_result replica_admit_record(struct replica *r, const struct record *rec,
+				       struct mono_ns since)
+{
+	struct record_extent extents[RECORD_EXTENTS_MAX];
+	struct admit_request q = {.extents = extents, .limit_bytes = UINT64_MAX, .since = since};
+	enum admit_result result;
+
+	if (r->ledger.admitted_chain == rec->view.chain)
+		return ADMIT_OK;
+	for (uint32_t i = 0; i < rec->view.extent_count; i++) {
+		extents[q.extent_count] = record_extent_at(rec->head->data, &rec->view, i);
+		/* A reservation that does not fit here is no reason to stop replicating. */
+		q.extent_count += extents[q.extent_count].kind != EXTENT_ZERO;
+	}
+	result = admit(r, &q, true);
+	if (result == ADMIT_OK)
+		r->ledger.admitted_chain = rec->view.chain;
+	return result;
+}
+
+bool store_history_give(struct store *s)
+{
+	uint64_t now = clock_now(s->env->clock).v;
+	bool any = false;
+
+	for (struct replica *r = store_first_replica(s); r != NULL; r = store_next_replica(s, r))
+		any = replica_history_give(r) || any;
+	if (any) {
+		s->history_given.v = now;
+		fold_kick(&s->fold_queue);
+	}
+	return any || (store_gives_back(s) && now - s->history_given.v < GIVE_NS_MAX);
+}

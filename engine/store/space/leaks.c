@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A list of leaked references.  The offline check fills it, and the next open drops them. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "engine/base/err.h"
+#include "engine/store/space/leaks.h"
+#include "engine/store/space/space_blocks.h"
+
+#define LEAKS_STEP 1024u
+
+int leaks_add(struct leaks *l, const struct leak *leak)
+{
+	if (l->count == l->max) {
+		size_t max = l->max + l->max / 2 + LEAKS_STEP;
+		struct leak *more = realloc(l->at, max * sizeof(*more));
+
+		if (more == NULL)
+			return -ERR_NOMEM;
+		l->at = more;
+		l->max = max;
+	}
+	l->at[l->count++] = *leak;
+	return 0;
+}
+
+void leaks_fini(struct leaks *l)
+{
+	free(l->at);
+	memset(l, 0, sizeof(*l));
+}
+
+int leaks_drop(const struct leaks *l, struct space *sp)
+{
+	for (size_t i = 0; i < l->count; i++)
+		if (space_refs(sp, l->at[i].at) != l->at[i].counted)
+			return -ERR_CORRUPT;
+	for (size_t i = 0; i < l->count; i++) {
+		const struct leak *k = &l->at[i];
+
+		for (uint32_t n = k->reached; n < k->counted; n++) {
+			if (k->page)
+				space_page_drop(sp, k->at);
+			for (uint64_t b = 0; b < k->blocks && !k->page; b++)
+				(void)space_part_drop(sp, chunk_part_at(k->at + b * BLOCK_BYTES));
+		}
+	}
+	return 0;
+}

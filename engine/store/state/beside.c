@@ -1,0 +1,246 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/store/state/beside.c
+ * Purpose.     A write of a journal waits for a flush of the disk, and with it for all that the disk has in its
+ *              cache and in its queue.  So what the store does for itself beside it is bounded, whatever began it:
+ *              a snapshot asks for the fold and the checkpoint of everything at once.
+ * Invariants.  BE1 Between two writes of journals at most BESIDE_REQS requests and BESIDE_BYTES are begun, one
+ *                  request in any case; BESIDE_FLIGHT are in flight at most.
+ *              BE2 Each of these bounds is multiplied while a journal or an index fills: writers wait for its fold then
+ *                  (replica_delay_us), and would wait longer for less of it.
+ *              BE3 Nothing waits when no journal is written: the bound is for clients, not for the disk.
+ *              BE4 Requests begin in the order in which they came; each completes after the disk completed it.
+ *              BE5 Within BESIDE_BYTES, a journal write admits a request for each of its blocks, so that destaging keeps up
+ *                  with batches of random writes.
+ * Ownership.   Requests are their owner's until done, as on any disk.
+ * Failure.     The disk's answer, passed on.
+ * Limits.      SLOTS requests in flight; the queue is as long as its owners have requests.
+ */
+#include "engine/store/state/beside.h"
+
+#include <stdlib.h>
+
+#include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
+#include "engine/port/clock.h"
+#include "engine/store/state/replica_state.h"
+#include "engine/store/state/store_state.h"
+
+#define SLOTS 24u
+#define BIT_TIMER (1u << SLOTS)
+#define QUIET_NS (1 * MS_NS)
+
+struct slot {
+	struct disk_req req;
+	struct disk_req *owner; /* NULL: free */
+};
+
+struct beside {
+	struct store *s;
+	struct op op;
+	struct disk own, front;
+	struct disk_req *first, *last; /* waiting; by disk_req.next */
+	struct slot slots[SLOTS];
+	uint32_t in_flight;
+	bool journals;	   /* are written: BE1 */
+	struct mono_ns at; /* of their last write */
+	uint32_t reqs;	   /* begun since */
+	uint64_t bytes;
+	uint64_t blocks; /* of that write */
+	struct mono_ns ended; /* the last own request */
+	struct timer timer;
+};
+
+static void beside_step(struct op *op);
+static void own_submit(struct disk *disk, struct disk_req *req);
+static void front_submit(struct disk *disk, struct disk_req *req);
+static void go(struct beside *b);
+
+static const struct disk_ops own_ops = {.submit = own_submit};
+static const struct disk_ops front_ops = {.submit = front_submit};
+
+int beside_open(struct store *s, struct beside **ret)
+{
+	struct beside *b = calloc(1, sizeof(*b));
+
+	if (b == NULL)
+		return -ERR_NOMEM;
+	b->s = s;
+	op_init(&b->op, s->env->ready, beside_step);
+	b->own = b->front = *s->disk;
+	b->own.ops = &own_ops;
+	b->front.ops = &front_ops;
+	*ret = b;
+	return 0;
+}
+
+void beside_close(struct beside **bp)
+{
+	struct beside *b = *bp;
+
+	*bp = NULL;
+	if (b == NULL)
+		return;
+	if (!b->s->abandoned) {
+		assert(b->in_flight == 0 && b->first == NULL);
+		if (timer_armed(&b->timer))
+			clock_timer_disarm(b->s->env->clock, &b->timer);
+		op_unqueue(&b->op);
+	}
+	free(b);
+}
+
+struct disk *beside_own(struct beside *b)
+{
+	b->own.bytes = b->s->disk->bytes; /* it may have grown */
+	return &b->own;
+}
+
+struct disk *beside_front(struct beside *b)
+{
+	b->front.bytes = b->s->disk->bytes;
+	return &b->front;
+}
+
+bool replica_is_destaging(const struct replica *r, uint64_t ns)
+{
+	const struct replica_entry *e;
+
+	if (clock_now(r->env->clock).v > r->s->beside->ended.v + ns)
+		return false;
+	e = store_entry(r->s, r);
+	return e != NULL && e->retry_rc == 0;
+}
+
+/* --- how much --- */
+
+/* BE2: 1 while there is time. */
+static uint64_t haste(const struct beside *b)
+{
+	uint32_t most = write_cache_pressure(b->s->write_cache) / 4;
+
+	LIST_FOR_EACH(link, &b->s->entries) {
+		const struct replica_entry *e = container_of(link, struct replica_entry, link);
+		uint32_t us = e->leaving ? 0 : replica_delay_us(e->r);
+
+		most = us > most ? us : most;
+	}
+	return 1 + (uint64_t)most;
+}
+
+/* No journal is being written, nor was one a moment ago.  BE3 */
+static bool is_quiet(const struct beside *b)
+{
+	if (clock_now(b->s->env->clock).v < b->at.v + QUIET_NS)
+		return false;
+	LIST_FOR_EACH(link, &b->s->entries)
+		if (replica_is_writing(container_of(link, struct replica_entry, link)->r))
+			return false;
+	return true;
+}
+
+static bool may_begin(struct beside *b, const struct disk_req *req)
+{
+	uint64_t times;
+
+	if (b->in_flight == SLOTS)
+		return false;
+	if (!b->journals || SEEDED_BUG(b->s->opts.mutant, STORE_MUTANT_NOT_BESIDE))
+		return true;
+	if (b->in_flight < BESIDE_FLIGHT &&
+	    (b->reqs == 0 || (b->reqs < BESIDE_REQS && b->bytes + req->bytes <= BESIDE_BYTES)))
+		return true; /* BE1 */
+	if (b->reqs < b->blocks && b->bytes + req->bytes <= BESIDE_BYTES)
+		return true; /* BE5 */
+	b->journals = !is_quiet(b);
+	if (!b->journals)
+		return true;
+	times = haste(b);
+	return b->in_flight < BESIDE_FLIGHT * times && b->reqs < BESIDE_REQS * times &&
+	       b->bytes + req->bytes <= BESIDE_BYTES * times;
+}
+
+/* --- requests --- */
+
+static void begin(struct beside *b, struct disk_req *owner)
+{
+	uint32_t i = 0;
+
+	while (b->slots[i].owner != NULL)
+		i++;
+	assert(i < SLOTS);
+	b->slots[i].owner = owner;
+	b->slots[i].req = (struct disk_req){.kind = owner->kind,
+					    .flags = owner->flags,
+					    .off = owner->off,
+					    .bytes = owner->bytes,
+					    .iov = owner->iov,
+					    .iov_count = owner->iov_count};
+	b->in_flight++;
+	b->reqs++;
+	b->bytes += owner->bytes;
+	completion_arm(&b->slots[i].req.done, &b->op, 1u << i);
+	disk_submit(b->s->disk, &b->slots[i].req);
+}
+
+static void go(struct beside *b)
+{
+	while (b->first != NULL && may_begin(b, b->first)) {
+		struct disk_req *req = b->first;
+
+		b->first = req->next;
+		begin(b, req);
+	}
+	if (b->first == NULL || (b->op.waits & BIT_TIMER) != 0)
+		return;
+	b->timer.deadline.v = clock_now(b->s->env->clock).v + QUIET_NS;
+	completion_arm(&b->timer.done, &b->op, BIT_TIMER);
+	clock_timer_arm(b->s->env->clock, &b->timer);
+}
+
+static void own_submit(struct disk *disk, struct disk_req *req)
+{
+	struct beside *b = container_of(disk, struct beside, own);
+
+	req->next = NULL;
+	if (b->first == NULL)
+		b->first = req;
+	else
+		b->last->next = req;
+	b->last = req;
+	go(b);
+}
+
+static void front_submit(struct disk *disk, struct disk_req *req)
+{
+	struct beside *b = container_of(disk, struct beside, front);
+
+	disk_submit(b->s->disk, req);
+	if (req->kind != DISK_WRITE)
+		return;
+	b->at = clock_now(b->s->env->clock);
+	b->journals = true;
+	b->reqs = 0;
+	b->blocks = req->bytes / BLOCK_BYTES;
+	b->bytes = 0;
+	if (b->first != NULL)
+		op_wake(&b->op);
+}
+
+static void beside_step(struct op *op)
+{
+	struct beside *b = container_of(op, struct beside, op);
+
+	for (uint32_t i = 0; i < SLOTS; i++) {
+		struct disk_req *owner = b->slots[i].owner;
+
+		if (owner == NULL || (op->waits & 1u << i) != 0)
+			continue;
+		b->slots[i].owner = NULL;
+		b->in_flight--;
+		b->ended = clock_now(b->s->env->clock);
+		completion_fire(&owner->done, b->slots[i].req.done.rc);
+	}
+	go(b);
+	/* wait: the disk, a journal's next write, the timer */
+}

@@ -1,0 +1,158 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The replicas of a store.  Each has an entry in a list that is sorted by UUID (ST2 in
+ * core/store.c) and in a hash bucket.  A removed replica is hidden from lookups, but checkpoints
+ * list it until it is forgotten.
+ */
+#include <stdlib.h>
+
+#include "engine/store/state/replica_state.h"
+#include "engine/store/state/store_state.h"
+
+struct replica_entry *store_entry(struct store *s, const struct replica *r)
+{
+	struct replica_entry *e = replica_entry(r);
+
+	(void)s;
+	return e == NULL || e->leaving ? NULL : e;
+}
+
+struct replica *store_find_replica(struct store *s, const struct uuid *group, bool staging)
+{
+	LIST_FOR_EACH(link, &s->buckets[uuid_bucket(group)]) {
+		struct replica_entry *e = container_of(link, struct replica_entry, bucket);
+
+		if (!e->leaving && replica_is_staging(e->r) == staging &&
+		    uuid_equal(replica_uuid(e->r), group))
+			return e->r;
+	}
+	return NULL;
+}
+
+uint64_t store_replicas_version(const struct store *s)
+{
+	return s->entries_version;
+}
+
+static int entry_compare(const struct replica_entry *a, const struct replica_entry *b)
+{
+	int c = uuid_compare(replica_uuid(a->r), replica_uuid(b->r));
+
+	return c != 0 ? c : (int)replica_is_staging(a->r) - (int)replica_is_staging(b->r);
+}
+
+/* Before the first that is greater.  ST2 */
+static void entry_insert(struct store *s, struct replica_entry *e)
+{
+	struct list later;
+	struct list_link *link;
+
+	list_init(&later);
+	while (!list_empty(&s->entries)) {
+		link = list_last(&s->entries);
+		if (entry_compare(container_of(link, struct replica_entry, link), e) <= 0)
+			break;
+		list_remove(link);
+		list_push_front(&later, link);
+	}
+	list_push_back(&s->entries, &e->link);
+	while ((link = list_pop_front(&later)) != NULL)
+		list_push_back(&s->entries, link);
+}
+
+void store_add_replica(struct store *s, struct replica *r)
+{
+	struct replica_entry *e = calloc(1, sizeof(*e));
+
+	assert(e != NULL && replica_entry(r) == NULL); /* a few words, control plane */
+	e->r = r;
+	replica_set_entry(r, e);
+	e->folded = e->commit_durable = replica_fold_lsn(r);
+	entry_insert(s, e);
+	list_push_back(&s->buckets[uuid_bucket(replica_uuid(r))], &e->bucket);
+	s->entry_count++;
+	s->entries_version++;
+	s->snapshots_changed = true; /* indices of groups moved */
+	space_set_replicas(s->space, s->entry_count);
+}
+
+void store_resort_replica(struct store *s, struct replica *r)
+{
+	struct replica_entry *e = replica_entry(r);
+
+	list_remove(&e->link);
+	entry_insert(s, e);
+	s->entries_version++;
+	s->snapshots_changed = true;
+}
+
+void store_remove_replica(struct store *s, struct replica *r)
+{
+	struct replica_entry *e = store_entry(s, r);
+
+	if (e == NULL)
+		return;
+	e->leaving = true;
+	s->entries_version++;
+	s->events->replica_removed(s, e);
+}
+
+void store_forget_replica(struct store *s, struct replica *r)
+{
+	struct replica_entry *e = replica_entry(r);
+
+	if (e == NULL)
+		return;
+	store_remove_replica(s, r);
+	s->events->replica_forgotten(s, r);
+	list_remove(&e->link);
+	list_remove(&e->bucket);
+	replica_set_entry(r, NULL);
+	s->entry_count--;
+	s->snapshots_changed = true;
+	space_set_replicas(s->space, s->entry_count);
+	free(e->waits);
+	free(e);
+}
+
+static struct replica *first_from(const struct store *s, struct list_link *link)
+{
+	for (; link != NULL; link = list_next(&s->entries, link)) {
+		struct replica_entry *e = container_of(link, struct replica_entry, link);
+
+		if (!e->leaving)
+			return e->r;
+	}
+	return NULL;
+}
+
+struct replica *store_first_replica(struct store *s)
+{
+	return first_from(s, list_first(&s->entries));
+}
+
+struct replica *store_next_replica(struct store *s, struct replica *r)
+{
+	struct replica_entry *e = replica_entry(r);
+
+	return e == NULL ? NULL : first_from(s, list_next(&s->entries, &e->link));
+}
+
+struct replica *replica_find(struct store *s, const struct uuid *group)
+{
+	return store_find_replica(s, group, false);
+}
+
+struct replica *replica_staging(struct store *s, const struct uuid *group)
+{
+	return store_find_replica(s, group, true);
+}
+
+struct replica *replica_next(struct store *s, struct replica *prev)
+{
+	struct replica *r = prev == NULL ? store_first_replica(s) : store_next_replica(s, prev);
+
+	while (r != NULL && r->staging)
+		r = store_next_replica(s, r);
+	return r;
+}

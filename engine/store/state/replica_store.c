@@ -1,0 +1,155 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/store/state/replica_store.c
+ * Purpose.     Fields, holds and back pressure of a replica, for all modules of the store.
+ */
+#include "engine/store/state/replica_state.h"
+#include "engine/store/state/store_state.h"
+#include "engine/base/seeded_bug.h"
+#include "engine/port/clock.h"
+#include "engine/port/env.h"
+
+#define DELAY_US_MAX 50000u
+
+struct store *replica_store(const struct replica *r)
+{
+	return r->s;
+}
+
+const char *replica_name(const struct replica *r)
+{
+	return r->name;
+}
+
+struct replica_entry *replica_entry(const struct replica *r)
+{
+	return r->entry;
+}
+
+void replica_set_entry(struct replica *r, struct replica_entry *e)
+{
+	r->entry = e;
+}
+
+struct index *replica_index(struct replica *r)
+{
+	return r->index;
+}
+
+struct write_cache_user *replica_cached(struct replica *r)
+{
+	return &r->cached;
+}
+
+struct map *replica_map(struct replica *r, uint32_t volume)
+{
+	return volume < r->volume_count ? r->volumes[volume].map : NULL;
+}
+
+struct lsn replica_commit_lsn(const struct replica *r)
+{
+	return lsn_min(lsn_min(r->commit, r->stable),
+		       journal_durable(r->journal)); /* `received`: fold follows what is stable */
+}
+
+struct lsn replica_fold_lsn(const struct replica *r)
+{
+	return r->fold;
+}
+
+struct lsn replica_fold_cap_lsn(const struct replica *r)
+{
+	return r->fold_cap;
+}
+
+bool replica_is_staging(const struct replica *r)
+{
+	return r->staging;
+}
+
+const struct uuid *replica_uuid(const struct replica *r)
+{
+	return &r->group;
+}
+
+bool replica_is_deleted(const struct replica *r)
+{
+	return r->deleted;
+}
+
+void replica_wake(struct replica *r)
+{
+	if (r->watcher != NULL)
+		op_wake(r->watcher);
+}
+
+bool replica_is_writing(const struct replica *r)
+{
+	return journal_is_busy(r->journal);
+}
+
+/* Thousandths of the journal's share in use, not counting what every replica holds anyhow. */
+static uint64_t journal_fill(const struct replica *r)
+{
+	struct space *sp = store_space(r->s);
+	uint64_t used = space_journal_used_bytes(sp), share = space_journal_share_bytes(sp);
+	uint64_t own = 2 * space_segment_bytes(sp) * r->s->entry_count;
+
+	used = used > own ? used - own : 0;
+	share = share > own + space_segment_bytes(sp) ? share - own : space_segment_bytes(sp);
+	return used >= share ? 1000 : used * 1000 / share;
+}
+
+uint32_t replica_delay_us(const struct replica *r)
+{
+	uint64_t fill = journal_fill(r), index;
+
+	index = (uint64_t)index_count(r->index) * 1000 / index_max(r->index);
+	fill = index > fill ? index : fill;
+	if (fill <= 500)
+		return 0;
+	fill -= 500; /* 0..500; the cube keeps the middle gentle */
+	return (uint32_t)(fill * fill * fill * DELAY_US_MAX / (500ull * 500 * 500));
+}
+
+bool replica_fold_wanted(const struct replica *r)
+{
+	uint64_t idle_ms =
+		store_opts(r->s)->fold_idle_ms != 0 ? store_opts(r->s)->fold_idle_ms : 200;
+
+	if (r->fold.v >= replica_commit_lsn(r).v || r->failed || r->deleted)
+		return false;
+	if (!list_empty(&r->snaps.marks))
+		return true; /* a snapshot holds index entries back, a restore holds readers back */
+	if (r->was_full || index_count(r->index) > index_max(r->index) / 2 || journal_fill(r) > 500)
+		return true;
+	if (write_cache_wants_destage(&r->cached))
+		return true;
+	if (!space_journals_are_few(r->s->space) && journal_full_segments(r->journal) > 0 &&
+	    space_journal_used_bytes(r->s->space) > space_journal_share_bytes(r->s->space) / 2)
+		return true;
+	return clock_now(r->env->clock).v >= r->commit_time.v + idle_ms * MS_NS;
+}
+
+void replica_hold(struct replica *r)
+{
+	r->holds++;
+}
+
+void replica_release(struct replica *r)
+{
+	assert(r->holds > 0);
+	r->holds--;
+	if (r->holds == 0 && r->destroy != NULL)
+		op_wake(&r->destroy->op);
+}
+
+bool replica_slot_is_cloning(const struct replica *r, uint32_t slot)
+{
+	return slot < r->volume_count && r->volumes[slot].cloning;
+}
+
+bool replica_restore_is_hopeless(const struct replica *r)
+{
+	return r->failed || r->deleted || r->s->closing || r->s->opts.read_only;
+}

@@ -1,0 +1,120 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/store/state/store_state.h: the fields of a store.  The parts of higher modules are opaque here.
+ */
+#ifndef TS_STORE_STORE_STATE_H
+#define TS_STORE_STORE_STATE_H
+
+#include "engine/store/state/label_state.h"
+#include "engine/store/state/ledger.h"
+#include "engine/store/map/map_cache.h"
+#include "engine/store/space/space_tables.h"
+#include "engine/store/state/store_parts.h"
+#include "engine/store/super/superblock.h"
+#include "engine/store/state/requests.h"
+#include "engine/store/state/replica_store.h"
+
+struct beside;
+struct checkpoint;
+struct fold;
+struct stall_watch;
+struct growing;
+struct import_pool;
+struct past;
+struct rewrites;
+struct scrub;
+struct store_opening;
+struct twins;
+struct index_item;
+
+/* One who waits until everything below `upto` of a replica is folded and durable. */
+struct fold_wait {
+	struct completion *done;
+	struct lsn upto;
+};
+
+/* What the store keeps of each replica. */
+struct replica_entry {
+	struct list_link link;	 /* store.entries, by uuid, staging after visible */
+	struct list_link bucket; /* store.buckets */
+	struct replica *r;
+	bool leaving; /* deleted, its trees not yet given: only checkpoints see it */
+	struct lsn
+		commit_durable; /* of the newest durable checkpoint: no crash and no cut takes commit back below it */
+	struct lsn folded;    /* in home and map, in memory at least: >= the durable fold */
+	struct mono_ns retry; /* fold failed (space, bad record): not before */
+	int retry_rc;
+	struct fold_wait *waits;
+	uint32_t wait_count, wait_max;
+};
+
+struct journal_pool {
+	struct mono_ns next_poll;
+	struct mono_ns pressure_since, pressure_last; /* of the present shortage */
+};
+
+/* Events that higher modules must see at once.  core/store.c passes them on. */
+struct store_events {
+	void (*failed)(struct store *s);
+	void (*replica_removed)(struct store *s, struct replica_entry *e);
+	void (*replica_forgotten)(struct store *s, const struct replica *r);
+};
+
+struct store {
+	const struct store_events *events;
+	struct env *env;
+	struct disk *disk;
+	struct beside *beside; /* the same disk, for journals and for the store's own work */
+	struct store_opts opts;
+	struct uuid uuid;
+	struct supers *supers;
+	struct space *space;
+	struct map_cache *cache;
+	struct write_cache *write_cache;
+	struct record_pool *records;
+	struct checkpoint *checkpoint;
+	struct checkpoint_progress progress;
+	struct fold *fold;
+	struct fold_queue fold_queue;
+	struct rewrites *rewrites;
+	struct merge *merge;
+	struct store_ledger ledger;
+	struct journal_pool journal_pool;
+	struct twins *twins;
+	struct scrub *scrub;
+	struct stall_watch *stall;
+
+	struct list entries;
+	struct list buckets[UUID_BUCKETS]; /* the same entries, by uuid_bucket */
+	uint32_t entry_count;
+	uint64_t entries_version; /* grows when one comes, goes or is switched */
+	struct list switches;	  /* stage_switch.all: freed with a store that is abandoned */
+	struct list stage_makers; /* replica_maker.sharing: in the next capture */
+	struct list shelvings;	  /* shelving.link: the same */
+	struct list ghosts;	  /* ghost.link */
+	bool snapshots_changed;	  /* since their tables were assigned */
+	struct store_labels labels;
+
+	struct mono_ns history_given; /* when it had to make room last; 0: never */
+	bool failed, ready, closing, abandoned;
+	int fail_rc;
+	struct completion *failure_watch;
+	uint32_t index_max;
+	uint64_t recovery_read_bytes;
+
+	/* Imports change maps only while no checkpoint is being captured. */
+	bool capturing;
+	uint32_t imports;	  /* between their first and last change */
+	struct list import_queue; /* import_job.link: waiting for the capture to end */
+	struct import_pool *import_pool;
+	struct past *past;	       /* snapshots of earlier moments in the making */
+	struct store_opening *opening; /* until ready */
+	struct growing *growing;       /* the last one; NULL: none yet */
+	uint32_t growths;	       /* ended */
+};
+
+bool store_gives_back(const struct store *s);
+struct replica_entry *store_entry(struct store *s, const struct replica *r); /* NULL: not in it */
+void store_resort_replica(struct store *s, struct replica *r); /* its staging flag changed */
+
+#endif
