@@ -4,7 +4,7 @@
 #define TS_ADMIN_AUDIT_H
 
 #include "engine/admin/command_table.h"
-#include "engine/shard/conductor.h"
+#include "engine/ops/command.h"
 
 struct session;
 

@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "engine/admin/server_state.h"
 #include "engine/admin/shards.h"
 
 struct bridge {

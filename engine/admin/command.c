@@ -514,7 +514,7 @@ static void answer_scrubbed(struct session *s)
 {
 	Adm__Response response = ADM__RESPONSE__INIT;
 	Adm__ScrubReply reply = ADM__SCRUB_REPLY__INIT;
-	const struct scrub_result *n = &s->change.scrub;
+	const struct scrub_totals *n = &s->change.scrub;
 
 	reply.bytes = n->bytes;
 	reply.bad = n->bad;

@@ -9,6 +9,7 @@
 
 #include "engine/admin/advice.h"
 #include "engine/admin/outlook.h"
+#include "engine/admin/server_state.h"
 #include "engine/admin/shards.h"
 #include "engine/base/assert.h"
 #include "engine/base/size.h"

@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "engine/admin/bridge.h"
+#include "engine/admin/server_state.h"
 #include "engine/admin/shards.h"
 #include "engine/admin/status.h"
 #include "proto/archive.h"
@@ -183,7 +184,7 @@ static void send_to_all(struct session *s, const Adm__Request *m)
 	struct shard_directory *d = s->server->o.shards;
 	struct shard_summary summary;
 
-	s->forward.scrub = (struct scrub_result){0};
+	s->forward.scrub = (struct scrub_totals){0};
 	s->forward.missed = NULL;
 	for (uint32_t shard = 0; shard < SHARDS_MAX; shard++)
 		if (d->describe(d, shard, &summary) && !(summary.answers && send_to(s, shard, m)))

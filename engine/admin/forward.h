@@ -4,7 +4,7 @@
 #define TS_ADMIN_FORWARD_H
 
 #include "engine/admin/frame.h"
-#include "engine/shard/conductor.h"
+#include "engine/ops/command.h"
 
 struct session;
 
@@ -15,7 +15,7 @@ struct forward {
 	bool importing;
 	uint32_t import_shard;
 	/* The merged result of a request to all shards. */
-	struct scrub_result scrub;
+	struct scrub_totals scrub;
 	const char *missed;   /* a store that could not be asked */
 	uint8_t *first_error; /* an encoded frame */
 	size_t first_error_bytes;

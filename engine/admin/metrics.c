@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "engine/admin/protect.h"
+#include "engine/admin/server_state.h"
 #include "engine/admin/shards.h"
 #include "engine/admin/status.h"
 #include "engine/base/assert.h"
@@ -19,9 +20,9 @@
 #include "engine/base/err.h"
 #include "engine/base/hist.h"
 #include "engine/nbd/nbd_server.h"
+#include "engine/ops/command.h"
 #include "engine/quorum/authority.h"
 #include "engine/quorum/member.h"
-#include "engine/shard/conductor.h"
 #include "proto/protect.h"
 
 enum metric_id {

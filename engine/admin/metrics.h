@@ -3,7 +3,7 @@
 #ifndef TS_ADMIN_METRICS_H
 #define TS_ADMIN_METRICS_H
 
-#include "engine/admin/server_state.h"
+#include "engine/admin/admin_server.h"
 #include "engine/admin/text.h"
 
 #define METRICS_TEXT_BYTES_MAX (32u << 20) /* of the output of one step */

@@ -11,6 +11,7 @@
 
 #include "engine/admin/frame.h"
 #include "engine/admin/objects.h"
+#include "engine/admin/server_state.h"
 #include "engine/admin/shards.h"
 #include "engine/base/err.h"
 #include "engine/ops/catalog.h"

@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "engine/admin/server_state.h"
 #include "engine/base/assert.h"
 
 static char *next_in_sync(struct arena *a, const struct outlook *o);

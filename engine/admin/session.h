@@ -9,8 +9,8 @@
 #include "engine/admin/channel.h"
 #include "engine/admin/forward.h"
 #include "engine/admin/server_state.h"
+#include "engine/ops/command.h"
 #include "engine/quorum/authority.h"
-#include "engine/shard/conductor.h"
 #include "proto/admin.pb-c.h"
 
 #define SESSION_WAIT_REQUEST CHANNEL_WAIT_OWNER

@@ -9,6 +9,7 @@
 
 #include <string.h>
 
+#include "engine/admin/server_state.h"
 #include "engine/nbd/nbd_server.h"
 
 struct visit {
@@ -131,6 +132,16 @@ void admin_site_report(const struct admin_server *s, struct site_report *ret)
 				strcmp(ret->stores[ret->store_count++].summary.state, "ok") == 0;
 	}
 	ret->total.failed = ret->healthy_count < ret->store_count;
+}
+
+const struct admin_server_opts *admin_options(const struct admin_server *s)
+{
+	return &s->o;
+}
+
+struct clock *admin_clock(const struct admin_server *s)
+{
+	return s->env->clock;
 }
 
 bool admin_is_site(const struct admin_server_opts *o)

@@ -3,7 +3,7 @@
 #ifndef TS_ADMIN_SHARDS_H
 #define TS_ADMIN_SHARDS_H
 
-#include "engine/admin/server_state.h"
+#include "engine/admin/admin_server.h"
 #include "engine/base/counters.h"
 #include "engine/ops/store_report.h"
 #include "engine/site/directory.h"
@@ -31,6 +31,8 @@ struct site_report {
 };
 void admin_site_report(const struct admin_server *s, struct site_report *ret);
 
+const struct admin_server_opts *admin_options(const struct admin_server *s);
+struct clock *admin_clock(const struct admin_server *s);
 bool admin_is_site(const struct admin_server_opts *o); /* and not a witness */
 bool admin_stranded(const struct admin_server *s, uint32_t *cursor, struct group_status *ret);
 const char *admin_site_name(const struct admin_server *s, uint32_t site);

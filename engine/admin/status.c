@@ -14,6 +14,7 @@
 #include <string.h>
 
 #include "engine/admin/protect.h"
+#include "engine/admin/server_state.h"
 #include "engine/admin/shards.h"
 #include "engine/base/assert.h"
 #include "engine/base/err.h"

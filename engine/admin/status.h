@@ -3,9 +3,9 @@
 #ifndef TS_ADMIN_STATUS_H
 #define TS_ADMIN_STATUS_H
 
+#include "engine/admin/admin_server.h"
 #include "engine/admin/arena.h"
-#include "engine/admin/server_state.h"
-#include "engine/shard/conductor.h"
+#include "engine/ops/command.h"
 #include "proto/admin.pb-c.h"
 
 #define STATUS_GROUPS_PER_PART 4u /* 256 volumes each fit a frame */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The stores of a site in a status reply.  Clients that know only one store see the total. */
+#include "engine/admin/server_state.h"
 #include "engine/admin/shards.h"
 #include "engine/admin/status.h"
 

@@ -26,9 +26,10 @@
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
 #include "engine/base/pack.h"
+#include "engine/ops/command.h"
 #include "engine/port/clock.h"
 #include "engine/port/offload.h"
-#include "engine/shard/conductor.h"
+#include "engine/store/labels.h"
 #include "engine/store/snapshot.h"
 #include "proto/archive.h"
 

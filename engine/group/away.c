@@ -8,7 +8,7 @@
  *              AW2 Only while this site serves and that one is not attached: its source holds the journal for itself.  Whoever else
  *                  is attached, an async site, does not matter.
  */
-#include "engine/group/group.h"
+#include "engine/group/features.h"
 
 /* AW2.  A source that has not begun holds nothing yet. */
 static bool is_away(const struct group *g)

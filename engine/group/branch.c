@@ -18,7 +18,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/plural.h"
-#include "engine/ops/request.h"
+#include "engine/group/features.h"
 #include "engine/store/snapshot.h"
 
 #define W_EXPIRED 64u
@@ -168,48 +168,4 @@ void branches_progress(struct conductor *c)
 			return; /* the next one when it is gone */
 	}
 	c->expiry.branch_next.v = now + EXPIRE_MS * MS_NS;
-}
-
-/* --- by hand --- */
-
-static int delete_refused(struct conductor_request *r, const struct snapshot_info *i)
-{
-	if (i->clones != 0 || i->readers != 0)
-		return request_fail(r, -ERR_IN_USE, "branch %s@%s %s", r->snapshot.group, i->name,
-				    i->clones != 0
-					    ? "has a clone at this site; delete the clone first"
-					    : "is being read at this site");
-	return 0;
-}
-
-int branch_delete(struct conductor_request *r, struct group *g)
-{
-	struct request_state *s = request_state(r);
-	struct replica *replica =
-		g != NULL && !g->known.dropped ? replica_find(r->c->store, &g->uuid) : NULL;
-	struct snapshot_info info;
-	int rc;
-
-	if (s->phase == REQ_ASKED) { /* its checkpoint has ended */
-		if (s->opened.rc == 0)
-			conductor_event(r->c, EVENT_SNAPSHOT, g, r->snapshot.name, "deleted", 0, 0,
-					"deleted branch %.64s@%.64s", r->snapshot.group,
-					r->snapshot.name);
-		return s->opened.rc;
-	}
-	if (replica == NULL || replica_snapshot_by_name(replica, r->snapshot.name, &info) < 0 ||
-	    (info.flags & RECORD_SNAP_BRANCH) == 0)
-		return -ERR_NOT_FOUND;
-	rc = delete_refused(r, &info);
-	if (rc < 0)
-		return rc;
-	completion_arm(&s->opened, &r->op, 1);
-	rc = replica_branch_delete(replica, &info.uuid, &s->opened);
-	if (rc == 0) {
-		s->phase = REQ_ASKED;
-		return -ERR_AGAIN; /* wait: the checkpoint */
-	}
-	r->op.waits = 0;
-	s->opened.op = NULL;
-	return request_fail(r, rc, "branch %s@%s: %s", r->snapshot.group, info.name, err_text(rc));
 }

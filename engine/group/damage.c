@@ -12,18 +12,8 @@
 #include <stdio.h>
 
 #include "engine/base/err.h"
-#include "engine/ops/request.h"
+#include "engine/group/features.h"
 #include "engine/store/snapshot_catalog.h"
-
-static struct replica_status local_status(const struct group *g)
-{
-	const struct replica *r = replica_find(g->c->store, &g->uuid);
-	struct replica_status st = {0};
-
-	if (r != NULL)
-		replica_status(r, &st);
-	return st;
-}
 
 static bool damaged_snapshot(const struct group *g, struct snapshot_info *ret)
 {
@@ -34,7 +24,7 @@ static bool damaged_snapshot(const struct group *g, struct snapshot_info *ret)
 
 bool damage_in_journal(const struct group *g)
 {
-	return local_status(g).has_hole;
+	return group_local_status(g).has_hole;
 }
 
 bool damage_is_known(const struct group *g)
@@ -46,48 +36,20 @@ bool damage_is_known(const struct group *g)
 
 bool damage_is_accepted(const struct group *g)
 {
-	return clock_now(g->c->env->clock).v < g->damage.accepted_until.v;
+	return clock_now(g->c->env->clock).v < g->features->damage.accepted_until.v;
 }
 
 void damage_progress(struct group *g)
 {
-	if (g->damage.reported)
+	if (g->features->damage.reported)
 		return;
-	g->damage.reported = true; /* journal damage is found only when the store is opened */
+	g->features->damage.reported =
+		true; /* journal damage is found only when the store is opened */
 	if (damage_in_journal(g))
 		conductor_event(
 			g->c, EVENT_REPAIR, g, "ok", "bad", 0, 0,
 			"the journal is corrupt at LSN %llu; this site will not become primary until it is resynced",
-			(unsigned long long)local_status(g).tail.v);
-}
-
-int damage_check_failover(struct conductor_request *r, struct group *g)
-{
-	struct replica_status st = local_status(g);
-
-	if (!st.has_hole || damage_is_accepted(g))
-		return 0;
-	if (g->follow.follower != NULL && g->follow.follower_state == REPL_STAGING)
-		return request_fail(
-			r, -ERR_BUSY,
-			"cannot fail over group %s: the corrupt journal at %s is being repaired from the primary. Retry when the group is in sync",
-			g->name, r->site);
-	if (!r->failover.accept_unknown) {
-		r->loss = (struct failover_loss){
-			.stated = true, .newest = st.tail, .newest_time = st.newest};
-		return request_fail(
-			r, -ERR_REFUSED,
-			"cannot fail over group %s: the journal at %s is corrupt, and all writes after LSN %llu would be lost. "
-			"Start a site that has a good copy; if there is none, add: --accept-loss unknown",
-			g->name, r->site, (unsigned long long)st.tail.v);
-	}
-	conductor_event(g->c, EVENT_LOSS, g, "bad", r->site, 0, 0,
-			"%s accepted the loss of all writes after the corrupt record at LSN %llu",
-			r->failover.who[0] != '\0' ? r->failover.who : "an operator",
-			(unsigned long long)st.tail.v);
-	g->damage.accepted_until = request_state(r)->deadline;
-	op_wake(&g->op);
-	return 0;
+			(unsigned long long)group_local_status(g).tail.v);
 }
 
 void damage_status(const struct group *g, struct group_status *s)
@@ -109,4 +71,35 @@ void damage_status(const struct group *g, struct group_status *s)
 			s->reason, sizeof(s->reason),
 			"snapshot %s is corrupt at this site; it is replaced automatically when a site with a good copy is connected",
 			snapshot.name);
+}
+
+void repairs_rebuild(struct group *g)
+{
+	if (!g->follow.map_lost || !group_may_rebuild(g))
+		return;
+	g->follow.map_lost = false;
+	conductor_event(g->c, EVENT_PEER, g, "following", "resyncing", 0, 0,
+			"a map is corrupt; rebuilding this replica from %s",
+			conductor_site_name(g->c, g->view.primary));
+	group_rebuild(g, false);
+}
+
+/* The same without an operator: where J7 has stopped it, one decides. */
+bool group_may_rebuild(const struct group *g)
+{
+	const struct vg_view *v = &g->view;
+	uint32_t here = g->c->o.site;
+
+	if (!g->known.view_seen || g->known.dropped || g->follow.forked || g->follow.rebuild ||
+	    g->open_epoch != 0 || vg_site_index(v, here) < 0 || v->primary == 0 ||
+	    v->primary == here)
+		return false;
+	return !vg_in_isr(v, here) ||
+	       (vg_in_isr(v, v->primary) && v->config.on_peer_loss != VG_PEER_LOSS_STOP &&
+		v->config.min_isr <= 1);
+}
+
+void damage_accept(struct group *g, struct mono_ns until)
+{
+	g->features->damage.accepted_until = until;
 }

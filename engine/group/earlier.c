@@ -21,7 +21,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
-#include "engine/group/group.h"
+#include "engine/group/features.h"
 #include "engine/store/snapshot_catalog.h"
 
 #define W_EARLIER 1024u
@@ -46,7 +46,7 @@ static uint64_t now_of(const struct group *g)
 
 bool earlier_stop(struct group *g)
 {
-	struct group_earlier *e = &g->catalog.earlier;
+	struct group_earlier *e = &g->features->earlier;
 
 	if (e->closing && !completion_armed(&e->closed))
 		e->closing = false;
@@ -84,7 +84,7 @@ void earlier_list_send(struct group *g, uint32_t site, enum link_kind kind,
 
 int earlier_look(struct group *g, const struct uuid *snapshot)
 {
-	struct group_earlier *e = &g->catalog.earlier;
+	struct group_earlier *e = &g->features->earlier;
 	uint64_t now = now_of(g);
 	bool mine = uuid_equal(&e->look.snapshot, snapshot);
 	int rc = -ERR_AGAIN;
@@ -114,7 +114,7 @@ int earlier_look(struct group *g, const struct uuid *snapshot)
 
 static void looked(struct group *g, const struct earlier_told *t)
 {
-	struct group_earlier *e = &g->catalog.earlier;
+	struct group_earlier *e = &g->features->earlier;
 
 	if (uuid_is_nil(&e->look.snapshot) || t->from != e->look.from || e->look.ended)
 		return;
@@ -124,7 +124,7 @@ static void looked(struct group *g, const struct earlier_told *t)
 	e->look.from = t->next;
 	e->look.ask_at.v = 0;
 	e->look.ended = t->next == 0;
-	conductor_wake_requests(g->c);
+	g->c->o.ops->wake_requests(g->c);
 }
 
 /* The nearest one that is here: before it, else behind it. */
@@ -147,7 +147,7 @@ static struct uuid choose_like(const struct group *g, struct lsn lsn)
 
 static bool copy_is_due(struct group *g)
 {
-	struct group_earlier *e = &g->catalog.earlier;
+	struct group_earlier *e = &g->features->earlier;
 	struct store_status store;
 
 	store_status(g->c->store, &store);
@@ -159,7 +159,7 @@ static bool copy_is_due(struct group *g)
 
 static void copy_begin(struct group *g)
 {
-	struct group_earlier *e = &g->catalog.earlier;
+	struct group_earlier *e = &g->features->earlier;
 	struct repl_follow_spec spec = {.site = group_link(g, e->site),
 					.dense = e->dense,
 					.group = g->uuid,
@@ -183,7 +183,7 @@ static void copy_begin(struct group *g)
 
 static void copy_watch(struct group *g)
 {
-	struct group_earlier *e = &g->catalog.earlier;
+	struct group_earlier *e = &g->features->earlier;
 	struct repl_follower_status fs;
 
 	repl_follower_status(e->follower, &fs);
@@ -208,8 +208,8 @@ static void copy_watch(struct group *g)
 struct repl_source *earlier_source(const struct group *g, uint32_t site)
 {
 	for (uint32_t i = 0; i < REPL_PEERS_MAX; i++)
-		if (g->catalog.earlier.sites[i].site == site)
-			return g->catalog.earlier.sites[i].source;
+		if (g->features->earlier.sites[i].site == site)
+			return g->features->earlier.sites[i].source;
 	return NULL;
 }
 
@@ -218,14 +218,14 @@ static void sources_progress(struct group *g)
 	for (uint32_t i = 0; i < REPL_PEERS_MAX; i++) {
 		struct repl_source_status ss;
 
-		if (g->catalog.earlier.sites[i].source == NULL)
+		if (g->features->earlier.sites[i].source == NULL)
 			continue;
-		repl_source_status(g->catalog.earlier.sites[i].source, &ss);
+		repl_source_status(g->features->earlier.sites[i].source, &ss);
 		if (ss.state == REPL_CLOSED || ss.state == REPL_FAILED || g->c->stopping ||
 		    (g->open_epoch == 0 &&
-		     !snapshot_sync_is_partner(g, g->catalog.earlier.sites[i].site)) ||
-		    (g->send.paused >> g->catalog.earlier.sites[i].site & 1u) != 0)
-			repl_source_close(&g->catalog.earlier.sites[i].source);
+		     !snapshot_sync_is_partner(g, g->features->earlier.sites[i].site)) ||
+		    (g->send.paused >> g->features->earlier.sites[i].site & 1u) != 0)
+			repl_source_close(&g->features->earlier.sites[i].source);
 	}
 }
 
@@ -235,18 +235,18 @@ static void staged_drop(struct group *g)
 	const struct replica *staging = replica_staging(g->c->store, &g->uuid);
 	struct uuid aside = staging != NULL ? replica_stage_aside(staging) : (struct uuid){{0}};
 
-	g->catalog.earlier.staged = false;
+	g->features->earlier.staged = false;
 	if (!uuid_is_nil(&aside))
 		(void)replica_stage_drop(g->c->store, &g->uuid);
 }
 
 void earlier_progress(struct group *g)
 {
-	struct group_earlier *e = &g->catalog.earlier;
+	struct group_earlier *e = &g->features->earlier;
 	uint32_t site;
 
 	sources_progress(g);
-	if (e->answer_due && !completion_armed(&g->catalog.snapshot_sync.flushed)) { /* EA6 */
+	if (e->answer_due && !completion_armed(&g->features->snapshot_sync.flushed)) { /* EA6 */
 		e->answer_due = false;
 		if (snapshot_sync_is_partner(g, g->view.primary))
 			answer(g, g->view.primary, e->asked);
@@ -288,13 +288,13 @@ static int site_place(struct group *g, uint32_t site)
 	int place = -1;
 
 	for (int i = 0; i < (int)REPL_PEERS_MAX; i++) {
-		if (g->catalog.earlier.sites[i].site == site)
+		if (g->features->earlier.sites[i].site == site)
 			return i;
-		if (g->catalog.earlier.sites[i].site == 0 && place < 0)
+		if (g->features->earlier.sites[i].site == 0 && place < 0)
 			place = i;
 	}
 	if (place >= 0)
-		g->catalog.earlier.sites[place].site = site;
+		g->features->earlier.sites[place].site = site;
 	return place;
 }
 
@@ -305,8 +305,8 @@ static void asked(struct group *g, uint32_t site, const struct earlier_ask *a)
 	if (place < 0 || vg_site_index(&g->view, site) < 0)
 		return;
 	if (a->known) {
-		g->catalog.earlier.sites[place].known = true;
-		g->catalog.earlier.sites[place].lacks = a->lacks;
+		g->features->earlier.sites[place].known = true;
+		g->features->earlier.sites[place].lacks = a->lacks;
 	}
 	answer(g, site, a->from);
 }
@@ -348,8 +348,8 @@ void earlier_link(struct conductor *c, const struct link_msg *m)
 		if (g != NULL && g->open_phase == OPEN_DONE) {
 			asked(g, site, &a);
 		} else if (g != NULL && site == g->view.primary) {
-			g->catalog.earlier.asked = a.from;
-			g->catalog.earlier.answer_due = true;
+			g->features->earlier.asked = a.from;
+			g->features->earlier.answer_due = true;
 			op_wake(&g->op);
 		}
 		return;
@@ -384,10 +384,10 @@ void earlier_attach(struct group *g, const struct repl_attach *a)
 		repl_attach_refuse(g->c->repl, a, "the snapshot no longer exists at this site");
 		return;
 	}
-	if (g->catalog.earlier.sites[place].source != NULL)
-		repl_source_close(&g->catalog.earlier.sites[place].source);
-	if (repl_source_open(g->c->repl, &spec, &g->catalog.earlier.sites[place].source) < 0) {
-		g->catalog.earlier.sites[place].source = NULL;
+	if (g->features->earlier.sites[place].source != NULL)
+		repl_source_close(&g->features->earlier.sites[place].source);
+	if (repl_source_open(g->c->repl, &spec, &g->features->earlier.sites[place].source) < 0) {
+		g->features->earlier.sites[place].source = NULL;
 		replica_snapshot_peeked(&spec.ship.to);
 	}
 }
@@ -395,19 +395,19 @@ void earlier_attach(struct group *g, const struct repl_attach *a)
 void earlier_shut(struct group *g)
 {
 	for (uint32_t i = 0; i < REPL_PEERS_MAX; i++)
-		if (g->catalog.earlier.sites[i].source != NULL)
-			repl_source_close(&g->catalog.earlier.sites[i].source);
-	memset(g->catalog.earlier.sites, 0, sizeof(g->catalog.earlier.sites));
+		if (g->features->earlier.sites[i].source != NULL)
+			repl_source_close(&g->features->earlier.sites[i].source);
+	memset(g->features->earlier.sites, 0, sizeof(g->features->earlier.sites));
 }
 
 bool earlier_is_idle(const struct group *g)
 {
 	for (uint32_t i = 0; i < REPL_PEERS_MAX; i++)
-		if (g->catalog.earlier.sites[i].source != NULL)
+		if (g->features->earlier.sites[i].source != NULL)
 			return false;
-	return g->catalog.earlier.follower == NULL &&
-	       !completion_armed(&g->catalog.earlier.closed) &&
-	       !completion_armed(&g->catalog.snapshot_sync.flushed);
+	return g->features->earlier.follower == NULL &&
+	       !completion_armed(&g->features->earlier.closed) &&
+	       !completion_armed(&g->features->snapshot_sync.flushed);
 }
 
 static bool site_has(const struct group *g, uint32_t site, const struct snapshot_info *i)
@@ -419,9 +419,10 @@ static bool site_has(const struct group *g, uint32_t site, const struct snapshot
 	if (!group_mark(g, site, &durable) || durable.v <= i->lsn.v)
 		return false;
 	for (uint32_t k = 0; k < REPL_PEERS_MAX; k++) {
-		const struct earlier_lacks *l = &g->catalog.earlier.sites[k].lacks;
+		const struct earlier_lacks *l = &g->features->earlier.sites[k].lacks;
 
-		if (g->catalog.earlier.sites[k].site != site || !g->catalog.earlier.sites[k].known)
+		if (g->features->earlier.sites[k].site != site ||
+		    !g->features->earlier.sites[k].known)
 			continue;
 		for (uint32_t n = 0; n < l->named; n++)
 			if (uuid_equal(&l->snaps[n], &i->uuid))
@@ -431,8 +432,8 @@ static bool site_has(const struct group *g, uint32_t site, const struct snapshot
 	return false;
 }
 
-uint32_t conductor_snapshot_sites(struct conductor *c, const char *group,
-				  const struct snapshot_info *i, uint32_t ret[SITES_MAX])
+uint32_t earlier_snapshot_sites(struct conductor *c, const char *group,
+				const struct snapshot_info *i, uint32_t ret[SITES_MAX])
 {
 	const struct group *g = conductor_group_named(c, group, (uint32_t)strlen(group));
 	uint32_t n = 0;
@@ -444,4 +445,18 @@ uint32_t conductor_snapshot_sites(struct conductor *c, const char *group,
 		    site_has(g, g->view.site[k].id, i))
 			ret[n++] = g->view.site[k].id;
 	return n;
+}
+
+bool earlier_is_copying(const struct group *g)
+{
+	return g->features->earlier.follower != NULL;
+}
+
+void earlier_forget_removed_sites(struct group *g)
+{
+	for (uint32_t i = 0; i < REPL_PEERS_MAX; i++)
+		if (g->features->earlier.sites[i].source == NULL &&
+		    vg_site_index(&g->view, g->features->earlier.sites[i].site) < 0)
+			memset(&g->features->earlier.sites[i], 0,
+			       sizeof(g->features->earlier.sites[i]));
 }

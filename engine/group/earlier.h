@@ -9,7 +9,6 @@
 #include "engine/repl/repl.h"
 #include "engine/store/snapshot.h"
 
-struct conductor;
 struct group;
 
 #define EARLIER_NAMED_MAX 16u
@@ -86,10 +85,6 @@ bool earlier_stop(struct group *g); /* true: nothing of a copy is in flight here
 void earlier_shut(struct group *g); /* this reign is over */
 bool earlier_is_idle(const struct group *g);
 struct repl_source *earlier_source(const struct group *g, uint32_t site); /* NULL: none */
-/* At a secondary: has the primary that snapshot?  Asked anew until it has answered.  0: no; -ERR_EXISTS: yes; -ERR_AGAIN: not known
- * yet; -ERR_BUSY: another one is looked for; -ERR_UNSUPPORTED. */
-MUST_CHECK int earlier_look(struct group *g, const struct uuid *snapshot);
 void earlier_attach(struct group *g, const struct repl_attach *a);
-void earlier_link(struct conductor *c, const struct link_msg *m);
 
 #endif

@@ -11,16 +11,12 @@
  * are slowed for it as for the local journal, and time in which it is full and destaging does not
  * count towards dropping it.
  */
-#include "engine/group/flow.h"
 
 #include <stdio.h>
 #include <string.h>
 
-#include "engine/group/group.h"
-
-#define PAUSE_NS_MAX (250 * MS_NS)
-#define BACKPRESSURE_NS_MAX (10 * SEC_NS) /* for one write */
-#define NEAR_PART 6u			  /* of peer_drop; a peer may join at a third */
+#include "engine/group/features.h"
+#define NEAR_PART 6u /* of peer_drop; a peer may join at a third */
 #define COPY_PER_WRITE 2u
 /* Two equal journals fill together, and up to here the local delay covers both. */
 #define PEER_DELAY_US_IGNORED 1000u
@@ -107,34 +103,6 @@ void flow_progress(struct group *g)
 	f->received = ss.received;
 	f->written_bytes = 0;
 	f->delayed = bucket_wait_ns(&f->bucket, now) > 0;
-}
-
-uint64_t flow_charge(struct group *g, uint64_t bytes)
-{
-	struct mono_ns now = clock_now(g->c->env->clock);
-	struct flow *f = &g->send.flow;
-	uint64_t pause_ns;
-
-	f->written_bytes += bytes;
-	if (f->peer == CATCHUP_IN_SYNC || f->peer == CATCHUP_ABSENT)
-		return f->peer_delay_us * 1000ull;
-	if (bucket_wait_ns(&f->bucket, now) < PAUSE_NS_MAX)
-		bucket_take(&f->bucket, now, bytes);
-	pause_ns = bucket_wait_ns(&f->bucket, now);
-	if (pause_ns > 0) {
-		f->delayed = true;
-		f->delayed_at = now;
-	}
-	return pause_ns < PAUSE_NS_MAX ? pause_ns : PAUSE_NS_MAX;
-}
-
-struct mono_ns flow_waiting_since(const struct group *g, struct mono_ns since)
-{
-	struct mono_ns full_at = g->send.flow.peer_full_at;
-
-	if (since.v == 0 || full_at.v <= since.v || full_at.v - since.v > BACKPRESSURE_NS_MAX)
-		return since;
-	return full_at;
 }
 
 uint64_t flow_copy_bytes_s(const struct group *g)

@@ -12,7 +12,7 @@
  * Failure.     A failed store ends the role; the peer is told so.
  * Limits.      groups_max of the conductor.
  */
-#include "engine/group/group.h"
+#include "engine/group/features.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -41,6 +41,11 @@ static void group_track_suspension(struct group *g);
 static void group_delete(struct group *g);
 static void group_refused(struct group *g, const char *what, int rc);
 
+static const struct group_upcalls upcalls = {
+	.is_sealed = handover_is_sealed,
+	.snapshot_appended = shortage_snapshot_record,
+};
+
 struct group *group_open(struct conductor *c, const struct uuid *uuid, const char *name)
 {
 	struct group *g = calloc(1, sizeof(*g));
@@ -56,6 +61,12 @@ struct group *group_open(struct conductor *c, const struct uuid *uuid, const cha
 
 	if (g == NULL)
 		return NULL;
+	g->features = calloc(1, sizeof(*g->features));
+	if (g->features == NULL) {
+		free(g);
+		return NULL;
+	}
+	g->upcalls = &upcalls;
 	op_init(&g->op, c->env->ready, group_step);
 	g->c = c;
 	g->uuid = *uuid;
@@ -76,7 +87,7 @@ struct group *group_open(struct conductor *c, const struct uuid *uuid, const cha
 	}
 	store_floor_get(c->store, uuid, &g->floor);
 	ro.old_promise_ms = g->floor.promise_ms;
-	g->claim.boot_cfg = g->tenure.earned = g->floor.cfg;
+	g->claim.boot_cfg = g->features->tenure.earned = g->floor.cfg;
 	rules_init(&g->rules, &ro);
 	routes_open(g);
 	g->catalog.volumes_at.v = UINT64_MAX;
@@ -89,9 +100,10 @@ bool group_is_idle(const struct group *g)
 {
 	return g->io.ios == 0 && !g->wait.close_busy && !g->wait.floor_busy &&
 	       !g->wait.replica_busy && !g->wait.space_busy &&
-	       !completion_armed(&g->space.shortage.forgot) && g->follow.follower == NULL &&
-	       !group_has_source(g) && g->send.fetch_source == NULL && g->io.flight_count == 0 &&
-	       list_empty(&g->catalog.exports) && ships_are_idle(g) && earlier_is_idle(g);
+	       !completion_armed(&g->features->space.shortage.forgot) &&
+	       g->follow.follower == NULL && !group_has_source(g) && g->send.fetch_source == NULL &&
+	       g->io.flight_count == 0 && list_empty(&g->catalog.exports) && ships_are_idle(g) &&
+	       earlier_is_idle(g);
 }
 
 void group_free(struct group *g)
@@ -106,12 +118,8 @@ void group_free(struct group *g)
 		throttle_fini(&v->throttle);
 		free(v);
 	}
+	free(g->features);
 	free(g);
-}
-
-uint32_t group_pair_peer(const struct group *g)
-{
-	return vg_pair_peer(&g->view, g->c->o.site);
 }
 
 static void group_peer_facts(struct group *g, struct rules_facts *f)
@@ -287,10 +295,10 @@ static void group_step(struct op *op)
 	export_reap(g);
 	group_track_suspension(g);
 	(void)fence_progress(g);
-	sweep_progress(g);
+	g->c->o.ops->sweep(g);
 	group_set_history(g);
 	recovery_point_progress(g);
-	group_note_changes(g);
+	g->c->o.ops->note_changes(g);
 	group_arm(g);
 }
 
@@ -403,9 +411,9 @@ static void group_set_floor(struct group *g)
 /* Start a checkpoint if a corrupt end of the journal was discarded; returns whether it did. */
 static bool group_save_discard(struct group *g, struct replica *r)
 {
-	if (!g->damage.discard_unsaved)
+	if (!g->features->damage.discard_unsaved)
 		return false;
-	g->damage.discard_unsaved = false;
+	g->features->damage.discard_unsaved = false;
 	g->wait.replica_busy = true;
 	completion_arm(&g->wait.replica_done, &g->op, W_REPLICA);
 	replica_catalog_flush(r, &g->wait.replica_done);
@@ -458,7 +466,7 @@ static void group_open_progress(struct group *g)
 		if (st.has_hole) {
 			re.last_forced_epoch = g->view.epoch;
 			replica_discard_damage(r);
-			g->damage.discard_unsaved = true;
+			g->features->damage.discard_unsaved = true;
 		}
 		re.content_generation = group_content_generation(g, r);
 		g->open_epoch = g->view.epoch;
@@ -507,9 +515,9 @@ static void group_shut(struct group *g)
 	memset(g->send.marks, 0, sizeof(g->send.marks));
 	memset(&g->send.lag, 0, sizeof(g->send.lag));
 	memset(&g->send.flow, 0, sizeof(g->send.flow));
-	memset(&g->handover, 0, sizeof(g->handover));
-	memset(g->space.rooms, 0, sizeof(g->space.rooms));
-	memset(g->space.deleted, 0, sizeof(g->space.deleted));
+	memset(&g->features->handover, 0, sizeof(g->features->handover));
+	memset(g->features->space.rooms, 0, sizeof(g->features->space.rooms));
+	memset(g->features->space.deleted, 0, sizeof(g->features->space.deleted));
 	g->send.paused = 0;
 	g->io.unstable_since.v = g->wish.journaled_until.v = 0;
 	if (r != NULL) {

@@ -1,456 +1,98 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * engine/group/group.h: one group at this site: its role, its records in flight, its volumes.
- * Only the modules that run inside a shard include it.
- */
-#ifndef TS_VOLUME_GROUP_H
-#define TS_VOLUME_GROUP_H
+/* One group's role, lease and peers, as the shard and ops modules see them. */
+#ifndef TS_GROUP_GROUP_H
+#define TS_GROUP_GROUP_H
 
-#include "engine/base/hist.h"
-#include "engine/group/damage.h"
-#include "engine/group/flow.h"
-#include "engine/group/handover.h"
-#include "engine/group/lag.h"
-#include "engine/group/recovery_point.h"
-#include "engine/group/ship.h"
-#include "engine/group/snapshot_sync.h"
-#include "engine/group/split_brain.h"
-#include "engine/group/survey.h"
-#include "engine/group/tenure.h"
-#include "engine/ops/sweep.h"
-#include "engine/policy/commit_delay.h"
-#include "engine/port/clock.h"
-#include "engine/quorum/authority.h"
-#include "engine/quorum/rules.h"
-#include "engine/repl/repl.h"
-#include "engine/shard/shard.h"
-#include "engine/volume/fence.h"
-#include "engine/volume/gate.h"
-#include "engine/volume/throttle.h"
-#include "engine/volume/volume.h"
+#include "engine/quorum/move.h"
+#include "engine/store/snapshot.h"
+#include "engine/volume/group_io.h"
 
-#define FLIGHTS_MAX 64u	      /* records of one group between append and commit */
-#define SEAL_EAGER_BLOCKS 64u /* a batch this large goes out although others are in flight */
-#define SEAL_EAGER_FLIGHTS 2u
-/* Trims and zeroes of one record: its commit takes an entry of the index for each 2 MiB, in one step, at every site. */
-#define SEAL_RANGE_BLOCKS_MAX (8u << 20)
-#define SEAL_EAGER_FLIGHT_BLOCKS \
-	2048u /* unless so much is in flight: whoever comes next waits for it */
-#define VIEWS_MAX VG_COUNT_MAX
-
-/* A record between append and commit, with the operations it answers. */
-struct flight {
-	struct record *record;
-	struct list ios; /* struct volume_io.link */
-	struct lsn end;
-	struct mono_ns at; /* sealed, then: appended and offered to the peer */
-	uint32_t blocks;   /* of payload */
-	bool timed[IO_STAGE_COUNT];
-	struct mono_ns durable_at; /* here; 0: not yet */
-	bool orphan; /* its operations were given up when clients had waited too long */
-	struct list_link link;
+struct ship_status {
+	char name[NAME_BYTES_MAX + 1]; /* of the newest complete copy there; "": none is known */
+	struct wall_ns time, next;     /* when it was taken; when the next will be (0: now) */
+	uint64_t age_ns;	       /* of it; at least, where its time cannot be true */
+	bool waits;		       /* it is there and has the newest */
+	uint32_t word;		       /* enum ship_word of engine/policy/ship.h */
 };
 
-struct volume {
-	struct group *g;
-	struct list_link link; /* of group, slot order */
-	struct list clients;   /* struct volume_client.link */
-	struct gate gate;
-	struct uuid uuid;
-	char name[NAME_BYTES_MAX + 1];
-	uint32_t slot;
-	uint32_t block_bytes;
-	uint64_t bytes;
-	struct hist hist[IO_OP_COUNT][IO_STAGE_COUNT];
-	struct volume_options options;
-	struct throttle throttle;
-	bool fencing;	       /* a change of its holder is not committed yet */
-	uint64_t share;	       /* of the group that it has taken, in blocks (fair.c) */
-	bool gone;	       /* deleted: freed when its last client has left */
-	struct export *export; /* a volume of a snapshot; NULL: of the group, and in its list */
+/* What the name of a snapshot is made of when none is given. */
+struct snapshot_name_spec {
+	const char *prefix;
+	struct wall_ns wall;
+	struct lsn lsn; /* not 0: in the place of the time */
 };
+#define WALL_TEXT_BYTES 40
 
-/* A site that this one, as primary, sends the group to. */
-struct group_source {
-	uint32_t site;		    /* 0: free */
-	struct repl_source *source; /* never NULL while site is not 0 */
-	bool at_commit;		    /* J11 */
-};
-
-/* What a site was last known to have, while this one is primary. */
-struct group_mark {
+/* The newest replica that a survey has found. */
+struct survey_replica {
 	uint32_t site;
-	struct lsn durable;
+	uint64_t epoch;
+	struct lsn tail;
 };
 
-/* This site cannot follow: its store has no room (shortage.c). */
-struct group_shortage {
-	bool is;
-	bool gave;     /* snapshots were deleted for it since it gave up */
-	uint64_t retry_ms, free, needed, missing;
-	bool measure;	      /* the next attempt only counts the blocks that differ */
-	bool measured;	      /* differing_bytes is known */
-	bool fits;	      /* the next attempt is a comparison, which should fit */
-	bool in_place;	      /* an operator has allowed the replica to be discarded (in_place.c) */
-	bool discard_snapshots;
-	bool discarded;	      /* and it was: the copy has first claim on the freed space */
-	struct lsn warned
-		[SITES_MAX]; /* at a primary, by conductor.peers: its position at the last warning */
-	uint64_t differing_bytes;
-	struct mono_ns since, primary_heard;
-	uint64_t free_last; /* at the last look */
-	struct mono_ns tell_at, look_at;
-	uint32_t snap_next;	  /* to be named to the primary */
-	struct completion forgot; /* of a snapshot */
-};
+#define REQUEST_AGAIN_MS 80u /* R8 */
 
-/* How long records take here and at the pair's other site (slow_peer.c). */
-struct group_slow {
-	struct hist acks[2]; /* of this window: here, there */
-	uint64_t begin, since;
-	uint64_t local_p99_ns, remote_p99_ns; /* of the last one */
-	bool told;
-};
+/* branch.c */
+bool branch_name_is_reserved(const char *name);
+void branches_progress(struct conductor *c); /* those whose time is over */
 
-/* A peer said so. */
-struct group_peer_room {
-	uint32_t site; /* 0: free */
-	uint64_t missing;
-	struct mono_ns heard;
-};
+/* damage.c */
+void damage_accept(struct group *g, struct mono_ns until);
+/* Whether acknowledged writes are unreadable because the local journal is corrupt. */
+bool damage_in_journal(const struct group *g);
+/* Whether the journal, a volume's map or a snapshot's map is known to be corrupt here. */
+bool damage_is_known(const struct group *g);
+/* Whether an operator currently allows this site to become primary with a corrupt journal. */
+bool damage_is_accepted(const struct group *g);
+/* Add the damage to an otherwise complete status. */
+void damage_status(const struct group *g, struct group_status *s);
 
-#define GROUP_DELETED_KEPT 64u
+/* earlier.c */
+uint32_t earlier_snapshot_sites(struct conductor *c, const char *group,
+				const struct snapshot_info *i, uint32_t ret[SITES_MAX]);
+bool earlier_is_copying(const struct group *g); /* a snapshot is arriving */
+void earlier_forget_removed_sites(struct group *g);
+/* At a secondary: has the primary that snapshot?  Asked anew until it has answered.  0: no; -ERR_EXISTS: yes; -ERR_AGAIN: not known
+ * yet; -ERR_BUSY: another one is looked for; -ERR_UNSUPPORTED. */
+MUST_CHECK int earlier_look(struct group *g, const struct uuid *snapshot);
+void earlier_link(struct conductor *c, const struct link_msg *m);
 
-enum group_open_phase { OPEN_NOT, OPEN_REPLICA, OPEN_COMMIT, OPEN_RECORD, OPEN_DONE };
-
-/* What the step of a group waits for (group.c). */
-struct group_waits {
-	struct store_floor floor_asked;
-	struct completion floor_done, replica_done, close_done, space_done;
-	struct mono_ns retry_at; /* after a refusal of the store */
-	struct timer timer, pace;
-	bool floor_busy, replica_busy, close_busy, space_busy;
-};
-
-/* How the group is known to the quorum. */
-struct group_registration {
-	bool view_seen; /* the authority knew it in this boot */
-	bool dropped;	/* the authority has deleted it: replica goes, then this struct */
-	struct mono_ns born;
-	bool currency_member; /* a confirmed view named this site in this boot */
-	struct {
-		uint64_t cfg, epoch, boots;
-		bool own;
-	} woken; /* of the view for which it was last woken */
-};
-
-/* The time during which a primary cannot serve (group.c). */
-struct group_suspension {
-	struct mono_ns suspended_since; /* 0: not */
-	bool suspension_counted;	/* somebody waits */
-	bool told_shut;			/* that suspend_max is over */
-};
-
-/* Replication from this site (group_repl.c). */
-struct group_sending {
-	struct group_source sources[REPL_PEERS_MAX]; /* as primary */
-	struct group_mark marks[SITES_MAX];
-	struct lag lag;
-	bool away_kept, away_lost;	  /* away.c */
-	uint32_t paused;		  /* bits (1 << site id), by an operator */
-	struct repl_source *fetch_source; /* J4: somebody fetches our tail */
-	struct group_slow slow;
-	struct flow flow;
-};
-
-/* Replication to this site (group_repl.c). */
-struct group_following {
-	struct repl_follower *follower;
-	bool follower_fetches;
-	struct mono_ns base_missing; /* since when the follower has no use for a CLONE; 0: it has */
-	uint64_t follower_epoch;
-	enum repl_state follower_state;
-	struct mono_ns follow_next; /* back-off after a refusal */
-	bool forked;		    /* J7: stopped */
-	bool rebuild;		    /* by an operator, or map_lost: until it streams again */
-	bool rebuild_asked;	    /* ... by an operator */
-	bool map_lost;		    /* repair.c RP4: to be rebuilt when it may be */
-	bool branch_told;	    /* what this follower kept as a branch */
-	int branch_rc;		    /* why no branch can be made; 0: it can */
-	struct mono_ns
-		refused; /* when the log was told that the primary refuses this follower; 0: it does not */
-};
-
-/* Snapshot mode (ship.c). */
-struct group_shipping {
-	struct group_ship ships[REPL_PEERS_MAX]; /* ship.c */
-	struct mono_ns ship_prune;
-	struct mono_ns ship_since; /* this site has served since then; 0: not yet told */
-};
-
-/* Replicas that lack free space (shortage.c). */
-struct group_space {
-	struct group_shortage shortage;
-	struct group_peer_room rooms[SITES_MAX];
-	struct uuid deleted[GROUP_DELETED_KEPT]; /* snapshots, by this primary: the newest */
-	uint32_t deleted_next;
-};
-
-/* What an operator has requested.  Each request expires. */
-struct group_wishes {
-	uint64_t solo_asked; /* session.c: cfg at which --solo lease was proposed; 0: never */
-	uint32_t let_go; /* the site that shall leave the in-sync set, request_site.c; 0: none */
-	struct mono_ns let_go_until;
-	uint32_t switch_to; /* R7: the site that shall be primary; 0: none */
-	struct mono_ns switch_until, take_over_until;
-	struct mono_ns
-		loss_accepted_until; /* J12: what only the other member may have is given up */
-	struct mono_ns
-		journaled_until; /* an operator waits for the end of acknowledgements from memory */
-};
-
-/* The comparison of journals before a claim, rule J4 (group_repl.c). */
-struct group_claim {
-	enum rules_tail tail;
-	uint64_t tail_question;
-	struct mono_ns tail_asked, tail_again;
-	bool tail_trimmed; /* what the other has more begins before its journal */
-	bool tail_unfit;   /* and this: it refers to a snapshot that is not here */
-	uint64_t boot_cfg; /* floor as it was found at boot */
-	bool whole; /* J12: this boot has had all that was acknowledged, once: and so has it ever since */
-	bool other_whole; /* the other member's answer */
-};
-
-/* Answers to the pings of a primary (ping.c). */
-struct group_lease {
-	uint64_t peer_floor_cfg; /* of the pair's other site, in its newest grant */
-	uint64_t confirmed; /* ping.c PG2: mark of the newest ping that was granted in this epoch */
-	uint64_t confirm_asked; /* the same, of the newest that was sent for reads */
-	uint64_t round_trip_ns; /* of the last ping to the synchronous peer; 0: none */
-};
-
-/* Client operations and the records that carry them (engine/volume). */
-struct group_io {
-	struct group_fence fence;
-	struct list queued; /* operations ready for the next record, struct volume_io.link */
-	struct list held;   /* writes that wait for room in a full store (--on-full stop) */
-	uint32_t queued_blocks;
-	uint64_t share;	     /* of the newest change in a record (fair.c) */
-	uint32_t ios;	     /* operations of clients in flight, any phase */
-	struct list flights; /* in LSN order */
-	uint32_t flight_count;
-	uint64_t flight_blocks; /* payload of the records in flight */
-	uint32_t orphans;	/* flights that nobody waits for any more */
-	struct flight flight_pool[FLIGHTS_MAX];
-	struct list flights_free;
-	struct record *stuck; /* sealed, refused by a full journal; its flight is flights' last */
-	struct list unstable; /* J12: flushes and FUA writes, in order of io_state.stable */
-	struct mono_ns unstable_since; /* the peer has it in memory, without progress */
-	struct lsn unstable_at;
-	struct list
-		parked; /* reads that wait for a lease or its confirmation, struct volume_io.link */
-	struct mono_ns pace_until;
-	struct commit_delay commit_delay;
-	struct lsn told_commit;
-};
-
-/* Volumes and snapshots. */
-struct group_content {
-	struct group_earlier earlier;
-	struct snapshot_sync snapshot_sync;
-	struct group_sweep sweep;
-	struct lsn volumes_at;	 /* refresh volumes when commit passes it; UINT64_MAX: no need */
-	struct lsn volumes_last; /* end of the newest VOLUME, SNAP, RESTORE or CLONE record */
-	struct list volumes;
-	uint32_t volume_count;
-	struct list exports;		    /* struct export.link */
-	uint32_t export_ios;		    /* of clients of snapshots; no role waits for them */
-	struct conductor_request *rollback; /* nobody is let in meanwhile */
-	struct lsn restore_end;		    /* of a RESTORE record that is not committed; 0: none */
-	bool restoring; /* RESTORE committed, not folded: volumes change when it is */
-};
-
-/* Results of `verify` (engine/shard/verify.c). */
-struct group_verification {
-	struct mono_ns verify_begun; /* 0: not yet */
-	struct {
-		uint32_t site;
-		struct wall_ns time;
-	} verified[SITES_MAX]; /* by index of view.site */
-};
-
-/* Views exchanged outside the quorum (engine/shard). */
-struct group_gossip {
-	struct split_brain split;
-	struct {
-		uint64_t session, cfg;
-	} view_told[SITES_MAX],
-		taken_told[SITES_MAX]; /* views.c, taken.c: by index of conductor.peers */
-	struct {
-		uint64_t session, cfg, epoch, opened;
-		struct lsn durable;
-	} remembered[SITES_MAX]; /* forgotten.c: the same index */
-	struct mono_ns taken_next;
-	bool taken_back;  /* told that the quorum decides again */
-	bool taken_older; /* told that a member must be updated first */
-};
-
-/* The last known position of the primary (engine/shard/heard.c). */
-struct group_primary {
-	struct mono_ns heard; /* secondary: last ping of the primary */
-	struct lsn heard_head, heard_commit;
-	uint64_t heard_cfg;
-	uint64_t heard_epoch; /* in which it said so */
-	struct wall_ns heard_wall;
-	bool heard_final; /* it has stopped serving since, and head is the end of what it wrote */
-	struct head head_told; /* heard.c */
-	struct mono_ns head_told_at;
-	struct wall_ns synced; /* as primary: when the pair last was in sync; heard.c */
-};
-
-/* The state that events last reported (engine/ops/status.c). */
-struct group_report {
-	enum group_state state_was;
-	enum group_role role_was;
-	bool primary_was_elsewhere; /* becoming the primary then counts as a failover */
-	uint64_t failover_ns;	    /* from the last ping of the old primary until then */
-	uint32_t isr_was;
-	uint64_t epoch_was;
-};
-
-struct group {
-	struct op op;
-	struct conductor *c;
-	struct list_link link;	 /* of conductor, name order */
-	struct list_link bucket; /* of conductor.buckets */
-	struct uuid uuid;
-	char name[NAME_BYTES_MAX + 1];
-	struct rules rules;
-	struct rules_effects eff;
-	struct vg_view view; /* copy of what was stepped last; cfg 0: none */
-	enum group_open_phase open_phase;
-	uint64_t open_epoch;	  /* the epoch we serve; 0: none */
-	struct store_floor floor; /* durable */
-	struct group_damage damage;
-	struct handover handover;
-	struct survey survey;
-	struct tenure tenure;
-	struct route routes[SITES_MAX]; /* by index of conductor.peers */
-	struct recovery_point recovery;
-	struct group_waits wait;
-	struct group_registration known;
-	struct group_suspension suspension;
-	struct group_sending send;
-	struct group_following follow;
-	struct group_shipping shipping;
-	struct group_space space;
-	struct group_wishes wish;
-	struct group_claim claim;
-	struct group_lease lease;
-	struct group_io io;
-	struct group_content catalog;
-	struct group_verification verify;
-	struct group_gossip gossip;
-	struct group_primary primary;
-	struct group_report report;
-};
+/* flow.c */
+/* The rate that this group's resync is entitled to, whatever it costs clients in latency. */
+uint64_t flow_copy_bytes_s(const struct group *g);
+/* Complete or replace the status text of a resynchronizing group. */
+void flow_describe(const struct group *g, char *text, size_t bytes);
 
 /* group.c */
 struct group *group_open(struct conductor *c, const struct uuid *uuid, const char *name);
 void group_free(struct group *g); /* nothing of it in flight (or the world is dead) */
-void group_delete_replica(struct group *g); /* the group is idle */
 bool group_is_idle(const struct group *g);
-void group_facts(struct group *g, struct rules_facts *f);
-bool group_streams(const struct group *g); /* it follows, and has caught up */
-struct group *conductor_group(struct conductor *c, const struct uuid *uuid);
-struct group *conductor_group_named(struct conductor *c, const char *name, uint32_t bytes);
-struct peer_site *conductor_peer(struct conductor *c, uint32_t site);
-bool conductor_site_is_distant(const struct conductor *c, uint32_t site); /* no quorum member */
-uint32_t group_pair_peer(const struct group *g); /* vg_pair_peer: site id, 0: none */
-
-/* ping.c */
-void pings_send(struct conductor *c); /* when it is time */
-void ping_asked(struct conductor *c, const struct link_msg *m);
-void ping_answered(struct conductor *c, const struct link_msg *m);
-bool ping_confirms(const struct group *g,
-		   struct volume_io *io);   /* a read that has a lease may be answered */
-bool ping_asks_anew(const struct group *g); /* a doubt of the clock: no suspension yet */
-void ping_reads(struct group *g);	    /* lets parked ones go on, or asks for what they need */
-
-/* session.c: R11 */
-void session_progress(struct conductor *c);
-void session_doubt(struct conductor *c);
-bool session_is_asked(const struct group *g);	     /* --solo lease is on its way to the quorum */
-struct mono_ns session_until(const struct group *g); /* UINT64_MAX: this site decides alone */
 
 /* group_repl.c: sources, followers, tails */
-void group_close_repl(struct group *g);
-void group_close_fetches(struct group *g); /* J4's, either way: this site claims nothing any more */
-void group_follow(struct group *g);
-bool group_may_rebuild(const struct group *g); /* request_resync.c RS1, RS2 */
 /* Follow anew, and begin with a comparison of everything; asked: by an operator. */
 void group_rebuild(struct group *g, bool asked);
-void group_ask_tail(struct group *g);
 void group_tail_told(struct group *g, const struct link_tail *t, bool whole);
 void group_tail_ask(struct group *g, uint32_t site, uint64_t question);
 void group_attach(struct group *g, const struct repl_attach *a);
-struct repl_source *group_source(const struct group *g, uint32_t site); /* NULL: none */
-void group_source_end(struct group *g, uint32_t site);			/* if there is one */
-/* Answer an attach with snapshots, which are the source's then; -ERR_CLOSED: its session is gone. */
-MUST_CHECK int group_source_ship(struct group *g, const struct repl_attach *a,
-				 const struct repl_ship *ship);
-void group_mark_set(struct group *g, uint32_t site, struct lsn durable);
-bool group_has_source(const struct group *g);
-void group_close_sources(struct group *g);
-void group_sources_record(struct group *g, struct record *rec); /* appended here just now */
-void group_sources_commit(struct group *g, struct lsn commit);
-void group_sources_mark(struct group *g, struct lsn commit); /* for lag, once per step */
-bool group_mark(const struct group *g, uint32_t site,
-		struct lsn *ret_durable); /* false: not known */
-void group_repl_progress(struct group *g);
+bool group_is_extended(const struct group *g);			  /* it has records with labels */
+bool site_lacks_labels(const struct conductor *c, uint32_t site); /* by its version */
+/* The group has extended records, and the site runs a version that cannot read them. */
+bool group_excludes_version(const struct group *g, uint32_t site);
 
-/* group_io.c: records */
-void group_io_progress(struct group *g); /* commit, answer, seal */
-/* J12.  False: all that was answered is durable everywhere. */
-bool group_flush_waits(struct group *g, struct volume_io *io);
-void group_io_abort(struct group *g); /* the epoch is over: everything in flight ends -ERR_CLOSED */
-void group_io_give_up(
-	struct group *g); /* clients waited for suspend_max: their operations end so, too */
-MUST_CHECK int group_append_control(struct group *g, enum record_type type, const void *body,
-				    uint32_t body_bytes, struct lsn *ret_end);
-void group_refresh_volumes(struct group *g);
-void group_reap_volumes(struct group *g);
-
-/* export.c: volumes of snapshots, for readers at any site */
-int export_find(struct group *g, const char *name, uint32_t bytes, struct volume **ret_volume,
-		char *message, uint32_t message_bytes);
-bool export_list(struct conductor *c, uint32_t index, struct volume_info *ret);
-bool export_read(struct volume_io *io); /* false: wait */
-void export_reap(struct group *g);
-void export_free_all(struct group *g); /* the world is dead */
-
-/* branch.c */
-void branch_follower(struct group *g, const struct repl_follower_status *fs);
-uint64_t branch_retry_ms(const struct group *g,
-			 uint64_t otherwise_ms); /* until it is followed again */
-bool branch_name_is_reserved(const char *name);
-void branches_progress(struct conductor *c); /* those whose time is over */
-
-/* taken.c: groups taken without the quorum */
-void taken_progress(struct conductor *c);
-void taken_told(struct conductor *c, const struct link_msg *m);
-/* Raise the epoch and cfg of v above anything that the group's other sites may still decide. */
-void taken_outrank(const struct group *g, struct vg_view *v);
-void taken_view(struct group *g, struct vg_view *ret); /* what it is when this site takes it now */
-
-/* forgotten.c: groups that a quorum which was formed anew does not know */
-bool group_is_forgotten(const struct group *g);
-bool group_is_unknown(const struct group *g); /* to the quorum, as far as this site knows */
-void forgotten_progress(struct group *g);     /* of one that is */
-void forgotten_told(struct conductor *c, const struct link_msg *m, const struct vg_view *v);
-void forgotten_ended(struct conductor *c, uint32_t site, const struct uuid *vg); /* it says so */
-bool forgotten_is_said(const struct group *g, uint32_t site); /* by that site, in this session */
-void forgotten_say(const struct group *g, char *text, size_t bytes);
+/* handover.c */
+uint32_t handover_target(const struct group *g); /* site id; 0: none */
+bool handover_is_quiesced(const struct group *g);
+uint64_t handover_stored_cfg(const struct group *g, uint32_t site_index);
+void handover_keep_demoted(struct group *g); /* even if a switchover fails */
+void handover_start(struct group *g, uint32_t target, struct mono_ns deadline);
+bool handover_is_running(const struct group *g);
+bool handover_is_sealed(const struct group *g); /* the journal must not grow */
+/* Replace the group's view, derived from the current one.  Repeat until cfg moves. */
+void handover_propose(struct group *g, const struct vg_view *v);
+/* How much of this site's history is known to be durable at a connected site; 0: nothing. */
+struct lsn handover_durable_at(struct group *g, const struct vg_site *site);
+/* `site` would act as primary without asking the group's quorum. */
+bool handover_bypasses_quorum(const struct group *g, uint32_t site);
 
 /* heard.c */
 void heard_ping(struct group *g, const struct link_group *lg, bool final);
@@ -458,104 +100,103 @@ void heard_tell(struct conductor *c);
 void heard_last_words(struct conductor *c);
 bool heard_newest(struct group *g, struct head *ret); /* by anybody; false: nobody heard anything */
 
-/* orphan.c: groups that are here and that nobody serves */
-bool group_is_imported(const struct group *g);
-bool group_is_orphan(const struct group *g);
+/* in_place.c */
+bool in_place_is_allowed(const struct group *g);
+MUST_CHECK int in_place_allow(struct group *g, bool discard_snapshots,
+			      char text[REQUEST_TEXT_BYTES]);
+
+/* limit.c: --bandwidth */
+void limit_status(const struct group *g, struct group_peer_status *p);
 
 /* older.c */
-void older_look(struct group *g);
 void older_progress(struct conductor *c);
+void older_store_identity(const struct store *s, struct uuid *ret);
 
-/* views.c: the quorum's word for a site that is no member */
-void views_ask(struct conductor *c);
-void views_asked(struct conductor *c, const struct link_msg *m);
-void views_told(struct conductor *c, const struct link_msg *m);
-void views_tell(struct conductor *c);
+/* ping.c */
+void pings_send(struct conductor *c); /* when it is time */
+void ping_asked(struct conductor *c, const struct link_msg *m);
+void ping_answered(struct conductor *c, const struct link_msg *m);
+bool ping_asks_anew(const struct group *g); /* a doubt of the clock: no suspension yet */
+
+/* recovery_point.c */
+/* This site is an asynchronous replica that does not hear the primary. */
+bool recovery_point_is_cut_off(const struct group *g);
+/* Complete the peers of `s`, and add warnings to its reason. */
+void recovery_point_status(struct group *g, struct group_status *s);
+
+/* route.c */
+/* That shard has the group.  False if the group's route leads elsewhere, so that it must be ignored. */
+bool route_offer(struct group *g, uint32_t site, uint32_t shard);
+/* The group of a message that only its holder sends, after route_offer; otherwise NULL. */
+struct group *route_group(struct conductor *c, const struct link_msg *m, const struct uuid *group);
+void routes_progress(struct conductor *c);
+void routes_told(struct conductor *c, const struct link_msg *m);
+/* The store of `site` for a new replica: that of `near` (may be NULL), or the emptiest.  Nil: unknown. */
+struct uuid route_choose_store(struct conductor *c, uint32_t site, const struct group *near);
+
+/* session.c: R11 */
+void session_progress(struct conductor *c);
+
+/* ship.c */
+/* False: not a site that gets snapshots, or this one is not the primary. */
+bool ships_status(const struct group *g, uint32_t site, struct ship_status *ret);
+/* A snapshot is about to be deleted: 0, or the refusal: a site needs it. */
+MUST_CHECK int ships_may_delete(const struct group *g, const struct snapshot_info *info,
+				char text[REQUEST_TEXT_BYTES]);
+/* It is the newest that was sent to that site. */
+bool ships_has(const struct group *g, uint32_t site, const struct snapshot_info *i);
+/* It is, or may be, the base of the next transfer to some site. */
+bool ships_need(const struct group *g, const struct snapshot_info *i);
 
 /* shortage.c: a follower without room */
-void shortage_begin(struct group *g, const struct repl_follower_status *fs);
-void shortage_end(struct group *g);
-bool in_place_takes_precedence(const struct group *g); /* of another group, over this one */
-void shortage_gave(struct group *g); /* a snapshot is being deleted here: that gives room */
-void shortage_progress(struct group *g);
 void shortage_told(struct conductor *c, const struct link_msg *m);
 uint64_t shortage_missing(const struct group *g,
 			  uint32_t site); /* 0: it has room, as far as is known */
-void shortage_snapshot_record(struct group *g, const void *body,
-			      uint32_t bytes); /* a RECORD_SNAP was appended */
 void shortage_say(const struct group *g, uint32_t site, char *text, uint32_t bytes);
+bool shortage_is_active(const struct group *g); /* this site lacks the space to follow */
 
 /* slow_peer.c */
-void slow_peer_note(struct group *g, enum io_stage stage, uint64_t ns);
-bool slow_peer_look(struct group *g,
-		    uint64_t now); /* true: it is to be dropped, as the policy allows */
 bool slow_peer_say(const struct group *g, char *text, uint32_t bytes); /* false: it is not slow */
 
-/* repair.c */
-MUST_CHECK int repairs_open(struct conductor *c);
-void repairs_close(struct conductor *c); /* conductor_close: what is asked ends; memory stays */
-void repairs_tell(struct conductor *c);
-void repairs_rebuild(struct group *g); /* in each step */
+/* snapshot_name.c */
+void request_snapshot_name(struct group *g, const struct snapshot_name_spec *spec,
+			   char ret[NAME_BYTES_MAX + 1]);
+/* RFC 3339 in UTC with milliseconds, rounded up: going back to what was printed is not too early. */
+void wall_format_up(struct wall_ns wall, char ret[WALL_TEXT_BYTES]);
 
-/* away.c: the journal for a sync site that is away */
-void away_keep(struct group *g);
+/* snapshot_sync.c */
+void snapshot_sync_mark_dirty(struct group *g); /* the list needs a checkpoint */
+/* Start new passes now, because the local snapshots have changed. */
+void snapshot_sync_rescan(struct group *g);
+/* Whether a snapshot that is not listed here may be about to arrive. */
+bool snapshot_sync_is_pending(const struct group *g);
 
-/* limit.c: --bandwidth */
-void limit_sources(struct group *g);
-void limit_status(const struct group *g, struct group_peer_status *p);
+/* split_brain.c */
+/* `rival` serves the group, too; `lost`: its epoch is the newer one. */
+void split_brain_seen(struct group *g, uint32_t rival, bool lost);
+/* `other` is a different group that was created under the name of g, which may be NULL. */
+void split_brain_namesake(struct group *g, const struct vg_view *other);
+/* The status text, including the command to run.  Returns false once nothing is left to resolve. */
+bool split_brain_describe(struct group *g, char *text, size_t bytes);
 
-/* bulk.c */
-MUST_CHECK int bulk_open(struct conductor *c);
-void bulk_progress(struct conductor *c);
+/* survey.c */
+struct survey_replica survey_newest(const struct group *g);
+void survey_start(struct group *g); /* forget the answers and ask again */
+void survey_told(struct group *g, uint32_t site, const struct link_tail *t);
+bool survey_has_answer(const struct group *g, uint32_t site);
+bool survey_is_complete(const struct group *g); /* every connected peer answered, or time is up */
+/* This site has restarted as a primary that no quorum can depose, and must not serve yet. */
+bool survey_delays_start(const struct group *g);
+/* The replica that has writes which this primary lacks, as after a restore from backup; or 0. */
+uint32_t survey_site_ahead(const struct group *g);
+/* A peer is connected to another process of this site, so this one must not serve the group. */
+bool survey_found_original(const struct group *g);
 
-/* scrub.c */
-void times_of_clients(struct conductor *c,
-		      struct hist *ret); /* all reads and writes answered here */
-/* now -= before; false: a volume went meanwhile. */
-bool times_since(struct hist *now, const struct hist *before);
-MUST_CHECK int scrubs_open(struct conductor *c);
-void scrubs_progress(struct conductor *c);
-void scrubs_suggest(struct group *g); /* scrub the group now, unless a pass is running */
-bool scrubs_are_idle(const struct conductor *c);
-
-/* verify.c */
-MUST_CHECK int verifies_open(struct conductor *c);
-void verifies_free(struct conductor *c); /* memory only */
-void verifies_progress(struct conductor *c);
-bool verifies_are_idle(const struct conductor *c);
-void verifies_asked(struct conductor *c, const struct link_msg *m);
-void verifies_told(struct conductor *c, const struct link_msg *m);
-
-/* volume.c */
-struct volume *volume_named(struct group *g, const char *name, uint32_t bytes); /* NULL: none */
-void volume_revoke(struct volume *v);
-void volume_revoke_all(struct group *g);
-void volume_io_time(struct volume_io *io, enum io_stage stage);
-void volume_io_ended(struct volume_io *io, int rc); /* by group_io.c: answered or aborted */
-bool volume_io_is_open(const struct volume_io *io);
-
-/* request_snap.c */
-bool request_makes_clone(const struct group *g); /* its CLONE record is not written yet */
-bool group_is_rolling_back(const struct group *g);
-void group_restore_progress(struct group *g); /* is a RESTORE folded by now? */
-uint64_t group_content_generation(const struct group *g, const struct replica *r);
-
-/* request.c */
-void conductor_wake_requests(struct conductor *c);
-
-/* conductor.c: propose in the entry of this turn; a command that finds no room is proposed again (R8). */
-void conductor_propose(struct conductor *c, const struct vg_cmd *cmd);
-
-/* outlook.c: s is filled but for its outlook; may add a reason */
-void outlook_fill(struct group *g, struct group_status *s);
-
-/* status.c */
-void group_note_changes(struct group *g);
-bool group_why(struct group *g,
-	       char ret[REQUEST_TEXT_BYTES]); /* false: nothing is known to be wrong */
-PRINTF_LIKE(8, 9)
-void conductor_event(struct conductor *c, enum event_kind kind, const struct group *g,
-		     const char *from, const char *to, uint64_t bytes, double seconds,
-		     const char *fmt, ...);
+/* tenure.c */
+/* In each step of the conductor: proposals and reports of duplicates. */
+void tenure_progress(struct conductor *c);
+/* Bytes that the quorum knows were committed, and that this nominally in-sync store lacks. */
+uint64_t tenure_missing_bytes(const struct group *g);
+void tenure_status(const struct group *g, struct group_status *s);
 
 #endif

@@ -16,8 +16,8 @@
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
-#include "engine/group/group.h"
-#include "engine/ops/request_object.h"
+#include "engine/group/features.h"
+#include "proto/repl.h"
 
 #define W_CLOSE 4u
 #define FOLLOW_RETRY_MS 100u
@@ -54,14 +54,6 @@ static void source_slot_close(struct group_source *s)
 	*s = (struct group_source){0};
 }
 
-struct repl_source *group_source(const struct group *g, uint32_t site)
-{
-	for (uint32_t i = 0; i < REPL_PEERS_MAX && site != 0; i++)
-		if (g->send.sources[i].site == site)
-			return g->send.sources[i].source;
-	return NULL;
-}
-
 bool group_has_source(const struct group *g)
 {
 	for (uint32_t i = 0; i < REPL_PEERS_MAX; i++)
@@ -74,62 +66,6 @@ void group_close_sources(struct group *g)
 {
 	for (uint32_t i = 0; i < REPL_PEERS_MAX; i++)
 		source_slot_close(&g->send.sources[i]);
-}
-
-void group_sources_record(struct group *g, struct record *rec)
-{
-	for (uint32_t i = 0; i < REPL_PEERS_MAX; i++)
-		if (g->send.sources[i].site != 0)
-			repl_source_record(g->send.sources[i].source, rec);
-}
-
-void group_sources_commit(struct group *g, struct lsn commit)
-{
-	for (uint32_t i = 0; i < REPL_PEERS_MAX; i++)
-		if (g->send.sources[i].site != 0)
-			repl_source_commit(g->send.sources[i].source, commit);
-}
-
-bool group_mark(const struct group *g, uint32_t site, struct lsn *ret_durable)
-{
-	for (uint32_t i = 0; i < SITES_MAX && g->send.marks[i].site != 0; i++) {
-		if (g->send.marks[i].site != site)
-			continue;
-		*ret_durable = g->send.marks[i].durable;
-		return true;
-	}
-	return false;
-}
-
-void group_mark_set(struct group *g, uint32_t site, struct lsn durable)
-{
-	uint32_t m = 0;
-
-	while (m < SITES_MAX && g->send.marks[m].site != 0 && g->send.marks[m].site != site)
-		m++;
-	if (m < SITES_MAX)
-		g->send.marks[m] = (struct group_mark){site, durable};
-}
-
-void group_sources_mark(struct group *g, struct lsn commit)
-{
-	struct lsn least = commit;
-
-	lag_note(&g->send.lag, commit, clock_now(g->c->env->clock), clock_wall(g->c->env->clock));
-	for (uint32_t i = 0; i < REPL_PEERS_MAX; i++) {
-		struct repl_source_status ss;
-
-		if (g->send.sources[i].site == 0)
-			continue;
-		repl_source_status(g->send.sources[i].source, &ss);
-		if (ss.state != REPL_STREAMING && ss.state != REPL_CATCHING_UP)
-			continue; /* as it was: it still has its last consistent point */
-		group_mark_set(g, g->send.sources[i].site, ss.durable);
-	}
-	for (uint32_t i = 0; i < SITES_MAX && g->send.marks[i].site != 0; i++)
-		if (vg_site_index(&g->view, g->send.marks[i].site) >= 0)
-			least = lsn_min(least, g->send.marks[i].durable);
-	lag_forget(&g->send.lag, least);
 }
 
 /* J11 */
@@ -213,9 +149,9 @@ static void group_follow_from(struct group *g, uint32_t site, enum repl_purpose 
 	spec.quiet = g->follow.refused.v != 0 && now < g->follow.refused.v + REFUSED_TELL_NS;
 	spec.want_full = spec.rebuild || (g->follow.base_missing.v != 0 &&
 					  now - g->follow.base_missing.v >= BASE_WAIT_MS * MS_NS);
-	if (g->space.shortage.is && purpose == REPL_STREAM) {
-		spec.measure = g->space.shortage.measure;
-		spec.want_full |= spec.measure || g->space.shortage.fits;
+	if (g->features->space.shortage.is && purpose == REPL_STREAM) {
+		spec.measure = g->features->space.shortage.measure;
+		spec.want_full |= spec.measure || g->features->space.shortage.fits;
 	}
 	if (repl_follow(c->repl, &spec, c->store, &g->follow.follower) < 0) {
 		g->follow.follower = NULL;
@@ -384,7 +320,7 @@ static bool group_may_source(const struct group *g, const struct repl_attach *a,
 	if ((g->send.paused >> a->site & 1u) != 0)
 		return false;
 	*why = "the clone is still being created";
-	if (request_makes_clone(g))
+	if (g->c->o.ops->is_cloning(g))
 		return false;
 	*why = "the quorum has not yet recorded the restart of the requesting site";
 	if (!tenure_trusts(g, a->site))
@@ -491,7 +427,8 @@ static void group_follower_progress(struct group *g)
 	branch_follower(g, &fs);
 	if (fs.state == REPL_STREAMING) {
 		if (g->follow.rebuild)
-			scrubs_suggest(g); /* the rebuild has not looked at the snapshots */
+			g->c->o.ops->suggest_scrub(
+				g); /* the rebuild has not looked at the snapshots */
 		g->follow.base_missing.v = 0;
 		g->follow.rebuild = false;
 		g->claim.whole = true;
@@ -531,4 +468,24 @@ static void group_follower_progress(struct group *g)
 		shortage_begin(g, &fs);
 	group_close_follower(g);
 	g->follow.follower_fetches = false;
+}
+
+bool group_is_extended(const struct group *g)
+{
+	const struct replica *replica = group_replica(g);
+
+	return replica != NULL && replica_labels(replica)->count > 0;
+}
+
+bool site_lacks_labels(const struct conductor *c, uint32_t site)
+{
+	struct repl_peer_status peer;
+
+	return c->repl != NULL && repl_peer_status(c->repl, site, &peer) == 0 &&
+	       peer.incarnation != 0 && (peer.features & REPL_FEATURE_LABELS) == 0;
+}
+
+bool group_excludes_version(const struct group *g, uint32_t site)
+{
+	return group_is_extended(g) && site_lacks_labels(g->c, site);
 }

@@ -13,7 +13,7 @@
  */
 #include "engine/group/handover.h"
 
-#include "engine/ops/request.h"
+#include "engine/group/features.h"
 
 #define NEAR_NS SEC_NS /* the lag at which a switchover stops the clients */
 
@@ -31,7 +31,7 @@ void handover_propose(struct group *g, const struct vg_view *v)
 {
 	struct authority *a = g->c->site.authority;
 	const struct vg_view *current = authority_view(a, &g->uuid);
-	struct handover *h = &g->handover;
+	struct handover *h = &g->features->handover;
 
 	if (current == NULL || current->cfg != g->view.cfg ||
 	    (h->proposed_cfg == g->view.cfg && now_of(g) < h->propose_at.v))
@@ -70,7 +70,7 @@ static bool is_near(struct group *g, const struct vg_site *site)
 	struct lsn durable = handover_durable_at(g, site);
 
 	if (site->mode == VG_SITE_SNAPSHOT)
-		return durable.v >= g->handover.ship_until.v;
+		return durable.v >= g->features->handover.ship_until.v;
 	return durable.v != 0 &&
 	       lag_age_ns(&g->send.lag, durable, clock_now(g->c->env->clock)) < NEAR_NS;
 }
@@ -81,7 +81,7 @@ static void record_drained_sites(struct group *g)
 	struct repl_peer_status peer;
 
 	for (uint32_t i = 0; i < v.site_count; i++) {
-		if (handover_durable_at(g, &v.site[i]).v < g->handover.quiesced.v ||
+		if (handover_durable_at(g, &v.site[i]).v < g->features->handover.quiesced.v ||
 		    group_link_status(g, v.site[i].id, &peer) < 0)
 			continue;
 		if (v.site[i].mode == VG_SITE_SYNC && !vg_in_isr(&v, v.site[i].id))
@@ -96,7 +96,7 @@ static void record_drained_sites(struct group *g)
 
 static void propose_move(struct group *g)
 {
-	struct handover *h = &g->handover;
+	struct handover *h = &g->features->handover;
 	bool local = handover_bypasses_quorum(g, h->target);
 	struct repl_peer_status peer;
 	struct vg_view v = g->view;
@@ -125,7 +125,7 @@ static void propose_move(struct group *g)
 
 static void demoted_progress(struct group *g, const struct vg_site *target)
 {
-	struct handover *h = &g->handover;
+	struct handover *h = &g->features->handover;
 	struct replica_status st;
 
 	replica_status(replica_find(g->c->store, &g->uuid), &st);
@@ -146,7 +146,7 @@ static void demoted_progress(struct group *g, const struct vg_site *target)
 
 void handover_progress(struct group *g)
 {
-	struct handover *h = &g->handover;
+	struct handover *h = &g->features->handover;
 	const struct vg_site *target = NULL;
 
 	if (!vg_is_demoted(&g->view))
@@ -169,7 +169,7 @@ void handover_progress(struct group *g)
 
 void handover_start(struct group *g, uint32_t target, struct mono_ns deadline)
 {
-	struct handover *h = &g->handover;
+	struct handover *h = &g->features->handover;
 
 	if (handover_is_sealed(g))
 		return;
@@ -180,13 +180,34 @@ void handover_start(struct group *g, uint32_t target, struct mono_ns deadline)
 
 bool handover_is_sealed(const struct group *g)
 {
-	return g->handover.sealed_cfg != 0 && g->view.cfg <= g->handover.sealed_cfg;
+	return g->features->handover.sealed_cfg != 0 &&
+	       g->view.cfg <= g->features->handover.sealed_cfg;
 }
 
 bool handover_is_running(const struct group *g)
 {
-	const struct handover *h = &g->handover;
+	const struct handover *h = &g->features->handover;
 
 	return now_of(g) < h->deadline.v || handover_is_sealed(g) ||
 	       (h->undo && vg_is_demoted(&g->view));
+}
+
+uint32_t handover_target(const struct group *g)
+{
+	return g->features->handover.target;
+}
+
+bool handover_is_quiesced(const struct group *g)
+{
+	return g->features->handover.quiesced.v != 0;
+}
+
+uint64_t handover_stored_cfg(const struct group *g, uint32_t site_index)
+{
+	return g->features->handover.stored_cfg[site_index];
+}
+
+void handover_keep_demoted(struct group *g)
+{
+	g->features->handover.undo = false;
 }

@@ -6,7 +6,7 @@
  *              LI2 What an earlier snapshot takes (earlier.c) is a quarter of it, and the stream has the rest.
  * Limits.      Each group and each async site has the limit for itself.
  */
-#include "engine/group/group.h"
+#include "engine/group/features.h"
 #include "engine/policy/hours.h"
 
 static uint64_t limit_now(const struct group *g)

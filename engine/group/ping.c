@@ -15,7 +15,7 @@
 #include <string.h>
 
 #include "engine/base/seeded_bug.h"
-#include "engine/volume/io.h"
+#include "engine/group/features.h"
 
 #define W_PING 1u
 #define TELL_NS (10 * SEC_NS) /* between two events of doubt */
@@ -52,9 +52,9 @@ void ping_asked(struct conductor *c, const struct link_msg *m)
 		    (g->view.flags & VG_FLAG_PLANNED) == 0)
 			split_brain_seen(g, m->site, false);
 		out->granted = rules_ping(&g->rules, &f, m->site, lg->epoch, m->lease_ms,
-					  g->tenure.earned != 0 &&
+					  g->features->tenure.earned != 0 &&
 						  g->floor.promise_ms >= c->o.timers.grace_ms);
-		out->cfg = g->tenure.earned;
+		out->cfg = g->features->tenure.earned;
 		if (vg_is_demoted(&g->view) && !vg_is_sync(&g->view, c->o.site)) {
 			const struct vg_view *stored =
 				authority_own_view(c->site.authority, &g->uuid);
@@ -93,12 +93,13 @@ void ping_answered(struct conductor *c, const struct link_msg *m)
 		if (g != NULL && group_link(g, m->site) != repl_link(m->site, m->shard))
 			continue;
 		if (g != NULL && vg_is_demoted(&g->view) && vg_site_index(&g->view, m->site) >= 0)
-			g->handover.stored_cfg[vg_site_index(&g->view, m->site)] = lg->cfg;
+			g->features->handover.stored_cfg[vg_site_index(&g->view, m->site)] =
+				lg->cfg;
 		if (g == NULL || lg->granted == 0 || m->site != group_pair_peer(g))
 			continue; /* J11: an async site's word is no lease */
 		g->lease.round_trip_ns = now > m->sent.v ? now - m->sent.v : 0;
 		g->lease.peer_floor_cfg = lg->cfg;
-		if (g->tenure.shared != 0) {
+		if (g->features->tenure.shared != 0) {
 			c->stale.tenure_pending = true;
 			op_wake(&g->op);
 		}
@@ -168,15 +169,6 @@ static void ping_add(struct conductor *c, struct group *g, const struct conducto
 							  .head = st.tail,
 							  .commit = st.commit,
 							  .role = 1};
-}
-
-/* PG2 */
-bool ping_confirms(const struct group *g, struct volume_io *io)
-{
-	if (g->view.config.strict_reads == 0 || !g->eff.paired ||
-	    SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_STRICT_BY_LEASE))
-		return true;
-	return g->lease.confirmed > io_state(io)->ping_mark;
 }
 
 void ping_reads(struct group *g)

@@ -14,7 +14,7 @@
 #include <string.h>
 
 #include "engine/base/size.h"
-#include "engine/group/group.h"
+#include "engine/group/features.h"
 #include "engine/policy/ship.h"
 
 #define CHECK_NS (250 * MS_NS)
@@ -27,16 +27,6 @@ struct estimate {
 	bool known; /* else age_ns is a lower bound */
 	enum rpo_state rpo;
 };
-
-static struct replica_status local_status(const struct group *g)
-{
-	const struct replica *r = replica_find(g->c->store, &g->uuid);
-	struct replica_status st = {0};
-
-	if (r != NULL)
-		replica_status(r, &st);
-	return st;
-}
 
 static bool is_connected(const struct group *g, uint32_t site)
 {
@@ -73,9 +63,9 @@ static bool shares_history(const struct group *g, const struct replica_status *s
 
 void recovery_point_heard(struct group *g)
 {
-	struct recovery_point *p = &g->recovery;
+	struct recovery_point *p = &g->features->recovery;
 	struct mono_ns now = clock_now(g->c->env->clock);
-	struct replica_status st = local_status(g);
+	struct replica_status st = group_local_status(g);
 
 	if (!shares_history(g, &st)) {
 		p->complete_at.v = p->target_at.v = 0;
@@ -106,11 +96,11 @@ static struct estimate judged(const struct group *g, struct estimate e)
 
 static struct estimate estimate_here(const struct group *g)
 {
-	struct replica_status st = local_status(g);
+	struct replica_status st = group_local_status(g);
 	uint64_t now = clock_now(g->c->env->clock).v, wall = clock_wall(g->c->env->clock).v;
-	struct estimate e = {.known = g->recovery.complete_at.v != 0};
+	struct estimate e = {.known = g->features->recovery.complete_at.v != 0};
 
-	e.age_ns = now - (e.known ? g->recovery.complete_at.v : g->known.born.v);
+	e.age_ns = now - (e.known ? g->features->recovery.complete_at.v : g->known.born.v);
 	if (shares_history(g, &st) && st.newest.v != 0 && st.newest.v <= wall &&
 	    (!e.known || wall - st.newest.v < e.age_ns))
 		e = (struct estimate){.age_ns = wall - st.newest.v, .known = true};
@@ -120,8 +110,8 @@ static struct estimate estimate_here(const struct group *g)
 static struct estimate estimate_at(const struct group *g, uint32_t site)
 {
 	struct mono_ns now = clock_now(g->c->env->clock);
-	struct estimate e = {.age_ns = g->recovery.primary_since.v != 0
-					       ? now.v - g->recovery.primary_since.v
+	struct estimate e = {.age_ns = g->features->recovery.primary_since.v != 0
+					       ? now.v - g->features->recovery.primary_since.v
 					       : 0};
 	struct ship_status ship;
 	struct lsn durable;
@@ -142,14 +132,14 @@ void recovery_point_progress(struct group *g)
 {
 	static const char *const event_words[] = {
 		[RPO_OK] = "in time", [RPO_LATE] = "late", [RPO_MISSED] = "missed"};
-	struct recovery_point *p = &g->recovery;
+	struct recovery_point *p = &g->features->recovery;
 	struct mono_ns now = clock_now(g->c->env->clock);
 
 	if (g->open_epoch == 0)
 		p->primary_since.v = 0;
 	else if (p->primary_since.v == 0)
 		*p = (struct recovery_point){.primary_since = now,
-					     .opened_at = local_status(g).tail};
+					     .opened_at = group_local_status(g).tail};
 	if (g->view.config.rpo_s == 0 || now.v < p->check_at.v || g->known.dropped)
 		return;
 	p->check_at.v = now.v + CHECK_NS;
@@ -208,12 +198,13 @@ static void status_at_primary(const struct group *g, struct group_status *s,
 	char text[128] = "";
 
 	p->lag_unknown = !group_mark(g, p->site, &durable);
-	if (p->lag_unknown && g->recovery.primary_since.v != 0 &&
-	    (p->connected || s->head.v > g->recovery.opened_at.v)) {
+	if (p->lag_unknown && g->features->recovery.primary_since.v != 0 &&
+	    (p->connected || s->head.v > g->features->recovery.opened_at.v)) {
 		/* It has confirmed nothing of this epoch, not even the epoch record. */
-		p->lag_bytes = s->head.v - g->recovery.opened_at.v + BLOCK_BYTES;
-		p->lag_seconds =
-			(double)(clock_now(g->c->env->clock).v - g->recovery.primary_since.v) / 1e9;
+		p->lag_bytes = s->head.v - g->features->recovery.opened_at.v + BLOCK_BYTES;
+		p->lag_seconds = (double)(clock_now(g->c->env->clock).v -
+					  g->features->recovery.primary_since.v) /
+				 1e9;
 	}
 	if (!p->is_async)
 		return;
@@ -234,7 +225,7 @@ static void status_at_primary(const struct group *g, struct group_status *s,
 /* `p` is the primary; its lag fields say how far this site is behind it. */
 static void status_at_replica(struct group *g, struct group_status *s, struct group_peer_status *p)
 {
-	struct replica_status st = local_status(g);
+	struct replica_status st = group_local_status(g);
 	struct estimate e = estimate_here(g);
 	char text[160] = "", size[SIZE_TEXT_BYTES];
 	struct head head;
@@ -256,7 +247,7 @@ static void status_at_replica(struct group *g, struct group_status *s, struct gr
 			 p->connected ? "not serving the group" : "unreachable",
 			 p->lag_bytes != 0 ? "at least " : "any later writes",
 			 p->lag_bytes != 0 ? size : "");
-	else if (g->space.shortage.is)
+	else if (g->features->space.shortage.is)
 		snprintf(text, sizeof(text), "this site's store is too full to replicate");
 	else if (g->follow.refused.v != 0 && p->lag_bytes != 0 &&
 		 (g->follow.follower == NULL || g->follow.follower_state == REPL_ATTACHING) &&

@@ -8,7 +8,6 @@
 #include "engine/base/types.h"
 
 struct group;
-struct group_status;
 
 enum rpo_state { RPO_OK, RPO_LATE, RPO_MISSED, RPO_UNKNOWN };
 
@@ -26,9 +25,5 @@ struct recovery_point {
 /* After the primary's position was noted in the group's heard_ fields. */
 void recovery_point_heard(struct group *g);
 void recovery_point_progress(struct group *g);
-/* This site is an asynchronous replica that does not hear the primary. */
-bool recovery_point_is_cut_off(const struct group *g);
-/* Complete the peers of `s`, and add warnings to its reason. */
-void recovery_point_status(struct group *g, struct group_status *s);
 
 #endif

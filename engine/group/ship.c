@@ -31,7 +31,7 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/base/seeded_bug.h"
-#include "engine/ops/request.h"
+#include "engine/group/features.h"
 #include "engine/policy/ship.h"
 #include "engine/port/random.h"
 #include "proto/protect.h"
@@ -47,8 +47,8 @@
 static struct group_ship *ship_of(struct group *g, uint32_t site)
 {
 	for (uint32_t i = 0; i < REPL_PEERS_MAX; i++)
-		if (g->shipping.ships[i].site == site)
-			return &g->shipping.ships[i];
+		if (g->features->shipping.ships[i].site == site)
+			return &g->features->shipping.ships[i];
 	return NULL;
 }
 
@@ -102,7 +102,7 @@ static uint64_t ship_taken(const struct group *g, const struct snapshot_info *i)
 	uint64_t wall = clock_wall(g->c->env->clock).v;
 
 	for (uint32_t k = 0; k < REPL_PEERS_MAX; k++) {
-		const struct group_ship *s = &g->shipping.ships[k];
+		const struct group_ship *s = &g->features->shipping.ships[k];
 
 		if (uuid_equal(&s->snapshot, &i->uuid))
 			return s->taken;
@@ -206,8 +206,8 @@ static struct ship_facts ship_promise(const struct group *g, const struct group_
 {
 	struct ship_facts f = ship_facts_of(g, s);
 
-	if (f.newest == 0 && g->shipping.ship_since.v != 0)
-		f.newest = BOOT_NS + g->shipping.ship_since.v;
+	if (f.newest == 0 && g->features->shipping.ship_since.v != 0)
+		f.newest = BOOT_NS + g->features->shipping.ship_since.v;
 	return f;
 }
 
@@ -226,7 +226,7 @@ static bool ship_find(const struct group *g, const struct group_ship *s, struct 
 		    (info.lsn.v < s->attach.tail.v &&
 		     (s->attach.tail.v <= st.tail.v || !uuid_equal(&info.uuid, &s->snapshot))) ||
 		    info.lsn.v < st.trim.v ||
-		    info.lsn.v + BLOCK_BYTES < g->handover.ship_until.v ||
+		    info.lsn.v + BLOCK_BYTES < g->features->handover.ship_until.v ||
 		    ship_taken(g, &info) + every <= ship_now(g))
 			continue;
 		*ret = info;
@@ -242,7 +242,7 @@ static bool ship_find_requested(const struct group *g, const struct group_ship *
 	struct replica *r = ship_replica(g);
 	struct replica_status st;
 
-	if (replica_labels(r)->count == 0 || s->delivered.v < g->handover.ship_until.v ||
+	if (replica_labels(r)->count == 0 || s->delivered.v < g->features->handover.ship_until.v ||
 	    vg_is_demoted(&g->view))
 		return false;
 	replica_status(r, &st);
@@ -277,7 +277,7 @@ static void ship_begin(struct group *g, struct group_ship *s)
 	uint8_t body[RECORD_BODY_BYTES_MAX];
 	struct snapshot_info info;
 	uint8_t random[16];
-	bool due = s->delivered.v < g->handover.ship_until.v ||
+	bool due = s->delivered.v < g->features->handover.ship_until.v ||
 		   (!vg_is_demoted(&g->view) && f.now >= ship_next(&f));
 
 	if (g->catalog.volumes_at.v != UINT64_MAX || group_is_rolling_back(g))
@@ -347,7 +347,7 @@ static void ship_open(struct group *g, struct group_ship *s)
 		return;
 	}
 	for (uint32_t i = 0; i < REPL_PEERS_MAX; i++)
-		if (g->shipping.ships[i].opening)
+		if (g->features->shipping.ships[i].opening)
 			return; /* wait: one at a time */
 	s->opening = true;
 	completion_arm(&s->opened, &g->op, W_SHIP);
@@ -441,7 +441,7 @@ static bool ship_may_have(const struct group_ship *s, const struct snapshot_info
 static bool ship_needs(const struct group *g, const struct snapshot_info *i)
 {
 	for (uint32_t k = 0; k < REPL_PEERS_MAX; k++) {
-		const struct group_ship *s = &g->shipping.ships[k];
+		const struct group_ship *s = &g->features->shipping.ships[k];
 
 		if (s->site != 0 &&
 		    ((s->has_lsn.v != 0 && uuid_equal(&s->has, &i->uuid)) ||
@@ -454,7 +454,7 @@ static bool ship_needs(const struct group *g, const struct snapshot_info *i)
 bool ships_need(const struct group *g, const struct snapshot_info *i)
 {
 	for (uint32_t k = 0; k < REPL_PEERS_MAX; k++)
-		if (is_shipped(i) && ship_may_have(&g->shipping.ships[k], i))
+		if (is_shipped(i) && ship_may_have(&g->features->shipping.ships[k], i))
 			return true;
 	return ship_needs(g, i);
 }
@@ -474,7 +474,7 @@ static void ship_count(const struct group *g, struct ship_counts *ret)
 			continue;
 		ret->all++;
 		for (uint32_t k = 0; k < REPL_PEERS_MAX; k++)
-			ret->of[k] += ship_may_have(&g->shipping.ships[k], &info);
+			ret->of[k] += ship_may_have(&g->features->shipping.ships[k], &info);
 	}
 }
 
@@ -483,7 +483,7 @@ static bool ship_may_need(const struct group *g, const struct snapshot_info *i,
 			  const struct ship_counts *counts, uint32_t seen, uint32_t keep)
 {
 	for (uint32_t k = 0; k < REPL_PEERS_MAX; k++)
-		if (ship_may_have(&g->shipping.ships[k], i) &&
+		if (ship_may_have(&g->features->shipping.ships[k], i) &&
 		    ship_may_be_there(seen - 1, counts->of[k] - seen, keep))
 			return true;
 	return false;
@@ -527,10 +527,10 @@ static void ship_prune(struct group *g)
 	struct snapshot_info info;
 	struct lsn end;
 
-	if (now < g->shipping.ship_prune.v || g->catalog.volumes_at.v != UINT64_MAX ||
+	if (now < g->features->shipping.ship_prune.v || g->catalog.volumes_at.v != UINT64_MAX ||
 	    group_is_rolling_back(g))
 		return;
-	g->shipping.ship_prune.v = now + PRUNE_NS;
+	g->features->shipping.ship_prune.v = now + PRUNE_NS;
 	if (!ship_find_old(g, true, &info))
 		return;
 	rec.uuid = info.uuid;
@@ -560,8 +560,8 @@ void ships_progress(struct group *g)
 	uint64_t now = clock_now(g->c->env->clock).v;
 	bool any = false;
 
-	if (g->shipping.ship_since.v == 0 && g->open_phase == OPEN_DONE)
-		g->shipping.ship_since.v = now;
+	if (g->features->shipping.ship_since.v == 0 && g->open_phase == OPEN_DONE)
+		g->features->shipping.ship_since.v = now;
 	for (uint32_t i = 0; i < g->view.site_count && g->open_phase == OPEN_DONE; i++)
 		if (g->view.site[i].mode == VG_SITE_SNAPSHOT) {
 			struct group_ship *s = ship_place(g, g->view.site[i].id);
@@ -572,7 +572,7 @@ void ships_progress(struct group *g)
 						 g->view.site[i].id); /* a stream of before: DS1 */
 		}
 	for (uint32_t i = 0; i < REPL_PEERS_MAX; i++) {
-		struct group_ship *s = &g->shipping.ships[i];
+		struct group_ship *s = &g->features->shipping.ships[i];
 		struct conductor_peer *p = group_peer(g, s->site);
 
 		if (s->site == 0)
@@ -604,10 +604,10 @@ void ships_progress(struct group *g)
 
 void ships_shut(struct group *g)
 {
-	g->shipping.ship_since.v = 0;
+	g->features->shipping.ship_since.v = 0;
 	for (uint32_t i = 0; i < REPL_PEERS_MAX; i++)
-		if (g->shipping.ships[i].site != 0)
-			ship_leave(g, &g->shipping.ships[i]);
+		if (g->features->shipping.ships[i].site != 0)
+			ship_leave(g, &g->features->shipping.ships[i]);
 }
 
 struct lsn ships_delivered(struct group *g, uint32_t site)
@@ -620,8 +620,9 @@ struct lsn ships_delivered(struct group *g, uint32_t site)
 bool ships_are_idle(const struct group *g)
 {
 	for (uint32_t i = 0; i < REPL_PEERS_MAX; i++)
-		if (g->shipping.ships[i].opening || g->shipping.ships[i].open.to != NULL ||
-		    g->shipping.ships[i].open.from != NULL)
+		if (g->features->shipping.ships[i].opening ||
+		    g->features->shipping.ships[i].open.to != NULL ||
+		    g->features->shipping.ships[i].open.from != NULL)
 			return false;
 	return true;
 }
@@ -681,7 +682,8 @@ const char *ships_find_old(const struct group *g, struct snapshot_info *ret)
 		return ship_find_old(g, false, ret)
 			       ? "has been superseded by newer shipped snapshots"
 			       : NULL;
-	if (!g->space.shortage.is || SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_HOLD_SHIPPED))
+	if (!g->features->space.shortage.is ||
+	    SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_HOLD_SHIPPED))
 		return NULL;
 	for (uint32_t i = 0; replica_snapshot_at(ship_replica(g), i, ret); i++)
 		if (is_shipped(ret) && !snapshot_is_needed(ret)) /* DS5 */
@@ -689,8 +691,8 @@ const char *ships_find_old(const struct group *g, struct snapshot_info *ret)
 	return NULL;
 }
 
-int ships_may_delete(struct conductor_request *r, const struct group *g,
-		     const struct snapshot_info *info)
+int ships_may_delete(const struct group *g, const struct snapshot_info *info,
+		     char text[REQUEST_TEXT_BYTES])
 {
 	for (uint32_t i = 0; i < g->view.site_count; i++) {
 		uint32_t site = g->view.site[i].id;
@@ -698,18 +700,20 @@ int ships_may_delete(struct conductor_request *r, const struct group *g,
 
 		if (g->view.site[i].mode != VG_SITE_SNAPSHOT)
 			continue;
-		if ((s == NULL || ship_may_have(s, info)) && is_shipped(info))
-			return request_fail(
-				r, -ERR_IN_USE,
-				"cannot delete %s@%s: it may be the last snapshot in common with "
-				"%s, which is unreachable",
-				g->name, info->name, conductor_site_name(g->c, site));
-		if (s != NULL && s->has_lsn.v != 0 && uuid_equal(&s->has, &info->uuid))
-			return request_fail(
-				r, -ERR_IN_USE,
-				"cannot delete %s@%s: it is the last snapshot in common with %s "
-				"and the base of the next transfer",
-				g->name, info->name, conductor_site_name(g->c, site));
+		if ((s == NULL || ship_may_have(s, info)) && is_shipped(info)) {
+			snprintf(text, REQUEST_TEXT_BYTES,
+				 "cannot delete %s@%s: it may be the last snapshot in common with "
+				 "%s, which is unreachable",
+				 g->name, info->name, conductor_site_name(g->c, site));
+			return -ERR_IN_USE;
+		}
+		if (s != NULL && s->has_lsn.v != 0 && uuid_equal(&s->has, &info->uuid)) {
+			snprintf(text, REQUEST_TEXT_BYTES,
+				 "cannot delete %s@%s: it is the last snapshot in common with %s "
+				 "and the base of the next transfer",
+				 g->name, info->name, conductor_site_name(g->c, site));
+			return -ERR_IN_USE;
+		}
 	}
 	return 0;
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * engine/group/ship.h: what this site, as primary, does for one that gets snapshots in the place of the stream
- * (VG_SITE_SNAPSHOT).  Only the volume room includes it.
+ * (VG_SITE_SNAPSHOT).  Private to engine/group.
  */
 #ifndef TS_VOLUME_SHIP_H
 #define TS_VOLUME_SHIP_H
@@ -10,7 +10,6 @@
 #include "engine/store/snapshot.h"
 
 struct group;
-struct conductor_request;
 
 enum ship_phase {
 	SHIP_AWAY,  /* it has not attached */
@@ -46,14 +45,6 @@ struct group_ship {
 	uint32_t told; /* enum ship_word of the last event */
 };
 
-struct ship_status {
-	char name[NAME_BYTES_MAX + 1]; /* of the newest complete copy there; "": none is known */
-	struct wall_ns time, next;     /* when it was taken; when the next will be (0: now) */
-	uint64_t age_ns;	       /* of it; at least, where its time cannot be true */
-	bool waits;		       /* it is there and has the newest */
-	uint32_t word;		       /* enum ship_word of engine/policy/ship.h */
-};
-
 /* True: that site gets snapshots; its attach is kept until there is one. */
 bool ships_attach(struct group *g, const struct repl_attach *a);
 /* The record of the snapshot that is sent there cannot be read here. */
@@ -63,15 +54,6 @@ void ships_shut(struct group *g); /* this reign is over */
 /* The end of the last snapshot that this primary delivered to that site; 0: none. */
 struct lsn ships_delivered(struct group *g, uint32_t site);
 bool ships_are_idle(const struct group *g);
-/* False: not a site that gets snapshots, or this one is not the primary. */
-bool ships_status(const struct group *g, uint32_t site, struct ship_status *ret);
-/* A snapshot is about to be deleted: 0, or the refusal: a site needs it. */
-MUST_CHECK int ships_may_delete(struct conductor_request *r, const struct group *g,
-				const struct snapshot_info *info);
-/* It is the newest that was sent to that site. */
-bool ships_has(const struct group *g, uint32_t site, const struct snapshot_info *i);
-/* It is, or may be, the base of the next transfer to some site. */
-bool ships_need(const struct group *g, const struct snapshot_info *i);
 bool ship_is_made(uint32_t flags, const char *name); /* a snapshot: by this, for a distant site */
 /* At a site that does not serve: one that is not kept any more, and why; NULL: none is. */
 const char *ships_find_old(const struct group *g, struct snapshot_info *ret);

@@ -23,7 +23,7 @@
 #include "engine/base/log.h"
 #include "engine/base/saturate.h"
 #include "engine/base/size.h"
-#include "engine/group/group.h"
+#include "engine/group/features.h"
 #include "engine/store/admission.h"
 #include "engine/store/snapshot.h"
 #include "proto/record_snap.h"
@@ -56,7 +56,8 @@ static void shortage_name_snapshots(struct group *g, struct link_room *m)
 	for (uint32_t k = 0; r != NULL && replica_snapshot_at(r, k, &info); k++)
 		if ((info.flags & RECORD_SNAP_BRANCH) != 0)
 			return;
-	for (i = g->space.shortage.snap_next; r != NULL && m->snap_count < LINK_SNAPS_MAX; i++) {
+	for (i = g->features->space.shortage.snap_next; r != NULL && m->snap_count < LINK_SNAPS_MAX;
+	     i++) {
 		if (!replica_snapshot_at(r, i, &info)) {
 			i = 0;
 			break;
@@ -64,7 +65,7 @@ static void shortage_name_snapshots(struct group *g, struct link_room *m)
 		if (info.readers == 0 && info.clones == 0)
 			m->snaps[m->snap_count++] = info.uuid;
 	}
-	g->space.shortage.snap_next = i;
+	g->features->space.shortage.snap_next = i;
 }
 
 void shortage_snapshot_record(struct group *g, const void *body, uint32_t bytes)
@@ -72,13 +73,14 @@ void shortage_snapshot_record(struct group *g, const void *body, uint32_t bytes)
 	struct record_snap rec;
 
 	if (record_snap_decode(body, bytes, &rec) == 0 && rec.op == RECORD_SNAP_DELETE)
-		g->space.deleted[g->space.deleted_next++ % GROUP_DELETED_KEPT] = rec.uuid;
+		g->features->space.deleted[g->features->space.deleted_next++ % GROUP_DELETED_KEPT] =
+			rec.uuid;
 }
 
 static bool was_deleted(const struct group *g, const struct uuid *snapshot)
 {
 	for (uint32_t i = 0; i < GROUP_DELETED_KEPT; i++)
-		if (uuid_equal(&g->space.deleted[i], snapshot))
+		if (uuid_equal(&g->features->space.deleted[i], snapshot))
 			return true;
 	return false;
 }
@@ -100,9 +102,10 @@ static void shortage_mark_gone(struct group *g, const struct link_room *asked, s
 static void shortage_forget(struct group *g, const struct link_room *m)
 {
 	struct replica *r = replica_find(g->c->store, &g->uuid);
-	struct completion *done = &g->space.shortage.forgot;
+	struct completion *done = &g->features->space.shortage.forgot;
 
-	if (r == NULL || g->follow.follower != NULL || g->wait.close_busy || !g->space.shortage.is)
+	if (r == NULL || g->follow.follower != NULL || g->wait.close_busy ||
+	    !g->features->space.shortage.is)
 		return;
 	for (uint32_t i = 0; i < m->snap_count && !completion_armed(done); i++) {
 		if ((m->gone >> i & 1u) == 0)
@@ -113,8 +116,8 @@ static void shortage_forget(struct group *g, const struct link_room *m)
 			done->op = NULL;
 			continue;
 		}
-		g->space.shortage.snap_next = 0;
-		g->space.shortage.tell_at.v = 0;
+		g->features->space.shortage.snap_next = 0;
+		g->features->space.shortage.tell_at.v = 0;
 		shortage_gave(g);
 		log_info(g->c->env->log, "volume",
 			 "group %s: deleting a snapshot that the primary has already deleted",
@@ -133,12 +136,12 @@ static void shortage_tell(struct group *g, uint32_t site, enum link_kind kind,
 	m->kind = kind;
 	m->room = (struct link_room){
 		.group = g->uuid,
-		.is_short = g->space.shortage.is ? 1 : 0,
+		.is_short = g->features->space.shortage.is ? 1 : 0,
 		.free = store_writable_bytes(g->c->store),
 		.used = group_used(g),
-		.reserve = max_u64(st.segment_bytes, g->space.shortage.missing),
+		.reserve = max_u64(st.segment_bytes, g->features->space.shortage.missing),
 	};
-	if (kind == LINK_ROOM && g->space.shortage.is)
+	if (kind == LINK_ROOM && g->features->space.shortage.is)
 		shortage_name_snapshots(g, &m->room);
 	if (kind == LINK_ROOM_NEEDED)
 		shortage_mark_gone(g, asked, &m->room);
@@ -148,7 +151,7 @@ static void shortage_tell(struct group *g, uint32_t site, enum link_kind kind,
 /* By how much the store must grow for the resync, including metadata and rounding to segments. */
 static uint64_t missing(const struct group *g, const struct store_status *st)
 {
-	const struct group_shortage *s = &g->space.shortage;
+	const struct group_shortage *s = &g->features->space.shortage;
 	uint64_t bytes = s->measured ? s->differing_bytes : s->needed;
 
 	bytes = sub_or_zero(bytes, store_import_bytes(g->c->store, &g->uuid));
@@ -157,7 +160,7 @@ static uint64_t missing(const struct group *g, const struct store_status *st)
 
 void shortage_begin(struct group *g, const struct repl_follower_status *fs)
 {
-	struct group_shortage *s = &g->space.shortage;
+	struct group_shortage *s = &g->features->space.shortage;
 	uint64_t now = clock_now(g->c->env->clock).v;
 	bool first = !s->is;
 
@@ -191,10 +194,10 @@ void shortage_begin(struct group *g, const struct repl_follower_status *fs)
 
 void shortage_end(struct group *g)
 {
-	g->space.shortage.in_place = g->space.shortage.discarded = false;
-	if (!g->space.shortage.is)
+	g->features->space.shortage.in_place = g->features->space.shortage.discarded = false;
+	if (!g->features->space.shortage.is)
 		return;
-	g->space.shortage.is = false;
+	g->features->space.shortage.is = false;
 	conductor_event(g->c, EVENT_PEER, g, "no space", "following", 0, 0,
 			"the store of %s has free space again",
 			conductor_site_name(g->c, g->c->o.site));
@@ -203,13 +206,13 @@ void shortage_end(struct group *g)
 
 void shortage_gave(struct group *g)
 {
-	g->space.shortage.gave = g->space.shortage.is;
+	g->features->space.shortage.gave = g->features->space.shortage.is;
 }
 
 /* SH1.  Trees that were given up become free step by step, behind checkpoints. */
 static bool shortage_has_more(struct group *g, const struct store_status *st)
 {
-	struct group_shortage *s = &g->space.shortage;
+	struct group_shortage *s = &g->features->space.shortage;
 	uint64_t free_bytes = store_import_bytes(g->c->store, &g->uuid);
 	bool grows = free_bytes > s->free_last;
 	struct snapshot_info next;
@@ -224,7 +227,7 @@ static bool shortage_has_more(struct group *g, const struct store_status *st)
 /* SH1: before the group is followed again. */
 void shortage_progress(struct group *g)
 {
-	struct group_shortage *s = &g->space.shortage;
+	struct group_shortage *s = &g->features->space.shortage;
 	uint64_t now = clock_now(g->c->env->clock).v;
 	struct store_status st;
 	uint64_t free_bytes, before = s->missing;
@@ -266,8 +269,8 @@ void shortage_progress(struct group *g)
 static struct group_peer_room *peer_room(struct group *g, uint32_t site)
 {
 	for (uint32_t i = 0; i < SITES_MAX; i++)
-		if (g->space.rooms[i].site == site)
-			return &g->space.rooms[i];
+		if (g->features->space.rooms[i].site == site)
+			return &g->features->space.rooms[i];
 	return NULL;
 }
 
@@ -312,8 +315,8 @@ void shortage_told(struct conductor *c, const struct link_msg *m)
 		return;
 	if (m->kind == LINK_ROOM_NEEDED) {
 		if (m->site == g->view.primary)
-			g->space.shortage.primary_heard = clock_now(c->env->clock);
-		g->space.shortage.needed = m->room.used;
+			g->features->space.shortage.primary_heard = clock_now(c->env->clock);
+		g->features->space.shortage.needed = m->room.used;
 		shortage_forget(g, &m->room);
 		return;
 	}
@@ -329,11 +332,11 @@ uint64_t shortage_missing(const struct group *g, uint32_t site)
 	uint64_t now = clock_now(g->c->env->clock).v;
 
 	if (site == g->c->o.site)
-		return g->space.shortage.is ? g->space.shortage.missing : 0;
+		return g->features->space.shortage.is ? g->features->space.shortage.missing : 0;
 	for (uint32_t i = 0; i < SITES_MAX && site != 0; i++)
-		if (g->space.rooms[i].site == site &&
-		    now < g->space.rooms[i].heard.v + LAPSE_MS * MS_NS)
-			return g->space.rooms[i].missing;
+		if (g->features->space.rooms[i].site == site &&
+		    now < g->features->space.rooms[i].heard.v + LAPSE_MS * MS_NS)
+			return g->features->space.rooms[i].missing;
 	return 0;
 }
 
@@ -347,4 +350,41 @@ void shortage_say(const struct group *g, uint32_t site, char *text, uint32_t byt
 		 "store grow' there or delete snapshots, and it will rejoin automatically; if the group's "
 		 "data alone would fit, 'twinshore resync --in-place GROUP' there also works",
 		 conductor_site_name(g->c, site), size);
+}
+
+void peer_space_warn(struct group *g)
+{
+	const struct replica *r = replica_find(g->c->store, &g->uuid);
+	char changed_text[SIZE_TEXT_BYTES], writable_text[SIZE_TEXT_BYTES];
+	struct replica_status st;
+	struct replica_usage usage;
+	struct lsn mark;
+
+	for (uint32_t i = 0; i < g->c->peer_count && r != NULL && g->open_phase == OPEN_DONE; i++) {
+		const struct peer_space *p = peer_space_of(g, g->c->peers[i].site, false);
+		uint64_t changed;
+
+		if (p == NULL || group_source(g, p->site) != NULL ||
+		    !group_mark(g, p->site, &mark) || vg_site_index(&g->view, p->site) < 0 ||
+		    g->features->space.shortage.warned[i].v == mark.v)
+			continue;
+		replica_status(r, &st);
+		replica_usage(r, &usage);
+		changed = min_u64(sub_or_zero(st.tail.v, mark.v), usage.live_bytes);
+		if (changed <= p->writable_bytes / 2 ||
+		    usage.provisioned_bytes <= p->writable_bytes)
+			continue;
+		g->features->space.shortage.warned[i] = mark;
+		size_format_short(changed, changed_text);
+		size_format_short(p->writable_bytes, writable_text);
+		conductor_event(
+			g->c, EVENT_STORE, g, "ok", "low", p->writable_bytes, 0,
+			"the resync of %s may not fit: up to %s have changed, and it last had %s of writable space",
+			conductor_site_name(g->c, p->site), changed_text, writable_text);
+	}
+}
+
+bool shortage_is_active(const struct group *g)
+{
+	return g->features->space.shortage.is;
 }

@@ -7,17 +7,12 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "engine/group/group.h"
+#include "engine/group/features.h"
 #include "engine/policy/slow.h"
 
 static double ms_of(uint64_t ns)
 {
 	return (double)ns / 1e6;
-}
-
-void slow_peer_note(struct group *g, enum io_stage stage, uint64_t ns)
-{
-	hist_record(&g->send.slow.acks[stage == IO_STAGE_REMOTE], ns);
 }
 
 static void slow_peer_tell(struct group *g, uint32_t peer)

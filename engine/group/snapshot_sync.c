@@ -18,7 +18,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
-#include "engine/group/group.h"
+#include "engine/group/features.h"
 #include "engine/store/snapshot_catalog.h"
 #include "proto/repl.h"
 
@@ -80,14 +80,14 @@ bool snapshot_sync_holds_back(const struct group *g, uint32_t site)
 	if (vg_in_isr(&g->view, site) || !snapshot_sync_is_partner(g, site) ||
 	    !replica_has_tombstones(replica_of(g)))
 		return false;
-	s = &g->catalog.snapshot_sync.scans[partner_index(g, site)];
+	s = &g->features->snapshot_sync.scans[partner_index(g, site)];
 	return s->epoch != g->view.epoch || (!s->reconciled && now_ns(g) < s->deadline.v);
 }
 
 bool snapshot_sync_is_pending(const struct group *g)
 {
 	for (uint32_t i = 0; i < g->c->peer_count; i++) {
-		const struct snapshot_scan *s = &g->catalog.snapshot_sync.scans[i];
+		const struct snapshot_scan *s = &g->features->snapshot_sync.scans[i];
 
 		if (s->epoch != 0 && !s->known && now_ns(g) < s->deadline.v)
 			return true;
@@ -96,7 +96,7 @@ bool snapshot_sync_is_pending(const struct group *g)
 		    now_ns(g) < g->rules.epoch_at.v + ANSWER_MS * MS_NS)
 			return true; /* the role has just moved, and the peer is about to attach */
 	}
-	return g->catalog.earlier.follower != NULL || g->catalog.earlier.closing;
+	return g->features->earlier.follower != NULL || g->features->earlier.closing;
 }
 
 uint32_t snapshot_sync_wanted(const struct group *g, struct earlier_one *ret)
@@ -104,7 +104,7 @@ uint32_t snapshot_sync_wanted(const struct group *g, struct earlier_one *ret)
 	uint32_t site = 0;
 
 	for (uint32_t i = 0; i < g->c->peer_count; i++) {
-		const struct snapshot_scan *s = &g->catalog.snapshot_sync.scans[i];
+		const struct snapshot_scan *s = &g->features->snapshot_sync.scans[i];
 
 		if (s->known && s->last.lacks.count > 0 &&
 		    (site == 0 || g->c->peers[i].site == group_pair_peer(g))) {
@@ -118,7 +118,7 @@ uint32_t snapshot_sync_wanted(const struct group *g, struct earlier_one *ret)
 void snapshot_sync_rescan(struct group *g)
 {
 	for (uint32_t i = 0; i < g->c->peer_count; i++) {
-		struct snapshot_scan *s = &g->catalog.snapshot_sync.scans[i];
+		struct snapshot_scan *s = &g->features->snapshot_sync.scans[i];
 
 		s->known = false;
 		s->cursor = 0;
@@ -134,7 +134,7 @@ uint64_t snapshot_sync_next_ns(const struct group *g)
 	uint64_t next = UINT64_MAX;
 
 	for (uint32_t i = 0; i < g->c->peer_count; i++) {
-		const struct snapshot_scan *s = &g->catalog.snapshot_sync.scans[i];
+		const struct snapshot_scan *s = &g->features->snapshot_sync.scans[i];
 
 		if (s->epoch != 0 && s->ask_at.v < next)
 			next = s->ask_at.v;
@@ -167,7 +167,7 @@ static void scan_progress(struct group *g, struct snapshot_scan *s, uint32_t sit
 
 void snapshot_sync_progress(struct group *g)
 {
-	struct snapshot_sync *x = &g->catalog.snapshot_sync;
+	struct snapshot_sync *x = &g->features->snapshot_sync;
 
 	for (uint32_t i = 0; i < g->c->peer_count; i++)
 		scan_progress(g, &x->scans[i], g->c->peers[i].site);
@@ -183,7 +183,7 @@ void snapshot_sync_progress(struct group *g)
 static void yield_name(struct group *g, const struct snapshot_info *local)
 {
 	replica_snapshot_yield_name(replica_of(g), &local->uuid);
-	g->catalog.snapshot_sync.dirty = true;
+	g->features->snapshot_sync.dirty = true;
 }
 
 /* Settle the name of a snapshot that only the peer has.  Both sites reach the same result. */
@@ -263,7 +263,7 @@ void snapshot_sync_listed(struct group *g, uint32_t site, const struct earlier_t
 
 	if (!snapshot_sync_is_partner(g, site))
 		return;
-	s = &g->catalog.snapshot_sync.scans[partner_index(g, site)];
+	s = &g->features->snapshot_sync.scans[partner_index(g, site)];
 	if (s->epoch != g->view.epoch || t->from != s->cursor)
 		return;
 	if (s->cursor == 0)
@@ -306,7 +306,7 @@ void snapshot_sync_deleted(struct group *g, uint32_t site, const struct earlier_
 			continue;
 		if (g->open_epoch == 0) {
 			replica_tombstone_apply(replica_of(g), &tombstone);
-			g->catalog.snapshot_sync.dirty = true;
+			g->features->snapshot_sync.dirty = true;
 		} else if (!delete_by_record(g, &local)) {
 			continue;
 		}
@@ -316,4 +316,9 @@ void snapshot_sync_deleted(struct group *g, uint32_t site, const struct earlier_
 			local.name, conductor_site_name(g->c, site));
 	}
 	op_wake(&g->op);
+}
+
+void snapshot_sync_mark_dirty(struct group *g)
+{
+	g->features->snapshot_sync.dirty = true;
 }

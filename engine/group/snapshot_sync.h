@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reconciliation of a group's snapshot list with its peers.  Private to engine/volume. */
+/* Reconciliation of a group's snapshot list with its peers.  Private to engine/group. */
 #ifndef TS_VOLUME_SNAPSHOT_SYNC_H
 #define TS_VOLUME_SNAPSHOT_SYNC_H
 
@@ -31,14 +31,10 @@ struct snapshot_sync {
 void snapshot_sync_progress(struct group *g);
 /* When snapshot_sync_progress must run next; UINT64_MAX if there is no need. */
 uint64_t snapshot_sync_next_ns(const struct group *g);
-/* Start new passes now, because the local snapshots have changed. */
-void snapshot_sync_rescan(struct group *g);
 /* Whether this site currently exchanges snapshots with `site`. */
 bool snapshot_sync_is_partner(const struct group *g, uint32_t site);
 /* Whether `site` must stay out of the in-sync set because it may list deleted snapshots. */
 bool snapshot_sync_holds_back(const struct group *g, uint32_t site);
-/* Whether a snapshot that is not listed here may be about to arrive. */
-bool snapshot_sync_is_pending(const struct group *g);
 /* The next snapshot to copy and the site that has it; 0 if nothing is lacking. */
 uint32_t snapshot_sync_wanted(const struct group *g, struct earlier_one *ret);
 /* Handle SNAPS_TOLD and SNAPS_DELETED. */

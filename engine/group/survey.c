@@ -15,7 +15,7 @@
  */
 #include "engine/group/survey.h"
 
-#include "engine/group/group.h"
+#include "engine/group/features.h"
 
 #define PATIENCE_NS (3 * SEC_NS)
 #define ASK_NS (100 * MS_NS)
@@ -24,14 +24,15 @@
 
 static bool is_over(const struct group *g)
 {
-	struct mono_ns began = g->survey.round != 0 ? g->survey.began : g->c->boot;
+	struct mono_ns began =
+		g->features->survey.round != 0 ? g->features->survey.began : g->c->boot;
 
 	return clock_now(g->c->env->clock).v >= began.v + PATIENCE_NS;
 }
 
 bool survey_has_answer(const struct group *g, uint32_t site)
 {
-	return (g->survey.answered >> site & 1u) != 0;
+	return (g->features->survey.answered >> site & 1u) != 0;
 }
 
 bool survey_is_complete(const struct group *g)
@@ -61,7 +62,7 @@ static bool lacks_answers(const struct group *g)
 
 uint32_t survey_site_ahead(const struct group *g)
 {
-	const struct survey *s = &g->survey;
+	const struct survey *s = &g->features->survey;
 
 	if (s->ahead_site == 0 || !decides_alone(g) || s->ahead_epoch < g->view.last_forced_epoch ||
 	    vg_site_index(&g->view, s->ahead_site) < 0)
@@ -94,22 +95,23 @@ bool survey_delays_start(const struct group *g)
 	if (survey_site_ahead(g) != 0 || is_refused(c, true))
 		return true;
 	return clock_now(c->env->clock).v < c->boot.v + PATIENCE_NS &&
-	       (lacks_answers(g) || g->survey.epoch > g->view.epoch); /* a view is on its way */
+	       (lacks_answers(g) ||
+		g->features->survey.epoch > g->view.epoch); /* a view is on its way */
 }
 
 void survey_start(struct group *g)
 {
-	g->survey = (struct survey){.round = g->survey.round + 1,
-				    .began = clock_now(g->c->env->clock),
-				    .ahead_site = g->survey.ahead_site,
-				    .ahead_epoch = g->survey.ahead_epoch};
+	g->features->survey = (struct survey){.round = g->features->survey.round + 1,
+					      .began = clock_now(g->c->env->clock),
+					      .ahead_site = g->features->survey.ahead_site,
+					      .ahead_epoch = g->features->survey.ahead_epoch};
 	survey_progress(g);
 }
 
 void survey_progress(struct group *g)
 {
 	struct conductor *c = g->c;
-	struct survey *s = &g->survey;
+	struct survey *s = &g->features->survey;
 	uint64_t now = clock_now(c->env->clock).v;
 	bool urgent = !is_over(g) && (s->round != 0 || survey_delays_start(g));
 	uint64_t next = now + (urgent ? ASK_NS : ASK_LATE_NS);
@@ -155,7 +157,7 @@ bool survey_has_history(const struct group *g, const struct epoch *epoch, struct
 static void compare_histories(struct group *g, uint32_t site, const struct link_tail *t)
 {
 	const struct epoch_entry *last = t->epoch_count > 0 ? &t->epochs[t->epoch_count - 1] : NULL;
-	struct survey *s = &g->survey;
+	struct survey *s = &g->features->survey;
 
 	if (s->ahead_site == site)
 		s->ahead_site = 0;
@@ -170,7 +172,7 @@ static void compare_histories(struct group *g, uint32_t site, const struct link_
 void survey_told(struct group *g, uint32_t site, const struct link_tail *t)
 {
 	uint64_t epoch = t->epoch_count > 0 ? t->epochs[t->epoch_count - 1].epoch.number : 0;
-	struct survey *s = &g->survey;
+	struct survey *s = &g->features->survey;
 
 	if (t->question != QUESTION_BASE + s->round)
 		return;
@@ -182,4 +184,11 @@ void survey_told(struct group *g, uint32_t site, const struct link_tail *t)
 		s->tail = t->tail;
 	}
 	op_wake(&g->op);
+}
+
+struct survey_replica survey_newest(const struct group *g)
+{
+	const struct survey *s = &g->features->survey;
+
+	return (struct survey_replica){.site = s->site, .epoch = s->epoch, .tail = s->tail};
 }

@@ -27,7 +27,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/seeded_bug.h"
-#include "engine/ops/request.h"
+#include "engine/group/features.h"
 #include "engine/quorum/fsm.h"
 
 #define RETRY_NS (REQUEST_AGAIN_MS * MS_NS)
@@ -35,8 +35,8 @@
 
 static void earn(struct group *g, uint64_t cfg)
 {
-	if (cfg > g->tenure.earned)
-		g->tenure.earned = cfg;
+	if (cfg > g->features->tenure.earned)
+		g->features->tenure.earned = cfg;
 }
 
 static bool is_primary(const struct group *g)
@@ -79,7 +79,7 @@ static bool is_only_touched(const struct vg_view *was, const struct vg_view *nex
 
 void tenure_view(struct group *g, const struct vg_view *next)
 {
-	struct tenure *t = &g->tenure;
+	struct tenure *t = &g->features->tenure;
 
 	if (t->first == 0 && currency_is_established(g->c))
 		t->first = next->cfg;
@@ -112,15 +112,15 @@ void tenure_peer_restarted(struct group *g)
 		return;
 	if (SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_FOLLOW_EARLY))
 		return; /* advancing cfg here also enforces J12, and would hide that bug */
-	g->tenure.shared = v->cfg;
-	g->tenure.peer_is_new = true;
+	g->features->tenure.shared = v->cfg;
+	g->features->tenure.peer_is_new = true;
 }
 
 bool tenure_trusts(const struct group *g, uint32_t site)
 {
 	const struct authority_status *as = authority_status(g->c->site.authority);
 
-	if (!g->tenure.peer_is_new || site != group_pair_peer(g))
+	if (!g->features->tenure.peer_is_new || site != group_pair_peer(g))
 		return true;
 	/* Two sites are a majority of the built-in quorum, but they cannot bring etcd back. */
 	if (as->foreign && !as->has_quorum)
@@ -132,7 +132,7 @@ bool tenure_trusts(const struct group *g, uint32_t site)
 
 static bool claim_is_held(const struct group *g, struct mono_ns now)
 {
-	const struct tenure *t = &g->tenure;
+	const struct tenure *t = &g->features->tenure;
 	int self = vg_site_index(&g->view, g->c->o.site);
 
 	if (self < 0 || g->claim.boot_cfg == 0 || decides_alone(g) ||
@@ -170,7 +170,7 @@ void tenure_facts(struct group *g, struct rules_facts *f)
 	f->claim_held = claim_is_held(g, f->now);
 	f->damaged = f->damaged || tenure_missing_bytes(g) != 0;
 	if (!vg_in_isr(f->view, group_pair_peer(g)) &&
-	    g->lease.peer_floor_cfg <= g->tenure.shared && f->source_ready &&
+	    g->lease.peer_floor_cfg <= g->features->tenure.shared && f->source_ready &&
 	    !peer_is_earlier_version(g))
 		f->source_ready = false; /* ADD would record a number that is not its alone */
 }
@@ -179,16 +179,16 @@ static bool is_due(struct group *g)
 {
 	uint64_t now = clock_now(g->c->env->clock).v;
 
-	if (now < g->tenure.propose_at.v || g->rules.proposed ||
+	if (now < g->features->tenure.propose_at.v || g->rules.proposed ||
 	    !authority_may_decide(g->c->site.authority, &g->uuid))
 		return false;
-	g->tenure.propose_at.v = now + RETRY_NS;
+	g->features->tenure.propose_at.v = now + RETRY_NS;
 	return true;
 }
 
 static bool is_settled(const struct group *g)
 {
-	const struct tenure *t = &g->tenure;
+	const struct tenure *t = &g->features->tenure;
 	uint32_t peer = group_pair_peer(g), subject = t->peer_is_new ? peer : g->c->o.site;
 
 	if (!is_primary(g) || subject == 0 || peer_is_earlier_version(g))
@@ -215,13 +215,13 @@ bool tenure_is_unverified(const struct group *g, const struct epoch *newest)
 {
 	bool succeeds_itself = newest->site == g->c->o.site && newest->number + 1 == g->view.epoch;
 
-	return g->tenure.unverified_epoch == g->view.epoch && !succeeds_itself &&
+	return g->features->tenure.unverified_epoch == g->view.epoch && !succeeds_itself &&
 	       vg_sync_count(&g->view) > 1 && !decides_alone(g);
 }
 
 void tenure_step(struct group *g)
 {
-	struct tenure *t = &g->tenure;
+	struct tenure *t = &g->features->tenure;
 	uint32_t self = g->c->o.site;
 	bool announces = g->eff.role == RULES_CLAIMANT && t->first != 0 && t->moved_at.v == 0 &&
 			 claim_is_held(g, clock_now(g->c->env->clock));
@@ -251,7 +251,7 @@ void tenure_step(struct group *g)
 /* The command that records what the in-sync sites have earned; false: not now. */
 static bool renewal(struct group *g, struct vg_cmd *ret)
 {
-	const struct tenure *t = &g->tenure;
+	const struct tenure *t = &g->features->tenure;
 	uint32_t self = g->c->o.site, peer = group_pair_peer(g);
 	bool paired = vg_in_isr(&g->view, peer);
 
@@ -333,28 +333,6 @@ void tenure_progress(struct conductor *c)
 	c->stale.duplicate_reported = duplicate;
 	if (c->stale.tenure_pending && !c->stopping)
 		propose_renewals(c);
-}
-
-int tenure_check_failover(struct conductor_request *r, struct group *g)
-{
-	uint64_t missing = tenure_missing_bytes(g);
-
-	if (missing == 0 || damage_is_accepted(g))
-		return 0;
-	if (!r->failover.accept_unknown) {
-		r->loss = (struct failover_loss){.stated = true, .least = missing};
-		return request_fail(
-			r, -ERR_REFUSED,
-			"cannot fail over group %s: the store at %s lacks at least %llu bytes "
-			"of acknowledged writes. Start a site with a current copy; if there is "
-			"none, add: --accept-loss unknown",
-			g->name, r->site, (unsigned long long)missing);
-	}
-	conductor_event(g->c, EVENT_LOSS, g, "stale", r->site, missing, 0,
-			"%s accepted the loss of the writes that this stale store lacks",
-			r->failover.who[0] != '\0' ? r->failover.who : "an operator");
-	g->damage.accepted_until = request_state(r)->deadline;
-	return 0;
 }
 
 void tenure_status(const struct group *g, struct group_status *s)

@@ -9,10 +9,7 @@
 #include "engine/base/attr.h"
 #include "engine/base/types.h"
 
-struct conductor;
-struct conductor_request;
 struct group;
-struct group_status;
 struct rules_facts;
 struct vg_view;
 
@@ -33,8 +30,6 @@ void tenure_view(struct group *g, const struct vg_view *next);
 void tenure_facts(struct group *g, struct rules_facts *f);
 /* After each step of the rules. */
 void tenure_step(struct group *g);
-/* In each step of the conductor: proposals and reports of duplicates. */
-void tenure_progress(struct conductor *c);
 /* The primary pinged this process while at configuration `cfg`. */
 void tenure_pinged(struct group *g, uint64_t cfg);
 /* The pair's other site connected from another process than before. */
@@ -43,10 +38,5 @@ void tenure_peer_restarted(struct group *g);
 bool tenure_trusts(const struct group *g, uint32_t site);
 /* Whether the epoch being opened may lack acknowledged writes of another site's epoch (J6). */
 bool tenure_is_unverified(const struct group *g, const struct epoch *newest);
-/* Bytes that the quorum knows were committed, and that this nominally in-sync store lacks. */
-uint64_t tenure_missing_bytes(const struct group *g);
-/* 0, or -ERR_REFUSED until the operator accepts losing them. */
-MUST_CHECK int tenure_check_failover(struct conductor_request *r, struct group *g);
-void tenure_status(const struct group *g, struct group_status *s);
 
 #endif

@@ -19,6 +19,7 @@
 #include "engine/base/hist.h"
 #include "engine/event/event_history.h"
 #include "engine/node/event_json.h"
+#include "engine/port/clock.h"
 #include "engine/quorum/member.h"
 #include "engine/uring/call.h"
 
@@ -138,16 +139,16 @@ static void collect_site(void *arg)
 	struct survey *s = arg;
 	const struct event_history *history;
 
-	s->options = s->admin->o;
-	s->time = clock_wall(s->admin->env->clock);
-	s->clock = clock_now(s->admin->env->clock);
+	s->options = *admin_options(s->admin);
+	s->time = clock_wall(admin_clock(s->admin));
+	s->clock = clock_now(admin_clock(s->admin));
 	if (!admin_is_site(&s->options)) {
-		member_status(s->admin->o.member, &s->witness);
+		member_status(admin_options(s->admin)->member, &s->witness);
 		return;
 	}
 	admin_site_report(s->admin, &s->report);
 	history = s->options.shards != NULL ? &s->options.shards->events->history
-					    : conductor_events(s->admin->o.conductor);
+					    : conductor_events(admin_options(s->admin)->conductor);
 	event_history_sync(history);
 	for (enum event_class which = 0; which < EVENT_CLASS_AUDIT; which++) {
 		for (uint32_t i = 0; i < EVENTS_PER_CLASS; i++) {
@@ -175,7 +176,7 @@ static void collect_groups(void *arg)
 static void collect_shard_volumes(const struct admin_server *shard, void *arg)
 {
 	struct survey *s = arg;
-	struct conductor *c = shard->o.conductor;
+	struct conductor *c = admin_options(shard)->conductor;
 	struct volume_times v;
 
 	for (uint32_t i = 0; i < STEP_VOLUMES && !s->volumes_done; i++) {

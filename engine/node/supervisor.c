@@ -26,6 +26,7 @@
 #include "engine/node/config_stores.h"
 #include "engine/node/protect_path.h"
 #include "engine/ops/objects.h"
+#include "engine/store/labels.h"
 #include "engine/uring/call.h"
 #include "engine/uring/loop.h"
 #include "proto/protect.h"
@@ -54,7 +55,7 @@ static void find_policies(const struct admin_server *shard, void *arg)
 	struct supervisor *s = arg;
 
 	for (struct group_catalog g = {0};
-	     !s->wanted && conductor_catalog_next(shard->o.conductor, &g);) {
+	     !s->wanted && conductor_catalog_next(admin_options(shard)->conductor, &g);) {
 		struct label_range range = {0};
 
 		if (g.replica != NULL)

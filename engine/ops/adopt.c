@@ -129,9 +129,9 @@ static int check_unmanaged(struct conductor_request *r, struct group *g)
 static int state_risk(struct conductor_request *r, const struct group *g,
 		      const struct replica_status *st)
 {
-	const struct survey *s = &g->survey;
-	bool behind = s->epoch > st->epoch.number ||
-		      (s->epoch == st->epoch.number && s->tail.v > st->tail.v);
+	struct survey_replica s = survey_newest(g);
+	bool behind = s.epoch > st->epoch.number ||
+		      (s.epoch == st->epoch.number && s.tail.v > st->tail.v);
 	char newest[WALL_TEXT_BYTES] = "an unknown time";
 
 	if (st->newest.v != 0)
@@ -141,7 +141,7 @@ static int state_risk(struct conductor_request *r, const struct group *g,
 		"the copy of group %s here ends at %s, and %s %s newer data. Adoption resets "
 		"its sites and policies and denies TCP clients until 'group set --allow'. "
 		"If no other site serves it, add --force",
-		g->name, newest, behind ? conductor_site_name(r->c, s->site) : "another site",
+		g->name, newest, behind ? conductor_site_name(r->c, s.site) : "another site",
 		behind ? "has" : "may have");
 }
 
@@ -172,7 +172,7 @@ static void propose_adoption(struct group *g, const struct replica_status *st)
 	};
 
 	memcpy(v.name, g->name, sizeof(v.name));
-	v.epoch = g->survey.epoch > v.epoch ? g->survey.epoch : v.epoch;
+	v.epoch = survey_newest(g).epoch > v.epoch ? survey_newest(g).epoch : v.epoch;
 	/* An archive has no cfg; the epoch is the best guess at the floors of other sites. */
 	v.cfg = v.epoch > v.cfg ? v.epoch : v.cfg;
 	taken_outrank(g, &v);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/store/labels.h"
 #include "engine/store/snapshot.h"
 
 struct snapshot_status snapshot_status_of(const struct snapshot_info *info)

@@ -3,7 +3,7 @@
 #ifndef TS_OPS_CATALOG_H
 #define TS_OPS_CATALOG_H
 
-#include "engine/shard/conductor.h"
+#include "engine/ops/command.h"
 
 struct snapshot_status {
 	struct uuid uuid;

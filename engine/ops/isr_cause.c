@@ -9,7 +9,7 @@
 
 #include <stdio.h>
 
-#include "engine/group/group.h"
+#include "engine/ops/private.h"
 
 static const char *first_site(const struct group *g, uint32_t mask)
 {
@@ -45,7 +45,7 @@ static const char *cause_at_replica(struct group *g)
 		return "the primary decided so; its events have the details";
 	if (g->c->store_failed)
 		return "its store failed";
-	if (g->space.shortage.is)
+	if (shortage_is_active(g))
 		return "its store is full";
 	if (g->follow.rebuild)
 		return "its replica needs a resync";
@@ -56,9 +56,10 @@ static const char *cause_at_replica(struct group *g)
 
 void isr_cause_describe(struct group *g, uint64_t epoch_was, char *text, size_t bytes)
 {
-	uint32_t left = g->report.isr_was & ~g->view.isr, joined = g->view.isr & ~g->report.isr_was;
+	uint32_t left = g->ops->report.isr_was & ~g->view.isr,
+		 joined = g->view.isr & ~g->ops->report.isr_was;
 
-	if (g->report.isr_was == 0)
+	if (g->ops->report.isr_was == 0)
 		snprintf(text, bytes, "the group was created or loaded");
 	else if (left == 0)
 		snprintf(text, bytes, "%s caught up", first_site(g, joined));

@@ -10,12 +10,6 @@
 #include "engine/base/err.h"
 #include "engine/ops/request_object.h"
 
-bool group_is_current(const struct group *g)
-{
-	return g->open_phase == OPEN_DONE && g->eff.may_read &&
-	       clock_now(g->c->env->clock).v < g->eff.lease_until.v;
-}
-
 bool conductor_catalog_is_complete(const struct conductor *c)
 {
 	return currency_is_established(c);

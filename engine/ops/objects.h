@@ -3,7 +3,7 @@
 #ifndef TS_VOLUME_OBJECTS_H
 #define TS_VOLUME_OBJECTS_H
 
-#include "engine/store/labels.h"
+#include "engine/base/types.h"
 #include "proto/label_terms.h"
 
 struct conductor;

@@ -5,7 +5,7 @@
  */
 #include <stdio.h>
 
-#include "engine/group/group.h"
+#include "engine/ops/private.h"
 
 static uint64_t left_ms(uint64_t now, uint64_t until)
 {
@@ -61,7 +61,7 @@ static void outlook_moves(struct group *g, struct group_status *s)
 			 "checking whether another site was promoted while this one was down");
 	else if (s->demoted && handover_is_running(g))
 		snprintf(s->reason, sizeof(s->reason), "a switchover to %s is in progress",
-			 conductor_site_name(g->c, g->handover.target));
+			 conductor_site_name(g->c, handover_target(g)));
 	else if (s->demoted)
 		snprintf(s->reason, sizeof(s->reason), "the group is demoted, so no site serves it");
 }
@@ -82,7 +82,7 @@ void outlook_fill(struct group *g, struct group_status *s)
 	o->waits_memory = g->eff.waits_memory;
 	o->store_replaced = vg_is_replaced(&g->view, c->o.site, &c->store_uuid);
 	o->store_short =
-		g->space.shortage.is || (room_is_full(c) && g->eff.may_read && g->open_epoch != 0);
+		shortage_is_active(g) || (room_is_full(c) && g->eff.may_read && g->open_epoch != 0);
 	if (g->open_phase == OPEN_RECORD && g->io.stuck != NULL && !c->store_failed) {
 		o->store_short = true;
 		snprintf(s->reason, sizeof(s->reason),

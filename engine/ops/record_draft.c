@@ -81,26 +81,6 @@ int draft_terms(struct conductor_request *r, const struct group *g, struct recor
 	return 0;
 }
 
-static bool is_extended(const struct group *g)
-{
-	const struct replica *replica = group_replica(g);
-
-	return replica != NULL && replica_labels(replica)->count > 0;
-}
-
-static bool site_is_older(const struct conductor *c, uint32_t site)
-{
-	struct repl_peer_status peer;
-
-	return c->repl != NULL && repl_peer_status(c->repl, site, &peer) == 0 &&
-	       peer.incarnation != 0 && (peer.features & REPL_FEATURE_LABELS) == 0;
-}
-
-bool group_excludes_version(const struct group *g, uint32_t site)
-{
-	return is_extended(g) && site_is_older(g->c, site);
-}
-
 int draft_append(struct group *g, struct record_draft *d, struct lsn *ret_end)
 {
 	uint32_t bytes = d->body_bytes;
@@ -116,8 +96,8 @@ int draft_append(struct group *g, struct record_draft *d, struct lsn *ret_end)
 
 int draft_submit(struct conductor_request *r, struct group *g, struct record_draft *d)
 {
-	for (uint32_t i = 0; i < g->view.site_count && d->extended && !is_extended(g); i++)
-		if (site_is_older(g->c, g->view.site[i].id))
+	for (uint32_t i = 0; i < g->view.site_count && d->extended && !group_is_extended(g); i++)
+		if (site_lacks_labels(g->c, g->view.site[i].id))
 			return request_fail(
 				r, -ERR_VERSION,
 				"cannot change group %s: site %s runs an older version that "
@@ -144,7 +124,7 @@ int request_extend_group(struct conductor_request *r, struct group *g)
 {
 	struct record_draft d;
 
-	if (is_extended(g))
+	if (group_is_extended(g))
 		return 0;
 	draft_begin(&d, RECORD_LABEL, OBJECT_GROUP, NULL);
 	return draft_finish(r, g, &d, REQ_NEW);

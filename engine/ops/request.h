@@ -3,11 +3,9 @@
 #ifndef TS_VOLUME_REQUEST_H
 #define TS_VOLUME_REQUEST_H
 
-#include "engine/group/group.h"
+#include "engine/ops/private.h"
 #include "engine/store/snapshot.h"
 #include "proto/record_extension.h"
-
-#define REQUEST_AGAIN_MS 80u /* R8 */
 
 enum request_phase { REQ_NEW, REQ_ASKED, REQ_WRITTEN };
 
@@ -103,18 +101,7 @@ MUST_CHECK int request_past(struct conductor_request *r, const struct group *g,
 /* Its record is committed: 0: it can be read; -ERR_AGAIN; -ERR_TRIMMED: it never will be, told. */
 MUST_CHECK int request_past_made(struct conductor_request *r, const struct group *g,
 				 const struct snapshot_info *info);
-/* What the name of a snapshot is made of when none is given. */
-struct snapshot_name_spec {
-	const char *prefix;
-	struct wall_ns wall;
-	struct lsn lsn; /* not 0: in the place of the time */
-};
 void request_past_name(struct conductor_request *r, struct snapshot_name_spec *ret);
-void request_snapshot_name(struct group *g, const struct snapshot_name_spec *spec,
-			   char ret[NAME_BYTES_MAX + 1]);
-#define WALL_TEXT_BYTES 40
-/* RFC 3339 in UTC with milliseconds, rounded up: going back to what was printed is not too early. */
-void wall_format_up(struct wall_ns wall, char ret[WALL_TEXT_BYTES]);
 
 /* request_snap.c: snapshots, rollbacks, clones */
 MUST_CHECK int request_snapshot(struct conductor_request *r);

@@ -378,3 +378,54 @@ int request_force(struct conductor_request *r, struct group *g)
 	s->cfg = g->view.cfg;
 	return force_propose(r, g);
 }
+
+int damage_check_failover(struct conductor_request *r, struct group *g)
+{
+	struct replica_status st = group_local_status(g);
+
+	if (!st.has_hole || damage_is_accepted(g))
+		return 0;
+	if (g->follow.follower != NULL && g->follow.follower_state == REPL_STAGING)
+		return request_fail(
+			r, -ERR_BUSY,
+			"cannot fail over group %s: the corrupt journal at %s is being repaired from the primary. Retry when the group is in sync",
+			g->name, r->site);
+	if (!r->failover.accept_unknown) {
+		r->loss = (struct failover_loss){
+			.stated = true, .newest = st.tail, .newest_time = st.newest};
+		return request_fail(
+			r, -ERR_REFUSED,
+			"cannot fail over group %s: the journal at %s is corrupt, and all writes after LSN %llu would be lost. "
+			"Start a site that has a good copy; if there is none, add: --accept-loss unknown",
+			g->name, r->site, (unsigned long long)st.tail.v);
+	}
+	conductor_event(g->c, EVENT_LOSS, g, "bad", r->site, 0, 0,
+			"%s accepted the loss of all writes after the corrupt record at LSN %llu",
+			r->failover.who[0] != '\0' ? r->failover.who : "an operator",
+			(unsigned long long)st.tail.v);
+	damage_accept(g, request_state(r)->deadline);
+	op_wake(&g->op);
+	return 0;
+}
+
+int tenure_check_failover(struct conductor_request *r, struct group *g)
+{
+	uint64_t missing = tenure_missing_bytes(g);
+
+	if (missing == 0 || damage_is_accepted(g))
+		return 0;
+	if (!r->failover.accept_unknown) {
+		r->loss = (struct failover_loss){.stated = true, .least = missing};
+		return request_fail(
+			r, -ERR_REFUSED,
+			"cannot fail over group %s: the store at %s lacks at least %llu bytes "
+			"of acknowledged writes. Start a site with a current copy; if there is "
+			"none, add: --accept-loss unknown",
+			g->name, r->site, (unsigned long long)missing);
+	}
+	conductor_event(g->c, EVENT_LOSS, g, "stale", r->site, missing, 0,
+			"%s accepted the loss of the writes that this stale store lacks",
+			r->failover.who[0] != '\0' ? r->failover.who : "an operator");
+	damage_accept(g, request_state(r)->deadline);
+	return 0;
+}

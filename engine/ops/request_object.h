@@ -6,14 +6,6 @@
 #include "engine/ops/request.h"
 #include "proto/record_extension.h"
 
-static inline struct replica *group_replica(const struct group *g)
-{
-	return replica_find(g->c->store, &g->uuid);
-}
-
-/* objects.c: this site is the primary and holds its lease, or needs none. */
-bool group_is_current(const struct group *g);
-
 /* --- record_draft.c: a record under construction, about one object --- */
 
 struct record_draft {
@@ -40,8 +32,6 @@ MUST_CHECK int draft_submit(struct conductor_request *r, struct group *g, struct
 /* The same, for a request that then only waits: it enters `phase`, and the result is -ERR_AGAIN. */
 MUST_CHECK int draft_finish(struct conductor_request *r, struct group *g, struct record_draft *d,
 			    enum request_phase phase);
-/* The group has extended records, and the site runs a version that cannot read them. */
-bool group_excludes_version(const struct group *g, uint32_t site);
 /* 0 once the group is extended, for a change that only such sites can replicate. */
 MUST_CHECK int request_extend_group(struct conductor_request *r, struct group *g);
 

@@ -59,7 +59,7 @@ static bool replicas_remember(const struct group *g)
 	for (uint32_t i = 0; i < v->site_count; i++)
 		if (v->site[i].mode != VG_SITE_SYNC && is_connected(g, v->site[i].id) &&
 		    handover_bypasses_quorum(g, v->site[i].id) &&
-		    g->handover.stored_cfg[i] < v->cfg)
+		    handover_stored_cfg(g, i) < v->cfg)
 			return false;
 	return true;
 }
@@ -93,7 +93,7 @@ int request_demote(struct conductor_request *r)
 		return rc;
 	if (handover_is_running(g))
 		return request_refuse_demoted(r, g);
-	g->handover.undo = false;
+	handover_keep_demoted(g);
 	op_wake(&g->op);
 	if (vg_is_demoted(&g->view)) {
 		request_state(r)->phase = REQ_ASKED;
@@ -102,7 +102,7 @@ int request_demote(struct conductor_request *r)
 				r, -ERR_AGAIN,
 				"group %s is demoted, but %s does not have all its writes yet",
 				g->name, conductor_site_name(r->c, undrained_site(g)));
-		return g->handover.quiesced.v != 0 && replicas_remember(g) ? 0 : -ERR_AGAIN;
+		return handover_is_quiesced(g) && replicas_remember(g) ? 0 : -ERR_AGAIN;
 	}
 	if (!authority_may_decide(r->c->site.authority, &g->uuid))
 		return request_fail(r, -ERR_AGAIN, "cannot demote group %s: no quorum", g->name);
@@ -150,7 +150,7 @@ static int check_rivals(struct conductor_request *r, struct group *g)
 				"promoted. Make sure that it was not and will not be, then add "
 				"--fenced %s",
 				g->name, name, name);
-		if (!survey_has_answer(g, id) || g->survey.epoch > v->epoch)
+		if (!survey_has_answer(g, id) || survey_newest(g).epoch > v->epoch)
 			return -ERR_AGAIN;
 	}
 	return 0;

@@ -260,8 +260,7 @@ int provision_same_snapshot(struct conductor_request *r, struct group *g)
 	if (!r->object.may_exist || r->snapshot.name[0] == '\0')
 		return 0;
 	if (replica_snapshot_by_name(group_replica(g), r->snapshot.name, &info) < 0)
-		return g->catalog.earlier.follower != NULL ? -ERR_AGAIN
-							   : 0; /* it may be on its way here */
+		return earlier_is_copying(g) ? -ERR_AGAIN : 0; /* it may be on its way here */
 	if (info.deferred)
 		return request_fail(r, -ERR_BUSY,
 				    "cannot create %s@%s: a snapshot of that name awaits deletion",

@@ -53,21 +53,6 @@ static int resync_refusal(struct conductor_request *r, const struct group *g)
 	return 0;
 }
 
-/* The same without an operator: where J7 has stopped it, one decides. */
-bool group_may_rebuild(const struct group *g)
-{
-	const struct vg_view *v = &g->view;
-	uint32_t here = g->c->o.site;
-
-	if (!g->known.view_seen || g->known.dropped || g->follow.forked || g->follow.rebuild ||
-	    g->open_epoch != 0 || vg_site_index(v, here) < 0 || v->primary == 0 ||
-	    v->primary == here)
-		return false;
-	return !vg_in_isr(v, here) ||
-	       (vg_in_isr(v, v->primary) && v->config.on_peer_loss != VG_PEER_LOSS_STOP &&
-		v->config.min_isr <= 1);
-}
-
 int request_resync(struct conductor_request *r)
 {
 	struct request_state *s = request_state(r);
@@ -79,7 +64,7 @@ int request_resync(struct conductor_request *r)
 		return request_fail(r, -ERR_NOT_FOUND, "no group named %s", r->group.name);
 	rc = resync_refusal(r, g); /* it may have taken over meanwhile */
 	if (rc == 0 && s->phase == REQ_NEW && r->kind == REQUEST_RESYNC_IN_PLACE)
-		rc = in_place_allow(r, g);
+		rc = in_place_allow(g, r->force, r->text);
 	if (rc < 0)
 		return rc;
 	if (s->phase == REQ_NEW) {
@@ -96,11 +81,11 @@ int request_resync(struct conductor_request *r)
 			"cannot save this site's unreplicated writes as a branch: %s; the "
 			"replica is unchanged",
 			err_text(g->follow.branch_rc));
-	if (r->kind == REQUEST_RESYNC_IN_PLACE && g->space.shortage.is &&
-	    g->space.shortage.in_place && replica_find(r->c->store, &g->uuid) != NULL)
+	if (r->kind == REQUEST_RESYNC_IN_PLACE && shortage_is_active(g) && in_place_is_allowed(g) &&
+	    replica_find(r->c->store, &g->uuid) != NULL)
 		return request_fail(r, -ERR_AGAIN, "the resync will start when %s is reachable and no snapshot is open",
 				    conductor_site_name(r->c, g->view.primary));
-	if (!g->follow.rebuild || g->space.shortage.in_place ||
+	if (!g->follow.rebuild || in_place_is_allowed(g) ||
 	    (g->follow.follower != NULL && g->follow.follower_state == REPL_STAGING))
 		return 0;
 	request_fail(r, -ERR_AGAIN, "the resync will start when %s is reachable",

@@ -44,7 +44,7 @@ static int switch_check(struct conductor_request *r, struct group *g, uint32_t t
 {
 	struct conductor *c = r->c;
 	struct conductor_peer *p = group_peer(g, to);
-	uint32_t going = handover_is_running(g) ? g->handover.target : g->wish.switch_to;
+	uint32_t going = handover_is_running(g) ? handover_target(g) : g->wish.switch_to;
 	int rc;
 
 	if (vg_site_index(&g->view, to) < 0)

@@ -31,7 +31,6 @@
 #include "proto/record_snap.h"
 
 #define W_OPENED 1u
-#define GENERATION_ROLLBACK (1ull << 32) /* J14 */
 #define SEE "twinshore snapshot list"
 
 static int snapshot_create(struct conductor_request *r, struct group *g, struct record_snap *rec);
@@ -269,103 +268,17 @@ static int snapshot_delete(struct conductor_request *r, struct group *g, struct 
 				    "cannot delete %s@%s: it is being read by %u client(s) "
 				    "at this site",
 				    g->name, info.name, info.readers);
-	rc = ships_may_delete(r, g, &info);
+	rc = ships_may_delete(g, &info, r->text);
 	if (rc < 0)
 		return rc;
 	rec->op = RECORD_SNAP_DELETE;
 	return request_check_holds(r, g, info.name);
 }
 
-/* --- names --- */
-
-/* Days since 1970-01-01 as a date (Howard Hinnant, "chrono-compatible low-level date algorithms"). */
-static void civil_from_days(uint64_t days, unsigned *year, unsigned *month, unsigned *day)
-{
-	uint64_t z = days + 719468, era = z / 146097, doe = z - era * 146097;
-	uint64_t yoe = (doe - doe / 1460 + doe / 36524 - doe / 146096) / 365;
-	uint64_t doy = doe - (365 * yoe + yoe / 4 - yoe / 100), mp = (5 * doy + 2) / 153;
-
-	*day = (unsigned)(doy - (153 * mp + 2) / 5 + 1);
-	*month = (unsigned)(mp < 10 ? mp + 3 : mp - 9);
-	*year = (unsigned)(yoe + era * 400 + (*month <= 2));
-}
-
-void wall_format_up(struct wall_ns wall, char ret[WALL_TEXT_BYTES])
-{
-	uint64_t ms = wall.v / MS_NS + (wall.v % MS_NS != 0), seconds = ms / 1000;
-	uint64_t today = seconds % 86400;
-	unsigned year, month, day;
-
-	civil_from_days(seconds / 86400, &year, &month, &day);
-	snprintf(ret, WALL_TEXT_BYTES, "%04u-%02u-%02uT%02u:%02u:%02u.%03uZ", year % 10000, month,
-		 day, (unsigned)(today / 3600), (unsigned)(today / 60 % 60), (unsigned)(today % 60),
-		 (unsigned)(ms % 1000));
-}
-
-/* PREFIX-20261127T053900Z or PREFIX-LSN, and -2, -3... while that is taken. */
-void request_snapshot_name(struct group *g, const struct snapshot_name_spec *spec,
-			   char ret[NAME_BYTES_MAX + 1])
-{
-	struct replica *replica = replica_find(g->c->store, &g->uuid);
-	uint64_t seconds = spec->wall.v / SEC_NS, today = seconds % 86400;
-	struct snapshot_info info;
-	unsigned year, month, day;
-	int n;
-
-	civil_from_days(seconds / 86400, &year, &month, &day);
-	if (spec->lsn.v != 0)
-		n = snprintf(ret, NAME_BYTES_MAX + 1, "%s-%llu", spec->prefix,
-			     (unsigned long long)spec->lsn.v);
-	else
-		n = snprintf(ret, NAME_BYTES_MAX + 1, "%s-%04u%02u%02uT%02u%02u%02uZ", spec->prefix,
-			     year % 10000, month, day, (unsigned)(today / 3600),
-			     (unsigned)(today / 60 % 60), (unsigned)(today % 60));
-	assert(n > 0 && (uint32_t)n + 8 <= NAME_BYTES_MAX);
-	for (uint32_t i = 2; replica_snapshot_by_name(replica, ret, &info) == 0; i++)
-		snprintf(ret + n, NAME_BYTES_MAX + 1 - (uint32_t)n, "-%u", i);
-}
-
-/* --- rollback --- */
-
-bool group_is_rolling_back(const struct group *g)
-{
-	return g->catalog.rollback != NULL || g->catalog.restore_end.v != 0 ||
-	       g->catalog.restoring; /* Q3 */
-}
-
 /* Volumes are not yet those of the snapshot that a RESTORE or CLONE names, or not yet known here. */
 static bool group_is_restoring(const struct group *g)
 {
 	return g->catalog.restoring || replica_is_restoring(replica_find(g->c->store, &g->uuid));
-}
-
-uint64_t group_content_generation(const struct group *g, const struct replica *r)
-{
-	struct replica_status st;
-
-	replica_status(r, &st);
-	if (SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_KEEP_GENERATION))
-		return st.content_generation; /* the seeded bug */
-	return (st.content_generation & ~(GENERATION_ROLLBACK - 1)) |
-	       (g->view.content_generation & (GENERATION_ROLLBACK - 1)); /* J14 */
-}
-
-void group_restore_progress(struct group *g)
-{
-	struct replica *r = replica_find(g->c->store, &g->uuid);
-	struct replica_status st;
-	bool was = g->catalog.restoring;
-
-	g->catalog.restoring = r != NULL && replica_is_restoring(r);
-	if (r != NULL && g->catalog.restore_end.v != 0) {
-		replica_status(r, &st);
-		if (st.commit.v >= g->catalog.restore_end.v)
-			g->catalog.restore_end.v = 0;
-	}
-	if (was && !g->catalog.restoring && g->open_epoch != 0)
-		group_refresh_volumes(g);
-	if (was && !g->catalog.restoring)
-		conductor_wake_requests(g->c);
 }
 
 static int rollback_done(struct conductor_request *r, struct group *g)

@@ -16,12 +16,7 @@
 
 #define SPACE_WAIT_NS (10 * SEC_NS)
 
-uint64_t room_quota_bytes(const struct replica *replica)
-{
-	const char *text = replica_label(replica, NULL, LABEL_QUOTA);
-
-	return text != NULL ? strtoull(text, NULL, 10) : 0;
-}
+#define HEADROOM_BYTES (4 * FULL_BYTES) /* that new groups leave for the existing ones */
 
 static int refuse(struct conductor_request *r, const char *action, uint64_t need, const char *who,
 		  uint64_t has, const char *what)
@@ -174,4 +169,24 @@ int room_set_quota(struct conductor_request *r, struct group *g)
 	draft_begin(&d, RECORD_LABEL, OBJECT_GROUP, NULL);
 	draft_label(&d, LABEL_QUOTA, r->bytes != 0 ? text : NULL);
 	return draft_finish(r, g, &d, REQ_WRITTEN);
+}
+
+int room_check_new_group(struct conductor_request *r)
+{
+	struct conductor *c = r->c;
+	struct store_status st;
+
+	if (c->group_count >= c->o.groups_max)
+		return request_fail(r, -ERR_FULL,
+				    "cannot create the group: this site has reached the "
+				    "limit of %u groups",
+				    c->group_count);
+	store_status(c->store, &st);
+	if (st.has_chunks_for_replica &&
+	    store_writable_bytes(c->store) >= HEADROOM_BYTES + st.replica_cost_bytes)
+		return 0;
+	return request_fail(r, -ERR_FULL,
+			    "cannot create the group: the store has no space for another "
+			    "journal (%llu KiB); see 'twinshore df'",
+			    (unsigned long long)(st.replica_cost_bytes >> 10));
 }

@@ -14,8 +14,8 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/base/plural.h"
-#include "engine/group/group.h"
 #include "engine/ops/isr_cause.h"
+#include "engine/ops/private.h"
 #include "engine/ops/request_object.h"
 #include "engine/policy/ship.h"
 #include "engine/store/snapshot.h"
@@ -41,19 +41,6 @@ const char *group_role_word(enum group_role r)
 	return r == GROUP_ROLE_PRIMARY	   ? "primary"
 	       : r == GROUP_ROLE_SECONDARY ? "secondary"
 					   : "none";
-}
-
-void conductor_event(struct conductor *c, enum event_kind kind, const struct group *g,
-		     const char *from, const char *to, uint64_t bytes, double seconds,
-		     const char *fmt, ...)
-{
-	struct event e = {.kind = kind, .bytes = bytes, .seconds = seconds};
-	va_list ap;
-
-	va_start(ap, fmt);
-	vsnprintf(e.reason, sizeof(e.reason), fmt, ap);
-	va_end(ap);
-	event_log_publish(&c->site.events, &e, g != NULL ? g->name : "", from, to);
 }
 
 void conductor_audit(struct conductor *c, const char *group, const char *who, const char *result,
@@ -157,47 +144,47 @@ void group_note_changes(struct group *g)
 	struct conductor *c = g->c;
 	enum group_role role = group_role_of(g);
 	enum group_state state = group_state_of(g);
-	uint64_t epoch_was = g->report.epoch_was;
+	uint64_t epoch_was = g->ops->report.epoch_was;
 
-	if (g->view.epoch != g->report.epoch_was) {
+	if (g->view.epoch != g->ops->report.epoch_was) {
 		char from[32], to[32];
 
-		snprintf(from, sizeof(from), "%llu", (unsigned long long)g->report.epoch_was);
+		snprintf(from, sizeof(from), "%llu", (unsigned long long)g->ops->report.epoch_was);
 		snprintf(to, sizeof(to), "%llu", (unsigned long long)g->view.epoch);
 		conductor_event(c, EVENT_EPOCH, g, from, to, 0, 0, "granted to site %s",
 				conductor_site_name(c, g->view.primary));
-		g->report.epoch_was = g->view.epoch;
+		g->ops->report.epoch_was = g->view.epoch;
 	}
-	if (g->view.isr != g->report.isr_was) {
+	if (g->view.isr != g->ops->report.isr_was) {
 		char from[32], to[32], cause[REQUEST_TEXT_BYTES];
 
-		snprintf(from, sizeof(from), "%d", __builtin_popcount(g->report.isr_was));
+		snprintf(from, sizeof(from), "%d", __builtin_popcount(g->ops->report.isr_was));
 		snprintf(to, sizeof(to), "%d", __builtin_popcount(g->view.isr));
 		isr_cause_describe(g, epoch_was, cause, sizeof(cause));
 		conductor_event(c, EVENT_ISR, g, from, to, 0, 0, "in-sync set has %s site%s: %s",
 				to, plural((uint64_t)__builtin_popcount(g->view.isr)), cause);
-		g->report.isr_was = g->view.isr;
+		g->ops->report.isr_was = g->view.isr;
 	}
 	if (g->known.view_seen && g->view.primary != c->o.site) {
-		g->report.primary_was_elsewhere = true;
-	} else if (role == GROUP_ROLE_PRIMARY && g->report.primary_was_elsewhere) {
-		g->report.primary_was_elsewhere = false;
+		g->ops->report.primary_was_elsewhere = true;
+	} else if (role == GROUP_ROLE_PRIMARY && g->ops->report.primary_was_elsewhere) {
+		g->ops->report.primary_was_elsewhere = false;
 		counter_add(c->env->counters, CTR_FAILOVERS, 1);
-		g->report.failover_ns =
+		g->ops->report.failover_ns =
 			g->primary.heard.v != 0 && g->primary.heard_epoch + 1 == g->view.epoch
 				? clock_now(c->env->clock).v - g->primary.heard.v
 				: 0;
 	}
-	if (role != g->report.role_was || state != g->report.state_was) {
+	if (role != g->ops->report.role_was || state != g->ops->report.state_was) {
 		char from[64], to[64];
 
-		snprintf(from, sizeof(from), "%s/%s", group_role_word(g->report.role_was),
-			 group_state_word(g->report.state_was));
+		snprintf(from, sizeof(from), "%s/%s", group_role_word(g->ops->report.role_was),
+			 group_state_word(g->ops->report.state_was));
 		snprintf(to, sizeof(to), "%s/%s", group_role_word(role), group_state_word(state));
 		conductor_event(c, EVENT_ROLE, g, from, to, 0, 0, "epoch %llu",
 				(unsigned long long)g->view.epoch);
-		g->report.role_was = role;
-		g->report.state_was = state;
+		g->ops->report.role_was = role;
+		g->ops->report.state_was = state;
 	}
 }
 
@@ -273,8 +260,8 @@ static void group_peer_status(struct group *g, const struct vg_site *site,
 	if (g->open_epoch != 0 && site->id == group_pair_peer(g))
 		p->ack_p99_ns = g->send.slow.remote_p99_ns;
 	for (uint32_t i = 0; i < SITES_MAX; i++)
-		if (g->verify.verified[i].site == site->id)
-			p->last_verified = g->verify.verified[i].time;
+		if (g->ops->verify.verified[i].site == site->id)
+			p->last_verified = g->ops->verify.verified[i].time;
 	if (g->open_epoch == 0) {
 		if (g->view.primary == site->id && g->follow.follower != NULL)
 			p->state = g->follow.follower_state == REPL_STREAMING ? "streaming"
@@ -391,7 +378,7 @@ static void group_suspended_reason(const struct group *g, struct group_status *s
 static void group_reason(struct group *g, struct group_status *s)
 {
 	struct conductor *c = g->c;
-	uint32_t away = g->space.shortage.is ? c->o.site : group_peer_away(g);
+	uint32_t away = shortage_is_active(g) ? c->o.site : group_peer_away(g);
 	const char *peer = conductor_site_name(c, away);
 
 	if (shortage_missing(g, away) != 0 &&
@@ -555,7 +542,7 @@ static void group_fill(struct group *g, struct group_status *s)
 	s->ack_mask = g->open_epoch != 0 ? g->eff.ack_mask : s->isr_mask;
 	if (s->role == GROUP_ROLE_SECONDARY && g->primary.heard.v != 0)
 		s->state_age_ms = (now - g->primary.heard.v) / MS_NS;
-	s->failover_ns = g->report.failover_ns;
+	s->failover_ns = g->ops->report.failover_ns;
 	s->volume_count = g->catalog.volume_count;
 	group_reason(g, s);
 	group_guarantee(g, s);
@@ -677,4 +664,15 @@ bool conductor_volume_status(struct conductor *c, const char *group, uint32_t in
 	}
 	free(list);
 	return found;
+}
+
+const char *conductor_room_word(const struct conductor *c)
+{
+	return room_level_word(c);
+}
+
+uint32_t conductor_snapshot_sites(struct conductor *c, const char *group,
+				  const struct snapshot_info *i, uint32_t ret[SITES_MAX])
+{
+	return earlier_snapshot_sites(c, group, i, ret);
 }

@@ -3,7 +3,7 @@
 #ifndef TS_OPS_STORE_REPORT_H
 #define TS_OPS_STORE_REPORT_H
 
-#include "engine/shard/conductor.h"
+#include "engine/ops/command.h"
 
 struct store_report {
 	struct uuid uuid;

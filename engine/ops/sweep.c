@@ -55,13 +55,13 @@ static bool sweep_labels(struct group *g, const struct replica *replica, uint64_
 	uint32_t count;
 
 	if (snapshot_sync_is_pending(g) ||
-	    (g->catalog.sweep.labels_version == replica_labels_version(replica) &&
-	     now < g->catalog.sweep.labels_next.v))
+	    (g->ops->sweep.labels_version == replica_labels_version(replica) &&
+	     now < g->ops->sweep.labels_next.v))
 		return false;
 	count = replica_labels_unowned(replica, owners, OWNERS_PER_RECORD);
 	if (count == 0) {
-		g->catalog.sweep.labels_version = replica_labels_version(replica);
-		g->catalog.sweep.labels_next.v = now + RESCAN_NS;
+		g->ops->sweep.labels_version = replica_labels_version(replica);
+		g->ops->sweep.labels_next.v = now + RESCAN_NS;
 		return false;
 	}
 	draft_begin(&d, RECORD_LABEL, OBJECT_VOLUME, &owners[0]);
@@ -76,7 +76,7 @@ void sweep_progress(struct group *g)
 	uint64_t now = clock_now(g->c->env->clock).v;
 	const struct replica *replica;
 
-	if (now < g->catalog.sweep.next.v || g->open_phase != OPEN_DONE || !g->eff.admit ||
+	if (now < g->ops->sweep.next.v || g->open_phase != OPEN_DONE || !g->eff.admit ||
 	    g->catalog.volumes_at.v != UINT64_MAX || group_is_rolling_back(g) ||
 	    vg_is_demoted(&g->view))
 		return;
@@ -85,5 +85,5 @@ void sweep_progress(struct group *g)
 	    (sweep_snapshot(g, replica) || sweep_labels(g, replica, now)))
 		op_wake(&g->op);
 	else
-		g->catalog.sweep.next.v = now + SEC_NS;
+		g->ops->sweep.next.v = now + SEC_NS;
 }

@@ -113,14 +113,14 @@ enum link_kind {
 	LINK_VIEW_ASK, /* that site: what it knows, wants to know better, and of what else */
 	LINK_TAKEN,    /* a group was taken without the quorum: its view, to everybody */
 	LINK_VERIFY_ASK =
-		12, /* about the content of a snapshot; opaque here (engine/shard/verify.h) */
+		12, /* about the content of a snapshot; opaque here (engine/ops/verify.h) */
 	LINK_VERIFY_TOLD = 13,
 	LINK_ROOM,		 /* follower -> primary: has its store room for the group? */
 	LINK_ROOM_NEEDED,	 /* the answer: what the group takes at the primary */
 	LINK_SNAPS_ASK = 20,	 /* follower -> primary: which snapshots are there? */
 	LINK_SNAPS_TOLD = 21,	 /* both opaque here (engine/group/earlier.h) */
 	LINK_SNAPS_DELETED = 24, /* these snapshots of the receiver's list were deleted */
-	LINK_ROUTES = 44,	 /* which shard has which group (engine/shard/route.c) */
+	LINK_ROUTES = 44,	 /* which shard has which group (engine/group/route.c) */
 	LINK_RELAY = 40,	 /* replica -> primary; opaque here (engine/ops/relay.h) */
 };
 

@@ -11,8 +11,8 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
-#include "engine/group/group.h"
 #include "engine/policy/bulk.h"
+#include "engine/shard/private.h"
 
 #define LOOK_NS_MIN (100 * MS_NS)
 #define LOOK_NS SEC_NS

@@ -16,13 +16,9 @@
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
-#include "engine/group/group.h"
-#include "engine/ops/relay.h"
-#include "engine/shard/group_name.h"
+#include "engine/shard/private.h"
 
 #define W_FAILURE 2u
-#define W_GATHER 16u /* of the conductor, as W_PING, W_OLDER, W_SCRUB and W_EXPIRED */
-#define GATHER_NS (20 * MS_NS)
 
 static void conductor_step(struct op *op);
 static void conductor_links(struct conductor *c);
@@ -30,7 +26,6 @@ static void conductor_views(struct conductor *c);
 static void conductor_tell_all(struct conductor *c, enum link_kind kind);
 static void conductor_last_head(struct group *g, struct link_msg *m);
 static void conductor_wake_groups(struct conductor *c);
-static void conductor_propose_all(struct conductor *c);
 static void conductor_stop_progress(struct conductor *c);
 static void conductor_stop_unstarted(struct conductor *c);
 static void conductor_failure(struct conductor *c);
@@ -68,10 +63,9 @@ int conductor_open(struct env *env, const struct conductor_opts *opts, struct co
 			continue;
 		links_init(&c->peers[c->peer_count++], c->site.sites[i].id, c->boot);
 	}
-	if (scrubs_open(c) < 0 || verifies_open(c) < 0 || bulk_open(c) < 0 || repairs_open(c) < 0) {
+	if (c->o.ops->jobs_open(c) < 0 || bulk_open(c) < 0 || repairs_open(c) < 0) {
 		free(c->bulk);
-		verifies_free(c);
-		free(c->scrubs);
+		c->o.ops->jobs_free(c);
 		free(c);
 		return -ERR_NOMEM;
 	}
@@ -118,6 +112,13 @@ void conductor_detach(struct conductor *c)
 	op_wake(&c->op);
 }
 
+static void conductor_free_group(struct group *g)
+{
+	free(g->gossip);
+	free(g->ops);
+	group_free(g);
+}
+
 void conductor_abandon(struct conductor **cp)
 {
 	struct conductor *c = *cp;
@@ -125,12 +126,11 @@ void conductor_abandon(struct conductor **cp)
 
 	*cp = NULL;
 	while ((n = list_pop_front(&c->groups)) != NULL)
-		group_free(container_of(n, struct group, link));
+		conductor_free_group(container_of(n, struct group, link));
 	op_unqueue(&c->op);
 	free(c->repairs);
 	free(c->bulk);
-	free(c->scrubs);
-	verifies_free(c);
+	c->o.ops->jobs_free(c);
 	free(c);
 }
 
@@ -174,8 +174,7 @@ static void conductor_step(struct op *op)
 	repairs_tell(c);
 	older_progress(c);
 	branches_progress(c);
-	scrubs_progress(c);
-	verifies_progress(c);
+	c->o.ops->jobs_progress(c);
 	if (c->repl != NULL) {
 		links_progress(c);
 		conductor_links(c);
@@ -191,41 +190,10 @@ static void conductor_step(struct op *op)
 	taken_progress(c);
 	pings_send(c);
 	session_progress(c);
-	conductor_wake_requests(c);
+	c->o.ops->wake_requests(c);
 	conductor_propose_all(c);
 	if (c->stopping)
 		conductor_stop_progress(c);
-}
-
-/*
- * One entry for many groups: while the last one is on its way, until there is news or for GATHER_NS, the next is gathered.
- * Groups see the end of their leases a few ms apart, so a failover of a thousand takes two or three entries.
- */
-static void conductor_propose_all(struct conductor *c)
-{
-	uint32_t count = c->batch.proposal_count, max = authority_batch_max(c->site.authority);
-
-	if (count == 0 || (completion_armed(&c->batch.gather.done) && count < VG_BATCH_MAX &&
-			   authority_version(c->site.authority) == c->batch.proposed_at))
-		return; /* wait: news, the timer, or more of them */
-	c->batch.proposal_count = 0;
-	c->batch.proposed_at = authority_version(c->site.authority);
-	if (!completion_armed(&c->batch.gather.done)) {
-		completion_arm(&c->batch.gather.done, &c->op, W_GATHER);
-		c->batch.gather.deadline.v = clock_now(c->env->clock).v + GATHER_NS;
-		clock_timer_arm(c->env->clock, &c->batch.gather);
-	}
-	for (uint32_t i = 0; i < count; i += max)
-		(void)!authority_propose(c->site.authority, &c->batch.proposals[i],
-					 count - i < max ? count - i : max); /* R8: again */
-}
-
-void conductor_propose(struct conductor *c, const struct vg_cmd *cmd)
-{
-	if (c->batch.proposal_count == VG_BATCH_MAX)
-		conductor_propose_all(c);
-	c->batch.proposals[c->batch.proposal_count++] = *cmd;
-	op_wake(&c->op);
 }
 
 /* Stopped before it was started, because a room after it could not be opened. */
@@ -357,13 +325,9 @@ static void conductor_links(struct conductor *c)
 			routes_told(c, m);
 			break;
 		case LINK_RELAY:
-			relay_receive(c, m);
-			break;
 		case LINK_VERIFY_ASK:
-			verifies_asked(c, m);
-			break;
 		case LINK_VERIFY_TOLD:
-			verifies_told(c, m);
+			c->o.ops->receive(c, m);
 			break;
 		}
 	}
@@ -381,6 +345,12 @@ static void conductor_add_group(struct conductor *c, const struct uuid *uuid, co
 	g = group_open(c, uuid, name);
 	if (g == NULL)
 		return;
+	g->gossip = calloc(1, sizeof(*g->gossip));
+	g->ops = calloc(1, c->o.ops->group_state_bytes);
+	if (g->gossip == NULL || g->ops == NULL) {
+		conductor_free_group(g);
+		return;
+	}
 	c->group_count++;
 	c->at.link = NULL;
 	list_push_back(&c->buckets[uuid_bucket(uuid)], &g->bucket);
@@ -411,7 +381,7 @@ static void conductor_reap(struct conductor *c)
 		c->group_count--;
 		c->routing.due = true;
 		currency_forget_floor(c, &g->uuid);
-		group_free(g);
+		conductor_free_group(g);
 		c->version_seen = c->replicas_seen =
 			0; /* C1: it may have got this site again meanwhile */
 	}
@@ -530,8 +500,7 @@ static void conductor_wake_groups(struct conductor *c)
 static void conductor_stop_progress(struct conductor *c)
 {
 	bool open = false;
-	bool busy = c->attached != 0 || !list_empty(&c->requests) || !scrubs_are_idle(c) ||
-		    !verifies_are_idle(c) ||
+	bool busy = c->attached != 0 || !list_empty(&c->requests) || !c->o.ops->jobs_are_idle(c) ||
 		    (c->stale.older && completion_armed(&c->stale.older_done)) ||
 		    completion_armed(&c->currency.floors_written) ||
 		    completion_armed(&c->expiry.branch_gone) ||
@@ -554,58 +523,6 @@ static void conductor_stop_progress(struct conductor *c)
 		c->stop_done = NULL;
 		completion_fire(done, 0);
 	}
-}
-
-struct group *conductor_group(struct conductor *c, const struct uuid *uuid)
-{
-	LIST_FOR_EACH(n, &c->buckets[uuid_bucket(uuid)]) {
-		struct group *g = container_of(n, struct group, bucket);
-
-		if (uuid_equal(&g->uuid, uuid))
-			return g;
-	}
-	return NULL;
-}
-
-struct group *conductor_group_named(struct conductor *c, const char *name, uint32_t bytes)
-{
-	struct group *found = NULL;
-
-	/* An orphan, or one that is being deleted, may have the name of a newer one. */
-	LIST_FOR_EACH(n, &c->groups) {
-		struct group *g = container_of(n, struct group, link);
-
-		if (strlen(g->name) != bytes || memcmp(g->name, name, bytes) != 0)
-			continue;
-		if (g->known.view_seen && !g->known.dropped)
-			return g;
-		found = g;
-	}
-	return found;
-}
-
-struct peer_site *conductor_peer(struct conductor *c, uint32_t site)
-{
-	for (uint32_t i = 0; i < c->peer_count; i++)
-		if (c->peers[i].site == site)
-			return &c->peers[i];
-	return NULL;
-}
-
-bool conductor_site_is_distant(const struct conductor *c, uint32_t site)
-{
-	for (uint32_t i = 0; i < c->o.site_count; i++)
-		if (c->site.sites[i].id == site)
-			return c->site.sites[i].is_distant;
-	return false;
-}
-
-const char *conductor_site_name(const struct conductor *c, uint32_t site)
-{
-	for (uint32_t i = 0; i < c->o.site_count; i++)
-		if (c->site.sites[i].id == site)
-			return c->site.sites[i].name;
-	return "?";
 }
 
 bool conductor_store_is_full(const struct conductor *c)
@@ -633,4 +550,14 @@ bool conductor_group_probe(struct conductor *c, const struct uuid *group, struct
 	ret->durable = st.durable;
 	ret->tail = st.tail;
 	return true;
+}
+
+bool conductor_store_is_older(const struct conductor *c)
+{
+	return c->stale.older_told;
+}
+
+void conductor_store_identity(const struct store *s, struct uuid *ret)
+{
+	older_store_identity(s, ret);
 }

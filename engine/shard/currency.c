@@ -13,12 +13,11 @@
  * Earlier versions could leave the floor of a deleted group behind, so floors count as proof only
  * once this version has cleaned them, as recorded in the floor of the nil UUID.
  */
-#include "engine/shard/currency.h"
 
 #include <stdio.h>
 #include <string.h>
 
-#include "engine/group/group.h"
+#include "engine/shard/private.h"
 
 #define W_FLOORS (1u << 12) /* of the conductor */
 #define ELECTION_WAIT_NS (3 * SEC_NS)
@@ -26,53 +25,11 @@
 
 static const struct uuid store_mark = {{0}};
 
-static struct store_floor floor_of(const struct conductor *c, const struct uuid *group)
-{
-	struct store_floor floor;
-
-	store_floor_get(c->store, group, &floor);
-	return floor;
-}
-
-bool currency_is_established(const struct conductor *c)
-{
-	const struct authority_status *as = authority_status(c->site.authority);
-
-	return authority_is_loaded(c->site.authority) &&
-	       (as->alone || as->told || as->session != 0 || as->forgot);
-}
-
 bool currency_is_pending(const struct conductor *c)
 {
 	uint64_t wait = authority_has_quorum(c->site.authority) ? REPLAY_WAIT_NS : ELECTION_WAIT_NS;
 
 	return !c->currency.established && clock_now(c->env->clock).v < c->boot.v + wait;
-}
-
-const struct vg_view *currency_view(const struct conductor *c, const struct uuid *group)
-{
-	const struct vg_view *v = authority_view(c->site.authority, group);
-
-	if (v == NULL || currency_is_established(c))
-		return v;
-	if ((v->flags & VG_FLAG_TAKEN) != 0 && v == authority_own_view(c->site.authority, group))
-		return v;
-	return floor_of(c, group).cfg != 0 ? v : NULL;
-}
-
-bool currency_confirms(const struct group *g)
-{
-	const struct authority *a = g->c->site.authority;
-
-	if (g->open_epoch != 0)
-		return true;
-	if (!g->known.view_seen || g->view.cfg < g->floor.cfg || g->view.epoch < g->floor.epoch)
-		return false;
-	if (g->primary.heard_cfg == g->view.cfg || authority_is_held(a, &g->uuid))
-		return true;
-	if (g->primary.heard_cfg > g->view.cfg && !authority_has_quorum(a))
-		return false;
-	return currency_is_established(g->c) && authority_base_view(a, &g->uuid) != NULL;
 }
 
 void currency_forget_floor(struct conductor *c, const struct uuid *group)
@@ -85,7 +42,7 @@ static bool took_part(const struct group *g)
 {
 	if (g->floor.cfg == 0)
 		return false;
-	return floor_of(g->c, &store_mark).cfg != 0 || g->known.currency_member ||
+	return conductor_floor(g->c, &store_mark).cfg != 0 || g->known.currency_member ||
 	       authority_own_view(g->c->site.authority, &g->uuid) != NULL;
 }
 
@@ -118,20 +75,11 @@ void currency_progress(struct conductor *c)
 
 	if (!cur->established || c->store_failed || completion_armed(&cur->floors_written))
 		return;
-	mark = floor_of(c, &store_mark);
+	mark = conductor_floor(c, &store_mark);
 	if (!cur->floors_dirty && (mark.cfg != 0 || c->stopping || cur->floors_written.rc < 0))
 		return;
 	cur->floors_dirty = false;
 	mark.cfg++; /* raising any floor writes all of them */
 	completion_arm(&cur->floors_written, &c->op, W_FLOORS);
 	store_floor_set(c->store, &store_mark, &mark, &cur->floors_written);
-}
-
-void currency_access(const struct group *g, struct volume_info *ret)
-{
-	ret->allow_unknown = !currency_confirms(g);
-	if (ret->allow_unknown) /* these users can read the store anyway */
-		snprintf(ret->allow, sizeof(ret->allow), "uid:0,uid:%u", g->c->o.owner_uid);
-	else
-		memcpy(ret->allow, g->view.config.allow, sizeof(ret->allow));
 }

@@ -23,8 +23,8 @@
 
 #include "engine/base/err.h"
 #include "engine/base/seeded_bug.h"
-#include "engine/group/group.h"
 #include "engine/quorum/fsm.h"
+#include "engine/shard/private.h"
 
 static uint64_t max_u64(uint64_t a, uint64_t b)
 {
@@ -84,11 +84,11 @@ void forgotten_told(struct conductor *c, const struct link_msg *m, const struct 
 	}
 	for (uint32_t i = 0; i < c->peer_count && g != NULL && m->group_count == 1; i++)
 		if (c->peers[i].site == m->site && group_peer(g, c->peers[i].site)->up) {
-			g->gossip.remembered[i].session = group_peer(g, c->peers[i].site)->session;
-			g->gossip.remembered[i].cfg = v->cfg;
-			g->gossip.remembered[i].epoch = v->epoch;
-			g->gossip.remembered[i].opened = m->groups[0].epoch;
-			g->gossip.remembered[i].durable = m->groups[0].head;
+			g->gossip->remembered[i].session = group_peer(g, c->peers[i].site)->session;
+			g->gossip->remembered[i].cfg = v->cfg;
+			g->gossip->remembered[i].epoch = v->epoch;
+			g->gossip->remembered[i].opened = m->groups[0].epoch;
+			g->gossip->remembered[i].durable = m->groups[0].head;
 		}
 }
 
@@ -99,7 +99,7 @@ bool forgotten_is_said(const struct group *g, uint32_t site)
 	for (uint32_t i = 0; i < c->peer_count; i++)
 		if (c->peers[i].site == site)
 			return group_peer(g, c->peers[i].site)->up &&
-			       g->gossip.remembered[i].session ==
+			       g->gossip->remembered[i].session ==
 				       group_peer(g, c->peers[i].site)->session;
 	return false;
 }
@@ -154,11 +154,11 @@ static int forgotten_missing(const struct group *g, struct vg_view *v, uint64_t 
 		while (i < c->peer_count && c->peers[i].site != id)
 			i++;
 		if (i == c->peer_count || !group_peer(g, c->peers[i].site)->up ||
-		    g->gossip.remembered[i].session != group_peer(g, c->peers[i].site)->session ||
-		    g->gossip.remembered[i].opened > opened)
+		    g->gossip->remembered[i].session != group_peer(g, c->peers[i].site)->session ||
+		    g->gossip->remembered[i].opened > opened)
 			return (int)s;
-		v->epoch = max_u64(v->epoch, g->gossip.remembered[i].epoch);
-		v->cfg = max_u64(v->cfg, g->gossip.remembered[i].cfg);
+		v->epoch = max_u64(v->epoch, g->gossip->remembered[i].epoch);
+		v->cfg = max_u64(v->cfg, g->gossip->remembered[i].cfg);
 	}
 	return -1;
 }
@@ -175,9 +175,9 @@ static void forgotten_isr(const struct group *g, struct vg_view *v, const struct
 
 		if (s < 0 || v->site[s].mode != VG_SITE_SYNC ||
 		    !group_peer(g, c->peers[i].site)->up ||
-		    g->gossip.remembered[i].session != group_peer(g, c->peers[i].site)->session ||
-		    g->gossip.remembered[i].opened != st->epoch.number ||
-		    g->gossip.remembered[i].durable.v < st->durable.v)
+		    g->gossip->remembered[i].session != group_peer(g, c->peers[i].site)->session ||
+		    g->gossip->remembered[i].opened != st->epoch.number ||
+		    g->gossip->remembered[i].durable.v < st->durable.v)
 			continue;
 		v->isr |= 1u << s;
 		v->site[s].joined = 0; /* it has said what it has */
@@ -197,9 +197,9 @@ void forgotten_progress(struct group *g)
 	struct replica_status st;
 	struct vg_view v;
 
-	if (now < g->gossip.taken_next.v || !forgotten_mine(g, &v, &st))
+	if (now < g->gossip->taken_next.v || !forgotten_mine(g, &v, &st))
 		return;
-	g->gossip.taken_next.v = now + SEC_NS;
+	g->gossip->taken_next.v = now + SEC_NS;
 	forgotten_tell(g, &v, &st);
 	if (st.epoch.site != c->o.site ||
 	    authority_older(c->site.authority, VG_ADOPT_VERSION) != NULL ||

@@ -7,7 +7,7 @@
  * such a name.  The unserved copy is then addressed as NAME-XXXXXXXX, with the start of its UUID,
  * so that no command meant for it can reach the live group.  The name in the store is unchanged.
  */
-#include "engine/shard/group_name.h"
+#include "engine/shard/private.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -5,7 +5,7 @@
  * engine/repl maintains the sessions.  We notice when one begins or ends and inform the groups that are
  * routed over it.  Events describe the site as a whole: it is up while any of its links is.
  */
-#include "engine/group/group.h"
+#include "engine/shard/private.h"
 #include "proto/repl.h"
 
 void links_init(struct peer_site *s, uint32_t site, struct mono_ns now)
@@ -17,37 +17,6 @@ void links_init(struct peer_site *s, uint32_t site, struct mono_ns now)
 		s->links[shard] = s->nowhere;
 		s->links[shard].link = repl_link(site, shard);
 	}
-}
-
-bool peer_is_sharded(const struct peer_site *s)
-{
-	return (s->features & REPL_FEATURE_SHARDED) != 0;
-}
-
-struct conductor_peer *link_next(const struct conductor *c, const struct conductor_peer *p)
-{
-	const struct peer_site *s = c->peers;
-
-	if (p != NULL) {
-		while (s->site != p->site)
-			s++;
-		if (p + 1 < s->links + s->link_count)
-			return (struct conductor_peer *)(uintptr_t)(p + 1);
-		s++;
-	}
-	return s < c->peers + c->peer_count ? (struct conductor_peer *)(uintptr_t)s->links : NULL;
-}
-
-struct conductor_peer *link_of(struct conductor *c, uint32_t site, uint32_t shard)
-{
-	struct peer_site *s = conductor_peer(c, site);
-
-	return s != NULL ? &s->links[shard] : NULL;
-}
-
-int link_reply(struct conductor *c, const struct link_msg *to, const struct link_msg *m)
-{
-	return repl_link_send(c->repl, repl_link(to->site, to->shard), m);
 }
 
 static bool has_other_link(const struct peer_site *s, uint32_t shard)

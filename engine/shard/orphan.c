@@ -14,9 +14,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
-#include "engine/ops/request.h"
-#include "engine/shard/group_name.h"
-#include "engine/shard/tombstone.h"
+#include "engine/shard/private.h"
 #include "engine/store/snapshot.h"
 
 bool conductor_has_io(const struct conductor *c)
@@ -83,11 +81,6 @@ void conductor_import_end(struct conductor *c)
 		op_wake(&container_of(n, struct group, link)->op);
 }
 
-bool group_is_imported(const struct group *g)
-{
-	return g->c->importing && uuid_equal(&g->c->imported, &g->uuid);
-}
-
 /* --- by hand --- */
 
 bool group_is_orphan(const struct group *g)
@@ -100,51 +93,4 @@ bool group_is_orphan(const struct group *g)
 	if (g->floor.cfg != 0 && !currency_is_established(c) && v != NULL)
 		return false; /* an old view may predate this site's membership */
 	return v != NULL ? vg_site_index(v, c->o.site) < 0 : !g->known.view_seen;
-}
-
-/* The group's own step does it, as for one that the authority has deleted. */
-int request_orphan_delete(struct conductor_request *r, struct group *g)
-{
-	struct request_state *s = request_state(r);
-	bool forgotten = group_is_forgotten(g);
-
-	if (!r->force && forgotten)
-		return request_fail(
-			r, -ERR_IN_USE,
-			"group %s is unknown to the quorum, so this may be its only copy; use "
-			"--force to delete it",
-			g->name);
-	if (!r->force)
-		return request_fail(r, -ERR_IN_USE,
-				    "this site is not part of group %s but has a copy%s; use "
-				    "--force to delete it",
-				    g->name, g->known.view_seen ? "" : ", possibly the only one");
-	if (group_is_imported(g))
-		return request_fail(r, -ERR_BUSY, "group %s is being imported", g->name);
-	if (forgotten && authority_own_drop(g->c->site.authority, &g->uuid) < 0)
-		return -ERR_AGAIN; /* wait: its file */
-	if (tombstone_for_removed_site(g) < 0)
-		return -ERR_AGAIN;
-	g->known.dropped = true; /* OR3 */
-	s->alone = true;
-	s->uuid = g->uuid;
-	s->phase = REQ_ASKED;
-	op_wake(&g->op);
-	return -ERR_AGAIN; /* wait: its replica is gone */
-}
-
-/* -ERR_NOT_FOUND: it is no orphan's. */
-int request_orphan_snapshot_delete(struct conductor_request *r, struct group *g)
-{
-	struct replica *replica = g != NULL ? replica_find(r->c->store, &g->uuid) : NULL;
-	struct snapshot_info info;
-
-	if (replica == NULL || !group_is_orphan(g))
-		return -ERR_NOT_FOUND;
-	if (group_is_imported(g))
-		return request_fail(r, -ERR_BUSY, "group %s is being imported", g->name);
-	if (replica_snapshot_by_name(replica, r->snapshot.name, &info) < 0)
-		return request_fail(r, -ERR_NOT_FOUND, "group %s has no snapshot %s", g->name,
-				    r->snapshot.name);
-	return request_snapshot_forget(r, g, replica, &info);
 }

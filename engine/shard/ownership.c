@@ -5,11 +5,10 @@
  * The conductor opens only the groups that its copy of the shard map gives it.  The site asks it which
  * groups it still has before it takes one out of the map, so no group is ever open on two shards.
  */
-#include "engine/shard/ownership.h"
 
 #include <string.h>
 
-#include "engine/group/group.h"
+#include "engine/shard/private.h"
 #include "proto/repl.h"
 
 bool shard_owns(const struct conductor *c, const struct uuid *group)

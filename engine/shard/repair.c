@@ -17,7 +17,7 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
-#include "engine/group/group.h"
+#include "engine/shard/private.h"
 #include "engine/store/repair.h"
 
 #define ASKS 4u
@@ -180,7 +180,7 @@ static void page_tell(struct conductor *c, struct group *g, const struct repair_
 
 	if (!uuid_equal(&n->snapshot, &none)) {
 		if (g != NULL) {
-			g->catalog.snapshot_sync.dirty = true; /* the store has marked it damaged */
+			snapshot_sync_mark_dirty(g); /* the store has marked it damaged */
 			snapshot_sync_rescan(g);
 		}
 		conductor_event(c, EVENT_REPAIR, g, "bad", "bad", 0, 0,
@@ -196,17 +196,6 @@ static void page_tell(struct conductor *c, struct group *g, const struct repair_
 		n->volume, block);
 	if (g != NULL)
 		g->follow.map_lost = true;
-}
-
-void repairs_rebuild(struct group *g)
-{
-	if (!g->follow.map_lost || !group_may_rebuild(g))
-		return;
-	g->follow.map_lost = false;
-	conductor_event(g->c, EVENT_PEER, g, "following", "resyncing", 0, 0,
-			"a map is corrupt; rebuilding this replica from %s",
-			conductor_site_name(g->c, g->view.primary));
-	group_rebuild(g, false);
 }
 
 void repairs_tell(struct conductor *c)

@@ -1,107 +1,34 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The state of a shard: one store and its groups.  Private to the modules that run inside it. */
+/* What commands need from the shard beyond conductor.h. */
 #ifndef TS_SHARD_SHARD_H
 #define TS_SHARD_SHARD_H
 
-#include "engine/event/event_log.h"
-#include "engine/port/clock.h"
-#include "engine/quorum/authority.h"
+#include "engine/group/group.h"
 #include "engine/shard/conductor.h"
-#include "engine/shard/currency.h"
-#include "engine/shard/ownership.h"
-#include "engine/shard/route.h"
-#include "engine/shard/shard_map.h"
 
-#define HEARD_BATCH 64u
+/* currency.c */
+/* It does not yet, but is expected to soon: commands wait. */
+bool currency_is_pending(const struct conductor *c);
 
-/* Whether the store is an earlier copy or is in use twice (older.c, tenure.c). */
-struct shard_staleness {
-	bool older, older_told; /* the store was put back: see older.c */
-	struct completion older_done;
-	bool tenure_pending, duplicate_reported; /* tenure.c */
-};
+/* forgotten.c: groups that a quorum which was formed anew does not know */
+bool group_is_forgotten(const struct group *g);
+bool forgotten_is_said(const struct group *g, uint32_t site); /* by that site, in this session */
+void forgotten_say(const struct group *g, char *text, size_t bytes);
 
-/* The expiry of branches (branch.c). */
-struct shard_expiry {
-	struct completion branch_gone; /* branch.c */
-	struct mono_ns branch_next;
-	uint64_t wall_ahead;	      /* branch.c BK4: of the other clock, at the last look */
-	struct completion jump_noted; /* the same */
-};
+/* orphan.c: groups that are here and that nobody serves */
+bool group_is_orphan(const struct group *g);
 
-/* Lease pings, and doubts about the clock (ping.c). */
-struct shard_pings {
-	struct timer ping;
-	uint64_t ping_mark;					/* ping.c PG1: of the last one */
-	struct mono_ns ticked, ticked_raw, doubted, doubt_told; /* ping.c */
-};
+/* ownership.c */
+/* Any shard may act on news of a group, unless another one owns it. */
+bool shard_may_act(const struct conductor *c, const struct uuid *group);
 
-/* Proposals that are gathered into one log entry (conductor.c). */
-struct shard_batch {
-	struct vg_cmd proposals[VG_BATCH_MAX]; /* for the next log entry */
-	uint32_t proposal_count;
-	struct timer gather;  /* runs while others may join them */
-	uint64_t proposed_at; /* version of the authority when the last ones left */
-};
+/* taken.c: groups taken without the quorum */
+/* Raise the epoch and cfg of v above anything that the group's other sites may still decide. */
+void taken_outrank(const struct group *g, struct vg_view *v);
+void taken_view(struct group *g, struct vg_view *ret); /* what it is when this site takes it now */
 
-/* What is due to be told to the quorum and the peers (heard.c, taken.c). */
-struct shard_gossip {
-	struct mono_ns heard_next, taken_next;
-	uint64_t taken_version;		/* of the authority, when views were last sent */
-	struct head heads[HEARD_BATCH]; /* heard.c */
-};
-
-/* What a shard knows of its site.  With several stores, engine/site owns the originals. */
-struct site_copy {
-	struct conductor_site sites[SITES_MAX];
-	struct authority *authority;
-	struct authority_watch watch;
-	struct event_log events;
-};
-
-struct conductor {
-	struct op op;
-	struct env *env;
-	struct conductor_opts o;
-	struct peer_site peers[SITES_MAX];
-	struct routing routing;
-	uint32_t peer_count;
-	struct store *store;
-	struct repl *repl;
-	struct uuid store_uuid;
-	struct currency currency;
-	uint64_t incarnation;
-	struct mono_ns boot;
-	struct list groups;		   /* name order */
-	struct list buckets[UUID_BUCKETS]; /* the same groups, by uuid_bucket */
-	uint32_t group_count;
-	struct {
-		struct list_link *link; /* NULL: none */
-		uint32_t index;
-	} at;				      /* status.c: the group that was looked at last */
-	uint64_t version_seen, replicas_seen; /* of the authority, of the store; 0: look again */
-	bool started, stopping, store_failed, failure_told;
-	struct completion failure, *stop_done;
-	uint32_t attached; /* who must be gone before stop is done */
-	bool importing;	   /* orphan.c */
-	struct uuid imported;
-	struct {
-		uint64_t mark, seen, doubted, next;
-	} session; /* session.c: asked last; confirmed, as seen last; void up to here; looked at again */
-	struct room room;
-	struct repairs *repairs;
-	struct scrubs *scrubs;
-	struct bulk *bulk;
-	struct verifies *verifies;
-	struct list requests;
-	struct link_msg msg;
-	struct link_tail tail_out;
-	struct shard_staleness stale;
-	struct shard_expiry expiry;
-	struct shard_pings pings;
-	struct shard_batch batch;
-	struct shard_gossip gossip;
-	struct site_copy site;
-};
+/* tombstone.c */
+/* Free the name of a group from which this site was removed without a quorum.  0, or try again. */
+int tombstone_for_removed_site(struct group *g);
 
 #endif

@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
-#include "engine/group/group.h"
+#include "engine/shard/private.h"
 
 static const struct conductor_site *find(const struct conductor_site *sites, uint32_t count,
 					 uint32_t id)
@@ -62,11 +62,7 @@ static void release_places(struct group *g)
 		if (vg_site_index(&g->view, g->send.marks[i].site) >= 0)
 			g->send.marks[kept++] = g->send.marks[i];
 	memset(g->send.marks + kept, 0, (SITES_MAX - kept) * sizeof(g->send.marks[0]));
-	for (uint32_t i = 0; i < REPL_PEERS_MAX; i++)
-		if (g->catalog.earlier.sites[i].source == NULL &&
-		    vg_site_index(&g->view, g->catalog.earlier.sites[i].site) < 0)
-			memset(&g->catalog.earlier.sites[i], 0,
-			       sizeof(g->catalog.earlier.sites[i]));
+	earlier_forget_removed_sites(g);
 }
 
 void conductor_set_sites(struct conductor *c, struct repl *repl, const struct conductor_site *sites,

@@ -27,10 +27,8 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/base/seeded_bug.h"
-#include "engine/group/group.h"
-#include "engine/ops/adopt.h"
 #include "engine/quorum/fsm.h"
-#include "engine/shard/tombstone.h"
+#include "engine/shard/private.h"
 
 #define LOOK_NS (100 * MS_NS)
 #define TELL_NS SEC_NS
@@ -56,19 +54,19 @@ static void taken_tell(struct conductor *c, struct group *g, const struct vg_vie
 		struct link_msg *m = &c->msg;
 
 		if (!p->up ||
-		    (g->gossip.taken_told[i].session == p->session &&
-		     g->gossip.taken_told[i].cfg == v->cfg && now < g->gossip.taken_next.v))
+		    (g->gossip->taken_told[i].session == p->session &&
+		     g->gossip->taken_told[i].cfg == v->cfg && now < g->gossip->taken_next.v))
 			continue;
 		memset(m, 0, sizeof(*m));
 		m->kind = LINK_TAKEN;
 		m->view_bytes = (uint32_t)fsm_view_encode(v, m->view);
 		if (repl_link_send(c->repl, p->link, m) == -ERR_BUSY)
 			continue;
-		g->gossip.taken_told[i].session = p->session;
-		g->gossip.taken_told[i].cfg = v->cfg;
+		g->gossip->taken_told[i].session = p->session;
+		g->gossip->taken_told[i].cfg = v->cfg;
 	}
-	if (now >= g->gossip.taken_next.v)
-		g->gossip.taken_next.v = now + TELL_NS;
+	if (now >= g->gossip->taken_next.v)
+		g->gossip->taken_next.v = now + TELL_NS;
 }
 
 /* TA2: this site's group and another's claim exclude each other. */
@@ -222,11 +220,11 @@ static void taken_give_back(struct conductor *c, struct group *g, const struct v
 		       authority_view_by_name(c->site.authority, own->name) != own))
 		return;
 	if (older != NULL) {
-		if (!g->gossip.taken_older)
+		if (!g->gossip->taken_older)
 			log_warn(c->env->log, "volume",
 				 "cannot return group %s to the quorum until %s is upgraded",
 				 own->name, older->name);
-		g->gossip.taken_older = true;
+		g->gossip->taken_older = true;
 		return;
 	}
 	if (!given && !SEEDED_BUG(c->o.mutant, RULES_MUTANT_GIVE_EARLY)) {
@@ -258,14 +256,14 @@ static void taken_look(struct conductor *c, struct group *g)
 		return;
 	if (base != NULL && !handover_is_sealed(g) &&
 	    (own == NULL || (base->epoch >= own->epoch && base->cfg > own->cfg))) {
-		if (own != NULL && (own->flags & VG_FLAG_TAKEN) != 0 && !g->gossip.taken_back)
+		if (own != NULL && (own->flags & VG_FLAG_TAKEN) != 0 && !g->gossip->taken_back)
 			conductor_event(c, EVENT_POLICY, g, "by hand", "quorum", 0, 0,
 					"the quorum controls group %.64s again", g->name);
-		g->gossip.taken_back = own != NULL && (own->flags & VG_FLAG_TAKEN) != 0;
+		g->gossip->taken_back = own != NULL && (own->flags & VG_FLAG_TAKEN) != 0;
 		(void)!authority_own_put(c->site.authority, base); /* TA4 */
 		return;
 	}
-	if (adopt_progress(g))
+	if (g->c->o.ops->adopt(g))
 		return;
 	if (group_is_forgotten(g))
 		forgotten_progress(g);

@@ -7,10 +7,9 @@
  * sites.  Each of them stores it, deletes its replica and the quorum's view, and then confirms.  The
  * primary forgets the tombstone when all have done so.
  */
-#include "engine/shard/tombstone.h"
 
-#include "engine/group/group.h"
 #include "engine/quorum/fsm.h"
+#include "engine/shard/private.h"
 #include "proto/repl.h"
 
 static void send_view(struct conductor *c, uint32_t site, const struct vg_view *v)

@@ -14,9 +14,8 @@
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
-#include "engine/group/group.h"
 #include "engine/quorum/fsm.h"
-#include "engine/shard/tombstone.h"
+#include "engine/shard/private.h"
 
 #define ASK_NS SEC_NS
 
@@ -142,7 +141,7 @@ void views_tell(struct conductor *c)
 			struct group *g = container_of(n, struct group, link);
 			const struct vg_view *v = authority_view(c->site.authority, &g->uuid);
 			struct vg_view gone = {.vg = g->uuid, .flags = VG_FLAG_DELETED};
-			bool told = g->gossip.view_told[i].session == p->session;
+			bool told = g->gossip->view_told[i].session == p->session;
 
 			if (group_contact(g, p->site) != p)
 				continue;
@@ -151,16 +150,16 @@ void views_tell(struct conductor *c)
 
 			if (told && v == NULL && g->known.dropped) {
 				if (views_send(c, p->link, &gone) == 0)
-					g->gossip.view_told[i].session = 0;
+					g->gossip->view_told[i].session = 0;
 				continue;
 			}
-			if (v == NULL || (told && v->cfg <= g->gossip.view_told[i].cfg) ||
+			if (v == NULL || (told && v->cfg <= g->gossip->view_told[i].cfg) ||
 			    (!told && vg_site_index(v, p->site) < 0))
 				continue;
 			if (views_send(c, p->link, v) < 0)
 				break; /* wait: room; the next ping */
-			g->gossip.view_told[i].session = p->session;
-			g->gossip.view_told[i].cfg = v->cfg;
+			g->gossip->view_told[i].session = p->session;
+			g->gossip->view_told[i].cfg = v->cfg;
 		}
 	}
 }

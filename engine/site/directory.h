@@ -4,7 +4,7 @@
 #define TS_SITE_DIRECTORY_H
 
 #include "engine/event/event_log.h"
-#include "engine/shard/conductor.h"
+#include "engine/ops/command.h"
 
 /* A shard sends this to wake an operation of the site's thread. */
 struct shard_notice {

@@ -6,9 +6,9 @@
 #include "engine/port/clock.h"
 #include "engine/port/mailbox.h"
 #include "engine/quorum/authority_mirror.h"
-#include "engine/shard/shard_map.h"
 #include "engine/site/directory.h"
 #include "engine/site/shard_set.h"
+#include "engine/state/shard_map.h"
 
 #define SITE_ALLOW_BYTES (64u * ALLOW_ENTRY_BYTES)
 

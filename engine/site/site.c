@@ -189,6 +189,7 @@ static uint32_t site_groups_max(const struct site *s)
 static int site_open_conductor(struct site *s)
 {
 	struct conductor_opts co = {.site = s->o.id,
+				    .ops = ops_upcalls(),
 				    .sites = s->o.sites,
 				    .site_count = s->o.site_count,
 				    .timers = s->o.timers,

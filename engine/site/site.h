@@ -9,11 +9,11 @@
 
 #include "engine/base/op.h"
 #include "engine/nbd/nbd_server.h"
+#include "engine/ops/command.h"
 #include "engine/port/disk.h"
 #include "engine/port/env.h"
 #include "engine/port/mailbox.h"
 #include "engine/repl/repl.h"
-#include "engine/shard/conductor.h"
 #include "engine/store/store.h"
 
 struct site;

@@ -3,8 +3,8 @@
 #ifndef TS_VOLUME_EXPORT_H
 #define TS_VOLUME_EXPORT_H
 
-#include "engine/group/group.h"
 #include "engine/store/snapshot.h"
+#include "engine/volume/io.h"
 
 struct export
 {

@@ -10,14 +10,13 @@
  * The deny list takes effect at each site when its record commits there.  Fenced connections are
  * closed without draining their replies, because a frozen node would never read them.
  */
-#include "engine/volume/fence.h"
 
 #include <stdio.h>
 
 #include "engine/base/err.h"
-#include "engine/ops/request_object.h"
 #include "engine/volume/export.h"
 #include "engine/volume/io.h"
+#include <string.h>
 
 int fence_admit(const struct volume *v, const char *suffix, uint32_t suffix_bytes, char *message,
 		uint32_t message_bytes)
@@ -140,7 +139,16 @@ bool fence_progress(struct group *g)
 	LIST_FOR_EACH(link, &g->catalog.exports)
 		closing |= enforce(&container_of(link, struct export, link)->v);
 	if (g->io.fence.closing && !closing)
-		conductor_wake_requests(g->c);
+		g->c->o.ops->wake_requests(g->c);
 	g->io.fence.closing = closing;
 	return closing;
+}
+
+void currency_access(const struct group *g, struct volume_info *ret)
+{
+	ret->allow_unknown = !currency_confirms(g);
+	if (ret->allow_unknown) /* these users can read the store anyway */
+		snprintf(ret->allow, sizeof(ret->allow), "uid:0,uid:%u", g->c->o.owner_uid);
+	else
+		memcpy(ret->allow, g->view.config.allow, sizeof(ret->allow));
 }

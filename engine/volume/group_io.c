@@ -129,7 +129,7 @@ static void group_commit_progress(struct group *g, const struct replica_status *
 						  ? g->catalog.volumes_last.v
 						  : UINT64_MAX;
 		group_refresh_volumes(g);
-		conductor_wake_requests(g->c);
+		g->c->o.ops->wake_requests(g->c);
 	}
 }
 
@@ -490,7 +490,7 @@ int group_append_control(struct group *g, enum record_type type, const void *bod
 	struct flight *f;
 	int rc;
 
-	if (g->io.stuck != NULL || handover_is_sealed(g))
+	if (g->io.stuck != NULL || g->upcalls->is_sealed(g))
 		return -ERR_AGAIN;
 	f = flight_take(g);
 	if (f == NULL)
@@ -506,7 +506,7 @@ int group_append_control(struct group *g, enum record_type type, const void *bod
 		return rc;
 	*ret_end = f->end;
 	if (type == RECORD_SNAP)
-		shortage_snapshot_record(g, body, body_bytes);
+		g->upcalls->snapshot_appended(g, body, body_bytes);
 	if (type != RECORD_EPOCH) { /* Q1 */
 		g->catalog.volumes_last = f->end;
 		if (g->catalog.volumes_at.v == UINT64_MAX)

@@ -3,8 +3,9 @@
 #ifndef TS_VOLUME_IO_H
 #define TS_VOLUME_IO_H
 
-#include "engine/group/group.h"
 #include "engine/store/runs.h"
+#include "engine/volume/group_io.h"
+#include "proto/label_terms.h"
 
 enum io_phase {
 	IO_GATE,     /* wait: earlier overlapping operations, and a turn */
@@ -66,5 +67,57 @@ void fair_taken(struct group *g, struct volume_io *io);
 /* extents.c; false: waiting */
 bool extents_start(struct volume_io *io);
 bool extents_next(struct volume_io *io);
+
+#define SEAL_EAGER_BLOCKS 64u /* a batch this large goes out although others are in flight */
+#define SEAL_EAGER_FLIGHTS 2u
+/* Trims and zeroes of one record: its commit takes an entry of the index for each 2 MiB, in one step, at every site. */
+#define SEAL_RANGE_BLOCKS_MAX (8u << 20)
+#define SEAL_EAGER_FLIGHT_BLOCKS \
+	2048u /* unless so much is in flight: whoever comes next waits for it */
+
+enum room_state { ROOM_OK, ROOM_WAIT, ROOM_FULL };
+
+#define FENCE_TOKEN_MARK '+' /* in an export name: GROUP/VOLUME+TOKEN */
+
+/* export.c: volumes of snapshots, for readers at any site */
+int export_find(struct group *g, const char *name, uint32_t bytes, struct volume **ret_volume,
+		char *message, uint32_t message_bytes);
+bool export_list(struct conductor *c, uint32_t index, struct volume_info *ret);
+bool export_read(struct volume_io *io); /* false: wait */
+
+/* fanout.c */
+void group_sources_record(struct group *g, struct record *rec); /* appended here just now */
+void group_sources_commit(struct group *g, struct lsn commit);
+void group_sources_mark(struct group *g, struct lsn commit); /* for lag, once per step */
+void slow_peer_note(struct group *g, enum io_stage stage, uint64_t ns);
+/* A record of that size was sealed.  Returns how long the next one must wait, in nanoseconds. */
+uint64_t flow_charge(struct group *g, uint64_t bytes);
+
+/* fence.c */
+/* May a client open the volume?  `suffix` is "" or "+TOKEN".  0, or an error with a message. */
+MUST_CHECK int fence_admit(const struct volume *v, const char *suffix, uint32_t suffix_bytes,
+			   char *message, uint32_t message_bytes);
+bool fence_denies(const struct group *g, const struct volume_client *client);
+/* Fill in who may open an export of the group. */
+void currency_access(const struct group *g, struct volume_info *ret);
+
+/* group_io.c: records */
+/* J12.  False: all that was answered is durable everywhere. */
+bool group_flush_waits(struct group *g, struct volume_io *io);
+
+/* peer_space.c */
+void peer_space_report(struct conductor *c);
+/* How much the site can take beyond what is on its way there. */
+uint64_t peer_space_credit(const struct peer_space *p);
+
+/* room.c */
+/* Can the operation go into the next record?  `behind`: an earlier one is waiting for space. */
+enum room_state room_admit(struct group *g, struct volume_io *io, bool behind);
+
+/* volume.c */
+void volume_revoke(struct volume *v);
+void volume_io_time(struct volume_io *io, enum io_stage stage);
+void volume_io_ended(struct volume_io *io, int rc); /* by group_io.c: answered or aborted */
+bool volume_io_is_open(const struct volume_io *io);
 
 #endif

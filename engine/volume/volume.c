@@ -23,7 +23,7 @@
 
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
-#include "engine/ops/request_object.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/volume/export.h"
 #include "engine/volume/io.h"
 
@@ -68,7 +68,7 @@ static int volume_refusal(struct group *g, char *message, uint32_t bytes)
 		snprintf(message, bytes, "group %s is demoted", g->name);
 	else if (group_is_rolling_back(g))
 		snprintf(message, bytes, "group %s is being rolled back: try again", g->name);
-	else if (g->open_phase == OPEN_DONE && group_why(g, why))
+	else if (g->open_phase == OPEN_DONE && g->c->o.ops->explain(g, why))
 		snprintf(message, bytes, "group %s is suspended: %s", g->name, why);
 	else if (g->open_phase == OPEN_DONE)
 		snprintf(message, bytes, "group %s is suspended: see 'twinshore explain %s'",
@@ -625,4 +625,13 @@ static void io_finish(struct volume_io *io)
 	op_unqueue(&io->op);		   /* its last phase may have woken it */
 	op_unqueue(&io->op);		   /* ended within its own step: it was woken, too */
 	completion_fire(&io->done, s->rc); /* last: io is the client's again */
+}
+
+/* PG2 */
+bool ping_confirms(const struct group *g, struct volume_io *io)
+{
+	if (g->view.config.strict_reads == 0 || !g->eff.paired ||
+	    SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_STRICT_BY_LEASE))
+		return true;
+	return g->lease.confirmed > io_state(io)->ping_mark;
 }

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "engine/ops/relay.h"
+#include "engine/store/labels.h"
 #include "engine/store/snapshot.h"
 #include "proto/protect.h"
 #include "proto/record_snap.h"

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
+#include "engine/store/labels.h"
 #include "engine/store/snapshot.h"
 #include "tests/sim/operations.h"
 

@@ -10,6 +10,7 @@
 #include "engine/nbd/nbd_server.h"
 #include "engine/ops/relay.h"
 #include "engine/store/admission.h"
+#include "engine/store/labels.h"
 
 void fake_rooms_init(struct fake_rooms *f)
 {

@@ -7,9 +7,9 @@
 #define TS_TESTS_FAKE_ROOMS_H
 
 #include "engine/base/hist.h"
+#include "engine/ops/command.h"
 #include "engine/quorum/authority.h"
 #include "engine/quorum/member.h"
-#include "engine/shard/conductor.h"
 #include "engine/store/snapshot.h"
 #include "engine/store/store.h"
 

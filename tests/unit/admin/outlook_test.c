@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "engine/admin/outlook.h"
+#include "engine/admin/server_state.h"
 #include "tests/unit/admin/fake_rooms.h"
 
 #define SECONDARY GROUP_ROLE_SECONDARY

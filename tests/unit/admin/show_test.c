@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "engine/admin/frame.h"
+#include "engine/admin/server_state.h"
 #include "engine/admin/status.h"
 #include "tests/lib/fakes.h"
 #include "tests/unit/admin/fake_rooms.h"

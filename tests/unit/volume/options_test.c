@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/store/replica.h"
 #include "tests/unit/volume/volume_bench.h"
 
 #define STORE_BYTES (128ull << 20)

@@ -36,6 +36,7 @@ void vb_boot(struct vb *b)
 	const struct authority_alone_opts ao = {.site_name = "east", .format = true};
 	const struct store_opts so = {.memory_bytes = 16u << 20};
 	struct conductor_opts co = {.site = 1,
+				    .ops = ops_upcalls(),
 				    .sites = sites,
 				    .site_count = 1,
 				    .groups_max = 4,

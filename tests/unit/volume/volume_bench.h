@@ -6,8 +6,8 @@
 #ifndef TS_TESTS_VOLUME_BENCH_H
 #define TS_TESTS_VOLUME_BENCH_H
 
+#include "engine/ops/command.h"
 #include "engine/quorum/authority.h"
-#include "engine/shard/conductor.h"
 #include "engine/store/store.h"
 #include "engine/volume/volume.h"
 #include "tests/lib/fakes.h"

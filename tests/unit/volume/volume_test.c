@@ -598,6 +598,7 @@ START_TEST(a_conductor_that_was_never_started_stops)
 	struct vb *b = vb_open(23, STORE_BYTES);
 	struct conductor_site site = {1, "east"};
 	struct conductor_opts co = {.site = 1,
+				    .ops = ops_upcalls(),
 				    .sites = &site,
 				    .site_count = 1,
 				    .store = b->store,

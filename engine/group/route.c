@@ -1,0 +1,174 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Which shard of another site has a group.
+ *
+ * Sites place groups independently, so a shard asks all shards of a sharded peer about the groups for which
+ * it has no working route.  A question, a ping or an attach also shows that its sender has the group.  A
+ * route holds for one process at the other end, because shard numbers can change with a restart.
+ *
+ * For the rules of a group, the shard at the end of its route is the peer.  Without a route the peer is
+ * unreachable, and a new route is a restart of the peer, perhaps with another disk.  A route never changes
+ * while its shard is connected and still has the group, so a copy of the peer cannot displace the original.
+ */
+
+#include "engine/base/err.h"
+#include "engine/group/features.h"
+#include "engine/store/admission.h"
+
+#define FULL_ROUND_NS SEC_NS
+#define WITHDRAWN UINT64_MAX /* in place of an incarnation */
+
+enum { ANSWER, QUESTION }; /* link_group.role */
+
+bool route_offer(struct group *g, uint32_t site, uint32_t shard)
+{
+	const struct peer_site *s = conductor_peer(g->c, site);
+	struct route *r;
+	bool restarted;
+
+	if (s == NULL || !s->links[shard].up)
+		return false;
+	r = &g->routes[s - g->c->peers];
+	if (r->shard == shard && r->incarnation == s->links[shard].incarnation)
+		return true;
+	if (r->shard != shard && group_peer(g, site)->up) {
+		r->contested = true;
+		return false;
+	}
+	restarted = r->incarnation != 0;
+	*r = (struct route){.shard = shard, .incarnation = s->links[shard].incarnation};
+	if (restarted && site == group_pair_peer(g))
+		tenure_peer_restarted(g);
+	g->follow.follow_next.v = 0;
+	op_wake(&g->op);
+	return true;
+}
+
+struct group *route_group(struct conductor *c, const struct link_msg *m, const struct uuid *group)
+{
+	struct group *g = conductor_group(c, group);
+
+	return g != NULL && route_offer(g, m->site, m->shard) ? g : NULL;
+}
+
+void routes_open(struct group *g)
+{
+	for (uint32_t i = 0; i < g->c->peer_count; i++)
+		if (!peer_is_sharded(&g->c->peers[i]))
+			g->routes[i].incarnation = g->c->peers[i].links[0].incarnation;
+	g->c->routing.due = true;
+}
+
+/* Every message also describes its sender: writable space, groups, and the shards of its site. */
+static void message_begin(const struct conductor *c, struct link_msg *m)
+{
+	*m = (struct link_msg){.kind = LINK_ROUTES};
+	m->room.free = c->store_failed || c->stopping ? 0 : store_writable_bytes(c->store);
+	m->room.used = c->group_count;
+	m->room.reserve = c->o.map != NULL ? c->o.map->shard_count : 1;
+}
+
+static void ask(struct conductor *c, const struct conductor_peer *p, bool full)
+{
+	const struct peer_site *s = conductor_peer(c, p->site);
+	struct link_msg *m = &c->msg;
+
+	if (c->o.map == NULL && !peer_is_sharded(s))
+		return;
+	message_begin(c, m);
+	LIST_FOR_EACH(n, &c->groups) {
+		const struct group *g = container_of(n, struct group, link);
+
+		if ((group_peer(g, p->site)->up && !g->routes[s - c->peers].contested) ||
+		    (!full && vg_site_index(&g->view, p->site) < 0))
+			continue;
+		if (m->group_count == LINK_GROUPS_MAX) {
+			(void)repl_link_send(c->repl, p->link, m);
+			m->group_count = 0;
+		}
+		m->groups[m->group_count++] =
+			(struct link_group){.group = g->uuid, .role = QUESTION, .granted = 1};
+	}
+	if (full || m->group_count > 0)
+		(void)repl_link_send(c->repl, p->link, m);
+}
+
+void routes_progress(struct conductor *c)
+{
+	struct routing *r = &c->routing;
+	uint64_t now = clock_now(c->env->clock).v;
+	bool full = r->due || now >= r->next_full.v;
+
+	if (!full && now < r->next.v)
+		return;
+	r->due = false;
+	r->next.v = now + c->o.timers.ping_ms * MS_NS / 2;
+	if (full)
+		r->next_full.v = now + FULL_ROUND_NS;
+	FOR_EACH_LINK(p, c)
+		if (p->up)
+			ask(c, p, full);
+}
+
+/* The shard at the end of the group's route has answered. */
+static void route_confirm(struct group *g, uint32_t site, bool has_group)
+{
+	struct route *r = &g->routes[conductor_peer(g->c, site) - g->c->peers];
+
+	r->contested = false;
+	if (has_group)
+		return;
+	r->incarnation = WITHDRAWN;
+	group_source_end(g, site);
+	op_wake(&g->op);
+}
+
+void routes_told(struct conductor *c, const struct link_msg *m)
+{
+	struct conductor_peer *p = link_of(c, m->site, m->shard);
+	struct link_msg *answer = &c->msg;
+
+	if (p == NULL)
+		return;
+	p->offered_bytes = m->room.free;
+	p->group_count = (uint32_t)m->room.used;
+	repl_set_shards(c->repl, m->site, (uint32_t)m->room.reserve);
+	message_begin(c, answer);
+	for (const struct link_group *lg = m->groups; lg < m->groups + m->group_count; lg++) {
+		struct group *g = conductor_group(c, &lg->group);
+
+		if (g != NULL && lg->granted != 0)
+			(void)route_offer(g, m->site, m->shard);
+		if (lg->role == QUESTION)
+			answer->groups[answer->group_count++] = (struct link_group){
+				.group = lg->group, .role = ANSWER, .granted = g != NULL};
+		else if (g != NULL && group_peer(g, m->site) == p)
+			route_confirm(g, m->site, lg->granted != 0);
+	}
+	if (answer->group_count > 0)
+		(void)link_reply(c, m, answer);
+}
+
+struct uuid route_choose_store(struct conductor *c, uint32_t site, const struct group *near)
+{
+	const struct peer_site *s = conductor_peer(c, site);
+	uint32_t link = repl_link(site, SHARD_NONE);
+	struct repl_peer_status ps;
+	uint64_t most = 0;
+
+	if (s == NULL || c->repl == NULL)
+		return (struct uuid){{0}};
+	for (const struct conductor_peer *p = s->links; p < s->links + s->link_count; p++) {
+		uint64_t space = shard_space_per_group(p->offered_bytes, p->group_count);
+
+		if (p->up && !p->gone && space > most) {
+			most = space;
+			link = p->link;
+		}
+	}
+	if (!peer_is_sharded(s))
+		link = site;
+	else if (near != NULL && group_peer(near, site)->up)
+		link = group_link(near, site);
+	return repl_peer_status(c->repl, link, &ps) == 0 ? ps.store : (struct uuid){{0}};
+}

@@ -1,0 +1,87 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The calls between the files of engine/ops, and what they keep for each group. */
+#ifndef TS_OPS_PRIVATE_H
+#define TS_OPS_PRIVATE_H
+
+#include "engine/ops/command.h"
+#include "engine/ops/sweep.h"
+#include "engine/shard/shard.h"
+
+/* Results of `verify` (engine/ops/verify.c). */
+struct group_verification {
+	struct mono_ns verify_begun; /* 0: not yet */
+	struct {
+		uint32_t site;
+		struct wall_ns time;
+	} verified[SITES_MAX]; /* by index of view.site */
+};
+
+/* The state that events last reported (engine/ops/status.c). */
+struct group_report {
+	enum group_state state_was;
+	enum group_role role_was;
+	bool primary_was_elsewhere; /* becoming the primary then counts as a failover */
+	uint64_t failover_ns;	    /* from the last ping of the old primary until then */
+	uint32_t isr_was;
+	uint64_t epoch_was;
+};
+
+struct group_ops_state {
+	struct group_sweep sweep;
+	struct group_verification verify;
+	struct group_report report;
+};
+
+/* outlook.c */
+/* S is filled but for its outlook; may add a reason */
+void outlook_fill(struct group *g, struct group_status *s);
+
+/* request.c */
+void conductor_wake_requests(struct conductor *c);
+
+/* request_force.c */
+/* Precondition of a manual failover to this site: 0, or the refusal. */
+MUST_CHECK int damage_check_failover(struct conductor_request *r, struct group *g);
+/* 0, or -ERR_REFUSED until the operator accepts losing them. */
+MUST_CHECK int tenure_check_failover(struct conductor_request *r, struct group *g);
+
+/* request_promote.c */
+MUST_CHECK int request_demote(struct conductor_request *r);
+MUST_CHECK int request_promote(struct conductor_request *r);
+/* 0, or the refusal that names a site of an older version. */
+MUST_CHECK int request_needs_handover(struct conductor_request *r, const struct group *g);
+/* The refusal of any other change to a demoted group. */
+MUST_CHECK int request_refuse_demoted(struct conductor_request *r, const struct group *g);
+
+/* request_snap.c */
+bool request_makes_clone(const struct group *g); /* its CLONE record is not written yet */
+
+/* request_space.c */
+/* Refuse a new group beyond the limit, or one whose journal does not fit. */
+MUST_CHECK int room_check_new_group(struct conductor_request *r);
+/* These return 0, -ERR_AGAIN or a refusal. */
+MUST_CHECK int room_check_volume(struct conductor_request *r, struct group *g);
+MUST_CHECK int room_check_snapshot(struct conductor_request *r, const struct replica *replica);
+MUST_CHECK int room_check_clone(struct conductor_request *r);
+MUST_CHECK int room_set_quota(struct conductor_request *r, struct group *g);
+
+/* scrub.c */
+MUST_CHECK int scrubs_open(struct conductor *c);
+void scrubs_progress(struct conductor *c);
+void scrubs_suggest(struct group *g); /* scrub the group now, unless a pass is running */
+bool scrubs_are_idle(const struct conductor *c);
+
+/* status.c */
+void group_note_changes(struct group *g);
+bool group_why(struct group *g,
+	       char ret[REQUEST_TEXT_BYTES]); /* false: nothing is known to be wrong */
+
+/* verify.c */
+MUST_CHECK int verifies_open(struct conductor *c);
+void verifies_free(struct conductor *c); /* memory only */
+void verifies_progress(struct conductor *c);
+bool verifies_are_idle(const struct conductor *c);
+void verifies_asked(struct conductor *c, const struct link_msg *m);
+void verifies_told(struct conductor *c, const struct link_msg *m);
+
+#endif

@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Where the steps of a shard and of its groups call into this module.
+ *
+ * Whoever opens a conductor passes this table in conductor_opts.
+ */
+
+#include "engine/ops/adopt.h"
+#include "engine/ops/private.h"
+#include "engine/ops/relay.h"
+#include <stdlib.h>
+
+static int jobs_open(struct conductor *c)
+{
+	int rc = scrubs_open(c);
+
+	return rc < 0 ? rc : verifies_open(c);
+}
+
+static void jobs_free(struct conductor *c)
+{
+	free(c->scrubs);
+	verifies_free(c);
+}
+
+static void jobs_progress(struct conductor *c)
+{
+	scrubs_progress(c);
+	verifies_progress(c);
+}
+
+static bool jobs_are_idle(const struct conductor *c)
+{
+	return scrubs_are_idle(c) && verifies_are_idle(c);
+}
+
+static void receive(struct conductor *c, const struct link_msg *m)
+{
+	if (m->kind == LINK_RELAY)
+		relay_receive(c, m);
+	else if (m->kind == LINK_VERIFY_ASK)
+		verifies_asked(c, m);
+	else
+		verifies_told(c, m);
+}
+
+const struct ops_upcalls *ops_upcalls(void)
+{
+	static const struct ops_upcalls table = {
+		.group_state_bytes = sizeof(struct group_ops_state),
+		.jobs_open = jobs_open,
+		.jobs_free = jobs_free,
+		.jobs_progress = jobs_progress,
+		.jobs_are_idle = jobs_are_idle,
+		.receive = receive,
+		.adopt = adopt_progress,
+		.sweep = sweep_progress,
+		.note_changes = group_note_changes,
+		.suggest_scrub = scrubs_suggest,
+		.is_cloning = request_makes_clone,
+		.wake_requests = conductor_wake_requests,
+		.explain = group_why,
+	};
+
+	return &table;
+}

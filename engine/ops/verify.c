@@ -1,0 +1,721 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/ops/verify.c
+ * Purpose.     Do all sites of a group hold the same?  The primary compares digests of one snapshot, and names the blocks
+ *              that differ: by request, and by itself.
+ * Invariants.  VF1 One group at a time, one question at a time: it reads maps, no data, and costs clients nothing.
+ *              VF2 Unless a snapshot is named, one is made of the current state; it, and whatever an earlier run had to
+ *                  leave, is deleted at the end.  A site that gets shipped snapshots only (ship.c) is compared at its
+ *                  newest, and lags unless that equals the current state.
+ *              VF3 An answer counts for the question that is open; a lost one is asked again.
+ *              VF4 Only what was compared counts as verified: a site that is away, or lags for too long, does not.
+ * States.      IDLE -> [MAKE ->] ROOT -> ASK, for each site -> WALK, for each that differs -> CLEAN -> IDLE
+ * Ownership.   The sub-request is the conductor's until it is answered; the conductor stops after that.
+ * Failure.     In words; a role that ends meanwhile ends it.
+ * Limits.      VERIFY_RANGES_MAX ranges are named, then the walk of that site ends.
+ */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
+#include "engine/ops/request.h"
+#include "engine/ops/verify.h"
+
+#define W_SUB 1u
+#define W_LOCAL 2u
+#define SERVES 4u
+#define STACK (REPLICA_LEVELS_MAX * REPLICA_PAGE_CHILDREN + REPLICA_TOP_PAGES_MAX)
+#define HOUR_NS (3600 * SEC_NS)
+#define VERIFY_FIRST_NS (24 * HOUR_NS)
+#define VERIFY_EVERY_NS (30 * 24 * HOUR_NS)
+#define AGAIN_NS (SEC_NS / 2)
+#define ANSWER_NS (10 * SEC_NS)
+#define FOUND_NS (2 * SEC_NS) /* an older snapshot is there at once, or never */
+#define LAG_NS (120 * SEC_NS)
+#define OTHERS_MAX 8u
+#define PREFIX "verify-"
+
+enum verify_phase {
+	VERIFY_IDLE,
+	VERIFY_MAKE,
+	VERIFY_ROOT_HERE,
+	VERIFY_ASK,
+	VERIFY_WALK,
+	VERIFY_CLEAN
+};
+
+struct verify_node {
+	uint32_t level;
+	uint64_t index;
+};
+
+struct verify_serve {
+	struct op op;
+	struct conductor *c;
+	struct verify_query query;
+	struct completion done;
+	uint32_t site;
+	bool busy;
+};
+
+struct verifies {
+	struct op op;
+	struct conductor *c;
+	enum verify_phase phase;
+	struct uuid group;
+	struct conductor_request sub;
+	bool asked_sub;
+	uint32_t others; /* shipped snapshots that were tried after the first one */
+	struct uuid snapshots[SITES_MAX]; /* at which each site is compared */
+	bool matches[SITES_MAX];	  /* ... and equals this site */
+	struct verify_result result;
+	uint32_t ids[SITES_MAX]; /* of result.sites; the first is this one */
+	uint32_t site;		 /* index: which is asked or walked */
+	uint64_t pass;
+
+	/* the open question */
+	struct verify_query query;
+	struct completion queried;
+	struct verify_row told;
+	bool open, told_yet, lags;
+	uint64_t questions;
+	struct mono_ns sent, since;
+
+	/* the walk */
+	struct replica_volume volumes[VOLUMES_MAX];
+	uint32_t volume_count, volume;
+	struct verify_node stack[STACK];
+	uint32_t depth, row;
+	uint64_t differs; /* children of the node on top */
+
+	struct {
+		uint64_t pass;
+		int rc;
+		char text[REQUEST_TEXT_BYTES];
+		struct verify_result result;
+	} ended;
+	struct verify_serve serves[SERVES];
+};
+
+static void verify_step(struct op *op);
+static void serve_step(struct op *op);
+
+int verifies_open(struct conductor *c)
+{
+	struct verifies *x = calloc(1, sizeof(*x));
+
+	if (x == NULL)
+		return -ERR_NOMEM;
+	x->c = c;
+	op_init(&x->op, c->env->ready, verify_step);
+	for (uint32_t i = 0; i < SERVES; i++) {
+		x->serves[i].c = c;
+		op_init(&x->serves[i].op, c->env->ready, serve_step);
+	}
+	c->verifies = x;
+	return 0;
+}
+
+void verifies_free(struct conductor *c)
+{
+	struct verifies *x = c->verifies;
+
+	if (x == NULL)
+		return;
+	op_unqueue(&x->op);
+	for (uint32_t i = 0; i < SERVES; i++)
+		op_unqueue(&x->serves[i].op);
+	free(x);
+	c->verifies = NULL;
+}
+
+bool verifies_are_idle(const struct conductor *c)
+{
+	return c->verifies->phase == VERIFY_IDLE;
+}
+
+/* --- for a peer --- */
+
+void verifies_asked(struct conductor *c, const struct link_msg *m)
+{
+	struct verify_ask ask;
+
+	if (verify_ask_decode(m->view, m->view_bytes, &ask) < 0)
+		return;
+	for (uint32_t i = 0; i < SERVES; i++) {
+		struct verify_serve *s = &c->verifies->serves[i];
+
+		if (s->busy)
+			continue;
+		s->busy = true;
+		s->site = repl_link(m->site, m->shard);
+		s->query.ask = ask;
+		completion_arm(&s->done, &s->op, 1);
+		verify_query(c, &s->query, &s->done);
+		return;
+	}
+	/* all are busy: it asks again (VF3) */
+}
+
+static void serve_step(struct op *op)
+{
+	struct verify_serve *s = container_of(op, struct verify_serve, op);
+	struct link_msg *m = &s->c->msg;
+
+	if (op->waits != 0 || !s->busy)
+		return; /* wait: the store */
+	s->busy = false;
+	memset(m, 0, sizeof(*m));
+	m->kind = LINK_VERIFY_TOLD;
+	m->view_bytes = verify_row_encode(m->view, &s->query.row);
+	(void)!repl_link_send(s->c->repl, s->site, m);
+}
+
+void verifies_told(struct conductor *c, const struct link_msg *m)
+{
+	struct verifies *x = c->verifies;
+	struct verify_row row;
+
+	if (verify_row_decode(m->view, m->view_bytes, &row) < 0 || !x->open || x->told_yet ||
+	    row.question != x->query.ask.question || m->site != x->ids[x->site])
+		return; /* VF3 */
+	x->told = row;
+	x->told_yet = true;
+	op_wake(&x->op);
+}
+
+/* --- questions --- */
+
+static uint64_t now_ns(const struct verifies *x)
+{
+	return clock_now(x->c->env->clock).v;
+}
+
+static int ask_send(struct verifies *x)
+{
+	struct link_msg *m = &x->c->msg;
+
+	memset(m, 0, sizeof(*m));
+	m->kind = LINK_VERIFY_ASK;
+	m->view_bytes = verify_ask_encode(m->view, &x->query.ask);
+	x->sent.v = now_ns(x);
+	return repl_link_send(x->c->repl,
+			      group_link(conductor_group(x->c, &x->group), x->ids[x->site]), m);
+}
+
+static void ask_begin(struct verifies *x, uint32_t level, uint64_t index, uint32_t row)
+{
+	x->query.ask = (struct verify_ask){.question = ++x->questions,
+					   .group = x->group,
+					   .snapshot = x->snapshots[x->site],
+					   .level = level,
+					   .index = index,
+					   .row = row};
+	x->open = true;
+	x->told_yet = x->lags = false;
+	x->since.v = now_ns(x);
+	x->sent.v = 0;
+}
+
+/* The peer's answer: 0; -ERR_AGAIN: wait; else why there is none. */
+static int ask_wait(struct verifies *x, uint64_t ns)
+{
+	uint64_t now = now_ns(x);
+	int rc = 0;
+
+	if (x->told_yet) {
+		x->open = false;
+		return 0;
+	}
+	if (now - x->sent.v >= AGAIN_NS || x->sent.v == 0)
+		rc = ask_send(x);
+	if (rc == 0 || rc == -ERR_BUSY)
+		rc = now - x->since.v >= ns ? -ERR_TIMEOUT : -ERR_AGAIN;
+	x->open = rc == -ERR_AGAIN;
+	return rc;
+}
+
+/* --- the snapshot --- */
+
+static void sub_submit(struct verifies *x, enum request_kind kind, const char *name)
+{
+	const struct group *g = conductor_group(x->c, &x->group);
+
+	memset(&x->sub, 0, sizeof(x->sub));
+	x->sub.kind = kind;
+	memcpy(x->sub.snapshot.group, g->name, sizeof(x->sub.snapshot.group));
+	snprintf(x->sub.snapshot.name, sizeof(x->sub.snapshot.name), "%s", name);
+	x->sub.snapshot.flags = RECORD_SNAP_SCHEDULED;
+	x->asked_sub = true;
+	completion_arm(&x->sub.done, &x->op, W_SUB);
+	conductor_submit(x->c, &x->sub);
+}
+
+static void use_snapshot(struct verifies *x, const struct uuid *uuid, const char *name,
+			 struct lsn lsn)
+{
+	struct verify_site *s = &x->result.sites[x->site];
+
+	x->snapshots[x->site] = *uuid;
+	snprintf(s->snapshot, sizeof(s->snapshot), "%s", name);
+	s->lsn = lsn;
+	if (x->site == 0) {
+		memcpy(x->result.snapshot, s->snapshot, sizeof(s->snapshot));
+		x->result.lsn = lsn;
+	}
+	x->phase = VERIFY_ROOT_HERE;
+	ask_begin(x, VERIFY_ROOT, 0, 0);
+	completion_arm(&x->queried, &x->op, W_LOCAL);
+	verify_query(x->c, &x->query, &x->queried);
+}
+
+static void make_snapshot(struct verifies *x)
+{
+	char name[NAME_BYTES_MAX + 1];
+
+	snprintf(name, sizeof(name), PREFIX "%llu",
+		 (unsigned long long)(clock_wall(x->c->env->clock).v / MS_NS));
+	x->result.current = true;
+	x->phase = VERIFY_MAKE;
+	sub_submit(x, REQUEST_SNAPSHOT_CREATE, name);
+}
+
+/* VF2: compare the current site at its newest shipped snapshot; false if there is no untried one. */
+static bool use_shipped(struct verifies *x)
+{
+	const struct replica *r = replica_find(x->c->store, &x->group);
+	const struct group *g = conductor_group(x->c, &x->group);
+	int at = vg_site_index(&g->view, x->ids[x->site]);
+	struct snapshot_info info;
+
+	if (!x->result.current || x->others == OTHERS_MAX || at < 0 ||
+	    g->view.site[at].mode != VG_SITE_SNAPSHOT)
+		return false;
+	for (uint32_t i = 0; replica_snapshot_at(r, i, &info); i++) {
+		if (ships_has(g, x->ids[x->site], &info) &&
+		    !uuid_equal(&info.uuid, &x->snapshots[x->site])) {
+			x->others++;
+			use_snapshot(x, &info.uuid, info.name, info.lsn);
+			return true;
+		}
+	}
+	return false;
+}
+
+static void verify_end(struct verifies *x, int rc, const char *text)
+{
+	x->phase = VERIFY_IDLE;
+	x->open = false;
+	x->ended.pass = x->pass;
+	x->ended.rc = rc;
+	x->ended.result = x->result;
+	snprintf(x->ended.text, sizeof(x->ended.text), "%s", text);
+	op_wake(&x->c->op); /* requests */
+}
+
+static void site_add(struct verifies *x, uint32_t id)
+{
+	struct verify_site *s = &x->result.sites[x->result.site_count];
+
+	x->ids[x->result.site_count++] = id;
+	snprintf(s->name, sizeof(s->name), "%s", conductor_site_name(x->c, id));
+}
+
+/* named: the snapshot to compare; NULL: the current state. */
+static void verify_begin(struct verifies *x, struct group *g, const struct snapshot_info *named)
+{
+	memset(x->snapshots, 0, sizeof(x->snapshots));
+	memset(x->matches, 0, sizeof(x->matches));
+	x->group = g->uuid;
+	x->pass++;
+	x->asked_sub = false;
+	x->others = 0;
+	x->site = 0;
+	memset(&x->result, 0, sizeof(x->result));
+	site_add(x, x->c->o.site);
+	for (uint32_t i = 0; i < g->view.site_count; i++)
+		if (g->view.site[i].id != x->c->o.site)
+			site_add(x, g->view.site[i].id);
+	g->ops->verify.verify_begun = clock_now(x->c->env->clock);
+	if (named != NULL)
+		use_snapshot(x, &named->uuid, named->name, named->lsn);
+	else
+		make_snapshot(x);
+}
+
+/* --- roots --- */
+
+static void site_state(struct verifies *x, const char *state)
+{
+	struct verify_site *s = &x->result.sites[x->site];
+
+	snprintf(s->state, sizeof(s->state), "%s", state);
+}
+
+static const char *no_answer(int rc)
+{
+	return rc == -ERR_UNSUPPORTED ? "older version" : rc == -ERR_TIMEOUT ? "no answer" : "away";
+}
+
+static void walk_begin(struct verifies *x);
+
+static void next_site(struct verifies *x)
+{
+	x->site++;
+	if (x->site < x->result.site_count) {
+		if (!use_shipped(x))
+			use_snapshot(x, &x->snapshots[0], x->result.snapshot, x->result.lsn);
+		return;
+	}
+	x->site = 0;
+	x->phase = VERIFY_WALK;
+	walk_begin(x);
+}
+
+/* Whether the record of the compared snapshot is on its way to the current site. */
+static bool snapshot_is_coming(const struct verifies *x)
+{
+	const struct group *g = conductor_group(x->c, &x->group);
+	int at = vg_site_index(&g->view, x->ids[x->site]);
+
+	return x->result.current && at >= 0 && g->view.site[at].mode != VG_SITE_SNAPSHOT &&
+	       group_source(g, x->ids[x->site]) != NULL;
+}
+
+static const char *root_verdict(struct verifies *x)
+{
+	if (x->told.digests[0] != x->query.row.digests[0])
+		return "differs";
+	if (x->told.present != 0)
+		return "damaged";
+	x->matches[x->site] = true;
+	return x->told.digests[0] == x->result.sites[0].digest ? "same" : "lags";
+}
+
+/* true: go on; false: wait. */
+static bool root_step(struct verifies *x)
+{
+	struct verify_site *s = &x->result.sites[x->site];
+	int rc = ask_wait(x, x->lags ? LAG_NS : ANSWER_NS);
+
+	if (rc == -ERR_AGAIN)
+		return false;
+	if (rc == 0 && (x->told.rc == -ERR_NOT_FOUND || x->told.rc == -ERR_AGAIN)) {
+		uint64_t waited = now_ns(x) - x->since.v;
+
+		if (use_shipped(x))
+			return true; /* it may keep the newest only */
+		if (waited < (snapshot_is_coming(x) ? LAG_NS : FOUND_NS)) {
+			x->open = x->lags = true;
+			x->told_yet = false;
+			return false;
+		}
+		site_state(x, "lags");
+	} else if (rc < 0 || x->told.rc < 0) {
+		site_state(x, rc == -ERR_TIMEOUT && x->lags ? "lags"
+			      : rc < 0			    ? no_answer(rc)
+							    : "failed");
+	} else {
+		s->known = true;
+		s->digest = x->told.digests[0];
+		site_state(x, root_verdict(x));
+	}
+	next_site(x);
+	return true;
+}
+
+/* --- the walk --- */
+
+static void range_add(struct verifies *x, uint64_t block, uint64_t count)
+{
+	struct verify_result *r = &x->result;
+	const struct replica_volume *v = &x->volumes[x->volume];
+	struct verify_range *last = r->range_count > 0 ? &r->ranges[r->range_count - 1] : NULL;
+	uint64_t begin = block * BLOCK_BYTES, bytes = count * BLOCK_BYTES;
+
+	if (begin >= v->bytes)
+		return;
+	if (bytes > v->bytes - begin)
+		bytes = v->bytes - begin;
+	if (last != NULL && last->site == x->site && strcmp(last->volume, v->name) == 0 &&
+	    last->offset + last->bytes == begin) {
+		last->bytes += bytes;
+		return;
+	}
+	if (r->range_count == VERIFY_RANGES_MAX) {
+		r->more = true;
+		return;
+	}
+	last = &r->ranges[r->range_count++];
+	last->site = x->site;
+	memcpy(last->volume, v->name, sizeof(last->volume));
+	last->offset = begin;
+	last->bytes = bytes;
+}
+
+static void row_ask(struct verifies *x)
+{
+	const struct verify_node *n = &x->stack[x->depth - 1];
+
+	ask_begin(x, n->level, n->index, x->row);
+	x->query.ask.volume = x->volumes[x->volume].slot;
+	completion_arm(&x->queried, &x->op, W_LOCAL);
+	verify_query(x->c, &x->query, &x->queried);
+}
+
+/* The next volume of a site that differs, or the next such site. */
+static void walk_next(struct verifies *x)
+{
+	while (x->volume == x->volume_count || x->result.more ||
+	       strcmp(x->result.sites[x->site].state, "differs") != 0) {
+		if (++x->site >= x->result.site_count) {
+			x->phase = VERIFY_CLEAN;
+			return;
+		}
+		x->volume = 0;
+		x->volume_count =
+			replica_snapshot_volumes(replica_find(x->c->store, &x->group),
+						 &x->snapshots[x->site], x->volumes, VOLUMES_MAX);
+	}
+	x->depth = 0;
+	for (uint32_t i = replica_top_pages(x->volumes[x->volume].bytes); i-- > 0;)
+		x->stack[x->depth++] =
+			(struct verify_node){.level = REPLICA_LEVELS_MAX, .index = i};
+	x->row = 0;
+	x->differs = 0;
+	row_ask(x);
+}
+
+static void walk_begin(struct verifies *x)
+{
+	x->volume = x->volume_count = 0;
+	walk_next(x);
+}
+
+/* The node on top is known: its children that differ take its place, the first on top. */
+static void node_done(struct verifies *x)
+{
+	struct verify_node n = x->stack[--x->depth];
+
+	for (uint32_t i = REPLICA_PAGE_CHILDREN; n.level > 0 && i-- > 0;) {
+		if ((x->differs >> i & 1) == 0)
+			continue;
+		assert(x->depth < STACK);
+		x->stack[x->depth++] = (struct verify_node){
+			.level = n.level - 1, .index = n.index * REPLICA_PAGE_CHILDREN + i};
+	}
+	x->row = 0;
+	x->differs = 0;
+	if (x->depth > 0 && !x->result.more) {
+		row_ask(x);
+		return;
+	}
+	x->volume++;
+	walk_next(x);
+}
+
+static void row_done(struct verifies *x)
+{
+	const struct verify_node *n = &x->stack[x->depth - 1];
+	uint64_t bits = verify_row_differs(&x->query.row, &x->told, n->level);
+	uint32_t rows = n->level == 0 ? LEAF_BLOCKS / VERIFY_BLOCKS : 2;
+
+	if (SEEDED_BUG(x->c->o.mutant, RULES_MUTANT_VERIFY_SHORT))
+		rows = 1;
+
+	for (uint32_t i = 0; n->level == 0 && i < VERIFY_BLOCKS; i++)
+		if ((bits >> i & 1) != 0)
+			range_add(x, n->index * LEAF_BLOCKS + x->row * VERIFY_BLOCKS + i, 1);
+	if (n->level > 0)
+		x->differs |= bits << x->row * VERIFY_CHILDREN;
+	if (++x->row == rows)
+		node_done(x);
+	else
+		row_ask(x);
+}
+
+static bool walk_step(struct verifies *x)
+{
+	int rc = ask_wait(x, ANSWER_NS);
+
+	if (rc == -ERR_AGAIN)
+		return false;
+	if (rc == 0 && x->query.row.rc == 0 && x->told.rc == 0) {
+		row_done(x);
+		return true;
+	}
+	if (rc == 0 && (x->query.row.rc == 0 || x->told.rc == -ERR_NOT_FOUND)) {
+		range_add(x, 0, 1ull << 48); /* the volume is at one of them only */
+		x->volume++;
+	} else { /* that it differs is known, where is not */
+		x->result.more = true;
+	}
+	walk_next(x);
+	return true;
+}
+
+/* --- the end --- */
+
+static void tell(struct verifies *x, struct group *g)
+{
+	uint64_t wall = clock_wall(x->c->env->clock).v;
+
+	for (uint32_t i = 1; i < x->result.site_count; i++) {
+		const struct verify_site *s = &x->result.sites[i];
+		int at = vg_site_index(&g->view, x->ids[i]);
+
+		if (x->matches[i] && at >= 0) {
+			g->ops->verify.verified[at].site = x->ids[i];
+			g->ops->verify.verified[at].time.v = wall;
+		}
+		if (strcmp(s->state, "differs") == 0)
+			conductor_event(x->c, EVENT_REPAIR, g, "same", "differs", 0, 0,
+					"snapshot %.64s differs at %s; run 'twinshore verify' to "
+					"list the ranges",
+					s->snapshot, s->name);
+	}
+}
+
+/* VF2: true: one is being deleted. */
+static bool clean(struct verifies *x, const struct replica *r)
+{
+	struct snapshot_info info;
+
+	if (x->sub.kind == REQUEST_SNAPSHOT_DELETE && x->asked_sub && x->sub.done.rc < 0)
+		return false; /* the next run does it */
+	for (uint32_t i = 0; replica_snapshot_at(r, i, &info); i++) {
+		if ((info.flags & RECORD_SNAP_SCHEDULED) == 0 ||
+		    strncmp(info.name, PREFIX, sizeof(PREFIX) - 1) != 0)
+			continue;
+		sub_submit(x, REQUEST_SNAPSHOT_DELETE, info.name);
+		return true;
+	}
+	return false;
+}
+
+/* true: go on; false: wait, or it has ended. */
+static bool verify_run(struct verifies *x, struct group *g)
+{
+	struct replica *r = replica_find(x->c->store, &x->group);
+
+	switch (x->phase) {
+	case VERIFY_MAKE:
+		if (x->sub.done.rc < 0) {
+			verify_end(x, x->sub.done.rc, x->sub.text);
+			return false;
+		}
+		use_snapshot(x, &x->sub.snapshot.uuid, x->sub.snapshot.name, x->sub.snapshot.lsn);
+		return false;
+	case VERIFY_ROOT_HERE:
+		if (x->query.row.rc < 0) {
+			verify_end(x, x->query.row.rc, "cannot read the snapshot at this site");
+			return false;
+		}
+		x->phase = VERIFY_ASK;
+		if (x->site > 0)
+			return true;
+		x->result.sites[0].known = true;
+		x->result.sites[0].digest = x->query.row.digests[0];
+		site_state(x, x->query.row.present != 0 ? "damaged" : "same");
+		next_site(x);
+		return true;
+	case VERIFY_ASK:
+		return root_step(x);
+	case VERIFY_WALK:
+		return walk_step(x);
+	case VERIFY_CLEAN:
+		if (clean(x, r))
+			return false;
+		tell(x, g);
+		verify_end(x, 0, "");
+		return false;
+	case VERIFY_IDLE:
+		break;
+	}
+	return false;
+}
+
+static void verify_step(struct op *op)
+{
+	struct verifies *x = container_of(op, struct verifies, op);
+	struct group *g = conductor_group(x->c, &x->group);
+
+	while (op->waits == 0 && x->phase != VERIFY_IDLE) {
+		if (x->c->stopping || x->c->store_failed || g == NULL ||
+		    g->open_phase != OPEN_DONE || replica_find(x->c->store, &x->group) == NULL) {
+			verify_end(x, -ERR_CLOSED,
+				   "this site is no longer the primary of the group");
+			return;
+		}
+		if (!verify_run(x, g))
+			return; /* wait: an answer, a snapshot; the conductor wakes us */
+	}
+}
+
+void verifies_progress(struct conductor *c)
+{
+	struct verifies *x = c->verifies;
+	uint64_t now = clock_now(c->env->clock).v;
+
+	if (x->phase != VERIFY_IDLE) {
+		op_wake(&x->op);
+		return;
+	}
+	LIST_FOR_EACH(n, &c->groups) {
+		struct group *g = container_of(n, struct group, link);
+		uint64_t since = g->ops->verify.verify_begun.v != 0 ? g->ops->verify.verify_begun.v
+								    : g->known.born.v;
+
+		if (c->stopping || c->store_failed || g->open_phase != OPEN_DONE ||
+		    g->view.site_count < 2 ||
+		    now - since < (g->ops->verify.verify_begun.v != 0 ? VERIFY_EVERY_NS
+								      : VERIFY_FIRST_NS))
+			continue;
+		verify_begin(x, g, NULL);
+		return;
+	}
+}
+
+int request_verify(struct conductor_request *r)
+{
+	struct request_state *s = request_state(r);
+	struct verifies *x = r->c->verifies;
+	bool current = r->snapshot.name[0] == '\0';
+	struct snapshot_info named;
+	struct group *g;
+	int rc;
+
+	if (s->phase == REQ_ASKED && x->ended.pass >= s->pass) {
+		r->verify = x->ended.result;
+		return x->ended.rc < 0 ? request_fail(r, x->ended.rc, "%s", x->ended.text) : 0;
+	}
+	if (s->phase == REQ_ASKED) {
+		snprintf(r->text, sizeof(r->text),
+			 "the comparison is still running; repeat the command to get its result");
+		return -ERR_AGAIN;
+	}
+	g = conductor_group_named(r->c, r->group.name, (uint32_t)strlen(r->group.name));
+	rc = request_group_refusal(r, g, r->group.name);
+	if (rc < 0)
+		return rc;
+	if (g->view.site_count < 2)
+		return request_fail(r, -ERR_INVALID,
+				    "cannot verify group %s: it has no other replica", g->name);
+	if (!current && replica_snapshot_by_name(replica_find(r->c->store, &g->uuid),
+						 r->snapshot.name, &named) < 0)
+		return request_fail(r, -ERR_NOT_FOUND, "group %s has no snapshot %s", g->name,
+				    r->snapshot.name);
+	if (x->phase != VERIFY_IDLE &&
+	    (!uuid_equal(&x->group, &g->uuid) ||
+	     strcmp(x->result.current ? "" : x->result.snapshot, r->snapshot.name) != 0)) {
+		snprintf(r->text, sizeof(r->text), "another comparison is in progress");
+		return -ERR_AGAIN; /* wait: VF1 */
+	}
+	if (x->phase == VERIFY_IDLE)
+		verify_begin(x, g, current ? NULL : &named);
+	s->pass = x->pass;
+	s->phase = REQ_ASKED;
+	return -ERR_AGAIN;
+}

@@ -1,0 +1,78 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The calls between the files of engine/shard, and what they keep for each group. */
+#ifndef TS_SHARD_PRIVATE_H
+#define TS_SHARD_PRIVATE_H
+
+#include "engine/shard/shard.h"
+
+/* Views exchanged outside the quorum (engine/shard). */
+struct group_gossip {
+	struct {
+		uint64_t session, cfg;
+	} view_told[SITES_MAX],
+		taken_told[SITES_MAX]; /* views.c, taken.c: by index of conductor.peers */
+	struct {
+		uint64_t session, cfg, epoch, opened;
+		struct lsn durable;
+	} remembered[SITES_MAX]; /* forgotten.c: the same index */
+	struct mono_ns taken_next;
+	bool taken_back;  /* told that the quorum decides again */
+	bool taken_older; /* told that a member must be updated first */
+};
+
+/* bulk.c */
+MUST_CHECK int bulk_open(struct conductor *c);
+void bulk_progress(struct conductor *c);
+
+/* currency.c */
+/* The table has no view of the group: delete the local replica or keep it as an orphan. */
+void currency_view_missing(struct group *g);
+void currency_forget_floor(struct conductor *c, const struct uuid *group);
+void currency_progress(struct conductor *c);
+
+/* forgotten.c: groups that a quorum which was formed anew does not know */
+bool group_is_unknown(const struct group *g); /* to the quorum, as far as this site knows */
+void forgotten_progress(struct group *g);     /* of one that is */
+void forgotten_told(struct conductor *c, const struct link_msg *m, const struct vg_view *v);
+void forgotten_ended(struct conductor *c, uint32_t site, const struct uuid *vg); /* it says so */
+
+/* group_name.c */
+/* Link the group into the conductor's list, which is sorted by name. */
+void group_name_insert(struct group *g);
+/* Whether a group other than `group` has this name, here or in the quorum. */
+bool group_name_is_taken(struct conductor *c, const char *name, const struct uuid *group);
+/* Rename unserved copies whose name is ambiguous.  Call when groups or views have changed. */
+void group_names_resolve(struct conductor *c);
+
+/* links.c */
+void links_init(struct peer_site *s, uint32_t site, struct mono_ns now);
+void links_progress(struct conductor *c);
+
+/* ownership.c */
+bool shard_owns(const struct conductor *c, const struct uuid *group);
+/* The view expects a store at this site that the site does not have. */
+bool site_store_is_replaced(const struct conductor *c, const struct vg_view *v);
+
+/* repair.c */
+MUST_CHECK int repairs_open(struct conductor *c);
+void repairs_close(struct conductor *c); /* conductor_close: what is asked ends; memory stays */
+void repairs_tell(struct conductor *c);
+
+/* taken.c: groups taken without the quorum */
+void taken_progress(struct conductor *c);
+void taken_told(struct conductor *c, const struct link_msg *m);
+
+/* tombstone.c */
+void tombstones_progress(struct conductor *c); /* periodically */
+void tombstone_told(struct conductor *c, uint32_t site, const struct vg_view *tombstone);
+void tombstone_confirmed(struct conductor *c, uint32_t site, const struct uuid *group);
+/* Another site still reports v, a group that this site held and has deleted since. */
+bool tombstone_was_missed(struct conductor *c, const struct vg_view *v);
+
+/* views.c: the quorum's word for a site that is no member */
+void views_ask(struct conductor *c);
+void views_asked(struct conductor *c, const struct link_msg *m);
+void views_told(struct conductor *c, const struct link_msg *m);
+void views_tell(struct conductor *c);
+
+#endif

@@ -1,0 +1,290 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The state of one group that the modules of a shard share: its view, role and records in flight.
+ */
+#ifndef TS_STATE_GROUP_H
+#define TS_STATE_GROUP_H
+
+#include "engine/base/hist.h"
+#include "engine/policy/bucket.h"
+#include "engine/policy/catchup.h"
+#include "engine/policy/commit_delay.h"
+#include "engine/port/clock.h"
+#include "engine/quorum/authority.h"
+#include "engine/quorum/move.h"
+#include "engine/quorum/rules.h"
+#include "engine/repl/repl.h"
+#include "engine/state/lag.h"
+#include "engine/state/shard.h"
+#include "engine/store/labels.h"
+
+#define FLIGHTS_MAX 64u /* records of one group between append and commit */
+#define VIEWS_MAX VG_COUNT_MAX
+
+/* A record between append and commit, with the operations it answers. */
+struct flight {
+	struct record *record;
+	struct list ios; /* struct volume_io.link */
+	struct lsn end;
+	struct mono_ns at; /* sealed, then: appended and offered to the peer */
+	uint32_t blocks;   /* of payload */
+	bool timed[IO_STAGE_COUNT];
+	struct mono_ns durable_at; /* here; 0: not yet */
+	bool orphan; /* its operations were given up when clients had waited too long */
+	struct list_link link;
+};
+
+/* A site that this one, as primary, sends the group to. */
+struct group_source {
+	uint32_t site;		    /* 0: free */
+	struct repl_source *source; /* never NULL while site is not 0 */
+	bool at_commit;		    /* J11 */
+};
+
+/* What a site was last known to have, while this one is primary. */
+struct group_mark {
+	uint32_t site;
+	struct lsn durable;
+};
+
+/* How long records take here and at the pair's other site (slow_peer.c). */
+struct group_slow {
+	struct hist acks[2]; /* of this window: here, there */
+	uint64_t begin, since;
+	uint64_t local_p99_ns, remote_p99_ns; /* of the last one */
+	bool told;
+};
+
+enum group_open_phase { OPEN_NOT, OPEN_REPLICA, OPEN_COMMIT, OPEN_RECORD, OPEN_DONE };
+
+/* What the step of a group waits for (group.c). */
+struct group_waits {
+	struct store_floor floor_asked;
+	struct completion floor_done, replica_done, close_done, space_done;
+	struct mono_ns retry_at; /* after a refusal of the store */
+	struct timer timer, pace;
+	bool floor_busy, replica_busy, close_busy, space_busy;
+};
+
+/* How the group is known to the quorum. */
+struct group_registration {
+	bool view_seen; /* the authority knew it in this boot */
+	bool dropped;	/* the authority has deleted it: replica goes, then this struct */
+	struct mono_ns born;
+	bool currency_member; /* a confirmed view named this site in this boot */
+	struct {
+		uint64_t cfg, epoch, boots;
+		bool own;
+	} woken; /* of the view for which it was last woken */
+};
+
+/* The time during which a primary cannot serve (group.c). */
+struct group_suspension {
+	struct mono_ns suspended_since; /* 0: not */
+	bool suspension_counted;	/* somebody waits */
+	bool told_shut;			/* that suspend_max is over */
+};
+
+/* Flow control (engine/group/flow.c).  All zero is the initial state. */
+struct flow {
+	struct catchup catchup;
+	struct bucket bucket;
+	/* The interval being measured. */
+	enum catchup_peer peer;
+	struct mono_ns began;
+	struct lsn received;
+	uint64_t written_bytes;
+	bool delayed;
+	struct mono_ns delayed_at;
+	/* As of the group's current step. */
+	bool copying;		/* the peer is being resynchronized by copy or comparison */
+	uint32_t peer_delay_us; /* per record, requested by a peer that writes wait for */
+	struct mono_ns peer_full_at;
+};
+
+/* Replication from this site (group_repl.c). */
+struct group_sending {
+	struct group_source sources[REPL_PEERS_MAX]; /* as primary */
+	struct group_mark marks[SITES_MAX];
+	struct lag lag;
+	bool away_kept, away_lost;	  /* away.c */
+	uint32_t paused;		  /* bits (1 << site id), by an operator */
+	struct repl_source *fetch_source; /* J4: somebody fetches our tail */
+	struct group_slow slow;
+	struct flow flow;
+};
+
+/* Replication to this site (group_repl.c). */
+struct group_following {
+	struct repl_follower *follower;
+	bool follower_fetches;
+	struct mono_ns base_missing; /* since when the follower has no use for a CLONE; 0: it has */
+	uint64_t follower_epoch;
+	enum repl_state follower_state;
+	struct mono_ns follow_next; /* back-off after a refusal */
+	bool forked;		    /* J7: stopped */
+	bool rebuild;		    /* by an operator, or map_lost: until it streams again */
+	bool rebuild_asked;	    /* ... by an operator */
+	bool map_lost;		    /* repair.c RP4: to be rebuilt when it may be */
+	bool branch_told;	    /* what this follower kept as a branch */
+	int branch_rc;		    /* why no branch can be made; 0: it can */
+	struct mono_ns
+		refused; /* when the log was told that the primary refuses this follower; 0: it does not */
+};
+
+/* What an operator has requested.  Each request expires. */
+struct group_wishes {
+	uint64_t solo_asked; /* session.c: cfg at which --solo lease was proposed; 0: never */
+	uint32_t let_go; /* the site that shall leave the in-sync set, request_site.c; 0: none */
+	struct mono_ns let_go_until;
+	uint32_t switch_to; /* R7: the site that shall be primary; 0: none */
+	struct mono_ns switch_until, take_over_until;
+	struct mono_ns
+		loss_accepted_until; /* J12: what only the other member may have is given up */
+	struct mono_ns
+		journaled_until; /* an operator waits for the end of acknowledgements from memory */
+};
+
+/* The comparison of journals before a claim, rule J4 (group_repl.c). */
+struct group_claim {
+	enum rules_tail tail;
+	uint64_t tail_question;
+	struct mono_ns tail_asked, tail_again;
+	bool tail_trimmed; /* what the other has more begins before its journal */
+	bool tail_unfit;   /* and this: it refers to a snapshot that is not here */
+	uint64_t boot_cfg; /* floor as it was found at boot */
+	bool whole; /* J12: this boot has had all that was acknowledged, once: and so has it ever since */
+	bool other_whole; /* the other member's answer */
+};
+
+/* Answers to the pings of a primary (ping.c). */
+struct group_lease {
+	uint64_t peer_floor_cfg; /* of the pair's other site, in its newest grant */
+	uint64_t confirmed; /* ping.c PG2: mark of the newest ping that was granted in this epoch */
+	uint64_t confirm_asked; /* the same, of the newest that was sent for reads */
+	uint64_t round_trip_ns; /* of the last ping to the synchronous peer; 0: none */
+};
+
+struct group_fence {
+	uint64_t labels_version; /* whose deny list has been enforced */
+	bool closing;		 /* fenced clients are still attached */
+};
+
+/* Client operations and the records that carry them (engine/volume). */
+struct group_io {
+	struct group_fence fence;
+	struct list queued; /* operations ready for the next record, struct volume_io.link */
+	struct list held;   /* writes that wait for room in a full store (--on-full stop) */
+	uint32_t queued_blocks;
+	uint64_t share;	     /* of the newest change in a record (fair.c) */
+	uint32_t ios;	     /* operations of clients in flight, any phase */
+	struct list flights; /* in LSN order */
+	uint32_t flight_count;
+	uint64_t flight_blocks; /* payload of the records in flight */
+	uint32_t orphans;	/* flights that nobody waits for any more */
+	struct flight flight_pool[FLIGHTS_MAX];
+	struct list flights_free;
+	struct record *stuck; /* sealed, refused by a full journal; its flight is flights' last */
+	struct list unstable; /* J12: flushes and FUA writes, in order of io_state.stable */
+	struct mono_ns unstable_since; /* the peer has it in memory, without progress */
+	struct lsn unstable_at;
+	struct list
+		parked; /* reads that wait for a lease or its confirmation, struct volume_io.link */
+	struct mono_ns pace_until;
+	struct commit_delay commit_delay;
+	struct lsn told_commit;
+};
+
+/* Volumes and snapshots. */
+struct group_content {
+	struct lsn volumes_at;	 /* refresh volumes when commit passes it; UINT64_MAX: no need */
+	struct lsn volumes_last; /* end of the newest VOLUME, SNAP, RESTORE or CLONE record */
+	struct list volumes;
+	uint32_t volume_count;
+	struct list exports;		    /* struct export.link */
+	uint32_t export_ios;		    /* of clients of snapshots; no role waits for them */
+	struct conductor_request *rollback; /* nobody is let in meanwhile */
+	struct lsn restore_end;		    /* of a RESTORE record that is not committed; 0: none */
+	bool restoring; /* RESTORE committed, not folded: volumes change when it is */
+};
+
+/* The last known position of the primary (engine/group/heard.c). */
+struct group_primary {
+	struct mono_ns heard; /* secondary: last ping of the primary */
+	struct lsn heard_head, heard_commit;
+	uint64_t heard_cfg;
+	uint64_t heard_epoch; /* in which it said so */
+	struct wall_ns heard_wall;
+	bool heard_final; /* it has stopped serving since, and head is the end of what it wrote */
+	struct head head_told; /* heard.c */
+	struct mono_ns head_told_at;
+	struct wall_ns synced; /* as primary: when the pair last was in sync; heard.c */
+};
+
+struct group {
+	struct op op;
+	struct conductor *c;
+	struct list_link link;	 /* of conductor, name order */
+	struct list_link bucket; /* of conductor.buckets */
+	struct uuid uuid;
+	char name[NAME_BYTES_MAX + 1];
+	struct rules rules;
+	struct rules_effects eff;
+	struct vg_view view; /* copy of what was stepped last; cfg 0: none */
+	enum group_open_phase open_phase;
+	uint64_t open_epoch;		/* the epoch we serve; 0: none */
+	struct store_floor floor;	/* durable */
+	struct route routes[SITES_MAX]; /* by index of conductor.peers */
+	struct group_waits wait;
+	struct group_registration known;
+	struct group_suspension suspension;
+	struct group_sending send;
+	struct group_following follow;
+	struct group_wishes wish;
+	struct group_claim claim;
+	struct group_lease lease;
+	struct group_io io;
+	struct group_content catalog;
+	struct group_primary primary;
+	const struct group_upcalls *upcalls;
+	/* Each of these is opaque outside its module. */
+	struct group_features *features; /* engine/group */
+	struct group_gossip *gossip;	 /* engine/shard */
+	struct group_ops_state *ops;	 /* engine/ops */
+};
+
+static inline struct replica *group_replica(const struct group *g)
+{
+	return replica_find(g->c->store, &g->uuid);
+}
+
+/* lookup.c */
+struct group *conductor_group(struct conductor *c, const struct uuid *uuid);
+struct group *conductor_group_named(struct conductor *c, const char *name, uint32_t bytes);
+struct peer_site *conductor_peer(struct conductor *c, uint32_t site);
+bool conductor_site_is_distant(const struct conductor *c, uint32_t site); /* no quorum member */
+uint32_t group_pair_peer(const struct group *g); /* vg_pair_peer: site id, 0: none */
+bool group_is_imported(const struct group *g);
+PRINTF_LIKE(8, 9)
+void conductor_event(struct conductor *c, enum event_kind kind, const struct group *g,
+		     const char *from, const char *to, uint64_t bytes, double seconds,
+		     const char *fmt, ...);
+struct replica_status group_local_status(const struct group *g); /* zeroed without a replica */
+
+/* proposal.c */
+/* Propose in the entry of this turn; a command that finds no room is proposed again (R8). */
+void conductor_propose(struct conductor *c, const struct vg_cmd *cmd);
+void conductor_propose_all(struct conductor *c);
+
+/* view.c */
+struct store_floor conductor_floor(const struct conductor *c, const struct uuid *group);
+/* The table contains everything that the quorum had decided when this process started. */
+bool currency_is_established(const struct conductor *c);
+/* The view that may be acted on, or NULL. */
+const struct vg_view *currency_view(const struct conductor *c, const struct uuid *group);
+/* The group's view was confirmed since the start, and nothing newer is known to exist. */
+bool currency_confirms(const struct group *g);
+/* This site is the primary and holds its lease, or needs none. */
+bool group_is_current(const struct group *g);
+
+#endif

@@ -1,0 +1,96 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Finding a shard's groups and peers, and recording its events.
+ *
+ * Groups are in a list sorted by name and in a hash table by UUID.  engine/shard maintains both.
+ */
+
+#include "engine/state/group.h"
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+struct group *conductor_group(struct conductor *c, const struct uuid *uuid)
+{
+	LIST_FOR_EACH(n, &c->buckets[uuid_bucket(uuid)]) {
+		struct group *g = container_of(n, struct group, bucket);
+
+		if (uuid_equal(&g->uuid, uuid))
+			return g;
+	}
+	return NULL;
+}
+
+struct group *conductor_group_named(struct conductor *c, const char *name, uint32_t bytes)
+{
+	struct group *found = NULL;
+
+	/* An orphan, or one that is being deleted, may have the name of a newer one. */
+	LIST_FOR_EACH(n, &c->groups) {
+		struct group *g = container_of(n, struct group, link);
+
+		if (strlen(g->name) != bytes || memcmp(g->name, name, bytes) != 0)
+			continue;
+		if (g->known.view_seen && !g->known.dropped)
+			return g;
+		found = g;
+	}
+	return found;
+}
+
+struct peer_site *conductor_peer(struct conductor *c, uint32_t site)
+{
+	for (uint32_t i = 0; i < c->peer_count; i++)
+		if (c->peers[i].site == site)
+			return &c->peers[i];
+	return NULL;
+}
+
+bool conductor_site_is_distant(const struct conductor *c, uint32_t site)
+{
+	for (uint32_t i = 0; i < c->o.site_count; i++)
+		if (c->site.sites[i].id == site)
+			return c->site.sites[i].is_distant;
+	return false;
+}
+
+const char *conductor_site_name(const struct conductor *c, uint32_t site)
+{
+	for (uint32_t i = 0; i < c->o.site_count; i++)
+		if (c->site.sites[i].id == site)
+			return c->site.sites[i].name;
+	return "?";
+}
+
+void conductor_event(struct conductor *c, enum event_kind kind, const struct group *g,
+		     const char *from, const char *to, uint64_t bytes, double seconds,
+		     const char *fmt, ...)
+{
+	struct event e = {.kind = kind, .bytes = bytes, .seconds = seconds};
+	va_list ap;
+
+	va_start(ap, fmt);
+	vsnprintf(e.reason, sizeof(e.reason), fmt, ap);
+	va_end(ap);
+	event_log_publish(&c->site.events, &e, g != NULL ? g->name : "", from, to);
+}
+
+uint32_t group_pair_peer(const struct group *g)
+{
+	return vg_pair_peer(&g->view, g->c->o.site);
+}
+
+bool group_is_imported(const struct group *g)
+{
+	return g->c->importing && uuid_equal(&g->c->imported, &g->uuid);
+}
+
+struct replica_status group_local_status(const struct group *g)
+{
+	const struct replica *r = replica_find(g->c->store, &g->uuid);
+	struct replica_status st = {0};
+
+	if (r != NULL)
+		replica_status(r, &st);
+	return st;
+}

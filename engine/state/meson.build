@@ -1,0 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
+state_sources = files(
+  'lag.c', 'link.c', 'lookup.c', 'proposal.c', 'shard_map.c', 'view.c',
+)

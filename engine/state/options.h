@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The settings of a shard. */
+#ifndef TS_STATE_OPTIONS_H
+#define TS_STATE_OPTIONS_H
+
+#include "engine/base/op.h"
+#include "engine/base/types.h"
+
+struct conductor;
+
+struct conductor_timers {
+	uint64_t ping_ms, drop_ms, lease_ms, grace_ms; /* QUORUM C2 */
+	uint64_t hold_down_ms;			       /* 1000 */
+	uint64_t suspend_max_ms;		       /* 8000 */
+	uint64_t slow_ms; /* p99 of a peer's acknowledgements that is too slow; 0: none is */
+};
+
+struct conductor_site {
+	uint32_t
+		id; /* raft id of its quorum member, or a number of its own (engine/node/config.h) */
+	char name[SITE_NAME_BYTES_MAX + 1];
+	bool is_distant; /* no member of the quorum: it only ever follows */
+};
+
+struct conductor_opts {
+	uint32_t site;			    /* own id */
+	const struct conductor_site *sites; /* every data site, own too */
+	uint32_t site_count;
+	struct conductor_timers timers;
+	const struct ops_upcalls *ops; /* from ops_upcalls() */
+	struct store *store;
+	struct authority *authority;
+	const struct shard_map *map; /* borrowed; NULL: this is the only store of the site */
+	uint32_t shard;
+	uint32_t groups_max;
+	uint32_t owner_uid;	/* the user that runs the daemon */
+	uint64_t scrub_bytes_s; /* a scrub reads at most so much per second; 0: 64 MiB */
+	struct op *site_op;	/* woken when the store turns out to be an older one; may be NULL */
+	uint32_t mutant;	/* enum rules_mutant; 0 in products */
+};
+const char *conductor_site_name(const struct conductor *c, uint32_t site); /* "?" if unknown */
+
+#endif

@@ -1,0 +1,161 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The status of groups and volumes as plain data.  Each module fills in its own part. */
+#ifndef TS_STATE_STATUS_H
+#define TS_STATE_STATUS_H
+
+#include "engine/base/allow.h"
+#include "engine/base/types.h"
+#include "engine/base/uuid.h"
+#include "proto/volume_options.h"
+
+#define REQUEST_TEXT_BYTES 512u
+
+enum group_role { GROUP_ROLE_NONE, GROUP_ROLE_PRIMARY, GROUP_ROLE_SECONDARY };
+enum group_state { /* words of the command line: group_state_word */
+		   GROUP_STARTING,
+		   GROUP_SINGLE,
+		   GROUP_IN_SYNC,
+		   GROUP_DEGRADED,
+		   GROUP_RESYNCING,
+		   GROUP_SUSPENDED,
+		   GROUP_FAILED,
+		   GROUP_BLOCKED,
+		   GROUP_ASYNC,
+};
+
+struct group_peer_status {
+	uint32_t site;
+	bool is_async;
+	const char *
+		state; /* streaming | catching-up | resyncing | joining | connecting | down | paused */
+	bool durable_known;
+	bool connected;
+	bool lag_unknown; /* lag_bytes is only a lower bound */
+	uint32_t
+		recovery_site; /* the asynchronous end of this link; 0: no recovery point is reported */
+	struct wall_ns recovery_time; /* it has every write acknowledged until then; 0: unknown */
+	double recovery_age_seconds;
+	struct lsn durable;
+	uint64_t lag_bytes;    /* as last known, also while it is away */
+	double lag_seconds;    /* age of the oldest write that it lacks */
+	struct wall_ns newest; /* the newest write that it has; 0: not known */
+	uint64_t resync_bytes_left;
+	double resync_eta_seconds;
+	const char *resync_rung; /* journal | compare | full | delta; "" when none is under way */
+	uint64_t hold_down_ms;	 /* until it may be added again */
+	uint64_t
+		missing_bytes; /* of room in its store, without which it cannot follow; 0: none is */
+	char reason[REQUEST_TEXT_BYTES]; /* why it is not in sync, when it is known; "" */
+	uint64_t ack_p99_ns; /* of its acknowledgements, in the last seconds; 0: not known */
+	uint64_t
+		limit; /* bytes per second that may go there, 0: as many as can; at these minutes of the day */
+	uint16_t limit_from_min, limit_to_min; /* equal: always */
+	bool limit_holds;		       /* now */
+	bool ships;			       /* it gets snapshots; said by the primary: */
+	char shipped[NAME_BYTES_MAX +
+		     1];	     /* the newest that is complete there; "": not known, or none */
+	struct wall_ns shipped_time; /* when it was taken */
+	double shipped_age_seconds;
+	struct wall_ns ship_next;     /* when the next will be; 0: as soon as it is there */
+	const char *rpo_word;	      /* ok | late | missed; "" when nothing is promised */
+	struct wall_ns last_verified; /* to hold the same, by this boot; 0: not yet */
+};
+
+/* What the rules will do next, as far as it is known; for people.  Times: from now. */
+struct group_outlook {
+	uint64_t suspended_ms; /* this primary serves nobody for so long; 0: it serves */
+	uint64_t close_ms;     /* until its clients are disconnected; 0: they are */
+	uint64_t drop_ms;      /* until it may go on without the silent peer; 0: it may */
+	uint64_t claim_ms;     /* until this secondary may take over; 0: it may */
+	uint64_t grace_ms;     /* from the loss of a primary to a takeover, at least */
+	uint32_t site_ahead;   /* a replica that has writes which this primary lacks; 0: none */
+	bool primary_idle;     /* it is connected, but does not serve */
+	bool undrained;	       /* demoted, and this replica may lack writes */
+	bool no_quorum_role;   /* the primary decides without a quorum */
+	bool primary_silent;   /* this secondary has no connection to it */
+	bool never_heard;      /* ... and had none since it started */
+	bool waits_memory;     /* J12: for the other member's answer, however long */
+	bool held;	       /* writes wait for room in the store */
+	bool forked;	       /* J7 */
+	bool journal_corrupt;  /* damage.c */
+	bool outsider;	       /* the group has no copy at this site any more */
+	bool forgotten;	       /* by a quorum that was formed anew (forgotten.c) */
+	bool store_stale;      /* it lacks writes that the quorum knows were committed */
+	bool duplicate;	       /* two processes run with one identity */
+	bool store_replaced;   /* the group counts on another store at this site */
+	bool store_short;      /* this site lacks the space to write or to follow */
+	bool no_takeover;      /* in sync, and no quorum would be left without the primary */
+};
+
+struct group_usage {
+	uint64_t live_bytes, journal_bytes, reserved_bytes, provisioned_bytes, writable_bytes;
+	uint64_t quota_bytes; /* 0: none */
+	bool quota_reached, store_full, peer_full;
+};
+
+struct group_status {
+	char name[NAME_BYTES_MAX + 1];
+	struct uuid uuid;
+	enum group_role role;
+	enum group_state state;
+	char reason[REQUEST_TEXT_BYTES];    /* why not healthy; "" when healthy */
+	char guarantee[REQUEST_TEXT_BYTES]; /* what is acknowledged survives, in a sentence */
+	uint32_t primary;		    /* site id; 0 unknown */
+	uint64_t epoch, cfg;
+	uint32_t isr_mask, ack_mask;	       /* bit (1 << site id) */
+	struct lsn head, commit, stable, fold; /* stable: durable wherever it has to be */
+	bool ack_received;
+	uint64_t content_generation;
+	struct group_peer_status peers[SITES_MAX];
+	uint32_t peer_count;
+	uint32_t volume_count, snapshot_count;
+	struct group_usage usage;
+	uint64_t resync_done_bytes, resync_total_bytes; /* at a secondary */
+	uint16_t branch_keep_h;
+	uint64_t failover_ns;  /* duration of the last takeover by this site; 0: unknown or none */
+	uint64_t state_age_ms; /* secondary: how old what it knows of the primary is */
+	bool on_peer_loss_stop;
+	bool on_full_stop;
+	bool strict_reads, solo_lease;
+	uint32_t ship_every_s, rpo_s, ship_keep;
+	uint32_t min_isr;
+	char allow[ALLOW_BYTES_MAX + 1];
+	uint32_t history_s;	/* wanted */
+	uint64_t history_bytes; /* the same */
+	uint64_t history_kept;	/* bytes of journal kept to go back in; 0: none is wanted */
+	bool history_short;	/* there is no room for all that is wanted */
+	bool history_reachable; /* a snapshot can be made of a moment from these on: */
+	struct lsn history_lsn;
+	struct wall_ns history_time;
+	bool taken; /* without the quorum: its primary decides alone until it is given back */
+	bool demoted, split_brain;
+	bool orphan;		    /* in the store, unknown to the authority: never served */
+	struct wall_ns newest_time; /* newest record here */
+	struct group_outlook outlook;
+	const char *mode; /* of this site: sync, async or snapshot; NULL: not a site of the group */
+};
+
+struct volume_status {
+	char name[NAME_BYTES_MAX + 1];
+	struct uuid uuid;
+	uint64_t bytes, used_bytes;
+	uint32_t block_bytes;
+	uint32_t clients;
+	struct volume_options options;
+};
+enum io_op {
+	IO_OP_READ,
+	IO_OP_WRITE,
+	IO_OP_FLUSH,
+	IO_OP_TRIM,
+	IO_OP_COUNT
+}; /* TRIM: zeroes, too */
+enum io_stage {
+	IO_STAGE_TOTAL,	  /* submission to answer */
+	IO_STAGE_JOURNAL, /* submission to durable here; writes and trims */
+	IO_STAGE_REMOTE,  /* submission to the peer's acknowledgement */
+	IO_STAGE_NETWORK, /* the part of that which is the round trip of the link */
+	IO_STAGE_COUNT,
+};
+
+#endif

@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The only calls from a lower module of a shard to a higher one.  None is made to read or write
+ * data.
+ */
+#ifndef TS_STATE_UPCALLS_H
+#define TS_STATE_UPCALLS_H
+
+#include "engine/state/status.h"
+#include <stddef.h>
+
+struct conductor;
+struct group;
+struct link_msg;
+
+/* Provided by engine/group, for control records. */
+struct group_upcalls {
+	bool (*is_sealed)(const struct group *g); /* the journal must not grow */
+	void (*snapshot_appended)(struct group *g, const void *body, uint32_t bytes);
+};
+
+/* Provided by engine/ops. */
+struct ops_upcalls {
+	/* For engine/shard.  Jobs are scrubs and verifications, which outlive their requests. */
+	size_t group_state_bytes;	       /* of group.ops, which starts zeroed */
+	int (*jobs_open)(struct conductor *c); /* 0 or -ERR_NOMEM; jobs_free follows either */
+	void (*jobs_free)(struct conductor *c);
+	void (*jobs_progress)(struct conductor *c);
+	bool (*jobs_are_idle)(const struct conductor *c);
+	void (*receive)(struct conductor *c, const struct link_msg *m);
+	bool (*adopt)(struct group *g); /* true while its view is being replaced */
+	/* For engine/group. */
+	void (*sweep)(struct group *g);
+	void (*note_changes)(struct group *g);
+	void (*suggest_scrub)(struct group *g);
+	bool (*is_cloning)(const struct group *g); /* its CLONE record is not written yet */
+	/* For engine/volume and above. */
+	void (*wake_requests)(struct conductor *c);
+	bool (*explain)(struct group *g, char ret[REQUEST_TEXT_BYTES]); /* false: no known fault */
+};
+
+#endif

@@ -1,0 +1,109 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Passing records and commits to the replicas.
+ *
+ * A primary has one source for each site that follows it.  engine/group opens and closes the
+ * sources; the write path feeds them here and notes how far each site has come and how fast.
+ */
+
+#include "engine/volume/io.h"
+
+#define PAUSE_NS_MAX (250 * MS_NS)
+#define BACKPRESSURE_NS_MAX (10 * SEC_NS) /* for one write */
+
+struct repl_source *group_source(const struct group *g, uint32_t site)
+{
+	for (uint32_t i = 0; i < REPL_PEERS_MAX && site != 0; i++)
+		if (g->send.sources[i].site == site)
+			return g->send.sources[i].source;
+	return NULL;
+}
+
+void group_sources_record(struct group *g, struct record *rec)
+{
+	for (uint32_t i = 0; i < REPL_PEERS_MAX; i++)
+		if (g->send.sources[i].site != 0)
+			repl_source_record(g->send.sources[i].source, rec);
+}
+
+void group_sources_commit(struct group *g, struct lsn commit)
+{
+	for (uint32_t i = 0; i < REPL_PEERS_MAX; i++)
+		if (g->send.sources[i].site != 0)
+			repl_source_commit(g->send.sources[i].source, commit);
+}
+
+bool group_mark(const struct group *g, uint32_t site, struct lsn *ret_durable)
+{
+	for (uint32_t i = 0; i < SITES_MAX && g->send.marks[i].site != 0; i++) {
+		if (g->send.marks[i].site != site)
+			continue;
+		*ret_durable = g->send.marks[i].durable;
+		return true;
+	}
+	return false;
+}
+
+void group_mark_set(struct group *g, uint32_t site, struct lsn durable)
+{
+	uint32_t m = 0;
+
+	while (m < SITES_MAX && g->send.marks[m].site != 0 && g->send.marks[m].site != site)
+		m++;
+	if (m < SITES_MAX)
+		g->send.marks[m] = (struct group_mark){site, durable};
+}
+
+void group_sources_mark(struct group *g, struct lsn commit)
+{
+	struct lsn least = commit;
+
+	lag_note(&g->send.lag, commit, clock_now(g->c->env->clock), clock_wall(g->c->env->clock));
+	for (uint32_t i = 0; i < REPL_PEERS_MAX; i++) {
+		struct repl_source_status ss;
+
+		if (g->send.sources[i].site == 0)
+			continue;
+		repl_source_status(g->send.sources[i].source, &ss);
+		if (ss.state != REPL_STREAMING && ss.state != REPL_CATCHING_UP)
+			continue; /* as it was: it still has its last consistent point */
+		group_mark_set(g, g->send.sources[i].site, ss.durable);
+	}
+	for (uint32_t i = 0; i < SITES_MAX && g->send.marks[i].site != 0; i++)
+		if (vg_site_index(&g->view, g->send.marks[i].site) >= 0)
+			least = lsn_min(least, g->send.marks[i].durable);
+	lag_forget(&g->send.lag, least);
+}
+
+uint64_t flow_charge(struct group *g, uint64_t bytes)
+{
+	struct mono_ns now = clock_now(g->c->env->clock);
+	struct flow *f = &g->send.flow;
+	uint64_t pause_ns;
+
+	f->written_bytes += bytes;
+	if (f->peer == CATCHUP_IN_SYNC || f->peer == CATCHUP_ABSENT)
+		return f->peer_delay_us * 1000ull;
+	if (bucket_wait_ns(&f->bucket, now) < PAUSE_NS_MAX)
+		bucket_take(&f->bucket, now, bytes);
+	pause_ns = bucket_wait_ns(&f->bucket, now);
+	if (pause_ns > 0) {
+		f->delayed = true;
+		f->delayed_at = now;
+	}
+	return pause_ns < PAUSE_NS_MAX ? pause_ns : PAUSE_NS_MAX;
+}
+
+struct mono_ns flow_waiting_since(const struct group *g, struct mono_ns since)
+{
+	struct mono_ns full_at = g->send.flow.peer_full_at;
+
+	if (since.v == 0 || full_at.v <= since.v || full_at.v - since.v > BACKPRESSURE_NS_MAX)
+		return since;
+	return full_at;
+}
+
+void slow_peer_note(struct group *g, enum io_stage stage, uint64_t ns)
+{
+	hist_record(&g->send.slow.acks[stage == IO_STAGE_REMOTE], ns);
+}

@@ -1,0 +1,97 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The I/O path as the group, shard and ops modules see it. */
+#ifndef TS_VOLUME_GROUP_IO_H
+#define TS_VOLUME_GROUP_IO_H
+
+#include "engine/base/hist.h"
+#include "engine/state/group.h"
+#include "engine/store/admission.h"
+#include "engine/volume/gate.h"
+#include "engine/volume/throttle.h"
+#include "engine/volume/volume.h"
+
+#define FULL_BYTES (IO_BYTES_MAX + 2 * CHUNK_BYTES) /* the largest write and its metadata */
+
+#define GENERATION_ROLLBACK (1ull << 32) /* J14 */
+
+struct volume {
+	struct group *g;
+	struct list_link link; /* of group, slot order */
+	struct list clients;   /* struct volume_client.link */
+	struct gate gate;
+	struct uuid uuid;
+	char name[NAME_BYTES_MAX + 1];
+	uint32_t slot;
+	uint32_t block_bytes;
+	uint64_t bytes;
+	struct hist hist[IO_OP_COUNT][IO_STAGE_COUNT];
+	struct volume_options options;
+	struct throttle throttle;
+	bool fencing;	       /* a change of its holder is not committed yet */
+	uint64_t share;	       /* of the group that it has taken, in blocks (fair.c) */
+	bool gone;	       /* deleted: freed when its last client has left */
+	struct export *export; /* a volume of a snapshot; NULL: of the group, and in its list */
+};
+
+/* export.c: volumes of snapshots, for readers at any site */
+void export_reap(struct group *g);
+void export_free_all(struct group *g); /* the world is dead */
+
+/* fanout.c */
+struct repl_source *group_source(const struct group *g, uint32_t site); /* NULL: none */
+void group_mark_set(struct group *g, uint32_t site, struct lsn durable);
+bool group_mark(const struct group *g, uint32_t site,
+		struct lsn *ret_durable); /* false: not known */
+/* The start of a wait for the peer that began at `since`, not counting backpressure. */
+struct mono_ns flow_waiting_since(const struct group *g, struct mono_ns since);
+
+/* fence.c */
+/* A record that changes the holder was just appended: none of the present clients may write after it. */
+void fence_volume(struct volume *v);
+/* End the sessions that the committed deny list names.  Returns true while fenced clients remain. */
+bool fence_progress(struct group *g);
+
+/* group_io.c: records */
+void group_io_progress(struct group *g); /* commit, answer, seal */
+void group_io_abort(struct group *g); /* the epoch is over: everything in flight ends -ERR_CLOSED */
+void group_io_give_up(
+	struct group *g); /* clients waited for suspend_max: their operations end so, too */
+MUST_CHECK int group_append_control(struct group *g, enum record_type type, const void *body,
+				    uint32_t body_bytes, struct lsn *ret_end);
+void group_refresh_volumes(struct group *g);
+void group_reap_volumes(struct group *g);
+
+/* latency.c */
+void times_of_clients(struct conductor *c,
+		      struct hist *ret); /* all reads and writes answered here */
+/* now -= before; false: a volume went meanwhile. */
+bool times_since(struct hist *now, const struct hist *before);
+
+/* peer_space.c */
+void peer_space_told(struct conductor *c, const struct link_msg *m);
+/* The last report of the group's store at a site, or NULL.  `recent`: only if the site is still reporting. */
+struct peer_space *peer_space_of(const struct group *g, uint32_t site, bool recent);
+
+/* rollback.c */
+bool group_is_rolling_back(const struct group *g);
+void group_restore_progress(struct group *g); /* is a RESTORE folded by now? */
+uint64_t group_content_generation(const struct group *g, const struct replica *r);
+
+/* room.c */
+const char *room_level_word(const struct conductor *c);
+bool room_is_full(const struct conductor *c);
+void room_poll(struct conductor *c);
+/* Space was freed here a moment ago, so the peers' reports may be about to rise. */
+bool room_peers_may_be_freeing(const struct conductor *c);
+void room_group_usage(const struct group *g, struct group_usage *ret);
+/* Set the reason if writes that need new space are being refused. */
+void room_explain(const struct group *g, struct group_status *s);
+uint64_t room_quota_bytes(const struct replica *replica); /* 0: none */
+
+/* volume.c */
+bool ping_confirms(const struct group *g,
+		   struct volume_io *io); /* a read that has a lease may be answered */
+struct volume *volume_named(struct group *g, const char *name, uint32_t bytes); /* NULL: none */
+void volume_revoke_all(struct group *g);
+
+#endif
