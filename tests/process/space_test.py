@@ -369,6 +369,10 @@ def quota_and_overcommit_limit_apply():
         expect("explain says what to do", "--quota SIZE" in str(c.ctl("west", "explain", "pg")))
         c.refuses("west", "overcommit", "volume", "create", "pg/more", "--size", str(mib(14)))
         c.ctl("west", "volume", "create", "pg/more", "--size", str(mib(12)))
+        for quota, warns in ((16, True), (32, False), (48, False)):
+            said = subprocess.run([c.bin("twinshore"), "--admin", c.path("west", "admin"), "group", "set", "pg",
+                                   "--quota", str(mib(quota))], capture_output=True, text=True, check=True).stderr
+            expect("only a quota below the current use gives a warning", ("exceeds" in said) == warns, said)
         c.ctl("west", "group", "set", "pg", "--quota", "off")
         c.fio("west", mib(64))
 

@@ -3,9 +3,11 @@
  * tools/ctl/cmd_change.c
  * Purpose.     The commands that change groups and volumes.
  */
+#include <limits.h>
 #include <pwd.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/stat.h>
 #include <time.h>
 
 #include "engine/admin/frame.h"
@@ -60,6 +62,29 @@ static int policy_check(const struct ctl *ctl, struct policy *p)
 	return rc;
 }
 
+/* The quota is already set, so a failure to read the usage is not an error. */
+static void warn_if_over_quota(const struct ctl *ctl, const char *group)
+{
+	char quota[SIZE_TEXT_BYTES], live[SIZE_TEXT_BYTES], reserved[SIZE_TEXT_BYTES];
+	const Adm__Usage *u = NULL;
+	struct ctl quiet = *ctl;
+	struct snapshot s;
+	struct arena arena;
+
+	quiet.quiet = true;
+	if (status_query(&quiet, group, &arena, &s) == 0 && s.group_count > 0)
+		u = s.groups[0]->usage;
+	if (u != NULL && u->limit != 0 && u->writable == 0 && u->live + u->reserved > u->limit) {
+		size_format_short(u->limit, quota);
+		size_format_short(u->live, live);
+		size_format_short(u->reserved, reserved);
+		ctl_note("group %s already exceeds its quota of %s (%s of data, %s reserved); "
+			 "writes that need new space will fail or wait, according to --on-full",
+			 group, quota, live, reserved);
+	}
+	arena_fini(&arena);
+}
+
 /* Send the request, and then the quota and the RTO, which are not settings of the quorum. */
 static int group_change(struct ctl *ctl, Adm__Request *request, char *name, const struct policy *p)
 {
@@ -75,6 +100,8 @@ static int group_change(struct ctl *ctl, Adm__Request *request, char *name, cons
 	if (rc == 0 && p->quota != NULL)
 		rc = client_call(ctl, request);
 	request->group_quota = NULL;
+	if (rc == 0 && p->quota_bytes != 0)
+		warn_if_over_quota(ctl, name);
 	if (rc == 0 && p->rto != NULL)
 		rc = ctl_set_rto(ctl, name, p->rto_s);
 	return rc != 0 ? rc : ctl_done(ctl, "group", name);
@@ -105,8 +132,36 @@ static bool is_no_limit(const char *text)
 
 static int allow_take(const struct ctl *ctl, char list[ALLOW_BYTES_MAX + 1]);
 
+static bool is_same_file(const char *path, const struct stat *file)
+{
+	struct stat st;
+
+	return stat(path, &st) == 0 && st.st_dev == file->st_dev && st.st_ino == file->st_ino;
+}
+
+/* The daemon knows a store only by its configured path: find that for a relative one. */
+static int store_resolve(const struct ctl *ctl, const char *path, char ret[PATH_MAX])
+{
+	struct snapshot s;
+	struct arena arena;
+	struct stat file;
+	int rc;
+
+	keep(ret, PATH_MAX, path);
+	if (path == NULL || path[0] == '/' || stat(path, &file) < 0)
+		return 0;
+	rc = status_query(ctl, "", &arena, &s);
+	if (rc == 0 && is_same_file(s.head->store->path, &file))
+		keep(ret, PATH_MAX, s.head->store->path);
+	for (size_t i = 0; rc == 0 && i < s.head->n_stores; i++)
+		if (is_same_file(s.head->stores[i]->path, &file))
+			keep(ret, PATH_MAX, s.head->stores[i]->path);
+	arena_fini(&arena);
+	return rc;
+}
+
 static int placement_take(const struct ctl *ctl, const char *store, const char *near,
-			  Adm__GroupCreate *m)
+			  char path[PATH_MAX], Adm__GroupCreate *m)
 {
 	struct snapshot s;
 	struct arena arena;
@@ -114,10 +169,10 @@ static int placement_take(const struct ctl *ctl, const char *store, const char *
 
 	if (store != NULL && near != NULL)
 		return ctl_usage(ctl, "specify either --store or --near");
-	if (store != NULL)
-		m->store = (char *)store;
-	if (near == NULL)
-		return 0;
+	if (near == NULL) {
+		m->store = path;
+		return store_resolve(ctl, store, path);
+	}
 	m->near = (char *)near;
 	rc = status_query(ctl, near, &arena, &s); /* the daemon takes it as a mere hint */
 	arena_fini(&arena);
@@ -149,7 +204,7 @@ int cmd_group_create(struct ctl *ctl, int argc, char **argv)
 				   {"--every", &every, NULL, false},
 				   {"--allow", &allow, NULL, false},
 				   {NULL, NULL, NULL, false}};
-	char texts[4][NAME_BYTES_MAX + 1];
+	char texts[4][NAME_BYTES_MAX + 1], path[PATH_MAX];
 	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__GroupCreate m = ADM__GROUP_CREATE__INIT;
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
@@ -172,7 +227,7 @@ int cmd_group_create(struct ctl *ctl, int argc, char **argv)
 	m.sync_site = keep(texts[1], sizeof(texts[1]), sync);
 	m.primary_site = keep(texts[2], sizeof(texts[2]), primary);
 	m.async_site = keep(texts[3], sizeof(texts[3]), async);
-	if ((rc = placement_take(ctl, store, near, &m)) != 0)
+	if ((rc = placement_take(ctl, store, near, path, &m)) != 0)
 		return rc;
 	m.mode_snapshot = snapshot;
 	m.ack_received = p.received;
@@ -683,12 +738,14 @@ int cmd_store_grow(struct ctl *ctl, int argc, char **argv)
 				   {NULL, NULL, NULL, false}};
 	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__StoreGrow m = ADM__STORE_GROW__INIT;
+	char path[PATH_MAX];
 	Adm__Response *response;
 	struct arena arena;
 	int rc = ctl_parse(ctl, argc, argv, opts, 0, 0, NULL);
 
-	if (store != NULL)
-		m.store = (char *)store;
+	if (rc == 0)
+		rc = store_resolve(ctl, store, path);
+	m.store = path;
 	if (rc != 0 || (size != NULL && (rc = grown_size(ctl, size, "", m.store, &m.bytes)) != 0))
 		return rc;
 	request.command_case = ADM__REQUEST__COMMAND_STORE_GROW;
