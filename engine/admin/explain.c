@@ -134,6 +134,70 @@ static void explain_evidence(struct lines *l, const struct admin_server *s,
 	line_add(l, arena_format(l->arena, "%s", g->guarantee));
 }
 
+/* A store that could not be read may hold any group, so all such stores are listed. */
+static void explain_stores(struct lines *l, struct shard_directory *d, const struct group_status *g)
+{
+	int owner = d->find(d, &g->uuid, g->name);
+	struct shard_summary at;
+
+	for (uint32_t shard = 0; shard < SHARDS_MAX; shard++)
+		if (d->describe(d, shard, &at) &&
+		    (owner >= 0 ? shard == (uint32_t)owner : !at.answers))
+			line_add(l, arena_format(l->arena, "store %s is in state %s: %s", at.path,
+						 at.state, at.problem));
+	if (*l->count == 0)
+		line_add(l, arena_text(l->arena, "none of the configured stores has the group"));
+}
+
+/* With several stores, the site answers for a group whose store is out of service. */
+static bool explain_outage(struct arena *a, const struct admin_server *s,
+			   const struct group_status *g, Adm__ExplainReply *m)
+{
+	struct lines evidence = {a, m->evidence, &m->n_evidence};
+	struct lines advice = {a, m->advice, &m->n_advice};
+	struct lines next = {a, m->next, &m->n_next};
+	const char *primary = g->primary != 0 ? admin_site_name(s, g->primary) : "unknown";
+	const char *other = NULL;
+
+	for (uint32_t id = 0; id < 32; id++)
+		if ((g->isr_mask >> id & 1u) != 0 && strcmp(admin_site_name(s, id), s->o.site) != 0)
+			other = admin_site_name(s, id);
+	explain_stores(&evidence, s->o.shards, g);
+	line_add(&evidence, arena_format(a, "the primary is %s, in epoch %llu", primary,
+					 (unsigned long long)g->epoch));
+	line_add(&advice, arena_text(a, "repair or mount the store, then reload the daemon"));
+	if (other == NULL) {
+		line_add(&next,
+			 arena_text(a,
+				    "no other site is in sync, so the group waits for the store"));
+		line_add(
+			&advice,
+			arena_format(
+				a,
+				"if the store is lost, run 'twinshore explain %s' at a site that has a replica, or restore a backup",
+				g->name));
+	} else {
+		line_add(
+			&next,
+			strcmp(other, primary) == 0
+				? arena_format(
+					  a,
+					  "%s remains the primary; this site resyncs when the store returns",
+					  other)
+				: arena_format(
+					  a,
+					  "%s is in sync and can take over if it reaches the quorum",
+					  other));
+		line_add(
+			&advice,
+			arena_format(
+				a,
+				"if the store is lost, check that %s serves the group, then remove the store from 'stores' and reload to resync onto another one",
+				other));
+	}
+	return !evidence.failed && !advice.failed && !next.failed;
+}
+
 Adm__ExplainReply *explain_group(struct arena *a, const struct admin_server *s,
 				 const struct group_status *g)
 {
@@ -145,7 +209,6 @@ Adm__ExplainReply *explain_group(struct arena *a, const struct admin_server *s,
 	if (m == NULL)
 		return NULL;
 	adm__explain_reply__init(m);
-	outlook_init(&o, s, g);
 	m->group = arena_text(a, g->name);
 	m->state = arena_text(a, group_state_word(g->state));
 	m->because = arena_text(a, g->reason[0] != '\0' ? g->reason : "nothing is wrong");
@@ -155,6 +218,9 @@ Adm__ExplainReply *explain_group(struct arena *a, const struct admin_server *s,
 	if (m->group == NULL || m->state == NULL || m->because == NULL || m->evidence == NULL ||
 	    m->advice == NULL || m->next == NULL)
 		return NULL;
+	if (s->o.shards != NULL)
+		return explain_outage(a, s, g, m) ? m : NULL;
+	outlook_init(&o, s, g);
 	l.text = m->evidence;
 	l.count = &m->n_evidence;
 	explain_evidence(&l, s, g, &o);

@@ -94,6 +94,22 @@ static int shard_for_import(struct shard_directory *d, const Adm__SnapshotImport
 	return shard;
 }
 
+/* Groups that other clients are creating count as if they existed. */
+static int emptiest_shard(struct admin_server *server)
+{
+	struct shard_directory *d = server->o.shards;
+	uint32_t creating[SHARDS_MAX] = {0};
+
+	LIST_FOR_EACH(n, &server->sessions) {
+		const struct session *s = container_of(n, struct session, link);
+
+		if (s->forward.waiting != 0 && s->forward.creating &&
+		    !d->is_registered(d, s->access.group))
+			creating[__builtin_ctz(s->forward.waiting)]++;
+	}
+	return d->choose(d, creating);
+}
+
 static int shard_for(struct session *s, const Adm__Request *m)
 {
 	struct shard_directory *d = s->server->o.shards;
@@ -109,7 +125,7 @@ static int shard_for(struct session *s, const Adm__Request *m)
 				IS(m, PROTECT_EVENT) ? m->protect_event->group : s->access.group);
 	if (shard == -ERR_NOT_FOUND && creates_group(m))
 		shard = shard_for_new_group(s, m->group_create);
-	return shard == -ERR_NOT_FOUND ? d->choose(d) : shard;
+	return shard == -ERR_NOT_FOUND ? emptiest_shard(s->server) : shard;
 }
 
 static void refuse_unavailable(struct session *s)
@@ -191,6 +207,16 @@ static void send_to_all(struct session *s, const Adm__Request *m)
 			s->forward.missed = summary.path;
 }
 
+static bool store_is_out_of_service(struct shard_directory *d, const char *group)
+{
+	struct shard_summary at;
+	int shard = d->find(d, NULL, group);
+
+	if (shard < 0)
+		return shard == -ERR_SUSPENDED;
+	return d->describe(d, (uint32_t)shard, &at) && strcmp(at.state, "ok") != 0;
+}
+
 bool forward_request(struct session *s, const Adm__Request *m)
 {
 	struct forward *f = &s->forward;
@@ -208,6 +234,9 @@ bool forward_request(struct session *s, const Adm__Request *m)
 	}
 	if (s->server->o.shards == NULL || is_for_the_site(m))
 		return false;
+	if (IS(m, EXPLAIN) && store_is_out_of_service(s->server->o.shards, s->access.group))
+		return false;
+	f->creating = creates_group(m);
 	f->to_all = (IS(m, SCRUB) && m->scrub->group[0] == '\0') ||
 		    (IS(m, SWITCHOVER) && m->switchover->all);
 	shard = f->to_all ? -ERR_NOT_FOUND : shard_for(s, m);

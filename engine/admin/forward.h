@@ -12,6 +12,7 @@ struct forward {
 	struct bridge *bridges[SHARDS_MAX];
 	uint32_t waiting; /* a bit for each shard whose last response is outstanding */
 	bool to_all;
+	bool creating; /* a group */
 	bool importing;
 	uint32_t import_shard;
 	/* The merged result of a request to all shards. */

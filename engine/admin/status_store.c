@@ -64,8 +64,8 @@ static bool add_store(struct arena *a, const struct shard_summary *s, const stru
 	else if (s->shadowed != 0)
 		warning = arena_format(
 			a,
-			"store %s has second copies of %u group(s) that another store serves; keep it until they are in sync, because a restart picks the later copy of each",
-			s->path, s->shadowed);
+			"store %s has second copies of %u group(s) that another store serves (%s); keep it until they are in sync, because a restart picks the later copy of each",
+			s->path, s->shadowed, s->shadowed_names);
 	else
 		return true;
 	reply->warnings[reply->n_warnings++] = warning;

@@ -30,6 +30,14 @@ struct survey_replica {
 	struct lsn tail;
 };
 
+#define PROPOSED_STORES_MAX 256u
+
+/* One entry for each replica of the groups that are proposed but have no view yet. */
+struct proposed_stores {
+	uint32_t count;
+	struct uuid stores[PROPOSED_STORES_MAX];
+};
+
 #define REQUEST_AGAIN_MS 80u /* R8 */
 
 /* branch.c */
@@ -132,7 +140,10 @@ struct group *route_group(struct conductor *c, const struct link_msg *m, const s
 void routes_progress(struct conductor *c);
 void routes_told(struct conductor *c, const struct link_msg *m);
 /* The store of `site` for a new replica: that of `near` (may be NULL), or the emptiest.  Nil: unknown. */
-struct uuid route_choose_store(struct conductor *c, uint32_t site, const struct group *near);
+struct uuid route_choose_store(struct conductor *c, uint32_t site, const struct group *near,
+			       const struct proposed_stores *proposed /* may be NULL */);
+/* Either site has just started, and some stores of `site` have not reported their space yet. */
+bool route_awaits_offers(struct conductor *c, uint32_t site);
 
 /* session.c: R11 */
 void session_progress(struct conductor *c);

@@ -16,7 +16,8 @@
 #include "engine/store/admission.h"
 
 #define FULL_ROUND_NS SEC_NS
-#define WITHDRAWN UINT64_MAX /* in place of an incarnation */
+#define OFFERS_NS (3 * SEC_NS) /* after a start, for all shards of a peer to connect */
+#define WITHDRAWN UINT64_MAX   /* in place of an incarnation */
 
 enum { ANSWER, QUESTION }; /* link_group.role */
 
@@ -132,6 +133,9 @@ void routes_told(struct conductor *c, const struct link_msg *m)
 		return;
 	p->offered_bytes = m->room.free;
 	p->group_count = (uint32_t)m->room.used;
+	p->offer_session = m->session;
+	if (m->room.reserve <= SHARDS_MAX)
+		conductor_peer(c, m->site)->shard_count = (uint32_t)m->room.reserve;
 	repl_set_shards(c->repl, m->site, (uint32_t)m->room.reserve);
 	message_begin(c, answer);
 	for (const struct link_group *lg = m->groups; lg < m->groups + m->group_count; lg++) {
@@ -149,26 +153,74 @@ void routes_told(struct conductor *c, const struct link_msg *m)
 		(void)link_reply(c, m, answer);
 }
 
-struct uuid route_choose_store(struct conductor *c, uint32_t site, const struct group *near)
+bool route_awaits_offers(struct conductor *c, uint32_t site)
 {
 	const struct peer_site *s = conductor_peer(c, site);
-	uint32_t link = repl_link(site, SHARD_NONE);
-	struct repl_peer_status ps;
+
+	if (s == NULL || clock_now(c->env->clock).v >= s->nowhere.lost_at.v + OFFERS_NS)
+		return false;
+	if (!peer_is_sharded(s)) /* until it connects, assume that it is set up like this site */
+		return s->features == 0 && c->o.map != NULL;
+	for (const struct conductor_peer *p = s->links; p < s->links + s->shard_count; p++)
+		if (!p->up || p->offer_session != p->session)
+			return true;
+	return s->shard_count == 0;
+}
+
+/* A shard's own count lags behind the views that name its store. */
+static uint32_t groups_at(const struct conductor *c, const struct conductor_peer *p,
+			  const struct uuid *store)
+{
+	const struct vg_view *v;
+	uint32_t named = 0;
+
+	for (uint32_t i = 0; (v = authority_view_at(c->site.authority, i)) != NULL; i++) {
+		int x = vg_site_index(v, p->site);
+
+		named += x >= 0 && uuid_equal(&v->site[x].replica, store);
+	}
+	return named > p->group_count ? named : p->group_count;
+}
+
+static uint32_t emptiest_link(const struct conductor *c, const struct peer_site *s,
+			      const struct proposed_stores *proposed)
+{
+	uint32_t link = repl_link(s->site, SHARD_NONE);
 	uint64_t most = 0;
 
-	if (s == NULL || c->repl == NULL)
-		return (struct uuid){{0}};
 	for (const struct conductor_peer *p = s->links; p < s->links + s->link_count; p++) {
-		uint64_t space = shard_space_per_group(p->offered_bytes, p->group_count);
+		struct repl_peer_status ps;
+		uint32_t count;
+		uint64_t space;
 
-		if (p->up && !p->gone && space > most) {
+		if (!p->up || p->gone || repl_peer_status(c->repl, p->link, &ps) < 0)
+			continue;
+		count = groups_at(c, p, &ps.store);
+		for (uint32_t i = 0; proposed != NULL && i < proposed->count; i++)
+			count += uuid_equal(&proposed->stores[i], &ps.store);
+		space = shard_space_per_group(p->offered_bytes, count);
+		if (space > most) {
 			most = space;
 			link = p->link;
 		}
 	}
+	return link;
+}
+
+struct uuid route_choose_store(struct conductor *c, uint32_t site, const struct group *near,
+			       const struct proposed_stores *proposed)
+{
+	const struct peer_site *s = conductor_peer(c, site);
+	struct repl_peer_status ps;
+	uint32_t link;
+
+	if (s == NULL || c->repl == NULL)
+		return (struct uuid){{0}};
 	if (!peer_is_sharded(s))
 		link = site;
 	else if (near != NULL && group_peer(near, site)->up)
 		link = group_link(near, site);
+	else
+		link = emptiest_link(c, s, proposed);
 	return repl_peer_status(c->repl, link, &ps) == 0 ? ps.store : (struct uuid){{0}};
 }

@@ -294,6 +294,8 @@ static int request_group_create(struct conductor_request *r)
 	rc = s->phase == REQ_NEW ? room_check_new_group(r) : 0;
 	if (rc == 0)
 		rc = request_older(r, &cmd);
+	if (rc == 0 && s->phase == REQ_NEW)
+		rc = request_settle_stores(r, &cmd);
 	if (rc < 0)
 		return rc;
 	if (now >= s->again.v) {

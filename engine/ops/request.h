@@ -7,6 +7,8 @@
 #include "engine/store/snapshot.h"
 #include "proto/record_extension.h"
 
+#define CREATE_SITES_MAX 3u /* primary, sync and async */
+
 enum request_phase { REQ_NEW, REQ_ASKED, REQ_WRITTEN };
 
 struct request_state {
@@ -19,6 +21,7 @@ struct request_state {
 	bool forced;	/* request_force.c has begun */
 	bool alone;	/* what is here goes, the group stays (orphan.c) */
 	uint64_t pass;	/* of the scrub that answers it */
+	struct uuid stores[CREATE_SITES_MAX]; /* that were first proposed for a new group */
 	/* request_snap.c */
 	struct uuid snapshot;
 	struct snapshot *held;
@@ -61,6 +64,8 @@ MUST_CHECK int request_failover(struct conductor_request *r);
 /* request_site.c: the sites of a group.  The cmd's sites as the request wants them; 0 or the refusal. */
 MUST_CHECK int request_create_sites(struct conductor_request *r, struct vg_cmd *cmd);
 MUST_CHECK int request_set_sites(struct conductor_request *r, struct group *g, struct vg_cmd *cmd);
+/* Before a new group is first proposed: 0, or -ERR_AGAIN while better stores may appear. */
+MUST_CHECK int request_settle_stores(struct conductor_request *r, const struct vg_cmd *cmd);
 bool request_same_sites(const struct vg_view *v, const struct vg_cmd *cmd);
 MUST_CHECK int request_pause(struct conductor_request *r);
 

@@ -14,6 +14,8 @@
 #include "engine/base/err.h"
 #include "engine/ops/request.h"
 
+#define COMMIT_RESERVE_NS (2 * SEC_NS) /* of a deadline, not spent waiting for stores */
+
 static int site_known(struct conductor_request *r, const char *name, uint32_t *ret_id)
 {
 	*ret_id = name[0] != '\0' ? request_site_named(r->c, name) : 0;
@@ -35,21 +37,53 @@ static int site_may_sync(struct conductor_request *r, uint32_t id)
 	return 0;
 }
 
+static void proposed_by_others(const struct conductor_request *r, struct proposed_stores *ret)
+{
+	ret->count = 0;
+	LIST_FOR_EACH(n, &r->c->requests) {
+		struct conductor_request *other = container_of(n, struct conductor_request, link);
+		const struct request_state *s = request_state(other);
+
+		if (other == r || other->kind != REQUEST_GROUP_CREATE || s->phase != REQ_ASKED ||
+		    authority_view(r->c->site.authority, &s->uuid) != NULL)
+			continue;
+		for (uint32_t i = 0; i < CREATE_SITES_MAX && ret->count < PROPOSED_STORES_MAX; i++)
+			ret->stores[ret->count++] = s->stores[i];
+	}
+}
+
+int request_settle_stores(struct conductor_request *r, const struct vg_cmd *cmd)
+{
+	struct request_state *s = request_state(r);
+	bool has_time = clock_now(r->c->env->clock).v + COMMIT_RESERVE_NS < s->deadline.v;
+
+	assert(cmd->site_count <= CREATE_SITES_MAX);
+	for (uint32_t i = 0; i < cmd->site_count; i++) {
+		if (has_time && route_awaits_offers(r->c, cmd->sites[i].id))
+			return -ERR_AGAIN;
+		s->stores[i] = cmd->sites[i].replica;
+	}
+	return 0;
+}
+
 static void site_fill(struct conductor_request *r, struct vg_site *s, uint32_t id,
 		      enum vg_site_mode mode)
 {
 	struct conductor *c = r->c;
 	/* A site that is added may have been seeded with a copy of the group. */
 	const char *near = r->kind == REQUEST_GROUP_CREATE ? r->group.near : r->group.name;
+	struct proposed_stores proposed;
 
+	proposed_by_others(r, &proposed);
 	memset(s, 0, sizeof(*s));
 	s->id = id;
 	s->mode = (uint8_t)mode;
 	s->replica =
 		id == c->o.site
 			? c->store_uuid
-			: route_choose_store(
-				  c, id, conductor_group_named(c, near, (uint32_t)strlen(near)));
+			: route_choose_store(c, id,
+					     conductor_group_named(c, near, (uint32_t)strlen(near)),
+					     &proposed);
 }
 
 int request_create_sites(struct conductor_request *r, struct vg_cmd *cmd)

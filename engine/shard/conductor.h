@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/shard/conductor.h: all groups of this site: life, roles, and what the desk (admin) asks.
+ * engine/shard/conductor.h: starting and stopping the groups of one store.  Commands are in engine/ops.
  */
 #ifndef TS_VOLUME_CONDUCTOR_H
 #define TS_VOLUME_CONDUCTOR_H

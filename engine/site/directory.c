@@ -41,7 +41,8 @@ static bool describe(struct shard_directory *d, uint32_t shard, struct shard_sum
 				      .group_count = placement_count(s),
 				      .unreachable_by_peer =
 					      shard != 0 && set_of(d)->shards[0].has_older_peer,
-				      .shadowed = s->shadowed};
+				      .shadowed = s->shadowed,
+				      .shadowed_names = s->shadowed_names};
 	if (s->stalled) {
 		ret->problem = "its thread is not responding";
 	} else if (s->phase < SHARD_RUNNING) {
@@ -99,10 +100,17 @@ static int find(struct shard_directory *d, const struct uuid *group, const char 
 	return -ERR_NOT_FOUND;
 }
 
-static int choose(struct shard_directory *d)
+static bool is_registered(struct shard_directory *d, const char *group)
 {
-	const struct shard *s = placement_choose(set_of(d));
+	return authority_view_by_name(set_of(d)->authority, group) != NULL;
+}
 
+static int choose(struct shard_directory *d, const uint32_t *creating)
+{
+	const struct shard *s;
+
+	placement_update(set_of(d));
+	s = placement_choose(set_of(d), creating);
 	if (s == NULL)
 		s = shard_set_first(set_of(d));
 	return s != NULL ? (int)s->number : -ERR_SUSPENDED;
@@ -140,6 +148,7 @@ void directory_init(struct shard_set *set)
 						  .describe = describe,
 						  .call = call,
 						  .find = find,
+						  .is_registered = is_registered,
 						  .choose = choose,
 						  .stranded = stranded};
 }

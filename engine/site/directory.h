@@ -32,6 +32,7 @@ struct shard_summary {
 	bool unreachable_by_peer; /* a peer's version replicates with the first store only */
 	uint32_t group_count;
 	uint32_t shadowed; /* replicas that are ignored because another store has their group */
+	const char *shadowed_names; /* the first few, separated by commas */
 };
 
 typedef void shard_function(struct shard_view *v, void *arg);
@@ -48,8 +49,9 @@ struct shard_directory {
  * its store is unavailable.
  */
 	int (*find)(struct shard_directory *d, const struct uuid *group, const char *name);
-	/* The shard for a new group, or -ERR_SUSPENDED. */
-	int (*choose)(struct shard_directory *d);
+	bool (*is_registered)(struct shard_directory *d, const char *group); /* it has a view */
+	/* The shard for a new group, or -ERR_SUSPENDED.  `creating` (may be NULL): groups under way, by shard. */
+	int (*choose)(struct shard_directory *d, const uint32_t *creating);
 	/* The groups whose store is unavailable, from *cursor = 0; false at the end. */
 	bool (*stranded)(struct shard_directory *d, uint32_t *cursor, struct group_status *ret);
 };

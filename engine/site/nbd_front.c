@@ -55,7 +55,7 @@ static int shard_of_export(struct shard_set *set, const char *name, uint32_t byt
 		snprintf(group, sizeof(group), "%.*s", (int)(slash - name), name);
 	shard = slash != NULL ? set->directory.find(&set->directory, NULL, group)
 			      : shard_with_volumes(set);
-	return shard == -ERR_NOT_FOUND ? set->directory.choose(&set->directory)
+	return shard == -ERR_NOT_FOUND ? set->directory.choose(&set->directory, NULL)
 				       : shard; /* any can refuse it */
 }
 

@@ -9,6 +9,7 @@
  * a configured store has not been read, because the replica may be there.
  */
 #include <stdio.h>
+#include <string.h>
 
 #include "engine/site/shard_state.h"
 
@@ -18,6 +19,16 @@ static bool is_later(const struct shard_map_entry *a, const struct shard_map_ent
 	if (a->epoch != b->epoch)
 		return a->epoch > b->epoch;
 	return a->tail != b->tail ? a->tail > b->tail : a->floor_cfg > b->floor_cfg;
+}
+
+static void note_second_copy(struct shard *s, const char *name)
+{
+	size_t at = s->shadowed != 0 ? strlen(s->shadowed_names) : 0;
+
+	if (s->shadowed <= SHADOWED_NAMES_MAX)
+		snprintf(s->shadowed_names + at, sizeof(s->shadowed_names) - at, "%s%s",
+			 at != 0 ? ", " : "", s->shadowed < SHADOWED_NAMES_MAX ? name : "...");
+	s->shadowed++;
 }
 
 static void claim(struct shard *s, struct store *store, const struct uuid *group)
@@ -41,7 +52,7 @@ static void claim(struct shard *s, struct store *store, const struct uuid *group
 	if (e == NULL)
 		shard_map_put(&set->map, &own);
 	else if (e->shard != s->number)
-		s->shadowed++;
+		note_second_copy(s, r != NULL ? st.name : "an import");
 }
 
 void placement_claim(struct shard *s, struct store *store)
@@ -134,13 +145,14 @@ uint32_t placement_count(const struct shard *s)
 	return count;
 }
 
-struct shard *placement_choose(struct shard_set *set)
+struct shard *placement_choose(struct shard_set *set, const uint32_t *creating)
 {
 	struct shard *best = NULL;
 	uint64_t most = 0;
 
 	for (struct shard *s = set->shards; s < set->shards + set->map.shard_count; s++) {
-		uint64_t space = shard_space_per_group(s->writable_bytes, placement_count(s));
+		uint32_t count = placement_count(s) + (creating != NULL ? creating[s->number] : 0);
+		uint64_t space = shard_space_per_group(s->writable_bytes, count);
 
 		if (!shard_answers(s) || s->failed)
 			continue;
@@ -165,7 +177,7 @@ static uint32_t place(struct shard_set *set, const struct vg_view *v)
 	/* If the view names no store, an empty one would look like a stale copy until the peer drops it. */
 	if (uuid_is_nil(&self->replica) && self->joined != 0 && vg_in_isr(v, self->id))
 		return SHARD_NONE;
-	emptiest = placement_choose(set);
+	emptiest = placement_choose(set, NULL);
 	return emptiest != NULL ? emptiest->number : SHARD_NONE;
 }
 

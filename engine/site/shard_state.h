@@ -10,6 +10,7 @@
 #include "engine/site/shard_set.h"
 #include "engine/state/shard_map.h"
 
+#define SHADOWED_NAMES_MAX 4u
 #define SITE_ALLOW_BYTES (64u * ALLOW_ENTRY_BYTES)
 
 enum shard_phase {
@@ -53,6 +54,7 @@ struct shard {
 	bool failed, has_older_peer;
 	uint64_t writable_bytes, replicas_seen, event_seen, sites_seen;
 	uint32_t shadowed;
+	char shadowed_names[(SHADOWED_NAMES_MAX + 1) * (NAME_BYTES_MAX + 2)];
 	struct authority_mirror mirror;
 	struct shard_local local;
 };
@@ -112,7 +114,8 @@ void placement_claim(struct shard *s, struct store *store);
 void placement_release(struct shard *s);
 void placement_forget(struct shard *s);
 void placement_update(struct shard_set *set);
-struct shard *placement_choose(struct shard_set *set); /* NULL: no store is usable */
+struct shard *placement_choose(struct shard_set *set,
+			       const uint32_t *creating); /* NULL: no store is usable */
 uint32_t placement_count(const struct shard *s);
 
 /* directory.c, nbd_front.c */

@@ -27,12 +27,14 @@ struct conductor_peer {
 	struct peer_space space;
 	uint64_t offered_bytes; /* for new groups */
 	uint32_t group_count;
+	uint64_t offer_session; /* in which those two were reported */
 };
 
 struct peer_site {
 	uint32_t site;
-	uint64_t features;   /* of the last session with any of its shards; 0: none yet */
-	uint32_t link_count; /* those beyond were never connected */
+	uint64_t features;    /* of the last session with any of its shards; 0: none yet */
+	uint32_t link_count;  /* those beyond were never connected */
+	uint32_t shard_count; /* as reported; 0: not yet */
 	struct conductor_peer links[SHARDS_MAX];
 	struct conductor_peer nowhere; /* for groups whose shard is not known; never up */
 };

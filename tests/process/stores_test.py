@@ -10,6 +10,7 @@ import shutil
 import signal
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 from cases import Sites, main
 from cluster import BACK_SOON, wait_for
@@ -65,6 +66,11 @@ class Stores(Sites):
         wait_for(f"the stores of {site} are {states}", 60,
                  lambda: {os.path.basename(s["path"]): s["state"] for s in self.wait_admin(site)["stores"]} == states)
 
+    def explains_outage(self, name, cause):
+        doc = str(self.ctl("east", "explain", name))
+        expect("explain names the store, the cause and the remedy",
+               all(text in doc for text in (self.path("east", name), cause, "reload")), doc)
+
     def configure(self, site, names):
         self.stores[site] = list(names)
         self._write_config(site)
@@ -106,8 +112,35 @@ def groups_spread_and_commands_reach_them():
         c.refuses("east", "no store /nowhere", "group", "create", "x", "--store", "/nowhere")
         c.ctl("east", "store", "grow", "--store", c.path("east", "b"), "--size", "+16MiB")
         expect("one store grew", [s["size"] >> 20 for s in c.status("east")["stores"]] == [64, 80])
+        relative = os.path.relpath(c.path("east", "b"))
+        c.ctl("east", "store", "grow", "--store", relative, "--size", "+16MiB")
+        expect("a relative path is resolved", [s["size"] >> 20 for s in c.status("east")["stores"]] == [64, 96])
+        c.refuses("east", "no store nowhere", "group", "create", "x", "--store", "nowhere")
+        c.add_group("relative", "--store", os.path.relpath(c.path("east", "a")))
+        expect("also for a new group", c.placement("east")["relative"] == "a")
         c.serve_at("west")
         wait_for("scrub covers every store", 60, lambda: c.ctl("west", "scrub")["bytes"] >= 7 * (256 << 10))
+
+
+def a_burst_of_groups_is_spread():
+    with Stores(west="abc", timers=PATIENT) as c:
+        def create(n):
+            wait_for(f"g{n}", 60, lambda: c.run("east", "group", "create", f"g{n}", "--sync", "west")[0] == 0)
+
+        def counts(site, total):
+            wait_for(f"{site} has all groups", 60, lambda: sum(map(bool, c.placement(site).values())) == total)
+            return [s["groups"] for s in c.wait_admin(site)["stores"]]
+
+        c.wait_stores("west", a="ok", b="ok", c="ok")
+        for n in range(6):
+            create(n)
+        spread = [counts(site, 6) for site in c.sites]
+        expect("one after the other, right after the start", spread == [[3, 3], [2, 2, 2]], spread)
+        with ThreadPoolExecutor(6) as pool:
+            list(pool.map(create, range(6, 12)))
+        east, west = (counts(site, 12) for site in c.sites)
+        # The two shards of east do not see each other's proposals.
+        expect("all at once", east == [6, 6] and max(west) <= 5, (east, west))
 
 
 def an_incremental_import_finds_its_base():
@@ -175,6 +208,7 @@ def the_later_of_two_copies_wins():
         os.rename(path + "-away", path)
         restart_east("ab")
         expect("the current copy is used", c.placement("east")["g"] == "b", c.placement("east"))
+        wait_for("the warning names the group", 60, lambda: "another store serves (g)" in str(c.status("east")))
         c.serve_at("east")
 
 
@@ -193,6 +227,7 @@ def a_store_is_missing_then_stale():
         c.write("a")
         expect("its group is failed, not moved", c.group("east", "a")["state"] == "failed")
         c.refuses("east", "store is unavailable", "snapshot", "list", "a")
+        c.explains_outage("a", "unavailable")
         c.refuses("east", "cannot include store", "scrub")
         c.add_group("new")
         os.rename(path + "-away", path)
@@ -236,6 +271,7 @@ def a_failed_store_takes_only_its_groups():
         expect("its group failed over", c.group("west", "a")["role"] == "primary")
         expect("the other did not", c.group("east", "b")["epoch"] == before["epoch"])
         expect("the failure is reported", c.metric("east", "twinshore_store_failed") == 1)
+        c.explains_outage("a", "a write or flush has failed")
         c.refuses("east", "out of service", "group", "create", "x", "--store", path)
         c.configure("east", "b")
         c.serve_at("east")
@@ -247,4 +283,4 @@ def a_failed_store_takes_only_its_groups():
 if __name__ == "__main__":
     sys.exit(main(groups_spread_and_commands_reach_them, a_site_grows_from_one_store, a_store_is_missing_then_stale,
                   a_failed_store_takes_only_its_groups, an_incremental_import_finds_its_base,
-                  the_later_of_two_copies_wins))
+                  the_later_of_two_copies_wins, a_burst_of_groups_is_spread))
