@@ -9,6 +9,7 @@
 #include "engine/base/memory.h"
 
 #include <stdlib.h>
+#include <sys/auxv.h>
 #include <sys/mman.h>
 
 #include "engine/base/types.h"
@@ -30,4 +31,22 @@ void *memory_alloc_huge(size_t bytes)
 	if (bytes >= HUGE_PAGE_BYTES)
 		memory_advise_huge(base, bytes);
 	return base;
+}
+
+static void advise_whole_pages(void *base, size_t bytes, int advice)
+{
+	size_t page = getauxval(AT_PAGESZ), skip = -(uintptr_t)base % page;
+
+	if (bytes >= skip + page)
+		(void)madvise((char *)base + skip, (bytes - skip) / page * page, advice);
+}
+
+void memory_advise_small(void *base, size_t bytes)
+{
+	advise_whole_pages(base, bytes, MADV_NOHUGEPAGE);
+}
+
+void memory_release(void *base, size_t bytes)
+{
+	advise_whole_pages(base, bytes, MADV_DONTNEED);
 }

@@ -14,4 +14,9 @@ void *memory_alloc_huge(size_t bytes);
 /* Prefer huge pages for a range that has not been touched yet. */
 void memory_advise_huge(void *base, size_t bytes);
 
+/* Keep the kernel from refilling released pages of this range to form huge pages. */
+void memory_advise_small(void *base, size_t bytes);
+/* Return the whole pages within a range to the kernel.  Their content is lost. */
+void memory_release(void *base, size_t bytes);
+
 #endif

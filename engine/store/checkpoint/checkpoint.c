@@ -453,7 +453,7 @@ static int step_steal(struct checkpoint *cp)
 
 	if (rc != 0)
 		return rc;
-	if (cp->level < MAP_DEPTH_MAX && cache_dirty_slots(c) > c->page_count / 4) {
+	if (cp->level < MAP_DEPTH_MAX && cache_dirty_slots(c) > c->usable_count / 4) {
 		cp->level++;
 		return 0;
 	}

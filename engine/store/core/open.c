@@ -183,6 +183,7 @@ static void opening_end(struct store_opening *o, int rc)
 	if (rc == 0) {
 		s->ready = true;
 		usage_refresh(s);
+		budget_enforce(s);
 		fold_kick(&s->fold_queue);
 		past_kick(s->past);
 	} else {

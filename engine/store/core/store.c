@@ -8,7 +8,7 @@
  *              ST3 A tree of a replica that leaves is a ghost in the same step.
  * States.      created -> ready (open.c) -> failed | closing -> gone.
  * Ownership.   Owns superblocks, space, cache, worker and replicas.
- * Limits.      memory_bytes: 1/8 for indexes, 3/4 for map pages and the write cache, the rest for tables and buffers.
+ * Limits.      memory_bytes: see state/budget.c.
  */
 #include "engine/store/store.h"
 
@@ -40,9 +40,7 @@
 #include "engine/store/state/replica_state.h"
 
 #define MEMORY_DEFAULT (256ull << 20)
-#define MEMORY_MIN (8ull << 20)
 #define INDEX_ENTRY_BYTES 56u /* entry and its share of the buckets */
-#define DATA_PER_MAP_BYTE 512u
 
 static void failed_from_supers(void *ctx, int rc, const char *what);
 
@@ -125,7 +123,6 @@ int store_create_parts(struct store *s)
 {
 	const struct disk_super *super = supers_content(s->supers);
 	struct map_cache_opts co = {.env = s->env, .disk = s->disk, .mutant = s->opts.mutant};
-	uint64_t memory, maps;
 	int rc;
 
 	memcpy(s->uuid.b, super->store, sizeof(s->uuid.b));
@@ -140,22 +137,17 @@ int store_create_parts(struct store *s)
 	space_set_share(s->space, s->opts.journal_percent != 0 ? s->opts.journal_percent
 							       : super->journal_percent);
 	space_cap_share(s->space, s->opts.journal_bytes_max);
-	memory = space_memory_bytes(s->space);
-	memory = s->opts.memory_bytes > memory + MEMORY_MIN ? s->opts.memory_bytes - memory
-							    : MEMORY_MIN;
-	s->index_max = (uint32_t)(memory / 8 / INDEX_ENTRY_BYTES);
+	budget_divide(s, super_disk_bytes(super));
+	s->index_max = (uint32_t)(s->budget.index_bytes / INDEX_ENTRY_BYTES);
 	co.page_suspect = store_page_suspect;
 	co.page_lost = repair_page_lost;
 	co.space = s->space;
 	co.store = s->uuid;
 	co.disk_bytes = super_disk_bytes(super);
-	/* The write cache gets the memory that the maps of a small store cannot use. */
-	maps = min_u64(memory / 2, memory / 4 + MEMORY_MIN / 4 + co.disk_bytes / DATA_PER_MAP_BYTE);
-	/* The counts of blocks that snapshots share take up to a byte per block. */
-	co.memory_bytes = maps - min_u64(memory / 4, co.disk_bytes / BLOCK_BYTES);
+	co.memory_bytes = s->budget.map_bytes;
 	rc = map_cache_open(&co, &s->cache);
 	if (rc == 0)
-		rc = write_cache_open(memory / 4 * 3 - maps, &s->write_cache);
+		rc = write_cache_open(s->budget.write_bytes, &s->write_cache);
 	if (rc == 0)
 		rc = record_pool_open(store_records_max(s), &s->records);
 	if (rc == 0)

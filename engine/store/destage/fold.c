@@ -268,6 +268,7 @@ static void fold_step(struct op *op)
 				waits_fire_all(&f->checkpoint_now, f->checkpoint_done.rc);
 				waits_check(f);
 				usage_refresh(f->s);
+				budget_enforce(f->s);
 			}
 			phase_set(f, f->after);
 			break;
@@ -284,7 +285,7 @@ static void fold_step(struct op *op)
 
 static bool too_dirty(const struct fold *f)
 {
-	return cache_dirty_slots(f->s->cache) > f->s->cache->page_count / 2;
+	return cache_dirty_slots(f->s->cache) > f->s->cache->usable_count / 2;
 }
 
 static void start_checkpoint(struct fold *f)
@@ -602,6 +603,7 @@ static int batch_step(struct fold *f)
 	if ((f->op.waits & BIT_BATCH) != 0)
 		return 1; /* wait: the batch */
 	usage_refresh(f->s);
+	budget_enforce(f->s);
 	if (f->batch_done.rc < 0) {
 		if (f->batch_done.rc == -ERR_IO)
 			store_fail(f->s, -ERR_IO, "destage write");

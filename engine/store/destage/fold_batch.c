@@ -258,7 +258,7 @@ static int gather(struct fold_batch *b)
 	uint32_t leaves = b->leaf_count + LEAVES_PER_STEP, blocks = b->block_count + BLOCKS_PER_STEP;
 
 	for (uint32_t i = 0; i < SKIPS_PER_STEP && b->leaf_count < leaves && b->block_count < blocks; i++)
-		if (b->leaf_count == BATCH_LEAVES || b->slots > b->s->cache->page_count / 3 ||
+		if (b->leaf_count == BATCH_LEAVES || b->slots > b->s->cache->usable_count / 3 ||
 		    b->at == b->item_count || !gather_leaf(b))
 			return 0;
 	return breathe(b);

@@ -23,8 +23,8 @@
 
 struct slot {
 	struct list_link age;
-	struct slot *next; /* in its bucket, or in the free list */
-	const struct write_cache_user *user;
+	struct slot *next;	       /* in its bucket, or in the free list */
+	struct write_cache_user *user; /* NULL: free */
 	uint64_t key, off;
 	struct lsn lsn;
 };
@@ -33,21 +33,28 @@ struct write_cache {
 	uint8_t *data;
 	struct slot *slots, *free;
 	struct slot **buckets;
-	uint32_t capacity, target, count;
+	uint32_t capacity, target, count, bucket_count;
 	uint32_t touched; /* slots from here on have never been used */
 	uint32_t users;	  /* that hold blocks */
 };
 
+#define SLOT_BYTES (BLOCK_BYTES + sizeof(struct slot) + sizeof(struct slot *))
+
+uint64_t write_cache_bytes_max(void)
+{
+	return BLOCKS_MAX * SLOT_BYTES;
+}
+
 int write_cache_open(uint64_t bytes, struct write_cache **ret)
 {
 	struct write_cache *c = calloc(1, sizeof(*c));
-	uint64_t blocks = bytes / (BLOCK_BYTES + sizeof(struct slot) + sizeof(struct slot *));
+	uint64_t blocks = bytes / SLOT_BYTES;
 
 	if (c == NULL)
 		return -ERR_NOMEM;
 	assert(blocks > 0);
 	c->capacity = (uint32_t)min_u64(blocks, BLOCKS_MAX);
-	c->target = c->capacity;
+	c->target = c->bucket_count = c->capacity;
 	c->data = memory_alloc_huge((size_t)c->capacity * BLOCK_BYTES);
 	c->slots = calloc(c->capacity, sizeof(*c->slots));
 	c->buckets = calloc(c->capacity, sizeof(struct slot *));
@@ -92,7 +99,7 @@ static struct slot **bucket_of(const struct write_cache_user *user, uint64_t key
 {
 	uint64_t hash = (key + (uintptr_t)user) * 0x9e3779b97f4a7c15ull >> 32;
 
-	return &user->cache->buckets[hash * user->cache->capacity >> 32];
+	return &user->cache->buckets[hash * user->cache->bucket_count >> 32];
 }
 
 static uint8_t *data_of(const struct write_cache *c, const struct slot *slot)
@@ -109,10 +116,43 @@ static void release(struct write_cache_user *user, struct slot *slot)
 		link = &(*link)->next;
 	*link = slot->next;
 	list_remove(&slot->age);
+	slot->user = NULL;
 	slot->next = c->free;
 	c->free = slot;
 	c->count--;
 	c->users -= --user->count == 0;
+}
+
+uint32_t write_cache_capacity(const struct write_cache *cache)
+{
+	return cache->capacity;
+}
+
+void write_cache_shrink(struct write_cache *cache, uint32_t blocks)
+{
+	uint8_t *end;
+	size_t bytes;
+
+	if (blocks >= cache->capacity)
+		return;
+	for (; cache->touched > blocks; cache->touched--) {
+		struct slot *slot = &cache->slots[cache->touched - 1];
+
+		if (slot->user != NULL)
+			release(slot->user, slot);
+	}
+	for (struct slot **link = &cache->free; *link != NULL;) {
+		if (*link >= cache->slots + blocks)
+			*link = (*link)->next;
+		else
+			link = &(*link)->next;
+	}
+	end = data_of(cache, cache->slots + blocks);
+	bytes = (size_t)(cache->capacity - blocks) * BLOCK_BYTES;
+	memory_advise_small(end, bytes);
+	memory_release(end, bytes);
+	cache->capacity = blocks;
+	cache->target = (uint32_t)min_u64(cache->target, blocks);
 }
 
 void write_cache_put(struct write_cache_user *user, const struct index_item *item, const void *data)

@@ -16,9 +16,13 @@ struct write_cache_user {
 	struct lsn destaging; /* blocks below this LSN are needed even if they are overwritten */
 };
 
+uint64_t write_cache_bytes_max(void); /* more would stay unused */
 /* Uses at most `bytes`, which become resident as they are needed.  -ERR_NOMEM. */
 MUST_CHECK int write_cache_open(uint64_t bytes, struct write_cache **ret);
 void write_cache_close(struct write_cache **cache);
+uint32_t write_cache_capacity(const struct write_cache *cache); /* in blocks */
+/* Reduce the capacity, dropping the copies that lie beyond it. */
+void write_cache_shrink(struct write_cache *cache, uint32_t blocks);
 /* Report pressure as if the cache were no larger than this. */
 void write_cache_set_target(struct write_cache *cache, uint64_t bytes);
 void write_cache_join(struct write_cache *cache, struct write_cache_user *user);

@@ -22,6 +22,7 @@
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/memory.h"
 #include "engine/store/map/map_edit.h"
 
 #define PAGES_MIN 256u
@@ -58,7 +59,7 @@ int map_cache_open(const struct map_cache_opts *opts, struct map_cache **ret_cac
 	count = count > 1u << 26 ? 1u << 26 : count;
 	c->opts = *opts;
 	c->seq = 1;
-	c->page_count = (uint32_t)count;
+	c->page_count = c->usable_count = (uint32_t)count;
 	c->hash_size = 1;
 	while (c->hash_size < c->page_count)
 		c->hash_size *= 2;
@@ -125,7 +126,7 @@ uint32_t cache_dirty_slots(const struct map_cache *c)
 	       (c->address_count < c->dirty_count ? c->address_count : c->dirty_count);
 }
 
-struct cpage *cache_slot_take(struct map_cache *c)
+static struct cpage *slot_evict(struct map_cache *c)
 {
 	struct cpage *p;
 
@@ -135,8 +136,29 @@ struct cpage *cache_slot_take(struct map_cache *c)
 		return NULL;
 	p = container_of(list_first(&c->free), struct cpage, link);
 	cpage_unlist(p);
-	memset(p->image, 0, PAGE_BYTES);
 	return p;
+}
+
+struct cpage *cache_slot_take(struct map_cache *c)
+{
+	struct cpage *p = slot_evict(c);
+
+	if (p != NULL)
+		memset(p->image, 0, PAGE_BYTES);
+	return p;
+}
+
+void map_cache_shrink(struct map_cache *c, uint32_t count)
+{
+	while (c->usable_count > count && c->usable_count / 2 > cache_dirty_slots(c)) {
+		struct cpage *p = slot_evict(c);
+
+		if (p == NULL)
+			return;
+		if (c->usable_count-- == c->page_count)
+			memory_advise_small(c->arena, (size_t)c->page_count * PAGE_BYTES);
+		memory_release(p->image, PAGE_BYTES);
+	}
 }
 
 void cache_slot_give(struct map_cache *c, struct cpage *p)

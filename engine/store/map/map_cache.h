@@ -69,6 +69,7 @@ struct map_cache {
 	struct leaf *pages;
 	uint8_t *arena;
 	uint32_t page_count, dirty_count, address_count;
+	uint32_t usable_count; /* page_count, less the slots that map_cache_shrink has retired */
 	struct cpage **hash;
 	uint32_t hash_size; /* power of two */
 	bool closing;	    /* all maps go; nothing is asserted about pins any more */
@@ -123,6 +124,8 @@ static inline struct disk_addresses *cpage_addresses(const struct cpage *p)
 
 MUST_CHECK int map_cache_open(const struct map_cache_opts *opts, struct map_cache **ret_cache);
 void map_cache_close(struct map_cache **c, bool abandoned);
+/* Retire clean slots until `count` remain, but keep twice the dirty ones.  Not during a destage batch. */
+void map_cache_shrink(struct map_cache *c, uint32_t count);
 
 /* A page in memory (maybe still loading), or NULL. */
 struct cpage *cache_find(const struct map_cache *c, const struct map *m, uint32_t level,

@@ -342,7 +342,7 @@ static void change_end(struct replica_import *im)
 	struct store *s = private_of(im)->s;
 
 	s->imports--;
-	if (cache_dirty_slots(s->cache) > s->cache->page_count / 2)
+	if (cache_dirty_slots(s->cache) > s->cache->usable_count / 2)
 		store_kick(s);
 	if (s->imports == 0 && s->capturing)
 		checkpoint_wake(&s->progress);

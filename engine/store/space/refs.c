@@ -17,6 +17,7 @@
 
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
+#include "engine/store/space/run_array.h"
 
 #define UNITS REFS_PER_SLOT
 #define DROP_WORDS (REFS_PER_SLOT / 64)
@@ -29,8 +30,10 @@ struct refs_slot {
 	uint32_t next; /* in its hash chain */
 	uint32_t used; /* units with a count */
 	uint64_t dropped[DROP_WORDS];
-	uint16_t counts[UNITS];
+	struct run_array counts;
 };
+
+_Static_assert(UNITS == RUN_ARRAY_COUNT, "one array per slot");
 
 static uint32_t head_of(const struct refs *t, uint32_t segment, uint32_t first)
 {
@@ -46,6 +49,9 @@ void refs_init(struct refs *t)
 
 void refs_fini(struct refs *t)
 {
+	for (uint32_t i = 0; i < t->slot_count; i++)
+		if (t->slots[i].segment != NOT_ANY)
+			run_array_clear(&t->slots[i].counts, &t->heap_bytes);
 	free(t->slots);
 	free(t->dirty);
 	free(t->heads);
@@ -54,7 +60,8 @@ void refs_fini(struct refs *t)
 
 uint64_t refs_memory_bytes(const struct refs *t)
 {
-	return t->slot_max * sizeof(struct refs_slot) + t->head_count * sizeof(uint32_t);
+	return t->slot_max * sizeof(struct refs_slot) + t->head_count * sizeof(uint32_t) +
+	       t->heap_bytes;
 }
 
 static struct refs_slot *slot_find(const struct refs *t, uint32_t segment, uint32_t unit)
@@ -161,6 +168,7 @@ static void slot_free(struct refs *t, uint32_t i)
 	while (*at != i)
 		at = &t->slots[*at].next;
 	*at = s->next;
+	run_array_clear(&s->counts, &t->heap_bytes);
 	s->segment = NOT_ANY;
 	t->live_count--;
 	if (i < t->free_from)
@@ -171,19 +179,22 @@ uint32_t refs_extra(const struct refs *t, uint32_t segment, uint32_t unit)
 {
 	const struct refs_slot *s = slot_find(t, segment, unit);
 
-	return s == NULL ? 0 : s->counts[unit % UNITS];
+	return s == NULL ? 0 : run_array_get(&s->counts, unit % UNITS);
 }
 
 int refs_set(struct refs *t, uint32_t segment, uint32_t unit, uint16_t value)
 {
 	struct refs_slot *s = slot_find(t, segment, unit);
-	uint16_t old = s == NULL ? 0 : s->counts[unit % UNITS];
+	uint16_t old = s == NULL ? 0 : run_array_get(&s->counts, unit % UNITS);
 
 	if (old == value)
 		return 0;
 	if (s == NULL && slot_make(t, segment, unit, &s) < 0)
 		return -ERR_NOMEM;
-	s->counts[unit % UNITS] = value;
+	if (run_array_set(&s->counts, unit % UNITS, value, &t->heap_bytes) < 0) {
+		t->dropped = true; /* the slot may be empty */
+		return -ERR_NOMEM;
+	}
 	if (old == 0) {
 		s->used++;
 		t->shared_count++;
@@ -207,10 +218,13 @@ bool refs_drop(struct refs *t, uint32_t segment, uint32_t unit)
 {
 	struct refs_slot *s = slot_find(t, segment, unit);
 	uint32_t k = unit % UNITS;
+	uint16_t count = s == NULL ? 0 : run_array_get(&s->counts, k);
 
-	if (s == NULL || s->counts[k] == 0)
+	if (count == 0)
 		return false;
-	if (--s->counts[k] == 0) {
+	if (run_array_set(&s->counts, k, (uint16_t)(count - 1), &t->heap_bytes) < 0) {
+		t->lost_drop = true;
+	} else if (count == 1) {
 		assert(s->used > 0 && t->shared_count > 0);
 		s->used--;
 		t->shared_count--;
@@ -279,7 +293,7 @@ void refs_encode(struct refs *t, uint32_t page, struct disk_refs *ret)
 			continue;
 		ret->slots[k].segment = s->segment;
 		ret->slots[k].first = s->first;
-		memcpy(ret->slots[k].counts, s->counts, sizeof(s->counts));
+		run_array_read(&s->counts, ret->slots[k].counts);
 	}
 	t->dirty[page] = 0;
 }
@@ -292,9 +306,10 @@ static int slot_decode(struct refs *t, uint32_t i, const struct disk_refs_slot *
 	    slot_find(t, from->segment, from->first) != NULL)
 		return -ERR_CORRUPT; /* R2 */
 	slot_set(t, i, from->segment, from->first);
-	memcpy(s->counts, from->counts, sizeof(s->counts));
+	if (run_array_write(&s->counts, from->counts, &t->heap_bytes) < 0)
+		return -ERR_NOMEM;
 	for (uint32_t k = 0; k < UNITS; k++)
-		s->used += s->counts[k] != 0;
+		s->used += from->counts[k] != 0;
 	t->shared_count += s->used;
 	return s->used == 0 ? -ERR_CORRUPT : 0; /* R1 */
 }
@@ -329,7 +344,7 @@ int refs_decode(struct refs *t, uint32_t page, const struct disk_refs *d, uint32
 }
 
 bool refs_slot_at(const struct refs *t, uint32_t i, uint32_t *ret_segment, uint32_t *ret_first,
-		  const uint16_t **ret_counts)
+		  uint16_t ret_counts[REFS_PER_SLOT])
 {
 	const struct refs_slot *s = &t->slots[i];
 
@@ -337,6 +352,6 @@ bool refs_slot_at(const struct refs *t, uint32_t i, uint32_t *ret_segment, uint3
 		return false;
 	*ret_segment = s->segment;
 	*ret_first = s->first;
-	*ret_counts = s->counts;
+	run_array_read(&s->counts, ret_counts);
 	return true;
 }

@@ -20,6 +20,8 @@ struct refs {
 	uint32_t slot_count, slot_max, head_count, live_count;
 	uint32_t free_from;    /* no free slot below */
 	uint64_t shared_count; /* units with a count */
+	uint64_t heap_bytes;   /* of the counts of all slots */
+	bool lost_drop;	       /* a drop found no memory, so its count is too high */
 	bool dropped;	       /* some unit lost a reference since refs_durable */
 };
 
@@ -51,6 +53,6 @@ MUST_CHECK int refs_decode(struct refs *t, uint32_t page, const struct disk_refs
 			   uint32_t segment_count);
 /* A slot for looking: false: entry i is not in use. counts: of 256 units from *ret_first on. */
 bool refs_slot_at(const struct refs *t, uint32_t i, uint32_t *ret_segment, uint32_t *ret_first,
-		  const uint16_t **ret_counts);
+		  uint16_t ret_counts[REFS_PER_SLOT]);
 
 #endif

@@ -90,7 +90,7 @@ void space_close(struct space **spp)
 	if (sp == NULL)
 		return;
 	for (uint32_t i = 0; i < sp->segment_count && sp->segments != NULL; i++)
-		free(sp->segments[i].gaps);
+		space_gaps_free(sp, i);
 	free(sp->segments);
 	free(sp->segments_dirty);
 	free(sp->segments_freed);
@@ -108,7 +108,7 @@ uint32_t space_segment_count(const struct space *sp)
 
 uint64_t space_memory_bytes(const struct space *sp)
 {
-	return sp->segment_count * sizeof(struct segment) +
+	return sp->segment_count * sizeof(struct segment) + sp->blocks.heap_bytes +
 	       sp->slot_max * sizeof(struct meta_slot) + refs_memory_bytes(&sp->refs);
 }
 

@@ -16,6 +16,7 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
+#include "engine/store/space/run_array.h"
 #include "engine/store/space/space_state.h"
 
 #define PLANES (REFS_SLOTS_PER_SEGMENT - 1)
@@ -23,8 +24,7 @@
 /* In memory only, for a segment that has gaps or has lost references since the last checkpoint. */
 struct segment_gaps {
 	uint32_t vacant_count;
-	uint16_t vacant[REFS_PER_SLOT];
-	uint16_t dropped[REFS_PER_SLOT];
+	struct run_array vacant, dropped; /* a mask of blocks for each chunk */
 };
 
 /* The decoded counts of one chunk. */
@@ -129,11 +129,33 @@ static struct segment_gaps *gaps_make(struct space *sp, uint32_t segment)
 {
 	struct segment *g = &sp->segments[segment];
 
-	if (g->gaps == NULL)
-		g->gaps = calloc(1, sizeof(*g->gaps));
+	if (g->gaps != NULL)
+		return g->gaps;
+	g->gaps = calloc(1, sizeof(*g->gaps));
 	if (g->gaps == NULL)
 		sp->blocks.error = -ERR_NOMEM;
+	else
+		sp->blocks.heap_bytes += sizeof(*g->gaps);
 	return g->gaps;
+}
+
+void space_gaps_free(struct space *sp, uint32_t segment)
+{
+	struct segment *g = &sp->segments[segment];
+
+	if (g->gaps == NULL)
+		return;
+	run_array_clear(&g->gaps->vacant, &sp->blocks.heap_bytes);
+	run_array_clear(&g->gaps->dropped, &sp->blocks.heap_bytes);
+	sp->blocks.heap_bytes -= sizeof(*g->gaps);
+	free(g->gaps);
+	g->gaps = NULL;
+}
+
+static void mask_store(struct space *sp, struct run_array *masks, uint32_t unit, uint32_t blocks)
+{
+	if (run_array_set(masks, unit, (uint16_t)blocks, &sp->blocks.heap_bytes) < 0)
+		sp->blocks.error = -ERR_NOMEM;
 }
 
 static void vacant_set(struct space *sp, const struct counts *c, uint32_t blocks)
@@ -145,9 +167,9 @@ static void vacant_set(struct space *sp, const struct counts *c, uint32_t blocks
 		return;
 	sp->blocks.vacant -= gaps->vacant_count;
 	gaps->vacant_count += mask_count(blocks);
-	gaps->vacant_count -= mask_count(gaps->vacant[c->unit]);
+	gaps->vacant_count -= mask_count(run_array_get(&gaps->vacant, c->unit));
 	sp->blocks.vacant += gaps->vacant_count;
-	gaps->vacant[c->unit] = (uint16_t)blocks;
+	mask_store(sp, &gaps->vacant, c->unit, blocks);
 	if (blocks != 0 && c->segment < sp->blocks.vacant_from)
 		sp->blocks.vacant_from = c->segment;
 }
@@ -159,7 +181,7 @@ static uint16_t dropped_blocks(const struct space *sp, const struct counts *c)
 
 	if (refs_dropped(&sp->refs, c->segment, c->unit))
 		return WHOLE_CHUNK;
-	return gaps == NULL ? 0 : gaps->dropped[c->unit];
+	return gaps == NULL ? 0 : run_array_get(&gaps->dropped, c->unit);
 }
 
 uint16_t space_vacant(const struct space *sp, uint64_t chunk)
@@ -168,7 +190,7 @@ uint16_t space_vacant(const struct space *sp, uint64_t chunk)
 
 	if (gaps == NULL || sp->blocks.error != 0)
 		return 0;
-	return gaps->vacant[chunk % sp->segment_bytes / CHUNK_BYTES];
+	return run_array_get(&gaps->vacant, (uint32_t)(chunk % sp->segment_bytes / CHUNK_BYTES));
 }
 
 void space_part_take(struct space *sp, struct chunk_part part)
@@ -218,7 +240,7 @@ static uint64_t vacant_find(struct space *sp)
 
 		if (gaps == NULL || gaps->vacant_count == 0)
 			continue;
-		for (uint32_t i = 0; gaps->vacant[i] == 0; i++)
+		for (uint32_t i = 0; run_array_get(&gaps->vacant, i) == 0; i++)
 			chunk += CHUNK_BYTES;
 		return chunk;
 	}
@@ -276,7 +298,7 @@ uint32_t space_part_drop(struct space *sp, struct chunk_part part)
 	gaps = gaps_make(sp, c.segment);
 	if (gaps == NULL)
 		return 0;
-	gaps->dropped[c.unit] |= part.blocks;
+	mask_store(sp, &gaps->dropped, c.unit, run_array_get(&gaps->dropped, c.unit) | part.blocks);
 	segment_note_freed(sp, c.segment);
 	counts_decrement(&c, part.blocks);
 	held = counts_store(sp, &c);
@@ -313,7 +335,7 @@ uint16_t space_part_exclusive(const struct space *sp, struct chunk_part part)
 
 int space_blocks_error(const struct space *sp)
 {
-	return sp->blocks.error;
+	return sp->refs.lost_drop ? -ERR_NOMEM : sp->blocks.error;
 }
 
 uint32_t space_gaps_settle(struct space *sp, uint32_t segment)
@@ -329,11 +351,9 @@ uint32_t space_gaps_settle(struct space *sp, uint32_t segment)
 		gaps += mask_count(unused);
 		vacant_set(sp, &c, bit_get(g->chunks_named, i) ? 0 : unused);
 	}
-	if (g->gaps != NULL && g->gaps->vacant_count == 0) {
-		free(g->gaps);
-		g->gaps = NULL;
-	}
+	if (g->gaps != NULL && g->gaps->vacant_count == 0)
+		space_gaps_free(sp, segment);
 	if (g->gaps != NULL)
-		memset(g->gaps->dropped, 0, sizeof(g->gaps->dropped));
+		run_array_clear(&g->gaps->dropped, &sp->blocks.heap_bytes);
 	return gaps;
 }

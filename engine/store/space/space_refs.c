@@ -99,12 +99,12 @@ int space_refs_decode(struct space *sp, uint32_t page, const struct disk_refs *d
 int space_refs_decoded(struct space *sp)
 {
 	uint32_t segment, first;
-	const uint16_t *counts;
+	uint16_t counts[REFS_PER_SLOT];
 
 	for (uint32_t i = 0; i < refs_pages(&sp->refs) * REFS_SLOTS_PER_PAGE; i++) {
 		uint64_t unit;
 
-		if (!refs_slot_at(&sp->refs, i, &segment, &first, &counts))
+		if (!refs_slot_at(&sp->refs, i, &segment, &first, counts))
 			continue;
 		unit = sp->segments[segment].kind == SEGMENT_HOME ? CHUNK_BYTES : PAGE_BYTES;
 		if (unit == CHUNK_BYTES) { /* slots after the first are bit planes */

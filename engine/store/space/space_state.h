@@ -42,6 +42,7 @@ struct space_blocks {
 	uint64_t gaps, vacant; /* in blocks */
 	uint64_t packing;      /* the chunk that received the last packed block */
 	uint32_t vacant_from;  /* no segment below has a vacant block */
+	uint64_t heap_bytes;   /* of the gaps of all segments */
 	int error;
 };
 
@@ -84,6 +85,7 @@ uint64_t space_empty_chunks(const struct space *sp); /* that data may take */
 
 /* space_blocks.c: the segment's counts are durable; make its gaps vacant, and return their number. */
 uint32_t space_gaps_settle(struct space *sp, uint32_t segment);
+void space_gaps_free(struct space *sp, uint32_t segment);
 
 /* space.c: a chunk that may be taken; the caller marks it.  A journal can take from the reserve. */
 MUST_CHECK int space_chunk_find(struct space *sp, bool for_journal, uint32_t *ret_segment,

@@ -13,6 +13,7 @@
 #include "engine/store/super/superblock.h"
 #include "engine/store/state/requests.h"
 #include "engine/store/state/replica_store.h"
+#include "engine/store/state/budget.h"
 
 struct beside;
 struct checkpoint;
@@ -66,6 +67,7 @@ struct store {
 	struct disk *disk;
 	struct beside *beside; /* the same disk, for journals and for the store's own work */
 	struct store_opts opts;
+	struct store_budget budget;
 	struct uuid uuid;
 	struct supers *supers;
 	struct space *space;
