@@ -65,6 +65,7 @@ static const struct kind_rule kind_rules[] = {
 	{FRAME_SHIP, ON_DATA, FRAME_NUMBER_BYTES, FRAME_NUMBER_BYTES, 0, "SHIP"},
 	{FRAME_PACK, ON_BULK, 26, FRAME_PACK_BYTES_MAX, FRAME_PACK_BLOCKS_MAX *BLOCK_BYTES, "PACK"},
 	{FRAME_LABELS, ON_DATA, LABEL_OVERHEAD_BYTES, LABEL_CHUNK_BYTES, 0, "LABELS"},
+	{FRAME_RESERVE, ON_BULK, FRAME_RESERVE_BYTES, FRAME_RESERVE_BYTES, 0, "RESERVE"},
 };
 
 static const struct kind_rule *kind_rule(uint32_t kind);
@@ -475,19 +476,42 @@ uint32_t frame_base_encode(uint8_t out[FRAME_BASE_BYTES_MAX], const struct frame
 	return used(&c, out);
 }
 
+static bool get_base_range(struct cursor *c, struct frame_base *ret)
+{
+	ret->volume = get_u32(c);
+	ret->count = get_u32(c);
+	ret->block = get_u64(c);
+	return cursor_ok(c) && ret->count > 0 && ret->count <= FRAME_BASE_BLOCKS_MAX &&
+	       ret->volume < VOLUMES_MAX && ret->block <= (1ull << 48) &&
+	       ret->block / LEAF_BLOCKS == (ret->block + ret->count - 1) / LEAF_BLOCKS;
+}
+
+uint32_t frame_reserve_encode(uint8_t out[FRAME_RESERVE_BYTES], const struct frame_base *m)
+{
+	struct cursor c;
+
+	cursor_init(&c, out, FRAME_RESERVE_BYTES);
+	put_u32(&c, m->volume);
+	put_u32(&c, m->count);
+	put_u64(&c, m->block);
+	return used(&c, out);
+}
+
+int frame_reserve_decode(const uint8_t *in, uint32_t bytes, struct frame_base *ret)
+{
+	struct cursor c;
+
+	cursor_init_read(&c, in, bytes);
+	return get_base_range(&c, ret) ? whole(&c) : -ERR_PROTOCOL;
+}
+
 int frame_base_decode(const uint8_t *in, uint32_t bytes, uint32_t payload_bytes,
 		      struct frame_base *ret)
 {
 	struct cursor c;
 
 	cursor_init_read(&c, in, bytes);
-	ret->volume = get_u32(&c);
-	ret->count = get_u32(&c);
-	ret->block = get_u64(&c);
-	if (!cursor_ok(&c) || ret->count == 0 || ret->count > FRAME_BASE_BLOCKS_MAX ||
-	    ret->count * BLOCK_BYTES != payload_bytes || ret->volume >= VOLUMES_MAX ||
-	    ret->block > (1ull << 48) ||
-	    ret->block / LEAF_BLOCKS != (ret->block + ret->count - 1) / LEAF_BLOCKS)
+	if (!get_base_range(&c, ret) || ret->count * BLOCK_BYTES != payload_bytes)
 		return -ERR_PROTOCOL;
 	for (uint32_t i = 0; i < ret->count; i++)
 		ret->crcs[i] = get_u32(&c);
@@ -623,11 +647,15 @@ static void get_page(struct cursor *c, struct frame_compare_told *m)
 
 static void put_sums(struct cursor *c, const struct frame_compare_told *m)
 {
+	static const uint64_t none[MASK_WORDS];
+
 	put_words(c, m->data, MASK_WORDS);
 	put_u32(c, m->changed_chunks);
 	for (uint32_t i = 0; i < LEAF_BLOCKS; i++)
 		if ((m->data[i / 64] >> i % 64 & 1) != 0)
 			put_u32(c, m->crcs[i]);
+	if (memcmp(m->reserved, none, sizeof(none)) != 0)
+		put_words(c, m->reserved, MASK_WORDS);
 }
 
 static void get_sums(struct cursor *c, struct frame_compare_told *m)
@@ -636,6 +664,8 @@ static void get_sums(struct cursor *c, struct frame_compare_told *m)
 	m->changed_chunks = get_u32(c);
 	for (uint32_t i = 0; i < LEAF_BLOCKS; i++)
 		m->crcs[i] = (m->data[i / 64] >> i % 64 & 1) != 0 ? get_u32(c) : 0;
+	if (cursor_left(c) > 0)
+		get_words(c, m->reserved, MASK_WORDS);
 }
 
 uint32_t frame_compare_told_encode(uint8_t out[FRAME_COMPARE_TOLD_BYTES_MAX],

@@ -64,6 +64,7 @@ enum frame_kind {
 	FRAME_PACK = 40, /* source: some of what differs, compressed */
 
 	FRAME_LABELS = 41, /* source, before FULL: some of the group's labels (proto/labels.h) */
+	FRAME_RESERVE = 42, /* source: blocks of a base that are zero and have space reserved */
 };
 
 struct frame_header {
@@ -109,6 +110,7 @@ const char *frame_kind_name(enum frame_kind kind);
 #define REPL_FEATURE_OPTIONS 1024ull   /* FULL with options of volumes */
 #define REPL_FEATURE_HANDOVER 16384ull /* honors the view flags of engine/quorum/move.h */
 #define REPL_FEATURE_TOMBSTONES 4096ull /* SNAPS_DELETED; a follower lists and sends snapshots */
+#define REPL_FEATURE_RESERVE (1ull << 19) /* RESERVE, and reserved blocks in COMPARE_TOLD */
 #define REPL_FEATURE_PROBE (1ull << 22)	 /* this HELLO only asks whether its sender is a duplicate */
 #define REPL_FEATURE_ROUTES (1ull << 24) /* link message ROUTES; connects to every shard */
 #define REPL_FEATURE_SHARDED (1ull << 25) /* the sender has only some groups of its site */
@@ -234,6 +236,11 @@ uint32_t frame_base_encode(uint8_t out[FRAME_BASE_BYTES_MAX], const struct frame
 MUST_CHECK int frame_base_decode(const uint8_t *in, uint32_t bytes, uint32_t payload_bytes,
 				 struct frame_base *ret);
 
+/* RESERVE: a BASE without checksums and payload. */
+#define FRAME_RESERVE_BYTES 16u
+uint32_t frame_reserve_encode(uint8_t out[FRAME_RESERVE_BYTES], const struct frame_base *m);
+MUST_CHECK int frame_reserve_decode(const uint8_t *in, uint32_t bytes, struct frame_base *ret);
+
 /*
  * PACK: runs of blocks of one volume, in order; the payload is the content of those with data, one behind the
  * other: `data_blocks` of them, packed (engine/base/pack.h) unless it has their full length.
@@ -305,7 +312,7 @@ uint32_t frame_compare_ask_encode(uint8_t out[FRAME_COMPARE_ASK_BYTES],
 MUST_CHECK int frame_compare_ask_decode(const uint8_t *in, uint32_t bytes,
 					struct frame_compare_ask *ret);
 
-#define FRAME_COMPARE_TOLD_BYTES_MAX (16u + 68u + LEAF_BLOCKS * 4u)
+#define FRAME_COMPARE_TOLD_BYTES_MAX (16u + 68u + LEAF_BLOCKS * 4u + LEAF_BLOCKS / 8u)
 struct frame_compare_told {
 	uint64_t question;
 	enum frame_compare_kind kind; /* never END */
@@ -315,6 +322,7 @@ struct frame_compare_told {
 	uint64_t digests[FRAME_COMPARE_CHILDREN]; /* of those known */
 	/* SUMS; see replica_sums */
 	uint64_t data[LEAF_BLOCKS / 64];
+	uint64_t reserved[LEAF_BLOCKS / 64]; /* only to a site with REPL_FEATURE_RESERVE */
 	uint32_t changed_chunks;
 	uint32_t crcs[LEAF_BLOCKS]; /* of those with data */
 	/* HASH: CRC64 over the blocks in order.  BLOCKS: how many were sent */

@@ -44,6 +44,7 @@ struct base_copy {
 	uint64_t leaf;	       /* begin of the leaf under the cursor, in blocks */
 	bool leaf_known;       /* allocated.map is of this leaf */
 	uint32_t at;	       /* next block of the leaf to look at */
+	uint32_t reserved_at;  /* the same, for reservations */
 	struct replica_allocated allocated;
 	bool allocated_flying;
 	struct base_slot slots[BASE_SLOTS];
@@ -223,7 +224,7 @@ static void base_leaf_read(struct base_copy *b)
 		source_fail(b->source, rc, "reading the map for the resync");
 	} else {
 		b->leaf_known = true;
-		b->at = 0;
+		b->at = b->reserved_at = 0;
 	}
 }
 
@@ -253,6 +254,35 @@ static void base_fill(struct base_copy *b)
 	}
 }
 
+static bool base_is_reserved(const struct base_copy *b, uint32_t i)
+{
+	return i < b->allocated.count && (b->allocated.reserved[i / 8] >> (i % 8) & 1) != 0;
+}
+
+/* Send the reserved ranges of the leaf under the cursor; false: some remain. */
+static bool base_send_reserved(struct base_copy *b)
+{
+	struct repl_source *s = b->source;
+	struct frame_base m = {.volume = b->allocated.volume};
+	uint8_t head[FRAME_RESERVE_BYTES];
+	struct frame_header h;
+
+	if (s->member.peer == NULL || (s->member.peer->features & REPL_FEATURE_RESERVE) == 0)
+		return true;
+	for (; b->reserved_at < b->allocated.count; b->reserved_at += m.count) {
+		m.block = b->leaf + b->reserved_at;
+		m.count = 1;
+		if (!base_is_reserved(b, b->reserved_at))
+			continue;
+		while (m.count < FRAME_BASE_BLOCKS_MAX && base_is_reserved(b, b->reserved_at + m.count))
+			m.count++;
+		member_header(&s->member, FRAME_RESERVE, s->epoch.number, s->base_lsn, &h);
+		if (member_send(&s->member, FRAME_CONN_BULK, &h, head, frame_reserve_encode(head, &m)) < 0)
+			return false;
+	}
+	return true;
+}
+
 /* The next allocated run of the leaf under the cursor; moves the cursor over leaves (B1). */
 static bool base_next_run(struct base_copy *b, uint32_t *ret_first, uint32_t *ret_count)
 {
@@ -267,6 +297,8 @@ static bool base_next_run(struct base_copy *b, uint32_t *ret_first, uint32_t *re
 	while (b->at < max && (map[b->at / 8] >> (b->at % 8) & 1) == 0)
 		b->at++;
 	if (b->at >= max) {
+		if (!base_send_reserved(b))
+			return false; /* wait: room */
 		b->leaf_known = false;
 		b->leaf += LEAF_BLOCKS;
 		if (b->allocated.next > b->leaf)

@@ -520,6 +520,7 @@ static bool slot_end(struct compare *c, struct compare_slot *slot)
 
 static void slot_answer(struct compare *c, const struct compare_slot *slot)
 {
+	const struct repl_peer *peer = c->source->member.peer;
 	struct frame_compare_told *t = &c->told;
 
 	*t = (struct frame_compare_told){
@@ -532,6 +533,9 @@ static void slot_answer(struct compare *c, const struct compare_slot *slot)
 		memcpy(t->digests, slot->page.digests, sizeof(t->digests));
 	} else if (slot->rc == 0 && t->kind == COMPARE_SUMS) {
 		memcpy(t->data, slot->sums.data, sizeof(t->data));
+		if (c->source->to == NULL && peer != NULL &&
+		    (peer->features & REPL_FEATURE_RESERVE) != 0)
+			memcpy(t->reserved, slot->sums.reserved, sizeof(t->reserved));
 		t->changed_chunks = slot->sums.changed;
 		memcpy(t->crcs, slot->sums.crcs, sizeof(t->crcs));
 	}

@@ -382,15 +382,14 @@ int follower_frame(struct repl_member *m, const struct conn_frame *frame)
 		rc = intake_record(f, frame);
 		break;
 	case FRAME_BASE:
+	case FRAME_RESERVE:
 		rc = stage_base(f, frame);
 		break;
 	case FRAME_COMPARE_TOLD:
 		rc = stage_told(f, frame);
 		break;
 	case FRAME_PACK:
-		rc = f->unpack != NULL && f->phase == FOLLOWER_STAGING && !f->base_ended
-			     ? unpack_frame(f->unpack, frame)
-			     : -ERR_PROTOCOL;
+		rc = stage_pack(f, frame);
 		break;
 	case FRAME_SHIP:
 		f->ships = true;

@@ -190,6 +190,7 @@ void stage_go_on(struct repl_follower *f,
 		 struct lsn begin); /* a FULL that had to wait for a branch */
 void stage_begun(struct repl_follower *f, int rc);
 int stage_base(struct repl_follower *f, const struct conn_frame *frame);
+int stage_pack(struct repl_follower *f, const struct conn_frame *frame);
 int stage_told(struct repl_follower *f, const struct conn_frame *frame); /* COMPARE_TOLD */
 void stage_step(struct repl_follower *f); /* acknowledge imports; switch when it is time */
 void stage_switched(struct repl_follower *f, int rc);

@@ -499,6 +499,7 @@ static int peer_dispatch(struct repl_peer *p, const struct conn_frame *f)
 	case FRAME_COMPARE_TOLD:
 	case FRAME_SHIP:
 	case FRAME_LABELS:
+	case FRAME_RESERVE:
 	case FRAME_PACK:
 		m = find_member(p->follower_buckets, &f->h);
 		return m != NULL ? follower_frame(m, f) : 0; /* P4 */

@@ -282,7 +282,10 @@ void stage_begun(struct repl_follower *f, int rc)
 
 int stage_base(struct repl_follower *f, const struct conn_frame *frame)
 {
+	bool reserve = frame->h.kind == FRAME_RESERVE;
 	struct import_slot *slot;
+	struct frame_base m;
+	int rc;
 
 	if (f->phase != FOLLOWER_STAGING || f->base_ended) {
 		follower_fail(f, -ERR_PROTOCOL, "received a resync block too early");
@@ -291,29 +294,33 @@ int stage_base(struct repl_follower *f, const struct conn_frame *frame)
 	if (list_empty(&f->import_free))
 		return follower_wait(f);
 	slot = container_of(list_first(&f->import_free), struct import_slot, link);
-	{
-		struct frame_base m;
-
-		if (frame_base_decode(frame->head, frame->h.head_bytes, frame->h.payload_bytes,
-				      &m) < 0)
-			return -ERR_PROTOCOL;
-		memcpy(slot->crcs, m.crcs, sizeof(m.crcs[0]) * m.count);
-		slot->import.over = false;
-		slot->import.volume = m.volume;
-		slot->import.count = m.count;
-		slot->import.block = m.block;
-	}
+	rc = reserve ? frame_reserve_decode(frame->head, frame->h.head_bytes, &m)
+		     : frame_base_decode(frame->head, frame->h.head_bytes, frame->h.payload_bytes, &m);
+	if (rc < 0 || (reserve && (f->walk != NULL || f->ships)))
+		return -ERR_PROTOCOL;
+	slot->import = (struct replica_import){
+		.volume = m.volume, .count = m.count, .block = m.block, .reserve = reserve};
 	if (f->walk != NULL && walk_base(f->walk, slot) < 0)
 		return -ERR_PROTOCOL;
 	list_remove(&slot->link);
-	slot->buf = buf_ref(frame->payload);
-	slot->import.data = slot->buf->data;
-	slot->import.crcs = slot->crcs;
+	if (!reserve) {
+		memcpy(slot->crcs, m.crcs, sizeof(m.crcs[0]) * m.count);
+		slot->buf = buf_ref(frame->payload);
+		slot->import.data = slot->buf->data;
+		slot->import.crcs = slot->crcs;
+	}
 	f->imports_flying++;
 	f->base_bytes += frame->h.payload_bytes;
 	completion_arm(&slot->import.done, &slot->op, 1);
 	replica_stage_import(f->replica, &slot->import);
 	return 0;
+}
+
+int stage_pack(struct repl_follower *f, const struct conn_frame *frame)
+{
+	if (f->unpack == NULL || f->phase != FOLLOWER_STAGING || f->base_ended)
+		return -ERR_PROTOCOL;
+	return unpack_frame(f->unpack, frame);
 }
 
 int stage_told(struct repl_follower *f, const struct conn_frame *frame)
@@ -342,7 +349,7 @@ static void import_step(struct op *op)
 		walk_imported(f->walk, slot);
 	if (slot->place != NULL)
 		unpack_imported(f->unpack, slot);
-	else
+	else if (!slot->import.reserve)
 		f->base_done += (uint64_t)slot->import.count * BLOCK_BYTES;
 	if (rc < 0 && f->phase == FOLLOWER_STAGING && !stage_not_needed(f, &slot->import)) {
 		counter_add(f->env->counters, CTR_CHECKSUM_WIRE, rc == -ERR_CORRUPT);

@@ -252,6 +252,7 @@ int walk_told(struct walk *w, const struct conn_frame *frame)
 		if (t->kind == COMPARE_SUMS) {
 			memcpy(l->data, t->data, sizeof(l->data));
 			memcpy(l->crcs, t->crcs, sizeof(l->crcs));
+			memcpy(l->reserve, t->reserved, sizeof(l->reserve));
 			l->changed = t->changed_chunks;
 		} else if (t->kind == COMPARE_HASH) {
 			l->hash_told = t->number;

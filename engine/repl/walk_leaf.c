@@ -102,6 +102,20 @@ static bool sums_run(struct walk *w, struct walk_leaf *l)
 	return true;
 }
 
+/* Where the source has no data, reserve what it has reserved and release the rest. */
+static void reservations_compare(const struct walk *w, struct walk_leaf *l)
+{
+	const struct repl_peer *peer = w->f->member.peer;
+	bool told = !w->f->ships && peer != NULL && (peer->features & REPL_FEATURE_RESERVE) != 0;
+
+	for (uint32_t i = 0; i < MASK_WORDS; i++) {
+		uint64_t differing = told ? (l->reserve[i] ^ l->own.reserved[i]) & ~l->data[i] : 0;
+
+		l->reserve[i] &= differing;
+		l->holes[i] = (l->holes[i] | differing) & ~l->reserve[i];
+	}
+}
+
 /* K2, K3 */
 static void sums_compare(struct walk *w, struct walk_leaf *l)
 {
@@ -117,6 +131,7 @@ static void sums_compare(struct walk *w, struct walk_leaf *l)
 		else if (theirs && (changed >> i / CHUNK_BLOCKS & 1) != 0)
 			bit_set(l->doubt, i);
 	}
+	reservations_compare(w, l);
 	w->status.leaves++;
 	l->question = (struct walk_question){0};
 	l->next = 0;
@@ -195,27 +210,29 @@ static bool hash_run(struct walk *w, struct walk_leaf *l)
 	return true;
 }
 
-/* Make holes; true when all are on their way. */
-static bool holes_run(struct walk *w, struct walk_leaf *l)
+/* Make holes, or reserved blocks; true when all are on their way. */
+static bool holes_run(struct walk *w, struct walk_leaf *l, bool reserve)
 {
+	uint64_t *mask = reserve ? l->reserve : l->holes;
 	struct repl_follower *f = w->f;
 	struct import_slot *slot;
 	uint32_t first = 0, n;
 
-	while ((n = run_next(l->holes, &first, FRAME_BASE_BLOCKS_MAX)) > 0) {
+	while ((n = run_next(mask, &first, FRAME_BASE_BLOCKS_MAX)) > 0) {
 		if (list_empty(&f->import_free))
 			return false; /* wait: an import ends */
 		slot = container_of(list_pop_front(&f->import_free), struct import_slot, link);
 		slot->import = (struct replica_import){.volume = l->volume,
 						       .block = l->leaf * LEAF_BLOCKS + first,
 						       .count = n,
-						       .over = true};
+						       .over = true,
+						       .reserve = reserve};
 		slot->leaf = l;
 		l->imports++;
 		f->imports_flying++;
 		w->status.holes += n;
 		for (uint32_t i = first; i < first + n; i++)
-			l->holes[i / 64] &= ~(1ull << i % 64);
+			mask[i / 64] &= ~(1ull << i % 64);
 		completion_arm(&slot->import.done, &slot->op, 1);
 		replica_stage_import(f->replica, &slot->import);
 	}
@@ -236,7 +253,7 @@ static bool fetch_run(struct walk *w, struct walk_leaf *l)
 		l->phase = LEAF_FREE;
 		return true;
 	}
-	if (!holes_run(w, l))
+	if (!holes_run(w, l, false) || !holes_run(w, l, true))
 		return false;
 	l->want_count = bits_count(l->want);
 	bytes = (uint64_t)l->want_count * BLOCK_BYTES;

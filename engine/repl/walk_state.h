@@ -34,6 +34,7 @@ struct walk_leaf {
 	struct walk_question question;
 	struct replica_sums own;
 	uint64_t data[MASK_WORDS]; /* the source's */
+	uint64_t reserve[MASK_WORDS]; /* the source's reserved blocks; then those still to be reserved */
 	uint32_t changed, crcs[LEAF_BLOCKS];
 	uint64_t want[MASK_WORDS], doubt[MASK_WORDS], holes[MASK_WORDS];
 	uint32_t want_count, got;

@@ -148,6 +148,7 @@ struct replica_allocated {
 	uint32_t count;
 	uint64_t block;
 	uint8_t map[LEAF_BLOCKS / 8];
+	uint8_t reserved[LEAF_BLOCKS / 8]; /* out: no data, but space is reserved */
 	bool find_next; /* in: set `next` */
 	uint64_t next;	/* out: the leaves after this one hold no data below this block; may be 0 */
 	struct op op;	/* private */
@@ -279,6 +280,7 @@ struct replica_import {
 	uint32_t count;
 	uint64_t block;
 	bool over;
+	bool reserve; /* without data: these blocks are zero, and reserved if the store can hold them */
 	const uint8_t *data;
 	const uint32_t *crcs;
 	struct op op; /* private */
@@ -338,6 +340,7 @@ struct replica_sums {
 	uint64_t leaf;
 	struct lsn since;
 	uint64_t data[LEAF_BLOCKS / 64]; /* out: a bit for each block */
+	uint64_t reserved[LEAF_BLOCKS / 64]; /* out: no data, but space is reserved */
 	uint32_t changed;		 /* out: a bit for each chunk */
 	uint32_t crcs[LEAF_BLOCKS];
 	struct op op; /* private */

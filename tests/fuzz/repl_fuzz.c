@@ -120,6 +120,8 @@ static void fuzz_small(const uint8_t *in, uint32_t bytes, uint8_t which)
 		if (bytes >= 16 &&
 		    frame_base_decode(in, bytes, (bytes - 16) / 4 * 4096, &base) == 0)
 			assert(base.count <= FRAME_BASE_BLOCKS_MAX);
+		if (frame_reserve_decode(in, bytes, &base) == 0)
+			assert(base.count <= FRAME_BASE_BLOCKS_MAX);
 		return;
 	case 5: {
 		struct frame_repair repair;

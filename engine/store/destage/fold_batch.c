@@ -635,7 +635,9 @@ static enum leaf_empty empty_kind(const struct fold_batch *b, const struct batch
 	if (it->kind == INDEX_DATA ? reserves_zero_data(b, l->map)
 				   : it->kind == INDEX_ZERO && l->reserves)
 		return LEAF_RESERVED;
-	return it->kind != INDEX_DISCARD || b->staging ? LEAF_ZERO : LEAF_HOLE; /* F6 */
+	if (it->kind != INDEX_DISCARD)
+		return LEAF_ZERO;
+	return b->staging ? LEAF_TRIMMED : LEAF_HOLE; /* F6 */
 }
 
 static void apply_entry(struct fold_batch *b, const struct batch_leaf *l, uint32_t i, uint32_t *at)

@@ -58,10 +58,12 @@ bool leaf_plan_drops(const struct leaf *l, const struct leaf_plan *p);
 
 bool leaf_block_is_set(const struct leaf *l, uint32_t block); /* in home, or zero */
 void leaf_put_home(struct leaf *l, uint32_t block, uint32_t crc, struct lsn lsn);
-/* LEAF_ZERO keeps an existing reservation, LEAF_RESERVED makes one, and LEAF_HOLE ends it. */
-enum leaf_empty { LEAF_HOLE, LEAF_ZERO, LEAF_RESERVED, LEAF_EMPTY_KINDS };
+/* LEAF_ZERO keeps an existing reservation, LEAF_RESERVED makes one, and LEAF_HOLE ends it.
+ * LEAF_TRIMMED ends it too, but leaves the block set. */
+enum leaf_empty { LEAF_HOLE, LEAF_ZERO, LEAF_RESERVED, LEAF_TRIMMED, LEAF_EMPTY_KINDS };
 void leaf_put_empty(struct leaf *l, uint32_t i, uint16_t blocks, enum leaf_empty how,
 		    struct lsn lsn);
+bool leaf_block_is_reserved(const struct leaf *l, uint32_t block); /* l may be NULL */
 /* A leaf with nothing but unreserved zeroes forgets them.  Not for a staging tree (QUORUM J8). */
 void leaf_tidy(struct leaf *l);
 /* Drop everything in it. */

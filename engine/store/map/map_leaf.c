@@ -140,6 +140,12 @@ bool leaf_block_is_set(const struct leaf *l, uint32_t block)
 	return leaf_place(l, block).kind != PLACE_HOLE;
 }
 
+bool leaf_block_is_reserved(const struct leaf *l, uint32_t block)
+{
+	return l != NULL && leaf_place(l, block).kind != PLACE_HOME &&
+	       mask_has(leaf_of(l)->reserved[block / CHUNK_BLOCKS], block % CHUNK_BLOCKS);
+}
+
 uint16_t leaf_unshared(const struct leaf *l, uint32_t i, uint16_t blocks)
 {
 	return entry_filter(l, i, blocks, space_part_unshared);

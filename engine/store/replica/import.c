@@ -150,7 +150,8 @@ static int import_check(const struct replica_import *im)
 	    !replica_is_staging(im->r))
 		return -ERR_INVALID;
 	if (im->data == NULL)
-		return im->over ? 0 : -ERR_INVALID;
+		return im->over || im->reserve ? 0 : -ERR_INVALID;
+	assert(!im->reserve);
 	for (uint32_t i = 0; i < im->count; i++)
 		if (crc32c(im->data + (size_t)i * BLOCK_BYTES, BLOCK_BYTES) != im->crcs[i])
 			return -ERR_CORRUPT; /* I2 */
@@ -274,7 +275,11 @@ static void choose(struct replica_import *im, uint16_t *dirty)
 		uint16_t *mask = &dirty[block / CHUNK_BLOCKS];
 		bool set = leaf_block_is_set(p->job->leaf, block);
 
-		if (im->over && is_hole(im, i)) {
+		if (im->reserve) {
+			if (set && !im->over)
+				continue;
+			mask = &p->job->gone[block / CHUNK_BLOCKS];
+		} else if (im->over && is_hole(im, i)) {
 			if (!set)
 				continue;
 			mask = &p->job->gone[block / CHUNK_BLOCKS];
@@ -396,17 +401,31 @@ static void submit(struct replica_import *im)
 	}
 }
 
+/* A primary can reserve more than this store holds.  The old replica's space counts: the switch frees it. */
+static bool reservation_fits(struct replica_import *im)
+{
+	struct store *s = private_of(im)->s;
+	const struct replica *visible = replica_find(s, replica_uuid(im->r));
+	struct replica_usage old = {0}, copy;
+
+	if (visible != NULL)
+		replica_usage(visible, &old);
+	replica_usage(im->r, &copy);
+	return copy.reserved_bytes < store_import_bytes(s, replica_uuid(im->r)) + old.live_bytes;
+}
+
 static void apply(struct replica_import *im)
 {
 	struct import_job *j = private_of(im)->job;
 	uint32_t first = (uint32_t)(im->block % LEAF_BLOCKS);
 	struct lsn lsn = replica_fold_lsn(im->r);
+	enum leaf_empty how = im->reserve && reservation_fits(im) ? LEAF_RESERVED : LEAF_HOLE;
 
 	for (uint32_t i = 0; i < LEAF_CHUNKS; i++) {
 		if (j->plans[i].dirty != 0)
 			leaf_plan_apply(j->leaf, &j->plans[i]);
 		if (j->gone[i] != 0)
-			leaf_put_empty(j->leaf, i, j->gone[i], LEAF_HOLE, lsn);
+			leaf_put_empty(j->leaf, i, j->gone[i], how, lsn);
 	}
 	for (uint32_t i = 0; i < im->count; i++)
 		if (taken(j, first + i))

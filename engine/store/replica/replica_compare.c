@@ -122,6 +122,7 @@ static int sums_fill(struct replica_sums *q, struct map **ret_map)
 	if (rc < 0)
 		return rc;
 	memset(q->data, 0, sizeof(q->data));
+	memset(q->reserved, 0, sizeof(q->reserved));
 	q->changed = 0;
 	for (uint32_t i = 0; i < LEAF_BLOCKS; i++) { /* CM3 */
 		struct index_hit hit = {.kind = INDEX_NONE};
@@ -129,6 +130,8 @@ static int sums_fill(struct replica_sums *q, struct map **ret_map)
 
 		if (q->snapshot == NULL) /* of a snapshot everything is in the map */
 			hit = index_get(q->r->index, q->volume, q->leaf * LEAF_BLOCKS + i);
+		if (hit.kind == INDEX_NONE ? leaf_block_is_reserved(leaf, i) : hit.kind == INDEX_ZERO)
+			q->reserved[i / 64] |= 1ull << i % 64;
 		if (hit.kind != INDEX_NONE) {
 			q->changed |= 1u << i / CHUNK_BLOCKS;
 			sums_block(q, i, hit.kind == INDEX_DATA, hit.crc);

@@ -492,13 +492,14 @@ static int allocated_fill(struct replica_allocated *q, struct read_wait *w)
 	if (rc == 0)
 		rc = range_check(v, q->block, q->count);
 	memset(q->map, 0, sizeof(q->map));
+	memset(q->reserved, 0, sizeof(q->reserved));
 	q->next = 0;
 	if (rc == 0 && q->find_next)
 		gap_find(q, map);
 	for (uint32_t i = 0; i < q->count && rc == 0; i++) {
 		uint64_t block = q->block + i;
 		struct index_hit hit = hit_find(r, w, q->volume, block);
-		bool has_data = hit.kind == INDEX_DATA;
+		bool has_data = hit.kind == INDEX_DATA, reserved = hit.kind == INDEX_ZERO;
 
 		if (hit.kind == INDEX_NONE) {
 			if (leaf_no != block / LEAF_BLOCKS) {
@@ -509,7 +510,11 @@ static int allocated_fill(struct replica_allocated *q, struct read_wait *w)
 				rc = map_leaf_get(map, leaf_no, &leaf);
 			}
 			has_data = rc == 0 && place_of_leaf(leaf, block).source == READ_HOME;
+			reserved = rc == 0 && !has_data &&
+				   leaf_block_is_reserved(leaf, (uint32_t)(block % LEAF_BLOCKS));
 		}
+		if (reserved)
+			q->reserved[i / 8] |= (uint8_t)(1u << (i % 8));
 		if (has_data)
 			q->map[i / 8] |= (uint8_t)(1u << (i % 8));
 	}

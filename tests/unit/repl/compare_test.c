@@ -565,6 +565,84 @@ START_TEST(seeded_bugs_are_noticed)
 }
 END_TEST
 
+static uint64_t reserved_blocks(struct duo *d, struct site *s)
+{
+	struct replica_usage usage;
+	struct fake_wait w;
+
+	run(d, 100);
+	replica_fold(visible(d, s), fake_arm_env(s->env, &w));
+	ck_assert_int_eq(fake_wait(d->f, &w), 0);
+	replica_usage(visible(d, s), &usage);
+	return usage.reserved_bytes / BLOCK_BYTES;
+}
+
+/* Both sites reserve 300 blocks.  While b is away, a releases 110 of them and reserves 1300 more. */
+static void begin_with_reservations(struct duo *d, const struct duo_setup *setup)
+{
+	begin(d, 9, setup);
+	write_zeroes(d, 100, 300);
+	follow(d);
+	wait_streaming(d);
+	check_equal(d);
+	unfollow(d);
+	write_value(d, 100, 100, 0);
+	write_value(d, 300, 10, ++d->next_value);
+	write_zeroes(d, 1000, 1200);
+	outlast(d);
+	write_zeroes(d, 3000, 100); /* still in the journal */
+	run(d, 5);
+	commit(d);
+}
+
+START_TEST(a_resync_carries_reservations_to_a_site_that_knows_them)
+{
+	static const struct {
+		struct duo_setup setup;
+		uint64_t blocks;
+	} cases[] = {
+		{{0}, 1490},
+		{{.a_features_off = REPL_FEATURE_COMPARE}, 1490},
+		{{.a_features_off = REPL_FEATURE_RESERVE, .b_features_off = REPL_FEATURE_RESERVE}, 290},
+		{{.a_features_off = REPL_FEATURE_COMPARE, .b_features_off = REPL_FEATURE_RESERVE}, 0},
+	};
+	struct duo d;
+
+	begin_with_reservations(&d, &cases[_i].setup);
+	follow(&d);
+	wait_streaming(&d);
+	check_equal(&d);
+	ck_assert_int_eq(status(&d).rung, _i % 2 == 0 ? REPL_RUNG_COMPARE : REPL_RUNG_FULL);
+	ck_assert_uint_eq(reserved_blocks(&d, &d.b), cases[_i].blocks);
+	duo_close(&d);
+}
+END_TEST
+
+START_TEST(writes_and_trims_during_a_resync_end_reservations)
+{
+	struct duo d;
+
+	begin_with_reservations(
+		&d, &(struct duo_setup){.a_features_off = _i == 0 ? 0 : REPL_FEATURE_COMPARE});
+	for (uint64_t at = 2200; at < 3000; at += 200)
+		write_value(&d, at, 200, ++d.next_value);
+	settle(&d);
+	d.f->world->links[0][1].bytes_per_sec = 5000000;
+	follow(&d);
+	for (uint32_t i = 0; i < 20; i++) {
+		write_value(&d, 1000 + i * 50, 2, i % 2 == 0 ? 0 : ++d.next_value);
+		run(&d, 20);
+		commit(&d);
+		run(&d, 400); /* long enough for an idle replica to be destaged */
+	}
+	wait_streaming(&d);
+	check_equal(&d);
+	ck_assert_uint_eq(reserved_blocks(&d, &d.a), 1450);
+	ck_assert_uint_eq(reserved_blocks(&d, &d.b), 1450);
+	duo_close(&d);
+}
+END_TEST
+
 int main(void)
 {
 	Suite *s = suite_create("repl by comparison");
@@ -585,6 +663,8 @@ int main(void)
 	tcase_add_test(t, an_own_map_that_cannot_be_read_is_copied_whole);
 	tcase_add_test(t, no_room_at_the_target_costs_nothing_else);
 	tcase_add_test(t, seeded_bugs_are_noticed);
+	tcase_add_loop_test(t, a_resync_carries_reservations_to_a_site_that_knows_them, 0, 4);
+	tcase_add_loop_test(t, writes_and_trims_during_a_resync_end_reservations, 0, 2);
 	suite_add_tcase(s, t);
 	r = srunner_create(s);
 	srunner_run_all(r, CK_NORMAL);

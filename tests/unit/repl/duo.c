@@ -46,7 +46,7 @@ void site_open_repl(struct duo *d, struct site *s)
 			      .peer_count = 1,
 			      .wake = &s->op,
 			      .mutant = d->setup.repl_mutant,
-			      .features_off = s->id == 1 ? d->setup.a_features_off : 0};
+			      .features_off = s->id == 1 ? d->setup.a_features_off : d->setup.b_features_off};
 
 	snprintf(o.name, sizeof(o.name), "%s", s->id == 1 ? "a" : "b");
 	snprintf(o.listen, sizeof(o.listen), "%s:7000", s->id == 1 ? "a" : "b");
@@ -227,6 +227,15 @@ void write_value(struct duo *d, uint64_t block, uint32_t count, uint64_t value)
 	}
 	buf_unref(&b);
 	took(d, &spec, rec);
+}
+
+void write_zeroes(struct duo *d, uint64_t block, uint32_t count)
+{
+	struct record_extent e = {.kind = EXTENT_ZERO, .block = block, .count = count};
+	struct record_spec spec = {.type = RECORD_WRITE, .extents = &e, .extent_count = 1};
+
+	memset(&d->values[block], 0, count * sizeof(d->values[0]));
+	took(d, &spec, fresh(d));
 }
 
 void commit(struct duo *d)

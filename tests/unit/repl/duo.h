@@ -13,7 +13,7 @@
 
 struct duo_setup {
 	uint32_t repl_mutant, store_mutant; /* of both sites */
-	uint64_t a_features_off;
+	uint64_t a_features_off, b_features_off;
 	uint64_t b_disk_bytes; /* 0: as a's */
 };
 
@@ -59,6 +59,7 @@ void snapshot_make(struct duo *d, uint8_t id, const char *name); /* committed */
 void duo_open(struct duo *d, uint64_t seed);
 void duo_open_with(struct duo *d, uint64_t seed, const struct duo_setup *setup);
 void write_value(struct duo *d, uint64_t block, uint32_t count, uint64_t value); /* 0: discards */
+void write_zeroes(struct duo *d, uint64_t block, uint32_t count); /* with NO_HOLE */
 bool blocks_equal(struct duo *d, struct site *s); /* to what was written */
 void unfollow(struct duo *d);
 void duo_close(struct duo *d);
