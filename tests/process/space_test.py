@@ -140,6 +140,22 @@ def peer_rejoins_a_store_that_is_80_percent_used():
         c.ends_clean("west", "east")
 
 
+def reservation_survives_a_resync_and_a_switchover():
+    with Store(256) as c:
+        c.create("1GiB")
+        c.stop("west")
+        c.do_io("east", f"write -z 16M {mib(48)}")
+        c.fio("east", MIB, f"--loops={mib(128) // MIB}")
+        c.start("west")
+        c.rejoins()
+        expect("it was a resync", c.logged("west", "comparison with"))
+        c.move("pg", "west")
+        c.stop("east")
+        c.fill("west")
+        c.fio("west", mib(48), "--offset=16M")
+        c.ends_clean("west")
+
+
 def stated_shortfall_is_what_the_resync_needs():
     with Store() as c:
         size = c.diverge(70, 100)
@@ -384,5 +400,5 @@ if __name__ == "__main__":
                   full_secondary_limits_a_group_that_requires_it, full_secondary_rejoins_after_a_trim_and_can_take_over,
                   idle_groups_take_little_space, zeroes_without_holes_are_reserved_or_refused,
                   resync_after_a_shortage_keeps_sharing_blocks_with_snapshots,
-                  clone_is_not_refused_after_it_was_proposed,
+                  clone_is_not_refused_after_it_was_proposed, reservation_survives_a_resync_and_a_switchover,
                   scattered_free_blocks_are_reused, thick_volume_is_always_writable, quota_and_overcommit_limit_apply))
