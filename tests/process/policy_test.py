@@ -63,6 +63,18 @@ def a_policy_and_its_backups_continue_after_a_failover():
         wait_for("status forgets it", 60, lambda: c.group("west")["protection"] == [])
 
 
+def a_run_just_after_a_schedule_change_takes_a_new_snapshot():
+    with Protected(alone=True) as c:
+        c.create_local()
+        for _ in range(2):
+            c.ctl("east", "policy", "set", "pg", "p", "--every", "1s", "--keep", "500")
+            count = len(own(c, "east"))
+            wait_for("a scheduled snapshot", 60, lambda: len(own(c, "east")) > count)
+            c.ctl("east", "policy", "set", "pg", "p", *ON_REQUEST, "--keep", "500")
+            before = own(c, "east")
+            expect("the snapshot is new", run(c) not in before, before)
+
+
 def snapshots_wait_for_an_unavailable_target():
     with Protected(alone=True) as c:
         c.create_local()
@@ -218,7 +230,7 @@ def remote_commands_state_their_limits():
 
 
 if __name__ == "__main__":
-    sys.exit(main(snapshots_wait_for_an_unavailable_target,
+    sys.exit(main(snapshots_wait_for_an_unavailable_target, a_run_just_after_a_schedule_change_takes_a_new_snapshot,
                   a_policy_and_its_backups_continue_after_a_failover, a_failing_backup_is_loud_and_keeps_its_base,
                   snapshots_are_shipped_and_expire_at_a_snapshot_mode_replica, the_post_hook_runs_after_any_failure,
                   role_hooks_and_health_follow_the_primary, remote_commands_state_their_limits))

@@ -363,6 +363,7 @@ int run_policy_run(struct invocation *v)
 	/* The time names the snapshot, so it must differ from earlier requests and from every slot. */
 	request_s =
 		MAX(wall_s(), label_number(v->views.items[0].labels, PROTECT_REQUEST, p.name) + 1);
+	request_s = MAX(request_s, p.since_s + 1); /* a former schedule had slots until then */
 	request_s += schedule_previous(&p.schedule, request_s) == request_s;
 	FORMAT(text, "%lld", (long long)request_s);
 	if (view_set_label(&v->context, &v->views.items[0], PROTECT_REQUEST, p.name, text,
