@@ -9,7 +9,6 @@
 #include "proto/quorum.h"
 #include "tests/sim/site_etcd.h"
 #include "tests/sim/site_sim.h"
-#include "proto/repl.h"
 
 /*
  * A tree takes up to twice its volume of 24 MiB: each of its chunks may have a partial one before it.  The live tree
@@ -93,17 +92,6 @@ static void boot_member(struct sim_site *x, struct mailbox *inbox, struct mailbo
 		sim_fail(x->sim, "member_open at %s answered %s", x->name, err_name(rc));
 }
 
-/*
- * The bounds in mutants.txt were measured without reservations in resyncs.  No seeded bug involves
- * them, but their frames change the timing of every later event of a seed.
- */
-static uint64_t features_off(const struct sim *s, uint32_t site)
-{
-	bool seeded = (s->rules_mutant | s->repl_mutant | s->store_mutant | s->member_mutant) != 0;
-
-	return s->features_off[site - 1] | (seeded ? REPL_FEATURE_RESERVE : 0);
-}
-
 static void boot_site(struct sim_site *x, struct mailbox *inbox, struct mailbox *outbox)
 {
 	struct site_opts so = {
@@ -124,7 +112,7 @@ static void boot_site(struct sim_site *x, struct mailbox *inbox, struct mailbox 
 		.outbox = outbox,
 		.rules_mutant = x->sim->rules_mutant,
 		.repl_mutant = x->sim->repl_mutant,
-		.repl_features_off = x->id <= SIM_SITES ? features_off(x->sim, x->id) : 0};
+		.repl_features_off = x->id <= SIM_SITES ? x->sim->features_off[x->id - 1] : 0};
 	int rc;
 
 	if (x->sim->has_silent)
