@@ -50,3 +50,12 @@ void memory_release(void *base, size_t bytes)
 {
 	advise_whole_pages(base, bytes, MADV_DONTNEED);
 }
+
+void *memory_alloc_sparse(size_t count, size_t entry_bytes)
+{
+	void *base = calloc(count, entry_bytes);
+
+	if (base != NULL)
+		memory_release(base, count * entry_bytes); /* released pages read as zeroes */
+	return base;
+}

@@ -11,6 +11,12 @@
  */
 void *memory_alloc_huge(size_t bytes);
 
+/*
+ * Zeroed memory of which only the pages that are written become resident; release it with free().
+ * Returns NULL if there is none.  For large tables that are mostly unused.
+ */
+void *memory_alloc_sparse(size_t count, size_t entry_bytes);
+
 /* Prefer huge pages for a range that has not been touched yet. */
 void memory_advise_huge(void *base, size_t bytes);
 

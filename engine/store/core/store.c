@@ -32,6 +32,7 @@
 #include "engine/store/scrub.h"
 #include "engine/store/snapshot/snapshot_state.h"
 #include "engine/store/common/stall.h"
+#include "engine/store/state/read_pool.h"
 #include "engine/store/state/store_state.h"
 #include "engine/store/scrub/twins.h"
 #include "engine/store/core/core.h"
@@ -151,6 +152,8 @@ int store_create_parts(struct store *s)
 	if (rc == 0)
 		rc = record_pool_open(store_records_max(s), &s->records);
 	if (rc == 0)
+		rc = read_pool_open(&s->read_pool);
+	if (rc == 0)
 		rc = beside_open(s, &s->beside);
 	if (rc == 0)
 		rc = checkpoint_open(s, &s->checkpoint);
@@ -212,6 +215,7 @@ void store_free(struct store **sp)
 	}
 	record_pool_close(&s->records);
 	write_cache_close(&s->write_cache);
+	read_pool_close(&s->read_pool);
 	map_cache_close(&s->cache, s->abandoned);
 	space_close(&s->space);
 	supers_close(&s->supers, s->abandoned);

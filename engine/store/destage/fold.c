@@ -671,6 +671,7 @@ static void window_end(struct fold *f, int rc)
 		assert(f->window.upto.v >= e->folded.v);
 		e->folded = f->window.upto;
 		write_cache_drop_below(replica_cached(f->r), e->folded);
+		replica_release_memory(f->r);
 		ledger_settle(f->r, e->folded);
 		merge_suggest(&f->s->fold_queue, false);
 		e->retry.v = 0;

@@ -21,6 +21,7 @@
 
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
+#include "engine/base/memory.h"
 
 #define NIL UINT32_MAX
 #define KEY_GRAIN_SHIFT 48
@@ -103,7 +104,7 @@ static int buckets_make(uint32_t entries_max, uint32_t **ret, uint32_t *ret_mask
 
 	while (n < entries_max)
 		n *= 2;
-	*ret = calloc(n, sizeof(**ret));
+	*ret = memory_alloc_sparse(n, sizeof(**ret));
 	if (*ret == NULL)
 		return -ERR_NOMEM;
 	*ret_mask = (uint32_t)(n - 1);
@@ -112,11 +113,11 @@ static int buckets_make(uint32_t entries_max, uint32_t **ret, uint32_t *ret_mask
 
 int index_open(uint32_t entries_max, struct index **ret_index)
 {
-	struct index *x = calloc(1, sizeof(*x));
+	struct index *x = memory_alloc_sparse(1, sizeof(*x));
 
 	if (x == NULL)
 		return -ERR_NOMEM;
-	x->entries = calloc(entries_max, sizeof(*x->entries));
+	x->entries = memory_alloc_sparse(entries_max, sizeof(*x->entries));
 	if (x->entries == NULL || buckets_make(entries_max, &x->buckets, &x->bucket_mask) < 0) {
 		free(x->entries);
 		free(x);
@@ -138,6 +139,17 @@ void index_close(struct index **index)
 	free(x->entries);
 	free(x->buckets);
 	free(x);
+}
+
+void index_release_memory(struct index *x)
+{
+	if (x->count > 0 || x->used == 0)
+		return;
+	memory_release(x->entries, (size_t)x->used * sizeof(*x->entries));
+	memory_release(x->buckets, ((size_t)x->bucket_mask + 1) * sizeof(*x->buckets));
+	memory_release(x->leaves, sizeof(x->leaves));
+	x->used = 0;
+	x->free = NIL;
 }
 
 int index_grow(struct index *x, uint32_t entries_max)

@@ -33,6 +33,8 @@ MUST_CHECK int index_open(uint32_t entries_max, struct index **ret_index);
 /* Allow more entries (a single record that needs more than the bound, recovery). -ERR_NOMEM. */
 MUST_CHECK int index_grow(struct index *x, uint32_t entries_max);
 void index_close(struct index **index);
+/* If the index is empty, return the memory that its entries have touched. */
+void index_release_memory(struct index *x);
 
 /* Insert; replaces an older entry of the same key.  -ERR_FULL: at the bound. */
 MUST_CHECK int index_put_data(struct index *x, uint32_t volume, uint64_t block, uint64_t off,

@@ -28,6 +28,7 @@
 
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
+#include "engine/base/memory.h"
 #include "engine/port/env.h"
 #include "engine/port/random.h"
 #include "engine/store/journal/journal_state.h"
@@ -51,7 +52,7 @@ static uint32_t footer_max_of(uint64_t segment_bytes)
 
 static int journal_alloc(const struct journal_opts *opts, struct journal **ret)
 {
-	struct journal *j = calloc(1, sizeof(*j));
+	struct journal *j = memory_alloc_sparse(1, sizeof(*j));
 	uint64_t segments;
 
 	if (j == NULL)
@@ -61,10 +62,10 @@ static int journal_alloc(const struct journal_opts *opts, struct journal **ret)
 	j->segment_bytes = space_segment_bytes(opts->space);
 	j->footer_max = footer_max_of(j->segment_bytes);
 	segments = power_of_two(opts->disk->bytes / j->segment_bytes + 2);
-	j->segments = calloc(segments, sizeof(*j->segments));
+	j->segments = memory_alloc_sparse(segments, sizeof(*j->segments));
 	j->segment_mask = segments - 1;
 	j->queue_mask = power_of_two(opts->records_max + 1) - 1;
-	j->queue = calloc(j->queue_mask + 1, sizeof(*j->queue));
+	j->queue = memory_alloc_sparse(j->queue_mask + 1, sizeof(*j->queue));
 	for (uint32_t i = 0; i < JOURNAL_WRITES; i++)
 		j->writes[i].header = aligned_alloc(BLOCK_BYTES, BLOCK_BYTES);
 	for (uint32_t i = 0; i < 2; i++)

@@ -102,6 +102,8 @@ uint32_t journal_stalled(struct journal *j);
 /* Move on to small segments, so that the full-size ones can be trimmed once they are destaged. */
 void journal_shrink(struct journal *j);
 uint32_t journal_full_segments(const struct journal *j);
+/* Return memory that holds no queued record or live segment.  Cheap if there is little. */
+void journal_release_memory(struct journal *j);
 /* The records come from a primary, which waits for them while it holds segments of its own. */
 void journal_set_follower(struct journal *j, bool follower);
 /* Would a checkpoint that keeps everything from `keep` on free a segment? */

@@ -24,6 +24,7 @@
 #include "engine/base/assert.h"
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
+#include "engine/base/memory.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/port/env.h"
 #include "engine/store/journal/journal_state.h"
@@ -46,7 +47,7 @@ int journal_names_open(struct journal *j)
 {
 	uint64_t n = ring_size(j);
 
-	j->names.ring = calloc(n, sizeof(*j->names.ring));
+	j->names.ring = memory_alloc_sparse(n, sizeof(*j->names.ring));
 	j->names.mask = n - 1;
 	return j->names.ring == NULL ? -ERR_NOMEM : 0;
 }

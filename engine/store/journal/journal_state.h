@@ -65,6 +65,7 @@ struct jfooter {
 	enum jfooter_state state;
 	uint8_t *data;
 	uint32_t bytes, count, chunks;
+	uint32_t peak_bytes; /* since its memory was last returned */
 	struct footer_state running;
 	struct jsegment segment; /* as of sealing */
 	struct disk_req req;
@@ -82,6 +83,11 @@ struct jwrite {
 	bool is_header_alone;
 	uint64_t header_of; /* the number of the segment whose header it has, plus 1; or 0 */
 	uint64_t upto; /* queue position after its last record */
+};
+
+/* The head of each ring when its memory was last returned (journal_memory.c). */
+struct journal_released {
+	uint64_t queue, segments, names;
 };
 
 struct recovery;
@@ -128,6 +134,7 @@ struct journal {
 
 	struct jfooter footers[2];
 	uint32_t footer_now;
+	struct journal_released released;
 	struct stall stall;
 	uint64_t writes_ended; /* footers and chunks, too */
 	struct completion *cut_done;

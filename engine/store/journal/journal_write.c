@@ -278,6 +278,8 @@ static bool add_record(struct journal *j, struct jwrite *w)
 	assert(f->state == FOOTER_FILLING);
 	f->bytes += footer_entry_put(f->data + f->bytes, &f->running, p->rec->head->data, &p->view,
 				     &local.chunks);
+	if (f->bytes > f->peak_bytes)
+		f->peak_bytes = f->bytes;
 	f->count++;
 	f->chunks += p->chunks.count;
 	j->submit_at++;

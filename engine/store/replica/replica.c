@@ -23,6 +23,7 @@
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/memory.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/port/clock.h"
 #include "engine/port/env.h"
@@ -39,7 +40,7 @@ static void release_step(struct op *op);
 
 int replica_make(struct store *s, const struct replica_spec *spec, struct replica **ret)
 {
-	struct replica *r = calloc(1, sizeof(*r));
+	struct replica *r = memory_alloc_sparse(1, sizeof(*r));
 	int rc = -ERR_NOMEM;
 
 	if (r == NULL)

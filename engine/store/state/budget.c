@@ -4,8 +4,9 @@
  *
  * The segment table is charged first.  Of the rest, an eighth is for indexes, an eighth for buffers,
  * and three quarters for the map cache, the write cache and the growth of the space tables.  Those
- * tables hold the reference counts, which must all be in memory, so the caches yield to them.  The
- * caches do not grow back until the store is reopened, because the allocator keeps freed counts.
+ * tables hold the reference counts, which must all be in memory, so the caches yield to them, and
+ * to the fixed cost of each group.  The caches do not grow back until the store is reopened, because
+ * the allocator keeps freed memory.
  *
  * Each cache retains a minimum.  If the tables need more, the store exceeds the budget and warns:
  * refusing to open it or to destage would make its data unavailable.
@@ -20,8 +21,9 @@
 
 #define MEMORY_MIN (8ull << 20)
 #define DATA_PER_MAP_BYTE 512u
-#define STEP_BYTES (1ull << 20) /* smaller growth comes out of the share for buffers */
-#define CACHE_MIN_PART 16u	/* of the budget, for each cache */
+#define STEP_BYTES (1ull << 20)	 /* smaller growth comes out of the share for buffers */
+#define GROUP_BYTES (144u << 10) /* in the store and above it; bench/groups measures it */
+#define CACHE_MIN_PART 16u	 /* of the budget, for each cache */
 #define CACHE_MIN_BYTES (2ull << 20)
 #define SETTING_PER_BUDGET 2u /* the daemon gives a store half of `memory` */
 
@@ -50,7 +52,7 @@ static void warn(struct store *s, uint64_t table_bytes)
 	s->budget.advised_bytes = 2 * table_bytes + MEMORY_MIN;
 	log_warn(
 		s->env->log, "store",
-		"cannot keep store %s within the memory setting: its allocation tables and reference counts take %" PRIu64
+		"cannot keep store %s within the memory setting: its groups, allocation tables and reference counts take %" PRIu64
 		" MiB. Set \"memory: %" PRIu64 "MiB\" or more and restart the daemon",
 		s->disk->name, table_bytes >> 20,
 		(s->budget.advised_bytes * SETTING_PER_BUDGET >> 20) + 1);
@@ -59,7 +61,7 @@ static void warn(struct store *s, uint64_t table_bytes)
 void budget_enforce(struct store *s)
 {
 	struct store_budget *b = &s->budget;
-	uint64_t tables = space_memory_bytes(s->space);
+	uint64_t tables = space_memory_bytes(s->space) + (uint64_t)s->entry_count * GROUP_BYTES;
 	uint64_t excess = sub_or_zero(tables, b->table_bytes) / STEP_BYTES * STEP_BYTES;
 	uint64_t owed = sub_or_zero(excess / PAGE_BYTES, b->released_pages);
 	uint64_t least, maps, writes, spare, from_writes;

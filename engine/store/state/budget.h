@@ -9,14 +9,14 @@ struct store;
 
 struct store_budget {
 	uint64_t index_bytes, map_bytes, write_bytes; /* initial sizes */
-	uint64_t table_bytes;	 /* what the space tables can take before the caches shrink */
-	uint64_t advised_bytes;	 /* the budget that the last warning named */
+	uint64_t table_bytes;	/* what groups and space tables can take before the caches shrink */
+	uint64_t advised_bytes; /* the budget that the last warning named */
 	uint64_t released_pages; /* by both caches */
 };
 
 /* Set the initial sizes.  s->space must be open. */
 void budget_divide(struct store *s, uint64_t disk_bytes);
-/* Shrink the caches by what the space tables have grown.  Not during a destage batch. */
+/* Shrink the caches by what groups and space tables have grown.  Not during a destage batch. */
 void budget_enforce(struct store *s);
 
 #endif

@@ -10,6 +10,7 @@
 #include "engine/store/journal/journal.h"
 #include "engine/store/state/label_state.h"
 #include "engine/store/state/ledger.h"
+#include "engine/store/state/read_pool.h"
 #include "engine/store/map/map.h"
 #include "engine/store/replica.h"
 #include "engine/store/common/stall.h"
@@ -21,7 +22,6 @@
 #include "engine/store/snapshot_catalog.h"
 
 #define REPLICA_SPACE_WAITERS_MAX 16u
-#define READ_JOBS 32u
 #define READ_REQS 16u
 #define READ_BLOCKS_MAX (IO_BYTES_MAX / BLOCK_BYTES)
 _Static_assert(READ_BLOCKS_MAX == 64 * sizeof(((struct replica_read *)0)->holes) / 8, "a bit each");
@@ -177,9 +177,8 @@ struct replica {
 	struct lsn recover_commit;
 
 	/* reads */
-	struct read_job *jobs;
-	uint8_t *scratches;
-	struct list jobs_free, job_waiters;
+	struct read_share jobs;
+	struct list job_waiters;
 	uint32_t reads; /* requests that were started and are not done */
 	uint32_t reads_on_disk;
 	uint64_t reads_ended; /* of those */

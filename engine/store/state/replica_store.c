@@ -31,6 +31,12 @@ void replica_set_entry(struct replica *r, struct replica_entry *e)
 	r->entry = e;
 }
 
+void replica_release_memory(struct replica *r)
+{
+	index_release_memory(r->index);
+	journal_release_memory(r->journal);
+}
+
 struct index *replica_index(struct replica *r)
 {
 	return r->index;

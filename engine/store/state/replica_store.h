@@ -10,6 +10,8 @@
 
 struct replica_entry;
 
+/* After a destage window: return the memory that the index and the journal no longer use. */
+void replica_release_memory(struct replica *r);
 struct index *replica_index(struct replica *r);
 struct write_cache_user *replica_cached(struct replica *r);
 struct map *replica_map(struct replica *r,

@@ -74,6 +74,7 @@ struct store {
 	struct map_cache *cache;
 	struct write_cache *write_cache;
 	struct record_pool *records;
+	struct read_pool *read_pool;
 	struct checkpoint *checkpoint;
 	struct checkpoint_progress progress;
 	struct fold *fold;
