@@ -309,7 +309,6 @@ def idle_groups_take_little_space():
             c.do_io("east", "write -P 1 0 4k", volume=f"{name}/v")
 
         def use(name):
-            c.wait_serving("west", name, 120)
             c.do_io("west", "read -P 1 0 4k", "write -P 2 1M 1M", volume=f"{name}/v")
 
         c.create()
@@ -320,7 +319,8 @@ def idle_groups_take_little_space():
         expect("a group takes less than half a MiB", each < MIB / 2, each)
         wait_for("all are in sync", PATIENCE, lambda: all(g["state"] == "in-sync" for g in c.status("east")["groups"]))
         c.kill("east")
-        c.wait_serving("west", names[-1], 120)
+        wait_for("west serves all groups", PATIENCE,
+                 lambda: all(g["role"] == "primary" for g in c.status("west")["groups"]))
         c.start("east")
         list(pool.map(use, names))
         wait_for("all are in sync", PATIENCE, lambda: all(g["state"] == "in-sync" for g in c.status("west")["groups"]))
