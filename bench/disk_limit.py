@@ -1,0 +1,44 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What the disk allows for the 4 KiB random writes of a synchronous pair, for bench/fio.
+
+fio issues only the disk I/O that both copies need at depth 32, with no server, network or client. For every 32
+writes, each copy makes one sequential journal write with a flush, and 32 random writes in place. Commits are always
+full and there are no checkpoints, so a pair on this disk can gain on this figure only where it merges writes.
+"""
+import json
+import subprocess
+
+from contenders import Contender, Failed
+
+COPIES, DEPTH, JOURNAL_BYTES = 2, 32, 64 << 20
+
+
+class DiskLimit(Contender):
+    name = "disk-limit"
+    case = "randwrite-32"
+
+    def start(self) -> None:
+        self.volume_bytes = self.bytes
+        self.bytes = COPIES * (self.volume_bytes + JOURNAL_BYTES)
+        self.run_fio(["--name=fill", f"--filename={self.disk('disk')}", "--rw=write", "--bs=1m", "--iodepth=8"])
+
+    @staticmethod
+    def run_fio(args: list[str]) -> list[dict]:
+        done = subprocess.run(["fio", "--output-format=json", "--ioengine=io_uring", "--direct=1", *args],
+                              capture_output=True, text=True, check=False)
+        if done.returncode != 0:
+            raise Failed(f"fio on disk-limit: {done.stderr.strip()}")
+        return json.loads(done.stdout[done.stdout.index("{"):])["jobs"]
+
+    def writes_per_second(self, seconds: float) -> float:
+        args = [f"--filename={self.path('disk')}", "--time_based", f"--runtime={int(seconds * 1000)}ms",
+                "--norandommap", "--randrepeat=0", "--flow_sleep=20"]
+        for copy in range(COPIES):
+            begin = copy * (self.volume_bytes + JOURNAL_BYTES)
+            # fio's flow weights count the flush as an I/O.
+            args += ["--name=journal", f"--offset={begin}", f"--size={JOURNAL_BYTES}", "--rw=write",
+                     f"--bs={4 * (DEPTH + 1)}k", "--fdatasync=1", "--flow=2",
+                     "--name=destage", f"--offset={begin + JOURNAL_BYTES}", f"--size={self.volume_bytes}",
+                     "--rw=randwrite", "--bs=4k", f"--iodepth={DEPTH}", f"--iodepth_batch_submit={DEPTH}",
+                     f"--flow={DEPTH}"]
+        return sum(job["write"]["iops"] for job in self.run_fio(args) if job["jobname"] == "destage") / COPIES
