@@ -6,6 +6,7 @@
 #include "engine/group/damage.h"
 #include "engine/group/group.h"
 #include "engine/group/handover.h"
+#include "engine/group/peer_wait.h"
 #include "engine/group/recovery_point.h"
 #include "engine/group/ship.h"
 #include "engine/group/snapshot_sync.h"
@@ -63,6 +64,7 @@ struct group_features {
 	struct handover handover;
 	struct survey survey;
 	struct tenure tenure;
+	struct peer_wait peer_wait;
 	struct recovery_point recovery;
 	struct group_shipping shipping;
 	struct group_space space;

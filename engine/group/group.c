@@ -260,6 +260,7 @@ void group_facts(struct group *g, struct rules_facts *f)
 	group_peer_facts(g, f);
 	group_source_facts(g, f);
 	tenure_facts(g, f);
+	peer_wait_facts(g, f);
 	if (g->open_phase == OPEN_DONE && r != NULL)
 		group_unstable_facts(g, f, st.visible);
 	f->unacked_since = flow_waiting_since(g, f->unacked_since);

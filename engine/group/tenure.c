@@ -123,7 +123,7 @@ bool tenure_trusts(const struct group *g, uint32_t site)
 	if (!g->features->tenure.peer_is_new || site != group_pair_peer(g))
 		return true;
 	/* Two sites are a majority of the built-in quorum, but they cannot bring etcd back. */
-	if (as->foreign && !as->has_quorum)
+	if (as->foreign && !as->has_quorum && !peer_wait_is_unlimited(g))
 		return true;
 	if (vg_in_isr(&g->view, site))
 		return false;

@@ -550,6 +550,14 @@ static int set_time(struct parse *p, const struct config_row *row, uint32_t *ret
 	uint64_t ns;
 	int rc = duration_parse_seconds(text, &ns);
 
+	if (row->words != NULL && strcasecmp(text, row->words) == 0) {
+		*ret = CONFIG_TIME_UNLIMITED;
+		return 0;
+	}
+	if (rc < 0 && row->words != NULL)
+		return config_fail(&p->notes, p->line, row->path, "invalid value '%.40s': %s, or '%s'",
+				   text, quantity_problem(text, rc, "expected a duration such as 5s"),
+				   row->words);
 	if (rc < 0)
 		return config_fail(&p->notes, p->line, row->path, "invalid value '%.40s': %s", text,
 				   quantity_problem(text, rc, "expected a duration such as 800ms"));

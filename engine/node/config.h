@@ -52,6 +52,8 @@ struct config_share {
 	uint32_t zero; /* no padding: configurations are compared as bytes */
 };
 
+#define CONFIG_TIME_UNLIMITED UINT32_MAX /* a duration that is given as its row's word */
+
 struct config_timers {
 	uint32_t preset;
 	uint32_t heartbeat_ms;
@@ -59,6 +61,7 @@ struct config_timers {
 	uint32_t ping_ms;
 	uint32_t peer_drop_ms;
 	uint32_t peer_slow_ms;
+	uint32_t peer_wait_ms;
 	uint32_t lease_ms;
 	uint32_t grace_ms; /* not a key: 1.1 times the lease */
 	uint32_t hold_down_ms;

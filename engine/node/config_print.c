@@ -46,7 +46,10 @@ static void value_format(const struct config_row *row, const uint8_t *at, char *
 		print_share((const struct config_share *)(const void *)at, text, bytes);
 		return;
 	case CONFIG_TYPE_TIME:
-		duration_format(number * MS_NS, text);
+		if (number == CONFIG_TIME_UNLIMITED)
+			snprintf(text, bytes, "%s", row->words);
+		else
+			duration_format(number * MS_NS, text);
 		return;
 	case CONFIG_TYPE_THREADS:
 		if (number == 0)
@@ -206,7 +209,10 @@ static void man_range(const struct config_row *row, FILE *out)
 			duration_format(row->min * MS_NS, min);
 			duration_format(row->max * MS_NS, max);
 		}
-		fprintf(out, "From %s to %s.\n", min, max);
+		fprintf(out, "From %s to %s", min, max);
+		if (row->words != NULL)
+			fprintf(out, ", or \\fB%s\\fR", row->words);
+		fprintf(out, ".\n");
 	} else if (row->type == CONFIG_TYPE_SHARE) {
 		fprintf(out, "From %u%% to %u%%.\n", (unsigned)row->min, (unsigned)row->max);
 	} else if (row->type == CONFIG_TYPE_ADDRESS) {

@@ -164,6 +164,8 @@ int main(int argc, char **argv)
 	return rc;
 }
 
+_Static_assert(CONFIG_TIME_UNLIMITED == PEER_WAIT_FOREVER, "timers.peer_wait is passed on as it is");
+
 /* Three eighths of the memory are buffers: half of them large, a quarter each middle and small. */
 static void daemon_pools(uint64_t memory_bytes, struct uring_options *o)
 {
@@ -261,7 +263,7 @@ static void daemon_site_opts(struct daemon *d, const struct config *c, struct si
 	o->timers = (struct conductor_timers){c->timers.ping_ms,      c->timers.peer_drop_ms,
 					      c->timers.lease_ms,     c->timers.grace_ms,
 					      c->timers.hold_down_ms, c->timers.suspend_max_ms,
-					      c->timers.peer_slow_ms};
+					      c->timers.peer_slow_ms, c->timers.peer_wait_ms};
 	o->store.memory_bytes = c->memory_bytes / 2;
 	o->scrub_bytes_s = c->scrub_bytes_s;
 	o->owner_uid = geteuid();

@@ -79,7 +79,7 @@ void outlook_fill(struct group *g, struct group_status *s)
 	outlook_moves(g, s);
 	o->grace_ms = t->grace_ms;
 	o->held = !list_empty(&g->io.held);
-	o->waits_memory = g->eff.waits_memory;
+	o->waits_memory = peer_wait_needs_operator(g);
 	o->store_replaced = vg_is_replaced(&g->view, c->o.site, &c->store_uuid);
 	o->store_short =
 		shortage_is_active(g) || (room_is_full(c) && g->eff.may_read && g->open_epoch != 0);

@@ -221,22 +221,31 @@ int request_switchover(struct conductor_request *r)
 static int failover_forgetful(struct conductor_request *r, struct group *g)
 {
 	const char *other = conductor_site_name(g->c, group_pair_peer(g));
+	bool received = g->view.config.ack == VG_ACK_RECEIVED;
 
-	if (!g->eff.waits_memory || clock_now(g->c->env->clock).v < g->wish.loss_accepted_until.v)
+	if (!peer_wait_needs_operator(g) ||
+	    clock_now(g->c->env->clock).v < g->wish.loss_accepted_until.v)
 		return 0;
 	if (!r->failover.accept_unknown) {
-		r->loss.stated = true;
+		struct replica_status st = group_local_status(g);
+
+		r->loss = (struct failover_loss){
+			.stated = true, .newest = st.tail, .newest_time = st.newest};
 		snprintf(r->loss.newer_at, sizeof(r->loss.newer_at), "%s", other);
 		return request_fail(
 			r, -ERR_REFUSED,
-			"group %s uses --ack received and this site has restarted, so it may "
-			"lack unflushed writes that %s has; restore that site, or add: "
-			"--accept-loss unknown",
+			received ? "group %s uses --ack received and this site has restarted, so it may "
+				   "lack unflushed writes that %s has; restore that site, or add: "
+				   "--accept-loss unknown"
+				 : "cannot promote group %s: this site has restarted, and %s has not "
+				   "confirmed that no write is missing here; restore that site, or "
+				   "add: --accept-loss unknown",
 			g->name, other);
 	}
 	conductor_event(g->c, EVENT_LOSS, g, other, r->site, 0, 0,
-			"forced by %.60s, accepting the loss of unflushed writes%s%s",
+			"forced by %.60s, accepting the loss of %s writes%s%s",
 			r->failover.who[0] != '\0' ? r->failover.who : "an operator",
+			received ? "unflushed" : "unconfirmed",
 			r->failover.reason[0] != '\0' ? "; " : "", r->failover.reason);
 	g->wish.loss_accepted_until = request_state(r)->deadline;
 	return 0;

@@ -368,6 +368,9 @@ static void group_suspended_reason(const struct group *g, struct group_status *s
 		s->reason, sizeof(s->reason),
 		vg_is_replaced(&g->view, g->c->o.site, &g->c->store_uuid)
 			? "this site's store was replaced; waiting to resync from %s"
+		: g->eff.waits_memory && g->view.config.ack != VG_ACK_RECEIVED
+			? "this site has restarted; waiting for %s to confirm that no acknowledged "
+			  "write is missing here (timers.peer_wait)"
 		: g->eff.waits_memory
 			? "this site has restarted and may lack writes that were acknowledged "
 			  "from memory; waiting for %s, which may have them"

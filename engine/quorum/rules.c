@@ -261,7 +261,7 @@ static void rules_step_opening(const struct rules *r, const struct rules_facts *
 /* J4, J12: is the other member asked enough? */
 static bool rules_tail_is_known(const struct rules *r, const struct rules_facts *f)
 {
-	bool silence = !f->forgetful || f->loss_accepted ||
+	bool silence = (!f->forgetful && !f->awaits_peer) || f->loss_accepted ||
 		       SEEDED_BUG(r->o.mutant, RULES_MUTANT_CLAIM_FORGETFUL);
 
 	return f->tail == RULES_TAIL_DONE || f->tail == RULES_TAIL_FORGOT ||

@@ -108,6 +108,7 @@ struct rules_facts {
 	bool only_in_memory;   /* something acknowledged is not durable here */
 	bool journaled_wanted; /* an operator asks for acknowledgements from journals only */
 	bool forgetful;	       /* this boot may lack what was acknowledged from memory */
+	bool awaits_peer;      /* J4: after a restart, silence is not yet an answer */
 	bool loss_accepted;    /* an operator gives up what only the other member may have */
 	/* as secondary */
 	bool take_over; /* an operator wants this site to be primary: R3 without "not seen" */
@@ -139,7 +140,7 @@ struct rules_effects {
 	bool session;	  /* R11: ... and on the quorum: nothing is acknowledged after it, either */
 	bool held;	  /* R11: it was forced, and does not open yet */
 	bool from_memory; /* J12: what all of ack_mask have received may be acknowledged */
-	bool waits_memory; /* J12: no CLAIM before the other member answers */
+	bool waits_memory; /* J4, J12: no CLAIM before the other member answers */
 	uint32_t ack_mask; /* bits (1 << site id): whose durability an acknowledgement needs */
 	struct mono_ns lease_until; /* UINT64_MAX when none is needed */
 	uint64_t hold_down_ms;	    /* until the peer may be added, 0: now */

@@ -8,11 +8,14 @@
 
 struct conductor;
 
+#define PEER_WAIT_FOREVER UINT32_MAX
+
 struct conductor_timers {
 	uint64_t ping_ms, drop_ms, lease_ms, grace_ms; /* QUORUM C2 */
 	uint64_t hold_down_ms;			       /* 1000 */
 	uint64_t suspend_max_ms;		       /* 8000 */
-	uint64_t slow_ms; /* p99 of a peer's acknowledgements that is too slow; 0: none is */
+	uint64_t slow_ms;      /* p99 of a peer's acknowledgements that is too slow; 0: none is */
+	uint64_t peer_wait_ms; /* for the in-sync peer after a restart, or PEER_WAIT_FOREVER */
 };
 
 struct conductor_site {

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A site that restarts without its peer may lack writes and not know it. The peer never discards them.
+"""A site that restarts without its peer may lack writes and not know it.
+
+It waits for the peer. If it gives up and serves alone, the peer never discards those writes.
 
 usage: lone_restart_test.py BUILD [CASE...]
 """
@@ -99,6 +101,64 @@ def copy_of_the_secondary_starts_alone_under_etcd():
     store_is_a_copy(EtcdSites, "west")
 
 
+def starts_first_and_waits(c, site):
+    """Restart one site without its last write, and return once it has found the other unreachable."""
+    c.create("8MiB")
+    write_and_crash(c)
+    corrupt(c, site, lambda pair: pair[:BLOCK] == bytes([PATTERN]) * BLOCK)
+    c.start(site)
+
+    def verdict():
+        g = c.group(site)
+        return g if g and (g["role"] == "primary" or g["state"] == "blocked" or "peer_wait" in g["reason"]) else None
+    expect("it does not serve", wait_for("a verdict", 60, verdict)["role"] != "primary")
+
+
+def waiting_site_fetches_its_corrupt_last_write():
+    for site in OTHER:
+        with Sites(timers="default, peer_wait: 10m") as c:
+            starts_first_and_waits(c, site)
+            c.start(OTHER[site])
+            c.do_io(c.in_sync(), WRITTEN)
+            expect("nothing was set aside", not c.branches(OTHER[site]))
+
+
+def unlimited_wait_ends_only_with_consent():
+    with Sites(timers="default, peer_wait: forever") as c:
+        starts_first_and_waits(c, "east")
+        expect("explain names the way out", "failover pg --to east" in str(c.run("east", "explain", "pg")[1]))
+        c.refuses("east", "--accept-loss", "failover", "pg", "--to", "east")
+        c.ctl("east", "failover", "pg", "--to", "east", "--accept-loss", "unknown")
+        c.start("west")
+        c.in_sync()
+        c.do_io("west", WRITTEN, volume=f"pg/db@{c.branches('west')[0]}")
+
+
+def failover_command_ends_a_limited_wait():
+    with Sites(timers="default, peer_wait: 10m") as c:
+        c.create("8MiB")
+        write_and_crash(c)
+        c.start("west")
+        wait_for("west waits", 60, lambda: "peer_wait" in (c.group("west") or {"reason": ""})["reason"])
+        c.ctl("west", "failover", "pg", "--to", "west")
+        c.do_io("west", WRITTEN)
+
+
+def unlimited_wait_does_not_count_a_restart_that_etcd_cannot_record():
+    with EtcdSites(timers="default, peer_wait: forever") as c:
+        c.create("8MiB")
+        for i in range(3):
+            c.etcd.kill(i)
+        wait_for("east has lost etcd", 60, lambda: c.status("east")["quorum"]["state"] != "ok")
+        c.kill("west")
+        c.start("west")
+        wait_for("west is connected", 60, lambda: c.status("west") and c.group("east")["peers"][0]["state"] != "down")
+        expect("nothing is acknowledged", not c.try_io("east", f"write -P {PATTERN} 0 4k"))
+        for i in range(3):
+            c.etcd.start(i)
+        c.do_io(c.in_sync(), f"write -P {PATTERN} 0 4k")
+
+
 def clone_of_a_primary_without_a_quorum_does_not_serve():
     """East opens the replication link and south accepts it, so their copies find out in different ways."""
     with Sites(south="pair") as c:
@@ -162,6 +222,8 @@ def clone_that_already_serves_stops_at_first_contact():
 
 if __name__ == "__main__":
     sys.exit(main(last_write_is_corrupt_at_the_primary, last_write_is_corrupt_at_the_secondary,
+                  waiting_site_fetches_its_corrupt_last_write, unlimited_wait_ends_only_with_consent,
+                  failover_command_ends_a_limited_wait, unlimited_wait_does_not_count_a_restart_that_etcd_cannot_record,
                   copy_of_the_primary_starts_alone, copy_of_the_secondary_starts_alone_under_etcd,
-                  clone_of_a_primary_without_a_quorum_does_not_serve, clone_that_already_serves_stops_at_first_contact,
-                  clone_with_stale_views_is_named_and_can_be_adopted))
+                  clone_of_a_primary_without_a_quorum_does_not_serve,
+                  clone_that_already_serves_stops_at_first_contact, clone_with_stale_views_is_named_and_can_be_adopted))

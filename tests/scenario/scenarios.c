@@ -23,6 +23,7 @@
 #include "tests/scenario/older.h"
 #include "tests/scenario/protection.h"
 #include "tests/scenario/received.h"
+#include "tests/scenario/restart.h"
 #include "tests/scenario/slow.h"
 #include "tests/scenario/steps.h"
 #include "tests/scenario/third.h"
@@ -701,6 +702,10 @@ static const struct scenario scenarios[] = {
 	{"rolled-back-to-what-b-lacks", rolled_back_to_what_b_lacks, false},
 	{"rolled-back-while-writes-wait-for-b", rolled_back_while_writes_wait_for_b, false},
 	{"rolled-back-and-lost", rolled_back_and_lost, false},
+	{"restarted-site-waits-for-a-while", restarted_site_waits_for_a_while, false},
+	{"restarted-site-waits-until-its-peer-returns", restarted_site_waits_until_its_peer_returns,
+	 false},
+	{"running-secondary-does-not-wait", running_secondary_does_not_wait, false},
 };
 
 /* --- running --- */

@@ -245,6 +245,21 @@ START_TEST(config_gives_the_engine_longer_than_a_disk_unless_told_otherwise)
 }
 END_TEST
 
+START_TEST(config_takes_forever_as_the_wait_for_a_peer)
+{
+	struct config_error e;
+	struct config c;
+
+	ck_assert_int_eq(parse(ALONE, CONFIG_SITE, &c, &e), 0);
+	ck_assert_uint_eq(c.timers.peer_wait_ms, 5000);
+	ck_assert_int_eq(parse(ALONE "timers: {peer_wait: forever}\n", CONFIG_SITE, &c, &e), 0);
+	ck_assert_uint_eq(c.timers.peer_wait_ms, CONFIG_TIME_UNLIMITED);
+	ck_assert_int_lt(parse(ALONE "timers: {hold_down: forever}\n", CONFIG_SITE, &c, &e), 0);
+	ck_assert_int_lt(parse(ALONE "timers: {peer_wait: never}\n", CONFIG_SITE, &c, &e), 0);
+	ck_assert_ptr_nonnull(strstr(e.text, "or 'forever'"));
+}
+END_TEST
+
 START_TEST(config_fills_in_listeners_and_the_state_folder)
 {
 	struct config_error e;
@@ -648,6 +663,7 @@ int main(void)
 	tcase_add_test(tc, config_journal_takes_three_quarters_of_a_store_at_most);
 	tcase_add_test(tc, config_printed_reads_back_the_same);
 	tcase_add_test(tc, config_presets_have_their_numbers);
+	tcase_add_test(tc, config_takes_forever_as_the_wait_for_a_peer);
 	tcase_add_test(tc, config_gives_the_engine_longer_than_a_disk_unless_told_otherwise);
 	tcase_add_test(tc, config_fills_in_listeners_and_the_state_folder);
 	tcase_add_test(tc, config_list_of_one_may_be_a_plain_value);

@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A restarted site waits for its in-sync peer before it serves alone; see peer_wait.c. */
+#ifndef TS_GROUP_PEER_WAIT_H
+#define TS_GROUP_PEER_WAIT_H
+
+#include "engine/base/types.h"
+
+struct group;
+struct rules_facts;
+
+struct peer_wait {
+	struct mono_ns since; /* when the site began to want the primary role */
+};
+
+/* Sets f->awaits_peer.  The other facts must be complete. */
+void peer_wait_facts(struct group *g, struct rules_facts *f);
+
+#endif
