@@ -94,6 +94,11 @@ static bool about_this_copy(const struct outlook *o, char *ret)
 		return advise(ret, "run 'twinshore store grow' on this site, or delete snapshots");
 	if (stopped && g->outlook.store_replaced && g->outlook.primary_silent && g->head.v != 0)
 		return advise_failover(o, o->peer, true, ret);
+	if (g->outlook.peer_wait_ms != 0 && o->quorum)
+		return advise(ret,
+			      "restart %s or restore its network connection; to stop waiting, run "
+			      "'twinshore failover %s --to %s'",
+			      o->peer, g->name, o->self);
 	return g->outlook.waits_memory && o->quorum && advise_failover(o, o->peer, false, ret);
 }
 

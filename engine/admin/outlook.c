@@ -131,6 +131,10 @@ static char *next_takeover(struct arena *a, const struct outlook *o)
 			"this site will take over when a majority of the quorum is reachable, "
 			"unless %s returns first",
 			o->primary);
+	if (w->peer_wait_ms != 0)
+		return arena_format(
+			a, "this site will serve from its own disk in %.1f s unless %s responds",
+			seconds(w->peer_wait_ms), o->peer);
 	if (w->claim_ms != 0)
 		return arena_format(a, "this site will take over in %.1f s unless %s responds",
 				    seconds(w->claim_ms), o->primary);
@@ -231,7 +235,7 @@ char *outlook_advice(struct arena *a, const struct outlook *o)
 	if (g->demoted && g->state != GROUP_FAILED)
 		return arena_format(a, "run 'twinshore promote %s' on the site that should serve it",
 				    g->name);
-	if (g->split_brain)
+	if (g->split_brain || g->outlook.kept_branch)
 		return arena_text(a, g->reason);
 	if (g->outlook.journal_corrupt)
 		return arena_format(

@@ -20,6 +20,7 @@
 #include "engine/base/plural.h"
 #include "engine/group/features.h"
 #include "engine/store/snapshot.h"
+#include "engine/store/snapshot_catalog.h"
 
 #define W_EXPIRED 64u
 #define EXPIRE_MS 60000u
@@ -70,6 +71,20 @@ uint64_t branch_retry_ms(const struct group *g, uint64_t otherwise_ms)
 bool branch_name_is_reserved(const char *name)
 {
 	return strncmp(name, PREFIX, sizeof(PREFIX) - 1) == 0;
+}
+
+bool branch_describe_kept(const struct group *g, char *text, size_t bytes)
+{
+	const struct replica *r = replica_find(g->c->store, &g->uuid);
+	struct snapshot_info info;
+
+	if (r == NULL || !replica_branch_find(r, BRANCH_KEEP_SUFFIX, &info))
+		return false;
+	snprintf(text, bytes,
+		 "%.64s@%.64s holds writes that the primary lacks and that may have been "
+		 "acknowledged; recover what you need, then delete it",
+		 g->name, info.name);
+	return true;
 }
 
 static uint64_t keep_ns(const struct group *g)

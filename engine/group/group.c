@@ -281,6 +281,7 @@ static void group_step(struct op *op)
 	group_facts(g, &f);
 	rules_step(&g->rules, &f, &g->eff);
 	tenure_step(g);
+	peer_wait_step(g);
 	group_apply(g, &f);
 	group_io_progress(g);
 	handover_progress(g);

@@ -208,10 +208,14 @@ bool survey_found_original(const struct group *g);
 void tenure_progress(struct conductor *c);
 /* Bytes that the quorum knows were committed, and that this nominally in-sync store lacks. */
 uint64_t tenure_missing_bytes(const struct group *g);
+/* branch.c: describe a branch of writes whose loss nobody has accepted; false if there is none. */
+bool branch_describe_kept(const struct group *g, char *text, size_t bytes);
 /* peer_wait.c: timers.peer_wait is "forever". */
 bool peer_wait_is_unlimited(const struct group *g);
 /* The site waits for its peer until that answers or an operator accepts the loss. */
 bool peer_wait_needs_operator(const struct group *g);
+/* Until the site stops waiting for its peer; 0 if it does not wait, or waits without a limit. */
+uint64_t peer_wait_left_ms(const struct group *g);
 void tenure_status(const struct group *g, struct group_status *s);
 
 #endif

@@ -13,7 +13,13 @@
  */
 #include "engine/group/peer_wait.h"
 
+#include "engine/base/saturate.h"
 #include "engine/group/features.h"
+
+static bool never_opened(const struct group *g)
+{
+	return g->view.epoch == 1 && group_local_status(g).epoch.number == 0;
+}
 
 bool peer_wait_is_unlimited(const struct group *g)
 {
@@ -26,14 +32,37 @@ bool peer_wait_needs_operator(const struct group *g)
 	       (g->view.config.ack == VG_ACK_RECEIVED || peer_wait_is_unlimited(g));
 }
 
+uint64_t peer_wait_left_ms(const struct group *g)
+{
+	uint64_t waited_ns = clock_now(g->c->env->clock).v - g->features->peer_wait.since.v;
+
+	if (!g->eff.waits_memory || peer_wait_needs_operator(g))
+		return 0;
+	return sub_or_zero(g->c->o.timers.peer_wait_ms, waited_ns / MS_NS) + 1;
+}
+
+void peer_wait_step(struct group *g)
+{
+	struct peer_wait *w = &g->features->peer_wait;
+	bool claims = g->eff.propose && g->eff.cmd.kind == VG_CLAIM;
+
+	if (!claims || g->claim.whole || g->claim.tail != RULES_TAIL_SILENT || never_opened(g) ||
+	    w->reported_epoch == g->view.epoch)
+		return;
+	w->reported_epoch = g->view.epoch;
+	conductor_event(g->c, EVENT_ROLE, g, "waiting", "claiming", 0, 0,
+			"%s did not answer after this site restarted, so their journals were not "
+			"compared; if it has more writes, it will keep them as a branch",
+			conductor_site_name(g->c, group_pair_peer(g)));
+}
+
 void peer_wait_facts(struct group *g, struct rules_facts *f)
 {
 	struct peer_wait *w = &g->features->peer_wait;
-	bool never_opened = f->view == NULL || (f->view->epoch == 1 && f->newest_epoch == 0);
 
 	if (g->eff.role != RULES_CLAIMANT || w->since.v == 0)
 		w->since = f->now;
-	if (g->claim.whole || never_opened)
+	if (g->claim.whole || f->view == NULL || never_opened(g))
 		return;
 	f->awaits_peer =
 		peer_wait_is_unlimited(g) ||

@@ -546,7 +546,7 @@ static int set_share(struct parse *p, const struct config_row *row, struct confi
 
 static int set_time(struct parse *p, const struct config_row *row, uint32_t *ret, const char *text)
 {
-	char min[SIZE_TEXT_BYTES], max[SIZE_TEXT_BYTES];
+	char min[SIZE_TEXT_BYTES], max[SIZE_TEXT_BYTES], hint[64] = "";
 	uint64_t ns;
 	int rc = duration_parse_seconds(text, &ns);
 
@@ -554,13 +554,12 @@ static int set_time(struct parse *p, const struct config_row *row, uint32_t *ret
 		*ret = CONFIG_TIME_UNLIMITED;
 		return 0;
 	}
-	if (rc < 0 && row->words != NULL)
-		return config_fail(&p->notes, p->line, row->path, "invalid value '%.40s': %s, or '%s'",
-				   text, quantity_problem(text, rc, "expected a duration such as 5s"),
-				   row->words);
+	if (row->words != NULL)
+		snprintf(hint, sizeof(hint), "; for no limit, write '%s'", row->words);
 	if (rc < 0)
-		return config_fail(&p->notes, p->line, row->path, "invalid value '%.40s': %s", text,
-				   quantity_problem(text, rc, "expected a duration such as 800ms"));
+		return config_fail(&p->notes, p->line, row->path, "invalid value '%.40s': %s%s", text,
+				   quantity_problem(text, rc, "expected a duration such as 800ms"),
+				   hint);
 	if (ns >= BARE_SECONDS_MAX * SEC_NS && duration_parse(text, &ns) < 0)
 		return config_fail(&p->notes, p->line, row->path,
 				   "'%.40s' could mean seconds or milliseconds; add s or ms", text);
@@ -568,8 +567,8 @@ static int set_time(struct parse *p, const struct config_row *row, uint32_t *ret
 		duration_format(row->min * MS_NS, min);
 		duration_format(row->max * MS_NS, max);
 		return config_fail(&p->notes, p->line, row->path,
-				   "%.40s is out of range; use %s to %s in whole ms", text, min,
-				   max);
+				   "%.40s is out of range; use %s to %s in whole ms%s", text, min,
+				   max, hint);
 	}
 	*ret = (uint32_t)(ns / MS_NS);
 	return 0;

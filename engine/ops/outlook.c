@@ -80,6 +80,7 @@ void outlook_fill(struct group *g, struct group_status *s)
 	o->grace_ms = t->grace_ms;
 	o->held = !list_empty(&g->io.held);
 	o->waits_memory = peer_wait_needs_operator(g);
+	o->peer_wait_ms = peer_wait_left_ms(g);
 	o->store_replaced = vg_is_replaced(&g->view, c->o.site, &c->store_uuid);
 	o->store_short =
 		shortage_is_active(g) || (room_is_full(c) && g->eff.may_read && g->open_epoch != 0);
@@ -108,7 +109,8 @@ void outlook_fill(struct group *g, struct group_status *s)
 	if (g->open_epoch != 0 && silent)
 		o->drop_ms = left_ms(now, p->lost_at.v + t->drop_ms * MS_NS);
 	o->primary_silent = g->open_epoch == 0 && silent;
-	o->never_heard = g->open_epoch == 0 && g->primary.heard.v == 0;
+	o->never_heard =
+		g->open_epoch == 0 && g->primary.heard.v == 0 && g->view.primary != c->o.site;
 	if (o->primary_silent && g->eff.role == RULES_SECONDARY && g->eff.next.v != UINT64_MAX)
 		o->claim_ms = left_ms(now, g->eff.next.v);
 }

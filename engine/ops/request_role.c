@@ -231,7 +231,8 @@ static int failover_forgetful(struct conductor_request *r, struct group *g)
 
 		r->loss = (struct failover_loss){
 			.stated = true, .newest = st.tail, .newest_time = st.newest};
-		snprintf(r->loss.newer_at, sizeof(r->loss.newer_at), "%s", other);
+		if (received)
+			snprintf(r->loss.newer_at, sizeof(r->loss.newer_at), "%s", other);
 		return request_fail(
 			r, -ERR_REFUSED,
 			received ? "group %s uses --ack received and this site has restarted, so it may "

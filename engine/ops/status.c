@@ -553,6 +553,8 @@ static void group_fill(struct group *g, struct group_status *s)
 	damage_status(g, s);
 	tenure_status(g, s);
 	recovery_point_status(g, s);
+	s->outlook.kept_branch =
+		s->reason[0] == '\0' && branch_describe_kept(g, s->reason, sizeof(s->reason));
 }
 
 bool group_why(struct group *g, char ret[REQUEST_TEXT_BYTES])
@@ -561,7 +563,7 @@ bool group_why(struct group *g, char ret[REQUEST_TEXT_BYTES])
 
 	group_fill(g, &s);
 	memcpy(ret, s.reason, sizeof(s.reason));
-	return s.reason[0] != '\0';
+	return s.reason[0] != '\0' && !s.outlook.kept_branch;
 }
 
 struct replica *conductor_replica(struct conductor *c, const char *group)

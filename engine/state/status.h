@@ -67,24 +67,27 @@ struct group_outlook {
 	uint64_t close_ms;     /* until its clients are disconnected; 0: they are */
 	uint64_t drop_ms;      /* until it may go on without the silent peer; 0: it may */
 	uint64_t claim_ms;     /* until this secondary may take over; 0: it may */
-	uint64_t grace_ms;     /* from the loss of a primary to a takeover, at least */
-	uint32_t site_ahead;   /* a replica that has writes which this primary lacks; 0: none */
-	bool primary_idle;     /* it is connected, but does not serve */
-	bool undrained;	       /* demoted, and this replica may lack writes */
-	bool no_quorum_role;   /* the primary decides without a quorum */
-	bool primary_silent;   /* this secondary has no connection to it */
-	bool never_heard;      /* ... and had none since it started */
-	bool waits_memory;     /* J12: for the other member's answer, however long */
-	bool held;	       /* writes wait for room in the store */
-	bool forked;	       /* J7 */
-	bool journal_corrupt;  /* damage.c */
-	bool outsider;	       /* the group has no copy at this site any more */
-	bool forgotten;	       /* by a quorum that was formed anew (forgotten.c) */
-	bool store_stale;      /* it lacks writes that the quorum knows were committed */
-	bool duplicate;	       /* two processes run with one identity */
-	bool store_replaced;   /* the group counts on another store at this site */
-	bool store_short;      /* this site lacks the space to write or to follow */
-	bool no_takeover;      /* in sync, and no quorum would be left without the primary */
+	uint64_t
+		peer_wait_ms; /* until this restarted site stops waiting for its peer; 0: no wait */
+	uint64_t grace_ms;    /* from the loss of a primary to a takeover, at least */
+	uint32_t site_ahead;  /* a replica that has writes which this primary lacks; 0: none */
+	bool primary_idle;    /* it is connected, but does not serve */
+	bool undrained;	      /* demoted, and this replica may lack writes */
+	bool no_quorum_role;  /* the primary decides without a quorum */
+	bool primary_silent;  /* this secondary has no connection to it */
+	bool never_heard;     /* ... and had none since it started */
+	bool waits_memory;    /* J12: for the other member's answer, however long */
+	bool held;	      /* writes wait for room in the store */
+	bool forked;	      /* J7 */
+	bool journal_corrupt; /* damage.c */
+	bool outsider;	      /* the group has no copy at this site any more */
+	bool forgotten;	      /* by a quorum that was formed anew (forgotten.c) */
+	bool store_stale;     /* it lacks writes that the quorum knows were committed */
+	bool kept_branch;     /* the reason names a branch that awaits inspection */
+	bool duplicate;	      /* two processes run with one identity */
+	bool store_replaced;  /* the group counts on another store at this site */
+	bool store_short;     /* this site lacks the space to write or to follow */
+	bool no_takeover;     /* in sync, and no quorum would be left without the primary */
 };
 
 struct group_usage {

@@ -36,5 +36,7 @@ bool replica_snapshot_volume_at(const struct replica *r, uint32_t *index, struct
 				struct replica_volume *ret_volume);
 /* The oldest listed snapshot with an unreadable map page; false if there is none. */
 bool replica_snapshot_damaged(const struct replica *r, struct snapshot_info *ret);
+/* The oldest listed branch whose name contains `part`; false if there is none. */
+bool replica_branch_find(const struct replica *r, const char *part, struct snapshot_info *ret);
 
 #endif

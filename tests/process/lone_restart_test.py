@@ -65,6 +65,7 @@ def write_survives(c, first):
     expect("the peer has a branch", c.branches(second))
     expect("it does not expire unless an operator caused it", asked or c.branches(second)[0].endswith("-keep"))
     c.do_io(second, WRITTEN, volume=f"pg/db@{c.branches(second)[0]}")
+    expect("status keeps naming it", asked or c.branches(second)[0] in c.group(second)["reason"], c.group(second))
     expect("it reports the loss", any(e["kind"] == "loss" for e in c.ctl(second, "events")["events"]))
 
 
@@ -140,7 +141,11 @@ def failover_command_ends_a_limited_wait():
         write_and_crash(c)
         c.start("west")
         wait_for("west waits", 60, lambda: "peer_wait" in (c.group("west") or {"reason": ""})["reason"])
+        explained = str(c.run("west", "explain", "pg")[1])
+        expect("explain gives the time left and the way out",
+               "from its own disk in 5" in explained and "failover pg --to west" in explained, explained)
         c.ctl("west", "failover", "pg", "--to", "west")
+        expect("an event records the doubt", "journals were not compared" in str(c.ctl("west", "events")))
         c.do_io("west", WRITTEN)
 
 

@@ -211,6 +211,7 @@ def resync_after_a_shortage_keeps_sharing_blocks_with_snapshots():
         c.rejoins()
         c.ctl("west", "group", "create", "local")
         c.fill("west", "local")
+        expect("a full secondary does not claim that writes fail", "fall behind" in c.group("west")["reason"])
         c.stop("west")
         c.fio("east", size // 4, "--loops=8")
         c.start("west")

@@ -207,3 +207,17 @@ bool replica_snapshot_damaged(const struct replica *r, struct snapshot_info *ret
 	}
 	return false;
 }
+
+bool replica_branch_find(const struct replica *r, const char *part, struct snapshot_info *ret)
+{
+	LIST_FOR_EACH(link, &r->snaps.list) {
+		const struct snapshot *snap = container_of(link, struct snapshot, link);
+
+		if (!snap->listed)
+			continue;
+		snapshot_info_get(snap, ret);
+		if ((ret->flags & RECORD_SNAP_BRANCH) != 0 && strstr(ret->name, part) != NULL)
+			return true;
+	}
+	return false;
+}

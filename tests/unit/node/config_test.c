@@ -256,7 +256,7 @@ START_TEST(config_takes_forever_as_the_wait_for_a_peer)
 	ck_assert_uint_eq(c.timers.peer_wait_ms, CONFIG_TIME_UNLIMITED);
 	ck_assert_int_lt(parse(ALONE "timers: {hold_down: forever}\n", CONFIG_SITE, &c, &e), 0);
 	ck_assert_int_lt(parse(ALONE "timers: {peer_wait: never}\n", CONFIG_SITE, &c, &e), 0);
-	ck_assert_ptr_nonnull(strstr(e.text, "or 'forever'"));
+	ck_assert_ptr_nonnull(strstr(e.text, "write 'forever'"));
 }
 END_TEST
 
