@@ -376,6 +376,10 @@ def hooks_surround_the_snapshot(bed):
         kubelet.run = failing
         a.refuses("hook", "Pod/p0 failed: exit code 1; output: database is busy", "snapshot", shop.name)
         expect("a failure only thaws", calls.count("thaw") == 2 and snapshots(a, shop) == ["one"], calls)
+        kubelet.run = lambda pod, command: "cannot thaw" if command[0] == "thaw" else None
+        hint = a.app("snapshot", shop.name, "--name=two", status=1)["error"]["hint"]
+        expect("a failed post hook leaves the snapshot, and says so", "two was created" in hint, hint)
+        shop.pool.ctl("east", "snapshot", "delete", f"{shop.group}@two")
         kubelet.run = crash
         process = subprocess.Popen(a.command("snapshot", shop.name))
         process.wait()
@@ -388,6 +392,37 @@ def hooks_surround_the_snapshot(bed):
         a.refuses("hook", "Pod/p0", "snapshot", shop.name)
         released.set()
         expect("a hook that hangs prevents the snapshot", snapshots(a, shop) == ["one"])
+
+
+def a_wrong_setting_does_not_stop_the_captures(bed):
+    a, b, shop = bed.a, bed.b, Shop(bed, "streamed")
+    mistakes = [({"snapshot-every": "hourly"}, "invalid snapshot-every"), ({"kep": "3"}, "unknown annotation"),
+                ({"auto-failover": "10s"}, "requires a standby"),
+                ({"standby": "b", "auto-failover": "10s"}, "no synchronous replica")]
+
+    def annotate(values):
+        a.patch(f"/api/v1/namespaces/{shop.name}",
+                metadata={"annotations": {f"app.twinshore/{key}": value for key, value in values.items()}})
+
+    a.app("protect", shop.name)
+    with a.agent():
+        for number, (values, cause) in enumerate(mistakes):
+            annotate(values)
+            until("status names the mistake", lambda: cause in str(a.status(shop.name)["problems"]))
+            count = a.status(shop.name)["objects"]
+            a.create(shop.name, item("v1", "ConfigMap", f"late{number}"))
+            until("the object is captured", lambda: a.status(shop.name)["objects"] == count + 1)
+            expect("no automatic failover is promised", a.status(shop.name)["auto_failover_seconds"] == 0)
+            annotate(dict.fromkeys(values))
+        until("the problem ends", lambda: a.status(shop.name)["state"] == "protected")
+        annotate({"selector": "a in"})
+        until("the captures fail", lambda: "app/error" in labels(shop, "south"))
+    with site_lost(shop.pool):
+        expect("the replica is not called synchronous", b.status(shop.name)["replicas"][0]["mode"] == "async")
+        report = b.app("failover", shop.name, "--dry-run", "--without-quorum", *bed.as_admin("far"),
+                       "--accept-loss=unknown", "--fenced=east")
+        expect("a failover states that the objects are stale", report["checked"] and report["capture_error"], report)
+    a.app("unprotect", shop.name)
 
 
 def agents_keep_a_standby_and_fail_over(bed):
@@ -430,7 +465,8 @@ def agents_keep_a_standby_and_fail_over(bed):
             until("the protection ends", lambda: "app/group" not in labels(shop))
 
 
-SCENES = [hooks_surround_the_snapshot, agents_keep_a_standby_and_fail_over, failover_and_failback,
+SCENES = [hooks_surround_the_snapshot, a_wrong_setting_does_not_stop_the_captures,
+          agents_keep_a_standby_and_fail_over, failover_and_failback,
           cleaning_up_deletes_no_live_data, conflicts_and_wrong_keys_change_nothing, what_a_webhook_refuses_is_retried,
           a_partial_capture_names_what_is_missing, a_selector_includes_what_is_referred_to,
           claims_bound_after_the_capture_keep_their_data, a_streaming_application_relocates,

@@ -166,7 +166,7 @@ static void want_capture(struct agent *a, const char *namespace, const char *gro
 static void tend_own(struct agent *a, struct app_group *g, const char *name,
 		     const json_t *namespace)
 {
-	struct settings settings;
+	struct settings settings = settings_read(namespace);
 
 	if (has_key(g->labels, APP_AUTO_FAILOVER) && heartbeat_send(g) < 0)
 		complain(a);
@@ -177,8 +177,7 @@ static void tend_own(struct agent *a, struct app_group *g, const char *name,
 	if (has_key(g->labels, APP_PHASE))
 		return;
 	want_capture(a, name, g->name);
-	if (group_runs_in(g, namespace) && settings_parse(namespace, &settings) == 0 &&
-	    settings.snapshot_every_s != 0)
+	if (group_runs_in(g, namespace) && settings.snapshot_every_s != 0)
 		want(a, "snapshot", name, g->name,
 		     format("%lld", (long long)(wall_s() / settings.snapshot_every_s)));
 }

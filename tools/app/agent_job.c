@@ -114,9 +114,9 @@ int run_agent_job(struct invocation *v, const json_t *job)
 		return group_is_ours(g) && hooks_recover(g) < 0
 			       ? group_report(g, APP_SNAPSHOT_ERROR, -1)
 			       : 0;
+	settings = settings_read(namespace);
 	if (equal(kind, "snapshot"))
-		return group_runs_in(g, namespace) && settings_parse(namespace, &settings) == 0 &&
-				       settings.snapshot_every_s != 0
+		return group_runs_in(g, namespace) && settings.snapshot_every_s != 0
 			       ? app_snapshot_scheduled(g, &settings)
 			       : 0;
 	r->keys = cluster_keys(v->cluster);

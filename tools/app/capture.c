@@ -107,11 +107,10 @@ static int collect(struct app_group *g, const json_t *namespace, json_t *capture
 	struct selection s = {
 		v.objects, NULL, v.kube->kinds,		 v.namespace, g->cluster->driver,
 		g->name,   "",	 at(capture, "problems")};
-	struct settings settings;
+	struct settings settings = settings_read(namespace);
 	json_t *chosen;
 
-	if (settings_parse(namespace, &settings) < 0 ||
-	    scan(&v, namespace, settings.selector, &s) < 0)
+	if (scan(&v, namespace, settings.selector, &s) < 0)
 		return -1;
 	s.exclude = settings.exclude;
 	chosen = selection_choose(&s);
@@ -254,13 +253,14 @@ static json_t *update_once(struct app_group *g, const json_t *keys)
 	json_t *capture;
 	struct settings settings;
 
-	if (namespace == NULL || check_running(g, namespace) < 0 ||
-	    settings_parse(namespace, &settings) < 0)
+	if (namespace == NULL || check_running(g, namespace) < 0)
 		return NULL;
+	settings = settings_read(namespace);
 	capture = capture_collect(g, namespace);
 	if (capture == NULL || store_if_changed(g, capture, keys) < 0 ||
-	    confirm(g, capture, &settings) < 0)
+	    settings_fit(&settings, g) < 0 || confirm(g, capture, &settings) < 0)
 		return NULL;
+	group_report(g, APP_SETTINGS_ERROR, settings_check(&settings));
 	return capture;
 }
 

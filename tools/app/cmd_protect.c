@@ -34,22 +34,12 @@ static int annotate_options(const struct ctl *ctl, const struct opt *opts, json_
 	return 0;
 }
 
-static int check_replication(struct app_group *g, const struct settings *settings)
+static int check_replication(struct app_group *g, struct settings *settings)
 {
 	const Adm__Group *status = group_status(g, g->site);
-	bool sync = false;
 
-	if (status == NULL)
+	if (status == NULL || settings_fit(settings, g) < 0 || settings_check(settings) < 0)
 		return -1;
-	for (size_t i = 0; i < status->n_peers; i++)
-		sync |= equal(status->peers[i]->mode, "sync");
-	if (settings->auto_failover_s != 0 && !sync)
-		return fail("invalid",
-			    "cannot enable automatic failover: group %s has no synchronous replica",
-			    g->name);
-	if (equal(settings->standby, g->cluster->name) && !has_key(g->labels, APP_PREVIOUS))
-		return fail("usage", "the standby must be another cluster than %s",
-			    g->cluster->name);
 	if (status->n_peers == 0)
 		ctl_note(
 			"group %s has no replica, so only backups protect it from the loss of site %s",
@@ -230,8 +220,8 @@ static int preview_snapshot(struct invocation *v, struct app_group *g)
 		return -1;
 	set_at(v->request.report, "hooks", json_integer((json_int_t)json_array_size(pods)));
 	if (!command_print_json(v, v->request.report))
-		printf("would snapshot group %s, with hooks in %zu pods\n", g->name,
-		       json_array_size(pods));
+		printf("would snapshot group %s, with hooks in %zu running pod%s\n", g->name,
+		       json_array_size(pods), json_array_size(pods) == 1 ? "" : "s");
 	return 0;
 }
 
@@ -274,9 +264,10 @@ int run_snapshot(struct invocation *v)
 	r->snapshot = text_at(r->report, "snapshot");
 	report_capture(r->report, g, capture);
 	if (!v->ctl.json)
-		printf("created snapshot %s of %s: data of %s, objects of %s, hooks in %d pods\n",
+		printf("created snapshot %s of %s: data of %s, objects of %s, hooks in %d running pod%s\n",
 		       r->snapshot, r->namespace, text_at(r->report, "time"),
-		       text_at(r->report, "captured"), (int)number_at(r->report, "hooks"));
+		       text_at(r->report, "captured"), (int)number_at(r->report, "hooks"),
+		       number_at(r->report, "hooks") == 1 ? "" : "s");
 	if (repo != NULL && upload(r, repo, g) < 0)
 		return -1;
 	if (capture_check(capture, PARTIAL_HINT) < 0)

@@ -37,6 +37,9 @@ static json_t *problems_of(const struct app_group *g, const json_t *keys, const 
 	FOR_KEYS(label, g->labels)
 		if (is_among(label, APP_ERROR " " APP_SNAPSHOT_ERROR " " APP_STANDBY_ERROR))
 			append_text(problems, group_label(g, label));
+	if (has_key(g->labels, APP_SETTINGS_ERROR))
+		append_text(problems,
+			    format("a setting is ignored: %s", group_label(g, APP_SETTINGS_ERROR)));
 	if (!g->served)
 		append_text(problems,
 			    format("no primary is reachable; this is what site %s last received",
@@ -59,10 +62,13 @@ static json_t *replicas_of(const Adm__Group *status)
 
 	for (size_t i = 0; status != NULL && i < status->n_peers; i++) {
 		const Adm__Peer *p = status->peers[i];
+		/* An asynchronous site reports its own replica in the entry of its primary. */
+		bool own = is_set(p->recovery_site) && !equal(p->recovery_site, p->site);
 
 		json_array_append(replicas,
 				  PACK("{ss ss ss ss?}", "site", or_else(p->recovery_site, p->site),
-				       "mode", p->mode, "state", p->state, "recovery_point",
+				       "mode", own ? or_else(status->mode, "async") : p->mode,
+				       "state", p->state, "recovery_point",
 				       optional_time((int64_t)(p->recovery_time_ns / SEC_NS))));
 	}
 	return replicas;
@@ -104,13 +110,14 @@ static json_t *describe(const struct app_group *g, json_t *problems)
 				   "captured", optional_time(number_at(capture, "time")), "checked",
 				   optional_time(group_number(g, APP_CHECKED)), "snapshots",
 				   snapshots_of(g)));
-	json_object_update(a, PACK("{ss? sb sI sO?}", "standby", or_else(group_standby(g), NULL),
-				   "standby_current",
-				   equal(group_label(g, APP_STANDBY_CAPTURE),
-					 format("%s/%s", group_standby(g), text_at(capture, "id"))),
-				   "auto_failover_seconds",
-				   (json_int_t)group_number(g, APP_AUTO_FAILOVER), "last_drill",
-				   group_record(g, APP_LAST_DRILL)));
+	json_object_update(
+		a, PACK("{ss? sb sI sO?}", "standby", or_else(group_standby(g), NULL),
+			"standby_current",
+			(!has_key(g->labels, APP_ERROR) || json_is_true(at(capture, "partial"))) &&
+				equal(group_label(g, APP_STANDBY_CAPTURE),
+				      format("%s/%s", group_standby(g), text_at(capture, "id"))),
+			"auto_failover_seconds", (json_int_t)group_number(g, APP_AUTO_FAILOVER),
+			"last_drill", group_record(g, APP_LAST_DRILL)));
 	return a;
 }
 

@@ -18,6 +18,7 @@
 #define APP_CHECKED "app/checked"
 #define APP_ALLOW "app/allow"
 #define APP_ERROR "app/error"
+#define APP_SETTINGS_ERROR "app/settings-error"
 #define APP_SNAPSHOT_ERROR "app/snapshot-error"
 #define APP_STANDBY_ERROR "app/standby-error"
 #define APP_HOOKS "app/hooks"

@@ -181,6 +181,7 @@ int hooks_snapshot(struct app_group *g, const json_t *pods, const char *name, js
 {
 	json_t *failures = PACK("[]");
 	sigset_t deferred, previous;
+	bool taken = false;
 	int rc;
 
 	if (json_array_size(pods) == 0)
@@ -199,10 +200,18 @@ int hooks_snapshot(struct app_group *g, const json_t *pods, const char *name, js
 			append_text(failures, failure.message);
 		if (rc == 0 && json_array_size(failures) > 0)
 			(void)!group_delete_snapshot(g, name);
+		taken = json_array_size(failures) == 0;
 	}
 	rc = resume(g, pods, failures);
 	sigprocmask(SIG_SETMASK, &previous, NULL);
-	return rc;
+	if (rc == 0)
+		return 0;
+	return fail_hint(
+		"hook",
+		taken ? format("Snapshot %s was created. Check that the application has resumed.",
+			       name)
+		      : "No snapshot was created.",
+		"%s", summarize(failures));
 }
 
 bool hooks_are_abandoned(const struct app_group *g)

@@ -38,6 +38,22 @@ static int take_over(struct recovery *r)
 	return recovery_complete(r);
 }
 
+/* Synchronous replication does not cover changes that the lost cluster had not captured. */
+static void announce_capture_age(struct recovery *r)
+{
+	const struct app_group *g = r->plan.group;
+
+	if (group_is_ours(g) || !has_key(g->labels, APP_CHECKED))
+		return;
+	set_text(r->report, "checked", time_of(group_number(g, APP_CHECKED)));
+	ctl_note("%s: changes to objects after %s are not recovered", r->namespace,
+		 text_at(r->report, "checked"));
+	if (!has_key(g->labels, APP_ERROR))
+		return;
+	set_text(r->report, "capture_error", group_label(g, APP_ERROR));
+	ctl_note("%s: its last capture failed: %s", r->namespace, group_label(g, APP_ERROR));
+}
+
 int recovery_failover(struct recovery *r)
 {
 	struct app_group *g = recovery_find(r);
@@ -53,6 +69,7 @@ int recovery_failover(struct recovery *r)
 	if (preview(r, g) < 0)
 		return -1;
 	recovery_announce(r, loss);
+	announce_capture_age(r);
 	if (r->dry_run)
 		return 0;
 	if (r->heartbeat == NULL && promotion_run(g, r->consent) < 0) {
