@@ -631,12 +631,15 @@ static int assign_snapshots(struct checkpoint *cp)
 static int assign_refs(struct checkpoint *cp)
 {
 	struct table *t = &cp->tables[TABLE_REFS];
+	uint32_t before = t->count[0];
 	int rc = space_blocks_error(cp->s->space);
 
 	if (rc == 0)
 		rc = table_resize(t, cp->s->space, space_refs_pages(cp->s->space));
+	/* New pages are written even if empty.  Rewriting the last page updates a shortened index. */
 	for (uint32_t i = 0; i < t->count[0] && rc == 0; i++)
-		if (space_refs_dirty(cp->s->space, i))
+		if (space_refs_dirty(cp->s->space, i) || t->pages[0][i].ref.address == DISK_NONE ||
+		    (i + 1 == t->count[0] && t->count[0] != before))
 			rc = table_freshen(t, cp->s->space, i);
 	return rc;
 }

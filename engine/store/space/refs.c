@@ -255,6 +255,8 @@ void refs_durable(struct refs *t)
 		if (t->slots[i].used == 0)
 			slot_free(t, i); /* R1; on disk it is not in use already */
 	}
+	while (t->slot_count > 0 && t->slots[t->slot_count - 1].segment == NOT_ANY)
+		t->slot_count--;
 }
 
 uint32_t refs_of_segment(const struct refs *t, uint32_t segment, uint32_t units)
@@ -274,6 +276,15 @@ uint32_t refs_of_segment(const struct refs *t, uint32_t segment, uint32_t units)
 uint32_t refs_pages(const struct refs *t)
 {
 	return (t->slot_count + REFS_SLOTS_PER_PAGE - 1) / REFS_SLOTS_PER_PAGE;
+}
+
+uint32_t refs_pages_in_use(const struct refs *t)
+{
+	uint32_t count = t->slot_count;
+
+	while (count > 0 && (t->slots[count - 1].segment == NOT_ANY || t->slots[count - 1].used == 0))
+		count--;
+	return (count + REFS_SLOTS_PER_PAGE - 1) / REFS_SLOTS_PER_PAGE;
 }
 
 bool refs_page_dirty(const struct refs *t, uint32_t page)

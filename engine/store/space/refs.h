@@ -46,6 +46,8 @@ uint32_t refs_of_segment(const struct refs *t, uint32_t segment, uint32_t units)
 
 /* The table: a page is clean once it is encoded. */
 uint32_t refs_pages(const struct refs *t);
+/* Without the empty pages at the end, which a checkpoint does not store. */
+uint32_t refs_pages_in_use(const struct refs *t);
 bool refs_page_dirty(const struct refs *t, uint32_t page);
 void refs_encode(struct refs *t, uint32_t page, struct disk_refs *ret);
 /* Slots of `page`, for segments below segment_count; -ERR_CORRUPT, -ERR_NOMEM. */

@@ -77,7 +77,7 @@ bool space_is_captured(const struct space *sp)
 
 uint32_t space_refs_pages(const struct space *sp)
 {
-	return refs_pages(&sp->refs);
+	return refs_pages_in_use(&sp->refs);
 }
 
 bool space_refs_dirty(const struct space *sp, uint32_t page)

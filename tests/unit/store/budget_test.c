@@ -13,6 +13,7 @@
 #include "tests/unit/store/replica_bench.h"
 
 #define MIB (1ull << 20)
+#define KEPT (2 * REFS_SLOTS_PER_PAGE) /* shared chunks that outlive the others */
 #define BUDGET_BYTES (16 * MIB)
 
 static uint32_t warnings;
@@ -164,6 +165,42 @@ START_TEST(a_store_that_cannot_fit_works_and_names_a_sufficient_setting)
 }
 END_TEST
 
+static uint64_t checkpointed_meta_bytes(struct rb *b)
+{
+	struct fake_wait wait;
+
+	store_checkpoint(b->store, fake_arm(b->f, &wait));
+	ck_assert_int_eq(fake_wait(b->f, &wait), 0);
+	return space_meta_bytes(b->store->space);
+}
+
+START_TEST(the_table_of_counts_shrinks_and_grows_again)
+{
+	struct rb *b = large_store();
+	struct space *sp = b->store->space;
+	uint64_t shared[10 * REFS_SLOTS_PER_PAGE], unshared_bytes;
+
+	rb_settle(b);
+	fake_run_for(b->f, 2 * SEC_NS);
+	for (uint32_t i = 0; i < ARRAY_COUNT(shared) * sp->chunks_per_segment; i++)
+		ck_assert_int_eq(space_chunk_take(sp, &shared[i / sp->chunks_per_segment]), 0);
+	unshared_bytes = checkpointed_meta_bytes(b);
+	for (uint32_t round = 0; round < 2; round++) {
+		for (uint32_t i = 0; i < ARRAY_COUNT(shared); i++)
+			ck_assert_int_eq(space_ref_add(sp, shared[i]), 0);
+		ck_assert_uint_ge(checkpointed_meta_bytes(b), unshared_bytes + 10ull * PAGE_BYTES);
+		for (uint32_t i = round * KEPT; i < ARRAY_COUNT(shared); i++)
+			space_chunk_drop(sp, shared[i]);
+		ck_assert_uint_le(checkpointed_meta_bytes(b),
+				  unshared_bytes + 6ull * round * PAGE_BYTES);
+	}
+	crash_and_check(b);
+	for (uint32_t i = 0; i < ARRAY_COUNT(shared); i++)
+		ck_assert_uint_eq(space_block_refs(b->store->space, shared[i]), i < KEPT ? 2 : 1);
+	rb_close(&b);
+}
+END_TEST
+
 START_TEST(a_shrunken_write_cache_keeps_the_blocks_that_fit)
 {
 	uint64_t data[BLOCK_BYTES / sizeof(uint64_t)] = {0};
@@ -220,6 +257,7 @@ int main(void)
 	tcase_add_test(t, a_run_array_equals_a_plain_array_in_both_forms);
 	tcase_add_test(t, the_caches_shrink_as_the_counts_grow);
 	tcase_add_test(t, a_store_that_cannot_fit_works_and_names_a_sufficient_setting);
+	tcase_add_test(t, the_table_of_counts_shrinks_and_grows_again);
 	tcase_add_test(t, a_shrunken_write_cache_keeps_the_blocks_that_fit);
 	tcase_add_test(t, lightly_changed_data_takes_under_48_mib_per_tib);
 	suite_add_tcase(s, t);
