@@ -65,6 +65,10 @@ void taken_told(struct conductor *c, const struct link_msg *m);
 /* tombstone.c */
 void tombstones_progress(struct conductor *c); /* periodically */
 void tombstone_told(struct conductor *c, uint32_t site, const struct vg_view *tombstone);
+/* Whether a view from `sender` is of a group that has ended.  Its named primary also replies so. */
+bool tombstone_refutes(struct conductor *c, uint32_t sender, const struct vg_view *v);
+/* `sender` does not have the group. */
+void tombstone_implied(struct conductor *c, uint32_t sender, const struct uuid *group);
 void tombstone_confirmed(struct conductor *c, uint32_t site, const struct uuid *group);
 /* Another site still reports v, a group that this site held and has deleted since. */
 bool tombstone_was_missed(struct conductor *c, const struct vg_view *v);

@@ -116,6 +116,7 @@ void taken_told(struct conductor *c, const struct link_msg *m)
 	if ((v.flags & VG_FLAG_DELETED) != 0) {
 		forgotten_ended(c, m->site, &v.vg);
 		tombstone_confirmed(c, m->site, &v.vg);
+		tombstone_implied(c, m->site, &v.vg);
 		return;
 	}
 	if (vg_site_index(&v, c->o.site) < 0 && !is_removal(c, m->site, &v))
@@ -124,7 +125,7 @@ void taken_told(struct conductor *c, const struct link_msg *m)
 		forgotten_told(c, m, &v);
 	else if ((v.flags & VG_FLAG_ENDED) != 0)
 		tombstone_told(c, m->site, &v);
-	else if (authority_is_loaded(c->site.authority))
+	else if (authority_is_loaded(c->site.authority) && !tombstone_refutes(c, m->site, &v))
 		taken_follow(c, v);
 }
 
@@ -139,8 +140,6 @@ static void taken_follow(struct conductor *c, struct vg_view v)
 	}
 	mine = authority_view(c->site.authority, &v.vg);
 	g = conductor_group(c, &v.vg);
-	if (tombstone_was_missed(c, &v))
-		return;
 	if (mine != NULL && v.epoch > mine->epoch && v.cfg <= mine->cfg &&
 	    authority_is_held(c->site.authority, &v.vg))
 		return; /* TA2: its turn */

@@ -6,6 +6,10 @@
  * the group and the quorum's outdated view of it.  It sends the tombstone to the group's other
  * sites.  Each of them stores it, deletes its replica and the quorum's view, and then confirms.  The
  * primary forgets the tombstone when all have done so.
+ *
+ * A group that has returned to the quorum is deleted there, without a tombstone.  A site that missed
+ * both steps still follows the former primary.  It gives the group up only if the quorum has deleted
+ * it and that primary no longer has it, and no other site adopts its outdated view meanwhile.
  */
 
 #include "engine/quorum/fsm.h"
@@ -90,6 +94,28 @@ bool tombstone_was_missed(struct conductor *c, const struct vg_view *v)
 	return (v->flags & VG_FLAG_TAKEN) != 0 && v->primary == c->o.site &&
 	       !site_store_is_replaced(c, v) && authority_view(c->site.authority, &v->vg) == NULL &&
 	       replica_find(c->store, &v->vg) == NULL;
+}
+
+bool tombstone_refutes(struct conductor *c, uint32_t sender, const struct vg_view *v)
+{
+	const struct vg_view gone = {.vg = v->vg, .flags = VG_FLAG_DELETED};
+
+	if (tombstone_was_missed(c, v)) {
+		send_view(c, sender, &gone);
+		return true;
+	}
+	return sender != v->primary && authority_view(c->site.authority, &v->vg) == NULL &&
+	       authority_was_deleted(c->site.authority, &v->vg);
+}
+
+void tombstone_implied(struct conductor *c, uint32_t sender, const struct uuid *group)
+{
+	const struct vg_view *own = authority_own_view(c->site.authority, group);
+
+	if (own != NULL && (own->flags & (VG_FLAG_TAKEN | VG_FLAG_ENDED)) == VG_FLAG_TAKEN &&
+	    own->primary == sender && authority_base_view(c->site.authority, group) == NULL &&
+	    authority_was_deleted(c->site.authority, group))
+		(void)!authority_own_drop(c->site.authority, group); /* told again if it fails */
 }
 
 void tombstone_told(struct conductor *c, uint32_t site, const struct vg_view *tombstone)

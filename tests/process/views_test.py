@@ -40,6 +40,24 @@ class Views(Checks):
         self.ctl("east", "snapshot", "create", group, "--name", "s")
         wait_for("west has the snapshot", 60, lambda: "s" in self.c.snapshots("west", group))
 
+    def deleted_after_a_missed_move(self):
+        """West last knew the distant site as the primary, which decides without the quorum."""
+        c = self.c
+        self.ctl("east", "group", "set", "pg", "--async", "south")
+        wait_for("south follows", 60, lambda: self.state("south", "pg") == "async")
+        self.ctl("east", "switchover", "pg", "--to", "south")
+        wait_for("west follows south", 60, lambda: c.group("west")["primary"] == "south")
+        c.stop("west")
+        self.ctl("south", "switchover", "pg", "--to", "east")
+        wait_for("the quorum has the group again", 60, lambda: "quorum controls" in str(c.ctl("east", "events")))
+        self.ctl("east", "group", "delete", "pg", "--force")
+        wait_for("south has deleted it", 60, lambda: not c.status("south")["groups"])
+        c.start("west")
+        c.wait_admin("west")
+        self.create("later")
+        wait_for("no site has the deleted group", 60, lambda: not any(c.group(site) for site in c.sites))
+        self.create("pg")
+
     def log_entries(self, group):
         self.c.ctl("east", "group", "create", group)
         for hours in range(1, 32):
@@ -123,7 +141,7 @@ class Views(Checks):
 
 def run(case):
     with Cluster(sys.argv[1], sizes={"east": "512MiB"}, segment="4MiB", timers=BACK_SOON, nbd_tcp=True,
-                 south="distant" if case == "imported_group" else None) as c:
+                 south="distant" if case in ("imported_group", "deleted_after_a_missed_move") else None) as c:
         c.create(size="4MiB")
         test = Views(c)
         getattr(test, case)()
@@ -131,5 +149,6 @@ def run(case):
 
 
 if __name__ == "__main__":
-    cases = sys.argv[2:] or ("deleted_groups", "unconfirmed_view", "imported_group", "added_back_during_delete")
+    cases = sys.argv[2:] or ("deleted_groups", "unconfirmed_view", "imported_group", "added_back_during_delete",
+                             "deleted_after_a_missed_move")
     sys.exit(count(*(lambda case=case: run(case) for case in cases)))
