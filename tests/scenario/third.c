@@ -468,7 +468,10 @@ void snapshots_do_not_pile_up(struct sim *s)
 void secondary_is_full_of_old_snapshots(struct sim *s)
 {
 	expect_stream(s, 6 * SEC_NS, "at the beginning");
-	sim_run(s, 3 * SEC_NS, NULL);
+	sim_run(s, 13 * SEC_NS, NULL);
+	/* The last snapshot that c has is kept while most of the volume is overwritten. */
+	sim_site_crash(&s->sites[SIM_THIRD], WORLD_CRASH_POWER, 16 * SEC_NS);
+	sim_run(s, 15 * SEC_NS, NULL);
 	sim_site_crash(&s->sites[1], WORLD_CRASH_POWER, FOREVER);
 	sim_run(s, 25 * SEC_NS, NULL);
 	sim_site_crash(&s->sites[0], WORLD_CRASH_KILL, SEC_NS);

@@ -20,6 +20,7 @@
 #define STORE_BYTES_PASTS (128ull << 20) /* more */
 #define STORE_BYTES_SHIPS (96ull << 20)	 /* more */
 #define STORE_BYTES_TIGHT (100ull << 20)
+#define STORE_BYTES_TIGHT_B (78ull << 20) /* a resync fits only without old snapshots */
 #define JOURNAL_BYTES (STORE_BYTES * 10 / 100) /* of either */
 #define TICK_NS (10 * MS_NS)
 
@@ -331,7 +332,8 @@ static void site_new(struct sim *s, uint32_t i)
 	x->node->on_crash = on_crash;
 	if (i < SIM_SITES || i == SIM_THIRD) {
 		x->engine = world_env_new(x->node, "engine", &bufs);
-		x->disk = sim_disk_new(x->node, "store", store_bytes(s));
+		x->disk = sim_disk_new(x->node, "store",
+				       s->tight && i == 1 ? STORE_BYTES_TIGHT_B : store_bytes(s));
 		if (s->has_own)
 			x->odisk = sim_disk_new(x->node, "own", MEMBER_FILE_BYTES);
 	}
