@@ -178,7 +178,7 @@ START_TEST(the_table_of_counts_shrinks_and_grows_again)
 {
 	struct rb *b = large_store();
 	struct space *sp = b->store->space;
-	uint64_t shared[10 * REFS_SLOTS_PER_PAGE], unshared_bytes;
+	uint64_t shared[10 * REFS_SLOTS_PER_PAGE] = {0}, unshared_bytes;
 
 	rb_settle(b);
 	fake_run_for(b->f, 2 * SEC_NS);
