@@ -41,5 +41,6 @@ test('sim-sites', sim_sites, args: ['--seeds', '1..20', '--twice', '3'], suite: 
 test('sim-operations', sim_operations, args: ['--seeds', '1..12', '--twice', '1'], suite: 'sim', timeout: 240)
 test('sim-authority', sim_authority, args: ['--seeds', '1..25', '--twice', '2'], suite: 'sim', timeout: 240)
 test('sim-etcd', sim_etcd, args: ['--seeds', '171..180'], suite: 'sim', timeout: 120)
-test('sim-scenarios', scenarios, args: ['--seeds', '1..2'], suite: 'sim', timeout: 120, priority: 10)
+test('sim-scenarios', scenarios, args: ['--seeds', '1..1'], suite: 'sim', timeout: 120, priority: 10)
+test('sim-scenarios-2', scenarios, args: ['--seeds', '2..2'], suite: ['sim', 'full'], timeout: 120)
 test('sim-steps', scenarios, args: ['--steps', '--seeds', '1..1'], suite: 'sim', timeout: 600, priority: 10)
