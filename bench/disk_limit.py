@@ -1,21 +1,20 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What the disk allows for the 4 KiB random writes of a synchronous pair, for bench/fio.
+"""What the disk allows for the writes of a synchronous pair, for bench/fio.
 
-fio issues only the disk I/O that both copies need at depth 32, with no server, network or client. For every 32
-writes, each copy makes one sequential journal write with a flush, and 32 random writes in place. Commits are always
-full and there are no checkpoints, so a pair on this disk can gain on this figure only where it merges writes.
+fio issues only the disk I/O that both copies need, with no server, network or client. Commits are always full and
+there are no checkpoints, so a pair on this disk can gain on these figures only where it merges writes.
 """
 import json
 import subprocess
 
 from contenders import Contender, Failed
 
-COPIES, DEPTH, JOURNAL_BYTES = 2, 32, 64 << 20
+COPIES, DEPTH, LARGE_DEPTH, JOURNAL_BYTES = 2, 32, 8, 64 << 20
 
 
 class DiskLimit(Contender):
     name = "disk-limit"
-    case = "randwrite-32"
+    cases = ("randwrite-32", "write-1m")
 
     def start(self) -> None:
         self.volume_bytes = self.bytes
@@ -30,15 +29,25 @@ class DiskLimit(Contender):
             raise Failed(f"fio on disk-limit: {done.stderr.strip()}")
         return json.loads(done.stdout[done.stdout.index("{"):])["jobs"]
 
-    def writes_per_second(self, seconds: float) -> float:
+    def small_writes(self, begin: int) -> list[str]:
+        """For every 32 writes, one sequential journal write with a flush and 32 random writes in place."""
+        # fio's flow weights count the flush as an I/O.
+        return ["--name=journal", f"--offset={begin}", f"--size={JOURNAL_BYTES}", "--rw=write",
+                f"--bs={4 * (DEPTH + 1)}k", "--fdatasync=1", "--flow=2",
+                "--name=data", f"--offset={begin + JOURNAL_BYTES}", f"--size={self.volume_bytes}",
+                "--rw=randwrite", "--bs=4k", f"--iodepth={DEPTH}", f"--iodepth_batch_submit={DEPTH}",
+                f"--flow={DEPTH}"]
+
+    def large_writes(self, begin: int) -> list[str]:
+        """All 8 outstanding writes as one, with one flush. A flush for each write would be slower."""
+        return ["--name=data", f"--offset={begin + JOURNAL_BYTES}", f"--size={self.volume_bytes}", "--rw=write",
+                f"--bs={LARGE_DEPTH}m", "--sync=dsync"]
+
+    def writes_per_second(self, case: str, seconds: float) -> float:
+        jobs, write_bytes = (self.large_writes, 1 << 20) if case == "write-1m" else (self.small_writes, 4096)
         args = [f"--filename={self.path('disk')}", "--time_based", f"--runtime={int(seconds * 1000)}ms",
                 "--norandommap", "--randrepeat=0", "--flow_sleep=20"]
         for copy in range(COPIES):
-            begin = copy * (self.volume_bytes + JOURNAL_BYTES)
-            # fio's flow weights count the flush as an I/O.
-            args += ["--name=journal", f"--offset={begin}", f"--size={JOURNAL_BYTES}", "--rw=write",
-                     f"--bs={4 * (DEPTH + 1)}k", "--fdatasync=1", "--flow=2",
-                     "--name=destage", f"--offset={begin + JOURNAL_BYTES}", f"--size={self.volume_bytes}",
-                     "--rw=randwrite", "--bs=4k", f"--iodepth={DEPTH}", f"--iodepth_batch_submit={DEPTH}",
-                     f"--flow={DEPTH}"]
-        return sum(job["write"]["iops"] for job in self.run_fio(args) if job["jobname"] == "destage") / COPIES
+            args += jobs(copy * (self.volume_bytes + JOURNAL_BYTES))
+        rates = [job["write"]["bw_bytes"] for job in self.run_fio(args) if job["jobname"] == "data"]
+        return sum(rates) / write_bytes / COPIES
