@@ -177,6 +177,9 @@ static int snapshot_create(struct conductor_request *r, struct group *g, struct 
 	char name[NAME_BYTES_MAX + 1];
 	int rc = request_past(r, g, replica, &rec->at);
 
+	/* An interrupted attempt may have succeeded before its history was trimmed. */
+	if (rc == -ERR_TRIMMED && replica_snapshot_check(replica, r->snapshot.name, 0) == -ERR_EXISTS)
+		return snapshot_admit(r, replica, r->snapshot.name);
 	if (rc < 0)
 		return rc;
 	memcpy(name, r->snapshot.name, sizeof(name));

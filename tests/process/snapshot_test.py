@@ -66,6 +66,7 @@ class Test(Checks):
                 (["snapshot", "create", "none"], 4, "not_found"),
                 (["snapshot", "create", "pg", "--name", "a/b"], 2, "usage"),
                 (["snapshot", "create", "pg", "--at", "-1h"], 1, "trimmed"),
+                (["snapshot", "create", "pg", "--name", "a", "--at", "-1h"], 1, "exists"),
                 (["snapshot", "create", "pg", "--at", "2026-02-30T00:00:00Z"], 2, "usage"),
                 (["snapshot", "create", "pg", "--at", "2400-01-01 00:00:00"], 1, "invalid"),
                 (["snapshot", "create", "pg", "--at", "4611686018427383808"], 1, "range"),
