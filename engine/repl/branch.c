@@ -10,6 +10,8 @@
  *              B3  Nothing was folded or cut if it cannot be made; the session ends and says why.
  *              B4  An operator who has this site rebuilt turns J7 into the same: what is committed here and not at
  *                  the source becomes a branch, and is never cut.
+ *              B5  Making a branch commits the tail, so the next attempt would look like J7.  The store records
+ *                  the decision with that commit LSN (replica_branch.c), and it holds until the copy ends.
  * States.      ATTACHED -> BRANCH_LOOK -> BRANCH -> ATTACHED (a copy is asked for)   [START]
  *              ATTACHED -> BRANCH_LOOK -> BRANCH -> STAGE_BEGIN                      [FULL]
  * Failure.     What the store says; branch_failed in the status, so that the owner stops and tells.
@@ -37,6 +39,8 @@ bool branch_is_needed(const struct repl_follower *f, struct lsn common, uint64_t
 	replica_status(f->replica, &st);
 	if (f->rebuild && common.v < st.commit.v)
 		return true; /* J7, and the operator has decided: B4 */
+	if (st.last_forced_epoch > st.epoch.number && common.v < st.commit.v)
+		return true; /* B5 */
 	return common.v < st.tail.v && last_forced_epoch > common_epoch &&
 	       !SEEDED_BUG(f->mutant, REPL_MUTANT_CUT_FORCED);
 }
@@ -59,6 +63,7 @@ void branch_begin(struct repl_follower *f, struct lsn common)
 	b->report = (struct repl_branch_report){.bytes = st.tail.v - common.v, .whole = true};
 	b->tail = st.tail;
 	b->spec.common = common;
+	b->spec.epoch = f->epoch.number;
 	b->look.lsn = common;
 	log_info(f->env->log, "repl",
 		 "group %s: %s; saving the writes after LSN %llu (%llu bytes) as a branch "

@@ -84,6 +84,7 @@ struct replica_branch {
 	struct completion done;
 	struct lsn common;	       /* in: what records from here on made is only this site's */
 	struct wall_ns time;	       /* in: shown as its time */
+	uint64_t epoch;		       /* in: of the other history; becomes the last forced epoch */
 	bool keep;		       /* in: its name ends in BRANCH_KEEP_SUFFIX */
 	struct uuid uuid;	       /* out */
 	char name[NAME_BYTES_MAX + 1]; /* out: branch-EPOCH of the newest epoch here */

@@ -11,6 +11,8 @@
  *                  (replica_snap.c name_holder), and only replica_branch_delete ends it.
  *              BR4 Snapshots that records at or beyond the common LSN made are of this site only from then on,
  *                  too: the other history does not know them and could not delete them.
+ *              BR5 Every checkpoint that has the raised commit LSN also has a last forced epoch beyond the
+ *                  replica's own epochs, so an interrupted branch is not mistaken for committed writes.
  * States.      COMMIT -> FOLD -> (COMMIT while the index was full) -> PIN -> done.
  * Ownership.   The request is the caller's until done; it holds the replica.  Its mark owns the snapshot until
  *              a capture has pinned it.
@@ -26,6 +28,7 @@
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/saturate.h"
 #include "engine/port/env.h"
 #include "engine/port/random.h"
 #include "engine/store/state/replica_state.h"
@@ -178,6 +181,7 @@ static void branch_step(struct op *op)
 	}
 	switch ((enum branch_phase)b->phase) {
 	case BRANCH_COMMIT:
+		r->last_forced_epoch = max_u64(r->last_forced_epoch, b->epoch); /* BR5 */
 		rc = branch_commit(r);
 		if (rc == 0 && store_roots(r->s) + r->volume_count > STORE_ROOTS_MAX)
 			rc = -ERR_FULL;

@@ -20,6 +20,7 @@
 #include "engine/base/assert.h"
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
+#include "engine/base/saturate.h"
 #include "engine/port/clock.h"
 #include "engine/port/env.h"
 #include "engine/store/replica/extents.h"
@@ -144,7 +145,7 @@ int replica_apply_first(struct replica *r, bool may_grow)
 	case RECORD_EPOCH:
 		if (record_epoch_decode(record_body(u.header, &u.view), u.view.body_bytes,
 					&epoch) == 0) {
-			r->last_forced_epoch = epoch.last_forced_epoch;
+			r->last_forced_epoch = max_u64(r->last_forced_epoch, epoch.last_forced_epoch);
 			r->content_generation = epoch.content_generation;
 		}
 		break;

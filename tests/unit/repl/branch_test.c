@@ -179,33 +179,122 @@ START_TEST(a_replica_is_rebuilt_though_the_histories_agree)
 }
 END_TEST
 
+static void crash_b(struct duo *d, bool power)
+{
+	struct world_node *n = d->f->world->nodes[1];
+
+	world_crash(n, power ? WORLD_CRASH_POWER : WORLD_CRASH_KILL);
+	repl_abandon(&d->b.repl);
+	store_abandon(&d->b.store);
+	d->b.follower = NULL;
+	d->b.source = NULL;
+	run(d, 1);
+	world_boot(n);
+	op_init(&d->b.op, d->b.env->ready, site_step);
+	site_open_store(d, &d->b);
+	site_open_repl(d, &d->b);
+	ck_assert(fake_run_until(d->f, 20 * SEC_NS, is_up, d));
+}
+
 /* Power fails, or the process dies, at many moments of it: there is one branch in the end, and it is right. */
 START_TEST(a_branch_survives_a_crash_at_any_moment)
 {
-	struct world_node *n;
 	struct duo d;
 
 	fork_open(&d, 4, &(struct duo_setup){0}, 60);
-	n = d.f->world->nodes[1];
 	for (uint32_t i = 0; i < 40; i++) {
 		follow(&d);
 		fake_run_for(d.f, 300000ull * (i + 1));
-		world_crash(n, i % 3 == 0 ? WORLD_CRASH_KILL : WORLD_CRASH_POWER);
-		repl_abandon(&d.b.repl);
-		store_abandon(&d.b.store);
-		d.b.follower = NULL;
-		d.b.source = NULL;
-		run(&d, 1);
-		world_boot(n);
-		op_init(&d.b.op, d.b.env->ready, site_step);
-		site_open_store(&d, &d.b);
-		site_open_repl(&d, &d.b);
-		ck_assert(fake_run_until(d.f, 20 * SEC_NS, is_up, &d));
+		crash_b(&d, i % 3 != 0);
 	}
 	follow(&d);
 	wait_streaming(&d);
 	check_equal(&d);
 	ck_assert(branch_is_right(&d));
+	duo_close(&d);
+}
+END_TEST
+
+/* The primary restarts without the last writes of its own epoch, which b has but has not committed. */
+static void restart_fork_open(struct duo *d)
+{
+	uint64_t common[BLOCKS];
+	struct fake_wait w;
+
+	duo_open(d, 6);
+	begin_epoch(d, 2);
+	writes(d, 40, MS_NS);
+	follow(d);
+	wait_streaming(d);
+	check_equal(d);
+	unfollow(d);
+	repl_source_close(&d->a.source);
+	memcpy(common, d->values, sizeof(common));
+	d->writer = &d->b;
+	write_blocks(d, 5, 3);
+	run(d, 20);
+	memcpy(lost, d->values, sizeof(lost));
+	memcpy(d->values, common, sizeof(common));
+	d->writer = &d->a;
+	d->a.restarts++;
+	repl_close(&d->a.repl, fake_arm_env(d->a.env, &w));
+	ck_assert_int_eq(fake_wait(d->f, &w), 0);
+	site_open_repl(d, &d->a);
+	ck_assert(fake_run_until(d->f, 20 * SEC_NS, is_up, d));
+	begin_epoch(d, 3);
+	writes(d, 60, MS_NS);
+	run(d, 20);
+	commit(d);
+}
+
+/* Making the branch commits those writes at b.  The next attempt must not take that for lost commits (J7). */
+START_TEST(a_branch_after_a_restart_of_the_primary_survives_a_crash_at_any_moment)
+{
+	struct duo d;
+
+	restart_fork_open(&d);
+	for (uint32_t i = 0; i < 40; i++) {
+		follow(&d);
+		fake_run_for(d.f, 300000ull * (i + 1));
+		ck_assert_int_ne(state(&d), REPL_FORKED);
+		crash_b(&d, i % 3 != 0);
+	}
+	follow(&d);
+	wait_streaming(&d);
+	check_equal(&d);
+	ck_assert(branch_is_right(&d));
+	duo_close(&d);
+}
+END_TEST
+
+static bool has_branch(void *ctx)
+{
+	struct duo *d = ctx;
+	struct repl_follower_status fs;
+
+	repl_follower_status(d->b.follower, &fs);
+	return fs.branch.made;
+}
+
+START_TEST(a_rebuild_continues_after_a_crash_even_if_its_branch_was_deleted)
+{
+	struct snapshot_info info;
+	struct fake_wait w;
+	struct duo d;
+
+	fork_open_as(&d, 5, &(struct duo_setup){0}, 30, 0);
+	d.rebuild = true;
+	follow(&d);
+	ck_assert(fake_run_until(d.f, 20 * SEC_NS, has_branch, &d));
+	crash_b(&d, true);
+	d.rebuild = false;
+	ck_assert(replica_branch_at_tail(visible(&d, &d.b), &info));
+	ck_assert_int_eq(
+		replica_branch_delete(visible(&d, &d.b), &info.uuid, fake_arm_env(d.b.env, &w)), 0);
+	ck_assert_int_eq(fake_wait(d.f, &w), 0);
+	follow(&d);
+	wait_streaming(&d);
+	check_equal(&d);
 	duo_close(&d);
 }
 END_TEST
@@ -271,6 +360,8 @@ int main(void)
 	tcase_add_test(t, a_fork_that_stopped_the_group_is_kept_when_it_is_rebuilt);
 	tcase_add_test(t, a_replica_is_rebuilt_though_the_histories_agree);
 	tcase_add_test(t, a_branch_survives_a_crash_at_any_moment);
+	tcase_add_test(t, a_branch_after_a_restart_of_the_primary_survives_a_crash_at_any_moment);
+	tcase_add_test(t, a_rebuild_continues_after_a_crash_even_if_its_branch_was_deleted);
 	tcase_add_test(t, a_branch_is_deleted_at_its_site_alone);
 	tcase_add_test(t, its_seeded_bugs_are_found);
 	suite_add_tcase(s, t);

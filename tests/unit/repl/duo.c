@@ -26,7 +26,8 @@ void site_step(struct op *op)
 	while (s->repl != NULL && repl_attach_take(s->repl, &at)) {
 		struct repl_source_spec spec = {.attach = at, .wake = &s->op, .store = s->store};
 
-		spec.epoch = (struct epoch){.number = at.epoch_number, .incarnation = 7, .site = 1};
+		spec.epoch = (struct epoch){
+			.number = at.epoch_number, .incarnation = 7 + s->restarts, .site = 1};
 		spec.replica = replica_find(s->store, &at.group);
 		repl_source_close(&s->source);
 		spec.ship = s->ship;
@@ -39,7 +40,7 @@ void site_open_repl(struct duo *d, struct site *s)
 {
 	struct repl_peer_opts peer = {.site = 3 - s->id};
 	struct repl_opts o = {.site = s->id,
-			      .incarnation = 7,
+			      .incarnation = 7 + s->restarts,
 			      .drop_ms = 600,
 			      .groups_max = 4,
 			      .peers = &peer,
@@ -143,7 +144,8 @@ void begin_epoch(struct duo *d, uint64_t number)
 	uint8_t bytes[RECORD_BODY_BYTES_MAX];
 	struct record_spec spec = {.type = RECORD_EPOCH, .body = bytes};
 
-	d->epoch = (struct epoch){.number = number, .incarnation = 7, .site = d->writer->id};
+	d->epoch = (struct epoch){
+		.number = number, .incarnation = 7 + d->writer->restarts, .site = d->writer->id};
 	spec.body_bytes = record_epoch_encode(&body, bytes);
 	took(d, &spec, fresh(d));
 }
