@@ -427,23 +427,38 @@ int request_clone(struct conductor_request *r)
 	return rc > 0 ? 0 : rc;
 }
 
+static bool is_requested_clone(struct conductor_request *r, const struct group *source,
+			       const struct replica *replica)
+{
+	struct record_clone base;
+
+	return replica != NULL && replica_clone_base(replica, &base) &&
+	       uuid_equal(&base.snapshot, &request_state(r)->snapshot) &&
+	       uuid_equal(&base.source, &source->uuid);
+}
+
+/* After a restart, a group of this store may have no replica yet.  clone_write checks it again. */
+static bool may_be_empty(const struct conductor *c, const struct vg_view *v)
+{
+	const struct replica *replica = replica_find(c->store, &v->vg);
+	struct replica_volume any;
+
+	if (replica != NULL)
+		return replica_volumes(replica, &any, 1) == 0;
+	return v->primary == c->o.site && !vg_is_replaced(v, c->o.site, &c->store_uuid);
+}
+
 /* Is it there already?  1: yes, a clone of this very snapshot; 0: no, or empty; else the refusal. */
 static int clone_exists(struct conductor_request *r, const struct group *source)
 {
 	const struct vg_view *v = authority_view_by_name(r->c->site.authority, r->group.name);
 	struct request_state *s = request_state(r);
-	struct replica_volume any;
-	struct replica *replica;
-	struct record_clone base;
 
 	if (v == NULL)
 		return 0;
-	replica = replica_find(r->c->store, &v->vg);
-	if (replica != NULL && replica_clone_base(replica, &base) &&
-	    uuid_equal(&base.snapshot, &s->snapshot) && uuid_equal(&base.source, &source->uuid))
+	if (is_requested_clone(r, source, replica_find(r->c->store, &v->vg)))
 		return 1;
-	if (!uuid_equal(&v->vg, &s->uuid) &&
-	    (replica == NULL || replica_volumes(replica, &any, 1) != 0))
+	if (!uuid_equal(&v->vg, &s->uuid) && !may_be_empty(r->c, v))
 		return request_fail(r, -ERR_EXISTS, "group %s already exists", r->group.name);
 	if (v->primary != r->c->o.site || (r->local && v->site_count > 1))
 		return request_fail(r, -ERR_EXISTS,
@@ -558,6 +573,8 @@ static int clone_write(struct conductor_request *r, struct group *source)
 	    made->catalog.volumes_at.v != UINT64_MAX)
 		return -ERR_AGAIN; /* wait: it is served; Q1 */
 	replica = replica_find(r->c->store, &made->uuid);
+	if (is_requested_clone(r, source, replica)) /* from an earlier attempt's record */
+		return group_is_restoring(made) ? -ERR_AGAIN : 1;
 	if (replica_volumes(replica, &any, 1) != 0)
 		return request_fail(r, -ERR_EXISTS, "group %s already exists", r->group.name);
 	rc = replica_clone_check(r->c->store, &rec.source, &rec.snapshot);

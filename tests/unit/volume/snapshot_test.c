@@ -226,6 +226,52 @@ START_TEST(a_clone_into_an_empty_group_fills_it)
 }
 END_TEST
 
+/* Returns false if the clone was complete before the crash. */
+static bool clone_is_repeated_after_a_crash(uint64_t delay_ns)
+{
+	struct vb *b = vb_open(35, STORE_BYTES);
+	struct conductor_request r = {.kind = REQUEST_CLONE,
+				      .local = true,
+				      .group.name = "h",
+				      .snapshot = {.group = "g", .name = "one"}};
+	const struct conductor_request original = r;
+	struct fake_wait w;
+	bool interrupted;
+	int rc = -ERR_AGAIN;
+
+	vb_make(b, VOLUME_BYTES);
+	write_all(b, "g/v", 1);
+	ck_assert_int_eq(request(b, REQUEST_SNAPSHOT_CREATE, "g@one"), 0);
+	fake_run_for(b->f, SEC_NS);
+	fake_arm_on(b->f->env, &w, &r.done);
+	conductor_submit(b->c, &r);
+	fake_run_for(b->f, delay_ns);
+	interrupted = !fake_fired(&w);
+	vb_crash(b);
+	vb_start(b);
+	for (uint32_t i = 0; i < 10000 && rc != 0 && rc != -ERR_EXISTS; i++) {
+		fake_run_for(b->f, 10000);
+		r = original;
+		rc = vb_request(b, &r);
+	}
+	ck_assert_msg(rc == 0, "after %llu ns: %s", (unsigned long long)delay_ns, r.text);
+	fake_run_for(b->f, 2 * SEC_NS);
+	check_all(b, "h/v", 1);
+	vb_shut(b);
+	vb_close(&b);
+	return interrupted;
+}
+
+START_TEST(a_clone_can_be_repeated_at_once_after_a_crash_at_any_moment)
+{
+	uint32_t crashes = 0;
+
+	for (uint64_t ns = 50000; clone_is_repeated_after_a_crash(ns); ns += 50000 + ns / 8)
+		crashes++;
+	ck_assert_uint_gt(crashes, 5);
+}
+END_TEST
+
 START_TEST(a_rollback_waits_for_no_client_and_keeps_what_it_replaces)
 {
 	struct vb *b = vb_open(36, STORE_BYTES);
@@ -533,6 +579,7 @@ int main(void)
 	tcase_add_test(t, a_snapshot_that_is_read_or_cloned_is_not_deleted);
 	tcase_add_test(t, a_clone_begins_as_the_snapshot_and_goes_its_own_way);
 	tcase_add_test(t, a_clone_into_an_empty_group_fills_it);
+	tcase_add_test(t, a_clone_can_be_repeated_at_once_after_a_crash_at_any_moment);
 	tcase_add_test(t, a_rollback_waits_for_no_client_and_keeps_what_it_replaces);
 	tcase_add_test(t, exports_of_snapshots_are_listed_after_volumes_the_newest_first);
 	tcase_add_test(t, stopping_closes_the_readers_of_snapshots_and_waits_for_them);

@@ -30,7 +30,7 @@ struct vb *vb_open(uint64_t seed, uint64_t store_bytes)
 	return b;
 }
 
-void vb_boot(struct vb *b)
+void vb_start(struct vb *b)
 {
 	static const struct conductor_site sites[] = {{1, "east"}};
 	const struct authority_alone_opts ao = {.site_name = "east", .format = true};
@@ -56,6 +56,11 @@ void vb_boot(struct vb *b)
 	co.authority = b->authority;
 	ck_assert_int_eq(conductor_open(b->f->env, &co, &b->c), 0);
 	conductor_start(b->c, NULL);
+}
+
+void vb_boot(struct vb *b)
+{
+	vb_start(b);
 	fake_run_for(b->f, 2 * SEC_NS);
 }
 

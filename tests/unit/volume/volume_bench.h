@@ -23,6 +23,7 @@ struct vb {
 
 struct vb *vb_open(uint64_t seed, uint64_t store_bytes); /* formatted, started */
 void vb_boot(struct vb *b);   /* open everything on what is on the disks */
+void vb_start(struct vb *b);  /* the same, without waiting for the groups to open */
 void vb_stop(struct vb *b);   /* conductor_stop; the rest stays */
 void vb_shut(struct vb *b);   /* everything closed in order */
 void vb_crash(struct vb *b);  /* power fails; then vb_boot */
