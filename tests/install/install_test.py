@@ -6,7 +6,6 @@ usage: install_test.py TEST_BUILD source|package
 
 The sources are copied as a clone would have them, built, installed under a temporary root and then deleted.
 'source' runs meson install on a release build. 'package' builds the Debian packages, runs lintian and unpacks them.
-With TS_FULL=0, as in the default run of tools/test, the release build uses -O1 to save compile time.
 """
 import os
 import shutil
@@ -43,8 +42,7 @@ def copy_sources(to):
 
 
 def install_source(source, root):
-    quicker = ["-Doptimization=1"] if os.environ.get("TS_FULL") == "0" else []
-    sh(["meson", "setup", "build", "--prefix=/usr", "--buildtype=release", "--werror", *quicker], cwd=source)
+    sh(["meson", "setup", "build", "--prefix=/usr", "--buildtype=release", "--werror"], cwd=source)
     sh(["ninja", "-C", "build", f"-j{os.cpu_count()}"], cwd=source)
     sh(["meson", "install", "-C", "build", f"--destdir={root}"], cwd=source)
 
