@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
 """program_test.py BUILD [CASE...]: the driver's transport, command line and configuration, without any site."""
+import multiprocessing
 import os
 import socket
 import subprocess
@@ -45,6 +46,17 @@ def bad_messages_get_their_status():
             csi.DeleteVolume(volume_id="x", secrets={"large": "x" * 3 * MIB})
 
 
+def cancel_calls(target):
+    """This client can reset a stream before it has opened it, which in HTTP/2 ends the connection.
+
+    Run it in its own process: a channel that is closed while it reconnects can keep the new socket open.
+    """
+    with grpc.insecure_channel(target) as channel:
+        channel.unary_unary(DELETE)(b"\x0a\x01x", timeout=60)
+        for _ in range(100):
+            channel.unary_unary(DELETE).future(b"\x0a\x01x").cancel()
+
+
 def broken_connections_leak_nothing():
     with Controller(sys.argv[1], POOL) as csi:
         def descriptors():
@@ -54,11 +66,10 @@ def broken_connections_leak_nothing():
             with socket.socket(socket.AF_UNIX) as s:
                 s.connect(f"{csi.dir}/csi.sock")
                 s.sendall(data)
-        # This client can reset a stream before it has opened it, which in HTTP/2 ends the connection.
-        with grpc.insecure_channel(csi.target, [("grpc.use_local_subchannel_pool", 1)]) as own:
-            own.unary_unary(DELETE)(b"\x0a\x01x", timeout=60)
-            for _ in range(100):
-                own.unary_unary(DELETE).future(b"\x0a\x01x").cancel()
+        client = multiprocessing.get_context("spawn").Process(target=cancel_calls, args=(csi.target,), daemon=True)
+        client.start()
+        client.join(120)
+        expect("the canceling client finishes", client.exitcode == 0, client.exitcode)
         expect("a burst of calls is served", all(f().ready.value for f in [csi.begin("Probe") for _ in range(500)]))
         wait_for("all is released", 30,
                  lambda: descriptors() <= before and process_status(csi.process.pid, "Threads") == 1)
