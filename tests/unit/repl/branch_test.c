@@ -197,20 +197,26 @@ static void crash_b(struct duo *d, bool power)
 }
 
 /* Power fails, or the process dies, at many moments of it: there is one branch in the end, and it is right. */
+static void check_branch_after_crashes(struct duo *d)
+{
+	for (uint32_t i = 0; i < 40; i++) {
+		follow(d);
+		fake_run_for(d->f, 300000ull * (i + 1));
+		ck_assert_int_ne(state(d), REPL_FORKED);
+		crash_b(d, i % 3 != 0);
+	}
+	follow(d);
+	wait_streaming(d);
+	check_equal(d);
+	ck_assert(branch_is_right(d));
+}
+
 START_TEST(a_branch_survives_a_crash_at_any_moment)
 {
 	struct duo d;
 
 	fork_open(&d, 4, &(struct duo_setup){0}, 60);
-	for (uint32_t i = 0; i < 40; i++) {
-		follow(&d);
-		fake_run_for(d.f, 300000ull * (i + 1));
-		crash_b(&d, i % 3 != 0);
-	}
-	follow(&d);
-	wait_streaming(&d);
-	check_equal(&d);
-	ck_assert(branch_is_right(&d));
+	check_branch_after_crashes(&d);
 	duo_close(&d);
 }
 END_TEST
@@ -253,16 +259,7 @@ START_TEST(a_branch_after_a_restart_of_the_primary_survives_a_crash_at_any_momen
 	struct duo d;
 
 	restart_fork_open(&d);
-	for (uint32_t i = 0; i < 40; i++) {
-		follow(&d);
-		fake_run_for(d.f, 300000ull * (i + 1));
-		ck_assert_int_ne(state(&d), REPL_FORKED);
-		crash_b(&d, i % 3 != 0);
-	}
-	follow(&d);
-	wait_streaming(&d);
-	check_equal(&d);
-	ck_assert(branch_is_right(&d));
+	check_branch_after_crashes(&d);
 	duo_close(&d);
 }
 END_TEST
