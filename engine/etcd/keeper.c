@@ -235,6 +235,7 @@ static void login(struct keeper *k)
 {
 	struct keeper_call *call = keeper_call(k, CALL_LOGIN, "/v3/auth/authenticate",
 					       wire_login(k->user, k->password));
+	uint32_t rounds = k->login_timeouts / k->o.endpoint_count;
 
 	k->login_at = later(k, LOGIN_MS);
 	if (call == NULL) {
@@ -242,7 +243,8 @@ static void login(struct keeper *k)
 			 "the etcd user or password is not valid UTF-8");
 		return;
 	}
-	call->http.timeout_ms = k->o.try_ms * 2; /* bcrypt takes its time */
+	/* A busy etcd needs seconds for bcrypt, and each abandoned attempt adds to its load. */
+	call->http.timeout_ms = k->o.try_ms * 2 << (rounds < 3 ? rounds : 3);
 	k->logging_in = true;
 	keeper_send(k, call);
 }
@@ -337,6 +339,7 @@ void keeper_answered(struct keeper *k, struct http_call *http, struct mono_ns no
 		break;
 	case CALL_LOGIN:
 		k->logging_in = false;
+		k->login_timeouts = a != NULL ? 0 : k->login_timeouts + (rc == -ERR_TIMEOUT);
 		free(k->token);
 		k->token = a != NULL && a->token != NULL ? strdup(a->token) : NULL;
 		break;

@@ -90,8 +90,9 @@ struct keeper {
 	bool loaded, looking, look_again, logging_in, lost_logged, tidying;
 	struct keeper_call *watch;
 	struct mono_ns look_at, health_at, tell_at, watch_at, login_at, announce_at, tidy_at;
-	uint32_t failures;    /* looks in a row */
-	struct mono_ns heard; /* when the last look began that was answered */
+	uint32_t login_timeouts; /* since the last successful login */
+	uint32_t failures;	 /* looks in a row */
+	struct mono_ns heard;	 /* when the last look began that was answered */
 
 	struct authority_status status, told;
 	uint64_t member_id[HTTP_ENDPOINTS_MAX]; /* by endpoint; 0: not known */

@@ -96,7 +96,8 @@ class Etcd:
         client, peer = self.url(self.port + i), f"http://127.0.0.1:{self.port + 3 + i}"
         args = ["etcd", "--name", f"m{i}", "--data-dir", os.path.join(self.folder, f"m{i}"), "--listen-client-urls", client,
                 "--advertise-client-urls", client, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
-                "--initial-cluster", peers, "--initial-cluster-token", "twinshore-test", "--log-level", "warn"]
+                "--initial-cluster", peers, "--initial-cluster-token", "twinshore-test", "--log-level", "warn",
+                "--bcrypt-cost", "4"]
         if self.pki:
             args += ["--cert-file", f"{self.pki}/etcd.pem", "--key-file", f"{self.pki}/etcd.key", "--client-cert-auth",
                      "--trusted-ca-file", f"{self.pki}/ca.pem"]

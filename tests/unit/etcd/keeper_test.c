@@ -697,6 +697,40 @@ START_TEST(users_log_in_and_do_so_again_when_their_token_has_expired)
 }
 END_TEST
 
+START_TEST(slow_logins_get_more_time_once_every_endpoint_has_timed_out)
+{
+	static const uint32_t want_ms[] = {1000, 1000, 2000, 2000, 4000, 4000, 8000, 8000, 8000};
+	struct world *w = world_open();
+	struct http_call *call;
+	struct site *east;
+
+	w->etcd.token = "first";
+	east = open_site(w, EAST, "east", "west", "twinshore");
+	for (size_t i = 0; i < sizeof(want_ms) / sizeof(want_ms[0]); i++) {
+		run(w, east);
+		call = fake_line_take(&east->line, "/v3/auth/authenticate");
+		ck_assert_uint_eq(call->timeout_ms, want_ms[i]);
+		w->now.v += call->timeout_ms * MS_NS;
+		fake_etcd_fail(call, -ERR_TIMEOUT);
+		give_back(w, east, call);
+	}
+	settle(w);
+	ck_assert(east->status.has_quorum);
+
+	w->etcd.token = "second";
+	w->now.v += 1000 * MS_NS;
+	run(w, east);
+	call = fake_line_take(&east->line, LOOK);
+	fake_etcd_answer(&w->etcd, call);
+	give_back(w, east, call);
+	call = fake_line_take(&east->line, "/v3/auth/authenticate");
+	ck_assert_uint_eq(call->timeout_ms, 1000);
+	fake_etcd_answer(&w->etcd, call);
+	give_back(w, east, call);
+	world_close(w);
+}
+END_TEST
+
 /* West lists the sites in another order: site 1 would be somebody else there. */
 START_TEST(numbers_of_sites_are_the_same_everywhere)
 {
@@ -735,6 +769,7 @@ int main(void)
 	tcase_add_test(t, a_group_whose_keys_vanish_does_not_cease);
 	tcase_add_test(t, without_answers_or_room_there_is_no_quorum);
 	tcase_add_test(t, users_log_in_and_do_so_again_when_their_token_has_expired);
+	tcase_add_test(t, slow_logins_get_more_time_once_every_endpoint_has_timed_out);
 	tcase_add_test(t, numbers_of_sites_are_the_same_everywhere);
 	suite_add_tcase(s, t);
 	r = srunner_create(s);
