@@ -23,7 +23,7 @@ static void begin(struct session *s, struct walk_spec spec)
 			       "group %s has no snapshot %.80s", spec.group, missing);
 	else if (rc == -ERR_NOT_FOUND)
 		session_refuse(s, rc, "Run 'twinshore group list' to list groups.",
-			       "no group named %.80s at this site", spec.group);
+			       "no group named %.80s has data at this site", spec.group);
 	else if (rc == -ERR_CLOSED)
 		session_refuse(s, rc, "", "the daemon is stopping, or its store has failed");
 	else

@@ -41,6 +41,10 @@ class Failed(Exception):
     pass
 
 
+class NotFound(Failed):
+    """A command named an object that the site does not have."""
+
+
 def die_with_parent():
     """In the child, before exec: however this program ends, nothing of it is left running."""
     ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
@@ -52,15 +56,21 @@ def end_in_order(signum, _frame):
 
 
 def wait_for(what, seconds, check):
-    """Poll check() until it is true; its last value. The deadline is far beyond what is usual."""
+    """Poll check() until it is true; its last value. The deadline is far beyond what is usual.
+
+    Objects reach other sites asynchronously, so NotFound counts as false.
+    """
     begun = time.monotonic()
     end = begun + seconds
     while True:
-        value = check()
+        try:
+            value, cause = check(), ""
+        except NotFound as e:
+            value, cause = None, f": {e}"
         if value:
             return value
         if time.monotonic() > end:
-            raise Failed(f"waited {seconds} s for: {what}")
+            raise Failed(f"waited {seconds} s for: {what}{cause}")
         # Most checks start a process, so long waits poll less often.
         time.sleep(0.02 if os.environ.get("TS_TIMING") else min(0.02 + (time.monotonic() - begun) / 5, 0.12))
 
@@ -345,7 +355,8 @@ class Cluster:
     def sh(args, **kw):
         r = subprocess.run(args, capture_output=True, text=True, check=False, **kw)
         if r.returncode != 0:
-            raise Failed(f"{' '.join(args)}: exit {r.returncode}: {r.stderr.strip()} {r.stdout.strip()}")
+            kind = NotFound if '"code": "not_found"' in r.stdout else Failed
+            raise kind(f"{' '.join(args)}: exit {r.returncode}: {r.stderr.strip()} {r.stdout.strip()}")
         return r.stdout
 
     def ctl(self, site, *args, timeout=40):

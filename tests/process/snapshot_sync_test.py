@@ -85,7 +85,7 @@ def verify_names_the_point_of_a_site_in_snapshot_mode():
     with Sites(south="pair") as c:
         c.create_local()
         c.ctl("east", "group", "set", "pg", "--async", "south", "--mode", "snapshot", "--every", "1h")
-        wait_for("a snapshot is shipped", 30, lambda: c.group("south") and c.snapshots("south"))
+        wait_for("a snapshot is shipped", 30, lambda: c.snapshots("south"))
         c.snapshot("east", "adjacent")  # begins where south's history ends, but south does not have it
         c.restart("south")
         c.wait_state("south", "async")
