@@ -7,6 +7,7 @@ It waits for the peer. If it gives up and serves alone, the peer never discards 
 usage: lone_restart_test.py BUILD [CASE...]
 """
 import os
+import re
 import shutil
 import signal
 import socket
@@ -143,7 +144,8 @@ def failover_command_ends_a_limited_wait():
         wait_for("west waits", 60, lambda: "peer_wait" in (c.group("west") or {"reason": ""})["reason"])
         explained = str(c.run("west", "explain", "pg")[1])
         expect("explain gives the time left and the way out",
-               "from its own disk in 5" in explained and "failover pg --to west" in explained, explained)
+               re.search(r"from its own disk in (5\d\d|600)\.", explained) and "failover pg --to west" in explained,
+               explained)
         c.ctl("west", "failover", "pg", "--to", "west")
         expect("an event records the doubt", "journals were not compared" in str(c.ctl("west", "events")))
         c.do_io("west", WRITTEN)
