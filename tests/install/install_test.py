@@ -2,10 +2,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """What a user installs is hardened, has no seeded bugs and survives a failover outside the checkout.
 
-usage: install_test.py TEST_BUILD source|package
+usage: install_test.py TEST_BUILD source|package|built
 
 The sources are copied as a clone would have them, built, installed under a temporary root and then deleted.
 'source' runs meson install on a release build. 'package' builds the Debian packages, runs lintian and unpacks them.
+'built' saves the compilation by installing TEST_BUILD itself, which has seeded bugs and needs the prefix /usr.
 """
 import os
 import shutil
@@ -55,10 +56,22 @@ def install_package(source, root):
         sh(["dpkg", "--extract", package, str(root)])
 
 
-def inspect(t, root, test_build):
+def install(method, test_build, work):
+    source, root = work / "source", work / "root"
+    if method == "built":
+        sh(["meson", "install", "-C", str(test_build), "--no-rebuild", f"--destdir={root}"])
+    else:
+        copy_sources(source)
+        (install_source if method == "source" else install_package)(source, root)
+        shutil.rmtree(source)
+    return root
+
+
+def inspect(t, root, test_build, is_release):
     t.check("test builds mark seeded bugs", SEEDED_BUG_MARKER in (test_build / "engine/node/twinshored").read_bytes())
     for name in PROGRAMS:
-        t.check(f"{name} has no seeded bugs", SEEDED_BUG_MARKER not in Path(t.c.bin(name)).read_bytes())
+        if is_release:
+            t.check(f"{name} has no seeded bugs", SEEDED_BUG_MARKER not in Path(t.c.bin(name)).read_bytes())
         elf = sh(["readelf", "--wide", "--segments", "--dynamic", "--dyn-syms", t.c.bin(name)])
         for feature in ("GNU_RELRO", "BIND_NOW", " PIE", "__stack_chk_fail", "printf_chk"):
             t.check(f"{name} has {feature}", feature in elf)
@@ -92,23 +105,19 @@ def use_library(t, root):
     t.check("the library exports only its interface", all(s.startswith(("ts_", "adm__")) for s in symbols), symbols)
 
 
-def run(test_build, install):
+def run(test_build, method):
     with tempfile.TemporaryDirectory(prefix="ts-install-") as work:
-        source, root = Path(work, "source"), Path(work, "root")
-        copy_sources(source)
-        install(source, root)
-        shutil.rmtree(source)
+        root = install(method, test_build, Path(work))
         os.chdir("/")
         with Installed(root, tls=True) as c:
             checks = Checks(c)
-            inspect(checks, root, test_build)
+            inspect(checks, root, test_build, method != "built")
             fail_over(c, test_build)
             use_library(checks, root)
             return checks.checks + 1
 
 
 if __name__ == "__main__":
-    METHODS = {"source": install_source, "package": install_package}
-    if len(sys.argv) != 3 or sys.argv[2] not in METHODS:
+    if len(sys.argv) != 3 or sys.argv[2] not in ("source", "package", "built"):
         sys.exit(__doc__)
-    sys.exit(count(lambda: run(Path(sys.argv[1]).resolve(), METHODS[sys.argv[2]])))
+    sys.exit(count(lambda: run(Path(sys.argv[1]).resolve(), sys.argv[2])))

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Helpers for tests that consist of independent cases, each on its own small cluster."""
 import json
+import os
 import subprocess
 import sys
 
@@ -65,10 +66,15 @@ class Sites(Cluster):
         return self.run(site, "store", "check", self.path(site, "store"))[0] == 0
 
 
-def main(*cases, on_request=()):
-    """Run the cases named after BUILD on the command line, or all of `cases`; returns the exit status."""
+def main(*cases, on_request=(), slow=()):
+    """Run the cases named after BUILD on the command line, or all of `cases`; returns the exit status.
+
+    The cases in `slow` run too, except in tools/test without --full.
+    """
     def part(case):
         play([(case.__name__, case)])
         return 1
-    known = {case.__name__: case for case in cases + on_request}
+    known = {case.__name__: case for case in cases + on_request + slow}
+    if os.environ.get("TS_FULL") != "0":
+        cases += slow
     return count(*[lambda case=case: part(case) for case in [known[name] for name in sys.argv[2:]] or cases])

@@ -72,7 +72,7 @@ def wait_for(what, seconds, check):
         if time.monotonic() > end:
             raise Failed(f"waited {seconds} s for: {what}{cause}")
         # Most checks start a process, so long waits poll less often.
-        time.sleep(0.02 if os.environ.get("TS_TIMING") else min(0.02 + (time.monotonic() - begun) / 5, 0.12))
+        time.sleep(0.02 if os.environ.get("TS_TIMING") else min(0.03 + (time.monotonic() - begun) / 3, 0.25))
 
 
 def is_free(port):

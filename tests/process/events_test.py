@@ -113,4 +113,4 @@ def audit_events_do_not_displace_a_failover():
 
 if __name__ == "__main__":
     sys.exit(main(events_survive_a_stop_a_kill_and_damage, a_stalled_or_unwritable_file_blocks_nothing,
-                  audit_events_do_not_displace_a_failover))
+                  slow=(audit_events_do_not_displace_a_failover,)))

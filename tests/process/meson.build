@@ -96,8 +96,10 @@ if get_option('tests')
   endforeach
   test('async-mishaps', find_program('async_mishaps_test.py'), args: [meson.project_build_root()], suite: 'process',
        timeout: 600, depends: [twinshored_exe, twinshore_exe])
-  test('operations', find_program('operations_test.py'), args: [meson.project_build_root(), '--seeds', '1..3', '--steps', '30'],
+  test('operations', find_program('operations_test.py'), args: [meson.project_build_root(), '--seeds', '1..2', '--steps', '30'],
        suite: 'process', priority: 10, timeout: 600, depends: [twinshored_exe, twinshore_exe, witness_exe])
+  test('operations-2', find_program('operations_test.py'), args: [meson.project_build_root(), '--seeds', '3', '--steps', '30'],
+       suite: ['process', 'full'], timeout: 600, depends: [twinshored_exe, twinshore_exe, witness_exe])
   test('operations-stores', find_program('operations_test.py'),
        args: [meson.project_build_root(), '--seeds', '3', '--steps', '20', '--stores', '2'],
        suite: 'process', timeout: 600, depends: [twinshored_exe, twinshore_exe, witness_exe])
@@ -113,7 +115,7 @@ if get_option('tests')
     test(name.replace('_', '-'), find_program(name + '_test.py'), args: [meson.project_build_root()], suite: 'process',
          timeout: 400, depends: [twinshored_exe, twinshore_exe, witness_exe])
   endforeach
-  test('space', find_program('space_test.py'), args: [meson.project_build_root()], suite: 'process', priority: 20,
+  test('space', find_program('space_test.py'), args: [meson.project_build_root()], suite: 'process', priority: 10,
        timeout: 600, depends: [twinshored_exe, twinshore_exe, witness_exe])
   test('store-mounts', find_program('store_limits_test.py'), suite: ['process', 'full'], depends: [twinshore_exe],
        args: [meson.project_build_root(), 'mistyped_device_is_refused', 'btrfs_files_are_not_copied_on_write'])

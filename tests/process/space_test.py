@@ -396,10 +396,12 @@ def quota_and_overcommit_limit_apply():
 
 if __name__ == "__main__":
     sys.exit(main(snapshots_cost_what_changed, deleting_a_snapshot_frees_its_blocks,
-                  peer_rejoins_a_store_that_is_80_percent_used, stated_shortfall_is_what_the_resync_needs,
-                  resync_in_place_needs_no_extra_space, full_store_takes_overwrites_trims_and_restarts,
-                  full_secondary_limits_a_group_that_requires_it, full_secondary_rejoins_after_a_trim_and_can_take_over,
-                  idle_groups_take_little_space, zeroes_without_holes_are_reserved_or_refused,
-                  resync_after_a_shortage_keeps_sharing_blocks_with_snapshots,
-                  clone_is_not_refused_after_it_was_proposed, reservation_survives_a_resync_and_a_switchover,
-                  scattered_free_blocks_are_reused, thick_volume_is_always_writable, quota_and_overcommit_limit_apply))
+                  peer_rejoins_a_store_that_is_80_percent_used, resync_in_place_needs_no_extra_space,
+                  full_store_takes_overwrites_trims_and_restarts, idle_groups_take_little_space,
+                  zeroes_without_holes_are_reserved_or_refused, thick_volume_is_always_writable,
+                  quota_and_overcommit_limit_apply,
+                  slow=(stated_shortfall_is_what_the_resync_needs, full_secondary_limits_a_group_that_requires_it,
+                        full_secondary_rejoins_after_a_trim_and_can_take_over,
+                        resync_after_a_shortage_keeps_sharing_blocks_with_snapshots,
+                        clone_is_not_refused_after_it_was_proposed, reservation_survives_a_resync_and_a_switchover,
+                        scattered_free_blocks_are_reused)))

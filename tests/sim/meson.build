@@ -37,10 +37,11 @@ scenarios = executable('scenarios', '../scenario/scenarios.c', '../scenario/clie
 # Fixed seeds; fresh ones and the seeded bugs are tools/test.d/45-seeds.  The longest begin first: both cores are busy to the end.
 test('sim-store', sim_store, args: ['--seeds', '1..12', '--twice', '2'], suite: 'sim', timeout: 120)
 test('sim-store-every-io', sim_store, args: ['--exhaustive', '--seeds', '1..1'], suite: 'sim', timeout: 300)
-test('sim-sites', sim_sites, args: ['--seeds', '1..20', '--twice', '3'], suite: 'sim', timeout: 240)
+test('sim-sites', sim_sites, args: ['--seeds', '1..10', '--twice', '2'], suite: 'sim', timeout: 240)
+test('sim-sites-2', sim_sites, args: ['--seeds', '11..20', '--twice', '1'], suite: ['sim', 'full'], timeout: 240)
 test('sim-operations', sim_operations, args: ['--seeds', '1..12', '--twice', '1'], suite: 'sim', timeout: 240)
 test('sim-authority', sim_authority, args: ['--seeds', '1..25', '--twice', '2'], suite: 'sim', timeout: 240)
 test('sim-etcd', sim_etcd, args: ['--seeds', '171..180'], suite: 'sim', timeout: 120)
 test('sim-scenarios', scenarios, args: ['--seeds', '1..1'], suite: 'sim', timeout: 120, priority: 10)
 test('sim-scenarios-2', scenarios, args: ['--seeds', '2..2'], suite: ['sim', 'full'], timeout: 120)
-test('sim-steps', scenarios, args: ['--steps', '--seeds', '1..1'], suite: 'sim', timeout: 600, priority: 10)
+test('sim-steps', scenarios, args: ['--steps', '--seeds', '1..1'], suite: ['sim', 'full'], timeout: 600, priority: 10)

@@ -34,7 +34,7 @@ remove_memory_tmpdir() {
 }
 
 # Build the programs without the tests: $1 compiler, $2 directory, then options of meson setup.
-# The array `targets` limits the build to those programs.
+# The array `targets` limits the build to those programs.  Huge pages save clang a fifth of its time.
 targets=()
 build_programs() {
 	local compiler=$1 build=$2
@@ -46,7 +46,7 @@ build_programs() {
 	fi
 	if command -v ccache >/dev/null; then compiler="ccache $compiler"; fi
 	if { [ -f "$build/build.ninja" ] || CC=$compiler meson setup "$build" -Dwerror=true "$@"; } &&
-		ninja -j "$(nproc)" -C "$build" "${targets[@]}"; then
+		GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=0x400000 ninja -j "$(nproc)" -C "$build" "${targets[@]}"; then
 		return 0
 	fi
 	echo "FAIL cannot build $build"
