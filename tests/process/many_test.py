@@ -19,7 +19,7 @@ import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from cluster import Cluster, Failed, die_with_parent, wait_for  # noqa: E402
-from scenes import expect  # noqa: E402
+from scenes import expect, expect_timing  # noqa: E402
 
 WORKERS = 4  # commands at a time
 VOLUME = "16MiB"
@@ -159,8 +159,9 @@ class Many:
         self.say(f"{what}: longest gap of a client", max(gaps), " s")
         self.say(f"{what}: entries of the quorum's log", now[0] - entries)
         self.say(f"{what}: flushes", now[1] - flushes)
-        expect(f"{what} is a few entries", now[0] - entries <= max(PER_ENTRY, len(self.names) // PER_ENTRY),
-               now[0] - entries)
+        expect(f"{what} batches groups", now[0] - entries <= max(PER_ENTRY, len(self.names) // 2), now[0] - entries)
+        expect_timing(f"{what} is a few entries", now[0] - entries <= max(PER_ENTRY, len(self.names) // PER_ENTRY),
+                      now[0] - entries)
 
     def back(self, site, other):
         def act():

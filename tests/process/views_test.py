@@ -44,7 +44,7 @@ class Views(Checks):
         """West last knew the distant site as the primary, which decides without the quorum."""
         c = self.c
         self.ctl("east", "group", "set", "pg", "--async", "south")
-        wait_for("south follows", 60, lambda: self.state("south", "pg") == "async")
+        wait_for("south follows", 60, lambda: [p["state"] for p in c.group("east")["peers"]] == ["streaming"] * 2)
         self.ctl("east", "switchover", "pg", "--to", "south")
         wait_for("west follows south", 60, lambda: c.group("west")["primary"] == "south")
         c.stop("west")
