@@ -10,7 +10,7 @@ from csi_driver import Controller, Pool
 from csi_guest import HOST, Guest
 from cluster import wait_for
 from machine import outcome
-from scenes import expect, play
+from scenes import expect, play, unless_sampled
 
 NODE = "guest@test"
 STATE = "/run/twinshore-csi"
@@ -242,9 +242,9 @@ def a_deleted_volume_can_be_unstaged(csi):
         v.unmount(csi.retry)
 
 
-CASES = (every_call_can_be_repeated_and_raced, xfs_restores_beside_its_source, raw_data_is_never_formatted,
-         every_call_survives_a_kill, an_interrupted_format_never_erases_later_data,
-         attachments_resume_unless_they_are_revoked, a_deleted_volume_can_be_unstaged)
+CASES = (every_call_can_be_repeated_and_raced, raw_data_is_never_formatted, every_call_survives_a_kill,
+         *unless_sampled(xfs_restores_beside_its_source, an_interrupted_format_never_erases_later_data,
+                         attachments_resume_unless_they_are_revoked, a_deleted_volume_can_be_unstaged))
 
 
 def run(arguments):

@@ -1,12 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Helpers for tests that consist of independent cases, each on its own small cluster."""
 import json
-import os
 import subprocess
 import sys
 
 from cluster import Cluster, wait_for
-from scenes import count, expect, play
+from scenes import count, expect, play, unless_sampled
 
 MIB = 1 << 20
 
@@ -67,14 +66,10 @@ class Sites(Cluster):
 
 
 def main(*cases, on_request=(), slow=()):
-    """Run the cases named after BUILD on the command line, or all of `cases`; returns the exit status.
-
-    The cases in `slow` run too, except in tools/test without --full.
-    """
+    """Run the cases named after BUILD on the command line, or `cases` and `slow`; returns the exit status."""
     def part(case):
         play([(case.__name__, case)])
         return 1
     known = {case.__name__: case for case in cases + on_request + slow}
-    if os.environ.get("TS_FULL") != "0":
-        cases += slow
+    cases += unless_sampled(*slow)
     return count(*[lambda case=case: part(case) for case in [known[name] for name in sys.argv[2:]] or cases])

@@ -9,14 +9,16 @@ if dep_nbd.found()
          args: [meson.project_build_root(), '--rounds', '12'],
          suite: 'process', timeout: 1200, depends: [ack_writer])
     test('chaos', find_program('chaos.py'), args: ['--build', meson.project_build_root(), '--rounds', '4', '--seed', '3'],
-         suite: 'process', timeout: 300, depends: [ack_writer, wan_relay, twinshored_exe, witness_exe, twinshore_exe])
+         suite: ['process', 'full'], timeout: 300, depends: [ack_writer, wan_relay, twinshored_exe, witness_exe, twinshore_exe])
     test('switchover', find_program('failover_test.py'),
          args: [meson.project_build_root(), '--rounds', '6', '--kinds', 'switch,switch,takeover'],
          suite: 'process', timeout: 300, depends: [ack_writer])
     test('io', find_program('io_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
          depends: [ack_writer, twinshored_exe, witness_exe, twinshore_exe])
-    test('many', find_program('many_test.py'), args: [meson.project_build_root(), '--groups', '200'], suite: 'process', priority: 10, timeout: 600,
+    test('many', find_program('many_test.py'), args: [meson.project_build_root(), '--groups', '100'], suite: 'process', priority: 10, timeout: 600,
          depends: [ack_writer, twinshored_exe, witness_exe, twinshore_exe])
+    test('many-200', find_program('many_test.py'), args: [meson.project_build_root(), '--groups', '200'], suite: ['timing', 'full'],
+         timeout: 600, depends: [ack_writer, twinshored_exe, witness_exe, twinshore_exe])
     test('hang', find_program('hang_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
          depends: [ack_writer, twinshored_exe, witness_exe, twinshore_exe])
     test('members', find_program('members_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
@@ -91,14 +93,15 @@ if get_option('tests')
        depends: [app_exe, protect_exe, twinshored_exe, twinshore_exe, witness_exe])
   foreach name : ['async-pair', 'standalone', 'standalone-to-metro', 'async-pair-snapshots', 'async-witness',
                   'async-witness-snapshots', 'sync-pair', 'sync-distant', 'sync-distant-snapshots', 'three-members', 'etcd']
-    test('topology-' + name, find_program('topology_test.py'), args: [meson.project_build_root(), name], suite: 'process',
+    test('topology-' + name, find_program('topology_test.py'), args: [meson.project_build_root(), name],
+         suite: name in ['async-witness', 'async-witness-snapshots', 'standalone', 'three-members'] ? ['process', 'full'] : 'process',
          timeout: 400, depends: [twinshored_exe, twinshore_exe, witness_exe])
   endforeach
   test('async-mishaps', find_program('async_mishaps_test.py'), args: [meson.project_build_root()], suite: 'process',
        timeout: 600, depends: [twinshored_exe, twinshore_exe])
-  test('operations', find_program('operations_test.py'), args: [meson.project_build_root(), '--seeds', '1..2', '--steps', '30'],
+  test('operations', find_program('operations_test.py'), args: [meson.project_build_root(), '--seeds', '1', '--steps', '30'],
        suite: 'process', priority: 10, timeout: 600, depends: [twinshored_exe, twinshore_exe, witness_exe])
-  test('operations-2', find_program('operations_test.py'), args: [meson.project_build_root(), '--seeds', '3', '--steps', '30'],
+  test('operations-2', find_program('operations_test.py'), args: [meson.project_build_root(), '--seeds', '2..3', '--steps', '30'],
        suite: ['process', 'full'], timeout: 600, depends: [twinshored_exe, twinshore_exe, witness_exe])
   test('operations-stores', find_program('operations_test.py'),
        args: [meson.project_build_root(), '--seeds', '3', '--steps', '20', '--stores', '2'],

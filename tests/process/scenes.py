@@ -22,6 +22,11 @@ def expect_timing(fact, ok, detail=""):
     expect(fact, ok or os.environ.get("TS_TIMING") != "1", detail)
 
 
+def unless_sampled(*cases):
+    """Slow cases, which run everywhere except in tools/test without --full."""
+    return () if os.environ.get("TS_FULL") == "0" else cases
+
+
 class Checks:
     def __init__(self, cluster):
         self.c, self.checks, self.files = cluster, 0, 0

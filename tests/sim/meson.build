@@ -35,13 +35,13 @@ scenarios = executable('scenarios', '../scenario/scenarios.c', '../scenario/clie
                        dependencies: [node_dep, testlib_dep], include_directories: root_inc)
 
 # Fixed seeds; fresh ones and the seeded bugs are tools/test.d/45-seeds.  The longest begin first: both cores are busy to the end.
-test('sim-store', sim_store, args: ['--seeds', '1..12', '--twice', '2'], suite: 'sim', timeout: 120)
-test('sim-store-every-io', sim_store, args: ['--exhaustive', '--seeds', '1..1'], suite: 'sim', timeout: 300)
-test('sim-sites', sim_sites, args: ['--seeds', '1..10', '--twice', '2'], suite: 'sim', timeout: 240)
-test('sim-sites-2', sim_sites, args: ['--seeds', '11..20', '--twice', '1'], suite: ['sim', 'full'], timeout: 240)
-test('sim-operations', sim_operations, args: ['--seeds', '1..12', '--twice', '1'], suite: 'sim', timeout: 240)
+foreach run : [['store', sim_store, '1..6', '7..12'], ['sites', sim_sites, '1..8', '9..20'],
+               ['operations', sim_operations, '1..6', '7..12'], ['etcd', sim_etcd, '171..175', '176..180']]
+  test('sim-' + run[0], run[1], args: ['--seeds', run[2], '--twice', '1'], suite: 'sim', timeout: 240)
+  test('sim-' + run[0] + '-2', run[1], args: ['--seeds', run[3], '--twice', '2'], suite: ['sim', 'full'], timeout: 240)
+endforeach
+test('sim-store-every-io', sim_store, args: ['--exhaustive', '--seeds', '1..1'], suite: ['sim', 'full'], timeout: 300)
 test('sim-authority', sim_authority, args: ['--seeds', '1..25', '--twice', '2'], suite: 'sim', timeout: 240)
-test('sim-etcd', sim_etcd, args: ['--seeds', '171..180'], suite: 'sim', timeout: 120)
 test('sim-scenarios', scenarios, args: ['--seeds', '1..1'], suite: 'sim', timeout: 120, priority: 10)
 test('sim-scenarios-2', scenarios, args: ['--seeds', '2..2'], suite: ['sim', 'full'], timeout: 120)
 test('sim-steps', scenarios, args: ['--steps', '--seeds', '1..1'], suite: ['sim', 'full'], timeout: 600, priority: 10)
