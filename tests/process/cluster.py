@@ -55,7 +55,7 @@ def end_in_order(signum, _frame):
     sys.exit(128 + signum)
 
 
-def wait_for(what, seconds, check):
+def wait_for(what, seconds, check, eager=False):
     """Poll check() until it is true; its last value. The deadline is far beyond what is usual.
 
     Objects reach other sites asynchronously, so NotFound counts as false.
@@ -72,7 +72,7 @@ def wait_for(what, seconds, check):
         if time.monotonic() > end:
             raise Failed(f"waited {seconds} s for: {what}{cause}")
         # Most checks start a process, so long waits poll less often.
-        time.sleep(0.02 if os.environ.get("TS_TIMING") else min(0.03 + (time.monotonic() - begun) / 3, 0.25))
+        time.sleep(0.02 if eager or os.environ.get("TS_TIMING") else min(0.03 + (time.monotonic() - begun) / 3, 0.25))
 
 
 def is_free(port):

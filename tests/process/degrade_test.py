@@ -106,9 +106,10 @@ def slow(c):
             c.thaw("west")
             if g["in_sync"] == ["east"]:
                 return g
-            wait_for("west acknowledges again", 20, lambda: c.group("east")["commit_lsn"] >= g["head_lsn"] + 12 * RECORD)
+            wait_for("west acknowledges again", 20, lambda: c.group("east")["commit_lsn"] >= g["head_lsn"] + 12 * RECORD,
+                     eager=True)
             return None
-        g = wait_for("the slow site is dropped", 120, check)
+        g = wait_for("the slow site is dropped", 120, check, eager=True)  # a long pause would let west recover
         took = time.monotonic() - begin
         expect("the reason is told", "too slowly" in g["reason"] and "west" in g["reason"], g)
         expect("there is an event of it", any(e["to"] == "slow" for e in c.ctl("east", "events")["events"]))
