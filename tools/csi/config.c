@@ -10,6 +10,7 @@
 #include <ctype.h>
 #include <yaml.h>
 
+#include "engine/base/assert.h"
 #include "engine/base/size.h"
 #include "engine/uring/address_input.h"
 #include "tools/csi/id.h"
@@ -48,6 +49,7 @@ static int read_value(struct reader *r, yaml_node_t *node, const struct key *key
 		return **key->text == '\0' ? invalid(r, node, "%s needs a single value", key->name)
 					   : 0;
 	}
+	assert(key->read_item != NULL);
 	if (node->type != YAML_SEQUENCE_NODE ||
 	    node->data.sequence.items.start == node->data.sequence.items.top)
 		return invalid(r, node, "%s must be a list with at least one item", key->name);
