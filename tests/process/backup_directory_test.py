@@ -276,9 +276,10 @@ def mistakes_are_explained():
 
 
 if __name__ == "__main__":
-    sys.exit(main(every_point_restores_before_and_after_pruning, damage_and_a_wrong_key_leave_no_group,
-                  a_killed_backup_resumes_and_excludes_prune, lost_and_damaged_backups_do_not_count,
-                  prune_keeps_what_only_damaged_data_would_replace, a_backup_does_not_build_on_unreported_damage,
-                  a_backup_ends_under_load_and_a_restore_reports_a_full_store,
-                  a_restored_copy_does_not_replace_the_original, mistakes_are_explained,
-                  slow=(increments_are_as_small_as_the_changes_and_space_is_reclaimed,)))
+    sys.exit(main(every_point_restores_before_and_after_pruning, a_killed_backup_resumes_and_excludes_prune,
+                  lost_and_damaged_backups_do_not_count, prune_keeps_what_only_damaged_data_would_replace,
+                  a_backup_does_not_build_on_unreported_damage, a_restored_copy_does_not_replace_the_original,
+                  mistakes_are_explained,
+                  slow=(increments_are_as_small_as_the_changes_and_space_is_reclaimed,
+                        damage_and_a_wrong_key_leave_no_group,
+                        a_backup_ends_under_load_and_a_restore_reports_a_full_store)))

@@ -106,5 +106,6 @@ def access_problems_are_explained():
 if __name__ == "__main__":
     with Minio() as minio:
         sys.exit(main(transient_faults_are_retried, locked_backups_survive_deletion_and_overwriting,
-                      prune_renews_retained_locks_and_deletes_expired_versions, access_problems_are_explained,
-                      slow=(listings_continue_past_1000_keys,)))
+                      access_problems_are_explained,
+                      slow=(prune_renews_retained_locks_and_deletes_expired_versions,
+                            listings_continue_past_1000_keys)))

@@ -12,7 +12,7 @@ if dep_nbd.found()
          suite: ['process', 'full'], timeout: 300, depends: [ack_writer, wan_relay, twinshored_exe, witness_exe, twinshore_exe])
     test('switchover', find_program('failover_test.py'),
          args: [meson.project_build_root(), '--rounds', '6', '--kinds', 'switch,switch,takeover'],
-         suite: 'process', timeout: 300, depends: [ack_writer])
+         suite: ['process', 'full'], timeout: 300, depends: [ack_writer])
     test('io', find_program('io_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
          depends: [ack_writer, twinshored_exe, witness_exe, twinshore_exe])
     test('many', find_program('many_test.py'), args: [meson.project_build_root(), '--groups', '100'], suite: 'process', priority: 10, timeout: 600,
@@ -91,10 +91,11 @@ if get_option('tests')
        depends: [app_exe, twinshored_exe, twinshore_exe, witness_exe])
   test('input', find_program('input_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
        depends: [app_exe, protect_exe, twinshored_exe, twinshore_exe, witness_exe])
-  foreach name : ['async-pair', 'standalone', 'standalone-to-metro', 'async-pair-snapshots', 'async-witness',
-                  'async-witness-snapshots', 'sync-pair', 'sync-distant', 'sync-distant-snapshots', 'three-members', 'etcd']
+  topologies = ['async-pair', 'async-pair-snapshots', 'standalone-to-metro', 'sync-distant']
+  foreach name : topologies + ['standalone', 'async-witness', 'async-witness-snapshots', 'sync-pair',
+                               'sync-distant-snapshots', 'three-members', 'etcd']
     test('topology-' + name, find_program('topology_test.py'), args: [meson.project_build_root(), name],
-         suite: name in ['async-witness', 'async-witness-snapshots', 'standalone', 'three-members'] ? ['process', 'full'] : 'process',
+         suite: name in topologies ? 'process' : ['process', 'full'],
          timeout: 400, depends: [twinshored_exe, twinshore_exe, witness_exe])
   endforeach
   test('async-mishaps', find_program('async_mishaps_test.py'), args: [meson.project_build_root()], suite: 'process',
@@ -105,7 +106,7 @@ if get_option('tests')
        suite: ['process', 'full'], timeout: 600, depends: [twinshored_exe, twinshore_exe, witness_exe])
   test('operations-stores', find_program('operations_test.py'),
        args: [meson.project_build_root(), '--seeds', '3', '--steps', '20', '--stores', '2'],
-       suite: 'process', timeout: 600, depends: [twinshored_exe, twinshore_exe, witness_exe])
+       suite: ['process', 'full'], timeout: 600, depends: [twinshored_exe, twinshore_exe, witness_exe])
   test('stores', find_program('stores_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 600,
        depends: [twinshored_exe, twinshore_exe, witness_exe])
   test('degrade', find_program('degrade_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
