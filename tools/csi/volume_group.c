@@ -82,8 +82,8 @@ static void describe(struct call *call, const struct replicas *home, char *id,
 
 static bool is_wanted(const struct wanted *wanted, const Adm__Object *volume)
 {
-	return strings_contain(wanted->names, wanted->n_names, volume->name) &&
-	       streq(wanted->home.group->name, volume->group);
+	return wanted->home.group != NULL && streq(wanted->home.group->name, volume->group) &&
+	       strings_contain(wanted->names, wanted->n_names, volume->name);
 }
 
 static bool has_members(const struct replicas *home, const char *id, const struct wanted *wanted)
