@@ -73,9 +73,11 @@ if dep_nbd.found()
          suite: 'process', timeout: 600, depends: [twinshored_exe, twinshore_exe])
     test('clients-of-two-sites', find_program('clients_test.py'), args: [meson.project_build_root()],
          suite: 'clients', timeout: 900)
-    test('power-cut', find_program('power_cut_test.py'),
-         args: [meson.project_build_root(), '--points', '40'],
-         suite: 'power-cut', timeout: 600, depends: [ack_writer, twinshored_exe, twinshore_exe])
+    foreach points : ['20', '40']
+      test('power-cut-' + points, find_program('power_cut_test.py'), args: [meson.project_build_root(), '--points', points],
+           suite: points == '20' ? 'power-cut' : ['power-cut', 'full'], timeout: 600,
+           depends: [ack_writer, twinshored_exe, twinshore_exe])
+    endforeach
   endif
 endif
 if get_option('tests')
@@ -98,7 +100,7 @@ if get_option('tests')
          suite: name in topologies ? 'process' : ['process', 'full'],
          timeout: 400, depends: [twinshored_exe, twinshore_exe, witness_exe])
   endforeach
-  test('async-mishaps', find_program('async_mishaps_test.py'), args: [meson.project_build_root()], suite: 'process',
+  test('async-mishaps', find_program('async_mishaps_test.py'), args: [meson.project_build_root()], suite: ['process', 'full'],
        timeout: 600, depends: [twinshored_exe, twinshore_exe])
   test('operations', find_program('operations_test.py'), args: [meson.project_build_root(), '--seeds', '1', '--steps', '30'],
        suite: 'process', priority: 10, timeout: 600, depends: [twinshored_exe, twinshore_exe, witness_exe])
@@ -137,7 +139,7 @@ if get_option('tests')
   endforeach
   test('repair', find_program('repair_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
        depends: [twinshored_exe, twinshore_exe])
-  test('limits', find_program('limits_test.py'), args: [meson.project_build_root()], suite: 'process', priority: 10, timeout: 300,
+  test('limits', find_program('limits_test.py'), args: [meson.project_build_root()], suite: ['process', 'full'], timeout: 300,
        depends: [twinshored_exe, twinshore_exe])
   test('admin', find_program('admin_test'), args: [twinshored_exe, twinshore_exe], suite: 'process', timeout: 300)
   test('labels', find_program('labels_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 400,
