@@ -17,7 +17,7 @@ if dep_nbd.found()
          depends: [ack_writer, twinshored_exe, witness_exe, twinshore_exe])
     test('many', find_program('many_test.py'), args: [meson.project_build_root(), '--groups', '100'], suite: 'process', priority: 10, timeout: 600,
          depends: [ack_writer, twinshored_exe, witness_exe, twinshore_exe])
-    test('many-200', find_program('many_test.py'), args: [meson.project_build_root(), '--groups', '200'], suite: ['timing', 'full'],
+    test('many-200', find_program('many_test.py'), args: [meson.project_build_root(), '--groups', '200'], suite: 'timing',
          timeout: 600, depends: [ack_writer, twinshored_exe, witness_exe, twinshore_exe])
     test('hang', find_program('hang_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
          depends: [ack_writer, twinshored_exe, witness_exe, twinshore_exe])

@@ -34,7 +34,7 @@ remove_memory_tmpdir() {
 }
 
 # Build the programs without the tests: $1 compiler, $2 directory, then options of meson setup.
-# The array `targets` limits the build to those programs.  Huge pages save clang a fifth of its time.
+# The array `targets` limits the build to those programs.  Huge pages spare clang many page faults.
 targets=()
 build_programs() {
 	local compiler=$1 build=$2
