@@ -28,7 +28,7 @@ static bool views_is_told(const struct conductor *c)
 
 /* --- the site that asks --- */
 
-static void views_ask_peer(struct conductor *c, uint32_t link)
+static void views_ask_peer(struct conductor *c, uint32_t site, uint32_t link)
 {
 	struct link_msg *m = &c->msg;
 
@@ -38,6 +38,8 @@ static void views_ask_peer(struct conductor *c, uint32_t link)
 		struct group *g = container_of(n, struct group, link);
 		const struct vg_view *v = authority_view(c->site.authority, &g->uuid);
 
+		if (v != NULL && v->primary == site && currency_is_secondhand(g))
+			v = NULL; /* so that the primary answers even if it has nothing newer */
 		m->groups[m->group_count++] = (struct link_group){
 			.group = g->uuid,
 			.epoch = v != NULL ? v->epoch : 0,
@@ -61,7 +63,7 @@ void views_ask(struct conductor *c)
 		if (!p->up || now < p->ask_at.v)
 			continue;
 		p->ask_at.v = now + ASK_NS;
-		views_ask_peer(c, p->link);
+		views_ask_peer(c, p->site, p->link);
 	}
 }
 
@@ -79,9 +81,11 @@ void views_told(struct conductor *c, const struct link_msg *m)
 	}
 	if (!shard_may_act(c, &v.vg) || tombstone_was_missed(c, &v))
 		return;
+	g = conductor_group(c, &v.vg);
+	if (g != NULL && g->known.primary_cfg == 0 && v.primary == m->site)
+		g->known.primary_cfg = v.cfg;
 	if (authority_tell(c->site.authority, m->view, m->view_bytes) < 0)
 		return; /* D1 */
-	g = conductor_group(c, &v.vg);
 	if (g == NULL)
 		return; /* conductor_views makes it */
 	if ((v.flags & VG_FLAG_DELETED) != 0) {

@@ -72,6 +72,7 @@ struct group_registration {
 	bool dropped;	/* the authority has deleted it: replica goes, then this struct */
 	struct mono_ns born;
 	bool currency_member; /* a confirmed view named this site in this boot */
+	uint64_t primary_cfg; /* of the first view that its primary sent in this boot; 0: none */
 	struct {
 		uint64_t cfg, epoch, boots;
 		bool own;
@@ -284,6 +285,8 @@ bool currency_is_established(const struct conductor *c);
 const struct vg_view *currency_view(const struct conductor *c, const struct uuid *group);
 /* The group's view was confirmed since the start, and nothing newer is known to exist. */
 bool currency_confirms(const struct group *g);
+/* Outside both the quorum and the group, this site has the view only from a secondary, which may lag. */
+bool currency_is_secondhand(const struct group *g);
 /* This site is the primary and holds its lease, or needs none. */
 bool group_is_current(const struct group *g);
 

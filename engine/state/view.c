@@ -50,6 +50,13 @@ bool currency_confirms(const struct group *g)
 	return currency_is_established(g->c) && authority_base_view(a, &g->uuid) != NULL;
 }
 
+bool currency_is_secondhand(const struct group *g)
+{
+	return authority_status(g->c->site.authority)->told &&
+	       vg_site_index(&g->view, g->c->o.site) < 0 &&
+	       (g->known.primary_cfg == 0 || g->view.cfg < g->known.primary_cfg);
+}
+
 bool group_is_current(const struct group *g)
 {
 	return g->open_phase == OPEN_DONE && g->eff.may_read &&

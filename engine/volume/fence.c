@@ -146,7 +146,7 @@ bool fence_progress(struct group *g)
 
 void currency_access(const struct group *g, struct volume_info *ret)
 {
-	ret->allow_unknown = !currency_confirms(g);
+	ret->allow_unknown = !currency_confirms(g) || currency_is_secondhand(g);
 	if (ret->allow_unknown) /* these users can read the store anyway */
 		snprintf(ret->allow, sizeof(ret->allow), "uid:0,uid:%u", g->c->o.owner_uid);
 	else

@@ -118,6 +118,19 @@ class Views(Checks):
         listing = self.c.sh(["qemu-nbd", "--list", "-b", "127.0.0.1", "-p", str(self.c.nbd_port("south"))])
         self.check("nor is it listed", "pg/db" not in listing, listing)
 
+    def imported_group_without_its_primary(self):
+        """A secondary's copy of the allow list may be out of date."""
+        c = self.c
+        self.snapshot("pg")
+        self.ctl("east", "snapshot", "export", "pg@s", self.path("archive"))
+        c.kill("witness")
+        c.kill("east")
+        self.ctl("south", "snapshot", "import", self.path("archive"))
+        wait_for("west tells south of the group", 30, lambda: c.group("south")["primary"] == "east")
+        self.check("a secondary's word admits nobody", not self.readable_over_tcp("south"))
+        c.start("east")
+        wait_for("the primary confirms that there is no list", 60, lambda: self.readable_over_tcp("south"))
+
     def added_back_during_delete(self):
         """A stalled export delays `group delete --force` of a removed site's copy."""
         c = self.c
@@ -141,7 +154,7 @@ class Views(Checks):
 
 def run(case):
     with Cluster(sys.argv[1], sizes={"east": "512MiB"}, segment="4MiB", timers=BACK_SOON, nbd_tcp=True,
-                 south="distant" if case in ("imported_group", "deleted_after_a_missed_move") else None) as c:
+                 south="distant" if case.startswith(("imported_", "deleted_after_")) else None) as c:
         c.create(size="4MiB")
         test = Views(c)
         getattr(test, case)()
@@ -149,6 +162,6 @@ def run(case):
 
 
 if __name__ == "__main__":
-    cases = sys.argv[2:] or ("deleted_groups", "unconfirmed_view", "imported_group", "added_back_during_delete",
-                             "deleted_after_a_missed_move")
+    cases = sys.argv[2:] or ("deleted_groups", "unconfirmed_view", "imported_group", "imported_group_without_its_primary",
+                             "added_back_during_delete", "deleted_after_a_missed_move")
     sys.exit(count(*(lambda case=case: run(case) for case in cases)))
