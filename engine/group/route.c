@@ -25,7 +25,8 @@ bool route_offer(struct group *g, uint32_t site, uint32_t shard)
 {
 	const struct peer_site *s = conductor_peer(g->c, site);
 	struct route *r;
-	bool restarted;
+	struct repl_peer_status ps;
+	bool restarted, exited;
 
 	if (s == NULL || !s->links[shard].up)
 		return false;
@@ -37,9 +38,11 @@ bool route_offer(struct group *g, uint32_t site, uint32_t shard)
 		return false;
 	}
 	restarted = r->incarnation != 0;
+	exited = repl_peer_status(g->c->repl, s->links[r->shard].link, &ps) == 0 &&
+		 ps.closed_by == r->incarnation;
 	*r = (struct route){.shard = shard, .incarnation = s->links[shard].incarnation};
 	if (restarted && site == group_pair_peer(g))
-		tenure_peer_restarted(g);
+		tenure_peer_restarted(g, exited);
 	g->follow.follow_next.v = 0;
 	op_wake(&g->op);
 	return true;

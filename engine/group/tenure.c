@@ -102,7 +102,7 @@ void tenure_pinged(struct group *g, uint64_t cfg)
 		earn(g, cfg < g->floor.cfg ? cfg : g->floor.cfg);
 }
 
-void tenure_peer_restarted(struct group *g)
+void tenure_peer_restarted(struct group *g, bool exited)
 {
 	const struct vg_view *v = authority_view(g->c->site.authority, &g->uuid);
 
@@ -114,6 +114,7 @@ void tenure_peer_restarted(struct group *g)
 		return; /* advancing cfg here also enforces J12, and would hide that bug */
 	g->features->tenure.shared = v->cfg;
 	g->features->tenure.peer_is_new = true;
+	g->features->tenure.predecessor_may_run |= !exited;
 }
 
 bool tenure_trusts(const struct group *g, uint32_t site)
@@ -122,8 +123,12 @@ bool tenure_trusts(const struct group *g, uint32_t site)
 
 	if (!g->features->tenure.peer_is_new || site != group_pair_peer(g))
 		return true;
-	/* Two sites are a majority of the built-in quorum, but they cannot bring etcd back. */
-	if (as->foreign && !as->has_quorum && !peer_wait_is_unlimited(g))
+	/*
+	 * Two sites are a majority of the built-in quorum, but they cannot bring etcd back.  So a
+	 * restart counts unrecorded, unless the old process could resume and take over.
+	 */
+	if (as->foreign && !as->has_quorum && !peer_wait_is_unlimited(g) &&
+	    !g->features->tenure.predecessor_may_run)
 		return true;
 	if (vg_in_isr(&g->view, site))
 		return false;
@@ -236,7 +241,7 @@ void tenure_step(struct group *g)
 		g->eff.admit = g->eff.may_read = false;
 	if (t->shared != 0 && is_settled(g)) {
 		t->shared = 0;
-		t->peer_is_new = false;
+		t->peer_is_new = t->predecessor_may_run = false;
 	}
 	if (t->shared != 0)
 		g->c->stale.tenure_pending = true;

@@ -20,8 +20,9 @@ struct tenure {
 	struct mono_ns moved_at;   /* when the view went beyond `first`; 0: not yet */
 	uint64_t unverified_epoch; /* was claimed on the evidence of the local disk alone */
 	/* As primary: */
-	uint64_t shared;  /* another process may have earned this much; 0: nothing to do */
-	bool peer_is_new; /* the peer's membership was granted to another process */
+	uint64_t shared;	  /* another process may have earned this much; 0: nothing to do */
+	bool peer_is_new;	  /* the peer's membership was granted to another process */
+	bool predecessor_may_run; /* that process fell silent, so it may only be paused or cut off */
 	struct mono_ns propose_at;
 };
 
@@ -32,8 +33,8 @@ void tenure_facts(struct group *g, struct rules_facts *f);
 void tenure_step(struct group *g);
 /* The primary pinged this process while at configuration `cfg`. */
 void tenure_pinged(struct group *g, uint64_t cfg);
-/* The pair's other site connected from another process than before. */
-void tenure_peer_restarted(struct group *g);
+/* The pair's other site connected from a new process.  exited: the old one closed its session. */
+void tenure_peer_restarted(struct group *g, bool exited);
 /* False while that site's acknowledgements and leases must not count. */
 bool tenure_trusts(const struct group *g, uint32_t site);
 /* Whether the epoch being opened may lack acknowledged writes of another site's epoch (J6). */

@@ -345,6 +345,8 @@ static void peer_check_up(struct repl_peer *p)
 			return;
 	p->state = PEER_UP; /* P1 */
 	duplicate_admit(&p->duplicates, p->incarnation);
+	if (p->closed_by == p->incarnation)
+		p->closed_by = 0;
 	probe_take_verdict(p, 0);
 	shards_connected(p);
 	p->error[0] = '\0';
@@ -436,6 +438,8 @@ static void peer_frames(struct repl_peer *p)
 			budget--;
 		}
 		if (conn_state(c) == CONN_BROKEN || conn_state(c) == CONN_CLOSED) {
+			if (conn_rc(c) == -ERR_CLOSED)
+				p->closed_by = p->incarnation;
 			peer_down(p, conn_text(c)); /* P3 */
 			return;
 		}

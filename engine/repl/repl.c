@@ -187,6 +187,7 @@ int repl_peer_status(const struct repl *r, uint32_t site, struct repl_peer_statu
 		.features = p->features,
 		.store = p->store,
 		.incarnation = p->incarnation,
+		.closed_by = p->closed_by,
 		.duplicate_from = duplicate_is_present(&p->duplicates, clock_now(r->env->clock))
 					  ? p->duplicate_from
 					  : NULL,

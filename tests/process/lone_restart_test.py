@@ -151,12 +151,38 @@ def failover_command_ends_a_limited_wait():
         c.do_io("west", WRITTEN)
 
 
+def lose_etcd(c, primary):
+    for i in range(3):
+        c.etcd.kill(i)
+    wait_for(f"{primary} has lost etcd", 60, lambda: c.status(primary)["quorum"]["state"] != "ok")
+
+
+def without_etcd_a_secondary_may_restart_but_not_be_replaced():
+    """East opens the replication link, so its copy can connect from any address."""
+    with EtcdSites(timers="default, suspend_max: 3s") as c:
+        test = Duplicates(c)
+        c.create("8MiB")
+        c.ctl("east", "switchover", "pg", "--to", "west")
+        c.in_sync()
+        lose_etcd(c, "west")
+        for pattern, end in enumerate((c.stop, c.kill), 1):
+            end("east")
+            c.start("east")
+            test.write("west", pattern)
+        test.clone("east")
+        c.freeze("east")
+        for _ in range(2):  # that the copy exits says nothing of the original
+            wait_for("west has lost east", 60, lambda: c.group("west")["peers"][0]["state"] == "down")
+            test.start_copy("east")
+            wait_for("the copy is connected", 60, lambda: c.group("west")["peers"][0]["state"] != "down")
+            expect("nothing is acknowledged", not test.io("west", "write -P 3"))
+            c.kill("copy")
+
+
 def unlimited_wait_does_not_count_a_restart_that_etcd_cannot_record():
     with EtcdSites(timers="default, peer_wait: forever") as c:
         c.create("8MiB")
-        for i in range(3):
-            c.etcd.kill(i)
-        wait_for("east has lost etcd", 60, lambda: c.status("east")["quorum"]["state"] != "ok")
+        lose_etcd(c, "east")
         c.kill("west")
         c.start("west")
         wait_for("west is connected", 60, lambda: c.status("west") and c.group("east")["peers"][0]["state"] != "down")
@@ -231,6 +257,7 @@ if __name__ == "__main__":
     sys.exit(main(last_write_is_corrupt_at_the_primary, last_write_is_corrupt_at_the_secondary,
                   waiting_site_fetches_its_corrupt_last_write, unlimited_wait_ends_only_with_consent,
                   failover_command_ends_a_limited_wait, unlimited_wait_does_not_count_a_restart_that_etcd_cannot_record,
+                  without_etcd_a_secondary_may_restart_but_not_be_replaced,
                   copy_of_the_primary_starts_alone, copy_of_the_secondary_starts_alone_under_etcd,
                   clone_of_a_primary_without_a_quorum_does_not_serve,
                   clone_that_already_serves_stops_at_first_contact, clone_with_stale_views_is_named_and_can_be_adopted))
