@@ -135,6 +135,9 @@ void member_watch(struct member *m, struct op *op)
 void member_stop(struct member *m, struct completion *done)
 {
 	assert(!m->stopping);
+	take_mail(m); /* the engine's final heads */
+	if (m->state == MEMBER_RUNNING)
+		member_heads_run(m);
 	m->stopping = true;
 	m->stop_done = done;
 	qlinks_stop(m->links);

@@ -35,6 +35,7 @@
 #define SEND_BYTES_MAX (4u << 20)
 #define INBOX_MAX 256u
 #define HANDSHAKE_MS 3000u
+#define DRAIN_MS 500u
 #define BACKOFF_MIN_MS 100u
 #define BACKOFF_MAX_MS 1000u
 #define EARLY_PAYLOAD_MAX QUORUM_INVITE_BYTES_MAX /* N4 */
@@ -78,6 +79,7 @@ struct qlinks {
 	struct net_listener *listener;
 	struct net_accept_req accept;
 	bool accepting, stopping, identified;
+	struct mono_ns drain_until; /* while stopping: the deadline for queued frames */
 	struct timer dial_timer;
 	struct qlinks_opts opts;
 	char address[QUORUM_PEERS_MAX + 1][QLINK_ADDRESS_BYTES];
@@ -257,8 +259,15 @@ void qlinks_stop(struct qlinks *l)
 	net_unlisten(&l->listener);
 	if (timer_armed(&l->dial_timer))
 		clock_timer_disarm(l->env->clock, &l->dial_timer);
-	LIST_FOR_EACH(n, &l->conns)
-		conn_end(container_of(n, struct qconn, link));
+	l->drain_until.v = clock_now(l->env->clock).v + DRAIN_MS * MS_NS;
+	LIST_FOR_EACH(n, &l->conns) {
+		struct qconn *c = container_of(n, struct qconn, link);
+
+		if (c->state == CONN_OPEN && !list_empty(&c->out))
+			c->end_after_send = true;
+		else
+			conn_end(c);
+	}
 	op_wake(&l->accept_op);
 }
 
@@ -410,7 +419,9 @@ static void conn_step(struct op *op)
 		c->sending = false;
 		c->out_bytes -= f->bytes;
 		free(f);
-		if (c->send.done.rc < 0 || (c->end_after_send && list_empty(&c->out)))
+		/* A peer that has closed may have left frames; the receive ends the session. */
+		if ((c->send.done.rc < 0 && c->send.done.rc != -ERR_CLOSED) ||
+		    (c->end_after_send && list_empty(&c->out)))
 			conn_end(c);
 	}
 	if (c->ticking && (op->waits & WAIT_TICK) == 0) {
@@ -500,6 +511,11 @@ static void conn_tick(struct qconn *c)
 		conn_end(c);
 	if (c->state != CONN_OPEN)
 		return;
+	if (l->stopping) {
+		if (now >= l->drain_until.v)
+			conn_end(c);
+		return;
+	}
 	if (now - c->heard.v >= l->opts.dead_ms * MS_NS && !c->paused) {
 		conn_end(c);
 		return;

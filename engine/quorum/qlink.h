@@ -102,7 +102,8 @@ struct qlink_frame *qlinks_take(struct qlinks *l);
 bool qlinks_send(struct qlinks *l, uint32_t to, uint64_t generation, uint16_t type,
 		 const void *payload, uint32_t bytes);
 
-void qlinks_stop(struct qlinks *l); /* the owner is woken until qlinks_idle */
+/* Send what is queued, within a deadline, and end all sessions.  The owner is woken until qlinks_idle. */
+void qlinks_stop(struct qlinks *l);
 bool qlinks_idle(const struct qlinks *l);
 void qlinks_close(struct qlinks **l);	/* idle only */
 void qlinks_discard(struct qlinks **l); /* for simulators: the network is dead */

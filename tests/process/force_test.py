@@ -9,10 +9,11 @@ import os
 import struct
 import subprocess
 import sys
+import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from cluster import Cluster, wait_for  # noqa: E402
-from scenes import Checks, count  # noqa: E402
+from scenes import Checks, count, unless_sampled  # noqa: E402
 
 SIZE = 16 << 20
 NOTES, NOTES_BYTES = 256 << 10, 512 << 10
@@ -61,7 +62,7 @@ class Test(Checks):
     def refusals(self):
         """P6: the loss is stated, and nothing less than it is accepted."""
         force = ("failover", "pg", "--to", "west")
-        loss = self.stated()
+        loss = wait_for("the final position arrives", 20, lambda: (s := self.stated())["heard"]["final"] and s)
         lost = loss["bytes"]
         self.check("east stopped and said where: the loss is known", loss["heard"]["final"] and lost != "unknown"
                    and SIZE <= lost <= 2 * SIZE and loss["seconds"] != "unknown" and loss["seconds"] > 0, loss)
@@ -150,5 +151,23 @@ def run():
         return 1
 
 
+def stop_while_the_witness_stalls():
+    """The witness reads the final position although its own sends to the stopped site fail first."""
+    with Cluster(sys.argv[1], timers="default, election: 3s") as c:
+        t = Test(c)
+        c.create(size=str(SIZE))
+        c.kill("west")
+        c.wait_state("east", "degraded", role="primary")
+        t.fill("east", t.image())
+        c.freeze("witness")
+        time.sleep(0.5)  # several frames queue up, and its timers fall due
+        c.stop("east")
+        c.thaw("witness")
+        c.start("west")
+        c.wait_state("west", "blocked")
+        wait_for("the loss is known exactly", 20, lambda: t.stated()["heard"]["final"])
+        return 1
+
+
 if __name__ == "__main__":
-    sys.exit(count(run))
+    sys.exit(count(run, *unless_sampled(stop_while_the_witness_stalls)))

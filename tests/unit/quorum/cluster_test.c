@@ -421,6 +421,30 @@ START_TEST(members_stop_cleanly)
 }
 END_TEST
 
+START_TEST(a_member_that_stops_first_passes_on_the_last_head)
+{
+	struct head head = {.epoch = 3, .head = {81920}, .site = 1, .final = true};
+	struct completion done;
+	struct cluster c;
+	struct op op;
+
+	memset(head.vg.b, 7, sizeof(head.vg.b));
+	cluster_open(&c, 7, 2);
+	for (uint32_t i = 0; i < 2; i++)
+		cluster_boot(&c, i);
+	ck_assert(run_until_settled(&c, 5000));
+	op_init(&op, c.n[0].member_env->env.ready, stopper_step);
+	completion_arm(&done, &op, 1);
+	authority_heard(c.n[0].authority, &head, 1);
+	member_stop(c.n[0].member, &done);
+	cluster_run_ms(&c, 100);
+	ck_assert_uint_eq(op.waits, 0);
+	ck_assert_ptr_nonnull(authority_head(c.n[1].authority, &head.vg));
+	ck_assert(authority_head(c.n[1].authority, &head.vg)->final);
+	cluster_close(&c);
+}
+END_TEST
+
 /* ---- the storm ---- */
 
 static void uncut_all(struct cluster *c)
@@ -619,6 +643,7 @@ int main(void)
 	tcase_add_test(t, an_emptied_member_takes_part_in_nothing);
 	tcase_add_test(t, a_vote_leaves_only_when_it_is_durable);
 	tcase_add_test(t, members_stop_cleanly);
+	tcase_add_test(t, a_member_that_stops_first_passes_on_the_last_head);
 	tcase_add_test(t, seeds_of_faults_keep_raft_safe_and_live);
 	suite_add_tcase(s, t);
 	r = srunner_create(s);
