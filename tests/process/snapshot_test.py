@@ -268,6 +268,8 @@ class Test(Checks):
             self.ctl("west", "snapshot", "delete", f"pg@{name}")
         self.check("none is left", not self.c.snapshots("west"), self.c.snapshots("west"))
         for site in SITES:
+            wait_for(f"the clones are gone at {site}", 60,
+                     lambda: [g["name"] for g in self.c.status(site)["groups"]] == ["pg"])
             wait_for(f"space is free at {site}", 60,
                      lambda: self.c.status(site)["store"]["used"] < used - SIZE // 2)
         for site in SITES:
