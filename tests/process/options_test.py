@@ -39,8 +39,9 @@ class Client:
             data += part
         return data
 
-    def ask(self, kind, offset, data=b""):
-        self.s.sendall(struct.pack(">IHHQQI", 0x25609513, 0, kind, 1, offset, 4096) + data)
+    def ask(self, kind, offset, data=b"", times=1):
+        """One send for all: separate ones could fill the socket while the server waits for its replies to be read."""
+        self.s.sendall((struct.pack(">IHHQQI", 0x25609513, 0, kind, 1, offset, 4096) + data) * times)
 
     def wait_closed(self):
         """Seconds until the server closes, which sends nothing before."""
@@ -96,8 +97,7 @@ class Test(Checks):
         client = Client(self.c.path(site, "nbd"), "pg/db")
         client.ask(1, 0, b"\7" * 4096)
         client.get(16)
-        for _ in range(200):
-            client.ask(0, 0)
+        client.ask(0, 0, times=200)
         data = client.get(200 * (16 + 4096))
         self.check("strict reads: in sync", data[-4096:] == b"\7" * 4096)
         self.c.freeze(other)
