@@ -108,7 +108,14 @@ static bool about_the_quorum(const struct outlook *o, char *ret)
 
 	if (q->read_only)
 		return advise(ret, "%s", q->notice);
-	if (q->foreign && o->g->outlook.no_takeover)
+	if (o->g->state == GROUP_SUSPENDED && !o->g->demoted && o->peer[0] != '\0' &&
+	    (q->forgot || o->g->outlook.awaits_quorum))
+		return advise(
+			ret, "%s, stop %s and run 'twinshore failover %s --to %s --without-quorum'",
+			q->forgot ? "if this persists"
+				  : "restore the quorum; if it is permanently lost",
+			o->peer, o->g->name, o->self);
+	if (q->foreign && (o->g->outlook.no_takeover || o->g->outlook.awaits_quorum))
 		return advise(ret, "restore the etcd cluster or this site's access to it");
 	for (uint32_t i = 0; i < q->member_count; i++) {
 		const struct authority_member *m = &q->member[i];

@@ -60,6 +60,8 @@ char *outlook_next(struct arena *a, const struct outlook *o)
 			"this site is resynced automatically once a site with a good copy is primary");
 	if (o->g->outlook.site_ahead != 0 || (o->g->outlook.store_replaced && o->peer[0] == '\0'))
 		return arena_text(a, "no change until a site is promoted");
+	if (o->g->outlook.awaits_quorum)
+		return arena_text(a, "no change until the quorum is reachable");
 	switch (o->g->state) {
 	case GROUP_STARTING:
 		if (o->g->orphan)
@@ -186,6 +188,9 @@ static char *next_suspended(struct arena *a, const struct outlook *o)
 			"%s will register the group with the quorum again once every synchronous "
 			"site has reported its state",
 			o->primary);
+	if (o->q->forgot && !w->held)
+		return arena_text(a,
+				  "etcd has lost data, so it may be unable to resume this group");
 	if (g->role != GROUP_ROLE_PRIMARY)
 		return w->waits_memory
 			       ? arena_format(
@@ -233,8 +238,8 @@ char *outlook_advice(struct arena *a, const struct outlook *o)
 				    "'twinshore failover %s --to %s' to see what would be lost",
 				    g->name, o->self);
 	if (g->demoted && g->state != GROUP_FAILED)
-		return arena_format(a, "run 'twinshore promote %s' on the site that should serve it",
-				    g->name);
+		return arena_format(
+			a, "run 'twinshore promote %s' on the site that should serve it", g->name);
 	if (g->split_brain || g->outlook.kept_branch)
 		return arena_text(a, g->reason);
 	if (g->outlook.journal_corrupt)
@@ -250,7 +255,8 @@ static char *advice_healthy(struct arena *a, const struct group_status *g)
 	if (g->usage.store_full || g->usage.peer_full)
 		return arena_text(a, "trim, delete snapshots or run 'twinshore store grow'");
 	if (g->usage.quota_reached)
-		return arena_format(a, "trim, or run 'twinshore group set %s --quota SIZE'", g->name);
+		return arena_format(a, "trim, or run 'twinshore group set %s --quota SIZE'",
+				    g->name);
 	return arena_text(a, "nothing");
 }
 
@@ -261,10 +267,11 @@ static char *advice_by_state(struct arena *a, const struct outlook *o)
 	switch (g->state) {
 	case GROUP_STARTING:
 		if (g->orphan)
-			return arena_format(a,
-					    "to serve this copy, run 'twinshore group adopt %s'; it "
-					    "states the risk first",
-					    g->name);
+			return arena_format(
+				a,
+				"to serve this copy, run 'twinshore group adopt %s'; it "
+				"states the risk first",
+				g->name);
 		return o->quorum
 			       ? arena_text(a, "wait, and check the daemon's log if this persists")
 			       : advice_no_quorum(a, o);
@@ -328,7 +335,8 @@ static char *advice_suspended(struct arena *a, const struct outlook *o)
 		return advice_no_quorum(a, o);
 	if (o->peer[0] == '\0')
 		return arena_format(
-			a, "wait; if this persists, remove the cause that 'twinshore status' gives");
+			a,
+			"wait; if this persists, remove the cause that 'twinshore status' gives");
 	if (g->role == GROUP_ROLE_PRIMARY && (g->on_peer_loss_stop || g->min_isr > 1))
 		return arena_format(
 			a,

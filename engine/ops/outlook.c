@@ -5,6 +5,7 @@
  */
 #include <stdio.h>
 
+#include "engine/group/tenure.h"
 #include "engine/ops/private.h"
 
 static uint64_t left_ms(uint64_t now, uint64_t until)
@@ -52,10 +53,11 @@ static void outlook_moves(struct group *g, struct group_status *s)
 		return;
 	s->split_brain = split_brain_describe(g, s->reason, sizeof(s->reason));
 	if (s->outlook.site_ahead != 0)
-		snprintf(s->reason, sizeof(s->reason),
-			 "%s has writes that this site lacks, so this store is outdated or was replaced; %s",
-			 conductor_site_name(g->c, s->outlook.site_ahead),
-			 g->open_epoch != 0 ? "replication has stopped" : "it does not serve");
+		snprintf(
+			s->reason, sizeof(s->reason),
+			"%s has writes that this site lacks, so this store is outdated or was replaced; %s",
+			conductor_site_name(g->c, s->outlook.site_ahead),
+			g->open_epoch != 0 ? "replication has stopped" : "it does not serve");
 	else if (survey_delays_start(g))
 		snprintf(s->reason, sizeof(s->reason),
 			 "checking whether another site was promoted while this one was down");
@@ -63,7 +65,28 @@ static void outlook_moves(struct group *g, struct group_status *s)
 		snprintf(s->reason, sizeof(s->reason), "a switchover to %s is in progress",
 			 conductor_site_name(g->c, handover_target(g)));
 	else if (s->demoted)
-		snprintf(s->reason, sizeof(s->reason), "the group is demoted, so no site serves it");
+		snprintf(s->reason, sizeof(s->reason),
+			 "the group is demoted, so no site serves it");
+}
+
+/* The secondary returned while the quorum was unavailable. */
+static void outlook_return(struct group *g, struct group_status *s)
+{
+	uint32_t peer = group_pair_peer(g);
+	const struct conductor_peer *p = group_peer(g, peer);
+	bool suspended = s->state == GROUP_SUSPENDED && !tenure_trusts(g, peer);
+
+	if (g->open_epoch == 0 || p == NULL || !p->up || !vg_in_isr(&g->view, peer) || s->demoted ||
+	    authority_may_decide(g->c->site.authority, &g->uuid) ||
+	    (!suspended && s->state != GROUP_RESYNCING))
+		return;
+	s->outlook.awaits_quorum = true;
+	snprintf(
+		s->reason, sizeof(s->reason),
+		suspended
+			? "%s is connected, but writes are suspended until the quorum can record its restart"
+			: "%s is connected again, but automatic failover is unavailable until the quorum returns",
+		conductor_site_name(g->c, peer));
 }
 
 void outlook_fill(struct group *g, struct group_status *s)
@@ -77,6 +100,7 @@ void outlook_fill(struct group *g, struct group_status *s)
 	bool silent = p != NULL && !p->up;
 
 	outlook_moves(g, s);
+	outlook_return(g, s);
 	o->grace_ms = t->grace_ms;
 	o->held = !list_empty(&g->io.held);
 	o->waits_memory = peer_wait_needs_operator(g);

@@ -77,6 +77,11 @@ static int switch_check(struct conductor_request *r, struct group *g, uint32_t t
 		return request_fail(r, -ERR_BUSY,
 				    "a switchover of group %s to %s is already in progress",
 				    g->name, conductor_site_name(c, going));
+	/* Once proposed, the switch suspends I/O until the quorum decides (R7). */
+	if (!wished(g) && !needs_handover(g, to) &&
+	    !authority_may_decide(c->site.authority, &g->uuid))
+		return request_fail(r, -ERR_AGAIN,
+				    "cannot change the primary of group %s: no quorum", g->name);
 	rc = needs_handover(g, to) ? request_needs_handover(r, g) : 0;
 	return rc < 0 ? rc : 1;
 }
@@ -235,12 +240,13 @@ static int failover_forgetful(struct conductor_request *r, struct group *g)
 			snprintf(r->loss.newer_at, sizeof(r->loss.newer_at), "%s", other);
 		return request_fail(
 			r, -ERR_REFUSED,
-			received ? "group %s uses --ack received and this site has restarted, so it may "
-				   "lack unflushed writes that %s has; restore that site, or add: "
-				   "--accept-loss unknown"
-				 : "cannot promote group %s: this site has restarted, and %s has not "
-				   "confirmed that no write is missing here; restore that site, or "
-				   "add: --accept-loss unknown",
+			received
+				? "group %s uses --ack received and this site has restarted, so it may "
+				  "lack unflushed writes that %s has; restore that site, or add: "
+				  "--accept-loss unknown"
+				: "cannot promote group %s: this site has restarted, and %s has not "
+				  "confirmed that no write is missing here; restore that site, or "
+				  "add: --accept-loss unknown",
 			g->name, other);
 	}
 	conductor_event(g->c, EVENT_LOSS, g, other, r->site, 0, 0,
@@ -274,6 +280,18 @@ static int failover_in_sync(struct conductor_request *r, struct group *g)
 	s->phase = REQ_ASKED;
 	op_wake(&g->op);
 	return -ERR_AGAIN;
+}
+
+/* The quorum cannot help this primary: it is unreachable, or etcd may have lost the group. */
+static bool is_stuck(const struct group *g)
+{
+	const struct authority *a = g->c->site.authority;
+	const struct conductor_peer *p = group_peer(g, group_pair_peer(g));
+
+	if (!authority_may_decide(a, &g->uuid))
+		return true;
+	return authority_status(a)->forgot && !authority_is_held(a, &g->uuid) &&
+	       (!g->eff.may_read || (vg_isr_count(&g->view) > 1 && p != NULL && !p->up));
 }
 
 int request_failover(struct conductor_request *r)
@@ -315,8 +333,7 @@ int request_failover(struct conductor_request *r)
 		return request_promote(r);
 	/* It is there already; but one that waits for a quorum to drop its dead peer has to take the group. */
 	if (g->open_phase == OPEN_DONE && g->open_epoch == g->view.epoch &&
-	    !request_state(r)->forced &&
-	    (!r->failover.without_quorum || authority_may_decide(c->site.authority, &g->uuid)))
+	    !request_state(r)->forced && (!r->failover.without_quorum || !is_stuck(g)))
 		return 0;
 	if (request_state(r)->forced || !vg_in_isr(&g->view, to) || r->failover.without_quorum ||
 	    vg_is_replaced(&g->view, to, &c->store_uuid)) {

@@ -87,6 +87,7 @@ struct group_outlook {
 	bool duplicate;	      /* two processes run with one identity */
 	bool store_replaced;  /* the group counts on another store at this site */
 	bool store_short;     /* this site lacks the space to write or to follow */
+	bool awaits_quorum;   /* the peer is back, but only the quorum can restore the pair */
 	bool no_takeover;     /* in sync, and no quorum would be left without the primary */
 };
 

@@ -6,6 +6,7 @@ It waits for the peer. If it gives up and serves alone, the peer never discards 
 
 usage: lone_restart_test.py BUILD [CASE...]
 """
+import base64
 import os
 import re
 import shutil
@@ -133,7 +134,10 @@ def unlimited_wait_ends_only_with_consent():
         c.ctl("east", "failover", "pg", "--to", "east", "--accept-loss", "unknown")
         c.start("west")
         c.in_sync()
-        c.do_io("west", WRITTEN, volume=f"pg/db@{c.branches('west')[0]}")
+        if "discarding the last journal record" in Duplicates(c).log("east"):
+            c.do_io("west", WRITTEN, volume=f"pg/db@{c.branches('west')[0]}")
+        else:  # a checkpoint had noted the write, so it is repaired from the peer
+            c.do_io("east", WRITTEN)
 
 
 def failover_command_ends_a_limited_wait():
@@ -165,6 +169,8 @@ def without_etcd_a_secondary_may_restart_but_not_be_replaced():
         c.ctl("east", "switchover", "pg", "--to", "west")
         c.in_sync()
         lose_etcd(c, "west")
+        c.refuses("west", "no quorum", "--timeout", "1s", "switchover", "pg", "--to", "east")
+        expect("a refused switchover does not stop I/O", test.io("west", "write -P 1"))
         for pattern, end in enumerate((c.stop, c.kill), 1):
             end("east")
             c.start("east")
@@ -176,6 +182,7 @@ def without_etcd_a_secondary_may_restart_but_not_be_replaced():
             test.start_copy("east")
             wait_for("the copy is connected", 60, lambda: c.group("west")["peers"][0]["state"] != "down")
             expect("nothing is acknowledged", not test.io("west", "write -P 3"))
+            expect("status names the cause", "record its restart" in c.group("west")["reason"], c.group("west"))
             c.kill("copy")
 
 
@@ -190,6 +197,26 @@ def unlimited_wait_does_not_count_a_restart_that_etcd_cannot_record():
         for i in range(3):
             c.etcd.start(i)
         c.do_io(c.in_sync(), f"write -P {PATTERN} 0 4k")
+
+
+def forced_failover_recovers_a_group_that_etcd_has_lost():
+    for survivor, lost in OTHER.items():
+        with EtcdSites() as c:
+            c.create("8MiB")
+            c.do_io("east", f"write -P {PATTERN} 0 4k")
+            keys = [base64.b64encode(f"/twinshore/east,west{end}".encode()).decode() for end in "/0"]
+            c.etcd.ask(0, "/v3/kv/deleterange", key=keys[0], range_end=keys[1])
+            c.kill(lost)
+            wait_for("explain names the way out", 60,
+                     lambda: "--without-quorum" in str(c.run(survivor, "explain", "pg")[1]))
+            c.ctl(survivor, "failover", "pg", "--to", survivor, "--without-quorum", "--accept-loss", "unknown",
+                  "--fenced", lost)
+            c.do_io(survivor, WRITTEN, "write -P 2 4k 4k")
+            c.start(lost)
+            c.in_sync()
+            for site in c.sites:
+                c.restart(site)
+            c.do_io(c.in_sync(), WRITTEN, "read -P 2 4k 4k")
 
 
 def clone_of_a_primary_without_a_quorum_does_not_serve():
@@ -260,4 +287,5 @@ if __name__ == "__main__":
                   without_etcd_a_secondary_may_restart_but_not_be_replaced,
                   copy_of_the_primary_starts_alone, copy_of_the_secondary_starts_alone_under_etcd,
                   clone_of_a_primary_without_a_quorum_does_not_serve,
-                  clone_that_already_serves_stops_at_first_contact, clone_with_stale_views_is_named_and_can_be_adopted))
+                  clone_that_already_serves_stops_at_first_contact, clone_with_stale_views_is_named_and_can_be_adopted,
+                  slow=(forced_failover_recovers_a_group_that_etcd_has_lost,)))
