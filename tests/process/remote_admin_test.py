@@ -146,6 +146,7 @@ def requests_follow_the_primary():
                 line = user.stdout.readline().strip()
                 expect(f"the library reports '{wanted}'", line == wanted, line)
             reports("east 5")
+            c.in_sync()
             c.gets("done", "app", "switchover", "pg", "--to", "west")
             reports("west 9")
             c.in_sync()

@@ -6,6 +6,7 @@ usage: stores_test.py BUILD [CASE...]
 """
 import fcntl
 import os
+import pathlib
 import shutil
 import signal
 import subprocess
@@ -81,6 +82,8 @@ class Stores(Sites):
 def groups_spread_and_commands_reach_them():
     with Stores(west="abc", tls=True, timers=PATIENT) as c:
         names = [f"g{n}" for n in range(6)]
+        log = pathlib.Path(c.path("east", "log"))  # only connected stores are chosen
+        wait_for("all 2 x 3 links are up", 60, lambda: log.read_text().count("site west is connected") >= 6)
         for name in names:
             c.add_group(name)
         for site, wanted in (("east", "aaabbb"), ("west", "aabbcc")):
