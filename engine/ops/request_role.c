@@ -78,7 +78,7 @@ static int switch_check(struct conductor_request *r, struct group *g, uint32_t t
 				    "a switchover of group %s to %s is already in progress",
 				    g->name, conductor_site_name(c, going));
 	/* Once proposed, the switch suspends I/O until the quorum decides (R7). */
-	if (!wished(g) && !needs_handover(g, to) &&
+	if (!wished(g) && !needs_handover(g, to) && !authority_has_quorum(c->site.authority) &&
 	    !authority_may_decide(c->site.authority, &g->uuid))
 		return request_fail(r, -ERR_AGAIN,
 				    "cannot change the primary of group %s: no quorum", g->name);
@@ -154,6 +154,7 @@ static int switch_all(struct conductor_request *r, uint32_t to)
 	uint32_t left = 0, refused = 0;
 	char why[REQUEST_TEXT_BYTES] = "";
 	int rc = -ERR_AGAIN, first = 0;
+	bool deferred = false; /* a group could not be asked yet */
 
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
@@ -162,7 +163,8 @@ static int switch_all(struct conductor_request *r, uint32_t to)
 		    vg_site_index(&g->view, to) < 0)
 			continue;
 		rc = switch_check(r, g, to);
-		if (rc == 1 && s->phase == REQ_NEW)
+		deferred = deferred || rc == -ERR_AGAIN;
+		if (rc == 1 && s->phase == REQ_NEW && !wished(g))
 			switch_ask(r, g, to);
 		if (rc == -ERR_AGAIN || (rc == 1 && (wished(g) || g->rules.proposed))) {
 			left++;
@@ -177,7 +179,8 @@ static int switch_all(struct conductor_request *r, uint32_t to)
 		}
 		refused++;
 	}
-	s->phase = REQ_ASKED;
+	if (!deferred)
+		s->phase = REQ_ASKED;
 	if (left > 0)
 		return -ERR_AGAIN;
 	if (refused == 0)

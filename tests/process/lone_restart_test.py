@@ -14,6 +14,7 @@ import signal
 import socket
 import struct
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 from cases import Sites, main
 from cluster import wait_for
@@ -199,6 +200,18 @@ def unlimited_wait_does_not_count_a_restart_that_etcd_cannot_record():
         c.do_io(c.in_sync(), f"write -P {PATTERN} 0 4k")
 
 
+def switchover_of_all_groups_waits_for_etcd():
+    with EtcdSites() as c, ThreadPoolExecutor(1) as pool:
+        c.create("8MiB")
+        lose_etcd(c, "east")
+        switchover = pool.submit(c.ctl, "east", "switchover", "--all", "--to", "west")
+        c.do_io("east", f"write -P {PATTERN} 0 4k")
+        for i in range(3):
+            c.etcd.start(i)
+        switchover.result()
+        c.do_io("west", WRITTEN)
+
+
 def forced_failover_recovers_a_group_that_etcd_has_lost():
     for survivor, lost in OTHER.items():
         with EtcdSites() as c:
@@ -288,4 +301,4 @@ if __name__ == "__main__":
                   copy_of_the_primary_starts_alone, copy_of_the_secondary_starts_alone_under_etcd,
                   clone_of_a_primary_without_a_quorum_does_not_serve,
                   clone_that_already_serves_stops_at_first_contact, clone_with_stale_views_is_named_and_can_be_adopted,
-                  slow=(forced_failover_recovers_a_group_that_etcd_has_lost,)))
+                  slow=(switchover_of_all_groups_waits_for_etcd, forced_failover_recovers_a_group_that_etcd_has_lost)))

@@ -252,6 +252,9 @@ class Life:
             self.serves("east")
             self.c.start_all()
             self.replicates("east", known)
+            if topology.is_member("east"):  # registering restarts the in-sync set from the primary
+                wait_for("the quorum controls the group", PATIENCE_S,
+                         lambda: "quorum controls" in str(self.ctl("east", "events")))
         else:
             self.restart("east")
             for name in set(members) - set(topology.members):
