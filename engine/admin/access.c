@@ -174,6 +174,7 @@ bool access_admit(struct session *s, const Adm__Request *request)
 	if (s->access.quota != NULL)
 		bucket_take(&s->access.quota->requests, now_of(s), denied ? DENIAL_COST : 1);
 	snprintf(s->access.group, sizeof(s->access.group), "%s", name_is_valid(group) ? group : "");
+	s->access.primary_only = request->primary_only;
 	if (command == NULL) {
 		session_refuse(
 			s, -ERR_UNSUPPORTED,
@@ -202,6 +203,9 @@ void access_redirect(const struct session *s, int rc, Adm__Error *error)
 		return;
 	if (!status_find(s->server, s->access.group, &g))
 		error->no_group = rc == -ERR_NOT_FOUND;
-	else if (rc == -ERR_NOT_PRIMARY && g.primary != 0)
+	else if (rc ==
+		 -ERR_NOT_FOUND) /* the group may have arrived after the request was admitted */
+		error->no_group = s->access.primary_only && g.role != GROUP_ROLE_PRIMARY;
+	else if (g.primary != 0)
 		error->primary = (char *)admin_site_name(s->server, g.primary);
 }

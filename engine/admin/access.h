@@ -26,6 +26,7 @@ struct admin_access {
 	struct mono_ns recheck_at;
 	bool delayed; /* the channel's deadline is the end of a rate-limit delay */
 	char group[NAME_BYTES_MAX + 1]; /* that the current request names, or "" */
+	bool primary_only;		/* of the current request */
 };
 
 void access_open(struct session *s, uint32_t door);
