@@ -203,8 +203,7 @@ void access_redirect(const struct session *s, int rc, Adm__Error *error)
 		return;
 	if (!status_find(s->server, s->access.group, &g))
 		error->no_group = rc == -ERR_NOT_FOUND;
-	else if (rc ==
-		 -ERR_NOT_FOUND) /* the group may have arrived after the request was admitted */
+	else if (rc == -ERR_NOT_FOUND) /* it may have arrived since the request was admitted */
 		error->no_group = s->access.primary_only && g.role != GROUP_ROLE_PRIMARY;
 	else if (g.primary != 0)
 		error->primary = (char *)admin_site_name(s->server, g.primary);

@@ -238,8 +238,8 @@ char *outlook_advice(struct arena *a, const struct outlook *o)
 				    "'twinshore failover %s --to %s' to see what would be lost",
 				    g->name, o->self);
 	if (g->demoted && g->state != GROUP_FAILED)
-		return arena_format(
-			a, "run 'twinshore promote %s' on the site that should serve it", g->name);
+		return arena_format(a, "run 'twinshore promote %s' on the site that should serve it",
+				    g->name);
 	if (g->split_brain || g->outlook.kept_branch)
 		return arena_text(a, g->reason);
 	if (g->outlook.journal_corrupt)
@@ -255,8 +255,7 @@ static char *advice_healthy(struct arena *a, const struct group_status *g)
 	if (g->usage.store_full || g->usage.peer_full)
 		return arena_text(a, "trim, delete snapshots or run 'twinshore store grow'");
 	if (g->usage.quota_reached)
-		return arena_format(a, "trim, or run 'twinshore group set %s --quota SIZE'",
-				    g->name);
+		return arena_format(a, "trim, or run 'twinshore group set %s --quota SIZE'", g->name);
 	return arena_text(a, "nothing");
 }
 
@@ -267,11 +266,10 @@ static char *advice_by_state(struct arena *a, const struct outlook *o)
 	switch (g->state) {
 	case GROUP_STARTING:
 		if (g->orphan)
-			return arena_format(
-				a,
-				"to serve this copy, run 'twinshore group adopt %s'; it "
-				"states the risk first",
-				g->name);
+			return arena_format(a,
+					    "to serve this copy, run 'twinshore group adopt %s'; it "
+					    "states the risk first",
+					    g->name);
 		return o->quorum
 			       ? arena_text(a, "wait, and check the daemon's log if this persists")
 			       : advice_no_quorum(a, o);
@@ -335,8 +333,7 @@ static char *advice_suspended(struct arena *a, const struct outlook *o)
 		return advice_no_quorum(a, o);
 	if (o->peer[0] == '\0')
 		return arena_format(
-			a,
-			"wait; if this persists, remove the cause that 'twinshore status' gives");
+			a, "wait; if this persists, remove the cause that 'twinshore status' gives");
 	if (g->role == GROUP_ROLE_PRIMARY && (g->on_peer_loss_stop || g->min_isr > 1))
 		return arena_format(
 			a,

@@ -53,11 +53,10 @@ static void outlook_moves(struct group *g, struct group_status *s)
 		return;
 	s->split_brain = split_brain_describe(g, s->reason, sizeof(s->reason));
 	if (s->outlook.site_ahead != 0)
-		snprintf(
-			s->reason, sizeof(s->reason),
-			"%s has writes that this site lacks, so this store is outdated or was replaced; %s",
-			conductor_site_name(g->c, s->outlook.site_ahead),
-			g->open_epoch != 0 ? "replication has stopped" : "it does not serve");
+		snprintf(s->reason, sizeof(s->reason),
+			 "%s has writes that this site lacks, so this store is outdated or was replaced; %s",
+			 conductor_site_name(g->c, s->outlook.site_ahead),
+			 g->open_epoch != 0 ? "replication has stopped" : "it does not serve");
 	else if (survey_delays_start(g))
 		snprintf(s->reason, sizeof(s->reason),
 			 "checking whether another site was promoted while this one was down");

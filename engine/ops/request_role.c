@@ -243,13 +243,12 @@ static int failover_forgetful(struct conductor_request *r, struct group *g)
 			snprintf(r->loss.newer_at, sizeof(r->loss.newer_at), "%s", other);
 		return request_fail(
 			r, -ERR_REFUSED,
-			received
-				? "group %s uses --ack received and this site has restarted, so it may "
-				  "lack unflushed writes that %s has; restore that site, or add: "
-				  "--accept-loss unknown"
-				: "cannot promote group %s: this site has restarted, and %s has not "
-				  "confirmed that no write is missing here; restore that site, or "
-				  "add: --accept-loss unknown",
+			received ? "group %s uses --ack received and this site has restarted, so it may "
+				   "lack unflushed writes that %s has; restore that site, or add: "
+				   "--accept-loss unknown"
+				 : "cannot promote group %s: this site has restarted, and %s has not "
+				   "confirmed that no write is missing here; restore that site, or "
+				   "add: --accept-loss unknown",
 			g->name, other);
 	}
 	conductor_event(g->c, EVENT_LOSS, g, other, r->site, 0, 0,

@@ -61,8 +61,8 @@ struct repl_peer {
 	struct mono_ns retry_at, connect_deadline;
 	uint32_t retry_ms;
 	struct duplicate_guard duplicates;
-	char duplicate_from[64];	/* address of the last one */
-	bool calls_us_duplicate;	/* in its last answer to our HELLO */
+	char duplicate_from[64]; /* address of the last one */
+	bool calls_us_duplicate; /* in its last answer to our HELLO */
 	struct mono_ns contested_until; /* that answer was undecided */
 	struct peer_probe {
 		bool wanted, sent;

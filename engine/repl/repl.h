@@ -56,9 +56,9 @@ struct repl_opts {
 	uint32_t groups_max;
 	uint32_t shard;
 	const uint32_t *shard_count; /* of this site, borrowed; NULL: it is not sharded */
-	struct op *wake;	     /* link messages, attaches, peers up or down */
-	struct store *local;	     /* its replicas answer peers' repairs; NULL: none does */
-	uint32_t mutant;	     /* enum repl_mutant, for followers; 0 in products */
+	struct op *wake;       /* link messages, attaches, peers up or down */
+	struct store *local;   /* its replicas answer peers' repairs; NULL: none does */
+	uint32_t mutant;       /* enum repl_mutant, for followers; 0 in products */
 	uint64_t features_off; /* REPL_FEATURE_*: for tests, as an older version; 0 in products */
 };
 
@@ -95,8 +95,8 @@ struct repl_peer_status {
 	const char *duplicate_from; /* address of a copy of it that is being refused; NULL: none */
 	bool calls_us_duplicate;
 	bool contests_us; /* it still has a session with another process of this site */
-	bool has_tenure;  /* REPL_FEATURE_TENURE, as of the last handshake */
-	char error[128];  /* why it is not up, in words; "" when up */
+	bool has_tenure; /* REPL_FEATURE_TENURE, as of the last handshake */
+	char error[128]; /* why it is not up, in words; "" when up */
 };
 /* -ERR_NOT_FOUND */
 MUST_CHECK int repl_peer_status(const struct repl *r, uint32_t site, struct repl_peer_status *ret);
@@ -229,10 +229,10 @@ struct repl_follow_spec {
 	 * kept as a branch instead of FORKED. */
 	bool rebuild;
 	bool keep_branch; /* no operator has accepted the loss of what a branch would hold */
-	bool asked;	  /* with rebuild: by an operator; the source is told */
-	bool quiet;	  /* a refusal was in the log not long ago */
+	bool asked; /* with rebuild: by an operator; the source is told */
+	bool quiet; /* a refusal was in the log not long ago */
 	bool measure; /* a comparison only counts the differing blocks, and fails with -ERR_FULL */
-	bool dense;   /* a copy of everything, though there is something to compare with */
+	bool dense; /* a copy of everything, though there is something to compare with */
 	/* EARLIER: it becomes this snapshot of the replica here, which goes on; `like`: one that is here, to begin with. */
 	struct replica_stage_snapshot earlier;
 	struct lsn earlier_lsn;
