@@ -217,5 +217,7 @@ bool peer_wait_needs_operator(const struct group *g);
 /* Until the site stops waiting for its peer; 0 if it does not wait, or waits without a limit. */
 uint64_t peer_wait_left_ms(const struct group *g);
 void tenure_status(const struct group *g, struct group_status *s);
+/* False while that site's acknowledgements and leases must not count. */
+bool tenure_trusts(const struct group *g, uint32_t site);
 
 #endif

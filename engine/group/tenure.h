@@ -35,8 +35,6 @@ void tenure_step(struct group *g);
 void tenure_pinged(struct group *g, uint64_t cfg);
 /* The pair's other site connected from a new process.  exited: the old one closed its session. */
 void tenure_peer_restarted(struct group *g, bool exited);
-/* False while that site's acknowledgements and leases must not count. */
-bool tenure_trusts(const struct group *g, uint32_t site);
 /* Whether the epoch being opened may lack acknowledged writes of another site's epoch (J6). */
 bool tenure_is_unverified(const struct group *g, const struct epoch *newest);
 

@@ -5,7 +5,6 @@
  */
 #include <stdio.h>
 
-#include "engine/group/tenure.h"
 #include "engine/ops/private.h"
 
 static uint64_t left_ms(uint64_t now, uint64_t until)

@@ -162,6 +162,7 @@ def run(case):
 
 
 if __name__ == "__main__":
-    cases = sys.argv[2:] or ("deleted_groups", "unconfirmed_view", "imported_group", "imported_group_without_its_primary",
-                             "added_back_during_delete", "deleted_after_a_missed_move")
+    cases = sys.argv[2:] or ("deleted_groups", "unconfirmed_view", "imported_group",
+                             "imported_group_without_its_primary", "added_back_during_delete",
+                             "deleted_after_a_missed_move")
     sys.exit(count(*(lambda case=case: run(case) for case in cases)))
