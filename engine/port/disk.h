@@ -18,6 +18,8 @@
  *   -ERR_FULL: there is no room for it, -ERR_UNSUPPORTED: a device is as long as it is.  The longer disk is
  *   durable after the next flush; what came new reads as anything.  Where `thin`, it may have no blocks
  *   yet: only writing to all of it shows that there is room.
+ * - Host memory is zero when the machine starts and keeps its content when a process ends.  Only one
+ *   process at a time has it.  It can be cleared while nobody has it.
  * - Buffers are borrowed until completion; offset, each iov's base and length are multiples of
  *   4096.  Data under a write must not change until it completes.
  */
@@ -59,6 +61,9 @@ struct disk {
 	uint64_t bytes;	  /* usable size, a multiple of 4096 */
 	bool thin;	  /* a file: see EXTEND */
 	const char *name; /* for messages */
+
+	void *host_memory; /* NULL: none */
+	uint32_t host_memory_bytes;
 };
 
 static inline void disk_submit(struct disk *d, struct disk_req *req)

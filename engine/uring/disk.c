@@ -40,6 +40,7 @@
 #include "engine/base/types.h"
 #include "engine/port/disk.h"
 #include "engine/uring/file.h"
+#include "engine/uring/host_memory.h"
 #include "engine/uring/loop.h"
 #include "engine/uring/req.h"
 
@@ -118,6 +119,9 @@ int uring_disk_open(struct uring_loop *loop, const char *path,
 		goto err_after_fd;
 	disk_features(d);
 	flush_init(d);
+	if (options->host_memory_bytes != 0)
+		host_memory_map(&d->disk, path, options->host_memory_bytes, options->lock_wait_ms,
+				uring_log(loop));
 	*ret_disk = &d->disk;
 	return 0;
 
@@ -140,6 +144,7 @@ void uring_disk_close(struct disk **disk)
 	d = container_of(*disk, struct uring_disk, disk);
 	assert(d->in_flight == 0);
 	op_unqueue(&d->flush.op);
+	host_memory_unmap(&d->disk);
 	close(d->fd);
 	free(d->path);
 	free(d);

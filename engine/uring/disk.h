@@ -17,6 +17,7 @@ struct uring_disk_options {
 	bool allocate;	       /* with create: reserve its blocks now */
 	uint64_t bytes;	       /* with create: a multiple of 4096 */
 	uint32_t lock_wait_ms; /* how long another process may hold it; this blocks (start only) */
+	uint32_t host_memory_bytes; /* wanted; the disk may still get none */
 };
 
 #define URING_LOCK_WAIT_MS 10000u

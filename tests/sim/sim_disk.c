@@ -28,6 +28,8 @@ struct sim_undo {
 	uint8_t *old[];
 };
 
+static void undo_free(struct sim_undo *u);
+
 /* --- content --- */
 
 /* To be overwritten from there, `bytes` of it: what else the page has stays. */
@@ -134,7 +136,9 @@ void sim_disk_save_free(const struct sim_disk *d, uint8_t ***saved)
 
 void sim_disk_load_take(struct sim_disk *d, uint8_t ***saved)
 {
-	assert(list_empty(&d->in_flight) && list_empty(&d->undo));
+	assert(list_empty(&d->in_flight));
+	while (!list_empty(&d->undo)) /* left by a kill */
+		undo_free(container_of(list_first(&d->undo), struct sim_undo, link));
 	for (uint64_t i = 0; i < d->page_count; i++) {
 		sim_page_drop(d->pages[i]);
 		d->pages[i] = *saved != NULL ? (*saved)[i] : NULL;
@@ -501,6 +505,8 @@ void sim_disk_crash(struct sim_disk *d, enum world_crash_how how)
 {
 	if (how == WORLD_CRASH_POWER)
 		crash_power(d);
+	if (how == WORLD_CRASH_POWER && d->disk.host_memory != NULL)
+		memset(d->disk.host_memory, 0, d->disk.host_memory_bytes);
 	if (how == WORLD_CRASH_POWER && d->disk.bytes > d->durable_bytes &&
 	    prng_ppm(&d->world->prng_disk, d->faults.torn_ppm))
 		sim_disk_resize(d, d->durable_bytes); /* nobody flushed: it is short again */
@@ -555,6 +561,13 @@ struct sim_disk *sim_disk_new(struct world_node *n, const char *name, uint64_t b
 	return d;
 }
 
+void sim_disk_add_host_memory(struct sim_disk *d, uint32_t bytes)
+{
+	d->disk.host_memory = calloc(1, bytes);
+	d->disk.host_memory_bytes = bytes;
+	assert(d->disk.host_memory != NULL);
+}
+
 void sim_disk_free(struct sim_disk *d)
 {
 	while (!list_empty(&d->in_flight)) {
@@ -571,5 +584,6 @@ void sim_disk_free(struct sim_disk *d)
 	for (uint64_t i = 0; i < d->page_count; i++)
 		sim_page_drop(d->pages[i]);
 	free(d->pages);
+	free(d->disk.host_memory);
 	free(d);
 }

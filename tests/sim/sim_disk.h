@@ -70,6 +70,8 @@ struct sim_disk {
 };
 
 struct sim_disk *sim_disk_new(struct world_node *n, const char *name, uint64_t bytes);
+/* It survives a kill, but not a power failure. */
+void sim_disk_add_host_memory(struct sim_disk *d, uint32_t bytes);
 /* Content as a read would see it; never fails, no latency. */
 void sim_disk_peek(struct sim_disk *d, uint64_t off, void *data, uint64_t bytes);
 void sim_disk_poke(struct sim_disk *d, uint64_t off, const void *data, uint64_t bytes);

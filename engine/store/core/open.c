@@ -390,6 +390,7 @@ static int raise_incarnation(struct store_opening *o)
 	if (o->s->opts.read_only)
 		return 2;
 	next.incarnation += incarnation_step(o->s->env); /* O3 */
+	watermarks_open(o->s, supers_content(o->s->supers)->incarnation, next.incarnation);
 	next.incompat |= STORE_INCOMPAT_BLOCKS;
 	next.incompat |= STORE_INCOMPAT_BY_REFERENCE;	 /* before the first record that needs it */
 	completion_arm(&o->part, &o->op, 1);

@@ -123,6 +123,7 @@ void replica_delete(struct store *s, const struct uuid *group, struct completion
 		completion_fire(done, -ERR_BUSY);
 	else {
 		(void)replica_stage_drop(s, group);
+		watermark_remove(r);
 		destroy(r, done);
 	}
 }

@@ -11,6 +11,7 @@
 #include "engine/store/state/label_state.h"
 #include "engine/store/state/ledger.h"
 #include "engine/store/state/read_pool.h"
+#include "engine/store/state/watermark_state.h"
 #include "engine/store/map/map.h"
 #include "engine/store/replica.h"
 #include "engine/store/common/stall.h"
@@ -161,6 +162,7 @@ struct replica {
 
 	struct replica_history_state history;
 	struct replica_ledger ledger;
+	struct replica_watermark watermark;
 
 	struct op release_op; /* a checkpoint that lets go of journal nobody needs */
 	struct completion released;

@@ -14,6 +14,7 @@
 #include "engine/store/state/requests.h"
 #include "engine/store/state/replica_store.h"
 #include "engine/store/state/budget.h"
+#include "engine/store/state/watermark_state.h"
 
 struct beside;
 struct checkpoint;
@@ -82,6 +83,7 @@ struct store {
 	struct rewrites *rewrites;
 	struct merge *merge;
 	struct store_ledger ledger;
+	struct store_watermarks watermarks;
 	struct journal_pool journal_pool;
 	struct twins *twins;
 	struct scrub *scrub;

@@ -2,12 +2,14 @@
 #include "tests/unit/uring/uring_test.h"
 
 #include <fcntl.h>
+#include <glob.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 
 #include "engine/base/buf.h"
 #include "engine/port/disk.h"
 #include "engine/uring/disk.h"
+#include "engine/uring/host_memory.h"
 
 #define MIB (1024u * 1024u)
 
@@ -362,6 +364,71 @@ START_TEST(disk_open_says_what_is_wrong)
 }
 END_TEST
 
+static char *map_host_memory(struct world *w, struct disk *d)
+{
+	char path[128];
+
+	snprintf(path, sizeof(path), "%s/disk", w->folder);
+	host_memory_map(d, path, 4096, 0, &w->log);
+	return d->host_memory;
+}
+
+static void find_host_memory(const struct world *w, char name[256])
+{
+	glob_t found;
+
+	snprintf(name, 256, "/dev/shm/twinshore*-%s-disk.*", strrchr(w->folder, '/') + 1);
+	ck_assert_int_eq(glob(name, 0, NULL, &found), 0);
+	snprintf(name, 256, "%s", found.gl_pathv[0]);
+	globfree(&found);
+}
+
+START_TEST(host_memory_is_kept_for_the_next_owner_and_has_only_one)
+{
+	struct disk first = {0}, second = {0};
+	struct world w;
+	char name[256];
+
+	world_open(&w, 0);
+	ck_assert_str_eq(map_host_memory(&w, &first), "");
+	memcpy(first.host_memory, "kept", 5);
+	ck_assert_ptr_null(map_host_memory(&w, &second));
+	ck_assert_ptr_nonnull(strstr(w.last_line, "in use by another process"));
+	host_memory_unmap(&first);
+	ck_assert_str_eq(map_host_memory(&w, &second), "kept");
+	host_memory_unmap(&second);
+	find_host_memory(&w, name);
+	ck_assert_int_eq(unlink(name), 0);
+	world_close(&w);
+}
+END_TEST
+
+START_TEST(host_memory_is_not_a_file_that_others_could_have_planted)
+{
+	struct disk d = {0};
+	struct world w;
+	char name[256], other[272];
+
+	world_open(&w, 0);
+	ck_assert_ptr_nonnull(map_host_memory(&w, &d));
+	host_memory_unmap(&d);
+	find_host_memory(&w, name);
+	snprintf(other, sizeof(other), "%s.other", name);
+	ck_assert_int_eq(chmod(name, 0666), 0);
+	ck_assert_ptr_null(map_host_memory(&w, &d));
+	ck_assert_int_eq(chmod(name, 0600), 0);
+	ck_assert_int_eq(link(name, other), 0);
+	ck_assert_ptr_null(map_host_memory(&w, &d));
+	ck_assert_int_eq(unlink(name), 0);
+	ck_assert_int_eq(symlink(other, name), 0);
+	ck_assert_ptr_null(map_host_memory(&w, &d));
+	ck_assert_ptr_nonnull(strstr(w.last_line, "counts as a reboot"));
+	ck_assert_int_eq(unlink(name), 0);
+	ck_assert_int_eq(unlink(other), 0);
+	world_close(&w);
+}
+END_TEST
+
 static void add(TCase *tc)
 {
 	tcase_add_loop_test(tc, disk_reads_what_was_written_with_and_without_fua, 0, MASKS);
@@ -375,6 +442,8 @@ static void add(TCase *tc)
 	tcase_add_loop_test(tc, disk_completion_wakes_a_loop_that_waits, 0, MASKS);
 	tcase_add_loop_test(tc, disk_serves_a_crowd_of_requests, 0, MASKS);
 	tcase_add_test(tc, disk_of_another_process_is_locked);
+	tcase_add_test(tc, host_memory_is_kept_for_the_next_owner_and_has_only_one);
+	tcase_add_test(tc, host_memory_is_not_a_file_that_others_could_have_planted);
 	tcase_add_loop_test(tc, disk_open_says_what_is_wrong, 0, MASKS);
 }
 
