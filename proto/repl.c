@@ -35,8 +35,8 @@ struct kind_rule {
 };
 
 static const struct kind_rule kind_rules[] = {
-	{FRAME_HELLO, ON_ALL, FRAME_HELLO_BYTES, 1024, 0, "HELLO"},
-	{FRAME_HELLO_OK, ON_ALL, FRAME_HELLO_BYTES, 1024, 0, "HELLO_OK"},
+	{FRAME_HELLO, ON_ALL, FRAME_HELLO_BYTES_MIN, 1024, 0, "HELLO"},
+	{FRAME_HELLO_OK, ON_ALL, FRAME_HELLO_BYTES_MIN, 1024, 0, "HELLO_OK"},
 	{FRAME_REFUSE, ON_ALL, 24, 1024, 0, "REFUSE"},
 	{FRAME_KEEPALIVE, ON_ALL, 0, 0, 0, "KEEPALIVE"},
 	{FRAME_LINK, ON_LINK, 4, 8192, 0, "LINK"},
@@ -169,6 +169,7 @@ uint32_t frame_hello_encode(uint8_t out[FRAME_HELLO_BYTES], const struct frame_h
 	put_u64(&c, m->session);
 	put_text(&c, m->name, sizeof(m->name));
 	put_zeroes(&c, HELLO_NAME_BYTES - sizeof(m->name));
+	put_u64(&c, m->lineage);
 	return used(&c, out);
 }
 
@@ -191,6 +192,8 @@ int frame_hello_decode(const uint8_t *in, uint32_t bytes, struct frame_hello *re
 	m.incarnation = get_u64(&c);
 	m.session = get_u64(&c);
 	get_text(&c, m.name, sizeof(m.name), HELLO_NAME_BYTES);
+	if (bytes >= FRAME_HELLO_BYTES)
+		m.lineage = get_u64(&c);
 	if (!cursor_ok(&c) || conn >= FRAME_CONN_COUNT || m.version_min > m.version_max)
 		return -ERR_PROTOCOL;
 	m.conn = (enum frame_conn)conn;

@@ -117,7 +117,8 @@ const char *frame_kind_name(enum frame_kind kind);
 #define REPL_FEATURE_RELAY (1ull << 30)	 /* link message RELAY */
 #define REPL_FEATURE_LABELS (1ull << 15) /* LABELS, record extensions, options for all volumes */
 
-#define FRAME_HELLO_BYTES 96u
+#define FRAME_HELLO_BYTES_MIN 96u
+#define FRAME_HELLO_BYTES 104u
 struct frame_hello {
 	uint32_t version_min, version_max; /* HELLO_OK: both the version chosen */
 	uint64_t features;
@@ -128,6 +129,7 @@ struct frame_hello {
 	uint64_t incarnation;
 	uint64_t session;
 	char name[SITE_NAME_BYTES_MAX + 1];
+	uint64_t lineage; /* 0: the sender is an earlier version */
 };
 uint32_t frame_hello_encode(uint8_t out[FRAME_HELLO_BYTES], const struct frame_hello *m);
 MUST_CHECK int frame_hello_decode(const uint8_t *in, uint32_t bytes, struct frame_hello *ret);

@@ -210,8 +210,8 @@ void tenure_progress(struct conductor *c);
 uint64_t tenure_missing_bytes(const struct group *g);
 /* branch.c: describe a branch of writes whose loss nobody has accepted; false if there is none. */
 bool branch_describe_kept(const struct group *g, char *text, size_t bytes);
-/* peer_wait.c: timers.peer_wait is "forever". */
-bool peer_wait_is_unlimited(const struct group *g);
+/* peer_wait.c: the group has no journal watermark, so timers.peer_wait_reboot applies. */
+bool peer_wait_follows_reboot(const struct group *g);
 /* The site waits for its peer until that answers or an operator accepts the loss. */
 bool peer_wait_needs_operator(const struct group *g);
 /* Until the site stops waiting for its peer; 0 if it does not wait, or waits without a limit. */

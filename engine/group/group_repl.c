@@ -257,7 +257,7 @@ void group_tail_told(struct group *g, const struct link_tail *t, bool whole)
 		group_follow_from(g, group_pair_peer(g), REPL_FETCH);
 	} else if (t->durable.v > st.tail.v && n == 0) {
 		group_follow_from(g, group_pair_peer(g), REPL_FETCH);
-	} else if (t->commit.v > st.tail.v) {
+	} else if (t->commit.v > st.tail.v || peer_wait_yields(g, t)) {
 		/* An earlier copy of this store was put back: it lacks what was committed, and cannot fetch it. */
 		g->claim.tail = RULES_TAIL_OTHER;
 		g->claim.tail_asked = clock_now(g->c->env->clock);

@@ -7,29 +7,42 @@
  * the crash interrupted, and a recent copy of the store looks like the store.  The other in-sync
  * site can, so the process asks for its journal tail before it claims the group (J4).
  *
- * After both sites have crashed, one of them always starts first.  It keeps asking for
- * timers.peer_wait, and only then claims on the evidence of its own disk.  If the wait is unlimited,
- * it ends only when an operator accepts the loss.
+ * After both sites have crashed, one of them always starts first.  If only the daemon restarted,
+ * the journal watermark shows whether the disk is complete (tenure.c), and the site asks for
+ * timers.peer_wait before it claims.  Without a watermark, as after a reboot, nothing does, and
+ * timers.peer_wait_reboot applies.  An unlimited wait ends only when an operator accepts the loss.
+ *
+ * A group gets a watermark once this site is known to have every acknowledged write.  Restarting
+ * the daemon therefore neither ends the doubt after a reboot nor hides a loss.
  */
 #include "engine/group/peer_wait.h"
 
 #include "engine/base/saturate.h"
 #include "engine/group/features.h"
+#include "engine/store/watermark.h"
 
 static bool never_opened(const struct group *g)
 {
 	return g->view.epoch == 1 && group_local_status(g).epoch.number == 0;
 }
 
-bool peer_wait_is_unlimited(const struct group *g)
+bool peer_wait_follows_reboot(const struct group *g)
 {
-	return g->c->o.timers.peer_wait_ms == PEER_WAIT_FOREVER;
+	struct replica *r = replica_find(g->c->store, &g->uuid);
+
+	return r == NULL || watermark_get(r).v == 0;
+}
+
+static uint64_t limit_ms(const struct group *g)
+{
+	return peer_wait_follows_reboot(g) ? g->c->o.timers.peer_wait_reboot_ms
+					   : g->c->o.timers.peer_wait_ms;
 }
 
 bool peer_wait_needs_operator(const struct group *g)
 {
 	return g->eff.waits_memory &&
-	       (g->view.config.ack == VG_ACK_RECEIVED || peer_wait_is_unlimited(g));
+	       (g->view.config.ack == VG_ACK_RECEIVED || limit_ms(g) == PEER_WAIT_FOREVER);
 }
 
 uint64_t peer_wait_left_ms(const struct group *g)
@@ -38,10 +51,36 @@ uint64_t peer_wait_left_ms(const struct group *g)
 
 	if (!g->eff.waits_memory || peer_wait_needs_operator(g))
 		return 0;
-	return sub_or_zero(g->c->o.timers.peer_wait_ms, waited_ns / MS_NS) + 1;
+	return sub_or_zero(limit_ms(g), waited_ns / MS_NS) + 1;
 }
 
-void peer_wait_step(struct group *g)
+/* The peer's commit LSN lags after a crash, so any write that only it has may have been acknowledged. */
+bool peer_wait_yields(const struct group *g, const struct link_tail *peer)
+{
+	return !g->claim.whole && peer_wait_follows_reboot(g) && !peer->has_hole &&
+	       peer->durable.v > group_local_status(g).tail.v;
+}
+
+/* A follower has received every acknowledged write before all of them are durable. */
+static void keep_watermark(struct group *g)
+{
+	struct peer_wait *w = &g->features->peer_wait;
+	struct replica *r = replica_find(g->c->store, &g->uuid);
+	struct replica_status st;
+
+	if (!g->claim.whole || r == NULL)
+		return;
+	if (!w->disk_is_complete) {
+		replica_status(r, &st);
+		if (w->complete_at.v == 0 || st.tail.v < w->complete_at.v)
+			w->complete_at = st.tail;
+		w->disk_is_complete = st.durable.v >= w->complete_at.v;
+	}
+	if (w->disk_is_complete)
+		watermark_set(r);
+}
+
+static void report_unconfirmed_claim(struct group *g)
 {
 	struct peer_wait *w = &g->features->peer_wait;
 	bool claims = g->eff.propose && g->eff.cmd.kind == VG_CLAIM;
@@ -56,6 +95,12 @@ void peer_wait_step(struct group *g)
 			conductor_site_name(g->c, group_pair_peer(g)));
 }
 
+void peer_wait_step(struct group *g)
+{
+	keep_watermark(g);
+	report_unconfirmed_claim(g);
+}
+
 void peer_wait_facts(struct group *g, struct rules_facts *f)
 {
 	struct peer_wait *w = &g->features->peer_wait;
@@ -64,7 +109,6 @@ void peer_wait_facts(struct group *g, struct rules_facts *f)
 		w->since = f->now;
 	if (g->claim.whole || f->view == NULL || never_opened(g))
 		return;
-	f->awaits_peer =
-		peer_wait_is_unlimited(g) ||
-		(!f->take_over && f->now.v < w->since.v + g->c->o.timers.peer_wait_ms * MS_NS);
+	f->awaits_peer = limit_ms(g) == PEER_WAIT_FOREVER ||
+			 (!f->take_over && f->now.v < w->since.v + limit_ms(g) * MS_NS);
 }

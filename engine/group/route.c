@@ -21,12 +21,20 @@
 
 enum { ANSWER, QUESTION }; /* link_group.role */
 
+static struct route route_to(const struct peer_site *s, uint32_t shard)
+{
+	return (struct route){.shard = shard,
+			      .incarnation = s->links[shard].incarnation,
+			      .lineage = s->links[shard].lineage};
+}
+
 bool route_offer(struct group *g, uint32_t site, uint32_t shard)
 {
 	const struct peer_site *s = conductor_peer(g->c, site);
 	struct route *r;
 	struct repl_peer_status ps;
-	bool restarted, exited;
+	struct tenure_restart restart;
+	bool restarted;
 
 	if (s == NULL || !s->links[shard].up)
 		return false;
@@ -38,11 +46,14 @@ bool route_offer(struct group *g, uint32_t site, uint32_t shard)
 		return false;
 	}
 	restarted = r->incarnation != 0;
-	exited = repl_peer_status(g->c->repl, s->links[r->shard].link, &ps) == 0 &&
-		 ps.closed_by == r->incarnation;
-	*r = (struct route){.shard = shard, .incarnation = s->links[shard].incarnation};
+	restart = (struct tenure_restart){
+		.closed = repl_peer_status(g->c->repl, s->links[r->shard].link, &ps) == 0 &&
+			  ps.closed_by == r->incarnation,
+		.old_lineage = r->lineage,
+		.new_lineage = s->links[shard].lineage};
+	*r = route_to(s, shard);
 	if (restarted && site == group_pair_peer(g))
-		tenure_peer_restarted(g, exited);
+		tenure_peer_restarted(g, &restart);
 	g->follow.follow_next.v = 0;
 	op_wake(&g->op);
 	return true;
@@ -59,7 +70,7 @@ void routes_open(struct group *g)
 {
 	for (uint32_t i = 0; i < g->c->peer_count; i++)
 		if (!peer_is_sharded(&g->c->peers[i]))
-			g->routes[i].incarnation = g->c->peers[i].links[0].incarnation;
+			g->routes[i] = route_to(&g->c->peers[i], 0);
 	g->c->routing.due = true;
 }
 

@@ -15,8 +15,8 @@
  * numbers, which exposes a copy that can reach the quorum but not the pair.
  *
  * A copy that starts while no other site runs looks exactly like a restart.  The remaining evidence
- * is the commit position that the quorum members note once a second.
- * Since that is not proof, such a claim counts as forced: a peer that returns with more keeps it as
+ * is the journal watermark and the commit position that the quorum members note once a second.
+ * A claim without the peer (peer_wait.c) counts as forced: a peer that returns with more keeps it as
  * a branch.  For a primary that succeeds itself, the table of epochs shows this (repl/source.c).
  */
 #include "engine/group/tenure.h"
@@ -26,9 +26,11 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/group/features.h"
 #include "engine/quorum/fsm.h"
+#include "engine/store/watermark.h"
 
 #define RETRY_NS (REQUEST_AGAIN_MS * MS_NS)
 #define RENEWALS_MAX 48u /* whole views that fit one log entry */
@@ -102,7 +104,19 @@ void tenure_pinged(struct group *g, uint64_t cfg)
 		earn(g, cfg < g->floor.cfg ? cfg : g->floor.cfg);
 }
 
-void tenure_peer_restarted(struct group *g, bool exited)
+/*
+ * Only a common lineage proves it.  A process that closed its session may reconnect, or be started
+ * again, while a copy acknowledges writes.  An operator who limits the wait accepts that risk.
+ */
+static bool predecessor_has_ended(const struct group *g, const struct tenure_restart *restart)
+{
+	if (restart->old_lineage != 0 && restart->old_lineage == restart->new_lineage)
+		return true;
+	return restart->closed && (restart->old_lineage == 0 ||
+				   g->c->o.timers.peer_wait_reboot_ms != PEER_WAIT_FOREVER);
+}
+
+void tenure_peer_restarted(struct group *g, const struct tenure_restart *restart)
 {
 	const struct vg_view *v = authority_view(g->c->site.authority, &g->uuid);
 
@@ -114,7 +128,7 @@ void tenure_peer_restarted(struct group *g, bool exited)
 		return; /* advancing cfg here also enforces J12, and would hide that bug */
 	g->features->tenure.shared = v->cfg;
 	g->features->tenure.peer_is_new = true;
-	g->features->tenure.predecessor_may_run |= !exited;
+	g->features->tenure.predecessor_may_run |= !predecessor_has_ended(g, restart);
 }
 
 bool tenure_trusts(const struct group *g, uint32_t site)
@@ -127,7 +141,7 @@ bool tenure_trusts(const struct group *g, uint32_t site)
 	 * Two sites are a majority of the built-in quorum, but they cannot bring etcd back.  So a
 	 * restart counts unrecorded, unless the old process could resume and take over.
 	 */
-	if (as->foreign && !as->has_quorum && !peer_wait_is_unlimited(g) &&
+	if (as->foreign && !as->has_quorum && g->c->o.timers.peer_wait_ms != PEER_WAIT_FOREVER &&
 	    !g->features->tenure.predecessor_may_run)
 		return true;
 	if (vg_in_isr(&g->view, site))
@@ -150,22 +164,35 @@ static bool claim_is_held(const struct group *g, struct mono_ns now)
 	       now.v < t->moved_at.v + 2 * g->c->o.timers.drop_ms * MS_NS;
 }
 
+static struct lsn commit_noted_by_quorum(const struct group *g)
+{
+	const struct head *head = authority_head(g->c->site.authority, &g->uuid);
+
+	if (vg_isr_count(&g->view) > 1 && peer_is_up(g))
+		return (struct lsn){0}; /* a connected in-sync peer supplies what is missing (J4) */
+	if (head == NULL || head->epoch != g->view.epoch || !currency_confirms(g))
+		return (struct lsn){0};
+	return head->commit;
+}
+
 uint64_t tenure_missing_bytes(const struct group *g)
 {
-	const struct replica *r;
-	const struct head *head;
+	struct replica *r;
 	struct replica_status st;
+	struct lsn expected;
 
 	if (g->claim.whole || decides_alone(g) ||
 	    vg_is_replaced(&g->view, g->c->o.site, &g->c->store_uuid) ||
-	    !vg_in_isr(&g->view, g->c->o.site) || (vg_isr_count(&g->view) > 1 && peer_is_up(g)))
-		return 0; /* a connected in-sync peer supplies what is missing (J4) */
-	r = replica_find(g->c->store, &g->uuid);
-	head = authority_head(g->c->site.authority, &g->uuid);
-	if (r == NULL || head == NULL || head->epoch != g->view.epoch || !currency_confirms(g))
+	    !vg_in_isr(&g->view, g->c->o.site))
 		return 0;
+	r = replica_find(g->c->store, &g->uuid);
+	if (r == NULL)
+		return 0;
+	expected = commit_noted_by_quorum(g);
+	if (g->view.cfg >= g->floor.cfg) /* a later epoch may have truncated the journal */
+		expected = lsn_max(expected, watermark_get(r));
 	replica_status(r, &st);
-	return !st.has_hole && head->commit.v > st.tail.v ? head->commit.v - st.tail.v : 0;
+	return st.has_hole ? 0 : sub_or_zero(expected.v, st.tail.v);
 }
 
 void tenure_facts(struct group *g, struct rules_facts *f)
@@ -350,7 +377,7 @@ void tenure_status(const struct group *g, struct group_status *s)
 	if (missing != 0)
 		snprintf(
 			s->reason, sizeof(s->reason),
-			"this store is a stale copy: it lacks at least %llu bytes of acknowledged writes",
+			"this store is a stale copy or is damaged: it lacks at least %llu bytes of acknowledged writes",
 			(unsigned long long)missing);
 	if (survey_found_original(g))
 		s->reason[0] = '\0';

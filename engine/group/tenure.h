@@ -22,8 +22,14 @@ struct tenure {
 	/* As primary: */
 	uint64_t shared;	  /* another process may have earned this much; 0: nothing to do */
 	bool peer_is_new;	  /* the peer's membership was granted to another process */
-	bool predecessor_may_run; /* that process fell silent, so it may only be paused or cut off */
+	bool predecessor_may_run; /* nothing shows that this other process has ended */
 	struct mono_ns propose_at;
+};
+
+/* What a primary knows about the peer's old process and the one that has replaced it. */
+struct tenure_restart {
+	bool closed;			   /* the old one closed its session */
+	uint64_t old_lineage, new_lineage; /* 0: an earlier version */
 };
 
 /* Before `next` replaces the group's view. */
@@ -33,8 +39,8 @@ void tenure_facts(struct group *g, struct rules_facts *f);
 void tenure_step(struct group *g);
 /* The primary pinged this process while at configuration `cfg`. */
 void tenure_pinged(struct group *g, uint64_t cfg);
-/* The pair's other site connected from a new process.  exited: the old one closed its session. */
-void tenure_peer_restarted(struct group *g, bool exited);
+/* The pair's other site connected from a new process. */
+void tenure_peer_restarted(struct group *g, const struct tenure_restart *restart);
 /* Whether the epoch being opened may lack acknowledged writes of another site's epoch (J6). */
 bool tenure_is_unverified(const struct group *g, const struct epoch *newest);
 

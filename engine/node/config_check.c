@@ -67,6 +67,9 @@ int config_check(struct config *config, const struct config_notes *notes)
 	if (rc == 0 && config->kind == CONFIG_SITE)
 		rc = check_sockets(config, notes);
 	timers_fill(&config->timers);
+	if (line_of(notes, "timers.peer_wait", 0) != 0 &&
+	    line_of(notes, "timers.peer_wait_reboot", 0) == 0)
+		config->timers.peer_wait_reboot_ms = config->timers.peer_wait_ms;
 	if (rc == 0)
 		rc = check_timers(&config->timers, notes);
 	if (config->kind == CONFIG_SITE && line_of(notes, "journal", 0) != 0 &&

@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "engine/store/watermark.h"
 #include "engine/uring/file.h"
 
 #define BESIDE_BYTES (CONFIG_PATH_BYTES + 32)
@@ -141,4 +142,9 @@ const char *config_store_at(const struct config *c, uint32_t index)
 	if (c->store_count == 0)
 		return index == 0 ? c->store : NULL;
 	return index < c->store_count ? c->stores[index] : NULL;
+}
+
+uint32_t config_watermark_bytes(const struct config *c)
+{
+	return c->member_count != 0 || c->etcd_endpoint_count != 0 ? WATERMARK_BYTES : 0;
 }

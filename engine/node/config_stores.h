@@ -11,5 +11,7 @@ MUST_CHECK int config_stores_check(struct config *config, const struct config_no
 bool config_store_is_device(const char *path);
 /* Record next to a store where the site's files are. */
 void config_store_mark(const char *store, const char *site_files);
+/* The host memory for each store.  Only a site with a quorum uses journal watermarks. */
+uint32_t config_watermark_bytes(const struct config *config);
 
 #endif

@@ -71,7 +71,8 @@ static int worker_open_disk(struct shard_host *h, const char *path, struct store
 	struct worker *w = container_of(h, struct worker, host);
 	/* Waiting for the lock would hold up a store that this thread already serves. */
 	struct uring_disk_options o = {.lock_wait_ms =
-					       w->watchdog == NULL ? URING_LOCK_WAIT_MS / 2 : 0};
+					       w->watchdog == NULL ? URING_LOCK_WAIT_MS / 2 : 0,
+				       .host_memory_bytes = config_watermark_bytes(w->config)};
 	int rc = uring_disk_open(w->loop, path, &o, ret_disk);
 
 	if (rc < 0)

@@ -263,7 +263,8 @@ static void daemon_site_opts(struct daemon *d, const struct config *c, struct si
 	o->timers = (struct conductor_timers){c->timers.ping_ms,      c->timers.peer_drop_ms,
 					      c->timers.lease_ms,     c->timers.grace_ms,
 					      c->timers.hold_down_ms, c->timers.suspend_max_ms,
-					      c->timers.peer_slow_ms, c->timers.peer_wait_ms};
+					      c->timers.peer_slow_ms, c->timers.peer_wait_ms,
+					      c->timers.peer_wait_reboot_ms};
 	o->store.memory_bytes = c->memory_bytes / 2;
 	o->scrub_bytes_s = c->scrub_bytes_s;
 	o->owner_uid = geteuid();
@@ -355,7 +356,8 @@ _Static_assert((int)CONFIG_IO_AUTO == (int)URING_IO_AUTO &&
 
 static int daemon_open_store(struct daemon *d)
 {
-	struct uring_disk_options dopts = {.lock_wait_ms = URING_LOCK_WAIT_MS};
+	struct uring_disk_options dopts = {.lock_wait_ms = URING_LOCK_WAIT_MS,
+					   .host_memory_bytes = config_watermark_bytes(&d->config)};
 	int rc = uring_disk_open(d->loop, d->config.store, &dopts, &d->disk);
 
 	if (rc < 0) {

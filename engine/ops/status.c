@@ -368,6 +368,10 @@ static void group_suspended_reason(const struct group *g, struct group_status *s
 		s->reason, sizeof(s->reason),
 		vg_is_replaced(&g->view, g->c->o.site, &g->c->store_uuid)
 			? "this site's store was replaced; waiting to resync from %s"
+		: g->eff.waits_memory && g->view.config.ack != VG_ACK_RECEIVED &&
+				peer_wait_follows_reboot(g)
+			? "this site has no journal watermark, as after a reboot; waiting for %s to "
+			  "confirm that no acknowledged write is missing here (timers.peer_wait_reboot)"
 		: g->eff.waits_memory && g->view.config.ack != VG_ACK_RECEIVED
 			? "this site has restarted; waiting for %s to confirm that no acknowledged "
 			  "write is missing here (timers.peer_wait)"

@@ -19,6 +19,7 @@
 #include "engine/repl/follower.h"
 #include "engine/store/admission.h"
 #include "engine/store/snapshot.h"
+#include "engine/store/watermark.h"
 #include "proto/record_snap.h"
 
 #define ORIGIN_WAIT_NS (500 * MS_NS) /* for the commit of a clone's snapshot */
@@ -276,6 +277,7 @@ void intake_ack(struct repl_follower *f)
 	if (!full && f->acked_once && m.durable.v == f->acked_durable.v &&
 	    m.received.v == f->acked_received.v && m.staging == f->acked_staging)
 		return;
+	watermark_raise(f->replica);
 	member_header(&f->member, FRAME_ACK, f->epoch.number, (struct lsn){pressure}, &h);
 	if (member_send(&f->member, FRAME_CONN_DATA, &h, head, frame_ack_encode(head, &m)) < 0)
 		return; /* wait: room; or the session has ended */

@@ -236,6 +236,7 @@ static bool peer_shake_one(struct repl_peer *p, uint32_t k)
 	conn_set_kind(p->conns[k], (enum frame_conn)k);
 	p->store = hello.store;
 	p->incarnation = hello.incarnation;
+	p->lineage = hello.lineage;
 	p->features = hello.features;
 	p->shaken[k] = true;
 	return true;
@@ -320,6 +321,7 @@ void peer_take_hello(struct repl_peer *p, struct conn **c, const struct frame_he
 		p->connect_deadline.v = clock_now(p->env->clock).v + HANDSHAKE_NS;
 		p->store = hello->store;
 		p->incarnation = hello->incarnation;
+		p->lineage = hello->lineage;
 		memset(p->shaken, 0, sizeof(p->shaken));
 	}
 	p->features = hello->features;

@@ -75,6 +75,7 @@ struct repl_peer {
 	uint64_t heard_frames[FRAME_CONN_COUNT];
 	struct uuid store;
 	uint64_t incarnation;
+	uint64_t lineage;
 	uint64_t closed_by; /* see repl_peer_status */
 	char error[128];
 

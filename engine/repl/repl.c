@@ -187,6 +187,7 @@ int repl_peer_status(const struct repl *r, uint32_t site, struct repl_peer_statu
 		.features = p->features,
 		.store = p->store,
 		.incarnation = p->incarnation,
+		.lineage = p->lineage,
 		.closed_by = p->closed_by,
 		.duplicate_from = duplicate_is_present(&p->duplicates, clock_now(r->env->clock))
 					  ? p->duplicate_from
@@ -263,6 +264,7 @@ void repl_hello(const struct repl_peer *p, enum frame_conn conn, uint64_t sessio
 		.conn = conn,
 		.store = r->opts.store,
 		.incarnation = r->opts.incarnation,
+		.lineage = r->opts.lineage,
 		.session = session,
 		.features = REPL_FEATURE_TENURE | REPL_FEATURE_OPTIONS | REPL_FEATURE_TOMBSTONES |
 			    REPL_FEATURE_EARLIER | REPL_FEATURE_VIEWS | REPL_FEATURE_ROOM |

@@ -50,6 +50,7 @@ struct repl_opts {
 	char listen[128];
 	struct uuid store;    /* this store's uuid */
 	uint64_t incarnation; /* of this boot */
+	uint64_t lineage;     /* watermark_lineage */
 	uint64_t drop_ms;     /* a connection silent this long is broken (T_drop) */
 	const struct repl_peer_opts *peers;
 	uint32_t peer_count;
@@ -90,6 +91,7 @@ struct repl_peer_status {
 	struct mono_ns last_heard; /* any valid frame */
 	struct uuid store;	   /* as told in the last handshake */
 	uint64_t incarnation;
+	uint64_t lineage;   /* watermark_lineage of its store; 0: it is an earlier version */
 	uint64_t closed_by; /* the last incarnation to close its session and not return; 0: none */
 	uint64_t features;  /* REPL_FEATURE_* of the last handshake */
 	const char *duplicate_from; /* address of a copy of it that is being refused; NULL: none */

@@ -38,6 +38,7 @@ static void session_began(struct conductor *c, struct peer_site *s, struct condu
 	p->gone = false; /* what it said in an older session is over */
 	p->session = ps->session;
 	p->incarnation = ps->incarnation;
+	p->lineage = ps->lineage;
 	c->routing.due = true;
 }
 

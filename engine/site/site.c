@@ -24,6 +24,7 @@
 #include "engine/quorum/authority.h"
 #include "engine/quorum/rules.h"
 #include "engine/site/shard_state.h"
+#include "engine/store/watermark.h"
 #include "engine/volume/volume.h"
 
 #define W_OPEN 1u
@@ -226,6 +227,7 @@ static int site_open_repl(struct site *s)
 	store_status(s->store, &st);
 	conductor_store_identity(s->store, &ro.store);
 	ro.incarnation = st.incarnation;
+	ro.lineage = watermark_lineage(s->store);
 	memcpy(ro.name, s->o.name, sizeof(ro.name));
 	snprintf(ro.listen, sizeof(ro.listen), "%s", s->o.replication_listen);
 	return repl_open(&s->link_env, &ro, &s->repl);

@@ -20,6 +20,7 @@ struct conductor_peer {
 	uint32_t site, link;
 	uint64_t session;     /* last seen; 0 none */
 	uint64_t incarnation; /* of that session */
+	uint64_t lineage;     /* the same */
 	bool wants_views;     /* views.c: it asked, in this session */
 	struct mono_ns ask_at;
 	bool up, gone;
@@ -43,6 +44,7 @@ struct peer_site {
 struct route {
 	uint32_t shard;
 	uint64_t incarnation; /* of the shard that said so; 0: none has */
+	uint64_t lineage;     /* of that shard */
 	bool contested;	      /* another shard says so too */
 };
 

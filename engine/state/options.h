@@ -16,6 +16,7 @@ struct conductor_timers {
 	uint64_t suspend_max_ms;		       /* 8000 */
 	uint64_t slow_ms;      /* p99 of a peer's acknowledgements that is too slow; 0: none is */
 	uint64_t peer_wait_ms; /* for the in-sync peer after a restart, or PEER_WAIT_FOREVER */
+	uint64_t peer_wait_reboot_ms; /* the same for a group without a journal watermark */
 };
 
 struct conductor_site {

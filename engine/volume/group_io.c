@@ -21,6 +21,7 @@
 #include "engine/base/err.h"
 #include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
+#include "engine/store/watermark.h"
 #include "engine/volume/io.h"
 
 #define W_SPACE 8u
@@ -93,6 +94,7 @@ static void group_commit(struct group *g, const struct replica_status *st,
 	struct ack_lsns to = group_ack_lsns(g, st);
 	bool memory = g->eff.from_memory || st->visible.v > st->commit.v;
 
+	watermark_raise(r);
 	if (memory)
 		replica_stable(r, lsn_max(to.durable, st->commit));
 	if (to.memory.v > st->visible.v && replica_commit(r, to.memory) == -ERR_AGAIN)

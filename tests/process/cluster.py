@@ -11,6 +11,7 @@ and behind a comma what is different from it: "default, peer_drop: 5s, lease: 6s
 import contextlib
 import ctypes
 import functools
+import glob
 import json
 import os
 import re
@@ -73,6 +74,11 @@ def wait_for(what, seconds, check, eager=False):
             raise Failed(f"waited {seconds} s for: {what}{cause}")
         # Most checks start a process, so long waits poll less often.
         time.sleep(0.02 if eager or os.environ.get("TS_TIMING") else min(0.03 + (time.monotonic() - begun) / 3, 0.25))
+
+
+def watermark_files(directory):
+    """The files in /dev/shm that belong to the stores below a directory."""
+    return glob.glob(glob.escape("/dev/shm/twinshore" + os.path.realpath(directory).replace("/", "-")) + "-*")
 
 
 def is_free(port):
@@ -170,6 +176,8 @@ class Cluster:
     def __exit__(self, kind, value, trace):
         for m in list(self.procs):
             self.kill(m)
+        for name in watermark_files(self.dir):
+            os.unlink(name)
         for ns in self.links:
             subprocess.run(["ip", "netns", "del", ns], stderr=subprocess.DEVNULL, check=False)
         if kind is None:
@@ -331,6 +339,12 @@ class Cluster:
         rc = self.kill(m, signal.SIGTERM)
         if rc != 0:
             raise Failed(f"{m} ended with {rc} after SIGTERM: see {self.path(m, 'log')}")
+
+    def reboot(self, m):
+        """Kill the member, and remove what its machine would lose. The caller starts it again."""
+        self.kill(m)
+        for name in watermark_files(self.path(m, "")):
+            os.unlink(name)
 
     def freeze(self, m):
         self.procs[m].send_signal(signal.SIGSTOP)

@@ -2,11 +2,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """A site that restarts without its peer may lack writes and not know it.
 
-It waits for the peer. If it gives up and serves alone, the peer never discards those writes.
+By default it serves alone only if its journal watermark shows that it has them all. If a limited wait makes it
+serve without them, the peer never discards those writes.
 
 usage: lone_restart_test.py BUILD [CASE...]
 """
 import base64
+import itertools
 import os
 import re
 import shutil
@@ -26,6 +28,7 @@ from scenes import expect
 PATTERN = 77
 WRITTEN = f"read -P {PATTERN} 0 4k"
 OTHER = {"east": "west", "west": "east"}
+LIMITED = "default, peer_wait_reboot: 1s"
 
 
 class EtcdSites(Sites, EtcdCluster):
@@ -42,11 +45,92 @@ def write_and_crash(c):
         replies.read(10)
         s.sendall(struct.pack(">IHHQQI", 0x25609513, 1, 1, 1, 0, BLOCK) + bytes([PATTERN]) * BLOCK)
         reply = replies.read(16)
-        for site in c.sites:
+        for site in c.procs.keys() & c.sites:
             c.procs[site].send_signal(signal.SIGKILL)
     expect("the write is acknowledged", reply[4:8] == bytes(4), reply)
     for site in c.sites:
         c.kill(site)
+
+
+def corrupt_last_write(c, site):
+    write_and_crash(c)
+    corrupt(c, site, lambda pair: pair[:BLOCK] == bytes([PATTERN]) * BLOCK)
+
+
+def restore_recent_copy(c, site):
+    Duplicates(c).copy_live_store(site, c.path(site, "copy"))
+    write_and_crash(c)
+    os.replace(c.path(site, "copy"), c.path(site, "store"))
+
+
+def start_alone(c, site):
+    """The group's status, once the site has stopped or has found its peer unreachable."""
+    def verdict():
+        g = c.group(site)
+        return g if g and (g["role"] == "primary" or g["state"] == "blocked" or "peer_wait" in g["reason"]) else None
+    c.start(site)
+    g = wait_for("a verdict", 60, verdict)
+    expect("it does not serve", g["role"] != "primary", g)
+    return g
+
+
+def never_serves_without_the_write(cluster, site, lose, reboot):
+    """With default settings. Restarting the daemon must not remove the evidence or the doubt."""
+    with cluster() as c:
+        c.create("8MiB")
+        lose(c, site)
+        if reboot:
+            c.reboot(site)
+        for _ in range(2):
+            g = start_alone(c, site)
+            if lose is corrupt_last_write and "discarding the last journal record" not in Duplicates(c).log(site):
+                break  # a checkpoint had noted the write, so it is repaired from the peer
+            expect("status names the cause", g["state"] == "blocked" or reboot and "peer_wait_reboot" in g["reason"], g)
+            c.refuses(site, "--accept-loss", "failover", "pg", "--to", site)
+            c.kill(site)
+        for member in c.sites:
+            c.kill(member)
+            c.start(member)
+        c.do_io(c.in_sync(), WRITTEN)
+        expect("nothing was set aside", not c.branches(OTHER[site]))
+
+
+def loss_while_the_daemon_is_down_is_detected():
+    never_serves_without_the_write(Sites, "east", corrupt_last_write, reboot=False)
+    never_serves_without_the_write(EtcdSites, "west", restore_recent_copy, reboot=False)
+
+
+def rebooted_site_waits_for_its_peer():
+    never_serves_without_the_write(Sites, "west", corrupt_last_write, reboot=True)
+    never_serves_without_the_write(EtcdSites, "east", restore_recent_copy, reboot=True)
+
+
+def every_kind_of_loss_at_either_site():
+    for case in itertools.product((Sites, EtcdSites), OTHER, (corrupt_last_write, restore_recent_copy), (False, True)):
+        never_serves_without_the_write(*case)
+
+
+def restarted_daemon_serves_alone():
+    with Sites(stores={"west": ["spare", "store"]}) as c:
+        c.create("8MiB")
+        write_and_crash(c)
+        c.start("west")
+        c.wait_serving("west", seconds=60)
+        c.do_io("west", WRITTEN)
+
+
+def only_copy_stops_until_its_loss_is_accepted():
+    """etcd notes no positions, so only the watermark shows this loss."""
+    with EtcdSites() as c:
+        c.create("8MiB")
+        c.stop("west")
+        c.wait_state("east", "degraded")
+        restore_recent_copy(c, "east")
+        expect("status names the cause", "lacks at least" in start_alone(c, "east")["reason"])
+        c.ctl("east", "failover", "pg", "--to", "east", "--accept-loss", "unknown")
+        c.restart("east")
+        c.wait_serving("east")
+        c.do_io("east", "read -P 0 0 4k")
 
 
 def write_survives(c, first):
@@ -56,6 +140,7 @@ def write_survives(c, first):
     def group(site):
         return c.group(site) or {"role": "", "state": ""}
 
+    c.reboot(first)
     c.start(first)
     wait_for("a verdict", 60, lambda: group(first)["role"] == "primary" or group(first)["state"] == "blocked")
     c.start(second)
@@ -73,19 +158,16 @@ def write_survives(c, first):
 
 
 def last_write_is_corrupt(site):
-    with Sites() as c:
+    with Sites(timers=LIMITED) as c:
         c.create("8MiB")
-        write_and_crash(c)
-        corrupt(c, site, lambda pair: pair[:BLOCK] == bytes([PATTERN]) * BLOCK)
+        corrupt_last_write(c, site)
         write_survives(c, site)
 
 
 def store_is_a_copy(cluster, site):
-    with cluster() as c:
+    with cluster(timers=LIMITED) as c:
         c.create("8MiB")
-        Duplicates(c).copy_live_store(site, c.path(site, "copy"))
-        write_and_crash(c)
-        os.replace(c.path(site, "copy"), c.path(site, "store"))
+        restore_recent_copy(c, site)
         write_survives(c, site)
 
 
@@ -106,16 +188,11 @@ def copy_of_the_secondary_starts_alone_under_etcd():
 
 
 def starts_first_and_waits(c, site):
-    """Restart one site without its last write, and return once it has found the other unreachable."""
+    """Reboot one site without its last write, and return once it has found the other unreachable."""
     c.create("8MiB")
-    write_and_crash(c)
-    corrupt(c, site, lambda pair: pair[:BLOCK] == bytes([PATTERN]) * BLOCK)
-    c.start(site)
-
-    def verdict():
-        g = c.group(site)
-        return g if g and (g["role"] == "primary" or g["state"] == "blocked" or "peer_wait" in g["reason"]) else None
-    expect("it does not serve", wait_for("a verdict", 60, verdict)["role"] != "primary")
+    corrupt_last_write(c, site)
+    c.reboot(site)
+    start_alone(c, site)
 
 
 def waiting_site_fetches_its_corrupt_last_write():
@@ -128,7 +205,7 @@ def waiting_site_fetches_its_corrupt_last_write():
 
 
 def unlimited_wait_ends_only_with_consent():
-    with Sites(timers="default, peer_wait: forever") as c:
+    with Sites() as c:
         starts_first_and_waits(c, "east")
         expect("explain names the way out", "failover pg --to east" in str(c.run("east", "explain", "pg")[1]))
         c.refuses("east", "--accept-loss", "failover", "pg", "--to", "east")
@@ -139,6 +216,14 @@ def unlimited_wait_ends_only_with_consent():
             c.do_io("west", WRITTEN, volume=f"pg/db@{c.branches('west')[0]}")
         else:  # a checkpoint had noted the write, so it is repaired from the peer
             c.do_io("east", WRITTEN)
+
+
+def unlimited_wait_also_holds_a_complete_store():
+    with Sites(timers="default, peer_wait: forever") as c:
+        c.create("8MiB")
+        write_and_crash(c)
+        start_alone(c, "east")
+        c.refuses("east", "--accept-loss", "failover", "pg", "--to", "east")
 
 
 def failover_command_ends_a_limited_wait():
@@ -162,6 +247,12 @@ def lose_etcd(c, primary):
     wait_for(f"{primary} has lost etcd", 60, lambda: c.status(primary)["quorum"]["state"] != "ok")
 
 
+def expect_not_counted(c, primary):
+    wait_for("status names the cause", 60, lambda: "record its restart" in c.group(primary)["reason"])
+    expect("nothing is acknowledged", not Duplicates(c).io(primary, "write -P 3"))
+    expect("the cause remains", "record its restart" in c.group(primary)["reason"], c.group(primary))
+
+
 def without_etcd_a_secondary_may_restart_but_not_be_replaced():
     """East opens the replication link, so its copy can connect from any address."""
     with EtcdSites(timers="default, suspend_max: 3s") as c:
@@ -181,10 +272,33 @@ def without_etcd_a_secondary_may_restart_but_not_be_replaced():
         for _ in range(2):  # that the copy exits says nothing of the original
             wait_for("west has lost east", 60, lambda: c.group("west")["peers"][0]["state"] == "down")
             test.start_copy("east")
-            wait_for("the copy is connected", 60, lambda: c.group("west")["peers"][0]["state"] != "down")
-            expect("nothing is acknowledged", not test.io("west", "write -P 3"))
-            expect("status names the cause", "record its restart" in c.group("west")["reason"], c.group("west"))
+            expect_not_counted(c, "west")
             c.kill("copy")
+
+
+def without_etcd_a_copy_does_not_replace_a_stopped_secondary():
+    """The original could be started again, and its watermark would not show the copy's writes."""
+    with EtcdSites(timers="default, suspend_max: 3s") as c:
+        test = Duplicates(c)
+        c.create("8MiB")
+        c.ctl("east", "switchover", "pg", "--to", "west")
+        c.in_sync()
+        lose_etcd(c, "west")
+        test.clone("east")
+        c.stop("east")
+        wait_for("west has lost east", 60, lambda: c.group("west")["peers"][0]["state"] == "down")
+        test.start_copy("east")
+        expect_not_counted(c, "west")
+
+
+def without_etcd_a_limited_wait_counts_a_reboot():
+    with EtcdSites(timers=LIMITED) as c:
+        c.create("8MiB")
+        lose_etcd(c, "east")
+        c.stop("west")
+        c.reboot("west")
+        c.start("west")
+        Duplicates(c).write("east", 1)
 
 
 def unlimited_wait_does_not_count_a_restart_that_etcd_cannot_record():
@@ -294,11 +408,16 @@ def clone_that_already_serves_stops_at_first_contact():
 
 
 if __name__ == "__main__":
-    sys.exit(main(last_write_is_corrupt_at_the_primary, last_write_is_corrupt_at_the_secondary,
+    sys.exit(main(loss_while_the_daemon_is_down_is_detected, rebooted_site_waits_for_its_peer,
+                  restarted_daemon_serves_alone, only_copy_stops_until_its_loss_is_accepted,
+                  last_write_is_corrupt_at_the_primary, last_write_is_corrupt_at_the_secondary,
                   waiting_site_fetches_its_corrupt_last_write, unlimited_wait_ends_only_with_consent,
+                  unlimited_wait_also_holds_a_complete_store,
                   failover_command_ends_a_limited_wait, unlimited_wait_does_not_count_a_restart_that_etcd_cannot_record,
                   without_etcd_a_secondary_may_restart_but_not_be_replaced,
+                  without_etcd_a_copy_does_not_replace_a_stopped_secondary,
                   copy_of_the_primary_starts_alone, copy_of_the_secondary_starts_alone_under_etcd,
                   clone_of_a_primary_without_a_quorum_does_not_serve,
                   clone_that_already_serves_stops_at_first_contact, clone_with_stale_views_is_named_and_can_be_adopted,
-                  slow=(switchover_of_all_groups_waits_for_etcd, forced_failover_recovers_a_group_that_etcd_has_lost)))
+                  slow=(every_kind_of_loss_at_either_site, without_etcd_a_limited_wait_counts_a_reboot,
+                        switchover_of_all_groups_waits_for_etcd, forced_failover_recovers_a_group_that_etcd_has_lost)))

@@ -51,6 +51,7 @@ struct scenario {
 	bool own;	     /* sites can be taken without the quorum */
 	bool strict;	     /* reads need the other site's word */
 	bool solo;	     /* the group has --solo lease */
+	bool varied;	     /* the seed chooses the kind of quorum and --on-peer-loss */
 	bool received, weak; /* the group acknowledges from memory; only flushed writes count */
 };
 
@@ -706,6 +707,13 @@ static const struct scenario scenarios[] = {
 	{"restarted-site-waits-until-its-peer-returns", restarted_site_waits_until_its_peer_returns,
 	 false},
 	{"running-secondary-does-not-wait", running_secondary_does_not_wait, false},
+	{"restarted-daemon-serves-alone", restarted_daemon_serves_alone, false},
+	{"rebooted-site-waits-for-its-peer", rebooted_site_waits_for_its_peer, false},
+	{"last-writes-are-lost-while-the-daemon-is-down",
+	 last_writes_are_lost_while_the_daemon_is_down, false, .own = true, .varied = true},
+	{"last-writes-are-lost-in-a-power-failure", last_writes_are_lost_in_a_power_failure, false,
+	 .own = true, .varied = true},
+	{"copy-from-before-a-switchover", copy_from_before_a_switchover_does_not_claim, false},
 };
 
 /* --- running --- */
@@ -747,7 +755,8 @@ static bool run_one(const struct scenario *x, uint64_t seed, uint32_t mutant)
 	s->strict = x->strict;
 	s->solo = x->solo;
 	s->waits = x->act == received_and_claimed_late ||
-		   x->act == rolled_back_while_writes_wait_for_b;
+		   x->act == rolled_back_while_writes_wait_for_b || (x->varied && seed % 5 < 2);
+	s->has_etcd = x->varied && seed % 3 == 0;
 	s->features_off[0] = x->older ? REPL_FEATURE_COMPARE : 0;
 	if (x->third)
 		sim_third_choose(s, seed);
@@ -761,7 +770,8 @@ static bool run_one(const struct scenario *x, uint64_t seed, uint32_t mutant)
 		s->clients[s->client_count++] = client_new(s->w, &o);
 		client_start(s->clients[0]);
 		expect_acks(s, 2 * SEC_NS, "at the beginning");
-		expect(s, 15 * SEC_NS, witness_leads, "the witness leads");
+		if (!s->has_etcd)
+			expect(s, 15 * SEC_NS, witness_leads, "the witness leads");
 		if (!s->failed)
 			x->act(s);
 		if (!s->failed) {

@@ -194,7 +194,8 @@ static void run(const struct runner_opts *opts, uint64_t seed, struct runner_res
 		snprintf(o->groups[i].name, sizeof(o->groups[i].name), "side%u", i);
 	o->sim.kinds = counts;
 	o->sim.has_own = true;
-	o->sim.peer_wait_ms = seed % 2 == 0 ? 5000 : PEER_WAIT_FOREVER;
+	o->sim.peer_wait_ms = seed % 4 != 1 ? 5000 : PEER_WAIT_FOREVER;
+	o->sim.peer_wait_reboot_ms = seed % 4 == 0 ? 5000 : PEER_WAIT_FOREVER;
 	sim_set_mutant(&o->sim, opts->mutant);
 	o->sim.no_quorum = seed % 3 == 0;
 	sim_open(&o->sim, seed);

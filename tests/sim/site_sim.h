@@ -177,6 +177,7 @@ struct sim {
 	uint64_t features_off[SIM_SITES]; /* of replication: an older version at that site */
 	struct store_opts store_opts;
 	uint64_t peer_wait_ms; /* timers.peer_wait of each site that boots from now on */
+	uint64_t peer_wait_reboot_ms;
 	uint64_t *kinds;
 	/* faults */
 	bool faults_on;

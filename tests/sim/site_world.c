@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/store/watermark.h"
 #include "proto/quorum.h"
 #include "tests/sim/site_etcd.h"
 #include "tests/sim/site_sim.h"
@@ -106,7 +107,8 @@ static void boot_site(struct sim_site *x, struct mailbox *inbox, struct mailbox 
 			   .hold_down_ms = 1000,
 			   .suspend_max_ms = 8000,
 			   .slow_ms = 300,
-			   .peer_wait_ms = x->sim->peer_wait_ms},
+			   .peer_wait_ms = x->sim->peer_wait_ms,
+			   .peer_wait_reboot_ms = x->sim->peer_wait_reboot_ms},
 		.store = x->sim->store_opts,
 		.nbd_listen_count = 1,
 		.groups_max = 4,
@@ -334,6 +336,7 @@ static void site_new(struct sim *s, uint32_t i)
 		x->engine = world_env_new(x->node, "engine", &bufs);
 		x->disk = sim_disk_new(x->node, "store",
 				       s->tight && i == 1 ? STORE_BYTES_TIGHT_B : store_bytes(s));
+		sim_disk_add_host_memory(x->disk, WATERMARK_BYTES);
 		if (s->has_own)
 			x->odisk = sim_disk_new(x->node, "own", MEMBER_FILE_BYTES);
 	}

@@ -30,7 +30,7 @@ use_memory_tmpdir() {
 remove_memory_tmpdir() {
 	mkdir -p "$TS_LOGS/kept"
 	(cd "$TMPDIR" && find . -type f -name '*log' ! -name quorum.log -exec cp --parents -t "$TS_LOGS/kept" {} +)
-	rm -rf "$TMPDIR"
+	rm -rf "$TMPDIR" "/dev/shm/twinshore${TMPDIR//\//-}"-*
 }
 
 # Build the programs without the tests: $1 compiler, $2 directory, then options of meson setup.

@@ -59,6 +59,9 @@ class Faults:
         how = rng.choice(signals)
         for member in victims:
             self._end(member, how)
+            if rng.random() < 0.3:
+                self.run.note(f"reboot of {member}")
+                cluster.reboot(member)
         for member in rng.sample(victims, len(victims)):
             self.stopping.wait(rng.choice((0, 0.3, 2.5)) / len(victims))
             while rng.random() < 0.25:

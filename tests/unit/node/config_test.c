@@ -245,6 +245,30 @@ START_TEST(config_gives_the_engine_longer_than_a_disk_unless_told_otherwise)
 }
 END_TEST
 
+START_TEST(config_waits_forever_after_a_reboot_unless_a_wait_is_given)
+{
+	static const struct {
+		const char *text;
+		uint32_t restart_ms, reboot_ms;
+	} cases[] = {
+		{ALONE, 5000, CONFIG_TIME_UNLIMITED},
+		{ALONE "timers: {peer_wait: 5s}\n", 5000, 5000},
+		{ALONE "timers: {peer_wait: 0s}\n", 0, 0},
+		{ALONE "timers: {peer_wait_reboot: 10m}\n", 5000, 600000},
+		{ALONE "timers: {peer_wait: 1s, peer_wait_reboot: forever}\n", 1000,
+		 CONFIG_TIME_UNLIMITED},
+	};
+	struct config_error e;
+	struct config c;
+
+	for (uint32_t i = 0; i < ARRAY_COUNT(cases); i++) {
+		ck_assert_int_eq(parse(cases[i].text, CONFIG_SITE, &c, &e), 0);
+		ck_assert_uint_eq(c.timers.peer_wait_ms, cases[i].restart_ms);
+		ck_assert_uint_eq(c.timers.peer_wait_reboot_ms, cases[i].reboot_ms);
+	}
+}
+END_TEST
+
 START_TEST(config_takes_forever_as_the_wait_for_a_peer)
 {
 	struct config_error e;
@@ -664,6 +688,7 @@ int main(void)
 	tcase_add_test(tc, config_printed_reads_back_the_same);
 	tcase_add_test(tc, config_presets_have_their_numbers);
 	tcase_add_test(tc, config_takes_forever_as_the_wait_for_a_peer);
+	tcase_add_test(tc, config_waits_forever_after_a_reboot_unless_a_wait_is_given);
 	tcase_add_test(tc, config_gives_the_engine_longer_than_a_disk_unless_told_otherwise);
 	tcase_add_test(tc, config_fills_in_listeners_and_the_state_folder);
 	tcase_add_test(tc, config_list_of_one_may_be_a_plain_value);

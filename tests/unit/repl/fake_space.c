@@ -1,9 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The fake store never runs out of space. */
 #include "engine/store/admission.h"
+#include "engine/store/watermark.h"
 
 enum admit_result replica_admit_record(struct replica *r, const struct record *rec,
 				       struct mono_ns since)
 {
 	return ADMIT_OK;
+}
+
+void watermark_raise(struct replica *r)
+{
 }

@@ -205,6 +205,18 @@ START_TEST(text_from_outside_comes_out_printable)
 }
 END_TEST
 
+START_TEST(a_hello_of_an_earlier_version_has_no_lineage)
+{
+	struct frame_hello m = {.version_min = 1, .version_max = 1, .name = "a", .lineage = 7}, n;
+	uint8_t bytes[FRAME_HELLO_BYTES];
+
+	ck_assert_int_eq(frame_hello_decode(bytes, frame_hello_encode(bytes, &m), &n), 0);
+	ck_assert_uint_eq(n.lineage, 7);
+	ck_assert_int_eq(frame_hello_decode(bytes, 96, &n), 0);
+	ck_assert_uint_eq(n.lineage, 0);
+}
+END_TEST
+
 START_TEST(a_hello_of_a_later_version_may_be_longer)
 {
 	struct frame_hello m = {.version_min = 1, .version_max = 9, .site = 2, .name = "a"}, n;
@@ -272,6 +284,7 @@ int main(void)
 	tcase_add_test(t, questions_and_answers_of_a_comparison_are_read_as_written);
 	tcase_add_test(t, a_pack_is_read_as_written);
 	tcase_add_test(t, text_from_outside_comes_out_printable);
+	tcase_add_test(t, a_hello_of_an_earlier_version_has_no_lineage);
 	tcase_add_test(t, a_hello_of_a_later_version_may_be_longer);
 	tcase_add_test(t, the_largest_link_messages_fit);
 	tcase_add_test(t, what_a_site_without_room_says_is_read_as_written);
