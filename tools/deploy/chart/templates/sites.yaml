@@ -94,9 +94,12 @@ spec:
             - {name: config, mountPath: /etc/twinshore, readOnly: true}
             - {name: data, mountPath: /data}
             - {name: run, mountPath: /run/twinshore}
+            - {name: watermarks, mountPath: /dev/shm}
       volumes:
         - {name: data, hostPath: {path: {{ $pool.hostPath }}/{{ .name }}, type: DirectoryOrCreate}}
         - {name: run, emptyDir: {}}
+        - name: watermarks # must outlive the pod, but not the node's boot
+          hostPath: {path: /run/twinshore-watermarks{{ $pool.hostPath }}/{{ .name }}, type: DirectoryOrCreate}
         - name: config
           projected:
             defaultMode: 0400
