@@ -11,6 +11,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <limits.h>
 #include <linux/magic.h>
 #include <stdio.h>
@@ -30,6 +31,20 @@
 #define READABLE_BYTES 200u /* of the path that appear in the name */
 #define LOCK_POLL_MS 10u
 
+/* Tells apart the disks that containers with a common /dev/shm have at the same path. */
+static uint64_t location_of(const char *real)
+{
+	char directory[PATH_MAX];
+	struct stat st;
+
+	if (stat(real, &st) == 0 && S_ISBLK(st.st_mode))
+		return st.st_rdev;
+	snprintf(directory, sizeof(directory), "%s", real);
+	if (stat(dirname(directory), &st) < 0)
+		return 0;
+	return crc64(st.st_dev, &st.st_ino, sizeof(st.st_ino));
+}
+
 /* /var/lib/twinshore/store becomes /dev/shm/twinshore-var-lib-twinshore-store.CHECKSUM. */
 static void make_name(const char *path, char name[PATH_MAX])
 {
@@ -37,8 +52,8 @@ static void make_name(const char *path, char name[PATH_MAX])
 
 	if (realpath(path, real) == NULL)
 		snprintf(real, sizeof(real), "%s", path);
-	snprintf(name, PATH_MAX, DIRECTORY "twinshore%.*s.%08x", (int)READABLE_BYTES, real,
-		 crc32c(real, strlen(real)));
+	snprintf(name, PATH_MAX, DIRECTORY "twinshore%.*s.%016llx", (int)READABLE_BYTES, real,
+		 (unsigned long long)crc64(location_of(real), real, strlen(real)));
 	for (char *c = name + strlen(DIRECTORY); *c != '\0'; c++)
 		if (*c == '/')
 			*c = '-';

@@ -19,6 +19,14 @@ from scenes import expect
 HERE = Path(__file__).resolve().parent
 MACHINES, ONE_MACHINE = (HERE / "../../docs/metro-pair.md").read_text().split("## Try it on one machine")
 UNSHARE = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
+# The working directory can be in /dev/shm.
+PRIVATE_MOUNTS = """
+    mount -t tmpfs tmpfs /run
+    mount -t tmpfs tmpfs /dev/shm
+    mkdir -p "$MACHINES"
+    mount --no-canonicalize --bind . "$MACHINES"
+    cd "$MACHINES"
+"""
 
 
 def commands(text):
@@ -33,7 +41,7 @@ def run(script):
             shutil.copy(Path(sys.argv[1], program), f"{work}/bin")
         env = dict(os.environ, PATH=f"{work}/bin:{os.environ['PATH']}", MACHINES=work)
         p = subprocess.run(["timeout", "-s", "KILL", "120", *UNSHARE, "bash", "-exc",
-                            "mount -t tmpfs tmpfs /run\n" + script],
+                            PRIVATE_MOUNTS + script],
                            cwd=work, env=env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
         logs = "".join(f"\n{log}:\n{log.read_text()[-1500:]}" for log in Path(work).glob("*/*/log"))
         expect("every command succeeds", p.returncode == 0, p.stdout[-4000:] + logs)
@@ -63,6 +71,7 @@ def three_machines():
         nbdinfo --size nbds://10.0.0.1/pg/db?tls-certificates=cluster/client
         ssh 10.0.0.1 nbdinfo --size nbd+unix:///pg/db?socket=/run/twinshore/nbd.sock
         ssh 10.0.2.1 twinshore doctor
+        test "$(ls /dev/shm/twinshore-var-lib-twinshore-store.* | wc -l)" = 2  # same path, different stores
     """
     expect_failover_and_failback(run("machines 10.0.0.1 10.0.1.1 10.0.2.1\n" + commands(MACHINES) + strangers))
 
