@@ -4,10 +4,9 @@
 #define TS_NODE_DESK_H
 
 #include "engine/base/attr.h"
+#include "engine/base/version.h"
 #include "engine/node/config.h"
 #include "engine/site/site.h"
-
-#define TWINSHORE_VERSION "0.3.0"
 
 struct desk;
 struct log;

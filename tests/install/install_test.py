@@ -75,6 +75,9 @@ def inspect(t, root, test_build, is_release):
         elf = sh(["readelf", "--wide", "--segments", "--dynamic", "--dyn-syms", t.c.bin(name)])
         for feature in ("GNU_RELRO", "BIND_NOW", " PIE", "__stack_chk_fail", "printf_chk"):
             t.check(f"{name} has {feature}", feature in elf)
+        version = sh([t.c.bin(name), "--version"]).split()[1]
+        t.check(f"{name} reports the release", (ROOT / "debian/changelog").read_text().split()[1] == f"({version})",
+                version)
         t.check(f"{name} has a man page", any(root.glob(f"usr/share/man/man?/{name}.[18]*")))
     for unit in ("twinshored", "twinshore-witness", "twinshore-attach@"):
         text = next(root.glob(f"**/systemd/system/{unit}.service")).read_text()

@@ -9,8 +9,9 @@
 
 #include "engine/base/attr.h"
 #include "engine/base/types.h"
+#include "engine/base/version.h"
 
-#define CTL_VERSION "0.1.0"
+#define CTL_VERSION TWINSHORE_VERSION
 #define SITE_CONFIG "/etc/twinshore/twinshored.yaml"
 #define WITNESS_CONFIG "/etc/twinshore/witness.yaml"
 #define CTL_ARGS_MAX 16u
