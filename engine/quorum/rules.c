@@ -495,8 +495,10 @@ static void rules_step_primary(struct rules *r, const struct rules_facts *f,
 	}
 	if (e->propose && (e->cmd.kind == VG_ADD || e->cmd.kind == VG_DISK))
 		e->cmd.replica = f->peer_store;
+	if (!adding) /* R8: a retry keeps it, because a peer that has restarted reports none */
+		r->add_floor_cfg = f->peer_floor_cfg;
 	if (e->propose && e->cmd.kind == VG_ADD)
-		e->cmd.floor_cfg = f->peer_floor_cfg;
+		e->cmd.floor_cfg = r->add_floor_cfg;
 	if (e->propose && e->cmd.kind == VG_SWITCH)
 		e->cmd.incarnation = r->switch_incarnation;
 	adding = adding || rules_is_proposed(r, v, VG_ADD);

@@ -175,6 +175,7 @@ struct rules {
 	uint64_t
 		raised_epoch; /* opened by a CLAIM without all that was acknowledged: J12, J14; 0: none */
 	uint64_t switch_incarnation; /* of the site a SWITCH was proposed for */
+	uint64_t add_floor_cfg;	     /* of the site an ADD was proposed for */
 	struct mono_ns proposed_since, propose_next;
 	bool gated;
 	struct mono_ns gated_since;

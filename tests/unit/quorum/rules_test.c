@@ -459,6 +459,24 @@ START_TEST(a_primary_counts_and_adds_its_pair_only)
 }
 END_TEST
 
+START_TEST(an_add_is_repeated_unchanged_after_the_peer_restarts)
+{
+	setup_async(1);
+	view.isr = 1;
+	facts.source_ready = true;
+	facts.peer_floor_cfg = view.cfg;
+	step();
+	rules_granted(&rules, &view, 3, facts.now, 800);
+	step();
+	ck_assert(effects.propose && effects.cmd.kind == VG_ADD);
+	facts.peer_floor_cfg = 0;
+	later(100);
+	step();
+	ck_assert(effects.propose && effects.cmd.kind == VG_ADD);
+	ck_assert_uint_eq(effects.cmd.floor_cfg, view.cfg);
+}
+END_TEST
+
 START_TEST(a_primary_with_async_peers_only_needs_nobody)
 {
 	setup_async(1);
@@ -655,6 +673,7 @@ int main(void)
 	tcase_add_test(t, a_failover_by_hand_keeps_the_grace_and_grants_nothing);
 	tcase_add_test(t, an_async_site_follows_and_never_claims_or_grants);
 	tcase_add_test(t, a_primary_counts_and_adds_its_pair_only);
+	tcase_add_test(t, an_add_is_repeated_unchanged_after_the_peer_restarts);
 	tcase_add_test(t, a_primary_with_async_peers_only_needs_nobody);
 	tcase_add_test(t, the_pair_of_three_sync_sites_is_the_in_sync_set);
 	suite_add_tcase(s, t);
