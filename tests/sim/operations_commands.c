@@ -94,6 +94,7 @@ static void snapshot_delete(struct ops *o)
 	/* "Not found" from a new primary proves the deletion only if it had the snapshot. */
 	o->crashes = ops_has_snapshot(&o->sim.sites[0], &m->uuid) &&
 		     ops_has_snapshot(&o->sim.sites[1], &m->uuid);
+	sim_run(&o->sim, 200 * MS_NS, NULL); /* a backfilled one is listed before it is durable */
 	rc = ops_ask(o, OPS_PRIMARY, &q, -ERR_NOT_FOUND);
 	o->crashes = crashes;
 	if (rc == -ERR_IN_USE || !ops_expect(o, rc, "snapshot delete"))
