@@ -577,6 +577,8 @@ static void daemon_reload(struct daemon *d)
 		desk_recheck_clients(d->desk);
 	if (strcmp(d->config.admin_listen, fresh.admin_listen) != 0)
 		log_warn(&d->log.log, "node", "changing admin_listen requires a restart");
+	if (memcmp(&d->config.timers, &fresh.timers, sizeof(fresh.timers)) != 0)
+		log_warn(&d->log.log, "node", "changing timers requires a restart");
 	memcpy(d->config.nbd_allow, fresh.nbd_allow, sizeof(fresh.nbd_allow));
 	d->config.nbd_allow_count = fresh.nbd_allow_count;
 	daemon_apply_access(d);

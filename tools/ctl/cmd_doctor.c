@@ -67,8 +67,10 @@ static void check_quorum(struct doctor *d, const Adm__Quorum *q)
 		doctor_report(d, DOCTOR_WARNING, "quorum", "%s", q->notice);
 	for (size_t i = 0; i < q->n_members; i++)
 		if (!q->members[i]->reachable)
-			doctor_report(d, DOCTOR_WARNING, "quorum", "%s is not connected. %s",
-				      q->members[i]->name, q->members[i]->note);
+			doctor_report(d, DOCTOR_WARNING, "quorum", "%s is not connected%s%s",
+				      q->members[i]->name,
+				      q->members[i]->note[0] != '\0' ? ": " : "",
+				      q->members[i]->note);
 }
 
 static void check_group(struct doctor *d, const Adm__Group *g)
