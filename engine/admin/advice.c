@@ -75,6 +75,31 @@ static bool about_the_role(const struct outlook *o, const struct conductor *c, c
 	return false;
 }
 
+static bool about_a_replaced_store(const struct outlook *o, char *ret)
+{
+	const struct group_status *g = o->g;
+	bool here = g->outlook.store_replaced;
+
+	if (g->outlook.peer_replaced)
+		return advise(ret,
+			      "start %s with its original store; if that is lost, run "
+			      "'twinshore failover %s --to %s' to see what would be lost",
+			      o->peer, g->name, o->self);
+	if (!g->outlook.last_replaced)
+		return false;
+	if (here && g->head.v != 0)
+		return advise(
+			ret,
+			"start this site with its original store; if that is lost, run 'twinshore "
+			"failover %s --to %s' on %s, or stop %s and run 'twinshore failover %s --to %s "
+			"--without-quorum' here",
+			g->name, o->peer, o->peer, o->peer, g->name, o->self);
+	return advise(ret,
+		      "start %s with its original store; if that is lost, run 'twinshore failover "
+		      "%s --to %s' on %s to see what would be lost",
+		      o->primary, g->name, here ? o->peer : o->self, here ? o->peer : o->self);
+}
+
 static bool about_this_copy(const struct outlook *o, char *ret)
 {
 	const struct group_status *g = o->g;
@@ -209,8 +234,8 @@ bool advice_specific(const struct outlook *o, const struct conductor *c, char re
 	if (g->outlook.duplicate || g->outlook.store_stale || g->outlook.journal_corrupt ||
 	    g->split_brain)
 		return false;
-	if (about_this_copy(o, ret) || about_the_role(o, c, ret) || about_the_quorum(o, ret) ||
-	    about_the_pair(o, c, ret))
+	if (about_a_replaced_store(o, ret) || about_this_copy(o, ret) ||
+	    about_the_role(o, c, ret) || about_the_quorum(o, ret) || about_the_pair(o, c, ret))
 		return true;
 	if (g->state == GROUP_STARTING && g->primary == 0 && !g->orphan)
 		return advise(ret,

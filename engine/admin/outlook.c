@@ -58,6 +58,9 @@ char *outlook_next(struct arena *a, const struct outlook *o)
 		return arena_text(
 			a,
 			"this site is resynced automatically once a site with a good copy is primary");
+	if (o->g->outlook.store_stale || o->g->outlook.last_replaced || o->g->outlook.peer_replaced)
+		return arena_text(a, "no change until a current copy of the store is connected or "
+				     "you accept the loss");
 	if (o->g->outlook.site_ahead != 0 || (o->g->outlook.store_replaced && o->peer[0] == '\0'))
 		return arena_text(a, "no change until a site is promoted");
 	if (o->g->outlook.awaits_quorum)

@@ -212,6 +212,8 @@ uint64_t tenure_missing_bytes(const struct group *g);
 bool branch_describe_kept(const struct group *g, char *text, size_t bytes);
 /* peer_wait.c: the group has no journal watermark, so timers.peer_wait_reboot applies. */
 bool peer_wait_follows_reboot(const struct group *g);
+/* The peer that this site waits for is connected, but not with the store that was in sync. */
+bool peer_wait_peer_is_replaced(const struct group *g);
 /* The site waits for its peer until that answers or an operator accepts the loss. */
 bool peer_wait_needs_operator(const struct group *g);
 /* Until the site stops waiting for its peer; 0 if it does not wait, or waits without a limit. */

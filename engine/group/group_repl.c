@@ -192,6 +192,11 @@ void group_ask_tail(struct group *g)
 
 	if (g->follow.follower_fetches)
 		return;
+	if (peer_wait_peer_is_replaced(g)) { /* its answer would prove nothing */
+		g->claim.tail = RULES_TAIL_SILENT;
+		g->claim.tail_asked.v = 0;
+		return;
+	}
 	if (p == NULL || !p->up) { /* unseen for T_drop counts as asked */
 		uint64_t since = p == NULL ? 0 : p->lost_at.v;
 
@@ -242,7 +247,8 @@ void group_tail_told(struct group *g, const struct link_tail *t, bool whole)
 	replica_status(r, &st);
 	n = replica_epochs(r, mine, EPOCHS_MAX);
 	if (!t->known) {
-		g->claim.tail = RULES_TAIL_DONE;
+		g->features->peer_wait.empty_peer = t->incarnation;
+		g->claim.tail = peer_wait_peer_is_replaced(g) ? RULES_TAIL_SILENT : RULES_TAIL_DONE;
 	} else if ((st.has_hole && !t->has_hole) || g->claim.tail_unfit) {
 		g->claim.tail = RULES_TAIL_OTHER;
 		g->claim.tail_asked =

@@ -54,6 +54,19 @@ uint64_t peer_wait_left_ms(const struct group *g)
 	return sub_or_zero(limit_ms(g), waited_ns / MS_NS) + 1;
 }
 
+bool peer_wait_peer_is_replaced(const struct group *g)
+{
+	uint32_t peer = group_pair_peer(g);
+	struct repl_peer_status ps;
+
+	if (g->claim.whole || never_opened(g) || !peer_wait_follows_reboot(g) ||
+	    limit_ms(g) != PEER_WAIT_FOREVER || g->c->repl == NULL ||
+	    group_link_status(g, peer, &ps) < 0 || !ps.up)
+		return false;
+	return vg_is_replaced(&g->view, peer, &ps.store) ||
+	       ps.incarnation == g->features->peer_wait.empty_peer;
+}
+
 /* The peer's commit LSN lags after a crash, so any write that only it has may have been acknowledged. */
 bool peer_wait_yields(const struct group *g, const struct link_tail *peer)
 {

@@ -167,8 +167,11 @@ static bool claim_is_held(const struct group *g, struct mono_ns now)
 static struct lsn commit_noted_by_quorum(const struct group *g)
 {
 	const struct head *head = authority_head(g->c->site.authority, &g->uuid);
+	struct repl_peer_status ps;
 
-	if (vg_isr_count(&g->view) > 1 && peer_is_up(g))
+	if (vg_isr_count(&g->view) > 1 && peer_is_up(g) &&
+	    group_link_status(g, group_pair_peer(g), &ps) == 0 &&
+	    !vg_is_replaced(&g->view, group_pair_peer(g), &ps.store))
 		return (struct lsn){0}; /* a connected in-sync peer supplies what is missing (J4) */
 	if (head == NULL || head->epoch != g->view.epoch || !currency_confirms(g))
 		return (struct lsn){0};

@@ -87,6 +87,35 @@ static void outlook_return(struct group *g, struct group_status *s)
 		conductor_site_name(g->c, peer));
 }
 
+bool outlook_last_is_replaced(const struct group *g)
+{
+	const struct vg_view *v = &g->view;
+	struct repl_peer_status ps;
+
+	if (g->open_epoch != 0 || vg_isr_count(v) != 1 || vg_sync_count(v) < 2)
+		return false;
+	if (v->primary == g->c->o.site)
+		return vg_is_replaced(v, v->primary, &g->c->store_uuid);
+	return g->c->repl != NULL && group_link_status(g, v->primary, &ps) == 0 && ps.up &&
+	       vg_is_replaced(v, v->primary, &ps.store);
+}
+
+static void outlook_replaced(struct group *g, struct group_status *s)
+{
+	s->outlook.last_replaced = s->state == GROUP_BLOCKED && outlook_last_is_replaced(g);
+	s->outlook.peer_replaced = g->eff.waits_memory && peer_wait_peer_is_replaced(g);
+	if (s->outlook.last_replaced)
+		snprintf(s->reason, sizeof(s->reason),
+			 "the only in-sync site, %s, has an empty or stale store, so no site has "
+			 "the latest writes",
+			 conductor_site_name(g->c, g->view.primary));
+	else if (s->outlook.peer_replaced)
+		snprintf(s->reason, sizeof(s->reason),
+			 "this site has no journal watermark, as after a reboot, and %s has an empty or "
+			 "stale store, so it cannot confirm that no acknowledged write is missing here",
+			 conductor_site_name(g->c, group_pair_peer(g)));
+}
+
 void outlook_fill(struct group *g, struct group_status *s)
 {
 	const struct conductor *c = g->c;
@@ -97,6 +126,7 @@ void outlook_fill(struct group *g, struct group_status *s)
 	const char *away;
 	bool silent = p != NULL && !p->up;
 
+	outlook_replaced(g, s);
 	outlook_moves(g, s);
 	outlook_return(g, s);
 	o->grace_ms = t->grace_ms;

@@ -35,6 +35,8 @@ struct group_ops_state {
 /* outlook.c */
 /* S is filled but for its outlook; may add a reason */
 void outlook_fill(struct group *g, struct group_status *s);
+/* The only in-sync site of a pair runs with another store, so neither site can serve. */
+bool outlook_last_is_replaced(const struct group *g);
 
 /* request.c */
 void conductor_wake_requests(struct conductor *c);

@@ -95,6 +95,13 @@ static int force_possible(struct conductor_request *r, struct group *g)
 				    "cannot promote group %s: the store at %s was replaced and "
 				    "has not been resynced",
 				    g->name, r->site);
+	if (outlook_last_is_replaced(g) && g->view.primary == c->o.site &&
+	    !r->failover.without_quorum)
+		return request_fail(
+			r, -ERR_INVALID,
+			"cannot promote group %s: the store at %s is stale; to serve it anyway, "
+			"stop %s and add --without-quorum",
+			g->name, r->site, conductor_site_name(c, group_pair_peer(g)));
 	if (vg_is_replaced(&g->view, c->o.site, &c->store_uuid) && !r->failover.without_quorum)
 		return request_fail(
 			r, -ERR_INVALID,
@@ -416,7 +423,10 @@ int tenure_check_failover(struct conductor_request *r, struct group *g)
 	if (missing == 0 || damage_is_accepted(g))
 		return 0;
 	if (!r->failover.accept_unknown) {
-		r->loss = (struct failover_loss){.stated = true, .least = missing};
+		struct replica_status st = group_local_status(g);
+
+		r->loss = (struct failover_loss){
+			.stated = true, .least = missing, .newest = st.tail, .newest_time = st.newest};
 		return request_fail(
 			r, -ERR_REFUSED,
 			"cannot fail over group %s: the store at %s lacks at least %llu bytes "

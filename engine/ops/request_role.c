@@ -270,14 +270,14 @@ static int failover_in_sync(struct conductor_request *r, struct group *g)
 			     g->name);
 		return -ERR_AGAIN; /* wait: perhaps it is choosing a leader */
 	}
-	if (s->phase == REQ_NEW)
-		conductor_event(g->c, EVENT_ROLE, g, "secondary", "claiming", 0, 0,
-				"an operator asked %s to take over",
-				conductor_site_name(g->c, g->c->o.site));
 	if (failover_forgetful(r, g) < 0) {
 		g->wish.take_over_until.v = 0;
 		return -ERR_REFUSED;
 	}
+	if (s->phase == REQ_NEW)
+		conductor_event(g->c, EVENT_ROLE, g, "secondary", "claiming", 0, 0,
+				"an operator asked %s to take over",
+				conductor_site_name(g->c, g->c->o.site));
 	g->wish.take_over_until = s->deadline;
 	s->phase = REQ_ASKED;
 	op_wake(&g->op);

@@ -295,7 +295,8 @@ static void rules_step_claimant(struct rules *r, const struct rules_facts *f,
 	}
 	if (!outstanding)
 		r->raised_epoch =
-			f->damaged || (other_in_isr && f->forgetful && f->tail != RULES_TAIL_DONE)
+			f->damaged || (other_in_isr && (f->forgetful || f->awaits_peer) &&
+				       f->tail != RULES_TAIL_DONE)
 				? v->epoch + 1
 				: 0;
 	rules_propose(r, f, e, VG_CLAIM, r->o.self);

@@ -86,6 +86,8 @@ struct group_outlook {
 	bool kept_branch;     /* the reason names a branch that awaits inspection */
 	bool duplicate;	      /* two processes run with one identity */
 	bool store_replaced;  /* the group counts on another store at this site */
+	bool peer_replaced;   /* this rebooted site waits for a peer whose store was replaced */
+	bool last_replaced;   /* the store of the only in-sync site was replaced */
 	bool store_short;     /* this site lacks the space to write or to follow */
 	bool awaits_quorum;   /* the peer is back, but only the quorum can restore the pair */
 	bool no_takeover;     /* in sync, and no quorum would be left without the primary */

@@ -133,6 +133,69 @@ def only_copy_stops_until_its_loss_is_accepted():
         c.do_io("east", "read -P 0 0 4k")
 
 
+def wait_reason(c, site, text):
+    return wait_for(f"status at {site} says: {text}", 60,
+                    lambda: (g := c.group(site)) and text in g["reason"] and g)
+
+
+def advised_commands(c, site):
+    advice = " ".join(c.run(site, "explain", "pg")[1]["advice"])
+    return [text.split() for text in re.findall(r"'twinshore (failover [^']*)'", advice)]
+
+
+def empty_peer_confirms_nothing():
+    with Sites() as c:
+        c.create("8MiB")
+        generation = c.group("east")["content_generation"]
+        write_and_crash(c)
+        os.unlink(c.path("west", "store"))
+        c.format_store(c.path("west", "store"), c.size)
+        for member in c.sites:
+            c.reboot(member)
+            c.start(member)
+        wait_reason(c, "east", "west has an empty or stale store")
+        c.refuses("east", "--accept-loss", *advised_commands(c, "east")[0])
+        expect("a refusal is not recorded as a takeover", "to take over" not in str(c.ctl("east", "events")))
+        c.ctl("east", "failover", "pg", "--to", "east", "--accept-loss", "unknown")
+        c.do_io(c.in_sync(), WRITTEN)
+        expect("clients must attach again", c.group("east")["content_generation"] > generation)
+
+
+def replaced_store_of_the_only_in_sync_site_blocks_the_group():
+    for way_out in range(2):
+        with Sites() as c:
+            c.create("8MiB")
+            c.do_io("east", "write -P 1 0 4k")
+            c.stop("west")
+            c.wait_state("east", "degraded")
+            c.do_io("east", "write -P 2 0 4k")
+            c.stop("east")
+            shutil.copy(c.path("east", "store"), c.path("east", "copy"))
+            c.start("east")
+            Duplicates(c).write("east", 3)
+            c.kill("east")
+            os.replace(c.path("east", "copy"), c.path("east", "store"))
+            c.start("east")
+            expect("it finds the store stale", c.procs["east"].wait(60) == 1)
+            for site in c.sites:
+                c.start(site)
+            for site in c.sites:
+                g = wait_reason(c, site, "east, has an empty or stale store")
+                expect("the group is blocked", g["state"] == "blocked", g)
+            c.refuses("east", "stop west", "failover", "pg", "--to", "east")
+            command = advised_commands(c, "east")[way_out]
+            site = command[3]
+            if site == "east":
+                c.stop("west")
+                wait_for("east has lost west", 60, lambda: c.group("east")["peers"][0]["state"] == "down")
+            c.refuses(site, "--accept-loss", *command)
+            c.ctl(site, *command, "--accept-loss", "unknown", "--fenced", OTHER[site])
+            for member in c.sites:
+                c.kill(member)
+                c.start(member)
+            c.do_io(c.in_sync(), f"read -P {1 + way_out} 0 4k")
+
+
 def write_survives(c, first):
     """A checkpoint or the quorum may have noted the write after all. The group then stops instead of branching."""
     second = OTHER[first]
@@ -223,6 +286,10 @@ def unlimited_wait_also_holds_a_complete_store():
         c.create("8MiB")
         write_and_crash(c)
         start_alone(c, "east")
+        c.timers = LIMITED
+        c._write_config("east")
+        c.procs["east"].send_signal(signal.SIGHUP)
+        wait_for("a reload is not enough", 60, lambda: "timers requires a restart" in Duplicates(c).log("east"))
         c.refuses("east", "--accept-loss", "failover", "pg", "--to", "east")
 
 
@@ -410,6 +477,7 @@ def clone_that_already_serves_stops_at_first_contact():
 if __name__ == "__main__":
     sys.exit(main(loss_while_the_daemon_is_down_is_detected, rebooted_site_waits_for_its_peer,
                   restarted_daemon_serves_alone, only_copy_stops_until_its_loss_is_accepted,
+                  empty_peer_confirms_nothing, replaced_store_of_the_only_in_sync_site_blocks_the_group,
                   last_write_is_corrupt_at_the_primary, last_write_is_corrupt_at_the_secondary,
                   waiting_site_fetches_its_corrupt_last_write, unlimited_wait_ends_only_with_consent,
                   unlimited_wait_also_holds_a_complete_store,
