@@ -21,11 +21,6 @@
 #include "engine/group/features.h"
 #include "engine/store/watermark.h"
 
-static bool never_opened(const struct group *g)
-{
-	return g->view.epoch == 1 && group_local_status(g).epoch.number == 0;
-}
-
 bool peer_wait_follows_reboot(const struct group *g)
 {
 	struct replica *r = replica_find(g->c->store, &g->uuid);
@@ -59,9 +54,8 @@ bool peer_wait_peer_is_replaced(const struct group *g)
 	uint32_t peer = group_pair_peer(g);
 	struct repl_peer_status ps;
 
-	if (g->claim.whole || never_opened(g) || !peer_wait_follows_reboot(g) ||
-	    limit_ms(g) != PEER_WAIT_FOREVER || g->c->repl == NULL ||
-	    group_link_status(g, peer, &ps) < 0 || !ps.up)
+	if (g->claim.whole || !peer_wait_follows_reboot(g) || limit_ms(g) != PEER_WAIT_FOREVER ||
+	    g->c->repl == NULL || group_link_status(g, peer, &ps) < 0 || !ps.up)
 		return false;
 	return vg_is_replaced(&g->view, peer, &ps.store) ||
 	       ps.incarnation == g->features->peer_wait.empty_peer;
@@ -98,7 +92,7 @@ static void report_unconfirmed_claim(struct group *g)
 	struct peer_wait *w = &g->features->peer_wait;
 	bool claims = g->eff.propose && g->eff.cmd.kind == VG_CLAIM;
 
-	if (!claims || g->claim.whole || g->claim.tail != RULES_TAIL_SILENT || never_opened(g) ||
+	if (!claims || g->claim.whole || g->claim.tail != RULES_TAIL_SILENT ||
 	    w->reported_epoch == g->view.epoch)
 		return;
 	w->reported_epoch = g->view.epoch;
@@ -120,7 +114,7 @@ void peer_wait_facts(struct group *g, struct rules_facts *f)
 
 	if (g->eff.role != RULES_CLAIMANT || w->since.v == 0)
 		w->since = f->now;
-	if (g->claim.whole || f->view == NULL || never_opened(g))
+	if (g->claim.whole || f->view == NULL)
 		return;
 	f->awaits_peer = limit_ms(g) == PEER_WAIT_FOREVER ||
 			 (!f->take_over && f->now.v < w->since.v + limit_ms(g) * MS_NS);

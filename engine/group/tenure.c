@@ -189,9 +189,11 @@ uint64_t tenure_missing_bytes(const struct group *g)
 	    !vg_in_isr(&g->view, g->c->o.site))
 		return 0;
 	r = replica_find(g->c->store, &g->uuid);
-	if (r == NULL)
-		return 0;
 	expected = commit_noted_by_quorum(g);
+	if (r == NULL && (g->view.epoch != 1 || g->view.primary != g->c->o.site))
+		return 0; /* only the group's creator can claim without a replica (J15) */
+	if (r == NULL)
+		return lsn_max(expected, watermark_find(g->c->store, &g->uuid)).v;
 	if (g->view.cfg >= g->floor.cfg) /* a later epoch may have truncated the journal */
 		expected = lsn_max(expected, watermark_get(r));
 	replica_status(r, &st);

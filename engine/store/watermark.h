@@ -9,6 +9,7 @@
 #define TS_STORE_WATERMARK_H
 
 #include "engine/base/types.h"
+#include "engine/base/uuid.h"
 
 #define WATERMARK_BYTES (32u << 10) /* of host memory */
 
@@ -17,6 +18,8 @@ struct store;
 
 /* An LSN that was durable in this replica, perhaps before a restart; 0: it has no watermark. */
 struct lsn watermark_get(struct replica *r);
+/* The same for a group whose replica may have vanished from the disk.  This one searches. */
+struct lsn watermark_find(const struct store *s, const struct uuid *group);
 /* Create the watermark or move it, also backwards, to the durable LSN. */
 void watermark_set(struct replica *r);
 /* Raise an existing watermark to the durable LSN.  Call this before acknowledging a write. */

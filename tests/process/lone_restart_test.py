@@ -110,6 +110,30 @@ def every_kind_of_loss_at_either_site():
         never_serves_without_the_write(*case)
 
 
+def copy_from_before_the_group_does_not_recreate_it():
+    """To its creator, the group looks as if it had never been opened."""
+    for degraded in (False, True):
+        with EtcdSites() as c:
+            Duplicates(c).copy_live_store("east", c.path("east", "copy"))
+            c.create("8MiB")
+            if degraded:
+                c.stop("west")
+                c.wait_state("east", "degraded")
+            write_and_crash(c)
+            if not degraded:
+                c.reboot("east")
+            os.replace(c.path("east", "store"), c.path("east", "original"))
+            os.replace(c.path("east", "copy"), c.path("east", "store"))
+            start_alone(c, "east")
+            c.refuses("east", "--accept-loss", "failover", "pg", "--to", "east")
+            if degraded:
+                c.kill("east")
+                os.replace(c.path("east", "original"), c.path("east", "store"))
+                c.start("east")
+            c.start("west")
+            c.do_io(c.in_sync(), WRITTEN)
+
+
 def restarted_daemon_serves_alone():
     with Sites(stores={"west": ["spare", "store"]}) as c:
         c.create("8MiB")
@@ -477,6 +501,7 @@ def clone_that_already_serves_stops_at_first_contact():
 if __name__ == "__main__":
     sys.exit(main(loss_while_the_daemon_is_down_is_detected, rebooted_site_waits_for_its_peer,
                   restarted_daemon_serves_alone, only_copy_stops_until_its_loss_is_accepted,
+                  copy_from_before_the_group_does_not_recreate_it,
                   empty_peer_confirms_nothing, replaced_store_of_the_only_in_sync_site_blocks_the_group,
                   last_write_is_corrupt_at_the_primary, last_write_is_corrupt_at_the_secondary,
                   waiting_site_fetches_its_corrupt_last_write, unlimited_wait_ends_only_with_consent,

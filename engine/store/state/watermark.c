@@ -64,28 +64,38 @@ static bool names(struct watermark_id id, const struct uuid *uuid)
 	return memcmp(&id, uuid->b, sizeof(id)) == 0;
 }
 
+static volatile struct watermark_slot *slot_find(const struct store *s, const struct uuid *group)
+{
+	volatile struct watermark_table *t = s->watermarks.table;
+
+	for (uint32_t i = 0; t != NULL && i < WATERMARK_SLOTS; i++)
+		if (t->slots[i].lsn != 0 && names(t->slots[i].group, group))
+			return &t->slots[i];
+	return NULL;
+}
+
 static volatile struct watermark_slot *slot_of(struct replica *r)
 {
-	volatile struct watermark_table *t = r->s->watermarks.table;
 	struct replica_watermark *w = &r->watermark;
 
-	if (t == NULL || r->staging || r->deleted)
+	if (r->staging || r->deleted)
 		return NULL;
-	for (uint32_t i = 0; !w->searched && w->slot == NULL && i < WATERMARK_SLOTS; i++)
-		if (t->slots[i].lsn != 0 && names(t->slots[i].group, &r->group))
-			w->slot = &t->slots[i];
+	if (!w->searched)
+		w->slot = slot_find(r->s, &r->group);
 	w->searched = true;
 	return w->slot;
 }
 
-/* Take a slot that is free or whose replica is gone.  There are more slots than groups. */
+/* Take a free slot, or else one whose replica has vanished.  There are more slots than groups. */
 static volatile struct watermark_slot *slot_take(struct replica *r)
 {
-	for (uint32_t i = 0; i < WATERMARK_SLOTS; i++) {
-		volatile struct watermark_slot *slot = &r->s->watermarks.table->slots[i];
+	for (uint32_t i = 0; i < 2 * WATERMARK_SLOTS; i++) {
+		volatile struct watermark_slot *slot =
+			&r->s->watermarks.table->slots[i % WATERMARK_SLOTS];
 		struct uuid owner = uuid_of(slot->group);
 
-		if (slot->lsn != 0 && store_find_replica(r->s, &owner, false) != NULL)
+		if (slot->lsn != 0 &&
+		    (i < WATERMARK_SLOTS || store_find_replica(r->s, &owner, false) != NULL))
 			continue;
 		slot->lsn = 0;
 		slot->group = id_of(&r->group);
@@ -97,6 +107,13 @@ static volatile struct watermark_slot *slot_take(struct replica *r)
 struct lsn watermark_get(struct replica *r)
 {
 	volatile struct watermark_slot *slot = slot_of(r);
+
+	return (struct lsn){slot != NULL ? slot->lsn : 0};
+}
+
+struct lsn watermark_find(const struct store *s, const struct uuid *group)
+{
+	volatile struct watermark_slot *slot = slot_find(s, group);
 
 	return (struct lsn){slot != NULL ? slot->lsn : 0};
 }
