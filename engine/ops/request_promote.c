@@ -184,6 +184,23 @@ static int check_drained(struct conductor_request *r, struct group *g)
 		g->name, primary, primary, g->name, self, flag);
 }
 
+/* A site of the pair that has restarted must first follow its peer or claim the group. */
+static int check_confirmed(struct conductor_request *r, const struct group *g)
+{
+	bool stale = tenure_missing_bytes(g) != 0;
+
+	if (g->claim.whole || !vg_is_demoted(&g->view) || !vg_in_isr(&g->view, r->c->o.site) ||
+	    (vg_isr_count(&g->view) == 1 && !stale))
+		return 0;
+	if (r->kind == REQUEST_FAILOVER || (!stale && !peer_wait_needs_operator(g)))
+		return -ERR_AGAIN;
+	return request_fail(r, -ERR_REFUSED,
+			    "cannot promote group %s: this site has restarted and may lack writes. "
+			    "Start %s or, if it is lost, run 'twinshore failover %s --to %s'",
+			    g->name, conductor_site_name(r->c, group_pair_peer(g)), g->name,
+			    conductor_site_name(r->c, r->c->o.site));
+}
+
 static void promoted_view(struct group *g, struct vg_view *v)
 {
 	const struct conductor *c = g->c;
@@ -221,6 +238,9 @@ int request_promote(struct conductor_request *r)
 		survey_start(g);
 	}
 	r->text[0] = '\0';
+	rc = s->phase == REQ_NEW ? check_confirmed(r, g) : 0;
+	if (rc < 0)
+		return rc;
 	if (g->view.primary == c->o.site && (g->open_phase != OPEN_DONE || handover_is_running(g)))
 		return -ERR_AGAIN;
 	if (g->view.primary == c->o.site && !vg_is_demoted(&g->view))

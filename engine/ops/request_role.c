@@ -332,7 +332,7 @@ int request_failover(struct conductor_request *r)
 		request_state(r)->forced = true;
 	if (!request_state(r)->forced && vg_is_demoted(&g->view) && vg_in_isr(&g->view, to) &&
 	    authority_may_decide(c->site.authority, &g->uuid))
-		return request_promote(r);
+		return failover_forgetful(r, g) < 0 ? -ERR_REFUSED : request_promote(r);
 	/* It is there already; but one that waits for a quorum to drop its dead peer has to take the group. */
 	if (g->open_phase == OPEN_DONE && g->open_epoch == g->view.epoch &&
 	    !request_state(r)->forced && (!r->failover.without_quorum || !is_stuck(g)))

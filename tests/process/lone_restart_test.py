@@ -134,6 +134,24 @@ def copy_from_before_the_group_does_not_recreate_it():
             c.do_io(c.in_sync(), WRITTEN)
 
 
+def demoted_group_needs_the_same_consent():
+    for site in OTHER:
+        with Sites() as c:
+            c.create("8MiB")
+            c.do_io("east", f"write -P {PATTERN} 0 4k")
+            c.ctl("east", "demote", "pg")
+            c.kill("witness")  # so that neither site takes over from the other
+            for member in c.sites:
+                c.reboot(member)
+            c.start("witness")
+            c.start(site)
+            wait_for("the group is known", 60, lambda: (c.group(site) or {}).get("demoted"))
+            c.refuses(site, f"failover pg --to {site}", "promote", "pg")
+            c.refuses(site, "--accept-loss", "failover", "pg", "--to", site)
+            c.ctl(site, "failover", "pg", "--to", site, "--accept-loss", "unknown")
+            c.do_io(site, WRITTEN, "write -P 2 4k 4k")
+
+
 def restarted_daemon_serves_alone():
     with Sites(stores={"west": ["spare", "store"]}) as c:
         c.create("8MiB")
@@ -501,7 +519,7 @@ def clone_that_already_serves_stops_at_first_contact():
 if __name__ == "__main__":
     sys.exit(main(loss_while_the_daemon_is_down_is_detected, rebooted_site_waits_for_its_peer,
                   restarted_daemon_serves_alone, only_copy_stops_until_its_loss_is_accepted,
-                  copy_from_before_the_group_does_not_recreate_it,
+                  copy_from_before_the_group_does_not_recreate_it, demoted_group_needs_the_same_consent,
                   empty_peer_confirms_nothing, replaced_store_of_the_only_in_sync_site_blocks_the_group,
                   last_write_is_corrupt_at_the_primary, last_write_is_corrupt_at_the_secondary,
                   waiting_site_fetches_its_corrupt_last_write, unlimited_wait_ends_only_with_consent,
