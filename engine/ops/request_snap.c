@@ -144,6 +144,7 @@ int request_snapshot(struct conductor_request *r)
 	if (s->phase == REQ_WRITTEN)
 		return snapshot_written(r, g);
 	if (r->kind == REQUEST_SNAPSHOT_DELETE) {
+		r->text[0] = '\0'; /* an earlier attempt may have left its reason to wait */
 		if (!r->object.defer && request_check_holds(r, g, r->snapshot.name) < 0)
 			return -ERR_IN_USE;
 		rc = branch_delete(r, g);

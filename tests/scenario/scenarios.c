@@ -16,6 +16,7 @@
 #include "proto/repl.h"
 #include "tests/scenario/clients.h"
 #include "tests/scenario/crossed.h"
+#include "tests/scenario/deferred.h"
 #include "tests/scenario/force.h"
 #include "tests/scenario/frozen.h"
 #include "tests/scenario/heal.h"
@@ -629,6 +630,7 @@ static const struct scenario scenarios[] = {
 	{"async-site-is-away-for-long", async_site_is_away_for_long, .third = true},
 	{"failover-with-an-async-site", failover_with_an_async_site, .third = true},
 	{"relayed-requests", relayed_requests_survive_faults, .third = true},
+	{"deferred-deletion-waits-for-a-record", deferred_deletion_waits_for_a_record, false},
 	{"policy-snapshots-are-shipped", policy_snapshots_are_shipped, .third = true, .ships = true},
 	{"site-gets-snapshots-again", site_gets_snapshots_again, .third = true, .ships = true},
 	{"site-that-gets-snapshots-is-compared", site_that_gets_snapshots_is_compared,
