@@ -113,6 +113,9 @@ static void rollback(struct ops *o)
 	q = request_of(REQUEST_ROLLBACK, m->name);
 	q.force = true;
 	ops_verify_volume(o);
+	/* A verifying client reads again when it reconnects, perhaps after an unanswered rollback. */
+	client_resume(o->sim.clients[0]);
+	client_quiesce(o->sim.clients[0]);
 	if (!ops_expect(o, ops_ask(o, OPS_PRIMARY, &q, 0), "rollback"))
 		return;
 	oracle_adopt(client_oracle(o->sim.clients[0]), OPS_VOLUME_BYTES, m->image);

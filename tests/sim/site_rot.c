@@ -127,7 +127,10 @@ static void rot_here(struct sim *s, struct sim_site *x, struct snapshot *snap,
 	if (!s->failed)
 		sim_run(s, SEC_NS, NULL);
 	for (uint32_t i = 0; i < count && !s->failed; i++) {
-		if (is_on_disk(x, &rots[i]))
+		struct rot moved; /* by a merge after a snapshot was deleted */
+
+		if (is_on_disk(x, &rots[i]) ||
+		    (snap == NULL && home_of(x, rots[i].block, &moved) && is_on_disk(x, &moved)))
 			continue;
 		if (snap != NULL && !snap->listed) /* deleted here meanwhile: not written again */
 			sim_disk_flip(x->disk, at[i], 3);
