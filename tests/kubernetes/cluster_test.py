@@ -151,7 +151,11 @@ class Scenes:
         self.plane.kubectl("apply", "-f", f"{ROOT}/tools/deploy/storageclasses.yaml")
 
     def a_site_pod_restarts(self):
+        def watermark_files():
+            return self.first.run("stat -c '%i %n' /run/twinshore-watermarks/var/lib/twinshore/east/twinshore-*")
+        before = watermark_files()
         self.restart("site-east")
+        expect("the new pod uses the old one's watermarks", before[0] == 0 and watermark_files() == before, before)
 
 
 def play_all(*scenes):
