@@ -38,6 +38,9 @@ struct bucket {
 	/* An object that exceeds the blob is "corrupt", unless only its `beginning` is wanted. */
 	int (*get)(struct bucket *b, const char *key, const char *version, bool beginning,
 		   struct blob *ret, struct ts_error *error);
+	/* Read `ret->capacity` bytes from `offset` on, or fewer at the end of the object. */
+	int (*get_range)(struct bucket *b, const char *key, const char *version, uint64_t offset,
+			 struct blob *ret, struct ts_error *error);
 	/* Atomic and durable.  With `exclusive`, an existing object gives "exists". */
 	int (*put)(struct bucket *b, const char *key, const struct blob *blob, bool exclusive,
 		   struct ts_error *error);

@@ -16,8 +16,8 @@
 #include "engine/uring/file.h"
 #include "tools/backup/bucket.h"
 
-static int directory_get(struct bucket *b, const char *key, const char *version, bool beginning,
-			 struct blob *ret, struct ts_error *error)
+static int read_part(struct bucket *b, const char *key, uint64_t offset, bool whole,
+		     struct blob *ret, struct ts_error *error)
 {
 	char path[PATH_MAX];
 	FILE *file;
@@ -27,15 +27,29 @@ static int directory_get(struct bucket *b, const char *key, const char *version,
 	file = fopen(path, "re");
 	if (file == NULL)
 		return FAIL_ERRNO(error, "read", path);
-	ret->bytes = fread(ret->data, 1, ret->capacity, file);
+	if (fseeko(file, (off_t)offset, SEEK_SET) < 0)
+		rc = FAIL_ERRNO(error, "read", path);
+	ret->bytes = rc == 0 ? fread(ret->data, 1, ret->capacity, file) : 0;
 	ret->locked_until_s = 0;
 	if (ferror(file))
 		rc = FAIL_ERRNO(error, "read", path);
-	else if (!beginning && !feof(file) && fgetc(file) != EOF)
+	else if (whole && !feof(file) && fgetc(file) != EOF)
 		rc = FAIL(error, "corrupt", "object %s was altered: it is too large", key);
 	fclose(file);
 	bucket_pace(b, ret->bytes);
 	return rc;
+}
+
+static int directory_get(struct bucket *b, const char *key, const char *version, bool beginning,
+			 struct blob *ret, struct ts_error *error)
+{
+	return read_part(b, key, 0, !beginning, ret, error);
+}
+
+static int directory_get_range(struct bucket *b, const char *key, const char *version,
+			       uint64_t offset, struct blob *ret, struct ts_error *error)
+{
+	return read_part(b, key, offset, false, ret, error);
 }
 
 static int directory_put(struct bucket *b, const char *key, const struct blob *blob, bool exclusive,
@@ -129,6 +143,7 @@ struct bucket *bucket_open_directory(const struct backup_target *target, struct 
 	}
 	b = allocate(sizeof(*b));
 	*b = (struct bucket){.get = directory_get,
+			     .get_range = directory_get_range,
 			     .put = directory_put,
 			     .list = directory_list,
 			     .remove = directory_remove,

@@ -52,14 +52,31 @@ static void add_checksum(struct s3_request *r, bool md5)
 	FORMAT(r->headers[0], "%s: %s", md5 ? "Content-MD5" : "x-amz-checksum-crc32c", encoded);
 }
 
+static int s3_get_range(struct bucket *b, const char *key, const char *version, uint64_t offset,
+			struct blob *ret, struct ts_error *error)
+{
+	struct s3_request r = {.method = "GET",
+			       .verb = "read",
+			       .key = key,
+			       .download = ret,
+			       .ranged = true,
+			       .offset = offset};
+
+	FORMAT(r.headers[0], "Range: bytes=%llu-%llu", (unsigned long long)offset,
+	       (unsigned long long)(offset + ret->capacity - 1));
+	if (perform_on_version(b, &r, version, error) == 0)
+		return 0;
+	ret->bytes = 0;
+	return r.status == 416 ? 0 : -1; /* the range begins past the end */
+}
+
 static int s3_get(struct bucket *b, const char *key, const char *version, bool beginning,
 		  struct blob *ret, struct ts_error *error)
 {
 	struct s3_request r = {.method = "GET", .verb = "read", .key = key, .download = ret};
 
-	if (beginning)
-		FORMAT(r.headers[0], "Range: bytes=0-%zu", ret->capacity - 1);
-	return perform_on_version(b, &r, version, error);
+	return beginning ? s3_get_range(b, key, version, 0, ret, error)
+			 : perform_on_version(b, &r, version, error);
 }
 
 static int s3_put(struct bucket *b, const char *key, const struct blob *blob, bool exclusive,
@@ -202,6 +219,7 @@ struct bucket *bucket_open_s3(const struct backup_target *target, struct ts_erro
 	struct s3 *s = allocate(sizeof(*s));
 
 	s->bucket = (struct bucket){.get = s3_get,
+				    .get_range = s3_get_range,
 				    .put = s3_put,
 				    .list = s3_list,
 				    .remove = s3_remove,

@@ -36,6 +36,8 @@ struct s3_request {
 	char headers[S3_HEADERS_MAX][96];
 	const struct blob *upload;
 	struct blob *download;
+	bool ranged; /* the download is the part that begins at `offset` */
+	uint64_t offset;
 	/* Results: */
 	long status;
 	struct s3_reply reply;

@@ -9,6 +9,7 @@
  */
 #include <openssl/crypto.h>
 #include <strings.h>
+#include <sys/param.h>
 
 #include "tools/backup/s3.h"
 
@@ -33,6 +34,7 @@ struct attempt {
 	struct blob *body; /* r->download, or `document` */
 	struct blob document;
 	size_t sent_bytes;
+	uint64_t received_bytes;
 	char secrets[SECRET_COUNT][SECRET_BYTES];
 	char problem[CURL_ERROR_SIZE];
 };
@@ -101,17 +103,24 @@ static size_t on_upload(char *out, size_t size, size_t bytes, void *arg)
 static size_t on_download(char *data, size_t size, size_t bytes, void *arg)
 {
 	struct attempt *a = arg;
+	size_t skip = 0, take = bytes;
 
 	curl_easy_getinfo(a->s->curl, CURLINFO_RESPONSE_CODE, &a->r->status);
 	if (a->r->status >= 300)
 		a->body = &a->document;
 	if (a->body->data == NULL)
 		a->body->data = malloc(a->body->capacity);
-	if (a->body->data == NULL || bytes > a->body->capacity - a->body->bytes)
+	if (a->r->ranged && a->r->status == 200) { /* the server has ignored the range */
+		if (a->received_bytes < a->r->offset)
+			skip = MIN(bytes, a->r->offset - a->received_bytes);
+		take = MIN(bytes - skip, a->body->capacity - a->body->bytes);
+	}
+	if (a->body->data == NULL || take > a->body->capacity - a->body->bytes)
 		return 0;
 	bucket_pace(&a->s->bucket, bytes);
-	memcpy(a->body->data + a->body->bytes, data, bytes);
-	a->body->bytes += bytes;
+	memcpy(a->body->data + a->body->bytes, data + skip, take);
+	a->body->bytes += take;
+	a->received_bytes += bytes;
 	return bytes;
 }
 
@@ -184,7 +193,7 @@ static CURLcode transfer(struct attempt *a)
 		curl_easy_setopt(curl, CURLOPT_READDATA, a);
 	}
 	a->body = r->download != NULL ? r->download : &a->document;
-	a->sent_bytes = a->body->bytes = a->document.bytes = 0;
+	a->received_bytes = a->sent_bytes = a->body->bytes = a->document.bytes = 0;
 	a->body->locked_until_s = 0;
 	result = curl_easy_perform(curl);
 	curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &r->status);
