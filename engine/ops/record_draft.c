@@ -8,6 +8,7 @@
  */
 #include "engine/base/err.h"
 #include "engine/ops/request_object.h"
+#include "engine/ops/snapshot_admit.h"
 #include "proto/repl.h"
 
 #define LABELS_PER_OBJECT_MAX 256u
@@ -81,10 +82,14 @@ int draft_terms(struct conductor_request *r, const struct group *g, struct recor
 	return 0;
 }
 
-int draft_append(struct group *g, struct record_draft *d, struct lsn *ret_end)
+int draft_append(struct conductor_request *r, struct group *g, struct record_draft *d,
+		 struct lsn *ret_end)
 {
 	uint32_t bytes = d->body_bytes;
+	int rc = snapshot_admit_draft(r, g, d);
 
+	if (rc < 0)
+		return rc;
 	if (!cursor_ok(&d->cursor))
 		return -ERR_TOO_BIG;
 	d->extension.labels = d->labels;
@@ -105,7 +110,7 @@ int draft_submit(struct conductor_request *r, struct group *g, struct record_dra
 				g->name, conductor_site_name(g->c, g->view.site[i].id));
 	op_wake(&g->op);
 	request_state(r)->epoch = g->open_epoch;
-	return draft_append(g, d, &request_state(r)->end);
+	return draft_append(r, g, d, &request_state(r)->end);
 }
 
 int draft_finish(struct conductor_request *r, struct group *g, struct record_draft *d,

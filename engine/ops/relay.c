@@ -69,8 +69,7 @@ static bool draft_snapshot(const struct group *g, const char *site, const struct
 	if (snprintf(name, sizeof(name), "drill-%s-%s", site, r->name) < 0 || !name_is_valid(name))
 		return false;
 	if (r->action == RELAY_SNAPSHOT_CREATE) {
-		if (conductor_store_is_full(g->c) ||
-		    replica_snapshot_check(group_replica(g), name, 0) < 0)
+		if (conductor_store_is_full(g->c))
 			return false;
 		rec.op = RECORD_SNAP_CREATE;
 		memcpy(rec.name, name, strlen(name));
@@ -98,7 +97,7 @@ static void apply(struct group *g, uint32_t from, const struct relay_request *r)
 	    vg_site_index(&g->view, from) < 0 || group_replica(g) == NULL)
 		return;
 	if ((r->action == RELAY_RESULT ? draft_result : draft_snapshot)(g, site, r, &d) &&
-	    draft_append(g, &d, &end) == 0)
+	    draft_append(NULL, g, &d, &end) == 0)
 		op_wake(&g->op);
 }
 

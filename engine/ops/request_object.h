@@ -26,8 +26,10 @@ void draft_label(struct record_draft *d, const char *key, const char *value); /*
 /* Add the request's label changes, or refuse them for a limit. */
 MUST_CHECK int draft_terms(struct conductor_request *r, const struct group *g,
 			   struct record_draft *d);
-/* As group_append_control.  The second also checks the sites and notes the record in the request. */
-MUST_CHECK int draft_append(struct group *g, struct record_draft *d, struct lsn *ret_end);
+/* As group_append_control, after snapshot_admit.h has admitted a snapshot; r may be NULL in the
+ * first.  The second also checks the sites and notes the record in the request. */
+MUST_CHECK int draft_append(struct conductor_request *r, struct group *g, struct record_draft *d,
+			    struct lsn *ret_end);
 MUST_CHECK int draft_submit(struct conductor_request *r, struct group *g, struct record_draft *d);
 /* The same, for a request that then only waits: it enters `phase`, and the result is -ERR_AGAIN. */
 MUST_CHECK int draft_finish(struct conductor_request *r, struct group *g, struct record_draft *d,

@@ -78,10 +78,6 @@ static int snapshot_live_origin(struct conductor_request *r, struct group *sourc
 	r->c->env->random->fill(r->c->env->random, random, sizeof(random));
 	uuid_from_random(&rec.uuid, random);
 	uuid_qualify_name(&rec.uuid, "clone", rec.name, sizeof(rec.name));
-	rc = replica_snapshot_check(group_replica(source), rec.name, 0);
-	if (rc < 0)
-		return rc == -ERR_FULL ? clone_fail(r, rc, "the snapshot limit has been reached")
-				       : -ERR_AGAIN;
 	draft_begin(&d, RECORD_SNAP, OBJECT_SNAPSHOT, &rec.uuid);
 	d.body_bytes = record_snap_encode(&rec, d.body);
 	draft_label(&d, LABEL_DEFERRED, "");

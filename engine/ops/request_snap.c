@@ -26,6 +26,7 @@
 #include "engine/ops/adopt.h"
 #include "engine/ops/request.h"
 #include "engine/ops/request_object.h"
+#include "engine/ops/snapshot_admit.h"
 #include "engine/port/random.h"
 #include "engine/store/snapshot.h"
 #include "proto/record_snap.h"
@@ -35,8 +36,6 @@
 
 static int snapshot_create(struct conductor_request *r, struct group *g, struct record_snap *rec);
 static int snapshot_delete(struct conductor_request *r, struct group *g, struct record_snap *rec);
-static int snapshot_admit(struct conductor_request *r, const struct replica *replica,
-			  const char *name);
 static bool group_is_restoring(const struct group *g);
 static int rollback_clients(struct conductor_request *r, struct group *g);
 static int clone_open(struct conductor_request *r, struct group *g);
@@ -168,7 +167,10 @@ int request_snapshot(struct conductor_request *r)
 	s->uuid = rec.uuid;
 	if (rc == -ERR_IN_USE && r->object.defer)
 		return snapshot_defer(r, g);
-	return rc < 0 ? rc : provision_snapshot(r, g, &rec);
+	rc = rc < 0 ? rc : provision_snapshot(r, g, &rec);
+	if (s->phase == REQ_WRITTEN && rec.op == RECORD_SNAP_CREATE)
+		memcpy(r->snapshot.name, rec.name, sizeof(rec.name));
+	return rc;
 }
 
 static int snapshot_create(struct conductor_request *r, struct group *g, struct record_snap *rec)
@@ -180,7 +182,7 @@ static int snapshot_create(struct conductor_request *r, struct group *g, struct 
 
 	/* An interrupted attempt may have succeeded before its history was trimmed. */
 	if (rc == -ERR_TRIMMED && replica_snapshot_check(replica, r->snapshot.name, 0) == -ERR_EXISTS)
-		return snapshot_admit(r, replica, r->snapshot.name);
+		return snapshot_admit(r, g, r->snapshot.name, NULL);
 	if (rc < 0)
 		return rc;
 	memcpy(name, r->snapshot.name, sizeof(name));
@@ -190,40 +192,11 @@ static int snapshot_create(struct conductor_request *r, struct group *g, struct 
 	if (branch_name_is_reserved(name))
 		return request_fail(r, -ERR_INVALID,
 				    "snapshot names that start with 'branch-' are reserved");
-	rc = snapshot_admit(r, replica, name);
-	if (rc < 0)
-		return rc;
-	memcpy(r->snapshot.name, name, sizeof(name));
 	rec->op = RECORD_SNAP_CREATE;
 	rec->flags = r->snapshot.flags & RECORD_SNAP_FLAGS;
 	uuid_draw(r->c, &rec->uuid);
-	memcpy(rec->name, r->snapshot.name, sizeof(rec->name));
+	memcpy(rec->name, name, sizeof(rec->name));
 	return 0;
-}
-
-/* May a snapshot of that name be made now? */
-static int snapshot_admit(struct conductor_request *r, const struct replica *replica,
-			  const char *name)
-{
-	int rc = replica_snapshot_check(replica, name, 0);
-
-	r->text[0] = '\0';
-	if (rc == 0)
-		return room_check_snapshot(r, replica);
-	if (rc == -ERR_EXISTS)
-		return request_fail(r, rc, "snapshot %s@%s already exists", r->snapshot.group,
-				    name);
-	if (rc == -ERR_FULL)
-		return request_fail(r, rc,
-				    "the snapshot limit of the group or store has been reached: "
-				    "group %s has %u of at most %u; delete some first",
-				    r->snapshot.group, replica_snapshots(replica, NULL, 0),
-				    SNAPSHOTS_MAX);
-	if (rc == -ERR_AGAIN)
-		return request_fail(r, rc,
-				    "the latest snapshots of group %s are still being destaged",
-				    r->snapshot.group);
-	return rc;
 }
 
 /* Names of the groups here that are clones of it. */
@@ -310,7 +283,7 @@ int request_rollback(struct conductor_request *r)
 	const struct snapshot_name_spec spec = {.prefix = "before-rollback",
 						.wall = clock_wall(r->c->env->clock)};
 	struct replica_status st;
-	uint8_t body[RECORD_BODY_BYTES_MAX];
+	struct record_draft d;
 	int rc;
 
 	if (s->phase == REQ_WRITTEN) {
@@ -343,7 +316,7 @@ int request_rollback(struct conductor_request *r)
 					    : "the data of snapshot %s@%s is missing at this site",
 				    g->name, target.name);
 	request_snapshot_name(g, &spec, rec.kept_name);
-	rc = snapshot_admit(r, replica, rec.kept_name);
+	rc = snapshot_admit(r, g, rec.kept_name, NULL); /* before clients are disconnected */
 	if (rc == 0)
 		rc = rollback_clients(r, g);
 	if (rc < 0)
@@ -354,7 +327,9 @@ int request_rollback(struct conductor_request *r)
 	rec.target = target.uuid;
 	uuid_draw(r->c, &rec.kept);
 	rec.content_generation = st.content_generation + GENERATION_ROLLBACK;
-	rc = request_write(r, g, RECORD_RESTORE, body, record_restore_encode(&rec, body));
+	draft_begin(&d, RECORD_RESTORE, OBJECT_GROUP, NULL);
+	d.body_bytes = record_restore_encode(&rec, d.body);
+	rc = draft_finish(r, g, &d, REQ_WRITTEN);
 	s->uuid = rec.kept;
 	if (s->phase == REQ_WRITTEN)
 		g->catalog.restore_end = s->end;

@@ -23,6 +23,8 @@ static int refuse(struct conductor_request *r, const char *action, uint64_t need
 {
 	char need_text[SIZE_TEXT_BYTES], has_text[SIZE_TEXT_BYTES];
 
+	if (r == NULL)
+		return -ERR_FULL;
 	size_format_short(need, need_text);
 	size_format_short(has, has_text);
 	return request_fail(r, -ERR_FULL,
@@ -33,9 +35,13 @@ static int refuse(struct conductor_request *r, const char *action, uint64_t need
 /* A busy store is always freeing something, so the wait is short, and ends in the refusal `rc`. */
 static int wait_for_space(struct conductor_request *r, int rc)
 {
-	struct request_state *s = request_state(r);
-	uint64_t now = clock_now(r->c->env->clock).v;
+	struct request_state *s;
+	uint64_t now;
 
+	if (r == NULL)
+		return rc;
+	s = request_state(r);
+	now = clock_now(r->c->env->clock).v;
 	if (s->space_until.v == 0)
 		s->space_until.v =
 			now + min_u64(SPACE_WAIT_NS, sub_or_zero(s->deadline.v, now) / 2);
@@ -45,7 +51,7 @@ static int wait_for_space(struct conductor_request *r, int rc)
 static int check_reservation(struct conductor_request *r, const struct group *g, uint64_t bytes,
 			     const char *action)
 {
-	struct conductor *c = r->c;
+	struct conductor *c = g->c;
 	uint64_t writable = store_writable_bytes(c->store),
 		 admitted = store_admitted_bytes(c->store);
 
@@ -84,8 +90,8 @@ static int check_overcommit(struct conductor_request *r, uint64_t bytes, const c
 static int check_usage(struct conductor_request *r, const struct group *g,
 		       const struct replica_usage *more, const char *action)
 {
-	const struct group *last = conductor_group(r->c, &r->c->room.last_claim);
-	bool limited = more->provisioned_bytes > 0 && store_provision_limit(r->c->store) != 0;
+	const struct group *last = conductor_group(g->c, &g->c->room.last_claim);
+	bool limited = more->provisioned_bytes > 0 && store_provision_limit(g->c->store) != 0;
 	uint64_t quota = room_quota_bytes(group_replica(g));
 	struct replica_usage now;
 	int rc = 0;
@@ -102,10 +108,10 @@ static int check_usage(struct conductor_request *r, const struct group *g,
 		rc = check_overcommit(r, more->provisioned_bytes, action);
 	if (rc == 0 && more->reserved_bytes > 0)
 		rc = check_reservation(r, g, more->reserved_bytes, action);
-	if (rc == 0) {
+	if (rc == 0 && r != NULL)
 		r->text[0] = '\0';
-		r->c->room.last_claim = g->uuid;
-	}
+	if (rc == 0)
+		g->c->room.last_claim = g->uuid;
 	return rc;
 }
 
@@ -132,14 +138,9 @@ int room_check_volume(struct conductor_request *r, struct group *g)
 				     : "reserve the volume");
 }
 
-int room_check_snapshot(struct conductor_request *r, const struct replica *replica)
+int room_check_snapshot(struct conductor_request *r, const struct group *g, uint64_t bytes)
 {
-	const char *name = r->snapshot.group;
-	const struct group *g = conductor_group_named(r->c, name, (uint32_t)strlen(name));
-	struct replica_usage u;
-
-	replica_usage(replica, &u);
-	return check_usage(r, g, &(struct replica_usage){.reserved_bytes = u.snapshot_bytes},
+	return check_usage(r, g, &(struct replica_usage){.reserved_bytes = bytes},
 			   "take a snapshot of thick volumes");
 }
 

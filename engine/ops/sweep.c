@@ -68,7 +68,7 @@ static bool sweep_labels(struct group *g, const struct replica *replica, uint64_
 	for (uint32_t i = 0; i < count; i++)
 		label_put(&d.cursor, LABEL_REMOVE_ALL,
 			  &(struct label){OBJECT_VOLUME, owners[i], "", ""});
-	return draft_append(g, &d, &end) == 0;
+	return draft_append(NULL, g, &d, &end) == 0;
 }
 
 void sweep_progress(struct group *g)

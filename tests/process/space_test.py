@@ -369,6 +369,25 @@ def thick_volume_is_always_writable():
         wait_for("the reservation ends with the snapshot", 60, lambda: c.df("west")["groups"][1]["reserved"] == 0)
 
 
+def every_command_that_takes_a_snapshot_respects_reservations():
+    size = mib(64)
+    with Store(256, south="pair") as c:
+        c.create_local(str(size))
+        c.ctl("east", "volume", "create", "pg/thin", "--size", "1MiB")
+        c.ctl("east", "volume", "set", "pg/db", "--reserve", "on")
+        c.snapshot("east", "empty")
+        c.fio("east", size)
+        c.ctl("east", "volume", "create", "pg/spare", "--reserve", "--size",
+              str((c.df("east")["writable"] - size // 2) // MIB * MIB))
+        c.refuses("east", "thick", "volume", "clone", "pg/db", "pg/copy")
+        c.refuses("east", "thick", "snapshot", "create", "pg@one", "--volume", "db")
+        c.refuses("east", "thick", "rollback", "pg@empty")
+        c.ctl("east", "volume", "clone", "pg/thin", "pg/thin-copy")
+        c.ctl("east", "snapshot", "create", "pg@thin", "--volume", "thin")
+        c.fill("east")
+        c.scatter("east", size, 100)
+
+
 def quota_and_overcommit_limit_apply():
     with Store(256) as c:
         with open(c.path("west", "config"), "a", encoding="utf-8") as config:
@@ -399,7 +418,7 @@ if __name__ == "__main__":
                   peer_rejoins_a_store_that_is_80_percent_used, resync_in_place_needs_no_extra_space,
                   full_store_takes_overwrites_trims_and_restarts, idle_groups_take_little_space,
                   zeroes_without_holes_are_reserved_or_refused, thick_volume_is_always_writable,
-                  quota_and_overcommit_limit_apply,
+                  every_command_that_takes_a_snapshot_respects_reservations, quota_and_overcommit_limit_apply,
                   slow=(stated_shortfall_is_what_the_resync_needs, full_secondary_limits_a_group_that_requires_it,
                         full_secondary_rejoins_after_a_trim_and_can_take_over,
                         resync_after_a_shortage_keeps_sharing_blocks_with_snapshots,

@@ -1,0 +1,89 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Admission of the snapshots that commands take.
+ *
+ * `snapshot create`, `rollback`, `volume clone` of a live volume and drills all append their record
+ * through draft_append, which calls snapshot_admit_draft.  The name must be free, the limits must
+ * allow another snapshot, and every thick volume in it must be able to reserve space for the blocks
+ * that it can no longer overwrite in place.  Snapshots that replication takes do not pass here.
+ */
+#include "engine/ops/snapshot_admit.h"
+
+#include "engine/base/err.h"
+#include "engine/base/saturate.h"
+#include "proto/record_snap.h"
+
+static bool has_members(const uint8_t *members)
+{
+	for (uint32_t i = 0; members != NULL && i < VOLUMES_MAX / 8; i++)
+		if (members[i] != 0)
+			return true;
+	return false;
+}
+
+/* How much the reservations grow when these volumes are captured. */
+static uint64_t reservation_bytes(const struct group *g, const uint8_t *members)
+{
+	uint64_t destaged = 0, chosen = 0, chosen_size = 0;
+	struct replica_usage all;
+
+	replica_usage(group_replica(g), &all);
+	if (!has_members(members))
+		return all.snapshot_bytes;
+	LIST_FOR_EACH(link, &g->catalog.volumes) {
+		const struct volume *v = container_of(link, struct volume, link);
+		struct replica_usage u;
+
+		if (v->gone || !v->options.reserve)
+			continue;
+		replica_volume_usage(group_replica(g), v->slot, v->bytes, true, &u);
+		destaged += u.snapshot_bytes;
+		if ((members[v->slot / 8] >> v->slot % 8 & 1) != 0) {
+			chosen += u.snapshot_bytes;
+			chosen_size = add_or_max(chosen_size, v->bytes);
+		}
+	}
+	/* Writes that are still in the journal are counted per group, so any may be to a member. */
+	return min_u64(chosen + sub_or_zero(all.snapshot_bytes, destaged), chosen_size);
+}
+
+static int refuse(struct conductor_request *r, const struct group *g, const char *name, int rc)
+{
+	if (rc == -ERR_EXISTS)
+		return request_fail(r, rc, "snapshot %s@%s already exists", g->name, name);
+	if (rc == -ERR_AGAIN)
+		return request_fail(r, rc,
+				    "the latest snapshots of group %s are still being destaged",
+				    g->name);
+	return request_fail(r, rc,
+			    "the snapshot limit of the group or store has been reached: "
+			    "group %s has %u of at most %u; delete some first",
+			    g->name, replica_snapshots(group_replica(g), NULL, 0), SNAPSHOTS_MAX);
+}
+
+int snapshot_admit(struct conductor_request *r, const struct group *g, const char *name,
+		   const uint8_t *members)
+{
+	int rc = replica_snapshot_check(group_replica(g), name, 0);
+
+	if (r != NULL)
+		r->text[0] = '\0';
+	if (rc == 0)
+		return room_check_snapshot(r, g, reservation_bytes(g, members));
+	return r != NULL ? refuse(r, g, name, rc) : rc;
+}
+
+int snapshot_admit_draft(struct conductor_request *r, const struct group *g,
+			 const struct record_draft *d)
+{
+	struct record_restore restore;
+	struct record_snap snap;
+
+	if (d->type == RECORD_SNAP && record_snap_decode(d->body, d->body_bytes, &snap) == 0 &&
+	    snap.op == RECORD_SNAP_CREATE)
+		return snapshot_admit(r, g, snap.name, d->extension.members);
+	if (d->type == RECORD_RESTORE &&
+	    record_restore_decode(d->body, d->body_bytes, &restore) == 0)
+		return snapshot_admit(r, g, restore.kept_name, NULL);
+	return 0;
+}
