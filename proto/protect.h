@@ -15,10 +15,12 @@
 #define PROTECT_REQUEST "protect/request/"   /* + POLICY: when an extra run was requested */
 #define PROTECT_SNAPSHOT "protect/snapshot/" /* + POLICY: its last snapshot and completed runs */
 #define PROTECT_UPLOAD "protect/upload/"     /* + POLICY: its last backup */
+#define PROTECT_PAUSED "protect/paused/"     /* + POLICY: when it was paused */
 #define PROTECT_SITE "protect/site/" /* + SITE/NAME: a drill or manual backup at that site */
 #define PROTECT_RTO "protect/rto"    /* in seconds */
 /* Of a snapshot: */
 #define PROTECT_OWNER "protect/owner" /* the policy that created it and will delete it */
+#define PROTECT_EPOCH "protect/epoch" /* of the primary at its creation */
 #define PROTECT_SHIP "protect/ship"   /* the site that should receive it */
 
 /* The fields of a ProtectRelay, which must fit one link message. */

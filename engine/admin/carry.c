@@ -98,6 +98,7 @@ void carry_export(struct session *s, const Adm__SnapshotExport *m)
 	if (carry_new(s) == NULL)
 		return;
 	spec.for_backup = s->carry->for_backup = m->for_backup;
+	spec.finish_within_s = m->finish_within_s;
 	memcpy(spec.group, m->group, strlen(m->group));
 	memcpy(spec.name, m->name, strlen(m->name));
 	memcpy(spec.since, m->since, strlen(m->since));
@@ -185,7 +186,8 @@ void carry_import(struct session *s, const Adm__SnapshotImport *m)
 		return;
 	}
 	if (m->new_group[0] != '\0' && !name_is_valid(m->new_group)) {
-		session_refuse(s, -ERR_INVALID, "", "cannot import the archive: invalid group name");
+		session_refuse(s, -ERR_INVALID, "",
+			       "cannot import the archive: invalid group name");
 		return;
 	}
 	archive_read_rename(c->read, m->new_group);

@@ -108,6 +108,8 @@ bool protect_site_status(struct arena *a, const struct admin_server *s, Adm__Sta
 
 static const char *task_state(const struct admin_server *s, const Adm__ProtectTask *t)
 {
+	if (t->paused && t->error[0] == '\0')
+		return "paused";
 	return protect_task_state(t->error, t->last_success_s, t->overdue_s,
 				  (int64_t)(clock_wall(s->env->clock).v / SEC_NS));
 }

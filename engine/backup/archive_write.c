@@ -88,6 +88,7 @@ struct archive_write {
 	uint64_t requests_seen;
 	struct mono_ns active_until;
 	struct backup_pace pace;
+	uint64_t pace_read_bytes;
 	struct hist reads_seen, writes_seen;
 	uint32_t read_blocks; /* of the window, including those that are then omitted */
 
@@ -250,6 +251,7 @@ int archive_write_open(struct env *env, struct conductor *c, const struct archiv
 	w->env = env;
 	w->c = c;
 	w->spec = *spec;
+	backup_pace_begin(&w->pace, clock_now(env->clock).v, spec->finish_within_s);
 	w->data = aligned_alloc(BLOCK_BYTES, 2 * WINDOW * BLOCK_BYTES);
 	w->base_data = w->data != NULL ? w->data + WINDOW * BLOCK_BYTES : NULL;
 	w->window_blocks = WINDOW;
@@ -505,7 +507,12 @@ static uint64_t backup_rest_ns(struct archive_write *w, uint64_t now, uint64_t t
 	if (now >= w->pace.due_ns) {
 		const uint64_t p99_ns[] = {recent_p99_ns(&c->client_reads, &w->reads_seen),
 					   recent_p99_ns(&c->client_writes, &w->writes_seen)};
+		struct backup_progress progress = {.read_bytes = w->pace_read_bytes};
 
+		archive_write_progress(w, &progress.done, &progress.total);
+		for (uint32_t i = 0; i < w->volume_count; i++)
+			progress.allocated_bytes += w->volumes[i].used_bytes;
+		backup_pace_plan(&w->pace, now, &progress);
 		backup_pace_advance(&w->pace, now, p99_ns);
 	}
 	return backup_pace_rest_ns(&w->pace, now, (uint64_t)w->read_blocks * BLOCK_BYTES, took);
@@ -517,6 +524,7 @@ static int rest(struct archive_write *w)
 	uint64_t now = clock_now(w->env->clock).v, took = now - w->window_begun.v;
 	bool gentle = w->spec.for_backup && clients_are_active(w, now);
 
+	w->pace_read_bytes += (uint64_t)w->read_blocks * BLOCK_BYTES;
 	w->window_blocks = gentle ? BUSY_WINDOW : WINDOW;
 	w->filled = w->packed = 0;
 	/* Clients wait while a part is sent, and a reader that has gone is noticed between parts. */

@@ -21,6 +21,7 @@ struct archive_write;
 struct archive_write_spec {
 	char group[NAME_BYTES_MAX + 1], name[NAME_BYTES_MAX + 1], since[NAME_BYTES_MAX + 1];
 	bool for_backup; /* see SnapshotExport in admin.proto */
+	uint32_t finish_within_s;
 };
 MUST_CHECK int archive_write_open(struct env *env, struct conductor *c,
 				  const struct archive_write_spec *spec, char *text,

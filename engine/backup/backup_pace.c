@@ -8,6 +8,10 @@
  * undisturbed 99th percentile.  After each further interval, the rate halves if reads or writes were
  * more than a third slower than that, and otherwise grows by a quarter.  It starts at the floor and
  * never falls below it, so a backup always ends.
+ *
+ * With a deadline, the floor rises to the rate that reads the rest in three quarters of the time,
+ * which leaves a margin for the upload and the prune.  The size of an incremental backup is unknown
+ * in advance: at first we extrapolate it, and after half of the time we assume the worst.
  */
 #include "engine/backup/backup_pace.h"
 
@@ -20,6 +24,43 @@
 #define REST_FACTOR 3u /* time in a socket's queue is invisible, so leave the thread mostly free */
 
 enum { INTERVAL_DRAIN = 1, INTERVAL_BASELINE, INTERVAL_LAST = 40 };
+
+#define RATE_BYTES_S_MAX (UINT64_C(1) << 40)
+
+void backup_pace_begin(struct backup_pace *p, uint64_t now_ns, uint32_t within_s)
+{
+	uint64_t span_ns = within_s * SEC_NS / 4 * 3;
+
+	p->halfway_ns = within_s != 0 ? now_ns + span_ns / 2 : 0;
+	p->deadline_ns = within_s != 0 ? now_ns + span_ns : 0;
+}
+
+void backup_pace_plan(struct backup_pace *p, uint64_t now_ns,
+		      const struct backup_progress *progress)
+{
+	const struct backup_progress *x = progress;
+	uint64_t ahead = x->total > x->done ? x->total - x->done : 0;
+	uint64_t unread =
+		x->allocated_bytes > x->read_bytes ? x->allocated_bytes - x->read_bytes : 0;
+	double left_bytes = (double)(unread < ahead ? unread : ahead), rate;
+
+	if (p->deadline_ns == 0)
+		return;
+	if (now_ns < p->halfway_ns && x->done != 0) {
+		double likely_bytes = (double)x->read_bytes / (double)x->done * (double)ahead;
+
+		left_bytes = likely_bytes < left_bytes ? likely_bytes : left_bytes;
+	}
+	rate = now_ns < p->deadline_ns ? left_bytes * SEC_NS / (double)(p->deadline_ns - now_ns)
+				       : RATE_BYTES_S_MAX;
+	p->needed_bytes_s = rate < RATE_BYTES_S_MAX ? (uint64_t)rate : RATE_BYTES_S_MAX;
+}
+
+static uint64_t floor_rate(const struct backup_pace *p)
+{
+	return p->needed_bytes_s > BACKUP_PACE_FLOOR_BYTES_S ? p->needed_bytes_s
+							     : BACKUP_PACE_FLOOR_BYTES_S;
+}
 
 static uint64_t next_rate(const struct backup_pace *p, uint64_t now_ns, const uint64_t *p99_ns)
 {
@@ -52,7 +93,7 @@ uint64_t backup_pace_rest_ns(struct backup_pace *p, uint64_t now_ns, uint64_t by
 			     uint64_t took_ns)
 {
 	uint64_t turn_ns = bytes * SEC_NS / p->bytes_s;
-	uint64_t floor_ns = bytes * SEC_NS / BACKUP_PACE_FLOOR_BYTES_S;
+	uint64_t floor_ns = bytes * SEC_NS / floor_rate(p);
 
 	if (p->interval <= INTERVAL_BASELINE)
 		return p->due_ns - now_ns;

@@ -10,10 +10,12 @@
 #define TS_BACKUP_BACKUP_H
 
 #include "engine/base/uuid.h"
+#include "tools/backup/retention.h"
 #include "tools/backup/util.h"
 
 #define BACKUP_JOBS_DEFAULT 4u
 #define BACKUP_JOBS_MAX 16u
+#define BACKUP_FINISH_S_DEFAULT (12u * 3600) /* what the daemon paces a backup for */
 #define BACKUP_VERIFY_S_DEFAULT (30u * 86400)
 
 /* Where backups go.  It names the files that hold secrets, and contains none itself. */
@@ -23,9 +25,13 @@ struct backup_target {
 	char key_file[PATH_BYTES];
 	char endpoint[PATH_BYTES], region[NAME_BYTES], ca_file[PATH_BYTES];
 	char credentials_file[PATH_BYTES]; /* "": the AWS_* environment variables */
-	int64_t lock_s;			   /* the Object Lock period; 0: none */
-	bool lock_governance;		   /* false: compliance mode */
-	uint32_t verify_s; /* new backups reread their chain once in this period; 0: never */
+	char profile[NAME_BYTES]; /* in the credentials; "": $AWS_PROFILE, or the default */
+	char sse[NAME_BYTES], sse_key[PATH_BYTES / 4], storage_class[NAME_BYTES]; /* S3 headers */
+	uint64_t
+		deadline_ns; /* not stored: when a backup should end, by monotonic_ns(); 0: the default */
+	int64_t lock_s;	      /* the Object Lock period; 0: none */
+	bool lock_governance; /* false: compliance mode */
+	uint32_t verify_s;    /* new backups reread their chain once in this period; 0: never */
 	uint64_t bandwidth_bytes_s; /* 0: unlimited */
 	uint32_t jobs;		    /* parallel transfers; 0: the default */
 };
@@ -110,7 +116,8 @@ struct backup_retention {
 	const char *policy, *group_id; /* if set, other points are neither counted nor removed */
 	uint32_t keep;	       /* the newest points of each group UUID; at least one is kept */
 	int64_t keep_within_s; /* and those at most this much older than the newest */
-	bool compact;	       /* rewrite layers even if that frees little space */
+	uint32_t keep_periods[RETAIN_PERIODS]; /* and the newest of so many hours, days and so on */
+	bool compact;			       /* rewrite layers even if that frees little space */
 	bool dry_run;
 	backup_visit *removed, *locked; /* called for each expired point; may be NULL */
 	void *arg;

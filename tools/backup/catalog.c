@@ -9,6 +9,7 @@
 #include "tools/backup/catalog.h"
 
 #include "engine/base/size.h"
+#include "tools/backup/history.h"
 
 struct loader {
 	struct catalog *catalog;
@@ -55,14 +56,6 @@ static int load_entry(void *arg, const struct bucket_entry *entry, struct ts_err
 		return 0;
 	COPY(l->last_key, entry->key);
 	return pipeline_submit(&l->pipeline, entry, error);
-}
-
-static int compare_points(const void *a, const void *b)
-{
-	const struct point *x = a, *y = b;
-
-	return x->order_ns != y->order_ns ? (x->order_ns > y->order_ns ? 1 : -1)
-					  : strcmp(x->info.id, y->info.id);
 }
 
 static int compare_layers(const void *a, const void *b)
@@ -168,8 +161,7 @@ int catalog_load(struct catalog *c, struct ts_error *error)
 	}
 	if (pipeline_finish(&l.pipeline, rc, error) < 0)
 		return -1;
-	if (c->point_count > 0)
-		qsort(c->points, c->point_count, sizeof(*c->points), compare_points);
+	history_sort_points(c, wall_s());
 	if (c->layer_count > 0)
 		qsort(c->layers, c->layer_count, sizeof(*c->layers), compare_layers);
 	for (size_t i = 0; i < c->layer_count; i++)

@@ -47,7 +47,7 @@ struct layer {
 
 struct point {
 	struct backup_point info;
-	int64_t order_ns; /* the snapshot's time, but after its base even if the clock was set back */
+	int64_t order_ns;    /* the snapshot's time, adjusted to fit the history (history.c) */
 	int64_t modified_s;  /* by the storage's clock */
 	struct layer *layer; /* the last of its chain; NULL: the chain is broken */
 };

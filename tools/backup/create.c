@@ -7,10 +7,8 @@
  * of a growing chain that cannot be restored.  We then write the layer, lock its chain and finally
  * write the point, which makes the backup visible.
  */
-#include <sys/param.h>
-
 #include "tools/backup/export.h"
-#include "tools/backup/site.h"
+#include "tools/backup/history.h"
 
 struct creation {
 	struct ts_client *client;
@@ -22,7 +20,6 @@ struct creation {
 	struct point *existing; /* an earlier backup of the same snapshot */
 	const struct point *base;
 	const char *base_name;
-	int64_t after_ns; /* the order of the newest point that precedes the snapshot */
 	struct layer layer;
 	struct point_content content;
 };
@@ -37,7 +34,6 @@ static void choose_base(struct creation *c)
 
 		if (p == NULL || s->lsn >= c->snapshot->lsn)
 			continue;
-		c->after_ns = MAX(c->after_ns, p->order_ns);
 		if (!c->source->full && c->existing == NULL && s->readable && s->ordinary &&
 		    point_is_complete(p)) {
 			c->base = p;
@@ -94,7 +90,7 @@ static int upload_layer(struct creation *c, const uint8_t id[FINGERPRINT_BYTES],
 
 static int publish(struct creation *c, struct backup_result *result, struct ts_error *error)
 {
-	struct point p = {.order_ns = MAX((int64_t)c->content.begin.time.v, c->after_ns + 1)};
+	struct point p = {0};
 
 	COPY(p.info.group, c->source->group);
 	COPY(p.info.policy, c->source->policy != NULL ? c->source->policy : "");
@@ -103,6 +99,10 @@ static int publish(struct creation *c, struct backup_result *result, struct ts_e
 	COPY(p.info.site, ts_site_name(c->client));
 	p.info.damaged = false;
 	point_describe(&p, &c->content.begin);
+	if (c->existing == NULL)
+		p.order_ns = history_place_point(&c->catalog, &c->snapshots, c->snapshot,
+						 p.info.group_id, (int64_t)c->content.begin.time.v,
+						 wall_s());
 	p.info.layers = c->base != NULL ? c->base->info.layers + 1 : 1;
 	p.info.stored_bytes = c->layer.stored_bytes;
 	p.info.locked_until_s = lock_deadline(c->catalog.repo);

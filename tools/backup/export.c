@@ -144,6 +144,15 @@ static int take_part(void *arg, const Adm__Response *response, struct ts_error *
 	return 0;
 }
 
+static uint32_t finish_within_s(uint64_t deadline_ns)
+{
+	uint64_t now_ns = monotonic_ns();
+
+	if (deadline_ns == 0)
+		return BACKUP_FINISH_S_DEFAULT;
+	return deadline_ns > now_ns ? (uint32_t)u64_div_up(deadline_ns - now_ns, SEC_NS) : 1;
+}
+
 int export_snapshot(struct ts_client *client, const char *snapshot, const char *base,
 		    struct layer_writer *writer, struct point_content *ret, struct ts_error *error)
 {
@@ -158,6 +167,7 @@ int export_snapshot(struct ts_client *client, const char *snapshot, const char *
 	m.name = (char *)snapshot;
 	m.since = (char *)base;
 	m.for_backup = true;
+	m.finish_within_s = finish_within_s(writer->catalog->repo->target.deadline_ns);
 	request.timeout_ms = SITE_BULK_TIMEOUT_MS;
 	rc = site_stream(client, &request, ADM__RESPONSE__BODY_ARCHIVE_PART, take_part, x, error);
 	if (rc == 0 && !x->ended)

@@ -104,31 +104,36 @@ static int expire_one(struct prune *p, struct ts_error *error)
 	return point != NULL ? expire(p, point, error) : -1;
 }
 
+static bool rule_applies(const struct prune *p, const struct point *point, const char *group_id)
+{
+	return (p->rule->policy == NULL || strcmp(p->rule->policy, point->info.policy) == 0) &&
+	       strcmp(group_id, point->info.group_id) == 0;
+}
+
 static int expire_of_group(struct prune *p, const char *group_id, struct ts_error *error)
 {
-	const struct backup_retention *rule = p->rule;
+	struct retention_rule rule = {p->rule->keep, p->rule->keep_within_s};
 	struct catalog *c = &p->catalog;
-	int64_t newest_s = 0, until_s = rule->dry_run ? 0 : lock_deadline(c->repo);
+	struct retention_item *items = allocate(c->point_count * sizeof(*items));
+	int64_t until_s = p->rule->dry_run ? 0 : lock_deadline(c->repo);
 	struct layer *oldest_kept = NULL;
-	uint32_t kept = 0;
+	size_t count = 0;
 	int rc = 0;
 
+	memcpy(rule.periods, p->rule->keep_periods, sizeof(rule.periods));
+	for (size_t i = 0; i < c->point_count; i++)
+		if (rule_applies(p, &c->points[i], group_id))
+			items[count++] = (struct retention_item){c->points[i].info.time_s,
+								 !point_is_complete(&c->points[i])};
+	retention_select(&rule, items, count, wall_s());
 	for (size_t i = c->point_count; rc == 0 && i-- > 0;) {
 		struct point *point = &c->points[i];
 
-		if ((rule->policy != NULL && strcmp(rule->policy, point->info.policy) != 0) ||
-		    strcmp(group_id, point->info.group_id) != 0)
+		if (!rule_applies(p, point, group_id))
 			continue;
-		if (kept == 0)
-			newest_s = MIN(point->info.time_s, wall_s());
-		if (kept == 0 || kept < rule->keep ||
-		    (rule->keep_within_s != 0 &&
-		     point->info.time_s >= newest_s - rule->keep_within_s)) {
-			/* A broken point does not displace an intact one. */
-			if (point_is_complete(point)) {
-				kept++;
+		if (items[--count].keep) {
+			if (!items[count].broken)
 				oldest_kept = point->layer;
-			}
 			rc = lock_point(c, point, until_s, error);
 		} else {
 			if (point->info.locked_until_s < wall_s())
@@ -137,6 +142,7 @@ static int expire_of_group(struct prune *p, const char *group_id, struct ts_erro
 				rc = expire(p, point, error);
 		}
 	}
+	free(items);
 	return rc;
 }
 

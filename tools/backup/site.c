@@ -2,6 +2,8 @@
 /* Typed wrappers around the client library's raw requests. */
 #include "tools/backup/site.h"
 
+#include "tools/backup/history.h"
+
 static int unexpected(const struct ts_client *client, struct ts_error *error)
 {
 	return FAIL(error, "protocol", "invalid response from the daemon at %s",
@@ -55,8 +57,10 @@ int site_snapshots(struct ts_client *client, const char *group, struct site_snap
 
 	m.group = (char *)group;
 	ret->count = 0;
-	return site_stream(client, &request, ADM__RESPONSE__BODY_SNAPSHOTS, add_snapshots, ret,
-			   error);
+	if (site_stream(client, &request, ADM__RESPONSE__BODY_SNAPSHOTS, add_snapshots, ret,
+			error) < 0)
+		return -1;
+	return history_load(client, group, ret, error);
 }
 
 const struct site_snapshot *site_snapshot_find(const struct site_snapshots *list, const char *name)

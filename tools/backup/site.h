@@ -25,10 +25,12 @@ MUST_CHECK int site_stream(struct ts_client *client, const Adm__Request *request
 struct site_snapshot {
 	char name[NAME_BYTES], id[UUID_TEXT_BYTES];
 	uint64_t lsn;
+	uint64_t epoch; /* see history.c; 0: unknown */
 	int64_t time_s;
-	bool readable; /* its content is at this site */
-	bool ordinary; /* a state of the whole group that was not replaced or abandoned */
-	bool in_use;   /* by a reader, a clone or a hold */
+	bool discarded; /* known to be of a branch that a forced failover has discarded */
+	bool readable;	/* its content is at this site */
+	bool ordinary;	/* a state of the whole group that was not replaced or abandoned */
+	bool in_use;	/* by a reader, a clone or a hold */
 };
 
 /* Zero it before the first use, and free `items` after the last. */

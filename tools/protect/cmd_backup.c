@@ -417,11 +417,12 @@ int run_backup_prune(struct invocation *v)
 {
 	struct backup_retention rule = {
 		.group = v->group, .removed = note_removed, .locked = note_locked};
-	const char *keep = NULL, *within = NULL;
+	const char *keep = NULL, *within = NULL, *periods[RETAIN_PERIODS] = {0};
 	struct target_options o = {0};
 	const struct opt opts[] = {TARGET_OPTIONS(o),
 				   {"--keep", &keep},
 				   {"--keep-within", &within},
+				   PERIOD_OPTIONS("--keep-", periods),
 				   {"--policy", &rule.policy},
 				   {"--compact", NULL, &rule.compact},
 				   {"--dry-run", NULL, &rule.dry_run},
@@ -432,13 +433,16 @@ int run_backup_prune(struct invocation *v)
 
 	if (!command_parse(v, opts, 1, 1) || !command_subject(v) ||
 	    !command_count(v, "--keep", keep, INT32_MAX, &rule.keep) ||
+	    !command_periods(v, "--keep-", periods, rule.keep_periods) ||
 	    !command_seconds(v, "--keep-within", within, &within_s))
 		return -1;
 	rule.keep_within_s = within_s;
 	rule.point = v->snapshot[0] != '\0' ? v->snapshot : NULL;
-	if ((rule.point != NULL) == (keep != NULL || within != NULL))
-		return FAIL(&v->error, "usage",
-			    "specify either GROUP@BACKUP, or GROUP with --keep or --keep-within");
+	if ((rule.point != NULL) ==
+	    (keep != NULL || within != NULL || retention_has_periods(rule.keep_periods)))
+		return FAIL(
+			&v->error, "usage",
+			"specify either GROUP@BACKUP, or GROUP with --keep or another --keep-* option");
 	if (!open_target(v, &o))
 		return -1;
 	rule.arg = json_pack("{ss sb s[] s[]}", "result", "done", "dry_run", rule.dry_run,

@@ -48,6 +48,21 @@ bool command_count(struct invocation *v, const char *option, const char *text, u
 	return true;
 }
 
+bool command_periods(struct invocation *v, const char *prefix,
+		     const char *const texts[RETAIN_PERIODS], uint32_t ret[RETAIN_PERIODS])
+{
+	char option[NAME_BYTES];
+
+	for (size_t p = 0; p < RETAIN_PERIODS; p++) {
+		FORMAT(option, "%s%s", prefix, retention_period_names[p]);
+		if (texts[p] != NULL && strcmp(texts[p], "0") == 0)
+			ret[p] = 0;
+		else if (!command_count(v, option, texts[p], POLICY_KEEP_MAX, &ret[p]))
+			return false;
+	}
+	return true;
+}
+
 bool command_seconds(struct invocation *v, const char *option, const char *text, uint32_t *ret)
 {
 	uint64_t ns = 0;

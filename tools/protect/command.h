@@ -35,6 +35,16 @@ bool command_name(struct invocation *v, const char *what, const char *text, char
 bool command_count(struct invocation *v, const char *option, const char *text, uint32_t max,
 		   uint32_t *ret);
 bool command_seconds(struct invocation *v, const char *option, const char *text, uint32_t *ret);
+/* The options PREFIXhourly to PREFIXyearly, and the counts in their values. */
+#define PERIOD_OPTIONS(prefix, texts)                                                         \
+	{prefix "hourly", &(texts)[RETAIN_HOURLY]}, {prefix "daily", &(texts)[RETAIN_DAILY]}, \
+		{prefix "weekly", &(texts)[RETAIN_WEEKLY]},                                   \
+		{prefix "monthly", &(texts)[RETAIN_MONTHLY]},                                 \
+	{                                                                                     \
+		prefix "yearly", &(texts)[RETAIN_YEARLY]                                      \
+	}
+bool command_periods(struct invocation *v, const char *prefix,
+		     const char *const texts[RETAIN_PERIODS], uint32_t ret[RETAIN_PERIODS]);
 /* Split the first argument, GROUP[@SNAPSHOT], into `group` and `snapshot`. */
 bool command_subject(struct invocation *v);
 bool command_connect(struct invocation *v, const char *site,

@@ -1,0 +1,100 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Retention rules.
+ *
+ * The caller orders the points by history, and times only assign them to calendar periods.  A rule
+ * such as "7 daily" keeps the newest point of each of the last seven days that have one, so neither
+ * a pause nor the present time expires anything.  A point that was dated by a wrong clock occupies
+ * one period and has no effect on the others.
+ */
+#include "tools/backup/retention.h"
+
+#include <stdlib.h>
+#include <sys/param.h>
+#include <time.h>
+
+#include "tools/backup/util.h"
+
+#define DAY_S 86400
+
+const char *const retention_period_names[RETAIN_PERIODS] = {"hourly", "daily", "weekly", "monthly",
+							    "yearly"};
+
+static int64_t period_number(enum retention_period period, int64_t time_s)
+{
+	time_t t = time_s;
+	struct tm tm = {0};
+	int64_t day;
+
+	localtime_r(&t, &tm);
+	day = (time_s + tm.tm_gmtoff) / DAY_S;
+	switch (period) {
+	case RETAIN_HOURLY: /* an hour that daylight saving time repeats counts twice */
+		return (time_s + tm.tm_gmtoff % 3600) / 3600;
+	case RETAIN_DAILY:
+		return day;
+	case RETAIN_WEEKLY: /* weeks begin on Monday, and day 0 was a Thursday */
+		return (day + 3) / 7;
+	case RETAIN_MONTHLY:
+		return (int64_t)tm.tm_year * 12 + tm.tm_mon;
+	case RETAIN_YEARLY:
+	case RETAIN_PERIODS:
+		break;
+	}
+	return tm.tm_year;
+}
+
+static void keep_periods(enum retention_period period, uint32_t wanted,
+			 struct retention_item *items, size_t count)
+{
+	int64_t *seen = allocate(MIN(wanted, count) * sizeof(*seen));
+	size_t found = 0;
+
+	for (size_t i = count; found < wanted && i-- > 0;) {
+		int64_t number = period_number(period, items[i].time_s);
+		size_t k = found;
+
+		while (k > 0 && seen[k - 1] != number)
+			k--;
+		if (k == 0 && !items[i].broken) {
+			seen[found++] = number;
+			items[i].keep = true;
+		}
+	}
+	free(seen);
+}
+
+void retention_select(const struct retention_rule *rule, struct retention_item *items, size_t count,
+		      int64_t now_s)
+{
+	int64_t newest_s = now_s, time_s = now_s;
+	uint32_t kept = 0;
+
+	for (size_t i = count; i-- > 0;) {
+		if (items[i].time_s <= now_s) /* one from the future has the age of its successor */
+			time_s = items[i].time_s;
+		if (kept == 0)
+			newest_s = time_s;
+		items[i].keep = kept < MAX(rule->last, 1) ||
+				(rule->within_s != 0 && time_s >= newest_s - rule->within_s);
+		kept += items[i].keep && !items[i].broken;
+	}
+	for (enum retention_period p = 0; p < RETAIN_PERIODS; p++)
+		keep_periods(p, rule->periods[p], items, count);
+}
+
+bool retention_has_periods(const uint32_t periods[RETAIN_PERIODS])
+{
+	for (size_t p = 0; p < RETAIN_PERIODS; p++)
+		if (periods[p] != 0)
+			return true;
+	return false;
+}
+
+bool retention_covers(const struct retention_rule *a, const struct retention_rule *b)
+{
+	for (size_t p = 0; p < RETAIN_PERIODS; p++)
+		if (a->periods[p] < b->periods[p])
+			return false;
+	return a->last >= b->last && a->within_s >= b->within_s;
+}
