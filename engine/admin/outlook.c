@@ -37,8 +37,10 @@ void outlook_init(struct outlook *o, const struct admin_server *s, const struct 
 	for (uint32_t i = 0; i < g->peer_count; i++) {
 		const struct group_peer_status *p = &g->peers[i];
 
-		if (!p->is_async && (o->peer[0] == '\0' || (g->isr_mask >> p->site & 1u) == 0))
+		if (!p->is_async && (o->peer[0] == '\0' || (g->isr_mask >> p->site & 1u) == 0)) {
 			o->peer = conductor_site_name(s->o.conductor, p->site);
+			o->peer_connected = p->connected && (g->isr_mask >> p->site & 1u) == 0;
+		}
 	}
 	for (uint32_t i = 0; i < o->q->member_count; i++)
 		if (!o->q->member[i].reachable && o->q->member[i].id != o->q->self &&
@@ -212,7 +214,8 @@ static char *next_suspended(struct arena *a, const struct outlook *o)
 		return arena_format(a, "writes will resume when the store has free space%s",
 				    clients);
 	if (g->on_peer_loss_stop || g->min_isr > 1)
-		return arena_format(a, "I/O will resume only when %s returns%s", o->peer, clients);
+		return arena_format(a, "I/O will resume only when %s %s%s", o->peer,
+				    o->peer_connected ? "is in sync" : "returns", clients);
 	if (!o->quorum)
 		return arena_format(
 			a,
@@ -340,9 +343,9 @@ static char *advice_suspended(struct arena *a, const struct outlook *o)
 	if (g->role == GROUP_ROLE_PRIMARY && (g->on_peer_loss_stop || g->min_isr > 1))
 		return arena_format(
 			a,
-			"restart %s, or let %s continue without redundancy with 'twinshore "
+			"%s %s, or let %s continue without redundancy with 'twinshore "
 			"group set %s %s'",
-			o->peer, o->self, g->name,
+			o->peer_connected ? "wait for the resync of" : "restart", o->peer, o->self, g->name,
 			g->min_isr > 1 && g->on_peer_loss_stop
 				? "--min-isr 1 --on-peer-loss continue"
 			: g->min_isr > 1 ? "--min-isr 1"

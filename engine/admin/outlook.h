@@ -9,6 +9,7 @@
 struct outlook {
 	const struct group_status *g;
 	const struct authority_status *q;
+	bool peer_connected; /* the peer is out of the in-sync set, but connected */
 	bool quorum;	     /* a majority of its members is heard here, or none is needed */
 	const char *self;    /* this site */
 	const char *primary; /* "?": not known */

@@ -452,6 +452,13 @@ bool earlier_is_copying(const struct group *g)
 	return g->features->earlier.follower != NULL;
 }
 
+void earlier_forget_lacks(struct group *g, uint32_t site)
+{
+	for (uint32_t i = 0; i < REPL_PEERS_MAX; i++)
+		if (g->features->earlier.sites[i].site == site)
+			g->features->earlier.sites[i].known = false;
+}
+
 void earlier_forget_removed_sites(struct group *g)
 {
 	for (uint32_t i = 0; i < REPL_PEERS_MAX; i++)

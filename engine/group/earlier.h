@@ -77,6 +77,8 @@ struct group_earlier {
 	} sites[REPL_PEERS_MAX];
 };
 
+/* The site is being resynced by a copy, so what it reported about its snapshots no longer holds. */
+void earlier_forget_lacks(struct group *g, uint32_t site);
 MUST_CHECK int earlier_ask_send(struct group *g, uint32_t site, const struct earlier_ask *a);
 void earlier_list_send(struct group *g, uint32_t site, enum link_kind kind,
 		       const struct earlier_told *t);

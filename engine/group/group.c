@@ -501,6 +501,7 @@ static void group_shut(struct group *g)
 
 	g->open_phase = OPEN_NOT;
 	g->open_epoch = 0; /* G3 */
+	g->io.acknowledged.v = 0;
 	g->lease.confirmed = g->lease.confirm_asked = 0;
 	g->wish.switch_to = 0;
 	g->suspension.suspended_since.v = 0;

@@ -89,6 +89,8 @@ static void group_sources_progress(struct group *g)
 				 "group %s: replication to %s failed (%s); waiting for the peer "
 				 "to reconnect",
 				 g->name, conductor_site_name(g->c, s->site), err_text(ss.rc));
+		if (ss.state == REPL_STAGING)
+			earlier_forget_lacks(g, s->site);
 		if (ss.record_lost)
 			ships_record_lost(g, s->site);
 		if (ss.state == REPL_CLOSED || ss.state == REPL_FAILED ||

@@ -18,6 +18,7 @@
 #include "engine/base/err.h"
 #include "engine/base/plural.h"
 #include "engine/ops/adopt.h"
+#include "engine/ops/redundancy.h"
 #include "engine/ops/request.h"
 #include "engine/ops/request_object.h"
 #include "engine/port/random.h"
@@ -327,7 +328,7 @@ int request_group_refusal(struct conductor_request *r, const struct group *g, co
 	if (vg_is_demoted(&g->view) && r->kind != REQUEST_DEMOTE && r->kind != REQUEST_RESUME &&
 	    (r->kind != REQUEST_GROUP_DELETE || handover_is_running(g)))
 		return request_refuse_demoted(r, g);
-	return g->open_phase == OPEN_DONE ? 0 : -ERR_AGAIN;
+	return g->open_phase == OPEN_DONE ? redundancy_admit(r, g) : -ERR_AGAIN;
 }
 
 static int request_group_is_empty(struct conductor_request *r, struct group *g)
@@ -584,7 +585,9 @@ int request_committed(struct conductor_request *r, struct group *g, const char *
 				    "the result with '%s'",
 				    see);
 	replica_status(replica, &st);
-	return st.commit.v >= s->end.v ? 0 : -ERR_AGAIN;
+	if (st.commit.v < s->end.v)
+		return -ERR_AGAIN;
+	return g->io.acknowledged.v >= s->end.v ? 0 : redundancy_await(r, g);
 }
 
 static int request_volume(struct conductor_request *r)

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
+#include "engine/ops/redundancy.h"
 #include "engine/ops/request_object.h"
 #include "engine/port/random.h"
 #include "engine/store/volume_create.h"
@@ -120,28 +121,17 @@ static int origin_open(struct conductor_request *r, struct group *source)
 	return -ERR_AGAIN;
 }
 
-/*
- * A replica without the origin leaves the in-sync set and gets the volume by a resync.  A group that
- * may not continue without its peer could never commit the record.
- */
+/* A replica without the origin leaves the in-sync set and gets the volume by a resync. */
 static int check_sync_peer(struct conductor_request *r, const struct group *g,
 			   const struct group *source)
 {
-	uint32_t peer = group_pair_peer(g), sites[SITES_MAX], count;
+	char cause[REQUEST_TEXT_BYTES];
 	struct snapshot_info info;
+	int rc;
 
-	if (peer == 0 ||
-	    (g->view.config.min_isr < 2 && g->view.config.on_peer_loss != VG_PEER_LOSS_STOP))
-		return 0;
 	snapshot_info_get(request_state(r)->held, &info);
-	count = conductor_snapshot_sites(r->c, source->name, &info, sites);
-	for (uint32_t i = 0; i < count; i++)
-		if (sites[i] == peer)
-			return g->eff.admit ? 0 : -ERR_AGAIN;
-	return clone_fail(
-		r, group_source(source, peer) != NULL ? -ERR_AGAIN : -ERR_INVALID,
-		"the synchronous peer is not known to have the snapshot, and the target group "
-		"may not run without that peer (--min-isr 2 or --on-peer-loss stop)");
+	rc = redundancy_check_base(g, source, &info, cause);
+	return rc < 0 ? clone_fail(r, rc, cause) : 0;
 }
 
 static void default_sizes(struct volume_create_spec *want, uint64_t bytes, uint32_t block_bytes)

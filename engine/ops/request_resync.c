@@ -43,8 +43,7 @@ static int resync_refusal(struct conductor_request *r, const struct group *g)
 			"cannot resync the only in-sync site of group %s: it may have writes "
 			"that %s lacks",
 			g->name, primary);
-	if (vg_in_isr(v, here) &&
-	    (v->config.on_peer_loss == VG_PEER_LOSS_STOP || v->config.min_isr > 1))
+	if (vg_in_isr(v, here) && vg_requires_peer(v))
 		return request_fail(
 			r, -ERR_IN_USE,
 			"cannot resync: writes to group %s require this site; first run 'group "

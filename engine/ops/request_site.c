@@ -204,7 +204,7 @@ static int site_let_go(struct conductor_request *r, struct group *g, const struc
 
 		if ((g->view.isr >> i & 1u) == 0 || (k >= 0 && cmd->sites[k].mode == VG_SITE_SYNC))
 			continue;
-		if (g->view.config.min_isr >= 2 || g->view.config.on_peer_loss == VG_PEER_LOSS_STOP)
+		if (vg_requires_peer(&g->view))
 			return request_fail(
 				r, -ERR_IN_USE,
 				"group %s requires both of its sync sites, including %s; first "

@@ -24,6 +24,7 @@
 #include "engine/base/err.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/ops/adopt.h"
+#include "engine/ops/redundancy.h"
 #include "engine/ops/request.h"
 #include "engine/ops/request_object.h"
 #include "engine/ops/snapshot_admit.h"
@@ -273,6 +274,25 @@ static int rollback_done(struct conductor_request *r, struct group *g)
 	return 0;
 }
 
+/* Refuse a target that this site cannot return to, or that a required peer cannot follow it to. */
+static int rollback_check_target(struct conductor_request *r, const struct group *g,
+				 const struct snapshot_info *target)
+{
+	char cause[REQUEST_TEXT_BYTES];
+	int rc;
+
+	if (target->past || target->missing)
+		return request_fail(r, target->past ? -ERR_BUSY : -ERR_NOT_FOUND,
+				    target->past
+					    ? "snapshot %s@%s is still being created"
+					    : "the data of snapshot %s@%s is missing at this site",
+				    g->name, target->name);
+	rc = redundancy_check_base(g, g, target, cause);
+	return rc < 0 ? request_fail(r, rc, "cannot roll back to %s@%s: %s", g->name, target->name,
+				     cause)
+		      : 0;
+}
+
 int request_rollback(struct conductor_request *r)
 {
 	struct request_state *s = request_state(r);
@@ -309,12 +329,9 @@ int request_rollback(struct conductor_request *r)
 			g->name, target.name);
 	if (g->catalog.rollback != r && group_is_rolling_back(g))
 		return -ERR_AGAIN; /* another one */
-	if (target.past || target.missing)
-		return request_fail(r, target.past ? -ERR_BUSY : -ERR_NOT_FOUND,
-				    target.past
-					    ? "snapshot %s@%s is still being created"
-					    : "the data of snapshot %s@%s is missing at this site",
-				    g->name, target.name);
+	rc = rollback_check_target(r, g, &target);
+	if (rc < 0)
+		return rc;
 	request_snapshot_name(g, &spec, rec.kept_name);
 	rc = snapshot_admit(r, g, rec.kept_name, NULL); /* before clients are disconnected */
 	if (rc == 0)
@@ -400,6 +417,13 @@ int request_clone(struct conductor_request *r)
 		rc = clone_group(r, g);
 	if (rc == 0)
 		rc = clone_write(r, g);
+	made = rc > 0 ? conductor_group_named(r->c, r->group.name, (uint32_t)strlen(r->group.name))
+		      : NULL;
+	if (made != NULL && made->eff.lacks_copies) { /* an earlier attempt wrote it */
+		if (s->held == NULL)
+			s->snapshot = (struct uuid){{0}}; /* so that clone_open looks again */
+		return redundancy_await(r, made);
+	}
 	return rc > 0 ? 0 : rc;
 }
 

@@ -16,6 +16,7 @@
 #include "engine/base/plural.h"
 #include "engine/ops/isr_cause.h"
 #include "engine/ops/private.h"
+#include "engine/ops/redundancy.h"
 #include "engine/ops/request_object.h"
 #include "engine/policy/ship.h"
 #include "engine/store/snapshot.h"
@@ -342,8 +343,9 @@ static void group_suspended_reason(const struct group *g, struct group_status *s
 	}
 	if (g->open_epoch != 0 && (s->on_peer_loss_stop || s->min_isr > 1)) {
 		snprintf(s->reason, sizeof(s->reason),
-			 "waiting for %s: the group's policy requires both sites (%s)", peer,
-			 s->min_isr > 1 ? "--min-isr 2" : "--on-peer-loss stop");
+			 "waiting for %s%s: the group's policy requires both sites (%s)", peer,
+			 g->eff.lacks_copies && group_source(g, pair) != NULL ? " to catch up" : "",
+			 redundancy_policy(g));
 		return;
 	}
 	if ((g->eff.session && !g->eff.may_read) || g->eff.held) {
@@ -451,6 +453,20 @@ static void group_reason(struct group *g, struct group_status *s)
 		room_explain(g, s);
 }
 
+/* R13: the one case in which `stop` does not stop. */
+static void group_exemption(const struct group *g, struct group_status *s)
+{
+	size_t used = strlen(s->reason);
+
+	if (g->open_phase != OPEN_DONE || !g->eff.exempt ||
+	    (s->state != GROUP_DEGRADED && s->state != GROUP_RESYNCING))
+		return;
+	snprintf(s->reason + used, sizeof(s->reason) - used,
+		 "%sthis site serves alone despite --on-peer-loss stop, because %s has not been in "
+		 "sync since this site was promoted or restarted; --min-isr 2 forbids that",
+		 used != 0 ? "; " : "", conductor_site_name(g->c, group_pair_peer(g)));
+}
+
 static void group_guarantee(struct group *g, struct group_status *s)
 {
 	struct conductor *c = g->c;
@@ -464,7 +480,7 @@ static void group_guarantee(struct group *g, struct group_status *s)
 		snprintf(where + strlen(where), sizeof(where) - strlen(where), "%s%s",
 			 where[0] != '\0' ? " and " : "", conductor_site_name(c, id));
 	}
-	if (where[0] == '\0')
+	if (where[0] == '\0' || (g->open_epoch != 0 && g->eff.lacks_copies))
 		snprintf(s->guarantee, sizeof(s->guarantee),
 			 "this site does not acknowledge writes");
 	else if (g->eff.from_memory ||
@@ -556,6 +572,7 @@ static void group_fill(struct group *g, struct group_status *s)
 	outlook_fill(g, s);
 	damage_status(g, s);
 	tenure_status(g, s);
+	group_exemption(g, s);
 	recovery_point_status(g, s);
 	s->outlook.kept_branch =
 		s->reason[0] == '\0' && branch_describe_kept(g, s->reason, sizeof(s->reason));

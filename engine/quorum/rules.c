@@ -23,6 +23,8 @@
  *                 an earlier boot can be committed any more.
  *              R11 --solo lease: alone, or perhaps alone by now, p serves only in a session that the quorum renewed; who is
  *                 forced opens when every session that could have been renewed before has run out.
+ *              R13 A primary whose policy needs a second copy acknowledges nothing while it is alone in the in-sync
+ *                 set, whatever removed its peer.  `stop` applies from the first time the epoch had both sites.
  *              J11 An async site follows and never grants a lease; it is never in isr, so it never claims.
  * States.      IDLE, SECONDARY, CLAIMANT, OPENING, PRIMARY, FAILED: computed from the view and the
  *              facts at each step; only proposals, leases and hold-down are remembered.
@@ -57,6 +59,8 @@ static void rules_lease(const struct rules *r, const struct rules_facts *f, stru
 			bool paired);
 static void rules_propose(struct rules *r, const struct rules_facts *f, struct rules_effects *e,
 			  enum vg_cmd_kind kind, uint32_t site);
+static void rules_count_copies(const struct rules *r, const struct vg_view *v,
+			       struct rules_effects *e);
 static void rules_hold_down(struct rules *r, const struct rules_facts *f, bool again);
 static uint32_t rules_isr_sites(const struct rules *r, const struct vg_view *v);
 static void rules_wake_at(struct rules_effects *e, uint64_t when);
@@ -199,6 +203,10 @@ void rules_step(struct rules *r, const struct rules_facts *f, struct rules_effec
 		r->released = false;
 		r->primary_seen = f->now; /* a new primary has its chance to be heard */
 	}
+	if (v != NULL && vg_isr_count(v) > 1)
+		r->redundant_epoch = v->epoch;
+	else if (v != NULL && vg_sync_count(v) < 2)
+		r->redundant_epoch = 0; /* an operator has removed the peer */
 	r->role = rules_role_of(r, f);
 	if (r->role == RULES_SECONDARY && rules_wants_claim(r, f, e))
 		r->role = RULES_CLAIMANT;
@@ -217,6 +225,7 @@ void rules_step(struct rules *r, const struct rules_facts *f, struct rules_effec
 	case RULES_OPENING:
 		e->set_floor = f->floor_epoch < v->epoch || f->floor_cfg < v->cfg;
 		e->ack_mask = rules_isr_sites(r, v); /* R1: after a SWITCH the other counts, too */
+		rules_count_copies(r, v, e);
 		rules_step_opening(r, f, e);
 		break;
 	case RULES_PRIMARY:
@@ -343,7 +352,7 @@ static enum rules_drop rules_drop_cause(const struct rules *r, const struct rule
 		return RULES_DROP_REPLACED; /* the same: with that disk it would never claim (J15) */
 	if (f->let_go == peer)
 		return RULES_DROP_REQUESTED;
-	if (v->config.on_peer_loss == VG_PEER_LOSS_STOP || v->config.min_isr >= 2)
+	if (vg_requires_peer(v))
 		return RULES_DROP_NONE;
 	if (f->peer_slow)
 		return RULES_DROP_SLOW;
@@ -465,6 +474,20 @@ static void rules_pair(struct rules *r, uint64_t epoch, uint32_t peer)
 	r->hold_until.v = 0;
 }
 
+/* R13.  Only the committed in-sync set counts, because no other site can be promoted without loss. */
+static void rules_count_copies(const struct rules *r, const struct vg_view *v,
+			       struct rules_effects *e)
+{
+	bool stops = v->config.on_peer_loss == VG_PEER_LOSS_STOP && vg_sync_count(v) > 1;
+
+	if (vg_isr_count(v) > 1)
+		return;
+	e->lacks_copies = v->config.min_isr >= 2 || (stops && r->redundant_epoch == v->epoch);
+	e->exempt = stops && !e->lacks_copies;
+	if (SEEDED_BUG(r->o.mutant, RULES_MUTANT_ACK_ALONE))
+		e->lacks_copies = false;
+}
+
 static void rules_step_primary(struct rules *r, const struct rules_facts *f,
 			       struct rules_effects *e)
 {
@@ -519,7 +542,8 @@ static void rules_step_primary(struct rules *r, const struct rules_facts *f,
 	if (v->config.ack == VG_ACK_RECEIVED && SEEDED_BUG(r->o.mutant, RULES_MUTANT_MEMORY_ALONE))
 		e->from_memory = true;
 	rules_lease(r, f, e, needs);
-	e->admit = v->config.min_isr < 2 || in_isr;
+	rules_count_copies(r, v, e);
+	e->admit = !e->lacks_copies;
 	if (SEEDED_BUG(r->o.mutant, RULES_MUTANT_NO_DRAIN))
 		return;
 	e->admit = e->admit && !leaving && !rules_is_proposed(r, v, VG_SWITCH);

@@ -44,6 +44,7 @@ enum rules_mutant {
 	RULES_MUTANT_TWO_CLIENTS, /* nbd/nbd_slot.c SE4: an exclusive volume takes a second client */
 	RULES_MUTANT_GIVE_UNASKED, /* volume/forgotten.c FG2: gives a group back without asking who was primary later */
 	RULES_MUTANT_FORCE_EARLY, /* R11: who was forced does not wait for the old session's end */
+	RULES_MUTANT_ACK_ALONE,	  /* R13: a primary that lost its required peer acknowledges */
 	RULES_MUTANT_COUNT
 };
 
@@ -139,6 +140,8 @@ struct rules_effects {
 	bool paired;	  /* lease_until depends on the other site of the pair */
 	bool session;	  /* R11: ... and on the quorum: nothing is acknowledged after it, either */
 	bool held;	  /* R11: it was forced, and does not open yet */
+	bool lacks_copies; /* R13: the policy needs a second copy, so nothing is acknowledged */
+	bool exempt;	  /* R13: it serves alone under `stop`, until its peer has first joined */
 	bool from_memory; /* J12: what all of ack_mask have received may be acknowledged */
 	bool waits_memory; /* J4, J12: no CLAIM before the other member answers */
 	uint32_t ack_mask; /* bits (1 << site id): whose durability an acknowledgement needs */
@@ -184,6 +187,7 @@ struct rules {
 	struct mono_ns epoch_at; /* since when it is known here */
 	uint32_t peer;		 /* the other site of the pair when this one was primary last */
 	uint64_t pair_epoch;	 /* ... and in which epoch */
+	uint64_t redundant_epoch; /* R13: the last epoch in which the in-sync set had a second site */
 	/* hold-down */
 	struct mono_ns added_at, hold_until;
 	uint64_t hold_ms;

@@ -206,6 +206,12 @@ static inline uint32_t vg_isr_count(const struct vg_view *v)
 	return (uint32_t)__builtin_popcount(v->isr);
 }
 
+/* The group's policy suspends it rather than continue without its synchronous peer. */
+static inline bool vg_requires_peer(const struct vg_view *v)
+{
+	return v->config.on_peer_loss == VG_PEER_LOSS_STOP || v->config.min_isr >= 2;
+}
+
 /* Does this boot of this site hold the view's epoch? */
 static inline bool vg_is_primary(const struct vg_view *v, uint32_t site, uint64_t incarnation)
 {

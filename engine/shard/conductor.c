@@ -547,6 +547,7 @@ bool conductor_group_probe(struct conductor *c, const struct uuid *group, struct
 	ret->incarnation = c->incarnation;
 	ret->ack_mask = g->eff.ack_mask;
 	ret->commit = st.commit;
+	ret->acknowledged = g->io.acknowledged;
 	ret->durable = st.durable;
 	ret->tail = st.tail;
 	return true;

@@ -75,6 +75,7 @@ struct group_probe {
 	uint64_t epoch, incarnation;
 	uint32_t ack_mask;
 	struct lsn commit, durable, tail;
+	struct lsn acknowledged; /* in this epoch; 0: nothing yet */
 };
 bool conductor_group_probe(struct conductor *c, const struct uuid *group, struct group_probe *ret);
 

@@ -194,6 +194,7 @@ struct group_io {
 	struct mono_ns pace_until;
 	struct commit_delay commit_delay;
 	struct lsn told_commit;
+	struct lsn acknowledged; /* R13: nothing beyond it may be reported as done */
 };
 
 /* Volumes and snapshots. */

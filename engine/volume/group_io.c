@@ -8,6 +8,8 @@
  *                 to others follow what is durable at both (replica_status.commit).
  *              J13 An operation that has an LSN is answered with success or not at all.
  *              P1 An operation is answered only when commit has passed its record's end.
+ *              R13 Writes and commands are answered only up to `acknowledged`, which stands still while the policy lacks a
+ *                 copy.  The commit LSN goes on, because the resync that brings the peer back copies committed data.
  * Ownership.   A flight holds a reference on its record until it is committed or aborted.
  * Failure.     A full journal keeps the sealed record as `stuck` and appends it again when there is
  *              space.  Anything else ends in the store's failure, which ends the role.
@@ -124,8 +126,10 @@ static void group_commit_progress(struct group *g, const struct replica_status *
 		repl_source_status(peer, &ss);
 		group_time(g, IO_STAGE_REMOTE, ss.durable);
 	}
+	if (!g->eff.lacks_copies)
+		g->io.acknowledged = now.visible; /* R13 */
 	group_answer(g, &now);
-	group_answer_stable(g, now.commit);
+	group_answer_stable(g, lsn_min(now.commit, g->io.acknowledged));
 	if (now.commit.v >= g->catalog.volumes_at.v) {
 		g->catalog.volumes_at.v = g->catalog.volumes_last.v > now.commit.v
 						  ? g->catalog.volumes_last.v
@@ -215,6 +219,8 @@ static void group_answer(struct group *g, const struct replica_status *now)
 
 		if (f->end.v > now->visible.v || f->record == g->io.stuck)
 			return;
+		if (f->end.v > g->io.acknowledged.v && !list_empty(&f->ios))
+			return; /* R13 */
 		group_note_commit(g, f);
 		list_remove(&f->link);
 		while ((n = list_pop_front(&f->ios)) != NULL) {

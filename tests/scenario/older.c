@@ -134,8 +134,10 @@ void rolled_back_to_what_b_lacks(struct sim *s)
 	if (s->failed)
 		return;
 	rc = sim_rollback_try(s, &s->sites[0], "old");
-	if (!s->failed && rc != 0)
+	if (!s->failed && (rc != 0) != s->waits)
 		sim_fail(s, "the rollback: %s", err_name(rc));
+	if (s->waits && !sim_is_in_sync(s))
+		sim_fail(s, "a refused rollback has removed b from the in-sync set");
 	client_resume(s->clients[0]);
 	if (!sim_is_in_sync(s))
 		expect(s, 60 * SEC_NS, sim_is_in_sync, "b has what the group is now");
@@ -147,7 +149,7 @@ void rolled_back_to_what_b_lacks(struct sim *s)
 		sim_site_boot(&s->sites[0]);
 }
 
-/* The same with --on-peer-loss stop, where the copy to b begins before the rollback is committed. */
+/* With --on-peer-loss stop the rollback is refused, because b would need a resync to follow it. */
 void rolled_back_while_writes_wait_for_b(struct sim *s)
 {
 	rolled_back_to_what_b_lacks(s);

@@ -22,6 +22,7 @@
 #include "tests/scenario/heal.h"
 #include "tests/scenario/members.h"
 #include "tests/scenario/older.h"
+#include "tests/scenario/policy.h"
 #include "tests/scenario/protection.h"
 #include "tests/scenario/received.h"
 #include "tests/scenario/restart.h"
@@ -704,6 +705,10 @@ static const struct scenario scenarios[] = {
 	{"empty-store-at-the-secondary", empty_store_at_the_secondary, false},
 	{"rolled-back-to-what-b-lacks", rolled_back_to_what_b_lacks, false},
 	{"rolled-back-while-writes-wait-for-b", rolled_back_while_writes_wait_for_b, false},
+	{"stop-holds-while-the-peer-is-rebuilt", stop_holds_while_the_peer_is_rebuilt, false},
+	{"min-isr-holds-while-the-peer-is-rebuilt", min_isr_holds_while_the_peer_is_rebuilt, false},
+	{"stop-holds-when-set-on-a-degraded-group", stop_holds_when_set_on_a_degraded_group, false},
+	{"promoted-site-serves-alone-under-stop", promoted_site_serves_alone_under_stop, false},
 	{"rolled-back-and-lost", rolled_back_and_lost, false},
 	{"restarted-site-waits-for-a-while", restarted_site_waits_for_a_while, false},
 	{"restarted-site-waits-until-its-peer-returns", restarted_site_waits_until_its_peer_returns,

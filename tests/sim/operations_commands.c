@@ -204,10 +204,11 @@ static void group_set(struct ops *o)
 {
 	struct conductor_request q = request_of(REQUEST_GROUP_SET, "");
 
-	q.set_history = q.set_strict_reads = q.set_on_peer_loss = true;
+	q.set_history = q.set_strict_reads = q.set_on_peer_loss = q.set_min_isr = true;
 	q.group.history_bytes = (uint64_t)below(o, 2) << 21;
 	q.group.strict_reads = below(o, 2) == 0;
 	q.group.on_peer_loss_stop = below(o, 4) == 0;
+	q.group.min_isr = !o->sim.no_quorum && below(o, 5) == 0 ? 2 : 1;
 	ops_expect(o, ops_ask(o, OPS_PRIMARY, &q, 0), "group set");
 }
 

@@ -8,6 +8,7 @@
  * I4, I5 are the oracle's (client.c); I9 is site_sim.c's, after healing
  * I7  floors only grow, also over crashes, and are not above the newest epoch
  * I8  a cfg means the same state at every member
+ * I11 each acknowledged change has as many copies as the group's policy demands
  */
 #include <stdlib.h>
 #include <string.h>
@@ -72,6 +73,9 @@ static void check_new_cfg(struct sim *s, const struct vg_view *v, struct sim_cfg
 			      .incarnation = v->primary_incarnation,
 			      .primary = v->primary,
 			      .isr = v->isr,
+			      .min_isr = v->config.min_isr,
+			      .sync_sites = (uint8_t)vg_sync_count(v),
+			      .stops = v->config.on_peer_loss == VG_PEER_LOSS_STOP,
 			      .taken = (v->flags & VG_FLAG_TAKEN) != 0};
 	if (v->isr == 0 || !vg_in_isr(v, v->primary))
 		sim_fail(s, "I3: cfg %llu: primary %u is not in isr %x", (unsigned long long)v->cfg,
@@ -228,6 +232,42 @@ static void check_isr_holds(struct sim *s)
 	}
 }
 
+/* --- I11 --- */
+
+/* Derived from the history of views, not from the engine's own judgment. */
+static bool demands_two_copies(const struct sim *s, const struct sim_cfg *now)
+{
+	if (now->min_isr > 1)
+		return true;
+	for (uint32_t i = (uint32_t)(now - s->cfgs) + 1; now->stops && i > 0; i--) {
+		const struct sim_cfg *c = &s->cfgs[i - 1];
+
+		if (c->epoch != now->epoch || c->sync_sites < 2)
+			break; /* a new primary, or a new pair, may begin alone */
+		if (__builtin_popcount(c->isr) > 1)
+			return true;
+	}
+	return false;
+}
+
+/* A second copy counts only at a site that can be promoted, and I2 checks that such a site has it. */
+static void check_copies(struct sim_site *x)
+{
+	struct sim *s = x->sim;
+	bool advanced = x->probe.is_open && x->probe.acknowledged.v > x->acknowledged.v;
+	const struct sim_cfg *c;
+
+	x->acknowledged = x->probe.acknowledged;
+	if (!advanced || s->rivals || !x->has_view)
+		return;
+	c = cfg_find(s, x->seen_cfg);
+	if (c->epoch == x->probe.epoch && __builtin_popcount(c->isr) < 2 &&
+	    demands_two_copies(s, c))
+		sim_fail(s, "I11: %s acknowledged LSN %llu alone at cfg %llu, against its policy",
+			 x->name, (unsigned long long)x->acknowledged.v,
+			 (unsigned long long)c->cfg);
+}
+
 /* --- I7 --- */
 
 static void check_floor(struct sim_site *x)
@@ -342,6 +382,7 @@ void sim_check(struct world *w, void *ctx)
 			continue;
 		check_floor(&s->sites[i]);
 		look_at_replica(&s->sites[i]);
+		check_copies(&s->sites[i]);
 	}
 	check_serving(s);
 	check_isr_holds(s);

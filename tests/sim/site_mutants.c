@@ -33,6 +33,7 @@ const char *const sim_mutant_names[] = {"none",
 					"two-clients",
 					"give-unasked",
 					"force-early",
+					"ack-alone",
 					"cut-below-commit",
 					"ack-before-durable",
 					"skip-chain",
@@ -73,7 +74,7 @@ const char *const sim_mutant_names[] = {"none",
 					"reads-for-ever",
 					"keep-position",
 					NULL};
-#define RULES_MUTANTS 29u
+#define RULES_MUTANTS 30u
 #define REPL_MUTANTS 14u
 #define STORE_MUTANTS 24u
 

@@ -142,6 +142,7 @@ struct sim_site {
 	int isr_index;
 	struct group_probe probe; /* all zero: its group is not there */
 	struct lsn durable, tail; /* of its replica */
+	struct lsn acknowledged;  /* by it, as last checked */
 	uint64_t journal_bytes;	  /* written in all lives */
 };
 
@@ -155,6 +156,8 @@ struct sim_epoch {
 struct sim_cfg {
 	uint64_t cfg, epoch, incarnation;
 	uint32_t primary, isr;
+	uint8_t min_isr, sync_sites;
+	bool stops; /* --on-peer-loss stop */
 	bool taken; /* without the quorum: whoever has it counts on its own until the quorum's word is known there */
 };
 
