@@ -169,7 +169,9 @@ bool access_admit(struct session *s, const Adm__Request *request)
 	const struct admin_command *command = admin_command_find(request);
 	const char *group = command != NULL ? admin_command_group(command, request) : "";
 	const struct admin_principal *who = &s->access.principal;
-	bool denied = command != NULL && who->role < command->role;
+	enum admin_role needed =
+		command == NULL || request->require_admin ? ADMIN_ROLE_ADMIN : command->role;
+	bool denied = command != NULL && who->role < needed;
 
 	if (s->access.quota != NULL)
 		bucket_take(&s->access.quota->requests, now_of(s), denied ? DENIAL_COST : 1);
@@ -187,9 +189,9 @@ bool access_admit(struct session *s, const Adm__Request *request)
 	if (denied) {
 		session_refuse(s, -ERR_PERMISSION,
 			       "Use another certificate, or the site's Unix socket.",
-			       "cannot run %s: it requires the role %s, but '%s' has the role %s",
-			       command->name, admin_role_name(command->role), who->name,
-			       admin_role_name(who->role));
+			       "cannot run %s%s: it requires the role %s, but '%s' has the role %s",
+			       command->name, needed != command->role ? " with these options" : "",
+			       admin_role_name(needed), who->name, admin_role_name(who->role));
 		return false;
 	}
 	return !request->primary_only || admit_primary(s);

@@ -80,6 +80,17 @@ static bool about_a_replaced_store(const struct outlook *o, char *ret)
 	const struct group_status *g = o->g;
 	bool here = g->outlook.store_replaced;
 
+	if (g->outlook.superseded)
+		return advise(ret,
+			      "to use its data, run 'twinshore clone %s@SNAPSHOT NAME --local' or "
+			      "'twinshore failover %s --to %s --without-quorum'; to free its "
+			      "space, run 'twinshore group delete %s --force'",
+			      g->name, g->name, o->self, g->name);
+	if (g->outlook.all_replaced)
+		return advise(ret,
+			      "start a site with its original store; if all are lost, run "
+			      "'twinshore group delete %s --force', then restore a backup",
+			      g->name);
 	if (g->outlook.peer_replaced)
 		return advise(ret,
 			      "start %s with its original store; if that is lost, run "

@@ -60,6 +60,8 @@ char *outlook_next(struct arena *a, const struct outlook *o)
 		return arena_text(
 			a,
 			"this site is resynced automatically once a site with a good copy is primary");
+	if (o->g->outlook.superseded || o->g->outlook.all_replaced)
+		return arena_text(a, "no change; the group cannot recover by itself");
 	if (o->g->outlook.store_stale || o->g->outlook.last_replaced || o->g->outlook.peer_replaced)
 		return arena_text(a, "no change until a current copy of the store is connected or "
 				     "you accept the loss");

@@ -59,7 +59,14 @@ struct group_space {
 	uint32_t deleted_next;
 };
 
+/* The wait for the site's own file (remember.c). */
+struct remembering {
+	uint64_t cfg;
+	struct mono_ns until, write_at;
+};
+
 struct group_features {
+	struct remembering remembering;
 	struct group_damage damage;
 	struct handover handover;
 	struct survey survey;

@@ -354,7 +354,7 @@ static void group_apply(struct group *g, const struct rules_facts *f)
 		group_delete(g);
 	if (f->view == NULL || g->c->stopping)
 		return;
-	if (e->set_floor)
+	if (e->set_floor && remember_view(g))
 		group_set_floor(g);
 	if (g->follow.follower != NULL && !g->follow.follower_fetches &&
 	    g->follow.follower_epoch != g->view.epoch)

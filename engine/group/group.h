@@ -116,6 +116,14 @@ MUST_CHECK int in_place_allow(struct group *g, bool discard_snapshots,
 /* limit.c: --bandwidth */
 void limit_status(const struct group *g, struct group_peer_status *p);
 
+/* namesake.c */
+/* Whether another group keeps the name of `v` for now.  Renames that group if `v` supersedes it. */
+bool namesake_contest(struct conductor *c, const struct vg_view *v);
+/* Its primary has lost it and uses its name for another group. */
+bool namesake_is_superseded(const struct group *g);
+/* Another group in this store that was created under the name of `g` and may be newer; or NULL. */
+const struct group *namesake_with_newer_data(const struct group *g);
+
 /* older.c */
 void older_progress(struct conductor *c);
 void older_store_identity(const struct store *s, struct uuid *ret);
@@ -131,6 +139,9 @@ bool ping_asks_anew(const struct group *g); /* a doubt of the clock: no suspensi
 bool recovery_point_is_cut_off(const struct group *g);
 /* Complete the peers of `s`, and add warnings to its reason. */
 void recovery_point_status(struct group *g, struct group_status *s);
+
+/* remember.c: false while a site without a quorum has yet to store the group's view in its own file. */
+bool remember_view(struct group *g);
 
 /* route.c */
 /* That shard has the group.  False if the group's route leads elsewhere, so that it must be ignored. */

@@ -143,7 +143,7 @@ static void group_follow_from(struct group *g, uint32_t site, enum repl_purpose 
 	    now < g->follow.follow_next.v ||
 	    (purpose == REPL_STREAM && in_place_takes_precedence(g)) || !earlier_stop(g))
 		return;
-	memcpy(spec.name, g->name, sizeof(spec.name));
+	memcpy(spec.name, g->view.name, sizeof(spec.name));
 	spec.epoch = (struct epoch){g->view.epoch, g->view.primary_incarnation, g->view.primary};
 	spec.rebuild = g->follow.rebuild && purpose == REPL_STREAM;
 	spec.asked = spec.rebuild && g->follow.rebuild_asked;

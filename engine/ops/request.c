@@ -18,6 +18,7 @@
 #include "engine/base/err.h"
 #include "engine/base/plural.h"
 #include "engine/ops/adopt.h"
+#include "engine/ops/lost_group.h"
 #include "engine/ops/redundancy.h"
 #include "engine/ops/request.h"
 #include "engine/ops/request_object.h"
@@ -126,6 +127,8 @@ static int request_group_delete(struct conductor_request *r)
 	if (request_state(r)->phase == REQ_NEW && g != NULL &&
 	    (group_is_orphan(g) || (g->open_epoch == 0 && group_is_forgotten(g))))
 		return request_orphan_delete(r, g);
+	if (g != NULL && lost_group_is_unserved(g))
+		return lost_group_delete(r, g);
 	return request_group_change(r);
 }
 
@@ -467,7 +470,7 @@ static int request_group_change(struct conductor_request *r)
 		if (rc < 0)
 			return rc;
 		if (request_same_sites(&g->view, &cmd) && config_same(&want, &g->view.config))
-			return 0;
+			return remember_view(g) ? 0 : -ERR_AGAIN;
 		cmd.config = want;
 		if (want.ack == VG_ACK_JOURNALED && g->view.config.ack == VG_ACK_RECEIVED &&
 		    !request_is_journaled(r, g))

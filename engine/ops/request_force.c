@@ -137,6 +137,24 @@ static int force_possible(struct conductor_request *r, struct group *g)
 	return 0;
 }
 
+/* A forced failover must not pick the older of two groups that had this name. */
+static int check_name(struct conductor_request *r, const struct group *g)
+{
+	const struct group *newer = namesake_with_newer_data(g);
+	char qualified[NAME_BYTES_MAX + 1];
+
+	if (newer == NULL || strcmp(r->group.name, g->name) != 0)
+		return 0;
+	uuid_qualify_name(&g->uuid, g->name, qualified, sizeof(qualified));
+	return request_fail(r, -ERR_EXISTS,
+			    "cannot promote group %s: two groups at this site had that name, and %s "
+			    "may have newer data. Run 'twinshore %s %s', or repeat this command "
+			    "with the name %s",
+			    g->name, newer->name,
+			    newer->known.view_seen ? "failover" : "group adopt", newer->name,
+			    qualified);
+}
+
 /* Is what is here a part of the history that the primary wrote last?  FO2 */
 static bool is_same_history(const struct group *g, const struct replica *replica)
 {
@@ -365,7 +383,9 @@ int request_force(struct conductor_request *r, struct group *g)
 
 	if (s->phase == REQ_ASKED)
 		return force_outcome(r, g);
-	rc = force_possible(r, g);
+	rc = check_name(r, g);
+	if (rc == 0)
+		rc = force_possible(r, g);
 	if (rc < 0)
 		return rc;
 	force_state(r, g);

@@ -15,6 +15,7 @@
 #include "engine/base/log.h"
 #include "engine/base/plural.h"
 #include "engine/ops/isr_cause.h"
+#include "engine/ops/lost_group.h"
 #include "engine/ops/private.h"
 #include "engine/ops/redundancy.h"
 #include "engine/ops/request_object.h"
@@ -574,6 +575,7 @@ static void group_fill(struct group *g, struct group_status *s)
 	tenure_status(g, s);
 	group_exemption(g, s);
 	recovery_point_status(g, s);
+	lost_group_status(g, s);
 	s->outlook.kept_branch =
 		s->reason[0] == '\0' && branch_describe_kept(g, s->reason, sizeof(s->reason));
 }

@@ -198,6 +198,9 @@ int authority_own_rc(const struct authority *a); /* why that file cannot be used
 const struct vg_view *authority_own_view(const struct authority *a, const struct uuid *vg);
 /* Every view of that file, tombstones too: index 0.., NULL at the end. */
 const struct vg_view *authority_own_at(const struct authority *a, uint32_t index);
+/* The current view of the group that this site's own file knows by that name, or NULL. */
+const struct vg_view *authority_own_named(const struct authority *a, const char *name);
+bool authority_has_own(const struct authority *a); /* the site has such a file */
 const struct vg_view *authority_base_view(const struct authority *a, const struct uuid *vg);
 bool authority_is_held(const struct authority *a,
 		       const struct uuid *vg); /* this site decides alone */

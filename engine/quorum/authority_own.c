@@ -51,6 +51,19 @@ const struct vg_view *authority_own_at(const struct authority *a, uint32_t index
 	return a->own != NULL ? authority_view_at(a->own, index) : NULL;
 }
 
+const struct vg_view *authority_own_named(const struct authority *a, const char *name)
+{
+	const struct vg_view *own = a->own != NULL ? authority_view_by_name(a->own, name) : NULL;
+	const struct vg_view *v = own != NULL ? authority_view(a, &own->vg) : NULL;
+
+	return v != NULL && strcmp(v->name, name) == 0 ? v : NULL;
+}
+
+bool authority_has_own(const struct authority *a)
+{
+	return a->own != NULL;
+}
+
 const struct vg_view *authority_base_view(const struct authority *a, const struct uuid *vg)
 {
 	return a->status.ready ? fsm_find(a->fsm, vg) : NULL;

@@ -6,6 +6,8 @@
  * does not know: imports, and groups deleted while this site was down.  A later group may reuse
  * such a name.  The unserved copy is then addressed as NAME-XXXXXXXX, with the start of its UUID,
  * so that no command meant for it can reach the live group.  The name in the store is unchanged.
+ *
+ * Two groups that both have a view can also share a name; engine/group/namesake.c decides which one keeps it.
  */
 #include "engine/shard/private.h"
 
@@ -44,19 +46,6 @@ bool group_name_is_taken(struct conductor *c, const char *name, const struct uui
 	return (v != NULL && !uuid_equal(&v->vg, group)) || is_taken_here(c, name, group);
 }
 
-/* Sites without a quorum can create two groups under one name; the one served here keeps it. */
-static bool is_held_namesake(const struct conductor *c, const struct vg_view *v)
-{
-	const struct vg_view *own;
-
-	if (authority_own_view(c->site.authority, &v->vg) != NULL)
-		return false;
-	for (uint32_t i = 0; (own = authority_own_at(c->site.authority, i)) != NULL; i++)
-		if (strcmp(own->name, v->name) == 0)
-			return authority_is_held(c->site.authority, &own->vg);
-	return false;
-}
-
 static bool is_taken_at_site(const struct group *g)
 {
 	const struct vg_view *v = authority_view_by_name(g->c->site.authority, g->name);
@@ -78,14 +67,13 @@ void group_names_resolve(struct conductor *c)
 		struct group *g = container_of(n, struct group, link);
 		const struct vg_view *v = authority_view(c->site.authority, &g->uuid);
 		char name[NAME_BYTES_MAX + 1];
+		bool yields = v != NULL && namesake_contest(c, v);
 
-		if (v != NULL && is_held_namesake(c, v))
-			v = NULL;
-		if (v != NULL && strcmp(v->name, g->name) != 0)
+		if (v != NULL && !yields && strcmp(v->name, g->name) != 0)
 			rename_to(g, v->name);
-		if (v != NULL || g->known.dropped || !is_taken_at_site(g))
+		if (g->known.dropped || (!yields && (v != NULL || !is_taken_at_site(g))))
 			continue;
-		uuid_qualify_name(&g->uuid, g->name, name, sizeof(name));
+		uuid_qualify_name(&g->uuid, yields ? v->name : g->name, name, sizeof(name));
 		if (strcmp(name, g->name) == 0)
 			continue;
 		conductor_event(

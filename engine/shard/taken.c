@@ -136,6 +136,7 @@ static void taken_follow(struct conductor *c, struct vg_view v)
 
 	if (mine != NULL && !uuid_equal(&mine->vg, &v.vg)) {
 		split_brain_namesake(conductor_group(c, &mine->vg), &v);
+		(void)namesake_contest(c, &v); /* if v wins, it is followed when it is told again */
 		return; /* another group has its name here */
 	}
 	mine = authority_view(c->site.authority, &v.vg);
@@ -337,6 +338,7 @@ void taken_view(struct group *g, struct vg_view *ret)
 
 	assert(self >= 0);
 	*ret = g->view;
+	memcpy(ret->name, g->name, sizeof(ret->name)); /* a namesake may have the plain one */
 	ret->epoch = max_u64(g->view.epoch, g->floor.epoch) + above + own;
 	ret->cfg = max_u64(g->view.cfg, g->floor.cfg) + above;
 	ret->primary = c->o.site;

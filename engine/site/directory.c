@@ -82,16 +82,14 @@ static int running_owner(const struct shard_set *set, const struct uuid *group)
 static int find(struct shard_directory *d, const struct uuid *group, const char *name)
 {
 	struct shard_set *set = set_of(d);
-	const struct vg_view *v = authority_view_by_name(set->authority, name), *own;
+	const struct vg_view *v = authority_own_named(set->authority, name);
 	struct search search = {.name = name};
 
 	placement_update(set);
 	if (group != NULL && shard_map_find(&set->map, group) != NULL)
 		return running_owner(set, group);
-	/* Without a quorum, two sites can use one name; the group that this site controls keeps it. */
-	for (uint32_t i = 0; (own = authority_own_at(set->authority, i)) != NULL; i++)
-		if (strcmp(own->name, name) == 0 && authority_is_held(set->authority, &own->vg))
-			v = own;
+	if (v == NULL) /* of two groups with one name, the own file knows which keeps it */
+		v = authority_view_by_name(set->authority, name);
 	if (v != NULL && vg_site_index(v, set->opts->id) >= 0)
 		return running_owner(set, &v->vg);
 	for (struct shard *s = set->shards; s < set->shards + set->map.shard_count; s++)

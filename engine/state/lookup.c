@@ -21,6 +21,17 @@ struct group *conductor_group(struct conductor *c, const struct uuid *uuid)
 	return NULL;
 }
 
+/* Any group also answers to NAME-XXXXXXXX, which tells it from a namesake. */
+static bool has_qualified_name(const struct group *g, const char *name, uint32_t bytes)
+{
+	char qualified[NAME_BYTES_MAX + 1];
+
+	if (bytes < 10 || name[bytes - 9] != '-' || strncmp(g->name, name, bytes - 9) != 0)
+		return false;
+	uuid_qualify_name(&g->uuid, g->name, qualified, sizeof(qualified));
+	return strlen(qualified) == bytes && memcmp(qualified, name, bytes) == 0;
+}
+
 struct group *conductor_group_named(struct conductor *c, const char *name, uint32_t bytes)
 {
 	struct group *found = NULL;
@@ -29,8 +40,11 @@ struct group *conductor_group_named(struct conductor *c, const char *name, uint3
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
 
-		if (strlen(g->name) != bytes || memcmp(g->name, name, bytes) != 0)
+		if (strlen(g->name) != bytes || memcmp(g->name, name, bytes) != 0) {
+			if (found == NULL && has_qualified_name(g, name, bytes))
+				found = g;
 			continue;
+		}
 		if (g->known.view_seen && !g->known.dropped)
 			return g;
 		found = g;

@@ -88,6 +88,8 @@ struct group_outlook {
 	bool store_replaced;  /* the group counts on another store at this site */
 	bool peer_replaced;   /* this rebooted site waits for a peer whose store was replaced */
 	bool last_replaced;   /* the store of the only in-sync site was replaced */
+	bool all_replaced;    /* the stores of all sites were replaced */
+	bool superseded;      /* its primary has lost it, and has reused its name */
 	bool store_short;     /* this site lacks the space to write or to follow */
 	bool awaits_quorum;   /* the peer is back, but only the quorum can restore the pair */
 	bool no_takeover;     /* in sync, and no quorum would be left without the primary */

@@ -6,6 +6,7 @@ usage: damage_test.py BUILD [CASE...]
 """
 import mmap
 import struct
+import subprocess
 import sys
 
 from cases import Sites, main
@@ -152,7 +153,26 @@ def primary_remembers_a_lost_page_until_its_peer_returns():
         wait_repaired(c, "east")
 
 
+def check_names_the_cure_for_space_under_a_lost_page():
+    with Sites() as c:
+        c.create("8MiB")
+        c.do_io("east", "write -P 1 0 4M")
+        c.ctl("east", "verify", "pg")
+        c.stop("west")
+        corrupt(c, "west", lambda page: page.startswith(LEAF) and struct.unpack_from("<Q", page, 48) == (1,))
+        c.start("west")
+        c.in_sync()
+        wait_for("west is rebuilt", 60, lambda: c.run("west", "scrub")[0] == 0)
+        c.stop("west")
+        check = [c.bin("twinshore"), "store", "check", c.path("west", "store")]
+        p = subprocess.run(check, capture_output=True, text=True, check=False)
+        expect("the check names the cure", p.returncode == 0 or "--repair" in p.stderr, p)
+        c.sh(check + ["--repair"])
+        expect("the store is clean", c.checks_clean("west"))
+
+
 if __name__ == "__main__":
-    sys.exit(main(good_peer_takes_over_from_a_corrupt_journal, only_copy_serves_after_the_loss_is_accepted,
+    sys.exit(main(check_names_the_cure_for_space_under_a_lost_page,
+                  good_peer_takes_over_from_a_corrupt_journal, only_copy_serves_after_the_loss_is_accepted,
                   late_peer_keeps_the_discarded_writes_as_a_branch, scrub_gets_a_lost_snapshot_page_replaced,
                   primary_remembers_a_lost_page_until_its_peer_returns))

@@ -65,6 +65,8 @@ def roles_are_enforced_and_audited():
             c.gets("permission", "viewer", *args, sites=["east"])
             c.gets("done", "operator", *args)
         c.gets("done", "admin", "snapshot", "import", archive, "--as", "copy", sites=["east"])
+        c.gets("permission", "operator", "group", "create", "limited", "--quota", "1G", sites=["east"])
+        expect("a refused quota leaves no group behind", c.group("east", "limited") is None)
         grow = ("store", "grow", "--size", "128M")
         c.gets("permission", "operator", *grow, sites=["east"])
         c.gets("usage", "admin", *grow)

@@ -89,16 +89,24 @@ static void warn_if_over_quota(const struct ctl *ctl, const char *group)
 static int group_change(struct ctl *ctl, Adm__Request *request, char *name, const struct policy *p)
 {
 	Adm__GroupQuota m = ADM__GROUP_QUOTA__INIT;
-	int rc = request->command_case != 0 ? client_call(ctl, request) : 0;
+	bool has_settings = request->command_case != 0;
+	int rc;
 
-	if (request->command_case == 0 && p->quota == NULL && p->rto == NULL)
+	if (!has_settings && p->quota == NULL && p->rto == NULL)
 		return ctl_usage(ctl, "specify at least one setting to change");
+	request->require_admin = p->quota != NULL; /* so that an operator changes nothing */
+	rc = has_settings ? client_call(ctl, request) : 0;
 	m.group = name;
 	m.bytes = p->quota_bytes;
 	request->command_case = ADM__REQUEST__COMMAND_GROUP_QUOTA;
 	request->group_quota = &m;
-	if (rc == 0 && p->quota != NULL)
+	if (rc == 0 && p->quota != NULL) {
 		rc = client_call(ctl, request);
+		if (rc != 0 && has_settings)
+			ctl_note("group %s has its other settings, but not the quota; run "
+				 "'twinshore group set %s --quota %s' on its primary",
+				 name, name, p->quota);
+	}
 	request->group_quota = NULL;
 	if (rc == 0 && p->quota_bytes != 0)
 		warn_if_over_quota(ctl, name);

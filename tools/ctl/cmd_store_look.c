@@ -130,6 +130,10 @@ static int check_told(const struct ctl *ctl, const char *path, const struct look
 		printf("%s: %s, %llu bad\n", path, c->bad_count == 0 ? "ok" : "BAD",
 		       (unsigned long long)c->bad_count);
 	}
+	if (c->bad_count != 0 && !c->unsure && !l->repair)
+		ctl_note("no data is affected; leaked space, which remains when a corrupt map page "
+			 "is replaced, is freed by 'twinshore store check %s --repair'",
+			 path);
 	return c->bad_count == 0 ? CTL_DONE : CTL_FAILED;
 }
 

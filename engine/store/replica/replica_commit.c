@@ -104,6 +104,7 @@ static int apply_volume(struct replica *r, const struct journal_uncommitted *u)
 		return 0;
 	}
 	volume_retire(r, rv.slot, u->view.end);
+	labels_remove(r, &rv.uuid, LABEL_HOLDER); /* unlike a rollback, which can be undone */
 	index_drop_volume(r->index, rv.slot);
 	if (list_empty(&r->snaps.marks))
 		map_discard(&v->map); /* else a snapshot below may need it */

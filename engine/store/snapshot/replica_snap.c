@@ -474,7 +474,28 @@ static int apply_snap(struct replica *r, const struct journal_uncommitted *u)
 	return 0;
 }
 
-/* The volume table as the target had it, but for the options; volumes made since are deleted. */
+/* The last known options of a volume that is not live: those in the newest snapshot that has it. */
+static struct volume_options last_options(const struct replica *r, const struct uuid *volume)
+{
+	struct volume_options options = {0};
+	struct lsn newest = {0};
+
+	LIST_FOR_EACH(link, &r->snaps.list) {
+		const struct snapshot *snap = container_of(link, struct snapshot, link);
+
+		if (!snap->listed || snap->lsn.v < newest.v || (snap->flags & RECORD_SNAP_BRANCH) != 0)
+			continue;
+		for (uint32_t i = 0; i < snap->volume_count; i++) {
+			if (!uuid_equal(&snap->volumes[i].volume.uuid, volume))
+				continue;
+			options = snap->volumes[i].volume.options;
+			newest = snap->lsn;
+		}
+	}
+	return options;
+}
+
+/* The volume table as the target had it, but for options and holders; volumes made since are deleted. */
 static void volumes_revert(struct replica *r, const struct snapshot *target, struct lsn end)
 {
 	bool stays[VOLUMES_MAX] = {false};
@@ -489,7 +510,10 @@ static void volumes_revert(struct replica *r, const struct snapshot *target, str
 			volume_retire(r, i, end);
 	for (uint32_t i = 0; i < target->volume_count; i++) {
 		uint32_t slot = target->volumes[i].volume.slot;
-		struct volume_options options = r->volumes[slot].v.options;
+		struct volume_options options =
+			stays[slot] && !r->volumes[slot].v.deleted
+				? r->volumes[slot].v.options
+				: last_options(r, &target->volumes[i].volume.uuid);
 
 		r->volumes[slot].v = target->volumes[i].volume;
 		r->volumes[slot].v.options = options;

@@ -251,5 +251,4 @@ void volume_retire(struct replica *r, uint32_t slot, struct lsn end)
 	v->v.deleted = true;
 	v->v.options = (struct volume_options){0};
 	v->deleted_lsn = end;
-	labels_remove(r, &v->v.uuid, LABEL_HOLDER);
 }

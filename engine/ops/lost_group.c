@@ -1,0 +1,146 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Groups that no site will serve again.
+ *
+ * Normally the serving primary deletes a group.  After every store was replaced there is none, yet the name
+ * must become free so that a backup can be restored under it.  A site without data then deletes the group
+ * in the primary's place, but only after asking the connected sites: if one of them has a copy, the
+ * operator is sent there.  A site that takes no part in the group's decisions deletes just its own record.
+ * So does a site whose primary has replaced the group with a namesake.
+ */
+#include "engine/ops/lost_group.h"
+
+#include <stdio.h>
+
+#include "engine/base/err.h"
+#include "engine/quorum/fsm.h"
+
+static bool has_data_here(const struct group *g)
+{
+	return group_local_status(g).epoch.number != 0;
+}
+
+static bool is_known_replaced(const struct group *g, uint32_t site)
+{
+	struct repl_peer_status peer;
+
+	if (site == g->c->o.site)
+		return vg_is_replaced(&g->view, site, &g->c->store_uuid);
+	return g->c->repl != NULL && group_link_status(g, site, &peer) == 0 && peer.up &&
+	       vg_is_replaced(&g->view, site, &peer.store);
+}
+
+static bool is_reachable(const struct group *g, uint32_t site)
+{
+	const struct authority_status *quorum = authority_status(g->c->site.authority);
+	const struct conductor_peer *p = group_contact(g, site);
+
+	for (uint32_t i = 0; i < quorum->member_count && !quorum->foreign; i++)
+		if (quorum->member[i].id == site && quorum->member[i].reachable)
+			return true;
+	return p != NULL && p->up;
+}
+
+bool lost_group_is_unserved(const struct group *g)
+{
+	uint32_t self = g->c->o.site, primary = g->view.primary;
+
+	if (!g->known.view_seen || g->known.dropped || g->open_epoch != 0 ||
+	    vg_site_index(&g->view, self) < 0)
+		return false;
+	if (namesake_is_superseded(g))
+		return true;
+	if (has_data_here(g))
+		return false;
+	return is_known_replaced(g, primary) ||
+	       (primary != self && is_known_replaced(g, self) && !is_reachable(g, primary));
+}
+
+/* Drop the view at this site.  The replica goes with it, as after any deletion. */
+static int forget_here(struct group *g)
+{
+	struct authority *a = g->c->site.authority;
+	const struct vg_view gone = {.vg = g->uuid, .flags = VG_FLAG_DELETED};
+	uint8_t data[FSM_VIEW_BYTES_MAX];
+	int rc = authority_own_drop(a, &g->uuid);
+
+	if (rc == 0 && authority_status(a)->told)
+		rc = authority_tell(a, data, (uint32_t)fsm_view_encode(&gone, data));
+	if (rc == 0)
+		g->known.dropped = true;
+	op_wake(&g->op);
+	return rc;
+}
+
+/* Returns 0 once no connected site has reported a copy. */
+static int check_no_copy(struct conductor_request *r, struct group *g)
+{
+	const char *holder;
+
+	if (request_state(r)->pass++ == 0)
+		survey_start(g);
+	if (!survey_is_complete(g))
+		return -ERR_AGAIN;
+	if (survey_newest(g).epoch == 0)
+		return 0;
+	holder = conductor_site_name(r->c, survey_newest(g).site);
+	return request_fail(r, -ERR_IN_USE,
+			    "cannot delete group %s here: this site has no data, but %s has a "
+			    "copy. Run 'twinshore explain %s' there, promote it, then delete it",
+			    g->name, holder, g->name);
+}
+
+int lost_group_delete(struct conductor_request *r, struct group *g)
+{
+	struct request_state *s = request_state(r);
+	struct authority *a = r->c->site.authority;
+	const struct vg_cmd cmd = {
+		.kind = VG_DELETE, .vg = g->uuid, .cfg = g->view.cfg, .from = g->view.primary};
+	uint64_t now = clock_now(r->c->env->clock).v;
+	bool superseded = namesake_is_superseded(g);
+	int rc;
+
+	if (!r->force)
+		return request_fail(r, -ERR_IN_USE,
+				    "cannot delete group %s: no site serves it, so it may not be "
+				    "empty; use --force to delete whatever is left of it",
+				    g->name);
+	rc = superseded ? 0 : check_no_copy(r, g);
+	if (rc < 0)
+		return rc;
+	s->uuid = g->uuid;
+	if (!authority_is_held(a, &g->uuid) &&
+	    (authority_status(a)->told || authority_base_view(a, &g->uuid) == NULL)) {
+		if (forget_here(g) == 0)
+			s->phase = REQ_ASKED;
+		return -ERR_AGAIN;
+	}
+	if (now < s->again.v)
+		return -ERR_AGAIN;
+	s->again.v = now + REQUEST_AGAIN_MS * MS_NS;
+	if (authority_propose(a, &cmd, 1) == 0)
+		s->phase = REQ_ASKED;
+	return -ERR_AGAIN;
+}
+
+void lost_group_status(const struct group *g, struct group_status *s)
+{
+	s->outlook.superseded = namesake_is_superseded(g);
+	if (s->outlook.superseded) {
+		snprintf(s->reason, sizeof(s->reason),
+			 "%s no longer has this group and uses its name for another one; the data "
+			 "here is preserved, but is not updated",
+			 conductor_site_name(g->c, g->view.primary));
+		return;
+	}
+	if (!g->known.view_seen || g->open_epoch != 0 || has_data_here(g) ||
+	    s->state == GROUP_FAILED)
+		return;
+	for (uint32_t i = 0; i < g->view.site_count; i++)
+		if (!is_known_replaced(g, g->view.site[i].id))
+			return;
+	s->outlook.all_replaced = true;
+	if (g->view.site_count > 1)
+		snprintf(s->reason, sizeof(s->reason),
+			 "the store of every site was replaced, so no site has the group's data");
+}

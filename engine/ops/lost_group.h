@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Groups that no site will serve again; see lost_group.c. */
+#ifndef TS_OPS_LOST_GROUP_H
+#define TS_OPS_LOST_GROUP_H
+
+#include "engine/ops/request.h"
+
+/* No primary can be asked to delete the group. */
+bool lost_group_is_unserved(const struct group *g);
+/* `group delete` for such a group. */
+MUST_CHECK int lost_group_delete(struct conductor_request *r, struct group *g);
+/* Name the loss in an otherwise complete status. */
+void lost_group_status(const struct group *g, struct group_status *s);
+
+#endif
