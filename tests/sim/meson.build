@@ -10,7 +10,7 @@ simlib = static_library('ts_simlib', 'client.c', 'oracle.c', dependencies: [test
 client_test = executable('client_test', 'client_test.c', '../unit/nbd/fake_volume.c', link_with: simlib,
                          dependencies: [nbd_alone_dep, testlib_dep, dep_check], include_directories: root_inc)
 test('sim-client', client_test, suite: 'sim', timeout: 120)
-sim_store = executable('sim_store', 'store_sim.c', 'store_sim_ops.c', 'store_sim_snap.c', 'store_sim_delta.c', 'store_sim_runs.c', 'store_sim_clone.c', 'model.c', 'runner.c',
+sim_store = executable('sim_store', 'store_sim.c', 'store_sim_ops.c', 'store_sim_snap.c', 'store_sim_delta.c', 'store_sim_runs.c', 'store_sim_clone.c', 'store_sim_import.c', 'model.c', 'runner.c',
                        dependencies: [store_dep, testlib_dep], include_directories: root_inc)
 simsite = static_library('ts_simsite', 'site_world.c', 'site_faults.c', 'site_check.c', 'site_mutants.c', 'site_past.c',
                          'site_disk.c', 'site_etcd.c', 'site_force.c', 'site_members.c', 'site_rot.c', 'site_third.c', 'site_verify.c',

@@ -42,6 +42,13 @@ static const char *const mutant_names[] = {"none",
 					   "anchor-dirty",
 					   "not-beside",
 					   "runs-home",
+					   "fold-at-commit",
+					   "shelve-deleted",
+					   "no-twins",
+					   "repair-live",
+					   "reads-for-ever",
+					   "share-unread",
+					   "share-uncounted",
 					   NULL};
 
 static struct runner_kind kinds[SS_KINDS] = {
@@ -88,6 +95,7 @@ static struct runner_kind kinds[SS_KINDS] = {
 	[SS_CLONES] = {"clones made", 0, true},
 	[SS_CLONES_DELETED] = {"clones deleted", 0, false},
 	[SS_CLONE_DIGESTS] = {"digests of clones", 0, true},
+	[SS_IMPORTS] = {"imports beside the group", 0, true},
 	[SS_OPERATIONS] = {"operations", 0, true},
 	[SS_CHECKS] = {"offline checks", 0, true},
 	[SS_REFUSED] = {"writes refused: no room", 0, false},
@@ -575,6 +583,7 @@ static void run_seed(const struct runner_opts *o, uint64_t seed, uint64_t stop_a
 	s->misplaces = stop_at == 0 && o->mutant == 0 && !s->rots && seed % 8 == 3;
 	prng_init(&s->past_prng, seed, 51);
 	s->looks = seed % 4 == 1;
+	s->imports = seed % 5 == 2;
 	choose_history(s);
 	s->disk->slow = prng_below(&s->prng, 5) == 0 ? 20 : 1;
 	if (begin(s)) {
@@ -608,6 +617,7 @@ static void run_seed(const struct runner_opts *o, uint64_t seed, uint64_t stop_a
 	ss_clone_forget(s);
 	world_free(&s->w);
 	model_free(&s->m);
+	free(s->import);
 	free(s);
 }
 

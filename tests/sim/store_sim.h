@@ -88,6 +88,7 @@ enum ss_kind {
 	SS_CLONES,
 	SS_CLONES_DELETED,
 	SS_CLONE_DIGESTS,
+	SS_IMPORTS,
 	SS_OPERATIONS,
 	SS_CHECKS,
 	SS_REFUSED,
@@ -122,6 +123,8 @@ struct ss {
 	struct ss *kin;
 	uint32_t clones_made;
 	bool created, leaving; /* a clone: was told to be there; its deletion was asked for */
+	struct ss_import *import; /* store_sim_import.c */
+	bool imports, importing;  /* in this seed; now */
 	struct replica_history history;
 	uint64_t disk_bytes;
 	bool looks;	  /* ss_runs: in one seed of four, so that the others stay as they are */
@@ -175,6 +178,9 @@ struct snapshot *ss_snap_open(struct ss *s, struct model_snap *model);
 
 /* Everything durable is committed, nothing is under way; false: it was not to be. */
 bool ss_settle(struct ss *s);
+
+/* store_sim_import.c: copies of a range of the group that share its blocks. */
+void ss_import_action(struct ss *s);
 
 /* store_sim_clone.c */
 void ss_clone_action(struct ss *s); /* make one, or something to the one that is there */

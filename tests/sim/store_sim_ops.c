@@ -640,6 +640,10 @@ void ss_action(struct ss *s)
 	ss_collect(s);
 	if (s->failed || s->down)
 		return;
+	if (s->imports && p >= 985) {
+		ss_import_action(s);
+		return;
+	}
 	if (prng_below(&s->prng, 10) == 0) {
 		ss_clone_action(s);
 		return;

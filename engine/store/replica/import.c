@@ -16,7 +16,9 @@
  *                  least the cap, so whatever fold has brought here is older or the same, and what is newer
  *                  is in the journal and will be folded on top.  It needs no memory of what was written
  *                  since, and never waits for a block to be left alone.
- * States.      JOB -> LEAF -> GATE -> WRITE -> done.
+ *              I6  An import waits for earlier ones that bring the same blocks to other maps, so that it can
+ *                  share them (import_share.c) instead of writing them again.
+ * States.      JOB -> ORDER -> SHARE -> LEAF -> GATE -> WRITE -> SHARE_LEAF -> done.
  * Ownership.   Jobs are a pool; the caller's data is borrowed; the replica is held.
  * Failure.     -ERR_CORRUPT, -ERR_FULL, -ERR_RANGE, -ERR_INVALID without effect; a failed write fails
  *              the store.
@@ -31,10 +33,11 @@
 #include "engine/base/seeded_bug.h"
 #include "engine/port/clock.h"
 #include "engine/store/map/map_edit.h"
+#include "engine/store/replica/import_share.h"
 #include "engine/store/state/store_state.h"
 #include "engine/store/volume_create.h"
 
-#define JOBS 16u
+#define JOBS DONORS_OPEN_MAX
 #define REQS 8u
 #define BIT_LOAD (1u << 0)
 #define BIT_TIMER (1u << 1)
@@ -42,11 +45,21 @@
 #define BITS_REQ (((1u << REQS) - 1) << 2)
 #define RETRY_NS (5 * MS_NS)
 
-enum import_phase { IMPORT_JOB, IMPORT_LEAF, IMPORT_GATE, IMPORT_WRITE };
+enum import_phase {
+	IMPORT_JOB,
+	IMPORT_ORDER,
+	IMPORT_SHARE,
+	IMPORT_LEAF,
+	IMPORT_GATE,
+	IMPORT_WRITE,
+	IMPORT_SHARE_LEAF,
+};
 
 struct import_job {
 	struct list_link link; /* free, or store.import_queue */
-	struct replica_import *im;
+	struct replica_import *im; /* NULL: free */
+	uint64_t serial;
+	struct import_share share;
 	struct leaf_load load;
 	bool loading;
 	struct leaf *leaf;
@@ -61,6 +74,8 @@ struct import_job {
 struct import_pool {
 	struct store *s;
 	struct import_job jobs[JOBS];
+	uint64_t serial;
+	struct donors *donors;
 	struct list free;
 	struct list waiting; /* import_wait.link */
 };
@@ -82,6 +97,7 @@ static int leaf_step(struct replica_import *im);
 static int begin(struct replica_import *im);
 static void plans_give(struct import_job *j);
 static int write_step(struct replica_import *im);
+static void leaf_release(struct replica_import *im);
 static void import_end(struct replica_import *im, int rc);
 
 static struct import_private *private_of(struct replica_import *im)
@@ -93,8 +109,10 @@ int import_pool_open(struct store *s, struct import_pool **ret_pool)
 {
 	struct import_pool *p = calloc(1, sizeof(*p));
 
-	if (p == NULL)
+	if (p == NULL || donors_open(s, &p->donors) < 0) {
+		free(p);
 		return -ERR_NOMEM;
+	}
 	p->s = s;
 	list_init(&p->free);
 	list_init(&p->waiting);
@@ -106,6 +124,11 @@ int import_pool_open(struct store *s, struct import_pool **ret_pool)
 
 void import_pool_close(struct import_pool **pool)
 {
+	if (*pool == NULL)
+		return;
+	for (uint32_t i = 0; i < JOBS; i++)
+		share_free(&(*pool)->jobs[i].share);
+	donors_close(&(*pool)->donors);
 	free(*pool);
 	*pool = NULL;
 }
@@ -139,6 +162,7 @@ static void job_take(struct replica_import *im)
 	p->job = container_of(link, struct import_job, link);
 	memset(p->job, 0, sizeof(*p->job));
 	p->job->im = im;
+	p->job->serial = ++pool->serial;
 }
 
 static int import_check(const struct replica_import *im)
@@ -158,55 +182,83 @@ static int import_check(const struct replica_import *im)
 	return 0;
 }
 
+/* I6 */
+static bool follows_another(struct import_pool *pool, struct import_job *j)
+{
+	for (const struct import_job *other = pool->jobs; other < pool->jobs + JOBS; other++)
+		if (other->im != NULL && other->serial < j->serial &&
+		    private_of(other->im)->phase != IMPORT_SHARE_LEAF &&
+		    share_follows(&j->share, &other->share))
+			return true;
+	return false;
+}
+
+static void followers_wake(struct import_pool *pool)
+{
+	for (const struct import_job *j = pool->jobs; j < pool->jobs + JOBS; j++)
+		if (j->im != NULL && private_of(j->im)->phase == IMPORT_ORDER)
+			op_wake(&j->im->op);
+}
+
+/* Wait until the capture ends, or the checkpoint. */
+static int gate_wait(struct import_private *p)
+{
+	if (!list_linked(&p->job->link))
+		list_push_back(&p->s->import_queue, &p->job->link);
+	return 1;
+}
+
+/* 0: the phase is done; positive: wait; or an error. */
+static int phase_step(struct replica_import *im)
+{
+	struct import_private *p = private_of(im);
+	struct import_pool *pool = p->s->import_pool;
+	int rc;
+
+	switch (p->phase) {
+	case IMPORT_JOB:
+		if (p->job == NULL)
+			job_take(im);
+		rc = p->job == NULL ? 1 : import_check(im);
+		if (rc == 0)
+			share_begin(&p->job->share, pool->donors, im);
+		return rc;
+	case IMPORT_ORDER:
+		return follows_another(pool, p->job);
+	case IMPORT_SHARE:
+		rc = share_blocks_step(&p->job->share);
+		return rc == SHARE_GATED ? gate_wait(p) : rc;
+	case IMPORT_LEAF:
+		return leaf_step(im);
+	case IMPORT_GATE:
+		if (p->s->failed)
+			return -ERR_FAILED;
+		rc = p->s->capturing ? 1 : begin(im); /* I3 */
+		return rc > 0 ? gate_wait(p) : rc;
+	case IMPORT_WRITE:
+		rc = write_step(im);
+		if (rc == 0) {
+			leaf_release(im);
+			followers_wake(pool);
+		}
+		return rc;
+	case IMPORT_SHARE_LEAF:
+		rc = share_leaf_step(&p->job->share);
+		return rc == SHARE_GATED ? gate_wait(p) : rc;
+	}
+	UNREACHABLE("phase of an import");
+}
+
 static void import_step(struct op *op)
 {
 	struct replica_import *im = container_of(op, struct replica_import, op);
 	struct import_private *p = private_of(im);
-	int rc = 0;
+	int rc;
 
-	for (;;) {
-		switch (p->phase) {
-		case IMPORT_JOB:
-			if (p->job == NULL)
-				job_take(im);
-			if (p->job == NULL)
-				return; /* wait: a job */
-			rc = import_check(im);
-			p->phase = IMPORT_LEAF;
-			break;
-		case IMPORT_LEAF:
-			rc = leaf_step(im);
-			if (rc == 0)
-				p->phase = IMPORT_GATE;
-			break;
-		case IMPORT_GATE:
-			if (p->s->failed) {
-				rc = -ERR_FAILED;
-				break;
-			}
-			rc = p->s->capturing ? 1 : begin(im); /* I3 */
-			if (rc > 0) {
-				if (!list_linked(&p->job->link))
-					list_push_back(&p->s->import_queue, &p->job->link);
-				return; /* wait: the capture ends, or the checkpoint */
-			}
-			if (rc == 0)
-				p->phase = IMPORT_WRITE;
-			break;
-		case IMPORT_WRITE:
-			rc = write_step(im);
-			if (rc > 0)
-				return; /* wait: home writes */
-			import_end(im, rc);
-			return;
-		}
-		if (rc > 0)
-			return; /* wait: the leaf, its lock, memory for it */
-		if (rc < 0) {
-			import_end(im, rc);
-			return;
-		}
-	}
+	while ((rc = phase_step(im)) == 0 && p->phase != IMPORT_SHARE_LEAF)
+		p->phase++;
+	if (rc <= 0)
+		import_end(im, rc);
 }
 
 /* 0: pinned and locked; 1: wait; or an error. */
@@ -275,6 +327,8 @@ static void choose(struct replica_import *im, uint16_t *dirty)
 		uint16_t *mask = &dirty[block / CHUNK_BLOCKS];
 		bool set = leaf_block_is_set(p->job->leaf, block);
 
+		if (share_has_block(&p->job->share, i))
+			continue;
 		if (im->reserve) {
 			if (set && !im->over)
 				continue;
@@ -299,14 +353,18 @@ static int begin(struct replica_import *im)
 	struct import_job *j = p->job;
 	bool captured = space_is_captured(p->s->space);
 	uint16_t dirty[LEAF_CHUNKS] = {0};
+	bool changes = false;
 	int rc = 0;
 
-	if (captured && (!leaf_is_private(j->leaf) ||
-			 (cpage_leaf(&j->leaf->page)->flags & LEAF_BY_BLOCK) == 0))
-		return 1;
-	rc = leaf_own(j->leaf); /* I4 */
 	memset(j->gone, 0, sizeof(j->gone));
 	choose(im, dirty);
+	for (uint32_t i = 0; i < LEAF_CHUNKS; i++)
+		changes |= (dirty[i] | j->gone[i]) != 0;
+	if (changes && captured &&
+	    (!leaf_is_private(j->leaf) || (cpage_leaf(&j->leaf->page)->flags & LEAF_BY_BLOCK) == 0))
+		return 1;
+	if (changes)
+		rc = leaf_own(j->leaf); /* I4 */
 	for (uint32_t i = 0; i < LEAF_CHUNKS && rc == 0; i++) {
 		struct leaf_plan *plan = &j->plans[i];
 
@@ -451,6 +509,20 @@ static int write_step(struct replica_import *im)
 	return j->rc < 0 ? -ERR_FAILED : 0;
 }
 
+static void leaf_release(struct replica_import *im)
+{
+	struct import_private *p = private_of(im);
+	struct import_job *j = p->job;
+
+	if (j->leaf == NULL)
+		return;
+	leaf_lock_forget(p->s->cache, &im->op);
+	if (p->phase >= IMPORT_GATE)
+		leaf_unlock(j->leaf);
+	leaf_unpin(j->leaf);
+	j->leaf = NULL;
+}
+
 static void import_end(struct replica_import *im, int rc)
 {
 	struct import_private *p = private_of(im);
@@ -459,13 +531,10 @@ static void import_end(struct replica_import *im, int rc)
 	struct replica *r = im->r;
 	struct list_link *link;
 
-	if (j->leaf != NULL) {
-		leaf_lock_forget(p->s->cache, &im->op);
-		if (p->phase >= IMPORT_GATE)
-			leaf_unlock(j->leaf);
-		leaf_unpin(j->leaf);
-		j->leaf = NULL;
-	}
+	leaf_release(im);
+	share_free(&j->share);
+	j->im = NULL;
+	followers_wake(pool);
 	if (list_linked(&j->link))
 		list_remove(&j->link);
 	list_push_back(&pool->free, &j->link);

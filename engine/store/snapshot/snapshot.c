@@ -313,6 +313,14 @@ int replica_snapshot_peek(struct replica *r, const struct uuid *uuid, struct sna
 	return rc;
 }
 
+struct snapshot *snapshot_retain(struct snapshot *snap)
+{
+	snap->readers++;
+	snap->peeks++;
+	replica_hold(snap->r);
+	return snap;
+}
+
 void replica_snapshot_peeked(struct snapshot **snap)
 {
 	if (*snap == NULL)

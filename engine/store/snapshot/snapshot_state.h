@@ -140,6 +140,8 @@ bool replica_pasts_give(struct replica *r); /* those that are to be made are mis
 void snapshot_opening_free(struct list_link *link);
 const struct volume_root *snapshot_volume(const struct snapshot *snap, uint32_t slot,
 					  struct map **ret_map); /* NULL: none */
+/* As replica_snapshot_peek, of a pinned snapshot, but without opening its maps. */
+struct snapshot *snapshot_retain(struct snapshot *snap);
 uint32_t store_roots(struct store *s);
 
 /* replica_history.c */
