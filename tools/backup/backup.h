@@ -45,6 +45,17 @@ MUST_CHECK int backup_target_remove(const char *state, const char *name, struct 
 json_t *backup_target_names(const char *state, struct ts_error *error); /* NULL on failure */
 json_t *backup_target_document(const struct backup_target *target);
 
+/* Record $AWS_PROFILE in the target if it is in effect, because the daemon does not inherit it. */
+void backup_target_adopt_profile(struct backup_target *target);
+
+/* Write and delete throwaway objects.  `thorough` also checks what reads, listings and Object Lock
+ * really do, which takes a few seconds with a lock period.  A server that misbehaves gives
+ * "unsupported". */
+MUST_CHECK int backup_probe(const struct backup_target *target, bool thorough,
+			    struct ts_error *error);
+/* Have this process increment the counter whenever any target responds, for a watchdog. */
+void backup_count_activity(_Atomic uint64_t *counter);
+
 struct backup_repo;
 
 /* Check the key.  With `initialize`, an empty location becomes a repository for this key. */

@@ -4,6 +4,13 @@
 
 #define BURST_NS (50 * MS_NS)
 
+static _Atomic uint64_t *activity;
+
+void backup_count_activity(_Atomic uint64_t *counter)
+{
+	activity = counter;
+}
+
 struct bucket *bucket_open(const struct backup_target *target, struct pacer *pacer,
 			   struct ts_error *error)
 {
@@ -22,7 +29,9 @@ void bucket_pace(const struct bucket *b, size_t bytes)
 {
 	uint64_t now, begin, end;
 
-	if (b->pacer == NULL || b->pacer->bytes_s == 0)
+	if (activity != NULL)
+		++*activity;
+	if (bytes == 0 || b->pacer == NULL || b->pacer->bytes_s == 0)
 		return;
 	now = monotonic_ns();
 	begin = atomic_load(&b->pacer->next_ns);

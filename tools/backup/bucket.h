@@ -49,13 +49,16 @@ struct bucket {
 		    void *arg, struct ts_error *error);
 	int (*remove)(struct bucket *b, const char *key, const char *version,
 		      struct ts_error *error);
-	/* Set a version's Object Lock.  NULL if the back end has none. */
+	/* Set a version's Object Lock, and read it back.  NULL if the back end has none. */
 	int (*lock)(struct bucket *b, const char *key, const char *version, int64_t until_s,
 		    struct ts_error *error);
+	/* Fails if a request to lock an object would damage it.  `put` and `lock` call it themselves. */
+	int (*lock_guard)(struct bucket *b, struct ts_error *error);
 	void (*close)(struct bucket *b);
 
 	const struct backup_target *target;
 	struct pacer *pacer; /* may be NULL */
+	int64_t clock_s;     /* S3: the server's time at its last reply */
 };
 
 /* These return NULL on failure.  The handle borrows the target and the pacer. */
@@ -64,7 +67,7 @@ struct bucket *bucket_open(const struct backup_target *target, struct pacer *pac
 struct bucket *bucket_open_directory(const struct backup_target *target, struct ts_error *error);
 struct bucket *bucket_open_s3(const struct backup_target *target, struct ts_error *error);
 
-/* Wait until the bandwidth limit admits this many bytes. */
+/* Count activity, and wait until the bandwidth limit admits this many bytes, which may be 0. */
 void bucket_pace(const struct bucket *b, size_t bytes);
 
 #endif

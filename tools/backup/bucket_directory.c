@@ -79,6 +79,7 @@ static int directory_list(struct bucket *b, const char *prefix, bool versions, b
 		const struct dirent *d;
 		struct stat st;
 
+		bucket_pace(b, 0);
 		errno = 0;
 		d = readdir(directory);
 		if (d == NULL) {
@@ -112,6 +113,7 @@ static int directory_remove(struct bucket *b, const char *key, const char *versi
 	char path[PATH_MAX];
 
 	FORMAT(path, "%s/%s", b->target->location, key);
+	bucket_pace(b, 0);
 	if (unlink(path) < 0)
 		return errno == ENOENT ? 0 : FAIL_ERRNO(error, "delete", path);
 	/* After a power cut, metadata must not reappear without the data that it describes. */

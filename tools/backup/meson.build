@@ -6,6 +6,7 @@ repository_lib = static_library('ts_repository',
   files('block_pack.c', 'bucket.c', 'bucket_directory.c', 'bucket_s3.c', 'catalog.c', 'create.c', 'export.c', 'history.c', 'retention.c',
         'layer_read.c',
         'layer_write.c', 'lease.c', 'metadata.c', 'object.c', 'object_lock.c', 'pipeline.c', 'prune.c', 'recheck.c', 'repo.c', 'restore.c',
+        'bucket_probe.c', 's3_credentials.c', 's3_list.c', 's3_retention.c', 's3_sign.c',
         's3_reply.c', 's3_request.c', 'site.c', 'target.c', 'util.c', 'verify.c'),
   c_args: admin_c_args, include_directories: root_inc, dependencies: repository_deps)
 repository_dep = declare_dependency(link_with: repository_lib, include_directories: root_inc, dependencies: repository_deps)

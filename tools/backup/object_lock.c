@@ -39,6 +39,9 @@ static int lock_version(void *arg, struct transfer *t)
 
 	if (t->bucket->lock(t->bucket, t->entry.key, t->entry.version, until_s, &t->error) == 0)
 		return 0;
+	if (ts_error_is(&t->error,
+			"unsupported")) /* such a server may echo the headers of a lock */
+		return -1;
 	return lock_query(t) >= until_s ? 0 : -1; /* S3 refuses to shorten a lock */
 }
 

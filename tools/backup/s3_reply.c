@@ -16,7 +16,7 @@ struct parser {
 	struct s3_reply *reply;
 	struct bucket_entry *entry;
 	int depth;
-	char text[KEY_BYTES];
+	char text[2 * KEY_BYTES];
 };
 
 static bool is(const char *name, const char *wanted)
@@ -56,6 +56,8 @@ static void entry_field(struct bucket_entry *entry, const char *name, const char
 		COPY(entry->key, text);
 	else if (is(name, "VersionId"))
 		COPY(entry->version, text);
+	else if (is(name, "Generation") && entry->version[0] == '\0')
+		FORMAT(entry->version, S3_GENERATION "%s", text);
 	else if (is(name, "Size"))
 		entry->bytes = strtoull(text, NULL, 10);
 	else if (is(name, "LastModified"))
@@ -70,10 +72,19 @@ static void reply_field(struct s3_reply *reply, const char *name, const char *te
 		COPY(reply->message, text);
 	else if (is(name, "IsTruncated"))
 		reply->truncated = is(text, "true");
-	else if (is(name, "NextKeyMarker") || is(name, "NextContinuationToken"))
+	else if (is(name, "NextContinuationToken"))
+		COPY(reply->next_token, text);
+	else if (is(name, "NextKeyMarker") || is(name, "NextMarker"))
 		COPY(reply->next_key, text);
 	else if (is(name, "NextVersionIdMarker"))
 		COPY(reply->next_version, text);
+	else if (is(name, "NextGenerationMarker") && text[0] != '\0')
+		FORMAT(reply->next_version, S3_GENERATION "%s", text);
+	else if (is(name, "Mode"))
+		COPY(reply->mode, text);
+	else if (is(name, "RetainUntilDate"))
+		reply->retain_until_s = utc_parse(text);
+	reply->has_key_marker |= is(name, "NextKeyMarker");
 }
 
 static void element_end(void *arg, const char *name)

@@ -2,15 +2,18 @@
 /*
  * One S3 request: credentials, signature, transfer and retries.
  *
- * libcurl signs the request.  The payload is unsigned, but a signed checksum header covers it.
- * Credentials are read for each attempt, so that a long backup survives their rotation.  Every
- * request that we make can be repeated, so network errors, 5xx replies and error documents inside a
- * 200 are retried with exponential backoff.
+ * The payload is unsigned, but a signed checksum header covers it.  Every request that we make can be
+ * repeated, so network errors, 5xx replies and error documents inside a 200 are retried with
+ * exponential backoff.  So are rejected credentials that may be about to be renewed.
  */
+#include <endian.h>
 #include <openssl/crypto.h>
+#include <openssl/evp.h>
 #include <strings.h>
 #include <sys/param.h>
 
+#include "engine/base/assert.h"
+#include "engine/base/crc.h"
 #include "tools/backup/s3.h"
 
 #define ATTEMPTS_MAX 10
@@ -21,12 +24,12 @@
 #define BUFFER_BYTES (512L << 10)
 #define PACED_BUFFER_BYTES (16L << 10)
 #define DOCUMENT_BYTES_MAX (4u << 20)
-#define SECRET_BYTES 4096
+#define BACKOFF_NS_MAX (10 * SEC_NS)
+#define RENEWAL_BACKOFF_NS_MAX (2 * SEC_NS)
+#define RENEWAL_NS (120 * SEC_NS)     /* for an operation that is under way */
+#define FIRST_RENEWAL_NS (5 * SEC_NS) /* for one that has never had valid credentials */
 
-enum { ACCESS_KEY, SECRET_KEY, SESSION_TOKEN, SECRET_COUNT };
-
-static const char *const secret_names[SECRET_COUNT] = {"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY",
-						       "AWS_SESSION_TOKEN"};
+static _Atomic bool was_authorized;
 
 struct attempt {
 	struct s3 *s;
@@ -35,58 +38,9 @@ struct attempt {
 	struct blob document;
 	size_t sent_bytes;
 	uint64_t received_bytes;
-	char secrets[SECRET_COUNT][SECRET_BYTES];
+	struct s3_credentials keys;
 	char problem[CURL_ERROR_SIZE];
 };
-
-/* NAME=VALUE lines: an environment file, or the default profile of an AWS credentials file. */
-static int credentials_read(struct attempt *a, const char *path, struct ts_error *error)
-{
-	FILE *file = fopen(path, "re");
-	char line[SECRET_BYTES];
-	bool selected = true;
-
-	if (file == NULL)
-		return FAIL(error, "config", "cannot read the credentials in %s: %m", path);
-	while (fgets(line, sizeof(line), file) != NULL) {
-		char *rest, *name = strtok_r(line + (starts_with(line, "export ") ? 7 : 0),
-					     " \t=\r\n", &rest);
-
-		if (name == NULL)
-			continue;
-		if (name[0] == '[')
-			selected = strcmp(name, "[default]") == 0;
-		rest += strspn(rest, " \t=\"'");
-		for (int i = 0; selected && i < SECRET_COUNT; i++)
-			if (strcasecmp(name, secret_names[i]) == 0)
-				FORMAT(a->secrets[i], "%.*s", (int)strcspn(rest, " \t\r\n\"'"),
-				       rest);
-	}
-	OPENSSL_cleanse(line, sizeof(line));
-	fclose(file);
-	return 0;
-}
-
-static int credentials_load(struct attempt *a, struct ts_error *error)
-{
-	const char *path = a->s->bucket.target->credentials_file;
-
-	for (int i = 0; i < SECRET_COUNT; i++) {
-		const char *value = path[0] == '\0' ? getenv(secret_names[i]) : NULL;
-
-		COPY(a->secrets[i], value != NULL ? value : "");
-	}
-	if (path[0] != '\0' && credentials_read(a, path, error) < 0)
-		return -1;
-	for (int i = ACCESS_KEY; i <= SECRET_KEY; i++)
-		if (a->secrets[i][0] == '\0')
-			return FAIL_HINT(
-				error, "config",
-				"See --credentials in 'twinshore backup target add --help'.",
-				"cannot find S3 credentials: %s is not set in %s", secret_names[i],
-				path[0] != '\0' ? path : "the environment");
-	return 0;
-}
 
 static size_t on_upload(char *out, size_t size, size_t bytes, void *arg)
 {
@@ -133,6 +87,9 @@ static size_t on_header(char *data, size_t size, size_t bytes, void *arg)
 	FORMAT(line, "%.*s", (int)bytes, data);
 	if (strncasecmp(line, name, strlen(name)) == 0)
 		a->body->locked_until_s = utc_parse(line + strlen(name));
+	line[strcspn(line, "\r\n")] = '\0';
+	if (strncasecmp(line, "date:", 5) == 0 && curl_getdate(line + 5, NULL) > 0)
+		a->s->bucket.clock_s = curl_getdate(line + 5, NULL);
 	return bytes;
 }
 
@@ -141,13 +98,8 @@ static void set_connection_options(struct attempt *a)
 	const struct backup_target *t = a->s->bucket.target;
 	long buffer_bytes = t->bandwidth_bytes_s != 0 ? PACED_BUFFER_BYTES : BUFFER_BYTES;
 	CURL *curl = a->s->curl;
-	char scope[2 * NAME_BYTES];
 
-	FORMAT(scope, "aws:amz:%s:s3", t->region[0] != '\0' ? t->region : "us-east-1");
 	curl_easy_reset(curl);
-	curl_easy_setopt(curl, CURLOPT_AWS_SIGV4, scope);
-	curl_easy_setopt(curl, CURLOPT_USERNAME, a->secrets[ACCESS_KEY]);
-	curl_easy_setopt(curl, CURLOPT_PASSWORD, a->secrets[SECRET_KEY]);
 	curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
 	curl_easy_setopt(curl, CURLOPT_PATH_AS_IS, 1L);
 	curl_easy_setopt(curl, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
@@ -167,22 +119,18 @@ static void set_connection_options(struct attempt *a)
 
 static CURLcode transfer(struct attempt *a)
 {
-	struct curl_slist *headers =
-		curl_slist_append(NULL, "x-amz-content-sha256: UNSIGNED-PAYLOAD");
 	struct s3_request *r = a->r;
 	char text[sizeof(r->query) + 4 * PATH_BYTES];
 	CURL *curl = a->s->curl;
+	struct curl_slist *headers;
 	CURLcode result;
 
 	set_connection_options(a);
-	FORMAT(text, "x-amz-security-token: %s", a->secrets[SESSION_TOKEN]);
-	if (a->secrets[SESSION_TOKEN][0] != '\0')
-		headers = curl_slist_append(headers, text);
-	for (int i = 0; i < S3_HEADERS_MAX; i++)
-		if (r->headers[i][0] != '\0')
-			headers = curl_slist_append(headers, r->headers[i]);
-	FORMAT(text, "%s/%s%s%s", a->s->url, r->key != NULL ? a->s->prefix : "",
-	       r->key != NULL ? r->key : "", r->query);
+	a->s->bucket.clock_s = wall_s();
+	FORMAT(text, "%s/%s%s", a->s->url, r->key != NULL ? a->s->prefix : "",
+	       r->key != NULL ? r->key : "");
+	headers = s3_sign(a->s, r, text + a->s->origin_bytes, &a->keys, wall_s());
+	format_into(text + strlen(text), sizeof(text) - strlen(text), "%s", r->query);
 	curl_easy_setopt(curl, CURLOPT_URL, text);
 	curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers);
 	curl_easy_setopt(curl, CURLOPT_CUSTOMREQUEST, r->method);
@@ -199,6 +147,7 @@ static CURLcode transfer(struct attempt *a)
 	curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &r->status);
 	curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, NULL);
 	curl_slist_free_all(headers);
+	bucket_pace(&a->s->bucket, 0);
 	return result;
 }
 
@@ -222,58 +171,149 @@ static const char *code_of_reply(const struct s3_request *r)
 	return "io";
 }
 
-/* A transient failure has the code "unreachable". */
+/* A half-written file, or a key that was just replaced, looks like a wrong one. */
+static bool needs_renewal(const struct s3_reply *reply)
+{
+	static const char *const expired[] = {"ExpiredToken", "ExpiredTokenException",
+					      "TokenRefreshRequired"};
+	static const char *const wrong[] = {"InvalidToken", "InvalidTokenId", "InvalidAccessKeyId",
+					    "SignatureDoesNotMatch"};
+
+	for (size_t i = 0; i < ARRAY_COUNT(expired); i++)
+		if (strcmp(reply->code, expired[i]) == 0)
+			return true;
+	for (size_t i = 0; was_authorized && i < ARRAY_COUNT(wrong); i++)
+		if (strcmp(reply->code, wrong[i]) == 0)
+			return true;
+	return false;
+}
+
+/* Errors in the settings, or in our use of the library, which no repetition cures. */
+static bool is_permanent(CURLcode result)
+{
+	static const CURLcode permanent[] = {CURLE_PEER_FAILED_VERIFICATION,
+					     CURLE_SSL_CACERT_BADFILE,
+					     CURLE_URL_MALFORMAT,
+					     CURLE_UNSUPPORTED_PROTOCOL,
+					     CURLE_BAD_FUNCTION_ARGUMENT,
+					     CURLE_NOT_BUILT_IN,
+					     CURLE_UNKNOWN_OPTION,
+					     CURLE_SETOPT_OPTION_SYNTAX,
+					     CURLE_FAILED_INIT,
+					     CURLE_SSL_CERTPROBLEM,
+					     CURLE_SSL_CIPHER};
+
+	for (size_t i = 0; i < ARRAY_COUNT(permanent); i++)
+		if (result == permanent[i])
+			return true;
+	return false;
+}
+
+/* A transient failure has the code "unreachable" or "credentials". */
 static int attempt_run(struct attempt *a, struct ts_error *error)
 {
 	struct s3_request *r = a->r;
 	CURLcode result;
 
-	if (credentials_load(a, error) < 0)
+	if (s3_credentials_load(a->s->bucket.target, &a->keys, error) < 0)
 		return -1;
 	result = transfer(a);
 	if (result == CURLE_WRITE_ERROR)
 		return FAIL(error, "corrupt", "the reply is too large");
-	if (result != CURLE_OK) {
-		bool permanent = result == CURLE_PEER_FAILED_VERIFICATION ||
-				 result == CURLE_SSL_CACERT_BADFILE ||
-				 result == CURLE_URL_MALFORMAT;
-
-		return FAIL(error, permanent ? "config" : "unreachable", "%s",
-			    a->problem[0] != '\0' ? a->problem : curl_easy_strerror(result));
-	}
+	if (result != CURLE_OK)
+		return FAIL_HINT(
+			error, is_permanent(result) ? "config" : "unreachable",
+			result == CURLE_PEER_FAILED_VERIFICATION ||
+					result == CURLE_SSL_CACERT_BADFILE
+				? "Install ca-certificates, or add the target with --ca-file."
+				: "",
+			"%s", a->problem[0] != '\0' ? a->problem : curl_easy_strerror(result));
 	s3_reply_parse(a->body, &r->reply);
+	if (needs_renewal(&r->reply)) {
+		s3_credentials_reject(&a->keys);
+		return FAIL(error, a->keys.renewable ? "credentials" : "permission",
+			    "HTTP %ld %s: %s", r->status, r->reply.code, r->reply.message);
+	}
+	was_authorized |= r->status < 300 || r->status == 404;
 	if (r->status >= 300 || strcmp(r->reply.root, "Error") == 0)
 		return FAIL(error, code_of_reply(r), "HTTP %ld %s: %s", r->status, r->reply.code,
 			    r->reply.message);
 	if (r->key == NULL ? !starts_with(r->reply.root, "List")
-			   : a->document.bytes != 0 && r->reply.root[0] == '\0')
+			   : a->document.bytes != 0 && (r->reply.root[0] == '\0' ||
+							strcasecmp(r->reply.root, "html") == 0))
 		return FAIL(error, "unreachable", "the reply is not an S3 document");
 	return 0;
+}
+
+static int attempt_until_final(struct attempt *a, struct ts_error *error)
+{
+	int rc = attempt_run(a, error), failures = 0;
+	uint64_t begun = monotonic_ns(), backoff = FIRST_BACKOFF_NS, jitter;
+
+	while (rc < 0) {
+		uint64_t waited = monotonic_ns() - begun;
+
+		if (ts_error_is(error, "credentials")) {
+			if (waited > (was_authorized ? RENEWAL_NS : FIRST_RENEWAL_NS)) {
+				COPY(error->code, a->r->status != 0 ? "permission" : "config");
+				break;
+			}
+			backoff = MIN(backoff, RENEWAL_BACKOFF_NS_MAX);
+		} else if (!ts_error_is(error, "unreachable") || ++failures == ATTEMPTS_MAX ||
+			   waited > RETRY_NS_MAX) {
+			break;
+		}
+		random_fill(&jitter, sizeof(jitter));
+		sleep_ns(backoff + jitter % backoff);
+		backoff = MIN(2 * backoff, BACKOFF_NS_MAX);
+		rc = attempt_run(a, error);
+	}
+	return rc;
 }
 
 int s3_perform(struct s3 *s, struct s3_request *r, struct ts_error *error)
 {
 	struct attempt a = {.s = s, .r = r, .document.capacity = DOCUMENT_BYTES_MAX};
-	int rc = attempt_run(&a, error);
-	uint64_t deadline = monotonic_ns() + RETRY_NS_MAX, backoff = FIRST_BACKOFF_NS;
+	int rc = attempt_until_final(&a, error);
 
-	for (int n = 1; rc < 0 && ts_error_is(error, "unreachable") && n < ATTEMPTS_MAX &&
-			monotonic_ns() < deadline;
-	     n++, backoff *= 2) {
-		uint64_t jitter;
-
-		random_fill(&jitter, sizeof(jitter));
-		sleep_ns(backoff + jitter % backoff);
-		rc = attempt_run(&a, error);
-	}
 	free(a.document.data);
-	OPENSSL_cleanse(a.secrets, sizeof(a.secrets));
+	OPENSSL_cleanse(&a.keys, sizeof(a.keys));
 	if (r->key != NULL)
 		free(r->reply.entries);
 	if (rc == 0)
 		return 0;
 	return FAIL_HINT(error, error->code, error->hint, "cannot %s %s/%s: %s", r->verb,
 			 s->bucket.target->location, r->key != NULL ? r->key : "", error->message);
+}
+
+int s3_perform_on_version(struct s3 *s, struct s3_request *r, const char *version,
+			  struct ts_error *error)
+{
+	if (starts_with(version, S3_GENERATION))
+		s3_query_add(s, r, "generation", version + strlen(S3_GENERATION));
+	else if (version[0] != '\0')
+		s3_query_add(s, r, "versionId", version);
+	return s3_perform(s, r, error);
+}
+
+void s3_header_add(struct s3_request *r, const char *name, const char *value)
+{
+	assert(r->header_count < S3_HEADERS_MAX);
+	format_into(r->headers[r->header_count++], S3_HEADER_BYTES, "%s: %s", name, value);
+}
+
+/* CRC32C is much cheaper, but Object Lock and some servers require MD5. */
+void s3_checksum_add(struct s3_request *r, bool md5)
+{
+	uint32_t crc = htobe32(crc32c(r->upload->data, r->upload->bytes));
+	uint8_t digest[EVP_MAX_MD_SIZE], encoded[32];
+	unsigned bytes = sizeof(crc);
+
+	memcpy(digest, &crc, sizeof(crc));
+	md5 = md5 &&
+	      EVP_Digest(r->upload->data, r->upload->bytes, digest, &bytes, EVP_md5(), NULL) == 1;
+	EVP_EncodeBlock(encoded, digest, (int)bytes);
+	s3_header_add(r, md5 ? "content-md5" : "x-amz-checksum-crc32c", (const char *)encoded);
 }
 
 void s3_query_add(struct s3 *s, struct s3_request *r, const char *name, const char *value)

@@ -7,13 +7,14 @@
 
 json_t *backup_target_document(const struct backup_target *t)
 {
-	return json_pack("{ss ss ss ss ss ss ss sI ss sI si si}", "name", t->name, "location",
-			 t->location, "key_file", t->key_file, "endpoint", t->endpoint, "region",
-			 t->region, "ca_file", t->ca_file, "credentials_file", t->credentials_file,
-			 "lock_seconds", (json_int_t)t->lock_s, "lock_mode",
+	return json_pack("{ss ss ss ss ss ss ss sI ss sI si si ss ss ss ss}", "name", t->name,
+			 "location", t->location, "key_file", t->key_file, "endpoint", t->endpoint,
+			 "region", t->region, "ca_file", t->ca_file, "credentials_file",
+			 t->credentials_file, "lock_seconds", (json_int_t)t->lock_s, "lock_mode",
 			 t->lock_governance ? "governance" : "compliance", "bandwidth",
 			 (json_int_t)t->bandwidth_bytes_s, "jobs", (int)t->jobs, "verify_seconds",
-			 (int)t->verify_s);
+			 (int)t->verify_s, "profile", t->profile, "sse", t->sse, "sse_key",
+			 t->sse_key, "storage_class", t->storage_class);
 }
 
 static int explain_missing(const char *name, struct ts_error *error)
@@ -35,6 +36,7 @@ int backup_target_load(const char *state, const char *name, struct backup_target
 	document = document_load(path, error);
 	if (document == NULL)
 		return explain_missing(name, error);
+	*ret = (struct backup_target){0};
 	COPY(ret->name, name);
 	COPY(ret->location, member_text(document, "location"));
 	COPY(ret->key_file, member_text(document, "key_file"));
@@ -42,6 +44,10 @@ int backup_target_load(const char *state, const char *name, struct backup_target
 	COPY(ret->region, member_text(document, "region"));
 	COPY(ret->ca_file, member_text(document, "ca_file"));
 	COPY(ret->credentials_file, member_text(document, "credentials_file"));
+	COPY(ret->profile, member_text(document, "profile"));
+	COPY(ret->sse, member_text(document, "sse"));
+	COPY(ret->sse_key, member_text(document, "sse_key"));
+	COPY(ret->storage_class, member_text(document, "storage_class"));
 	ret->lock_s = member_number(document, "lock_seconds");
 	ret->lock_governance = strcmp(member_text(document, "lock_mode"), "governance") == 0;
 	ret->bandwidth_bytes_s = (uint64_t)member_number(document, "bandwidth");
