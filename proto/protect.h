@@ -23,6 +23,9 @@
 #define PROTECT_EPOCH "protect/epoch" /* of the primary at its creation */
 #define PROTECT_SHIP "protect/ship"   /* the site that should receive it */
 
+#define PROTECT_AGENT_FAULT \
+	"policies and hooks are not running" /* begins a warning in the status */
+
 /* The fields of a ProtectRelay, which must fit one link message. */
 #define PROTECT_RELAY_BYTES_MAX 480u
 

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "engine/base/utf8.h"
+#include "proto/protect.h"
 #include "tools/ctl/doctor.h"
 #include "tools/ctl/status_query.h"
 
@@ -92,6 +93,21 @@ static void check_group(struct doctor *d, const Adm__Group *g)
 			g->name, ahead_s, g->primary);
 }
 
+static void check_protection(struct doctor *d, const Adm__Group *g)
+{
+	for (size_t i = 0; i < g->n_tasks; i++) {
+		const Adm__ProtectTask *t = g->tasks[i];
+
+		if (strcmp(t->state, "ok") == 0 || strcmp(t->state, "pending") == 0)
+			continue;
+		doctor_report(d, strcmp(t->state, "paused") == 0 ? DOCTOR_WARNING : DOCTOR_ERROR,
+			      "protection", "%s: %s%s%s%s%s is %s%s%s", g->name, t->kind,
+			      t->site[0] != '\0' ? " at " : "", t->site,
+			      t->policy[0] != '\0' ? " of policy " : "", t->policy, t->state,
+			      t->error[0] != '\0' ? ": " : "", t->error);
+	}
+}
+
 static void check_daemon(struct doctor *d)
 {
 	struct ctl ctl = {
@@ -116,8 +132,14 @@ static void check_daemon(struct doctor *d)
 			doctor_report(d, DOCTOR_WARNING, "store",
 				      "free space is low; run 'twinshore store grow'");
 		check_quorum(d, s.head->quorum);
-		for (size_t i = 0; i < s.group_count; i++)
+		for (size_t i = 0; i < s.group_count; i++) {
 			check_group(d, s.groups[i]);
+			check_protection(d, s.groups[i]);
+		}
+		for (size_t i = 0; i < s.head->n_warnings; i++)
+			if (strstr(s.head->warnings[i], PROTECT_AGENT_FAULT) != NULL)
+				doctor_report(d, DOCTOR_ERROR, "protection", "%s",
+					      s.head->warnings[i]);
 	}
 	arena_fini(&arena);
 }

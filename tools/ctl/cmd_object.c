@@ -7,6 +7,7 @@
 
 #include "engine/base/size.h"
 #include "engine/base/utf8.h"
+#include "tools/ctl/confirm.h"
 #include "tools/ctl/objects.h"
 #include "tools/ctl/timestamp.h"
 
@@ -190,10 +191,26 @@ static int hold_end(const struct ctl *ctl, const char *text, uint64_t *ret_ns)
 	return 0;
 }
 
+static int confirm_long_hold(const struct ctl *ctl, const char *snapshot, uint64_t until_ns,
+			     bool yes)
+{
+	uint64_t days = (until_ns / SEC_NS + 60 - (uint64_t)time(NULL)) / 86400;
+
+	if (days <= 366)
+		return 0;
+	return ctl_confirm(
+		ctl, yes,
+		"nobody can delete %s or its group for %llu days, and a hold cannot be shortened",
+		snapshot, (unsigned long long)days);
+}
+
 int cmd_snapshot_hold(struct ctl *ctl, int argc, char **argv)
 {
 	const char *text, *until = NULL;
-	const struct opt opts[] = {{"--until", &until, NULL, false}, {NULL, NULL, NULL, false}};
+	bool yes = false;
+	const struct opt opts[] = {{"--until", &until, NULL, false},
+				   {"--yes", NULL, &yes, false},
+				   {NULL, NULL, NULL, false}};
 	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__SnapshotHold m = ADM__SNAPSHOT_HOLD__INIT;
 	struct object_name name;
@@ -203,6 +220,8 @@ int cmd_snapshot_hold(struct ctl *ctl, int argc, char **argv)
 		return rc;
 	rc = until != NULL ? hold_end(ctl, until, &m.until_ns)
 			   : ctl_usage(ctl, "--until is required");
+	if (rc == 0)
+		rc = confirm_long_hold(ctl, text, m.until_ns, yes);
 	m.group = name.group;
 	m.name = name.snapshot;
 	request.command_case = ADM__REQUEST__COMMAND_SNAPSHOT_HOLD;

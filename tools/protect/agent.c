@@ -17,7 +17,9 @@
 
 #include "tools/protect/command.h"
 #include "tools/protect/drill.h"
-#include "tools/protect/tasks.h"
+#include "tools/protect/post_hook.h"
+#include "tools/protect/site_health.h"
+#include "tools/protect/target_check.h"
 
 #define PUBLISH_NS (5 * SEC_NS)
 #define DAEMON_EXIT_MS 500 /* a service manager signals the daemon and us together */
@@ -39,7 +41,16 @@ static size_t random_start(void)
 	return start;
 }
 
-static void offer_policies(struct agent *a, const struct group_view *g)
+static void note_target(const struct agent *a, const struct policy *p, json_t *targets)
+{
+	if (p->backup[0] != '\0')
+		json_object_set_new(targets, p->backup, json_true());
+	else if (p->from[0] != '\0' && strcmp(p->drill, a->context->site) == 0 &&
+		 json_object_get(targets, p->from) == NULL)
+		json_object_set_new(targets, p->from, json_false());
+}
+
+static void offer_policies(struct agent *a, const struct group_view *g, json_t *targets)
 {
 	struct policy *policies = NULL, p;
 	struct ts_error reported_as_task;
@@ -48,8 +59,10 @@ static void offer_policies(struct agent *a, const struct group_view *g)
 	for (const char *name = NULL; (name = label_next(g->labels, PROTECT_POLICY, name)) != NULL;)
 		if (policy_load(g->labels, name, &p, &reported_as_task) == 0)
 			*APPEND(policies, count) = p;
-	for (size_t i = 0, start = random_start(); i < count; i++)
+	for (size_t i = 0, start = random_start(); i < count; i++) {
 		policy_offer_jobs(&a->jobs, g, &policies[(start + i) % count]);
+		note_target(a, &policies[i], targets);
+	}
 	free(policies);
 }
 
@@ -74,8 +87,10 @@ static void report(struct agent *a, const struct group_views *views)
 		a->publish_ns = monotonic_ns() + PUBLISH_NS;
 	for (size_t i = 0; i < views->count; i++) {
 		const struct group_view *g = &views->items[i];
+		struct tasks tasks = tasks_collect(a->context, g, &a->jobs);
 
-		report_group(a, g, tasks_collect(a->context, g, &a->jobs), sums);
+		site_health_publish(&a->jobs, g, &tasks);
+		report_group(a, g, tasks, sums);
 		json_object_del(a->reported, g->name);
 		if (publish)
 			results_publish(a->context, g);
@@ -93,19 +108,22 @@ static void report(struct agent *a, const struct group_views *views)
 static void run_round(struct agent *a)
 {
 	struct group_views views = {0};
+	json_t *targets = json_object();
 	struct ts_error error; /* the daemon is busy or stopping, and marks late tasks as overdue */
 
 	jobs_reap(&a->jobs);
-	policy_offer_post_hooks(&a->jobs);
+	post_hooks_offer(&a->jobs);
 	if (events_offer_hooks(&a->jobs, a->hook_memory, false, &error) == 0 &&
 	    views_load(a->context, "", &views, &error) == 0) {
 		for (size_t i = 0, start = random_start(); i < views.count; i++)
-			offer_policies(a, &views.items[(start + i) % views.count]);
+			offer_policies(a, &views.items[(start + i) % views.count], targets);
+		target_checks_offer(&a->jobs, targets);
 		drill_offer_cleanups(&a->jobs);
 		jobs_forget_unneeded(&a->jobs);
 		report(a, &views);
 	}
 	views_free(&views);
+	json_decref(targets);
 }
 
 /* False if it is time to stop. */
@@ -135,7 +153,7 @@ static void wind_down(struct agent *a)
 	do {
 		sleep_ns(20 * MS_NS);
 		jobs_reap(&a->jobs);
-		policy_offer_post_hooks(&a->jobs);
+		post_hooks_offer(&a->jobs);
 		if (daemon_is_gone)
 			(void)!events_offer_hooks(&a->jobs, a->hook_memory, true, &ignored);
 	} while (jobs_running(&a->jobs) > 0 && monotonic_ns() < deadline);
@@ -143,7 +161,7 @@ static void wind_down(struct agent *a)
 
 /* Wait for an earlier agent and its children, which inherit the lock.  Snapshots need no state
  * directory, so the agent also runs without one, and the jobs that need it report the error. */
-static void exclude_predecessor(const struct context *c)
+static int exclude_predecessor(const struct context *c)
 {
 	struct ts_error ignored;
 	int fd = directory_create(c->state, &ignored) == 0 ? open(c->state, O_DIRECTORY | O_CLOEXEC)
@@ -151,6 +169,7 @@ static void exclude_predecessor(const struct context *c)
 
 	if (fd >= 0)
 		flock(fd, LOCK_EX);
+	return fd;
 }
 
 static int open_signals(void)
@@ -170,7 +189,7 @@ int run_agent(struct invocation *v)
 	Adm__ProtectReport nothing = ADM__PROTECT_REPORT__INIT;
 	Adm__Request reset = REQUEST(PROTECT_REPORT, protect_report, &nothing);
 	struct agent a = {.context = &v->context};
-	int signals = open_signals();
+	int signals = open_signals(), lock_fd;
 
 	if (signals < 0)
 		return FAIL_ERRNO(&v->error, "handle", "signals");
@@ -179,10 +198,11 @@ int run_agent(struct invocation *v)
 	v->ctl.quiet = true; /* standard error is the daemon's log, which may be JSON */
 	if (!command_connect(v, NULL, NULL))
 		return -1;
-	exclude_predecessor(a.context);
+	lock_fd = exclude_predecessor(a.context);
 	if (ts_call(a.context->client, &reset, 0, NULL, &v->error) < 0 ||
 	    jobs_open(&a.jobs, a.context, &v->error) < 0)
 		return -1;
+	a.jobs.lock_fd = lock_fd;
 	a.reported = json_object();
 	a.hook_memory = json_object();
 	do

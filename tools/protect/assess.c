@@ -11,6 +11,8 @@
 #include <math.h>
 #include <stdarg.h>
 
+#include "tools/protect/site_health.h"
+
 #define STREAM_RPO_S 0.001 /* an idle asynchronous replica has no lag, but cannot promise that */
 
 enum verdict { OK, WARNING, MISS };
@@ -193,6 +195,8 @@ static void report_task(struct assessment *a, const struct task *t)
 	if (t->policy[0] != '\0')
 		add_check(a, t->kind, MISS, "policy %s is %s%s%s", t->policy, task_state(t),
 			  error[0] != '\0' ? ": " : "", error);
+	else if (strcmp(t->kind, "site") == 0)
+		add_check(a, t->kind, MISS, "at %s: %s", t->site, error);
 	else if (strcmp(t->kind, "drill") == 0)
 		add_check(a, t->kind, MISS, "the last drill at %s%s%s failed; repeat it there: %s",
 			  t->site, t->target[0] != '\0' ? " from " : "", t->target, error);
@@ -211,6 +215,10 @@ static void check_tasks(struct assessment *a)
 
 		if (task_needs_attention(t))
 			report_task(a, t);
+		else if (t->paused && t->period_s != 0)
+			add_check(a, t->kind, WARNING,
+				  "policy %s is paused; run 'twinshore policy resume %s %s'",
+				  t->policy, a->view->name, t->policy);
 		if (strcmp(t->kind, "backup") == 0 &&
 		    t->outcome.point_s > (backup != NULL ? backup->outcome.point_s : 0))
 			backup = t;
@@ -223,6 +231,18 @@ static void check_tasks(struct assessment *a)
 			  span_text((double)(wall_s() - backup->outcome.point_s), age));
 }
 
+static void check_sites(struct assessment *a)
+{
+	if (a->agent_fault != NULL && a->tasks.count > 0)
+		add_check(a, "site", MISS, "at %s: %s", a->context->site, a->agent_fault);
+	for (size_t i = 0; i < a->status->n_peers; i++)
+		if (site_health_is_unknown(a->view, a->status->peers[i]->site))
+			add_check(
+				a, "site", WARNING,
+				"%s has not confirmed that it has the policies' targets and hooks",
+				a->status->peers[i]->site);
+}
+
 void assess_group(struct assessment *a)
 {
 	a->checks = json_array();
@@ -230,4 +250,5 @@ void assess_group(struct assessment *a)
 	check_rpo(a);
 	check_rto(a);
 	check_tasks(a);
+	check_sites(a);
 }

@@ -12,6 +12,7 @@ struct assessment {
 	const struct group_view *view;
 	const Adm__Group *status;
 	const Adm__Quorum *quorum;
+	const char *agent_fault; /* NULL if the agent is running */
 	struct tasks tasks;
 	int64_t rpo_s, rto_s; /* the targets */
 	int64_t drill_age_s;  /* an older drill proves nothing */

@@ -34,6 +34,9 @@ static int assess_one(struct assessment a, FILE *plan, json_t *groups, struct ts
 		return -1;
 	a.status = response->status->groups[0];
 	a.quorum = response->status->quorum;
+	for (size_t i = 0; i < response->status->n_warnings; i++)
+		if (starts_with(response->status->warnings[i], PROTECT_AGENT_FAULT))
+			a.agent_fault = response->status->warnings[i];
 	if (a.rpo_s == NO_TARGET && a.status->rpo_seconds != 0)
 		a.rpo_s = a.status->rpo_seconds;
 	if (a.rto_s == NO_TARGET && rto_s != 0)

@@ -8,7 +8,6 @@
  */
 #include <unistd.h>
 
-#include "engine/base/crc.h"
 #include "engine/base/size.h"
 #include "tools/protect/command.h"
 #include "tools/protect/tasks.h"
@@ -94,12 +93,6 @@ static int print_result(struct invocation *v, const struct backup_result *r, con
 	return 0;
 }
 
-static bool is_automatic(const char *name, const char *prefix)
-{
-	return starts_with(name, prefix) &&
-	       strlen(name) == strlen(prefix) + strlen("YYYYMMDDTHHMMSSZ");
-}
-
 /* Backups within one second borrow later seconds, so that their names stay distinct. */
 static void name_automatic(const struct site_snapshots *old, const char *prefix,
 			   char ret[NAME_BYTES])
@@ -126,12 +119,11 @@ static int back_up_current(struct invocation *v, const char *target, bool full,
 
 	FORMAT(prefix, "backup.%s", target);
 	result_load(&v->context, &v->views.items[0], prefix, &last);
-	/* The checksum keeps the prefix apart from users' names and from other targets'. */
-	FORMAT(prefix, "backup-%.30s-%04x-", target, crc32c(target, strlen(target)) & 0xffff);
+	target_snapshot_prefix(target, prefix);
 	if (site_snapshots(client, v->group, old, &v->error) < 0)
 		return -1;
 	for (size_t i = 0; i < old->count; i++)
-		if (is_automatic(old->items[i].name, prefix) && old->items[i].readable &&
+		if (target_owns_snapshot(old->items[i].name, prefix) && old->items[i].readable &&
 		    (int64_t)old->items[i].lsn > last.lsn)
 			source.snapshot = old->items[i].name;
 	if (source.snapshot != NULL &&
@@ -146,7 +138,7 @@ static int back_up_current(struct invocation *v, const char *target, bool full,
 	r->transferred_bytes += earlier.transferred_bytes;
 	r->resumed_bytes += earlier.resumed_bytes;
 	for (size_t i = 0; i < old->count; i++)
-		if (is_automatic(old->items[i].name, prefix) &&
+		if (target_owns_snapshot(old->items[i].name, prefix) &&
 		    site_snapshot_delete(client, v->group, old->items[i].name, &v->error) < 0)
 			ctl_note("%s", v->error.message);
 	return 0;

@@ -1,19 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* `policy set`, `list`, `delete` and `run`.  They change the group's labels, and the agents follow. */
+/* `policy set`, `list`, `delete`, `pause`, `resume` and `run`.  They change the group's labels, and the agents follow. */
 #include <sys/param.h>
 #include <unistd.h>
 
 #include "tools/protect/command.h"
 #include "tools/protect/drill.h"
+#include "tools/protect/policy_change.h"
 #include "tools/protect/tasks.h"
 
-#define KEEP_BACKUPS_MAX 10000u
 #define POLL_NS (100 * MS_NS)
 #define REACTION_NS (3 * SEC_NS) /* after this, an error is no longer that of an earlier run */
 
 struct policy_options {
 	const char *when[4], *zone, *keep, *keep_backups, *ship, *backup, *hook, *pre, *post,
 		*on_failure, *drill, *from, *check, *check_timeout;
+	const char *periods[RETAIN_PERIODS], *backup_periods[RETAIN_PERIODS];
+	bool yes;
 };
 
 static bool take_names(struct invocation *v, char ret_policy[NAME_BYTES])
@@ -57,17 +59,34 @@ static int take_schedule(const struct policy_options *o, struct schedule *ret,
 		return FAIL(error, "usage",
 			    "specify exactly one of --every, --daily, --weekly and --monthly");
 	if (o->zone != NULL && o->when[SCHEDULE_EVERY] != NULL)
-		ctl_note("--timezone has no effect on --every, whose runs are aligned to UTC");
+		ctl_note(
+			"--timezone has no effect on the runs of --every, which are aligned to UTC");
 	return schedule_parse(text, o->zone != NULL ? o->zone : "UTC", ret, error);
+}
+
+/* Each count of backups defaults to that of snapshots. */
+static int take_periods(struct invocation *v, const struct policy_options *o, struct policy *p)
+{
+	if (!command_periods(v, "--keep-", o->periods, p->keep_periods))
+		return -1;
+	if (o->backup != NULL)
+		memcpy(p->keep_backup_periods, p->keep_periods, sizeof(p->keep_periods));
+	if (!command_periods(v, "--keep-backups-", o->backup_periods, p->keep_backup_periods))
+		return -1;
+	if (o->backup == NULL && retention_has_periods(p->keep_backup_periods))
+		return FAIL(&v->error, "usage", "the --keep-backups options require --backup");
+	p->keep = retention_has_periods(p->keep_periods);
+	return 0;
 }
 
 static int take_actions(struct invocation *v, const struct policy_options *o, struct policy *p)
 {
-	if (!command_count(v, "--keep", o->keep, POLICY_KEEP_MAX, &p->keep))
+	if (take_periods(v, o, p) < 0 ||
+	    !command_count(v, "--keep", o->keep, POLICY_KEEP_MAX, &p->keep))
 		return -1;
 	p->keep_backups = o->backup != NULL ? p->keep : 0;
 	p->check_timeout_s = o->drill != NULL ? DRILL_TIMEOUT_S_DEFAULT : 0;
-	if (!command_count(v, "--keep-backups", o->keep_backups, KEEP_BACKUPS_MAX,
+	if (!command_count(v, "--keep-backups", o->keep_backups, POLICY_KEEP_BACKUPS_MAX,
 			   &p->keep_backups) ||
 	    !command_name(v, "site", o->ship, p->ship) ||
 	    !command_name(v, "target", o->backup, p->backup) ||
@@ -80,7 +99,7 @@ static int take_actions(struct invocation *v, const struct policy_options *o, st
 	    !command_name(v, "hook", o->check, p->check) ||
 	    !command_seconds(v, "--check-timeout", o->check_timeout, &p->check_timeout_s))
 		return -1;
-	if (o->drill != NULL && (o->keep != NULL || o->ship != NULL || o->backup != NULL ||
+	if (o->drill != NULL && (p->keep != 0 || o->ship != NULL || o->backup != NULL ||
 				 p->pre[0] != '\0' || p->post[0] != '\0'))
 		return FAIL(
 			&v->error, "usage",
@@ -88,8 +107,9 @@ static int take_actions(struct invocation *v, const struct policy_options *o, st
 	if (o->drill == NULL && (o->from != NULL || o->check != NULL || o->check_timeout != NULL))
 		return FAIL(&v->error, "usage",
 			    "--from, --check and --check-timeout require --drill");
-	if (o->drill == NULL && o->keep == NULL)
-		return FAIL(&v->error, "usage", "--keep is required");
+	if (o->drill == NULL && p->keep == 0)
+		return FAIL(&v->error, "usage",
+			    "--keep is required, or a count such as --keep-daily");
 	if (o->keep_backups != NULL && o->backup == NULL)
 		return FAIL(&v->error, "usage", "--keep-backups requires --backup");
 	return 0;
@@ -166,6 +186,9 @@ int run_policy_set(struct invocation *v)
 				   {"--ship", &o.ship},
 				   {"--backup", &o.backup},
 				   {"--keep-backups", &o.keep_backups},
+				   PERIOD_OPTIONS("--keep-", o.periods),
+				   PERIOD_OPTIONS("--keep-backups-", o.backup_periods),
+				   {"--yes", NULL, &o.yes},
 				   {"--hook", &o.hook},
 				   {"--pre-hook", &o.pre},
 				   {"--post-hook", &o.post},
@@ -183,8 +206,13 @@ int run_policy_set(struct invocation *v)
 	    take_actions(v, &o, &p) < 0)
 		return -1;
 	if (!command_connect(v, NULL, v->group) || !command_load_views(v) ||
-	    (v->views.items[0].current && check_against_site(v, &p) < 0) || store_policy(v, &p) < 0)
+	    (v->views.items[0].current &&
+	     (check_against_site(v, &p) < 0 || !policy_confirm_change(v, &p, o.yes))) ||
+	    store_policy(v, &p) < 0)
 		return -1;
+	if (policy_is_paused(v->views.items[0].labels, &p))
+		ctl_note("the policy stays paused until you run 'twinshore policy resume %s %s'",
+			 v->group, p.name);
 	utc_format(schedule_next(&p.schedule, wall_s()), false, next);
 	if (!command_print_json(v, json_pack("{ss ss ss}", "result", "done", "policy", p.name,
 					     "next_run", next)))
@@ -209,10 +237,30 @@ static json_t *describe(const struct group_view *g, const struct tasks *tasks, s
 			     time_value(t->outcome.success_s), "last_snapshot", t->outcome.snapshot,
 			     "next_run", time_value(t->next_run_s));
 	if (policy_load(g->labels, t->policy, &p, &shown_as_task) == 0) {
-		json_object_update_new(document, policy_encode(&p));
+		json_object_update_new(document, policy_describe(&p));
+		json_object_set_new(document, "paused", json_boolean(t->paused));
 		json_object_set_new(document, "since", time_value(p.since_s));
 	}
 	return document;
+}
+
+/* Append the counts whose keys begin with `prefix`, under the names of their options. */
+static void add_counts(const json_t *d, const char *prefix, char action[PATH_BYTES])
+{
+	char key[NAME_BYTES];
+
+	for (size_t i = 0; i <= RETAIN_PERIODS; i++) {
+		long long count;
+
+		FORMAT(key, "%s%s%s", prefix, i > 0 ? "_" : "",
+		       i > 0 ? retention_period_names[i - 1] : "");
+		count = member_number(d, key);
+		for (char *c = key; (c = strchr(c, '_')) != NULL;)
+			*c = '-';
+		if (count != 0)
+			format_into(action + strlen(action), PATH_BYTES - strlen(action),
+				    "%s%s %lld", action[0] != '\0' ? ", " : "", key, count);
+	}
 }
 
 static json_t *policy_row(const json_t *d)
@@ -220,17 +268,26 @@ static json_t *policy_row(const json_t *d)
 	static const char *const keys[] = {"ship",	"backup", "pre_hook",
 					   "post_hook", "from",	  "check"};
 	bool interval = starts_with(member_text(d, "schedule"), "every");
-	char action[PATH_BYTES];
+	char action[PATH_BYTES] = "";
 
 	if (member_text(d, "drill")[0] != '\0')
 		FORMAT(action, "drill at %s", member_text(d, "drill"));
-	else
-		FORMAT(action, "keep %d", (int)member_number(d, "keep"));
+	add_counts(d, "keep", action);
 	for (size_t i = 0; i < ARRAY_COUNT(keys); i++)
 		if (member_text(d, keys[i])[0] != '\0')
 			format_into(action + strlen(action), sizeof(action) - strlen(action),
 				    ", %.*s %s", (int)strcspn(keys[i], "_"), keys[i],
 				    member_text(d, keys[i]));
+	add_counts(d, "keep_backups", action);
+	if (strcmp(member_text(d, "on_hook_failure"), "continue") == 0)
+		format_into(action + strlen(action), sizeof(action) - strlen(action),
+			    ", on-hook-failure continue");
+	if (member_text(d, "drill")[0] != '\0' &&
+	    member_number(d, "check_timeout_seconds") != DRILL_TIMEOUT_S_DEFAULT)
+		format_into(action + strlen(action), sizeof(action) - strlen(action),
+			    ", check-timeout %llds",
+			    (long long)member_number(d, "check_timeout_seconds"));
+	interval &= strcmp(member_text(d, "timezone"), "UTC") == 0;
 	return json_pack("[s s s++ s s s s++]", member_text(d, "group"), member_text(d, "name"),
 			 member_text(d, "schedule"), interval ? "" : " ",
 			 interval ? "" : member_text(d, "timezone"), action,
@@ -293,7 +350,7 @@ static int load_named(struct invocation *v, struct policy *p)
 int run_policy_delete(struct invocation *v)
 {
 	static const char *const prefixes[] = {PROTECT_POLICY, PROTECT_REQUEST, PROTECT_SNAPSHOT,
-					       PROTECT_UPLOAD};
+					       PROTECT_UPLOAD, PROTECT_PAUSED};
 	char keys[ARRAY_COUNT(prefixes)][2 * NAME_BYTES], *pointers[ARRAY_COUNT(prefixes)];
 	Adm__LabelChange m = ADM__LABEL_CHANGE__INIT;
 	Adm__Request request = REQUEST(LABEL_CHANGE, label_change, &m);
@@ -306,6 +363,38 @@ int run_policy_delete(struct invocation *v)
 		FORMAT(keys[m.n_remove], "%s%s", prefixes[m.n_remove], p.name);
 		pointers[m.n_remove] = keys[m.n_remove];
 	}
+	return ts_call(v->context.client, &request, 0, NULL, &v->error) < 0
+		       ? -1
+		       : ctl_done(&v->ctl, "policy", p.name);
+}
+
+int run_policy_pause(struct invocation *v)
+{
+	struct policy p;
+	char text[32];
+
+	if (load_named(v, &p) < 0)
+		return -1;
+	FORMAT(text, "%lld", (long long)wall_s());
+	return view_set_label(&v->context, &v->views.items[0], PROTECT_PAUSED, p.name, text,
+			      &v->error) < 0
+		       ? -1
+		       : ctl_done(&v->ctl, "policy", p.name);
+}
+
+int run_policy_resume(struct invocation *v)
+{
+	Adm__LabelChange m = ADM__LABEL_CHANGE__INIT;
+	Adm__Request request = REQUEST(LABEL_CHANGE, label_change, &m);
+	char key[2 * NAME_BYTES], *pointer = key;
+	struct policy p;
+
+	if (load_named(v, &p) < 0)
+		return -1;
+	FORMAT(key, PROTECT_PAUSED "%s", p.name);
+	m.group = v->group;
+	m.remove = &pointer;
+	m.n_remove = 1;
 	return ts_call(v->context.client, &request, 0, NULL, &v->error) < 0
 		       ? -1
 		       : ctl_done(&v->ctl, "policy", p.name);
@@ -360,6 +449,10 @@ int run_policy_run(struct invocation *v)
 
 	if (load_named(v, &p) < 0)
 		return -1;
+	if (policy_is_paused(v->views.items[0].labels, &p))
+		return FAIL_HINT(&v->error, "invalid",
+				 "Run 'twinshore policy resume GROUP NAME' first.",
+				 "cannot run policy %s: it is paused", p.name);
 	/* The time names the snapshot, so it must differ from earlier requests and from every slot. */
 	request_s =
 		MAX(wall_s(), label_number(v->views.items[0].labels, PROTECT_REQUEST, p.name) + 1);

@@ -1,11 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* `backup target add`, `list` and `remove`.  A target is saved only after its key and access are checked. */
+#include <libgen.h>
 #include <limits.h>
 #include <openssl/crypto.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
+#include "engine/base/crc.h"
 #include "engine/base/size.h"
 #include "tools/protect/command.h"
+#include "tools/protect/target_check.h"
 
 #define BANDWIDTH_BYTES_S_MIN (32u << 10)
 
@@ -43,7 +47,33 @@ static bool take_place(struct invocation *v, const char *text, bool is_path, cha
 	return true;
 }
 
-static int generate_key(const char *path, struct ts_error *error)
+/* What root creates for a target must be usable by the daemon, which owns the state directory. */
+static void give_to_daemon(const struct context *c, const char *path)
+{
+	struct ts_error ignored; /* the agent's check reports what the daemon cannot use */
+	struct stat st;
+
+	if (geteuid() == 0 && directory_create(c->state, &ignored) == 0 &&
+	    stat(c->state, &st) == 0 && st.st_uid != 0)
+		(void)!lchown(path, st.st_uid, st.st_gid);
+}
+
+static int create_parents(const struct context *c, const char *path, struct ts_error *error)
+{
+	char copy[PATH_MAX];
+	const char *parent;
+
+	COPY(copy, path);
+	parent = dirname(copy);
+	if (access(parent, F_OK) == 0)
+		return 0;
+	if (create_parents(c, parent, error) < 0 || directory_create(parent, error) < 0)
+		return -1;
+	give_to_daemon(c, parent);
+	return 0;
+}
+
+static int generate_key(const struct context *c, const char *path, struct ts_error *error)
 {
 	uint8_t key[32];
 	char text[2 * sizeof(key) + 1];
@@ -52,21 +82,57 @@ static int generate_key(const char *path, struct ts_error *error)
 	random_fill(key, sizeof(key));
 	hex_format(key, sizeof(key), text);
 	text[sizeof(text) - 1] = '\n';
-	rc = file_publish(path, text, sizeof(text), true, error);
+	rc = create_parents(c, path, error) < 0
+		     ? -1
+		     : file_publish(path, text, sizeof(text), true, error);
+	if (rc == 0)
+		give_to_daemon(c, path);
 	OPENSSL_cleanse(key, sizeof(key));
 	OPENSSL_cleanse(text, sizeof(text));
 	return rc;
 }
 
+/* A repository that cannot be written to, such as one with read-only credentials, still restores. */
+static int probe(struct invocation *v, const struct backup_target *t, bool exists)
+{
+	char config[PATH_MAX];
+
+	FORMAT(config, "%s/config", t->location);
+	if (t->location[0] == '/' && create_parents(&v->context, config, &v->error) < 0)
+		return -1;
+	if (backup_probe(t, true, &v->error) == 0)
+		return 0;
+	if (!exists || t->lock_s != 0 ||
+	    (t->location[0] != '/' && !ts_error_is(&v->error, "permission")))
+		return -1;
+	ctl_note("backups can be restored from this target, but not written to it: %s",
+		 v->error.message);
+	return 0;
+}
+
+static int open_probed(struct invocation *v, const struct backup_target *t, bool *ret_initializing)
+{
+	bool exists = backup_open(t, false, &v->repo, &v->error) == 0;
+
+	if ((!exists && !ts_error_is(&v->error, "missing")) || probe(v, t, exists) < 0)
+		return -1;
+	if (exists && t->lock_s == 0)
+		return 0;
+	backup_close(v->repo);
+	*ret_initializing = !exists;
+	return backup_open(t, true, &v->repo, &v->error);
+}
+
 static int open_repository(struct invocation *v, const struct backup_target *t, bool generate)
 {
+	bool initializing = false;
+
 	generate = generate && access(t->key_file, F_OK) < 0;
-	if (generate && generate_key(t->key_file, &v->error) < 0)
+	if (generate && generate_key(&v->context, t->key_file, &v->error) < 0)
 		return -1;
-	if (backup_open(t, true, &v->repo, &v->error) < 0) {
+	if (open_probed(v, t, &initializing) < 0) {
 		/* After other errors, the location may already depend on the new key. */
-		if (generate &&
-		    (ts_error_is(&v->error, "wrong_key") || ts_error_is(&v->error, "usage")))
+		if (generate && (!initializing || ts_error_is(&v->error, "wrong_key")))
 			unlink(t->key_file);
 		if (generate && ts_error_is(&v->error, "wrong_key"))
 			error_set(&v->error, "wrong_key", v->error.hint,
@@ -99,18 +165,101 @@ static int refuse_change(struct invocation *v, const struct backup_target *t)
 				t->name);
 }
 
+struct s3_options {
+	const char *profile, *sse, *sse_key, *storage_class;
+};
+
+static bool take_word(struct invocation *v, const char *option, const char *text, char *ret,
+		      size_t bytes)
+{
+	bool valid = text == NULL || (text[0] != '\0' && strlen(text) < bytes);
+
+	for (const char *c = text; c != NULL && *c != '\0'; c++)
+		valid &= *c > ' ' && *c <= '~';
+	if (!valid)
+		return command_accept(
+			v,
+			ctl_usage(
+				&v->ctl,
+				"invalid %s '%.80s': expected 1 to %zu ASCII characters without spaces",
+				option, text, bytes - 1));
+	format_into(ret, bytes, "%s", text != NULL ? text : "");
+	return true;
+}
+
+static int take_s3_options(struct invocation *v, const struct s3_options *o,
+			   struct backup_target *t)
+{
+	if (!take_word(v, "--profile", o->profile, t->profile, sizeof(t->profile)) ||
+	    !take_word(v, "--sse", o->sse, t->sse, sizeof(t->sse)) ||
+	    !take_word(v, "--sse-kms-key-id", o->sse_key, t->sse_key, sizeof(t->sse_key)) ||
+	    !take_word(v, "--storage-class", o->storage_class, t->storage_class,
+		       sizeof(t->storage_class)))
+		return -1;
+	if (o->sse_key != NULL && o->sse == NULL)
+		COPY(t->sse, "aws:kms");
+	if (t->sse[0] != '\0' && !starts_with(t->sse, "aws:kms") &&
+	    (o->sse_key != NULL || strcmp(t->sse, "AES256") != 0))
+		return FAIL(&v->error, "usage",
+			    "invalid --sse '%s': expected %saws:kms or aws:kms:dsse", t->sse,
+			    o->sse_key == NULL ? "AES256, " : "");
+	if (strcasecmp(t->storage_class, "GLACIER") == 0 ||
+	    strcasecmp(t->storage_class, "DEEP_ARCHIVE") == 0)
+		return FAIL(
+			&v->error, "usage",
+			"invalid --storage-class '%s': backups must be readable at any time, as in GLACIER_IR",
+			t->storage_class);
+	if (t->location[0] == '/' &&
+	    (t->endpoint[0] | t->region[0] | t->credentials_file[0] | t->ca_file[0] |
+	     t->profile[0] | t->sse[0] | t->storage_class[0]) != '\0')
+		return FAIL(&v->error, "usage",
+			    "the S3 options require a location of the form s3://BUCKET[/PREFIX]");
+	backup_target_adopt_profile(t);
+	return 0;
+}
+
+/* The target stays: commands run as their caller, so it may still serve for a restore. */
+static int report_daemon_access(struct invocation *v, const struct backup_target *t)
+{
+	struct ts_error problem = {0};
+
+	if (target_check_await(&v->context, t->name, &problem) < 0) {
+		fprintf(stderr,
+			"twinshore: warning: policies %s fail, because twinshored cannot use the target: %s\n",
+			ts_error_is(&problem, "timeout") ? "may" : "will", problem.message);
+		if (t->location[0] == '/')
+			ctl_note(
+				"give the directory to the daemon's user, and list it in ReadWritePaths= with 'systemctl edit twinshored'");
+		else if (t->credentials_file[0] == '\0')
+			ctl_note(
+				"without --credentials, policies take the credentials from twinshored's environment");
+		ctl_note(
+			"'systemctl reload twinshored' makes /etc/twinshore/*.key readable for the daemon; repeat this command to check again");
+	}
+	if (!command_print_json(v, json_pack("{ss ss sb ss}", "result", "done", "target", t->name,
+					     "daemon_access", problem.code[0] == '\0',
+					     "daemon_error", problem.message)))
+		return ctl_done(&v->ctl, "target", t->name);
+	return 0;
+}
+
 int run_target_add(struct invocation *v)
 {
 	const char *key = NULL, *endpoint = NULL, *region = NULL, *credentials = NULL, *ca = NULL,
 		   *lock = NULL, *mode = "compliance", *bandwidth = NULL, *jobs = NULL,
 		   *verify = NULL, *location;
 	bool generate = false, replace = false;
+	struct s3_options s3 = {0};
 	const struct opt opts[] = {{"--key-file", &key},
 				   {"--generate-key", NULL, &generate},
 				   {"--endpoint", &endpoint},
 				   {"--region", &region},
 				   {"--credentials", &credentials},
 				   {"--ca-file", &ca},
+				   {"--profile", &s3.profile},
+				   {"--sse", &s3.sse},
+				   {"--sse-kms-key-id", &s3.sse_key},
+				   {"--storage-class", &s3.storage_class},
 				   {"--lock", &lock},
 				   {"--lock-mode", &mode},
 				   {"--bandwidth", &bandwidth},
@@ -142,10 +291,8 @@ int run_target_add(struct invocation *v)
 	if (key == NULL)
 		return FAIL(&v->error, "usage",
 			    "--key-file is required; add --generate-key to create the file");
-	if (t.location[0] == '/' &&
-	    (endpoint != NULL || region != NULL || credentials != NULL || ca != NULL))
-		return FAIL(&v->error, "usage",
-			    "the S3 options require a location of the form s3://BUCKET[/PREFIX]");
+	if (take_s3_options(v, &s3, &t) < 0)
+		return -1;
 	if (t.location[0] == '/' && strchr(location, '/') == NULL && access(location, F_OK) < 0)
 		return FAIL_HINT(&v->error, "not_found", "Give its full path to create it.",
 				 "directory %s does not exist", t.location);
@@ -153,10 +300,7 @@ int run_target_add(struct invocation *v)
 	    open_repository(v, &t, generate) < 0 ||
 	    backup_target_save(v->context.state, &t, &v->error) < 0)
 		return -1;
-	if (endpoint != NULL && credentials == NULL)
-		ctl_note(
-			"without --credentials, policies take the credentials from twinshored's environment");
-	return ctl_done(&v->ctl, "target", t.name);
+	return report_daemon_access(v, &t);
 }
 
 int run_target_list(struct invocation *v)
@@ -191,6 +335,44 @@ int run_target_list(struct invocation *v)
 	return rc;
 }
 
+void target_snapshot_prefix(const char *target, char ret[2 * NAME_BYTES])
+{
+	/* The checksum keeps the prefix apart from users' names and from other targets'. */
+	format_into(ret, 2 * NAME_BYTES, "backup-%.30s-%04x-", target,
+		    crc32c(target, strlen(target)) & 0xffff);
+}
+
+bool target_owns_snapshot(const char *name, const char *prefix)
+{
+	return starts_with(name, prefix) &&
+	       strlen(name) == strlen(prefix) + strlen("YYYYMMDDTHHMMSSZ");
+}
+
+/* `backup create` keeps its last snapshot as the next base, and nothing else would ever delete it. */
+static void delete_bases(struct invocation *v, const struct group_view *g, const char *target)
+{
+	struct site_snapshots list = {0};
+	char prefix[2 * NAME_BYTES];
+
+	target_snapshot_prefix(target, prefix);
+	if (site_snapshots(v->context.client, g->name, &list, &v->error) < 0)
+		ctl_note("cannot look for the target's base snapshot in group %s: %s", g->name,
+			 v->error.message);
+	for (size_t i = 0; i < list.count; i++) {
+		const char *name = list.items[i].name;
+
+		if (!target_owns_snapshot(name, prefix))
+			continue;
+		if (site_snapshot_delete(v->context.client, g->name, name, &v->error) == 0)
+			ctl_note("deleted the target's base snapshot %s@%s", g->name, name);
+		else
+			ctl_note(
+				"the target's base snapshot stays: %s; run 'twinshore snapshot delete %s@%s --defer' on the primary",
+				v->error.message, g->name, name);
+	}
+	free(list.items);
+}
+
 int run_target_remove(struct invocation *v)
 {
 	char target[NAME_BYTES];
@@ -211,7 +393,10 @@ int run_target_remove(struct invocation *v)
 					"cannot remove backup target %s: policy %s of group %s uses it",
 					target, name, g->name);
 	}
-	return backup_target_remove(v->context.state, target, &v->error) < 0
-		       ? -1
-		       : ctl_done(&v->ctl, "target", target);
+	if (backup_target_remove(v->context.state, target, &v->error) < 0)
+		return -1;
+	target_check_forget(&v->context, target);
+	for (size_t i = 0; i < v->views.count; i++)
+		delete_bases(v, &v->views.items[i], target);
+	return ctl_done(&v->ctl, "target", target);
 }

@@ -70,12 +70,17 @@ int run_drill(struct invocation *v);
 int run_plan_capacity(struct invocation *v);
 int run_policy_delete(struct invocation *v);
 int run_policy_list(struct invocation *v);
+int run_policy_pause(struct invocation *v);
+int run_policy_resume(struct invocation *v);
 int run_policy_run(struct invocation *v);
 int run_policy_set(struct invocation *v);
 int run_target_add(struct invocation *v);
 int run_target_list(struct invocation *v);
 int run_target_remove(struct invocation *v);
 
+/* The names of the snapshots that `backup create` takes for a target. */
+void target_snapshot_prefix(const char *target, char ret[2 * NAME_BYTES]);
+bool target_owns_snapshot(const char *name, const char *prefix);
 /* Apply --bandwidth and --jobs, either of which may be NULL. */
 bool target_take_limits(struct invocation *v, const char *bandwidth, const char *jobs,
 			struct backup_target *t);

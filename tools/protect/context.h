@@ -57,7 +57,7 @@ const Adm__Peer *peer_find(const Adm__Group *status, const char *site); /* NULL 
 /* The mode of the replica on this link, which for the link to the primary is this site. */
 const char *replica_mode(const Adm__Group *status, const Adm__Peer *peer);
 
-/* --- results.c.  Names: backup.TARGET, review.TARGET, drill, drill.TARGET and policy.POLICY. --- */
+/* --- results.c.  Names: backup.TARGET, review.TARGET, drill, drill.TARGET, policy.POLICY, health. --- */
 
 void results_overlay(const struct context *c, struct group_view *g);
 void result_load(const struct context *c, const struct group_view *g, const char *name,

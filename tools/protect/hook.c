@@ -19,6 +19,7 @@
 #include <unistd.h>
 
 #include "engine/base/size.h"
+#include "tools/protect/jobs.h"
 
 #define TAIL_BYTES 160u
 #define KILLED (-1) /* in place of a wait status */
@@ -222,6 +223,7 @@ int hook_run(const struct context *c, const struct hook_call *call, struct ts_er
 
 	if (call->command == NULL)
 		FORMAT(what, "hook %s (%s)", call->name, call->event);
+	job_stop_watchdog();
 	if (rc == 0)
 		rc = launch(&l, what, error);
 	for (int i = 0; i < 2; i++) {

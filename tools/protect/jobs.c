@@ -6,6 +6,10 @@
  * offers them; a job that has succeeded is no longer offered.  A job runs in a forked child with its
  * own connection, so a slow backup or a crash delays no snapshot.  A failed job is retried with
  * exponential backoff, and its error is kept for status while it is still needed.
+ *
+ * A target can hang, even in the kernel.  The jobs that use one are therefore limited per lane, so
+ * that they cannot take the slots of other targets.  They are killed when they show no activity or
+ * their policy is gone, and we never wait for them to end.
  */
 #include "tools/protect/jobs.h"
 
@@ -17,21 +21,68 @@
 #include <unistd.h>
 
 #define BACKOFF_S_MAX 300
-#define CLEANUP_BACKOFF_S_MAX 10
+#define URGENT_BACKOFF_S_MAX 5
+#define URGENT_REPORT_NS (60 * SEC_NS)
 #define KEY_BYTES (4 * NAME_BYTES)
 
-static const size_t limits[] = {[QUEUE_SNAPSHOT] = 16,
-				[QUEUE_BACKUP] = 2,
-				[QUEUE_DRILL] = 1,
-				[QUEUE_CLEANUP] = 2,
-				[QUEUE_HOOK] = 8};
+/* What a child tells the agent. */
+struct job_report {
+	struct ts_error error;
+	_Atomic uint64_t activity;
+	_Atomic bool unwatched, has_warning;
+	char warning[JOB_WARNING_BYTES];
+	char cancel[NAME_BYTES];
+};
+
+static const struct queue {
+	size_t limit, lane_limit;
+	json_int_t backoff_s_max;
+	json_int_t repeat_s; /* after a success; 0: whenever it is offered */
+	uint64_t warn_s,
+		kill_s; /* without activity; 0: it uses no target.  A lease is renewed every minute. */
+} queues[] = {[QUEUE_SNAPSHOT] = {16, 16, BACKOFF_S_MAX},
+	      [QUEUE_BACKUP] = {16, 2, BACKOFF_S_MAX, 0, 90, 300},
+	      [QUEUE_DRILL] = {2, 1, BACKOFF_S_MAX, 0, 90, 300},
+	      [QUEUE_CLEANUP] = {2, 2, 10},
+	      [QUEUE_HOOK] = {8, 8, BACKOFF_S_MAX},
+	      [QUEUE_SPACE] = {4, 4, 10},
+	      [QUEUE_CHECK] = {16, 1, 15, 5, 20, 90}};
+
+static struct job_report *own_report; /* in a child */
+
+void job_warn(const char *text)
+{
+	if (own_report == NULL)
+		return;
+	if (!own_report->has_warning)
+		COPY(own_report->warning, text);
+	own_report->has_warning = text[0] != '\0';
+}
+
+void job_note_activity(void)
+{
+	if (own_report != NULL)
+		own_report->activity++;
+}
+
+void job_stop_watchdog(void)
+{
+	if (own_report != NULL)
+		own_report->unwatched = true;
+}
+
+void job_cancel_sibling(const char *kind)
+{
+	if (own_report != NULL)
+		COPY(own_report->cancel, kind);
+}
 
 int jobs_open(struct jobs *j, const struct context *c, struct ts_error *error)
 {
-	*j = (struct jobs){.context = c};
-	j->errors = mmap(NULL, JOBS_MAX * sizeof(*j->errors), PROT_READ | PROT_WRITE,
-			 MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-	if (j->errors == MAP_FAILED)
+	*j = (struct jobs){.context = c, .lock_fd = -1};
+	j->reports = mmap(NULL, JOBS_MAX * sizeof(*j->reports), PROT_READ | PROT_WRITE,
+			  MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	if (j->reports == MAP_FAILED)
 		return FAIL_ERRNO(error, "allocate", "shared memory");
 	j->failures = json_object();
 	return 0;
@@ -48,41 +99,65 @@ static json_t *failure_of(const struct jobs *j, const char *kind, const char *gr
 
 const char *jobs_error(const struct jobs *j, const char *kind, const char *group, const char *name)
 {
-	return member_text(failure_of(j, kind, group, name), "error");
+	char key[KEY_BYTES];
+
+	FORMAT(key, "%s %s", kind, name != NULL ? name : "");
+	for (const struct job_slot *s = j->slots; s < j->slots + JOBS_MAX; s++)
+		if (s->pid != 0 && s->warning[0] != '\0' && strcmp(s->group, group) == 0 &&
+		    strcmp(s->subject, key) == 0)
+			return s->warning;
+	if (name != NULL)
+		return member_text(failure_of(j, kind, group, name), "error");
+	FORMAT(key, "%s %s ", group, kind);
+	name = label_next(j->failures, key, NULL);
+	return name != NULL ? jobs_error(j, kind, group, name) : "";
 }
 
-static void finish(struct jobs *j, struct job_slot *slot, bool succeeded)
+bool jobs_has_run(const struct jobs *j, const char *kind, const char *group, const char *name)
 {
-	const struct ts_error *error = &j->errors[slot - j->slots];
+	return failure_of(j, kind, group, name) != NULL;
+}
+
+static void finish(struct jobs *j, const struct job_slot *slot, bool succeeded)
+{
+	const struct ts_error *error = &j->reports[slot - j->slots].error;
+	const struct queue *q = &queues[slot->queue];
 	/* The policy or the primary has changed, or the job is waiting for something. */
-	bool quiet = ts_error_is(error, "stale") || ts_error_is(error, "not_primary") ||
-		     ts_error_is(error, "again");
+	bool quiet = succeeded || ts_error_is(error, "stale") ||
+		     ts_error_is(error, "not_primary") || ts_error_is(error, "again");
+	uint64_t now_ns = monotonic_ns(), reported_ns;
 	struct outcome text;
 	char key[KEY_BYTES];
 	const json_t *old;
 	json_int_t backoff_s;
 
-	slot->pid = 0;
 	FORMAT(key, "%s %s", slot->group, slot->subject);
 	old = json_object_get(j->failures, key);
-	if (succeeded) {
+	if (succeeded && q->repeat_s == 0) {
 		json_object_del(j->failures, key);
 		return;
 	}
 	outcome_set_error(&text, quiet ? "" : error->message);
-	if (!quiet && strcmp(member_text(old, "error"), text.error) != 0)
+	reported_ns = (uint64_t)member_number(old, "reported_ns");
+	if (!quiet && slot->group[0] != '\0' &&
+	    (strcmp(member_text(old, "error"), text.error) != 0 ||
+	     (slot->urgent && now_ns - reported_ns > URGENT_REPORT_NS))) {
 		context_event(j->context, slot->group, slot->subject, true, "%s", error->message);
-	backoff_s = MIN(2 * member_number(old, "backoff_s") + 1,
-			slot->queue == QUEUE_CLEANUP ? CLEANUP_BACKOFF_S_MAX : BACKOFF_S_MAX);
+		reported_ns = now_ns;
+	}
+	backoff_s = succeeded ? q->repeat_s
+			      : MIN(2 * member_number(old, "backoff_s") + 1,
+				    slot->urgent ? URGENT_BACKOFF_S_MAX : q->backoff_s_max);
 	json_object_set_new(j->failures, key,
-			    json_pack("{ss sI sI sI}", "error", text.error, "backoff_s", backoff_s,
-				      "retry_ns",
-				      (json_int_t)(monotonic_ns() + (uint64_t)backoff_s * SEC_NS),
-				      "version", (json_int_t)slot->version));
+			    json_pack("{ss sI sI sI sI}", "error", text.error, "backoff_s",
+				      succeeded ? 0 : backoff_s, "retry_ns",
+				      (json_int_t)(now_ns + (uint64_t)backoff_s * SEC_NS),
+				      "version", (json_int_t)slot->version, "reported_ns",
+				      (json_int_t)reported_ns));
 }
 
 NORETURN static void run_child(const struct jobs *j, const struct job *job, pid_t parent,
-			       struct ts_error *ret)
+			       struct job_report *report)
 {
 	struct context c = *j->context;
 	struct ts_error error;
@@ -90,32 +165,65 @@ NORETURN static void run_child(const struct jobs *j, const struct job *job, pid_
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	if (getppid() != parent)
 		_exit(1);
+	if (queues[job->queue].kill_s != 0 && j->lock_fd >= 0)
+		close(j->lock_fd);
+	own_report = report;
+	report->unwatched = job->target == NULL || job->target[0] == '\0';
+	backup_count_activity(&report->activity);
 	if (ts_open(&c.options, &c.client, &error) == 0 && job->run(&c, job, &error) == 0)
 		_exit(0);
-	*ret = error;
+	report->error = error;
 	_exit(1);
 }
 
+/* A killed job that has not ended occupies only its lane, where a successor would hang too. */
 static struct job_slot *admit(struct jobs *j, const struct job *job)
 {
+	const struct queue *q = &queues[job->queue];
 	struct job_slot *free_slot = NULL;
-	size_t running = 0;
+	size_t running = 0, in_lane = 0;
 
 	for (struct job_slot *s = j->slots; s < j->slots + JOBS_MAX; s++) {
 		if (s->pid == 0)
 			free_slot = s;
-		else if (s->queue == job->queue &&
-			 (++running == limits[job->queue] || strcmp(s->group, job->group) == 0))
+		if (s->pid == 0 || s->queue != job->queue)
+			continue;
+		if (!s->killed && ++running == q->limit)
+			return NULL;
+		if (s->lane == job->lane &&
+		    (++in_lane == q->lane_limit || strcmp(s->group, job->group) == 0))
 			return NULL;
 	}
 	return free_slot;
 }
 
+/* Returns whether it is running. */
+static bool keep(struct jobs *j, const struct job *job)
+{
+	char subject[sizeof(j->slots->subject)];
+	bool running = false;
+
+	FORMAT(subject, "%s %s", job->kind, job->name);
+	for (struct job_slot *s = j->slots; s < j->slots + JOBS_MAX; s++) {
+		if (s->pid == 0 || s->killed || strcmp(s->subject, subject) != 0 ||
+		    strcmp(s->group, job->group) != 0)
+			continue;
+		s->wanted = s->lane == job->lane;
+		running = true;
+	}
+	return running;
+}
+
+void jobs_keep(struct jobs *j, const struct job *job)
+{
+	keep(j, job);
+}
+
 void jobs_offer(struct jobs *j, const struct job *job)
 {
 	json_t *failure = failure_of(j, job->kind, job->group, job->name);
-	struct job_slot *slot = admit(j, job);
-	struct ts_error *error;
+	struct job_slot *slot = keep(j, job) ? NULL : admit(j, job);
+	struct job_report *report;
 	pid_t parent = getpid();
 
 	if (failure != NULL) {
@@ -126,16 +234,24 @@ void jobs_offer(struct jobs *j, const struct job *job)
 	}
 	if (slot == NULL)
 		return;
-	*slot = (struct job_slot){.queue = job->queue, .version = job->version};
+	*slot = (struct job_slot){.queue = job->queue,
+				  .version = job->version,
+				  .lane = job->lane,
+				  .active_ns = monotonic_ns(),
+				  .urgent = job->urgent,
+				  .wanted = true};
 	COPY(slot->group, job->group);
+	COPY(slot->target, job->target != NULL ? job->target : "");
 	FORMAT(slot->subject, "%s %s", job->kind, job->name);
-	error = &j->errors[slot - j->slots];
-	error_set(error, "failed", "", "its process ended unexpectedly");
+	report = &j->reports[slot - j->slots];
+	memset(report, 0, sizeof(*report));
+	error_set(&report->error, "failed", "", "its process ended unexpectedly");
 	slot->pid = fork();
 	if (slot->pid == 0)
-		run_child(j, job, parent, error);
+		run_child(j, job, parent, report);
 	if (slot->pid < 0) {
-		error_set_errno(error, "start", "a process");
+		slot->pid = 0;
+		error_set_errno(&report->error, "start", "a process");
 		finish(j, slot, false);
 	}
 }
@@ -165,13 +281,66 @@ void jobs_offer_notes(struct jobs *j, const char *directory,
 	json_decref(names);
 }
 
+static void kill_job(struct job_slot *s)
+{
+	kill(s->pid, SIGKILL);
+	s->killed = true;
+	s->warning[0] = '\0';
+}
+
+static void watch(struct jobs *j, struct job_slot *s)
+{
+	struct job_report *report = &j->reports[s - j->slots];
+	const struct queue *q = &queues[s->queue];
+	uint64_t idle_s;
+
+	if (report->activity != s->activity || report->unwatched) {
+		s->activity = report->activity;
+		s->active_ns = monotonic_ns();
+	}
+	idle_s = (monotonic_ns() - s->active_ns) / SEC_NS;
+	if (idle_s >= q->warn_s)
+		FORMAT(s->warning, "backup target %s does not respond", s->target);
+	else
+		FORMAT(s->warning, "%.*s", report->has_warning ? JOB_WARNING_BYTES - 1 : 0,
+		       report->warning);
+	if (s->warning[0] != '\0' && !s->warned && s->group[0] != '\0')
+		context_event(j->context, s->group, s->subject, true, "%s", s->warning);
+	s->warned |= s->warning[0] != '\0';
+	if (idle_s >= q->kill_s) {
+		error_set(&report->error, "timeout", "", "%s", s->warning);
+		kill_job(s);
+		finish(j, s, false);
+	}
+}
+
+static void cancel_sibling(struct jobs *j, const struct job_slot *of)
+{
+	char subject[sizeof(of->subject)];
+
+	FORMAT(subject, "%s%s", j->reports[of - j->slots].cancel, strchr(of->subject, ' '));
+	for (struct job_slot *s = j->slots; s < j->slots + JOBS_MAX; s++)
+		if (s->pid != 0 && strcmp(s->group, of->group) == 0 &&
+		    strcmp(s->subject, subject) == 0)
+			kill_job(s);
+}
+
 void jobs_reap(struct jobs *j)
 {
 	for (struct job_slot *s = j->slots; s < j->slots + JOBS_MAX; s++) {
 		int status = 1;
 
-		if (s->pid != 0 && waitpid(s->pid, &status, WNOHANG) != 0)
-			finish(j, s, status == 0);
+		if (s->pid == 0)
+			continue;
+		if (waitpid(s->pid, &status, WNOHANG) != 0) {
+			s->pid = 0;
+			if (!s->killed)
+				finish(j, s, status == 0);
+			if (j->reports[s - j->slots].cancel[0] != '\0')
+				cancel_sibling(j, s);
+		} else if (!s->killed && queues[s->queue].kill_s != 0) {
+			watch(j, s);
+		}
 	}
 }
 
@@ -186,6 +355,11 @@ void jobs_forget_unneeded(struct jobs *j)
 		if (json_object_del(failure, "needed") < 0)
 			json_object_del(j->failures, key);
 	}
+	for (struct job_slot *s = j->slots; s < j->slots + JOBS_MAX; s++) {
+		if (s->pid != 0 && !s->wanted && queues[s->queue].kill_s != 0)
+			kill_job(s);
+		s->wanted = false;
+	}
 }
 
 size_t jobs_running(const struct jobs *j)
@@ -193,16 +367,19 @@ size_t jobs_running(const struct jobs *j)
 	size_t count = 0;
 
 	for (size_t i = 0; i < JOBS_MAX; i++)
-		count += j->slots[i].pid != 0;
+		count += j->slots[i].pid != 0 && !j->slots[i].killed;
 	return count;
 }
 
 void jobs_kill(struct jobs *j)
 {
 	for (struct job_slot *s = j->slots; s < j->slots + JOBS_MAX; s++) {
-		if (s->pid != 0 && kill(s->pid, SIGKILL) == 0)
+		if (s->pid != 0)
+			kill_job(s);
+		if (s->pid != 0 && queues[s->queue].kill_s == 0) {
 			waitpid(s->pid, NULL, 0);
-		s->pid = 0;
+			s->pid = 0;
+		}
 	}
 	json_object_clear(j->failures);
 }
@@ -211,5 +388,5 @@ void jobs_close(struct jobs *j)
 {
 	jobs_kill(j);
 	json_decref(j->failures);
-	munmap(j->errors, JOBS_MAX * sizeof(*j->errors));
+	munmap(j->reports, JOBS_MAX * sizeof(*j->reports));
 }

@@ -29,6 +29,8 @@ static const struct {
 	{"plan capacity", run_plan_capacity},
 	{"policy delete", run_policy_delete},
 	{"policy list", run_policy_list},
+	{"policy pause", run_policy_pause},
+	{"policy resume", run_policy_resume},
 	{"policy run", run_policy_run},
 	{"policy set", run_policy_set},
 };

@@ -7,7 +7,7 @@ scheduler_dep = declare_dependency(link_with: scheduler_lib, dependencies: repos
 protect_exe = executable('twinshore-protect',
   files('agent.c', 'assess.c', 'cmd_assess.c', 'cmd_backup.c', 'cmd_drill.c', 'cmd_plan.c', 'cmd_policy.c', 'cmd_target.c',
         'command.c', 'context.c', 'dr_plan.c', 'drill.c', 'event_hooks.c', 'hook.c', 'jobs.c', 'main.c', 'policy_jobs.c',
-        'results.c', 'tasks.c'),
+        'policy_change.c', 'post_hook.c', 'results.c', 'site_health.c', 'space_relief.c', 'target_check.c', 'tasks.c'),
   c_args: admin_c_args, install: true,
   dependencies: [scheduler_dep, ctl_common_dep, dependency('libnbd', include_type: 'system'), cc.find_library('m')])
 install_data('hooks/fsfreeze', 'hooks/postgresql', install_dir: get_option('datadir') / 'twinshore/hooks', install_mode: 'rwxr-xr-x')

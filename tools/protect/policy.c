@@ -6,12 +6,10 @@
  * in the group's journal.  If the primary fails in between, its successor finds the slot still due
  * and the snapshot present, so it runs the post hook and records the slot without a second snapshot.
  *
- * Retention counts snapshots in journal order and never looks at a clock.  While the target is
- * down, it also keeps the snapshots that the target would retain, unless the store is full.
+ * Retention counts snapshots in the order of the group's history (history.c).  While the target is
+ * down, it also keeps the snapshots that the target would retain, until space gets short.
  */
 #include "tools/protect/policy.h"
-
-#include <sys/param.h>
 
 #include "proto/protect.h"
 
@@ -29,75 +27,201 @@ int64_t policy_claim_run(const json_t *labels, const struct policy *p, int64_t n
 	return slot_s;
 }
 
-static int64_t uploaded_lsn(const json_t *labels, const struct policy *p)
+/* False if the policy has made no backup to its present target. */
+static bool last_upload(const json_t *labels, const struct policy *p, struct outcome *ret)
 {
-	struct outcome upload;
+	outcome_load(labels, PROTECT_UPLOAD, p->name, ret);
+	return strcmp(ret->target, p->backup) == 0;
+}
 
-	outcome_load(labels, PROTECT_UPLOAD, p->name, &upload);
-	return strcmp(upload.target, p->backup) == 0 ? upload.lsn : -1;
+/* Without the upload's epoch, a higher LSN or a later time each show a later snapshot. */
+static bool follows(const struct site_snapshot *s, const struct outcome *upload)
+{
+	if (strcmp(s->name, upload->snapshot) == 0)
+		return false;
+	if (s->epoch != 0 && upload->epoch != 0 && (int64_t)s->epoch != upload->epoch)
+		return (int64_t)s->epoch > upload->epoch;
+	return (int64_t)s->lsn > upload->lsn ||
+	       (upload->epoch == 0 && upload->point_s != 0 && s->time_s > upload->point_s);
 }
 
 bool policy_upload_is_due(const json_t *labels, const struct policy *p)
 {
-	struct outcome taken;
+	struct outcome taken, upload;
+	struct site_snapshot s;
 
 	outcome_load(labels, PROTECT_SNAPSHOT, p->name, &taken);
-	return p->backup[0] != '\0' && taken.success_s != 0 && taken.lsn > uploaded_lsn(labels, p);
+	s = (struct site_snapshot){.lsn = (uint64_t)taken.lsn,
+				   .epoch = (uint64_t)taken.epoch,
+				   .time_s = taken.point_s};
+	COPY(s.name, taken.snapshot);
+	return p->backup[0] != '\0' && taken.success_s != 0 &&
+	       (!last_upload(labels, p, &upload) || follows(&s, &upload));
+}
+
+/* The snapshots from this index on await their backup. */
+static size_t first_pending(const json_t *labels, const struct policy *p,
+			    const struct site_snapshots *own)
+{
+	size_t first = own->count;
+	struct outcome upload;
+
+	if (p->backup[0] == '\0')
+		return own->count;
+	if (!last_upload(labels, p, &upload))
+		return 0;
+	while (first > 0 && follows(&own->items[first - 1], &upload) &&
+	       (own->items[first - 1].epoch != 0 || upload.epoch == 0))
+		first--;
+	return first;
 }
 
 const struct site_snapshot *policy_next_upload(const json_t *labels, const struct policy *p,
 					       const struct site_snapshots *own)
 {
-	int64_t lsn = uploaded_lsn(labels, p);
-
-	for (size_t i = 0; p->backup[0] != '\0' && i < own->count; i++)
-		if ((int64_t)own->items[i].lsn > lsn && own->items[i].readable)
+	for (size_t i = first_pending(labels, p, own); i < own->count; i++)
+		if (own->items[i].readable)
 			return &own->items[i];
 	return NULL;
 }
 
-/* Whether the policy's next backup, or the next manual one at any site, starts from the snapshot. */
-static bool is_backup_base(const struct policy_host *h, const struct site_snapshot *s)
+/* Whether the next manual backup at some site starts from the snapshot. */
+static bool is_manual_base(const json_t *labels, const struct site_snapshot *s)
 {
-	for (const char *name = NULL; (name = label_next(h->labels, PROTECT_SITE, name)) != NULL;) {
+	for (const char *name = NULL;
+	     (name = label_next((json_t *)labels, PROTECT_SITE, name)) != NULL;) {
 		struct outcome manual;
 
-		outcome_load(h->labels, PROTECT_SITE, name, &manual);
-		if (strstr(name, "/backup.") != NULL && strcmp(manual.snapshot, s->name) == 0)
+		if (strstr(name, "/backup.") == NULL)
+			continue;
+		outcome_load(labels, PROTECT_SITE, name, &manual);
+		if (strcmp(manual.snapshot, s->name) == 0)
 			return true;
 	}
-	return h->policy->backup[0] != '\0' &&
-	       (int64_t)s->lsn == uploaded_lsn(h->labels, h->policy);
+	return false;
 }
 
-/* The newest `backlog` snapshots stay until they are backed up. */
-static int retain(struct policy_host *h, uint32_t backlog, struct ts_error *error)
+static bool is_base(const json_t *labels, const struct policy *p, const struct site_snapshot *s)
+{
+	struct outcome upload;
+
+	return p->backup[0] != '\0' && last_upload(labels, p, &upload) &&
+	       (int64_t)s->lsn == upload.lsn;
+}
+
+/* The caller frees the result. */
+static struct retention_item *apply_rule(const struct retention_rule *rule,
+					 const struct site_snapshots *own)
+{
+	struct retention_item *items = allocate(own->count * sizeof(*items));
+
+	for (size_t i = 0; i < own->count; i++)
+		items[i].time_s = own->items[i].time_s;
+	retention_select(rule, items, own->count, 0);
+	return items;
+}
+
+/* Those that stay whatever becomes of the policy's backups.  The caller frees the result. */
+static struct retention_item *select_kept(const json_t *labels, const struct policy *p,
+					  const struct site_snapshots *own)
+{
+	struct retention_rule rule = {p->keep};
+	struct retention_item *items;
+	struct outcome taken;
+
+	memcpy(rule.periods, p->keep_periods, sizeof(rule.periods));
+	items = apply_rule(&rule, own);
+	outcome_load(labels, PROTECT_SNAPSHOT, p->name, &taken);
+	for (size_t i = 0; i < own->count; i++)
+		items[i].keep = items[i].keep || own->items[i].in_use ||
+				strcmp(own->items[i].name, taken.snapshot) == 0 ||
+				is_manual_base(labels, &own->items[i]);
+	return items;
+}
+
+void policy_select_expired(const json_t *labels, const struct policy *p,
+			   const struct site_snapshots *own, bool backlog, bool *ret)
+{
+	const struct site_snapshot *uploading = policy_next_upload(labels, p, own);
+	struct retention_rule rule = policy_backup_rule(p);
+	struct retention_item *kept = select_kept(labels, p, own), *wanted = apply_rule(&rule, own);
+	size_t pending = first_pending(labels, p, own), waiting = 0;
+
+	for (size_t i = own->count; i-- > 0;) {
+		const struct site_snapshot *s = &own->items[i];
+		bool waits =
+			backlog && i >= pending && wanted[i].keep && waiting++ < POLICY_BACKLOG_MAX;
+
+		ret[i] = !kept[i].keep && !waits && s != uploading && !is_base(labels, p, s);
+	}
+	free(kept);
+	free(wanted);
+}
+
+/* Space is short below a third of the store if snapshots hold more than is free, and always below an eighth. */
+enum policy_pressure policy_pressure(uint64_t store_bytes, uint64_t free_bytes,
+				     uint64_t snapshot_bytes, bool backup_is_failing)
+{
+	if (free_bytes < store_bytes / 8)
+		return backup_is_failing ? PRESSURE_BASE : PRESSURE_UPLOAD;
+	if (free_bytes >= store_bytes / 3 || free_bytes >= snapshot_bytes)
+		return PRESSURE_NONE;
+	if (!backup_is_failing)
+		return PRESSURE_BACKLOG;
+	return free_bytes < store_bytes / 4 ? PRESSURE_BASE : PRESSURE_UPLOAD;
+}
+
+const struct site_snapshot *policy_expendable(const json_t *labels, const struct policy *p,
+					      const struct site_snapshots *own,
+					      enum policy_pressure pressure,
+					      enum policy_pressure *ret_level)
+{
+	const struct site_snapshot *uploading = policy_next_upload(labels, p, own), *found = NULL;
+	struct retention_item *kept = select_kept(labels, p, own);
+	size_t pending = first_pending(labels, p, own);
+
+	for (size_t i = 0; i < own->count; i++) {
+		const struct site_snapshot *s = &own->items[i];
+		enum policy_pressure level = s == uploading ? PRESSURE_UPLOAD
+					     : i >= pending ? PRESSURE_BACKLOG
+							    : PRESSURE_BASE;
+
+		if (kept[i].keep || level > pressure ||
+		    (level == PRESSURE_BASE && !is_base(labels, p, s)) ||
+		    (found != NULL && level >= *ret_level))
+			continue;
+		found = s;
+		*ret_level = level;
+	}
+	free(kept);
+	return found;
+}
+
+static int retain(struct policy_host *h, bool backlog, struct ts_error *error)
 {
 	struct site_snapshots own = {0};
 	int rc = h->list(h, &own, error);
-	const struct site_snapshot *uploading = policy_next_upload(h->labels, h->policy, &own);
+	size_t pending = first_pending(h->labels, h->policy, &own);
+	bool *expired = allocate(own.count);
 
-	for (size_t i = 0; rc == 0 && i + h->policy->keep < own.count; i++) {
-		const struct site_snapshot *s = &own.items[i];
-		bool pending = h->policy->backup[0] != '\0' &&
-			       (int64_t)s->lsn > uploaded_lsn(h->labels, h->policy);
-
-		if (s == uploading || (pending && i + backlog >= own.count) || s->in_use ||
-		    is_backup_base(h, s))
+	policy_select_expired(h->labels, h->policy, &own, backlog, expired);
+	for (size_t i = 0; rc == 0 && i < own.count; i++) {
+		if (!expired[i])
 			continue;
 		/* The daemon refuses while a reader, a clone, a hold or a replica needs it. */
-		if (h->remove(h, s->name, error) < 0)
+		if (h->remove(h, own.items[i].name, error) < 0)
 			rc = ts_error_is(error, "in_use") ? 0 : -1;
-		else if (pending)
-			h->skipped(h, s->name);
+		else if (i >= pending)
+			h->skipped(h, own.items[i].name);
 	}
+	free(expired);
 	free(own.items);
 	return rc;
 }
 
 int policy_retain(struct policy_host *h, struct ts_error *error)
 {
-	return retain(h, MIN(h->policy->keep_backups, POLICY_BACKLOG_MAX), error);
+	return retain(h, true, error);
 }
 
 /* A hook failure that does not prevent the snapshot is left in the outcome. */
@@ -110,7 +234,8 @@ static int take_with_hooks(struct policy_host *h, bool exists, struct outcome *o
 	outcome_set_error(o, rc < 0 ? error->message : "");
 	if (!exists && (rc == 0 || h->policy->despite_hook))
 		rc = h->create(h, o->snapshot, error);
-	if (h->post_hook(h, o->snapshot, rc == 0, &post) < 0)
+	o->owes_post_hook = h->post_hook(h, o->snapshot, rc == 0, &post) < 0;
+	if (o->owes_post_hook)
 		outcome_set_error(o, post.message);
 	return rc;
 }
@@ -129,6 +254,7 @@ static int take(struct policy_host *h, struct site_snapshots *own, struct outcom
 		return FAIL(error, "not_found", "snapshot %s was deleted right after its creation",
 			    o->snapshot);
 	o->lsn = (int64_t)s->lsn;
+	o->epoch = (int64_t)s->epoch;
 	o->point_s = s->time_s;
 	return h->record(h, PROTECT_SNAPSHOT, o, error);
 }
@@ -153,7 +279,7 @@ int policy_run(struct policy_host *h, int64_t now_s, struct ts_error *error)
 		struct ts_error
 			ignored; /* lowering --keep must free space without a new snapshot */
 
-		(void)!retain(h, 0, &ignored);
+		(void)!retain(h, false, &ignored);
 	}
 	if (rc < 0 || policy_retain(h, error) == 0)
 		return rc;

@@ -8,12 +8,14 @@
 #ifndef TS_PROTECT_POLICY_H
 #define TS_PROTECT_POLICY_H
 
+#include "tools/backup/retention.h"
 #include "tools/backup/site.h"
 #include "tools/protect/schedule.h"
 
 #define POLICY_NAME_BYTES_MAX 46u /* leaves space for the time in a snapshot's name */
 #define POLICIES_MAX 32u	  /* of one group */
 #define POLICY_KEEP_MAX 4000u
+#define POLICY_KEEP_BACKUPS_MAX 10000u
 #define POLICY_BACKLOG_MAX 1000u /* snapshots that wait for their backup */
 #define DAMAGE_FOUND_FORMAT \
 	"an earlier backup of %s in %s is damaged; the new one does not depend on it. Run 'twinshore backup verify'."
@@ -23,6 +25,7 @@ struct policy {
 	struct schedule schedule;
 	int64_t since_s; /* when the schedule was set */
 	uint32_t keep, keep_backups;
+	uint32_t keep_periods[RETAIN_PERIODS], keep_backup_periods[RETAIN_PERIODS];
 	char ship[NAME_BYTES], backup[NAME_BYTES];
 	char pre[NAME_BYTES], post[NAME_BYTES];
 	bool despite_hook; /* take the snapshot even if the pre hook fails */
@@ -35,7 +38,8 @@ struct policy {
 struct outcome {
 	int64_t success_s;
 	char snapshot[NAME_BYTES], target[NAME_BYTES];
-	int64_t lsn, point_s; /* of that snapshot */
+	int64_t lsn, epoch, point_s; /* of that snapshot; earlier versions record no epoch */
+	bool owes_post_hook;
 	int64_t rpo_ms, rto_ms;
 	char error[320]; /* of the last run */
 	int64_t since_s; /* of the schedule that the ledger belongs to */
@@ -51,6 +55,10 @@ int64_t label_number(const json_t *labels, const char *prefix, const char *name)
 const char *label_next(json_t *labels, const char *prefix, const char *previous);
 
 json_t *policy_encode(const struct policy *p);
+json_t *policy_describe(const struct policy *p);   /* for users, with every count */
+const char *policy_target(const struct policy *p); /* that it writes or reads; "": none */
+bool policy_is_paused(const json_t *labels, const struct policy *p);
+struct retention_rule policy_backup_rule(const struct policy *p);
 MUST_CHECK int policy_load(const json_t *labels, const char *name, struct policy *ret,
 			   struct ts_error *error);
 char *outcome_encode(const struct outcome *o); /* the caller frees it */
@@ -62,7 +70,7 @@ void policy_outcome(const json_t *labels, const struct policy *p, struct outcome
 /* --- policy.c --- */
 
 struct policy_host {
-	/* The policy's own snapshots. */
+	/* The policy's own snapshots, in the order of the group's history. */
 	int (*list)(struct policy_host *h, struct site_snapshots *ret, struct ts_error *error);
 	int (*pre_hook)(struct policy_host *h, const char *snapshot, struct ts_error *error);
 	int (*create)(struct policy_host *h, const char *snapshot, struct ts_error *error);
@@ -88,5 +96,24 @@ bool policy_upload_is_due(const json_t *labels, const struct policy *p);
 /* The oldest of the policy's snapshots that still has to be backed up, or NULL. */
 const struct site_snapshot *policy_next_upload(const json_t *labels, const struct policy *p,
 					       const struct site_snapshots *own);
+/* Set `ret[i]` for each snapshot that retention deletes.  With `backlog`, those stay that the target
+ * would retain but has not received. */
+void policy_select_expired(const json_t *labels, const struct policy *p,
+			   const struct site_snapshots *own, bool backlog, bool *ret);
+
+/* Which snapshots outside the policy's rule have to give way; each level includes those before it. */
+enum policy_pressure {
+	PRESSURE_NONE,
+	PRESSURE_BACKLOG, /* those that wait for their backup */
+	PRESSURE_UPLOAD,  /* the one whose turn it is */
+	PRESSURE_BASE,	  /* the last that was backed up */
+};
+enum policy_pressure policy_pressure(uint64_t store_bytes, uint64_t free_bytes,
+				     uint64_t snapshot_bytes, bool backup_is_failing);
+/* The next snapshot to give way and its level, or NULL. */
+const struct site_snapshot *policy_expendable(const json_t *labels, const struct policy *p,
+					      const struct site_snapshots *own,
+					      enum policy_pressure pressure,
+					      enum policy_pressure *ret_level);
 
 #endif

@@ -2,18 +2,18 @@
 /*
  * The jobs of a policy: its snapshot, its backup and its drill.
  *
- * Before a pre hook starts, a note in STATE/post names the post hook.  The note is deleted when that
- * hook has succeeded, so the agent finds it and runs the hook after any crash.
+ * Each runs in its own process (jobs.c), and gives policy.c the real site as its host.
  */
-#include <limits.h>
-#include <unistd.h>
+#include <sys/param.h>
 
 #include "engine/base/crc.h"
 #include "engine/base/size.h"
+#include "tools/backup/history.h"
 #include "tools/protect/drill.h"
-#include "tools/protect/hook.h"
+#include "tools/protect/post_hook.h"
+#include "tools/protect/target_check.h"
 
-#define POST_ATTEMPTS_MAX 5
+#define FORECAST_NS_MIN (5 * SEC_NS) /* of progress, before the end of a backup is predicted */
 
 struct host {
 	struct policy_host base;
@@ -35,6 +35,7 @@ static int add_own(void *arg, const Adm__Response *response, struct ts_error *er
 		struct site_snapshot *s = APPEND(list->items, list->count);
 
 		*s = (struct site_snapshot){.lsn = o->lsn,
+					    .epoch = history_epoch_of(o),
 					    .time_s = (int64_t)(o->time_ns / SEC_NS),
 					    .readable = o->ready,
 					    .in_use = o->hold_until_ns != 0};
@@ -43,47 +44,55 @@ static int add_own(void *arg, const Adm__Response *response, struct ts_error *er
 	return 0;
 }
 
-static int compare_lsn(const void *a, const void *b)
-{
-	const struct site_snapshot *x = a, *y = b;
-
-	return (x->lsn > y->lsn) - (x->lsn < y->lsn);
-}
-
-static int host_list(struct policy_host *h, struct site_snapshots *ret, struct ts_error *error)
+int policy_snapshots(const struct context *c, const char *group, const char *policy,
+		     struct site_snapshots *ret, struct ts_error *error)
 {
 	Adm__LabelMatch owner = ADM__LABEL_MATCH__INIT, *selector = &owner;
 	Adm__ObjectList list = ADM__OBJECT_LIST__INIT;
 
 	owner.key = (char *)PROTECT_OWNER;
-	owner.value = (char *)h->policy->name;
+	owner.value = (char *)policy;
 	list.kind = ADM__OBJECT_KIND__SNAPSHOT;
-	list.group = (char *)host_of(h)->group->name;
+	list.group = (char *)group;
 	list.selector = &selector;
 	list.n_selector = 1;
 	list.authoritative = true;
 	ret->count = 0;
-	if (context_list(host_of(h)->context, &list, add_own, ret, error) < 0)
+	if (context_list(c, &list, add_own, ret, error) < 0)
 		return -1;
-	if (ret->count > 0)
-		qsort(ret->items, ret->count, sizeof(*ret->items), compare_lsn);
-	return 0;
+	return history_sort_at_site(c->client, group, ret, error);
+}
+
+static int host_list(struct policy_host *h, struct site_snapshots *ret, struct ts_error *error)
+{
+	return policy_snapshots(host_of(h)->context, host_of(h)->group->name, h->policy->name, ret,
+				error);
 }
 
 static int host_create(struct policy_host *h, const char *snapshot, struct ts_error *error)
 {
-	Adm__Label owner = ADM__LABEL__INIT, ship = ADM__LABEL__INIT, *labels[] = {&owner, &ship};
+	Adm__Label owner = ADM__LABEL__INIT, epoch = ADM__LABEL__INIT, ship = ADM__LABEL__INIT,
+		   *labels[] = {&owner, &epoch, &ship};
 	Adm__SnapshotCreate m = ADM__SNAPSHOT_CREATE__INIT;
 	Adm__Request request = REQUEST(SNAPSHOT_ENSURE, snapshot_ensure, &m);
+	Adm__Response *status =
+		site_status(host_of(h)->context->client, host_of(h)->group->name, error);
+	char number[32];
 
+	if (status == NULL)
+		return -1;
+	FORMAT(number, "%llu", (unsigned long long)status->status->groups[0]->epoch);
+	ts_response_free(status);
 	owner.key = (char *)PROTECT_OWNER;
 	owner.value = (char *)h->policy->name;
+	epoch.key = (char *)PROTECT_EPOCH;
+	epoch.value = number;
 	ship.key = (char *)PROTECT_SHIP;
 	ship.value = (char *)h->policy->ship;
 	m.group = (char *)host_of(h)->group->name;
 	m.name = (char *)snapshot;
 	m.labels = labels;
-	m.n_labels = h->policy->ship[0] != '\0' ? 2 : 1;
+	m.n_labels = h->policy->ship[0] != '\0' ? 3 : 2;
 	m.scheduled = true;
 	if (h->policy->pre[0] != '\0') /* the application may be frozen */
 		request.timeout_ms = host_of(h)->context->hook_timeout_ms;
@@ -119,83 +128,22 @@ static void host_skipped(struct policy_host *h, const char *snapshot)
 		      host->group->name, snapshot, h->policy->backup);
 }
 
-static json_t *note_new(const struct host *h, const char *snapshot)
-{
-	return json_pack("{ss ss ss ss}", "group", h->group->name, "policy", h->base.policy->name,
-			 "hook", h->base.policy->post, "snapshot", snapshot);
-}
-
-static void note_path(const struct context *c, const json_t *note, char ret[PATH_MAX])
-{
-	char owner[2 * NAME_BYTES];
-
-	FORMAT(owner, "%s/%s", member_text(note, "group"), member_text(note, "policy"));
-	format_into(ret, PATH_MAX, "%s/post/%016llx", c->state,
-		    (unsigned long long)crc64(0, owner, strlen(owner)));
-}
-
-static int run_for_note(const struct context *c, const json_t *note, const char *hook,
-			const char *result, struct ts_error *error)
-{
-	struct hook_call call = {.name = hook,
-				 .event = result != NULL ? "post-snapshot" : "pre-snapshot",
-				 .group = member_text(note, "group")};
-
-	call.environment = json_pack("{ss ss ss*}", "TWINSHORE_POLICY", member_text(note, "policy"),
-				     "TWINSHORE_SNAPSHOT", member_text(note, "snapshot"),
-				     "TWINSHORE_RESULT", result);
-	return hook_run(c, &call, error);
-}
-
-static int run_post(const struct context *c, json_t *note, const char *result,
-		    struct ts_error *error)
-{
-	int rc = run_for_note(c, note, member_text(note, "hook"), result, error);
-	int64_t attempts = member_number(note, "attempts") + 1;
-	struct ts_error ignored;
-	char path[PATH_MAX];
-
-	note_path(c, note, path);
-	json_object_set_new(note, "attempts", json_integer(attempts));
-	if (rc == 0 || attempts >= POST_ATTEMPTS_MAX)
-		unlink(path);
-	else
-		(void)!document_save(path, json_incref(note), &ignored);
-	return rc;
-}
-
 static int host_pre_hook(struct policy_host *h, const char *snapshot, struct ts_error *error)
 {
-	const struct context *c = host_of(h)->context;
-	json_t *note = note_new(host_of(h), snapshot);
-	char path[PATH_MAX];
-	int rc = 0;
-
-	note_path(c, note, path);
-	if (h->policy->post[0] != '\0')
-		rc = hook_check(c, h->policy->post, error) < 0
-			     ? -1
-			     : document_save(path, json_incref(note), error);
-	if (rc == 0 && h->policy->pre[0] != '\0')
-		rc = run_for_note(c, note, h->policy->pre, NULL, error);
-	json_decref(note);
-	return rc;
+	return pre_hook_run(host_of(h)->context, host_of(h)->group->name, h->policy, snapshot,
+			    error);
 }
 
 static int host_post_hook(struct policy_host *h, const char *snapshot, bool created,
 			  struct ts_error *error)
 {
-	json_t *note = note_new(host_of(h), snapshot);
-	int rc = h->policy->post[0] != '\0'
-			 ? run_post(host_of(h)->context, note, created ? "ok" : "failed", error)
-			 : 0;
-
-	json_decref(note);
-	return rc;
+	return post_hook_run(host_of(h)->context, host_of(h)->group->name, h->policy, snapshot,
+			     created, error);
 }
 
 static struct host host_for(const struct context *c, const struct job *job)
 {
+	schedule_select_zone(&job->policy->schedule);
 	return (struct host){{host_list, host_pre_hook, host_create, host_post_hook, host_remove,
 			      host_record, host_skipped, job->policy, job->view->labels},
 			     c,
@@ -209,22 +157,68 @@ static int snapshot_job(const struct context *c, const struct job *job, struct t
 	return policy_run(&h.base, wall_s(), error);
 }
 
+struct forecast {
+	uint64_t begun_ns, deadline_ns;
+};
+
+static void forecast_progress(void *arg, uint64_t done, uint64_t total)
+{
+	const struct forecast *f = arg;
+	uint64_t took_ns = monotonic_ns() - f->begun_ns, allowed_ns = f->deadline_ns - f->begun_ns;
+	double needed_ns = done != 0 ? (double)took_ns * (double)total / (double)done : 0;
+	char text[JOB_WARNING_BYTES] = "";
+
+	job_note_activity();
+	if (took_ns >= MAX(FORECAST_NS_MIN, allowed_ns / 20) &&
+	    (needed_ns > (double)allowed_ns || took_ns > allowed_ns))
+		FORMAT(text,
+		       "the backup cannot end before the next run is due: it needs about %.0f s and has %.0f s; "
+		       "raise the target's --bandwidth or --jobs, or lengthen the interval",
+		       MAX(needed_ns, (double)took_ns) / SEC_NS, (double)allowed_ns / SEC_NS);
+	job_warn(text);
+}
+
+/* An extra or late run can begin just before the next one, and gets a quarter of the interval. */
+static int open_paced(const struct context *c, const struct policy *p, struct forecast *f,
+		      struct backup_repo **ret, struct ts_error *error)
+{
+	int64_t now_s = wall_s();
+	int64_t allowed_s =
+		MAX(schedule_next(&p->schedule, now_s) - now_s, p->schedule.period_s / 4);
+	struct backup_target target;
+
+	f->begun_ns = monotonic_ns();
+	f->deadline_ns = f->begun_ns + (uint64_t)allowed_s * SEC_NS;
+	if (backup_target_load(c->state, p->backup, &target, error) < 0)
+		return -1;
+	target.deadline_ns =
+		MIN(f->deadline_ns, f->begun_ns + 2 * BACKUP_FINISH_S_DEFAULT * SEC_NS);
+	if (backup_open(&target, false, ret, error) < 0)
+		return -1;
+	backup_watch(*ret, forecast_progress, f);
+	return 0;
+}
+
 static int upload(struct host *h, struct backup_repo *repo, const struct site_snapshot *s,
 		  struct ts_error *error)
 {
 	const struct policy *p = h->base.policy;
 	const struct backup_source source = {h->group->name, s->name, p->name};
-	const struct backup_retention rule = {.group = h->group->name,
-					      .policy = p->name,
-					      .group_id = h->group->id,
-					      .keep = p->keep_backups};
-	struct outcome o = {.lsn = (int64_t)s->lsn, .point_s = s->time_s};
+	struct backup_retention rule = {.group = h->group->name,
+					.policy = p->name,
+					.group_id = h->group->id,
+					.keep = p->keep_backups};
+	struct outcome o = {
+		.lsn = (int64_t)s->lsn, .epoch = (int64_t)s->epoch, .point_s = s->time_s};
 	struct backup_result result;
 	char size[SIZE_TEXT_BYTES];
 	uint64_t deleted;
 
 	if (backup_create(repo, h->context->client, &source, &result, error) < 0)
 		return -1;
+	backup_watch(repo, NULL, NULL);
+	job_warn("");
+	memcpy(rule.keep_periods, p->keep_backup_periods, sizeof(rule.keep_periods));
 	if (result.found_damage)
 		context_event(h->context, source.group, "backup", true, DAMAGE_FOUND_FORMAT,
 			      source.group, p->backup);
@@ -247,11 +241,12 @@ static int backup_job(const struct context *c, const struct job *job, struct ts_
 {
 	struct host h = host_for(c, job);
 	struct site_snapshots own = {0};
-	struct backup_repo *repo;
+	struct backup_repo *repo = NULL;
+	struct forecast forecast;
 	int rc = -1;
 
 	yield_to_foreground();
-	if (context_open_target(c, job->policy->backup, &repo, error) == 0 &&
+	if (open_paced(c, job->policy, &forecast, &repo, error) == 0 &&
 	    host_list(&h.base, &own, error) == 0) {
 		const struct site_snapshot *s =
 			policy_next_upload(job->view->labels, job->policy, &own);
@@ -286,46 +281,55 @@ static int drill_job(const struct context *c, const struct job *job, struct ts_e
 	return result_save(c, job->view, name, &o, error);
 }
 
-static void offer(struct jobs *j, struct job job, enum job_queue queue, const char *kind,
-		  int64_t input)
+static struct job job_for(const struct group_view *g, const struct policy *p, enum job_queue queue,
+			  int64_t input)
 {
-	const char *definition = label_text(job.view->labels, PROTECT_POLICY, job.name);
+	const char *definition = label_text(g->labels, PROTECT_POLICY, p->name);
 
-	job.queue = queue;
-	job.kind = kind;
-	job.run = queue == QUEUE_SNAPSHOT ? snapshot_job
-		  : queue == QUEUE_BACKUP ? backup_job
-					  : drill_job;
-	job.version = crc64((uint64_t)input, definition, strlen(definition));
-	jobs_offer(j, &job);
+	return (struct job){
+		queue,		 .group = g->name,
+		.name = p->name, .view = g,
+		.policy = p,	 .version = crc64((uint64_t)input, definition, strlen(definition))};
+}
+
+static void offer_backup(struct jobs *j, const struct group_view *g, const struct policy *p,
+			 int64_t lsn)
+{
+	struct job job = job_for(g, p, QUEUE_BACKUP, lsn);
+
+	job.kind = "backup";
+	job.run = backup_job;
+	job.target = p->backup;
+	job.lane = target_lane(j->context, p->backup);
+	job.version += job.lane;
+	jobs_keep(j, &job);
+	if (!g->current || !policy_upload_is_due(g->labels, p))
+		return;
+	if (!policy_is_paused(g->labels, p))
+		jobs_offer(j, &job);
+	space_offer_relief(j, g, p);
 }
 
 void policy_offer_jobs(struct jobs *j, const struct group_view *g, const struct policy *p)
 {
-	const struct job job = {.group = g->name, .name = p->name, .view = g, .policy = p};
 	bool drills = p->drill[0] != '\0';
 	struct outcome o;
+	struct job job;
 	int64_t slot_s;
 
-	if (drills ? strcmp(p->drill, j->context->site) != 0 : !g->current)
-		return;
 	policy_outcome(g->labels, p, &o);
 	slot_s = policy_claim_run(g->labels, p, wall_s(), &o);
-	if (slot_s != 0)
-		offer(j, job, drills ? QUEUE_DRILL : QUEUE_SNAPSHOT, drills ? "drill" : "snapshot",
-		      slot_s + o.request_s);
-	if (!drills && policy_upload_is_due(g->labels, p))
-		offer(j, job, QUEUE_BACKUP, "backup", o.lsn);
-}
-
-static int post_job(const struct context *c, const struct job *job, struct ts_error *error)
-{
-	return run_post(c, job->document, "unknown", error);
-}
-
-void policy_offer_post_hooks(struct jobs *j)
-{
-	jobs_offer_notes(
-		j, "post", NULL,
-		&(struct job){.queue = QUEUE_SNAPSHOT, .kind = "post-snapshot", .run = post_job});
+	job = job_for(g, p, drills ? QUEUE_DRILL : QUEUE_SNAPSHOT, slot_s + o.request_s);
+	job.kind = drills ? "drill" : "snapshot";
+	job.run = drills ? drill_job : snapshot_job;
+	job.target = p->from;
+	job.lane = p->from[0] != '\0'; /* a site runs one restore at a time */
+	if (p->backup[0] != '\0')
+		offer_backup(j, g, p, o.lsn);
+	if (drills ? strcmp(p->drill, j->context->site) != 0 : !g->current)
+		return;
+	jobs_keep(j, &job);
+	post_hook_offer_inherited(j, g, p);
+	if (slot_s != 0 && !policy_is_paused(g->labels, p))
+		jobs_offer(j, &job);
 }

@@ -41,7 +41,7 @@ const char *label_next(json_t *labels, const char *prefix, const char *previous)
 	return i != NULL ? json_object_iter_key(i) + strlen(prefix) : NULL;
 }
 
-json_t *policy_encode(const struct policy *p)
+static json_t *encode_settings(const struct policy *p)
 {
 	return json_pack("{ss ss sI si si ss ss ss ss ss ss ss ss si}", "schedule",
 			 p->schedule.text, "timezone", p->schedule.zone, "since",
@@ -50,6 +50,75 @@ json_t *policy_encode(const struct policy *p)
 			 p->post, "on_hook_failure", p->despite_hook ? "continue" : "abort",
 			 "drill", p->drill, "from", p->from, "check", p->check,
 			 "check_timeout_seconds", p->check_timeout_s);
+}
+
+/*
+ * A version without periods would delete what they keep.  It therefore reads the greatest count,
+ * and the real one precedes the periods in an array under another key.
+ */
+static void encode_periods(json_t *d, const char *key, const char *rule_key,
+			   const uint32_t *periods, uint32_t most)
+{
+	json_t *rule;
+
+	if (!retention_has_periods(periods))
+		return;
+	rule = json_pack("[O]", json_object_get(d, key));
+	for (size_t p = 0; p < RETAIN_PERIODS; p++)
+		json_array_append_new(rule, json_integer(periods[p]));
+	json_object_set_new(d, rule_key, rule);
+	json_object_set_new(d, key, json_integer(most));
+}
+
+static void decode_periods(const json_t *rule, uint32_t *ret_last, uint32_t *ret_periods)
+{
+	if (json_array_size(rule) == 0)
+		return;
+	*ret_last = (uint32_t)json_integer_value(json_array_get(rule, 0));
+	for (size_t p = 0; p < RETAIN_PERIODS; p++)
+		ret_periods[p] = (uint32_t)json_integer_value(json_array_get(rule, p + 1));
+}
+
+json_t *policy_encode(const struct policy *p)
+{
+	json_t *d = encode_settings(p);
+
+	encode_periods(d, "keep", "rule", p->keep_periods, POLICY_KEEP_MAX);
+	encode_periods(d, "keep_backups", "backup_rule", p->keep_backup_periods,
+		       POLICY_KEEP_BACKUPS_MAX);
+	return d;
+}
+
+json_t *policy_describe(const struct policy *p)
+{
+	json_t *d = encode_settings(p);
+	char key[NAME_BYTES];
+
+	for (size_t i = 0; i < RETAIN_PERIODS; i++) {
+		FORMAT(key, "keep_%s", retention_period_names[i]);
+		json_object_set_new(d, key, json_integer(p->keep_periods[i]));
+		FORMAT(key, "keep_backups_%s", retention_period_names[i]);
+		json_object_set_new(d, key, json_integer(p->keep_backup_periods[i]));
+	}
+	return d;
+}
+
+const char *policy_target(const struct policy *p)
+{
+	return p->drill[0] != '\0' ? p->from : p->backup;
+}
+
+bool policy_is_paused(const json_t *labels, const struct policy *p)
+{
+	return label_text(labels, PROTECT_PAUSED, p->name)[0] != '\0';
+}
+
+struct retention_rule policy_backup_rule(const struct policy *p)
+{
+	struct retention_rule rule = {p->keep_backups};
+
+	memcpy(rule.periods, p->keep_backup_periods, sizeof(rule.periods));
+	return rule;
 }
 
 static bool take_name(const json_t *document, const char *key, char ret[NAME_BYTES])
@@ -74,6 +143,9 @@ int policy_load(const json_t *labels, const char *name, struct policy *ret, stru
 		.despite_hook = strcmp(member_text(d, "on_hook_failure"), "continue") == 0,
 		.check_timeout_s = (uint32_t)member_number(d, "check_timeout_seconds")};
 	COPY(ret->name, name);
+	decode_periods(json_object_get(d, "rule"), &ret->keep, ret->keep_periods);
+	decode_periods(json_object_get(d, "backup_rule"), &ret->keep_backups,
+		       ret->keep_backup_periods);
 	valid = name_is_valid(name) && strlen(name) <= POLICY_NAME_BYTES_MAX &&
 		take_name(d, "ship", ret->ship) && take_name(d, "backup", ret->backup) &&
 		take_name(d, "pre_hook", ret->pre) && take_name(d, "post_hook", ret->post) &&
@@ -97,13 +169,13 @@ int policy_load(const json_t *labels, const char *name, struct policy *ret, stru
 char *outcome_encode(const struct outcome *o)
 {
 	json_t *runs = json_array(), *value;
-	json_t *d =
-		json_pack("{sI ss ss sI sI sI sI ss sI sI sI so}", "success",
-			  (json_int_t)o->success_s, "snapshot", o->snapshot, "target", o->target,
-			  "lsn", (json_int_t)o->lsn, "point", (json_int_t)o->point_s, "rpo_ms",
-			  (json_int_t)o->rpo_ms, "rto_ms", (json_int_t)o->rto_ms, "error", o->error,
-			  "since", (json_int_t)o->since_s, "request", (json_int_t)o->request_s,
-			  "slot", (json_int_t)o->ledger.last_s, "runs", runs);
+	json_t *d = json_pack(
+		"{sI ss ss sI sI sI sI ss sI sI sI so sI si}", "success", (json_int_t)o->success_s,
+		"snapshot", o->snapshot, "target", o->target, "lsn", (json_int_t)o->lsn, "point",
+		(json_int_t)o->point_s, "rpo_ms", (json_int_t)o->rpo_ms, "rto_ms",
+		(json_int_t)o->rto_ms, "error", o->error, "since", (json_int_t)o->since_s,
+		"request", (json_int_t)o->request_s, "slot", (json_int_t)o->ledger.last_s, "runs",
+		runs, "epoch", (json_int_t)o->epoch, "post", o->owes_post_hook);
 	const char *key;
 	void *next;
 	char *text;
@@ -138,6 +210,8 @@ void outcome_load(const json_t *labels, const char *prefix, const char *name, st
 
 	*ret = (struct outcome){.success_s = valid_time(member_number(d, "success")),
 				.lsn = member_number(d, "lsn"),
+				.epoch = member_number(d, "epoch"),
+				.owes_post_hook = member_number(d, "post") != 0,
 				.point_s = valid_time(member_number(d, "point")),
 				.rpo_ms = member_number(d, "rpo_ms"),
 				.rto_ms = member_number(d, "rto_ms"),

@@ -13,7 +13,7 @@
 
 #include "engine/base/utf8.h"
 #include "engine/uring/file.h"
-#include "tools/protect/context.h"
+#include "tools/protect/site_health.h"
 
 #define RESULT_BYTES_MAX 2048u
 
@@ -88,6 +88,9 @@ bool result_is_obsolete(const struct context *c, const struct group_view *g, con
 	const char *dot = strchr(name, '.');
 	char path[PATH_MAX];
 
+	if (strcmp(name, SITE_HEALTH_RESULT) == 0)
+		return json_object_size(g->replicated) > 0 &&
+		       label_next(g->labels, PROTECT_POLICY, NULL) == NULL;
 	if (dot == NULL)
 		return false;
 	if (starts_with(name, "policy."))

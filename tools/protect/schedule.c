@@ -193,6 +193,12 @@ static int64_t search_calendar(const struct schedule *s, int64_t time_s, int ste
 	return slot_s;
 }
 
+void schedule_select_zone(const struct schedule *s)
+{
+	setenv("TZ", s->zone, 1);
+	tzset();
+}
+
 int64_t schedule_previous(const struct schedule *s, int64_t time_s)
 {
 	return s->kind == SCHEDULE_EVERY ? time_s - time_s % s->period_s

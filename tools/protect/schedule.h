@@ -37,6 +37,8 @@ MUST_CHECK int schedule_parse(const char *text, const char *zone, struct schedul
 /* The last slot at or before a time, and the first one after it.  Not thread-safe: they use $TZ. */
 int64_t schedule_previous(const struct schedule *s, int64_t time_s);
 int64_t schedule_next(const struct schedule *s, int64_t time_s);
+/* Make the schedule's time zone that of the process, for the periods of a retention rule. */
+void schedule_select_zone(const struct schedule *s);
 
 void ledger_add(struct ledger *l, const struct schedule *s, int64_t slot_s);
 /* The slot to run now, or 0. */

@@ -5,7 +5,7 @@
  * A policy has a task for its snapshot or drill, one for its shipment and one for its backup.  Each
  * manual backup target and drill has one too.  Every site derives the same tasks from the labels, and
  * adds the errors of its own jobs.  It also reports a hook or target that it lacks, on which the
- * policy would fail at its next run or after a failover.
+ * policy would fail at its next run or after a failover, and what the other sites report of themselves.
  */
 #include "tools/protect/tasks.h"
 
@@ -14,6 +14,9 @@
 #include "engine/base/crc.h"
 #include "engine/base/size.h"
 #include "tools/protect/hook.h"
+#include "tools/protect/post_hook.h"
+#include "tools/protect/site_health.h"
+#include "tools/protect/target_check.h"
 
 #define GRACE_S 120
 #define TASKS_MAX 100u
@@ -28,6 +31,8 @@ struct collector {
 
 const char *task_state(const struct task *t)
 {
+	if (t->paused && t->outcome.error[0] == '\0')
+		return "paused";
 	return protect_task_state(t->outcome.error, t->outcome.success_s, t->overdue_s, wall_s());
 }
 
@@ -38,8 +43,7 @@ bool task_needs_attention(const struct task *t)
 
 int policy_check_site(const struct context *c, const struct policy *p, struct ts_error *error)
 {
-	const char *hooks[] = {p->pre, p->post, p->check},
-		   *target = p->drill[0] != '\0' ? p->from : p->backup;
+	const char *hooks[] = {p->pre, p->post, p->check}, *target = policy_target(p);
 	struct backup_target unused;
 
 	if (p->drill[0] != '\0' && strcmp(p->drill, c->site) != 0)
@@ -75,6 +79,9 @@ static const char *job_error(struct collector *x, const char *kind, const char *
 {
 	const Adm__Group *g;
 
+	if (x->jobs != NULL && policy[0] == '\0' &&
+	    jobs_error(x->jobs, POST_HOOK_KIND, x->group->name, NULL)[0] != '\0')
+		return jobs_error(x->jobs, POST_HOOK_KIND, x->group->name, NULL);
 	if (x->jobs != NULL)
 		return jobs_error(x->jobs, kind, x->group->name,
 				  policy[0] != '\0' ? policy : "events");
@@ -90,8 +97,25 @@ static void add_job_error(struct collector *x, struct task *t)
 {
 	const char *text = job_error(x, t->kind, t->policy);
 
-	if (text[0] != '\0')
-		outcome_set_error(&t->outcome, text);
+	if (text[0] == '\0')
+		return;
+	outcome_set_error(&t->outcome, text);
+	if (t->scope == TASK_SHARED)
+		t->scope = x->group->current ? TASK_PRIMARY : TASK_SITE;
+}
+
+static void set_site_error(struct task *t, const char *text)
+{
+	if (text[0] == '\0')
+		return;
+	outcome_set_error(&t->outcome, text);
+	t->scope = TASK_SITE;
+}
+
+static void add_target_error(struct collector *x, struct task *t)
+{
+	if (x->jobs != NULL)
+		set_site_error(t, jobs_error(x->jobs, TARGET_CHECK_KIND, "", t->target));
 }
 
 /* A snapshot-mode replica learns of a run only with the next shipment. */
@@ -117,7 +141,9 @@ static void add_run(struct collector *x, const struct policy *p, const struct ou
 		outcome_set_error(&t->outcome, "the clock is behind the recorded runs; "
 					       "correct it, or delete the policy and set it again");
 	if (x->jobs != NULL && policy_check_site(x->context, p, &error) < 0)
-		outcome_set_error(&t->outcome, error.message);
+		set_site_error(t, error.message);
+	if (strcmp(p->drill, x->context->site) == 0)
+		add_target_error(x, t);
 	add_job_error(x, t);
 }
 
@@ -133,6 +159,7 @@ static void add_backup(struct collector *x, const struct policy *p)
 	t->overdue_s =
 		schedule_next(&p->schedule, MAX(t->outcome.point_s, p->since_s)) + t->period_s;
 	t->overdue_s += grace_s(x, t->overdue_s);
+	add_target_error(x, t);
 	add_job_error(x, t);
 }
 
@@ -164,6 +191,7 @@ static void add_shipment(struct collector *x, const struct policy *p, const stru
 static void add_policy(struct collector *x, const char *name)
 {
 	struct ts_error error;
+	size_t first = x->tasks.count;
 	struct outcome last;
 	struct policy p;
 
@@ -177,6 +205,33 @@ static void add_policy(struct collector *x, const char *name)
 		add_shipment(x, &p, &last);
 	if (p.backup[0] != '\0')
 		add_backup(x, &p);
+	for (size_t i = first; policy_is_paused(x->group->labels, &p) && i < x->tasks.count; i++) {
+		x->tasks.items[i].paused = true;
+		x->tasks.items[i].next_run_s = x->tasks.items[i].overdue_s = 0;
+	}
+}
+
+/* `name` is SITE/RESULT.  A site that has left the group leaves its last report behind. */
+static void add_site(struct collector *x, const char *name)
+{
+	size_t site_bytes = strcspn(name, "/");
+	char site[NAME_BYTES];
+	const Adm__Group *g;
+	struct outcome report;
+	struct task *t;
+
+	FORMAT(site, "%.*s", (int)site_bytes, name);
+	if (strcmp(name + site_bytes, "/" SITE_HEALTH_RESULT) != 0 ||
+	    strcmp(site, x->context->site) == 0 ||
+	    !site_health_is_bad(x->group, site, site, &report))
+		return;
+	g = group_status(x);
+	if (g == NULL || peer_find(g, site) == NULL ||
+	    !site_health_is_bad(x->group, site, g->primary, &report))
+		return;
+	t = add_task(x, "site", "", "");
+	COPY(t->site, site);
+	COPY(t->outcome.error, report.error);
 }
 
 /* `name` is SITE/RESULT. */
@@ -248,8 +303,10 @@ struct tasks tasks_collect(const struct context *c, const struct group_view *g,
 		add_job_error(&x, add_task(&x, "hook", "", ""));
 	for (const char *name = NULL; (name = label_next(g->labels, PROTECT_POLICY, name)) != NULL;)
 		add_policy(&x, name);
-	for (const char *name = NULL; (name = label_next(g->labels, PROTECT_SITE, name)) != NULL;)
+	for (const char *name = NULL; (name = label_next(g->labels, PROTECT_SITE, name)) != NULL;) {
 		add_manual(&x, name);
+		add_site(&x, name);
+	}
 	for (const char *name = NULL; (name = label_next(g->labels, PROTECT_SITE, name)) != NULL;)
 		if (strstr(name, "/review.") != NULL)
 			apply_review(&x, name);
@@ -271,6 +328,7 @@ static void task_encode(struct task *t, Adm__ProtectTask *m)
 	m->overdue_s = t->overdue_s;
 	m->rpo_ms = t->outcome.rpo_ms;
 	m->rto_ms = t->outcome.rto_ms;
+	m->paused = t->paused;
 }
 
 int tasks_report(const struct context *c, const struct group_view *g, const struct tasks *tasks,

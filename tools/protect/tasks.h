@@ -5,12 +5,21 @@
 
 #include "tools/protect/jobs.h"
 
+/* Who else can see a task's error, in rising order of importance to the other sites. */
+enum task_scope {
+	TASK_SHARED,  /* it has none, or it is in the labels */
+	TASK_PRIMARY, /* a job of the primary is failing */
+	TASK_SITE,    /* this site cannot run the policy */
+};
+
 /* See ProtectTask in admin.proto. */
 struct task {
 	const char *kind;
 	char policy[NAME_BYTES], target[NAME_BYTES], site[NAME_BYTES];
 	struct outcome outcome;
 	int64_t next_run_s, overdue_s, period_s;
+	bool paused;
+	enum task_scope scope; /* known only to the agent */
 };
 
 struct tasks {
