@@ -161,6 +161,23 @@ static bool expire_one(struct conductor *c, struct group *g)
 	return false;
 }
 
+/* Start to delete a shipped snapshot that is no longer kept.  The more groups, the rarer the look. */
+static bool shipped_expire(struct conductor *c, uint64_t now)
+{
+	if (now < c->expiry.shipped_next.v)
+		return false;
+	LIST_FOR_EACH(n, &c->groups) {
+		struct group *g = container_of(n, struct group, link);
+		struct snapshot_info info;
+		const char *why = ships_find_old(g, &info);
+
+		if (why != NULL && forget(c, g, &info, why))
+			return true;
+	}
+	c->expiry.shipped_next.v = now + c->group_count * MS_NS;
+	return false;
+}
+
 void branches_progress(struct conductor *c)
 {
 	uint64_t now = clock_now(c->env->clock).v;
@@ -168,14 +185,8 @@ void branches_progress(struct conductor *c)
 	if (c->store_failed || c->stopping || !clock_is_known(c) ||
 	    completion_armed(&c->expiry.branch_gone))
 		return;
-	LIST_FOR_EACH(n, &c->groups) {
-		struct group *g = container_of(n, struct group, link);
-		struct snapshot_info info;
-		const char *why = ships_find_old(g, &info);
-
-		if (why != NULL && forget(c, g, &info, why))
-			return;
-	}
+	if (shipped_expire(c, now))
+		return;
 	if (now < c->expiry.branch_next.v)
 		return;
 	LIST_FOR_EACH(n, &c->groups) {

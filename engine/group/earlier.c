@@ -201,7 +201,10 @@ static void copy_watch(struct group *g)
 		return; /* wait: the copy */
 	}
 	e->copy_at.v = now_of(g) + e->retry_ms * MS_NS;
-	snapshot_sync_rescan(g);
+	if (fs.state == REPL_DONE)
+		snapshot_sync_copied(g);
+	else
+		snapshot_sync_rescan(g);
 	(void)!earlier_stop(g);
 }
 

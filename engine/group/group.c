@@ -112,6 +112,7 @@ void group_free(struct group *g)
 
 	op_unqueue(&g->op);
 	export_free_all(g);
+	snapshot_sync_free(g);
 	while ((n = list_pop_front(&g->catalog.volumes)) != NULL) {
 		struct volume *v = container_of(n, struct volume, link);
 

@@ -15,6 +15,7 @@
  */
 #include "engine/group/snapshot_sync.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/err.h"
@@ -27,6 +28,7 @@
 #define PAUSE_MAX_MS 30000u
 #define ANSWER_MS 1000u
 #define FIRST_PASS_MS 10000u /* longest delay of a join or a command */
+#define QUEUE_MAX 256u
 #define FEATURES (REPL_FEATURE_EARLIER | REPL_FEATURE_TOMBSTONES)
 
 static uint64_t now_ns(const struct group *g)
@@ -115,6 +117,70 @@ uint32_t snapshot_sync_wanted(const struct group *g, struct earlier_one *ret)
 	return site;
 }
 
+static void queue_clear(struct snapshot_scan *s)
+{
+	free(s->queue);
+	s->queue = NULL;
+	s->queued = 0;
+}
+
+/* Without memory the queue stays empty, and each copy is followed by a pass. */
+static void queue_add(struct snapshot_scan *s, const struct earlier_one *one)
+{
+	uint32_t at = 0;
+
+	if (s->queue == NULL)
+		s->queue = malloc(QUEUE_MAX * sizeof(*s->queue));
+	if (s->queue == NULL || (s->queued == QUEUE_MAX && one->lsn.v >= s->queue[0].lsn.v))
+		return;
+	if (s->queued == QUEUE_MAX)
+		memmove(s->queue, s->queue + 1, --s->queued * sizeof(*s->queue));
+	while (at < s->queued && s->queue[at].lsn.v > one->lsn.v)
+		at++;
+	memmove(s->queue + at + 1, s->queue + at, (s->queued++ - at) * sizeof(*s->queue));
+	s->queue[at] = *one;
+}
+
+/* Drop what has arrived or been deleted since the pass.  False if nothing is left. */
+static bool queue_advance(const struct group *g, struct snapshot_scan *s)
+{
+	for (; s->queued > 0; s->queued--) {
+		const struct earlier_one *next = &s->queue[s->queued - 1];
+		struct snapshot_info local;
+
+		if (replica_snapshot_by_uuid(replica_of(g), &next->s.uuid, &local) == 0
+			    ? local.damaged || local.missing
+			    : replica_tombstone(replica_of(g), &next->s.uuid) == NULL) {
+			s->last.oldest = *next;
+			return true;
+		}
+	}
+	return false;
+}
+
+void snapshot_sync_copied(struct group *g)
+{
+	bool more = false;
+
+	for (uint32_t i = 0; i < g->c->peer_count; i++) {
+		struct snapshot_scan *s = &g->features->snapshot_sync.scans[i];
+
+		if (!s->known || s->last.lacks.count == 0)
+			continue;
+		more = s->cursor == 0 && queue_advance(g, s);
+		if (!more)
+			break;
+	}
+	if (!more)
+		snapshot_sync_rescan(g);
+}
+
+void snapshot_sync_free(struct group *g)
+{
+	for (uint32_t i = 0; i < SITES_MAX; i++)
+		queue_clear(&g->features->snapshot_sync.scans[i]);
+}
+
 void snapshot_sync_rescan(struct group *g)
 {
 	for (uint32_t i = 0; i < g->c->peer_count; i++) {
@@ -150,13 +216,16 @@ static void scan_progress(struct group *g, struct snapshot_scan *s, uint32_t sit
 	if (!snapshot_sync_is_partner(g, site) || (g->open_epoch == 0 && !group_streams(g))) {
 		s->epoch = 0;
 		s->known = false;
+		queue_clear(s);
 		return;
 	}
-	if (s->epoch != g->view.epoch)
+	if (s->epoch != g->view.epoch) {
+		queue_clear(s);
 		*s = (struct snapshot_scan){.epoch = g->view.epoch,
 					    .since = commit_of(g),
 					    .deadline = {now_ns(g) + FIRST_PASS_MS * MS_NS},
 					    .pause_ms = PAUSE_MIN_MS};
+	}
 	if (now_ns(g) < s->ask_at.v)
 		return;
 	ask = (struct earlier_ask){
@@ -233,6 +302,7 @@ static void compare_entry(struct group *g, struct snapshot_scan *s, struct earli
 		pass->unsettled = true;
 		return;
 	}
+	queue_add(s, &remote);
 	if (pass->lacks.count++ == 0 || remote.lsn.v < pass->oldest.lsn.v)
 		pass->oldest = remote;
 	if (pass->lacks.named < EARLIER_NAMED_MAX)
@@ -266,8 +336,10 @@ void snapshot_sync_listed(struct group *g, uint32_t site, const struct earlier_t
 	s = &g->features->snapshot_sync.scans[partner_index(g, site)];
 	if (s->epoch != g->view.epoch || t->from != s->cursor)
 		return;
-	if (s->cursor == 0)
+	if (s->cursor == 0) {
 		memset(&s->pass, 0, sizeof(s->pass));
+		queue_clear(s);
+	}
 	for (uint32_t i = 0; i < t->count; i++)
 		compare_entry(g, s, t->snaps[i], &deleted);
 	if (deleted.count > 0)

@@ -20,6 +20,9 @@ struct snapshot_scan {
 		bool stale;	/* the peer lists a snapshot that was deleted up to `since` */
 		bool unsettled; /* another pass should follow soon */
 	} pass, last;
+	/* The oldest that the last pass found lacking, newest first, so that a copy needs no new pass. */
+	struct earlier_one *queue;
+	uint32_t queued;
 };
 
 struct snapshot_sync {
@@ -37,6 +40,9 @@ bool snapshot_sync_is_partner(const struct group *g, uint32_t site);
 bool snapshot_sync_holds_back(const struct group *g, uint32_t site);
 /* The next snapshot to copy and the site that has it; 0 if nothing is lacking. */
 uint32_t snapshot_sync_wanted(const struct group *g, struct earlier_one *ret);
+/* That snapshot has arrived: go on to the next one. */
+void snapshot_sync_copied(struct group *g);
+void snapshot_sync_free(struct group *g);
 /* Handle SNAPS_TOLD and SNAPS_DELETED. */
 void snapshot_sync_listed(struct group *g, uint32_t site, const struct earlier_told *t);
 void snapshot_sync_deleted(struct group *g, uint32_t site, const struct earlier_told *t);

@@ -18,6 +18,7 @@
 #include "engine/shard/private.h"
 
 #define ASK_NS SEC_NS
+#define SCAN_NS MS_NS /* per group: the pause between two looks at all, while no view changes */
 
 _Static_assert(FSM_VIEW_BYTES_MAX <= LINK_VIEW_BYTES_MAX, "a view fits a message");
 
@@ -116,6 +117,8 @@ void views_asked(struct conductor *c, const struct link_msg *m)
 
 	if (views_is_told(c) || p == NULL || !authority_status(c->site.authority)->ready)
 		return;
+	if (!p->wants_views)
+		c->gossip.views_next.v = 0;
 	p->wants_views = true; /* V1 */
 	if (!currency_is_established(c))
 		return;
@@ -134,8 +137,13 @@ void views_asked(struct conductor *c, const struct link_msg *m)
 /* What is new since it was told last, of the groups that are here, too. */
 void views_tell(struct conductor *c)
 {
-	if (c->repl == NULL || c->stopping || views_is_told(c))
+	uint64_t now = clock_now(c->env->clock).v, version = authority_version(c->site.authority);
+
+	if (c->repl == NULL || c->stopping || views_is_told(c) ||
+	    (version == c->gossip.views_version && now < c->gossip.views_next.v))
 		return;
+	c->gossip.views_version = version;
+	c->gossip.views_next.v = currency_is_established(c) ? now + c->group_count * SCAN_NS : 0;
 	FOR_EACH_LINK(p, c) {
 		ptrdiff_t i = conductor_peer(c, p->site) - c->peers;
 

@@ -23,7 +23,7 @@ struct shard_staleness {
 /* The expiry of branches (branch.c). */
 struct shard_expiry {
 	struct completion branch_gone; /* branch.c */
-	struct mono_ns branch_next;
+	struct mono_ns branch_next, shipped_next;
 	uint64_t wall_ahead;	      /* branch.c BK4: of the other clock, at the last look */
 	struct completion jump_noted; /* the same */
 };
@@ -46,6 +46,8 @@ struct shard_batch {
 /* What is due to be told to the quorum and the peers (heard.c, taken.c). */
 struct shard_gossip {
 	struct mono_ns heard_next, taken_next;
+	struct mono_ns views_next; /* views.c: when all groups are looked at again; 0: now */
+	uint64_t views_version;
 	uint64_t taken_version;		/* of the authority, when views were last sent */
 	struct head heads[HEARD_BATCH]; /* heard.c */
 };
