@@ -55,8 +55,11 @@
 #define STORE_INCOMPAT_LABELS (1ull << 6) /* the label table, and records with extensions */
 /* Blocks are counted one by one, and journals can have small segments. */
 #define STORE_INCOMPAT_BLOCKS (1ull << 8)
+/* The snapshot tables are in no order, and have free entries. */
+#define STORE_INCOMPAT_SNAPSHOT_SLOTS (1ull << 12)
 #define STORE_INCOMPAT_KNOWN                                                               \
-	(STORE_INCOMPAT_SHARING | STORE_INCOMPAT_BY_REFERENCE | STORE_INCOMPAT_SNAPSHOTS | \
+	(STORE_INCOMPAT_SNAPSHOT_SLOTS | \
+	 STORE_INCOMPAT_SHARING | STORE_INCOMPAT_BY_REFERENCE | STORE_INCOMPAT_SNAPSHOTS | \
 	 STORE_INCOMPAT_GROWN | STORE_INCOMPAT_PAST | STORE_INCOMPAT_LABELS | STORE_INCOMPAT_BLOCKS)
 
 struct disk_super {
@@ -343,7 +346,7 @@ _Static_assert(sizeof(struct disk_volumes) == PAGE_BYTES, "volume page");
 #define DISK_SNAPSHOT_MISSING 16u /* listed and not pinned: its content is not here, nor will be */
 #define DISK_SNAPSHOT_DAMAGED 32u /* listed and pinned, and a page of its maps is unreadable */
 #define DISK_SNAPSHOT_STATES 63u
-enum disk_snapshot_kind { DISK_SNAPSHOT = 1, DISK_CLONE_BASE = 2 };
+enum disk_snapshot_kind { DISK_SNAPSHOT_FREE, DISK_SNAPSHOT = 1, DISK_CLONE_BASE = 2 };
 struct disk_snapshot {
 	uint32_t group; /* index in the group table */
 	uint32_t kind;

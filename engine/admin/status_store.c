@@ -38,6 +38,8 @@ static Adm__Store *store_message(struct arena *a, const struct store_report *r, 
 	m->incarnation = r->incarnation;
 	m->scrub_done = r->scrub.done_bytes;
 	m->scrub_total = r->scrub.total_bytes;
+	m->volume_snapshots = r->snapshot_volumes;
+	m->volume_snapshots_limit = r->snapshot_volumes_max;
 	m->grow_done = r->grow_done_bytes;
 	m->grow_total = r->grow_total_bytes;
 	return m;
@@ -66,6 +68,9 @@ static bool add_store(struct arena *a, const struct shard_summary *s, const stru
 			a,
 			"store %s has second copies of %u group(s) that another store serves (%s); keep it until they are in sync, because a restart picks the later copy of each",
 			s->path, s->shadowed, s->shadowed_names);
+	else if (r->snapshot_limit != NULL)
+		warning = arena_format(a, "cannot create snapshots on store %s: %s", s->path,
+				       r->snapshot_limit);
 	else
 		return true;
 	reply->warnings[reply->n_warnings++] = warning;
@@ -89,5 +94,9 @@ bool status_stores(struct arena *a, const struct admin_server *s, Adm__StatusRep
 	for (uint32_t i = 0; i < r.store_count; i++)
 		if (!add_store(a, &r.stores[i].summary, &r.stores[i].figures, m))
 			return false;
-	return true;
+	if (r.store_count != 0 || r.total.snapshot_limit == NULL)
+		return true;
+	m->warnings[m->n_warnings] =
+		arena_format(a, "cannot create snapshots: %s", r.total.snapshot_limit);
+	return m->warnings[m->n_warnings++] != NULL;
 }

@@ -161,6 +161,8 @@ void session_progress(struct conductor *c);
 
 /* ship.c */
 /* False: not a site that gets snapshots, or this one is not the primary. */
+/* Adds to the reason if a limit keeps a site from getting its next snapshot. */
+void ships_explain(const struct group *g, char *reason, size_t bytes);
 bool ships_status(const struct group *g, uint32_t site, struct ship_status *ret);
 /* A snapshot is about to be deleted: 0, or the refusal: a site needs it. */
 MUST_CHECK int ships_may_delete(const struct group *g, const struct snapshot_info *info,

@@ -267,6 +267,38 @@ static void ship_choose(const struct group *g, struct group_ship *s, const struc
 	s->phase = SHIP_OPENS;
 }
 
+/* Is there room for another snapshot?  A change of the answer is an event. */
+static bool ship_fits(struct group *g, struct group_ship *s)
+{
+	enum snapshot_limit limit = replica_snapshot_limit(ship_replica(g), 0, SNAPSHOT_BY_ENGINE);
+	const char *site = conductor_site_name(g->c, s->site);
+
+	if (limit != s->limit && limit != SNAPSHOT_LIMIT_NONE)
+		conductor_event(g->c, EVENT_POLICY, g, "shipping", "stopped", 0, 0,
+				"cannot ship a snapshot to %s: %s", site, snapshot_limit_text(limit));
+	else if (limit != s->limit)
+		conductor_event(g->c, EVENT_POLICY, g, "stopped", "shipping", 0, 0,
+				"snapshot shipping to %s has resumed", site);
+	s->limit = limit;
+	return limit == SNAPSHOT_LIMIT_NONE;
+}
+
+void ships_explain(const struct group *g, char *reason, size_t bytes)
+{
+	size_t used = strlen(reason);
+
+	for (uint32_t i = 0; i < REPL_PEERS_MAX; i++) {
+		const struct group_ship *s = &g->features->shipping.ships[i];
+
+		if (s->site == 0 || s->limit == SNAPSHOT_LIMIT_NONE)
+			continue;
+		snprintf(reason + used, bytes - used, "%scannot ship a snapshot to %s: %s",
+			 used != 0 ? "; " : "", conductor_site_name(g->c, s->site),
+			 snapshot_limit_text(s->limit));
+		return;
+	}
+}
+
 /* WAITS */
 static void ship_begin(struct group *g, struct group_ship *s)
 {
@@ -293,7 +325,8 @@ static void ship_begin(struct group *g, struct group_ship *s)
 	if (!due)
 		return; /* wait: it is not due */
 	request_snapshot_name(g, &name, rec.name);
-	if (replica_snapshot_check(ship_replica(g), rec.name, 0) < 0)
+	if (!ship_fits(g, s) ||
+	    replica_snapshot_admit(ship_replica(g), rec.name, 0, SNAPSHOT_BY_ENGINE) < 0)
 		return; /* wait: fold, or room for one more */
 	g->c->env->random->fill(g->c->env->random, random, sizeof(random));
 	uuid_from_random(&rec.uuid, random);
@@ -499,6 +532,9 @@ static bool ship_find_old(const struct group *g, bool serves, struct snapshot_in
 
 	if (keep == 0)
 		keep = VG_SHIP_KEEP_DEFAULT;
+	if (room == SHIP_ROOM_OK &&
+	    replica_snapshot_limit(ship_replica(g), 0, SNAPSHOT_BY_ENGINE) != SNAPSHOT_LIMIT_NONE)
+		room = SHIP_ROOM_LOW; /* old ones must not use up the reserve */
 	if (!serves && room == SHIP_ROOM_LITTLE)
 		room = SHIP_ROOM_LOW; /* the newest is what this site is for */
 	ship_count(g, &counts);

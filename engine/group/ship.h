@@ -42,6 +42,7 @@ struct group_ship {
 	struct wall_ns has_time; /* as its record says; to be shown */
 	uint64_t has_taken;	 /* as `taken`; 0: not known */
 	char has_name[NAME_BYTES_MAX + 1];
+	enum snapshot_limit limit; /* that kept the last due snapshot from being taken */
 	uint32_t told; /* enum ship_word of the last event */
 };
 

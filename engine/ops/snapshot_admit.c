@@ -13,12 +13,14 @@
 #include "engine/base/saturate.h"
 #include "proto/record_snap.h"
 
-static bool has_members(const uint8_t *members)
+/* 0 means all. */
+static uint32_t member_count(const uint8_t *members)
 {
+	uint32_t count = 0;
+
 	for (uint32_t i = 0; members != NULL && i < VOLUMES_MAX / 8; i++)
-		if (members[i] != 0)
-			return true;
-	return false;
+		count += (uint32_t)__builtin_popcount(members[i]);
+	return count;
 }
 
 /* How much the reservations grow when these volumes are captured. */
@@ -28,7 +30,7 @@ static uint64_t reservation_bytes(const struct group *g, const uint8_t *members)
 	struct replica_usage all;
 
 	replica_usage(group_replica(g), &all);
-	if (!has_members(members))
+	if (member_count(members) == 0)
 		return all.snapshot_bytes;
 	LIST_FOR_EACH(link, &g->catalog.volumes) {
 		const struct volume *v = container_of(link, struct volume, link);
@@ -47,30 +49,33 @@ static uint64_t reservation_bytes(const struct group *g, const uint8_t *members)
 	return min_u64(chosen + sub_or_zero(all.snapshot_bytes, destaged), chosen_size);
 }
 
-static int refuse(struct conductor_request *r, const struct group *g, const char *name, int rc)
+static int refuse(struct conductor_request *r, const struct group *g, const char *name,
+		  uint32_t volumes, int rc)
 {
+	enum snapshot_limit limit =
+		replica_snapshot_limit(group_replica(g), volumes, SNAPSHOT_BY_USER);
+
 	if (rc == -ERR_EXISTS)
 		return request_fail(r, rc, "snapshot %s@%s already exists", g->name, name);
 	if (rc == -ERR_AGAIN)
 		return request_fail(r, rc,
 				    "the latest snapshots of group %s are still being destaged",
 				    g->name);
-	return request_fail(r, rc,
-			    "the snapshot limit of the group or store has been reached: "
-			    "group %s has %u of at most %u; delete some first",
-			    g->name, replica_snapshots(group_replica(g), NULL, 0), SNAPSHOTS_MAX);
+	return request_fail(r, rc, "cannot create a snapshot of %s: %s", g->name,
+			    snapshot_limit_text(limit));
 }
 
 int snapshot_admit(struct conductor_request *r, const struct group *g, const char *name,
 		   const uint8_t *members)
 {
-	int rc = replica_snapshot_check(group_replica(g), name, 0);
+	uint32_t volumes = member_count(members);
+	int rc = replica_snapshot_admit(group_replica(g), name, volumes, SNAPSHOT_BY_USER);
 
 	if (r != NULL)
 		r->text[0] = '\0';
 	if (rc == 0)
 		return room_check_snapshot(r, g, reservation_bytes(g, members));
-	return r != NULL ? refuse(r, g, name, rc) : rc;
+	return r != NULL ? refuse(r, g, name, volumes, rc) : rc;
 }
 
 int snapshot_admit_draft(struct conductor_request *r, const struct group *g,

@@ -452,6 +452,7 @@ static void group_reason(struct group *g, struct group_status *s)
 	}
 	if (s->reason[0] == '\0' || !list_empty(&g->io.held))
 		room_explain(g, s);
+	ships_explain(g, s->reason, sizeof(s->reason));
 }
 
 /* R13: the one case in which `stop` does not stop. */

@@ -3,11 +3,13 @@
 #include "engine/ops/store_report.h"
 
 #include "engine/store/admission.h"
+#include "engine/store/snapshot.h"
 #include "engine/store/store.h"
 
 void store_report_read(const struct conductor *c, const struct store *store,
 		       struct store_report *ret)
 {
+	enum snapshot_limit limit = store_snapshot_limit(store, 0, 1, SNAPSHOT_BY_USER);
 	struct store_growth growth;
 	struct store_status st;
 	struct store_usage u;
@@ -27,6 +29,9 @@ void store_report_read(const struct conductor *c, const struct store *store,
 		.journal_bytes = st.journal_bytes,
 		.journal_used_bytes = st.journal_used_bytes,
 		.index_entries = st.index_entries,
+		.snapshot_volumes = store_snapshot_volumes(store),
+		.snapshot_volumes_max = SNAPSHOT_VOLUMES_MAX,
+		.snapshot_limit = limit != SNAPSHOT_LIMIT_NONE ? snapshot_limit_text(limit) : NULL,
 		.usage = {u.live_bytes, u.snapshot_bytes, u.journal_bytes, u.metadata_bytes,
 			  u.reserved_bytes, u.writable_bytes, u.provisioned_bytes,
 			  u.provision_limit_bytes},
@@ -57,6 +62,10 @@ void store_report_add(struct store_report *total, const struct store_report *r)
 	total->journal_bytes += r->journal_bytes;
 	total->journal_used_bytes += r->journal_used_bytes;
 	total->index_entries += r->index_entries;
+	total->snapshot_volumes += r->snapshot_volumes;
+	total->snapshot_volumes_max += r->snapshot_volumes_max;
+	if (r->snapshot_limit != NULL)
+		total->snapshot_limit = r->snapshot_limit;
 	total->grow_done_bytes += r->grow_done_bytes;
 	total->grow_total_bytes += r->grow_total_bytes;
 	total->scrub.done_bytes += r->scrub.done_bytes;

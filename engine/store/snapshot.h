@@ -18,6 +18,27 @@
 #include "proto/record_snap.h"
 
 #define SNAPSHOTS_MAX 4096u /* of one replica, listed */
+#define SNAPSHOTS_RESERVE 256u
+#define SNAPSHOT_VOLUMES_MAX (1u << 20) /* of one store: each volume of each snapshot counts */
+#define SNAPSHOT_VOLUMES_RESERVE (1u << 16)
+
+/* Only snapshots that replication takes, or that another site has admitted, can use the reserves. */
+enum snapshot_taker { SNAPSHOT_BY_USER, SNAPSHOT_BY_ENGINE };
+enum snapshot_limit {
+	SNAPSHOT_LIMIT_NONE,
+	SNAPSHOT_LIMIT_GROUP,
+	SNAPSHOT_LIMIT_STORE,
+	SNAPSHOT_LIMIT_MEMORY,
+	SNAPSHOT_LIMIT_SPACE,
+};
+/* The limit that prevents another snapshot of so many volumes; 0 means all of the replica's. */
+enum snapshot_limit replica_snapshot_limit(const struct replica *r, uint32_t volumes,
+					   enum snapshot_taker taker);
+/* The same for a group that lists `listed` snapshots. */
+enum snapshot_limit store_snapshot_limit(const struct store *s, uint32_t listed, uint32_t volumes,
+					 enum snapshot_taker taker);
+const char *snapshot_limit_text(enum snapshot_limit limit); /* the cause and the remedy */
+uint32_t store_snapshot_volumes(const struct store *s);
 
 /* The history just below a snapshot's record, so that a copy of it can be followed on from there. */
 struct snapshot_point {
@@ -69,9 +90,11 @@ uint32_t replica_snapshot_volumes(const struct replica *r, const struct uuid *uu
  * RESTORE record only while this is small (each of them holds index entries back). */
 #define SNAPSHOTS_UNPINNED_MAX 8u
 uint32_t replica_snapshots_unpinned(const struct replica *r);
-/* May a snapshot of that name be made, `more` being on their way?  A SNAP record that may not does nothing at
- * commit. 0; -ERR_EXISTS, -ERR_FULL (SNAPSHOTS_MAX, or the store's bound of volumes of snapshots),
- * -ERR_AGAIN (SNAPSHOTS_UNPINNED_MAX). */
+/* May a snapshot of that name and of so many volumes (0: all) be made now?  Returns 0, -ERR_EXISTS,
+ * -ERR_FULL (replica_snapshot_limit) or -ERR_AGAIN (SNAPSHOTS_UNPINNED_MAX). */
+MUST_CHECK int replica_snapshot_admit(const struct replica *r, const char *name, uint32_t volumes,
+				      enum snapshot_taker taker);
+/* The same for a user's snapshot of all volumes, `more` being on their way. */
 MUST_CHECK int replica_snapshot_check(const struct replica *r, const char *name, uint32_t more);
 /*
  * A branch (QUORUM J6): everything the replica holds, what is not committed too, is committed, folded and kept as

@@ -69,6 +69,8 @@ static void store_json(struct json *j, const char *key, const Adm__Store *s)
 	json_text(j, "room", s->room);
 	json_number(j, "journal_size", s->journal_size);
 	json_number(j, "journal_used", s->journal_used);
+	json_number(j, "volume_snapshots", s->volume_snapshots);
+	json_number(j, "volume_snapshots_limit", s->volume_snapshots_limit);
 	json_number(j, "incarnation", s->incarnation);
 	json_text(j, "uuid", s->uuid);
 	if (key == NULL) {

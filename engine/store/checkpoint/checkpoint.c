@@ -99,13 +99,11 @@ struct checkpoint {
 	uint32_t level; /* of pages or index pages being written */
 	uint32_t table, at;
 	struct captured *roots;
-	uint32_t root_count;
+	uint32_t root_count, root_max; /* the array is kept between runs */
 	struct captured_volume *volumes;
 	uint32_t volume_count;
 	struct snapshot_capture snaps; /* only when they changed */
-	struct label_pages labels;     /* the same */
-	uint32_t snap_entries, snap_volume_entries;
-	bool any_past; /* of those entries */
+	struct table_capture labels;   /* the same */
 	_Alignas(8) uint8_t page[PAGE_BYTES];
 };
 
@@ -159,11 +157,9 @@ static void roots_free(struct checkpoint *cp)
 {
 	for (uint32_t i = 0; i < cp->root_count; i++)
 		free(cp->roots[i].root.volumes);
-	free(cp->roots);
 	free(cp->volumes);
 	snapshot_capture_free(&cp->snaps);
-	label_pages_free(&cp->labels);
-	cp->roots = NULL;
+	table_capture_free(&cp->labels);
 	cp->volumes = NULL;
 	cp->root_count = 0;
 	cp->volume_count = 0;
@@ -181,6 +177,7 @@ void checkpoint_close(struct checkpoint **cpp)
 		op_unqueue(&cp->op);
 	}
 	roots_free(cp);
+	free(cp->roots);
 	for (uint32_t i = 0; i < TABLE_COUNT; i++)
 		table_fini(&cp->tables[i]);
 	page_writer_fini(&cp->writer);
@@ -527,12 +524,16 @@ static int capture_roots(struct checkpoint *cp)
 	snapshots_run_marks(s);
 	replica_stages_share(s);
 	volumes = ghosts_count(s);
-	cp->roots = calloc(s->entry_count + 1, sizeof(*cp->roots));
+	if (cp->root_max <= s->entry_count) {
+		free(cp->roots);
+		cp->root_max = s->entry_count + s->entry_count / 8 + 1;
+		cp->roots = malloc(cp->root_max * sizeof(*cp->roots));
+	}
 	if (cp->roots == NULL)
 		return -ERR_NOMEM;
-	LIST_FOR_EACH(link, &s->entries) {
+	for (uint32_t i = 0; i < s->entry_count; i++) {
 		/* One that is leaving is in it until its maps are ghosts: K5. */
-		struct replica_entry *e = container_of(link, struct replica_entry, link);
+		struct replica_entry *e = s->by_index[i];
 		struct captured *c = &cp->roots[cp->root_count];
 
 		rc = replica_to_root(e->r, e->folded, &c->root);
@@ -567,11 +568,11 @@ static void content_encode(struct checkpoint *cp, uint32_t table, uint32_t i)
 	if (table == TABLE_GROUPS)
 		root_group_encode(&cp->roots[i].root, (struct disk_group *)(void *)cp->page);
 	else if (table == TABLE_LABELS)
-		memcpy(cp->page, &cp->labels.pages[i], PAGE_BYTES);
+		memcpy(cp->page, table_capture_page(&cp->labels, i), PAGE_BYTES);
 	else if (table == TABLE_SNAPSHOTS)
-		snapshots_encode(&cp->snaps, i, (struct disk_snapshots *)(void *)cp->page);
+		memcpy(cp->page, table_capture_page(&cp->snaps.entries, i), PAGE_BYTES);
 	else if (table == TABLE_SNAPSHOT_VOLUMES)
-		snapshot_volumes_encode(&cp->snaps, i, (struct disk_volumes *)(void *)cp->page);
+		memcpy(cp->page, table_capture_page(&cp->snaps.volumes, i), PAGE_BYTES);
 	else
 		volumes_encode(cp, i, (struct disk_volumes *)(void *)cp->page);
 }
@@ -596,34 +597,19 @@ static int assign_changed(struct checkpoint *cp, uint32_t table, uint32_t pages)
 	return rc;
 }
 
-/* Before assign_snapshots, whose flag also tells that the indexes of groups have moved. */
-static int assign_labels(struct checkpoint *cp)
+/* Encoding every group's page only to find it unchanged would dominate a checkpoint. */
+static int assign_groups(struct checkpoint *cp)
 {
-	int rc;
+	struct table *t = &cp->tables[TABLE_GROUPS];
+	int rc = table_resize(t, cp->s->space, cp->root_count);
 
-	if (!cp->s->labels.changed && !cp->s->snapshots_changed)
-		return 0;
-	rc = label_pages_capture(cp->s, &cp->labels);
-	return rc < 0 ? rc : assign_changed(cp, TABLE_LABELS, cp->labels.count);
-}
+	for (uint32_t i = 0; i < cp->root_count && rc == 0; i++) {
+		uint64_t content = root_group_digest(&cp->roots[i].root);
 
-/* Thousands of them may be there and seldom change: then their pages stay as they are. */
-static int assign_snapshots(struct checkpoint *cp)
-{
-	int rc;
-
-	if (!cp->s->snapshots_changed)
-		return 0;
-	rc = snapshots_capture(cp->s, &cp->snaps);
-	if (rc == 0)
-		rc = assign_changed(cp, TABLE_SNAPSHOTS, snapshot_capture_pages(&cp->snaps));
-	if (rc == 0)
-		rc = assign_changed(cp, TABLE_SNAPSHOT_VOLUMES,
-				    snapshot_capture_volume_pages(&cp->snaps));
-	cp->snap_entries = cp->snaps.count;
-	cp->any_past = cp->snaps.any_past;
-	cp->snap_volume_entries = cp->snaps.volume_count;
-	cp->s->snapshots_changed = false;
+		if (t->pages[0][i].ref.address == DISK_NONE || t->pages[0][i].content != content)
+			rc = table_freshen(t, cp->s->space, i);
+		t->pages[0][i].content = content;
+	}
 	return rc;
 }
 
@@ -652,15 +638,16 @@ static int assign_tables(struct checkpoint *cp)
 	struct table *segments = &cp->tables[TABLE_SEGMENTS], *bitmaps = &cp->tables[TABLE_BITMAPS];
 	uint64_t old_root = cp->root_address;
 	bool more = true;
-	int rc = assign_changed(cp, TABLE_GROUPS, cp->root_count);
+	int rc = assign_groups(cp);
 
 	if (rc == 0)
 		rc = assign_changed(cp, TABLE_VOLUMES,
 				    (cp->volume_count + VOLUMES_PER_PAGE - 1) / VOLUMES_PER_PAGE);
 	if (rc == 0)
-		rc = assign_labels(cp);
+		rc = labels_capture(cp->s, &cp->labels, &cp->tables[TABLE_LABELS]);
 	if (rc == 0)
-		rc = assign_snapshots(cp);
+		rc = snapshots_capture(cp->s, &cp->snaps, &cp->tables[TABLE_SNAPSHOTS],
+				       &cp->tables[TABLE_SNAPSHOT_VOLUMES]);
 	if (rc == 0)
 		rc = assign_refs(cp);
 	if (rc == 0)
@@ -777,9 +764,9 @@ static int step_root(struct checkpoint *cp)
 	root->groups = table_root(&cp->tables[TABLE_GROUPS], cp->root_count);
 	root->volumes = table_root(&cp->tables[TABLE_VOLUMES], cp->volume_count);
 	root->refs = table_root(&cp->tables[TABLE_REFS], 0);
-	root->snapshots = table_root(&cp->tables[TABLE_SNAPSHOTS], cp->snap_entries);
+	root->snapshots = table_root(&cp->tables[TABLE_SNAPSHOTS], cp->snaps.entry_slots);
 	root->snapshot_volumes =
-		table_root(&cp->tables[TABLE_SNAPSHOT_VOLUMES], cp->snap_volume_entries);
+		table_root(&cp->tables[TABLE_SNAPSHOT_VOLUMES], cp->snaps.volume_slots);
 	root->labels = table_root(&cp->tables[TABLE_LABELS], 0);
 	cp->root_crc = page_seal(root, &name, cp->progress->seq + 1, &cp->s->uuid);
 	page_writer_put(&cp->writer, cp->root_address, root);
@@ -797,8 +784,9 @@ static void write_super(struct checkpoint *cp)
 	next.root_crc = cp->root_crc;
 	next.root_seq = cp->progress->seq + 1;
 	next.incompat |= STORE_INCOMPAT_SHARING;
-	next.incompat |= cp->snap_entries > 0 ? STORE_INCOMPAT_SNAPSHOTS : 0;
-	next.incompat |= cp->any_past ? STORE_INCOMPAT_PAST : 0;
+	if (cp->snaps.entry_slots > 0)
+		next.incompat |= STORE_INCOMPAT_SNAPSHOTS | STORE_INCOMPAT_SNAPSHOT_SLOTS;
+	next.incompat |= cp->snaps.any_past ? STORE_INCOMPAT_PAST : 0;
 	next.incompat |= cp->s->labels.wanted ? STORE_INCOMPAT_LABELS : 0;
 	if (space_grown_bytes(cp->s->space) != 0) { /* the root counts these segments, too */
 		next.grown_bytes = space_grown_bytes(cp->s->space);

@@ -10,15 +10,16 @@
 
 #include <stdlib.h>
 
+#include "engine/base/crc.h"
 #include "engine/base/err.h"
 
 _Static_assert(EPOCHS_MAX == DISK_EPOCHS_MAX, "a group's epochs fit its page");
 _Static_assert(sizeof(((struct disk_group *)0)->name) == NAME_BYTES_MAX + 1, "names");
 _Static_assert(sizeof(((struct disk_volume *)0)->name) == NAME_BYTES_MAX + 1, "names");
 
-void root_group_encode(const struct replica_root *root, struct disk_group *d)
+/* Into a page that is zero as far as the last epoch. */
+static void group_fill(const struct replica_root *root, struct disk_group *d)
 {
-	memset(d, 0, sizeof(*d));
 	memcpy(d->group, root->group.b, sizeof(d->group));
 	memcpy(d->name, root->name, sizeof(d->name));
 	d->flags = root->flags;
@@ -45,6 +46,22 @@ void root_group_encode(const struct replica_root *root, struct disk_group *d)
 	}
 	if (root->epoch_count > 0)
 		d->epochs[root->epoch_count - 1].newest_s = (uint32_t)(root->newest.v / SEC_NS);
+}
+
+void root_group_encode(const struct replica_root *root, struct disk_group *d)
+{
+	memset(d, 0, sizeof(*d));
+	group_fill(root, d);
+}
+
+uint64_t root_group_digest(const struct replica_root *root)
+{
+	struct disk_group d;
+	size_t bytes = offsetof(struct disk_group, epochs) + root->epoch_count * sizeof(d.epochs[0]);
+
+	memset(&d, 0, bytes);
+	group_fill(root, &d);
+	return crc64(0, &d, bytes);
 }
 
 static bool lsn_ok(uint64_t v)

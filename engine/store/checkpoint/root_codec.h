@@ -9,6 +9,8 @@
 #include "engine/store/checkpoint/checkpoint.h"
 #include "proto/store.h"
 
+/* Changes whenever the encoded page does. */
+uint64_t root_group_digest(const struct replica_root *root);
 void root_group_encode(const struct replica_root *root, struct disk_group *ret);
 /* ret->volumes is left NULL. -ERR_CORRUPT. */
 MUST_CHECK int root_group_decode(const struct disk_group *d, struct replica_root *ret);

@@ -49,7 +49,7 @@ struct store_opening {
 	struct table_load load;
 	uint32_t table;
 	struct root_list roots;
-	struct snapshot_capture snaps;
+	struct snapshot_load snaps;
 	struct label_pages labels;
 	struct replica_entry *recovering;
 };
@@ -99,7 +99,7 @@ void store_opening_abandon(struct store *s)
 	if (o == NULL)
 		return;
 	root_list_free(&o->roots);
-	snapshot_capture_free(&o->snaps);
+	snapshot_load_free(&o->snaps);
 	label_pages_free(&o->labels);
 	table_load_abandon(&o->load, s->abandoned);
 	free(o->root);
@@ -239,7 +239,7 @@ static int root_check(struct store_opening *o)
 		twins_suspect(o->s->twins, super->root_address);
 	o->s->labels.enabled = (super->incompat & STORE_INCOMPAT_LABELS) != 0;
 	checkpoint_set_durable(o->s->checkpoint, super->root_seq, super->root_address);
-	return 0;
+	return snapshot_load_begin(&o->snaps, o->s, o->root);
 }
 
 static void table_start(struct store_opening *o)
@@ -283,10 +283,9 @@ static int table_leaf(void *ctx, uint32_t i, const void *page)
 	else if (o->table == TABLE_LABELS)
 		rc = label_pages_load(&o->labels, page, o->roots.count);
 	else if (o->table == TABLE_SNAPSHOTS)
-		rc = snapshots_decode(&o->snaps, page, o->root->snapshots.entries, o->roots.count);
+		rc = snapshots_decode(&o->snaps, page, o->roots.count);
 	else if (o->table == TABLE_SNAPSHOT_VOLUMES)
-		rc = snapshot_volumes_decode(&o->snaps, page, o->root->snapshot_volumes.entries,
-					     super_disk_bytes(supers_content(o->s->supers)));
+		rc = snapshot_volumes_decode(&o->snaps, page);
 	if (rc < 0)
 		log_error(o->s->env->log, "store", "page %u of table %u of %s: %s", i, o->table,
 			  o->s->disk->name, err_text(rc));
@@ -318,6 +317,8 @@ static int replicas_make(struct store_opening *o)
 			  "the segment table, page bitmaps and reference counts of %s are "
 			  "inconsistent",
 			  o->s->disk->name);
+	if (rc == 0)
+		rc = label_pages_note(&o->labels, o->s);
 	for (uint32_t i = 0; i < o->roots.ghost_count && rc == 0; i++)
 		rc = ghost_make(o, &o->roots.ghosts[i]);
 	for (uint32_t i = 0; i < o->roots.count && rc == 0; i++) {
@@ -337,9 +338,6 @@ static int replicas_make(struct store_opening *o)
 		if (rc == 0)
 			rc = label_pages_attach(&o->labels, i, r);
 	}
-	if (rc == 0 && (o->snaps.count != o->root->snapshots.entries ||
-			o->snaps.volume_count != o->root->snapshot_volumes.entries))
-		rc = -ERR_CORRUPT;
 	return rc;
 }
 

@@ -24,6 +24,7 @@
 #include "engine/store/destage/fold.h"
 #include "engine/store/core/grow.h"
 #include "engine/store/replica/import.h"
+#include "engine/store/snapshot/snapshot_state.h"
 #include "engine/store/map/map_edit.h"
 #include "engine/store/destage/merge.h"
 #include "engine/store/destage/past.h"
@@ -162,6 +163,8 @@ int store_create_parts(struct store *s)
 	if (rc == 0)
 		rc = import_pool_open(s, &s->import_pool);
 	if (rc == 0)
+		rc = store_snapshots_open(s);
+	if (rc == 0)
 		rc = rewrites_open(s, &s->rewrites);
 	if (rc == 0)
 		rc = twins_open(s, &s->twins);
@@ -208,6 +211,8 @@ void store_free(struct store **sp)
 		free(e->waits);
 		free(e);
 	}
+	free(s->by_index);
+	store_snapshots_close(s);
 	while ((link = list_pop_front(&s->ghosts)) != NULL) {
 		struct map *m = container_of(link, struct ghost, link)->map;
 

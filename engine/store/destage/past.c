@@ -326,8 +326,11 @@ static int past_begin(struct past *p)
 	p->data = aligned_alloc(BLOCK_BYTES, READ_BYTES);
 	rc = p->window.items == NULL || p->data == NULL ? -ERR_NOMEM
 							: index_open(2 * INDEX_ITEMS, &p->index);
-	for (uint32_t i = 0; i < base->volume_count && rc == 0; i++)
-		rc = tree_share(p, &base->volumes[i]);
+	for (uint32_t i = 0; i < base->volume_count && rc == 0; i++) {
+		struct volume_root root = snapshot_root(base, i);
+
+		rc = tree_share(p, &root);
+	}
 	if (rc < 0) {
 		trees_discard(p);
 		work_free(p);

@@ -342,9 +342,13 @@ static int snapshots_step(struct checking *k, struct replica *r)
 				  snap->name, snapshot_digest(snap));
 		snprintf(group, sizeof(group), "%s@%s", replica_name(r), snap->name);
 		for (uint32_t i = 0; i < snap->volume_count && rc == 0; i++) {
-			rc = tree_add(k, NULL, &snap->volumes[i], group);
+			struct volume_root root = snapshot_root(snap, i);
+
+			if (root.root == CHUNK_NONE)
+				continue;
+			rc = tree_add(k, NULL, &root, group);
 			if (rc == 0)
-				tree_is_snapshots(k, snap->volumes[i].volume.name);
+				tree_is_snapshots(k, root.volume.name);
 		}
 	}
 	return rc;

@@ -442,7 +442,8 @@ static void snapshot_volumes_show(struct inspecting *i)
 			const struct snapshot *snap = container_of(link, struct snapshot, link);
 
 			for (uint32_t k = 0; k < snap->volume_count; k++) {
-				const struct volume_root *root = &snap->volumes[k];
+				const struct volume_root unpacked = snapshot_root(snap, k),
+							 *root = &unpacked;
 
 				object_begin(i);
 				field_text(i, "group", replica_name(r));

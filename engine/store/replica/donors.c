@@ -143,11 +143,11 @@ static void add_origin(struct replica *staging, const struct replica *from, cons
 		if (origin[bytes] == '\0' || strcmp(snap->name, origin + bytes + 1) != 0)
 			continue;
 		for (uint32_t i = 0; i < snap->volume_count; i++) {
-			struct replica_volume v = snap->volumes[i].volume;
+			const struct replica_volume *v = snapshot_member(snap, i);
 
-			if (name_is(v.name, origin, bytes))
+			if (name_is(v->name, origin, bytes))
 				donor_promote(staging,
-					      &(struct donor_id){from->group, v.uuid, snap->uuid});
+					      &(struct donor_id){from->group, v->uuid, snap->uuid});
 		}
 	}
 }
@@ -298,7 +298,7 @@ static bool sweep_position(const struct replica *r, uint32_t position, struct do
 
 		if (position < snap->volume_count) {
 			ret->snapshot = snap->uuid;
-			ret->volume = snap->volumes[position].volume.uuid;
+			ret->volume = snapshot_member(snap, position)->uuid;
 			return true;
 		}
 		position -= snap->volume_count;
@@ -406,7 +406,7 @@ static void open_snapshot(struct donors *d, struct snapshot *snap, struct donor 
 	if (!snap->listed || !snap->pinned || snap->damaged)
 		return;
 	for (uint32_t i = 0; i < snap->volume_count && donor->map == NULL; i++) {
-		struct volume_root root = snap->volumes[i];
+		struct volume_root root = snapshot_root(snap, i);
 
 		if (uuid_equal(&root.volume.uuid, &donor->id.volume) && root.root != CHUNK_NONE)
 			donor->map = snapshot_map_get(d, &root);

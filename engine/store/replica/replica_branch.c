@@ -116,7 +116,7 @@ static void branch_adopt(struct replica *r, struct lsn common)
 		if (!snap->listed || snap->lsn.v < common.v)
 			continue;
 		snap->flags |= RECORD_SNAP_BRANCH;
-		r->s->snapshots_changed = true;
+		snapshot_changed(snap);
 	}
 }
 
@@ -183,7 +183,8 @@ static void branch_step(struct op *op)
 	case BRANCH_COMMIT:
 		r->last_forced_epoch = max_u64(r->last_forced_epoch, b->epoch); /* BR5 */
 		rc = branch_commit(r);
-		if (rc == 0 && store_roots(r->s) + r->volume_count > STORE_ROOTS_MAX)
+		if (rc == 0 && store_snapshot_limit(r->s, 0, r->volume_count, SNAPSHOT_BY_ENGINE) !=
+				       SNAPSHOT_LIMIT_NONE)
 			rc = -ERR_FULL;
 		if (rc == 0 && branch_mark(r, b) == NULL)
 			rc = -ERR_NOMEM;

@@ -70,6 +70,11 @@ static void destroy_step(struct op *op)
 
 	if (op->waits != 0 || r->holds > 0 || !replica_is_idle(r, op))
 		return; /* wait: holds, I/O in flight, the checkpoint */
+	if (!d->given && replica_snaps_give_some(r)) {
+		completion_arm(&d->waited, op, WAIT_CHECKPOINT);
+		store_checkpoint(r->s, &d->waited);
+		return; /* wait: some of its snapshots are freed */
+	}
 	if (!d->given) {
 		d->given = true;
 		store_forget_replica(r->s, r);
@@ -178,7 +183,7 @@ static int stage_root(struct replica *r, const struct replica *from, struct volu
 static int stage_root_like(struct replica *r, const struct snapshot *like, struct volume_root *root)
 {
 	for (uint32_t i = 0; i < like->volume_count; i++) {
-		struct volume_root own = like->volumes[i];
+		struct volume_root own = snapshot_root(like, i);
 		int rc;
 
 		if (!uuid_equal(&own.volume.uuid, &root->volume.uuid) || own.root == CHUNK_NONE)

@@ -200,7 +200,7 @@ int replica_to_root(struct replica *r, struct lsn fold, struct replica_root *ret
 	uint32_t n = 0;
 
 	assert(fold.v >= r->fold.v && fold.v <= r->commit.v); /* L1 */
-	memset(ret_root, 0, sizeof(*ret_root));
+	memset(ret_root, 0, offsetof(struct replica_root, epochs));
 	ret_root->volumes = calloc(r->volume_count + 1, sizeof(*ret_root->volumes));
 	if (ret_root->volumes == NULL)
 		return -ERR_NOMEM;
@@ -248,7 +248,8 @@ int replica_to_root(struct replica *r, struct lsn fold, struct replica_root *ret
 void replica_checkpointed(struct replica *r, const struct replica_root *root)
 {
 	struct store *s = r->s;
-	bool freed;
+	struct lsn trim = journal_trim(r->journal);
+	bool freed, moved = root->fold.v != r->fold.v;
 
 	assert(root->fold.v >= r->fold.v && root->fold.v <= r->commit.v); /* L1 */
 	r->fold = root->fold;
@@ -265,5 +266,8 @@ void replica_checkpointed(struct replica *r, const struct replica_root *root)
 	} else if (r->was_full) {
 		replica_space_freed(r); /* the index has room again; or the journal of another */
 	}
-	replica_wake(r);
+	/* A checkpoint is for a few groups, and the others may be a thousand. */
+	if (moved || freed || journal_trim(r->journal).v != trim.v || r->commit.v != r->fold.v ||
+	    journal_tail(r->journal).v != r->commit.v || r->snaps.anchors > 0)
+		replica_wake(r);
 }

@@ -21,10 +21,10 @@ struct replica_root {
 	uint64_t last_forced_epoch;
 	struct replica_history history; /* wanted when it was written */
 	struct journal_root journal;
-	struct epoch_entry epochs[EPOCHS_MAX];
 	uint32_t epoch_count;
 	struct volume_root *volumes; /* allocated by the owner of the root; VOLUMES_MAX at most */
 	uint32_t volume_count;
+	struct epoch_entry epochs[EPOCHS_MAX]; /* last: replica_to_root leaves unused ones unset */
 };
 
 #endif

@@ -66,6 +66,7 @@ static int shelve(struct store *s, const struct uuid *group)
 	old = replica_snap_find(r, &kept.uuid);
 	if (old != NULL) { /* damaged or missing; its readers keep it until they close */
 		memcpy(kept.name, old->name, sizeof(kept.name));
+		snapshot_index_remove(old);
 		memset(&old->uuid, 0, sizeof(old->uuid));
 		snapshot_unlist(old);
 	}

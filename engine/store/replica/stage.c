@@ -95,6 +95,7 @@ static void switch_turn(struct fold_turn *t)
 	}
 	if (old != NULL) {
 		replica_snaps_move(old, staging); /* SG3 */
+		store_exchange_indexes(w->s, old, staging);
 		store_forget_replica(w->s, old);
 		replica_give_all(old);
 	}

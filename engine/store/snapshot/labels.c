@@ -101,17 +101,21 @@ uint32_t replica_labels_unowned(const struct replica *r, struct uuid *ret, uint3
 	const struct label_set *set = &r->labels.set;
 	bool *owned = calloc(set->count + 1, sizeof(*owned));
 	uint32_t count = 0;
+	bool any = false;
 
 	if (owned == NULL)
 		return 0;
 	for (uint32_t i = 0; i < r->volume_count; i++)
 		if (r->volumes[i].used && !r->volumes[i].v.deleted)
 			mark_owned(set, &r->volumes[i].v.uuid, owned);
+	for (uint32_t i = 0; i < set->count; i++)
+		any |= !owned[i] && set->items[i]->kind == OBJECT_VOLUME;
 	LIST_FOR_EACH(link, &r->snaps.list) {
 		const struct snapshot *snap = container_of(link, struct snapshot, link);
 
-		for (uint32_t i = 0; i < snap->volume_count && (snap->listed || snap->anchor); i++)
-			mark_owned(set, &snap->volumes[i].volume.uuid, owned);
+		for (uint32_t i = 0; any && i < snap->volume_count && (snap->listed || snap->anchor);
+		     i++)
+			mark_owned(set, &snapshot_member(snap, i)->uuid, owned);
 	}
 	for (uint32_t i = 0; i < set->count && count < max; i++) {
 		if (owned[i] || set->items[i]->kind != OBJECT_VOLUME)

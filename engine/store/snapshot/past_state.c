@@ -69,9 +69,9 @@ void past_pin(struct past *p)
 	volumes = calloc(VOLUMES_MAX + 1, sizeof(*volumes));
 	for (uint32_t i = 0; i < VOLUMES_MAX; i++)
 		n += p->used[i] && !p->volumes[i].deleted;
-	p->rc = volumes == NULL				  ? -ERR_NOMEM
-		: store_roots(p->s) + n > STORE_ROOTS_MAX ? -ERR_RANGE
-							  : 0;
+	p->rc = volumes == NULL ? -ERR_NOMEM : 0;
+	if (store_snapshot_limit(p->s, 0, n, SNAPSHOT_BY_ENGINE) != SNAPSHOT_LIMIT_NONE)
+		p->rc = -ERR_RANGE;
 	if (p->rc < 0) {
 		free(volumes);
 		return;

@@ -135,7 +135,7 @@ static int roots_share(struct replica *r, struct snapshot *snap, const struct sn
 			rc = map_root_share(m, v);
 			continue;
 		}
-		*v = target->volumes[n];
+		*v = snapshot_root(target, n);
 		if (v->root != CHUNK_NONE)
 			rc = space_ref_add(sp, v->root);
 	}
@@ -165,7 +165,8 @@ static int anchor_make(struct replica *r, struct snapshot *snap, const struct sn
 	if (r->snaps.anchors >= ANCHORS_MAX && r->snaps.pasts == 0 && follows_clone(r))
 		oldest_yield(r);
 	if (r->snaps.anchors >= ANCHORS_MAX || store_room(r->s) != STORE_ROOM_OK ||
-	    store_roots(r->s) + snap->volume_count > STORE_ROOTS_MAX)
+	    store_snapshot_limit(r->s, 0, snap->volume_count, SNAPSHOT_BY_USER) !=
+		    SNAPSHOT_LIMIT_NONE)
 		return -ERR_FULL;
 	rc = roots_share(r, snap, target);
 	if (rc < 0)

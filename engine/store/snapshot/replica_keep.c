@@ -38,8 +38,8 @@ int replica_stage_keep(struct replica *staging, const struct replica_stage_snaps
 	if (now != NULL && replica_snapshot_by_name(now, s->name, &info) == 0 &&
 	    (info.flags & RECORD_SNAP_BRANCH) == 0)
 		return -ERR_EXISTS;
-	if ((now != NULL && now->snaps.listed >= SNAPSHOTS_MAX) ||
-	    store_roots(staging->s) + staging->volume_count > STORE_ROOTS_MAX)
+	if (store_snapshot_limit(staging->s, now != NULL ? now->snaps.listed : 0,
+				 staging->volume_count, SNAPSHOT_BY_ENGINE) != SNAPSHOT_LIMIT_NONE)
 		rc = -ERR_FULL;
 	if (rc == 0)
 		staging->stage_kept = *s;

@@ -86,7 +86,8 @@ static int snapshot_pin(struct replica *r, struct snapshot *snap)
 		return rc;
 	snap->pinned = true;
 	r->snaps.unpinned--;
-	r->s->snapshots_changed = true;
+	snapshot_pack(r->s, snap);
+	snapshot_changed(snap);
 	return 0;
 }
 
@@ -99,7 +100,7 @@ static int maps_share(struct replica *r, const struct snapshot *target,
 	int rc = 0;
 
 	for (i = 0; i < target->volume_count && rc == 0; i++) {
-		struct volume_root root = target->volumes[i];
+		struct volume_root root = snapshot_root(target, i);
 
 		root.volume.bytes = r->volumes[root.volume.slot].v.bytes; /* grown since */
 		rc = map_open(r->s, &root, &maps[i]);
@@ -109,8 +110,8 @@ static int maps_share(struct replica *r, const struct snapshot *target,
 			map_free(&maps[i]);
 	}
 	while (rc < 0 && --i > 0) {
-		if (target->volumes[i - 1].root != CHUNK_NONE)
-			space_page_drop(sp, target->volumes[i - 1].root);
+		if (snapshot_root(target, i - 1).root != CHUNK_NONE)
+			space_page_drop(sp, snapshot_root(target, i - 1).root);
 		map_free(&maps[i - 1]);
 	}
 	return rc;
@@ -159,16 +160,16 @@ static int mark_run(struct replica *r, struct mark *m)
 		for (uint32_t i = 0; rc < 0 && i < VOLUMES_MAX; i++) {
 			if (maps[i] == NULL)
 				continue;
-			if (m->target->volumes[i].root != CHUNK_NONE)
-				space_page_drop(store_space(r->s), m->target->volumes[i].root);
+			if (snapshot_root(m->target, i).root != CHUNK_NONE)
+				space_page_drop(store_space(r->s), snapshot_root(m->target, i).root);
 			map_free(&maps[i]);
 		}
 		return rc;
 	}
 	for (uint32_t i = 0; m->snap != NULL && i < m->snap->volume_count; i++)
-		map_replace(&r->volumes[m->snap->volumes[i].volume.slot], NULL);
+		map_replace(&r->volumes[snapshot_member(m->snap, i)->slot], NULL);
 	for (uint32_t i = 0; i < m->target->volume_count; i++)
-		map_replace(&r->volumes[m->target->volumes[i].volume.slot], maps[i]);
+		map_replace(&r->volumes[snapshot_root(m->target, i).volume.slot], maps[i]);
 	return 0;
 }
 

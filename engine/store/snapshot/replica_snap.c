@@ -35,13 +35,40 @@
 #include "engine/store/state/replica_state.h"
 #include "engine/store/state/store_state.h"
 #include "engine/store/snapshot/past_state.h"
+#include "engine/store/snapshot/snapshot_slots.h"
+
+#define GIVE_ROOTS 4096u /* at a time: each takes memory as a ghost, and space in the volume table */
 
 static int apply_snap(struct replica *r, const struct journal_uncommitted *u);
 static int apply_restore(struct replica *r, const struct journal_uncommitted *u);
 static int apply_clone(struct replica *r, const struct journal_uncommitted *u);
 
+int store_snapshots_open(struct store *s)
+{
+	return snapshot_index_open(s) ? 0 : -ERR_NOMEM;
+}
+
+void store_snapshots_close(struct store *s)
+{
+	slots_close(s);
+	free(s->snapshots.buckets);
+	free(s->labels.page_groups);
+}
+
+void replica_snaps_changed(struct replica *r)
+{
+	r->snaps.changed = r->s->snapshots_changed = true;
+}
+
+void snapshot_changed(struct snapshot *snap)
+{
+	snap->slots.changed = true;
+	replica_snaps_changed(snap->r);
+}
+
 void replica_snaps_init(struct replica *r)
 {
+	r->snaps.base_entry.slot = SLOT_NONE;
 	list_init(&r->snaps.list);
 	list_init(&r->snaps.marks);
 	list_init(&r->snaps.claims);
@@ -61,6 +88,7 @@ void snapshot_maps_close(struct snapshot *snap)
 			map_free(&snap->maps[i]);
 	free(snap->maps);
 	snap->maps = NULL;
+	snapshot_collapse(snap);
 }
 
 void snapshot_free(struct snapshot **sp)
@@ -71,6 +99,8 @@ void snapshot_free(struct snapshot **sp)
 	if (snap == NULL)
 		return;
 	snapshot_maps_close(snap);
+	if (snap->packed != NULL)
+		snapshot_packed_free(snap->r->s, snap);
 	free(snap->volumes);
 	free(snap);
 }
@@ -80,9 +110,8 @@ void replica_snaps_free(struct replica *r)
 	struct list_link *link;
 
 	origin_claims_free(r);
-	free(r->snaps.tombstones);
-	r->snaps.tombstones = NULL;
-	r->snaps.tombstone_count = 0;
+	tombstones_free(r);
+	clone_base_clear(r);
 	while ((link = list_pop_front(&r->snaps.marks)) != NULL) {
 		struct mark *m = container_of(link, struct mark, link);
 
@@ -95,19 +124,9 @@ void replica_snaps_free(struct replica *r)
 	while ((link = list_pop_front(&r->snaps.list)) != NULL) {
 		struct snapshot *snap = container_of(link, struct snapshot, link);
 
+		snapshot_index_remove(snap);
 		snapshot_free(&snap);
 	}
-}
-
-struct snapshot *replica_snap_find(const struct replica *r, const struct uuid *uuid)
-{
-	LIST_FOR_EACH(link, &r->snaps.list) {
-		struct snapshot *snap = container_of(link, struct snapshot, link);
-
-		if (uuid_equal(&snap->uuid, uuid))
-			return snap;
-	}
-	return NULL;
 }
 
 static const struct snapshot *name_holder(const struct replica *r, const char *name)
@@ -132,18 +151,11 @@ static void name_take(struct replica *r, const char *name)
 		replica_snapshot_yield_name(r, &holder->uuid);
 }
 
-uint32_t store_roots(struct store *s)
-{
-	uint32_t n = 0;
-
-	for (struct replica *r = store_first_replica(s); r != NULL; r = store_next_replica(s, r))
-		n += r->volume_count + r->snaps.roots;
-	return n;
-}
-
 static void count(struct snapshot *snap, bool in)
 {
 	struct replica_snaps *n = &snap->r->snaps;
+	struct snapshot_store *all = &snap->r->s->snapshots;
+	uint64_t bytes = snapshot_memory_bytes(snap->volume_count);
 	uint32_t one = in ? 1 : UINT32_MAX; /* modulo 2^32: minus one */
 
 	assert(in || n->roots >= snap->volume_count);
@@ -153,32 +165,37 @@ static void count(struct snapshot *snap, bool in)
 	n->anchors += one * snap->anchor;
 	n->pasts += one * snap->past;
 	n->unpinned += one * (!snap->pinned && !snap->past && !snap->missing);
-	snap->r->s->snapshots_changed = true;
+	all->roots += one * snap->volume_count;
+	all->memory_bytes = in ? all->memory_bytes + bytes : all->memory_bytes - bytes;
+	all->cursor.snap = NULL;
+	snapshot_changed(snap);
 }
 
 /* Among the others, by LSN; counted. */
 void snapshot_link(struct replica *r, struct snapshot *snap)
 {
-	struct list later;
-	struct list_link *link;
+	struct list_link *after = NULL;
 
-	list_init(&later);
-	while ((link = list_last(&r->snaps.list)) != NULL &&
-	       container_of(link, struct snapshot, link)->lsn.v > snap->lsn.v) {
-		list_remove(link);
-		list_push_front(&later, link);
-	}
-	list_push_back(&r->snaps.list, &snap->link);
-	while ((link = list_pop_front(&later)) != NULL)
-		list_push_back(&r->snaps.list, link);
+	for (struct list_link *link = list_last(&r->snaps.list);
+	     link != NULL && container_of(link, struct snapshot, link)->lsn.v > snap->lsn.v;
+	     link = link == list_first(&r->snaps.list) ? NULL : link->prev)
+		after = link;
+	if (after == NULL)
+		list_push_back(&r->snaps.list, &snap->link);
+	else
+		list_insert_between_(&snap->link, after->prev, after);
+	r->snaps.unordered |= after != NULL;
 	snap->r = r;
 	snap->serial = ++r->snaps.serial;
+	snapshot_index_add(snap);
+	snapshot_pack(r->s, snap);
 	count(snap, true);
 }
 
 static void snapshot_unlink(struct snapshot *snap)
 {
 	list_remove(&snap->link);
+	snapshot_index_remove(snap);
 	count(snap, false);
 }
 
@@ -189,18 +206,20 @@ static void snapshot_give(struct snapshot *snap)
 
 	snapshot_maps_close(snap);
 	for (uint32_t i = 0; i < snap->volume_count; i++) {
+		struct volume_root root = snapshot_root(snap, i);
 		struct map *m;
 		int rc;
 
-		if (snap->volumes[i].root == CHUNK_NONE)
+		if (root.root == CHUNK_NONE)
 			continue;
-		rc = map_open(s, &snap->volumes[i], &m);
+		rc = map_open(s, &root, &m);
 		if (rc == 0)
 			map_discard(&m);
 		else
 			store_fail(s, rc, "freeing a snapshot"); /* reopening does it */
 	}
 	snapshot_unlink(snap);
+	slots_release_snapshot(s, snap);
 	snapshot_free(&snap);
 }
 
@@ -227,6 +246,7 @@ void snapshot_past_pinned(struct snapshot *snap, struct volume_root *volumes, ui
 	snap->volume_count = volume_count;
 	snap->past = false;
 	snap->pinned = true;
+	snapshot_pack(snap->r->s, snap);
 	count(snap, true);
 }
 
@@ -369,20 +389,30 @@ static struct snapshot *snapshot_make(struct replica *r, const struct uuid *uuid
 	return snap;
 }
 
-/* Why no snapshot is made of this record; NULL: it is. */
-static const char *snap_refused(struct replica *r, const struct record_snap *s, struct lsn begin)
+static uint32_t members_count(const struct journal_uncommitted *u)
 {
+	struct record_extension x;
+	uint32_t members = 0;
+
+	(void)record_extension_of(u->header, &u->view, &x);
+	for (uint32_t i = 0; i < sizeof(x.members); i++)
+		members += (uint32_t)__builtin_popcount(x.members[i]);
+	return members;
+}
+
+/* Why no snapshot is made of this record; NULL: it is. */
+static const char *snap_refused(struct replica *r, const struct record_snap *s,
+				const struct journal_uncommitted *u)
+{
+	enum snapshot_limit limit = replica_snapshot_limit(r, members_count(u), SNAPSHOT_BY_ENGINE);
+
 	if (r->staging)
 		return "a resync is still in progress";
-	if (s->at.v > begin.v)
+	if (s->at.v > u->view.begin.v)
 		return "its point in time is later than its journal record";
 	if (replica_snap_find(r, &s->uuid) != NULL)
 		return "its UUID is in use";
-	if (r->snaps.listed >= SNAPSHOTS_MAX)
-		return "the snapshot limit has been reached";
-	return store_roots(r->s) + r->volume_count > STORE_ROOTS_MAX
-		       ? "the store's limit on snapshot volumes has been reached"
-		       : NULL;
+	return limit != SNAPSHOT_LIMIT_NONE ? snapshot_limit_text(limit) : NULL;
 }
 
 /* Keep only the volumes that the record names, if it names any. */
@@ -426,7 +456,7 @@ static int apply_create(struct replica *r, const struct journal_uncommitted *u,
 	    (snap != NULL && snap->pinned && snap->listed && snap->lsn.v == u->view.begin.v))
 		return 0; /* in the tables, or it came before its record did (replica_keep.c) */
 	past = s->at.v != 0 && s->at.v != u->view.begin.v; /* N6 */
-	why = snap_refused(r, s, u->view.begin);
+	why = snap_refused(r, s, u);
 	if (why != NULL) {
 		log_warn(r->env->log, "store", "group %s: cannot create snapshot %s: %s", r->name,
 			 s->name, why);
@@ -486,9 +516,9 @@ static struct volume_options last_options(const struct replica *r, const struct 
 		if (!snap->listed || snap->lsn.v < newest.v || (snap->flags & RECORD_SNAP_BRANCH) != 0)
 			continue;
 		for (uint32_t i = 0; i < snap->volume_count; i++) {
-			if (!uuid_equal(&snap->volumes[i].volume.uuid, volume))
+			if (!uuid_equal(&snapshot_member(snap, i)->uuid, volume))
 				continue;
-			options = snap->volumes[i].volume.options;
+			options = snapshot_member(snap, i)->options;
 			newest = snap->lsn;
 		}
 	}
@@ -501,7 +531,7 @@ static void volumes_revert(struct replica *r, const struct snapshot *target, str
 	bool stays[VOLUMES_MAX] = {false};
 
 	for (uint32_t i = 0; i < target->volume_count; i++) {
-		const struct replica_volume *v = &target->volumes[i].volume;
+		const struct replica_volume *v = snapshot_member(target, i);
 
 		stays[v->slot] = uuid_equal(&v->uuid, &r->volumes[v->slot].v.uuid);
 	}
@@ -509,13 +539,13 @@ static void volumes_revert(struct replica *r, const struct snapshot *target, str
 		if (r->volumes[i].used && !r->volumes[i].v.deleted && !stays[i])
 			volume_retire(r, i, end);
 	for (uint32_t i = 0; i < target->volume_count; i++) {
-		uint32_t slot = target->volumes[i].volume.slot;
+		uint32_t slot = snapshot_root(target, i).volume.slot;
 		struct volume_options options =
 			stays[slot] && !r->volumes[slot].v.deleted
 				? r->volumes[slot].v.options
-				: last_options(r, &target->volumes[i].volume.uuid);
+				: last_options(r, &snapshot_member(target, i)->uuid);
 
-		r->volumes[slot].v = target->volumes[i].volume;
+		r->volumes[slot].v = snapshot_root(target, i).volume;
 		r->volumes[slot].v.options = options;
 		r->volumes[slot].used = true;
 		if (r->volume_count <= slot)
@@ -529,7 +559,7 @@ static int maps_make(struct replica *r, const struct snapshot *target)
 	int rc = 0;
 
 	for (uint32_t i = 0; i < target->volume_count && rc == 0; i++) {
-		struct volume_root root = {.volume = target->volumes[i].volume, .root = CHUNK_NONE};
+		struct volume_root root = {.volume = snapshot_root(target, i).volume, .root = CHUNK_NONE};
 		struct rvolume *v = &r->volumes[root.volume.slot];
 
 		root.volume.used_bytes = 0;
@@ -621,9 +651,9 @@ static int apply_clone(struct replica *r, const struct journal_uncommitted *u)
 	}
 	if (!is_applied(r, u))
 		volumes_revert(r, base, u->view.end);
-	r->snaps.base = b;
-	r->snaps.cloned = true;
-	r->s->snapshots_changed = true;
+	clone_base_set(r, &b);
+	r->snaps.base_entry.changed = true;
+	replica_snaps_changed(r);
 	mark_add(r, m, NULL, base);
 	return 0;
 }
@@ -699,6 +729,27 @@ bool replica_snaps_needed(struct replica *r)
 	return origin_is_claimed(r, NULL);
 }
 
+bool replica_snaps_give_some(struct replica *r)
+{
+	uint32_t waiting = 0, given = 0;
+
+	if (r->snaps.roots <= GIVE_ROOTS || r->s->failed || r->s->closing)
+		return false;
+	LIST_FOR_EACH(link, &r->s->ghosts)
+		waiting += !container_of(link, struct ghost, link)->stuck;
+	LIST_FOR_EACH_SAFE(link, &r->snaps.list) {
+		struct snapshot *snap = container_of(link, struct snapshot, link);
+
+		if (waiting + given >= GIVE_ROOTS)
+			break;
+		if (snap->pinned && snap->listed && snap->holds == 0) {
+			given += snap->volume_count;
+			snapshot_give(snap);
+		}
+	}
+	return waiting + given >= GIVE_ROOTS;
+}
+
 void replica_snaps_give_all(struct replica *r)
 {
 	struct list_link *link;
@@ -712,25 +763,34 @@ void replica_snaps_give_all(struct replica *r)
 		assert(snap->readers == 0 && snap->holds == 0);
 		snapshot_give(snap);
 	}
+	tombstones_cut(r, (struct lsn){0});
+	slots_release_entry(r->s, &r->snaps.base_entry.slot);
 }
 
 void replica_snaps_move(struct replica *from, struct replica *to)
 {
 	LIST_FOR_EACH_SAFE(link, &from->snaps.list) {
 		struct snapshot *snap = container_of(link, struct snapshot, link);
+		bool changed;
 
 		if (snap->anchor || (!snap->pinned && !snap->past && !snap->missing))
 			continue; /* the journal that leads from an anchor goes with the old one */
 		if (snap->past)
 			snapshot_past_missing(snap);
+		changed = snap->slots.changed;
 		snapshot_unlink(snap);
 		snapshot_link(to, snap);
+		snap->slots.changed = changed;
 		for (uint32_t i = 0; i < snap->readers; i++) {
 			replica_hold(to);
 			replica_release(from);
 		}
 	}
-	to->snaps.base = from->snaps.base;
-	to->snaps.cloned = from->snaps.cloned;
+	if (from->snaps.cloned)
+		clone_base_set(to, &from->snaps.base);
+	to->snaps.base_entry = from->snaps.base_entry;
+	to->snaps.table_group = from->snaps.table_group;
+	from->snaps.base_entry.slot = SLOT_NONE;
+	replica_snaps_changed(to);
 	tombstones_move(from, to);
 }

@@ -36,18 +36,6 @@ static void opening_step(struct op *op);
 
 /* --- lists --- */
 
-/* A group restored from an archive has the same snapshot UUIDs as the original, but not its clones. */
-static uint32_t clones_of(const struct snapshot *snap)
-{
-	struct store *s = snap->r->s;
-	uint32_t n = 0;
-
-	for (struct replica *r = store_first_replica(s); r != NULL; r = store_next_replica(s, r))
-		n += r->snaps.cloned && uuid_equal(&r->snaps.base.snapshot, &snap->uuid) &&
-		     uuid_equal(&r->snaps.base.source, &snap->r->group);
-	return n;
-}
-
 void snapshot_info_get(const struct snapshot *snap, struct snapshot_info *ret)
 {
 	*ret = (struct snapshot_info){
@@ -60,44 +48,30 @@ void snapshot_info_get(const struct snapshot *snap, struct snapshot_info *ret)
 		.missing = snap->missing,
 		.damaged = snap->damaged,
 		.readers = snap->readers - snap->peeks,
-		.clones = clones_of(snap),
+		.clones = snapshot_clone_count(snap),
+		.used_bytes = snap->used_bytes,
 		.volume_count = snap->volume_count,
 		.point = snap->point,
 		.held_until = replica_snapshot_held_until(snap->r, &snap->uuid),
 		.deferred = replica_label(snap->r, &snap->uuid, LABEL_DEFERRED) != NULL,
 	};
 	memcpy(ret->name, snap->name, sizeof(ret->name));
-	for (uint32_t i = 0; i < snap->volume_count; i++)
-		ret->used_bytes += snap->volumes[i].volume.used_bytes;
 }
 
 uint32_t replica_snapshots(const struct replica *r, struct snapshot_info *ret, uint32_t max)
 {
-	uint32_t n = 0;
-
-	LIST_FOR_EACH(link, &r->snaps.list) {
-		const struct snapshot *snap = container_of(link, struct snapshot, link);
-
-		if (!snap->listed)
-			continue;
-		if (n < max)
-			snapshot_info_get(snap, &ret[n]);
-		n++;
-	}
-	return n;
+	for (uint32_t i = 0; i < max && i < r->snaps.listed; i++)
+		snapshot_info_get(snapshot_listed_at(r, i), &ret[i]);
+	return r->snaps.listed;
 }
 
 bool replica_snapshot_at(const struct replica *r, uint32_t index, struct snapshot_info *ret)
 {
-	LIST_FOR_EACH(link, &r->snaps.list) {
-		const struct snapshot *snap = container_of(link, struct snapshot, link);
+	const struct snapshot *snap = snapshot_listed_at(r, index);
 
-		if (!snap->listed || index-- > 0)
-			continue;
+	if (snap != NULL)
 		snapshot_info_get(snap, ret);
-		return true;
-	}
-	return false;
+	return snap != NULL;
 }
 
 static struct snapshot *listed_find(const struct replica *r, const struct uuid *uuid)
@@ -137,16 +111,25 @@ int replica_snapshot_by_uuid(const struct replica *r, const struct uuid *uuid,
 	return 0;
 }
 
-int replica_snapshot_check(const struct replica *r, const char *name, uint32_t more)
+int replica_snapshot_admit(const struct replica *r, const char *name, uint32_t volumes,
+			   enum snapshot_taker taker)
 {
 	struct snapshot_info info;
 
 	if (replica_snapshot_by_name(r, name, &info) == 0)
 		return -ERR_EXISTS;
-	if (r->snaps.listed + more >= SNAPSHOTS_MAX ||
-	    store_roots(r->s) + (1 + more) * r->volume_count > STORE_ROOTS_MAX)
+	if (replica_snapshot_limit(r, volumes, taker) != SNAPSHOT_LIMIT_NONE)
 		return -ERR_FULL;
-	return r->snaps.unpinned + r->snaps.pasts + more >= SNAPSHOTS_UNPINNED_MAX ? -ERR_AGAIN : 0;
+	return r->snaps.unpinned + r->snaps.pasts >= SNAPSHOTS_UNPINNED_MAX ? -ERR_AGAIN : 0;
+}
+
+int replica_snapshot_check(const struct replica *r, const char *name, uint32_t more)
+{
+	int rc = replica_snapshot_admit(r, name, 0, SNAPSHOT_BY_USER);
+
+	if (rc == 0 && r->snaps.unpinned + r->snaps.pasts + more >= SNAPSHOTS_UNPINNED_MAX)
+		return -ERR_AGAIN;
+	return rc;
 }
 
 uint32_t replica_snapshots_unpinned(const struct replica *r)
@@ -164,7 +147,7 @@ uint32_t snapshot_volumes(const struct snapshot *snap, struct replica_volume *re
 	uint32_t n = snap->volume_count < max ? snap->volume_count : max;
 
 	for (uint32_t i = 0; i < n; i++)
-		ret[i] = snap->volumes[i].volume;
+		ret[i] = snapshot_root(snap, i).volume;
 	return n;
 }
 
@@ -202,6 +185,7 @@ static int maps_open(struct snapshot *snap)
 	snap->maps = calloc(snap->volume_count + 1, sizeof(struct map *));
 	if (snap->maps == NULL)
 		return -ERR_NOMEM;
+	rc = snapshot_expand(snap);
 	for (uint32_t i = 0; i < snap->volume_count && rc == 0; i++)
 		rc = map_open(snap->r->s, &snap->volumes[i], &snap->maps[i]);
 	if (rc < 0)
@@ -335,7 +319,7 @@ void replica_snapshot_peeked(struct snapshot **snap)
 static int slot_find(const struct snapshot *snap, uint32_t slot, uint32_t *ret)
 {
 	for (uint32_t i = 0; i < snap->volume_count; i++) {
-		if (snap->volumes[i].volume.slot != slot)
+		if (snapshot_member(snap, i)->slot != slot)
 			continue;
 		*ret = i;
 		return 0;
@@ -356,17 +340,24 @@ const struct volume_root *snapshot_volume(const struct snapshot *snap, uint32_t 
 
 uint64_t snapshot_volume_digest(const struct snapshot *snap, uint32_t volume)
 {
+	struct volume_root root;
 	uint32_t i;
 
-	return slot_find(snap, volume, &i) < 0 ? 0 : digest_volume(0, &snap->volumes[i]);
+	if (slot_find(snap, volume, &i) < 0)
+		return 0;
+	root = snapshot_root(snap, i);
+	return digest_volume(0, &root);
 }
 
 uint64_t snapshot_digest(const struct snapshot *snap)
 {
 	uint64_t digest = 0;
 
-	for (uint32_t i = 0; i < snap->volume_count; i++)
-		digest = digest_volume(digest, &snap->volumes[i]);
+	for (uint32_t i = 0; i < snap->volume_count; i++) {
+		struct volume_root root = snapshot_root(snap, i);
+
+		digest = digest_volume(digest, &root);
+	}
 	return digest;
 }
 

@@ -13,15 +13,15 @@
 #include <string.h>
 
 #include "engine/base/log.h"
-#include "engine/store/snapshot/snapshot_state.h"
+#include "engine/store/snapshot/snapshot_slots.h"
 #include "engine/store/state/replica_state.h"
 #include "engine/store/state/store_state.h"
 
 const struct tombstone *replica_tombstone(const struct replica *r, const struct uuid *snapshot)
 {
 	for (uint32_t i = 0; i < r->snaps.tombstone_count; i++)
-		if (uuid_equal(&r->snaps.tombstones[i].snapshot, snapshot))
-			return &r->snaps.tombstones[i];
+		if (uuid_equal(&r->snaps.tombstones[i].t.snapshot, snapshot))
+			return &r->snaps.tombstones[i].t;
 	return NULL;
 }
 
@@ -31,26 +31,38 @@ bool replica_has_tombstones(const struct replica *r)
 }
 
 /* A full array reuses the oldest entry in place, so that only one table page changes. */
-void tombstone_add(struct replica *r, const struct tombstone *t)
+bool tombstone_add(struct replica *r, const struct tombstone *t)
 {
 	struct replica_snaps *n = &r->snaps;
 	uint32_t at = 0;
 
 	if (n->tombstone_count < TOMBSTONES_MAX) {
-		struct tombstone *more =
+		struct stored_tombstone *more =
 			realloc(n->tombstones, (n->tombstone_count + 1) * sizeof(*more));
 
 		if (more == NULL)
-			return;
+			return false;
 		n->tombstones = more;
 		at = n->tombstone_count++;
+		more[at].entry.slot = SLOT_NONE;
+		r->s->snapshots.memory_bytes += sizeof(*more);
 	} else {
 		for (uint32_t i = 1; i < n->tombstone_count; i++)
-			if (n->tombstones[i].lsn.v < n->tombstones[at].lsn.v)
+			if (n->tombstones[i].t.lsn.v < n->tombstones[at].t.lsn.v)
 				at = i;
 	}
-	n->tombstones[at] = *t;
-	r->s->snapshots_changed = true;
+	n->tombstones[at].t = *t;
+	n->tombstones[at].entry.changed = true;
+	replica_snaps_changed(r);
+	return true;
+}
+
+void tombstones_free(struct replica *r)
+{
+	r->s->snapshots.memory_bytes -= r->snaps.tombstone_count * sizeof(*r->snaps.tombstones);
+	free(r->snaps.tombstones);
+	r->snaps.tombstones = NULL;
+	r->snaps.tombstone_count = 0;
 }
 
 void replica_tombstone_apply(struct replica *r, const struct tombstone *t)
@@ -68,7 +80,7 @@ void replica_tombstone_apply(struct replica *r, const struct tombstone *t)
 
 void tombstones_move(struct replica *from, struct replica *to)
 {
-	struct tombstone *streamed = to->snaps.tombstones;
+	struct stored_tombstone *streamed = to->snaps.tombstones;
 	uint32_t count = to->snaps.tombstone_count;
 
 	to->snaps.tombstones = from->snaps.tombstones;
@@ -76,7 +88,8 @@ void tombstones_move(struct replica *from, struct replica *to)
 	from->snaps.tombstones = NULL;
 	from->snaps.tombstone_count = 0;
 	for (uint32_t i = 0; i < count; i++)
-		replica_tombstone_apply(to, &streamed[i]);
+		replica_tombstone_apply(to, &streamed[i].t);
+	to->s->snapshots.memory_bytes -= count * sizeof(*streamed);
 	free(streamed);
 }
 
@@ -84,11 +97,18 @@ void tombstones_cut(struct replica *r, struct lsn lsn)
 {
 	uint32_t kept = 0;
 
-	for (uint32_t i = 0; i < r->snaps.tombstone_count; i++)
-		if (r->snaps.tombstones[i].lsn.v <= lsn.v)
-			r->snaps.tombstones[kept++] = r->snaps.tombstones[i];
+	for (uint32_t i = 0; i < r->snaps.tombstone_count; i++) {
+		struct stored_tombstone *t = &r->snaps.tombstones[i];
+
+		if (lsn.v != 0 && t->t.lsn.v <= lsn.v) {
+			r->snaps.tombstones[kept++] = *t;
+			continue;
+		}
+		slots_release_entry(r->s, &t->entry.slot);
+		r->s->snapshots.memory_bytes -= sizeof(*t);
+	}
 	r->snaps.tombstone_count = kept;
-	r->s->snapshots_changed = true;
+	replica_snaps_changed(r);
 }
 
 void replica_snapshot_yield_name(struct replica *r, const struct uuid *snapshot)
@@ -101,7 +121,7 @@ void replica_snapshot_yield_name(struct replica *r, const struct uuid *snapshot)
 		 "group %s: renamed snapshot %s to %s because a newer snapshot has its name",
 		 r->name, snap->name, name);
 	memcpy(snap->name, name, sizeof(name));
-	r->s->snapshots_changed = true;
+	snapshot_changed(snap);
 }
 
 void replica_catalog_flush(struct replica *r, struct completion *done)
@@ -111,15 +131,8 @@ void replica_catalog_flush(struct replica *r, struct completion *done)
 
 bool replica_snapshot_next(const struct replica *r, uint32_t *cursor, struct snapshot_info *ret)
 {
-	const struct snapshot *next = NULL;
+	const struct snapshot *next = snapshot_listed_next(r, *cursor);
 
-	LIST_FOR_EACH(link, &r->snaps.list) {
-		const struct snapshot *snap = container_of(link, struct snapshot, link);
-
-		if (snap->listed && snap->serial > *cursor &&
-		    (next == NULL || snap->serial < next->serial))
-			next = snap;
-	}
 	if (next == NULL)
 		return false;
 	*cursor = next->serial;
@@ -153,12 +166,12 @@ bool replica_snapshot_next_with(const struct replica *r, const char *name, uint3
 		if (++seen <= *cursor)
 			continue;
 		for (uint32_t i = 0; i < s->volume_count; i++) {
-			const struct replica_volume *v = &s->volumes[i].volume;
+			const struct replica_volume *v = snapshot_member(s, i);
 
 			if (strlen(v->name) != name_bytes || memcmp(v->name, name, name_bytes) != 0)
 				continue;
 			*cursor = seen;
-			*ret_volume = *v;
+			*ret_volume = snapshot_root(s, i).volume;
 			snapshot_info_get(s, ret);
 			return true;
 		}
@@ -176,7 +189,7 @@ bool replica_snapshot_volume_at(const struct replica *r, uint32_t *index, struct
 	for (const struct snapshot *s = listed_before(r, NULL); s != NULL;
 	     s = listed_before(r, s)) {
 		if (*index < s->volume_count) {
-			*ret_volume = s->volumes[*index].volume;
+			*ret_volume = snapshot_root(s, *index).volume;
 			snapshot_info_get(s, ret);
 			return true;
 		}
@@ -192,7 +205,7 @@ void snapshot_set_damaged(struct replica *r, const struct uuid *snapshot, bool d
 	if (snap == NULL || !snap->listed || !snap->pinned || snap->damaged == damaged)
 		return;
 	snap->damaged = damaged;
-	r->s->snapshots_changed = true;
+	snapshot_changed(snap);
 }
 
 bool replica_snapshot_damaged(const struct replica *r, struct snapshot_info *ret)
@@ -213,11 +226,11 @@ bool replica_branch_find(const struct replica *r, const char *part, struct snaps
 	LIST_FOR_EACH(link, &r->snaps.list) {
 		const struct snapshot *snap = container_of(link, struct snapshot, link);
 
-		if (!snap->listed)
-			continue;
-		snapshot_info_get(snap, ret);
-		if ((ret->flags & RECORD_SNAP_BRANCH) != 0 && strstr(ret->name, part) != NULL)
+		if (snap->listed && (snap->flags & RECORD_SNAP_BRANCH) != 0 &&
+		    strstr(snap->name, part) != NULL) {
+			snapshot_info_get(snap, ret);
 			return true;
+		}
 	}
 	return false;
 }

@@ -187,7 +187,7 @@ static void owned_step(struct op *op)
 	if (rc > 0)
 		return; /* wait: an address page */
 	while (rc == 0) {
-		const struct volume_root *root;
+		struct volume_root root;
 		struct disk_inner_entry entry;
 
 		if (w->depth > 0) {
@@ -197,9 +197,9 @@ static void owned_step(struct op *op)
 		}
 		if (w->volume == w->snap->volume_count)
 			break;
-		root = &w->snap->volumes[w->volume++];
-		entry = (struct disk_inner_entry){.address = root->root, .crc = root->root_crc};
-		if (owned_read(q, &entry, root->depth, 0))
+		root = snapshot_root(w->snap, w->volume++);
+		entry = (struct disk_inner_entry){.address = root.root, .crc = root.root_crc};
+		if (owned_read(q, &entry, root.depth, 0))
 			return; /* wait: a page */
 	}
 	owned_end(q, rc);

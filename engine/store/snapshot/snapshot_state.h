@@ -12,11 +12,17 @@
 #include "engine/store/map/map_root.h"
 #include "engine/store/state/label_state.h"
 
-/* Roots in all tables together, so that no 16-bit count of references can overflow. */
-#define STORE_ROOTS_MAX 60000u
+#define ALLOCATION_BYTES 16u /* what malloc adds */
 
 struct journal_uncommitted;
 struct map;
+
+/* snapshot_slots.c */
+struct snapshot_slots {
+	uint32_t entry, first_volume;
+	uint16_t volume_count;
+	bool assigned, changed;
+};
 
 struct snapshot {
 	struct list_link link; /* replica_snaps.list, oldest LSN first */
@@ -39,7 +45,13 @@ struct snapshot {
 	uint32_t holds;	  /* marks, openings and walks that need it */
 	struct snapshot_point point; /* of its record; not known after a restart */
 	uint32_t volume_count;
-	struct volume_root *volumes; /* ascending slots; roots are CHUNK_NONE until pinned */
+	/* Ascending slots; roots are CHUNK_NONE until pinned.  From then on it is NULL unless the
+	 * snapshot is open: use snapshot_root and snapshot_member. */
+	struct volume_root *volumes;
+	struct packed_root *packed;
+	uint64_t used_bytes; /* of all volumes, once pinned */
+	struct snapshot_slots slots;
+	struct snapshot *hash_next;
 	struct map **maps;	     /* of each volume, while it is open */
 };
 
@@ -53,11 +65,18 @@ struct mark {
 	struct snapshot *
 		snap; /* to pin: of SNAP, or what a RESTORE keeps; CLONE: NULL; ANCHOR, BRANCH: the mark's own */
 	struct snapshot *target; /* RESTORE, CLONE: what the volumes become */
-	const struct volume_root *origin; /* VOLUME: the volume of target that `slot` clones */
+	uint32_t origin; /* VOLUME: the index of the volume of target that `slot` clones */
 	uint32_t slot;
 };
 
 /* --- replica_snap.c, replica_mark.c --- */
+MUST_CHECK int store_snapshots_open(struct store *s);
+void store_snapshots_close(struct store *s); /* after its replicas */
+/* The next checkpoint must store this snapshot anew; or a tombstone or the base of this replica. */
+void snapshot_changed(struct snapshot *snap);
+void replica_snaps_changed(struct replica *r);
+/* Of a deleted replica with very many snapshots: free some.  False when the rest can go at once. */
+bool replica_snaps_give_some(struct replica *r);
 void replica_snaps_init(struct replica *r);
 void replica_snaps_free(struct replica *r); /* memory only */
 struct replica_snaps *replica_snaps(struct replica *r);
@@ -103,7 +122,8 @@ void snapshot_unlist(struct snapshot *snap);	   /* it goes when nobody needs it 
 void snapshot_anchor_clear(struct snapshot *snap); /* it is not kept any more; held */
 /* --- snapshot_catalog.c --- */
 
-void tombstone_add(struct replica *r, const struct tombstone *t);
+bool tombstone_add(struct replica *r, const struct tombstone *t); /* false: no memory */
+void tombstones_free(struct replica *r);			  /* memory only */
 /* At the switch to a copy; also applies the deletions that were streamed into the copy. */
 void tombstones_move(struct replica *from, struct replica *to);
 /* Forget deletions beyond lsn: they are no longer part of the group's history. */
@@ -142,7 +162,27 @@ const struct volume_root *snapshot_volume(const struct snapshot *snap, uint32_t 
 					  struct map **ret_map); /* NULL: none */
 /* As replica_snapshot_peek, of a pinned snapshot, but without opening its maps. */
 struct snapshot *snapshot_retain(struct snapshot *snap);
-uint32_t store_roots(struct store *s);
+
+/* snapshot_roots.c: volume i of a snapshot; the second does not tell its used_bytes. */
+struct volume_root snapshot_root(const struct snapshot *snap, uint32_t i);
+const struct replica_volume *snapshot_member(const struct snapshot *snap, uint32_t i);
+void snapshot_pack(struct store *s, struct snapshot *snap); /* if it is pinned */
+void snapshot_packed_free(struct store *s, struct snapshot *snap);
+/* Make `volumes` valid for readers, and free it again.  0 or -ERR_NOMEM. */
+MUST_CHECK int snapshot_expand(struct snapshot *snap);
+void snapshot_collapse(struct snapshot *snap);
+uint64_t snapshot_memory_bytes(uint32_t volume_count);
+
+/* snapshot_index.c */
+bool snapshot_index_open(struct store *s); /* false: no memory */
+void snapshot_index_add(struct snapshot *snap);
+void snapshot_index_remove(struct snapshot *snap);
+const struct snapshot *snapshot_listed_at(const struct replica *r, uint32_t index);
+/* The listed one with the lowest serial number above `serial`; NULL if there is none. */
+const struct snapshot *snapshot_listed_next(const struct replica *r, uint32_t serial);
+void clone_base_set(struct replica *r, const struct record_clone *base);
+void clone_base_clear(struct replica *r);
+uint32_t snapshot_clone_count(const struct snapshot *snap);
 
 /* replica_history.c */
 void replica_history_committed(struct replica *r); /* commit has moved */

@@ -63,12 +63,14 @@ static struct snapshot *origin_snapshot(struct store *s, const struct volume_ori
 	return source != NULL ? replica_snap_find(source, &origin->snapshot) : NULL;
 }
 
-static const struct volume_root *origin_root(const struct snapshot *snap, const struct uuid *volume)
+/* The index of the volume in the snapshot; volume_count if it has none. */
+static uint32_t origin_index(const struct snapshot *snap, const struct uuid *volume)
 {
-	for (uint32_t i = 0; i < snap->volume_count; i++)
-		if (uuid_equal(&snap->volumes[i].volume.uuid, volume))
-			return &snap->volumes[i];
-	return NULL;
+	uint32_t i = 0;
+
+	while (i < snap->volume_count && !uuid_equal(&snapshot_member(snap, i)->uuid, volume))
+		i++;
+	return i;
 }
 
 static int origin_find(const struct replica *r, const struct volume_origin *origin,
@@ -84,7 +86,7 @@ static int origin_find(const struct replica *r, const struct volume_origin *orig
 									  : -ERR_NOT_FOUND;
 	if ((*ret)->past)
 		return -ERR_AGAIN;
-	return origin_root(*ret, &origin->volume) != NULL ? 0 : -ERR_NOT_FOUND;
+	return origin_index(*ret, &origin->volume) < (*ret)->volume_count ? 0 : -ERR_NOT_FOUND;
 }
 
 int replica_origin_check(const struct replica *r, const struct volume_origin *origin)
@@ -108,11 +110,14 @@ int origin_claim(struct replica *r, const uint8_t *header, const struct record_v
 		return -ERR_NOMEM;
 	*claim = (struct origin_claim){.origin = x.origin, .end = view->end};
 	list_push_back(&r->snaps.claims, &claim->link);
+	r->s->snapshots.claims++;
 	return 0;
 }
 
 bool origin_is_claimed(const struct replica *source, const struct uuid *snapshot)
 {
+	if (source->s->snapshots.claims == 0)
+		return false;
 	LIST_FOR_EACH(entry, &source->s->entries) {
 		const struct replica *r = container_of(entry, struct replica_entry, link)->r;
 
@@ -139,6 +144,7 @@ void origin_claims_release(struct replica *r, struct lsn tail)
 		snap = origin_snapshot(r->s, &claim->origin);
 		list_remove(link);
 		free(claim);
+		r->s->snapshots.claims--;
 		if (snap != NULL) {
 			snapshot_hold(snap);
 			snapshot_unhold(snap); /* frees it if it was deleted meanwhile */
@@ -148,8 +154,10 @@ void origin_claims_release(struct replica *r, struct lsn tail)
 
 void origin_claims_free(struct replica *r)
 {
-	LIST_FOR_EACH_SAFE(link, &r->snaps.claims)
+	LIST_FOR_EACH_SAFE(link, &r->snaps.claims) {
 		free(container_of(link, struct origin_claim, link));
+		r->s->snapshots.claims--;
+	}
 	list_init(&r->snaps.claims);
 }
 
@@ -171,7 +179,7 @@ static int clone_begin(struct replica *r, const struct record_view *view, uint32
 			   .begin = view->begin,
 			   .end = view->end,
 			   .target = snap,
-			   .origin = origin_root(snap, &origin->volume),
+			   .origin = origin_index(snap, &origin->volume),
 			   .slot = slot};
 	snapshot_hold(snap);
 	index_barrier(r->index, m->begin);
@@ -184,7 +192,7 @@ static int clone_begin(struct replica *r, const struct record_view *view, uint32
 int volume_clone_run(struct replica *r, const struct mark *m)
 {
 	struct rvolume *v = &r->volumes[m->slot];
-	struct volume_root root = *m->origin;
+	struct volume_root root = snapshot_root(m->target, m->origin);
 	struct map *map;
 	int rc;
 

@@ -52,16 +52,23 @@ static void warn(struct store *s, uint64_t table_bytes)
 	s->budget.advised_bytes = 2 * table_bytes + MEMORY_MIN;
 	log_warn(
 		s->env->log, "store",
-		"cannot keep store %s within the memory setting: its groups, allocation tables and reference counts take %" PRIu64
+		"cannot keep store %s within the memory setting: its groups, snapshots, allocation tables and reference counts take %" PRIu64
 		" MiB. Set \"memory: %" PRIu64 "MiB\" or more and restart the daemon",
 		s->disk->name, table_bytes >> 20,
 		(s->budget.advised_bytes * SETTING_PER_BUDGET >> 20) + 1);
 }
 
+uint64_t budget_snapshot_bytes(const struct store *s)
+{
+	return sub_or_zero(s->opts.memory_bytes / 8 * 5,
+			   space_memory_bytes(s->space) + (uint64_t)s->entry_count * GROUP_BYTES);
+}
+
 void budget_enforce(struct store *s)
 {
 	struct store_budget *b = &s->budget;
-	uint64_t tables = space_memory_bytes(s->space) + (uint64_t)s->entry_count * GROUP_BYTES;
+	uint64_t tables = space_memory_bytes(s->space) + (uint64_t)s->entry_count * GROUP_BYTES +
+			  s->snapshots.memory_bytes + s->labels.memory_bytes;
 	uint64_t excess = sub_or_zero(tables, b->table_bytes) / STEP_BYTES * STEP_BYTES;
 	uint64_t owed = sub_or_zero(excess / PAGE_BYTES, b->released_pages);
 	uint64_t least, maps, writes, spare, from_writes;

@@ -18,5 +18,7 @@ struct store_budget {
 void budget_divide(struct store *s, uint64_t disk_bytes);
 /* Shrink the caches by what groups and space tables have grown.  Not during a destage batch. */
 void budget_enforce(struct store *s);
+/* What snapshots and labels can take before the caches would fall below their minimum. */
+uint64_t budget_snapshot_bytes(const struct store *s);
 
 #endif

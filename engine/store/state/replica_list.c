@@ -44,20 +44,29 @@ static int entry_compare(const struct replica_entry *a, const struct replica_ent
 /* Before the first that is greater.  ST2 */
 static void entry_insert(struct store *s, struct replica_entry *e)
 {
-	struct list later;
-	struct list_link *link;
-
-	list_init(&later);
-	while (!list_empty(&s->entries)) {
-		link = list_last(&s->entries);
-		if (entry_compare(container_of(link, struct replica_entry, link), e) <= 0)
-			break;
-		list_remove(link);
-		list_push_front(&later, link);
+	LIST_FOR_EACH(link, &s->entries) {
+		if (entry_compare(container_of(link, struct replica_entry, link), e) > 0) {
+			list_insert_between_(&e->link, link->prev, link);
+			return;
+		}
 	}
 	list_push_back(&s->entries, &e->link);
-	while ((link = list_pop_front(&later)) != NULL)
-		list_push_back(&s->entries, link);
+}
+
+static void indexes_exchange(struct store *s, struct replica_entry *a, struct replica_entry *b)
+{
+	uint32_t index = a->index;
+
+	a->index = b->index;
+	b->index = index;
+	s->by_index[a->index] = a;
+	s->by_index[b->index] = b;
+	s->snapshots_changed = true;
+}
+
+void store_exchange_indexes(struct store *s, struct replica *a, struct replica *b)
+{
+	indexes_exchange(s, replica_entry(a), replica_entry(b));
 }
 
 void store_add_replica(struct store *s, struct replica *r)
@@ -65,14 +74,21 @@ void store_add_replica(struct store *s, struct replica *r)
 	struct replica_entry *e = calloc(1, sizeof(*e));
 
 	assert(e != NULL && replica_entry(r) == NULL); /* a few words, control plane */
+	if (s->entry_count == s->by_index_max) {
+		s->by_index_max = 2 * s->by_index_max + 8;
+		s->by_index = realloc(s->by_index, s->by_index_max * sizeof(struct replica_entry *));
+		assert(s->by_index != NULL);
+	}
 	e->r = r;
+	e->index = s->entry_count;
+	s->by_index[e->index] = e;
 	replica_set_entry(r, e);
 	e->folded = e->commit_durable = replica_fold_lsn(r);
 	entry_insert(s, e);
 	list_push_back(&s->buckets[uuid_bucket(replica_uuid(r))], &e->bucket);
 	s->entry_count++;
 	s->entries_version++;
-	s->snapshots_changed = true; /* indices of groups moved */
+	s->snapshots_changed = true;
 	space_set_replicas(s->space, s->entry_count);
 }
 
@@ -108,8 +124,7 @@ void store_forget_replica(struct store *s, struct replica *r)
 	list_remove(&e->link);
 	list_remove(&e->bucket);
 	replica_set_entry(r, NULL);
-	s->entry_count--;
-	s->snapshots_changed = true;
+	indexes_exchange(s, e, s->by_index[--s->entry_count]);
 	space_set_replicas(s->space, s->entry_count);
 	free(e->waits);
 	free(e);

@@ -12,6 +12,7 @@
 #include "engine/store/state/label_state.h"
 #include "engine/store/state/ledger.h"
 #include "engine/store/state/read_pool.h"
+#include "engine/store/state/snapshot_store.h"
 #include "engine/store/state/watermark_state.h"
 #include "engine/store/map/map.h"
 #include "engine/store/replica.h"
@@ -110,10 +111,16 @@ struct replica_snaps {
 	struct lsn applied; /* tables of the root held everything below: replay only sets marks */
 	struct record_clone base;
 	bool cloned;
+	struct replica *next_clone; /* snapshot_index.c */
+	bool unordered;		    /* the list is not in the order of serial numbers */
 	struct uuid awaited; /* shelve.c */
 	uint32_t serial;     /* the last one given out */
-	struct tombstone *tombstones;
+	struct stored_tombstone *tombstones;
 	uint32_t tombstone_count;
+	/* snapshot_slots.c */
+	struct table_entry base_entry;
+	uint32_t table_group; /* the index that its entries have in the table */
+	bool changed;
 };
 
 struct replica_destroy {

@@ -9,6 +9,7 @@
 #include "engine/store/state/ledger.h"
 #include "engine/store/map/map_cache.h"
 #include "engine/store/space/space_tables.h"
+#include "engine/store/state/snapshot_store.h"
 #include "engine/store/state/store_parts.h"
 #include "engine/store/super/superblock.h"
 #include "engine/store/state/requests.h"
@@ -40,6 +41,7 @@ struct replica_entry {
 	struct list_link link;	 /* store.entries, by uuid, staging after visible */
 	struct list_link bucket; /* store.buckets */
 	struct replica *r;
+	uint32_t index; /* in store.by_index, and in the group table of the next checkpoint */
 	bool leaving; /* deleted, its trees not yet given: only checkpoints see it */
 	struct lsn
 		commit_durable; /* of the newest durable checkpoint: no crash and no cut takes commit back below it */
@@ -91,13 +93,15 @@ struct store {
 
 	struct list entries;
 	struct list buckets[UUID_BUCKETS]; /* the same entries, by uuid_bucket */
-	uint32_t entry_count;
+	struct replica_entry **by_index;   /* the same; others rarely move when one comes or goes */
+	uint32_t entry_count, by_index_max;
 	uint64_t entries_version; /* grows when one comes, goes or is switched */
 	struct list switches;	  /* stage_switch.all: freed with a store that is abandoned */
 	struct list stage_makers; /* replica_maker.sharing: in the next capture */
 	struct list shelvings;	  /* shelving.link: the same */
 	struct list ghosts;	  /* ghost.link */
 	bool snapshots_changed;	  /* since their tables were assigned */
+	struct snapshot_store snapshots;
 	struct store_labels labels;
 
 	struct mono_ns history_given; /* when it had to make room last; 0: never */
@@ -120,6 +124,7 @@ struct store {
 
 bool store_gives_back(const struct store *s);
 struct replica_entry *store_entry(struct store *s, const struct replica *r); /* NULL: not in it */
+void store_exchange_indexes(struct store *s, struct replica *a, struct replica *b);
 void store_resort_replica(struct store *s, struct replica *r); /* its staging flag changed */
 
 #endif

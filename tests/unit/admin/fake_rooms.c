@@ -315,6 +315,22 @@ void store_usage(const struct store *s, struct store_usage *ret)
 	*ret = (struct store_usage){.bytes = st.bytes, .writable_bytes = st.free_bytes};
 }
 
+enum snapshot_limit store_snapshot_limit(const struct store *s, uint32_t listed, uint32_t volumes,
+					 enum snapshot_taker taker)
+{
+	return SNAPSHOT_LIMIT_NONE;
+}
+
+const char *snapshot_limit_text(enum snapshot_limit limit)
+{
+	return "";
+}
+
+uint32_t store_snapshot_volumes(const struct store *s)
+{
+	return 0;
+}
+
 enum store_room store_room(const struct store *s)
 {
 	return STORE_ROOM_OK;

@@ -217,11 +217,12 @@ END_TEST
 /* The bound of one replica, many per checkpoint; then all but a few go. */
 START_TEST(four_thousand_snapshots_are_listed_and_one_more_is_not)
 {
+	const uint32_t most = SNAPSHOTS_MAX + SNAPSHOTS_RESERVE; /* records can use the reserve */
 	struct rb *b = started(13);
 	struct snapshot_info info;
 	char name[16];
 
-	for (uint32_t id = 1; id <= SNAPSHOTS_MAX + 1; id++) {
+	for (uint32_t id = 1; id <= most + 1; id++) {
 		int rc = sb_create(b, id);
 
 		while (rc < 0) {
@@ -236,13 +237,13 @@ START_TEST(four_thousand_snapshots_are_listed_and_one_more_is_not)
 	}
 	rb_settle(b);
 	ck_assert_int_eq(fold(b), 0);
-	ck_assert_uint_eq(replica_snapshots(b->r, NULL, 0), SNAPSHOTS_MAX);
+	ck_assert_uint_eq(replica_snapshots(b->r, NULL, 0), most);
 	ck_assert_int_eq(replica_snapshot_check(b->r, "other", 0), -ERR_FULL);
 	rb_crash(b);
 	check_bench_clean(b->f);
 	ck_assert_int_eq(rb_reopen(b), 0);
-	ck_assert_uint_eq(replica_snapshots(b->r, NULL, 0), SNAPSHOTS_MAX);
-	for (uint32_t id = 1; id <= SNAPSHOTS_MAX; id++) {
+	ck_assert_uint_eq(replica_snapshots(b->r, NULL, 0), most);
+	for (uint32_t id = 1; id <= most; id++) {
 		snprintf(name, sizeof(name), "s%u", id);
 		if (id % 512 == 0)
 			ck_assert_int_eq(replica_snapshot_by_name(b->r, name, &info), 0);
