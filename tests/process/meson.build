@@ -142,6 +142,16 @@ if get_option('tests')
     test(name.replace('_', '-'), find_program(name + '_test.py'), args: [meson.project_build_root()], suite: 'process',
          timeout: 600, depends: [protect_exe, twinshored_exe, twinshore_exe, witness_exe])
   endforeach
+  clock_step = shared_module('clock_step', 'clock_step.c', override_options: ['b_sanitize=none'])
+  foreach name : ['backup_target', 'retention']
+    test(name.replace('_', '-'), find_program(name + '_test.py'), args: [meson.project_build_root()], suite: 'process',
+         timeout: 900, depends: [clock_step, protect_exe, twinshored_exe, twinshore_exe, witness_exe])
+  endforeach
+  foreach name, arguments : {'protection-model': ['--steps', '5'], 'protection-model-seeds': ['--seeds', '2..4', '--steps', '22']}
+    test(name, find_program('protection_model_test.py'), args: [meson.project_build_root(), arguments],
+         suite: name == 'protection-model' ? 'process' : ['process', 'full'], timeout: 2400,
+         depends: [clock_step, protect_exe, twinshored_exe, twinshore_exe, witness_exe])
+  endforeach
   test('repair', find_program('repair_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
        depends: [twinshored_exe, twinshore_exe])
   test('limits', find_program('limits_test.py'), args: [meson.project_build_root()], suite: ['process', 'full'], timeout: 300,

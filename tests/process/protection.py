@@ -1,15 +1,40 @@
 # SPDX-License-Identifier: Apache-2.0
 """Sites with a hook directory and a backup target, for the tests of policies, backups and drills."""
+import calendar
 import contextlib
 import hashlib
+import os
+import struct
 import subprocess
+import sys
+import tempfile
+import time
 from pathlib import Path
+from unittest import mock
 
 import nbd
 
 from cases import MIB, Sites
 from cluster import wait_for
 from scenes import expect
+
+
+class SteppedClock(contextlib.ExitStack):
+    """The wall clock of all processes that are started within it."""
+
+    def __enter__(self):
+        self.file = self.enter_context(tempfile.NamedTemporaryFile())
+        self.set(0)
+        library = os.environ.get("TS_CLOCK_LIBRARY") or Path(sys.argv[1], "tests/process/libclock_step.so").resolve()
+        self.enter_context(mock.patch.dict(os.environ, LD_PRELOAD=str(library), TS_CLOCK_STEP=self.file.name))
+        return self
+
+    def set(self, offset):
+        self.offset = int(offset)
+        os.pwrite(self.file.fileno(), struct.pack("q", self.offset), 0)
+
+    def move_to(self, utc):
+        self.set(calendar.timegm(time.strptime(utc, "%Y-%m-%dT%H:%M")) - time.time())
 
 
 class Protected(Sites):
@@ -55,11 +80,20 @@ class Protected(Sites):
                  "--generate-key", "--replace")
 
     def backups(self, site, group="pg"):
-        return [b["name"] for b in self.ctl(site, "backup", "list", group)["backups"]]
+        return [b["name"] for b in self.ctl(site, "backup", "list", group, "--target", "t")["backups"]]
 
     def back_up(self, name, site="east"):
         self.snapshot(site, name)
         return self.ctl(site, "backup", "create", f"pg@{name}", timeout=120)
+
+    def force_failover(self, old, new):
+        """From a degraded primary to its peer, which is down and lacks the newest writes."""
+        self.kill(old)
+        self.start(new)
+        self.wait_state(new, "blocked")
+        wait_for("the forced failover", 60, lambda: self.run(new, "failover", "pg", "--to", new, "--fenced", old,
+                                                             "--accept-loss", "unknown")[0] == 0)
+        self.wait_state(new, "degraded", role="primary")
 
     def groups(self, site):
         return [g["name"] for g in self.ctl(site, "status")["groups"]]

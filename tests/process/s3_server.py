@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A private MinIO server on loopback, a minimal client for it, and a proxy that injects faults."""
+"""Private S3 servers on loopback, a minimal client for them, and a proxy that injects faults."""
 import collections
 import fcntl
 import hashlib
 import hmac
 import http.client
 import http.server
+import json
 import os
 import secrets
 import shutil
@@ -24,20 +25,45 @@ from cluster import die_with_parent, wait_for
 from scenes import expect
 
 
-def find_minio():
+CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache")) / "twinshore"
+
+
+def skip(needs):
+    print(f"skipped {Path(sys.argv[0]).name}: it needs {needs}\n0 passed, 0 failed, 1 skipped")
+    sys.exit(77)
+
+
+def find_program(program, package, directory):
     """The program, installed from conda-forge if necessary.  Without micromamba, the test is skipped."""
-    prefix = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache")) / "twinshore/minio"
-    prefix.parent.mkdir(parents=True, exist_ok=True)
+    prefix = CACHE / directory
+    CACHE.mkdir(parents=True, exist_ok=True)
     with open(f"{prefix}.lock", "wb") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        found = shutil.which("minio") or shutil.which(prefix / "bin/minio")
+        found = shutil.which(program) or shutil.which(prefix / "bin" / program)
         if not found and not shutil.which("micromamba") and os.environ.get("CI") != "true":
-            print(f"skipped {Path(sys.argv[0]).name}: it needs minio or micromamba\n0 passed, 0 failed, 1 skipped")
-            sys.exit(77)
+            skip(f"{program} or micromamba")
         if not found:
             subprocess.run(["micromamba", "create", "-qy", "-p", prefix, "--override-channels", "-c", "conda-forge",
-                            "minio-server"], check=True, timeout=600)
-    return found or prefix / "bin/minio"
+                            package], check=True, timeout=600)
+    return found or prefix / "bin" / program
+
+
+def find_minio():
+    return find_program("minio", "minio-server", "minio")
+
+
+def backported_libcurl():
+    """The environment for the libcurl of Debian 12's backports, unpacked privately.  Later releases have it already."""
+    if "VERSION_CODENAME=bookworm" not in Path("/etc/os-release").read_text():
+        return {}
+    prefix = CACHE / "libcurl"
+    prefix.mkdir(parents=True, exist_ok=True)
+    with open(f"{prefix}.lock", "wb") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not list(prefix.glob("usr/lib/*/libcurl.so.4")):
+            subprocess.run(["apt-get", "-qq", "download", "libcurl4/bookworm-backports"], cwd=prefix, check=True, timeout=600)
+            subprocess.run(["dpkg-deb", "-x", max(prefix.glob("libcurl4_*.deb")), prefix], check=True)
+    return {"LD_LIBRARY_PATH": str(next(prefix.glob("usr/lib/*/libcurl.so.4")).parent)}
 
 
 def free_port():
@@ -46,8 +72,10 @@ def free_port():
 
 
 class Minio:
+    find = staticmethod(find_minio)
+
     def __init__(self, base=None):
-        self.program = find_minio()
+        self.program = self.find()
         self.dir = Path(tempfile.mkdtemp(prefix="ts-s3-", dir=base))
         self.port, self.secret = free_port(), secrets.token_hex(16)
         self.endpoint = f"http://127.0.0.1:{self.port}"
@@ -56,13 +84,16 @@ class Minio:
         self.credentials.write_text(f"[default]\naws_access_key_id = tester\naws_secret_access_key = {self.secret}\n")
         os.environ["no_proxy"] = "127.0.0.1"
 
+    def arguments(self):
+        return ["server", "--quiet", "--address", f"127.0.0.1:{self.port}", self.dir / "data"]
+
     def __enter__(self):
         env = {"HOME": str(self.dir), "MINIO_ROOT_USER": "tester", "MINIO_ROOT_PASSWORD": self.secret,
                "MINIO_UPDATE": "off", "MINIO_BROWSER": "off"}
         self.process = subprocess.Popen(
-            [self.program, "server", "--quiet", "--address", f"127.0.0.1:{self.port}", self.dir / "data"],
+            [self.program, *self.arguments()], cwd=self.dir,
             env=env, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, preexec_fn=die_with_parent)
-        wait_for("MinIO is ready", 120, self.is_ready)
+        wait_for(f"{type(self).__name__} is ready", 120, self.is_ready)
         return self
 
     def __exit__(self, *_):
@@ -120,6 +151,30 @@ class Minio:
             self.request("DELETE", path, {"versionId": version})
             self.request("DELETE", path)
         expect("the bucket looks empty", b"<Key>" not in self.request("GET", bucket, {"list-type": "2"})[1])
+
+
+class Rclone(Minio):
+    """Its only bucket is named "bucket"."""
+    find = staticmethod(lambda: find_program("rclone", "rclone", "rclone"))
+
+    def arguments(self):
+        (self.dir / "data/bucket").mkdir(parents=True)
+        return ["serve", "s3", "--addr", f"127.0.0.1:{self.port}", "--auth-key", f"tester,{self.secret}", self.dir / "data"]
+
+
+class SeaweedFS(Minio):
+    find = staticmethod(lambda: find_program("weed", "seaweedfs", "seaweedfs"))
+
+    def arguments(self):
+        identity = {"name": "tester", "credentials": [{"accessKey": "tester", "secretKey": self.secret}],
+                    "actions": ["Admin", "Read", "Write", "List", "Tagging"]}
+        (self.dir / "s3.json").write_text(json.dumps({"identities": [identity]}))
+        ports = [f"-{name}={free_port()}" for name in ("master.port", "master.port.grpc", "volume.port", "volume.port.grpc",
+                                                       "filer.port", "filer.port.grpc", "s3.port.grpc")]
+        return ["server", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", f"-dir={self.dir}", "-master.telemetry=false",
+                "-master.volumeSizeLimitMB=64", "-volume.max=64", "-s3", f"-s3.port={self.port}", "-s3.port.iceberg=0",
+                f"-s3.config={self.dir}/s3.json", f"-s3.localSocket={self.dir}/s3.sock",
+                f"-filer.localSocket={self.dir}/filer.sock", *ports]
 
 
 class FaultProxy(http.server.ThreadingHTTPServer):

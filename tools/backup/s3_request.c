@@ -37,7 +37,7 @@ struct attempt {
 	struct blob *body; /* r->download, or `document` */
 	struct blob document;
 	size_t sent_bytes;
-	uint64_t received_bytes;
+	uint64_t position; /* in the object, of the next byte that arrives */
 	struct s3_credentials keys;
 	char problem[CURL_ERROR_SIZE];
 };
@@ -64,9 +64,9 @@ static size_t on_download(char *data, size_t size, size_t bytes, void *arg)
 		a->body = &a->document;
 	if (a->body->data == NULL)
 		a->body->data = malloc(a->body->capacity);
-	if (a->r->ranged && a->r->status == 200) { /* the server has ignored the range */
-		if (a->received_bytes < a->r->offset)
-			skip = MIN(bytes, a->r->offset - a->received_bytes);
+	if (a->r->ranged && a->r->status < 300) { /* the server may send more than the range */
+		if (a->position < a->r->offset)
+			skip = MIN(bytes, a->r->offset - a->position);
 		take = MIN(bytes - skip, a->body->capacity - a->body->bytes);
 	}
 	if (a->body->data == NULL || take > a->body->capacity - a->body->bytes)
@@ -74,19 +74,23 @@ static size_t on_download(char *data, size_t size, size_t bytes, void *arg)
 	bucket_pace(&a->s->bucket, bytes);
 	memcpy(a->body->data + a->body->bytes, data + skip, take);
 	a->body->bytes += take;
-	a->received_bytes += bytes;
+	a->position += bytes;
 	return bytes;
 }
 
 static size_t on_header(char *data, size_t size, size_t bytes, void *arg)
 {
 	static const char name[] = "x-amz-object-lock-retain-until-date:";
+	static const char range[] = "content-range: bytes ";
 	struct attempt *a = arg;
 	char line[128];
 
 	FORMAT(line, "%.*s", (int)bytes, data);
 	if (strncasecmp(line, name, strlen(name)) == 0)
 		a->body->locked_until_s = utc_parse(line + strlen(name));
+	/* Only this header tells a part from the whole: rclone answers 200 to a range. */
+	if (strncasecmp(line, range, strlen(range)) == 0)
+		a->position = strtoull(line + strlen(range), NULL, 10);
 	line[strcspn(line, "\r\n")] = '\0';
 	if (strncasecmp(line, "date:", 5) == 0 && curl_getdate(line + 5, NULL) > 0)
 		a->s->bucket.clock_s = curl_getdate(line + 5, NULL);
@@ -141,7 +145,7 @@ static CURLcode transfer(struct attempt *a)
 		curl_easy_setopt(curl, CURLOPT_READDATA, a);
 	}
 	a->body = r->download != NULL ? r->download : &a->document;
-	a->received_bytes = a->sent_bytes = a->body->bytes = a->document.bytes = 0;
+	a->position = a->sent_bytes = a->body->bytes = a->document.bytes = 0;
 	a->body->locked_until_s = 0;
 	result = curl_easy_perform(curl);
 	curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &r->status);
