@@ -55,12 +55,14 @@
 #define STORE_INCOMPAT_LABELS (1ull << 6) /* the label table, and records with extensions */
 /* Blocks are counted one by one, and journals can have small segments. */
 #define STORE_INCOMPAT_BLOCKS (1ull << 8)
+#define STORE_INCOMPAT_WIDE_COUNTS (1ull << 10)	   /* reference counts of 32,768 and more */
+#define STORE_INCOMPAT_OVERFLOW_PAGES (1ull << 11) /* pages in data segments */
 /* The snapshot tables are in no order, and have free entries. */
 #define STORE_INCOMPAT_SNAPSHOT_SLOTS (1ull << 12)
 #define STORE_INCOMPAT_KNOWN                                                               \
-	(STORE_INCOMPAT_SNAPSHOT_SLOTS | \
-	 STORE_INCOMPAT_SHARING | STORE_INCOMPAT_BY_REFERENCE | STORE_INCOMPAT_SNAPSHOTS | \
-	 STORE_INCOMPAT_GROWN | STORE_INCOMPAT_PAST | STORE_INCOMPAT_LABELS | STORE_INCOMPAT_BLOCKS)
+	(STORE_INCOMPAT_SHARING | STORE_INCOMPAT_BY_REFERENCE | STORE_INCOMPAT_SNAPSHOTS | \
+	 STORE_INCOMPAT_GROWN | STORE_INCOMPAT_PAST | STORE_INCOMPAT_LABELS | STORE_INCOMPAT_BLOCKS | \
+	 STORE_INCOMPAT_WIDE_COUNTS | STORE_INCOMPAT_OVERFLOW_PAGES | STORE_INCOMPAT_SNAPSHOT_SLOTS)
 
 struct disk_super {
 	uint64_t magic;
@@ -223,7 +225,8 @@ struct disk_root {
 	struct disk_table refs; /* zero before STORE_INCOMPAT_SHARING: no pages */
 	struct disk_table snapshots, snapshot_volumes; /* zero before STORE_INCOMPAT_SNAPSHOTS */
 	struct disk_table labels;		       /* zero before STORE_INCOMPAT_LABELS */
-	uint8_t zero[PAGE_BYTES - 64 - 16 - 8 * 24];
+	uint64_t overflow_pages;		       /* that lie in data segments */
+	uint8_t zero[PAGE_BYTES - 64 - 24 - 8 * 24];
 };
 _Static_assert(sizeof(struct disk_root) == PAGE_BYTES, "root");
 _Static_assert(offsetof(struct disk_root, snapshots) == 200, "root");
@@ -269,7 +272,8 @@ _Static_assert(sizeof(struct disk_bitmaps) == PAGE_BYTES, "bitmap page");
 
 #define REFS_PER_SLOT 256u
 #define REFS_SLOTS_PER_PAGE 7u
-#define REFS_SLOTS_PER_SEGMENT 16u /* at most: 4096 pages */
+#define REFS_HIGH_UNIT 4096u	   /* added to a page's unit: the high 16 bits of its count */
+#define REFS_SLOTS_PER_SEGMENT 32u /* at most: both halves of 4096 counts, or 31 bit planes */
 struct disk_refs_slot {
 	uint32_t segment;		/* UINT32_MAX: entry not in use */
 	uint32_t first;			/* chunk or page of the segment, a multiple of 256 */

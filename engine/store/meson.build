@@ -2,7 +2,7 @@
 store_sources = files(
   'space/leaks.c', 'space/page_writer.c', 'space/refs.c', 'space/space.c', 'space/space_blocks.c',
   'space/space_budget.c', 'space/space_grow.c', 'space/space_names.c', 'space/space_pages.c', 'space/space_refs.c',
-  'space/run_array.c', 'space/table.c',
+  'space/run_array.c', 'space/space_overflow.c', 'space/table.c',
   'journal/index.c', 'journal/journal.c', 'journal/journal_chunks.c', 'journal/journal_queue.c',
   'journal/journal_recover.c', 'journal/journal_rules.c', 'journal/journal_segment.c', 'journal/journal_write.c',
   'journal/journal_memory.c', 'journal/record.c', 'journal/write_cache.c',
@@ -11,6 +11,7 @@ store_sources = files(
   'super/superblock.c',
   'state/beside.c', 'state/replica_list.c', 'state/replica_read_job.c', 'state/replica_store.c', 'state/requests.c',
   'state/store_parts.c', 'state/usage.c', 'state/budget.c', 'state/read_pool.c', 'state/watermark.c',
+  'state/sweep.c', 'state/destage_watch.c',
   'snapshot/delta.c', 'snapshot/labels.c', 'snapshot/past_state.c', 'snapshot/replica_anchor.c',
   'snapshot/replica_history.c', 'snapshot/replica_keep.c', 'snapshot/replica_mark.c', 'snapshot/replica_snap.c',
   'snapshot/snapshot.c', 'snapshot/snapshot_catalog.c', 'snapshot/snapshot_owned.c', 'snapshot/volume_create.c',

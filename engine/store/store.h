@@ -41,6 +41,7 @@ struct store_opts {
 	uint32_t fold_idle_ms; /* fold when this long idle even if there is room; 0: default 200 */
 	uint32_t
 		disk_stall_ms; /* a journal write or flush that takes longer fails the store; 0: never */
+	bool sweep_always;     /* for tests: destage even the smallest volumes in slices */
 	bool read_only;	       /* inspect and check: writes nothing, recovers in memory */
 	const struct leaks *leaks; /* references that nobody holds, to be dropped; NULL (leaks.h) */
 	uint32_t mutant;	   /* seeded bug for tests (enum store_mutant), 0 in products */
@@ -75,6 +76,9 @@ enum store_mutant {
 	STORE_MUTANT_READS_FOR_EVER, /* stall.c SW3: reads that never end fail no store */
 	STORE_MUTANT_SHARE_UNREAD,   /* an import shares a block because its checksum matches */
 	STORE_MUTANT_SHARE_UNCOUNTED, /* an import shares a block without taking a reference */
+	STORE_MUTANT_SWEEP_NEWEST,   /* one destaged slice counts for all of them */
+	STORE_MUTANT_CACHE_STALE,    /* destaging trusts an outdated copy in the write cache */
+	STORE_MUTANT_BLOCK_UNCOUNTED, /* a copied leaf takes no references to its single blocks */
 };
 
 /*
@@ -117,6 +121,7 @@ struct store_status {
 	uint64_t index_entries, index_entries_max;
 	uint64_t recovery_read_bytes;
 	uint64_t checkpoint_seq;
+	uint32_t stalled_replicas; /* destage_stall.h */
 	bool has_chunks_for_replica;
 	bool shares; /* snapshots, clones or trees being given back: overwriting may take room */
 	bool failed;

@@ -49,6 +49,9 @@ static const char *const mutant_names[] = {"none",
 					   "reads-for-ever",
 					   "share-unread",
 					   "share-uncounted",
+					   "sweep-newest",
+					   "cache-stale",
+					   "block-uncounted",
 					   NULL};
 
 static struct runner_kind kinds[SS_KINDS] = {
@@ -577,6 +580,7 @@ static void run_seed(const struct runner_opts *o, uint64_t seed, uint64_t stop_a
 	s->m = model_new();
 	s->group.b[0] = 0x67;
 	s->opts = (struct store_opts){.memory_bytes = 4u << 20, .mutant = o->mutant};
+	s->opts.sweep_always = seed % 3 == 1;
 	prng_init(&s->prng, seed, 50);
 	s->disk->faults.discard_zeroes = prng_below(&s->prng, 2) == 0;
 	s->rots = stop_at == 0 && o->mutant == 0 && prng_below(&s->prng, 5) == 0;

@@ -34,6 +34,7 @@
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/store/state/beside.h"
 #include "engine/store/common/breath.h"
@@ -316,6 +317,7 @@ static int phase_step(struct checkpoint *cp)
 		if (cp->s->imports > 0)
 			return 1; /* wait: imports end (store_imports_idle wakes us) */
 		cp->level = cp->table = cp->at = 0;
+		space_convert_surplus(cp->s->space);
 		move(cp, CHECKPOINT_PAGES);
 		return 0;
 	case CHECKPOINT_PAGES:
@@ -450,7 +452,7 @@ static int step_steal(struct checkpoint *cp)
 
 	if (rc != 0)
 		return rc;
-	if (cp->level < MAP_DEPTH_MAX && cache_dirty_slots(c) > c->usable_count / 4) {
+	if (cp->level < MAP_DEPTH_MAX && cache_dirty_slots(c) > cache_dirty_limit(c) / 2) {
 		cp->level++;
 		return 0;
 	}
@@ -613,31 +615,63 @@ static int assign_groups(struct checkpoint *cp)
 	return rc;
 }
 
-/* Reference counts do not change by what tables take and give: their pages are never shared. */
-static int assign_refs(struct checkpoint *cp)
+/* New pages are written even if empty.  Rewriting the last page updates a shortened index. */
+static int assign_dirty(struct checkpoint *cp, uint32_t table, uint32_t pages,
+			bool (*is_dirty)(const struct space *sp, uint32_t page), bool *changed)
 {
-	struct table *t = &cp->tables[TABLE_REFS];
-	uint32_t before = t->count[0];
-	int rc = space_blocks_error(cp->s->space);
+	struct space *sp = cp->s->space;
+	struct table *t = &cp->tables[table];
+	bool resized = t->count[0] != pages;
+	int rc = table_resize(t, sp, pages);
 
-	if (rc == 0)
-		rc = table_resize(t, cp->s->space, space_refs_pages(cp->s->space));
-	/* New pages are written even if empty.  Rewriting the last page updates a shortened index. */
-	for (uint32_t i = 0; i < t->count[0] && rc == 0; i++)
-		if (space_refs_dirty(cp->s->space, i) || t->pages[0][i].ref.address == DISK_NONE ||
-		    (i + 1 == t->count[0] && t->count[0] != before))
-			rc = table_freshen(t, cp->s->space, i);
+	*changed |= resized;
+	for (uint32_t i = 0; i < pages && rc == 0; i++) {
+		if (t->pages[0][i].fresh ||
+		    !(is_dirty(sp, i) || t->pages[0][i].ref.address == DISK_NONE ||
+		      (resized && i + 1 == pages)))
+			continue;
+		rc = table_freshen(t, sp, i);
+		*changed = true;
+	}
 	return rc;
 }
 
-/* Fresh addresses for every page that changed.  Taking pages changes the segment and bitmap tables
- * themselves, so go round until nothing new turns up. */
+/* Taking and giving pages changes the allocation tables themselves, so repeat until none changes. */
+static int assign_allocation_tables(struct checkpoint *cp)
+{
+	struct space *sp = cp->s->space;
+	uint32_t refs = 0; /* it shrinks only in the first round, so that the rounds end */
+	int rc = 0;
+
+	for (bool changed = true; rc == 0 && changed;) {
+		changed = false;
+		refs = (uint32_t)max_u64(refs, space_refs_pages(sp));
+		rc = assign_dirty(cp, TABLE_REFS, refs, space_refs_dirty, &changed);
+		if (rc == 0)
+			rc = assign_dirty(cp, TABLE_BITMAPS, space_bitmaps_pages(sp),
+					  space_bitmaps_dirty, &changed);
+		if (rc == 0)
+			rc = assign_dirty(cp, TABLE_SEGMENTS, space_segments_pages(sp),
+					  space_segments_dirty, &changed);
+	}
+	return rc < 0 ? rc : space_blocks_error(sp);
+}
+
+void checkpoint_count_tables(struct checkpoint *cp)
+{
+	uint64_t pages = 1;
+
+	for (uint32_t i = 0; i < TABLE_COUNT; i++)
+		for (uint32_t level = 0; level < cp->tables[i].levels; level++)
+			pages += cp->tables[i].count[level];
+	space_set_table_pages(cp->s->space, pages);
+}
+
+/* Fresh addresses for every page that changed. */
 static int assign_tables(struct checkpoint *cp)
 {
 	struct space *sp = cp->s->space;
-	struct table *segments = &cp->tables[TABLE_SEGMENTS], *bitmaps = &cp->tables[TABLE_BITMAPS];
 	uint64_t old_root = cp->root_address;
-	bool more = true;
 	int rc = assign_groups(cp);
 
 	if (rc == 0)
@@ -649,30 +683,12 @@ static int assign_tables(struct checkpoint *cp)
 		rc = snapshots_capture(cp->s, &cp->snaps, &cp->tables[TABLE_SNAPSHOTS],
 				       &cp->tables[TABLE_SNAPSHOT_VOLUMES]);
 	if (rc == 0)
-		rc = assign_refs(cp);
-	if (rc == 0)
 		rc = space_page_take(sp, &cp->root_address);
 	if (rc == 0 && old_root != DISK_NONE)
 		space_page_give(sp, old_root);
 	if (rc == 0)
-		rc = table_resize(segments, sp, space_segments_pages(sp));
-	while (rc == 0 && more) {
-		more = false;
-		rc = table_resize(bitmaps, sp, space_bitmaps_pages(sp));
-		for (uint32_t i = 0; i < bitmaps->count[0] && rc == 0; i++) {
-			if (!space_bitmaps_dirty(sp, i) || bitmaps->pages[0][i].fresh)
-				continue;
-			rc = table_freshen(bitmaps, sp, i);
-			more = true;
-		}
-		for (uint32_t i = 0; i < segments->count[0] && rc == 0; i++) {
-			if (!space_segments_dirty(sp, i) || segments->pages[0][i].fresh)
-				continue;
-			rc = table_freshen(segments, sp, i);
-			more = true;
-		}
-		more = more || bitmaps->count[0] != space_bitmaps_pages(sp);
-	}
+		rc = assign_allocation_tables(cp);
+	checkpoint_count_tables(cp);
 	return rc;
 }
 
@@ -768,6 +784,7 @@ static int step_root(struct checkpoint *cp)
 	root->snapshot_volumes =
 		table_root(&cp->tables[TABLE_SNAPSHOT_VOLUMES], cp->snaps.volume_slots);
 	root->labels = table_root(&cp->tables[TABLE_LABELS], 0);
+	root->overflow_pages = space_overflow_pages(cp->s->space);
 	cp->root_crc = page_seal(root, &name, cp->progress->seq + 1, &cp->s->uuid);
 	page_writer_put(&cp->writer, cp->root_address, root);
 	page_writer_push(&cp->writer);
@@ -788,6 +805,8 @@ static void write_super(struct checkpoint *cp)
 		next.incompat |= STORE_INCOMPAT_SNAPSHOTS | STORE_INCOMPAT_SNAPSHOT_SLOTS;
 	next.incompat |= cp->snaps.any_past ? STORE_INCOMPAT_PAST : 0;
 	next.incompat |= cp->s->labels.wanted ? STORE_INCOMPAT_LABELS : 0;
+	next.incompat |= space_has_wide_counts(cp->s->space) ? STORE_INCOMPAT_WIDE_COUNTS : 0;
+	next.incompat |= space_overflow_pages(cp->s->space) > 0 ? STORE_INCOMPAT_OVERFLOW_PAGES : 0;
 	if (space_grown_bytes(cp->s->space) != 0) { /* the root counts these segments, too */
 		next.grown_bytes = space_grown_bytes(cp->s->space);
 		next.incompat |= STORE_INCOMPAT_GROWN;

@@ -22,6 +22,7 @@ void checkpoint_close(struct checkpoint **cp);
 bool checkpoint_is_idle(const struct checkpoint *cp);
 struct table *checkpoint_table(struct checkpoint *cp,
 			       uint32_t index); /* for open; enum store_table */
+void checkpoint_count_tables(struct checkpoint *cp); /* they are loaded: tell space their size */
 void checkpoint_set_durable(struct checkpoint *cp, uint64_t seq, uint64_t root_address); /* open */
 
 void checkpoint_replica_gone(struct checkpoint *cp,

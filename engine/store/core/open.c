@@ -132,6 +132,8 @@ static int phase_step(struct store_opening *o)
 			table_start(o);
 			return 1;
 		}
+		checkpoint_count_tables(o->s->checkpoint);
+		space_set_overflow_pages(o->s->space, o->root->overflow_pages);
 		rc = replicas_make(o);
 		o->phase = OPEN_RECOVER;
 		return rc;

@@ -65,6 +65,7 @@ static void on_failed(struct store *s)
 static void on_replica_removed(struct store *s, struct replica_entry *e)
 {
 	ledger_settle(e->r, (struct lsn){UINT64_MAX});
+	sweep_forget(e->r);
 	fold_replica_gone(s->fold, e);
 }
 
@@ -344,6 +345,7 @@ void store_status(const struct store *s, struct store_status *ret)
 
 		ret->shares = ret->shares || n->cloned || !list_empty(&n->list);
 	}
+	ret->stalled_replicas = store_stalled_replicas(s);
 	ret->failed = s->failed;
 }
 

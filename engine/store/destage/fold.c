@@ -94,6 +94,7 @@ struct fold {
 	struct leaf_load load;
 	bool loading;	     /* load was started and not looked at */
 	struct ghost *ghost; /* FOLD_DISCARD: being given back */
+	struct mono_ns ghost_retry; /* no ghost gets a turn before this */
 	uint32_t discarded;  /* leaves, in this turn */
 	struct timer timer;
 
@@ -285,7 +286,7 @@ static void fold_step(struct op *op)
 
 static bool too_dirty(const struct fold *f)
 {
-	return cache_dirty_slots(f->s->cache) > f->s->cache->usable_count / 2;
+	return cache_dirty_slots(f->s->cache) > cache_dirty_limit(f->s->cache);
 }
 
 static void start_checkpoint(struct fold *f)
@@ -389,7 +390,8 @@ static struct replica_entry *entry_next(const struct fold *f)
 /* Is it time, although nobody asked?  Something was folded and its journal is wanted, or all is quiet. */
 static bool checkpoint_due(const struct fold *f, bool more)
 {
-	if (f->windows >= WINDOWS_PER_CHECKPOINT || f->queue->freed)
+	if (f->windows >= WINDOWS_PER_CHECKPOINT || f->queue->freed ||
+	    space_wants_checkpoint(f->s->space))
 		return true;
 	LIST_FOR_EACH(link, &f->s->entries) {
 		const struct replica_entry *e = container_of(link, struct replica_entry, link);
@@ -426,6 +428,11 @@ static bool ghost_begin(struct fold *f, struct ghost *g)
 
 static struct ghost *ghost_next(struct fold *f)
 {
+	if (f->ghost_retry.v != 0 && clock_now(f->s->env->clock).v < f->ghost_retry.v) {
+		timer_arm(f);
+		return NULL;
+	}
+	f->ghost_retry.v = 0;
 	LIST_FOR_EACH(link, &f->s->ghosts) {
 		struct ghost *g = container_of(link, struct ghost, link);
 
@@ -442,6 +449,7 @@ static int idle_step(struct fold *f)
 		return 1;
 	/* A window, and what is written while it runs, then fit the journal without throttling. */
 	write_cache_set_target(f->s->write_cache, space_journal_share_bytes(f->s->space) / 5 * 2);
+	store_watch_destaging(f->s);
 	turns_run(f);
 	if (f->queue->checkpoint_waits.count > 0) {
 		start_checkpoint(f);
@@ -569,6 +577,8 @@ static int window_begin(struct fold *f)
 	}
 	w->upto = entry_upto(f->entry); /* F1 */
 	replica_cached(f->r)->destaging = w->upto;
+	sweep_window_begin(f->r, w,
+			   f->entry->wait_count > 0 || replica_mark_lsn(f->r).v != UINT64_MAX);
 	index_window_begin(x, w);
 	f->taking = true;
 	return 0;
@@ -614,11 +624,12 @@ static int batch_step(struct fold *f)
 		window_end(f, -ERR_NOT_FOUND);
 		return 0;
 	}
+	f->s->destage_watch.progress++;
 	if (!fold_batch_more(f->batch)) {
 		phase_set(f, FOLD_FORGET);
 		return 0;
 	}
-	if (f->queue->checkpoint_waits.count > 0) {
+	if (f->queue->checkpoint_waits.count > 0 || space_wants_checkpoint(f->s->space)) {
 		f->batch_done.rc = 0;
 		start_checkpoint(f); /* in the middle: what was folded is in the journal, too */
 		return 0;
@@ -640,7 +651,7 @@ static int forget_step(struct fold *f)
 		return 1; /* wait: our next turn */
 	if (f->entry == NULL || replica_is_deleted(f->r))
 		window_end(f, -ERR_NOT_FOUND);
-	else if (index_drop_some(replica_index(f->r), f->window.upto))
+	else if (index_window_drop(replica_index(f->r), &f->window))
 		return breathe(f);
 	else
 		window_end(f, 0);
@@ -666,17 +677,16 @@ static void window_end(struct fold *f, int rc)
 	struct replica_entry *e = f->entry;
 
 	if (rc == 0 && e != NULL) {
-		index_drop_below(replica_index(f->r),
-				 f->window.upto); /* F2: nothing is left by now */
 		assert(f->window.upto.v >= e->folded.v);
-		e->folded = f->window.upto;
+		e->folded = sweep_window_done(f->r, &f->window);
 		write_cache_drop_below(replica_cached(f->r), e->folded);
 		replica_release_memory(f->r);
 		ledger_settle(f->r, e->folded);
 		merge_suggest(&f->s->fold_queue, false);
+		f->s->destage_watch.progress++;
 		e->retry.v = 0;
 		e->retry_rc = 0;
-		f->windows++;
+		f->windows += f->window.sliced && f->window.count > 0 ? WINDOWS_PER_CHECKPOINT : 1;
 		counter_add(f->s->env->counters, CTR_FOLDS, 1);
 		room_tell(f);
 	} else if (e != NULL) {
@@ -691,6 +701,7 @@ static void window_end(struct fold *f, int rc)
 		if (rc == -ERR_FULL)
 			journal_pool_reclaim(f->s); /* what discards gave comes back, too */
 	}
+	sweep_window_end(&f->s->sweeps);
 	f->entry = NULL;
 	f->taking = false;
 	replica_release(f->r);
@@ -726,7 +737,13 @@ static int discard_step(struct fold *f)
 
 	if ((f->op.waits & BIT_LOAD) != 0)
 		return 1; /* wait: a page of the tree */
-	if (f->loading && f->load.done.rc < 0 && f->load.done.rc != -ERR_NOMEM) {
+	if (f->loading && f->load.done.rc == -ERR_NOMEM) { /* readers have pinned the whole cache */
+		f->loading = false;
+		f->ghost_retry.v = clock_now(f->s->env->clock).v + RETRY_NS;
+		phase_set(f, FOLD_IDLE);
+		return 0;
+	}
+	if (f->loading && f->load.done.rc < 0) {
 		log_warn(f->s->env->log, "store",
 			 "cannot read a map page of deleted data; run 'twinshore store check "
 			 "--repair' to free its space");
@@ -734,7 +751,7 @@ static int discard_step(struct fold *f)
 	}
 	f->loading = false;
 	f->load.leaf_no = g->next;
-	for (; f->discarded < DISCARD_LEAVES && rc == 0; f->discarded += rc == 0)
+	for (; f->discarded < DISCARD_LEAVES && rc == 0 && !too_dirty(f); f->discarded += rc == 0)
 		rc = map_discard_next(g->map, &f->load);
 	g->next = f->load.leaf_no;
 	if (rc == -ERR_AGAIN) {
@@ -746,10 +763,8 @@ static int discard_step(struct fold *f)
 	f->discarded = 0;
 	merge_suggest(&f->s->fold_queue, true);
 	phase_set(f, FOLD_IDLE);
-	if (rc == -ERR_NOT_FOUND && !ghost_end(f, g)) {
-		timer_arm(f);
-		return 1; /* wait: a reader of it */
-	}
+	if (rc == -ERR_NOT_FOUND && !ghost_end(f, g)) /* it still has a reader */
+		f->ghost_retry.v = clock_now(f->s->env->clock).v + RETRY_NS;
 	if (rc == 0 && too_dirty(f))
 		start_steal(f);
 	return 0;

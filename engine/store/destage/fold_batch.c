@@ -30,6 +30,7 @@
 #include "engine/base/log.h"
 #include "engine/base/memory.h"
 #include "engine/base/saturate.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/port/clock.h"
 #include "engine/store/common/breath.h"
 #include "engine/store/destage/fold_batch_state.h"
@@ -39,6 +40,7 @@
 #define BLOCKS_PER_STEP 64u
 #define ZERO_DATA_BYTES_MAX (2ull << 30)
 #define RETRY_NS (5 * MS_NS)
+#define RETRIES_MAX 100u
 
 static void batch_step(struct op *op);
 static int gather(struct fold_batch *b);
@@ -132,7 +134,7 @@ void fold_batch_run(struct fold_batch *b, struct completion *done)
 	b->rc = 0;
 	memset(b->load_used, 0, sizeof(b->load_used));
 	b->leaf_count = b->leaves_ready = b->block_count = b->entry_count = 0;
-	b->verified = b->slots = 0;
+	b->verified = b->slots = b->retries = 0;
 	b->mend.done.rc = 0;
 	batch_order_clear(b);
 	b->phase = BATCH_GATHER;
@@ -258,7 +260,7 @@ static int gather(struct fold_batch *b)
 	uint32_t leaves = b->leaf_count + LEAVES_PER_STEP, blocks = b->block_count + BLOCKS_PER_STEP;
 
 	for (uint32_t i = 0; i < SKIPS_PER_STEP && b->leaf_count < leaves && b->block_count < blocks; i++)
-		if (b->leaf_count == BATCH_LEAVES || b->slots > b->s->cache->usable_count / 3 ||
+		if (b->leaf_count == BATCH_LEAVES || b->slots > cache_dirty_limit(b->s->cache) / 3 * 2 ||
 		    b->at == b->item_count || !gather_leaf(b))
 			return 0;
 	return breathe(b);
@@ -349,7 +351,8 @@ static void gather_data(struct fold_batch *b, const struct index_item *it, uint3
 		.leaf = (uint16_t)b->leaf_count,
 		.block = (uint16_t)k,
 		.cached = b->maps == NULL && write_cache_take(replica_cached(b->r), it, data) &&
-			  crc32c(data, BLOCK_BYTES) == it->crc};
+			  (crc32c(data, BLOCK_BYTES) == it->crc ||
+			   SEEDED_BUG(b->s->opts.mutant, STORE_MUTANT_CACHE_STALE))};
 }
 
 /* Take the items of one leaf; false: they do not fit this batch any more. */
@@ -437,13 +440,17 @@ static int leaf_step(struct fold_batch *b, uint32_t i)
 	return 0;
 }
 
-static void retry_soon(struct fold_batch *b)
+/* Only the worker can write dirty pages out, so it must not wait here for long. */
+static int retry_soon(struct fold_batch *b)
 {
 	if ((b->op.waits & BIT_TIMER) != 0)
-		return;
+		return 0;
+	if (b->retries++ == RETRIES_MAX)
+		return -ERR_NOMEM;
 	b->timer.deadline.v = clock_now(b->s->env->clock).v + RETRY_NS;
 	completion_arm(&b->timer.done, &b->op, BIT_TIMER);
 	clock_timer_arm(b->s->env->clock, &b->timer);
+	return 0;
 }
 
 static int leaves_step(struct fold_batch *b)
@@ -456,9 +463,13 @@ static int leaves_step(struct fold_batch *b)
 			continue;
 		b->load_used[i] = false;
 		l->loading = false;
-		if (rc < 0 && rc != -ERR_NOMEM)
+		if (rc == -ERR_NOMEM)
+			rc = retry_soon(b);
+		if (rc < 0)
 			return rc;
 	}
+	if ((b->op.waits & BIT_TIMER) != 0)
+		return 0;
 	for (uint32_t i = 0, n = 0; i < b->leaf_count; i++) {
 		struct batch_leaf *l = &b->leaves[i];
 		int rc;
@@ -470,10 +481,8 @@ static int leaves_step(struct fold_batch *b)
 			return 0;
 		}
 		rc = leaf_step(b, i);
-		if (rc == -ERR_NOMEM) {
-			retry_soon(b); /* readers have all pages pinned for a moment */
-			return 0;
-		}
+		if (rc == -ERR_NOMEM)
+			return retry_soon(b); /* readers have all pages pinned for a moment */
 		if (rc < 0)
 			return rc;
 		l->ready = rc > 0;

@@ -96,6 +96,7 @@ struct fold_batch {
 	struct disk_req reqs[REQS];
 	struct iovec iov[REQS][DISK_IOV_MAX];
 	struct timer timer;
+	uint32_t retries; /* for lack of cache slots */
 	struct mend mend;
 	uint32_t verified; /* blocks */
 	uint32_t leaf_at;  /* PLAN, APPLY: the next leaf; its first block and entry */

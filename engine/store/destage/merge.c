@@ -25,6 +25,8 @@
 #include "engine/store/state/store_state.h"
 
 #define ROUND_DELAY_NS (3 * SEC_NS)
+#define LEAF_DELAY_NS \
+	MS_NS /* for each leaf of the last round, so that large maps are read rarely */
 #define BUSY_NS (500 * MS_NS)
 #define TURN_LEAVES 32u /* no more than one destaging batch takes */
 #define TURN_BLOCKS 1024u
@@ -39,6 +41,7 @@ struct merge {
 	uint64_t round;
 	bool running, recounts; /* this round */
 	struct mono_ns resume;
+	uint64_t visited; /* leaves, in this round */
 	uint32_t changes; /* turns that have changed a map since we asked for a checkpoint */
 
 	/* One turn */
@@ -81,7 +84,8 @@ static bool is_pending(struct merge *m)
 		m->recounts = m->s->fold_queue.recount_suggested;
 		m->s->fold_queue.suggested = m->s->fold_queue.recount_suggested = false;
 		m->running = volume_find(m);
-		m->resume.v = now_ns(m) + ROUND_DELAY_NS;
+		m->resume.v = now_ns(m) + ROUND_DELAY_NS + m->visited * LEAF_DELAY_NS;
+		m->visited = 0;
 	}
 	return m->running && !m->s->closing;
 }
@@ -113,7 +117,8 @@ static uint16_t entry_moves(struct merge *m, const struct leaf *l, uint32_t i, u
 		return 0;
 	if (c->chunk != DISK_NONE)
 		back = away & unshared & space_vacant(m->s->space, c->chunk);
-	if (back == away || mask_count(stored) < RELOCATE_BLOCKS_MIN)
+	if (back == away || mask_count(stored) < RELOCATE_BLOCKS_MIN ||
+	    mask_count(stored) < leaf_chunk_blocks_min(l))
 		return back;
 	if (unshared == stored && space_has_spare_chunks(m->s->space))
 		return stored;
@@ -209,6 +214,7 @@ static bool map_step(struct merge *m, struct map *map)
 		return false;
 	}
 	if (l != NULL) {
+		m->visited++;
 		leaf_visit(m, l);
 		leaf_unpin(l);
 	}

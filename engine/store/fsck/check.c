@@ -280,8 +280,8 @@ bool check_see(struct checking *k, uint64_t unit)
 {
 	if (!mark(k->seen, unit))
 		return false;
-	if (refs_add(&k->more, (uint32_t)(unit / REFS_PER_SLOT), (uint32_t)(unit % REFS_PER_SLOT)) <
-	    0)
+	if (refs_wide_add(&k->more, (uint32_t)(unit / REFS_PER_SLOT),
+			  (uint32_t)(unit % REFS_PER_SLOT)) < 0)
 		check_say(k, CHECK_BAD, "cannot count references: out of memory");
 	return true;
 }
@@ -289,12 +289,13 @@ bool check_see(struct checking *k, uint64_t unit)
 /* Was it reached before? */
 bool check_see_page(struct checking *k, uint64_t address, const char *what)
 {
-	if (!space_page_is_used(k->s->space, address))
+	if (address % PAGE_BYTES != 0 || space_refs(k->s->space, address) == 0)
 		check_say(k, CHECK_BAD, "page at %" PRIu64 " (%s) is in use but marked free",
 			  address, what);
 	if (check_see(k, address / PAGE_BYTES))
 		return true;
 	k->c->pages++;
+	k->overflow_pages += !space_page_is_used(k->s->space, address);
 	return false;
 }
 
@@ -656,8 +657,8 @@ static uint32_t found(const struct checking *k, uint64_t at)
 
 	if ((k->seen[i / 8] >> i % 8 & 1) == 0)
 		return 0;
-	return 1 +
-	       refs_extra(&k->more, (uint32_t)(i / REFS_PER_SLOT), (uint32_t)(i % REFS_PER_SLOT));
+	return 1 + refs_wide_extra(&k->more, (uint32_t)(i / REFS_PER_SLOT),
+				   (uint32_t)(i % REFS_PER_SLOT));
 }
 
 /* Every tree that is read has been walked.  CK2 (2) */
@@ -766,6 +767,12 @@ static void unreached(struct checking *k)
 		for (uint64_t at = off; at < off + bytes;)
 			at += unit_compare(k, at, kind == SEGMENT_META) * BLOCK_BYTES;
 	}
+	if (k->c->leaks != NULL)
+		k->c->leaks->overflow_pages = k->overflow_pages;
+	if (k->c->bad_count == 0 && k->overflow_pages != space_overflow_pages(sp))
+		check_say(k, CHECK_BAD,
+			  "%" PRIu64 " pages lie in data segments, but the checkpoint counts %" PRIu64,
+			  k->overflow_pages, space_overflow_pages(sp));
 	check_say(k, CHECK_NOTE,
 		  "%" PRIu64 " pages, %" PRIu64 " chunks, %" PRIu64 " data blocks, %" PRIu64
 		  " journal records",

@@ -62,6 +62,7 @@ struct checking {
 	bool reading;
 
 	uint8_t *seen;			  /* one bit per 4 KiB of the disk */
+	uint64_t overflow_pages;	  /* reached in data segments */
 	struct refs more;		  /* how often again, in units of 256 */
 	struct disk_addresses *addresses; /* of the leaf in the topmost frame */
 	struct check_tree *trees;

@@ -28,6 +28,7 @@
 #define KEY_VOLUME_SHIFT 56
 #define OFF_KIND_SHIFT 60
 #define STEP_ENTRIES 256u /* taken, sorted or dropped at once */
+#define STEP_VISITS 2048u  /* of entries in other slices */
 #define LEAF_SLOTS_SHIFT 12
 #define RECORD_OF(lsn) ((lsn) & ~(uint64_t)(BLOCK_BYTES - 1))
 
@@ -177,6 +178,13 @@ int index_grow(struct index *x, uint32_t entries_max)
 		buckets[b] = i + 1;
 	}
 	return 0;
+}
+
+void index_reduce(struct index *x, uint32_t entries_max)
+{
+	assert(x->count == 0 && entries_max <= x->entries_max);
+	index_release_memory(x);
+	x->entries_max = entries_max;
 }
 
 void index_barrier(struct index *x, struct lsn lsn)
@@ -387,23 +395,23 @@ bool index_has_below(const struct index *x, uint32_t volume, uint64_t block, str
 	return false;
 }
 
-/* Entries of the record that entry i begins, and the first entry after it. */
-static uint32_t record_entries(const struct index *x, uint32_t i, uint32_t *ret_next)
+uint32_t index_window_need(const struct index *x)
 {
-	uint64_t record = RECORD_OF(x->entries[i].lsn);
 	uint32_t n = 0;
 
-	for (; i != NIL && RECORD_OF(x->entries[i].lsn) == record; i = x->entries[i].newer)
+	for (uint32_t i = x->oldest;
+	     i != NIL && RECORD_OF(x->entries[i].lsn) == RECORD_OF(x->entries[x->oldest].lsn);
+	     i = x->entries[i].newer)
 		n++;
-	*ret_next = i;
 	return n;
 }
 
-uint32_t index_window_need(const struct index *x)
+static bool in_window(const struct index_window *w, uint64_t key)
 {
-	uint32_t next;
+	uint64_t run = (key & ((1ull << KEY_GRAIN_SHIFT) - 1)) / LEAF_BLOCKS >> w->slice_shift;
+	uint64_t hash = (run + (key >> KEY_VOLUME_SHIFT)) * 0x9e3779b97f4a7c15ull;
 
-	return x->oldest == NIL ? 0 : record_entries(x, x->oldest, &next);
+	return !w->sliced || (hash >> 32) * INDEX_SLICES >> 32 == w->slice;
 }
 
 static int item_compare(const void *a, const void *b)
@@ -433,22 +441,27 @@ static void item_take(const struct entry *e, struct index_item *ret)
 /* Whole records from the cursor on, some of them: true: there may be more. */
 static bool window_take(struct index *x, struct index_window *w)
 {
-	uint32_t taken = 0;
+	uint32_t end = w->count + STEP_ENTRIES;
 
-	while (taken < STEP_ENTRIES) {
-		uint32_t i = x->cursor, next, entries;
+	for (uint32_t visits = 0; w->count < end && visits < STEP_VISITS;) {
+		uint32_t i = x->cursor, count = w->count;
+		uint64_t record;
 
 		if (i == NIL || x->entries[i].lsn >= w->upto.v)
 			return false;
-		entries = record_entries(x, i, &next);
-		if (entries > w->items_max - w->count) {
-			w->upto.v = RECORD_OF(x->entries[i].lsn);
-			return false;
+		record = RECORD_OF(x->entries[i].lsn);
+		for (; i != NIL && RECORD_OF(x->entries[i].lsn) == record;
+		     i = x->entries[i].newer, visits++) {
+			if (!in_window(w, x->entries[i].key))
+				continue;
+			if (count == w->items_max) {
+				w->upto.v = record;
+				return false;
+			}
+			item_take(&x->entries[i], &w->items[count++]);
 		}
-		for (; i != next; i = x->entries[i].newer)
-			item_take(&x->entries[i], &w->items[w->count++]);
-		taken += entries;
-		x->cursor = next;
+		w->count = count;
+		x->cursor = i;
 	}
 	return true;
 }
@@ -467,6 +480,17 @@ static void sift_down(struct index_item *items, uint32_t root, uint32_t end)
 	items[root] = moved;
 }
 
+/* Items arrive here in descending order. */
+static void window_count(struct index_window *w, const struct index_item *item)
+{
+	uint64_t leaf = item->block / LEAF_BLOCKS * VOLUMES_MAX + item->volume;
+
+	if (item->kind != INDEX_DATA)
+		return;
+	w->data_leaves += w->data_blocks++ == 0 || leaf != w->last_leaf;
+	w->last_leaf = leaf;
+}
+
 /* Heap sort: it can stop anywhere, and takes no memory.  True: there is more to do. */
 static bool window_sort(struct index_window *w)
 {
@@ -474,14 +498,15 @@ static bool window_sort(struct index_window *w)
 
 	for (; n < STEP_ENTRIES && w->heap > 0; n++)
 		sift_down(w->items, --w->heap, w->end);
-	for (; n < STEP_ENTRIES && w->end > 1; n++) {
+	for (; n < STEP_ENTRIES && w->end > 0; n++) {
 		struct index_item last = w->items[--w->end];
 
+		window_count(w, &w->items[0]);
 		w->items[w->end] = w->items[0];
 		w->items[0] = last;
 		sift_down(w->items, 0, w->end);
 	}
-	return w->end > 1;
+	return w->end > 0;
 }
 
 void index_window_begin(struct index *x, struct index_window *w)
@@ -489,8 +514,8 @@ void index_window_begin(struct index *x, struct index_window *w)
 	assert(x->oldest == NIL || x->entries[x->oldest].lsn >= x->barrier ||
 	       w->upto.v <= x->barrier);
 	x->cursor = x->oldest;
-	w->count = 0;
-	w->sorting = false;
+	w->count = w->data_blocks = w->data_leaves = 0;
+	w->sorting = w->dropping = false;
 }
 
 bool index_window_step(struct index *x, struct index_window *w)
@@ -525,6 +550,29 @@ bool index_drop_some(struct index *x, struct lsn upto)
 			return true;
 		entry_drop(x, x->oldest);
 	}
+	return false;
+}
+
+bool index_window_drop(struct index *x, struct index_window *w)
+{
+	uint32_t dropped = 0;
+
+	if (!w->dropping)
+		x->cursor = x->oldest;
+	w->dropping = true;
+	for (uint32_t visits = 0; x->cursor != NIL && x->entries[x->cursor].lsn < w->upto.v;
+	     visits++) {
+		uint32_t i = x->cursor;
+
+		if (dropped == STEP_ENTRIES || visits == STEP_VISITS)
+			return true;
+		x->cursor = x->entries[i].newer;
+		if (in_window(w, x->entries[i].key)) {
+			entry_drop(x, i);
+			dropped++;
+		}
+	}
+	x->cursor = NIL;
 	return false;
 }
 

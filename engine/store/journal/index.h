@@ -36,6 +36,9 @@ void index_close(struct index **index);
 /* If the index is empty, return the memory that its entries have touched. */
 void index_release_memory(struct index *x);
 
+/* Lower the bound of an empty index. */
+void index_reduce(struct index *x, uint32_t entries_max);
+
 /* Insert; replaces an older entry of the same key.  -ERR_FULL: at the bound. */
 MUST_CHECK int index_put_data(struct index *x, uint32_t volume, uint64_t block, uint64_t off,
 			      uint32_t crc, struct lsn lsn);
@@ -81,12 +84,18 @@ uint32_t index_window(struct index *x, struct lsn upto, struct index_item *ret, 
  * begin, then step until it says false; then upto and count are the answer.  What is replaced by a newer record
  * between two steps may be missing: nobody needs it from home any more.  One at a time for an index.
  */
+#define INDEX_SLICES 16u
 struct index_window {
 	struct index_item *items;
 	uint32_t items_max, count;
 	struct lsn upto;
+	/* Optional: take only the entries of one slice.  Runs of 2^slice_shift leaves share a slice. */
+	bool sliced;
+	uint32_t slice, slice_shift;
+	uint32_t data_blocks, data_leaves; /* out: the DATA items, and the leaves that they lie in */
 	/* fields below are private */
-	bool sorting;
+	bool sorting, dropping;
+	uint64_t last_leaf; /* that was counted */
 	uint32_t heap,
 		end; /* heap sort: items from heap on are one, those from end on are in place */
 };
@@ -99,6 +108,8 @@ uint32_t index_window_need(const struct index *x);
 void index_drop_below(struct index *x, struct lsn upto);
 /* Some of them, oldest first: true when more are left. */
 bool index_drop_some(struct index *x, struct lsn upto);
+/* The same for the entries that a finished window has covered. */
+bool index_window_drop(struct index *x, struct index_window *w);
 /* Entries of a volume from the newest barrier on: those below it belong to a snapshot, too. */
 void index_drop_volume(struct index *x, uint32_t volume);
 

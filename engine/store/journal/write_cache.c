@@ -18,6 +18,8 @@
 #include "engine/base/err.h"
 #include "engine/base/memory.h"
 #include "engine/base/saturate.h"
+#include "engine/base/seeded_bug.h"
+#include "engine/store/store.h"
 
 #define BLOCKS_MAX (1u << 17) /* as many as one destage window takes */
 
@@ -33,9 +35,12 @@ struct write_cache {
 	uint8_t *data;
 	struct slot *slots, *free;
 	struct slot **buckets;
-	uint32_t capacity, target, count, bucket_count;
-	uint32_t touched; /* slots from here on have never been used */
-	uint32_t users;	  /* that hold blocks */
+	uint32_t capacity, count, bucket_count;
+	uint32_t limit;			   /* the capacity less what is lent */
+	uint32_t target;		   /* within the limit */
+	uint64_t target_bytes, lent_bytes; /* as requested */
+	uint32_t touched;		   /* slots from here on have never been used */
+	uint32_t users;			   /* that hold blocks */
 };
 
 #define SLOT_BYTES (BLOCK_BYTES + sizeof(struct slot) + sizeof(struct slot *))
@@ -54,7 +59,8 @@ int write_cache_open(uint64_t bytes, struct write_cache **ret)
 		return -ERR_NOMEM;
 	assert(blocks > 0);
 	c->capacity = (uint32_t)min_u64(blocks, BLOCKS_MAX);
-	c->target = c->bucket_count = c->capacity;
+	c->limit = c->target = c->bucket_count = c->capacity;
+	c->target_bytes = UINT64_MAX;
 	c->data = memory_alloc_huge((size_t)c->capacity * BLOCK_BYTES);
 	c->slots = calloc(c->capacity, sizeof(*c->slots));
 	c->buckets = calloc(c->capacity, sizeof(struct slot *));
@@ -81,7 +87,13 @@ void write_cache_close(struct write_cache **cache)
 
 void write_cache_set_target(struct write_cache *cache, uint64_t bytes)
 {
-	cache->target = (uint32_t)min_u64(1 + bytes / BLOCK_BYTES, cache->capacity);
+	cache->target_bytes = bytes;
+	cache->target = (uint32_t)min_u64(1 + bytes / BLOCK_BYTES, cache->limit);
+}
+
+uint32_t write_cache_window_blocks(const struct write_cache *cache)
+{
+	return (uint32_t)min_u64(1 + cache->target_bytes / BLOCK_BYTES, cache->capacity) / 4 * 3;
 }
 
 void write_cache_join(struct write_cache *cache, struct write_cache_user *user)
@@ -128,13 +140,12 @@ uint32_t write_cache_capacity(const struct write_cache *cache)
 	return cache->capacity;
 }
 
-void write_cache_shrink(struct write_cache *cache, uint32_t blocks)
+/* Drop the copies beyond the first `blocks` slots, and return their memory. */
+static void release_from(struct write_cache *cache, uint32_t blocks)
 {
 	uint8_t *end;
 	size_t bytes;
 
-	if (blocks >= cache->capacity)
-		return;
 	for (; cache->touched > blocks; cache->touched--) {
 		struct slot *slot = &cache->slots[cache->touched - 1];
 
@@ -148,11 +159,34 @@ void write_cache_shrink(struct write_cache *cache, uint32_t blocks)
 			link = &(*link)->next;
 	}
 	end = data_of(cache, cache->slots + blocks);
-	bytes = (size_t)(cache->capacity - blocks) * BLOCK_BYTES;
+	bytes = (size_t)(cache->limit - blocks) * BLOCK_BYTES;
 	memory_advise_small(end, bytes);
 	memory_release(end, bytes);
+}
+
+uint64_t write_cache_lendable_bytes(const struct write_cache *cache)
+{
+	return (uint64_t)(cache->capacity / 2) * BLOCK_BYTES;
+}
+
+void write_cache_lend(struct write_cache *cache, uint64_t bytes)
+{
+	uint64_t lent = min_u64(bytes, write_cache_lendable_bytes(cache)) / BLOCK_BYTES;
+	uint32_t limit = cache->capacity - (uint32_t)lent;
+
+	if (limit < cache->limit)
+		release_from(cache, limit);
+	cache->lent_bytes = bytes;
+	cache->limit = limit;
+	write_cache_set_target(cache, cache->target_bytes);
+}
+
+void write_cache_shrink(struct write_cache *cache, uint32_t blocks)
+{
+	if (blocks >= cache->capacity)
+		return;
 	cache->capacity = blocks;
-	cache->target = (uint32_t)min_u64(cache->target, blocks);
+	write_cache_lend(cache, cache->lent_bytes);
 }
 
 void write_cache_put(struct write_cache_user *user, const struct index_item *item, const void *data)
@@ -165,7 +199,7 @@ void write_cache_put(struct write_cache_user *user, const struct index_item *ite
 		slot = slot->next;
 	if (slot != NULL && slot->lsn.v >= user->destaging.v)
 		release(user, slot);
-	if (c->count == c->capacity)
+	if (c->count >= (user->deferred ? c->target / 2 : c->limit))
 		return;
 	slot = c->free != NULL ? c->free : &c->slots[c->touched++];
 	c->free = slot->next;
@@ -183,8 +217,10 @@ bool write_cache_take(struct write_cache_user *user, const struct index_item *it
 	uint64_t key = key_of(item);
 
 	for (struct slot *slot = *bucket_of(user, key); slot != NULL; slot = slot->next) {
-		if (slot->key != key || slot->user != user || slot->lsn.v != item->lsn.v ||
-		    slot->off != item->off)
+		if (slot->key != key || slot->user != user)
+			continue;
+		if ((slot->lsn.v != item->lsn.v || slot->off != item->off) &&
+		    !SEEDED_BUG(user->mutant, STORE_MUTANT_CACHE_STALE))
 			continue;
 		memcpy(data, data_of(user->cache, slot), BLOCK_BYTES);
 		release(user, slot);

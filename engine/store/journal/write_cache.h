@@ -14,6 +14,8 @@ struct write_cache_user {
 	struct list blocks; /* oldest first */
 	uint32_t count;
 	struct lsn destaging; /* blocks below this LSN are needed even if they are overwritten */
+	uint32_t mutant;      /* enum store_mutant */
+	bool deferred; /* its blocks wait long for destaging, so they get only half of the cache */
 };
 
 uint64_t write_cache_bytes_max(void); /* more would stay unused */
@@ -23,6 +25,11 @@ void write_cache_close(struct write_cache **cache);
 uint32_t write_cache_capacity(const struct write_cache *cache); /* in blocks */
 /* Reduce the capacity, dropping the copies that lie beyond it. */
 void write_cache_shrink(struct write_cache *cache, uint32_t blocks);
+/* Leave `bytes` in all unused, for the benefit of indexes, but no more than is lendable. */
+void write_cache_lend(struct write_cache *cache, uint64_t bytes);
+uint64_t write_cache_lendable_bytes(const struct write_cache *cache);
+/* The blocks that the cache would collect before destaging starts, if it had lent nothing. */
+uint32_t write_cache_window_blocks(const struct write_cache *cache);
 /* Report pressure as if the cache were no larger than this. */
 void write_cache_set_target(struct write_cache *cache, uint64_t bytes);
 void write_cache_join(struct write_cache *cache, struct write_cache_user *user);

@@ -19,9 +19,11 @@
 
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/store/map/map_cache.h"
 #include "engine/store/map/map_edit.h"
 #include "engine/store/space/space_blocks.h"
+#include "engine/store/store.h"
 
 static struct disk_inner *inner_of(const struct cpage *p);
 static bool map_covers(const struct map *m, uint64_t leaf_no);
@@ -395,7 +397,9 @@ static int blocks_share(struct space *sp, struct cpage *p)
 	int rc = leaf_has_packed(leaf) ? cpage_promise(p->map->cache, p->addresses) : 0;
 
 	while (rc == 0 && leaf_next_part(leaf, cpage_addresses(p), &end, &part))
-		rc = space_part_share(sp, part);
+		if (mask_count(part.blocks) > 1 ||
+		    !SEEDED_BUG(p->map->cache->opts.mutant, STORE_MUTANT_BLOCK_UNCOUNTED))
+			rc = space_part_share(sp, part);
 	while (rc < 0 && leaf_next_part(leaf, cpage_addresses(p), &undo, &part) && undo < end)
 		(void)space_part_drop(sp, part);
 	if (rc == 0 && leaf_has_packed(leaf)) {

@@ -50,7 +50,7 @@ int addresses_write(struct cpage *leaf, struct page_writer *w)
 		return 0;
 	/* Reuse the place only if no checkpoint refers to it and no write to it is in flight. */
 	if (ref->address == 0 || cpage_addresses(leaf)->page.birth != c->seq || p->needs_twin) {
-		int rc = space_page_take(c->opts.space, &name.address);
+		int rc = space_map_page_take(c->opts.space, &name.address);
 
 		if (rc < 0)
 			return rc;

@@ -23,6 +23,7 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/base/memory.h"
+#include "engine/base/saturate.h"
 #include "engine/store/map/map_edit.h"
 
 #define PAGES_MIN 256u
@@ -124,6 +125,11 @@ uint32_t cache_dirty_slots(const struct map_cache *c)
 {
 	return c->dirty_count +
 	       (c->address_count < c->dirty_count ? c->address_count : c->dirty_count);
+}
+
+uint32_t cache_dirty_limit(const struct map_cache *c)
+{
+	return (uint32_t)min_u64(c->usable_count / 2, space_dirty_pages_max(c->opts.space));
 }
 
 static struct cpage *slot_evict(struct map_cache *c)
@@ -276,12 +282,13 @@ void cpage_unpin(struct cpage *p)
 
 void cpage_set_dirty(struct cpage *p)
 {
-	if (p->dirty)
-		return;
-	p->dirty = true;
-	p->map->cache->dirty_count++;
-	if (p->on != ON_WRITING)
-		cpage_settle(p);
+	/* The parents cannot leave the cache before the page is written, so they count as well. */
+	for (; p != NULL && !p->dirty; p = p->parent) {
+		p->dirty = true;
+		p->map->cache->dirty_count++;
+		if (p->on != ON_WRITING)
+			cpage_settle(p);
+	}
 }
 
 void cache_read(struct map_cache *c, struct map *m, struct cpage *parent, uint32_t level,
@@ -540,7 +547,7 @@ int cache_write_page(struct map_cache *c, struct cpage *p, struct page_writer *w
 		if (at == DISK_NONE || p->birth != c->seq) {
 			uint64_t fresh;
 
-			rc = space_page_take(c->opts.space, &fresh);
+			rc = space_map_page_take(c->opts.space, &fresh);
 			if (rc < 0)
 				return rc;
 			if (at != DISK_NONE)

@@ -144,6 +144,8 @@ void cache_read(struct map_cache *c, struct map *m, struct cpage *parent, uint32
 
 /* Slots that cannot be evicted before a write-out. */
 uint32_t cache_dirty_slots(const struct map_cache *c);
+/* With more of those, nothing new should be changed until pages have been written out. */
+uint32_t cache_dirty_limit(const struct map_cache *c);
 /* A zero-filled slot outside all lists, or NULL if everything is pinned; and its return. */
 struct cpage *cache_slot_take(struct map_cache *c);
 void cache_slot_give(struct map_cache *c, struct cpage *p);

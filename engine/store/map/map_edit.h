@@ -32,6 +32,9 @@ void leaf_count_by_block(struct leaf *l);
 /* Those of the given blocks of entry i that no other leaf refers to. */
 uint16_t leaf_unshared(const struct leaf *l, uint32_t i, uint16_t blocks);
 
+/* An entry with fewer blocks gets no chunk of its own: its blocks are packed. */
+uint32_t leaf_chunk_blocks_min(const struct leaf *l);
+
 /* Blocks of one entry on their way home (map_leaf.c). */
 struct leaf_plan {
 	uint64_t to[CHUNK_BLOCKS]; /* where each dirty block is written */

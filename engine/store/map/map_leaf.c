@@ -217,13 +217,30 @@ bool leaf_plan_drops(const struct leaf *l, const struct leaf_plan *p)
 	return (chunk_stored(&leaf_of(l)->chunks[p->entry]) & (p->moved | p->gone)) != 0;
 }
 
+/*
+ * The rest of a chunk stays free for the entry's other blocks.  Those are likely to come only if the
+ * store can hold the whole volume.
+ */
+uint32_t leaf_chunk_blocks_min(const struct leaf *l)
+{
+	const struct map *m = l->page.map;
+
+	return m->bytes <= map_used_bytes(m) + space_free_bytes(space_of(l)) ? 1 : CHUNK_BLOCKS / 2;
+}
+
+static bool deserves_chunk(const struct leaf *l, uint16_t blocks)
+{
+	return blocks == WHOLE_CHUNK || (mask_count(blocks) >= leaf_chunk_blocks_min(l) &&
+					 space_has_spare_chunks(space_of(l)));
+}
+
 /* Allocate the blocks that can lie at their own offset in the entry's chunk. */
 static void take_aligned(const struct leaf *l, struct leaf_plan *p)
 {
 	struct space *sp = space_of(l);
 	bool stays = (leaf_of(l)->chunks[p->entry].valid & ~(p->moved | p->gone)) != 0;
 
-	if (!stays && (p->moved == WHOLE_CHUNK || space_has_spare_chunks(sp)) &&
+	if (!stays && deserves_chunk(l, p->moved) &&
 	    space_part_take_new(sp, p->moved, &p->chunk) == 0) {
 		p->aligned = p->moved;
 		return;
@@ -240,6 +257,8 @@ int leaf_plan_take(struct leaf *l, struct leaf_plan *p)
 
 	if (p->adopt || p->moved == 0)
 		return 0;
+	if (space_free_bytes(space_of(l)) < mask_count(p->moved) * BLOCK_BYTES)
+		return -ERR_FULL; /* the blocks that remain are reserved for pages */
 	take_aligned(l, p);
 	if (p->aligned != p->moved && leaf_of(l)->addresses.address == 0)
 		rc = cpage_promise(l->page.map->cache, l->page.addresses);
@@ -292,7 +311,8 @@ void leaf_plan_apply(struct leaf *l, const struct leaf_plan *p)
 			addresses_set(cpage_addresses(&l->page), p->entry * CHUNK_BLOCKS + k,
 				      p->to[k]);
 	l->page.addresses->dirty = true;
-	m->usage.merged = m->recount.merged = false;
+	if (c->chunk != DISK_NONE || mask_count(chunk_stored(c)) >= leaf_chunk_blocks_min(l))
+		m->usage.merged = m->recount.merged = false;
 }
 
 void leaf_put_home(struct leaf *l, uint32_t block, uint32_t crc, struct lsn lsn)

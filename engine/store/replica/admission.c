@@ -36,6 +36,7 @@ struct cost {
 	uint64_t infill;  /* of charge.blocks: holes in entries that have other blocks */
 	bool zeroes;	  /* it reserves blocks instead of allocating them */
 	bool unsure;	  /* it may be lower when a leaf is loaded or a record is destaged */
+	struct record_extent missing; /* the first block whose leaf is not cached, if count is 1 */
 };
 
 static uint64_t now_ns(const struct store *s)
@@ -220,7 +221,9 @@ static void extent_discount(struct replica *r, const struct record_extent *x, st
 		if (map_leaf_get(m, block / LEAF_BLOCKS, &l) == 0) {
 			leaf_discount(r, x, l, block, next, c);
 		} else if (leaves < LEAVES_LOADED_MAX) {
-			leaf_request(r, x->volume, block);
+			if (!c->unsure)
+				c->missing = (struct record_extent){
+					.volume = x->volume, .block = block, .count = 1};
 			c->unsure = true;
 		}
 		if (l != NULL)
@@ -235,14 +238,19 @@ static uint64_t extent_pages(struct replica *r, const struct record_extent *x, b
 	uint64_t first = x->block / LEAF_BLOCKS, last = (x->block + x->count - 1) / LEAF_BLOCKS;
 	uint64_t key =
 		((m != NULL ? m->id : 0) ^ r->ledger.reshaped.v << 8) * 0x9e3779b97f4a7c15ull +
-		first;
-	uint64_t *seen = &r->s->ledger.charged_leaves[key % LEDGER_LEAVES];
-	uint64_t pages = 2 * (last - first);
+		first / MAP_FAN;
+	struct charged_leaves *cached = &r->s->ledger.charged[key % LEDGER_LEAF_GROUPS];
+	struct charged_leaves paid = *cached;
+	uint64_t pages = 2 * (last - first), leaf = 1ull << first % MAP_FAN;
 
-	if (*seen != key)
-		pages += 2 + (m != NULL ? m->depth : 0);
+	if (paid.key != key || (r->entry != NULL && paid.first.v < r->entry->folded.v)) {
+		paid = (struct charged_leaves){.key = key, .first = journal_tail(r->journal)};
+		pages += m != NULL ? m->depth : 0;
+	}
+	pages += (paid.leaves & leaf) == 0 ? 2 : 0;
+	paid.leaves |= leaf;
 	if (pay)
-		*seen = key;
+		*cached = paid;
 	return pages;
 }
 
@@ -269,6 +277,7 @@ static struct cost cost_of(struct replica *r, const struct admit_request *q, boo
 		sum.prepaid.growth += thick ? 0 : c.prepaid.growth;
 		sum.infill += c.infill;
 		sum.unsure |= c.unsure;
+		sum.missing = sum.missing.count != 0 ? sum.missing : c.missing;
 	}
 	return sum;
 }
@@ -373,11 +382,37 @@ static enum admit_result wait_for_space(struct replica *r, const struct admit_re
 		       store_is_freeing(s));
 }
 
+static bool has_data(const struct admit_request *q)
+{
+	for (uint32_t i = 0; i < q->extent_count; i++)
+		if (q->extents[i].kind == EXTENT_DATA)
+			return true;
+	return false;
+}
+
+/* Does the write fit? */
+static enum admit_result judge(struct replica *r, struct admit_request *q, const struct cost *c,
+			       uint64_t quota, bool follower)
+{
+	if (replica_must_stop_writing(r) && has_data(q))
+		return wait_or(ADMIT_FULL, r, q, replica_destage_stall(r) == DESTAGE_RUNNING,
+			       false);
+	if (c->charge.growth > 0 && r->ledger.growth + c->charge.growth > quota)
+		return wait_or(ADMIT_QUOTA, r, q, c->unsure || c->charge.growth <= quota,
+			       has_pending_trims(r));
+	if (!fits_now(r->s, c, follower, 1) && !grace_take(r, q, c))
+		return wait_for_space(r, q, c, follower);
+	if (q->cost_bytes > q->limit_bytes)
+		return wait_or(ADMIT_LIMIT, r, q, c->unsure, false);
+	return ADMIT_OK;
+}
+
 static enum admit_result admit(struct replica *r, struct admit_request *q, bool follower)
 {
 	struct lsn tail = journal_tail(r->journal);
 	struct cost c = cost_of(r, q, false);
 	uint64_t quota = quota_left(r, q);
+	enum admit_result result;
 
 	journal_set_follower(r->journal, follower);
 	if (!fits_now(r->s, &c, follower, PLENTY_PART) ||
@@ -385,13 +420,11 @@ static enum admit_result admit(struct replica *r, struct admit_request *q, bool 
 	    unreserved_bytes(&c) > q->limit_bytes / PLENTY_PART)
 		c = cost_of(r, q, true);
 	q->cost_bytes = unreserved_bytes(&c);
-	if (c.charge.growth > 0 && r->ledger.growth + c.charge.growth > quota)
-		return wait_or(ADMIT_QUOTA, r, q, c.unsure || c.charge.growth <= quota,
-			       has_pending_trims(r));
-	if (!fits_now(r->s, &c, follower, 1) && !grace_take(r, q, &c))
-		return wait_for_space(r, q, &c, follower);
-	if (q->cost_bytes > q->limit_bytes)
-		return wait_or(ADMIT_LIMIT, r, q, c.unsure, false);
+	result = judge(r, q, &c, quota, follower);
+	if (result != ADMIT_OK && c.missing.count != 0)
+		leaf_request(r, c.missing.volume, c.missing.block); /* it may lower the cost */
+	if (result != ADMIT_OK)
+		return result;
 	for (uint32_t i = 0; i < q->extent_count; i++) {
 		if (q->extents[i].kind == EXTENT_DISCARD)
 			r->ledger.trimmed.v = tail.v + 1;

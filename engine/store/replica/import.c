@@ -283,7 +283,7 @@ static int leaf_step(struct replica_import *im)
 		    replica_slot_was_reused(im->r, im->volume))
 			return -ERR_NOT_FOUND;
 		if (rc == 0)
-			rc = map_leaf_edit(m, im->block / LEAF_BLOCKS, &j->leaf);
+			rc = store_leaf_edit(s, m, im->block / LEAF_BLOCKS, &j->leaf);
 		if (rc == -ERR_AGAIN) {
 			j->loading = true;
 			j->load.leaf_no = im->block / LEAF_BLOCKS;
@@ -405,7 +405,7 @@ static void change_end(struct replica_import *im)
 	struct store *s = private_of(im)->s;
 
 	s->imports--;
-	if (cache_dirty_slots(s->cache) > s->cache->usable_count / 2)
+	if (store_pages_are_due(s))
 		store_kick(s);
 	if (s->imports == 0 && s->capturing)
 		checkpoint_wake(&s->progress);

@@ -159,7 +159,7 @@ static void donor_end(struct import_share *sh)
 	sh->locked = sh->loading = false;
 	sh->verified = sh->reading = 0;
 	sh->phase = SHARE_CHOOSE;
-	if (cache_dirty_slots(s->cache) > s->cache->usable_count / 2)
+	if (store_pages_are_due(s))
 		store_kick(s);
 }
 

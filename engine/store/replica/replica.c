@@ -56,11 +56,13 @@ int replica_make(struct store *s, const struct replica_spec *spec, struct replic
 	replica_snaps_init(r);
 	ledger_init(r);
 	write_cache_join(s->write_cache, &r->cached);
+	r->cached.mutant = s->opts.mutant;
 	r->fold_cap.v = r->stable.v = UINT64_MAX;
 	for (uint32_t i = 0; i < REPLICA_PINS; i++)
 		r->pins[i].v = UINT64_MAX;
 	if (index_open(store_index_max(s), &r->index) < 0)
 		goto err_after_calloc;
+	sweep_init(r);
 	rc = replica_jobs_open(r);
 	if (rc < 0)
 		goto err_after_index;

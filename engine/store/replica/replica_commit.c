@@ -106,6 +106,8 @@ static int apply_volume(struct replica *r, const struct journal_uncommitted *u)
 	volume_retire(r, rv.slot, u->view.end);
 	labels_remove(r, &rv.uuid, LABEL_HOLDER); /* unlike a rollback, which can be undone */
 	index_drop_volume(r->index, rv.slot);
+	if (r->entry != NULL)
+		r->entry->retry.v = 0; /* this volume may be why destaging has failed */
 	if (list_empty(&r->snaps.marks))
 		map_discard(&v->map); /* else a snapshot below may need it */
 	return 0;

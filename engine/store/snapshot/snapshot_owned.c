@@ -126,6 +126,8 @@ static int leaf_count(struct snapshot_owned *q, const struct disk_leaf *leaf)
 	if (leaf_has_packed(leaf) &&
 	    addresses_check(w->addresses, leaf, s->cache->opts.disk_bytes) < 0)
 		return -ERR_CORRUPT;
+	if (leaf_has_packed(leaf))
+		q->bytes += space_page_bytes(s->space, leaf->addresses.address);
 	for (uint32_t at = 0; leaf_next_part(leaf, w->addresses, &at, &part);)
 		q->bytes += mask_count(space_part_unshared(s->space, part)) * BLOCK_BYTES;
 	w->depth--;
@@ -153,7 +155,7 @@ static int page_arrived(struct snapshot_owned *q)
 				   : inner_check((const void *)f->page, disk_bytes);
 	if (rc < 0)
 		return rc;
-	q->bytes += PAGE_BYTES;
+	q->bytes += space_page_bytes(store_space(q->r->s), name.address);
 	return f->level == 0 ? leaf_count(q, (const void *)f->page) : 0;
 }
 

@@ -6,6 +6,7 @@
 #include "engine/base/err.h"
 #include "engine/store/space/leaks.h"
 #include "engine/store/space/space_blocks.h"
+#include "engine/store/space/space_tables.h"
 
 #define LEAKS_STEP 1024u
 
@@ -45,5 +46,6 @@ int leaks_drop(const struct leaks *l, struct space *sp)
 				(void)space_part_drop(sp, chunk_part_at(k->at + b * BLOCK_BYTES));
 		}
 	}
+	space_set_overflow_pages(sp, l->overflow_pages);
 	return 0;
 }

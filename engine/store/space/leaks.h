@@ -21,6 +21,7 @@ struct leak {
 struct leaks {
 	struct leak *at;
 	size_t count, max;
+	uint64_t overflow_pages; /* that were reached; the others leak as blocks */
 };
 
 MUST_CHECK int leaks_add(struct leaks *l, const struct leak *leak); /* -ERR_NOMEM */

@@ -9,7 +9,7 @@
  *                  reference is there again, so nobody may rely on its absence before (space_refs.c).
  * Ownership.   Slots, hash and dirty bytes are malloced as they are needed; slots are used again.
  * Failure.     No memory is an answer.  A table on disk is believed only within its limits.
- * Limits.      65535 counts beyond the first; 16 slots per segment.
+ * Limits.      16 bits for each unit; 32 slots per segment.
  */
 #include "engine/store/space/refs.h"
 
@@ -136,6 +136,7 @@ static void slot_set(struct refs *t, uint32_t i, uint32_t segment, uint32_t firs
 	s->next = *head;
 	*head = i;
 	t->live_count++;
+	t->wide |= first >= REFS_HIGH_UNIT;
 }
 
 static int slot_make(struct refs *t, uint32_t segment, uint32_t unit, struct refs_slot **ret)
@@ -233,6 +234,32 @@ bool refs_drop(struct refs *t, uint32_t segment, uint32_t unit)
 	t->dropped = true;
 	slot_touch(t, s);
 	return true;
+}
+
+uint32_t refs_wide_extra(const struct refs *t, uint32_t segment, uint32_t unit)
+{
+	return refs_extra(t, segment, unit) |
+	       (t->wide ? refs_extra(t, segment, REFS_HIGH_UNIT + unit) << 16 : 0);
+}
+
+int refs_wide_set(struct refs *t, uint32_t segment, uint32_t unit, uint32_t value)
+{
+	uint32_t low = refs_extra(t, segment, unit);
+	int rc = refs_set(t, segment, unit, (uint16_t)value);
+
+	if (rc < 0 || (!t->wide && value <= UINT16_MAX))
+		return rc;
+	rc = refs_set(t, segment, REFS_HIGH_UNIT + unit, (uint16_t)(value >> 16));
+	if (rc < 0 && refs_set(t, segment, unit, (uint16_t)low) < 0)
+		t->lost_drop = true;
+	return rc;
+}
+
+int refs_wide_add(struct refs *t, uint32_t segment, uint32_t unit)
+{
+	uint32_t count = refs_wide_extra(t, segment, unit);
+
+	return count == INT32_MAX - 1 ? -ERR_FULL : refs_wide_set(t, segment, unit, count + 1);
 }
 
 bool refs_dropped(const struct refs *t, uint32_t segment, uint32_t unit)

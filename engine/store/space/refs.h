@@ -22,6 +22,7 @@ struct refs {
 	uint64_t shared_count; /* units with a count */
 	uint64_t heap_bytes;   /* of the counts of all slots */
 	bool lost_drop;	       /* a drop found no memory, so its count is too high */
+	bool wide;	       /* some slot has, or had, a number that only wide counts need */
 	bool dropped;	       /* some unit lost a reference since refs_durable */
 };
 
@@ -39,6 +40,10 @@ MUST_CHECK int refs_set(struct refs *t, uint32_t segment, uint32_t unit, uint16_
 bool refs_drop(struct refs *t, uint32_t segment, uint32_t unit);
 /* refs_drop took one since the last refs_durable: what is durable still counts it. */
 bool refs_dropped(const struct refs *t, uint32_t segment, uint32_t unit);
+/* Counts of 32 bits, for units below REFS_HIGH_UNIT.  Errors as above; a drop is not remembered. */
+uint32_t refs_wide_extra(const struct refs *t, uint32_t segment, uint32_t unit);
+MUST_CHECK int refs_wide_add(struct refs *t, uint32_t segment, uint32_t unit);
+MUST_CHECK int refs_wide_set(struct refs *t, uint32_t segment, uint32_t unit, uint32_t value);
 /* The checkpoint that counts every drop so far is durable. */
 void refs_durable(struct refs *t);
 /* Units of this segment with a count. */

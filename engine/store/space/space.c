@@ -310,10 +310,16 @@ void space_page_give(struct space *sp, uint64_t page)
 	uint32_t bit = (uint32_t)(page % sp->segment_bytes / PAGE_BYTES);
 
 	assert(!sp->captured); /* S4 */
+	if (g->kind == SEGMENT_HOME) {
+		space_overflow_drop(sp, page);
+		return;
+	}
 	assert(g->kind == SEGMENT_META && page % PAGE_BYTES == 0);
 	assert(bit_get(sp->slots[g->slot].used, bit) && g->used > 0);
 	assert_slow(refs_extra(&sp->refs, i, bit) == 0);
 	bit_clear(sp->slots[g->slot].used, bit);
+	if (bit_get(sp->slots[g->slot].used, bit ^ sp->pages_per_segment / 2))
+		sp->pages_single -= 2;
 	g->used--;
 	g->freed = true;
 	sp->pages_used--;
@@ -507,6 +513,9 @@ int space_decoded(struct space *sp)
 			return -ERR_CORRUPT;
 		sp->pages_used += g->used;
 		sp->pages_busy += g->used;
+		for (uint32_t w = 0, words = sp->pages_per_segment / 64; w < words; w++)
+			sp->pages_single += (uint32_t)__builtin_popcountll(
+				sp->slots[s].used[w] & sp->slots[s].used[w ^ words / 2]);
 		meta++;
 	}
 	return meta == sp->meta_count ? space_refs_decoded(sp) : -ERR_CORRUPT;
@@ -640,6 +649,7 @@ void space_durable(struct space *sp)
 
 	assert(sp->captured);
 	sp->captured = false;
+	sp->overflow_freed = 0;
 	woke = sp->fresh_count > 0;
 	if (woke)
 		space_grown(sp);

@@ -59,10 +59,13 @@ void space_chunk_unname(struct space *sp, uint64_t chunk);
 void space_chunk_adopt(struct space *sp, uint64_t chunk);
 bool space_chunk_is_named(const struct space *sp, uint64_t chunk);
 
+/* For a table, or for a map.  If second copies cannot be had for all pages, tables get them.  -ERR_FULL */
 MUST_CHECK int space_page_take(struct space *sp, uint64_t *ret_page);
+MUST_CHECK int space_map_page_take(struct space *sp, uint64_t *ret_page);
 /* Is the place of page's second copy (proto/store.h, page_twin) free, in what is durable too?  What is written there
  * must have ended before the next page is taken. */
 bool space_twin_is_free(const struct space *sp, uint64_t page);
+uint64_t space_page_bytes(const struct space *sp, uint64_t page); /* with its second copy */
 /* What has one reference only becomes reusable after the next checkpoint.  Map pages and chunks are
  * dropped (below); given are pages that are never shared: those of tables. */
 void space_chunk_give(struct space *sp, uint64_t chunk);
@@ -77,7 +80,7 @@ void space_page_give(struct space *sp, uint64_t page);
  * A chunk whose blocks can have different counts goes through space_blocks.h instead.
  */
 uint32_t space_refs(const struct space *sp, uint64_t addr); /* 0: not in use */
-/* -ERR_NOMEM, -ERR_FULL (65536 of them): nothing changed. */
+/* Of a page.  -ERR_NOMEM, -ERR_FULL (2^31 of them): nothing changed. */
 MUST_CHECK int space_ref_add(struct space *sp, uint64_t addr);
 void space_chunk_drop(struct space *sp, uint64_t chunk); /* the last one gives it */
 void space_page_drop(struct space *sp, uint64_t page);
@@ -87,6 +90,10 @@ bool space_is_captured(const struct space *sp);
 MUST_CHECK int space_page_promise(struct space *sp);
 void space_page_unpromise(struct space *sp);
 uint64_t space_spare_pages(const struct space *sp); /* how many more can be promised */
+/* How many map pages may be dirty, and how many more a destage batch may add. */
+uint32_t space_dirty_pages_max(const struct space *sp);
+/* A checkpoint should make replaced pages, or the surplus of metadata segments, available. */
+bool space_wants_checkpoint(const struct space *sp);
 /* Empty chunks are plentiful, so locality matters more than filling gaps. */
 bool space_has_spare_chunks(const struct space *sp);
 /* Free space that admitted writes will need.  Records do not name chunks from it. */

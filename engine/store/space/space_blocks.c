@@ -20,6 +20,7 @@
 #include "engine/store/space/space_state.h"
 
 #define PLANES (REFS_SLOTS_PER_SEGMENT - 1)
+#define UNIFORM_PLANES 16u /* a chunk with a higher count is stored like a split one */
 
 /* In memory only, for a segment that has gaps or has lost references since the last checkpoint. */
 struct segment_gaps {
@@ -31,7 +32,8 @@ struct segment_gaps {
 struct counts {
 	uint32_t segment, unit;
 	bool split;
-	uint16_t held; /* blocks with a nonzero count, as loaded */
+	uint16_t held;	/* blocks with a nonzero count, as loaded */
+	uint32_t depth; /* the planes from here on are zero */
 	uint16_t planes[PLANES + 1];
 };
 
@@ -45,7 +47,7 @@ static uint16_t planes_from(const struct counts *c, uint32_t plane)
 {
 	uint16_t any = 0;
 
-	for (; plane <= PLANES; plane++)
+	for (; plane < c->depth; plane++)
 		any |= c->planes[plane];
 	return any;
 }
@@ -58,7 +60,8 @@ static struct counts counts_load(const struct space *sp, uint64_t chunk)
 
 	if (!space_chunk_is_used(sp, chunk))
 		return c;
-	for (uint32_t k = 0; k < sp->segments[c.segment].planes; k++)
+	c.depth = sp->segments[c.segment].planes;
+	for (uint32_t k = 0; k < c.depth; k++)
 		c.planes[k] = (uint16_t)refs_extra(&sp->refs, c.segment, plane_unit(k, c.unit));
 	c.held = planes_from(&c, 0);
 	c.split = c.held != 0;
@@ -66,8 +69,8 @@ static struct counts counts_load(const struct space *sp, uint64_t chunk)
 		return c;
 	c.held = WHOLE_CHUNK;
 	count = 1 + refs_extra(&sp->refs, c.segment, c.unit);
-	for (uint32_t k = 0; k <= PLANES && count >> k != 0; k++)
-		c.planes[k] = mask_has(count, k) ? WHOLE_CHUNK : 0;
+	for (c.depth = 0; count >> c.depth != 0; c.depth++)
+		c.planes[c.depth] = (count >> c.depth & 1) != 0 ? WHOLE_CHUNK : 0;
 	return c;
 }
 
@@ -75,7 +78,7 @@ static uint32_t count_of(const struct counts *c, uint32_t block)
 {
 	uint32_t count = 0;
 
-	for (uint32_t k = 0; k <= PLANES; k++)
+	for (uint32_t k = 0; k < c->depth; k++)
 		count |= (uint32_t)mask_has(c->planes[k], block) << k;
 	return count;
 }
@@ -85,6 +88,7 @@ static void counts_increment(struct counts *c, uint16_t carry)
 	for (uint32_t k = 0; k <= PLANES && carry != 0; k++) {
 		c->planes[k] ^= carry;
 		carry &= (uint16_t)~c->planes[k];
+		c->depth = k < c->depth ? c->depth : k + 1;
 	}
 }
 
@@ -108,9 +112,9 @@ static uint16_t counts_store(struct space *sp, const struct counts *c)
 {
 	struct segment *g = &sp->segments[c->segment];
 	uint16_t held = planes_from(c, 0);
-	bool split = false;
+	bool split = planes_from(c, UNIFORM_PLANES) != 0;
 
-	for (uint32_t k = 0; k <= PLANES; k++)
+	for (uint32_t k = 0; k < c->depth; k++)
 		split = split || (c->planes[k] != 0 && c->planes[k] != WHOLE_CHUNK);
 	if (split && c->planes[PLANES] != 0)
 		sp->blocks.error = -ERR_RANGE;
@@ -123,6 +127,24 @@ static uint16_t counts_store(struct space *sp, const struct counts *c)
 	sp->blocks.gaps += mask_count(c->held);
 	sp->blocks.gaps -= held == 0 ? CHUNK_BLOCKS : mask_count(held);
 	return held;
+}
+
+void space_chunk_import(struct space *sp, uint64_t chunk, const uint32_t *counts)
+{
+	struct counts c = counts_load(sp, chunk);
+
+	assert(c.held == 0);
+	c.held = WHOLE_CHUNK;
+	c.depth = PLANES;
+	for (uint32_t block = 0; block < CHUNK_BLOCKS; block++)
+		for (uint32_t k = 0; counts[block] >> k != 0; k++)
+			c.planes[k] |= (uint16_t)((counts[block] >> k & 1) << block);
+	if (planes_from(&c, 0) == 0)
+		return;
+	bit_set(sp->segments[c.segment].chunks, c.unit);
+	sp->segments[c.segment].used++;
+	sp->chunks_used++;
+	(void)counts_store(sp, &c);
 }
 
 static struct segment_gaps *gaps_make(struct space *sp, uint32_t segment)
@@ -276,8 +298,8 @@ int space_part_share(struct space *sp, struct chunk_part part)
 	counts_increment(&c, part.blocks);
 	if (c.planes[PLANES] != 0)
 		return -ERR_FULL;
-	if (!c.split && part.blocks == WHOLE_CHUNK)
-		return space_ref_add(sp, part.chunk);
+	if (!c.split && part.blocks == WHOLE_CHUNK && planes_from(&c, UNIFORM_PLANES) == 0)
+		return refs_add(&sp->refs, c.segment, c.unit);
 	(void)counts_store(sp, &c);
 	return 0;
 }

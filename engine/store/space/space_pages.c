@@ -4,7 +4,8 @@
  * Purpose.     Take pages so that each has room for a second copy half a segment away (twins.h).
  * Invariants.  SP1 A second copy owns nothing: no table knows it, and its place is taken for a page when there is
  *                  no better one.  So a store without room has fewer second copies, and is full no earlier.
- *              SP2 For the sake of second copies a segment is taken only while there are plenty.
+ *              SP2 For the sake of second copies a segment is taken only while there are plenty, or if the budget
+ *                  has set it aside for metadata.
  * Limits.      A store in which every page is written anew in each checkpoint uses four places for a page: the
  *              old one, the new one, and the second copies of both.
  */
@@ -12,6 +13,7 @@
 
 #include "engine/base/err.h"
 
+#define TABLE_GROWTH_PAGES 32u
 #define PLENTY_PART 16u /* of all segments, beyond the reserve */
 
 /* The first page of the slot that is free, or (pair) that is free and has a free twin; -1: none. */
@@ -64,17 +66,23 @@ int space_page_take(struct space *sp, uint64_t *ret_page)
 		return -ERR_AGAIN;
 	bit = slot_find(sp, true, &sp->pairs_from);
 	s = sp->pairs_from;
-	if (bit < 0 &&
-	    sp->free_count > space_reserve(sp) + sp->segment_count / PLENTY_PART) /* SP2 */
+	if (bit < 0 && (sp->free_count > space_reserve(sp) + sp->segment_count / PLENTY_PART ||
+			(space_meta_is_short(sp) && space_meta_may_grow(sp)))) /* SP2 */
 		bit = slot_more(sp, &s);
+	if (bit < 0 && space_meta_is_short(sp) && space_overflow_take(sp, ret_page) == 0)
+		return 0;
 	if (bit < 0) { /* SP1 */
 		bit = slot_find(sp, false, &sp->meta_from);
 		s = sp->meta_from;
 	}
+	if (bit < 0 && space_overflow_take(sp, ret_page) == 0)
+		return 0;
 	if (bit < 0)
 		bit = slot_more(sp, &s);
 	if (bit < 0)
 		return bit;
+	if (bit_get(sp->slots[s].used, (uint32_t)bit ^ sp->pages_per_segment / 2))
+		sp->pages_single += 2;
 	bit_set(sp->slots[s].used, (uint32_t)bit);
 	bit_set(sp->slots[s].busy, (uint32_t)bit);
 	sp->segments[sp->slots[s].segment].used++;
@@ -86,11 +94,32 @@ int space_page_take(struct space *sp, uint64_t *ret_page)
 	return 0;
 }
 
+int space_map_page_take(struct space *sp, uint64_t *ret_page)
+{
+	uint64_t pairs = sub_or_zero((uint64_t)sp->meta_count * sp->pages_per_segment / 2,
+				     sp->pages_busy);
+
+	if (!sp->recovering && pairs < sp->table_pages + TABLE_GROWTH_PAGES &&
+	    space_meta_is_short(sp) && !space_meta_may_grow(sp) &&
+	    space_overflow_take(sp, ret_page) == 0)
+		return 0;
+	return space_page_take(sp, ret_page);
+}
+
 bool space_twin_is_free(const struct space *sp, uint64_t page)
 {
 	const struct segment *g = &sp->segments[page / sp->segment_bytes];
 	uint64_t twin = page_twin(page, sp->segment_bytes);
 
-	assert(page / sp->segment_bytes < sp->segment_count && g->kind == SEGMENT_META);
-	return !bit_get(sp->slots[g->slot].busy, (uint32_t)(twin % sp->segment_bytes / PAGE_BYTES));
+	assert(page / sp->segment_bytes < sp->segment_count);
+	return g->kind == SEGMENT_META &&
+	       !bit_get(sp->slots[g->slot].busy, (uint32_t)(twin % sp->segment_bytes / PAGE_BYTES));
+}
+
+uint64_t space_page_bytes(const struct space *sp, uint64_t page)
+{
+	bool paired = space_page_is_used(sp, page) &&
+		      !space_page_is_used(sp, page_twin(page, sp->segment_bytes));
+
+	return (paired ? 2ull : 1ull) * PAGE_BYTES;
 }

@@ -28,7 +28,7 @@ static uint32_t place_of(const struct space *sp, uint64_t addr, uint32_t *ret_un
 
 static bool in_use(const struct space *sp, uint64_t addr)
 {
-	return space_chunk_is_used(sp, addr) || space_page_is_used(sp, addr);
+	return space_chunk_is_used(sp, addr - addr % CHUNK_BYTES) || space_page_is_used(sp, addr);
 }
 
 uint32_t space_refs(const struct space *sp, uint64_t addr)
@@ -38,7 +38,7 @@ uint32_t space_refs(const struct space *sp, uint64_t addr)
 	if (!space_page_is_used(sp, addr))
 		return space_block_refs(sp, addr);
 	segment = place_of(sp, addr, &unit);
-	return 1 + refs_extra(&sp->refs, segment, unit);
+	return 1 + refs_wide_extra(&sp->refs, segment, unit);
 }
 
 int space_ref_add(struct space *sp, uint64_t addr)
@@ -46,8 +46,10 @@ int space_ref_add(struct space *sp, uint64_t addr)
 	uint32_t unit, segment;
 
 	assert(!sp->captured && in_use(sp, addr)); /* SR1, SR3 */
+	if (!space_page_is_used(sp, addr))
+		return space_part_share(sp, chunk_part_at(addr));
 	segment = place_of(sp, addr, &unit);
-	return refs_add(&sp->refs, segment, unit);
+	return refs_wide_add(&sp->refs, segment, unit);
 }
 
 void space_chunk_drop(struct space *sp, uint64_t chunk)
@@ -62,10 +64,18 @@ void space_chunk_drop(struct space *sp, uint64_t chunk)
 void space_page_drop(struct space *sp, uint64_t page)
 {
 	uint32_t unit, segment = place_of(sp, page, &unit);
+	uint32_t extra = space_page_is_used(sp, page) ? refs_wide_extra(&sp->refs, segment, unit) : 0;
 
-	assert(!sp->captured && space_page_is_used(sp, page));
-	if (!refs_drop(&sp->refs, segment, unit))
-		space_page_give(sp, page);
+	assert(!sp->captured && in_use(sp, page));
+	if (extra == 0)
+		space_page_give(sp, page); /* which counts an overflow page as a block */
+	else if (refs_wide_set(&sp->refs, segment, unit, extra - 1) < 0)
+		sp->blocks.error = -ERR_NOMEM;
+}
+
+bool space_has_wide_counts(const struct space *sp)
+{
+	return sp->refs.wide;
 }
 
 bool space_is_captured(const struct space *sp)
@@ -112,6 +122,7 @@ int space_refs_decoded(struct space *sp)
 				sp->segments[segment].planes, first / REFS_PER_SLOT);
 			first = 0;
 		}
+		first %= REFS_HIGH_UNIT;
 		for (uint32_t k = 0; k < REFS_PER_SLOT; k++)
 			if (counts[k] != 0 &&
 			    ((first + k) * unit >= sp->segment_bytes ||

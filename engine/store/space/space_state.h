@@ -59,6 +59,10 @@ struct space {
 
 	uint32_t free_count, super_count, journal_count, journal_given, home_count, meta_count;
 	uint64_t chunks_used, chunks_busy, pages_used, pages_busy;
+	uint64_t pages_single;	 /* of pages_used: the place of their second copy has a page */
+	uint64_t overflow_pages; /* in HOME segments; not in pages_used */
+	uint64_t overflow_freed; /* since the last checkpoint */
+	uint64_t table_pages;
 	uint32_t free_from, home_from, meta_from; /* nothing takeable below */
 	uint32_t pairs_from;			  /* space_pages.c: no free pair below */
 
@@ -82,7 +86,18 @@ uint32_t space_reserve(const struct space *sp);	  /* free segments that data mus
 uint32_t space_meta_need(const struct space *sp); /* the part of them that is for metadata */
 uint32_t space_journal_share(const struct space *sp);
 uint64_t space_empty_chunks(const struct space *sp); /* that data may take */
+uint64_t space_meta_surplus_pages(const struct space *sp); /* in its segments, beyond all needs */
+/* Metadata lacks space in its segments, and whether a free segment is there for it. */
+bool space_meta_is_short(const struct space *sp);
+bool space_meta_may_grow(const struct space *sp);
 
+/* space_overflow.c */
+MUST_CHECK int space_overflow_take(struct space *sp, uint64_t *ret_page); /* -ERR_FULL */
+void space_overflow_drop(struct space *sp, uint64_t page);
+bool space_conversion_is_due(const struct space *sp);
+
+/* space_blocks.c: give the blocks of a busy but unused chunk these CHUNK_BLOCKS counts. */
+void space_chunk_import(struct space *sp, uint64_t chunk, const uint32_t *counts);
 /* space_blocks.c: the segment's counts are durable; make its gaps vacant, and return their number. */
 uint32_t space_gaps_settle(struct space *sp, uint32_t segment);
 void space_gaps_free(struct space *sp, uint32_t segment);

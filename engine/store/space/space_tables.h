@@ -35,6 +35,11 @@ MUST_CHECK int space_decoded(struct space *sp); /* the tables fit together: 0, -
 MUST_CHECK int space_refs_decoded(struct space *sp); /* part of it */
 
 /* --- checkpoint --- */
+void space_convert_surplus(struct space *sp); /* before its first page; see space_overflow.c */
+bool space_has_wide_counts(const struct space *sp);
+uint64_t space_overflow_pages(const struct space *sp);
+void space_set_overflow_pages(struct space *sp, uint64_t pages); /* as the root records them */
+void space_set_table_pages(struct space *sp, uint64_t pages);	 /* of all tables */
 uint32_t space_segments_pages(const struct space *sp);
 uint32_t space_bitmaps_pages(const struct space *sp); /* grows while pages are taken */
 bool space_segments_dirty(const struct space *sp, uint32_t page);

@@ -117,7 +117,8 @@ bool replica_is_destaging(const struct replica *r, uint64_t ns)
 /* BE2: 1 while there is time. */
 static uint64_t haste(const struct beside *b)
 {
-	uint32_t most = write_cache_pressure(b->s->write_cache) / 4;
+	uint32_t most = (b->s->sweeps.running ? WRITE_CACHE_PRESSURE_MAX
+					      : write_cache_pressure(b->s->write_cache)) / 4;
 
 	LIST_FOR_EACH(link, &b->s->entries) {
 		const struct replica_entry *e = container_of(link, struct replica_entry, link);

@@ -5,8 +5,8 @@
 
 #include "engine/store/admission.h"
 
-#define LEDGER_ENTRIES 8u
-#define LEDGER_LEAVES 4096u
+#define LEDGER_ENTRIES 24u /* more than the checkpoints of a sweep's revolution */
+#define LEDGER_LEAF_GROUPS 8192u
 
 struct charge {
 	uint64_t blocks; /* of new data or reservations */
@@ -34,7 +34,11 @@ struct store_ledger {
 	uint64_t reserved_bytes; /* for volumes */
 	struct mono_ns settled;	 /* when a charge was settled last */
 	struct mono_ns urgent_until;
-	uint64_t charged_leaves[LEDGER_LEAVES]; /* hashes of leaves whose pages are paid for */
+	/* A cache of the leaves whose pages are paid for, by their inner page. */
+	struct charged_leaves {
+		uint64_t key, leaves;
+		struct lsn first; /* the entry expires with the charge of this record */
+	} charged[LEDGER_LEAF_GROUPS];
 };
 
 /* usage.c */

@@ -13,6 +13,7 @@
 #include "engine/store/state/ledger.h"
 #include "engine/store/state/read_pool.h"
 #include "engine/store/state/snapshot_store.h"
+#include "engine/store/state/sweep.h"
 #include "engine/store/state/watermark_state.h"
 #include "engine/store/map/map.h"
 #include "engine/store/replica.h"
@@ -171,6 +172,7 @@ struct replica {
 
 	struct replica_history_state history;
 	struct replica_ledger ledger;
+	struct replica_sweep sweep;
 	struct replica_watermark watermark;
 
 	struct op release_op; /* a checkpoint that lets go of journal nobody needs */

@@ -99,7 +99,8 @@ static uint64_t journal_fill(const struct replica *r)
 {
 	struct space *sp = store_space(r->s);
 	uint64_t used = space_journal_used_bytes(sp), share = space_journal_share_bytes(sp);
-	uint64_t own = 2 * space_segment_bytes(sp) * r->s->entry_count;
+	uint64_t own = 2 * space_segment_bytes(sp) * r->s->entry_count +
+		       r->s->destage_watch.failing_bytes;
 
 	used = used > own ? used - own : 0;
 	share = share > own + space_segment_bytes(sp) ? share - own : space_segment_bytes(sp);
@@ -108,9 +109,8 @@ static uint64_t journal_fill(const struct replica *r)
 
 uint32_t replica_delay_us(const struct replica *r)
 {
-	uint64_t fill = journal_fill(r), index;
+	uint64_t fill = journal_fill(r), index = sweep_index_fill(r);
 
-	index = (uint64_t)index_count(r->index) * 1000 / index_max(r->index);
 	fill = index > fill ? index : fill;
 	if (fill <= 500)
 		return 0;
@@ -127,9 +127,9 @@ bool replica_fold_wanted(const struct replica *r)
 		return false;
 	if (!list_empty(&r->snaps.marks))
 		return true; /* a snapshot holds index entries back, a restore holds readers back */
-	if (r->was_full || index_count(r->index) > index_max(r->index) / 2 || journal_fill(r) > 500)
+	if (r->was_full || sweep_index_fill(r) > 500 || journal_fill(r) > 500)
 		return true;
-	if (write_cache_wants_destage(&r->cached))
+	if (r->sweep.active ? sweep_is_due(r) : write_cache_wants_destage(&r->cached))
 		return true;
 	if (!space_journals_are_few(r->s->space) && journal_full_segments(r->journal) > 0 &&
 	    space_journal_used_bytes(r->s->space) > space_journal_share_bytes(r->s->space) / 2)

@@ -57,6 +57,23 @@ bool store_gives_back(const struct store *s)
 	return false;
 }
 
+bool store_pages_are_due(const struct store *s)
+{
+	return cache_dirty_slots(s->cache) > cache_dirty_limit(s->cache) ||
+	       space_wants_checkpoint(s->space);
+}
+
+int store_leaf_edit(struct store *s, struct map *m, uint64_t leaf_no, struct leaf **ret)
+{
+	int rc = cache_dirty_slots(s->cache) > cache_dirty_limit(s->cache) / 2 * 3
+			 ? -ERR_NOMEM
+			 : map_leaf_edit(m, leaf_no, ret);
+
+	if (rc == -ERR_NOMEM)
+		fold_kick(&s->fold_queue);
+	return rc;
+}
+
 struct env *store_env(struct store *s)
 {
 	return s->env;

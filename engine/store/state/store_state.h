@@ -5,6 +5,7 @@
 #ifndef TS_STORE_STORE_STATE_H
 #define TS_STORE_STORE_STATE_H
 
+#include "engine/store/state/destage_watch.h"
 #include "engine/store/state/label_state.h"
 #include "engine/store/state/ledger.h"
 #include "engine/store/map/map_cache.h"
@@ -15,6 +16,7 @@
 #include "engine/store/state/requests.h"
 #include "engine/store/state/replica_store.h"
 #include "engine/store/state/budget.h"
+#include "engine/store/state/sweep.h"
 #include "engine/store/state/watermark_state.h"
 
 struct beside;
@@ -48,6 +50,7 @@ struct replica_entry {
 	struct lsn folded;    /* in home and map, in memory at least: >= the durable fold */
 	struct mono_ns retry; /* fold failed (space, bad record): not before */
 	int retry_rc;
+	struct replica_watch watch;
 	struct fold_wait *waits;
 	uint32_t wait_count, wait_max;
 };
@@ -85,6 +88,8 @@ struct store {
 	struct rewrites *rewrites;
 	struct merge *merge;
 	struct store_ledger ledger;
+	struct store_sweeps sweeps;
+	struct destage_watch destage_watch;
 	struct store_watermarks watermarks;
 	struct journal_pool journal_pool;
 	struct twins *twins;
@@ -123,6 +128,10 @@ struct store {
 };
 
 bool store_gives_back(const struct store *s);
+/* The background worker should write dirty pages out, or make a checkpoint. */
+bool store_pages_are_due(const struct store *s);
+/* map_leaf_edit outside the worker.  Also -ERR_NOMEM while the worker has to catch up. */
+MUST_CHECK int store_leaf_edit(struct store *s, struct map *m, uint64_t leaf_no, struct leaf **ret);
 struct replica_entry *store_entry(struct store *s, const struct replica *r); /* NULL: not in it */
 void store_exchange_indexes(struct store *s, struct replica *a, struct replica *b);
 void store_resort_replica(struct store *s, struct replica *r); /* its staging flag changed */

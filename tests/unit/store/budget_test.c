@@ -187,7 +187,9 @@ START_TEST(the_table_of_counts_shrinks_and_grows_again)
 	unshared_bytes = checkpointed_meta_bytes(b);
 	for (uint32_t round = 0; round < 2; round++) {
 		for (uint32_t i = 0; i < ARRAY_COUNT(shared); i++)
-			ck_assert_int_eq(space_ref_add(sp, shared[i]), 0);
+			ck_assert_int_eq(
+				space_part_share(sp, (struct chunk_part){shared[i], WHOLE_CHUNK}),
+				0);
 		ck_assert_uint_ge(checkpointed_meta_bytes(b), unshared_bytes + 10ull * PAGE_BYTES);
 		for (uint32_t i = round * KEPT; i < ARRAY_COUNT(shared); i++)
 			space_chunk_drop(sp, shared[i]);
@@ -236,7 +238,7 @@ START_TEST(lightly_changed_data_takes_under_48_mib_per_tib)
 	for (uint32_t i = 0; i < 1024 * MIB / CHUNK_BYTES && rc == 0; i++) {
 		rc = space_chunk_take(sp, &chunk);
 		if (rc == 0)
-			rc = space_ref_add(sp, chunk);
+			rc = space_part_share(sp, (struct chunk_part){chunk, WHOLE_CHUNK});
 		if (i % 62 == 0)
 			(void)space_part_drop(sp, chunk_part_at(chunk));
 	}

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # What many tests of stores share: a store with a model beside it, its check, its snapshots, its stages.
 store_bench_lib = static_library('ts_store_bench', 'check_bench.c', 'replica_bench.c', 'snapshot_bench.c', 'stage_bench.c',
+                                 'scatter_bench.c',
                                  dependencies: [testlib_dep, store_dep, dep_check], build_by_default: false)
 store_bench_dep = declare_dependency(link_with: store_bench_lib, dependencies: [testlib_dep, store_dep, dep_check])
 # The journal over stubs of space and store: its sources, not the library, so that no symbol is twice.
@@ -24,7 +25,7 @@ foreach name : ['map', 'share']
 endforeach
 foreach name : ['beside', 'catalog', 'check', 'check_repair', 'checkpoint', 'delta', 'fold', 'grow', 'history', 'index', 'past', 'record',
                 'budget', 'group_memory', 'repair', 'replica', 'runs', 'scrub', 'snapshot', 'space', 'stage_own', 'store', 'superblock',
-                'snapshot_table', 'twins', 'watermark']
+                'snapshot_table', 'twins', 'watermark', 'sweep', 'fill']
   test('store-' + name.replace('_', '-'),
        executable('store_' + name + '_test', name + '_test.c', dependencies: [store_bench_dep]),
        suite: name == 'store' ? ['unit', 'long'] : 'unit', timeout: 240)

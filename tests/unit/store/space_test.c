@@ -21,6 +21,11 @@ static bool space_chunk_is_exclusive(const struct space *sp, uint64_t chunk)
 	return space_part_exclusive(sp, (struct chunk_part){chunk, WHOLE_CHUNK}) == WHOLE_CHUNK;
 }
 
+static int chunk_share(struct space *sp, uint64_t chunk)
+{
+	return space_part_share(sp, (struct chunk_part){chunk, WHOLE_CHUNK});
+}
+
 static void checkpoint(struct space *sp)
 {
 	space_captured(sp);
@@ -258,8 +263,8 @@ START_TEST(last_reference_gives_the_chunk_and_earlier_ones_do_not)
 	ck_assert_int_eq(space_chunk_take(sp, &a), 0);
 	ck_assert_int_eq(space_page_take(sp, &p), 0);
 	ck_assert_uint_eq(space_refs(sp, a), 1);
-	ck_assert_int_eq(space_ref_add(sp, a), 0);
-	ck_assert_int_eq(space_ref_add(sp, a), 0);
+	ck_assert_int_eq(chunk_share(sp, a), 0);
+	ck_assert_int_eq(chunk_share(sp, a), 0);
 	ck_assert_int_eq(space_ref_add(sp, p), 0);
 	ck_assert_uint_eq(space_refs(sp, a), 3);
 	ck_assert_uint_eq(space_refs(sp, p), 2);
@@ -288,7 +293,7 @@ START_TEST(dropped_reference_keeps_a_chunk_from_being_exclusive_until_it_is_dura
 	ck_assert_int_eq(space_chunk_take(sp, &a), 0);
 	ck_assert_int_eq(space_chunk_take(sp, &b), 0);
 	ck_assert(space_chunk_is_exclusive(sp, a));
-	ck_assert_int_eq(space_ref_add(sp, a), 0);
+	ck_assert_int_eq(chunk_share(sp, a), 0);
 	ck_assert(!space_chunk_is_exclusive(sp, a));
 	checkpoint(sp);
 	space_chunk_drop(sp, a);
@@ -339,7 +344,7 @@ START_TEST(counts_written_and_read_back_say_the_same)
 		ck_assert_int_eq(space_chunk_take(sp, &chunks[i]), 0);
 		ck_assert_int_eq(space_page_take(sp, &pages[i]), 0);
 		for (uint32_t k = 0; k < i % 7; k++)
-			ck_assert_int_eq(space_ref_add(sp, chunks[i]), 0);
+			ck_assert_int_eq(chunk_share(sp, chunks[i]), 0);
 		for (uint32_t k = 0; k < i % 5; k++)
 			ck_assert_int_eq(space_ref_add(sp, pages[i]), 0);
 	}
@@ -369,6 +374,44 @@ START_TEST(counts_written_and_read_back_say_the_same)
 }
 END_TEST
 
+/* One page, one whole chunk and one block of another. */
+START_TEST(counts_beyond_16_bits_are_stored_and_come_down_again)
+{
+	struct space *sp = opened(128 * MIB), *back = opened(128 * MIB);
+	const uint32_t more = 70000;
+	uint64_t page, whole, split;
+	int rc = 0;
+
+	ck_assert_int_eq(space_page_take(sp, &page), 0);
+	ck_assert_int_eq(space_chunk_take(sp, &whole), 0);
+	ck_assert_int_eq(space_chunk_take(sp, &split), 0);
+	for (uint32_t i = 0; i < more && rc == 0; i++) {
+		if (i == 32766)
+			ck_assert(!space_has_wide_counts(sp));
+		rc = space_ref_add(sp, page) | chunk_share(sp, whole) |
+		     space_part_share(sp, chunk_part_at(split));
+	}
+	ck_assert_int_eq(rc | space_blocks_error(sp), 0);
+	refs_copy(sp, back);
+	ck_assert(space_has_wide_counts(sp) && space_has_wide_counts(back));
+	ck_assert_uint_eq(space_refs(back, page), more + 1);
+	ck_assert_uint_eq(space_refs(back, whole + BLOCK_BYTES), more + 1);
+	ck_assert_uint_eq(space_refs(back, split), more + 1);
+	ck_assert_uint_eq(space_refs(back, split + BLOCK_BYTES), 1);
+	for (uint32_t i = 0; i < more; i++) {
+		space_page_drop(back, page);
+		rc |= (int)space_part_drop(back, (struct chunk_part){whole, WHOLE_CHUNK});
+		rc |= (int)space_part_drop(back, chunk_part_at(split));
+	}
+	ck_assert_int_eq(rc, 0); /* no block was freed */
+	ck_assert(space_refs(back, page) == 1 && space_refs(back, whole) == 1 &&
+		  space_refs(back, split) == 1);
+	ck_assert_uint_eq(space_refs_pages(back), 0);
+	space_close(&sp);
+	space_close(&back);
+}
+END_TEST
+
 START_TEST(counts_that_cannot_be_are_refused)
 {
 	struct space *sp = opened(128 * MIB), *back = opened(128 * MIB);
@@ -376,7 +419,7 @@ START_TEST(counts_that_cannot_be_are_refused)
 	uint64_t chunk;
 
 	ck_assert_int_eq(space_chunk_take(sp, &chunk), 0);
-	ck_assert_int_eq(space_ref_add(sp, chunk), 0);
+	ck_assert_int_eq(chunk_share(sp, chunk), 0);
 	refs_copy(sp, back);
 	space_refs_encode(sp, 0, &d);
 	ck_assert_int_eq(space_refs_decode(back, 0, &d), -ERR_CORRUPT); /* twice */
@@ -543,6 +586,7 @@ int main(void)
 	tcase_add_test(c, last_reference_gives_the_chunk_and_earlier_ones_do_not);
 	tcase_add_test(c, dropped_reference_keeps_a_chunk_from_being_exclusive_until_it_is_durable);
 	tcase_add_test(c, counts_written_and_read_back_say_the_same);
+	tcase_add_test(c, counts_beyond_16_bits_are_stored_and_come_down_again);
 	tcase_add_test(c, counts_that_cannot_be_are_refused);
 	tcase_add_test(c, a_named_chunk_is_nobody_elses_and_in_no_checkpoint);
 	tcase_add_test(c, a_name_let_go_is_reused_after_a_checkpoint_that_begins_later);

@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The store's side of destage_stall.h. */
+#ifndef TS_STORE_DESTAGE_WATCH_H
+#define TS_STORE_DESTAGE_WATCH_H
+
+#include "engine/base/types.h"
+#include "engine/store/destage_stall.h"
+
+struct replica_watch {
+	enum destage_stall stall;
+	struct lsn folded; /* at the last check */
+	uint32_t checks;   /* in a row that saw no progress */
+};
+
+struct destage_watch {
+	struct mono_ns next_check;
+	uint64_t progress, progress_seen; /* batches and windows that succeeded */
+	uint32_t stalled;		  /* replicas */
+	uint64_t failing_bytes;		  /* of journal, held by replicas that cannot be destaged */
+};
+
+/* The last attempt to destage the replica failed, and it holds all the journal that it may. */
+bool replica_must_stop_writing(const struct replica *r);
+
+#endif

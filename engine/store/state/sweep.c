@@ -1,0 +1,217 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Sweeps: destaging writes that are scattered over a large map.
+ *
+ * An ordinary window holds what fits the write cache.  If its blocks lie in nearly as many leaves,
+ * each block costs a read and up to four writes of map pages.  The replica then starts a sweep:
+ * writes stay in the journal, which is already a durable log of the pending map changes, until each
+ * leaf has collected several of them.
+ *
+ * The leaves are divided into INDEX_SLICES slices.  A window takes all pending writes of the slice
+ * that has waited longest, and a checkpoint follows it.  The windows are spread evenly over the
+ * journal that the sweep may hold, so destaging, checkpoints and trimming advance in small steps.
+ * A leaf is rewritten once for each revolution.  With the same journal, that is half as often as
+ * with whole windows, of which one fills while the other is destaged.
+ *
+ * The slices are not recorded on disk.  A checkpoint has the LSN of the oldest slice, and recovery
+ * destages everything after it again, as it does after a crash in the middle of a window.
+ *
+ * Most blocks of a sweep are read back from the journal, so the index borrows up to half of the
+ * write cache's memory.  It returns that when it is empty.
+ */
+#include "engine/store/state/sweep.h"
+
+#include "engine/base/saturate.h"
+#include "engine/base/seeded_bug.h"
+#include "engine/port/clock.h"
+#include "engine/store/state/replica_state.h"
+#include "engine/store/state/store_state.h"
+
+#define START_LEAVES_MIN 256U
+#define START_BLOCKS_PER_LEAF 3U /* with fewer, map pages cost more than reading the journal */
+#define STOP_BLOCKS_PER_LEAF 4U	 /* in a window of the write cache's size */
+#define SEQUENTIAL_BLOCKS_PER_LEAF (LEAF_BLOCKS / 2)
+#define JOURNAL_PERCENT 45U /* of the journals' share; writers are delayed above 50 */
+#define FREE_SPACE_PART 3U  /* admitted writes hold free space until they are destaged */
+#define INDEX_DUE_PERCENT 70U
+#define INDEX_DELAY_PERCENT 80U
+#define INTERVAL_NS (8 * SEC_NS) /* between windows at most, which bounds a light load's backlog */
+#define ENTRY_BYTES 48U		 /* of an index, with its bucket */
+
+static void set_active(struct replica *r, bool active)
+{
+	if (r->sweep.active == active)
+		return;
+	r->sweep.active = r->cached.deferred = active;
+	r->sweep.windows = 0;
+	if (active)
+		r->s->sweeps.active++;
+	else
+		r->s->sweeps.active--;
+}
+
+static void set_loan(struct replica *r, uint32_t entries)
+{
+	struct store_sweeps *sweeps = &r->s->sweeps;
+
+	sweeps->loaned_entries = sweeps->loaned_entries - r->sweep.loaned_entries + entries;
+	r->sweep.loaned_entries = entries;
+	write_cache_lend(r->s->write_cache, sweeps->loaned_entries * ENTRY_BYTES);
+}
+
+/* Double the index if it is filling up, as far as this replica's part of the loan allows. */
+static void index_borrow(struct replica *r)
+{
+	const struct store_sweeps *sweeps = &r->s->sweeps;
+	uint64_t pool = write_cache_lendable_bytes(r->s->write_cache) / ENTRY_BYTES;
+	uint64_t more = min_u64(sub_or_zero(pool, sweeps->loaned_entries),
+				sub_or_zero(pool / sweeps->active, r->sweep.loaned_entries));
+	uint32_t limit = index_max(r->index);
+
+	more = min_u64(more, limit);
+	if (index_count(r->index) < limit / 4 || more < limit / 16)
+		return;
+	(void)!index_grow(r->index, limit + (uint32_t)more); /* or revolutions stay shorter */
+}
+
+/* Recovery enlarges an index too, and that counts as a loan. */
+static void loan_update(struct replica *r)
+{
+	if (index_count(r->index) == 0)
+		index_reduce(r->index, r->sweep.base_entries);
+	else if (r->sweep.active)
+		index_borrow(r);
+	set_loan(r, index_max(r->index) - r->sweep.base_entries);
+}
+
+void sweep_init(struct replica *r)
+{
+	r->sweep.base_entries = index_max(r->index);
+}
+
+void sweep_forget(struct replica *r)
+{
+	set_active(r, false);
+	set_loan(r, 0);
+}
+
+/* Snapshots and rollbacks advance the replica without a window. */
+static struct lsn slice_lsn(const struct replica *r, uint32_t slice)
+{
+	return lsn_max(r->sweep.slices[slice].destaged, r->entry->folded);
+}
+
+static uint32_t oldest_slice(const struct replica *r)
+{
+	uint32_t oldest = 0;
+
+	for (uint32_t i = 1; i < INDEX_SLICES; i++)
+		if (slice_lsn(r, i).v < slice_lsn(r, oldest).v)
+			oldest = i;
+	return oldest;
+}
+
+/* The bytes of journal that one revolution may cover. */
+static uint64_t revolution_bytes(const struct store *s)
+{
+	return min_u64(space_journal_share_bytes(s->space) / 100 * JOURNAL_PERCENT,
+		       space_free_bytes(s->space) / FREE_SPACE_PART) /
+	       s->sweeps.active;
+}
+
+/* The last LSN for the next window, so that at one window per step no slice waits too long. */
+static struct lsn next_due(const struct replica *r)
+{
+	uint64_t step = revolution_bytes(r->s) / INDEX_SLICES, due = UINT64_MAX;
+
+	for (uint32_t i = 0; i < INDEX_SLICES; i++) {
+		uint64_t lsn = slice_lsn(r, i).v, later = 0;
+
+		for (uint32_t k = 0; k < INDEX_SLICES; k++)
+			later += slice_lsn(r, k).v > lsn;
+		due = min_u64(due, lsn + later * step);
+	}
+	return (struct lsn){due};
+}
+
+bool sweep_is_due(const struct replica *r)
+{
+	return index_count(r->index) > (uint64_t)index_max(r->index) * INDEX_DUE_PERCENT / 100 ||
+	       r->commit.v > r->sweep.due.v ||
+	       clock_now(r->env->clock).v > r->sweep.ended.v + INTERVAL_NS;
+}
+
+uint32_t sweep_index_fill(const struct replica *r)
+{
+	uint64_t fill = (uint64_t)index_count(r->index) * 1000 / index_max(r->index);
+	uint64_t knee = r->sweep.active ? INDEX_DELAY_PERCENT * 10 : 500;
+
+	return (uint32_t)(fill <= knee ? fill * 500 / knee
+				       : 500 + (fill - knee) * 500 / (1000 - knee));
+}
+
+void sweep_window_begin(struct replica *r, struct index_window *w, bool drain)
+{
+	bool forced = r->s->opts.sweep_always;
+
+	w->sliced = r->sweep.active && (forced || !drain || index_count(r->index) > w->items_max);
+	w->slice = oldest_slice(r);
+	w->slice_shift = forced ? 0 : MAP_FAN_SHIFT; /* an inner page belongs to one slice */
+	r->s->sweeps.running = r->sweep.active;
+}
+
+void sweep_window_end(struct store_sweeps *sweeps)
+{
+	sweeps->running = false;
+}
+
+/* Would ordinary windows have been cheap during the last revolution? */
+static bool has_locality(const struct replica *r)
+{
+	uint64_t leaves = 0, blocks = 0;
+
+	if (r->sweep.windows < INDEX_SLICES)
+		return false;
+	for (uint32_t i = 0; i < INDEX_SLICES; i++) {
+		leaves += r->sweep.slices[i].leaves;
+		blocks += r->sweep.slices[i].blocks;
+	}
+	return leaves * STOP_BLOCKS_PER_LEAF < write_cache_window_blocks(r->s->write_cache) ||
+	       leaves * SEQUENTIAL_BLOCKS_PER_LEAF < blocks;
+}
+
+static bool should_sweep(const struct replica *r, const struct index_window *w)
+{
+	if (r->entry->leaving)
+		return false;
+	if (r->s->opts.sweep_always)
+		return true;
+	if (index_count(r->index) == 0)
+		return false;
+	if (r->sweep.active)
+		return !has_locality(r);
+	return w->data_leaves >= START_LEAVES_MIN &&
+	       w->data_blocks < (uint64_t)w->data_leaves * START_BLOCKS_PER_LEAF;
+}
+
+struct lsn sweep_window_done(struct replica *r, const struct index_window *w)
+{
+	struct replica_sweep *sweep = &r->sweep;
+	struct lsn destaged = w->upto;
+
+	if (w->sliced) {
+		sweep->slices[w->slice] =
+			(struct sweep_slice){w->upto, w->data_leaves, w->data_blocks};
+		sweep->windows++;
+		if (!SEEDED_BUG(r->s->opts.mutant, STORE_MUTANT_SWEEP_NEWEST))
+			destaged = slice_lsn(r, oldest_slice(r));
+	}
+	for (uint32_t i = 0; i < INDEX_SLICES; i++)
+		sweep->slices[i].destaged = lsn_max(sweep->slices[i].destaged, destaged);
+	sweep->ended = clock_now(r->env->clock);
+	set_active(r, should_sweep(r, w));
+	if (sweep->active)
+		sweep->due = next_due(r);
+	loan_update(r);
+	return destaged;
+}

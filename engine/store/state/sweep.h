@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The schedule by which scattered writes are destaged; see sweep.c. */
+#ifndef TS_STORE_SWEEP_H
+#define TS_STORE_SWEEP_H
+
+#include "engine/store/journal/index.h"
+
+struct replica;
+
+struct sweep_slice {
+	struct lsn destaged;	 /* the index has no older entry in this slice */
+	uint32_t leaves, blocks; /* of its last window */
+};
+
+struct replica_sweep {
+	bool active;
+	uint32_t windows;	 /* since it became active */
+	struct mono_ns ended;	 /* the last window */
+	struct lsn due;		 /* the commit LSN at which the next one starts */
+	uint32_t base_entries;	 /* the limit of the index without a loan */
+	uint32_t loaned_entries; /* as counted in store_sweeps */
+	struct sweep_slice slices[INDEX_SLICES];
+};
+
+struct store_sweeps {
+	uint32_t active; /* replicas */
+	bool running;	 /* the window of a sweep is being destaged */
+	uint64_t loaned_entries;
+};
+
+/* Call once the replica has its index. */
+void sweep_init(struct replica *r);
+/* The replica leaves its store. */
+void sweep_forget(struct replica *r);
+
+/* Is a window due by the schedule?  Only for an active sweep. */
+bool sweep_is_due(const struct replica *r);
+/* How full the index is, in thousandths.  Writers are delayed above 500. */
+uint32_t sweep_index_fill(const struct replica *r);
+
+/* Choose the slices of a window.  `drain`: the whole backlog has to be destaged soon. */
+void sweep_window_begin(struct replica *r, struct index_window *w, bool drain);
+/* The window is destaged.  Returns the LSN below which the whole replica is. */
+struct lsn sweep_window_done(struct replica *r, const struct index_window *w);
+/* The worker has finished with the window, successfully or not. */
+void sweep_window_end(struct store_sweeps *sweeps);
+
+#endif
