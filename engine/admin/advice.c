@@ -126,6 +126,8 @@ static bool about_this_copy(const struct outlook *o, char *ret)
 			"to replicate again, run 'twinshore group set %s --async %s' on %s; to free "
 			"the space, run 'twinshore group delete %s --force' on this site",
 			g->name, o->self, o->primary, g->name);
+	if (g->usage.destage_stall != NULL)
+		return advise(ret, "%s", g->usage.destage_stall);
 	if (g->outlook.store_short)
 		return advise(ret, "run 'twinshore store grow' on this site, or delete snapshots");
 	if (stopped && g->outlook.store_replaced && g->outlook.primary_silent && g->head.v != 0)

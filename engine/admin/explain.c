@@ -122,7 +122,10 @@ static void explain_evidence(struct lines *l, const struct admin_server *s,
 					 o->away[0] != '\0' ? "; unreachable from this site: " : "",
 					 o->away));
 	line_add(l, arena_format(l->arena, "the store %s",
-				 st.failed ? "has failed" : g->usage.store_full ? "is full" : "is ok"));
+				 st.failed		  ? "has failed"
+				 : g->usage.destage_stall ? "cannot destage this group's journal"
+				 : g->usage.store_full	  ? "is full"
+							  : "is ok"));
 	for (uint32_t i = 0; i < g->peer_count; i++)
 		explain_peer(l, s, &g->peers[i], g->peers[i].site == g->primary);
 	if (g->role == GROUP_ROLE_SECONDARY && g->outlook.never_heard)

@@ -246,6 +246,7 @@ static void store_write(struct text *t, const struct store_report *r)
 	metric_number(t, METRIC_STORE_ROOM, r->room_level);
 	metric_number(t, METRIC_STORE_SIZE, r->bytes);
 	metric_number(t, METRIC_STORE_FAILED, r->failed);
+	metric_number(t, METRIC_DESTAGE_STALLED, r->stalled_replicas);
 	metric_number(t, METRIC_SCRUB_LAST, r->scrub.last_success_s);
 	metric_number(t, METRIC_INDEX_ENTRIES, r->index_entries);
 }

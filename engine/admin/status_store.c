@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The stores of a site in a status reply.  Clients that know only one store see the total. */
+#include <string.h>
+
 #include "engine/admin/server_state.h"
 #include "engine/admin/shards.h"
 #include "engine/admin/status.h"
@@ -27,6 +29,10 @@ static Adm__Store *store_message(struct arena *a, const struct store_report *r, 
 	adm__store__init(m);
 	m->path = (char *)path;
 	m->state = (char *)state;
+	if (r->stalled_replicas > 0 && strcmp(state, "ok") == 0) {
+		m->state = (char *)"degraded";
+		m->problem = (char *)"destaging has stalled; 'twinshore status' names the groups";
+	}
 	m->room = (char *)(r->room != NULL ? r->room : "unknown");
 	m->uuid = uuid;
 	m->usage = u;
@@ -54,7 +60,8 @@ static bool add_store(struct arena *a, const struct shard_summary *s, const stru
 	if (m == NULL)
 		return false;
 	m->groups = s->group_count;
-	m->problem = (char *)s->problem;
+	if (s->problem[0] != '\0')
+		m->problem = (char *)s->problem;
 	reply->stores[reply->n_stores++] = m;
 	if (s->problem[0] != '\0')
 		warning = arena_format(a, "store %s is out of service: %s", s->path, s->problem);

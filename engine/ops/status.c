@@ -21,6 +21,7 @@
 #include "engine/ops/request_object.h"
 #include "engine/policy/ship.h"
 #include "engine/store/snapshot.h"
+#include "engine/volume/stall_report.h"
 
 static enum group_state group_state_of(struct group *g);
 static void group_reason(struct group *g, struct group_status *s);
@@ -577,6 +578,7 @@ static void group_fill(struct group *g, struct group_status *s)
 	group_exemption(g, s);
 	recovery_point_status(g, s);
 	lost_group_status(g, s);
+	stall_report_status(g, s);
 	s->outlook.kept_branch =
 		s->reason[0] == '\0' && branch_describe_kept(g, s->reason, sizeof(s->reason));
 }

@@ -9,8 +9,9 @@ struct store_report {
 	struct uuid uuid;
 	uint64_t incarnation;
 	bool failed, full;
-	uint32_t room_level; /* 0: normal, 1: low, 2: almost full */
-	const char *room;    /* as conductor_room_word */
+	uint32_t stalled_replicas; /* that cannot be destaged */
+	uint32_t room_level;	   /* 0: normal, 1: low, 2: almost full */
+	const char *room;	   /* as conductor_room_word */
 	uint64_t bytes, used_bytes, journal_bytes, journal_used_bytes, index_entries;
 	struct {
 		uint64_t live, snapshots, journal, metadata, reserved, writable, provisioned, limit;

@@ -53,8 +53,9 @@ struct shard_gossip {
 };
 
 struct room {
-	uint32_t growths; /* of the store that have been reported */
-	uint32_t told;	  /* the level of the last event */
+	uint32_t growths;	   /* of the store that have been reported */
+	uint32_t told;		   /* the level of the last event */
+	uint32_t stalled_replicas; /* at the last poll (stall_report.c) */
 	struct mono_ns better_since;
 	struct mono_ns freeing; /* when space was last being freed */
 	struct uuid last_claim; /* the group of the last command that needed space */

@@ -12,6 +12,7 @@
 #include "engine/base/saturate.h"
 #include "engine/volume/io.h"
 #include <stdlib.h>
+#include "engine/volume/stall_report.h"
 #define PEER_WAIT_NS (10 * SEC_NS)
 #define PEER_FREEING_NS (2 * SEC_NS)
 #define BETTER_NS (500 * MS_NS) /* an improvement is reported when it has lasted this long */
@@ -196,6 +197,7 @@ void room_poll(struct conductor *c)
 {
 	growth_poll(c);
 	room_tell(c);
+	stall_report_poll(c);
 	peer_space_report(c);
 	if (is_freeing(c))
 		c->room.freeing = clock_now(c->env->clock);

@@ -161,6 +161,18 @@ tests:
             exp_annotations: {summary: "Group pg uses more than 90% of its quota", description: "Run twinshore df."}
   - interval: 1m
     input_series:
+      - {series: 'twinshore_destage_stalled_groups{job="twinshore",instance="east"}', values: 0x10 1x10}
+    alert_rule_test:
+      - {alertname: TwinshoreDestageStalled, eval_time: 10m}
+      - alertname: TwinshoreDestageStalled
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {job: twinshore, instance: east, severity: critical}
+            exp_annotations:
+              summary: "The store at east cannot destage its journal"
+              description: "Run twinshore status for the groups and the cause."
+  - interval: 1m
+    input_series:
       - {series: 'twinshore_store_failed{job="twinshore",instance="east"}', values: 0x10 1x10}
     alert_rule_test:
       - {alertname: TwinshoreStoreFailed, eval_time: 10m}

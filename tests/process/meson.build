@@ -43,6 +43,11 @@ if dep_nbd.found()
          suite: ['process', 'timing'], timeout: 600, depends: [ack_writer, twinshored_exe, twinshore_exe])
     test('previous', find_program('upgrade_test.py'), args: [meson.project_build_root()], suite: 'upgrade', timeout: 1200,
          depends: [ack_writer, twinshored_exe, witness_exe, twinshore_exe])
+    test('previous-0bc6048', find_program('upgrade_test.py'), args: [meson.project_build_root()], suite: 'upgrade',
+         env: {'TS_RELEASE': '0bc6048'}, timeout: 1200, depends: [ack_writer, twinshored_exe, witness_exe, twinshore_exe])
+    test('previous-stalled', find_program('large_volume_test.py'), suite: ['upgrade', 'full'], timeout: 1200,
+         args: [meson.project_build_root(), 'store_that_the_release_cannot_free_recovers',
+                'store_that_reached_the_releases_reference_limit_recovers'], depends: [twinshored_exe, twinshore_exe])
     test('previous-stores', find_program('upgrade_store_test.py'), args: [meson.project_build_root()], suite: ['upgrade', 'full'],
          timeout: 1200, depends: [twinshored_exe, witness_exe, twinshore_exe])
     test('previous-shards', find_program('upgrade_shards_test.py'), args: [meson.project_build_root()], suite: ['upgrade', 'full'],
@@ -123,6 +128,8 @@ if get_option('tests')
          timeout: 400, depends: [twinshored_exe, twinshore_exe, witness_exe])
   endforeach
   test('space', find_program('space_test.py'), args: [meson.project_build_root()], suite: 'process', priority: 10,
+       timeout: 600, depends: [twinshored_exe, twinshore_exe, witness_exe])
+  test('large-volume', find_program('large_volume_test.py'), args: [meson.project_build_root()], suite: 'process',
        timeout: 600, depends: [twinshored_exe, twinshore_exe, witness_exe])
   test('resync-sharing', find_program('resync_sharing_test.py'), args: [meson.project_build_root()], suite: 'process',
        timeout: 600, depends: [twinshored_exe, twinshore_exe])

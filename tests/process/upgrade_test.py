@@ -1,19 +1,20 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A rolling upgrade of a whole cluster from release 0.1.0, under load.
+"""A rolling upgrade of a whole cluster from an earlier release, under load.
 
-usage: upgrade_test.py BUILD [RELEASE_BUILD]
+usage: [TS_RELEASE=COMMIT] upgrade_test.py BUILD [RELEASE_BUILD]
 
 The release creates the stores, the quorum state, a snapshot and an archive. The members are then upgraded one at a
 time, with a failover in each direction between the versions. Without RELEASE_BUILD the release is built from git.
 """
+import os
 import sys
 
 from cases import Sites
 from previous_test import build_of
 from scenes import Checks, Writer, Writes, count, expect
 
-RELEASE = "b1dfeab"
+RELEASE = os.environ.get("TS_RELEASE", "b1dfeab")
 
 
 class Upgrading(Sites):

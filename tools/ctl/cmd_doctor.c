@@ -125,7 +125,8 @@ static void check_daemon(struct doctor *d)
 		doctor_report(d, DOCTOR_OK, "daemon", "twinshored %s is running", s.head->version);
 		if (strcmp(s.head->store->state, "ok") != 0)
 			doctor_report(d, DOCTOR_ERROR, "store", "%s",
-				      s.head->n_stores > 1
+				      s.head->store->problem[0] != '\0' ? s.head->store->problem
+				      : s.head->n_stores > 1
 					      ? "a store is out of service; run 'twinshore status'"
 					      : "the store has failed; see the log");
 		if (strcmp(s.head->store->room, "ok") != 0)

@@ -107,6 +107,12 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} uses more than 90% of its quota"
           description: "Run twinshore df."
+      - alert: TwinshoreDestageStalled
+        expr: twinshore_destage_stalled_groups > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The store at {{ $labels.instance }} cannot destage its journal"
+          description: "Run twinshore status for the groups and the cause."
       - alert: TwinshoreStoreFailed
         expr: twinshore_store_failed == 1
         labels: {severity: critical}

@@ -1,0 +1,214 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Sparse volumes of real size, many clones, and what happens when destaging cannot go on.
+
+usage: large_volume_test.py BUILD [CASE...]
+"""
+import contextlib
+import random
+import struct
+import subprocess
+import sys
+
+import nbd
+from cases import MIB, Sites, main
+from cluster import wait_for
+from damage_test import LEAF, corrupt
+from previous_test import build_of
+from scenes import expect
+
+BLOCK, GIB, TIB = 4096, 1 << 30, 1 << 40
+RELEASE = "0bc6048"
+CLONES = 250
+
+
+def block_of(number):
+    return struct.pack("<Q", number + 1) * (BLOCK // 8)
+
+
+class Large(Sites):
+    @contextlib.contextmanager
+    def volume(self, site, name="pg/db"):
+        handle = nbd.NBD()
+        handle.connect_uri(self.uri(site, name))
+        yield handle
+        handle.shutdown()
+
+    def write_blocks(self, site, blocks, name="pg/db"):
+        """Give each block a content that names it, with 32 writes in flight."""
+        with self.volume(site, name) as handle:
+            cookies = []
+            for block in blocks:
+                cookies.append(handle.aio_pwrite(block_of(block), block * BLOCK))
+                while len(cookies) >= 32:
+                    if handle.aio_command_completed(cookies[0]):
+                        cookies.pop(0)
+                    else:
+                        handle.poll(-1)
+            for cookie in cookies:
+                while not handle.aio_command_completed(cookie):
+                    handle.poll(-1)
+
+    def holds_blocks(self, site, blocks):
+        with self.volume(site) as handle:
+            return all(handle.pread(BLOCK, block * BLOCK) == block_of(block) for block in blocks)
+
+    def is_destaged(self, site):
+        return all(g["fold_lsn"] == g["head_lsn"] for g in self.status(site)["groups"])
+
+    def wait_destaged(self, site):
+        wait_for(f"{site} has destaged its journals", 120, lambda: self.is_destaged(site))
+
+    def used_percent(self, site):
+        self.wait_destaged(site)
+        df = self.ctl(site, "df")
+        return 100 * (df["live"] + df["snapshots"] + df["metadata"]) / df["size"]
+
+    def ends_clean(self, site):
+        self.stop(site)
+        expect(f"the store of {site} is clean", self.checks_clean(site))
+
+    def upgrade(self, site):
+        self.kill(site)
+        self.build = sys.argv[1]
+        self.start(site)
+        self.wait_serving(site, seconds=120)
+
+
+def scattered(size, count):
+    return random.Random(size).sample(range(size // BLOCK), count)
+
+
+def scattered_writes_survive_a_failover_with_little_memory():
+    blocks = scattered(TIB, 12000)
+    with Large(size="512MiB", memory="64MiB") as c:
+        c.create("1TiB")
+        c.write_blocks("east", blocks)
+        c.kill("east")
+        c.wait_serving("west")
+        expect("west has every acknowledged block", c.holds_blocks("west", blocks))
+        c.start("east")
+        c.in_sync()
+        c.ctl("west", "verify", "pg", "--timeout", "120s", timeout=130)
+        c.ends_clean("east")
+
+
+def delete_huge_volume(c):
+    c.create_local("64TiB")
+    c.write_blocks("east", scattered(64 * TIB, 3000))
+    c.wait_destaged("east")
+    c.ctl("east", "volume", "delete", "pg/db")
+
+
+def expect_empty(c):
+    wait_for("the volume's space is free", 120, lambda: c.ctl("east", "df")["snapshots"] == 0)
+    c.ends_clean("east")
+
+
+def deleting_a_huge_sparse_volume_frees_it():
+    with Large(size="512MiB", memory="64MiB", south="pair") as c:
+        delete_huge_volume(c)
+        expect_empty(c)
+
+
+def store_that_the_release_cannot_free_recovers():
+    c = Large(size="512MiB", memory="64MiB", south="pair")
+    c.build = build_of(sys.argv[1], RELEASE)
+    with c:
+        delete_huge_volume(c)
+        c.upgrade("east")
+        expect_empty(c)
+
+
+def clones_rewrite_a_block_between_snapshots(c, rounds):
+    """Each round copies every clone's leaf, which adds a reference to the image's other blocks."""
+    c.create_local("2MiB")
+    c.write_blocks("east", range(64))
+    c.snapshot("east", "image")
+    with contextlib.ExitStack() as stack:
+        handles = []
+        for i in range(CLONES):
+            c.ctl("east", "volume", "clone", "pg/db@image", f"pg/c{i}")
+            handles.append(stack.enter_context(c.volume("east", f"pg/c{i}")))
+        for n in range(rounds):
+            for handle in handles:
+                handle.pwrite(block_of(1000 + n), 0)
+            c.snapshot("east", f"s{n}")
+
+
+def expect_clones(c, rounds):
+    c.wait_destaged("east")
+    with c.volume("east", f"pg/c{CLONES - 1}@s{rounds - 1}") as handle:
+        expect("the last snapshot has its own block and the image's",
+               handle.pread(2 * BLOCK, 0) == block_of(1000 + rounds - 1) + block_of(1))
+    c.ends_clean("east")
+
+
+def a_block_takes_more_than_32768_references():
+    with Large(size="1GiB", memory="512MiB", south="pair") as c:
+        clones_rewrite_a_block_between_snapshots(c, 135)
+        expect_clones(c, 135)
+
+
+def store_that_reached_the_releases_reference_limit_recovers():
+    c = Large(size="4GiB", memory="512MiB", south="pair")
+    c.build = build_of(sys.argv[1], RELEASE)
+    with c:
+        clones_rewrite_a_block_between_snapshots(c, 132)
+        with open(c.path("east", "log"), encoding="utf-8") as log:
+            wait_for("the release stops destaging", 60, lambda: "cannot destage" in log.read())
+        c.upgrade("east")
+        expect_clones(c, 132)
+
+
+def scattered_writes_fill_both_stores():
+    with Large(size="512MiB", memory="512MiB") as c:
+        c.create("64GiB")
+        fio = subprocess.run(["fio", "--name=w", "--ioengine=nbd", f"--uri={c.uri('east')}", "--size=64G", "--bs=4k",
+                              "--rw=randwrite", "--iodepth=32"], capture_output=True, text=True, timeout=600,
+                             check=False)
+        expect("the writes end with ENOSPC", "No space left" in fio.stdout + fio.stderr, fio.stderr)
+        expect("the store is at least 80 % used", c.used_percent("east") >= 80, c.ctl("east", "df"))
+        with open(c.path("east", "log"), encoding="utf-8") as log:
+            expect("a warning came first", "free space is low" in log.read())
+        expect("the peer is in sync", c.group("east")["state"] == "in-sync", c.group("east"))
+        for site in c.sites:
+            c.ends_clean(site)
+
+
+def stalled_destaging_is_reported_and_spares_other_groups():
+    def stalled():
+        return c.metric("east", "twinshore_destage_stalled_groups")
+
+    with Large(size="128MiB", south="pair") as c:
+        c.create_local()
+        c.do_io("east", "write -P 1 0 64k")
+        c.wait_destaged("east")
+        c.stop("east")
+        corrupt(c, "east", lambda page: page.startswith(LEAF))
+        c.start("east")
+        c.wait_serving("east")
+        c.write_blocks("east", [0])
+        wait_for("the metric reports the stall", 60, lambda: stalled() == 1)
+        expect("status names the cause",
+               "stalled: a journal record or map page is corrupt" in c.group("east")["reason"], c.group("east"))
+        expect("the store is not ok", c.status("east")["store"]["state"] == "degraded")
+        expect("explain names the way out", "delete the affected volume" in str(c.ctl("east", "explain", "pg")))
+        wait_for("an event names the group", 30,
+                 lambda: "cannot destage group pg" in c.sh([c.bin("twinshore"), "--admin", c.path("east", "admin"),
+                                                            "events"]))
+        expect("the group is refused journal at some point", not c.try_io("east", *["write -P 2 0 8M"] * 8))
+        c.ctl("east", "group", "create", "other")
+        c.ctl("east", "volume", "create", "other/db", "--size", "8MiB")
+        c.write_blocks("east", [n % 2048 for n in range(48 * MIB // BLOCK)], "other/db")
+        c.ctl("east", "volume", "delete", "pg/db")
+        wait_for("destaging resumes", 120, lambda: stalled() == 0)
+        expect("the store is ok", c.status("east")["store"]["state"] == "ok")
+
+
+if __name__ == "__main__":
+    sys.exit(main(scattered_writes_survive_a_failover_with_little_memory, deleting_a_huge_sparse_volume_frees_it,
+                  stalled_destaging_is_reported_and_spares_other_groups,
+                  slow=(scattered_writes_fill_both_stores, a_block_takes_more_than_32768_references),
+                  on_request=(store_that_the_release_cannot_free_recovers,
+                              store_that_reached_the_releases_reference_limit_recovers)))
