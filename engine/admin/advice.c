@@ -75,6 +75,28 @@ static bool about_the_role(const struct outlook *o, const struct conductor *c, c
 	return false;
 }
 
+/* The other site is running, so a forced failover would be both needless and dangerous. */
+static bool about_the_configuration(const struct outlook *o, const struct conductor *c, char *ret)
+{
+	const struct group_status *g = o->g;
+
+	if (o->misconfigured_site != NULL)
+		return advise(
+			ret,
+			"the connection with %s is being rejected; correct the certificates or the "
+			"'sites' list at both sites, then run 'systemctl reload twinshored' there",
+			o->misconfigured_site);
+	if (g->outlook.primary_store_down)
+		return advise(
+			ret,
+			"%s is running, but its store for this group is unavailable; run "
+			"'twinshore explain %s' there, then repair or mount the store and reload",
+			o->primary, g->name);
+	return g->primary != 0 && strcmp(conductor_site_name(c, g->primary), "?") == 0 &&
+	       advise(ret, "the primary is missing from this site's 'sites' list; add it, then run "
+			   "'systemctl reload twinshored'");
+}
+
 static bool about_a_replaced_store(const struct outlook *o, char *ret)
 {
 	const struct group_status *g = o->g;
@@ -147,12 +169,19 @@ static bool about_the_quorum(const struct outlook *o, char *ret)
 	if (q->read_only)
 		return advise(ret, "%s", q->notice);
 	if (o->g->state == GROUP_SUSPENDED && !o->g->demoted && o->peer[0] != '\0' &&
-	    (q->forgot || o->g->outlook.awaits_quorum))
+	    (o->g->outlook.lost_by_etcd || o->g->outlook.awaits_quorum))
 		return advise(
 			ret, "%s, stop %s and run 'twinshore failover %s --to %s --without-quorum'",
-			q->forgot ? "if this persists"
-				  : "restore the quorum; if it is permanently lost",
+			o->g->outlook.lost_by_etcd
+				? "if this persists"
+				: "restore the quorum; if it is permanently lost",
 			o->peer, o->g->name, o->self);
+	if (o->g->outlook.lost_by_etcd && o->g->outlook.no_takeover)
+		return advise(ret,
+			      "to register the group again, stop %s and run 'twinshore failover %s "
+			      "--to %s --without-quorum' on %s",
+			      o->g->role == GROUP_ROLE_PRIMARY ? o->peer : o->self, o->g->name,
+			      o->primary, o->primary);
 	if (q->foreign && (o->g->outlook.no_takeover || o->g->outlook.awaits_quorum))
 		return advise(ret, "restore the etcd cluster or this site's access to it");
 	for (uint32_t i = 0; i < q->member_count; i++) {
@@ -247,8 +276,9 @@ bool advice_specific(const struct outlook *o, const struct conductor *c, char re
 	if (g->outlook.duplicate || g->outlook.store_stale || g->outlook.journal_corrupt ||
 	    g->split_brain)
 		return false;
-	if (about_a_replaced_store(o, ret) || about_this_copy(o, ret) ||
-	    about_the_role(o, c, ret) || about_the_quorum(o, ret) || about_the_pair(o, c, ret))
+	if (about_a_replaced_store(o, ret) || about_the_configuration(o, c, ret) ||
+	    about_this_copy(o, ret) || about_the_role(o, c, ret) || about_the_quorum(o, ret) ||
+	    about_the_pair(o, c, ret))
 		return true;
 	if (g->state == GROUP_STARTING && g->primary == 0 && !g->orphan)
 		return advise(ret,

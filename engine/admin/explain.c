@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "engine/admin/advice.h"
+#include "engine/admin/logged_cause.h"
 #include "engine/admin/outlook.h"
 #include "engine/admin/server_state.h"
 #include "engine/admin/shards.h"
@@ -177,7 +178,7 @@ static bool explain_outage(struct arena *a, const struct admin_server *s,
 			&advice,
 			arena_format(
 				a,
-				"if the store is lost, run 'twinshore explain %s' at a site that has a replica, or restore a backup",
+				"if the store is lost, remove it from 'stores' and reload, then run 'twinshore explain %s' again",
 				g->name));
 	} else {
 		line_add(
@@ -207,6 +208,7 @@ Adm__ExplainReply *explain_group(struct arena *a, const struct admin_server *s,
 	Adm__ExplainReply *m = arena_take(a, sizeof(*m));
 	struct lines l = {.arena = a};
 	struct outlook o;
+	struct logged_cause cause = {0};
 	char advice[ADVICE_BYTES];
 
 	if (m == NULL)
@@ -224,6 +226,10 @@ Adm__ExplainReply *explain_group(struct arena *a, const struct admin_server *s,
 	if (s->o.shards != NULL)
 		return explain_outage(a, s, g, m) ? m : NULL;
 	outlook_init(&o, s, g);
+	if (logged_cause_find(s, g, &cause))
+		m->because = arena_format(a, "%s (logged %llu s ago: %s)", g->reason,
+					  (unsigned long long)cause.warning.age_s, cause.warning.text);
+	o.misconfigured_site = cause.misconfigured_site;
 	l.text = m->evidence;
 	l.count = &m->n_evidence;
 	explain_evidence(&l, s, g, &o);
@@ -236,5 +242,5 @@ Adm__ExplainReply *explain_group(struct arena *a, const struct admin_server *s,
 	l.text = m->next;
 	l.count = &m->n_next;
 	line_add(&l, outlook_next(a, &o));
-	return l.failed ? NULL : m;
+	return l.failed || m->because == NULL ? NULL : m;
 }

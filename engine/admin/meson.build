@@ -13,6 +13,7 @@ admin_sources = files(
   'explain.c',
   'forward.c',
   'frame.c',
+  'logged_cause.c',
   'look.c',
   'members.c',
   'metrics.c',

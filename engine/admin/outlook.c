@@ -195,7 +195,7 @@ static char *next_suspended(struct arena *a, const struct outlook *o)
 			"%s will register the group with the quorum again once every synchronous "
 			"site has reported its state",
 			o->primary);
-	if (o->q->forgot && !w->held)
+	if (w->lost_by_etcd && !w->held)
 		return arena_text(a,
 				  "etcd has lost data, so it may be unable to resume this group");
 	if (g->role != GROUP_ROLE_PRIMARY)

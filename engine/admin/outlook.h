@@ -14,6 +14,7 @@ struct outlook {
 	const char *self;    /* this site */
 	const char *primary; /* "?": not known */
 	const char *peer;    /* the sync site that the state is about; "": there is none */
+	const char *misconfigured_site; /* runs, but a handshake with it was rejected; or NULL */
 	char away[160];	     /* members of the quorum that are not heard here; "": none */
 };
 

@@ -36,6 +36,7 @@
 #define HEALTH_MS 2000u
 #define TELL_MS 1000u
 #define WATCH_MS 60000u
+#define RECOUNT_MS 2000u /* between two whole looks for deleted keys */
 #define LOGIN_MS 1000u
 #define MEMBER_ID_FIRST 101u /* of endpoints in status: no site has such a number */
 
@@ -212,6 +213,8 @@ static void look(struct keeper *k)
 	if (call == NULL)
 		return;
 	call->whole = since == 0;
+	call->hinted = k->hinted;
+	k->hinted = false;
 	k->whole = false;
 	k->looks++;
 	call->revision = k->newest;
@@ -280,6 +283,7 @@ static void start_due(struct keeper *k)
 {
 	if (k->watch != NULL && k->watch->http.news) { /* E4 */
 		k->watch->http.news = false;
+		k->hinted = true;
 		keeper_look_soon(k);
 	}
 	if (k->health_at.v <= k->now.v)
@@ -451,6 +455,13 @@ static void looked(struct keeper *k, struct keeper_call *call, const struct wire
 	k->fault[0] = '\0';
 	k->heard = call->began;
 	k->look_at = k->look_again ? k->now : later(k, LOOK_MS);
+	/* A change that an incremental look does not show may be the deletion of a key. */
+	k->unexplained = !call->whole && (k->unexplained || (call->hinted && a->kv_count == 0));
+	if (k->unexplained && k->now.v >= k->recount_at.v) {
+		k->recount_at = later(k, RECOUNT_MS);
+		k->whole = true;
+		k->look_at = k->now;
+	}
 	if (is_another(k, call, a)) {
 		start_over(k, a->revision);
 		return;
@@ -521,6 +532,7 @@ static void fill_status(struct keeper *k)
 
 	s->ready = k->loaded;
 	s->forgot = k->went_back;
+	keeper_list_lost(k, s);
 	s->leader = 0;
 	for (uint32_t i = 0; i < k->o.endpoint_count; i++) {
 		full = full || k->no_space[i];

@@ -106,7 +106,12 @@ static char *body_of(const struct keeper *k, const struct entry *e, const struct
 	}
 	if (renamed && !deleted) {
 		keeper_key(k, "names", after->name, c->new_name);
-		c->ifs[c->if_count++] = (struct wire_if){.key = c->new_name};
+		c->ifs[c->if_count++] =
+			e->name_remains ? (struct wire_if){.key = c->new_name,
+							   .value = c->uuid,
+							   .value_bytes = strlen(c->uuid),
+							   .any_mod = true}
+					: (struct wire_if){.key = c->new_name};
 		add_change(c, c->new_name, c->uuid);
 	}
 	return wire_txn(c->ifs, c->if_count, c->changes, c->change_count, c->key);
@@ -181,8 +186,10 @@ void keeper_asked(struct keeper *k, struct keeper_call *call, const struct wire_
 		}
 		keeper_read_group(k, &call->vg, &a->kv[0], a->revision);
 	} else {
-		if (e != NULL && e->value != NULL)
+		if (e != NULL && e->value != NULL) {
+			e->name_remains = e->there.differs && !e->name_remains;
 			keeper_gone(k, e);
+		}
 		keeper_look_soon(k); /* else the name is another's */
 	}
 }

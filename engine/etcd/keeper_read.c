@@ -103,6 +103,28 @@ void keeper_gone(struct keeper *k, struct entry *e)
 		       "copy or edited; the group cannot change roles");
 }
 
+void keeper_list_lost(const struct keeper *k, struct authority_status *s)
+{
+	s->lost_count = 0;
+	s->lost_unknown = k->unreadable;
+	memset(s->lost, 0, sizeof(s->lost));
+	for (uint32_t i = 0; i < k->entry_count && k->went_back; i++)
+		if (k->entry[i]->there.differs && s->lost_count++ < AUTHORITY_LOST_MAX)
+			s->lost[s->lost_count - 1] = k->entry[i]->vg;
+}
+
+/* A lost group has been registered again or deleted.  With the last one, etcd is trusted again. */
+static void note_repaired(struct keeper *k)
+{
+	for (uint32_t i = 0; i < k->entry_count; i++)
+		if (k->entry[i]->there.differs)
+			return;
+	if (k->unreadable || k->whole)
+		return; /* there may be others */
+	k->went_back = false;
+	k->warning[0] = '\0';
+}
+
 /* R2 */
 static bool went_back(struct keeper *k, const struct vg_view *v, struct entry *e,
 		      const struct wire_kv *kv)
@@ -128,6 +150,7 @@ static bool take(struct keeper *k, const struct vg_view *v, struct entry *e,
 {
 	const struct vg_view *was = fsm_find(k->fsm, &v->vg);
 	bool news = was == NULL || was->cfg != v->cfg;
+	bool repairs = news && e != NULL && e->there.differs;
 	char *value = malloc(kv->value_bytes + 1);
 
 	if (e == NULL)
@@ -143,15 +166,22 @@ static bool take(struct keeper *k, const struct vg_view *v, struct entry *e,
 	e->value = value;
 	e->value_bytes = kv->value_bytes;
 	e->mod = kv->mod;
+	e->name_remains = false;
 	e->look = k->looks;
+	if (repairs)
+		note_repaired(k);
 	return fsm_mirror_view(k->fsm, v) == 0;
 }
 
 static bool take_deleted(struct keeper *k, const struct vg_view *v, struct entry *e,
 			 const struct wire_kv *kv)
 {
+	bool repairs = e != NULL && e->there.differs;
+
 	if (e != NULL)
 		keeper_entry_drop(k, e);
+	if (repairs)
+		note_repaired(k);
 	return keeper_ended(k, &v->vg, kv) && add_news(k, v) && fsm_mirror_view(k->fsm, v) == 0;
 }
 
@@ -189,7 +219,8 @@ void keeper_read_group(struct keeper *k, const struct uuid *vg, const struct wir
 	} else if (rc == -ERR_NOMEM) {
 		keeper_fail(k, rc, "cannot read groups from etcd: out of memory");
 	} else if (rc < 0 || !uuid_equal(&v.vg, vg)) {
-		k->went_back = k->went_back || e != NULL; /* what it said is not known: E5 */
+		k->unreadable = k->unreadable || e != NULL; /* what it said is not known: E5 */
+		k->went_back = k->went_back || k->unreadable;
 		keeper_warn(k, "ignoring the etcd key %s: its value is invalid", kv->key);
 	} else if ((v.flags & VG_FLAG_DELETED) != 0) {
 		if (!take_deleted(k, &v, e, kv))

@@ -30,6 +30,7 @@ struct keeper_call {
 	uint64_t revision; /* LOOK: the newest that was known then; GROUP: of its key */
 	uint64_t mark;	   /* LOOK: of the session that was asked for before */
 	bool whole;	   /* LOOK: at everything, not only at what has changed */
+	bool hinted;	   /* LOOK: the watch has reported a change since the last one */
 	struct uuid vg;	   /* GROUP */
 	char *value;	   /* GROUP, ANNOUNCE: what is written */
 };
@@ -48,6 +49,7 @@ struct entry {
 		size_t bytes;
 		uint64_t mod, cfg, epoch;
 	} there;
+	bool name_remains;   /* the next attempt assumes that its name's key has survived the loss */
 	bool asking;	     /* a transaction is on its way */
 	struct vg_cmd *next; /* the command after it; NULL: none */
 };
@@ -86,8 +88,11 @@ struct keeper {
 	uint64_t mark;	   /* of the session that is asked for (R11); 0: none */
 	uint32_t looks;	   /* begun */
 	bool went_back;	   /* etcd knew more once: no session is renewed on its word */
+	bool unreadable;   /* the key of a known group has had an invalid value */
 	bool whole;	   /* the next look is at everything */
 	bool loaded, looking, look_again, logging_in, lost_logged, tidying;
+	bool hinted, unexplained; /* the watch reported a change; no look has shown it */
+	struct mono_ns recount_at;
 	struct keeper_call *watch;
 	struct mono_ns look_at, health_at, tell_at, watch_at, login_at, announce_at, tidy_at;
 	uint32_t login_timeouts; /* since the last successful login */
@@ -123,6 +128,7 @@ void keeper_read_group(struct keeper *k, const struct uuid *vg, const struct wir
 		       uint64_t revision);
 void keeper_gone(struct keeper *k, struct entry *e);	     /* there is no such key any more */
 void keeper_read_whole(struct keeper *k, uint64_t revision); /* that was everything */
+void keeper_list_lost(const struct keeper *k, struct authority_status *s);
 struct entry *keeper_entry(struct keeper *k, const struct uuid *vg);
 struct entry *keeper_entry_add(struct keeper *k, const struct uuid *vg); /* NULL: no memory */
 void keeper_entry_drop(struct keeper *k, struct entry *e);

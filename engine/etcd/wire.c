@@ -110,7 +110,7 @@ char *wire_txn(const struct wire_if *ifs, uint32_t if_count, const struct wire_c
 	bool ok = true;
 
 	for (uint32_t i = 0; i < if_count; i++)
-		ok = add_if(compare, &ifs[i], false) &&
+		ok = (ifs[i].any_mod || add_if(compare, &ifs[i], false)) &&
 		     (ifs[i].value == NULL || add_if(compare, &ifs[i], true)) && ok;
 	for (uint32_t i = 0; i < change_count; i++)
 		ok = add_change(success, &changes[i]) && ok;

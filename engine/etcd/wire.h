@@ -18,6 +18,7 @@ struct wire_if {
 	const char *value; /* NULL: there is no such key */
 	size_t value_bytes;
 	uint64_t mod; /* revision of its last change, with a value */
+	bool any_mod; /* only the value counts */
 };
 
 struct wire_change {

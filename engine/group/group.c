@@ -90,6 +90,7 @@ struct group *group_open(struct conductor *c, const struct uuid *uuid, const cha
 	g->claim.boot_cfg = g->features->tenure.earned = g->floor.cfg;
 	rules_init(&g->rules, &ro);
 	routes_open(g);
+	split_brain_load(g);
 	g->catalog.volumes_at.v = UINT64_MAX;
 	g->known.born = clock_now(c->env->clock);
 	op_wake(&g->op);
@@ -101,6 +102,7 @@ bool group_is_idle(const struct group *g)
 	return g->io.ios == 0 && !g->wait.close_busy && !g->wait.floor_busy &&
 	       !g->wait.replica_busy && !g->wait.space_busy &&
 	       !completion_armed(&g->features->space.shortage.forgot) &&
+	       !completion_armed(&g->features->split.record_done) &&
 	       g->follow.follower == NULL && !group_has_source(g) && g->send.fetch_source == NULL &&
 	       g->io.flight_count == 0 && list_empty(&g->catalog.exports) && ships_are_idle(g) &&
 	       earlier_is_idle(g);
@@ -289,6 +291,7 @@ static void group_step(struct op *op)
 	survey_progress(g);
 	ships_progress(g);
 	damage_progress(g);
+	split_brain_progress(g);
 	snapshot_sync_progress(g);
 	earlier_progress(g);
 	ping_reads(g);

@@ -203,6 +203,9 @@ void split_brain_namesake(struct group *g, const struct vg_view *other);
 /* The status text, including the command to run.  Returns false once nothing is left to resolve. */
 bool split_brain_describe(struct group *g, char *text, size_t bytes);
 
+/* The same for a branch that another site has reported. */
+bool split_brain_describe_peer(const struct group *g, char *text, size_t bytes);
+
 /* survey.c */
 struct survey_replica survey_newest(const struct group *g);
 void survey_start(struct group *g); /* forget the answers and ask again */

@@ -47,6 +47,8 @@ void ping_asked(struct conductor *c, const struct link_msg *m)
 			g->primary.heard = f.now;
 			heard_ping(g, lg, false);
 			tenure_pinged(g, lg->cfg);
+			split_brain_told(g, m->site, lg->granted);
+			out->role |= g->features->split.notices;
 		}
 		if (g->open_epoch != 0 && lg->epoch < g->view.last_forced_epoch &&
 		    (g->view.flags & VG_FLAG_PLANNED) == 0)
@@ -92,6 +94,8 @@ void ping_answered(struct conductor *c, const struct link_msg *m)
 
 		if (g != NULL && group_link(g, m->site) != repl_link(m->site, m->shard))
 			continue;
+		if (g != NULL)
+			split_brain_told(g, m->site, lg->role);
 		if (g != NULL && vg_is_demoted(&g->view) && vg_site_index(&g->view, m->site) >= 0)
 			g->features->handover.stored_cfg[vg_site_index(&g->view, m->site)] =
 				lg->cfg;
@@ -168,6 +172,7 @@ static void ping_add(struct conductor *c, struct group *g, const struct conducto
 							  .cfg = g->view.cfg,
 							  .head = st.tail,
 							  .commit = st.commit,
+							  .granted = g->features->split.notices,
 							  .role = 1};
 }
 

@@ -194,7 +194,8 @@ static void status_at_primary(const struct group *g, struct group_status *s,
 			      struct group_peer_status *p)
 {
 	const char *name = conductor_site_name(g->c, p->site);
-	struct lsn durable;
+	struct lsn durable = {0};
+	struct estimate e;
 	char text[128] = "";
 
 	p->lag_unknown = !group_mark(g, p->site, &durable);
@@ -219,7 +220,11 @@ static void status_at_primary(const struct group *g, struct group_status *s,
 	if (text[0] != '\0')
 		add_warning(s, text);
 	p->recovery_site = p->site;
-	report(g, s, p, estimate_at(g, p->site));
+	e = estimate_at(g, p->site);
+	/* This primary has no times for the writes of earlier epochs, so the recovery point bounds them. */
+	if (p->lag_bytes != 0 && e.known && lag_time(&g->send.lag, durable).v == 0)
+		p->lag_seconds = (double)e.age_ns / 1e9;
+	report(g, s, p, e);
 }
 
 /* `p` is the primary; its lag fields say how far this site is behind it. */
@@ -239,6 +244,8 @@ static void status_at_replica(struct group *g, struct group_status *s, struct gr
 	p->lag_unknown = !hears_primary(g) || !shares_history(g, &st);
 	if (!is_async_replica(g))
 		return;
+	if (s->state == GROUP_IN_SYNC && (p->lag_bytes != 0 || p->lag_unknown || st.tail.v == 0))
+		s->state = GROUP_ASYNC; /* the pair is in sync, but this site is behind it */
 	size_format_short(p->lag_bytes, size);
 	s->outlook.primary_idle = p->connected && !hears_primary(g);
 	if (!hears_primary(g))

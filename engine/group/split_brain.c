@@ -5,15 +5,19 @@
  * If a site is force-promoted while the old primary is only cut off, both accept writes.  At first
  * contact the older epoch stops and keeps its writes as a branch snapshot.  What happens to those
  * writes is an administrator's decision, so that site reports the split brain until its branches
- * are deleted or it restarts.  The other site reports it until its rival has stopped.
+ * are deleted.  A mark among the store's floors carries that across restarts.  The other site reports
+ * a split brain until its rival has stopped, and then names the site that holds the branch.
  */
 #include "engine/group/split_brain.h"
 
 #include <stdio.h>
 
 #include "engine/group/features.h"
+#include "engine/store/snapshot_catalog.h"
 #include "proto/record_snap.h"
 
+#define W_RECORD (1u << 21) /* of the group */
+#define LOOK_NS SEC_NS
 #define RIVAL_SILENT_NS (2 * SEC_NS)
 
 static bool rival_is_heard(const struct group *g)
@@ -33,8 +37,113 @@ void split_brain_seen(struct group *g, uint32_t rival, bool lost)
 			"'twinshore explain %s' there",
 			conductor_site_name(c, rival),
 			conductor_site_name(c, lost ? c->o.site : rival), g->name);
-	g->features->split = (struct split_brain){
-		.rival = rival, .lost = lost, .heard = clock_now(c->env->clock)};
+	g->features->split.rival = rival;
+	g->features->split.lost = lost;
+	g->features->split.heard = clock_now(c->env->clock);
+	op_wake(&g->op);
+}
+
+/* The key of the mark, whose cfg is the rival.  No group has it, because it is not a valid UUID. */
+static struct uuid mark_of(const struct group *g)
+{
+	struct uuid key = g->uuid;
+
+	key.b[6] ^= 0xf0;
+	return key;
+}
+
+void split_brain_load(struct group *g)
+{
+	struct split_brain *s = &g->features->split;
+	const struct uuid key = mark_of(g);
+
+	s->rival = (uint32_t)conductor_floor(g->c, &key).cfg;
+	s->lost = s->recorded = s->rival != 0;
+}
+
+static bool newest_branch(const struct group *g, struct snapshot_info *ret)
+{
+	const struct replica *r = group_replica(g);
+	struct snapshot_info info;
+	bool found = false;
+
+	for (uint32_t cursor = 0; r != NULL && replica_snapshot_next(r, &cursor, &info);) {
+		if ((info.flags & RECORD_SNAP_BRANCH) != 0) {
+			*ret = info;
+			found = true;
+		}
+	}
+	return found;
+}
+
+static void keep_mark(struct group *g)
+{
+	struct split_brain *s = &g->features->split;
+	const struct uuid key = mark_of(g);
+
+	if (s->recorded == s->lost || completion_armed(&s->record_done) || g->c->stopping)
+		return;
+	s->recorded = s->lost;
+	if (s->lost) {
+		completion_arm(&s->record_done, &g->op, W_RECORD);
+		store_floor_set(g->c->store, &key, &(struct store_floor){.cfg = s->rival},
+				&s->record_done);
+	} else {
+		store_floor_forget(g->c->store, &key);
+		g->c->currency.floors_dirty = true;
+	}
+}
+
+void split_brain_progress(struct group *g)
+{
+	struct split_brain *s = &g->features->split;
+	uint64_t now = clock_now(g->c->env->clock).v;
+	const struct replica *r = group_replica(g);
+	struct snapshot_info branch;
+
+	if (now >= s->look_at.v) {
+		bool split = s->lost && newest_branch(g, &branch);
+
+		s->look_at.v = now + LOOK_NS;
+		s->notices = split ? NOTICE_SPLIT_BRAIN : 0;
+		if (r != NULL && replica_branch_find(r, BRANCH_KEEP_SUFFIX, &branch))
+			s->notices |= NOTICE_KEPT_BRANCH;
+		/* Once it has the winner's history, any branch has been made. */
+		if (!split && g->known.view_seen && !rival_is_heard(g) &&
+		    group_local_status(g).epoch.number >= g->view.last_forced_epoch)
+			s->lost = false;
+	}
+	if (g->known.dropped)
+		s->lost = false;
+	keep_mark(g);
+}
+
+void split_brain_told(struct group *g, uint32_t site, uint32_t notices)
+{
+	struct split_brain *s = &g->features->split;
+
+	notices &= NOTICE_SPLIT_BRAIN | NOTICE_KEPT_BRANCH;
+	if (notices == 0 && site != s->notice_site)
+		return;
+	s->notice_site = notices != 0 ? site : 0;
+	s->site_notices = notices;
+}
+
+bool split_brain_describe_peer(const struct group *g, char *text, size_t bytes)
+{
+	const struct split_brain *s = &g->features->split;
+
+	if (s->notice_site == 0 || vg_site_index(&g->view, s->notice_site) < 0)
+		return false;
+	snprintf(text, bytes,
+		 "%s keeps a branch with writes that this site lacks and that %s; run "
+		 "'twinshore explain %s' there",
+		 conductor_site_name(g->c, s->notice_site),
+		 (s->site_notices & NOTICE_SPLIT_BRAIN) != 0
+			 ? "it accepted while both sites were primary"
+			 : "may have been acknowledged",
+		 g->name);
+	return true;
 }
 
 void split_brain_namesake(struct group *g, const struct vg_view *other)
@@ -58,15 +167,10 @@ static uint32_t namesake_site(const struct group *g)
 
 bool split_brain_describe(struct group *g, char *text, size_t bytes)
 {
-	const struct replica *r = replica_find(g->c->store, &g->uuid);
 	const char *rival = conductor_site_name(g->c, g->features->split.rival);
-	struct snapshot_info info, branch = {0};
+	struct snapshot_info branch;
 
-	for (uint32_t i = 0;
-	     g->features->split.lost && r != NULL && replica_snapshot_at(r, i, &info); i++)
-		if ((info.flags & RECORD_SNAP_BRANCH) != 0)
-			branch = info;
-	if (branch.name[0] != '\0')
+	if (g->features->split.lost && newest_branch(g, &branch))
 		snprintf(
 			text, bytes,
 			"split brain: this site also accepted writes and now follows %s; recover what "

@@ -17,6 +17,7 @@
 #include "engine/base/log.h"
 #include "engine/node/http_server.h"
 #include "engine/node/socket_access.h"
+#include "engine/node/log_memory.h"
 #include "engine/node/supervisor.h"
 #include "engine/site/shard_set.h"
 #include "engine/tls/principal.h"
@@ -88,6 +89,8 @@ int desk_open(struct env *env, struct site *site, const struct desk_opts *opts,
 	o.remote_address = opts->remote_net != NULL ? config->admin_listen : NULL;
 	o.remote_net = opts->remote_net;
 	o.identify = principal_identify;
+	o.recent_warning = opts->warnings != NULL ? log_memory_get : NULL;
+	o.warnings = opts->warnings;
 	o.listener_fault = listener_fault;
 	o.listeners = config->listener_retries;
 	d->supervisor = supervisor_start(opts->loop, config, &d->server);

@@ -25,6 +25,7 @@
 #include "engine/node/desk.h"
 #include "engine/node/etcd_thread.h"
 #include "engine/node/event_file.h"
+#include "engine/node/log_memory.h"
 #include "engine/node/log_stderr.h"
 #include "engine/node/quorum_thread.h"
 #include "engine/node/seal.h"
@@ -51,6 +52,8 @@
 
 #define BESIDE_PATH_BYTES (CONFIG_PATH_BYTES + 16)
 
+#define DISK_PROBE_MS 2000u
+
 #define W_STOP 1u
 #define W_DESK 2u
 #define W_SEALS 4u /* and the bits above, one per seal */
@@ -65,6 +68,8 @@ struct daemon {
 	const char *access_warning;
 	const char *config_path;
 	struct log_stderr log;
+	void (*write_log)(struct log *log, enum log_level level, const char *room, const char *line);
+	struct log_memory warnings;
 	struct uring_loop *loop;
 	struct disk *disk, *alone_disk, *own_disk;
 	bool alone_format, own_format;
@@ -100,6 +105,23 @@ static void usage(FILE *out)
 		"Example:\n"
 		"  twinshored --config east.yaml --check\n\n"
 		"Exit codes: 0 stopped, 1 failed, 2 invalid configuration. See twinshored(8).\n");
+}
+
+static void log_and_remember(struct log *log, enum log_level level, const char *room,
+			     const char *line)
+{
+	struct daemon *d = container_of(log, struct daemon, log.log);
+
+	if (level <= LOG_WARN)
+		log_memory_add(&d->warnings, room, line);
+	d->write_log(log, level, room, line);
+}
+
+static void remember_warnings(struct daemon *d)
+{
+	log_memory_init(&d->warnings);
+	d->write_log = d->log.log.write;
+	d->log.log.write = log_and_remember;
 }
 
 int main(int argc, char **argv)
@@ -151,6 +173,7 @@ int main(int argc, char **argv)
 	}
 	log_stderr_init(&d->log, STDERR_FILENO, (enum log_level)d->config.log_level,
 			d->config.log_format == CONFIG_LOG_JSON);
+	remember_warnings(d);
 	rc = daemon_open(d);
 	if (rc == 0)
 		rc = watchdog_start(d->loop, &d->log.log, d->config.timers.hang_ms, &d->watchdog);
@@ -269,6 +292,7 @@ static void daemon_site_opts(struct daemon *d, const struct config *c, struct si
 	o->scrub_bytes_s = c->scrub_bytes_s;
 	o->owner_uid = geteuid();
 	o->store.disk_stall_ms = c->timers.disk_stall_ms;
+	o->probe_ms = DISK_PROBE_MS;
 	o->store.journal_bytes_max = c->journal_max_bytes;
 	o->store.overcommit_bytes = c->overcommit.bytes;
 	o->store.overcommit_percent = c->overcommit.percent;
@@ -451,6 +475,7 @@ static void daemon_serving(struct daemon *d)
 	if (d->seals[SEAL_ADMIN] != NULL)
 		o.remote_net = tls_net(seal_tls(d->seals[SEAL_ADMIN]));
 	o.access_warning = &d->access_warning;
+	o.warnings = &d->warnings;
 	d->announced = true;
 	event_file_attach(d->events, site_events(d->site));
 	rc = desk_open(uring_loop_env(d->loop), d->site, &o, &d->desk);

@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "engine/ops/private.h"
+#include "engine/ops/request.h"
 
 static uint64_t left_ms(uint64_t now, uint64_t until)
 {
@@ -19,7 +20,7 @@ static bool outlook_no_takeover(const struct group *g, const char **ret_away)
 	uint32_t left = 0;
 
 	*ret_away = "";
-	if (q->foreign && !q->has_quorum) {
+	if (q->foreign && (!q->has_quorum || authority_has_lost(g->c->site.authority, &g->uuid))) {
 		*ret_away = "the etcd cluster";
 		return true;
 	}
@@ -116,6 +117,25 @@ static void outlook_replaced(struct group *g, struct group_status *s)
 			 conductor_site_name(g->c, group_pair_peer(g)));
 }
 
+/* The primary's site has several stores, and none that is connected has the group. */
+static void outlook_stores(const struct group *g, struct group_status *s)
+{
+	const struct conductor_peer *site = group_contact(g, g->view.primary);
+
+	s->outlook.primary_store_down = g->open_epoch == 0 && site != NULL && site->up &&
+					!site->gone && !group_peer(g, g->view.primary)->up &&
+					(s->state == GROUP_BLOCKED || s->state == GROUP_ASYNC);
+}
+
+bool outlook_is_lost_by_etcd(const struct group *g)
+{
+	const struct authority *a = g->c->site.authority;
+
+	/* Sessions stop for the whole site, because a lost update of any group may be a forced failover. */
+	return authority_has_lost(a, &g->uuid) ||
+	       (authority_status(a)->forgot && g->view.config.solo == VG_SOLO_LEASE);
+}
+
 void outlook_fill(struct group *g, struct group_status *s)
 {
 	const struct conductor *c = g->c;
@@ -141,6 +161,8 @@ void outlook_fill(struct group *g, struct group_status *s)
 		snprintf(s->reason, sizeof(s->reason),
 			 "the group cannot start until the store has space for its journal");
 	}
+	outlook_stores(g, s);
+	o->lost_by_etcd = outlook_is_lost_by_etcd(g);
 	o->forked = g->follow.forked;
 	o->outsider = g->known.view_seen && vg_site_index(&g->view, c->o.site) < 0;
 	o->forgotten = group_is_forgotten(g);
@@ -149,6 +171,9 @@ void outlook_fill(struct group *g, struct group_status *s)
 	    s->reason[0] == '\0')
 		snprintf(s->reason, sizeof(s->reason), "automatic failover is impossible: %s",
 			 authority_status(c->site.authority)->notice);
+	if (o->no_takeover && o->lost_by_etcd && s->reason[0] == '\0')
+		snprintf(s->reason, sizeof(s->reason),
+			 "automatic failover is impossible: etcd has lost this group's state");
 	if (o->no_takeover && s->role == GROUP_ROLE_PRIMARY && s->reason[0] == '\0')
 		snprintf(s->reason, sizeof(s->reason),
 			 "automatic failover is unavailable: %s%s is unreachable", away,

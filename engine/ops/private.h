@@ -30,6 +30,8 @@ struct group_ops_state {
 	struct group_sweep sweep;
 	struct group_verification verify;
 	struct group_report report;
+	struct mono_ns
+		switch_all_deadline; /* identifies the last `switchover --all` that tried it */
 };
 
 /* outlook.c */

@@ -41,6 +41,9 @@ static inline struct request_state *request_state(struct conductor_request *r)
 	return (struct request_state *)(void *)r->private;
 }
 
+/* outlook.c: etcd has lost data that this group depends on. */
+bool outlook_is_lost_by_etcd(const struct group *g);
+
 /* request.c */
 PRINTF_LIKE(3, 4)
 int request_fail(struct conductor_request *r, int rc, const char *fmt, ...);

@@ -56,7 +56,7 @@ static int taking_possible(struct conductor_request *r, const struct group *g)
 	if (group_is_forgotten(g))
 		return 0;
 	if (!taken && !replaced && !authority_status(c->site.authority)->told &&
-	    !authority_status(c->site.authority)->forgot &&
+	    !outlook_is_lost_by_etcd(g) &&
 	    authority_has_quorum(c->site.authority) && survey_site_ahead(g) == 0)
 		return request_fail(
 			r, -ERR_INVALID,

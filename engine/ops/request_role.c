@@ -16,6 +16,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/ops/private.h"
 #include "engine/ops/request.h"
 
 #define SWITCH_MS 4000u
@@ -77,6 +78,11 @@ static int switch_check(struct conductor_request *r, struct group *g, uint32_t t
 		return request_fail(r, -ERR_BUSY,
 				    "a switchover of group %s to %s is already in progress",
 				    g->name, conductor_site_name(c, going));
+	if (!wished(g) && authority_has_lost(c->site.authority, &g->uuid))
+		return request_fail(r, -ERR_STALE,
+				    "cannot change the primary of group %s: etcd has lost its state; "
+				    "see 'twinshore explain %s'",
+				    g->name, g->name);
 	/* Once proposed, the switch suspends I/O until the quorum decides (R7). */
 	if (!wished(g) && !needs_handover(g, to) && !authority_has_quorum(c->site.authority) &&
 	    !authority_may_decide(c->site.authority, &g->uuid))
@@ -154,7 +160,6 @@ static int switch_all(struct conductor_request *r, uint32_t to)
 	uint32_t left = 0, refused = 0;
 	char why[REQUEST_TEXT_BYTES] = "";
 	int rc = -ERR_AGAIN, first = 0;
-	bool deferred = false; /* a group could not be asked yet */
 
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
@@ -163,9 +168,12 @@ static int switch_all(struct conductor_request *r, uint32_t to)
 		    vg_site_index(&g->view, to) < 0)
 			continue;
 		rc = switch_check(r, g, to);
-		deferred = deferred || rc == -ERR_AGAIN;
-		if (rc == 1 && s->phase == REQ_NEW && !wished(g))
-			switch_ask(r, g, to);
+		if (rc == 1 && g->ops->switch_all_deadline.v != s->deadline.v) {
+			g->ops->switch_all_deadline = s->deadline; /* each attempt pauses its writes */
+			s->phase = REQ_ASKED;
+			if (!wished(g))
+				switch_ask(r, g, to);
+		}
 		if (rc == -ERR_AGAIN || (rc == 1 && (wished(g) || g->rules.proposed))) {
 			left++;
 			continue;
@@ -179,8 +187,6 @@ static int switch_all(struct conductor_request *r, uint32_t to)
 		}
 		refused++;
 	}
-	if (!deferred)
-		s->phase = REQ_ASKED;
 	if (left > 0)
 		return -ERR_AGAIN;
 	if (refused == 0)
@@ -270,6 +276,11 @@ static int failover_in_sync(struct conductor_request *r, struct group *g)
 			     g->name);
 		return -ERR_AGAIN; /* wait: perhaps it is choosing a leader */
 	}
+	if (s->phase == REQ_NEW && authority_has_lost(g->c->site.authority, &g->uuid))
+		return request_fail(r, -ERR_STALE,
+				    "cannot change the primary of group %s: etcd has lost its state; "
+				    "stop the other site and add --without-quorum",
+				    g->name);
 	if (failover_forgetful(r, g) < 0) {
 		g->wish.take_over_until.v = 0;
 		return -ERR_REFUSED;
@@ -292,7 +303,7 @@ static bool is_stuck(const struct group *g)
 
 	if (!authority_may_decide(a, &g->uuid))
 		return true;
-	return authority_status(a)->forgot && !authority_is_held(a, &g->uuid) &&
+	return outlook_is_lost_by_etcd(g) && !authority_is_held(a, &g->uuid) &&
 	       (!g->eff.may_read || (vg_isr_count(&g->view) > 1 && p != NULL && !p->up));
 }
 

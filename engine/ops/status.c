@@ -580,7 +580,8 @@ static void group_fill(struct group *g, struct group_status *s)
 	lost_group_status(g, s);
 	stall_report_status(g, s);
 	s->outlook.kept_branch =
-		s->reason[0] == '\0' && branch_describe_kept(g, s->reason, sizeof(s->reason));
+		s->reason[0] == '\0' && (branch_describe_kept(g, s->reason, sizeof(s->reason)) ||
+					 split_brain_describe_peer(g, s->reason, sizeof(s->reason)));
 }
 
 bool group_why(struct group *g, char ret[REQUEST_TEXT_BYTES])

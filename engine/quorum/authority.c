@@ -397,6 +397,20 @@ bool authority_has_quorum(const struct authority *a)
 	return a->status.ready && a->status.rc == 0 && a->status.has_quorum;
 }
 
+bool authority_has_lost(const struct authority *a, const struct uuid *vg)
+{
+	const struct authority_status *s = &a->status;
+
+	if (!s->forgot || authority_is_held(a, vg))
+		return false;
+	if (s->lost_unknown || s->lost_count > AUTHORITY_LOST_MAX)
+		return true;
+	for (uint32_t i = 0; i < s->lost_count; i++)
+		if (uuid_equal(&s->lost[i], vg))
+			return true;
+	return false;
+}
+
 bool authority_may_decide(const struct authority *a, const struct uuid *vg)
 {
 	const struct vg_view *v = authority_view(a, vg);

@@ -59,6 +59,8 @@ struct members_answer {
 	char text[240]; /* rc < 0: a sentence */
 };
 
+#define AUTHORITY_LOST_MAX 32u
+
 struct authority_status {
 	bool ready;   /* views are loaded: what authority_view says is the local state */
 	bool alone;   /* no quorum section */
@@ -74,7 +76,10 @@ struct authority_status {
 	uint64_t generation;	    /* of the authority (WITHOUT-QUORUM raises it) */
 	struct mono_ns leader_seen; /* on our clock; has_quorum's age */
 	bool read_only;		    /* foreign: it answers but rejects writes; `notice` says why */
-	bool forgot; /* foreign: it knew more once, so it renews no session until this site starts again */
+	bool forgot; /* foreign: it knew more once, so it renews no session until that is repaired */
+	uint32_t lost_count; /* groups that it has lost; those beyond AUTHORITY_LOST_MAX are not listed */
+	struct uuid lost[AUTHORITY_LOST_MAX];
+	bool lost_unknown; /* a group's record is unreadable, so the list may be incomplete */
 	uint64_t session; /* mark of authority_renew that the quorum confirmed last; 0: none */
 	uint64_t flushes; /* of the file, since it was opened; up to a second old */
 	struct uuid cluster;
@@ -200,6 +205,8 @@ const struct vg_view *authority_own_view(const struct authority *a, const struct
 const struct vg_view *authority_own_at(const struct authority *a, uint32_t index);
 /* The current view of the group that this site's own file knows by that name, or NULL. */
 const struct vg_view *authority_own_named(const struct authority *a, const char *name);
+/* etcd has lost this group's state, or may have, so it can decide nothing about the group. */
+bool authority_has_lost(const struct authority *a, const struct uuid *vg);
 bool authority_has_own(const struct authority *a); /* the site has such a file */
 const struct vg_view *authority_base_view(const struct authority *a, const struct uuid *vg);
 bool authority_is_held(const struct authority *a,

@@ -19,6 +19,8 @@
 #define ROOM_RESERVE_BYTES (64u << 10) /* of the log, for what cannot be put off */
 #define TRANSFER_TICKS 2u
 #define SAVE_TICKS 60u
+#define STRAY_TICKS 2u
+#define LEAD_AGAIN_TICKS 10u
 #define TIMER_MIN_MS 5u
 
 static int put_meta(struct member *m, uint64_t term, uint64_t vote);
@@ -261,6 +263,29 @@ static int job_result(struct member *m, struct disk_job *job)
 	return -ERR_FAILED;
 }
 
+/*
+ * A voter that keeps asking for votes cannot hear our leader, although its proposals may still arrive
+ * there.  It would never learn their outcome, so a member that reaches both asks to lead.  With a
+ * witness this is not needed, because the witness leads and is a party to no group.
+ */
+static void note_vote_request(struct member *m, uint32_t from)
+{
+	uint32_t leader = consensus_leader(m->consensus);
+
+	if (m->preferred != 0 || leader == 0 || leader == m->self || leader == from ||
+	    m->joining || m->voteless[from] || m->voteless[m->self])
+		return;
+	if (m->stray_at == 0 || m->ticks > m->stray_at + STRAY_TICKS)
+		m->stray_since = m->ticks;
+	m->stray_at = m->ticks;
+	if (m->ticks < m->stray_since + STRAY_TICKS ||
+	    (m->lead_asked_at != 0 && m->ticks < m->lead_asked_at + LEAD_AGAIN_TICKS))
+		return;
+	m->lead_asked_at = m->ticks;
+	(void)qlinks_send(m->links, leader, qlinks_peer(m->links, leader)->generation, QUORUM_LEAD,
+			  "", 0);
+}
+
 static bool take_frame(struct member *m)
 {
 	struct qlink_frame *f = qlinks_take(m->links);
@@ -270,6 +295,8 @@ static bool take_frame(struct member *m)
 	if (f == NULL)
 		return false;
 	if (f->type == QUORUM_RAFT) {
+		if (f->bytes > 0 && f->payload[0] == QUORUM_VOTE)
+			note_vote_request(m, f->from);
 		if (qlog_has_room(m->qlog, f->bytes + ROOM_RESERVE_BYTES)) {
 			rc = consensus_receive(m->consensus, member_now_ms(m), f->from, f->payload,
 					       f->bytes);

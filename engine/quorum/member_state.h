@@ -110,6 +110,8 @@ struct member {
 	uint32_t proposal_count;
 	uint64_t preferred_generation; /* its session at the last tick */
 	uint32_t ticks;
+	uint32_t stray_since, stray_at; /* ticks of the first and last vote request under a live leader */
+	uint32_t lead_asked_at;
 	struct quorum_position saved[QUORUM_PEERS_MAX];
 
 	struct heads *heads;

@@ -356,9 +356,11 @@ static enum rules_drop rules_drop_cause(const struct rules *r, const struct rule
 		return RULES_DROP_NONE;
 	if (f->peer_slow)
 		return RULES_DROP_SLOW;
+	if (f->peer_gone)
+		return RULES_DROP_STOPPED; /* after its store has failed, it stays connected */
 	if (!f->peer_up) {
-		if (f->peer_gone || f->now.v >= f->peer_heard.v + drop)
-			return f->peer_gone ? RULES_DROP_STOPPED : RULES_DROP_UNREACHABLE;
+		if (f->now.v >= f->peer_heard.v + drop)
+			return RULES_DROP_UNREACHABLE;
 		rules_wake_at(e, f->peer_heard.v + drop);
 	}
 	if (f->unacked_since.v != 0) {

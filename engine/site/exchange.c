@@ -174,7 +174,7 @@ static void synchronize(struct shard *s, bool thorough)
 	s->failed = store_is_failed(l->view.store);
 	if (s->failed)
 		snprintf(s->problem, sizeof(s->problem),
-			 "a write or flush has failed or timed out");
+			 "a write or flush has failed or timed out, or the disk has gone");
 	s->writable_bytes = store_writable_bytes(l->view.store);
 	s->has_older_peer = conductor_has_older_peer(l->view.conductor);
 	placement_claim(s, l->view.store);

@@ -25,6 +25,7 @@
 #include "engine/quorum/rules.h"
 #include "engine/site/shard_state.h"
 #include "engine/store/watermark.h"
+#include "engine/site/disk_probe.h"
 #include "engine/volume/volume.h"
 
 #define W_OPEN 1u
@@ -39,6 +40,7 @@ enum site_phase {
 	PHASE_STOP_NBD,
 	PHASE_STOP_REPL,
 	PHASE_STOP_AUTHORITY,
+	PHASE_STOP_PROBE,
 	PHASE_STOP_STORE,
 	PHASE_STOPPED,
 };
@@ -54,6 +56,7 @@ struct site {
 	int rc;
 	char error[256];
 	struct store *store;
+	struct disk_probe *probe;
 	struct authority *authority;
 	struct repl *repl;
 	struct repl *repl_closing; /* its last words are on the way; for site_abandon */
@@ -102,6 +105,17 @@ static void site_move(struct site *s, enum site_phase phase)
 		op_wake(s->wake);
 }
 
+static bool site_start_probe(struct site *s)
+{
+	if (s->store == NULL || s->o.probe_ms == 0)
+		return true;
+	s->probe = disk_probe_start(s->env, s->disk, s->store, s->o.probe_ms,
+				    s->o.store.disk_stall_ms);
+	if (s->probe == NULL)
+		site_fail(s, -ERR_NOMEM, "starting the check of the disk");
+	return s->probe != NULL;
+}
+
 static void site_step(struct op *op)
 {
 	struct site *s = container_of(op, struct site, op);
@@ -118,6 +132,8 @@ static void site_step(struct op *op)
 						      : "opening the store");
 			break;
 		}
+		if (!site_start_probe(s))
+			break;
 		s->phase = PHASE_ROOMS;
 		if (s->o.map != NULL)
 			op_wake(s->wake); /* wait: site_start_shard */
@@ -145,6 +161,7 @@ static void site_step(struct op *op)
 	case PHASE_STOP_NBD:
 	case PHASE_STOP_REPL:
 	case PHASE_STOP_AUTHORITY:
+	case PHASE_STOP_PROBE:
 	case PHASE_STOP_STORE:
 	case PHASE_STOPPED:
 		site_stop_next(s);
@@ -366,6 +383,7 @@ enum site_state site_state(const struct site *s)
 	case PHASE_STOP_NBD:
 	case PHASE_STOP_REPL:
 	case PHASE_STOP_AUTHORITY:
+	case PHASE_STOP_PROBE:
 	case PHASE_STOP_STORE:
 		return SITE_STOPPING;
 	case PHASE_STOPPED:
@@ -437,7 +455,7 @@ static void site_stop_next(struct site *s)
 				return; /* wait: connections gone */
 			break;
 		case PHASE_STOP_AUTHORITY:
-			s->phase = PHASE_STOP_STORE;
+			s->phase = PHASE_STOP_PROBE;
 			s->repl_closing = NULL;
 			if (s->watch.op != NULL)
 				authority_watch_detach(s->authority, &s->watch);
@@ -446,7 +464,16 @@ static void site_stop_next(struct site *s)
 				return; /* wait: nothing in flight */
 			}
 			break;
+		case PHASE_STOP_PROBE:
+			s->phase = PHASE_STOP_STORE;
+			if (s->probe != NULL) {
+				disk_probe_stop(s->probe, &s->done);
+				return; /* wait: its reads */
+			}
+			break;
 		case PHASE_STOP_STORE:
+			disk_probe_free(s->probe);
+			s->probe = NULL;
 			site_move(s, PHASE_STOPPED);
 			if (s->store != NULL) {
 				store_close(&s->store, &s->done);
@@ -504,6 +531,7 @@ void site_abandon(struct site **sp)
 		authority_discard(&s->authority);
 	if (s->store != NULL)
 		store_abandon(&s->store);
+	disk_probe_free(s->probe);
 	acceptor_free(s->acceptor);
 	op_unqueue(&s->op);
 	free(s);

@@ -90,9 +90,11 @@ struct group_outlook {
 	bool last_replaced;   /* the store of the only in-sync site was replaced */
 	bool all_replaced;    /* the stores of all sites were replaced */
 	bool superseded;      /* its primary has lost it, and has reused its name */
-	bool store_short;     /* this site lacks the space to write or to follow */
-	bool awaits_quorum;   /* the peer is back, but only the quorum can restore the pair */
-	bool no_takeover;     /* in sync, and no quorum would be left without the primary */
+	bool lost_by_etcd;    /* etcd has an older record of the group, or none */
+	bool primary_store_down; /* the primary's site is connected, but not through this group's store */
+	bool store_short;	 /* this site lacks the space to write or to follow */
+	bool awaits_quorum; /* the peer is back, but only the quorum can restore the pair */
+	bool no_takeover;   /* in sync, and no quorum would be left without the primary */
 };
 
 struct group_usage {

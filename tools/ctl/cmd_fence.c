@@ -118,6 +118,7 @@ static int deny_in_all(const struct ctl *ctl, Adm__Request *request)
 	Adm__ObjectList query = ADM__OBJECT_LIST__INIT;
 	struct ctl each = *ctl;
 	size_t groups, failed = 0;
+	char names[900] = "";
 	struct objects o;
 	int rc;
 
@@ -127,14 +128,16 @@ static int deny_in_all(const struct ctl *ctl, Adm__Request *request)
 	each.json = false; /* the single errors go to standard error */
 	for (size_t i = 0; i < groups && rc == 0; i++) {
 		each.error_subject = request->deny_change->group = o.list[i]->group;
-		failed += objects_change(&each, request, &o) != 0;
+		if (objects_change(&each, request, &o) != 0)
+			snprintf(names + strlen(names), sizeof(names) - strlen(names), "%s%s",
+				 failed++ == 0 ? "" : ", ", each.error_subject);
 	}
 	objects_free(&o);
 	if (failed > 0)
 		return ctl_fail(ctl, CTL_FAILED, "incomplete",
 				"Repeat the command for these groups at their primaries.",
-				"cannot change the deny lists of %zu of %zu groups", failed,
-				groups);
+				"cannot change the deny lists of %zu of %zu groups: %s", failed,
+				groups, names);
 	return rc != 0 ? rc : ctl_done(ctl, NULL, NULL);
 }
 

@@ -7,6 +7,7 @@
 
 #include "engine/base/size.h"
 #include "engine/base/utf8.h"
+#include "tools/ctl/all_groups.h"
 #include "tools/ctl/client.h"
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/job.h"
@@ -50,7 +51,7 @@ int cmd_switchover(struct ctl *ctl, int argc, char **argv)
 	m.site = site;
 	request.command_case = ADM__REQUEST__COMMAND_SWITCHOVER;
 	request.switchover = &m;
-	return client_change(ctl, &request, all ? "site" : "group", all ? site : group);
+	return all ? switchover_all(ctl, &request) : client_change(ctl, &request, "group", group);
 }
 
 /* Every --fenced, in order; 0 or an exit code. */
@@ -93,9 +94,10 @@ static int take_loss(const struct ctl *ctl, const char *text, Adm__Failover *m)
 
 int cmd_failover(struct ctl *ctl, int argc, char **argv)
 {
-	const char *to = NULL, *name, *loss = NULL, *fenced = NULL, *reason = NULL;
-	bool alone = false;
+	const char *to = NULL, *name = NULL, *loss = NULL, *fenced = NULL, *reason = NULL;
+	bool alone = false, all = false;
 	const struct opt opts[] = {{"--to", &to, NULL, false},
+				   {"--all", NULL, &all, false},
 				   {"--accept-loss", &loss, NULL, false},
 				   {"--fenced", &fenced, NULL, false},
 				   {"--reason", &reason, NULL, false},
@@ -106,13 +108,15 @@ int cmd_failover(struct ctl *ctl, int argc, char **argv)
 	char sites[SITES_MAX][SITE_NAME_BYTES_MAX + 1], *list[SITES_MAX];
 	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__Failover m = ADM__FAILOVER__INIT;
-	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
+	int rc = ctl_parse(ctl, argc, argv, opts, 0, 1, &name);
 
-	if (rc != 0 || (rc = ctl_name(ctl, "group", name)) != 0 ||
+	if (rc == 0 && all == (name != NULL))
+		return ctl_usage(ctl, "specify either a group or --all");
+	if (rc != 0 || (!all && (rc = ctl_name(ctl, "group", name)) != 0) ||
 	    (rc = take_site(ctl, to, site)) != 0 || (rc = take_loss(ctl, loss, &m)) != 0 ||
 	    (rc = take_fenced(ctl, &m, sites, list)) != 0)
 		return rc;
-	snprintf(group, sizeof(group), "%s", name);
+	snprintf(group, sizeof(group), "%s", all ? "" : name);
 	if (reason != NULL && !utf8_escape(reason, why, sizeof(why)))
 		ctl_note("--reason is too long; recording its first %zu bytes", strlen(why));
 	m.group = group;
@@ -121,7 +125,7 @@ int cmd_failover(struct ctl *ctl, int argc, char **argv)
 	m.without_quorum = alone;
 	request.command_case = ADM__REQUEST__COMMAND_FAILOVER;
 	request.failover = &m;
-	return client_change(ctl, &request, "group", group);
+	return all ? failover_all(ctl, &request) : client_change(ctl, &request, "group", group);
 }
 
 int cmd_demote(struct ctl *ctl, int argc, char **argv)

@@ -8,6 +8,7 @@
 #include "engine/base/log.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/port/env.h"
+#include "engine/store/failure.h"
 #include "engine/store/map/map_edit.h"
 #include "engine/store/state/beside.h"
 #include "engine/store/state/store_state.h"
@@ -32,6 +33,11 @@ void store_fail(struct store *s, int rc, const char *what)
 		completion_fire(c, -ERR_FAILED);
 	}
 	s->events->failed(s);
+}
+
+void store_report_failure(struct store *s, int rc, const char *what)
+{
+	store_fail(s, rc, what);
 }
 
 bool store_is_failed(const struct store *s)

@@ -303,6 +303,37 @@ START_TEST(leadership_goes_to_the_preferred_member)
 }
 END_TEST
 
+START_TEST(a_member_that_cannot_hear_the_leader_learns_the_outcome_of_its_proposal)
+{
+	struct vg_cmd cmd = {.kind = VG_CREATE,
+			     .vg = {{9}},
+			     .name = "db",
+			     .site = 1,
+			     .incarnation = 5,
+			     .config = {.min_isr = 1},
+			     .site_count = 1,
+			     .sites = {{.id = 1}}};
+	struct cluster c;
+	uint32_t leader, deaf;
+
+	cluster_open(&c, 4 + (uint64_t)_i, 3);
+	for (uint32_t i = 0; i < 3; i++)
+		cluster_boot(&c, i);
+	ck_assert(run_until_settled(&c, 5000));
+	leader = (uint32_t)cluster_leader(&c);
+	deaf = (leader + 1) % 3;
+	world_cut(c.n[leader].node, c.n[deaf].node, true);
+	ck_assert_int_eq(authority_propose(c.n[deaf].authority, &cmd, 1), 0);
+	cluster_run_ms(&c, 6000);
+	ck_assert_ptr_nonnull(authority_view_by_name(c.n[leader].authority, "db"));
+	ck_assert_ptr_nonnull(authority_view_by_name(c.n[deaf].authority, "db"));
+	cluster_run_ms(&c, 30000);
+	ck_assert_int_eq(cluster_leader(&c), (leader + 2) % 3); /* and it stays there */
+	ck_assert_str_eq(c.fault, "");
+	cluster_close(&c);
+}
+END_TEST
+
 /* A member whose disk goes back to an old image (a VM snapshot) is refused by the others. */
 START_TEST(a_rolled_back_member_is_refused)
 {
@@ -639,6 +670,8 @@ int main(void)
 	tcase_add_test(t, a_session_is_renewed_by_a_majority_and_nothing_is_written_for_it);
 	tcase_add_test(t, uncommitted_entries_of_a_deposed_leader_do_not_block_its_session);
 	tcase_add_test(t, leadership_goes_to_the_preferred_member);
+	tcase_add_loop_test(t, a_member_that_cannot_hear_the_leader_learns_the_outcome_of_its_proposal,
+			    0, 4);
 	tcase_add_test(t, a_rolled_back_member_is_refused);
 	tcase_add_test(t, an_emptied_member_takes_part_in_nothing);
 	tcase_add_test(t, a_vote_leaves_only_when_it_is_durable);
