@@ -3,7 +3,8 @@
  * engine/admin/carry.c
  * Purpose.     Archives of snapshots between a client and engine/backup: parts out, parts in.
  * Invariants.  CA1 One part is in memory for the client, one is being made: a slow client holds nothing else up.
- *              CA2 An import belongs to its connection: when that ends before the last part, nothing of it stays.
+ *              CA2 An import belongs to its connection: when that ends before the last part, nothing of it stays,
+ *                  unless it is resumable (engine/backup/archive_resume.c).
  * States.      export: ARCHIVE until the last part is sent.  import: ARCHIVE while a part is taken, IDLE between.
  * Ownership.   The session's; a part that came is copied, because its message goes at once.
  * Failure.     Told in the words of engine/backup; an import is then over, whatever else comes.
@@ -15,6 +16,7 @@
 #include "engine/admin/frame.h"
 #include "engine/admin/session.h"
 #include "engine/backup/archive_read.h"
+#include "engine/backup/archive_resume.h"
 #include "engine/backup/archive_write.h"
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
@@ -174,10 +176,42 @@ void carry_lend(struct session *s, struct arena *arena)
 	arena->spare_bytes = FRAME_BYTES_MAX;
 }
 
+static void import_abandon(struct session *s, const char *name)
+{
+	struct archive_resume *resume = s->server->resume;
+	const struct archive_progress *kept = resume != NULL ? archive_resume_peek(resume) : NULL;
+
+	if (kept == NULL) {
+		session_refuse(s, -ERR_NOT_FOUND, "", "this site has no interrupted restore");
+	} else if (strcmp(kept->name, name) != 0) {
+		session_refuse(s, -ERR_NOT_FOUND, "", "the interrupted restore is that of group %s",
+			       kept->name);
+	} else {
+		archive_resume_discard(resume);
+		command_done(s);
+	}
+}
+
+/* Without memory or a valid token, the import is just not resumable. */
+static void import_make_resumable(struct session *s, const Adm__SnapshotImport *m)
+{
+	struct admin_server *server = s->server;
+
+	if (name_is_valid(m->resume_token) &&
+	    (server->resume != NULL || archive_resume_open(server->env, server->o.conductor,
+							   server->o.store, &server->resume) == 0))
+		archive_read_resumable(s->carry->read, server->resume, m->resume_token, m->position);
+}
+
 void carry_import(struct session *s, const Adm__SnapshotImport *m)
 {
-	struct carry *c = carry_new(s);
+	struct carry *c;
 
+	if (m->abandon) {
+		import_abandon(s, m->new_group);
+		return;
+	}
+	c = carry_new(s);
 	if (c == NULL)
 		return;
 	if (c->read == NULL && archive_read_open(s->server->env, s->server->o.conductor,
@@ -191,6 +225,7 @@ void carry_import(struct session *s, const Adm__SnapshotImport *m)
 		return;
 	}
 	archive_read_rename(c->read, m->new_group);
+	import_make_resumable(s, m);
 	s->channel.bulk = !m->last;
 	if (c->data == NULL)
 		c->data = malloc(FRAME_BYTES_MAX);
@@ -228,6 +263,7 @@ static bool import_taken(struct session *s)
 	reply.name = st.name;
 	reply.uuid = uuid;
 	reply.lsn = st.lsn.v;
+	reply.position = st.position;
 	response.id = s->id;
 	response.body_case = ADM__RESPONSE__BODY_IMPORT;
 	response.import = &reply;

@@ -202,7 +202,7 @@ static void group_delete(struct session *s, const Adm__GroupDelete *m, uint32_t 
 
 static void volume_change(struct session *s, enum request_kind kind, const char *group,
 			  const char *name, uint64_t bytes, uint32_t block_bytes,
-			  uint32_t timeout_ms)
+			  const char *holder, uint32_t timeout_ms)
 {
 	struct conductor_request *r = change_new(s, kind, timeout_ms);
 
@@ -222,6 +222,7 @@ static void volume_change(struct session *s, enum request_kind kind, const char 
 	}
 	fill(r->volume.group, sizeof(r->volume.group), group);
 	fill(r->volume.name, sizeof(r->volume.name), name);
+	snprintf(r->object.holder.node, sizeof(r->object.holder.node), "%s", holder);
 	r->volume.bytes = bytes;
 	r->volume.block_bytes = block_bytes;
 	change_submit(s);
@@ -807,18 +808,18 @@ static void other(struct session *s, const Adm__Other *m, uint32_t timeout_ms)
 
 static void volume_create(struct session *s, const Adm__VolumeCreate *m, uint32_t timeout_ms)
 {
-	volume_change(s, REQUEST_VOLUME_CREATE, m->group, m->name, m->bytes, m->block_bytes,
+	volume_change(s, REQUEST_VOLUME_CREATE, m->group, m->name, m->bytes, m->block_bytes, "",
 		      timeout_ms);
 }
 
 static void volume_resize(struct session *s, const Adm__VolumeResize *m, uint32_t timeout_ms)
 {
-	volume_change(s, REQUEST_VOLUME_RESIZE, m->group, m->name, m->bytes, 0, timeout_ms);
+	volume_change(s, REQUEST_VOLUME_RESIZE, m->group, m->name, m->bytes, 0, "", timeout_ms);
 }
 
 static void volume_delete(struct session *s, const Adm__VolumeDelete *m, uint32_t timeout_ms)
 {
-	volume_change(s, REQUEST_VOLUME_DELETE, m->group, m->name, 0, 0, timeout_ms);
+	volume_change(s, REQUEST_VOLUME_DELETE, m->group, m->name, 0, 0, m->holder, timeout_ms);
 }
 
 static void demote(struct session *s, const Adm__Demote *m, uint32_t timeout_ms)

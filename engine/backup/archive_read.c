@@ -11,6 +11,7 @@
  *              SWITCH -> COMPLETE.    any -> BROKEN [fail]    close: DISCARD -> freed.
  * Ownership.   The caller's until close.  Blocks wait in slots of their own while the store takes them.
  * Failure.     The first error is told in words, with its frame and byte, when the staging replica has gone.
+ *              A resumable import that is closed early leaves its staging replica to archive_resume.c instead.
  * Limits.      SLOTS frames at the store at a time.
  */
 #include "engine/backup/archive_read.h"
@@ -20,6 +21,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "engine/backup/archive_resume.h"
 #include "engine/backup/archive_slots.h"
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
@@ -74,6 +76,10 @@ struct archive_read {
 	uint64_t frames, sum;
 
 	char new_name[NAME_BYTES_MAX + 1];
+	struct archive_resume *resume; /* NULL: not resumable */
+	struct archive_progress progress;
+	uint64_t fed_position; /* counts when the part has been taken */
+	bool resumed;
 	struct archive_begin begin;
 	struct archive_end end, counted;
 	struct label_set labels;
@@ -163,7 +169,7 @@ static int begin_stage(struct archive_read *a)
 							.deleted = v->deleted};
 		memcpy(a->volumes[i].name, v->name, sizeof(v->name));
 	}
-	a->spec = (struct replica_stage_spec){.from_own = b->is_delta,
+	a->spec = (struct replica_stage_spec){.from_own = b->is_delta || a->resumed,
 					      .begin = b->lsn,
 					      .chain = b->chain,
 					      .epochs = a->epochs,
@@ -201,6 +207,37 @@ void archive_read_rename(struct archive_read *a, const char *name)
 		snprintf(a->new_name, sizeof(a->new_name), "%s", name);
 }
 
+void archive_read_resumable(struct archive_read *a, struct archive_resume *resume, const char *token,
+			    uint64_t position)
+{
+	if (!a->begun) {
+		a->resume = resume;
+		snprintf(a->progress.token, sizeof(a->progress.token), "%s", token);
+	}
+	a->fed_position = position;
+}
+
+/* Continue with the kept staging replica if it is this import's.  Only a new group can be resumed. */
+static void resume_find(struct archive_read *a)
+{
+	const struct archive_progress *kept = archive_resume_peek(a->resume);
+
+	if (a->begin.is_delta || a->new_name[0] == '\0' ||
+	    replica_find(a->store, &a->begin.group) != NULL) {
+		a->resume = NULL;
+		return;
+	}
+	a->resumed = kept != NULL && strcmp(kept->token, a->progress.token) == 0 &&
+		     strcmp(kept->name, a->new_name) == 0 &&
+		     replica_staging(a->store, &kept->group) != NULL;
+	if (a->resumed) {
+		a->begin.group = kept->group;
+		a->progress.position = kept->position;
+	}
+	a->progress.group = a->begin.group;
+	memcpy(a->progress.name, a->new_name, sizeof(a->progress.name));
+}
+
 /* A new UUID, unless this continues an import under that name whose group is not served yet. */
 static void rename_group(struct archive_read *a)
 {
@@ -235,6 +272,8 @@ static int begin_frame(struct archive_read *a)
 	a->begun = true;
 	if (a->new_name[0] != '\0')
 		rename_group(a);
+	if (a->resume != NULL)
+		resume_find(a);
 	r = replica_find(a->store, &b->group);
 	if (r != NULL && replica_snapshot_by_uuid(r, &b->snapshot, &info) == 0) {
 		a->had_it = true; /* the remaining frames are verified but not stored */
@@ -247,6 +286,10 @@ static int begin_frame(struct archive_read *a)
 	if (rc < 0)
 		return fail(a, rc, "%s", text);
 	a->importing = true;
+	if (a->resumed)
+		archive_resume_forget(a->resume);
+	else if (a->resume != NULL)
+		archive_resume_discard(a->resume); /* this import may need its space */
 	if (r != NULL && replica_snapshot_by_name(r, b->snapshot_name, &info) == 0)
 		return fail(a, -ERR_EXISTS,
 			    "cannot import: group %s already has a different "
@@ -294,6 +337,7 @@ static int base_known(struct archive_read *a)
 
 static int staged(struct archive_read *a)
 {
+	a->staged = a->resumed; /* a failure must discard the kept replica */
 	if (a->stored.rc < 0)
 		return fail(a, a->stored.rc, "cannot start importing group %s: %s",
 			    a->begin.group_name, err_text(a->stored.rc));
@@ -376,7 +420,7 @@ static int data_frame(struct archive_read *a)
 		return fail_frame(a, "cannot be decompressed");
 	a->counted.data_blocks += m->count;
 	if (!a->had_it)
-		archive_slot_data(slot, a->staging, a->begin.is_delta);
+		archive_slot_data(slot, a->staging, a->begin.is_delta || a->resumed);
 	return 0;
 }
 
@@ -654,9 +698,13 @@ static bool let_go(struct archive_read *a)
 		if (!archive_slots_are_idle(a->slots))
 			return false; /* wait: blocks */
 		a->staged = false;
-		arm(a, &a->stored);
-		replica_stage_discard(a->store, &a->begin.group, &a->stored);
-		return false; /* wait: the staging replica */
+		if (a->resume == NULL || a->rc < 0 || archive_slots_rc(a->slots) < 0 ||
+		    a->progress.position == 0) {
+			arm(a, &a->stored);
+			replica_stage_discard(a->store, &a->begin.group, &a->stored);
+			return false; /* wait: the staging replica */
+		}
+		archive_resume_keep(a->resume, &a->progress);
 	}
 	if (a->importing)
 		conductor_import_end(a->c);
@@ -697,6 +745,8 @@ static void read_step(struct op *op)
 		if (!let_go(a))
 			return; /* wait: nothing of it stays when that is said */
 	}
+	if (a->fed_position > a->progress.position)
+		a->progress.position = a->fed_position;
 	a->done = NULL;
 	completion_fire(done, rc < 0 ? rc : 0);
 }
@@ -723,7 +773,8 @@ void archive_read_status(const struct archive_read *a, struct archive_read_statu
 					    .had_it = a->had_it,
 					    .is_known = a->begun,
 					    .uuid = a->begin.snapshot,
-					    .lsn = a->begin.lsn};
+					    .lsn = a->begin.lsn,
+					    .position = a->progress.position};
 	memcpy(ret->group, a->begin.group_name, sizeof(ret->group));
 	memcpy(ret->name, a->begin.snapshot_name, sizeof(ret->name));
 }

@@ -628,7 +628,8 @@ static int request_volume(struct conductor_request *r)
 	if (rec.op == RECORD_VOLUME_CREATE)
 		return provision_volume(r, g, &rec);
 	if (rec.op == RECORD_VOLUME_DELETE &&
-	    holder_get(replica_labels(group_replica(g)), &rec.uuid, &holder))
+	    holder_get(replica_labels(group_replica(g)), &rec.uuid, &holder) &&
+	    strcmp(holder.node, r->object.holder.node) != 0)
 		return request_fail(
 			r, -ERR_IN_USE,
 			"cannot delete volume %s/%s: it is held by %s; release it first", g->name,

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "engine/backup/archive_read.h"
+#include "engine/backup/archive_resume.h"
 #include "engine/backup/archive_write.h"
 #include "engine/base/err.h"
 
@@ -99,4 +100,33 @@ void archive_read_abandon(struct archive_read **a)
 {
 	free(*a);
 	*a = NULL;
+}
+
+/* No import is resumable. */
+int archive_resume_open(struct env *env, struct conductor *c, struct store *store,
+			struct archive_resume **ret)
+{
+	return -ERR_NOMEM;
+}
+
+void archive_read_resumable(struct archive_read *a, struct archive_resume *resume, const char *token,
+			    uint64_t position)
+{
+}
+
+const struct archive_progress *archive_resume_peek(const struct archive_resume *r)
+{
+	return NULL;
+}
+
+void archive_resume_discard(struct archive_resume *r)
+{
+}
+
+void archive_resume_close(struct archive_resume **r)
+{
+}
+
+void archive_resume_abandon(struct archive_resume **r)
+{
 }
