@@ -110,6 +110,7 @@ def damage_and_a_wrong_key_leave_no_group():
         def flipped(path):
             return path.read_bytes()[:-1] + bytes([path.read_bytes()[-1] ^ 1])
 
+        (c.repo / "recovery/config").unlink()
         harm = [(p, flipped(p), "altered") for p in (second, base, objects(c, "points")[0], c.repo / "config")]
         harm += [(p, None, "missing") for p in (second, base, c.repo / "config")]
         harm += [(second, data, "altered") for data in (first.read_bytes(), b"", bytes(5 * MIB))]
@@ -124,6 +125,7 @@ def damage_and_a_wrong_key_leave_no_group():
             if path == base:
                 c.refuses("east", cause, "backup", "prune", "pg", "--keep", "1")
             path.write_bytes(intact)
+            (c.repo / "recovery/config").unlink(missing_ok=True)  # prune has restored it
         expect("both are intact again", c.ctl("west", "backup", "verify")["verified"] == 2)
 
         second.unlink()

@@ -25,7 +25,7 @@ def transient_faults_are_retried():
         c.expect_restore("pg", c.content("east"))
         expect("each kind of request met each fault",
                all(proxy.injected[kind] >= len(proxy.FAULTS) for kind in ("GET", "PUT", "LIST", "DELETE")))
-        expect("a config, a point, a layer and five packs remain", len(minio.versions("faulty")) == 8)
+        expect("two configs, a point, a layer, its index and five packs remain", len(minio.versions("faulty")) == 10)
 
 
 def locked_backups_survive_deletion_and_overwriting():
@@ -69,7 +69,7 @@ def prune_renews_retained_locks_and_deletes_expired_versions():
         expect("both are locked now", all(b["locked_until"] for b in c.ctl("east", "backup", "list")["backups"]))
         c.add_target("east", *minio.target("expiring"))
         wait_for("only one backup's objects remain", 60,
-                 lambda: c.ctl("east", "backup", "prune", "pg", "--keep", "1") and len(minio.versions("expiring")) == 4)
+                 lambda: c.ctl("east", "backup", "prune", "pg", "--keep", "1") and len(minio.versions("expiring")) == 5)
         c.expect_restore("pg", c.content("east"), "east")
 
 

@@ -82,7 +82,8 @@ def values_take_effect():
         c.ctl("east", "snapshot", "create", "pg@monday")
         for line, words in (("sw", "switchover"), ("--json group sh", "show"), ("group set pg --ac", "--ack"),
                             ("group set pg --ack ", "journaled received"), ("group set pg --on-full=e", "enospc"),
-                            ("volume resize ", "pg/big pg/db"), ("rollback --force pg@", "pg@monday")):
+                            ("volume resize ", "pg/big pg/db"), ("rollback --force pg@", "pg@monday"),
+                            ("mount pg/db@", "pg/db@monday")):
             wait_for(f"'{line}' completes to {words}", 20, lambda: complete(east, line) == words)
 
 

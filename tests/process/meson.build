@@ -159,6 +159,10 @@ if get_option('tests')
          suite: name == 'protection-model' ? 'process' : ['process', 'full'], timeout: 2400,
          depends: [clock_step, protect_exe, twinshored_exe, twinshore_exe, witness_exe])
   endforeach
+  foreach name : ['backup_serve', 'backup_transfer', 'mount']
+    test(name.replace('_', '-'), find_program(name + '_test.py'), args: [meson.project_build_root()], suite: 'process',
+         timeout: 600, depends: [protect_exe, twinshored_exe, twinshore_exe, witness_exe])
+  endforeach
   test('repair', find_program('repair_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
        depends: [twinshored_exe, twinshore_exe])
   test('limits', find_program('limits_test.py'), args: [meson.project_build_root()], suite: ['process', 'full'], timeout: 300,

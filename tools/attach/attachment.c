@@ -41,6 +41,9 @@ static void path_of(const char *folder, const char *volume, const char *end, cha
 
 	if (slash != NULL)
 		*slash = '+'; /* which no name has */
+	/* A snapshot may be named "stop", so its separator differs from that of the suffix. */
+	if (slash != NULL && strchr(volume, '@') != NULL)
+		*strchr(slash, '@') = '=';
 }
 
 /* Whether a helper holds the lock.  The kernel reports pid 0 for one in another PID namespace. */
@@ -322,6 +325,8 @@ bool attachment_next(const char *folder, void **at, struct attachment *ret)
 			continue;
 		*plus = '/';
 		name[strcspn(name, "+")] = '\0';
+		if (strchr(name, '=') != NULL)
+			*strchr(name, '=') = '@';
 		if (attachment_load(folder, name, ret) == 0)
 			return true;
 	}

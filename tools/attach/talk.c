@@ -121,10 +121,11 @@ static uint32_t step_greeting(struct talk *t, const uint8_t *in, uint32_t bytes,
 	return NBD_GREETING_BYTES;
 }
 
-/* "twinshore volume UUID content N" */
+/* "twinshore volume UUID content N", or "twinshore snapshot of volume UUID" */
 static void take_description(struct talk *t, const uint8_t *at, uint32_t bytes)
 {
 	static const char begin[] = "twinshore volume ", middle[] = " content ";
+	static const char snapshot[] = "twinshore snapshot of volume ";
 	char text[128], uuid[UUID_TEXT_BYTES], *end;
 	size_t n = sizeof(begin) - 1, m = sizeof(middle) - 1;
 
@@ -132,6 +133,10 @@ static void take_description(struct talk *t, const uint8_t *at, uint32_t bytes)
 		return;
 	memcpy(text, at, bytes);
 	text[bytes] = '\0';
+	if (strchr(t->volume, '@') != NULL && strncmp(text, snapshot, sizeof(snapshot) - 1) == 0) {
+		t->described = uuid_parse(text + sizeof(snapshot) - 1, &t->export.uuid) == 0;
+		return;
+	}
 	if (memcmp(text, begin, n) != 0 || memcmp(text + n + sizeof(uuid) - 1, middle, m) != 0)
 		return;
 	memcpy(uuid, text + n, sizeof(uuid) - 1);

@@ -62,10 +62,21 @@ struct backup_repo;
 MUST_CHECK int backup_open(const struct backup_target *target, bool initialize,
 			   struct backup_repo **ret, struct ts_error *error);
 bool backup_is_new(const struct backup_repo *repo); /* whether backup_open has initialized it */
-void backup_close(struct backup_repo *repo);	    /* accepts NULL */
+/* Let backups and prunes cache metadata in a site's state directory. */
+void backup_use_state(struct backup_repo *repo, const char *state);
+void backup_close(struct backup_repo *repo); /* accepts NULL */
 /* Have the following operations report their progress in bytes, on the calling thread. */
 void backup_watch(struct backup_repo *repo,
 		  void (*progress)(void *arg, uint64_t done, uint64_t total), void *arg);
+
+struct backup_key_change {
+	bool changed; /* false: the repository already had the new key */
+	uint32_t
+		old_versions; /* of the config, which an earlier key opens and the bucket retains */
+};
+/* Make `key_file` the repository's key in place of the target's.  It can be repeated. */
+MUST_CHECK int backup_change_key(const struct backup_target *target, const char *key_file,
+				 struct backup_key_change *ret, struct ts_error *error);
 
 /* One snapshot that can be restored. */
 struct backup_point {
@@ -86,7 +97,7 @@ struct backup_point {
 struct backup_result {
 	struct backup_point point; /* that was created or restored */
 	uint64_t transferred_bytes;
-	uint64_t resumed_bytes;	    /* that an interrupted backup had already uploaded */
+	uint64_t resumed_bytes;	    /* that an interrupted call had already transferred */
 	uint64_t recovered_objects; /* deleted or overwritten, and read from an earlier version */
 	uint32_t verified_points;
 	bool existed;
@@ -99,6 +110,10 @@ typedef void backup_visit(void *arg, const struct backup_point *point);
  * damaged, the intact points are visited and the call then fails with "corrupt". */
 MUST_CHECK int backup_list(struct backup_repo *repo, const char *group, backup_visit *visit,
 			   void *arg, struct ts_error *error);
+
+/* The same for one group, but it may use the cache that a backup or prune has just refreshed. */
+MUST_CHECK int backup_list_cached(struct backup_repo *repo, const char *group, backup_visit *visit,
+				  void *arg, struct ts_error *error);
 
 struct backup_source {
 	const char *group, *snapshot;
@@ -117,6 +132,14 @@ MUST_CHECK int backup_restore(struct backup_repo *repo, struct ts_client *client
 			      const char *point, const char *new_group, struct backup_result *ret,
 			      struct ts_error *error);
 
+/* The same, but after an interruption the site keeps the data for a while, and a repeated call
+ * continues from there.  backup_restore_abandon frees it, or fails with "not_found". */
+MUST_CHECK int backup_restore_resumable(struct backup_repo *repo, struct ts_client *client,
+					const char *group, const char *point, const char *new_group,
+					struct backup_result *ret, struct ts_error *error);
+MUST_CHECK int backup_restore_abandon(struct ts_client *client, const char *new_group,
+				      struct ts_error *error);
+
 /* Download and check what a point needs.  "" means every point, or every group. */
 MUST_CHECK int backup_verify(struct backup_repo *repo, const char *group, const char *point,
 			     struct backup_result *ret, struct ts_error *error);
@@ -131,6 +154,7 @@ struct backup_retention {
 	bool compact;			       /* rewrite layers even if that frees little space */
 	bool dry_run;
 	backup_visit *removed, *locked; /* called for each expired point; may be NULL */
+	backup_visit *in_use;		/* likewise, for one that a reader has open */
 	void *arg;
 };
 /* Remove expired points and the objects that no other point needs, and renew the others' locks.

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The plaintext of a data object: a table of runs and CRCs, then one zstd frame with the blocks.
+ * The plaintext of a data object: a table of runs and CRCs, then the blocks (pack_frames.c).
  *
  * The CRCs are the store's own.  They are checked before compression and after decompression, so
  * they cover the whole path from the source's disk to the restored one.
@@ -9,9 +9,9 @@
 
 #include "engine/base/crc.h"
 #include "proto/cursor.h"
+#include "tools/backup/pack_frames.h"
 
 #define HOLE_BIT (1u << 31)
-#define COMPRESSION_LEVEL 1
 
 static int check_blocks(struct transfer *t)
 {
@@ -21,6 +21,19 @@ static int check_blocks(struct transfer *t)
 				    "block %u of object %s has a checksum mismatch", i,
 				    t->entry.key);
 	return 0;
+}
+
+bool block_pack_add_run(struct block_pack *p, struct pack_run run)
+{
+	struct pack_run *last = p->run_count > 0 ? &p->runs[p->run_count - 1] : NULL;
+
+	if (last != NULL && last->is_hole == run.is_hole && last->first + last->count == run.first)
+		last->count += run.count;
+	else if (p->run_count < PACK_RUNS)
+		p->runs[p->run_count++] = run;
+	else
+		return false;
+	return true;
 }
 
 void block_pack_encode_table(struct transfer *t)
@@ -44,18 +57,7 @@ void block_pack_encode_table(struct transfer *t)
 
 int block_pack_encode_data(struct transfer *t)
 {
-	size_t bytes;
-
-	if (check_blocks(t) < 0)
-		return -1;
-	bytes = ZSTD_compressCCtx(t->compressor, t->blob.data + t->blob.bytes,
-				  t->blob.capacity - t->blob.bytes, t->pack->data,
-				  t->pack->block_count * BLOCK_BYTES, COMPRESSION_LEVEL);
-	if (ZSTD_isError(bytes))
-		return FAIL(&t->error, "io", "cannot compress object %s: %s", t->entry.key,
-			    ZSTD_getErrorName(bytes));
-	t->blob.bytes += bytes;
-	return 0;
+	return check_blocks(t) < 0 ? -1 : pack_frames_encode(t);
 }
 
 static bool decode_table(struct cursor *c, struct block_pack *p)
@@ -77,16 +79,24 @@ static bool decode_table(struct cursor *c, struct block_pack *p)
 	return cursor_ok(c);
 }
 
+size_t block_pack_decode_table(struct transfer *t)
+{
+	size_t bytes = t->blob.bytes - OBJECT_HEADER_BYTES;
+	struct cursor c;
+
+	cursor_init(&c, t->blob.data + OBJECT_HEADER_BYTES, bytes);
+	memcpy(t->pack->fingerprint, t->blob.data + OBJECT_FINGERPRINT_OFFSET, FINGERPRINT_BYTES);
+	return decode_table(&c, t->pack) ? bytes - cursor_left(&c) : 0;
+}
+
 int block_pack_decode(struct transfer *t)
 {
 	struct block_pack *p = t->pack;
-	struct cursor c;
+	size_t offset = OBJECT_HEADER_BYTES + block_pack_decode_table(t);
 
-	cursor_init(&c, t->blob.data + OBJECT_HEADER_BYTES, t->blob.bytes - OBJECT_HEADER_BYTES);
-	memcpy(p->fingerprint, t->blob.data + OBJECT_FINGERPRINT_OFFSET, FINGERPRINT_BYTES);
-	if (!decode_table(&c, p) ||
-	    ZSTD_decompressDCtx(t->decompressor, p->data, sizeof(p->data), c.at, cursor_left(&c)) !=
-		    p->block_count * BLOCK_BYTES)
+	if (offset == OBJECT_HEADER_BYTES ||
+	    ZSTD_decompressDCtx(t->decompressor, p->data, sizeof(p->data), t->blob.data + offset,
+				t->blob.bytes - offset) != p->block_count * BLOCK_BYTES)
 		return FAIL(&t->error, "corrupt", "object %s is malformed", t->entry.key);
 	return check_blocks(t);
 }

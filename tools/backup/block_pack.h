@@ -22,10 +22,14 @@ struct block_pack {
 	uint8_t fingerprint[FINGERPRINT_BYTES]; /* of the object's name, the runs and the CRCs */
 };
 
+/* Append a run, or extend the last one.  False if the table is full. */
+bool block_pack_add_run(struct block_pack *p, struct pack_run run);
+
 /* These convert between t->pack and the plaintext in t->blob.  Encoding takes both steps. */
 void block_pack_encode_table(struct transfer *t); /* also sets the fingerprint */
 MUST_CHECK int block_pack_encode_data(struct transfer *t);
 MUST_CHECK int block_pack_decode(struct transfer *t);
+size_t block_pack_decode_table(struct transfer *t); /* returns its size; 0 if it is malformed */
 
 /* Add the pack to an order-independent checksum of its layer. */
 void block_pack_sum(const struct block_pack *pack, uint8_t sum[FINGERPRINT_BYTES]);

@@ -19,8 +19,7 @@ struct loader {
 
 static int load_fetch(void *arg, struct transfer *t)
 {
-	t->skipped = object_get(t->pipeline->repo, t->bucket, t->entry.key, object_decrypt,
-				&t->blob, &t->error) < 0;
+	t->skipped = metadata_get(t) < 0;
 	return t->skipped && !error_is_damage(&t->error) ? -1 : 0;
 }
 

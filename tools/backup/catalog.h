@@ -33,6 +33,9 @@ struct layer {
 	struct layer_volume *volumes;
 	struct layer_section *sections;
 	size_t volume_count, section_count;
+	struct index_range *index_pages; /* layer_index.h */
+	size_t index_page_count;
+	bool partial; /* it lacks blocks that its successor overwrites (full_target.c) */
 	/* Not stored: */
 	int64_t locked_until_s;
 	struct layer *parent;

@@ -130,6 +130,10 @@ static int create(struct creation *c, struct backup_result *result, struct ts_er
 	if (c->lease == NULL || catalog_load(&c->catalog, error) < 0 ||
 	    catalog_count_packs(&c->catalog, error) < 0)
 		return -1;
+	if (layers_check_trimmed(&c->catalog, c->snapshot->id, error) < 0 ||
+	    config_repair(repo, error) < 0)
+		return -1;
+	reserve_create(repo);
 	c->existing = catalog_point(&c->catalog, c->snapshot->id);
 	if (recheck(c, c->existing, wall_s(), result, error) < 0)
 		return -1;
@@ -161,7 +165,9 @@ int backup_create(struct backup_repo *repo, struct ts_client *client,
 	int rc;
 
 	*ret = (struct backup_result){0};
+	metadata_cache_open(repo, source->group, false);
 	rc = create(&c, ret, error);
+	metadata_cache_close(repo);
 	repo_take_counters(repo, ret);
 	lease_release(c.lease);
 	layer_free(&c.layer);

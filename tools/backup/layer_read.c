@@ -5,11 +5,14 @@
  * We work through one zone of one volume at a time, and read its packs from the newest layer to the
  * oldest.  A bitmap records the blocks that a newer layer has already supplied or erased.  Memory
  * use therefore depends on neither the volume size nor the length of the chain.
+ *
+ * The order of the packs is fixed, so a count of them is a position to resume from.  Of the packs
+ * before it, only the tables are read, to rebuild the bitmap.
  */
 #include <sys/param.h>
 
-#include "tools/backup/block_pack.h"
 #include "tools/backup/layer.h"
+#include "tools/backup/pack_frames.h"
 
 #define NO_ZONE UINT64_MAX
 
@@ -29,8 +32,9 @@ struct reader {
 	uint64_t zone;
 	uint8_t *seen;
 	uint64_t done_bytes, total_bytes;
-	extent_sink *sink;
-	void *sink_arg;
+	struct layers_reading *how;
+	uint64_t packs_begun;
+	bool used[PACK_BLOCKS];
 };
 
 uint64_t layers_inherited_blocks(const struct layer *last, uint32_t count,
@@ -50,15 +54,12 @@ uint64_t layers_inherited_blocks(const struct layer *last, uint32_t count,
 
 static int download(void *arg, struct transfer *t)
 {
-	struct backup_repo *repo = t->pipeline->repo;
+	struct pack_head *head = t->table_only ? pack_read_head(t) : NULL;
+	bool failed = t->table_only ? head == NULL : pack_read_whole(t) < 0;
 
-	if (object_get(repo, t->bucket, t->entry.key, object_decrypt, &t->blob, &t->error) < 0 ||
-	    block_pack_decode(t) < 0) {
-		t->skipped = error_is_damage(&t->error);
-		return t->skipped ? 0 : -1;
-	}
-	repo->transferred_bytes += t->blob.bytes;
-	return 0;
+	free(head);
+	t->skipped = failed && error_is_damage(&t->error);
+	return failed && !t->skipped ? -1 : 0;
 }
 
 /* Mark a block of the zone as seen.  False if it already was. */
@@ -88,7 +89,11 @@ static int emit_run(struct reader *r, const struct transfer *t, const struct pac
 		}
 		for (; i < count && claim(r->seen, run->first + i); i++)
 			e.count++;
-		if (e.count > 0 && r->sink(r->sink_arg, &e, error) < 0)
+		if (e.count == 0 || t->table_only)
+			continue;
+		if (!run->is_hole)
+			memset(r->used + (e.crcs - t->pack->crcs), true, e.count);
+		if (r->how->sink != NULL && r->how->sink(r->how->arg, &e, error) < 0)
 			return -1;
 	}
 	return 0;
@@ -119,6 +124,7 @@ static int downloaded(void *arg, struct transfer *t, struct ts_error *error)
 		catalog_mark(r->catalog, r->sources[t->tag].layer, true);
 		return -1;
 	}
+	memset(r->used, 0, sizeof(r->used));
 	for (uint32_t i = 0, index = 0; i < t->pack->run_count; i++) {
 		const struct pack_run *run = &t->pack->runs[i];
 
@@ -126,21 +132,36 @@ static int downloaded(void *arg, struct transfer *t, struct ts_error *error)
 			return -1;
 		index += run->is_hole ? 0 : run->count;
 	}
+	if (t->table_only)
+		return 0;
 	r->done_bytes += t->blob.bytes;
 	repo_progress(r->catalog->repo, r->done_bytes, r->total_bytes);
-	return r->sink(r->sink_arg, &(struct extent){0}, error);
+	if (r->how->pack_read != NULL)
+		return r->how->pack_read(r->how->arg, r->sources[t->tag].layer, t, r->used, error);
+	return r->how->sink(r->how->arg, &(struct extent){0}, error);
 }
 
 static int read_section(struct reader *r, uint32_t source, const struct layer_section *s,
 			struct ts_error *error)
 {
-	for (uint64_t i = 0; i < s->pack_count; i++) {
-		struct transfer *t = pipeline_take(&r->pipeline, error);
+	const struct layer *l = r->sources[source].layer;
 
+	for (uint64_t i = 0; i < s->pack_count; i++) {
+		bool skip = r->packs_begun++ < r->how->skip_packs;
+		struct transfer *t;
+
+		if (skip) {
+			r->how->skipped_bytes += l->stored_bytes / l->pack_count;
+			r->done_bytes += l->stored_bytes / l->pack_count;
+		}
+		if (skip && source + 1 == r->source_count)
+			continue; /* the oldest layer hides nothing */
+		t = pipeline_take(&r->pipeline, error);
 		if (t == NULL)
 			return -1;
+		t->table_only = skip;
 		t->tag = source;
-		pack_key(r->catalog, r->sources[source].layer, s->first_pack + i, t->entry.key);
+		pack_key(r->catalog, l, s->first_pack + i, t->entry.key);
 		if (pipeline_start(t, error) < 0)
 			return -1;
 	}
@@ -191,23 +212,54 @@ static int read_volume(struct reader *r, const struct uuid *volume, struct ts_er
 	return 0;
 }
 
-int layers_read(const struct catalog *c, const struct layer *last, uint32_t count,
-		extent_sink *sink, void *arg, struct ts_error *error)
+static uint64_t bytes_to_read(const struct layer *l, const struct uuid *volume)
 {
-	struct reader r = {.catalog = c,
-			   .pipeline = {c->repo, download, downloaded, &r},
-			   .sink = sink,
-			   .sink_arg = arg};
+	uint64_t bytes = 0;
+
+	if (volume == NULL || l->pack_count == 0)
+		return l->stored_bytes;
+	for (size_t i = 0; i < l->section_count; i++)
+		if (uuid_equal(&l->volumes[l->sections[i].volume].uuid, volume))
+			bytes += l->sections[i].pack_count * (l->stored_bytes / l->pack_count);
+	return bytes;
+}
+
+int layers_read_with(const struct catalog *c, const struct layer *last, uint32_t count,
+		     struct layers_reading *how, struct ts_error *error)
+{
+	struct reader r = {
+		.catalog = c, .pipeline = {c->repo, download, downloaded, &r}, .how = how};
 	int rc = 0;
 
 	for (const struct layer *l = last; r.source_count < count; l = l->parent) {
 		APPEND(r.sources, r.source_count)->layer = l;
-		r.total_bytes += l->stored_bytes;
+		r.total_bytes += bytes_to_read(l, how->volume);
 	}
 	for (; rc == 0 && r.volume < last->volume_count; r.volume++)
-		rc = read_volume(&r, &last->volumes[r.volume].uuid, error);
+		if (how->volume == NULL || uuid_equal(how->volume, &last->volumes[r.volume].uuid))
+			rc = read_volume(&r, &last->volumes[r.volume].uuid, error);
 	rc = pipeline_finish(&r.pipeline, rc, error);
 	free(r.sources);
 	free(r.seen);
 	return rc;
+}
+
+int layers_read(const struct catalog *c, const struct layer *last, uint32_t count,
+		extent_sink *sink, void *arg, struct ts_error *error)
+{
+	return layers_read_with(c, last, count, &(struct layers_reading){sink, arg}, error);
+}
+
+void chain_id(const struct catalog *c, const struct layer *last, const char *purpose,
+	      char ret[ID_BYTES])
+{
+	uint8_t digest[FINGERPRINT_BYTES];
+	char facts[KEY_BYTES];
+
+	ret[0] = '\0';
+	for (const struct layer *l = last; l != NULL; l = l->parent) {
+		FORMAT(facts, "%s %s %s", ret, l->id, purpose);
+		object_fingerprint(c->repo, facts, strlen(facts), digest);
+		hex_format(digest, sizeof(digest), ret);
+	}
 }

@@ -48,11 +48,15 @@ static int upload(void *arg, struct transfer *t)
 static int uploaded(void *arg, struct transfer *t, struct ts_error *error)
 {
 	struct layer_writer *w = arg;
+	const struct layer_section *s = &w->layer->sections[w->layer->section_count - 1];
 
+	while (s->first_pack > t->tag)
+		s--;
+	index_runs_add(&w->runs, s, t->tag, t->pack);
 	block_pack_sum(t->pack, w->layer->sum);
 	w->layer->stored_bytes += t->blob.bytes;
 	w->resumed_bytes += t->skipped ? t->blob.bytes : 0;
-	return 0;
+	return index_flush(w->catalog, w->layer, &w->runs, false, error);
 }
 
 int layer_write_begin(struct layer_writer *w, const struct catalog *c, struct layer *layer,
@@ -93,19 +97,10 @@ static struct block_pack *pack_for(struct layer_writer *w, size_t volume, uint64
 		*s = (struct layer_section){volume, zone, l->pack_count, 0};
 	}
 	s->pack_count++;
+	t->tag = l->pack_count;
 	pack_key(w->catalog, l, l->pack_count++, t->entry.key);
 	t->pack->run_count = t->pack->block_count = 0;
 	return t->pack;
-}
-
-static void add_run(struct block_pack *p, struct pack_run run)
-{
-	struct pack_run *last = p->run_count > 0 ? &p->runs[p->run_count - 1] : NULL;
-
-	if (last != NULL && last->is_hole == run.is_hole && last->first + last->count == run.first)
-		last->count += run.count;
-	else
-		p->runs[p->run_count++] = run;
 }
 
 int layer_write(void *arg, const struct extent *e, struct ts_error *error)
@@ -132,7 +127,7 @@ int layer_write(void *arg, const struct extent *e, struct ts_error *error)
 		} else {
 			w->layer->hole_blocks += count;
 		}
-		add_run(p, (struct pack_run){first, count, e->data == NULL});
+		block_pack_add_run(p, (struct pack_run){first, count, e->data == NULL});
 		done += count;
 	}
 	return 0;
@@ -143,7 +138,11 @@ int layer_write_end(struct layer_writer *w, int rc, const struct lease *lease,
 {
 	if (rc == 0 && w->filling != NULL)
 		rc = pipeline_start(w->filling, error);
-	if (pipeline_finish(&w->pipeline, rc, error) < 0 || lease_check(lease, error) < 0)
+	rc = pipeline_finish(&w->pipeline, rc, error);
+	if (rc == 0)
+		rc = index_flush(w->catalog, w->layer, &w->runs, true, error);
+	free(w->runs.entries);
+	if (rc < 0 || lease_check(lease, error) < 0)
 		return -1;
 	/* Reused packs may have shorter locks.  Without a lock on the layer, lock_chain extends them. */
 	if (w->resuming || w->layer->locked_until_s < lock_deadline(w->catalog->repo))

@@ -7,6 +7,9 @@
  * conflict, at least one sees the other and backs off.  A thread rewrites the object periodically.
  * A lease is stale if its process on this machine has ended, or if it is much older than our own by
  * the storage's clock.  The holder gives up well before that age.
+ *
+ * A pin is a lease that names one snapshot.  It conflicts with nothing; prune collects the pins and
+ * keeps what they need.
  */
 #include <errno.h>
 #include <semaphore.h>
@@ -30,6 +33,7 @@ struct lease {
 	_Atomic uint64_t valid_until_ns;
 	pthread_t thread;
 	sem_t released;
+	json_t *pins; /* the snapshots that others have pinned, as keys */
 };
 
 /* Identifies this boot and PID namespace, within which process IDs can be compared. */
@@ -48,9 +52,10 @@ static void machine_id(const struct backup_repo *repo, char ret[ID_BYTES])
 static int lease_write(struct lease *l, struct ts_error *error)
 {
 	uint8_t content = '\n';
+	/* An empty file can still be created in a full filesystem. */
+	struct blob blob = {.data = &content, .bytes = l->bucket->target->location[0] != '/'};
 
-	return l->bucket->put(l->bucket, l->key, &(struct blob){.data = &content, .bytes = 1},
-			      false, error);
+	return l->bucket->put(l->bucket, l->key, &blob, false, error);
 }
 
 static int remove_version(void *arg, const struct bucket_entry *entry, struct ts_error *error)
@@ -96,6 +101,9 @@ static int check_other(void *arg, const struct bucket_entry *entry, struct ts_er
 		return 0;
 	if (is_stale(l, entry))
 		lease_remove(l->bucket, entry->key);
+	else if (starts_with(entry->key + strlen(l->prefix), "pin-") &&
+		 strchr(entry->key + strlen(l->prefix), '_') != NULL)
+		json_object_set_new(l->pins, strrchr(entry->key, '_') + 1, json_true());
 	else if (prunes || l->kind == LEASE_PRUNE)
 		return FAIL_HINT(
 			error, "busy",
@@ -140,23 +148,37 @@ static void *renew(void *arg)
 	}
 }
 
-struct lease *lease_acquire(struct backup_repo *repo, const char *group, enum lease_kind kind,
-			    struct ts_error *error)
+/* The thread blocks all signals, so that they reach a caller that waits for them. */
+static int start_renewing(struct lease *l)
 {
-	static const char *const words[] = {"read", "write", "prune"};
+	sigset_t all, old;
+	int rc;
+
+	sigfillset(&all);
+	pthread_sigmask(SIG_SETMASK, &all, &old);
+	rc = pthread_create(&l->thread, NULL, renew, l);
+	pthread_sigmask(SIG_SETMASK, &old, NULL);
+	return rc;
+}
+
+static struct lease *acquire(struct backup_repo *repo, const char *group, enum lease_kind kind,
+			     const char *snapshot, struct ts_error *error)
+{
+	static const char *const words[] = {"read", "write", "prune", "pin"};
 	struct lease *l = allocate(sizeof(*l));
 
 	l->kind = kind;
+	l->pins = json_object();
 	l->valid_until_ns = monotonic_ns() + VALID_NS;
 	machine_id(repo, l->machine);
 	FORMAT(l->prefix, "leases/%s/", group);
-	FORMAT(l->key, "%s%s-%s-%d-%016llx", l->prefix, words[kind], l->machine, getpid(),
-	       (unsigned long long)monotonic_ns());
+	FORMAT(l->key, "%s%s-%s-%d-%016llx%s%s", l->prefix, words[kind], l->machine, getpid(),
+	       (unsigned long long)monotonic_ns(), kind == LEASE_PIN ? "_" : "", snapshot);
 	sem_init(&l->released, 0, 0);
 	l->bucket = bucket_open(&repo->target, NULL, error);
 	if (l->bucket != NULL && lease_write(l, error) == 0) {
-		if (wait_for_others(l, error) == 0) {
-			errno = pthread_create(&l->thread, NULL, renew, l);
+		if (kind == LEASE_PIN || wait_for_others(l, error) == 0) {
+			errno = start_renewing(l);
 			if (errno == 0)
 				return l;
 			error_set_errno(error, "start", "a thread");
@@ -165,8 +187,26 @@ struct lease *lease_acquire(struct backup_repo *repo, const char *group, enum le
 	}
 	if (l->bucket != NULL)
 		l->bucket->close(l->bucket);
+	json_decref(l->pins);
 	free(l);
 	return NULL;
+}
+
+struct lease *lease_acquire(struct backup_repo *repo, const char *group, enum lease_kind kind,
+			    struct ts_error *error)
+{
+	return acquire(repo, group, kind, "", error);
+}
+
+struct lease *lease_pin(struct backup_repo *repo, const char *group, const char *snapshot,
+			struct ts_error *error)
+{
+	return acquire(repo, group, LEASE_PIN, snapshot, error);
+}
+
+bool lease_is_pinned(const struct lease *l, const char *snapshot)
+{
+	return l != NULL && json_object_get(l->pins, snapshot) != NULL;
 }
 
 int lease_check(const struct lease *l, struct ts_error *error)
@@ -185,5 +225,6 @@ void lease_release(struct lease *l)
 	pthread_join(l->thread, NULL);
 	lease_remove(l->bucket, l->key);
 	l->bucket->close(l->bucket);
+	json_decref(l->pins);
 	free(l);
 }

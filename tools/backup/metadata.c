@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <openssl/crypto.h>
 
-#include "tools/backup/catalog.h"
+#include "tools/backup/layer.h"
 
 static json_t *hex_string(const void *data, size_t bytes)
 {
@@ -44,6 +44,35 @@ void pack_key(const struct catalog *c, const struct layer *l, uint64_t number, c
 	format_into(ret, KEY_BYTES, "data/%s/%s/%010" PRIu64, c->group, l->id, number);
 }
 
+/* These members are absent from most layers.  Returns 0, or -1 without memory. */
+static int encode_optional(const struct layer *l, json_t *document)
+{
+	json_t *pages = json_array();
+	int failed = l->partial ? json_object_set_new(document, "partial", json_true()) : 0;
+
+	for (size_t i = 0; i < l->index_page_count; i++)
+		failed |= json_array_append_new(
+			pages, json_pack("[II]", (json_int_t)l->index_pages[i].begin,
+					 (json_int_t)l->index_pages[i].end));
+	if (l->index_page_count > 0)
+		failed |= json_object_set(document, "index", pages);
+	json_decref(pages);
+	return failed;
+}
+
+static bool decode_index(const json_t *pages, struct layer *l)
+{
+	for (size_t i = 0; i < json_array_size(pages); i++) {
+		json_int_t begin, end;
+
+		if (json_unpack(json_array_get(pages, i), "[II]", &begin, &end) < 0)
+			return false;
+		*APPEND(l->index_pages, l->index_page_count) =
+			(struct index_range){(uint64_t)begin, (uint64_t)end};
+	}
+	return true;
+}
+
 int layer_store(const struct catalog *c, const struct layer *l, struct ts_error *error)
 {
 	json_t *volumes = json_array(), *sections = json_array(), *document;
@@ -69,7 +98,7 @@ int layer_store(const struct catalog *c, const struct layer *l, struct ts_error 
 		(json_int_t)l->sequence, "data_blocks", (json_int_t)l->data_blocks, "hole_blocks",
 		(json_int_t)l->hole_blocks, "stored_bytes", (json_int_t)l->stored_bytes, "sum",
 		hex_string(l->sum, sizeof(l->sum)), "volumes", volumes, "sections", sections);
-	if (failed != 0) {
+	if (failed != 0 || encode_optional(l, document) != 0) {
 		json_decref(document);
 		return FAIL(error, "no_memory", "out of memory");
 	}
@@ -107,11 +136,13 @@ int layer_decode(const char *key, const struct blob *blob, struct layer *ret,
 	json_t *document = parse(blob);
 	bool valid = decode_layout(json_object_get(document, "volumes"),
 				   json_object_get(document, "sections"), ret) &&
+		     decode_index(json_object_get(document, "index"), ret) &&
 		     hex_member(document, "sum", ret->sum, sizeof(ret->sum)) == sizeof(ret->sum);
 
 	COPY(ret->id, strrchr(key, '/') + 1);
 	COPY(ret->from, member_text(document, "from"));
 	COPY(ret->to, member_text(document, "to"));
+	ret->partial = json_is_true(json_object_get(document, "partial"));
 	ret->sequence = member_number(document, "sequence");
 	ret->data_blocks = (uint64_t)member_number(document, "data_blocks");
 	ret->hole_blocks = (uint64_t)member_number(document, "hole_blocks");
@@ -125,6 +156,7 @@ void layer_free(struct layer *l)
 {
 	free(l->volumes);
 	free(l->sections);
+	free(l->index_pages);
 	*l = (struct layer){0};
 }
 
@@ -198,4 +230,26 @@ int point_decode(const char *key, const struct blob *blob, struct point *ret,
 		return reject(key, error);
 	point_describe(ret, decoded);
 	return 0;
+}
+
+int point_load(const struct catalog *c, struct point *p, struct point_content *ret,
+	       struct ts_error *error)
+{
+	struct blob blob = {.data = allocate(OBJECT_BYTES_MAX), .capacity = OBJECT_BYTES_MAX};
+	char key[KEY_BYTES];
+	size_t count = 0;
+	bool loaded;
+
+	FORMAT(key, "points/%s/%s", c->group, p->info.id);
+	loaded = catalog_check_chain(c, p, error) == 0 &&
+		 object_get(c->repo, c->repo->bucket, key, object_decrypt, &blob, error) == 0 &&
+		 point_decode(key, &blob, p, ret, error) == 0;
+	free(blob.data);
+	if (!loaded)
+		return -1;
+	for (uint32_t i = 0; i < ret->begin.volume_count; i++)
+		count += !ret->begin.volumes[i].deleted;
+	return count == p->layer->volume_count && !p->layer->partial
+		       ? 0
+		       : FAIL(error, "corrupt", "object %s does not match its layer", key);
 }

@@ -8,6 +8,7 @@
  * Object Lock protects versions, not names: anyone with write access can hide a locked object behind
  * a delete marker or a newer version.  A read therefore falls back to the earlier versions.
  */
+#include <endian.h>
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 
@@ -19,37 +20,78 @@
 #define TAG_OFFSET 52
 #define TAG_BYTES 16
 
-static const uint8_t magic[SALT_OFFSET] = {'T', 'S', 'B', '1'};
+#define KEY_NUMBER_OFFSET 3u
+#define AES_BLOCK_BYTES 16u
+
+static const uint8_t magic[KEY_NUMBER_OFFSET] = {'T', 'S', 'B'};
 
 void object_fingerprint(const struct backup_repo *repo, const void *data, size_t bytes,
 			uint8_t ret[FINGERPRINT_BYTES])
 {
 	uint8_t digest[EVP_MAX_MD_SIZE];
 
-	if (HMAC(EVP_sha256(), repo->keys[1], MASTER_KEY_BYTES, data, bytes, digest, NULL) == NULL)
+	if (HMAC(EVP_sha256(), repo->keys[0], MASTER_KEY_BYTES, data, bytes, digest, NULL) == NULL)
 		UNREACHABLE("HMAC-SHA-256, which scrypt has already used");
 	memcpy(ret, digest, FINGERPRINT_BYTES);
+}
+
+bool object_cipher(const uint8_t *key, const uint8_t *header, size_t header_bytes, const char *name,
+		   const struct blob *body, uint8_t *tag, bool encrypt)
+{
+	static const uint8_t nonce[12]; /* each key is used once */
+	EVP_CIPHER_CTX *c = EVP_CIPHER_CTX_new();
+	int n;
+	bool ok = c != NULL &&
+		  EVP_CipherInit_ex(c, EVP_aes_256_gcm(), NULL, key, nonce, encrypt) == 1 &&
+		  EVP_CipherUpdate(c, NULL, &n, header, (int)header_bytes) == 1 &&
+		  EVP_CipherUpdate(c, NULL, &n, (const uint8_t *)name, (int)strlen(name)) == 1 &&
+		  EVP_CipherUpdate(c, body->data, &n, body->data, (int)body->bytes) == 1 &&
+		  (encrypt || EVP_CIPHER_CTX_ctrl(c, EVP_CTRL_GCM_SET_TAG, TAG_BYTES, tag) == 1) &&
+		  EVP_CipherFinal_ex(c, body->data + n, &n) == 1 &&
+		  (!encrypt || EVP_CIPHER_CTX_ctrl(c, EVP_CTRL_GCM_GET_TAG, TAG_BYTES, tag) == 1);
+
+	EVP_CIPHER_CTX_free(c);
+	return ok;
+}
+
+static bool derive_object_key(const struct backup_repo *repo, const uint8_t *header,
+			      uint8_t ret[EVP_MAX_MD_SIZE])
+{
+	uint32_t number = (uint32_t)header[KEY_NUMBER_OFFSET] - '0';
+
+	return number >= 1 && number <= repo->key_count &&
+	       HMAC(EVP_sha256(), repo->keys[number], MASTER_KEY_BYTES, header + SALT_OFFSET,
+		    SALT_BYTES, ret, NULL) != NULL;
 }
 
 static bool run_cipher(const struct backup_repo *repo, const char *name, struct blob *blob,
 		       bool encrypt)
 {
-	static const uint8_t nonce[12]; /* each key is used once */
-	uint8_t key[EVP_MAX_MD_SIZE], *body = blob->data + OBJECT_HEADER_BYTES,
-				      *tag = blob->data + TAG_OFFSET;
+	struct blob body = {blob->data + OBJECT_HEADER_BYTES, blob->bytes - OBJECT_HEADER_BYTES};
+	uint8_t key[EVP_MAX_MD_SIZE];
+	bool ok = derive_object_key(repo, blob->data, key) &&
+		  object_cipher(key, blob->data, TAG_OFFSET, name, &body, blob->data + TAG_OFFSET,
+				encrypt);
+
+	OPENSSL_cleanse(key, sizeof(key));
+	return ok;
+}
+
+/* With a nonce of 12 bytes, GCM's counter for the first block of the ciphertext is 2. */
+bool object_decrypt_range(const struct backup_repo *repo, const uint8_t *header, size_t offset,
+			  uint8_t *data, size_t bytes)
+{
+	size_t position = offset - OBJECT_HEADER_BYTES;
+	const uint32_t counter[4] = {[3] = htobe32((uint32_t)(2 + position / AES_BLOCK_BYTES))};
+	uint8_t key[EVP_MAX_MD_SIZE], skipped[AES_BLOCK_BYTES] = {0};
 	EVP_CIPHER_CTX *c = EVP_CIPHER_CTX_new();
 	int n;
-	bool ok = c != NULL &&
-		  HMAC(EVP_sha256(), repo->keys[0], MASTER_KEY_BYTES, blob->data + SALT_OFFSET,
-		       SALT_BYTES, key, NULL) != NULL &&
-		  EVP_CipherInit_ex(c, EVP_aes_256_gcm(), NULL, key, nonce, encrypt) == 1 &&
-		  EVP_CipherUpdate(c, NULL, &n, blob->data, TAG_OFFSET) == 1 &&
-		  EVP_CipherUpdate(c, NULL, &n, (const uint8_t *)name, (int)strlen(name)) == 1 &&
-		  EVP_CipherUpdate(c, body, &n, body, (int)(blob->bytes - OBJECT_HEADER_BYTES)) ==
+	bool ok = c != NULL && derive_object_key(repo, header, key) &&
+		  EVP_DecryptInit_ex(c, EVP_aes_256_ctr(), NULL, key, (const uint8_t *)counter) ==
 			  1 &&
-		  (encrypt || EVP_CIPHER_CTX_ctrl(c, EVP_CTRL_GCM_SET_TAG, TAG_BYTES, tag) == 1) &&
-		  EVP_CipherFinal_ex(c, body + n, &n) == 1 &&
-		  (!encrypt || EVP_CIPHER_CTX_ctrl(c, EVP_CTRL_GCM_GET_TAG, TAG_BYTES, tag) == 1);
+		  EVP_DecryptUpdate(c, skipped, &n, skipped, (int)(position % AES_BLOCK_BYTES)) ==
+			  1 &&
+		  EVP_DecryptUpdate(c, data, &n, data, (int)bytes) == 1;
 
 	EVP_CIPHER_CTX_free(c);
 	OPENSSL_cleanse(key, sizeof(key));
@@ -60,6 +102,7 @@ int object_put(struct backup_repo *repo, struct bucket *b, const char *key, stru
 	       struct ts_error *error)
 {
 	memcpy(blob->data, magic, sizeof(magic));
+	blob->data[KEY_NUMBER_OFFSET] = (uint8_t)('0' + repo->key_count);
 	random_fill(blob->data + SALT_OFFSET, SALT_BYTES);
 	if (!run_cipher(repo, key, blob, true))
 		return FAIL(error, "io", "cannot encrypt object %s: AES-256-GCM failed", key);
@@ -89,6 +132,11 @@ int object_put_document(struct backup_repo *repo, const char *key, json_t *docum
 int object_decrypt(struct backup_repo *repo, const char *key, struct blob *blob,
 		   struct ts_error *error)
 {
+	if (blob->bytes >= OBJECT_HEADER_BYTES && memcmp(blob->data, magic, sizeof(magic)) == 0 &&
+	    blob->data[KEY_NUMBER_OFFSET] > '0' + repo->key_count)
+		return FAIL(error, "wrong_key",
+			    "object %s in %s was altered, or written after a change of the key",
+			    key, repo->target.location);
 	if (blob->bytes < OBJECT_HEADER_BYTES || !run_cipher(repo, key, blob, false))
 		return FAIL(error, "corrupt", "object %s in %s was altered: authentication failed",
 			    key, repo->target.location);

@@ -69,6 +69,7 @@ static int lock_objects(const struct catalog *c, const char *kind, const char *i
 	char prefix[KEY_BYTES];
 
 	FORMAT(prefix, "%s/%s/%s", kind, c->group, id);
+	metadata_forget(c->repo, prefix);
 	return lock_prefix(c->repo, prefix, until_s, error);
 }
 
@@ -76,7 +77,8 @@ int lock_config(struct backup_repo *repo, int64_t until_s, struct ts_error *erro
 {
 	if (repo->config_locked_until_s >= until_s)
 		return 0;
-	if (lock_prefix(repo, "config", until_s, error) < 0)
+	if (lock_prefix(repo, CONFIG_COPY, until_s, error) < 0 ||
+	    lock_prefix(repo, "config", until_s, error) < 0)
 		return -1;
 	repo->config_locked_until_s = until_s;
 	return 0;

@@ -11,7 +11,9 @@
  * 3. Delete the layers that are in no chain.
  * 4. Delete the packs that belong to no layer, including those of interrupted backups.
  *
- * Steps 1 and 3 first read what takes the place of the deleted objects (recheck.c).
+ * Steps 1 and 3 first read what takes the place of the deleted objects (recheck.c).  A point that a
+ * reader has pinned stays, with every layer that leads to it.  If a directory has no room for step 2,
+ * steps 3 and 4 come first, and the layers are then trimmed in place (full_target.c).
  */
 #include <sys/param.h>
 
@@ -23,7 +25,9 @@ struct prune {
 	struct lease *lease;
 	struct pipeline deletions;
 	uint64_t deleted_bytes;
-	bool changed; /* since the catalog was read */
+	bool changed;		     /* since the catalog was read */
+	char failed_merge[ID_BYTES]; /* deleting its packs frees nothing that was in use before */
+	bool full;		     /* the target is a directory without free space */
 };
 
 static int delete_version(void *arg, struct transfer *t)
@@ -38,7 +42,8 @@ static int deleted(void *arg, struct transfer *t, struct ts_error *error)
 {
 	struct prune *p = arg;
 
-	p->deleted_bytes += t->skipped ? 0 : t->entry.bytes;
+	if (!t->skipped && (p->failed_merge[0] == '\0' || !strstr(t->entry.key, p->failed_merge)))
+		p->deleted_bytes += t->entry.bytes;
 	p->changed = true;
 	return 0;
 }
@@ -73,12 +78,16 @@ static int sweep(struct prune *p, const char *kind, const char *id, bucket_visit
 static int expire(struct prune *p, const struct point *point, struct ts_error *error)
 {
 	bool locked = point->info.locked_until_s >= wall_s();
-	backup_visit *report = locked ? p->rule->locked : p->rule->removed;
+	bool pinned = lease_is_pinned(p->lease, point->info.id);
+	backup_visit *report = locked	? p->rule->locked
+			       : pinned ? p->rule->in_use
+					: p->rule->removed;
 
 	if (report != NULL)
 		report(p->rule->arg, &point->info);
-	return locked || p->rule->dry_run ? 0
-					  : sweep(p, "points", point->info.id, delete_entry, error);
+	return locked || pinned || p->rule->dry_run
+		       ? 0
+		       : sweep(p, "points", point->info.id, delete_entry, error);
 }
 
 static int check_replacement(struct prune *p, struct layer *replacement, const struct layer *old,
@@ -101,6 +110,9 @@ static int expire_one(struct prune *p, struct ts_error *error)
 	if (point != NULL && point->info.locked_until_s >= wall_s())
 		return FAIL(error, "locked", "backup %s is locked until %s", point->info.name,
 			    utc_format(point->info.locked_until_s, false, until));
+	if (point != NULL && lease_is_pinned(p->lease, point->info.id))
+		return FAIL_HINT(error, "busy", "Unmount it, or stop 'twinshore backup serve'.",
+				 "backup %s is in use by a reader", point->info.name);
 	return point != NULL ? expire(p, point, error) : -1;
 }
 
@@ -165,6 +177,20 @@ static int expire_by_rule(struct prune *p, struct ts_error *error)
 	return rc;
 }
 
+/* A reader keeps the chain that it found when it began, which may no longer be the best.  Two uses
+ * keep a layer from being merged or trimmed as well. */
+static void use_all_chains(const struct catalog *c, const char *snapshot)
+{
+	for (size_t i = 0; i < c->layer_count; i++) {
+		struct layer *l = &c->layers[i];
+
+		if (l->uses == 0 && strcmp(l->to, snapshot) == 0) {
+			l->uses = 2;
+			use_all_chains(c, l->from);
+		}
+	}
+}
+
 /* Reread the catalog, and count for each layer the points and needed layers directly above it. */
 static int recount(struct prune *p, struct ts_error *error)
 {
@@ -176,6 +202,9 @@ static int recount(struct prune *p, struct ts_error *error)
 	p->changed = false;
 	for (size_t i = 0; i < c->layer_count; i++)
 		c->layers[i].uses = 0;
+	for (size_t i = 0; i < c->point_count; i++)
+		if (lease_is_pinned(p->lease, c->points[i].info.id))
+			use_all_chains(c, c->points[i].info.id);
 	for (size_t i = 0; i < c->point_count; i++) {
 		struct layer *l = c->points[i].layer;
 
@@ -243,6 +272,8 @@ static int merge(struct prune *p, const struct layer *last, uint32_t count, stru
 	if (rc == 0)
 		rc = layers_read(&p->catalog, last, count, layer_write, &writer, error);
 	rc = layer_write_end(&writer, rc, p->lease, error);
+	if (rc < 0 && ts_error_is(error, "full"))
+		COPY(p->failed_merge, merged.id);
 	if (rc == 0 && until_s != 0)
 		rc = lock_chain(&p->catalog, &merged,
 				MAX(lock_deadline(p->catalog.repo), last->locked_until_s), error);
@@ -268,7 +299,8 @@ static int check_rewritten(struct prune *p, struct ts_error *error)
 	return 0;
 }
 
-static int reclaim(struct prune *p, struct ts_error *error)
+/* Sets p->full instead of failing if a directory runs out of space. */
+static int merge_all(struct prune *p, struct ts_error *error)
 {
 	const struct catalog *c = &p->catalog;
 
@@ -277,10 +309,21 @@ static int reclaim(struct prune *p, struct ts_error *error)
 	for (size_t i = 0; i < c->point_count; i++) {
 		uint32_t count = merge_count(&c->points[i], p->rule->compact);
 
-		if (count > 1 && !c->points[i].info.damaged &&
-		    merge(p, c->points[i].layer, count, error) < 0)
+		if (count < 2 || c->points[i].info.damaged ||
+		    merge(p, c->points[i].layer, count, error) == 0)
+			continue;
+		if (!ts_error_is(error, "full") || c->repo->target.location[0] != '/')
 			return -1;
+		p->full = true;
+		break;
 	}
+	return 0;
+}
+
+static int delete_unused(struct prune *p, struct ts_error *error)
+{
+	const struct catalog *c = &p->catalog;
+
 	if (recount(p, error) < 0 || check_rewritten(p, error) < 0)
 		return -1;
 	for (size_t i = 0; i < c->layer_count; i++) {
@@ -295,11 +338,37 @@ static int reclaim(struct prune *p, struct ts_error *error)
 	return sweep(p, "data", "", delete_if_orphaned, error);
 }
 
+static int reclaim(struct prune *p, struct ts_error *error)
+{
+	const struct catalog *c = &p->catalog;
+
+	if ((!p->full && merge_all(p, error) < 0) || delete_unused(p, error) < 0)
+		return -1;
+	if (!p->full)
+		return 0;
+	reserve_release(c->repo);
+	if (recount(p, error) < 0)
+		return -1;
+	for (size_t i = 0; i < c->point_count; i++)
+		if (!c->points[i].info.damaged &&
+		    layers_trim(c, c->points[i].layer, p->lease, &p->deleted_bytes, error) < 0)
+			return -1;
+	if (merge_all(p, error) < 0 || delete_unused(p, error) < 0 ||
+	    pipeline_drain(&p->deletions, error) < 0)
+		return -1;
+	reserve_create(c->repo);
+	return 0;
+}
+
 static int prune(struct prune *p, struct ts_error *error)
 {
 	if (!p->rule->dry_run) {
+		p->full = target_is_full(p->catalog.repo);
+		if (p->full)
+			reserve_release(p->catalog.repo);
 		p->lease = lease_acquire(p->catalog.repo, p->rule->group, LEASE_PRUNE, error);
-		if (p->lease == NULL)
+		if (p->lease == NULL ||
+		    (config_repair(p->catalog.repo, error) < 0 && !ts_error_is(error, "full")))
 			return -1;
 	}
 	if (catalog_load(&p->catalog, error) < 0 || catalog_check_damage(&p->catalog, error) < 0 ||
@@ -316,8 +385,11 @@ int backup_prune(struct backup_repo *repo, const struct backup_retention *rule,
 	struct prune p = {.rule = rule,
 			  .catalog = {repo, rule->group},
 			  .deletions = {repo, delete_version, deleted, &p}};
-	int rc = pipeline_finish(&p.deletions, prune(&p, error), error);
+	int rc;
 
+	metadata_cache_open(repo, rule->group, true);
+	rc = pipeline_finish(&p.deletions, prune(&p, error), error);
+	metadata_cache_close(repo);
 	*ret_deleted_bytes = p.deleted_bytes;
 	lease_release(p.lease);
 	catalog_free(&p.catalog);

@@ -6,6 +6,9 @@
  * The daemon imports it into a staging replica, which becomes visible only if its content digest is
  * that of the original snapshot.  Adopting the imported group then makes it writable.  Several parts
  * of the stream are in flight, so that neither side waits for the other.
+ *
+ * Each part of a resumable restore says how many packs are complete.  If the connection ends, the
+ * daemon keeps that number with the staging replica, and returns it when the same chain comes again.
  */
 #include "tools/backup/layer.h"
 #include "tools/backup/site.h"
@@ -17,6 +20,9 @@
 struct restore {
 	struct ts_client *client;
 	const char *new_group;
+	bool resumable;
+	char token[ID_BYTES];
+	uint64_t packs; /* whose blocks are all in this part or earlier ones */
 	struct point_content content;
 	uint32_t slots[VOLUMES_MAX]; /* of the layer's volumes */
 	uint64_t frames, sum, data_blocks;
@@ -24,7 +30,7 @@ struct restore {
 	struct archive_data head; /* of the frame that is being filled */
 	uint32_t part_bytes;
 	uint64_t sent_ns;
-	uint8_t part[OBJECT_BYTES_MAX]; /* first holds the point's object */
+	uint8_t part[PART_BYTES + ARCHIVE_FRAME_BYTES_MAX];
 };
 
 /* Wait until at most this many parts are unanswered. */
@@ -36,6 +42,8 @@ static int await_parts(struct restore *r, uint32_t unanswered, struct ts_error *
 		r->unanswered--;
 		if (ts_receive(r->client, NULL, &response, error) < 0)
 			return -1;
+		if (r->frames == 1 && response->body_case == ADM__RESPONSE__BODY_IMPORT)
+			r->packs = response->import->position;
 		ts_response_free(response);
 	}
 	return 0;
@@ -49,6 +57,8 @@ static int send_part(struct restore *r, bool last, struct ts_error *error)
 	m.data = (ProtobufCBinaryData){r->part_bytes, r->part};
 	m.last = last;
 	m.new_group = (char *)r->new_group;
+	m.resume_token = r->token;
+	m.position = r->packs;
 	request.timeout_ms = SITE_BULK_TIMEOUT_MS;
 	r->part_bytes = 0;
 	if (await_parts(r, PARTS_IN_FLIGHT - 1, error) < 0 ||
@@ -96,8 +106,12 @@ static int add_extent(void *arg, const struct extent *e, struct ts_error *error)
 	struct restore *r = arg;
 	struct archive_data *h = &r->head;
 
-	if (e->count == 0 && monotonic_ns() - r->sent_ns > KEEPALIVE_NS)
-		return flush_blocks(r, error) < 0 ? -1 : send_part(r, false, error);
+	if (e->count == 0) {
+		if (flush_blocks(r, error) < 0)
+			return -1;
+		r->packs++;
+		return monotonic_ns() - r->sent_ns > KEEPALIVE_NS ? send_part(r, false, error) : 0;
+	}
 	for (uint64_t i = 0; e->data != NULL && i < e->count; i++) {
 		bool fits = h->count == 0 ||
 			    (h->count < ARCHIVE_BLOCKS_MAX && h->volume == r->slots[e->volume] &&
@@ -117,29 +131,26 @@ static int add_extent(void *arg, const struct extent *e, struct ts_error *error)
 static int load_content(struct restore *r, const struct catalog *c, struct point *p,
 			struct ts_error *error)
 {
-	struct blob blob = {.data = r->part, .capacity = sizeof(r->part)};
 	const struct archive_begin *b = &r->content.begin;
-	char key[KEY_BYTES];
 	size_t count = 0;
 
-	FORMAT(key, "points/%s/%s", c->group, p->info.id);
-	if (object_get(c->repo, c->repo->bucket, key, object_decrypt, &blob, error) < 0 ||
-	    point_decode(key, &blob, p, &r->content, error) < 0)
+	if (point_load(c, p, &r->content, error) < 0)
 		return -1;
 	for (uint32_t i = 0; i < b->volume_count; i++)
 		if (!b->volumes[i].deleted)
 			r->slots[count++] = b->volumes[i].slot;
-	return count == p->layer->volume_count
-		       ? 0
-		       : FAIL(error, "corrupt", "object %s does not match its layer", key);
+	return 0;
 }
 
 static int import(struct restore *r, const struct catalog *c, const struct point *p,
-		  struct ts_error *error)
+		  struct backup_result *result, struct ts_error *error)
 {
+	struct layers_reading how = {add_extent, r};
 	struct archive_end end = {.digest = r->content.digest};
 	struct ts_error ignored;
 
+	if (r->resumable)
+		chain_id(c, p->layer, r->new_group, r->token);
 	if (frame_end(r, ARCHIVE_BEGIN, archive_begin_encode(frame_head(r), &r->content.begin), 0,
 		      error) < 0 ||
 	    await_parts(r, 0, error) < 0)
@@ -150,13 +161,22 @@ static int import(struct restore *r, const struct catalog *c, const struct point
 					       LABEL_CHUNK_BYTES),
 			      0, error) < 0)
 			return -1;
-	if (layers_read(c, p->layer, p->layer->depth, add_extent, r, error) < 0 ||
+	how.skip_packs = r->packs;
+	if (layers_read_with(c, p->layer, p->layer->depth, &how, error) < 0 ||
 	    flush_blocks(r, error) < 0) {
+		if (r->resumable && !error_is_damage(error)) {
+			if (error->hint[0] == '\0' && !ts_error_is(error, "full"))
+				COPY(error->hint,
+				     "Repeat the command to resume, or add --abandon to "
+				     "free the space that it has taken.");
+			return -1;
+		}
 		/* The daemon rejects a truncated archive after it has freed the staging replica. */
 		r->part_bytes = 0;
 		send_part(r, true, &ignored);
 		return -1;
 	}
+	result->resumed_bytes = how.skipped_bytes;
 	end.data_blocks = r->data_blocks;
 	return frame_end(r, ARCHIVE_END, archive_end_encode(frame_head(r), &end), 0, error);
 }
@@ -180,10 +200,10 @@ static int restore(struct restore *r, struct catalog *c, const char *name,
 	struct point *p = catalog_load(c, error) == 0 ? select_point(r, c, name, error) : NULL;
 	int rc;
 
-	if (p == NULL || catalog_check_chain(c, p, error) < 0 || load_content(r, c, p, error) < 0)
+	if (p == NULL || load_content(r, c, p, error) < 0)
 		return -1;
 	result->point = p->info;
-	rc = import(r, c, p, error);
+	rc = import(r, c, p, result, error);
 	ts_disconnect(r->client); /* a connection carries only one import */
 	if (rc < 0)
 		return -1;
@@ -197,9 +217,9 @@ static int restore(struct restore *r, struct catalog *c, const char *name,
 	return -1;
 }
 
-int backup_restore(struct backup_repo *repo, struct ts_client *client, const char *group,
-		   const char *point, const char *new_group, struct backup_result *ret,
-		   struct ts_error *error)
+static int run_restore(struct backup_repo *repo, struct ts_client *client, const char *group,
+		       const char *point, const char *new_group, bool resumable,
+		       struct backup_result *ret, struct ts_error *error)
 {
 	struct lease *lease = lease_acquire(repo, group, LEASE_READ, error);
 	struct restore *r = allocate(sizeof(*r));
@@ -209,6 +229,7 @@ int backup_restore(struct backup_repo *repo, struct ts_client *client, const cha
 	*ret = (struct backup_result){0};
 	r->client = client;
 	r->new_group = new_group;
+	r->resumable = resumable;
 	rc = restore(r, &c, point, ret, error);
 	repo_take_counters(repo, ret);
 	lease_release(lease);
@@ -218,4 +239,28 @@ int backup_restore(struct backup_repo *repo, struct ts_client *client, const cha
 	return rc == 0 ? 0
 		       : FAIL_HINT(error, error->code, error->hint, "cannot restore %s: %s", group,
 				   error->message);
+}
+
+int backup_restore(struct backup_repo *repo, struct ts_client *client, const char *group,
+		   const char *point, const char *new_group, struct backup_result *ret,
+		   struct ts_error *error)
+{
+	return run_restore(repo, client, group, point, new_group, false, ret, error);
+}
+
+int backup_restore_resumable(struct backup_repo *repo, struct ts_client *client, const char *group,
+			     const char *point, const char *new_group, struct backup_result *ret,
+			     struct ts_error *error)
+{
+	return run_restore(repo, client, group, point, new_group, true, ret, error);
+}
+
+int backup_restore_abandon(struct ts_client *client, const char *new_group, struct ts_error *error)
+{
+	Adm__SnapshotImport m = ADM__SNAPSHOT_IMPORT__INIT;
+	Adm__Request request = REQUEST(SNAPSHOT_IMPORT, snapshot_import, &m);
+
+	m.new_group = (char *)new_group;
+	m.abandon = true;
+	return ts_call(client, &request, 0, NULL, error);
 }

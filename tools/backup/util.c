@@ -2,6 +2,7 @@
 /* Thin wrappers around libc and Jansson; see util.h. */
 #include "tools/backup/util.h"
 
+#include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -151,6 +152,15 @@ void random_fill(void *ret, size_t bytes)
 	}
 }
 
+const char *uri_escape(const char *path, char ret[URI_TEXT_BYTES])
+{
+	ret[0] = '\0';
+	for (const unsigned char *c = (const unsigned char *)path; *c != '\0'; c++)
+		format_into(ret + strlen(ret), URI_TEXT_BYTES - strlen(ret),
+			    isalnum(*c) || strchr("/._-", *c) != NULL ? "%c" : "%%%02X", *c);
+	return ret;
+}
+
 bool starts_with(const char *text, const char *prefix)
 {
 	return strncmp(text, prefix, strlen(prefix)) == 0;
@@ -212,7 +222,7 @@ static int write_durably(int fd, const char *data, size_t bytes)
 	return fsync(fd);
 }
 
-static int rename_file(const char *from, const char *to, bool exclusive)
+int file_rename(const char *from, const char *to, bool exclusive)
 {
 	if (renameat2(AT_FDCWD, from, AT_FDCWD, to, exclusive ? RENAME_NOREPLACE : 0) == 0)
 		return 0;
@@ -236,7 +246,7 @@ int file_publish(const char *path, const void *data, size_t bytes, bool exclusiv
 	if (fd < 0)
 		return FAIL_ERRNO(error, "create", path);
 	inherit_owner(fd, parent);
-	if (write_durably(fd, data, bytes) < 0 || rename_file(temporary, path, exclusive) < 0 ||
+	if (write_durably(fd, data, bytes) < 0 || file_rename(temporary, path, exclusive) < 0 ||
 	    file_sync_folder_of(path) < 0) {
 		rc = errno == EEXIST
 			     ? FAIL(error, "exists", "cannot create %s: it already exists", path)

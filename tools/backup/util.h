@@ -48,6 +48,8 @@ int64_t utc_parse(const char *iso); /* 0 if invalid */
 
 void hex_format(const void *data, size_t bytes, char *ret); /* writes 2 * bytes + 1 characters */
 void random_fill(void *ret, size_t bytes);
+#define URI_TEXT_BYTES (3 * PATH_BYTES)
+const char *uri_escape(const char *path, char ret[URI_TEXT_BYTES]); /* returns `ret` */
 bool starts_with(const char *text, const char *prefix);
 
 /* A member of a JSON object; "" or 0 if it is absent or has another type. */
@@ -57,6 +59,8 @@ int64_t member_number(const json_t *object, const char *key);
 /* What root creates with these functions belongs to the owner of the parent directory, so that a
  * daemon that runs as a service user can continue an administrator's work. */
 MUST_CHECK int directory_create(const char *path, struct ts_error *error); /* with its parents */
+/* 0, or -1 and errno.  With `exclusive`, an existing file gives EEXIST. */
+int file_rename(const char *from, const char *to, bool exclusive);
 /* Write a file atomically and durably.  With `exclusive`, an existing file gives "exists". */
 MUST_CHECK int file_publish(const char *path, const void *data, size_t bytes, bool exclusive,
 			    struct ts_error *error);

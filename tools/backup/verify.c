@@ -19,7 +19,13 @@ static int discard(void *arg, const struct extent *extent, struct ts_error *erro
 
 int layer_verify(const struct catalog *c, const struct layer *l, struct ts_error *error)
 {
-	return layers_read(c, l, 1, discard, NULL, error);
+	if (layers_read(c, l, 1, discard, NULL, error) < 0)
+		return -1;
+	if (index_verify(c, l, error) == 0)
+		return 0;
+	if (error_is_damage(error))
+		catalog_mark(c, l, true);
+	return -1;
 }
 
 static int verify_point(const struct catalog *c, const struct point *p,

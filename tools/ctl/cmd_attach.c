@@ -24,6 +24,7 @@
 #include "tools/attach/helper.h"
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/json.h"
+#include "tools/ctl/objects.h"
 
 #define SITE_DEFAULT "unix:/run/twinshore/nbd.sock"
 #define SILENT_DEFAULT_MS 10000u
@@ -126,13 +127,31 @@ static void learn_device(const char *folder, struct attachment *a)
 		memcpy(a->device, saved.device, sizeof(a->device));
 }
 
-/* GROUP/VOLUME[+TOKEN], and --holder-token. */
+static int take_snapshot(const struct ctl *ctl, const char *text, const char *token,
+			 struct attachment *a)
+{
+	struct object_name name;
+
+	if (token != NULL || strchr(text, '+') != NULL)
+		return ctl_usage(ctl, "a snapshot has no holder token");
+	if (object_name_parse(ctl, text, &name) != 0)
+		return CTL_USAGE;
+	if (name.volume[0] == '\0')
+		return ctl_usage(ctl, "invalid volume '%.140s': expected GROUP/VOLUME@SNAPSHOT", text);
+	snprintf(a->volume, sizeof(a->volume), "%s/%s@%s", name.group, name.volume, name.snapshot);
+	a->read_only = true;
+	return 0;
+}
+
+/* GROUP/VOLUME[+TOKEN|@SNAPSHOT], and --holder-token. */
 static int take_volume(const struct ctl *ctl, const char *text, const char *token,
 		       struct attachment *a)
 {
 	char group[NAME_BYTES_MAX + 1], name[NAME_BYTES_MAX + 1];
 	const char *plus = strchrnul(text, '+');
 
+	if (strchr(text, '@') != NULL)
+		return take_snapshot(ctl, text, token, a);
 	snprintf(a->volume, sizeof(a->volume), "%.*s", (int)(plus - text), text);
 	if (ctl_split(ctl, a->volume, group, name) != 0)
 		return CTL_USAGE;
@@ -464,7 +483,7 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 	if (rc != 0 || (rc = take_volume(ctl, volume, token, &s.a)) != 0)
 		return rc;
 	s.a.direct = direct;
-	s.a.read_only = read_only;
+	s.a.read_only |= read_only;
 	s.a.unique_backend = true;
 	folder = absolute(folder, full);
 	if ((direct && (rc = check_direct(ctl, socket, device, certs)) != 0) ||

@@ -16,6 +16,7 @@
 #include "tools/ctl/moment.h"
 #include "tools/ctl/objects.h"
 #include "tools/ctl/show.h"
+#include "tools/ctl/volume_rollback.h"
 
 #define LIST_BYTES_MAX (64u << 20)
 
@@ -196,6 +197,8 @@ int cmd_rollback(struct ctl *ctl, int argc, char **argv)
 	Adm__Rollback m = ADM__ROLLBACK__INIT;
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &text);
 
+	if (rc == 0 && strchr(text, '/') != NULL)
+		return volume_rollback(ctl, text, force);
 	if (rc != 0 || (rc = ctl_split_snapshot(ctl, text, group, name)) != 0)
 		return rc;
 	m.group = group;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * `backup create`, `list`, `restore`, `verify` and `prune`.
+ * `backup create`, `list`, `verify` and `prune`.
  *
  * Without a snapshot's name, `create` at the primary takes one named after the target.  It
  * first completes the backup of the previous such snapshot, which resumes an interrupted command,
@@ -9,60 +9,10 @@
 #include <unistd.h>
 
 #include "engine/base/size.h"
-#include "tools/protect/command.h"
+#include "tools/protect/repository.h"
 #include "tools/protect/tasks.h"
 
-struct target_options {
-	const char *name, *bandwidth, *jobs;
-	struct backup_target target;
-};
-
-#define TARGET_OPTIONS(o)                                         \
-	{"--target", &(o).name}, {"--bandwidth", &(o).bandwidth}, \
-	{                                                         \
-		"--jobs", &(o).jobs                               \
-	}
-
-static void show_progress(void *arg, uint64_t done, uint64_t total)
-{
-	progress_update(arg, done, total);
-}
-
-static int only_target(struct invocation *v, char ret[NAME_BYTES])
-{
-	json_t *names = backup_target_names(v->context.state, &v->error);
-	size_t count = json_array_size(names);
-
-	if (names == NULL)
-		return -1;
-	if (count == 1)
-		format_into(ret, NAME_BYTES, "%s", json_string_value(json_array_get(names, 0)));
-	json_decref(names);
-	if (count == 0)
-		return FAIL_HINT(&v->error, "not_found",
-				 "Add one with 'twinshore backup target add'.",
-				 "site %s has no backup target", v->context.site);
-	return count == 1 ? 0
-			  : FAIL(&v->error, "usage",
-				 "this site has several backup targets; choose one with --target");
-}
-
-static bool open_target(struct invocation *v, struct target_options *o)
-{
-	char name[NAME_BYTES];
-
-	if (!command_name(v, "target", o->name, name) || !command_connect_locally(v, NULL) ||
-	    (o->name == NULL && only_target(v, name) < 0) ||
-	    backup_target_load(v->context.state, name, &o->target, &v->error) < 0 ||
-	    !target_take_limits(v, o->bandwidth, o->jobs, &o->target) ||
-	    backup_open(&o->target, false, &v->repo, &v->error) < 0)
-		return false;
-	v->progress = (struct progress){.label = v->ctl.command->name, .enabled = v->ctl.progress};
-	backup_watch(v->repo, show_progress, &v->progress);
-	return true;
-}
-
-static json_t *point_document(const struct backup_point *p)
+json_t *point_document(const struct backup_point *p)
 {
 	return json_pack("{ss ss ss sb ss ss so ss sI sI si sb so}", "group", p->group, "group_id",
 			 p->group_id, "site", p->site, "damaged", p->damaged, "name", p->name, "id",
@@ -72,16 +22,15 @@ static json_t *point_document(const struct backup_point *p)
 			 time_value(p->locked_until_s));
 }
 
-/* Takes the document. */
-static int print_result(struct invocation *v, const struct backup_result *r, const char *direction,
-			const char *summary, json_t *document)
+int print_transfer(struct invocation *v, const struct backup_result *r, const char *direction,
+		   const char *summary, json_t *document)
 {
 	char size[SIZE_TEXT_BYTES], key[NAME_BYTES];
 
 	progress_end(&v->progress);
 	if (r->recovered_objects != 0)
 		ctl_note(
-			"someone has deleted or overwritten objects in the bucket; their earlier versions were used");
+			"someone has deleted or overwritten objects in the bucket; their earlier versions or copies were used");
 	FORMAT(key, "%s_bytes", direction);
 	json_object_update_new(document,
 			       json_pack("{ss sI sI}", "result", "done", key,
@@ -189,7 +138,8 @@ static void review_point(void *arg, const struct backup_point *p)
 		r->found.point_s = p->time_s;
 }
 
-static void review_group(struct invocation *v, const struct group_view *g, const char *target)
+static void review_group(struct invocation *v, const struct group_view *g, const char *target,
+			 bool reread)
 {
 	struct tasks tasks = tasks_collect(&v->context, g, NULL);
 	struct review r = {g->id,
@@ -202,7 +152,8 @@ static void review_group(struct invocation *v, const struct group_view *g, const
 	free(tasks.items);
 	if (r.found.lsn == 0)
 		return;
-	if (backup_list(v->repo, g->name, review_point, &r, &error) < 0)
+	if ((reread ? backup_list : backup_list_cached)(v->repo, g->name, review_point, &r,
+							&error) < 0)
 		outcome_set_error(&r.found, error.message);
 	COPY(r.found.target, target);
 	FORMAT(name, "review.%s", target);
@@ -213,14 +164,13 @@ static void review_group(struct invocation *v, const struct group_view *g, const
 			      r.found.error);
 }
 
-/* Record what the target holds now, so that status and `assess` count no lost or damaged backup. */
-static void review_target(struct invocation *v, const char *target)
+void review_target(struct invocation *v, const char *target, bool reread)
 {
 	struct ts_error ignored; /* this site need not have the group */
 
-	if (views_load(&v->context, v->group, &v->views, &ignored) == 0)
+	if (target[0] != '\0' && views_load(&v->context, v->group, &v->views, &ignored) == 0)
 		for (size_t i = 0; i < v->views.count; i++)
-			review_group(v, &v->views.items[i], target);
+			review_group(v, &v->views.items[i], target, reread);
 }
 
 static void record_backup(struct invocation *v, const char *target, const struct backup_point *p)
@@ -244,7 +194,7 @@ static void record_backup(struct invocation *v, const char *target, const struct
 	FORMAT(name, "review.%s", target);
 	result_load(&v->context, &v->views.items[0], name, &o);
 	if (o.lsn >= (int64_t)p->lsn)
-		review_target(v, target);
+		review_target(v, target, false);
 }
 
 int run_backup_create(struct invocation *v)
@@ -258,7 +208,7 @@ int run_backup_create(struct invocation *v)
 	int rc;
 
 	yield_to_foreground();
-	if (!command_parse(v, opts, 1, 1) || !command_subject(v) || !open_target(v, &o) ||
+	if (!command_parse(v, opts, 1, 1) || !command_subject(v) || !repository_open(v, &o) ||
 	    !command_load_views(v))
 		return -1;
 	rc = back_up(v, o.target.name, full, &list, &r);
@@ -276,9 +226,9 @@ int run_backup_create(struct invocation *v)
 	       : r.point.layers > 1 ? "incremental backup"
 				    : "full backup",
 	       o.target.name);
-	return print_result(v, &r, "uploaded", summary,
-			    json_pack("{so sb sI}", "backup", point_document(&r.point), "existed",
-				      r.existed, "resumed_bytes", (json_int_t)r.resumed_bytes));
+	return print_transfer(v, &r, "uploaded", summary,
+			      json_pack("{so sb sI}", "backup", point_document(&r.point), "existed",
+					r.existed, "resumed_bytes", (json_int_t)r.resumed_bytes));
 }
 
 static void add_document(void *arg, const struct backup_point *p)
@@ -300,12 +250,12 @@ static void add_row(void *arg, const struct backup_point *p)
 int run_backup_list(struct invocation *v)
 {
 	struct target_options o = {0};
-	const struct opt opts[] = {{"--target", &o.name}, {NULL}};
+	const struct opt opts[] = {{"--target", &o.name}, LOCATION_OPTIONS(o), {NULL}};
 	json_t *items, *problem = NULL;
 	int rc;
 
 	if (!command_parse(v, opts, 0, 1) || !command_name(v, "group", v->args[0], v->group) ||
-	    !open_target(v, &o))
+	    !repository_open(v, &o))
 		return -1;
 	items = v->ctl.json ? json_array()
 			    : json_pack("[[sssssssss]]", "BACKUP", "TIME", "SITE", "GROUP ID",
@@ -325,54 +275,24 @@ int run_backup_list(struct invocation *v)
 	return rc;
 }
 
-int run_backup_restore(struct invocation *v)
-{
-	struct target_options o = {0};
-	const char *as = NULL;
-	const struct opt opts[] = {TARGET_OPTIONS(o), {"--as", &as}, {NULL}};
-	char name[NAME_BYTES], summary[PATH_BYTES], time[UTC_BYTES];
-	struct backup_result r;
-
-	if (!command_parse(v, opts, 1, 1) || !command_subject(v) ||
-	    !command_name(v, "group", as != NULL ? as : v->group, name) || !open_target(v, &o))
-		return -1;
-	if (backup_restore(v->repo, v->context.client, v->group, v->snapshot, name, &r, &v->error) <
-	    0) {
-		if (ts_error_is(&v->error, "corrupt") || ts_error_is(&v->error, "missing"))
-			review_target(v, o.target.name);
-		if (ts_error_is(&v->error, "exists"))
-			COPY(v->error.hint,
-			     "Pass --as NAME to restore it beside the existing group.");
-		return -1;
-	}
-	ctl_note("the new group has no replicas or policies; "
-		 "to admit TCP clients, run 'twinshore group set %s --allow CLIENT'",
-		 name);
-	FORMAT(summary, "restored %s@%s of %s as group %s", v->group, r.point.name,
-	       utc_format(r.point.time_s, false, time), name);
-	return print_result(
-		v, &r, "downloaded", summary,
-		json_pack("{ss so}", "group", name, "backup", point_document(&r.point)));
-}
-
 int run_backup_verify(struct invocation *v)
 {
 	struct target_options o = {0};
-	const struct opt opts[] = {TARGET_OPTIONS(o), {NULL}};
+	const struct opt opts[] = {TARGET_OPTIONS(o), LOCATION_OPTIONS(o), {NULL}};
 	char summary[NAME_BYTES];
 	struct backup_result r;
 	int rc;
 
-	if (!command_parse(v, opts, 0, 1) || !command_subject(v) || !open_target(v, &o))
+	if (!command_parse(v, opts, 0, 1) || !command_subject(v) || !repository_open(v, &o))
 		return -1;
 	rc = backup_verify(v->repo, v->group, v->snapshot, &r, &v->error);
-	review_target(v, o.target.name);
+	review_target(v, o.target.name, true);
 	if (rc < 0)
 		return -1;
 	FORMAT(summary, "%u %s intact", r.verified_points,
 	       r.verified_points == 1 ? "backup is" : "backups are");
-	return print_result(v, &r, "downloaded", summary,
-			    json_pack("{si}", "verified", (int)r.verified_points));
+	return print_transfer(v, &r, "downloaded", summary,
+			      json_pack("{si}", "verified", (int)r.verified_points));
 }
 
 static void note_removed(void *arg, const struct backup_point *p)
@@ -385,10 +305,16 @@ static void note_locked(void *arg, const struct backup_point *p)
 	add_document(json_object_get(arg, "locked"), p);
 }
 
+static void note_in_use(void *arg, const struct backup_point *p)
+{
+	add_document(json_object_get(arg, "in_use"), p);
+}
+
 static void print_pruned(const struct backup_retention *rule, uint64_t deleted_bytes)
 {
 	const json_t *removed = json_object_get(rule->arg, "removed"),
-		     *locked = json_object_get(rule->arg, "locked");
+		     *locked = json_object_get(rule->arg, "locked"),
+		     *in_use = json_object_get(rule->arg, "in_use");
 	char size[SIZE_TEXT_BYTES];
 
 	for (size_t i = 0; i < json_array_size(removed); i++)
@@ -398,6 +324,9 @@ static void print_pruned(const struct backup_retention *rule, uint64_t deleted_b
 		printf("kept %s@%s: locked until %s\n", rule->group,
 		       member_text(json_array_get(locked, i), "name"),
 		       member_text(json_array_get(locked, i), "locked_until"));
+	for (size_t i = 0; i < json_array_size(in_use); i++)
+		printf("kept %s@%s: it is being read\n", rule->group,
+		       member_text(json_array_get(in_use, i), "name"));
 	size_format_short(deleted_bytes, size);
 	if (rule->dry_run)
 		puts("dry run; nothing was changed");
@@ -407,8 +336,10 @@ static void print_pruned(const struct backup_retention *rule, uint64_t deleted_b
 
 int run_backup_prune(struct invocation *v)
 {
-	struct backup_retention rule = {
-		.group = v->group, .removed = note_removed, .locked = note_locked};
+	struct backup_retention rule = {.group = v->group,
+					.removed = note_removed,
+					.locked = note_locked,
+					.in_use = note_in_use};
 	const char *keep = NULL, *within = NULL, *periods[RETAIN_PERIODS] = {0};
 	struct target_options o = {0};
 	const struct opt opts[] = {TARGET_OPTIONS(o),
@@ -435,13 +366,13 @@ int run_backup_prune(struct invocation *v)
 		return FAIL(
 			&v->error, "usage",
 			"specify either GROUP@BACKUP, or GROUP with --keep or another --keep-* option");
-	if (!open_target(v, &o))
+	if (!repository_open(v, &o))
 		return -1;
-	rule.arg = json_pack("{ss sb s[] s[]}", "result", "done", "dry_run", rule.dry_run,
-			     "removed", "locked");
+	rule.arg = json_pack("{ss sb s[] s[] s[]}", "result", "done", "dry_run", rule.dry_run,
+			     "removed", "locked", "in_use");
 	rc = backup_prune(v->repo, &rule, &deleted, &v->error);
 	if (!rule.dry_run)
-		review_target(v, o.target.name);
+		review_target(v, o.target.name, rc < 0);
 	progress_end(&v->progress);
 	json_object_set_new(rule.arg, "deleted_bytes", json_integer((json_int_t)deleted));
 	if (rc == 0 && !command_print_json(v, json_incref(rule.arg)))

@@ -73,7 +73,7 @@ static int create_parents(const struct context *c, const char *path, struct ts_e
 	return 0;
 }
 
-static int generate_key(const struct context *c, const char *path, struct ts_error *error)
+int target_generate_key(const struct context *c, const char *path, struct ts_error *error)
 {
 	uint8_t key[32];
 	char text[2 * sizeof(key) + 1];
@@ -128,7 +128,7 @@ static int open_repository(struct invocation *v, const struct backup_target *t, 
 	bool initializing = false;
 
 	generate = generate && access(t->key_file, F_OK) < 0;
-	if (generate && generate_key(&v->context, t->key_file, &v->error) < 0)
+	if (generate && target_generate_key(&v->context, t->key_file, &v->error) < 0)
 		return -1;
 	if (open_probed(v, t, &initializing) < 0) {
 		/* After other errors, the location may already depend on the new key. */

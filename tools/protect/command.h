@@ -81,6 +81,8 @@ int run_target_remove(struct invocation *v);
 /* The names of the snapshots that `backup create` takes for a target. */
 void target_snapshot_prefix(const char *target, char ret[2 * NAME_BYTES]);
 bool target_owns_snapshot(const char *name, const char *prefix);
+MUST_CHECK int target_generate_key(const struct context *c, const char *path,
+				   struct ts_error *error);
 /* Apply --bandwidth and --jobs, either of which may be NULL. */
 bool target_take_limits(struct invocation *v, const char *bandwidth, const char *jobs,
 			struct backup_target *t);

@@ -48,9 +48,11 @@ int context_open_target(const struct context *c, const char *name, struct backup
 	struct backup_target target;
 
 	*ret = NULL;
-	return backup_target_load(c->state, name, &target, error) < 0
-		       ? -1
-		       : backup_open(&target, false, ret, error);
+	if (backup_target_load(c->state, name, &target, error) < 0 ||
+	    backup_open(&target, false, ret, error) < 0)
+		return -1;
+	backup_use_state(*ret, c->state);
+	return 0;
 }
 
 void context_event(const struct context *c, const char *group, const char *subject, bool failed,

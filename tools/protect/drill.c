@@ -11,7 +11,6 @@
  */
 #include "tools/protect/drill.h"
 
-#include <ctype.h>
 #include <fcntl.h>
 #include <libnbd.h>
 #include <limits.h>
@@ -218,11 +217,10 @@ static int probe(const char *uri, const Adm__Volume *v, struct ts_error *error)
 
 static void volume_uri(const struct drill *d, const char *volume, char ret[PATH_MAX])
 {
-	format_into(ret, PATH_MAX, "nbd+unix:///%s/%s?socket=", d->clone, volume);
-	for (const unsigned char *c = (const unsigned char *)d->context->nbd_socket; *c != '\0';
-	     c++)
-		format_into(ret + strlen(ret), PATH_MAX - strlen(ret),
-			    isalnum(*c) || strchr("/._-", *c) != NULL ? "%c" : "%%%02X", *c);
+	char socket[URI_TEXT_BYTES];
+
+	format_into(ret, PATH_MAX, "nbd+unix:///%s/%s?socket=%s", d->clone, volume,
+		    uri_escape(d->context->nbd_socket, socket));
 }
 
 static int check(const struct drill *d, const Adm__Group *copy, struct ts_error *error)

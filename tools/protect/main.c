@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "tools/ctl/help.h"
-#include "tools/protect/command.h"
+#include "tools/protect/repository.h"
 
 static const struct {
 	const char *name;
@@ -18,14 +18,17 @@ static const struct {
 	{"agent", run_agent},
 	{"assess", run_assess},
 	{"backup create", run_backup_create},
+	{"backup key change", run_backup_key_change},
 	{"backup list", run_backup_list},
 	{"backup prune", run_backup_prune},
 	{"backup restore", run_backup_restore},
+	{"backup serve", run_backup_serve},
 	{"backup target add", run_target_add},
 	{"backup target list", run_target_list},
 	{"backup target remove", run_target_remove},
 	{"backup verify", run_backup_verify},
 	{"drill", run_drill},
+	{"mount", run_mount},
 	{"plan capacity", run_plan_capacity},
 	{"policy delete", run_policy_delete},
 	{"policy list", run_policy_list},

@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * `backup key change`.
+ *
+ * The repository changes first and the site's definition of the target second.  If the repository
+ * already has the new key, only the second step remains, so the same command finishes an interrupted
+ * change and updates the other sites.
+ */
+#include <unistd.h>
+
+#include "tools/protect/repository.h"
+#include "tools/protect/target_check.h"
+
+int run_backup_key_change(struct invocation *v)
+{
+	struct target_options o = {0};
+	const char *new_key = NULL;
+	bool generate = false;
+	const struct opt opts[] = {{"--target", &o.name},
+				   LOCATION_OPTIONS(o),
+				   {"--new-key-file", &new_key},
+				   {"--generate-key", NULL, &generate},
+				   {NULL}};
+	struct backup_key_change result;
+	char path[PATH_BYTES];
+
+	if (!command_parse(v, opts, 0, 0))
+		return -1;
+	if (new_key == NULL)
+		return FAIL(&v->error, "usage",
+			    "--new-key-file is required; add --generate-key to create the file");
+	if (!command_path(v, new_key, path) || !repository_select(v, &o) ||
+	    (generate && access(path, F_OK) < 0 &&
+	     target_generate_key(&v->context, path, &v->error) < 0) ||
+	    backup_change_key(&o.target, path, &result, &v->error) < 0)
+		return -1;
+	COPY(o.target.key_file, path);
+	if (o.location == NULL && backup_target_save(v->context.state, &o.target, &v->error) < 0)
+		return FAIL_HINT(&v->error, v->error.code, "Repeat the command.",
+				 "the key was changed, but the target still names the old one: %s",
+				 v->error.message);
+	if (o.location == NULL && target_check_await(&v->context, o.target.name, &v->error) < 0)
+		ctl_note("policies may fail, because twinshored cannot use the target: %s",
+			 v->error.message);
+	if (result.changed) {
+		ctl_note(
+			"keep a copy of %s off-site, and repeat this command with it at every other "
+			"site; their backups fail until then",
+			path);
+		ctl_note(
+			"whoever has the old key can still decrypt what was uploaded before now, if "
+			"they have an earlier copy of object config");
+	}
+	if (result.old_versions != 0)
+		ctl_note("the bucket retains %u such copies, which could not be deleted",
+			 result.old_versions);
+	if (!command_print_json(v, json_pack("{ss sb ss* si}", "result", "done", "changed",
+					     result.changed, "key_file", path,
+					     "old_config_versions", (int)result.old_versions)))
+		printf("%s %s the key in %s\n", o.target.location,
+		       result.changed ? "now has" : "already has", path);
+	return 0;
+}

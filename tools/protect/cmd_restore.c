@@ -1,0 +1,119 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * `backup restore`.
+ *
+ * A whole group is imported by the daemon (tools/backup/restore.c).  One volume is copied to a new
+ * volume (restore_volume.c) or to a file (restore_image.c).  Each of them resumes when repeated.
+ */
+#include "tools/protect/repository.h"
+#include "tools/protect/restore.h"
+
+static int print_restored(struct invocation *v, const struct backup_result *r, const char *volume,
+			  const char *kind, const char *name)
+{
+	char summary[2 * PATH_BYTES], time[UTC_BYTES];
+
+	FORMAT(summary, "restored %s%s%s@%s of %s as %s %s%s", v->group,
+	       volume[0] != '\0' ? "/" : "", volume, r->point.name,
+	       utc_format(r->point.time_s, false, time), kind, name,
+	       r->resumed_bytes != 0 ? " (resumed)" : "");
+	return print_transfer(v, r, "downloaded", summary,
+			      json_pack("{so* so sI}", kind, json_string(name), "backup",
+					point_document(&r->point), "resumed_bytes",
+					(json_int_t)r->resumed_bytes));
+}
+
+static int restore_failed(struct invocation *v, const struct target_options *o)
+{
+	struct ts_error error = v->error;
+
+	if (ts_error_is(&error, "corrupt") || ts_error_is(&error, "missing"))
+		review_target(v, o->target.name, true);
+	v->error = error;
+	return -1;
+}
+
+static int restore_group(struct invocation *v, struct target_options *o, const char *as)
+{
+	struct backup_result r;
+	char name[NAME_BYTES];
+
+	if (!command_name(v, "group", as != NULL ? as : v->group, name) || !repository_open(v, o) ||
+	    (v->context.client == NULL && !command_connect(v, NULL, NULL)))
+		return -1;
+	if (backup_restore_resumable(v->repo, v->context.client, v->group, v->snapshot, name, &r,
+				     &v->error) < 0) {
+		if (ts_error_is(&v->error, "exists"))
+			COPY(v->error.hint,
+			     "Pass --as NAME to restore it beside the existing group.");
+		return restore_failed(v, o);
+	}
+	ctl_note("the new group has no replicas or policies; "
+		 "to admit TCP clients, run 'twinshore group set %s --allow CLIENT'",
+		 name);
+	return print_restored(v, &r, "", "group", name);
+}
+
+static int restore_one(struct invocation *v, struct target_options *o, const char *volume_name,
+		       const char *as, const char *image)
+{
+	char group[NAME_BYTES], name[NAME_BYTES], destination[PATH_BYTES];
+	const struct backup_volume *volume;
+	struct backup_reader *reader;
+	struct backup_result r;
+	int rc = -1;
+
+	COPY(group, v->group);
+	COPY(name, volume_name);
+	if (as != NULL && !command_accept(v, ctl_split(&v->ctl, as, group, name)))
+		return -1;
+	FORMAT(destination, "%s/%s", group, name);
+	if (!command_path(v, image, destination) ||
+	    (image == NULL && o->location != NULL && !command_connect_locally(v, NULL)))
+		return -1;
+	reader = repository_open_reader(v, o);
+	if (reader == NULL)
+		return restore_failed(v, o);
+	volume = backup_reader_volume(reader, volume_name, &v->error);
+	if (volume != NULL && image != NULL)
+		rc = restore_to_image(reader, volume, destination, &v->error);
+	else if (volume != NULL)
+		rc = restore_to_volume(reader, volume, &v->context, group, name, &v->error);
+	backup_reader_result(reader, &r);
+	COPY(name, volume != NULL ? volume->name : "");
+	backup_reader_close(reader);
+	if (rc == 0)
+		return print_restored(v, &r, name, image != NULL ? "image" : "volume", destination);
+	error_set(&v->error, v->error.code, v->error.hint, "cannot restore %s: %s", v->args[0],
+		  v->error.message);
+	return restore_failed(v, o);
+}
+
+int run_backup_restore(struct invocation *v)
+{
+	struct target_options o = {0};
+	const char *as = NULL, *image = NULL;
+	bool abandon = false;
+	const struct opt opts[] = {
+		TARGET_OPTIONS(o),   LOCATION_OPTIONS(o),	    {"--as", &as},
+		{"--image", &image}, {"--abandon", NULL, &abandon}, {NULL}};
+	char volume[NAME_BYTES];
+
+	if (!command_parse(v, opts, 1, 1) || !command_volume_subject(v, volume))
+		return -1;
+	if (as != NULL && image != NULL)
+		return FAIL(&v->error, "usage", "specify either --as or --image");
+	if (abandon && (image != NULL || volume[0] != '\0'))
+		return FAIL(
+			&v->error, "usage",
+			"--abandon is for groups; delete an unfinished volume or image instead");
+	if (abandon) {
+		as = as != NULL ? as : v->group;
+		if (!command_name(v, "group", as, volume) || !command_connect(v, NULL, NULL) ||
+		    backup_restore_abandon(v->context.client, as, &v->error) < 0)
+			return -1;
+		return ctl_done(&v->ctl, "group", as);
+	}
+	return image != NULL || volume[0] != '\0' ? restore_one(v, &o, volume, as, image)
+						  : restore_group(v, &o, as);
+}

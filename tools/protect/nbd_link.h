@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A libnbd connection on which every wait has a deadline. */
+#ifndef TS_PROTECT_NBD_LINK_H
+#define TS_PROTECT_NBD_LINK_H
+
+#include "tools/backup/util.h"
+
+struct nbd_link {
+	struct nbd_handle *handle; /* NULL: closed */
+	int failure;		   /* the errno of a failed request since the last wait */
+	uint64_t bytes;
+	uint32_t block_bytes;
+};
+
+/* `address` is HOST:PORT or unix:/PATH.  `certs` is a directory for TLS over TCP, or NULL. */
+MUST_CHECK int nbd_link_open(struct nbd_link *l, const char *address, const char *export,
+			     const char *certs, struct ts_error *error);
+void nbd_link_close(struct nbd_link *l);
+/* After a failed read, nothing refers to `ret` any more. */
+MUST_CHECK int nbd_link_read(struct nbd_link *l, uint64_t offset, size_t bytes, void *ret,
+			     struct ts_error *error);
+/* Only starts the write.  The data must stay valid until nbd_link_wait or a failure. */
+MUST_CHECK int nbd_link_write(struct nbd_link *l, uint64_t offset, const void *data, size_t bytes,
+			      struct ts_error *error);
+MUST_CHECK int nbd_link_wait(struct nbd_link *l, struct ts_error *error);
+MUST_CHECK int nbd_link_flush(struct nbd_link *l, struct ts_error *error);
+
+#endif

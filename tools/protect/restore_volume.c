@@ -1,0 +1,203 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Restoring a volume into a group.
+ *
+ * We create the volume and write to it over NBD, so the data is replicated like any other.  While it
+ * is incomplete, we are its holder, which keeps all clients out, and two labels record its source and
+ * the last checkpoint.  All three follow the group through a restart or a failover.
+ */
+#include <unistd.h>
+
+#include "tools/protect/nbd_link.h"
+#include "tools/protect/restore.h"
+
+#define SOURCE_LABEL "twinshore.restore.source"
+#define PROGRESS_LABEL "twinshore.restore.progress"
+#define HOLDER "backup-restore"
+
+struct destination {
+	struct ts_client *client;
+	char *group, *name;
+	char source[2 * UUID_TEXT_BYTES], progress[BACKUP_PROGRESS_BYTES], token[NAME_BYTES];
+	bool exists;
+	struct nbd_link link;
+};
+
+static const char *label_of(const Adm__Object *o, const char *key)
+{
+	for (size_t i = 0; i < o->n_labels; i++)
+		if (strcmp(o->labels[i]->key, key) == 0)
+			return o->labels[i]->value;
+	return "";
+}
+
+/* Only an unfinished restore that no client can have written to may be continued. */
+static int inspect(void *arg, const Adm__Response *response, struct ts_error *error)
+{
+	struct destination *d = arg;
+	const Adm__Object *o;
+	bool held;
+
+	if (response->objects->n_objects == 0)
+		return 0;
+	o = response->objects->objects[0];
+	held = o->holder != NULL && strcmp(o->holder->node, HOLDER) == 0;
+	d->exists = true;
+	if (held && label_of(o, SOURCE_LABEL)[0] != '\0' &&
+	    strcmp(label_of(o, SOURCE_LABEL), d->source) != 0)
+		return FAIL_HINT(
+			error, "exists",
+			"Name that backup to resume it, or release the volume's holder and delete it.",
+			"volume %s/%s holds an unfinished restore of another backup", d->group,
+			d->name);
+	if (strcmp(label_of(o, SOURCE_LABEL), d->source) != 0 ||
+	    (!held && (o->holder != NULL || o->volume == NULL || o->volume->used != 0 ||
+		       label_of(o, PROGRESS_LABEL)[0] != '\0')))
+		return FAIL_HINT(error, "exists",
+				 "Pass --as GROUP/VOLUME to restore it beside the existing volume.",
+				 "volume %s/%s already exists", d->group, d->name);
+	COPY(d->progress, label_of(o, PROGRESS_LABEL));
+	return 0;
+}
+
+/* Like a restored group, it denies TCP clients. */
+static int create_group(const struct destination *d, struct ts_error *error)
+{
+	Adm__GroupCreate m = ADM__GROUP_CREATE__INIT;
+	Adm__Request request = REQUEST(GROUP_CREATE_RESTRICTED, group_create_restricted, &m);
+	char allow[NAME_BYTES];
+
+	FORMAT(allow, geteuid() != 0 ? "uid:0,uid:%u" : "uid:%u", (unsigned)geteuid());
+	m.name = d->group;
+	m.allow = allow;
+	return ts_call(d->client, &request, 0, NULL, error);
+}
+
+static int create_volume(struct destination *d, const struct backup_volume *volume,
+			 struct ts_error *error)
+{
+	Adm__Label label = ADM__LABEL__INIT, *labels = &label;
+	Adm__VolumeCreate m = ADM__VOLUME_CREATE__INIT;
+	Adm__Request request = REQUEST(VOLUME_ENSURE, volume_ensure, &m);
+
+	label.key = (char *)SOURCE_LABEL;
+	label.value = d->source;
+	m.group = d->group;
+	m.name = d->name;
+	m.bytes = volume->bytes;
+	m.block_bytes = volume->block_bytes;
+	m.labels = &labels;
+	m.n_labels = 1;
+	return ts_call(d->client, &request, 0, NULL, error);
+}
+
+static int take_token(void *arg, const Adm__Response *response, struct ts_error *error)
+{
+	const Adm__ObjectsReply *reply = response->objects;
+	struct destination *d = arg;
+
+	if (reply->n_objects == 1 && reply->objects[0]->holder != NULL)
+		COPY(d->token, reply->objects[0]->holder->token);
+	return 0;
+}
+
+static int change_holder(struct destination *d, bool release, struct ts_error *error)
+{
+	Adm__HolderChange m = ADM__HOLDER_CHANGE__INIT;
+	Adm__Request request = REQUEST(HOLDER_CHANGE, holder_change, &m);
+
+	m.group = d->group;
+	m.volume = d->name;
+	m.node = (char *)HOLDER;
+	m.release = release;
+	return site_stream(d->client, &request, ADM__RESPONSE__BODY_OBJECTS, take_token, d, error);
+}
+
+/* Without a progress, remove both labels. */
+static int change_labels(const struct destination *d, const char *progress, struct ts_error *error)
+{
+	char *keys[] = {(char *)PROGRESS_LABEL, (char *)SOURCE_LABEL};
+	Adm__Label label = ADM__LABEL__INIT, *labels = &label;
+	Adm__LabelChange m = ADM__LABEL_CHANGE__INIT;
+	Adm__Request request = REQUEST(LABEL_CHANGE, label_change, &m);
+
+	label.key = keys[0];
+	label.value = (char *)progress;
+	m.group = d->group;
+	m.volume = d->name;
+	m.set = &labels;
+	m.n_set = progress != NULL;
+	m.remove = keys;
+	m.n_remove = progress != NULL ? 0 : 2;
+	return ts_call(d->client, &request, 0, NULL, error);
+}
+
+static int volume_write(void *arg, uint64_t offset, const void *data, size_t bytes,
+			struct ts_error *error)
+{
+	return nbd_link_write(&((struct destination *)arg)->link, offset, data, bytes, error);
+}
+
+static int volume_settle(void *arg, struct ts_error *error)
+{
+	return nbd_link_wait(&((struct destination *)arg)->link, error);
+}
+
+static int volume_checkpoint(void *arg, const char *progress, struct ts_error *error)
+{
+	struct destination *d = arg;
+
+	ts_disconnect(d->client); /* the daemon may have closed the idle connection */
+	return nbd_link_flush(&d->link, error) < 0 ? -1 : change_labels(d, progress, error);
+}
+
+static int prepare(struct destination *d, const struct context *site,
+		   const struct backup_volume *volume, struct ts_error *error)
+{
+	Adm__ObjectList list = ADM__OBJECT_LIST__INIT;
+
+	if (site->nbd_socket[0] == '\0')
+		return FAIL_HINT(error, "config",
+				 "Add a unix: address to nbd.listen, or use --image.",
+				 "site %s does not serve NBD on a Unix socket", site->site);
+	list.kind = ADM__OBJECT_KIND__VOLUME;
+	list.group = d->group;
+	list.name = d->name;
+	list.authoritative = true;
+	if (context_list(site, &list, inspect, d, error) < 0 &&
+	    (!ts_error_is(error, "not_found") || create_group(d, error) < 0))
+		return -1;
+	if (!d->exists && create_volume(d, volume, error) < 0)
+		return -1;
+	return change_holder(d, false, error);
+}
+
+int restore_to_volume(struct backup_reader *reader, const struct backup_volume *volume,
+		      const struct context *site, const char *group, const char *name,
+		      struct ts_error *error)
+{
+	struct destination d = {site->client, (char *)group, (char *)name};
+	const struct backup_sink sink = {volume_write, volume_settle, volume_checkpoint, &d};
+	char uuid[UUID_TEXT_BYTES], address[2 * PATH_BYTES], export[PATH_BYTES];
+	int rc;
+
+	uuid_format(&volume->uuid, uuid);
+	FORMAT(d.source, "%s/%s", backup_reader_contents(reader)->point.id, uuid);
+	if (prepare(&d, site, volume, error) < 0)
+		return -1;
+	FORMAT(address, "unix:%s", site->nbd_socket);
+	FORMAT(export, "%s/%s+%s", group, name, d.token);
+	rc = nbd_link_open(&d.link, address, export, NULL, error);
+	if (rc == 0)
+		rc = backup_reader_copy(reader, volume, d.progress, &sink, error);
+	if (rc == 0)
+		rc = nbd_link_flush(&d.link, error);
+	nbd_link_close(&d.link);
+	ts_disconnect(d.client);
+	if (rc == 0 && change_holder(&d, true, error) == 0)
+		return change_labels(&d, NULL, error);
+	FORMAT(error->hint,
+	       "Repeat the command to resume, or release the holder of %s/%s and delete it.", group,
+	       name);
+	return -1;
+}
