@@ -3,6 +3,7 @@
 """Targets on the servers, libraries and credentials that users have."""
 import json
 import os
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -16,6 +17,7 @@ from s3_server import Minio, Rclone, SeaweedFS, backported_libcurl
 from scenes import expect
 
 NOBODY = 65534
+SSE = "server-side-encryption"
 
 
 def add(c, *arguments):
@@ -73,9 +75,9 @@ def listings_continue_in_the_dialect_of(dialect):
         c.add_target("east", *s3.target(c.root / "s3"), "--sse-kms-key-id", "alias/k", "--storage-class", "STANDARD_IA")
         round_trip(c, 4)
         for method, key, headers in s3.requests:
-            expect("uploads have the headers", method != "PUT" or (
-                headers["x-amz-server-side-encryption"], headers["x-amz-server-side-encryption-aws-kms-key-id"],
-                headers["x-amz-storage-class"]) == ("aws:kms", "alias/k", None if "leases/pg/" in key else "STANDARD_IA"))
+            sent = [headers[f"x-amz-{name}"] for name in (SSE, f"{SSE}-aws-kms-key-id", "storage-class")]
+            expect("uploads have the headers",
+                   method != "PUT" or sent == ["aws:kms", "alias/k", None if "leases/pg/" in key else "STANDARD_IA"])
         expect("no lease or probe is left", not any(v for key, v in s3.objects.items() if key.startswith("leases/")))
         if dialect == "gcs":
             for key in [key for key, versions in s3.objects.items() if versions and key.startswith("data/")]:
@@ -104,7 +106,7 @@ def a_restore_survives_the_renewal_of_its_credentials():
         s3.secrets.update(second="2", third="3", fourth="4")
         steps = [lambda: file.write_text(""), lambda: s3.expired.add("tester"), file.unlink,
                  lambda: file.write_text("AWS_ACCESS_KEY_ID=second\nAWS_SECRET_ACCESS_KEY=half"),
-                 lambda: file.write_text("\ufeff[default]\r\naws_access_key_id = second\r\naws_secret_access_key = 2\r\n")]
+                 lambda: file.write_text("\ufeff[default]\r\naws_access_key_id=second\r\naws_secret_access_key=2\r\n")]
         s3.before_request = lambda *_: steps and steps.pop(0)()
         c.expect_restore("pg", c.content("east"), "east")
         expect("each step happened", not steps)
@@ -150,7 +152,8 @@ def access_is_checked_as_the_user_of_the_daemon():
         c.root.chmod(0o755)
         programs = c.root / "programs"
         programs.mkdir()
-        subprocess.run(["cp", c.bin("twinshored"), Path(c.build, "tools/protect/twinshore-protect"), programs], check=True)
+        for program in c.bin("twinshored"), Path(c.build, "tools/protect/twinshore-protect"):
+            shutil.copy(program, programs)
         subprocess.run(["chown", "-R", f"{NOBODY}:{NOBODY}", c.root / "east"], check=True)
         c.reboot("east")
         c.before_exec["east"] = become_nobody
@@ -164,7 +167,7 @@ def access_is_checked_as_the_user_of_the_daemon():
         c.wait_task("east", "backup", "ok")
         os.chown(c.key, 0, 0)
         result = c.ctl("east", *add(c, str(c.repo / "a/b")))
-        expect("an unreadable key is reported", not result["daemon_access"] and "key file" in result["daemon_error"], result)
+        expect("an unreadable key is reported", not result["daemon_access"] and "key file" in result["daemon_error"])
         c.wait_task("east", "backup", "failing", "key file")
 
 

@@ -154,7 +154,7 @@ if get_option('tests')
     test(name.replace('_', '-'), find_program(name + '_test.py'), args: [meson.project_build_root()], suite: 'process',
          timeout: 900, depends: [clock_step, protect_exe, twinshored_exe, twinshore_exe, witness_exe])
   endforeach
-  foreach name, arguments : {'protection-model': ['--steps', '5'], 'protection-model-seeds': ['--seeds', '2..4', '--steps', '22']}
+  foreach name, arguments : {'protection-model': ['--steps', '7'], 'protection-model-seeds': ['--seeds', '2..4', '--steps', '22']}
     test(name, find_program('protection_model_test.py'), args: [meson.project_build_root(), arguments],
          suite: name == 'protection-model' ? 'process' : ['process', 'full'], timeout: 2400,
          depends: [clock_step, protect_exe, twinshored_exe, twinshore_exe, witness_exe])

@@ -5,9 +5,9 @@
 usage: protection_model_test.py BUILD [--seeds A..B] [--steps N]
 
 A pair of sites runs two policies: "near" backs up to a directory and keeps a number of points, and "far" backs up to S3
-with calendar counts.  The model knows each run's content and the order in which the runs took place.  After every step it
-applies the retention rules in its own way, and the snapshots and backups must be exactly those.  The newest backup is restored
-after each step, and all of them at the end.  The seed chooses the steps, but not their timing.
+with calendar counts.  The model knows each run's content and the order in which the runs took place.  After every step
+it applies the retention rules in its own way, and the snapshots and backups must be exactly those.  The newest backup
+is restored after each step, and all of them at the end.  The seed chooses the steps, but not their timing.
 """
 import argparse
 import contextlib
@@ -30,19 +30,19 @@ PERIODS = {"daily": "%F", "weekly": "%G-%V", "monthly": "%Y-%m"}
 
 @dataclasses.dataclass
 class Point:
-    name: str
+    id: str  # names can repeat after a forced failover
     time: datetime.datetime
     content: dict
 
 
 def retained(points, last, counts):
-    kept = {p.name for p in points[-last:]}
+    kept = {p.id for p in points[-last:]}
     for period, wanted in counts.items():
         newest = {}
         for p in reversed(points):
-            newest.setdefault(p.time.strftime(PERIODS[period]), p.name)
+            newest.setdefault(p.time.strftime(PERIODS[period]), p.id)
         kept.update(list(newest.values())[:wanted])
-    return [p for p in points if p.name in kept]
+    return [p for p in points if p.id in kept]
 
 
 @dataclasses.dataclass
@@ -91,35 +91,43 @@ class Run:
         size = self.rng.choice((4096, 65536, MIB))
         self.c.write(self.primary, self.rng.randbytes(size), self.rng.randrange(7 * 256) * 4096)
         name = self.ctl("policy", "run", "pg", p.name)["snapshot"]
-        taken = datetime.datetime.fromisoformat(self.c.snapshots(self.primary)[name]["time"][:19])
-        point = Point(name, taken, self.c.content(self.primary))
+        taken = self.c.snapshots(self.primary)[name]
+        point = Point(taken["uuid"], datetime.datetime.fromisoformat(taken["time"][:19]), self.c.content(self.primary))
         p.snapshots.append(point)
         p.waiting.append(point)
 
-    def expect_restore(self, p, point, by_name=True):
-        self.ctl("backup", "restore", f"pg@{point.name}" if by_name else "pg", "--target", p.name, "--as", "copy")
-        expect(f"{point.name} restores to its content", self.c.content(self.primary, "copy") == point.content)
+    def expect_restore(self, p, point, by_id=True):
+        self.ctl("backup", "restore", f"pg@{point.id}" if by_id else "pg", "--target", p.name, "--as", "copy")
+        expect(f"{point.id} restores to its content", self.c.content(self.primary, "copy") == point.content)
         self.ctl("group", "delete", "copy", "--force")
         self.restored += 1
+
+    def stored(self, p, prefix):
+        """Much cheaper than a command, which has to derive the key."""
+        if p is self.near:
+            return list(self.c.repo.glob(f"{prefix}[!.]*"))
+        return [key for key, versions in list(self.s3.objects.items()) if versions and key.startswith(prefix)]
 
     def settle(self):
         """Wait for the state that the model predicts."""
         for p in self.near, self.far:
             fresh = bool(p.waiting)
             p.catch_up()
-            wanted, found = ({x.name for x in p.snapshots}, [x.name for x in p.backups]), []
+            wanted, found = ({x.id for x in p.snapshots}, [x.id for x in p.backups]), []
 
             def agrees():
-                listed = self.c.run(self.primary, "backup", "list", "pg", "--target", p.name)[1].get("backups", [])
-                found[:] = ({name for name in self.c.snapshots(self.primary) if name.startswith(p.name)} - self.discarded,
-                            [b["name"] for b in listed])
+                own = {s["uuid"] for name, s in self.c.snapshots(self.primary).items() if name.startswith(p.name)}
+                found[:] = [own - self.discarded]
+                if found[0] == wanted[0] and len(self.stored(p, "points/pg/")) == len(wanted[1]):
+                    listed = self.c.run(self.primary, "backup", "list", "pg", "--target", p.name)[1]
+                    found.append([b["id"] for b in listed.get("backups", [])])
                 return tuple(found) == wanted
             try:
                 wait_for("the model's snapshots and backups", 90, agrees)
             except Failed as e:
                 raise Failed(f"{e}: {wanted}, not {found}") from e
             if fresh:
-                self.expect_restore(p, p.backups[-1], by_name=False)
+                self.expect_restore(p, p.backups[-1], by_id=False)
 
     def pick(self):
         return self.rng.choice((self.near, self.far))
@@ -134,13 +142,12 @@ class Run:
 
     def await_idle(self):
         """A prune that a test kills would keep its points until the next backup, which the model does not follow."""
-        wait_for("the jobs end", 90, lambda: not list(self.c.repo.glob("leases/pg/*")) and not any(
-            versions for key, versions in list(self.s3.objects.items()) if key.startswith("leases/pg/")))
+        wait_for("the jobs end", 90, lambda: not any(self.stored(p, "leases/pg/") for p in (self.near, self.far)))
 
     @contextlib.contextmanager
     def hanging_upload(self):
         """The S3 server stops answering at the first block of data."""
-        self.s3.before_request = lambda method, key: method == "PUT" and key.startswith("data/") and self.s3.awake.clear()
+        self.s3.before_request = lambda verb, key: verb == "PUT" and key.startswith("data/") and self.s3.awake.clear()
         self.run_policy(self.far)
         wait_for("the upload hangs", 60, lambda: not self.s3.awake.is_set())
         yield
@@ -151,7 +158,8 @@ class Run:
 
     def clock_step(self):
         self.await_idle()
-        self.clock.set(self.origin + self.rng.choice((-40, -8, -1, 0, 1, 2, 9, 35, 100)) * DAY + self.rng.randrange(6) * HOUR)
+        days = self.rng.choice((-40, -8, -1, 0, 1, 2, 9, 35, 100))
+        self.clock.set(self.origin + days * DAY + self.rng.randrange(6) * HOUR)
         self.run_policy(self.far)
         self.run_policy(self.near)
 
@@ -184,7 +192,7 @@ class Run:
         self.await_idle()
         self.c.force_failover(self.primary, self.standby)
         self.swap()
-        self.discarded.add(p.snapshots[-1].name)
+        self.discarded.add(p.snapshots[-1].id)
         p.snapshots = common
         for _ in range(p.keep):
             self.run_policy(p)
@@ -196,7 +204,7 @@ class Run:
         with self.hanging_upload():
             self.run_policy(self.far)
             self.run_policy(self.near)
-            wait_for("the other target is served", 60, lambda: self.near.waiting[-1].name in str(
+            wait_for("the other target is served", 60, lambda: self.near.waiting[-1].id in str(
                 self.ctl("backup", "list", "pg", "--target", "near")))
 
     def full_target(self):

@@ -76,6 +76,36 @@ def retention_follows_a_forced_failover_and_the_failback():
         c.expect_restore("pg", c.content("east"), "east")
 
 
+def retention_follows_the_promotion_of_an_asynchronous_replica():
+    with Protected(south="pair") as c:
+        c.create_local()
+        c.ctl("east", "group", "set", "pg", "--async", "south")
+        for site in c.sites:
+            c.add_target(site)
+        c.ctl("east", *POLICY, "--keep", "2", "--backup", "t")
+        first = run_and_back_up(c)
+        wait_for("south has it", 60, lambda: first in own(c, "south"))
+        c.kill("south")
+        c.write("east", os.urandom(4 * MIB))
+        run_and_back_up(c)
+        c.ctl("east", "backup", "create", "pg")
+        c.kill("east")
+        c.start("south")
+        wait_for("the promotion", 60, lambda: c.run("south", "failover", "pg", "--to", "south", "--without-quorum",
+                                                    "--accept-loss", "unknown", "--fenced", "east")[0] == 0)
+        c.wait_serving("south")
+        run_and_back_up(c, "south")
+        c.start("east")
+        wait_for("the failback", 60, lambda: c.run("south", "switchover", "pg", "--to", "east")[0] == 0)
+        c.wait_serving("east")
+        c.write("east", os.urandom(8192))
+        c.ctl("east", "backup", "create", "pg")
+        c.expect_restore("pg", c.content("east"), "east")
+        names = [run_and_back_up(c) for _ in range(2)]
+        wait_for("the newest two remain", 60, lambda: own(c) == set(names))
+        c.expect_restore("pg", c.content("east"), "east")
+
+
 def a_backup_from_the_future_does_not_stay_the_newest():
     with SteppedClock() as clock, Protected(alone=True) as c:
         c.create_local()
@@ -101,7 +131,8 @@ def calendar_counts_apply_to_snapshots_and_backups():
         c.create_local()
         c.add_target("east")
         clock.move_to("2031-01-30T12:00")
-        c.ctl("east", *POLICY, "--keep-daily", "2", "--backup", "t", "--keep-backups-monthly", "3", "--timezone", "Asia/Tokyo")
+        c.ctl("east", *POLICY, "--keep-daily", "2", "--backup", "t", "--keep-backups-monthly", "3",
+              "--timezone", "Asia/Tokyo")
         names = []
         for utc in "01-30T12", "01-31T12", "01-31T16", "03-01T01", "03-02T01", "03-02T02":
             clock.move_to(f"2031-{utc}:00")
@@ -248,6 +279,7 @@ def assess_and_doctor_see_the_problems_of_every_site():
         c.add_target("east")
         c.hook("pre")
         c.ctl("east", *POLICY, "--keep", "1", "--backup", "t", "--pre-hook", "pre")
+        expect("assess waits for the standby", "not defined at this site" in str(verdicts("east")[0]))
         both_say("east", "not defined at this site")
         key = c.root / "west.key"
         key.write_bytes(c.key.read_bytes())
@@ -263,9 +295,11 @@ def assess_and_doctor_see_the_problems_of_every_site():
 
 if __name__ == "__main__":
     os.environ["no_proxy"] = "127.0.0.1"
-    sys.exit(main(retention_follows_a_forced_failover_and_the_failback, a_backup_from_the_future_does_not_stay_the_newest,
-                  a_change_that_deletes_is_confirmed_and_a_pause_deletes_nothing, waiting_snapshots_give_way_to_clients,
-                  a_hung_target_stops_only_its_own_backups,
-                  slow=(calendar_counts_apply_to_snapshots_and_backups, assess_and_doctor_see_the_problems_of_every_site,
+    sys.exit(main(retention_follows_a_forced_failover_and_the_failback,
+                  a_backup_from_the_future_does_not_stay_the_newest, waiting_snapshots_give_way_to_clients,
+                  slow=(retention_follows_the_promotion_of_an_asynchronous_replica,
+                        a_change_that_deletes_is_confirmed_and_a_pause_deletes_nothing,
+                        calendar_counts_apply_to_snapshots_and_backups, a_hung_target_stops_only_its_own_backups,
+                        assess_and_doctor_see_the_problems_of_every_site,
                         waiting_snapshots_give_way_while_the_upload_hangs, a_hung_target_and_a_late_backup_are_reported,
                         a_post_hook_is_retried_until_it_succeeds_at_any_primary)))

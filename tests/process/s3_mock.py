@@ -93,7 +93,8 @@ class MockS3(http.server.ThreadingHTTPServer):
         wanted = re.fullmatch(r"bytes=(\d+)-(\d+)", headers.get("Range", ""))
         if wanted and not self.ignores_ranges:
             part = chosen[0][1][int(wanted[1]):int(wanted[2]) + 1]
-            return 206, part, ("Content-Range", f"bytes {wanted[1]}-{int(wanted[1]) + len(part) - 1}/{len(chosen[0][1])}")
+            last = int(wanted[1]) + len(part) - 1
+            return 206, part, ("Content-Range", f"bytes {wanted[1]}-{last}/{len(chosen[0][1])}")
         return 200, chosen[0][1]
 
     def store(self, key, headers, body):

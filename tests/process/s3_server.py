@@ -61,7 +61,8 @@ def backported_libcurl():
     with open(f"{prefix}.lock", "wb") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not list(prefix.glob("usr/lib/*/libcurl.so.4")):
-            subprocess.run(["apt-get", "-qq", "download", "libcurl4/bookworm-backports"], cwd=prefix, check=True, timeout=600)
+            subprocess.run(["apt-get", "-qq", "download", "libcurl4/bookworm-backports"], cwd=prefix, check=True,
+                           timeout=600)
             subprocess.run(["dpkg-deb", "-x", max(prefix.glob("libcurl4_*.deb")), prefix], check=True)
     return {"LD_LIBRARY_PATH": str(next(prefix.glob("usr/lib/*/libcurl.so.4")).parent)}
 
@@ -159,7 +160,8 @@ class Rclone(Minio):
 
     def arguments(self):
         (self.dir / "data/bucket").mkdir(parents=True)
-        return ["serve", "s3", "--addr", f"127.0.0.1:{self.port}", "--auth-key", f"tester,{self.secret}", self.dir / "data"]
+        return ["serve", "s3", "--addr", f"127.0.0.1:{self.port}", "--auth-key", f"tester,{self.secret}",
+                self.dir / "data"]
 
 
 class SeaweedFS(Minio):
@@ -169,8 +171,8 @@ class SeaweedFS(Minio):
         identity = {"name": "tester", "credentials": [{"accessKey": "tester", "secretKey": self.secret}],
                     "actions": ["Admin", "Read", "Write", "List", "Tagging"]}
         (self.dir / "s3.json").write_text(json.dumps({"identities": [identity]}))
-        ports = [f"-{name}={free_port()}" for name in ("master.port", "master.port.grpc", "volume.port", "volume.port.grpc",
-                                                       "filer.port", "filer.port.grpc", "s3.port.grpc")]
+        ports = [f"-{name}={free_port()}" for name in ("master.port", "master.port.grpc", "volume.port", "filer.port",
+                                                       "volume.port.grpc", "filer.port.grpc", "s3.port.grpc")]
         return ["server", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", f"-dir={self.dir}", "-master.telemetry=false",
                 "-master.volumeSizeLimitMB=64", "-volume.max=64", "-s3", f"-s3.port={self.port}", "-s3.port.iceberg=0",
                 f"-s3.config={self.dir}/s3.json", f"-s3.localSocket={self.dir}/s3.sock",

@@ -124,8 +124,9 @@ static int check_delete(struct bucket *b, const struct probe_object *o, struct t
 	struct search s = {o->key};
 	int found;
 
-	if (delete_or_hide(b, o->key, error) < 0)
-		return -1;
+	if (delete_or_hide(b, o->key, error) <
+	    0) /* append-only credentials can still create backups */
+		return ts_error_is(error, "permission") ? 0 : -1;
 	found = b->list(b, o->key, false, note_entry, &s, error);
 	return found > 0 ? refuse(b, "it still lists an object that was deleted", error) : found;
 }

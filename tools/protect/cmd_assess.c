@@ -5,8 +5,11 @@
 #include "tools/protect/assess.h"
 #include "tools/protect/command.h"
 #include "tools/protect/drill.h"
+#include "tools/protect/site_health.h"
 
 #define DRILL_AGE_S_DEFAULT (90 * 86400)
+#define REPORT_WAIT_NS (8 * SEC_NS)
+#define POLL_NS (200 * MS_NS)
 
 static bool take_target(struct invocation *v, const char *option, const char *text, int64_t *ret_s)
 {
@@ -116,6 +119,39 @@ static int assess_all(struct invocation *v, struct assessment *a, const char *pa
 	return rc >= 0 && command_accept(v, misses > 0 ? CTL_FAILED : 0) ? 0 : -1;
 }
 
+static bool awaits_report(const struct context *c, const struct group_view *g)
+{
+	struct ts_error ignored; /* the assessment asks again */
+	Adm__Response *response = label_next(g->labels, PROTECT_POLICY, NULL) != NULL
+					  ? site_status(c->client, g->name, &ignored)
+					  : NULL;
+	const Adm__Group *status = response != NULL ? response->status->groups[0] : NULL;
+	bool awaits = false;
+
+	for (size_t i = 0; status != NULL && i < status->n_peers; i++)
+		awaits |= strcmp(status->peers[i]->state, "streaming") == 0 &&
+			  site_health_is_unknown(g, status->peers[i]->site);
+	ts_response_free(response);
+	return awaits;
+}
+
+/* Just after `policy set`, the other sites need a moment to check what it needs. */
+static bool await_reports(struct invocation *v)
+{
+	uint64_t deadline_ns = monotonic_ns() + REPORT_WAIT_NS;
+
+	for (size_t i = 0; i < v->views.count && monotonic_ns() < deadline_ns;) {
+		if (!awaits_report(&v->context, &v->views.items[i])) {
+			i++;
+			continue;
+		}
+		sleep_ns(POLL_NS);
+		if (!command_load_views(v))
+			return false;
+	}
+	return true;
+}
+
 int run_assess(struct invocation *v)
 {
 	struct assessment a = {.context = &v->context,
@@ -138,7 +174,7 @@ int run_assess(struct invocation *v)
 	if (v->ctl.json && path != NULL && strcmp(path, "-") == 0)
 		return FAIL(&v->error, "usage",
 			    "cannot use --json while writing the plan to standard output");
-	if (!command_connect(v, NULL, v->group) || !command_load_views(v))
+	if (!command_connect(v, NULL, v->group) || !command_load_views(v) || !await_reports(v))
 		return -1;
 	groups = json_array();
 	rc = assess_all(v, &a, path, groups);

@@ -102,8 +102,7 @@ static int probe(struct invocation *v, const struct backup_target *t, bool exist
 		return -1;
 	if (backup_probe(t, true, &v->error) == 0)
 		return 0;
-	if (!exists || t->lock_s != 0 ||
-	    (t->location[0] != '/' && !ts_error_is(&v->error, "permission")))
+	if (!exists || (t->location[0] != '/' && !ts_error_is(&v->error, "permission")))
 		return -1;
 	ctl_note("backups can be restored from this target, but not written to it: %s",
 		 v->error.message);

@@ -240,13 +240,32 @@ static int take_with_hooks(struct policy_host *h, bool exists, struct outcome *o
 	return rc;
 }
 
-static int take(struct policy_host *h, struct site_snapshots *own, struct outcome *o,
-		struct ts_error *error)
+/*
+ * A snapshot with the run's name is that of an interrupted attempt only if it follows the last run.
+ * One from a discarded branch must not pass for the present state, so we borrow a later second.
+ */
+static void name_run(const struct policy *p, const struct site_snapshots *own, int64_t slot_s,
+		     struct outcome *o)
+{
+	const struct outcome last = *o;
+	const struct site_snapshot *s;
+	char stamp[UTC_BYTES];
+
+	do {
+		FORMAT(o->snapshot, "%s-%s", p->name, utc_format(slot_s++, true, stamp));
+		s = site_snapshot_find(own, o->snapshot);
+	} while (s != NULL && (s->discarded || !follows(s, &last)));
+}
+
+static int take(struct policy_host *h, struct site_snapshots *own, int64_t slot_s,
+		struct outcome *o, struct ts_error *error)
 {
 	const struct site_snapshot *s;
 
-	if (h->list(h, own, error) < 0 ||
-	    take_with_hooks(h, site_snapshot_find(own, o->snapshot) != NULL, o, error) < 0 ||
+	if (h->list(h, own, error) < 0)
+		return -1;
+	name_run(h->policy, own, slot_s, o);
+	if (take_with_hooks(h, site_snapshot_find(own, o->snapshot) != NULL, o, error) < 0 ||
 	    h->list(h, own, error) < 0)
 		return -1;
 	s = site_snapshot_find(own, o->snapshot);
@@ -262,7 +281,6 @@ static int take(struct policy_host *h, struct site_snapshots *own, struct outcom
 int policy_run(struct policy_host *h, int64_t now_s, struct ts_error *error)
 {
 	struct site_snapshots own = {0};
-	char stamp[UTC_BYTES];
 	struct outcome o;
 	int64_t slot_s;
 	int rc;
@@ -271,9 +289,8 @@ int policy_run(struct policy_host *h, int64_t now_s, struct ts_error *error)
 	slot_s = policy_claim_run(h->labels, h->policy, now_s, &o);
 	if (slot_s == 0)
 		return 0;
-	FORMAT(o.snapshot, "%s-%s", h->policy->name, utc_format(slot_s, true, stamp));
 	o.success_s = now_s;
-	rc = take(h, &own, &o, error);
+	rc = take(h, &own, slot_s, &o, error);
 	free(own.items);
 	if (rc < 0 && ts_error_is(error, "full")) {
 		struct ts_error

@@ -49,6 +49,19 @@ static void load(const struct group_view *g, const char *site, struct outcome *r
 	outcome_load(g->labels, prefix, SITE_HEALTH_RESULT, ret);
 }
 
+/* Retries of one failure differ in the names of their objects, which is not worth a label change. */
+static bool is_same_problem(const char *a, const char *b)
+{
+	static const char digits[] = "0123456789abcdef";
+
+	for (;; a++, b++) {
+		a += strspn(a, digits);
+		b += strspn(b, digits);
+		if (*a != *b || *a == '\0')
+			return *a == *b;
+	}
+}
+
 void site_health_publish(const struct jobs *j, const struct group_view *g,
 			 const struct tasks *tasks)
 {
@@ -72,7 +85,7 @@ void site_health_publish(const struct jobs *j, const struct group_view *g,
 	}
 	load(g, j->context->site, &old);
 	if ((checked || worst != NULL) &&
-	    (old.lsn != report.lsn || strcmp(old.error, report.error) != 0))
+	    (old.lsn != report.lsn || !is_same_problem(old.error, report.error)))
 		(void)!result_save(j->context, g, SITE_HEALTH_RESULT, &report, &ignored);
 }
 

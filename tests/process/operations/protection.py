@@ -36,6 +36,12 @@ def toggle_policy(run, group):
 
 
 @operation(1)
+def pause_or_resume_policy(run, group):
+    run.command(group, "policy", run.rng.choice(("pause", "resume")), group.name, "auto",
+                refusals={"not_found", "full", "stale"})
+
+
+@operation(1)
 def drill(run, group):
     """A fault may fail it, but the audit must find nothing left of it."""
     site = pick(run, run.cluster.sites)
@@ -65,5 +71,7 @@ def check_backups(run):
 def check_policies(run, group):
     """Whatever has happened, a policy still runs."""
     for policy in run.command(group, "policy", "list", group.name)["policies"]:
+        if policy["paused"]:
+            run.command(group, "policy", "resume", group.name, policy["name"])
         if not run.command(group, "policy", "run", group.name, policy["name"])["snapshot"]:
             raise Failed(f"the policy of {group.name} took no snapshot")

@@ -276,6 +276,17 @@ START_TEST(a_target_outage_keeps_what_the_target_would_retain_until_the_store_is
 }
 END_TEST
 
+START_TEST(a_discarded_snapshot_of_the_same_name_does_not_pass_for_a_run)
+{
+	begin("daily 02:00", "UTC");
+	*APPEND(w.snapshots.items, w.snapshots.count) =
+		(struct site_snapshot){.name = "p-20280102T020000Z", .readable = true};
+	run_until(YEAR_BEGIN + 2 * DAY);
+	ck_assert_uint_eq(w.created.count, 2);
+	ck_assert_str_eq(w.created.items[1].name, "p-20280102T020001Z");
+}
+END_TEST
+
 static const char *const unusual[][4] = {
 	{"monthly 30@00:00", "UTC", "2027-01-30T00:00:00Z", "2027-02-28T00:00:00Z"},
 	{"monthly last@23:59:30", "Pacific/Kiritimati", "2027-04-01T00:00:00Z",
@@ -314,6 +325,7 @@ int main(void)
 	tcase_add_test(c, retention_keeps_holds_the_backup_base_and_the_next_upload);
 	tcase_add_test(c,
 		       a_target_outage_keeps_what_the_target_would_retain_until_the_store_is_full);
+	tcase_add_test(c, a_discarded_snapshot_of_the_same_name_does_not_pass_for_a_run);
 	tcase_add_loop_test(c, unusual_zones_and_months_have_one_slot, 0, ARRAY_COUNT(unusual));
 	suite_add_tcase(s, c);
 	r = srunner_create(s);
