@@ -6,7 +6,9 @@
  * nobody can see it.  An import with the same token starts from its maps, and the client sends only
  * the rest.  The content digest at the end covers both parts, so nothing here has to be trusted.
  *
- * The replica takes space, so we keep only one, and only for ARCHIVE_RESUME_NS.
+ * The replica takes space, so we keep only one, and only for ARCHIVE_RESUME_NS.  It also gives way to
+ * clients: it goes once they have used half of the free space and less than an eighth of the store
+ * remains.
  */
 #include "engine/backup/archive_resume.h"
 
@@ -17,23 +19,49 @@
 #include "engine/ops/command.h"
 #include "engine/port/clock.h"
 #include "engine/store/replica.h"
+#include "engine/store/store.h"
 
-enum { WAIT_EXPIRY = 1 };
+#define CHECK_NS SEC_NS
+
+enum { WAIT_CHECK = 1 };
 
 struct archive_resume {
 	struct op op;
 	struct env *env;
 	struct conductor *conductor;
 	struct store *store;
-	struct timer expiry;
+	struct timer check;
+	struct mono_ns expiry;
+	uint64_t free_bytes; /* in the store when the import was interrupted */
 	bool kept;
 	struct archive_progress progress;
 };
 
+static void check_later(struct archive_resume *r)
+{
+	completion_arm(&r->check.done, &r->op, WAIT_CHECK);
+	r->check.deadline.v = clock_now(r->env->clock).v + CHECK_NS;
+	clock_timer_arm(r->env->clock, &r->check);
+}
+
 static void resume_step(struct op *op)
 {
-	if (op->waits == 0)
-		archive_resume_discard(container_of(op, struct archive_resume, op));
+	struct archive_resume *r = container_of(op, struct archive_resume, op);
+	struct store_status st;
+
+	if (op->waits != 0 || !r->kept)
+		return;
+	if (!conductor_attach(r->conductor)) { /* the daemon is stopping, or the store has failed */
+		r->kept = false;
+		return;
+	}
+	store_status(r->store, &st);
+	conductor_detach(r->conductor);
+	if (clock_now(r->env->clock).v >= r->expiry.v ||
+	    (st.free_bytes < st.bytes / 8 && st.free_bytes < r->free_bytes / 2))
+		archive_resume_discard(r);
+	else
+		check_later(r);
 }
 
 int archive_resume_open(struct env *env, struct conductor *c, struct store *store,
@@ -54,8 +82,8 @@ int archive_resume_open(struct env *env, struct conductor *c, struct store *stor
 void archive_resume_forget(struct archive_resume *r)
 {
 	r->kept = false;
-	if ((r->op.waits & WAIT_EXPIRY) != 0)
-		clock_timer_disarm(r->env->clock, &r->expiry);
+	if ((r->op.waits & WAIT_CHECK) != 0)
+		clock_timer_disarm(r->env->clock, &r->check);
 }
 
 void archive_resume_discard(struct archive_resume *r)
@@ -71,16 +99,20 @@ void archive_resume_discard(struct archive_resume *r)
 
 void archive_resume_keep(struct archive_resume *r, const struct archive_progress *progress)
 {
+	struct store_status st;
+
 	archive_resume_discard(r);
+	store_status(r->store, &st);
+	r->free_bytes = st.free_bytes;
 	r->kept = true;
 	r->progress = *progress;
-	completion_arm(&r->expiry.done, &r->op, WAIT_EXPIRY);
-	r->expiry.deadline.v = clock_now(r->env->clock).v + ARCHIVE_RESUME_NS;
-	clock_timer_arm(r->env->clock, &r->expiry);
-	log_warn(r->env->log, "backup",
-		 "group %s: the restore was interrupted; its data stays for %u hours, so that "
-		 "'backup restore' can resume; add --abandon to free the space",
-		 progress->name, (unsigned)(ARCHIVE_RESUME_NS / (3600 * SEC_NS)));
+	r->expiry.v = clock_now(r->env->clock).v + ARCHIVE_RESUME_NS;
+	check_later(r);
+	log_warn(
+		r->env->log, "backup",
+		"group %s: the restore was interrupted; its data stays for up to %u hours, so that "
+		"'backup restore' can resume; add --abandon to free the space",
+		progress->name, (unsigned)(ARCHIVE_RESUME_NS / (3600 * SEC_NS)));
 }
 
 const struct archive_progress *archive_resume_peek(const struct archive_resume *r)

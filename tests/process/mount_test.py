@@ -9,6 +9,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+from attach_tls_test import Sealed
 from backup_directory_test import scatter
 from backup_readers import content_of, run_offline, serving
 from cases import MIB, main
@@ -124,6 +125,21 @@ def partitions_are_mounted_side_by_side():
             wait_for("umount ends the helpers", 60, lambda: not helpers(c))
 
 
+def a_snapshot_is_mounted_from_a_replica_over_tls():
+    with Protected(tls=True) as c, contextlib.ExitStack() as c.mounts:
+        c.create("16MiB")
+        run("nbdcopy", crashed_filesystem(c, "ext4", 16), c.uri("east"))
+        c.snapshot("east", "monday")
+        wait_for("the replica has the snapshot", 60, lambda: c.try_io("west", "read 0 4k", volume="pg/db@monday"))
+        with mount_point(c.root / "files") as files:
+            command = "mount", "pg/db@monday", str(files), f"--site=unix:{c.root}/none", "--site", \
+                f"127.0.0.1:{c.nbd_port('west')}"
+            c.refuses("east", "TLS", *command)
+            c.ctl("east", *command, "--tls-certs", Sealed(c, None).certs)
+            expect("the file is there", (files / "letter").read_text() == "ext4")
+        wait_for("umount ends the helper", 60, lambda: not helpers(c))
+
+
 def prune_frees_space_in_a_full_directory():
     for has_reserve in True, False:
         with Protected(alone=True, size="256MiB") as c, mount_point(c.repo):
@@ -163,4 +179,5 @@ if __name__ == "__main__":
         print("skipped: it needs root, FUSE and loop devices\n0 passed, 0 failed, 1 skipped")
         sys.exit(77)
     sys.exit(main(a_file_comes_from_a_snapshot_or_backup_with_an_unreplayed_journal,
-                  slow=(partitions_are_mounted_side_by_side, prune_frees_space_in_a_full_directory)))
+                  slow=(partitions_are_mounted_side_by_side, a_snapshot_is_mounted_from_a_replica_over_tls,
+                        prune_frees_space_in_a_full_directory)))

@@ -249,7 +249,7 @@ static void add_row(void *arg, const struct backup_point *p)
 
 int run_backup_list(struct invocation *v)
 {
-	struct target_options o = {0};
+	struct target_options o = {.offers_location = true};
 	const struct opt opts[] = {{"--target", &o.name}, LOCATION_OPTIONS(o), {NULL}};
 	json_t *items, *problem = NULL;
 	int rc;
@@ -277,7 +277,7 @@ int run_backup_list(struct invocation *v)
 
 int run_backup_verify(struct invocation *v)
 {
-	struct target_options o = {0};
+	struct target_options o = {.offers_location = true};
 	const struct opt opts[] = {TARGET_OPTIONS(o), LOCATION_OPTIONS(o), {NULL}};
 	char summary[NAME_BYTES];
 	struct backup_result r;

@@ -52,7 +52,7 @@ static int read_snapshot(void *arg, uint64_t offset, size_t bytes, void *ret,
 
 static int open_backup(struct invocation *v, struct mounting *m, struct opened *ret)
 {
-	m->reader = repository_open_reader(v, &m->repository);
+	m->reader = repository_open_reader(v, &m->repository, true);
 	if (m->reader == NULL)
 		return -1;
 	m->backup_volume = backup_reader_volume(m->reader, m->volume, &v->error);

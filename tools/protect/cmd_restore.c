@@ -71,7 +71,7 @@ static int restore_one(struct invocation *v, struct target_options *o, const cha
 	if (!command_path(v, image, destination) ||
 	    (image == NULL && o->location != NULL && !command_connect_locally(v, NULL)))
 		return -1;
-	reader = repository_open_reader(v, o);
+	reader = repository_open_reader(v, o, false);
 	if (reader == NULL)
 		return restore_failed(v, o);
 	volume = backup_reader_volume(reader, volume_name, &v->error);

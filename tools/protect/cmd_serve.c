@@ -283,7 +283,7 @@ int run_backup_serve(struct invocation *v)
 	if (!command_parse(v, opts, 1, 1) || !command_volume_subject(v, volume) ||
 	    !take_address(v, socket, listen, allow, address))
 		return -1;
-	s.reader = repository_open_reader(v, &o);
+	s.reader = repository_open_reader(v, &o, true);
 	if (s.reader == NULL)
 		return -1;
 	contents = backup_reader_contents(s.reader);

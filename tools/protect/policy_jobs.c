@@ -195,6 +195,7 @@ static int open_paced(const struct context *c, const struct policy *p, struct fo
 		MIN(f->deadline_ns, f->begun_ns + 2 * BACKUP_FINISH_S_DEFAULT * SEC_NS);
 	if (backup_open(&target, false, ret, error) < 0)
 		return -1;
+	backup_use_state(*ret, c->state);
 	backup_watch(*ret, forecast_progress, f);
 	return 0;
 }

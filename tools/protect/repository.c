@@ -106,8 +106,15 @@ static bool select_target(struct invocation *v, struct target_options *o)
 	    o->credentials != NULL || o->profile != NULL || o->ca_file != NULL)
 		return FAIL(&v->error, "usage",
 			    "--key-file and the S3 options require --location") == 0;
-	return command_name(v, "target", o->name, name) && command_connect_locally(v, NULL) &&
-	       (o->name != NULL || only_target(v, name) == 0) &&
+	if (!command_name(v, "target", o->name, name))
+		return false;
+	if (!command_connect_locally(v, NULL)) {
+		if (v->error.sys_errno != 0 && o->offers_location)
+			COPY(v->error.hint,
+			     "Start twinshored, or pass --location and --key-file to do without it.");
+		return false;
+	}
+	return (o->name != NULL || only_target(v, name) == 0) &&
 	       backup_target_load(v->context.state, name, &o->target, &v->error) == 0;
 }
 
@@ -132,14 +139,16 @@ bool repository_open(struct invocation *v, struct target_options *o)
 	return repository_select(v, o) && open_selected(v, o);
 }
 
-struct backup_reader *repository_open_reader(struct invocation *v, struct target_options *o)
+struct backup_reader *repository_open_reader(struct invocation *v, struct target_options *o,
+					     bool random_access)
 {
 	struct backup_reader *reader;
 	Adm__Response *own = NULL;
 
+	o->offers_location = true;
 	if (!repository_select(v, o))
 		return NULL;
-	if (o->jobs == NULL && strcmp(v->ctl.command->name, "backup restore") != 0)
+	if (o->jobs == NULL && random_access)
 		o->target.jobs = READER_JOBS;
 	if (!open_selected(v, o))
 		return NULL;

@@ -10,6 +10,7 @@
 struct target_options {
 	const char *name, *bandwidth, *jobs;
 	const char *location, *key_file, *endpoint, *region, *credentials, *profile, *ca_file;
+	bool offers_location; /* the command works without a daemon, which its hints should say */
 	struct backup_target target;
 };
 
@@ -32,7 +33,8 @@ struct target_options {
 bool repository_select(struct invocation *v, struct target_options *o);
 bool repository_open(struct invocation *v, struct target_options *o); /* selects it too */
 /* Open the backup v->group@v->snapshot.  NULL on failure. */
-struct backup_reader *repository_open_reader(struct invocation *v, struct target_options *o);
+struct backup_reader *repository_open_reader(struct invocation *v, struct target_options *o,
+					     bool random_access);
 /* Make a path absolute; the text may be NULL. */
 bool command_path(struct invocation *v, const char *text, char ret[PATH_BYTES]);
 /* Split the first argument, GROUP[/VOLUME][@SNAPSHOT], into `group`, `ret` and `snapshot`. */

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "engine/backup/archive_read.h"
+#include "engine/backup/archive_resume.h"
 #include "engine/backup/archive_write.h"
 #include "engine/base/err.h"
 #include "engine/store/snapshot.h"
@@ -268,6 +269,67 @@ START_TEST(a_group_that_is_served_or_has_other_data_is_not_imported_over)
 END_TEST
 
 /* Each byte once, and each length: refused with words, and nothing of it is there. */
+/* Feed the first `bytes` as position 7.  Returns the position at which the import began. */
+static uint64_t import_resumable(struct vb *b, struct archive_resume *resume, const char *token,
+				 const struct file *f, uint32_t bytes)
+{
+	struct archive_read_status st;
+	struct archive_read *a;
+	struct fake_wait wait;
+
+	ck_assert_int_eq(archive_read_open(b->f->env, b->c, b->store, &a), 0);
+	archive_read_rename(a, "copy");
+	archive_read_resumable(a, resume, token, 0);
+	archive_read_feed(a, f->data, 2048, false, fake_arm(b->f, &wait));
+	ck_assert_int_eq(fake_wait(b->f, &wait), 0);
+	archive_read_status(a, &st);
+	archive_read_resumable(a, resume, token, 7);
+	archive_read_feed(a, f->data + 2048, bytes - 2048, bytes == f->bytes, fake_arm(b->f, &wait));
+	ck_assert_int_eq(fake_wait(b->f, &wait), 0);
+	archive_read_close(&a, fake_arm(b->f, &wait));
+	ck_assert_int_eq(fake_wait(b->f, &wait), 0);
+	return st.position;
+}
+
+START_TEST(an_interrupted_import_is_kept_until_it_resumes_or_clients_need_its_space)
+{
+	struct vb *source = source_open(20), *b = vb_open(21, STORE_BYTES);
+	const struct file *f = &files[0];
+	char text[REQUEST_TEXT_BYTES];
+	struct archive_resume *resume;
+	struct vb_client client;
+	struct uuid first;
+
+	ck_assert_int_eq(export_to(source, "one", "", &files[0], text), 0);
+	shut(&source);
+	vb_make(b, 2 * STORE_BYTES);
+	ck_assert_int_eq(archive_resume_open(b->f->env, b->c, b->store, &resume), 0);
+	ck_assert_uint_eq(import_resumable(b, resume, "a", f, f->bytes / 2), 0);
+	first = archive_resume_peek(resume)->group;
+	fake_run_for(b->f, 5 * SEC_NS);
+	ck_assert_uint_eq(import_resumable(b, resume, "a", f, f->bytes / 2), 7);
+	ck_assert_uint_eq(import_resumable(b, resume, "other", f, f->bytes / 2), 0);
+	ck_assert_ptr_null(replica_staging(b->store, &first));
+
+	first = archive_resume_peek(resume)->group;
+	ck_assert_int_eq(vb_attach(b, "g/v", &client), 0);
+	for (uint64_t off = 0; archive_resume_peek(resume) != NULL; off += PART) {
+		ck_assert_int_eq(vb_io(b, &client, VOLUME_WRITE, off, PART, bytes_now), 0);
+		fake_run_for(b->f, 20 * MS_NS);
+	}
+	vb_detach(&client);
+	ck_assert_ptr_null(replica_staging(b->store, &first));
+
+	ck_assert_uint_eq(import_resumable(b, resume, "a", f, f->bytes / 2), 0);
+	first = archive_resume_peek(resume)->group;
+	ck_assert_uint_eq(import_resumable(b, resume, "a", f, f->bytes), 7);
+	ck_assert_ptr_null(archive_resume_peek(resume));
+	ck_assert_ptr_nonnull(replica_find(b->store, &first));
+	archive_resume_close(&resume);
+	shut(&b);
+}
+END_TEST
+
 START_TEST(no_changed_or_cut_archive_is_imported)
 {
 	struct vb *a = vb_open(48, STORE_BYTES), *b = vb_open(49, STORE_BYTES);
@@ -319,6 +381,7 @@ int main(void)
 	tcase_add_test(tcase, what_changed_is_imported_onto_its_base_and_only_there);
 	tcase_add_test(tcase, an_orphan_and_its_snapshots_are_deleted_by_hand);
 	tcase_add_test(tcase, a_group_that_is_served_or_has_other_data_is_not_imported_over);
+	tcase_add_test(tcase, an_interrupted_import_is_kept_until_it_resumes_or_clients_need_its_space);
 	tcase_add_test(tcase, no_changed_or_cut_archive_is_imported);
 	suite_add_tcase(suite, tcase);
 	runner = srunner_create(suite);
