@@ -291,6 +291,7 @@ static void daemon_site_opts(struct daemon *d, const struct config *c, struct si
 	o->store.memory_bytes = c->memory_bytes / 2;
 	o->scrub_bytes_s = c->scrub_bytes_s;
 	o->owner_uid = geteuid();
+	o->store.discard_delay_ms = c->discard ? STORE_DISCARD_DELAY_MS : 0;
 	o->store.disk_stall_ms = c->timers.disk_stall_ms;
 	o->probe_ms = DISK_PROBE_MS;
 	o->store.journal_bytes_max = c->journal_max_bytes;

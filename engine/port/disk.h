@@ -14,6 +14,7 @@
  *   good flush undefined; it is never retried (STYLE 16).
  * - A read may fail, return old data or another place's data (bad hardware): every structure
  *   carries its own checksum and its own address.
+ * - A DISCARD leaves its range undefined, whatever it answers; -ERR_UNSUPPORTED: the device cannot.
  * - An EXTEND makes the disk at least `bytes` long (0: as long as it is by now) and sets disk->bytes;
  *   -ERR_FULL: there is no room for it, -ERR_UNSUPPORTED: a device is as long as it is.  The longer disk is
  *   durable after the next flush; what came new reads as anything.  Where `thin`, it may have no blocks

@@ -32,6 +32,8 @@ enum store_probe_result { STORE_PROBE_EMPTY, STORE_PROBE_STORE, STORE_PROBE_OTHE
 /* Look whether the disk is blank, a store (even damaged) or something else; done.rc is the enum. */
 void store_probe(struct env *env, struct disk *disk, struct completion *done);
 
+#define STORE_DISCARD_DELAY_MS 5000u
+
 struct store_opts {
 	uint64_t memory_bytes;	  /* bound for index, leaf cache and tables together */
 	uint32_t journal_percent; /* of the store; 0: as formatted */
@@ -42,6 +44,7 @@ struct store_opts {
 	uint32_t
 		disk_stall_ms; /* a journal write or flush that takes longer fails the store; 0: never */
 	bool sweep_always;     /* for tests: destage even the smallest volumes in slices */
+	uint32_t discard_delay_ms; /* discard what has been free this long, unless on a file; 0: never */
 	bool read_only;	       /* inspect and check: writes nothing, recovers in memory */
 	const struct leaks *leaks; /* references that nobody holds, to be dropped; NULL (leaks.h) */
 	uint32_t mutant;	   /* seeded bug for tests (enum store_mutant), 0 in products */
@@ -79,6 +82,8 @@ enum store_mutant {
 	STORE_MUTANT_SWEEP_NEWEST,   /* one destaged slice counts for all of them */
 	STORE_MUTANT_CACHE_STALE,    /* destaging trusts an outdated copy in the write cache */
 	STORE_MUTANT_BLOCK_UNCOUNTED, /* a copied leaf takes no references to its single blocks */
+	STORE_MUTANT_DISCARD_EARLY,    /* space is discarded while a checkpoint or record refers to it */
+	STORE_MUTANT_DISCARD_UNFENCED, /* space is written while its discard is in flight */
 };
 
 /*

@@ -13,7 +13,7 @@
  *                  submitted, and all of them get its result.
  * Ownership.   The descriptor and its lock are ours until close; requests are borrowed until done.
  * Failure.     Short transfers go on where they stopped; a read at the end of a truncated file and
- *              a write of nothing are -ERR_IO.  A discard that the device refuses is done: it
+ *              a write of nothing are -ERR_IO.  A discard that a filesystem refuses is done: it
  *              promises nothing.
  * Limits.      RETRIES_MAX times EINTR or EAGAIN for one request.
  */
@@ -39,6 +39,7 @@
 #include "engine/base/log.h"
 #include "engine/base/types.h"
 #include "engine/port/disk.h"
+#include "engine/uring/device_discard.h"
 #include "engine/uring/file.h"
 #include "engine/uring/host_memory.h"
 #include "engine/uring/loop.h"
@@ -60,6 +61,7 @@ struct uring_disk {
 	bool direct;
 	bool dsync;   /* RWF_DSYNC makes one write durable (D1) */
 	bool discard; /* still worth asking for */
+	struct uring_offload discarder; /* of a block device */
 	struct {
 		struct op op;
 		struct uring_req req;
@@ -119,6 +121,7 @@ int uring_disk_open(struct uring_loop *loop, const char *path,
 		goto err_after_fd;
 	disk_features(d);
 	flush_init(d);
+	uring_offload_init(&d->discarder, loop);
 	if (options->host_memory_bytes != 0)
 		host_memory_map(&d->disk, path, options->host_memory_bytes, options->lock_wait_ms,
 				uring_log(loop));
@@ -144,6 +147,7 @@ void uring_disk_close(struct disk **disk)
 	d = container_of(*disk, struct uring_disk, disk);
 	assert(d->in_flight == 0);
 	op_unqueue(&d->flush.op);
+	uring_offload_fini(&d->discarder);
 	host_memory_unmap(&d->disk);
 	close(d->fd);
 	free(d->path);
@@ -451,6 +455,11 @@ static void flush_for(struct transfer *t)
 
 /* --- requests --- */
 
+static void discard_done(struct disk_req *req, int rc)
+{
+	transfer_finish(req, transfer_of(req), rc);
+}
+
 static void disk_submit_req(struct disk *disk, struct disk_req *req)
 {
 	struct uring_disk *d = container_of(disk, struct uring_disk, disk);
@@ -471,6 +480,8 @@ static void disk_submit_req(struct disk *disk, struct disk_req *req)
 		flush_for(t);
 	else if (req->off > disk->bytes || req->bytes > disk->bytes - req->off)
 		transfer_finish(req, t, -ERR_IO);
+	else if (req->kind == DISK_DISCARD && d->is_block && req->bytes != 0)
+		device_discard(&d->discarder, d->fd, req, discard_done);
 	else if (req->kind == DISK_DISCARD && (!d->discard || req->bytes == 0))
 		transfer_finish(req, t, 0);
 	else if (req->bytes == 0)

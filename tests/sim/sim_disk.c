@@ -325,8 +325,8 @@ static uint64_t io_latency(struct sim_disk *d, const struct disk_req *req)
 	case DISK_EXTEND:
 	case DISK_FLUSH:
 		return (d->flush_ns + prng_below(&d->world->prng_disk, d->jitter_ns + 1)) * d->slow;
-	case DISK_DISCARD:
-		return (d->write_ns + prng_below(&d->world->prng_disk, d->jitter_ns + 1)) * d->slow;
+	case DISK_DISCARD: /* slow enough for later writes to overtake it */
+		return (100 * d->write_ns + prng_below(&d->world->prng_disk, d->jitter_ns + 1)) * d->slow;
 	}
 	ns += req->bytes * SEC_NS / d->bytes_per_sec;
 	return (ns + prng_below(&d->world->prng_disk, d->jitter_ns + 1)) * d->slow;

@@ -52,6 +52,8 @@ static const char *const mutant_names[] = {"none",
 					   "sweep-newest",
 					   "cache-stale",
 					   "block-uncounted",
+					   "discard-early",
+					   "discard-unfenced",
 					   NULL};
 
 static struct runner_kind kinds[SS_KINDS] = {
@@ -583,6 +585,8 @@ static void run_seed(const struct runner_opts *o, uint64_t seed, uint64_t stop_a
 	s->opts.sweep_always = seed % 3 == 1;
 	prng_init(&s->prng, seed, 50);
 	s->disk->faults.discard_zeroes = prng_below(&s->prng, 2) == 0;
+	if (s->disk->faults.discard_zeroes && seed % 3 != 0 && stop_at == 0)
+		s->opts.discard_delay_ms = 1 + (uint32_t)(seed % 7 * (seed % 7));
 	s->rots = stop_at == 0 && o->mutant == 0 && prng_below(&s->prng, 5) == 0;
 	s->misplaces = stop_at == 0 && o->mutant == 0 && !s->rots && seed % 8 == 3;
 	prng_init(&s->past_prng, seed, 51);

@@ -28,6 +28,7 @@
 #include "engine/store/space/table.h"
 #include "engine/store/scrub/twins.h"
 #include "engine/store/core/core.h"
+#include "engine/store/core/discard.h"
 #include "engine/store/checkpoint/tables.h"
 #include "engine/store/replica/replica_fold.h"
 #include "engine/store/snapshot/past_state.h"
@@ -182,6 +183,8 @@ static void opening_end(struct store_opening *o, int rc)
 	store_opening_abandon(s);
 	if (rc == 0)
 		rc = stall_watch_open(s, &s->stall);
+	if (rc == 0)
+		rc = discard_open(s, &s->discard);
 	if (rc == 0) {
 		s->ready = true;
 		usage_refresh(s);

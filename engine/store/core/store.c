@@ -22,6 +22,7 @@
 #include "engine/store/state/beside.h"
 #include "engine/store/checkpoint/checkpoint.h"
 #include "engine/store/destage/fold.h"
+#include "engine/store/core/discard.h"
 #include "engine/store/core/grow.h"
 #include "engine/store/replica/import.h"
 #include "engine/store/snapshot/snapshot_state.h"
@@ -191,6 +192,7 @@ void store_free(struct store **sp)
 	shelvings_abandon(s);
 	growing_free(s);
 	stall_watch_close(&s->stall);
+	discard_close(&s->discard);
 	if (s->cache != NULL)
 		s->cache->closing = true;
 	import_pool_close(&s->import_pool);
@@ -267,7 +269,7 @@ static void closing_step(struct op *op)
 		return; /* wait: the part */
 	switch (c->phase) {
 	case CLOSE_QUIET:
-		if (!growing_is_idle(s, op) || !scrub_is_idle(s, op) ||
+		if (!discard_is_idle(s->discard, op) || !growing_is_idle(s, op) || !scrub_is_idle(s, op) ||
 		    !past_is_idle(s->past, op) || !replicas_are_idle(s, op))
 			return; /* wait: their I/O */
 		c->phase = CLOSE_CHECKPOINT;

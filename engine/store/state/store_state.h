@@ -21,6 +21,7 @@
 
 struct beside;
 struct checkpoint;
+struct discard;
 struct fold;
 struct stall_watch;
 struct growing;
@@ -95,6 +96,7 @@ struct store {
 	struct twins *twins;
 	struct scrub *scrub;
 	struct stall_watch *stall;
+	struct discard *discard;
 
 	struct list entries;
 	struct list buckets[UUID_BUCKETS]; /* the same entries, by uuid_bucket */

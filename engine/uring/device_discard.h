@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Discards on a block device. */
+#ifndef TS_URING_DEVICE_DISCARD_H
+#define TS_URING_DEVICE_DISCARD_H
+
+#include "engine/port/disk.h"
+#include "engine/uring/offload.h"
+
+/*
+ * Discard the request's range on the thread of `helper`, and call `finish` in the loop with 0,
+ * -ERR_UNSUPPORTED if the device cannot discard, -ERR_IO or -ERR_NOMEM.
+ */
+void device_discard(struct uring_offload *helper, int fd, struct disk_req *req,
+		    void (*finish)(struct disk_req *req, int rc));
+
+#endif
