@@ -178,6 +178,7 @@ static int begin_stage(struct archive_read *a)
 					      .volume_count = b->volume_count,
 					      .content_generation = b->content_generation,
 					      .last_forced_epoch = b->last_forced_epoch};
+	(void)replica_stage_drop(a->store, &b->group); /* an unfinished copy is no base */
 	a->phase = READ_STAGE;
 	arm(a, &a->stored);
 	replica_stage_begin(a->store, &b->group, b->group_name, &a->spec, &a->staging, &a->stored);

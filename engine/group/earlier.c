@@ -174,7 +174,6 @@ static void copy_begin(struct group *g)
 	memcpy(spec.name, g->name, sizeof(spec.name));
 	spec.epoch = (struct epoch){g->view.epoch, g->view.primary_incarnation, g->view.primary};
 	e->epoch = g->view.epoch;
-	e->staged = true;
 	if (repl_follow(g->c->repl, &spec, g->c->store, &e->follower) < 0) {
 		e->follower = NULL;
 		e->copy_at.v = now_of(g) + RETRY_MIN_MS * MS_NS;
@@ -238,7 +237,6 @@ static void staged_drop(struct group *g)
 	const struct replica *staging = replica_staging(g->c->store, &g->uuid);
 	struct uuid aside = staging != NULL ? replica_stage_aside(staging) : (struct uuid){{0}};
 
-	g->features->earlier.staged = false;
 	if (!uuid_is_nil(&aside))
 		(void)replica_stage_drop(g->c->store, &g->uuid);
 }
@@ -275,8 +273,8 @@ void earlier_progress(struct group *g)
 	if (g->open_phase != OPEN_DONE && !group_streams(g))
 		return;
 	site = snapshot_sync_wanted(g, &e->want);
-	if (e->staged && ((site == 0 && !snapshot_sync_is_pending(g)) ||
-			  store_room(g->c->store) != STORE_ROOM_OK))
+	if (replica_staging(g->c->store, &g->uuid) != NULL &&
+	    ((site == 0 && !snapshot_sync_is_pending(g)) || store_room(g->c->store) != STORE_ROOM_OK))
 		staged_drop(g);
 	if (site != 0 && copy_is_due(g)) {
 		e->site = site;
@@ -448,6 +446,11 @@ uint32_t earlier_snapshot_sites(struct conductor *c, const char *group,
 		    site_has(g, g->view.site[k].id, i))
 			ret[n++] = g->view.site[k].id;
 	return n;
+}
+
+bool earlier_holds_staging(const struct group *g)
+{
+	return g->features->earlier.follower != NULL || completion_armed(&g->features->earlier.closed);
 }
 
 bool earlier_is_copying(const struct group *g)

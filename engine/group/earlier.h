@@ -58,7 +58,6 @@ struct group_earlier {
 	uint32_t site;	      /* that `want` comes from */
 	struct earlier_one want;
 	bool dense;	 /* the local trees were unreadable: share nothing with them */
-	bool staged;	 /* an unfinished copy may occupy space */
 	bool answer_due; /* `asked` is answered when the list is durable */
 	uint32_t asked;
 	struct {

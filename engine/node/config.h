@@ -63,6 +63,7 @@ struct config_timers {
 	uint32_t peer_slow_ms;
 	uint32_t peer_wait_ms;
 	uint32_t peer_wait_reboot_ms;
+	uint32_t async_timeout_ms;
 	uint32_t lease_ms;
 	uint32_t grace_ms; /* not a key: 1.1 times the lease */
 	uint32_t hold_down_ms;

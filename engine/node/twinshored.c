@@ -272,6 +272,8 @@ static void daemon_site_opts(struct daemon *d, const struct config *c, struct si
 		if (i == c->site_self)
 			continue;
 		o->peers[o->peer_count].site = id;
+		if (config_site_is_distant(c, i) || config_site_is_distant(c, c->site_self))
+			o->peers[o->peer_count].timeout_ms = c->timers.async_timeout_ms;
 		snprintf(o->peers[o->peer_count].name, sizeof(o->name), "%s", c->sites[i].name);
 		snprintf(o->peers[o->peer_count++].address, sizeof(o->peers[0].address), "%s",
 			 c->sites[i].address);
@@ -292,6 +294,7 @@ static void daemon_site_opts(struct daemon *d, const struct config *c, struct si
 	o->scrub_bytes_s = c->scrub_bytes_s;
 	o->owner_uid = geteuid();
 	o->store.discard_delay_ms = c->discard ? STORE_DISCARD_DELAY_MS : 0;
+	o->store.keep_staging = true;
 	o->store.disk_stall_ms = c->timers.disk_stall_ms;
 	o->probe_ms = DISK_PROBE_MS;
 	o->store.journal_bytes_max = c->journal_max_bytes;

@@ -184,14 +184,15 @@ static void follower_step(struct op *op)
 	if (f->phase == FOLLOWER_ENDED && f->closing && follower_is_quiet(f)) {
 		if (store_room(f->store) == STORE_ROOM_LITTLE)
 			f->spoiled = true; /* what is half done gives its room back */
-		/* A full copy that a clone or rollback interrupted continues as a comparison. */
-		if (f->staged && (f->compares || f->delta || f->wants_full) &&
-		    !f->spoiled) { /* G4 */
+		/* An interrupted copy of any kind continues as a comparison. */
+		if (f->staged && !f->spoiled) { /* G4 */
 			replica_fold_cap(f->replica, (struct lsn){UINT64_MAX});
 			if (f->walk != NULL)
 				walk_leave_mark(f->walk);
 			if (f->delta && f->unpack != NULL) /* else it ended before it began */
 				unpack_leave_mark(f->unpack);
+			if (f->walk == NULL && !f->delta)
+				stage_leave_mark(f);
 			f->staged = false;
 		}
 		if (!f->staged || store_is_failed(f->store)) {

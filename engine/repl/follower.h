@@ -151,6 +151,7 @@ struct repl_follower {
 	struct unpack *unpack;
 	bool spoiled; /* the staging replica must go */
 	bool resumes; /* with what an earlier one had got */
+	struct replica_stage_mark base_mark; /* how far a full copy has come */
 	bool base_ended;
 	struct lsn base_end; /* S4: switch only when durable and committed up to here */
 
@@ -196,6 +197,8 @@ void stage_step(struct repl_follower *f); /* acknowledge imports; switch when it
 void stage_switched(struct repl_follower *f, int rc);
 /* What is staged here is no copy of the group: an earlier snapshot. */
 bool stage_is_aside(const struct repl_follower *f);
+/* A full copy ends here: for the comparison that continues it. */
+void stage_leave_mark(const struct repl_follower *f);
 void stage_free(struct repl_follower *f);
 
 #endif

@@ -27,6 +27,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/saturate.h"
 
 enum { BIT_TIMER = 1, BIT_PACE = 2 };
 
@@ -108,6 +109,11 @@ static void peer_step(struct op *op)
 	/* wait: frames, room, the tick */
 }
 
+static uint64_t peer_timeout_ns(const struct repl_peer *p)
+{
+	return max_u64(p->repl->opts.drop_ms, p->opts.timeout_ms) * MS_NS;
+}
+
 static void peer_arm(struct repl_peer *p)
 {
 	uint64_t ns = p->repl->opts.drop_ms * MS_NS / 8;
@@ -147,7 +153,7 @@ static void peer_tick(struct repl_peer *p)
 			return; /* a full queue or a broken connection needs none */
 		if (late || conn_is_deferred(c)) /* P5 */
 			continue;
-		if (conn_silent_ns(c) > drop_ns) {
+		if (conn_silent_ns(c) > peer_timeout_ns(p)) {
 			snprintf(text, sizeof(text), "no response for %u ms",
 				 (unsigned)((now.v - conn_last_heard(c).v) / MS_NS));
 			peer_down(p, text);
@@ -167,7 +173,8 @@ static void peer_connect(struct repl_peer *p)
 		session = p->session_seen + 1; /* P2 */
 	p->session = p->session_seen = session;
 	p->state = PEER_CONNECTING;
-	p->connect_deadline.v = clock_now(p->env->clock).v + CONNECT_NS;
+	p->connect_deadline.v = clock_now(p->env->clock).v +
+				max_u64(CONNECT_NS, min_u64(p->opts.timeout_ms * MS_NS, HANDSHAKE_NS));
 	for (uint32_t k = 0; k < FRAME_CONN_COUNT; k++) {
 		p->hello_sent[k] = p->shaken[k] = false;
 		p->conns[k] = conn_connect(p->env, &p->op, p->opts.address);
@@ -269,7 +276,7 @@ static bool peer_refuses_duplicate(struct repl_peer *p, struct conn **c,
 						  .session_open = p->state == PEER_UP,
 						  .now = clock_now(p->env->clock),
 						  .session_heard = p->last_heard,
-						  .timeout_ns = p->repl->opts.drop_ms * MS_NS};
+						  .timeout_ns = peer_timeout_ns(p)};
 	bool reported = duplicate_is_present(&p->duplicates, attempt.now);
 	enum duplicate_verdict verdict = duplicate_judge(&p->duplicates, &attempt);
 	char text[FRAME_TEXT_BYTES_MAX + 1];

@@ -42,6 +42,7 @@ struct repl_peer_opts {
 	uint32_t site; /* raft id of its quorum member: 1.. */
 	char name[SITE_NAME_BYTES_MAX + 1];
 	char address[128];
+	uint32_t timeout_ms; /* of a distant site: the silence that ends a session, if above drop_ms */
 };
 
 struct repl_opts {

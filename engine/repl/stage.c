@@ -11,19 +11,17 @@
  *                  and the staging replica is durable and committed up to BASE_END's LSN (S4 in
  *                  source.c): below it the copy is no consistent point.
  *              G3  While the switch is in flight nothing is appended, committed or imported.
- *              G4  A staging replica that compares outlives its follower, unless it was the reason why
- *                  that failed, or the store is nearly full: the next one begins with it (walk.c K5).  One per group; it goes when
- *                  the group opens here (volume), follows from its journal, or is deleted.  A crash
- *                  of this site drops it (store O2): what was imported since the last checkpoint may be in
- *                  place of what that knows.  Then the next one begins with the visible replica.
+ *              G4  A staging replica outlives its follower, unless it was the reason why that failed, or the store
+ *                  is nearly full: the next one begins with it and compares (walk.c K5).  One per group; it goes when
+ *                  the group opens here (volume), follows from its journal, or is deleted.  After a restart of this
+ *                  site (store O2) it has no mark and no `since`, so all its blocks are read and checked.
  *              G5  A shipped snapshot (SHIP came): what differs from the content that is here is pushed only if that is
  *                  wholly folded and ends where the source says, or if nothing is here.  Else it is compared, and
  *                  so it is when an operator doubts it (rebuild), or, with nothing, when its own trees are unreadable (dense).
  *              G6  An earlier snapshot (REPL_EARLIER) replaces nothing: it is compared with what is here into a staging
  *                  replica of its own (aside), and becomes a snapshot of the visible one, which is streamed to meanwhile.  The
  *                  owner has one follower that stages at a time.
- * Failure.     A block with a wrong checksum fails the follower; the staging replica of a full copy is
- *              discarded at close.
+ * Failure.     A block with a wrong checksum fails the follower.
  * Limits.      FOLLOWER_IMPORTS imports in flight.
  */
 #include <stdlib.h>
@@ -162,13 +160,25 @@ static struct lsn stage_since(const struct repl_follower *f)
 	return common;
 }
 
+/* Is there an unfinished copy of what this follower is to receive? */
+static bool stage_can_resume(const struct repl_follower *f)
+{
+	const struct replica *staging = replica_staging(f->store, &f->member.group);
+	struct uuid aside;
+
+	if (staging == NULL)
+		return false;
+	aside = replica_stage_aside(staging);
+	return uuid_equal(&aside, &f->earlier.uuid);
+}
+
 /* Can what is here be compared with what the source has? */
 static bool stage_compares(const struct repl_follower *f)
 {
-	bool comparable = f->replica != NULL ? !replica_trees_are_bad(f->replica)
-					     : replica_staging(f->store, &f->member.group) != NULL;
+	bool comparable = stage_can_resume(f) ||
+			  (f->replica != NULL && !replica_trees_are_bad(f->replica) && !f->dense);
 
-	return comparable && f->member.peer != NULL && !f->dense &&
+	return comparable && f->member.peer != NULL &&
 	       (f->member.peer->features & REPL_FEATURE_COMPARE) != 0 &&
 	       (f->repl->opts.features_off & REPL_FEATURE_COMPARE) == 0;
 }
@@ -201,7 +211,7 @@ static void stage_begin(struct repl_follower *f, struct lsn begin)
 	f->measure = f->measure && f->compares && !f->ships;
 	f->spoiled |= f->measure;
 	f->spec = (struct replica_stage_spec){
-		.from_own = f->ships ? !bad && !f->dense : f->compares,
+		.from_own = f->ships ? stage_can_resume(f) || (!bad && !f->dense) : f->compares,
 		.since = f->compares ? stage_since(f) : (struct lsn){0},
 		.begin = begin,
 		.chain = m->chain,
@@ -228,8 +238,7 @@ static void stage_begin(struct repl_follower *f, struct lsn begin)
 							.options = v->options};
 		memcpy(f->volumes[i].name, v->name, sizeof(v->name));
 	}
-	f->resumes = f->compares && replica_staging(f->store, &f->member.group) != NULL &&
-		     stage_is_aside(f) == (f->purpose == REPL_EARLIER);
+	f->resumes = f->compares && stage_can_resume(f);
 	log_info(f->env->log, "repl", "group %s: %s %s%s starts at LSN %llu", f->name,
 		 f->purpose == REPL_EARLIER ? "backfill of a snapshot from"
 		 : f->compares		    ? "comparison with"
@@ -351,6 +360,13 @@ static void import_step(struct op *op)
 		unpack_imported(f->unpack, slot);
 	else if (!slot->import.reserve)
 		f->base_done += (uint64_t)slot->import.count * BLOCK_BYTES;
+	if (rc == 0 && !f->compares && !f->delta)
+		f->base_mark =
+			(struct replica_stage_mark){.epoch = f->epoch,
+						    .content_generation = f->full->content_generation,
+						    .since = f->spec.begin,
+						    .volume = slot->import.volume,
+						    .leaf = slot->import.block / LEAF_BLOCKS};
 	if (rc < 0 && f->phase == FOLLOWER_STAGING && !stage_not_needed(f, &slot->import)) {
 		counter_add(f->env->counters, CTR_CHECKSUM_WIRE, rc == -ERR_CORRUPT);
 		f->spoiled = rc == -ERR_FULL; /* G4: the room is wanted back */
@@ -358,6 +374,13 @@ static void import_step(struct op *op)
 	}
 	follower_frames_again(f);
 	op_wake(&f->op);
+}
+
+/* Blocks come only roughly in order, but one that is still missing is a hole here, and so differs. */
+void stage_leave_mark(const struct repl_follower *f)
+{
+	if (f->base_mark.epoch.number != 0)
+		replica_stage_mark_set(f->replica, &f->base_mark);
 }
 
 /* Streamed records have deleted or shrunk the volume since: the block is not wanted. */

@@ -183,6 +183,7 @@ static void conductor_step(struct op *op)
 	conductor_views(c);
 	routes_progress(c);
 	currency_progress(c);
+	unfinished_progress(c);
 	tenure_progress(c);
 	views_ask(c);
 	views_tell(c);
@@ -375,6 +376,8 @@ static void conductor_reap(struct conductor *c)
 			clock_timer_disarm(c->env->clock, &g->wait.timer);
 		if (timer_armed(&g->wait.pace))
 			clock_timer_disarm(c->env->clock, &g->wait.pace);
+		if (!group_is_imported(g) && !c->stopping)
+			(void)replica_stage_drop(c->store, &g->uuid);
 		c->at.link = NULL;
 		list_remove(&g->link);
 		list_remove(&g->bucket);

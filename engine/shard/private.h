@@ -74,6 +74,7 @@ void tombstone_confirmed(struct conductor *c, uint32_t site, const struct uuid *
 bool tombstone_was_missed(struct conductor *c, const struct vg_view *v);
 
 /* views.c: the quorum's word for a site that is no member */
+void unfinished_progress(struct conductor *c);
 void views_ask(struct conductor *c);
 void views_asked(struct conductor *c, const struct link_msg *m);
 void views_told(struct conductor *c, const struct link_msg *m);

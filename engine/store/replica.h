@@ -220,8 +220,8 @@ void replica_history_status(const struct replica *r, struct replica_history_stat
  * UUID, those that are not here begin empty.  An earlier staging replica goes.  Records > s are
  * appended and committed to it like to any replica; base blocks are imported.  switch replaces the
  * group's replica by it in one checkpoint (its space is freed later); the old struct replica is
- * freed, the staging one becomes the group's.  After a crash a staging replica that was not
- * switched is discarded at open. */
+ * freed, the staging one becomes the group's.  At open a staging replica that was not switched is
+ * discarded; with store_opts.keep_staging its trees remain, only for the next begin from_own. */
 struct replica_stage_spec {
 	bool from_own;
 	/* from_own: below it the histories of this site's replica and of the source are the same; 0: not known. */
@@ -243,6 +243,7 @@ void replica_stage_begin(struct store *s, const struct uuid *group, const char *
 			 const struct replica_stage_spec *spec, struct replica **ret_staging,
 			 struct completion *done);
 struct replica *replica_staging(struct store *s, const struct uuid *group); /* NULL: none */
+struct replica *replica_next_staging(struct store *s, struct replica *prev); /* as replica_next */
 struct uuid replica_stage_aside(const struct replica *staging);		    /* as in its spec */
 /*
  * Of a staging replica from_own: a block that was not changed since this LSN in its tree, nor at the

@@ -45,6 +45,7 @@ struct store_opts {
 		disk_stall_ms; /* a journal write or flush that takes longer fails the store; 0: never */
 	bool sweep_always;     /* for tests: destage even the smallest volumes in slices */
 	uint32_t discard_delay_ms; /* discard what has been free this long, unless on a file; 0: never */
+	bool keep_staging; /* unfinished copies survive an opening for writing */
 	bool read_only;	       /* inspect and check: writes nothing, recovers in memory */
 	const struct leaks *leaks; /* references that nobody holds, to be dropped; NULL (leaks.h) */
 	uint32_t mutant;	   /* seeded bug for tests (enum store_mutant), 0 in products */

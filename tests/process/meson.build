@@ -137,6 +137,8 @@ if get_option('tests')
        suite: ['process', 'full'], timeout: 1800, depends: [twinshored_exe, twinshore_exe])
   test('discard', find_program('discard_test.py'), args: [meson.project_build_root()], suite: 'process',
        timeout: 300, depends: [twinshored_exe, twinshore_exe])
+  test('slow-link', find_program('slow_link_test.py'), args: [meson.project_build_root()], suite: 'process',
+       timeout: 600, depends: [twinshored_exe, twinshore_exe])
   test('store-mounts', find_program('store_limits_test.py'), suite: ['process', 'full'], depends: [twinshore_exe],
        args: [meson.project_build_root(), 'mistyped_device_is_refused', 'btrfs_files_are_not_copied_on_write'])
   test('admin-values', find_program('admin_values_test.py'), args: [meson.project_build_root()], suite: ['process', 'full'],

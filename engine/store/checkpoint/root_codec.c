@@ -38,6 +38,11 @@ static void group_fill(const struct replica_root *root, struct disk_group *d)
 	d->last_forced_epoch = root->last_forced_epoch;
 	d->history_ns = root->history.ns;
 	d->history_bytes = root->history.bytes;
+	if ((root->flags & REPLICA_FLAG_STAGING) != 0) {
+		memcpy(&d->history_ns, root->aside.b, sizeof(d->history_ns));
+		memcpy(&d->history_bytes, root->aside.b + sizeof(d->history_ns),
+		       sizeof(d->history_bytes));
+	}
 	for (uint32_t i = 0; i < root->epoch_count; i++) {
 		d->epochs[i].number = root->epochs[i].epoch.number;
 		d->epochs[i].incarnation = root->epochs[i].epoch.incarnation;
@@ -96,6 +101,11 @@ int root_group_decode(const struct disk_group *d, struct replica_root *ret)
 	ret->last_forced_epoch = d->last_forced_epoch;
 	ret->history.ns = d->history_ns;
 	ret->history.bytes = d->history_bytes;
+	if ((d->flags & REPLICA_FLAG_STAGING) != 0) {
+		memcpy(ret->aside.b, &d->history_ns, sizeof(d->history_ns));
+		memcpy(ret->aside.b + sizeof(d->history_ns), &d->history_bytes,
+		       sizeof(d->history_bytes));
+	}
 	for (uint32_t i = 0; i < ret->epoch_count; i++) {
 		ret->epochs[i].epoch.number = d->epochs[i].number;
 		ret->epochs[i].epoch.incarnation = d->epochs[i].incarnation;

@@ -4,8 +4,8 @@
  * Purpose.     From a disk to a ready store.
  * Invariants.  O1  Nothing is taken from space before every journal has been followed: a segment that
  *                  the tables call free may belong to one.
- *              O2  A staging replica does not survive: its trees become ghosts, its journal is not
- *                  followed, its segments turn out free.
+ *              O2  The journal of a staging replica is not followed: its segments turn out free.  Its trees
+ *                  become ghosts, or with keep_staging the start of the next attempt.
  *              O3  The incarnation is raised, by a random step, and durable before the store is ready.
  * States.      SUPER -> ROOT -> TABLE (each) -> RECOVER (each replica) -> INCARNATION -> done.
  * Ownership.   The opening owns the store until done.
@@ -61,6 +61,7 @@ static int root_check(struct store_opening *o);
 static void table_start(struct store_opening *o);
 static int table_leaf(void *ctx, uint32_t i, const void *page);
 static int replicas_make(struct store_opening *o);
+static int stagings_make(struct store_opening *o);
 static int recover_next(struct store_opening *o);
 static int replicas_recovered(struct store_opening *o);
 static int raise_incarnation(struct store_opening *o);
@@ -152,7 +153,8 @@ static int phase_step(struct store_opening *o)
 		    (rc = leaks_drop(o->s->opts.leaks, o->s->space)) < 0)
 			return rc;
 		o->phase = OPEN_INCARNATION;
-		return raise_incarnation(o);
+		rc = stagings_make(o);
+		return rc < 0 ? rc : raise_incarnation(o);
 	case OPEN_INCARNATION:
 		return rc < 0 ? rc : 2;
 	}
@@ -330,11 +332,8 @@ static int replicas_make(struct store_opening *o)
 		const struct replica_root *root = &o->roots.roots[i];
 		struct replica *r;
 
-		if ((root->flags & REPLICA_FLAG_STAGING) != 0) { /* O2 */
-			for (uint32_t k = 0; k < root->volume_count && rc == 0; k++)
-				rc = ghost_make(o, &root->volumes[k]);
-			continue;
-		}
+		if ((root->flags & REPLICA_FLAG_STAGING) != 0)
+			continue; /* stagings_make */
 		rc = replica_from_root(o->s, root, &r);
 		if (rc < 0)
 			break;
@@ -342,6 +341,24 @@ static int replicas_make(struct store_opening *o)
 		rc = snapshots_attach(&o->snaps, i, r);
 		if (rc == 0)
 			rc = label_pages_attach(&o->labels, i, r);
+	}
+	return rc;
+}
+
+/* O2 */
+static int stagings_make(struct store_opening *o)
+{
+	bool keep = o->s->opts.keep_staging && !o->s->opts.read_only;
+	int rc = 0;
+
+	for (uint32_t i = 0; i < o->roots.count && rc == 0; i++) {
+		const struct replica_root *root = &o->roots.roots[i];
+
+		if ((root->flags & REPLICA_FLAG_STAGING) == 0 ||
+		    (keep && replica_stage_revive(o->s, root) == 0))
+			continue;
+		for (uint32_t k = 0; k < root->volume_count && rc == 0; k++)
+			rc = ghost_make(o, &root->volumes[k]);
 	}
 	return rc;
 }

@@ -43,6 +43,7 @@
 #define BIT_TIMER (1u << 1)
 #define BIT_REQ(i) (1u << (2 + (i)))
 #define BITS_REQ (((1u << REQS) - 1) << 2)
+#define CHECKPOINT_NS (2 * SEC_NS) /* what a crash can lose of a copy */
 #define RETRY_NS (5 * MS_NS)
 
 enum import_phase {
@@ -76,6 +77,8 @@ struct import_pool {
 	struct import_job jobs[JOBS];
 	uint64_t serial;
 	struct donors *donors;
+	uint64_t seq;		/* of the checkpoint that will hold the latest import */
+	struct mono_ns unsaved; /* when the first import for that checkpoint ended */
 	struct list free;
 	struct list waiting; /* import_wait.link */
 };
@@ -509,6 +512,19 @@ static int write_step(struct replica_import *im)
 	return j->rc < 0 ? -ERR_FAILED : 0;
 }
 
+static void checkpoint_ask(struct import_pool *pool)
+{
+	struct store *s = pool->s;
+	struct mono_ns now = clock_now(s->env->clock);
+
+	if (pool->seq != checkpoint_capture_seq(&s->progress)) {
+		pool->seq = checkpoint_capture_seq(&s->progress);
+		pool->unsaved = now;
+	}
+	if (s->opts.keep_staging && now.v - pool->unsaved.v >= CHECKPOINT_NS)
+		fold_want_space(&s->fold_queue);
+}
+
 static void leaf_release(struct replica_import *im)
 {
 	struct import_private *p = private_of(im);
@@ -532,6 +548,7 @@ static void import_end(struct replica_import *im, int rc)
 	struct list_link *link;
 
 	leaf_release(im);
+	checkpoint_ask(pool);
 	share_free(&j->share);
 	j->im = NULL;
 	followers_wake(pool);

@@ -67,5 +67,10 @@ void stage_switches_abandon(struct store *s); /* stage.c: the world is dead */
 bool shelvings_wait(const struct store *s);   /* shelve.c: for a capture */
 void shelvings_run(struct store *s);
 void shelvings_abandon(struct store *s);
+/*
+ * At open, when space can be taken: a staging replica with these trees and an empty journal.  After a
+ * failure the trees are still the caller's.
+ */
+MUST_CHECK int replica_stage_revive(struct store *s, const struct replica_root *root);
 
 #endif

@@ -302,6 +302,41 @@ static int build(struct replica_maker *m, const struct replica *from)
 	return 0;
 }
 
+/* Blocks written in place since the checkpoint may not match their checksums, so `since` is 0. */
+int replica_stage_revive(struct store *s, const struct replica_root *root)
+{
+	struct replica_spec spec = {.group = root->group, .name = root->name, .staging = true};
+	struct journal_opts opts;
+	struct replica *r;
+	int rc = replica_staging(s, &root->group) != NULL ? -ERR_EXISTS : replica_make(s, &spec, &r);
+
+	if (rc < 0)
+		return rc;
+	r->fold = r->commit = r->seen_durable = root->fold;
+	r->stage_aside = root->aside;
+	for (uint32_t i = 0; i < root->volume_count && rc == 0; i++) {
+		const struct volume_root *from = &root->volumes[i];
+		struct rvolume *v = &r->volumes[from->volume.slot];
+
+		if (v->used)
+			rc = -ERR_CORRUPT;
+		else if (!from->volume.deleted || from->root != CHUNK_NONE)
+			rc = map_open(s, from, &v->map);
+		v->v = from->volume;
+		v->used = true;
+		if (r->volume_count <= from->volume.slot)
+			r->volume_count = from->volume.slot + 1;
+	}
+	replica_journal_opts(r, &opts);
+	if (rc == 0)
+		rc = journal_create(&opts, root->fold, 0, &r->journal);
+	if (rc < 0)
+		replica_free(&r);
+	else
+		store_add_replica(s, r);
+	return rc;
+}
+
 static void make_end(struct replica_maker *m, int rc)
 {
 	struct completion *done = m->done;

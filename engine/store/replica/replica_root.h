@@ -20,6 +20,7 @@ struct replica_root {
 	uint64_t content_generation;
 	uint64_t last_forced_epoch;
 	struct replica_history history; /* wanted when it was written */
+	struct uuid aside;		/* of a staging replica, which has no history */
 	struct journal_root journal;
 	uint32_t epoch_count;
 	struct volume_root *volumes; /* allocated by the owner of the root; VOLUMES_MAX at most */

@@ -171,3 +171,12 @@ struct replica *replica_next(struct store *s, struct replica *prev)
 		r = store_next_replica(s, r);
 	return r;
 }
+
+struct replica *replica_next_staging(struct store *s, struct replica *prev)
+{
+	struct replica *r = prev == NULL ? store_first_replica(s) : store_next_replica(s, prev);
+
+	while (r != NULL && !r->staging)
+		r = store_next_replica(s, r);
+	return r;
+}
