@@ -21,7 +21,7 @@ struct discard_job {
 	int fd;
 	uint64_t range[2]; /* offset and length */
 	struct disk_req *req;
-	void (*finish)(struct disk_req *req, int rc);
+	discard_done_fn *finish;
 };
 
 static int job_run(struct offload_req *work)
@@ -42,7 +42,7 @@ static void job_end(struct op *op)
 }
 
 void device_discard(struct uring_offload *helper, int fd, struct disk_req *req,
-		    void (*finish)(struct disk_req *req, int rc))
+		    discard_done_fn *finish)
 {
 	struct discard_job *job = malloc(sizeof(*job));
 

@@ -6,11 +6,13 @@
 #include "engine/port/disk.h"
 #include "engine/uring/offload.h"
 
+typedef void discard_done_fn(struct disk_req *req, int rc);
+
 /*
  * Discard the request's range on the thread of `helper`, and call `finish` in the loop with 0,
  * -ERR_UNSUPPORTED if the device cannot discard, -ERR_IO or -ERR_NOMEM.
  */
 void device_discard(struct uring_offload *helper, int fd, struct disk_req *req,
-		    void (*finish)(struct disk_req *req, int rc));
+		    discard_done_fn *finish);
 
 #endif
