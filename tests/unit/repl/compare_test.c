@@ -184,6 +184,38 @@ START_TEST(it_goes_on_where_it_was_when_the_link_flaps)
 }
 END_TEST
 
+/* G4: blocks change and are discarded on both sides of where the first copy stopped. */
+START_TEST(a_first_copy_continues_from_any_moment)
+{
+	struct duo d;
+
+	duo_open(&d, 40 + (uint64_t)_i);
+	for (uint64_t at = 0; at < HOT; at += 200)
+		write_value(&d, at, 200, ++d.next_value);
+	settle(&d);
+	trim(&d);
+	d.f->world->links[0][1].bytes_per_sec = 50000000;
+	follow(&d);
+	writes(&d, 20 + 40 * (uint32_t)_i, MS_NS);
+	cut(&d, true);
+	ck_assert(fake_run_until(d.f, 20 * SEC_NS, is_closed, &d));
+	unfollow(&d);
+	ck_assert_ptr_nonnull(replica_staging(d.b.store, &d.group));
+	for (uint64_t at = 0; at < HOT; at += 500) {
+		write_value(&d, at, 3, ++d.next_value);
+		write_value(&d, at + 100, 3, 0);
+	}
+	settle(&d);
+	cut(&d, false);
+	ck_assert(fake_run_until(d.f, 20 * SEC_NS, is_up, &d));
+	follow(&d);
+	wait_streaming(&d);
+	check_equal(&d);
+	ck_assert_uint_eq(d.b.env->counters->v[CTR_REPL_COMPARES_RESUMED], 1);
+	duo_close(&d);
+}
+END_TEST
+
 /* P3, G4 */
 START_TEST(power_lost_at_b_at_any_moment_is_survived)
 {
@@ -654,6 +686,7 @@ int main(void)
 	tcase_add_test(t, only_what_differs_is_sent);
 	tcase_add_test(t, writes_go_on_meanwhile);
 	tcase_add_test(t, it_goes_on_where_it_was_when_the_link_flaps);
+	tcase_add_loop_test(t, a_first_copy_continues_from_any_moment, 0, 6);
 	tcase_add_test(t, power_lost_at_b_at_any_moment_is_survived);
 	tcase_add_test(t, a_kept_copy_goes_when_the_journal_is_enough);
 	tcase_add_test(t, an_older_source_sends_everything);
