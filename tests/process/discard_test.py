@@ -49,7 +49,8 @@ class OnDevices(Sites):
         for volume, mib in ((f"{group}/old", DELETED_MIB), (f"{group}/db", KEPT_MIB)):
             self.ctl(site, "volume", "create", volume, "--size", f"{mib}MiB")
             self.do_io(site, f"write -P 2 0 {mib}M", volume=volume)
-        expect("the device holds the data", self.allocated_mib(site) >= KEPT_MIB + DELETED_MIB, self.allocated_mib(site))
+        expect("the device holds the data", self.allocated_mib(site) >= KEPT_MIB + DELETED_MIB,
+               self.allocated_mib(site))
         self.ctl(site, "volume", "delete", f"{group}/old")
 
 
@@ -59,7 +60,8 @@ def freed_space_is_discarded_and_data_is_not():
         c.snapshot("east", "kept")
         c.do_io("east", f"write -P 3 0 {KEPT_MIB // 2}M")
         wait_for("the device has the space back", 90, lambda: c.allocated_mib() < 2 * KEPT_MIB + 16)
-        expect("a metric counts it", c.metric("east", "twinshore_store_discarded_bytes_total") >= DELETED_MIB * MIB // 2)
+        expect("a metric counts it",
+               c.metric("east", "twinshore_store_discarded_bytes_total") >= DELETED_MIB * MIB // 2)
         c.kill("east")
         c.start("east")
         c.wait_serving("east")

@@ -54,9 +54,11 @@ class Pair(Sites):
     def expect_equal_space(self, streaming=True):
         wait_for("south has every group", 90, lambda: self.heads("south") == self.heads("east"))
         if streaming:
-            wait_for("south has the snapshots", 90, lambda: self.snapshots("south").keys() == self.snapshots("east").keys())
+            wait_for("south has the snapshots", 90,
+                     lambda: self.snapshots("south").keys() == self.snapshots("east").keys())
         source = self.stored("east")
-        wait_for(f"south takes at most 1.1 times {source / MIB:.1f} MiB", 20, lambda: self.stored("south") <= 1.1 * source)
+        wait_for(f"south takes at most 1.1 times {source / MIB:.1f} MiB", 20,
+                 lambda: self.stored("south") <= 1.1 * source)
         print(f"the source takes {source / MIB:.1f} MiB and the replica {self.stored('south') / MIB:.1f} MiB")
         if streaming:
             for group in self.heads("east"):

@@ -156,6 +156,7 @@ static int volume_decode(struct snapshot_load *l, const struct disk_volume *d, u
 	if (d->group >= l->count || l->entries[d->group].kind != SLOT_SNAPSHOT)
 		return -ERR_CORRUPT;
 	snap = l->entries[d->group].snap;
+	assert(snap != NULL);
 	rc = snap != l->current ? volumes_end(l) : 0;
 	if (rc == 0)
 		rc = root_volume_decode(d, super_disk_bytes(supers_content(l->s->supers)), &root);

@@ -129,6 +129,7 @@ int snapshot_expand(struct snapshot *snap)
 
 	if (snap->volumes != NULL)
 		return 0;
+	assert(snap->packed != NULL || snap->volume_count == 0);
 	volumes = malloc((snap->volume_count + 1) * sizeof(*volumes));
 	if (volumes == NULL)
 		return -ERR_NOMEM;
