@@ -88,7 +88,9 @@ static size_t on_header(char *data, size_t size, size_t bytes, void *arg)
 	FORMAT(line, "%.*s", (int)bytes, data);
 	if (strncasecmp(line, name, strlen(name)) == 0)
 		a->body->locked_until_s = utc_parse(line + strlen(name));
-	/* Only this header tells a part from the whole: rclone answers 200 to a range. */
+	/* Either of these tells a part from the whole: rclone answers 200 to a range. */
+	if (starts_with(line, "HTTP/") && strstr(line, " 206") != NULL)
+		a->position = a->r->offset;
 	if (strncasecmp(line, range, strlen(range)) == 0)
 		a->position = strtoull(line + strlen(range), NULL, 10);
 	line[strcspn(line, "\r\n")] = '\0';

@@ -55,7 +55,7 @@ export function rateConnection(peers) {
 }
 
 export const rateRpo = (peer) => rate(peer.rpo, {ok: ["ok"], warning: ["late"], critical: ["missed"]});
-export const rateTask = (task) => rate(task.state, {ok: ["ok"], neutral: ["pending"], critical: ["overdue", "failing"]});
+export const rateTask = (task) => rate(task.state, {ok: ["ok"], neutral: ["pending"], warning: ["paused"], critical: ["overdue", "failing"]});
 export const rateReach = (reachable) => reachable ? rating("ok", "reachable") : rating("critical", "unreachable");
 
 export function rateQuorum(quorum) {
