@@ -126,6 +126,19 @@ def a_backup_from_the_future_does_not_stay_the_newest():
         c.expect_restore("pg", c.content("east"), "east")
 
 
+def a_killed_backup_that_nobody_has_reaped_does_not_block_prune():
+    with Protected(alone=True) as c:
+        c.create_local()
+        c.add_target("east")
+        c.back_up("a")
+        c.write("east", os.urandom(4 * MIB))
+        with c.spawn("east", "backup", "create", "pg", "--bandwidth", "32KiB/s") as backup:
+            wait_for("its lease", 60, lambda: list(c.repo.glob("leases/pg/write-*")))
+            backup.kill()
+            os.waitid(os.P_PID, backup.pid, os.WEXITED | os.WNOWAIT)
+            c.ctl("east", "backup", "prune", "pg", "--keep", "1")
+
+
 def calendar_counts_apply_to_snapshots_and_backups():
     with SteppedClock() as clock, Protected(alone=True) as c:
         c.create_local()
@@ -297,6 +310,7 @@ if __name__ == "__main__":
     os.environ["no_proxy"] = "127.0.0.1"
     sys.exit(main(retention_follows_a_forced_failover_and_the_failback,
                   a_backup_from_the_future_does_not_stay_the_newest, waiting_snapshots_give_way_to_clients,
+                  a_killed_backup_that_nobody_has_reaped_does_not_block_prune,
                   slow=(retention_follows_the_promotion_of_an_asynchronous_replica,
                         a_change_that_deletes_is_confirmed_and_a_pause_deletes_nothing,
                         calendar_counts_apply_to_snapshots_and_backups, a_hung_target_stops_only_its_own_backups,

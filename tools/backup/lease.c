@@ -81,6 +81,17 @@ static int note_own_time(void *arg, const struct bucket_entry *entry, struct ts_
 	return 0;
 }
 
+/* A job that was killed with its parent stays a zombie until init gets round to it. */
+static bool has_ended(pid_t pid)
+{
+	char path[64], text[512] = "";
+	const char *state;
+
+	FORMAT(path, "/proc/%d/stat", pid);
+	state = file_read(path, text, sizeof(text) - 1) > 0 ? strrchr(text, ')') : NULL;
+	return (state != NULL && starts_with(state, ") Z")) || (kill(pid, 0) < 0 && errno == ESRCH);
+}
+
 static bool is_stale(const struct lease *l, const struct bucket_entry *entry)
 {
 	const char *machine = strstr(entry->key, l->machine);
@@ -88,8 +99,7 @@ static bool is_stale(const struct lease *l, const struct bucket_entry *entry)
 			   ? strtol(machine + ID_BYTES, NULL, 10)
 			   : 0;
 
-	return entry->modified_s + STALE_S < l->written_s ||
-	       (pid > 0 && kill((pid_t)pid, 0) < 0 && errno == ESRCH);
+	return entry->modified_s + STALE_S < l->written_s || (pid > 0 && has_ended((pid_t)pid));
 }
 
 static int check_other(void *arg, const struct bucket_entry *entry, struct ts_error *error)
