@@ -178,7 +178,8 @@ static int begin_stage(struct archive_read *a)
 					      .volume_count = b->volume_count,
 					      .content_generation = b->content_generation,
 					      .last_forced_epoch = b->last_forced_epoch};
-	(void)replica_stage_drop(a->store, &b->group); /* an unfinished copy is no base */
+	if (!a->resumed)
+		(void)replica_stage_drop(a->store, &b->group); /* an unfinished copy is no base */
 	a->phase = READ_STAGE;
 	arm(a, &a->stored);
 	replica_stage_begin(a->store, &b->group, b->group_name, &a->spec, &a->staging, &a->stored);
@@ -239,6 +240,22 @@ static void resume_find(struct archive_read *a)
 	memcpy(a->progress.name, a->new_name, sizeof(a->progress.name));
 }
 
+/* This import may need the space of an interrupted one, which can also date from before a restart. */
+static void discard_earlier(struct archive_read *a)
+{
+	struct replica *next;
+
+	archive_resume_discard(a->resume);
+	for (struct replica *r = replica_next_staging(a->store, NULL); r != NULL; r = next) {
+		struct replica_status st;
+
+		next = replica_next_staging(a->store, r);
+		replica_status(r, &st);
+		if (strcmp(st.name, a->new_name) == 0)
+			(void)replica_stage_drop(a->store, &st.group);
+	}
+}
+
 /* A new UUID, unless this continues an import under that name whose group is not served yet. */
 static void rename_group(struct archive_read *a)
 {
@@ -290,7 +307,7 @@ static int begin_frame(struct archive_read *a)
 	if (a->resumed)
 		archive_resume_forget(a->resume);
 	else if (a->resume != NULL)
-		archive_resume_discard(a->resume); /* this import may need its space */
+		discard_earlier(a);
 	if (r != NULL && replica_snapshot_by_name(r, b->snapshot_name, &info) == 0)
 		return fail(a, -ERR_EXISTS,
 			    "cannot import: group %s already has a different "

@@ -89,6 +89,7 @@ void archive_resume_forget(struct archive_resume *r)
 void archive_resume_discard(struct archive_resume *r)
 {
 	if (r->kept && conductor_attach(r->conductor)) {
+		conductor_import_keep(r->conductor, NULL);
 		if (replica_stage_drop(r->store, &r->progress.group))
 			log_info(r->env->log, "backup",
 				 "group %s: discarded an interrupted restore", r->progress.name);
@@ -106,6 +107,7 @@ void archive_resume_keep(struct archive_resume *r, const struct archive_progress
 	r->free_bytes = st.free_bytes;
 	r->kept = true;
 	r->progress = *progress;
+	conductor_import_keep(r->conductor, &progress->group);
 	r->expiry.v = clock_now(r->env->clock).v + ARCHIVE_RESUME_NS;
 	check_later(r);
 	log_warn(

@@ -24,7 +24,7 @@ struct archive_progress {
 /* 0 or -ERR_NOMEM. */
 MUST_CHECK int archive_resume_open(struct env *env, struct conductor *c, struct store *store,
 				   struct archive_resume **ret);
-/* Both accept NULL.  The store discards a kept replica when it is next opened. */
+/* Both accept NULL.  After a restart, a kept replica is an unfinished copy of no group. */
 void archive_resume_close(struct archive_resume **r);
 void archive_resume_abandon(struct archive_resume **r); /* frees only memory */
 

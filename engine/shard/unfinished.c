@@ -30,6 +30,11 @@ static bool has_peer(struct conductor *c)
 	return c->peer_count == 0;
 }
 
+void conductor_import_keep(struct conductor *c, const struct uuid *group)
+{
+	c->expiry.kept_import = group != NULL ? *group : (struct uuid){0};
+}
+
 void unfinished_progress(struct conductor *c)
 {
 	struct mono_ns now = clock_now(c->env->clock);
@@ -51,6 +56,7 @@ void unfinished_progress(struct conductor *c)
 		replica_status(r, &st);
 		g = conductor_group(c, &st.group);
 		if (is_in_use(c, g, &st.group) ||
+		    (!full && uuid_equal(&c->expiry.kept_import, &st.group)) ||
 		    !(full || (forgotten && (g == NULL || !g->known.view_seen))))
 			continue;
 		log_info(c->env->log, "volume", "group %s: discarding an unfinished copy: %s",

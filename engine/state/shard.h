@@ -25,6 +25,7 @@ struct shard_expiry {
 	struct completion branch_gone; /* branch.c */
 	struct mono_ns branch_next, shipped_next;
 	struct mono_ns copies_next, connected_since; /* unfinished.c */
+	struct uuid kept_import;		     /* the same */
 	uint64_t wall_ahead;	      /* branch.c BK4: of the other clock, at the last look */
 	struct completion jump_noted; /* the same */
 };

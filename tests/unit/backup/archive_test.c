@@ -298,6 +298,7 @@ START_TEST(an_interrupted_import_is_kept_until_it_resumes_or_clients_need_its_sp
 	char text[REQUEST_TEXT_BYTES];
 	struct archive_resume *resume;
 	struct vb_client client;
+	struct replica_volume staged;
 	struct uuid first;
 
 	ck_assert_int_eq(export_to(source, "one", "", &files[0], text), 0);
@@ -306,8 +307,10 @@ START_TEST(an_interrupted_import_is_kept_until_it_resumes_or_clients_need_its_sp
 	ck_assert_int_eq(archive_resume_open(b->f->env, b->c, b->store, &resume), 0);
 	ck_assert_uint_eq(import_resumable(b, resume, "a", f, f->bytes / 2), 0);
 	first = archive_resume_peek(resume)->group;
-	fake_run_for(b->f, 5 * SEC_NS);
-	ck_assert_uint_eq(import_resumable(b, resume, "a", f, f->bytes / 2), 7);
+	fake_run_for(b->f, 700 * SEC_NS); /* longer than a copy of an unknown group stays */
+	ck_assert_uint_eq(import_resumable(b, resume, "a", f, 2049), 7);
+	ck_assert_uint_eq(replica_volumes(replica_staging(b->store, &first), &staged, 1), 1);
+	ck_assert_uint_gt(staged.used_bytes, VOLUME_BYTES / 8);
 	ck_assert_uint_eq(import_resumable(b, resume, "other", f, f->bytes / 2), 0);
 	ck_assert_ptr_null(replica_staging(b->store, &first));
 
