@@ -311,9 +311,13 @@ static void compare_entry(struct group *g, struct snapshot_scan *s, struct earli
 
 static void pass_end(struct group *g, struct snapshot_scan *s)
 {
-	/* The next request carries the result to the primary, which shows it in `snapshot list`. */
-	bool report =
-		g->open_epoch == 0 && (!s->known || s->pass.lacks.count != s->last.lacks.count);
+	/*
+	 * The next request carries the result to the primary, which shows it in `snapshot list`.  It also
+	 * begins a pass, so it is not worth sending while too many are lacking to name them.
+	 */
+	bool still_many = s->pass.lacks.count > EARLIER_NAMED_MAX && s->last.lacks.count > EARLIER_NAMED_MAX;
+	bool report = g->open_epoch == 0 && !still_many &&
+		      (!s->known || s->pass.lacks.count != s->last.lacks.count);
 
 	s->last = s->pass;
 	s->known = true;

@@ -64,6 +64,7 @@ struct verifies {
 	struct op op;
 	struct conductor *c;
 	enum verify_phase phase;
+	struct mono_ns look_at; /* for a group that is due */
 	struct uuid group;
 	struct conductor_request sub;
 	bool asked_sub;
@@ -663,6 +664,8 @@ void verifies_progress(struct conductor *c)
 		op_wake(&x->op);
 		return;
 	}
+	if (now < x->look_at.v)
+		return;
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
 		uint64_t since = g->ops->verify.verify_begun.v != 0 ? g->ops->verify.verify_begun.v
@@ -676,6 +679,7 @@ void verifies_progress(struct conductor *c)
 		verify_begin(x, g, NULL);
 		return;
 	}
+	x->look_at.v = now + SEC_NS;
 }
 
 int request_verify(struct conductor_request *r)

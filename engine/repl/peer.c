@@ -562,6 +562,7 @@ static int peer_attach(struct repl_peer *p, const struct conn_frame *f)
 		.snapshot = a->body.snapshot,
 	};
 	list_push_back(&p->attaches, &a->link);
+	p->repl->attach_arrived = true;
 	p->attach_count++;
 	repl_wake(r);
 	return 0;

@@ -117,6 +117,7 @@ struct repl {
 	struct repl_peer_opts peer_opts[REPL_PEERS_MAX];
 	struct repl_peer peers[REPL_PEERS_MAX * SHARDS_MAX];
 	uint32_t peer_count;
+	bool attach_arrived; /* since repl_attach_take last found none */
 
 	struct op op;
 	struct timer timer;

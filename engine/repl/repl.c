@@ -475,6 +475,8 @@ bool repl_attach_take(struct repl *r, struct repl_attach *ret)
 {
 	struct attach_pending *best = NULL;
 
+	if (!r->attach_arrived)
+		return false;
 	for (uint32_t i = 0; i < r->peer_count; i++)
 		LIST_FOR_EACH(link, &r->peers[i].attaches) {
 			struct attach_pending *a = container_of(link, struct attach_pending, link);
@@ -482,6 +484,7 @@ bool repl_attach_take(struct repl *r, struct repl_attach *ret)
 			if (!a->taken && (best == NULL || a->attach.ticket < best->attach.ticket))
 				best = a;
 		}
+	r->attach_arrived = best != NULL;
 	if (best == NULL)
 		return false;
 	best->taken = true;

@@ -442,7 +442,7 @@ static void conductor_views(struct conductor *c)
 	c->currency.established = currency_is_established(c);
 	c->version_seen = version;
 	for (uint32_t i = 0; (v = authority_view_at(c->site.authority, i)) != NULL; i++)
-		if (vg_site_index(v, c->o.site) >= 0 &&
+		if (conductor_group(c, &v->vg) == NULL && vg_site_index(v, c->o.site) >= 0 &&
 		    authority_view(c->site.authority, &v->vg) != NULL &&
 		    currency_view(c, &v->vg) != NULL)
 			conductor_add_group(c, &v->vg, v->name);

@@ -26,21 +26,18 @@
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/quorum/fsm.h"
 #include "engine/shard/private.h"
 
 #define LOOK_NS (100 * MS_NS)
+#define QUIET_LOOK_NS_PER_GROUP MS_NS /* while no view changes, up to a second */
 #define TELL_NS SEC_NS
 #define SITE_SHARE \
 	(1u << 16) /* TA5: of epochs, and of content generations, for each site's number */
 
 static void taken_follow(struct conductor *c, struct vg_view v);
-
-static uint64_t max_u64(uint64_t a, uint64_t b)
-{
-	return a > b ? a : b;
-}
 
 /* --- telling --- */
 
@@ -301,14 +298,16 @@ void taken_progress(struct conductor *c)
 		return;
 	if (c->gossip.taken_version != authority_version(c->site.authority)) {
 		c->gossip.taken_version = authority_version(c->site.authority);
+		c->gossip.taken_quiet_until.v = 0;
 		taken_tell_all(c);
 		if (authority_status(c->site.authority)->alone)
 			c->gossip.taken_next.v =
 				now; /* only what is remembered survives gaining a quorum */
 	}
-	if (now < c->gossip.taken_next.v)
+	if (now < c->gossip.taken_next.v || now < c->gossip.taken_quiet_until.v)
 		return;
 	c->gossip.taken_next.v = now + LOOK_NS;
+	c->gossip.taken_quiet_until.v = now + min_u64(c->group_count * QUIET_LOOK_NS_PER_GROUP, SEC_NS);
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
 
