@@ -22,6 +22,7 @@ from operations.client import Disconnected
 from operations.commands import OPERATIONS, group_create, pick
 from operations.faults import Faults
 from operations.run import Run
+from operations.sparse import sparse_clones
 
 TOPOLOGIES = (topology.STANDALONE, topology.SYNC_PAIR, topology.ASYNC_PAIR, topology.SYNC_DISTANT, topology.SYNC_PAIR,
               topology.ASYNC_WITNESS, topology.SYNC_PAIR, topology.ASYNC_PAIR, topology.SYNC_DISTANT,
@@ -29,6 +30,7 @@ TOPOLOGIES = (topology.STANDALONE, topology.SYNC_PAIR, topology.ASYNC_PAIR, topo
 
 
 def operate(run, steps):
+    sparse_clones(run)
     for _ in range(steps):
         if run.groups:
             operation = run.rng.choices(list(OPERATIONS), OPERATIONS.values())[0]
