@@ -71,5 +71,6 @@ def main(*cases, on_request=(), slow=()):
         play([(case.__name__, case)])
         return 1
     known = {case.__name__: case for case in cases + on_request + slow}
-    cases += unless_sampled(*slow)
+    if not sys.argv[2:]:
+        cases += unless_sampled(*slow)
     return count(*[lambda case=case: part(case) for case in [known[name] for name in sys.argv[2:]] or cases])

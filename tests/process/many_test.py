@@ -19,7 +19,7 @@ import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from cluster import Cluster, Failed, die_with_parent, wait_for  # noqa: E402
-from scenes import expect, expect_timing  # noqa: E402
+from scenes import DEFERRED, expect, expect_timing  # noqa: E402
 
 WORKERS = 4  # commands at a time
 VOLUME = "16MiB"
@@ -222,7 +222,7 @@ def main():
     if a.json:
         with open(a.json, "w", encoding="utf-8") as f:
             json.dump(figures, f, indent=1)
-    print("1 passed, 0 failed, 0 skipped")
+    print(f"1 passed, 0 failed, {len(DEFERRED)} skipped")
     return 0
 
 

@@ -10,6 +10,7 @@ from cluster import Failed, die_with_parent, wait_for
 
 RATE = 100  # writes per second, 2.5 MB: light load
 SOME = 4096  # bytes of a writer's record: 40 writes, more than are on their way at a time
+DEFERRED = []
 
 
 def expect(fact, ok, detail=""):
@@ -17,14 +18,27 @@ def expect(fact, ok, detail=""):
         raise Failed(f"not so: {fact}: {detail}")
 
 
+def defer(what):
+    """A check that this run does not evaluate counts as skipped."""
+    DEFERRED.append(what)
+    print(f"DEFERRED 1 {what}", flush=True)
+
+
 def expect_timing(fact, ok, detail=""):
     """A limit in real time, which holds only on an idle machine: enforced by the timing step of tools/test --full."""
-    expect(fact, ok or os.environ.get("TS_TIMING") != "1", detail)
+    if os.environ.get("TS_TIMING") == "1":
+        expect(fact, ok, detail)
+    else:
+        defer(fact)
 
 
 def unless_sampled(*cases):
     """Slow cases, which run everywhere except in tools/test without --full."""
-    return () if os.environ.get("TS_FULL") == "0" else cases
+    if os.environ.get("TS_FULL") != "0":
+        return cases
+    for case in cases:
+        defer(case.__name__)
+    return ()
 
 
 class Checks:
@@ -176,5 +190,5 @@ def count(*parts):
     except (Failed, subprocess.TimeoutExpired, ValueError, StopIteration) as e:
         failed = 1
         print(f"FAILED: {e}")
-    print(f"{passed} passed, {failed} failed, 0 skipped")
+    print(f"{passed} passed, {failed} failed, {len(DEFERRED)} skipped")
     return failed

@@ -4,7 +4,8 @@
 
 Prints a line "FAIL name" per failed test, "SKIPPED name count" per test with skips and, last, "passed failed skipped".  A program that says
 "100%: Checks: 6, Failures: 0, Errors: 0" (libcheck) or "6 passed, 0 failed, 0 skipped" counts as
-that many; any other as one.  A program that failed without saying where counts as one failure.
+that many; any other as one.  A program that failed without saying where counts as one failure.  A line
+"DEFERRED N what" stands for skipped checks that another kind of run evaluates; it is passed on instead of "SKIPPED".
 """
 import json
 import re
@@ -33,7 +34,12 @@ with open(sys.argv[1], encoding="utf-8") as f:
             print(f"FAIL {test['name']} ({result.lower()})")
             for shown in re.findall(r"(?m)^.*:[FE]:.*$", out)[:20]:
                 print(f"    {shown}")
-        if s:
-            print(f"SKIPPED {test['name'].split()[-1].split(':')[-1]} {s}")
+        name = test["name"].split()[-1].split(":")[-1]
+        deferred = sum(int(n) for n in re.findall(r"(?m)^DEFERRED (\d+) ", out))
+        s = max(s, deferred)
+        if deferred:
+            print(f"DEFERRED {deferred} checks of {name}")
+        if s > deferred:
+            print(f"SKIPPED {name} {s - deferred}")
         passed, failed, skipped = passed + p, failed + bad, skipped + s
 print(passed, failed, skipped)

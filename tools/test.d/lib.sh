@@ -11,6 +11,13 @@ count() {
 	total_skipped=$((total_skipped + $3))
 }
 
+# $1 checks, described by $2, are left to --full.  They count as skipped, which CI allows.
+defer() {
+	[ "$1" -gt 0 ] || return 0
+	echo "DEFERRED $1 $2"
+	count 0 0 "$1"
+}
+
 counts() {
 	printf 'passed %d failed %d skipped %d\n' "$total_passed" "$total_failed" "$total_skipped"
 }
@@ -21,13 +28,19 @@ use_memory_tmpdir() {
 	local free_kib
 	free_kib=$(df -Pk /dev/shm | awk 'NR == 2 { print $4 }')
 	[ "$TS_FULL" = 0 ] && [ "${free_kib:-0}" -ge $((10 << 20)) ] || return 0
-	TMPDIR=$(mktemp -d /dev/shm/ts.XXXX) || exit
-	export TMPDIR TS_FORMAT_OPTIONS=--sparse # allocating them would take a fifth of the CPU time
-	chmod 755 "$TMPDIR"
-	trap remove_memory_tmpdir EXIT
+	export TS_FORMAT_OPTIONS=--sparse # allocating them would take a fifth of the CPU time
+	use_tmpdir /dev/shm
 }
 
-remove_memory_tmpdir() {
+# Keep temporary stores in a new directory below $1.
+use_tmpdir() {
+	TMPDIR=$(mktemp -d "$1/ts.XXXX") || exit
+	export TMPDIR
+	chmod 755 "$TMPDIR"
+	trap remove_tmpdir EXIT
+}
+
+remove_tmpdir() {
 	mkdir -p "$TS_LOGS/kept"
 	(cd "$TMPDIR" && find . -type f -name '*log' ! -name quorum.log -exec cp --parents -t "$TS_LOGS/kept" {} +)
 	rm -rf "$TMPDIR" "/dev/shm/twinshore${TMPDIR//\//-}"-*
@@ -104,4 +117,6 @@ suite() {
 	sed '$d' <<<"$result"
 	# shellcheck disable=SC2046
 	count $(tail -n 1 <<<"${result:-0 1 0}")
+	result=$(meson test -C "$build" --no-rebuild --list --suite "$name" | wc -l)
+	defer $((result - $(wc -l <"$build/meson-logs/$base.json"))) "tests of suite $name"
 }
