@@ -108,7 +108,7 @@ if get_option('tests')
   test('async-mishaps', find_program('async_mishaps_test.py'), args: [meson.project_build_root()], suite: ['process', 'full'],
        timeout: 600, depends: [twinshored_exe, twinshore_exe])
   test('operations', find_program('operations_test.py'), args: [meson.project_build_root(), '--seeds', '1', '--steps', '30'],
-       suite: 'process', priority: 10, timeout: 600, depends: [twinshored_exe, twinshore_exe, witness_exe])
+       suite: 'process', priority: 10, timeout: 600, depends: [wan_relay, twinshored_exe, twinshore_exe, witness_exe])
   test('operations-2', find_program('operations_test.py'), args: [meson.project_build_root(), '--seeds', '2..3', '--steps', '30'],
        suite: ['process', 'full'], timeout: 600, depends: [twinshored_exe, twinshore_exe, witness_exe])
   test('operations-stores', find_program('operations_test.py'),

@@ -2,8 +2,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """Random administration on real processes, under unthrottled I/O, signals and restarts, checked against a model.
 
-A seed fixes the topology, the store sizes and the random choices. Timing is the machine's, so a failure may need
-several runs of its seed. A failed run keeps its directory; `sort DIRECTORY/*/log` merges the test's actions with the
+A seed fixes the topology, the stores, whether the link flaps, and the random choices. Timing is the machine's, so a
+failure may need several runs of its seed.
+A failed run keeps its directory; `sort DIRECTORY/*/log` merges the test's actions with the
 logs of the daemons.
 """
 import argparse
@@ -21,8 +22,10 @@ from operations.audit import audit
 from operations.client import Disconnected
 from operations.commands import OPERATIONS, group_create, pick
 from operations.faults import Faults
+from operations.link import RelayedCluster
 from operations.run import Run
 from operations.sparse import sparse_clones
+from operations import sites  # noqa: F401 (it registers its operations)
 
 TOPOLOGIES = (topology.STANDALONE, topology.SYNC_PAIR, topology.ASYNC_PAIR, topology.SYNC_DISTANT, topology.SYNC_PAIR,
               topology.ASYNC_WITNESS, topology.SYNC_PAIR, topology.ASYNC_PAIR, topology.SYNC_DISTANT,
@@ -43,8 +46,12 @@ def operate(run, steps):
 def run_seed(build, seed, steps, store_count):
     rng = random.Random(f"cluster {seed}")
     sizes = {site: f"{rng.choice((96, 128, 192))}MiB" for site in ("east", "west", "south")}
+    shape = TOPOLOGIES[seed % len(TOPOLOGIES)]
+    kind = RelayedCluster if len(shape.sites) > 1 and seed % 3 == 1 else topology.TopologyCluster
+    if store_count is None:
+        store_count = 2 if seed % 7 in (2, 5) else 0
     stores = {site: [f"store{n or ''}" for n in range(store_count)] for site in sizes if store_count}
-    with topology.TopologyCluster(build, TOPOLOGIES[seed % len(TOPOLOGIES)], sizes=sizes, stores=stores) as cluster:
+    with kind(build, shape, sizes=sizes, stores=stores) as cluster:
         run = Run(cluster, seed)
         group_create(run, None)
         run.faults = Faults(run, seed)
@@ -79,7 +86,7 @@ def main():
     parser.add_argument("--seeds", default="1..3", metavar="FIRST..LAST")
     parser.add_argument("--steps", type=int, default=60, help="operations per seed")
     parser.add_argument("--jobs", type=int, default=1, help="seeds that run at the same time")
-    parser.add_argument("--stores", type=int, default=0, help="per site, listed under stores:")
+    parser.add_argument("--stores", type=int, help="per site, listed under stores:; by default the seed decides")
     args = parser.parse_args()
     first, _, last = args.seeds.partition("..")
     seeds = range(int(first), int(last or first) + 1)

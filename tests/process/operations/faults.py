@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Signals and restarts, from a thread of their own, so that they hit commands and I/O at any moment."""
+"""Signals, restarts and a flapping link, from their own thread, so that they hit commands and I/O at any moment."""
 import random
 import signal
 import threading
@@ -46,8 +46,20 @@ class Faults:
         if code not in expected:
             raise Failed(f"{member} ended with {code} after {how.name}")
 
+    def _flap(self):
+        self.run.note("the link flaps")
+        self.run.counts["link flaps"] += 1
+        for _ in range(self.rng.randint(1, 3)):
+            self.cluster.link.say("hold")
+            self.stopping.wait(self.rng.uniform(0.2, 1.5))
+            self.cluster.link.say("go")
+            self.stopping.wait(self.rng.uniform(0, 0.5))
+
     def _one(self):
         rng, cluster = self.rng, self.cluster
+        if getattr(cluster, "link", None) and rng.random() < 0.4:
+            self._flap()
+            return
         victims = rng.choice([[m] for m in cluster.all + 2 * cluster.sites[:2]] + [cluster.sites, cluster.all])
         signals = (signal.SIGKILL, signal.SIGTERM)
         if rng.random() < 0.1:
