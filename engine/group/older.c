@@ -45,14 +45,16 @@ void older_look(struct group *g)
 {
 	struct conductor *c = g->c;
 	const struct vg_view *v = &g->view;
-	int x = vg_site_index(v, c->o.site);
+	struct membership_facts f;
 	struct store_floor floor = {.epoch = c->incarnation};
 
 	if (!g->known.view_seen || c->stale.older || c->peer_count == 0 ||
-	    authority_status(c->site.authority)->alone || x < 0 || !vg_in_isr(v, c->o.site) ||
+	    authority_status(c->site.authority)->alone ||
 	    vg_is_replaced(v, c->o.site, &c->store_uuid) ||
-	    vg_is_primary(v, c->o.site, c->incarnation) ||
-	    g->features->tenure.earned >= v->site[x].joined)
+	    vg_is_primary(v, c->o.site, c->incarnation))
+		return;
+	f = tenure_membership(g);
+	if (!membership_is_stale(&f))
 		return; /* OL1 */
 	if (g->known.dropped ||
 	    (g->claim.boot_cfg == 0 && authority_base_view(c->site.authority, &g->uuid) == NULL))

@@ -30,8 +30,9 @@ bool peer_wait_follows_reboot(const struct group *g)
 
 static uint64_t limit_ms(const struct group *g)
 {
-	return peer_wait_follows_reboot(g) ? g->c->o.timers.peer_wait_reboot_ms
-					   : g->c->o.timers.peer_wait_ms;
+	const struct membership_facts f = tenure_membership(g);
+
+	return membership_wait_ms(&f, !peer_wait_follows_reboot(g));
 }
 
 bool peer_wait_needs_operator(const struct group *g)
@@ -111,11 +112,13 @@ void peer_wait_step(struct group *g)
 void peer_wait_facts(struct group *g, struct rules_facts *f)
 {
 	struct peer_wait *w = &g->features->peer_wait;
+	struct membership_facts m;
 
 	if (g->eff.role != RULES_CLAIMANT || w->since.v == 0)
 		w->since = f->now;
 	if (g->claim.whole || f->view == NULL)
 		return;
-	f->awaits_peer = limit_ms(g) == PEER_WAIT_FOREVER ||
-			 (!f->take_over && f->now.v < w->since.v + limit_ms(g) * MS_NS);
+	m = tenure_membership(g);
+	f->awaits_peer =
+		membership_awaits_peers(&m, !peer_wait_follows_reboot(g), w->since, f->take_over);
 }

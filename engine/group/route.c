@@ -12,6 +12,7 @@
  */
 
 #include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/group/features.h"
 #include "engine/store/admission.h"
 
@@ -45,6 +46,9 @@ bool route_offer(struct group *g, uint32_t site, uint32_t shard)
 		r->contested = true;
 		return false;
 	}
+	if (SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_ROUTE_STICKS) && r->incarnation != 0 &&
+	    r->shard != shard)
+		return false;
 	restarted = r->incarnation != 0;
 	restart = (struct tenure_restart){
 		.closed = repl_peer_status(g->c->repl, s->links[r->shard].link, &ps) == 0 &&

@@ -18,6 +18,8 @@
  * is the journal watermark and the commit position that the quorum members note once a second.
  * A claim without the peer (peer_wait.c) counts as forced: a peer that returns with more keeps it as
  * a branch.  For a primary that succeeds itself, the table of epochs shows this (repl/source.c).
+ *
+ * The decisions are in engine/quorum/membership.c.  This file keeps their state and makes the proposals.
  */
 #include "engine/group/tenure.h"
 
@@ -26,7 +28,6 @@
 #include <string.h>
 
 #include "engine/base/err.h"
-#include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/group/features.h"
 #include "engine/quorum/fsm.h"
@@ -104,21 +105,40 @@ void tenure_pinged(struct group *g, uint64_t cfg)
 		earn(g, cfg < g->floor.cfg ? cfg : g->floor.cfg);
 }
 
-/*
- * Only a common lineage proves it.  A process that closed its session may reconnect, or be started
- * again, while a copy acknowledges writes.  An operator who limits the wait accepts that risk.
- */
-static bool predecessor_has_ended(const struct group *g, const struct tenure_restart *restart)
+_Static_assert(PEER_WAIT_FOREVER == MEMBERSHIP_WAIT_FOREVER, "one value for both");
+
+struct membership_facts tenure_membership(const struct group *g)
 {
-	if (restart->old_lineage != 0 && restart->old_lineage == restart->new_lineage)
-		return true;
-	return restart->closed && (restart->old_lineage == 0 ||
-				   g->c->o.timers.peer_wait_reboot_ms != PEER_WAIT_FOREVER);
+	const struct conductor *c = g->c;
+	const struct authority_status *as = authority_status(c->site.authority);
+	const struct tenure *t = &g->features->tenure;
+	uint32_t peer = 1u << group_pair_peer(g);
+
+	return (struct membership_facts){
+		.view = &g->view,
+		.self = c->o.site,
+		.now = clock_now(c->env->clock),
+		.drop_ms = c->o.timers.drop_ms,
+		.peer_wait_ms = c->o.timers.peer_wait_ms,
+		.peer_wait_reboot_ms = c->o.timers.peer_wait_reboot_ms,
+		.decides_alone = decides_alone(g),
+		.etcd = as->foreign,
+		.has_quorum = as->has_quorum,
+		.connected = peer_is_up(g) ? peer : 0,
+		.boot_cfg = g->claim.boot_cfg,
+		.earned_cfg = t->earned,
+		.moved_at = t->moved_at,
+		.whole = g->claim.whole,
+		.new_processes = t->peer_is_new ? peer : 0,
+		.predecessors_run = t->predecessor_may_run ? peer : 0,
+		.adding = g->rules.proposed && g->rules.proposed_kind == VG_ADD ? peer : 0,
+		.mutant = c->o.mutant};
 }
 
 void tenure_peer_restarted(struct group *g, const struct tenure_restart *restart)
 {
 	const struct vg_view *v = authority_view(g->c->site.authority, &g->uuid);
+	const struct membership_facts f = tenure_membership(g);
 
 	g->lease.peer_floor_cfg = 0;
 	if (v == NULL || !vg_is_primary(v, g->c->o.site, g->c->incarnation) ||
@@ -128,83 +148,70 @@ void tenure_peer_restarted(struct group *g, const struct tenure_restart *restart
 		return; /* advancing cfg here also enforces J12, and would hide that bug */
 	g->features->tenure.shared = v->cfg;
 	g->features->tenure.peer_is_new = true;
-	g->features->tenure.predecessor_may_run |= !predecessor_has_ended(g, restart);
+	g->features->tenure.predecessor_may_run |= !membership_predecessor_ended(
+		&f, restart->old_lineage, restart->new_lineage, restart->closed);
 }
 
 bool tenure_trusts(const struct group *g, uint32_t site)
 {
-	const struct authority_status *as = authority_status(g->c->site.authority);
+	struct membership_facts f;
 
-	if (!g->features->tenure.peer_is_new || site != group_pair_peer(g))
-		return true;
-	/*
-	 * Two sites are a majority of the built-in quorum, but they cannot bring etcd back.  So a
-	 * restart counts unrecorded, unless the old process could resume and take over.
-	 */
-	if (as->foreign && !as->has_quorum && g->c->o.timers.peer_wait_ms != PEER_WAIT_FOREVER &&
-	    !g->features->tenure.predecessor_may_run)
-		return true;
-	if (vg_in_isr(&g->view, site))
-		return false;
-	return !g->rules.proposed || g->rules.proposed_kind != VG_ADD;
+	if (!g->features->tenure.peer_is_new)
+		return true; /* the usual case, once for each ping */
+	f = tenure_membership(g);
+	return (membership_untrusted(&f) >> site & 1u) == 0;
 }
 
-static bool claim_is_held(const struct group *g, struct mono_ns now)
+static bool claim_is_held(const struct group *g)
 {
-	const struct tenure *t = &g->features->tenure;
-	int self = vg_site_index(&g->view, g->c->o.site);
+	const struct membership_facts f = tenure_membership(g);
 
-	if (self < 0 || g->claim.boot_cfg == 0 || decides_alone(g) ||
-	    g->view.site[self].joined > g->claim.boot_cfg)
-		return false;
-	if (t->moved_at.v == 0)
-		return true;
-	/* etcd admits a duplicate, so give a live primary time to answer. */
-	return authority_status(g->c->site.authority)->foreign && !peer_is_up(g) &&
-	       now.v < t->moved_at.v + 2 * g->c->o.timers.drop_ms * MS_NS;
+	return membership_holds_claim(&f);
 }
 
-static struct lsn commit_noted_by_quorum(const struct group *g)
+static struct journal_evidence evidence_of_others(const struct group *g)
 {
 	const struct head *head = authority_head(g->c->site.authority, &g->uuid);
+	struct journal_evidence e = {0};
 	struct repl_peer_status ps;
 
-	if (vg_isr_count(&g->view) > 1 && peer_is_up(g) &&
-	    group_link_status(g, group_pair_peer(g), &ps) == 0 &&
-	    !vg_is_replaced(&g->view, group_pair_peer(g), &ps.store))
-		return (struct lsn){0}; /* a connected in-sync peer supplies what is missing (J4) */
-	if (head == NULL || head->epoch != g->view.epoch || !currency_confirms(g))
-		return (struct lsn){0};
-	return head->commit;
+	e.peer_supplies = vg_isr_count(&g->view) > 1 && peer_is_up(g) &&
+			  group_link_status(g, group_pair_peer(g), &ps) == 0 &&
+			  !vg_is_replaced(&g->view, group_pair_peer(g), &ps.store);
+	if (head != NULL && head->epoch == g->view.epoch && currency_confirms(g))
+		e.quorum_commit = head->commit;
+	return e;
 }
 
 uint64_t tenure_missing_bytes(const struct group *g)
 {
 	struct replica *r;
-	struct replica_status st;
-	struct lsn expected;
+	struct membership_facts f;
+	struct journal_evidence e;
 
-	if (g->claim.whole || decides_alone(g) ||
-	    vg_is_replaced(&g->view, g->c->o.site, &g->c->store_uuid) ||
-	    !vg_in_isr(&g->view, g->c->o.site))
+	if (g->claim.whole || vg_is_replaced(&g->view, g->c->o.site, &g->c->store_uuid))
 		return 0;
 	r = replica_find(g->c->store, &g->uuid);
-	expected = commit_noted_by_quorum(g);
 	if (r == NULL && (g->view.epoch != 1 || g->view.primary != g->c->o.site))
 		return 0; /* only the group's creator can claim without a replica (J15) */
+	if (damage_in_journal(g))
+		return 0;
+	f = tenure_membership(g);
+	e = evidence_of_others(g);
+	e.tail = group_local_status(g).tail;
 	if (r == NULL)
-		return lsn_max(expected, watermark_find(g->c->store, &g->uuid)).v;
-	if (g->view.cfg >= g->floor.cfg) /* a later epoch may have truncated the journal */
-		expected = lsn_max(expected, watermark_get(r));
-	replica_status(r, &st);
-	return st.has_hole ? 0 : sub_or_zero(expected.v, st.tail.v);
+		e.watermark = watermark_find(g->c->store, &g->uuid);
+	else if (g->view.cfg >= g->floor.cfg) /* a later epoch may have truncated the journal */
+		e.watermark = watermark_get(r);
+	return membership_missing_bytes(&f, &e);
 }
 
 void tenure_facts(struct group *g, struct rules_facts *f)
 {
 	if (f->view == NULL)
 		return;
-	f->claim_held = claim_is_held(g, f->now);
+	f->claim_held = claim_is_held(g);
+	f->duplicate = survey_found_original(g);
 	f->damaged = f->damaged || tenure_missing_bytes(g) != 0;
 	if (!vg_in_isr(f->view, group_pair_peer(g)) &&
 	    g->lease.peer_floor_cfg <= g->features->tenure.shared && f->source_ready &&
@@ -261,7 +268,7 @@ void tenure_step(struct group *g)
 	struct tenure *t = &g->features->tenure;
 	uint32_t self = g->c->o.site;
 	bool announces = g->eff.role == RULES_CLAIMANT && t->first != 0 && t->moved_at.v == 0 &&
-			 claim_is_held(g, clock_now(g->c->env->clock));
+			 claim_is_held(g);
 
 	if (is_primary(g))
 		earn(g, g->floor.cfg);
@@ -269,8 +276,6 @@ void tenure_step(struct group *g)
 		earn(g, g->eff.cmd.cfg);
 		t->unverified_epoch = knows_the_tail(g) ? 0 : g->view.epoch + 1;
 	}
-	if (survey_found_original(g))
-		g->eff.admit = g->eff.may_read = false;
 	if (t->shared != 0 && is_settled(g)) {
 		t->shared = 0;
 		t->peer_is_new = t->predecessor_may_run = false;

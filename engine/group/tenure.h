@@ -8,6 +8,7 @@
 
 #include "engine/base/attr.h"
 #include "engine/base/types.h"
+#include "engine/quorum/membership.h"
 
 struct group;
 struct rules_facts;
@@ -32,6 +33,8 @@ struct tenure_restart {
 	uint64_t old_lineage, new_lineage; /* 0: an earlier version */
 };
 
+/* The facts for the rules of membership; they borrow the group's view. */
+struct membership_facts tenure_membership(const struct group *g);
 /* Before `next` replaces the group's view. */
 void tenure_view(struct group *g, const struct vg_view *next);
 void tenure_facts(struct group *g, struct rules_facts *f);

@@ -2,15 +2,13 @@
 /*
  * The commands `demote` and `promote`: a planned move in two durable steps (see handover.c).
  *
- * Under a quorum, compare-and-set lets only one promotion win.  A drained replica that bypasses the
- * quorum can promote itself unseen, so any other site must be in contact with it, or be told that
- * it is fenced.  The demoted primary is the exception: it may be switched off, because it cannot be
- * promoted again without the same check.
+ * engine/quorum/promotion.c decides whether a site may promote; this file gathers its facts and words the refusals.
  */
 #include <string.h>
 
 #include "engine/base/err.h"
 #include "engine/ops/request.h"
+#include "engine/quorum/promotion.h"
 #include "proto/repl.h"
 
 #define NEWS_NS SEC_NS /* for a demotion that was just answered to arrive here */
@@ -131,29 +129,44 @@ int request_needs_handover(struct conductor_request *r, const struct group *g)
 	return 0;
 }
 
+static struct promotion_facts facts_of(const struct conductor_request *r, const struct group *g)
+{
+	const struct conductor *c = r->c;
+	struct promotion_facts f = {.view = &g->view,
+				    .self = c->o.site,
+				    .whole = g->claim.whole,
+				    .lacks_writes = tenure_missing_bytes(g) != 0,
+				    .intact =
+					    !vg_is_replaced(&g->view, c->o.site, &c->store_uuid) &&
+					    group_replica(g) != NULL && !damage_in_journal(g),
+				    .mutant = c->o.mutant};
+
+	for (uint32_t i = 0; i < g->view.site_count; i++) {
+		uint32_t id = g->view.site[i].id, site = 1u << id;
+
+		f.bypassing |= handover_bypasses_quorum(g, id) ? site : 0;
+		f.connected |= is_connected(g, id) ? site : 0;
+		f.fenced |= request_is_fenced(r, conductor_site_name(c, id)) ? site : 0;
+		if (survey_has_answer(g, id) && survey_newest(g).epoch <= g->view.epoch)
+			f.unchanged |= site;
+	}
+	return f;
+}
+
 static int check_rivals(struct conductor_request *r, struct group *g)
 {
-	const struct vg_view *v = &g->view;
+	const struct promotion_facts f = facts_of(r, g);
+	uint32_t rivals = promotion_rivals(&f), unreachable = rivals & ~f.connected;
+	const char *name;
 
-	for (uint32_t i = 0; i < v->site_count; i++) {
-		uint32_t id = v->site[i].id;
-		const char *name = conductor_site_name(r->c, id);
-
-		if (id == r->c->o.site || id == v->primary ||
-		    (v->flags & VG_FLAG_SETTLED(i)) == 0 || !handover_bypasses_quorum(g, id) ||
-		    request_is_fenced(r, name))
-			continue;
-		if (!is_connected(g, id))
-			return request_fail(
-				r, -ERR_REFUSED,
-				"cannot promote group %s: %s is unreachable and may have been "
-				"promoted. Make sure that it was not and will not be, then add "
-				"--fenced %s",
-				g->name, name, name);
-		if (!survey_has_answer(g, id) || survey_newest(g).epoch > v->epoch)
-			return -ERR_AGAIN;
-	}
-	return 0;
+	if (unreachable == 0)
+		return rivals == 0 ? 0 : -ERR_AGAIN;
+	name = conductor_site_name(r->c, (uint32_t)__builtin_ctz(unreachable));
+	return request_fail(r, -ERR_REFUSED,
+			    "cannot promote group %s: %s is unreachable and may have been "
+			    "promoted. Make sure that it was not and will not be, then add "
+			    "--fenced %s",
+			    g->name, name, name);
 }
 
 static int check_drained(struct conductor_request *r, struct group *g)
@@ -162,10 +175,7 @@ static int check_drained(struct conductor_request *r, struct group *g)
 	const char *self = conductor_site_name(r->c, r->c->o.site);
 	const char *primary = conductor_site_name(r->c, v->primary);
 	const char *flag = handover_bypasses_quorum(g, r->c->o.site) ? " --without-quorum" : "";
-	int index = vg_site_index(v, r->c->o.site);
-	bool drained = index >= 0 && (v->flags & VG_FLAG_SETTLED(index)) != 0 &&
-		       !vg_is_replaced(v, r->c->o.site, &r->c->store_uuid) &&
-		       replica_find(r->c->store, &g->uuid) != NULL && !damage_in_journal(g);
+	const struct promotion_facts f = facts_of(r, g);
 
 	if (!vg_is_demoted(v))
 		return request_fail(
@@ -175,7 +185,7 @@ static int check_drained(struct conductor_request *r, struct group *g)
 			"cannot promote group %s: its primary %s is not demoted. Run 'twinshore demote "
 			"%s' there or, if it is lost, 'twinshore failover %s --to %s%s' here",
 			g->name, primary, g->name, g->name, self, flag);
-	if (drained || v->primary == r->c->o.site)
+	if (promotion_is_drained(&f))
 		return 0;
 	return request_fail(
 		r, is_connected(g, v->primary) ? -ERR_AGAIN : -ERR_REFUSED,
@@ -187,12 +197,11 @@ static int check_drained(struct conductor_request *r, struct group *g)
 /* A site of the pair that has restarted must first follow its peer or claim the group. */
 static int check_confirmed(struct conductor_request *r, const struct group *g)
 {
-	bool stale = tenure_missing_bytes(g) != 0;
+	const struct promotion_facts f = facts_of(r, g);
 
-	if (g->claim.whole || !vg_is_demoted(&g->view) || !vg_in_isr(&g->view, r->c->o.site) ||
-	    (vg_isr_count(&g->view) == 1 && !stale))
+	if (promotion_is_confirmed(&f))
 		return 0;
-	if (r->kind == REQUEST_FAILOVER || (!stale && !peer_wait_needs_operator(g)))
+	if (r->kind == REQUEST_FAILOVER || (!f.lacks_writes && !peer_wait_needs_operator(g)))
 		return -ERR_AGAIN;
 	return request_fail(r, -ERR_REFUSED,
 			    "cannot promote group %s: this site has restarted and may lack writes. "

@@ -12,7 +12,7 @@ quorum_sources = files(
   'member_heads.c',
   'member_run.c', 'member_session.c',
   'memlog.c',
-  'move.c',
+  'membership.c', 'move.c', 'promotion.c',
   'qlink.c',
   'qlog.c',
   'qlog_load.c',

@@ -76,6 +76,12 @@ void rules_init(struct rules *r, const struct rules_opts *opts)
 	r->primary_seen = opts->boot;
 }
 
+static bool rules_disk_is_replaced(const struct rules *r, const struct vg_view *v)
+{
+	return vg_is_replaced(v, r->o.self, &r->o.disk) &&
+	       !SEEDED_BUG(r->o.mutant, RULES_MUTANT_TRUST_REPLACED);
+}
+
 /* What the committed view makes of this site. */
 static enum rules_role rules_role_of(const struct rules *r, const struct rules_facts *f)
 {
@@ -85,13 +91,14 @@ static enum rules_role rules_role_of(const struct rules *r, const struct rules_f
 		return RULES_FAILED;
 	if (v == NULL || vg_site_index(v, r->o.self) < 0)
 		return RULES_IDLE;
-	if (v->cfg < f->floor_cfg || v->epoch < f->floor_epoch)
+	if ((v->cfg < f->floor_cfg || v->epoch < f->floor_epoch) &&
+	    !SEEDED_BUG(r->o.mutant, RULES_MUTANT_STALE_VIEW))
 		return RULES_IDLE; /* J10: stale */
 	if (vg_is_primary(v, r->o.self, r->o.incarnation) ||
 	    (SEEDED_BUG(r->o.mutant, RULES_MUTANT_ANY_INCARNATION) && v->primary == r->o.self))
-		return vg_is_replaced(v, r->o.self, &r->o.disk) ? RULES_SECONDARY /* J15 */
-		       : f->opened				? RULES_PRIMARY
-								: RULES_OPENING;
+		return rules_disk_is_replaced(r, v) ? RULES_SECONDARY /* J15 */
+		       : f->opened		    ? RULES_PRIMARY
+						    : RULES_OPENING;
 	if (SEEDED_BUG(r->o.mutant, RULES_MUTANT_OPEN_BEFORE_COMMIT) && r->proposed &&
 	    r->proposed_kind == VG_CLAIM)
 		return f->opened ? RULES_PRIMARY : RULES_OPENING;
@@ -122,7 +129,8 @@ static bool rules_wants_claim(struct rules *r, const struct rules_facts *f, stru
 		return true; /* R8: it may be committed already */
 	if (f->damaged && !f->damage_accepted)
 		return false;
-	if (vg_is_replaced(v, r->o.self, &r->o.disk) || (!f->has_replica && v->epoch > 1))
+	if ((vg_is_replaced(v, r->o.self, &r->o.disk) || (!f->has_replica && v->epoch > 1)) &&
+	    !SEEDED_BUG(r->o.mutant, RULES_MUTANT_TRUST_REPLACED))
 		return false; /* J15 */
 	if (v->primary == r->o.self && (rules_is_reclaim(r, f) || v->epoch == 1))
 		return true;
@@ -195,6 +203,8 @@ void rules_step(struct rules *r, const struct rules_facts *f, struct rules_effec
 	e->lease_until.v = 0;
 	if (v != NULL && r->proposed && v->cfg > r->proposed_cfg)
 		r->proposed = false; /* R8: resolved, whoever won */
+	if (SEEDED_BUG(r->o.mutant, RULES_MUTANT_FORGET_PROPOSAL) && f->now.v >= r->propose_next.v)
+		r->proposed = false;
 	if (v != NULL && v->epoch != r->seen_epoch) {
 		r->seen_epoch = v->epoch;
 		r->epoch_at = f->now;
@@ -546,6 +556,8 @@ static void rules_step_primary(struct rules *r, const struct rules_facts *f,
 	rules_lease(r, f, e, needs);
 	rules_count_copies(r, v, e);
 	e->admit = !e->lacks_copies;
+	if (f->duplicate && !SEEDED_BUG(r->o.mutant, RULES_MUTANT_SERVE_DUPLICATE))
+		e->admit = e->may_read = false; /* R12 */
 	if (SEEDED_BUG(r->o.mutant, RULES_MUTANT_NO_DRAIN))
 		return;
 	e->admit = e->admit && !leaving && !rules_is_proposed(r, v, VG_SWITCH);

@@ -45,6 +45,21 @@ enum rules_mutant {
 	RULES_MUTANT_GIVE_UNASKED, /* volume/forgotten.c FG2: gives a group back without asking who was primary later */
 	RULES_MUTANT_FORCE_EARLY, /* R11: who was forced does not wait for the old session's end */
 	RULES_MUTANT_ACK_ALONE,	  /* R13: a primary that lost its required peer acknowledges */
+	RULES_MUTANT_SERVE_DUPLICATE, /* R12: a process that its replicas refuse as a duplicate serves */
+	RULES_MUTANT_CLAIM_UNANNOUNCED, /* R12: a new process claims without advancing cfg first */
+	RULES_MUTANT_TRUST_NEW_PROCESS, /* R12: a new process of the peer counts before it is recorded */
+	RULES_MUTANT_IGNORE_JOINED, /* R12: a process below `joined` is not stale */
+	RULES_MUTANT_IGNORE_WATERMARK, /* J4: a journal that ends before its watermark claims */
+	RULES_MUTANT_NO_PEER_WAIT, /* J4: a restarted site takes silence for an answer */
+	RULES_MUTANT_PROMOTE_UNDRAINED, /* R14: a replica that may lack writes is promoted */
+	RULES_MUTANT_PROMOTE_RIVAL, /* R14: ... while another one may have been promoted unseen */
+	RULES_MUTANT_PROMOTE_UNCONFIRMED, /* R14: ... from a store that nobody has confirmed */
+	RULES_MUTANT_TRUST_REPLACED, /* J15: a replaced disk claims */
+	RULES_MUTANT_FORGET_PROPOSAL, /* R8: an unanswered proposal counts as lost */
+	RULES_MUTANT_STALE_VIEW, /* J10: a view below the floor is acted on */
+	RULES_MUTANT_ANSWER_EARLY, /* J9: a write is answered before it is committed */
+	RULES_MUTANT_ERROR_WITH_LSN, /* J13: a write that has an LSN is answered with an error */
+	RULES_MUTANT_ROUTE_STICKS, /* group/route.c: a route never moves to another shard */
 	RULES_MUTANT_COUNT
 };
 
@@ -78,6 +93,7 @@ struct rules_facts {
 	uint64_t newest_epoch; /* the same, whoever opened it */
 	bool store_failed;
 	bool claim_held;      /* R12: this process is not yet told apart from copies of its store */
+	bool duplicate;	      /* R12: a replica follows another process of this site, and no quorum decides */
 	bool damaged;	      /* acknowledged writes are unreadable here: no CLAIM ... */
 	bool damage_accepted; /* ... unless an operator gives them up */
 	bool local_io;	      /* appends, cuts, imports or reads of a past role are in flight */

@@ -277,7 +277,8 @@ void intake_ack(struct repl_follower *f)
 	if (!full && f->acked_once && m.durable.v == f->acked_durable.v &&
 	    m.received.v == f->acked_received.v && m.staging == f->acked_staging)
 		return;
-	watermark_raise(f->replica);
+	if (!SEEDED_BUG(f->mutant, REPL_MUTANT_WATERMARK_LATE))
+		watermark_raise(f->replica);
 	member_header(&f->member, FRAME_ACK, f->epoch.number, (struct lsn){pressure}, &h);
 	if (member_send(&f->member, FRAME_CONN_DATA, &h, head, frame_ack_encode(head, &m)) < 0)
 		return; /* wait: room; or the session has ended */

@@ -345,6 +345,7 @@ enum repl_mutant {
 	REPL_MUTANT_CUT_FORCED,	     /* J6: what a forced takeover left behind is cut */
 	REPL_MUTANT_STARVE_BULK,     /* W2: beside clients a copy all but stops */
 	REPL_MUTANT_SHIP_EARLY,	     /* a shipped snapshot is visible before all of it has come */
+	REPL_MUTANT_WATERMARK_LATE,  /* J4: a follower acknowledges before it raises its watermark */
 };
 
 /* Finds the last common LSN by epoch table and chain, then START (tail) or FULL (base at the

@@ -128,6 +128,8 @@ static void group_commit_progress(struct group *g, const struct replica_status *
 	}
 	if (!g->eff.lacks_copies)
 		g->io.acknowledged = now.visible; /* R13 */
+	if (SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_ANSWER_EARLY))
+		g->io.acknowledged = now.visible = now.durable;
 	group_answer(g, &now);
 	group_answer_stable(g, lsn_min(now.commit, g->io.acknowledged));
 	if (now.commit.v >= g->catalog.volumes_at.v) {
@@ -226,7 +228,10 @@ static void group_answer(struct group *g, const struct replica_status *now)
 		while ((n = list_pop_front(&f->ios)) != NULL) {
 			struct volume_io *io = container_of(n, struct volume_io, link);
 
-			if ((io->flags & VOLUME_IO_FUA) != 0 && f->end.v > now->commit.v)
+			if (SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_ERROR_WITH_LSN) &&
+			    clock_now(g->c->env->clock).v > f->at.v + g->c->o.timers.drop_ms * MS_NS)
+				volume_io_ended(io, -ERR_FULL);
+			else if ((io->flags & VOLUME_IO_FUA) != 0 && f->end.v > now->commit.v)
 				group_wait_stable(g, io, f->end);
 			else
 				volume_io_ended(io, 0);

@@ -40,6 +40,8 @@ static void rebuild_peer(struct sim *s)
 	expect(s, 20 * SEC_NS, isr_is_one, "b is dropped");
 	expect(s, 60 * SEC_NS, sim_is_in_sync, "b is rebuilt");
 	expect_acks(s, 10 * SEC_NS, "after the resync");
+	if (client_stats(s->clients[0])->errors != 0)
+		sim_fail(s, "J13: a write that waited for b was answered with an error");
 }
 
 void stop_holds_while_the_peer_is_rebuilt(struct sim *s)

@@ -9,11 +9,13 @@
  * I7  floors only grow, also over crashes, and are not above the newest epoch
  * I8  a cfg means the same state at every member
  * I11 each acknowledged change has as many copies as the group's policy demands
+ * I12 the watermark of an in-sync site, if it has one, covers everything acknowledged
  */
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/quorum/move.h"
+#include "engine/store/watermark.h"
 #include "tests/sim/site_sim.h"
 
 /* --- I3, I8 --- */
@@ -206,6 +208,17 @@ static void check_serving(struct sim *s)
 			 (unsigned long long)s->sites[1].probe.epoch);
 }
 
+/* Otherwise a restart could not tell that the disk has lost the last acknowledged write. */
+static void check_watermark(struct sim_site *x)
+{
+	struct replica *r = sim_site_replica(x);
+	struct lsn watermark = r != NULL ? watermark_get(r) : (struct lsn){0};
+
+	if (watermark.v != 0 && watermark.v < x->sim->acked.v && !x->put_back && !x->rotten)
+		sim_fail(x->sim, "I12: the watermark of %s is %llu, acknowledged is %llu", x->name,
+			 (unsigned long long)watermark.v, (unsigned long long)x->sim->acked.v);
+}
+
 static void check_isr_holds(struct sim *s)
 {
 	if (s->rivals)
@@ -221,6 +234,7 @@ static void check_isr_holds(struct sim *s)
 		}
 		if (!x->has_replica)
 			continue;
+		check_watermark(x);
 		if (x->durable.v >= s->acked.v)
 			x->rotten = false;
 		else if (!x->rotten)

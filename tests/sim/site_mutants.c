@@ -34,6 +34,21 @@ const char *const sim_mutant_names[] = {"none",
 					"give-unasked",
 					"force-early",
 					"ack-alone",
+					"serve-duplicate",
+					"claim-unannounced",
+					"trust-new-process",
+					"ignore-joined",
+					"ignore-watermark",
+					"no-peer-wait",
+					"promote-undrained",
+					"promote-rival",
+					"promote-unconfirmed",
+					"trust-replaced",
+					"forget-proposal",
+					"stale-view",
+					"answer-early",
+					"error-with-lsn",
+					"route-sticks",
 					"cut-below-commit",
 					"ack-before-durable",
 					"skip-chain",
@@ -48,6 +63,7 @@ const char *const sim_mutant_names[] = {"none",
 					"cut-forced",
 					"starve-bulk",
 					"ship-early",
+					"watermark-late",
 					"store-ack-before-durable",
 					"fold-beyond-commit",
 					"skip-chain-check",
@@ -74,8 +90,8 @@ const char *const sim_mutant_names[] = {"none",
 					"reads-for-ever",
 					"keep-position",
 					NULL};
-#define RULES_MUTANTS 30u
-#define REPL_MUTANTS 14u
+#define RULES_MUTANTS 45u
+#define REPL_MUTANTS 15u
 #define STORE_MUTANTS 24u
 
 _Static_assert(RULES_MUTANTS == RULES_MUTANT_COUNT - 1, "every rule's mutant has a name");

@@ -37,3 +37,6 @@ test('quorum-consensus',
 test('quorum-rules-solo',
      executable('quorum_rules_solo_test', 'rules_solo_test.c', dependencies: [quorum_dep, dep_check]),
      suite: 'unit', timeout: 60)
+test('quorum-membership',
+     executable('quorum_membership_test', 'membership_test.c', 'rules_fixture.c', dependencies: [quorum_dep, dep_check]),
+     suite: 'unit', timeout: 60)

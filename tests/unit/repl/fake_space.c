@@ -2,6 +2,7 @@
 /* The fake store never runs out of space. */
 #include "engine/store/admission.h"
 #include "engine/store/watermark.h"
+#include "tests/unit/repl/fake_store.h"
 
 enum admit_result replica_admit_record(struct replica *r, const struct record *rec,
 				       struct mono_ns since)
@@ -9,6 +10,12 @@ enum admit_result replica_admit_record(struct replica *r, const struct record *r
 	return ADMIT_OK;
 }
 
+struct lsn fake_watermark;
+
 void watermark_raise(struct replica *r)
 {
+	struct replica_status st;
+
+	replica_status(r, &st);
+	fake_watermark = st.durable;
 }

@@ -26,6 +26,9 @@ void fake_store_limit(struct store *s, uint64_t journal_bytes);
 /* Slow down imports and base reads: so many ns each. */
 void fake_store_slow(struct store *s, uint64_t ns);
 
+/* The durable LSN at the latest call of watermark_raise. */
+extern struct lsn fake_watermark;
+
 struct replica *fake_replica(struct store *s, const struct uuid *group);
 struct lsn fake_pin(const struct replica *r);
 void fake_trim(struct replica *r, struct lsn lsn); /* a record boundary <= commit */

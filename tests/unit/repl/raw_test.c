@@ -294,6 +294,28 @@ START_TEST(a_record_that_fits_is_applied_and_acknowledged)
 }
 END_TEST
 
+START_TEST(the_watermark_covers_every_acknowledgement)
+{
+	bool with_bug = _i == 1;
+	struct frame_ack ack = {0};
+	struct replica *made;
+	struct raw r;
+
+	made = raw_started(&r, with_bug ? REPL_MUTANT_WATERMARK_LATE : REPL_MUTANT_NONE);
+	fake_watermark.v = 0;
+	raw_send(&r, fake_epoch_record(made, r.env, r.epoch, 0), r.epoch.number);
+	while (ack.durable.v == 0) {
+		struct conn_frame *f = raw_expect(&r, r.conns[FRAME_CONN_DATA], FRAME_ACK);
+
+		ck_assert_ptr_nonnull(f);
+		ck_assert_int_eq(frame_ack_decode(f->head, f->h.head_bytes, &ack), 0);
+		conn_consume(r.conns[FRAME_CONN_DATA]);
+	}
+	ck_assert_int_eq(fake_watermark.v >= ack.durable.v, !with_bug);
+	raw_close(&r);
+}
+END_TEST
+
 START_TEST(a_frame_of_another_epoch_is_refused)
 {
 	struct replica *made;
@@ -553,6 +575,7 @@ int main(void)
 	tcase_add_test(t, a_stranger_and_an_old_session_are_refused);
 	tcase_add_test(t, garbage_instead_of_a_hello_is_closed);
 	tcase_add_test(t, a_record_that_fits_is_applied_and_acknowledged);
+	tcase_add_loop_test(t, the_watermark_covers_every_acknowledgement, 0, 2);
 	tcase_add_test(t, a_frame_of_another_epoch_is_refused);
 	tcase_add_test(t, the_old_epoch_mutant_is_one);
 	tcase_add_test(t, a_record_with_a_gap_is_refused);
