@@ -42,7 +42,7 @@ static void round_start(struct disk_probe *p)
 	p->reading = true;
 	p->waited_ticks = 0;
 	for (uint32_t i = 0; i < SUPER_COPIES; i++) {
-		completion_arm(&p->reads[i].done, &p->op, WAIT_READ << i);
+		completion_arm(&p->reads[i].done, &p->op, (uint32_t)WAIT_READ << i);
 		disk_io(p->disk, &p->reads[i], DISK_READ, 0, super_region_off(p->disk->bytes, i),
 			p->blocks + (size_t)i * BLOCK_BYTES, BLOCK_BYTES);
 	}

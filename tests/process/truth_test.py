@@ -117,6 +117,7 @@ def commands_on_all_groups_name_those_left_out():
         wait_for("east follows", 30,
                  lambda: c.group("east", "distant")["head_lsn"] == c.group("west", "distant")["head_lsn"])
         c.kill("west")
+        wait_for("east misses west", 30, lambda: c.run("east", "failover", "distant", "--to", "east")[0] == 3)
         rc, doc = c.run("east", "failover", "--all", "--to", "east")
         expect("only the lossy one is left out", rc == 3 and [g["group"] for g in doc["left_out"]] == ["distant"] and
                doc["promoted"] == ["local", "pg", "scratch", "second"], doc)
