@@ -430,6 +430,7 @@ static void group_follower_progress(struct group *g)
 	struct repl_follower_status fs;
 	bool over;
 
+	repl_follower_ack_durable_only(g->follow.follower, g->view.config.ack != VG_ACK_RECEIVED);
 	repl_follower_status(g->follow.follower, &fs);
 	g->follow.follower_state = fs.state;
 	branch_follower(g, &fs);

@@ -112,6 +112,7 @@ struct repl_follower {
 	bool agreed;	 /* W3 was checked at `common`, and a copy asked for all the same */
 	bool wants_full; /* W7 */
 	struct lsn acked_durable, acked_received;
+	bool acks_durable_only; /* repl_follower_ack_durable_only */
 	bool acked_staging, acked_once;
 
 	struct record *pending;	    /* checked, not appended yet */

@@ -22,6 +22,8 @@
 #include "engine/store/watermark.h"
 #include "proto/record_snap.h"
 
+#define RECEIPT_BYTES (256u << 10)
+
 #define ORIGIN_WAIT_NS (500 * MS_NS) /* for the commit of a clone's snapshot */
 
 static int intake_base(struct repl_follower *f, const struct record *rec);
@@ -247,6 +249,21 @@ static uint64_t intake_pressure(const struct repl_follower *f)
 	return pressure;
 }
 
+void repl_follower_ack_durable_only(struct repl_follower *f, bool only)
+{
+	if (f->acks_durable_only && !only)
+		op_wake(&f->op);
+	f->acks_durable_only = only;
+}
+
+/* An ACK costs the source a wake-up.  It needs the receipt of larger amounts for its send window. */
+static bool receipt_is_due(const struct repl_follower *f, struct lsn received)
+{
+	if (f->acks_durable_only && f->phase == FOLLOWER_READY)
+		return received.v - f->acked_received.v >= RECEIPT_BYTES;
+	return received.v != f->acked_received.v;
+}
+
 /* One ACK for all that moved since the last: it runs once per turn of the loop. */
 void intake_ack(struct repl_follower *f)
 {
@@ -275,7 +292,7 @@ void intake_ack(struct repl_follower *f)
 	pressure = intake_pressure(f);
 	full = (pressure & FRAME_ACK_JOURNAL_FULL) != 0;
 	if (!full && f->acked_once && m.durable.v == f->acked_durable.v &&
-	    m.received.v == f->acked_received.v && m.staging == f->acked_staging)
+	    !receipt_is_due(f, m.received) && m.staging == f->acked_staging)
 		return;
 	if (!SEEDED_BUG(f->mutant, REPL_MUTANT_WATERMARK_LATE))
 		watermark_raise(f->replica);

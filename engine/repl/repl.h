@@ -279,6 +279,8 @@ struct repl_follower_status {
 	bool had_all;	 /* it had all that the source had committed, whatever it has now */
 	bool wants_full; /* FAILED: a record needs what is not in this store (the base of a clone) */
 };
+/* The source does not wait for the receipt of small records, so one ACK when they are durable will do. */
+void repl_follower_ack_durable_only(struct repl_follower *f, bool only);
 void repl_follower_status(const struct repl_follower *f, struct repl_follower_status *ret);
 /* Bytes copied or compared by the running resync; both are 0 if there is none. */
 void repl_follower_progress(const struct repl_follower *f, uint64_t *ret_done, uint64_t *ret_total);

@@ -20,10 +20,14 @@
 #include "engine/port/clock.h"
 
 #define TIMERS_FIRST 4096u
+#define HELD_USES 32u /* so that a long turn still sees time pass */
 
 struct uring_clock {
 	struct clock clock;
 	struct heap timers; /* of struct timer, by deadline (C2) */
+	bool holding;
+	uint32_t uses_left; /* of `held` */
+	struct mono_ns held;
 };
 
 static struct mono_ns clock_boot_now(struct clock *clock);
@@ -111,7 +115,22 @@ static uint64_t clock_read(clockid_t id)
 
 static struct mono_ns clock_boot_now(struct clock *clock)
 {
-	return (struct mono_ns){clock_read(CLOCK_BOOTTIME)};
+	struct uring_clock *c = container_of(clock, struct uring_clock, clock);
+
+	if (!c->holding)
+		return (struct mono_ns){clock_read(CLOCK_BOOTTIME)};
+	if (c->uses_left == 0) {
+		c->held.v = clock_read(CLOCK_BOOTTIME);
+		c->uses_left = HELD_USES;
+	}
+	c->uses_left--;
+	return c->held;
+}
+
+void uring_clock_hold(struct uring_clock *clock, bool hold)
+{
+	clock->holding = hold;
+	clock->uses_left = 0;
 }
 
 static struct wall_ns clock_real_now(struct clock *clock)

@@ -3,6 +3,7 @@
 #ifndef TS_URING_CLOCK_H
 #define TS_URING_CLOCK_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "engine/base/attr.h"
@@ -13,6 +14,12 @@ struct uring_clock;
 MUST_CHECK int uring_clock_open(struct uring_clock **ret_clock); /* -ERR_NOMEM */
 void uring_clock_close(struct uring_clock **clock);
 struct clock *uring_clock_port(struct uring_clock *clock);
+
+/*
+ * Let many calls of clock_now share one reading, until this is called again.  Call it after receiving
+ * anything from the kernel or another thread, so that the time is never earlier than what has arrived.
+ */
+void uring_clock_hold(struct uring_clock *clock, bool hold);
 
 /* Nanoseconds until the earliest timer; UINT64_MAX: none is armed. */
 uint64_t uring_clock_wait_ns(struct uring_clock *clock);

@@ -330,8 +330,11 @@ static void disk_features(struct uring_disk *d)
 	dev_t dev;
 
 	d->discard = uring_has(d->loop, URING_DISCARD);
-	if (!d->is_block && fstatfs(d->fd, &fs) == 0)
+	if (!d->is_block && fstatfs(d->fd, &fs) == 0) {
 		known = fs.f_type == EXT4_SUPER_MAGIC || fs.f_type == XFS_SUPER_MAGIC;
+		/* Memory has no write cache in front of it. */
+		d->dsync = fs.f_type == TMPFS_MAGIC && uring_has(d->loop, URING_DSYNC_WRITE);
+	}
 	if (!known || !uring_has(d->loop, URING_DSYNC_WRITE) || fstat(d->fd, &st) < 0)
 		return;
 	dev = d->is_block ? st.st_rdev : st.st_dev;

@@ -20,6 +20,7 @@
 
 #include <errno.h>
 #include <liburing.h>
+#include <sched.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
@@ -30,6 +31,7 @@
 #include "engine/base/log.h"
 #include "engine/base/memory.h"
 #include "engine/base/op.h"
+#include "engine/base/saturate.h"
 #include "engine/base/types.h"
 #include "engine/port/clock.h"
 #include "engine/port/random.h"
@@ -38,6 +40,7 @@
 #include "engine/uring/offload.h"
 #include "engine/uring/random.h"
 #include "engine/uring/req.h"
+#include "engine/uring/spin.h"
 
 #define RING_ENTRIES_DEFAULT 256u
 #define RING_ENTRIES_MAX 4096u
@@ -62,6 +65,8 @@ struct uring_loop {
 	enum uring_io io;
 	struct log *log;
 	struct uring_clock *clock;
+	bool coarse_clock, holds_clock; /* the latter only within uring_loop_run */
+	struct spin spin;
 	struct uring_net *net;
 	struct random_port random;
 	uint8_t *arena; /* registered range, or NULL */
@@ -99,6 +104,8 @@ int uring_loop_open(const struct uring_options *options, struct uring_loop **ret
 	list_init(&l->backlog);
 	ready_init(&l->ready);
 	l->io = options->io;
+	l->coarse_clock = options->coarse_clock;
+	l->spin.limit_ns = options->poll_us * 1000ull;
 	if (l->io == URING_IO_LIBAIO)
 		l->features &= ~(uint32_t)URING_KERNEL_RING;
 	rc = uring_has(l, URING_KERNEL_RING) ? kernel_ring_open(l, entries) : -ERR_UNSUPPORTED;
@@ -183,16 +190,24 @@ const char *uring_loop_io(const struct uring_loop *loop)
 
 int uring_loop_run(struct uring_loop *loop, const bool *stop)
 {
-	for (;;) {
+	int rc = 0;
+
+	loop->holds_clock = loop->coarse_clock;
+	while (rc == 0) {
 		bool more = ready_run(&loop->ready, TURN_STEPS_MAX);
-		int rc;
 
 		if (*stop)
-			return 0;
+			break;
 		rc = turn(loop, more, WAIT_NS_MAX);
-		if (rc < 0)
-			return rc;
 	}
+	loop->holds_clock = false;
+	uring_received(loop);
+	return rc;
+}
+
+void uring_received(struct uring_loop *loop)
+{
+	uring_clock_hold(loop->clock, loop->holds_clock);
 }
 
 int uring_loop_turn(struct uring_loop *loop, uint64_t wait_ns)
@@ -515,20 +530,54 @@ static void backlog_flush(struct uring_loop *l)
 
 /* --- a turn --- */
 
+static uint64_t fresh_now_ns(struct uring_loop *l)
+{
+	uring_received(l);
+	return clock_now(l->env.clock).v;
+}
+
+/* As enter, but poll first if the last waits were short. */
+static int enter_polling(struct uring_loop *l, uint64_t wait_ns)
+{
+	uint64_t begin = clock_now(l->env.clock).v, now = begin;
+	uint64_t budget_ns = min_u64(spin_budget_ns(&l->spin, begin), wait_ns);
+	int rc = budget_ns > 0 ? enter(l, 0) : 0;
+
+	if (budget_ns > 0 && (rc < 0 || io_uring_cq_ready(&l->ring) > 0))
+		return rc;
+	while (rc == 0 && now < begin + budget_ns && io_uring_cq_ready(&l->ring) == 0) {
+		(void)sched_yield();
+		rc = enter(l, 0);
+		now = fresh_now_ns(l);
+	}
+	spin_polled(&l->spin, now, now - begin);
+	if (budget_ns == 0 || (rc == 0 && io_uring_cq_ready(&l->ring) == 0)) {
+		rc = enter(l, sub_or_zero(wait_ns, now - begin));
+		now = fresh_now_ns(l);
+	}
+	spin_waited(&l->spin, now - begin);
+	return rc;
+}
+
 static int turn(struct uring_loop *l, bool more, uint64_t wait_ns)
 {
-	uint64_t timer_ns = uring_clock_wait_ns(l->clock);
+	uint64_t timer_ns;
 	int rc;
 
+	uring_received(l); /* the steps have taken time */
+	timer_ns = uring_clock_wait_ns(l->clock);
 	backlog_flush(l);
 	if (more || !list_empty(&l->backlog))
 		wait_ns = 0;
 	if (wait_ns > timer_ns)
 		wait_ns = timer_ns; /* L4 */
 	set_due(l, wait_ns);
-	rc = enter(l, wait_ns);
-	set_due(l, 0);
+	rc = wait_ns > 0 && l->spin.limit_ns > 0 && l->aio == NULL ? enter_polling(l, wait_ns)
+								   : enter(l, wait_ns);
+	uring_clock_hold(l->clock, false);
 	reap(l);
+	uring_received(l);
+	set_due(l, 0);
 	uring_clock_expire(l->clock);
 	return rc;
 }

@@ -40,6 +40,8 @@ enum uring_io {
 
 struct uring_options {
 	uint32_t entries;	    /* submission slots; 0: 256 */
+	uint32_t poll_us;	    /* poll so long at most before sleeping (spin.c); 0: never */
+	bool coarse_clock;	    /* no step blocks, so steps can share a reading of the clock */
 	uint32_t mask;		    /* features to do without */
 	uint32_t unix_mode;	    /* of the unix sockets it listens on; 0: 0660 */
 	struct buf_pool_sizes bufs; /* all 0: env->bufs is NULL */

@@ -114,6 +114,8 @@ static struct mail *mailbox_take(struct mailbox *mailbox)
 	pthread_mutex_lock(&m->lock);
 	n = list_pop_front(&m->mails);
 	pthread_mutex_unlock(&m->lock);
+	if (n != NULL)
+		uring_received(m->loop);
 	return n == NULL ? NULL : container_of(n, struct mail, link);
 }
 

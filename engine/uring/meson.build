@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-uring_sources = files('address.c', 'address_input.c', 'bind.c', 'call.c', 'clock.c', 'socket.c', 'connect.c', 'device_discard.c', 'disk.c', 'file.c', 'host_memory.c', 'listener.c', 'loop.c',
+uring_sources = files('address.c', 'address_input.c', 'bind.c', 'call.c', 'clock.c', 'socket.c', 'spin.c', 'connect.c', 'device_discard.c', 'disk.c', 'file.c', 'host_memory.c', 'listener.c', 'loop.c',
   'mailbox.c', 'net.c', 'notify.c', 'offload.c', 'random.c', 'rebind.c', 'signals.c', 'thread.c',
 )
 if uring_sources.length() > 0

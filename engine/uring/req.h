@@ -42,6 +42,8 @@ bool uring_has(const struct uring_loop *loop, uint32_t feature);
 
 /* The socket stays open, but this loop no longer uses it. */
 void uring_forget_socket(struct uring_loop *loop, int fd);
+/* Something has arrived from another thread: the clock must be read again. */
+void uring_received(struct uring_loop *loop);
 struct log *uring_log(struct uring_loop *loop);
 
 #endif

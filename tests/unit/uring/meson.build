@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-foreach name : ['disk', 'loop', 'net']
+foreach name : ['disk', 'loop', 'net', 'spin']
   test('uring-' + name,
        executable('uring_' + name + '_test', name + '_test.c', dependencies: [uring_dep, dep_check]),
        suite: 'unit', timeout: 120)

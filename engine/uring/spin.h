@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* When a loop polls for completions before it sleeps; see spin.c. */
+#ifndef TS_URING_SPIN_H
+#define TS_URING_SPIN_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct spin {
+	uint64_t limit_ns; /* 0: never poll */
+	uint32_t score;
+	uint64_t resume_ns, backoff_ns;
+};
+
+/* How long to poll in the wait that begins now. */
+uint64_t spin_budget_ns(const struct spin *s, uint64_t now_ns);
+/* Polling has ended after this long. */
+void spin_polled(struct spin *s, uint64_t now_ns, uint64_t polled_ns);
+/* The whole wait, polling included, has ended after this long. */
+void spin_waited(struct spin *s, uint64_t waited_ns);
+
+#endif

@@ -1,0 +1,86 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A loop polls only while that pays, and a held clock still advances. */
+#include <check.h>
+#include <stdlib.h>
+
+#include "engine/base/types.h"
+#include "engine/port/clock.h"
+#include "engine/uring/clock.h"
+#include "engine/uring/spin.h"
+
+#define LIMIT_NS 50000U
+
+static struct spin busy_loop(void)
+{
+	struct spin s = {.limit_ns = LIMIT_NS};
+
+	ck_assert_uint_eq(spin_budget_ns(&s, SEC_NS), 0);
+	for (uint32_t i = 0; i < 1000; i++)
+		spin_waited(&s, LIMIT_NS / 2);
+	ck_assert_uint_eq(spin_budget_ns(&s, SEC_NS), LIMIT_NS);
+	return s;
+}
+
+START_TEST(polling_ends_after_a_few_long_waits)
+{
+	struct spin s = busy_loop();
+
+	for (uint32_t i = 0; i < 5; i++)
+		spin_waited(&s, MS_NS);
+	ck_assert_uint_eq(spin_budget_ns(&s, SEC_NS), 0);
+}
+END_TEST
+
+START_TEST(polling_pauses_for_longer_each_time_that_the_processor_is_taken)
+{
+	struct spin s = busy_loop();
+	uint64_t now = SEC_NS;
+
+	for (uint64_t pause = 10 * MS_NS; pause < SEC_NS; pause *= 2) {
+		spin_polled(&s, now, 3 * MS_NS);
+		ck_assert_uint_eq(spin_budget_ns(&s, now + pause - 1), 0);
+		now += pause;
+		ck_assert_uint_eq(spin_budget_ns(&s, now), LIMIT_NS);
+	}
+}
+END_TEST
+
+START_TEST(a_held_clock_is_read_again_after_an_arrival_and_after_many_uses)
+{
+	struct uring_clock *clock;
+	struct clock *port;
+	uint64_t held;
+	uint32_t same = 0;
+
+	ck_assert_int_eq(uring_clock_open(&clock), 0);
+	port = uring_clock_port(clock);
+	uring_clock_hold(clock, true);
+	held = clock_now(port).v;
+	for (uint64_t raw = clock_wall(port).v; clock_wall(port).v - raw < MS_NS;)
+		;
+	ck_assert_uint_eq(clock_now(port).v, held);
+	uring_clock_hold(clock, true);
+	ck_assert_uint_gt(clock_now(port).v, held);
+	for (held = clock_now(port).v; clock_now(port).v == held;)
+		ck_assert_uint_lt(same++, 1000000);
+	uring_clock_close(&clock);
+}
+END_TEST
+
+int main(void)
+{
+	Suite *suite = suite_create("spin");
+	TCase *tests = tcase_create("spin");
+	SRunner *runner;
+	int failed;
+
+	tcase_add_test(tests, polling_ends_after_a_few_long_waits);
+	tcase_add_test(tests, polling_pauses_for_longer_each_time_that_the_processor_is_taken);
+	tcase_add_test(tests, a_held_clock_is_read_again_after_an_arrival_and_after_many_uses);
+	suite_add_tcase(suite, tests);
+	runner = srunner_create(suite);
+	srunner_run_all(runner, CK_ENV);
+	failed = srunner_ntests_failed(runner);
+	srunner_free(runner);
+	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}
