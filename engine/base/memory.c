@@ -9,8 +9,12 @@
 #include "engine/base/memory.h"
 
 #include <stdlib.h>
+#include <string.h>
 #include <sys/auxv.h>
 #include <sys/mman.h>
+#ifdef __SSE2__
+#include <emmintrin.h>
+#endif
 
 #include "engine/base/types.h"
 
@@ -58,4 +62,15 @@ void *memory_alloc_sparse(size_t count, size_t entry_bytes)
 	if (base != NULL)
 		memory_release(base, count * entry_bytes); /* released pages read as zeroes */
 	return base;
+}
+
+void memory_copy_cold(void *to, const void *from, size_t bytes)
+{
+#ifdef __SSE2__
+	for (size_t i = 0; i < bytes / sizeof(__m128i); i++)
+		_mm_stream_si128((__m128i *)to + i, _mm_loadu_si128((const __m128i *)from + i));
+	_mm_sfence(); /* a device or another thread may read it */
+#else
+	memcpy(to, from, bytes);
+#endif
 }

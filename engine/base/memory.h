@@ -17,6 +17,9 @@ void *memory_alloc_huge(size_t bytes);
  */
 void *memory_alloc_sparse(size_t count, size_t entry_bytes);
 
+/* Copy whole blocks to an aligned place that will not be read soon, past the processor's caches. */
+void memory_copy_cold(void *to, const void *from, size_t bytes);
+
 /* Prefer huge pages for a range that has not been touched yet. */
 void memory_advise_huge(void *base, size_t bytes);
 

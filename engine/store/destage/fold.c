@@ -625,6 +625,7 @@ static int batch_step(struct fold *f)
 		return 0;
 	}
 	f->s->destage_watch.progress++;
+	f->s->ledger.advanced = clock_now(f->s->env->clock);
 	if (!fold_batch_more(f->batch)) {
 		phase_set(f, FOLD_FORGET);
 		return 0;

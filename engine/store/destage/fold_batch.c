@@ -34,6 +34,7 @@
 #include "engine/port/clock.h"
 #include "engine/store/common/breath.h"
 #include "engine/store/destage/fold_batch_state.h"
+#include "engine/store/replica/page_charge.h"
 
 #define SKIPS_PER_STEP 4096u
 #define LEAVES_PER_STEP 16u
@@ -342,17 +343,19 @@ static bool reserves(const struct fold_batch *b, const struct batch_leaf *l, uin
 /* Block k of the leaf that is being gathered. */
 static void gather_data(struct fold_batch *b, const struct index_item *it, uint32_t k)
 {
-	uint8_t *data = b->data + (uint64_t)b->block_count * BLOCK_BYTES;
+	uint8_t *copy = b->maps == NULL ? write_cache_take(replica_cached(b->r), it) : NULL;
+	bool cached = copy != NULL && (crc32c(copy, BLOCK_BYTES) == it->crc ||
+				       SEEDED_BUG(b->s->opts.mutant, STORE_MUTANT_CACHE_STALE));
 
-	b->blocks[b->block_count++] = (struct batch_block){
+	b->blocks[b->block_count] = (struct batch_block){
 		.from = it->off,
+		.data = cached ? copy : b->data + (uint64_t)b->block_count * BLOCK_BYTES,
 		.crc = it->crc,
 		.volume = it->volume,
 		.leaf = (uint16_t)b->leaf_count,
 		.block = (uint16_t)k,
-		.cached = b->maps == NULL && write_cache_take(replica_cached(b->r), it, data) &&
-			  (crc32c(data, BLOCK_BYTES) == it->crc ||
-			   SEEDED_BUG(b->s->opts.mutant, STORE_MUTANT_CACHE_STALE))};
+		.cached = cached};
+	b->block_count++;
 }
 
 /* Take the items of one leaf; false: they do not fit this batch any more. */
@@ -511,7 +514,7 @@ static int verify(struct fold_batch *b)
 		if (!b->blocks[b->verified].cached && n++ == BLOCKS_PER_STEP)
 			return breathe(b);
 		k = &b->blocks[b->verified];
-		data = b->data + (uint64_t)b->verified * BLOCK_BYTES;
+		data = k->data;
 		k->zero = block_is_zeroes(data, k->crc); /* FB6 */
 		if (k->cached || crc32c(data, BLOCK_BYTES) == k->crc)
 			continue;
@@ -676,6 +679,7 @@ static void apply_leaf(struct fold_batch *b, const struct batch_leaf *l, uint32_
 		apply_entry(b, l, i, at);
 	if (!b->staging)
 		leaf_tidy(l->leaf);
+	page_charge_note_leaf(b->r, l->leaf);
 }
 
 /* What was written is in the leaves, some at a time: a reader finds the same in the journal until the window ends. */
@@ -705,4 +709,5 @@ static void release(struct fold_batch *b)
 	for (uint32_t i = 0; i < b->leaf_count; i++)
 		leaf_release(&b->leaves[i]);
 	leaf_lock_forget(b->s->cache, &b->op);
+	write_cache_release_taken(b->s->write_cache);
 }

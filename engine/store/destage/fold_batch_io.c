@@ -83,7 +83,7 @@ static void request_fill(struct fold_batch *b, struct disk_req *q, struct iovec 
 		for (; end < at;
 		     end += BLOCK_BYTES) /* the same scratch again and again: never merged */
 			gather_block(q, iov, b->scratch);
-		gather_block(q, iov, b->data + (uint64_t)i * BLOCK_BYTES);
+		gather_block(q, iov, b->blocks[i].data);
 	}
 }
 

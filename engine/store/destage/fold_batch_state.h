@@ -52,6 +52,7 @@ struct batch_leaf {
 struct batch_block {
 	uint64_t from; /* byte offset in the journal; of a merged one, in home */
 	uint64_t to;   /* in home */
+	uint8_t *data; /* in the batch's buffer, or in the write cache */
 	uint32_t crc;
 	uint32_t volume;
 	uint16_t leaf;	/* index in leaves */

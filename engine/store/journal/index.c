@@ -305,6 +305,11 @@ int index_put_data(struct index *x, uint32_t volume, uint64_t block, uint64_t of
 		   off | (uint64_t)INDEX_DATA << OFF_KIND_SHIFT, crc, lsn.v);
 }
 
+void index_prefetch(const struct index *x, uint32_t volume, uint64_t block)
+{
+	__builtin_prefetch(&x->buckets[bucket_of(x, key_of(volume, GRAIN_BLOCK, block))], 1);
+}
+
 /* The coarsest grain that begins at block and fits count. */
 static enum index_grain grain_at(uint64_t block, uint64_t count, uint32_t *ret_blocks)
 {

@@ -42,6 +42,8 @@ void index_reduce(struct index *x, uint32_t entries_max);
 /* Insert; replaces an older entry of the same key.  -ERR_FULL: at the bound. */
 MUST_CHECK int index_put_data(struct index *x, uint32_t volume, uint64_t block, uint64_t off,
 			      uint32_t crc, struct lsn lsn);
+/* The block is about to be inserted: overlap its cache miss with those of others. */
+void index_prefetch(const struct index *x, uint32_t volume, uint64_t block);
 /* ZERO or DISCARD over any range; needs at most 1024 + blocks/512 entries: -ERR_FULL has no effect. */
 MUST_CHECK int index_put_range(struct index *x, uint32_t volume, uint64_t block, uint64_t count,
 			       enum index_kind kind, struct lsn lsn);

@@ -34,6 +34,8 @@ struct slot {
 struct write_cache {
 	uint8_t *data;
 	struct slot *slots, *free;
+	struct slot
+		*taken; /* a list of those that destaging is writing; they are still in `count` */
 	struct slot **buckets;
 	uint32_t capacity, count, bucket_count;
 	uint32_t limit;			   /* the capacity less what is lent */
@@ -119,7 +121,7 @@ static uint8_t *data_of(const struct write_cache *c, const struct slot *slot)
 	return c->data + (size_t)(slot - c->slots) * BLOCK_BYTES;
 }
 
-static void release(struct write_cache_user *user, struct slot *slot)
+static void unlink_slot(struct write_cache_user *user, struct slot *slot)
 {
 	struct write_cache *c = user->cache;
 	struct slot **link = bucket_of(user, slot->key);
@@ -129,10 +131,20 @@ static void release(struct write_cache_user *user, struct slot *slot)
 	*link = slot->next;
 	list_remove(&slot->age);
 	slot->user = NULL;
+	c->users -= --user->count == 0;
+}
+
+static void free_slot(struct write_cache *c, struct slot *slot)
+{
 	slot->next = c->free;
 	c->free = slot;
 	c->count--;
-	c->users -= --user->count == 0;
+}
+
+static void release(struct write_cache_user *user, struct slot *slot)
+{
+	unlink_slot(user, slot);
+	free_slot(user->cache, slot);
 }
 
 uint32_t write_cache_capacity(const struct write_cache *cache)
@@ -146,6 +158,7 @@ static void release_from(struct write_cache *cache, uint32_t blocks)
 	uint8_t *end;
 	size_t bytes;
 
+	assert(cache->taken == NULL);
 	for (; cache->touched > blocks; cache->touched--) {
 		struct slot *slot = &cache->slots[cache->touched - 1];
 
@@ -209,10 +222,10 @@ void write_cache_put(struct write_cache_user *user, const struct index_item *ite
 	list_push_back(&user->blocks, &slot->age);
 	c->count++;
 	c->users += user->count++ == 0;
-	memcpy(data_of(c, slot), data, BLOCK_BYTES);
+	memory_copy_cold(data_of(c, slot), data, BLOCK_BYTES);
 }
 
-bool write_cache_take(struct write_cache_user *user, const struct index_item *item, void *data)
+uint8_t *write_cache_take(struct write_cache_user *user, const struct index_item *item)
 {
 	uint64_t key = key_of(item);
 
@@ -222,11 +235,22 @@ bool write_cache_take(struct write_cache_user *user, const struct index_item *it
 		if ((slot->lsn.v != item->lsn.v || slot->off != item->off) &&
 		    !SEEDED_BUG(user->mutant, STORE_MUTANT_CACHE_STALE))
 			continue;
-		memcpy(data, data_of(user->cache, slot), BLOCK_BYTES);
-		release(user, slot);
-		return true;
+		unlink_slot(user, slot);
+		slot->next = user->cache->taken;
+		user->cache->taken = slot;
+		return data_of(user->cache, slot);
 	}
-	return false;
+	return NULL;
+}
+
+void write_cache_release_taken(struct write_cache *cache)
+{
+	while (cache->taken != NULL) {
+		struct slot *slot = cache->taken;
+
+		cache->taken = slot->next;
+		free_slot(cache, slot);
+	}
 }
 
 void write_cache_drop_below(struct write_cache_user *user, struct lsn lsn)

@@ -37,8 +37,12 @@ void write_cache_join(struct write_cache *cache, struct write_cache_user *user);
 /* Keep a copy of the block that `item` describes, unless the cache is full.  Call in LSN order. */
 void write_cache_put(struct write_cache_user *user, const struct index_item *item,
 		     const void *data);
-/* Move the block into `data`.  False: it has to be read from the journal. */
-bool write_cache_take(struct write_cache_user *user, const struct index_item *item, void *data);
+/*
+ * Remove the block and return its data; NULL: it has to be read from the journal.  The data stays valid
+ * until write_cache_release_taken, and the cache must not shrink or lend more until then.
+ */
+uint8_t *write_cache_take(struct write_cache_user *user, const struct index_item *item);
+void write_cache_release_taken(struct write_cache *cache);
 void write_cache_drop_below(struct write_cache_user *user, struct lsn lsn);
 
 /* 0 while there is ample space, then rising to WRITE_CACHE_PRESSURE_MAX for a full cache. */

@@ -461,6 +461,7 @@ int map_root_share(struct map *m, struct volume_root *ret)
 	if (rc < 0)
 		return rc;
 	m->usage.owned_blocks = m->recount.owned_blocks = 0;
+	m->times_shared++;
 	map_root_get(m, ret);
 	return 0;
 }

@@ -24,6 +24,7 @@
 #include "engine/base/log.h"
 #include "engine/base/memory.h"
 #include "engine/base/saturate.h"
+#include "engine/store/common/gather.h"
 #include "engine/store/map/map_edit.h"
 
 #define PAGES_MIN 256u
@@ -38,6 +39,8 @@ struct cache_load {
 	bool twin;	     /* C6: the second copy is being read */
 	struct cpage *into;  /* the page, or its address page */
 	struct list waiters; /* leaf_load.link */
+	bool paired;	     /* the block before the leaf is read with it, as its address page */
+	struct iovec iov[2];
 };
 
 static void load_step(struct op *op);
@@ -291,6 +294,23 @@ void cpage_set_dirty(struct cpage *p)
 	}
 }
 
+static void load_begin(struct cache_load *slot, bool paired)
+{
+	struct cpage *p = slot->page;
+
+	slot->paired = paired;
+	completion_arm(&slot->req.done, &slot->op, 1);
+	if (!paired) {
+		disk_io(slot->cache->opts.disk, &slot->req, DISK_READ, 0, p->address, p->image,
+			PAGE_BYTES);
+		return;
+	}
+	gather_begin(&slot->req, slot->iov, DISK_READ, p->address - PAGE_BYTES);
+	gather_block(&slot->req, slot->iov, p->addresses->image);
+	gather_block(&slot->req, slot->iov, p->image);
+	disk_submit(slot->cache->opts.disk, &slot->req);
+}
+
 void cache_read(struct map_cache *c, struct map *m, struct cpage *parent, uint32_t level,
 		uint64_t index, const struct disk_ref *ref, struct leaf_load *load)
 {
@@ -324,8 +344,8 @@ void cache_read(struct map_cache *c, struct map *m, struct cpage *parent, uint32
 	slot->ref = *ref;
 	slot->twin = false;
 	list_push_back(&slot->waiters, &load->link);
-	completion_arm(&slot->req.done, &slot->op, 1);
-	disk_io(c->opts.disk, &slot->req, DISK_READ, 0, ref->address, p->image, PAGE_BYTES);
+	load_begin(slot, level == 0 && m->reads_pairs && ref->address >= PAGE_BYTES &&
+				 addresses_attach(p) == 0);
 }
 
 static int load_check(struct cache_load *slot)
@@ -377,8 +397,17 @@ static int load_addresses(struct cache_load *slot)
 {
 	struct cpage *p = slot->page;
 
-	if (p->level > 0 || slot->into != p || cpage_leaf(p)->addresses.address == 0)
+	if (p->level > 0 || slot->into != p)
 		return 0;
+	p->map->reads_pairs = cpage_leaf(p)->addresses.address + PAGE_BYTES == p->address;
+	if (cpage_leaf(p)->addresses.address == 0) {
+		addresses_detach(p);
+		return 0;
+	}
+	if (slot->paired && p->map->reads_pairs &&
+	    addresses_check(cpage_addresses(p), cpage_leaf(p), slot->cache->opts.disk_bytes) == 0)
+		return 0;
+	slot->paired = false;
 	if (addresses_attach(p) < 0)
 		return -ERR_NOMEM;
 	slot->into = p->addresses;
@@ -401,6 +430,10 @@ static void load_step(struct op *op)
 
 	if (op->waits != 0 || p == NULL)
 		return; /* wait: the page */
+	if (slot->paired && !slot->twin && slot->req.done.rc < 0) {
+		load_begin(slot, false); /* the other block may be the unreadable one */
+		return;
+	}
 	rc = load_check(slot);
 	if (rc < 0 && load_twin(slot))
 		return; /* wait: the second copy */

@@ -95,11 +95,12 @@ struct map {
 	struct map_cache *cache;
 	struct store *store; /* NULL in tests of the map alone */
 	struct ghost ghost;
-	uint64_t id;
+	uint64_t id, times_shared;
 	uint64_t bytes;
 	uint32_t depth; /* inner levels; 0: the root is a leaf */
 	uint32_t pages; /* in memory */
 	uint32_t loads; /* leaf_loads that have not fired */
+	bool reads_pairs; /* the last leaf that was read lay just after its address page */
 	struct cpage *root_page;
 	struct disk_inner_entry root; /* as of the last write-out */
 	uint64_t used_blocks;

@@ -14,6 +14,7 @@
 #include "engine/port/clock.h"
 #include "engine/store/map/map_edit.h"
 #include "engine/store/replica/journal_pool.h"
+#include "engine/store/replica/page_charge.h"
 #include "engine/store/replica/replica_fold.h"
 #include "engine/store/snapshot/snapshot_state.h"
 #include "engine/store/state/ledger.h"
@@ -95,7 +96,7 @@ void ledger_settle(struct replica *r, struct lsn lsn)
 		if (r->volumes[i].map != NULL && r->volumes[i].map->grace_blocks != 0 &&
 		    store_writable_bytes(r->s) > usage_margin_bytes(r->s))
 			r->volumes[i].map->grace_blocks = 0;
-	r->s->ledger.settled.v = now_ns(r->s);
+	r->s->ledger.advanced.v = now_ns(r->s);
 	space_set_committed(r->s->space, store_admitted_bytes(r->s));
 }
 
@@ -136,12 +137,6 @@ bool ledger_is_urgent(const struct store *s)
 }
 
 /* --- the cost of a write --- */
-
-/* Do the maps show what a write that is appended now will find? */
-static bool maps_are_current(const struct replica *r)
-{
-	return r->commit.v >= r->ledger.reshaped.v && list_empty(&r->snaps.marks);
-}
 
 static void leaf_request(struct replica *r, uint32_t volume, uint64_t block)
 {
@@ -231,29 +226,6 @@ static void extent_discount(struct replica *r, const struct record_extent *x, st
 	}
 }
 
-/* The pages that the leaves of an extent can need, unless an earlier write has paid for them. */
-static uint64_t extent_pages(struct replica *r, const struct record_extent *x, bool pay)
-{
-	const struct map *m = replica_map(r, x->volume);
-	uint64_t first = x->block / LEAF_BLOCKS, last = (x->block + x->count - 1) / LEAF_BLOCKS;
-	uint64_t key =
-		((m != NULL ? m->id : 0) ^ r->ledger.reshaped.v << 8) * 0x9e3779b97f4a7c15ull +
-		first / MAP_FAN;
-	struct charged_leaves *cached = &r->s->ledger.charged[key % LEDGER_LEAF_GROUPS];
-	struct charged_leaves paid = *cached;
-	uint64_t pages = 2 * (last - first), leaf = 1ull << first % MAP_FAN;
-
-	if (paid.key != key || (r->entry != NULL && paid.first.v < r->entry->folded.v)) {
-		paid = (struct charged_leaves){.key = key, .first = journal_tail(r->journal)};
-		pages += m != NULL ? m->depth : 0;
-	}
-	pages += (paid.leaves & leaf) == 0 ? 2 : 0;
-	paid.leaves |= leaf;
-	if (pay)
-		*cached = paid;
-	return pages;
-}
-
 static struct cost cost_of(struct replica *r, const struct admit_request *q, bool exact)
 {
 	struct cost sum = {.unsure = !maps_are_current(r)};
@@ -269,7 +241,7 @@ static struct cost cost_of(struct replica *r, const struct admit_request *q, boo
 		if (exact && m != NULL && maps_are_current(r))
 			extent_discount(r, x, m, &c);
 		sum.charge.blocks += c.charge.blocks;
-		sum.charge.pages += c.charge.blocks > 0 ? extent_pages(r, x, false) : 0;
+		sum.charge.pages += c.charge.blocks > 0 ? page_charge(r, x, false) : 0;
 		sum.charge.growth += thick ? 0 : c.charge.growth;
 		sum.covered += thick ? c.charge.blocks : c.covered;
 		sum.zeroes |= x->kind == EXTENT_ZERO;
@@ -358,7 +330,7 @@ static enum admit_result wait_or(enum admit_result refusal, struct replica *r,
 				 const struct admit_request *q, bool certain, bool possible)
 {
 	struct store *s = r->s;
-	uint64_t now = now_ns(s), progress = max_u64(q->since.v, s->ledger.settled.v);
+	uint64_t now = now_ns(s), progress = max_u64(q->since.v, s->ledger.advanced.v);
 
 	if (!certain && !possible)
 		return refusal;
@@ -413,14 +385,17 @@ static enum admit_result admit(struct replica *r, struct admit_request *q, bool 
 	struct cost c = cost_of(r, q, false);
 	uint64_t quota = quota_left(r, q);
 	enum admit_result result;
+	bool plenty;
 
 	journal_set_follower(r->journal, follower);
-	if (!fits_now(r->s, &c, follower, PLENTY_PART) ||
-	    r->ledger.growth + c.charge.growth > quota / PLENTY_PART ||
-	    unreserved_bytes(&c) > q->limit_bytes / PLENTY_PART)
+	plenty = fits_now(r->s, &c, follower, PLENTY_PART) &&
+		 r->ledger.growth + c.charge.growth <= quota / PLENTY_PART &&
+		 unreserved_bytes(&c) <= q->limit_bytes / PLENTY_PART &&
+		 !replica_must_stop_writing(r);
+	if (!plenty)
 		c = cost_of(r, q, true);
 	q->cost_bytes = unreserved_bytes(&c);
-	result = judge(r, q, &c, quota, follower);
+	result = plenty ? ADMIT_OK : judge(r, q, &c, quota, follower);
 	if (result != ADMIT_OK && c.missing.count != 0)
 		leaf_request(r, c.missing.volume, c.missing.block); /* it may lower the cost */
 	if (result != ADMIT_OK)
@@ -429,7 +404,7 @@ static enum admit_result admit(struct replica *r, struct admit_request *q, bool 
 		if (q->extents[i].kind == EXTENT_DISCARD)
 			r->ledger.trimmed.v = tail.v + 1;
 		else if (c.charge.pages > 0)
-			(void)extent_pages(r, &q->extents[i], true);
+			(void)page_charge(r, &q->extents[i], true);
 	}
 	ledger_charge(r, tail, &c.charge);
 	ledger_charge(r, tail, &c.prepaid);

@@ -60,6 +60,11 @@ void extents_index(struct index *x, const struct journal_uncommitted *u,
 	struct record_runs runs;
 	int rc = 0;
 
+	for (uint32_t i = 0; i < u->view.extent_count; i++) {
+		struct record_extent e = record_extent_at(u->header, &u->view, i);
+
+		index_prefetch(x, e.volume, e.block);
+	}
 	record_runs(u->header, &u->view, &runs);
 	for (uint32_t i = 0; i < u->view.extent_count && rc == 0; i++) {
 		struct record_extent e = record_extent_at(u->header, &u->view, i);

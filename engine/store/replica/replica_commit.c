@@ -28,6 +28,8 @@
 #include "engine/store/state/store_state.h"
 #include "engine/store/replica/replica_private.h"
 
+#define KICK_BYTES (128u << 10)
+
 /* The volume of an extent of the record at begin; NULL: unknown. */
 static const struct replica_volume *volume_at(const struct replica *r, struct lsn begin,
 					      uint32_t slot)
@@ -198,6 +200,14 @@ bool replica_commit_next(struct replica *r, struct lsn upto, struct lsn *ret_end
 	return true;
 }
 
+/* While the worker polls anyway, a few more blocks are no reason to wake it. */
+static bool worker_should_look(const struct replica *r, struct lsn before)
+{
+	return r->commit.v / KICK_BYTES != before.v / KICK_BYTES ||
+	       !fold_is_polling(&r->s->fold_queue) || !list_empty(&r->snaps.marks) ||
+	       r->entry == NULL || r->entry->wait_count > 0 || r->was_full;
+}
+
 int replica_commit(struct replica *r, struct lsn lsn)
 {
 	const struct replica_entry *e = store_entry(r->s, r);
@@ -218,7 +228,7 @@ int replica_commit(struct replica *r, struct lsn lsn)
 		r->was_full = true;
 	if (rc < 0 && rc != -ERR_AGAIN && rc != -ERR_NOT_FOUND)
 		store_fail(r->s, rc, "commit of a record");
-	if (r->commit.v != before.v || rc < 0)
+	if (rc < 0 || (r->commit.v != before.v && worker_should_look(r, before)))
 		store_kick(r->s);
 	return rc;
 }

@@ -98,6 +98,7 @@ bool space_wants_checkpoint(const struct space *sp);
 bool space_has_spare_chunks(const struct space *sp);
 /* Free space that admitted writes will need.  Records do not name chunks from it. */
 void space_set_committed(struct space *sp, uint64_t bytes);
+uint64_t space_committed_bytes(const struct space *sp);
 /* What data can still take after the journals have shrunk and all frees are durable. */
 uint64_t space_capacity_bytes(const struct space *sp);
 uint64_t space_data_bytes(const struct space *sp);

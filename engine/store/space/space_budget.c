@@ -251,6 +251,11 @@ void space_set_committed(struct space *sp, uint64_t bytes)
 	sp->committed_bytes = bytes;
 }
 
+uint64_t space_committed_bytes(const struct space *sp)
+{
+	return sp->committed_bytes;
+}
+
 bool space_journal_may_grow(const struct space *sp, uint32_t held, bool follower)
 {
 	uint32_t limit = held < JOURNAL_PER_REPLICA ? journal_limit(sp) : space_journal_share(sp);

@@ -29,16 +29,20 @@ struct replica_ledger {
 	struct replica_allocated load; /* brings a leaf into the cache */
 };
 
+/* What is known about the leaves of one inner page, a bit for each; see replica/page_charge.c. */
+struct leaf_group {
+	uint64_t key;
+	uint64_t own_leaf, own_addresses; /* the map alone has this page */
+	uint64_t paid;			  /* an admitted write has been charged for its pages */
+	struct lsn paid_since;		  /* `paid` expires with the charge of this record */
+};
+
 struct store_ledger {
 	uint64_t blocks, pages;	 /* the sums over all replicas */
 	uint64_t reserved_bytes; /* for volumes */
-	struct mono_ns settled;	 /* when a charge was settled last */
+	struct mono_ns advanced; /* when destaging last finished a batch or settled a charge */
 	struct mono_ns urgent_until;
-	/* A cache of the leaves whose pages are paid for, by their inner page. */
-	struct charged_leaves {
-		uint64_t key, leaves;
-		struct lsn first; /* the entry expires with the charge of this record */
-	} charged[LEDGER_LEAF_GROUPS];
+	struct leaf_group leaf_groups[LEDGER_LEAF_GROUPS]; /* a cache */
 };
 
 /* usage.c */

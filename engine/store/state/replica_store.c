@@ -104,12 +104,13 @@ static uint64_t journal_fill(const struct replica *r)
 
 	used = used > own ? used - own : 0;
 	share = share > own + space_segment_bytes(sp) ? share - own : space_segment_bytes(sp);
-	return used >= share ? 1000 : used * 1000 / share;
+	used = used >= share ? 1000 : used * 1000 / share;
+	return r->s->sweeps.active > 0 ? sweep_scale_fill(used) : used;
 }
 
 uint32_t replica_delay_us(const struct replica *r)
 {
-	uint64_t fill = journal_fill(r), index = sweep_index_fill(r);
+	uint64_t fill = journal_fill(r), index = sweep_backlog_fill(r);
 
 	fill = index > fill ? index : fill;
 	if (fill <= 500)
@@ -127,11 +128,11 @@ bool replica_fold_wanted(const struct replica *r)
 		return false;
 	if (!list_empty(&r->snaps.marks))
 		return true; /* a snapshot holds index entries back, a restore holds readers back */
-	if (r->was_full || sweep_index_fill(r) > 500 || journal_fill(r) > 500)
+	if (r->was_full || sweep_backlog_fill(r) > 500 || journal_fill(r) > 500)
 		return true;
 	if (r->sweep.active ? sweep_is_due(r) : write_cache_wants_destage(&r->cached))
 		return true;
-	if (!space_journals_are_few(r->s->space) && journal_full_segments(r->journal) > 0 &&
+	if (!r->sweep.active && !space_journals_are_few(r->s->space) && journal_full_segments(r->journal) > 0 &&
 	    space_journal_used_bytes(r->s->space) > space_journal_share_bytes(r->s->space) / 2)
 		return true;
 	return clock_now(r->env->clock).v >= r->commit_time.v + idle_ms * MS_NS;

@@ -42,6 +42,11 @@ void fold_kick(struct fold_queue *f)
 		op_wake(f->worker);
 }
 
+bool fold_is_polling(const struct fold_queue *f)
+{
+	return f->busy || f->worker->waits != 0;
+}
+
 void fold_want_checkpoint(struct fold_queue *f, struct completion *done)
 {
 	waits_add(&f->checkpoint_waits, done);

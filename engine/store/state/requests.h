@@ -27,6 +27,7 @@ struct fold_queue {
 };
 
 void fold_kick(struct fold_queue *f);
+bool fold_is_polling(const struct fold_queue *f); /* it will look for work soon without a kick */
 void fold_want_checkpoint(struct fold_queue *f, struct completion *done);
 void fold_want_space(struct fold_queue *f); /* a checkpoint, so that what was freed can be reused */
 void fold_want_fold(struct fold_queue *f, struct replica_entry *e, struct completion *done);

@@ -31,10 +31,10 @@
 #define START_BLOCKS_PER_LEAF 3U /* with fewer, map pages cost more than reading the journal */
 #define STOP_BLOCKS_PER_LEAF 4U	 /* in a window of the write cache's size */
 #define SEQUENTIAL_BLOCKS_PER_LEAF (LEAF_BLOCKS / 2)
-#define JOURNAL_PERCENT 45U /* of the journals' share; writers are delayed above 50 */
-#define FREE_SPACE_PART 3U  /* admitted writes hold free space until they are destaged */
+#define JOURNAL_PERCENT 70U /* of the journals' share */
+#define FREE_SPACE_PART 2U  /* admitted writes hold free space until they are destaged */
 #define INDEX_DUE_PERCENT 70U
-#define INDEX_DELAY_PERCENT 80U
+#define DELAY_PERCENT 80U /* of the index, the journal or the free space; otherwise it is 50 */
 #define INTERVAL_NS (8 * SEC_NS) /* between windows at most, which bounds a light load's backlog */
 #define ENTRY_BYTES 48U		 /* of an index, with its bucket */
 
@@ -119,17 +119,20 @@ static uint64_t revolution_bytes(const struct store *s)
 	       s->sweeps.active;
 }
 
-/* The last LSN for the next window, so that at one window per step no slice waits too long. */
+/*
+ * The last LSN for the next window, so that at one window per step no slice waits too long.  A window
+ * ends at the commit LSN of the previous checkpoint, so even the newest slice is already a step behind.
+ */
 static struct lsn next_due(const struct replica *r)
 {
-	uint64_t step = revolution_bytes(r->s) / INDEX_SLICES, due = UINT64_MAX;
+	uint64_t step = revolution_bytes(r->s) / (INDEX_SLICES + 1), due = UINT64_MAX;
 
 	for (uint32_t i = 0; i < INDEX_SLICES; i++) {
 		uint64_t lsn = slice_lsn(r, i).v, later = 0;
 
 		for (uint32_t k = 0; k < INDEX_SLICES; k++)
 			later += slice_lsn(r, k).v > lsn;
-		due = min_u64(due, lsn + later * step);
+		due = min_u64(due, lsn + (later + 2) * step);
 	}
 	return (struct lsn){due};
 }
@@ -141,13 +144,23 @@ bool sweep_is_due(const struct replica *r)
 	       clock_now(r->env->clock).v > r->sweep.ended.v + INTERVAL_NS;
 }
 
-uint32_t sweep_index_fill(const struct replica *r)
+uint64_t sweep_scale_fill(uint64_t fill)
+{
+	uint64_t knee = 10ULL * DELAY_PERCENT;
+
+	fill = min_u64(fill, 1000);
+	return fill <= knee ? fill * 500 / knee : 500 + (fill - knee) * 500 / (1000 - knee);
+}
+
+uint64_t sweep_backlog_fill(const struct replica *r)
 {
 	uint64_t fill = (uint64_t)index_count(r->index) * 1000 / index_max(r->index);
-	uint64_t knee = r->sweep.active ? INDEX_DELAY_PERCENT * 10 : 500;
 
-	return (uint32_t)(fill <= knee ? fill * 500 / knee
-				       : 500 + (fill - knee) * 500 / (1000 - knee));
+	if (!r->sweep.active)
+		return fill;
+	/* A write that has to wait for free space can wait for a whole window. */
+	return sweep_scale_fill(max_u64(fill, space_committed_bytes(r->s->space) * 1000 /
+						      (space_free_bytes(r->s->space) + 1)));
 }
 
 void sweep_window_begin(struct replica *r, struct index_window *w, bool drain)

@@ -35,8 +35,10 @@ void sweep_forget(struct replica *r);
 
 /* Is a window due by the schedule?  Only for an active sweep. */
 bool sweep_is_due(const struct replica *r);
-/* How full the index is, in thousandths.  Writers are delayed above 500. */
-uint32_t sweep_index_fill(const struct replica *r);
+/* How close the replica's backlog is to its limits, in thousandths.  Writers are delayed above 500. */
+uint64_t sweep_backlog_fill(const struct replica *r);
+/* The same scale for something that a sweep keeps well filled on purpose. */
+uint64_t sweep_scale_fill(uint64_t fill);
 
 /* Choose the slices of a window.  `drain`: the whole backlog has to be destaged soon. */
 void sweep_window_begin(struct replica *r, struct index_window *w, bool drain);

@@ -216,11 +216,13 @@ START_TEST(a_shrunken_write_cache_keeps_the_blocks_that_fit)
 			write_cache_put(&user, &(struct index_item){.block = data[0]}, data);
 		write_cache_shrink(cache, 50);
 		for (uint64_t i = 0; i < 200; i++) {
-			ck_assert_int_eq(
-				write_cache_take(&user, &(struct index_item){.block = i}, data),
-				i < 50);
-			ck_assert(i >= 50 || data[0] == i);
+			const uint8_t *copy =
+				write_cache_take(&user, &(struct index_item){.block = i});
+
+			ck_assert_int_eq(copy != NULL, i < 50);
+			ck_assert(copy == NULL || memcmp(copy, &i, sizeof(i)) == 0);
 		}
+		write_cache_release_taken(cache);
 	}
 	write_cache_close(&cache);
 }

@@ -54,6 +54,31 @@ START_TEST(scattered_writes_share_the_rewrite_of_a_leaf)
 }
 END_TEST
 
+START_TEST(writes_to_leaves_that_have_their_pages_are_not_charged_for_more)
+{
+	struct scatter *b = sweeping_store();
+
+	write_blocks(b, 48000, LEAVES, BLOCKS_PER_LEAF);
+	ck_assert_uint_gt(b->store->ledger.blocks, 0);
+	ck_assert_uint_lt(b->store->ledger.pages, LEAVES / 8);
+	scatter_close(&b);
+}
+END_TEST
+
+START_TEST(a_sweep_waits_for_writes_to_collect_even_if_the_disk_is_idle)
+{
+	struct scatter *b = sweeping_store();
+	uint64_t before = b->f->env->counters->v[CTR_FOLDS];
+
+	for (uint32_t i = 0; i < 100; i++) {
+		write_blocks(b, PER_RECORD, LEAVES, BLOCKS_PER_LEAF);
+		fake_run_for(b->f, 50 * MS_NS);
+	}
+	ck_assert_uint_le(b->f->env->counters->v[CTR_FOLDS] - before, 4);
+	scatter_close(&b);
+}
+END_TEST
+
 START_TEST(a_crash_during_a_sweep_loses_nothing)
 {
 	struct scatter *b = sweeping_store();
@@ -165,6 +190,8 @@ int main(void)
 
 	tcase_set_timeout(tests, 60);
 	tcase_add_test(tests, scattered_writes_share_the_rewrite_of_a_leaf);
+	tcase_add_test(tests, writes_to_leaves_that_have_their_pages_are_not_charged_for_more);
+	tcase_add_test(tests, a_sweep_waits_for_writes_to_collect_even_if_the_disk_is_idle);
 	tcase_add_test(tests, a_crash_during_a_sweep_loses_nothing);
 	tcase_add_test(tests, the_index_borrows_from_the_write_cache_until_the_writes_end);
 	tcase_add_test(tests, a_sweep_ends_when_the_writes_become_local);
