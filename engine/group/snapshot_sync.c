@@ -130,7 +130,7 @@ static void queue_add(struct snapshot_scan *s, const struct earlier_one *one)
 	uint32_t at = 0;
 
 	if (s->queue == NULL)
-		s->queue = malloc(QUEUE_MAX * sizeof(*s->queue));
+		s->queue = calloc(QUEUE_MAX, sizeof(*s->queue));
 	if (s->queue == NULL || (s->queued == QUEUE_MAX && one->lsn.v >= s->queue[0].lsn.v))
 		return;
 	if (s->queued == QUEUE_MAX)
@@ -315,7 +315,8 @@ static void pass_end(struct group *g, struct snapshot_scan *s)
 	 * The next request carries the result to the primary, which shows it in `snapshot list`.  It also
 	 * begins a pass, so it is not worth sending while too many are lacking to name them.
 	 */
-	bool still_many = s->pass.lacks.count > EARLIER_NAMED_MAX && s->last.lacks.count > EARLIER_NAMED_MAX;
+	bool still_many =
+		s->pass.lacks.count > EARLIER_NAMED_MAX && s->last.lacks.count > EARLIER_NAMED_MAX;
 	bool report = g->open_epoch == 0 && !still_many &&
 		      (!s->known || s->pass.lacks.count != s->last.lacks.count);
 

@@ -50,8 +50,9 @@ struct shard_gossip {
 	struct mono_ns heard_next, taken_next;
 	struct mono_ns views_next; /* views.c: when all groups are looked at again; 0: now */
 	uint64_t views_version;
-	struct mono_ns taken_quiet_until; /* many groups are looked at less often, unless a view changes */
-	uint64_t taken_version;		/* of the authority, when views were last sent */
+	struct mono_ns
+		taken_quiet_until; /* many groups are looked at less often, unless a view changes */
+	uint64_t taken_version;	   /* of the authority, when views were last sent */
 	struct head heads[HEARD_BATCH]; /* heard.c */
 };
 

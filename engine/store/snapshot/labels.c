@@ -113,8 +113,8 @@ uint32_t replica_labels_unowned(const struct replica *r, struct uuid *ret, uint3
 	LIST_FOR_EACH(link, &r->snaps.list) {
 		const struct snapshot *snap = container_of(link, struct snapshot, link);
 
-		for (uint32_t i = 0; any && i < snap->volume_count && (snap->listed || snap->anchor);
-		     i++)
+		for (uint32_t i = 0;
+		     any && i < snap->volume_count && (snap->listed || snap->anchor); i++)
 			mark_owned(set, &snapshot_member(snap, i)->uuid, owned);
 	}
 	for (uint32_t i = 0; i < set->count && count < max; i++) {

@@ -70,7 +70,7 @@ START_TEST(a_backup_that_clients_notice_meets_its_deadline_without_hurrying)
 		now += backup_pace_rest_ns(&p, now, READ_BYTES, READ_NS);
 	}
 	ck_assert_uint_lt(now / SEC_NS, deadlines[_i].within_s);
-	ck_assert_uint_le(bytes / (now / SEC_NS) >> 20, deadlines[_i].most_mib_s);
+	ck_assert_uint_lt(bytes >> 20, (deadlines[_i].most_mib_s + 1) * (now / SEC_NS));
 }
 END_TEST
 
