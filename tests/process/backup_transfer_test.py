@@ -5,6 +5,7 @@ import contextlib
 import hashlib
 import os
 import random
+import subprocess
 import sys
 
 from backup_readers import Meter, connected, run_offline, serving
@@ -109,6 +110,9 @@ def interrupted_restores_resume():
         wait_for("the group is served", 60, lambda: c.run("west", "label", "set", "one", "a=b")[0] == 0)
         expect("a partial volume admits no client", not c.try_io("west", "read 0 4k", volume="one/db"))
         c.refuses("west", "another backup", *restore, "pg/db@a", "--as", "one/db")
+        notes = subprocess.run([c.bin("twinshore"), "--admin", c.path("west", "admin"), "backup", "create", "one"],
+                               capture_output=True, text=True, timeout=120, check=True).stderr
+        expect("a backup of the partial volume says so", "volume is incomplete" in notes, notes)
         finish(*restore, "pg/db", "--as", "one/db")
         expect("the volume has its content", c.content("west", "one") == content)
         c.ctl("west", "group", "delete", "one", "--force")

@@ -78,6 +78,9 @@ struct backup_key_change {
 MUST_CHECK int backup_change_key(const struct backup_target *target, const char *key_file,
 				 struct backup_key_change *ret, struct ts_error *error);
 
+/* The label of a volume whose restore has not finished. */
+#define BACKUP_RESTORE_SOURCE_LABEL "twinshore.restore.source"
+
 /* One snapshot that can be restored. */
 struct backup_point {
 	char group[NAME_BYTES], name[NAME_BYTES];
@@ -101,7 +104,8 @@ struct backup_result {
 	uint64_t recovered_objects; /* deleted or overwritten, and read from an earlier version */
 	uint32_t verified_points;
 	bool existed;
-	bool found_damage; /* in an earlier backup, which the new one does not depend on */
+	bool has_unfinished_volume; /* a volume was still being restored when the snapshot was taken */
+	bool found_damage;	    /* in an earlier backup, which the new one does not depend on */
 };
 
 typedef void backup_visit(void *arg, const struct backup_point *point);

@@ -63,6 +63,8 @@ struct point_content {
 		labels; /* of the group, its volumes and this snapshot; the owner clears it */
 };
 
+bool content_has_unfinished_volume(const struct point_content *content);
+
 struct catalog {
 	struct backup_repo *repo;
 	const char *group;

@@ -153,8 +153,9 @@ static int config_decode(struct backup_repo *repo, const char *key, struct blob 
 		return FAIL_HINT(
 			error, "wrong_key",
 			key_count(blob) > 1
-				? "The key was changed. Pass the current one to 'twinshore "
-				  "backup key change --new-key-file'."
+				? "Use the repository's current key. If the key was changed at "
+				  "another site, pass the new one to 'twinshore backup key change "
+				  "--new-key-file' here."
 				: "Use the key with which the target was first added.",
 			"cannot open %s: wrong key in %s", t->location, t->key_file);
 	memcpy(repo->config, blob->data, blob->bytes);

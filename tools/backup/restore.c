@@ -234,6 +234,7 @@ static int run_restore(struct backup_repo *repo, struct ts_client *client, const
 	repo_take_counters(repo, ret);
 	lease_release(lease);
 	catalog_free(&c);
+	ret->has_unfinished_volume = content_has_unfinished_volume(&r->content);
 	label_set_clear(&r->content.labels);
 	free(r);
 	return rc == 0 ? 0

@@ -31,6 +31,10 @@ int print_transfer(struct invocation *v, const struct backup_result *r, const ch
 	if (r->recovered_objects != 0)
 		ctl_note(
 			"someone has deleted or overwritten objects in the bucket; their earlier versions or copies were used");
+	if (r->has_unfinished_volume)
+		ctl_note(
+			"this backup includes a volume whose own restore had not finished, so that "
+			"volume is incomplete; it has the label " BACKUP_RESTORE_SOURCE_LABEL);
 	FORMAT(key, "%s_bytes", direction);
 	json_object_update_new(document,
 			       json_pack("{ss sI sI}", "result", "done", key,

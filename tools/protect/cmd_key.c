@@ -51,6 +51,10 @@ int run_backup_key_change(struct invocation *v)
 			"whoever has the old key can still decrypt what was uploaded before now, if "
 			"they have an earlier copy of object config");
 	}
+	if (generate && !result.changed)
+		ctl_note(
+			"no key was generated, because %s exists; name a new file to change the key",
+			path);
 	if (result.old_versions != 0)
 		ctl_note("the bucket retains %u such copies, which could not be deleted",
 			 result.old_versions);

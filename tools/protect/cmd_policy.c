@@ -216,7 +216,8 @@ int run_policy_set(struct invocation *v)
 	utc_format(schedule_next(&p.schedule, wall_s()), false, next);
 	if (!command_print_json(v, json_pack("{ss ss ss}", "result", "done", "policy", p.name,
 					     "next_run", next)))
-		printf("done; the next run is at %s\n", next);
+		printf("done; the next run is at %s%s\n", next,
+		       policy_is_paused(v->views.items[0].labels, &p) ? " if it is resumed" : "");
 	return 0;
 }
 

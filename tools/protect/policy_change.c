@@ -158,6 +158,9 @@ bool policy_confirm_change(struct invocation *v, const struct policy *p, bool ye
 		return true;
 	if (policy_load(c.group->labels, p->name, &old, &v->error) == 0 && old.drill[0] == '\0')
 		c.old = &old;
+	if (c.old != NULL && old.backup[0] != '\0' && p->backup[0] == '\0')
+		ctl_note("policy %s will no longer make backups; pass --backup %s to continue them",
+			 p->name, old.backup);
 	if (count_snapshots(&c, &loss, &v->error) < 0)
 		return false;
 	if (loss.lost > 0)

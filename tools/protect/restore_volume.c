@@ -11,7 +11,7 @@
 #include "tools/protect/nbd_link.h"
 #include "tools/protect/restore.h"
 
-#define SOURCE_LABEL "twinshore.restore.source"
+#define SOURCE_LABEL BACKUP_RESTORE_SOURCE_LABEL
 #define PROGRESS_LABEL "twinshore.restore.progress"
 #define HOLDER "backup-restore"
 
