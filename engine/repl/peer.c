@@ -276,7 +276,7 @@ static bool peer_refuses_duplicate(struct repl_peer *p, struct conn **c,
 						  .session_open = p->state == PEER_UP,
 						  .now = clock_now(p->env->clock),
 						  .session_heard = p->last_heard,
-						  .timeout_ns = peer_timeout_ns(p)};
+						  .timeout_ns = p->repl->opts.drop_ms * MS_NS};
 	bool reported = duplicate_is_present(&p->duplicates, attempt.now);
 	enum duplicate_verdict verdict = duplicate_judge(&p->duplicates, &attempt);
 	char text[FRAME_TEXT_BYTES_MAX + 1];
