@@ -107,7 +107,7 @@ def one(build, folder, source, wanted):
 
 def main():
     build, passed, failed = sys.argv[1], 0, 0
-    for listing in sorted(glob.glob(os.path.join(HERE, "*/expected.json"))):
+    for listing in sorted(glob.glob(os.path.join(HERE, "v*/expected.json"))):
         with open(listing, encoding="utf-8") as f:
             images = json.load(f)
         for name, wanted in images.items():
