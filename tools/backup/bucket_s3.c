@@ -80,8 +80,10 @@ static int s3_put(struct bucket *b, const char *key, const struct blob *blob, bo
 	}
 	if (s3_perform(s, &r, error) == 0)
 		return locked ? s3_lock_confirm(s, key, "", blob->locked_until_s, error) : 0;
-	if (locked && (r.status == 400 || r.status == 501) && !exclusive && !ts_error_is(error, "permission"))
-		return FAIL_HINT(error, error->code, "Check that the bucket was created with Object Lock enabled.",
+	if (locked && (r.status == 400 || r.status == 501) && !exclusive &&
+	    !ts_error_is(error, "permission"))
+		return FAIL_HINT(error, error->code,
+				 "Check that the bucket was created with Object Lock enabled.",
 				 "%s (the upload asked for Object Lock)", error->message);
 	if ((r.status != 400 && r.status != 501) || ts_error_is(error, "permission") ||
 	    (md5 && !exclusive))

@@ -12,7 +12,8 @@ struct store_labels {
 	bool enabled; /* the durable superblock has it */
 	bool changed; /* since the table was captured */
 	uint64_t version;
-	uint32_t *page_groups; /* for each page of the table, the index of its group plus one, or 0 */
+	uint32_t *
+		page_groups; /* for each page of the table, the index of its group plus one, or 0 */
 	uint32_t page_count;
 	uint64_t memory_bytes; /* an estimate, as of the last capture */
 };
