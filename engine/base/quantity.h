@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Parsers for the values that people type: one per type, shared by the command line and the
- * configuration.  docs/input.md lists the accepted forms.
+ * configuration.  docs/reference/input.md lists the accepted forms.
  *
  * Each parser reads the whole text, ignoring surrounding white space.  It returns 0, -ERR_INVALID
  * or -ERR_TOO_BIG, and leaves the result untouched on failure.  Fractions of a byte or nanosecond

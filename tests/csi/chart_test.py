@@ -22,7 +22,7 @@ from bed_images import HELM, install, tool  # noqa: E402
 EAST, WEST, WITNESS, SOUTH = ({"name": name, "node": name, "address": f"127.0.0.{i + 1}", "secret": name,
                                "witness": name == "witness", "async": name == "south"}
                               for i, name in enumerate(("east", "west", "witness", "south")))
-MANUAL = re.search(r"```yaml\n(cluster:.*?)```", pathlib.Path(ROOT, "docs/kubernetes.md").read_text(), re.S)[1]
+MANUAL = re.search(r"```yaml\n(cluster:.*?)```", pathlib.Path(ROOT, "docs/kubernetes/kubernetes.md").read_text(), re.S)[1]
 
 
 def render(values):

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """recovery_test.py BUILD [metro|distant]: PostgreSQL moves between two clusters with real kubelets.
 
-The scenes follow the recipes of docs/kubernetes-dr.md. TS_TIMING=1 enforces the limits on the recovery time.
+The scenes follow the recipes of docs/kubernetes/kubernetes-dr.md. TS_TIMING=1 enforces the limits on the recovery time.
 """
 import base64
 import json

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Two clusters with one node each on a shared pool, and the commands of docs/kubernetes-dr.md for them."""
+"""Two clusters with one node each on a shared pool, and the commands of docs/kubernetes/kubernetes-dr.md for them."""
 import concurrent.futures
 import contextlib
 import json
@@ -18,7 +18,7 @@ from testbed import HOST_IN_GUEST, free_ports
 from wan import Line
 
 MANUAL = {" ".join(line.split())
-          for line in pathlib.Path(ROOT, "docs/kubernetes-dr.md").read_text().replace("\\\n", "").splitlines()}
+          for line in pathlib.Path(ROOT, "docs/kubernetes/kubernetes-dr.md").read_text().replace("\\\n", "").splitlines()}
 
 
 class DistantPair(Pool):

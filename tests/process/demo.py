@@ -102,7 +102,7 @@ def main():
 """)
     else:
         c.__exit__(None, None, None)
-    print("== next: docs/metro-pair.md shows how to set up two machines and a witness; tools/test runs the tests")
+    print("== next: docs/start/metro-pair.md shows how to set up two machines and a witness; tools/test runs the tests")
     return 0 if good and gap is not None and enough else 1
 
 

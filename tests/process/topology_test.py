@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The life cycle of a group in every topology, driven by the commands in docs/runbooks.md.
+"""The life cycle of a group in every topology, driven by the commands in docs/recover/runbooks.md.
 
 usage: topology_test.py BUILD [CASE]...
 After each step the whole volume is compared with what was written, and no other site may serve it.
@@ -19,7 +19,7 @@ from cluster import Failed, wait_for
 from operations.client import PATIENCE_S, WRITE, Client, Disconnected, read_export
 from scenes import expect, play
 
-RUNBOOKS = pathlib.Path(__file__).resolve().parents[2] / "docs/runbooks.md"
+RUNBOOKS = pathlib.Path(__file__).resolve().parents[2] / "docs/recover/runbooks.md"
 BLOCKS, RUN_BLOCKS = 1024, 32
 SHIP = ("--mode", "snapshot", "--every", "1h")
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""tutorial_test.py BUILD [CASE...]: run the commands of docs/metro-pair.md exactly as printed.
+"""tutorial_test.py BUILD [CASE...]: run the commands of docs/start/metro-pair.md exactly as printed.
 
 Each half of the page runs in private network, mount and PID namespaces. The scripts in tutorial/ stand in for ssh, scp
 and systemctl. The page checks its own data with qemu-io, and this test checks the roles that `status` printed.
@@ -17,7 +17,7 @@ from cases import main
 from scenes import expect
 
 HERE = Path(__file__).resolve().parent
-MACHINES, ONE_MACHINE = (HERE / "../../docs/metro-pair.md").read_text().split("## Try it on one machine")
+MACHINES, ONE_MACHINE = (HERE / "../../docs/start/metro-pair.md").read_text().split("## Try it on one machine")
 UNSHARE = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
 # The working directory can be in /dev/shm.
 PRIVATE_MOUNTS = """

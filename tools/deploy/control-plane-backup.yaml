@@ -1,5 +1,5 @@
 # Saves the cluster's etcd and certificates into a replicated volume before each snapshot of this namespace.
-# The paths are those of kubeadm. See docs/kubernetes-dr.md.
+# The paths are those of kubeadm. See docs/kubernetes/kubernetes-dr.md.
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -1,4 +1,4 @@
-# docs/kubernetes.md explains the installation. Every TLS Secret has the keys ca.crt, tls.crt and tls.key.
+# docs/kubernetes/kubernetes.md explains the installation. Every TLS Secret has the keys ca.crt, tls.crt and tls.key.
 
 # Required. Clusters that share a pool must have different names. Do not change it later.
 cluster: ""
@@ -78,7 +78,7 @@ agent:
   resources:
     requests: {cpu: 10m, memory: 64Mi}
 
-# Requires the csi-addons CRDs and controller; see docs/csi-addons.md.
+# Requires the csi-addons CRDs and controller; see docs/kubernetes/csi-addons.md.
 addons:
   enabled: false
   reclaimSpace: false # adds the sidecar to the node pods too
