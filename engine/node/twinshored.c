@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "engine/base/err.h"
+#include "engine/base/saturate.h"
 #include "engine/event/event_history.h"
 #include "engine/node/certs.h"
 #include "engine/node/config.h"
@@ -194,11 +195,20 @@ _Static_assert(CONFIG_TIME_UNLIMITED == PEER_WAIT_FOREVER, "timers.peer_wait is 
 static void daemon_pools(uint64_t memory_bytes, struct uring_options *o)
 {
 	uint64_t bytes = memory_bytes / 8 * 3;
-	uint64_t large = bytes / 2 >> 20, middle = bytes / 4 >> 16, small = bytes / 4 >> 12;
+	uint64_t large = max_u64(bytes / 2 >> 20, 16), rest = sub_or_zero(bytes, large << 20);
+	uint64_t middle = rest / 2 >> 16, small = rest / 2 >> 12;
 
-	o->bufs.count[BUF_1M] = large < 16 ? 16 : (uint32_t)large;
+	o->bufs.count[BUF_1M] = (uint32_t)large;
 	o->bufs.count[BUF_64K] = middle < 64 ? 64 : (uint32_t)middle;
 	o->bufs.count[BUF_4K] = small < 1024 ? 1024 : (uint32_t)small;
+}
+
+/* A store gets half of the memory, or less if the remaining eighth cannot hold the program. */
+static uint64_t store_memory_bytes(uint64_t memory_bytes)
+{
+	const uint64_t program_bytes = 15ull << 20;
+
+	return min_u64(memory_bytes / 2, memory_bytes / 8 * 5 - program_bytes);
 }
 
 /* A former standalone site of an earlier version knows its groups only from its authority file. */
@@ -291,7 +301,7 @@ static void daemon_site_opts(struct daemon *d, const struct config *c, struct si
 					      c->timers.hold_down_ms, c->timers.suspend_max_ms,
 					      c->timers.peer_slow_ms, c->timers.peer_wait_ms,
 					      c->timers.peer_wait_reboot_ms};
-	o->store.memory_bytes = c->memory_bytes / 2;
+	o->store.memory_bytes = store_memory_bytes(c->memory_bytes);
 	o->scrub_bytes_s = c->scrub_bytes_s;
 	o->owner_uid = geteuid();
 	o->store.discard_delay_ms = c->discard ? STORE_DISCARD_DELAY_MS : 0;
