@@ -223,6 +223,7 @@ static void start_site(struct bench *b)
 			      .name = "bench",
 			      .sites = {{1, "bench"}},
 			      .site_count = 1,
+			      .sharded = true,
 			      .timers = {100, 600, 800, 880, 1000, 8000},
 			      .store = {.memory_bytes = 256u << 20, .disk_stall_ms = 30000},
 			      .alone_disk = &b->registry.disk,
@@ -247,7 +248,7 @@ static void start_site(struct bench *b)
 		shard_set_add(o.shards, "memory", &w->host);
 	}
 	memory_open(&b->registry, MEMBER_FILE_BYTES);
-	must(site_open(uring_loop_env(b->loop), NULL, &o, NULL, &site), "open the site");
+	must(site_open(uring_loop_env(b->loop), &o, NULL, &site), "open the site");
 	while (site_state(site) == SITE_OPENING)
 		run_for(b, 0.01);
 	must(site_rc(site), "open the site");

@@ -45,8 +45,8 @@ struct admin_server_opts {
 	const char *store_path;
 	struct conductor *conductor;
 	struct store *store;
-	struct shard_directory *shards; /* in place of the three above, with several stores */
-	bool is_shard;			/* it stands for one of those (shards.c) */
+	struct shard_directory *shards; /* a daemon has this in place of the three above */
+	bool is_shard;			/* it stands for one store of a sharded site */
 	struct authority *authority;
 	struct nbd_server *nbd;		       /* may be NULL */
 	struct member *member;		       /* a witness, else NULL */

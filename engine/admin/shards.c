@@ -2,8 +2,8 @@
 /*
  * Reading the state of a site, whether it has one store or several.
  *
- * Status, metrics and listings are written for one store, as visitors.  With one store a visitor is simply
- * called.  With several it runs in each shard's thread in turn, while the site's thread waits.
+ * Status, metrics and listings are written for one store, as visitors.  A visitor runs in each shard's thread
+ * in turn, while the site's thread waits.  On the view of one shard it is simply called.
  */
 #include "engine/admin/shards.h"
 
@@ -30,7 +30,7 @@ void admin_view(const struct admin_server *s, uint32_t shard, const struct shard
 	ret->o = (struct admin_server_opts){.program = s->o.program,
 					    .version = s->o.version,
 					    .site = s->o.site,
-					    .is_shard = true,
+					    .is_shard = *s->o.shards->sharded,
 					    .store_path = summary.path,
 					    .conductor = v->conductor,
 					    .store = v->store,
@@ -107,7 +107,7 @@ static void count_shard(const struct admin_server *shard, void *arg)
 	struct store_report *r = &c->report->stores[c->report->store_count].figures;
 
 	store_report_read(shard->o.conductor, shard->o.store, r);
-	if (r->failed) { /* its space must not attract new volumes */
+	if (r->failed && shard->o.is_shard) { /* its space must not attract new volumes */
 		r->usage.reserved += r->usage.writable;
 		r->usage.writable = 0;
 	}
@@ -133,7 +133,10 @@ void admin_site_report(const struct admin_server *s, struct site_report *ret)
 			ret->healthy_count +=
 				strcmp(ret->stores[ret->store_count++].summary.state, "ok") == 0;
 	}
-	ret->total.failed = ret->healthy_count < ret->store_count;
+	if (*s->o.shards->sharded)
+		ret->total.failed = ret->healthy_count < ret->store_count;
+	else
+		ret->store_count = ret->healthy_count = 0;
 }
 
 const struct admin_server_opts *admin_options(const struct admin_server *s)

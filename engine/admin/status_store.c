@@ -93,7 +93,8 @@ bool status_stores(struct arena *a, const struct admin_server *s, Adm__StatusRep
 	if (r.total.failed)
 		state = r.healthy_count != 0 ? "degraded" : "failed";
 	m->store = store_message(a, &r.total,
-				 r.store_count != 0 ? r.stores[0].summary.path : s->o.store_path,
+				 r.stores[0].summary.path != NULL ? r.stores[0].summary.path
+								  : s->o.store_path,
 				 state);
 	m->stores = arena_take(a, SHARDS_MAX * sizeof(Adm__Store *));
 	if (m->store == NULL || m->stores == NULL)

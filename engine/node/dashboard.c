@@ -147,8 +147,7 @@ static void collect_site(void *arg)
 		return;
 	}
 	admin_site_report(s->admin, &s->report);
-	history = s->options.shards != NULL ? &s->options.shards->events->history
-					    : conductor_events(admin_options(s->admin)->conductor);
+	history = &s->options.shards->events->history;
 	event_history_sync(history);
 	for (enum event_class which = 0; which < EVENT_CLASS_AUDIT; which++) {
 		for (uint32_t i = 0; i < EVENTS_PER_CLASS; i++) {

@@ -19,7 +19,6 @@
 #include "engine/node/socket_access.h"
 #include "engine/node/log_memory.h"
 #include "engine/node/supervisor.h"
-#include "engine/site/shard_set.h"
 #include "engine/tls/principal.h"
 #include "engine/uring/rebind.h"
 
@@ -69,9 +68,7 @@ int desk_open(struct env *env, struct site *site, const struct desk_opts *opts,
 	struct admin_server_opts o = {.program = "twinshored",
 				      .version = TWINSHORE_VERSION,
 				      .site = config->name,
-				      .store_path = config->store,
-				      .conductor = site_conductor(site),
-				      .store = site_store(site),
+				      .shards = opts->shards,
 				      .authority = site_authority(site),
 				      .nbd = site_nbd(site),
 				      .access_warning = opts->access_warning,
@@ -82,8 +79,6 @@ int desk_open(struct env *env, struct site *site, const struct desk_opts *opts,
 
 	if (d == NULL)
 		return -ERR_NOMEM;
-	if (site_opts(site)->shards != NULL)
-		o.shards = shard_set_directory(site_opts(site)->shards);
 	snprintf(d->admin, sizeof(d->admin), "unix:%s", config->admin);
 	o.admin_address = config->admin[0] != '\0' ? d->admin : NULL;
 	o.remote_address = opts->remote_net != NULL ? config->admin_listen : NULL;
@@ -132,17 +127,6 @@ void desk_close(struct desk **dp)
 	*dp = NULL;
 	http_server_close(&d->http);
 	admin_server_close(&d->server);
-	supervisor_close(&d->supervisor);
-	free(d);
-}
-
-void desk_abandon(struct desk **dp)
-{
-	struct desk *d = *dp;
-
-	*dp = NULL;
-	http_server_close(&d->http);
-	admin_server_abandon(&d->server);
 	supervisor_close(&d->supervisor);
 	free(d);
 }

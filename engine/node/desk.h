@@ -6,6 +6,7 @@
 #include "engine/base/attr.h"
 #include "engine/base/version.h"
 #include "engine/node/config.h"
+#include "engine/site/directory.h"
 #include "engine/site/site.h"
 
 struct desk;
@@ -17,6 +18,7 @@ struct desk_opts {
 	struct log *log;
 	struct log_memory *warnings; /* may be NULL */
 	struct uring_loop *loop;
+	struct shard_directory *shards;
 	struct net *remote_net; /* TLS for config->admin_listen; NULL: none */
 	const char *const *access_warning;     /* admin_server_opts */
 	const struct wall_ns *certificate_end; /* NULL: no TLS */
@@ -34,6 +36,5 @@ void desk_recheck_clients(struct desk *d);
  * changes in flight are answered by it. */
 void desk_stop(struct desk *d, struct completion *done);
 void desk_close(struct desk **d);   /* after done has fired */
-void desk_abandon(struct desk **d); /* simulator: the process was killed */
 
 #endif

@@ -4,6 +4,7 @@
  *
  * A worker has its own loop, buffers and TLS contexts, and implements struct shard_host with a call queue.
  * Workers start as stores are added.  If `threads` is less than the number of stores, they are shared in turn.
+ * The worker of `store:` is the site's own thread, where a call is a function call.
  */
 #include "engine/node/shard_threads.h"
 
@@ -33,8 +34,9 @@ enum { LINKS, CLIENTS, USES };
 struct worker {
 	struct shard_host host;
 	const struct config *config; /* only fields that a reload leaves alone */
-	struct uring_thread *thread;
-	sem_t started, released; /* the call queue exists; nobody uses it any more */
+	struct uring_thread *thread; /* NULL: not started, or the site's own */
+	struct disk *locked;	     /* of `store:`, until its shard takes it */
+	sem_t started, released;     /* the call queue exists; nobody uses it any more */
 	struct uring_loop *loop;
 	struct call_queue *calls;
 	struct watchdog *watchdog;
@@ -50,7 +52,7 @@ struct shard_threads {
 	struct uring_options options;
 	struct mailbox *inbox;
 	struct shard_set *set;
-	bool tls[USES];
+	struct seal *tls[USES];
 	struct worker workers[SHARDS_MAX];
 };
 
@@ -58,6 +60,10 @@ static int worker_call(struct shard_host *h, void (*function)(void *arg), void *
 {
 	struct call_queue *q = container_of(h, struct worker, host)->calls;
 
+	if (q == NULL) {
+		function(arg);
+		return 0;
+	}
 	if (call_queue_is_stalled(q))
 		return -ERR_TIMEOUT;
 	return call_queue_run(q, function, arg, CALL_TIMEOUT_S) == 0
@@ -70,20 +76,24 @@ static int worker_open_disk(struct shard_host *h, const char *path, struct store
 {
 	struct worker *w = container_of(h, struct worker, host);
 	/* Waiting for the lock would hold up a store that this thread already serves. */
-	struct uring_disk_options o = {.lock_wait_ms =
-					       w->watchdog == NULL ? URING_LOCK_WAIT_MS / 2 : 0,
+	struct uring_disk_options o = {.lock_wait_ms = w->calls != NULL && w->watchdog == NULL
+							       ? URING_LOCK_WAIT_MS / 2
+							       : 0,
 				       .host_memory_bytes = config_watermark_bytes(w->config)};
-	int rc = uring_disk_open(w->loop, path, &o, ret_disk);
+	int rc = w->locked != NULL ? 0 : uring_disk_open(w->loop, path, &o, &w->locked);
 
 	if (rc < 0)
 		return rc;
+	*ret_disk = w->locked;
+	w->locked = NULL;
 	if (file_store_hazard(path) != NULL)
 		log_warn(h->env->log, "node", "the store %s %s", path, file_store_hazard(path));
 	config_store_mark(path, w->config->store);
 	opts->journal_percent = config_journal_percent(w->config, (*ret_disk)->bytes);
-	return w->watchdog != NULL ? 0
-				   : watchdog_start(w->loop, h->env->log, w->config->timers.hang_ms,
-						    &w->watchdog);
+	return w->watchdog != NULL || w->calls == NULL
+		       ? 0
+		       : watchdog_start(w->loop, h->env->log, w->config->timers.hang_ms,
+					&w->watchdog);
 }
 
 static void worker_close_disk(struct shard_host *h, struct disk **disk)
@@ -116,15 +126,22 @@ static void abandon_process(struct log *log, const char *thread, const char *cau
 	_exit(1);
 }
 
+static void worker_init(struct worker *w, struct uring_loop *loop)
+{
+	struct env *env = uring_loop_env(loop);
+
+	w->loop = loop;
+	w->host = (struct shard_host){env,	   {env->net},	     {env->net},
+				      worker_call, worker_open_disk, worker_close_disk};
+}
+
 static int worker_run(struct uring_loop *loop, void *arg)
 {
 	struct worker *w = arg;
 	struct env *env = uring_loop_env(loop);
 	int rc = call_queue_open(loop, &w->calls);
 
-	w->loop = loop;
-	w->host = (struct shard_host){env,	   {env->net},	     {env->net},
-				      worker_call, worker_open_disk, worker_close_disk};
+	worker_init(w, loop);
 	op_init(&w->op, env->ready, worker_step);
 	sem_post(&w->started);
 	if (rc < 0)
@@ -171,7 +188,10 @@ static int worker_secure(struct shard_threads *t, struct worker *w, const struct
 		struct credentials c = {w, config, use == LINKS ? SEAL_REPLICATION : SEAL_NBD};
 		struct identity_fault fault;
 
-		if (!t->tls[use])
+		if (t->tls[use] != NULL && w->thread == NULL)
+			(use == LINKS ? &w->host.replication : &w->host.nbd)->encrypted =
+				tls_net(seal_tls(t->tls[use]));
+		if (t->tls[use] == NULL || w->thread == NULL)
 			continue;
 		rc = certs_load(config, seal_identity_use(c.use), &c.identity, &fault);
 		if (rc == 0)
@@ -206,7 +226,7 @@ static int add_store(struct shard_threads *t, const struct config *config, const
 	int rc = shard_set_next(t->set);
 	struct worker *w = &t->workers[rc < 0 ? 0 : (uint32_t)rc % threads];
 
-	if (rc >= 0 && w->thread == NULL)
+	if (rc >= 0 && w->loop == NULL)
 		rc = worker_start(t, w);
 	if (rc >= 0)
 		rc = worker_secure(t, w, config);
@@ -228,10 +248,11 @@ int shard_threads_apply(struct shard_threads *t, const struct config *config)
 
 		if (path == NULL)
 			continue;
-		while (i < config->store_count && strcmp(config->stores[i], path) != 0)
+		while (config_store_at(config, i) != NULL &&
+		       strcmp(config_store_at(config, i), path) != 0)
 			i++;
 		known |= 1u << i;
-		if (i < config->store_count)
+		if (config_store_at(config, i) != NULL)
 			shard_set_retry(t->set, shard);
 		else if (shard_set_remove(t->set, shard) < 0)
 			log_error(
@@ -239,22 +260,38 @@ int shard_threads_apply(struct shard_threads *t, const struct config *config)
 				"cannot remove store %s: it is in service. Restart the daemon to remove it",
 				path);
 	}
-	for (uint32_t i = 0; i < config->store_count && rc == 0; i++)
+	for (uint32_t i = 0; config_store_at(config, i) != NULL && rc == 0; i++)
 		if ((known >> i & 1u) == 0)
-			rc = add_store(t, config, config->stores[i]);
+			rc = add_store(t, config, config_store_at(config, i));
 	return rc;
 }
 
-int shard_threads_secure(struct shard_threads *t, const struct config *config, bool replication,
-			 bool nbd)
+int shard_threads_secure(struct shard_threads *t, const struct config *config,
+			 struct seal *replication, struct seal *nbd)
 {
 	int rc = 0;
 
 	t->tls[LINKS] = replication;
 	t->tls[CLIENTS] = nbd;
 	for (struct worker *w = t->workers; w < t->workers + SHARDS_MAX; w++)
-		if (w->thread != NULL && worker_secure(t, w, config) < 0)
+		if (w->loop != NULL && worker_secure(t, w, config) < 0)
 			rc = -ERR_FAILED;
+	return rc;
+}
+
+/* The store is locked before any other file of the site is touched. */
+static int lock_only_store(struct worker *w, struct uring_loop *loop, const struct config *config)
+{
+	struct uring_disk_options o = {.lock_wait_ms = URING_LOCK_WAIT_MS,
+				       .host_memory_bytes = config_watermark_bytes(config)};
+	int rc = uring_disk_open(loop, config->store, &o, &w->locked);
+
+	worker_init(w, loop);
+	w->config = config;
+	if (rc < 0)
+		log_error(w->host.env->log, "node", "cannot open the store %s: %s%s", config->store,
+			  err_text(rc),
+			  rc == -ERR_NOT_FOUND ? "; create it with 'twinshore store format'" : "");
 	return rc;
 }
 
@@ -273,12 +310,12 @@ int shard_threads_open(struct uring_loop *loop, const struct uring_options *opti
 	t->config = config;
 	t->options = *options;
 	*ret = t;
-	return 0;
+	return config->store_count == 0 ? lock_only_store(t->workers, loop, config) : 0;
 }
 
 struct shard_set *shard_threads_set(struct shard_threads *t)
 {
-	return t != NULL ? t->set : NULL;
+	return t->set;
 }
 
 void shard_threads_close(struct shard_threads **tp)
@@ -289,6 +326,8 @@ void shard_threads_close(struct shard_threads **tp)
 	if (t == NULL)
 		return;
 	for (struct worker *w = t->workers; w < t->workers + SHARDS_MAX; w++) {
+		if (w->locked != NULL)
+			uring_disk_close(&w->locked);
 		if (w->thread == NULL)
 			continue;
 		if (!shard_set_is_closed(t->set) ||

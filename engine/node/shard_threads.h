@@ -7,17 +7,18 @@
 #include "engine/site/shard_set.h"
 #include "engine/uring/loop.h"
 
+struct seal;
 struct shard_threads;
 
-/* Each thread gets a loop with `options`.  `config` is borrowed.  -ERR_NOMEM, -ERR_IO. */
+/* Each thread gets a loop with `options`.  `config` is borrowed.  Errors of opening `store` are logged. */
 MUST_CHECK int shard_threads_open(struct uring_loop *loop, const struct uring_options *options,
 				  const struct config *config, struct shard_threads **ret);
 struct shard_set *shard_threads_set(struct shard_threads *t);
 /* Add new stores, reopen failed ones and forget those that are gone.  Errors have been logged. */
 int shard_threads_apply(struct shard_threads *t, const struct config *config);
-/* Load the certificates and the list of peers.  The flags tell for what the site uses TLS. */
-int shard_threads_secure(struct shard_threads *t, const struct config *config, bool replication,
-			 bool nbd);
+/* Load the certificates and the list of peers.  The seals are the site's own; NULL: no TLS. */
+int shard_threads_secure(struct shard_threads *t, const struct config *config,
+			 struct seal *replication, struct seal *nbd);
 /* After the site has stopped, and before its own TLS is closed. */
 void shard_threads_close(struct shard_threads **t);
 

@@ -73,7 +73,7 @@ struct daemon {
 	void (*write_log)(struct log *log, enum log_level level, const char *room, const char *line);
 	struct log_memory warnings;
 	struct uring_loop *loop;
-	struct disk *disk, *alone_disk, *own_disk;
+	struct disk *alone_disk, *own_disk;
 	bool alone_format, own_format;
 	struct mailbox *inbox, *outbox;
 	struct quorum_thread *quorum;
@@ -81,7 +81,7 @@ struct daemon {
 	struct uring_signals *signals;
 	struct watchdog *watchdog;
 	struct site *site;
-	struct shard_threads *shards; /* with `stores`, in place of `disk` */
+	struct shard_threads *shards;
 	struct desk *desk;
 	struct event_file *events;
 	struct seal *seals[SEALS]; /* TLS of this loop by use; NULL: none */
@@ -312,8 +312,7 @@ static void daemon_site_opts(struct daemon *d, const struct config *c, struct si
 	o->store.overcommit_bytes = c->overcommit.bytes;
 	o->store.overcommit_percent = c->overcommit.percent;
 	o->shards = shard_threads_set(d->shards);
-	if (d->disk != NULL)
-		o->store.journal_percent = config_journal_percent(c, d->disk->bytes);
+	o->sharded = c->store_count != 0;
 	for (uint32_t i = 0; i < c->nbd_listen_count; i++)
 		o->nbd_listen[o->nbd_listen_count++] = c->nbd_listen[i];
 	o->nbd_connections_max = 10240;
@@ -393,43 +392,10 @@ _Static_assert((int)CONFIG_IO_AUTO == (int)URING_IO_AUTO &&
 		       (int)CONFIG_IO_LIBAIO == (int)URING_IO_LIBAIO,
 	       "the configuration's words are the loop's");
 
-static int daemon_open_store(struct daemon *d)
-{
-	struct uring_disk_options dopts = {.lock_wait_ms = URING_LOCK_WAIT_MS,
-					   .host_memory_bytes = config_watermark_bytes(&d->config)};
-	int rc = uring_disk_open(d->loop, d->config.store, &dopts, &d->disk);
-
-	if (rc < 0) {
-		log_error(&d->log.log, "node", "cannot open the store %s: %s%s", d->config.store,
-			  err_text(rc),
-			  rc == -ERR_NOT_FOUND ? "; create it with 'twinshore store format'" : "");
-		return rc;
-	}
-	if (file_store_hazard(d->config.store) != NULL)
-		log_warn(&d->log.log, "node", "the store %s %s", d->config.store,
-			 file_store_hazard(d->config.store));
-	return 0;
-}
-
 static int daemon_secure_shards(struct daemon *d, const struct config *config)
 {
-	if (d->shards == NULL)
-		return 0;
-	return shard_threads_secure(d->shards, config, d->seals[SEAL_REPLICATION] != NULL,
-				    d->seals[SEAL_NBD] != NULL);
-}
-
-static int daemon_open_shards(struct daemon *d, struct uring_options options)
-{
-	int rc;
-
-	daemon_pools(d->config.memory_bytes, &options);
-	options.register_arena = true;
-	options.mask = d->config.io_mask;
-	rc = shard_threads_open(d->loop, &options, &d->config, &d->shards);
-	if (rc == 0)
-		rc = daemon_secure_shards(d, &d->config);
-	return rc < 0 ? rc : shard_threads_apply(d->shards, &d->config);
+	return shard_threads_secure(d->shards, config, d->seals[SEAL_REPLICATION],
+				    d->seals[SEAL_NBD]);
 }
 
 static int daemon_open(struct daemon *d)
@@ -449,7 +415,7 @@ static int daemon_open(struct daemon *d)
 		files.rlim_cur = files.rlim_max; /* not allowed more */
 		(void)setrlimit(RLIMIT_NOFILE, &files);
 	}
-	/* With shards, this loop only negotiates with clients. */
+	/* With `stores`, this loop only negotiates with clients. */
 	daemon_pools(d->config.store_count == 0 ? d->config.memory_bytes : 0, &uo);
 	uo.register_arena = d->config.store_count == 0;
 	rc = uring_loop_open(&uo, &d->loop);
@@ -465,20 +431,24 @@ static int daemon_open(struct daemon *d)
 	rc = uring_signals_open(d->loop, signals, &d->op, &d->signals);
 	if (rc < 0)
 		return rc;
-	if (d->config.store_count == 0)
-		rc = daemon_open_store(d);
+	daemon_pools(d->config.memory_bytes, &uo);
+	uo.register_arena = true;
+	uo.mask = d->config.io_mask;
+	rc = shard_threads_open(d->loop, &uo, &d->config, &d->shards);
 	if (rc == 0)
 		rc = daemon_open_quorum(d);
 	if (rc == 0)
 		rc = daemon_open_seals(d, &d->config);
-	if (rc == 0 && d->config.store_count != 0)
-		rc = daemon_open_shards(d, uo);
+	if (rc == 0)
+		rc = daemon_secure_shards(d, &d->config);
+	if (rc == 0)
+		rc = shard_threads_apply(d->shards, &d->config);
 	if (rc < 0)
 		return rc;
 	daemon_open_events(d);
 	daemon_apply_access(d);
 	daemon_site_opts(d, &d->config, &so);
-	return site_open(uring_loop_env(d->loop), d->disk, &so, &d->op, &d->site);
+	return site_open(uring_loop_env(d->loop), &so, &d->op, &d->site);
 }
 
 static void daemon_serving(struct daemon *d)
@@ -493,8 +463,9 @@ static void daemon_serving(struct daemon *d)
 		o.remote_net = tls_net(seal_tls(d->seals[SEAL_ADMIN]));
 	o.access_warning = &d->access_warning;
 	o.warnings = &d->warnings;
+	o.shards = shard_set_directory(shard_threads_set(d->shards));
 	d->announced = true;
-	event_file_attach(d->events, site_events(d->site));
+	event_file_attach(d->events, &o.shards->events->history);
 	rc = desk_open(uring_loop_env(d->loop), d->site, &o, &d->desk);
 	if (rc < 0) {
 		d->exit_code = 1;
@@ -592,11 +563,11 @@ static void daemon_reload_sites(struct daemon *d, const struct config *fresh)
 
 static void daemon_reload_stores(struct daemon *d, const struct config *fresh)
 {
-	if ((d->shards != NULL) != (fresh->store_count != 0))
+	if ((d->config.store_count != 0) != (fresh->store_count != 0))
 		log_error(
 			&d->log.log, "node",
 			"cannot reload the stores: changing between 'store' and 'stores' requires a restart");
-	else if (d->shards != NULL && daemon_secure_shards(d, fresh) == 0)
+	else if (daemon_secure_shards(d, fresh) == 0 && fresh->store_count != 0)
 		(void)shard_threads_apply(d->shards, fresh);
 	if (d->config.threads != fresh->threads)
 		log_warn(&d->log.log, "node", "changing threads requires a restart");
@@ -708,8 +679,6 @@ static void daemon_close(struct daemon *d)
 		uring_disk_close(&d->alone_disk);
 	if (d->own_disk != NULL)
 		uring_disk_close(&d->own_disk);
-	if (d->disk != NULL)
-		uring_disk_close(&d->disk);
 	if (d->signals != NULL)
 		uring_signals_close(&d->signals);
 	if (d->loop != NULL)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The replication listener of a site with shards.
+ * The replication listener of a site.
  *
  * We read exactly the first frame of each connection, a HELLO, and move the connection to the shard that it
  * names.  That shard checks the sender.  If it is unavailable, another one sends the refusal.
@@ -75,11 +75,11 @@ static void adopt(struct shard_view *v, void *arg)
 	struct shard *s = container_of(v, struct shard, local.view);
 	struct caller *c = arg;
 
-	if (v->conductor == NULL || site_repl(s->local.engine) == NULL)
+	if (v->conductor == NULL || s->local.repl == NULL)
 		return;
 	c->move_rc = net_move(c->conn, &s->host->replication);
 	if (c->move_rc == 0)
-		repl_adopt(site_repl(s->local.engine), &c->conn, &c->hello);
+		repl_adopt(s->local.repl, &c->conn, &c->hello);
 }
 
 static int hand_over(struct caller *c)

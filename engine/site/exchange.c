@@ -14,32 +14,11 @@
 #include "engine/site/shard_state.h"
 #include "engine/store/admission.h"
 
-enum { WAIT_STOP = 1 };
-
 struct call {
 	struct shard *shard;
 	shard_function *function;
 	void *arg;
 };
-
-static void local_step(struct op *op)
-{
-	struct shard *s = container_of(op, struct shard, local.op);
-	struct shard_local *l = &s->local;
-
-	if (l->must_open) {
-		l->must_open = false;
-		l->open_rc = s->host->open_disk(s->host, s->path, &l->opts.store, &l->disk);
-		if (l->open_rc == 0)
-			l->open_rc = site_open(s->host->env, l->disk, &l->opts, op, &l->engine);
-	}
-	if (l->engine != NULL && l->disk != NULL && op->waits == 0 &&
-	    site_state(l->engine) == SITE_STOPPED)
-		s->host->close_disk(s->host, &l->disk);
-	if (!l->rung)
-		s->set->inbox->post(s->set->inbox, &s->bell);
-	l->rung = true;
-}
 
 static void notify(struct shard_view *v, struct shard_notice *notice)
 {
@@ -52,93 +31,72 @@ static void notify(struct shard_view *v, struct shard_notice *notice)
 
 void shard_init(struct shard *s)
 {
-	op_init(&s->local.op, s->host->env->ready, local_step);
+	op_init(&s->local.op, s->host->env->ready, shard_step);
 	s->local.view = (struct shard_view){.env = s->host->env, .notify = notify};
 	list_init(&s->local.notices);
 	list_link_init(&s->bell.link);
 	authority_mirror_init(&s->mirror, &s->local.op);
 }
 
-static void derive_opts(struct shard *s)
-{
-	struct site_opts *o = &s->local.opts;
-
-	*o = *s->set->opts;
-	o->shards = NULL;
-	o->map = &s->local.map;
-	o->shard = s->number;
-	o->replication_listen = o->peer_count != 0 ? "" : NULL;
-	o->links = s->host->replication.encrypted;
-	o->nbd_listen_count = 0;
-	o->nbd_sealer = NULL;
-	o->nbd_allow = s->local.nbd_allow;
-}
-
 static void begin_opening(struct shard *s)
 {
-	derive_opts(s);
+	s->local.opts = *s->set->opts;
+	s->local.stage = STAGE_OPEN_DISK;
 	s->sites_seen = s->set->sites_version;
 	s->replicas_seen = s->event_seen = 0;
 	s->problem[0] = '\0';
-	s->local.must_open = true;
 	s->phase = SHARD_OPENING;
 	op_wake(&s->local.op);
 }
 
-static void start(struct shard *s)
+static void note_failure(struct shard *s)
 {
-	struct shard_local *l = &s->local;
-	struct authority *copy;
+	const struct shard_local *l = &s->local;
 
-	if (authority_mirror_open(&s->mirror, s->host->env, s->set->authority, &copy) < 0)
-		return; /* at the next exchange */
-	site_start_shard(l->engine, copy);
-	if (site_conductor(l->engine) == NULL)
-		return;
-	conductor_watch_events(site_conductor(l->engine), &l->op);
-	s->phase = SHARD_RUNNING;
+	if (l->failed_step != NULL)
+		snprintf(s->problem, sizeof(s->problem), "%s failed: %s", l->failed_step,
+			 err_text(l->rc));
+	else
+		snprintf(s->problem, sizeof(s->problem), "cannot open it: %s", err_text(l->rc));
+	s->must_close = true;
+	s->must_reopen = l->rc == -ERR_STALE; /* as a new disk (older.c) */
 }
 
 static void advance_open(struct shard *s)
 {
 	struct shard_local *l = &s->local;
 
-	if (s->phase == SHARD_OPENING && site_store_is_open(l->engine)) {
+	if (s->phase == SHARD_OPENING && l->rc == 0) {
 		s->phase = SHARD_READY;
-		placement_admit(s, site_store(l->engine));
+		placement_admit(s, l->view.store);
 	}
-	if (site_state(l->engine) == SITE_FAILED) {
-		snprintf(s->problem, sizeof(s->problem), "%s", site_error(l->engine));
-		s->must_close = true;
-		s->must_reopen = site_rc(l->engine) == -ERR_STALE; /* as a new disk (older.c) */
+	if (s->phase == SHARD_READY && !s->must_close && !s->set->stopping &&
+	    s->set->authority != NULL) {
+		shard_start(s);
+		s->phase = SHARD_RUNNING;
 	}
+	if (l->rc < 0 && s->set->opts->sharded)
+		note_failure(s);
+	else if (l->rc < 0)
+		site_fail(s->set->site, l->rc, l->failed_step);
 	if (s->must_close || s->set->stopping) {
 		s->phase = SHARD_STOPPING;
-		completion_arm(&l->stopped, &l->op, WAIT_STOP);
-		site_stop(l->engine, &l->stopped);
-	} else if (s->phase == SHARD_READY && s->set->authority != NULL) {
-		start(s);
+		l->stage = STAGE_STOP_GROUPS;
+		op_wake(&l->op);
 	}
 }
 
 static void advance(struct shard *s)
 {
-	struct shard_local *l = &s->local;
-
 	if (s->phase == SHARD_NEW) {
 		begin_opening(s);
-	} else if (s->phase == SHARD_OPENING && l->engine == NULL && !l->must_open) {
-		snprintf(s->problem, sizeof(s->problem), "cannot open it: %s",
-			 err_text(l->open_rc));
-		if (l->disk != NULL)
-			s->host->close_disk(s->host, &l->disk);
-		s->phase = SHARD_CLOSED;
-	} else if (s->phase == SHARD_STOPPING && l->disk == NULL) {
-		site_close(&l->engine);
+	} else if (s->local.stage == STAGE_OPEN) {
+		advance_open(s);
+	} else if (s->local.stage == STAGE_STOPPED) {
+		shard_free(&s->local);
+		s->local.stage = STAGE_IDLE;
 		s->failed = false;
 		s->phase = SHARD_CLOSED;
-	} else if (s->phase != SHARD_STOPPING && l->engine != NULL) {
-		advance_open(s);
 	}
 }
 
@@ -146,15 +104,14 @@ static void take_events(struct shard *s, const struct event_history *from)
 {
 	struct event_history *to = &s->set->events.history;
 
-	for (const struct event *e;
-	     from != NULL && (e = event_history_after(from, s->event_seen)) != NULL;) {
+	for (const struct event *e; (e = event_history_after(from, s->event_seen)) != NULL;) {
 		struct event copy = *e;
 
 		s->event_seen = e->seq;
 		if (e->kind == EVENT_PEER && e->group[0] == '\0' &&
 		    strcmp(e->to, "duplicate") != 0 && s != shard_set_first(s->set))
 			continue; /* every shard reports this */
-		if (e->kind == EVENT_STORE && e->group[0] == '\0')
+		if (e->kind == EVENT_STORE && e->group[0] == '\0' && s->set->opts->sharded)
 			snprintf(copy.reason, sizeof(copy.reason), "%.200s: %.300s", s->path,
 				 e->reason);
 		copy.seq = to->last_seq + 1;
@@ -166,12 +123,8 @@ static void synchronize(struct shard *s, bool thorough)
 {
 	struct shard_local *l = &s->local;
 	struct shard_set *set = s->set;
-	char text[REQUEST_TEXT_BYTES];
 
-	l->view.store = site_store(l->engine);
-	l->view.authority = site_authority(l->engine);
-	l->view.nbd = site_nbd(l->engine);
-	s->failed = store_is_failed(l->view.store);
+	s->failed = set->opts->sharded && store_is_failed(l->view.store);
 	if (s->failed)
 		snprintf(s->problem, sizeof(s->problem),
 			 "a write or flush has failed or timed out, or the disk has gone");
@@ -188,8 +141,8 @@ static void synchronize(struct shard *s, bool thorough)
 		snprintf(l->nbd_allow, sizeof(l->nbd_allow), "%s", set->opts->nbd_allow);
 	if (s->sites_seen == set->sites_version)
 		return;
-	derive_opts(s);
-	if (site_set_sites(l->engine, &l->opts, text) == 0)
+	l->opts = *set->opts;
+	if (shard_configure(s) == 0)
 		s->sites_seen = set->sites_version;
 }
 
@@ -208,12 +161,12 @@ static void exchange(void *arg)
 		n->arrived = true;
 		op_wake(n->op);
 	}
-	if (l->engine != NULL && site_authority(l->engine) != NULL) {
-		authority_mirror_exchange(site_authority(l->engine), s->set->authority);
-		take_events(s, site_events(l->engine));
-	}
+	if (l->view.authority != NULL)
+		authority_mirror_exchange(l->view.authority, s->set->authority);
+	if (l->conductor != NULL)
+		take_events(s, conductor_events(l->conductor));
 	advance(s);
-	l->view.conductor = s->phase == SHARD_RUNNING ? site_conductor(l->engine) : NULL;
+	l->view.conductor = s->phase == SHARD_RUNNING && l->rc == 0 ? l->conductor : NULL;
 	if (l->view.conductor != NULL)
 		synchronize(s, call->function == NULL);
 	if (call->function != NULL)

@@ -172,6 +172,8 @@ static uint32_t place(struct shard_set *set, const struct vg_view *v)
 	uint32_t named = shard_map_store(&set->map, &self->replica);
 	const struct shard *emptiest;
 
+	if (!set->opts->sharded)
+		return 0;
 	if (named != SHARD_NONE || set->map.incomplete)
 		return named;
 	/* If the view names no store, an empty one would look like a stale copy until the peer drops it. */

@@ -58,7 +58,8 @@ static void check_progress(struct shard_set *set)
 		stuck += s->stalled && s->phase == SHARD_OPENING;
 	}
 	if (set->opened != NULL &&
-	    (busy == 0 || (ready > 0 && clock_now(set->env->clock).v >= set->open_deadline.v)))
+	    (busy == 0 || site_rc(set->site) < 0 ||
+	     (ready > 0 && clock_now(set->env->clock).v >= set->open_deadline.v)))
 		finish(&set->opened, ready > 0 ? 0 : -ERR_IO);
 	if (set->stopped == NULL || ready + busy > stuck)
 		return;
@@ -148,8 +149,7 @@ void shard_set_close(struct shard_set **setp)
 	while (set->inbox->take(set->inbox) != NULL)
 		;
 	for (struct shard *s = set->shards; s < set->shards + set->map.shard_count; s++) {
-		if (s->local.engine != NULL)
-			site_abandon(&s->local.engine);
+		shard_free(&s->local);
 		op_unqueue(&s->local.op);
 		authority_mirror_fini(&s->mirror);
 	}
@@ -224,9 +224,10 @@ struct shard *shard_set_first(struct shard_set *set)
 	return NULL;
 }
 
-void shard_set_begin(struct shard_set *set, const struct site_opts *opts, struct completion *opened)
+void shard_set_begin(struct shard_set *set, struct completion *opened)
 {
-	set->opts = opts;
+	const struct site_opts *opts = set->opts;
+
 	set->opened = opened;
 	set->open_deadline.v = clock_now(set->env->clock).v + opts->store.disk_stall_ms * MS_NS;
 	snprintf(set->events.site, sizeof(set->events.site), "%s", opts->name);

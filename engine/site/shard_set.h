@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The shards of a site with several stores.  The functions are for the site's thread. */
+/* The shards of a site, one for each store.  The functions are for the site's thread. */
 #ifndef TS_SITE_SHARD_SET_H
 #define TS_SITE_SHARD_SET_H
 

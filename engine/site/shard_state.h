@@ -23,17 +23,36 @@ enum shard_phase {
 	SHARD_CLOSED
 };
 
+enum shard_stage {
+	STAGE_IDLE,
+	STAGE_OPEN_DISK,
+	STAGE_OPEN_STORE,
+	STAGE_OPEN, /* or failed, if rc < 0 */
+	STAGE_STOP_GROUPS,
+	STAGE_STOP_NBD,
+	STAGE_STOP_REPL,
+	STAGE_STOP_AUTHORITY,
+	STAGE_STOP_PROBE,
+	STAGE_STOP_STORE,
+	STAGE_STOP_DISK,
+	STAGE_STOPPED
+};
+
 /* What belongs to the shard's thread. */
 struct shard_local {
 	struct op op;
-	struct shard_view view;
+	struct shard_view view; /* its conductor is set only while the shard is running */
 	struct site_opts opts;
+	enum shard_stage stage;
+	struct completion done;
+	int rc;
+	const char *failed_step; /* NULL: opening the disk */
 	struct disk *disk;
-	struct site *engine;
-	struct completion stopped;
-	bool must_open;
-	int open_rc;
-	bool rung; /* the bell is on its way */
+	struct disk_probe *probe;
+	struct conductor *conductor;
+	struct repl *repl, *repl_closing;
+	struct env link_env; /* with TLS, if that is used */
+	bool rung;	     /* the bell is on its way */
 	struct list notices;
 	char nbd_allow[SITE_ALLOW_BYTES];
 	struct shard_map map;
@@ -70,6 +89,7 @@ struct shard_set {
 	struct env *env;
 	struct mailbox *inbox;
 	struct timer timer;
+	struct site *site;
 	const struct site_opts *opts;
 	uint64_t sites_version;
 	struct authority *authority; /* NULL until the site starts */
@@ -91,8 +111,7 @@ static inline bool shard_answers(const struct shard *s)
 }
 
 /* shard_set.c, for site.c.  `opened` fires when the stores have been tried; rc < 0 if none is usable. */
-void shard_set_begin(struct shard_set *set, const struct site_opts *opts,
-		     struct completion *opened);
+void shard_set_begin(struct shard_set *set, struct completion *opened);
 void shard_set_start(struct shard_set *set, struct authority *authority);
 void shard_set_stop(struct shard_set *set, struct completion *done);
 MUST_CHECK int shard_set_check_sites(struct shard_set *set, const struct site_opts *opts,
@@ -104,9 +123,15 @@ void shard_report(struct shard *s, const char *from, const char *to);
 void shard_init(struct shard *s);
 int shard_call(struct shard *s, shard_function *f, void *arg);
 
-/* site.c, for exchange.c.  site_start_shard takes `authority`. */
-bool site_store_is_open(const struct site *s);
-void site_start_shard(struct site *s, struct authority *authority);
+/* shard.c, in the shard's thread.  A failure to start is left in local.rc. */
+void shard_step(struct op *op);
+void shard_start(struct shard *s);
+MUST_CHECK int shard_configure(struct shard *s); /* applies local.opts */
+void shard_free(struct shard_local *l);		 /* after a stop or a simulated crash */
+void site_nbd_opts(const struct site_opts *o, struct nbd_server_opts *ret);
+
+/* site.c */
+void site_fail(struct site *s, int rc, const char *what);
 
 /* placement.c.  The first three run during a call. */
 void placement_admit(struct shard *s, struct store *store);

@@ -26,10 +26,10 @@ struct site_opts {
 	uint32_t site_count;
 	struct conductor_timers timers;
 	struct store_opts store;
-	/* At most one of these is set.  With `shards` there is no disk, store, conductor or repl here. */
-	struct shard_set *shards;    /* borrowed: this is the control plane of several stores */
-	const struct shard_map *map; /* borrowed: this is shard number `shard`, without listeners */
-	uint32_t shard;
+	struct shard_set *shards; /* borrowed */
+	/* Peers and administrators see the individual stores.  If false, there is exactly one store, it runs in
+	 * the site's thread, and the site fails with it. */
+	bool sharded;
 	const char *replication_listen; /* NULL: a site alone */
 	struct repl_peer_opts peers[REPL_PEERS_MAX];
 	uint32_t peer_count;
@@ -59,25 +59,20 @@ enum site_state { SITE_OPENING, SITE_SERVING, SITE_FAILED, SITE_STOPPING, SITE_S
 
 /* Starts opening; opts' strings are copied or used during the call and the opening only: keep them
  * until the state leaves SITE_OPENING.  wake (may be NULL) is woken on every change of state. */
-MUST_CHECK int site_open(struct env *env, struct disk *disk, const struct site_opts *opts,
-			 struct op *wake, struct site **ret_site);
+MUST_CHECK int site_open(struct env *env, const struct site_opts *opts, struct op *wake,
+			 struct site **ret_site);
 enum site_state site_state(const struct site *s);
-int site_rc(const struct site *s);	      /* why it failed */
-const char *site_error(const struct site *s); /* the same, as a sentence */
+int site_rc(const struct site *s); /* why it failed */
 
 /* Hand over, close clients, stop everything; done fires when it may be closed.  Legal at any time. */
 void site_stop(struct site *s, struct completion *done);
-void site_close(struct site **s);
-void site_abandon(struct site **s); /* simulator: the process was killed */
+void site_close(struct site **s); /* also after a simulated crash */
 
-/* NULL until the state is SITE_SERVING. */
+/* The first two are for the simulator, and NULL unless the site is serving and is not sharded. */
 struct conductor *site_conductor(struct site *s);
 struct store *site_store(struct site *s);
 struct authority *site_authority(struct site *s);
-struct repl *site_repl(struct site *s);
-struct nbd_server *site_nbd(struct site *s);
-struct event_history *site_events(struct site *s);
-const struct site_opts *site_opts(const struct site *s);
+struct nbd_server *site_nbd(struct site *s); /* the one that negotiates */
 
 /* Apply the sites, peers and links of `opts` while serving.  On failure nothing changes, and `text`
  * (REQUEST_TEXT_BYTES) has the cause. */

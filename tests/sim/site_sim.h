@@ -18,7 +18,7 @@
 
 #include "engine/quorum/authority.h"
 #include "engine/quorum/member.h"
-#include "engine/site/site.h"
+#include "engine/site/shard_set.h"
 #include "tests/sim/client.h"
 #include "tests/sim/runner.h"
 #include "tests/sim/sim_disk.h"
@@ -117,6 +117,8 @@ struct sim_site {
 	struct member *member;
 	struct mailbox *inbox, *outbox; /* of the engine; to the member */
 	struct site *site;
+	struct shard_set *shards; /* of a site with one store */
+	struct shard_host host;
 	struct op op; /* site's wake */
 	bool owned;
 	bool rotten; /* its journal was damaged: it may hold less than was acknowledged until it has fetched */

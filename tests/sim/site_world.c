@@ -94,6 +94,35 @@ static void boot_member(struct sim_site *x, struct mailbox *inbox, struct mailbo
 		sim_fail(x->sim, "member_open at %s answered %s", x->name, err_name(rc));
 }
 
+static int call(struct shard_host *h, void (*function)(void *arg), void *arg)
+{
+	function(arg);
+	return 0;
+}
+
+static int open_disk(struct shard_host *h, const char *path, struct store_opts *opts,
+		     struct disk **ret_disk)
+{
+	*ret_disk = &container_of(h, struct sim_site, host)->disk->disk;
+	return 0;
+}
+
+static void close_disk(struct shard_host *h, struct disk **disk)
+{
+	*disk = NULL;
+}
+
+static struct shard_set *one_store(struct sim_site *x)
+{
+	struct env *env = &x->engine->env;
+
+	x->host = (struct shard_host){env, {env->net}, {env->net}, call, open_disk, close_disk};
+	if (shard_set_open(env, world_mailbox_new(x->engine), &x->shards) < 0)
+		UNREACHABLE("out of memory");
+	shard_set_add(x->shards, "store", &x->host);
+	return x->shards;
+}
+
 static void boot_site(struct sim_site *x, struct mailbox *inbox, struct mailbox *outbox)
 {
 	struct site_opts so = {
@@ -143,7 +172,9 @@ static void boot_site(struct sim_site *x, struct mailbox *inbox, struct mailbox 
 	op_init(&x->op, x->engine->env.ready, nothing_step);
 	if (x->sim->before_boot != NULL)
 		x->sim->before_boot(x, &so);
-	rc = site_open(&x->engine->env, &x->disk->disk, &so, &x->op, &x->site);
+	if (so.shards == NULL)
+		so.shards = one_store(x);
+	rc = site_open(&x->engine->env, &so, &x->op, &x->site);
 	if (rc != 0)
 		sim_fail(x->sim, "site_open at %s answered %s", x->name, err_name(rc));
 }
@@ -205,7 +236,9 @@ static void on_crash(struct world_node *n)
 	x->role_op.waits = 0; /* nobody will answer */
 	sim_past_crashed(x->sim, x);
 	if (x->site != NULL)
-		site_abandon(&x->site);
+		site_close(&x->site);
+	if (x->shards != NULL)
+		shard_set_close(&x->shards);
 	if (x->sim->after_crash != NULL)
 		x->sim->after_crash(x);
 	if (x->member != NULL)

@@ -62,6 +62,7 @@ void stores_site_boot(struct stores_site *s, struct site_opts *opts)
 		shard_set_add(s->set, store->disk->name, &store->host);
 	}
 	opts->shards = s->set;
+	opts->sharded = true;
 }
 
 void stores_site_crashed(struct stores_site *s)
