@@ -394,6 +394,8 @@ static bool gather_leaf(struct fold_batch *b)
 	data -= CHUNK_BLOCKS * (uint32_t)__builtin_popcount(l->adopted);
 	if (b->block_count + data > BATCH_BLOCKS)
 		return false;
+	if (b->maps == NULL && data > 1)
+		write_cache_prefetch(replica_cached(b->r), first, end - b->at);
 	for (uint32_t k = 0; k < LEAF_BLOCKS && data > 0; k++) {
 		const struct index_item *it = l->wins[k] == 0 ? NULL : &b->items[l->wins[k] - 1];
 

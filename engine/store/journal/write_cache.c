@@ -34,8 +34,8 @@ struct slot {
 struct write_cache {
 	uint8_t *data;
 	struct slot *slots, *free;
-	struct slot
-		*taken; /* a list of those that destaging is writing; they are still in `count` */
+	struct slot *taken, *taken_last; /* those that destaging is writing; still in `count` */
+	uint32_t taken_count;
 	struct slot **buckets;
 	uint32_t capacity, count, bucket_count;
 	uint32_t limit;			   /* the capacity less what is lent */
@@ -134,17 +134,14 @@ static void unlink_slot(struct write_cache_user *user, struct slot *slot)
 	c->users -= --user->count == 0;
 }
 
-static void free_slot(struct write_cache *c, struct slot *slot)
+static void release(struct write_cache_user *user, struct slot *slot)
 {
+	struct write_cache *c = user->cache;
+
+	unlink_slot(user, slot);
 	slot->next = c->free;
 	c->free = slot;
 	c->count--;
-}
-
-static void release(struct write_cache_user *user, struct slot *slot)
-{
-	unlink_slot(user, slot);
-	free_slot(user->cache, slot);
 }
 
 uint32_t write_cache_capacity(const struct write_cache *cache)
@@ -202,6 +199,21 @@ void write_cache_shrink(struct write_cache *cache, uint32_t blocks)
 	write_cache_lend(cache, cache->lent_bytes);
 }
 
+void write_cache_prefetch(const struct write_cache_user *user, const struct index_item *items,
+			  uint32_t count)
+{
+	for (uint32_t i = 0; i < count; i++)
+		__builtin_prefetch(bucket_of(user, key_of(&items[i])), 1);
+	for (uint32_t i = 0; i < count; i++)
+		__builtin_prefetch(*bucket_of(user, key_of(&items[i])));
+	for (uint32_t i = 0; i < count; i++) {
+		const struct slot *first = *bucket_of(user, key_of(&items[i]));
+
+		if (first != NULL)
+			__builtin_prefetch(first->next);
+	}
+}
+
 void write_cache_put(struct write_cache_user *user, const struct index_item *item, const void *data)
 {
 	struct write_cache *c = user->cache;
@@ -216,6 +228,7 @@ void write_cache_put(struct write_cache_user *user, const struct index_item *ite
 		return;
 	slot = c->free != NULL ? c->free : &c->slots[c->touched++];
 	c->free = slot->next;
+	__builtin_prefetch(c->free, 1);
 	*slot = (struct slot){
 		.next = *bucket, .user = user, .key = key, .off = item->off, .lsn = item->lsn};
 	*bucket = slot;
@@ -236,6 +249,8 @@ uint8_t *write_cache_take(struct write_cache_user *user, const struct index_item
 		    !SEEDED_BUG(user->mutant, STORE_MUTANT_CACHE_STALE))
 			continue;
 		unlink_slot(user, slot);
+		if (user->cache->taken_count++ == 0)
+			user->cache->taken_last = slot;
 		slot->next = user->cache->taken;
 		user->cache->taken = slot;
 		return data_of(user->cache, slot);
@@ -245,12 +260,13 @@ uint8_t *write_cache_take(struct write_cache_user *user, const struct index_item
 
 void write_cache_release_taken(struct write_cache *cache)
 {
-	while (cache->taken != NULL) {
-		struct slot *slot = cache->taken;
-
-		cache->taken = slot->next;
-		free_slot(cache, slot);
-	}
+	if (cache->taken == NULL)
+		return;
+	cache->taken_last->next = cache->free;
+	cache->free = cache->taken;
+	cache->count -= cache->taken_count;
+	cache->taken = NULL;
+	cache->taken_count = 0;
 }
 
 void write_cache_drop_below(struct write_cache_user *user, struct lsn lsn)

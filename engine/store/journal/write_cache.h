@@ -34,6 +34,9 @@ uint32_t write_cache_window_blocks(const struct write_cache *cache);
 void write_cache_set_target(struct write_cache *cache, uint64_t bytes);
 void write_cache_join(struct write_cache *cache, struct write_cache_user *user);
 
+/* Overlap the cache misses of the puts or takes of these items, which follow at once. */
+void write_cache_prefetch(const struct write_cache_user *user, const struct index_item *items,
+			  uint32_t count);
 /* Keep a copy of the block that `item` describes, unless the cache is full.  Call in LSN order. */
 void write_cache_put(struct write_cache_user *user, const struct index_item *item,
 		     const void *data);

@@ -82,11 +82,27 @@ void extents_index(struct index *x, const struct journal_uncommitted *u,
 	assert(rc == 0); /* EX2 */
 }
 
+static void prefetch_cached(const struct write_cache_user *cached,
+			    const struct journal_uncommitted *u)
+{
+	struct index_item items[64];
+	uint32_t count = 0;
+
+	for (; count < u->view.extent_count && count < ARRAY_COUNT(items); count++) {
+		struct record_extent e = record_extent_at(u->header, &u->view, count);
+
+		items[count] = (struct index_item){.volume = e.volume, .block = e.block};
+	}
+	if (count > 1)
+		write_cache_prefetch(cached, items, count);
+}
+
 void extents_cache(struct write_cache_user *cached, const struct journal_uncommitted *u,
 		   const struct extents_clip *clip, const struct record *rec)
 {
 	struct record_runs runs;
 
+	prefetch_cached(cached, u);
 	record_runs(u->header, &u->view, &runs);
 	for (uint32_t i = 0; i < u->view.extent_count; i++) {
 		struct record_extent e = record_extent_at(u->header, &u->view, i);
