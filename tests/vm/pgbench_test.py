@@ -2,8 +2,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """PostgreSQL on ext4 on an attached volume keeps every commit through alternating kills of the primary.
 
-PostgreSQL runs in a guest, and pgbench runs on the host without a pause or rate limit. After each kill the pair must
-return to sync under that load. Finally the guest loses power, so that no cache can hide a lost write, and a new guest
+The volume is thin and 1 TiB large, and a snapshot is taken every 10 s. PostgreSQL runs in a guest, and pgbench runs on
+the host without a pause or rate limit. After each kill the pair must return to sync under that load.
+Finally the guest loses power, so that no cache can hide a lost write, and a new guest
 recovers the database: it must hold exactly the transactions that pgbench saw committed.
 """
 import argparse
@@ -15,16 +16,18 @@ import signal
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 from pathlib import Path
 
 from machine import Machine, Skipped, initramfs, kernel, outcome, put, sh  # also finds tests/process
-from cluster import Cluster, die_with_parent, wait_for
+from cluster import Cluster, Failed, die_with_parent, wait_for
 from scenes import expect
 
 UID = os.getuid() or 65534  # PostgreSQL refuses to run as root
 SETTINGS = "listen_addresses='*'\nunix_socket_directories=''\ndynamic_shared_memory_type=sysv\njit=off\n" \
            "shared_buffers=16MB\nmin_wal_size=32MB\nmax_wal_size=64MB\n"
+SNAPSHOT_EVERY_S, SNAPSHOTS_KEPT = 10, 12
 BALANCES = {"history": "delta", "accounts": "abalance", "tellers": "tbalance", "branches": "bbalance"}
 
 
@@ -55,9 +58,9 @@ class Database:
                user=UID, cwd=top)
             (data / "postgresql.conf").write_text(SETTINGS)
             (data / "pg_hba.conf").write_text("host all all 10.0.2.2/32 trust\n")
-            sh(["mkfs.ext4", "-q", "-b", "4096", "-d", top, image, "512M"])
-        self.c.create("512MiB")
-        sh(["nbdcopy", "--flush", image, self.c.uri("east")])
+            sh(["mkfs.ext4", "-q", "-b", "4096", "-T", "largefile4", "-J", "size=64", "-d", top, image, "1T"])
+        self.c.create("1TiB")
+        sh(["nbdcopy", "--flush", "--destination-is-zero", image, self.c.uri("east")])
 
     @contextlib.contextmanager
     def running(self, verbose):
@@ -68,7 +71,7 @@ class Database:
             sites = [f"--site 10.0.2.2:{self.c.nbd_port(site)}" for site in self.c.sites]
             guest.do("attach", "pg/db --device /dev/nbd0", *sites)
             guest.do("run", "e2fsck -p -E journal_only /dev/nbd0; e2fsck -fn /dev/nbd0")
-            guest.do("run", "mount /dev/nbd0 /mnt && rm -f /mnt/data/postmaster.pid")
+            guest.do("run", "mount -o noinit_itable /dev/nbd0 /mnt && rm -f /mnt/data/postmaster.pid")
             guest.do("run", f"su postgres -c '{self.programs}/postgres -D /mnt/data' &")
             guest.do("run", "until grep -qs ready /mnt/data/postmaster.pid; do sleep 1; done", seconds=300)
             yield
@@ -84,6 +87,40 @@ class Database:
     def wait_commits(self):
         target = self.commits() + 100
         wait_for("100 more commits", 180, lambda: self.commits() >= target)
+
+
+class Snapshots(threading.Thread):
+    """Takes a snapshot at a fixed interval at whichever site is primary, and deletes the oldest."""
+
+    def __init__(self, cluster):
+        super().__init__(daemon=True)
+        self.c, self.stopped = cluster, threading.Event()
+        self.kept, self.taken = [], 0
+
+    def at_primary(self, *args):
+        for site in self.c.sites:
+            with contextlib.suppress(Failed, subprocess.TimeoutExpired):
+                self.c.ctl(site, "snapshot", *args)
+                return True
+        return False  # a failover is in progress
+
+    def run(self):
+        while not self.stopped.wait(SNAPSHOT_EVERY_S):
+            name = f"s{time.monotonic_ns()}"
+            if self.at_primary("create", f"pg@{name}"):
+                self.kept.append(name)
+                self.taken += 1
+            if len(self.kept) > SNAPSHOTS_KEPT:
+                self.at_primary("delete", f"pg@{self.kept.pop(0)}")
+
+    def finish(self):
+        """Every snapshot that was acknowledged must have survived the kills, at both sites."""
+        self.stopped.set()
+        self.join()
+        expect("snapshots were taken", self.kept)
+        for site in self.c.sites:
+            wait_for(f"{site} has the snapshots", 120, lambda site=site: set(self.kept) <= set(self.c.snapshots(site)))
+        print(f"ok {self.taken} snapshots were taken, and both sites have the last {len(self.kept)}")
 
 
 def kill_primaries(c, db, kills):
@@ -106,7 +143,10 @@ def run_load(c, db, kills):
     with subprocess.Popen([f"{db.programs}/pgbench", "--no-vacuum", "--client=4", "--time=86400", db.uri], text=True,
                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT, preexec_fn=die_with_parent) as pgbench:
         try:
+            snapshots = Snapshots(c)
+            snapshots.start()
             kill_primaries(c, db, kills)
+            snapshots.finish()
             pgbench.send_signal(signal.SIGALRM)  # ends the run as if its time were over
             report = pgbench.communicate(timeout=120)[0]
         finally:
@@ -119,7 +159,7 @@ def run(args):
     server = max(Path("/usr/lib/postgresql").glob("*/bin/postgres"), default=None)
     if server is None:
         raise Skipped("PostgreSQL is not installed")
-    with Cluster(args.build, size="1GiB", nbd_tcp=True) as c:
+    with Cluster(args.build, size="2GiB", nbd_tcp=True) as c:
         db = Database(c, server.parent, kernel(args.build))
         db.create()
         with db.running(args.verbose):
@@ -131,7 +171,7 @@ def run(args):
             expect("the balances agree", len(sums) == 1, sums)
         c.ctl(c.primary(), "verify", "pg", timeout=300)
         print(f"ok all {committed} committed transactions are present, and the replicas are identical")
-        return args.kills + 1
+        return args.kills + 2
 
 
 if __name__ == "__main__":
