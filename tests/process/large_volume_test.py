@@ -6,13 +6,14 @@ usage: large_volume_test.py BUILD [CASE...]
 """
 import contextlib
 import random
+import re
 import struct
 import subprocess
 import sys
 
 import nbd
 from cases import MIB, Sites, main
-from cluster import wait_for
+from cluster import Failed, wait_for
 from damage_test import LEAF, corrupt
 from previous_test import build_of
 from scenes import expect
@@ -161,6 +162,45 @@ def store_that_reached_the_releases_reference_limit_recovers():
         expect_clones(c, 132)
 
 
+def snapshots_of_many_volumes_fill_the_store():
+    """Every round leaves one lone block and one new leaf for each volume."""
+    rng = random.Random(1)
+    with Large(size="1GiB", memory="512MiB", south="pair") as c, contextlib.ExitStack() as stack:
+        c.create_local("2MiB")
+        handles, writable = [], []
+        for i in range(CLONES):
+            c.ctl("east", "volume", "create", f"pg/v{i}", "--size", "2MiB")
+            handles.append(stack.enter_context(c.volume("east", f"pg/v{i}")))
+        try:
+            while True:
+                for handle in handles:
+                    handle.pwrite(block_of(len(writable)), rng.randrange(512) * BLOCK)
+                c.snapshot("east", f"s{len(writable)}")
+                writable.append(c.ctl("east", "df")["writable"])
+        except (nbd.Error, Failed) as refusal:
+            expect("the store ends up full", re.search("space|full", str(refusal)), refusal)
+        expect("the store is at least 80 % used", c.used_percent("east") >= 80, c.ctl("east", "df"))
+        steps = [before - after for before, after in zip(writable, writable[1:] + [0])]
+        expect("writable falls steadily", max(steps) < GIB // 10, [w // MIB for w in writable])
+
+
+def scattered_writes_replicate_to_and_from_the_release():
+    blocks = scattered(256 * GIB, 24000)
+    c = Large(size="2GiB", memory="64MiB")
+    c.build = build_of(sys.argv[1], RELEASE)
+    with c:
+        c.create("256GiB")
+        c.stop("west")
+        c.build = sys.argv[1]
+        c.start("west")
+        for primary, part in (("east", blocks[::2]), ("west", blocks[1::2])):
+            c.ctl(c.in_sync(), "switchover", "pg", "--to", primary)
+            c.write_blocks(primary, part)
+        expect("the volume has every block", c.holds_blocks("west", blocks))
+        c.ctl(c.in_sync(), "verify", "pg", "--timeout", "120s", timeout=130)
+        c.ends_clean("west")
+
+
 def scattered_writes_fill_both_stores():
     with Large(size="512MiB", memory="512MiB") as c:
         c.create("64GiB")
@@ -209,6 +249,8 @@ def stalled_destaging_is_reported_and_spares_other_groups():
 if __name__ == "__main__":
     sys.exit(main(scattered_writes_survive_a_failover_with_little_memory, deleting_a_huge_sparse_volume_frees_it,
                   stalled_destaging_is_reported_and_spares_other_groups,
-                  slow=(scattered_writes_fill_both_stores, a_block_takes_more_than_32768_references),
-                  on_request=(store_that_the_release_cannot_free_recovers,
+                  slow=(scattered_writes_fill_both_stores, a_block_takes_more_than_32768_references,
+                        snapshots_of_many_volumes_fill_the_store),
+                  on_request=(scattered_writes_replicate_to_and_from_the_release,
+                              store_that_the_release_cannot_free_recovers,
                               store_that_reached_the_releases_reference_limit_recovers)))
