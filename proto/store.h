@@ -41,7 +41,9 @@
 /* Feature bits known to this version.  An unknown compat bit is ignored, an unknown ro_compat bit
  * allows reading only, an unknown incompat bit refuses.  A store without a bit is of an older version:
  * it is opened, and the first checkpoint sets the bit. */
-#define STORE_COMPAT_KNOWN 0ull
+/* An unreadable map page was freed, so what only it referred to is still counted. */
+#define STORE_COMPAT_LOST_PAGE 1ull
+#define STORE_COMPAT_KNOWN STORE_COMPAT_LOST_PAGE
 #define STORE_RO_COMPAT_KNOWN 0ull
 #define STORE_INCOMPAT_SHARING \
 	1ull /* references are counted: who does not know it would free them */

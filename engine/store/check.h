@@ -32,6 +32,9 @@ struct store_check {
 	uint64_t digest_all; /* out: one number over all groups' digests, when asked for */
 	struct leaks
 		*leaks; /* NULL, or out: counts that are too high, as of the opening of the store */
+	/* out: the store has freed an unreadable map page, and this is the space below it */
+	bool lost_page;
+	uint64_t reclaimable_bytes;
 	bool unsure;	/* out: something else was bad: what is reached is not known for certain */
 };
 

@@ -4,9 +4,9 @@
 
 usage: damage_test.py BUILD [CASE...]
 """
+import json
 import mmap
 import struct
-import subprocess
 import sys
 
 from cases import Sites, main
@@ -153,7 +153,7 @@ def primary_remembers_a_lost_page_until_its_peer_returns():
         wait_repaired(c, "east")
 
 
-def check_names_the_cure_for_space_under_a_lost_page():
+def store_is_clean_after_a_lost_page_was_replaced():
     with Sites() as c:
         c.create("8MiB")
         c.do_io("east", "write -P 1 0 4M")
@@ -163,16 +163,22 @@ def check_names_the_cure_for_space_under_a_lost_page():
         c.start("west")
         c.in_sync()
         wait_for("west is rebuilt", 60, lambda: c.run("west", "scrub")[0] == 0)
+        with open(c.path("west", "log"), encoding="utf-8") as log:
+            wait_for("the old map is freed", 60, lambda: "a map page of deleted data" in log.read())
         c.stop("west")
-        check = [c.bin("twinshore"), "store", "check", c.path("west", "store")]
-        p = subprocess.run(check, capture_output=True, text=True, check=False)
-        expect("the check names the cure", p.returncode == 0 or "--repair" in p.stderr, p)
+        c.start("west")
+        c.in_sync()
+        c.stop("west")
+        check = [c.bin("twinshore"), "--json", "store", "check", c.path("west", "store")]
+        report = json.loads(c.sh(check))
+        expect("the space below the page is not an error",
+               report["bad"] == 0 and report["reclaimable_bytes"] == 2 << 20, report)
         c.sh(check + ["--repair"])
-        expect("the store is clean", c.checks_clean("west"))
+        expect("a repair frees it", json.loads(c.sh(check))["reclaimable_bytes"] == 0)
 
 
 if __name__ == "__main__":
-    sys.exit(main(check_names_the_cure_for_space_under_a_lost_page,
+    sys.exit(main(store_is_clean_after_a_lost_page_was_replaced,
                   good_peer_takes_over_from_a_corrupt_journal, only_copy_serves_after_the_loss_is_accepted,
                   late_peer_keeps_the_discarded_writes_as_a_branch, scrub_gets_a_lost_snapshot_page_replaced,
                   primary_remembers_a_lost_page_until_its_peer_returns))

@@ -800,6 +800,8 @@ static void write_super(struct checkpoint *cp)
 	next.root_address = cp->root_address;
 	next.root_crc = cp->root_crc;
 	next.root_seq = cp->progress->seq + 1;
+	next.compat &= ~STORE_COMPAT_LOST_PAGE;
+	next.compat |= cp->s->lost_page ? STORE_COMPAT_LOST_PAGE : 0;
 	next.incompat |= STORE_INCOMPAT_SHARING;
 	if (cp->snaps.entry_slots > 0)
 		next.incompat |= STORE_INCOMPAT_SNAPSHOTS | STORE_INCOMPAT_SNAPSHOT_SLOTS;

@@ -749,6 +749,7 @@ static int discard_step(struct fold *f)
 			 "cannot read a map page of deleted data; run 'twinshore store check "
 			 "--repair' to free its space");
 		map_discard_lost(g->map, f->load.leaf_no);
+		f->s->lost_page = true;
 	}
 	f->loading = false;
 	f->load.leaf_no = g->next;

@@ -83,7 +83,8 @@ void store_check(struct env *env, struct disk *disk, struct store_check *c)
 	struct checking *k = calloc(1, sizeof(*k));
 
 	c->bad_count = c->pages = c->chunks = c->blocks = c->records = c->digest_all = 0;
-	c->unsure = false;
+	c->unsure = c->lost_page = false;
+	c->reclaimable_bytes = 0;
 	if (k == NULL) {
 		completion_fire(&c->done, -ERR_NOMEM);
 		return;
@@ -742,6 +743,10 @@ static uint32_t unit_compare(struct checking *k, uint64_t at, bool page)
 	    leaks_add(k->c->leaks, &(struct leak){at, count, is, page, blocks}) < 0)
 		check_say(k, CHECK_BAD, "cannot track leaked space: out of memory");
 	unsure = k->c->unsure || is > count;
+	if (k->s->lost_page && !unsure) {
+		k->c->reclaimable_bytes += is == 0 ? (uint64_t)blocks * BLOCK_BYTES : 0;
+		return blocks;
+	}
 	if (is == 0)
 		check_say(k, CHECK_BAD, "%s at %" PRIu64 " is marked used but nothing refers to it",
 			  page ? "page" : "chunk", at);
@@ -769,7 +774,9 @@ static void unreached(struct checking *k)
 	}
 	if (k->c->leaks != NULL)
 		k->c->leaks->overflow_pages = k->overflow_pages;
-	if (k->c->bad_count == 0 && k->overflow_pages != space_overflow_pages(sp))
+	k->c->lost_page = k->s->lost_page;
+	if (k->c->bad_count == 0 && k->overflow_pages != space_overflow_pages(sp) &&
+	    (!k->s->lost_page || k->overflow_pages > space_overflow_pages(sp)))
 		check_say(k, CHECK_BAD,
 			  "%" PRIu64 " pages lie in data segments, but the checkpoint counts %" PRIu64,
 			  k->overflow_pages, space_overflow_pages(sp));

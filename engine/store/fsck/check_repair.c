@@ -138,7 +138,7 @@ static int walked(struct repairing *p)
 		    p->leaks.count);
 		return 1;
 	}
-	if (p->leaks.count == 0)
+	if (p->leaks.count == 0 && !p->walk.lost_page)
 		return 1;
 	p->phase = REPAIR_OPEN;
 	completion_arm(&p->part, &p->op, 1);

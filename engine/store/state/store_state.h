@@ -110,6 +110,7 @@ struct store {
 	bool snapshots_changed;	  /* since their tables were assigned */
 	struct snapshot_store snapshots;
 	struct store_labels labels;
+	bool lost_page; /* STORE_COMPAT_LOST_PAGE */
 
 	struct mono_ns history_given; /* when it had to make room last; 0: never */
 	bool failed, ready, closing, abandoned;
