@@ -1,6 +1,6 @@
 apiVersion: v2
 name: twinshore
 description: The Twinshore CSI driver, optionally with the sites and the witness
-version: 0.3.0
-appVersion: 0.3.0
+version: 0.3.1
+appVersion: 0.3.1
 kubeVersion: ">=1.29.0-0"
