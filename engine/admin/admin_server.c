@@ -18,7 +18,6 @@
 #include "engine/admin/server_state.h"
 #include "engine/admin/session.h"
 #include "engine/admin/shards.h"
-#include "engine/backup/archive_resume.h"
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
@@ -140,7 +139,6 @@ static void server_step(struct op *op)
 	}
 	if (op->waits != 0 || s->session_count != 0)
 		return; /* wait: canceled accepts, ends of connections */
-	archive_resume_close(&s->resume);
 	s->done = NULL;
 	if (done != NULL)
 		completion_fire(done, 0); /* D2; s may be closed from now on */
@@ -185,7 +183,6 @@ void admin_server_abandon(struct admin_server **sp)
 	*sp = NULL;
 	LIST_FOR_EACH_SAFE(n, &s->sessions)
 		session_abandon(container_of(n, struct session, link));
-	archive_resume_abandon(&s->resume);
 	op_unqueue(&s->op);
 	protect_free(s);
 	free(s);

@@ -178,29 +178,19 @@ void carry_lend(struct session *s, struct arena *arena)
 
 static void import_abandon(struct session *s, const char *name)
 {
-	struct archive_resume *resume = s->server->resume;
-	const struct archive_progress *kept = resume != NULL ? archive_resume_peek(resume) : NULL;
+	const struct admin_server_opts *o = &s->server->o;
+	struct interrupted_import kept;
 
-	if (kept == NULL) {
-		session_refuse(s, -ERR_NOT_FOUND, "", "this site has no interrupted restore");
-	} else if (strcmp(kept->name, name) != 0) {
+	if (!archive_resume_find(o->conductor, o->store, &kept)) {
+		session_refuse(s, -ERR_NOT_FOUND, "", "this site has no interrupted restore of %s",
+			       name_is_valid(name) ? name : "that name");
+	} else if (strcmp(kept.name, name) != 0) {
 		session_refuse(s, -ERR_NOT_FOUND, "", "the interrupted restore is that of group %s",
-			       kept->name);
+			       kept.name);
 	} else {
-		archive_resume_discard(resume);
+		archive_resume_discard(s->server->env, o->conductor, o->store);
 		command_done(s);
 	}
-}
-
-/* Without memory or a valid token, the import is just not resumable. */
-static void import_make_resumable(struct session *s, const Adm__SnapshotImport *m)
-{
-	struct admin_server *server = s->server;
-
-	if (name_is_valid(m->resume_token) &&
-	    (server->resume != NULL || archive_resume_open(server->env, server->o.conductor,
-							   server->o.store, &server->resume) == 0))
-		archive_read_resumable(s->carry->read, server->resume, m->resume_token, m->position);
 }
 
 void carry_import(struct session *s, const Adm__SnapshotImport *m)
@@ -225,7 +215,8 @@ void carry_import(struct session *s, const Adm__SnapshotImport *m)
 		return;
 	}
 	archive_read_rename(c->read, m->new_group);
-	import_make_resumable(s, m);
+	if (name_is_valid(m->resume_token))
+		archive_read_resumable(c->read, m->resume_token, m->position);
 	s->channel.bulk = !m->last;
 	if (c->data == NULL)
 		c->data = malloc(FRAME_BYTES_MAX);

@@ -15,6 +15,7 @@
 #include "engine/admin/server_state.h"
 #include "engine/admin/shards.h"
 #include "engine/admin/status.h"
+#include "engine/backup/archive_resume.h"
 #include "proto/archive.h"
 
 #define STATUS_HINT "Run 'twinshore status' to see the stores."
@@ -74,6 +75,29 @@ static int shard_for_new_group(const struct session *s, const Adm__GroupCreate *
 	return m->near[0] != '\0' ? d->find(d, NULL, m->near) : -ERR_NOT_FOUND;
 }
 
+static void find_interrupted(struct shard_view *v, void *ret)
+{
+	if (v->conductor != NULL)
+		(void)archive_resume_find(v->conductor, v->store, ret);
+}
+
+/* A restore continues in the store that has its data. */
+static int shard_for_restore(struct shard_directory *d, const char *group)
+{
+	int found = d->find(d, NULL, group);
+
+	for (uint32_t shard = 0; found == -ERR_NOT_FOUND && shard < SHARDS_MAX; shard++) {
+		struct interrupted_import kept = {0};
+		struct shard_summary summary;
+
+		if (d->describe(d, shard, &summary) && summary.answers &&
+		    d->call(d, shard, find_interrupted, &kept) == 0 &&
+		    strcmp(kept.name, group) == 0)
+			found = (int)shard;
+	}
+	return found;
+}
+
 /* The archive's first frame names its group. */
 static int shard_for_import(struct shard_directory *d, const Adm__SnapshotImport *m)
 {
@@ -82,7 +106,7 @@ static int shard_for_import(struct shard_directory *d, const Adm__SnapshotImport
 	int shard = -ERR_NOT_FOUND;
 
 	if (m->new_group[0] != '\0')
-		return d->find(d, NULL, m->new_group);
+		return shard_for_restore(d, m->new_group);
 	if (m->data.len < ARCHIVE_HEADER_BYTES || archive_header_decode(m->data.data, &h) < 0 ||
 	    m->data.len - ARCHIVE_HEADER_BYTES < h.head_bytes)
 		return shard;

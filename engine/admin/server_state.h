@@ -30,7 +30,6 @@ struct admin_server {
 	uint32_t session_count;
 	struct admin_quota quotas[ADMIN_REMOTE_SESSIONS_MAX];
 	struct protect_entry *protect; /* the agent's reports */
-	struct archive_resume *resume; /* an interrupted import; NULL until one is resumable */
 	bool stopping;
 	struct completion *done;
 	uint64_t admin_requests; /* answered */

@@ -24,6 +24,7 @@
 #include "engine/backup/archive_resume.h"
 #include "engine/backup/archive_slots.h"
 #include "engine/base/assert.h"
+#include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/base/pack.h"
@@ -31,6 +32,7 @@
 #include "engine/port/random.h"
 #include "engine/store/labels.h"
 #include "engine/store/snapshot.h"
+#include "engine/store/stage_progress.h"
 #include "proto/archive.h"
 #include "proto/protect.h"
 
@@ -76,8 +78,7 @@ struct archive_read {
 	uint64_t frames, sum;
 
 	char new_name[NAME_BYTES_MAX + 1];
-	struct archive_resume *resume; /* NULL: not resumable */
-	struct archive_progress progress;
+	struct stage_progress progress; /* of the parts taken; token 0: not resumable */
 	uint64_t fed_position; /* counts when the part has been taken */
 	bool resumed;
 	struct archive_begin begin;
@@ -209,43 +210,48 @@ void archive_read_rename(struct archive_read *a, const char *name)
 		snprintf(a->new_name, sizeof(a->new_name), "%s", name);
 }
 
-void archive_read_resumable(struct archive_read *a, struct archive_resume *resume, const char *token,
-			    uint64_t position)
+void archive_read_resumable(struct archive_read *a, const char *token, uint64_t position)
 {
-	if (!a->begun) {
-		a->resume = resume;
-		snprintf(a->progress.token, sizeof(a->progress.token), "%s", token);
-	}
-	a->fed_position = position;
+	if (!a->begun)
+		a->progress.token = crc64(0, token, strlen(token)) | 1;
+	a->fed_position = position <= STAGE_POSITION_MAX ? position : 0;
 }
 
 /* Continue with the kept staging replica if it is this import's.  Only a new group can be resumed. */
 static void resume_find(struct archive_read *a)
 {
-	const struct archive_progress *kept = archive_resume_peek(a->resume);
+	struct interrupted_import kept;
 
 	if (a->begin.is_delta || a->new_name[0] == '\0' ||
 	    replica_find(a->store, &a->begin.group) != NULL) {
-		a->resume = NULL;
+		a->progress.token = 0;
 		return;
 	}
-	a->resumed = kept != NULL && strcmp(kept->token, a->progress.token) == 0 &&
-		     strcmp(kept->name, a->new_name) == 0 &&
-		     replica_staging(a->store, &kept->group) != NULL;
+	a->resumed = archive_resume_find(a->c, a->store, &kept) &&
+		     kept.token == a->progress.token && strcmp(kept.name, a->new_name) == 0;
 	if (a->resumed) {
-		a->begin.group = kept->group;
-		a->progress.position = kept->position;
+		a->begin.group = kept.group;
+		a->progress.position = kept.position;
 	}
-	a->progress.group = a->begin.group;
-	memcpy(a->progress.name, a->new_name, sizeof(a->progress.name));
 }
 
-/* This import may need the space of an interrupted one, which can also date from before a restart. */
+/* Tell the store how much of the import its next checkpoint holds. */
+static void progress_record(struct archive_read *a)
+{
+	if (a->staged && a->progress.token != 0 && a->rc == 0 && archive_slots_rc(a->slots) == 0)
+		replica_stage_progress_set(
+			a->staging,
+			(struct stage_progress){
+				a->progress.token,
+				archive_slots_position(a->slots, a->progress.position)});
+}
+
+/* This import may need the space of an interrupted one, which an earlier version can have left. */
 static void discard_earlier(struct archive_read *a)
 {
 	struct replica *next;
 
-	archive_resume_discard(a->resume);
+	archive_resume_discard(a->env, a->c, a->store);
 	for (struct replica *r = replica_next_staging(a->store, NULL); r != NULL; r = next) {
 		struct replica_status st;
 
@@ -290,7 +296,7 @@ static int begin_frame(struct archive_read *a)
 	a->begun = true;
 	if (a->new_name[0] != '\0')
 		rename_group(a);
-	if (a->resume != NULL)
+	if (a->progress.token != 0)
 		resume_find(a);
 	r = replica_find(a->store, &b->group);
 	if (r != NULL && replica_snapshot_by_uuid(r, &b->snapshot, &info) == 0) {
@@ -304,9 +310,7 @@ static int begin_frame(struct archive_read *a)
 	if (rc < 0)
 		return fail(a, rc, "%s", text);
 	a->importing = true;
-	if (a->resumed)
-		archive_resume_forget(a->resume);
-	else if (a->resume != NULL)
+	if (!a->resumed && a->progress.token != 0)
 		discard_earlier(a);
 	if (r != NULL && replica_snapshot_by_name(r, b->snapshot_name, &info) == 0)
 		return fail(a, -ERR_EXISTS,
@@ -428,6 +432,7 @@ static int data_frame(struct archive_read *a)
 	if (slot == NULL)
 		return 1; /* wait: the store has taken one */
 	m = &slot->m;
+	slot->position = a->progress.position;
 	if (archive_data_decode(head, a->header.head_bytes, a->header.payload_bytes, m) < 0 ||
 	    !block_fits(a, m->volume, m->blocks[m->count - 1]))
 		return fail_frame(a, "has blocks outside any volume");
@@ -715,14 +720,20 @@ static bool let_go(struct archive_read *a)
 	if (a->staged) {
 		if (!archive_slots_are_idle(a->slots))
 			return false; /* wait: blocks */
+		progress_record(a);
 		a->staged = false;
-		if (a->resume == NULL || a->rc < 0 || archive_slots_rc(a->slots) < 0 ||
+		arm(a, &a->stored);
+		if (a->progress.token == 0 || a->rc < 0 || archive_slots_rc(a->slots) < 0 ||
 		    a->progress.position == 0) {
-			arm(a, &a->stored);
 			replica_stage_discard(a->store, &a->begin.group, &a->stored);
 			return false; /* wait: the staging replica */
 		}
-		archive_resume_keep(a->resume, &a->progress);
+		log_warn(a->env->log, "backup",
+			 "group %s: the restore was interrupted; its data stays for up to %u hours, "
+			 "so that 'backup restore' can resume; add --abandon to free the space",
+			 a->new_name, IMPORT_RESUME_HOURS);
+		replica_stage_progress_save(a->staging, &a->stored);
+		return false; /* wait: the progress is durable */
 	}
 	if (a->importing)
 		conductor_import_end(a->c);
@@ -765,6 +776,7 @@ static void read_step(struct op *op)
 	}
 	if (a->fed_position > a->progress.position)
 		a->progress.position = a->fed_position;
+	progress_record(a);
 	a->done = NULL;
 	completion_fire(done, rc < 0 ? rc : 0);
 }

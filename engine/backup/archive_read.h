@@ -14,7 +14,6 @@
 struct conductor;
 struct store;
 struct archive_read;
-struct archive_resume;
 
 /* -ERR_NOMEM. */
 MUST_CHECK int archive_read_open(struct env *env, struct conductor *c, struct store *store,
@@ -29,9 +28,8 @@ void archive_read_feed(struct archive_read *a, const uint8_t *data, uint32_t byt
 		       struct completion *done);
 /* Before the first bytes: import as an unrelated group of this name.  "" changes nothing. */
 void archive_read_rename(struct archive_read *a, const char *name);
-/* Before each part of a renamed, full archive: see archive_resume.h.  `resume` is borrowed. */
-void archive_read_resumable(struct archive_read *a, struct archive_resume *resume, const char *token,
-			    uint64_t position);
+/* Before each part of a renamed, full archive: see archive_resume.c. */
+void archive_read_resumable(struct archive_read *a, const char *token, uint64_t position);
 const char *archive_read_text(const struct archive_read *a);
 
 struct archive_read_status {

@@ -155,6 +155,14 @@ bool archive_slots_are_idle(const struct archive_slots *slots)
 	return true;
 }
 
+uint64_t archive_slots_position(const struct archive_slots *slots, uint64_t limit)
+{
+	for (uint32_t i = 0; i < SLOTS; i++)
+		if (slots->slots[i].busy && slots->slots[i].position < limit)
+			limit = slots->slots[i].position;
+	return limit;
+}
+
 int archive_slots_rc(const struct archive_slots *slots)
 {
 	return slots->rc;

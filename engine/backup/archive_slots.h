@@ -12,6 +12,7 @@ struct archive_slots;
 struct archive_slot {
 	struct archive_data m; /* filled in by the taker, with the data */
 	uint8_t *data;	       /* ARCHIVE_PAYLOAD_BYTES_MAX, aligned */
+	uint64_t position;     /* the taker's progress before this frame */
 	/* fields below are private */
 	struct archive_slots *all;
 	struct op op;
@@ -33,6 +34,8 @@ void archive_slot_hole(struct archive_slot *slot, struct replica *staging,
 		       const struct archive_hole *hole);
 
 bool archive_slots_are_idle(const struct archive_slots *slots);
+/* The lowest position of a frame that is not in the maps yet, and at most `limit`. */
+uint64_t archive_slots_position(const struct archive_slots *slots, uint64_t limit);
 int archive_slots_rc(const struct archive_slots *slots); /* the first failure */
 
 #endif

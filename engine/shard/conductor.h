@@ -51,8 +51,7 @@ bool conductor_has_io(const struct conductor *c);
 MUST_CHECK int conductor_import_begin(struct conductor *c, const struct uuid *group,
 				      const char *name, char *text);
 void conductor_import_end(struct conductor *c);
-/* This staging replica awaits a resumed import, although no site has its group.  NULL: none does. */
-void conductor_import_keep(struct conductor *c, const struct uuid *group);
+#define IMPORT_RESUME_HOURS 12u /* for which the data of an interrupted restore stays */
 
 /* --- for a site with several stores --- */
 

@@ -25,7 +25,8 @@ struct shard_expiry {
 	struct completion branch_gone; /* branch.c */
 	struct mono_ns branch_next, shipped_next;
 	struct mono_ns copies_next, connected_since; /* unfinished.c */
-	struct uuid kept_import;		     /* the same */
+	struct mono_ns import_idle_since;	     /* the same; 0: no interrupted restore */
+	uint64_t import_free_bytes;		     /* the same: in the store at that time */
 	uint64_t wall_ahead;	      /* branch.c BK4: of the other clock, at the last look */
 	struct completion jump_noted; /* the same */
 };

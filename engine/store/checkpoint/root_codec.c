@@ -17,6 +17,8 @@ _Static_assert(EPOCHS_MAX == DISK_EPOCHS_MAX, "a group's epochs fit its page");
 _Static_assert(sizeof(((struct disk_group *)0)->name) == NAME_BYTES_MAX + 1, "names");
 _Static_assert(sizeof(((struct disk_volume *)0)->name) == NAME_BYTES_MAX + 1, "names");
 
+#define PROGRESS_MARK 0x52u /* in byte 8, where a UUID has 0x80 to 0xbf */
+
 /* Into a page that is zero as far as the last epoch. */
 static void group_fill(const struct replica_root *root, struct disk_group *d)
 {
@@ -38,7 +40,10 @@ static void group_fill(const struct replica_root *root, struct disk_group *d)
 	d->last_forced_epoch = root->last_forced_epoch;
 	d->history_ns = root->history.ns;
 	d->history_bytes = root->history.bytes;
-	if ((root->flags & REPLICA_FLAG_STAGING) != 0) {
+	if ((root->flags & REPLICA_FLAG_STAGING) != 0 && root->progress.token != 0) {
+		d->history_ns = root->progress.token;
+		d->history_bytes = root->progress.position << 8 | PROGRESS_MARK;
+	} else if ((root->flags & REPLICA_FLAG_STAGING) != 0) {
 		memcpy(&d->history_ns, root->aside.b, sizeof(d->history_ns));
 		memcpy(&d->history_bytes, root->aside.b + sizeof(d->history_ns),
 		       sizeof(d->history_bytes));
@@ -101,7 +106,9 @@ int root_group_decode(const struct disk_group *d, struct replica_root *ret)
 	ret->last_forced_epoch = d->last_forced_epoch;
 	ret->history.ns = d->history_ns;
 	ret->history.bytes = d->history_bytes;
-	if ((d->flags & REPLICA_FLAG_STAGING) != 0) {
+	if ((d->flags & REPLICA_FLAG_STAGING) != 0 && (uint8_t)d->history_bytes == PROGRESS_MARK) {
+		ret->progress = (struct stage_progress){d->history_ns, d->history_bytes >> 8};
+	} else if ((d->flags & REPLICA_FLAG_STAGING) != 0) {
 		memcpy(ret->aside.b, &d->history_ns, sizeof(d->history_ns));
 		memcpy(ret->aside.b + sizeof(d->history_ns), &d->history_bytes,
 		       sizeof(d->history_bytes));

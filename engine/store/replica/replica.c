@@ -165,6 +165,17 @@ struct uuid replica_stage_aside(const struct replica *staging)
 	return staging->stage_aside;
 }
 
+void replica_stage_progress_set(struct replica *staging, struct stage_progress progress)
+{
+	assert(uuid_is_nil(&staging->stage_aside) && progress.position <= STAGE_POSITION_MAX);
+	staging->stage_progress = progress;
+}
+
+struct stage_progress replica_stage_progress(const struct replica *staging)
+{
+	return staging->stage_progress;
+}
+
 void replica_stage_mark_set(struct replica *staging, const struct replica_stage_mark *m)
 {
 	staging->stage_mark = *m;

@@ -287,8 +287,10 @@ static int build(struct replica_maker *m, const struct replica *from)
 	if (from != NULL)
 		r->stage_since =
 			lsn_min(r->stage_since, from->staging ? from->stage_since : from->fold);
-	if (from != NULL && from->staging)
+	if (from != NULL && from->staging) {
 		r->stage_mark = from->stage_mark;
+		r->stage_progress = from->stage_progress;
+	}
 	replica_journal_opts(r, &opts);
 	if (rc == 0)
 		rc = journal_create(&opts, begin, stage != NULL ? stage->chain : 0, &r->journal);
@@ -314,6 +316,7 @@ int replica_stage_revive(struct store *s, const struct replica_root *root)
 		return rc;
 	r->fold = r->commit = r->seen_durable = root->fold;
 	r->stage_aside = root->aside;
+	r->stage_progress = root->progress;
 	for (uint32_t i = 0; i < root->volume_count && rc == 0; i++) {
 		const struct volume_root *from = &root->volumes[i];
 		struct rvolume *v = &r->volumes[from->volume.slot];

@@ -215,6 +215,7 @@ int replica_to_root(struct replica *r, struct lsn fold, struct replica_root *ret
 	ret_root->last_forced_epoch = r->last_forced_epoch;
 	ret_root->history = r->history.want;
 	ret_root->aside = r->stage_aside;
+	ret_root->progress = r->stage_progress;
 	journal_root_at(r->journal, replica_journal_keep(r, fold), &ret_root->journal); /* G1 */
 	if (journal_has_hole(r->journal)) {
 		/* Keep the evidence, so that the next recovery finds the same damage. */

@@ -5,6 +5,7 @@
 
 #include "engine/store/journal/journal.h"
 #include "engine/store/map/map_root.h"
+#include "engine/store/stage_progress.h"
 
 #define REPLICA_FLAG_STAGING 1u
 
@@ -21,6 +22,7 @@ struct replica_root {
 	uint64_t last_forced_epoch;
 	struct replica_history history; /* wanted when it was written */
 	struct uuid aside;		/* of a staging replica, which has no history */
+	struct stage_progress progress; /* likewise, instead of `aside` */
 	struct journal_root journal;
 	uint32_t epoch_count;
 	struct volume_root *volumes; /* allocated by the owner of the root; VOLUMES_MAX at most */

@@ -177,6 +177,11 @@ void stage_switches_abandon(struct store *s)
 	}
 }
 
+void replica_stage_progress_save(struct replica *staging, struct completion *done)
+{
+	store_checkpoint(replica_store(staging), done);
+}
+
 void replica_fold(struct replica *r, struct completion *done)
 {
 	store_fold_now(replica_store(r), r, done);

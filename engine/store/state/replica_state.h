@@ -8,6 +8,7 @@
 #include "engine/port/disk.h"
 #include "engine/store/journal/index.h"
 #include "engine/store/journal/journal.h"
+#include "engine/store/stage_progress.h"
 #include "engine/store/state/donor_state.h"
 #include "engine/store/state/label_state.h"
 #include "engine/store/state/ledger.h"
@@ -161,6 +162,7 @@ struct replica {
 	struct replica_stage_mark stage_mark;
 	struct replica_stage_snapshot stage_kept; /* replica_stage_keep; "" nothing */
 	struct uuid stage_aside;		  /* replica_stage_spec.aside */
+	struct stage_progress stage_progress;
 	struct donor_memory donors;
 	bool trees_bad;
 	struct lsn seen_durable, durable_known, pins[REPLICA_PINS];

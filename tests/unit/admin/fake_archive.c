@@ -103,30 +103,15 @@ void archive_read_abandon(struct archive_read **a)
 }
 
 /* No import is resumable. */
-int archive_resume_open(struct env *env, struct conductor *c, struct store *store,
-			struct archive_resume **ret)
-{
-	return -ERR_NOMEM;
-}
-
-void archive_read_resumable(struct archive_read *a, struct archive_resume *resume, const char *token,
-			    uint64_t position)
+void archive_read_resumable(struct archive_read *a, const char *token, uint64_t position)
 {
 }
 
-const struct archive_progress *archive_resume_peek(const struct archive_resume *r)
+bool archive_resume_find(struct conductor *c, struct store *store, struct interrupted_import *ret)
 {
-	return NULL;
+	return false;
 }
 
-void archive_resume_discard(struct archive_resume *r)
-{
-}
-
-void archive_resume_close(struct archive_resume **r)
-{
-}
-
-void archive_resume_abandon(struct archive_resume **r)
+void archive_resume_discard(struct env *env, struct conductor *c, struct store *store)
 {
 }

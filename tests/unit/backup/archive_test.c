@@ -10,6 +10,8 @@
 #include "engine/backup/archive_write.h"
 #include "engine/base/err.h"
 #include "engine/store/snapshot.h"
+#include "engine/store/stage_progress.h"
+#include "proto/archive.h"
 #include "tests/unit/store/check_bench.h"
 #include "tests/unit/volume/volume_bench.h"
 
@@ -270,8 +272,7 @@ END_TEST
 
 /* Each byte once, and each length: refused with words, and nothing of it is there. */
 /* Feed the first `bytes` as position 7.  Returns the position at which the import began. */
-static uint64_t import_resumable(struct vb *b, struct archive_resume *resume, const char *token,
-				 const struct file *f, uint32_t bytes)
+static uint64_t import_resumable(struct vb *b, const char *token, const struct file *f, uint32_t bytes)
 {
 	struct archive_read_status st;
 	struct archive_read *a;
@@ -279,11 +280,11 @@ static uint64_t import_resumable(struct vb *b, struct archive_resume *resume, co
 
 	ck_assert_int_eq(archive_read_open(b->f->env, b->c, b->store, &a), 0);
 	archive_read_rename(a, "copy");
-	archive_read_resumable(a, resume, token, 0);
+	archive_read_resumable(a, token, 0);
 	archive_read_feed(a, f->data, 2048, false, fake_arm(b->f, &wait));
 	ck_assert_int_eq(fake_wait(b->f, &wait), 0);
 	archive_read_status(a, &st);
-	archive_read_resumable(a, resume, token, 7);
+	archive_read_resumable(a, token, 7);
 	archive_read_feed(a, f->data + 2048, bytes - 2048, bytes == f->bytes, fake_arm(b->f, &wait));
 	ck_assert_int_eq(fake_wait(b->f, &wait), 0);
 	archive_read_close(&a, fake_arm(b->f, &wait));
@@ -291,12 +292,77 @@ static uint64_t import_resumable(struct vb *b, struct archive_resume *resume, co
 	return st.position;
 }
 
+static struct interrupted_import kept(struct vb *b)
+{
+	struct interrupted_import found = {0};
+
+	(void)archive_resume_find(b->c, b->store, &found);
+	return found;
+}
+
+/* The position is the count of bytes, and each part ends with a frame. */
+static void feed_frames(struct vb *b, struct archive_read *a, const struct file *f, uint32_t end)
+{
+	struct archive_header h;
+	struct fake_wait wait;
+
+	for (uint32_t at = 0, bytes; at < end; at += bytes) {
+		ck_assert_int_eq(archive_header_decode(f->data + at, &h), 0);
+		bytes = ARCHIVE_HEADER_BYTES + h.head_bytes + h.payload_bytes;
+		archive_read_resumable(a, "a", at + bytes);
+		archive_read_feed(a, f->data + at, bytes, false, fake_arm(b->f, &wait));
+		ck_assert_int_eq(fake_wait(b->f, &wait), 0);
+	}
+}
+
+START_TEST(the_position_of_an_import_survives_a_power_cut_and_claims_only_stored_blocks)
+{
+	struct vb *source = source_open(30), *b = vb_open(31 + (uint64_t)_i, STORE_BYTES);
+	const struct file *f = &files[0];
+	char text[REQUEST_TEXT_BYTES];
+	struct replica_volume staged[VOLUMES_MAX];
+	uint64_t claimed = 0, stored = 0;
+	struct archive_header h;
+	struct archive_data data;
+	struct archive_read *a;
+	struct fake_wait wait;
+
+	ck_assert_int_eq(export_to(source, "one", "", &files[0], text), 0);
+	shut(&source);
+	b->keep_staging = true;
+	ck_assert_int_eq(archive_read_open(b->f->env, b->c, b->store, &a), 0);
+	archive_read_rename(a, "copy");
+	feed_frames(b, a, f, f->bytes / 8 * (uint32_t)(_i + 3));
+	replica_stage_progress_save(replica_next_staging(b->store, NULL), fake_arm(b->f, &wait));
+	ck_assert_int_eq(fake_wait(b->f, &wait), 0);
+	archive_read_abandon(&a);
+	vb_crash(b);
+	vb_boot(b);
+	ck_assert_str_eq(kept(b).name, "copy");
+	for (uint64_t at = 0; at < kept(b).position;
+	     at += ARCHIVE_HEADER_BYTES + h.head_bytes + h.payload_bytes) {
+		ck_assert_int_eq(archive_header_decode(f->data + at, &h), 0);
+		if (h.kind == ARCHIVE_DATA &&
+		    archive_data_decode(f->data + at + ARCHIVE_HEADER_BYTES, h.head_bytes,
+					h.payload_bytes, &data) == 0)
+			claimed += data.count * BLOCK_BYTES;
+	}
+	for (uint32_t i = replica_volumes(replica_next_staging(b->store, NULL), staged, VOLUMES_MAX);
+	     i-- > 0;)
+		stored += staged[i].used_bytes;
+	ck_assert_uint_gt(kept(b).position, 0);
+	ck_assert_uint_ge(stored, claimed);
+	fake_run_for(b->f, 700 * SEC_NS); /* longer than a copy of an unknown group stays */
+	ck_assert_uint_ne(kept(b).token, 0);
+	shut(&b);
+}
+END_TEST
+
 START_TEST(an_interrupted_import_is_kept_until_it_resumes_or_clients_need_its_space)
 {
 	struct vb *source = source_open(20), *b = vb_open(21, STORE_BYTES);
 	const struct file *f = &files[0];
 	char text[REQUEST_TEXT_BYTES];
-	struct archive_resume *resume;
 	struct vb_client client;
 	struct replica_volume staged;
 	struct uuid first;
@@ -304,31 +370,29 @@ START_TEST(an_interrupted_import_is_kept_until_it_resumes_or_clients_need_its_sp
 	ck_assert_int_eq(export_to(source, "one", "", &files[0], text), 0);
 	shut(&source);
 	vb_make(b, 2 * STORE_BYTES);
-	ck_assert_int_eq(archive_resume_open(b->f->env, b->c, b->store, &resume), 0);
-	ck_assert_uint_eq(import_resumable(b, resume, "a", f, f->bytes / 2), 0);
-	first = archive_resume_peek(resume)->group;
+	ck_assert_uint_eq(import_resumable(b, "a", f, f->bytes / 2), 0);
+	first = kept(b).group;
 	fake_run_for(b->f, 700 * SEC_NS); /* longer than a copy of an unknown group stays */
-	ck_assert_uint_eq(import_resumable(b, resume, "a", f, 2049), 7);
+	ck_assert_uint_eq(import_resumable(b, "a", f, 2049), 7);
 	ck_assert_uint_eq(replica_volumes(replica_staging(b->store, &first), &staged, 1), 1);
 	ck_assert_uint_gt(staged.used_bytes, VOLUME_BYTES / 8);
-	ck_assert_uint_eq(import_resumable(b, resume, "other", f, f->bytes / 2), 0);
+	ck_assert_uint_eq(import_resumable(b, "other", f, f->bytes / 2), 0);
 	ck_assert_ptr_null(replica_staging(b->store, &first));
 
-	first = archive_resume_peek(resume)->group;
+	first = kept(b).group;
 	ck_assert_int_eq(vb_attach(b, "g/v", &client), 0);
-	for (uint64_t off = 0; archive_resume_peek(resume) != NULL; off += PART) {
+	for (uint64_t off = 0; kept(b).token != 0; off += PART) {
 		ck_assert_int_eq(vb_io(b, &client, VOLUME_WRITE, off, PART, bytes_now), 0);
 		fake_run_for(b->f, 20 * MS_NS);
 	}
 	vb_detach(&client);
 	ck_assert_ptr_null(replica_staging(b->store, &first));
 
-	ck_assert_uint_eq(import_resumable(b, resume, "a", f, f->bytes / 2), 0);
-	first = archive_resume_peek(resume)->group;
-	ck_assert_uint_eq(import_resumable(b, resume, "a", f, f->bytes), 7);
-	ck_assert_ptr_null(archive_resume_peek(resume));
+	ck_assert_uint_eq(import_resumable(b, "a", f, f->bytes / 2), 0);
+	first = kept(b).group;
+	ck_assert_uint_eq(import_resumable(b, "a", f, f->bytes), 7);
+	ck_assert_uint_eq(kept(b).token, 0);
 	ck_assert_ptr_nonnull(replica_find(b->store, &first));
-	archive_resume_close(&resume);
 	shut(&b);
 }
 END_TEST
@@ -384,6 +448,7 @@ int main(void)
 	tcase_add_test(tcase, what_changed_is_imported_onto_its_base_and_only_there);
 	tcase_add_test(tcase, an_orphan_and_its_snapshots_are_deleted_by_hand);
 	tcase_add_test(tcase, a_group_that_is_served_or_has_other_data_is_not_imported_over);
+	tcase_add_loop_test(tcase, the_position_of_an_import_survives_a_power_cut_and_claims_only_stored_blocks, 0, 3);
 	tcase_add_test(tcase, an_interrupted_import_is_kept_until_it_resumes_or_clients_need_its_space);
 	tcase_add_test(tcase, no_changed_or_cut_archive_is_imported);
 	suite_add_tcase(suite, tcase);

@@ -34,7 +34,7 @@ void vb_start(struct vb *b)
 {
 	static const struct conductor_site sites[] = {{1, "east"}};
 	const struct authority_alone_opts ao = {.site_name = "east", .format = true};
-	const struct store_opts so = {.memory_bytes = 16u << 20};
+	const struct store_opts so = {.memory_bytes = 16u << 20, .keep_staging = b->keep_staging};
 	struct conductor_opts co = {.site = 1,
 				    .ops = ops_upcalls(),
 				    .sites = sites,

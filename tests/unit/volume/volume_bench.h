@@ -19,6 +19,7 @@ struct vb {
 	struct authority *authority;
 	struct conductor *c;
 	struct fake_wait stop;
+	bool keep_staging; /* at the next boot */
 };
 
 struct vb *vb_open(uint64_t seed, uint64_t store_bytes); /* formatted, started */
