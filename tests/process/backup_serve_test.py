@@ -200,6 +200,9 @@ def one_volume_is_restored_beside_or_in_place_of_the_original():
         c.refuses("east", "already exists", "backup", "restore", "pg/db@b", "--as", "pg/old")
         expect("no label remains", "restore" not in str(c.ctl("east", "label", "list", "pg")))
         c.ctl("west", "backup", "restore", "pg/db")
+        expect("a misspelled group is pointed out",
+               "has no group pgg" in c.notes("east", "backup", "restore", "pg/log", "--as", "pgg/log"))
+        c.refuses("east", "is not a socket", "backup", "serve", "pg", "--socket", str(c.key))
         expect("a new site gets the group", c.content("west") == {"db": content["db"]})
 
 
@@ -223,6 +226,9 @@ def a_changed_key_opens_all_backups_and_the_old_one_no_later_ones():
         c.ctl("east", *change[:-1], str(c.root / "third"), "--generate-key")
         c.expect_restore("pg@before", before, "east")
         c.expect_restore("pg@after", c.content("east"), "east")
+        expect("a retired key is pointed out", "was retired" in c.notes("east", *change))
+        expect("but not the current one", "was retired" not in c.notes("east", *change))
+        expect("nor a new one", "was retired" not in c.notes("east", *change[:-1], c.root / "fifth", "--generate-key"))
 
         (c.repo / "config").write_bytes(leaked)
         expect_served(c, "pg@before", before)
@@ -278,6 +284,7 @@ def one_volume_rolls_back_while_the_others_stay_in_use():
         expect("it can be undone", c.content("west")["db"] == today["db"])
         c.ctl("west", "volume", "delete", "pg/db")
         c.ctl("west", "rollback", "pg/db@monday")
+        expect("it says how to undo it", "rollback pg/db@before-rollback" in c.notes("west", "rollback", "pg/db@monday"))
         expect("a deleted volume comes back", c.content("west") == after)
         c.ctl("west", "rollback", "pg@monday")
         expect("the whole group can still be reverted", c.content("west") == monday)

@@ -5,7 +5,6 @@ import contextlib
 import hashlib
 import os
 import random
-import subprocess
 import sys
 
 from backup_readers import Meter, connected, run_offline, serving
@@ -85,13 +84,14 @@ def interrupted_restores_resume():
         def interrupt(*args):
             meter.interrupt([c.bin("twinshore"), "--admin", c.path("west", "admin"), *args], whole // 2)
 
-        def finish(*args):
+        def finish(*args, spent=0):
             def attempt():  # the daemon may not have seen the end of the connection yet
                 code, answer = c.run("west", *args)
                 expect("it ends or has to wait", code == 0 or answer["error"]["code"] == "busy", answer)
                 return code == 0 and answer
             expect("it resumes", wait_for("the restore ends", 120, attempt)["resumed_bytes"] > whole // 4)
-            expect("little is downloaded twice", (counts := meter.take())[1] < whole + 20 * MIB, (counts, whole))
+            total = spent + meter.take()[1]
+            expect("little is downloaded twice", total < whole + 20 * MIB, (total, whole))
 
         restore = "backup", "restore", "--jobs", "2"
         interrupt(*restore, "pg")
@@ -106,23 +106,34 @@ def interrupted_restores_resume():
         expect("the image has its content", hashlib.sha256(image.read_bytes()).hexdigest() == content["db"][1])
 
         interrupt(*restore, "pg/db", "--as", "one/db")
+        spent = meter.take()[1]
         c.restart("west")
         wait_for("the group is served", 60, lambda: c.run("west", "label", "set", "one", "a=b")[0] == 0)
         expect("a partial volume admits no client", not c.try_io("west", "read 0 4k", volume="one/db"))
         c.refuses("west", "another backup", *restore, "pg/db@a", "--as", "one/db")
-        notes = subprocess.run([c.bin("twinshore"), "--admin", c.path("west", "admin"), "backup", "create", "one"],
-                               capture_output=True, text=True, timeout=120, check=True).stderr
-        expect("a backup of the partial volume says so", "volume is incomplete" in notes, notes)
-        finish(*restore, "pg/db", "--as", "one/db")
+        expect("a backup of it says so", "volume is incomplete" in c.notes("west", "backup", "create", "one"))
+        c.ctl("west", "policy", "set", "one", "p", "--every", "1h", "--keep", "1", "--backup", "t")
+        c.ctl("west", "policy", "run", "one", "p")
+        wait_for("so does a policy", 120, lambda: "volume is incomplete" in str(c.ctl("west", "events")))
+        c.ctl("west", "policy", "delete", "one", "p")
+        c.restart("west")  # ends the policy's prune
+        wait_for("the group is served", 60, lambda: c.run("west", "label", "set", "one", "a=b")[0] == 0)
+        meter.take()
+        finish(*restore, "pg/db", "--as", "one/db", spent=spent)
         expect("the volume has its content", c.content("west", "one") == content)
+        notes = c.notes("west", *restore, "one/db", "--image", c.root / "partial")
+        expect("a restore from the backup of the partial volume says so", "volume is incomplete" in notes, notes)
+        meter.take()
         c.ctl("west", "group", "delete", "one", "--force")
 
         interrupt(*restore, "pg")
         wait_for("the data is abandoned", 60, lambda: c.run("west", *restore, "pg", "--abandon")[0] == 0)
         c.refuses("west", "no interrupted restore", *restore, "pg", "--abandon")
+        meter.take()
         interrupt(*restore, "pg")
         c.restart("west")
-        c.expect_restore("pg", content)
+        finish(*restore, "pg")
+        expect("the group has its content after a restart", c.content("west") == content)
         c.stop("west")
         expect("the store is consistent", c.checks_clean("west"))
 

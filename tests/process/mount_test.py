@@ -81,6 +81,7 @@ def a_file_comes_from_a_snapshot_or_backup_with_an_unreplayed_journal():
                 expect("the file is there", (files / "letter").read_text() == "ext4")
                 expect("it is read-only", os.statvfs(files).f_flag & os.ST_RDONLY)
                 if "--backup" in args:
+                    c.refuses("east", "already a mount point", "mount", "pg/db@monday", str(files))
                     c.refuses("east", "in use by a reader", "backup", "prune", "pg@monday")
             wait_for("umount ends the helper", 60, lambda: not helpers(c))
         expect("the snapshot is unchanged", content_of({"db": c.uri("east", "pg/db@monday")}) == content)

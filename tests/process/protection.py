@@ -50,10 +50,15 @@ class Protected(Sites):
         self.hooks.mkdir(0o755)
         self.calls.touch()
 
+    def notes(self, site, *args):
+        """What a command that succeeds prints to standard error."""
+        return subprocess.run([self.bin("twinshore"), "--admin", self.path(site, "admin"), *args], capture_output=True,
+                              text=True, timeout=120, check=True).stderr
+
     def _write_config(self, m):
         config = Path(self.path(m, "config"))
         if self.alone:
-            config.write_text(f"site: {m}\nstore: {self.path(m, 'store')}\nadmin: {self.path(m, 'admin')}\n"
+            config.write_text(f"site: {m}\n{self._store_keys(m)}\nadmin: {self.path(m, 'admin')}\n"
                               f"nbd: {{listen: ['unix:{self.path(m, 'nbd')}']}}\nmemory: {self.memory}\n"
                               f"metrics: {{listen: '127.0.0.1:{self.metrics_port(m)}'}}\n")
         else:

@@ -74,12 +74,18 @@ struct backup_key_change {
 	uint32_t
 		old_versions; /* of the config, which an earlier key opens and the bucket retains */
 };
+/* Whether an earlier change has replaced this key.  False if that cannot be determined. */
+bool backup_key_is_retired(const struct backup_target *target, const char *key_file);
 /* Make `key_file` the repository's key in place of the target's.  It can be repeated. */
 MUST_CHECK int backup_change_key(const struct backup_target *target, const char *key_file,
 				 struct backup_key_change *ret, struct ts_error *error);
 
 /* The label of a volume whose restore has not finished. */
 #define BACKUP_RESTORE_SOURCE_LABEL "twinshore.restore.source"
+/* Takes a group and a backup. */
+#define BACKUP_UNFINISHED_FORMAT                                                                \
+	"backup %s@%s includes a volume whose own restore had not finished, so that volume is " \
+	"incomplete; it has the label " BACKUP_RESTORE_SOURCE_LABEL
 
 /* One snapshot that can be restored. */
 struct backup_point {

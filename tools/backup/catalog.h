@@ -63,7 +63,8 @@ struct point_content {
 		labels; /* of the group, its volumes and this snapshot; the owner clears it */
 };
 
-bool content_has_unfinished_volume(const struct point_content *content);
+/* Whether this volume, or for NULL any, was still being restored when the snapshot was taken. */
+bool content_has_unfinished_volume(const struct point_content *content, const struct uuid *volume);
 
 struct catalog {
 	struct backup_repo *repo;

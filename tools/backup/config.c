@@ -5,6 +5,7 @@
  * In format 1, scrypt derives the keys from the key file and the salt in "config".  The first change
  * of the key file moves to format 2, in which the derived key only encrypts a list of data keys.
  * Each change appends a random data key for new objects, which an earlier key file cannot reach.
+ * The object "retired-keys" holds a digest of each earlier key file, to warn of its return.
  *
  * Nothing can be read without the config, so "recovery/config" holds the same bytes.  A reader uses
  * either, and a writer first repairs the other.  An unkeyed CRC tells damage from a wrong key.
@@ -32,6 +33,7 @@
 #define SCRYPT_BLOCK_SIZE 8u
 #define SCRYPT_MEMORY_BYTES (64u << 20)
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
+#define RETIRED_KEYS "retired-keys"
 #define KEY_LEASE_GROUP "_key" /* no group has this name */
 
 static const char *const config_names[] = {"config", CONFIG_COPY};
@@ -316,6 +318,69 @@ static int append_key(struct backup_repo *repo, const char *key_file, struct ts_
 	return config_put(repo, "config", false, error);
 }
 
+/* As slow to guess from as the config itself.  The salt is the same for all keys of a repository. */
+static int key_digest(const struct backup_repo *repo, const char *key_file, char ret[ID_BYTES],
+		      struct ts_error *error)
+{
+	uint8_t head[BODY_OFFSET] = {0}, derived[2][MASTER_KEY_BYTES];
+
+	object_fingerprint(repo, RETIRED_KEYS, strlen(RETIRED_KEYS), head + SALT_OFFSET);
+	if (derive(key_file, false, head, derived, error) < 0)
+		return -1;
+	hex_format(derived, FINGERPRINT_BYTES, ret);
+	OPENSSL_cleanse(derived, sizeof(derived));
+	return 0;
+}
+
+/* An object with the digests as keys.  It is only advice, so its loss must not prevent a change. */
+static json_t *retired_keys_load(struct backup_repo *repo, struct ts_error *error)
+{
+	struct blob b = {.data = allocate(OBJECT_BYTES_MAX), .capacity = OBJECT_BYTES_MAX};
+	int rc = object_get(repo, repo->bucket, RETIRED_KEYS, object_decrypt, &b, error);
+	json_t *keys = rc == 0 ? json_loadb((char *)b.data + OBJECT_HEADER_BYTES,
+					    b.bytes - OBJECT_HEADER_BYTES, 0, NULL)
+			       : NULL;
+
+	free(b.data);
+	return keys == NULL && (rc == 0 || error_is_damage(error)) ? json_object() : keys;
+}
+
+static int retire_key(struct backup_repo *repo, struct ts_error *error)
+{
+	char digest[ID_BYTES];
+	json_t *keys = key_digest(repo, repo->target.key_file, digest, error) == 0
+			       ? retired_keys_load(repo, error)
+			       : NULL;
+
+	if (keys == NULL)
+		return -1;
+	json_object_set_new(keys, digest, json_integer(repo->key_count));
+	return object_put_document(repo, RETIRED_KEYS, keys, 0, error);
+}
+
+bool backup_key_is_retired(const struct backup_target *target, const char *key_file)
+{
+	struct backup_repo *repo;
+	struct ts_error ignored; /* the change reports it */
+	char digest[ID_BYTES];
+	json_t *keys;
+	bool retired;
+
+	if (backup_open(target, false, &repo, &ignored) < 0)
+		return false;
+	keys = retired_keys_load(repo, &ignored);
+	retired = json_object_size(keys) > 0 && key_digest(repo, key_file, digest, &ignored) == 0 &&
+		  json_object_get(keys, digest) != NULL &&
+		  member_number(keys, digest) < repo->key_count;
+	json_decref(keys);
+	if (retired) { /* unless it has already returned, and is the current one */
+		COPY(repo->target.key_file, key_file);
+		retired = config_load(repo, &ignored) < 0;
+	}
+	backup_close(repo);
+	return retired;
+}
+
 /* The lease keeps two sites from appending different keys at the same position. */
 static int replace_key(const struct backup_target *target, const char *key_file,
 		       struct ts_error *error)
@@ -329,8 +394,9 @@ static int replace_key(const struct backup_target *target, const char *key_file,
 	lease = lease_acquire(repo, KEY_LEASE_GROUP, LEASE_PRUNE, error);
 	if (lease == NULL && ts_error_is(error, "busy"))
 		error_set(error, "busy", error->hint, "another key change is in progress");
-	rc = lease == NULL || config_repair(repo, error) < 0 ? -1
-							     : append_key(repo, key_file, error);
+	rc = lease == NULL || config_repair(repo, error) < 0 || retire_key(repo, error) < 0
+		     ? -1
+		     : append_key(repo, key_file, error);
 	lease_release(lease);
 	backup_close(repo);
 	return rc;

@@ -171,7 +171,7 @@ int backup_create(struct backup_repo *repo, struct ts_client *client,
 	repo_take_counters(repo, ret);
 	lease_release(c.lease);
 	layer_free(&c.layer);
-	ret->has_unfinished_volume = content_has_unfinished_volume(&c.content);
+	ret->has_unfinished_volume = content_has_unfinished_volume(&c.content, NULL);
 	label_set_clear(&c.content.labels);
 	catalog_free(&c.catalog);
 	free(c.snapshots.items);

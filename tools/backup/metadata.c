@@ -254,10 +254,11 @@ int point_load(const struct catalog *c, struct point *p, struct point_content *r
 		       : FAIL(error, "corrupt", "object %s does not match its layer", key);
 }
 
-bool content_has_unfinished_volume(const struct point_content *content)
+bool content_has_unfinished_volume(const struct point_content *content, const struct uuid *volume)
 {
 	for (uint32_t i = 0; i < content->labels.count; i++)
-		if (strcmp(content->labels.items[i]->key, BACKUP_RESTORE_SOURCE_LABEL) == 0)
+		if (strcmp(content->labels.items[i]->key, BACKUP_RESTORE_SOURCE_LABEL) == 0 &&
+		    (volume == NULL || uuid_equal(&content->labels.items[i]->owner, volume)))
 			return true;
 	return false;
 }

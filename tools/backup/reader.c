@@ -62,6 +62,7 @@ static int select_point(struct backup_reader *r, const char *name, const char *g
 			continue;
 		*to = (struct backup_volume){"", from->uuid, from->bytes, from->block_bytes};
 		COPY(to->name, from->name);
+		to->unfinished = content_has_unfinished_volume(content, &from->uuid);
 		r->contents.volume_count++;
 	}
 	r->contents.point = p->info;

@@ -7,8 +7,8 @@
  * that of the original snapshot.  Adopting the imported group then makes it writable.  Several parts
  * of the stream are in flight, so that neither side waits for the other.
  *
- * Each part of a resumable restore says how many packs are complete.  If the connection ends, the
- * daemon keeps that number with the staging replica, and returns it when the same chain comes again.
+ * Each part of a resumable restore says how many packs are complete.  The daemon stores that number
+ * with the staging replica, and returns it when the same chain comes again, also after a restart.
  */
 #include "tools/backup/layer.h"
 #include "tools/backup/site.h"
@@ -234,7 +234,7 @@ static int run_restore(struct backup_repo *repo, struct ts_client *client, const
 	repo_take_counters(repo, ret);
 	lease_release(lease);
 	catalog_free(&c);
-	ret->has_unfinished_volume = content_has_unfinished_volume(&r->content);
+	ret->has_unfinished_volume = content_has_unfinished_volume(&r->content, NULL);
 	label_set_clear(&r->content.labels);
 	free(r);
 	return rc == 0 ? 0

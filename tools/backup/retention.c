@@ -6,6 +6,10 @@
  * such as "7 daily" keeps the newest point of each of the last seven days that have one, so neither
  * a pause nor the present time expires anything.  A point that was dated by a wrong clock occupies
  * one period and has no effect on the others.
+ *
+ * A rule by age would lose everything to one point from a clock that is far ahead, which no other
+ * clock need contradict.  An implausibly long gap between two points therefore adds nothing to the
+ * age of the earlier ones.  After a real pause, they expire later than they could.
  */
 #include "tools/backup/retention.h"
 
@@ -16,6 +20,9 @@
 #include "tools/backup/util.h"
 
 #define DAY_S 86400
+#define JUMP_S_MIN (30 * DAY_S)
+#define JUMP_S_CERTAIN (400 * DAY_S)
+#define JUMP_FACTOR 10
 
 const char *const retention_period_names[RETAIN_PERIODS] = {"hourly", "daily", "weekly", "monthly",
 							    "yearly"};
@@ -64,6 +71,17 @@ static void keep_periods(enum retention_period period, uint32_t wanted,
 	free(seen);
 }
 
+/* Whether the gap between the point at `index` and its successor looks like a jump of the clock. */
+static bool is_jump(const struct retention_item *items, size_t index, int64_t gap_s)
+{
+	if (gap_s <= JUMP_S_MIN || gap_s > JUMP_S_CERTAIN || index == 0)
+		return gap_s > JUMP_S_CERTAIN;
+	for (size_t i = 0; i < index; i++)
+		if (items[i + 1].time_s - items[i].time_s >= gap_s / JUMP_FACTOR)
+			return false;
+	return true;
+}
+
 void retention_select(const struct retention_rule *rule, struct retention_item *items, size_t count,
 		      int64_t now_s)
 {
@@ -71,8 +89,11 @@ void retention_select(const struct retention_rule *rule, struct retention_item *
 	uint32_t kept = 0;
 
 	for (size_t i = count; i-- > 0;) {
-		if (items[i].time_s <= now_s) /* one from the future has the age of its successor */
-			time_s = items[i].time_s;
+		int64_t gap_s = items[i].time_s <= now_s ? time_s - items[i].time_s : 0;
+
+		time_s -= gap_s; /* one from the future has the age of its successor */
+		if (is_jump(items, i, gap_s))
+			newest_s -= gap_s;
 		if (kept == 0)
 			newest_s = time_s;
 		items[i].keep = kept < MAX(rule->last, 1) ||

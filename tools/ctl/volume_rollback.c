@@ -215,6 +215,12 @@ static void print_result(const struct rollback *r)
 
 	if (!r->ctl->json && r->old != NULL) {
 		printf("%s@%s\n", r->name.group, r->saved);
+		fflush(stdout);
+		ctl_note(
+			"rolled %s/%s back to %s; the snapshot above has its previous content, and "
+			"'twinshore rollback %s/%s@%s' undoes this",
+			r->name.group, r->name.volume, r->name.snapshot, r->name.group,
+			r->name.volume, r->saved);
 	} else if (!r->ctl->json) {
 		ctl_note("%s/%s did not exist, and was created", r->name.group, r->name.volume);
 	} else {

@@ -32,9 +32,7 @@ int print_transfer(struct invocation *v, const struct backup_result *r, const ch
 		ctl_note(
 			"someone has deleted or overwritten objects in the bucket; their earlier versions or copies were used");
 	if (r->has_unfinished_volume)
-		ctl_note(
-			"this backup includes a volume whose own restore had not finished, so that "
-			"volume is incomplete; it has the label " BACKUP_RESTORE_SOURCE_LABEL);
+		ctl_note(BACKUP_UNFINISHED_FORMAT, r->point.group, r->point.name);
 	FORMAT(key, "%s_bytes", direction);
 	json_object_update_new(document,
 			       json_pack("{ss sI sI}", "result", "done", key,

@@ -8,19 +8,30 @@
  */
 #include <unistd.h>
 
+#include "tools/ctl/confirm.h"
 #include "tools/protect/repository.h"
 #include "tools/protect/target_check.h"
+
+static bool confirm_key(struct invocation *v, const struct backup_target *t, const char *path,
+			bool yes)
+{
+	return !backup_key_is_retired(t, path) ||
+	       command_accept(v, ctl_confirm(&v->ctl, yes,
+					     "the key in %s was retired earlier; with this change, "
+					     "whoever has it can decrypt all backups, also the "
+					     "later ones",
+					     path));
+}
 
 int run_backup_key_change(struct invocation *v)
 {
 	struct target_options o = {0};
 	const char *new_key = NULL;
-	bool generate = false;
-	const struct opt opts[] = {{"--target", &o.name},
-				   LOCATION_OPTIONS(o),
-				   {"--new-key-file", &new_key},
-				   {"--generate-key", NULL, &generate},
-				   {NULL}};
+	bool generate = false, yes = false;
+	const struct opt opts[] = {
+		{"--target", &o.name},	      LOCATION_OPTIONS(o),
+		{"--new-key-file", &new_key}, {"--generate-key", NULL, &generate},
+		{"--yes", NULL, &yes},	      {NULL}};
 	struct backup_key_change result;
 	char path[PATH_BYTES];
 
@@ -32,6 +43,7 @@ int run_backup_key_change(struct invocation *v)
 	if (!command_path(v, new_key, path) || !repository_select(v, &o) ||
 	    (generate && access(path, F_OK) < 0 &&
 	     target_generate_key(&v->context, path, &v->error) < 0) ||
+	    !confirm_key(v, &o.target, path, yes) ||
 	    backup_change_key(&o.target, path, &result, &v->error) < 0)
 		return -1;
 	COPY(o.target.key_file, path);

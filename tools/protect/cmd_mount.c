@@ -58,6 +58,7 @@ static int open_backup(struct invocation *v, struct mounting *m, struct opened *
 	m->backup_volume = backup_reader_volume(m->reader, m->volume, &v->error);
 	if (m->backup_volume == NULL)
 		return -1;
+	repository_note_unfinished(m->backup_volume);
 	FORMAT(ret->name, "%s/%s@%s", v->group, m->backup_volume->name,
 	       backup_reader_contents(m->reader)->point.name);
 	ret->bytes = m->backup_volume->bytes;
@@ -199,17 +200,23 @@ static int run_parent(struct invocation *v, const struct mounting *m, struct mou
 
 static int check_arguments(struct invocation *v, const struct mounting *m)
 {
-	struct stat st;
+	char hint[sizeof(v->error.hint)];
+	struct statx st;
 
 	if (m->from_backup && (m->site != NULL || m->certs != NULL))
 		return FAIL(&v->error, "usage", "--site and --tls-certs are for snapshots only");
 	if (!m->from_backup && (m->volume[0] == '\0' || v->snapshot[0] == '\0'))
 		return FAIL(&v->error, "usage",
 			    "name a snapshot as GROUP/VOLUME@SNAPSHOT, or pass --backup");
-	if (stat(m->directory, &st) < 0)
+	if (statx(AT_FDCWD, m->directory, 0, STATX_TYPE, &st) < 0)
 		return FAIL_ERRNO(&v->error, "access", m->directory);
-	if (!S_ISDIR(st.st_mode))
+	if (!S_ISDIR(st.stx_mode))
 		return FAIL(&v->error, "invalid", "%s is not a directory", m->directory);
+	if ((st.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0) {
+		FORMAT(hint, "Run 'umount -R %s' first, or name another directory.", m->directory);
+		return FAIL_HINT(&v->error, "in_use", hint, "%s is already a mount point",
+				 m->directory);
+	}
 	if (geteuid() != 0)
 		return FAIL_HINT(&v->error, "permission", "Run the command with sudo.",
 				 "only root can mount a filesystem");

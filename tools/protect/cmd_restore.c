@@ -5,6 +5,7 @@
  * A whole group is imported by the daemon (tools/backup/restore.c).  One volume is copied to a new
  * volume (restore_volume.c) or to a file (restore_image.c).  Each of them resumes when repeated.
  */
+#include "tools/ctl/confirm.h"
 #include "tools/protect/repository.h"
 #include "tools/protect/restore.h"
 
@@ -54,8 +55,22 @@ static int restore_group(struct invocation *v, struct target_options *o, const c
 	return print_restored(v, &r, "", "group", name);
 }
 
+/* A missing group is expected after a disaster, but under another name it may be a typing error. */
+static bool confirm_group(struct invocation *v, const char *group, bool yes)
+{
+	Adm__Response *status = site_status(v->context.client, group, &v->error);
+
+	ts_response_free(status);
+	if (status != NULL || !ts_error_is(&v->error, "not_found"))
+		return true;
+	return command_accept(v, ctl_confirm(&v->ctl, yes || strcmp(group, v->group) == 0,
+					     "site %s has no group %s, so the restore creates it, "
+					     "without replicas",
+					     v->context.site, group));
+}
+
 static int restore_one(struct invocation *v, struct target_options *o, const char *volume_name,
-		       const char *as, const char *image)
+		       const char *as, const char *image, bool yes)
 {
 	char group[NAME_BYTES], name[NAME_BYTES], destination[PATH_BYTES];
 	const struct backup_volume *volume;
@@ -75,15 +90,18 @@ static int restore_one(struct invocation *v, struct target_options *o, const cha
 	if (reader == NULL)
 		return restore_failed(v, o);
 	volume = backup_reader_volume(reader, volume_name, &v->error);
+	repository_note_unfinished(volume);
 	if (volume != NULL && image != NULL)
 		rc = restore_to_image(reader, volume, destination, &v->error);
-	else if (volume != NULL)
+	else if (volume != NULL && confirm_group(v, group, yes))
 		rc = restore_to_volume(reader, volume, &v->context, group, name, &v->error);
 	backup_reader_result(reader, &r);
 	COPY(name, volume != NULL ? volume->name : "");
 	backup_reader_close(reader);
 	if (rc == 0)
 		return print_restored(v, &r, name, image != NULL ? "image" : "volume", destination);
+	if (v->exit_code != 0)
+		return -1;
 	error_set(&v->error, v->error.code, v->error.hint, "cannot restore %s: %s", v->args[0],
 		  v->error.message);
 	return restore_failed(v, o);
@@ -93,10 +111,14 @@ int run_backup_restore(struct invocation *v)
 {
 	struct target_options o = {0};
 	const char *as = NULL, *image = NULL;
-	bool abandon = false;
-	const struct opt opts[] = {
-		TARGET_OPTIONS(o),   LOCATION_OPTIONS(o),	    {"--as", &as},
-		{"--image", &image}, {"--abandon", NULL, &abandon}, {NULL}};
+	bool abandon = false, yes = false;
+	const struct opt opts[] = {TARGET_OPTIONS(o),
+				   LOCATION_OPTIONS(o),
+				   {"--as", &as},
+				   {"--image", &image},
+				   {"--abandon", NULL, &abandon},
+				   {"--yes", NULL, &yes},
+				   {NULL}};
 	char volume[NAME_BYTES];
 
 	if (!command_parse(v, opts, 1, 1) || !command_volume_subject(v, volume))
@@ -114,6 +136,6 @@ int run_backup_restore(struct invocation *v)
 			return -1;
 		return ctl_done(&v->ctl, "group", as);
 	}
-	return image != NULL || volume[0] != '\0' ? restore_one(v, &o, volume, as, image)
+	return image != NULL || volume[0] != '\0' ? restore_one(v, &o, volume, as, image, yes)
 						  : restore_group(v, &o, as);
 }

@@ -7,6 +7,7 @@
  */
 #include <signal.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
@@ -252,6 +253,7 @@ static bool take_address(struct invocation *v, const char *socket, const char *l
 			 const char *allow, char ret[ADDRESS_BYTES_MAX + 1])
 {
 	char path[PATH_BYTES];
+	struct stat st;
 
 	if ((socket == NULL) == (listen == NULL))
 		return FAIL(&v->error, "usage", "specify either --socket or --listen") == 0;
@@ -260,6 +262,9 @@ static bool take_address(struct invocation *v, const char *socket, const char *l
 						     "expected addresses or networks with commas"));
 	if (!command_path(v, socket, path))
 		return false;
+	if (socket != NULL && lstat(path, &st) == 0 && !S_ISSOCK(st.st_mode))
+		return FAIL_HINT(&v->error, "exists", "Name a path that does not exist yet.",
+				 "cannot serve on %s: it exists and is not a socket", path) == 0;
 	if (address_complete(socket != NULL ? path : listen, PORT_NBD, true, ret) == 0)
 		return true;
 	return command_accept(v, socket != NULL ? ctl_invalid(&v->ctl, "--socket", socket, 0,
@@ -291,6 +296,8 @@ int run_backup_serve(struct invocation *v)
 	for (uint32_t i = 0; i < contents->volume_count; i++)
 		if (volume[0] == '\0' || strcmp(volume, contents->volumes[i].name) == 0)
 			s.exports[s.export_count++] = (struct export){&s, &contents->volumes[i]};
+	for (uint32_t i = 0; i < s.export_count; i++)
+		repository_note_unfinished(s.exports[i].volume);
 	if (s.export_count > 0 || backup_reader_volume(s.reader, volume, &v->error) != NULL)
 		rc = serve(v, &s, address, allow);
 	backup_reader_close(s.reader);

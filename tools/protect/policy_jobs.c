@@ -223,6 +223,9 @@ static int upload(struct host *h, struct backup_repo *repo, const struct site_sn
 	if (result.found_damage)
 		context_event(h->context, source.group, "backup", true, DAMAGE_FOUND_FORMAT,
 			      source.group, p->backup);
+	if (result.has_unfinished_volume)
+		context_event(h->context, source.group, "completeness check", true,
+			      BACKUP_UNFINISHED_FORMAT, source.group, s->name);
 	o.success_s = wall_s();
 	COPY(o.snapshot, s->name);
 	COPY(o.target, p->backup);

@@ -27,6 +27,13 @@ static const struct {
 	{{0, 0, {[RETAIN_DAILY] = 3}}, {-3, -2, -1, 3650, -1}, ".x.xx"},
 	{{0, 2 * DAY}, {-9, 3650, -8, -2, -1, 3650}, "...xxx"},
 	{{0, 2 * DAY}, {-9, -8, -7, -9000}, "xxxx"},
+	/* The clock is still ahead, by years or by months. */
+	{{0, 2 * DAY}, {-3654, -3653, -3652, -3651, -3650, 0}, "..xxxx"},
+	{{0, 2 * DAY}, {-3652, -3651, -3650, -1, 0}, ".xxxx"},
+	{{0, 2 * DAY}, {-3650, 0}, "xx"},
+	{{0, 2 * DAY}, {-93, -92, -91, -90, 0}, ".xxxx"},
+	/* Gaps that are usual for this group count. */
+	{{0, 100 * DAY}, {-270, -180, -90, 0}, "..xx"},
 };
 
 START_TEST(a_rule_keeps_the_newest_point_of_each_period)
