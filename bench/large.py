@@ -16,7 +16,7 @@ import time
 from dataclasses import dataclass
 from typing import Any, Iterable
 
-from contenders import SITES, Cluster, Failed, QemuNbd, Sync, aio, own_ports
+from contenders import SITES, Cluster, Failed, QemuNbd, Sync, aio, own_ports, wait_for
 
 KIB, MIB, GIB = 1 << 10, 1 << 20, 1 << 30
 BLOCK, LEAF, SMALL = 4 * KIB, 2 * MIB, 512 * MIB
@@ -72,6 +72,14 @@ class Pair(Sync):
             with open(f"/proc/{self.cluster.procs[site].pid}/status", encoding="utf-8") as status:
                 peaks += [int(line.split()[1]) >> 10 for line in status if line.startswith("VmHWM")]
         return max(peaks)
+
+    def restart_seconds(self) -> float:
+        """Kill the secondary, and time how long it takes to open its store."""
+        self.cluster.kill("west")
+        began = time.monotonic()
+        self.cluster.start("west")
+        wait_for("west has opened its store", 300, lambda: self.cluster.group("west"), eager=True)
+        return time.monotonic() - began
 
     def wait_destaged(self) -> None:
         deadline = time.monotonic() + 300
@@ -135,6 +143,8 @@ def random_writes(pair: Pair, volume: str, size: int, filled: int, written: int)
     result = {"iops": steady["client"] / BLOCK / steady["time"], "amplification": steady["disk"] / steady["client"],
               "slowest_write_ms": job["clat_ns"]["max"] / 1e6, "peer_drops": pair.peer_drops() - drops,
               "seconds": job["runtime"] / 1000, "memory_mib": pair.peak_memory_mib()}
+    if volume == "pg/large":
+        result["restart_seconds"] = pair.restart_seconds()
     pair.wait_destaged()
     pair.cluster.wait_state("east", "in-sync", seconds=600)
     return result
@@ -214,7 +224,8 @@ def summary(case: str, name: str, turns: list[Result]) -> None:
         return
     drops = sum(turn["peer_drops"] for turn in turns)
     print(f"  {median('amplification'):.2f} bytes written per byte at the primary; {drops} peer drops; "
-          f"runs of {median('seconds'):.0f} s; peak memory {turns[-1]['memory_mib']} MiB of {SHAPES[case].memory}")
+          f"runs of {median('seconds'):.0f} s; peak memory {turns[-1]['memory_mib']} MiB of {SHAPES[case].memory}; "
+          f"restart after a kill {median('restart_seconds'):.2f} s")
     met = median("ratio") >= SHAPES[case].ratio_min and (
         median("amplification") <= 2.8 if case == MAP else slowest <= 1000 and drops == 0)
     if name == "sync":

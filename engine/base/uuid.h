@@ -26,10 +26,10 @@ static inline int uuid_compare(const struct uuid *a, const struct uuid *b)
 }
 
 /* For tables of lists: where things of that identity are.  Random bytes of version 4 only. */
-#define UUID_BUCKETS 256u
+#define UUID_BUCKETS 2048u
 static inline uint32_t uuid_bucket(const struct uuid *u)
 {
-	return (u->b[0] ^ u->b[5] ^ u->b[15]) % UUID_BUCKETS;
+	return (uint32_t)((u->b[0] ^ u->b[5] ^ u->b[15]) | (u->b[1] ^ u->b[14]) << 8) % UUID_BUCKETS;
 }
 
 bool uuid_is_nil(const struct uuid *u);

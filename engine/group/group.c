@@ -384,6 +384,7 @@ static void group_apply(struct group *g, const struct rules_facts *f)
 /* The authority has deleted the group: volumes go with their clients, then the replica. */
 static void group_delete(struct group *g)
 {
+	g->c->reap_next.v = 0;
 	LIST_FOR_EACH(n, &g->catalog.volumes)
 		container_of(n, struct volume, link)->gone = true;
 	if (!group_is_idle(g) || !group_may_retry(g) || group_is_imported(g) ||

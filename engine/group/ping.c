@@ -156,22 +156,25 @@ static void ping_begin(struct conductor *c, struct link_msg *m)
 static void ping_add(struct conductor *c, struct group *g, const struct conductor_peer *p,
 		     struct link_msg *m)
 {
-	struct replica *r = replica_find(c->store, &g->uuid);
-	struct replica_status st;
+	struct lsn tail, commit;
+	struct replica *r;
 
-	if (!g->eff.ping || r == NULL || p == NULL || vg_site_index(&g->view, p->site) < 0 ||
+	if (!g->eff.ping || p == NULL || vg_site_index(&g->view, p->site) < 0 ||
 	    group_peer(g, p->site) != p)
+		return;
+	r = replica_find(c->store, &g->uuid);
+	if (r == NULL)
 		return;
 	if (m->group_count == LINK_GROUPS_MAX) {
 		(void)!repl_link_send(c->repl, p->link, m);
 		m->group_count = 0;
 	}
-	replica_status(r, &st);
+	replica_head(r, &tail, &commit);
 	m->groups[m->group_count++] = (struct link_group){.group = g->uuid,
 							  .epoch = g->view.epoch,
 							  .cfg = g->view.cfg,
-							  .head = st.tail,
-							  .commit = st.commit,
+							  .head = tail,
+							  .commit = commit,
 							  .granted = g->features->split.notices,
 							  .role = 1};
 }

@@ -362,9 +362,16 @@ static void conductor_add_group(struct conductor *c, const struct uuid *uuid, co
 /* Deleted groups whose replica is gone. */
 static void conductor_reap(struct conductor *c)
 {
+	uint64_t now = clock_now(c->env->clock).v;
+
+	if (now < c->reap_next.v && !c->stopping)
+		return;
+	c->reap_next.v = now + SEC_NS;
 	LIST_FOR_EACH_SAFE(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
 
+		if (g->known.dropped)
+			c->reap_next.v = 0;
 		if (g->known.dropped && replica_find(c->store, &g->uuid) == NULL)
 			group_refresh_volumes(
 				g); /* none is left: they go with their last clients */

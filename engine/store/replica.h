@@ -64,6 +64,8 @@ struct replica *replica_find(struct store *s,
 struct replica *replica_next(struct store *s, struct replica *prev); /* in uuid order; NULL ends */
 
 void replica_status(const struct replica *r, struct replica_status *ret);
+/* Two fields of the status, for callers that visit every replica. */
+void replica_head(const struct replica *r, struct lsn *ret_tail, struct lsn *ret_commit);
 uint32_t replica_epochs(const struct replica *r, struct epoch_entry *ret,
 			uint32_t max); /* oldest first */
 struct record_pool *replica_records(struct replica *r);

@@ -239,6 +239,12 @@ void replica_status(const struct replica *r, struct replica_status *ret)
 	memcpy(ret->name, r->name, sizeof(ret->name));
 }
 
+void replica_head(const struct replica *r, struct lsn *ret_tail, struct lsn *ret_commit)
+{
+	*ret_tail = journal_tail(r->journal);
+	*ret_commit = r->stable.v == UINT64_MAX ? r->commit : replica_commit_lsn(r);
+}
+
 uint32_t replica_epochs(const struct replica *r, struct epoch_entry *ret, uint32_t max)
 {
 	uint32_t n = r->epoch_count < max ? r->epoch_count : max;
