@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Random administration on real processes, under unthrottled I/O, signals and restarts, checked against a model.
 
-A seed fixes the topology, the stores, whether the link flaps, and the random choices. Timing is the machine's, so a
-failure may need several runs of its seed.
+A seed fixes the topology, the stores, the memory, whether the link flaps, and the random choices. Timing is the
+machine's, so a failure may need several runs of its seed.
 A failed run keeps its directory; `sort DIRECTORY/*/log` merges the test's actions with the
 logs of the daemons.
 """
@@ -51,8 +51,10 @@ def run_seed(build, seed, steps, store_count):
     if store_count is None:
         store_count = 2 if seed % 7 in (2, 5) else 0
     stores = {site: [f"store{n or ''}" for n in range(store_count)] for site in sizes if store_count}
-    with kind(build, shape, sizes=sizes, stores=stores) as cluster:
+    memory = rng.choice(("64MiB", "128MiB"))
+    with kind(build, shape, sizes=sizes, stores=stores, memory=memory) as cluster:
         run = Run(cluster, seed)
+        run.counts.update([f"seeds with {memory} of memory", f"seeds with {max(store_count, 1)} stores per site"])
         group_create(run, None)
         run.faults = Faults(run, seed)
         try:

@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Operations for labels, holders, deny lists, holds and cloned volumes."""
+"""Operations for labels, holders, deny lists, holds, cloned volumes and the rollback of one volume."""
 import os
 
 from cluster import Failed
 
 from .client import Client, Disconnected, read_export
-from .commands import VOLUME_NAMES, move_primary, operation, pick, settled_snapshot
+from .commands import VOLUME_NAMES, grow, move_primary, operation, pick, settled_snapshot
 from .model import expect_equal
 
 
@@ -90,3 +90,32 @@ def held_snapshot_of_one_volume(run, group):
         if run.command(group, "snapshot", "hold", snapshot, "--until", "2s", refusals={"invalid", "not_found"}):
             break
     run.command(group, "snapshot", "delete", snapshot, "--defer", done_before="not_found")
+
+
+def revert_volume(run, group, volume, snapshot):
+    """Returns the snapshot that undoes it, if that is certain. An interrupted attempt may leave the volume absent."""
+    certain = True
+    for _ in run.attempts(f"space to roll back {group.name}/{volume}"):
+        done = run.command(group, "rollback", f"{group.name}/{volume}@{snapshot}", "--force", refusals={"full"})
+        if done:
+            run.counts["rollback of one volume"] += 1
+            return done["name"] if certain and not run.repeated else None
+        certain = False
+        run.command(group, "group", "set", group.name, "--quota", "off")
+        for site in run.cluster.sites:
+            grow(run, site, 32)
+
+
+@operation(4)
+def rollback_one_volume(run, group):
+    name = settled_snapshot(run, group)
+    volume = name and pick(run, group.snapshots[name].image)
+    if not volume:
+        return
+    with group.load.paused():
+        previous = group.image.get(volume)
+        saved = revert_volume(run, group, volume, name)
+        if saved and previous and run.rng.random() < 0.3:
+            revert_volume(run, group, volume, saved)
+        else:
+            group.image[volume] = list(group.snapshots[name].image[volume])

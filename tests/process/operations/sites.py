@@ -34,7 +34,9 @@ def require_the_peer(run, group):
     """A full or absent peer suspends the group, so an administrator relaxes the policy after a while."""
     if "west" not in run.cluster.sites:
         return
-    run.command(group, "group", "set", group.name, *run.rng.choice(POLICIES))
+    policy = run.rng.choice(POLICIES)
+    run.command(group, "group", "set", group.name, *policy)
+    run.counts[" ".join(policy)] += 1
     administrator = threading.Timer(run.rng.uniform(1, 4), run.guarded, [lambda: relax(run, group)])
     administrator.daemon = True
     administrator.start()

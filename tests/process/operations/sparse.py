@@ -60,6 +60,7 @@ def sparse_clones(run):
     places = [blocks - 1, *run.rng.sample(range(blocks - 1), PLACES - 1)]
     if run.command(group, "volume", "create", f"{group.name}/v0", "--size", str(blocks * BLOCK), refusals={"full"}):
         image = fill(run, group, places)
+        run.counts["sparse volumes with 100 clones or more" if len(image) > 100 else "sparse volumes"] += 1
         move_primary(run, group)
         for volume, tags in image.items():
             got = connected(run, group, volume, lambda client: [client.read(block, 1)[0] for block in places])
