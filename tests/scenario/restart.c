@@ -2,6 +2,9 @@
 /* A site that has restarted, and no other, waits for its peer before it serves alone. */
 #include "tests/scenario/restart.h"
 
+#include <stdlib.h>
+
+#include "engine/base/err.h"
 #include "tests/scenario/words.h"
 
 static bool any_is_open(struct sim *s)
@@ -175,6 +178,36 @@ static struct sim_site *lose_last_writes(struct sim *s, enum world_crash_how how
 	return x;
 }
 
+static bool is_told_of_stale_peer(struct sim *s)
+{
+	struct sim_site *survivor = peer_of(&s->sites[s->w->seed % 2]);
+	struct group_status *status = calloc(1, sizeof(*status));
+	bool told;
+
+	assert(status != NULL);
+	told = sim_site_serving(survivor) &&
+	       conductor_group_status(site_conductor(survivor->site), 0, status) &&
+	       status->state == GROUP_SUSPENDED && status->outlook.peer_replaced;
+	free(status);
+	return told;
+}
+
+/*
+ * A store that is known to be stale cannot confirm the journal of a site that has rebooted (J4).  That
+ * site must say so, and wait until an operator accepts a possible loss.
+ */
+static void accept_the_survivor(struct sim *s, struct sim_site *survivor)
+{
+	expect(s, 10 * SEC_NS, is_told_of_stale_peer, "the status names the stale peer");
+	expect_closed_for(s, 10 * SEC_NS);
+	if (!s->failed && ask_role(s, survivor->id - 1, REQUEST_FAILOVER) != -ERR_REFUSED)
+		sim_fail(s, "a failover did not ask for consent");
+	s->force_on = s->force_accept = true;
+	if (!s->failed && ask_role(s, survivor->id - 1, REQUEST_FAILOVER) != 0)
+		sim_fail(s, "the failover: %s", survivor->role->text);
+	s->force_accept = false;
+}
+
 /* The final verification shows that no write was lost. */
 static void never_serves_without_them(struct sim *s, enum world_crash_how how)
 {
@@ -190,6 +223,8 @@ static void never_serves_without_them(struct sim *s, enum world_crash_how how)
 		sim_run(s, 8 * SEC_NS, NULL);
 	}
 	sim_site_boot(peer_of(x));
+	if (how == WORLD_CRASH_POWER && s->kinds[SIM_OLDER] != 0)
+		accept_the_survivor(s, peer_of(x));
 }
 
 void last_writes_are_lost_while_the_daemon_is_down(struct sim *s)
