@@ -8,6 +8,7 @@
 #include "engine/group/handover.h"
 #include "engine/group/peer_wait.h"
 #include "engine/group/recovery_point.h"
+#include "engine/group/rivals.h"
 #include "engine/group/ship.h"
 #include "engine/group/snapshot_sync.h"
 #include "engine/group/split_brain.h"
@@ -69,6 +70,7 @@ struct group_features {
 	struct remembering remembering;
 	struct group_damage damage;
 	struct handover handover;
+	struct rivals rivals;
 	struct survey survey;
 	struct tenure tenure;
 	struct peer_wait peer_wait;

@@ -3,7 +3,7 @@
 #ifndef TS_GROUP_GROUP_H
 #define TS_GROUP_GROUP_H
 
-#include "engine/quorum/move.h"
+#include "engine/quorum/promotion.h"
 #include "engine/store/snapshot.h"
 #include "engine/volume/group_io.h"
 
@@ -144,6 +144,12 @@ void recovery_point_status(struct group *g, struct group_status *s);
 /* remember.c: false while a site without a quorum has yet to store the group's view in its own file. */
 bool remember_view(struct group *g);
 
+/* rivals.c.  `excluded` has a bit for the id of each site that is fenced, or is to be promoted. */
+struct promotion_facts rivals_facts(const struct group *g, uint32_t excluded);
+/* The sites that could still be promoted beside this one.  Repeat the call until there is none. */
+uint32_t rivals_exclude(struct group *g, uint32_t excluded);
+void rivals_withdraw(struct group *g); /* forget this site's intent, and the answers to it */
+
 /* route.c */
 /* That shard has the group.  False if the group's route leads elsewhere, so that it must be ignored. */
 bool route_offer(struct group *g, uint32_t site, uint32_t shard);
@@ -210,7 +216,7 @@ bool split_brain_describe_peer(const struct group *g, char *text, size_t bytes);
 /* survey.c */
 struct survey_replica survey_newest(const struct group *g);
 void survey_start(struct group *g); /* forget the answers and ask again */
-void survey_told(struct group *g, uint32_t site, const struct link_tail *t);
+void survey_told(struct group *g, const struct link_msg *m);
 bool survey_has_answer(const struct group *g, uint32_t site);
 bool survey_is_complete(const struct group *g); /* every connected peer answered, or time is up */
 /* This site has restarted as a primary that no quorum can depose, and must not serve yet. */

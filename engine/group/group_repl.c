@@ -305,6 +305,7 @@ void group_tail_ask(struct group *g, uint32_t site, uint64_t question)
 	c->msg.tail = t;
 	c->msg.group_count = 1; /* J12: older versions pass over it */
 	c->msg.groups[0] = (struct link_group){.group = g->uuid, .granted = g->claim.whole};
+	rivals_answer(g, &c->msg.groups[0]);
 	(void)!group_send(g, site, &c->msg);
 }
 
@@ -332,6 +333,9 @@ static bool group_may_source(const struct group *g, const struct repl_attach *a,
 		return false;
 	*why = "the quorum has not yet recorded the restart of the requesting site";
 	if (!tenure_trusts(g, a->site))
+		return false;
+	*why = "this site's store is empty or stale, so it cannot serve the group";
+	if (g->open_epoch == 0 && vg_is_replaced(&g->view, g->c->o.site, &g->c->store_uuid))
 		return false;
 	*why = "this site is not the primary in that epoch";
 	return g->open_phase == OPEN_DONE && g->open_epoch == a->epoch_number;

@@ -86,7 +86,7 @@ static void record_drained_sites(struct group *g)
 			continue;
 		if (v.site[i].mode == VG_SITE_SYNC && !vg_in_isr(&v, v.site[i].id))
 			continue; /* it is about to rejoin */
-		v.flags |= VG_FLAG_SETTLED(i);
+		v.flags = (v.flags & ~VG_FLAG_RECALLED(i)) | VG_FLAG_SETTLED(i);
 		v.site[i].replica = peer.store;
 	}
 	v.cfg++;
@@ -123,6 +123,13 @@ static void propose_move(struct group *g)
 	handover_propose(g, &v);
 }
 
+/* After `demote`, another replica may have the right to promote itself. */
+static bool has_rivals(struct group *g, const struct vg_site *target)
+{
+	return (g->view.flags & (VG_FLAGS_SETTLED | VG_FLAGS_RECALLED)) != 0 &&
+	       rivals_exclude(g, 1u << target->id) != 0;
+}
+
 static void demoted_progress(struct group *g, const struct vg_site *target)
 {
 	struct handover *h = &g->features->handover;
@@ -136,11 +143,11 @@ static void demoted_progress(struct group *g, const struct vg_site *target)
 		h->ship_until = st.tail;
 	if (handover_is_sealed(g) ||
 	    (h->quiesced.v != 0 && target != NULL && g->io.flight_count == 0 &&
-	     handover_durable_at(g, target).v == st.tail.v))
+	     handover_durable_at(g, target).v == st.tail.v && !has_rivals(g, target)))
 		propose_move(g);
 	else if (target == NULL && h->undo)
-		propose_flags(g, g->view.flags & ~VG_FLAG_DEMOTED);
-	else if (target == NULL && h->quiesced.v != 0)
+		propose_flags(g, g->view.flags & ~VG_FLAGS_DEMOTION);
+	else if (target == NULL && h->quiesced.v != 0 && rivals_may_mark(g))
 		record_drained_sites(g);
 }
 
@@ -153,7 +160,7 @@ void handover_progress(struct group *g)
 		h->quiesced.v = 0;
 	if (g->open_phase != OPEN_DONE || (h->target == 0 && !vg_is_demoted(&g->view)))
 		return;
-	if (vg_is_demoted(&g->view))
+	if (g->eff.demoted)
 		volume_revoke_all(g);
 	if (!authority_may_decide(g->c->site.authority, &g->uuid))
 		return;
@@ -163,7 +170,7 @@ void handover_progress(struct group *g)
 		demoted_progress(g, target);
 	} else if (target != NULL && is_near(g, target)) {
 		h->undo = true;
-		propose_flags(g, g->view.flags | VG_FLAG_DEMOTED);
+		propose_flags(g, (g->view.flags & ~VG_FLAGS_DEMOTION) | VG_FLAG_DEMOTED);
 	}
 }
 

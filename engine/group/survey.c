@@ -108,6 +108,15 @@ void survey_start(struct group *g)
 	survey_progress(g);
 }
 
+void survey_repeat(struct group *g, uint32_t sites)
+{
+	struct survey *s = &g->features->survey;
+
+	s->began = clock_now(g->c->env->clock);
+	s->repeat |= sites;
+	survey_progress(g);
+}
+
 void survey_progress(struct group *g)
 {
 	struct conductor *c = g->c;
@@ -132,9 +141,11 @@ void survey_progress(struct group *g)
 		struct link_msg m = {.kind = LINK_TAIL_ASK, .tail = &question};
 
 		if (group_peer(g, c->peers[i].site)->up &&
-		    (!survey_has_answer(g, c->peers[i].site) || c->peers[i].site == s->ahead_site))
+		    (!survey_has_answer(g, c->peers[i].site) || c->peers[i].site == s->ahead_site ||
+		     (s->repeat >> c->peers[i].site & 1u) != 0))
 			(void)!group_send(g, c->peers[i].site, &m);
 	}
+	s->repeat = 0;
 }
 
 bool survey_has_history(const struct group *g, const struct epoch *epoch, struct lsn until)
@@ -169,14 +180,17 @@ static void compare_histories(struct group *g, uint32_t site, const struct link_
 	s->ahead_epoch = last->epoch.number;
 }
 
-void survey_told(struct group *g, uint32_t site, const struct link_tail *t)
+void survey_told(struct group *g, const struct link_msg *m)
 {
+	const struct link_tail *t = m->tail;
+	uint32_t site = m->site;
 	uint64_t epoch = t->epoch_count > 0 ? t->epochs[t->epoch_count - 1].epoch.number : 0;
 	struct survey *s = &g->features->survey;
 
 	if (t->question != QUESTION_BASE + s->round)
 		return;
 	s->answered |= 1u << site;
+	rivals_told(g, site, m->group_count == 1 ? &m->groups[0] : &(struct link_group){0});
 	compare_histories(g, site, t);
 	if (epoch > s->epoch || (epoch == s->epoch && t->tail.v > s->tail.v)) {
 		s->site = site;

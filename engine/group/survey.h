@@ -12,6 +12,7 @@ struct survey {
 	uint64_t round;
 	struct mono_ns began, ask_at;
 	uint32_t answered; /* a bit for each site id */
+	uint32_t repeat;   /* the same, for sites that are to be asked once more */
 	/* The newest replica among the answers. */
 	uint32_t site;
 	uint64_t epoch;
@@ -21,6 +22,7 @@ struct survey {
 	uint64_t ahead_epoch;
 };
 void survey_progress(struct group *g);
+void survey_repeat(struct group *g, uint32_t sites);
 
 /* The local journal continues a history that ends at `until` in that epoch. */
 bool survey_has_history(const struct group *g, const struct epoch *epoch, struct lsn until);

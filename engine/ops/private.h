@@ -54,6 +54,8 @@ MUST_CHECK int request_demote(struct conductor_request *r);
 MUST_CHECK int request_promote(struct conductor_request *r);
 /* 0, or the refusal that names a site of an older version. */
 MUST_CHECK int request_needs_handover(struct conductor_request *r, const struct group *g);
+/* Refuse the switchover of a demoted group while a third site could promote itself unseen. */
+MUST_CHECK int request_check_move(struct conductor_request *r, const struct group *g, uint32_t to);
 /* The refusal of any other change to a demoted group. */
 MUST_CHECK int request_refuse_demoted(struct conductor_request *r, const struct group *g);
 

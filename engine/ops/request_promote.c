@@ -2,7 +2,7 @@
 /*
  * The commands `demote` and `promote`: a planned move in two durable steps (see handover.c).
  *
- * engine/quorum/promotion.c decides whether a site may promote; this file gathers its facts and words the refusals.
+ * engine/quorum/promotion.c decides whether a site may promote; this file words the refusals.
  */
 #include <string.h>
 
@@ -110,7 +110,7 @@ int request_demote(struct conductor_request *r)
 	request_state(r)->phase = REQ_ASKED;
 	v = g->view;
 	v.cfg++;
-	v.flags |= VG_FLAG_DEMOTED;
+	v.flags = (v.flags & ~VG_FLAGS_DEMOTION) | VG_FLAG_DEMOTED;
 	handover_propose(g, &v);
 	return -ERR_AGAIN;
 }
@@ -129,44 +129,61 @@ int request_needs_handover(struct conductor_request *r, const struct group *g)
 	return 0;
 }
 
-static struct promotion_facts facts_of(const struct conductor_request *r, const struct group *g)
+static uint32_t fenced_sites(const struct conductor_request *r, const struct group *g)
 {
-	const struct conductor *c = r->c;
-	struct promotion_facts f = {.view = &g->view,
-				    .self = c->o.site,
-				    .whole = g->claim.whole,
-				    .lacks_writes = tenure_missing_bytes(g) != 0,
-				    .intact =
-					    !vg_is_replaced(&g->view, c->o.site, &c->store_uuid) &&
-					    group_replica(g) != NULL && !damage_in_journal(g),
-				    .mutant = c->o.mutant};
+	uint32_t sites = 0;
 
-	for (uint32_t i = 0; i < g->view.site_count; i++) {
-		uint32_t id = g->view.site[i].id, site = 1u << id;
-
-		f.bypassing |= handover_bypasses_quorum(g, id) ? site : 0;
-		f.connected |= is_connected(g, id) ? site : 0;
-		f.fenced |= request_is_fenced(r, conductor_site_name(c, id)) ? site : 0;
-		if (survey_has_answer(g, id) && survey_newest(g).epoch <= g->view.epoch)
-			f.unchanged |= site;
-	}
-	return f;
+	for (uint32_t i = 0; i < g->view.site_count; i++)
+		if (request_is_fenced(r, conductor_site_name(g->c, g->view.site[i].id)))
+			sites |= 1u << g->view.site[i].id;
+	return sites;
 }
 
 static int check_rivals(struct conductor_request *r, struct group *g)
 {
-	const struct promotion_facts f = facts_of(r, g);
-	uint32_t rivals = promotion_rivals(&f), unreachable = rivals & ~f.connected;
+	uint32_t rivals = rivals_exclude(g, fenced_sites(r, g));
+	const struct promotion_facts f = rivals_facts(g, 0);
+	uint32_t unreachable = rivals & ~f.connected, promoting = rivals & promotion_contenders(&f);
+	uint32_t first = unreachable != 0 ? unreachable : promoting != 0 ? promoting : rivals;
 	const char *name;
 
-	if (unreachable == 0)
-		return rivals == 0 ? 0 : -ERR_AGAIN;
+	if (rivals == 0)
+		return 0;
+	first = (uint32_t)__builtin_ctz(first);
+	name = conductor_site_name(r->c, first);
+	if (unreachable == 0 && promoting != 0) /* of two sites that see each other, one yields */
+		return request_fail(r, first < f.self ? -ERR_REFUSED : -ERR_AGAIN,
+				    "cannot promote group %s: it is being promoted at %s. Run "
+				    "'twinshore status' to see the outcome",
+				    g->name, name);
+	return request_fail(r, unreachable != 0 ? -ERR_REFUSED : -ERR_AGAIN,
+			    "cannot promote group %s: %s %s and may have been promoted. Make sure "
+			    "that it was not and will not be, then add --fenced %s",
+			    g->name, name,
+			    unreachable != 0 ? "is unreachable" : "has not confirmed", name);
+}
+
+int request_check_move(struct conductor_request *r, const struct group *g, uint32_t to)
+{
+	const struct promotion_facts f = rivals_facts(g, 1u << to);
+	uint32_t unreachable = promotion_rivals(&f) & ~f.connected;
+	const char *name;
+
+	if (!vg_is_demoted(&g->view) || unreachable == 0)
+		return 0;
 	name = conductor_site_name(r->c, (uint32_t)__builtin_ctz(unreachable));
 	return request_fail(r, -ERR_REFUSED,
-			    "cannot promote group %s: %s is unreachable and may have been "
-			    "promoted. Make sure that it was not and will not be, then add "
-			    "--fenced %s",
-			    g->name, name, name);
+			    "cannot move group %s: %s is unreachable and may have been promoted. "
+			    "Make sure that it was not and will not be, then run 'twinshore "
+			    "promote %s --fenced %s' on %s",
+			    g->name, name, g->name, name, conductor_site_name(r->c, to));
+}
+
+static bool is_recalled(const struct group *g)
+{
+	int self = vg_site_index(&g->view, g->c->o.site);
+
+	return self >= 0 && (g->view.flags & VG_FLAG_RECALLED(self)) != 0;
 }
 
 static int check_drained(struct conductor_request *r, struct group *g)
@@ -175,7 +192,7 @@ static int check_drained(struct conductor_request *r, struct group *g)
 	const char *self = conductor_site_name(r->c, r->c->o.site);
 	const char *primary = conductor_site_name(r->c, v->primary);
 	const char *flag = handover_bypasses_quorum(g, r->c->o.site) ? " --without-quorum" : "";
-	const struct promotion_facts f = facts_of(r, g);
+	const struct promotion_facts f = rivals_facts(g, 0);
 
 	if (!vg_is_demoted(v))
 		return request_fail(
@@ -187,6 +204,13 @@ static int check_drained(struct conductor_request *r, struct group *g)
 			g->name, primary, g->name, g->name, self, flag);
 	if (promotion_is_drained(&f))
 		return 0;
+	if (is_recalled(g))
+		return request_fail(
+			r, is_connected(g, v->primary) ? -ERR_AGAIN : -ERR_REFUSED,
+			"cannot promote group %s: another site has begun a promotion and may be "
+			"serving it. Reconnect %s or, if it is lost, run 'twinshore failover %s "
+			"--to %s%s'",
+			g->name, primary, g->name, self, flag);
 	return request_fail(
 		r, is_connected(g, v->primary) ? -ERR_AGAIN : -ERR_REFUSED,
 		"cannot promote group %s: this site may lack writes from %s. Let it catch "
@@ -197,7 +221,7 @@ static int check_drained(struct conductor_request *r, struct group *g)
 /* A site of the pair that has restarted must first follow its peer or claim the group. */
 static int check_confirmed(struct conductor_request *r, const struct group *g)
 {
-	const struct promotion_facts f = facts_of(r, g);
+	const struct promotion_facts f = rivals_facts(g, 0);
 
 	if (promotion_is_confirmed(&f))
 		return 0;
@@ -217,7 +241,7 @@ static void promoted_view(struct group *g, struct vg_view *v)
 	*v = g->view;
 	if (v->primary == c->o.site) {
 		v->cfg++;
-		v->flags &= ~(VG_FLAG_DEMOTED | VG_FLAGS_SETTLED);
+		v->flags &= ~VG_FLAGS_DEMOTION;
 		return;
 	}
 	if (handover_bypasses_quorum(g, c->o.site)) {
@@ -244,7 +268,7 @@ int request_promote(struct conductor_request *r)
 		return request_group_refusal(r, g, r->group.name);
 	if (s->again.v == 0) {
 		s->again.v = clock_now(c->env->clock).v + NEWS_NS;
-		survey_start(g);
+		rivals_withdraw(g); /* this command asks the other sites anew */
 	}
 	r->text[0] = '\0';
 	rc = s->phase == REQ_NEW ? check_confirmed(r, g) : 0;
@@ -255,10 +279,13 @@ int request_promote(struct conductor_request *r)
 	if (g->view.primary == c->o.site && !vg_is_demoted(&g->view))
 		return 0;
 	rc = check_drained(r, g);
-	if (rc == 0)
-		rc = check_rivals(r, g);
 	if (rc < 0)
 		return rc;
+	rc = check_rivals(r, g);
+	if (rc == -ERR_REFUSED) {
+		rivals_withdraw(g);
+		return rc;
+	}
 	if (g->view.primary == c->o.site || !handover_bypasses_quorum(g, c->o.site)) {
 		if (!authority_may_decide(c->site.authority, &g->uuid))
 			return request_fail(r, -ERR_AGAIN, "cannot promote group %s: no quorum",
@@ -266,6 +293,8 @@ int request_promote(struct conductor_request *r)
 	} else if (is_connected(g, g->view.primary) && !survey_has_answer(g, g->view.primary)) {
 		return -ERR_AGAIN; /* its answer follows the news that it was promoted again */
 	}
+	if (rc < 0)
+		return rc;
 	if (s->phase == REQ_NEW)
 		conductor_event(c, EVENT_ROLE, g, "demoted", "primary", 0, 0,
 				"an administrator requested the promotion");

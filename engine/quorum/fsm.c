@@ -20,6 +20,7 @@
 
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/quorum/fsm_state.h"
 
 static void make_room(struct fsm *f);
@@ -49,6 +50,11 @@ int fsm_open(struct fsm **ret_f)
 		return -ERR_NOMEM;
 	*ret_f = f;
 	return 0;
+}
+
+void fsm_seed_bug(struct fsm *f)
+{
+	f->claim_keeps_peer = true;
 }
 
 void fsm_close(struct fsm **f)
@@ -471,7 +477,7 @@ static void apply_change(struct fsm *f, struct vg_view *v, const struct vg_cmd *
 	v->cfg++; /* F3 */
 	switch (cmd->kind) {
 	case VG_CLAIM:
-		set_isr(v, 1u << x);
+		set_isr(v, SEEDED_BUG(f->claim_keeps_peer, true) ? v->isr : 1u << x);
 		v->site[x].joined = cmd->cfg; /* its floor before it claimed (J10) */
 		new_epoch(v, cmd->site, cmd->incarnation);
 		if (cmd->raise_generation)

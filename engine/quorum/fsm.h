@@ -13,6 +13,7 @@ struct fsm;
 
 MUST_CHECK int fsm_open(struct fsm **ret_f); /* -ERR_NOMEM */
 void fsm_copy(struct fsm *f, const struct fsm *from);
+void fsm_seed_bug(struct fsm *f); /* test builds only: R10 is taken away */
 void fsm_close(struct fsm **f);
 void fsm_reset(struct fsm *f); /* back to no group, no node */
 

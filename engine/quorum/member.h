@@ -47,6 +47,7 @@ enum {
 	MEMBER_MUTANT_KEEP_POSITION, /* W2: what an old disk told counts for the new one */
 	MEMBER_MUTANT_LEAD_ALONE,    /* K11: a member on its way in may have the only vote */
 	MEMBER_MUTANT_CHANGE_EARLY,  /* K12: members change before the term has a committed entry */
+	MEMBER_MUTANT_CLAIM_KEEPS_PEER, /* R10: a CLAIM leaves the in-sync set as it is */
 };
 
 enum member_state {

@@ -12,6 +12,7 @@
 
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/quorum/authority_mail.h"
 #include "engine/quorum/member_state.h"
 
@@ -376,6 +377,8 @@ static int apply_entry(struct member *m, const struct quorum_entry *entry)
 						: fsm_batch_decode(entry->data, entry->bytes, cmds);
 
 	for (int i = 0; i < n; i++) {
+		if (SEEDED_BUG(m->mutant, MEMBER_MUTANT_CLAIM_KEEPS_PEER))
+			fsm_seed_bug(m->fsm);
 		if (fsm_apply(m->fsm, &cmds[i], &changed[count]) < 0)
 			continue; /* refused: a late retry or a lost race */
 		if (cmds[i].kind == VG_NODE)

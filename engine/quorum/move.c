@@ -52,7 +52,7 @@ void vg_move(struct vg_view *v, uint32_t site, uint64_t incarnation, const struc
 	v->isr = 1u << index;
 	v->site[index].replica = *store;
 	v->site[index].joined = 0;
-	v->flags &= ~(VG_FLAG_GIVEN | VG_FLAG_PLANNED | VG_FLAG_DEMOTED | VG_FLAGS_SETTLED);
+	v->flags &= ~(VG_FLAG_GIVEN | VG_FLAG_PLANNED | VG_FLAGS_DEMOTION);
 	vg_reverse(v);
 	if ((v->flags & VG_FLAG_TAKEN) == 0) /* a pair is useful only under a quorum */
 		vg_restore_pair(v);

@@ -19,9 +19,13 @@
 /* By site id, for quorum members: the synchronous pair that the role has left. */
 #define VG_FLAG_PAIRED(id) ((id) < 8 ? 0x10000u << (id) : 0)
 #define VG_FLAGS_PAIRED 0xff0000u
+/* By site index.  DEMOTED: a promotion elsewhere has withdrawn the site's SETTLED mark (promotion.c). */
+#define VG_FLAG_RECALLED(index) (0x1000000u << (index))
+#define VG_FLAGS_RECALLED 0x7f000000u
+#define VG_FLAGS_DEMOTION (VG_FLAG_DEMOTED | VG_FLAGS_SETTLED | VG_FLAGS_RECALLED)
 #define VG_FLAGS_LOCAL (VG_FLAG_TAKEN | VG_FLAG_OWN_SITES) /* the primary decides alone */
 
-_Static_assert(SITES_MAX <= 8, "a bit of VG_FLAGS_SETTLED for each site");
+_Static_assert(SITES_MAX <= 7, "a bit of VG_FLAGS_SETTLED and VG_FLAGS_RECALLED for each site");
 
 static inline bool vg_is_demoted(const struct vg_view *v)
 {

@@ -37,6 +37,7 @@
 
 #include "engine/base/assert.h"
 #include "engine/base/seeded_bug.h"
+#include "engine/quorum/move.h"
 
 #define PROPOSE_RETRY_MS 80u
 #define PROPOSE_ABANDON_MS 5000u
@@ -243,6 +244,8 @@ void rules_step(struct rules *r, const struct rules_facts *f, struct rules_effec
 		break;
 	}
 	e->role = r->role;
+	e->demoted = v != NULL && vg_is_demoted(v) &&
+		     !SEEDED_BUG(r->o.mutant, RULES_MUTANT_SERVE_DEMOTED);
 	rules_check(r, f, e);
 }
 

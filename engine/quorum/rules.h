@@ -60,6 +60,10 @@ enum rules_mutant {
 	RULES_MUTANT_ANSWER_EARLY, /* J9: a write is answered before it is committed */
 	RULES_MUTANT_ERROR_WITH_LSN, /* J13: a write that has an LSN is answered with an error */
 	RULES_MUTANT_ROUTE_STICKS, /* group/route.c: a route never moves to another shard */
+	RULES_MUTANT_PROMOTE_UNRECALLED, /* R14: a drained replica keeps its right to be promoted */
+	RULES_MUTANT_PROMOTE_TOGETHER, /* R14: a site ignores that its rival is being promoted */
+	RULES_MUTANT_SERVE_DEMOTED, /* R14: a demoted primary accepts clients */
+	RULES_MUTANT_READ_UNCHECKED, /* R9: a read is answered without a check of the lease */
 	RULES_MUTANT_COUNT
 };
 
@@ -149,6 +153,7 @@ struct rules_effects {
 	bool ask_tail;	  /* J4: ask (or go on asking) the other isr member */
 	bool set_floor;	  /* make {view->epoch, view->cfg} durable */
 	bool admit;	  /* client I/O of view->epoch may be taken */
+	bool demoted;	  /* R14: clients are disconnected and refused; what they have sent drains */
 	bool may_read;	  /* a lease is held or not needed: until lease_until */
 	bool ping;	  /* ask the peer for leases, tell every site the head */
 	bool gate;	  /* the peer's acknowledgements are gated (counted) before ADD */

@@ -295,7 +295,7 @@ static void conductor_links(struct conductor *c)
 			break;
 		case LINK_TAIL_TOLD:
 			if (g != NULL)
-				survey_told(g, m->site, m->tail);
+				survey_told(g, m);
 			if (g != NULL)
 				group_tail_told(g, m->tail,
 						m->group_count == 1 && m->groups[0].granted != 0);

@@ -346,7 +346,7 @@ void taken_view(struct group *g, struct vg_view *ret)
 	ret->content_generation += 1 + own;
 	ret->flags = (ret->flags & ~VG_FLAG_GIVEN) | VG_FLAG_DATA_LOSS | VG_FLAG_TAKEN;
 	ret->isr = 1u << self;
-	ret->flags &= ~(VG_FLAG_PLANNED | VG_FLAG_DEMOTED | VG_FLAGS_SETTLED);
+	ret->flags &= ~(VG_FLAG_PLANNED | VG_FLAGS_DEMOTION);
 	if ((g->view.flags & VG_FLAG_TAKEN) == 0 && !vg_is_sync(&g->view, c->o.site))
 		ret->flags |= VG_FLAG_OWN_SITES;
 	if ((ret->flags & VG_FLAG_OWN_SITES) != 0)

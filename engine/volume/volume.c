@@ -64,7 +64,7 @@ static int volume_refusal(struct group *g, char *message, uint32_t bytes)
 			 conductor_site_name(c, c->o.site));
 		return -ERR_NOT_PRIMARY;
 	}
-	if (vg_is_demoted(&g->view))
+	if (g->eff.demoted)
 		snprintf(message, bytes, "group %s is demoted", g->name);
 	else if (group_is_rolling_back(g))
 		snprintf(message, bytes, "group %s is being rolled back: try again", g->name);
@@ -83,7 +83,7 @@ static int volume_refusal(struct group *g, char *message, uint32_t bytes)
  * undecided then is decided (V4).  A rollback lets nobody in, too. */
 static bool group_is_shut(const struct group *g)
 {
-	return g->io.orphans != 0 || group_is_rolling_back(g) || vg_is_demoted(&g->view) ||
+	return g->io.orphans != 0 || group_is_rolling_back(g) || g->eff.demoted ||
 	       (g->suspension.suspended_since.v != 0 &&
 		clock_now(g->c->env->clock).v - g->suspension.suspended_since.v >
 			g->c->o.timers.suspend_max_ms * MS_NS);
@@ -425,6 +425,8 @@ static bool io_run(struct volume_io *io)
 		s->rc = s->read.done.rc;
 		memcpy(io->holes, s->read.holes, sizeof(io->holes));
 		s->phase = s->rc < 0 || s->v->export != NULL ? IO_END : IO_LEASE;
+		if (SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_READ_UNCHECKED))
+			s->phase = IO_END;
 		return true;
 	case IO_LEASE:
 		if (g->eff.may_read && clock_now(g->c->env->clock).v < g->eff.lease_until.v &&

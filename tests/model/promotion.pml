@@ -3,9 +3,9 @@
  * Demotion and promotion without a quorum (R14).
  *
  * Site 0 is the primary, and sites 1 and 2 are asynchronous replicas that can promote themselves unseen.
- * Links fail and return at any time.  An operator runs `demote` at the primary and `promote` anywhere,
- * one command at a time.  A promotion is one step with its news to the connected sites, so a link that fails
- * in between is left out.
+ * An operator runs `demote` at the primary and `promote` anywhere, also at several sites at once.  Each
+ * question, decision and piece of news is a step of its own that may never happen, which covers every
+ * failure of a link.  A command may end at any moment, as in a crash.  A promoted replica is not demoted again.
  *
  * The properties: at most one site accepts writes, and a promoted site has every acknowledged write.
  */
@@ -13,14 +13,18 @@
 #define WRITES 2
 #endif
 #ifndef CHANGES
-#define CHANGES 5 /* of the view */
+#define CHANGES 6 /* of the view, by site 0 */
 #endif
 
 /* rules taken away */
 #define R14_DEMOTED 1	/* a demoted primary accepts writes */
 #define R14_DRAINED 2	/* a replica that was not recorded as drained is promoted */
-#define R14_RIVAL 3	/* a site is promoted while another drained replica is unreachable */
+#define R14_RIVAL 3	/* a replica is promoted without asking another drained replica */
 #define R14_REVERT 4	/* the same for the demoted primary itself */
+#define R14_RECALL 5	/* the primary asks a drained replica, but leaves it its mark */
+#define R14_ARRIVED 6	/* a recall counts before the replica has stored it */
+#define R14_INTENT 7	/* a replica ignores that its rival is being promoted */
+#define R14_INFORMED 8	/* the answer of a rival counts although its view does not mark the asker */
 #ifdef MUTANT
 #define IS(m) (MUTANT == m)
 #else
@@ -29,33 +33,29 @@ byte mutant;
 #define IS(m) (mutant == m)
 #endif
 
-/* each site's view; `number` orders the views, and `drained` is a set of sites */
-byte number[3], primary[3], drained[3];
+/* each site's stored view; `number` orders the views, and `drained` and `recalled` are sets of sites */
+byte number[3], primary[3], drained[3], recalled[3];
 bool demoted[3];
-byte has[3], acknowledged, changes;
-bool cut[3]; /* the site reaches nobody */
+byte has[3], acknowledged;
+/* each site's `promote`, and at [3 * s + o] the number that o has reported to s; 0: none that counts */
+bool intent[3];
+byte answer[9];
 
-#define LINKED(a, b) (!cut[a] && !cut[b])
-#define WRITABLE(s) (primary[s] == s && (!demoted[s] || IS(R14_DEMOTED)))
-#define IS_DRAINED(s, o) ((drained[s] >> o & 1) != 0)
-/* Site o may have been promoted, unless it answers with the same view.  The old primary needs that check itself. */
-#define CLEARED(s, o) (o == s || o == primary[s] || !IS_DRAINED(s, o) || (LINKED(s, o) && number[o] == number[s]) || \
-	(primary[s] == s -> IS(R14_REVERT) : IS(R14_RIVAL)))
+#define IN(set, o) ((set >> o & 1) != 0)
 #define NEXT(s) ((s + 1) % 3)
 #define LAST(s) ((s + 2) % 3)
+#define WRITABLE(s) (primary[s] == s && (!demoted[s] || IS(R14_DEMOTED)))
+#define MAY_CHANGE (primary[0] == 0 && number[0] < CHANGES)
+#define IS_RIVAL(s, o) (IN(drained[s], o) || (IN(recalled[s], o) && !IS(R14_ARRIVED)))
+#define HAS_CONFIRMED(s, o) (answer[3 * s + o] >= (IS(R14_INFORMED) && s != 0 -> 1 : number[s]))
+#define CLEARED(s, o) (!IS_RIVAL(s, o) || (s == 0 -> IS(R14_REVERT) : IS(R14_RIVAL)) || \
+	(HAS_CONFIRMED(s, o) && (s != 0 || !IN(drained[s], o) || IS(R14_RECALL))))
 
-inline change(s)
+inline end_command(s)
 {
-	changes++;
-	number[s]++
-}
-
-inline tell(from, to)
-{
-	number[to] = number[from];
-	primary[to] = primary[from];
-	drained[to] = drained[from];
-	demoted[to] = demoted[from]
+	intent[s] = false;
+	answer[3 * s + NEXT(s)] = 0;
+	answer[3 * s + LAST(s)] = 0
 }
 
 proctype site(byte s)
@@ -66,32 +66,48 @@ proctype site(byte s)
 		has[s]++;
 		acknowledged++
 	}
-	:: d_step { primary[s] == s && !demoted[s] && changes < CHANGES -> demoted[s] = true; drained[s] = 0; change(s) }
-	:: d_step { demoted[s] && changes < CHANGES && (primary[s] == s || IS_DRAINED(s, s) || IS(R14_DRAINED)) &&
-		    CLEARED(s, NEXT(s)) && CLEARED(s, LAST(s)) &&
-		    (primary[s] == s || !LINKED(s, primary[s]) || number[primary[s]] == number[s]) ->
+	:: d_step { s == 0 && MAY_CHANGE && !demoted[0] -> demoted[0] = true; number[0]++ }
+	:: d_step { !intent[s] && demoted[s] -> intent[s] = true }
+	:: d_step { intent[s] -> end_command(s) }
+	:: d_step { s == 0 && MAY_CHANGE && intent[0] && drained[0] != 0 ->
+		recalled[0] = recalled[0] | drained[0];
+		drained[0] = 0;
+		number[0]++
+	}
+	:: d_step { intent[s] && demoted[s] && (s == 0 -> MAY_CHANGE : IN(drained[s], s) || IS(R14_DRAINED)) &&
+		    CLEARED(s, NEXT(s)) && CLEARED(s, LAST(s)) ->
 		assert(has[s] == acknowledged && (IS(R14_DEMOTED) || (!WRITABLE(NEXT(s)) && !WRITABLE(LAST(s)))));
-		number[s] = number[s] + (primary[s] == s -> 0 : CHANGES); /* it outranks the old primary */
+		number[s] = (s == 0 -> number[s] + 1 : CHANGES + 1); /* a replica outranks the old primary */
 		primary[s] = s;
 		demoted[s] = false;
 		drained[s] = 0;
-		change(s);
-		if :: LINKED(s, NEXT(s)) -> tell(s, NEXT(s)) :: else fi;
-		if :: LINKED(s, LAST(s)) -> tell(s, LAST(s)) :: else fi
+		recalled[s] = 0;
+		end_command(s)
 	}
-	:: d_step { cut[s] = !cut[s] }
 	od
 }
 
 proctype link(byte from, to)
 {
 	do
-	:: d_step { LINKED(from, to) && number[from] > number[to] -> tell(from, to) }
-	:: d_step { LINKED(from, to) && primary[from] == from && primary[to] == from && has[to] < has[from] -> has[to]++ }
-	:: d_step { LINKED(from, to) && primary[from] == from && demoted[from] && !IS_DRAINED(from, to) &&
-		    has[to] == has[from] && primary[to] == from && changes < CHANGES ->
-		drained[from] = drained[from] | 1 << to;
-		change(from)
+	:: d_step { number[from] > number[to] ->
+		number[to] = number[from];
+		primary[to] = primary[from];
+		drained[to] = drained[from];
+		recalled[to] = recalled[from];
+		demoted[to] = demoted[from]
+	}
+	:: d_step { primary[from] == from && primary[to] == from && has[to] < has[from] -> has[to]++ }
+	/* The primary marks a replica, or restores its mark. */
+	:: d_step { from == 0 && MAY_CHANGE && demoted[0] && !IN(drained[0], to) && has[to] == has[0] ->
+		drained[0] = drained[0] | 1 << to;
+		recalled[0] = recalled[0] & ~(1 << to);
+		number[0]++
+	}
+	/* `from` asks after it has announced its intent.  An answer from another epoch does not count. */
+	:: d_step { intent[from] && to != 0 && primary[to] == primary[from] &&
+		    (from == 0 || !intent[to] || IS(R14_INTENT)) ->
+		answer[3 * from + to] = number[to]
 	}
 	od
 }
@@ -102,6 +118,7 @@ init
 #ifndef MUTANT
 		c_code { now.mutant = getenv("MUTANT") != NULL ? atoi(getenv("MUTANT")) : 0; };
 #endif
+		number[0] = 1; number[1] = 1; number[2] = 1;
 		run site(0); run site(1); run site(2);
 		run link(0, 1); run link(0, 2); run link(1, 0); run link(1, 2); run link(2, 0); run link(2, 1)
 	}

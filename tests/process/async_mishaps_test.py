@@ -8,6 +8,7 @@ import glob
 import os
 import re
 import shutil
+import subprocess
 import sys
 
 from cluster import Failed, wait_for
@@ -160,6 +161,19 @@ def both_promoted(life):
     life.holds("east", f"pg/db@{life.new_branch([])}", theirs)
 
 
+def promoted_at_both_sites_at_once(life):
+    primary = "east"
+    for _ in range(4):
+        life.ctl(primary, "demote", "pg")
+        racers = [subprocess.Popen([life.c.bin("twinshore"), "--admin", life.c.path(site, "admin"), "promote", "pg"],
+                                   stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) for site in life.c.sites]
+        codes = [racer.wait() for racer in racers]
+        expect("exactly one promotion succeeds", codes.count(0) == 1, codes)
+        primary = life.c.sites[codes.index(0)]
+        life.serves(primary)
+        life.replicates(primary)
+
+
 def same_name_at_both_sites(life):
     for site, other in (("east", "south"), ("south", "east")):
         life.c.stop(other)
@@ -183,7 +197,8 @@ def no_alarm_after_a_move(life):
 
 CASES = [(case, ()) for case in (restored_primary, restored_primary_served_alone, reinstalled_primary,
                                  reinstalled_distant_primary, removed_site, removed_and_deleted_while_down,
-                                 power_cut_after_demote, demote_while_paused, both_promoted, same_name_at_both_sites)]
+                                 power_cut_after_demote, demote_while_paused, both_promoted, same_name_at_both_sites,
+                                 promoted_at_both_sites_at_once)]
 CASES += [(case, SHIP) for case in (restored_primary, restored_primary_served_alone, no_alarm_after_a_move)]
 
 

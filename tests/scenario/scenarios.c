@@ -23,6 +23,7 @@
 #include "tests/scenario/members.h"
 #include "tests/scenario/older.h"
 #include "tests/scenario/policy.h"
+#include "tests/scenario/promotion.h"
 #include "tests/scenario/protection.h"
 #include "tests/scenario/received.h"
 #include "tests/scenario/restart.h"
@@ -721,6 +722,11 @@ static const struct scenario scenarios[] = {
 	{"last-writes-are-lost-in-a-power-failure", last_writes_are_lost_in_a_power_failure, false,
 	 .own = true, .varied = true},
 	{"copy-from-before-a-switchover", copy_from_before_a_switchover_does_not_claim, false},
+	{"link-fails-during-a-promotion", link_fails_during_a_promotion, .third = true, .own = true},
+	{"switchover-of-a-demoted-group", switchover_of_a_demoted_group_excludes_c, .third = true,
+	 .own = true},
+	{"older-site-is-recalled", older_site_is_recalled, .third = true, .own = true},
+	{"demoted-group-acknowledges-nothing", demoted_group_acknowledges_nothing, false},
 };
 
 /* --- running --- */

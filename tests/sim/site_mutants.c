@@ -49,6 +49,10 @@ const char *const sim_mutant_names[] = {"none",
 					"answer-early",
 					"error-with-lsn",
 					"route-sticks",
+					"promote-unrecalled",
+					"promote-together",
+					"serve-demoted",
+					"read-unchecked",
 					"cut-below-commit",
 					"ack-before-durable",
 					"skip-chain",
@@ -89,8 +93,11 @@ const char *const sim_mutant_names[] = {"none",
 					"repair-live",
 					"reads-for-ever",
 					"keep-position",
+					"lead-alone",
+					"change-early",
+					"claim-keeps-peer",
 					NULL};
-#define RULES_MUTANTS 45u
+#define RULES_MUTANTS 49u
 #define REPL_MUTANTS 15u
 #define STORE_MUTANTS 24u
 

@@ -145,7 +145,7 @@ static void boot_site(struct sim_site *x, struct mailbox *inbox, struct mailbox 
 		.outbox = outbox,
 		.rules_mutant = x->sim->rules_mutant,
 		.repl_mutant = x->sim->repl_mutant,
-		.repl_features_off = x->id <= SIM_SITES ? x->sim->features_off[x->id - 1] : 0};
+		.repl_features_off = x->sim->features_off[x - x->sim->sites]};
 	int rc;
 
 	if (x->sim->has_silent)
@@ -405,7 +405,7 @@ void sim_close(struct sim *s)
 	}
 	if (s->etcd != NULL)
 		sim_etcd_free(&s->etcd);
-	for (uint32_t i = 0; i < SIM_MEMBERS; i++) {
+	for (uint32_t i = 0; i < SIM_NODES; i++) {
 		free(s->sites[i].role);
 		s->sites[i].role = NULL;
 	}

@@ -167,9 +167,47 @@ START_TEST(a_drained_site_outside_the_quorum_must_answer_or_be_fenced)
 
 	v.flags = VG_FLAG_DEMOTED | VG_FLAG_SETTLED(1) | VG_FLAG_SETTLED(2);
 	ck_assert_uint_eq(promotion_rivals(&f), WITH_BUG ? 0 : SITE(2) | SITE(3));
-	f.unchanged = SITE(2);
-	f.fenced = SITE(3);
+	f.fenced = SITE(2) | SITE(3);
 	ck_assert_uint_eq(promotion_rivals(&f), 0);
+}
+END_TEST
+
+START_TEST(the_primary_waits_until_a_replica_has_stored_its_recall)
+{
+	struct vg_view v = three;
+	struct promotion_facts f = {.view = &v,
+				    .self = 1,
+				    .bypassing = SITE(3),
+				    .connected = SITE(3),
+				    .informed = SITE(3),
+				    .mutant = BUG(PROMOTE_UNRECALLED)};
+
+	v.flags = VG_FLAG_DEMOTED | VG_FLAG_SETTLED(1) | VG_FLAG_SETTLED(2);
+	ck_assert_uint_eq(promotion_rivals(&f), WITH_BUG ? 0 : SITE(3));
+	f.mutant = RULES_MUTANT_NONE;
+	v.flags = promotion_recall(&f);
+	ck_assert_uint_eq(v.flags, VG_FLAG_DEMOTED | VG_FLAG_SETTLED(1) | VG_FLAG_RECALLED(2));
+	ck_assert_uint_eq(promotion_rivals(&f), 0);
+	f.informed = 0;
+	ck_assert_uint_eq(promotion_rivals(&f), SITE(3));
+}
+END_TEST
+
+START_TEST(two_replicas_do_not_promote_themselves_together)
+{
+	struct vg_view v = three;
+	struct promotion_facts f = {.view = &v,
+				    .self = 2,
+				    .bypassing = SITE(2) | SITE(3),
+				    .connected = SITE(3),
+				    .informed = SITE(3),
+				    .mutant = BUG(PROMOTE_TOGETHER)};
+
+	v.flags = VG_FLAG_DEMOTED | VG_FLAG_SETTLED(1) | VG_FLAG_SETTLED(2);
+	ck_assert_uint_eq(promotion_recall(&f), v.flags);
+	ck_assert_uint_eq(promotion_rivals(&f), 0);
+	f.promoting = SITE(3);
+	ck_assert_uint_eq(promotion_rivals(&f), WITH_BUG ? 0 : SITE(3));
 }
 END_TEST
 
@@ -198,6 +236,8 @@ int main(void)
 				      an_unanswered_drop_is_repeated_although_the_peer_is_back,
 				      only_a_drained_site_is_promoted,
 				      a_drained_site_outside_the_quorum_must_answer_or_be_fenced,
+				      the_primary_waits_until_a_replica_has_stored_its_recall,
+				      two_replicas_do_not_promote_themselves_together,
 				      a_restarted_member_is_not_promoted_from_its_disk_alone};
 	Suite *suite = suite_create("membership");
 	TCase *cases = tcase_create("rules");
