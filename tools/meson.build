@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 subdir('client')
+subdir('common')
 subdir('attach')
 subdir('ctl')
 subdir('backup')

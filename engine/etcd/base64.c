@@ -2,72 +2,43 @@
 /* engine/etcd/base64.c */
 #include "engine/etcd/base64.h"
 
-#include <stdbool.h>
+#include <limits.h>
+#include <openssl/evp.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/err.h"
 
-static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-
 char *base64_encode(const void *data, size_t bytes)
 {
-	const uint8_t *in = data;
-	char *text = malloc((bytes + 2) / 3 * 4 + 1), *out = text;
+	uint8_t *text = bytes <= INT_MAX / 2 ? malloc((bytes + 2) / 3 * 4 + 1) : NULL;
 
-	if (text == NULL)
-		return NULL;
-	for (size_t i = 0; i < bytes; i += 3) {
-		size_t left = bytes - i;
-		uint32_t v = (uint32_t)in[i] << 16 | (left > 1 ? (uint32_t)in[i + 1] << 8 : 0) |
-			     (left > 2 ? in[i + 2] : 0);
-
-		*out++ = digits[v >> 18];
-		*out++ = digits[v >> 12 & 63];
-		*out++ = left > 1 ? digits[v >> 6 & 63] : '=';
-		*out++ = left > 2 ? digits[v & 63] : '=';
-	}
-	*out = '\0';
-	return text;
+	if (text != NULL)
+		EVP_EncodeBlock(text, data, (int)bytes);
+	return (char *)text;
 }
 
+/* OpenSSL tolerates spaces and stray bits, so the result must encode to the same text. */
 int base64_decode(const char *text, size_t text_bytes, char **ret, size_t *ret_bytes)
 {
-	size_t pads = 0, n = 0;
-	uint32_t v = 0;
-	char *out;
+	char *out = text_bytes <= INT_MAX / 2 ? calloc(1, text_bytes + 1) : NULL, *again;
+	int n = out != NULL ? EVP_DecodeBlock((uint8_t *)out, (const uint8_t *)text, (int)text_bytes) : 0;
+	int rc = 0;
 
-	if (text_bytes % 4 != 0)
-		return -ERR_CORRUPT;
-	while (pads < 2 && pads < text_bytes && text[text_bytes - 1 - pads] == '=')
-		pads++;
-	out = malloc(text_bytes / 4 * 3 + 1);
-	if (out == NULL)
-		return -ERR_NOMEM;
-	for (size_t i = 0; i < text_bytes; i++) {
-		bool pad = i >= text_bytes - pads;
-		const char *at = pad || text[i] == '\0' ? NULL : strchr(digits, text[i]);
-
-		if (at == NULL && !pad)
-			goto err_after_alloc;
-		v = v << 6 | (pad ? 0 : (uint32_t)(at - digits));
-		if (i % 4 != 3)
-			continue;
-		out[n++] = (char)(v >> 16 & 255);
-		out[n++] = (char)(v >> 8 & 255);
-		out[n++] = (char)(v & 255);
-		v = 0;
+	for (size_t i = 1; i <= 2 && n > 0 && text[text_bytes - i] == '='; i++)
+		n--;
+	again = out != NULL ? base64_encode(out, n > 0 ? (size_t)n : 0) : NULL;
+	if (again == NULL)
+		rc = -ERR_NOMEM;
+	else if (strlen(again) != text_bytes || memcmp(again, text, text_bytes) != 0)
+		rc = -ERR_CORRUPT;
+	free(again);
+	if (rc < 0) {
+		free(out);
+		return rc;
 	}
-	for (size_t i = 0; i < pads; i++)
-		if (out[--n] != 0)
-			goto err_after_alloc;
-	out[n] = '\0';
 	*ret = out;
-	*ret_bytes = n;
+	*ret_bytes = (size_t)n;
 	return 0;
-
-err_after_alloc:
-	free(out);
-	return -ERR_CORRUPT;
 }

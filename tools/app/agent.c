@@ -4,37 +4,39 @@
  *
  * Once a second it compares the cluster's namespaces with the groups' labels, and decides which jobs
  * are due.  A job runs when its cause, a text that describes its input, differs from that of its
- * last success.  Jobs are child processes, so a slow one delays neither the heartbeats nor other
+ * last success.  Jobs are child processes (tools/common/jobs.h), so a slow one delays neither the heartbeats nor other
  * applications, and the memory of a large capture is returned.  The agent stores nothing: after a
  * restart every job is due once.
  */
 #include <signal.h>
-#include <sys/prctl.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
+#include "engine/base/crc.h"
 #include "tools/app/command.h"
 #include "tools/app/heartbeat.h"
 #include "tools/app/hooks.h"
 #include "tools/app/watch.h"
+#include "tools/common/jobs.h"
 
 #define TICK_MS 1000u
-#define RETRY_MS 10000
-#define RETRY_MAX_MS 120000
-#define ROUTINE_JOBS_MAX 4
-#define JOBS_MAX 16
 #define INTERVAL_DEFAULT_S 60
 #define INTERVAL_MAX_S 120 /* well below the age at which status reports "stale" */
+
+enum { QUEUE_ROUTINE, QUEUE_URGENT };
+
+static const struct job_queue_rules queues[] = {
+	[QUEUE_ROUTINE] = {4, 4, 120, .backoff_s_min = 10, .rest_s = 10},
+	[QUEUE_URGENT] = {16, 16, 120, .backoff_s_min = 10, .rest_s = 10},
+};
 
 struct agent {
 	struct invocation *invocation;
 	struct cluster *cluster;
 	struct inventory namespaces;
-	json_t *jobs;	  /* by name: {kind, namespace, group, cause, tried, pid, due_ms, ...} */
+	struct jobs jobs;
 	json_t *silences; /* by group, for heartbeat_silence_ms */
 	json_t *changes;  /* by namespace: when an event last arrived */
-	int running;
-	unsigned round; /* counts the intervals */
+	unsigned round;	  /* counts the intervals */
 	char complaint[sizeof(failure.message)];
 };
 
@@ -57,104 +59,38 @@ static void complain(struct agent *a)
 	COPY(a->complaint, failure.message);
 }
 
-static void start_job(struct agent *a, json_t *job)
+/* A new program has no connections of the agent, and prints its own errors. */
+static int execute_job(const struct context *unused, const struct job *job,
+		       _Atomic uint64_t *activity, struct ts_error *error)
 {
-	size_t count = 0;
-	char **environment;
-	pid_t pid;
+	const struct invocation *v = job->job_data;
 
-	while (environ[count] != NULL)
-		count++;
-	environment = memcpy(scope_allocate((count + 2) * sizeof(*environ)), environ,
-			     count * sizeof(*environ));
-	environment[count] = format(JOB_VARIABLE "=%s", serialize(job));
-	pid = fork();
-	if (pid == 0) {
-		prctl(PR_SET_PDEATHSIG, SIGTERM);
-		execve("/proc/self/exe", a->invocation->argv - 1, environment);
-		_exit(127);
-	}
-	if (pid < 0)
-		return;
-	json_object_update(job, PACK("{si sI sO}", "pid", pid, "begun_ms", (json_int_t)now_ms(),
-				     "tried", at(job, "cause")));
-	a->running++;
+	setenv(JOB_VARIABLE, serialize(job->document), 1);
+	job_report_elsewhere();
+	execv("/proc/self/exe", v->argv - 1);
+	return FAIL_ERRNO(error, "start", "the job");
 }
 
-/* A job rests for as long as it ran, which bounds the load of an application that keeps changing. */
-static void end_job(struct agent *a, json_t *job, int status)
+static void report_job(const struct context *unused, const char *namespace, const char *subject,
+		       const char *text)
 {
-	int64_t retry_ms =
-		status == 0 ? 0 : MIN(RETRY_MAX_MS, RETRY_MS + 2 * number_at(job, "retry_ms"));
-
-	if (WIFSIGNALED(status) && !terminated)
-		ctl_note("%s: the %s job was ended by signal %d", text_at(job, "namespace"),
-			 text_at(job, "kind"), WTERMSIG(status));
-	set_at(job, "retry_ms", json_integer(retry_ms));
-	set_at(job, "due_ms",
-	       json_integer(now_ms() + MIN(RETRY_MS, now_ms() - number_at(job, "begun_ms"))));
-	json_object_del(job, "pid");
-	a->running--;
+	ctl_note("%s: the job '%s' failed: %s", namespace, subject, text);
 }
 
-static void reap_jobs(struct agent *a, int options)
-{
-	FOR_KEYS(name, a->jobs) {
-		json_t *job = json_object_get(a->jobs, name);
-		int status;
-
-		if (has_key(job, "pid") &&
-		    waitpid((pid_t)number_at(job, "pid"), &status, options) > 0)
-			end_job(a, job, status);
-	}
-}
-
-static bool is_due(const struct agent *a, const json_t *job)
-{
-	bool urgent = is_among(text_at(job, "kind"), "failover hooks");
-	bool repeated = json_equal(at(job, "cause"), at(job, "tried"));
-
-	if (has_key(job, "pid") || a->running >= (urgent ? JOBS_MAX : ROUTINE_JOBS_MAX) ||
-	    (repeated && number_at(job, "retry_ms") == 0))
-		return false;
-	return now_ms() >= number_at(job, "due_ms") + (repeated ? number_at(job, "retry_ms") : 0);
-}
-
-/* Forget the jobs that this tick has not asked for, and start the others, longest waiting first. */
-static void start_jobs(struct agent *a)
-{
-	json_t *job, *first;
-	const char *name;
-	void *next;
-
-	json_object_foreach_safe(a->jobs, next, name, job) {
-		if (json_object_del(job, "wanted") < 0 && !has_key(job, "pid"))
-			json_object_del(a->jobs, name);
-	}
-	for (int i = 0; i < JOBS_MAX; i++) {
-		first = NULL;
-		json_object_foreach(a->jobs, name, job) {
-			if (is_due(a, job) && (first == NULL || number_at(job, "due_ms") <
-									number_at(first, "due_ms")))
-				first = job;
-		}
-		if (first == NULL)
-			return;
-		start_job(a, first);
-	}
-}
+/* On SIGTERM, a job that is between its hooks finishes them first. */
+static const struct job_host job_host = {queues, SIGTERM, execute_job, report_job};
 
 static void want(struct agent *a, const char *kind, const char *namespace, const char *group,
 		 const char *cause)
 {
-	const char *name = format("%s %s %s", kind, namespace, group);
-
-	if (!has_key(a->jobs, name))
-		json_object_set(
-			a->jobs, name,
-			PACK("{ss ss ss}", "kind", kind, "namespace", namespace, "group", group));
-	json_object_update(json_object_get(a->jobs, name),
-			   PACK("{ss sb}", "cause", cause, "wanted", true));
+	jobs_offer(
+		&a->jobs,
+		&(struct job){is_among(kind, "failover hooks") ? QUEUE_URGENT : QUEUE_ROUTINE, kind,
+			      namespace, group, .version = crc64(0, cause, strlen(cause)),
+			      .job_data = a->invocation,
+			      .document = PACK("{ss ss ss ss}", "kind", kind, "namespace",
+					       namespace, "group", group, "cause", cause),
+			      .lane = crc64(crc64(0, kind, strlen(kind)), group, strlen(group))});
 }
 
 static void want_capture(struct agent *a, const char *namespace, const char *group)
@@ -218,7 +154,7 @@ static int tick(struct agent *a, struct watch *w)
 	FOR_KEYS(name, w->changed)
 		json_object_set_new(a->changes, name, json_integer(now_ms()));
 	json_object_clear(w->changed);
-	reap_jobs(a, WNOHANG);
+	jobs_reap(&a->jobs);
 	/* Without its API server, the cluster sends no heartbeat. */
 	if (w->namespaces_changed ? inventory_list(&a->namespaces, "Namespace") < 0
 				  : kube_request(a->cluster->kube, "GET", "/version", NULL) == NULL)
@@ -245,7 +181,7 @@ static int tick(struct agent *a, struct watch *w)
 		    !is_set(annotation(namespace, STATE)) && !is_terminating(namespace))
 			want_capture(a, key_name(key), "");
 	}
-	start_jobs(a);
+	jobs_forget_unneeded(&a->jobs);
 	return 0;
 }
 
@@ -275,7 +211,7 @@ int run_agent(struct invocation *v)
 {
 	const char *interval = NULL, *job = getenv(JOB_VARIABLE);
 	const struct opt opts[] = {{"--interval", &interval}, {NULL}};
-	struct agent a = {v, .jobs = PACK("{}"), .silences = PACK("{}"), .changes = PACK("{}")};
+	struct agent a = {v, .silences = PACK("{}"), .changes = PACK("{}")};
 	int64_t interval_s = INTERVAL_DEFAULT_S;
 
 	if (command_parse(v, opts, 0, 0) < 0 ||
@@ -285,7 +221,7 @@ int run_agent(struct invocation *v)
 		return fail("usage", "invalid --interval '%s': the limit is 2m", interval);
 	if (job != NULL)
 		return run_agent_job(v, scoped(json_loads(job, 0, NULL)));
-	if (command_connect(v) < 0)
+	if (command_connect(v) < 0 || jobs_open(&a.jobs, &job_host, NULL, &failure) < 0)
 		return -1;
 	a.cluster = v->cluster;
 	a.namespaces = inventory_new(a.cluster->kube, NULL);
@@ -294,10 +230,6 @@ int run_agent(struct invocation *v)
 	ctl_note("the agent of cluster %s has started", a.cluster->name);
 	while (!terminated)
 		run_round(&a, interval_s);
-	/* A job that is between its hooks finishes them first. */
-	FOR_KEYS(name, a.jobs)
-		if (has_key(json_object_get(a.jobs, name), "pid"))
-			kill((pid_t)number_at(json_object_get(a.jobs, name), "pid"), SIGTERM);
-	reap_jobs(&a, 0);
+	jobs_close(&a.jobs);
 	return 0;
 }

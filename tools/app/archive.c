@@ -13,6 +13,7 @@
 #include <zstd.h>
 
 #include "engine/base/crc.h"
+#include "tools/common/envelope.h"
 
 #define MAGIC "TSAP"
 #define FORMAT_VERSION 1u
@@ -92,25 +93,12 @@ const json_t *key_with_id(const json_t *keys, const char *id)
 		key_id(json_array_get(keys, 0)));
 }
 
-/* In place.  The nonce is zero because a derived key is used only once. */
 static bool run_cipher(const json_t *key, struct slot_header *h, uint8_t *data, bool encrypt)
 {
-	static const uint8_t nonce[12];
-	EVP_CIPHER_CTX *c = EVP_CIPHER_CTX_new();
-	int bytes;
-	bool ok =
-		c != NULL &&
-		EVP_CipherInit_ex(c, EVP_aes_256_gcm(), NULL, derive(key, h->salt, sizeof(h->salt)),
-				  nonce, encrypt) &&
-		EVP_CipherUpdate(c, NULL, &bytes, (uint8_t *)h,
-				 offsetof(struct slot_header, tag)) &&
-		EVP_CipherUpdate(c, data, &bytes, data, (int)h->payload_bytes) &&
-		(encrypt || EVP_CIPHER_CTX_ctrl(c, EVP_CTRL_GCM_SET_TAG, sizeof(h->tag), h->tag)) &&
-		EVP_CipherFinal_ex(c, data + bytes, &bytes) &&
-		(!encrypt || EVP_CIPHER_CTX_ctrl(c, EVP_CTRL_GCM_GET_TAG, sizeof(h->tag), h->tag));
-
-	EVP_CIPHER_CTX_free(c);
-	return ok;
+	return envelope_cipher((struct envelope){derive(key, h->salt, sizeof(h->salt)), h,
+						 offsetof(struct slot_header, tag), "", data,
+						 h->payload_bytes, h->tag},
+			       encrypt);
 }
 
 uint8_t *capture_encode(const json_t *capture, const json_t *keys, uint64_t sequence,

@@ -15,7 +15,7 @@
 #include <unistd.h>
 
 #include "tools/app/archive.h"
-#include "tools/app/driver.h"
+#include "tools/common/csi_config.h"
 
 #define MOUNT_POINT "/etc/twinshore"
 #define KEY_SECRET "twinshore-app-key"
@@ -153,12 +153,13 @@ static const char *pem_path(const char *option, const char *variable, const char
 			       is_set(directory) ? format("%s/%s", directory, file) : NULL));
 }
 
-static void add_site(struct cluster *c, const json_t *entry, const char *root)
+static void add_site(struct cluster *c, const struct pool *pool, const struct site *entry,
+		     const char *root)
 {
-	const char *certs = rebase(text_at(entry, "admin_certs"), root);
+	const char *certs = rebase(or_else(pool->admin_certs, ""), root);
 	struct storage_site *site = &c->sites[c->site_count++];
 	struct ts_options options = {
-		.addresses = text_at(entry, "admin"),
+		.addresses = entry->admin,
 		.tls_ca = pem_path(c->ctl->admin_ca, "TWINSHORE_ADMIN_CA", certs, "ca-cert.pem"),
 		.tls_cert = pem_path(c->ctl->admin_cert, "TWINSHORE_ADMIN_CERT", certs,
 				     "client-cert.pem"),
@@ -168,10 +169,12 @@ static void add_site(struct cluster *c, const json_t *entry, const char *root)
 		.program = "twinshore-app",
 	};
 
-	*site = (struct storage_site){text_at(entry, "name"), text_at(entry, "pool"),
-				      text_at(entry, "tag"), text_at(entry, "nbd"),
-				      rebase(text_at(entry, "nbd_certs"), root)};
-	site->local = json_is_true(at(entry, "local"));
+	*site = (struct storage_site){entry->name,
+				      pool->name,
+				      pool->tag,
+				      entry->nbd,
+				      rebase(or_else(pool->nbd_certs, ""), root),
+				      entry->local};
 	site->client = open_client(site, options, site->local ? CONNECT_LOCAL_MS : CONNECT_MS);
 	site->bulk = open_client(site, options, REQUEST_MS);
 }
@@ -181,7 +184,7 @@ struct cluster *cluster_open(const struct ctl *ctl, const struct cluster_options
 	struct cluster *c = scope_allocate(sizeof(*c));
 	bool site_known = options->site == NULL;
 	const char *root = MOUNT_POINT;
-	json_t *config;
+	struct csi_config config = {0};
 
 	*c = (struct cluster){ctl, *options,
 			      .wait_ms = ctl->timeout_given ? ctl->timeout_ms : WAIT_DEFAULT_MS};
@@ -191,15 +194,16 @@ struct cluster *cluster_open(const struct ctl *ctl, const struct cluster_options
 		root = project_chart(c);
 	if (c->kube == NULL || root == NULL)
 		return NULL;
-	config = scoped(driver_config(or_else(options->config, format("%s/csi.yaml", root))));
-	if (has_key(config, "error"))
-		return fail_null("config", "", "%s", text_at(config, "error"));
-	c->name = text_at(config, "cluster");
-	c->driver = text_at(config, "driver");
-	c->sites = scope_allocate(json_array_size(at(config, "sites")) * sizeof(*c->sites));
-	FOR_ITEMS(entry, at(config, "sites")) {
-		add_site(c, entry, root);
-		site_known = site_known || equal(text_at(entry, "name"), options->site);
+	if (csi_config_load(&scope_region, or_else(options->config, format("%s/csi.yaml", root)),
+			    &config, &failure) < 0)
+		return NULL;
+	c->name = config.cluster;
+	c->driver = config.driver;
+	c->sites = scope_allocate(config.n_pools * POOL_SITES_MAX * sizeof(*c->sites));
+	for (struct pool **pool = config.pools; pool < config.pools + config.n_pools; pool++) {
+		for (size_t i = 0; i < (*pool)->n_sites; i++)
+			add_site(c, *pool, (*pool)->sites[i], root);
+		site_known = site_known || site_named(*pool, options->site) != NULL;
 	}
 	if (!site_known)
 		return fail_null("not_found", "",

@@ -3,11 +3,10 @@
 #include "tools/app/document.h"
 
 #include <openssl/evp.h>
-#include <yaml.h>
 
 #include "engine/base/utf8.h"
+#include "tools/common/yaml_file.h"
 
-#define FILE_BYTES_MAX (16u << 20)
 #define SUMMARY_ITEMS 5u
 #define YAML_DEPTH_MAX 32
 #define YAML_NODES_MAX 1000000 /* after the expansion of aliases */
@@ -139,32 +138,12 @@ json_t *merge_patch(json_t *from, json_t *to)
 	return patch;
 }
 
-static json_t *stream_content(FILE *file, const char *name)
-{
-	char *data = allocate(FILE_BYTES_MAX);
-	size_t bytes = fread(data, 1, FILE_BYTES_MAX, file);
-	json_t *content = NULL;
-
-	if (ferror(file))
-		error_set(&failure, "config", "", "cannot read %s: %m", name);
-	else if (bytes == FILE_BYTES_MAX)
-		error_set(&failure, "config", "", "cannot read %s: it is larger than 16 MiB", name);
-	else
-		content = scoped(json_stringn_nocheck(data, bytes));
-	free(data);
-	return content;
-}
-
 json_t *file_content(const char *path)
 {
-	FILE *file = fopen(path, "re");
-	json_t *content;
+	size_t bytes;
+	const char *data = file_load(&scope_region, path, &bytes, &failure);
 
-	if (file == NULL)
-		return fail_null("config", "", "cannot read %s: %m", path);
-	content = stream_content(file, path);
-	fclose(file);
-	return content;
+	return data != NULL ? scoped(json_stringn_nocheck(data, bytes)) : NULL;
 }
 
 json_t *base64_content(const char *text, const char *name)
@@ -187,13 +166,13 @@ json_t *base64_content(const char *text, const char *name)
 }
 
 struct conversion {
-	yaml_document_t document;
+	yaml_document_t *document;
 	int nodes_left;
 };
 
 static json_t *convert(struct conversion *c, int index, int depth)
 {
-	yaml_node_t *node = yaml_document_get_node(&c->document, index);
+	yaml_node_t *node = yaml_document_get_node(c->document, index);
 	json_t *result;
 
 	c->nodes_left = depth > YAML_DEPTH_MAX ? -1 : c->nodes_left - 1;
@@ -233,28 +212,13 @@ static json_t *convert(struct conversion *c, int index, int depth)
 
 json_t *yaml_file(const char *path)
 {
-	struct conversion c = {.nodes_left = YAML_NODES_MAX};
-	json_t *content = file_content(path), *result = NULL;
-	yaml_parser_t parser;
+	struct conversion c = {yaml_file_load(&scope_region, path, &failure), YAML_NODES_MAX};
+	json_t *result;
 
-	if (content == NULL)
+	if (c.document == NULL)
 		return NULL;
-	if (!yaml_parser_initialize(&parser))
-		return fail_null("no_memory", "", "cannot parse %s: out of memory", path);
-	yaml_parser_set_input_string(&parser, (const uint8_t *)json_string_value(content),
-				     json_string_length(content));
-	if (yaml_parser_load(&parser, &c.document)) {
-		result = convert(&c, 1, 0);
-		yaml_document_delete(&c.document);
-		if (c.nodes_left < 0)
-			result = fail_null("config", "", "cannot parse %s: it is nested too deeply",
-					   path);
-		else if (result == NULL)
-			result = PACK("{}");
-	} else {
-		error_set(&failure, "config", "", "cannot parse %s: line %zu: %s", path,
-			  parser.problem_mark.line + 1, parser.problem);
-	}
-	yaml_parser_delete(&parser);
-	return result;
+	result = convert(&c, 1, 0);
+	if (c.nodes_left < 0)
+		return fail_null("config", "", "cannot parse %s: it is nested too deeply", path);
+	return result != NULL ? result : PACK("{}");
 }

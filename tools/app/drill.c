@@ -6,12 +6,8 @@
  * Its group's name depends only on the cluster and the namespace, and every drill starts by removing
  * what an interrupted or kept one has left.  Only objects with that group's mark are deleted.
  */
-#include <signal.h>
-#include <sys/prctl.h>
-#include <sys/wait.h>
-#include <unistd.h>
-
 #include "tools/app/recovery.h"
+#include "tools/common/child.h"
 
 #define ARRIVAL_MS 60000u
 
@@ -124,49 +120,20 @@ static int choose_origin(struct recovery *r, struct origin *ret)
 	return 0;
 }
 
-static void exec_check(const struct recovery *r, const char *command)
-{
-	const struct cluster_options *o = &r->plan.cluster->options;
-
-	setpgid(0, 0);
-	prctl(PR_SET_PDEATHSIG, SIGKILL);
-	signal(SIGPIPE, SIG_DFL);
-	setenv("TWINSHORE_NAMESPACE", r->plan.mapping.namespace, 1);
-	setenv("TWINSHORE_CLONE", r->plan.mapping.group, 1);
-	setenv("TWINSHORE_CONTEXT", or_else(o->context, ""), 1);
-	if (o->kubeconfig != NULL)
-		setenv("KUBECONFIG", o->kubeconfig, 1);
-	dup2(STDERR_FILENO, STDOUT_FILENO);
-	if (freopen("/dev/null", "r", stdin) != NULL)
-		execl("/bin/sh", "sh", "-c", command, NULL);
-	_exit(127);
-}
-
 static int run_check(const struct recovery *r, const char *command)
 {
-	struct backoff backoff = {deadline_after(r->plan.cluster->wait_ms)};
-	int status = -1;
-	pid_t pid;
+	const struct cluster *c = r->plan.cluster;
+	json_t *environment =
+		PACK("{ss ss ss so*}", "TWINSHORE_NAMESPACE", r->plan.mapping.namespace,
+		     "TWINSHORE_CLONE", r->plan.mapping.group, "TWINSHORE_CONTEXT",
+		     or_else(c->options.context, ""), "KUBECONFIG",
+		     json_string_nocheck(c->options.kubeconfig));
 
-	cluster_progress(r->plan.cluster, "running the check");
-	pid = fork();
-	if (pid < 0)
-		return FAIL_ERRNO(&failure, "run", "the check");
-	if (pid == 0)
-		exec_check(r, command);
-	while (waitpid(pid, &status, WNOHANG) == 0) {
-		if (!backoff_wait(&backoff)) {
-			kill(-pid, SIGKILL);
-			waitpid(pid, NULL, 0);
-			return fail("failed", "the drill of %s failed: the check timed out",
-				    r->namespace);
-		}
-	}
-	return status == 0
+	cluster_progress(c, "running the check");
+	return child_run_check(command, environment, c->wait_ms, &failure) == 0
 		       ? 0
-		       : fail("failed", "the drill of %s failed: the check exited with status %d",
-			      r->namespace,
-			      WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status));
+		       : fail("failed", "the drill of %s failed: %s", r->namespace,
+			      failure.message);
 }
 
 static void record(struct recovery *r, bool passed, int64_t rpo_s)

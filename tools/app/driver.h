@@ -5,8 +5,6 @@
 
 #include <jansson.h>
 
-/* {cluster, driver, sites: [{name, local, pool, tag, admin, nbd, admin_certs, nbd_certs}]}, or {error}. */
-json_t *driver_config(const char *path);
 /* The label csi/class of a group for these StorageClass parameters; NULL if they are invalid. */
 json_t *driver_class_key(json_t *parameters, const char *pool);
 

@@ -9,6 +9,7 @@
 #include "tools/app/kube.h"
 
 #include "engine/base/size.h"
+#include "tools/common/http.h"
 
 #define TRANSFERS_MAX 16u
 #define REPLY_BYTES_MAX (512u << 20)
@@ -97,14 +98,11 @@ static void set_pem(CURL *curl, CURLoption option, const char *pem)
 CURL *kube_handle(const struct kube *k, const json_t *credentials, const char *path)
 {
 	const char *proxy = text_at(k->access, "cluster.proxy-url");
-	CURL *curl = curl_easy_init();
+	CURL *curl = http_prepare(curl_easy_init(), CONNECT_TIMEOUT_S);
 	bool insecure = false;
 
 	curl_easy_setopt(curl, CURLOPT_URL, format("%s%s", k->url, path));
 	curl_easy_setopt(curl, CURLOPT_CONNECT_TO, k->connect_to);
-	curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT, CONNECT_TIMEOUT_S);
-	curl_easy_setopt(curl, CURLOPT_TCP_KEEPALIVE, 1L);
-	curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
 	curl_easy_setopt(curl, CURLOPT_PIPEWAIT, 1L);
 	if (is_set(proxy))
 		curl_easy_setopt(curl, CURLOPT_PROXY, proxy);

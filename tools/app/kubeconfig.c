@@ -8,14 +8,14 @@
  */
 #include "tools/app/kubeconfig.h"
 
-#include <errno.h>
-#include <fcntl.h>
 #include <libgen.h>
-#include <sys/wait.h>
 #include <unistd.h>
+
+#include "tools/common/child.h"
 
 #define ACCOUNT_DIRECTORY "/var/run/secrets/kubernetes.io/serviceaccount"
 #define PLUGIN_TIMEOUT_S 300 /* it may wait for a login in a browser */
+#define PLUGIN_OUTPUT_BYTES (1u << 20)
 #define PLUGIN_REUSE_S 600
 #define EXPIRY_MARGIN_S 10
 
@@ -116,7 +116,7 @@ json_t *kubeconfig_load(const char *path, const char *context)
 			 "cannot find a kubeconfig at %s", files);
 }
 
-static void exec_plugin(const json_t *access, int output)
+static struct child plugin_child(const json_t *access)
 {
 	const json_t *plugin = at(access, "user.exec");
 	const char **argv =
@@ -125,6 +125,7 @@ static void exec_plugin(const json_t *access, int output)
 		isatty(STDIN_FILENO) && !equal(text_at(plugin, "interactiveMode"), "Never");
 	json_t *info = PACK("{ss ss s{sb}}", "apiVersion", text_at(plugin, "apiVersion"), "kind",
 			    "ExecCredential", "spec", "interactive", interactive);
+	json_t *environment = PACK("{}");
 	size_t count = 0;
 
 	if (equal(text_at(plugin, "provideClusterInfo"), "true")) {
@@ -136,38 +137,32 @@ static void exec_plugin(const json_t *access, int output)
 	FOR_ITEMS(argument, at(plugin, "args"))
 		argv[count++] = text_of(argument);
 	FOR_ITEMS(variable, at(plugin, "env"))
-		setenv(text_at(variable, "name"), text_at(variable, "value"), 1);
-	setenv("KUBERNETES_EXEC_INFO", serialize(info), 1);
-	dup2(output, STDOUT_FILENO);
-	alarm(PLUGIN_TIMEOUT_S);
-	execvp(argv[0], (char **)argv);
-	perror(argv[0]);
-	_exit(127);
+		json_object_set(environment, text_at(variable, "name"),
+				PACK("s", text_at(variable, "value")));
+	json_object_set(environment, "KUBERNETES_EXEC_INFO", PACK("s", serialize(info)));
+	return (struct child){format("plugin %s", argv[0]),
+			      argv,
+			      environment,
+			      1000 * PLUGIN_TIMEOUT_S,
+			      .interactive = true,
+			      .own_stderr = true,
+			      .output = scope_allocate(PLUGIN_OUTPUT_BYTES),
+			      .output_bytes = PLUGIN_OUTPUT_BYTES};
 }
 
 /* Leaves the plugin's answer in access.issued. */
 static int run_plugin(json_t *access)
 {
-	const char *command = text_at(access, "user.exec.command");
-	int pipe_fds[2], status = -1;
-	json_t *answer;
+	struct child plugin = plugin_child(access);
+	int rc = child_run(&plugin, &failure);
+	json_t *answer = scoped(json_loads(plugin.output, JSON_DISABLE_EOF_CHECK, NULL));
 	int64_t expiry_s;
-	pid_t pid;
 
-	if (pipe2(pipe_fds, O_CLOEXEC) < 0)
-		return FAIL_ERRNO(&failure, "run", command);
-	pid = fork();
-	if (pid == 0)
-		exec_plugin(access, pipe_fds[1]);
-	close(pipe_fds[1]);
-	answer = scoped(json_loadfd(pipe_fds[0], JSON_DISABLE_EOF_CHECK, NULL));
-	while (pid > 0 && waitpid(pid, &status, 0) < 0 && errno == EINTR)
-		continue;
-	close(pipe_fds[0]);
-	if (status != 0 || !json_is_object(at(answer, "status")))
+	if (rc < 0 || !json_is_object(at(answer, "status")))
 		return fail_hint("permission", text_at(access, "user.exec.installHint"),
-				 "cannot get credentials: plugin %s %s", command,
-				 status != 0 ? "failed" : "printed no ExecCredential");
+				 "cannot get credentials: %s",
+				 rc < 0 ? failure.message
+					: format("%s printed no ExecCredential", plugin.what));
 	expiry_s = utc_parse(text_at(answer, "status.expirationTimestamp"));
 	json_object_set(access, "issued", at(answer, "status"));
 	set_at(access, "issued.until",

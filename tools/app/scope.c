@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* All scopes share one stack of owned items.  A scope remembers the height at which it began. */
+/* All scopes share one region.  A scope remembers the height at which it began. */
 #include "tools/app/scope.h"
 
 #include <openssl/sha.h>
@@ -10,30 +10,16 @@
 
 struct ts_error failure;
 
-static struct owned {
-	void *item;
-	void (*release)(void *item);
-} * stack;
-static size_t height;
+struct region scope_region;
 
 size_t scope_begin(void)
 {
-	return height;
+	return scope_region.height;
 }
 
 void scope_end(const size_t *mark)
 {
-	while (height > *mark) {
-		height--;
-		stack[height].release(stack[height].item);
-	}
-}
-
-void *scope_own(void *item, void (*release)(void *item))
-{
-	if (item != NULL)
-		*APPEND(stack, height) = (struct owned){item, release};
-	return item;
+	region_release(&scope_region, *mark);
 }
 
 static void release_json(void *value)
@@ -46,26 +32,13 @@ json_t *scoped(json_t *value)
 	return scope_own(value, release_json);
 }
 
-void *scope_allocate(size_t bytes)
-{
-	void *memory = allocate(bytes);
-
-	scope_own(memory, free);
-	return memory;
-}
-
 char *format(const char *fmt, ...)
 {
 	va_list ap;
-	size_t bytes;
 	char *text;
 
 	va_start(ap, fmt);
-	bytes = (size_t)vsnprintf(NULL, 0, fmt, ap) + 1;
-	va_end(ap);
-	text = scope_allocate(bytes);
-	va_start(ap, fmt);
-	vsnprintf(text, bytes, fmt, ap);
+	text = region_vformat(&scope_region, fmt, ap);
 	va_end(ap);
 	return text;
 }

@@ -11,16 +11,17 @@
 
 #include <sys/param.h>
 
-#include "tools/backup/util.h"
+#include "tools/common/util.h"
 
 #define SCOPE __attribute__((cleanup(scope_end), unused)) size_t scope_mark = scope_begin()
+extern struct region scope_region;
 size_t scope_begin(void);
 void scope_end(const size_t *mark);
 
 /* Both return their first argument, which may be NULL. */
-void *scope_own(void *item, void (*release)(void *item));
+#define scope_own(item, release) region_own(&scope_region, item, release)
 json_t *scoped(json_t *value);
-void *scope_allocate(size_t bytes) __attribute__((returns_nonnull));
+#define scope_allocate(bytes) region_allocate(&scope_region, bytes)
 PRINTF_LIKE(1, 2) char *format(const char *fmt, ...) __attribute__((returns_nonnull));
 #define PACK(...) scoped(json_pack(__VA_ARGS__))
 

@@ -93,17 +93,18 @@ void device_begin(struct genl_message *m, int family, uint8_t command, int index
 {
 	genl_begin(m, family, command);
 	if (index >= 0)
-		genl_u32(m, NBD_ATTR_INDEX, (uint32_t)index);
-	genl_text(m, NBD_ATTR_BACKEND_IDENTIFIER, backend);
+		mnl_attr_put_u32(&m->head, NBD_ATTR_INDEX, (uint32_t)index);
+	mnl_attr_put_strz(&m->head, NBD_ATTR_BACKEND_IDENTIFIER, backend);
 }
 
 void device_socket(struct genl_message *m, int fd)
 {
-	genl_nest(m, NBD_ATTR_SOCKETS);
-	genl_nest(m, NBD_SOCK_ITEM);
-	genl_u32(m, NBD_SOCK_FD, (uint32_t)fd); /* D1 */
-	genl_nest_end(m);
-	genl_nest_end(m);
+	struct nlattr *sockets = mnl_attr_nest_start(&m->head, NBD_ATTR_SOCKETS);
+	struct nlattr *item = mnl_attr_nest_start(&m->head, NBD_SOCK_ITEM);
+
+	mnl_attr_put_u32(&m->head, NBD_SOCK_FD, (uint32_t)fd); /* D1 */
+	mnl_attr_nest_end(&m->head, item);
+	mnl_attr_nest_end(&m->head, sockets);
 }
 
 /* --- the handshake: the only export, as the driver will use it --- */
@@ -219,7 +220,7 @@ static int device_size(const char *device, const char *backend, uint64_t bytes,
 	if (driver < 0)
 		return driver;
 	device_begin(&m, family, NBD_CMD_RECONFIGURE, device_index(device), backend);
-	genl_u64(&m, NBD_ATTR_SIZE_BYTES, bytes);
+	mnl_attr_put_u64(&m.head, NBD_ATTR_SIZE_BYTES, bytes);
 	rc = genl_exchange(driver, &m);
 	close(driver);
 	return rc < 0 ? device_refused(rc, device, reason) : 0;
@@ -254,11 +255,11 @@ int device_connect(const char *device, const char *path, const char *backend, ui
 		(void)nanosleep(&settle, NULL);
 	device_begin(&m, family, again ? NBD_CMD_RECONFIGURE : NBD_CMD_CONNECT, index, backend);
 	if (!again) /* else when its requests have somewhere to go: D4 */
-		genl_u64(&m, NBD_ATTR_SIZE_BYTES, bytes);
-	genl_u64(&m, NBD_ATTR_BLOCK_SIZE_BYTES, block_bytes);
-	genl_u64(&m, NBD_ATTR_TIMEOUT, 0); /* D2 */
-	genl_u64(&m, NBD_ATTR_DEAD_CONN_TIMEOUT, DEAD_SECONDS);
-	genl_u64(&m, NBD_ATTR_SERVER_FLAGS, flags);
+		mnl_attr_put_u64(&m.head, NBD_ATTR_SIZE_BYTES, bytes);
+	mnl_attr_put_u64(&m.head, NBD_ATTR_BLOCK_SIZE_BYTES, block_bytes);
+	mnl_attr_put_u64(&m.head, NBD_ATTR_TIMEOUT, 0); /* D2 */
+	mnl_attr_put_u64(&m.head, NBD_ATTR_DEAD_CONN_TIMEOUT, DEAD_SECONDS);
+	mnl_attr_put_u64(&m.head, NBD_ATTR_SERVER_FLAGS, flags);
 	device_socket(&m, fd);
 	rc = genl_exchange(driver, &m);
 	close(fd); /* the driver has its own hold of it */
@@ -332,7 +333,7 @@ static int device_end(const char *device, char reason[DEVICE_REASON_BYTES])
 	if (driver < 0)
 		return driver;
 	genl_begin(&m, family, NBD_CMD_DISCONNECT);
-	genl_u32(&m, NBD_ATTR_INDEX, (uint32_t)device_index(device));
+	mnl_attr_put_u32(&m.head, NBD_ATTR_INDEX, (uint32_t)device_index(device));
 	rc = genl_exchange(driver, &m);
 	close(driver);
 	return rc < 0 ? device_refused(rc, device, reason) : 0;

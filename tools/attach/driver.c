@@ -152,7 +152,7 @@ static void set_timeout(const struct driver *d, uint64_t seconds)
 	struct genl_message m;
 
 	device_begin(&m, d->family, NBD_CMD_RECONFIGURE, d->index, d->backend);
-	genl_u64(&m, NBD_ATTR_TIMEOUT, seconds);
+	mnl_attr_put_u64(&m.head, NBD_ATTR_TIMEOUT, seconds);
 	(void)say(d, &m);
 }
 
@@ -179,11 +179,11 @@ static int driver_create(struct driver *d, int fd, const struct talk *t)
 	int rc;
 
 	device_begin(&m, d->family, NBD_CMD_CONNECT, d->index, d->backend);
-	genl_u64(&m, NBD_ATTR_SIZE_BYTES, t->export.bytes);
-	genl_u64(&m, NBD_ATTR_BLOCK_SIZE_BYTES, t->export.block_bytes);
-	genl_u64(&m, NBD_ATTR_TIMEOUT, 0);
-	genl_u64(&m, NBD_ATTR_DEAD_CONN_TIMEOUT, WAIT_SECONDS); /* DR3 */
-	genl_u64(&m, NBD_ATTR_SERVER_FLAGS, t->flags | (d->read_only ? NBD_FLAG_READ_ONLY : 0u));
+	mnl_attr_put_u64(&m.head, NBD_ATTR_SIZE_BYTES, t->export.bytes);
+	mnl_attr_put_u64(&m.head, NBD_ATTR_BLOCK_SIZE_BYTES, t->export.block_bytes);
+	mnl_attr_put_u64(&m.head, NBD_ATTR_TIMEOUT, 0);
+	mnl_attr_put_u64(&m.head, NBD_ATTR_DEAD_CONN_TIMEOUT, WAIT_SECONDS); /* DR3 */
+	mnl_attr_put_u64(&m.head, NBD_ATTR_SERVER_FLAGS, t->flags | (d->read_only ? NBD_FLAG_READ_ONLY : 0u));
 	device_socket(&m, fd);
 	rc = genl_exchange(d->netlink, &m);
 	d->connected = rc == 0;
@@ -201,8 +201,8 @@ static int driver_replace(const struct driver *d, int fd)
 	int rc;
 
 	device_begin(&m, d->family, NBD_CMD_RECONFIGURE, d->index, d->backend);
-	genl_u64(&m, NBD_ATTR_TIMEOUT, LOST_SECONDS);
-	genl_u64(&m, NBD_ATTR_DEAD_CONN_TIMEOUT, WAIT_SECONDS);
+	mnl_attr_put_u64(&m.head, NBD_ATTR_TIMEOUT, LOST_SECONDS);
+	mnl_attr_put_u64(&m.head, NBD_ATTR_DEAD_CONN_TIMEOUT, WAIT_SECONDS);
 	device_socket(&m, fd);
 	rc = genl_exchange(d->netlink, &m);
 	if (rc < 0)
@@ -288,6 +288,6 @@ static void driver_end(struct direct_driver *port)
 	if (!device_backend(d->index, present) || strcmp(present, d->backend) != 0)
 		return;
 	genl_begin(&m, d->family, NBD_CMD_DISCONNECT);
-	genl_u32(&m, NBD_ATTR_INDEX, (uint32_t)d->index);
+	mnl_attr_put_u32(&m.head, NBD_ATTR_INDEX, (uint32_t)d->index);
 	(void)say(d, &m);
 }

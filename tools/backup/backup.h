@@ -11,7 +11,7 @@
 
 #include "engine/base/uuid.h"
 #include "tools/backup/retention.h"
-#include "tools/backup/util.h"
+#include "tools/common/util.h"
 
 #define BACKUP_JOBS_DEFAULT 4u
 #define BACKUP_JOBS_MAX 16u

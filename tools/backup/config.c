@@ -19,6 +19,7 @@
 #include "engine/uring/file.h"
 #include "proto/cursor.h"
 #include "tools/backup/catalog.h"
+#include "tools/common/envelope.h"
 
 #define FORMAT_DERIVED 1u
 #define FORMAT_WRAPPED 2u
@@ -122,9 +123,10 @@ static bool unlock(struct backup_repo *repo, const struct blob *b,
 	}
 	memcpy(tag, b->data + BODY_OFFSET, sizeof(tag));
 	memcpy(repo->keys, b->data + BODY_OFFSET + TAG_BYTES, keyring_bytes(repo->key_count));
-	return object_cipher(derived[0], b->data, BODY_OFFSET, "",
-			     &(struct blob){(uint8_t *)repo->keys, keyring_bytes(repo->key_count)},
-			     tag, false) &&
+	return envelope_cipher((struct envelope){derived[0], b->data, BODY_OFFSET, "",
+						 (uint8_t *)repo->keys,
+						 keyring_bytes(repo->key_count), tag},
+			       false) &&
 	       is_authentic(repo, b);
 }
 
@@ -309,8 +311,10 @@ static int append_key(struct backup_repo *repo, const char *key_file, struct ts_
 		return -1;
 	random_fill(repo->keys[++repo->key_count], MASTER_KEY_BYTES);
 	memcpy(keyring.data, repo->keys, keyring.bytes);
-	encrypted = object_cipher(derived[0], repo->config, BODY_OFFSET, "", &keyring,
-				  repo->config + BODY_OFFSET, true);
+	encrypted = envelope_cipher((struct envelope){derived[0], repo->config, BODY_OFFSET, "",
+						      keyring.data, keyring.bytes,
+						      repo->config + BODY_OFFSET},
+				    true);
 	OPENSSL_cleanse(derived, sizeof(derived));
 	if (!encrypted)
 		return FAIL(error, "io", "cannot encrypt the keys: AES-256-GCM failed");

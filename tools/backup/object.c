@@ -14,11 +14,11 @@
 
 #include "engine/base/assert.h"
 #include "tools/backup/repo.h"
+#include "tools/common/envelope.h"
 
 #define SALT_OFFSET 4u
 #define SALT_BYTES 32u
 #define TAG_OFFSET 52
-#define TAG_BYTES 16
 
 #define KEY_NUMBER_OFFSET 3u
 #define AES_BLOCK_BYTES 16u
@@ -35,25 +35,6 @@ void object_fingerprint(const struct backup_repo *repo, const void *data, size_t
 	memcpy(ret, digest, FINGERPRINT_BYTES);
 }
 
-bool object_cipher(const uint8_t *key, const uint8_t *header, size_t header_bytes, const char *name,
-		   const struct blob *body, uint8_t *tag, bool encrypt)
-{
-	static const uint8_t nonce[12]; /* each key is used once */
-	EVP_CIPHER_CTX *c = EVP_CIPHER_CTX_new();
-	int n;
-	bool ok = c != NULL &&
-		  EVP_CipherInit_ex(c, EVP_aes_256_gcm(), NULL, key, nonce, encrypt) == 1 &&
-		  EVP_CipherUpdate(c, NULL, &n, header, (int)header_bytes) == 1 &&
-		  EVP_CipherUpdate(c, NULL, &n, (const uint8_t *)name, (int)strlen(name)) == 1 &&
-		  EVP_CipherUpdate(c, body->data, &n, body->data, (int)body->bytes) == 1 &&
-		  (encrypt || EVP_CIPHER_CTX_ctrl(c, EVP_CTRL_GCM_SET_TAG, TAG_BYTES, tag) == 1) &&
-		  EVP_CipherFinal_ex(c, body->data + n, &n) == 1 &&
-		  (!encrypt || EVP_CIPHER_CTX_ctrl(c, EVP_CTRL_GCM_GET_TAG, TAG_BYTES, tag) == 1);
-
-	EVP_CIPHER_CTX_free(c);
-	return ok;
-}
-
 static bool derive_object_key(const struct backup_repo *repo, const uint8_t *header,
 			      uint8_t ret[EVP_MAX_MD_SIZE])
 {
@@ -67,11 +48,13 @@ static bool derive_object_key(const struct backup_repo *repo, const uint8_t *hea
 static bool run_cipher(const struct backup_repo *repo, const char *name, struct blob *blob,
 		       bool encrypt)
 {
-	struct blob body = {blob->data + OBJECT_HEADER_BYTES, blob->bytes - OBJECT_HEADER_BYTES};
 	uint8_t key[EVP_MAX_MD_SIZE];
 	bool ok = derive_object_key(repo, blob->data, key) &&
-		  object_cipher(key, blob->data, TAG_OFFSET, name, &body, blob->data + TAG_OFFSET,
-				encrypt);
+		  envelope_cipher((struct envelope){key, blob->data, TAG_OFFSET, name,
+						    blob->data + OBJECT_HEADER_BYTES,
+						    blob->bytes - OBJECT_HEADER_BYTES,
+						    blob->data + TAG_OFFSET},
+				  encrypt);
 
 	OPENSSL_cleanse(key, sizeof(key));
 	return ok;

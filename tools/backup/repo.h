@@ -56,9 +56,6 @@ MUST_CHECK int config_repair(struct backup_repo *repo, struct ts_error *error);
 
 void object_fingerprint(const struct backup_repo *repo, const void *data, size_t bytes,
 			uint8_t ret[FINGERPRINT_BYTES]);
-/* AES-256-GCM in place, for a key that is used once.  Also authenticates `header` and `name`. */
-bool object_cipher(const uint8_t *key, const uint8_t *header, size_t header_bytes, const char *name,
-		   const struct blob *body, uint8_t *tag, bool encrypt);
 /* Decrypt the bytes at this offset of an object in place, without authenticating them. */
 bool object_decrypt_range(const struct backup_repo *repo, const uint8_t *header, size_t offset,
 			  uint8_t *data, size_t bytes);

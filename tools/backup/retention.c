@@ -17,7 +17,7 @@
 #include <sys/param.h>
 #include <time.h>
 
-#include "tools/backup/util.h"
+#include "tools/common/util.h"
 
 #define DAY_S 86400
 #define JUMP_S_MIN (30 * DAY_S)

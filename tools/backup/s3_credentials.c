@@ -11,16 +11,13 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <openssl/crypto.h>
-#include <poll.h>
 #include <pthread.h>
-#include <signal.h>
-#include <spawn.h>
 #include <strings.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "tools/backup/s3.h"
+#include "tools/common/child.h"
 
 #define PROCESS_TIMEOUT_NS (60 * SEC_NS)
 #define REFRESH_AHEAD_S 300
@@ -174,46 +171,16 @@ void backup_target_adopt_profile(struct backup_target *t)
 	OPENSSL_cleanse(&p, sizeof(p));
 }
 
-/* Returns the wait status, or -1 if the program could not be started or has taken too long. */
-static int capture(const char *command, char *out, size_t capacity)
-{
-	char *argv[] = {(char *)"sh", (char *)"-c", (char *)command, NULL};
-	uint64_t deadline_ns = monotonic_ns() + PROCESS_TIMEOUT_NS;
-	posix_spawn_file_actions_t files;
-	int ends[2], status = -1;
-	size_t used = 0;
-	pid_t pid = 0;
-
-	if (pipe2(ends, O_CLOEXEC | O_NONBLOCK) < 0)
-		return -1;
-	posix_spawn_file_actions_init(&files);
-	posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
-	posix_spawn_file_actions_adddup2(&files, ends[1], STDOUT_FILENO);
-	for (bool running = posix_spawn(&pid, "/bin/sh", &files, NULL, argv, environ) == 0;
-	     running;) {
-		ssize_t n;
-
-		poll(&(struct pollfd){ends[0], POLLIN}, 1, 10);
-		running = waitpid(pid, &status, WNOHANG) == 0;
-		while ((n = read(ends[0], out + used, capacity - 1 - used)) > 0)
-			used += (size_t)n;
-		if (running && (monotonic_ns() > deadline_ns || used == capacity - 1)) {
-			kill(pid, SIGKILL);
-			waitpid(pid, NULL, 0);
-			running = false;
-		}
-	}
-	out[used] = '\0';
-	posix_spawn_file_actions_destroy(&files);
-	close(ends[0]);
-	close(ends[1]);
-	return status;
-}
-
 static int run_process(struct profile *p, struct ts_error *error)
 {
 	char output[4 * S3_SECRET_BYTES];
 	int64_t expiry_s, now_s;
+	struct child process = {NULL,
+				(const char *[]){"/bin/sh", "-c", p->process, NULL},
+				.timeout_ms = PROCESS_TIMEOUT_NS / MS_NS,
+				.own_stderr = true,
+				.output = output,
+				.output_bytes = sizeof(output)};
 	json_t *document;
 	int status;
 
@@ -222,7 +189,7 @@ static int run_process(struct profile *p, struct ts_error *error)
 			error, "config", "Give the file to root, and run 'chmod go-w' on it.",
 			"cannot run the credential_process of profile %s: other users can change its file",
 			p->name);
-	status = capture(p->process, output, sizeof(output));
+	status = child_run(&process, error);
 	document = status == 0 ? json_loads(output, 0, NULL) : NULL;
 	COPY(p->keys.access_key, member_text(document, "AccessKeyId"));
 	COPY(p->keys.secret_key, member_text(document, "SecretAccessKey"));
@@ -231,8 +198,9 @@ static int run_process(struct profile *p, struct ts_error *error)
 	json_decref(document);
 	OPENSSL_cleanse(output, sizeof(output));
 	if (status != 0)
-		return FAIL(error, "credentials", "the credential_process of profile %s %s",
-			    p->name, status < 0 ? "did not finish" : "has failed");
+		return FAIL(
+			error, "credentials", "the credential_process of profile %s %s", p->name,
+			process.exit_status == CHILD_NO_STATUS ? "did not finish" : "has failed");
 	if (p->keys.access_key[0] == '\0' || p->keys.secret_key[0] == '\0')
 		return FAIL(
 			error, "credentials",

@@ -15,6 +15,7 @@
 #include "engine/base/assert.h"
 #include "engine/base/crc.h"
 #include "tools/backup/s3.h"
+#include "tools/common/http.h"
 
 #define ATTEMPTS_MAX 10
 #define FIRST_BACKOFF_NS (40 * MS_NS) /* doubles; about 30 s in all */
@@ -103,13 +104,10 @@ static void set_connection_options(struct attempt *a)
 {
 	const struct backup_target *t = a->s->bucket.target;
 	long buffer_bytes = t->bandwidth_bytes_s != 0 ? PACED_BUFFER_BYTES : BUFFER_BYTES;
-	CURL *curl = a->s->curl;
+	CURL *curl = http_prepare(a->s->curl, CONNECT_TIMEOUT_S);
 
-	curl_easy_reset(curl);
-	curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
 	curl_easy_setopt(curl, CURLOPT_PATH_AS_IS, 1L);
 	curl_easy_setopt(curl, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
-	curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT, CONNECT_TIMEOUT_S);
 	curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 64L);
 	curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, STALL_TIMEOUT_S);
 	curl_easy_setopt(curl, CURLOPT_BUFFERSIZE, buffer_bytes);

@@ -4,7 +4,7 @@
 #define TS_BACKUP_SITE_H
 
 #include "engine/base/uuid.h"
-#include "tools/backup/util.h"
+#include "tools/common/util.h"
 
 #define SITE_BULK_TIMEOUT_MS (30u * 60 * 1000) /* for one part of an export or import */
 

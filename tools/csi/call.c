@@ -2,29 +2,17 @@
 /*
  * Memory and locks of a call.
  *
- * Memory comes from a list of chunks that is freed as a whole, so handlers build their responses
+ * Memory comes from a region that is freed as a whole, so handlers build their responses
  * without cleanup code.  Held locks are entries of one process-wide list; they live in the memory
  * of the call that holds them.
  */
 #include "tools/csi/call.h"
 
 #include <pthread.h>
-#include <stdalign.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
-
-#include "engine/base/size.h"
-#include "engine/base/utf8.h"
-
-#define CHUNK_BYTES 16384u
-
-struct chunk {
-	struct chunk *next;
-	size_t used, bytes;
-	alignas(max_align_t) uint8_t data[];
-};
 
 struct lock {
 	struct lock *next;
@@ -36,39 +24,13 @@ static pthread_mutex_t locks_mutex = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t locks_changed = PTHREAD_COND_INITIALIZER;
 static struct lock *locks;
 
-void *call_alloc(struct call *call, size_t bytes)
-{
-	struct chunk *chunk = call->chunks;
-
-	bytes = u64_round_up(bytes, alignof(max_align_t));
-	if (chunk == NULL || chunk->bytes - chunk->used < bytes) {
-		size_t size = bytes > CHUNK_BYTES ? bytes : CHUNK_BYTES;
-
-		chunk = calloc(1, sizeof(*chunk) + size);
-		if (chunk == NULL) {
-			csi_log("cannot allocate %zu bytes: out of memory", size);
-			_Exit(1);
-		}
-		chunk->bytes = size;
-		chunk->next = call->chunks;
-		call->chunks = chunk;
-	}
-	chunk->used += bytes;
-	return chunk->data + chunk->used - bytes;
-}
-
 char *call_printf(struct call *call, const char *format, ...)
 {
 	va_list args;
-	size_t bytes;
 	char *text;
 
 	va_start(args, format);
-	bytes = (size_t)vsnprintf(NULL, 0, format, args) + 1;
-	va_end(args);
-	text = call_alloc(call, bytes);
-	va_start(args, format);
-	vsnprintf(text, bytes, format, args);
+	text = region_vformat(&call->memory, format, args);
 	va_end(args);
 	return text;
 }
@@ -83,7 +45,7 @@ void *call_message(struct call *call, const ProtobufCMessageDescriptor *type)
 
 static void *unpack_alloc(void *call, size_t bytes)
 {
-	return call_alloc(call, bytes);
+	return call_alloc((struct call *)call, bytes);
 }
 
 static void unpack_free(void *call, void *memory)
@@ -110,7 +72,7 @@ void *call_copy(struct call *call, const ProtobufCMessage *message)
 	void *copy = call_unpack(call, message->descriptor, packed,
 				 protobuf_c_message_pack(message, packed));
 
-	free(scratch.chunks);
+	region_release(&scratch.memory, 0);
 	return copy;
 }
 
@@ -125,13 +87,11 @@ void *call_extend(struct call *call, void *array, size_t count)
 
 void call_set_error(struct call *call, const char *format, ...)
 {
-	char text[CALL_ERROR_BYTES];
 	va_list args;
 
 	va_start(args, format);
-	vsnprintf(text, sizeof(text), format, args);
+	format_escaped(call->error, sizeof(call->error), format, args);
 	va_end(args);
-	utf8_escape(text, call->error, sizeof(call->error));
 }
 
 static bool held_by_another(const struct lock *wanted)
@@ -176,12 +136,7 @@ void call_end(struct call *call)
 		}
 	}
 	pthread_mutex_unlock(&locks_mutex);
-	while (call->chunks != NULL) {
-		struct chunk *chunk = call->chunks;
-
-		call->chunks = chunk->next;
-		free(chunk);
-	}
+	region_release(&call->memory, 0);
 }
 
 char *pairs_get(struct pairs pairs, const char *key)
@@ -214,12 +169,11 @@ uint64_t monotonic_ms(void)
 
 void csi_log(const char *format, ...)
 {
-	char text[2 * CALL_ERROR_BYTES], escaped[sizeof(text)];
+	char text[2 * CALL_ERROR_BYTES];
 	va_list args;
 
 	va_start(args, format);
-	vsnprintf(text, sizeof(text), format, args);
+	format_escaped(text, sizeof(text), format, args);
 	va_end(args);
-	utf8_escape(text, escaped, sizeof(escaped));
-	fprintf(stderr, "twinshore-csi: %s\n", escaped);
+	fprintf(stderr, "twinshore-csi: %s\n", text);
 }

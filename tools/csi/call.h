@@ -13,7 +13,7 @@
 #include <stdint.h>
 #include <string.h>
 
-#include "engine/base/attr.h"
+#include "tools/common/csi_config.h"
 
 enum grpc_code {
 	GRPC_OK = 0,
@@ -37,7 +37,7 @@ enum grpc_code {
 struct call {
 	const struct csi_config *config;
 	struct grpc_stream *stream; /* NULL for background work */
-	struct chunk *chunks;
+	struct region memory;
 	char error[CALL_ERROR_BYTES];
 };
 
@@ -49,7 +49,7 @@ void call_end(struct call *call);
 PRINTF_LIKE(2, 3) void call_set_error(struct call *call, const char *format, ...);
 
 /* Zeroed memory.  These functions end the process if memory runs out; it keeps no state. */
-void *call_alloc(struct call *call, size_t bytes);
+#define call_alloc(call, bytes) region_allocate(&(call)->memory, bytes)
 PRINTF_LIKE(2, 3) char *call_printf(struct call *call, const char *format, ...);
 void *call_message(struct call *call, const ProtobufCMessageDescriptor *type);
 void *call_copy(struct call *call, const ProtobufCMessage *message);

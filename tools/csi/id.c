@@ -11,7 +11,6 @@
 #include <openssl/sha.h>
 
 #include "engine/base/size.h"
-#include "tools/csi/config.h"
 
 #define CSI_NAME_BYTES_MAX 128u
 #define HASHED_PREFIX "h."
@@ -32,17 +31,6 @@ int id_parse(struct call *call, const char *text, enum id_kind kind, struct id *
 		return 0;
 	return call_fail(call, GRPC_NOT_FOUND,
 			 "cannot find '%.200s': expected an id of the form %s", text, forms[kind]);
-}
-
-char *id_hash(struct call *call, const char *text, size_t chars)
-{
-	uint8_t digest[SHA256_DIGEST_LENGTH];
-	char *hash = call_alloc(call, chars + 1);
-
-	SHA256((const uint8_t *)text, strlen(text), digest);
-	for (size_t i = 0; i < chars; i++)
-		hash[i] = "0123456789abcdefghjkmnpqrstvwxyz"[digest[i] % 32];
-	return hash;
 }
 
 int id_name(struct call *call, const char *csi_name, size_t chars_max, char **ret)

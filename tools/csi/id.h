@@ -8,7 +8,6 @@
 /* With a group name of 32 characters, GROUP/VOLUME@SNAPSHOT fits CSI's limit of 128 bytes. */
 #define VOLUME_NAME_CHARS 40u
 #define SNAPSHOT_NAME_CHARS 50u
-#define POOL_TAG_CHARS 5u
 #define NODE_ID_BYTES_MAX 256u
 
 enum id_kind {
@@ -27,8 +26,7 @@ MUST_CHECK int id_parse(struct call *call, const char *text, enum id_kind kind, 
 /* The engine's name for a CSI name: the name itself where possible, otherwise a hash. */
 MUST_CHECK int id_name(struct call *call, const char *csi_name, size_t chars_max, char **ret);
 
-/* A hash of at most 32 characters, with five bits each. */
-char *id_hash(struct call *call, const char *text, size_t chars);
+#define id_hash(call, text, chars) csi_hash(&(call)->memory, text, chars)
 
 /* Node ids are NODE@CLUSTER. */
 bool id_is_our_node(const struct csi_config *config, const char *node_id);

@@ -148,8 +148,11 @@ static int configure(struct call *call, struct arguments *args)
 {
 	struct csi_config *config = &args->config;
 	char host[HOST_NAME_MAX + 1] = "";
-	int rc = csi_config_load(call, config->path, config);
+	struct ts_error error;
+	int rc = 0;
 
+	if (csi_config_load(&call->memory, config->path, config, &error) < 0)
+		return call_fail(call, GRPC_INVALID_ARGUMENT, "%s", error.message);
 	for (size_t i = 0; rc == 0 && args->controller && i < config->n_pools; i++)
 		rc = pool_open(call, config->pools[i]);
 	if (rc != 0)

@@ -4,7 +4,7 @@
 #define TS_CSI_POOL_H
 
 #include "proto/admin.pb-c.h"
-#include "tools/csi/config.h"
+#include "tools/csi/call.h"
 
 /* A temporary Adm__Request, as in REQUEST(GROUP_SET, group_set, &set). */
 #define REQUEST(CASE, field, message)                                                \

@@ -3,7 +3,7 @@
 #ifndef TS_CSI_SERVICES_H
 #define TS_CSI_SERVICES_H
 
-#include "tools/csi/config.h"
+#include "tools/csi/call.h"
 #include "tools/csi/csi.pb-c.h"
 #include "tools/csi/grpc.h"
 

@@ -4,7 +4,7 @@
 #define TS_CSI_STAGING_H
 
 #include "tools/attach/attachment.h"
-#include "tools/csi/config.h"
+#include "tools/csi/call.h"
 #include "tools/csi/staging.pb-c.h"
 
 /* GRPC_NOT_FOUND if the id is malformed or the volume is not staged. */

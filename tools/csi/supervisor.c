@@ -167,12 +167,13 @@ static int reconcile(struct call *call, const char *volume, bool restart)
 static void reload_config(struct call *call)
 {
 	struct csi_config *config = call_alloc(call, sizeof(*config));
+	struct ts_error error;
 
 	config->state_dir = call->config->state_dir;
-	if (csi_config_load(call, call->config->path, config) == 0)
+	if (csi_config_load(&call->memory, call->config->path, config, &error) == 0)
 		call->config = config;
 	else
-		csi_log("keeping the previous configuration: %s", call->error);
+		csi_log("keeping the previous configuration: %s", error.message);
 }
 
 static void *task_run(void *arg)

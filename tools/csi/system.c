@@ -1,29 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Operating system services.
- *
- * A child's output goes to an anonymous file rather than a pipe, because `twinshore attach` leaves
- * a background process behind that would keep a pipe open.
- */
+/* Operating system services. */
 #include "tools/csi/system.h"
 
 #include <errno.h>
 #include <poll.h>
 #include <pthread.h>
-#include <signal.h>
-#include <sys/mman.h>
-#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <sys/un.h>
-#include <sys/wait.h>
 #include <unistd.h>
+
+#include "tools/common/child.h"
 
 #define STACK_BYTES (512u << 10)
 #define OUTPUT_BYTES_MAX 2048
-#define QUOTED_BYTES_MAX 500u
-#define EXIT_NOT_RUN 127
 
 bool thread_start(void *(*run)(void *arg), void *arg)
 {
@@ -46,68 +36,26 @@ bool wait_readable(int fd, uint32_t timeout_ms)
 	return TEMP_FAILURE_RETRY(poll(&watch, 1, (int)timeout_ms)) > 0;
 }
 
-NORETURN static void become(char *const argv[], int output, pid_t parent)
-{
-	sigset_t none;
-
-	sigemptyset(&none);
-	sigprocmask(SIG_SETMASK, &none, NULL);
-	if (prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent &&
-	    dup2(output, STDOUT_FILENO) >= 0 && dup2(output, STDERR_FILENO) >= 0) {
-		closefrom(STDERR_FILENO + 1);
-		execvp(argv[0], argv);
-	}
-	_exit(EXIT_NOT_RUN);
-}
-
-/* The exit status, or -1 if the child was killed. */
-static int wait_child(pid_t pid, uint32_t timeout_ms)
-{
-	int fd = (int)syscall(SYS_pidfd_open, pid, 0), status;
-
-	if (fd >= 0) {
-		if (!wait_readable(fd, timeout_ms))
-			kill(pid, SIGKILL);
-		close(fd);
-	}
-	return waitpid(pid, &status, 0) == pid && WIFEXITED(status) ? WEXITSTATUS(status) : -1;
-}
-
 int program_run(struct call *call, char *const argv[], int status_max, uint32_t timeout_ms,
 		char **ret_output)
 {
-	char *text = call_alloc(call, OUTPUT_BYTES_MAX + 1);
-	int output = memfd_create("output", MFD_CLOEXEC), status;
-	pid_t parent = getpid(), pid;
-	off_t from;
+	struct child program = {NULL,
+				(const char *const *)argv,
+				NULL,
+				timeout_ms,
+				.output = call_alloc(call, OUTPUT_BYTES_MAX),
+				.output_bytes = OUTPUT_BYTES_MAX};
+	struct ts_error error;
 
 	if (ret_output != NULL)
-		*ret_output = text;
-	if (output < 0)
-		return system_fail(call, "run", argv[0]);
-	pid = fork();
-	if (pid == 0)
-		become(argv, output, parent);
-	if (pid < 0) {
-		close(output);
-		return system_fail(call, "run", argv[0]);
-	}
-	status = wait_child(pid, timeout_ms);
-	from = lseek(output, 0, SEEK_END) - OUTPUT_BYTES_MAX;
-	(void)!pread(output, text, OUTPUT_BYTES_MAX, from > 0 ? from : 0);
-	close(output);
-	if (status < 0)
-		return call_fail(call, GRPC_DEADLINE_EXCEEDED, "%s timed out or was killed",
-				 argv[0]);
-	if (status == EXIT_NOT_RUN)
-		return call_fail(call, GRPC_INTERNAL,
-				 "cannot run %s: check that it is installed and in PATH", argv[0]);
-	if (strlen(text) > QUOTED_BYTES_MAX)
-		text += strlen(text) - QUOTED_BYTES_MAX;
-	if (status > status_max)
-		return call_fail(call, GRPC_INTERNAL, "%s exited with status %d: %s", argv[0],
-				 status, text);
-	return 0;
+		*ret_output = program.output;
+	if (child_run(&program, &error) == 0 ||
+	    (program.exit_status != CHILD_NO_STATUS && program.exit_status <= status_max))
+		return 0;
+	return call_fail(
+		call, ts_error_is(&error, "timeout") ? GRPC_DEADLINE_EXCEEDED : GRPC_INTERNAL,
+		"%s%s", error.message,
+		ts_error_is(&error, "not_found") ? "; check that it is installed and in PATH" : "");
 }
 
 int make_parents(struct call *call, const char *path)

@@ -32,6 +32,34 @@ struct agent {
 	uint64_t publish_ns;
 };
 
+/* A backup renews its lease every minute, which counts as activity. */
+static const struct job_queue_rules queues[] = {
+	[QUEUE_SNAPSHOT] = {16, 16, 300},
+	[QUEUE_BACKUP] = {16, 2, 300, 0, 90, 300},
+	[QUEUE_DRILL] = {2, 1, 300, 0, 90, 300},
+	[QUEUE_CLEANUP] = {2, 2, 10},
+	[QUEUE_HOOK] = {8, 8, 300},
+	[QUEUE_SPACE] = {4, 4, 10},
+	[QUEUE_CHECK] = {16, 1, 15, 5, 20, 90},
+};
+
+static int run_job(const struct context *agent, const struct job *job, _Atomic uint64_t *activity,
+		   struct ts_error *error)
+{
+	struct context c = *agent;
+
+	backup_count_activity(activity);
+	return ts_open(&c.options, &c.client, error) < 0 ? -1 : job->run(&c, job, error);
+}
+
+static void report_job(const struct context *c, const char *group, const char *subject,
+		       const char *text)
+{
+	context_event(c, group, subject, true, "%s", text);
+}
+
+static const struct job_host job_host = {queues, SIGKILL, run_job, report_job};
+
 /* A random start, here and among the groups, keeps a job that is always due from starving others. */
 static size_t random_start(void)
 {
@@ -200,7 +228,7 @@ int run_agent(struct invocation *v)
 		return -1;
 	lock_fd = exclude_predecessor(a.context);
 	if (ts_call(a.context->client, &reset, 0, NULL, &v->error) < 0 ||
-	    jobs_open(&a.jobs, a.context, &v->error) < 0)
+	    jobs_open(&a.jobs, &job_host, a.context, &v->error) < 0)
 		return -1;
 	a.jobs.lock_fd = lock_fd;
 	a.reported = json_object();

@@ -380,6 +380,6 @@ static bool is_abandoned(const struct context *c, const char *clone)
 void drill_offer_cleanups(struct jobs *j)
 {
 	jobs_offer_notes(
-		j, "drills", is_abandoned,
+		j, j->context->state, "drills", is_abandoned,
 		&(struct job){.queue = QUEUE_CLEANUP, .kind = "cleanup", .run = cleanup_job});
 }

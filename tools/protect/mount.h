@@ -3,7 +3,7 @@
 #ifndef TS_PROTECT_MOUNT_H
 #define TS_PROTECT_MOUNT_H
 
-#include "tools/backup/util.h"
+#include "tools/common/util.h"
 
 /* A read-only volume.  Reads are aligned to 4 KiB, except that they stop at its end. */
 struct disk_source {

@@ -3,7 +3,7 @@
 #ifndef TS_PROTECT_NBD_LINK_H
 #define TS_PROTECT_NBD_LINK_H
 
-#include "tools/backup/util.h"
+#include "tools/common/util.h"
 
 struct nbd_link {
 	struct nbd_handle *handle; /* NULL: closed */

@@ -2,7 +2,7 @@
 /*
  * The jobs of a policy: its snapshot, its backup and its drill.
  *
- * Each runs in its own process (jobs.c), and gives policy.c the real site as its host.
+ * Each runs in its own process (tools/common/jobs.h), and gives policy.c the real site as its host.
  */
 #include <sys/param.h>
 
@@ -143,11 +143,11 @@ static int host_post_hook(struct policy_host *h, const char *snapshot, bool crea
 
 static struct host host_for(const struct context *c, const struct job *job)
 {
-	schedule_select_zone(&job->policy->schedule);
+	schedule_select_zone(&JOB_POLICY(job)->schedule);
 	return (struct host){{host_list, host_pre_hook, host_create, host_post_hook, host_remove,
-			      host_record, host_skipped, job->policy, job->view->labels},
+			      host_record, host_skipped, JOB_POLICY(job), JOB_VIEW(job)->labels},
 			     c,
-			     job->view};
+			     JOB_VIEW(job)};
 }
 
 static int snapshot_job(const struct context *c, const struct job *job, struct ts_error *error)
@@ -250,10 +250,10 @@ static int backup_job(const struct context *c, const struct job *job, struct ts_
 	int rc = -1;
 
 	yield_to_foreground();
-	if (open_paced(c, job->policy, &forecast, &repo, error) == 0 &&
+	if (open_paced(c, JOB_POLICY(job), &forecast, &repo, error) == 0 &&
 	    host_list(&h.base, &own, error) == 0) {
 		const struct site_snapshot *s =
-			policy_next_upload(job->view->labels, job->policy, &own);
+			policy_next_upload(JOB_VIEW(job)->labels, JOB_POLICY(job), &own);
 
 		rc = s != NULL
 			     ? upload(&h, repo, s, error)
@@ -268,7 +268,7 @@ static int backup_job(const struct context *c, const struct job *job, struct ts_
 /* A failed drill is a result like any other, and is not repeated before the next slot. */
 static int drill_job(const struct context *c, const struct job *job, struct ts_error *error)
 {
-	const struct policy *p = job->policy;
+	const struct policy *p = JOB_POLICY(job);
 	const struct drill_plan plan = {.group = job->group,
 					.snapshot = "",
 					.from = p->from,
@@ -277,12 +277,12 @@ static int drill_job(const struct context *c, const struct job *job, struct ts_e
 	char name[2 * NAME_BYTES];
 	struct outcome o;
 
-	policy_outcome(job->view->labels, p, &o);
-	policy_claim_run(job->view->labels, p, wall_s(), &o);
+	policy_outcome(JOB_VIEW(job)->labels, p, &o);
+	policy_claim_run(JOB_VIEW(job)->labels, p, wall_s(), &o);
 	if (drill_run(c, &plan, &o, error) < 0)
 		outcome_set_error(&o, error->message);
 	FORMAT(name, "policy.%s", p->name);
-	return result_save(c, job->view, name, &o, error);
+	return result_save(c, JOB_VIEW(job), name, &o, error);
 }
 
 static struct job job_for(const struct group_view *g, const struct policy *p, enum job_queue queue,
@@ -292,8 +292,8 @@ static struct job job_for(const struct group_view *g, const struct policy *p, en
 
 	return (struct job){
 		queue,		 .group = g->name,
-		.name = p->name, .view = g,
-		.policy = p,	 .version = crc64((uint64_t)input, definition, strlen(definition))};
+		.name = p->name, .group_data = g,
+		.job_data = p,	 .version = crc64((uint64_t)input, definition, strlen(definition))};
 }
 
 static void offer_backup(struct jobs *j, const struct group_view *g, const struct policy *p,

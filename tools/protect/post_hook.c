@@ -120,7 +120,7 @@ static int post_job(const struct context *c, const struct job *job, struct ts_er
 			    policy, error->message);
 	context_event(c, job->group, "hook", false, "the post hook of policy %s has succeeded",
 		      policy);
-	if (job->view != NULL)
+	if (JOB_VIEW(job) != NULL)
 		return record_success(c, job->group, policy, error);
 	(void)!record_success(c, job->group, policy, &ignored);
 	return 0;
@@ -128,7 +128,7 @@ static int post_job(const struct context *c, const struct job *job, struct ts_er
 
 void post_hooks_offer(struct jobs *j)
 {
-	jobs_offer_notes(j, "post", NULL,
+	jobs_offer_notes(j, j->context->state, "post", NULL,
 			 &(struct job){.queue = QUEUE_SNAPSHOT,
 				       .kind = POST_HOOK_KIND,
 				       .run = post_job,
@@ -137,8 +137,8 @@ void post_hooks_offer(struct jobs *j)
 
 void post_hook_offer_inherited(struct jobs *j, const struct group_view *g, const struct policy *p)
 {
-	struct job job = {QUEUE_SNAPSHOT,  POST_HOOK_KIND, g->name,	  p->name,
-			  .run = post_job, .view = g,	   .urgent = true};
+	struct job job = {QUEUE_SNAPSHOT,  POST_HOOK_KIND,  g->name,	   p->name,
+			  .run = post_job, .group_data = g, .urgent = true};
 	char path[PATH_MAX];
 	struct outcome o;
 

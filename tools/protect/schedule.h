@@ -8,7 +8,7 @@
 #ifndef TS_PROTECT_SCHEDULE_H
 #define TS_PROTECT_SCHEDULE_H
 
-#include "tools/backup/util.h"
+#include "tools/common/util.h"
 
 #define LEDGER_RANGES_MAX 16u
 

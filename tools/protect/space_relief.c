@@ -51,12 +51,12 @@ static int evict(const struct context *c, const struct job *job, const struct si
 		context_event(
 			c, job->group, "backup", true,
 			"deleted snapshot %s@%s because the store is filling up; the next backup to %s may be full",
-			job->group, s->name, job->policy->backup);
+			job->group, s->name, JOB_POLICY(job)->backup);
 	else
 		context_event(
 			c, job->group, "backup", true,
 			"snapshot %s@%s expired before it could be backed up to %s, because the store is filling up",
-			job->group, s->name, job->policy->backup);
+			job->group, s->name, JOB_POLICY(job)->backup);
 	return 0;
 }
 
@@ -67,14 +67,15 @@ static int relief_job(const struct context *c, const struct job *job, struct ts_
 	enum policy_pressure pressure, level;
 	int rc = 0;
 
-	schedule_select_zone(&job->policy->schedule);
+	schedule_select_zone(&JOB_POLICY(job)->schedule);
 	while (rc == 0 && (pressure = measure(c, job->group, failing)) != PRESSURE_NONE) {
 		const struct site_snapshot *s;
 
 		rc = policy_snapshots(c, job->group, job->name, &own, error);
 		if (rc < 0)
 			break;
-		s = policy_expendable(job->view->labels, job->policy, &own, pressure, &level);
+		s = policy_expendable(JOB_VIEW(job)->labels, JOB_POLICY(job), &own, pressure,
+				      &level);
 		rc = s != NULL ? evict(c, job, s, level, error)
 			       : FAIL(error, "again", "no snapshot can give way");
 		if (rc == 0)

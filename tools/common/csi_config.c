@@ -1,25 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The configuration file.
+ * The CSI driver's configuration file.
  *
  * libyaml loads the whole document.  Each of its three kinds of mapping (the top level, a pool and
  * a site) is read against a table of keys, and errors carry the line number.
  */
-#include "tools/csi/config.h"
+#include "tools/common/csi_config.h"
 
 #include <ctype.h>
-#include <yaml.h>
+#include <openssl/sha.h>
 
 #include "engine/base/assert.h"
 #include "engine/base/size.h"
+#include "engine/node/config_yaml.h"
 #include "engine/uring/address_input.h"
-#include "tools/csi/id.h"
-#include "tools/csi/system.h"
+#include "tools/common/util.h"
+#include "tools/common/yaml_file.h"
 
 struct reader {
-	struct call *call;
+	struct region *memory;
 	const char *path;
-	yaml_document_t document;
+	struct ts_error *error;
+	yaml_document_t *document;
 };
 
 /* A key has either a text, or a list whose items are passed to read_item. */
@@ -27,25 +29,36 @@ struct key {
 	const char *name;
 	bool required;
 	char **text;
-	int (*read_item)(struct reader *r, yaml_node_t *node, void *owner);
+	int (*read_item)(struct reader *r, const yaml_node_t *node, void *owner);
 	bool seen;
 };
 
-#define invalid(r, node, format, ...)                                             \
-	call_fail((r)->call, GRPC_INVALID_ARGUMENT, "%s:%zu: " format, (r)->path, \
-		  (node)->start_mark.line + 1, ##__VA_ARGS__)
+#define invalid(r, node, format, ...)                                                         \
+	FAIL((r)->error, "config", "%s:%zu: " format, (r)->path, (node)->start_mark.line + 1, \
+	     ##__VA_ARGS__)
 
-static const char *text_of(const yaml_node_t *node)
+char *csi_hash(struct region *memory, const char *text, size_t chars)
 {
-	return node->type == YAML_SCALAR_NODE ? (const char *)node->data.scalar.value : "";
+	uint8_t digest[SHA256_DIGEST_LENGTH];
+	char *hash = region_allocate(memory, chars + 1);
+
+	SHA256((const uint8_t *)text, strlen(text), digest);
+	for (size_t i = 0; i < chars; i++)
+		hash[i] = "0123456789abcdefghjkmnpqrstvwxyz"[digest[i] % 32];
+	return hash;
 }
 
-static int read_value(struct reader *r, yaml_node_t *node, const struct key *key, void *owner)
+static char *text_of(const yaml_node_t *node)
+{
+	return node->type == YAML_SCALAR_NODE ? (char *)node->data.scalar.value : "";
+}
+
+static int read_value(struct reader *r, const yaml_node_t *node, const struct key *key, void *owner)
 {
 	int rc = 0;
 
 	if (key->text != NULL) {
-		*key->text = call_printf(r->call, "%s", text_of(node));
+		*key->text = text_of(node);
 		return **key->text == '\0' ? invalid(r, node, "%s needs a single value", key->name)
 					   : 0;
 	}
@@ -55,27 +68,31 @@ static int read_value(struct reader *r, yaml_node_t *node, const struct key *key
 		return invalid(r, node, "%s must be a list with at least one item", key->name);
 	for (yaml_node_item_t *item = node->data.sequence.items.start;
 	     rc == 0 && item < node->data.sequence.items.top; item++)
-		rc = key->read_item(r, yaml_document_get_node(&r->document, *item), owner);
+		rc = key->read_item(r, yaml_document_get_node(r->document, *item), owner);
 	return rc;
 }
 
-static int read_mapping(struct reader *r, yaml_node_t *node, struct key *keys, void *owner)
+static int read_mapping(struct reader *r, const yaml_node_t *node, struct key *keys, void *owner)
 {
-	if (node->type != YAML_MAPPING_NODE)
-		return invalid(r, node, "expected keys with values");
-	for (yaml_node_pair_t *pair = node->data.mapping.pairs.start;
-	     pair < node->data.mapping.pairs.top; pair++) {
-		yaml_node_t *name = yaml_document_get_node(&r->document, pair->key);
+	struct config_pairs pairs;
+	const char *problem = node->type == YAML_MAPPING_NODE
+				      ? config_yaml_pairs(r->document, node, &pairs)
+				      : "expected keys with values";
+
+	if (problem != NULL)
+		return invalid(r, node, "%s", problem);
+	for (uint32_t i = 0; i < pairs.count; i++) {
+		const yaml_node_t *name = pairs.keys[i];
 		struct key *key = keys;
 		int rc;
 
-		while (key->name != NULL && !streq(key->name, text_of(name)))
+		while (key->name != NULL && strcmp(key->name, text_of(name)) != 0)
 			key++;
 		if (key->name == NULL || key->seen)
 			return invalid(r, name, "%s key '%s'", key->seen ? "duplicate" : "unknown",
 				       text_of(name));
 		key->seen = true;
-		rc = read_value(r, yaml_document_get_node(&r->document, pair->value), key, owner);
+		rc = read_value(r, pairs.values[i], key, owner);
 		if (rc != 0)
 			return rc;
 	}
@@ -85,9 +102,9 @@ static int read_mapping(struct reader *r, yaml_node_t *node, struct key *keys, v
 	return 0;
 }
 
-static int read_site(struct reader *r, yaml_node_t *node, void *owner)
+static int read_site(struct reader *r, const yaml_node_t *node, void *owner)
 {
-	struct site *site = call_alloc(r->call, sizeof(*site));
+	struct site *site = region_allocate(r->memory, sizeof(*site));
 	struct pool *pool = owner;
 	char *async = "false", *local = "false", address[ADDRESS_BYTES_MAX + 1];
 	struct key keys[] = {{"name", true, &site->name}, {"admin", true, &site->admin},
@@ -107,10 +124,10 @@ static int read_site(struct reader *r, yaml_node_t *node, void *owner)
 		return invalid(r, node, "nbd must be HOST, HOST:PORT or unix:/PATH");
 	if (address_complete(site->admin, PORT_ADMIN, false, address) < 0)
 		return invalid(r, node, "admin must be HOST, HOST:PORT or unix:/PATH");
-	site->admin = call_printf(r->call, "%s", address);
+	site->admin = strcpy(region_allocate(r->memory, sizeof(address)), address);
 	if (pool->n_sites == POOL_SITES_MAX)
 		return invalid(r, node, "a pool has at most %u sites", POOL_SITES_MAX);
-	APPEND(r->call, pool, sites, site);
+	pool->sites[pool->n_sites++] = site;
 	for (size_t i = pool->n_sites - 1; site->local && i > 0 && !pool->sites[i - 1]->local;
 	     i--) {
 		pool->sites[i] = pool->sites[i - 1];
@@ -119,33 +136,35 @@ static int read_site(struct reader *r, yaml_node_t *node, void *owner)
 	return 0;
 }
 
-static int read_pool(struct reader *r, yaml_node_t *node, void *owner)
+static int read_pool(struct reader *r, const yaml_node_t *node, void *owner)
 {
-	struct pool *pool = call_alloc(r->call, sizeof(*pool));
+	struct pool *pool = region_allocate(r->memory, sizeof(*pool));
 	struct csi_config *config = owner;
 	struct key keys[] = {{"name", true, &pool->name},
 			     {"admin_certs", false, &pool->admin_certs},
 			     {"nbd_certs", false, &pool->nbd_certs},
 			     {"sites", true, NULL, read_site},
 			     {NULL}};
-	int rc = read_mapping(r, node, keys, pool);
+	int rc;
 
+	pool->sites = region_allocate(r->memory, POOL_SITES_MAX * sizeof(struct site *));
+	rc = read_mapping(r, node, keys, pool);
 	if (rc != 0)
 		return rc;
 	if (!name_is_valid(pool->name))
 		return invalid(r, node, "invalid pool name '%s'", pool->name);
 	pool->sites[0]->local = true;
-	pool->tag = id_hash(r->call, pool->name, POOL_TAG_CHARS);
+	pool->tag = csi_hash(r->memory, pool->name, POOL_TAG_CHARS);
 	for (size_t i = 0; i < config->n_pools; i++)
-		if (streq(config->pools[i]->tag, pool->tag))
+		if (strcmp(config->pools[i]->tag, pool->tag) == 0)
 			return invalid(r, node,
 				       "pool %s conflicts with pool %s; choose another name",
 				       pool->name, config->pools[i]->name);
-	APPEND(r->call, config, pools, pool);
+	*APPEND(config->pools, config->n_pools) = pool;
 	return 0;
 }
 
-static int read_top(struct reader *r, yaml_node_t *node, struct csi_config *config)
+static int read_top(struct reader *r, const yaml_node_t *node, struct csi_config *config)
 {
 	char *volumes = "128";
 	struct key keys[] = {{"driver", false, &config->driver},
@@ -156,9 +175,10 @@ static int read_top(struct reader *r, yaml_node_t *node, struct csi_config *conf
 	int rc;
 
 	if (node == NULL)
-		return call_fail(r->call, GRPC_INVALID_ARGUMENT, "%s is empty", r->path);
+		return FAIL(r->error, "config", "%s is empty", r->path);
 	config->driver = "csi.twinshore";
 	rc = read_mapping(r, node, keys, config);
+	region_own(r->memory, config->pools, free);
 	if (rc != 0)
 		return rc;
 	if (!name_is_valid(config->driver) || !isalpha(config->driver[0]) ||
@@ -173,36 +193,19 @@ static int read_top(struct reader *r, yaml_node_t *node, struct csi_config *conf
 	return 0;
 }
 
-int csi_config_load(struct call *call, const char *path, struct csi_config *config)
+int csi_config_load(struct region *memory, const char *path, struct csi_config *config,
+		    struct ts_error *error)
 {
-	struct reader r = {call, path};
-	FILE *file = fopen(path, "re");
-	yaml_parser_t parser;
-	int rc;
+	struct reader r = {memory, path, error, yaml_file_load(memory, path, error)};
 
-	if (file == NULL)
-		return system_fail(call, "read", path);
-	if (!yaml_parser_initialize(&parser)) {
-		fclose(file);
-		return system_fail(call, "parse", path);
-	}
-	yaml_parser_set_input_file(&parser, file);
-	if (yaml_parser_load(&parser, &r.document)) {
-		rc = read_top(&r, yaml_document_get_root_node(&r.document), config);
-		yaml_document_delete(&r.document);
-	} else {
-		rc = call_fail(call, GRPC_INVALID_ARGUMENT, "%s:%zu: %s", path,
-			       parser.problem_mark.line + 1, parser.problem);
-	}
-	yaml_parser_delete(&parser);
-	fclose(file);
-	return rc;
+	return r.document != NULL ? read_top(&r, yaml_document_get_root_node(r.document), config)
+				  : -1;
 }
 
 const struct pool *pool_named(const struct csi_config *config, const char *name)
 {
 	for (size_t i = 0; i < config->n_pools; i++)
-		if (streq(config->pools[i]->name, name))
+		if (strcmp(config->pools[i]->name, name) == 0)
 			return config->pools[i];
 	return NULL;
 }
@@ -210,7 +213,7 @@ const struct pool *pool_named(const struct csi_config *config, const char *name)
 const struct site *site_named(const struct pool *pool, const char *name)
 {
 	for (size_t i = 0; i < pool->n_sites; i++)
-		if (streq(pool->sites[i]->name, name))
+		if (strcmp(pool->sites[i]->name, name) == 0)
 			return pool->sites[i];
 	return NULL;
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Errors, memory, time and small files for the blocking programs that protect groups. */
-#ifndef TS_BACKUP_UTIL_H
-#define TS_BACKUP_UTIL_H
+/* Heap arrays, time, JSON members and small files for the blocking programs. */
+#ifndef TS_COMMON_UTIL_H
+#define TS_COMMON_UTIL_H
 
 #include <jansson.h>
 #include <stdio.h>
@@ -9,7 +9,8 @@
 
 #include "engine/base/attr.h"
 #include "engine/base/types.h"
-#include "tools/client/twinshore.h"
+#include "tools/common/error.h"
+#include "tools/common/region.h"
 
 #define NAME_BYTES (NAME_BYTES_MAX + 1)
 #define PATH_BYTES 1024
@@ -17,22 +18,6 @@
 #define UTC_ISO "%Y-%m-%dT%H:%M:%SZ"
 #define UTC_COMPACT "%Y%m%dT%H%M%SZ"
 
-/* Format or copy into an array, truncating if necessary. */
-#define FORMAT(array, ...) format_into(array, sizeof(array), __VA_ARGS__)
-#define COPY(array, text) FORMAT(array, "%s", text)
-PRINTF_LIKE(3, 4)
-void format_into(char *out, size_t bytes, const char *fmt, ...);
-
-/* Set the error and evaluate to -1.  The arguments may refer to the error's previous content. */
-#define FAIL(error, code, ...) FAIL_HINT(error, code, "", __VA_ARGS__)
-#define FAIL_HINT(error, code, hint, ...) (error_set(error, code, hint, __VA_ARGS__), -1)
-#define FAIL_ERRNO(error, verb, path) (error_set_errno(error, verb, path), -1)
-PRINTF_LIKE(4, 5)
-void error_set(struct ts_error *error, const char *code, const char *hint, const char *fmt, ...);
-void error_set_errno(struct ts_error *error, const char *verb, const char *path);
-
-/* Zeroed memory.  These end the process if there is none; every operation survives a kill. */
-void *allocate(size_t bytes) __attribute__((returns_nonnull));
 void *array_extend(void *array, size_t count, size_t item_bytes) __attribute__((returns_nonnull));
 /* Add a zeroed element to a heap array and evaluate to its address. */
 #define APPEND(array, count) \

@@ -11,7 +11,7 @@
  * that they cannot take the slots of other targets.  They are killed when they show no activity or
  * their policy is gone, and we never wait for them to end.
  */
-#include "tools/protect/jobs.h"
+#include "tools/common/jobs.h"
 
 #include <signal.h>
 #include <sys/mman.h>
@@ -20,9 +20,11 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define BACKOFF_S_MAX 300
+#include "engine/base/utf8.h"
+
 #define URGENT_BACKOFF_S_MAX 5
 #define URGENT_REPORT_NS (60 * SEC_NS)
+#define ERROR_BYTES 320
 #define KEY_BYTES (4 * NAME_BYTES)
 
 /* What a child tells the agent. */
@@ -33,20 +35,6 @@ struct job_report {
 	char warning[JOB_WARNING_BYTES];
 	char cancel[NAME_BYTES];
 };
-
-static const struct queue {
-	size_t limit, lane_limit;
-	json_int_t backoff_s_max;
-	json_int_t repeat_s; /* after a success; 0: whenever it is offered */
-	uint64_t warn_s,
-		kill_s; /* without activity; 0: it uses no target.  A lease is renewed every minute. */
-} queues[] = {[QUEUE_SNAPSHOT] = {16, 16, BACKOFF_S_MAX},
-	      [QUEUE_BACKUP] = {16, 2, BACKOFF_S_MAX, 0, 90, 300},
-	      [QUEUE_DRILL] = {2, 1, BACKOFF_S_MAX, 0, 90, 300},
-	      [QUEUE_CLEANUP] = {2, 2, 10},
-	      [QUEUE_HOOK] = {8, 8, BACKOFF_S_MAX},
-	      [QUEUE_SPACE] = {4, 4, 10},
-	      [QUEUE_CHECK] = {16, 1, 15, 5, 20, 90}};
 
 static struct job_report *own_report; /* in a child */
 
@@ -65,6 +53,12 @@ void job_note_activity(void)
 		own_report->activity++;
 }
 
+void job_report_elsewhere(void)
+{
+	if (own_report != NULL)
+		COPY(own_report->error.code, "again");
+}
+
 void job_stop_watchdog(void)
 {
 	if (own_report != NULL)
@@ -77,9 +71,10 @@ void job_cancel_sibling(const char *kind)
 		COPY(own_report->cancel, kind);
 }
 
-int jobs_open(struct jobs *j, const struct context *c, struct ts_error *error)
+int jobs_open(struct jobs *j, const struct job_host *host, const struct context *c,
+	      struct ts_error *error)
 {
-	*j = (struct jobs){.context = c, .lock_fd = -1};
+	*j = (struct jobs){host, c, .lock_fd = -1};
 	j->reports = mmap(NULL, JOBS_MAX * sizeof(*j->reports), PROT_READ | PROT_WRITE,
 			  MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	if (j->reports == MAP_FAILED)
@@ -100,6 +95,7 @@ static json_t *failure_of(const struct jobs *j, const char *kind, const char *gr
 const char *jobs_error(const struct jobs *j, const char *kind, const char *group, const char *name)
 {
 	char key[KEY_BYTES];
+	json_t *failure;
 
 	FORMAT(key, "%s %s", kind, name != NULL ? name : "");
 	for (const struct job_slot *s = j->slots; s < j->slots + JOBS_MAX; s++)
@@ -109,8 +105,12 @@ const char *jobs_error(const struct jobs *j, const char *kind, const char *group
 	if (name != NULL)
 		return member_text(failure_of(j, kind, group, name), "error");
 	FORMAT(key, "%s %s ", group, kind);
-	name = label_next(j->failures, key, NULL);
-	return name != NULL ? jobs_error(j, kind, group, name) : "";
+	json_object_foreach(j->failures, name, failure)
+	{
+		if (starts_with(name, key))
+			return jobs_error(j, kind, group, name + strlen(key));
+	}
+	return "";
 }
 
 bool jobs_has_run(const struct jobs *j, const char *kind, const char *group, const char *name)
@@ -121,80 +121,105 @@ bool jobs_has_run(const struct jobs *j, const char *kind, const char *group, con
 static void finish(struct jobs *j, const struct job_slot *slot, bool succeeded)
 {
 	const struct ts_error *error = &j->reports[slot - j->slots].error;
-	const struct queue *q = &queues[slot->queue];
+	const struct job_queue_rules *q = &j->host->queues[slot->queue];
 	/* The policy or the primary has changed, or the job is waiting for something. */
 	bool quiet = succeeded || ts_error_is(error, "stale") ||
 		     ts_error_is(error, "not_primary") || ts_error_is(error, "again");
 	uint64_t now_ns = monotonic_ns(), reported_ns;
-	struct outcome text;
-	char key[KEY_BYTES];
+	char key[KEY_BYTES], text[ERROR_BYTES];
 	const json_t *old;
 	json_int_t backoff_s;
 
 	FORMAT(key, "%s %s", slot->group, slot->subject);
 	old = json_object_get(j->failures, key);
-	if (succeeded && q->repeat_s == 0) {
+	if (succeeded && q->repeat_s == 0 && q->rest_s == 0) {
 		json_object_del(j->failures, key);
 		return;
 	}
-	outcome_set_error(&text, quiet ? "" : error->message);
+	utf8_escape(quiet ? "" : error->message, text, sizeof(text));
 	reported_ns = (uint64_t)member_number(old, "reported_ns");
 	if (!quiet && slot->group[0] != '\0' &&
-	    (strcmp(member_text(old, "error"), text.error) != 0 ||
+	    (strcmp(member_text(old, "error"), text) != 0 ||
 	     (slot->urgent && now_ns - reported_ns > URGENT_REPORT_NS))) {
-		context_event(j->context, slot->group, slot->subject, true, "%s", error->message);
+		j->host->report(j->context, slot->group, slot->subject, error->message);
 		reported_ns = now_ns;
 	}
 	backoff_s = succeeded ? q->repeat_s
-			      : MIN(2 * member_number(old, "backoff_s") + 1,
+			      : MIN(2 * member_number(old, "backoff_s") + MAX(q->backoff_s_min, 1),
 				    slot->urgent ? URGENT_BACKOFF_S_MAX : q->backoff_s_max);
-	json_object_set_new(j->failures, key,
-			    json_pack("{ss sI sI sI sI}", "error", text.error, "backoff_s",
-				      succeeded ? 0 : backoff_s, "retry_ns",
-				      (json_int_t)(now_ns + (uint64_t)backoff_s * SEC_NS),
-				      "version", (json_int_t)slot->version, "reported_ns",
-				      (json_int_t)reported_ns));
+	json_object_set_new(
+		j->failures, key,
+		json_pack("{ss sb sI sI sI sI sI}", "error", text, "done",
+			  succeeded && q->rest_s != 0, "rested_ns",
+			  (json_int_t)(now_ns + MIN(now_ns - slot->begun_ns, q->rest_s * SEC_NS)),
+			  "backoff_s", succeeded ? 0 : backoff_s, "retry_ns",
+			  (json_int_t)(now_ns + (uint64_t)backoff_s * SEC_NS), "version",
+			  (json_int_t)slot->version, "reported_ns", (json_int_t)reported_ns));
 }
 
 NORETURN static void run_child(const struct jobs *j, const struct job *job, pid_t parent,
 			       struct job_report *report)
 {
-	struct context c = *j->context;
 	struct ts_error error;
 
-	prctl(PR_SET_PDEATHSIG, SIGKILL);
+	prctl(PR_SET_PDEATHSIG, j->host->death_signal);
 	if (getppid() != parent)
 		_exit(1);
-	if (queues[job->queue].kill_s != 0 && j->lock_fd >= 0)
+	if (j->host->queues[job->queue].kill_s != 0 && j->lock_fd >= 0)
 		close(j->lock_fd);
 	own_report = report;
 	report->unwatched = job->target == NULL || job->target[0] == '\0';
-	backup_count_activity(&report->activity);
-	if (ts_open(&c.options, &c.client, &error) == 0 && job->run(&c, job, &error) == 0)
+	if (j->host->run(j->context, job, &report->activity, &error) == 0)
 		_exit(0);
 	report->error = error;
 	_exit(1);
 }
 
-/* A killed job that has not ended occupies only its lane, where a successor would hang too. */
-static struct job_slot *admit(struct jobs *j, const struct job *job)
+static bool is_due(const json_t *last, const struct job *job)
 {
-	const struct queue *q = &queues[job->queue];
+	uint64_t now_ns = monotonic_ns();
+
+	return now_ns >= (uint64_t)member_number(last, "rested_ns") &&
+	       ((uint64_t)member_number(last, "version") != job->version ||
+		(now_ns >= (uint64_t)member_number(last, "retry_ns") &&
+		 !json_is_true(json_object_get(last, "done"))));
+}
+
+/* A job that has not run yet is first.  Any other leaves slots to those that have waited longer. */
+static size_t count_ahead(const struct jobs *j, const json_t *last, const struct job *job)
+{
+	size_t count = 0;
+	const char *key;
+	json_t *other;
+
+	json_object_foreach(j->host->queues[job->queue].rest_s != 0 ? j->failures : NULL, key,
+			    other)
+	{
+		count += member_number(other, "waits_in") == job->queue + 1 &&
+			 member_number(other, "rested_ns") < member_number(last, "rested_ns");
+	}
+	return count;
+}
+
+/* A killed job that has not ended occupies only its lane, where a successor would hang too. */
+static struct job_slot *admit(struct jobs *j, const struct job *job, size_t ahead)
+{
+	const struct job_queue_rules *q = &j->host->queues[job->queue];
 	struct job_slot *free_slot = NULL;
-	size_t running = 0, in_lane = 0;
+	size_t running = ahead, in_lane = 0;
 
 	for (struct job_slot *s = j->slots; s < j->slots + JOBS_MAX; s++) {
 		if (s->pid == 0)
 			free_slot = s;
 		if (s->pid == 0 || s->queue != job->queue)
 			continue;
-		if (!s->killed && ++running == q->limit)
+		if (!s->killed && ++running >= q->limit)
 			return NULL;
 		if (s->lane == job->lane &&
 		    (++in_lane == q->lane_limit || strcmp(s->group, job->group) == 0))
 			return NULL;
 	}
-	return free_slot;
+	return running < q->limit ? free_slot : NULL;
 }
 
 /* Returns whether it is running. */
@@ -222,21 +247,20 @@ void jobs_keep(struct jobs *j, const struct job *job)
 void jobs_offer(struct jobs *j, const struct job *job)
 {
 	json_t *failure = failure_of(j, job->kind, job->group, job->name);
-	struct job_slot *slot = keep(j, job) ? NULL : admit(j, job);
+	bool due = !keep(j, job) && (failure == NULL || is_due(failure, job));
+	struct job_slot *slot = due ? admit(j, job, count_ahead(j, failure, job)) : NULL;
 	struct job_report *report;
 	pid_t parent = getpid();
 
-	if (failure != NULL) {
-		json_object_set_new(failure, "needed", json_true());
-		if ((uint64_t)member_number(failure, "version") == job->version &&
-		    monotonic_ns() < (uint64_t)member_number(failure, "retry_ns"))
-			return;
-	}
+	json_object_set_new(failure, "needed", json_true());
+	json_object_set_new(failure, "waits_in",
+			    json_integer(due && slot == NULL ? job->queue + 1 : 0));
 	if (slot == NULL)
 		return;
 	*slot = (struct job_slot){.queue = job->queue,
 				  .version = job->version,
 				  .lane = job->lane,
+				  .begun_ns = monotonic_ns(),
 				  .active_ns = monotonic_ns(),
 				  .urgent = job->urgent,
 				  .wanted = true};
@@ -256,7 +280,7 @@ void jobs_offer(struct jobs *j, const struct job *job)
 	}
 }
 
-void jobs_offer_notes(struct jobs *j, const char *directory,
+void jobs_offer_notes(struct jobs *j, const char *state, const char *directory,
 		      bool (*wanted)(const struct context *c, const char *name),
 		      const struct job *job)
 {
@@ -265,13 +289,13 @@ void jobs_offer_notes(struct jobs *j, const char *directory,
 	char path[PATH_MAX];
 	json_t *names;
 
-	FORMAT(path, "%s/%s", j->context->state, directory);
+	FORMAT(path, "%s/%s", state, directory);
 	names = directory_names(path);
 	for (size_t i = 0; i < json_array_size(names); i++) {
 		copy.name = json_string_value(json_array_get(names, i));
 		if (wanted != NULL && !wanted(j->context, copy.name))
 			continue;
-		FORMAT(path, "%s/%s/%s", j->context->state, directory, copy.name);
+		FORMAT(path, "%s/%s/%s", state, directory, copy.name);
 		copy.document = document_load(path, &ignored);
 		copy.group = member_text(copy.document, "group");
 		if (copy.document != NULL)
@@ -281,9 +305,9 @@ void jobs_offer_notes(struct jobs *j, const char *directory,
 	json_decref(names);
 }
 
-static void kill_job(struct job_slot *s)
+static void kill_job(const struct jobs *j, struct job_slot *s)
 {
-	kill(s->pid, SIGKILL);
+	kill(s->pid, j->host->death_signal);
 	s->killed = true;
 	s->warning[0] = '\0';
 }
@@ -291,7 +315,7 @@ static void kill_job(struct job_slot *s)
 static void watch(struct jobs *j, struct job_slot *s)
 {
 	struct job_report *report = &j->reports[s - j->slots];
-	const struct queue *q = &queues[s->queue];
+	const struct job_queue_rules *q = &j->host->queues[s->queue];
 	uint64_t idle_s;
 
 	if (report->activity != s->activity || report->unwatched) {
@@ -305,11 +329,11 @@ static void watch(struct jobs *j, struct job_slot *s)
 		FORMAT(s->warning, "%.*s", report->has_warning ? JOB_WARNING_BYTES - 1 : 0,
 		       report->warning);
 	if (s->warning[0] != '\0' && !s->warned && s->group[0] != '\0')
-		context_event(j->context, s->group, s->subject, true, "%s", s->warning);
+		j->host->report(j->context, s->group, s->subject, s->warning);
 	s->warned |= s->warning[0] != '\0';
 	if (idle_s >= q->kill_s) {
 		error_set(&report->error, "timeout", "", "%s", s->warning);
-		kill_job(s);
+		kill_job(j, s);
 		finish(j, s, false);
 	}
 }
@@ -322,7 +346,7 @@ static void cancel_sibling(struct jobs *j, const struct job_slot *of)
 	for (struct job_slot *s = j->slots; s < j->slots + JOBS_MAX; s++)
 		if (s->pid != 0 && strcmp(s->group, of->group) == 0 &&
 		    strcmp(s->subject, subject) == 0)
-			kill_job(s);
+			kill_job(j, s);
 }
 
 void jobs_reap(struct jobs *j)
@@ -334,11 +358,15 @@ void jobs_reap(struct jobs *j)
 			continue;
 		if (waitpid(s->pid, &status, WNOHANG) != 0) {
 			s->pid = 0;
+			if (WIFSIGNALED(status) && !s->killed)
+				error_set(&j->reports[s - j->slots].error, "failed", "",
+					  "its process ended unexpectedly, by signal %d",
+					  WTERMSIG(status));
 			if (!s->killed)
 				finish(j, s, status == 0);
 			if (j->reports[s - j->slots].cancel[0] != '\0')
 				cancel_sibling(j, s);
-		} else if (!s->killed && queues[s->queue].kill_s != 0) {
+		} else if (!s->killed && j->host->queues[s->queue].kill_s != 0) {
 			watch(j, s);
 		}
 	}
@@ -356,8 +384,8 @@ void jobs_forget_unneeded(struct jobs *j)
 			json_object_del(j->failures, key);
 	}
 	for (struct job_slot *s = j->slots; s < j->slots + JOBS_MAX; s++) {
-		if (s->pid != 0 && !s->wanted && queues[s->queue].kill_s != 0)
-			kill_job(s);
+		if (s->pid != 0 && !s->wanted && j->host->queues[s->queue].kill_s != 0)
+			kill_job(j, s);
 		s->wanted = false;
 	}
 }
@@ -375,8 +403,10 @@ void jobs_kill(struct jobs *j)
 {
 	for (struct job_slot *s = j->slots; s < j->slots + JOBS_MAX; s++) {
 		if (s->pid != 0)
-			kill_job(s);
-		if (s->pid != 0 && queues[s->queue].kill_s == 0) {
+			kill_job(j, s);
+	}
+	for (struct job_slot *s = j->slots; s < j->slots + JOBS_MAX; s++) {
+		if (s->pid != 0 && j->host->queues[s->queue].kill_s == 0) {
 			waitpid(s->pid, NULL, 0);
 			s->pid = 0;
 		}

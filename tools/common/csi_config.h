@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The driver's settings, which are constant after startup. */
-#ifndef TS_CSI_CONFIG_H
-#define TS_CSI_CONFIG_H
+/* The CSI driver's settings, which are constant after startup.  `twinshore app` reads them too. */
+#ifndef TS_COMMON_CSI_CONFIG_H
+#define TS_COMMON_CSI_CONFIG_H
 
-#include "tools/csi/call.h"
+#include "tools/common/error.h"
+#include "tools/common/region.h"
 
 #define POOL_SITES_MAX 8u
+#define POOL_TAG_CHARS 5u
 
 struct site {
 	char *name, *admin, *nbd;
@@ -35,8 +37,11 @@ struct csi_config {
 	bool is_controller, is_node, snapshot_metadata, get_snapshot;
 };
 
-/* Read the file into `config`.  The result lives in the memory of `call`. */
-MUST_CHECK int csi_config_load(struct call *call, const char *path, struct csi_config *config);
+/* Read the file into `config`, whose memory is the region's. */
+MUST_CHECK int csi_config_load(struct region *memory, const char *path, struct csi_config *config,
+			       struct ts_error *error);
+/* At most 32 characters, with five bits each.  It is stored in PersistentVolumes: never change it. */
+char *csi_hash(struct region *memory, const char *text, size_t chars);
 
 /* Both return NULL for an unknown name. */
 const struct pool *pool_named(const struct csi_config *config, const char *name);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Thin wrappers around libc and Jansson; see util.h. */
-#include "tools/backup/util.h"
+/* Thin wrappers around libc and Jansson; see util.h and error.h. */
+#include "tools/common/util.h"
 
 #include <ctype.h>
 #include <dirent.h>
@@ -23,6 +23,14 @@
 #include "engine/base/utf8.h"
 #include "engine/uring/file.h"
 
+void format_escaped(char *out, size_t bytes, const char *fmt, va_list ap)
+{
+	char raw[2 * PATH_BYTES];
+
+	vsnprintf(raw, sizeof(raw), fmt, ap);
+	utf8_escape(raw, out, bytes);
+}
+
 void format_into(char *out, size_t bytes, const char *fmt, ...)
 {
 	va_list ap;
@@ -35,13 +43,11 @@ void format_into(char *out, size_t bytes, const char *fmt, ...)
 void error_set(struct ts_error *error, const char *code, const char *hint, const char *fmt, ...)
 {
 	struct ts_error fresh = {.exit_code = 1};
-	char raw[sizeof(fresh.message)];
 	va_list ap;
 
 	va_start(ap, fmt);
-	vsnprintf(raw, sizeof(raw), fmt, ap);
+	format_escaped(fresh.message, sizeof(fresh.message), fmt, ap);
 	va_end(ap);
-	utf8_escape(raw, fresh.message, sizeof(fresh.message));
 	COPY(fresh.code, code);
 	COPY(fresh.hint, hint);
 	if (strcmp(code, "usage") == 0)
