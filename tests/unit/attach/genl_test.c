@@ -8,6 +8,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "tools/attach/device.h"
 #include "tools/attach/genl.h"
 
 static const struct nlattr *attr_at(const struct genl_message *m, size_t at)
@@ -22,13 +23,9 @@ START_TEST(attributes_follow_each_other_in_fours_and_nests_have_the_length_of_wh
 	uint32_t v;
 
 	genl_begin(&m, 40, 3);
-	genl_text(&m, 1, "ab");
-	genl_nest(&m, 7);
-	genl_nest(&m, 1);
-	genl_u32(&m, 2, 0x01020304);
-	genl_nest_end(&m);
-	genl_nest_end(&m);
-	genl_u64(&m, 4, 5);
+	mnl_attr_put_strz(&m.head, 1, "ab");
+	device_socket(&m, 0x01020304);
+	mnl_attr_put_u64(&m.head, 4, 5);
 	ck_assert_uint_eq(m.head.nlmsg_type, 40);
 	ck_assert_uint_eq(m.bytes[NLMSG_HDRLEN], 3);
 	ck_assert_uint_eq(attr_at(&m, at)->nla_len, 4 + 3);
@@ -37,7 +34,7 @@ START_TEST(attributes_follow_each_other_in_fours_and_nests_have_the_length_of_wh
 	ck_assert_uint_eq(attr_at(&m, at)->nla_type, 7 | NLA_F_NESTED);
 	ck_assert_uint_eq(attr_at(&m, at)->nla_len, 4 + 4 + 8);
 	ck_assert_uint_eq(attr_at(&m, at + 4)->nla_len, 4 + 8);
-	ck_assert_uint_eq(attr_at(&m, at + 8)->nla_type, 2);
+	ck_assert_uint_eq(attr_at(&m, at + 8)->nla_type, 1);
 	memcpy(&v, m.bytes + at + 12, sizeof(v));
 	ck_assert_uint_eq(v, 0x01020304);
 	at += 16;
@@ -75,6 +72,17 @@ START_TEST(the_verdict_is_the_last_answer)
 }
 END_TEST
 
+START_TEST(the_kernel_resolves_a_family)
+{
+	int family, fd = genl_open("nlctrl", &family);
+
+	ck_assert_int_ge(fd, 0);
+	ck_assert_int_eq(family, GENL_ID_CTRL);
+	close(fd);
+	ck_assert_int_eq(genl_open("no-such-family", &family), -ENOENT);
+}
+END_TEST
+
 int main(void)
 {
 	Suite *s = suite_create("attach genl");
@@ -86,6 +94,7 @@ int main(void)
 		t,
 		attributes_follow_each_other_in_fours_and_nests_have_the_length_of_what_is_in_them);
 	tcase_add_test(t, the_verdict_is_the_last_answer);
+	tcase_add_test(t, the_kernel_resolves_a_family);
 	suite_add_tcase(s, t);
 	r = srunner_create(s);
 	srunner_run_all(r, CK_NORMAL);
