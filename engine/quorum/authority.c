@@ -183,11 +183,6 @@ void authority_note_deleted(struct authority *a, const struct uuid *vg)
 	authority_changed(a);
 }
 
-uint64_t authority_boot(const struct authority *a, uint32_t site)
-{
-	return fsm_node_boot(a->fsm, site);
-}
-
 const struct head *authority_head(const struct authority *a, const struct uuid *vg)
 {
 	const struct head *h = heads_find(a->heads, vg);

@@ -141,9 +141,6 @@ bool authority_was_deleted(const struct authority *a, const struct uuid *vg);
 /* Another site knows it; this one was away while more were deleted than the quorum remembers. */
 void authority_note_deleted(struct authority *a, const struct uuid *vg);
 
-/* Newest announced boot of a site (J12), 0: none. */
-uint64_t authority_boot(const struct authority *a, uint32_t site);
-
 /*
  * The last head heard of a group's primary, by any member that this one has talked to since (QUORUM P6); NULL: none.
  * authority_heard gives what this site knows, and it is told to the others and remembered: 1..HEADS_MAX, now and then.

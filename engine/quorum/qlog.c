@@ -73,14 +73,6 @@ void qlog_load(struct qlog *q, struct completion *done)
 	op_wake(&q->op);
 }
 
-void qlog_close(struct qlog **q)
-{
-	if (*q == NULL)
-		return;
-	assert((*q)->op.waits == 0 && list_empty(&(*q)->queue) && (*q)->busy == NULL);
-	qlog_discard(q);
-}
-
 void qlog_discard(struct qlog **q)
 {
 	if (*q == NULL)
@@ -193,11 +185,6 @@ uint64_t qlog_flushes(const struct qlog *q)
 uint32_t qlog_blocks_used(const struct qlog *q)
 {
 	return q->used + q->blocks_promised;
-}
-
-bool qlog_failed(const struct qlog *q)
-{
-	return q->failed;
 }
 
 bool qlog_has_room(const struct qlog *q, uint32_t bytes)

@@ -50,8 +50,6 @@ void qlog_load(struct qlog *q, struct completion *done);
 const struct qlog_found *qlog_found(const struct qlog *q);
 void qlog_forget(struct qlog *q); /* give back what load read */
 
-/* No request may be in flight. */
-void qlog_close(struct qlog **q);
 /* For simulators: the disk is dead and will complete nothing; requests in flight are forgotten. */
 void qlog_discard(struct qlog **q);
 
@@ -101,7 +99,6 @@ uint64_t qlog_lsn(const struct qlog *q);     /* last durable batch */
 uint64_t qlog_flushes(const struct qlog *q); /* since it was opened */
 uint64_t qlog_seq(const struct qlog *q);     /* last durable metadata write */
 uint32_t qlog_blocks_used(const struct qlog *q);
-bool qlog_failed(const struct qlog *q);
 /* Room for a batch of this many bytes, queued requests counted? */
 bool qlog_has_room(const struct qlog *q, uint32_t bytes);
 

@@ -166,8 +166,7 @@ void replica_snapshot_open(struct replica *r, const struct uuid *uuid, struct sn
 void replica_snapshot_close(struct snapshot **snap); /* nothing that uses it may be in flight */
 void snapshot_info_get(const struct snapshot *snap, struct snapshot_info *ret);
 uint32_t snapshot_volumes(const struct snapshot *snap, struct replica_volume *ret, uint32_t max);
-/* Logical digest of one volume and of the whole snapshot (as replica_digest's): no I/O. */
-uint64_t snapshot_volume_digest(const struct snapshot *snap, uint32_t volume);
+/* Logical digest of the whole snapshot (as replica_digest's): no I/O. */
 uint64_t snapshot_digest(const struct snapshot *snap);
 
 /*
@@ -182,7 +181,6 @@ void replica_snapshot_peeked(struct snapshot **snap); /* nothing that uses it ma
 /* Read, or ask what is allocated, in a snapshot: like replica_read and replica_allocated, with `volume`
  * a slot of the snapshot's volumes.  The snapshot stays open until done. */
 void snapshot_read(struct snapshot *snap, struct replica_read *rd);
-void snapshot_allocated(struct snapshot *snap, struct replica_allocated *q);
 /* Pages and checksums of its trees, to be compared with those of another site: as replica_page and replica_sums. */
 void snapshot_page(struct snapshot *snap, struct replica_page *q);
 void snapshot_sums(struct snapshot *snap, struct replica_sums *q);

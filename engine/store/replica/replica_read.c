@@ -547,7 +547,7 @@ static void allocated_step(struct op *op)
 	completion_fire(&q->done, rc);
 }
 
-static void allocated_begin(struct replica *r, struct snapshot *snap, struct replica_allocated *q)
+void replica_allocated(struct replica *r, struct replica_allocated *q)
 {
 	struct read_wait *w = (struct read_wait *)(void *)q->private;
 
@@ -556,16 +556,6 @@ static void allocated_begin(struct replica *r, struct snapshot *snap, struct rep
 	q->r = r;
 	op_init(&q->op, r->env->ready, allocated_step);
 	read_wait_begin(r, w, &q->op);
-	w->snap = snap;
+	w->snap = NULL;
 	w->slot = q->volume;
-}
-
-void replica_allocated(struct replica *r, struct replica_allocated *q)
-{
-	allocated_begin(r, NULL, q);
-}
-
-void snapshot_allocated(struct snapshot *snap, struct replica_allocated *q)
-{
-	allocated_begin(snap->r, snap, q);
 }

@@ -338,17 +338,6 @@ const struct volume_root *snapshot_volume(const struct snapshot *snap, uint32_t 
 	return &snap->volumes[i];
 }
 
-uint64_t snapshot_volume_digest(const struct snapshot *snap, uint32_t volume)
-{
-	struct volume_root root;
-	uint32_t i;
-
-	if (slot_find(snap, volume, &i) < 0)
-		return 0;
-	root = snapshot_root(snap, i);
-	return digest_volume(0, &root);
-}
-
 uint64_t snapshot_digest(const struct snapshot *snap)
 {
 	uint64_t digest = 0;

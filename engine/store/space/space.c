@@ -22,12 +22,10 @@
 
 #include "engine/base/err.h"
 
-#define WATCHERS_STEP 16u
 
 static uint32_t segment_of(const struct space *sp, uint64_t off);
 static int slot_take(struct space *sp, uint32_t segment);
 static void segment_make_free(struct space *sp, uint32_t segment);
-static void watchers_wake(struct space *sp);
 static int bit_find_clear(const uint64_t *words, uint32_t bits);
 
 static uint32_t bits_count(const uint64_t *words, uint32_t count)
@@ -97,7 +95,6 @@ void space_close(struct space **spp)
 	free(sp->slots);
 	free(sp->slots_dirty);
 	refs_fini(&sp->refs);
-	free(sp->watchers);
 	free(sp);
 }
 
@@ -195,7 +192,6 @@ void space_segment_untake(struct space *sp, uint32_t segment)
 	assert(segment < sp->segment_count && g->kind == SEGMENT_JOURNAL && !g->given);
 	sp->journal_count--;
 	segment_make_free(sp, segment);
-	watchers_wake(sp);
 }
 
 int space_segment_mark_journal(struct space *sp, uint32_t segment)
@@ -353,37 +349,6 @@ uint64_t space_used_bytes(const struct space *sp)
 {
 	return space_data_bytes(sp) + space_meta_bytes(sp) + space_small_bytes(sp) +
 	       (sp->journal_count - sp->journal_given) * sp->segment_bytes;
-}
-
-void space_watch_journal(struct space *sp, struct op *op)
-{
-	for (uint32_t i = 0; i < sp->watcher_count; i++)
-		if (sp->watchers[i] == op)
-			return;
-	if (sp->watcher_count == sp->watcher_max) {
-		struct op **more = realloc(sp->watchers,
-					   (sp->watcher_max + WATCHERS_STEP) * sizeof(struct op *));
-
-		if (more == NULL) {
-			op_wake(op); /* it will ask again */
-			return;
-		}
-		sp->watchers = more;
-		sp->watcher_max += WATCHERS_STEP;
-	}
-	sp->watchers[sp->watcher_count++] = op;
-}
-
-void space_unwatch_journal(struct space *sp, struct op *op)
-{
-	for (uint32_t i = 0; i < sp->watcher_count; i++) {
-		if (sp->watchers[i] != op)
-			continue;
-		memmove(&sp->watchers[i], &sp->watchers[i + 1],
-			(sp->watcher_count - i - 1) * sizeof(sp->watchers[0]));
-		sp->watcher_count--;
-		return;
-	}
 }
 
 /* --- loading --- */
@@ -645,13 +610,10 @@ static bool segment_durable(struct space *sp, uint32_t i)
 
 void space_durable(struct space *sp)
 {
-	bool woke = false;
-
 	assert(sp->captured);
 	sp->captured = false;
 	sp->overflow_freed = 0;
-	woke = sp->fresh_count > 0;
-	if (woke)
+	if (sp->fresh_count > 0)
 		space_grown(sp);
 	for (uint32_t page = 0; page < space_segments_pages(sp); page++) {
 		uint32_t end = (page + 1) * SEGMENTS_PER_PAGE;
@@ -663,12 +625,9 @@ void space_durable(struct space *sp)
 		for (uint32_t i = page * SEGMENTS_PER_PAGE; i < end; i++)
 			if (segment_durable(sp, i))
 				sp->segments_freed[page] = 1;
-		woke = true;
 	}
 	sp->seq++;
 	refs_durable(&sp->refs);
-	if (woke)
-		watchers_wake(sp);
 }
 
 /* --- looking --- */
@@ -748,15 +707,6 @@ static void segment_make_free(struct space *sp, uint32_t segment)
 	if (sp->home_from == sp->segment_count)
 		sp->home_from = segment; /* it was full: try again */
 	segment_touch(sp, segment);
-}
-
-static void watchers_wake(struct space *sp)
-{
-	uint32_t n = sp->watcher_count;
-
-	sp->watcher_count = 0;
-	for (uint32_t i = 0; i < n; i++)
-		op_wake(sp->watchers[i]);
 }
 
 static int bit_find_clear(const uint64_t *words, uint32_t bits)

@@ -113,9 +113,5 @@ uint64_t space_replica_cost_bytes(const struct space *sp);
 bool space_has_chunks_for_replica(const struct space *sp); /* gaps cannot hold a journal */
 uint64_t space_journal_used_bytes(const struct space *sp); /* in full-size segments */
 uint64_t space_small_bytes(const struct space *sp);
-/* op is woken (op_wake) once, when journal segments became takeable; then it is forgotten.  Asking
- * again while waiting is harmless; space_unwatch_journal before op is freed. */
-void space_watch_journal(struct space *sp, struct op *op);
-void space_unwatch_journal(struct space *sp, struct op *op);
 
 #endif

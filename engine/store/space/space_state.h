@@ -77,8 +77,6 @@ struct space {
 	uint64_t pages_promised, committed_bytes, share_bytes_max;
 	uint32_t small_count; /* chunks that serve as journal segments */
 
-	struct op **watchers;
-	uint32_t watcher_count, watcher_max;
 };
 
 /* space_budget.c */

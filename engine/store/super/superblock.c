@@ -158,12 +158,6 @@ void supers_close(struct supers **sup, bool abandoned)
 	free(su);
 }
 
-bool supers_is_idle(const struct supers *su)
-{
-	return su->phase == SUPERS_IDLE && su->post_done == NULL && !su->floor_writing &&
-	       !su->floor_dirty && su->waits.count == 0;
-}
-
 void supers_load(struct supers *su, struct completion *done)
 {
 	assert(su->phase == SUPERS_IDLE && su->done == NULL);

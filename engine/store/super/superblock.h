@@ -28,7 +28,6 @@ struct supers_opts {
 MUST_CHECK int supers_open(const struct supers_opts *opts, struct supers **ret_supers);
 /* Nothing may be in flight, or the disk has forgotten it (a crash in the simulator). */
 void supers_close(struct supers **su, bool abandoned);
-bool supers_is_idle(const struct supers *su);
 
 /* Flush, read, take the newest content that two copies agree on, repair the others; the same for
  * floors.  done: 0; -ERR_NOT_STORE, -ERR_VERSION, -ERR_CORRUPT (says what in the log), -ERR_IO. */
