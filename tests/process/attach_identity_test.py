@@ -6,6 +6,7 @@ usage: attach_identity_test.py BUILD [CASE]...
 """
 import contextlib
 import json
+import os
 import re
 import subprocess
 import sys
@@ -81,6 +82,27 @@ def a_read_only_attachment_refuses_writes():
             c.sh(["qemu-io", "-r", "-f", "raw", "-c", "read -P 7 0 4k", uri])
 
 
+def the_socket_is_opened_to_a_group_on_request():
+    def access(uri):
+        status = os.stat(uri.partition("socket=")[2])
+        return status.st_gid, status.st_mode & 0o777
+
+    group = 4242 if os.geteuid() == 0 else os.getegid()
+    with Sites() as c:
+        c.create_local()
+        for options, expected in (((), (os.getegid(), 0o660)), ((f"--socket-group={group}",), (group, 0o660)),
+                                  ((f"--socket-group={group}", "--socket-mode=0o666"), (group, 0o666))):
+            with attached(c, "pg/db", *options) as (_, uri):
+                expect(f"the socket follows {options}", access(uri) == expected, access(uri))
+        again = "attach", "pg/db", "--state", f"{c.dir}/attached", "--socket", f"{c.dir}/pg-db"
+        with attached(c, "pg/db") as (_, uri):
+            c.ctl("east", *again, "--socket-mode=640")
+            expect("a repeated command changes a running attachment", access(uri)[1] == 0o640)
+        c.refuses("east", "existing group", *again, "--socket-group=no such group")
+        c.refuses("east", "octal", *again, "--socket-mode=rw")
+        c.refuses("east", "require --socket", *again[:-2], "--device=auto", "--socket-mode=660")
+
+
 def a_revoked_hold_fails_the_attachment():
     def writes(uri):
         return subprocess.run(["qemu-io", "-f", "raw", "-c", "write 0 4k", uri], capture_output=True, timeout=60,
@@ -116,4 +138,5 @@ def an_idle_helper_returns_its_memory():
 if __name__ == "__main__":
     sys.exit(main(a_helper_is_seen_and_stopped_from_another_pid_namespace, volume_names_do_not_collide_with_state_files,
                   a_recreated_clone_is_not_the_attached_volume, a_read_only_attachment_refuses_writes,
-                  an_idle_helper_returns_its_memory, a_revoked_hold_fails_the_attachment))
+                  an_idle_helper_returns_its_memory, a_revoked_hold_fails_the_attachment,
+                  the_socket_is_opened_to_a_group_on_request))

@@ -148,9 +148,12 @@ static void open_door(struct helper *h)
 	opts.requests_max = REQUESTS_MAX;
 	opts.buf_reserve = 0;
 	rc = nbd_server_open(h->env, export_bdev(&h->export), &opts, &h->door);
-	if (rc < 0) {
+	if (rc < 0)
 		snprintf(h->a->reason, sizeof(h->a->reason), "cannot listen on %s: %s",
 			 h->a->socket, err_text(rc));
+	else if (h->opts->listening != NULL)
+		rc = h->opts->listening(h->opts->arg);
+	if (rc < 0) {
 		h->rc = rc;
 		h->phase = HELPER_CLOSE;
 		return;

@@ -13,6 +13,8 @@ struct helper_opts {
 	uint64_t find_ns;	  /* how long the first search for a primary may take */
 	struct log *log;	  /* borrowed */
 	void (*attached)(void *); /* called once, when clients can connect */
+	/* May be NULL.  Called when the socket exists.  An error ends the helper; it sets a->reason. */
+	int (*listening)(void *);
 	void *arg;
 };
 

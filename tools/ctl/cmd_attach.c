@@ -6,15 +6,20 @@
  *              with --foreground it is the helper.
  */
 #include <ctype.h>
+#include <errno.h>
+#include <grp.h>
 #include <limits.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/node/socket_access.h"
 #include "engine/uring/address.h"
 #include "engine/uring/address_input.h"
 #include "engine/uring/notify.h"
@@ -33,6 +38,7 @@ struct start {
 	struct ctl *ctl;
 	struct helper_opts opts;
 	struct attachment a;
+	const char *socket_group, *socket_mode; /* NULL: not given */
 	int told;     /* where the helper says how it went, or -1: here */
 	pid_t worker; /* in the foreground: connects the device; 0: none */
 };
@@ -200,6 +206,39 @@ static int take_places(const struct ctl *ctl, const char *socket, const char *de
 				 sizeof(a->socket) - 1);
 	snprintf(a->socket, sizeof(a->socket), "%.*s", (int)sizeof(a->socket) - 1, socket);
 	return 0;
+}
+
+static int check_socket_access(const struct start *s, const char *socket)
+{
+	if (socket == NULL && (s->socket_group != NULL || s->socket_mode != NULL))
+		return ctl_usage(s->ctl, "--socket-group and --socket-mode require --socket");
+	if (s->socket_group != NULL &&
+	    (s->socket_group[0] == '\0' || !socket_access_group_exists(s->socket_group)))
+		return ctl_invalid(s->ctl, "--socket-group", s->socket_group, 0,
+				   "expected the name of an existing group, or a group ID");
+	if (s->socket_mode != NULL && socket_access_mode(s->socket_mode) < 0)
+		return ctl_invalid(s->ctl, "--socket-mode", s->socket_mode, 0,
+				   "expected octal permissions such as 0660");
+	return 0;
+}
+
+/* The group is set before the mode, so the wrong group never has access. */
+static int set_socket_access(void *arg)
+{
+	struct start *s = arg;
+	const char *group = s->socket_group, *mode = s->socket_mode != NULL ? s->socket_mode : "660";
+	const struct group *named = group != NULL ? getgrnam(group) : NULL;
+	gid_t gid = named != NULL ? named->gr_gid : group != NULL ? (gid_t)strtoul(group, NULL, 10) : (gid_t)-1;
+	int cause;
+
+	if ((group == NULL && s->socket_mode == NULL) ||
+	    (lchown(s->a.socket, (uid_t)-1, gid) == 0 &&
+	     chmod(s->a.socket, (mode_t)socket_access_mode(mode)) == 0))
+		return 0;
+	cause = errno;
+	snprintf(s->a.reason, sizeof(s->a.reason), "cannot set the group and mode of its socket: %s%s",
+		 strerror(cause), cause == EPERM ? "; run as root or as a member of that group" : "");
+	return -ERR_PERMISSION;
 }
 
 static int take_certs(const struct ctl *ctl, const char *certs, struct attachment *a)
@@ -468,7 +507,9 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 	const char *volume, *site = NULL, *socket = NULL, *device = NULL, *certs = NULL;
 	const char *folder = ATTACHMENT_FOLDER, *token = NULL;
 	bool foreground = false, direct = false, read_only = false;
+	struct start s = {.ctl = ctl, .told = -1};
 	const struct opt opts[] = {
+		{"--socket-group", &s.socket_group},	 {"--socket-mode", &s.socket_mode},
 		{"--site", &site, NULL, false},		 {"--socket", &socket, NULL, false},
 		{"--device", &device, NULL, false},	 {"--tls-certs", &certs, NULL, false},
 		{"--state", &folder, NULL, false},	 {"--foreground", NULL, &foreground, false},
@@ -476,11 +517,11 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 		{"--holder-token", &token, NULL, false}, {NULL, NULL, NULL, false}};
 	char full[PATH_MAX];
 	struct log log = {LOG_INFO, log_stderr_write};
-	struct start s = {.ctl = ctl, .told = -1};
 	struct attachment running;
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &volume);
 
-	if (rc != 0 || (rc = take_volume(ctl, volume, token, &s.a)) != 0)
+	if (rc != 0 || (rc = take_volume(ctl, volume, token, &s.a)) != 0 ||
+	    (rc = check_socket_access(&s, socket)) != 0)
 		return rc;
 	s.a.direct = direct;
 	s.a.read_only |= read_only;
@@ -500,13 +541,14 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 				      .find_ns = s.a.silent_ms * MS_NS,
 				      .log = &log,
 				      .attached = attached,
+				      .listening = set_socket_access,
 				      .arg = &s};
 	if (foreground)
 		return helper_foreground(&s);
 	rc = helper_background(&s);
 	if (rc == -ERR_LOCKED && attachment_load(folder, s.a.volume, &running) == 0 &&
 	    strcmp(running.socket, s.a.socket) == 0 && strcmp(running.device, s.a.device) == 0)
-		return say_attached(&s); /* it runs */
+		rc = set_socket_access(&s); /* it runs */
 	return rc < 0 ? explain(ctl, &s.a, rc) : say_attached(&s);
 }
 
