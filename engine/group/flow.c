@@ -52,18 +52,18 @@ static void flow_sample(struct group *g, struct mono_ns now, struct lsn received
 	struct catchup_sample sample = {
 		.peer = f->peer,
 		.ns = now.v - f->began.v,
-		.written_bytes = f->written_bytes,
+		.written_bytes = g->meter.written_bytes,
 		.applied_bytes = received.v - lsn_min(received, f->received).v,
 		.lag_bytes = g->io.told_commit.v - lsn_min(received, g->io.told_commit).v,
 		.near_ns = g->c->o.timers.drop_ms * MS_NS / NEAR_PART,
-		.delayed = f->delayed,
+		.delayed = g->meter.delayed,
 	};
 	char text[REQUEST_TEXT_BYTES] = "";
 
 	sample.pinning = f->peer != CATCHUP_ABSENT && f->catchup.rest_ns == 0 && r != NULL &&
 			 sample.lag_bytes > 2 * replica_pin_quota_bytes(r);
 	catchup_step(&f->catchup, &sample);
-	bucket_limit(&f->bucket, now, f->catchup.limit);
+	meter_limit(g, now, f->catchup.limit);
 	if (was_too_slow || !f->catchup.too_slow)
 		return;
 	flow_describe(g, text, sizeof(text));
@@ -101,8 +101,7 @@ void flow_progress(struct group *g)
 	f->peer = peer;
 	f->began = now;
 	f->received = ss.received;
-	f->written_bytes = 0;
-	f->delayed = bucket_wait_ns(&f->bucket, now) > 0;
+	meter_begin_interval(g, now);
 }
 
 uint64_t flow_copy_bytes_s(const struct group *g)
@@ -114,7 +113,7 @@ uint64_t flow_limit_bytes_s(const struct group *g)
 {
 	const struct flow *f = &g->send.flow;
 
-	return clock_now(g->c->env->clock).v < f->delayed_at.v + SEC_NS ? f->catchup.limit : 0;
+	return clock_now(g->c->env->clock).v < g->meter.delayed_at.v + SEC_NS ? f->catchup.limit : 0;
 }
 
 void flow_describe(const struct group *g, char *text, size_t bytes)

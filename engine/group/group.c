@@ -26,9 +26,7 @@
 #define W_TIMER 1u
 #define W_FLOOR 2u
 #define W_CLOSE 4u
-#define W_SPACE 8u
 #define W_REPLICA 16u
-#define W_PACE 64u
 
 static void group_step(struct op *op);
 static void group_apply(struct group *g, const struct rules_facts *f);
@@ -46,7 +44,7 @@ static const struct group_upcalls upcalls = {
 	.snapshot_appended = shortage_snapshot_record,
 };
 
-struct group *group_open(struct conductor *c, const struct uuid *uuid, const char *name)
+struct group *group_open(struct conductor *c, const struct uuid *uuid)
 {
 	struct group *g = calloc(1, sizeof(*g));
 	struct rules_opts ro = {.self = c->o.site,
@@ -70,28 +68,13 @@ struct group *group_open(struct conductor *c, const struct uuid *uuid, const cha
 	op_init(&g->op, c->env->ready, group_step);
 	g->c = c;
 	g->uuid = *uuid;
-	memcpy(g->name, name, strnlen(name, NAME_BYTES_MAX));
-	list_link_init(&g->link);
-	list_link_init(&g->bucket);
-	list_init(&g->io.queued);
-	list_init(&g->io.held);
-	list_init(&g->io.flights);
-	list_init(&g->io.flights_free);
-	list_init(&g->io.parked);
-	list_init(&g->io.unstable);
-	list_init(&g->catalog.volumes);
-	list_init(&g->catalog.exports);
-	for (uint32_t i = 0; i < FLIGHTS_MAX; i++) {
-		list_link_init(&g->io.flight_pool[i].link);
-		list_push_back(&g->io.flights_free, &g->io.flight_pool[i].link);
-	}
+	group_io_open(g);
 	store_floor_get(c->store, uuid, &g->floor);
 	ro.old_promise_ms = g->floor.promise_ms;
 	g->claim.boot_cfg = g->features->tenure.earned = g->floor.cfg;
 	rules_init(&g->rules, &ro);
 	routes_open(g);
 	split_brain_load(g);
-	g->catalog.volumes_at.v = UINT64_MAX;
 	g->known.born = clock_now(c->env->clock);
 	op_wake(&g->op);
 	return g;
@@ -100,7 +83,7 @@ struct group *group_open(struct conductor *c, const struct uuid *uuid, const cha
 bool group_is_idle(const struct group *g)
 {
 	return g->io.ios == 0 && !g->wait.close_busy && !g->wait.floor_busy &&
-	       !g->wait.replica_busy && !g->wait.space_busy &&
+	       !g->wait.replica_busy && !g->io.space_busy &&
 	       !completion_armed(&g->features->space.shortage.forgot) &&
 	       !completion_armed(&g->features->split.record_done) &&
 	       g->follow.follower == NULL && !group_has_source(g) && g->send.fetch_source == NULL &&
@@ -110,17 +93,10 @@ bool group_is_idle(const struct group *g)
 
 void group_free(struct group *g)
 {
-	struct list_link *n;
-
 	op_unqueue(&g->op);
 	export_free_all(g);
 	snapshot_sync_free(g);
-	while ((n = list_pop_front(&g->catalog.volumes)) != NULL) {
-		struct volume *v = container_of(n, struct volume, link);
-
-		throttle_fini(&v->throttle);
-		free(v);
-	}
+	group_io_free(g);
 	free(g->features);
 	free(g);
 }
@@ -144,12 +120,7 @@ static void group_peer_facts(struct group *g, struct rules_facts *f)
 /* J12: what the peer has received must become durable there within the time that a write has. */
 static void group_unstable_facts(struct group *g, struct rules_facts *f, struct lsn visible)
 {
-	if (g->view.config.ack != VG_ACK_RECEIVED || f->source_durable.v >= visible.v ||
-	    !vg_in_isr(&g->view, group_pair_peer(g)))
-		g->io.unstable_since.v = 0;
-	else if (g->io.unstable_since.v == 0 || f->source_durable.v > g->io.unstable_at.v)
-		g->io.unstable_since = f->now;
-	g->io.unstable_at = f->source_durable;
+	group_io_track_unstable(g, f->source_durable, visible, f->now);
 	if (g->io.unstable_since.v != 0 &&
 	    (f->unacked_since.v == 0 || g->io.unstable_since.v < f->unacked_since.v))
 		f->unacked_since = g->io.unstable_since;
@@ -171,7 +142,7 @@ static void group_source_facts(struct group *g, struct rules_facts *f)
 				  (ss.state == REPL_CATCHING_UP && ss.durable.v != 0 &&
 				   ss.durable.v < f->commit.v);
 		f->source_asked = ss.asked;
-		f->behind_ns = lag_age_ns(&g->send.lag, ss.durable, f->now);
+		f->behind_ns = lag_age_ns(&g->meter.lag, ss.durable, f->now);
 	}
 	if ((g->eff.ack_mask & ~(1u << g->c->o.site)) == 0)
 		return;
@@ -276,6 +247,7 @@ static void group_step(struct op *op)
 	struct rules_facts f;
 
 	group_harvest(g);
+	group_io_harvest(g);
 	if (!g->c->started)
 		return; /* wait: conductor_start */
 	group_repl_progress(g);
@@ -339,8 +311,6 @@ static void group_harvest(struct group *g)
 		if (g->wait.replica_done.rc < 0)
 			group_refused(g, "cannot update its replica", g->wait.replica_done.rc);
 	}
-	if (g->wait.space_busy && !completion_armed(&g->wait.space_done))
-		g->wait.space_busy = false;
 }
 
 static void group_apply(struct group *g, const struct rules_facts *f)
@@ -492,11 +462,10 @@ static void group_open_progress(struct group *g)
 	if (replica_is_restoring(r))
 		return; /* wait: fold; until then volumes are neither the old ones nor the target's */
 	g->open_phase = OPEN_DONE;
-	g->wish.take_over_until.v = 0; /* done: it may be given away again */
+	g->c->o.ops->serving_changed(g);
 	g->claim.whole = true;
 	g->follow.rebuild = false; /* what it has is the group's content now */
-	g->io.told_commit = st.commit;
-	group_refresh_volumes(g);
+	group_io_start(g, st.commit);
 	op_wake(&g->op);
 }
 
@@ -506,28 +475,19 @@ static void group_shut(struct group *g)
 
 	g->open_phase = OPEN_NOT;
 	g->open_epoch = 0; /* G3 */
-	g->io.acknowledged.v = 0;
 	g->lease.confirmed = g->lease.confirm_asked = 0;
-	g->wish.switch_to = 0;
+	g->c->o.ops->serving_changed(g);
 	g->suspension.suspended_since.v = 0;
-	g->catalog.volumes_at.v =
-		UINT64_MAX; /* what was not committed may be cut: nobody waits for it */
-	g->catalog.volumes_last.v = 0;
-	g->catalog.rollback = NULL;
-	g->catalog.restore_end.v = 0;
-	volume_revoke_all(g);
 	group_io_abort(g);
 	ships_shut(g);
 	earlier_shut(g);
 	group_close_sources(g);
-	memset(g->send.marks, 0, sizeof(g->send.marks));
-	memset(&g->send.lag, 0, sizeof(g->send.lag));
+	meter_reset(g);
 	memset(&g->send.flow, 0, sizeof(g->send.flow));
 	memset(&g->features->handover, 0, sizeof(g->features->handover));
 	memset(g->features->space.rooms, 0, sizeof(g->features->space.rooms));
 	memset(g->features->space.deleted, 0, sizeof(g->features->space.deleted));
 	g->send.paused = 0;
-	g->io.unstable_since.v = g->wish.journaled_until.v = 0;
 	if (r != NULL) {
 		replica_stable(r, (struct lsn){UINT64_MAX});
 		replica_watch(r, &g->op); /* appends in flight end: R5 */

@@ -73,9 +73,20 @@ uint64_t flow_copy_bytes_s(const struct group *g);
 void flow_describe(const struct group *g, char *text, size_t bytes);
 
 /* group.c */
-struct group *group_open(struct conductor *c, const struct uuid *uuid, const char *name);
+struct group *group_open(struct conductor *c, const struct uuid *uuid);
 void group_free(struct group *g); /* nothing of it in flight (or the world is dead) */
 bool group_is_idle(const struct group *g);
+
+/* notify.c */
+void group_drop(struct group *g); /* its replica is deleted, and then the group is freed */
+void group_view_missing(struct group *g, bool floor_deleted);
+void group_primary_sent_view(struct group *g, uint64_t cfg);
+void group_primary_left(struct group *g); /* it has said that it serves no longer */
+void group_link_changed(struct group *g, bool pair_lost, bool peer_left);
+void group_switchover_begins(struct group *g);
+void group_pause_site(struct group *g, uint32_t site, bool paused);
+void group_map_lost(struct group *g);
+void group_disarm(struct group *g); /* before it is freed */
 
 /* group_repl.c: sources, followers, tails */
 /* Follow anew, and begin with a comparison of everything; asked: by an operator. */

@@ -72,7 +72,7 @@ static bool is_near(struct group *g, const struct vg_site *site)
 	if (site->mode == VG_SITE_SNAPSHOT)
 		return durable.v >= g->features->handover.ship_until.v;
 	return durable.v != 0 &&
-	       lag_age_ns(&g->send.lag, durable, clock_now(g->c->env->clock)) < NEAR_NS;
+	       lag_age_ns(&g->meter.lag, durable, clock_now(g->c->env->clock)) < NEAR_NS;
 }
 
 static void record_drained_sites(struct group *g)

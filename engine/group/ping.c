@@ -182,18 +182,8 @@ static void ping_add(struct conductor *c, struct group *g, const struct conducto
 void ping_reads(struct group *g)
 {
 	struct conductor *c = g->c;
-	bool waits = false;
+	bool waits = group_io_release_reads(g, ping_confirms);
 
-	LIST_FOR_EACH_SAFE(n, &g->io.parked) {
-		struct volume_io *io = container_of(n, struct volume_io, link);
-
-		if (g->open_epoch != 0 && !(g->eff.may_read && ping_confirms(g, io))) {
-			waits = true;
-			continue;
-		}
-		list_remove(n);
-		op_wake(&io->op);
-	}
 	if (!waits || !g->eff.may_read || g->lease.confirm_asked > g->lease.confirmed ||
 	    c->repl == NULL)
 		return; /* PG3 */

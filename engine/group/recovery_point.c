@@ -120,9 +120,9 @@ static struct estimate estimate_at(const struct group *g, uint32_t site)
 		e.known = ship.time.v != 0;
 		e.age_ns = e.known ? ship.age_ns : e.age_ns;
 		e.rpo = ship.word == SHIP_LATE ? RPO_LATE : RPO_OK;
-	} else if (group_mark(g, site, &durable) && lag_time(&g->send.lag, durable).v != 0) {
+	} else if (group_mark(g, site, &durable) && lag_time(&g->meter.lag, durable).v != 0) {
 		e.known = true; /* it lacks nothing from before this primary's samples */
-		e.age_ns = lag_age_ns(&g->send.lag, durable, now);
+		e.age_ns = lag_age_ns(&g->meter.lag, durable, now);
 		e.rpo = e.age_ns > g->view.config.rpo_s * SEC_NS / 4 * 3 ? RPO_LATE : RPO_OK;
 	}
 	return judged(g, e);
@@ -222,7 +222,7 @@ static void status_at_primary(const struct group *g, struct group_status *s,
 	p->recovery_site = p->site;
 	e = estimate_at(g, p->site);
 	/* This primary has no times for the writes of earlier epochs, so the recovery point bounds them. */
-	if (p->lag_bytes != 0 && e.known && lag_time(&g->send.lag, durable).v == 0)
+	if (p->lag_bytes != 0 && e.known && lag_time(&g->meter.lag, durable).v == 0)
 		p->lag_seconds = (double)e.age_ns / 1e9;
 	report(g, s, p, e);
 }

@@ -44,16 +44,16 @@ bool slow_peer_look(struct group *g, uint64_t now)
 	}
 	if (s->begin == 0) {
 		memset(s, 0, sizeof(*s));
+		meter_clear_latencies(g);
 		s->begin = now;
 	}
-	if (now >= s->begin + SLOW_WINDOW_NS && s->acks[1].count >= SLOW_COUNT_MIN) {
-		f.local_p99_ns = s->local_p99_ns = hist_quantile_ns(&s->acks[0], 990000);
-		f.remote_p99_ns = s->remote_p99_ns = hist_quantile_ns(&s->acks[1], 990000);
+	if (now >= s->begin + SLOW_WINDOW_NS && g->meter.acks[1].count >= SLOW_COUNT_MIN) {
+		f.local_p99_ns = s->local_p99_ns = hist_quantile_ns(&g->meter.acks[0], 990000);
+		f.remote_p99_ns = s->remote_p99_ns = hist_quantile_ns(&g->meter.acks[1], 990000);
 		s->since = slow_since(&f);
 		s->told = s->told && s->since != 0;
 		s->begin = now;
-		hist_init(&s->acks[0]);
-		hist_init(&s->acks[1]);
+		meter_clear_latencies(g);
 	}
 	if (!slow_is_too_long(s->since, now))
 		return false;

@@ -67,7 +67,7 @@ static int forget_here(struct group *g)
 	if (rc == 0 && authority_status(a)->told)
 		rc = authority_tell(a, data, (uint32_t)fsm_view_encode(&gone, data));
 	if (rc == 0)
-		g->known.dropped = true;
+		group_drop(g);
 	op_wake(&g->op);
 	return rc;
 }

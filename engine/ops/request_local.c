@@ -75,7 +75,7 @@ int request_orphan_delete(struct conductor_request *r, struct group *g)
 		return -ERR_AGAIN; /* wait: its file */
 	if (tombstone_for_removed_site(g) < 0)
 		return -ERR_AGAIN;
-	g->known.dropped = true; /* OR3 */
+	group_drop(g); /* OR3 */
 	s->alone = true;
 	s->uuid = g->uuid;
 	s->phase = REQ_ASKED;

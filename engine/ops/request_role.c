@@ -108,7 +108,7 @@ static void switch_ask(struct conductor_request *r, struct group *g, uint32_t to
 		handover_start(g, to, until);
 	else
 		g->wish.switch_to = to;
-	g->follow.follower_state = REPL_ATTACHING;
+	group_switchover_begins(g);
 	g->wish.switch_until.v = now_of(g->c) + SWITCH_MS * MS_NS;
 	op_wake(&g->op);
 }

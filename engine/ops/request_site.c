@@ -275,7 +275,7 @@ int request_pause(struct conductor_request *r)
 			r->site, g->name);
 	if (pause == ((g->send.paused >> id & 1u) != 0))
 		return 0;
-	g->send.paused ^= 1u << id; /* T3 */
+	group_pause_site(g, id, pause); /* T3 */
 	conductor_event(c, EVENT_POLICY, g, pause ? "streaming" : "paused",
 			pause ? "paused" : "streaming", 0, 0,
 			"replication to %s was %s by an operator", r->site,

@@ -349,7 +349,7 @@ int request_rollback(struct conductor_request *r)
 	rc = draft_finish(r, g, &d, REQ_WRITTEN);
 	s->uuid = rec.kept;
 	if (s->phase == REQ_WRITTEN)
-		g->catalog.restore_end = s->end;
+		rollback_appended(g, s->end);
 	return rc;
 }
 
@@ -376,7 +376,7 @@ static int rollback_clients(struct conductor_request *r, struct group *g)
 				    "cannot roll back: group %s has clients on %s; detach them, "
 				    "or use --force to disconnect them",
 				    g->name, who);
-	g->catalog.rollback = r;
+	rollback_set_request(g, r);
 	if (clients == 0 && g->io.ios == 0)
 		return 0;
 	volume_revoke_all(g);
@@ -592,5 +592,5 @@ void request_snap_end(struct conductor_request *r)
 	if (s->held != NULL)
 		replica_snapshot_close(&s->held);
 	if (g != NULL && g->catalog.rollback == r)
-		g->catalog.rollback = NULL;
+		rollback_set_request(g, NULL);
 }

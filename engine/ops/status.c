@@ -280,9 +280,9 @@ static void group_peer_status(struct group *g, const struct vg_site *site,
 	if (group_mark(g, site->id, &durable)) {
 		p->lag_bytes = st->tail.v > durable.v ? st->tail.v - durable.v : 0;
 		p->lag_seconds =
-			(double)lag_age_ns(&g->send.lag, durable, clock_now(g->c->env->clock)) /
+			(double)lag_age_ns(&g->meter.lag, durable, clock_now(g->c->env->clock)) /
 			1e9;
-		p->newest = lag_time(&g->send.lag, durable);
+		p->newest = lag_time(&g->meter.lag, durable);
 	}
 	group_ship_status(g, p);
 	if ((g->send.paused >> site->id & 1u) != 0)
@@ -551,7 +551,7 @@ static void group_fill(struct group *g, struct group_status *s)
 	history_fill(g, r, s);
 	if (r != NULL)
 		replica_status(r, &st);
-	s->newest_time = lag_time(&g->send.lag, st.commit);
+	s->newest_time = lag_time(&g->meter.lag, st.commit);
 	s->head = st.tail;
 	s->commit = st.visible;
 	s->stable = st.commit;

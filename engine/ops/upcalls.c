@@ -44,6 +44,17 @@ static void receive(struct conductor *c, const struct link_msg *m)
 		verifies_told(c, m);
 }
 
+/* Requests to take over end when this site serves, and those to a primary when it stops. */
+static void serving_changed(struct group *g)
+{
+	if (g->open_epoch != 0) {
+		g->wish.take_over_until.v = 0;
+		return;
+	}
+	g->wish.switch_to = 0;
+	g->wish.journaled_until.v = 0;
+}
+
 const struct ops_upcalls *ops_upcalls(void)
 {
 	static const struct ops_upcalls table = {
@@ -56,6 +67,7 @@ const struct ops_upcalls *ops_upcalls(void)
 		.adopt = adopt_progress,
 		.sweep = sweep_progress,
 		.note_changes = group_note_changes,
+		.serving_changed = serving_changed,
 		.suggest_scrub = scrubs_suggest,
 		.is_cloning = request_makes_clone,
 		.wake_requests = conductor_wake_requests,

@@ -150,10 +150,7 @@ void conductor_close(struct conductor **cp)
 
 		if (r != NULL)
 			replica_watch(r, NULL);
-		if (timer_armed(&g->wait.timer))
-			clock_timer_disarm(c->env->clock, &g->wait.timer);
-		if (timer_armed(&g->wait.pace))
-			clock_timer_disarm(c->env->clock, &g->wait.pace);
+		group_disarm(g);
 	}
 	if (c->started) {
 		authority_watch_detach(c->site.authority, &c->site.watch);
@@ -253,7 +250,7 @@ static void conductor_gone(struct conductor *c, const struct link_msg *m)
 		struct group *g = container_of(n, struct group, link);
 
 		if (g->view.primary == site && group_peer(g, site) == p)
-			rules_released(&g->rules);
+			group_primary_left(g);
 		op_wake(&g->op);
 	}
 }
@@ -343,9 +340,12 @@ static void conductor_add_group(struct conductor *c, const struct uuid *uuid, co
 	if (conductor_group(c, uuid) != NULL || c->group_count >= c->o.groups_max ||
 	    !shard_owns(c, uuid))
 		return;
-	g = group_open(c, uuid, name);
+	g = group_open(c, uuid);
 	if (g == NULL)
 		return;
+	memcpy(g->name, name, strnlen(name, NAME_BYTES_MAX));
+	list_link_init(&g->link);
+	list_link_init(&g->bucket);
 	g->gossip = calloc(1, sizeof(*g->gossip));
 	g->ops = calloc(1, c->o.ops->group_state_bytes);
 	if (g->gossip == NULL || g->ops == NULL) {
@@ -379,10 +379,7 @@ static void conductor_reap(struct conductor *c)
 		if (!g->known.dropped || !group_is_idle(g) ||
 		    replica_find(c->store, &g->uuid) != NULL || !list_empty(&g->catalog.volumes))
 			continue;
-		if (timer_armed(&g->wait.timer))
-			clock_timer_disarm(c->env->clock, &g->wait.timer);
-		if (timer_armed(&g->wait.pace))
-			clock_timer_disarm(c->env->clock, &g->wait.pace);
+		group_disarm(g);
 		if (!group_is_imported(g) && !c->stopping)
 			(void)replica_stage_drop(c->store, &g->uuid);
 		c->at.link = NULL;
@@ -422,13 +419,13 @@ static bool group_view_moved(struct group *g, const struct vg_view *v)
 
 	for (uint32_t i = 0; i < v->site_count; i++)
 		boots += v->site[i].boot;
-	if (g->known.woken.cfg == v->cfg && g->known.woken.epoch == v->epoch &&
-	    g->known.woken.boots == boots && g->known.woken.own == own)
+	if (g->gossip->woken.cfg == v->cfg && g->gossip->woken.epoch == v->epoch &&
+	    g->gossip->woken.boots == boots && g->gossip->woken.own == own)
 		return false;
-	g->known.woken.own = own;
-	g->known.woken.cfg = v->cfg;
-	g->known.woken.epoch = v->epoch;
-	g->known.woken.boots = boots;
+	g->gossip->woken.own = own;
+	g->gossip->woken.cfg = v->cfg;
+	g->gossip->woken.epoch = v->epoch;
+	g->gossip->woken.boots = boots;
 	return true;
 }
 

@@ -52,20 +52,19 @@ void currency_view_missing(struct group *g)
 	bool deleted;
 
 	if (g->known.currency_member && (g->view.flags & VG_FLAG_TAKEN) != 0)
-		g->known.dropped = true; /* by its primary, which does not ask the quorum */
+		group_drop(g); /* by its primary, which does not ask the quorum */
 	if (g->known.dropped || !currency_is_established(c) || group_is_imported(g))
 		return;
 	deleted = authority_was_deleted(c->site.authority, &g->uuid);
 	if ((deleted && took_part(g)) ||
 	    (g->known.view_seen && replica_find(c->store, &g->uuid) == NULL)) {
-		g->known.dropped = true;
+		group_drop(g);
 		return;
 	}
-	g->known.view_seen = false;
-	if (deleted && g->floor.cfg != 0 && !g->wait.floor_busy) {
+	deleted = deleted && g->floor.cfg != 0 && !g->wait.floor_busy;
+	if (deleted)
 		currency_forget_floor(c, &g->uuid);
-		g->floor = (struct store_floor){0};
-	}
+	group_view_missing(g, deleted);
 }
 
 void currency_progress(struct conductor *c)

@@ -60,12 +60,12 @@ static void link_changed(struct conductor *c, struct peer_site *s, uint32_t shar
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
 
-		if (was_up && p->site == group_pair_peer(g) &&
-		    g->routes[s - c->peers].shard == shard)
-			rules_session_lost(&g->rules, was_gone);
+		group_link_changed(g,
+				   was_up && p->site == group_pair_peer(g) &&
+					   g->routes[s - c->peers].shard == shard,
+				   was_gone);
 		if (!peer_is_sharded(s))
 			(void)route_offer(g, s->site, 0);
-		g->follow.follow_next.v = 0;
 		op_wake(&g->op);
 	}
 }

@@ -15,6 +15,10 @@ struct group_gossip {
 		uint64_t session, cfg, epoch, opened;
 		struct lsn durable;
 	} remembered[SITES_MAX]; /* forgotten.c: the same index */
+	struct {
+		uint64_t cfg, epoch, boots;
+		bool own;
+	} woken; /* of the view for which it was last woken */
 	struct mono_ns taken_next;
 	bool taken_back;  /* told that the quorum decides again */
 	bool taken_older; /* told that a member must be updated first */

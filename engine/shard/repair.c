@@ -195,7 +195,7 @@ static void page_tell(struct conductor *c, struct group *g, const struct repair_
 		"will be rebuilt once it is a secondary (twinshore switchover)",
 		n->volume, block);
 	if (g != NULL)
-		g->follow.map_lost = true;
+		group_map_lost(g);
 }
 
 void repairs_tell(struct conductor *c)

@@ -56,12 +56,7 @@ int conductor_check_sites(const struct conductor *c, const struct conductor_site
 /* A group has one place per configured peer; free those of sites that it no longer has. */
 static void release_places(struct group *g)
 {
-	uint32_t kept = 0;
-
-	for (uint32_t i = 0; i < SITES_MAX; i++)
-		if (vg_site_index(&g->view, g->send.marks[i].site) >= 0)
-			g->send.marks[kept++] = g->send.marks[i];
-	memset(g->send.marks + kept, 0, (SITES_MAX - kept) * sizeof(g->send.marks[0]));
+	meter_forget_removed_sites(g);
 	earlier_forget_removed_sites(g);
 }
 

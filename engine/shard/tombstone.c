@@ -49,7 +49,7 @@ static void tombstone_progress(struct conductor *c, const struct vg_view *v)
 	bool finished = base == NULL && g == NULL;
 
 	if (g != NULL) {
-		g->known.dropped = true;
+		group_drop(g);
 		op_wake(&g->op);
 	}
 	if (base != NULL)

@@ -83,8 +83,8 @@ void views_told(struct conductor *c, const struct link_msg *m)
 	if (!shard_may_act(c, &v.vg) || tombstone_was_missed(c, &v))
 		return;
 	g = conductor_group(c, &v.vg);
-	if (g != NULL && g->known.primary_cfg == 0 && v.primary == m->site)
-		g->known.primary_cfg = v.cfg;
+	if (g != NULL && v.primary == m->site)
+		group_primary_sent_view(g, v.cfg);
 	if (authority_tell(c->site.authority, m->view, m->view_bytes) < 0)
 		return; /* D1 */
 	if (g == NULL)

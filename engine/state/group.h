@@ -49,7 +49,6 @@ struct group_mark {
 
 /* How long records take here and at the pair's other site (slow_peer.c). */
 struct group_slow {
-	struct hist acks[2]; /* of this window: here, there */
 	uint64_t begin, since;
 	uint64_t local_p99_ns, remote_p99_ns; /* of the last one */
 	bool told;
@@ -60,10 +59,10 @@ enum group_open_phase { OPEN_NOT, OPEN_REPLICA, OPEN_COMMIT, OPEN_RECORD, OPEN_D
 /* What the step of a group waits for (group.c). */
 struct group_waits {
 	struct store_floor floor_asked;
-	struct completion floor_done, replica_done, close_done, space_done;
+	struct completion floor_done, replica_done, close_done;
 	struct mono_ns retry_at; /* after a refusal of the store */
-	struct timer timer, pace;
-	bool floor_busy, replica_busy, close_busy, space_busy;
+	struct timer timer;
+	bool floor_busy, replica_busy, close_busy;
 };
 
 /* How the group is known to the quorum. */
@@ -73,10 +72,6 @@ struct group_registration {
 	struct mono_ns born;
 	bool currency_member; /* a confirmed view named this site in this boot */
 	uint64_t primary_cfg; /* of the first view that its primary sent in this boot; 0: none */
-	struct {
-		uint64_t cfg, epoch, boots;
-		bool own;
-	} woken; /* of the view for which it was last woken */
 };
 
 /* The time during which a primary cannot serve (group.c). */
@@ -89,25 +84,30 @@ struct group_suspension {
 /* Flow control (engine/group/flow.c).  All zero is the initial state. */
 struct flow {
 	struct catchup catchup;
-	struct bucket bucket;
 	/* The interval being measured. */
 	enum catchup_peer peer;
 	struct mono_ns began;
 	struct lsn received;
-	uint64_t written_bytes;
-	bool delayed;
-	struct mono_ns delayed_at;
 	/* As of the group's current step. */
 	bool copying;		/* the peer is being resynchronized by copy or comparison */
 	uint32_t peer_delay_us; /* per record, requested by a peer that writes wait for */
 	struct mono_ns peer_full_at;
 };
 
+/* What the write path measures and enforces for a primary (fanout.c). */
+struct group_meter {
+	struct group_mark marks[SITES_MAX];
+	struct lag lag;
+	struct hist acks[2]; /* of the current window of slow_peer.c: here, there */
+	struct bucket bucket;
+	uint64_t written_bytes; /* in the current interval of flow.c */
+	bool delayed;		/* the same */
+	struct mono_ns delayed_at;
+};
+
 /* Replication from this site (group_repl.c). */
 struct group_sending {
 	struct group_source sources[REPL_PEERS_MAX]; /* as primary */
-	struct group_mark marks[SITES_MAX];
-	struct lag lag;
 	bool away_kept, away_lost;	  /* away.c */
 	uint32_t paused;		  /* bits (1 << site id), by an operator */
 	struct repl_source *fetch_source; /* J4: somebody fetches our tail */
@@ -192,6 +192,9 @@ struct group_io {
 	struct list
 		parked; /* reads that wait for a lease or its confirmation, struct volume_io.link */
 	struct mono_ns pace_until;
+	struct timer pace;
+	struct completion space_done;
+	bool space_busy;
 	struct commit_delay commit_delay;
 	struct lsn told_commit;
 	struct lsn acknowledged; /* R13: nothing beyond it may be reported as done */
@@ -223,13 +226,12 @@ struct group_primary {
 	struct wall_ns synced; /* as primary: when the pair last was in sync; heard.c */
 };
 
+/* Any module may read a member, but only one writes it.  tools/tidy checks that. */
 struct group {
+	/* Written by engine/group. */
 	struct op op;
 	struct conductor *c;
-	struct list_link link;	 /* of conductor, name order */
-	struct list_link bucket; /* of conductor.buckets */
 	struct uuid uuid;
-	char name[NAME_BYTES_MAX + 1];
 	struct rules rules;
 	struct rules_effects eff;
 	struct vg_view view; /* copy of what was stepped last; cfg 0: none */
@@ -242,17 +244,23 @@ struct group {
 	struct group_suspension suspension;
 	struct group_sending send;
 	struct group_following follow;
-	struct group_wishes wish;
 	struct group_claim claim;
 	struct group_lease lease;
-	struct group_io io;
-	struct group_content catalog;
 	struct group_primary primary;
 	const struct group_upcalls *upcalls;
-	/* Each of these is opaque outside its module. */
-	struct group_features *features; /* engine/group */
-	struct group_gossip *gossip;	 /* engine/shard */
-	struct group_ops_state *ops;	 /* engine/ops */
+	struct group_features *features; /* opaque outside engine/group */
+	/* Written by engine/shard. */
+	struct list_link link;	 /* of conductor, name order */
+	struct list_link bucket; /* of conductor.buckets */
+	char name[NAME_BYTES_MAX + 1];
+	struct group_gossip *gossip;	 /* opaque outside engine/shard */
+	struct group_ops_state *ops;	 /* opaque outside engine/ops */
+	/* Written by engine/volume. */
+	struct group_io io;
+	struct group_content catalog;
+	struct group_meter meter;
+	/* Written by engine/ops. */
+	struct group_wishes wish;
 };
 
 static inline struct replica *group_replica(const struct group *g)

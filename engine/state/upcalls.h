@@ -32,6 +32,7 @@ struct ops_upcalls {
 	/* For engine/group. */
 	void (*sweep)(struct group *g);
 	void (*note_changes)(struct group *g);
+	void (*serving_changed)(struct group *g); /* this site has begun or ceased to serve it */
 	void (*suggest_scrub)(struct group *g);
 	bool (*is_cloning)(const struct group *g); /* its CLONE record is not written yet */
 	/* For engine/volume and above. */

@@ -6,6 +6,8 @@
  * sources; the write path feeds them here and notes how far each site has come and how fast.
  */
 
+#include <string.h>
+
 #include "engine/volume/io.h"
 
 #define PAUSE_NS_MAX (250 * MS_NS)
@@ -35,10 +37,10 @@ void group_sources_commit(struct group *g, struct lsn commit)
 
 bool group_mark(const struct group *g, uint32_t site, struct lsn *ret_durable)
 {
-	for (uint32_t i = 0; i < SITES_MAX && g->send.marks[i].site != 0; i++) {
-		if (g->send.marks[i].site != site)
+	for (uint32_t i = 0; i < SITES_MAX && g->meter.marks[i].site != 0; i++) {
+		if (g->meter.marks[i].site != site)
 			continue;
-		*ret_durable = g->send.marks[i].durable;
+		*ret_durable = g->meter.marks[i].durable;
 		return true;
 	}
 	return false;
@@ -48,17 +50,17 @@ void group_mark_set(struct group *g, uint32_t site, struct lsn durable)
 {
 	uint32_t m = 0;
 
-	while (m < SITES_MAX && g->send.marks[m].site != 0 && g->send.marks[m].site != site)
+	while (m < SITES_MAX && g->meter.marks[m].site != 0 && g->meter.marks[m].site != site)
 		m++;
 	if (m < SITES_MAX)
-		g->send.marks[m] = (struct group_mark){site, durable};
+		g->meter.marks[m] = (struct group_mark){site, durable};
 }
 
 void group_sources_mark(struct group *g, struct lsn commit)
 {
 	struct lsn least = commit;
 
-	lag_note(&g->send.lag, commit, clock_now(g->c->env->clock), clock_wall(g->c->env->clock));
+	lag_note(&g->meter.lag, commit, clock_now(g->c->env->clock), clock_wall(g->c->env->clock));
 	for (uint32_t i = 0; i < REPL_PEERS_MAX; i++) {
 		struct repl_source_status ss;
 
@@ -69,27 +71,59 @@ void group_sources_mark(struct group *g, struct lsn commit)
 			continue; /* as it was: it still has its last consistent point */
 		group_mark_set(g, g->send.sources[i].site, ss.durable);
 	}
-	for (uint32_t i = 0; i < SITES_MAX && g->send.marks[i].site != 0; i++)
-		if (vg_site_index(&g->view, g->send.marks[i].site) >= 0)
-			least = lsn_min(least, g->send.marks[i].durable);
-	lag_forget(&g->send.lag, least);
+	for (uint32_t i = 0; i < SITES_MAX && g->meter.marks[i].site != 0; i++)
+		if (vg_site_index(&g->view, g->meter.marks[i].site) >= 0)
+			least = lsn_min(least, g->meter.marks[i].durable);
+	lag_forget(&g->meter.lag, least);
+}
+
+void meter_forget_removed_sites(struct group *g)
+{
+	uint32_t kept = 0;
+
+	for (uint32_t i = 0; i < SITES_MAX; i++)
+		if (vg_site_index(&g->view, g->meter.marks[i].site) >= 0)
+			g->meter.marks[kept++] = g->meter.marks[i];
+	memset(g->meter.marks + kept, 0, (SITES_MAX - kept) * sizeof(g->meter.marks[0]));
+}
+
+void meter_reset(struct group *g)
+{
+	memset(&g->meter, 0, sizeof(g->meter));
+}
+
+void meter_limit(struct group *g, struct mono_ns now, uint64_t bytes_s)
+{
+	bucket_limit(&g->meter.bucket, now, bytes_s);
+}
+
+void meter_begin_interval(struct group *g, struct mono_ns now)
+{
+	g->meter.written_bytes = 0;
+	g->meter.delayed = bucket_wait_ns(&g->meter.bucket, now) > 0;
+}
+
+void meter_clear_latencies(struct group *g)
+{
+	memset(g->meter.acks, 0, sizeof(g->meter.acks));
 }
 
 uint64_t flow_charge(struct group *g, uint64_t bytes)
 {
 	struct mono_ns now = clock_now(g->c->env->clock);
-	struct flow *f = &g->send.flow;
+	const struct flow *f = &g->send.flow;
+	struct group_meter *m = &g->meter;
 	uint64_t pause_ns;
 
-	f->written_bytes += bytes;
+	m->written_bytes += bytes;
 	if (f->peer == CATCHUP_IN_SYNC || f->peer == CATCHUP_ABSENT)
 		return f->peer_delay_us * 1000ull;
-	if (bucket_wait_ns(&f->bucket, now) < PAUSE_NS_MAX)
-		bucket_take(&f->bucket, now, bytes);
-	pause_ns = bucket_wait_ns(&f->bucket, now);
+	if (bucket_wait_ns(&m->bucket, now) < PAUSE_NS_MAX)
+		bucket_take(&m->bucket, now, bytes);
+	pause_ns = bucket_wait_ns(&m->bucket, now);
 	if (pause_ns > 0) {
-		f->delayed = true;
-		f->delayed_at = now;
+		m->delayed = true;
+		m->delayed_at = now;
 	}
 	return pause_ns < PAUSE_NS_MAX ? pause_ns : PAUSE_NS_MAX;
 }
@@ -105,5 +139,5 @@ struct mono_ns flow_waiting_since(const struct group *g, struct mono_ns since)
 
 void slow_peer_note(struct group *g, enum io_stage stage, uint64_t ns)
 {
-	hist_record(&g->send.slow.acks[stage == IO_STAGE_REMOTE], ns);
+	hist_record(&g->meter.acks[stage == IO_STAGE_REMOTE], ns);
 }

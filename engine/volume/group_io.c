@@ -297,10 +297,10 @@ static bool group_paced(struct group *g, struct replica *r)
 	if (commit_delay_holds(&g->io.commit_delay, (struct mono_ns){now}, g->io.queued_blocks))
 		until = max_u64(until, g->io.commit_delay.until.v);
 	if (now < until) {
-		if (!timer_armed(&g->wait.pace) && !completion_armed(&g->wait.pace.done)) {
-			completion_arm(&g->wait.pace.done, &g->op, W_PACE);
-			g->wait.pace.deadline.v = until;
-			clock_timer_arm(g->c->env->clock, &g->wait.pace);
+		if (!timer_armed(&g->io.pace) && !completion_armed(&g->io.pace.done)) {
+			completion_arm(&g->io.pace.done, &g->op, W_PACE);
+			g->io.pace.deadline.v = until;
+			clock_timer_arm(g->c->env->clock, &g->io.pace);
 		}
 		return true;
 	}
@@ -314,7 +314,7 @@ static void group_seal_all(struct group *g)
 {
 	struct replica *r = replica_find(g->c->store, &g->uuid);
 
-	if (g->io.stuck != NULL && !g->wait.space_busy) {
+	if (g->io.stuck != NULL && !g->io.space_busy) {
 		struct flight *f = container_of(list_last(&g->io.flights), struct flight, link);
 
 		assert(f->record == g->io.stuck);
@@ -341,10 +341,10 @@ static int group_append(struct group *g, struct flight *f)
 	if (rc == -ERR_JOURNAL_FULL) {
 		counter_add(g->c->env->counters, CTR_QUEUE_FULL_JOURNAL, 1);
 		g->io.stuck = f->record;
-		if (!g->wait.space_busy) {
-			g->wait.space_busy = true;
-			completion_arm(&g->wait.space_done, &g->op, W_SPACE);
-			replica_space_wait(r, &g->wait.space_done);
+		if (!g->io.space_busy) {
+			g->io.space_busy = true;
+			completion_arm(&g->io.space_done, &g->op, W_SPACE);
+			replica_space_wait(r, &g->io.space_done);
 		}
 		return rc;
 	}
@@ -549,12 +549,19 @@ void group_io_abort(struct group *g)
 {
 	struct list_link *n;
 
+	g->io.acknowledged.v = g->io.unstable_since.v = 0;
+	g->catalog.volumes_at.v =
+		UINT64_MAX; /* what was not committed may be cut: nobody waits for it */
+	g->catalog.volumes_last.v = 0;
+	g->catalog.rollback = NULL;
+	g->catalog.restore_end.v = 0;
+	volume_revoke_all(g);
 	g->io.stuck = NULL;
-	if (g->wait.space_busy) {
+	if (g->io.space_busy) {
 		struct replica *r = replica_find(g->c->store, &g->uuid);
 
-		if (r != NULL && completion_armed(&g->wait.space_done))
-			replica_space_wait_cancel(r, &g->wait.space_done);
+		if (r != NULL && completion_armed(&g->io.space_done))
+			replica_space_wait_cancel(r, &g->io.space_done);
 	}
 	while ((n = list_pop_front(&g->io.flights)) != NULL) {
 		struct flight *f = container_of(n, struct flight, link);

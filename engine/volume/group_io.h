@@ -42,6 +42,11 @@ struct repl_source *group_source(const struct group *g, uint32_t site); /* NULL:
 void group_mark_set(struct group *g, uint32_t site, struct lsn durable);
 bool group_mark(const struct group *g, uint32_t site,
 		struct lsn *ret_durable); /* false: not known */
+void meter_forget_removed_sites(struct group *g);
+void meter_reset(struct group *g);
+void meter_limit(struct group *g, struct mono_ns now, uint64_t bytes_s);
+void meter_begin_interval(struct group *g, struct mono_ns now);
+void meter_clear_latencies(struct group *g);
 /* The start of a wait for the peer that began at `since`, not counting backpressure. */
 struct mono_ns flow_waiting_since(const struct group *g, struct mono_ns since);
 
@@ -50,6 +55,23 @@ struct mono_ns flow_waiting_since(const struct group *g, struct mono_ns since);
 void fence_volume(struct volume *v);
 /* End the sessions that the committed deny list names.  Returns true while fenced clients remain. */
 bool fence_progress(struct group *g);
+
+/* group_state.c */
+void group_io_open(struct group *g);
+void group_io_start(struct group *g, struct lsn commit); /* the primary begins to serve */
+void group_io_harvest(struct group *g);
+/* J12: note since when the peer has had records only in memory, without progress. */
+void group_io_track_unstable(struct group *g, struct lsn peer_durable, struct lsn visible,
+			     struct mono_ns now);
+typedef bool read_predicate(const struct group *g, struct volume_io *io);
+/* Resume the parked reads that may proceed.  Returns whether any remain. */
+bool group_io_release_reads(struct group *g, read_predicate *is_confirmed);
+void group_io_disarm(struct group *g);
+void group_io_free(struct group *g);
+
+/* rollback.c */
+void rollback_set_request(struct group *g, struct conductor_request *r); /* NULL: it has ended */
+void rollback_appended(struct group *g, struct lsn end);
 
 /* group_io.c: records */
 void group_io_progress(struct group *g); /* commit, answer, seal */

@@ -16,6 +16,16 @@ bool group_is_rolling_back(const struct group *g)
 	       g->catalog.restoring; /* Q3 */
 }
 
+void rollback_set_request(struct group *g, struct conductor_request *r)
+{
+	g->catalog.rollback = r;
+}
+
+void rollback_appended(struct group *g, struct lsn end)
+{
+	g->catalog.restore_end = end;
+}
+
 uint64_t group_content_generation(const struct group *g, const struct replica *r)
 {
 	struct replica_status st;

@@ -1,0 +1,5 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+void bad(struct group *g)
+{
+	g->epoch++;
+}
