@@ -10,6 +10,7 @@ import sys
 import tempfile
 import textwrap
 
+import yaml
 from csi_client import ROOT
 from csi_driver import program
 from alone import find_bin
@@ -22,7 +23,8 @@ from bed_images import HELM, install, tool  # noqa: E402
 EAST, WEST, WITNESS, SOUTH = ({"name": name, "node": name, "address": f"127.0.0.{i + 1}", "secret": name,
                                "witness": name == "witness", "async": name == "south"}
                               for i, name in enumerate(("east", "west", "witness", "south")))
-MANUAL = re.search(r"```yaml\n(cluster:.*?)```", pathlib.Path(ROOT, "docs/kubernetes/kubernetes.md").read_text(), re.S)[1]
+PAGE = pathlib.Path(ROOT, "docs/kubernetes/kubernetes.md").read_text()
+MANUAL = re.search(r"```yaml\n(cluster:.*?)```", PAGE, re.S)[1]
 
 
 def render(values):
@@ -48,6 +50,63 @@ def check_configs(build, directory, members):
     return sum("quorum:" in config for config in configs)
 
 
+def objects(values):
+    chart = render(values)
+    expect("the chart renders", chart.returncode == 0, chart.stderr)
+    return {(o["kind"], o["metadata"]["name"]): o for o in yaml.safe_load_all(chart.stdout) if o}
+
+
+def check_scheduling():
+    def pod(found, kind, name):
+        return found[kind, name]["spec"]["template"]["spec"]
+
+    found = objects({"sites.members": [EAST], "node.priorityClassName": "storage"})
+    classes = found["ResourceQuota", "t-critical-pods"]["spec"]["scopeSelector"]["matchExpressions"][0]["values"]
+    controller = pod(found, "Deployment", "t-controller")
+    expect("the quota covers the default classes",
+           {controller["priorityClassName"], pod(found, "StatefulSet", "t-site-east")["priorityClassName"]}
+           == set(classes))
+    expect("a class can be set", pod(found, "DaemonSet", "t-supervisor")["priorityClassName"] == "storage")
+    term = controller["affinity"]["podAntiAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"][0]
+    expect("controllers avoid each other", term["podAffinityTerm"]["labelSelector"]
+           == found["Deployment", "t-controller"]["spec"]["selector"])
+    expect("the quota can be left out",
+           ("ResourceQuota", "t-critical-pods") not in objects({"criticalPodsQuota": False}))
+
+
+def check_monitor():
+    found = objects({"sites.members": [{**EAST, "portOffset": 10}], "serviceMonitor.enabled": True})
+    service, site = found["Service", "t-metrics"], found["StatefulSet", "t-site-east"]["spec"]["template"]
+    expect("the monitor selects the service",
+           found["ServiceMonitor", "t"]["spec"]["selector"]["matchLabels"] == service["metadata"]["labels"])
+    expect("the service selects the site", service["spec"]["selector"].items() <= site["metadata"]["labels"].items())
+    expect("at its own port", site["spec"]["containers"][0]["ports"]
+           == [{"name": service["spec"]["ports"][0]["targetPort"], "containerPort": 9790}])
+
+
+def check_replication_classes():
+    page = pathlib.Path(ROOT, "docs/kubernetes/csi-addons.md").read_text()
+    addons = yaml.safe_load(re.search(r"```yaml\n(.*?)```", page, re.S)[1])["addons"]
+    addons["replicationClasses"]["plain"] = {}
+    found = objects({"addons": addons})
+    for kind, name, prefix, interval in (("Volume", "twinshore-5m", "", "5m"), ("Volume", "plain", "", "1m"),
+                                         ("VolumeGroup", "twinshore-5m", "group-", "5m")):
+        parameters = found[f"{kind}ReplicationClass", name]["spec"]["parameters"]
+        key = f"replication.storage.openshift.io/{prefix}replication-secret-name"
+        secret = found["Secret", parameters[key]]["metadata"]
+        expect(f"{name} names the Secret and an interval",
+               (parameters[f"{key}space"], parameters["schedulingInterval"]) == (secret["namespace"], interval))
+
+
+def check_notes():
+    def notes(*values):
+        return sh([tool("helm"), "install", "t", f"{ROOT}/tools/deploy/chart", "--dry-run=client", "--set=cluster=a",
+                   f"--set-json=sites.members={json.dumps([EAST])}", *values])
+
+    expect("only the default image gets a warning",
+           "Docker Hub" in notes() and "Docker Hub" not in notes("--set=image.repository=example.com/twinshore"))
+
+
 def run(arguments):
     install(HELM)
     topologies = (([], 0), ([EAST, SOUTH], 0), ([EAST, WEST, SOUTH], 3), ([EAST, WEST, WITNESS, SOUTH], 3))
@@ -69,7 +128,10 @@ def run(arguments):
     for cause, values in mistakes.items():
         chart = render(values)
         expect(f"{values} is refused", chart.returncode != 0 and cause in chart.stderr, chart.stderr)
-    return len(topologies) + len(mistakes)
+    checks = (check_scheduling, check_monitor, check_replication_classes, check_notes)
+    for check in checks:
+        check()
+    return len(topologies) + len(mistakes) + len(checks)
 
 
 if __name__ == "__main__":

@@ -32,6 +32,7 @@ sites:
   # A member can also have "async: true", and a portOffset if it shares its node with another.
   hostPath: /var/lib/twinshore
   storeSize: 100GiB # of a new store
+  priorityClassName: system-node-critical
   config: {} # further keys of twinshored.yaml; timers and log also apply to the witness
   resources:
     requests: {cpu: 500m, memory: 768Mi}
@@ -43,6 +44,8 @@ storageClasses:
 
 controller:
   replicas: 1
+  priorityClassName: system-cluster-critical # also of the agent
+  affinity: {} # default: prefer a different node for each replica
   hostNetwork: false
   nodeSelector: {}
   tolerations: # volumes cannot leave a failed node until the controller runs again
@@ -56,12 +59,22 @@ controller:
 node:
   kubeletDir: /var/lib/kubelet
   maxVolumes: 128
+  priorityClassName: system-node-critical
   nodeSelector: {kubernetes.io/os: linux}
   tolerations:
     - operator: Exists
   # Of the plugin and the supervisor. Set no limits: all I/O passes through the supervisor's pod.
   resources:
     requests: {cpu: 10m, memory: 32Mi}
+
+# Creates the ResourceQuota without which GKE refuses pods of the two system priority classes.
+criticalPodsQuota: true
+
+# Scrapes the members of `sites`. Requires the CRDs of the Prometheus operator.
+serviceMonitor:
+  enabled: false
+  interval: 30s
+  labels: {}
 
 livenessProbe: {initialDelaySeconds: 30, periodSeconds: 60, timeoutSeconds: 30}
 
@@ -85,17 +98,22 @@ addons:
   image: quay.io/csiaddons/k8s-sidecar:v0.13.0
   controllerPort: 7790
   nodePort: 7791 # on the host's network
+  replicationClasses: {}
+  #  twinshore-5m:
+  #    parameters: {mirroringMode: snapshot, schedulingInterval: 5m}
+  #    groups: true # also a VolumeGroupReplicationClass of this name
+  #    labels: {}
 
 # A sidecar with an empty image is left out.
 sidecars:
   provisioner:
-    image: registry.k8s.io/sig-storage/csi-provisioner:v5.3.0
+    image: registry.k8s.io/sig-storage/csi-provisioner:v6.0.0
     args: [--extra-create-metadata, --default-fstype=ext4, --worker-threads=16]
   attacher:
     image: registry.k8s.io/sig-storage/csi-attacher:v4.9.0
     args: []
   resizer:
-    image: registry.k8s.io/sig-storage/csi-resizer:v1.14.0
+    image: registry.k8s.io/sig-storage/csi-resizer:v2.0.0
     args: [--handle-volume-inuse-error=false]
   snapshotter:
     image: registry.k8s.io/sig-storage/csi-snapshotter:v8.3.0

@@ -19,9 +19,15 @@ metadata:
 securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
 {{- end }}
 
+{{/* Takes the root context and a section of the values. "helm upgrade --reuse-values" can lack the key. */}}
+{{- define "twinshore.priority" -}}
+{{- $default := eq (last .) "controller" | ternary "system-cluster-critical" "system-node-critical" -}}
+{{ dig "priorityClassName" $default (get (first .).Values (last .)) | quote }}
+{{- end }}
+
 {{/* What the pods of the controller and the agent have in common. */}}
 {{- define "twinshore.controllerPod" -}}
-priorityClassName: system-cluster-critical
+priorityClassName: {{ include "twinshore.priority" (list . "controller") }}
 hostNetwork: {{ .Values.controller.hostNetwork }}
 dnsPolicy: ClusterFirstWithHostNet
 imagePullSecrets: {{ toJson .Values.image.pullSecrets }}

@@ -45,6 +45,27 @@ subjects:
   - {kind: ServiceAccount, name: {{ . }}, namespace: {{ quote $.Release.Namespace }}}
   {{- end }}
 {{- end }}
+{{- range $class, $settings := .Values.addons.replicationClasses }}
+{{- $parameters := merge (dict) ($settings.parameters | default dict) (dict "schedulingInterval" "1m") }}
+{{- range $kind, $prefix := dict "Volume" "" "VolumeGroup" "group-" }}
+{{- if or (not $prefix) $settings.groups }}
+---
+apiVersion: replication.storage.openshift.io/v1alpha1
+kind: {{ $kind }}ReplicationClass
+metadata:
+  name: {{ quote $class }}
+  labels: {{ $settings.labels | default dict | toJson }}
+spec:
+  provisioner: {{ $.Values.driver }}
+  parameters:
+    replication.storage.openshift.io/{{ $prefix }}replication-secret-name: {{ $name }}
+    replication.storage.openshift.io/{{ $prefix }}replication-secret-namespace: {{ quote $.Release.Namespace }}
+    {{- range $key, $value := $parameters }}
+    {{ $key }}: {{ quote $value }}
+    {{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- else if .Values.addons.reclaimSpace }}
 {{- fail "addons.reclaimSpace requires addons.enabled" }}
 {{- end }}

@@ -14,6 +14,15 @@ spec:
     spec:
       serviceAccountName: {{ .Release.Name }}-controller
       {{- include "twinshore.controllerPod" . | nindent 6 }}
+      affinity:
+        {{- with .Values.controller.affinity }}
+        {{- toYaml . | nindent 8 }}
+        {{- else }}
+        podAntiAffinity: # not required, so that a rollout can finish on a single node
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm: {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {{ $labels }}}}
+        {{- end }}
       containers:
         - name: driver
           {{- include "twinshore.image" . | nindent 10 }}

@@ -24,7 +24,7 @@ spec:
       serviceAccountName: {{ $.Release.Name }}-node
       securityContext: {runAsUser: 0} # the owner of the socket
       {{- end }}
-      priorityClassName: system-node-critical
+      priorityClassName: {{ include "twinshore.priority" (list $ "node") }}
       hostNetwork: true # the nbd driver's netlink family exists only there
       dnsPolicy: ClusterFirstWithHostNet
       imagePullSecrets: {{ toJson $.Values.image.pullSecrets }}

@@ -62,7 +62,7 @@ spec:
       labels: {{ set (fromJson $labels) "twinshore/pool" $pool.pool | toJson }}
     spec:
       automountServiceAccountToken: false
-      priorityClassName: system-node-critical
+      priorityClassName: {{ include "twinshore.priority" (list $ "sites") }}
       hostNetwork: true # storage must not depend on the pod network or on cluster DNS
       imagePullSecrets: {{ toJson $.Values.image.pullSecrets }}
       nodeSelector: {kubernetes.io/hostname: {{ required "each of sites.members needs a node" .node | quote }}}
@@ -87,6 +87,8 @@ spec:
               exec twinshored --config /etc/twinshore/config.yaml
           resources: {{ toJson $pool.resources }}
           {{- end }}
+          ports:
+            - {name: metrics, containerPort: {{ add 9780 (.portOffset | default 0) }}}
           readinessProbe:
             httpGet: {host: {{ quote .address }}, port: {{ add 9780 (.portOffset | default 0) }}, path: /healthz}
             timeoutSeconds: 10

@@ -1,0 +1,26 @@
+{{- $monitor := .Values.serviceMonitor | default dict }}
+{{- if $monitor.enabled }}
+{{- if not .Values.sites.members }}{{ fail "serviceMonitor.enabled requires sites.members" }}{{ end }}
+{{- $labels := include "twinshore.labels" (list . "metrics") }}
+apiVersion: v1
+kind: Service
+{{ include "twinshore.metadata" (list . "metrics") }}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true # an unhealthy site must still be scraped
+  selector: {app.kubernetes.io/instance: {{ quote .Release.Name }}, twinshore/pool: {{ quote .Values.sites.pool }}}
+  ports:
+    - {name: metrics, port: 9780, targetPort: metrics}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: {{ .Release.Name }}
+  namespace: {{ quote .Release.Namespace }}
+  labels: {{ merge (fromJson $labels) ($monitor.labels | default dict) | toJson }}
+spec:
+  selector:
+    matchLabels: {{ $labels }}
+  endpoints:
+    - {port: metrics, interval: {{ $monitor.interval | default "30s" }}}
+{{- end }}
