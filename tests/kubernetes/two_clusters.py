@@ -17,8 +17,9 @@ from scenes import expect
 from testbed import HOST_IN_GUEST, free_ports
 from wan import Line
 
+PAGE = pathlib.Path(ROOT, "docs/kubernetes/kubernetes-dr.md").read_text()
 MANUAL = {" ".join(line.split())
-          for line in pathlib.Path(ROOT, "docs/kubernetes/kubernetes-dr.md").read_text().replace("\\\n", "").splitlines()}
+          for line in PAGE.replace("\\\n", "").splitlines()}
 
 
 class DistantPair(Pool):
