@@ -53,6 +53,7 @@ endif
 
 subdir('engine/base')
 subdir('proto')
+subdir('engine/option')
 subdir('engine/store')
 subdir('engine/policy')
 subdir('engine/tls')

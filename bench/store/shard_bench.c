@@ -23,6 +23,7 @@
 #include "engine/uring/mailbox.h"
 #include "engine/uring/thread.h"
 #include "engine/volume/volume.h"
+#include "tests/lib/requests.h"
 
 #define STORE_BYTES (512ull << 20)
 #define VOLUME_BYTES (128u << 20)
@@ -203,14 +204,14 @@ static void run_for(struct bench *b, double seconds)
 		must(uring_loop_turn(b->loop, 20 * MS_NS), "run a loop");
 }
 
-static void create(struct bench *b, uint32_t shard, enum request_kind kind)
+static void create(struct bench *b, uint32_t shard, const struct request_kind *kind)
 {
 	struct worker *w = &b->workers[shard];
 
-	w->request = (struct conductor_request){
-		.kind = kind,
-		.volume = {.name = "v", .bytes = VOLUME_BYTES, .block_bytes = BLOCK_BYTES}};
-	w->request.group.name[0] = w->request.volume.group[0] = (char)('a' + shard);
+	w->request = (struct conductor_request){.kind = kind, .name = "v"};
+	if (kind == REQUEST_VOLUME_CREATE)
+		*volume_args(&w->request) = (struct volume_args){VOLUME_BYTES, BLOCK_BYTES};
+	w->request.group[0] = (char)('a' + shard);
 	call(b, shard, submit);
 	for (w->answered = false; !w->answered; call(b, shard, poll_worker))
 		run_for(b, 0.01);

@@ -26,6 +26,10 @@ void arena_fini(struct arena *a); /* may be used again */
 
 /* Zeroed and aligned to 16, or NULL: no memory, or more than bytes_max in all. */
 void *arena_take(struct arena *a, size_t bytes);
+static inline void *arena_provide(void *arena, size_t bytes) /* the same as a callback */
+{
+	return arena_take(arena, bytes);
+}
 /* A copy; NULL like arena_take. */
 char *arena_text(struct arena *a, const char *text);
 PRINTF_LIKE(2, 3)

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Lookups in commands.tbl.  Arguments are found through the protobuf-c descriptors. */
+/* Lookups in the commands of admin.proto.  Arguments are found through the protobuf-c descriptors. */
 #include "engine/admin/command_table.h"
 
 static const struct admin_command commands[] = {
-#define ADMIN_COMMAND(CASE, field, handler, role, audited, scope, group)   \
-	{ADM__REQUEST__COMMAND_##CASE, #field, ADMIN_ROLE_##role, audited, \
+#define ADMIN_COMMAND(CASE, field, type, kind, handler, role, audited, scope, group) \
+	{ADM__REQUEST__COMMAND_##CASE, #field, ADMIN_ROLE_##role, audited,           \
 	 ADMIN_SCOPE_##scope,	       group},
-#include "engine/admin/commands.tbl"
+#include "proto/admin_commands.h"
 #undef ADMIN_COMMAND
 };
 

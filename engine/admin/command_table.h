@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The properties of admin requests (commands.tbl), shared by the daemon and the client library. */
+/* The properties of admin requests (admin.proto), shared by the daemon and the client library. */
 #ifndef TS_ADMIN_COMMAND_TABLE_H
 #define TS_ADMIN_COMMAND_TABLE_H
 

@@ -77,7 +77,7 @@ static void explain_in_sync(struct lines *l, const struct admin_server *s,
 					       conductor_site_name(s->o.conductor, id));
 	line_add(l,
 		 arena_format(l->arena, "in sync: %s; writes require at least %u in-sync site(s)",
-			      at == 0 ? "nobody" : names, g->min_isr));
+			      at == 0 ? "nobody" : names, g->config.min_isr));
 }
 
 static void explain_evidence(struct lines *l, const struct admin_server *s,

@@ -30,12 +30,12 @@ static void begin(struct session *s, struct walk_spec spec)
 		session_refuse(s, rc, "", "cannot build the response: out of memory");
 }
 
-void look_snapshots(struct session *s, const Adm__SnapshotList *m)
+void serve_snapshot_list(struct session *s, const Adm__SnapshotList *m, uint32_t timeout_ms)
 {
 	begin(s, (struct walk_spec){m->group});
 }
 
-void look_diff(struct session *s, const Adm__Diff *m)
+void serve_diff(struct session *s, const Adm__Diff *m, uint32_t timeout_ms)
 {
 	if (m->volume[0] == '\0' || name_ok(s, "volume", m->volume))
 		begin(s, (struct walk_spec){m->group, m->from, m->to, m->volume, m->offset});

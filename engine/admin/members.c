@@ -36,7 +36,7 @@ static enum members_ask_kind kind_of(const char *what)
 	return strcmp(what, "replace") == 0 ? MEMBERS_REPLACE : 0;
 }
 
-void members_change(struct session *s, const Adm__QuorumChange *m, uint32_t timeout_ms)
+void serve_quorum_change(struct session *s, const Adm__QuorumChange *m, uint32_t timeout_ms)
 {
 	bool foreign = authority_status(s->server->o.authority)->foreign;
 	struct members_ask ask = {.kind = kind_of(m->what)};

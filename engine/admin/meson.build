@@ -18,7 +18,6 @@ admin_sources = files(
   'members.c',
   'metrics.c',
   'metrics_manual.c',
-  'object_change.c',
   'object_list.c',
   'outlook.c',
   'protect.c',
@@ -32,8 +31,11 @@ admin_sources = files(
 # The rooms it shows are parameters: programs link admin_dep, tests link admin_alone_dep and a conductor of their own.
 # protoc-c's initialisers cast away const
 admin_c_args = ['-Wno-cast-qual']
-admin_lib = static_library('ts_admin', admin_sources, c_args: admin_c_args, include_directories: root_inc, link_with: [query_lib, event_lib], dependencies: [admin_pb_dep])
+admin_lib = static_library('ts_admin', admin_sources, c_args: admin_c_args, include_directories: root_inc, link_with: [query_lib, event_lib], dependencies: [option_dep])
 admin_alone_dep = declare_dependency(link_with: admin_lib, include_directories: root_inc,
-                                     dependencies: [proto_dep, base_dep, policy_dep, admin_pb_dep])
+                                     dependencies: [proto_dep, base_dep, policy_dep, option_dep])
 admin_dep = declare_dependency(link_with: admin_lib, include_directories: root_inc,
                                dependencies: [base_dep, proto_dep, store_dep, quorum_dep, volume_dep, nbd_dep, backup_dep, admin_pb_dep])
+
+# The commands' handlers share their files with the code that runs them.  A test's fakes come first and replace what that code calls.
+admin_with_fakes_dep = declare_dependency(dependencies: admin_dep, link_args: '-Wl,--allow-multiple-definition')

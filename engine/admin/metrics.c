@@ -140,10 +140,11 @@ static void recovery_samples(struct text *t, struct conductor *c, const struct g
 		double value = id == METRIC_PEER_CONNECTED ? p->connected : p->recovery_age_seconds;
 
 		if (site == 0 || (id == METRIC_RECOVERY_AGE && p->recovery_time.v == 0) ||
-		    (id == METRIC_RPO_OK && g->rpo_s == 0))
+		    (id == METRIC_RPO_OK && g->config.rpo_s == 0))
 			continue;
 		if (id == METRIC_RPO_OK)
-			value = p->recovery_time.v != 0 && p->recovery_age_seconds <= g->rpo_s;
+			value = p->recovery_time.v != 0 &&
+				p->recovery_age_seconds <= g->config.rpo_s;
 		text_add(t, "%s{group=\"%s\",site=\"%s\"} %.15g\n", metrics[id].name, g->name,
 			 conductor_site_name(c, site), value);
 	}

@@ -10,11 +10,13 @@
 #include <stdlib.h>
 
 #include "engine/admin/frame.h"
-#include "engine/admin/objects.h"
 #include "engine/admin/server_state.h"
+#include "engine/admin/session.h"
 #include "engine/admin/shards.h"
+#include "engine/admin/status.h"
 #include "engine/base/err.h"
 #include "engine/ops/catalog.h"
+#include "engine/ops/request_label.h"
 
 #define BEFORE_ALL_NAMES " "
 #define PAGE_OBJECTS_MAX 512u
@@ -154,10 +156,7 @@ static Adm__Volume *volume_message(struct listing *l, const char *name,
 	m->used = v->used_bytes;
 	m->block_size = v->block_bytes;
 	m->clients = v->clients;
-	m->iops = v->options.iops;
-	m->bandwidth_bytes_s = v->options.bandwidth;
-	m->exclusive = v->options.exclusive;
-	m->reserve = v->options.reserve;
+	l->failed |= !status_options(&l->arena, &volume_option_table, &v->options, &m->base);
 	return m;
 }
 
@@ -359,12 +358,13 @@ static void answer(struct session *s, const Adm__ObjectList *query,
 	}
 	l->query = query;
 	arena_init(&l->arena, FRAME_ARENA_BYTES);
-	if (object_take_tests(s, &l->selector, query->selector, query->n_selector)) {
+	if (request_take_tests(&s->change, &l->selector, query->selector, query->n_selector) ||
+	    command_refuse(s)) {
 		collect(s->server, l);
 		/* A later request may have set another holder, whose token is not for this client. */
-		if (change != NULL && change->kind == REQUEST_HOLDER && !change->object.release &&
-		    l->count == 1)
-			add_holder(l, l->objects[0], &change->object.holder);
+		if (change != NULL && change->kind == REQUEST_HOLDER &&
+		    !label_args(change)->release && l->count == 1)
+			add_holder(l, l->objects[0], &label_args(change)->holder);
 		if (l->failed)
 			session_refuse(s, -ERR_NOMEM, "",
 				       "cannot build the response: out of memory");
@@ -379,7 +379,7 @@ static void answer(struct session *s, const Adm__ObjectList *query,
 	free(l);
 }
 
-void object_list(struct session *s, const Adm__ObjectList *m, uint32_t timeout_ms)
+void serve_object_list(struct session *s, const Adm__ObjectList *m, uint32_t timeout_ms)
 {
 	if ((uint32_t)m->kind > ADM__OBJECT_KIND__SNAPSHOT)
 		session_refuse(s, -ERR_INVALID, "", "cannot list objects of unknown kind %d",
@@ -393,9 +393,9 @@ void object_answer(struct session *s)
 	struct conductor_request *r = &s->change;
 	Adm__ObjectList query = ADM__OBJECT_LIST__INIT;
 
-	query.kind = (Adm__ObjectKind)r->object.kind;
-	query.group = r->object.group;
-	query.name = r->kind == REQUEST_SNAPSHOT_CREATE ? r->snapshot.name : r->object.name;
+	query.kind = (Adm__ObjectKind)r->object;
+	query.group = r->group;
+	query.name = r->name;
 	query.with_deferred = true;
 	answer(s, &query, r);
 }

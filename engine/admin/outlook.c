@@ -215,7 +215,7 @@ static char *next_suspended(struct arena *a, const struct outlook *o)
 	if (w->held)
 		return arena_format(a, "writes will resume when the store has free space%s",
 				    clients);
-	if (g->on_peer_loss_stop || g->min_isr > 1)
+	if (g->config.on_peer_loss || g->config.min_isr > 1)
 		return arena_format(a, "I/O will resume only when %s %s%s", o->peer,
 				    o->peer_connected ? "is in sync" : "returns", clients);
 	if (!o->quorum)
@@ -342,16 +342,16 @@ static char *advice_suspended(struct arena *a, const struct outlook *o)
 	if (o->peer[0] == '\0')
 		return arena_format(
 			a, "wait; if this persists, remove the cause that 'twinshore status' gives");
-	if (g->role == GROUP_ROLE_PRIMARY && (g->on_peer_loss_stop || g->min_isr > 1))
-		return arena_format(
-			a,
-			"%s %s, or let %s continue without redundancy with 'twinshore "
-			"group set %s %s'",
-			o->peer_connected ? "wait for the resync of" : "restart", o->peer, o->self, g->name,
-			g->min_isr > 1 && g->on_peer_loss_stop
-				? "--min-isr 1 --on-peer-loss continue"
-			: g->min_isr > 1 ? "--min-isr 1"
-					 : "--on-peer-loss continue");
+	if (g->role == GROUP_ROLE_PRIMARY && (g->config.on_peer_loss || g->config.min_isr > 1))
+		return arena_format(a,
+				    "%s %s, or let %s continue without redundancy with 'twinshore "
+				    "group set %s %s'",
+				    o->peer_connected ? "wait for the resync of" : "restart",
+				    o->peer, o->self, g->name,
+				    g->config.min_isr > 1 && g->config.on_peer_loss
+					    ? "--min-isr 1 --on-peer-loss continue"
+				    : g->config.min_isr > 1 ? "--min-isr 1"
+							    : "--on-peer-loss continue");
 	return arena_format(
 		a, "wait; if this persists, restart %s or restore its network connection", o->peer);
 }

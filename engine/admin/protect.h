@@ -10,10 +10,6 @@
 struct admin_server;
 struct session;
 
-void protect_report(struct session *s, const Adm__ProtectReport *m, uint32_t timeout_ms);
-void protect_event(struct session *s, const Adm__ProtectEvent *m, uint32_t timeout_ms);
-void protect_relay(struct session *s, const Adm__ProtectRelay *m, uint32_t timeout_ms);
-
 MUST_CHECK int protect_store(struct admin_server *s, const Adm__ProtectReport *m);
 /* Add to a status message, which then borrows from the server.  False: out of memory. */
 bool protect_site_status(struct arena *a, const struct admin_server *s, Adm__StatusReply *m);

@@ -17,7 +17,7 @@ static bool require_local(struct session *s)
 	return s->access.door == ADMIN_DOOR;
 }
 
-void protect_report(struct session *s, const Adm__ProtectReport *m, uint32_t timeout_ms)
+void serve_protect_report(struct session *s, const Adm__ProtectReport *m, uint32_t timeout_ms)
 {
 	int rc;
 
@@ -30,7 +30,7 @@ void protect_report(struct session *s, const Adm__ProtectReport *m, uint32_t tim
 		command_done(s);
 }
 
-void protect_event(struct session *s, const Adm__ProtectEvent *m, uint32_t timeout_ms)
+void serve_protect_event(struct session *s, const Adm__ProtectEvent *m, uint32_t timeout_ms)
 {
 	if (!require_local(s) || !name_ok(s, "group", m->group))
 		return;
@@ -38,7 +38,7 @@ void protect_event(struct session *s, const Adm__ProtectEvent *m, uint32_t timeo
 	command_done(s);
 }
 
-void protect_relay(struct session *s, const Adm__ProtectRelay *m, uint32_t timeout_ms)
+void serve_protect_relay(struct session *s, const Adm__ProtectRelay *m, uint32_t timeout_ms)
 {
 	const struct relay_request request = {(enum relay_action)m->action, m->name, m->value};
 	int rc;

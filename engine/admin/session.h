@@ -9,7 +9,7 @@
 #include "engine/admin/channel.h"
 #include "engine/admin/forward.h"
 #include "engine/admin/server_state.h"
-#include "engine/ops/command.h"
+#include "engine/ops/handler.h"
 #include "engine/quorum/authority.h"
 #include "proto/admin.pb-c.h"
 
@@ -38,6 +38,7 @@ struct session {
 	struct admin_access access;
 	struct admin_audit audit;
 	struct conductor_request change;
+	struct reply reply;
 	struct forward forward;
 	/* streams */
 	bool repeat;		       /* --watch, --follow */
@@ -72,19 +73,24 @@ void command_done(struct session *s); /* answers that it is done */
 
 /* For handlers.  name_ok refuses the request when it returns false. */
 bool name_ok(struct session *s, const char *what, const char *name);
-struct conductor_request *change_new(struct session *s, enum request_kind kind, uint32_t timeout_ms);
-void change_submit(struct session *s);
+bool command_refuse(struct session *s); /* with the refusal in s->change; returns false */
+
+#define DECLARE_CHANGE(name, type)
+#define DECLARE_SESSION(name, type) \
+	void name(struct session *s, const type *m, uint32_t timeout_ms);
+#define ADMIN_COMMAND(CASE, field, type, kind, name, ...) DECLARE_##kind(name, type)
+#include "proto/admin_commands.h"
+#undef ADMIN_COMMAND
+
+void object_answer(struct session *s); /* object_list.c: s->change has succeeded */
 
 /* --- members.c: the members of the quorum --- */
 
-void members_change(struct session *s, const Adm__QuorumChange *m, uint32_t timeout_ms);
 bool members_next(struct session *s); /* false: wait */
 void members_end(struct session *s);  /* nothing is waited for any more */
 
 /* --- look.c: snapshots --- */
 
-void look_snapshots(struct session *s, const Adm__SnapshotList *m);
-void look_diff(struct session *s, const Adm__Diff *m);
 /* The next part; false: wait. */
 bool look_next(struct session *s);
 void look_free(struct session *s);    /* nothing of it is in flight */

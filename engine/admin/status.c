@@ -205,6 +205,13 @@ static bool status_peers(struct arena *a, const struct admin_server *s,
 	return true;
 }
 
+bool status_options(struct arena *a, const struct option_table *t, const void *values,
+		    ProtobufCMessage *m)
+{
+	return options_to_message(t, options_differing(t, values, NULL), values, m, arena_provide,
+				  a);
+}
+
 static bool status_volumes(struct arena *a, const struct admin_server *s, Adm__Group *m)
 {
 	struct volume_status v;
@@ -226,11 +233,8 @@ static bool status_volumes(struct arena *a, const struct admin_server *s, Adm__G
 		x->used = v.used_bytes;
 		x->block_size = v.block_bytes;
 		x->clients = v.clients;
-		x->iops = v.options.iops;
-		x->bandwidth_bytes_s = v.options.bandwidth;
-		x->exclusive = v.options.exclusive;
-		x->reserve = v.options.reserve;
-		if (x->name == NULL || x->uuid == NULL)
+		if (x->name == NULL || x->uuid == NULL ||
+		    !status_options(a, &volume_option_table, &v.options, &x->base))
 			return false;
 		m->volumes[m->n_volumes++] = x;
 	}
@@ -285,28 +289,16 @@ static Adm__Group *status_group(struct arena *a, const struct admin_server *s,
 	m->commit_lsn = g->commit.v;
 	m->fold_lsn = g->fold.v;
 	m->stable_lsn = g->stable.v;
-	m->ack_received = g->ack_received;
 	m->content_generation = g->content_generation;
 	m->is_stale = g->role != GROUP_ROLE_PRIMARY;
 	m->age_seconds = (double)g->state_age_ms / 1e3;
-	m->on_peer_loss_stop = g->on_peer_loss_stop;
-	m->on_full_stop = g->on_full_stop;
-	m->allow = arena_text(a, g->allow);
-	m->ship_every_seconds = g->ship_every_s;
 	if (g->mode != NULL)
 		m->mode = (char *)g->mode;
-	m->rpo_seconds = g->rpo_s;
-	m->ship_keep = g->ship_keep;
-	m->history_seconds = g->history_s;
-	m->history_bytes = g->history_bytes;
 	m->history_kept = g->history_kept;
 	m->history_short = g->history_short;
 	m->history_reachable = g->history_reachable;
 	m->history_lsn = g->history_lsn.v;
 	m->history_time_ns = g->history_time.v;
-	m->min_isr = g->min_isr;
-	m->strict_reads = g->strict_reads;
-	m->solo_lease = g->solo_lease;
 	m->orphan = g->orphan;
 	m->taken = g->taken;
 	m->demoted = g->demoted;
@@ -315,10 +307,9 @@ static Adm__Group *status_group(struct arena *a, const struct admin_server *s,
 	m->usage = group_usage_of(a, &g->usage);
 	m->resync_done = g->resync_done_bytes;
 	m->resync_total = g->resync_total_bytes;
-	m->branch_keep_hours = g->branch_keep_h;
-	if (m->allow == NULL || !group_texts(a, s, g, m) || !status_peers(a, s, g, m) ||
-	    !status_volumes(a, s, m) || !status_recoverable(a, s, g, m) ||
-	    !protect_group_status(a, s, m))
+	if (!status_options(a, &group_option_table, &g->config, &m->base) ||
+	    !group_texts(a, s, g, m) || !status_peers(a, s, g, m) || !status_volumes(a, s, m) ||
+	    !status_recoverable(a, s, g, m) || !protect_group_status(a, s, m))
 		return NULL;
 	return m;
 }

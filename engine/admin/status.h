@@ -6,6 +6,7 @@
 #include "engine/admin/admin_server.h"
 #include "engine/admin/arena.h"
 #include "engine/ops/command.h"
+#include "engine/option/message.h"
 #include "proto/admin.pb-c.h"
 
 #define STATUS_GROUPS_PER_PART 4u /* 256 volumes each fit a frame */
@@ -23,5 +24,8 @@ bool status_find(const struct admin_server *s, const char *group, struct group_s
 /* Why the group is as it is. */
 Adm__ExplainReply *explain_group(struct arena *a, const struct admin_server *s,
 				 const struct group_status *g);
+/* Add the options that are not at their default to a Group or Volume.  False: out of memory. */
+bool status_options(struct arena *a, const struct option_table *t, const void *values,
+		    ProtobufCMessage *m);
 
 #endif

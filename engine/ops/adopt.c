@@ -16,7 +16,9 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/ops/handler.h"
 #include "engine/ops/request.h"
+#include "engine/ops/request_role.h"
 
 /* No quorum can have made another site its primary. */
 static bool has_no_other_member(const struct vg_view *v)
@@ -181,11 +183,11 @@ static void propose_adoption(struct group *g, const struct replica_status *st)
 	(void)!authority_own_put(c->site.authority, &v);
 }
 
-int request_adopt(struct conductor_request *r)
+static int request_adopt(struct conductor_request *r)
 {
 	struct conductor *c = r->c;
 	struct request_state *s = request_state(r);
-	struct group *g = conductor_group_named(c, r->group.name, (uint32_t)strlen(r->group.name));
+	struct group *g = request_group(r);
 	const struct replica *replica = g != NULL ? replica_find(c->store, &g->uuid) : NULL;
 	const struct vg_view *v;
 	struct replica_status st;
@@ -195,8 +197,7 @@ int request_adopt(struct conductor_request *r)
 		return -ERR_AGAIN;
 	if (replica == NULL || g->known.dropped)
 		return request_fail(r, -ERR_NOT_FOUND,
-				    "cannot adopt group %s: it is not in this store",
-				    r->group.name);
+				    "cannot adopt group %s: it is not in this store", r->group);
 	v = authority_view(c->site.authority, &g->uuid);
 	if (v != NULL && vg_is_primary(v, c->o.site, c->incarnation))
 		return g->open_phase == OPEN_DONE ? 0 : -ERR_AGAIN;
@@ -218,4 +219,12 @@ int request_adopt(struct conductor_request *r)
 	s->again.v = clock_now(c->env->clock).v + REQUEST_AGAIN_MS * MS_NS;
 	propose_adoption(g, &st);
 	return -ERR_AGAIN;
+}
+
+REQUEST_KIND(REQUEST_ADOPT, "", request_adopt);
+
+bool command_group_adopt(struct conductor_request *r, const Adm__GroupAdopt *m)
+{
+	request_of_kind(r, REQUEST_ADOPT)->force = m->force;
+	return true;
 }

@@ -11,8 +11,6 @@
 struct conductor_request;
 struct group;
 
-MUST_CHECK int request_adopt(struct conductor_request *r);
-
 /* Default policies for a copy of the group at this site alone.  A lost allow list fails closed. */
 struct vg_config adopt_config(const struct group *g);
 

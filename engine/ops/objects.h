@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Groups, volumes and snapshots as labeled objects: what requests add for them, and how to list them. */
+/* Groups, volumes and snapshots as labeled objects: how to list them. */
 #ifndef TS_VOLUME_OBJECTS_H
 #define TS_VOLUME_OBJECTS_H
 
@@ -8,25 +8,6 @@
 
 struct conductor;
 struct volume_status;
-
-struct origin_spec {
-	char group[NAME_BYTES_MAX + 1]; /* "": the new volume starts empty */
-	char volume[NAME_BYTES_MAX + 1];
-	char snapshot[NAME_BYTES_MAX + 1]; /* "": the volume as it is now */
-};
-
-struct object_spec {
-	/* REQUEST_LABEL, REQUEST_HOLDER and REQUEST_HOLD act on this object. */
-	enum object_kind kind;
-	char group[NAME_BYTES_MAX + 1], name[NAME_BYTES_MAX + 1];
-	struct label_terms terms;  /* LABEL and the three creates */
-	struct origin_spec origin; /* VOLUME_CREATE; its options are in volume_set */
-	bool may_exist;		   /* SNAPSHOT_CREATE */
-	bool defer;		   /* SNAPSHOT_DELETE */
-	struct holder holder;	   /* HOLDER; the token comes out */
-	bool release;
-	struct wall_ns hold_until; /* HOLD */
-};
 
 /* One group.  Valid until the conductor next runs. */
 struct group_catalog {

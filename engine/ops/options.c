@@ -10,19 +10,11 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/ops/handler.h"
 #include "engine/ops/request.h"
 #include "engine/ops/request_object.h"
+#include "engine/ops/request_volume.h"
 #include "proto/repl.h"
-
-static struct volume_options options_wanted(const struct volume_set_spec *w,
-					    const struct volume_options *now)
-{
-	return (struct volume_options){
-		.iops = w->set_iops ? w->options.iops : now->iops,
-		.bandwidth = w->set_bandwidth ? w->options.bandwidth : now->bandwidth,
-		.reserve = w->set_reserve ? w->options.reserve : now->reserve,
-		.exclusive = w->set_exclusive ? w->options.exclusive : now->exclusive};
-}
 
 /* Can an earlier version receive the options of one more volume? */
 static bool options_have_room(const struct group *g, const struct volume *but)
@@ -54,10 +46,10 @@ static int options_append(struct conductor_request *r, struct group *g, const st
 	return rc == 0 ? -ERR_AGAIN : rc;
 }
 
-int request_volume_set(struct conductor_request *r)
+static int request_volume_set(struct conductor_request *r)
 {
-	const char *group = r->volume.group, *name = r->volume.name;
-	struct group *g = conductor_group_named(r->c, group, (uint32_t)strlen(group));
+	const char *group = r->group, *name = r->name;
+	struct group *g = request_group(r);
 	struct volume_options want;
 	const struct volume *v;
 	int rc = request_group_refusal(r, g, group);
@@ -71,7 +63,8 @@ int request_volume_set(struct conductor_request *r)
 	v = volume_named(g, name, (uint32_t)strlen(name));
 	if (v == NULL)
 		return request_fail(r, -ERR_NOT_FOUND, "group %s has no volume %s", group, name);
-	want = options_wanted(&r->volume_set, &v->options);
+	want = v->options;
+	options_copy(&volume_option_table, volume_args(r)->given, &want, &volume_args(r)->options);
 	if (volume_options_same(&want, &v->options))
 		return 0;
 	rc = request_needs(r, VG_OPTIONS_VERSION);
@@ -82,4 +75,14 @@ int request_volume_set(struct conductor_request *r)
 	if (rc == 0 && want.reserve && !v->options.reserve)
 		rc = room_check_volume(r, g);
 	return rc < 0 ? rc : options_append(r, g, v, &want);
+}
+
+REQUEST_KIND(REQUEST_VOLUME_SET, "volume_args", request_volume_set, .writes_record = true);
+
+bool command_volume_set(struct conductor_request *r, const Adm__VolumeSet *m)
+{
+	struct volume_args *a = volume_args(request_of_kind(r, REQUEST_VOLUME_SET));
+
+	return request_take_name(r, "volume", m->name, r->name) &&
+	       request_take_options(r, &volume_option_table, &m->base, &a->options, &a->given);
 }

@@ -50,7 +50,6 @@ MUST_CHECK int damage_check_failover(struct conductor_request *r, struct group *
 MUST_CHECK int tenure_check_failover(struct conductor_request *r, struct group *g);
 
 /* request_promote.c */
-MUST_CHECK int request_demote(struct conductor_request *r);
 MUST_CHECK int request_promote(struct conductor_request *r);
 /* 0, or the refusal that names a site of an older version. */
 MUST_CHECK int request_needs_handover(struct conductor_request *r, const struct group *g);

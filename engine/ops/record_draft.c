@@ -51,7 +51,7 @@ int draft_terms(struct conductor_request *r, const struct group *g, struct recor
 	int64_t denied = count_labels(set, NULL, LABEL_DENY), growth = 0;
 	struct label_term term;
 
-	for (uint32_t at = 0; label_terms_next(&r->object.terms, &at, &term);) {
+	for (uint32_t at = 0; label_terms_next(&r->terms, &at, &term);) {
 		const char *old = label_set_get(set, &d->owner, term.key);
 		const char *value = term.kind == TERM_SET ? term.value : NULL;
 

@@ -33,25 +33,9 @@ static const char *peer_name(const struct group *g)
 	return peer != 0 ? conductor_site_name(g->c, peer) : "a second site";
 }
 
-static bool writes_a_record(enum request_kind kind)
-{
-	static const enum request_kind kinds[] = {
-		REQUEST_GROUP_CREATE, /* its labels */
-		REQUEST_VOLUME_CREATE, REQUEST_VOLUME_RESIZE,	REQUEST_VOLUME_DELETE,
-		REQUEST_VOLUME_SET,    REQUEST_SNAPSHOT_CREATE, REQUEST_SNAPSHOT_DELETE,
-		REQUEST_ROLLBACK,      REQUEST_LABEL,		REQUEST_HOLDER,
-		REQUEST_HOLD,	       REQUEST_QUOTA,
-	};
-
-	for (size_t i = 0; i < ARRAY_COUNT(kinds); i++)
-		if (kinds[i] == kind)
-			return true;
-	return false;
-}
-
 int redundancy_admit(struct conductor_request *r, const struct group *g)
 {
-	if (!g->eff.lacks_copies || !writes_a_record(r->kind))
+	if (!g->eff.lacks_copies || !r->kind->writes_record)
 		return 0;
 	return request_fail(r, -ERR_AGAIN,
 			    "cannot change group %s: it has %s, and %s is not in sync; wait for "

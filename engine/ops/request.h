@@ -19,6 +19,7 @@ struct request_state {
 	uint64_t epoch; /* in which `end` is a position; the one that shall end (request_role.c) */
 	uint64_t cfg;	/* of the view whose loss and fences were stated (request_force.c) */
 	bool forced;	/* request_force.c has begun */
+	bool announced; /* request_role.c has recorded the reason of a failover */
 	bool alone;	/* what is here goes, the group stays (orphan.c) */
 	uint64_t pass;	/* of the scrub that answers it */
 	struct uuid stores[CREATE_SITES_MAX]; /* that were first proposed for a new group */
@@ -41,6 +42,11 @@ static inline struct request_state *request_state(struct conductor_request *r)
 	return (struct request_state *)(void *)r->private;
 }
 
+static inline struct group *request_group(const struct conductor_request *r)
+{
+	return conductor_group_named(r->c, r->group, (uint32_t)strlen(r->group));
+}
+
 /* outlook.c: etcd has lost data that this group depends on. */
 bool outlook_is_lost_by_etcd(const struct group *g);
 
@@ -60,24 +66,18 @@ MUST_CHECK int request_needs(struct conductor_request *r, uint32_t version);
 
 uint32_t request_site_named(const struct conductor *c, const char *name); /* site id, 0: none */
 
-/* request_role.c: who is primary */
-MUST_CHECK int request_switchover(struct conductor_request *r);
-MUST_CHECK int request_failover(struct conductor_request *r);
-
 /* request_site.c: the sites of a group.  The cmd's sites as the request wants them; 0 or the refusal. */
 MUST_CHECK int request_create_sites(struct conductor_request *r, struct vg_cmd *cmd);
 MUST_CHECK int request_set_sites(struct conductor_request *r, struct group *g, struct vg_cmd *cmd);
 /* Before a new group is first proposed: 0, or -ERR_AGAIN while better stores may appear. */
 MUST_CHECK int request_settle_stores(struct conductor_request *r, const struct vg_cmd *cmd);
 bool request_same_sites(const struct vg_view *v, const struct vg_cmd *cmd);
-MUST_CHECK int request_pause(struct conductor_request *r);
-
-/* request_resync.c */
-MUST_CHECK int request_resync(struct conductor_request *r);
 
 /* request_force.c: to a site that may lack acknowledged writes */
 MUST_CHECK int request_force(struct conductor_request *r, struct group *g);
 
+bool request_take_target(struct conductor_request *r, const char *site);
+bool request_take_fenced(struct conductor_request *r, char *const *sites, size_t count);
 bool request_is_fenced(const struct conductor_request *r, const char *site);
 
 /* branch.c: -ERR_NOT_FOUND: there is no branch of that name here */
@@ -93,15 +93,6 @@ MUST_CHECK int request_snapshot_forget(struct conductor_request *r, const struct
 /* -ERR_NOT_FOUND: this site is the primary, or has no such snapshot */
 MUST_CHECK int request_last_delete(struct conductor_request *r, struct group *g);
 
-/* scrub.c */
-MUST_CHECK int request_scrub(struct conductor_request *r);
-
-/* options.c */
-MUST_CHECK int request_volume_set(struct conductor_request *r);
-
-/* verify.c */
-MUST_CHECK int request_verify(struct conductor_request *r);
-
 /* request_past.c: snapshots of earlier moments */
 /* 0: *ret_at is the moment's boundary, 0: of now; -ERR_AGAIN: not known yet; else the refusal, told. */
 MUST_CHECK int request_past(struct conductor_request *r, const struct group *g,
@@ -110,11 +101,5 @@ MUST_CHECK int request_past(struct conductor_request *r, const struct group *g,
 MUST_CHECK int request_past_made(struct conductor_request *r, const struct group *g,
 				 const struct snapshot_info *info);
 void request_past_name(struct conductor_request *r, struct snapshot_name_spec *ret);
-
-/* request_snap.c: snapshots, rollbacks, clones */
-MUST_CHECK int request_snapshot(struct conductor_request *r);
-MUST_CHECK int request_rollback(struct conductor_request *r);
-MUST_CHECK int request_clone(struct conductor_request *r);
-void request_snap_end(struct conductor_request *r); /* it is about to be answered */
 
 #endif

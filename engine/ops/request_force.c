@@ -29,6 +29,7 @@
 #include "engine/base/err.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/ops/request.h"
+#include "engine/ops/request_role.h"
 
 static bool is_alive(const struct group *g)
 {
@@ -87,34 +88,35 @@ static int force_possible(struct conductor_request *r, struct group *g)
 	struct replica_status st;
 
 	if (replica == NULL)
-		return request_fail(r, -ERR_NOT_FOUND, "%s has no replica of group %s yet", r->site,
-				    g->name);
+		return request_fail(r, -ERR_NOT_FOUND, "%s has no replica of group %s yet",
+				    role_args(r)->site, g->name);
 	replica_status(replica, &st);
 	if (vg_is_replaced(&g->view, c->o.site, &c->store_uuid) && st.epoch.number == 0)
 		return request_fail(r, -ERR_INVALID,
 				    "cannot promote group %s: the store at %s was replaced and "
 				    "has not been resynced",
-				    g->name, r->site);
+				    g->name, role_args(r)->site);
 	if (outlook_last_is_replaced(g) && g->view.primary == c->o.site &&
-	    !r->failover.without_quorum)
+	    !role_args(r)->failover.without_quorum)
 		return request_fail(
 			r, -ERR_INVALID,
 			"cannot promote group %s: the store at %s is stale; to serve it anyway, "
 			"stop %s and add --without-quorum",
-			g->name, r->site, conductor_site_name(c, group_pair_peer(g)));
-	if (vg_is_replaced(&g->view, c->o.site, &c->store_uuid) && !r->failover.without_quorum)
+			g->name, role_args(r)->site, conductor_site_name(c, group_pair_peer(g)));
+	if (vg_is_replaced(&g->view, c->o.site, &c->store_uuid) &&
+	    !role_args(r)->failover.without_quorum)
 		return request_fail(
 			r, -ERR_INVALID,
 			"cannot promote group %s: the store at %s is stale and needs a resync "
 			"from %s; if that site is permanently lost, add --without-quorum",
-			g->name, r->site, primary);
+			g->name, role_args(r)->site, primary);
 	if (st.has_hole && !damage_is_accepted(g))
 		return request_fail(
 			r, -ERR_CORRUPT,
 			"the journal of group %s at %s has a damaged record that must be "
 			"repaired from %s first",
-			g->name, r->site, primary);
-	if (r->failover.without_quorum)
+			g->name, role_args(r)->site, primary);
+	if (role_args(r)->failover.without_quorum)
 		return taking_possible(r, g);
 	if ((g->view.flags & VG_FLAG_TAKEN) != 0 && !is_alive(g))
 		return request_fail(
@@ -127,7 +129,7 @@ static int force_possible(struct conductor_request *r, struct group *g)
 			r, -ERR_INVALID,
 			"%s is not a quorum member; it can be promoted with --without-quorum "
 			"when the quorum is lost",
-			r->site);
+			role_args(r)->site);
 	if (is_alive(g)) /* FO3 */
 		return request_fail(
 			r, -ERR_BUSY,
@@ -143,7 +145,7 @@ static int check_name(struct conductor_request *r, const struct group *g)
 	const struct group *newer = namesake_with_newer_data(g);
 	char qualified[NAME_BYTES_MAX + 1];
 
-	if (newer == NULL || strcmp(r->group.name, g->name) != 0)
+	if (newer == NULL || strcmp(r->group, g->name) != 0)
 		return 0;
 	uuid_qualify_name(&g->uuid, g->name, qualified, sizeof(qualified));
 	return request_fail(r, -ERR_EXISTS,
@@ -169,7 +171,7 @@ static bool is_same_history(const struct group *g, const struct replica *replica
 static bool stops_by_itself(const struct conductor_request *r, const struct group *g)
 {
 	return g->view.config.solo == VG_SOLO_LEASE && vg_isr_count(&g->view) == 1 &&
-	       (g->view.flags & VG_FLAG_TAKEN) == 0 && !r->failover.without_quorum;
+	       (g->view.flags & VG_FLAG_TAKEN) == 0 && !role_args(r)->failover.without_quorum;
 }
 
 /* Who could be asked: the members that are heard now. */
@@ -200,7 +202,7 @@ static void force_state(struct conductor_request *r, struct group *g)
 {
 	struct conductor *c = g->c;
 	const struct replica *replica = replica_find(c->store, &g->uuid);
-	struct failover_loss *l = &r->loss;
+	struct failover_loss *l = &role_args(r)->loss;
 	struct replica_status st;
 	struct wall_ns since;
 	struct head heard;
@@ -218,7 +220,8 @@ static void force_state(struct conductor_request *r, struct group *g)
 		l->heard_time = heard.told;
 		l->heard_final = heard.final;
 		l->least = related && end.v > st.tail.v ? end.v - st.tail.v : 0;
-		l->bytes_known = related && (!r->failover.without_quorum || saw_last_stop(g)) &&
+		l->bytes_known = related &&
+				 (!role_args(r)->failover.without_quorum || saw_last_stop(g)) &&
 				 (heard.final ||
 				  SEEDED_BUG(c->o.mutant, RULES_MUTANT_LOSS_GUESSED)); /* FO2 */
 		if (vg_is_sync(&g->view, c->o.site) && heard.synced.v > since.v)
@@ -232,8 +235,9 @@ static void force_state(struct conductor_request *r, struct group *g)
 	for (uint32_t i = 0; i < g->view.site_count && !stops_by_itself(r, g); i++) {
 		uint32_t id = g->view.site[i].id;
 
-		if (id == c->o.site || ((g->view.isr >> i & 1u) == 0 &&
-					(!r->failover.without_quorum || !vg_is_sync(&g->view, id))))
+		if (id == c->o.site ||
+		    ((g->view.isr >> i & 1u) == 0 &&
+		     (!role_args(r)->failover.without_quorum || !vg_is_sync(&g->view, id))))
 			continue; /* FO1, FO4 */
 		if (group_is_forgotten(g) && forgotten_is_said(g, id))
 			continue; /* FO4 */
@@ -250,18 +254,19 @@ static void force_state(struct conductor_request *r, struct group *g)
 
 static bool loss_is_accepted(const struct conductor_request *r)
 {
-	const struct failover_loss *l = &r->loss;
+	const struct failover_loss *l = &role_args(r)->loss;
 
-	if (l->bytes_known && l->bytes == 0 && !r->failover.without_quorum)
+	if (l->bytes_known && l->bytes == 0 && !role_args(r)->failover.without_quorum)
 		return true;
-	return r->failover.accept_unknown ||
-	       (r->failover.accept && l->bytes_known && r->failover.accept_bytes >= l->bytes);
+	return role_args(r)->failover.accept_unknown ||
+	       (role_args(r)->failover.accept && l->bytes_known &&
+		role_args(r)->failover.accept_bytes >= l->bytes);
 }
 
 bool request_is_fenced(const struct conductor_request *r, const char *site)
 {
-	for (uint32_t i = 0; i < r->failover.fenced_count; i++)
-		if (strcmp(r->failover.fenced[i], site) == 0)
+	for (uint32_t i = 0; i < role_args(r)->failover.fenced_count; i++)
+		if (strcmp(role_args(r)->failover.fenced[i], site) == 0)
 			return true;
 	return false;
 }
@@ -269,7 +274,7 @@ bool request_is_fenced(const struct conductor_request *r, const char *site)
 /* FO1.  0: go on. */
 static int force_refused(struct conductor_request *r, const struct group *g)
 {
-	const struct failover_loss *l = &r->loss;
+	const struct failover_loss *l = &role_args(r)->loss;
 	char loss[128], fence[SITES_MAX * (SITE_NAME_BYTES_MAX + 12) + 1] = "";
 	bool accepted = loss_is_accepted(r);
 	uint32_t open = 0;
@@ -286,7 +291,7 @@ static int force_refused(struct conductor_request *r, const struct group *g)
 	if (l->bytes_known)
 		snprintf(loss, sizeof(loss), "%llu bytes of acknowledged writes%s",
 			 (unsigned long long)l->bytes,
-			 r->failover.without_quorum
+			 role_args(r)->failover.without_quorum
 				 ? " (more if the primary has run since its clean shutdown)"
 				 : "");
 	else
@@ -309,17 +314,20 @@ static int force_refused(struct conductor_request *r, const struct group *g)
 /* Who, when, why; told before it is asked for. */
 static void force_event(struct conductor_request *r, const struct group *g)
 {
-	const struct failover_loss *l = &r->loss;
+	const struct failover_loss *l = &role_args(r)->loss;
 	char bytes[32] = "unknown";
 
 	if (l->bytes_known)
 		snprintf(bytes, sizeof(bytes), "%llu", (unsigned long long)l->bytes);
-	conductor_event(g->c, EVENT_LOSS, g, conductor_site_name(g->c, g->view.primary), r->site,
-			l->bytes_known ? l->bytes : l->least, l->seconds,
+	conductor_event(g->c, EVENT_LOSS, g, conductor_site_name(g->c, g->view.primary),
+			role_args(r)->site, l->bytes_known ? l->bytes : l->least, l->seconds,
 			"%s by %.60s, loss accepted: %s bytes%s%s",
-			r->failover.without_quorum ? "force-promoted without the quorum" : "forced",
-			r->failover.who[0] != '\0' ? r->failover.who : "an operator", bytes,
-			r->failover.reason[0] != '\0' ? "; " : "", r->failover.reason);
+			role_args(r)->failover.without_quorum ? "force-promoted without the quorum"
+							      : "forced",
+			role_args(r)->failover.who[0] != '\0' ? role_args(r)->failover.who
+							      : "an operator",
+			bytes, role_args(r)->failover.reason[0] != '\0' ? "; " : "",
+			role_args(r)->failover.reason);
 }
 
 static int force_propose(struct conductor_request *r, struct group *g)
@@ -336,7 +344,7 @@ static int force_propose(struct conductor_request *r, struct group *g)
 	if (now < s->again.v)
 		return -ERR_AGAIN;
 	s->again.v = now + REQUEST_AGAIN_MS * MS_NS;
-	if (r->failover.without_quorum) {
+	if (role_args(r)->failover.without_quorum) {
 		struct vg_view taken;
 
 		taken_view(g, &taken);
@@ -392,7 +400,8 @@ int request_force(struct conductor_request *r, struct group *g)
 	rc = force_refused(r, g);
 	if (rc < 0)
 		return rc;
-	if (!r->failover.without_quorum && !authority_may_decide(g->c->site.authority, &g->uuid)) {
+	if (!role_args(r)->failover.without_quorum &&
+	    !authority_may_decide(g->c->site.authority, &g->uuid)) {
 		request_fail(
 			r, -ERR_AGAIN,
 			"cannot change the primary of group %s: no quorum; if the other members "
@@ -417,19 +426,20 @@ int damage_check_failover(struct conductor_request *r, struct group *g)
 		return request_fail(
 			r, -ERR_BUSY,
 			"cannot fail over group %s: the corrupt journal at %s is being repaired from the primary. Retry when the group is in sync",
-			g->name, r->site);
-	if (!r->failover.accept_unknown) {
-		r->loss = (struct failover_loss){
+			g->name, role_args(r)->site);
+	if (!role_args(r)->failover.accept_unknown) {
+		role_args(r)->loss = (struct failover_loss){
 			.stated = true, .newest = st.tail, .newest_time = st.newest};
 		return request_fail(
 			r, -ERR_REFUSED,
 			"cannot fail over group %s: the journal at %s is corrupt, and all writes after LSN %llu would be lost. "
 			"Start a site that has a good copy; if there is none, add: --accept-loss unknown",
-			g->name, r->site, (unsigned long long)st.tail.v);
+			g->name, role_args(r)->site, (unsigned long long)st.tail.v);
 	}
-	conductor_event(g->c, EVENT_LOSS, g, "bad", r->site, 0, 0,
+	conductor_event(g->c, EVENT_LOSS, g, "bad", role_args(r)->site, 0, 0,
 			"%s accepted the loss of all writes after the corrupt record at LSN %llu",
-			r->failover.who[0] != '\0' ? r->failover.who : "an operator",
+			role_args(r)->failover.who[0] != '\0' ? role_args(r)->failover.who
+							      : "an operator",
 			(unsigned long long)st.tail.v);
 	damage_accept(g, request_state(r)->deadline);
 	op_wake(&g->op);
@@ -442,21 +452,24 @@ int tenure_check_failover(struct conductor_request *r, struct group *g)
 
 	if (missing == 0 || damage_is_accepted(g))
 		return 0;
-	if (!r->failover.accept_unknown) {
+	if (!role_args(r)->failover.accept_unknown) {
 		struct replica_status st = group_local_status(g);
 
-		r->loss = (struct failover_loss){
-			.stated = true, .least = missing, .newest = st.tail, .newest_time = st.newest};
+		role_args(r)->loss = (struct failover_loss){.stated = true,
+							    .least = missing,
+							    .newest = st.tail,
+							    .newest_time = st.newest};
 		return request_fail(
 			r, -ERR_REFUSED,
 			"cannot fail over group %s: the store at %s lacks at least %llu bytes "
 			"of acknowledged writes. Start a site with a current copy; if there is "
 			"none, add: --accept-loss unknown",
-			g->name, r->site, (unsigned long long)missing);
+			g->name, role_args(r)->site, (unsigned long long)missing);
 	}
-	conductor_event(g->c, EVENT_LOSS, g, "stale", r->site, missing, 0,
+	conductor_event(g->c, EVENT_LOSS, g, "stale", role_args(r)->site, missing, 0,
 			"%s accepted the loss of the writes that this stale store lacks",
-			r->failover.who[0] != '\0' ? r->failover.who : "an operator");
+			role_args(r)->failover.who[0] != '\0' ? role_args(r)->failover.who
+							      : "an operator");
 	damage_accept(g, request_state(r)->deadline);
 	return 0;
 }

@@ -10,20 +10,22 @@
 #include <stdio.h>
 
 #include "engine/base/err.h"
+#include "engine/ops/handler.h"
+#include "engine/ops/request_label.h"
 #include "engine/ops/request_object.h"
 #include "engine/port/random.h"
 
 static int change_labels(struct conductor_request *r, struct group *g, struct record_draft *d)
 {
 	const struct label_set *set = replica_labels(group_replica(g));
-	const char *key = label_terms_failed(&r->object.terms, set, &d->owner);
+	const char *key = label_terms_failed(&r->terms, set, &d->owner);
 	int rc;
 
 	if (key != NULL)
 		return request_fail(r, -ERR_STALE,
 				    "cannot change the labels: the condition on %s does not hold",
 				    key);
-	if (label_terms_changed(&r->object.terms, set, &d->owner) == NULL)
+	if (label_terms_changed(&r->terms, set, &d->owner) == NULL)
 		return 0;
 	rc = draft_terms(r, g, d);
 	return rc < 0 ? rc : draft_finish(r, g, d, REQ_WRITTEN);
@@ -31,40 +33,39 @@ static int change_labels(struct conductor_request *r, struct group *g, struct re
 
 static int keep_holder(struct conductor_request *r, const struct holder *now)
 {
-	struct object_spec *o = &r->object;
-
-	if (strcmp(now->node, o->holder.node) != 0)
+	if (strcmp(now->node, label_args(r)->holder.node) != 0)
 		return request_fail(
 			r, -ERR_IN_USE,
 			"cannot set the holder of %s/%s: it is held by %s; release it, or fence that node with 'twinshore holder set --force'",
-			o->group, o->name, now->node);
-	if (now->read_only != o->holder.read_only || strcmp(now->mode, o->holder.mode) != 0)
+			r->group, r->name, now->node);
+	if (now->read_only != label_args(r)->holder.read_only ||
+	    strcmp(now->mode, label_args(r)->holder.mode) != 0)
 		return request_fail(
 			r, -ERR_EXISTS,
 			"cannot set the holder of %s/%s: %s already holds it in another mode",
-			o->group, o->name, now->node);
-	o->holder = *now;
+			r->group, r->name, now->node);
+	label_args(r)->holder = *now;
 	return 0;
 }
 
 static int change_holder(struct conductor_request *r, struct volume *v, struct record_draft *d)
 {
-	struct holder now, *want = &r->object.holder;
+	struct holder now, *want = &label_args(r)->holder;
 	bool held = holder_get(replica_labels(group_replica(v->g)), &v->uuid, &now);
 	char value[LABEL_VALUE_BYTES_MAX + 1];
 	uint64_t token;
 	int rc;
 
-	if (r->object.release &&
+	if (label_args(r)->release &&
 	    (!held || (want->node[0] != '\0' && strcmp(want->node, now.node) != 0)))
 		return 0;
-	if (!r->object.release && held && !r->force)
+	if (!label_args(r)->release && held && !r->force)
 		return keep_holder(r, &now);
 	/* Random, because a counter would repeat a token after a failover that lost its record. */
 	r->c->env->random->fill(r->c->env->random, &token, sizeof(token));
 	snprintf(want->token, sizeof(want->token), "%016" PRIx64, token);
 	holder_format(want, value);
-	draft_label(d, LABEL_HOLDER, r->object.release ? NULL : value);
+	draft_label(d, LABEL_HOLDER, label_args(r)->release ? NULL : value);
 	rc = draft_finish(r, v->g, d, REQ_WRITTEN);
 	if (request_state(r)->phase == REQ_WRITTEN)
 		fence_volume(v);
@@ -74,7 +75,7 @@ static int change_holder(struct conductor_request *r, struct volume *v, struct r
 static int extend_hold(struct conductor_request *r, struct group *g,
 		       const struct snapshot_info *info, struct record_draft *d)
 {
-	uint64_t until = r->object.hold_until.v;
+	uint64_t until = label_args(r)->hold_until.v;
 	char text[WALL_TEXT_BYTES];
 
 	if (until <= clock_wall(r->c->env->clock).v)
@@ -95,37 +96,36 @@ static int extend_hold(struct conductor_request *r, struct group *g,
 
 static int change_object(struct conductor_request *r, struct group *g)
 {
-	const struct object_spec *o = &r->object;
 	struct snapshot_info info;
 	struct record_draft d;
 
 	if (r->kind == REQUEST_QUOTA)
 		return room_set_quota(r, g);
-	if (o->kind == OBJECT_GROUP) {
-		draft_begin(&d, RECORD_LABEL, o->kind, NULL);
+	if (r->object == OBJECT_GROUP) {
+		draft_begin(&d, RECORD_LABEL, r->object, NULL);
 		return change_labels(r, g, &d);
 	}
-	if (o->kind == OBJECT_VOLUME) {
-		struct volume *v = volume_named(g, o->name, (uint32_t)strlen(o->name));
+	if (r->object == OBJECT_VOLUME) {
+		struct volume *v = volume_named(g, r->name, (uint32_t)strlen(r->name));
 
 		if (v == NULL)
 			return request_fail(r, -ERR_NOT_FOUND, "group %s has no volume %s", g->name,
-					    o->name);
-		draft_begin(&d, RECORD_LABEL, o->kind, &v->uuid);
+					    r->name);
+		draft_begin(&d, RECORD_LABEL, r->object, &v->uuid);
 		return r->kind == REQUEST_HOLDER ? change_holder(r, v, &d)
 						 : change_labels(r, g, &d);
 	}
-	if (replica_snapshot_by_name(group_replica(g), o->name, &info) < 0)
+	if (replica_snapshot_by_name(group_replica(g), r->name, &info) < 0)
 		return request_fail(r, snapshot_sync_is_pending(g) ? -ERR_AGAIN : -ERR_NOT_FOUND,
-				    "group %s has no snapshot %s", g->name, o->name);
-	draft_begin(&d, RECORD_LABEL, o->kind, &info.uuid);
+				    "group %s has no snapshot %s", g->name, r->name);
+	draft_begin(&d, RECORD_LABEL, r->object, &info.uuid);
 	return r->kind == REQUEST_HOLD ? extend_hold(r, g, &info, &d) : change_labels(r, g, &d);
 }
 
-int request_object(struct conductor_request *r)
+static int request_object(struct conductor_request *r)
 {
-	const char *name = r->object.group;
-	struct group *g = conductor_group_named(r->c, name, (uint32_t)strlen(name));
+	const char *name = r->group;
+	struct group *g = request_group(r);
 	int rc;
 
 	if (request_state(r)->phase == REQ_WRITTEN) {
@@ -143,8 +143,7 @@ int request_object(struct conductor_request *r)
 int request_same_labels(struct conductor_request *r, const struct group *g,
 			const struct uuid *owner, const char *name)
 {
-	const char *key =
-		label_terms_changed(&r->object.terms, replica_labels(group_replica(g)), owner);
+	const char *key = label_terms_changed(&r->terms, replica_labels(group_replica(g)), owner);
 
 	return key == NULL
 		       ? 0
@@ -161,9 +160,9 @@ int request_group_labels(struct conductor_request *r, struct group *g)
 	struct record_draft d;
 	int rc;
 
-	if (r->object.terms.bytes == 0)
+	if (r->terms.bytes == 0)
 		return 0;
-	rc = g != NULL ? request_group_refusal(r, g, r->group.name) : -ERR_AGAIN;
+	rc = g != NULL ? request_group_refusal(r, g, r->group) : -ERR_AGAIN;
 	if (rc < 0 || g->catalog.volumes_at.v != UINT64_MAX)
 		return rc < 0 ? rc : -ERR_AGAIN;
 	set = replica_labels(group_replica(g));
@@ -202,4 +201,88 @@ int request_check_holds(struct conductor_request *r, const struct group *g, cons
 	return request_fail(r, -ERR_IN_USE,
 			    "cannot delete group %s: its snapshot %s is held until %s", g->name,
 			    info.name, text);
+}
+
+REQUEST_KIND(REQUEST_LABEL, "", request_object, .writes_record = true);
+REQUEST_KIND(REQUEST_HOLDER, "label_args", request_object, .writes_record = true);
+REQUEST_KIND(REQUEST_HOLD, "label_args", request_object, .writes_record = true);
+REQUEST_KIND(REQUEST_QUOTA, "label_args", request_object, .writes_record = true);
+
+bool command_label_change(struct conductor_request *r, const Adm__LabelChange *m)
+{
+	bool volume = m->volume[0] != '\0', snapshot = m->snapshot[0] != '\0';
+	enum object_kind kind = volume ? OBJECT_VOLUME : snapshot ? OBJECT_SNAPSHOT : OBJECT_GROUP;
+
+	r->kind = REQUEST_LABEL;
+	if (!request_require(r, !volume || !snapshot, "name either a volume or a snapshot") ||
+	    !request_take_object(r, kind, volume ? m->volume : m->snapshot) ||
+	    !request_take_labels(r, m->set, m->n_set))
+		return false;
+	for (size_t i = 0; i < m->n_remove; i++)
+		if (!request_check_label(r, m->remove[i], "") ||
+		    !request_take_term(r, TERM_REMOVE, m->remove[i], ""))
+			return false;
+	return request_take_tests(r, &r->terms, m->expect, m->n_expect);
+}
+
+static bool is_holder_text(const char *text)
+{
+	return strlen(text) <= HOLDER_TEXT_BYTES_MAX && label_value_is_valid(text);
+}
+
+bool command_holder_change(struct conductor_request *r, const Adm__HolderChange *m)
+{
+	struct label_args *a = label_args(request_of_kind(r, REQUEST_HOLDER));
+
+	snprintf(a->holder.node, sizeof(a->holder.node), "%s", m->node);
+	snprintf(a->holder.mode, sizeof(a->holder.mode), "%s", m->mode);
+	a->holder.read_only = m->read_only;
+	a->release = m->release;
+	r->force = m->force;
+	return request_take_object(r, OBJECT_VOLUME, m->volume) &&
+	       request_require(r,
+			       is_holder_text(m->node) && strchr(m->node, ' ') == NULL &&
+				       (m->release || m->node[0] != '\0'),
+			       "invalid node name: use 1 to 256 bytes of text without spaces") &&
+	       request_require(r, is_holder_text(m->mode),
+			       "invalid mode: use at most 256 bytes of text");
+}
+
+static bool take_denied(struct conductor_request *r, enum term_kind kind, char *const *entries,
+			size_t count)
+{
+	for (size_t i = 0; i < count; i++) {
+		enum allow_kind what = allow_kind(entries[i]);
+		char key[LABEL_KEY_BYTES_MAX + 1], entry[ALLOW_ENTRY_BYTES];
+
+		allow_canonical(entries[i], entry);
+		snprintf(key, sizeof(key), LABEL_DENY "%s", entry);
+		if ((what != ALLOW_NETWORK && what != ALLOW_UID) || allow_strip_read_only(key))
+			return request_refuse(
+				r, -ERR_INVALID,
+				"Use an address, a network such as 10.1.0.0/16, or uid:N.",
+				"'%.80s' is not a valid deny list entry", entries[i]);
+		if (!request_take_term(r, kind, key, ""))
+			return false;
+	}
+	return true;
+}
+
+bool command_deny_change(struct conductor_request *r, const Adm__DenyChange *m)
+{
+	return request_take_object(request_of_kind(r, REQUEST_LABEL), OBJECT_GROUP, "") &&
+	       take_denied(r, TERM_SET, m->add, m->n_add) &&
+	       take_denied(r, TERM_REMOVE, m->remove, m->n_remove);
+}
+
+bool command_snapshot_hold(struct conductor_request *r, const Adm__SnapshotHold *m)
+{
+	label_args(request_of_kind(r, REQUEST_HOLD))->hold_until.v = m->until_ns;
+	return request_take_object(r, OBJECT_SNAPSHOT, m->name);
+}
+
+bool command_group_quota(struct conductor_request *r, const Adm__GroupQuota *m)
+{
+	label_args(request_of_kind(r, REQUEST_QUOTA))->quota_bytes = m->bytes;
+	return request_take_object(r, OBJECT_GROUP, "");
 }

@@ -23,7 +23,7 @@ static int refuse_elsewhere(struct conductor_request *r, const struct group *g)
 		r, -ERR_NOT_PRIMARY,
 		"cannot delete %s@%s on a secondary while the primary has it; run this command "
 		"on %s to delete it at every site",
-		g->name, r->snapshot.name, primary);
+		g->name, r->name, primary);
 }
 
 /* RL1.  0: the primary has it not. */
@@ -37,7 +37,7 @@ static int ask_primary(struct conductor_request *r, struct group *g, const struc
 			r, -ERR_BUSY,
 			"cannot reach %s, the primary of group %s, to check whether this is the "
 			"last copy of snapshot %s",
-			conductor_site_name(g->c, g->view.primary), g->name, r->snapshot.name);
+			conductor_site_name(g->c, g->view.primary), g->name, r->name);
 	rc = earlier_look(g, snapshot);
 	if (rc == -ERR_EXISTS)
 		return refuse_elsewhere(r, g);
@@ -46,7 +46,7 @@ static int ask_primary(struct conductor_request *r, struct group *g, const struc
 			r, rc,
 			"%s runs an older version that cannot report whether it has snapshot "
 			"%s@%s; upgrade it first",
-			conductor_site_name(g->c, g->view.primary), g->name, r->snapshot.name);
+			conductor_site_name(g->c, g->view.primary), g->name, r->name);
 	return rc;
 }
 
@@ -80,7 +80,7 @@ int request_last_delete(struct conductor_request *r, struct group *g)
 
 	if (replica == NULL || g->known.dropped || !g->known.view_seen || g->open_epoch != 0 ||
 	    g->view.primary == r->c->o.site || g->view.primary == 0 ||
-	    replica_snapshot_by_name(replica, r->snapshot.name, &info) < 0)
+	    replica_snapshot_by_name(replica, r->name, &info) < 0)
 		return -ERR_NOT_FOUND;
 	rc = ask_primary(r, g, &info.uuid);
 	if (rc < 0)

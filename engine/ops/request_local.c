@@ -13,7 +13,7 @@
 static int delete_refused(struct conductor_request *r, const struct snapshot_info *i)
 {
 	if (i->clones != 0 || i->readers != 0)
-		return request_fail(r, -ERR_IN_USE, "branch %s@%s %s", r->snapshot.group, i->name,
+		return request_fail(r, -ERR_IN_USE, "branch %s@%s %s", r->group, i->name,
 				    i->clones != 0
 					    ? "has a clone at this site; delete the clone first"
 					    : "is being read at this site");
@@ -30,12 +30,11 @@ int branch_delete(struct conductor_request *r, struct group *g)
 
 	if (s->phase == REQ_ASKED) { /* its checkpoint has ended */
 		if (s->opened.rc == 0)
-			conductor_event(r->c, EVENT_SNAPSHOT, g, r->snapshot.name, "deleted", 0, 0,
-					"deleted branch %.64s@%.64s", r->snapshot.group,
-					r->snapshot.name);
+			conductor_event(r->c, EVENT_SNAPSHOT, g, r->name, "deleted", 0, 0,
+					"deleted branch %.64s@%.64s", r->group, r->name);
 		return s->opened.rc;
 	}
-	if (replica == NULL || replica_snapshot_by_name(replica, r->snapshot.name, &info) < 0 ||
+	if (replica == NULL || replica_snapshot_by_name(replica, r->name, &info) < 0 ||
 	    (info.flags & RECORD_SNAP_BRANCH) == 0)
 		return -ERR_NOT_FOUND;
 	rc = delete_refused(r, &info);
@@ -49,7 +48,7 @@ int branch_delete(struct conductor_request *r, struct group *g)
 	}
 	r->op.waits = 0;
 	s->opened.op = NULL;
-	return request_fail(r, rc, "branch %s@%s: %s", r->snapshot.group, info.name, err_text(rc));
+	return request_fail(r, rc, "branch %s@%s: %s", r->group, info.name, err_text(rc));
 }
 
 /* The group's own step does it, as for one that the authority has deleted. */
@@ -93,8 +92,8 @@ int request_orphan_snapshot_delete(struct conductor_request *r, struct group *g)
 		return -ERR_NOT_FOUND;
 	if (group_is_imported(g))
 		return request_fail(r, -ERR_BUSY, "group %s is being imported", g->name);
-	if (replica_snapshot_by_name(replica, r->snapshot.name, &info) < 0)
+	if (replica_snapshot_by_name(replica, r->name, &info) < 0)
 		return request_fail(r, -ERR_NOT_FOUND, "group %s has no snapshot %s", g->name,
-				    r->snapshot.name);
+				    r->name);
 	return request_snapshot_forget(r, g, replica, &info);
 }

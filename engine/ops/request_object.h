@@ -39,7 +39,6 @@ MUST_CHECK int request_extend_group(struct conductor_request *r, struct group *g
 
 /* --- request_label.c --- */
 
-MUST_CHECK int request_object(struct conductor_request *r); /* LABEL, HOLDER and HOLD */
 MUST_CHECK int request_group_labels(struct conductor_request *r, struct group *g); /* at creation */
 /* For a create that finds its object: 0 if that has the request's labels, else -ERR_EXISTS. */
 MUST_CHECK int request_same_labels(struct conductor_request *r, const struct group *g,

@@ -15,12 +15,13 @@
 
 #include "engine/base/err.h"
 #include "engine/ops/request.h"
+#include "engine/ops/request_snap.h"
 
 #define W_FOUND 2u
 
 static void find(struct conductor_request *r, struct replica *replica)
 {
-	const struct snapshot_spec *want = &r->snapshot;
+	const struct snapshot_args *want = snapshot_args(r);
 	struct request_state *s = request_state(r);
 	uint64_t now = clock_wall(r->c->env->clock).v;
 
@@ -29,7 +30,7 @@ static void find(struct conductor_request *r, struct replica *replica)
 	s->moment.time = want->at_time;
 	if (want->at == SNAPSHOT_AT_AGE)
 		s->moment.time.v = now > want->at_age_ns ? now - want->at_age_ns : 0;
-	r->snapshot.at_time = s->moment.time; /* reported to the client */
+	snapshot_args(r)->at_time = s->moment.time; /* reported to the client */
 	s->finding = true;
 	completion_arm(&s->moment.done, &r->op, W_FOUND);
 	replica_moment_find(replica, &s->moment);
@@ -74,7 +75,7 @@ static int found(struct conductor_request *r, const struct group *g, const struc
 	if (rc == -ERR_RANGE)
 		return request_fail(
 			r, rc, "group %s has not reached LSN %" PRIu64 "; its newest is %" PRIu64,
-			g->name, r->snapshot.at_lsn.v, st.tail.v);
+			g->name, snapshot_args(r)->at_lsn.v, st.tail.v);
 	if (rc < 0 && rc != -ERR_TRIMMED)
 		return request_fail(r, rc,
 				    "cannot find that point in time in the journal of group "
@@ -94,11 +95,11 @@ int request_past(struct conductor_request *r, const struct group *g, struct repl
 	int rc;
 
 	ret_at->v = 0;
-	if (r->snapshot.at == SNAPSHOT_AT_NOW)
+	if (snapshot_args(r)->at == SNAPSHOT_AT_NOW)
 		return 0;
-	if (r->snapshot.at == SNAPSHOT_AT_TIME &&
-	    r->snapshot.at_time.v > clock_wall(r->c->env->clock).v) {
-		wall_format_up(r->snapshot.at_time, time);
+	if (snapshot_args(r)->at == SNAPSHOT_AT_TIME &&
+	    snapshot_args(r)->at_time.v > clock_wall(r->c->env->clock).v) {
+		wall_format_up(snapshot_args(r)->at_time, time);
 		return request_fail(r, -ERR_INVALID, "%s is in the future", time);
 	}
 	if (!s->finding) {
@@ -130,8 +131,9 @@ int request_past_made(struct conductor_request *r, const struct group *g,
 
 void request_past_name(struct conductor_request *r, struct snapshot_name_spec *ret)
 {
-	ret->prefix = r->snapshot.at == SNAPSHOT_AT_NOW ? "snap" : "at";
-	ret->wall = r->snapshot.at == SNAPSHOT_AT_NOW ? clock_wall(r->c->env->clock)
-						      : request_state(r)->moment.time;
-	ret->lsn = r->snapshot.at == SNAPSHOT_AT_LSN ? r->snapshot.at_lsn : (struct lsn){0};
+	ret->prefix = snapshot_args(r)->at == SNAPSHOT_AT_NOW ? "snap" : "at";
+	ret->wall = snapshot_args(r)->at == SNAPSHOT_AT_NOW ? clock_wall(r->c->env->clock)
+							    : request_state(r)->moment.time;
+	ret->lsn = snapshot_args(r)->at == SNAPSHOT_AT_LSN ? snapshot_args(r)->at_lsn
+							   : (struct lsn){0};
 }

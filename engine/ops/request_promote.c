@@ -7,16 +7,13 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/ops/handler.h"
 #include "engine/ops/request.h"
+#include "engine/ops/request_role.h"
 #include "engine/quorum/promotion.h"
 #include "proto/repl.h"
 
 #define NEWS_NS SEC_NS /* for a demotion that was just answered to arrive here */
-
-static struct group *group_of(struct conductor_request *r)
-{
-	return conductor_group_named(r->c, r->group.name, (uint32_t)strlen(r->group.name));
-}
 
 static bool is_connected(const struct group *g, uint32_t site)
 {
@@ -77,10 +74,10 @@ static int check_unpaused(struct conductor_request *r, const struct group *g)
 	return 0;
 }
 
-int request_demote(struct conductor_request *r)
+static int request_demote(struct conductor_request *r)
 {
-	struct group *g = group_of(r);
-	int rc = request_group_refusal(r, g, r->group.name);
+	struct group *g = request_group(r);
+	int rc = request_group_refusal(r, g, r->group);
 	struct vg_view v;
 
 	if (rc == 0)
@@ -259,13 +256,13 @@ int request_promote(struct conductor_request *r)
 {
 	struct request_state *s = request_state(r);
 	struct conductor *c = r->c;
-	struct group *g = group_of(r);
+	struct group *g = request_group(r);
 	struct vg_view v;
 	int rc;
 
 	if (g == NULL || !g->known.view_seen || g->known.dropped ||
 	    vg_site_index(&g->view, c->o.site) < 0)
-		return request_group_refusal(r, g, r->group.name);
+		return request_group_refusal(r, g, r->group);
 	if (s->again.v == 0) {
 		s->again.v = clock_now(c->env->clock).v + NEWS_NS;
 		rivals_withdraw(g); /* this command asks the other sites anew */
@@ -302,4 +299,18 @@ int request_promote(struct conductor_request *r)
 	promoted_view(g, &v);
 	handover_propose(g, &v);
 	return -ERR_AGAIN;
+}
+
+REQUEST_KIND(REQUEST_DEMOTE, "role_args", request_demote, .while_demoted = true);
+REQUEST_KIND(REQUEST_PROMOTE, "role_args", request_promote);
+
+bool command_demote(struct conductor_request *r, const Adm__Demote *m)
+{
+	r->kind = REQUEST_DEMOTE;
+	return true;
+}
+
+bool command_promote(struct conductor_request *r, const Adm__Promote *m)
+{
+	return request_take_fenced(request_of_kind(r, REQUEST_PROMOTE), m->fenced, m->n_fenced);
 }

@@ -13,6 +13,8 @@
 #include "engine/base/err.h"
 #include "engine/ops/redundancy.h"
 #include "engine/ops/request_object.h"
+#include "engine/ops/request_snap.h"
+#include "engine/ops/request_volume.h"
 #include "engine/port/random.h"
 #include "engine/store/volume_create.h"
 
@@ -29,7 +31,7 @@ static int clone_fail(struct conductor_request *r, int rc, const char *cause)
 {
 	char origin[ORIGIN_TEXT_BYTES];
 
-	origin_format(&r->object.origin, origin);
+	origin_format(&volume_args(r)->origin, origin);
 	return request_fail(r, rc, "cannot clone %s: %s", origin, cause);
 }
 
@@ -82,7 +84,7 @@ static int snapshot_live_origin(struct conductor_request *r, struct group *sourc
 	draft_begin(&d, RECORD_SNAP, OBJECT_SNAPSHOT, &rec.uuid);
 	d.body_bytes = record_snap_encode(&rec, d.body);
 	draft_label(&d, LABEL_DEFERRED, "");
-	rc = member_add(r, source, r->object.origin.volume, &d);
+	rc = member_add(r, source, volume_args(r)->origin.volume, &d);
 	if (rc == 0)
 		rc = draft_submit(r, source, &d);
 	if (rc < 0)
@@ -94,7 +96,7 @@ static int snapshot_live_origin(struct conductor_request *r, struct group *sourc
 static int origin_open(struct conductor_request *r, struct group *source)
 {
 	struct request_state *s = request_state(r);
-	const char *name = r->object.origin.snapshot;
+	const char *name = volume_args(r)->origin.snapshot;
 	struct replica *replica = group_replica(source);
 	struct snapshot_info info;
 
@@ -134,7 +136,7 @@ static int check_sync_peer(struct conductor_request *r, const struct group *g,
 	return rc < 0 ? clone_fail(r, rc, cause) : 0;
 }
 
-static void default_sizes(struct volume_create_spec *want, uint64_t bytes, uint32_t block_bytes)
+static void default_sizes(struct volume_args *want, uint64_t bytes, uint32_t block_bytes)
 {
 	want->bytes = want->bytes != 0 ? want->bytes : bytes;
 	want->block_bytes = want->block_bytes != 0 ? want->block_bytes : block_bytes;
@@ -142,7 +144,7 @@ static void default_sizes(struct volume_create_spec *want, uint64_t bytes, uint3
 
 int provision_prepare(struct conductor_request *r, struct group *g)
 {
-	const struct origin_spec *o = &r->object.origin;
+	const struct origin_spec *o = &volume_args(r)->origin;
 	struct request_state *s = request_state(r);
 	const struct volume *existing;
 	struct replica_volume origin;
@@ -151,9 +153,9 @@ int provision_prepare(struct conductor_request *r, struct group *g)
 
 	if (o->group[0] == '\0')
 		return 0;
-	existing = volume_named(g, r->volume.name, (uint32_t)strlen(r->volume.name));
+	existing = volume_named(g, r->name, (uint32_t)strlen(r->name));
 	if (existing != NULL) { /* its origin may be gone by now */
-		default_sizes(&r->volume, existing->bytes, existing->block_bytes);
+		default_sizes(volume_args(r), existing->bytes, existing->block_bytes);
 		return 0;
 	}
 	source = conductor_group_named(r->c, o->group, (uint32_t)strlen(o->group));
@@ -165,10 +167,10 @@ int provision_prepare(struct conductor_request *r, struct group *g)
 	if (rc < 0)
 		return rc == -ERR_NOT_FOUND ? clone_fail(r, rc, "the snapshot has no such volume")
 					    : rc;
-	default_sizes(&r->volume, origin.bytes, origin.block_bytes);
-	if (r->volume.bytes < origin.bytes)
+	default_sizes(volume_args(r), origin.bytes, origin.block_bytes);
+	if (volume_args(r)->bytes < origin.bytes)
 		return clone_fail(r, -ERR_RANGE, "the new volume is smaller than its origin");
-	if (r->volume.block_bytes != origin.block_bytes)
+	if (volume_args(r)->block_bytes != origin.block_bytes)
 		return clone_fail(r, -ERR_INVALID, "the block size differs from the origin's");
 	s->origin = (struct volume_origin){source->uuid, s->snapshot, origin.uuid};
 	s->origin_used_bytes = origin.used_bytes;
@@ -181,12 +183,12 @@ int provision_same_volume(struct conductor_request *r, const struct group *g,
 	const char *has = replica_label(group_replica(g), volume, LABEL_ORIGIN);
 	char want[ORIGIN_TEXT_BYTES];
 
-	origin_format(&r->object.origin, want);
+	origin_format(&volume_args(r)->origin, want);
 	if (strcmp(has != NULL ? has : "", want) != 0)
 		return request_fail(r, -ERR_EXISTS,
 				    "volume %s/%s already exists with a different origin", g->name,
-				    r->volume.name);
-	return request_same_labels(r, g, volume, r->volume.name);
+				    r->name);
+	return request_same_labels(r, g, volume, r->name);
 }
 
 int provision_volume(struct conductor_request *r, struct group *g, struct record_volume *rec)
@@ -211,10 +213,10 @@ int provision_volume(struct conductor_request *r, struct group *g, struct record
 	}
 	draft_begin(&d, RECORD_VOLUME, OBJECT_VOLUME, &rec->uuid);
 	d.body_bytes = record_volume_encode(rec, d.body);
-	d.extension.options = r->volume_set.options;
+	d.extension.options = volume_args(r)->options;
 	d.extension.origin = s->origin;
 	d.extended = rc == 1 || volume_options_set(&d.extension.options);
-	origin_format(&r->object.origin, origin);
+	origin_format(&volume_args(r)->origin, origin);
 	if (origin[0] != '\0')
 		draft_label(&d, LABEL_ORIGIN, origin);
 	rc = draft_terms(r, g, &d);
@@ -228,7 +230,7 @@ static bool same_members(const struct conductor_request *r, const struct replica
 	struct label_term term;
 	uint32_t count = 0;
 
-	for (uint32_t at = 0; label_terms_next(&r->object.terms, &at, &term);) {
+	for (uint32_t at = 0; label_terms_next(&r->terms, &at, &term);) {
 		if (term.kind != TERM_MEMBER)
 			continue;
 		if (member_find(replica, &info->uuid, term.key, &member) < 0)
@@ -243,9 +245,9 @@ int provision_same_snapshot(struct conductor_request *r, struct group *g)
 	struct snapshot_info info;
 	int rc;
 
-	if (!r->object.may_exist || r->snapshot.name[0] == '\0')
+	if (!snapshot_args(r)->may_exist || r->name[0] == '\0')
 		return 0;
-	if (replica_snapshot_by_name(group_replica(g), r->snapshot.name, &info) < 0)
+	if (replica_snapshot_by_name(group_replica(g), r->name, &info) < 0)
 		return earlier_is_copying(g) ? -ERR_AGAIN : 0; /* it may be on its way here */
 	if (info.deferred)
 		return request_fail(r, -ERR_BUSY,
@@ -255,8 +257,8 @@ int provision_same_snapshot(struct conductor_request *r, struct group *g)
 		return request_fail(r, -ERR_EXISTS,
 				    "snapshot %s@%s already exists with different volumes", g->name,
 				    info.name);
-	r->snapshot.uuid = info.uuid;
-	r->snapshot.lsn = info.lsn;
+	snapshot_args(r)->uuid = info.uuid;
+	snapshot_args(r)->lsn = info.lsn;
 	rc = request_same_labels(r, g, &info.uuid, info.name);
 	return rc < 0 ? rc : 1;
 }
@@ -270,7 +272,7 @@ int provision_snapshot(struct conductor_request *r, struct group *g, const struc
 	draft_begin(&d, RECORD_SNAP, OBJECT_SNAPSHOT, &rec->uuid);
 	d.body_bytes = record_snap_encode(rec, d.body);
 	rc = draft_terms(r, g, &d);
-	for (uint32_t at = 0; rc == 0 && label_terms_next(&r->object.terms, &at, &term);)
+	for (uint32_t at = 0; rc == 0 && label_terms_next(&r->terms, &at, &term);)
 		if (term.kind == TERM_MEMBER)
 			rc = member_add(r, g, term.key, &d);
 	return rc < 0 ? rc : draft_finish(r, g, &d, REQ_WRITTEN);

@@ -12,20 +12,23 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/ops/handler.h"
 #include "engine/ops/request.h"
+#include "engine/ops/request_role.h"
 
 static int resync_refusal(struct conductor_request *r, const struct group *g)
 {
 	const struct vg_view *v = &g->view;
-	uint32_t here = g->c->o.site, from = request_site_named(r->c, r->site);
+	uint32_t here = g->c->o.site, from = request_site_named(r->c, role_args(r)->site);
 	const char *primary = conductor_site_name(g->c, v->primary);
 
 	if (vg_site_index(v, here) < 0)
 		return request_fail(r, -ERR_NOT_FOUND, "group %s has no replica at this site",
 				    g->name);
-	if (r->site[0] != '\0' && from == 0)
+	if (role_args(r)->site[0] != '\0' && from == 0)
 		return request_fail(r, -ERR_NOT_FOUND,
-				    "no site named %s in this site's configuration", r->site);
+				    "no site named %s in this site's configuration",
+				    role_args(r)->site);
 	if (v->primary == here || g->open_epoch != 0)
 		return request_fail(
 			r, -ERR_INVALID,
@@ -36,7 +39,7 @@ static int resync_refusal(struct conductor_request *r, const struct group *g)
 		return request_fail(
 			r, -ERR_INVALID,
 			"group %s can only be resynced from its primary %s, not from %s", g->name,
-			primary, r->site);
+			primary, role_args(r)->site);
 	if (vg_in_isr(v, here) && !vg_in_isr(v, v->primary))
 		return request_fail(
 			r, -ERR_IN_USE,
@@ -52,15 +55,14 @@ static int resync_refusal(struct conductor_request *r, const struct group *g)
 	return 0;
 }
 
-int request_resync(struct conductor_request *r)
+static int request_resync(struct conductor_request *r)
 {
 	struct request_state *s = request_state(r);
-	struct group *g =
-		conductor_group_named(r->c, r->group.name, (uint32_t)strlen(r->group.name));
+	struct group *g = request_group(r);
 	int rc;
 
 	if (g == NULL || !g->known.view_seen || g->known.dropped)
-		return request_fail(r, -ERR_NOT_FOUND, "no group named %s", r->group.name);
+		return request_fail(r, -ERR_NOT_FOUND, "no group named %s", r->group);
 	rc = resync_refusal(r, g); /* it may have taken over meanwhile */
 	if (rc == 0 && s->phase == REQ_NEW && r->kind == REQUEST_RESYNC_IN_PLACE)
 		rc = in_place_allow(g, r->force, r->text);
@@ -90,4 +92,18 @@ int request_resync(struct conductor_request *r)
 	request_fail(r, -ERR_AGAIN, "the resync will start when %s is reachable",
 		     conductor_site_name(r->c, g->view.primary));
 	return -ERR_AGAIN;
+}
+
+REQUEST_KIND(REQUEST_RESYNC, "role_args", request_resync);
+REQUEST_KIND(REQUEST_RESYNC_IN_PLACE, "role_args", request_resync);
+
+bool command_resync(struct conductor_request *r, const Adm__Resync *m)
+{
+	return request_take_site(r, m->from, role_args(request_of_kind(r, REQUEST_RESYNC))->site);
+}
+
+bool command_resync_in_place(struct conductor_request *r, const Adm__Resync *m)
+{
+	request_of_kind(r, REQUEST_RESYNC_IN_PLACE)->force = m->discard_snapshots;
+	return request_take_site(r, m->from, role_args(r)->site);
 }

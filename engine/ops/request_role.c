@@ -16,8 +16,12 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/base/log.h"
+#include "engine/base/utf8.h"
+#include "engine/ops/handler.h"
 #include "engine/ops/private.h"
 #include "engine/ops/request.h"
+#include "engine/ops/request_role.h"
 
 #define SWITCH_MS 4000u
 #define SERVE_MS \
@@ -64,7 +68,7 @@ static int switch_check(struct conductor_request *r, struct group *g, uint32_t t
 	if ((g->send.paused >> to & 1u) != 0)
 		return request_fail(r, -ERR_BUSY,
 				    "replication to %s is paused; run 'twinshore resume %s %s'",
-				    r->site, g->name, r->site);
+				    role_args(r)->site, g->name, role_args(r)->site);
 	if (!vg_in_isr(&g->view, to) && !needs_handover(g, to))
 		return request_fail(
 			r, -ERR_BUSY,
@@ -198,28 +202,29 @@ static int switch_all(struct conductor_request *r, uint32_t to)
 			    conductor_site_name(c, c->o.site), why);
 }
 
-int request_switchover(struct conductor_request *r)
+static int request_switchover(struct conductor_request *r)
 {
 	struct conductor *c = r->c;
 	struct request_state *s = request_state(r);
-	uint32_t to = request_site_named(c, r->site);
+	uint32_t to = request_site_named(c, role_args(r)->site);
 	struct group *g;
 	int rc;
 
 	if (to == 0)
 		return request_fail(r, -ERR_NOT_FOUND,
-				    "no site named %s in this site's configuration", r->site);
-	if (r->all)
+				    "no site named %s in this site's configuration",
+				    role_args(r)->site);
+	if (role_args(r)->all)
 		return to == c->o.site
 			       ? request_fail(
 					 r, -ERR_INVALID,
 					 "cannot switch over to %s from the same site; run this "
 					 "command on the current primary",
-					 r->site)
+					 role_args(r)->site)
 			       : switch_all(r, to);
-	g = conductor_group_named(c, r->group.name, (uint32_t)strlen(r->group.name));
+	g = request_group(r);
 	if (g == NULL || !g->known.view_seen || g->known.dropped)
-		return request_group_refusal(r, g, r->group.name);
+		return request_group_refusal(r, g, r->group);
 	if (s->phase == REQ_ASKED)
 		return switch_outcome(r, g, to, s->epoch);
 	rc = switch_check(r, g, to);
@@ -242,13 +247,14 @@ static int failover_forgetful(struct conductor_request *r, struct group *g)
 	if (!peer_wait_needs_operator(g) ||
 	    clock_now(g->c->env->clock).v < g->wish.loss_accepted_until.v)
 		return 0;
-	if (!r->failover.accept_unknown) {
+	if (!role_args(r)->failover.accept_unknown) {
 		struct replica_status st = group_local_status(g);
 
-		r->loss = (struct failover_loss){
+		role_args(r)->loss = (struct failover_loss){
 			.stated = true, .newest = st.tail, .newest_time = st.newest};
 		if (received)
-			snprintf(r->loss.newer_at, sizeof(r->loss.newer_at), "%s", other);
+			snprintf(role_args(r)->loss.newer_at, sizeof(role_args(r)->loss.newer_at),
+				 "%s", other);
 		return request_fail(
 			r, -ERR_REFUSED,
 			received ? "group %s uses --ack received and this site has restarted, so it may "
@@ -259,11 +265,13 @@ static int failover_forgetful(struct conductor_request *r, struct group *g)
 				   "add: --accept-loss unknown",
 			g->name, other);
 	}
-	conductor_event(g->c, EVENT_LOSS, g, other, r->site, 0, 0,
+	conductor_event(g->c, EVENT_LOSS, g, other, role_args(r)->site, 0, 0,
 			"forced by %.60s, accepting the loss of %s writes%s%s",
-			r->failover.who[0] != '\0' ? r->failover.who : "an operator",
+			role_args(r)->failover.who[0] != '\0' ? role_args(r)->failover.who
+							      : "an operator",
 			received ? "unflushed" : "unconfirmed",
-			r->failover.reason[0] != '\0' ? "; " : "", r->failover.reason);
+			role_args(r)->failover.reason[0] != '\0' ? "; " : "",
+			role_args(r)->failover.reason);
 	g->wish.loss_accepted_until = request_state(r)->deadline;
 	return 0;
 }
@@ -309,24 +317,26 @@ static bool is_stuck(const struct group *g)
 	       (!g->eff.may_read || (vg_isr_count(&g->view) > 1 && p != NULL && !p->up));
 }
 
-int request_failover(struct conductor_request *r)
+static int request_failover(struct conductor_request *r)
 {
 	struct conductor *c = r->c;
-	uint32_t to = request_site_named(c, r->site);
-	struct group *g = conductor_group_named(c, r->group.name, (uint32_t)strlen(r->group.name));
+	uint32_t to = request_site_named(c, role_args(r)->site);
+	struct group *g = request_group(r);
 
 	if (to == 0)
 		return request_fail(r, -ERR_NOT_FOUND,
-				    "no site named %s in this site's configuration", r->site);
+				    "no site named %s in this site's configuration",
+				    role_args(r)->site);
 	if (g == NULL || !g->known.view_seen || g->known.dropped)
-		return request_group_refusal(r, g, r->group.name);
+		return request_group_refusal(r, g, r->group);
 	if (to != c->o.site)
 		return request_fail(r, -ERR_INVALID,
-				    "cannot promote another site; run this command on %s", r->site);
+				    "cannot promote another site; run this command on %s",
+				    role_args(r)->site);
 	if (vg_site_index(&g->view, to) < 0)
 		return request_fail(r, -ERR_NOT_FOUND, "group %s has no replica at %s", g->name,
-				    r->site);
-	if (group_is_forgotten(g) && !r->failover.without_quorum)
+				    role_args(r)->site);
+	if (group_is_forgotten(g) && !role_args(r)->failover.without_quorum)
 		return request_fail(
 			r, -ERR_INVALID,
 			"the quorum was recreated without group %s; its last primary, %s, will "
@@ -341,19 +351,75 @@ int request_failover(struct conductor_request *r)
 		if (refusal < 0)
 			return refusal;
 	}
-	if (survey_site_ahead(g) != 0 && r->failover.without_quorum)
+	if (survey_site_ahead(g) != 0 && role_args(r)->failover.without_quorum)
 		request_state(r)->forced = true;
 	if (!request_state(r)->forced && vg_is_demoted(&g->view) && vg_in_isr(&g->view, to) &&
 	    authority_may_decide(c->site.authority, &g->uuid))
 		return failover_forgetful(r, g) < 0 ? -ERR_REFUSED : request_promote(r);
 	/* It is there already; but one that waits for a quorum to drop its dead peer has to take the group. */
 	if (g->open_phase == OPEN_DONE && g->open_epoch == g->view.epoch &&
-	    !request_state(r)->forced && (!r->failover.without_quorum || !is_stuck(g)))
+	    !request_state(r)->forced && (!role_args(r)->failover.without_quorum || !is_stuck(g)))
 		return 0;
-	if (request_state(r)->forced || !vg_in_isr(&g->view, to) || r->failover.without_quorum ||
-	    vg_is_replaced(&g->view, to, &c->store_uuid)) {
+	if (request_state(r)->forced || !vg_in_isr(&g->view, to) ||
+	    role_args(r)->failover.without_quorum || vg_is_replaced(&g->view, to, &c->store_uuid)) {
 		request_state(r)->forced = true;
 		return request_force(r, g);
 	}
 	return failover_in_sync(r, g);
+}
+
+/* The operator's reason is recorded first, whichever path the failover takes. */
+static int run_failover(struct conductor_request *r)
+{
+	struct role_args *a = role_args(r);
+
+	if (a->failover.reason[0] != '\0' && !request_state(r)->announced)
+		conductor_event(r->c, EVENT_ROLE, request_group(r), "failover", "requested", 0, 0,
+				"%s requested a failover to %s: %s",
+				a->failover.who[0] != '\0' ? a->failover.who : "an operator",
+				a->site, a->failover.reason);
+	request_state(r)->announced = true;
+	return request_failover(r);
+}
+
+REQUEST_KIND(REQUEST_SWITCHOVER, "role_args", request_switchover, .site_wide = true);
+REQUEST_KIND(REQUEST_FAILOVER, "role_args", run_failover);
+
+bool request_take_target(struct conductor_request *r, const char *site)
+{
+	return request_require(r, site[0] != '\0', "no target site was specified") &&
+	       request_take_site(r, site, role_args(r)->site);
+}
+
+bool request_take_fenced(struct conductor_request *r, char *const *sites, size_t count)
+{
+	struct failover_spec *f = &role_args(r)->failover;
+
+	if (count > SITES_MAX)
+		return request_refuse(r, -ERR_INVALID, "", "at most %u sites can be fenced",
+				      SITES_MAX);
+	while (f->fenced_count < count &&
+	       request_take_site(r, sites[f->fenced_count], f->fenced[f->fenced_count]))
+		f->fenced_count++;
+	return f->fenced_count == count;
+}
+
+bool command_switchover(struct conductor_request *r, const Adm__Switchover *m)
+{
+	role_args(request_of_kind(r, REQUEST_SWITCHOVER))->all = m->all;
+	return request_take_target(r, m->site) &&
+	       request_require(r, m->all == (m->group[0] == '\0'),
+			       "specify either a group or --all");
+}
+
+bool command_failover(struct conductor_request *r, const Adm__Failover *m)
+{
+	struct failover_spec *f = &role_args(request_of_kind(r, REQUEST_FAILOVER))->failover;
+
+	*f = (struct failover_spec){m->without_quorum, m->accept_unknown, m->accept,
+				    m->accept_bytes};
+	memcpy(f->who, r->caller.name, sizeof(f->who));
+	if (!utf8_escape(m->reason, f->reason, sizeof(f->reason)))
+		log_warn(r->c->env->log, "admin", "truncated the failover reason: %s", m->reason);
+	return request_take_fenced(r, m->fenced, m->n_fenced) && request_take_target(r, m->site);
 }

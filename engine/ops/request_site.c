@@ -12,7 +12,10 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/ops/handler.h"
 #include "engine/ops/request.h"
+#include "engine/ops/request_group.h"
+#include "engine/ops/request_role.h"
 
 #define COMMIT_RESERVE_NS (2 * SEC_NS) /* of a deadline, not spent waiting for stores */
 
@@ -71,7 +74,7 @@ static void site_fill(struct conductor_request *r, struct vg_site *s, uint32_t i
 {
 	struct conductor *c = r->c;
 	/* A site that is added may have been seeded with a copy of the group. */
-	const char *near = r->kind == REQUEST_GROUP_CREATE ? r->group.near : r->group.name;
+	const char *near = r->kind == REQUEST_GROUP_CREATE ? group_args(r)->near : r->group;
 	struct proposed_stores proposed;
 
 	proposed_by_others(r, &proposed);
@@ -89,7 +92,7 @@ static void site_fill(struct conductor_request *r, struct vg_site *s, uint32_t i
 int request_create_sites(struct conductor_request *r, struct vg_cmd *cmd)
 {
 	struct conductor *c = r->c;
-	const struct group_create_spec *g = &r->group;
+	const struct group_args *g = group_args(r);
 	uint32_t first = 0, second = 0, distant = 0;
 	int rc = site_known(r, g->primary_site, &first);
 
@@ -115,7 +118,7 @@ int request_create_sites(struct conductor_request *r, struct vg_cmd *cmd)
 		return rc;
 	if (distant != 0 && (distant == first || distant == second))
 		return request_fail(r, -ERR_INVALID, "%s is already %s of group %s", g->async_site,
-				    distant == first ? "the primary" : "a sync site", g->name);
+				    distant == first ? "the primary" : "a sync site", r->group);
 	cmd->site = first;
 	cmd->incarnation = first == c->o.site ? c->incarnation : 0;
 	site_fill(r, &cmd->sites[cmd->site_count++], first, VG_SITE_SYNC);
@@ -140,7 +143,7 @@ static int cmd_site(const struct vg_cmd *cmd, uint32_t id)
 static int site_remove(struct conductor_request *r, const struct group *g, struct vg_cmd *cmd)
 {
 	uint32_t id;
-	int rc = site_known(r, r->remove_site, &id), i;
+	int rc = site_known(r, group_args(r)->remove_site, &id), i;
 
 	if (rc < 0 || id == 0)
 		return rc;
@@ -151,7 +154,7 @@ static int site_remove(struct conductor_request *r, const struct group *g, struc
 		return request_fail(r, -ERR_IN_USE,
 				    "cannot remove %s: it is the primary of group %s; switch "
 				    "over first",
-				    r->remove_site, g->name);
+				    group_args(r)->remove_site, g->name);
 	cmd->site_count--;
 	memmove(&cmd->sites[i], &cmd->sites[i + 1],
 		(cmd->site_count - (uint32_t)i) * sizeof(cmd->sites[0]));
@@ -225,15 +228,16 @@ int request_set_sites(struct conductor_request *r, struct group *g, struct vg_cm
 	/* A change of sites also removes replicas that are no longer configured and have no name. */
 	cmd->site_count = 0;
 	for (uint32_t i = 0; i < g->view.site_count; i++)
-		if ((g->view.isr >> i & 1u) != 0 || conductor_peer(r->c, g->view.site[i].id) != NULL ||
-		    (r->group.async_site[0] == '\0' && r->group.sync_site[0] == '\0'))
+		if ((g->view.isr >> i & 1u) != 0 ||
+		    conductor_peer(r->c, g->view.site[i].id) != NULL ||
+		    (group_args(r)->async_site[0] == '\0' && group_args(r)->sync_site[0] == '\0'))
 			cmd->sites[cmd->site_count++] = g->view.site[i];
 	rc = site_remove(r, g, cmd);
 	if (rc == 0)
-		rc = site_add(r, g, cmd, r->group.async_site,
-			      r->group.mode_snapshot ? VG_SITE_SNAPSHOT : VG_SITE_ASYNC);
+		rc = site_add(r, g, cmd, group_args(r)->async_site,
+			      group_args(r)->mode_snapshot ? VG_SITE_SNAPSHOT : VG_SITE_ASYNC);
 	if (rc == 0)
-		rc = site_add(r, g, cmd, r->group.sync_site, VG_SITE_SYNC);
+		rc = site_add(r, g, cmd, group_args(r)->sync_site, VG_SITE_SYNC);
 	return rc < 0 ? rc : site_let_go(r, g, cmd);
 }
 
@@ -252,34 +256,43 @@ bool request_same_sites(const struct vg_view *v, const struct vg_cmd *cmd)
 
 /* --- pause, resume --- */
 
-int request_pause(struct conductor_request *r)
+static int request_pause(struct conductor_request *r)
 {
 	struct conductor *c = r->c;
-	struct group *g = conductor_group_named(c, r->group.name, (uint32_t)strlen(r->group.name));
+	struct group *g = request_group(r);
 	bool pause = r->kind == REQUEST_PAUSE;
 	uint32_t id;
-	int rc = request_group_refusal(r, g, r->group.name);
+	int rc = request_group_refusal(r, g, r->group);
 
 	if (rc == 0)
-		rc = site_known(r, r->site, &id);
+		rc = site_known(r, role_args(r)->site, &id);
 	if (rc < 0)
 		return rc;
 	if (vg_site_index(&g->view, id) < 0 || id == c->o.site)
 		return request_fail(r, -ERR_NOT_FOUND, "group %s is not replicated to %s", g->name,
-				    r->site);
+				    role_args(r)->site);
 	if (vg_is_sync(&g->view, id))
 		return request_fail(
 			r, -ERR_UNSUPPORTED,
 			"cannot pause %s: it is a sync site of group %s, and only async sites "
 			"can be paused",
-			r->site, g->name);
+			role_args(r)->site, g->name);
 	if (pause == ((g->send.paused >> id & 1u) != 0))
 		return 0;
 	group_pause_site(g, id, pause); /* T3 */
 	conductor_event(c, EVENT_POLICY, g, pause ? "streaming" : "paused",
 			pause ? "paused" : "streaming", 0, 0,
-			"replication to %s was %s by an operator", r->site,
+			"replication to %s was %s by an operator", role_args(r)->site,
 			pause ? "paused" : "resumed");
 	op_wake(&g->op);
 	return 0;
+}
+
+REQUEST_KIND(REQUEST_PAUSE, "role_args", request_pause);
+REQUEST_KIND(REQUEST_RESUME, "role_args", request_pause, .while_demoted = true);
+
+bool command_pause(struct conductor_request *r, const Adm__Pause *m)
+{
+	return request_take_target(request_of_kind(r, m->resume ? REQUEST_RESUME : REQUEST_PAUSE),
+				   m->site);
 }

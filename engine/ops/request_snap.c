@@ -24,9 +24,11 @@
 #include "engine/base/err.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/ops/adopt.h"
+#include "engine/ops/handler.h"
 #include "engine/ops/redundancy.h"
 #include "engine/ops/request.h"
 #include "engine/ops/request_object.h"
+#include "engine/ops/request_snap.h"
 #include "engine/ops/snapshot_admit.h"
 #include "engine/port/random.h"
 #include "engine/store/snapshot.h"
@@ -42,11 +44,6 @@ static int rollback_clients(struct conductor_request *r, struct group *g);
 static int clone_open(struct conductor_request *r, struct group *g);
 static int clone_group(struct conductor_request *r, struct group *g);
 static int clone_write(struct conductor_request *r, struct group *source);
-
-static struct group *request_snap_group(struct conductor_request *r)
-{
-	return conductor_group_named(r->c, r->snapshot.group, (uint32_t)strlen(r->snapshot.group));
-}
 
 static void uuid_draw(struct conductor *c, struct uuid *ret)
 {
@@ -74,21 +71,20 @@ static int request_write(struct conductor_request *r, struct group *g, enum reco
 static int snapshot_find(struct conductor_request *r, const struct replica *replica,
 			 struct snapshot_info *ret)
 {
-	int rc = replica_snapshot_by_name(replica, r->snapshot.name, ret);
+	int rc = replica_snapshot_by_name(replica, r->name, ret);
 
-	if (rc == -ERR_NOT_FOUND && snapshot_sync_is_pending(request_snap_group(r)))
+	if (rc == -ERR_NOT_FOUND && snapshot_sync_is_pending(request_group(r)))
 		return request_fail(
 			r, -ERR_AGAIN,
 			"cannot find snapshot %s@%s yet: snapshots are still being copied from another site",
-			r->snapshot.group, r->snapshot.name);
+			r->group, r->name);
 	if (rc == 0 && ret->damaged && r->kind != REQUEST_SNAPSHOT_DELETE)
 		return request_fail(
 			r, -ERR_CORRUPT,
 			"cannot use snapshot %s@%s: it is corrupt at this site. Retry when it has been repaired from another site",
-			r->snapshot.group, r->snapshot.name);
+			r->group, r->name);
 	if (rc == -ERR_NOT_FOUND)
-		return request_fail(r, rc, "group %s has no snapshot %s", r->snapshot.group,
-				    r->snapshot.name);
+		return request_fail(r, rc, "group %s has no snapshot %s", r->group, r->name);
 	return rc;
 }
 
@@ -106,18 +102,18 @@ static int snapshot_written(struct conductor_request *r, struct group *g)
 	if (r->kind == REQUEST_SNAPSHOT_DELETE && rc == 0)
 		return 0; /* its deletion was deferred */
 	if (r->kind == REQUEST_SNAPSHOT_DELETE) {
-		conductor_event(r->c, EVENT_SNAPSHOT, g, r->snapshot.name, "deleted", 0, 0,
-				"deleted snapshot %s@%s", g->name, r->snapshot.name);
+		conductor_event(r->c, EVENT_SNAPSHOT, g, r->name, "deleted", 0, 0,
+				"deleted snapshot %s@%s", g->name, r->name);
 		return 0;
 	}
 	if (rc < 0)
 		return request_fail(r, -ERR_EXISTS, "cannot create snapshot %s@%s; check '%s'",
-				    g->name, r->snapshot.name, SEE);
+				    g->name, r->name, SEE);
 	rc = request_past_made(r, g, &info);
 	if (rc < 0)
 		return rc;
-	r->snapshot.uuid = info.uuid;
-	r->snapshot.lsn = info.lsn;
+	snapshot_args(r)->uuid = info.uuid;
+	snapshot_args(r)->lsn = info.lsn;
 	conductor_event(r->c, EVENT_SNAPSHOT, g, "", info.name, 0, 0,
 			"created snapshot %s@%s at LSN %llu", g->name, info.name,
 			(unsigned long long)info.lsn.v);
@@ -134,10 +130,10 @@ static int snapshot_defer(struct conductor_request *r, struct group *g)
 	return draft_finish(r, g, &d, REQ_WRITTEN);
 }
 
-int request_snapshot(struct conductor_request *r)
+static int request_snapshot(struct conductor_request *r)
 {
 	struct request_state *s = request_state(r);
-	struct group *g = request_snap_group(r);
+	struct group *g = request_group(r);
 	struct record_snap rec = {0};
 	int rc;
 
@@ -145,7 +141,7 @@ int request_snapshot(struct conductor_request *r)
 		return snapshot_written(r, g);
 	if (r->kind == REQUEST_SNAPSHOT_DELETE) {
 		r->text[0] = '\0'; /* an earlier attempt may have left its reason to wait */
-		if (!r->object.defer && request_check_holds(r, g, r->snapshot.name) < 0)
+		if (!snapshot_args(r)->defer && request_check_holds(r, g, r->name) < 0)
 			return -ERR_IN_USE;
 		rc = branch_delete(r, g);
 		if (rc == -ERR_NOT_FOUND)
@@ -155,7 +151,7 @@ int request_snapshot(struct conductor_request *r)
 		if (rc != -ERR_NOT_FOUND || r->text[0] != '\0')
 			return rc;
 	}
-	rc = request_group_refusal(r, g, r->snapshot.group);
+	rc = request_group_refusal(r, g, r->group);
 	if (rc < 0)
 		return rc;
 	if (g->catalog.volumes_at.v != UINT64_MAX)
@@ -166,11 +162,11 @@ int request_snapshot(struct conductor_request *r)
 	rc = r->kind == REQUEST_SNAPSHOT_CREATE ? snapshot_create(r, g, &rec)
 						: snapshot_delete(r, g, &rec);
 	s->uuid = rec.uuid;
-	if (rc == -ERR_IN_USE && r->object.defer)
+	if (rc == -ERR_IN_USE && snapshot_args(r)->defer)
 		return snapshot_defer(r, g);
 	rc = rc < 0 ? rc : provision_snapshot(r, g, &rec);
 	if (s->phase == REQ_WRITTEN && rec.op == RECORD_SNAP_CREATE)
-		memcpy(r->snapshot.name, rec.name, sizeof(rec.name));
+		memcpy(r->name, rec.name, sizeof(rec.name));
 	return rc;
 }
 
@@ -182,11 +178,11 @@ static int snapshot_create(struct conductor_request *r, struct group *g, struct 
 	int rc = request_past(r, g, replica, &rec->at);
 
 	/* An interrupted attempt may have succeeded before its history was trimmed. */
-	if (rc == -ERR_TRIMMED && replica_snapshot_check(replica, r->snapshot.name, 0) == -ERR_EXISTS)
-		return snapshot_admit(r, g, r->snapshot.name, NULL);
+	if (rc == -ERR_TRIMMED && replica_snapshot_check(replica, r->name, 0) == -ERR_EXISTS)
+		return snapshot_admit(r, g, r->name, NULL);
 	if (rc < 0)
 		return rc;
-	memcpy(name, r->snapshot.name, sizeof(name));
+	memcpy(name, r->name, sizeof(name));
 	request_past_name(r, &spec);
 	if (name[0] == '\0')
 		request_snapshot_name(g, &spec, name);
@@ -194,7 +190,7 @@ static int snapshot_create(struct conductor_request *r, struct group *g, struct 
 		return request_fail(r, -ERR_INVALID,
 				    "snapshot names that start with 'branch-' are reserved");
 	rec->op = RECORD_SNAP_CREATE;
-	rec->flags = r->snapshot.flags & RECORD_SNAP_FLAGS;
+	rec->flags = snapshot_args(r)->flags & RECORD_SNAP_FLAGS;
 	uuid_draw(r->c, &rec->uuid);
 	memcpy(rec->name, name, sizeof(rec->name));
 	return 0;
@@ -264,13 +260,13 @@ static int rollback_done(struct conductor_request *r, struct group *g)
 	struct request_state *s = request_state(r);
 	struct snapshot_info kept;
 
-	conductor_event(r->c, EVENT_SNAPSHOT, g, r->snapshot.name, "current", 0, 0,
-			"rolled back group %s to snapshot %s", g->name, r->snapshot.name);
+	conductor_event(r->c, EVENT_SNAPSHOT, g, r->name, "current", 0, 0,
+			"rolled back group %s to snapshot %s", g->name, r->name);
 	if (replica_snapshot_by_uuid(replica_find(r->c->store, &g->uuid), &s->uuid, &kept) < 0)
 		return 0; /* deleted meanwhile */
-	r->snapshot.uuid = kept.uuid;
-	r->snapshot.lsn = kept.lsn;
-	memcpy(r->snapshot.name, kept.name, sizeof(r->snapshot.name));
+	snapshot_args(r)->uuid = kept.uuid;
+	snapshot_args(r)->lsn = kept.lsn;
+	memcpy(r->name, kept.name, sizeof(r->name));
 	return 0;
 }
 
@@ -293,10 +289,10 @@ static int rollback_check_target(struct conductor_request *r, const struct group
 		      : 0;
 }
 
-int request_rollback(struct conductor_request *r)
+static int request_rollback(struct conductor_request *r)
 {
 	struct request_state *s = request_state(r);
-	struct group *g = request_snap_group(r);
+	struct group *g = request_group(r);
 	struct replica *replica;
 	struct snapshot_info target;
 	struct record_restore rec = {0};
@@ -314,7 +310,7 @@ int request_rollback(struct conductor_request *r)
 			return -ERR_AGAIN; /* wait: fold */
 		return rollback_done(r, g);
 	}
-	rc = request_group_refusal(r, g, r->snapshot.group);
+	rc = request_group_refusal(r, g, r->group);
 	if (rc < 0)
 		return rc;
 	replica = replica_find(r->c->store, &g->uuid);
@@ -385,10 +381,10 @@ static int rollback_clients(struct conductor_request *r, struct group *g)
 
 /* --- clone --- */
 
-int request_clone(struct conductor_request *r)
+static int request_clone(struct conductor_request *r)
 {
 	struct request_state *s = request_state(r);
-	struct group *g = request_snap_group(r), *made;
+	struct group *g = request_group(r), *made;
 	int rc;
 
 	if (s->phase == REQ_WRITTEN) {
@@ -397,15 +393,15 @@ int request_clone(struct conductor_request *r)
 		if (rc == 0 && group_is_restoring(made))
 			return -ERR_AGAIN; /* wait: its first volumes */
 		if (rc == 0)
-			conductor_event(r->c, EVENT_SNAPSHOT, made, r->snapshot.name, "cloned", 0,
-					0, "group %s is a clone of %s@%s", r->group.name,
-					r->snapshot.group, r->snapshot.name);
+			conductor_event(r->c, EVENT_SNAPSHOT, made, r->name, "cloned", 0, 0,
+					"group %s is a clone of %s@%s", snapshot_args(r)->clone,
+					r->group, r->name);
 		return rc;
 	}
-	rc = r->local && g != NULL && !g->known.dropped &&
+	rc = snapshot_args(r)->local && g != NULL && !g->known.dropped &&
 			     replica_find(r->c->store, &g->uuid) != NULL
 		     ? 0
-		     : request_group_refusal(r, g, r->snapshot.group);
+		     : request_group_refusal(r, g, r->group);
 	if (rc == -ERR_NOT_PRIMARY)
 		return request_fail(r, rc,
 				    "cannot create a replicated clone on a secondary: the primary of "
@@ -417,7 +413,8 @@ int request_clone(struct conductor_request *r)
 		rc = clone_group(r, g);
 	if (rc == 0)
 		rc = clone_write(r, g);
-	made = rc > 0 ? conductor_group_named(r->c, r->group.name, (uint32_t)strlen(r->group.name))
+	made = rc > 0 ? conductor_group_named(r->c, snapshot_args(r)->clone,
+					      (uint32_t)strlen(snapshot_args(r)->clone))
 		      : NULL;
 	if (made != NULL && made->eff.lacks_copies) { /* an earlier attempt wrote it */
 		if (s->held == NULL)
@@ -451,7 +448,8 @@ static bool may_be_empty(const struct conductor *c, const struct vg_view *v)
 /* Is it there already?  1: yes, a clone of this very snapshot; 0: no, or empty; else the refusal. */
 static int clone_exists(struct conductor_request *r, const struct group *source)
 {
-	const struct vg_view *v = authority_view_by_name(r->c->site.authority, r->group.name);
+	const struct vg_view *v =
+		authority_view_by_name(r->c->site.authority, snapshot_args(r)->clone);
 	struct request_state *s = request_state(r);
 
 	if (v == NULL)
@@ -459,12 +457,14 @@ static int clone_exists(struct conductor_request *r, const struct group *source)
 	if (is_requested_clone(r, source, replica_find(r->c->store, &v->vg)))
 		return 1;
 	if (!uuid_equal(&v->vg, &s->uuid) && !may_be_empty(r->c, v))
-		return request_fail(r, -ERR_EXISTS, "group %s already exists", r->group.name);
-	if (v->primary != r->c->o.site || (r->local && v->site_count > 1))
-		return request_fail(r, -ERR_EXISTS,
-				    "cannot create clone %s: an empty group of that name is primary "
-				    "at %s. If an interrupted clone left it, delete it and retry",
-				    r->group.name, conductor_site_name(r->c, v->primary));
+		return request_fail(r, -ERR_EXISTS, "group %s already exists",
+				    snapshot_args(r)->clone);
+	if (v->primary != r->c->o.site || (snapshot_args(r)->local && v->site_count > 1))
+		return request_fail(
+			r, -ERR_EXISTS,
+			"cannot create clone %s: an empty group of that name is primary "
+			"at %s. If an interrupted clone left it, delete it and retry",
+			snapshot_args(r)->clone, conductor_site_name(r->c, v->primary));
 	s->uuid = v->vg; /* left empty by a clone that was interrupted, or ours */
 	s->phase = REQ_ASKED;
 	return 0;
@@ -483,7 +483,7 @@ static int clone_open(struct conductor_request *r, struct group *g)
 	if (!uuid_is_nil(&s->snapshot)) {
 		rc = s->opened.rc;
 		return request_fail(r, rc < 0 ? rc : -ERR_FAILED, "cannot open snapshot %s@%s: %s",
-				    g->name, r->snapshot.name, err_text(rc));
+				    g->name, r->name, err_text(rc));
 	}
 	if (g->catalog.volumes_at.v != UINT64_MAX)
 		return -ERR_AGAIN; /* Q1: its deletion may be in flight */
@@ -521,7 +521,7 @@ static int clone_group(struct conductor_request *r, struct group *g)
 	if (!authority_status(c->site.authority)->ready || now < s->again.v)
 		return -ERR_AGAIN;
 	cmd.vg = s->uuid;
-	memcpy(cmd.name, r->group.name, sizeof(cmd.name));
+	memcpy(cmd.name, snapshot_args(r)->clone, sizeof(cmd.name));
 	cmd.site_count = g->view.site_count;
 	memcpy(cmd.sites, g->view.site, sizeof(cmd.sites));
 	for (struct vg_site *x = cmd.sites; x < cmd.sites + cmd.site_count;
@@ -531,7 +531,7 @@ static int clone_group(struct conductor_request *r, struct group *g)
 		else if (conductor_peer(c, x->id) != NULL &&
 			 peer_is_sharded(conductor_peer(c, x->id)) && group_peer(g, x->id)->up)
 			x->replica = route_choose_store(c, x->id, g, NULL);
-	if (r->local) {
+	if (snapshot_args(r)->local) {
 		cmd.site_count = 1;
 		cmd.sites[0] = (struct vg_site){.id = c->o.site, .replica = c->store_uuid};
 		cmd.config = adopt_config(g);
@@ -539,7 +539,7 @@ static int clone_group(struct conductor_request *r, struct group *g)
 	rc = authority_check(c->site.authority, &cmd);
 	if (rc == -ERR_INVALID || rc == -ERR_FULL)
 		return request_fail(r, rc, "the quorum rejected the change to group %s: %s",
-				    r->group.name, err_text(rc));
+				    snapshot_args(r)->clone, err_text(rc));
 	s->again.v = now + REQUEST_AGAIN_MS * MS_NS;
 	(void)!authority_propose(c->site.authority, &cmd, 1); /* R8 */
 	return -ERR_AGAIN;
@@ -576,21 +576,99 @@ static int clone_write(struct conductor_request *r, struct group *source)
 	if (is_requested_clone(r, source, replica)) /* from an earlier attempt's record */
 		return group_is_restoring(made) ? -ERR_AGAIN : 1;
 	if (replica_volumes(replica, &any, 1) != 0)
-		return request_fail(r, -ERR_EXISTS, "group %s already exists", r->group.name);
+		return request_fail(r, -ERR_EXISTS, "group %s already exists",
+				    snapshot_args(r)->clone);
 	rc = replica_clone_check(r->c->store, &rec.source, &rec.snapshot);
 	if (rc < 0)
-		return request_fail(r, rc, "snapshot %s@%s no longer exists", r->snapshot.group,
-				    r->snapshot.name);
+		return request_fail(r, rc, "snapshot %s@%s no longer exists", r->group, r->name);
 	return request_write(r, made, RECORD_CLONE, body, record_clone_encode(&rec, body));
 }
 
-void request_snap_end(struct conductor_request *r)
+static void rollback_end(struct conductor_request *r)
 {
-	struct request_state *s = request_state(r);
-	struct group *g = r->kind == REQUEST_ROLLBACK ? request_snap_group(r) : NULL;
+	struct group *g = request_group(r);
 
-	if (s->held != NULL)
-		replica_snapshot_close(&s->held);
 	if (g != NULL && g->catalog.rollback == r)
 		rollback_set_request(g, NULL);
+}
+
+/* A snapshot was made: this one. */
+static void answer_made(struct conductor_request *r, struct reply *to)
+{
+	Adm__SnapshotMade made = ADM__SNAPSHOT_MADE__INIT;
+	char uuid[UUID_TEXT_BYTES];
+
+	uuid_format(&snapshot_args(r)->uuid, uuid);
+	made.name = r->name;
+	made.uuid = uuid;
+	made.lsn = snapshot_args(r)->lsn.v;
+	made.at_time_ns = snapshot_args(r)->at_time.v;
+	to->send(to, ADM__RESPONSE__BODY_SNAPSHOT_MADE, &made.base);
+}
+
+REQUEST_KIND(REQUEST_SNAPSHOT_CREATE, "snapshot_args", request_snapshot, .reply = answer_made,
+	     .writes_record = true);
+REQUEST_KIND(REQUEST_SNAPSHOT_DELETE, "snapshot_args", request_snapshot, .writes_record = true);
+REQUEST_KIND(REQUEST_ROLLBACK, "snapshot_args", request_rollback, rollback_end, answer_made,
+	     .writes_record = true);
+REQUEST_KIND(REQUEST_CLONE, "snapshot_args", request_clone);
+
+bool command_snapshot_create(struct conductor_request *r, const Adm__SnapshotCreate *m)
+{
+	*snapshot_args(request_of_kind(r, REQUEST_SNAPSHOT_CREATE)) =
+		(struct snapshot_args){.at = (enum snapshot_at)m->at,
+				       .at_lsn = {m->at_lsn},
+				       .at_time = {m->at_time_ns},
+				       .at_age_ns = m->at_age_ns};
+	if (m->at > SNAPSHOT_AT_AGE)
+		return request_refuse(
+			r, -ERR_INVALID, "",
+			"cannot create the snapshot: unsupported point-in-time type %u", m->at);
+	return m->name[0] == '\0' || request_take_name(r, "snapshot", m->name, r->name);
+}
+
+bool command_snapshot_ensure(struct conductor_request *r, const Adm__SnapshotCreate *m)
+{
+	char name[NAME_BYTES_MAX + 1];
+
+	if (!command_snapshot_create(r, m) ||
+	    !request_require(r, m->n_volumes == 0 || m->at == SNAPSHOT_AT_NOW,
+			     "cannot choose volumes for a snapshot of an earlier point in time") ||
+	    !request_require(r, m->n_volumes <= VOLUMES_MAX, "a snapshot has at most 256 volumes"))
+		return false;
+	r->object = OBJECT_SNAPSHOT;
+	r->replies_with_object = true;
+	snapshot_args(r)->flags =
+		m->scheduled && m->at == SNAPSHOT_AT_NOW ? RECORD_SNAP_SCHEDULED : 0;
+	snapshot_args(r)->may_exist = !m->must_be_new;
+	for (size_t i = 0; i < m->n_volumes; i++)
+		if (!request_take_name(r, "volume", m->volumes[i], name) ||
+		    !request_take_term(r, TERM_MEMBER, name, ""))
+			return false;
+	return request_take_labels(r, m->labels, m->n_labels);
+}
+
+bool command_snapshot_delete(struct conductor_request *r, const Adm__SnapshotDelete *m)
+{
+	r->kind = REQUEST_SNAPSHOT_DELETE;
+	return request_take_name(r, "snapshot", m->name, r->name);
+}
+
+bool command_snapshot_delete_deferred(struct conductor_request *r, const Adm__SnapshotDelete *m)
+{
+	snapshot_args(request_of_kind(r, REQUEST_SNAPSHOT_DELETE))->defer = true;
+	return command_snapshot_delete(r, m);
+}
+
+bool command_rollback(struct conductor_request *r, const Adm__Rollback *m)
+{
+	request_of_kind(r, REQUEST_ROLLBACK)->force = m->force;
+	return request_take_name(r, "snapshot", m->name, r->name);
+}
+
+bool command_clone(struct conductor_request *r, const Adm__Clone *m)
+{
+	snapshot_args(request_of_kind(r, REQUEST_CLONE))->local = m->local;
+	return request_take_name(r, "snapshot", m->name, r->name) &&
+	       request_take_name(r, "group", m->new_group, snapshot_args(r)->clone);
 }

@@ -12,7 +12,9 @@
 #include "engine/base/err.h"
 #include "engine/base/saturate.h"
 #include "engine/base/size.h"
+#include "engine/ops/request_label.h"
 #include "engine/ops/request_object.h"
+#include "engine/ops/request_volume.h"
 
 #define SPACE_WAIT_NS (10 * SEC_NS)
 
@@ -117,10 +119,10 @@ static int check_usage(struct conductor_request *r, const struct group *g,
 
 int room_check_volume(struct conductor_request *r, struct group *g)
 {
-	const struct volume *v = volume_named(g, r->volume.name, (uint32_t)strlen(r->volume.name));
+	const struct volume *v = volume_named(g, r->name, (uint32_t)strlen(r->name));
 	bool resize = r->kind == REQUEST_VOLUME_RESIZE && v != NULL;
-	uint64_t bytes = resize || v == NULL ? r->volume.bytes : v->bytes;
-	bool thick = resize ? v->options.reserve : r->volume_set.options.reserve;
+	uint64_t bytes = resize || v == NULL ? volume_args(r)->bytes : v->bytes;
+	bool thick = resize ? v->options.reserve : volume_args(r)->options.reserve;
 	struct replica_usage before = {0}, after;
 
 	if (v != NULL)
@@ -146,7 +148,7 @@ int room_check_snapshot(struct conductor_request *r, const struct group *g, uint
 
 int room_check_clone(struct conductor_request *r)
 {
-	const char *name = r->snapshot.group;
+	const char *name = r->group;
 	const struct group *source = conductor_group_named(r->c, name, (uint32_t)strlen(name));
 	struct replica_usage u;
 	int rc = room_check_new_group(r);
@@ -164,11 +166,11 @@ int room_set_quota(struct conductor_request *r, struct group *g)
 	char text[SIZE_TEXT_BYTES];
 	struct record_draft d;
 
-	if (r->bytes == room_quota_bytes(group_replica(g)))
+	if (label_args(r)->quota_bytes == room_quota_bytes(group_replica(g)))
 		return 0;
-	snprintf(text, sizeof(text), "%" PRIu64, r->bytes);
+	snprintf(text, sizeof(text), "%" PRIu64, label_args(r)->quota_bytes);
 	draft_begin(&d, RECORD_LABEL, OBJECT_GROUP, NULL);
-	draft_label(&d, LABEL_QUOTA, r->bytes != 0 ? text : NULL);
+	draft_label(&d, LABEL_QUOTA, label_args(r)->quota_bytes != 0 ? text : NULL);
 	return draft_finish(r, g, &d, REQ_WRITTEN);
 }
 

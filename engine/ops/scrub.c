@@ -20,7 +20,9 @@
 
 #include "engine/base/err.h"
 #include "engine/base/plural.h"
+#include "engine/ops/handler.h"
 #include "engine/ops/request.h"
+#include "engine/ops/request_store.h"
 #include "engine/policy/pace.h"
 #include "engine/store/scrub.h"
 #include "engine/store/snapshot.h"
@@ -265,19 +267,20 @@ static int pass_answer(struct conductor_request *r)
 	struct scrubs *x = r->c->scrubs;
 	int rc = x->ended.rc;
 
-	r->scrub = (struct scrub_totals){.bytes = x->ended.sum.bytes,
-					 .bad = x->ended.sum.bad,
-					 .repaired = x->ended.sum.repaired,
-					 .unrepairable = x->ended.sum.unrepairable};
+	*scrub_totals(r) = (struct scrub_totals){.bytes = x->ended.sum.bytes,
+						 .bad = x->ended.sum.bad,
+						 .repaired = x->ended.sum.repaired,
+						 .unrepairable = x->ended.sum.unrepairable};
 	return rc < 0 ? request_fail(r, rc, "cannot complete the scrub: %s", err_text(rc)) : 0;
 }
 
-int request_scrub(struct conductor_request *r)
+static int request_scrub(struct conductor_request *r)
 {
 	struct request_state *s = request_state(r);
 	struct conductor *c = r->c;
 	struct scrubs *x = c->scrubs;
 	const struct group *g = NULL;
+	bool all = r->group[0] == '\0';
 
 	if (s->phase == REQ_ASKED && x->ended.pass >= s->pass)
 		return pass_answer(r);
@@ -288,20 +291,40 @@ int request_scrub(struct conductor_request *r)
 	}
 	if (c->store_failed)
 		return request_fail(r, -ERR_FAILED, "the store has failed");
-	if (!r->all) {
-		g = conductor_group_named(c, r->group.name, (uint32_t)strlen(r->group.name));
+	if (!all) {
+		g = request_group(r);
 		if (g == NULL || replica_find(c->store, &g->uuid) == NULL)
 			return request_fail(r, -ERR_NOT_FOUND,
-					    "no group named %s has data at this site",
-					    r->group.name);
+					    "no group named %s has data at this site", r->group);
 	}
-	if (x->running && !x->all && (r->all || !uuid_equal(&x->only, &g->uuid))) {
+	if (x->running && !x->all && (all || !uuid_equal(&x->only, &g->uuid))) {
 		snprintf(r->text, sizeof(r->text), "a scrub of another group is in progress");
 		return -ERR_AGAIN; /* wait: one at a time */
 	}
 	if (!x->running)
-		pass_begin(c, r->all ? NULL : &g->uuid);
+		pass_begin(c, all ? NULL : &g->uuid);
 	s->pass = x->pass; /* SB3 */
 	s->phase = REQ_ASKED;
 	return x->running ? -ERR_AGAIN : pass_answer(r);
+}
+
+static void answer_scrubbed(struct conductor_request *r, struct reply *to)
+{
+	Adm__ScrubReply reply = ADM__SCRUB_REPLY__INIT;
+	const struct scrub_totals *n = scrub_totals(r);
+
+	reply.bytes = n->bytes;
+	reply.bad = n->bad;
+	reply.repaired = n->repaired;
+	reply.unrepairable = n->unrepairable;
+	to->send(to, ADM__RESPONSE__BODY_SCRUB, &reply.base);
+}
+
+REQUEST_KIND(REQUEST_SCRUB, "scrub_totals", request_scrub, .reply = answer_scrubbed,
+	     .site_wide = true, .local = true);
+
+bool command_scrub(struct conductor_request *r, const Adm__Scrub *m)
+{
+	r->kind = REQUEST_SCRUB;
+	return true;
 }

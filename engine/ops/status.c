@@ -343,7 +343,7 @@ static void group_suspended_reason(const struct group *g, struct group_status *s
 		forgotten_say(g, s->reason, sizeof(s->reason));
 		return;
 	}
-	if (g->open_epoch != 0 && (s->on_peer_loss_stop || s->min_isr > 1)) {
+	if (g->open_epoch != 0 && vg_requires_peer(&g->view)) {
 		snprintf(s->reason, sizeof(s->reason),
 			 "waiting for %s%s: the group's policy requires both sites (%s)", peer,
 			 g->eff.lacks_copies && group_source(g, pair) != NULL ? " to catch up" : "",
@@ -486,8 +486,8 @@ static void group_guarantee(struct group *g, struct group_status *s)
 	if (where[0] == '\0' || (g->open_epoch != 0 && g->eff.lacks_copies))
 		snprintf(s->guarantee, sizeof(s->guarantee),
 			 "this site does not acknowledge writes");
-	else if (g->eff.from_memory ||
-		 (g->open_epoch == 0 && s->ack_received && vg_isr_count(&g->view) > 1))
+	else if (g->eff.from_memory || (g->open_epoch == 0 && s->config.ack == VG_ACK_RECEIVED &&
+					vg_isr_count(&g->view) > 1))
 		snprintf(s->guarantee, sizeof(s->guarantee),
 			 "an acknowledged write is in the memory of %s, and a flushed write is on "
 			 "stable storage; a power failure at both sites loses unflushed writes",
@@ -501,8 +501,6 @@ static void history_fill(const struct group *g, struct replica *r, struct group_
 {
 	struct replica_history_status history = {0};
 
-	s->history_s = g->view.config.history_s;
-	s->history_bytes = g->view.config.history_bytes;
 	if (r != NULL)
 		replica_history_status(r, &history);
 	s->history_kept = history.bytes;
@@ -534,20 +532,11 @@ static void group_fill(struct group *g, struct group_status *s)
 	s->taken = (g->view.flags & (VG_FLAG_TAKEN | VG_FLAG_PLANNED)) == VG_FLAG_TAKEN;
 	s->orphan = !g->known.view_seen && currency_is_established(c) &&
 		    !authority_status(c->site.authority)->told;
-	s->on_peer_loss_stop = g->view.config.on_peer_loss == VG_PEER_LOSS_STOP;
-	s->on_full_stop = g->view.config.on_full == VG_FULL_STOP;
-	s->min_isr = g->view.config.min_isr;
-	s->branch_keep_h = g->view.config.branch_keep_h;
 	if (g->follow.follower != NULL)
 		repl_follower_progress(g->follow.follower, &s->resync_done_bytes,
 				       &s->resync_total_bytes);
-	s->strict_reads = g->view.config.strict_reads != 0;
-	s->solo_lease = g->view.config.solo == VG_SOLO_LEASE;
-	memcpy(s->allow, g->view.config.allow, sizeof(s->allow));
+	s->config = g->view.config;
 	s->mode = own_mode(g);
-	s->ship_every_s = g->view.config.ship_every_s;
-	s->rpo_s = g->view.config.rpo_s;
-	s->ship_keep = g->view.config.ship_keep;
 	history_fill(g, r, s);
 	if (r != NULL)
 		replica_status(r, &st);
@@ -555,7 +544,6 @@ static void group_fill(struct group *g, struct group_status *s)
 	s->head = st.tail;
 	s->commit = st.visible;
 	s->stable = st.commit;
-	s->ack_received = g->view.config.ack == VG_ACK_RECEIVED;
 	s->fold = st.fold;
 	for (uint32_t i = 0; i < g->view.site_count; i++) {
 		const struct vg_site *site = &g->view.site[i];

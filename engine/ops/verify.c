@@ -20,7 +20,10 @@
 
 #include "engine/base/err.h"
 #include "engine/base/seeded_bug.h"
+#include "engine/ops/handler.h"
 #include "engine/ops/request.h"
+#include "engine/ops/request_snap.h"
+#include "engine/ops/request_store.h"
 #include "engine/ops/verify.h"
 
 #define W_SUB 1u
@@ -240,15 +243,15 @@ static int ask_wait(struct verifies *x, uint64_t ns)
 
 /* --- the snapshot --- */
 
-static void sub_submit(struct verifies *x, enum request_kind kind, const char *name)
+static void sub_submit(struct verifies *x, const struct request_kind *kind, const char *name)
 {
 	const struct group *g = conductor_group(x->c, &x->group);
 
 	memset(&x->sub, 0, sizeof(x->sub));
 	x->sub.kind = kind;
-	memcpy(x->sub.snapshot.group, g->name, sizeof(x->sub.snapshot.group));
-	snprintf(x->sub.snapshot.name, sizeof(x->sub.snapshot.name), "%s", name);
-	x->sub.snapshot.flags = RECORD_SNAP_SCHEDULED;
+	memcpy(x->sub.group, g->name, sizeof(x->sub.group));
+	snprintf(x->sub.name, sizeof(x->sub.name), "%s", name);
+	snapshot_args(&x->sub)->flags = RECORD_SNAP_SCHEDULED;
 	x->asked_sub = true;
 	completion_arm(&x->sub.done, &x->op, W_SUB);
 	conductor_submit(x->c, &x->sub);
@@ -607,7 +610,8 @@ static bool verify_run(struct verifies *x, struct group *g)
 			verify_end(x, x->sub.done.rc, x->sub.text);
 			return false;
 		}
-		use_snapshot(x, &x->sub.snapshot.uuid, x->sub.snapshot.name, x->sub.snapshot.lsn);
+		use_snapshot(x, &snapshot_args(&x->sub)->uuid, x->sub.name,
+			     snapshot_args(&x->sub)->lsn);
 		return false;
 	case VERIFY_ROOT_HERE:
 		if (x->query.row.rc < 0) {
@@ -682,17 +686,17 @@ void verifies_progress(struct conductor *c)
 	x->look_at.v = now + SEC_NS;
 }
 
-int request_verify(struct conductor_request *r)
+static int request_verify(struct conductor_request *r)
 {
 	struct request_state *s = request_state(r);
 	struct verifies *x = r->c->verifies;
-	bool current = r->snapshot.name[0] == '\0';
+	bool current = r->name[0] == '\0';
 	struct snapshot_info named;
 	struct group *g;
 	int rc;
 
 	if (s->phase == REQ_ASKED && x->ended.pass >= s->pass) {
-		r->verify = x->ended.result;
+		*verify_result(r) = x->ended.result;
 		return x->ended.rc < 0 ? request_fail(r, x->ended.rc, "%s", x->ended.text) : 0;
 	}
 	if (s->phase == REQ_ASKED) {
@@ -700,20 +704,20 @@ int request_verify(struct conductor_request *r)
 			 "the comparison is still running; repeat the command to get its result");
 		return -ERR_AGAIN;
 	}
-	g = conductor_group_named(r->c, r->group.name, (uint32_t)strlen(r->group.name));
-	rc = request_group_refusal(r, g, r->group.name);
+	g = request_group(r);
+	rc = request_group_refusal(r, g, r->group);
 	if (rc < 0)
 		return rc;
 	if (g->view.site_count < 2)
 		return request_fail(r, -ERR_INVALID,
 				    "cannot verify group %s: it has no other replica", g->name);
-	if (!current && replica_snapshot_by_name(replica_find(r->c->store, &g->uuid),
-						 r->snapshot.name, &named) < 0)
+	if (!current &&
+	    replica_snapshot_by_name(replica_find(r->c->store, &g->uuid), r->name, &named) < 0)
 		return request_fail(r, -ERR_NOT_FOUND, "group %s has no snapshot %s", g->name,
-				    r->snapshot.name);
+				    r->name);
 	if (x->phase != VERIFY_IDLE &&
 	    (!uuid_equal(&x->group, &g->uuid) ||
-	     strcmp(x->result.current ? "" : x->result.snapshot, r->snapshot.name) != 0)) {
+	     strcmp(x->result.current ? "" : x->result.snapshot, r->name) != 0)) {
 		snprintf(r->text, sizeof(r->text), "another comparison is in progress");
 		return -ERR_AGAIN; /* wait: VF1 */
 	}
@@ -722,4 +726,53 @@ int request_verify(struct conductor_request *r)
 	s->pass = x->pass;
 	s->phase = REQ_ASKED;
 	return -ERR_AGAIN;
+}
+
+static void answer_verified(struct conductor_request *r, struct reply *to)
+{
+	struct verify_result *v = verify_result(r);
+	Adm__VerifyReply reply = ADM__VERIFY_REPLY__INIT;
+	Adm__VerifySite sites[SITES_MAX], *site_list[SITES_MAX];
+	Adm__VerifyRange ranges[VERIFY_RANGES_MAX], *range_list[VERIFY_RANGES_MAX];
+	char digests[SITES_MAX][24];
+
+	for (uint32_t i = 0; i < v->site_count; i++) {
+		adm__verify_site__init(&sites[i]);
+		digests[i][0] = '\0';
+		if (v->sites[i].known)
+			snprintf(digests[i], sizeof(digests[i]), "%016llx",
+				 (unsigned long long)v->sites[i].digest);
+		sites[i].name = v->sites[i].name;
+		sites[i].state = v->sites[i].state;
+		sites[i].digest = digests[i];
+		sites[i].snapshot = v->sites[i].snapshot;
+		sites[i].lsn = v->sites[i].lsn.v;
+		site_list[i] = &sites[i];
+	}
+	for (uint32_t i = 0; i < v->range_count; i++) {
+		adm__verify_range__init(&ranges[i]);
+		ranges[i].site = v->sites[v->ranges[i].site].name;
+		ranges[i].volume = v->ranges[i].volume;
+		ranges[i].offset = v->ranges[i].offset;
+		ranges[i].bytes = v->ranges[i].bytes;
+		range_list[i] = &ranges[i];
+	}
+	reply.group = r->group;
+	reply.snapshot = v->snapshot;
+	reply.lsn = v->lsn.v;
+	reply.n_sites = v->site_count;
+	reply.sites = site_list;
+	reply.n_ranges = v->range_count;
+	reply.ranges = range_list;
+	reply.more = v->more;
+	reply.current = v->current;
+	to->send(to, ADM__RESPONSE__BODY_VERIFY, &reply.base);
+}
+
+REQUEST_KIND(REQUEST_VERIFY, "verify_result", request_verify, .reply = answer_verified);
+
+bool command_verify(struct conductor_request *r, const Adm__Verify *m)
+{
+	r->kind = REQUEST_VERIFY;
+	return m->snapshot[0] == '\0' || request_take_name(r, "snapshot", m->snapshot, r->name);
 }

@@ -9,6 +9,7 @@
 #define TS_VOLUME_VERIFY_H
 
 #include "engine/ops/private.h"
+#include "engine/ops/request_store.h"
 #include "engine/store/snapshot.h"
 
 #define VERIFY_ROOT 255u /* as a level: the digest of the whole snapshot */

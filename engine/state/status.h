@@ -3,9 +3,9 @@
 #ifndef TS_STATE_STATUS_H
 #define TS_STATE_STATUS_H
 
-#include "engine/base/allow.h"
 #include "engine/base/types.h"
 #include "engine/base/uuid.h"
+#include "engine/quorum/view.h"
 #include "proto/volume_options.h"
 
 #define REQUEST_TEXT_BYTES 512u
@@ -115,24 +115,15 @@ struct group_status {
 	uint64_t epoch, cfg;
 	uint32_t isr_mask, ack_mask;	       /* bit (1 << site id) */
 	struct lsn head, commit, stable, fold; /* stable: durable wherever it has to be */
-	bool ack_received;
+	struct vg_config config;
 	uint64_t content_generation;
 	struct group_peer_status peers[SITES_MAX];
 	uint32_t peer_count;
 	uint32_t volume_count, snapshot_count;
 	struct group_usage usage;
 	uint64_t resync_done_bytes, resync_total_bytes; /* at a secondary */
-	uint16_t branch_keep_h;
-	uint64_t failover_ns;  /* duration of the last takeover by this site; 0: unknown or none */
-	uint64_t state_age_ms; /* secondary: how old what it knows of the primary is */
-	bool on_peer_loss_stop;
-	bool on_full_stop;
-	bool strict_reads, solo_lease;
-	uint32_t ship_every_s, rpo_s, ship_keep;
-	uint32_t min_isr;
-	char allow[ALLOW_BYTES_MAX + 1];
-	uint32_t history_s;	/* wanted */
-	uint64_t history_bytes; /* the same */
+	uint64_t failover_ns;	/* duration of the last takeover by this site; 0: unknown or none */
+	uint64_t state_age_ms;	/* secondary: how old what it knows of the primary is */
 	uint64_t history_kept;	/* bytes of journal kept to go back in; 0: none is wanted */
 	bool history_short;	/* there is no room for all that is wanted */
 	bool history_reachable; /* a snapshot can be made of a moment from these on: */

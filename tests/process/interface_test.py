@@ -110,7 +110,7 @@ def manual_pages():
 
 
 def protocol(source):
-    text = re.sub(r"//.*", "", (source / "proto/admin.proto").read_text())
+    text = re.sub(r"//.*", "", "".join(path.read_text() for path in source.glob("proto/admin*.proto")))
     for block in text.split("\nmessage ")[1:]:
         for kind, name, number in re.findall(r"((?:repeated )?\w+) (\w+) = (\d+);", block):
             yield f"field {block.split()[0]} {number} {kind} {name}"

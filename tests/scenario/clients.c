@@ -11,15 +11,15 @@
 #define IOPS 50u
 
 /* By the command of an operator. */
-static void volume_set(struct sim *s, const struct volume_set_spec *spec)
+static void volume_set(struct sim *s, const struct volume_args *spec)
 {
 	struct conductor_request *q = calloc(1, sizeof(*q));
 
 	assert(q != NULL);
 	q->kind = REQUEST_VOLUME_SET;
-	snprintf(q->volume.group, sizeof(q->volume.group), "g");
-	snprintf(q->volume.name, sizeof(q->volume.name), "v");
-	q->volume_set = *spec;
+	snprintf(q->group, sizeof(q->group), "g");
+	snprintf(q->name, sizeof(q->name), "v");
+	*volume_args(q) = *spec;
 	(void)sim_request(s, q, "setting the volume");
 	free(q);
 }
@@ -52,7 +52,8 @@ void limited_volume_keeps_its_limit(struct sim *s)
 	const struct client_stats *c = client_stats(s->clients[0]);
 	uint64_t before, done;
 
-	volume_set(s, &(struct volume_set_spec){.options = {.iops = IOPS}, .set_iops = true});
+	volume_set(s, &(struct volume_args){.options = {.iops = IOPS},
+					    .given = VOLUME_OPTION_BIT(IOPS)});
 	sim_run(s, SEC_NS, NULL);
 	before = c->acked + c->reads;
 	sim_run(s, 4 * SEC_NS, NULL);
@@ -60,7 +61,7 @@ void limited_volume_keeps_its_limit(struct sim *s)
 	if (done > 5 * IOPS || done < 2 * IOPS)
 		sim_fail(s, "%llu requests in 4 s, allowed are %u a second",
 			 (unsigned long long)done, IOPS);
-	volume_set(s, &(struct volume_set_spec){.set_iops = true});
+	volume_set(s, &(struct volume_args){.given = VOLUME_OPTION_BIT(IOPS)});
 	expect_acks(s, 200 * MS_NS, "without a limit");
 }
 
@@ -68,8 +69,8 @@ void exclusive_volume_has_one_client(struct sim *s)
 {
 	const struct client_stats *second;
 
-	volume_set(s, &(struct volume_set_spec){.options = {.exclusive = true},
-						.set_exclusive = true});
+	volume_set(s, &(struct volume_args){.options = {.exclusive = true},
+					    .given = VOLUME_OPTION_BIT(EXCLUSIVE)});
 	second = add_reader(s);
 	sim_run(s, 2 * SEC_NS, NULL);
 	if (second->connects > 0 || second->refused == 0)

@@ -142,9 +142,8 @@ void both_taken_and_one_changed(struct sim *s)
 
 		assert(q != NULL);
 		q->kind = REQUEST_GROUP_SET;
-		q->group.name[0] = 'g';
-		q->group.branch_keep_h = (uint16_t)(100 + i);
-		q->set_branch_keep = true;
+		q->group[0] = 'g';
+		SET_GROUP_OPTION(q, KEEP_BRANCHES)->branch_keep_h = (uint16_t)(100 + i);
 		(void)sim_request(s, q, "a change at a");
 		free(q);
 	}
@@ -294,7 +293,7 @@ void loss_without_the_quorum_is_unknown(struct sim *s)
 	s->force_taking = true;
 	rc = ask_role(s, 1, REQUEST_FAILOVER);
 	s->force_taking = false;
-	l = &s->sites[1].role->loss;
+	l = &role_args(s->sites[1].role)->loss;
 	if (!s->failed && (rc != -ERR_REFUSED || !l->stated || l->bytes_known))
 		sim_fail(s, "%s: a loss of %llu bytes is stated as all: %s", err_name(rc),
 			 (unsigned long long)l->bytes, s->sites[1].role->text);
@@ -327,8 +326,8 @@ void snapshot_in_a_partition(struct sim *s)
 	cut(s, 0, 1, true);
 	expect(s, 1600 * MS_NS, isr_is_one, "a drops b");
 	q->kind = REQUEST_SNAPSHOT_CREATE;
-	snprintf(q->snapshot.group, sizeof(q->snapshot.group), "g");
-	snprintf(q->snapshot.name, sizeof(q->snapshot.name), "alone");
+	snprintf(q->group, sizeof(q->group), "g");
+	snprintf(q->name, sizeof(q->name), "alone");
 	(void)sim_request(s, q, "a snapshot while b is away");
 	free(q);
 	client_resume(s->clients[0]);

@@ -33,20 +33,19 @@ static void return_records(struct list *taken)
 void deferred_deletion_waits_for_a_record(struct sim *s)
 {
 	struct sim_site *a = &s->sites[0];
-	struct conductor_request q = {.kind = REQUEST_SNAPSHOT_CREATE,
-				      .snapshot = {.group = "g", .name = "held"}};
+	struct conductor_request q = {
+		.kind = REQUEST_SNAPSHOT_CREATE, .group = "g", .name = "held"};
 	struct list taken;
 	struct op op;
 
 	expect_quiet(s);
 	sim_request(s, &q, "snapshot create");
-	q.kind = REQUEST_HOLD;
-	q.object = (struct object_spec){OBJECT_SNAPSHOT, "g", .name = "held"};
-	q.object.hold_until.v = clock_wall(a->engine->env.clock).v + FOREVER;
+	request_reuse(&q, REQUEST_HOLD)->object = OBJECT_SNAPSHOT;
+	label_args(&q)->hold_until.v = clock_wall(a->engine->env.clock).v + FOREVER;
 	if (!sim_request(s, &q, "snapshot hold"))
 		return;
-	q.kind = REQUEST_SNAPSHOT_DELETE;
-	q.object.defer = true;
+	request_reuse(&q, REQUEST_SNAPSHOT_DELETE);
+	snapshot_args(&q)->defer = true;
 	take_all_records(a, &taken);
 	op_init(&op, a->engine->env.ready, ignore);
 	completion_arm(&q.done, &op, 1);

@@ -142,8 +142,8 @@ void solo_lease_without_the_quorum(struct sim *s)
 	sim_site_crash(&s->sites[2], WORLD_CRASH_POWER, FOREVER);
 	sim_run(s, 3 * SEC_NS, NULL);
 	q->kind = REQUEST_GROUP_SET;
-	q->group.name[0] = 'g';
-	q->group.solo_lease = q->set_solo = true;
+	q->group[0] = 'g';
+	SET_GROUP_OPTION(q, SOLO)->solo = VG_SOLO_LEASE;
 	q->deadline_ms = 1000;
 	op_init(&op, s->sites[0].engine->env.ready, nothing_step);
 	completion_arm(&q->done, &op, 1);
@@ -161,8 +161,8 @@ static void solo_is_over(struct sim *s)
 
 	assert(q != NULL);
 	q->kind = REQUEST_GROUP_SET;
-	q->group.name[0] = 'g';
-	q->set_solo = true;
+	q->group[0] = 'g';
+	SET_GROUP_OPTION(q, SOLO)->solo = VG_SOLO_QUORUM_FREE;
 	if (!s->failed)
 		(void)sim_request(s, q, "the end of --solo lease");
 	free(q);
@@ -192,7 +192,7 @@ void forced_when_the_option_ends(struct sim *s)
 	cut(s, 1, 2, false);
 	expect(s, 10 * SEC_NS, role_is_answered, "the operator is answered");
 	if (!s->failed && (!sim_role_answered(&s->sites[1], &rc) || rc != -ERR_REFUSED ||
-			   s->sites[1].role->loss.fence_count != 1))
+			   role_args(s->sites[1].role)->loss.fence_count != 1))
 		sim_fail(s, "a may go on, and is not to be fenced: %s: %s", err_name(rc),
 			 s->sites[1].role->text);
 	s->force_on = s->force_accept = false;
@@ -264,7 +264,7 @@ void forced_with_a_known_loss(struct sim *s)
 	if (isr_count(s) > 1 || s->newest.primary == 2)
 		return; /* it was added in this moment: nothing to force */
 	rc = force_b(s, false, 0);
-	l = &s->sites[1].role->loss;
+	l = &role_args(s->sites[1].role)->loss;
 	if (!s->failed && (rc != -ERR_REFUSED || !l->stated || !l->bytes_known))
 		sim_fail(s, "the loss is not known: %s: %s", err_name(rc), s->sites[1].role->text);
 	if (!s->failed) {

@@ -437,14 +437,13 @@ static bool a_offers_the_volume(struct sim *s)
 }
 
 /* Make x the primary, then create or resize the volume g/w there. */
-static void size_volume_at(struct sim_site *x, enum request_kind kind, uint64_t bytes)
+static void size_volume_at(struct sim_site *x, const struct request_kind *kind, uint64_t bytes)
 {
 	sim_ask_role(x, REQUEST_FAILOVER);
 	sim_run(x->sim, 6 * SEC_NS, NULL);
 	*x->role = (struct conductor_request){
-		.kind = kind,
-		.deadline_ms = 1000,
-		.volume = {.group = "g", .name = "w", .bytes = bytes, .block_bytes = BLOCK_BYTES}};
+		.kind = kind, .deadline_ms = 1000, .group = "g", .name = "w"};
+	*volume_args(x->role) = (struct volume_args){bytes, BLOCK_BYTES};
 	completion_arm(&x->role->done, &x->role_op, 1);
 	conductor_submit(site_conductor(x->site), x->role);
 	sim_run(x->sim, 2 * SEC_NS, NULL);

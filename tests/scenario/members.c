@@ -240,9 +240,9 @@ static void ask_sites(struct sim *s, const char *async, const char *sync)
 
 	assert(q != NULL);
 	q->kind = REQUEST_GROUP_SET;
-	q->group.name[0] = 'g';
-	snprintf(q->group.async_site, sizeof(q->group.async_site), "%s", async);
-	snprintf(q->group.sync_site, sizeof(q->group.sync_site), "%s", sync);
+	q->group[0] = 'g';
+	snprintf(group_args(q)->async_site, sizeof(group_args(q)->async_site), "%s", async);
+	snprintf(group_args(q)->sync_site, sizeof(group_args(q)->sync_site), "%s", sync);
 	if (!s->failed)
 		(void)sim_request(s, q, "changing the sites of the group");
 	free(q);
@@ -357,15 +357,15 @@ static void delete_h_without_b(struct sim *s)
 
 	assert(q != NULL);
 	q->kind = REQUEST_GROUP_CREATE;
-	q->group.name[0] = 'h';
-	q->group.sync_site[0] = 'b';
+	q->group[0] = 'h';
+	group_args(q)->sync_site[0] = 'b';
 	(void)sim_request(s, q, "another group");
 	expect(s, 20 * SEC_NS, h_is_at_b, "b has it, too");
 	sim_site_crash(&s->sites[1], WORLD_CRASH_POWER, FOREVER);
 	expect_acks(s, 3 * SEC_NS, "without b");
 	memset(q, 0, sizeof(*q));
 	q->kind = REQUEST_GROUP_DELETE;
-	q->group.name[0] = 'h';
+	q->group[0] = 'h';
 	if (!s->failed)
 		(void)sim_request(s, q, "deleting it");
 	free(q);
@@ -393,7 +393,7 @@ static int delete_h_at_b(struct sim *s, bool by_force)
 
 	assert(q != NULL);
 	q->kind = REQUEST_GROUP_DELETE;
-	q->group.name[0] = 'h';
+	q->group[0] = 'h';
 	q->force = by_force;
 	q->deadline_ms = 5000;
 	op_init(&op, s->sites[1].engine->env.ready, nothing_step);

@@ -14,11 +14,9 @@ static void set_policy(struct sim *s, bool stop, uint32_t min_isr)
 	struct conductor_request *q = malloc(sizeof(*q));
 
 	assert(q != NULL);
-	*q = (struct conductor_request){
-		.kind = REQUEST_GROUP_SET,
-		.set_on_peer_loss = true,
-		.set_min_isr = true,
-		.group = {.name = "g", .on_peer_loss_stop = stop, .min_isr = min_isr}};
+	*q = (struct conductor_request){.kind = REQUEST_GROUP_SET, .group = "g"};
+	SET_GROUP_OPTION(q, ON_PEER_LOSS)->on_peer_loss = stop;
+	SET_GROUP_OPTION(q, MIN_ISR)->min_isr = (uint8_t)min_isr;
 	(void)sim_request(s, q, "setting the policy");
 	free(q);
 }

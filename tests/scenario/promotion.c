@@ -17,7 +17,7 @@ static void cut_c(struct sim *s, bool on)
 		cut(s, i, SIM_THIRD, on);
 }
 
-static void must(struct sim *s, uint32_t site, enum request_kind kind)
+static void must(struct sim *s, uint32_t site, const struct request_kind *kind)
 {
 	if (!s->failed && ask_role(s, site, kind) != 0)
 		sim_fail(s, "at %s: %s", s->sites[site].name, s->sites[site].role->text);

@@ -74,12 +74,12 @@ void relayed_requests_survive_faults(struct sim *s)
 
 static void create_for_c(struct sim *s, const char *name)
 {
-	struct conductor_request q = {.kind = REQUEST_SNAPSHOT_CREATE,
-				      .snapshot = {.group = "g", .flags = RECORD_SNAP_SCHEDULED}};
+	struct conductor_request q = {.kind = REQUEST_SNAPSHOT_CREATE, .group = "g"};
 
-	snprintf(q.snapshot.name, sizeof(q.snapshot.name), "%s", name);
-	label_terms_add(&q.object.terms, TERM_SET, PROTECT_OWNER, "p");
-	label_terms_add(&q.object.terms, TERM_SET, PROTECT_SHIP, "c");
+	snapshot_args(&q)->flags = RECORD_SNAP_SCHEDULED;
+	snprintf(q.name, sizeof(q.name), "%s", name);
+	label_terms_add(&q.terms, TERM_SET, PROTECT_OWNER, "p");
+	label_terms_add(&q.terms, TERM_SET, PROTECT_SHIP, "c");
 	sim_request(s, &q, "snapshot create");
 }
 

@@ -227,11 +227,10 @@ static void set_site(struct sim *s, char site, bool snapshots, uint32_t every_s)
 
 	assert(q != NULL);
 	q->kind = REQUEST_GROUP_SET;
-	q->group.name[0] = 'g';
-	q->group.async_site[0] = site;
-	q->group.mode_snapshot = snapshots;
-	q->group.every_s = every_s;
-	q->set_every = true;
+	q->group[0] = 'g';
+	group_args(q)->async_site[0] = site;
+	group_args(q)->mode_snapshot = snapshots;
+	SET_GROUP_OPTION(q, EVERY)->ship_every_s = every_s;
 	if (!s->failed)
 		(void)!sim_request(s, q, "changing how a distant site follows");
 	free(q);
@@ -275,8 +274,8 @@ void site_that_gets_snapshots_is_compared(struct sim *s)
 
 	assert(q != NULL);
 	q->kind = REQUEST_SNAPSHOT_CREATE;
-	q->snapshot.group[0] = 'g';
-	q->snapshot.name[0] = 's';
+	q->group[0] = 'g';
+	q->name[0] = 's';
 	expect_stream(s, 6 * SEC_NS, "at the beginning");
 	set_c(s, true, 3600);
 	client_quiesce(client_of(s));
@@ -307,9 +306,8 @@ static void promise(struct sim *s, uint32_t rpo_s)
 
 	assert(q != NULL);
 	q->kind = REQUEST_GROUP_SET;
-	q->group.name[0] = 'g';
-	q->group.rpo_s = rpo_s;
-	q->set_rpo = true;
+	q->group[0] = 'g';
+	SET_GROUP_OPTION(q, RPO)->rpo_s = rpo_s;
 	if (!s->failed)
 		(void)!sim_request(s, q, "promising an RPO");
 	free(q);

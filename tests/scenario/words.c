@@ -64,7 +64,7 @@ static bool answered(struct sim *s)
 	return sim_role_answered(&s->sites[s->asked_site], &rc);
 }
 
-int ask_role(struct sim *s, uint32_t site, enum request_kind kind)
+int ask_role(struct sim *s, uint32_t site, const struct request_kind *kind)
 {
 	int rc = -ERR_TIMEOUT;
 

@@ -15,6 +15,6 @@ void cut(struct sim *s, uint32_t a, uint32_t b, bool on);
 bool isr_is_one(struct sim *s);
 bool is_open_at(struct sim *s, uint32_t site);
 /* An operator at that site: REQUEST_SWITCHOVER or FAILOVER; until he is answered, which is what it returns. */
-int ask_role(struct sim *s, uint32_t site, enum request_kind kind);
+int ask_role(struct sim *s, uint32_t site, const struct request_kind *kind);
 
 #endif

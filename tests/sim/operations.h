@@ -51,7 +51,7 @@ struct ops {
 /* operations_admin.c */
 struct sim_site *ops_primary(struct ops *o, const char *group); /* waits; NULL: the run failed */
 struct replica *ops_replica(struct sim_site *x, const char *group); /* NULL: none, or x is down */
-/* One attempt at a site or at OPS_PRIMARY of q->group.name, perhaps with a crash in the middle. */
+/* One attempt at a site or at OPS_PRIMARY of q->group, perhaps with a crash in the middle. */
 int ops_try(struct ops *o, uint32_t where, const struct conductor_request *q);
 /* Attempts until the answer is final.  `done_before` counts as success after the first. */
 int ops_ask(struct ops *o, uint32_t where, const struct conductor_request *q, int done_before);

@@ -92,8 +92,7 @@ static void crash_some(struct sim *s)
 int ops_try(struct ops *o, uint32_t where, const struct conductor_request *q)
 {
 	struct sim *s = &o->sim;
-	const char *group = q->kind == REQUEST_CLONE ? q->snapshot.group : q->group.name;
-	struct sim_site *x = where == OPS_PRIMARY ? ops_primary(o, group) : &s->sites[where];
+	struct sim_site *x = where == OPS_PRIMARY ? ops_primary(o, q->group) : &s->sites[where];
 	int rc;
 
 	if (s->failed || x == NULL || !sim_site_serving(x))
@@ -105,8 +104,8 @@ int ops_try(struct ops *o, uint32_t where, const struct conductor_request *q)
 	if (o->crashes && prng_below(&s->prng, o->repeated ? 20 : 4) == 0)
 		crash_some(s);
 	rc = await(o, &o->request.done);
-	sim_say(s, "request %d (%s %s) at %s: %s %s", q->kind, q->group.name, q->snapshot.name,
-		x->name, err_name(rc), o->request.text);
+	sim_say(s, "%s (%s %s) at %s: %s %s", q->kind->name, q->group, q->name, x->name,
+		err_name(rc), o->request.text);
 	return rc;
 }
 

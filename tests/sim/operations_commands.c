@@ -18,15 +18,11 @@ static uint32_t below(struct ops *o, uint32_t count)
 	return (uint32_t)prng_below(&o->sim.prng, count);
 }
 
-static struct conductor_request request_of(enum request_kind kind, const char *snapshot)
+static struct conductor_request request_of(const struct request_kind *kind, const char *name)
 {
-	struct conductor_request q = {
-		.kind = kind,
-		.group = {.name = "g", .min_isr = 1},
-		.volume = {.group = "g", .name = "extra", .block_bytes = 4096},
-		.snapshot = {.group = "g"}};
+	struct conductor_request q = {.kind = kind, .group = "g"};
 
-	SET_NAME(q.snapshot.name, snapshot);
+	SET_NAME(q.name, name);
 	return q;
 }
 
@@ -120,7 +116,7 @@ static void rollback(struct ops *o)
 		return;
 	oracle_adopt(client_oracle(o->sim.clients[0]), OPS_VOLUME_BYTES, m->image);
 	o->extra_bytes = 0;
-	q = request_of(REQUEST_VOLUME_DELETE, ""); /* if the snapshot had it */
+	q = request_of(REQUEST_VOLUME_DELETE, "extra"); /* if the snapshot had it */
 	(void)ops_ask(o, OPS_PRIMARY, &q, 0);
 	ops_verify_volume(o);
 	client_resume(o->sim.clients[0]);
@@ -128,18 +124,18 @@ static void rollback(struct ops *o)
 
 static void change_volume(struct ops *o)
 {
-	static const enum request_kind kinds[] = {REQUEST_VOLUME_RESIZE, REQUEST_VOLUME_SET,
-						  REQUEST_VOLUME_DELETE};
-	enum request_kind kind = o->extra_bytes == 0 ? REQUEST_VOLUME_CREATE : kinds[below(o, 3)];
-	struct conductor_request q = request_of(kind, "");
+	static const struct request_kind *const kinds[] = {
+		REQUEST_VOLUME_RESIZE, REQUEST_VOLUME_SET, REQUEST_VOLUME_DELETE};
+	const struct request_kind *kind =
+		o->extra_bytes == 0 ? REQUEST_VOLUME_CREATE : kinds[below(o, 3)];
+	struct conductor_request q = request_of(kind, "extra");
 	bool deletes = kind == REQUEST_VOLUME_DELETE;
 
 	if (kind != REQUEST_VOLUME_SET)
 		o->extra_bytes =
 			deletes ? 0 : o->extra_bytes + ((uint64_t)BLOCK_BYTES << below(o, 28));
-	q.volume.bytes = o->extra_bytes;
-	q.volume_set.set_iops = true;
-	q.volume_set.options.iops = 1000 + below(o, 1000);
+	*volume_args(&q) = (struct volume_args){
+		o->extra_bytes, 4096, {.iops = 1000 + below(o, 1000)}, VOLUME_OPTION_BIT(IOPS)};
 	ops_expect(o, ops_ask(o, OPS_PRIMARY, &q, deletes ? -ERR_NOT_FOUND : 0),
 		   "a volume command");
 }
@@ -151,7 +147,7 @@ void ops_group_delete(struct ops *o, const char *name)
 	uint32_t where = ops_primary(o, name) == &o->sim.sites[0] ? 0 : 1;
 	int rc;
 
-	SET_NAME(q.group.name, name);
+	SET_NAME(q.group, name);
 	q.force = true;
 	rc = ops_try(o, where, &q);
 	/* A group that is gone has no primary to ask. */
@@ -180,9 +176,9 @@ static void change_side_group(struct ops *o)
 		return;
 	}
 	if (o->sim.no_quorum)
-		SET_NAME(q.group.async_site, o->sim.sites[1 - where].name);
+		SET_NAME(group_args(&q)->async_site, o->sim.sites[1 - where].name);
 	else
-		SET_NAME(q.group.sync_site, o->sim.sites[1 - where].name);
+		SET_NAME(group_args(&q)->sync_site, o->sim.sites[1 - where].name);
 	if (base != NULL) {
 		q = request_of(REQUEST_CLONE, base->name);
 		where = OPS_PRIMARY;
@@ -190,7 +186,7 @@ static void change_side_group(struct ops *o)
 		assert(m->image != NULL);
 		memcpy(m->image, base->image, OPS_VOLUME_BYTES);
 	}
-	SET_NAME(q.group.name, m->name);
+	snprintf(base != NULL ? snapshot_args(&q)->clone : q.group, sizeof(q.group), "%s", m->name);
 	rc = ops_ask(o, where, &q, base != NULL ? 0 : -ERR_EXISTS);
 	if (rc == -ERR_EXISTS && o->attempts > 1) { /* the clone was interrupted by a failover */
 		ops_group_delete(o, m->name);
@@ -204,11 +200,10 @@ static void group_set(struct ops *o)
 {
 	struct conductor_request q = request_of(REQUEST_GROUP_SET, "");
 
-	q.set_history = q.set_strict_reads = q.set_on_peer_loss = q.set_min_isr = true;
-	q.group.history_bytes = (uint64_t)below(o, 2) << 21;
-	q.group.strict_reads = below(o, 2) == 0;
-	q.group.on_peer_loss_stop = below(o, 4) == 0;
-	q.group.min_isr = !o->sim.no_quorum && below(o, 5) == 0 ? 2 : 1;
+	SET_GROUP_OPTION(&q, HISTORY)->history_bytes = (uint64_t)below(o, 2) << 21;
+	SET_GROUP_OPTION(&q, STRICT_READS)->strict_reads = below(o, 2) == 0;
+	SET_GROUP_OPTION(&q, ON_PEER_LOSS)->on_peer_loss = below(o, 4) == 0;
+	SET_GROUP_OPTION(&q, MIN_ISR)->min_isr = !o->sim.no_quorum && below(o, 5) == 0 ? 2 : 1;
 	ops_expect(o, ops_ask(o, OPS_PRIMARY, &q, 0), "group set");
 }
 
@@ -217,13 +212,12 @@ static void space_set(struct ops *o)
 {
 	struct conductor_request q = request_of(REQUEST_VOLUME_SET, "");
 
-	SET_NAME(q.volume.name, "v");
-	q.volume_set.set_reserve = true;
-	q.volume_set.options.reserve = below(o, 2) == 0;
+	SET_NAME(q.name, "v");
+	volume_args(&q)->given = VOLUME_OPTION_BIT(RESERVE);
+	volume_args(&q)->options.reserve = below(o, 2) == 0;
 	ops_expect(o, ops_ask(o, OPS_PRIMARY, &q, 0), "volume set --reserve");
 	q = request_of(REQUEST_QUOTA, "");
-	SET_NAME(q.object.group, "g");
-	q.bytes = (uint64_t)below(o, 2) * 8 * OPS_VOLUME_BYTES;
+	label_args(&q)->quota_bytes = (uint64_t)below(o, 2) * 8 * OPS_VOLUME_BYTES;
 	ops_expect(o, ops_ask(o, OPS_PRIMARY, &q, 0), "group set --quota");
 }
 
@@ -233,7 +227,7 @@ static void store_grow_once(struct ops *o)
 	uint32_t where = below(o, SIM_SITES);
 	struct sim_disk *disk = o->sim.sites[where].disk;
 
-	q.bytes = disk->grow_max = disk->disk.bytes + (8u << 20);
+	grow_args(&q)->bytes = disk->grow_max = disk->disk.bytes + (8u << 20);
 	ops_expect(o, ops_ask(o, where, &q, 0), "store grow");
 }
 
@@ -288,10 +282,10 @@ static void disaster(struct ops *o)
 	client_quiesce(s->clients[0]);
 	sim_site_crash(lost, WORLD_CRASH_POWER, 8 * SEC_NS);
 	sim_run(s, 5 * SEC_NS, client_has_stopped);
-	q.failover = (struct failover_spec){
+	role_args(&q)->failover = (struct failover_spec){
 		.without_quorum = true, .accept_unknown = true, .fenced_count = 1};
-	SET_NAME(q.failover.fenced[0], lost->name);
-	SET_NAME(q.site, heir->name);
+	SET_NAME(role_args(&q)->failover.fenced[0], lost->name);
+	SET_NAME(role_args(&q)->site, heir->name);
 	ops_expect(o, ops_ask(o, heir->id - 1, &q, 0), "failover");
 	image = ops_read(o, heir, "g", NULL);
 	if (!s->failed && !oracle_read_check(oracle, read, s->w->now, 0, OPS_VOLUME_BYTES, image))
@@ -306,17 +300,18 @@ static void disaster(struct ops *o)
 /* These may be refused; the invariants and the audit judge what they did. */
 static void maintain(struct ops *o)
 {
-	static const enum request_kind kinds[] = {REQUEST_SWITCHOVER, REQUEST_FAILOVER,
-						  REQUEST_RESYNC,     REQUEST_RESYNC_IN_PLACE,
-						  REQUEST_SCRUB,      REQUEST_VERIFY};
+	static const struct request_kind *const kinds[] = {
+		REQUEST_SWITCHOVER,	 REQUEST_FAILOVER, REQUEST_RESYNC,
+		REQUEST_RESYNC_IN_PLACE, REQUEST_SCRUB,	   REQUEST_VERIFY};
 	struct conductor_request q = request_of(kinds[below(o, ARRAY_COUNT(kinds))], "");
 	uint32_t secondary = ops_primary(o, "g") == &o->sim.sites[0] ? 1 : 0;
 	bool at_primary = q.kind == REQUEST_SWITCHOVER || q.kind == REQUEST_VERIFY;
 
 	if (q.kind == REQUEST_SWITCHOVER || q.kind == REQUEST_FAILOVER)
-		SET_NAME(q.site, o->sim.sites[secondary].name);
+		SET_NAME(role_args(&q)->site, o->sim.sites[secondary].name);
 	if (ops_try(o, at_primary ? OPS_PRIMARY : secondary, &q) == 0 &&
-	    (o->request.verify.range_count > 0 || o->request.scrub.bad > 0))
+	    ((q.kind == REQUEST_VERIFY && verify_result(&o->request)->range_count > 0) ||
+	     (q.kind == REQUEST_SCRUB && scrub_totals(&o->request)->bad > 0)))
 		sim_fail(&o->sim, "verify or scrub found damage");
 	if (q.kind == REQUEST_SWITCHOVER)
 		resume_service(o);

@@ -22,19 +22,13 @@ static uint32_t below(struct ops *o, uint32_t count)
 	return (uint32_t)prng_below(&o->sim.prng, count);
 }
 
-static struct conductor_request request_of(enum request_kind kind, uint32_t volume)
+static struct conductor_request request_of(const struct request_kind *kind, uint32_t volume)
 {
-	struct conductor_request q = {
-		.kind = kind,
-		.group = {.name = OPS_OBJECTS, .min_isr = 1},
-		.volume = {.group = OPS_OBJECTS,
-			   .bytes = OPS_VOLUME_BYTES,
-			   .block_bytes = BLOCK_BYTES},
-		.snapshot = {.group = OPS_OBJECTS},
-		.object = {.kind = OBJECT_VOLUME, .group = OPS_OBJECTS, .holder.node = "node"}};
+	struct conductor_request q = {.kind = kind, .group = OPS_OBJECTS, .object = OBJECT_VOLUME};
 
-	NAME(q.volume.name, "c%u", volume);
-	NAME(q.object.name, "c%u", volume);
+	NAME(q.name, "c%u", volume);
+	if (kind == REQUEST_VOLUME_CREATE)
+		*volume_args(&q) = (struct volume_args){OPS_VOLUME_BYTES, BLOCK_BYTES};
 	return q;
 }
 
@@ -49,10 +43,10 @@ void ops_objects_setup(struct ops *o)
 	uint32_t slots = below(o, 2) * VOLUMES_MAX;
 
 	if (o->sim.no_quorum)
-		NAME(q.group.async_site, "b");
+		NAME(group_args(&q)->async_site, "b");
 	else
-		NAME(q.group.sync_site, "b");
-	label_terms_add(&q.object.terms, TERM_SET, "counter", "0");
+		NAME(group_args(&q)->sync_site, "b");
+	label_terms_add(&q.terms, TERM_SET, "counter", "0");
 	ops_expect(o, ops_ask(o, 0, &q, 0), "group create");
 	for (uint32_t i = OPS_CLONES; i < slots && !o->sim.failed; i++) {
 		q = request_of(REQUEST_VOLUME_CREATE, i);
@@ -66,12 +60,12 @@ static void count_up(struct ops *o)
 	struct conductor_request q = request_of(REQUEST_LABEL, 0);
 	char value[16];
 
-	q.object.kind = OBJECT_GROUP;
+	q.object = OBJECT_GROUP;
 	NAME(value, "%u", o->counter++);
-	label_terms_add(&q.object.terms, TERM_EQUAL, "counter", value);
+	label_terms_add(&q.terms, TERM_EQUAL, "counter", value);
 	NAME(value, "%u", o->counter);
-	label_terms_add(&q.object.terms, TERM_SET, "counter", value);
-	label_terms_add(&q.object.terms, o->counter % 2 != 0 ? TERM_SET : TERM_REMOVE, DENIED, "");
+	label_terms_add(&q.terms, TERM_SET, "counter", value);
+	label_terms_add(&q.terms, o->counter % 2 != 0 ? TERM_SET : TERM_REMOVE, DENIED, "");
 	ask(o, &q, -ERR_STALE);
 }
 
@@ -80,9 +74,10 @@ static void change_holder(struct ops *o, uint32_t i, bool release)
 	struct conductor_request q = request_of(REQUEST_HOLDER, i);
 
 	q.force = true;
-	q.object.release = release;
+	*label_args(&q) = (struct label_args){.holder.node = "node", .release = release};
 	if (o->clones[i].exists && ask(o, &q, 0))
-		NAME(o->clones[i].token, "%s", release ? "" : o->request.object.holder.token);
+		NAME(o->clones[i].token, "%s",
+		     release ? "" : label_args(&o->request)->holder.token);
 }
 
 static void replace_clone(struct ops *o, uint32_t i)
@@ -95,20 +90,20 @@ static void replace_clone(struct ops *o, uint32_t i)
 		change_holder(o, i, true);
 	if (clone->exists)
 		ask(o, &q, -ERR_NOT_FOUND);
-	q.kind = REQUEST_VOLUME_CREATE;
+	q = request_of(REQUEST_VOLUME_CREATE, i);
 	memset(clone->image, 0, OPS_VOLUME_BYTES);
 	if (snapshot->image != NULL && ops_has_snapshot(&o->sim.sites[0], &snapshot->uuid) &&
 	    ops_has_snapshot(&o->sim.sites[1], &snapshot->uuid)) {
-		q.object.origin = (struct origin_spec){"g", "v"};
-		NAME(q.object.origin.snapshot, "%s", snapshot->name);
+		volume_args(&q)->origin = (struct origin_spec){"g", "v"};
+		NAME(volume_args(&q)->origin.snapshot, "%s", snapshot->name);
 		memcpy(clone->image, snapshot->image, OPS_VOLUME_BYTES);
 	} else if (other->exists && below(o, 4) != 0) {
-		q.object.origin = (struct origin_spec){OPS_OBJECTS};
-		NAME(q.object.origin.volume, "c%u", 1 - i);
+		volume_args(&q)->origin = (struct origin_spec){OPS_OBJECTS};
+		NAME(volume_args(&q)->origin.volume, "c%u", 1 - i);
 		memcpy(clone->image, other->image, OPS_VOLUME_BYTES);
 	}
-	if (q.object.origin.group[0] != '\0')
-		q.volume.block_bytes = 0;
+	if (volume_args(&q)->origin.group[0] != '\0')
+		volume_args(&q)->block_bytes = 0;
 	clone->exists = ask(o, &q, 0);
 }
 
@@ -119,18 +114,17 @@ static void hold_and_defer(struct ops *o, uint32_t i)
 	struct sim_site *x;
 	int rc;
 
-	NAME(q.snapshot.name, "held%u", o->holds++);
-	q.object.may_exist = true;
-	label_terms_add(&q.object.terms, TERM_MEMBER, q.volume.name, "");
+	label_terms_add(&q.terms, TERM_MEMBER, q.name, "");
+	NAME(q.name, "held%u", o->holds++);
+	snapshot_args(&q)->may_exist = true;
 	if (!o->clones[i].exists || !ask(o, &q, 0) || (x = ops_primary(o, OPS_OBJECTS)) == NULL)
 		return;
-	q.kind = REQUEST_HOLD;
-	q.object = (struct object_spec){OBJECT_SNAPSHOT, OPS_OBJECTS};
-	NAME(q.object.name, "%s", q.snapshot.name);
-	q.object.hold_until.v = clock_wall(x->engine->env.clock).v + 20 * SEC_NS;
+	request_reuse(&q, REQUEST_HOLD)->object = OBJECT_SNAPSHOT;
+	q.terms.bytes = 0;
+	label_args(&q)->hold_until.v = clock_wall(x->engine->env.clock).v + 20 * SEC_NS;
 	rc = ops_ask(o, OPS_PRIMARY, &q, -ERR_INVALID); /* crashes can outlast the hold */
-	q.kind = REQUEST_SNAPSHOT_DELETE;
-	q.object.defer = true;
+	request_reuse(&q, REQUEST_SNAPSHOT_DELETE);
+	snapshot_args(&q)->defer = true;
 	if (ops_expect(o, rc, "snapshot hold"))
 		ask(o, &q, -ERR_NOT_FOUND);
 }

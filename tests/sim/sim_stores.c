@@ -131,7 +131,7 @@ static void submit(struct run *r, uint32_t site, uint32_t store)
 	while (sim_run(&r->sim, 20 * MS_NS, NULL) && r->op.waits != 0)
 		;
 	if (r->request.done.rc < 0)
-		sim_fail(&r->sim, "request %d: %s", r->request.kind, r->request.text);
+		sim_fail(&r->sim, "%s: %s", r->request.kind->name, r->request.text);
 }
 
 static void create_group(struct run *r, uint32_t g, uint64_t seed)
@@ -149,18 +149,16 @@ static void create_group(struct run *r, uint32_t g, uint64_t seed)
 				   .hot_bytes = 128u << 10};
 	const struct vg_view *v;
 
-	r->request = (struct conductor_request){
-		.kind = REQUEST_GROUP_CREATE,
-		.group = {.sync_site = "b", .min_isr = 1},
-		.volume = {.name = "v", .bytes = VOLUME_BYTES, .block_bytes = 4096}};
-	r->request.group.solo_lease = draw(r, 3) == 0;
-	r->request.group.strict_reads = draw(r, 3) == 0;
-	snprintf(r->request.group.name, sizeof(r->request.group.name), "g%u", g);
-	snprintf(r->request.volume.group, sizeof(r->request.volume.group), "g%u", g);
+	r->request = (struct conductor_request){.kind = REQUEST_GROUP_CREATE, .name = "v"};
+	group_args(&r->request)->sync_site[0] = 'b';
+	SET_GROUP_OPTION(&r->request, SOLO)->solo = draw(r, 3) == 0;
+	SET_GROUP_OPTION(&r->request, STRICT_READS)->strict_reads = draw(r, 3) == 0;
+	snprintf(r->request.group, sizeof(r->request.group), "g%u", g);
 	submit(r, 0, g % r->sites[0].count);
-	r->request.kind = REQUEST_VOLUME_CREATE;
+	*volume_args(request_of_kind(&r->request, REQUEST_VOLUME_CREATE)) =
+		(struct volume_args){VOLUME_BYTES, 4096};
 	submit(r, 0, g % r->sites[0].count);
-	v = authority_view_by_name(site_authority(r->sim.sites[0].site), r->request.group.name);
+	v = authority_view_by_name(site_authority(r->sim.sites[0].site), r->request.group);
 	if (v != NULL)
 		r->groups[g] = v->vg;
 	snprintf(load.name, sizeof(load.name), "c%u", g);
@@ -282,8 +280,10 @@ static void swap_a_store(struct run *r)
 static void read_everything_at(struct run *r, uint32_t site)
 {
 	for (uint32_t store = 0; store < SIM_STORES; store++) {
-		r->request = (struct conductor_request){.kind = REQUEST_SWITCHOVER, .all = true};
-		snprintf(r->request.site, sizeof(r->request.site), "%s", r->sim.sites[site].name);
+		r->request = (struct conductor_request){.kind = REQUEST_SWITCHOVER};
+		role_args(&r->request)->all = true;
+		snprintf(role_args(&r->request)->site, sizeof(role_args(&r->request)->site), "%s",
+			 r->sim.sites[site].name);
 		submit(r, 1 - site, store);
 	}
 	for (uint32_t g = 0; g < GROUPS; g++)

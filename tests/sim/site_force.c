@@ -237,7 +237,7 @@ static int ask(struct force *f, bool accept)
 /* F1 */
 static void check_loss(struct force *f)
 {
-	const struct failover_loss *l = &f->stale->role->loss;
+	const struct failover_loss *l = &role_args(f->stale->role)->loss;
 	uint64_t here = end_of(f->stale).v, lost = f->end.v > here ? f->end.v - here : 0;
 
 	if (!l->stated || l->fence_count != (f->s->solo && !f->taking ? 0 : 1))

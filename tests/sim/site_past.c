@@ -23,7 +23,8 @@ static void nothing_step(struct op *op)
 	(void)op;
 }
 
-static struct conductor_request *ask_new(struct sim *s, struct sim_site *x, enum request_kind kind)
+static struct conductor_request *ask_new(struct sim *s, struct sim_site *x,
+					 const struct request_kind *kind)
 {
 	if (s->past == NULL)
 		s->past = malloc(sizeof(*s->past));
@@ -57,9 +58,8 @@ void sim_past_setup(struct sim *s, uint64_t seed)
 	if (s->past != NULL) /* one was asked for as soon as both were in sync */
 		sim_run(s, 20 * SEC_NS, answered);
 	r = ask_new(s, &s->sites[0], REQUEST_GROUP_SET);
-	snprintf(r->group.name, sizeof(r->group.name), "g");
-	r->set_history = true;
-	r->group.history_bytes = HISTORY_BYTES;
+	snprintf(r->group, sizeof(r->group), "g");
+	SET_GROUP_OPTION(r, HISTORY)->history_bytes = HISTORY_BYTES;
 	conductor_submit(site_conductor(s->sites[0].site), r);
 	if (!sim_run(s, 20 * SEC_NS, answered) || r->done.rc != 0)
 		sim_fail(s, "setting the history: %s", err_name(r->done.rc));
@@ -90,17 +90,16 @@ void sim_past_tick(struct sim *s)
 		return;
 	full = replica_snapshots(sim_site_replica(x), NULL, 0) >= SNAPS_MAX;
 	r = ask_new(s, x, full ? REQUEST_SNAPSHOT_DELETE : REQUEST_SNAPSHOT_CREATE);
-	snprintf(r->snapshot.group, sizeof(r->snapshot.group), "g");
+	snprintf(r->group, sizeof(r->group), "g");
 	if (full && replica_snapshot_at(sim_site_replica(x), 0, &oldest)) {
-		snprintf(r->snapshot.name, sizeof(r->snapshot.name), "%s", oldest.name);
+		snprintf(r->name, sizeof(r->name), "%s", oldest.name);
 		conductor_submit(site_conductor(x->site), r);
 		s->past_next = s->w->now + SEC_NS / 2;
 		return;
 	}
-	snprintf(r->snapshot.name, sizeof(r->snapshot.name), "p%llu",
-		 (unsigned long long)++s->past_names);
-	r->snapshot.at = SNAPSHOT_AT_AGE;
-	r->snapshot.at_age_ns = prng_below(&s->past_prng, AGE_NS_MAX);
+	snprintf(r->name, sizeof(r->name), "p%llu", (unsigned long long)++s->past_names);
+	snapshot_args(r)->at = SNAPSHOT_AT_AGE;
+	snapshot_args(r)->at_age_ns = prng_below(&s->past_prng, AGE_NS_MAX);
 	conductor_submit(site_conductor(x->site), r);
 	s->kinds[SIM_PASTS]++;
 }
@@ -148,8 +147,8 @@ int sim_snapshot_try(struct sim *s, struct sim_site *x, bool create, const char 
 	struct conductor_request *r =
 		ask_new(s, x, create ? REQUEST_SNAPSHOT_CREATE : REQUEST_SNAPSHOT_DELETE);
 
-	snprintf(r->snapshot.group, sizeof(r->snapshot.group), "g");
-	snprintf(r->snapshot.name, sizeof(r->snapshot.name), "%s", name);
+	snprintf(r->group, sizeof(r->group), "g");
+	snprintf(r->name, sizeof(r->name), "%s", name);
 	conductor_submit(site_conductor(x->site), r);
 	return sim_run(s, 10 * SEC_NS, answered) ? r->done.rc : -ERR_TIMEOUT;
 }
@@ -158,8 +157,8 @@ int sim_rollback_try(struct sim *s, struct sim_site *x, const char *name)
 {
 	struct conductor_request *r = ask_new(s, x, REQUEST_ROLLBACK);
 
-	snprintf(r->snapshot.group, sizeof(r->snapshot.group), "g");
-	snprintf(r->snapshot.name, sizeof(r->snapshot.name), "%s", name);
+	snprintf(r->group, sizeof(r->group), "g");
+	snprintf(r->name, sizeof(r->name), "%s", name);
 	r->force = true;
 	r->deadline_ms = 20000;
 	conductor_submit(site_conductor(x->site), r);

@@ -19,6 +19,7 @@
 #include "engine/quorum/authority.h"
 #include "engine/quorum/member.h"
 #include "engine/site/shard_set.h"
+#include "tests/lib/requests.h"
 #include "tests/sim/client.h"
 #include "tests/sim/runner.h"
 #include "tests/sim/sim_disk.h"
@@ -305,7 +306,7 @@ void sim_site_crash(struct sim_site *x, enum world_crash_how how, uint64_t down_
 /* Asks the site to stop cleanly; it is booted again by the tick. */
 void sim_site_stop(struct sim_site *x, uint64_t down_ns);
 /* An operator asks site x, which may refuse: kind SWITCHOVER (to the other site) or FAILOVER (to x). */
-void sim_ask_role(struct sim_site *x, enum request_kind kind);
+void sim_ask_role(struct sim_site *x, const struct request_kind *kind);
 bool sim_role_answered(const struct sim_site *x, int *ret_rc); /* the last one asked */
 bool sim_site_serving(const struct sim_site *x);
 struct replica *sim_site_replica(const struct sim_site *x);

@@ -52,7 +52,7 @@ static struct conductor_request *compare(struct sim *s)
 		memset(q, 0, sizeof(*q));
 		q->kind = REQUEST_VERIFY;
 		q->deadline_ms = 30000;
-		q->group.name[0] = 'g';
+		q->group[0] = 'g';
 		op_init(&op, x->engine->env.ready, nothing_step);
 		completion_arm(&q->done, &op, 1);
 		conductor_submit(site_conductor(x->site), q);
@@ -76,7 +76,7 @@ void sim_verify(struct sim *s)
 	struct conductor_request *q = compare(s);
 
 	if (q != NULL)
-		check(s, &q->verify);
+		check(s, verify_result(q));
 	free(q);
 	sim_run(s, 500 * MS_NS, NULL); /* the deletion of its snapshot is known everywhere */
 }
@@ -140,7 +140,7 @@ void sim_verify_differs(struct sim *s, uint64_t bytes)
 
 	if (q == NULL)
 		return;
-	v = &q->verify;
+	v = verify_result(q);
 	if (n == 0)
 		sim_fail(s, "the sites should differ, and do not");
 	if (!s->failed && (v->site_count < 2 || strcmp(v->sites[1].state, "differs") != 0))

@@ -489,7 +489,7 @@ static void role_step(struct op *op)
 		x->sim->kinds[SIM_SWITCHED]++;
 }
 
-void sim_ask_role(struct sim_site *x, enum request_kind kind)
+void sim_ask_role(struct sim_site *x, const struct request_kind *kind)
 {
 	struct sim *s = x->sim;
 
@@ -501,16 +501,17 @@ void sim_ask_role(struct sim_site *x, enum request_kind kind)
 	memset(x->role, 0, sizeof(*x->role));
 	x->role->kind = kind;
 	x->role->deadline_ms = 5000;
-	snprintf(x->role->group.name, sizeof(x->role->group.name), "g");
-	snprintf(x->role->site, sizeof(x->role->site), "%s",
+	snprintf(x->role->group, sizeof(x->role->group), "g");
+	snprintf(role_args(x->role)->site, sizeof(role_args(x->role)->site), "%s",
 		 kind == REQUEST_FAILOVER ? x->name : s->sites[x->id == 1 ? 1 : 0].name);
-	x->role->failover.without_quorum = kind == REQUEST_FAILOVER && s->force_taking;
+	role_args(x->role)->failover.without_quorum = kind == REQUEST_FAILOVER && s->force_taking;
 	if (s->force_accept) {
-		x->role->failover.accept_unknown = s->force_bytes == 0;
-		x->role->failover.accept = s->force_bytes != 0;
-		x->role->failover.accept_bytes = s->force_bytes;
-		x->role->failover.fenced_count = s->solo && !s->force_taking ? 0 : 1;
-		snprintf(x->role->failover.fenced[0], sizeof(x->role->failover.fenced[0]), "%s",
+		role_args(x->role)->failover.accept_unknown = s->force_bytes == 0;
+		role_args(x->role)->failover.accept = s->force_bytes != 0;
+		role_args(x->role)->failover.accept_bytes = s->force_bytes;
+		role_args(x->role)->failover.fenced_count = s->solo && !s->force_taking ? 0 : 1;
+		snprintf(role_args(x->role)->failover.fenced[0],
+			 sizeof(role_args(x->role)->failover.fenced[0]), "%s",
 			 s->sites[x->id == 1 ? 1 : 0].name);
 	}
 	op_init(&x->role_op, x->engine->env.ready, role_step);
@@ -576,19 +577,19 @@ bool sim_setup(struct sim *s, uint64_t volume_bytes)
 		ok = false;
 	}
 	q->kind = REQUEST_GROUP_CREATE;
-	snprintf(q->group.name, sizeof(q->group.name), "g");
-	snprintf(s->no_quorum ? q->group.async_site : q->group.sync_site,
-		 sizeof(q->group.sync_site), "b");
+	snprintf(q->group, sizeof(q->group), "g");
+	snprintf(s->no_quorum ? group_args(q)->async_site : group_args(q)->sync_site,
+		 sizeof(group_args(q)->sync_site), "b");
 	if (s->has_third)
-		snprintf(q->group.async_site, sizeof(q->group.async_site), "c");
-	q->group.mode_snapshot = s->has_third && s->third_ships;
-	q->group.every_s = 1;
-	q->group.ship_keep = 1; /* the stores are small */
-	q->group.min_isr = 1;
-	q->group.ack_received = s->received;
-	q->group.on_peer_loss_stop = s->waits;
-	q->group.strict_reads = s->strict;
-	q->group.solo_lease = s->solo;
+		snprintf(group_args(q)->async_site, sizeof(group_args(q)->async_site), "c");
+	group_args(q)->mode_snapshot = s->has_third && s->third_ships;
+	group_args(q)->config = (struct vg_config){
+		.ship_every_s = 1,
+		.ship_keep = group_args(q)->mode_snapshot, /* the stores are small */
+		.ack = s->received,
+		.on_peer_loss = s->waits,
+		.strict_reads = s->strict,
+		.solo = s->solo};
 	ok = ok && sim_request(s, q, "creating the group");
 	if (ok && !sim_run(s, 5 * SEC_NS, group_seen)) {
 		sim_fail(s, "the group is made and nobody sees it");
@@ -596,10 +597,10 @@ bool sim_setup(struct sim *s, uint64_t volume_bytes)
 	}
 	memset(q, 0, sizeof(*q));
 	q->kind = REQUEST_VOLUME_CREATE;
-	snprintf(q->volume.group, sizeof(q->volume.group), "g");
-	snprintf(q->volume.name, sizeof(q->volume.name), "v");
-	q->volume.bytes = volume_bytes;
-	q->volume.block_bytes = 512;
+	snprintf(q->group, sizeof(q->group), "g");
+	snprintf(q->name, sizeof(q->name), "v");
+	volume_args(q)->bytes = volume_bytes;
+	volume_args(q)->block_bytes = 512;
 	ok = ok && sim_request(s, q, "creating the volume");
 	if (ok && !s->no_quorum && !sim_run(s, 30 * SEC_NS, sim_is_in_sync)) {
 		sim_fail(s, "not in sync 30 s after the group was made");

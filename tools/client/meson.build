@@ -8,7 +8,7 @@ client_dep = declare_dependency(link_with: client_lib, include_directories: root
 # The installed library compiles its few engine files again as position-independent code.
 # The generated message structs grow with the protocol, so each minor release has its own soname.
 client_version = meson.project_version().split('.')
-client_shared = shared_library('twinshore', client_sources, admin_pb,
+client_shared = shared_library('twinshore', client_sources, admin_pb, admin_commands,
   files('../../engine/admin/command_table.c', '../../engine/admin/frame.c', '../../engine/base/assert.c',
         '../../engine/base/err.c', '../../engine/node/certs.c', '../../engine/tls/identity.c', '../../engine/tls/names.c',
         '../../engine/tls/principal.c', '../../engine/tls/tls_words.c', '../../engine/tls/trust.c',

@@ -132,14 +132,17 @@ static int complete_group(struct call *call, const struct storage_class *class, 
 	int rc;
 
 	set.name = quota.group = labels.group = name;
-	quota.bytes = class->quota.value;
+	quota.bytes = class->group.quota_bytes;
 	PUT(call, &labels, set, LABEL_OWNER, call->config->cluster);
 	PUT(call, &labels, set, LABEL_NAMESPACE, class->namespace);
 	PUT(call, &labels, set, LABEL_CLASS, class->key);
 	catalog_survey(call, &survey);
 	rc = fence_inherit(call, &survey, ret->pool, &(Adm__Object){.name = name});
-	if (rc == 0 && storage_class_group_options(class, &unused, &set))
-		rc = pool_change(call, ret->pool, REQUEST(GROUP_SET, group_set, &set));
+	if (rc == 0 && storage_class_group_options(call, class, &unused, &set))
+		rc = pool_change(call, ret->pool,
+				 set.n_options != 0
+					 ? REQUEST(GROUP_SET_OPTIONS, group_set_options, &set)
+					 : REQUEST(GROUP_SET, group_set, &set));
 	if (rc == 0 && quota.bytes != 0)
 		rc = pool_object(call, ret->pool, REQUEST(GROUP_QUOTA, group_quota, &quota),
 				 &ret->group);
@@ -163,7 +166,7 @@ int groups_create(struct call *call, const struct storage_class *class,
 	Adm__GroupSet unused = ADM__GROUP_SET__INIT;
 	int rc;
 
-	storage_class_group_options(class, &create, &unused);
+	storage_class_group_options(call, class, &create, &unused);
 	create.name = name;
 	if (placement->origin_group != NULL)
 		create.near = placement->origin_group;

@@ -48,7 +48,7 @@ static bool needs_sync(const struct storage_class *class)
 {
 	return class->replication.value == REPLICATE_SYNC ||
 	       class->replication.value == REPLICATE_BOTH || class->sync.text[0] != '\0' ||
-	       class->min_isr.value != 0;
+	       class->group.config.min_isr == 2;
 }
 
 static bool is_eligible(const struct storage_class *class, const struct site *site, enum role role)
@@ -96,7 +96,8 @@ static const struct site *assign(struct choice *choice, enum role role)
 
 static bool tunes_async(const struct storage_class *class)
 {
-	return class->mode.value != 0 || class->rpo.value != 0 || class->async_bandwidth.value != 0;
+	return class->mode.value != 0 || class->group.config.rpo_s != 0 ||
+	       class->group.config.bandwidth_bytes_s != 0;
 }
 
 static int no_site(struct call *call, const struct pool *pool, const char *role, const char *named)

@@ -133,8 +133,12 @@ static int create_in_group(struct call *call, const struct survey *survey,
 			       "Restore from a snapshot instead.",
 			       order->source_id, create->group);
 	else
-		rc = pool_object(call, ret->pool, REQUEST(VOLUME_ENSURE, volume_ensure, create),
-				 &ret->object);
+		rc = pool_object(
+			call, ret->pool,
+			create->n_options != 0
+				? REQUEST(VOLUME_CREATE_OPTIONS, volume_create_options, create)
+				: REQUEST(VOLUME_ENSURE, volume_ensure, create),
+			&ret->object);
 	if (rc == 0)
 		return catalog_get(call, ret->pool, ADM__OBJECT_KIND__GROUP, create->group, "",
 				   &ret->group);
@@ -171,9 +175,7 @@ static int create_new(struct call *call, const struct survey *survey, const stru
 
 	create.name = order->name;
 	create.block_bytes = class->block_size.value != 0 ? 512 : 4096;
-	create.reserve = class->reserve.value != 0;
-	create.iops = (uint32_t)(class->iops.value);
-	create.bandwidth_bytes_s = class->bandwidth.value;
+	storage_class_volume_options(call, class, &create.base);
 	PUT(call, &create, labels, LABEL_REQUEST, order->hash);
 	if (class->claim[0] != '\0')
 		PUT(call, &create, labels, LABEL_CLAIM, class->claim);

@@ -186,12 +186,12 @@ static int enable(struct call *call, const void *in, void *out)
 	     group_is_foreign(call, replicas->group)))
 		return 0;
 	set.name = replicas->group->name;
-	set.rpo_seconds = (uint32_t)(class.rpo.value);
+	set.rpo_seconds = class.group.config.rpo_s;
 	set.set_rpo =
 		set.rpo_seconds != 0 && set.rpo_seconds != replicas->newest.status->rpo_seconds;
-	set.solo_lease = class.solo.value != 0;
-	set.set_solo =
-		class.solo.text[0] != '\0' && set.solo_lease != replicas->newest.status->solo_lease;
+	set.solo_lease = class.group.config.solo == VG_SOLO_LEASE;
+	set.set_solo = (class.group_given & OPTION_BIT(GROUP_OPTION_SOLO)) != 0 &&
+		       set.solo_lease != replicas->newest.status->solo_lease;
 	rc = catalog_check_ours(call, replicas->group, set.name);
 	if (rc == 0)
 		rc = choose_site(call, replicas, class.async.text, &set.async_site);
@@ -199,7 +199,7 @@ static int enable(struct call *call, const void *in, void *out)
 		rc = note_use(call, &subject, true);
 	if (rc == 0 && set.async_site[0] != '\0') {
 		set.mode_snapshot = class.mode.value != 0;
-		set.every_seconds = (uint32_t)(class.every.value);
+		set.every_seconds = class.group.config.ship_every_s;
 		rc = catalog_label(call, replicas->pool, &replicas->group, LABEL_ADDED_REPLICA,
 				   set.async_site);
 	}

@@ -2,10 +2,10 @@
 /*
  * Class parameters.
  *
- * One table describes all parameters, which are named after the options of `group create`, `group
- * set` and `volume set`.  The key of a class is computed from the parsed values that differ from
- * the default, so two spellings of a setting select the same group.  Keys are stored in labels:
- * do not reorder the table or its words.
+ * The parameters are the options of groups and volumes (engine/option/options.tbl), and those in the
+ * table below.  The key of a class is computed from the parsed values that are not 0, so two
+ * spellings of a setting select the same group.  Keys are stored in labels: do not reorder the tables
+ * or their words.
  */
 #include "tools/csi/storage_class.h"
 
@@ -18,63 +18,23 @@
 #define VALUE_BYTES_MAX 255u
 #define KEY_CHARS 16u
 
-enum scope { GROUP, VOLUME, MUTABLE };
-
-struct parameter {
-	const char *name;
-	size_t offset;
-	enum scope scope;
-	const char *expected; /* without `parse`: the words, the default first; NULL for any text */
-	int (*parse)(const char *text, uint64_t *ret);
-	uint64_t min, max; /* of a value other than 0 */
-};
-
-static int seconds_parse(const char *text, uint64_t *ret)
-{
-	uint64_t ns = 0;
-	int rc = duration_parse(text, &ns);
-
-	*ret = u64_div_up(ns, 1000000000);
-	return rc;
-}
-
-static int switch_parse(const char *text, uint64_t *ret)
-{
-	bool on = false;
-	int rc = bool_parse(text, &on);
-
-	*ret = on;
-	return rc;
-}
-
+/* Earlier daemons take only these when they create a group. */
+#define AT_CREATION (OPTION_BIT(GROUP_OPTION_RPO) - 1)
 #define AT(member) offsetof(struct storage_class, member)
 
-static const struct parameter table[] = {
-	{"pool", AT(pool), GROUP},
-	{"replication", AT(replication), GROUP, "auto|none|sync|async|both"},
-	{"primary", AT(primary), GROUP},
-	{"sync", AT(sync), GROUP},
-	{"async", AT(async), GROUP},
-	{"grouping", AT(grouping), GROUP, "namespace|volume"},
-	{"mode", AT(mode), GROUP, "stream|snapshot"},
-	{"every", AT(every), GROUP, "a duration such as 15m", seconds_parse, 1, UINT32_MAX},
-	{"ack", AT(ack), GROUP, "journaled|received"},
-	{"on-peer-loss", AT(on_peer_loss), GROUP, "continue|stop"},
-	{"on-full", AT(on_full), GROUP, "enospc|stop"},
-	{"min-isr", AT(min_isr), GROUP, "1|2"},
-	{"allow", AT(allow), GROUP},
-	{"rpo", AT(rpo), GROUP, "a duration such as 5m", seconds_parse, 1, UINT32_MAX},
-	{"keep-shipped", AT(keep_shipped), GROUP, "a number", number_parse, 1, UINT16_MAX},
-	{"async-bandwidth", AT(async_bandwidth), GROUP, "a rate", rate_parse, 1, INT64_MAX},
-	{"history", AT(history), GROUP, "a duration such as 1h", seconds_parse, 1, UINT32_MAX},
-	{"strict-reads", AT(strict_reads), GROUP, "on or off", switch_parse, 1, 1},
-	{"solo", AT(solo), GROUP, "quorum-free|lease"},
-	{"quota", AT(quota), GROUP, "a size such as 100Gi", size_parse, 1, INT64_MAX},
-	{"reserve", AT(reserve), VOLUME, "true or false", switch_parse, 1, 1},
-	{"block-size", AT(block_size), VOLUME, "4096|512"},
-	{"iops", AT(iops), MUTABLE, "off, or at least 20", iops_parse, 20, UINT32_MAX},
-	{"bandwidth", AT(bandwidth), MUTABLE, "off, or at least 2MiB/s", rate_parse, 2 << 20,
-	 INT64_MAX},
+static const struct parameter {
+	const char *name;
+	size_t offset;
+	const char *expected; /* the words, the default first; NULL for any text */
+} table[] = {
+	{"pool", AT(pool)},
+	{"replication", AT(replication), "auto|none|sync|async|both"},
+	{"primary", AT(primary)},
+	{"sync", AT(sync)},
+	{"async", AT(async)},
+	{"grouping", AT(grouping), "namespace|volume"},
+	{"mode", AT(mode), "stream|snapshot"},
+	{"block-size", AT(block_size), "4096|512"}, /* last: it is not a setting of the group */
 };
 
 static struct setting *setting_of(struct storage_class *class, const struct parameter *parameter)
@@ -86,14 +46,51 @@ static bool parse_value(struct call *call, const struct parameter *p, struct set
 {
 	if (p->expected == NULL)
 		return true;
-	if (p->parse != NULL)
-		return quantity_is_off(s->text) ||
-		       (p->parse(s->text, &s->value) == 0 &&
-			(s->value == 0 || (s->value >= p->min && s->value <= p->max)));
 	for (char *words = call_printf(call, "%s", p->expected); words != NULL; s->value++)
 		if (streq(strsep(&words, "|"), s->text))
 			return true;
 	return false;
+}
+
+static const char *parameter_name(const struct option_row *o)
+{
+	return o->parameter != NULL ? o->parameter : o->name;
+}
+
+static const struct option_row *find_option(const struct option_table *t, const char *name)
+{
+	for (const struct option_row *o = t->rows; name[0] != '\0' && o < t->rows + t->count; o++)
+		if (streq(parameter_name(o), name))
+			return o;
+	return NULL;
+}
+
+/* Unlike the command line, a class takes 0 and "off" for any number, rounds up, and cannot show a note. */
+static int parse_option(struct call *call, const struct pair *pair, const struct option_row *o,
+			void *values)
+{
+	const char *text = pair->value;
+	struct option_row lenient = *o;
+	struct option_remark remark;
+	uint64_t ns;
+
+	if (o->type < OPTION_BOOL && o->type != OPTION_HOURS) {
+		lenient.min = 0;
+		lenient.max = (o->flags & OPTION_LENIENT) != 0 ? 0 : o->max;
+		text = quantity_is_off(text) ? "0" : text;
+	}
+	if (o->type == OPTION_BOOL && quantity_is_off(text))
+		text = "off";
+	if (o->type == OPTION_SECONDS && duration_parse(text, &ns) == 0)
+		text = call_printf(call, "%" PRIu64 "s", u64_div_up(ns, SEC_NS));
+	if (option_parse(&lenient, text, values, &remark) < 0 ||
+	    option_check(o, values, &remark) < 0)
+		return call_fail(call, GRPC_INVALID_ARGUMENT, "invalid %s '%s': %s", pair->key,
+				 pair->value, remark.text);
+	if (remark.text[0] != '\0')
+		return call_fail(call, GRPC_INVALID_ARGUMENT, "ambiguous %s '%s': it would be %s",
+				 pair->key, pair->value, remark.text);
+	return 0;
 }
 
 static bool is_from_kubernetes(const struct pair *pair)
@@ -104,17 +101,25 @@ static bool is_from_kubernetes(const struct pair *pair)
 static int parse_pair(struct call *call, const struct pair *pair, bool mutable,
 		      struct storage_class *class)
 {
+	const struct option_row *group = find_option(&group_option_table, pair->key);
+	const struct option_row *volume = find_option(&volume_option_table, pair->key);
+
 	if (strlen(pair->value) > VALUE_BYTES_MAX)
 		return call_fail(call, GRPC_INVALID_ARGUMENT, "parameter '%.64s' is too long",
 				 pair->key);
 	if (is_from_kubernetes(pair))
 		return 0;
+	if (mutable && (volume == NULL || (volume->flags & OPTION_MUTABLE) == 0))
+		return call_fail(call, GRPC_INVALID_ARGUMENT, "parameter '%.64s' is not mutable",
+				 pair->key);
+	class->group_given |= group != NULL ? OPTION_BIT(group - group_option_table.rows) : 0;
+	class->volume_given |= volume != NULL ? OPTION_BIT(volume - volume_option_table.rows) : 0;
+	if (group != NULL || volume != NULL)
+		return group != NULL ? parse_option(call, pair, group, &class->group)
+				     : parse_option(call, pair, volume, &class->volume);
 	for (const struct parameter *p = table; p < table + ARRAY_COUNT(table); p++) {
 		if (!streq(p->name, pair->key))
 			continue;
-		if (mutable && p->scope != MUTABLE)
-			return call_fail(call, GRPC_INVALID_ARGUMENT, "parameter %s is not mutable",
-					 p->name);
 		*setting_of(class, p) = (struct setting){pair->value};
 		if (!parse_value(call, p, setting_of(class, p)))
 			return call_fail(call, GRPC_INVALID_ARGUMENT,
@@ -125,20 +130,44 @@ static int parse_pair(struct call *call, const struct pair *pair, bool mutable,
 	return call_fail(call, GRPC_INVALID_ARGUMENT, "unknown parameter '%.64s'", pair->key);
 }
 
-/* Covers the scopes up to `last`. */
-static char *hash_settings(struct call *call, struct storage_class *class, enum scope last)
+static char *append(struct call *call, char *to, const char *name, uint64_t number,
+		    const char *text)
 {
-	const char *normalized = "";
+	return number == 0 && text[0] == '\0'
+		       ? to
+		       : call_printf(call, "%s%s=%" PRIu64 "%s\n", to, name, number, text);
+}
 
-	for (const struct parameter *p = table; p < table + ARRAY_COUNT(table); p++) {
-		const struct setting *s = setting_of(class, p);
-		const char *text = p->expected == NULL ? s->text : "";
+static char *append_option(struct call *call, char *to, const struct option_row *o,
+			   const void *values)
+{
+	uint64_t number = option_is_text(o) ? 0 : option_get(o->field, values);
+	char text[OPTION_TEXT_BYTES] = "";
 
-		if (p->scope <= last && (s->value != 0 || text[0] != '\0'))
-			normalized = call_printf(call, "%s%s=%" PRIu64 "%s\n", normalized, p->name,
-						 s->value, text);
+	if (option_is_text(o) ||
+	    option_get(&o->field[1], values) != option_get(&o->field[2], values))
+		option_format(o, values, text);
+	if (o == &group_option_table.rows[GROUP_OPTION_MIN_ISR]) /* hashed as the index of a word */
+		number = number == 2;
+	return append(call, to, parameter_name(o), number, text);
+}
+
+static void compute_keys(struct call *call, struct storage_class *class)
+{
+	char *all = "";
+
+	for (const struct parameter *p = table; p < table + ARRAY_COUNT(table) - 1; p++)
+		all = append(call, all, p->name, setting_of(class, p)->value,
+			     p->expected == NULL ? setting_of(class, p)->text : "");
+	for (uint32_t i = 0; i < group_option_table.count; i++)
+		all = append_option(call, all, &group_option_table.rows[i], &class->group);
+	class->key = id_hash(call, all, KEY_CHARS);
+	for (uint32_t i = 0; i < volume_option_table.count; i++) {
+		all = append_option(call, all, &volume_option_table.rows[i], &class->volume);
+		all = append(call, all, "block-size",
+			     i == VOLUME_OPTION_RESERVE && class->block_size.value != 0, "");
 	}
-	return id_hash(call, normalized, KEY_CHARS);
+	class->full_key = id_hash(call, all, KEY_CHARS);
 }
 
 int storage_class_parse(struct call *call, struct pairs parameters, struct pairs mutable_parameters,
@@ -146,6 +175,7 @@ int storage_class_parse(struct call *call, struct pairs parameters, struct pairs
 {
 	int rc = 0;
 
+	memset(ret, 0, sizeof(*ret));
 	for (size_t i = 0; i < ARRAY_COUNT(table); i++)
 		*setting_of(ret, &table[i]) = (struct setting){""};
 	for (size_t i = 0; rc == 0 && i < parameters.count; i++)
@@ -159,39 +189,42 @@ int storage_class_parse(struct call *call, struct pairs parameters, struct pairs
 	if (ret->namespace[0] != '\0' && !name_is_valid(ret->namespace))
 		return call_fail(call, GRPC_INVALID_ARGUMENT, "invalid namespace '%s'",
 				 ret->namespace);
-	if (ret->mode.value == 0 && (ret->every.value != 0 || ret->keep_shipped.value != 0))
+	if (ret->mode.value == 0 &&
+	    (ret->group.config.ship_every_s != 0 || ret->group.config.ship_keep != 0))
 		return call_fail(call, GRPC_INVALID_ARGUMENT,
 				 "every and keep-shipped require 'mode: snapshot'");
 	if (ret->pool.text[0] != '\0' && pool_named(call->config, ret->pool.text) == NULL)
 		return call_fail(call, GRPC_INVALID_ARGUMENT, "pool '%s' is not configured",
 				 ret->pool.text);
-	ret->key = hash_settings(call, ret, GROUP);
-	ret->full_key = hash_settings(call, ret, MUTABLE);
+	compute_keys(call, ret);
 	return 0;
 }
 
-bool storage_class_group_options(const struct storage_class *class, Adm__GroupCreate *create,
-				 Adm__GroupSet *set)
+static void *provide(void *call, size_t bytes)
 {
-	create->mode_snapshot = class->mode.value != 0;
-	create->every_seconds = (uint32_t)(class->every.value);
-	create->ack_received = class->ack.value != 0;
-	create->on_peer_loss_stop = class->on_peer_loss.value != 0;
-	create->on_full_stop = class->on_full.value != 0;
-	create->min_isr = class->min_isr.value != 0 ? 2 : 1;
-	create->allow = class->allow.text;
+	return call_alloc((struct call *)call, bytes);
+}
 
-	set->rpo_seconds = (uint32_t)(class->rpo.value);
-	set->set_rpo = set->rpo_seconds != 0;
-	set->ship_keep = (uint32_t)(class->keep_shipped.value);
-	set->bandwidth_bytes_s = class->async_bandwidth.value;
-	set->set_bandwidth = set->bandwidth_bytes_s != 0;
-	set->history_seconds = (uint32_t)(class->history.value);
-	set->set_history = set->history_seconds != 0;
-	set->set_strict_reads = set->strict_reads = class->strict_reads.value != 0;
-	set->set_solo = set->solo_lease = class->solo.value != 0;
-	return set->set_rpo || set->ship_keep != 0 || set->set_bandwidth || set->set_history ||
-	       set->set_strict_reads || set->set_solo;
+bool storage_class_group_options(struct call *call, const struct storage_class *class,
+				 Adm__GroupCreate *create, Adm__GroupSet *set)
+{
+	const struct option_table *t = &group_option_table;
+	uint64_t mask = options_differing(t, &class->group, NULL);
+
+	create->mode_snapshot = class->mode.value != 0;
+	return options_to_message(t, mask & AT_CREATION, &class->group, &create->base, provide,
+				  call) &&
+	       options_to_message(t, mask & ~AT_CREATION, &class->group, &set->base, provide,
+				  call) &&
+	       (mask & ~AT_CREATION) != 0;
+}
+
+bool storage_class_volume_options(struct call *call, const struct storage_class *class,
+				  ProtobufCMessage *set)
+{
+	return options_to_message(&volume_option_table, class->volume_given, &class->volume, set,
+				  provide, call) &&
+	       class->volume_given != 0;
 }
 
 int snapshot_class_check(struct call *call, struct pairs parameters)

@@ -3,6 +3,7 @@
 #ifndef TS_CSI_STORAGE_CLASS_H
 #define TS_CSI_STORAGE_CLASS_H
 
+#include "engine/option/message.h"
 #include "tools/csi/pool.h"
 
 struct setting {
@@ -20,21 +21,24 @@ enum replication {
 
 struct storage_class {
 	struct setting pool, replication, primary, sync, async, grouping;
-	struct setting mode, every, ack, on_peer_loss, on_full, min_isr, allow, rpo, keep_shipped;
-	struct setting async_bandwidth, history, strict_reads, solo, quota;
-	struct setting block_size, reserve, iops, bandwidth;
-	char *namespace, *claim; /* "" unless the provisioner passes them */
-	char *key;		 /* a hash of the settings that a group's volumes have in common */
-	char *full_key;		 /* a hash of all settings */
+	struct setting mode, block_size;
+	struct group_options group;
+	struct volume_options volume;
+	uint64_t group_given, volume_given; /* masks of options */
+	char *namespace, *claim;	    /* "" unless the provisioner passes them */
+	char *key;	/* a hash of the settings that a group's volumes have in common */
+	char *full_key; /* a hash of all settings */
 };
 
 /* Mutable parameters take precedence. */
 MUST_CHECK int storage_class_parse(struct call *call, struct pairs parameters,
 				   struct pairs mutable_parameters, struct storage_class *ret);
 
-/* Fill in the group options of the class.  Returns false if `set` changes nothing. */
-bool storage_class_group_options(const struct storage_class *class, Adm__GroupCreate *create,
-				 Adm__GroupSet *set);
+/* Fill in the options of the class.  These return false if `set` changes nothing. */
+bool storage_class_group_options(struct call *call, const struct storage_class *class,
+				 Adm__GroupCreate *create, Adm__GroupSet *set);
+bool storage_class_volume_options(struct call *call, const struct storage_class *class,
+				  ProtobufCMessage *set);
 
 /* Snapshot classes have no parameters of their own. */
 MUST_CHECK int snapshot_class_check(struct call *call, struct pairs parameters);

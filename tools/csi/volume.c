@@ -272,13 +272,12 @@ static int modify(struct call *call, const void *in, void *out)
 		return rc;
 	set.group = found.id.group;
 	set.name = found.id.volume;
-	set.set_iops = class.iops.text[0] != '\0';
-	set.iops = (uint32_t)(class.iops.value);
-	set.set_bandwidth = class.bandwidth.text[0] != '\0';
-	set.bandwidth_bytes_s = class.bandwidth.value;
-	if (!set.set_iops && !set.set_bandwidth)
+	if (!storage_class_volume_options(call, &class, &set.base))
 		return 0;
-	return pool_change(call, found.pool, REQUEST(VOLUME_SET, volume_set, &set));
+	return pool_change(call, found.pool,
+			   set.n_options != 0
+				   ? REQUEST(VOLUME_SET_OPTIONS, volume_set_options, &set)
+				   : REQUEST(VOLUME_SET, volume_set, &set));
 }
 
 /* A volume is healthy only if its primary reports that the group has all its synchronous copies. */

@@ -18,6 +18,7 @@
 #include "engine/base/size.h"
 #include "engine/uring/file.h"
 #include "tools/ctl/client.h"
+#include "tools/ctl/commands.h"
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/json.h"
 #include "tools/ctl/overwrite.h"

@@ -27,6 +27,7 @@
 #include "tools/attach/device.h"
 #include "tools/attach/driver.h"
 #include "tools/attach/helper.h"
+#include "tools/ctl/commands.h"
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/json.h"
 #include "tools/ctl/objects.h"

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "engine/base/size.h"
+#include "tools/ctl/commands.h"
 #include "tools/ctl/json.h"
 #include "tools/ctl/status_query.h"
 

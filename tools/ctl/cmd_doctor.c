@@ -13,6 +13,7 @@
 
 #include "engine/base/utf8.h"
 #include "proto/protect.h"
+#include "tools/ctl/commands.h"
 #include "tools/ctl/doctor.h"
 #include "tools/ctl/status_query.h"
 

@@ -4,6 +4,7 @@
  * It continues past a group that refuses, because a partial fence is better than none, and then fails.
  */
 #include "engine/base/utf8.h"
+#include "tools/ctl/commands.h"
 #include "tools/ctl/objects.h"
 
 static void print_token(const Adm__Object *m)

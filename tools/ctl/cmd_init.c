@@ -20,6 +20,7 @@
 #include "engine/base/size.h"
 #include "engine/base/utf8.h"
 #include "engine/tls/pki.h"
+#include "tools/ctl/commands.h"
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/init.h"
 #include "tools/ctl/json.h"

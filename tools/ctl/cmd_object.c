@@ -7,6 +7,7 @@
 
 #include "engine/base/size.h"
 #include "engine/base/utf8.h"
+#include "tools/ctl/commands.h"
 #include "tools/ctl/confirm.h"
 #include "tools/ctl/objects.h"
 #include "tools/ctl/timestamp.h"

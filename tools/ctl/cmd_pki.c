@@ -21,6 +21,7 @@
 #include "engine/tls/names.h"
 #include "engine/tls/pki.h"
 #include "engine/uring/file.h"
+#include "tools/ctl/commands.h"
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/json.h"
 

@@ -12,6 +12,7 @@
 #include "engine/node/protect_path.h"
 #include "proto/protect.h"
 #include "tools/ctl/client.h"
+#include "tools/ctl/commands.h"
 
 int cmd_protect(struct ctl *ctl, int argc, char **argv)
 {

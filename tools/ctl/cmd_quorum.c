@@ -8,6 +8,7 @@
 #include "engine/base/size.h"
 #include "engine/uring/address_input.h"
 #include "tools/ctl/client.h"
+#include "tools/ctl/commands.h"
 #include "tools/ctl/ctl.h"
 
 static int members_change(struct ctl *ctl, int argc, char **argv, const char *verb,

@@ -9,6 +9,7 @@
 #include "engine/base/utf8.h"
 #include "tools/ctl/all_groups.h"
 #include "tools/ctl/client.h"
+#include "tools/ctl/commands.h"
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/job.h"
 

@@ -11,6 +11,7 @@
 #include "engine/base/plural.h"
 #include "engine/base/size.h"
 #include "tools/ctl/client.h"
+#include "tools/ctl/commands.h"
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/json.h"
 #include "tools/ctl/moment.h"

@@ -16,6 +16,7 @@
 #include "engine/base/size.h"
 #include "engine/port/random.h"
 #include "engine/uring/file.h"
+#include "tools/ctl/commands.h"
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/json.h"
 #include "tools/ctl/offline.h"

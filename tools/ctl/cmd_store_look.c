@@ -12,6 +12,7 @@
 #include "engine/base/err.h"
 #include "engine/store/check.h"
 #include "engine/store/inspect.h"
+#include "tools/ctl/commands.h"
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/json.h"
 #include "tools/ctl/offline.h"

@@ -7,6 +7,7 @@
 
 #include "engine/admin/frame.h"
 #include "tools/ctl/client.h"
+#include "tools/ctl/commands.h"
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/json.h"
 

@@ -44,6 +44,7 @@ struct ctl {
 	const char *error_subject; /* if set, errors start with it */
 	const char *error_hint;	   /* if set, the hint of errors that have none */
 	const struct command *command;
+	struct settings *settings;		 /* if set, ctl_parse also accepts these options */
 	struct ctl_value values[CTL_VALUES_MAX]; /* every option value, in order */
 	int value_count;
 };
@@ -53,8 +54,7 @@ struct command {
 	const char *name; /* "group create" */
 	const char *synopsis;
 	const char *help;
-	int (*run)(struct ctl *ctl, int argc,
-		   char **argv); /* NULL: not in this version; arguments start at argv[1] */
+	int (*run)(struct ctl *ctl, int argc, char **argv); /* arguments start at argv[1] */
 };
 
 /* An option of a command: "--size" with a value, or a flag. */
@@ -106,75 +106,11 @@ int ctl_invalid(const struct ctl *ctl, const char *option, const char *text, int
 /* These return 0, or report a usage error and return CTL_USAGE. */
 int ctl_size(const struct ctl *ctl, const char *text, uint64_t *ret_bytes);
 int ctl_round_size(const struct ctl *ctl, const char *text, uint64_t block_bytes, uint64_t *bytes);
-int ctl_seconds(const struct ctl *ctl, const char *option, const char *text, uint32_t *ret_seconds);
 int ctl_bool(const struct ctl *ctl, const char *option, const char *text, bool *ret_value);
 int ctl_choice(const struct ctl *ctl, const char *option, const char *text, const char *first,
 	       const char *second, bool *ret_second);
 
-int cmd_init(struct ctl *ctl, int argc, char **argv);
-int cmd_doctor(struct ctl *ctl, int argc, char **argv);
-int cmd_protect(struct ctl *ctl, int argc, char **argv);
 int ctl_set_rto(const struct ctl *ctl, const char *group, uint32_t seconds); /* 0: none */
-int cmd_status(struct ctl *ctl, int argc, char **argv);
-int cmd_events(struct ctl *ctl, int argc, char **argv);
-int cmd_explain(struct ctl *ctl, int argc, char **argv);
-int cmd_ping(struct ctl *ctl, int argc, char **argv);
-int cmd_quorum_status(struct ctl *ctl, int argc, char **argv);
-int cmd_quorum_add(struct ctl *ctl, int argc, char **argv);
-int cmd_quorum_remove(struct ctl *ctl, int argc, char **argv);
-int cmd_quorum_replace(struct ctl *ctl, int argc, char **argv);
-int cmd_group_create(struct ctl *ctl, int argc, char **argv);
-int cmd_group_set(struct ctl *ctl, int argc, char **argv);
-int cmd_group_delete(struct ctl *ctl, int argc, char **argv);
-int cmd_group_show(struct ctl *ctl, int argc, char **argv);
-int cmd_group_list(struct ctl *ctl, int argc, char **argv);
-int cmd_volume_create(struct ctl *ctl, int argc, char **argv);
-int cmd_volume_resize(struct ctl *ctl, int argc, char **argv);
-int cmd_volume_set(struct ctl *ctl, int argc, char **argv);
-int cmd_volume_delete(struct ctl *ctl, int argc, char **argv);
-int cmd_store_grow(struct ctl *ctl, int argc, char **argv);
-int cmd_verify(struct ctl *ctl, int argc, char **argv);
-int cmd_scrub(struct ctl *ctl, int argc, char **argv);
-int cmd_volume_list(struct ctl *ctl, int argc, char **argv);
-int cmd_snapshot_create(struct ctl *ctl, int argc, char **argv);
-int cmd_snapshot_list(struct ctl *ctl, int argc, char **argv);
-int cmd_snapshot_delete(struct ctl *ctl, int argc, char **argv);
-int cmd_snapshot_export(struct ctl *ctl, int argc, char **argv);
-int cmd_snapshot_import(struct ctl *ctl, int argc, char **argv);
-int cmd_clone(struct ctl *ctl, int argc, char **argv);
-int cmd_rollback(struct ctl *ctl, int argc, char **argv);
-int cmd_diff(struct ctl *ctl, int argc, char **argv);
-int cmd_label_set(struct ctl *ctl, int argc, char **argv);
-int cmd_label_delete(struct ctl *ctl, int argc, char **argv);
-int cmd_label_list(struct ctl *ctl, int argc, char **argv);
-int cmd_volume_clone(struct ctl *ctl, int argc, char **argv);
-int cmd_snapshot_show(struct ctl *ctl, int argc, char **argv);
-int cmd_snapshot_hold(struct ctl *ctl, int argc, char **argv);
-int cmd_holder_set(struct ctl *ctl, int argc, char **argv);
-int cmd_holder_release(struct ctl *ctl, int argc, char **argv);
-int cmd_holder_list(struct ctl *ctl, int argc, char **argv);
-int cmd_deny_add(struct ctl *ctl, int argc, char **argv);
-int cmd_deny_remove(struct ctl *ctl, int argc, char **argv);
-int cmd_deny_list(struct ctl *ctl, int argc, char **argv);
-int cmd_demote(struct ctl *ctl, int argc, char **argv);
-int cmd_promote(struct ctl *ctl, int argc, char **argv);
-int cmd_group_adopt(struct ctl *ctl, int argc, char **argv);
 int ctl_adopt(struct ctl *ctl, const char *name, bool force);
-int cmd_switchover(struct ctl *ctl, int argc, char **argv);
-int cmd_pause(struct ctl *ctl, int argc, char **argv);
-int cmd_df(struct ctl *ctl, int argc, char **argv);
-int cmd_resync(struct ctl *ctl, int argc, char **argv);
-int cmd_resume(struct ctl *ctl, int argc, char **argv);
-int cmd_failover(struct ctl *ctl, int argc, char **argv);
-int cmd_store_format(struct ctl *ctl, int argc, char **argv);
-int cmd_store_inspect(struct ctl *ctl, int argc, char **argv);
-int cmd_store_check(struct ctl *ctl, int argc, char **argv);
-int cmd_pki_init(struct ctl *ctl, int argc, char **argv);
-int cmd_pki_site(struct ctl *ctl, int argc, char **argv);
-int cmd_pki_admin(struct ctl *ctl, int argc, char **argv);
-int cmd_pki_client(struct ctl *ctl, int argc, char **argv);
-int cmd_attach(struct ctl *ctl, int argc, char **argv);
-int cmd_attached(struct ctl *ctl, int argc, char **argv);
-int cmd_detach(struct ctl *ctl, int argc, char **argv);
 
 #endif

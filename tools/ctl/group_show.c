@@ -14,70 +14,37 @@
 #include "tools/ctl/show.h"
 
 #define LABEL "%-15s"
-#define KEEP_BRANCHES_DEFAULT_H 720u
-#define KEEP_SHIPPED_DEFAULT 3u
 
 static void print_text(FILE *out, const char *label, const char *text, const char *if_empty)
 {
 	fprintf(out, LABEL "%s\n", label, text[0] != '\0' ? text : if_empty);
 }
 
-static void print_seconds(FILE *out, const char *label, uint64_t seconds)
+struct group_options group_options_of(const Adm__Group *g)
 {
-	char text[SIZE_TEXT_BYTES] = "";
+	struct group_options o = {.quota_bytes = g->usage != NULL ? g->usage->limit : 0};
 
-	if (seconds != 0)
-		duration_format(seconds * SEC_NS, text);
-	print_text(out, label, text, "off");
+	for (size_t i = 0; i < g->n_peers && o.config.bandwidth_bytes_s == 0; i++) {
+		o.config.bandwidth_bytes_s =
+			g->peers[i]->bandwidth_bytes_s; /* all that earlier daemons report */
+		o.config.bandwidth_from_min = (uint16_t)g->peers[i]->bandwidth_from_min;
+		o.config.bandwidth_to_min = (uint16_t)g->peers[i]->bandwidth_to_min;
+	}
+	options_from_status(&group_option_table, &g->base, &o);
+	return o;
 }
 
 static void print_settings(FILE *out, const Adm__Group *g)
 {
-	char size[SIZE_TEXT_BYTES];
+	const struct option_table *t = &group_option_table;
+	struct group_options values = group_options_of(g);
+	char text[OPTION_TEXT_BYTES];
 
-	print_text(out, "ack", g->ack_received ? "received" : "journaled", "");
-	print_text(out, "on-peer-loss", g->on_peer_loss_stop ? "stop" : "continue", "");
-	print_text(out, "on-full", g->on_full_stop ? "stop" : "enospc", "");
-	size_format(g->usage != NULL ? g->usage->limit : 0, size);
-	print_text(out, "quota", g->usage != NULL && g->usage->limit != 0 ? size : "", "off");
-	fprintf(out, LABEL "%u\n", "min-isr", g->min_isr);
-	print_text(out, "strict-reads", g->strict_reads ? "on" : "off", "");
-	print_text(out, "solo", g->solo_lease ? "lease" : "quorum-free", "");
-	size_format(g->history_bytes, size);
-	if (g->history_bytes != 0)
-		print_text(out, "history", size, "");
-	else
-		print_seconds(out, "history", g->history_seconds);
-	print_seconds(out, "rpo", g->rpo_seconds);
-	if (g->ship_every_seconds != 0) {
-		print_seconds(out, "every", g->ship_every_seconds);
-		fprintf(out, LABEL "%u\n", "keep-shipped",
-			g->ship_keep != 0 ? g->ship_keep : KEEP_SHIPPED_DEFAULT);
+	for (const struct option_row *o = t->rows; o < t->rows + t->count; o++) {
+		option_format(o, &values, text);
+		if (o->field->json != NULL && (text[0] != '\0' || option_is_text(o)))
+			print_text(out, o->name, text, o->initial);
 	}
-	if (g->branch_keep_hours == UINT16_MAX)
-		print_text(out, "keep-branches", "forever", "");
-	else
-		print_seconds(out, "keep-branches",
-			      UINT64_C(3600) * (g->branch_keep_hours != 0
-							? g->branch_keep_hours
-							: KEEP_BRANCHES_DEFAULT_H));
-	print_text(out, "allow", g->allow, "off");
-}
-
-static void print_peer(FILE *out, const Adm__Peer *p)
-{
-	char rate[SIZE_TEXT_BYTES];
-
-	fprintf(out, LABEL "%s (%s, %s)", "peer", p->site, p->mode, p->state);
-	if (p->bandwidth_bytes_s != 0) {
-		size_format(p->bandwidth_bytes_s, rate);
-		fprintf(out, ", bandwidth %s/s", rate);
-		if (p->bandwidth_from_min != p->bandwidth_to_min)
-			fprintf(out, "@%02u:%02u-%02u:%02u", p->bandwidth_from_min / 60,
-				p->bandwidth_from_min % 60, p->bandwidth_to_min / 60,
-				p->bandwidth_to_min % 60);
-	}
-	fputc('\n', out);
 }
 
 void show_history(FILE *out, const Adm__Group *g)
@@ -107,7 +74,8 @@ void show_group(FILE *out, const struct snapshot *s)
 		print_text(out, "guarantee", g->guarantee, "none");
 		print_text(out, "primary", g->primary, "unknown");
 		for (size_t k = 0; k < g->n_peers; k++)
-			print_peer(out, g->peers[k]);
+			fprintf(out, LABEL "%s (%s, %s)\n", "peer", g->peers[k]->site,
+				g->peers[k]->mode, g->peers[k]->state);
 		fprintf(out, LABEL "%" PRIu64 "\n", "epoch", g->epoch);
 		if (g->history_seconds != 0 || g->history_bytes != 0) {
 			fprintf(out, LABEL, "recoverable");

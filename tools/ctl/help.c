@@ -11,6 +11,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "engine/option/option.h"
+
 #define COLUMNS 79
 #define SUMMARY_COLUMN 20
 #define OPTION_COLUMN 26
@@ -18,7 +20,6 @@
 const struct help_row help_rows[] = {
 #define SECTION(title) {HELP_SECTION, "", "", title},
 #define COMMAND(name, synopsis, help, run) {HELP_COMMAND, name, synopsis, help},
-#define LATER(name, synopsis, help) {HELP_LATER, name, synopsis, help},
 #define DETAILS(text) {HELP_DETAILS, "", "", text},
 #define OPTION(name, value, text) {HELP_OPTION, name, value, text},
 #define EXAMPLE(text) {HELP_EXAMPLE, "", "", text},
@@ -29,8 +30,7 @@ const struct help_row help_rows[] = {
 const struct help_row *help_command(const char *name)
 {
 	for (const struct help_row *row = help_rows; row->kind != HELP_END; row++)
-		if ((row->kind == HELP_COMMAND || row->kind == HELP_LATER) &&
-		    strcmp(row->name, name) == 0)
+		if (row->kind == HELP_COMMAND && strcmp(row->name, name) == 0)
 			return row;
 	return NULL;
 }
@@ -100,8 +100,6 @@ static void print_command(const struct help_row *c)
 
 	print_wrapped(c->arguments, column, column);
 	printf("\n%s.\n", c->text);
-	if (c->kind == HELP_LATER)
-		puts("This command is not available in this version.");
 	print_details(c + 1);
 	puts("\nRun 'twinshore --help' for the global options and exit codes.");
 }
@@ -120,8 +118,7 @@ void help_print(const char *topic)
 	for (row = help_rows; row->kind != HELP_END; row++) {
 		if (row->kind == HELP_SECTION && n == 0)
 			printf("\n%s:\n", row->text);
-		if ((row->kind == HELP_COMMAND || row->kind == HELP_LATER) &&
-		    strncmp(row->name, topic, n) == 0)
+		if (row->kind == HELP_COMMAND && strncmp(row->name, topic, n) == 0)
 			print_item(row->name, "", row->text, SUMMARY_COLUMN);
 	}
 	if (n == 0) {

@@ -9,7 +9,6 @@ enum help_kind {
 	HELP_END,
 	HELP_SECTION,
 	HELP_COMMAND,
-	HELP_LATER, /* a command that is not available in this version */
 	HELP_DETAILS,
 	HELP_OPTION,
 	HELP_EXAMPLE,

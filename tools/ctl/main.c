@@ -10,18 +10,13 @@
 #include <unistd.h>
 
 #include "engine/base/suggest.h"
-#include "tools/ctl/ctl.h"
+#include "tools/ctl/commands.h"
 #include "tools/ctl/help.h"
 
 #define COMMAND_BYTES 128u
 
 static const struct command commands[] = {
 #define COMMAND(name, synopsis, help, run) {name, synopsis, help, run},
-#define LATER(name, synopsis, help) {name, synopsis, help, NULL},
-#define SECTION(title)
-#define DETAILS(text)
-#define OPTION(name, value, text)
-#define EXAMPLE(text)
 #include "tools/ctl/commands.tbl"
 };
 
@@ -119,7 +114,7 @@ static int dispatch(struct ctl *ctl, int argc, char **argv)
 	}
 	snprintf(name, sizeof(name), "%.60s%s%.60s", first, second[0] != '\0' ? " " : "", second);
 	ctl->command = command_find(name);
-	if (!help && ctl->command != NULL && ctl->command->run != NULL)
+	if (!help && ctl->command != NULL)
 		return ctl->command->run(ctl, argc, argv);
 
 	/* No command runs, so there is no option table to parse the arguments with. */
@@ -133,7 +128,7 @@ static int dispatch(struct ctl *ctl, int argc, char **argv)
 		printf("twinshore %s\n", CTL_VERSION);
 		return CTL_DONE;
 	}
-	return ctl->command != NULL ? ctl_later(ctl, name) : reject_command(ctl, first, second);
+	return reject_command(ctl, first, second);
 }
 
 int main(int argc, char **argv)

@@ -17,8 +17,9 @@
 #include "engine/base/suggest.h"
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/help.h"
+#include "tools/ctl/settings.h"
 
-#define OPTIONS_MAX 64u
+#define OPTIONS_MAX 128u
 #define CODE_POSITIONAL 1 /* getopt's code for an argument that is not an option */
 #define CODE_FIRST 256	  /* the code of opts[0] */
 
@@ -42,6 +43,18 @@ static void parser_add(struct parser *p, const struct opt *opts)
 		p->opts[p->count] = *opts;
 		p->table[p->count] =
 			(struct option){opts->name + 2, has_arg, NULL, CODE_FIRST + (int)p->count};
+	}
+}
+
+static void parser_add_settings(struct parser *p, struct settings *s)
+{
+	for (uint32_t i = 0; s != NULL && i < s->table->count; i++) {
+		const struct option_row *o = &s->table->rows[i];
+		const char **text =
+			s->switches_are_flags && o->type == OPTION_BOOL ? NULL : &s->text[i];
+
+		parser_add(p,
+			   (struct opt[]){{o->flag, text, &s->flag[i]}, {o->alias, text}, {NULL}});
 	}
 }
 
@@ -192,6 +205,7 @@ int ctl_parse(struct ctl *ctl, int argc, char **argv, const struct opt *opts, ui
 	int rc;
 
 	parser_add(&p, opts);
+	parser_add_settings(&p, ctl->settings);
 	parser_add(&p, globals);
 	scan_output_options(&p, argc, argv);
 	if (p.help)
@@ -207,7 +221,7 @@ int ctl_parse(struct ctl *ctl, int argc, char **argv, const struct opt *opts, ui
 		rc = take_timeout(ctl, p.timeout);
 	if (rc == 0 && p.arg_count < args_min)
 		rc = ctl_usage(ctl, "missing argument");
-	return rc;
+	return rc == 0 && ctl->settings != NULL ? settings_parse(ctl, ctl->settings) : rc;
 }
 
 const char *ctl_next(const struct ctl *ctl, const char *name, int *at)

@@ -80,8 +80,38 @@ static void store_json(struct json *j, const char *key, const Adm__Store *s)
 	json_close_object(j);
 }
 
+static void allow_json(struct json *j, const char *key, const char *list)
+{
+	char entry[ALLOW_ENTRY_BYTES];
+
+	json_array(j, key);
+	while (allow_next(&list, entry))
+		json_text(j, NULL, entry);
+	json_close_array(j);
+}
+
+static void options_json(struct json *j, const struct option_table *t, const void *values)
+{
+	for (const struct option_row *o = t->rows; o < t->rows + t->count; o++) {
+		char text[OPTION_TEXT_BYTES];
+
+		option_format(o, values, text);
+		if (o->type == OPTION_CLIENTS)
+			allow_json(j, o->field->json, text);
+		else if (o->type == OPTION_BOOL)
+			json_bool(j, o->field->json, option_get(o->field, values) != 0);
+		else if (o->type > OPTION_BOOL)
+			json_text(j, o->field->json, text);
+		else
+			for (uint32_t k = 0; k < OPTION_FIELDS_MAX && o->field[k].json != NULL; k++)
+				json_number(j, o->field[k].json, option_effective(o, k, values));
+	}
+}
+
 static void volume_json(struct json *j, const char *group, const Adm__Volume *v)
 {
+	struct volume_options options = {0};
+
 	json_object(j, NULL);
 	if (group != NULL)
 		json_text(j, "group", group);
@@ -91,10 +121,8 @@ static void volume_json(struct json *j, const char *group, const Adm__Volume *v)
 	json_number(j, "clients", v->clients);
 	json_number(j, "block_size", v->block_size);
 	json_text(j, "uuid", v->uuid);
-	json_number(j, "iops", v->iops);
-	json_number(j, "bandwidth", v->bandwidth_bytes_s);
-	json_bool(j, "exclusive", v->exclusive);
-	json_bool(j, "reserve", v->reserve);
+	options_from_status(&volume_option_table, &v->base, &options);
+	options_json(j, &volume_option_table, &options);
 	json_close_object(j);
 }
 
@@ -174,18 +202,10 @@ static void peer_json(struct json *j, const Adm__Peer *p)
 	json_close_object(j);
 }
 
-static void allow_json(struct json *j, const char *list)
-{
-	char entry[ALLOW_ENTRY_BYTES];
-
-	json_array(j, "allow");
-	while (allow_next(&list, entry))
-		json_text(j, NULL, entry);
-	json_close_array(j);
-}
-
 static void group_head_json(struct json *j, const Adm__Group *g)
 {
+	struct group_options options = group_options_of(g);
+
 	json_text(j, "name", g->name);
 	json_text(j, "role", g->role);
 	json_text(j, "state", g->state);
@@ -204,13 +224,7 @@ static void group_head_json(struct json *j, const Adm__Group *g)
 	json_number(j, "content_generation", g->content_generation);
 	json_text(j, "reason", g->reason);
 	json_text(j, "uuid", g->uuid);
-	json_text(j, "ack", g->ack_received ? "received" : "journaled");
-	json_text(j, "on_peer_loss", g->on_peer_loss_stop ? "stop" : "continue");
-	json_text(j, "on_full", g->on_full_stop ? "stop" : "enospc");
-	json_number(j, "every_seconds", g->ship_every_seconds);
-	json_number(j, "rpo_seconds", g->rpo_seconds);
-	json_number(j, "history_seconds", g->history_seconds);
-	json_number(j, "history_bytes", g->history_bytes);
+	options_json(j, &group_option_table, &options);
 	json_number(j, "history_kept", g->history_kept);
 	json_bool(j, "history_short", g->history_short);
 	if (g->history_reachable) {
@@ -221,10 +235,6 @@ static void group_head_json(struct json *j, const Adm__Group *g)
 	} else {
 		json_null(j, "history_earliest");
 	}
-	allow_json(j, g->allow);
-	json_number(j, "min_isr", g->min_isr);
-	json_bool(j, "strict_reads", g->strict_reads);
-	json_text(j, "solo", g->solo_lease ? "lease" : "quorum-free");
 	json_bool(j, "orphan", g->orphan);
 	json_bool(j, "taken_without_quorum", g->taken);
 	json_bool(j, "demoted", g->demoted);

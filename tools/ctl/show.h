@@ -5,7 +5,7 @@
 
 #include <stdio.h>
 
-#include "proto/admin.pb-c.h"
+#include "engine/option/message.h"
 
 /* A whole snapshot, put together from its parts. */
 struct snapshot {
@@ -17,6 +17,7 @@ struct snapshot {
 void show_status_json(FILE *out, const struct snapshot *s);
 void show_status(FILE *out, const struct snapshot *s);
 void show_group(FILE *out, const struct snapshot *s);
+struct group_options group_options_of(const Adm__Group *g);
 /* One line: how far back point-in-time recovery can go. */
 void show_history(FILE *out, const Adm__Group *g);
 void show_groups_json(FILE *out, const struct snapshot *s);

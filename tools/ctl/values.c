@@ -47,22 +47,6 @@ int ctl_round_size(const struct ctl *ctl, const char *text, uint64_t block_bytes
 	return 0;
 }
 
-int ctl_seconds(const struct ctl *ctl, const char *option, const char *text, uint32_t *ret_seconds)
-{
-	uint64_t ns = 0;
-	int rc = duration_parse_seconds(text, &ns);
-
-	if (rc == 0 && ns / SEC_NS > UINT32_MAX)
-		rc = -ERR_TOO_BIG;
-	if (rc < 0 || ns < SEC_NS)
-		return ctl_invalid(ctl, option, text, rc,
-				   "expected a duration of at least 1s, such as 15m or 1h30m");
-	*ret_seconds = (uint32_t)(ns / SEC_NS);
-	if (ns % SEC_NS != 0 || duration_parse(text, &ns) < 0)
-		ctl_note("%s %s read as %u seconds", option, text, *ret_seconds);
-	return 0;
-}
-
 int ctl_bool(const struct ctl *ctl, const char *option, const char *text, bool *ret_value)
 {
 	if (bool_parse(text, ret_value) < 0)

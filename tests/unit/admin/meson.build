@@ -12,6 +12,6 @@ foreach name, more : admin_test_sources
   test('admin-' + name,
        executable('admin_' + name + '_test', [name + '_test.c'] + more, c_args: admin_c_args,
                   include_directories: root_inc,
-                  dependencies: [ctl_show_dep, admin_alone_dep, testlib_dep, dep_check]),
+                  dependencies: [ctl_show_dep, admin_with_fakes_dep, testlib_dep, dep_check]),
        suite: 'unit', timeout: 120)
 endforeach

@@ -94,8 +94,8 @@ START_TEST(every_row_says_what_is_next_and_what_to_do)
 	g->role = r->role;
 	g->primary = r->role == GROUP_ROLE_PRIMARY ? 1 : 2;
 	g->isr_mask = r->in_sync;
-	g->min_isr = r->min_isr ? 2 : 1;
-	g->on_peer_loss_stop = r->stop;
+	g->config.min_isr = r->min_isr ? 2 : 1;
+	g->config.on_peer_loss = r->stop;
 	g->outlook = r->outlook;
 	arena_init(&arena, 1 << 20);
 	e = explain_group(&arena, &server, g);

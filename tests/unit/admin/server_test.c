@@ -11,6 +11,7 @@
 #include "engine/admin/metrics.h"
 #include "engine/base/err.h"
 #include "tests/lib/fakes.h"
+#include "tests/lib/requests.h"
 #include "tests/unit/admin/fake_rooms.h"
 #include "tests/unit/nbd/raw_client.h"
 
@@ -310,7 +311,7 @@ START_TEST(change_is_answered_with_the_exit_code_of_its_error)
 		ask_delete(&c, "pg");
 		fake_run_for(fake, SEC_NS);
 		ck_assert_ptr_nonnull(rooms.conductor.request);
-		ck_assert_int_eq(rooms.conductor.request->kind, REQUEST_GROUP_DELETE);
+		ck_assert_ptr_eq(rooms.conductor.request->kind, REQUEST_GROUP_DELETE);
 		ck_assert_uint_eq(rooms.conductor.request->deadline_ms, 5000);
 		fake_request_answer(&rooms, cases[i].rc, "a sentence");
 		r = response(&c);
@@ -481,10 +482,10 @@ START_TEST(a_snapshot_that_was_made_is_told_by_name)
 	ck_assert_str_eq(response(&c)->error->code, "invalid");
 	ask_snapshot(&c, "");
 	fake_run_for(fake, SEC_NS);
-	ck_assert_int_eq(rooms.conductor.request->kind, REQUEST_SNAPSHOT_CREATE);
-	ck_assert_str_eq(rooms.conductor.request->snapshot.group, "pg");
-	snprintf(rooms.conductor.request->snapshot.name, 16, "snap-1");
-	rooms.conductor.request->snapshot.lsn.v = 8192;
+	ck_assert_ptr_eq(rooms.conductor.request->kind, REQUEST_SNAPSHOT_CREATE);
+	ck_assert_str_eq(rooms.conductor.request->group, "pg");
+	snprintf(rooms.conductor.request->name, 16, "snap-1");
+	snapshot_args(rooms.conductor.request)->lsn.v = 8192;
 	fake_request_answer(&rooms, 0, "");
 	r = response(&c);
 	ck_assert_int_eq(r->body_case, ADM__RESPONSE__BODY_SNAPSHOT_MADE);
@@ -747,7 +748,7 @@ START_TEST(every_command_has_a_role_and_viewers_change_nothing)
 		r.ping = (void *)protobuf_c_message_unpack(field->descriptor, &arena.allocator, 0,
 							   NULL);
 		command = admin_command_find(&r);
-		ck_assert_msg(command != NULL, "%s is not in commands.tbl", field->name);
+		ck_assert_msg(command != NULL, "%s is not in the table of commands", field->name);
 		if (!command->audited)
 			continue;
 		ck_assert_ptr_null(viewer_hello(&c, "alice"));

@@ -29,13 +29,13 @@ struct file {
 
 static struct file files[4]; /* of one test: written once, at most ARCHIVE_BYTES_MAX each */
 
-static int request(struct vb *b, enum request_kind kind, const char *name, bool force)
+static int request(struct vb *b, const struct request_kind *kind, const char *name, bool force)
 {
 	struct conductor_request r = {.kind = kind, .force = force};
 	const char *at = strchr(name, '@');
 
-	snprintf(r.snapshot.group, sizeof(r.snapshot.group), "%.*s", (int)(at - name), name);
-	snprintf(r.snapshot.name, sizeof(r.snapshot.name), "%s", at + 1);
+	snprintf(r.group, sizeof(r.group), "%.*s", (int)(at - name), name);
+	snprintf(r.name, sizeof(r.name), "%s", at + 1);
 	return vb_request(b, &r);
 }
 

@@ -27,8 +27,8 @@ static void snapshot(struct vb *b, const char *name, struct state *keep)
 {
 	struct conductor_request r = {.kind = REQUEST_SNAPSHOT_CREATE};
 
-	strcpy(r.snapshot.group, "g");
-	snprintf(r.snapshot.name, sizeof(r.snapshot.name), "%s", name);
+	strcpy(r.group, "g");
+	snprintf(r.name, sizeof(r.name), "%s", name);
 	ck_assert_int_eq(vb_request(b, &r), 0);
 	*keep = now;
 }

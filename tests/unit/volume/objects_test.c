@@ -54,17 +54,18 @@ static uint32_t below(struct model *m, uint32_t count)
 	return (uint32_t)prng_below(&m->prng, count);
 }
 
-static struct conductor_request *request(struct model *m, enum request_kind kind)
+static struct conductor_request *request(struct model *m, const struct request_kind *kind)
 {
 	struct conductor_request *r = memset(&m->request, 0, sizeof(m->request));
 
 	r->kind = kind;
-	r->volume.block_bytes = BLOCK_BYTES;
-	NAME(r->group.name, "g%u", m->g);
-	NAME(r->volume.group, "g%u", m->g);
-	NAME(r->snapshot.group, "g%u", m->g);
-	NAME(r->volume.name, "v%u", m->v);
-	NAME(r->snapshot.name, "s%u", m->s);
+	if (kind == REQUEST_VOLUME_CREATE)
+		volume_args(r)->block_bytes = BLOCK_BYTES;
+	NAME(r->group, "g%u", m->g);
+	if (strcmp(kind->arguments, "snapshot_args") == 0)
+		NAME(r->name, "s%u", m->s);
+	else
+		NAME(r->name, "v%u", m->v);
 	return r;
 }
 
@@ -72,7 +73,7 @@ static void succeed(struct vb *b, struct conductor_request *r)
 {
 	int rc = vb_request(b, r);
 
-	ck_assert_msg(rc == 0, "request %d: %s: %s", r->kind, err_name(rc), r->text);
+	ck_assert_msg(rc == 0, "%s: %s: %s", r->kind->name, err_name(rc), r->text);
 }
 
 static void check_image(struct model *m, uint32_t v, const char *suffix, const struct image *want)
@@ -156,16 +157,16 @@ static void replace_volume(struct model *m)
 	r = request(m, REQUEST_VOLUME_CREATE);
 	*image = s < SNAPSHOTS ? m->snapshots[g][s].volumes[v] : m->live[g].volumes[v];
 	if (image->blocks > 0) {
-		NAME(r->object.origin.group, "g%u", g);
-		NAME(r->object.origin.volume, "v%u", v);
+		NAME(volume_args(r)->origin.group, "g%u", g);
+		NAME(volume_args(r)->origin.volume, "v%u", v);
 		if (s < SNAPSHOTS)
-			NAME(r->object.origin.snapshot, "s%u", s);
+			NAME(volume_args(r)->origin.snapshot, "s%u", s);
 	}
 	image->blocks += image->blocks < BLOCKS;
 	image->serial = ++m->serial;
-	r->volume.bytes = image->blocks * STRIDE_BYTES;
+	volume_args(r)->bytes = image->blocks * STRIDE_BYTES;
 	NAME(serial, "%u", image->serial);
-	ck_assert(label_terms_add(&r->object.terms, TERM_SET, "serial", serial));
+	ck_assert(label_terms_add(&r->terms, TERM_SET, "serial", serial));
 	succeed(m->b, r);
 	write_block(m);
 }
@@ -185,8 +186,10 @@ static void replace_snapshot(struct model *m)
 	delete_snapshot(m);
 	r = request(m, REQUEST_SNAPSHOT_CREATE);
 	if (m->live[m->g].volumes[m->v].blocks > 0 && below(m, 2) == 0) {
-		snapshot->partial =
-			label_terms_add(&r->object.terms, TERM_MEMBER, r->volume.name, "");
+		char volume[16];
+
+		NAME(volume, "v%u", m->v);
+		snapshot->partial = label_terms_add(&r->terms, TERM_MEMBER, volume, "");
 		snapshot->volumes[m->v] = m->live[m->g].volumes[m->v];
 	} else {
 		*snapshot = m->live[m->g];
@@ -228,7 +231,7 @@ static struct model *model_open(uint64_t seed, uint32_t fillers)
 	for (m->g = 0; m->g < GROUPS; m->g++) {
 		succeed(m->b, request(m, REQUEST_GROUP_CREATE));
 		for (m->v = VOLUMES; m->v < VOLUMES + fillers; m->v++) {
-			request(m, REQUEST_VOLUME_CREATE)->volume.bytes = BLOCK_BYTES;
+			volume_args(request(m, REQUEST_VOLUME_CREATE))->bytes = BLOCK_BYTES;
 			succeed(m->b, &m->request);
 		}
 	}
@@ -269,7 +272,7 @@ START_TEST(clones_and_reused_slots_match_the_model)
 		for (m->v = 0; m->v < VOLUMES; m->v++)
 			delete_volume(m);
 		fake_run_for(m->b->f, 5 * SEC_NS);
-		r = conductor_replica(m->b->c, request(m, REQUEST_LABEL)->group.name);
+		r = conductor_replica(m->b->c, request(m, REQUEST_LABEL)->group);
 		ck_assert_uint_eq(replica_snapshots(r, NULL, 0), 0);
 		ck_assert_uint_eq(replica_labels(r)->count, 1); /* LABEL_EXTENDED */
 	}
@@ -282,8 +285,8 @@ START_TEST(history_leads_past_clones_and_reused_slots)
 	struct model *m = model_open(1, VOLUMES_MAX - VOLUMES);
 	struct replica_status st;
 
-	request(m, REQUEST_GROUP_SET)->set_history = true;
-	m->request.group.history_s = 3600;
+	request(m, REQUEST_GROUP_SET);
+	SET_GROUP_OPTION(&m->request, HISTORY)->history_s = 3600;
 	succeed(m->b, &m->request);
 	fake_run_for(m->b->f, SEC_NS);
 	for (uint32_t i = 0; i < 150; i++) { /* more clones than a group has restore points */
@@ -295,8 +298,8 @@ START_TEST(history_leads_past_clones_and_reused_slots)
 		m->snapshots[0][m->s] = m->live[0];
 		m->snapshots[0][m->s].exists = true;
 		write_block(m);
-		request(m, REQUEST_SNAPSHOT_CREATE)->snapshot.at = SNAPSHOT_AT_LSN;
-		m->request.snapshot.at_lsn = st.commit;
+		snapshot_args(request(m, REQUEST_SNAPSHOT_CREATE))->at = SNAPSHOT_AT_LSN;
+		snapshot_args(&m->request)->at_lsn = st.commit;
 		succeed(m->b, &m->request);
 		check_snapshot(m);
 	}
@@ -348,7 +351,7 @@ START_TEST(an_uncommitted_clone_keeps_its_deleted_origin)
 	replace_snapshot(m);
 	replica_status(conductor_replica(m->b->c, "g0"), &st);
 	ck_assert_uint_eq(replica_volumes(conductor_replica(m->b->c, "g0"), &origin, 1), 1);
-	x.origin = (struct volume_origin){st.group, m->request.snapshot.uuid, origin.uuid};
+	x.origin = (struct volume_origin){st.group, snapshot_args(&m->request)->uuid, origin.uuid};
 	replica_create(m->b->store, &group, "follower", fake_arm(m->b->f, &w));
 	ck_assert_int_eq(fake_wait(m->b->f, &w), 0);
 	fake_run_for(m->b->f, SEC_NS);
@@ -399,8 +402,8 @@ END_TEST
 /* Two writes are in the journal when the holder changes, and the others wait for a record. */
 START_TEST(no_write_follows_the_change_of_holder)
 {
-	struct conductor_request r = {.kind = REQUEST_HOLDER,
-				      .object = {OBJECT_VOLUME, "g", "v", .holder.node = "next"}};
+	struct conductor_request r = {
+		.kind = REQUEST_HOLDER, .object = OBJECT_VOLUME, .group = "g", .name = "v"};
 	struct vb *b = vb_open(1, STORE_BYTES);
 	uint8_t data[BLOCK_BYTES] = {1};
 	struct vb_client old, next;
@@ -408,6 +411,7 @@ START_TEST(no_write_follows_the_change_of_holder)
 	struct vb_io writes[6];
 	char name[32];
 
+	NAME(label_args(&r)->holder.node, "next");
 	vb_make(b, 1u << 20);
 	ck_assert_int_eq(vb_attach(b, "g/v", &old), 0);
 	for (uint64_t i = 0; i < ARRAY_COUNT(writes); i++) {
@@ -428,7 +432,7 @@ START_TEST(no_write_follows_the_change_of_holder)
 	vb_crash(b);
 	vb_boot(b);
 	ck_assert_int_eq(vb_attach(b, "g/v", &old), -ERR_PERMISSION);
-	NAME(name, "g/v+%s", r.object.holder.token);
+	NAME(name, "g/v+%s", label_args(&r)->holder.token);
 	ck_assert_int_eq(vb_attach(b, name, &next), 0);
 	for (uint64_t i = 0; i < ARRAY_COUNT(writes); i++) {
 		ck_assert_int_eq(vb_io(b, &next, VOLUME_READ, i * BLOCK_BYTES, BLOCK_BYTES, data),
@@ -461,9 +465,9 @@ START_TEST(one_of_concurrent_compare_and_sets_wins)
 	uint32_t lost = 0;
 
 	for (uint32_t i = 0; i < ARRAY_COUNT(r); i++) {
-		r[i] = (struct conductor_request){.kind = REQUEST_LABEL, .object.group = "g0"};
-		ck_assert(label_terms_add(&r[i].object.terms, TERM_ABSENT, "lock", ""));
-		ck_assert(label_terms_add(&r[i].object.terms, TERM_SET, "lock", "mine"));
+		r[i] = (struct conductor_request){.kind = REQUEST_LABEL, .group = "g0"};
+		ck_assert(label_terms_add(&r[i].terms, TERM_ABSENT, "lock", ""));
+		ck_assert(label_terms_add(&r[i].terms, TERM_SET, "lock", "mine"));
 		fake_arm_on(m->b->f->env, &done[i], &r[i].done);
 		conductor_submit(m->b->c, &r[i]);
 	}
@@ -480,16 +484,15 @@ START_TEST(limits_are_refused_and_the_largest_label_set_is_durable)
 	char key[16], value[LABEL_VALUE_BYTES_MAX + 1] = "";
 	uint32_t count = 0;
 
-	request(m, REQUEST_VOLUME_CREATE)->volume.bytes = BLOCK_BYTES;
+	volume_args(request(m, REQUEST_VOLUME_CREATE))->bytes = BLOCK_BYTES;
 	ck_assert_int_eq(vb_request(m->b, &m->request), -ERR_FULL);
 	memset(value, 'x', LABEL_VALUE_BYTES_MAX);
 	for (uint32_t v = VOLUMES; v < VOLUMES + 10; v++) {
 		do {
-			request(m, REQUEST_LABEL)->object =
-				(struct object_spec){OBJECT_VOLUME, "g0"};
-			NAME(m->request.object.name, "v%u", v);
+			request(m, REQUEST_LABEL)->object = OBJECT_VOLUME;
+			NAME(m->request.name, "v%u", v);
 			NAME(key, "%04u", count);
-			ck_assert(label_terms_add(&m->request.object.terms, TERM_SET, key, value));
+			ck_assert(label_terms_add(&m->request.terms, TERM_SET, key, value));
 		} while (vb_request(m->b, &m->request) == 0 && ++count < 9999);
 		ck_assert_int_eq(m->request.done.rc, -ERR_FULL);
 		ck_assert(v > VOLUMES || count == 256);

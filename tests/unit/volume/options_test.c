@@ -23,18 +23,18 @@ static struct vb *make(uint64_t seed)
 	return b;
 }
 
-static int set(struct vb *b, const struct volume_set_spec *spec)
+static int set(struct vb *b, const struct volume_args *spec)
 {
-	struct conductor_request r = {.kind = REQUEST_VOLUME_SET,
-				      .volume = {.group = "g", .name = "v"},
-				      .volume_set = *spec};
+	struct conductor_request r = {.kind = REQUEST_VOLUME_SET, .group = "g", .name = "v"};
 
+	*volume_args(&r) = *spec;
 	return vb_request(b, &r);
 }
 
 static int set_iops(struct vb *b, uint32_t iops)
 {
-	return set(b, &(struct volume_set_spec){.options = {.iops = iops}, .set_iops = true});
+	return set(b, &(struct volume_args){.options = {.iops = iops},
+					    .given = VOLUME_OPTION_BIT(IOPS)});
 }
 
 static struct volume_options options_of(struct vb *b, uint32_t index)
@@ -55,9 +55,9 @@ static void expect(struct vb *b, uint32_t iops, uint64_t bandwidth, bool exclusi
 	ck_assert(!volume_options_set(&(struct volume_options[]){options_of(b, 1)}[0]));
 }
 
-static int snapshot(struct vb *b, enum request_kind kind)
+static int snapshot(struct vb *b, const struct request_kind *kind)
 {
-	struct conductor_request r = {.kind = kind, .snapshot = {.group = "g", .name = "s"}};
+	struct conductor_request r = {.kind = kind, .group = "g", .name = "s"};
 
 	return vb_request(b, &r);
 }
@@ -68,11 +68,11 @@ START_TEST(options_stay_through_power_loss_restart_and_rollback)
 
 	ck_assert_int_eq(set_iops(b, 100), 0);
 	ck_assert_int_eq(snapshot(b, REQUEST_SNAPSHOT_CREATE), 0);
-	ck_assert_int_eq(set(b, &(struct volume_set_spec){.options = {.bandwidth = 5 << 20,
-								      .exclusive = true},
-							  .set_bandwidth = true,
-							  .set_exclusive = true}),
-			 0);
+	ck_assert_int_eq(
+		set(b, &(struct volume_args){.options = {.bandwidth = 5 << 20, .exclusive = true},
+					     .given = VOLUME_OPTION_BIT(BANDWIDTH) |
+						      VOLUME_OPTION_BIT(EXCLUSIVE)}),
+		0);
 	expect(b, 100, 5 << 20, true);
 	vb_crash(b);
 	vb_boot(b);
@@ -174,8 +174,8 @@ START_TEST(bytes_are_limited_too_read_or_written)
 	struct vb_client c;
 	uint64_t began;
 
-	ck_assert_int_eq(set(b, &(struct volume_set_spec){.options = {.bandwidth = 2 << 20},
-							  .set_bandwidth = true}),
+	ck_assert_int_eq(set(b, &(struct volume_args){.options = {.bandwidth = 2 << 20},
+						      .given = VOLUME_OPTION_BIT(BANDWIDTH)}),
 			 0);
 	ck_assert_int_eq(vb_attach(b, "g/v", &c), 0);
 	began = clock_now(b->f->env->clock).v;
@@ -195,8 +195,7 @@ END_TEST
 /* A client that is gone, and one that is closed, hold nothing up. */
 START_TEST(what_waits_for_its_turn_ends_with_its_client)
 {
-	struct conductor_request r = {
-		.kind = REQUEST_GROUP_DELETE, .force = true, .group = {.name = "g"}};
+	struct conductor_request r = {.kind = REQUEST_GROUP_DELETE, .force = true, .group = "g"};
 	struct vb *b = make(4);
 	struct vb_io x[DEPTH];
 	struct fake_wait w;

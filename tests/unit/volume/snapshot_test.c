@@ -15,19 +15,24 @@
 
 static uint8_t bytes_now[PART], bytes_read[PART];
 
-static int ask(struct vb *b, enum request_kind kind, const char *name, struct conductor_request *r)
+static void describe(struct conductor_request *r, const struct request_kind *kind, const char *name)
 {
 	const char *at = strchr(name, '@');
 
-	memset(&r->snapshot, 0, sizeof(r->snapshot));
-	r->kind = kind;
-	snprintf(r->snapshot.group, sizeof(r->snapshot.group), "%.*s",
+	request_reuse(r, kind);
+	snprintf(r->group, sizeof(r->group), "%.*s",
 		 at != NULL ? (int)(at - name) : (int)strlen(name), name);
-	snprintf(r->snapshot.name, sizeof(r->snapshot.name), "%s", at != NULL ? at + 1 : "");
+	snprintf(r->name, sizeof(r->name), "%s", at != NULL ? at + 1 : "");
+}
+
+static int ask(struct vb *b, const struct request_kind *kind, const char *name,
+	       struct conductor_request *r)
+{
+	describe(r, kind, name);
 	return vb_request(b, r);
 }
 
-static int request(struct vb *b, enum request_kind kind, const char *name)
+static int request(struct vb *b, const struct request_kind *kind, const char *name)
 {
 	struct conductor_request r = {0};
 
@@ -36,8 +41,9 @@ static int request(struct vb *b, enum request_kind kind, const char *name)
 
 static int clone_to(struct vb *b, const char *name, const char *group, struct conductor_request *r)
 {
-	snprintf(r->group.name, sizeof(r->group.name), "%s", group);
-	return ask(b, REQUEST_CLONE, name, r);
+	describe(r, REQUEST_CLONE, name);
+	snprintf(snapshot_args(r)->clone, sizeof(snapshot_args(r)->clone), "%s", group);
+	return vb_request(b, r);
 }
 
 static void write_all(struct vb *b, const char *volume, uint8_t value)
@@ -117,11 +123,11 @@ START_TEST(names_of_snapshots_are_unique_and_made_of_the_time)
 	ck_assert_int_eq(request(b, REQUEST_SNAPSHOT_CREATE, "g@one"), 0);
 	ck_assert_int_eq(request(b, REQUEST_SNAPSHOT_CREATE, "g@one"), -ERR_EXISTS);
 	ck_assert_int_eq(ask(b, REQUEST_SNAPSHOT_CREATE, "g", &r), 0);
-	memcpy(first, r.snapshot.name, sizeof(first));
+	memcpy(first, r.name, sizeof(first));
 	ck_assert_int_eq(strncmp(first, "snap-", 5), 0);
 	ck_assert_uint_eq(strlen(first), strlen("snap-20261127T053900Z"));
 	ck_assert_int_eq(ask(b, REQUEST_SNAPSHOT_CREATE, "g", &r), 0);
-	ck_assert_str_ne(first, r.snapshot.name);
+	ck_assert_str_ne(first, r.name);
 	ck_assert_uint_eq(listed(b), 3);
 	ck_assert_int_eq(request(b, REQUEST_SNAPSHOT_DELETE, "g@two"), -ERR_NOT_FOUND);
 	ck_assert_int_eq(request(b, REQUEST_SNAPSHOT_DELETE, "g@one"), 0);
@@ -143,7 +149,7 @@ START_TEST(many_requests_for_snapshots_are_all_answered)
 	for (uint32_t i = 0; i < ARRAY_COUNT(r); i++) {
 		r[i].kind = REQUEST_SNAPSHOT_CREATE;
 		r[i].deadline_ms = 60000;
-		snprintf(r[i].snapshot.group, sizeof(r[i].snapshot.group), "g");
+		snprintf(r[i].group, sizeof(r[i].group), "g");
 		fake_arm_on(b->f->env, &w[i], &r[i].done);
 		conductor_submit(b->c, &r[i]);
 	}
@@ -230,15 +236,14 @@ END_TEST
 static bool clone_is_repeated_after_a_crash(uint64_t delay_ns)
 {
 	struct vb *b = vb_open(35, STORE_BYTES);
-	struct conductor_request r = {.kind = REQUEST_CLONE,
-				      .local = true,
-				      .group.name = "h",
-				      .snapshot = {.group = "g", .name = "one"}};
-	const struct conductor_request original = r;
+	struct conductor_request r = {.kind = REQUEST_CLONE, .group = "g", .name = "one"};
+	struct conductor_request original;
 	struct fake_wait w;
 	bool interrupted;
 	int rc = -ERR_AGAIN;
 
+	*snapshot_args(&r) = (struct snapshot_args){.clone = "h", .local = true};
+	original = r;
 	vb_make(b, VOLUME_BYTES);
 	write_all(b, "g/v", 1);
 	ck_assert_int_eq(request(b, REQUEST_SNAPSHOT_CREATE, "g@one"), 0);
@@ -294,8 +299,8 @@ START_TEST(a_rollback_waits_for_no_client_and_keeps_what_it_replaces)
 	memset(&r, 0, sizeof(r));
 	r.kind = REQUEST_ROLLBACK;
 	r.force = true;
-	snprintf(r.snapshot.group, sizeof(r.snapshot.group), "g");
-	snprintf(r.snapshot.name, sizeof(r.snapshot.name), "one");
+	snprintf(r.group, sizeof(r.group), "g");
+	snprintf(r.name, sizeof(r.name), "one");
 	fake_arm_on(b->f->env, &w, &r.done);
 	conductor_submit(b->c, &r);
 	fake_run_for(b->f, SEC_NS);
@@ -303,10 +308,10 @@ START_TEST(a_rollback_waits_for_no_client_and_keeps_what_it_replaces)
 	vb_detach(&c);
 	ck_assert_int_eq(vb_attach(b, "g/v", &c), -ERR_SUSPENDED);
 	ck_assert_int_eq(fake_wait(b->f, &w), 0);
-	ck_assert_int_eq(strncmp(r.snapshot.name, "before-rollback-", 16), 0);
+	ck_assert_int_eq(strncmp(r.name, "before-rollback-", 16), 0);
 	check_all(b, "g/v", 1);
 	ck_assert_int_eq(vb_attach(b, "g/later", &c), -ERR_NOT_FOUND);
-	snprintf(kept, sizeof(kept), "g/v@%s", r.snapshot.name);
+	snprintf(kept, sizeof(kept), "g/v@%s", r.name);
 	check_all(b, kept, 2);
 	ck_assert(conductor_group_status(b->c, 0, &after));
 	ck_assert_uint_gt(after.content_generation, before.content_generation);
@@ -317,7 +322,7 @@ START_TEST(a_rollback_waits_for_no_client_and_keeps_what_it_replaces)
 	check_all(b, kept, 2);
 	ck_assert(conductor_group_status(b->c, 0, &before));
 	ck_assert_uint_eq(before.content_generation, after.content_generation);
-	snprintf(kept, sizeof(kept), "g@%s", r.snapshot.name);
+	snprintf(kept, sizeof(kept), "g@%s", r.name);
 	ck_assert_int_eq(request(b, REQUEST_ROLLBACK, kept), 0); /* and back */
 	check_all(b, "g/v", 2);
 	ck_assert_int_eq(vb_attach(b, "g/later", &c), 0);
@@ -378,8 +383,7 @@ END_TEST
 START_TEST(a_group_with_snapshots_goes_only_by_force_and_closes_their_readers)
 {
 	struct vb *b = vb_open(39, STORE_BYTES);
-	struct conductor_request r = {
-		.kind = REQUEST_GROUP_DELETE, .force = true, .group = {.name = "g"}};
+	struct conductor_request r = {.kind = REQUEST_GROUP_DELETE, .force = true, .group = "g"};
 	struct vb_client c;
 	struct fake_wait w;
 
@@ -401,10 +405,10 @@ END_TEST
 
 static int history(struct vb *b, uint64_t bytes)
 {
-	struct conductor_request r = {.kind = REQUEST_GROUP_SET, .set_history = true};
+	struct conductor_request r = {.kind = REQUEST_GROUP_SET};
 
-	snprintf(r.group.name, sizeof(r.group.name), "g");
-	r.group.history_bytes = bytes;
+	snprintf(r.group, sizeof(r.group), "g");
+	SET_GROUP_OPTION(&r, HISTORY)->history_bytes = bytes;
 	return vb_request(b, &r);
 }
 
@@ -419,12 +423,12 @@ static struct replica_status now(struct vb *b)
 static int ask_at(struct vb *b, const char *name, struct conductor_request *r, enum snapshot_at at,
 		  uint64_t value)
 {
-	r->kind = REQUEST_SNAPSHOT_CREATE;
-	memset(&r->snapshot, 0, sizeof(r->snapshot));
-	snprintf(r->snapshot.group, sizeof(r->snapshot.group), "g");
-	snprintf(r->snapshot.name, sizeof(r->snapshot.name), "%s", name);
-	r->snapshot.at = at;
-	r->snapshot.at_lsn.v = r->snapshot.at_time.v = r->snapshot.at_age_ns = value;
+	request_reuse(r, REQUEST_SNAPSHOT_CREATE);
+	snprintf(r->group, sizeof(r->group), "g");
+	snprintf(r->name, sizeof(r->name), "%s", name);
+	snapshot_args(r)->at = at;
+	snapshot_args(r)->at_lsn.v = snapshot_args(r)->at_time.v = snapshot_args(r)->at_age_ns =
+		value;
 	return vb_request(b, r);
 }
 
@@ -446,15 +450,15 @@ START_TEST(an_earlier_moment_comes_back_by_lsn_time_and_age)
 	fake_run_for(b->f, SEC_NS);
 	write_all(b, "g/v", 3);
 	ck_assert_int_eq(ask_at(b, "lsn", &r, SNAPSHOT_AT_LSN, lsn), 0);
-	ck_assert_uint_eq(r.snapshot.lsn.v, lsn);
+	ck_assert_uint_eq(snapshot_args(&r)->lsn.v, lsn);
 	ck_assert_int_eq(ask_at(b, "odd", &r, SNAPSHOT_AT_LSN, lsn + 1), 0);
-	ck_assert_uint_eq(r.snapshot.lsn.v, lsn);
+	ck_assert_uint_eq(snapshot_args(&r)->lsn.v, lsn);
 	ck_assert_int_eq(ask_at(b, "time", &r, SNAPSHOT_AT_TIME, wall), 0);
-	ck_assert_uint_eq(r.snapshot.lsn.v, lsn);
+	ck_assert_uint_eq(snapshot_args(&r)->lsn.v, lsn);
 	ck_assert_int_eq(
 		ask_at(b, "age", &r, SNAPSHOT_AT_AGE, clock_now(b->f->env->clock).v - clock), 0);
 	ck_assert_int_eq(ask_at(b, "", &r, SNAPSHOT_AT_TIME, wall), 0);
-	ck_assert_int_eq(strncmp(r.snapshot.name, "at-", 3), 0);
+	ck_assert_int_eq(strncmp(r.name, "at-", 3), 0);
 	check_all(b, "g/v@lsn", 1);
 	check_all(b, "g/v@time", 1);
 	check_all(b, "g/v@age", 1);
@@ -478,7 +482,7 @@ START_TEST(a_late_request_is_answered_when_nothing_of_it_is_under_way)
 	fake_run_for(b->f, 2 * SEC_NS);
 	write_all(b, "g/v", 1);
 	b->f->sim_disk->slow = 100;
-	snprintf(first.snapshot.group, sizeof(first.snapshot.group), "g");
+	snprintf(first.group, sizeof(first.group), "g");
 	fake_arm_on(b->f->env, &w, &first.done);
 	conductor_submit(b->c, &first);
 	fake_run_for(b->f, 1000);

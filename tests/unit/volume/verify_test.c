@@ -33,8 +33,8 @@ static struct snapshot_info snapshot(struct vb *b, const char *name)
 	struct conductor_request r = {.kind = REQUEST_SNAPSHOT_CREATE};
 	struct snapshot_info info;
 
-	snprintf(r.snapshot.group, sizeof(r.snapshot.group), "g");
-	snprintf(r.snapshot.name, sizeof(r.snapshot.name), "%s", name);
+	snprintf(r.group, sizeof(r.group), "g");
+	snprintf(r.name, sizeof(r.name), "%s", name);
 	ck_assert_int_eq(vb_request(b, &r), 0);
 	ck_assert_int_eq(replica_snapshot_by_name(conductor_replica(b->c, "g"), name, &info), 0);
 	return info;

@@ -110,23 +110,23 @@ int vb_request(struct vb *b, struct conductor_request *r)
 	return fake_wait(b->f, &w);
 }
 
-int vb_group(struct vb *b, enum request_kind kind, const char *group, bool force)
+int vb_group(struct vb *b, const struct request_kind *kind, const char *group, bool force)
 {
 	struct conductor_request r = {.kind = kind, .force = force};
 
-	snprintf(r.group.name, sizeof(r.group.name), "%s", group);
+	snprintf(r.group, sizeof(r.group), "%s", group);
 	return vb_request(b, &r);
 }
 
-int vb_volume(struct vb *b, enum request_kind kind, const char *name, uint64_t bytes,
+int vb_volume(struct vb *b, const struct request_kind *kind, const char *name, uint64_t bytes,
 	      uint32_t block_bytes)
 {
-	struct conductor_request r = {.kind = kind,
-				      .volume = {.bytes = bytes, .block_bytes = block_bytes}};
+	struct conductor_request r = {.kind = kind};
 	const char *slash = strchr(name, '/');
 
-	snprintf(r.volume.group, sizeof(r.volume.group), "%.*s", (int)(slash - name), name);
-	snprintf(r.volume.name, sizeof(r.volume.name), "%s", slash + 1);
+	*volume_args(&r) = (struct volume_args){bytes, block_bytes};
+	snprintf(r.group, sizeof(r.group), "%.*s", (int)(slash - name), name);
+	snprintf(r.name, sizeof(r.name), "%s", slash + 1);
 	return vb_request(b, &r);
 }
 

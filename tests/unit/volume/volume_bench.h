@@ -6,11 +6,11 @@
 #ifndef TS_TESTS_VOLUME_BENCH_H
 #define TS_TESTS_VOLUME_BENCH_H
 
-#include "engine/ops/command.h"
 #include "engine/quorum/authority.h"
 #include "engine/store/store.h"
 #include "engine/volume/volume.h"
 #include "tests/lib/fakes.h"
+#include "tests/lib/requests.h"
 
 struct vb {
 	struct fake *f;
@@ -32,8 +32,8 @@ void vb_close(struct vb **b); /* after vb_shut */
 
 /* Answer of a request. */
 int vb_request(struct vb *b, struct conductor_request *r);
-int vb_group(struct vb *b, enum request_kind kind, const char *group, bool force);
-int vb_volume(struct vb *b, enum request_kind kind, const char *name, uint64_t bytes,
+int vb_group(struct vb *b, const struct request_kind *kind, const char *group, bool force);
+int vb_volume(struct vb *b, const struct request_kind *kind, const char *name, uint64_t bytes,
 	      uint32_t block_bytes);
 /* Group g with volume g/v; asserts success. */
 void vb_make(struct vb *b, uint64_t bytes);

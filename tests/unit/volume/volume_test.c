@@ -58,8 +58,7 @@ END_TEST
 START_TEST(a_deleted_group_takes_its_volumes_along_and_its_name_is_free)
 {
 	struct vb *b = vb_open(2, STORE_BYTES);
-	struct conductor_request r = {
-		.kind = REQUEST_GROUP_DELETE, .force = true, .group = {.name = "g"}};
+	struct conductor_request r = {.kind = REQUEST_GROUP_DELETE, .force = true, .group = "g"};
 	struct vb_client c;
 	struct fake_wait w;
 
@@ -393,11 +392,11 @@ END_TEST
 static struct vb *stopping(uint64_t seed, struct vb_client *c)
 {
 	struct vb *b = vb_open(seed, 64 << 20);
-	struct conductor_request r = {.kind = REQUEST_GROUP_SET, .set_on_full = true};
+	struct conductor_request r = {.kind = REQUEST_GROUP_SET};
 
 	vb_make(b, 1ull << 30);
-	snprintf(r.group.name, sizeof(r.group.name), "g");
-	r.group.on_full_stop = true;
+	snprintf(r.group, sizeof(r.group), "g");
+	SET_GROUP_OPTION(&r, ON_FULL)->on_full = VG_FULL_STOP;
 	ck_assert_int_eq(vb_request(b, &r), 0);
 	ck_assert_int_eq(vb_attach(b, "g/v", c), 0);
 	return b;
@@ -462,14 +461,14 @@ END_TEST
 /* The store grows under a held write, which then goes on. */
 START_TEST(a_larger_store_has_room_for_what_was_held)
 {
-	struct conductor_request r = {
-		.kind = REQUEST_STORE_GROW, .bytes = 96 << 20, .deadline_ms = 60000};
+	struct conductor_request r = {.kind = REQUEST_STORE_GROW, .deadline_ms = 60000};
 	struct vb_client c;
 	struct vb_io held;
 	struct vb *b = stopping(28, &c);
 	struct event e;
 	bool full = false, grown = false;
 
+	grow_args(&r)->bytes = 96 << 20;
 	b->f->sim_disk->grow_max = 96 << 20;
 	write_until_held(b, &c, &held);
 	ck_assert_int_eq(vb_request(b, &r), 0);
@@ -480,7 +479,7 @@ START_TEST(a_larger_store_has_room_for_what_was_held)
 		grown |= e.kind == EVENT_STORE && strcmp(e.to, "grown") == 0;
 	}
 	ck_assert(full && grown);
-	r.bytes = 64 << 20;
+	grow_args(&r)->bytes = 64 << 20;
 	ck_assert_int_eq(vb_request(b, &r), -ERR_INVALID);
 	ck_assert_ptr_nonnull(strstr(r.text, "only grows"));
 	vb_detach(&c);
@@ -499,9 +498,9 @@ static uint64_t used(struct vb *b)
 
 START_TEST(a_scrub_is_answered_when_everything_was_read)
 {
-	struct conductor_request one = {.kind = REQUEST_SCRUB, .group.name = "g"};
-	struct conductor_request all = {.kind = REQUEST_SCRUB, .all = true};
-	struct conductor_request none = {.kind = REQUEST_SCRUB, .group.name = "h"};
+	struct conductor_request one = {.kind = REQUEST_SCRUB, .group = "g"};
+	struct conductor_request all = {.kind = REQUEST_SCRUB};
+	struct conductor_request none = {.kind = REQUEST_SCRUB, .group = "h"};
 	struct vb *b = vb_open(41, STORE_BYTES);
 	struct scrub_status st;
 	struct vb_client c;
@@ -514,13 +513,13 @@ START_TEST(a_scrub_is_answered_when_everything_was_read)
 	fake_run_for(b->f, 5 * SEC_NS); /* folded */
 	ck_assert_int_eq(vb_request(b, &none), -ERR_NOT_FOUND);
 	ck_assert_int_eq(vb_request(b, &one), 0);
-	ck_assert_uint_eq(one.scrub.bytes, used(b));
-	ck_assert_uint_ge(one.scrub.bytes, 8 * 65536);
-	ck_assert_uint_eq(one.scrub.bad, 0);
+	ck_assert_uint_eq(scrub_totals(&one)->bytes, used(b));
+	ck_assert_uint_ge(scrub_totals(&one)->bytes, 8 * 65536);
+	ck_assert_uint_eq(scrub_totals(&one)->bad, 0);
 	conductor_scrub_status(b->c, &st);
 	ck_assert_uint_eq(st.last_success_s, 0); /* of one group only */
 	ck_assert_int_eq(vb_request(b, &all), 0);
-	ck_assert_uint_eq(all.scrub.bytes, one.scrub.bytes);
+	ck_assert_uint_eq(scrub_totals(&all)->bytes, scrub_totals(&one)->bytes);
 	conductor_scrub_status(b->c, &st);
 	ck_assert(!st.running && st.last_success_s > 0);
 	vb_detach(&c);
@@ -549,7 +548,7 @@ END_TEST
 
 START_TEST(a_stop_ends_a_scrub)
 {
-	struct conductor_request one = {.kind = REQUEST_SCRUB, .group.name = "g"};
+	struct conductor_request one = {.kind = REQUEST_SCRUB, .group = "g"};
 	struct vb *b = vb_open(43, STORE_BYTES);
 	struct vb_client c;
 	struct fake_wait wait;

@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The requests that create, change and delete a group. */
+#ifndef TS_OPS_REQUEST_GROUP_H
+#define TS_OPS_REQUEST_GROUP_H
+
+#include "engine/ops/command.h"
+#include "engine/option/option.h"
+
+struct group_args {
+	char sync_site[SITE_NAME_BYTES_MAX + 1], async_site[SITE_NAME_BYTES_MAX + 1]; /* "": none */
+	bool mode_snapshot;			    /* how async_site follows */
+	char primary_site[SITE_NAME_BYTES_MAX + 1]; /* create; "": this site */
+	char near[NAME_BYTES_MAX + 1];		    /* create: share the stores of this group */
+	char remove_site[SITE_NAME_BYTES_MAX + 1];  /* set */
+	struct vg_config config;
+	uint64_t given;	  /* the options of `config` that were specified */
+	struct uuid uuid; /* delete; nil: any group of that name */
+};
+REQUEST_ARGUMENTS(group_args);
+extern const struct request_kind REQUEST_GROUP_CREATE[], REQUEST_GROUP_SET[],
+	REQUEST_GROUP_DELETE[];
+
+#endif

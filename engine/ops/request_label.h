@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The requests whose effect is stored in labels. */
+#ifndef TS_OPS_REQUEST_LABEL_H
+#define TS_OPS_REQUEST_LABEL_H
+
+#include "engine/ops/command.h"
+
+struct label_args {
+	struct holder holder; /* the token comes out */
+	bool release;
+	struct wall_ns hold_until;
+	uint64_t quota_bytes; /* 0: none */
+};
+REQUEST_ARGUMENTS(label_args);
+extern const struct request_kind REQUEST_LABEL[], REQUEST_HOLDER[], REQUEST_HOLD[], REQUEST_QUOTA[];
+
+#endif

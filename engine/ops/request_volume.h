@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The requests that create, change and delete a volume. */
+#ifndef TS_OPS_REQUEST_VOLUME_H
+#define TS_OPS_REQUEST_VOLUME_H
+
+#include "engine/ops/command.h"
+#include "engine/option/option.h"
+
+struct origin_spec {
+	char group[NAME_BYTES_MAX + 1]; /* "": the new volume starts empty */
+	char volume[NAME_BYTES_MAX + 1];
+	char snapshot[NAME_BYTES_MAX + 1]; /* "": the volume as it is now */
+};
+
+struct volume_args {
+	uint64_t bytes;
+	uint32_t block_bytes; /* 512 or 4096 */
+	struct volume_options options;
+	uint64_t given; /* set: the options to change */
+	struct origin_spec origin;
+	char holder[HOLDER_TEXT_BYTES_MAX +
+		    1]; /* delete: a hold by this node does not prevent it */
+};
+REQUEST_ARGUMENTS(volume_args);
+extern const struct request_kind REQUEST_VOLUME_CREATE[], REQUEST_VOLUME_RESIZE[],
+	REQUEST_VOLUME_SET[], REQUEST_VOLUME_DELETE[];
+
+#endif
