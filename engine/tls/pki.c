@@ -7,6 +7,7 @@
  */
 #include "engine/tls/pki.h"
 
+#include <arpa/inet.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
@@ -14,6 +15,7 @@
 
 #include "engine/base/err.h"
 #include "engine/tls/names.h"
+#include "engine/tls/pki_x509.h"
 #include "engine/tls/principal.h"
 
 #define DAY_S 86400
@@ -22,7 +24,6 @@ static X509 *cert_begin(const char *name, EVP_PKEY *key, struct wall_ns now, uin
 static bool cert_extend(X509 *cert, X509 *issuer, int nid, const char *value);
 static bool cert_name_site(X509 *cert, const struct pki_request *r);
 static int pair_write(X509 *cert, EVP_PKEY *key, struct pki_pair *ret);
-static bool pair_read(const struct pki_pair *pair, X509 **ret_cert, EVP_PKEY **ret_key);
 
 int pki_make_ca(const char *name, struct wall_ns now, struct pki_pair *ret)
 {
@@ -71,7 +72,7 @@ int pki_make_cert(const struct pki_pair *ca, const struct pki_request *request, 
 	time_t at = (time_t)(now.v / SEC_NS);
 	int rc = -ERR_INVALID;
 
-	if (!pair_read(ca, &ca_cert, &ca_key))
+	if (!pki_read_ca(ca, &ca_cert, &ca_key))
 		goto out;
 	rc = -ERR_STALE;
 	if (X509_cmp_time(X509_get0_notAfter(ca_cert), &at) <= 0)
@@ -163,10 +164,55 @@ static bool cert_name_site(X509 *cert, const struct pki_request *r)
 	return good;
 }
 
+X509 *pki_read_cert(const char *pem)
+{
+	BIO *b = BIO_new_mem_buf(pem, -1);
+	X509 *x = b == NULL ? NULL : PEM_read_bio_X509(b, NULL, NULL, NULL);
+
+	BIO_free(b);
+	return x;
+}
+
+/* False if it is neither a host name nor an IP address that fits. */
+static bool address_text(const GENERAL_NAME *n, char text[NAMES_HOST_BYTES])
+{
+	if (n->type == GEN_IPADD && (n->d.ip->length == 4 || n->d.ip->length == 16))
+		return inet_ntop(n->d.ip->length == 4 ? AF_INET : AF_INET6, n->d.ip->data, text,
+				 NAMES_HOST_BYTES) != NULL;
+	return n->type == GEN_DNS && snprintf(text, NAMES_HOST_BYTES, "%.*s", n->d.dNSName->length,
+					      n->d.dNSName->data) == n->d.dNSName->length &&
+	       n->d.dNSName->length < (int)NAMES_HOST_BYTES;
+}
+
+bool pki_describe(const char *cert, struct pki_request *r, char hosts[][NAMES_HOST_BYTES])
+{
+	X509 *x = pki_read_cert(cert);
+	GENERAL_NAMES *names = x != NULL ? X509_get_ext_d2i(x, NID_subject_alt_name, NULL, NULL) : NULL;
+	bool good = x != NULL && X509_check_ca(x) == 0 && names_has(x, r->name, true);
+
+	r->kind = good && names_has(x, r->name, false) ? PKI_SITE : PKI_CLIENT;
+	r->role = good ? principal_role(x) : ADMIN_ROLE_NONE;
+	for (int i = 0; good && r->kind == PKI_SITE && i < sk_GENERAL_NAME_num(names); i++) {
+		char text[NAMES_HOST_BYTES];
+
+		good = address_text(sk_GENERAL_NAME_value(names, i), text);
+		if (!good || strcmp(text, r->name) == 0)
+			continue;
+		good = r->address_count < PKI_ADDRESSES_MAX;
+		if (good) {
+			r->addresses[r->address_count] = hosts[r->address_count];
+			memcpy(hosts[r->address_count++], text, sizeof(text));
+		}
+	}
+	GENERAL_NAMES_free(names);
+	X509_free(x);
+	ERR_clear_error();
+	return good;
+}
+
 bool pki_fits(const char *cert, const struct pki_request *r, struct wall_ns *ret_end)
 {
-	BIO *b = BIO_new_mem_buf(cert, -1);
-	X509 *x = b == NULL ? NULL : PEM_read_bio_X509(b, NULL, NULL, NULL);
+	X509 *x = pki_read_cert(cert);
 	bool fits = x != NULL && names_has(x, r->name, false) == (r->kind == PKI_SITE) && /* P1 */
 		    names_has(x, r->name, true) && principal_role(x) == r->role;
 
@@ -175,7 +221,6 @@ bool pki_fits(const char *cert, const struct pki_request *r, struct wall_ns *ret
 		       names_has(x, r->addresses[i], false);
 	ret_end->v = x == NULL ? 0 : names_end_ns(x);
 	X509_free(x);
-	BIO_free(b);
 	ERR_clear_error();
 	return fits;
 }
@@ -201,7 +246,7 @@ static int pair_write(X509 *cert, EVP_PKEY *key, struct pki_pair *ret)
 	return good ? 0 : -ERR_NOMEM;
 }
 
-static bool pair_read(const struct pki_pair *pair, X509 **ret_cert, EVP_PKEY **ret_key)
+bool pki_read_ca(const struct pki_pair *pair, X509 **ret_cert, EVP_PKEY **ret_key)
 {
 	BIO *cert = BIO_new_mem_buf(pair->cert, -1), *key = BIO_new_mem_buf(pair->key, -1);
 

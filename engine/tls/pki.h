@@ -12,6 +12,7 @@
 #include "engine/base/attr.h"
 #include "engine/base/role.h"
 #include "engine/base/types.h"
+#include "engine/tls/names.h"
 
 #define PKI_CA_DAYS 7300u
 #define PKI_CERT_DAYS 1825u
@@ -45,5 +46,8 @@ MUST_CHECK int pki_make_cert(const struct pki_pair *ca, const struct pki_request
 
 /* Does a certificate say all that the request asks for?  Gives its end, too. */
 bool pki_fits(const char *cert, const struct pki_request *request, struct wall_ns *ret_end);
+
+/* Completes a request that has only its name from a certificate for that name.  `hosts` holds the addresses. */
+bool pki_describe(const char *cert, struct pki_request *request, char hosts[][NAMES_HOST_BYTES]);
 
 #endif

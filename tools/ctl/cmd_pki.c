@@ -1,17 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tools/ctl/cmd_pki.c
- * Purpose.     `pki init`, `pki site`, `pki client`: a CA and certificates as files, offline.
+ * Purpose.     The `pki` commands: a CA and certificates as files, offline.
  * Invariants.  K1  A private key is written with mode 0600 from its first byte.
  *              K2  What is there is not replaced without --force: with the same names that is done
  *                  already, with others it is an error.
  *              K3  The certificate appears last, so that its presence means that all is there.
+ *              K4  A certificate that is replaced is kept in NAME.previous, so that it can be revoked.
  * Failure.     Told, with the file.
  */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
@@ -20,12 +22,15 @@
 #include "engine/base/size.h"
 #include "engine/tls/names.h"
 #include "engine/tls/pki.h"
+#include "engine/tls/revocation.h"
 #include "engine/uring/file.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/json.h"
 
 #define PKI_PATH_BYTES 512u
+#define PKI_LIST_BYTES (8u << 20) /* of the revocation list, and of the certificates of one name */
+#define CRL_NAME "ca-crl"
 
 struct pki {
 	struct ctl *ctl;
@@ -207,24 +212,64 @@ int cmd_pki_init(struct ctl *ctl, int argc, char **argv)
 	return rc != 0 ? rc : pki_told(&p, "ca", p.ca.cert, true, &r);
 }
 
+static int pki_load_ca(struct pki *p)
+{
+	int rc;
+
+	if (pki_read(p, "ca", ".pem", p->ca.cert, sizeof(p->ca.cert), &rc) &&
+	    pki_read(p, "ca", ".key", p->ca.key, sizeof(p->ca.key), &rc))
+		return 0;
+	return rc != 0 ? rc
+		       : ctl_fail(p->ctl, CTL_NOT_FOUND, "not_found",
+				  "Create one with 'twinshore pki init DIR'.",
+				  "%s contains no CA (ca.pem and ca.key)", p->dir);
+}
+
+static bool is_revoked(const struct pki *p, const char *cert, int *ret_rc)
+{
+	char *crl = malloc(PKI_LIST_BYTES);
+	bool revoked = crl != NULL && pki_read(p, CRL_NAME, ".pem", crl, PKI_LIST_BYTES, ret_rc) &&
+		       revocation_lists(crl, cert);
+
+	free(crl);
+	return revoked;
+}
+
+/* K4 */
+static int keep_previous(const struct pki *p, const char *name, const char *cert)
+{
+	char path[PKI_PATH_BYTES];
+	FILE *out;
+	int error = 0;
+
+	pki_path(p, name, ".previous", path);
+	out = fopen(path, "ae");
+	if (out == NULL || fprintf(out, "\n%s", cert) < 0 || fflush(out) != 0 ||
+	    fsync(fileno(out)) != 0)
+		error = errno;
+	if (out != NULL)
+		fclose(out);
+	return error != 0 ? pki_fail(p, path, "cannot write", error) : 0;
+}
+
 static int pki_cert(struct pki *p, const struct pki_request *r)
 {
 	struct pki_pair pair;
+	char old[sizeof(pair.cert)];
 	struct wall_ns end;
-	int rc;
+	int rc = pki_load_ca(p);
 
-	if (!pki_read(p, "ca", ".pem", p->ca.cert, sizeof(p->ca.cert), &rc) ||
-	    !pki_read(p, "ca", ".key", p->ca.key, sizeof(p->ca.key), &rc))
-		return rc != 0 ? rc
-			       : ctl_fail(p->ctl, CTL_NOT_FOUND, "not_found",
-					  "Create one with 'twinshore pki init DIR'.",
-					  "%s contains no CA (ca.pem and ca.key)", p->dir);
-	if (!p->force && pki_read(p, r->name, ".pem", pair.cert, sizeof(pair.cert), &rc)) {
-		if (pki_fits(pair.cert, r, &end))
-			return pki_told(p, r->name, pair.cert, false, r); /* K2 */
+	if (rc != 0)
+		return rc;
+	if (strcmp(r->name, CRL_NAME) == 0)
+		return ctl_usage(p->ctl, "the name '" CRL_NAME "' is reserved for the revocation list");
+	if (pki_read(p, r->name, ".pem", old, sizeof(old), &rc) && !p->force &&
+	    !is_revoked(p, old, &rc) && rc == 0) {
+		if (pki_fits(old, r, &end))
+			return pki_told(p, r->name, old, false, r); /* K2 */
 		return ctl_fail(
 			p->ctl, CTL_FAILED, "exists",
-			"Use --force to replace it. The old certificate stays valid until it expires.",
+			"Use --force to replace it. The old certificate stays valid until you revoke it with 'twinshore pki revoke DIR NAME --previous'.",
 			"%s/%s.pem already exists with a different purpose, role, name or address",
 			p->dir, r->name);
 	}
@@ -239,7 +284,9 @@ static int pki_cert(struct pki *p, const struct pki_request *r)
 			: rc == -ERR_INVALID
 				? "ca.pem and ca.key are not a matching CA certificate and key"
 				: err_text(rc));
-	rc = pki_write_pair(p, r->name, &pair);
+	rc = old[0] != '\0' ? keep_previous(p, r->name, old) : 0;
+	if (rc == 0)
+		rc = pki_write_pair(p, r->name, &pair);
 	return rc != 0 ? rc : pki_told(p, r->name, pair.cert, true, r);
 }
 
@@ -306,4 +353,135 @@ int cmd_pki_client(struct ctl *ctl, int argc, char **argv)
 int cmd_pki_admin(struct ctl *ctl, int argc, char **argv)
 {
 	return pki_client(ctl, argc, argv, true);
+}
+
+static int check_name(struct pki *p, const char *name)
+{
+	if (strlen(p->dir) > PKI_PATH_BYTES / 2)
+		return ctl_usage(p->ctl, "the directory name is too long");
+	if (!name_is_valid(name) || strcmp(name, "ca") == 0 || strcmp(name, CRL_NAME) == 0)
+		return ctl_usage(p->ctl, "invalid name '%.70s': expected that of a site or a client, such as east for east.pem", name);
+	return pki_load_ca(p);
+}
+
+int cmd_pki_renew(struct ctl *ctl, int argc, char **argv)
+{
+	const struct opt opts[] = {{NULL, NULL, NULL, false}};
+	char hosts[PKI_ADDRESSES_MAX][NAMES_HOST_BYTES];
+	struct pki p = {.ctl = ctl, .force = true};
+	struct pki_request r = {0};
+	char old[sizeof(p.ca.cert)];
+	const char *args[2];
+	int rc = ctl_parse(ctl, argc, argv, opts, 2, 2, args);
+
+	if (rc != 0)
+		return rc;
+	p.dir = args[0];
+	r.name = args[1];
+	rc = check_name(&p, r.name);
+	if (rc == 0 && !pki_read(&p, r.name, ".pem", old, sizeof(old), &rc) && rc == 0)
+		rc = ctl_fail(ctl, CTL_NOT_FOUND, "not_found",
+			      "Copy the certificate there, or issue one with 'twinshore pki site' or 'twinshore pki client'.",
+			      "cannot renew %s: %s/%s.pem does not exist", r.name, p.dir, r.name);
+	if (rc == 0 && is_revoked(&p, old, &rc))
+		rc = ctl_fail(ctl, CTL_FAILED, "invalid",
+			      "To admit that name again, use 'twinshore pki site', 'pki client' or 'pki admin'.",
+			      "cannot renew %s: its certificate has been revoked", r.name);
+	if (rc == 0 && !pki_describe(old, &r, hosts))
+		rc = ctl_fail(ctl, CTL_FAILED, "invalid",
+			      "Replace it with 'twinshore pki site' or 'twinshore pki client', and --force.",
+			      "cannot renew %s: %s/%s.pem is not a certificate for that name",
+			      r.name, p.dir, r.name);
+	return rc != 0 ? rc : pki_cert(&p, &r);
+}
+
+static int revoke_told(const struct pki *p, const char *name, const char *path,
+		       const struct revocation *r)
+{
+	struct json j;
+
+	if (!p->ctl->json) {
+		printf("# %s lists %u certificate(s) of %s, %u of them newly.\n"
+		       "# Copy it to /etc/twinshore at every site and the witness. The first time, add\n"
+		       "# this to their tls sections and reload: crl: /etc/twinshore/" CRL_NAME ".pem\n",
+		       path, r->found, name, r->added);
+		return CTL_DONE;
+	}
+	json_begin(&j, stdout);
+	json_object(&j, NULL);
+	json_text(&j, "result", "done");
+	json_text(&j, "crl", path);
+	json_number(&j, "certificates", r->found);
+	json_number(&j, "added", r->added);
+	json_close_object(&j);
+	json_end(&j);
+	return CTL_DONE;
+}
+
+/* `crl` and `certs` are buffers of PKI_LIST_BYTES. */
+static int revoke_name(struct pki *p, const char *name, bool previous, char *crl, char *certs)
+{
+	char path[PKI_PATH_BYTES];
+	struct revocation r;
+	int rc = 0;
+
+	certs[0] = '\0';
+	if (!previous)
+		pki_read(p, name, ".pem", certs, sizeof(p->ca.cert), &rc);
+	if (rc == 0)
+		pki_read(p, name, ".previous", certs + strlen(certs), PKI_LIST_BYTES - sizeof(p->ca.cert), &rc);
+	if (rc == 0)
+		pki_read(p, CRL_NAME, ".pem", crl, PKI_LIST_BYTES, &rc);
+	if (rc != 0)
+		return rc;
+	pki_path(p, CRL_NAME, ".pem", path);
+	rc = revocation_add(&p->ca, access(path, F_OK) == 0 ? crl : NULL, certs, now_wall(), &r);
+	if (rc == -ERR_CORRUPT)
+		return ctl_fail(p->ctl, CTL_FAILED, "invalid",
+				"Restore it from a site. If you have replaced the CA, delete it.",
+				"cannot revoke %s: %s is not a revocation list of this CA", name, path);
+	if (rc < 0)
+		return ctl_fail(p->ctl, CTL_FAILED, err_admin_code(rc), "", "cannot revoke %s: %s", name,
+				rc == -ERR_INVALID ? "ca.pem and ca.key are not a matching CA certificate and key"
+						   : err_text(rc));
+	if (r.found == 0)
+		rc = ctl_fail(p->ctl, CTL_NOT_FOUND, "not_found",
+			      previous ? "" : "Copy the certificate there as NAME.pem.",
+			      "cannot revoke %s: %s has no %scertificate of that name from this CA", name,
+			      p->dir, previous ? "replaced " : "");
+	else if (r.added != 0)
+		rc = pki_write(p, path, r.crl, 0644);
+	free(r.crl);
+	return rc != 0 ? rc : revoke_told(p, name, path, &r);
+}
+
+int cmd_pki_revoke(struct ctl *ctl, int argc, char **argv)
+{
+	bool previous = false;
+	const struct opt opts[] = {{"--previous", NULL, &previous, false}, {NULL, NULL, NULL, false}};
+	struct pki p = {.ctl = ctl};
+	const char *args[2];
+	int rc = ctl_parse(ctl, argc, argv, opts, 2, 2, args), lock;
+	char *buffers;
+
+	if (rc != 0)
+		return rc;
+	p.dir = args[0];
+	rc = check_name(&p, args[1]);
+	if (rc != 0)
+		return rc;
+	/* Of two commands at once, the second would write a list without the first one's entry. */
+	lock = open(p.dir, O_DIRECTORY | O_CLOEXEC);
+	buffers = malloc((size_t)2 * PKI_LIST_BYTES);
+	if (lock >= 0 && flock(lock, LOCK_EX | LOCK_NB) < 0 && errno == EWOULDBLOCK)
+		rc = ctl_fail(ctl, CTL_FAILED, "busy", "Run the command again.",
+			      "cannot revoke %s: another command is using %s", args[1], p.dir);
+	else if (lock < 0 || buffers == NULL)
+		rc = pki_fail(&p, p.dir, "cannot open", errno);
+	else
+		rc = revoke_name(&p, args[1], previous, buffers, buffers + PKI_LIST_BYTES);
+	free(buffers);
+	if (lock >= 0)
+		close(lock);
+	return rc;
 }

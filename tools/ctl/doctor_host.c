@@ -49,7 +49,7 @@ void doctor_report_expiry(struct doctor *d, const char *name, uint64_t end_ns)
 
 	doctor_report(d, soon ? DOCTOR_WARNING : DOCTOR_OK, "certificate",
 		      "the certificate of %s is valid for %ld more days%s", name, days,
-		      soon ? "; renew it with 'twinshore pki site --force'" : "");
+		      soon ? "; renew it with 'twinshore pki renew'" : "");
 }
 
 static void check_certificate(struct doctor *d)

@@ -154,7 +154,7 @@ static void site_line(FILE *out, const Adm__StatusReply *h)
 	if (h->certificate_end_ns != 0 && h->certificate_days < CERTIFICATE_SOON_DAYS)
 		fprintf(out,
 			"  ! the site's certificate %s %u days; renew it with 'twinshore pki "
-			"site --force' and reload the daemon\n",
+			"renew' and copy the files to this site\n",
 			h->certificate_days == 0 ? "has expired or expires within" : "expires in",
 			h->certificate_days == 0 ? 1 : h->certificate_days);
 }
