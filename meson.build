@@ -33,7 +33,7 @@ dep_isal = dependency('libisal', include_type: sys)
 dep_zstd = dependency('libzstd', version: '>=1.4.0', include_type: sys)
 dep_protobuf = dependency('libprotobuf-c', include_type: sys)
 dep_ssl = dependency('openssl', version: '>=3.0', include_type: sys)
-dep_curl = dependency('libcurl', version: '>=7.68', include_type: sys) # engine/etcd only, as jansson
+dep_curl = dependency('libcurl', version: '>=7.68', include_type: sys)
 dep_jansson = dependency('jansson', version: '>=2.13', include_type: sys)
 dep_microhttpd = dependency('libmicrohttpd', version: '>=0.9.71', include_type: sys)
 dep_yaml = dependency('yaml-0.1', include_type: sys)

@@ -78,7 +78,7 @@ static void server_reap(struct admin_server *s)
 		rc = d->req.done.rc;
 		if (rc < 0) {
 			d->failed = true;
-			if (!s->stopping)
+			if (!s->stopping && rc != -ERR_CANCELED)
 				log_warn(s->env->log, "admin",
 					 "cannot accept a client: %s; retrying", err_text(rc));
 			continue;
@@ -149,6 +149,15 @@ void admin_server_recheck(struct admin_server *s)
 	LIST_FOR_EACH(n, &s->sessions)
 		container_of(n, struct session, link)->access.recheck_at.v = 0;
 	op_wake(&s->op);
+}
+
+void admin_server_set_remote(struct admin_server *s, struct net_listener *listener,
+			     admin_identify *identify)
+{
+	net_unlisten(&s->doors[REMOTE_DOOR].listener);
+	s->doors[REMOTE_DOOR].listener = listener;
+	s->o.identify = identify;
+	admin_server_recheck(s);
 }
 
 void admin_server_stop(struct admin_server *s, struct completion *done)

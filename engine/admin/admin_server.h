@@ -56,7 +56,7 @@ struct admin_server_opts {
 	struct net *remote_net;
 	/* Returns NULL, or why a remote client has no access. */
 	const char *(*identify)(struct net_conn *conn, struct admin_principal *ret);
-	/* Describes each listener that is down, for status; false at the end.  May be NULL. */
+	/* Describes each fault of the daemon, such as a listener that is down, for status; false at the end.  May be NULL. */
 	bool (*listener_fault)(void *listeners, uint32_t index, char *text, size_t bytes);
 	void *listeners;
 	/* The latest warnings and errors, newest first; false at the end.  Thread-safe; may be NULL. */
@@ -71,6 +71,12 @@ MUST_CHECK int admin_server_open(struct env *env, const struct admin_server_opts
 
 /* Identifies the remote clients again and disconnects those that have lost their access. */
 void admin_server_recheck(struct admin_server *s);
+
+/* Takes `listener` (may be NULL) in place of the one for remote clients, and rechecks those. */
+struct net_listener;
+typedef const char *admin_identify(struct net_conn *conn, struct admin_principal *ret);
+void admin_server_set_remote(struct admin_server *s, struct net_listener *listener,
+			     admin_identify *identify);
 
 /* Accept nothing more and break every connection; fires done when nothing is in flight.  Requests
  * that the conductor has are waited for: it answers them when it is stopped. */

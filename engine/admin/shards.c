@@ -88,10 +88,11 @@ struct census {
 
 static void count_activity(const struct admin_server *s, struct census *c)
 {
+	const struct nbd_server *server = s->o.shards != NULL ? *s->o.shards->front : s->o.nbd;
 	struct nbd_server_status nbd = {0};
 
-	if (s->o.nbd != NULL)
-		nbd_server_status(s->o.nbd, &nbd);
+	if (server != NULL)
+		nbd_server_status(server, &nbd);
 	c->report->nbd_connections += nbd.connections;
 	for (uint32_t i = 0; i < c->thread_count; i++)
 		if (c->counted[i] == s->env->counters)

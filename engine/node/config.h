@@ -76,6 +76,10 @@ struct config_socket {
 	char group[64], mode[8];
 };
 
+struct config_webhook {
+	char url[CONFIG_PATH_BYTES], token_file[CONFIG_PATH_BYTES], ca[CONFIG_PATH_BYTES];
+};
+
 struct config {
 	enum config_kind kind;
 	char name[CONFIG_NAME_BYTES]; /* of the site or the witness */
@@ -118,6 +122,7 @@ struct config {
 	bool insecure;
 	struct config_socket admin_socket, nbd_socket;
 	char metrics_listen[CONFIG_ADDRESS_BYTES];
+	struct config_webhook webhook;
 	uint32_t io;
 	uint32_t
 		io_mask; /* no key: features that the first loop found absent; the next need not try */

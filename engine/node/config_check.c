@@ -43,6 +43,7 @@ static int check_timers(const struct config_timers *t, const struct config_notes
 static int check_hang(struct config_timers *t, const struct config_notes *n);
 static uint32_t line_of(const struct config_notes *n, const char *path, uint32_t index);
 static int check_sockets(const struct config *c, const struct config_notes *n);
+static int check_webhook(const struct config_webhook *w, const struct config_notes *n);
 
 int config_check(struct config *config, const struct config_notes *notes)
 {
@@ -66,6 +67,8 @@ int config_check(struct config *config, const struct config_notes *notes)
 		rc = check_listeners(config, notes);
 	if (rc == 0 && config->kind == CONFIG_SITE)
 		rc = check_sockets(config, notes);
+	if (rc == 0)
+		rc = check_webhook(&config->webhook, notes);
 	timers_fill(&config->timers);
 	if (line_of(notes, "timers.peer_wait", 0) != 0 &&
 	    line_of(notes, "timers.peer_wait_reboot", 0) == 0)
@@ -507,6 +510,21 @@ static int check_sockets(const struct config *c, const struct config_notes *n)
 	int rc = check_socket(&c->admin_socket, "admin_group", "admin_mode", n);
 
 	return rc < 0 ? rc : check_socket(&c->nbd_socket, "nbd.socket_group", "nbd.socket_mode", n);
+}
+
+static int check_webhook(const struct config_webhook *w, const struct config_notes *n)
+{
+	size_t scheme = strncmp(w->url, "https://", 8) == 0  ? 8
+			: strncmp(w->url, "http://", 7) == 0 ? 7
+							     : 0;
+
+	if (w->url[0] == '\0' && (w->token_file[0] != '\0' || w->ca[0] != '\0'))
+		return config_fail(n, 0, "webhook.url", "is missing in the 'webhook' section");
+	if (w->url[0] != '\0' &&
+	    (scheme == 0 || strchr("/?#", w->url[scheme]) != NULL || strchr(w->url, ' ') != NULL))
+		return config_fail(n, line_of(n, "webhook.url", 0), "webhook.url",
+				   "is not a URL such as https://alerts.example.com/twinshore");
+	return 0;
 }
 
 /* --- timers --- */

@@ -109,19 +109,6 @@ static void print_list(const struct config *c, const struct config_list *list, F
 	}
 }
 
-/* The list that a row belongs to, or NULL. */
-static const struct config_list *list_of(const struct config_row *row, enum config_kind kind)
-{
-	for (uint32_t i = 0; config_list_at(i) != NULL; i++) {
-		const struct config_list *list = config_list_at(i);
-
-		if ((list->who & kind) != 0 &&
-		    strncmp(row->path, list->path, strlen(list->path)) == 0)
-			return list;
-	}
-	return NULL;
-}
-
 static bool list_is_empty(const struct config *config, const struct config_list *list)
 {
 	uint32_t count;
@@ -157,7 +144,7 @@ void config_print(const struct config *config, FILE *out)
 		const struct config_row *row = config_row_at(r);
 		const char *key;
 
-		list = list_of(row, config->kind);
+		list = config_list_of(row, config->kind);
 		value_format(row, base + row->offset, text, sizeof(text));
 		if ((row->who & config->kind) == 0 || text[0] == '\0' ||
 		    (list != NULL && (list == last || list_is_empty(config, list))))
@@ -248,5 +235,7 @@ void config_print_man(enum config_kind kind, FILE *out)
 			fprintf(out, "Default: \\fB%s\\fR.\n", row->preset);
 		else if (row->type == CONFIG_TYPE_TIME)
 			fprintf(out, "The default depends on \\fBtimers.preset\\fR.\n");
+		if (row->reload == CONFIG_RELOAD_RESTART)
+			fprintf(out, "A change needs a restart.\n");
 	}
 }

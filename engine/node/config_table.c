@@ -17,9 +17,10 @@
 #define MEMBER_BYTES(m) sizeof(((struct config *)NULL)->m)
 
 static const struct config_row rows[] = {
-#define CONFIG(path, who, type, member, preset, min, max, words, help) \
+#define CONFIG(path, who, reload, type, member, preset, min, max, words, help) \
 	{path,                                                         \
 	 who,                                                          \
+	 CONFIG_RELOAD_##reload,                                       \
 	 CONFIG_TYPE_##type,                                           \
 	 offsetof(struct config, member),                              \
 	 MEMBER_BYTES(member),                                         \
@@ -29,7 +30,7 @@ static const struct config_row rows[] = {
 	 words,                                                        \
 	 help},
 #define CONFIG_LIST(path, who, member, count_member)
-#define CONFIG_LATER(path, who, help) {path, who, CONFIG_TYPE_LATER, 0, 0, NULL, 0, 0, NULL, help},
+#define CONFIG_LATER(path, who, help) {path, who, 0, CONFIG_TYPE_LATER, 0, 0, NULL, 0, 0, NULL, help},
 #include "engine/node/config.tbl"
 #undef CONFIG
 #undef CONFIG_LIST
@@ -37,7 +38,7 @@ static const struct config_row rows[] = {
 };
 
 static const struct config_list lists[] = {
-#define CONFIG(path, who, type, member, preset, min, max, words, help)
+#define CONFIG(path, who, reload, type, member, preset, min, max, words, help)
 #define CONFIG_LIST(path, who, member, count_member)                                \
 	{path, who, offsetof(struct config, count_member), MEMBER_BYTES(member[0]), \
 	 MEMBER_BYTES(member) / MEMBER_BYTES(member[0])},
@@ -73,6 +74,18 @@ const struct config_list *config_list_find(const char *path, enum config_kind ki
 	for (uint32_t i = 0; i < ARRAY_COUNT(lists); i++)
 		if ((lists[i].who & kind) != 0 && strcmp(lists[i].path, path) == 0)
 			return &lists[i];
+	return NULL;
+}
+
+const struct config_list *config_list_of(const struct config_row *row, enum config_kind kind)
+{
+	for (uint32_t i = 0; config_list_at(i) != NULL; i++) {
+		const struct config_list *list = config_list_at(i);
+
+		if ((list->who & kind) != 0 &&
+		    strncmp(row->path, list->path, strlen(list->path)) == 0)
+			return list;
+	}
 	return NULL;
 }
 

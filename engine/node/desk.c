@@ -19,11 +19,12 @@
 #include "engine/node/socket_access.h"
 #include "engine/node/log_memory.h"
 #include "engine/node/supervisor.h"
+#include "engine/port/net.h"
 #include "engine/tls/principal.h"
-#include "engine/uring/rebind.h"
 
 struct desk {
 	struct admin_server *server;
+	struct uring_loop *loop;
 	struct http_server *http;
 	struct supervisor *supervisor;
 	char admin[CONFIG_PATH_BYTES + 8];
@@ -56,11 +57,6 @@ static void desk_explain(const struct desk_opts *o, const char *which, int rc)
 	log_error(o->log, "node", "cannot listen on %s: %s%s", which, err_text(rc), why);
 }
 
-static bool listener_fault(void *retries, uint32_t index, char *text, size_t bytes)
-{
-	return retries != NULL && rebind_list_describe(retries, index, text, bytes);
-}
-
 int desk_open(struct env *env, struct site *site, const struct desk_opts *opts,
 	      struct desk **ret_desk)
 {
@@ -70,7 +66,6 @@ int desk_open(struct env *env, struct site *site, const struct desk_opts *opts,
 				      .site = config->name,
 				      .shards = opts->shards,
 				      .authority = site_authority(site),
-				      .nbd = site_nbd(site),
 				      .access_warning = opts->access_warning,
 				      .certificate_end = opts->certificate_end};
 	struct desk *d = calloc(1, sizeof(*d));
@@ -86,8 +81,8 @@ int desk_open(struct env *env, struct site *site, const struct desk_opts *opts,
 	o.identify = principal_identify;
 	o.recent_warning = opts->warnings != NULL ? log_memory_get : NULL;
 	o.warnings = opts->warnings;
-	o.listener_fault = listener_fault;
-	o.listeners = config->listener_retries;
+	o.listener_fault = opts->fault;
+	o.listeners = opts->owner;
 	d->supervisor = supervisor_start(opts->loop, config, &d->server);
 	if (d->supervisor == NULL) {
 		log_error(opts->log, "node", "cannot start a thread: out of resources");
@@ -103,6 +98,7 @@ int desk_open(struct env *env, struct site *site, const struct desk_opts *opts,
 		return rc;
 	}
 	socket_access_apply(config, opts->log);
+	d->loop = opts->loop;
 	d->http = http_server_start(opts->loop, config->metrics_listen, d->server);
 	*ret_desk = d;
 	return 0;
@@ -111,6 +107,39 @@ int desk_open(struct env *env, struct site *site, const struct desk_opts *opts,
 void desk_recheck_clients(struct desk *d)
 {
 	admin_server_recheck(d->server);
+}
+
+static const char *identify_nobody(struct net_conn *conn, struct admin_principal *ret)
+{
+	return "remote administration has been turned off";
+}
+
+int desk_set_remote(struct desk *d, const char *address, struct net *net)
+{
+	struct net_listener *listener = NULL;
+	int rc = address[0] != '\0' ? net_listen(net, address, &listener) : 0;
+
+	if (rc == 0)
+		admin_server_set_remote(d->server, listener,
+					listener != NULL ? principal_identify : identify_nobody);
+	return rc;
+}
+
+bool desk_set_metrics(struct desk *d, const char *address)
+{
+	http_server_close(&d->http);
+	d->http = http_server_start(d->loop, address, d->server);
+	return d->http != NULL || address[0] == '\0';
+}
+
+void desk_set_agent(struct desk *d, const struct config *config)
+{
+	supervisor_configure(d->supervisor, config);
+}
+
+const char *desk_metrics_fault(const struct desk *d)
+{
+	return http_server_fault(d->http);
 }
 
 void desk_stop(struct desk *d, struct completion *done)

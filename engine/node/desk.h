@@ -21,7 +21,9 @@ struct desk_opts {
 	struct shard_directory *shards;
 	struct net *remote_net; /* TLS for config->admin_listen; NULL: none */
 	const char *const *access_warning;     /* admin_server_opts */
-	const struct wall_ns *certificate_end; /* NULL: no TLS */
+	const struct wall_ns *certificate_end; /* 0 there: no TLS */
+	bool (*fault)(void *owner, uint32_t index, char *text, size_t bytes); /* warnings for status */
+	void *owner;
 };
 
 /* Listen on config->admin and config->metrics_listen for a site that is serving.  Errors of
@@ -31,6 +33,12 @@ MUST_CHECK int desk_open(struct env *env, struct site *site, const struct desk_o
 
 /* The CA or its revocation lists have been reloaded. */
 void desk_recheck_clients(struct desk *d);
+
+/* These apply a reload.  An empty address ends the service.  On failure the old remote address stays. */
+MUST_CHECK int desk_set_remote(struct desk *d, const char *address, struct net *net);
+bool desk_set_metrics(struct desk *d, const char *address);
+void desk_set_agent(struct desk *d, const struct config *config);
+const char *desk_metrics_fault(const struct desk *d); /* NULL: none */
 
 /* Call it before site_stop; done fires when nothing is in flight, which may need the site to stop:
  * changes in flight are answered by it. */

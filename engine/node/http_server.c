@@ -11,6 +11,8 @@
 #include <pthread.h>
 #include <semaphore.h>
 #include <signal.h>
+#include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
 #include <unistd.h>
@@ -30,7 +32,8 @@
 
 struct http_server {
 	struct http_routes routes;
-	const char *address;
+	char address[ADDRESS_BYTES_MAX + 1], fault[ADDRESS_BYTES_MAX + 128];
+	atomic_int bind_rc;
 	struct log *log;
 	struct bound_socket bound;
 	bool is_bound;
@@ -49,12 +52,13 @@ static bool bind_with_retries(struct http_server *s)
 		if (rc != logged)
 			log_warn(s->log, "node", "cannot listen on %s for metrics: %s; retrying",
 				 s->address, err_text(rc));
-		logged = rc;
+		s->bind_rc = logged = rc;
 		clock_gettime(CLOCK_MONOTONIC, &retry);
 		retry.tv_sec++;
 		if (sem_clockwait(&s->stop, CLOCK_MONOTONIC, &retry) == 0)
 			return false;
 	}
+	s->bind_rc = 0;
 	if (logged != 0)
 		log_info(s->log, "node", "serving metrics on %s", s->address);
 	return true;
@@ -122,7 +126,7 @@ struct http_server *http_server_start(struct uring_loop *loop, const char *addre
 	s = calloc(1, sizeof(*s));
 	if (s != NULL) {
 		s->routes.admin = admin;
-		s->address = address;
+		snprintf(s->address, sizeof(s->address), "%s", address);
 		s->log = log;
 		rc = server_open(s, loop);
 	}
@@ -132,6 +136,17 @@ struct http_server *http_server_start(struct uring_loop *loop, const char *addre
 		  err_text(rc));
 	free(s);
 	return NULL;
+}
+
+const char *http_server_fault(struct http_server *s)
+{
+	int rc = s != NULL ? s->bind_rc : 0;
+
+	if (rc == 0)
+		return NULL;
+	snprintf(s->fault, sizeof(s->fault), "cannot listen on %s for metrics: %s; retrying",
+		 s->address, err_text(rc));
+	return s->fault;
 }
 
 void http_server_stop(struct http_server *s)

@@ -8,11 +8,14 @@ struct http_server;
 struct uring_loop;
 
 /*
- * Serve the metrics of `admin` on `address`; both are borrowed.  Returns NULL if the address is
+ * Serve the metrics of `admin`, which is borrowed, on `address`.  Returns NULL if the address is
  * empty or resources are exhausted, which is logged.  The other functions accept NULL.
  */
 struct http_server *http_server_start(struct uring_loop *loop, const char *address,
 				      const struct admin_server *admin);
+
+/* Why the address is not served yet, or NULL.  Valid until the next call. */
+const char *http_server_fault(struct http_server *s);
 
 /* Stop reading from the admin server.  Does not block. */
 void http_server_stop(struct http_server *s);

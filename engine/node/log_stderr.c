@@ -9,11 +9,29 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "engine/base/utf8.h"
 #include "engine/node/log_queue.h"
+
+static const char *const priorities[] = {"<3>", "<4>", "<6>", "<7>", "<7>"};
+
+/* See JOURNAL_STREAM in systemd.exec(5). */
+const char *log_priority_prefix(int fd, enum log_level level)
+{
+	const char *journal = getenv("JOURNAL_STREAM");
+	char stream[48];
+	struct stat st;
+
+	if (journal == NULL || fstat(fd, &st) < 0)
+		return "";
+	snprintf(stream, sizeof(stream), "%llu:%llu", (unsigned long long)st.st_dev,
+		 (unsigned long long)st.st_ino);
+	return strcmp(journal, stream) == 0 ? priorities[level] : "";
+}
 
 static void time_format(char *text, size_t bytes)
 {
@@ -27,7 +45,7 @@ static void time_format(char *text, size_t bytes)
 	snprintf(text + n, bytes - n, ".%03ldZ", ts.tv_nsec / 1000000);
 }
 
-static size_t line_format(bool json, enum log_level level, const char *room, const char *line,
+static size_t line_format(const char *prefix, bool json, enum log_level level, const char *room, const char *line,
 			  char out[LOG_QUEUE_LINE_BYTES])
 {
 	static const char *const names[] = {"error", "warn", "info", "debug", "trace"};
@@ -39,11 +57,11 @@ static size_t line_format(bool json, enum log_level level, const char *room, con
 		char *text = utf8_to_json(line);
 
 		n = snprintf(out, LOG_QUEUE_LINE_BYTES,
-			     "{\"time\":\"%s\",\"level\":\"%s\",\"room\":\"%s\",\"text\":%s}\n",
-			     when, names[level], room, text != NULL ? text : "\"out of memory\"");
+			     "%s{\"time\":\"%s\",\"level\":\"%s\",\"room\":\"%s\",\"text\":%s}\n",
+			     prefix, when, names[level], room, text != NULL ? text : "\"out of memory\"");
 		free(text);
 	} else {
-		n = snprintf(out, LOG_QUEUE_LINE_BYTES, "%s %-5s %s: %s\n", when, names[level],
+		n = snprintf(out, LOG_QUEUE_LINE_BYTES, "%s%s %-5s %s: %s\n", prefix, when, names[level],
 			     room, line);
 	}
 	if (n < (int)LOG_QUEUE_LINE_BYTES)
@@ -58,7 +76,7 @@ static size_t notice_format(bool json, uint64_t count, char out[LOG_QUEUE_LINE_B
 
 	snprintf(line, sizeof(line), "dropped %llu log lines because stderr was blocked",
 		 (unsigned long long)count);
-	return line_format(json, LOG_WARN, "node", line, out);
+	return line_format(log_priority_prefix(STDERR_FILENO, LOG_WARN), json, LOG_WARN, "node", line, out);
 }
 
 static size_t notice_json(uint64_t count, char out[LOG_QUEUE_LINE_BYTES])
@@ -76,7 +94,7 @@ static void log_stderr_write(struct log *log, enum log_level level, const char *
 {
 	struct log_stderr *l = container_of(log, struct log_stderr, log);
 	char out[LOG_QUEUE_LINE_BYTES];
-	size_t bytes = line_format(l->json, level, room, line, out);
+	size_t bytes = line_format(l->journal ? priorities[level] : "", l->json, level, room, line, out);
 
 	if (l->queue != NULL)
 		log_queue_put(l->queue, out, bytes);
@@ -90,6 +108,7 @@ void log_stderr_init(struct log_stderr *ret_log, int fd, enum log_level level, b
 	ret_log->log.write = log_stderr_write;
 	ret_log->fd = fd;
 	ret_log->json = json;
+	ret_log->journal = log_priority_prefix(fd, LOG_ERROR)[0] != '\0';
 	if (log_queue_open(fd, json ? notice_json : notice_text, &ret_log->queue) < 0)
 		ret_log->queue = NULL;
 }

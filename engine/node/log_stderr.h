@@ -12,10 +12,13 @@ struct log_stderr {
 	struct log log; /* pass this on */
 	/* fields below are private */
 	int fd;
-	bool json;
+	bool json, journal;
 	struct log_queue
 		*queue; /* NULL: no thread could be started, so lines are written directly */
 };
+
+/* What a line must begin with to get this priority in systemd's journal; "" if `fd` leads elsewhere. */
+const char *log_priority_prefix(int fd, enum log_level level);
 
 /* The descriptor stays the caller's. */
 void log_stderr_init(struct log_stderr *ret_log, int fd, enum log_level level, bool json);

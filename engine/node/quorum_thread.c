@@ -37,10 +37,11 @@
 #define W_METRICS 2u
 #define W_SEAL 4u
 
-/* New certificates on their way to the thread. */
+/* New certificates, or else a new address for the metrics, on their way to the thread. */
 struct renewal {
 	struct mail mail;
 	struct identity *identity;
+	char metrics[CONFIG_ADDRESS_BYTES];
 };
 
 struct quorum_thread {
@@ -54,6 +55,7 @@ struct quorum_thread {
 	struct seal *seal;
 	struct env link_env; /* the loop's, with sealed connections */
 	struct uring_thread *thread;
+	struct uring_loop *loop;
 	struct op op;
 	struct member *member;
 	struct http_server *http;
@@ -215,8 +217,9 @@ static void quorum_open_metrics(struct quorum_thread *q, struct uring_loop *loop
 	const char *which;
 	int rc;
 
-	if (q->config->kind != CONFIG_WITNESS || q->config->metrics_listen[0] == '\0')
+	if (q->config->kind != CONFIG_WITNESS)
 		return;
+	q->loop = loop;
 	rc = admin_server_open(uring_loop_env(loop), &o, &q->metrics, &which);
 	if (rc < 0)
 		log_error(q->log, "node", "cannot serve metrics: %s", err_text(rc));
@@ -289,8 +292,12 @@ out:
 
 static void quorum_renewed(struct quorum_thread *q, struct renewal *r)
 {
-	if (q->seal != NULL && !q->stopping)
+	if (r->identity == NULL && q->metrics != NULL && !q->stopping) {
+		http_server_close(&q->http);
+		q->http = http_server_start(q->loop, r->metrics, q->metrics);
+	} else if (r->identity != NULL && q->seal != NULL && !q->stopping) {
 		seal_renew(q->seal, &r->identity);
+	}
 	identity_close(&r->identity);
 	free(r);
 }
@@ -393,6 +400,18 @@ void quorum_thread_renew(struct quorum_thread *q, struct identity **identity)
 	r->identity = *identity;
 	*identity = NULL;
 	q->control->post(q->control, &r->mail);
+}
+
+int quorum_thread_set_metrics(struct quorum_thread *q, const char *address)
+{
+	struct renewal *r = calloc(1, sizeof(*r));
+
+	if (r == NULL)
+		return -ERR_NOMEM;
+	list_link_init(&r->mail.link);
+	snprintf(r->metrics, sizeof(r->metrics), "%s", address);
+	q->control->post(q->control, &r->mail);
+	return 0;
 }
 
 void quorum_thread_stop_member(struct quorum_thread *q)

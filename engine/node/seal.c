@@ -147,12 +147,11 @@ static void seal_tell_end(struct seal *s)
 	if (end <= now)
 		log_error(s->env->log, "tls",
 			  "certificate %s has expired and new connections will fail; renew it with "
-			  "'twinshore pki site --force' and send SIGHUP",
+			  "'twinshore pki renew'",
 			  s->what);
 	else
 		log_warn(s->env->log, "tls",
-			 "certificate %s expires in %u days; renew it with 'twinshore pki site "
-			 "--force' and send SIGHUP",
+			 "certificate %s expires in %u days; renew it with 'twinshore pki renew'",
 			 s->what, (unsigned)((end - now) / DAY_NS));
 }
 

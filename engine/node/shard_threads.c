@@ -237,11 +237,12 @@ static int add_store(struct shard_threads *t, const struct config *config, const
 	return rc;
 }
 
-int shard_threads_apply(struct shard_threads *t, const struct config *config)
+int shard_threads_apply(struct shard_threads *t, const struct config *config, const char **ret_kept)
 {
 	uint32_t known = 0;
 	int rc = 0;
 
+	*ret_kept = NULL;
 	for (uint32_t shard = 0; shard < SHARDS_MAX; shard++) {
 		const char *path = shard_set_path(t->set, shard);
 		uint32_t i = 0;
@@ -255,10 +256,7 @@ int shard_threads_apply(struct shard_threads *t, const struct config *config)
 		if (config_store_at(config, i) != NULL)
 			shard_set_retry(t->set, shard);
 		else if (shard_set_remove(t->set, shard) < 0)
-			log_error(
-				t->options.log, "node",
-				"cannot remove store %s: it is in service. Restart the daemon to remove it",
-				path);
+			*ret_kept = path;
 	}
 	for (uint32_t i = 0; config_store_at(config, i) != NULL && rc == 0; i++)
 		if ((known >> i & 1u) == 0)

@@ -14,8 +14,10 @@ struct shard_threads;
 MUST_CHECK int shard_threads_open(struct uring_loop *loop, const struct uring_options *options,
 				  const struct config *config, struct shard_threads **ret);
 struct shard_set *shard_threads_set(struct shard_threads *t);
-/* Add new stores, reopen failed ones and forget those that are gone.  Errors have been logged. */
-int shard_threads_apply(struct shard_threads *t, const struct config *config);
+/* Add new stores, reopen failed ones and forget those that are gone.  Errors have been logged.
+ * *ret_kept is a store that is gone from the list but still in service, or NULL. */
+int shard_threads_apply(struct shard_threads *t, const struct config *config,
+			const char **ret_kept);
 /* Load the certificates and the list of peers.  The seals are the site's own; NULL: no TLS. */
 int shard_threads_secure(struct shard_threads *t, const struct config *config,
 			 struct seal *replication, struct seal *nbd);

@@ -28,12 +28,12 @@ int socket_access_mode(const char *text)
 	return (int)mode;
 }
 
-/* An empty name gives -1, with which chown keeps the group. */
+/* An empty name means the daemon's group. */
 static bool group_find(const char *name, gid_t *ret)
 {
 	const struct group *entry;
 
-	*ret = (gid_t)-1;
+	*ret = getegid();
 	if (name[0] == '\0')
 		return true;
 	if (name[strspn(name, "0123456789")] == '\0') {
@@ -55,26 +55,30 @@ bool socket_access_group_exists(const char *group)
 	return group_find(group, &gid);
 }
 
-static void apply(const char *path, const struct config_socket *access, struct log *log)
+static bool apply(const char *path, const struct config_socket *access, struct log *log)
 {
 	gid_t gid;
 
 	if (!group_find(access->group, &gid))
 		log_error(log, "node", "cannot give %s to group %s: no such group", path,
 			  access->group);
-	else if (gid != (gid_t)-1 && lchown(path, (uid_t)-1, gid) < 0)
+	else if (lchown(path, (uid_t)-1, gid) < 0)
 		log_error(log, "node",
 			  "cannot give %s to group %s: %s; add the daemon's user to that group",
 			  path, access->group, strerror(errno));
 	else if (chmod(path, (mode_t)socket_access_mode(access->mode)) < 0)
 		log_error(log, "node", "cannot set the mode of %s: %s", path, strerror(errno));
+	else
+		return true;
+	return false;
 }
 
-void socket_access_apply(const struct config *c, struct log *log)
+bool socket_access_apply(const struct config *c, struct log *log)
 {
-	if (c->admin[0] != '\0')
-		apply(c->admin, &c->admin_socket, log);
+	bool ok = c->admin[0] == '\0' || apply(c->admin, &c->admin_socket, log);
+
 	for (uint32_t i = 0; i < c->nbd_listen_count; i++)
 		if (strncmp(c->nbd_listen[i], "unix:", 5) == 0)
-			apply(c->nbd_listen[i] + 5, &c->nbd_socket, log);
+			ok &= apply(c->nbd_listen[i] + 5, &c->nbd_socket, log);
+	return ok;
 }

@@ -19,7 +19,7 @@ MUST_CHECK int socket_access_mode(const char *text);
 /* Whether `group` is empty, a numeric group ID or the name of an existing group. */
 bool socket_access_group_exists(const char *group);
 
-/* Set the configured groups and modes.  A failure is logged and leaves that socket private. */
-void socket_access_apply(const struct config *c, struct log *log);
+/* Set the configured groups and modes.  False after a failure, which is logged and leaves that socket as it was. */
+bool socket_access_apply(const struct config *c, struct log *log);
 
 #endif

@@ -24,6 +24,7 @@
 #include "engine/admin/shards.h"
 #include "engine/base/log.h"
 #include "engine/node/config_stores.h"
+#include "engine/node/io_flusher.h"
 #include "engine/node/protect_path.h"
 #include "engine/ops/objects.h"
 #include "engine/store/labels.h"
@@ -47,6 +48,7 @@ struct supervisor {
 	int lifeline[2];
 	pid_t agent;
 	bool wanted;
+	bool reconfigured; /* the engine's thread tells ours in an exchange */
 	char fault[AGENT_FAULT_BYTES];
 };
 
@@ -72,6 +74,10 @@ static void exchange(void *arg)
 	if (s->fault[0] != '\0' && strcmp(s->fault, s->settings.fault) != 0)
 		log_error(s->log, "node", "%s", s->fault);
 	memcpy(s->settings.fault, s->fault, sizeof(s->fault));
+	if (s->reconfigured && s->agent != 0)
+		kill(s->agent, SIGHUP);
+	s->reconfigured = false;
+	s->wanted |= s->hooks[0] != '\0';
 	if (!s->wanted)
 		admin_visit_all(*s->server, find_policies, s);
 }
@@ -86,7 +92,7 @@ static bool has_local_work(const struct supervisor *s)
 		if (access(path, F_OK) == 0)
 			return true;
 	}
-	return s->hooks[0] != '\0';
+	return false;
 }
 
 static void agent_start(struct supervisor *s)
@@ -127,6 +133,7 @@ static void *supervise(void *arg)
 	struct supervisor *s = arg;
 	struct pollfd stopped = {.fd = s->lifeline[0], .events = POLLIN};
 
+	(void)io_flusher_set(false); /* the agent and hooks write to filesystems like any program */
 	do {
 		if (s->agent != 0)
 			agent_check(s);
@@ -161,13 +168,20 @@ static void read_settings(struct supervisor *s, const struct config *c)
 		snprintf(s->state, sizeof(s->state), "/var/lib/twinshore/%s.protect", c->name);
 	else
 		make_absolute(c->store, ".protect", s->state);
+	snprintf(s->admin, sizeof(s->admin), "--admin=%s", c->admin);
+	s->settings = (struct agent_settings){s->state, s->hooks, s->nbd_socket};
+	supervisor_configure(s, c);
+}
+
+void supervisor_configure(struct supervisor *s, const struct config *c)
+{
 	make_absolute(c->hooks_directory, "", s->hooks);
+	s->nbd_socket[0] = '\0';
 	for (uint32_t i = c->nbd_listen_count; i-- > 0;)
 		if (strncmp(c->nbd_listen[i], "unix:", 5) == 0)
 			snprintf(s->nbd_socket, sizeof(s->nbd_socket), "%s", c->nbd_listen[i] + 5);
-	snprintf(s->admin, sizeof(s->admin), "--admin=%s", c->admin);
-	s->settings =
-		(struct agent_settings){s->state, s->hooks, s->nbd_socket, c->hook_timeout_ms};
+	s->settings.hook_timeout_ms = c->hook_timeout_ms;
+	s->reconfigured = true;
 }
 
 struct supervisor *supervisor_start(struct uring_loop *loop, const struct config *config,

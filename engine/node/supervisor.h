@@ -12,6 +12,8 @@ struct uring_loop;
 /* NULL if resources run out. */
 struct supervisor *supervisor_start(struct uring_loop *loop, const struct config *config,
 				    struct admin_server *const *server);
+/* Applies the hooks and the NBD socket of a reloaded configuration. */
+void supervisor_configure(struct supervisor *s, const struct config *config);
 const struct agent_settings *supervisor_settings(const struct supervisor *s);
 /* Tell the agent to finish.  The conductor is not used after this. */
 void supervisor_stop(struct supervisor *s);

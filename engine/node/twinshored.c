@@ -19,20 +19,18 @@
 #include "engine/base/err.h"
 #include "engine/base/saturate.h"
 #include "engine/event/event_history.h"
+#include "engine/node/cert_watch.h"
 #include "engine/node/certs.h"
 #include "engine/node/config.h"
-#include "engine/node/config_access.h"
 #include "engine/node/config_stores.h"
-#include "engine/node/desk.h"
+#include "engine/node/daemon.h"
 #include "engine/node/etcd_thread.h"
 #include "engine/node/event_file.h"
-#include "engine/node/log_memory.h"
-#include "engine/node/log_stderr.h"
-#include "engine/node/quorum_thread.h"
-#include "engine/node/seal.h"
-#include "engine/node/shard_threads.h"
+#include "engine/node/io_flusher.h"
+#include "engine/node/reload_reply.h"
 #include "engine/node/socket_access.h"
 #include "engine/node/watchdog.h"
+#include "engine/node/webhook.h"
 #include "engine/quorum/authority.h"
 #include "engine/quorum/member.h"
 #include "engine/site/site.h"
@@ -60,36 +58,6 @@
 #define W_DESK 2u
 #define W_SEALS 4u /* and the bits above, one per seal */
 
-enum { SEALS = SEAL_ADMIN + 1 };
-
-struct daemon {
-	struct op op;
-	struct config config;
-	struct rebind_list listener_retries;
-	char nbd_allow[CONFIG_ALLOW_LIST_BYTES]; /* the NBD server reads it at each handshake */
-	const char *access_warning;
-	const char *config_path;
-	struct log_stderr log;
-	void (*write_log)(struct log *log, enum log_level level, const char *room, const char *line);
-	struct log_memory warnings;
-	struct uring_loop *loop;
-	struct disk *alone_disk, *own_disk;
-	bool alone_format, own_format;
-	struct mailbox *inbox, *outbox;
-	struct quorum_thread *quorum;
-	struct etcd_thread *etcd; /* in its place */
-	struct uring_signals *signals;
-	struct watchdog *watchdog;
-	struct site *site;
-	struct shard_threads *shards;
-	struct desk *desk;
-	struct event_file *events;
-	struct seal *seals[SEALS]; /* TLS of this loop by use; NULL: none */
-	struct completion stopped, desk_stopped, seals_stopped[SEALS];
-	bool announced, reload, stopping, parting, stop;
-	int exit_code;
-};
-
 static int daemon_open(struct daemon *d);
 static void daemon_step(struct op *op);
 static void daemon_close(struct daemon *d);
@@ -97,11 +65,13 @@ static void daemon_close(struct daemon *d);
 static void usage(FILE *out)
 {
 	fprintf(out,
-		"Usage: twinshored [--config FILE] [--check]\n\n"
+		"Usage: twinshored [--config FILE] [--check]\n"
+		"       twinshored --reload PID\n\n"
 		"Serve and replicate the volumes of one Twinshore site.\n\n"
 		"Options:\n"
 		"  --config FILE  Read FILE instead of /etc/twinshore/twinshored.yaml.\n"
 		"  --check        Validate the configuration, print it with defaults and exit.\n"
+		"  --reload PID   Make that daemon reload its file, and print the result.\n"
 		"  --help         Show this help.\n"
 		"  --version      Show the version.\n\n"
 		"Example:\n"
@@ -126,56 +96,19 @@ static void remember_warnings(struct daemon *d)
 	d->log.log.write = log_and_remember;
 }
 
-int main(int argc, char **argv)
+static int serve(struct daemon *d)
 {
-	static const struct option options[] = {{"config", required_argument, NULL, 'c'},
-						{"check", no_argument, NULL, 'k'},
-						{"version", no_argument, NULL, 'v'},
-						{"help", no_argument, NULL, 'h'},
-						{NULL, 0, NULL, 0}};
-	struct daemon *d = calloc(1, sizeof(*d));
-	struct config_error error;
-	bool check = false;
-	int opt, rc;
+	int flusher_error = io_flusher_set(true) ? 0 : errno; /* before any thread starts */
+	int rc;
 
-	if (d == NULL)
-		return 1;
-	(void)mallopt(M_MMAP_THRESHOLD, MMAP_BYTES); /* other allocators may refuse it */
-	d->config_path = "/etc/twinshore/twinshored.yaml";
-	while ((opt = getopt_long(argc, argv, "", options, NULL)) != -1) {
-		if (opt == 'c')
-			d->config_path = optarg;
-		else if (opt == 'k')
-			check = true;
-		else if (opt == 'v' || opt == 'h') {
-			opt == 'v' ? (void)printf("twinshored %s\n", TWINSHORE_VERSION)
-				   : usage(stdout);
-			free(d);
-			return 0;
-		} else {
-			usage(stderr);
-			free(d);
-			return 2;
-		}
-	}
-	if (!check)
-		uring_signals_defer();
-	if (config_load(d->config_path, CONFIG_SITE, &d->config, &error) < 0) {
-		fprintf(stderr, "twinshored: %s\n", error.text);
-		free(d);
-		return 2;
-	}
-	if (check) {
-		config_print(&d->config, stdout);
-		if (config_access_warning(&d->config) != NULL)
-			fprintf(stderr, "twinshored: warning: %s\n",
-				config_access_warning(&d->config));
-		free(d);
-		return 0;
-	}
 	log_stderr_init(&d->log, STDERR_FILENO, (enum log_level)d->config.log_level,
 			d->config.log_format == CONFIG_LOG_JSON);
 	remember_warnings(d);
+	if (flusher_error != 0)
+		log_info(&d->log.log, "node",
+			 "cannot set PR_SET_IO_FLUSHER: %s; grant CAP_SYS_RESOURCE before mounting "
+			 "volumes on this host",
+			 strerror(flusher_error));
 	rc = daemon_open(d);
 	if (rc == 0)
 		rc = watchdog_start(d->loop, &d->log.log, d->config.timers.hang_ms, &d->watchdog);
@@ -184,7 +117,63 @@ int main(int argc, char **argv)
 	watchdog_stop(&d->watchdog);
 	daemon_close(d);
 	log_stderr_fini(&d->log);
-	rc = rc < 0 ? 1 : d->exit_code;
+	return rc < 0 ? 1 : d->exit_code;
+}
+
+static int run(struct daemon *d, bool check)
+{
+	struct config_error error;
+
+	if (!check)
+		uring_signals_defer();
+	if (config_load(d->reload.path, CONFIG_SITE, &d->config, &error) < 0) {
+		fprintf(stderr, "%stwinshored: %s\n", log_priority_prefix(STDERR_FILENO, LOG_ERROR),
+			error.text);
+		return 2;
+	}
+	if (!check)
+		return serve(d);
+	config_print(&d->config, stdout);
+	if (config_access_warning(&d->config) != NULL)
+		fprintf(stderr, "twinshored: warning: %s\n", config_access_warning(&d->config));
+	return 0;
+}
+
+int main(int argc, char **argv)
+{
+	static const struct option options[] = {{"config", required_argument, NULL, 'c'},
+						{"check", no_argument, NULL, 'k'},
+						{"reload", required_argument, NULL, 'r'},
+						{"version", no_argument, NULL, 'v'},
+						{"help", no_argument, NULL, 'h'},
+						{NULL, 0, NULL, 0}};
+	const char *path = "/etc/twinshore/twinshored.yaml";
+	struct daemon *d;
+	bool check = false;
+	int opt, rc;
+
+	(void)mallopt(M_MMAP_THRESHOLD, MMAP_BYTES); /* other allocators may refuse it */
+	while ((opt = getopt_long(argc, argv, "", options, NULL)) != -1) {
+		if (opt == 'c')
+			path = optarg;
+		else if (opt == 'k')
+			check = true;
+		else if (opt == 'r')
+			return reload_request("twinshored", optarg);
+		else if (opt == 'v' || opt == 'h') {
+			opt == 'v' ? (void)printf("twinshored %s\n", TWINSHORE_VERSION)
+				   : usage(stdout);
+			return 0;
+		} else {
+			usage(stderr);
+			return 2;
+		}
+	}
+	d = calloc(1, sizeof(*d));
+	if (d == NULL)
+		return 1;
+	d->reload.path = path;
+	rc = run(d, check);
 	free(d);
 	return rc;
 }
@@ -261,15 +250,33 @@ static int daemon_open_beside(struct daemon *d, const char *kind, bool inherit,
 	return uring_disk_open(d->loop, path, &o, ret_disk);
 }
 
-static void daemon_apply_access(struct daemon *d)
+void daemon_apply_access(struct daemon *d, const struct config *config)
 {
-	config_access_list(&d->config, d->nbd_allow);
-	d->access_warning = config_access_warning(&d->config);
+	config_access_list(config, d->nbd_allow);
+	d->access_warning = config_access_warning(config);
 	if (d->access_warning != NULL)
 		log_warn(&d->log.log, "node", "%s", d->access_warning);
 }
 
-static void daemon_site_opts(struct daemon *d, const struct config *c, struct site_opts *o)
+/* The IPv6 wildcard also accepts IPv4 clients, unless its port has a listener for them. */
+static const char *nbd_address(const struct config *c, uint32_t index, char buffer[CONFIG_ADDRESS_BYTES])
+{
+	struct address wildcard, other;
+
+	if (address_parse(c->nbd_listen[index], &wildcard) < 0 || wildcard.is_unix ||
+	    strchr(wildcard.host, ':') == NULL || wildcard.host[strspn(wildcard.host, ":0")] != '\0')
+		return c->nbd_listen[index];
+	for (uint32_t i = 0; i < c->nbd_listen_count; i++) {
+		if (i != index && address_parse(c->nbd_listen[i], &other) == 0 && !other.is_unix &&
+		    other.port == wildcard.port) {
+			snprintf(buffer, CONFIG_ADDRESS_BYTES, BIND_V6ONLY "[::]:%u", wildcard.port);
+			return buffer;
+		}
+	}
+	return c->nbd_listen[index];
+}
+
+void daemon_site_opts(struct daemon *d, const struct config *c, struct site_opts *o)
 {
 	memset(o, 0, sizeof(*o));
 	o->id = c->site_count != 0 ? config_site_id(c, c->site_self) : 1;
@@ -314,12 +321,12 @@ static void daemon_site_opts(struct daemon *d, const struct config *c, struct si
 	o->shards = shard_threads_set(d->shards);
 	o->sharded = c->store_count != 0;
 	for (uint32_t i = 0; i < c->nbd_listen_count; i++)
-		o->nbd_listen[o->nbd_listen_count++] = c->nbd_listen[i];
+		o->nbd_listen[o->nbd_listen_count++] = nbd_address(c, i, d->nbd_addresses[i]);
 	o->nbd_connections_max = 10240;
 	o->nbd_allow = d->nbd_allow;
 	if (d->seals[SEAL_REPLICATION] != NULL)
 		o->links = tls_net(seal_tls(d->seals[SEAL_REPLICATION]));
-	if (d->seals[SEAL_NBD] != NULL)
+	if (d->seals[SEAL_NBD] != NULL && c->nbd_tls != CONFIG_TLS_OFF)
 		o->nbd_sealer = tls_sealer(seal_tls(d->seals[SEAL_NBD]));
 	o->nbd_tls_required = c->nbd_tls == CONFIG_TLS_REQUIRED;
 	o->inbox = d->inbox;
@@ -365,25 +372,22 @@ static bool seal_is_used(const struct config *c, enum seal_use use)
 }
 
 /* What config_check accepted may have changed since. */
-static int daemon_open_seals(struct daemon *d, const struct config *config)
+int daemon_open_seal(struct daemon *d, enum seal_use use, const struct config *config)
 {
-	int rc = 0;
+	struct identity *identity = NULL;
+	struct identity_fault fault;
+	int rc;
 
-	for (uint32_t use = 0; use < SEALS && rc == 0; use++) {
-		struct identity *identity = NULL;
-		struct identity_fault fault;
-
-		if (d->seals[use] != NULL || !seal_is_used(config, (enum seal_use)use))
-			continue;
-		rc = certs_load(config, seal_identity_use((enum seal_use)use), &identity,
-				&fault);
-		if (rc < 0)
-			log_error(&d->log.log, "node", "cannot load certificates: %s", fault.text);
-		else
-			rc = seal_open(uring_loop_env(d->loop), config, (enum seal_use)use,
-				       &identity, &d->seals[use]);
-		identity_close(&identity);
-	}
+	if (d->seals[use] != NULL)
+		return 0;
+	rc = certs_load(config, seal_identity_use(use), &identity, &fault);
+	if (rc < 0)
+		log_error(&d->log.log, "node", "cannot load certificates: %s", fault.text);
+	else
+		rc = seal_open(uring_loop_env(d->loop), config, use, &identity, &d->seals[use]);
+	if (rc == 0)
+		d->certificate_end = *seal_end(d->seals[use]);
+	identity_close(&identity);
 	return rc;
 }
 
@@ -392,10 +396,22 @@ _Static_assert((int)CONFIG_IO_AUTO == (int)URING_IO_AUTO &&
 		       (int)CONFIG_IO_LIBAIO == (int)URING_IO_LIBAIO,
 	       "the configuration's words are the loop's");
 
-static int daemon_secure_shards(struct daemon *d, const struct config *config)
+int daemon_secure_shards(struct daemon *d, const struct config *config)
 {
 	return shard_threads_secure(d->shards, config, d->seals[SEAL_REPLICATION],
 				    d->seals[SEAL_NBD]);
+}
+
+static void daemon_prepare_reload(struct daemon *d)
+{
+	d->reload.log = &d->log.log;
+	d->reload.handlers = daemon_reload_handlers();
+	d->reload.owner = d;
+	d->reload.running = d->config;
+	d->sharded = d->config.store_count != 0;
+	d->started = clock_wall(uring_loop_env(d->loop)->clock);
+	memcpy(d->peer_listener, d->config.replication_listen, sizeof(d->peer_listener));
+	cert_watch_update(&d->cert_watch, d->loop, &d->reload);
 }
 
 static int daemon_open(struct daemon *d)
@@ -408,6 +424,7 @@ static int daemon_open(struct daemon *d)
 				   .coarse_clock = true,
 				   .io = (enum uring_io)d->config.io};
 	struct rlimit files = {65536, 65536};
+	const char *kept;
 	struct site_opts so;
 	int rc;
 
@@ -431,43 +448,70 @@ static int daemon_open(struct daemon *d)
 	rc = uring_signals_open(d->loop, signals, &d->op, &d->signals);
 	if (rc < 0)
 		return rc;
+	daemon_prepare_reload(d);
 	daemon_pools(d->config.memory_bytes, &uo);
 	uo.register_arena = true;
 	uo.mask = d->config.io_mask;
 	rc = shard_threads_open(d->loop, &uo, &d->config, &d->shards);
 	if (rc == 0)
 		rc = daemon_open_quorum(d);
-	if (rc == 0)
-		rc = daemon_open_seals(d, &d->config);
+	for (enum seal_use use = 0; use < SEALS && rc == 0; use++)
+		if (seal_is_used(&d->config, use))
+			rc = daemon_open_seal(d, use, &d->config);
 	if (rc == 0)
 		rc = daemon_secure_shards(d, &d->config);
 	if (rc == 0)
-		rc = shard_threads_apply(d->shards, &d->config);
+		rc = shard_threads_apply(d->shards, &d->config, &kept);
 	if (rc < 0)
 		return rc;
 	daemon_open_events(d);
-	daemon_apply_access(d);
+	daemon_apply_access(d, &d->config);
 	daemon_site_opts(d, &d->config, &so);
 	return site_open(uring_loop_env(d->loop), &so, &d->op, &d->site);
 }
 
+int daemon_set_webhook(struct daemon *d, const struct config *config, struct wall_ns since)
+{
+	int rc = webhook_configure(&d->webhook, d->loop,
+				   shard_set_directory(shard_threads_set(d->shards))->events, config,
+				   since);
+
+	if (rc < 0)
+		log_error(&d->log.log, "node", "cannot start the webhook: %s", err_text(rc));
+	return rc;
+}
+
+static bool daemon_warning(void *arg, uint32_t index, char *text, size_t bytes)
+{
+	struct daemon *d = arg;
+	const char *const faults[] = {webhook_fault(d->webhook), desk_metrics_fault(d->desk)};
+
+	if (reload_warning(&d->reload, &index, text, bytes))
+		return true;
+	for (uint32_t i = 0; i < ARRAY_COUNT(faults); i++)
+		if (faults[i] != NULL && index-- == 0)
+			return snprintf(text, bytes, "%s", faults[i]) > 0;
+	return rebind_list_describe(&d->listener_retries, index, text, bytes);
+}
+
 static void daemon_serving(struct daemon *d)
 {
-	struct desk_opts o = {.loop = d->loop, .config = &d->config, .log = &d->log.log};
-	int rc;
+	struct desk_opts o = {.loop = d->loop,
+			      .config = &d->config,
+			      .log = &d->log.log,
+			      .shards = shard_set_directory(shard_threads_set(d->shards)),
+			      .certificate_end = &d->certificate_end,
+			      .access_warning = &d->access_warning,
+			      .warnings = &d->warnings,
+			      .fault = daemon_warning,
+			      .owner = d};
 
-	for (uint32_t use = 0; use < SEALS && o.certificate_end == NULL; use++)
-		if (d->seals[use] != NULL)
-			o.certificate_end = seal_end(d->seals[use]);
 	if (d->seals[SEAL_ADMIN] != NULL)
 		o.remote_net = tls_net(seal_tls(d->seals[SEAL_ADMIN]));
-	o.access_warning = &d->access_warning;
-	o.warnings = &d->warnings;
-	o.shards = shard_set_directory(shard_threads_set(d->shards));
 	d->announced = true;
 	event_file_attach(d->events, &o.shards->events->history);
-	rc = desk_open(uring_loop_env(d->loop), d->site, &o, &d->desk);
-	if (rc < 0) {
+	if (desk_open(uring_loop_env(d->loop), d->site, &o, &d->desk) < 0 ||
+	    daemon_set_webhook(d, &d->config, d->started) < 0) {
 		d->exit_code = 1;
 		raise(SIGTERM);
 		return;
@@ -477,134 +521,10 @@ static void daemon_serving(struct daemon *d)
 	uring_notify("READY=1");
 }
 
-/* Everything that uses certificates gets the new ones, or nothing does: false, and it was told. */
-static bool daemon_renew(struct daemon *d, const struct config *fresh)
-{
-	struct identity *fresh_ids[SEALS] = {NULL};
-	struct identity_fault fault;
-	int rc = 0;
-
-	if (fresh->tls_ca[0] == '\0' || d->config.tls_ca[0] == '\0')
-		return true; /* with or without TLS: at the next start */
-	for (uint32_t use = 0; use < SEALS && rc == 0; use++)
-		if (d->seals[use] != NULL || (use == SEAL_QUORUM && d->quorum != NULL))
-			rc = certs_load(fresh, seal_identity_use((enum seal_use)use),
-					&fresh_ids[use], &fault);
-	for (uint32_t use = 0; use < SEALS && rc == 0; use++) {
-		if (d->seals[use] != NULL)
-			seal_renew(d->seals[use], &fresh_ids[use]);
-		else if (fresh_ids[use] != NULL)
-			quorum_thread_renew(d->quorum, &fresh_ids[use]);
-	}
-	if (rc < 0)
-		log_error(&d->log.log, "node",
-			  "cannot reload certificates: %s; keeping the old ones", fault.text);
-	for (uint32_t use = 0; use < SEALS; use++)
-		identity_close(&fresh_ids[use]);
-	return rc == 0;
-}
-
-static uint32_t voting_sites(const struct config *c)
-{
-	uint32_t count = 0;
-
-	for (uint32_t i = 0; i < c->site_count; i++)
-		count += !config_site_is_distant(c, i);
-	return count;
-}
-
-/* A changed setting that the list of sites depends on and that needs a restart; NULL: none. */
-static const char *restart_needed(const struct config *running, const struct config *fresh)
-{
-	if ((running->member_count == 0) != (fresh->member_count == 0) ||
-	    (running->etcd_endpoint_count == 0) != (fresh->etcd_endpoint_count == 0))
-		return "the kind of quorum";
-	if (running->etcd_endpoint_count != 0 && voting_sites(running) != voting_sites(fresh))
-		return "the synchronous sites of an etcd quorum";
-	if (running->site_count == 0 || fresh->site_count == 0)
-		return NULL;
-	if ((running->tls_ca[0] == '\0') != (fresh->tls_ca[0] == '\0'))
-		return "whether TLS is used";
-	return strcmp(running->replication_listen, fresh->replication_listen) != 0
-		       ? "replication.listen"
-		       : NULL;
-}
-
-static void daemon_reload_sites(struct daemon *d, const struct config *fresh)
-{
-	const char *setting = restart_needed(&d->config, fresh);
-	char text[REQUEST_TEXT_BYTES];
-	struct site_opts so;
-
-	if (setting != NULL) {
-		log_error(&d->log.log, "node",
-			  "cannot reload the list of sites: changing %s requires a restart",
-			  setting);
-		return;
-	}
-	if (d->config.site_count == 0 && fresh->site_count != 0 &&
-	    (daemon_open_seals(d, fresh) < 0 || daemon_secure_shards(d, fresh) < 0))
-		return;
-	daemon_site_opts(d, fresh, &so);
-	if (site_set_sites(d->site, &so, text) < 0) {
-		log_error(&d->log.log, "node", "cannot reload the list of sites: %s", text);
-		return;
-	}
-	if (d->seals[SEAL_REPLICATION] != NULL)
-		seal_set_sites(d->seals[SEAL_REPLICATION], fresh);
-	if (d->config.site_count == 0) { /* what later reloads compare with */
-		d->config.site_count = fresh->site_count;
-		memcpy(d->config.replication_listen, fresh->replication_listen,
-		       sizeof(fresh->replication_listen));
-		if (d->config.tls_ca[0] == '\0' && d->seals[SEAL_REPLICATION] != NULL)
-			memcpy(d->config.tls_ca, fresh->tls_ca, sizeof(fresh->tls_ca));
-	}
-}
-
-static void daemon_reload_stores(struct daemon *d, const struct config *fresh)
-{
-	if ((d->config.store_count != 0) != (fresh->store_count != 0))
-		log_error(
-			&d->log.log, "node",
-			"cannot reload the stores: changing between 'store' and 'stores' requires a restart");
-	else if (daemon_secure_shards(d, fresh) == 0 && fresh->store_count != 0)
-		(void)shard_threads_apply(d->shards, fresh);
-	if (d->config.threads != fresh->threads)
-		log_warn(&d->log.log, "node", "changing threads requires a restart");
-}
-
-/* SIGHUP: log level, certificates, access list and sites; what is bad changes nothing. */
-static void daemon_reload(struct daemon *d)
-{
-	struct config fresh;
-	struct config_error error;
-
-	if (config_load(d->config_path, CONFIG_SITE, &fresh, &error) < 0) {
-		log_error(&d->log.log, "node",
-			  "cannot reload the configuration: %s; keeping the old one", error.text);
-		return;
-	}
-	if (!daemon_renew(d, &fresh))
-		return;
-	if (d->desk != NULL)
-		desk_recheck_clients(d->desk);
-	if (strcmp(d->config.admin_listen, fresh.admin_listen) != 0)
-		log_warn(&d->log.log, "node", "changing admin_listen requires a restart");
-	if (memcmp(&d->config.timers, &fresh.timers, sizeof(fresh.timers)) != 0)
-		log_warn(&d->log.log, "node", "changing timers requires a restart");
-	memcpy(d->config.nbd_allow, fresh.nbd_allow, sizeof(fresh.nbd_allow));
-	d->config.nbd_allow_count = fresh.nbd_allow_count;
-	daemon_apply_access(d);
-	daemon_reload_sites(d, &fresh);
-	daemon_reload_stores(d, &fresh);
-	d->log.log.level = (enum log_level)fresh.log_level;
-	log_info(&d->log.log, "node", "reloaded the log level and certificates");
-}
-
 static void daemon_signal(struct daemon *d, int signal)
 {
 	if (signal == SIGHUP) {
-		d->reload = true; /* once the site is open */
+		d->must_reload = true; /* once the site is open */
 		return;
 	}
 	if (d->stopping || d->site == NULL)
@@ -612,6 +532,7 @@ static void daemon_signal(struct daemon *d, int signal)
 	d->stopping = true;
 	log_info(&d->log.log, "node", "stopping");
 	uring_notify("STOPPING=1");
+	cert_watch_close(&d->cert_watch);
 	if (d->desk != NULL) {
 		completion_arm(&d->desk_stopped, &d->op, W_DESK);
 		desk_stop(d->desk, &d->desk_stopped);
@@ -631,9 +552,10 @@ static void daemon_step(struct op *op)
 		return;
 	if (site_state(d->site) == SITE_SERVING && !d->announced && !d->stopping)
 		daemon_serving(d);
-	if (d->reload && site_state(d->site) == SITE_SERVING && !d->stopping) {
-		d->reload = false;
-		daemon_reload(d);
+	if (d->must_reload && d->desk != NULL && site_state(d->site) == SITE_SERVING && !d->stopping) {
+		d->must_reload = false;
+		reload_run(&d->reload);
+		cert_watch_update(&d->cert_watch, d->loop, &d->reload);
 	}
 	if (site_state(d->site) == SITE_FAILED && !d->stopping) {
 		d->exit_code = 1;
@@ -654,6 +576,8 @@ static void daemon_step(struct op *op)
 
 static void daemon_close(struct daemon *d)
 {
+	cert_watch_close(&d->cert_watch);
+	webhook_close(&d->webhook);
 	if (d->desk != NULL && (d->op.waits & W_DESK) == 0)
 		desk_close(&d->desk);
 	if (d->quorum != NULL)

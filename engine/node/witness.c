@@ -11,11 +11,13 @@
 #include <unistd.h>
 
 #include "engine/base/err.h"
+#include "engine/node/cert_watch.h"
 #include "engine/node/certs.h"
 #include "engine/node/config.h"
 #include "engine/node/desk.h"
 #include "engine/node/log_stderr.h"
 #include "engine/node/quorum_thread.h"
+#include "engine/node/reload_reply.h"
 #include "engine/uring/loop.h"
 #include "engine/uring/notify.h"
 #include "engine/uring/rebind.h"
@@ -27,36 +29,49 @@ struct witness {
 	struct rebind_list listener_retries;
 	struct log_stderr log;
 	struct uring_signals *signals;
-	const char *config_path;
+	struct reload reload;
+	struct cert_watch *cert_watch;
 	struct quorum_thread *quorum;
 	bool stop;
 };
 
-/* SIGHUP: log level and certificates; what is bad changes nothing. */
-static void witness_reload(struct witness *w)
+static int apply_log(void *owner, struct reload_step *step)
 {
+	((struct witness *)owner)->log.log.level = (enum log_level)step->next->log_level;
+	return 0;
+}
+
+static int apply_tls(void *owner, struct reload_step *step)
+{
+	struct witness *w = owner;
 	struct identity *identity = NULL;
 	struct identity_fault fault;
-	struct config_error error;
-	struct config fresh;
 
-	if (config_load(w->config_path, CONFIG_WITNESS, &fresh, &error) < 0) {
-		log_error(&w->log.log, "node",
-			  "cannot reload the configuration: %s; keeping the old one", error.text);
-		return;
+	if ((step->next->tls_ca[0] == '\0') != (step->running->tls_ca[0] == '\0'))
+		return RELOAD_NEEDS_RESTART;
+	if (step->next->tls_ca[0] == '\0')
+		return 0;
+	if (certs_load(step->next, IDENTITY_LINK, &identity, &fault) < 0) {
+		snprintf(step->cause, sizeof(step->cause), "%s; keeping the old ones", fault.text);
+		return -ERR_CONFIG;
 	}
-	w->log.log.level = (enum log_level)fresh.log_level;
-	if (fresh.tls_ca[0] != '\0' && w->config.tls_ca[0] != '\0' && w->quorum != NULL) {
-		if (certs_load(&fresh, IDENTITY_LINK, &identity, &fault) < 0) {
-			log_error(&w->log.log, "node",
-				  "cannot reload certificates: %s; keeping the old ones",
-				  fault.text);
-			return;
-		}
-		quorum_thread_renew(w->quorum, &identity);
-	}
-	log_info(&w->log.log, "node", "reloaded the log level and certificates");
+	quorum_thread_renew(w->quorum, &identity);
+	log_info(&w->log.log, "tls", "loaded the certificates for new connections");
+	return 0;
 }
+
+static int apply_metrics(void *owner, struct reload_step *step)
+{
+	snprintf(step->cause, sizeof(step->cause), "out of memory");
+	return quorum_thread_set_metrics(((struct witness *)owner)->quorum,
+					 step->next->metrics_listen);
+}
+
+static const struct reload_handler handlers[CONFIG_RELOAD_COUNT] = {
+	[CONFIG_RELOAD_LOG] = {apply_log},
+	[CONFIG_RELOAD_TLS] = {apply_tls, .always = true},
+	[CONFIG_RELOAD_METRICS] = {apply_metrics},
+};
 
 static void witness_step(struct op *op)
 {
@@ -65,7 +80,7 @@ static void witness_step(struct op *op)
 
 	while ((signal = uring_signals_take(w->signals)) != 0)
 		if (signal == SIGHUP)
-			witness_reload(w);
+			reload_run(&w->reload);
 		else
 			w->stop = true;
 }
@@ -89,6 +104,8 @@ static int witness_run(struct witness *w)
 	rc = uring_signals_open(loop, signals, &w->op, &w->signals);
 	if (rc < 0)
 		goto out_loop;
+	w->reload.running = w->config;
+	cert_watch_update(&w->cert_watch, loop, &w->reload);
 	rc = quorum_thread_start(&w->config, &w->log.log, NULL, &w->quorum, &none);
 	if (rc < 0)
 		goto out_signals;
@@ -100,6 +117,7 @@ static int witness_run(struct witness *w)
 	if (quorum_thread_end(&w->quorum) < 0)
 		rc = -ERR_IO;
 out_signals:
+	cert_watch_close(&w->cert_watch);
 	uring_signals_close(&w->signals);
 out_loop:
 	uring_loop_close(&loop);
@@ -109,11 +127,13 @@ out_loop:
 static void usage(FILE *out)
 {
 	fprintf(out,
-		"Usage: twinshore-witness [--config FILE] [--check]\n\n"
+		"Usage: twinshore-witness [--config FILE] [--check]\n"
+		"       twinshore-witness --reload PID\n\n"
 		"Vote in the quorum of a Twinshore cluster without storing volumes.\n\n"
 		"Options:\n"
 		"  --config FILE  Read FILE instead of /etc/twinshore/witness.yaml.\n"
 		"  --check        Validate the configuration, print it with defaults and exit.\n"
+		"  --reload PID   Make that witness reload its file, and print the result.\n"
 		"  --help         Show this help.\n"
 		"  --version      Show the version.\n\n"
 		"Example:\n"
@@ -126,6 +146,7 @@ int main(int argc, char **argv)
 {
 	static const struct option options[] = {{"config", required_argument, NULL, 'c'},
 						{"check", no_argument, NULL, 'k'},
+						{"reload", required_argument, NULL, 'r'},
 						{"version", no_argument, NULL, 'v'},
 						{"help", no_argument, NULL, 'h'},
 						{NULL, 0, NULL, 0}};
@@ -143,7 +164,10 @@ int main(int argc, char **argv)
 			path = optarg;
 		else if (opt == 'k')
 			check = true;
-		else if (opt == 'v' || opt == 'h') {
+		else if (opt == 'r') {
+			free(w);
+			return reload_request("twinshore-witness", optarg);
+		} else if (opt == 'v' || opt == 'h') {
 			opt == 'v' ? (void)printf("twinshore-witness %s\n", TWINSHORE_VERSION)
 				   : usage(stdout);
 			free(w);
@@ -157,11 +181,14 @@ int main(int argc, char **argv)
 	if (!check)
 		uring_signals_defer();
 	if (config_load(path, CONFIG_WITNESS, &w->config, &error) < 0) {
-		fprintf(stderr, "twinshore-witness: %s\n", error.text);
+		fprintf(stderr, "%stwinshore-witness: %s\n", log_priority_prefix(STDERR_FILENO, LOG_ERROR), error.text);
 		free(w);
 		return 2;
 	}
-	w->config_path = path;
+	w->reload.path = path;
+	w->reload.log = &w->log.log;
+	w->reload.handlers = handlers;
+	w->reload.owner = w;
 	log_stderr_init(&w->log, STDERR_FILENO, (enum log_level)w->config.log_level,
 			w->config.log_format == CONFIG_LOG_JSON);
 	if (check)

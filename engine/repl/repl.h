@@ -74,6 +74,7 @@ void repl_close(struct repl **repl, struct completion *done);
  * requests, bufs and connections are gone already. */
 void repl_abandon(struct repl **repl);
 
+void repl_set_sharded(struct repl *r, const uint32_t *shard_count); /* see repl_opts */
 /* shards.c: connect to so many shards of a peer. */
 void repl_set_shards(struct repl *r, uint32_t site, uint32_t count);
 /* The process behind a link as of its last handshake, or 0 if that was not sharded. */

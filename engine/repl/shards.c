@@ -23,6 +23,16 @@ void repl_set_shards(struct repl *r, uint32_t site, uint32_t count)
 			r->peers[i].absent = r->peers[i].shard >= count;
 }
 
+/* Only a HELLO tells a peer that this site is sharded, so the sessions begin again. */
+void repl_set_sharded(struct repl *r, const uint32_t *shard_count)
+{
+	if (r->opts.shard_count != NULL)
+		return;
+	r->opts.shard_count = shard_count;
+	for (uint32_t i = 0; i < r->peer_count; i++)
+		peer_down(&r->peers[i], "this site now has several stores");
+}
+
 uint64_t repl_shard_incarnation(const struct repl *r, uint32_t link)
 {
 	const struct repl_peer *p = repl_find_peer(r, link);

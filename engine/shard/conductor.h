@@ -54,6 +54,7 @@ void conductor_import_end(struct conductor *c);
 #define IMPORT_RESUME_HOURS 12u /* for which the data of an interrupted restore stays */
 
 /* --- for a site with several stores --- */
+void conductor_set_map(struct conductor *c, const struct shard_map *map); /* if it had none */
 
 void conductor_map_changed(struct conductor *c);
 bool conductor_has_group(struct conductor *c, const struct uuid *group);

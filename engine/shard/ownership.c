@@ -39,6 +39,12 @@ void conductor_map_changed(struct conductor *c)
 	op_wake(&c->op);
 }
 
+void conductor_set_map(struct conductor *c, const struct shard_map *map)
+{
+	c->o.map = map;
+	conductor_map_changed(c);
+}
+
 bool conductor_has_group(struct conductor *c, const struct uuid *group)
 {
 	return conductor_group(c, group) != NULL || replica_find(c->store, group) != NULL ||

@@ -39,7 +39,8 @@ typedef void shard_function(struct shard_view *v, void *arg);
 
 struct shard_directory {
 	struct event_log *events;
-	const bool *sharded; /* site_opts */
+	const bool *sharded;		 /* site_opts */
+	struct nbd_server *const *front; /* the server that negotiates; a reload replaces it */
 	const char *(*site_name)(struct shard_directory *d, uint32_t site);
 	/* False if there is no shard of that number, which is below SHARDS_MAX. */
 	bool (*describe)(struct shard_directory *d, uint32_t shard, struct shard_summary *ret);

@@ -12,6 +12,7 @@
 #include "engine/quorum/rules.h"
 #include "engine/site/disk_probe.h"
 #include "engine/site/shard_state.h"
+#include "engine/store/admission.h"
 #include "engine/store/watermark.h"
 #include "engine/volume/volume.h"
 
@@ -183,6 +184,12 @@ int shard_configure(struct shard *s)
 
 	if (rc < 0)
 		return rc;
+	store_set_overcommit(l->view.store, l->opts.store.overcommit_bytes,
+			     l->opts.store.overcommit_percent);
+	if (l->opts.sharded)
+		conductor_set_map(l->conductor, &l->map);
+	if (l->opts.sharded && l->repl != NULL)
+		repl_set_sharded(l->repl, &l->map.shard_count);
 	if (l->repl != NULL)
 		repl_set_peers(l->repl, l->opts.peers, l->opts.peer_count);
 	conductor_set_sites(l->conductor, l->repl, l->opts.sites, l->opts.site_count);

@@ -252,6 +252,15 @@ void shard_set_stop(struct shard_set *set, struct completion *done)
 	op_wake(&set->poll);
 }
 
+/* A shard that does not answer now picks the options up at its next exchange. */
+void shard_set_reconfigure(struct shard_set *set)
+{
+	set->sites_version++;
+	for (struct shard *s = set->shards; s < set->shards + set->map.shard_count; s++)
+		if (shard_answers(s))
+			(void)shard_call(s, NULL, NULL);
+}
+
 struct sites_check {
 	const struct site_opts *opts;
 	char *text;

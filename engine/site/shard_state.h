@@ -114,6 +114,7 @@ static inline bool shard_answers(const struct shard *s)
 void shard_set_begin(struct shard_set *set, struct completion *opened);
 void shard_set_start(struct shard_set *set, struct authority *authority);
 void shard_set_stop(struct shard_set *set, struct completion *done);
+void shard_set_reconfigure(struct shard_set *set); /* set->opts have changed */
 MUST_CHECK int shard_set_check_sites(struct shard_set *set, const struct site_opts *opts,
 				     char *text);
 struct shard *shard_set_first(struct shard_set *set); /* that answers; NULL: none does */

@@ -36,7 +36,7 @@ struct site {
 	struct authority *authority;
 	struct nbd_server *nbd;
 	struct acceptor *acceptor;
-	struct completion done;
+	struct completion done, nbd_replaced;
 	struct completion *stop_done;
 	struct authority_watch watch;
 };
@@ -56,6 +56,7 @@ int site_open(struct env *env, const struct site_opts *opts, struct op *wake, st
 	opts->shards->site = s;
 	opts->shards->opts = &s->o;
 	opts->shards->directory.sharded = &s->o.sharded;
+	opts->shards->directory.front = &s->nbd;
 	completion_arm(&s->done, &s->op, 1);
 	shard_set_begin(opts->shards, &s->done);
 	*ret = s;
@@ -104,18 +105,18 @@ static int site_open_acceptor(struct site *s, const struct site_opts *o)
 			     o->replication_listen, &s->acceptor);
 }
 
-static int site_open_nbd(struct site *s, const char **ret_which)
+static int site_open_nbd(struct site *s, const struct site_opts *o, const char **ret_which)
 {
 	struct nbd_server_opts no;
 
-	if (s->o.nbd_listen_count == 0)
+	if (o->nbd_listen_count == 0)
 		return 0;
-	site_nbd_opts(&s->o, &no);
-	memcpy(no.addresses, s->o.nbd_listen, sizeof(no.addresses));
-	no.address_count = s->o.nbd_listen_count;
+	site_nbd_opts(o, &no);
+	memcpy(no.addresses, o->nbd_listen, sizeof(no.addresses));
+	no.address_count = o->nbd_listen_count;
 	no.ret_which = ret_which;
-	no.sealer = s->o.nbd_sealer;
-	no.tls_required = s->o.nbd_tls_required;
+	no.sealer = o->nbd_sealer;
+	no.tls_required = o->nbd_tls_required;
 	no.router = &s->o.shards->nbd.router;
 	return nbd_server_open(s->env, nbd_front_bdev(s->o.shards), &no, &s->nbd);
 }
@@ -142,7 +143,7 @@ static void site_serve(struct site *s)
 		authority_watch_attach(s->authority, &s->watch);
 		what = "listening for NBD clients at ";
 		which = "";
-		rc = site_open_nbd(s, &which);
+		rc = site_open_nbd(s, &s->o, &which);
 	}
 	if (rc < 0) {
 		snprintf(at, sizeof(at), "%s%s", what, which);
@@ -209,9 +210,40 @@ int site_set_sites(struct site *s, const struct site_opts *opts, char *text)
 	memcpy(s->o.peers, opts->peers, sizeof(opts->peers));
 	s->o.site_count = opts->site_count;
 	s->o.peer_count = opts->peer_count;
-	s->o.shards->sites_version++; /* the shards pick them up at their next exchange */
-	op_wake(&s->o.shards->poll);
+	shard_set_reconfigure(s->o.shards);
 	return 0;
+}
+
+int site_set_nbd(struct site *s, const struct site_opts *opts, char *text, size_t bytes)
+{
+	const char *which = "";
+	int rc;
+
+	if (s->nbd != NULL && completion_armed(&s->nbd_replaced)) {
+		snprintf(text, bytes, "the previous listeners are still closing; reload again");
+		return -ERR_BUSY;
+	}
+	if (s->nbd != NULL) { /* its addresses are free at once */
+		completion_arm(&s->nbd_replaced, &s->op, 2);
+		nbd_server_close(&s->nbd, &s->nbd_replaced);
+	}
+	rc = site_open_nbd(s, opts, &which);
+	if (rc < 0)
+		snprintf(text, bytes, "cannot listen on %s: %s", which, err_text(rc));
+	return rc;
+}
+
+void site_set_overcommit(struct site *s, uint64_t bytes, uint32_t percent)
+{
+	s->o.store.overcommit_bytes = bytes;
+	s->o.store.overcommit_percent = percent;
+	shard_set_reconfigure(s->o.shards);
+}
+
+void site_set_sharded(struct site *s)
+{
+	s->o.sharded = true;
+	shard_set_reconfigure(s->o.shards);
 }
 
 enum site_state site_state(const struct site *s)
@@ -259,9 +291,4 @@ struct store *site_store(struct site *s)
 struct authority *site_authority(struct site *s)
 {
 	return s->authority;
-}
-
-struct nbd_server *site_nbd(struct site *s)
-{
-	return s->nbd;
 }

@@ -72,10 +72,14 @@ void site_close(struct site **s); /* also after a simulated crash */
 struct conductor *site_conductor(struct site *s);
 struct store *site_store(struct site *s);
 struct authority *site_authority(struct site *s);
-struct nbd_server *site_nbd(struct site *s); /* the one that negotiates */
 
 /* Apply the sites, peers and links of `opts` while serving.  On failure nothing changes, and `text`
  * (REQUEST_TEXT_BYTES) has the cause. */
 MUST_CHECK int site_set_sites(struct site *s, const struct site_opts *opts, char *text);
+/* Replace the NBD listeners; established clients stay.  After a failure other than -ERR_BUSY there are none. */
+MUST_CHECK int site_set_nbd(struct site *s, const struct site_opts *opts, char *text, size_t bytes);
+void site_set_overcommit(struct site *s, uint64_t bytes, uint32_t percent);
+/* Prepare a site with one store for more.  Its peers reconnect. */
+void site_set_sharded(struct site *s);
 
 #endif

@@ -48,6 +48,7 @@ struct store_usage {
 };
 void store_usage(const struct store *s, struct store_usage *ret);
 uint64_t store_provision_limit(const struct store *s);
+void store_set_overcommit(struct store *s, uint64_t bytes, uint32_t percent); /* see store_opts */
 /* How much new data thin volumes can still write, and how much of that is admitted already. */
 uint64_t store_writable_bytes(const struct store *s);
 uint64_t store_admitted_bytes(const struct store *s);

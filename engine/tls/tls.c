@@ -84,6 +84,11 @@ void tls_peers_set(struct tls *t, const struct tls_peer *peers, uint32_t count)
 	t->opts.peer_count = count;
 }
 
+void tls_require_client_cert(struct tls *t, bool required)
+{
+	t->opts.client_cert_required = required;
+}
+
 struct wall_ns tls_expires(const struct tls *t)
 {
 	return identity_expires(t->identity);

@@ -56,6 +56,7 @@ MUST_CHECK int tls_open(struct env *env, const struct tls_opts *opts, struct ide
 void tls_renew(struct tls *t, struct identity **identity); /* takes it */
 /* They are others from now on: for new connections. */
 void tls_peers_set(struct tls *t, const struct tls_peer *peers, uint32_t count);
+void tls_require_client_cert(struct tls *t, bool required); /* for new connections */
 struct wall_ns tls_expires(const struct tls *t);
 
 struct net *tls_net(struct tls *t);

@@ -11,6 +11,7 @@
 
 #include <errno.h>
 #include <netinet/in.h>
+#include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -53,7 +54,7 @@ static int unix_clear_stale(const char *path, const struct address_socket *s)
 }
 
 /* A listening descriptor, or a negative code. */
-static int listen_on(const struct address_socket *s, uint32_t unix_mode, int freebind)
+static int listen_on(const struct address_socket *s, uint32_t unix_mode, int freebind, int v6only)
 {
 	const struct sockaddr *sa = (const struct sockaddr *)(const void *)s->storage;
 	int fd = socket(sa->sa_family, SOCK_STREAM | SOCK_CLOEXEC, 0), one = 1, rc;
@@ -65,6 +66,8 @@ static int listen_on(const struct address_socket *s, uint32_t unix_mode, int fre
 	} else {
 		(void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof(one));
 		(void)setsockopt(fd, IPPROTO_IP, IP_FREEBIND, &freebind, sizeof(freebind));
+		if (v6only)
+			(void)setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &one, sizeof(one));
 	}
 	if (bind(fd, sa, (socklen_t)s->bytes) == 0 && listen(fd, BACKLOG) == 0)
 		return fd;
@@ -81,7 +84,7 @@ static int bind_unix(struct bound_socket *b, const struct address_socket *s, uin
 
 	if (rc < 0)
 		return rc;
-	b->fd = listen_on(s, mode, false);
+	b->fd = listen_on(s, mode, false, false);
 	if (b->fd < 0)
 		return b->fd;
 	if (chmod(path, mode) < 0 || stat(path, &st) < 0) {
@@ -96,7 +99,7 @@ static int bind_unix(struct bound_socket *b, const struct address_socket *s, uin
 }
 
 static int bind_tcp(struct bound_socket *b, const struct address_socket *sockets, int count,
-		    struct log *log)
+		    bool v6only, struct log *log)
 {
 	static const struct {
 		bool loopback, freebind;
@@ -113,7 +116,7 @@ static int bind_tcp(struct bound_socket *b, const struct address_socket *sockets
 				address_parse(text, &numeric) == 0 && address_is_loopback(&numeric);
 			if (loopback != passes[pass].loopback)
 				continue;
-			b->fd = listen_on(&sockets[i], 0, passes[pass].freebind);
+			b->fd = listen_on(&sockets[i], 0, passes[pass].freebind, v6only);
 			if (b->fd == -ERR_UNREACHABLE)
 				continue;
 			if (b->fd < 0)
@@ -135,10 +138,18 @@ static int bind_tcp(struct bound_socket *b, const struct address_socket *sockets
 	return -ERR_UNREACHABLE;
 }
 
+int bind_parse(const char *address, struct address *ret)
+{
+	bool v6only = strncmp(address, BIND_V6ONLY, strlen(BIND_V6ONLY)) == 0;
+	int rc = address_parse(address + (v6only ? strlen(BIND_V6ONLY) : 0), ret);
+
+	return rc < 0 ? rc : v6only;
+}
+
 int bind_listen(const char *address, uint32_t unix_mode, struct log *log, struct bound_socket *ret)
 {
 	struct address_socket sockets[ADDRESS_RESOLVED_MAX];
-	int rc = address_parse(address, &ret->address), count;
+	int rc = bind_parse(address, &ret->address), count;
 
 	if (rc < 0)
 		return rc;
@@ -146,7 +157,7 @@ int bind_listen(const char *address, uint32_t unix_mode, struct log *log, struct
 	if (count < 0)
 		return count;
 	return ret->address.is_unix ? bind_unix(ret, &sockets[0], unix_mode)
-				    : bind_tcp(ret, sockets, count, log);
+				    : bind_tcp(ret, sockets, count, rc == 1, log);
 }
 
 void bind_unlink(const struct bound_socket *b)

@@ -9,6 +9,9 @@
 #include "engine/base/attr.h"
 #include "engine/uring/address.h"
 
+/* Before [::]:PORT, this leaves the port of IPv4 to another listener. */
+#define BIND_V6ONLY "tcp6:"
+
 struct log;
 
 struct bound_socket {
@@ -17,6 +20,9 @@ struct bound_socket {
 	dev_t dev; /* with ino, identifies the file of a Unix socket */
 	ino_t ino;
 };
+
+/* Like address_parse, but returns 1 for an address with that prefix. */
+MUST_CHECK int bind_parse(const char *address, struct address *ret);
 
 /*
  * Listen on an address.  Blocks while a host name is resolved.  -ERR_INVALID, -ERR_UNRESOLVED (no

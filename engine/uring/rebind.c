@@ -93,7 +93,7 @@ struct rebind *rebind_start(struct rebind_list *list, const char *address, int r
 	struct rebind *r;
 
 	if ((rc != -ERR_IN_USE && rc != -ERR_UNRESOLVED && rc != -ERR_UNREACHABLE) ||
-	    address_parse(address, &parsed) < 0 || parsed.is_unix)
+	    bind_parse(address, &parsed) < 0 || parsed.is_unix)
 		return NULL;
 	r = malloc(sizeof(*r));
 	if (r == NULL)

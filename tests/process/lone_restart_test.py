@@ -331,7 +331,7 @@ def unlimited_wait_also_holds_a_complete_store():
         c.timers = LIMITED
         c._write_config("east")
         c.procs["east"].send_signal(signal.SIGHUP)
-        wait_for("a reload is not enough", 60, lambda: "timers requires a restart" in Duplicates(c).log("east"))
+        wait_for("a reload is not enough", 60, lambda: "restart is needed to apply timers" in Duplicates(c).log("east"))
         c.refuses("east", "--accept-loss", "failover", "pg", "--to", "east")
 
 

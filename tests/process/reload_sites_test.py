@@ -27,12 +27,15 @@ class Reload(Checks):
         section = r"replication:\n.*\nsites:\n(  - .*\n)*" if self.c.south == "pair" else r"  - .name: south.*\n"
         self.file(site, "config").write_text(re.sub(section, r"\g<0>" if with_south else "", self.complete[site]))
 
+    def results(self, site):
+        return len(re.findall("node: (reloaded|cannot reload)", self.file(site, "log").read_text()))
+
     def reload(self, with_south):
         for site in self.complete:
             self.configure(site, with_south)
-            before = self.file(site, "log").read_text().count("log level")
+            before = self.results(site)
             self.c.procs[site].send_signal(signal.SIGHUP)
-            wait_for(f"{site} reloads", 30, lambda: self.file(site, "log").read_text().count("log level") > before)
+            wait_for(f"{site} reloads", 30, lambda: self.results(site) > before)
 
     def replicates(self, pattern):
         c = self.c

@@ -37,7 +37,7 @@ def rotate(c, _primary=None):
         c.make_cert(m, "--force")
     hup(c, *c.all)
     for m in c.all:
-        expect_log(c, m, "reloaded the log level and certificates")
+        expect_log(c, m, "loaded the certificates for new connections")
     if sessions != {m: log_of(c, m).count("is connected, session") for m in c.sites}:
         raise Failed("a session ended when certificates were renewed")
 

@@ -12,6 +12,8 @@
 #include <unistd.h>
 
 #include "engine/base/utf8.h"
+#include "engine/node/reload.h"
+#include "engine/node/webhook.h"
 #include "proto/protect.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/doctor.h"
@@ -109,6 +111,23 @@ static void check_protection(struct doctor *d, const Adm__Group *g)
 	}
 }
 
+/* The other warnings of status have checks of their own. */
+static void check_warning(struct doctor *d, const char *text)
+{
+	static const struct {
+		const char *phrase, *check;
+		enum doctor_level level;
+	} known[] = {{PROTECT_AGENT_FAULT, "protection", DOCTOR_ERROR},
+		     {RELOAD_FAILED, "config", DOCTOR_ERROR},
+		     {RELOAD_PENDING, "config", DOCTOR_WARNING},
+		     {WEBHOOK_FAULT, "webhook", DOCTOR_WARNING},
+		     {"cannot listen on", "network", DOCTOR_ERROR}};
+
+	for (size_t i = 0; i < ARRAY_COUNT(known); i++)
+		if (strncmp(text, known[i].phrase, strlen(known[i].phrase)) == 0)
+			doctor_report(d, known[i].level, known[i].check, "%s", text);
+}
+
 static void check_daemon(struct doctor *d)
 {
 	struct ctl ctl = {
@@ -139,9 +158,7 @@ static void check_daemon(struct doctor *d)
 			check_protection(d, s.groups[i]);
 		}
 		for (size_t i = 0; i < s.head->n_warnings; i++)
-			if (strstr(s.head->warnings[i], PROTECT_AGENT_FAULT) != NULL)
-				doctor_report(d, DOCTOR_ERROR, "protection", "%s",
-					      s.head->warnings[i]);
+			check_warning(d, s.head->warnings[i]);
 	}
 	arena_fini(&arena);
 }

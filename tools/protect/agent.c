@@ -155,7 +155,7 @@ static void run_round(struct agent *a)
 }
 
 /* False if it is time to stop. */
-static bool await_round(int signals)
+static bool await_round(int signals, bool *reloaded)
 {
 	struct pollfd fds[] = {{STDIN_FILENO, POLLIN}, {signals, POLLIN}};
 	struct signalfd_siginfo info;
@@ -166,6 +166,8 @@ static bool await_round(int signals)
 	while (read(signals, &info, sizeof(info)) == sizeof(info))
 		if (info.ssi_signo == SIGTERM || info.ssi_signo == SIGINT)
 			return false;
+		else
+			*reloaded |= info.ssi_signo == SIGHUP;
 	return fds[0].revents == 0;
 }
 
@@ -218,6 +220,7 @@ int run_agent(struct invocation *v)
 	Adm__Request reset = REQUEST(PROTECT_REPORT, protect_report, &nothing);
 	struct agent a = {.context = &v->context};
 	int signals = open_signals(), lock_fd;
+	bool reloaded = false;
 
 	if (signals < 0)
 		return FAIL_ERRNO(&v->error, "handle", "signals");
@@ -233,9 +236,10 @@ int run_agent(struct invocation *v)
 	a.jobs.lock_fd = lock_fd;
 	a.reported = json_object();
 	a.hook_memory = json_object();
-	do
+	do {
+		reloaded = reloaded && context_load_settings(&v->context, &v->error) < 0;
 		run_round(&a);
-	while (await_round(signals));
+	} while (await_round(signals, &reloaded));
 	wind_down(&a);
 	jobs_close(&a.jobs);
 	json_decref(a.reported);

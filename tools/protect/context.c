@@ -8,8 +8,6 @@ int context_open(struct context *c, const char *site, const char *group, struct 
 {
 	Adm__StatusRequest m = ADM__STATUS_REQUEST__INIT;
 	Adm__Request locate = REQUEST(STATUS, status, &m);
-	const Adm__ProtectSettings *settings;
-	Adm__Response *response;
 
 	if (ts_open(&c->options, &c->client, error) < 0)
 		return -1;
@@ -19,7 +17,14 @@ int context_open(struct context *c, const char *site, const char *group, struct 
 	    strchr(c->options.addresses, ',') != NULL)
 		ts_call(c->client, &locate, TS_PRIMARY, NULL,
 			error); /* without a primary, any site will do */
-	response = site_status(c->client, "", error);
+	return context_load_settings(c, error);
+}
+
+int context_load_settings(struct context *c, struct ts_error *error)
+{
+	Adm__Response *response = site_status(c->client, "", error);
+	const Adm__ProtectSettings *settings;
+
 	if (response == NULL)
 		return -1;
 	c->is_local = strchr(ts_site_address(c->client), ':') == NULL ||

@@ -32,6 +32,8 @@ struct group_views {
  * answers.  Both may be NULL.  Close the client with ts_close, also after a failure. */
 MUST_CHECK int context_open(struct context *c, const char *site, const char *group,
 			    struct ts_error *error);
+/* Reads the site's name and settings again. */
+MUST_CHECK int context_load_settings(struct context *c, struct ts_error *error);
 MUST_CHECK int context_open_target(const struct context *c, const char *name,
 				   struct backup_repo **ret, struct ts_error *error);
 /* Add an entry to `twinshore events`, if the daemon is reachable. */

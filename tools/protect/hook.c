@@ -24,7 +24,7 @@ int hook_check(const struct context *c, const char *name, struct ts_error *error
 
 	if (c->hooks[0] == '\0')
 		return FAIL_HINT(error, "not_found",
-				 "Set hooks.directory in twinshored.yaml and restart the daemon.",
+				 "Set hooks.directory in twinshored.yaml and reload the daemon.",
 				 "cannot run hook %s: site %s has no hook directory", name,
 				 c->site);
 	if (!name_is_valid(name))

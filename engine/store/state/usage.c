@@ -124,6 +124,12 @@ uint64_t store_provision_limit(const struct store *s)
 			    : s->opts.overcommit_bytes;
 }
 
+void store_set_overcommit(struct store *s, uint64_t bytes, uint32_t percent)
+{
+	s->opts.overcommit_bytes = bytes;
+	s->opts.overcommit_percent = percent;
+}
+
 void store_usage(const struct store *s, struct store_usage *ret)
 {
 	struct replica_usage volumes = replicas_usage(s);

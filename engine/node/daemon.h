@@ -1,0 +1,65 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The state of twinshored.  Private to twinshored.c and daemon_reload.c. */
+#ifndef TS_NODE_DAEMON_H
+#define TS_NODE_DAEMON_H
+
+#include "engine/node/config_access.h"
+#include "engine/node/desk.h"
+#include "engine/node/log_memory.h"
+#include "engine/node/log_stderr.h"
+#include "engine/node/quorum_thread.h"
+#include "engine/node/reload.h"
+#include "engine/node/seal.h"
+#include "engine/node/shard_threads.h"
+#include "engine/port/clock.h"
+#include "engine/uring/rebind.h"
+
+#define SEALS (SEAL_ADMIN + 1)
+
+struct daemon {
+	struct op op;
+	struct config config; /* as at the start, because other threads read it */
+	struct reload reload; /* has the configuration that is in effect */
+	struct cert_watch *cert_watch;
+	struct webhook *webhook;
+	struct wall_ns started, certificate_end;
+	char peer_listener[CONFIG_ADDRESS_BYTES]; /* "": not open */
+	bool sharded;
+	struct rebind_list listener_retries;
+	char nbd_allow[CONFIG_ALLOW_LIST_BYTES]; /* the NBD server reads it at each handshake */
+	char nbd_addresses[CONFIG_LISTEN_MAX][CONFIG_ADDRESS_BYTES];
+	const char *access_warning;
+	struct log_stderr log;
+	void (*write_log)(struct log *log, enum log_level level, const char *room,
+			  const char *line);
+	struct log_memory warnings;
+	struct uring_loop *loop;
+	struct disk *alone_disk, *own_disk;
+	bool alone_format, own_format;
+	struct mailbox *inbox, *outbox;
+	struct quorum_thread *quorum;
+	struct etcd_thread *etcd; /* in its place */
+	struct uring_signals *signals;
+	struct watchdog *watchdog;
+	struct site *site;
+	struct shard_threads *shards;
+	struct desk *desk;
+	struct event_file *events;
+	struct seal *seals[SEALS]; /* TLS of this loop by use; NULL: none */
+	struct completion stopped, desk_stopped, seals_stopped[SEALS];
+	bool announced, must_reload, stopping, parting, stop;
+	int exit_code;
+};
+
+/* twinshored.c.  Errors are logged. */
+void daemon_site_opts(struct daemon *d, const struct config *c, struct site_opts *o);
+void daemon_apply_access(struct daemon *d, const struct config *config);
+MUST_CHECK int daemon_open_seal(struct daemon *d, enum seal_use use, const struct config *config);
+MUST_CHECK int daemon_secure_shards(struct daemon *d, const struct config *config);
+MUST_CHECK int daemon_set_webhook(struct daemon *d, const struct config *config,
+				  struct wall_ns since);
+
+/* daemon_reload.c */
+const struct reload_handler *daemon_reload_handlers(void);
+
+#endif

@@ -1,0 +1,239 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Sending the site's events to an HTTP endpoint.
+ *
+ * The queue is the site's event history, which is bounded, and our position in it is a sequence number.  Once a
+ * second a thread copies the next events and posts them as one JSON document.  The position advances only after
+ * a 2xx response, so events arrive in order and at least once.  After a failure the thread waits twice as long
+ * each time.  Events that leave the history meanwhile are counted, and the next document reports their number.
+ */
+#include "engine/node/webhook.h"
+
+#include <curl/curl.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "engine/base/err.h"
+#include "engine/base/log.h"
+#include "engine/event/event_log.h"
+#include "engine/node/event_json.h"
+#include "engine/node/ticker.h"
+#include "engine/uring/file.h"
+
+#define BATCH_MAX 100u
+#define POST_TIMEOUT_S 10L
+#define CALL_TIMEOUT_S 5u
+#define BACKOFF_MAX_S 30u
+#define TOKEN_BYTES 4096u
+
+struct webhook {
+	struct ticker ticker;
+	const struct event_log *events;
+	/* The site's thread has these. */
+	struct config_webhook settings;
+	struct wall_ns since;
+	uint64_t sent_seq; /* 0: nothing yet, so `since` decides */
+	char fault[CURL_ERROR_SIZE + 64];
+	/* Our thread has these, except during calls. */
+	struct config_webhook target;
+	struct event batch[BATCH_MAX];
+	uint32_t count, backoff_s;
+	uint64_t dropped;
+	char cause[CURL_ERROR_SIZE];
+};
+
+static void fetch(void *arg)
+{
+	struct webhook *w = arg;
+	const struct event_history *history = &w->events->history;
+	uint64_t seq = w->sent_seq;
+	const struct event *e;
+
+	w->target = w->settings;
+	w->count = 0;
+	w->dropped = 0;
+	while (w->target.url[0] != '\0' && w->count < BATCH_MAX &&
+	       (e = event_history_after(history, seq)) != NULL) {
+		if (w->since.v == 0)
+			w->dropped += e->seq - seq - 1;
+		if (e->time.v >= w->since.v) {
+			w->batch[w->count++] = *e;
+			w->since.v = 0;
+		}
+		seq = e->seq;
+		if (w->count == 0 || (w->count == 1 && w->dropped == 0))
+			w->sent_seq = seq - w->count;
+	}
+}
+
+static void record(void *arg)
+{
+	struct webhook *w = arg;
+	struct log *log = w->events->env->log;
+	bool was_failing = w->fault[0] != '\0';
+
+	if (memcmp(&w->target, &w->settings, sizeof(w->target)) != 0)
+		return;
+	w->fault[0] = '\0';
+	if (w->cause[0] != '\0') {
+		snprintf(w->fault, sizeof(w->fault), WEBHOOK_FAULT " to the webhook: %s; retrying",
+			 w->cause);
+		if (!was_failing)
+			log_warn(log, "node", "%s", w->fault);
+		return;
+	}
+	w->sent_seq = w->batch[w->count - 1].seq;
+	if (was_failing)
+		log_info(log, "node", "the webhook receives events again");
+	if (w->dropped != 0)
+		log_warn(log, "node", "%llu events left the history before the webhook took them",
+			 (unsigned long long)w->dropped);
+}
+
+static char *document(const struct webhook *w)
+{
+	json_t *events = json_array(), *body;
+	char *text = NULL;
+
+	for (uint32_t i = 0; i < w->count; i++)
+		json_array_append_new(events, event_to_json(&w->batch[i]));
+	body = json_pack("{ss sI so}", "site", w->batch[0].site, "dropped", (json_int_t)w->dropped,
+			 "events", events);
+	if (json_array_size(json_object_get(body, "events")) == w->count)
+		text = json_dumps(body, JSON_COMPACT);
+	json_decref(body);
+	return text;
+}
+
+static bool authorize(struct webhook *w, CURL *curl)
+{
+	char token[TOKEN_BYTES] = "";
+	int rc;
+
+	if (w->target.token_file[0] == '\0')
+		return true;
+	rc = file_read(w->target.token_file, token, sizeof(token) - 1);
+	token[strcspn(token, "\r\n")] = '\0';
+	if (rc < 0 || token[0] == '\0')
+		snprintf(w->cause, sizeof(w->cause), "cannot read a token from %.160s: %s",
+			 w->target.token_file, rc < 0 ? err_text(rc) : "its first line is empty");
+	curl_easy_setopt(curl, CURLOPT_HTTPAUTH, CURLAUTH_BEARER);
+	curl_easy_setopt(curl, CURLOPT_XOAUTH2_BEARER, token);
+	explicit_bzero(token, sizeof(token));
+	return w->cause[0] == '\0';
+}
+
+static size_t discard(char *data, size_t size, size_t count, void *arg)
+{
+	return size * count;
+}
+
+static int is_stopping(void *arg, curl_off_t a, curl_off_t b, curl_off_t c, curl_off_t d)
+{
+	return ((struct webhook *)arg)->ticker.stopping;
+}
+
+/* The URL may contain a secret, so no message repeats it. */
+static void perform(struct webhook *w, CURL *curl, const char *body, struct curl_slist *headers)
+{
+	char detail[CURL_ERROR_SIZE] = "";
+	long status = 0;
+	CURLcode rc;
+
+	curl_easy_setopt(curl, CURLOPT_URL, w->target.url);
+	curl_easy_setopt(curl, CURLOPT_POSTFIELDS, body);
+	curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers);
+	curl_easy_setopt(curl, CURLOPT_USERAGENT, "twinshored");
+	curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
+	curl_easy_setopt(curl, CURLOPT_TIMEOUT, POST_TIMEOUT_S);
+	curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, detail);
+	curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, discard);
+	curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, is_stopping);
+	curl_easy_setopt(curl, CURLOPT_XFERINFODATA, w);
+	curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
+	if (w->target.ca[0] != '\0') {
+		curl_easy_setopt(curl, CURLOPT_CAINFO, w->target.ca);
+		curl_easy_setopt(curl, CURLOPT_CAPATH, NULL);
+	}
+	rc = curl_easy_perform(curl);
+	curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, NULL);
+	curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &status);
+	if (rc != CURLE_OK)
+		snprintf(w->cause, sizeof(w->cause), "%s",
+			 detail[0] != '\0' ? detail : curl_easy_strerror(rc));
+	else if (status / 100 != 2)
+		snprintf(w->cause, sizeof(w->cause), "it answered with HTTP status %ld", status);
+}
+
+static void post(struct webhook *w)
+{
+	struct curl_slist *headers = curl_slist_append(NULL, "Content-Type: application/json");
+	CURL *curl = curl_easy_init();
+	char *body = document(w);
+
+	w->cause[0] = '\0';
+	if (headers == NULL || curl == NULL || body == NULL)
+		snprintf(w->cause, sizeof(w->cause), "out of memory");
+	else if (authorize(w, curl))
+		perform(w, curl, body, headers);
+	curl_easy_cleanup(curl);
+	curl_slist_free_all(headers);
+	free(body);
+}
+
+static uint32_t tick(struct ticker *t)
+{
+	struct webhook *w = container_of(t, struct webhook, ticker);
+
+	if (call_queue_run(t->loop, fetch, w, CALL_TIMEOUT_S) < 0 || w->count == 0)
+		return 1;
+	post(w);
+	(void)!call_queue_run(t->loop, record, w, CALL_TIMEOUT_S);
+	if (w->cause[0] == '\0') {
+		w->backoff_s = 0;
+		return w->count == BATCH_MAX ? 0 : 1;
+	}
+	w->backoff_s = w->backoff_s == 0 ? 1 : 2 * w->backoff_s;
+	if (w->backoff_s > BACKOFF_MAX_S)
+		w->backoff_s = BACKOFF_MAX_S;
+	return w->backoff_s;
+}
+
+int webhook_configure(struct webhook **hook, struct uring_loop *loop,
+		      const struct event_log *events, const struct config *config,
+		      struct wall_ns since)
+{
+	struct webhook *w = *hook;
+
+	if (w == NULL && config->webhook.url[0] == '\0')
+		return 0;
+	if (w == NULL) {
+		w = calloc(1, sizeof(*w));
+		if (w == NULL || curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK ||
+		    ticker_start(&w->ticker, loop, tick) < 0) {
+			free(w);
+			return -ERR_NOMEM;
+		}
+		*hook = w;
+	}
+	if (w->settings.url[0] == '\0')
+		w->since = since;
+	if (config->webhook.url[0] == '\0')
+		w->fault[0] = '\0';
+	w->events = events;
+	w->settings = config->webhook;
+	ticker_wake(&w->ticker);
+	return 0;
+}
+
+const char *webhook_fault(const struct webhook *hook)
+{
+	return hook != NULL && hook->fault[0] != '\0' ? hook->fault : NULL;
+}
+
+void webhook_close(struct webhook **hook)
+{
+	if (*hook != NULL && ticker_stop(&(*hook)->ticker))
+		free(*hook);
+	*hook = NULL;
+}

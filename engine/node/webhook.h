@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Sending the site's events to an HTTP endpoint; see webhook.c.  For the site's thread. */
+#ifndef TS_NODE_WEBHOOK_H
+#define TS_NODE_WEBHOOK_H
+
+#include "engine/node/config.h"
+
+#define WEBHOOK_FAULT "cannot send events" /* how its warnings begin */
+
+struct event_log;
+struct uring_loop;
+struct webhook;
+
+/*
+ * Starts, changes or suspends the delivery.  *hook is NULL at first.  A new webhook gets the events from
+ * `since` on.  `events` is borrowed.  -ERR_NOMEM.
+ */
+MUST_CHECK int webhook_configure(struct webhook **hook, struct uring_loop *loop,
+				 const struct event_log *events, const struct config *config,
+				 struct wall_ns since);
+/* Why events are not arriving, or NULL.  `hook` may be NULL. */
+const char *webhook_fault(const struct webhook *hook);
+void webhook_close(struct webhook **hook);
+
+#endif
