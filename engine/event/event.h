@@ -7,6 +7,8 @@
 
 #define EVENT_REASON_BYTES 512u
 #define EVENTS_KEPT 1024u
+#define EVENT_REPLACING \
+	", replacing " /* in the reason of an epoch event, before the previous primary */
 enum event_kind {
 	EVENT_ROLE,
 	EVENT_EPOCH,

@@ -24,6 +24,7 @@
 #define CONFIG_ALLOW_MAX 64 /* the longest list */
 #define CONFIG_MEMBERS_MAX 7
 #define CONFIG_ENDPOINTS_MAX 7
+#define CONFIG_LINKS_MAX 8
 #define CONFIG_USER_BYTES 64
 #define CONFIG_PREFIX_BYTES 160 /* the names of all sites fit */
 #define CONFIG_FILE_BYTES_MAX 65536u
@@ -76,6 +77,10 @@ struct config_socket {
 	char group[64], mode[8];
 };
 
+struct config_link {
+	char name[CONFIG_NAME_BYTES], url[CONFIG_PATH_BYTES];
+};
+
 struct config_webhook {
 	char url[CONFIG_PATH_BYTES], token_file[CONFIG_PATH_BYTES], ca[CONFIG_PATH_BYTES];
 };
@@ -122,6 +127,8 @@ struct config {
 	bool insecure;
 	struct config_socket admin_socket, nbd_socket;
 	char metrics_listen[CONFIG_ADDRESS_BYTES];
+	struct config_link links[CONFIG_LINKS_MAX];
+	uint32_t link_count;
 	struct config_webhook webhook;
 	uint32_t io;
 	uint32_t

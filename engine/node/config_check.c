@@ -43,7 +43,7 @@ static int check_timers(const struct config_timers *t, const struct config_notes
 static int check_hang(struct config_timers *t, const struct config_notes *n);
 static uint32_t line_of(const struct config_notes *n, const char *path, uint32_t index);
 static int check_sockets(const struct config *c, const struct config_notes *n);
-static int check_webhook(const struct config_webhook *w, const struct config_notes *n);
+static int check_urls(const struct config *c, const struct config_notes *n);
 
 int config_check(struct config *config, const struct config_notes *notes)
 {
@@ -68,7 +68,7 @@ int config_check(struct config *config, const struct config_notes *notes)
 	if (rc == 0 && config->kind == CONFIG_SITE)
 		rc = check_sockets(config, notes);
 	if (rc == 0)
-		rc = check_webhook(&config->webhook, notes);
+		rc = check_urls(config, notes);
 	timers_fill(&config->timers);
 	if (line_of(notes, "timers.peer_wait", 0) != 0 &&
 	    line_of(notes, "timers.peer_wait_reboot", 0) == 0)
@@ -512,18 +512,26 @@ static int check_sockets(const struct config *c, const struct config_notes *n)
 	return rc < 0 ? rc : check_socket(&c->nbd_socket, "nbd.socket_group", "nbd.socket_mode", n);
 }
 
-static int check_webhook(const struct config_webhook *w, const struct config_notes *n)
+static bool is_http_url(const char *url)
 {
-	size_t scheme = strncmp(w->url, "https://", 8) == 0  ? 8
-			: strncmp(w->url, "http://", 7) == 0 ? 7
-							     : 0;
+	size_t scheme = strncmp(url, "https://", 8) == 0 ? 8 : strncmp(url, "http://", 7) == 0 ? 7 : 0;
+
+	return scheme != 0 && strchr("/?#", url[scheme]) == NULL && strchr(url, ' ') == NULL;
+}
+
+static int check_urls(const struct config *c, const struct config_notes *n)
+{
+	const struct config_webhook *w = &c->webhook;
 
 	if (w->url[0] == '\0' && (w->token_file[0] != '\0' || w->ca[0] != '\0'))
 		return config_fail(n, 0, "webhook.url", "is missing in the 'webhook' section");
-	if (w->url[0] != '\0' &&
-	    (scheme == 0 || strchr("/?#", w->url[scheme]) != NULL || strchr(w->url, ' ') != NULL))
+	if (w->url[0] != '\0' && !is_http_url(w->url))
 		return config_fail(n, line_of(n, "webhook.url", 0), "webhook.url",
 				   "is not a URL such as https://alerts.example.com/twinshore");
+	for (uint32_t i = 0; i < c->link_count; i++)
+		if (c->links[i].name[0] == '\0' || !is_http_url(c->links[i].url))
+			return config_fail(n, line_of(n, "metrics.links[].url", i), "metrics.links[]",
+					   "entry %u needs a name and a URL such as http://west:9780/", i + 1);
 	return 0;
 }
 

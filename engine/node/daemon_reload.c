@@ -147,7 +147,7 @@ static int apply_admin(void *owner, struct reload_step *step)
 
 static int apply_metrics(void *owner, struct reload_step *step)
 {
-	if (!desk_set_metrics(((struct daemon *)owner)->desk, step->next->metrics_listen))
+	if (!desk_set_metrics(((struct daemon *)owner)->desk, step->next))
 		return FAIL(step, "cannot start the HTTP server; see the log");
 	return 0;
 }
@@ -215,6 +215,7 @@ static int apply_sites(void *owner, struct reload_step *step)
 		return FAIL(step, "%.390s", text);
 	if (d->seals[SEAL_REPLICATION] != NULL)
 		seal_set_sites(d->seals[SEAL_REPLICATION], file);
+	desk_set_metrics(d->desk, step->next); /* for the links of the web page */
 	if (d->peer_listener[0] == '\0')
 		memcpy(d->peer_listener, file->replication_listen, sizeof(d->peer_listener));
 	if (d->seals[SEAL_REPLICATION] != NULL && daemon_secure_shards(d, step->next) < 0)

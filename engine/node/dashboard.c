@@ -25,6 +25,9 @@
 
 #define STEP_VOLUMES 64u
 #define EVENTS_PER_CLASS 40u
+#define HEARTBEAT_MAX_S 5.0
+#define FAILOVER_SHOWN_NS (24 * 3600 * SEC_NS)
+#define FAILOVER_BURST_NS (60 * SEC_NS)
 
 static const struct {
 	const ProtobufCMessageDescriptor *message;
@@ -46,6 +49,14 @@ static const struct {
 	 " kind policy target site state last_success_s next_run_s point_s rpo_ms rto_ms "},
 };
 
+/* The latest move of a primary, with those between the same sites shortly before it. */
+struct failover {
+	struct event latest;
+	uint32_t groups;
+};
+
+enum lag_kind { LAG_SYNC, LAG_ASYNC, LAG_KINDS };
+
 struct survey {
 	const struct admin_server *admin;
 	struct call_queue *engine;
@@ -58,6 +69,11 @@ struct survey {
 	struct member_status witness;
 	struct event events[EVENT_CLASS_AUDIT * EVENTS_PER_CLASS];
 	uint32_t event_count;
+	struct failover failover;
+	const struct page_links *links_source; /* NULL: only a sample is wanted */
+	struct page_links links;
+	double lag_s[LAG_KINDS];
+	bool lag_unknown[LAG_KINDS];
 
 	struct arena arena;
 	char last_group[NAME_BYTES_MAX + 1];
@@ -134,6 +150,26 @@ static json_t *message_to_json(const ProtobufCMessage *m)
 	return json;
 }
 
+static void find_failover(struct survey *s, const struct event_history *history)
+{
+	struct failover *f = &s->failover;
+	uint64_t since = s->time.v - FAILOVER_SHOWN_NS;
+	const struct event *e;
+
+	for (uint32_t i = 0; (e = event_history_recent(history, EVENT_CLASS_FAILOVER, i)) != NULL &&
+			     e->time.v >= since;
+	     i++) {
+		if (e->kind != EVENT_EPOCH || strstr(e->reason, EVENT_REPLACING) == NULL)
+			continue;
+		if (f->groups == 0)
+			f->latest = *e;
+		else if (strcmp(e->reason, f->latest.reason) != 0)
+			break;
+		f->groups++;
+		since = e->time.v - FAILOVER_BURST_NS;
+	}
+}
+
 static void collect_site(void *arg)
 {
 	struct survey *s = arg;
@@ -142,6 +178,8 @@ static void collect_site(void *arg)
 	s->options = *admin_options(s->admin);
 	s->time = clock_wall(admin_clock(s->admin));
 	s->clock = clock_now(admin_clock(s->admin));
+	if (s->links_source != NULL)
+		s->links = *s->links_source;
 	if (!admin_is_site(&s->options)) {
 		member_status(admin_options(s->admin)->member, &s->witness);
 		return;
@@ -149,6 +187,7 @@ static void collect_site(void *arg)
 	admin_site_report(s->admin, &s->report);
 	history = &s->options.shards->events->history;
 	event_history_sync(history);
+	find_failover(s, history);
 	for (enum event_class which = 0; which < EVENT_CLASS_AUDIT; which++) {
 		for (uint32_t i = 0; i < EVENTS_PER_CLASS; i++) {
 			const struct event *e = event_history_recent(history, which, i);
@@ -206,6 +245,36 @@ static bool collect(struct survey *s, call_function *step)
 	return call_queue_run(s->engine, step, s, s->timeout_s) == 0;
 }
 
+/* As in health.js: a secondary uses only its link to the primary, and only while it hears from it. */
+static void note_lag(struct survey *s, const Adm__Group *g)
+{
+	for (size_t i = 0; i < g->n_peers; i++) {
+		const Adm__Peer *p = g->peers[i];
+		enum lag_kind kind =
+			strcmp(g->is_stale ? g->mode : p->mode, "sync") == 0 ? LAG_SYNC : LAG_ASYNC;
+
+		if (g->is_stale && strcmp(p->site, g->primary) != 0)
+			continue;
+		s->lag_unknown[kind] |=
+			p->lag_unknown || (!p->durable_known && p->recovery_time_ns == 0) ||
+			(g->is_stale &&
+			 (strcmp(p->state, "down") == 0 || g->age_seconds >= HEARTBEAT_MAX_S));
+		if (p->lag_seconds > s->lag_s[kind])
+			s->lag_s[kind] = p->lag_seconds;
+	}
+}
+
+static bool next_part(struct survey *s, const Adm__StatusReply **ret)
+{
+	arena_fini(&s->arena);
+	if (!collect(s, collect_groups) || s->part == NULL)
+		return false;
+	*ret = adm__status_reply__unpack(&s->arena.allocator, s->part_bytes, s->part);
+	for (size_t i = 0; *ret != NULL && i < (*ret)->n_groups; i++)
+		note_lag(s, (*ret)->groups[i]);
+	return *ret != NULL;
+}
+
 static bool add_status(struct survey *s, json_t *page)
 {
 	json_t *groups = json_array();
@@ -214,11 +283,7 @@ static bool add_status(struct survey *s, json_t *page)
 	if (json_object_set_new(page, "groups", groups) < 0)
 		return false;
 	do {
-		arena_fini(&s->arena);
-		if (!collect(s, collect_groups) || s->part == NULL)
-			return false;
-		m = adm__status_reply__unpack(&s->arena.allocator, s->part_bytes, s->part);
-		if (m == NULL)
+		if (!next_part(s, &m))
 			return false;
 		if (m->first && (json_object_update_new(page, message_to_json(&m->base)) < 0 ||
 				 json_object_set_new(page, "warnings",
@@ -231,34 +296,87 @@ static bool add_status(struct survey *s, json_t *page)
 	return true;
 }
 
-static json_t *latency_to_json(const struct hist *h)
+static json_t *latency_to_json(const struct dashboard_latency *l)
 {
-	uint64_t below[HIST_EXPORT_COUNT];
 	json_t *buckets = json_array();
 
-	hist_export(h, below);
 	for (uint32_t i = 0; i < HIST_EXPORT_COUNT; i++)
 		push(&buckets, json_pack("[fI]", (double)hist_export_bound_ns(i) / 1e9,
-					 (json_int_t)below[i]));
-	return json_pack("{sI sf so}", "count", (json_int_t)h->count, "sum",
-			 (double)h->sum_ns / 1e9, "buckets", buckets);
+					 (json_int_t)l->below[i]));
+	return json_pack("{sI sf so}", "count", (json_int_t)l->count, "sum",
+			 (double)l->sum_ns / 1e9, "buckets", buckets);
 }
 
-static bool add_io(struct survey *s, json_t *page)
+static json_t *lag_to_json(double seconds)
+{
+	return seconds >= 0 && isfinite(seconds) ? json_real(seconds) : json_null();
+}
+
+json_t *dashboard_sample_json(const struct dashboard_sample *s)
+{
+	return json_pack("{sf sf sI sI sI so so so so}", "time", (double)s->time.v / 1e9, "clock",
+			 (double)s->clock.v / 1e9, "read_bytes", (json_int_t)s->read_bytes,
+			 "write_bytes", (json_int_t)s->write_bytes, "sent_bytes",
+			 (json_int_t)s->sent_bytes, "reads", latency_to_json(&s->reads), "writes",
+			 latency_to_json(&s->writes), "sync_lag", lag_to_json(s->sync_lag_s),
+			 "async_lag", lag_to_json(s->async_lag_s));
+}
+
+/* After all groups have been read. */
+static bool finish_sample(struct survey *s, struct dashboard_sample *ret)
 {
 	const uint64_t *n = s->report.counters.v;
-	uint64_t sent = n[CTR_REPL_RECORD_BYTES] + n[CTR_REPL_COMPARE_BYTES] +
-			n[CTR_REPL_BASE_BYTES] + n[CTR_REPL_SHIP_BYTES];
-	json_t *io;
 
 	while (s->shard < SHARDS_MAX)
 		if (!collect(s, collect_volumes))
 			return false;
-	io = json_pack("{sf sI sI sI so so}", "clock", (double)s->clock.v / 1e9, "read_bytes",
-		       (json_int_t)n[CTR_IO_READ_BYTES], "write_bytes",
-		       (json_int_t)n[CTR_IO_WRITE_BYTES], "sent_bytes", (json_int_t)sent, "reads",
-		       latency_to_json(&s->reads), "writes", latency_to_json(&s->writes));
-	return json_object_set_new(page, "io", io) == 0;
+	*ret = (struct dashboard_sample){
+		.time = s->time,
+		.clock = s->clock,
+		.read_bytes = n[CTR_IO_READ_BYTES],
+		.write_bytes = n[CTR_IO_WRITE_BYTES],
+		.sent_bytes = n[CTR_REPL_RECORD_BYTES] + n[CTR_REPL_COMPARE_BYTES] +
+			      n[CTR_REPL_BASE_BYTES] + n[CTR_REPL_SHIP_BYTES],
+		.reads = {s->reads.count, s->reads.sum_ns},
+		.writes = {s->writes.count, s->writes.sum_ns},
+		.sync_lag_s = s->lag_unknown[LAG_SYNC] ? -1 : s->lag_s[LAG_SYNC],
+		.async_lag_s = s->lag_unknown[LAG_ASYNC] ? -1 : s->lag_s[LAG_ASYNC]};
+	hist_export(&s->reads, ret->reads.below);
+	hist_export(&s->writes, ret->writes.below);
+	return true;
+}
+
+static bool add_io(struct survey *s, json_t *page)
+{
+	struct dashboard_sample sample;
+
+	return finish_sample(s, &sample) &&
+	       json_object_set_new(page, "io", dashboard_sample_json(&sample)) == 0;
+}
+
+static bool add_failover(const struct failover *f, json_t *page)
+{
+	char from[SITE_NAME_BYTES_MAX + 1], to[SITE_NAME_BYTES_MAX + 1];
+
+	if (f->groups == 0 ||
+	    sscanf(f->latest.reason, "granted to site %32[^,]" EVENT_REPLACING "%32s", to, from) !=
+		    2)
+		return true;
+	return json_object_set_new(
+		       page, "failover",
+		       json_pack("{sf so so so si}", "time", (double)f->latest.time.v / 1e9,
+				 "group", text_to_json(f->latest.group), "from", text_to_json(from),
+				 "to", text_to_json(to), "groups", (int)f->groups)) == 0;
+}
+
+static json_t *links_to_json(const struct page_links *links)
+{
+	json_t *list = json_array();
+
+	for (uint32_t i = 0; i < links->count; i++)
+		push(&list, json_pack("{so so}", "name", text_to_json(links->to[i].name), "url",
+				      text_to_json(links->to[i].url)));
+	return list;
 }
 
 static bool add_events(struct survey *s, json_t *page)
@@ -291,25 +409,56 @@ static bool add_witness(const struct member_status *m, json_t *page)
 					     text_to_json(leader), "members", members)) == 0;
 }
 
-char *dashboard_json(const struct admin_server *admin, struct call_queue *engine,
-		     uint32_t timeout_s)
+static struct survey *survey_new(const struct admin_server *admin, struct call_queue *engine,
+				 uint32_t timeout_s)
 {
 	struct survey *s = calloc(1, sizeof(*s));
-	json_t *page = NULL;
-	char *text = NULL;
 
 	if (s == NULL)
 		return NULL;
 	s->admin = admin;
 	s->engine = engine;
 	s->timeout_s = timeout_s;
+	s->lag_s[LAG_SYNC] = s->lag_s[LAG_ASYNC] = -1;
 	arena_init(&s->arena, FRAME_ARENA_BYTES);
+	return s;
+}
+
+bool dashboard_take_sample(const struct admin_server *admin, struct call_queue *engine,
+			   uint32_t timeout_s, struct dashboard_sample *ret)
+{
+	struct survey *s = survey_new(admin, engine, timeout_s);
+	const Adm__StatusReply *m = NULL;
+	bool ok;
+
+	if (s == NULL)
+		return false;
+	for (ok = collect(s, collect_site); ok && (m == NULL || !m->last);)
+		ok = next_part(s, &m);
+	ok = ok && finish_sample(s, ret);
+	arena_fini(&s->arena);
+	free(s);
+	return ok;
+}
+
+char *dashboard_json(const struct admin_server *admin, struct call_queue *engine,
+		     uint32_t timeout_s, const struct page_links *links)
+{
+	struct survey *s = survey_new(admin, engine, timeout_s);
+	json_t *page = NULL;
+	char *text = NULL;
+
+	if (s == NULL)
+		return NULL;
+	s->links_source = links;
 	if (collect(s, collect_site))
-		page = json_pack("{so ss sf}", "site", text_to_json(s->options.site), "version",
-				 s->options.version, "time", (double)s->time.v / 1e9);
-	if (page != NULL && (admin_is_site(&s->options)
-				     ? add_status(s, page) && add_io(s, page) && add_events(s, page)
-				     : add_witness(&s->witness, page)))
+		page = json_pack("{so ss sf so}", "site", text_to_json(s->options.site), "version",
+				 s->options.version, "time", (double)s->time.v / 1e9, "links",
+				 links_to_json(&s->links));
+	if (page != NULL && (admin_is_site(&s->options) ? add_status(s, page) && add_io(s, page) &&
+								  add_events(s, page) &&
+								  add_failover(&s->failover, page)
+							: add_witness(&s->witness, page)))
 		text = json_dumps(page, JSON_COMPACT);
 	json_decref(page);
 	arena_fini(&s->arena);

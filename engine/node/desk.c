@@ -99,7 +99,7 @@ int desk_open(struct env *env, struct site *site, const struct desk_opts *opts,
 	}
 	socket_access_apply(config, opts->log);
 	d->loop = opts->loop;
-	d->http = http_server_start(opts->loop, config->metrics_listen, d->server);
+	desk_set_metrics(d, config);
 	*ret_desk = d;
 	return 0;
 }
@@ -125,11 +125,9 @@ int desk_set_remote(struct desk *d, const char *address, struct net *net)
 	return rc;
 }
 
-bool desk_set_metrics(struct desk *d, const char *address)
+bool desk_set_metrics(struct desk *d, const struct config *config)
 {
-	http_server_close(&d->http);
-	d->http = http_server_start(d->loop, address, d->server);
-	return d->http != NULL || address[0] == '\0';
+	return http_server_configure(&d->http, d->loop, config, d->server);
 }
 
 void desk_set_agent(struct desk *d, const struct config *config)

@@ -36,7 +36,7 @@ void desk_recheck_clients(struct desk *d);
 
 /* These apply a reload.  An empty address ends the service.  On failure the old remote address stays. */
 MUST_CHECK int desk_set_remote(struct desk *d, const char *address, struct net *net);
-bool desk_set_metrics(struct desk *d, const char *address);
+bool desk_set_metrics(struct desk *d, const struct config *config);
 void desk_set_agent(struct desk *d, const struct config *config);
 const char *desk_metrics_fault(const struct desk *d); /* NULL: none */
 

@@ -15,6 +15,7 @@
 #include "engine/admin/metrics.h"
 #include "engine/base/err.h"
 #include "engine/node/dashboard.h"
+#include "engine/node/dashboard_history.h"
 #include "engine/uring/call.h"
 
 #define ENGINE_TIMEOUT_S 5u
@@ -170,11 +171,24 @@ static enum MHD_Result answer_metrics(struct http_routes *r, struct MHD_Connecti
 			    "the engine is not responding or is out of memory\n");
 }
 
+static char *page_data(struct http_routes *r, struct MHD_Connection *c, const char *path)
+{
+	const char *filter = MHD_lookup_connection_value(c, MHD_GET_ARGUMENT_KIND, "filter");
+
+	if (strcmp(path, "/history.json") == 0)
+		return dashboard_history_json(r->history);
+	if (strcmp(path, "/objects.json") == 0)
+		return dashboard_objects_json(r->admin, r->engine, ENGINE_TIMEOUT_S,
+					      filter != NULL ? filter : "");
+	return dashboard_json(r->admin, r->engine, ENGINE_TIMEOUT_S, &r->links);
+}
+
 /* Browsers have a limit of their own, so that they cannot lock out Prometheus. */
-static enum MHD_Result answer_dashboard(struct http_routes *r, struct MHD_Connection *c)
+static enum MHD_Result answer_dashboard(struct http_routes *r, struct MHD_Connection *c,
+					const char *path)
 {
 	bool admitted = atomic_fetch_add(&r->pages, 1) < PAGES_MAX;
-	char *json = admitted ? dashboard_json(r->admin, r->engine, ENGINE_TIMEOUT_S) : NULL;
+	char *json = admitted ? page_data(r, c, path) : NULL;
 	struct MHD_Response *response;
 
 	atomic_fetch_sub(&r->pages, 1);
@@ -239,7 +253,8 @@ enum MHD_Result http_routes_answer(void *arg, struct MHD_Connection *c, const ch
 		return answer_health(arg, c, NULL);
 	if (strncmp(path, "/healthz/", strlen("/healthz/")) == 0)
 		return answer_health(arg, c, path + strlen("/healthz/"));
-	if (strcmp(path, "/dashboard.json") == 0)
-		return answer_dashboard(arg, c);
+	if (strcmp(path, "/dashboard.json") == 0 || strcmp(path, "/objects.json") == 0 ||
+	    strcmp(path, "/history.json") == 0)
+		return answer_dashboard(arg, c, path);
 	return answer_file(c, strcmp(path, "/") == 0 ? "/index.html" : path);
 }

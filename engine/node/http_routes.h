@@ -6,13 +6,17 @@
 #include <microhttpd.h>
 #include <stdatomic.h>
 
+#include "engine/node/page_links.h"
+
 struct admin_server;
 struct call_queue;
 
 struct http_routes {
 	const struct admin_server *admin; /* read only through `engine` */
 	struct call_queue *engine;
-	atomic_uint scrapes, pages; /* in progress */
+	struct page_links links;	   /* like `admin` */
+	struct dashboard_history *history; /* NULL at a witness */
+	atomic_uint scrapes, pages;	   /* in progress */
 };
 
 /* The access handler for libmicrohttpd; arg is a struct http_routes. */

@@ -14,11 +14,13 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/node/dashboard_history.h"
 #include "engine/node/http_routes.h"
 #include "engine/port/env.h"
 #include "engine/uring/bind.h"
@@ -114,28 +116,37 @@ static int server_open(struct http_server *s, struct uring_loop *loop)
 	return -ERR_NOMEM;
 }
 
-struct http_server *http_server_start(struct uring_loop *loop, const char *address,
-				      const struct admin_server *admin)
+bool http_server_configure(struct http_server **server, struct uring_loop *loop,
+			   const struct config *config, const struct admin_server *admin)
 {
 	struct log *log = uring_loop_env(loop)->log;
-	struct http_server *s;
-	int rc = -ERR_NOMEM;
+	struct http_server *s = *server;
 
-	if (address[0] == '\0')
-		return NULL;
+	if (s != NULL && strcmp(s->address, config->metrics_listen) == 0) {
+		page_links_find(config, &s->routes.links);
+		return true;
+	}
+	http_server_close(server);
+	if (config->metrics_listen[0] == '\0')
+		return true;
 	s = calloc(1, sizeof(*s));
 	if (s != NULL) {
 		s->routes.admin = admin;
-		snprintf(s->address, sizeof(s->address), "%s", address);
+		page_links_find(config, &s->routes.links);
+		if (config->kind == CONFIG_SITE)
+			s->routes.history = dashboard_history_start(loop, admin);
+		snprintf(s->address, sizeof(s->address), "%s", config->metrics_listen);
 		s->log = log;
-		rc = server_open(s, loop);
+		if (server_open(s, loop) == 0) {
+			*server = s;
+			return true;
+		}
+		dashboard_history_close(&s->routes.history);
 	}
-	if (rc == 0)
-		return s;
-	log_error(log, "node", "cannot start the HTTP server: %s; continuing without metrics",
-		  err_text(rc));
+	log_error(log, "node",
+		  "cannot start the HTTP server: out of resources; continuing without metrics");
 	free(s);
-	return NULL;
+	return false;
 }
 
 const char *http_server_fault(struct http_server *s)
@@ -154,6 +165,7 @@ void http_server_stop(struct http_server *s)
 	if (s == NULL)
 		return;
 	call_queue_stop(s->routes.engine);
+	dashboard_history_stop(s->routes.history);
 	sem_post(&s->stop);
 }
 
@@ -166,6 +178,7 @@ void http_server_close(struct http_server **server)
 		return;
 	http_server_stop(s);
 	pthread_join(s->supervisor, NULL);
+	dashboard_history_close(&s->routes.history);
 	sem_destroy(&s->stop);
 	call_queue_close(&s->routes.engine);
 	free(s);

@@ -3,16 +3,19 @@
 #ifndef TS_NODE_HTTP_SERVER_H
 #define TS_NODE_HTTP_SERVER_H
 
+#include <stdbool.h>
+
 struct admin_server;
+struct config;
 struct http_server;
 struct uring_loop;
 
 /*
- * Serve the metrics of `admin`, which is borrowed, on `address`.  Returns NULL if the address is
- * empty or resources are exhausted, which is logged.  The other functions accept NULL.
+ * Start, move or end the server *server, which is NULL at first, as `config` says.  `admin` is borrowed.  False if
+ * resources are exhausted, which is logged.  The other functions accept NULL.
  */
-struct http_server *http_server_start(struct uring_loop *loop, const char *address,
-				      const struct admin_server *admin);
+bool http_server_configure(struct http_server **server, struct uring_loop *loop,
+			   const struct config *config, const struct admin_server *admin);
 
 /* Why the address is not served yet, or NULL.  Valid until the next call. */
 const char *http_server_fault(struct http_server *s);

@@ -37,11 +37,11 @@
 #define W_METRICS 2u
 #define W_SEAL 4u
 
-/* New certificates, or else a new address for the metrics, on their way to the thread. */
+/* New certificates, or else a new metrics section, on their way to the thread. */
 struct renewal {
 	struct mail mail;
 	struct identity *identity;
-	char metrics[CONFIG_ADDRESS_BYTES];
+	struct config config;
 };
 
 struct quorum_thread {
@@ -224,7 +224,7 @@ static void quorum_open_metrics(struct quorum_thread *q, struct uring_loop *loop
 	if (rc < 0)
 		log_error(q->log, "node", "cannot serve metrics: %s", err_text(rc));
 	else
-		q->http = http_server_start(loop, q->config->metrics_listen, q->metrics);
+		http_server_configure(&q->http, loop, q->config, q->metrics);
 }
 
 static int quorum_run(struct uring_loop *loop, void *arg)
@@ -293,8 +293,7 @@ out:
 static void quorum_renewed(struct quorum_thread *q, struct renewal *r)
 {
 	if (r->identity == NULL && q->metrics != NULL && !q->stopping) {
-		http_server_close(&q->http);
-		q->http = http_server_start(q->loop, r->metrics, q->metrics);
+		http_server_configure(&q->http, q->loop, &r->config, q->metrics);
 	} else if (r->identity != NULL && q->seal != NULL && !q->stopping) {
 		seal_renew(q->seal, &r->identity);
 	}
@@ -402,14 +401,14 @@ void quorum_thread_renew(struct quorum_thread *q, struct identity **identity)
 	q->control->post(q->control, &r->mail);
 }
 
-int quorum_thread_set_metrics(struct quorum_thread *q, const char *address)
+int quorum_thread_set_metrics(struct quorum_thread *q, const struct config *config)
 {
 	struct renewal *r = calloc(1, sizeof(*r));
 
 	if (r == NULL)
 		return -ERR_NOMEM;
 	list_link_init(&r->mail.link);
-	snprintf(r->metrics, sizeof(r->metrics), "%s", address);
+	r->config = *config;
 	q->control->post(q->control, &r->mail);
 	return 0;
 }

@@ -26,7 +26,7 @@ void quorum_thread_renew(struct quorum_thread *thread, struct identity **identit
 void quorum_thread_stop_member(struct quorum_thread *thread);
 int quorum_thread_end(struct quorum_thread **thread); /* the loop's result */
 
-/* Move a witness's HTTP server, or end it if the address is empty.  -ERR_NOMEM. */
-MUST_CHECK int quorum_thread_set_metrics(struct quorum_thread *q, const char *address);
+/* Apply the metrics section at a witness.  -ERR_NOMEM. */
+MUST_CHECK int quorum_thread_set_metrics(struct quorum_thread *q, const struct config *config);
 
 #endif

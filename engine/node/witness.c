@@ -64,7 +64,7 @@ static int apply_metrics(void *owner, struct reload_step *step)
 {
 	snprintf(step->cause, sizeof(step->cause), "out of memory");
 	return quorum_thread_set_metrics(((struct witness *)owner)->quorum,
-					 step->next->metrics_listen);
+					 step->next);
 }
 
 static const struct reload_handler handlers[CONFIG_RELOAD_COUNT] = {

@@ -24,6 +24,7 @@ struct group_report {
 	uint64_t failover_ns;	    /* from the last ping of the old primary until then */
 	uint32_t isr_was;
 	uint64_t epoch_was;
+	uint32_t primary_was;
 };
 
 struct group_ops_state {

@@ -150,12 +150,16 @@ void group_note_changes(struct group *g)
 	uint64_t epoch_was = g->ops->report.epoch_was;
 
 	if (g->view.epoch != g->ops->report.epoch_was) {
+		uint32_t was = g->ops->report.primary_was;
+		bool moved = was != 0 && was != g->view.primary;
 		char from[32], to[32];
 
 		snprintf(from, sizeof(from), "%llu", (unsigned long long)g->ops->report.epoch_was);
 		snprintf(to, sizeof(to), "%llu", (unsigned long long)g->view.epoch);
-		conductor_event(c, EVENT_EPOCH, g, from, to, 0, 0, "granted to site %s",
-				conductor_site_name(c, g->view.primary));
+		conductor_event(c, EVENT_EPOCH, g, from, to, 0, 0, "granted to site %s%s%s",
+				conductor_site_name(c, g->view.primary), moved ? EVENT_REPLACING : "",
+				moved ? conductor_site_name(c, was) : "");
+		g->ops->report.primary_was = g->view.primary;
 		g->ops->report.epoch_was = g->view.epoch;
 	}
 	if (g->view.isr != g->ops->report.isr_was) {

@@ -4,6 +4,7 @@
 import os
 import re
 import shutil
+import subprocess
 import sys
 
 from selenium import webdriver
@@ -12,11 +13,12 @@ from selenium.webdriver.chrome.service import Service
 from cases import main
 from cluster import wait_for
 from monitoring_test import Monitored
+from reloading import Standalone, reload
 from scenes import Writer, Writes, expect
 
 MARKUP = '<img src=x> & <b id="markup">"flööd"</b>'
 FLAGS = ("--headless --disable-gpu --disable-quic --no-first-run --disable-background-networking "
-         "--disable-component-update --disable-sync --hide-scrollbars --window-size=1320,1400")
+         "--disable-component-update --disable-sync --hide-scrollbars --window-size=1320,2200")
 
 
 class Page(webdriver.Chrome):
@@ -63,12 +65,33 @@ def healthy_site(c, page):
     page.shows("#latency .legend", "write p99 [1-9]")
     page.shows("#throughput .legend", "write [1-9]")
     page.shows("#throughput .plot", "iB/s")
+    page.shows("#volumes", r"pg/db\s+32 MiB")
+    page.shows("#clients", r"pg/db\s+unix:")
+    page.shows("#snapshots", r"pg@\S+\s+ready")
+    page.shows("#backups", r"pg\s.*\sok\s[\s\S]*Recovery point")
+    expect("no failover is announced", page.text("#failover:not([hidden])") is None)
     page.capture("healthy")
     writer.join()
     messages = page.get_log("browser")
     expect("the console has no errors", not messages, messages)
     page.find_element("id", "filter").send_keys("other")
     page.shows("#groups", "No groups")
+    page.shows("#volumes", "No volumes")
+
+
+def history_and_links(c, page):
+    wait_for("the site has sampled the writes", 60, lambda: c.page_data("east", "/history.json")[-1]["write_bytes"])
+    with open(c.path("east", "config"), "r+", encoding="utf-8") as f:
+        text = f.read().replace("metrics: {", f"metrics: {{links: [{{name: west, url: "
+                                f"'http://127.0.0.1:{c.metrics_port('west')}/'}}], ")
+        f.seek(0)
+        f.write(text)
+    expect("the link is accepted", reload(c.bin("twinshored"), c.procs["east"].pid)[0] == 0)
+    page.visit("east")
+    page.shows("#throughput .legend", "write 0 B/s")
+    page.shows("#throughput .plot", "iB/s")  # only the earlier writes raise the axis
+    page.execute_script("document.querySelector('#sites a').click()")
+    page.shows("#site", "west")
 
 
 def failover(c, page):
@@ -81,6 +104,7 @@ def failover(c, page):
     page.shows("#sites", r"east\s+down\s+unreachable")
     page.shows("#events", "granted to site west")
     page.shows("#summary.critical", "east")
+    page.shows("#failover", "the primary of pg moved from east to west")
     page.capture("failover")
     page.visit("witness")
     page.shows("#summary.critical", "east is unreachable")
@@ -111,8 +135,9 @@ def disaster(c, page):
 
 def the_page_follows_a_failover():
     with Monitored(size="256MiB") as c, Page(c) as page:
+        c.add_target("south")
         c.populate("32MiB")
-        for stage in (healthy_site, failover, frozen_and_dead_site, disaster):
+        for stage in (healthy_site, history_and_links, failover, frozen_and_dead_site, disaster):
             try:
                 stage(c, page)
             except Exception:
@@ -120,5 +145,28 @@ def the_page_follows_a_failover():
                 raise
 
 
+def the_page_copes_with_500_groups():
+    with Standalone(size="8GiB") as s:
+        s.keys.update({"memory": "512MiB", "metrics.listen": f"127.0.0.1:{s.port}"})
+        s.restart()
+        subprocess.run(["xargs", "-P4", "-I{}", "sh", "-ec",
+                        "$0 group create {}; $0 volume create {}/v --size 1GiB; $0 snapshot create {} --name s",
+                        s.ctl_bin],
+                       input="\n".join(f"g{i:03}" for i in range(499)), text=True, stdout=subprocess.DEVNULL,
+                       check=True,
+                       env={"TWINSHORE_ADMIN": s.path("admin"), "PATH": os.environ["PATH"]})
+        with Page(None) as page:
+            page.get(f"http://127.0.0.1:{s.port}/")
+            page.shows("#groups", "300 more rows")
+            page.shows("#volumes", r"g199/v[\s\S]*There are more")
+            page.shows("#snapshots", r"g199@s[\s\S]*There are more")
+            page.shows("#summary.ok", "no problems")
+            page.capture("500-groups")
+            page.find_element("id", "filter").send_keys("G498")
+            page.shows("#volumes", "g498/v")
+            page.shows("#snapshots", "g498@s")
+            expect("the console has no errors", not page.get_log("browser"))
+
+
 if __name__ == "__main__":
-    sys.exit(main(the_page_follows_a_failover))
+    sys.exit(main(the_page_follows_a_failover, the_page_copes_with_500_groups))

@@ -41,9 +41,9 @@ class Monitored(Protected):
         self.ctl("west", "drill", "pg", "--at", "west")
         self.wait_task("east", "drill", "ok")
 
-    def page_data(self, site):
+    def page_data(self, site, path="/dashboard.json"):
         connection = http.client.HTTPConnection("127.0.0.1", self.metrics_port(site), timeout=30)
-        connection.request("GET", "/dashboard.json")
+        connection.request("GET", path)
         return json.load(connection.getresponse())
 
 
@@ -102,8 +102,11 @@ def the_page_data_is_complete_and_has_no_secrets():
         expect("all groups are listed", [g["name"] for g in data["groups"]] == names + ["pg"])
         expect("the writes are counted", (data["io"]["write_bytes"], data["io"]["writes"]["count"]) == (8192, 2))
         expect("the failure shows", any(t["state"] == "failing" for t in data["groups"][-1]["tasks"]))
+        objects = c.page_data("east", "/objects.json?filter=P")
+        expect("the filter selects the volume", [v["name"] for v in objects["volumes"]] == ["db"], objects)
+        expect("the daemon keeps samples", c.page_data("east", "/history.json")[0]["time"] < data["time"])
         for secret in (token, "confidential", c.dir):
-            expect("no token, label or path is published", secret not in json.dumps(data), secret)
+            expect("no token, label or path is published", secret not in json.dumps([data, objects]), secret)
         expect("the witness lists the quorum", len(c.page_data("witness")["quorum"]["members"]) == 3)
 
 

@@ -44,13 +44,20 @@ def changes(s):
     etcd = {"sites": pair, "quorum.etcd.endpoints": [f"http://{port[2]}"]}
     s.format("other")
     plain = {
-        "site": "west", "store": s.path("other"), "admin": s.path("admin2"), "admin_group": "daemon", "admin_mode": "0600",
-        "nbd.listen": [f"unix:{s.path('nbd2')}"], "nbd.socket_group": "daemon", "nbd.socket_mode": "0600", "nbd.allow": ["uid:0"],
-        "insecure": True, "metrics.listen": port[5], "webhook.url": f"http://{port[6]}/", "io": "libaio", "journal": "10%",
+        "site": "west", "store": s.path("other"), "admin": s.path("admin2"), "admin_group": "daemon",
+        "admin_mode": "0600",
+        "nbd.listen": [f"unix:{s.path('nbd2')}"], "nbd.socket_group": "daemon", "nbd.socket_mode": "0600",
+        "nbd.allow": ["uid:0"],
+        "metrics.links": [{"name": "west", "url": "http://west/"}],
+        "insecure": True, "metrics.listen": port[5], "webhook.url": f"http://{port[6]}/", "io": "libaio",
+        "journal": "10%",
         "journal_max": "1GiB", "overcommit": "200%", "memory": "256MiB", "busy_poll": False, "discard": False,
-        "scrub.bandwidth": "1MiB", "protect.state": s.path("protect"), "hooks.directory": s.path(""), "hooks.timeout": "5s",
-        "threads": 2, "timers.preset": "far", "timers.heartbeat": "50ms", "timers.election": "1s", "timers.ping": "50ms",
-        "timers.peer_drop": "500ms", "timers.peer_slow": "100ms", "timers.async_timeout": "5s", "timers.peer_wait": "1s",
+        "scrub.bandwidth": "1MiB", "protect.state": s.path("protect"), "hooks.directory": s.path(""),
+        "hooks.timeout": "5s",
+        "threads": 2, "timers.preset": "far", "timers.heartbeat": "50ms", "timers.election": "1s",
+        "timers.ping": "50ms",
+        "timers.peer_drop": "500ms", "timers.peer_slow": "100ms", "timers.async_timeout": "5s",
+        "timers.peer_wait": "1s",
         "timers.peer_wait_reboot": "1s", "timers.lease": "1s", "timers.hold_down": "2s", "timers.suspend_max": "9s",
         "timers.disk_stall": "5s", "timers.hang": "30s", "log.level": "debug", "log.format": "json"}
     edits = {key: {key: value} for key, value in plain.items()}
@@ -69,7 +76,8 @@ def changes(s):
         "tls.ca": tls, "tls.cert": tls, "tls.key": tls, "tls.crl": {**tls, "tls.crl": s.path("pki/ca-crl.pem")},
         "admin_listen": {**tls, "admin_listen": port[7]}, "nbd.tls": {**tls, "nbd.tls": "optional"},
         "nbd.client_certs": {**tls, "nbd.tls": "required", "nbd.client_certs": "required"},
-        "stores": stores, "site_files": {**stores, "site_files": s.path("store")}, "sites": remote, "replication.listen": remote}
+        "stores": stores, "site_files": {**stores, "site_files": s.path("store")}, "sites": remote,
+        "replication.listen": remote}
     return edits, lasting
 
 
@@ -86,7 +94,8 @@ def every_key_is_applied_or_named():
             expect(f"{key} is {'named as waiting' if waits else 'applied'}",
                    code == 0 and key in named(lines, PENDING if waits else "reloaded "), lines)
             expect(f"status agrees about {key}", named(s.status()["warnings"], PENDING) == named(lines, PENDING), lines)
-            expect(f"the log agrees about {key}", wait_for("the log", 30, lambda: all(line in s.log() for line in lines)))
+            expect(f"the log agrees about {key}",
+                   wait_for("the log", 30, lambda: all(line in s.log() for line in lines)))
             s.keys = copy.copy(base)
             if key in lasting:
                 s.restart()
@@ -97,7 +106,8 @@ def every_key_is_applied_or_named():
                       for k, v in edit.items()}
         s.reload(everything)
         waiting = {key for key, handler in rows if handler == "RESTART" and key in everything}
-        expect("status names many keys at once", named(s.status()["warnings"], PENDING) == waiting, s.status()["warnings"])
+        expect("status names many keys at once", named(s.status()["warnings"], PENDING) == waiting,
+               s.status()["warnings"])
         s.reload({"admin": s.path("admin")})
         expect("doctor names them", "memory" in s.doctor() and PENDING in s.doctor(), s.doctor())
 
@@ -108,14 +118,16 @@ def bad_file_fails_visibly():
         code, lines = s.reload({"nbd.tsl": "required", "overcommit": "1%"})
         expect("the command fails and names the key", code == 1 and "tsl" in lines[0], lines)
         warnings = s.status()["warnings"]
-        expect("status shows the error and the earlier key", "tsl" in warnings[0] and PENDING + "memory" in warnings, warnings)
+        expect("status shows the error and the earlier key", "tsl" in warnings[0] and PENDING + "memory" in warnings,
+               warnings)
         expect("doctor shows the error", "tsl" in s.doctor())
         expect("nothing else is applied", s.ctl_run("volume", "create", "pg/fits", "--size", "1MiB").returncode == 0)
         code, lines = s.reload({"nbd.tsl": None, "nbd.listen": [f"unix:{s.path('missing/nbd')}"]})
         expect("a key that cannot be applied fails too", code == 1 and "cannot reload nbd.listen" in lines[0], lines)
         expect("doctor shows that failure", "cannot reload nbd.listen" in s.doctor())
         expect("the other keys are applied", s.ctl_run("volume", "create", "pg/over", "--size", "1MiB").returncode != 0)
-        expect("the old listener is back", s.can_read(s.uri()) and stat.S_IMODE(os.stat(s.path("nbd")).st_mode) == 0o660)
+        expect("the old listener is back", s.can_read(s.uri())
+               and stat.S_IMODE(os.stat(s.path("nbd")).st_mode) == 0o660)
         code, lines = s.reload({"nbd.listen": [f"unix:{s.path('nbd')}"], "store": None,
                                 "stores": [s.path("store"), s.path("absent")]})
         expect("a missing store is named", code == 1 and "absent" in lines[0] and "stores" not in s.status(), lines)
@@ -130,7 +142,8 @@ def served_certificate(port):
 
 def client_directory(s, name):
     os.makedirs(s.path(name), exist_ok=True)
-    for source, target in (("ca.pem", "ca-cert.pem"), (f"{name}.pem", "client-cert.pem"), (f"{name}.key", "client-key.pem")):
+    for source, target in (("ca.pem", "ca-cert.pem"), (f"{name}.pem", "client-cert.pem"),
+                           (f"{name}.key", "client-key.pem")):
         shutil.copy(s.path(f"pki/{source}"), s.path(f"{name}/{target}"))
     return f"nbds://127.0.0.1:{s.port}/pg/db?tls-certificates={s.path(name)}"
 
@@ -142,7 +155,8 @@ def tls_and_remote_administration_need_no_restart():
         s.pki("admin", "alice", "--role", "viewer")
         s.reload({"nbd.listen": [f"unix:{s.path('nbd')}", f"tcp:127.0.0.1:{s.port}"]})
         expect("a new listener serves", s.can_read(plain))
-        s.reload({**tls, "nbd.tls": "required", "nbd.client_certs": "required", "admin_listen": f"127.0.0.1:{s.port + 1}"})
+        s.reload({**tls, "nbd.tls": "required", "nbd.client_certs": "required",
+                  "admin_listen": f"127.0.0.1:{s.port + 1}"})
         expect("plaintext is refused", not s.can_read(plain))
         secure = client_directory(s, "db1")
         expect("TLS works", s.can_read(secure))
@@ -152,7 +166,8 @@ def tls_and_remote_administration_need_no_restart():
 
         before = served_certificate(s.port + 1)
         s.pki("renew", "east")
-        wait_for("the renewed certificate is served without a reload", 60, lambda: served_certificate(s.port + 1) != before)
+        wait_for("the renewed certificate is served without a reload", 60,
+                 lambda: served_certificate(s.port + 1) != before)
         expect("it still has the site's address", s.can_read(secure))
         good = pathlib.Path(tls["tls.key"]).read_bytes()
         shutil.copy(s.path("pki/db1.key"), tls["tls.key"])
@@ -168,7 +183,8 @@ def tls_and_remote_administration_need_no_restart():
         expect("the renewed one is not", s.can_read(client_directory(s, "db1")))
         s.pki("revoke", "db1")
         wait_for("a new revocation list applies without a reload", 60, lambda: not s.can_read(secure))
-        expect("a revoked name gets a new certificate", s.pki("client", "db1")["new"] and s.can_read(client_directory(s, "db1")))
+        expect("a revoked name gets a new certificate", s.pki("client", "db1")["new"]
+               and s.can_read(client_directory(s, "db1")))
 
         s.reload({"admin_listen": None, "nbd.tls": "off", "nbd.client_certs": None})
         expect("remote administration is off", subprocess.run(remote, capture_output=True, check=False).returncode != 0)
@@ -234,7 +250,8 @@ def second_store_needs_no_restart():
 
 
 def both_address_families_are_served():
-    subprocess.run(["unshare", "--map-root-user", "--net", sys.executable, __file__, sys.argv[1], "wildcards_in_a_namespace"],
+    subprocess.run(["unshare", "--map-root-user", "--net", sys.executable, __file__, sys.argv[1],
+                    "wildcards_in_a_namespace"],
                    stdout=sys.stderr, check=True)
 
 
@@ -244,11 +261,13 @@ def wildcards_in_a_namespace():
         for addresses in (["tcp:0.0.0.0", "tcp:[::]"], ["tcp:[::]", "tcp:0.0.0.0"], ["tcp:[::]"]):
             s.reload({"nbd.listen": [f"{a}:{s.port}" for a in addresses], "nbd.allow": ["127.0.0.1", "::1"]})
             for host in ("127.0.0.1", "[::1]"):
-                expect(f"{addresses} serve {host}", s.can_read(f"nbd://{host}:{s.port}/pg/db"), json.dumps(s.status()["warnings"]))
+                expect(f"{addresses} serve {host}", s.can_read(f"nbd://{host}:{s.port}/pg/db"),
+                       json.dumps(s.status()["warnings"]))
             expect("no listener is being retried", not s.status()["warnings"], s.status()["warnings"])
 
 
 if __name__ == "__main__":
     sys.exit(main(every_key_is_applied_or_named, bad_file_fails_visibly, tls_and_remote_administration_need_no_restart,
-                  hooks_metrics_and_overcommit_need_no_restart, second_store_needs_no_restart, both_address_families_are_served,
+                  hooks_metrics_and_overcommit_need_no_restart, second_store_needs_no_restart,
+                  both_address_families_are_served,
                   on_request=(wildcards_in_a_namespace,)))

@@ -21,10 +21,11 @@ def reload(program, pid):
 class Standalone(Alone):
     """It has the volume pg/db, and 8 ports from `port` on."""
 
-    def __init__(self):
+    def __init__(self, size="64MiB"):
         folder = tempfile.mkdtemp(prefix="ts-")
         super().__init__(sys.argv[1], folder, f"{folder}/store")
         self.ctl_bin = find_bin(self.build, "twinshore")
+        self.size = size
         self.port = own_ports()[0]
         self.keys = {"site": "east", "store": self.store, "admin": self.path("admin"), "memory": "64MiB",
                      "nbd.listen": [f"unix:{self.path('nbd')}"]}
@@ -44,7 +45,7 @@ class Standalone(Alone):
         assert kind is not None or code == 0, f"twinshored ended with {code}"
 
     def format(self, name):
-        Cluster.sh([self.ctl_bin, "store", "format", self.path(name), "--size", "64MiB"])
+        Cluster.sh([self.ctl_bin, "store", "format", self.path(name), "--size", self.size, "--sparse"])
 
     def write(self):
         document = {}
@@ -81,7 +82,8 @@ class Standalone(Alone):
     def certificates(self):
         self.pki("init")
         self.pki("site", "east", "127.0.0.1")
-        return {"tls.ca": self.path("pki/ca.pem"), "tls.cert": self.path("pki/east.pem"), "tls.key": self.path("pki/east.key")}
+        return {"tls.ca": self.path("pki/ca.pem"), "tls.cert": self.path("pki/east.pem"),
+                "tls.key": self.path("pki/east.key")}
 
     @staticmethod
     def can_read(uri):

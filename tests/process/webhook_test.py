@@ -126,5 +126,6 @@ def invalid_settings_are_refused():
 
 if __name__ == "__main__":
     os.environ["no_proxy"] = "*"
-    sys.exit(main(events_arrive_in_order_despite_failures, hanging_endpoint_delays_nothing, invalid_settings_are_refused,
+    sys.exit(main(events_arrive_in_order_despite_failures, hanging_endpoint_delays_nothing,
+                  invalid_settings_are_refused,
                   slow=(overflow_is_counted,)))

@@ -262,7 +262,8 @@ static int pki_cert(struct pki *p, const struct pki_request *r)
 	if (rc != 0)
 		return rc;
 	if (strcmp(r->name, CRL_NAME) == 0)
-		return ctl_usage(p->ctl, "the name '" CRL_NAME "' is reserved for the revocation list");
+		return ctl_usage(p->ctl,
+				 "the name '" CRL_NAME "' is reserved for the revocation list");
 	if (pki_read(p, r->name, ".pem", old, sizeof(old), &rc) && !p->force &&
 	    !is_revoked(p, old, &rc) && rc == 0) {
 		if (pki_fits(old, r, &end))
@@ -360,7 +361,10 @@ static int check_name(struct pki *p, const char *name)
 	if (strlen(p->dir) > PKI_PATH_BYTES / 2)
 		return ctl_usage(p->ctl, "the directory name is too long");
 	if (!name_is_valid(name) || strcmp(name, "ca") == 0 || strcmp(name, CRL_NAME) == 0)
-		return ctl_usage(p->ctl, "invalid name '%.70s': expected that of a site or a client, such as east for east.pem", name);
+		return ctl_usage(
+			p->ctl,
+			"invalid name '%.70s': expected that of a site or a client, such as east for east.pem",
+			name);
 	return pki_load_ca(p);
 }
 
@@ -380,18 +384,21 @@ int cmd_pki_renew(struct ctl *ctl, int argc, char **argv)
 	r.name = args[1];
 	rc = check_name(&p, r.name);
 	if (rc == 0 && !pki_read(&p, r.name, ".pem", old, sizeof(old), &rc) && rc == 0)
-		rc = ctl_fail(ctl, CTL_NOT_FOUND, "not_found",
-			      "Copy the certificate there, or issue one with 'twinshore pki site' or 'twinshore pki client'.",
-			      "cannot renew %s: %s/%s.pem does not exist", r.name, p.dir, r.name);
+		rc = ctl_fail(
+			ctl, CTL_NOT_FOUND, "not_found",
+			"Copy the certificate there, or issue one with 'twinshore pki site' or 'twinshore pki client'.",
+			"cannot renew %s: %s/%s.pem does not exist", r.name, p.dir, r.name);
 	if (rc == 0 && is_revoked(&p, old, &rc))
-		rc = ctl_fail(ctl, CTL_FAILED, "invalid",
-			      "To admit that name again, use 'twinshore pki site', 'pki client' or 'pki admin'.",
-			      "cannot renew %s: its certificate has been revoked", r.name);
+		rc = ctl_fail(
+			ctl, CTL_FAILED, "invalid",
+			"To admit that name again, use 'twinshore pki site', 'pki client' or 'pki admin'.",
+			"cannot renew %s: its certificate has been revoked", r.name);
 	if (rc == 0 && !pki_describe(old, &r, hosts))
-		rc = ctl_fail(ctl, CTL_FAILED, "invalid",
-			      "Replace it with 'twinshore pki site' or 'twinshore pki client', and --force.",
-			      "cannot renew %s: %s/%s.pem is not a certificate for that name",
-			      r.name, p.dir, r.name);
+		rc = ctl_fail(
+			ctl, CTL_FAILED, "invalid",
+			"Replace it with 'twinshore pki site' or 'twinshore pki client', and --force.",
+			"cannot renew %s: %s/%s.pem is not a certificate for that name", r.name,
+			p.dir, r.name);
 	return rc != 0 ? rc : pki_cert(&p, &r);
 }
 
@@ -403,7 +410,8 @@ static int revoke_told(const struct pki *p, const char *name, const char *path,
 	if (!p->ctl->json) {
 		printf("# %s lists %u certificate(s) of %s, %u of them newly.\n"
 		       "# Copy it to /etc/twinshore at every site and the witness. The first time, add\n"
-		       "# this to their tls sections and reload: crl: /etc/twinshore/" CRL_NAME ".pem\n",
+		       "# this to their tls sections and reload: crl: /etc/twinshore/" CRL_NAME
+		       ".pem\n",
 		       path, r->found, name, r->added);
 		return CTL_DONE;
 	}
@@ -429,7 +437,8 @@ static int revoke_name(struct pki *p, const char *name, bool previous, char *crl
 	if (!previous)
 		pki_read(p, name, ".pem", certs, sizeof(p->ca.cert), &rc);
 	if (rc == 0)
-		pki_read(p, name, ".previous", certs + strlen(certs), PKI_LIST_BYTES - sizeof(p->ca.cert), &rc);
+		pki_read(p, name, ".previous", certs + strlen(certs),
+			 PKI_LIST_BYTES - sizeof(p->ca.cert), &rc);
 	if (rc == 0)
 		pki_read(p, CRL_NAME, ".pem", crl, PKI_LIST_BYTES, &rc);
 	if (rc != 0)
@@ -439,16 +448,19 @@ static int revoke_name(struct pki *p, const char *name, bool previous, char *crl
 	if (rc == -ERR_CORRUPT)
 		return ctl_fail(p->ctl, CTL_FAILED, "invalid",
 				"Restore it from a site. If you have replaced the CA, delete it.",
-				"cannot revoke %s: %s is not a revocation list of this CA", name, path);
+				"cannot revoke %s: %s is not a revocation list of this CA", name,
+				path);
 	if (rc < 0)
-		return ctl_fail(p->ctl, CTL_FAILED, err_admin_code(rc), "", "cannot revoke %s: %s", name,
-				rc == -ERR_INVALID ? "ca.pem and ca.key are not a matching CA certificate and key"
-						   : err_text(rc));
+		return ctl_fail(
+			p->ctl, CTL_FAILED, err_admin_code(rc), "", "cannot revoke %s: %s", name,
+			rc == -ERR_INVALID
+				? "ca.pem and ca.key are not a matching CA certificate and key"
+				: err_text(rc));
 	if (r.found == 0)
 		rc = ctl_fail(p->ctl, CTL_NOT_FOUND, "not_found",
 			      previous ? "" : "Copy the certificate there as NAME.pem.",
-			      "cannot revoke %s: %s has no %scertificate of that name from this CA", name,
-			      p->dir, previous ? "replaced " : "");
+			      "cannot revoke %s: %s has no %scertificate of that name from this CA",
+			      name, p->dir, previous ? "replaced " : "");
 	else if (r.added != 0)
 		rc = pki_write(p, path, r.crl, 0644);
 	free(r.crl);
@@ -458,7 +470,8 @@ static int revoke_name(struct pki *p, const char *name, bool previous, char *crl
 int cmd_pki_revoke(struct ctl *ctl, int argc, char **argv)
 {
 	bool previous = false;
-	const struct opt opts[] = {{"--previous", NULL, &previous, false}, {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {{"--previous", NULL, &previous, false},
+				   {NULL, NULL, NULL, false}};
 	struct pki p = {.ctl = ctl};
 	const char *args[2];
 	int rc = ctl_parse(ctl, argc, argv, opts, 2, 2, args), lock;

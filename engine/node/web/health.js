@@ -56,6 +56,7 @@ export function rateConnection(peers) {
 
 export const rateRpo = (peer) => rate(peer.rpo, {ok: ["ok"], warning: ["late"], critical: ["missed"]});
 export const rateTask = (task) => rate(task.state, {ok: ["ok"], neutral: ["pending"], warning: ["paused"], critical: ["overdue", "failing"]});
+export const rateSnapshot = ({state}) => rate(state, {ok: ["ready"], neutral: ["pending", "deleted"], warning: ["partial", "missing"], critical: ["damaged"]});
 export const rateReach = (reachable) => reachable ? rating("ok", "reachable") : rating("critical", "unreachable");
 
 export function rateQuorum(quorum) {

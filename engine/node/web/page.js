@@ -1,19 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 // Polls the site and redraws the page. When a poll fails or is late, the last data stays visible but
 // every state becomes "unknown".
-import {element, timestamp} from "./format.js";
+import {element, relative, timestamp} from "./format.js";
 import {problems} from "./health.js";
-import {addGap, addSample} from "./plots.js";
+import {addGap, addHistory, addSample} from "./plots.js";
 import * as tables from "./tables.js";
 
 const POLL_MS = 1000;
 const POLL_MAX_MS = 10000;
 const LATE_MS = 4000;
 const TIMEOUT_MS = 15000;
+const OBJECTS_MS = 5000;
+const FILTER_MS = 200;
 const PROBLEMS_SHOWN = 4;
 
 const byId = (id) => document.getElementById(id);
 let data = null;
+let objects = null;
+let objectsTimer = null;
+let hasHistory = false;
 let fault = null;
 let staleAt = Date.now() + LATE_MS;
 
@@ -24,9 +29,20 @@ function summarize(level, text) {
   document.title = `${level === "ok" ? "" : "(!) "}Twinshore ${data?.site ?? ""}`;
 }
 
+const filterText = () => byId("filter").value.trim().toLowerCase();
+
+function drawFailover({failover: move, time}) {
+  byId("failover").hidden = !move;
+  if (!move) return;
+  const subject = move.groups > 1 ? `${move.group} and ${move.groups - 1} more` : move.group;
+  const text = `Failover or switchover ${relative(Math.min(move.time, time), time)}: the primary of ${subject} moved from ` +
+    `${move.from} to ${move.to} at ${timestamp(move.time)}.`;
+  if (byId("failover").textContent !== text) byId("failover").textContent = text;
+}
+
 function drawSection(name) {
-  const filter = byId("filter").value.trim().toLowerCase();
-  const fresh = element("div", "", ...tables[name](data, (group) => group.toLowerCase().includes(filter)));
+  const filter = filterText();
+  const fresh = element("div", "", ...tables[name]({...data, objects}, (group) => group.toLowerCase().includes(filter)));
   if (fault) fresh.querySelectorAll(".badge").forEach((badge) => badge.replaceWith(element("span", "badge unknown", "unknown")));
   if (!fresh.isEqualNode(byId(name).firstChild)) byId(name).replaceChildren(fresh); // keeps the reader's selection
 }
@@ -40,6 +56,7 @@ function draw() {
   byId("site").textContent = data.site;
   byId("version").textContent = data.version;
   byId("updated").textContent = `Updated ${timestamp(data.time)}`;
+  drawFailover(data);
   (data.store ? Object.keys(tables) : ["sites"]).forEach(drawSection);
   if (fault) return;
   const found = problems(data);
@@ -54,10 +71,26 @@ function fail(cause) {
   addGap();
 }
 
-async function load() {
-  const response = await fetch("dashboard.json", {signal: AbortSignal.timeout(TIMEOUT_MS)}).catch(() => null);
+async function load(path) {
+  const response = await fetch(path, {signal: AbortSignal.timeout(TIMEOUT_MS)}).catch(() => null);
   if (!response?.ok) throw new Error(response ? `HTTP status ${response.status}` : "no response");
   return response.json();
+}
+
+// An answer to an earlier filter is ignored.
+async function pollObjects() {
+  const [filter, timer] = [filterText(), objectsTimer];
+  const loaded = await load(`objects.json?filter=${encodeURIComponent(filter.slice(0, 64))}`).catch(() => null);
+  if (timer !== objectsTimer) return;
+  objects = loaded;
+  objectsTimer = setTimeout(pollObjects, OBJECTS_MS);
+  draw();
+}
+
+function filterChanged() {
+  clearTimeout(objectsTimer);
+  objectsTimer = setTimeout(pollObjects, FILTER_MS);
+  draw();
 }
 
 // A site that is slow to answer is polled less often.
@@ -65,12 +98,17 @@ async function poll() {
   const began = performance.now();
   let pause = POLL_MS;
   try {
-    data = await load();
+    data = await load("dashboard.json");
     if (!fault) pause = Math.min(Math.max(POLL_MS, 10 * (performance.now() - began)), POLL_MAX_MS);
     staleAt = Date.now() + pause + LATE_MS;
     fault = null;
     draw();
-    if (data.io) addSample(data);
+    if (data.store && !hasHistory) {
+      hasHistory = true;
+      pollObjects();
+      addHistory(await load("history.json").catch(() => []), data.time);
+    }
+    if (data.io) addSample(data.io);
   } catch (error) {
     fail(error.message);
   } finally {
@@ -84,5 +122,5 @@ function checkAge() {
 
 // Browsers delay the timers of a hidden tab, which must not look like an outage.
 setInterval(() => document.hidden || checkAge(), POLL_MS / 2);
-byId("filter").addEventListener("input", draw);
+byId("filter").addEventListener("input", filterChanged);
 poll();

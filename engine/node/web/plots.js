@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// The plots. The daemon reports totals, so a point is the difference between two polls. A value that is
+// The plots. The daemon reports totals, so a point is the difference between two samples. A value that is
 // unknown is null, which leaves a gap.
 import {bytes, duration, element, legendEntry} from "./format.js";
-import {isLagKnown, linkMode, replicationLinks} from "./health.js";
 
 const WINDOW_MS = 3600e3;
 const WINDOW_MIN_MS = 120e3;
+const HISTORY_GAP_S = 25;
 const COLORS = ["#2b7bd6", "#e08a2b", "#18a5a7", "#9467d8"];
 
 class Plot {
@@ -44,9 +44,11 @@ class Plot {
     });
   }
 
-  add(values = this.names.map(() => null)) {
-    const now = new Date();
+  add(now, values = this.names.map(() => null)) {
     this.rows = [...this.rows.filter(([time]) => time < now && now - time < WINDOW_MS), [now, ...values]];
+  }
+
+  draw() {
     this.describe(this.rows.at(-1));
     if (!window.Dygraph) this.canvas.textContent = "The plot library (dygraphs) is not available.";
     else if (this.graph) this.graph.updateOptions({file: this.rows, ...this.ranges()});
@@ -57,14 +59,8 @@ class Plot {
 const lag = new Plot("lag", ["worst sync", "worst async"], duration, false, 0.01);
 const latency = new Plot("latency", ["write mean", "write p99", "read mean", "read p99"], duration, false, 0.001);
 const throughput = new Plot("throughput", ["write", "read", "replication"], (value) => `${bytes(value)}/s`, true, 1024);
+const plots = [lag, latency, throughput];
 let previous = null;
-
-function worstLag(groups, synchronous) {
-  const lags = groups.flatMap((group) => replicationLinks(group)
-    .filter((peer) => (linkMode(group, peer) === "sync") === synchronous)
-    .map((peer) => isLagKnown(group, peer) ? peer.lag_seconds : null));
-  return lags.length && !lags.includes(null) ? Math.max(...lags) : null;
-}
 
 // The percentile is interpolated within its bucket, as by Prometheus.
 function meanAndP99(before, after) {
@@ -81,17 +77,34 @@ function meanAndP99(before, after) {
   return [mean, lower];
 }
 
-export function addSample({groups, io}) {
+function record(io, time) {
   const before = previous ?? io;
   const elapsed = io.clock - before.clock;
   const rate = (key) => elapsed > 0 && io[key] >= before[key] ? (io[key] - before[key]) / elapsed : null;
-  lag.add([worstLag(groups, true), worstLag(groups, false)]);
-  latency.add([...meanAndP99(before.writes, io.writes), ...meanAndP99(before.reads, io.reads)]);
-  throughput.add(["write_bytes", "read_bytes", "sent_bytes"].map(rate));
+  lag.add(time, [io.sync_lag, io.async_lag]);
+  latency.add(time, [...meanAndP99(before.writes, io.writes), ...meanAndP99(before.reads, io.reads)]);
+  throughput.add(time, ["write_bytes", "read_bytes", "sent_bytes"].map(rate));
   previous = io;
 }
 
+// The samples that the site has kept. They are placed by their age, because its clock can differ from the browser's.
+export function addHistory(samples, siteTime) {
+  const now = Date.now();
+  for (const io of samples.filter((sample) => sample.time < siteTime)) {
+    if (previous && io.clock - previous.clock > HISTORY_GAP_S) previous = null;
+    record(io, new Date(now - 1000 * (siteTime - io.time)));
+  }
+}
+
+export function addSample(io) {
+  record(io, new Date());
+  plots.forEach((plot) => plot.draw());
+}
+
 export function addGap() {
-  if (previous) [lag, latency, throughput].forEach((plot) => plot.add());
+  for (const plot of previous ? plots : []) {
+    plot.add(new Date());
+    plot.draw();
+  }
   previous = null;
 }

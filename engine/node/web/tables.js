@@ -2,36 +2,32 @@
 // The sections of the page. Each exported function returns the contents of the element with its name.
 import {bytes, colored, duration, element, legendEntry, relative, timestamp} from "./format.js";
 import * as health from "./health.js";
+import {NONE, badge, note, table} from "./table.js";
 
-const ROWS_MAX = 200;
-const NONE = "–";
+export {clients, snapshots, volumes} from "./objects.js";
+
 const SPACE_COLORS = {
   live: "#2b7bd6", snapshots: "#9467d8", journal: "#18a5a7", metadata: "#66788a", reserved: "#e08a2b", writable: "#8fa3b844",
 };
 
-const note = (text) => element("div", "note", text);
-const badge = ({level, text}) => element("span", `badge ${level}`, text);
 const rowRating = (row) => row.filter((cell) => cell.level).sort(health.worstFirst)[0];
 const problemsFirst = (rows) => rows.sort((a, b) => health.worstFirst(rowRating(a), rowRating(b)));
 
-// A cell is a string, a number, an element or a rating.
-function table(headings, rows, empty) {
-  if (rows.length === 0) return [note(empty)];
-  const line = (tag, cells) => element("tr", "", ...cells.map((cell) => element(tag, "", cell.level ? badge(cell) : cell)));
-  return [
-    element("table", "", line("th", headings), ...rows.slice(0, ROWS_MAX).map((row) => line("td", row))),
-    rows.length > ROWS_MAX ? note(`${rows.length - ROWS_MAX} more rows; use the filter.`) : "",
-  ];
+function siteName(name, links) {
+  const url = links.find((link) => link.name === name)?.url;
+  if (!/^https?:\/\//.test(url)) return name;
+  return Object.assign(element("a", "", name), {href: url, rel: "noreferrer"});
 }
 
-export function sites({site, quorum, groups = []}) {
+export function sites({site, quorum, links: pages, groups = []}) {
   const peers = groups.flatMap((group) => group.peers);
-  const names = new Set([site, ...quorum.members.map((member) => member.name), ...peers.map((peer) => peer.site)]);
+  const names = new Set([site, ...quorum.members.map((member) => member.name), ...peers.map((peer) => peer.site),
+                         ...pages.map((page) => page.name)]);
   const rows = [...names].map((name) => {
     const member = quorum.members.find((member) => member.name === name);
     const links = peers.filter((peer) => peer.site === name);
     return [
-      element("span", "", element("b", "", name), name === site ? " (this site)" : ""),
+      element("span", "", element("b", "", name === site ? name : siteName(name, pages)), name === site ? " (this site)" : ""),
       links.length ? health.rateConnection(links) : NONE,
       member ? health.rateReach(member.reachable) : NONE,
       groups.filter((group) => group.primary === name).length || NONE,
@@ -100,14 +96,25 @@ function taskResult(task) {
   return task.point_s ? `Recovery point ${timestamp(task.point_s)}` : "";
 }
 
-export function tasks(data, matches) {
-  const rows = data.groups.filter((group) => matches(group.name)).flatMap((group) => group.tasks.map((task) => [
+function taskRows(data, matches, wanted) {
+  return problemsFirst(data.groups.filter((group) => matches(group.name)).flatMap((group) => group.tasks.filter(wanted).map((task) => [
     element("b", "", group.name), task.kind, task.policy || NONE, task.target || task.site || NONE, health.rateTask(task),
     task.last_success_s ? relative(task.last_success_s, data.time) : "never",
     task.next_run_s ? relative(task.next_run_s, data.time) : NONE, note(taskResult(task)),
-  ]));
-  return table(["Group", "Task", "Policy", "Target", "State", "Last success", "Next run", "Result"], problemsFirst(rows),
-               "None reported at this site.");
+  ])));
+}
+
+export function tasks(data, matches) {
+  return table(["Group", "Task", "Policy", "Target", "State", "Last success", "Next run", "Result"],
+               taskRows(data, matches, (task) => task.kind !== "backup"), "None reported at this site.");
+}
+
+export function backups(data, matches) {
+  const rows = taskRows(data, matches, (task) => task.kind === "backup").map(([group, , ...rest]) => [group, ...rest]);
+  return [
+    ...table(["Group", "Policy", "Target", "State", "Last success", "Next run", "Newest backup"], rows, "None reported at this site."),
+    rows.length ? note("Run twinshore backup list to see every backup in a target.") : "",
+  ];
 }
 
 export function events(data, matches) {

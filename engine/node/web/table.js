@@ -1,0 +1,19 @@
+// SPDX-License-Identifier: Apache-2.0
+// Builds the tables of all sections.
+import {element} from "./format.js";
+
+const ROWS_MAX = 200;
+export const NONE = "–";
+
+export const note = (text) => element("div", "note", text);
+export const badge = ({level, text}) => element("span", `badge ${level}`, text);
+
+// A cell is a string, a number, an element or a rating.
+export function table(headings, rows, empty, more = `${rows.length - ROWS_MAX} more rows; use the filter.`) {
+  if (rows.length === 0) return [note(empty)];
+  const line = (tag, cells) => element("tr", "", ...cells.map((cell) => element(tag, "", cell.level ? badge(cell) : cell)));
+  return [
+    element("table", "", line("th", headings), ...rows.slice(0, ROWS_MAX).map((row) => line("td", row))),
+    rows.length > ROWS_MAX ? note(more) : "",
+  ];
+}
