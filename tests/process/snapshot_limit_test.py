@@ -2,10 +2,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """A store holds a million volume snapshots within its memory, and ships snapshots at the limit.
 
-usage: snapshot_limit_test.py BUILD
+usage: snapshot_limit_test.py BUILD [CASE...]
 """
 import re
 import sys
+import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -57,5 +58,22 @@ def a_million_volume_snapshots():
         expect("the store is clean", c.checks_clean("east"))
 
 
+def shipping_says_when_the_reserve_is_used_up():
+    with Sites(size="512MiB", memory=f"{MEMORY_MIB}MiB", south="pair") as c, ThreadPoolExecutor(4) as pool:
+        def write_until(text):
+            c.do_io("east", "write 0 4k")
+            time.sleep(0.5)
+            return text in Path(c.path("east", "log")).read_text(encoding="utf-8")
+
+        c.create_local()
+        list(pool.map(lambda number: c.snapshot("east", f"s{number}"), range(LIMIT // VOLUMES)))
+        c.ctl("east", "group", "set", "pg", "--async", "south", "--mode", "snapshot", "--every", "1s",
+              "--keep-shipped", "1000")
+        wait_for("an event reports it", 900, lambda: write_until("cannot ship a snapshot to south"))
+        expect("status names the limit", "snapshot limit" in c.group("east")["reason"], c.group("east"))
+        c.ctl("east", "snapshot", "delete", "pg@s0")
+        wait_for("shipping resumes", 60, lambda: write_until("snapshot shipping to south has resumed"))
+
+
 if __name__ == "__main__":
-    sys.exit(main(a_million_volume_snapshots))
+    sys.exit(main(a_million_volume_snapshots, shipping_says_when_the_reserve_is_used_up))
