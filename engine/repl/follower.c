@@ -676,7 +676,8 @@ int follower_wait(struct repl_follower *f)
 	if (f->stall_since.v == 0)
 		f->stall_since = now;
 	if (now.v - f->stall_since.v > FULL_NS && f->replica != NULL &&
-	    (f->admission_waiting || replica_lacks_room(f->replica))) {
+	    ((f->admission_waiting && store_room(f->store) != STORE_ROOM_OK) ||
+	     replica_lacks_room(f->replica))) {
 		follower_fail(f, -ERR_FULL, "destaging the full journal");
 		return 0;
 	}

@@ -201,19 +201,29 @@ def scattered_writes_replicate_to_and_from_the_release():
         c.ends_clean("west")
 
 
-def scattered_writes_fill_both_stores():
-    with Large(size="512MiB", memory="512MiB") as c:
-        c.create("64GiB")
-        fio = subprocess.run(["fio", "--name=w", "--ioengine=nbd", f"--uri={c.uri('east')}", "--size=64G", "--bs=4k",
-                              "--rw=randwrite", "--iodepth=32"], capture_output=True, text=True, timeout=600,
-                             check=False)
+def fill_both_stores(store, volume_gib):
+    with Large(size=store, memory="512MiB") as c:
+        c.create(f"{volume_gib}GiB")
+        fio = subprocess.run(["fio", "--name=w", "--ioengine=nbd", f"--uri={c.uri('east')}", f"--size={volume_gib}G",
+                              "--bs=4k", "--rw=randwrite", "--norandommap", "--iodepth=32"],
+                             capture_output=True, text=True, timeout=600, check=False)
         expect("the writes end with ENOSPC", "No space left" in fio.stdout + fio.stderr, fio.stderr)
         expect("the store is at least 80 % used", c.used_percent("east") >= 80, c.ctl("east", "df"))
         with open(c.path("east", "log"), encoding="utf-8") as log:
-            expect("a warning came first", "free space is low" in log.read())
+            text = log.read()
+        expect("a warning came first", "free space is low" in text)
+        expect("the peer was never called full", "its store is full" not in text)
         expect("the peer is in sync", c.group("east")["state"] == "in-sync", c.group("east"))
         for site in c.sites:
             c.ends_clean(site)
+
+
+def scattered_writes_fill_both_stores():
+    fill_both_stores("512MiB", 64)
+
+
+def sweeps_fill_both_stores():
+    fill_both_stores("4GiB", 256)
 
 
 def stalled_destaging_is_reported_and_spares_other_groups():
@@ -250,7 +260,7 @@ if __name__ == "__main__":
     sys.exit(main(scattered_writes_survive_a_failover_with_little_memory, deleting_a_huge_sparse_volume_frees_it,
                   stalled_destaging_is_reported_and_spares_other_groups,
                   slow=(scattered_writes_fill_both_stores, a_block_takes_more_than_32768_references,
-                        snapshots_of_many_volumes_fill_the_store),
+                        snapshots_of_many_volumes_fill_the_store, sweeps_fill_both_stores),
                   on_request=(scattered_writes_replicate_to_and_from_the_release,
                               store_that_the_release_cannot_free_recovers,
                               store_that_reached_the_releases_reference_limit_recovers)))

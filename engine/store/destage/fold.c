@@ -682,6 +682,8 @@ static void window_end(struct fold *f, int rc)
 		e->folded = sweep_window_done(f->r, &f->window);
 		write_cache_drop_below(replica_cached(f->r), e->folded);
 		replica_release_memory(f->r);
+		if (f->window.sliced)
+			ledger_settle_slice(f->r, f->window.slice, f->window.upto);
 		ledger_settle(f->r, e->folded);
 		merge_suggest(&f->s->fold_queue, false);
 		f->s->destage_watch.progress++;

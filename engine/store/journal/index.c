@@ -411,12 +411,18 @@ uint32_t index_window_need(const struct index *x)
 	return n;
 }
 
+uint32_t index_slice_of(uint32_t volume, uint64_t block, uint32_t slice_shift)
+{
+	uint64_t hash = ((block / LEAF_BLOCKS >> slice_shift) + volume) * 0x9e3779b97f4a7c15ull;
+
+	return (uint32_t)((hash >> 32) * INDEX_SLICES >> 32);
+}
+
 static bool in_window(const struct index_window *w, uint64_t key)
 {
-	uint64_t run = (key & ((1ull << KEY_GRAIN_SHIFT) - 1)) / LEAF_BLOCKS >> w->slice_shift;
-	uint64_t hash = (run + (key >> KEY_VOLUME_SHIFT)) * 0x9e3779b97f4a7c15ull;
-
-	return !w->sliced || (hash >> 32) * INDEX_SLICES >> 32 == w->slice;
+	return !w->sliced ||
+	       index_slice_of((uint32_t)(key >> KEY_VOLUME_SHIFT),
+			      key & ((1ull << KEY_GRAIN_SHIFT) - 1), w->slice_shift) == w->slice;
 }
 
 static int item_compare(const void *a, const void *b)

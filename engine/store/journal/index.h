@@ -87,6 +87,7 @@ uint32_t index_window(struct index *x, struct lsn upto, struct index_item *ret, 
  * between two steps may be missing: nobody needs it from home any more.  One at a time for an index.
  */
 #define INDEX_SLICES 16u
+uint32_t index_slice_of(uint32_t volume, uint64_t block, uint32_t slice_shift);
 struct index_window {
 	struct index_item *items;
 	uint32_t items_max, count;

@@ -13,6 +13,7 @@
 #include "engine/base/saturate.h"
 #include "engine/port/clock.h"
 #include "engine/store/map/map_edit.h"
+#include "engine/store/replica/charges.h"
 #include "engine/store/replica/journal_pool.h"
 #include "engine/store/replica/page_charge.h"
 #include "engine/store/replica/replica_fold.h"
@@ -45,61 +46,6 @@ static uint64_t now_ns(const struct store *s)
 	return clock_now(s->env->clock).v;
 }
 
-/* A page needs its place and one for its next version. */
-static uint64_t bytes_of(uint64_t blocks, uint64_t pages)
-{
-	return (blocks + 2 * pages) * BLOCK_BYTES;
-}
-
-uint64_t store_admitted_bytes(const struct store *s)
-{
-	return bytes_of(s->ledger.blocks, s->ledger.pages);
-}
-
-static void ledger_charge(struct replica *r, struct lsn lsn, const struct charge *c)
-{
-	struct replica_ledger *l = &r->ledger;
-	struct ledger_entry *last = l->count > 0 ? &l->entries[l->count - 1] : NULL;
-
-	if (c->blocks == 0 && c->growth == 0)
-		return;
-	/* Destaging advances to the commit LSN of a checkpoint, so entries follow checkpoints. */
-	if (last == NULL || (l->count < LEDGER_ENTRIES &&
-			     l->checkpoint != checkpoint_capture_seq(&r->s->progress))) {
-		last = &l->entries[l->count++];
-		last->charge = (struct charge){0};
-		l->checkpoint = checkpoint_capture_seq(&r->s->progress);
-	}
-	last->lsn = lsn;
-	last->charge.blocks += c->blocks;
-	last->charge.pages += c->pages;
-	last->charge.growth += c->growth;
-	l->growth += c->growth;
-	r->s->ledger.blocks += c->blocks;
-	r->s->ledger.pages += c->pages;
-	space_set_committed(r->s->space, store_admitted_bytes(r->s));
-}
-
-void ledger_settle(struct replica *r, struct lsn lsn)
-{
-	struct replica_ledger *l = &r->ledger;
-	struct lsn tail = journal_tail(r->journal);
-
-	/* A charge beyond the tail belongs to a record that was cut. */
-	while (l->count > 0 && (l->entries[0].lsn.v < lsn.v || l->entries[0].lsn.v > tail.v)) {
-		l->growth -= l->entries[0].charge.growth;
-		r->s->ledger.blocks -= l->entries[0].charge.blocks;
-		r->s->ledger.pages -= l->entries[0].charge.pages;
-		memmove(l->entries, l->entries + 1, --l->count * sizeof(l->entries[0]));
-	}
-	for (uint32_t i = 0; i < r->volume_count; i++)
-		if (r->volumes[i].map != NULL && r->volumes[i].map->grace_blocks != 0 &&
-		    store_writable_bytes(r->s) > usage_margin_bytes(r->s))
-			r->volumes[i].map->grace_blocks = 0;
-	r->s->ledger.advanced.v = now_ns(r->s);
-	space_set_committed(r->s->space, store_admitted_bytes(r->s));
-}
-
 static void load_step(struct op *op)
 {
 	replica_wake(container_of(op, struct replica, ledger.op));
@@ -116,7 +62,7 @@ void ledger_recovered(struct replica *r)
 	uint64_t blocks = index_count(r->index) + (tail.v - r->commit.v) / BLOCK_BYTES;
 
 	r->ledger.reshaped = r->ledger.trimmed = tail;
-	ledger_charge(r, (struct lsn){tail.v - 1}, &(struct charge){blocks, 0, blocks});
+	ledger_charge(r, (struct lsn){tail.v - 1}, &(struct charge){blocks, 0, blocks}, NULL);
 }
 
 void ledger_appended(struct replica *r, const struct record *rec)
@@ -226,10 +172,12 @@ static void extent_discount(struct replica *r, const struct record_extent *x, st
 	}
 }
 
-static struct cost cost_of(struct replica *r, const struct admit_request *q, bool exact)
+static struct cost cost_of(struct replica *r, const struct admit_request *q, bool exact,
+			   struct slice_charge ret_slices[INDEX_SLICES])
 {
 	struct cost sum = {.unsure = !maps_are_current(r)};
 
+	memset(ret_slices, 0, INDEX_SLICES * sizeof(*ret_slices));
 	for (uint32_t i = 0; i < q->extent_count; i++) {
 		const struct record_extent *x = &q->extents[i];
 		struct cost c = {.charge = {.blocks = x->count, .growth = x->count}};
@@ -240,13 +188,15 @@ static struct cost cost_of(struct replica *r, const struct admit_request *q, boo
 			continue;
 		if (exact && m != NULL && maps_are_current(r))
 			extent_discount(r, x, m, &c);
-		sum.charge.blocks += c.charge.blocks;
-		sum.charge.pages += c.charge.blocks > 0 ? page_charge(r, x, false) : 0;
-		sum.charge.growth += thick ? 0 : c.charge.growth;
+		c.charge.pages = c.charge.blocks > 0 ? page_charge(r, x, false) : 0;
+		if (thick)
+			c.charge.growth = c.prepaid.growth = 0;
+		charge_add(&sum.charge, &c.charge);
+		charge_add(&sum.prepaid, &c.prepaid);
+		charge_add(&c.prepaid, &c.charge);
+		ledger_attribute(r, x, &c.prepaid, ret_slices);
 		sum.covered += thick ? c.charge.blocks : c.covered;
 		sum.zeroes |= x->kind == EXTENT_ZERO;
-		sum.prepaid.blocks += c.prepaid.blocks;
-		sum.prepaid.growth += thick ? 0 : c.prepaid.growth;
 		sum.infill += c.infill;
 		sum.unsure |= c.unsure;
 		sum.missing = sum.missing.count != 0 ? sum.missing : c.missing;
@@ -260,7 +210,7 @@ static uint64_t unreserved_bytes(const struct cost *c)
 {
 	return c->covered == c->charge.blocks
 		       ? 0
-		       : bytes_of(c->charge.blocks - c->covered, c->charge.pages);
+		       : charge_bytes(c->charge.blocks - c->covered, c->charge.pages);
 }
 
 /* Does the write fit beside `pending` bytes, once the journals have shrunk? */
@@ -276,7 +226,7 @@ static bool fits_eventually(const struct store *s, const struct cost *c, bool fo
 /* Does it fit now, even if it and all pending writes took `factor` times their charge? */
 static bool fits_now(const struct store *s, const struct cost *c, bool follower, uint64_t factor)
 {
-	uint64_t own = bytes_of(c->charge.blocks, c->charge.pages);
+	uint64_t own = charge_bytes(c->charge.blocks, c->charge.pages);
 	uint64_t all = (store_admitted_bytes(s) + own) * factor;
 
 	return c->charge.blocks == 0 ||
@@ -345,7 +295,7 @@ static enum admit_result wait_for_space(struct replica *r, const struct admit_re
 					const struct cost *c, bool follower)
 {
 	struct store *s = r->s;
-	uint64_t bytes = bytes_of(c->charge.blocks, c->charge.pages);
+	uint64_t bytes = charge_bytes(c->charge.blocks, c->charge.pages);
 	bool fits = fits_eventually(s, c, follower, 0);
 
 	if (fits && !c->unsure && bytes > space_free_bytes(s->space))
@@ -382,7 +332,8 @@ static enum admit_result judge(struct replica *r, struct admit_request *q, const
 static enum admit_result admit(struct replica *r, struct admit_request *q, bool follower)
 {
 	struct lsn tail = journal_tail(r->journal);
-	struct cost c = cost_of(r, q, false);
+	struct slice_charge slices[INDEX_SLICES];
+	struct cost c = cost_of(r, q, false, slices);
 	uint64_t quota = quota_left(r, q);
 	enum admit_result result;
 	bool plenty;
@@ -393,7 +344,7 @@ static enum admit_result admit(struct replica *r, struct admit_request *q, bool 
 		 unreserved_bytes(&c) <= q->limit_bytes / PLENTY_PART &&
 		 !replica_must_stop_writing(r);
 	if (!plenty)
-		c = cost_of(r, q, true);
+		c = cost_of(r, q, true, slices);
 	q->cost_bytes = unreserved_bytes(&c);
 	result = plenty ? ADMIT_OK : judge(r, q, &c, quota, follower);
 	if (result != ADMIT_OK && c.missing.count != 0)
@@ -406,8 +357,8 @@ static enum admit_result admit(struct replica *r, struct admit_request *q, bool 
 		else if (c.charge.pages > 0)
 			(void)page_charge(r, &q->extents[i], true);
 	}
-	ledger_charge(r, tail, &c.charge);
-	ledger_charge(r, tail, &c.prepaid);
+	charge_add(&c.charge, &c.prepaid);
+	ledger_charge(r, tail, &c.charge, slices);
 	return ADMIT_OK;
 }
 

@@ -57,6 +57,8 @@ void ledger_recovered(struct replica *r);
 void ledger_appended(struct replica *r, const struct record *rec);
 /* Everything below `lsn` is destaged. */
 void ledger_settle(struct replica *r, struct lsn lsn);
+/* The same for one slice of a sweep.  ledger_settle must follow. */
+void ledger_settle_slice(struct replica *r, uint32_t slice, struct lsn lsn);
 /* Destaging should not wait for the journal to fill. */
 bool ledger_is_urgent(const struct store *s);
 /* replica_journal_read.c: the header of the record that begins at lsn is in block (4 KiB): is it that record's?

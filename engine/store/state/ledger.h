@@ -4,6 +4,7 @@
 #define TS_STORE_LEDGER_H
 
 #include "engine/store/admission.h"
+#include "engine/store/journal/index.h"
 
 #define LEDGER_ENTRIES 24u /* more than the checkpoints of a sweep's revolution */
 #define LEDGER_LEAF_GROUPS 8192u
@@ -14,10 +15,16 @@ struct charge {
 	uint64_t growth; /* blocks that count against the quota */
 };
 
+/* The part of a charge that is for the leaves of one slice of a sweep. */
+struct slice_charge {
+	uint32_t blocks, pages, growth;
+};
+
 struct replica_ledger {
 	struct ledger_entry {
 		struct lsn lsn; /* settled once destaging has passed the record that begins here */
 		struct charge charge;
+		struct slice_charge slices[INDEX_SLICES];
 	} entries[LEDGER_ENTRIES]; /* oldest first */
 	uint32_t count;
 	uint64_t checkpoint;	 /* that was next when the newest entry was made */

@@ -163,13 +163,18 @@ uint64_t sweep_backlog_fill(const struct replica *r)
 						      (space_free_bytes(r->s->space) + 1)));
 }
 
+uint32_t sweep_slice_shift(const struct store *s)
+{
+	return s->opts.sweep_always ? 0 : MAP_FAN_SHIFT; /* an inner page belongs to one slice */
+}
+
 void sweep_window_begin(struct replica *r, struct index_window *w, bool drain)
 {
 	bool forced = r->s->opts.sweep_always;
 
 	w->sliced = r->sweep.active && (forced || !drain || index_count(r->index) > w->items_max);
 	w->slice = oldest_slice(r);
-	w->slice_shift = forced ? 0 : MAP_FAN_SHIFT; /* an inner page belongs to one slice */
+	w->slice_shift = sweep_slice_shift(r->s);
 	r->s->sweeps.running = r->sweep.active;
 }
 

@@ -6,6 +6,7 @@
 #include "engine/store/journal/index.h"
 
 struct replica;
+struct store;
 
 struct sweep_slice {
 	struct lsn destaged;	 /* the index has no older entry in this slice */
@@ -32,6 +33,7 @@ struct store_sweeps {
 void sweep_init(struct replica *r);
 /* The replica leaves its store. */
 void sweep_forget(struct replica *r);
+uint32_t sweep_slice_shift(const struct store *s);
 
 /* Is a window due by the schedule?  Only for an active sweep. */
 bool sweep_is_due(const struct replica *r);

@@ -65,6 +65,30 @@ START_TEST(writes_to_leaves_that_have_their_pages_are_not_charged_for_more)
 }
 END_TEST
 
+START_TEST(space_that_a_sweep_has_allocated_is_no_longer_charged)
+{
+	struct scatter *b = scatter_open(GIB, 64 * MIB);
+	const struct replica *r;
+	uint64_t checked = 0;
+
+	scatter_create(b, 0, 256 * GIB);
+	r = b->replicas[0];
+	while (store_writable_bytes(b->store) > GIB / 4) {
+		uint64_t before = b->f->env->counters->v[CTR_FOLDS];
+
+		write_blocks(b, PER_RECORD, 256 * GIB / LEAF_BYTES, LEAF_BLOCKS);
+		if (!r->sweep.active || b->f->env->counters->v[CTR_FOLDS] == before)
+			continue;
+		/* The next window may have begun, and have taken its blocks from the index. */
+		ck_assert_uint_le(b->store->ledger.blocks, index_count(r->index) * 5ULL / 4 + 64);
+		checked++;
+	}
+	ck_assert_uint_gt(checked, INDEX_SLICES);
+	scatter_crash_and_verify(b);
+	scatter_close(&b);
+}
+END_TEST
+
 START_TEST(a_sweep_waits_for_writes_to_collect_even_if_the_disk_is_idle)
 {
 	struct scatter *b = sweeping_store();
@@ -191,6 +215,7 @@ int main(void)
 	tcase_set_timeout(tests, 60);
 	tcase_add_test(tests, scattered_writes_share_the_rewrite_of_a_leaf);
 	tcase_add_test(tests, writes_to_leaves_that_have_their_pages_are_not_charged_for_more);
+	tcase_add_test(tests, space_that_a_sweep_has_allocated_is_no_longer_charged);
 	tcase_add_test(tests, a_sweep_waits_for_writes_to_collect_even_if_the_disk_is_idle);
 	tcase_add_test(tests, a_crash_during_a_sweep_loses_nothing);
 	tcase_add_test(tests, the_index_borrows_from_the_write_cache_until_the_writes_end);
