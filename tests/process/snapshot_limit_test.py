@@ -60,10 +60,17 @@ def a_million_volume_snapshots():
 
 def shipping_says_when_the_reserve_is_used_up():
     with Sites(size="512MiB", memory=f"{MEMORY_MIB}MiB", south="pair") as c, ThreadPoolExecutor(4) as pool:
+        held = set()
+
         def write_until(text):
+            """Holds keep the engine from freeing the reserve by itself."""
             c.do_io("east", "write 0 4k")
             time.sleep(0.5)
-            return text in Path(c.path("east", "log")).read_text(encoding="utf-8")
+            log = Path(c.path("east", "log")).read_text(encoding="utf-8")
+            for name in set(re.findall(r"pg@ship-\w+", log)) - held:
+                c.run("east", "snapshot", "hold", name, "--until", "1d")
+                held.add(name)
+            return text in log
 
         c.create_local()
         list(pool.map(lambda number: c.snapshot("east", f"s{number}"), range(LIMIT // VOLUMES)))
