@@ -346,7 +346,7 @@ static void site_write(const struct admin_server *s, struct text *t)
 		store_write(t, &r.total);
 		shards_write(t, &r);
 	}
-	if (s->o.nbd != NULL)
+	if (s->o.nbd != NULL || s->o.shards != NULL)
 		metric_number(t, METRIC_NBD_CLIENTS, r.nbd_connections);
 	metric_number(t, METRIC_CERTIFICATE_END,
 		      s->o.certificate_end != NULL ? s->o.certificate_end->v / SEC_NS : 0);

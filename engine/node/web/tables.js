@@ -35,7 +35,7 @@ export function sites({site, quorum, links: pages, groups = []}) {
   });
   return [
     ...table(["Site", "Replication link", "Quorum link", "Primary groups"], rows),
-    element("p", "note", "Quorum ", badge(health.rateQuorum(quorum)), quorum.leader ? ` led by ${quorum.leader}` : ""),
+    element("p", "note", "Quorum ", badge(health.rateQuorum(quorum)), quorum.leader && quorum.state !== "alone" ? ` led by ${quorum.leader}` : ""),
   ];
 }
 
