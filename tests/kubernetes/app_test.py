@@ -13,6 +13,7 @@ import subprocess
 import sys
 import threading
 
+import app_addons
 from app_bed import Bed, item, until
 from app_shop import RBAC, Shop, settings, template, workload
 from bed_images import tool, write
@@ -472,7 +473,7 @@ SCENES = [hooks_surround_the_snapshot, a_wrong_setting_does_not_stop_the_capture
           claims_bound_after_the_capture_keep_their_data, a_streaming_application_relocates,
           a_stuck_relocation_can_be_reverted, snapshots_and_backups_restore, a_drill_leaves_nothing_behind,
           an_s3_backup_restores_in_another_pool, a_distant_failover_states_its_loss, interrupted_moves_continue,
-          interrupted_restores_continue]
+          interrupted_restores_continue, *app_addons.SCENES]
 
 
 def run(arguments):

@@ -5,7 +5,8 @@
  * Preparing creates everything that the pods need, and the workloads at zero replicas.  All claims
  * are bound before any workload or custom resource exists, so no controller can create an empty
  * volume in their place.  Starting sets the captured replica counts.  Custom resources may depend on
- * a webhook that is part of the application, so their refusals are retried after the start.
+ * a webhook that is part of the application, so their refusals are retried after the start, and do not
+ * stop the rest.
  */
 #include "tools/app/plan.h"
 
@@ -209,7 +210,18 @@ int plan_start(struct plan *p)
 	    run_stage(p, STAGE_WORKLOADS, "running workloads", apply_object) < 0 ||
 	    plan_try(p, keys_of(p->wanted, "Pod"), apply_object) < 0 ||
 	    run_stage(p, STAGE_RUNNING, "pods, autoscalers and quotas", apply_object) < 0 ||
-	    plan_await(p, "the remaining objects", REPEAT_HINT, pending_objects) < 0)
+	    (plan_await(p, "the remaining objects", REPEAT_HINT, pending_objects) < 0 &&
+	     !(failed_with("timeout") && json_object_size(p->refused) > 0)))
 		return -1;
-	return plan_check_refusals(p);
+	return 0;
+}
+
+int plan_create_missing(struct plan *p, const char *keys)
+{
+	json_t *missing = PACK("[]");
+
+	FOR_KEYS(key, p->wanted)
+		if (is_among(key, keys))
+			append_text(missing, key);
+	return plan_try(p, missing, apply_if_missing);
 }

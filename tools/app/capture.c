@@ -9,9 +9,11 @@
  */
 #include "tools/app/capture.h"
 
+#include "engine/base/utf8.h"
 #include "tools/app/archive.h"
 
 #define ID_DIGITS 32
+#define WARNING_BYTES 700
 #define UPDATE_ATTEMPTS 5
 
 json_t *uids_of(json_t *objects)
@@ -58,22 +60,33 @@ static int add_dependencies(struct inventory *v, const struct selection *s, json
 	return 0;
 }
 
+static void note_gap(const struct selection *s, json_t *gaps, const char *what, const char *text)
+{
+	append_text(s->problems, text);
+	json_object_set(gaps, what, json_array_get(s->problems, json_array_size(s->problems) - 1));
+}
+
 static void note_unreadable(const struct inventory *v, const struct selection *s, json_t *gaps)
 {
-	FOR_KEYS(kind, v->unreadable) {
-		if (selection_excludes(s, kind))
-			continue;
-		append_text(s->problems,
-			    format("cannot list %s: %s", kind, member_text(v->unreadable, kind)));
-		json_object_set(gaps, kind, json_true());
-	}
-	FOR_KEYS(group, v->kube->unserved) {
-		if (is_among(group, s->exclude))
-			continue;
-		append_text(s->problems, format("cannot list the kinds of %s: %s", group,
-						member_text(v->kube->unserved, group)));
-		json_object_set(gaps, group, json_true());
-	}
+	FOR_KEYS(kind, v->unreadable)
+		if (!selection_excludes(s, kind))
+			note_gap(s, gaps, kind,
+				 format("cannot list %s: %s", kind,
+					member_text(v->unreadable, kind)));
+	FOR_KEYS(group, v->kube->unserved)
+		if (!is_among(group, s->exclude))
+			note_gap(s, gaps, group,
+				 format("cannot list the kinds of %s: %s", group,
+					member_text(v->kube->unserved, group)));
+}
+
+/* An object that this cluster has refused stays in the capture until it exists or is excluded. */
+static void note_refused(const struct app_group *g, const struct selection *s, json_t *capture)
+{
+	for (char *rest = format("%s", group_label(g, APP_REFUSED)), *key;
+	     is_set(key = strsep(&rest, " "));)
+		if (!has_key(s->objects, key) && !selection_excludes(s, key))
+			json_object_set(at(capture, "gaps"), key, json_true());
 }
 
 static int scan(struct inventory *v, const json_t *namespace, const char *selector,
@@ -115,6 +128,9 @@ static int collect(struct app_group *g, const json_t *namespace, json_t *capture
 	s.exclude = settings.exclude;
 	chosen = selection_choose(&s);
 	note_unreadable(&v, &s, object_at(capture, "gaps"));
+	note_refused(g, &s, capture);
+	if (json_object_size(v.forbidden) > 0)
+		json_object_set(capture, "forbidden", v.forbidden);
 	if (add_dependencies(&v, &s, chosen) < 0)
 		return -1;
 	json_object_set(chosen, key_of(namespace), (json_t *)namespace);
@@ -181,10 +197,39 @@ static void inherit(const struct app_group *g, json_t *capture, const json_t *ol
 		json_t *object = json_object_get(objects, key);
 
 		if (!has_key(at(capture, "objects"), key) && json_object_size(gaps) > 0 &&
-		    (has_key(gaps, key_kind(key)) ||
+		    (has_key(gaps, key) || has_key(gaps, key_kind(key)) ||
 		     has_key(gaps, key_kind(text_at(object, "apiVersion"))) ||
 		     key_is(key, DEFINITION " " CLUSTER_ROLE)))
 			json_object_set(at(capture, "objects"), key, object);
+	}
+}
+
+static bool has_object_of(const json_t *capture, const char *kind)
+{
+	FOR_KEYS(key, at(capture, "objects"))
+		if (key_is(key, kind))
+			return true;
+	return false;
+}
+
+/* A gap is only a warning if the stored capture knows what is in it.  A lack of permission does not
+ * end by itself, so it stays a problem for a kind that the application uses. */
+static void excuse_gaps(const struct app_group *g, json_t *capture, const json_t *old)
+{
+	json_t *problems = at(capture, "problems"), *gaps = at(capture, "gaps");
+
+	set_at(capture, "warnings", json_array());
+	FOR_KEYS(what, gaps) {
+		json_t *text = json_object_get(gaps, what);
+
+		if (!json_is_string(text) || !equal(text_at(old, "group"), g->name) ||
+		    has_item(at(old, "problems"), json_object_get(at(old, "gaps"), what)) ||
+		    (has_key(at(capture, "forbidden"), what) && has_object_of(old, what)))
+			continue;
+		json_array_append(at(capture, "warnings"), text);
+		for (size_t i = json_array_size(problems); i-- > 0;)
+			if (json_equal(json_array_get(problems, i), text))
+				json_array_remove(problems, i);
 	}
 }
 
@@ -196,6 +241,7 @@ static int store_if_changed(struct app_group *g, json_t *capture, const json_t *
 
 	if (old == NULL && !is_among(failure.code, "not_found corrupt"))
 		return -1;
+	excuse_gaps(g, capture, old);
 	if (json_equal(at(old, "id"), at(capture, "id")) &&
 	    json_equal(at(summary, "id"), at(capture, "id")) && !has_key(summary, "writer") &&
 	    equal(text_at(summary, "key"), key_id(json_array_get(keys, 0))))
@@ -205,6 +251,29 @@ static int store_if_changed(struct app_group *g, json_t *capture, const json_t *
 	return store(g, capture, keys);
 }
 
+json_t *capture_preview(struct app_group *g, const json_t *namespace)
+{
+	json_t *capture = capture_collect(g, namespace);
+	json_t *keys = json_object_size(at(capture, "gaps")) > 0 ? cluster_keys(g->cluster) : NULL;
+
+	if (keys != NULL)
+		excuse_gaps(g, capture, slots_read(g, g->site, "", keys));
+	return capture;
+}
+
+/* The refused objects that are still missing, and the capture's warnings. */
+static void describe_gaps(const json_t *capture, json_t *labels)
+{
+	const char *refused = "";
+	char warning[WARNING_BYTES];
+
+	FOR_KEYS(key, at(capture, "gaps"))
+		if (is_set(key_name(key)))
+			refused = format("%s%s%s", refused, is_set(refused) ? " " : "", key);
+	utf8_escape(summarize(at(capture, "warnings")), warning, sizeof(warning));
+	json_object_update(labels, PACK("{ss ss}", APP_REFUSED, refused, APP_WARNING, warning));
+}
+
 static int confirm(struct app_group *g, const json_t *capture, const struct settings *settings)
 {
 	json_t *labels = PACK("{ss ss ss ss}", APP_ALLOW, text_at(capture, "allow"), APP_CHECKED,
@@ -212,6 +281,7 @@ static int confirm(struct app_group *g, const json_t *capture, const struct sett
 			      settings->standby, APP_AUTO_FAILOVER, "");
 	json_t *changes = PACK("{}");
 
+	describe_gaps(capture, labels);
 	if (settings->auto_failover_s != 0)
 		set_text(labels, APP_AUTO_FAILOVER, format("%d", (int)settings->auto_failover_s));
 	else

@@ -9,6 +9,7 @@
 
 /* Read the objects from the group's cluster, with the settings of this Namespace.  Stores nothing. */
 json_t *capture_collect(struct app_group *g, const json_t *namespace);
+json_t *capture_preview(struct app_group *g, const json_t *namespace); /* as it would be stored */
 /* Collect and store, unless nothing has changed.  A partial capture is stored too. */
 json_t *capture_update(struct app_group *g);
 /* After the workloads were stopped for a move: add what they changed while shutting down. */

@@ -150,12 +150,14 @@ int run_protect(struct invocation *v)
 	if (g == NULL || check_replication(g, &settings) < 0)
 		return -1;
 	if (r->dry_run)
-		capture = capture_collect(g, namespace);
+		capture = capture_preview(g, namespace);
 	else if (kube_request(v->cluster->kube, "PATCH",
 			      kube_path(v->cluster->kube, NULL, key_of(before)),
 			      merge_patch(before, namespace)) != NULL &&
 		 protection_begin(g, namespace) == 0)
 		capture = capture_update(g);
+	FOR_ITEMS(warning, at(capture, "warnings"))
+		ctl_note("%s; its earlier objects, if any, are kept", text_of(warning));
 	if (capture == NULL || capture_check(capture, PARTIAL_HINT) < 0)
 		return -1;
 	note_missing_agent(v->cluster);

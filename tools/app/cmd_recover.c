@@ -101,6 +101,10 @@ int run_restore(struct invocation *v)
 		return -1;
 	if (v->request.snapshot == NULL && v->request.backup.location == NULL)
 		return fail("usage", "--snapshot or --backup is required");
+	if (v->request.plan.mapping.isolate &&
+	    equal(or_else(v->request.plan.mapping.namespace, v->request.namespace),
+		  v->request.namespace))
+		return fail("usage", "--isolate requires --as with another namespace");
 	return connect_with_keys(v) < 0 || recovery_restore(&v->request) < 0 ? -1 : print_result(v);
 }
 

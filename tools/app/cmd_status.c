@@ -40,6 +40,11 @@ static json_t *problems_of(const struct app_group *g, const json_t *keys, const 
 	if (has_key(g->labels, APP_SETTINGS_ERROR))
 		append_text(problems,
 			    format("a setting is ignored: %s", group_label(g, APP_SETTINGS_ERROR)));
+	if (has_key(g->labels, APP_REFUSED))
+		append_text(
+			problems,
+			format("the cluster has refused these objects, which stay in the capture: %s",
+			       group_label(g, APP_REFUSED)));
 	if (!g->served)
 		append_text(problems,
 			    format("no primary is reachable; this is what site %s last received",
@@ -233,8 +238,15 @@ int run_status(struct invocation *v)
 		ctl_note("%s", cluster_outage(v->cluster));
 	keys = cluster_keys(v->cluster);
 	key_error = format("%s", failure.message);
-	for (; g != NULL; g = g->next)
-		json_array_append(applications, describe(g, problems_of(g, keys, key_error)));
+	for (; g != NULL; g = g->next) {
+		json_t *application = describe(g, problems_of(g, keys, key_error));
+
+		if (has_key(g->labels, APP_WARNING)) /* it does not change the state */
+			append_text(at(application, "problems"),
+				    format("warning: %s; its earlier objects, if any, are kept",
+					   group_label(g, APP_WARNING)));
+		json_array_append(applications, application);
+	}
 	if (add_pending(v, applications) < 0)
 		return -1;
 	if (v->request.namespace != NULL && json_array_size(applications) == 0)

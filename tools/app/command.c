@@ -41,6 +41,15 @@ static json_t *parse_pairs(const struct ctl *ctl, const char *option)
 	return pairs;
 }
 
+static const char *join_values(const struct ctl *ctl, const char *option)
+{
+	const char *all = "", *value;
+
+	for (int position = 0; (value = ctl_next(ctl, option, &position)) != NULL;)
+		all = format("%s,%s", all, value);
+	return all;
+}
+
 static int check_request(struct invocation *v)
 {
 	struct recovery *r = &v->request;
@@ -62,6 +71,9 @@ static int check_request(struct invocation *v)
 	if ((r->namespace != NULL && check_namespace_name(r->namespace) < 0) ||
 	    (m->namespace != NULL && check_namespace_name(m->namespace) < 0))
 		return -1;
+	m->exclude = join_values(&v->ctl, "--exclude");
+	m->include = join_values(&v->ctl, "--include");
+	m->from_backup = b->location != NULL;
 	m->classes = parse_pairs(&v->ctl, "--map-class");
 	m->images = parse_pairs(&v->ctl, "--map-image");
 	return m->classes != NULL && m->images != NULL ? 0 : -1;
@@ -85,6 +97,9 @@ int command_parse(struct invocation *v, const struct opt *own, uint32_t args_min
 		{"--overwrite", NULL, &r->plan.overwrite},
 		{"--map-class", &listed},
 		{"--map-image", &listed},
+		{"--exclude", &listed},
+		{"--include", &listed},
+		{"--isolate", NULL, &r->plan.mapping.isolate},
 		{"--as", &r->plan.mapping.namespace},
 		{"--snapshot", &r->snapshot},
 		{"--backup", &r->backup.location},

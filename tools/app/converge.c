@@ -119,19 +119,35 @@ int plan_check_refusals(const struct plan *p)
 					  text_at(json_object_get(p->refused, key), "message")));
 	if (json_array_size(texts) == 0)
 		return 0;
-	return fail_hint("rejected", "Remove the cause, then repeat the command to continue.",
-			 "cannot change %s in cluster %s: %s", p->mapping.namespace,
-			 p->cluster->name, summarize(texts));
+	return fail_hint(
+		"rejected",
+		"Remove the cause or pass --exclude KIND/NAME, then repeat the command to continue.",
+		"cannot change %s in cluster %s: %s", p->mapping.namespace, p->cluster->name,
+		summarize(texts));
 }
 
+/* A server error usually comes from a webhook that is restarting. */
 int plan_run(struct plan *p, json_t *keys, plan_step *step)
 {
-	if (plan_try(p, keys, step) < 0)
-		return -1;
-	FOR_ITEMS(key, keys)
-		if (has_key(p->refused, text_of(key)))
+	struct backoff backoff = {deadline_after(MIN(SETTLE_MS, p->cluster->wait_ms))};
+
+	for (;;) {
+		bool refused = false, lasting = false;
+
+		if (plan_try(p, keys, step) < 0)
+			return -1;
+		FOR_ITEMS(key, keys) {
+			const json_t *refusal = json_object_get(p->refused, text_of(key));
+
+			refused |= refusal != NULL;
+			lasting |=
+				refusal != NULL && number_at(refusal, "status") < HTTP_SERVER_ERROR;
+		}
+		if (!refused)
+			return 0;
+		if (lasting || !backoff_wait(&backoff))
 			return plan_check_refusals(p);
-	return 0;
+	}
 }
 
 int plan_await(struct plan *p, const char *what, const char *hint,

@@ -2,6 +2,7 @@
 /* Conveniences on top of Jansson, and the conversion of YAML files to its values. */
 #include "tools/app/document.h"
 
+#include <errno.h>
 #include <openssl/evp.h>
 
 #include "engine/base/utf8.h"
@@ -117,6 +118,46 @@ json_t *copy_of(const json_t *document)
 const char *serialize(const json_t *document)
 {
 	return or_else(scope_own(json_dumps(document, JSON_COMPACT | JSON_SORT_KEYS), free), "");
+}
+
+/* Give each integer that does not fit 64 bits a fraction, as the API server's own decoder does. */
+static json_t *parse_with_reals(const char *data, size_t bytes)
+{
+	char *text = allocate(bytes + bytes / 8), *out = text;
+	size_t run = 0; /* the characters of the number that ends here */
+	bool quoted = false;
+	json_t *document;
+
+	for (size_t i = 0; i < bytes; i++) {
+		if (!quoted && data[i] != '\0' && strchr("0123456789-+.eE", data[i]) != NULL) {
+			run++;
+		} else if (run > 0) {
+			*out = '\0';
+			errno = 0;
+			if (strtoll(out - run, NULL, 10) != 0 && errno == ERANGE &&
+			    strpbrk(out - run, ".eE") == NULL)
+				out = stpcpy(out, ".0");
+			run = 0;
+		}
+		*out++ = data[i];
+		if (quoted && data[i] == '\\' && i + 1 < bytes)
+			*out++ = data[++i];
+		else if (data[i] == '"')
+			quoted = !quoted;
+	}
+	document = json_loadb(text, (size_t)(out - text), JSON_ALLOW_NUL, NULL);
+	free(text);
+	return document;
+}
+
+json_t *parse_reply(const char *data, size_t bytes)
+{
+	json_error_t error;
+	json_t *document = json_loadb(data, bytes, JSON_ALLOW_NUL, &error);
+
+	return document == NULL && json_error_code(&error) == json_error_numeric_overflow
+		       ? parse_with_reals(data, bytes)
+		       : document;
 }
 
 json_t *merge_patch(json_t *from, json_t *to)

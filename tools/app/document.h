@@ -34,7 +34,8 @@ void append_text(json_t *array, const char *text);
 const char *summarize(const json_t *texts);
 
 json_t *copy_of(const json_t *document);
-const char *serialize(const json_t *document); /* with sorted keys */
+const char *serialize(const json_t *document);	     /* with sorted keys */
+json_t *parse_reply(const char *data, size_t bytes); /* a new reference; NULL if it is not JSON */
 /* The JSON merge patch (RFC 7386) that turns one object into another. */
 json_t *merge_patch(json_t *from, json_t *to);
 

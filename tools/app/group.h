@@ -21,6 +21,8 @@
 #define APP_SETTINGS_ERROR "app/settings-error"
 #define APP_SNAPSHOT_ERROR "app/snapshot-error"
 #define APP_STANDBY_ERROR "app/standby-error"
+#define APP_WARNING "app/warning"
+#define APP_REFUSED "app/refused"
 #define APP_HOOKS "app/hooks"
 #define APP_STANDBY "app/standby"
 #define APP_STANDBY_CAPTURE "app/standby-capture"

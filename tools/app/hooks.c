@@ -64,9 +64,9 @@ static int check_annotations(const json_t *pod)
 
 	FOR_KEYS(name, at(pod, "metadata.annotations"))
 		if (starts_with(name, ANNOTATION) &&
-		    !is_among(key_name(name),
-			      PRE " " POST
-				  " hook-container hook-timeout on-hook-failure exclude group"))
+		    !is_among(key_name(name), PRE
+			      " " POST
+			      " hook-container hook-timeout on-hook-failure exclude group created"))
 			return fail("config", "unknown annotation %s", name);
 	return hook_parse(pod, PRE, &unused) < 0 ? -1 : hook_parse(pod, POST, &unused);
 }

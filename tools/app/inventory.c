@@ -100,7 +100,7 @@ const char *kube_scanned_kinds(const struct kube *k)
 
 struct inventory inventory_new(struct kube *k, const char *namespace)
 {
-	return (struct inventory){k, namespace, PACK("{}"), PACK("{}")};
+	return (struct inventory){k, namespace, PACK("{}"), PACK("{}"), .forbidden = PACK("{}")};
 }
 
 json_t *inventory_get(const struct inventory *v, const char *key)
@@ -147,6 +147,8 @@ static int take_page(struct inventory *v, const json_t *call, const char *select
 		v->consistent = false;
 		return json_array_append(next, page_call(v, name, selector, ""));
 	}
+	if (status == HTTP_FORBIDDEN)
+		json_object_set(v->forbidden, name, json_true());
 	if (!kube_succeeded(call))
 		return json_object_set_new(v->unreadable, name, json_string(kube_message(call)));
 	FOR_ITEMS(item, at(call, "reply.items")) {

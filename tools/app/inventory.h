@@ -12,6 +12,7 @@ struct inventory {
 	json_t *objects;    /* by key */
 	json_t *unreadable; /* kind: the server's message */
 	bool consistent;    /* inventory_scan has seen all kinds at one revision */
+	json_t *forbidden;  /* the unreadable kinds that we have no permission for */
 };
 
 MUST_CHECK int kube_discover(struct kube *k);

@@ -104,6 +104,8 @@ CURL *kube_handle(const struct kube *k, const json_t *credentials, const char *p
 	curl_easy_setopt(curl, CURLOPT_URL, format("%s%s", k->url, path));
 	curl_easy_setopt(curl, CURLOPT_CONNECT_TO, k->connect_to);
 	curl_easy_setopt(curl, CURLOPT_PIPEWAIT, 1L);
+	if (starts_with(proxy, "socks5://")) /* as for kubectl, the proxy resolves the name */
+		proxy = format("socks5h%s", strchr(proxy, ':'));
 	if (is_set(proxy))
 		curl_easy_setopt(curl, CURLOPT_PROXY, proxy);
 	else if (starts_with(k->host, "127.") || starts_with(k->host, "localhost:"))
@@ -188,7 +190,7 @@ static int transfer_finish(struct kube *k, struct transfer *t, CURLcode result)
 	t->curl = NULL;
 	if (t->sink != NULL)
 		fclose(t->sink);
-	reply = json_loadb(t->data, t->bytes, JSON_ALLOW_NUL, NULL);
+	reply = parse_reply(t->data, t->bytes);
 	free(t->data);
 	set_at(t->call, "reply", reply != NULL ? reply : json_null());
 	if (result != CURLE_OK)

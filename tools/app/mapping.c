@@ -9,7 +9,6 @@
 #include "tools/app/mapping.h"
 
 #define CLASS_PATH "spec.storageClassName"
-#define ROUTING_GROUPS "gateway.networking.k8s.io route.openshift.io externaldns.k8s.io"
 
 static void map_class(const struct mapping *m, json_t *object)
 {
@@ -137,7 +136,7 @@ static void map_object(const struct mapping *m, const json_t *capture, const cha
 		map_workload(m, o);
 	if (!equal(text_at(capture, "group"), m->group))
 		make_copy(m, o, key);
-	if (m->drill)
+	if (m->drill || (m->isolate && key_is(key, "Service")))
 		make_harmless(o, key);
 }
 
@@ -149,9 +148,6 @@ json_t *mapping_apply(const struct mapping *m, const json_t *capture)
 		SCOPE;
 		json_t *o = copy_of(json_object_get(objects, key));
 
-		if (m->drill && (key_is(key, "Ingress.networking.k8s.io") ||
-				 is_among(key_kind(text_at(o, "apiVersion")), ROUTING_GROUPS)))
-			continue;
 		map_object(m, capture, key, o);
 		json_object_set(mapped, key_of(o), o);
 	}

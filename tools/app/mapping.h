@@ -10,6 +10,9 @@ struct mapping {
 	json_t *classes; /* old name: new name; may be NULL */
 	json_t *images;	 /* old prefix: new prefix; may be NULL */
 	bool drill;
+	/* See omission.h.  The lists are as in the annotation `exclude`, and may be NULL. */
+	const char *exclude, *include;
+	bool isolate, from_backup;
 };
 
 /* The capture's objects as they should be at the target, under their new keys. */

@@ -3,7 +3,7 @@ app_deps = [repository_dep, ctl_common_dep, dep_yaml, dependency('libnbd', inclu
 app_driver_lib = static_library('ts_app_driver',
   files('driver.c'), link_with: csi_common_lib,
   c_args: csi_c_args, dependencies: app_deps)
-app_parsing_sources = files('archive.c', 'document.c', 'mapping.c', 'object.c', 'pod_exec.c')
+app_parsing_sources = files('archive.c', 'document.c', 'mapping.c', 'object.c', 'omission.c', 'pod_exec.c')
 app_lib = static_library('ts_app', app_parsing_sources,
   files('apply.c', 'capture.c', 'cluster.c', 'converge.c', 'copy.c', 'drill.c', 'group.c', 'heartbeat.c', 'hooks.c',
         'inventory.c', 'kube.c', 'kubeconfig.c', 'late_claims.c', 'move.c', 'plan.c', 'promotion.c', 'protection.c',

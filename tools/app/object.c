@@ -75,13 +75,14 @@ bool kind_is_transient(const char *kind)
 
 	return is_among(
 		       kind,
-		       "Event CSIStorageCapacity.storage.k8s.io ControllerRevision.apps CiliumEndpoint.cilium.io") ||
+		       "Event CSIStorageCapacity.storage.k8s.io ControllerRevision.apps CiliumEndpoint.cilium.io "
+		       "CertificateRequest.cert-manager.io PolicyReport.wgpolicyk8s.io") ||
 	       (dot != NULL &&
 		is_among(
 			dot + 1,
 			"events.k8s.io coordination.k8s.io metrics.k8s.io custom.metrics.k8s.io "
 			"external.metrics.k8s.io snapshot.storage.k8s.io groupsnapshot.storage.k8s.io "
-			"replication.storage.openshift.io ramendr.openshift.io"));
+			"replication.storage.openshift.io ramendr.openshift.io acme.cert-manager.io"));
 }
 
 const char *annotation(const json_t *object, const char *name)
@@ -234,7 +235,7 @@ json_t *object_portable(const json_t *object)
 		"resourceVersion generation creationTimestamp deletionTimestamp "
 		"deletionGracePeriodSeconds managedFields finalizers selfLink");
 	drop_at(o, "metadata.annotations",
-		MARK " " STATE " " ARRIVAL " " NUDGE
+		MARK " " STATE " " ARRIVAL " " NUDGE " " CREATED
 		     " deployment.kubernetes.io/revision deprecated.daemonset.template.generation "
 		     "pv.kubernetes.io/bind-completed pv.kubernetes.io/bound-by-controller "
 		     "volume.kubernetes.io/selected-node control-plane.alpha.kubernetes.io/leader");

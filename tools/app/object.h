@@ -15,6 +15,7 @@
 #define STATE ANNOTATION "state"      /* on a Namespace whose workloads we have stopped */
 #define ARRIVAL ANNOTATION "move"     /* on a Namespace: the move that last started it */
 #define NUDGE ANNOTATION "bind-retry" /* on a claim that was slow to bind */
+#define CREATED ANNOTATION "created"  /* on an object that a move has created: which one */
 
 #define CLAIM "PersistentVolumeClaim"
 #define VOLUME "PersistentVolume"

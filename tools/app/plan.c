@@ -8,6 +8,8 @@
  */
 #include "tools/app/plan.h"
 
+#include "tools/app/omission.h"
+
 #define STORAGE_CLASS "StorageClass.storage.k8s.io"
 
 struct plan plan_new(struct app_group *g)
@@ -42,6 +44,7 @@ int plan_load(struct plan *p, json_t *capture)
 
 	p->capture = capture;
 	p->wanted = mapping_apply(&p->mapping, capture);
+	p->omitted = omission_apply(&p->mapping, capture, k->kinds, p->wanted);
 	p->existing = inventory_new(k, p->mapping.namespace);
 	p->refused = PACK("{}");
 	p->replaced = PACK("{}");
@@ -160,11 +163,32 @@ static bool is_merged(const char *key)
 	return key_is(key, "Namespace") || equal(key, "ServiceAccount/default");
 }
 
+/* Admission webhooks may change an object when it is created, and then refuse to undo that.  So a
+ * move stamps what it creates, and accepts it as it is.  NULL for an object that changes on the way. */
+static const char *creation_stamp(const struct plan *p, const char *key)
+{
+	if (p->group == NULL || !group_is_ours(p->group) ||
+	    !equal(group_label(p->group, APP_PHASE), PHASE_RESTORING) ||
+	    key_is(key, "Namespace " VOLUME " " CLAIM " " WORKLOAD_KINDS " " SHARED_KINDS))
+		return NULL;
+	return format("%s/%s", p->group->name, group_label(p->group, APP_MOVE));
+}
+
 static json_t *difference(const struct plan *p, const char *key)
 {
 	json_t *wanted = copy_of(json_object_get(p->wanted, key)),
 	       *existing = inventory_get(&p->existing, key);
+	const char *stamp = creation_stamp(p, key);
 
+	if (stamp != NULL && equal(annotation(existing, CREATED), stamp)) {
+		json_t *owners = at(wanted, "metadata.ownerReferences");
+
+		wanted = object_portable(existing);
+		if (owners != NULL)
+			set_at(wanted, "metadata.ownerReferences", json_incref(owners));
+	}
+	if (stamp != NULL && existing == NULL)
+		annotate(wanted, CREATED, stamp);
 	drop_at(wanted, "metadata", "uid");
 	link_owners(p, wanted);
 	if (p->stopped)
@@ -364,8 +388,8 @@ json_t *plan_obsolete(const struct plan *p)
 	if (json_array_size(at(p->capture, "problems")) > 0)
 		return keys;
 	FOR_KEYS(key, candidates)
-		if (!has_key(p->wanted, key) && plan_owns(p, key) && !key_is(key, SHARED_KINDS) &&
-		    !is_merged(key))
+		if (!has_key(p->wanted, key) && !has_key(p->omitted, key) && plan_owns(p, key) &&
+		    !key_is(key, SHARED_KINDS) && !is_merged(key))
 			append_text(keys, key);
 	return keys;
 }

@@ -14,7 +14,8 @@ struct plan {
 	bool historic;	/* the capture is old, so shared objects are not reverted to it */
 	/* Set by plan_load. */
 	json_t *capture;
-	json_t *wanted; /* objects by key */
+	json_t *wanted;	 /* objects by key */
+	json_t *omitted; /* the keys of captured objects that are not wanted */
 	struct inventory existing;
 	json_t *own_uids;  /* of unmarked objects that were captured in this cluster */
 	json_t *refused;   /* key: the {status, message} of the server */
@@ -62,7 +63,9 @@ MUST_CHECK int plan_await(struct plan *p, const char *what, const char *hint,
 
 /* Create and update the objects in their stopped form, and delete obsolete ones. */
 MUST_CHECK int plan_prepare(struct plan *p, bool standby);
+/* These leave in `refused` what the running application has to do without. */
 MUST_CHECK int plan_start(struct plan *p);
+MUST_CHECK int plan_create_missing(struct plan *p, const char *keys); /* a list with spaces */
 
 /* workloads.c */
 

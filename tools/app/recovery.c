@@ -9,8 +9,10 @@
  */
 #include "tools/app/recovery.h"
 
+#include "proto/labels.h"
 #include "tools/app/driver.h"
 #include "tools/app/late_claims.h"
+#include "tools/app/omission.h"
 
 struct app_group *recovery_find(struct recovery *r)
 {
@@ -60,6 +62,24 @@ int recovery_plan(struct recovery *r, json_t *capture, json_t *volumes)
 	return plan_check(p);
 }
 
+static void announce_omissions(struct recovery *r, FILE *out)
+{
+	const struct plan *p = &r->plan;
+	json_t *omitted = keys_of(p->omitted, NULL), *kinds = custom_kinds(p->wanted);
+
+	if (p->capture == NULL)
+		return;
+	json_object_set(r->report, "omitted", omitted);
+	if (json_array_size(omitted) > 0)
+		fprintf(out, "left out     %s\n", summarize(omitted));
+	if (equal(text_at(p->capture, "group"), p->mapping.group))
+		return;
+	json_object_set(r->report, "custom_kinds", kinds);
+	FOR_ITEMS(kind, kinds)
+		fprintf(out, "custom kind  %s is copied; its controller will act on the copy\n",
+			text_of(kind));
+}
+
 int recovery_replan(struct recovery *r)
 {
 	struct app_group *g = r->plan.group;
@@ -69,7 +89,11 @@ int recovery_replan(struct recovery *r)
 		return -1;
 	if (json_equal(at(capture, "id"), at(r->plan.capture, "id")))
 		return json_object_clear(capture);
-	return recovery_plan(r, capture, group_list(g, g->site, ADM__OBJECT_KIND__VOLUME));
+	if (recovery_plan(r, capture, group_list(g, g->site, ADM__OBJECT_KIND__VOLUME)) < 0)
+		return -1;
+	if (!has_key(r->report, "omitted")) /* the objects of a backup could not be read earlier */
+		announce_omissions(r, g->cluster->ctl->json ? stderr : stdout);
+	return 0;
 }
 
 void recovery_announce(struct recovery *r, json_t *loss)
@@ -96,6 +120,7 @@ void recovery_announce(struct recovery *r, json_t *loss)
 			text_at(r->report, "captured"), json_array_size(at(changes, "create")),
 			json_array_size(at(changes, "update")),
 			json_array_size(at(changes, "delete")));
+	announce_omissions(r, out);
 	fflush(out);
 	json_object_set(r->report, "loss", loss);
 	if (r->dry_run)
@@ -157,6 +182,18 @@ static void capture_again(struct app_group *g)
 		ctl_note("%s", failure.message);
 }
 
+/* The value of APP_REFUSED: what could not be created, which later captures must not drop. */
+static const char *missing_keys(const struct plan *p)
+{
+	const char *keys = "";
+
+	FOR_KEYS(key, p->refused)
+		if (inventory_get(&p->existing, key) == NULL &&
+		    strlen(keys) <= LABEL_VALUE_BYTES_MAX)
+			keys = format("%s%s%s", keys, is_set(keys) ? " " : "", key);
+	return keys;
+}
+
 static int finish(struct recovery *r)
 {
 	report_time(r, "applied_seconds");
@@ -165,6 +202,10 @@ static int finish(struct recovery *r)
 	json_object_clear(r->plan.existing.objects);
 	json_object_del(r->plan.capture, "objects");
 	capture_again(r->plan.group);
+	if (plan_check_refusals(&r->plan) < 0)
+		return fail_hint("rejected", failure.hint,
+				 "%s; everything else was restored and is protected",
+				 failure.message);
 	if (r->no_wait)
 		return 0;
 	if (workloads_await_ready(&r->plan) < 0)
@@ -183,9 +224,11 @@ int recovery_complete(struct recovery *r)
 	if (holders_revoke(g, false) < 0 || recovery_replan(r) < 0 || adopt_class(p) < 0 ||
 	    plan_prepare(p, false) < 0 || holders_revoke(g, false) < 0 || plan_start(p) < 0)
 		return group_report(g, APP_ERROR, -1);
+	if (strlen(missing_keys(p)) > LABEL_VALUE_BYTES_MAX)
+		return group_report(g, APP_ERROR, plan_check_refusals(p));
 	if (group_change(g,
-			 PACK("{ss ss ss ss ss}", APP_PHASE, "", APP_REVERTED, "", APP_AUTOMATIC,
-			      "", APP_ERROR, "", APP_INSTANCE,
+			 PACK("{ss ss ss ss ss ss}", APP_REFUSED, missing_keys(p), APP_PHASE, "",
+			      APP_REVERTED, "", APP_AUTOMATIC, "", APP_ERROR, "", APP_INSTANCE,
 			      text_at(plan_namespace(p), "metadata.uid")),
 			 "") < 0)
 		return -1;
@@ -209,6 +252,12 @@ int recovery_confirm(struct recovery *r)
 	if (capture == NULL || plan_load(&r->plan, capture) < 0)
 		return -1;
 	report_capture(r);
-	set_at(r->report, "unchanged", json_true());
-	return r->dry_run ? 0 : finish(r);
+	set_at(r->report, "unchanged", json_boolean(!has_key(g->labels, APP_REFUSED)));
+	if (r->dry_run)
+		return 0;
+	if (has_key(g->labels, APP_REFUSED) &&
+	    (plan_create_missing(&r->plan, group_label(g, APP_REFUSED)) < 0 ||
+	     group_change(g, PACK("{ss}", APP_REFUSED, missing_keys(&r->plan)), "") < 0))
+		return -1;
+	return finish(r);
 }

@@ -20,8 +20,7 @@ struct stream {
 static void take_event(const struct stream *s)
 {
 	SCOPE;
-	const json_t *object =
-		at(scoped(json_loadb(s->line, s->bytes, JSON_ALLOW_NUL, NULL)), "object");
+	const json_t *object = at(scoped(parse_reply(s->line, s->bytes)), "object");
 	bool is_namespace = equal(s->kind, "Namespace");
 
 	if (!is_set(text_at(object, "metadata.name")) ||

@@ -5,6 +5,7 @@
 
 #include "tools/app/archive.h"
 #include "tools/app/heartbeat.h"
+#include "tools/app/omission.h"
 #include "tools/app/plan.h"
 #include "tools/app/pod_exec.h"
 
@@ -170,6 +171,37 @@ START_TEST(a_copy_shares_nothing_with_the_original)
 }
 END_TEST
 
+START_TEST(only_a_copy_that_may_run_beside_its_original_loses_its_routes)
+{
+	static const struct {
+		struct mapping mapping;
+		const char *omitted;
+	} cases[] = {
+		{{"shop", "g", "d"}, "[]"},
+		{{"shop", "g", "d", .exclude = "db,pvc"}, "['Db.x.io/d']"},
+		{{"shop", "copy", "d", .from_backup = true}, "[]"},
+		{{"shop", "copy", "d"}, "['HTTPProxy.x.io/r']"},
+		{{"other", "copy", "d", .from_backup = true}, "['HTTPProxy.x.io/r']"},
+		{{"other", "copy", "d", .include = "x.io"}, "[]"},
+		{{"other", "copy", "d", .isolate = true}, "['Db.x.io/d','HTTPProxy.x.io/r']"},
+	};
+
+	for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+		json_t *wanted = PACK("{}");
+
+		add(wanted, "Db.x.io/d", "{}");
+		add(wanted, "HTTPProxy.x.io/r", "{}");
+		add(wanted, CLAIM "/c", "{}");
+		assert_json(keys_of(omission_apply(&cases[i].mapping,
+						   parse("{'namespace':'shop','group':'g'}"),
+						   parse("{'" CLAIM "':{'shortNames':['pvc']}}"),
+						   wanted),
+				    NULL),
+			    cases[i].omitted);
+	}
+}
+END_TEST
+
 static struct plan empty_plan(void)
 {
 	return (struct plan){.mapping = {"shop", "g", "d"},
@@ -324,6 +356,7 @@ int main(void)
 		scaling_down_deletes_no_claims,
 		owned_state_is_kept_and_generated_objects_are_not,
 		a_copy_shares_nothing_with_the_original,
+		only_a_copy_that_may_run_beside_its_original_loses_its_routes,
 		only_our_objects_are_overwritten,
 		a_released_volume_never_gets_the_delete_policy,
 		a_claim_never_silently_gets_an_empty_volume,
