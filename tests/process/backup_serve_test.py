@@ -284,7 +284,7 @@ def one_volume_rolls_back_while_the_others_stay_in_use():
         expect("it can be undone", c.content("west")["db"] == today["db"])
         c.ctl("west", "volume", "delete", "pg/db")
         c.ctl("west", "rollback", "pg/db@monday")
-        expect("it says how to undo it", "rollback pg/db@before-rollback" in c.notes("west", "rollback", "pg/db@monday"))
+        expect("it names the undo", "rollback pg/db@before-rollback" in c.notes("west", "rollback", "pg/db@monday"))
         expect("a deleted volume comes back", c.content("west") == after)
         c.ctl("west", "rollback", "pg@monday")
         expect("the whole group can still be reverted", c.content("west") == monday)

@@ -48,7 +48,8 @@ static char **environment_build(const struct child *c)
 
 	for (; !c->clean_environment && *inherited != NULL; inherited++)
 		if (json_object_getn(c->environment, *inherited, strcspn(*inherited, "=")) == NULL)
-			*APPEND(list, count) = strcpy(allocate(strlen(*inherited)), *inherited);
+			*APPEND(list, count) = memcpy(allocate(strlen(*inherited)), *inherited,
+						      strlen(*inherited));
 	json_object_foreach(c->environment, name, value)
 	{
 		size_t bytes = strlen(name) + json_string_length(value) + 2;

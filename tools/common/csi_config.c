@@ -124,7 +124,7 @@ static int read_site(struct reader *r, const yaml_node_t *node, void *owner)
 		return invalid(r, node, "nbd must be HOST, HOST:PORT or unix:/PATH");
 	if (address_complete(site->admin, PORT_ADMIN, false, address) < 0)
 		return invalid(r, node, "admin must be HOST, HOST:PORT or unix:/PATH");
-	site->admin = strcpy(region_allocate(r->memory, sizeof(address)), address);
+	site->admin = memcpy(region_allocate(r->memory, sizeof(address)), address, sizeof(address));
 	if (pool->n_sites == POOL_SITES_MAX)
 		return invalid(r, node, "a pool has at most %u sites", POOL_SITES_MAX);
 	pool->sites[pool->n_sites++] = site;

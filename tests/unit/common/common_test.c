@@ -95,7 +95,7 @@ static struct {
 static int run_job(const struct context *c, const struct job *job, _Atomic uint64_t *activity,
 		   struct ts_error *failure)
 {
-	strcat(seen->order, job->group);
+	seen->order[strlen(seen->order)] = job->group[0];
 	return job->group[0] == 'f' ? FAIL(failure, "io", "no luck") : 0;
 }
 
