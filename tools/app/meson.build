@@ -1,14 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 app_deps = [repository_dep, ctl_common_dep, dep_yaml, dependency('libnbd', include_type: sys)]
-app_driver_lib = static_library('ts_app_driver',
-  files('driver.c'), link_with: csi_common_lib,
-  c_args: csi_c_args, dependencies: app_deps)
 app_parsing_sources = files('archive.c', 'document.c', 'mapping.c', 'object.c', 'omission.c', 'pod_exec.c')
 app_lib = static_library('ts_app', app_parsing_sources,
   files('apply.c', 'capture.c', 'cluster.c', 'converge.c', 'copy.c', 'drill.c', 'group.c', 'heartbeat.c', 'hooks.c',
         'inventory.c', 'kube.c', 'kubeconfig.c', 'late_claims.c', 'move.c', 'plan.c', 'promotion.c', 'protection.c',
         'recovery.c', 'restore.c', 'scope.c', 'selection.c', 'settings.c', 'slots.c', 'snapshot.c', 'watch.c', 'workloads.c'),
-  c_args: admin_c_args, link_with: app_driver_lib, dependencies: app_deps)
+  c_args: admin_c_args, dependencies: app_deps)
 app_dep = declare_dependency(link_with: app_lib, dependencies: app_deps)
 app_exe = executable('twinshore-app',
   files('agent.c', 'agent_job.c', 'cmd_protect.c', 'cmd_recover.c', 'cmd_status.c', 'command.c', 'main.c'),

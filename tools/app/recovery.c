@@ -10,9 +10,9 @@
 #include "tools/app/recovery.h"
 
 #include "proto/labels.h"
-#include "tools/app/driver.h"
 #include "tools/app/late_claims.h"
 #include "tools/app/omission.h"
+#include "tools/common/storage_class.h"
 
 struct app_group *recovery_find(struct recovery *r)
 {
@@ -146,6 +146,19 @@ int recovery_claim(struct recovery *r, const char *phase, json_t *labels)
 	return group_change(g, labels, r->heartbeat != NULL ? APP_HEARTBEAT : "");
 }
 
+/* NULL if the parameters are invalid. */
+static const char *class_key(json_t *parameters)
+{
+	struct storage_class class;
+	const struct class_reader r = {&class, &scope_region, &failure};
+
+	storage_class_begin(&class);
+	FOR_KEYS(name, parameters)
+		if (storage_class_add(&r, name, member_text(parameters, name), false) < 0)
+			return NULL;
+	return storage_class_end(&r) == 0 ? class.key : NULL;
+}
+
 /* Label the group as this cluster's driver would have, so that new claims join it. */
 static int adopt_class(const struct plan *p)
 {
@@ -159,9 +172,7 @@ static int adopt_class(const struct plan *p)
 	if (!is_set(key))
 		return 0;
 	if (equal(text_at(class, "provisioner"), p->cluster->driver))
-		key = or_else(text_of(scoped(driver_class_key(at(class, "parameters"),
-							      p->group->site->pool))),
-			      key);
+		key = or_else(class_key(at(class, "parameters")), key);
 	return group_change(
 		p->group, PACK("{ss ss}", "csi/class", key, "csi/namespace", p->mapping.namespace),
 		"");

@@ -36,6 +36,17 @@ char *region_vformat(struct region *r, const char *fmt, va_list ap)
 	return text;
 }
 
+char *region_format(struct region *r, const char *fmt, ...)
+{
+	va_list ap;
+	char *text;
+
+	va_start(ap, fmt);
+	text = region_vformat(r, fmt, ap);
+	va_end(ap);
+	return text;
+}
+
 void region_release(struct region *r, size_t height)
 {
 	while (r->height > height) {

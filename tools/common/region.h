@@ -20,6 +20,7 @@ struct region {
 void *allocate(size_t bytes) NOT_NULL; /* to be freed */
 void *region_allocate(struct region *r, size_t bytes) NOT_NULL;
 PRINTF_LIKE(2, 0) char *region_vformat(struct region *r, const char *fmt, va_list ap) NOT_NULL;
+PRINTF_LIKE(2, 3) char *region_format(struct region *r, const char *fmt, ...) NOT_NULL;
 void *region_own(struct region *r, void *item, void (*release)(void *item)); /* accepts NULL */
 /* Release what was added above this height, newest first.  0 releases everything. */
 void region_release(struct region *r, size_t height);

@@ -24,17 +24,6 @@ static pthread_mutex_t locks_mutex = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t locks_changed = PTHREAD_COND_INITIALIZER;
 static struct lock *locks;
 
-char *call_printf(struct call *call, const char *format, ...)
-{
-	va_list args;
-	char *text;
-
-	va_start(args, format);
-	text = region_vformat(&call->memory, format, args);
-	va_end(args);
-	return text;
-}
-
 void *call_message(struct call *call, const ProtobufCMessageDescriptor *type)
 {
 	void *message = call_alloc(call, type->sizeof_message);

@@ -50,7 +50,7 @@ PRINTF_LIKE(2, 3) void call_set_error(struct call *call, const char *format, ...
 
 /* Zeroed memory.  These functions end the process if memory runs out; it keeps no state. */
 #define call_alloc(call, bytes) region_allocate(&(call)->memory, bytes)
-PRINTF_LIKE(2, 3) char *call_printf(struct call *call, const char *format, ...);
+#define call_printf(call, ...) region_format(&(call)->memory, __VA_ARGS__)
 void *call_message(struct call *call, const ProtobufCMessageDescriptor *type);
 void *call_copy(struct call *call, const ProtobufCMessage *message);
 ProtobufCAllocator call_allocator(struct call *call);

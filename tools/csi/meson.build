@@ -15,16 +15,13 @@ csi_transport_dep = declare_dependency(link_with: csi_pb_lib, sources: csi_pb_he
 csi_c_args = admin_c_args + ['-Wno-write-strings', '-DCSI_VENDOR_VERSION="@0@"'.format(meson.project_version())]
 csi_c_args += cc.get_supported_arguments('-Wno-incompatible-pointer-types-discards-qualifiers')
 csi_framing_sources = files('call.c', 'grpc_decode.c', 'grpc_session.c')
-# Also used by twinshore-app.
-csi_common_lib = static_library('ts_csi_common', files('call.c', 'id.c', 'storage_class.c'),
-  c_args: csi_c_args, dependencies: [csi_transport_dep, client_dep, dep_ssl, dep_yaml])
-csi_exe = executable('twinshore-csi', files('grpc_decode.c', 'grpc_session.c'),
+csi_exe = executable('twinshore-csi', csi_framing_sources,
   files('allocation.c', 'capability.c', 'catalog.c', 'filesystem.c', 'format.c', 'groups.c',
-        'grpc_server.c', 'identity.c', 'listing.c', 'main.c', 'mounts.c', 'network_fence.c', 'node.c',
+        'grpc_server.c', 'id.c', 'identity.c', 'listing.c', 'main.c', 'mounts.c', 'network_fence.c', 'node.c',
         'ownership.c', 'placement.c', 'pool.c', 'provision.c', 'registry.c', 'replicas.c', 'replication.c',
-        'roles.c', 'snapshot.c', 'snapshot_metadata.c', 'staging.c', 'supervisor.c', 'system.c',
+        'roles.c', 'snapshot.c', 'snapshot_metadata.c', 'staging.c', 'storage_class.c', 'supervisor.c', 'system.c',
         'volume.c', 'volume_group.c'),
-  link_with: csi_common_lib, c_args: csi_c_args, install: true, install_dir: get_option('sbindir'),
+  c_args: csi_c_args, install: true, install_dir: get_option('sbindir'),
   dependencies: [csi_transport_dep, client_dep, attach_helper_dep, dep_ssl, dep_yaml,
                  dependency('blkid', include_type: sys), dependency('mount', include_type: sys),
                  dependency('libnbd', include_type: sys)])

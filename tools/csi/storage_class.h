@@ -3,32 +3,8 @@
 #ifndef TS_CSI_STORAGE_CLASS_H
 #define TS_CSI_STORAGE_CLASS_H
 
-#include "engine/option/message.h"
+#include "tools/common/storage_class.h"
 #include "tools/csi/pool.h"
-
-struct setting {
-	char *text;	/* as given; "" if it was not */
-	uint64_t value; /* a number, or the index of a word; 0 is the default */
-};
-
-enum replication {
-	REPLICATE_AUTO,
-	REPLICATE_NONE,
-	REPLICATE_SYNC,
-	REPLICATE_ASYNC,
-	REPLICATE_BOTH
-};
-
-struct storage_class {
-	struct setting pool, replication, primary, sync, async, grouping;
-	struct setting mode, block_size;
-	struct group_options group;
-	struct volume_options volume;
-	uint64_t group_given, volume_given; /* masks of options */
-	char *namespace, *claim;	    /* "" unless the provisioner passes them */
-	char *key;	/* a hash of the settings that a group's volumes have in common */
-	char *full_key; /* a hash of all settings */
-};
 
 /* Mutable parameters take precedence. */
 MUST_CHECK int storage_class_parse(struct call *call, struct pairs parameters,

@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The parameters of a StorageClass, and the key by which the driver and `twinshore app` label its groups. */
+#ifndef TS_COMMON_STORAGE_CLASS_H
+#define TS_COMMON_STORAGE_CLASS_H
+
+#include "engine/option/message.h"
+#include "tools/common/csi_config.h"
+
+#define KUBERNETES_PREFIX "csi.storage.k8s.io/" /* of parameters that are not ours */
+
+struct setting {
+	char *text;	/* as given; "" if it was not */
+	uint64_t value; /* a number, or the index of a word; 0 is the default */
+};
+
+enum replication {
+	REPLICATE_AUTO,
+	REPLICATE_NONE,
+	REPLICATE_SYNC,
+	REPLICATE_ASYNC,
+	REPLICATE_BOTH
+};
+
+struct storage_class {
+	struct setting pool, replication, primary, sync, async, grouping;
+	struct setting mode, block_size;
+	struct group_options group;
+	struct volume_options volume;
+	uint64_t group_given, volume_given; /* masks of options */
+	char *namespace, *claim;	    /* "" unless the provisioner passes them */
+	char *key;	/* a hash of the settings that a group's volumes have in common */
+	char *full_key; /* a hash of all settings */
+};
+
+struct class_reader {
+	struct storage_class *class;
+	struct region *memory;
+	struct ts_error *error;
+};
+
+/* Begin, add each parameter, whose text is borrowed, and end.  A later parameter takes precedence. */
+void storage_class_begin(struct storage_class *ret);
+MUST_CHECK int storage_class_add(const struct class_reader *r, const char *key, const char *value,
+				 bool mutable);
+MUST_CHECK int storage_class_end(const struct class_reader *r);
+
+#endif
