@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "engine/admin/codes.h"
 #include "engine/admin/frame.h"
 #include "engine/admin/protect.h"
 #include "engine/admin/session.h"
@@ -143,6 +144,8 @@ bool command_status_next(struct session *s)
 	memcpy(last, s->last, sizeof(last));
 	response.body_case = ADM__RESPONSE__BODY_STATUS;
 	response.status = status_part(&arena, s->server, s->only, last, s->last);
+	if (response.status != NULL)
+		codes_fill(response.status);
 	if (response.status != NULL && response.status->last) {
 		s->last[0] = '\0';
 		s->between = true;

@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "engine/admin/codes.h"
 #include "engine/admin/protect.h"
 #include "engine/admin/server_state.h"
 #include "engine/admin/shards.h"
@@ -299,6 +300,7 @@ static Adm__Group *status_group(struct arena *a, const struct admin_server *s,
 	m->history_reachable = g->history_reachable;
 	m->history_lsn = g->history_lsn.v;
 	m->history_time_ns = g->history_time.v;
+	m->reason_code = reason_code_of(g);
 	m->orphan = g->orphan;
 	m->taken = g->taken;
 	m->demoted = g->demoted;

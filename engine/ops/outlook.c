@@ -152,6 +152,8 @@ void outlook_fill(struct group *g, struct group_status *s)
 	o->grace_ms = t->grace_ms;
 	o->held = !list_empty(&g->io.held);
 	o->waits_memory = peer_wait_needs_operator(g);
+	o->no_watermark = g->eff.waits_memory && g->view.config.ack != VG_ACK_RECEIVED &&
+			  peer_wait_follows_reboot(g);
 	o->peer_wait_ms = peer_wait_left_ms(g);
 	o->store_replaced = vg_is_replaced(&g->view, c->o.site, &c->store_uuid);
 	o->store_short =

@@ -77,6 +77,7 @@ struct group_outlook {
 	bool primary_silent;  /* this secondary has no connection to it */
 	bool never_heard;     /* ... and had none since it started */
 	bool waits_memory;    /* J12: for the other member's answer, however long */
+	bool no_watermark;    /* ... because a reboot has erased the journal watermark */
 	bool held;	      /* writes wait for room in the store */
 	bool forked;	      /* J7 */
 	bool journal_corrupt; /* damage.c */

@@ -91,6 +91,10 @@ if get_option('tests')
     test(name, find_program(name + '_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
          depends: [twinshored_exe, twinshore_exe, witness_exe])
   endforeach
+  typed_user = executable('library_typed_user', 'library_typed_user.c', link_with: client_stable,
+                          include_directories: include_directories('../../tools/client'))
+  test('library', find_program('library_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
+       depends: [typed_user, client_shared, twinshored_exe, twinshore_exe, witness_exe])
   library_user = executable('library_user', 'library_user.c', admin_pb[1], c_args: admin_c_args, link_with: client_shared,
                             include_directories: [root_inc, '../../tools/client'], dependencies: [dep_protobuf, dep_threads])
   test('remote-admin', find_program('remote_admin_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,

@@ -94,7 +94,8 @@ static int choose_origin(struct recovery *r, struct origin *ret)
 			format("To drill another replica, pass --site %s.", g->home->name),
 			"cannot drill %s: the local site of cluster %s is unreachable or has no replica",
 			r->namespace, g->cluster->name);
-	if (name != NULL || !g->served || (g->home != g->site && equal(status->mode, "snapshot"))) {
+	if (name != NULL || !g->served ||
+	    (g->home != g->site && ts_group_mode(status) == TS_MODE_SNAPSHOT)) {
 		name = name != NULL ? name : slots_newest_snapshot(g, g->home, true);
 		return name != NULL ? origin_of_snapshot(g, g->home, name, ret) : -1;
 	}

@@ -72,25 +72,18 @@ const Adm__Group *group_status(const struct app_group *g, struct storage_site *s
 	return r != NULL ? r->status->groups[0] : NULL;
 }
 
-bool status_has_in_sync(const Adm__Group *status, const char *site)
-{
-	for (size_t i = 0; i < status->n_in_sync; i++)
-		if (equal(status->in_sync[i], site))
-			return true;
-	return false;
-}
-
 static void take_labels(struct app_group *g, const json_t *description)
 {
 	json_object_clear(g->labels);
 	json_object_update(g->labels, at(description, "labels"));
 }
 
-static uint64_t epoch_at(const struct app_group *g, struct storage_site *site)
+static bool is_newer(const struct app_group *g, struct storage_site *site)
 {
 	const Adm__Group *status = group_status(g, site);
 
-	return status != NULL ? status->epoch : 0;
+	return status != NULL &&
+	       ts_group_is_newer(status, site->name, group_status(g, g->site), g->site->name);
 }
 
 static void consider(struct app_group *g, struct storage_site *site, const json_t *description)
@@ -99,8 +92,7 @@ static void consider(struct app_group *g, struct storage_site *site, const json_
 
 	if (g->home == NULL && equal(site->name, or_else(g->cluster->options.site, site->name)))
 		g->home = site;
-	if (g->site != NULL &&
-	    2 * epoch_at(g, site) + current <= 2 * epoch_at(g, g->site) + g->served)
+	if (g->site != NULL && !is_newer(g, site))
 		return;
 	g->site = site;
 	g->served = current;
@@ -253,7 +245,12 @@ const char *group_next_move(const struct app_group *g)
 
 bool group_is_ours(const struct app_group *g)
 {
-	return equal(member_text(g->labels, OWNER), g->cluster->name);
+	enum ts_ownership ownership =
+		ts_ownership_of(member_text(g->labels, OWNER),
+				member_text(g->labels, TS_LABEL_RELEASED), g->cluster->name);
+
+	/* Our objects stay ours until another cluster takes the group. */
+	return ownership == TS_OWNED_BY_US || ownership == TS_RELEASED_BY_US;
 }
 
 bool group_runs_in(const struct app_group *g, const json_t *namespace)

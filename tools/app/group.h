@@ -5,7 +5,7 @@
 
 #include "tools/app/cluster.h"
 
-#define OWNER "csi/owner"
+#define OWNER TS_LABEL_OWNER
 #define APP_NAMESPACE "app/namespace"
 #define APP_GROUP "app/group"
 #define APP_INSTANCE "app/instance"
@@ -82,7 +82,6 @@ MUST_CHECK int volume_label(struct app_group *g, const char *volume, json_t *lab
 /* Volumes or snapshots by name: {labels, holder, token, time_ns, lsn, ready, partial, members}. */
 json_t *group_list(const struct app_group *g, struct storage_site *site, Adm__ObjectKind kind);
 const Adm__Group *group_status(const struct app_group *g, struct storage_site *site);
-bool status_has_in_sync(const Adm__Group *status, const char *site);
 
 /* With `volume`, snapshot only that. */
 MUST_CHECK int group_snapshot(struct app_group *g, const char *name, const char *volume,

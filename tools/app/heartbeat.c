@@ -16,8 +16,8 @@ static bool has_failed(const Adm__Group *status, const char *site)
 {
 	for (size_t i = 0; i < status->n_peers; i++)
 		if (equal(status->peers[i]->site, site))
-			return equal(status->peers[i]->mode, "sync") &&
-			       !status_has_in_sync(status, site);
+			return ts_peer_mode(status->peers[i]) == TS_MODE_SYNC &&
+			       !ts_group_has_in_sync(status, site);
 	return false;
 }
 

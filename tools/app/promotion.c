@@ -10,17 +10,9 @@
 
 #define SWITCH_MS 60000u
 
-static const Adm__Peer *peer_named(const Adm__Group *status, const char *site)
-{
-	for (size_t i = 0; i < status->n_peers; i++)
-		if (equal(status->peers[i]->site, site))
-			return status->peers[i];
-	return NULL;
-}
-
 static bool is_lossless(const struct app_group *g, const Adm__Group *status)
 {
-	return g->served || status->demoted || status_has_in_sync(status, g->home->name);
+	return g->served || status->demoted || ts_group_has_in_sync(status, g->home->name);
 }
 
 json_t *promotion_loss(struct app_group *g)
@@ -39,13 +31,13 @@ json_t *promotion_loss(struct app_group *g)
 	if (g->served || status->demoted)
 		return PACK("{sb sn sn sn}", "possible", false, "recovery_point", "age_seconds",
 			    "snapshot");
-	primary = peer_named(status, status->primary);
+	primary = ts_group_peer_named(status, status->primary);
 	point_s = (int64_t)(MAX(primary != NULL ? primary->recovery_time_ns : 0,
 				status->newest_recoverable != NULL
 					? status->newest_recoverable->time_ns
 					: 0) /
 			    SEC_NS);
-	if (equal(status->mode, "snapshot"))
+	if (ts_group_mode(status) == TS_MODE_SNAPSHOT)
 		snapshot = slots_newest_snapshot(g, g->home, true);
 	if (snapshot != NULL)
 		point_s = number_at(json_object_get(
@@ -72,16 +64,23 @@ const char *loss_text(const json_t *loss)
 		      is_set(snapshot) ? ", snapshot " : "", snapshot);
 }
 
+static bool is_following(const Adm__Peer *peer)
+{
+	enum ts_peer_state state = ts_peer_state(peer);
+
+	return state == TS_PEER_STREAMING || state == TS_PEER_WAITING ||
+	       state == TS_PEER_CATCHING_UP || state == TS_PEER_RESYNCING;
+}
+
 int promotion_check_replica(struct app_group *g, const char *site)
 {
 	const Adm__Group *status = group_status(g, g->site);
-	const Adm__Peer *peer = status != NULL ? peer_named(status, site) : NULL;
+	const Adm__Peer *peer = status != NULL ? ts_group_peer_named(status, site) : NULL;
 
 	if (status == NULL)
 		return -1;
-	if (equal(status->primary, site) || status_has_in_sync(status, site) ||
-	    (peer != NULL && !equal(peer->mode, "sync") &&
-	     is_among(peer->state, "streaming waiting catching-up resyncing")))
+	if (equal(status->primary, site) || ts_group_has_in_sync(status, site) ||
+	    (peer != NULL && ts_peer_mode(peer) != TS_MODE_SYNC && is_following(peer)))
 		return 0;
 	return fail_hint(
 		"busy",
@@ -118,13 +117,10 @@ int promotion_switch(struct app_group *g, const char *site, uint32_t wait_ms)
 	return -1;
 }
 
-static int force(struct app_group *g, Adm__Failover *m)
+static int force(struct app_group *g, enum ts_promotion step, Adm__Failover *m)
 {
-	const Adm__Group *status = group_status(g, g->home);
 	Adm__Promote promote = ADM__PROMOTE__INIT;
 
-	if (status == NULL)
-		return -1;
 	cluster_progress(g->cluster, format("promoting site %s", g->home->name));
 	promote.group = m->group = g->name;
 	promote.fenced = m->fenced;
@@ -132,7 +128,7 @@ static int force(struct app_group *g, Adm__Failover *m)
 	m->site = (char *)g->home->name;
 	m->reason = format("failover of application %s to cluster %s",
 			   group_label(g, APP_NAMESPACE), g->cluster->name);
-	if ((status->demoted && ASK(g->home, PROMOTE, promote, &promote) != NULL) ||
+	if ((step == TS_PROMOTION_PROMOTE && ASK(g->home, PROMOTE, promote, &promote) != NULL) ||
 	    ASK(g->home, FAILOVER, failover, m) != NULL || failed_with("busy"))
 		return 0;
 	if (failed_with("permission"))
@@ -145,11 +141,16 @@ int promotion_run(struct app_group *g, Adm__Failover consent)
 {
 	struct storage_site *home = g->home;
 	uint32_t wait_ms = MIN(SWITCH_MS, g->cluster->wait_ms);
+	const Adm__Group *status = group_status(g, g->served ? g->site : home);
+	enum ts_promotion step;
 
-	if (g->served && g->site == home)
+	if (status == NULL)
+		return -1;
+	step = ts_promotion_choose(status, g->served, home->name);
+	if (step == TS_PROMOTION_NONE)
 		return 0;
-	if (!g->served)
-		return force(g, &consent) < 0 ? -1 : group_await(g, home, wait_ms);
+	if (step != TS_PROMOTION_SWITCHOVER)
+		return force(g, step, &consent) < 0 ? -1 : group_await(g, home, wait_ms);
 	if (promotion_check_replica(g, home->name) == 0 &&
 	    promotion_switch(g, home->name, wait_ms) == 0)
 		return group_await(g, home, wait_ms);

@@ -142,7 +142,7 @@ int recovery_claim(struct recovery *r, const char *phase, json_t *labels)
 					r->heartbeat != NULL ? "true" : ""));
 	json_object_update(labels, PACK("{ss ss ss ss ss ss ss}", APP_HEARTBEAT, "", APP_HOOKS, "",
 					APP_ERROR, "", APP_SNAPSHOT_ERROR, "", APP_STANDBY_ERROR,
-					"", "csi/released", "", "csi/added-replica", ""));
+					"", TS_LABEL_RELEASED, "", "csi/added-replica", ""));
 	return group_change(g, labels, r->heartbeat != NULL ? APP_HEARTBEAT : "");
 }
 

@@ -97,7 +97,7 @@ int settings_fit(struct settings *s, struct app_group *g)
 	if (status == NULL)
 		return -1;
 	for (size_t i = 0; i < status->n_peers; i++)
-		sync |= equal(status->peers[i]->mode, "sync");
+		sync |= ts_peer_mode(status->peers[i]) == TS_MODE_SYNC;
 	if (s->auto_failover_s != 0 && !sync) {
 		note_problem(
 			s,

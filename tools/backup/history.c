@@ -72,7 +72,7 @@ int history_sort_at_site(struct ts_client *client, const char *group, struct sit
 	if (g == NULL)
 		return -1;
 	/* Other copies of the group may not know its epoch, or lag behind their newest snapshot. */
-	if (strcmp(g->role, "primary") == 0 || strcmp(g->state, "in-sync") == 0)
+	if (ts_group_role(g) == TS_ROLE_PRIMARY || ts_group_state(g) == TS_GROUP_IN_SYNC)
 		history_sort(list, g->epoch, g->head_lsn, wall_s());
 	else
 		history_sort(list, 0, 0, wall_s());

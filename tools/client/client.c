@@ -50,7 +50,8 @@ struct ts_client {
 	struct ts_options options; /* owns its strings */
 	struct tsi_connection sites[TS_ADDRESSES_MAX];
 	uint32_t count, current, id;
-	char selected[SITE_NAME_BYTES_MAX + 2]; /* a name that is too long matches no site */
+	uint32_t excluded; /* by tsi_pin, one bit per site */
+	char selected[TSI_SELECTED_BYTES];
 	struct call call;
 };
 
@@ -118,6 +119,7 @@ static void call_reset(struct ts_client *c, uint32_t timeout_ms)
 	free(c->call.frame);
 	adm__error__free_unpacked(c->call.detail, NULL);
 	memset(&c->call, 0, sizeof(c->call));
+	c->call.round.visited = c->excluded;
 	c->call.timeout_ms = timeout_ms != 0 ? timeout_ms : c->options.timeout_ms;
 	c->call.deadline_ms = tsi_now_ms() + c->call.timeout_ms;
 }
@@ -145,6 +147,17 @@ void ts_close(struct ts_client *c)
 void ts_select_site(struct ts_client *c, const char *site)
 {
 	snprintf(c->selected, sizeof(c->selected), "%s", site != NULL ? site : "");
+}
+
+const char *tsi_selected(const struct ts_client *c)
+{
+	return c->selected;
+}
+
+bool tsi_pin(struct ts_client *c, uint32_t index)
+{
+	c->excluded = index < c->count ? ((1u << c->count) - 1) & ~(1u << index) : 0;
+	return index < c->count;
 }
 
 const char *ts_site_name(const struct ts_client *c)
@@ -236,7 +249,7 @@ static int site_connect(struct ts_client *c, struct ts_error *error)
 	if (site->fd >= 0 && !tsi_readable(site, 0))
 		return 0;
 	site->deadline_ms = tsi_now_ms() + (share_ms < CONNECT_MS ? share_ms : CONNECT_MS);
-	if (c->count == 1 || (others == 0 && (c->call.flags & TS_RETRY) == 0))
+	if (c->count == 1 || (others == 0 && c->excluded == 0 && (c->call.flags & TS_RETRY) == 0))
 		site->deadline_ms = c->call.deadline_ms + GRACE_MS;
 	return tsi_connect(site, &c->options, error);
 }
@@ -251,7 +264,8 @@ static int call_route(struct ts_client *c, struct ts_error *error)
 		int rc = site_connect(c, error);
 		bool rejected;
 
-		if (rc == 0 && c->selected[0] != '\0' && strcmp(site->site, c->selected) != 0)
+		if (rc == 0 && c->excluded == 0 && c->selected[0] != '\0' &&
+		    strcmp(site->site, c->selected) != 0)
 			continue;
 		site->deadline_ms = call_limit_ms(call);
 		if (rc == 0 && call->frame != NULL)

@@ -19,7 +19,14 @@ struct tsi_connection {
 	uint64_t deadline_ms; /* of every wait, on the clock of tsi_now_ms */
 };
 
+#define TSI_SELECTED_BYTES (SITE_NAME_BYTES_MAX + 2) /* a name that is too long matches no site */
+
 uint64_t tsi_now_ms(void);
+
+const char *tsi_selected(const struct ts_client *client); /* by ts_select_site */
+/* Send the following requests only to the address of this index.  If there is none, lift the
+ * restriction and return false. */
+bool tsi_pin(struct ts_client *client, uint32_t index);
 
 /* Replaces the error and returns -1. */
 PRINTF_LIKE(4, 5)

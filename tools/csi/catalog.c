@@ -19,12 +19,22 @@ bool group_is_released(const Adm__Object *group)
 	return label_of(group, LABEL_RELEASED)[0] != '\0';
 }
 
+enum ts_ownership group_ownership(const struct call *call, const Adm__Object *group)
+{
+	return ts_ownership_of(label_of(group, LABEL_OWNER), label_of(group, LABEL_RELEASED),
+			       call->config->cluster);
+}
+
+bool group_is_ours(const struct call *call, const Adm__Object *group)
+{
+	return group_ownership(call, group) == TS_OWNED_BY_US ||
+	       group_ownership(call, group) == TS_RELEASED_BY_US;
+}
+
 bool group_is_foreign(const struct call *call, const Adm__Object *group)
 {
-	const char *owner = label_of(group, LABEL_OWNER);
-
-	return group_is_released(group) ||
-	       (owner[0] != '\0' && !streq(owner, call->config->cluster));
+	return group_ownership(call, group) != TS_OWNED_BY_US &&
+	       group_ownership(call, group) != TS_OWNED_BY_NOBODY;
 }
 
 int catalog_check_ours(struct call *call, const Adm__Object *group, const char *what)

@@ -6,11 +6,11 @@
 #include "tools/csi/id.h"
 #include "tools/csi/pool.h"
 
-#define LABEL_OWNER "csi/owner"		/* of a group: the cluster that may use it */
+#define LABEL_OWNER TS_LABEL_OWNER
 #define LABEL_NAMESPACE "csi/namespace" /* of a group */
 #define LABEL_CLASS "csi/class"		/* of a group: storage_class.key */
 #define LABEL_CLOSED "csi/closed"	/* of a group: it is about to be deleted */
-#define LABEL_RELEASED "csi/released"	/* of a group: its owner has demoted it */
+#define LABEL_RELEASED TS_LABEL_RELEASED
 #define LABEL_ADDED_REPLICA \
 	"csi/added-replica"	    /* of a group: a site that its class did not ask for */
 #define LABEL_REQUEST "csi/request" /* of a volume or snapshot: identifies what was asked for */
@@ -43,6 +43,8 @@ const struct pool *catalog_tagged_pool(const struct csi_config *config, const ch
 MUST_CHECK int catalog_label(struct call *call, const struct pool *pool, Adm__Object **object,
 			     char *key, const char *value);
 
+enum ts_ownership group_ownership(const struct call *call, const Adm__Object *group);
+bool group_is_ours(const struct call *call, const Adm__Object *group); /* even if it is released */
 bool group_is_released(const Adm__Object *group);
 /* Another cluster owns it, or may take it at any time. */
 bool group_is_foreign(const struct call *call, const Adm__Object *group);

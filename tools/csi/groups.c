@@ -81,7 +81,7 @@ int groups_prune(struct call *call, const struct pool *pool, Adm__Object *group)
 	Adm__LabelChange closing = ADM__LABEL_CHANGE__INIT;
 	int rc;
 
-	if (group == NULL || !streq(label_of(group, LABEL_OWNER), call->config->cluster))
+	if (group == NULL || !group_is_ours(call, group))
 		return 0;
 	closing.group = group->name;
 	PUT(call, &closing, set, LABEL_CLOSED, "true");
@@ -115,7 +115,7 @@ static char *group_name(struct call *call, const struct wish *wish, const struct
 
 static bool is_of_class(const struct call *call, const struct wish *wish, const Adm__Object *group)
 {
-	return streq(label_of(group, LABEL_OWNER), call->config->cluster) &&
+	return group_is_ours(call, group) &&
 	       streq(label_of(group, LABEL_CLASS), wish->class->key) &&
 	       streq(label_of(group, LABEL_NAMESPACE), wish->class->namespace);
 }

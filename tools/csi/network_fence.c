@@ -115,8 +115,8 @@ static int fence_group(struct call *call, const struct surveyed_group *group,
 
 	if (rc != 0)
 		return rc;
-	if (report.status->demoted ||
-	    (!group->object->current && !group->disowned && !streq(report.status->mode, "sync"))) {
+	if (report.status->demoted || (!group->object->current && !group->disowned &&
+				       ts_group_mode(report.status) != TS_MODE_SYNC)) {
 		csi_log("no reachable site serves group %s; it is fenced before its next use",
 			name);
 		return 0;

@@ -86,16 +86,16 @@ static int change_labels(struct call *call, const struct replicas *replicas,
 
 int ownership_take(struct call *call, struct replicas *replicas)
 {
-	const char *former = label_of(replicas->group, LABEL_OWNER);
+	enum ts_ownership former = group_ownership(call, replicas->group);
 	Adm__LabelChange change = ADM__LABEL_CHANGE__INIT;
 	bool foreign = group_is_foreign(call, replicas->group);
 	char *name = replicas->group->name;
 	int rc = revoke_holds(call, replicas, foreign);
 
-	if (rc != 0 || (!foreign && former[0] != '\0'))
+	if (rc != 0 || former == TS_OWNED_BY_US)
 		return rc;
 	APPEND(call, &change, remove, LABEL_RELEASED);
-	if (foreign && !streq(former, call->config->cluster))
+	if (foreign && former != TS_RELEASED_BY_US)
 		APPEND(call, &change, remove, LABEL_ADDED_REPLICA);
 	rc = change_labels(call, replicas, &change);
 	if (rc != 0)

@@ -35,8 +35,8 @@ static int measure(struct call *call, const struct pool *pool, struct candidate 
 	if (rc != 0)
 		return rc == GRPC_INVALID_ARGUMENT ? rc : 0;
 	candidate->reachable = response->status->store != NULL &&
-			       (streq(response->status->store->state, "ok") ||
-				streq(response->status->store->state, "degraded"));
+			       (ts_store_state(response->status->store) == TS_STORE_OK ||
+				ts_store_state(response->status->store) == TS_STORE_DEGRADED);
 	if (candidate->reachable)
 		candidate->free_bytes = response->status->store->free;
 	else

@@ -32,25 +32,14 @@ int replicas_ask(struct call *call, const struct pool *pool, const struct site *
 	if (reply->n_groups == 0)
 		return call_fail(call, GRPC_NOT_FOUND, "group %s does not exist", group);
 	*ret = (struct report){site, reply->groups[0],
-			       reply->quorum != NULL && streq(reply->quorum->state, "ok")};
+			       ts_quorum_state(reply->quorum) == TS_QUORUM_OK};
 	return 0;
-}
-
-const Adm__Peer *report_peer(const struct report *report, const char *site)
-{
-	for (size_t i = 0; i < report->status->n_peers; i++)
-		if (streq(report->status->peers[i]->site, site))
-			return report->status->peers[i];
-	return NULL;
 }
 
 static bool is_newer(const struct report *a, const struct report *b)
 {
-	if (b->site == NULL || a->status->epoch != b->status->epoch)
-		return b->site == NULL || a->status->epoch > b->status->epoch;
-	return streq(a->status->primary, a->site->name) ||
-	       (!streq(b->status->primary, b->site->name) &&
-		a->status->commit_lsn > b->status->commit_lsn);
+	return b->site == NULL ||
+	       ts_group_is_newer(a->status, a->site->name, b->status, b->site->name);
 }
 
 static void note_group(struct call *call, const Adm__Object *object, void *arg)

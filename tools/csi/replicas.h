@@ -32,7 +32,4 @@ MUST_CHECK int replicas_load(struct call *call, char *group, struct replicas *re
 MUST_CHECK int replicas_volume(struct call *call, const struct replicas *replicas, const char *name,
 			       Adm__Object **ret);
 
-/* NULL unless the site is another replica of the group. */
-const Adm__Peer *report_peer(const struct report *report, const char *site);
-
 #endif

@@ -151,7 +151,8 @@ static int choose_site(struct call *call, const struct replicas *replicas, const
 				     : site->local || (site == primary->site &&
 						       primary->status->n_peers == 0))
 			continue;
-		if (site == primary->site || report_peer(primary, site->name) != NULL)
+		if (site == primary->site ||
+		    ts_group_peer_named(primary->status, site->name) != NULL)
 			return 0;
 		if (best == NULL || (site->async && !best->async))
 			best = site;
@@ -233,9 +234,10 @@ static int delete_copy(struct call *call, const struct replicas *replicas, const
 /* An added replica becomes the primary or its partner only by an administrator's decision. */
 static bool is_synchronous(const struct report *report, const char *site)
 {
-	const Adm__Peer *peer = report_peer(report, site);
+	const Adm__Peer *peer = ts_group_peer_named(report->status, site);
 
-	return streq(site, report->status->primary) || (peer != NULL && streq(peer->mode, "sync"));
+	return streq(site, report->status->primary) ||
+	       (peer != NULL && ts_peer_mode(peer) == TS_MODE_SYNC);
 }
 
 static int disable(struct call *call, const void *in, void *out)

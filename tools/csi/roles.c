@@ -88,19 +88,19 @@ static int fail_over(struct call *call, const struct replicas *replicas, bool fo
 }
 
 /* Have a local site serve a group that is demoted or whose primary is lost. */
-static int start_serving(struct call *call, const struct replicas *replicas, bool force)
+static int start_serving(struct call *call, const struct replicas *replicas, enum ts_promotion step,
+			 bool force)
 {
 	Adm__Promote promote = ADM__PROMOTE__INIT;
 	const struct report *local = &replicas->local;
-	bool demoted = replicas->newest.status->demoted;
 	const Adm__Peer *primary;
 	int rc = need_local(call, replicas, "promote");
 
 	promote.group = replicas->group->name;
 	if (rc != 0)
 		return rc;
-	primary = report_peer(local, local->status->primary);
-	if (demoted) {
+	primary = ts_group_peer_named(local->status, local->status->primary);
+	if (step == TS_PROMOTION_PROMOTE) {
 		rc = pool_command(call, replicas->pool, local->site,
 				  REQUEST(PROMOTE, promote, &promote), NULL);
 		if (rc != GRPC_FAILED_PRECONDITION || is_primary(&replicas->newest))
@@ -110,8 +110,8 @@ static int start_serving(struct call *call, const struct replicas *replicas, boo
 		return call_fail(call, GRPC_ABORTED, "cannot promote group %s: it is %s at %s: %s",
 				 promote.group, local->status->state, local->site->name,
 				 local->status->reason);
-	return streq(primary->state, "down") ? fail_over(call, replicas, force)
-					     : refuse_active(call, replicas);
+	return ts_peer_state(primary) == TS_PEER_DOWN ? fail_over(call, replicas, force)
+						      : refuse_active(call, replicas);
 }
 
 static bool has_lost_remote_site(const struct replicas *replicas)
@@ -121,7 +121,8 @@ static bool has_lost_remote_site(const struct replicas *replicas)
 	for (size_t i = 0; i < status->n_peers; i++) {
 		const struct site *site = site_named(replicas->pool, status->peers[i]->site);
 
-		if ((site == NULL || !site->local) && streq(status->peers[i]->state, "down"))
+		if ((site == NULL || !site->local) &&
+		    ts_peer_state(status->peers[i]) == TS_PEER_DOWN)
 			return true;
 	}
 	return false;
@@ -160,7 +161,10 @@ static int switch_to_local(struct call *call, const struct replicas *replicas)
 
 int roles_promote(struct call *call, struct replicas *replicas, bool force)
 {
-	bool served = replicas->group->current && !replicas->newest.status->demoted;
+	enum ts_promotion step =
+		ts_promotion_choose(replicas->newest.status, replicas->group->current,
+				    replicas->local.site != NULL ? replicas->local.site->name : "");
+	bool served = step == TS_PROMOTION_NONE || step == TS_PROMOTION_SWITCHOVER;
 	Adm__Object *before = replicas->group, *after;
 	struct survey survey;
 	int rc;
@@ -169,10 +173,10 @@ int roles_promote(struct call *call, struct replicas *replicas, bool force)
 		return not_forceable(ownership_take(call, replicas));
 	catalog_survey(call, &survey);
 	rc = served ? check_abandoned(call, &survey, replicas, force)
-		    : start_serving(call, replicas, force);
+		    : start_serving(call, replicas, step, force);
 	if (rc != 0)
 		return rc;
-	if (served)
+	if (step == TS_PROMOTION_SWITCHOVER)
 		rc = switch_to_local(call, replicas);
 	if (rc == 0)
 		rc = catalog_get(call, replicas->pool, ADM__OBJECT_KIND__GROUP, before->name, "",
@@ -214,7 +218,8 @@ int roles_demote(struct call *call, const struct replicas *replicas)
 	Adm__Demote demote = ADM__DEMOTE__INIT;
 	int rc = 0;
 
-	if (owner[0] != '\0' ? !streq(owner, call->config->cluster) : !is_primary(&replicas->local))
+	if (owner[0] != '\0' ? !group_is_ours(call, replicas->group)
+			     : !is_primary(&replicas->local))
 		return 0;
 	if (!group_is_released(replicas->group) && !newest->status->demoted)
 		rc = ownership_release(call, replicas);
@@ -229,14 +234,15 @@ int roles_demote(struct call *call, const struct replicas *replicas)
 static bool has_caught_up(const struct report *replica)
 {
 	const Adm__Group *status = replica->status;
-	const Adm__Peer *primary = report_peer(replica, status->primary);
+	const Adm__Peer *primary = ts_group_peer_named(replica->status, status->primary);
 
 	if (primary == NULL || primary->lag_unknown)
 		return false;
-	if (streq(status->mode, "sync"))
-		return strings_contain(status->in_sync, status->n_in_sync, replica->site->name);
-	return streq(status->mode, "snapshot") ? primary->recovery_time_ns != 0
-					       : streq(primary->state, "streaming");
+	if (ts_group_mode(status) == TS_MODE_SYNC)
+		return ts_group_has_in_sync(status, replica->site->name);
+	return ts_group_mode(status) == TS_MODE_SNAPSHOT
+		       ? primary->recovery_time_ns != 0
+		       : ts_peer_state(primary) == TS_PEER_STREAMING;
 }
 
 int roles_resync(struct call *call, const struct replicas *replicas, bool force, bool *ret_ready)
@@ -257,7 +263,7 @@ int roles_resync(struct call *call, const struct replicas *replicas, bool force,
 				 "cannot resync group %s: it is primary in this cluster",
 				 resync.group);
 	}
-	if (!streq(local->status->state, "failed")) {
+	if (ts_group_state(local->status) != TS_GROUP_FAILED) {
 		*ret_ready = has_caught_up(local); /* the engine resyncs automatically */
 		return 0;
 	}

@@ -15,6 +15,7 @@
 #include "engine/node/reload.h"
 #include "engine/node/webhook.h"
 #include "proto/protect.h"
+#include "tools/client/twinshore.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/doctor.h"
 #include "tools/ctl/status_query.h"
@@ -63,9 +64,9 @@ static bool check_config(struct doctor *d, const char *path)
 
 static void check_quorum(struct doctor *d, const Adm__Quorum *q)
 {
-	if (strcmp(q->state, "alone") == 0 || strcmp(q->state, "none") == 0)
+	if (ts_quorum_state(q) == TS_QUORUM_ALONE || ts_quorum_state(q) == TS_QUORUM_NONE)
 		return;
-	doctor_report(d, strcmp(q->state, "ok") == 0 ? DOCTOR_OK : DOCTOR_ERROR, "quorum",
+	doctor_report(d, ts_quorum_state(q) == TS_QUORUM_OK ? DOCTOR_OK : DOCTOR_ERROR, "quorum",
 		      "the quorum is %s%s%s", q->state, q->error[0] != '\0' ? ": " : "", q->error);
 	if (q->notice[0] != '\0')
 		doctor_report(d, DOCTOR_WARNING, "quorum", "%s", q->notice);
@@ -79,8 +80,8 @@ static void check_quorum(struct doctor *d, const Adm__Quorum *q)
 
 static void check_group(struct doctor *d, const Adm__Group *g)
 {
-	bool down = strcmp(g->state, "failed") == 0 || strcmp(g->state, "blocked") == 0 ||
-		    strcmp(g->state, "suspended") == 0;
+	bool down = ts_group_state(g) == TS_GROUP_FAILED || ts_group_state(g) == TS_GROUP_BLOCKED ||
+		    ts_group_state(g) == TS_GROUP_SUSPENDED;
 	uint64_t newest_ns = g->newest_recoverable != NULL ? g->newest_recoverable->time_ns : 0;
 	long ahead_s = (long)(newest_ns / SEC_NS) - (long)time(NULL);
 
@@ -101,9 +102,9 @@ static void check_protection(struct doctor *d, const Adm__Group *g)
 	for (size_t i = 0; i < g->n_tasks; i++) {
 		const Adm__ProtectTask *t = g->tasks[i];
 
-		if (strcmp(t->state, "ok") == 0 || strcmp(t->state, "pending") == 0)
+		if (ts_task_state(t) == TS_TASK_OK || ts_task_state(t) == TS_TASK_PENDING)
 			continue;
-		doctor_report(d, strcmp(t->state, "paused") == 0 ? DOCTOR_WARNING : DOCTOR_ERROR,
+		doctor_report(d, ts_task_state(t) == TS_TASK_PAUSED ? DOCTOR_WARNING : DOCTOR_ERROR,
 			      "protection", "%s: %s%s%s%s%s is %s%s%s", g->name, t->kind,
 			      t->site[0] != '\0' ? " at " : "", t->site,
 			      t->policy[0] != '\0' ? " of policy " : "", t->policy, t->state,
@@ -143,7 +144,7 @@ static void check_daemon(struct doctor *d)
 			ctl.admin);
 	} else {
 		doctor_report(d, DOCTOR_OK, "daemon", "twinshored %s is running", s.head->version);
-		if (strcmp(s.head->store->state, "ok") != 0)
+		if (ts_store_state(s.head->store) != TS_STORE_OK)
 			doctor_report(d, DOCTOR_ERROR, "store", "%s",
 				      s.head->store->problem[0] != '\0' ? s.head->store->problem
 				      : s.head->n_stores > 1

@@ -11,6 +11,7 @@
 #include <poll.h>
 #include <string.h>
 
+#include "tools/client/twinshore.h"
 #include "tools/ctl/progress.h"
 #include "tools/ctl/status_query.h"
 
@@ -61,8 +62,8 @@ static bool has_caught_up(const Adm__Group *g)
 {
 	for (size_t i = 0; i < g->n_peers; i++)
 		if (strcmp(g->peers[i]->site, g->primary) == 0)
-			return strcmp(g->peers[i]->state, "streaming") == 0;
-	return strcmp(g->role, "primary") == 0;
+			return ts_peer_state(g->peers[i]) == TS_PEER_STREAMING;
+	return ts_group_role(g) == TS_ROLE_PRIMARY;
 }
 
 static int resync_poll(const struct ctl *ctl, const char *group, struct progress *progress,
@@ -76,7 +77,7 @@ static int resync_poll(const struct ctl *ctl, const char *group, struct progress
 		const Adm__Group *g = s.groups[i];
 
 		*ret_done = has_caught_up(g);
-		if (strcmp(g->state, "failed") == 0)
+		if (ts_group_state(g) == TS_GROUP_FAILED)
 			rc = ctl_fail(ctl, CTL_FAILED, "failed", "", "cannot resync group %s: %s",
 				      group, g->reason);
 		else if (g->resync_total != 0)

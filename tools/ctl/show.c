@@ -7,7 +7,9 @@
 
 #include <string.h>
 
+#include "engine/admin/codes.h"
 #include "engine/base/allow.h"
+#include "tools/client/twinshore.h"
 #include "tools/ctl/json.h"
 #include "tools/ctl/task_show.h"
 
@@ -172,7 +174,7 @@ static void peer_json(struct json *j, const Adm__Peer *p)
 		json_text(j, "rung", p->resync_rung);
 	json_close_object(j);
 	json_time(j, "newest_time", p->newest_time_ns);
-	if (strcmp(p->mode, "snapshot") == 0) {
+	if (ts_peer_mode(p) == TS_MODE_SNAPSHOT) {
 		json_object(j, "shipped");
 		text_or_null(j, "name", p->shipped_name);
 		json_time(j, "time", p->shipped_time_ns);
@@ -223,6 +225,8 @@ static void group_head_json(struct json *j, const Adm__Group *g)
 	json_number(j, "stable_lsn", g->stable_lsn);
 	json_number(j, "content_generation", g->content_generation);
 	json_text(j, "reason", g->reason);
+	json_text(j, "reason_code",
+		  code_word(&adm__reason__code__descriptor, g->reason_code, (char[CODE_WORD_BYTES]){0}));
 	json_text(j, "uuid", g->uuid);
 	options_json(j, &group_option_table, &options);
 	json_number(j, "history_kept", g->history_kept);

@@ -8,6 +8,7 @@
 
 #include "engine/base/plural.h"
 #include "engine/base/size.h"
+#include "tools/client/twinshore.h"
 #include "tools/ctl/json.h"
 #include "tools/ctl/show.h"
 #include "tools/ctl/task_show.h"
@@ -110,7 +111,7 @@ static void group_cells(struct table *t, const Adm__Group *g)
 
 static const char *store_word(const Adm__Store *s)
 {
-	if (strcmp(s->state, "ok") != 0)
+	if (ts_store_state(s) != TS_STORE_OK)
 		return s->state;
 	if (strcmp(s->room, "low") == 0)
 		return "low on space";
@@ -170,7 +171,7 @@ static void recovery_lines(FILE *out, const Adm__Group *g)
 		time_text(p->recovery_time_ns, when);
 		size_format_short(p->lag_bytes, lag);
 		fprintf(out, "  %s: %s, recovery point ", p->recovery_site,
-			strcmp(p->state, "down") == 0 ? "disconnected" : p->state);
+			ts_peer_state(p) == TS_PEER_DOWN ? "disconnected" : p->state);
 		if (p->recovery_time_ns != 0)
 			fprintf(out, "%s (%.0f s old)", when, p->recovery_age_seconds);
 		else
@@ -190,7 +191,7 @@ static void shipped_lines(FILE *out, const Adm__Group *g)
 		const Adm__Peer *p = g->peers[i];
 		char left[SIZE_TEXT_BYTES];
 
-		if (strcmp(p->mode, "snapshot") != 0 || g->is_stale)
+		if (ts_peer_mode(p) != TS_MODE_SNAPSHOT || g->is_stale)
 			continue;
 		if (p->shipped_name[0] == '\0')
 			fprintf(out, "  %s: no complete snapshot is known", p->site);

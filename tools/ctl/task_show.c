@@ -6,6 +6,7 @@
 
 #include "engine/base/types.h"
 #include "engine/base/utf8.h"
+#include "tools/client/twinshore.h"
 
 static void print_time(FILE *out, const char *label, int64_t time_s)
 {
@@ -23,8 +24,9 @@ void tasks_print(FILE *out, const Adm__Group *g)
 		const Adm__ProtectTask *t = g->tasks[i];
 		char error[1024];
 
-		fputs(strcmp(t->state, "ok") == 0 || strcmp(t->state, "pending") == 0 ? "  "
-										      : "  ! ",
+		fputs(ts_task_state(t) == TS_TASK_OK || ts_task_state(t) == TS_TASK_PENDING
+			      ? "  "
+			      : "  ! ",
 		      out);
 		if (t->policy[0] != '\0')
 			fprintf(out, "policy %s, ", t->policy);

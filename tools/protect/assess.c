@@ -59,7 +59,7 @@ static bool is_in_sync(const struct assessment *a, const Adm__Peer *peer)
 {
 	for (size_t i = 0; i < a->status->n_in_sync; i++)
 		if (strcmp(a->status->in_sync[i], replica_name(a, peer)) == 0)
-			return strcmp(a->status->state, "in-sync") == 0;
+			return ts_group_state(a->status) == TS_GROUP_IN_SYNC;
 	return false;
 }
 
@@ -67,8 +67,8 @@ bool fails_over_automatically(const struct assessment *a)
 {
 	size_t reachable = 0;
 
-	if (a->quorum == NULL || strcmp(a->quorum->state, "ok") != 0 ||
-	    strcmp(a->status->state, "in-sync") != 0 || a->status->taken)
+	if (ts_quorum_state(a->quorum) != TS_QUORUM_OK ||
+	    ts_group_state(a->status) != TS_GROUP_IN_SYNC || a->status->taken)
 		return false;
 	for (size_t i = 0; i < a->quorum->n_members; i++)
 		reachable += a->quorum->members[i]->reachable &&
@@ -80,7 +80,7 @@ static void check_topology(struct assessment *a)
 {
 	const Adm__Group *g = a->status;
 
-	if (!group_state_serves(g->state) || g->split_brain)
+	if (!ts_group_is_available(g) || g->split_brain)
 		add_check(a, "topology", MISS, "the group is %s; run 'twinshore explain %s'",
 			  g->split_brain ? "in split brain" : g->state, g->name);
 	else if (g->n_peers == 0)
@@ -88,7 +88,7 @@ static void check_topology(struct assessment *a)
 	else if (fails_over_automatically(a))
 		add_check(a, "topology", OK, "in sync, with automatic failover");
 	else
-		add_check(a, "topology", strcmp(g->state, "async") == 0 ? OK : WARNING,
+		add_check(a, "topology", ts_group_state(g) == TS_GROUP_ASYNC ? OK : WARNING,
 			  "the group is %s; a failover needs an operator", g->state);
 }
 
@@ -121,7 +121,7 @@ static void check_rpo(struct assessment *a)
 
 	for (size_t i = 0; i < a->status->n_peers; i++) {
 		const Adm__Peer *p = a->status->peers[i];
-		double interval_s = strcmp(replica_mode(a->status, p), "snapshot") == 0
+		double interval_s = replica_mode(a->status, p) == TS_MODE_SNAPSHOT
 					    ? a->status->ship_every_seconds
 					    : STREAM_RPO_S;
 

@@ -129,7 +129,7 @@ static bool awaits_report(const struct context *c, const struct group_view *g)
 	bool awaits = false;
 
 	for (size_t i = 0; status != NULL && i < status->n_peers; i++)
-		awaits |= strcmp(status->peers[i]->state, "streaming") == 0 &&
+		awaits |= ts_peer_state(status->peers[i]) == TS_PEER_STREAMING &&
 			  site_health_is_unknown(g, status->peers[i]->site);
 	ts_response_free(response);
 	return awaits;

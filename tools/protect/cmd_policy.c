@@ -124,7 +124,7 @@ static int check_against_site(struct invocation *v, const struct policy *p)
 	if (status == NULL)
 		return -1;
 	is_replica = strcmp(site, v->context.site) == 0 ||
-		     peer_find(status->status->groups[0], site) != NULL;
+		     ts_group_peer_named(status->status->groups[0], site) != NULL;
 	ts_response_free(status);
 	if (site[0] != '\0' && !is_replica)
 		return FAIL_HINT(&v->error, "not_found",

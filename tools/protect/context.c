@@ -196,15 +196,8 @@ int view_set_label(const struct context *c, const struct group_view *g, const ch
 	return 0;
 }
 
-const Adm__Peer *peer_find(const Adm__Group *status, const char *site)
+enum ts_mode replica_mode(const Adm__Group *status, const Adm__Peer *peer)
 {
-	for (size_t i = 0; i < status->n_peers; i++)
-		if (strcmp(status->peers[i]->site, site) == 0)
-			return status->peers[i];
-	return NULL;
-}
-
-const char *replica_mode(const Adm__Group *status, const Adm__Peer *peer)
-{
-	return strcmp(peer->site, status->primary) == 0 ? status->mode : peer->mode;
+	return strcmp(peer->site, status->primary) == 0 ? ts_group_mode(status)
+							: ts_peer_mode(peer);
 }

@@ -55,9 +55,8 @@ void views_free(struct group_views *views);
 MUST_CHECK int view_set_label(const struct context *c, const struct group_view *g,
 			      const char *prefix, const char *policy, const char *value,
 			      struct ts_error *error);
-const Adm__Peer *peer_find(const Adm__Group *status, const char *site); /* NULL if it is no peer */
 /* The mode of the replica on this link, which for the link to the primary is this site. */
-const char *replica_mode(const Adm__Group *status, const Adm__Peer *peer);
+enum ts_mode replica_mode(const Adm__Group *status, const Adm__Peer *peer);
 
 /* --- results.c.  Names: backup.TARGET, review.TARGET, drill, drill.TARGET, policy.POLICY, health. --- */
 

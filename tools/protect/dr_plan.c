@@ -8,6 +8,7 @@
  */
 #include <ctype.h>
 
+#include "engine/admin/codes.h"
 #include "engine/base/size.h"
 #include "tools/protect/assess.h"
 
@@ -56,7 +57,7 @@ static bool uses_quorum(const struct assessment *a, const Adm__Peer *peer)
 	for (size_t i = 0; a->quorum != NULL && i < a->quorum->n_members; i++)
 		if (strcmp(a->quorum->members[i]->name, replica_name(a, peer)) == 0)
 			return strcmp(a->quorum->authority, "members") == 0;
-	return strcmp(replica_mode(a->status, peer), "sync") == 0;
+	return replica_mode(a->status, peer) == TS_MODE_SYNC;
 }
 
 static void print_failover(FILE *out, const struct assessment *a, const Adm__Peer *peer)
@@ -65,8 +66,10 @@ static void print_failover(FILE *out, const struct assessment *a, const Adm__Pee
 		   *site = replica_name(a, peer);
 	const char *quorum = uses_quorum(a, peer) ? "" : " --without-quorum";
 
-	fprintf(out, "\n### Recover at %s (%s replica)\n\n", site, replica_mode(a->status, peer));
-	if (strcmp(replica_mode(a->status, peer), "sync") == 0 && fails_over_automatically(a))
+	fprintf(out, "\n### Recover at %s (%s replica)\n\n", site,
+		code_word(&adm__mode__code__descriptor, replica_mode(a->status, peer),
+			  (char[CODE_WORD_BYTES]){0}));
+	if (replica_mode(a->status, peer) == TS_MODE_SYNC && fails_over_automatically(a))
 		fprintf(out,
 			"If %s fails while the group is in sync, %s takes over automatically.\n",
 			primary, site);
@@ -82,7 +85,7 @@ static void print_failover(FILE *out, const struct assessment *a, const Adm__Pee
 		site, group, site, quorum, primary);
 	for (size_t i = 0; i < a->status->n_peers; i++)
 		if (a->status->peers[i] != peer &&
-		    strcmp(replica_mode(a->status, a->status->peers[i]), "sync") == 0)
+		    replica_mode(a->status, a->status->peers[i]) == TS_MODE_SYNC)
 			print_argument(out, "--fenced", replica_name(a, a->status->peers[i]));
 	fprintf(out,
 		"\n\nPoint the clients at %s, where `GET /healthz/%s` now returns 200.\n"

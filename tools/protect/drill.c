@@ -83,18 +83,17 @@ static int relay_and_wait(const struct drill *d, bool create, struct ts_error *e
 /* How far this site's replica is behind, in ms; -1 if it does not receive a stream of writes. */
 static int64_t stream_lag_ms(const Adm__Group *g, const char *site)
 {
-	const Adm__Peer *p = peer_find(g, g->primary);
+	const Adm__Peer *p = ts_group_peer_named(g, g->primary);
 
 	if (g->demoted || g->orphan)
 		return -1;
 	if (strcmp(g->primary, site) == 0)
 		return 0;
-	if (p == NULL || strcmp(replica_mode(g, p), "snapshot") == 0 ||
-	    (strcmp(p->state, "streaming") != 0 && strcmp(p->state, "catching-up") != 0))
+	if (p == NULL || replica_mode(g, p) == TS_MODE_SNAPSHOT ||
+	    (ts_peer_state(p) != TS_PEER_STREAMING && ts_peer_state(p) != TS_PEER_CATCHING_UP))
 		return -1;
-	for (size_t i = 0; i < g->n_in_sync; i++)
-		if (strcmp(g->in_sync[i], site) == 0)
-			return 0;
+	if (ts_group_has_in_sync(g, site))
+		return 0;
 	return MAX(1, (int64_t)(1e3 * (p->recovery_time_ns != 0 ? p->recovery_age_seconds
 								: p->lag_seconds)));
 }
@@ -261,7 +260,7 @@ static int serve_and_check(struct drill *d, struct ts_error *error)
 
 		if (status == NULL)
 			return -1;
-		rc = group_state_serves(status->status->groups[0]->state)
+		rc = ts_group_is_available(status->status->groups[0])
 			     ? check(d, status->status->groups[0], error)
 			     : 1;
 		ts_response_free(status);

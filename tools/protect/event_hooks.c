@@ -133,10 +133,10 @@ static bool has_lasted(const struct survey *s, const char *group, const char *wh
 
 static void survey_group(const struct survey *s, const Adm__Group *g)
 {
-	bool primary = strcmp(g->role, "primary") == 0 && !g->demoted;
-	bool degraded = primary &&
-			(strcmp(g->state, "degraded") == 0 || strcmp(g->state, "resyncing") == 0);
-	bool serves = primary && group_state_serves(g->state);
+	bool primary = ts_group_role(g) == TS_ROLE_PRIMARY && !g->demoted;
+	bool degraded = primary && (ts_group_state(g) == TS_GROUP_DEGRADED ||
+				    ts_group_state(g) == TS_GROUP_RESYNCING);
+	bool serves = primary && ts_group_is_available(g);
 	json_t *record = record_load(s->jobs->context, g->name);
 	int64_t wanted[CONDITION_COUNT] = {0};
 	const char *peer = "";
@@ -147,7 +147,7 @@ static void survey_group(const struct survey *s, const Adm__Group *g)
 	else if (primary && !has_lasted(s, g->name, "suspended", true, SUSPENDED_NS))
 		wanted[PRIMARY_EPOCH] = member_number(record, conditions[PRIMARY_EPOCH]);
 	for (size_t i = 0; i < g->n_peers; i++) {
-		degraded |= primary && strcmp(g->peers[i]->state, "down") == 0;
+		degraded |= primary && ts_peer_state(g->peers[i]) == TS_PEER_DOWN;
 		if (strcmp(g->peers[i]->rpo, "missed") == 0)
 			peer = g->peers[i]->site;
 	}

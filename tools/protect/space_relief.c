@@ -28,7 +28,7 @@ static enum policy_pressure measure(const struct context *c, const char *group, 
 				 : NULL;
 	enum policy_pressure pressure = PRESSURE_NONE;
 
-	if (s != NULL && s->usage != NULL && strcmp(s->state, "ok") == 0)
+	if (s != NULL && s->usage != NULL && ts_store_state(s) == TS_STORE_OK)
 		pressure = policy_pressure(s->size, s->free, s->usage->snapshots, failing);
 	ts_response_free(response);
 	return pressure;

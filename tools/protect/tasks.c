@@ -165,7 +165,7 @@ static void add_backup(struct collector *x, const struct policy *p)
 
 static bool has_received(const Adm__Peer *peer, const struct outcome *last)
 {
-	if (strcmp(peer->mode, "snapshot") != 0)
+	if (ts_peer_mode(peer) != TS_MODE_SNAPSHOT)
 		return peer->durable_known && (int64_t)peer->durable_lsn > last->lsn;
 	return strcmp(peer->shipped_name, last->snapshot) == 0 ||
 	       (int64_t)(peer->shipped_time_ns / SEC_NS) > last->point_s;
@@ -174,14 +174,14 @@ static bool has_received(const Adm__Peer *peer, const struct outcome *last)
 static void add_shipment(struct collector *x, const struct policy *p, const struct outcome *last)
 {
 	const Adm__Group *g = group_status(x);
-	const Adm__Peer *peer = g != NULL ? peer_find(g, p->ship) : NULL;
+	const Adm__Peer *peer = g != NULL ? ts_group_peer_named(g, p->ship) : NULL;
 	struct task *t = add_task(x, "shipment", p->name, p->ship);
 
 	if (peer == NULL)
 		FORMAT(t->outcome.error, "site %s is not a replica of the group", p->ship);
 	else if (has_received(peer, last))
 		t->outcome.success_s = t->outcome.point_s = last->point_s;
-	else if (strcmp(peer->state, "down") == 0 || strcmp(peer->state, "paused") == 0)
+	else if (ts_peer_state(peer) == TS_PEER_DOWN || ts_peer_state(peer) == TS_PEER_PAUSED)
 		FORMAT(t->outcome.error, "replication to %s is %s", p->ship, peer->state);
 	else if (peer->recovery_time_ns != 0)
 		t->overdue_s = (int64_t)(peer->recovery_time_ns / SEC_NS) +
@@ -226,7 +226,7 @@ static void add_site(struct collector *x, const char *name)
 	    !site_health_is_bad(x->group, site, site, &report))
 		return;
 	g = group_status(x);
-	if (g == NULL || peer_find(g, site) == NULL ||
+	if (g == NULL || ts_group_peer_named(g, site) == NULL ||
 	    !site_health_is_bad(x->group, site, g->primary, &report))
 		return;
 	t = add_task(x, "site", "", "");
