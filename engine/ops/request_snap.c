@@ -329,7 +329,8 @@ static int request_rollback(struct conductor_request *r)
 	if (rc < 0)
 		return rc;
 	request_snapshot_name(g, &spec, rec.kept_name);
-	rc = snapshot_admit(r, g, rec.kept_name, NULL); /* before clients are disconnected */
+	/* before clients are disconnected */
+	rc = snapshot_admit_rollback(r, g, rec.kept_name, &target.uuid);
 	if (rc == 0)
 		rc = rollback_clients(r, g);
 	if (rc < 0)

@@ -11,6 +11,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/saturate.h"
+#include "engine/store/snapshot_catalog.h"
 #include "proto/record_snap.h"
 
 /* 0 means all. */
@@ -65,17 +66,29 @@ static int refuse(struct conductor_request *r, const struct group *g, const char
 			    snapshot_limit_text(limit));
 }
 
-int snapshot_admit(struct conductor_request *r, const struct group *g, const char *name,
-		   const uint8_t *members)
+static int admit(struct conductor_request *r, const struct group *g, const char *name,
+		 uint32_t volumes, uint64_t reservation)
 {
-	uint32_t volumes = member_count(members);
 	int rc = replica_snapshot_admit(group_replica(g), name, volumes, SNAPSHOT_BY_USER);
 
 	if (r != NULL)
 		r->text[0] = '\0';
 	if (rc == 0)
-		return room_check_snapshot(r, g, reservation_bytes(g, members));
+		return room_check_snapshot(r, g, reservation);
 	return r != NULL ? refuse(r, g, name, volumes, rc) : rc;
+}
+
+int snapshot_admit(struct conductor_request *r, const struct group *g, const char *name,
+		   const uint8_t *members)
+{
+	return admit(r, g, name, member_count(members), reservation_bytes(g, members));
+}
+
+int snapshot_admit_rollback(struct conductor_request *r, const struct group *g,
+			    const char *kept_name, const struct uuid *target)
+{
+	return admit(r, g, kept_name, 0,
+		     replica_rollback_reservation_bytes(group_replica(g), target));
 }
 
 int snapshot_admit_draft(struct conductor_request *r, const struct group *g,
@@ -89,6 +102,6 @@ int snapshot_admit_draft(struct conductor_request *r, const struct group *g,
 		return snapshot_admit(r, g, snap.name, d->extension.members);
 	if (d->type == RECORD_RESTORE &&
 	    record_restore_decode(d->body, d->body_bytes, &restore) == 0)
-		return snapshot_admit(r, g, restore.kept_name, NULL);
+		return snapshot_admit_rollback(r, g, restore.kept_name, &restore.target);
 	return 0;
 }

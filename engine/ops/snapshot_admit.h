@@ -14,5 +14,8 @@ MUST_CHECK int snapshot_admit(struct conductor_request *r, const struct group *g
 /* The same for the snapshot that a record would take; 0 if it takes none. */
 MUST_CHECK int snapshot_admit_draft(struct conductor_request *r, const struct group *g,
 				    const struct record_draft *d);
+/* The same for the snapshot that a rollback keeps, and for the reservations that it restores. */
+MUST_CHECK int snapshot_admit_rollback(struct conductor_request *r, const struct group *g,
+				       const char *kept_name, const struct uuid *target);
 
 #endif

@@ -38,5 +38,7 @@ bool replica_snapshot_volume_at(const struct replica *r, uint32_t *index, struct
 bool replica_snapshot_damaged(const struct replica *r, struct snapshot_info *ret);
 /* The oldest listed branch whose name contains `part`; false if there is none. */
 bool replica_branch_find(const struct replica *r, const char *part, struct snapshot_info *ret);
+/* By how much a rollback to `target` raises the group's reservations. */
+uint64_t replica_rollback_reservation_bytes(const struct replica *r, const struct uuid *target);
 
 #endif

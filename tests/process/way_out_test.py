@@ -133,6 +133,21 @@ def undoing_a_rollback_restores_holder_and_limits():
                    all(now[key] == before[key] for key in ("iops", "reserve")) and now["iops"] == 500, (before, now))
 
 
+def a_rollback_needs_space_for_the_reservations_that_it_restores():
+    with Sites(south="pair") as c:
+        c.create_local("8MiB")
+        size = str(c.ctl("east", "df")["writable"] * 2 // 3 >> 20 << 20)
+        c.ctl("east", "volume", "create", "pg/thick", "--size", size, "--reserve")
+        c.snapshot("east", "s")
+        c.ctl("east", "volume", "delete", "pg/thick")
+        c.ctl("east", "group", "create", "other")
+        c.ctl("east", "volume", "create", "other/thick", "--size", size, "--reserve")
+        c.refuses("east", "writable space", "--timeout", "4s", "rollback", "pg@s")
+        c.ctl("east", "volume", "set", "other/thick", "--reserve", "off")
+        c.ctl("east", "rollback", "pg@s")
+        expect("the reservation is back", c.ctl("east", "df")["reserved"] >= int(size))
+
+
 def a_new_group_survives_gaining_a_quorum():
     with Shaped(STANDALONE) as c:
         names = [f"g{n}" for n in range(4)]
@@ -149,4 +164,5 @@ def a_new_group_survives_gaining_a_quorum():
 if __name__ == "__main__":
     sys.exit(main(failover_serves_the_restored_group, a_group_without_copies_can_be_deleted,
                   an_empty_primary_does_not_delete_the_last_copy, undoing_a_rollback_restores_holder_and_limits,
-                  a_new_group_survives_gaining_a_quorum))
+                  a_new_group_survives_gaining_a_quorum,
+                  a_rollback_needs_space_for_the_reservations_that_it_restores))

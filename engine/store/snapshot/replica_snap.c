@@ -30,10 +30,13 @@
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/saturate.h"
 #include "engine/port/env.h"
+#include "engine/store/admission.h"
 #include "engine/store/map/map_edit.h"
 #include "engine/store/state/replica_state.h"
 #include "engine/store/state/store_state.h"
+#include "engine/store/snapshot_catalog.h"
 #include "engine/store/snapshot/past_state.h"
 #include "engine/store/snapshot/snapshot_slots.h"
 
@@ -523,6 +526,44 @@ static struct volume_options last_options(const struct replica *r, const struct 
 		}
 	}
 	return options;
+}
+
+static bool is_thick_after_rollback(const struct replica *r, const struct replica_volume *v)
+{
+	const struct replica_volume *live =
+		v->slot < r->volume_count && r->volumes[v->slot].used ? &r->volumes[v->slot].v : NULL;
+
+	if (live != NULL && !live->deleted && uuid_equal(&live->uuid, &v->uuid))
+		return live->options.reserve;
+	return last_options(r, &v->uuid).reserve;
+}
+
+/* Afterwards every block is shared with a snapshot, so a thick volume reserves its whole size. */
+uint64_t replica_rollback_reservation_bytes(const struct replica *r, const struct uuid *target)
+{
+	const struct snapshot *snap = replica_snap_find(r, target);
+	uint64_t before = 0, after;
+	struct replica_usage usage;
+
+	replica_usage(r, &usage);
+	after = usage.snapshot_bytes;
+	for (uint32_t i = 0; i < r->volume_count; i++) {
+		const struct replica_volume *v = &r->volumes[i].v;
+
+		if (!r->volumes[i].used || v->deleted)
+			continue;
+		replica_volume_usage(r, i, v->bytes, v->options.reserve, &usage);
+		before = add_or_max(before, usage.reserved_bytes + usage.snapshot_bytes);
+	}
+	for (uint32_t i = 0; snap != NULL && i < snap->volume_count; i++) {
+		const struct volume_root root = snapshot_root(snap, i);
+
+		if (!root.volume.deleted)
+			after = add_or_max(after, is_thick_after_rollback(r, &root.volume)
+							  ? root.volume.bytes
+							  : root.usage.reserved_blocks * BLOCK_BYTES);
+	}
+	return sub_or_zero(after, before);
 }
 
 /* The volume table as the target had it, but for options and holders; volumes made since are deleted. */
