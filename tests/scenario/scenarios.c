@@ -17,6 +17,7 @@
 #include "tests/scenario/clients.h"
 #include "tests/scenario/crossed.h"
 #include "tests/scenario/deferred.h"
+#include "tests/scenario/duplicate.h"
 #include "tests/scenario/force.h"
 #include "tests/scenario/frozen.h"
 #include "tests/scenario/heal.h"
@@ -726,6 +727,8 @@ static const struct scenario scenarios[] = {
 	{"switchover-of-a-demoted-group", switchover_of_a_demoted_group_excludes_c, .third = true,
 	 .own = true},
 	{"older-site-is-recalled", older_site_is_recalled, .third = true, .own = true},
+	{"clone-runs-beside-its-original", clone_runs_beside_its_original, .own = true},
+	{"clone-stands-in-for-a-paused-site", clone_stands_in_for_a_paused_site, .own = true},
 	{"demoted-group-acknowledges-nothing", demoted_group_acknowledges_nothing, false},
 };
 
@@ -734,6 +737,13 @@ static const struct scenario scenarios[] = {
 static bool verified(struct sim *s)
 {
 	return client_verified(client_of(s));
+}
+
+static bool stops_on_peer_loss(const struct scenario *x, uint64_t seed)
+{
+	return x->act == received_and_claimed_late || x->act == rolled_back_while_writes_wait_for_b ||
+	       (x->act == clone_stands_in_for_a_paused_site && seed % 2 == 1) ||
+	       (x->varied && seed % 5 < 2);
 }
 
 static bool run_one(const struct scenario *x, uint64_t seed, uint32_t mutant)
@@ -767,8 +777,7 @@ static bool run_one(const struct scenario *x, uint64_t seed, uint32_t mutant)
 	s->received = x->received;
 	s->strict = x->strict;
 	s->solo = x->solo;
-	s->waits = x->act == received_and_claimed_late ||
-		   x->act == rolled_back_while_writes_wait_for_b || (x->varied && seed % 5 < 2);
+	s->waits = stops_on_peer_loss(x, seed);
 	s->has_etcd = x->varied && seed % 3 == 0;
 	s->features_off[0] = x->older ? REPL_FEATURE_COMPARE : 0;
 	if (x->third)

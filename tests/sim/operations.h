@@ -46,6 +46,8 @@ struct ops {
 	uint64_t extra_bytes; /* size of the volume g/extra; 0: it does not exist */
 	struct ops_clone clones[OPS_CLONES];
 	uint32_t counter, holds;
+	struct client *sparse_writer; /* NULL: the run has no sparse volume */
+	uint8_t *sparse_image;	      /* the start of that volume and of its clones */
 };
 
 /* operations_admin.c */

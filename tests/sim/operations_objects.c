@@ -4,7 +4,8 @@
  *
  * They act on a group of their own, "objects", which clones the client's volume from "g".  The two
  * groups fail over and resync independently, so a replica often lacks a clone's origin.  In every
- * second run the group has only two free slots, which are then reused all the time.
+ * second run the group has only two free slots, which are then reused all the time.  In every
+ * fourth, the other slots hold a sparse volume of several TiB and its clones.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -37,10 +38,44 @@ static bool ask(struct ops *o, const struct conductor_request *q, int done_befor
 	return ops_expect(o, ops_ask(o, OPS_PRIMARY, q, done_before), "a command for objects");
 }
 
+static bool writer_is_idle(struct sim *s)
+{
+	return client_is_idle(container_of(s, struct ops, sim)->sparse_writer);
+}
+
+static void create_sparse_origin(struct ops *o)
+{
+	struct conductor_request q = request_of(REQUEST_VOLUME_CREATE, OPS_CLONES);
+	struct client_opts writer = {.name = "c2",
+				     .address = {"tcp:a:10809"},
+				     .address_count = 1,
+				     .bytes = OPS_VOLUME_BYTES,
+				     .depth = 4,
+				     .think_ns = 10 * MS_NS,
+				     .timeout_ns = 3 * SEC_NS,
+				     .seed = o->sim.w->seed,
+				     .align = BLOCK_BYTES,
+				     .max_bytes = 16 * BLOCK_BYTES};
+
+	volume_args(&q)->bytes = (2ull + below(o, 15)) << 40;
+	if (!ask(o, &q, 0))
+		return;
+	NAME(writer.export, OPS_OBJECTS "/%s", q.name);
+	o->sparse_writer = client_new(o->sim.w, &writer);
+	client_start(o->sparse_writer);
+	sim_run(&o->sim, SEC_NS / 2, NULL);
+	client_quiesce(o->sparse_writer);
+	if (!sim_run(&o->sim, 10 * SEC_NS, writer_is_idle) ||
+	    client_stats(o->sparse_writer)->acked == 0)
+		sim_fail(&o->sim, "the sparse volume was not written");
+	o->sparse_image = ops_read_slot(o, &o->sim.sites[0], OPS_OBJECTS, NULL, 0);
+}
+
 void ops_objects_setup(struct ops *o)
 {
 	struct conductor_request q = request_of(REQUEST_GROUP_CREATE, 0);
-	uint32_t slots = below(o, 2) * VOLUMES_MAX;
+	bool sparse = o->sim.w->seed % 4 == 2;
+	uint32_t slots = below(o, 2) != 0 || sparse ? VOLUMES_MAX : 0;
 
 	if (o->sim.no_quorum)
 		NAME(group_args(&q)->async_site, "b");
@@ -48,8 +83,15 @@ void ops_objects_setup(struct ops *o)
 		NAME(group_args(&q)->sync_site, "b");
 	label_terms_add(&q.terms, TERM_SET, "counter", "0");
 	ops_expect(o, ops_ask(o, 0, &q, 0), "group create");
-	for (uint32_t i = OPS_CLONES; i < slots && !o->sim.failed; i++) {
+	if (sparse)
+		create_sparse_origin(o);
+	for (uint32_t i = OPS_CLONES + sparse; i < slots && !o->sim.failed; i++) {
 		q = request_of(REQUEST_VOLUME_CREATE, i);
+		if (sparse) {
+			*volume_args(&q) = (struct volume_args){.origin = {OPS_OBJECTS}};
+			NAME(volume_args(&q)->origin.volume, "c%u",
+			     OPS_CLONES + below(o, i - OPS_CLONES));
+		}
 		ask(o, &q, 0);
 	}
 }
@@ -168,6 +210,15 @@ bool ops_objects_settled(struct sim *s)
 	return true;
 }
 
+static void audit_sparse_clone(struct ops *o, struct sim_site *x, const struct replica_volume *v)
+{
+	uint8_t *image = ops_read_slot(o, x, OPS_OBJECTS, NULL, v->slot);
+
+	if (v->bytes < 2ull << 40 || memcmp(image, o->sparse_image, OPS_VOLUME_BYTES) != 0)
+		sim_fail(&o->sim, "%s differs from its sparse origin at %s", v->name, x->name);
+	free(image);
+}
+
 void ops_objects_audit(struct ops *o, struct sim_site *x)
 {
 	struct replica_volume volumes[VOLUMES_MAX];
@@ -179,6 +230,8 @@ void ops_objects_audit(struct ops *o, struct sim_site *x)
 		struct holder holder;
 		uint8_t *image;
 
+		if (o->sparse_image != NULL && i >= OPS_CLONES && below(o, 32) == 0)
+			audit_sparse_clone(o, x, v);
 		if (v->deleted || i >= OPS_CLONES)
 			continue;
 		found++;

@@ -17,7 +17,8 @@
 #include "tests/sim/operations.h"
 
 #define COMMANDS 30u
-#define DISK_SLOWDOWN 40u /* a saturating client then costs few events */
+#define DISK_SLOWDOWN 40u	     /* a saturating client then costs few events */
+#define TINY_MEMORY_BYTES (4u << 20) /* of a store */
 #define METADATA_BYTES_MAX (256u << 10)
 
 static bool all_in_sync(struct sim *s)
@@ -199,6 +200,8 @@ static void run(const struct runner_opts *opts, uint64_t seed, struct runner_res
 	sim_set_mutant(&o->sim, opts->mutant);
 	o->sim.no_quorum = seed % 3 == 0;
 	sim_open(&o->sim, seed);
+	if (seed % 8 == 2 || seed % 8 == 5)
+		o->sim.store_opts.memory_bytes = TINY_MEMORY_BYTES;
 	if (o->sim.no_quorum)
 		o->sim.w->check = check_pair;
 	if (sim_setup(&o->sim, OPS_VOLUME_BYTES))
@@ -206,7 +209,10 @@ static void run(const struct runner_opts *opts, uint64_t seed, struct runner_res
 	*ret = (struct runner_result){
 		.failed = o->sim.failed, .hash = o->sim.w->hash, .sim_ns = o->sim.w->now};
 	memcpy(ret->what, o->sim.what, sizeof(ret->what));
+	if (o->sparse_writer != NULL)
+		client_free(&o->sparse_writer);
 	sim_close(&o->sim);
+	free(o->sparse_image);
 	for (uint32_t i = 0; i < OPS_SNAPSHOTS; i++)
 		free(o->snapshots[i].image);
 	for (uint32_t i = 0; i < OPS_SIDE_GROUPS; i++)

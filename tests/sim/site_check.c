@@ -186,6 +186,17 @@ static bool is_serving(const struct sim_site *x)
 	return x->serving && x->node->up;
 }
 
+static void check_clone(struct sim *s)
+{
+	struct sim_site *clone = &s->sites[SIM_CLONE];
+
+	if (s->has_third || !is_serving(clone) || !clone->serves)
+		return;
+	for (struct sim_site *x = s->sites; x < s->sites + SIM_SITES; x++)
+		if (is_serving(x) && !x->node->paused && probe_site(x) && probe_site(clone))
+			sim_fail(s, "I1: the clone of %s serves beside %s", clone->name, x->name);
+}
+
 static void check_serving(struct sim *s)
 {
 	bool serves[SIM_SITES] = {false, false};
@@ -199,6 +210,7 @@ static void check_serving(struct sim *s)
 			check_commit(x);
 		serves[i] = x->serves;
 	}
+	check_clone(s);
 	if (!serves[0] || !serves[1] || s->frozen_clocks || s->force_alive)
 		return;
 	/* one of them did not run since: its lease may have ended */

@@ -28,6 +28,7 @@
 #define SIM_SITES 2u
 #define SIM_MEMBERS 3u
 #define SIM_THIRD 3u /* index of the distant site, when there is one */
+#define SIM_CLONE SIM_THIRD /* or of a clone of another site */
 #define SIM_NODES 4u
 #define SIM_CLIENTS_MAX 2u
 #define SIM_EPOCHS_MAX 4096u
@@ -110,7 +111,7 @@ struct sim;
 struct sim_site {
 	struct sim *sim;
 	uint32_t id;				/* raft id; 3 is the witness; sim_third_id() */
-	char name[8], replication[24], nbd[24]; /* where it listens */
+	char name[8], replication[40], nbd[40], seat[40]; /* where it listens */
 	struct world_node *node;
 	struct world_env *engine, *quorum;
 	struct sim_disk *disk, *qdisk;
@@ -299,6 +300,8 @@ void sim_force_taken(struct sim *s, uint64_t volume_bytes);
 /* site_world.c */
 void sim_open(struct sim *s, uint64_t seed);
 void sim_close(struct sim *s);
+/* A machine that is down, with a copy of the disks that x has now.  It must be down at the end. */
+struct sim_site *sim_site_clone(struct sim_site *x);
 void sim_site_boot(struct sim_site *x);
 /* An empty store on that disk; the node is up. */
 bool sim_site_format(struct sim_site *x, struct sim_disk *disk);

@@ -82,7 +82,7 @@ static void boot_member(struct sim_site *x, struct mailbox *inbox, struct mailbo
 	const struct member_opts mo = {.name = x->name,
 				       .members = members,
 				       .member_count = SIM_MEMBERS,
-				       .listen = members[x->id - 1].address,
+				       .listen = x->seat,
 				       .preferred = "w",
 				       .format = quorum_is_blank(x),
 				       .inbox = inbox,
@@ -152,8 +152,8 @@ static void boot_site(struct sim_site *x, struct mailbox *inbox, struct mailbox 
 		so.sites[so.site_count++] = (struct conductor_site){sim_third_id() + 1, "d", true};
 	so.store.mutant = x->sim->store_mutant;
 	snprintf(so.name, sizeof(so.name), "%s", x->name);
-	snprintf(x->replication, sizeof(x->replication), "tcp:%s:7000", x->name);
-	snprintf(x->nbd, sizeof(x->nbd), "tcp:%s:10809", x->name);
+	snprintf(x->replication, sizeof(x->replication), "tcp:%s:7000", x->node->name);
+	snprintf(x->nbd, sizeof(x->nbd), "tcp:%s:10809", x->node->name);
 	so.replication_listen = x->replication;
 	so.nbd_listen[0] = x->nbd;
 	so.own_disk = x->odisk != NULL ? &x->odisk->disk : NULL;
@@ -353,16 +353,18 @@ static uint64_t store_bytes(const struct sim *s)
 	       (s->third_ships ? STORE_BYTES_SHIPS : 0);
 }
 
-static void site_new(struct sim *s, uint32_t i)
+/* Place `index` gets a machine that is configured as site `i`. */
+static void site_new(struct sim *s, uint32_t index, uint32_t i)
 {
 	static const char *const names[SIM_NODES] = {"a", "b", "w", "c"};
 	const struct buf_pool_sizes bufs = {.count = {1024, 256, 64}}, none = {.count = {0, 0, 0}};
-	struct sim_site *x = &s->sites[i];
+	struct sim_site *x = &s->sites[index];
 
 	x->sim = s;
 	x->id = i == SIM_THIRD ? sim_third_id() : i + 1;
 	snprintf(x->name, sizeof(x->name), "%s", names[i]);
-	x->node = world_node_new(s->w, names[i]);
+	x->node = world_node_new(s->w, index == i ? names[i] : "clone");
+	snprintf(x->seat, sizeof(x->seat), "tcp:%s:7100", x->node->name);
 	x->node->user = x;
 	x->node->on_crash = on_crash;
 	if (i < SIM_SITES || i == SIM_THIRD) {
@@ -379,6 +381,22 @@ static void site_new(struct sim *s, uint32_t i)
 	x->qdisk = sim_disk_new(x->node, "quorum", MEMBER_FILE_BYTES);
 }
 
+struct sim_site *sim_site_clone(struct sim_site *x)
+{
+	struct sim *s = x->sim;
+	struct sim_site *clone = &s->sites[SIM_CLONE];
+
+	assert(clone->node == NULL && s->etcd == NULL);
+	site_new(s, SIM_CLONE, (uint32_t)(x - s->sites));
+	world_crash(clone->node, WORLD_CRASH_POWER);
+	sim_disk_copy(clone->disk, x->disk);
+	sim_disk_copy(clone->qdisk, x->qdisk);
+	if (x->odisk != NULL)
+		sim_disk_copy(clone->odisk, x->odisk);
+	clone->owned = x->owned;
+	return clone;
+}
+
 void sim_open(struct sim *s, uint64_t seed)
 {
 	s->w = world_new(seed);
@@ -387,7 +405,7 @@ void sim_open(struct sim *s, uint64_t seed)
 	s->store_opts.sweep_always = seed % 4 == 3;
 	s->store_opts.keep_staging = true;
 	for (uint32_t i = 0; i < SIM_MEMBERS || (s->has_third && i < SIM_NODES); i++)
-		site_new(s, i);
+		site_new(s, i, i);
 	if (s->has_etcd)
 		s->etcd = sim_etcd_new(s, seed);
 	s->w->check = sim_check;
