@@ -24,6 +24,7 @@
 #define LABEL_EXTENDED ".extended" /* group: its journal has had records with extensions */
 #define LABEL_DENY ".deny/"	   /* group: followed by a denied address, network or user */
 #define LABEL_QUOTA ".quota"	   /* group: in bytes */
+#define LABEL_SEED ".seed"	   /* group: the LSN at which this copy was seeded from a backup */
 #define LABEL_HOLDER ".holder"	   /* volume: "TOKEN ro|rw NODE MODE" */
 #define LABEL_ORIGIN ".origin"	   /* volume: "GROUP/VOLUME[@SNAPSHOT]" */
 #define LABEL_HOLD ".hold"	   /* snapshot: the end of its hold, in ns since 1970 */

@@ -65,10 +65,12 @@ static bool about_the_role(const struct outlook *o, const struct conductor *c, c
 		return advise(ret, "run 'twinshore failover %s --to %s%s' on %s", g->name,
 			      conductor_site_name(c, better), flag, conductor_site_name(c, better));
 	if (g->outlook.primary_idle && g->peer_count == 1 && g->state == GROUP_ASYNC)
-		return advise(ret,
-			      "check the status of %s; if it has lost data, run "
-			      "'twinshore failover %s --to %s%s' here",
-			      o->primary, g->name, o->self, flag);
+		return advise(
+			ret,
+			"check the status of %s; if it has lost data, run "
+			"'twinshore failover %s --to %s%s' here. If it was reinstalled, first "
+			"run 'twinshore backup restore %s --seed' there to avoid a full copy",
+			o->primary, g->name, o->self, flag, g->name);
 	if (primary != NULL && !primary->connected &&
 	    (g->outlook.undrained || (g->state == GROUP_STARTING && o->q->told)))
 		return advise_failover(o, o->primary, bypasses_quorum(o), ret);

@@ -12,6 +12,7 @@
  * Limits.      One follower and REPL_PEERS_MAX sources per group; a refused follower tries again after 100 ms,
  *              one without room as shortage.c says.
  */
+#include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/err.h"
@@ -130,6 +131,16 @@ static bool was_deposed_by_force(const struct group *g)
 	return g->view.last_forced_epoch > st.epoch.number;
 }
 
+/* An archive lacks the options of volumes, and a backup also holders.  Only a comparison brings them. */
+static bool is_fresh_seed(const struct group *g)
+{
+	const struct replica *r = group_replica(g);
+	const char *lsn = r != NULL ? replica_label(r, NULL, LABEL_SEED) : NULL;
+
+	return g->follow.imported ||
+	       (lsn != NULL && strtoull(lsn, NULL, 10) == group_local_status(g).tail.v);
+}
+
 /* R4: called when effects say follow (or J4 fetches). */
 static void group_follow_from(struct group *g, uint32_t site, enum repl_purpose purpose)
 {
@@ -151,6 +162,7 @@ static void group_follow_from(struct group *g, uint32_t site, enum repl_purpose 
 	spec.quiet = g->follow.refused.v != 0 && now < g->follow.refused.v + REFUSED_TELL_NS;
 	spec.want_full = spec.rebuild || (g->follow.base_missing.v != 0 &&
 					  now - g->follow.base_missing.v >= BASE_WAIT_MS * MS_NS);
+	spec.want_full |= purpose == REPL_STREAM && is_fresh_seed(g);
 	if (g->features->space.shortage.is && purpose == REPL_STREAM) {
 		spec.measure = g->features->space.shortage.measure;
 		spec.want_full |= spec.measure || g->features->space.shortage.fits;
@@ -417,6 +429,8 @@ void group_repl_progress(struct group *g)
 {
 	struct repl_source_status ss;
 
+	if (g->floor.cfg == 0 || g->open_epoch != 0) /* a replica that took part has a floor */
+		g->follow.imported = g->open_epoch == 0 && group_replica(g) != NULL;
 	group_sources_progress(g);
 	limit_sources(g);
 	away_keep(g);
@@ -443,7 +457,7 @@ static void group_follower_progress(struct group *g)
 			g->c->o.ops->suggest_scrub(
 				g); /* the rebuild has not looked at the snapshots */
 		g->follow.base_missing.v = 0;
-		g->follow.rebuild = false;
+		g->follow.rebuild = g->follow.imported = false;
 		g->claim.whole = true;
 		g->follow.refused.v = 0;
 		shortage_end(g);
@@ -452,6 +466,7 @@ static void group_follower_progress(struct group *g)
 	       fs.state == REPL_DONE || fs.state == REPL_FORKED;
 	if (!over)
 		return;
+	g->follow.imported &= fs.state != REPL_DONE; /* a shipped snapshot has arrived */
 	if (fs.state == REPL_FORKED && !g->follow.forked) {
 		g->follow.forked = true; /* J7 */
 		log_error(

@@ -127,6 +127,7 @@ struct group_following {
 	bool rebuild;		    /* by an operator, or map_lost: until it streams again */
 	bool rebuild_asked;	    /* ... by an operator */
 	bool map_lost;		    /* repair.c RP4: to be rebuilt when it may be */
+	bool imported;		    /* the replica came from an archive and has not streamed yet */
 	bool branch_told;	    /* what this follower kept as a branch */
 	int branch_rc;		    /* why no branch can be made; 0: it can */
 	struct mono_ns

@@ -154,7 +154,7 @@ if get_option('tests')
        depends: [twinshored_exe, twinshore_exe])
   test('backup', find_program('backup_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
        depends: [twinshored_exe, twinshore_exe])
-  foreach name : ['backup_directory', 'backup_s3', 'drill', 'events', 'interface', 'monitoring', 'policy']
+  foreach name : ['backup_directory', 'backup_s3', 'drill', 'events', 'interface', 'monitoring', 'policy', 'seed']
     test(name.replace('_', '-'), find_program(name + '_test.py'), args: [meson.project_build_root()], suite: 'process',
          timeout: 600, depends: [protect_exe, twinshored_exe, twinshore_exe, witness_exe])
   endforeach

@@ -9,8 +9,12 @@
  *
  * Each part of a resumable restore says how many packs are complete.  The daemon stores that number
  * with the staging replica, and returns it when the same chain comes again, also after a restart.
+ *
+ * A seed keeps the identity of the original group and is not adopted.  A backup omits the engine's state,
+ * such as holders, so a label makes the seed compare itself with the primary instead of replaying the journal.
  */
 #include "tools/backup/layer.h"
+#include "tools/backup/seed.h"
 #include "tools/backup/site.h"
 
 #define PART_BYTES (960u << 10)
@@ -19,7 +23,7 @@
 
 struct restore {
 	struct ts_client *client;
-	const char *new_group;
+	const char *new_group; /* "": a seed */
 	bool resumable;
 	char token[ID_BYTES];
 	uint64_t packs; /* whose blocks are all in this part or earlier ones */
@@ -192,21 +196,35 @@ static struct point *select_point(struct restore *r, const struct catalog *c, co
 	return p;
 }
 
+static int mark_as_seed(struct point_content *content, struct ts_error *error)
+{
+	char lsn[24];
+
+	FORMAT(lsn, "%llu", (unsigned long long)content->begin.lsn.v);
+	if (label_set_add(&content->labels,
+			  &(struct label){.kind = OBJECT_GROUP, .key = LABEL_SEED, .value = lsn}) <
+	    0)
+		return FAIL(error, "no_memory", "out of memory");
+	return 0;
+}
+
 static int restore(struct restore *r, struct catalog *c, const char *name,
 		   struct backup_result *result, struct ts_error *error)
 {
 	Adm__GroupAdopt m = ADM__GROUP_ADOPT__INIT;
 	Adm__Request adopt = REQUEST(GROUP_ADOPT, group_adopt, &m);
 	struct point *p = catalog_load(c, error) == 0 ? select_point(r, c, name, error) : NULL;
+	bool is_seed = r->new_group[0] == '\0';
 	int rc;
 
-	if (p == NULL || load_content(r, c, p, error) < 0)
+	if (p == NULL || load_content(r, c, p, error) < 0 ||
+	    (is_seed && mark_as_seed(&r->content, error) < 0))
 		return -1;
 	result->point = p->info;
 	rc = import(r, c, p, result, error);
 	ts_disconnect(r->client); /* a connection carries only one import */
-	if (rc < 0)
-		return -1;
+	if (rc < 0 || is_seed)
+		return rc;
 	m.name = (char *)r->new_group;
 	m.force = true;
 	if (ts_call(r->client, &adopt, 0, NULL, error) == 0)
@@ -254,6 +272,12 @@ int backup_restore_resumable(struct backup_repo *repo, struct ts_client *client,
 			     struct ts_error *error)
 {
 	return run_restore(repo, client, group, point, new_group, true, ret, error);
+}
+
+int backup_seed(struct backup_repo *repo, struct ts_client *client, const char *group,
+		const char *point, struct backup_result *ret, struct ts_error *error)
+{
+	return run_restore(repo, client, group, point, "", false, ret, error);
 }
 
 int backup_restore_abandon(struct ts_client *client, const char *new_group, struct ts_error *error)

@@ -5,6 +5,7 @@
  * A whole group is imported by the daemon (tools/backup/restore.c).  One volume is copied to a new
  * volume (restore_volume.c) or to a file (restore_image.c).  Each of them resumes when repeated.
  */
+#include "tools/backup/seed.h"
 #include "tools/ctl/confirm.h"
 #include "tools/protect/repository.h"
 #include "tools/protect/restore.h"
@@ -42,6 +43,11 @@ static int restore_group(struct invocation *v, struct target_options *o, const c
 	if (!command_name(v, "group", as != NULL ? as : v->group, name) || !repository_open(v, o) ||
 	    (v->context.client == NULL && !command_connect(v, NULL, NULL)))
 		return -1;
+	if (as == NULL)
+		ctl_note(
+			"this creates a new group; if a replica of %s has survived, --seed continues "
+			"from it instead and avoids a full resync",
+			name);
 	if (backup_restore_resumable(v->repo, v->context.client, v->group, v->snapshot, name, &r,
 				     &v->error) < 0) {
 		if (ts_error_is(&v->error, "exists"))
@@ -53,6 +59,27 @@ static int restore_group(struct invocation *v, struct target_options *o, const c
 		 "to admit TCP clients, run 'twinshore group set %s --allow CLIENT'",
 		 name);
 	return print_restored(v, &r, "", "group", name);
+}
+
+static int seed_group(struct invocation *v, struct target_options *o)
+{
+	struct backup_result r;
+
+	if (!repository_open(v, o) ||
+	    (v->context.client == NULL && !command_connect(v, NULL, NULL)))
+		return -1;
+	if (backup_seed(v->repo, v->context.client, v->group, v->snapshot, &r, &v->error) < 0) {
+		if (ts_error_is(&v->error, "in_use"))
+			FORMAT(v->error.hint,
+			       "Run 'twinshore group set %s --remove %s' at the primary first.",
+			       v->group, v->context.site);
+		return restore_failed(v, o);
+	}
+	ctl_note(
+		"the copy is read-only until it follows a primary: promote the surviving replica, or "
+		"add this site with 'twinshore group set %s --async %s' (or --sync) at the primary",
+		v->group, v->context.site);
+	return print_restored(v, &r, "", "seed", v->group);
 }
 
 /* A missing group is expected after a disaster, but under another name it may be a typing error. */
@@ -111,12 +138,13 @@ int run_backup_restore(struct invocation *v)
 {
 	struct target_options o = {0};
 	const char *as = NULL, *image = NULL;
-	bool abandon = false, yes = false;
+	bool abandon = false, seed = false, yes = false;
 	const struct opt opts[] = {TARGET_OPTIONS(o),
 				   LOCATION_OPTIONS(o),
 				   {"--as", &as},
 				   {"--image", &image},
 				   {"--abandon", NULL, &abandon},
+				   {"--seed", NULL, &seed},
 				   {"--yes", NULL, &yes},
 				   {NULL}};
 	char volume[NAME_BYTES];
@@ -125,6 +153,12 @@ int run_backup_restore(struct invocation *v)
 		return -1;
 	if (as != NULL && image != NULL)
 		return FAIL(&v->error, "usage", "specify either --as or --image");
+	if (seed && (as != NULL || image != NULL || abandon || volume[0] != '\0'))
+		return FAIL(&v->error, "usage",
+			    "--seed restores a whole group under its own name; omit the volume, "
+			    "--as, --image and --abandon");
+	if (seed)
+		return seed_group(v, &o);
 	if (abandon && (image != NULL || volume[0] != '\0'))
 		return FAIL(
 			&v->error, "usage",
