@@ -36,6 +36,8 @@
 #define INDEX_DUE_PERCENT 70U
 #define DELAY_PERCENT 80U /* of the index, the journal or the free space; otherwise it is 50 */
 #define INTERVAL_NS (8 * SEC_NS) /* between windows at most, which bounds a light load's backlog */
+/* A snapshot drains a longer backlog in slices too, because only the end of a window frees space. */
+#define DRAIN_ENTRIES 4096U
 #define ENTRY_BYTES 48U		 /* of an index, with its bucket */
 
 static void set_active(struct replica *r, bool active)
@@ -172,7 +174,7 @@ void sweep_window_begin(struct replica *r, struct index_window *w, bool drain)
 {
 	bool forced = r->s->opts.sweep_always;
 
-	w->sliced = r->sweep.active && (forced || !drain || index_count(r->index) > w->items_max);
+	w->sliced = r->sweep.active && (forced || !drain || index_count(r->index) > DRAIN_ENTRIES);
 	w->slice = oldest_slice(r);
 	w->slice_shift = sweep_slice_shift(r->s);
 	r->s->sweeps.running = r->sweep.active;

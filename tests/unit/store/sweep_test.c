@@ -89,6 +89,34 @@ START_TEST(space_that_a_sweep_has_allocated_is_no_longer_charged)
 }
 END_TEST
 
+START_TEST(a_long_backlog_is_drained_in_slices)
+{
+	struct scatter *b = scatter_open(GIB, 64 * MIB);
+	uint32_t backlog, before;
+	struct fake_wait wait;
+	struct replica *r;
+
+	scatter_create(b, 0, LEAVES * LEAF_BYTES);
+	r = b->replicas[0];
+	for (uint32_t i = 0; i < 2000 && (!r->sweep.active || index_count(r->index) < 12000); i++)
+		write_blocks(b, PER_RECORD, LEAVES, BLOCKS_PER_LEAF);
+	ck_assert(r->sweep.active);
+	before = backlog = index_count(r->index);
+	replica_fold(r, fake_arm(b->f, &wait));
+	while (!fake_fired(&wait)) {
+		uint64_t folds = b->f->env->counters->v[CTR_FOLDS];
+
+		fake_run_for(b->f, MS_NS);
+		if (b->f->env->counters->v[CTR_FOLDS] == folds)
+			continue;
+		ck_assert_uint_le(before - index_count(r->index), backlog / 2);
+		before = index_count(r->index);
+	}
+	scatter_verify(b);
+	scatter_close(&b);
+}
+END_TEST
+
 START_TEST(a_sweep_waits_for_writes_to_collect_even_if_the_disk_is_idle)
 {
 	struct scatter *b = sweeping_store();
@@ -216,6 +244,7 @@ int main(void)
 	tcase_add_test(tests, scattered_writes_share_the_rewrite_of_a_leaf);
 	tcase_add_test(tests, writes_to_leaves_that_have_their_pages_are_not_charged_for_more);
 	tcase_add_test(tests, space_that_a_sweep_has_allocated_is_no_longer_charged);
+	tcase_add_test(tests, a_long_backlog_is_drained_in_slices);
 	tcase_add_test(tests, a_sweep_waits_for_writes_to_collect_even_if_the_disk_is_idle);
 	tcase_add_test(tests, a_crash_during_a_sweep_loses_nothing);
 	tcase_add_test(tests, the_index_borrows_from_the_write_cache_until_the_writes_end);
