@@ -24,6 +24,19 @@
 
 #define FILE_BYTES_MAX 8192u
 
+const char *attachment_state_word(enum remote_state state)
+{
+	return state == REMOTE_SERVED ? "served" : state == REMOTE_FAILED ? "failed" : "seeking";
+}
+
+static enum remote_state state_parse(const char *word)
+{
+	if (strcmp(word, attachment_state_word(REMOTE_SERVED)) == 0)
+		return REMOTE_SERVED;
+	return strcmp(word, attachment_state_word(REMOTE_FAILED)) == 0 ? REMOTE_FAILED
+								       : REMOTE_SEEKING;
+}
+
 /* The state file of volume "db.lock" must not be the lock file of volume "db". */
 static bool has_reserved_suffix(const char *volume)
 {
@@ -111,7 +124,7 @@ static bool take(struct attachment *a, const char *key, const char *value)
 	else if (strcmp(key, "block_bytes") == 0)
 		a->export.block_bytes = (uint32_t)number;
 	else if (strcmp(key, "state") == 0)
-		copy(a->state, sizeof(a->state), value);
+		a->state = state_parse(value);
 	else if (strcmp(key, "served_by") == 0)
 		copy(a->site, sizeof(a->site), value);
 	else if (strcmp(key, "reason") == 0)
@@ -179,7 +192,7 @@ int attachment_save(const char *folder, const struct attachment *a)
 		a->export.epoch, a->read_only, a->unique_backend);
 	fprintf(f, "holder_token %s\n", a->holder_token);
 	fprintf(f, "state %s\nserved_by %s\nreason %s\nsince_ns %" PRIu64 "\npauses %" PRIu64 "\n",
-		a->state, a->site, a->reason, a->since_ns, a->pauses);
+		attachment_state_word(a->state), a->site, a->reason, a->since_ns, a->pauses);
 	rc = fclose(f) != 0 ? -ERR_NOMEM : 0;
 	path_of(folder, a->volume, "", path);
 	if (rc == 0)

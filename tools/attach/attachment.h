@@ -36,7 +36,7 @@ struct attachment {
 	uint64_t starts;	   /* helpers so far */
 	struct talk_export export; /* nil uuid: none yet */
 	/* as of the last change */
-	char state[16]; /* "seeking", "served", "failed" */
+	enum remote_state state;
 	char site[ATTACHMENT_SITE_BYTES];
 	char reason[2 * TALK_MESSAGE_BYTES];
 	uint64_t since_ns; /* UTC */
@@ -73,5 +73,7 @@ void attachment_stop(const char *folder, const struct attachment *a);
 
 /* Every attachment in turn, in no order; false at the end.  *at is NULL at first. */
 bool attachment_next(const char *folder, void **at, struct attachment *ret);
+
+const char *attachment_state_word(enum remote_state state); /* "seeking", "served" or "failed" */
 
 #endif

@@ -105,14 +105,11 @@ static void view_take(const struct helper *h, struct remote_view *view)
 
 static void save(struct helper *h, const struct remote_view *view)
 {
-	static const char *const states[] = {[REMOTE_SEEKING] = "seeking",
-					     [REMOTE_SERVED] = "served",
-					     [REMOTE_FAILED] = "failed"};
 	struct attachment *a = h->a;
 
-	if (strcmp(a->state, states[view->state]) != 0 || strcmp(a->site, view->site) != 0)
+	if (a->since_ns == 0 || a->state != view->state || strcmp(a->site, view->site) != 0)
 		a->since_ns = clock_wall(h->env->clock).v;
-	snprintf(a->state, sizeof(a->state), "%s", states[view->state]);
+	a->state = view->state;
 	snprintf(a->site, sizeof(a->site), "%s", view->site);
 	snprintf(a->reason, sizeof(a->reason), "%s", view->reason);
 	a->pauses = view->pauses;
@@ -250,7 +247,7 @@ static void step_serve(struct helper *h)
 	grown = view.export.bytes > h->a->export.bytes;
 	if (grown || view.pauses != h->a->pauses || strcmp(view.site, h->a->site) != 0 ||
 	    (view.refusal == NBD_REP_ERR_TLS_REQD && strcmp(view.reason, h->a->reason) != 0) ||
-	    (view.state == REMOTE_FAILED) != (strcmp(h->a->state, "failed") == 0))
+	    (view.state == REMOTE_FAILED) != (h->a->state == REMOTE_FAILED))
 		save(h, &view);
 	if (grown)
 		grow(h);

@@ -44,11 +44,11 @@ static int check_served(struct call *call, const char *volume, uint32_t wait_ms,
 		if (attachment_load(directory, volume, ret) != 0 || !attachment_owns_device(ret))
 			return call_fail(call, GRPC_FAILED_PRECONDITION, "%s is no longer attached",
 					 volume);
-		if (streq(ret->state, "failed"))
+		if (ret->state == REMOTE_FAILED)
 			return call_fail(call, GRPC_FAILED_PRECONDITION,
 					 "the attachment of %s has failed: %s", volume,
 					 ret->reason);
-		if (ret->running && streq(ret->state, "served"))
+		if (ret->running && ret->state == REMOTE_SERVED)
 			return 0;
 		if (monotonic_ms() >= end_ms)
 			return call_fail(call, GRPC_UNAVAILABLE, "I/O to %s is paused: %s", volume,

@@ -82,7 +82,7 @@ static int command_run(struct call *call, struct command *command)
 
 static bool has_failed(const struct attachment *attachment)
 {
-	return streq(attachment->state, "failed");
+	return attachment->state == REMOTE_FAILED;
 }
 
 static int detach(struct call *call, const struct attachment *attachment)
@@ -230,7 +230,8 @@ static void scan(struct supervisor *supervisor)
 		if (!a.running && attachment_owns_device(&a))
 			task_start(supervisor, -1, a.volume);
 		if (a.since_ns > logged_ns)
-			csi_log("%s is %s: %s%s", a.volume, a.state, a.site, a.reason);
+			csi_log("%s is %s: %s%s", a.volume, attachment_state_word(a.state), a.site,
+				a.reason);
 		if (a.since_ns > supervisor->logged_ns)
 			supervisor->logged_ns = a.since_ns;
 	}

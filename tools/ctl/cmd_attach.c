@@ -557,7 +557,7 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 
 static const char *state_of(const struct attachment *a)
 {
-	return !a->running ? "stopped" : a->state;
+	return !a->running ? "stopped" : attachment_state_word(a->state);
 }
 
 static void show_json(struct json *j, const struct attachment *a)
@@ -586,7 +586,7 @@ static void show(const struct attachment *a)
 	       a->direct ? " (direct)" : "");
 	if (!a->running)
 		printf("  (its helper is not running; attach it again or detach it)\n");
-	else if (strcmp(a->state, "served") == 0)
+	else if (a->state == REMOTE_SERVED)
 		printf("  by %s\n", a->site);
 	else
 		printf("  %s\n", a->reason);
@@ -661,7 +661,7 @@ static enum device_care care_of(const struct attachment *a, bool force)
 {
 	if (force)
 		return DEVICE_END;
-	if (!a->running || (a->direct && strcmp(a->state, "served") != 0))
+	if (!a->running || (a->direct && a->state != REMOTE_SERVED))
 		return DEVICE_END_UNUSED;
 	return DEVICE_WRITE_BACK;
 }
@@ -672,7 +672,7 @@ static bool wait_for_site(const char *folder, const struct attachment *a, uint32
 	const struct timespec pause = {0, 10000000};
 	struct attachment now = *a;
 
-	for (uint32_t ms = 0; strcmp(now.state, "seeking") == 0; ms += 10) {
+	for (uint32_t ms = 0; now.state == REMOTE_SEEKING; ms += 10) {
 		(void)nanosleep(&pause, NULL);
 		if (ms >= timeout_ms || attachment_load(folder, a->volume, &now) < 0)
 			return false;

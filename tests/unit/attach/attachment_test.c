@@ -39,7 +39,7 @@ START_TEST(an_attachment_is_read_as_it_was_written)
 		.session = {{1}},
 		.starts = 7,
 		.export = {.uuid = {{2}}, .content = 3, .bytes = 4096, .block_bytes = 512},
-		.state = "seeking",
+		.state = REMOTE_SERVED,
 		.reason = "west: no connection"};
 	struct attachment b;
 	void *at = NULL;
