@@ -5,6 +5,8 @@ import contextlib
 import hashlib
 import os
 import random
+import signal
+import subprocess
 import sys
 
 from backup_readers import Meter, connected, run_offline, serving
@@ -138,6 +140,27 @@ def interrupted_restores_resume():
         expect("the store is consistent", c.checks_clean("west"))
 
 
+def a_restore_resumes_after_the_daemon_has_ended_in_the_middle():
+    with sites("restart", 64) as (c, meter):
+        c.back_up("a")
+        for name, end in ("stopped", signal.SIGTERM), ("killed", signal.SIGKILL):
+            restore = "backup", "restore", "pg", "--as", name, "--jobs", "1"
+            meter.take()
+            # At this rate, the store has taken a checkpoint by the time of the signal.
+            with subprocess.Popen([c.bin("twinshore"), "--admin", c.path("west", "admin"), *restore,
+                                   "--bandwidth=6MiB/s"], stderr=subprocess.PIPE, text=True) as command:
+                wait_for("most is downloaded", 120, lambda: meter.downloaded > 48 * MIB)
+                c.kill("west", end)
+                expect("it says how to go on", "Repeat the command" in (said := command.stderr.read()), said)
+            c.start("west")
+            c.wait_admin("west")
+            expect("no partial group appears", name not in c.groups("west"))
+            expect("it resumes", c.ctl("west", *restore)["resumed_bytes"] > 0)
+            expect("the group has its content", c.content("west", name) == c.content("east"))
+        c.stop("west")
+        expect("the store is consistent", c.checks_clean("west"))
+
+
 def object_lock_outlasts_a_hostile_key_change():
     with sites("keys", 2, "--lock", "1d") as (c, _):
         c.back_up("a")
@@ -153,5 +176,6 @@ def object_lock_outlasts_a_hostile_key_change():
 if __name__ == "__main__":
     with Minio() as minio:
         sys.exit(main(a_reader_downloads_only_what_it_reads,
-                      slow=(interrupted_restores_resume, retained_points_cost_at_most_two_requests_each,
+                      slow=(interrupted_restores_resume, a_restore_resumes_after_the_daemon_has_ended_in_the_middle,
+                            retained_points_cost_at_most_two_requests_each,
                             object_lock_outlasts_a_hostile_key_change)))

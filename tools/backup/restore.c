@@ -20,6 +20,8 @@
 #define PART_BYTES (960u << 10)
 #define PARTS_IN_FLIGHT 4u
 #define KEEPALIVE_NS (20 * SEC_NS) /* the daemon closes an idle connection */
+#define RESUME_HINT \
+	"Repeat the command to resume, or add --abandon to free the space that it has taken."
 
 struct restore {
 	struct ts_client *client;
@@ -170,9 +172,7 @@ static int import(struct restore *r, const struct catalog *c, const struct point
 	    flush_blocks(r, error) < 0) {
 		if (r->resumable && !error_is_damage(error)) {
 			if (error->hint[0] == '\0' && !ts_error_is(error, "full"))
-				COPY(error->hint,
-				     "Repeat the command to resume, or add --abandon to "
-				     "free the space that it has taken.");
+				COPY(error->hint, RESUME_HINT);
 			return -1;
 		}
 		/* The daemon rejects a truncated archive after it has freed the staging replica. */
@@ -223,6 +223,8 @@ static int restore(struct restore *r, struct catalog *c, const char *name,
 	result->point = p->info;
 	rc = import(r, c, p, result, error);
 	ts_disconnect(r->client); /* a connection carries only one import */
+	if (rc < 0 && r->resumable && ts_error_is(error, "closed"))
+		COPY(error->hint, RESUME_HINT);
 	if (rc < 0 || is_seed)
 		return rc;
 	m.name = (char *)r->new_group;

@@ -95,11 +95,11 @@ int ts_status_get(struct ts_client *client, const char *group, ts_status **ret,
 			     : take_part(client, response, ret, error);
 		more = rc == 0 && response->more;
 	}
-	if (rc < 0) {
-		ts_status_free(*ret);
-		*ret = NULL;
-	}
-	return rc;
+	if (rc == 0 && *ret != NULL)
+		return 0;
+	ts_status_free(*ret);
+	*ret = NULL;
+	return -1;
 }
 
 int ts_status_lookup(struct ts_client *client, const char *group, ts_status **ret,
