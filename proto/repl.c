@@ -648,16 +648,21 @@ static void get_page(struct cursor *c, struct frame_compare_told *m)
 		m->digests[i] = (m->known >> i & 1) != 0 ? get_u64(c) : 0;
 }
 
-static void put_sums(struct cursor *c, const struct frame_compare_told *m)
+static bool has_reserved_blocks(const struct frame_compare_told *m)
 {
 	static const uint64_t none[MASK_WORDS];
 
+	return memcmp(m->reserved, none, sizeof(none)) != 0;
+}
+
+static void put_sums(struct cursor *c, const struct frame_compare_told *m)
+{
 	put_words(c, m->data, MASK_WORDS);
 	put_u32(c, m->changed_chunks);
 	for (uint32_t i = 0; i < LEAF_BLOCKS; i++)
 		if ((m->data[i / 64] >> i % 64 & 1) != 0)
 			put_u32(c, m->crcs[i]);
-	if (memcmp(m->reserved, none, sizeof(none)) != 0)
+	if (has_reserved_blocks(m))
 		put_words(c, m->reserved, MASK_WORDS);
 }
 
@@ -667,8 +672,10 @@ static void get_sums(struct cursor *c, struct frame_compare_told *m)
 	m->changed_chunks = get_u32(c);
 	for (uint32_t i = 0; i < LEAF_BLOCKS; i++)
 		m->crcs[i] = (m->data[i / 64] >> i % 64 & 1) != 0 ? get_u32(c) : 0;
-	if (cursor_left(c) > 0)
-		get_words(c, m->reserved, MASK_WORDS);
+	if (cursor_left(c) == 0)
+		return;
+	get_words(c, m->reserved, MASK_WORDS);
+	c->bad |= !has_reserved_blocks(m); /* an empty bitmap is omitted */
 }
 
 uint32_t frame_compare_told_encode(uint8_t out[FRAME_COMPARE_TOLD_BYTES_MAX],
