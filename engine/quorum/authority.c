@@ -136,9 +136,10 @@ const struct vg_view *authority_view_by_name(const struct authority *a, const ch
 const struct vg_view *authority_view_at(const struct authority *a, uint32_t index)
 {
 	const struct vg_view *v = is_ready(a) ? fsm_at(a->fsm, index) : NULL;
+	const struct vg_view *current = v != NULL ? authority_view(a, &v->vg) : NULL;
 
 	if (v != NULL) /* the quorum's outdated view stands in for one that a tombstone hides */
-		return authority_view(a, &v->vg) != NULL ? authority_view(a, &v->vg) : v;
+		return current != NULL ? current : v;
 	return is_ready(a) ? own_only_at(a, index - fsm_count(a->fsm)) : NULL;
 }
 

@@ -69,13 +69,16 @@ const struct vg_view *authority_base_view(const struct authority *a, const struc
 	return a->status.ready ? fsm_find(a->fsm, vg) : NULL;
 }
 
-bool authority_is_held(const struct authority *a, const struct uuid *vg)
+static bool is_held(const struct authority *a, const struct vg_view *own)
 {
-	const struct vg_view *own = authority_own_view(a, vg);
-
 	return own != NULL && own->primary == a->status.self &&
 	       (own->flags & (VG_FLAG_TAKEN | VG_FLAG_GIVEN | VG_FLAG_ENDED)) ==
 		       VG_FLAG_TAKEN; /* OW1, OW5 */
+}
+
+bool authority_is_held(const struct authority *a, const struct uuid *vg)
+{
+	return is_held(a, authority_own_view(a, vg));
 }
 
 /* By the quorum; of a group that was taken it does not decide. */
@@ -93,7 +96,7 @@ const struct vg_view *own_or_base(const struct authority *a, const struct uuid *
 		return base;
 	if ((own->flags & VG_FLAG_ENDED) != 0)
 		return NULL;
-	if (authority_is_held(a, vg))
+	if (is_held(a, own))
 		return own; /* OW2 */
 	if (base == NULL)
 		return is_deleted(a, own) ? NULL : own;

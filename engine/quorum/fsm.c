@@ -575,8 +575,10 @@ static uint32_t lower_bound(const struct fsm *f, const struct uuid *vg)
 
 	while (low < high) {
 		uint32_t mid = (low + high) / 2;
+		const struct uuid *other = &f->vg[mid].vg;
 
-		if (uuid_compare(&f->vg[mid].vg, vg) < 0)
+		/* The first byte decides most steps, without a call. */
+		if (other->b[0] != vg->b[0] ? other->b[0] < vg->b[0] : uuid_compare(other, vg) < 0)
 			low = mid + 1;
 		else
 			high = mid;
