@@ -101,15 +101,15 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	memset(block, 0, sizeof(block));
 	memcpy(block, data, n);
-	(void)record_decode(block, (uint32_t)n, &v);
-	(void)record_decode_local(block, &local);
+	(void)!record_decode(block, (uint32_t)n, &v);
+	(void)!record_decode_local(block, &local);
 	try_record(block);
 	memset(block, 0, sizeof(block));
 	memcpy(block, data, n);
 	mend(block, SEGMENT_HEADER_MAGIC);
-	(void)segment_header_decode(block, &h);
+	(void)!segment_header_decode(block, &h);
 	mend(block, SEGMENT_TRAILER_MAGIC);
-	(void)segment_trailer_decode(block, &t);
+	(void)!segment_trailer_decode(block, &t);
 	while (at < size && footer_entry_get(data + at, data + size, &state, rebuilt, &e) == 0) {
 		assert(e.bytes > 0 && e.bytes <= size - at);
 		at += e.bytes;
