@@ -146,17 +146,9 @@ static void list_group(struct listing *l)
 static Adm__Volume *volume_message(struct listing *l, const char *name,
 				   const struct volume_status *v)
 {
-	Adm__Volume *m = message_new(l, &adm__volume__descriptor);
+	Adm__Volume *m = status_volume(&l->arena, name, v);
 
-	if (m == NULL)
-		return NULL;
-	m->name = text(l, name);
-	m->uuid = uuid_text(l, &v->uuid);
-	m->size = v->bytes;
-	m->used = v->used_bytes;
-	m->block_size = v->block_bytes;
-	m->clients = v->clients;
-	l->failed |= !status_options(&l->arena, &volume_option_table, &v->options, &m->base);
+	l->failed |= m == NULL;
 	return m;
 }
 

@@ -206,11 +206,25 @@ static bool status_peers(struct arena *a, const struct admin_server *s,
 	return true;
 }
 
-bool status_options(struct arena *a, const struct option_table *t, const void *values,
-		    ProtobufCMessage *m)
+Adm__Volume *status_volume(struct arena *a, const char *name, const struct volume_status *v)
 {
-	return options_to_message(t, options_differing(t, values, NULL), values, m, arena_provide,
-				  a);
+	const struct option_table *t = &volume_option_table;
+	Adm__Volume *m = arena_take(a, sizeof(*m));
+
+	if (m == NULL)
+		return NULL;
+	adm__volume__init(m);
+	m->name = arena_text(a, name);
+	m->uuid = uuid_text(a, &v->uuid);
+	m->size = v->bytes;
+	m->used = v->used_bytes;
+	m->block_size = v->block_bytes;
+	m->clients = v->clients;
+	return m->name != NULL && m->uuid != NULL &&
+			       options_to_message(t, options_differing(t, &v->options, NULL),
+						  &v->options, &m->base, arena_provide, a)
+		       ? m
+		       : NULL;
 }
 
 static bool status_volumes(struct arena *a, const struct admin_server *s, Adm__Group *m)
@@ -223,19 +237,9 @@ static bool status_volumes(struct arena *a, const struct admin_server *s, Adm__G
 	for (uint32_t i = 0; i < VOLUMES_MAX && s->o.conductor != NULL &&
 			     conductor_volume_status(s->o.conductor, m->name, i, &v);
 	     i++) {
-		Adm__Volume *x = arena_take(a, sizeof(*x));
+		Adm__Volume *x = status_volume(a, v.name, &v);
 
 		if (x == NULL)
-			return false;
-		adm__volume__init(x);
-		x->name = arena_text(a, v.name);
-		x->uuid = uuid_text(a, &v.uuid);
-		x->size = v.bytes;
-		x->used = v.used_bytes;
-		x->block_size = v.block_bytes;
-		x->clients = v.clients;
-		if (x->name == NULL || x->uuid == NULL ||
-		    !status_options(a, &volume_option_table, &v.options, &x->base))
 			return false;
 		m->volumes[m->n_volumes++] = x;
 	}
@@ -309,7 +313,9 @@ static Adm__Group *status_group(struct arena *a, const struct admin_server *s,
 	m->usage = group_usage_of(a, &g->usage);
 	m->resync_done = g->resync_done_bytes;
 	m->resync_total = g->resync_total_bytes;
-	if (!status_options(a, &group_option_table, &g->config, &m->base) ||
+	if (!options_to_message(&group_option_table,
+				options_differing(&group_option_table, &g->config, NULL),
+				&g->config, &m->base, arena_provide, a) ||
 	    !group_texts(a, s, g, m) || !status_peers(a, s, g, m) || !status_volumes(a, s, m) ||
 	    !status_recoverable(a, s, g, m) || !protect_group_status(a, s, m))
 		return NULL;

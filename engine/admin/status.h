@@ -24,8 +24,6 @@ bool status_find(const struct admin_server *s, const char *group, struct group_s
 /* Why the group is as it is. */
 Adm__ExplainReply *explain_group(struct arena *a, const struct admin_server *s,
 				 const struct group_status *g);
-/* Add the options that are not at their default to a Group or Volume.  False: out of memory. */
-bool status_options(struct arena *a, const struct option_table *t, const void *values,
-		    ProtobufCMessage *m);
+Adm__Volume *status_volume(struct arena *a, const char *name, const struct volume_status *v);
 
 #endif

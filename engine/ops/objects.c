@@ -68,3 +68,18 @@ int catalog_volumes(const struct group_catalog *catalog, struct volume_status *r
 	free(list);
 	return count;
 }
+
+bool conductor_volume_status(struct conductor *c, const char *group, uint32_t index,
+			     struct volume_status *ret)
+{
+	struct group *g = conductor_group_named(c, group, (uint32_t)strlen(group));
+	struct group_catalog catalog = {.group = g, .replica = g != NULL ? group_replica(g) : NULL};
+	struct volume_status *all =
+		catalog.replica != NULL ? malloc(VOLUMES_MAX * sizeof(*all)) : NULL;
+	bool found = all != NULL && catalog_volumes(&catalog, all) > (int)index;
+
+	if (found)
+		*ret = all[index];
+	free(all);
+	return found;
+}

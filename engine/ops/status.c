@@ -644,52 +644,6 @@ bool conductor_volume_times(struct conductor *c, uint32_t group, uint32_t index,
 	return false;
 }
 
-static uint32_t volume_clients(const struct group *g, uint32_t slot)
-{
-	uint32_t n = 0;
-
-	LIST_FOR_EACH(l, &g->catalog.volumes) {
-		struct volume *v = container_of(l, struct volume, link);
-
-		if (v->slot == slot)
-			LIST_FOR_EACH(m, &v->clients)
-				n++;
-	}
-	return n;
-}
-
-bool conductor_volume_status(struct conductor *c, const char *group, uint32_t index,
-			     struct volume_status *ret)
-{
-	struct group *g = conductor_group_named(c, group, (uint32_t)strlen(group));
-	struct replica *r = g != NULL ? replica_find(c->store, &g->uuid) : NULL;
-	struct replica_volume *list;
-	uint32_t n;
-	bool found = false;
-
-	if (r == NULL)
-		return false;
-	list = calloc(VOLUMES_MAX, sizeof(*list));
-	if (list == NULL)
-		return false;
-	n = replica_volumes(r, list, VOLUMES_MAX);
-	for (uint32_t i = 0; i < n && !found; i++) {
-		if (list[i].deleted || index-- != 0)
-			continue;
-		memset(ret, 0, sizeof(*ret));
-		memcpy(ret->name, list[i].name, sizeof(ret->name));
-		ret->uuid = list[i].uuid;
-		ret->bytes = list[i].bytes;
-		ret->used_bytes = list[i].used_bytes;
-		ret->block_bytes = list[i].block_bytes;
-		ret->options = list[i].options;
-		ret->clients = volume_clients(g, list[i].slot);
-		found = true;
-	}
-	free(list);
-	return found;
-}
-
 const char *conductor_room_word(const struct conductor *c)
 {
 	return room_level_word(c);

@@ -125,25 +125,33 @@ bool client_is_waiting(const struct client *c, int wait_ms)
 	return !ts_poll(c->handle, (uint32_t)wait_ms);
 }
 
+int client_ask(const struct ctl *ctl, Adm__Request *request, Adm__Response__BodyCase body,
+	       struct arena *arena, Adm__Response **ret_response)
+{
+	struct client c;
+	int rc = client_open(&c, ctl);
+
+	arena_init(arena, FRAME_ARENA_BYTES);
+	if (rc == 0)
+		rc = client_send(&c, request);
+	if (rc == 0)
+		rc = client_take(&c, arena, ret_response);
+	if (rc == 0 && (*ret_response)->body_case != body &&
+	    !(body == ADM__RESPONSE__BODY_DONE &&
+	      (*ret_response)->body_case == ADM__RESPONSE__BODY_OBJECTS))
+		rc = ctl_fail(ctl, CTL_FAILED, "protocol", "",
+			      "invalid response from the daemon at %s", ctl->admin);
+	client_close(&c);
+	return rc;
+}
+
 int client_call(const struct ctl *ctl, Adm__Request *request)
 {
 	Adm__Response *response;
-	struct client c;
 	struct arena arena;
-	int rc = client_open(&c, ctl);
+	int rc = client_ask(ctl, request, ADM__RESPONSE__BODY_DONE, &arena, &response);
 
-	if (rc != 0)
-		return rc;
-	arena_init(&arena, FRAME_ARENA_BYTES);
-	rc = client_send(&c, request);
-	if (rc == 0)
-		rc = client_take(&c, &arena, &response);
-	if (rc == 0 && response->body_case != ADM__RESPONSE__BODY_DONE &&
-	    response->body_case != ADM__RESPONSE__BODY_OBJECTS)
-		rc = ctl_fail(ctl, CTL_FAILED, "protocol", "",
-			      "invalid response from the daemon at %s", ctl->admin);
 	arena_fini(&arena);
-	client_close(&c);
 	return rc;
 }
 

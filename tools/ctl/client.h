@@ -7,6 +7,12 @@
 #include "tools/client/twinshore.h"
 #include "tools/ctl/ctl.h"
 
+/* A request that lives until the end of the enclosing block. */
+#define CTL_REQUEST(CASE, field, message)                                            \
+	(&(Adm__Request){.base = PROTOBUF_C_MESSAGE_INIT(&adm__request__descriptor), \
+			 .command_case = ADM__REQUEST__COMMAND_##CASE,               \
+			 .field = (message)})
+
 struct client {
 	const struct ctl *ctl;
 	struct ts_client *handle;
@@ -30,6 +36,9 @@ void client_patient(struct client *c);
 /* Wait up to `wait_ms`.  True if there is no response yet and the deadline has not passed. */
 bool client_is_waiting(const struct client *c, int wait_ms);
 
+/* Open, send, wait for one response with this body, close.  Initializes `arena`, even on failure. */
+int client_ask(const struct ctl *ctl, Adm__Request *request, Adm__Response__BodyCase body,
+	       struct arena *arena, Adm__Response **ret_response);
 /* Open, send, wait for Done, close. */
 int client_call(const struct ctl *ctl, Adm__Request *request);
 /* The same, and print the result. */

@@ -231,7 +231,6 @@ int cmd_snapshot_export(struct ctl *ctl, int argc, char **argv)
 				   {"--no-clobber", NULL, &no_clobber, false},
 				   {NULL, NULL, NULL, false}};
 	char group[NAME_BYTES_MAX + 1], name[NAME_BYTES_MAX + 1], from[2 * NAME_BYTES_MAX + 2];
-	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__SnapshotExport m = ADM__SNAPSHOT_EXPORT__INIT;
 	struct output o;
 	struct client c;
@@ -247,14 +246,12 @@ int cmd_snapshot_export(struct ctl *ctl, int argc, char **argv)
 	m.group = group;
 	m.name = name;
 	m.since = from;
-	request.command_case = ADM__REQUEST__COMMAND_SNAPSHOT_EXPORT;
-	request.snapshot_export = &m;
 	rc = client_open(&c, ctl);
 	if (rc != 0)
 		return rc;
 	rc = output_open(ctl, &o, args[1], no_clobber);
 	if (rc == 0)
-		rc = client_send(&c, &request);
+		rc = client_send(&c, CTL_REQUEST(SNAPSHOT_EXPORT, snapshot_export, &m));
 	if (rc == 0)
 		rc = export_run(ctl, &c, &o);
 	client_close(&c);
@@ -313,15 +310,12 @@ static void import_show(const struct ctl *ctl, const Adm__ImportReply *r)
 static int import_part(const struct ctl *ctl, struct client *c, Adm__SnapshotImport *m,
 		       struct progress *progress, bool *ret_complete)
 {
-	Adm__Request request = ADM__REQUEST__INIT;
 	struct arena arena;
 	Adm__Response *r;
 	int rc;
 
-	request.command_case = ADM__REQUEST__COMMAND_SNAPSHOT_IMPORT;
-	request.snapshot_import = m;
 	arena_init(&arena, FRAME_ARENA_BYTES);
-	rc = client_send(c, &request);
+	rc = client_send(c, CTL_REQUEST(SNAPSHOT_IMPORT, snapshot_import, m));
 	if (rc == 0)
 		rc = client_take(c, &arena, &r);
 	client_patient(c);

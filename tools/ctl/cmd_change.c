@@ -215,7 +215,6 @@ int cmd_group_delete(struct ctl *ctl, int argc, char **argv)
 	bool force = false;
 	const char *name;
 	const struct opt opts[] = {{"--force", NULL, &force, false}, {NULL, NULL, NULL, false}};
-	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__GroupDelete m = ADM__GROUP_DELETE__INIT;
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
 
@@ -223,9 +222,7 @@ int cmd_group_delete(struct ctl *ctl, int argc, char **argv)
 		return rc;
 	m.name = (char *)name;
 	m.force = force;
-	request.command_case = ADM__REQUEST__COMMAND_GROUP_DELETE;
-	request.group_delete = &m;
-	return client_change(ctl, &request, "group", name);
+	return client_change(ctl, CTL_REQUEST(GROUP_DELETE, group_delete, &m), "group", name);
 }
 
 int cmd_volume_create(struct ctl *ctl, int argc, char **argv)
@@ -328,7 +325,6 @@ int cmd_volume_resize(struct ctl *ctl, int argc, char **argv)
 	const char *name, *size = NULL;
 	const struct opt opts[] = {{"--size", &size, NULL, false}, {NULL, NULL, NULL, false}};
 	char group[NAME_BYTES_MAX + 1], volume[NAME_BYTES_MAX + 1];
-	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__VolumeResize m = ADM__VOLUME_RESIZE__INIT;
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
 
@@ -340,9 +336,7 @@ int cmd_volume_resize(struct ctl *ctl, int argc, char **argv)
 		return rc;
 	m.group = group;
 	m.name = volume;
-	request.command_case = ADM__REQUEST__COMMAND_VOLUME_RESIZE;
-	request.volume_resize = &m;
-	rc = client_change(ctl, &request, "volume", name);
+	rc = client_change(ctl, CTL_REQUEST(VOLUME_RESIZE, volume_resize, &m), "volume", name);
 	if (rc == 0)
 		note_new_size(name, size, m.bytes);
 	return rc;
@@ -358,7 +352,7 @@ int cmd_volume_set(struct ctl *ctl, int argc, char **argv)
 	int rc;
 
 	ctl->settings = &s;
-	if ((rc = ctl_parse(ctl, argc, argv, &(struct opt){NULL}, 1, 1, &name)) != 0 ||
+	if ((rc = ctl_parse(ctl, argc, argv, NULL, 1, 1, &name)) != 0 ||
 	    (rc = ctl_split(ctl, name, group, volume)) != 0)
 		return rc;
 	if (!settings_put(&s, &request, &m.base))
@@ -373,20 +367,16 @@ int cmd_volume_set(struct ctl *ctl, int argc, char **argv)
 
 int cmd_volume_delete(struct ctl *ctl, int argc, char **argv)
 {
-	const struct opt opts[] = {{NULL, NULL, NULL, false}};
 	const char *name;
 	char group[NAME_BYTES_MAX + 1], volume[NAME_BYTES_MAX + 1];
-	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__VolumeDelete m = ADM__VOLUME_DELETE__INIT;
-	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
+	int rc = ctl_parse(ctl, argc, argv, NULL, 1, 1, &name);
 
 	if (rc != 0 || (rc = ctl_split(ctl, name, group, volume)) != 0)
 		return rc;
 	m.group = group;
 	m.name = volume;
-	request.command_case = ADM__REQUEST__COMMAND_VOLUME_DELETE;
-	request.volume_delete = &m;
-	return client_change(ctl, &request, "volume", name);
+	return client_change(ctl, CTL_REQUEST(VOLUME_DELETE, volume_delete, &m), "volume", name);
 }
 
 int cmd_store_grow(struct ctl *ctl, int argc, char **argv)
@@ -395,7 +385,6 @@ int cmd_store_grow(struct ctl *ctl, int argc, char **argv)
 	const struct opt opts[] = {{"--size", &size, NULL, false},
 				   {"--store", &store, NULL, false},
 				   {NULL, NULL, NULL, false}};
-	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__StoreGrow m = ADM__STORE_GROW__INIT;
 	char path[PATH_MAX];
 	Adm__Response *response;
@@ -407,10 +396,8 @@ int cmd_store_grow(struct ctl *ctl, int argc, char **argv)
 	m.store = path;
 	if (rc != 0 || (size != NULL && (rc = grown_size(ctl, size, "", m.store, &m.bytes)) != 0))
 		return rc;
-	request.command_case = ADM__REQUEST__COMMAND_STORE_GROW;
-	request.store_grow = &m;
 	arena_init(&arena, FRAME_ARENA_BYTES);
-	rc = job_run(ctl, &request, &arena, &response);
+	rc = job_run(ctl, CTL_REQUEST(STORE_GROW, store_grow, &m), &arena, &response);
 	arena_fini(&arena);
 	if (rc == 0)
 		note_new_size("the store", size, m.bytes);

@@ -148,11 +148,10 @@ static void print_json(const struct snapshot *s)
 
 int cmd_df(struct ctl *ctl, int argc, char **argv)
 {
-	const struct opt opts[] = {{NULL, NULL, NULL, false}};
 	const char *group = NULL;
 	struct snapshot s;
 	struct arena arena;
-	int rc = ctl_parse(ctl, argc, argv, opts, 0, 1, &group);
+	int rc = ctl_parse(ctl, argc, argv, NULL, 0, 1, &group);
 
 	if (rc != 0 || (group != NULL && (rc = ctl_name(ctl, "group", group)) != 0))
 		return rc;

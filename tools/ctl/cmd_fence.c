@@ -4,6 +4,7 @@
  * It continues past a group that refuses, because a partial fence is better than none, and then fails.
  */
 #include "engine/base/utf8.h"
+#include "tools/ctl/client.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/objects.h"
 
@@ -22,7 +23,6 @@ static void print_released(const Adm__Object *m)
 
 static int change_holder(struct ctl *ctl, const char *const args[2], Adm__HolderChange m)
 {
-	Adm__Request request = ADM__REQUEST__INIT;
 	struct object_name name;
 	int rc = ctl_split(ctl, args[0], name.group, name.volume);
 
@@ -32,10 +32,9 @@ static int change_holder(struct ctl *ctl, const char *const args[2], Adm__Holder
 	m.group = name.group;
 	m.volume = name.volume;
 	m.node = (char *)args[1];
-	request.command_case = ADM__REQUEST__COMMAND_HOLDER_CHANGE;
-	request.holder_change = &m;
 	return rc != 0 ? rc
-		       : object_change(ctl, &request, m.release ? print_released : print_token);
+		       : object_change(ctl, CTL_REQUEST(HOLDER_CHANGE, holder_change, &m),
+				       m.release ? print_released : print_token);
 }
 
 int cmd_holder_set(struct ctl *ctl, int argc, char **argv)
@@ -55,10 +54,9 @@ int cmd_holder_set(struct ctl *ctl, int argc, char **argv)
 
 int cmd_holder_release(struct ctl *ctl, int argc, char **argv)
 {
-	const struct opt opts[] = {{NULL, NULL, NULL, false}};
 	Adm__HolderChange m = ADM__HOLDER_CHANGE__INIT;
 	const char *args[2] = {NULL};
-	int rc = ctl_parse(ctl, argc, argv, opts, 1, 2, args);
+	int rc = ctl_parse(ctl, argc, argv, NULL, 1, 2, args);
 
 	m.release = true;
 	return rc != 0 ? rc : change_holder(ctl, args, m);
@@ -81,12 +79,11 @@ static void print_fences(const Adm__Object *m)
 
 static int list_fences(struct ctl *ctl, int argc, char **argv, Adm__ObjectKind kind)
 {
-	const struct opt opts[] = {{NULL, NULL, NULL, false}};
 	Adm__ObjectList query = ADM__OBJECT_LIST__INIT;
 	const char *group = "";
 	struct objects o;
 	size_t kept = 0;
-	int rc = ctl_parse(ctl, argc, argv, opts, 0, 1, &group);
+	int rc = ctl_parse(ctl, argc, argv, NULL, 0, 1, &group);
 
 	if (rc != 0 || (group[0] != '\0' && (rc = ctl_name(ctl, "group", group)) != 0))
 		return rc;

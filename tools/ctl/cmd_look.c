@@ -64,16 +64,11 @@ static int snapshot_take(struct client *c, struct arena *a, struct snapshot *ret
 
 static int status_send(struct client *c, const char *group, bool watch)
 {
-	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__StatusRequest status = ADM__STATUS_REQUEST__INIT;
-	char name[NAME_BYTES_MAX + 1];
 
-	snprintf(name, sizeof(name), "%s", group);
-	status.group = name;
+	status.group = (char *)group;
 	status.watch = watch;
-	request.command_case = ADM__REQUEST__COMMAND_STATUS;
-	request.status = &status;
-	return client_send(c, &request);
+	return client_send(c, CTL_REQUEST(STATUS, status, &status));
 }
 
 int status_query(const struct ctl *ctl, const char *group, struct arena *arena,
@@ -136,9 +131,8 @@ int cmd_status(struct ctl *ctl, int argc, char **argv)
 static int list(struct ctl *ctl, int argc, char **argv, bool needs_group, show_fn *text,
 		show_fn *json)
 {
-	const struct opt opts[] = {{NULL, NULL, NULL, false}};
 	const char *group = NULL;
-	int rc = ctl_parse(ctl, argc, argv, opts, needs_group, 1, &group);
+	int rc = ctl_parse(ctl, argc, argv, NULL, needs_group, 1, &group);
 
 	if (rc != 0 || (group != NULL && (rc = ctl_name(ctl, "group", group)) != 0))
 		return rc;
@@ -165,23 +159,12 @@ static int ask(struct ctl *ctl, Adm__Request *request, Adm__Response__BodyCase w
 	       void (*show)(struct ctl *ctl, const Adm__Response *r))
 {
 	Adm__Response *r;
-	struct client c;
 	struct arena arena;
-	int rc = client_open(&c, ctl);
+	int rc = client_ask(ctl, request, want, &arena, &r);
 
-	if (rc != 0)
-		return rc;
-	arena_init(&arena, FRAME_ARENA_BYTES);
-	rc = client_send(&c, request);
 	if (rc == 0)
-		rc = client_take(&c, &arena, &r);
-	if (rc == 0 && r->body_case != want)
-		rc = ctl_fail(ctl, CTL_FAILED, "protocol", "",
-			      "invalid response from the daemon at %s", ctl->admin);
-	else if (rc == 0)
 		show(ctl, r);
 	arena_fini(&arena);
-	client_close(&c);
 	return rc;
 }
 
@@ -195,17 +178,13 @@ static void quorum_shown(struct ctl *ctl, const Adm__Response *r)
 
 int cmd_quorum_status(struct ctl *ctl, int argc, char **argv)
 {
-	const struct opt opts[] = {{NULL, NULL, NULL, false}};
-	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__QuorumRequest quorum = ADM__QUORUM_REQUEST__INIT;
-	const char *none;
-	int rc = ctl_parse(ctl, argc, argv, opts, 0, 0, &none);
+	int rc = ctl_parse(ctl, argc, argv, NULL, 0, 0, NULL);
 
 	if (rc != 0)
 		return rc;
-	request.command_case = ADM__REQUEST__COMMAND_QUORUM;
-	request.quorum = &quorum;
-	return ask(ctl, &request, ADM__RESPONSE__BODY_QUORUM, quorum_shown);
+	return ask(ctl, CTL_REQUEST(QUORUM, quorum, &quorum), ADM__RESPONSE__BODY_QUORUM,
+		   quorum_shown);
 }
 
 static void explain_shown(struct ctl *ctl, const Adm__Response *r)
@@ -218,35 +197,25 @@ static void explain_shown(struct ctl *ctl, const Adm__Response *r)
 
 int cmd_explain(struct ctl *ctl, int argc, char **argv)
 {
-	const struct opt opts[] = {{NULL, NULL, NULL, false}};
-	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__ExplainRequest explain = ADM__EXPLAIN_REQUEST__INIT;
-	char name[NAME_BYTES_MAX + 1];
 	const char *group;
-	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &group);
+	int rc = ctl_parse(ctl, argc, argv, NULL, 1, 1, &group);
 
 	if (rc != 0 || (rc = ctl_name(ctl, "group", group)) != 0)
 		return rc;
-	snprintf(name, sizeof(name), "%s", group);
-	explain.group = name;
-	request.command_case = ADM__REQUEST__COMMAND_EXPLAIN;
-	request.explain = &explain;
-	return ask(ctl, &request, ADM__RESPONSE__BODY_EXPLAIN, explain_shown);
+	explain.group = (char *)group;
+	return ask(ctl, CTL_REQUEST(EXPLAIN, explain, &explain), ADM__RESPONSE__BODY_EXPLAIN,
+		   explain_shown);
 }
 
 int cmd_ping(struct ctl *ctl, int argc, char **argv)
 {
-	const struct opt opts[] = {{NULL, NULL, NULL, false}};
-	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__Ping ping = ADM__PING__INIT;
-	const char *none;
-	int rc = ctl_parse(ctl, argc, argv, opts, 0, 0, &none);
+	int rc = ctl_parse(ctl, argc, argv, NULL, 0, 0, NULL);
 
 	if (rc != 0)
 		return rc;
-	request.command_case = ADM__REQUEST__COMMAND_PING;
-	request.ping = &ping;
-	return client_change(ctl, &request, NULL, NULL);
+	return client_change(ctl, CTL_REQUEST(PING, ping, &ping), NULL, NULL);
 }
 
 /* Followed events are one document per line, the others one document in all. */
@@ -330,7 +299,6 @@ int cmd_events(struct ctl *ctl, int argc, char **argv)
 	const struct opt opts[] = {{"--follow", NULL, &follow, false},
 				   {"--since", &since, NULL, false},
 				   {NULL, NULL, NULL, false}};
-	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__EventsRequest events = ADM__EVENTS_REQUEST__INIT;
 	struct client c;
 	int rc = ctl_parse(ctl, argc, argv, opts, 0, 0, &none);
@@ -343,9 +311,7 @@ int cmd_events(struct ctl *ctl, int argc, char **argv)
 	if (rc != 0)
 		return rc;
 	events.follow = follow;
-	request.command_case = ADM__REQUEST__COMMAND_EVENTS;
-	request.events = &events;
-	rc = client_send(&c, &request);
+	rc = client_send(&c, CTL_REQUEST(EVENTS, events, &events));
 	if (follow)
 		client_patient(&c);
 	if (rc == 0)

@@ -7,6 +7,7 @@
 
 #include "engine/base/size.h"
 #include "engine/base/utf8.h"
+#include "tools/ctl/client.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/confirm.h"
 #include "tools/ctl/objects.h"
@@ -30,7 +31,6 @@ static int change_labels(struct ctl *ctl, int argc, char **argv, bool remove)
 {
 	const char *args[CTL_VALUES_MAX + 1] = {NULL}, *condition;
 	const struct opt opts[] = {{"--if", &condition, NULL, false}, {NULL, NULL, NULL, false}};
-	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__LabelChange m = ADM__LABEL_CHANGE__INIT;
 	struct condition_args conditions = {0};
 	struct label_args labels = {0};
@@ -54,9 +54,7 @@ static int change_labels(struct ctl *ctl, int argc, char **argv, bool remove)
 	m.n_set = labels.count;
 	m.expect = conditions.list;
 	m.n_expect = conditions.count;
-	request.command_case = ADM__REQUEST__COMMAND_LABEL_CHANGE;
-	request.label_change = &m;
-	return object_change(ctl, &request, NULL);
+	return object_change(ctl, CTL_REQUEST(LABEL_CHANGE, label_change, &m), NULL);
 }
 
 int cmd_label_set(struct ctl *ctl, int argc, char **argv)
@@ -160,10 +158,9 @@ static void print_snapshot(const Adm__Object *m)
 
 int cmd_snapshot_show(struct ctl *ctl, int argc, char **argv)
 {
-	const struct opt opts[] = {{NULL, NULL, NULL, false}};
 	struct object_name name = {0};
 	const char *text;
-	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &text);
+	int rc = ctl_parse(ctl, argc, argv, NULL, 1, 1, &text);
 
 	if (rc == 0)
 		rc = ctl_split_snapshot(ctl, text, name.group, name.snapshot);
@@ -212,7 +209,6 @@ int cmd_snapshot_hold(struct ctl *ctl, int argc, char **argv)
 	const struct opt opts[] = {{"--until", &until, NULL, false},
 				   {"--yes", NULL, &yes, false},
 				   {NULL, NULL, NULL, false}};
-	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__SnapshotHold m = ADM__SNAPSHOT_HOLD__INIT;
 	struct object_name name;
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &text);
@@ -225,9 +221,9 @@ int cmd_snapshot_hold(struct ctl *ctl, int argc, char **argv)
 		rc = confirm_long_hold(ctl, text, m.until_ns, yes);
 	m.group = name.group;
 	m.name = name.snapshot;
-	request.command_case = ADM__REQUEST__COMMAND_SNAPSHOT_HOLD;
-	request.snapshot_hold = &m;
-	return rc != 0 ? rc : object_change(ctl, &request, print_hold);
+	return rc != 0 ? rc
+		       : object_change(ctl, CTL_REQUEST(SNAPSHOT_HOLD, snapshot_hold, &m),
+				       print_hold);
 }
 
 int cmd_volume_clone(struct ctl *ctl, int argc, char **argv)
@@ -236,7 +232,6 @@ int cmd_volume_clone(struct ctl *ctl, int argc, char **argv)
 	const struct opt opts[] = {{"--size", &size, NULL, false},
 				   {"--label", &label, NULL, false},
 				   {NULL, NULL, NULL, false}};
-	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__VolumeCreate m = ADM__VOLUME_CREATE__INIT;
 	Adm__Origin origin = ADM__ORIGIN__INIT;
 	struct label_args labels = {0};
@@ -263,7 +258,5 @@ int cmd_volume_clone(struct ctl *ctl, int argc, char **argv)
 	m.source = &origin;
 	m.labels = labels.list;
 	m.n_labels = labels.count;
-	request.command_case = ADM__REQUEST__COMMAND_VOLUME_ENSURE;
-	request.volume_ensure = &m;
-	return object_change(ctl, &request, NULL);
+	return object_change(ctl, CTL_REQUEST(VOLUME_ENSURE, volume_ensure, &m), NULL);
 }

@@ -36,7 +36,6 @@ int ctl_set_rto(const struct ctl *ctl, const char *group, uint32_t seconds)
 {
 	Adm__Label label = ADM__LABEL__INIT, *labels = &label;
 	Adm__LabelChange m = ADM__LABEL_CHANGE__INIT;
-	Adm__Request request = ADM__REQUEST__INIT;
 	char value[16];
 
 	snprintf(value, sizeof(value), "%u", seconds);
@@ -47,7 +46,5 @@ int ctl_set_rto(const struct ctl *ctl, const char *group, uint32_t seconds)
 	m.n_set = seconds != 0;
 	m.remove = &label.key;
 	m.n_remove = seconds == 0;
-	request.command_case = ADM__REQUEST__COMMAND_LABEL_CHANGE;
-	request.label_change = &m;
-	return client_call(ctl, &request);
+	return client_call(ctl, CTL_REQUEST(LABEL_CHANGE, label_change, &m));
 }

@@ -14,12 +14,10 @@
 static int members_change(struct ctl *ctl, int argc, char **argv, const char *verb,
 			  uint32_t args_min, uint32_t args_max)
 {
-	static const struct opt opts[] = {{NULL, NULL, NULL, false}};
 	const char *args[2] = {NULL, NULL};
-	char what[8], name[SITE_NAME_BYTES_MAX + 1], address[128] = "";
-	Adm__Request request = ADM__REQUEST__INIT;
+	char address[128] = "";
 	Adm__QuorumChange m = ADM__QUORUM_CHANGE__INIT;
-	int rc = ctl_parse(ctl, argc, argv, opts, args_min, args_max, args);
+	int rc = ctl_parse(ctl, argc, argv, NULL, args_min, args_max, args);
 
 	if (rc != 0)
 		return rc;
@@ -30,14 +28,10 @@ static int members_change(struct ctl *ctl, int argc, char **argv, const char *ve
 				 args[0]);
 	if (args[1] != NULL && address_complete(args[1], PORT_QUORUM, false, address) < 0)
 		return ctl_invalid(ctl, "address", args[1], 0, "expected HOST or HOST:PORT");
-	snprintf(what, sizeof(what), "%s", verb);
-	snprintf(name, sizeof(name), "%s", args[0]);
-	m.what = what;
-	m.name = name;
+	m.what = (char *)verb;
+	m.name = (char *)args[0];
 	m.address = address;
-	request.command_case = ADM__REQUEST__COMMAND_QUORUM_CHANGE;
-	request.quorum_change = &m;
-	return client_change(ctl, &request, "member", name);
+	return client_change(ctl, CTL_REQUEST(QUORUM_CHANGE, quorum_change, &m), "member", args[0]);
 }
 
 int cmd_quorum_add(struct ctl *ctl, int argc, char **argv)

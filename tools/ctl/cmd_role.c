@@ -131,20 +131,14 @@ int cmd_failover(struct ctl *ctl, int argc, char **argv)
 
 int cmd_demote(struct ctl *ctl, int argc, char **argv)
 {
-	static const struct opt opts[] = {{NULL, NULL, NULL, false}};
-	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__Demote m = ADM__DEMOTE__INIT;
-	char group[NAME_BYTES_MAX + 1];
 	const char *name;
-	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
+	int rc = ctl_parse(ctl, argc, argv, NULL, 1, 1, &name);
 
 	if (rc != 0 || (rc = ctl_name(ctl, "group", name)) != 0)
 		return rc;
-	snprintf(group, sizeof(group), "%s", name);
-	m.group = group;
-	request.command_case = ADM__REQUEST__COMMAND_DEMOTE;
-	request.demote = &m;
-	return client_change(ctl, &request, "group", group);
+	m.group = (char *)name;
+	return client_change(ctl, CTL_REQUEST(DEMOTE, demote, &m), "group", name);
 }
 
 int cmd_promote(struct ctl *ctl, int argc, char **argv)
@@ -152,7 +146,6 @@ int cmd_promote(struct ctl *ctl, int argc, char **argv)
 	const char *name, *fenced = NULL;
 	const struct opt opts[] = {{"--fenced", &fenced, NULL, false}, {NULL, NULL, NULL, false}};
 	char group[NAME_BYTES_MAX + 1], sites[SITES_MAX][SITE_NAME_BYTES_MAX + 1], *list[SITES_MAX];
-	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__Failover fences = ADM__FAILOVER__INIT;
 	Adm__Promote m = ADM__PROMOTE__INIT;
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
@@ -164,26 +157,19 @@ int cmd_promote(struct ctl *ctl, int argc, char **argv)
 	m.group = group;
 	m.fenced = fences.fenced;
 	m.n_fenced = fences.n_fenced;
-	request.command_case = ADM__REQUEST__COMMAND_PROMOTE;
-	request.promote = &m;
-	return client_change(ctl, &request, "group", group);
+	return client_change(ctl, CTL_REQUEST(PROMOTE, promote, &m), "group", group);
 }
 
 int ctl_adopt(struct ctl *ctl, const char *name, bool force)
 {
-	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__GroupAdopt m = ADM__GROUP_ADOPT__INIT;
-	char group[NAME_BYTES_MAX + 1];
 	int rc;
 
-	snprintf(group, sizeof(group), "%s", name);
-	m.name = group;
+	m.name = (char *)name;
 	m.force = force;
-	request.command_case = ADM__REQUEST__COMMAND_GROUP_ADOPT;
-	request.group_adopt = &m;
-	rc = client_change(ctl, &request, "group", group);
+	rc = client_change(ctl, CTL_REQUEST(GROUP_ADOPT, group_adopt, &m), "group", name);
 	if (rc == 0)
-		ctl_note("to admit TCP clients, run 'twinshore group set %s --allow CLIENT'", group);
+		ctl_note("to admit TCP clients, run 'twinshore group set %s --allow CLIENT'", name);
 	return rc;
 }
 
@@ -202,12 +188,10 @@ int cmd_group_adopt(struct ctl *ctl, int argc, char **argv)
 /* pause and resume. */
 static int site_flow(struct ctl *ctl, int argc, char **argv, bool resume)
 {
-	static const struct opt opts[] = {{NULL, NULL, NULL, false}};
 	const char *names[2];
 	char group[NAME_BYTES_MAX + 1], site[SITE_NAME_BYTES_MAX + 1];
-	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__Pause m = ADM__PAUSE__INIT;
-	int rc = ctl_parse(ctl, argc, argv, opts, 2, 2, names);
+	int rc = ctl_parse(ctl, argc, argv, NULL, 2, 2, names);
 
 	if (rc != 0 || (rc = ctl_name(ctl, "group", names[0])) != 0)
 		return rc;
@@ -221,9 +205,7 @@ static int site_flow(struct ctl *ctl, int argc, char **argv, bool resume)
 	m.group = group;
 	m.site = site;
 	m.resume = resume;
-	request.command_case = ADM__REQUEST__COMMAND_PAUSE;
-	request.pause = &m;
-	return client_change(ctl, &request, "group", group);
+	return client_change(ctl, CTL_REQUEST(PAUSE, pause, &m), "group", group);
 }
 
 int cmd_pause(struct ctl *ctl, int argc, char **argv)

@@ -37,24 +37,18 @@ static void show(const struct ctl *ctl, const Adm__ScrubReply *n)
 
 int cmd_scrub(struct ctl *ctl, int argc, char **argv)
 {
-	const struct opt opts[] = {{NULL, NULL, NULL, false}};
 	const char *name = NULL;
-	char group[NAME_BYTES_MAX + 1] = "";
-	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__Scrub m = ADM__SCRUB__INIT;
 	Adm__Response *r;
 	struct arena arena;
-	int rc = ctl_parse(ctl, argc, argv, opts, 0, 1, &name);
+	int rc = ctl_parse(ctl, argc, argv, NULL, 0, 1, &name);
 
 	if (rc != 0 || (name != NULL && (rc = ctl_name(ctl, "group", name)) != 0))
 		return rc;
 	if (name != NULL)
-		snprintf(group, sizeof(group), "%s", name);
-	m.group = group;
-	request.command_case = ADM__REQUEST__COMMAND_SCRUB;
-	request.scrub = &m;
+		m.group = (char *)name;
 	arena_init(&arena, FRAME_ARENA_BYTES);
-	rc = job_run(ctl, &request, &arena, &r);
+	rc = job_run(ctl, CTL_REQUEST(SCRUB, scrub, &m), &arena, &r);
 	if (rc == 0 && r->body_case != ADM__RESPONSE__BODY_SCRUB) {
 		rc = ctl_fail(ctl, CTL_FAILED, "protocol", "",
 			      "invalid response from the daemon at %s", ctl->admin);

@@ -31,20 +31,11 @@ static int not_understood(const struct ctl *ctl)
 static int make(struct ctl *ctl, Adm__Request *request, const char *group)
 {
 	Adm__Response *r;
-	struct client c;
 	struct arena arena;
 	struct json j;
-	int rc = client_open(&c, ctl);
+	int rc = client_ask(ctl, request, ADM__RESPONSE__BODY_SNAPSHOT_MADE, &arena, &r);
 
-	if (rc != 0)
-		return rc;
-	arena_init(&arena, FRAME_ARENA_BYTES);
-	rc = client_send(&c, request);
-	if (rc == 0)
-		rc = client_take(&c, &arena, &r);
-	if (rc == 0 && r->body_case != ADM__RESPONSE__BODY_SNAPSHOT_MADE) {
-		rc = not_understood(ctl);
-	} else if (rc == 0 && ctl->json) {
+	if (rc == 0 && ctl->json) {
 		json_begin(&j, stdout);
 		json_object(&j, NULL);
 		json_text(&j, "result", "done");
@@ -66,7 +57,6 @@ static int make(struct ctl *ctl, Adm__Request *request, const char *group)
 		ctl_note("%s@%s has the content as of %s", group, r->snapshot_made->name, utc);
 	}
 	arena_fini(&arena);
-	client_close(&c);
 	return rc;
 }
 
@@ -93,7 +83,6 @@ static int moment_set(const struct ctl *ctl, const char *at, Adm__SnapshotCreate
 
 static int ensure(struct ctl *ctl, Adm__SnapshotCreate m, bool may_exist)
 {
-	Adm__Request request = ADM__REQUEST__INIT;
 	const char *volumes[CTL_VALUES_MAX + 1];
 	struct label_args labels = {0};
 	int rc = label_args_take(ctl, &labels);
@@ -104,9 +93,9 @@ static int ensure(struct ctl *ctl, Adm__SnapshotCreate m, bool may_exist)
 	m.labels = labels.list;
 	m.n_labels = labels.count;
 	m.must_be_new = !may_exist;
-	request.command_case = ADM__REQUEST__COMMAND_SNAPSHOT_ENSURE;
-	request.snapshot_ensure = &m;
-	return rc != 0 ? rc : object_change(ctl, &request, object_print_name);
+	return rc != 0 ? rc
+		       : object_change(ctl, CTL_REQUEST(SNAPSHOT_ENSURE, snapshot_ensure, &m),
+				       object_print_name);
 }
 
 int cmd_snapshot_create(struct ctl *ctl, int argc, char **argv)
@@ -119,8 +108,7 @@ int cmd_snapshot_create(struct ctl *ctl, int argc, char **argv)
 				   {"--volume", &volume, NULL, false},
 				   {"--if-not-exists", NULL, &may_exist, false},
 				   {NULL, NULL, NULL, false}};
-	char texts[2][NAME_BYTES_MAX + 1], halves[2][NAME_BYTES_MAX + 1];
-	Adm__Request request = ADM__REQUEST__INIT;
+	char halves[2][NAME_BYTES_MAX + 1];
 	Adm__SnapshotCreate m = ADM__SNAPSHOT_CREATE__INIT;
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &group);
 
@@ -134,15 +122,11 @@ int cmd_snapshot_create(struct ctl *ctl, int argc, char **argv)
 		return rc;
 	if (at != NULL && (rc = moment_set(ctl, at, &m)) != 0)
 		return rc;
-	snprintf(texts[0], sizeof(texts[0]), "%s", group);
-	snprintf(texts[1], sizeof(texts[1]), "%s", name);
-	m.group = texts[0];
-	m.name = texts[1];
+	m.group = (char *)group;
+	m.name = (char *)name;
 	if (label != NULL || volume != NULL || may_exist)
 		return ensure(ctl, m, may_exist);
-	request.command_case = ADM__REQUEST__COMMAND_SNAPSHOT_CREATE;
-	request.snapshot_create = &m;
-	return make(ctl, &request, group);
+	return make(ctl, CTL_REQUEST(SNAPSHOT_CREATE, snapshot_create, &m), group);
 }
 
 int cmd_snapshot_delete(struct ctl *ctl, int argc, char **argv)
@@ -170,22 +154,18 @@ int cmd_clone(struct ctl *ctl, int argc, char **argv)
 	bool local = false;
 	const struct opt opts[] = {{"--local", NULL, &local, false}, {NULL, NULL, NULL, false}};
 	const char *args[2];
-	char group[NAME_BYTES_MAX + 1], name[NAME_BYTES_MAX + 1], made[NAME_BYTES_MAX + 1];
-	Adm__Request request = ADM__REQUEST__INIT;
+	char group[NAME_BYTES_MAX + 1], name[NAME_BYTES_MAX + 1];
 	Adm__Clone m = ADM__CLONE__INIT;
 	int rc = ctl_parse(ctl, argc, argv, opts, 2, 2, args);
 
 	if (rc != 0 || (rc = ctl_split_snapshot(ctl, args[0], group, name)) != 0 ||
 	    (rc = ctl_name(ctl, "group", args[1])) != 0)
 		return rc;
-	snprintf(made, sizeof(made), "%s", args[1]);
 	m.group = group;
 	m.name = name;
-	m.new_group = made;
+	m.new_group = (char *)args[1];
 	m.local = local;
-	request.command_case = ADM__REQUEST__COMMAND_CLONE;
-	request.clone = &m;
-	return client_change(ctl, &request, "group", made);
+	return client_change(ctl, CTL_REQUEST(CLONE, clone, &m), "group", args[1]);
 }
 
 int cmd_rollback(struct ctl *ctl, int argc, char **argv)
@@ -194,7 +174,6 @@ int cmd_rollback(struct ctl *ctl, int argc, char **argv)
 	const struct opt opts[] = {{"--force", NULL, &force, false}, {NULL, NULL, NULL, false}};
 	const char *text;
 	char group[NAME_BYTES_MAX + 1], name[NAME_BYTES_MAX + 1];
-	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__Rollback m = ADM__ROLLBACK__INIT;
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &text);
 
@@ -205,9 +184,7 @@ int cmd_rollback(struct ctl *ctl, int argc, char **argv)
 	m.group = group;
 	m.name = name;
 	m.force = force;
-	request.command_case = ADM__REQUEST__COMMAND_ROLLBACK;
-	request.rollback = &m;
-	return make(ctl, &request, group);
+	return make(ctl, CTL_REQUEST(ROLLBACK, rollback, &m), group);
 }
 
 /* --- list --- */
@@ -240,26 +217,20 @@ static int listed_add(const struct ctl *ctl, struct arena *a, struct listed *l,
 
 int cmd_snapshot_list(struct ctl *ctl, int argc, char **argv)
 {
-	const struct opt opts[] = {{NULL, NULL, NULL, false}};
-	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__SnapshotList m = ADM__SNAPSHOT_LIST__INIT;
 	Adm__Response *r = NULL;
-	char name[NAME_BYTES_MAX + 1];
 	struct listed listed = {0};
 	struct client c;
 	struct arena arena;
 	const char *group;
-	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &group);
+	int rc = ctl_parse(ctl, argc, argv, NULL, 1, 1, &group);
 
 	if (rc != 0 || (rc = ctl_name(ctl, "group", group)) != 0 ||
 	    (rc = client_open(&c, ctl)) != 0)
 		return rc;
-	snprintf(name, sizeof(name), "%s", group);
-	m.group = name;
-	request.command_case = ADM__REQUEST__COMMAND_SNAPSHOT_LIST;
-	request.snapshot_list = &m;
+	m.group = (char *)group;
 	arena_init(&arena, LIST_BYTES_MAX);
-	rc = client_send(&c, &request);
+	rc = client_send(&c, CTL_REQUEST(SNAPSHOT_LIST, snapshot_list, &m));
 	do {
 		if (rc == 0)
 			rc = client_take(&c, &arena, &r);

@@ -92,34 +92,24 @@ static void show(const Adm__VerifyReply *r)
 
 int cmd_verify(struct ctl *ctl, int argc, char **argv)
 {
-	const struct opt opts[] = {{NULL, NULL, NULL, false}};
 	char group[NAME_BYTES_MAX + 1], snapshot[NAME_BYTES_MAX + 1] = "";
-	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__Verify m = ADM__VERIFY__INIT;
 	Adm__Response *r;
-	struct client c;
 	struct arena arena;
 	const char *name;
-	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
+	int rc = ctl_parse(ctl, argc, argv, NULL, 1, 1, &name);
 
 	if (rc == 0 && strchr(name, '@') != NULL)
 		rc = ctl_split_snapshot(ctl, name, group, snapshot);
 	else if (rc == 0 && (rc = ctl_name(ctl, "group", name)) == 0)
 		snprintf(group, sizeof(group), "%s", name);
-	if (rc != 0 || (rc = client_open(&c, ctl)) != 0)
+	if (rc != 0)
 		return rc;
 	m.snapshot = snapshot;
 	m.group = group;
-	request.command_case = ADM__REQUEST__COMMAND_VERIFY;
-	request.verify = &m;
-	arena_init(&arena, FRAME_ARENA_BYTES);
-	rc = client_send(&c, &request);
-	if (rc == 0)
-		rc = client_take(&c, &arena, &r);
-	if (rc == 0 && r->body_case != ADM__RESPONSE__BODY_VERIFY) {
-		rc = ctl_fail(ctl, CTL_FAILED, "protocol", "",
-			      "invalid response from the daemon at %s", ctl->admin);
-	} else if (rc == 0) {
+	rc = client_ask(ctl, CTL_REQUEST(VERIFY, verify, &m), ADM__RESPONSE__BODY_VERIFY, &arena,
+			&r);
+	if (rc == 0) {
 		if (ctl->json)
 			show_json(r->verify);
 		else
@@ -127,6 +117,5 @@ int cmd_verify(struct ctl *ctl, int argc, char **argv)
 		rc = all_same(r->verify) ? CTL_DONE : CTL_FAILED;
 	}
 	arena_fini(&arena);
-	client_close(&c);
 	return rc;
 }

@@ -85,7 +85,7 @@ void ctl_note(const char *fmt, ...);
 int ctl_done(const struct ctl *ctl, const char *key, const char *value);
 
 /* Sort argv into options and at most args_max others, which must be at least args_min; 0 or an exit
- * code (told already). */
+ * code (told already).  `opts` may be NULL. */
 int ctl_parse(struct ctl *ctl, int argc, char **argv, const struct opt *opts, uint32_t args_min,
 	      uint32_t args_max, const char **args);
 

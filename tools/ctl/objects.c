@@ -4,6 +4,7 @@
  * as the same JSON members, so that a script can treat the result of a change like a listing's entry.
  */
 #include "tools/ctl/objects.h"
+#include "tools/ctl/client.h"
 
 #include <stdlib.h>
 
@@ -161,12 +162,8 @@ static int ask_all(const struct ctl *ctl, Adm__Request *request, struct objects 
 
 int objects_list(const struct ctl *ctl, Adm__ObjectList *query, struct objects *o)
 {
-	Adm__Request request = ADM__REQUEST__INIT;
-
-	request.command_case = ADM__REQUEST__COMMAND_OBJECT_LIST;
-	request.object_list = query;
 	query->with_deferred = true;
-	return ask_all(ctl, &request, o, &query->after);
+	return ask_all(ctl, CTL_REQUEST(OBJECT_LIST, object_list, query), o, &query->after);
 }
 
 int objects_change(const struct ctl *ctl, Adm__Request *request, struct objects *o)

@@ -36,7 +36,7 @@ struct parser {
 
 static void parser_add(struct parser *p, const struct opt *opts)
 {
-	for (; opts->name != NULL; opts++, p->count++) {
+	for (; opts != NULL && opts->name != NULL; opts++, p->count++) {
 		int has_arg = opts->value != NULL ? required_argument : optional_argument;
 
 		assert(p->count < OPTIONS_MAX);

@@ -12,6 +12,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "tools/ctl/client.h"
 #include "tools/ctl/objects.h"
 
 #define HOLDER "rollback"
@@ -75,22 +76,18 @@ static int check(struct rollback *r, bool force)
 static int change_holder(struct rollback *r, const struct ctl *ctl, bool release, bool force)
 {
 	Adm__HolderChange m = ADM__HOLDER_CHANGE__INIT;
-	Adm__Request request = ADM__REQUEST__INIT;
 
 	m.group = r->name.group;
 	m.volume = r->name.volume;
 	m.node = (char *)HOLDER;
 	m.release = release;
 	m.force = force;
-	request.command_case = ADM__REQUEST__COMMAND_HOLDER_CHANGE;
-	request.holder_change = &m;
-	return objects_change(ctl, &request, &r->answers);
+	return objects_change(ctl, CTL_REQUEST(HOLDER_CHANGE, holder_change, &m), &r->answers);
 }
 
 static int save_content(struct rollback *r)
 {
 	Adm__SnapshotCreate m = ADM__SNAPSHOT_CREATE__INIT;
-	Adm__Request request = ADM__REQUEST__INIT;
 	char *volume = r->name.volume;
 	const Adm__Object *taken;
 	time_t when = time(NULL);
@@ -108,42 +105,36 @@ static int save_content(struct rollback *r)
 	m.volumes = &volume;
 	m.n_volumes = 1;
 	m.must_be_new = true;
-	request.command_case = ADM__REQUEST__COMMAND_SNAPSHOT_ENSURE;
-	request.snapshot_ensure = &m;
-	return rc != 0 ? rc : objects_change(r->ctl, &request, &r->answers);
+	return rc != 0 ? rc
+		       : objects_change(r->ctl, CTL_REQUEST(SNAPSHOT_ENSURE, snapshot_ensure, &m),
+					&r->answers);
 }
 
 static int delete_volume(struct rollback *r)
 {
 	Adm__VolumeDelete m = ADM__VOLUME_DELETE__INIT;
-	Adm__Request request = ADM__REQUEST__INIT;
 
 	m.group = r->name.group;
 	m.name = r->name.volume;
 	m.holder = (char *)HOLDER;
-	request.command_case = ADM__REQUEST__COMMAND_VOLUME_DELETE;
-	request.volume_delete = &m;
-	return client_call(r->ctl, &request);
+	return client_call(r->ctl, CTL_REQUEST(VOLUME_DELETE, volume_delete, &m));
 }
 
 /* All labels together may not fit in the record that creates the volume. */
 static int copy_labels(struct rollback *r, const struct ctl *ctl)
 {
 	Adm__LabelChange m = ADM__LABEL_CHANGE__INIT;
-	Adm__Request request = ADM__REQUEST__INIT;
 	int rc = 0;
 
 	m.group = r->name.group;
 	m.volume = r->name.volume;
 	m.n_set = 1;
-	request.command_case = ADM__REQUEST__COMMAND_LABEL_CHANGE;
-	request.label_change = &m;
 	for (size_t i = 0; rc == 0 && r->old != NULL && i < r->old->n_labels; i++) {
 		struct objects ignored;
 
 		m.set = &r->old->labels[i];
 		objects_init(&ignored);
-		rc = objects_change(ctl, &request, &ignored);
+		rc = objects_change(ctl, CTL_REQUEST(LABEL_CHANGE, label_change, &m), &ignored);
 		objects_free(&ignored);
 	}
 	return rc;
@@ -152,7 +143,6 @@ static int copy_labels(struct rollback *r, const struct ctl *ctl)
 static int clone_from(struct rollback *r, const struct ctl *ctl, char *snapshot, bool thick)
 {
 	Adm__VolumeCreate m = ADM__VOLUME_CREATE__INIT;
-	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__Origin origin = ADM__ORIGIN__INIT;
 
 	origin.group = m.group = r->name.group;
@@ -165,9 +155,7 @@ static int clone_from(struct rollback *r, const struct ctl *ctl, char *snapshot,
 		m.bandwidth_bytes_s = r->old->volume->bandwidth_bytes_s;
 		m.exclusive = r->old->volume->exclusive;
 	}
-	request.command_case = ADM__REQUEST__COMMAND_VOLUME_ENSURE;
-	request.volume_ensure = &m;
-	return objects_change(ctl, &request, &r->answers);
+	return objects_change(ctl, CTL_REQUEST(VOLUME_ENSURE, volume_ensure, &m), &r->answers);
 }
 
 static int recreate(struct rollback *r, const struct ctl *ctl, char *snapshot)
