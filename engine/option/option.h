@@ -27,7 +27,7 @@ enum option_type {
 	OPTION_SIZE,
 	OPTION_RATE,
 	OPTION_IOPS,
-	OPTION_BOOL,
+	OPTION_BOOL, /* the types before it are numbers */
 	OPTION_CHOICE,
 	OPTION_NAME,
 	OPTION_CLIENTS,

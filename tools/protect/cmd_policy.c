@@ -3,6 +3,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "tools/ctl/settings.h"
 #include "tools/protect/command.h"
 #include "tools/protect/drill.h"
 #include "tools/protect/policy_change.h"
@@ -12,9 +13,7 @@
 #define REACTION_NS (3 * SEC_NS) /* after this, an error is no longer that of an earlier run */
 
 struct policy_options {
-	const char *when[4], *zone, *keep, *keep_backups, *ship, *backup, *hook, *pre, *post,
-		*on_failure, *drill, *from, *check, *check_timeout;
-	const char *periods[RETAIN_PERIODS], *backup_periods[RETAIN_PERIODS];
+	const char *when[4], *zone, *hook;
 	bool yes;
 };
 
@@ -64,54 +63,38 @@ static int take_schedule(const struct policy_options *o, struct schedule *ret,
 	return schedule_parse(text, o->zone != NULL ? o->zone : "UTC", ret, error);
 }
 
-/* Each count of backups defaults to that of snapshots. */
-static int take_periods(struct invocation *v, const struct policy_options *o, struct policy *p)
-{
-	if (!command_periods(v, "--keep-", o->periods, p->keep_periods))
-		return -1;
-	if (o->backup != NULL)
-		memcpy(p->keep_backup_periods, p->keep_periods, sizeof(p->keep_periods));
-	if (!command_periods(v, "--keep-backups-", o->backup_periods, p->keep_backup_periods))
-		return -1;
-	if (o->backup == NULL && retention_has_periods(p->keep_backup_periods))
-		return FAIL(&v->error, "usage", "the --keep-backups options require --backup");
-	p->keep = retention_has_periods(p->keep_periods);
-	return 0;
-}
+#define GIVEN(ID) (s->text[POLICY_OPTION_##ID] != NULL)
 
-static int take_actions(struct invocation *v, const struct policy_options *o, struct policy *p)
+/* Fill in the defaults that depend on other options, and check the combination. */
+static int complete_policy(struct invocation *v, const struct settings *s, const char *hook,
+			   struct policy *p)
 {
-	if (take_periods(v, o, p) < 0 ||
-	    !command_count(v, "--keep", o->keep, POLICY_KEEP_MAX, &p->keep))
+	for (size_t i = 0; GIVEN(BACKUP) && i < RETAIN_PERIODS; i++)
+		if (!GIVEN(KEEP_BACKUPS_HOURLY + i))
+			p->keep_backup_periods[i] = p->keep_periods[i];
+	if (!GIVEN(KEEP))
+		p->keep = retention_has_periods(p->keep_periods);
+	if (GIVEN(BACKUP) && !GIVEN(KEEP_BACKUPS))
+		p->keep_backups = p->keep;
+	if (GIVEN(DRILL) && !GIVEN(CHECK_TIMEOUT))
+		p->check_timeout_s = DRILL_TIMEOUT_S_DEFAULT;
+	if (!command_name(v, "hook", GIVEN(PRE_HOOK) ? NULL : hook, p->pre) ||
+	    !command_name(v, "hook", GIVEN(POST_HOOK) ? NULL : hook, p->post))
 		return -1;
-	p->keep_backups = o->backup != NULL ? p->keep : 0;
-	p->check_timeout_s = o->drill != NULL ? DRILL_TIMEOUT_S_DEFAULT : 0;
-	if (!command_count(v, "--keep-backups", o->keep_backups, POLICY_KEEP_BACKUPS_MAX,
-			   &p->keep_backups) ||
-	    !command_name(v, "site", o->ship, p->ship) ||
-	    !command_name(v, "target", o->backup, p->backup) ||
-	    !command_name(v, "hook", o->pre != NULL ? o->pre : o->hook, p->pre) ||
-	    !command_name(v, "hook", o->post != NULL ? o->post : o->hook, p->post) ||
-	    !command_accept(v, ctl_choice(&v->ctl, "--on-hook-failure", o->on_failure, "abort",
-					  "continue", &p->despite_hook)) ||
-	    !command_name(v, "site", o->drill, p->drill) ||
-	    !command_name(v, "target", o->from, p->from) ||
-	    !command_name(v, "hook", o->check, p->check) ||
-	    !command_seconds(v, "--check-timeout", o->check_timeout, &p->check_timeout_s))
-		return -1;
-	if (o->drill != NULL && (p->keep != 0 || o->ship != NULL || o->backup != NULL ||
-				 p->pre[0] != '\0' || p->post[0] != '\0'))
+	if (!GIVEN(BACKUP) &&
+	    (GIVEN(KEEP_BACKUPS) || retention_has_periods(p->keep_backup_periods)))
+		return FAIL(&v->error, "usage", "the --keep-backups options require --backup");
+	if (GIVEN(DRILL) && (p->keep != 0 || GIVEN(SHIP) || GIVEN(BACKUP) || p->pre[0] != '\0' ||
+			     p->post[0] != '\0'))
 		return FAIL(
 			&v->error, "usage",
 			"a drill policy cannot have --keep, --ship, --backup or snapshot hooks");
-	if (o->drill == NULL && (o->from != NULL || o->check != NULL || o->check_timeout != NULL))
+	if (!GIVEN(DRILL) && (GIVEN(FROM) || GIVEN(CHECK) || GIVEN(CHECK_TIMEOUT)))
 		return FAIL(&v->error, "usage",
 			    "--from, --check and --check-timeout require --drill");
-	if (o->drill == NULL && p->keep == 0)
+	if (!GIVEN(DRILL) && p->keep == 0)
 		return FAIL(&v->error, "usage",
 			    "--keep is required, or a count such as --keep-daily");
-	if (o->keep_backups != NULL && o->backup == NULL)
-		return FAIL(&v->error, "usage", "--keep-backups requires --backup");
 	return 0;
 }
 
@@ -176,34 +159,23 @@ static int store_policy(struct invocation *v, struct policy *p)
 
 int run_policy_set(struct invocation *v)
 {
-	struct policy_options o = {.on_failure = "abort"};
+	struct policy_options o = {0};
 	const struct opt opts[] = {{"--every", &o.when[SCHEDULE_EVERY]},
 				   {"--daily", &o.when[SCHEDULE_DAILY]},
 				   {"--weekly", &o.when[SCHEDULE_WEEKLY]},
 				   {"--monthly", &o.when[SCHEDULE_MONTHLY]},
 				   {"--timezone", &o.zone},
-				   {"--keep", &o.keep},
-				   {"--ship", &o.ship},
-				   {"--backup", &o.backup},
-				   {"--keep-backups", &o.keep_backups},
-				   PERIOD_OPTIONS("--keep-", o.periods),
-				   PERIOD_OPTIONS("--keep-backups-", o.backup_periods),
 				   {"--yes", NULL, &o.yes},
 				   {"--hook", &o.hook},
-				   {"--pre-hook", &o.pre},
-				   {"--post-hook", &o.post},
-				   {"--on-hook-failure", &o.on_failure},
-				   {"--drill", &o.drill},
-				   {"--from", &o.from},
-				   {"--check", &o.check},
-				   {"--check-timeout", &o.check_timeout},
 				   {NULL}};
 	struct policy p = {0};
+	struct settings s = {&policy_option_table, &p};
 	char next[UTC_BYTES];
 
+	v->ctl.settings = &s;
 	if (!command_parse(v, opts, 2, 2) || !take_names(v, p.name) ||
 	    check_name(p.name, &v->error) < 0 || take_schedule(&o, &p.schedule, &v->error) < 0 ||
-	    take_actions(v, &o, &p) < 0)
+	    complete_policy(v, &s, o.hook, &p) < 0)
 		return -1;
 	if (!command_connect(v, NULL, v->group) || !command_load_views(v) ||
 	    (v->views.items[0].current &&
@@ -245,49 +217,26 @@ static json_t *describe(const struct group_view *g, const struct tasks *tasks, s
 	return document;
 }
 
-/* Append the counts whose keys begin with `prefix`, under the names of their options. */
-static void add_counts(const json_t *d, const char *prefix, char action[PATH_BYTES])
-{
-	char key[NAME_BYTES];
-
-	for (size_t i = 0; i <= RETAIN_PERIODS; i++) {
-		long long count;
-
-		FORMAT(key, "%s%s%s", prefix, i > 0 ? "_" : "",
-		       i > 0 ? retention_period_names[i - 1] : "");
-		count = member_number(d, key);
-		for (char *c = key; (c = strchr(c, '_')) != NULL;)
-			*c = '-';
-		if (count != 0)
-			format_into(action + strlen(action), PATH_BYTES - strlen(action),
-				    "%s%s %lld", action[0] != '\0' ? ", " : "", key, count);
-	}
-}
-
 static json_t *policy_row(const json_t *d)
 {
-	static const char *const keys[] = {"ship",	"backup", "pre_hook",
-					   "post_hook", "from",	  "check"};
 	bool interval = starts_with(member_text(d, "schedule"), "every");
 	char action[PATH_BYTES] = "";
 
-	if (member_text(d, "drill")[0] != '\0')
-		FORMAT(action, "drill at %s", member_text(d, "drill"));
-	add_counts(d, "keep", action);
-	for (size_t i = 0; i < ARRAY_COUNT(keys); i++)
-		if (member_text(d, keys[i])[0] != '\0')
+	for (uint32_t i = 0; i < policy_option_table.count; i++) {
+		const struct option_row *o = &policy_option_table.rows[i];
+		uint64_t number = (uint64_t)member_number(d, o->field->json);
+		char text[OPTION_TEXT_BYTES];
+		struct policy p = {0};
+
+		COPY(text, member_text(d, o->field->json));
+		option_set(o->field, &p, number);
+		if (number != 0)
+			option_format(o, &p, text);
+		if (text[0] != '\0' && (option_is_text(o) || strcmp(text, o->initial) != 0))
 			format_into(action + strlen(action), sizeof(action) - strlen(action),
-				    ", %.*s %s", (int)strcspn(keys[i], "_"), keys[i],
-				    member_text(d, keys[i]));
-	add_counts(d, "keep_backups", action);
-	if (strcmp(member_text(d, "on_hook_failure"), "continue") == 0)
-		format_into(action + strlen(action), sizeof(action) - strlen(action),
-			    ", on-hook-failure continue");
-	if (member_text(d, "drill")[0] != '\0' &&
-	    member_number(d, "check_timeout_seconds") != DRILL_TIMEOUT_S_DEFAULT)
-		format_into(action + strlen(action), sizeof(action) - strlen(action),
-			    ", check-timeout %llds",
-			    (long long)member_number(d, "check_timeout_seconds"));
+				    "%s%s %s%s", action[0] != '\0' ? ", " : "", o->name,
+				    i == POLICY_OPTION_DRILL ? "at " : "", text);
+	}
 	interval &= strcmp(member_text(d, "timezone"), "UTC") == 0;
 	return json_pack("[s s s++ s s s s++]", member_text(d, "group"), member_text(d, "name"),
 			 member_text(d, "schedule"), interval ? "" : " ",

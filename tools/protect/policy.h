@@ -8,6 +8,7 @@
 #ifndef TS_PROTECT_POLICY_H
 #define TS_PROTECT_POLICY_H
 
+#include "engine/option/option.h"
 #include "tools/backup/retention.h"
 #include "tools/backup/site.h"
 #include "tools/protect/schedule.h"
@@ -33,6 +34,12 @@ struct policy {
 	char drill[NAME_BYTES], from[NAME_BYTES], check[NAME_BYTES];
 	uint32_t check_timeout_s;
 };
+
+enum {
+#define POLICY_OPTION(id, ...) POLICY_OPTION_##id,
+#include "engine/option/options.tbl"
+};
+extern const struct option_table policy_option_table;
 
 /* The last snapshot, backup or drill. */
 struct outcome {

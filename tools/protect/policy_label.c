@@ -41,15 +41,30 @@ const char *label_next(json_t *labels, const char *prefix, const char *previous)
 	return i != NULL ? json_object_iter_key(i) + strlen(prefix) : NULL;
 }
 
-static json_t *encode_settings(const struct policy *p)
+static const struct option_row rows[] = {
+#define OPTION_VALUES struct policy
+#define POLICY_OPTION OPTION_ROW
+#include "engine/option/options.tbl"
+};
+const struct option_table policy_option_table = {rows, ARRAY_COUNT(rows)};
+
+/* Leaves out the options that have one of the flags `except`. */
+static json_t *encode_settings(const struct policy *p, uint32_t except)
 {
-	return json_pack("{ss ss sI si si ss ss ss ss ss ss ss ss si}", "schedule",
-			 p->schedule.text, "timezone", p->schedule.zone, "since",
-			 (json_int_t)p->since_s, "keep", p->keep, "keep_backups", p->keep_backups,
-			 "ship", p->ship, "backup", p->backup, "pre_hook", p->pre, "post_hook",
-			 p->post, "on_hook_failure", p->despite_hook ? "continue" : "abort",
-			 "drill", p->drill, "from", p->from, "check", p->check,
-			 "check_timeout_seconds", p->check_timeout_s);
+	json_t *d = json_pack("{ss ss sI}", "schedule", p->schedule.text, "timezone",
+			      p->schedule.zone, "since", (json_int_t)p->since_s);
+	char text[OPTION_TEXT_BYTES];
+
+	for (const struct option_row *o = rows; o < rows + ARRAY_COUNT(rows); o++) {
+		option_format(o, p, text);
+		if ((o->flags & except) == 0)
+			json_object_set_new(
+				d, o->field->json,
+				o->type >= OPTION_BOOL
+					? json_string(text)
+					: json_integer((json_int_t)option_get(o->field, p)));
+	}
+	return d;
 }
 
 /*
@@ -81,7 +96,7 @@ static void decode_periods(const json_t *rule, uint32_t *ret_last, uint32_t *ret
 
 json_t *policy_encode(const struct policy *p)
 {
-	json_t *d = encode_settings(p);
+	json_t *d = encode_settings(p, OPTION_STORED_APART);
 
 	encode_periods(d, "keep", "rule", p->keep_periods, POLICY_KEEP_MAX);
 	encode_periods(d, "keep_backups", "backup_rule", p->keep_backup_periods,
@@ -91,16 +106,7 @@ json_t *policy_encode(const struct policy *p)
 
 json_t *policy_describe(const struct policy *p)
 {
-	json_t *d = encode_settings(p);
-	char key[NAME_BYTES];
-
-	for (size_t i = 0; i < RETAIN_PERIODS; i++) {
-		FORMAT(key, "keep_%s", retention_period_names[i]);
-		json_object_set_new(d, key, json_integer(p->keep_periods[i]));
-		FORMAT(key, "keep_backups_%s", retention_period_names[i]);
-		json_object_set_new(d, key, json_integer(p->keep_backup_periods[i]));
-	}
-	return d;
+	return encode_settings(p, 0);
 }
 
 const char *policy_target(const struct policy *p)
@@ -133,24 +139,23 @@ int policy_load(const json_t *labels, const char *name, struct policy *ret, stru
 {
 	const char *text = label_text(labels, PROTECT_POLICY, name);
 	json_t *d = json_loads(text, 0, NULL);
-	bool valid;
+	bool valid = name_is_valid(name) && strlen(name) <= POLICY_NAME_BYTES_MAX;
 	int rc;
 
-	*ret = (struct policy){
-		.since_s = valid_time(member_number(d, "since")),
-		.keep = (uint32_t)member_number(d, "keep"),
-		.keep_backups = (uint32_t)member_number(d, "keep_backups"),
-		.despite_hook = strcmp(member_text(d, "on_hook_failure"), "continue") == 0,
-		.check_timeout_s = (uint32_t)member_number(d, "check_timeout_seconds")};
+	*ret = (struct policy){.since_s = valid_time(member_number(d, "since"))};
+	for (const struct option_row *o = rows; o < rows + ARRAY_COUNT(rows); o++) {
+		const char *value = member_text(d, o->field->json);
+
+		if (o->type < OPTION_BOOL)
+			option_set(o->field, ret, (uint64_t)member_number(d, o->field->json));
+		else if (value[0] != '\0')
+			valid &= option_parse(o, value, ret, &(struct option_remark){0}) == 0;
+	}
 	COPY(ret->name, name);
 	decode_periods(json_object_get(d, "rule"), &ret->keep, ret->keep_periods);
 	decode_periods(json_object_get(d, "backup_rule"), &ret->keep_backups,
 		       ret->keep_backup_periods);
-	valid = name_is_valid(name) && strlen(name) <= POLICY_NAME_BYTES_MAX &&
-		take_name(d, "ship", ret->ship) && take_name(d, "backup", ret->backup) &&
-		take_name(d, "pre_hook", ret->pre) && take_name(d, "post_hook", ret->post) &&
-		take_name(d, "drill", ret->drill) && take_name(d, "from", ret->from) &&
-		take_name(d, "check", ret->check) && (ret->keep > 0 || ret->drill[0] != '\0') &&
+	valid = valid && (ret->keep > 0 || ret->drill[0] != '\0') &&
 		(ret->keep_backups > 0 || ret->backup[0] == '\0');
 	if (text[0] == '\0')
 		rc = FAIL_HINT(error, "not_found",
