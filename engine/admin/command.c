@@ -36,24 +36,28 @@ static const char *change_hint(int rc)
 	return "";
 }
 
-static void answer_body(struct session *s, Adm__Response__BodyCase which, ProtobufCMessage *body)
+void answer_body(struct session *s, Adm__Response__BodyCase which, void *body, bool more)
 {
-	Adm__Response response = ADM__RESPONSE__INIT;
+	Adm__Response response = {PROTOBUF_C_MESSAGE_INIT(&adm__response__descriptor), .id = s->id,
+				  .more = more, .body_case = which,
+				  .done = body}; /* all bodies share one union */
 
-	response.id = s->id;
-	response.body_case = which;
-	response.done = (Adm__Done *)body; /* all bodies share one union */
-	session_answer(s, &response);
+	if (body != NULL) {
+		session_answer(s, &response);
+		return;
+	}
+	s->state = SESSION_IDLE;
+	session_refuse(s, -ERR_NOMEM, "", "cannot build the response: out of memory");
 }
 
 void command_done(struct session *s)
 {
-	answer_body(s, ADM__RESPONSE__BODY_DONE, &(Adm__Done)ADM__DONE__INIT.base);
+	answer_body(s, ADM__RESPONSE__BODY_DONE, &(Adm__Done)ADM__DONE__INIT, false);
 }
 
 static void send_reply(struct reply *reply, Adm__Response__BodyCase which, ProtobufCMessage *body)
 {
-	answer_body(container_of(reply, struct session, reply), which, body);
+	answer_body(container_of(reply, struct session, reply), which, body, false);
 }
 
 bool command_refuse(struct session *s)
@@ -119,43 +123,27 @@ void command_changed(struct session *s)
 		command_done(s);
 }
 
-/* Send the reply that was built in the arena, or say that it could not be. */
-static void answer_built(struct session *s, Adm__Response *response, const void *built)
-{
-	if (built == NULL) {
-		s->state = SESSION_IDLE;
-		session_refuse(s, -ERR_NOMEM, "", "cannot build the response: out of memory");
-		return;
-	}
-	response->id = s->id;
-	session_answer(s, response);
-}
-
 bool command_status_next(struct session *s)
 {
-	Adm__Response response = ADM__RESPONSE__INIT;
+	char last[NAME_BYTES_MAX + 1];
+	Adm__StatusReply *part;
 	struct arena arena;
 	struct event e;
-	char last[NAME_BYTES_MAX + 1];
 
 	while (s->last[0] == '\0' && admin_event_after(s->server, s->since, &e))
 		s->since = e.seq;
 	arena_init(&arena, FRAME_ARENA_BYTES);
 	memcpy(last, s->last, sizeof(last));
-	response.body_case = ADM__RESPONSE__BODY_STATUS;
-	response.status = status_part(&arena, s->server, s->only, last, s->last);
-	if (response.status != NULL)
-		codes_fill(response.status);
-	if (response.status != NULL && response.status->last) {
+	part = status_part(&arena, s->server, s->only, last, s->last);
+	if (part != NULL)
+		codes_fill(part);
+	if (part != NULL && part->last) {
 		s->last[0] = '\0';
 		s->between = true;
-		response.more = s->repeat;
 		if (!s->repeat)
 			s->state = SESSION_IDLE;
-	} else {
-		response.more = true;
 	}
-	answer_built(s, &response, response.status);
+	answer_body(s, ADM__RESPONSE__BODY_STATUS, part, s->state != SESSION_IDLE);
 	arena_fini(&arena);
 	return true;
 }
@@ -203,7 +191,6 @@ static int events_collect(struct session *s, struct arena *a, Adm__EventsReply *
 
 bool command_events_next(struct session *s)
 {
-	Adm__Response response = ADM__RESPONSE__INIT;
 	Adm__EventsReply reply = ADM__EVENTS_REPLY__INIT;
 	struct arena arena;
 	struct event e;
@@ -215,12 +202,9 @@ bool command_events_next(struct session *s)
 		arena_fini(&arena);
 		return false;
 	}
-	response.body_case = ADM__RESPONSE__BODY_EVENTS;
-	response.events = &reply;
-	response.more = s->repeat || admin_event_after(s->server, s->since, &e);
-	if (!response.more)
+	if (!s->repeat && !admin_event_after(s->server, s->since, &e))
 		s->state = SESSION_IDLE;
-	answer_built(s, &response, n < 0 ? NULL : &reply);
+	answer_body(s, ADM__RESPONSE__BODY_EVENTS, n < 0 ? NULL : &reply, s->state != SESSION_IDLE);
 	arena_fini(&arena);
 	return true;
 }
@@ -255,7 +239,6 @@ void serve_events(struct session *s, const Adm__EventsRequest *m, uint32_t timeo
 
 void serve_explain(struct session *s, const Adm__ExplainRequest *m, uint32_t timeout_ms)
 {
-	Adm__Response response = ADM__RESPONSE__INIT;
 	struct group_status g;
 	struct arena arena;
 
@@ -265,23 +248,18 @@ void serve_explain(struct session *s, const Adm__ExplainRequest *m, uint32_t tim
 		return;
 	}
 	arena_init(&arena, FRAME_ARENA_BYTES);
-	response.body_case = ADM__RESPONSE__BODY_EXPLAIN;
-	response.explain = explain_group(&arena, s->server, &g);
-	answer_built(s, &response, response.explain);
+	answer_body(s, ADM__RESPONSE__BODY_EXPLAIN, explain_group(&arena, s->server, &g), false);
 	arena_fini(&arena);
 }
 
 void serve_quorum(struct session *s, const Adm__QuorumRequest *m, uint32_t timeout_ms)
 {
-	Adm__Response response = ADM__RESPONSE__INIT;
 	Adm__QuorumReply reply = ADM__QUORUM_REPLY__INIT;
 	struct arena arena;
 
 	arena_init(&arena, FRAME_ARENA_BYTES);
-	response.body_case = ADM__RESPONSE__BODY_QUORUM;
-	response.quorum = &reply;
 	reply.quorum = status_quorum(&arena, s->server);
-	answer_built(s, &response, reply.quorum);
+	answer_body(s, ADM__RESPONSE__BODY_QUORUM, reply.quorum != NULL ? &reply : NULL, false);
 	arena_fini(&arena);
 }
 

@@ -322,7 +322,6 @@ static void collect(const struct admin_server *s, struct listing *l)
 
 static void send_page(struct session *s, struct listing *l)
 {
-	Adm__Response response = ADM__RESPONSE__INIT;
 	Adm__ObjectsReply reply = ADM__OBJECTS_REPLY__INIT;
 	char next[2 * (NAME_BYTES_MAX + 1)] = "";
 
@@ -332,10 +331,7 @@ static void send_page(struct session *s, struct listing *l)
 	reply.objects = l->objects;
 	reply.n_objects = l->count;
 	reply.next = next;
-	response.id = s->id;
-	response.body_case = ADM__RESPONSE__BODY_OBJECTS;
-	response.objects = &reply;
-	session_answer(s, &response);
+	answer_body(s, ADM__RESPONSE__BODY_OBJECTS, &reply, false);
 }
 
 /* `change` is the request that is answered with its object, or NULL for a listing. */

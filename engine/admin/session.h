@@ -69,6 +69,8 @@ void command_changed(struct session *s);
 bool command_status_next(struct session *s);
 bool command_events_next(struct session *s);
 
+/* `body` is a message of that case, or NULL if it could not be built. */
+void answer_body(struct session *s, Adm__Response__BodyCase which, void *body, bool more);
 void command_done(struct session *s); /* answers that it is done */
 
 /* For handlers.  name_ok refuses the request when it returns false. */

@@ -65,7 +65,7 @@ static int request_volume_set(struct conductor_request *r)
 		return request_fail(r, -ERR_NOT_FOUND, "group %s has no volume %s", group, name);
 	want = v->options;
 	options_copy(&volume_option_table, volume_args(r)->given, &want, &volume_args(r)->options);
-	if (volume_options_same(&want, &v->options))
+	if (options_differing(&volume_option_table, &want, &v->options) == 0)
 		return 0;
 	rc = request_needs(r, VG_OPTIONS_VERSION);
 	if (rc < 0)

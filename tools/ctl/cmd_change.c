@@ -71,18 +71,6 @@ static int group_change(struct ctl *ctl, Adm__Request *request, char *name)
 	return rc != 0 ? rc : ctl_done(ctl, "group", name);
 }
 
-/* Put the site into a message, unless it is NULL. */
-static int site_take(const struct ctl *ctl, const char *site, char **ret)
-{
-	if (site != NULL && !site_name_is_valid(site))
-		return ctl_usage(
-			ctl,
-			"invalid site name '%.80s': use 1 to 32 lowercase letters, digits or '-'",
-			site);
-	*ret = (char *)(site != NULL ? site : "");
-	return 0;
-}
-
 static int mode_take(const struct ctl *ctl, const char *mode, const char *async,
 		     protobuf_c_boolean *ret_snapshot)
 {
@@ -160,9 +148,9 @@ int cmd_group_create(struct ctl *ctl, int argc, char **argv)
 	ctl->settings = &s;
 	if ((rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name)) != 0 ||
 	    (rc = ctl_name(ctl, "group", name)) != 0 ||
-	    (rc = site_take(ctl, sync, &m.sync_site)) != 0 ||
-	    (rc = site_take(ctl, primary, &m.primary_site)) != 0 ||
-	    (rc = site_take(ctl, async, &m.async_site)) != 0 ||
+	    (rc = ctl_site(ctl, sync, &m.sync_site)) != 0 ||
+	    (rc = ctl_site(ctl, primary, &m.primary_site)) != 0 ||
+	    (rc = ctl_site(ctl, async, &m.async_site)) != 0 ||
 	    (rc = mode_take(ctl, mode, async, &m.mode_snapshot)) != 0)
 		return rc;
 	if (s.text[GROUP_OPTION_EVERY] != NULL && !m.mode_snapshot)
@@ -198,9 +186,9 @@ int cmd_group_set(struct ctl *ctl, int argc, char **argv)
 	ctl->settings = &s;
 	if ((rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name)) != 0 ||
 	    (rc = ctl_name(ctl, "group", name)) != 0 ||
-	    (rc = site_take(ctl, sync, &m.sync_site)) != 0 ||
-	    (rc = site_take(ctl, async, &m.async_site)) != 0 ||
-	    (rc = site_take(ctl, remove, &m.remove_site)) != 0 ||
+	    (rc = ctl_site(ctl, sync, &m.sync_site)) != 0 ||
+	    (rc = ctl_site(ctl, async, &m.async_site)) != 0 ||
+	    (rc = ctl_site(ctl, remove, &m.remove_site)) != 0 ||
 	    (rc = mode_take(ctl, mode, async, &m.mode_snapshot)) != 0)
 		return rc;
 	m.name = (char *)name;

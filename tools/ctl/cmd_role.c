@@ -13,18 +13,9 @@
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/job.h"
 
-/* Option --to, which must be there; copied for protobuf-c. */
-static int take_site(const struct ctl *ctl, const char *to, char text[SITE_NAME_BYTES_MAX + 1])
+static int take_site(const struct ctl *ctl, const char *to, char **ret)
 {
-	if (to == NULL)
-		return ctl_usage(ctl, "--to SITE is required");
-	if (!site_name_is_valid(to))
-		return ctl_usage(
-			ctl,
-			"invalid site name '%.80s': use 1 to 32 lowercase letters, digits or '-'",
-			to);
-	snprintf(text, SITE_NAME_BYTES_MAX + 1, "%s", to);
-	return 0;
+	return to == NULL ? ctl_usage(ctl, "--to SITE is required") : ctl_site(ctl, to, ret);
 }
 
 int cmd_switchover(struct ctl *ctl, int argc, char **argv)
@@ -34,44 +25,34 @@ int cmd_switchover(struct ctl *ctl, int argc, char **argv)
 	const struct opt opts[] = {{"--to", &to, NULL, false},
 				   {"--all", NULL, &all, false},
 				   {NULL, NULL, NULL, false}};
-	char group[NAME_BYTES_MAX + 1] = "", site[SITE_NAME_BYTES_MAX + 1];
 	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__Switchover m = ADM__SWITCHOVER__INIT;
 	int rc = ctl_parse(ctl, argc, argv, opts, 0, 1, &name);
 
-	if (rc != 0 || (rc = take_site(ctl, to, site)) != 0)
+	if (rc != 0 || (rc = take_site(ctl, to, &m.site)) != 0)
 		return rc;
 	if (all == (name != NULL))
 		return ctl_usage(ctl, "specify either a group or --all");
 	if (name != NULL && (rc = ctl_name(ctl, "group", name)) != 0)
 		return rc;
-	if (name != NULL)
-		snprintf(group, sizeof(group), "%s", name);
-	m.group = group;
+	m.group = (char *)(all ? "" : name);
 	m.all = all;
-	m.site = site;
 	request.command_case = ADM__REQUEST__COMMAND_SWITCHOVER;
 	request.switchover = &m;
-	return all ? switchover_all(ctl, &request) : client_change(ctl, &request, "group", group);
+	return all ? switchover_all(ctl, &request) : client_change(ctl, &request, "group", name);
 }
 
 /* Every --fenced, in order; 0 or an exit code. */
-static int take_fenced(const struct ctl *ctl, Adm__Failover *m,
-		       char sites[SITES_MAX][SITE_NAME_BYTES_MAX + 1], char *list[SITES_MAX])
+static int take_fenced(const struct ctl *ctl, char *list[SITES_MAX], size_t *count)
 {
 	const char *site;
-	int at = 0;
 
-	while ((site = ctl_next(ctl, "--fenced", &at)) != NULL) {
-		if (!site_name_is_valid(site))
-			return ctl_usage(ctl, "invalid site name '%.80s'", site);
-		if (m->n_fenced == SITES_MAX)
+	for (int at = 0; (site = ctl_next(ctl, "--fenced", &at)) != NULL;) {
+		if (*count == SITES_MAX)
 			return ctl_usage(ctl, "at most %u sites can be fenced", SITES_MAX);
-		snprintf(sites[m->n_fenced], SITE_NAME_BYTES_MAX + 1, "%s", site);
-		list[m->n_fenced] = sites[m->n_fenced];
-		m->n_fenced++;
+		if (ctl_site(ctl, site, &list[(*count)++]) != 0)
+			return CTL_USAGE;
 	}
-	m->fenced = list;
 	return 0;
 }
 
@@ -104,9 +85,7 @@ int cmd_failover(struct ctl *ctl, int argc, char **argv)
 				   {"--reason", &reason, NULL, false},
 				   {"--without-quorum", NULL, &alone, false},
 				   {NULL, NULL, NULL, false}};
-	char group[NAME_BYTES_MAX + 1], site[SITE_NAME_BYTES_MAX + 1],
-		why[OPERATOR_REASON_BYTES] = "";
-	char sites[SITES_MAX][SITE_NAME_BYTES_MAX + 1], *list[SITES_MAX];
+	char why[OPERATOR_REASON_BYTES] = "", *list[SITES_MAX];
 	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__Failover m = ADM__FAILOVER__INIT;
 	int rc = ctl_parse(ctl, argc, argv, opts, 0, 1, &name);
@@ -114,19 +93,18 @@ int cmd_failover(struct ctl *ctl, int argc, char **argv)
 	if (rc == 0 && all == (name != NULL))
 		return ctl_usage(ctl, "specify either a group or --all");
 	if (rc != 0 || (!all && (rc = ctl_name(ctl, "group", name)) != 0) ||
-	    (rc = take_site(ctl, to, site)) != 0 || (rc = take_loss(ctl, loss, &m)) != 0 ||
-	    (rc = take_fenced(ctl, &m, sites, list)) != 0)
+	    (rc = take_site(ctl, to, &m.site)) != 0 || (rc = take_loss(ctl, loss, &m)) != 0 ||
+	    (rc = take_fenced(ctl, list, &m.n_fenced)) != 0)
 		return rc;
-	snprintf(group, sizeof(group), "%s", all ? "" : name);
 	if (reason != NULL && !utf8_escape(reason, why, sizeof(why)))
 		ctl_note("--reason is too long; recording its first %zu bytes", strlen(why));
-	m.group = group;
-	m.site = site;
+	m.group = (char *)(all ? "" : name);
+	m.fenced = list;
 	m.reason = why;
 	m.without_quorum = alone;
 	request.command_case = ADM__REQUEST__COMMAND_FAILOVER;
 	request.failover = &m;
-	return all ? failover_all(ctl, &request) : client_change(ctl, &request, "group", group);
+	return all ? failover_all(ctl, &request) : client_change(ctl, &request, "group", name);
 }
 
 int cmd_demote(struct ctl *ctl, int argc, char **argv)
@@ -145,19 +123,16 @@ int cmd_promote(struct ctl *ctl, int argc, char **argv)
 {
 	const char *name, *fenced = NULL;
 	const struct opt opts[] = {{"--fenced", &fenced, NULL, false}, {NULL, NULL, NULL, false}};
-	char group[NAME_BYTES_MAX + 1], sites[SITES_MAX][SITE_NAME_BYTES_MAX + 1], *list[SITES_MAX];
-	Adm__Failover fences = ADM__FAILOVER__INIT;
+	char *list[SITES_MAX];
 	Adm__Promote m = ADM__PROMOTE__INIT;
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
 
 	if (rc != 0 || (rc = ctl_name(ctl, "group", name)) != 0 ||
-	    (rc = take_fenced(ctl, &fences, sites, list)) != 0)
+	    (rc = take_fenced(ctl, list, &m.n_fenced)) != 0)
 		return rc;
-	snprintf(group, sizeof(group), "%s", name);
-	m.group = group;
-	m.fenced = fences.fenced;
-	m.n_fenced = fences.n_fenced;
-	return client_change(ctl, CTL_REQUEST(PROMOTE, promote, &m), "group", group);
+	m.group = (char *)name;
+	m.fenced = list;
+	return client_change(ctl, CTL_REQUEST(PROMOTE, promote, &m), "group", name);
 }
 
 int ctl_adopt(struct ctl *ctl, const char *name, bool force)
@@ -189,23 +164,15 @@ int cmd_group_adopt(struct ctl *ctl, int argc, char **argv)
 static int site_flow(struct ctl *ctl, int argc, char **argv, bool resume)
 {
 	const char *names[2];
-	char group[NAME_BYTES_MAX + 1], site[SITE_NAME_BYTES_MAX + 1];
 	Adm__Pause m = ADM__PAUSE__INIT;
 	int rc = ctl_parse(ctl, argc, argv, NULL, 2, 2, names);
 
-	if (rc != 0 || (rc = ctl_name(ctl, "group", names[0])) != 0)
+	if (rc != 0 || (rc = ctl_name(ctl, "group", names[0])) != 0 ||
+	    (rc = ctl_site(ctl, names[1], &m.site)) != 0)
 		return rc;
-	if (!site_name_is_valid(names[1]))
-		return ctl_usage(ctl,
-				 "invalid site name '%.80s': use 1 to 32 lowercase letters, "
-				 "digits or '-'",
-				 names[1]);
-	snprintf(group, sizeof(group), "%s", names[0]);
-	snprintf(site, sizeof(site), "%s", names[1]);
-	m.group = group;
-	m.site = site;
+	m.group = (char *)names[0];
 	m.resume = resume;
-	return client_change(ctl, CTL_REQUEST(PAUSE, pause, &m), "group", group);
+	return client_change(ctl, CTL_REQUEST(PAUSE, pause, &m), "group", names[0]);
 }
 
 int cmd_pause(struct ctl *ctl, int argc, char **argv)
@@ -227,17 +194,14 @@ int cmd_resync(struct ctl *ctl, int argc, char **argv)
 				   {"--discard-snapshots", NULL, &discard, false},
 				   {"--wait", NULL, &wait, false},
 				   {NULL, NULL, NULL, false}};
-	char group[NAME_BYTES_MAX + 1], site[SITE_NAME_BYTES_MAX + 1] = "";
 	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__Resync m = ADM__RESYNC__INIT;
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
 
 	if (rc != 0 || (rc = ctl_name(ctl, "group", name)) != 0 ||
-	    (from != NULL && (rc = take_site(ctl, from, site)) != 0))
+	    (rc = ctl_site(ctl, from, &m.from)) != 0)
 		return rc;
-	snprintf(group, sizeof(group), "%s", name);
-	m.group = group;
-	m.from = site;
+	m.group = (char *)name;
 	m.discard_snapshots = discard;
 	if (discard && !in_place)
 		return ctl_usage(ctl, "--discard-snapshots requires --in-place");
@@ -251,5 +215,5 @@ int cmd_resync(struct ctl *ctl, int argc, char **argv)
 	if (rc == 0 && !wait && ctl->progress)
 		ctl_note(
 			"the resync runs in the background; 'twinshore status' shows its progress");
-	return rc != 0 ? rc : ctl_done(ctl, "group", group);
+	return rc != 0 ? rc : ctl_done(ctl, "group", name);
 }

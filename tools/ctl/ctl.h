@@ -106,6 +106,7 @@ int ctl_invalid(const struct ctl *ctl, const char *option, const char *text, int
 /* These return 0, or report a usage error and return CTL_USAGE. */
 int ctl_size(const struct ctl *ctl, const char *text, uint64_t *ret_bytes);
 int ctl_round_size(const struct ctl *ctl, const char *text, uint64_t block_bytes, uint64_t *bytes);
+int ctl_site(const struct ctl *ctl, const char *site, char **ret); /* NULL gives "" */
 int ctl_bool(const struct ctl *ctl, const char *option, const char *text, bool *ret_value);
 int ctl_choice(const struct ctl *ctl, const char *option, const char *text, const char *first,
 	       const char *second, bool *ret_second);

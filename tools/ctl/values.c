@@ -67,3 +67,14 @@ int ctl_choice(const struct ctl *ctl, const char *option, const char *text, cons
 	return ctl_usage(ctl, "invalid %s '%.100s': expected %s or %s%s", option, text, first,
 			 second, s.hint);
 }
+
+int ctl_site(const struct ctl *ctl, const char *site, char **ret)
+{
+	if (site != NULL && !site_name_is_valid(site))
+		return ctl_usage(
+			ctl,
+			"invalid site name '%.80s': use 1 to 32 lowercase letters, digits or '-'",
+			site);
+	*ret = (char *)(site != NULL ? site : "");
+	return 0;
+}
