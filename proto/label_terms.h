@@ -5,6 +5,7 @@
 
 #include "proto/labels.h"
 
+#define DENY_ENTRIES_MAX 1024u
 #define LABEL_REQUEST_BYTES_MAX 1600u /* encoded; the rest of a record is for the engine's labels */
 #define LABEL_TESTS_MAX 16u
 

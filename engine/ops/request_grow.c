@@ -15,6 +15,9 @@ static int grow_fail(struct conductor_request *r, int rc, uint64_t now)
 				    "cannot shrink the store below its %llu bytes: a store "
 				    "only grows",
 				    (unsigned long long)now);
+	if (rc == -ERR_INVALID && grow_args(r)->bytes % BLOCK_BYTES == 0)
+		return request_fail(r, rc,
+				    "cannot grow the store: the largest size of a store is 64 PiB");
 	if (rc == -ERR_INVALID)
 		return request_fail(r, rc, "the size of a store must be a multiple of 4 KiB");
 	if (rc == -ERR_BUSY)

@@ -52,6 +52,29 @@ def help_covers_every_command_and_option():
         expect(f"{option} is documented", f"\n  {option} " in text)
 
 
+def limits_are_named():
+    with Sites() as c:
+        c.create_local()
+        addresses = [f"10.0.{i // 250}.{i % 250 + 1}" for i in range(2000)]
+        c.refuses("east", "the largest size of a store", "store", "grow", "--size", "1EiB",
+                  "--store", c.path("east", "store"))
+        c.refuses("east", "at most 1024 entries", "deny", "add", "pg", *addresses)
+        c.refuses("east", "not a valid deny list entry", "deny", "add", "pg", *addresses[:500], "alice")
+        c.refuses("east", "too many arguments", "label", "set", "pg", *[f"k{i}=v" for i in range(200)])
+        expect("the refusals changed nothing", "10.0.0.1" not in str(c.ctl("east", "deny", "list")))
+        c.ctl("east", "deny", "add", "pg", *addresses[:1024])
+        expect("a full list can be added at once", str(c.ctl("east", "deny", "list")).count("10.0.") == 1024)
+        c.refuses("east", "the limit is 1024 entries", "deny", "add", "pg", addresses[-1])
+        c.ctl("east", "deny", "remove", "--all", *addresses)
+        expect("and removed at once", "10.0." not in str(c.ctl("east", "deny", "list")))
+
+
+def manual_pages_have_the_version():
+    version = typed("--version").stdout.split()[1]
+    pages = list(Path(sys.argv[1], "tools/man").glob("twinshore*.[0-9]"))
+    expect("every page has the version", len(pages) == 7 and all(f'"Twinshore {version}"' in p.read_text() for p in pages))
+
+
 def complete(admin, line):
     script = '. "$0"; COMP_LINE=$1 COMP_POINT=${#1}; _twinshore twinshore "${1##*[ =]}"; echo "${COMPREPLY[@]}"'
     return subprocess.check_output(["bash", "-c", script, ROOT / "tools/completion/twinshore", f"{PROGRAM} {line}"],
@@ -205,6 +228,7 @@ def commands_report_what_they_did():
 
 
 if __name__ == "__main__":
-    sys.exit(main(mistakes_name_their_cause, help_covers_every_command_and_option, values_take_effect,
+    sys.exit(main(limits_are_named, manual_pages_have_the_version,
+                  mistakes_name_their_cause, help_covers_every_command_and_option, values_take_effect,
                   a_partial_last_block_survives_everything, long_commands_report_progress,
                   archives_are_protected_and_verified, commands_report_what_they_did))

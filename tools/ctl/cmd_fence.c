@@ -3,10 +3,12 @@
  * The holder and deny commands.  A deny list belongs to a group, so --all sends one change per group.
  * It continues past a group that refuses, because a partial fence is better than none, and then fails.
  */
+#include "engine/base/allow.h"
 #include "engine/base/utf8.h"
 #include "tools/ctl/client.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/objects.h"
+#include <stdlib.h>
 
 static void print_token(const Adm__Object *m)
 {
@@ -136,30 +138,74 @@ static int deny_in_all(const struct ctl *ctl, Adm__Request *request)
 				"Repeat the command for these groups at their primaries.",
 				"cannot change the deny lists of %zu of %zu groups: %s", failed,
 				groups, names);
-	return rc != 0 ? rc : ctl_done(ctl, NULL, NULL);
+	return rc;
+}
+
+/* How many entries, from the first, surely fit one request. */
+static size_t deny_batch(char *const *entries)
+{
+	size_t count = 0, bytes = 0;
+
+	while (entries[count] != NULL &&
+	       (bytes += LABEL_OVERHEAD_BYTES + sizeof(LABEL_DENY "/128") +
+			 strlen(entries[count])) <= LABEL_REQUEST_BYTES_MAX)
+		count++;
+	return count > 0 ? count : 1;
+}
+
+/* A long list takes several requests, so all its entries are checked first. */
+static int deny_entries(struct ctl *ctl, const char *group, char **entries, bool add)
+{
+	Adm__DenyChange m = ADM__DENY_CHANGE__INIT;
+	Adm__Request *request = CTL_REQUEST(DENY_CHANGE, deny_change, &m);
+	size_t *count = add ? &m.n_add : &m.n_remove, total = 0;
+	int rc = 0;
+
+	for (; entries[total] != NULL; total++) {
+		enum allow_kind kind = allow_kind(entries[total]);
+
+		if ((kind != ALLOW_NETWORK && kind != ALLOW_UID) ||
+		    strstr(entries[total], ALLOW_READ_ONLY) != NULL)
+			return ctl_fail(ctl, CTL_FAILED, "invalid",
+					"Use an address, a network such as 10.1.0.0/16, or uid:N.",
+					"'%.80s' is not a valid deny list entry", entries[total]);
+	}
+	if (total == 0)
+		return ctl_usage(ctl, "specify a group or --all, and at least one client");
+	if (add && total > DENY_ENTRIES_MAX)
+		return ctl_fail(ctl, CTL_FAILED, "full",
+				"Deny a network, such as 10.1.0.0/16, instead of its addresses.",
+				"cannot deny %zu clients: a deny list has at most %u entries",
+				total, DENY_ENTRIES_MAX);
+	for (size_t done = 0; rc == 0 && done < total; done += *count) {
+		m.group = (char *)group;
+		m.add = m.remove = entries + done;
+		*count = deny_batch(entries + done);
+		if (group == NULL)
+			rc = deny_in_all(ctl, request);
+		else if (done + *count < total)
+			rc = client_call(ctl, request);
+		else
+			rc = object_change(ctl, request, print_fences);
+		if (rc != 0 && done > 0)
+			ctl_note("the first %zu of %zu entries were %s", done, total,
+				 add ? "added" : "removed");
+	}
+	return rc == 0 && group == NULL ? ctl_done(ctl, NULL, NULL) : rc;
 }
 
 static int change_deny_list(struct ctl *ctl, int argc, char **argv, bool add)
 {
 	bool all = false;
-	const struct opt opts[] = {{"--all", NULL, &all, false}, {NULL, NULL, NULL, false}};
-	const char *args[CTL_VALUES_MAX + 1] = {NULL};
-	Adm__Request request = ADM__REQUEST__INIT;
-	Adm__DenyChange m = ADM__DENY_CHANGE__INIT;
-	size_t *count = add ? &m.n_add : &m.n_remove;
-	int rc = ctl_parse(ctl, argc, argv, opts, 1, CTL_VALUES_MAX, args);
+	const struct opt opts[] = {{"--all", NULL, &all}, {NULL}};
+	const char **args = calloc((size_t)argc + 1, sizeof(*args));
+	int rc = args != NULL ? ctl_parse(ctl, argc, argv, opts, 1, (uint32_t)argc, args)
+			      : ctl_fail(ctl, CTL_FAILED, "no_memory", "", "out of memory");
 
-	if (rc != 0)
-		return rc;
-	m.group = (char *)args[0];
-	m.add = m.remove = (char **)&args[all ? 0 : 1];
-	while (m.add[*count] != NULL)
-		(*count)++;
-	if (*count == 0)
-		return ctl_usage(ctl, "specify a group or --all, and at least one client");
-	request.command_case = ADM__REQUEST__COMMAND_DENY_CHANGE;
-	request.deny_change = &m;
-	return all ? deny_in_all(ctl, &request) : object_change(ctl, &request, print_fences);
+	if (rc == 0 && args != NULL)
+		rc = deny_entries(ctl, all ? NULL : args[0], (char **)&args[all ? 0 : 1], add);
+	free(args);
+	return rc;
 }
 
 int cmd_deny_add(struct ctl *ctl, int argc, char **argv)

@@ -122,6 +122,9 @@ static int take_option(struct parser *p, const struct opt *o, const char *word)
 
 static int take_positional(struct parser *p, const char *word)
 {
+	if (p->arg_count == p->args_max && p->args_max > CTL_ARGS_MAX)
+		return ctl_usage(p->ctl, "too many arguments; one command takes at most %u",
+				 p->args_max);
 	if (p->arg_count == p->args_max)
 		return ctl_usage(p->ctl, "unexpected argument '%s'", word);
 	p->args[p->arg_count++] = word;

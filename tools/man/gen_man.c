@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tools/man/gen_man.c: copies a manual page from stdin to stdout and fills in what comes from tables:
- * lines that are @KEYS_SITE@, @KEYS_WITNESS@, @METRICS@, @OPTIONS@ or @COMMANDS@.
+ * lines that are @KEYS_SITE@, @KEYS_WITNESS@, @METRICS@, @OPTIONS@ or @COMMANDS@, and @VERSION@.
  */
 #include <stdio.h>
 #include <string.h>
 
 #include "engine/admin/metrics.h"
+#include "engine/base/version.h"
 #include "engine/node/config.h"
 #include "tools/ctl/help.h"
 
@@ -83,6 +84,8 @@ int main(void)
 	char line[1024];
 
 	while (fgets(line, sizeof(line), stdin) != NULL) {
+		const char *version = strstr(line, "@VERSION@");
+
 		if (strcmp(line, "@KEYS_SITE@\n") == 0)
 			config_print_man(CONFIG_SITE, stdout);
 		else if (strcmp(line, "@KEYS_WITNESS@\n") == 0)
@@ -93,6 +96,9 @@ int main(void)
 			options();
 		else if (strcmp(line, "@COMMANDS@\n") == 0)
 			commands();
+		else if (version != NULL)
+			printf("%.*s" TWINSHORE_VERSION "%s", (int)(version - line), line,
+			       version + strlen("@VERSION@"));
 		else
 			fputs(line, stdout);
 	}

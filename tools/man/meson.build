@@ -1,11 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 # Pages are templates; keys, commands and metrics come from the tables that make them.
 gen_man = executable('gen_man', 'gen_man.c', c_args: admin_c_args, dependencies: [config_dep, admin_alone_dep, ctl_show_dep])
-foreach page : ['twinshore.1', 'twinshored.yaml.5', 'twinshored.8', 'twinshore-witness.8']
-  section = page.substring(-1)
-  custom_target('man ' + page, input: page + '.in', output: page, feed: true, capture: true, command: [gen_man],
-                install: true, install_dir: get_option('mandir') / 'man' + section)
+foreach source : ['twinshore.1.in', 'twinshored.yaml.5.in', 'twinshored.8.in', 'twinshore-witness.8.in', 'twinshore-csi.8',
+                  'twinshore-protect.1', 'twinshore-app.1']
+  page = source.split('.in')[0]
+  custom_target('man ' + page, input: source, output: page, feed: true, capture: true, command: [gen_man],
+                install: true, install_dir: get_option('mandir') / 'man' + page.substring(-1))
 endforeach
-install_man('twinshore-csi.8')
-install_man('twinshore-protect.1')
-install_man('twinshore-app.1')
