@@ -12,6 +12,7 @@
 #include "engine/base/types.h"
 #include "tools/ctl/json.h"
 #include "tools/ctl/show.h"
+#include "tools/ctl/task_show.h"
 
 #define LABEL "%-15s"
 
@@ -76,12 +77,17 @@ void show_group(FILE *out, const struct snapshot *s)
 		for (size_t k = 0; k < g->n_peers; k++)
 			fprintf(out, LABEL "%s (%s, %s)\n", "peer", g->peers[k]->site,
 				g->peers[k]->mode, g->peers[k]->state);
+		show_replicas(out, g);
 		fprintf(out, LABEL "%" PRIu64 "\n", "epoch", g->epoch);
 		if (g->history_seconds != 0 || g->history_bytes != 0) {
 			fprintf(out, LABEL, "recoverable");
 			show_history(out, g);
 		}
-		fprintf(out, LABEL "%u\n\n", "snapshots", g->snapshots);
+		fprintf(out, LABEL "%u\n", "snapshots", g->snapshots);
+		if (g->n_tasks != 0)
+			fputs("protection\n", out);
+		tasks_print(out, g, true);
+		fputc('\n', out);
 		print_settings(out, g);
 		fputc('\n', out);
 	}

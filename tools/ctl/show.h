@@ -18,6 +18,7 @@ void show_status_json(FILE *out, const struct snapshot *s);
 void show_status(FILE *out, const struct snapshot *s);
 void show_group(FILE *out, const struct snapshot *s);
 struct group_options group_options_of(const Adm__Group *g);
+void show_replicas(FILE *out, const Adm__Group *g); /* their recovery points */
 /* One line: how far back point-in-time recovery can go. */
 void show_history(FILE *out, const Adm__Group *g);
 void show_groups_json(FILE *out, const struct snapshot *s);

@@ -206,6 +206,29 @@ static void shipped_lines(FILE *out, const Adm__Group *g)
 	}
 }
 
+void show_replicas(FILE *out, const Adm__Group *g)
+{
+	recovery_lines(out, g);
+	shipped_lines(out, g);
+}
+
+/* Whether a distant replica is away, paused or late, or its recovery point is unknown. */
+static bool replicas_need_attention(const Adm__Group *g)
+{
+	for (size_t i = 0; i < g->n_peers; i++) {
+		const Adm__Peer *p = g->peers[i];
+		bool unknown = strcmp(p->mode, "snapshot") == 0 && !g->is_stale &&
+			       p->shipped_name[0] == '\0';
+
+		if (unknown ||
+		    (p->recovery_site[0] != '\0' && (p->recovery_time_ns == 0 || p->lag_unknown)) ||
+		    strcmp(p->state, "down") == 0 || strcmp(p->state, "paused") == 0 ||
+		    (p->rpo[0] != '\0' && strcmp(p->rpo, "ok") != 0))
+			return true;
+	}
+	return false;
+}
+
 static void trouble_line(FILE *out, const Adm__Group *g)
 {
 	if (g->reason[0] == '\0')
@@ -251,14 +274,14 @@ void show_status(FILE *out, const struct snapshot *s)
 	for (size_t i = 0; i < s->group_count; i++) {
 		group_cells(&t, s->groups[i]);
 		row_put(&t, out);
-		recovery_lines(out, s->groups[i]);
-		shipped_lines(out, s->groups[i]);
+		if (s->groups[i]->reason[0] != '\0' || replicas_need_attention(s->groups[i]))
+			show_replicas(out, s->groups[i]);
 		if (s->groups[i]->history_short) {
 			fputs("  history: ", out);
 			show_history(out, s->groups[i]);
 		}
 		trouble_line(out, s->groups[i]);
-		tasks_print(out, s->groups[i]);
+		tasks_print(out, s->groups[i], false);
 	}
 }
 

@@ -18,16 +18,16 @@ static void print_time(FILE *out, const char *label, int64_t time_s)
 	fprintf(out, ", %s %.19sZ", label, text);
 }
 
-void tasks_print(FILE *out, const Adm__Group *g)
+void tasks_print(FILE *out, const Adm__Group *g, bool all)
 {
 	for (size_t i = 0; i < g->n_tasks; i++) {
 		const Adm__ProtectTask *t = g->tasks[i];
+		bool fine = ts_task_state(t) == TS_TASK_OK || ts_task_state(t) == TS_TASK_PENDING;
 		char error[1024];
 
-		fputs(ts_task_state(t) == TS_TASK_OK || ts_task_state(t) == TS_TASK_PENDING
-			      ? "  "
-			      : "  ! ",
-		      out);
+		if (fine && !all)
+			continue;
+		fputs(fine ? "  " : "  ! ", out);
 		if (t->policy[0] != '\0')
 			fprintf(out, "policy %s, ", t->policy);
 		fputs(t->kind, out);

@@ -6,7 +6,7 @@
 #include "proto/admin.pb-c.h"
 #include "tools/ctl/json.h"
 
-void tasks_print(FILE *out, const Adm__Group *g);
+void tasks_print(FILE *out, const Adm__Group *g, bool all); /* or those that need attention */
 void tasks_json(struct json *j, const Adm__Group *g);
 
 #endif
