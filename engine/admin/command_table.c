@@ -3,9 +3,14 @@
 #include "engine/admin/command_table.h"
 
 static const struct admin_command commands[] = {
-#define ADMIN_COMMAND(CASE, field, type, kind, handler, role, audited, scope, group) \
-	{ADM__REQUEST__COMMAND_##CASE, #field, ADMIN_ROLE_##role, audited,           \
-	 ADMIN_SCOPE_##scope,	       group},
+#define ADMIN_COMMAND(CASE, field, type, kind, handler, role, audited, scope, group, routed) \
+	{ADM__REQUEST__COMMAND_##CASE,                                                       \
+	 #field,                                                                             \
+	 ADMIN_ROLE_##role,                                                                  \
+	 audited,                                                                            \
+	 ADMIN_SCOPE_##scope,                                                                \
+	 group,                                                                              \
+	 routed},
 #include "proto/admin_commands.h"
 #undef ADMIN_COMMAND
 };

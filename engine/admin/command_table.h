@@ -17,6 +17,7 @@ struct admin_command {
 	bool audited;
 	enum admin_scope scope;
 	const char *group_field;
+	bool routed; /* to a shard */
 };
 
 /* NULL if the request has no command that this version knows. */

@@ -23,8 +23,7 @@
 
 static bool is_for_the_site(const Adm__Request *m)
 {
-	return IS(m, PING) || IS(m, OTHER) || IS(m, STATUS) || IS(m, EVENTS) || IS(m, QUORUM) ||
-	       IS(m, QUORUM_CHANGE) || IS(m, PROTECT_REPORT) ||
+	return !admin_command_find(m)->routed ||
 	       (IS(m, OBJECT_LIST) && m->object_list->group[0] == '\0');
 }
 

@@ -8,6 +8,7 @@ admin_sources = files(
   'bridge.c',
   'carry.c',
   'channel.c',
+  'clients.c',
   'codes.c',
   'command.c',
   'command_table.c',

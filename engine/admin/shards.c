@@ -11,6 +11,7 @@
 
 #include "engine/admin/server_state.h"
 #include "engine/nbd/nbd_server.h"
+#include "engine/ops/clients.h"
 
 struct visit {
 	const struct admin_server *server;
@@ -107,6 +108,7 @@ static void count_shard(const struct admin_server *shard, void *arg)
 	struct census *c = arg;
 	struct store_report *r = &c->report->stores[c->report->store_count].figures;
 
+	conductor_activity(shard->o.conductor, "", NULL, NULL); /* updates the counters */
 	store_report_read(shard->o.conductor, shard->o.store, r);
 	if (r->failed && shard->o.is_shard) { /* its space must not attract new volumes */
 		r->usage.reserved += r->usage.writable;

@@ -35,6 +35,15 @@ struct volume_info {
 	uint64_t content_generation; /* J14; 0: of a snapshot */
 };
 
+enum volume_io_kind {
+	VOLUME_READ,
+	VOLUME_WRITE,
+	VOLUME_FLUSH,
+	VOLUME_TRIM,
+	VOLUME_ZERO,
+	VOLUME_STATUS
+};
+
 /*
  * A connected client.  While attached, `v` stays valid.  When the volume can no longer be served
  * under the epoch of the attachment (role change, deletion, suspend_max over), `revoked` fires
@@ -45,21 +54,19 @@ struct volume_info {
 struct volume_client {
 	struct completion revoked; /* armed by the client before attach */
 	char peer[64];		   /* set before attach, as by net_peer_name */
+	char certificate[64];	   /* set before attach; "": none */
+	bool read_only;		   /* set before attach */
 	/* fields below are private to volume */
 	struct volume *volume;
 	struct list_link link;
 	uint64_t epoch;
 	uint32_t in_flight;
 	bool forsaken;
-};
-
-enum volume_io_kind {
-	VOLUME_READ,
-	VOLUME_WRITE,
-	VOLUME_FLUSH,
-	VOLUME_TRIM,
-	VOLUME_ZERO,
-	VOLUME_STATUS
+	struct {
+		uint64_t count, bytes;
+	} done[VOLUME_STATUS + 1];
+	uint64_t id, collected_read_bytes, collected_written_bytes;
+	struct wall_ns since;
 };
 
 #define VOLUME_IO_FUA 1u

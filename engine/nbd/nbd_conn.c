@@ -504,6 +504,8 @@ static int conn_attach_contexts(struct nbd_conn *c)
 		if (rc < 0)
 			return rc; /* deleted meanwhile */
 		memcpy(client->peer, c->client.peer, sizeof(client->peer));
+		memcpy(client->certificate, c->client.certificate, sizeof(client->certificate));
+		client->read_only = true;
 		completion_arm(&client->revoked, &c->op, NBD_CONN_WAIT_CONTEXT(at));
 		rc = c->world->bdev.ops->attach(v, client);
 		if (rc < 0) {
@@ -523,6 +525,10 @@ static int conn_attach(struct nbd_conn *c, struct volume *v)
 	if (c->world->census->clients >= c->world->clients_max)
 		return -ERR_BUSY;
 	net_peer_name(c->net, c->client.peer, sizeof(c->client.peer));
+	c->client.read_only = c->info.read_only;
+	if (c->net->ops->peer_subject != NULL)
+		c->net->ops->peer_subject(c->net, c->client.certificate,
+					  sizeof(c->client.certificate));
 	completion_arm(&c->client.revoked, &c->op, NBD_CONN_WAIT_REVOKED);
 	rc = c->world->bdev.ops->attach(v, &c->client);
 	if (rc < 0)

@@ -82,8 +82,8 @@ static int check_exclusive(struct nbd_conn *c, char *message, uint32_t bytes)
 			continue;
 		snprintf(message, bytes,
 			 "%.80s already has a client and allows only one at a time ('twinshore "
-			 "volume set --exclusive'); detach that client first",
-			 c->info.name);
+			 "volume set --exclusive'); detach %s first",
+			 c->info.name, o->client.peer);
 		return -ERR_IN_USE;
 	}
 	c->superseding = rc == 1;

@@ -93,6 +93,9 @@ MUST_CHECK int request_snapshot_forget(struct conductor_request *r, const struct
 /* -ERR_NOT_FOUND: this site is the primary, or has no such snapshot */
 MUST_CHECK int request_last_delete(struct conductor_request *r, struct group *g);
 
+/* request_snap.c */
+int request_refuse_readers(struct conductor_request *r, const struct snapshot_info *info);
+
 /* request_past.c: snapshots of earlier moments */
 /* 0: *ret_at is the moment's boundary, 0: of now; -ERR_AGAIN: not known yet; else the refusal, told. */
 MUST_CHECK int request_past(struct conductor_request *r, const struct group *g,

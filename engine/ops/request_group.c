@@ -6,6 +6,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/plural.h"
+#include "engine/ops/clients.h"
 #include "engine/ops/handler.h"
 #include "engine/ops/lost_group.h"
 #include "engine/ops/request_object.h"
@@ -136,7 +137,8 @@ static int request_group_is_empty(struct conductor_request *r, struct group *g)
 {
 	struct replica *replica = replica_find(g->c->store, &g->uuid);
 	uint32_t snapshots = replica != NULL ? replica_snapshots(replica, NULL, 0) : 0;
-	uint32_t clients = 0;
+	char who[CLIENTS_TEXT_BYTES];
+	uint32_t clients = clients_describe(g, (struct client_filter){true, true}, who);
 	struct snapshot_info info;
 
 	for (uint32_t i = 0; snapshots > 0 && replica_snapshot_at(replica, i, &info) &&
@@ -145,18 +147,13 @@ static int request_group_is_empty(struct conductor_request *r, struct group *g)
 		snapshots--; /* it is about to be deleted anyway */
 	if (g->catalog.volume_count == 0 && snapshots == 0)
 		return 0;
-	LIST_FOR_EACH(n, &g->catalog.volumes) {
-		struct volume *v = container_of(n, struct volume, link);
-
-		LIST_FOR_EACH(m, &v->clients)
-			clients++;
-	}
 	return request_fail(r, -ERR_IN_USE,
 			    "cannot delete group %s: it has %u volume%s, %u snapshot%s and %u "
 			    "connected client%s; use --force to disconnect any clients and delete "
-			    "the data of every replica, at all sites",
+			    "the data of every replica, at all sites%s%s",
 			    g->name, g->catalog.volume_count, plural(g->catalog.volume_count),
-			    snapshots, plural(snapshots), clients, plural(clients));
+			    snapshots, plural(snapshots), clients, plural(clients),
+			    clients != 0 ? ". Now " : "", who);
 }
 
 /* J12: whoever believes the new configuration may forget its memory. */

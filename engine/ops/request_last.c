@@ -56,11 +56,13 @@ int request_snapshot_forget(struct conductor_request *r, const struct group *g,
 	struct request_state *s = request_state(r);
 	int rc;
 
-	if (info->readers != 0 || info->clones != 0) /* RL2 */
-		return request_fail(r, -ERR_IN_USE, "snapshot %s@%s %s", g->name, info->name,
-				    info->clones != 0
-					    ? "has a clone at this site; delete the clone first"
-					    : "is being read at this site");
+	if (info->clones != 0) /* RL2 */
+		return request_fail(
+			r, -ERR_IN_USE,
+			"snapshot %s@%s has a clone at this site; delete the clone first", g->name,
+			info->name);
+	if (info->readers != 0)
+		return request_refuse_readers(r, info);
 	completion_arm(&s->opened, &r->op, 1);
 	rc = replica_snapshot_forget(replica, &info->uuid, &s->opened);
 	if (rc == 0) {

@@ -12,12 +12,11 @@
 
 static int delete_refused(struct conductor_request *r, const struct snapshot_info *i)
 {
-	if (i->clones != 0 || i->readers != 0)
-		return request_fail(r, -ERR_IN_USE, "branch %s@%s %s", r->group, i->name,
-				    i->clones != 0
-					    ? "has a clone at this site; delete the clone first"
-					    : "is being read at this site");
-	return 0;
+	if (i->clones != 0)
+		return request_fail(r, -ERR_IN_USE,
+				    "branch %s@%s has a clone at this site; delete the clone first",
+				    r->group, i->name);
+	return i->readers != 0 ? request_refuse_readers(r, i) : 0;
 }
 
 int branch_delete(struct conductor_request *r, struct group *g)

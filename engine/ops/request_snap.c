@@ -24,6 +24,7 @@
 #include "engine/base/err.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/ops/adopt.h"
+#include "engine/ops/clients.h"
 #include "engine/ops/handler.h"
 #include "engine/ops/redundancy.h"
 #include "engine/ops/request.h"
@@ -196,6 +197,18 @@ static int snapshot_create(struct conductor_request *r, struct group *g, struct 
 	return 0;
 }
 
+int request_refuse_readers(struct conductor_request *r, const struct snapshot_info *info)
+{
+	char who[CLIENTS_TEXT_BYTES];
+	uint32_t count = clients_describe(
+		request_group(r),
+		(struct client_filter){.snapshots = true, .snapshot = &info->uuid}, who);
+
+	return request_fail(
+		r, -ERR_IN_USE, "cannot delete %s@%s: it is being read at this site%s%s", r->group,
+		info->name, count != 0 ? ": " : " by an export, a backup or replication", who);
+}
+
 /* Names of the groups here that are clones of it. */
 static void clones_text(const struct group *source, const struct uuid *snapshot, char *ret,
 			uint32_t bytes)
@@ -238,10 +251,7 @@ static int snapshot_delete(struct conductor_request *r, struct group *g, struct 
 				    info.clones == 1 ? "it" : "them");
 	}
 	if (info.readers != 0)
-		return request_fail(r, -ERR_IN_USE,
-				    "cannot delete %s@%s: it is being read by %u client(s) "
-				    "at this site",
-				    g->name, info.name, info.readers);
+		return request_refuse_readers(r, &info);
 	rc = ships_may_delete(g, &info, r->text);
 	if (rc < 0)
 		return rc;
@@ -353,24 +363,12 @@ static int request_rollback(struct conductor_request *r)
 /* Q3.  0: nobody is in, nobody comes in. */
 static int rollback_clients(struct conductor_request *r, struct group *g)
 {
-	char who[256] = "";
-	uint32_t clients = 0;
+	char who[CLIENTS_TEXT_BYTES];
+	uint32_t clients = clients_describe(g, (struct client_filter){.live = true}, who);
 
-	LIST_FOR_EACH(n, &g->catalog.volumes) {
-		struct volume *v = container_of(n, struct volume, link);
-		uint32_t here = 0;
-		size_t at = strlen(who);
-
-		LIST_FOR_EACH(m, &v->clients)
-			here++;
-		clients += here;
-		if (here != 0 && at + NAME_BYTES_MAX + 32 < sizeof(who))
-			snprintf(who + at, sizeof(who) - at, "%s%s (%u)", at != 0 ? ", " : "",
-				 v->name, here);
-	}
 	if (clients != 0 && !r->force)
 		return request_fail(r, -ERR_IN_USE,
-				    "cannot roll back: group %s has clients on %s; detach them, "
+				    "cannot roll back: group %s has clients: %s; detach them, "
 				    "or use --force to disconnect them",
 				    g->name, who);
 	rollback_set_request(g, r);

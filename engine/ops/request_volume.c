@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
+#include "engine/ops/clients.h"
 #include "engine/ops/handler.h"
 #include "engine/ops/request_object.h"
 #include "engine/port/random.h"
@@ -76,17 +77,6 @@ static int request_volume_record(struct conductor_request *r, struct group *g,
 	return 1;
 }
 
-static bool volume_has_clients(struct group *g, uint32_t slot)
-{
-	LIST_FOR_EACH(n, &g->catalog.volumes) {
-		struct volume *v = container_of(n, struct volume, link);
-
-		if (v->slot == slot && !v->gone)
-			return !list_empty(&v->clients);
-	}
-	return false;
-}
-
 static int request_volume(struct conductor_request *r)
 {
 	struct request_state *s = request_state(r);
@@ -94,6 +84,7 @@ static int request_volume(struct conductor_request *r)
 	struct replica_volume *list;
 	struct record_volume rec;
 	struct holder holder;
+	char who[CLIENTS_TEXT_BYTES];
 	uint8_t body[RECORD_BODY_BYTES_MAX];
 	int rc = request_group_refusal(r, g, r->group);
 
@@ -127,10 +118,12 @@ static int request_volume(struct conductor_request *r)
 			r, -ERR_IN_USE,
 			"cannot delete volume %s/%s: it is held by %s; release it first", g->name,
 			rec.name, holder.node);
-	if (rec.op == RECORD_VOLUME_DELETE && volume_has_clients(g, rec.slot) && !r->force)
+	if (rec.op == RECORD_VOLUME_DELETE && !r->force &&
+	    clients_describe(g, (struct client_filter){.live = true, .volume = &rec.uuid}, who) !=
+		    0)
 		return request_fail(r, -ERR_IN_USE,
-				    "cannot delete volume %s/%s: it has clients attached", g->name,
-				    rec.name);
+				    "cannot delete volume %s/%s: it has clients attached: %s",
+				    g->name, rec.name, who);
 	rc = group_append_control(g, RECORD_VOLUME, body, record_volume_encode(&rec, body),
 				  &s->end);
 	if (rc == 0) {

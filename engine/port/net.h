@@ -71,6 +71,8 @@ struct net_ops {
 	enum net_named (*peer_named)(struct net_conn *c, const char *name);
 	void (*fault)(struct net_conn *c, char *text, uint32_t bytes);
 	int (*move)(struct net_conn *c, const struct net_home *to); /* may be NULL */
+	/* The name in the peer's certificate, printable; may be NULL. */
+	void (*peer_subject)(struct net_conn *c, char *text, uint32_t bytes);
 };
 
 struct net {

@@ -29,6 +29,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/base/utf8.h"
 #include "engine/tls/names.h"
 #include "engine/tls/tls_words.h"
 #include "engine/tls/trust.h"
@@ -63,6 +64,18 @@ static void tls_conn_peer_name(struct net_conn *conn, char *text, uint32_t bytes
 static enum net_named tls_conn_peer_named(struct net_conn *conn, const char *name);
 static void tls_conn_fault(struct net_conn *conn, char *text, uint32_t bytes);
 
+static void tls_conn_peer_subject(struct net_conn *conn, char *text, uint32_t bytes)
+{
+	const struct tls_conn *c = container_of(conn, struct tls_conn, conn);
+	X509 *cert = c->state != TLS_SHAKING ? SSL_get0_peer_certificate(c->ssl) : NULL;
+	char name[NAMES_TEXT_BYTES] = "";
+
+	if (cert != NULL && X509_NAME_get_text_by_NID(X509_get_subject_name(cert), NID_commonName,
+						      name, sizeof(name)) < 0)
+		names_text(cert, false, name);
+	utf8_escape(name, text, bytes);
+}
+
 /* The connection keeps the BIO method of its first struct tls, which must outlive it. */
 static int tls_conn_move(struct net_conn *conn, const struct net_home *to)
 {
@@ -95,6 +108,7 @@ const struct net_ops tls_conn_ops = {
 	.peer_named = tls_conn_peer_named,
 	.fault = tls_conn_fault,
 	.move = tls_conn_move,
+	.peer_subject = tls_conn_peer_subject,
 };
 
 /* --- the beginning --- */

@@ -25,6 +25,7 @@ struct volume {
 	uint32_t block_bytes;
 	uint64_t bytes;
 	struct hist hist[IO_OP_COUNT][IO_STAGE_COUNT];
+	uint64_t read_bytes, written_bytes, attachments; /* activity.c */
 	struct volume_options options;
 	struct throttle throttle;
 	bool fencing;	       /* a change of its holder is not committed yet */

@@ -24,6 +24,7 @@
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
 #include "engine/base/seeded_bug.h"
+#include "engine/volume/activity.h"
 #include "engine/volume/export.h"
 #include "engine/volume/io.h"
 
@@ -242,6 +243,10 @@ int volume_attach(struct volume *v, struct volume_client *client)
 	client->epoch = v->g->open_epoch;
 	client->in_flight = 0;
 	client->forsaken = false;
+	memset(client->done, 0, sizeof(client->done));
+	client->collected_read_bytes = client->collected_written_bytes = 0;
+	client->id = ++v->attachments;
+	client->since = clock_wall(v->g->c->env->clock);
 	list_link_init(&client->link);
 	list_push_back(&v->clients, &client->link);
 	if (v->export != NULL)
@@ -260,6 +265,7 @@ void volume_detach(struct volume_client *client)
 	struct volume *v = client->volume;
 
 	assert(client->in_flight == 0);
+	activity_collect(client);
 	list_remove(&client->link);
 	client_revoke(client, -ERR_CANCELED);
 	client->volume = NULL;
@@ -589,13 +595,10 @@ void volume_io_time(struct volume_io *io, enum io_stage stage)
 			    g->lease.round_trip_ns < ns ? g->lease.round_trip_ns : ns);
 }
 
-static void io_count(struct volume_io *io, struct group *g)
+static void io_count(struct volume_io *io)
 {
-	static const enum counter_id bytes[] = {CTR_IO_READ_BYTES, CTR_IO_WRITE_BYTES, CTR_COUNT,
-						CTR_IO_ZERO_BYTES, CTR_IO_ZERO_BYTES};
-
-	if (bytes[io->kind] != CTR_COUNT)
-		counter_add(g->c->env->counters, bytes[io->kind], io->bytes);
+	io->client->done[io->kind].count++; /* activity.c takes it from there */
+	io->client->done[io->kind].bytes += io->bytes;
 	volume_io_time(io, IO_STAGE_TOTAL);
 }
 
@@ -618,7 +621,7 @@ static void io_finish(struct volume_io *io)
 		buf_unref(&b); /* the client keeps its own reference and pointer */
 	}
 	if (s->rc == 0 && io->kind != VOLUME_STATUS)
-		io_count(io, g);
+		io_count(io);
 	assert(io->client->in_flight > 0 && *volume_ios(s->v) > 0);
 	io->client->in_flight--;
 	*volume_ios(s->v) -= 1;

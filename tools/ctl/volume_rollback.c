@@ -67,7 +67,8 @@ static int check(struct rollback *r, bool force)
 		return ctl_fail(r->ctl, CTL_FAILED, "in_use", "Use --force to revoke the hold.",
 				"cannot roll back %s/%s: it has a holder", n->group, n->volume);
 	if (r->old->volume != NULL && r->old->volume->clients != 0)
-		return ctl_fail(r->ctl, CTL_FAILED, "in_use", "Use --force to disconnect them.",
+		return ctl_fail(r->ctl, CTL_FAILED, "in_use",
+				"'twinshore clients' lists them. Use --force to disconnect them.",
 				"cannot roll back %s/%s: it has clients attached", n->group,
 				n->volume);
 	return 0;

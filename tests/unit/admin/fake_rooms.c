@@ -8,6 +8,7 @@
 
 #include "engine/base/err.h"
 #include "engine/nbd/nbd_server.h"
+#include "engine/ops/clients.h"
 #include "engine/ops/relay.h"
 #include "engine/store/admission.h"
 #include "engine/store/labels.h"
@@ -432,4 +433,14 @@ uint32_t replica_snapshot_volumes(const struct replica *r, const struct uuid *uu
 				  struct replica_volume *ret, uint32_t max)
 {
 	return snapshot_volumes(NULL, ret, max);
+}
+
+void conductor_activity(struct conductor *c, const char *group, activity_visitor *visit, void *arg)
+{
+	const struct volume_activity v = {"pg", "db", "", .clients = 1};
+
+	if (visit == NULL)
+		return;
+	visit(arg, &v, NULL);
+	visit(arg, &v, &(struct client_activity){1, "10.0.0.7:40022", "db1"});
 }

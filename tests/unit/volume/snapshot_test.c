@@ -294,7 +294,7 @@ START_TEST(a_rollback_waits_for_no_client_and_keeps_what_it_replaces)
 	ck_assert(conductor_group_status(b->c, 0, &before));
 	ck_assert_int_eq(vb_attach(b, "g/v", &c), 0);
 	ck_assert_int_eq(ask(b, REQUEST_ROLLBACK, "g@one", &r), -ERR_IN_USE);
-	ck_assert_ptr_nonnull(strstr(r.text, "v (1)"));
+	ck_assert_ptr_nonnull(strstr(r.text, "v is open at"));
 	ck_assert(!vb_revoked(&c));
 	memset(&r, 0, sizeof(r));
 	r.kind = REQUEST_ROLLBACK;

@@ -1,0 +1,110 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Listing clients and the I/O of volumes.
+ *
+ * The reply has totals, not rates, so the daemon keeps no history and takes no samples.  Volumes and
+ * clients form one sequence of rows over all shards, and a page is a range of it.
+ */
+#include "engine/admin/clients.h"
+
+#include "engine/admin/frame.h"
+#include "engine/admin/session.h"
+#include "engine/admin/shards.h"
+#include "engine/admin/status.h"
+#include "engine/base/err.h"
+#include "engine/ops/clients.h"
+
+#define PAGE_ROWS 2000u /* of the longest kind, they fit a frame */
+
+struct page {
+	struct arena *arena;
+	const char *group;
+	uint32_t skip, row;
+	Adm__ClientsReply *reply;
+	bool failed;
+};
+
+static char *text(struct page *p, const char *from)
+{
+	char *copy = arena_text(p->arena, from);
+
+	p->failed |= copy == NULL;
+	return copy;
+}
+
+static void add_row(void *arg, const struct volume_activity *v, const struct client_activity *c)
+{
+	const struct io_totals *totals = c != NULL ? &c->totals : &v->totals;
+	struct page *p = arg;
+	Adm__Activity *m;
+
+	if (p->row++ < p->skip || p->row - p->skip > PAGE_ROWS)
+		return;
+	m = arena_take(p->arena, sizeof(*m));
+	p->failed |= m == NULL;
+	if (m == NULL)
+		return;
+	adm__activity__init(m);
+	m->group = text(p, v->group);
+	m->volume = text(p, v->volume);
+	m->snapshot = text(p, v->snapshot);
+	m->reads = totals->reads;
+	m->writes = totals->writes;
+	m->read_bytes = totals->read_bytes;
+	m->written_bytes = totals->written_bytes;
+	if (c == NULL) {
+		m->read_ns = v->read_ns;
+		m->write_ns = v->write_ns;
+		m->clients = v->clients;
+		p->reply->volumes[p->reply->n_volumes++] = m;
+		return;
+	}
+	m->id = c->id;
+	m->address = text(p, c->address);
+	m->certificate = text(p, c->certificate);
+	m->since_ns = c->since.v;
+	m->read_only = c->read_only;
+	p->reply->clients[p->reply->n_clients++] = m;
+}
+
+static void add_shard(const struct admin_server *shard, void *arg)
+{
+	struct page *p = arg;
+
+	conductor_activity(shard->o.conductor, p->group, add_row, p);
+}
+
+Adm__ClientsReply *clients_page(struct arena *a, const struct admin_server *s, const char *group,
+				uint32_t skip)
+{
+	Adm__ClientsReply *m = arena_take(a, sizeof(*m));
+	struct page p = {a, group, skip, .reply = m};
+
+	if (m == NULL)
+		return NULL;
+	adm__clients_reply__init(m);
+	m->volumes = arena_take(a, PAGE_ROWS * sizeof(Adm__Activity *));
+	m->clients = arena_take(a, PAGE_ROWS * sizeof(Adm__Activity *));
+	if (m->volumes == NULL || m->clients == NULL)
+		return NULL;
+	admin_visit_all(s, add_shard, &p);
+	m->monotonic_ns = clock_now(s->env->clock).v;
+	m->next = p.row > skip && p.row - skip > PAGE_ROWS ? skip + PAGE_ROWS : 0;
+	return p.failed ? NULL : m;
+}
+
+void serve_client_list(struct session *s, const Adm__ClientList *m, uint32_t timeout_ms)
+{
+	struct group_status g;
+	struct arena arena;
+
+	if (m->group[0] != '\0' && !status_find(s->server, m->group, &g)) {
+		session_refuse(s, -ERR_NOT_FOUND, "Run 'twinshore group list' to list groups.",
+			       "no group named %.80s", m->group);
+		return;
+	}
+	arena_init(&arena, FRAME_ARENA_BYTES);
+	answer_body(s, ADM__RESPONSE__BODY_CLIENTS,
+		    clients_page(&arena, s->server, m->group, m->skip), false);
+	arena_fini(&arena);
+}

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The clients of a shard, for listings and for errors. */
+#ifndef TS_OPS_CLIENTS_H
+#define TS_OPS_CLIENTS_H
+
+#include "engine/state/activity.h"
+
+struct conductor;
+struct group;
+
+#define CLIENTS_TEXT_BYTES 260u
+
+/* Also brings the shard's byte counters up to date.  `group` "": all.  `visit` may be NULL. */
+void conductor_activity(struct conductor *c, const char *group, activity_visitor *visit, void *arg);
+
+struct client_filter {
+	bool live, snapshots; /* clients of live volumes, and readers of snapshots */
+	const struct uuid *volume, *snapshot; /* NULL: any */
+};
+/* Returns how many clients match, and describes the first ones: "db is open at 10.0.0.7:40022 (db1) since ...". */
+uint32_t clients_describe(struct group *g, struct client_filter filter,
+			  char ret[CLIENTS_TEXT_BYTES]);
+
+#endif

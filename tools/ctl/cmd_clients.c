@@ -1,0 +1,324 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * `clients` and `top`.
+ *
+ * The daemon reports totals.  Both commands take samples an interval apart, match their rows and print
+ * the differences as rates.  A row that is new, or whose totals have restarted, counts from zero.
+ */
+#include <stdlib.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "engine/base/size.h"
+#include "tools/ctl/client.h"
+#include "tools/ctl/commands.h"
+#include "tools/ctl/objects.h"
+
+#define SAMPLE_BYTES_MAX (256u << 20)
+#define EXPORT_BYTES (3 * NAME_BYTES_MAX + 3)
+
+struct row {
+	const Adm__Activity *m;
+	char name[EXPORT_BYTES];
+	double reads, writes, read_bytes, written_bytes; /* per second */
+	double read_ms, write_ms; /* the mean latencies; negative: no request */
+};
+
+struct sample {
+	struct arena arena;
+	struct row *rows;
+	size_t count;
+	uint64_t time_ns;
+};
+
+struct watch {
+	struct ctl *ctl;
+	struct object_name only;
+	bool of_clients; /* otherwise of volumes */
+	uint64_t interval_ns;
+	struct sample before, now;
+};
+
+static int compare_identity(const void *a, const void *b)
+{
+	const struct row *x = a, *y = b;
+	int order = strcmp(x->name, y->name);
+
+	if (order != 0 || x->m->since_ns != y->m->since_ns)
+		return order != 0 ? order : x->m->since_ns < y->m->since_ns ? -1 : 1;
+	return (x->m->id > y->m->id) - (x->m->id < y->m->id);
+}
+
+static int compare_busiest(const void *a, const void *b)
+{
+	const struct row *x = a, *y = b;
+	double more = (y->reads + y->writes) - (x->reads + x->writes);
+
+	return more != 0 ? (more > 0) - (more < 0) : compare_identity(a, b);
+}
+
+static int add_rows(struct watch *w, Adm__Activity *const *list, size_t count)
+{
+	struct row *rows = realloc(w->now.rows, (w->now.count + count + 1) * sizeof(*rows));
+
+	if (rows == NULL)
+		return ctl_fail(w->ctl, CTL_FAILED, "no_memory", "", "out of memory");
+	w->now.rows = rows;
+	for (size_t i = 0; i < count; i++) {
+		const Adm__Activity *m = list[i];
+
+		if ((w->only.volume[0] != '\0' && strcmp(w->only.volume, m->volume) != 0) ||
+		    (w->only.snapshot[0] != '\0' && strcmp(w->only.snapshot, m->snapshot) != 0))
+			continue;
+		rows[w->now.count] = (struct row){m};
+		snprintf(rows[w->now.count++].name, EXPORT_BYTES, "%s/%s%s%s", m->group, m->volume,
+			 m->snapshot[0] != '\0' ? "@" : "", m->snapshot);
+	}
+	return 0;
+}
+
+static void sample_free(struct sample *s)
+{
+	arena_fini(&s->arena);
+	free(s->rows);
+}
+
+static int sample_take(struct watch *w)
+{
+	Adm__ClientList m = ADM__CLIENT_LIST__INIT;
+	Adm__Response *r;
+	struct client c;
+	int rc = client_open(&c, w->ctl);
+
+	sample_free(&w->before);
+	w->before = w->now;
+	w->now = (struct sample){.count = 0};
+	arena_init(&w->now.arena, SAMPLE_BYTES_MAX);
+	m.group = w->only.group;
+	while (rc == 0 && (rc = client_send(&c, CTL_REQUEST(CLIENT_LIST, client_list, &m))) == 0 &&
+	       (rc = client_take(&c, &w->now.arena, &r)) == 0) {
+		if (r->body_case != ADM__RESPONSE__BODY_CLIENTS) {
+			rc = ctl_fail(w->ctl, CTL_FAILED, "protocol", "",
+				      "invalid response from the daemon at %s", w->ctl->admin);
+			break;
+		}
+		rc = w->of_clients ? add_rows(w, r->clients->clients, r->clients->n_clients)
+				   : add_rows(w, r->clients->volumes, r->clients->n_volumes);
+		w->now.time_ns = r->clients->monotonic_ns;
+		m.skip = r->clients->next;
+		if (m.skip == 0)
+			break;
+	}
+	client_close(&c);
+	return rc;
+}
+
+static double mean_ms(uint64_t ns, uint64_t count)
+{
+	return count != 0 ? (double)ns / (double)count / 1e6 : -1;
+}
+
+/* Wait for the interval, take the next sample and compute its rates. */
+static int sample_next(struct watch *w)
+{
+	static const Adm__Activity zero = ADM__ACTIVITY__INIT;
+	double seconds;
+	int rc;
+
+	nanosleep(&(struct timespec){(time_t)(w->interval_ns / SEC_NS),
+				     (long)(w->interval_ns % SEC_NS)},
+		  NULL);
+	rc = sample_take(w);
+	if (rc != 0)
+		return rc;
+	seconds = (double)(w->now.time_ns > w->before.time_ns ? w->now.time_ns - w->before.time_ns
+							      : w->interval_ns) /
+		  1e9;
+	qsort(w->before.rows, w->before.count, sizeof(struct row), compare_identity);
+	for (struct row *x = w->now.rows; x < w->now.rows + w->now.count; x++) {
+		const struct row *found =
+			bsearch(x, w->before.rows, w->before.count, sizeof(*x), compare_identity);
+		const Adm__Activity *m = x->m, *old = found != NULL ? found->m : &zero;
+
+		if (old->reads > m->reads || old->writes > m->writes ||
+		    old->read_bytes > m->read_bytes || old->written_bytes > m->written_bytes ||
+		    old->read_ns > m->read_ns || old->write_ns > m->write_ns)
+			old = &zero;
+		x->reads = (double)(m->reads - old->reads) / seconds;
+		x->writes = (double)(m->writes - old->writes) / seconds;
+		x->read_bytes = (double)(m->read_bytes - old->read_bytes) / seconds;
+		x->written_bytes = (double)(m->written_bytes - old->written_bytes) / seconds;
+		x->read_ms = mean_ms(m->read_ns - old->read_ns, m->reads - old->reads);
+		x->write_ms = mean_ms(m->write_ns - old->write_ns, m->writes - old->writes);
+	}
+	qsort(w->now.rows, w->now.count, sizeof(struct row),
+	      w->of_clients ? compare_identity : compare_busiest);
+	return 0;
+}
+
+static void latency_json(struct json *j, const char *key, double ms)
+{
+	if (ms < 0)
+		json_null(j, key);
+	else
+		json_number(j, key, (uint64_t)(ms * 1e3));
+}
+
+static void print_json(const struct watch *w)
+{
+	struct json j;
+
+	json_begin(&j, stdout);
+	json_object(&j, NULL);
+	json_array(&j, w->of_clients ? "clients" : "volumes");
+	for (size_t i = 0; i < w->now.count; i++) {
+		const struct row *x = &w->now.rows[i];
+
+		json_object(&j, NULL);
+		json_text(&j, "group", x->m->group);
+		json_text(&j, "volume", x->m->volume);
+		json_text(&j, "snapshot", x->m->snapshot);
+		if (w->of_clients) {
+			json_text(&j, "address", x->m->address);
+			json_text(&j, "certificate", x->m->certificate);
+			json_time(&j, "since", x->m->since_ns);
+			json_bool(&j, "read_only", x->m->read_only);
+		} else {
+			json_number(&j, "clients", x->m->clients);
+			latency_json(&j, "read_latency_us", x->read_ms);
+			latency_json(&j, "write_latency_us", x->write_ms);
+		}
+		json_number(&j, "reads", x->m->reads);
+		json_number(&j, "writes", x->m->writes);
+		json_number(&j, "read_bytes", x->m->read_bytes);
+		json_number(&j, "written_bytes", x->m->written_bytes);
+		json_real(&j, "reads_per_second", x->reads);
+		json_real(&j, "writes_per_second", x->writes);
+		json_real(&j, "read_bytes_per_second", x->read_bytes);
+		json_real(&j, "written_bytes_per_second", x->written_bytes);
+		json_close_object(&j);
+	}
+	json_close_array(&j);
+	json_close_object(&j);
+	json_end(&j);
+}
+
+static void widen(int *width, const char *text)
+{
+	if ((int)strlen(text) > *width)
+		*width = (int)strlen(text);
+}
+
+static void print_latency(double ms)
+{
+	if (ms < 0)
+		printf("  %8s", "-");
+	else
+		printf("  %8.2f", ms);
+}
+
+/* At most `limit` rows. */
+static void print_table(const struct watch *w, size_t limit)
+{
+	char since[32], read[SIZE_TEXT_BYTES], written[SIZE_TEXT_BYTES];
+	int name = 6, address = 7, certificate = 11;
+	size_t count = w->now.count < limit ? w->now.count : limit;
+
+	for (size_t i = 0; i < count; i++) {
+		widen(&name, w->now.rows[i].name);
+		widen(&address, w->now.rows[i].m->address);
+		widen(&certificate, w->now.rows[i].m->certificate);
+	}
+	printf("%-*s  ", name, "VOLUME");
+	if (w->of_clients)
+		printf("%-*s  %-*s  MODE  %-20s", address, "ADDRESS", certificate, "CERTIFICATE",
+		       "SINCE");
+	printf("%s  READS/S  WRITES/S      READ/S   WRITTEN/S%s\n", w->of_clients ? "" : "CLIENTS",
+	       w->of_clients ? "" : "   READ MS  WRITE MS");
+	for (size_t i = 0; i < count; i++) {
+		const struct row *x = &w->now.rows[i];
+
+		time_text(x->m->since_ns, since);
+		size_format_short((uint64_t)x->read_bytes, read);
+		size_format_short((uint64_t)x->written_bytes, written);
+		if (w->of_clients)
+			printf("%-*s  %-*s  %-*s  %-4s  %.19sZ", name, x->name, address,
+			       x->m->address, certificate,
+			       x->m->certificate[0] != '\0' ? x->m->certificate : "-",
+			       x->m->read_only ? "ro" : "rw", since);
+		else
+			printf("%-*s  %7u", name, x->name, x->m->clients);
+		printf("  %7.0f  %8.0f  %10s  %10s", x->reads, x->writes, read, written);
+		if (!w->of_clients) {
+			print_latency(x->read_ms);
+			print_latency(x->write_ms);
+		}
+		putchar('\n');
+	}
+	if (count < w->now.count)
+		printf("and %zu more\n", w->now.count - count);
+}
+
+static int watch_begin(struct watch *w, const char *object, const char *interval)
+{
+	int rc = duration_parse_seconds(interval, &w->interval_ns);
+
+	if (rc < 0 || w->interval_ns < 10 * MS_NS || w->interval_ns > 3600 * SEC_NS)
+		return ctl_invalid(w->ctl, "--interval", interval, rc,
+				   "expected a duration from 10ms to 1h");
+	rc = object != NULL ? object_name_parse(w->ctl, object, &w->only) : 0;
+	return rc != 0 ? rc : sample_take(w);
+}
+
+int cmd_clients(struct ctl *ctl, int argc, char **argv)
+{
+	const char *object = NULL, *interval = "1s";
+	const struct opt opts[] = {{"--interval", &interval}, {NULL}};
+	struct watch w = {ctl, .of_clients = true};
+	int rc = ctl_parse(ctl, argc, argv, opts, 0, 1, &object);
+
+	if (rc == 0)
+		rc = watch_begin(&w, object, interval);
+	if (rc == 0 && w.now.count != 0)
+		rc = sample_next(&w);
+	if (rc == 0 && ctl->json)
+		print_json(&w);
+	else if (rc == 0 && w.now.count == 0)
+		puts("no clients at this site");
+	else if (rc == 0)
+		print_table(&w, SIZE_MAX);
+	sample_free(&w.before);
+	sample_free(&w.now);
+	return rc;
+}
+
+/* On a terminal, each table replaces the last and is cut to the screen. */
+static void print_screen(const struct watch *w)
+{
+	struct winsize screen = {0};
+
+	if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &screen) == 0)
+		printf("\033[H\033[2J");
+	print_table(w, screen.ws_row > 3 ? screen.ws_row - 3u : SIZE_MAX);
+}
+
+int cmd_top(struct ctl *ctl, int argc, char **argv)
+{
+	const char *object = NULL, *interval = "1s", *count = NULL;
+	const struct opt opts[] = {{"--interval", &interval}, {"--count", &count}, {NULL}};
+	struct watch w = {ctl};
+	uint64_t left = UINT64_MAX;
+	int rc = ctl_parse(ctl, argc, argv, opts, 0, 1, &object);
+
+	if (rc == 0 && count != NULL && (number_parse(count, &left) < 0 || left == 0))
+		rc = ctl_invalid(ctl, "--count", count, 0, "expected a number of at least 1");
+	if (rc == 0)
+		rc = watch_begin(&w, object, interval);
+	while (rc == 0 && left-- > 0 && fflush(stdout) == 0 && (rc = sample_next(&w)) == 0)
+		(ctl->json ? print_json : print_screen)(&w);
+	sample_free(&w.before);
+	sample_free(&w.now);
+	return rc;
+}
