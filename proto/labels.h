@@ -25,6 +25,8 @@
 #define LABEL_DENY ".deny/"	   /* group: followed by a denied address, network or user */
 #define LABEL_QUOTA ".quota"	   /* group: in bytes */
 #define LABEL_SEED ".seed"	   /* group: the LSN at which this copy was seeded from a backup */
+#define LABEL_RENAMED ".renamed"   /* group: a volume or snapshot has had LABEL_NAME */
+#define LABEL_NAME ".name"	   /* volume or snapshot: "LSN NAME", since it was renamed */
 #define LABEL_HOLDER ".holder"	   /* volume: "TOKEN ro|rw NODE MODE" */
 #define LABEL_ORIGIN ".origin"	   /* volume: "GROUP/VOLUME[@SNAPSHOT]" */
 #define LABEL_HOLD ".hold"	   /* snapshot: the end of its hold, in ns since 1970 */

@@ -94,8 +94,9 @@ void group_rebuild(struct group *g, bool asked);
 void group_tail_told(struct group *g, const struct link_tail *t, bool whole);
 void group_tail_ask(struct group *g, uint32_t site, uint64_t question);
 void group_attach(struct group *g, const struct repl_attach *a);
-bool group_is_extended(const struct group *g);			  /* it has records with labels */
-bool site_lacks_labels(const struct conductor *c, uint32_t site); /* by its version */
+bool group_is_extended(const struct group *g); /* it has records with labels */
+bool site_lacks_feature(const struct conductor *c, uint32_t site,
+			uint64_t feature); /* as last seen */
 /* The group has extended records, and the site runs a version that cannot read them. */
 bool group_excludes_version(const struct group *g, uint32_t site);
 

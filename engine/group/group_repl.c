@@ -505,15 +505,18 @@ bool group_is_extended(const struct group *g)
 	return replica != NULL && replica_labels(replica)->count > 0;
 }
 
-bool site_lacks_labels(const struct conductor *c, uint32_t site)
+bool site_lacks_feature(const struct conductor *c, uint32_t site, uint64_t feature)
 {
 	struct repl_peer_status peer;
 
 	return c->repl != NULL && repl_peer_status(c->repl, site, &peer) == 0 &&
-	       peer.incarnation != 0 && (peer.features & REPL_FEATURE_LABELS) == 0;
+	       peer.incarnation != 0 && (peer.features & feature) == 0;
 }
 
 bool group_excludes_version(const struct group *g, uint32_t site)
 {
-	return group_is_extended(g) && site_lacks_labels(g->c, site);
+	return group_is_extended(g) &&
+	       (site_lacks_feature(g->c, site, REPL_FEATURE_LABELS) ||
+		(site_lacks_feature(g->c, site, REPL_FEATURE_RENAME) &&
+		 replica_label(group_replica(g), NULL, LABEL_RENAMED) != NULL));
 }

@@ -101,7 +101,7 @@ int draft_append(struct conductor_request *r, struct group *g, struct record_dra
 int draft_submit(struct conductor_request *r, struct group *g, struct record_draft *d)
 {
 	for (uint32_t i = 0; i < g->view.site_count && d->extended && !group_is_extended(g); i++)
-		if (site_lacks_labels(g->c, g->view.site[i].id))
+		if (site_lacks_feature(g->c, g->view.site[i].id, REPL_FEATURE_LABELS))
 			return request_fail(
 				r, -ERR_VERSION,
 				"cannot change group %s: site %s runs an older version that "

@@ -54,6 +54,19 @@ int request_fail(struct conductor_request *r, int rc, const char *fmt, ...)
 	return rc;
 }
 
+static void follow_rename(struct conductor_request *r)
+{
+	struct request_state *s = request_state(r);
+	const struct group *g =
+		uuid_is_nil(&s->group) ? request_group(r) : conductor_group(r->c, &s->group);
+
+	if (g == NULL || !g->known.view_seen || g->known.dropped || r->kind == REQUEST_GROUP_CREATE)
+		return;
+	s->group = g->uuid;
+	if (strcmp(g->name, r->group) != 0 && request_group(r) != g)
+		memcpy(r->group, g->name, sizeof(r->group));
+}
+
 static void request_step(struct op *op)
 {
 	struct conductor_request *r = container_of(op, struct conductor_request, op);
@@ -62,6 +75,7 @@ static void request_step(struct op *op)
 
 	if (!list_linked(&r->link) || op->waits != 0)
 		return; /* answered already; wait: a snapshot that is being opened */
+	follow_rename(r);
 	if (r->c->stopping)
 		rc = request_fail(r, -ERR_CLOSED, "the daemon is stopping");
 	else

@@ -14,6 +14,7 @@ enum request_phase { REQ_NEW, REQ_ASKED, REQ_WRITTEN };
 struct request_state {
 	enum request_phase phase;
 	struct mono_ns deadline, again;
+	struct uuid group; /* that r->group named, so that the request follows a rename */
 	struct uuid uuid; /* of the group or snapshot it makes */
 	struct lsn end;
 	uint64_t epoch; /* in which `end` is a position; the one that shall end (request_role.c) */
@@ -92,6 +93,10 @@ MUST_CHECK int request_snapshot_forget(struct conductor_request *r, const struct
 				       struct replica *replica, const struct snapshot_info *info);
 /* -ERR_NOT_FOUND: this site is the primary, or has no such snapshot */
 MUST_CHECK int request_last_delete(struct conductor_request *r, struct group *g);
+
+/* request_rename.c: give a new clone the current names of its volumes.  0, -ERR_AGAIN or a refusal. */
+MUST_CHECK int rename_inherit(struct conductor_request *r, const struct group *source,
+			      struct group *clone);
 
 /* request_snap.c */
 int request_refuse_readers(struct conductor_request *r, const struct snapshot_info *info);

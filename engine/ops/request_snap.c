@@ -392,6 +392,8 @@ static int request_clone(struct conductor_request *r)
 		if (rc == 0 && group_is_restoring(made))
 			return -ERR_AGAIN; /* wait: its first volumes */
 		if (rc == 0)
+			rc = rename_inherit(r, g, made);
+		if (rc == 0)
 			conductor_event(r->c, EVENT_SNAPSHOT, made, r->name, "cloned", 0, 0,
 					"group %s is a clone of %s@%s", snapshot_args(r)->clone,
 					r->group, r->name);
@@ -420,7 +422,7 @@ static int request_clone(struct conductor_request *r)
 			s->snapshot = (struct uuid){{0}}; /* so that clone_open looks again */
 		return redundancy_await(r, made);
 	}
-	return rc > 0 ? 0 : rc;
+	return rc > 0 ? rename_inherit(r, g, made) : rc;
 }
 
 static bool is_requested_clone(struct conductor_request *r, const struct group *source,

@@ -127,10 +127,11 @@ const struct vg_view *authority_view_by_name(const struct authority *a, const ch
 {
 	const struct vg_view *v = is_ready(a) ? fsm_find_name(a->fsm, name) : NULL;
 
-	if (v != NULL && authority_view(a, &v->vg) != NULL)
-		return authority_view(a, &v->vg);
-	v = is_ready(a) && a->own != NULL ? authority_view_by_name(a->own, name) : NULL;
-	return v != NULL ? authority_view(a, &v->vg) : NULL;
+	/* Either table can still have the name that a group had before it was renamed. */
+	v = v != NULL ? authority_view(a, &v->vg) : NULL;
+	if (v != NULL && (strcmp(v->name, name) == 0 || (v->flags & VG_FLAG_TAKEN) == 0))
+		return v;
+	return is_ready(a) ? authority_own_named(a, name) : NULL;
 }
 
 const struct vg_view *authority_view_at(const struct authority *a, uint32_t index)

@@ -189,6 +189,30 @@ bool own_is_given(const struct authority *a)
 	return false;
 }
 
+/*
+ * Groups can exchange their names while this site is away, and the file admits each name once.  A
+ * rename skips one cfg, at which the former holder of a name can step aside.
+ */
+static void free_stale_name(struct authority *a, const struct vg_view *v)
+{
+	const struct vg_view *holder = authority_view_by_name(a->own, v->name);
+	const struct vg_view *now = holder != NULL ? authority_view(a, &holder->vg) : NULL;
+	struct vg_cmd cmd;
+
+	if (now == NULL || uuid_equal(&now->vg, &v->vg) || strcmp(now->name, v->name) == 0 ||
+	    now->cfg <= holder->cfg + 1)
+		return;
+	cmd = (struct vg_cmd){.kind = VG_ADOPT,
+			      .vg = holder->vg,
+			      .cfg = holder->cfg,
+			      .from = a->status.self,
+			      .site = holder->primary,
+			      .view = *holder};
+	cmd.view.cfg++;
+	uuid_qualify_name(&holder->vg, holder->name, cmd.view.name, sizeof(cmd.view.name));
+	(void)!alone_put(a->own, &cmd); /* the caller's write then fails too, and is repeated */
+}
+
 int authority_own_put(struct authority *a, const struct vg_view *v)
 {
 	const struct vg_view *was = authority_own_view(a, &v->vg);
@@ -201,6 +225,7 @@ int authority_own_put(struct authority *a, const struct vg_view *v)
 
 	if (a->own == NULL)
 		return -ERR_UNSUPPORTED;
+	free_stale_name(a, v);
 	return alone_put(a->own, &cmd);
 }
 

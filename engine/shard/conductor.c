@@ -409,6 +409,7 @@ static void conductor_replicas(struct conductor *c)
 		replica_status(r, &st);
 		conductor_add_group(c, &st.group, st.name);
 	}
+	group_names_store(c); /* a resync keeps the name that it began with */
 }
 
 /* Of a thousand groups one has changed: the others need no step for it. */

@@ -15,6 +15,7 @@
 #include <string.h>
 
 #include "engine/quorum/authority.h"
+#include "engine/store/snapshot_catalog.h"
 
 void group_name_insert(struct group *g)
 {
@@ -61,6 +62,39 @@ static void rename_to(struct group *g, const char *name)
 	group_name_insert(g);
 }
 
+bool group_name_is_qualified(const char *name, const struct uuid *group)
+{
+	size_t length = strlen(name);
+	char id[UUID_TEXT_BYTES];
+
+	uuid_format(group, id);
+	return length > 9 && name[length - 9] == '-' && memcmp(name + length - 8, id, 8) == 0;
+}
+
+/* After `group rename`, the store learns the name too, for archives and for `group adopt`. */
+void group_names_store(struct conductor *c)
+{
+	if (!currency_is_established(c) || c->stopping || c->store_failed)
+		return;
+	for (struct replica *r = replica_next(c->store, NULL); r != NULL;
+	     r = replica_next(c->store, r)) {
+		struct replica_status st;
+		const struct vg_view *v;
+		struct group *g;
+
+		replica_status(r, &st);
+		v = authority_view(c->site.authority, &st.group);
+		g = v != NULL && strcmp(v->name, st.name) != 0 ? conductor_group(c, &st.group)
+							       : NULL;
+		if (g == NULL || strcmp(g->name, v->name) != 0 ||
+		    group_name_is_qualified(v->name, &st.group))
+			continue;
+		replica_set_name(r, v->name);
+		snapshot_sync_mark_dirty(g);
+		op_wake(&g->op);
+	}
+}
+
 void group_names_resolve(struct conductor *c)
 {
 	LIST_FOR_EACH_SAFE(n, &c->groups) {
@@ -81,4 +115,5 @@ void group_names_resolve(struct conductor *c)
 			"another group has this name; the unserved copy is now listed as %s", name);
 		rename_to(g, name);
 	}
+	group_names_store(c);
 }

@@ -43,8 +43,7 @@ void forgotten_ended(struct conductor *c, uint32_t site, const struct uuid *vg);
 /* group_name.c */
 /* Link the group into the conductor's list, which is sorted by name. */
 void group_name_insert(struct group *g);
-/* Whether a group other than `group` has this name, here or in the quorum. */
-bool group_name_is_taken(struct conductor *c, const char *name, const struct uuid *group);
+void group_names_store(struct conductor *c);
 /* Rename unserved copies whose name is ambiguous.  Call when groups or views have changed. */
 void group_names_resolve(struct conductor *c);
 

@@ -31,4 +31,9 @@ void taken_view(struct group *g, struct vg_view *ret); /* what it is when this s
 /* Free the name of a group from which this site was removed without a quorum.  0, or try again. */
 int tombstone_for_removed_site(struct group *g);
 
+/* group_name.c */
+bool group_name_is_taken(struct conductor *c, const char *name,
+			 const struct uuid *group);			  /* by another */
+bool group_name_is_qualified(const char *name, const struct uuid *group); /* as NAME-XXXXXXXX */
+
 #endif

@@ -20,6 +20,8 @@ bool replica_has_tombstones(const struct replica *r);
 void replica_tombstone_apply(struct replica *r, const struct tombstone *t);
 /* Rename a listed snapshot to NAME-XXXXXXXX, because a newer one has its name. */
 void replica_snapshot_yield_name(struct replica *r, const struct uuid *snapshot);
+/* Change the name of the group in the store.  Durable with the next checkpoint. */
+void replica_set_name(struct replica *r, const char *name);
 /* Fires when the changes above are durable. */
 void replica_catalog_flush(struct replica *r, struct completion *done);
 

@@ -115,6 +115,7 @@ uint64_t room_quota_bytes(const struct replica *replica); /* 0: none */
 bool ping_confirms(const struct group *g,
 		   struct volume_io *io); /* a read that has a lease may be answered */
 struct volume *volume_named(struct group *g, const char *name, uint32_t bytes); /* NULL: none */
+void volume_revoke(struct volume *v);
 void volume_revoke_all(struct group *g);
 
 #endif

@@ -115,7 +115,6 @@ uint64_t peer_space_credit(const struct peer_space *p);
 enum room_state room_admit(struct group *g, struct volume_io *io, bool behind);
 
 /* volume.c */
-void volume_revoke(struct volume *v);
 void volume_io_time(struct volume_io *io, enum io_stage stage);
 void volume_io_ended(struct volume_io *io, int rc); /* by group_io.c: answered or aborted */
 bool volume_io_is_open(const struct volume_io *io);

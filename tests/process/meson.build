@@ -154,7 +154,7 @@ if get_option('tests')
        depends: [twinshored_exe, twinshore_exe])
   test('backup', find_program('backup_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
        depends: [twinshored_exe, twinshore_exe])
-  foreach name : ['backup_directory', 'backup_s3', 'drill', 'events', 'interface', 'monitoring', 'policy', 'seed']
+  foreach name : ['activity', 'backup_directory', 'backup_s3', 'drill', 'events', 'interface', 'monitoring', 'policy', 'rename', 'seed']
     test(name.replace('_', '-'), find_program(name + '_test.py'), args: [meson.project_build_root()], suite: 'process',
          timeout: 600, depends: [protect_exe, twinshored_exe, twinshore_exe, witness_exe])
   endforeach
@@ -179,6 +179,8 @@ if get_option('tests')
   test('admin', find_program('admin_test'), args: [twinshored_exe, twinshore_exe], suite: 'process', timeout: 300)
   test('labels', find_program('labels_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 400,
        depends: [twinshored_exe, twinshore_exe, witness_exe])
+  test('previous-rename', find_program('rename_test.py'), args: [meson.project_build_root(), 'an_older_site_prevents_it'],
+       suite: 'upgrade', is_parallel: false, timeout: 1200, depends: [twinshored_exe, twinshore_exe, witness_exe])
   test('previous-labels', find_program('upgrade_labels_test.py'), args: [meson.project_build_root()], suite: 'upgrade',
        is_parallel: false, timeout: 1200, depends: [twinshored_exe, twinshore_exe, witness_exe])
 endif

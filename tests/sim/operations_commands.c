@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/ops/handler.h"
 #include "engine/store/snapshot.h"
 #include "tests/sim/operations.h"
 
@@ -196,6 +197,58 @@ static void change_side_group(struct ops *o)
 	ops_expect(o, rc, base != NULL ? "clone" : "group create");
 }
 
+/* Switch between NAME and NAMEr. */
+static void other_name(const char *name, char ret[8])
+{
+	size_t length = strlen(name);
+
+	snprintf(ret, 8, "%.*s%s", (int)(length - (name[length - 1] == 'r')), name,
+		 name[length - 1] == 'r' ? "" : "r");
+}
+
+/* After an attempt without an answer, renaming the new name to itself tells whether it exists. */
+static bool rename_at_any_site(struct ops *o, Adm__Rename m)
+{
+	struct conductor_request q = request_of(REQUEST_LABEL, ""), done = q;
+	uint64_t end = o->sim.w->now + OPS_PATIENCE_NS;
+	bool is_group = m.snapshot[0] == '\0', accepted;
+	int rc = -ERR_AGAIN;
+
+	SET_NAME(q.group, m.group);
+	accepted = command_rename(&q, &m);
+	*(is_group ? &m.group : &m.snapshot) = m.to;
+	SET_NAME(done.group, m.group);
+	accepted &= command_rename(&done, &m);
+	assert(accepted);
+	for (uint32_t site = 0; o->sim.w->now < end; site = 1 - site) {
+		rc = ops_try(o, site, &q);
+		o->repeated = true;
+		if (rc == -ERR_NOT_FOUND)
+			rc = ops_try(o, site, &done);
+		if (rc == 0 || (rc != -ERR_NOT_FOUND && !err_is_retryable(rc)) ||
+		    !sim_run(&o->sim, 100 * MS_NS, NULL))
+			break;
+	}
+	o->repeated = false;
+	return rc != -ERR_IN_USE && ops_expect(o, rc, "rename");
+}
+
+/* The audit finds the object under its new name at both sites. */
+static void rename_object(struct ops *o)
+{
+	struct ops_snapshot *snapshot = shared_snapshot(o);
+	struct ops_group *group = &o->groups[below(o, OPS_SIDE_GROUPS)];
+	char *name = snapshot != NULL ? snapshot->name : group->name, to[8];
+	Adm__Rename m = ADM__RENAME__INIT;
+
+	other_name(name, to);
+	m.group = snapshot != NULL ? (char *)"g" : name;
+	m.snapshot = snapshot != NULL ? name : m.snapshot;
+	m.to = to;
+	if ((snapshot != NULL || group->exists) && rename_at_any_site(o, m))
+		memcpy(name, to, sizeof(to));
+}
+
 static void group_set(struct ops *o)
 {
 	struct conductor_request q = request_of(REQUEST_GROUP_SET, "");
@@ -320,9 +373,9 @@ static void maintain(struct ops *o)
 void ops_random_command(struct ops *o)
 {
 	static void (*const commands[])(struct ops *) = {
-		snapshot_create,    snapshot_create, snapshot_delete, rollback, change_volume,
-		change_side_group,  group_set,	     store_grow_once, maintain, maintain,
-		demote_and_promote, disaster,	     space_set,
+		snapshot_create,    snapshot_create, snapshot_delete, rollback,	     change_volume,
+		change_side_group,  group_set,	     store_grow_once, maintain,	     maintain,
+		demote_and_promote, disaster,	     space_set,	      rename_object,
 	};
 
 	commands[below(o, ARRAY_COUNT(commands))](o);

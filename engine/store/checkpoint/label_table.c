@@ -151,6 +151,7 @@ int label_pages_attach(const struct label_pages *p, uint32_t group, struct repli
 			rc = label_set_apply(&r->labels.set, p->pages[i].changes,
 					     p->pages[i].bytes);
 	r->labels.table_version = r->labels.version = ++r->s->labels.version;
+	r->labels.renamed = label_set_get(&r->labels.set, NULL, LABEL_RENAMED) != NULL;
 	r->labels.table_group = group + 1;
 	return rc;
 }

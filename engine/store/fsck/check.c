@@ -34,19 +34,20 @@
 
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
+#include "engine/store/checkpoint/checkpoint.h"
+#include "engine/store/core/core.h"
 #include "engine/store/fsck/check_digest.h"
 #include "engine/store/fsck/check_state.h"
-#include "engine/store/checkpoint/checkpoint.h"
-#include "engine/store/snapshot/digest.h"
 #include "engine/store/journal/index.h"
-#include "engine/store/space/leaks.h"
 #include "engine/store/map/map_edit.h"
-#include "engine/store/space/refs.h"
+#include "engine/store/snapshot/digest.h"
+#include "engine/store/snapshot/names.h"
 #include "engine/store/snapshot/snapshot_state.h"
-#include "engine/store/state/store_state.h"
+#include "engine/store/space/leaks.h"
+#include "engine/store/space/refs.h"
 #include "engine/store/space/table.h"
-#include "engine/store/core/core.h"
 #include "engine/store/state/replica_state.h"
+#include "engine/store/state/store_state.h"
 
 static void check_step(struct op *op);
 static int opened(struct checking *k);
@@ -341,8 +342,9 @@ static int snapshots_step(struct checking *k, struct replica *r)
 
 		if (k->c->digest && snap->listed && snap->pinned)
 			check_say(k, CHECK_DIGEST, "snapshot %s@%s %016" PRIx64, replica_name(r),
-				  snap->name, snapshot_digest(snap));
-		snprintf(group, sizeof(group), "%s@%s", replica_name(r), snap->name);
+				  snapshot_current_name(snap), snapshot_digest(snap));
+		snprintf(group, sizeof(group), "%s@%s", replica_name(r),
+			 snapshot_current_name(snap));
 		for (uint32_t i = 0; i < snap->volume_count && rc == 0; i++) {
 			struct volume_root root = snapshot_root(snap, i);
 

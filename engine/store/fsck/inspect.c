@@ -14,9 +14,10 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
-#include "engine/store/snapshot/digest.h"
-#include "engine/store/journal/index.h"
 #include "engine/store/fsck/inspect_state.h"
+#include "engine/store/journal/index.h"
+#include "engine/store/snapshot/digest.h"
+#include "engine/store/snapshot/names.h"
 #include "engine/store/snapshot/snapshot_state.h"
 #include "engine/store/state/replica_state.h"
 
@@ -416,7 +417,7 @@ static void snapshots_show(struct inspecting *i)
 
 			object_begin(i);
 			field_text(i, "group", replica_name(r));
-			field_text(i, "snapshot", snap->name);
+			field_text(i, "snapshot", snapshot_current_name(snap));
 			field_uuid(i, "uuid", &snap->uuid);
 			field_u64(i, "lsn", snap->lsn.v);
 			field_u64(i, "time_ns", snap->time.v);
@@ -447,7 +448,7 @@ static void snapshot_volumes_show(struct inspecting *i)
 
 				object_begin(i);
 				field_text(i, "group", replica_name(r));
-				field_text(i, "snapshot", snap->name);
+				field_text(i, "snapshot", snapshot_current_name(snap));
 				field_text(i, "volume", root->volume.name);
 				field_u64(i, "slot", root->volume.slot);
 				field_u64(i, "bytes", root->volume.bytes);

@@ -27,10 +27,11 @@
 #include "engine/base/seeded_bug.h"
 #include "engine/port/clock.h"
 #include "engine/port/env.h"
+#include "engine/store/repair/rewrite.h"
+#include "engine/store/replica/replica_private.h"
+#include "engine/store/snapshot/names.h"
 #include "engine/store/state/replica_state.h"
 #include "engine/store/state/store_state.h"
-#include "engine/store/replica/replica_private.h"
-#include "engine/store/repair/rewrite.h"
 
 #define PIN_QUOTA_SHARE 4u /* a quarter of the journal's share */
 
@@ -267,6 +268,7 @@ uint32_t replica_volumes(const struct replica *r, struct replica_volume *ret, ui
 		ret[n].used_bytes = v->map != NULL ? map_used_bytes(v->map) : 0;
 		n++;
 	}
+	volumes_apply_names(r, ret, n);
 	return n;
 }
 

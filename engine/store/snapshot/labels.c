@@ -43,6 +43,8 @@ static void note_change(struct replica *r)
 {
 	r->labels.version = ++r->s->labels.version;
 	r->s->labels.changed = true;
+	r->labels.renamed = replica_label(r, NULL, LABEL_RENAMED) != NULL;
+	r->s->labels.renamed |= r->labels.renamed;
 }
 
 int labels_commit(struct replica *r, const struct record_extension *x)
@@ -66,8 +68,10 @@ void labels_remove(struct replica *r, const struct uuid *owner, const char *key)
 
 int replica_stage_labels(struct replica *staging, const struct label_set *labels)
 {
+	int rc = label_set_merge(&staging->labels.set, labels);
+
 	note_change(staging);
-	return label_set_merge(&staging->labels.set, labels);
+	return rc;
 }
 
 int labels_keep_local(const struct replica *from, struct replica *to)

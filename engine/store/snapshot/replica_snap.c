@@ -34,11 +34,12 @@
 #include "engine/port/env.h"
 #include "engine/store/admission.h"
 #include "engine/store/map/map_edit.h"
-#include "engine/store/state/replica_state.h"
-#include "engine/store/state/store_state.h"
-#include "engine/store/snapshot_catalog.h"
+#include "engine/store/snapshot/names.h"
 #include "engine/store/snapshot/past_state.h"
 #include "engine/store/snapshot/snapshot_slots.h"
+#include "engine/store/snapshot_catalog.h"
+#include "engine/store/state/replica_state.h"
+#include "engine/store/state/store_state.h"
 
 #define GIVE_ROOTS 4096u /* at a time: each takes memory as a ghost, and space in the volume table */
 
@@ -139,7 +140,7 @@ static const struct snapshot *name_holder(const struct replica *r, const char *n
 
 		/* What only this site has does not stand in the way of a record: every site decides alike. */
 		if (snap->listed && (snap->flags & RECORD_SNAP_BRANCH) == 0 &&
-		    strcmp(snap->name, name) == 0)
+		    strcmp(snapshot_current_name(snap), name) == 0)
 			return snap;
 	}
 	return NULL;

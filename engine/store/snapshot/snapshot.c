@@ -11,18 +11,20 @@
  */
 #include "engine/store/snapshot.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/assert.h"
+#include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "engine/port/env.h"
 #include "engine/store/snapshot/delta.h"
 #include "engine/store/snapshot/digest.h"
+#include "engine/store/snapshot/names.h"
+#include "engine/store/snapshot/snapshot_state.h"
 #include "engine/store/state/replica_state.h"
 #include "engine/store/state/store_state.h"
-#include "engine/base/crc.h"
-#include "engine/store/snapshot/snapshot_state.h"
 
 struct snapshot_opening {
 	struct list_link link; /* replica_snaps.openings */
@@ -55,7 +57,7 @@ void snapshot_info_get(const struct snapshot *snap, struct snapshot_info *ret)
 		.held_until = replica_snapshot_held_until(snap->r, &snap->uuid),
 		.deferred = replica_label(snap->r, &snap->uuid, LABEL_DEFERRED) != NULL,
 	};
-	memcpy(ret->name, snap->name, sizeof(ret->name));
+	snprintf(ret->name, sizeof(ret->name), "%s", snapshot_current_name(snap));
 }
 
 uint32_t replica_snapshots(const struct replica *r, struct snapshot_info *ret, uint32_t max)
@@ -88,7 +90,7 @@ int replica_snapshot_by_name(const struct replica *r, const char *name, struct s
 	LIST_FOR_EACH(link, &r->snaps.list) {
 		const struct snapshot *snap = container_of(link, struct snapshot, link);
 
-		if (!snap->listed || strcmp(snap->name, name) != 0)
+		if (!snap->listed || strcmp(snapshot_current_name(snap), name) != 0)
 			continue;
 		/* The shared history's comes before one that only this site has. */
 		if (found == NULL || (snap->flags & RECORD_SNAP_BRANCH) == 0)
@@ -148,6 +150,7 @@ uint32_t snapshot_volumes(const struct snapshot *snap, struct replica_volume *re
 
 	for (uint32_t i = 0; i < n; i++)
 		ret[i] = snapshot_root(snap, i).volume;
+	volumes_apply_names(snap->r, ret, n);
 	return n;
 }
 

@@ -8,6 +8,7 @@
  * to the limit or to a failed allocation, is safe: at worst a deleted snapshot reappears.
  */
 #include "engine/store/snapshot_catalog.h"
+#include "engine/store/snapshot/names.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -116,10 +117,11 @@ void replica_snapshot_yield_name(struct replica *r, const struct uuid *snapshot)
 	struct snapshot *snap = replica_snap_find(r, snapshot);
 	char name[NAME_BYTES_MAX + 1] = "";
 
-	uuid_qualify_name(&snap->uuid, snap->name, name, sizeof(name));
+	uuid_qualify_name(&snap->uuid, snapshot_current_name(snap), name, sizeof(name));
 	log_warn(r->env->log, "store",
 		 "group %s: renamed snapshot %s to %s because a newer snapshot has its name",
-		 r->name, snap->name, name);
+		 r->name, snapshot_current_name(snap), name);
+	labels_remove(r, snapshot, LABEL_NAME);
 	memcpy(snap->name, name, sizeof(name));
 	snapshot_changed(snap);
 }
@@ -166,12 +168,13 @@ bool replica_snapshot_next_with(const struct replica *r, const char *name, uint3
 		if (++seen <= *cursor)
 			continue;
 		for (uint32_t i = 0; i < s->volume_count; i++) {
-			const struct replica_volume *v = snapshot_member(s, i);
+			const char *current = volume_current_name(r, snapshot_member(s, i));
 
-			if (strlen(v->name) != name_bytes || memcmp(v->name, name, name_bytes) != 0)
+			if (strlen(current) != name_bytes || memcmp(current, name, name_bytes) != 0)
 				continue;
 			*cursor = seen;
 			*ret_volume = snapshot_root(s, i).volume;
+			volumes_apply_names(r, ret_volume, 1);
 			snapshot_info_get(s, ret);
 			return true;
 		}
@@ -190,6 +193,7 @@ bool replica_snapshot_volume_at(const struct replica *r, uint32_t *index, struct
 	     s = listed_before(r, s)) {
 		if (*index < s->volume_count) {
 			*ret_volume = snapshot_root(s, *index).volume;
+			volumes_apply_names(r, ret_volume, 1);
 			snapshot_info_get(s, ret);
 			return true;
 		}

@@ -9,6 +9,7 @@
 
 struct store_labels {
 	bool wanted;  /* the next superblock sets STORE_INCOMPAT_LABELS */
+	bool renamed; /* the next superblock sets STORE_INCOMPAT_NAMES */
 	bool enabled; /* the durable superblock has it */
 	bool changed; /* since the table was captured */
 	uint64_t version;
@@ -20,6 +21,7 @@ struct store_labels {
 
 struct replica_label_state {
 	struct label_set set;
+	bool renamed; /* it has LABEL_RENAMED */
 	uint64_t version;
 	uint64_t table_version; /* of what the table holds; */
 	uint32_t table_group;	/* under this index plus one, or 0 if it holds nothing */

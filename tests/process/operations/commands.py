@@ -192,6 +192,38 @@ def snapshot_delete(run, group):
         group.snapshots[name].maybe_deleted = True
 
 
+def rename_at_any_site(run, kind, old, new):
+    """False if something still uses the name. An attempt without an answer may have succeeded."""
+    for _ in run.attempts(f"{kind} rename {old} {new}"):
+        for site in run.cluster.sites:
+            code, _ = run.ask(site, kind, "rename", old, new)
+            if code is None or (code == "not_found" and run.ask(site, kind, "rename", new, new)[0] is None):
+                run.counts[f"{kind} rename"] += 1
+                return True
+            if code in ("in_use", "version", "unsupported", "full"):
+                return False
+            if code not in TRANSIENT | {"not_found"}:
+                raise Failed(f"{kind} rename {old} {new}: {run.last}")
+
+
+@operation(3)
+def rename(run, group):
+    """There and back, because the model knows volumes and archives by their names."""
+    volume, snapshot = pick(run, group.image), settled_snapshot(run, group)
+    kind, old, new = run.rng.choice([("group", group.name, group.name + "-moved")] +
+                                    [("volume", f"{group.name}/{volume}", f"{group.name}/moved")] * bool(volume) +
+                                    [("snapshot", f"{group.name}@{snapshot}", f"{group.name}@moved")] * bool(snapshot))
+    with group.load.paused():
+        if not rename_at_any_site(run, kind, old, new):
+            return
+        if kind == "snapshot":
+            kept = group.snapshots[snapshot]
+            expect_equal(new, kept.image, run.read_snapshot(run.cluster.sites, group, "moved", kept.uuid, kept.image))
+        for _ in run.attempts(f"{new} to get its name back"):
+            if rename_at_any_site(run, kind, new, old):
+                break
+
+
 @operation(4)
 def rollback(run, group):
     name = settled_snapshot(run, group)
