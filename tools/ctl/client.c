@@ -115,6 +115,24 @@ int client_take(struct client *c, struct arena *arena, Adm__Response **ret_respo
 	return 0;
 }
 
+int client_invalid_response(const struct ctl *ctl)
+{
+	return ctl_fail(ctl, CTL_FAILED, "protocol", "", "invalid response from the daemon at %s",
+			ctl->admin);
+}
+
+int client_expect(struct client *c, struct arena *arena, Adm__Response__BodyCase body,
+		  Adm__Response **ret_response)
+{
+	int rc = client_take(c, arena, ret_response);
+
+	if (rc != 0 || (*ret_response)->body_case == body ||
+	    (body == ADM__RESPONSE__BODY_DONE &&
+	     (*ret_response)->body_case == ADM__RESPONSE__BODY_OBJECTS))
+		return rc;
+	return client_invalid_response(c->ctl);
+}
+
 void client_patient(struct client *c)
 {
 	c->patient = true;
@@ -135,12 +153,7 @@ int client_ask(const struct ctl *ctl, Adm__Request *request, Adm__Response__Body
 	if (rc == 0)
 		rc = client_send(&c, request);
 	if (rc == 0)
-		rc = client_take(&c, arena, ret_response);
-	if (rc == 0 && (*ret_response)->body_case != body &&
-	    !(body == ADM__RESPONSE__BODY_DONE &&
-	      (*ret_response)->body_case == ADM__RESPONSE__BODY_OBJECTS))
-		rc = ctl_fail(ctl, CTL_FAILED, "protocol", "",
-			      "invalid response from the daemon at %s", ctl->admin);
+		rc = client_expect(&c, arena, body, ret_response);
 	client_close(&c);
 	return rc;
 }

@@ -30,6 +30,10 @@ void client_close(struct client *c);
 int client_send(struct client *c, Adm__Request *request);
 /* Wait for a response, in `arena`; one with an error is told and its exit code returned. */
 int client_take(struct client *c, struct arena *arena, Adm__Response **ret_response);
+/* The same; a response with another body is an error. */
+int client_expect(struct client *c, struct arena *arena, Adm__Response__BodyCase body,
+		  Adm__Response **ret_response);
+int client_invalid_response(const struct ctl *ctl);
 /* No deadline any more: a stream. */
 void client_patient(struct client *c);
 

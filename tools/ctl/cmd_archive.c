@@ -26,12 +26,6 @@
 
 #define PART_BYTES (768u * 1024)
 
-static int not_understood(const struct ctl *ctl)
-{
-	return ctl_fail(ctl, CTL_FAILED, "protocol", "", "invalid response from the daemon at %s",
-			ctl->admin);
-}
-
 static bool is_std(const char *path)
 {
 	return strcmp(path, "-") == 0;
@@ -182,11 +176,9 @@ static int export_run(const struct ctl *ctl, struct client *c, struct output *o)
 
 	do {
 		arena_init(&arena, FRAME_ARENA_BYTES);
-		rc = client_take(c, &arena, &r);
+		rc = client_expect(c, &arena, ADM__RESPONSE__BODY_ARCHIVE_PART, &r);
 		more = rc == 0 && r->more;
 		client_patient(c); /* it has answered: the rest takes what it takes */
-		if (rc == 0 && r->body_case != ADM__RESPONSE__BODY_ARCHIVE_PART)
-			rc = not_understood(ctl);
 		if (rc == 0)
 			rc = output_write(ctl, o, r->archive_part->data.data,
 					  r->archive_part->data.len);
@@ -317,10 +309,8 @@ static int import_part(const struct ctl *ctl, struct client *c, Adm__SnapshotImp
 	arena_init(&arena, FRAME_ARENA_BYTES);
 	rc = client_send(c, CTL_REQUEST(SNAPSHOT_IMPORT, snapshot_import, m));
 	if (rc == 0)
-		rc = client_take(c, &arena, &r);
+		rc = client_expect(c, &arena, ADM__RESPONSE__BODY_IMPORT, &r);
 	client_patient(c);
-	if (rc == 0 && r->body_case != ADM__RESPONSE__BODY_IMPORT)
-		rc = not_understood(ctl);
 	if (rc == 0 && r->import->complete) {
 		*ret_complete = true;
 		progress_end(progress);

@@ -98,12 +98,7 @@ static int sample_take(struct watch *w)
 	arena_init(&w->now.arena, SAMPLE_BYTES_MAX);
 	m.group = w->only.group;
 	while (rc == 0 && (rc = client_send(&c, CTL_REQUEST(CLIENT_LIST, client_list, &m))) == 0 &&
-	       (rc = client_take(&c, &w->now.arena, &r)) == 0) {
-		if (r->body_case != ADM__RESPONSE__BODY_CLIENTS) {
-			rc = ctl_fail(w->ctl, CTL_FAILED, "protocol", "",
-				      "invalid response from the daemon at %s", w->ctl->admin);
-			break;
-		}
+	       (rc = client_expect(&c, &w->now.arena, ADM__RESPONSE__BODY_CLIENTS, &r)) == 0) {
 		rc = w->of_clients ? add_rows(w, r->clients->clients, r->clients->n_clients)
 				   : add_rows(w, r->clients->volumes, r->clients->n_volumes);
 		w->now.time_ns = r->clients->monotonic_ns;

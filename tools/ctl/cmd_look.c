@@ -37,8 +37,7 @@ static int snapshot_take(struct client *c, struct arena *a, struct snapshot *ret
 		if (r->body_case != ADM__RESPONSE__BODY_STATUS ||
 		    (ret->head == NULL) != (r->status->first != 0) ||
 		    (r->status->first && (r->status->store == NULL || r->status->quorum == NULL)))
-			return ctl_fail(c->ctl, CTL_FAILED, "protocol", "",
-					"invalid response from the daemon at %s", c->ctl->admin);
+			return client_invalid_response(c->ctl);
 		if (r->status->first)
 			ret->head = r->status;
 		for (size_t i = 0; i < r->status->n_groups; i++) {

@@ -50,8 +50,7 @@ int cmd_scrub(struct ctl *ctl, int argc, char **argv)
 	arena_init(&arena, FRAME_ARENA_BYTES);
 	rc = job_run(ctl, CTL_REQUEST(SCRUB, scrub, &m), &arena, &r);
 	if (rc == 0 && r->body_case != ADM__RESPONSE__BODY_SCRUB) {
-		rc = ctl_fail(ctl, CTL_FAILED, "protocol", "",
-			      "invalid response from the daemon at %s", ctl->admin);
+		rc = client_invalid_response(ctl);
 	} else if (rc == 0) {
 		show(ctl, r->scrub);
 		rc = r->scrub->unrepairable > 0 ? CTL_FAILED : CTL_DONE;

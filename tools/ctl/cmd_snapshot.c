@@ -21,12 +21,6 @@
 
 #define LIST_BYTES_MAX (64u << 20)
 
-static int not_understood(const struct ctl *ctl)
-{
-	return ctl_fail(ctl, CTL_FAILED, "protocol", "", "invalid response from the daemon at %s",
-			ctl->admin);
-}
-
 /* A request that makes a snapshot: its name is what scripts want. */
 static int make(struct ctl *ctl, Adm__Request *request, const char *group)
 {
@@ -233,9 +227,7 @@ int cmd_snapshot_list(struct ctl *ctl, int argc, char **argv)
 	rc = client_send(&c, CTL_REQUEST(SNAPSHOT_LIST, snapshot_list, &m));
 	do {
 		if (rc == 0)
-			rc = client_take(&c, &arena, &r);
-		if (rc == 0 && r->body_case != ADM__RESPONSE__BODY_SNAPSHOTS)
-			rc = not_understood(ctl);
+			rc = client_expect(&c, &arena, ADM__RESPONSE__BODY_SNAPSHOTS, &r);
 		client_patient(&c); /* it has answered: the rest takes what it takes */
 		if (rc == 0)
 			rc = listed_add(ctl, &arena, &listed, r->snapshots);
@@ -328,12 +320,10 @@ static int differ_run(struct ctl *ctl, struct client *c, struct differ *d)
 
 	do {
 		arena_init(&arena, FRAME_ARENA_BYTES);
-		rc = client_take(c, &arena, &r);
+		rc = client_expect(c, &arena, ADM__RESPONSE__BODY_DIFF, &r);
 		more = rc == 0 && r->more;
 		client_patient(c);
-		if (rc == 0 && r->body_case != ADM__RESPONSE__BODY_DIFF)
-			rc = not_understood(ctl);
-		else if (rc == 0)
+		if (rc == 0)
 			differ_part(ctl, d, r->diff);
 		arena_fini(&arena);
 	} while (rc == 0 && more);

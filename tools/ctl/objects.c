@@ -132,8 +132,7 @@ static int ask(struct client *c, Adm__Request *request, struct objects *o, char 
 		return rc;
 	if (r->body_case != ADM__RESPONSE__BODY_OBJECTS ||
 	    (next == NULL && r->objects->n_objects != 1))
-		return ctl_fail(c->ctl, CTL_FAILED, "protocol", "",
-				"invalid response from the daemon at %s", c->ctl->admin);
+		return client_invalid_response(c->ctl);
 	list = realloc(o->list, (o->count + r->objects->n_objects + 1) * sizeof(Adm__Object *));
 	if (list == NULL)
 		return ctl_fail(c->ctl, CTL_FAILED, "no_memory", "",

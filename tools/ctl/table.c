@@ -217,12 +217,12 @@ static bool replicas_need_attention(const Adm__Group *g)
 {
 	for (size_t i = 0; i < g->n_peers; i++) {
 		const Adm__Peer *p = g->peers[i];
-		bool unknown = strcmp(p->mode, "snapshot") == 0 && !g->is_stale &&
+		bool unknown = ts_peer_mode(p) == TS_MODE_SNAPSHOT && !g->is_stale &&
 			       p->shipped_name[0] == '\0';
 
 		if (unknown ||
 		    (p->recovery_site[0] != '\0' && (p->recovery_time_ns == 0 || p->lag_unknown)) ||
-		    strcmp(p->state, "down") == 0 || strcmp(p->state, "paused") == 0 ||
+		    ts_peer_state(p) == TS_PEER_DOWN || ts_peer_state(p) == TS_PEER_PAUSED ||
 		    (p->rpo[0] != '\0' && strcmp(p->rpo, "ok") != 0))
 			return true;
 	}
