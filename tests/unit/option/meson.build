@@ -1,3 +1,2 @@
 # SPDX-License-Identifier: Apache-2.0
-test('option-table', executable('option_test', 'option_test.c', c_args: csi_c_args, link_with: csi_common_lib,
-                                dependencies: [csi_transport_dep, repository_dep, dep_check]), suite: 'unit')
+test('option-table', executable('option_test', 'option_test.c', c_args: admin_c_args, dependencies: [common_dep, dep_check]), suite: 'unit')

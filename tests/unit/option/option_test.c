@@ -2,9 +2,11 @@
 /* The table of options: values as text, in admin messages and in StorageClasses. */
 #include <check.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "engine/base/err.h"
-#include "tools/csi/storage_class.h"
+#include "engine/option/message.h"
+#include "tools/common/storage_class.h"
 
 static const struct option_table *const groups = &group_option_table;
 
@@ -35,9 +37,9 @@ static const struct {
 	{GROUP_OPTION_ALLOW, "alice,10.0.0.0/8:ro", "alice,10.0.0.0/8:ro"},
 };
 
-static void *provide(void *call, size_t bytes)
+static void *provide(void *memory, size_t bytes)
 {
-	return call_alloc((struct call *)call, bytes);
+	return region_allocate(memory, bytes);
 }
 
 /* GroupCreate lacks fields for most options, so both ways to send one are taken. */
@@ -50,17 +52,18 @@ START_TEST(a_value_survives_printing_and_every_message)
 	struct group_options parsed = {.rto_s = 0};
 	struct option_remark remark;
 	char text[OPTION_TEXT_BYTES];
-	struct call call = {0};
+	struct region memory = {0};
 
 	ck_assert_int_eq(option_parse(o, values[_i].typed, &parsed, &remark),
 			 values[_i].shown != NULL ? 0 : -ERR_INVALID);
 	for (size_t k = 0; k < ARRAY_COUNT(types) && values[_i].shown != NULL; k++) {
-		ProtobufCMessage *m = call_message(&call, types[k]);
+		ProtobufCMessage *m = region_allocate(&memory, types[k]->sizeof_message);
 		struct group_options received = {.rto_s = 0};
 		uint64_t mask = 0;
 
+		protobuf_c_message_init(types[k], m);
 		ck_assert(options_to_message(groups, OPTION_BIT(values[_i].option), &parsed, m,
-					     provide, &call));
+					     provide, &memory));
 		ck_assert_int_eq(options_from_message(groups, m, ADMIN_ROLE_OPERATOR, &received,
 						      &mask, &remark),
 				 0);
@@ -69,7 +72,7 @@ START_TEST(a_value_survives_printing_and_every_message)
 		option_format(o, &received, text);
 		ck_assert_str_eq(text, values[_i].shown);
 	}
-	call_end(&call);
+	region_release(&memory, 0);
 }
 END_TEST
 
@@ -83,12 +86,12 @@ START_TEST(unknown_options_and_lacking_roles_are_refused)
 
 	m.options = &list;
 	m.n_options = 1;
-	option.value = "1h";
-	option.name = "rebuild-before";
+	option.value = (char *)"1h";
+	option.name = (char *)"rebuild-before";
 	ck_assert_int_eq(
 		options_from_message(groups, &m.base, ADMIN_ROLE_ADMIN, &received, &mask, &remark),
 		-ERR_UNSUPPORTED);
-	option.name = "rpo";
+	option.name = (char *)"rpo";
 	ck_assert_int_eq(
 		options_from_message(groups, &m.base, ADMIN_ROLE_VIEWER, &received, &mask, &remark),
 		-ERR_PERMISSION);
@@ -117,22 +120,23 @@ static const struct {
 
 START_TEST(storage_classes_keep_their_keys)
 {
-	Adm__Object carrier = ADM__OBJECT__INIT;
+	struct ts_error error = {0};
 	struct storage_class class;
-	struct call call = {0};
-	char *rest = call_printf(&call, "%s", classes[_i].parameters);
+	struct region memory = {0};
+	const struct class_reader reader = {&class, &memory, &error};
+	char *rest = region_format(&memory, "%s", classes[_i].parameters);
 
+	storage_class_begin(&class);
 	while (rest != NULL && rest[0] != '\0') {
 		char *value = strsep(&rest, " "), *key = strsep(&value, "=");
 
-		PUT(&call, &carrier, labels, key, value);
+		ck_assert_msg(storage_class_add(&reader, key, value, false) == 0, "%s",
+			      error.message);
 	}
-	ck_assert_msg(
-		storage_class_parse(&call, PAIRS(&carrier, labels), (struct pairs){0}, &class) == 0,
-		"%s", call.error);
+	ck_assert_int_eq(storage_class_end(&reader), 0);
 	ck_assert_str_eq(class.key, classes[_i].key);
 	ck_assert_str_eq(class.full_key, classes[_i].full_key);
-	call_end(&call);
+	region_release(&memory, 0);
 }
 END_TEST
 
