@@ -123,15 +123,18 @@ void tombstone_told(struct conductor *c, uint32_t site, const struct vg_view *to
 	const struct vg_view *own = authority_own_view(c->site.authority, &tombstone->vg);
 	const struct vg_view *v = authority_view(c->site.authority, &tombstone->vg);
 	const struct vg_view gone = {.vg = tombstone->vg, .flags = VG_FLAG_DELETED};
+	struct vg_view ended = *tombstone;
 
 	if (!authority_is_loaded(c->site.authority) ||
 	    (own != NULL && (own->flags & VG_FLAG_ENDED) != 0))
 		return;
+	if (own != NULL && ended.cfg <= own->cfg) /* a namesake has made us raise it (namesake.c) */
+		ended.cfg = own->cfg + 1;
 	/* A site that never heard of a forced promotion may hold writes that its sender never saw. */
 	if (v != NULL && v->epoch <= tombstone->epoch &&
 	    (v->epoch >= tombstone->last_forced_epoch ||
 	     v->content_generation == tombstone->content_generation))
-		(void)!authority_own_put(c->site.authority, tombstone);
+		(void)!authority_own_put(c->site.authority, &ended);
 	else
 		send_view(c, site, &gone);
 }
