@@ -202,16 +202,6 @@ void replica_set_staging(struct replica *r, bool staging)
 	r->staging = staging;
 }
 
-struct list_link *replica_link(struct replica *r)
-{
-	return &r->link;
-}
-
-struct replica *replica_of_link(struct list_link *link)
-{
-	return container_of(link, struct replica, link);
-}
-
 struct record_pool *replica_records(struct replica *r)
 {
 	return store_record_pool(r->s);

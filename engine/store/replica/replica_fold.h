@@ -42,8 +42,6 @@ void replica_checkpointed(struct replica *r, const struct replica_root *root);
 bool replica_stages_wait(const struct store *s);
 void replica_stages_share(struct store *s);
 void replica_set_staging(struct replica *r, bool staging);
-struct list_link *replica_link(struct replica *r); /* the store's list of replicas */
-struct replica *replica_of_link(struct list_link *link);
 /* Called by store_fail for each replica: appends in flight end with -ERR_FAILED, watchers wake. */
 void replica_store_failed(struct replica *r);
 uint32_t replica_stalled(struct replica *r);	   /* journal_stalled of its journal */
