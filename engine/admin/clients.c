@@ -10,8 +10,6 @@
 #include "engine/admin/frame.h"
 #include "engine/admin/session.h"
 #include "engine/admin/shards.h"
-#include "engine/admin/status.h"
-#include "engine/base/err.h"
 #include "engine/ops/clients.h"
 
 #define PAGE_ROWS 2000u /* of the longest kind, they fit a frame */
@@ -98,11 +96,8 @@ void serve_client_list(struct session *s, const Adm__ClientList *m, uint32_t tim
 	struct group_status g;
 	struct arena arena;
 
-	if (m->group[0] != '\0' && !status_find(s->server, m->group, &g)) {
-		session_refuse(s, -ERR_NOT_FOUND, "Run 'twinshore group list' to list groups.",
-			       "no group named %.80s", m->group);
+	if (m->group[0] != '\0' && !command_find_group(s, m->group, &g))
 		return;
-	}
 	arena_init(&arena, FRAME_ARENA_BYTES);
 	answer_body(s, ADM__RESPONSE__BODY_CLIENTS,
 		    clients_page(&arena, s->server, m->group, m->skip), false);

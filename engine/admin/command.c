@@ -69,6 +69,15 @@ bool command_refuse(struct session *s)
 	return false;
 }
 
+bool command_find_group(struct session *s, const char *group, struct group_status *ret)
+{
+	if (status_find(s->server, group, ret))
+		return true;
+	session_refuse(s, -ERR_NOT_FOUND, "Run 'twinshore group list' to list groups.",
+		       "no group named %.80s", group);
+	return false;
+}
+
 bool name_ok(struct session *s, const char *what, const char *name)
 {
 	return request_take_name(&s->change, what, name, s->change.name) || command_refuse(s);
@@ -213,11 +222,8 @@ void serve_status(struct session *s, const Adm__StatusRequest *m, uint32_t timeo
 {
 	struct group_status g;
 
-	if (m->group[0] != '\0' && !status_find(s->server, m->group, &g)) {
-		session_refuse(s, -ERR_NOT_FOUND, "Run 'twinshore group list' to list groups.",
-			       "no group named %.80s", m->group);
+	if (m->group[0] != '\0' && !command_find_group(s, m->group, &g))
 		return;
-	}
 	snprintf(s->only, sizeof(s->only), "%s", m->group);
 	s->last[0] = '\0';
 	s->repeat = m->watch;
@@ -242,11 +248,8 @@ void serve_explain(struct session *s, const Adm__ExplainRequest *m, uint32_t tim
 	struct group_status g;
 	struct arena arena;
 
-	if (!status_find(s->server, m->group, &g)) {
-		session_refuse(s, -ERR_NOT_FOUND, "Run 'twinshore group list' to list groups.",
-			       "no group named %.80s", m->group);
+	if (!command_find_group(s, m->group, &g))
 		return;
-	}
 	arena_init(&arena, FRAME_ARENA_BYTES);
 	answer_body(s, ADM__RESPONSE__BODY_EXPLAIN, explain_group(&arena, s->server, &g), false);
 	arena_fini(&arena);

@@ -75,6 +75,8 @@ void command_done(struct session *s); /* answers that it is done */
 
 /* For handlers.  name_ok refuses the request when it returns false. */
 bool name_ok(struct session *s, const char *what, const char *name);
+bool command_find_group(struct session *s, const char *group,
+			struct group_status *ret); /* likewise */
 bool command_refuse(struct session *s); /* with the refusal in s->change; returns false */
 
 #define DECLARE_CHANGE(name, type)

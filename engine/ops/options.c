@@ -32,18 +32,10 @@ static bool options_have_room(const struct group *g, const struct volume *but)
 static int options_append(struct conductor_request *r, struct group *g, const struct volume *v,
 			  const struct volume_options *want)
 {
-	struct request_state *s = request_state(r);
 	struct volume_note note = {.slot = v->slot, .uuid = v->uuid, .options = *want};
 	uint8_t body[VOLUME_NOTE_BYTES];
-	int rc = group_append_control(g, RECORD_NOTE, body, volume_note_encode(&note, body),
-				      &s->end);
 
-	if (rc == 0) {
-		s->phase = REQ_ASKED;
-		s->epoch = g->open_epoch;
-	}
-	op_wake(&g->op);
-	return rc == 0 ? -ERR_AGAIN : rc;
+	return request_write(r, g, RECORD_NOTE, body, volume_note_encode(&note, body), REQ_ASKED);
 }
 
 static int request_volume_set(struct conductor_request *r)

@@ -15,7 +15,6 @@
 #include "engine/base/log.h"
 #include "engine/base/size.h"
 #include "engine/ops/request_object.h"
-#include "engine/port/random.h"
 #include "proto/protect.h"
 #include "proto/repl.h"
 
@@ -64,7 +63,6 @@ static bool draft_snapshot(const struct group *g, const char *site, const struct
 	struct record_snap rec = {.op = RECORD_SNAP_DELETE};
 	char name[NAME_BYTES_MAX + 2];
 	struct snapshot_info info;
-	uint8_t random[16];
 
 	if (snprintf(name, sizeof(name), "drill-%s-%s", site, r->name) < 0 || !name_is_valid(name))
 		return false;
@@ -73,8 +71,7 @@ static bool draft_snapshot(const struct group *g, const char *site, const struct
 			return false;
 		rec.op = RECORD_SNAP_CREATE;
 		memcpy(rec.name, name, strlen(name));
-		g->c->env->random->fill(g->c->env->random, random, sizeof(random));
-		uuid_from_random(&rec.uuid, random);
+		uuid_draw(g->c, &rec.uuid);
 	} else {
 		if (replica_snapshot_by_name(group_replica(g), name, &info) < 0 ||
 		    snapshot_is_needed(&info) || ships_need(g, &info))

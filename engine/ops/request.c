@@ -19,6 +19,7 @@
 #include "engine/ops/request.h"
 #include "engine/ops/request_group.h"
 #include "engine/ops/request_store.h"
+#include "engine/port/random.h"
 #include "engine/quorum/fsm.h"
 
 static void request_step(struct op *op);
@@ -177,4 +178,25 @@ int request_committed(struct conductor_request *r, struct group *g, const char *
 	if (st.commit.v < s->end.v)
 		return -ERR_AGAIN;
 	return g->io.acknowledged.v >= s->end.v ? 0 : redundancy_await(r, g);
+}
+
+void uuid_draw(struct conductor *c, struct uuid *ret)
+{
+	uint8_t random[16];
+
+	c->env->random->fill(c->env->random, random, sizeof(random));
+	uuid_from_random(ret, random);
+}
+
+int request_write(struct conductor_request *r, struct group *g, enum record_type type,
+		  const uint8_t *body, uint32_t body_bytes, enum request_phase phase)
+{
+	int rc = group_append_control(g, type, body, body_bytes, &request_state(r)->end);
+
+	op_wake(&g->op);
+	if (rc < 0)
+		return rc;
+	request_state(r)->phase = phase;
+	request_state(r)->epoch = g->open_epoch;
+	return -ERR_AGAIN;
 }

@@ -57,6 +57,10 @@ int request_fail(struct conductor_request *r, int rc, const char *fmt, ...);
 /* 0: the group is served here; -ERR_AGAIN: not yet; else why not, told. */
 MUST_CHECK int request_group_refusal(struct conductor_request *r, const struct group *g,
 				     const char *name);
+void uuid_draw(struct conductor *c, struct uuid *ret);
+/* Append the record and enter `phase`.  -ERR_AGAIN: wait for its commit, or for space. */
+int request_write(struct conductor_request *r, struct group *g, enum record_type type,
+		  const uint8_t *body, uint32_t body_bytes, enum request_phase phase);
 /* The record that was asked for: 0 committed, -ERR_AGAIN, or nobody knows. */
 MUST_CHECK int request_committed(struct conductor_request *r, struct group *g, const char *see);
 

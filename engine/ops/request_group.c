@@ -10,7 +10,6 @@
 #include "engine/ops/handler.h"
 #include "engine/ops/lost_group.h"
 #include "engine/ops/request_object.h"
-#include "engine/port/random.h"
 
 #define SHIP_EVERY_S 900u
 /* A repeated creation must agree with the group in these, even if it does not specify them. */
@@ -62,12 +61,8 @@ static int request_group_create(struct conductor_request *r)
 	uint64_t now = clock_now(c->env->clock).v;
 	int rc;
 
-	if (s->phase == REQ_NEW && uuid_is_nil(&s->uuid)) {
-		uint8_t random[16];
-
-		c->env->random->fill(c->env->random, random, sizeof(random));
-		uuid_from_random(&s->uuid, random);
-	}
+	if (s->phase == REQ_NEW && uuid_is_nil(&s->uuid))
+		uuid_draw(c, &s->uuid);
 	rc = request_create_cmd(r, &cmd);
 	if (rc < 0)
 		return rc;

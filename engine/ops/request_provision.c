@@ -15,7 +15,6 @@
 #include "engine/ops/request_object.h"
 #include "engine/ops/request_snap.h"
 #include "engine/ops/request_volume.h"
-#include "engine/port/random.h"
 #include "engine/store/volume_create.h"
 
 #define ORIGIN_TEXT_BYTES (3 * (NAME_BYTES_MAX + 1))
@@ -70,7 +69,6 @@ static int snapshot_live_origin(struct conductor_request *r, struct group *sourc
 	struct record_snap rec = {.op = RECORD_SNAP_CREATE, .flags = RECORD_SNAP_SCHEDULED};
 	int rc = request_group_refusal(r, source, source->name);
 	struct record_draft d;
-	uint8_t random[16];
 
 	if (rc == -ERR_NOT_PRIMARY)
 		return clone_fail(
@@ -78,8 +76,7 @@ static int snapshot_live_origin(struct conductor_request *r, struct group *sourc
 			"its group is primary at another site; clone a snapshot of it instead");
 	if (rc < 0)
 		return rc;
-	r->c->env->random->fill(r->c->env->random, random, sizeof(random));
-	uuid_from_random(&rec.uuid, random);
+	uuid_draw(r->c, &rec.uuid);
 	uuid_qualify_name(&rec.uuid, "clone", rec.name, sizeof(rec.name));
 	draft_begin(&d, RECORD_SNAP, OBJECT_SNAPSHOT, &rec.uuid);
 	d.body_bytes = record_snap_encode(&rec, d.body);

@@ -46,29 +46,6 @@ static int clone_open(struct conductor_request *r, struct group *g);
 static int clone_group(struct conductor_request *r, struct group *g);
 static int clone_write(struct conductor_request *r, struct group *source);
 
-static void uuid_draw(struct conductor *c, struct uuid *ret)
-{
-	uint8_t random[16];
-
-	c->env->random->fill(c->env->random, random, sizeof(random));
-	uuid_from_random(ret, random);
-}
-
-/* Append the record; -ERR_AGAIN: written, wait for its commit, or no room for it yet. */
-static int request_write(struct conductor_request *r, struct group *g, enum record_type type,
-			 const uint8_t *body, uint32_t body_bytes)
-{
-	struct request_state *s = request_state(r);
-	int rc = group_append_control(g, type, body, body_bytes, &s->end);
-
-	op_wake(&g->op);
-	if (rc < 0)
-		return rc;
-	s->phase = REQ_WRITTEN;
-	s->epoch = g->open_epoch;
-	return -ERR_AGAIN;
-}
-
 static int snapshot_find(struct conductor_request *r, const struct replica *replica,
 			 struct snapshot_info *ret)
 {
@@ -582,7 +559,8 @@ static int clone_write(struct conductor_request *r, struct group *source)
 	rc = replica_clone_check(r->c->store, &rec.source, &rec.snapshot);
 	if (rc < 0)
 		return request_fail(r, rc, "snapshot %s@%s no longer exists", r->group, r->name);
-	return request_write(r, made, RECORD_CLONE, body, record_clone_encode(&rec, body));
+	return request_write(r, made, RECORD_CLONE, body, record_clone_encode(&rec, body),
+			     REQ_WRITTEN);
 }
 
 static void rollback_end(struct conductor_request *r)

@@ -148,8 +148,7 @@ int room_check_snapshot(struct conductor_request *r, const struct group *g, uint
 
 int room_check_clone(struct conductor_request *r)
 {
-	const char *name = r->group;
-	const struct group *source = conductor_group_named(r->c, name, (uint32_t)strlen(name));
+	const struct group *source = request_group(r);
 	struct replica_usage u;
 	int rc = room_check_new_group(r);
 

@@ -9,7 +9,6 @@
 #include "engine/ops/clients.h"
 #include "engine/ops/handler.h"
 #include "engine/ops/request_object.h"
-#include "engine/port/random.h"
 
 #define VOLUME_BYTES_MAX (1ull << 60) /* proto/record.h */
 
@@ -29,7 +28,6 @@ static int request_volume_record(struct conductor_request *r, struct group *g,
 {
 	const struct volume_args *w = volume_args(r);
 	const struct replica_volume *v = volume_in(list, n, r->name);
-	uint8_t random[16];
 	uint32_t block =
 		v != NULL && r->kind != REQUEST_VOLUME_CREATE ? v->block_bytes : w->block_bytes;
 
@@ -54,8 +52,7 @@ static int request_volume_record(struct conductor_request *r, struct group *g,
 		rec->op = RECORD_VOLUME_CREATE;
 		rec->bytes = w->bytes;
 		rec->block_bytes = w->block_bytes;
-		g->c->env->random->fill(g->c->env->random, random, sizeof(random));
-		uuid_from_random(&rec->uuid, random);
+		uuid_draw(g->c, &rec->uuid);
 		memcpy(rec->name, r->name, sizeof(rec->name));
 		return 1;
 	}
@@ -124,14 +121,8 @@ static int request_volume(struct conductor_request *r)
 		return request_fail(r, -ERR_IN_USE,
 				    "cannot delete volume %s/%s: it has clients attached: %s",
 				    g->name, rec.name, who);
-	rc = group_append_control(g, RECORD_VOLUME, body, record_volume_encode(&rec, body),
-				  &s->end);
-	if (rc == 0) {
-		s->phase = REQ_ASKED;
-		s->epoch = g->open_epoch;
-	}
-	op_wake(&g->op);
-	return rc == 0 ? -ERR_AGAIN : rc;
+	return request_write(r, g, RECORD_VOLUME, body, record_volume_encode(&rec, body),
+			     REQ_ASKED);
 }
 
 REQUEST_KIND(REQUEST_VOLUME_CREATE, "volume_args", request_volume, .writes_record = true);
