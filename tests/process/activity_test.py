@@ -52,22 +52,27 @@ def clients_are_listed_and_named():
             got = [(x["group"], x["snapshot"], x["certificate"], x["read_only"], x["read_bytes"], x["written_bytes"])
                    for x in c.ctl("east", "clients", "--interval", "10ms")["clients"]]
             expect("each connection of each store is listed", got == [
-                ("other", "", "", False, 0, 0), ("pg", "", "alice", False, 0, MIB), ("pg", "s", "", True, 4096, 0)], got)
+                ("other", "", "", False, 0, 0), ("pg", "", "alice", False, 0, MIB), ("pg", "s", "", True, 4096, 0)],
+                   got)
             expect("the metrics count a client that is still connected",
                    f'twinshore_io_bytes_total{{op="write"}} {MIB}\n' in c.metrics("east"))
-            for command in ("volume delete pg/db", "rollback pg@s", "group delete pg", "volume rename pg/db x"):
+            for command in ("volume delete pg/db", "rollback pg@s", "rollback pg/db@s", "group delete pg",
+                            "volume rename pg/db x"):
                 message = c.run("east", *command.split())[1]["error"]["message"]
-                expect(f"{command} names the client", re.search(r"db is open at 127\S+ \(alice\) since 2", message), message)
+                expect(f"{command} names the client", re.search(r"db is open at 127\S+ \(alice\) since 2", message),
+                       message)
             c.refuses("east", "db@s is open at unix:pid=", "snapshot", "delete", "pg@s")
             c.refuses("east", "no group named", "clients", "absent")
             with writing(alice):
                 busy = wait_for("top sees the writes", 60, lambda: [
-                    v for v in c.ctl("east", "top", "--count", "1", "--interval", "200ms")["volumes"][:1] if v["writes_per_second"]])[0]
+                    v for v in c.ctl("east", "top", "--count", "1", "--interval", "200ms")["volumes"][:1]
+                    if v["writes_per_second"]])[0]
                 expect("with their size and latency", (busy["volume"], busy["read_latency_us"]) == ("db", None) and
                        busy["write_latency_us"] > 0 and
                        abs(busy["written_bytes_per_second"] / busy["writes_per_second"] - 8192) < 80, busy)
                 shown = text(c, "clients", "pg/db") + text(c, "top", "pg", "--count", "2", "--interval", "50ms")
-            expect("the tables have a row each", re.search(r"pg/db +127\S+ +alice +rw", shown) and shown.count("WRITE MS") == 2, shown)
+            expect("the tables have a row each", re.search(r"pg/db +127\S+ +alice +rw", shown) and
+                   shown.count("WRITE MS") == 2, shown)
         alice.shutdown()
         wait_for("the clients are gone", 60, lambda: "no clients" in text(c, "clients"))
         total = c.ctl("east", "top", "pg/db", "--count", "1", "--interval", "10ms")["volumes"][0]
@@ -91,7 +96,8 @@ def a_healthy_group_takes_one_line():
         c.ctl("east", "policy", "set", "pg", "p", "--every", "1h", "--keep", "1")
         c.ctl("east", "policy", "run", "pg", "p")
         wait_for("group show has the details", 60,
-                 lambda: re.search(r"south: streaming, recovery point 2.*policy p, snapshot: ok", text(c, "group", "show", "pg"), re.S))
+                 lambda: re.search(r"south: streaming, recovery point 2.*policy p, snapshot: ok",
+                                   text(c, "group", "show", "pg"), re.S))
         wait_for("status has none", 60, lambda: text(c, "status").splitlines()[-1].startswith("pg "))
         c.ctl("east", "policy", "pause", "pg", "p")
         c.kill("south")
@@ -100,4 +106,5 @@ def a_healthy_group_takes_one_line():
 
 
 if __name__ == "__main__":
-    sys.exit(main(clients_are_listed_and_named, a_healthy_group_takes_one_line, slow=(many_clients_take_several_pages,)))
+    sys.exit(main(clients_are_listed_and_named, a_healthy_group_takes_one_line,
+                  slow=(many_clients_take_several_pages,)))

@@ -6,6 +6,7 @@ import sys
 
 from cases import Sites, main
 from cluster import wait_for
+from etcd import EtcdCluster
 from previous_test import Mixed, build_of
 from protection import Protected
 from scenes import Checks, expect
@@ -46,7 +47,8 @@ def names_survive_failover_restart_and_rollback():
         rename_all(c)
         await_names(c, ("east", "west"), shop="data @first")
         wait_for("the shipped copy follows", 60, lambda: names(c, "south").get("shop", "").startswith("data"))
-        expect("the old names are gone", not c.try_io("east", "read 0 4k") and not c.try_io("east", "read 0 4k", volume="shop/db"))
+        expect("the old names are gone", not c.try_io("east", "read 0 4k") and
+               not c.try_io("east", "read 0 4k", volume="shop/db"))
         c.do_io("west", "read -P 1 0 64k", volume="shop/data@first")
         c.kill("east")
         c.wait_serving("west", "shop")
@@ -60,7 +62,8 @@ def names_survive_failover_restart_and_rollback():
         for site in c.sites:
             c.kill(site)
         for site in ("east", "west"):
-            expect("the store has the name too", "shop" in str(c.run(site, "store", "inspect", c.path(site, "store"), "groups")))
+            expect("the store has the name too",
+                   "shop" in str(c.run(site, "store", "inspect", c.path(site, "store"), "groups")))
             c.start(site)
         await_names(c, ["east"], shop="data db @a @first")
         await_names(c, ["west"], shop="data db @a @first", copy="data", pg="")
@@ -89,8 +92,8 @@ def a_site_that_was_away_learns_exchanged_names():
         for site in ("west", "south"):  # now it has only its own files
             c.restart(site)
             await_names(c, [site], other="db log @b", pg="v")
-        wait_for("a forced failover", 60, lambda: c.run("south", *"failover other --to south --without-quorum --accept-loss unknown "
-                                                        "--fenced east --fenced west".split())[0] == 0)
+        forced = "failover other --to south --without-quorum --accept-loss unknown --fenced east --fenced west"
+        wait_for("a forced failover", 60, lambda: c.run("south", *forced.split())[0] == 0)
         wait_for("the data is under the new name", 60, lambda: c.try_io("south", "read -P 1 0 64k", volume="other/log"))
         do(c, "south", "group rename other last")
         c.do_io("south", "read -P 1 0 64k", volume="last/log")
@@ -110,7 +113,8 @@ def a_replica_without_a_quorum_learns_reused_names():
         wanted = dict(old="db", pg="", a="of-b", b="of-c", c="of-d", d="of-e", e="of-a")
         await_names(c, c.sites, **wanted)
         wait_for("every group is healthy", 60, lambda: all(
-            g["state"] == "async" and not g["reason"] and not g["split_brain"] for s in c.sites for g in c.status(s)["groups"]))
+            g["state"] == "async" and not g["reason"] and
+            not g["split_brain"] for s in c.sites for g in c.status(s)["groups"]))
         do(c, "east", "switchover old --to south")
         do(c, "south", "group rename old older")
         wanted["older"] = wanted.pop("old")
@@ -118,6 +122,19 @@ def a_replica_without_a_quorum_learns_reused_names():
         c.kill("east")
         c.restart("south")
         await_names(c, ["south"], **wanted)
+
+
+def etcd_frees_the_old_name():
+    with EtcdCluster(sys.argv[1], size="64MiB") as c:
+        c.create("8MiB")
+        do(c, "east", "group rename pg shop", "group create pg --sync west")
+        expect("a taken name is refused",
+               Checks(c).refused("east", "group", "rename", "shop", "pg")["code"] == "exists")
+        c.kill("east")
+        c.wait_serving("west", "shop")
+        do(c, "west", "group rename shop last")
+        c.start("east")
+        await_names(c, c.sites, last="db", pg="")
 
 
 def a_name_in_use_is_kept():
@@ -140,13 +157,15 @@ def a_name_in_use_is_kept():
         scheduled = c.ctl("east", "policy", "run", "pg", "p")["snapshot"]
         for cause, line in (("CSI", "snapshot rename pg@b x"), ("exists", "snapshot rename pg@a b"),
                             ("exists", "volume rename pg/db log"), ("exists", "group rename pg taken"),
-                            ("reserved", "snapshot rename pg@a branch-1"), ("by a policy", f"snapshot rename pg@{scheduled} x"),
+                            ("reserved", "snapshot rename pg@a branch-1"),
+                            ("by a policy", f"snapshot rename pg@{scheduled} x"),
                             ("stays in its group", "volume rename pg/db taken/db"), ("invalid", "group rename pg a/b"),
                             ("no volume", "volume rename pg/absent x")):
             c.refuses("east", cause, *line.split())
         wait_for("south has the group", 60, lambda: c.group("south"))
         c.refuses("south", "its primary is east", *renames[0])
-        do(c, "east", "snapshot delete pg@b", "volume delete pg/log", "volume rename pg/db log", "rollback pg@a", "group rename pg x")
+        do(c, "east", "snapshot delete pg@b", "volume delete pg/log", "volume rename pg/db log", "rollback pg@a",
+           "group rename pg x")
         found = names(c, "east")["x"]
         expect("a deleted volume yields its name when it returns", found.startswith("log log-") and
                [v["size"] for v in c.group("east", "x")["volumes"] if v["name"] == "log"] == [8 << 20], found)
@@ -169,13 +188,15 @@ def policies_backups_and_archives_follow():
            "backup restore pg/data@b --as chain/single")
         new = c.content("east")
         expect("an increment brings the new name", c.content("west", "archive") == new, c.content("west", "archive"))
-        expect("in a backup too", c.content("west", "chain") == {**new, "single": new["data"]}, c.content("west", "chain"))
+        expect("in a backup too", c.content("west", "chain") == {**new, "single": new["data"]},
+               c.content("west", "chain"))
         do(c, "east", "policy set pg p --every 1h --keep 1 --backup t", "policy run pg p")
         wait_for("the policy's backup", 60, lambda: len(c.backups("east")) == 3)
         do(c, "east", "group rename pg shop")
         made = c.ctl("east", "policy", "run", "shop", "p")["snapshot"]
         wait_for("the policy continues", 60, lambda: c.backups("east", "shop") == [made])
-        wait_for("with its retention", 60, lambda: [s for s in c.snapshots("east", "shop") if s.startswith("p-")] == [made])
+        wait_for("with its retention", 60,
+                 lambda: [s for s in c.snapshots("east", "shop") if s.startswith("p-")] == [made])
         do(c, "west", "backup restore shop", "backup restore pg@a --as before")
         expect("backups of both names restore", (c.content("west", "shop"), c.content("west", "before")) == (new, old))
         c.restart("east")
@@ -194,9 +215,11 @@ def an_older_site_prevents_it():
         for line in ("group rename pg x", "volume rename pg/db x", "snapshot rename pg@a x"):
             expect(f"{line} is refused", "west runs an older" in t.refused("east", *line.split())["message"])
             expect("also by the older daemon", t.refused("west", *line.split())["code"] == "unsupported")
-        expect("it refuses options that it would ignore", t.refused("west", *"group create x --rpo 1m".split())["code"] == "unsupported")
+        expect("it refuses options that it would ignore",
+               t.refused("west", *"group create x --rpo 1m".split())["code"] == "unsupported")
         wait_for("it shows the options that it knows", 60, lambda: c.group("west")["keep_branches_hours"] == 48)
-        do(c, "east", "group create new --rpo 1m", "volume create new/a --size 1MiB", "volume rename new/a b", "group set new --sync west")
+        do(c, "east", "group create new --rpo 1m", "volume create new/a --size 1MiB", "volume rename new/a b",
+           "group set new --sync west")
         wait_for("a renamed group is not replicated to it", 60, lambda: "older version" in str(c.group("east", "new")))
         c.update()
         await_in_sync(c, "east", "new")
@@ -204,10 +227,13 @@ def an_older_site_prevents_it():
         await_names(c, c.sites, shop="data @first", new="b")
         c.stop("west")
         c.build = older
-        expect("the release refuses the store", t.refused("west", "store", "check", c.path("west", "store"))["code"] == "version")
+        expect("the release refuses the store",
+               t.refused("west", "store", "check", c.path("west", "store"))["code"] == "version")
 
 
 if __name__ == "__main__":
-    sys.exit(main(names_survive_failover_restart_and_rollback, a_name_in_use_is_kept, policies_backups_and_archives_follow,
-                  slow=(a_site_that_was_away_learns_exchanged_names, a_replica_without_a_quorum_learns_reused_names),
+    sys.exit(main(names_survive_failover_restart_and_rollback, a_name_in_use_is_kept,
+                  policies_backups_and_archives_follow,
+                  slow=(a_site_that_was_away_learns_exchanged_names, a_replica_without_a_quorum_learns_reused_names,
+                        etcd_frees_the_old_name),
                   on_request=(an_older_site_prevents_it,)))

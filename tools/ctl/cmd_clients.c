@@ -267,6 +267,30 @@ static int watch_begin(struct watch *w, const char *object, const char *interval
 	return rc != 0 ? rc : sample_take(w);
 }
 
+void clients_describe_volume(const struct ctl *ctl, const struct object_name *volume, char *ret,
+			     size_t bytes)
+{
+	struct ctl quiet = *ctl;
+	struct watch w = {&quiet, *volume, .of_clients = true};
+	char since[32];
+	int rc;
+
+	quiet.quiet = true;
+	w.only.snapshot[0] = ret[0] = '\0';
+	rc = sample_take(&w);
+	for (size_t i = 0; rc == 0 && i < w.now.count && ret[0] == '\0'; i++) {
+		const Adm__Activity *m = w.now.rows[i].m;
+		bool named = m->certificate[0] != '\0';
+
+		time_text(m->since_ns, since);
+		if (m->snapshot[0] == '\0')
+			snprintf(ret, bytes, ": %s is open at %s%s%s%s since %.19sZ", m->volume,
+				 m->address, named ? " (" : "", m->certificate, named ? ")" : "",
+				 since);
+	}
+	sample_free(&w.now);
+}
+
 int cmd_clients(struct ctl *ctl, int argc, char **argv)
 {
 	const char *object = NULL, *interval = "1s";

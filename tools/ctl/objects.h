@@ -15,6 +15,10 @@ struct object_name {
 };
 int object_name_parse(const struct ctl *ctl, const char *text, struct object_name *ret);
 
+/* cmd_clients.c: ": " and the first client of a live volume, or "" if none is known. */
+void clients_describe_volume(const struct ctl *ctl, const struct object_name *volume, char *ret,
+			     size_t bytes);
+
 /* These lists start zeroed and point into the command line. */
 struct label_args {
 	Adm__Label items[CTL_VALUES_MAX], *list[CTL_VALUES_MAX];

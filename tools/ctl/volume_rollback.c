@@ -66,11 +66,15 @@ static int check(struct rollback *r, bool force)
 	if (r->old->holder != NULL && strcmp(r->old->holder->node, HOLDER) != 0)
 		return ctl_fail(r->ctl, CTL_FAILED, "in_use", "Use --force to revoke the hold.",
 				"cannot roll back %s/%s: it has a holder", n->group, n->volume);
-	if (r->old->volume != NULL && r->old->volume->clients != 0)
+	if (r->old->volume != NULL && r->old->volume->clients != 0) {
+		char who[256];
+
+		clients_describe_volume(r->ctl, n, who, sizeof(who));
 		return ctl_fail(r->ctl, CTL_FAILED, "in_use",
 				"'twinshore clients' lists them. Use --force to disconnect them.",
-				"cannot roll back %s/%s: it has clients attached", n->group,
-				n->volume);
+				"cannot roll back %s/%s: it has clients attached%s", n->group,
+				n->volume, who);
+	}
 	return 0;
 }
 
