@@ -113,7 +113,8 @@ uint64_t flow_limit_bytes_s(const struct group *g)
 {
 	const struct flow *f = &g->send.flow;
 
-	return clock_now(g->c->env->clock).v < g->meter.delayed_at.v + SEC_NS ? f->catchup.limit : 0;
+	return clock_now(g->c->env->clock).v < g->meter.delayed_at.v + SEC_NS ? f->catchup.limit
+									      : 0;
 }
 
 void flow_describe(const struct group *g, char *text, size_t bytes)

@@ -103,7 +103,7 @@ struct conductor {
 		struct list_link *link; /* NULL: none */
 		uint32_t index;
 	} at;				      /* status.c: the group that was looked at last */
-	struct mono_ns reap_next; /* 0: a deleted group or volume waits to be freed */
+	struct mono_ns reap_next;	      /* 0: a deleted group or volume waits to be freed */
 	uint64_t version_seen, replicas_seen; /* of the authority, of the store; 0: look again */
 	bool started, stopping, store_failed, failure_told;
 	struct completion failure, *stop_done;

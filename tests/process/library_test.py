@@ -89,7 +89,8 @@ def each_soname_has_a_package_of_its_own():
         expect(f"{package} displaces no other", stanza and not re.search("Conflicts|Breaks|Replaces", stanza[0]))
         files = (ROOT / f"debian/{package}.install").read_text().split()
         expect(f"{package} has only files of its soname", files == [f"usr/lib/*/{name}*"], files)
-    expect("no file has a name of the 0.3 package", not str((LIBRARIES / "libtwinshore.so").resolve()).count(".so.0.3"))
+    names = {(LIBRARIES / "libtwinshore.so").resolve().name, soname(LIBRARIES / "libtwinshore.so")}
+    expect("no file has a name of the 0.3 package", not names & {"libtwinshore.so.0.3", "libtwinshore.so.0.3.0"})
 
 
 def the_typed_functions_follow_a_group():

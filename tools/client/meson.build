@@ -15,17 +15,16 @@ client_pic = static_library('ts_client_pic', client_sources, admin_pb, admin_com
   c_args: admin_c_args + ['-ffunction-sections', '-fdata-sections'], include_directories: root_inc, pic: true,
   dependencies: [dep_protobuf, dep_ssl])
 
-# The generated message structs grow with the protocol, so each minor release has its own soname, and
+# The generated message structs grow with the protocol, so each release has its own soname, and
 # its own package in debian/control.  The typed functions hide those structs, and keep their soname.
-client_abi = '0.4'
-assert(meson.project_version().version_compare('<0.5'), 'raise client_abi, and rename its Debian package')
+client_abi = meson.project_version()
 client_libraries = []
 foreach library : [['twinshore', 'exports.map', client_abi, 'Client of the Twinshore admin API', ['libprotobuf-c']],
                    ['twinshore-stable', 'exports_stable.map', '1', 'Typed client of Twinshore with a stable ABI', []]]
   client_libraries += shared_library(library[0], link_whole: client_pic, dependencies: [dep_protobuf, dep_ssl],
     link_args: ['-Wl,--gc-sections', '-Wl,--version-script=' + meson.current_source_dir() / library[1]],
     link_depends: library[1], override_options: ['b_lundef=@0@'.format(get_option('b_sanitize') == 'none')],
-    version: library[2] + '.0', soversion: library[2], install: true)
+    soversion: library[2], install: true)
   import('pkgconfig').generate(name: library[0], description: library[3], subdirs: ['.', 'twinshore'],
                                libraries: ['-L${libdir}', '-l' + library[0]], requires: library[4],
                                version: meson.project_version())

@@ -38,7 +38,7 @@
 #define INTERVAL_NS (8 * SEC_NS) /* between windows at most, which bounds a light load's backlog */
 /* A snapshot drains a longer backlog in slices too, because only the end of a window frees space. */
 #define DRAIN_ENTRIES 4096U
-#define ENTRY_BYTES 48U		 /* of an index, with its bucket */
+#define ENTRY_BYTES 48U /* of an index, with its bucket */
 
 static void set_active(struct replica *r, bool active)
 {
