@@ -12,6 +12,7 @@
 #include "engine/base/err.h"
 #include "engine/node/certs.h"
 #include "engine/node/config_diff.h"
+#include "engine/node/config_stores.h"
 #include "engine/node/daemon.h"
 #include "engine/node/socket_access.h"
 #include "engine/uring/loop.h"
@@ -254,14 +255,21 @@ static int check_new_stores(struct reload_step *step)
 	return 0;
 }
 
+/* The files of a site on block devices are named after the site, whichever device stands for them. */
+static bool same_site_files(const struct config *a, const struct config *b)
+{
+	return strcmp(a->store, b->store) == 0 ||
+	       (config_store_is_device(a->store) && config_store_is_device(b->store));
+}
+
 static int apply_stores(void *owner, struct reload_step *step)
 {
 	struct daemon *d = owner;
 	const struct config *next = step->next;
 	const char *kept;
 
-	if (strcmp(step->running->store, next->store) != 0 ||
-	    (d->sharded ? next->store_count == 0 : !lists_store(next, next->store)))
+	if (!same_site_files(step->running, next) ||
+	    (d->sharded ? next->store_count == 0 : !lists_store(next, step->running->store)))
 		return RELOAD_NEEDS_RESTART;
 	if (next->store_count == 0)
 		return 0;

@@ -119,7 +119,7 @@ static int request(const char *program, pid_t pid, int listener)
 	count = receive(listener, pid, text, sizeof(text));
 	if (count <= 0 || (text[count - 1] != SUCCESS && text[count - 1] != FAILURE))
 		return fail(program, pid,
-			    "it has not answered; see its log. Version 0.3 and earlier reload "
+			    "it has not answered; see its log. Version 0.3.1 and earlier reload "
 			    "without answering");
 	fwrite(text, 1, (size_t)count - 1, text[count - 1] == SUCCESS ? stdout : stderr);
 	return text[count - 1] == SUCCESS ? 0 : 1;

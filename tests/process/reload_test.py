@@ -4,6 +4,7 @@
 
 usage: reload_test.py BUILD [CASE...]
 """
+import contextlib
 import copy
 import json
 import os
@@ -249,6 +250,22 @@ def second_store_needs_no_restart():
         wait_for("the witness serves metrics", 60, lambda: answers(c.metrics_port("witness")))
 
 
+def second_drive_needs_no_restart():
+    with contextlib.ExitStack() as cleanup, Standalone() as s:
+        drives = []
+        for name in ("first", "second"):
+            s.format(name)
+            drives.append(Sites.sh(["losetup", "--find", "--show", s.path(name)]).strip())
+            cleanup.callback(Sites.sh, ["losetup", "--detach", drives[-1]])
+        s.keys["store"] = drives[0]
+        s.restart(var_lib=s.path("lib"))
+        code, lines = s.reload({"store": drives[1]})
+        expect("another only drive waits", "store" in named(lines, PENDING), lines)
+        code, lines = s.reload({"store": None, "stores": drives})
+        expect("a second drive is applied", code == 0 and not named(lines, PENDING), lines)
+        wait_for("both serve", 60, lambda: [store["state"] for store in s.status()["stores"]] == ["ok", "ok"])
+
+
 def both_address_families_are_served():
     subprocess.run(["unshare", "--map-root-user", "--net", sys.executable, __file__, sys.argv[1],
                     "wildcards_in_a_namespace"],
@@ -270,4 +287,4 @@ if __name__ == "__main__":
     sys.exit(main(every_key_is_applied_or_named, bad_file_fails_visibly, tls_and_remote_administration_need_no_restart,
                   hooks_metrics_and_overcommit_need_no_restart, second_store_needs_no_restart,
                   both_address_families_are_served,
-                  on_request=(wildcards_in_a_namespace,)))
+                  slow=(second_drive_needs_no_restart,), on_request=(wildcards_in_a_namespace,)))

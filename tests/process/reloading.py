@@ -58,10 +58,10 @@ class Standalone(Alone):
                 place[leaf] = value
         pathlib.Path(self.path("config")).write_text(json.dumps(document, indent=1))
 
-    def restart(self):
+    def restart(self, var_lib=None):
         assert self.end(signal.SIGTERM) in (None, 0), self.log()[-3000:]
         self.write()
-        self.start()
+        self.start(var_lib)
         wait_for("the site answers", 60, self.status)
 
     def reload(self, edits):
