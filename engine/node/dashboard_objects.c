@@ -10,10 +10,10 @@
 #include <string.h>
 
 #include "engine/admin/shards.h"
-#include "engine/nbd/nbd_server.h"
 #include "engine/node/dashboard.h"
 #include "engine/node/event_json.h"
 #include "engine/ops/catalog.h"
+#include "engine/ops/clients.h"
 #include "engine/uring/call.h"
 
 #define ROWS_MAX 200u
@@ -95,20 +95,19 @@ static void add_snapshots(struct listing *l, const struct group_catalog *g)
 	free(all);
 }
 
-static void add_clients(struct listing *l, const struct nbd_server *server)
+static void add_client(void *arg, const struct volume_activity *v, const struct client_activity *c)
 {
-	struct nbd_client_status c;
+	struct listing *l = arg;
 
-	for (uint32_t i = 0; !is_full(l->clients) && nbd_server_client(server, i, &c); i++) {
-		char group[NAME_BYTES_MAX + 1];
-
-		snprintf(group, sizeof(group), "%.*s", (int)strcspn(c.volume, "/"), c.volume);
-		if (c.volume[0] != '\0' && !c.closing && strcasestr(group, l->filter) != NULL)
-			add_row(l, l->clients,
-				json_pack("{so so sI}", "volume", text_to_json(c.volume), "address",
-					  text_to_json(c.peer), "requests",
-					  (json_int_t)c.requests));
-	}
+	if (c == NULL || is_full(l->clients) || strcasestr(v->group, l->filter) == NULL)
+		return;
+	add_row(l, l->clients,
+		json_pack("{so so so so so sI sb sI sI}", "group", text_to_json(v->group), "volume",
+			  text_to_json(v->volume), "snapshot", text_to_json(v->snapshot), "address",
+			  text_to_json(c->address), "certificate", text_to_json(c->certificate),
+			  "since_ns", (json_int_t)c->since.v, "read_only", c->read_only,
+			  "read_bytes", (json_int_t)c->totals.read_bytes, "written_bytes",
+			  (json_int_t)c->totals.written_bytes));
 }
 
 static void collect_shard(const struct admin_server *shard, void *arg)
@@ -123,7 +122,7 @@ static void collect_shard(const struct admin_server *shard, void *arg)
 		add_volumes(l, &g);
 		add_snapshots(l, &g);
 	}
-	add_clients(l, admin_options(shard)->nbd);
+	conductor_activity(admin_options(shard)->conductor, "", add_client, l);
 }
 
 static void collect(void *arg)

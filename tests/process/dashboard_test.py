@@ -66,7 +66,7 @@ def healthy_site(c, page):
     page.shows("#throughput .legend", "write [1-9]")
     page.shows("#throughput .plot", "iB/s")
     page.shows("#volumes", r"pg/db\s+32 MiB")
-    page.shows("#clients", r"pg/db\s+unix:")
+    page.shows("#clients", r"pg/db\s+unix:.*\d\d:\d\d:\d\d.*iB")
     page.shows("#snapshots", r"pg@\S+\s+ready")
     page.shows("#backups", r"pg\s.*\sok\s[\s\S]*Recovery point")
     expect("no failover is announced", page.text("#failover:not([hidden])") is None)

@@ -24,8 +24,11 @@ export const volumes = ({objects}) => list(objects, "volumes", ["Volume", "Size"
     limits(volume), volume.clients || NONE,
   ], "No volumes.");
 
-export const clients = ({objects}) => list(objects, "clients", ["Volume", "Address", "Requests"],
-  (client) => [name(client.volume), client.address, client.requests], "No clients at this site.");
+export const clients = ({objects}) => list(objects, "clients", ["Volume", "Address", "Certificate", "Since", "Read", "Written"],
+  (client) => [
+    name(`${client.group}/${client.volume}${client.snapshot && `@${client.snapshot}`}`), client.address, client.certificate || NONE,
+    timestamp(client.since_ns / 1e9), bytes(client.read_bytes), client.read_only ? "read-only" : bytes(client.written_bytes),
+  ], "No clients at this site.");
 
 export const snapshots = ({objects, time}) => [
   ...list(objects, "snapshots", ["Snapshot", "State", "Time", "Used", "Volumes", "Clones", "Held until"],
