@@ -143,7 +143,7 @@ def running_pair():
             if line == "group list":
                 wait_for("the agent reports the drill", 60,
                          lambda: any("rto_seconds" in task for task in c.group("east")["protection"]))
-            if line.startswith("switchover"):
+            if line.startswith("policy delete"):
                 for name, labels in re.findall(r"^(\w+)(\{.*\})? \S+$", c.metrics("east"), re.M):
                     yield f"metric {name}"
                     yield from (f"metric {name} {label}" for label in re.findall(r'(\w+)="', labels))
