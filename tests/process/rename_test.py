@@ -63,7 +63,7 @@ def names_survive_failover_restart_and_rollback():
             c.kill(site)
         for site in ("east", "west"):
             expect("the store has the name too",
-                   "shop" in str(c.run(site, "store", "inspect", c.path(site, "store"), "groups")))
+                   any("shop" in str(c.run(site, "store", "inspect", p, "groups")) for p in c.store_paths(site)))
             c.start(site)
         await_names(c, ["east"], shop="data db @a @first")
         await_names(c, ["west"], shop="data db @a @first", copy="data", pg="")
@@ -92,6 +92,7 @@ def a_site_that_was_away_learns_exchanged_names():
         for site in ("west", "south"):  # now it has only its own files
             c.restart(site)
             await_names(c, [site], other="db log @b", pg="v")
+        c.kill("west")
         forced = "failover other --to south --without-quorum --accept-loss unknown --fenced east --fenced west"
         wait_for("a forced failover", 60, lambda: c.run("south", *forced.split())[0] == 0)
         wait_for("the data is under the new name", 60, lambda: c.try_io("south", "read -P 1 0 64k", volume="other/log"))
