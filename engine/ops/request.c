@@ -107,6 +107,12 @@ static void request_step(struct op *op)
 	completion_fire(&r->done, rc); /* last: r is the caller's again */
 }
 
+int request_no_site(struct conductor_request *r, const char *name)
+{
+	return request_fail(r, -ERR_NOT_FOUND, "no site named %s in this site's configuration",
+			    name);
+}
+
 uint32_t request_site_named(const struct conductor *c, const char *name)
 {
 	for (uint32_t i = 0; i < c->o.site_count; i++)

@@ -70,6 +70,7 @@ MUST_CHECK int request_older(struct conductor_request *r, const struct vg_cmd *c
 MUST_CHECK int request_needs(struct conductor_request *r, uint32_t version);
 
 uint32_t request_site_named(const struct conductor *c, const char *name); /* site id, 0: none */
+int request_no_site(struct conductor_request *r, const char *name);
 
 /* request_site.c: the sites of a group.  The cmd's sites as the request wants them; 0 or the refusal. */
 MUST_CHECK int request_create_sites(struct conductor_request *r, struct vg_cmd *cmd);

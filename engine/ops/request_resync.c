@@ -26,9 +26,7 @@ static int resync_refusal(struct conductor_request *r, const struct group *g)
 		return request_fail(r, -ERR_NOT_FOUND, "group %s has no replica at this site",
 				    g->name);
 	if (role_args(r)->site[0] != '\0' && from == 0)
-		return request_fail(r, -ERR_NOT_FOUND,
-				    "no site named %s in this site's configuration",
-				    role_args(r)->site);
+		return request_no_site(r, role_args(r)->site);
 	if (v->primary == here || g->open_epoch != 0)
 		return request_fail(
 			r, -ERR_INVALID,

@@ -211,9 +211,7 @@ static int request_switchover(struct conductor_request *r)
 	int rc;
 
 	if (to == 0)
-		return request_fail(r, -ERR_NOT_FOUND,
-				    "no site named %s in this site's configuration",
-				    role_args(r)->site);
+		return request_no_site(r, role_args(r)->site);
 	if (role_args(r)->all)
 		return to == c->o.site
 			       ? request_fail(
@@ -324,9 +322,7 @@ static int request_failover(struct conductor_request *r)
 	struct group *g = request_group(r);
 
 	if (to == 0)
-		return request_fail(r, -ERR_NOT_FOUND,
-				    "no site named %s in this site's configuration",
-				    role_args(r)->site);
+		return request_no_site(r, role_args(r)->site);
 	if (g == NULL || !g->known.view_seen || g->known.dropped)
 		return request_group_refusal(r, g, r->group);
 	if (to != c->o.site)

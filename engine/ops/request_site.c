@@ -23,8 +23,7 @@ static int site_known(struct conductor_request *r, const char *name, uint32_t *r
 {
 	*ret_id = name[0] != '\0' ? request_site_named(r->c, name) : 0;
 	if (*ret_id == 0 && name[0] != '\0')
-		return request_fail(r, -ERR_NOT_FOUND,
-				    "no site named %s in this site's configuration", name);
+		return request_no_site(r, name);
 	return 0;
 }
 
@@ -264,9 +263,7 @@ static int request_pause(struct conductor_request *r)
 	uint32_t id;
 	int rc = request_group_refusal(r, g, r->group);
 
-	if (rc == 0)
-		rc = site_known(r, role_args(r)->site, &id);
-	if (rc < 0)
+	if (rc != 0 || (rc = site_known(r, role_args(r)->site, &id)) != 0)
 		return rc;
 	if (vg_site_index(&g->view, id) < 0 || id == c->o.site)
 		return request_fail(r, -ERR_NOT_FOUND, "group %s is not replicated to %s", g->name,

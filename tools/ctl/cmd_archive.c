@@ -204,9 +204,7 @@ static void export_show(const struct ctl *ctl, const struct output *o, const cha
 		printf("%s: %s, digest %s\n", o->path, size, o->digest);
 		return;
 	}
-	json_begin(&j, stdout);
-	json_object(&j, NULL);
-	json_text(&j, "result", "done");
+	ctl_begin_done(&j);
 	json_text(&j, "snapshot", snapshot);
 	json_text(&j, "file", o->path);
 	json_number(&j, "bytes", o->bytes);
@@ -287,9 +285,7 @@ static void import_show(const struct ctl *ctl, const Adm__ImportReply *r)
 		printf("%s@%s%s\n", r->group, r->name, r->had_it ? " already exists" : "");
 		return;
 	}
-	json_begin(&j, stdout);
-	json_object(&j, NULL);
-	json_text(&j, "result", "done");
+	ctl_begin_done(&j);
 	json_text(&j, "group", r->group);
 	json_text(&j, "name", r->name);
 	json_text(&j, "uuid", r->uuid);

@@ -343,9 +343,7 @@ static int say_attached(const struct start *s)
 			       a->socket, a->volume, a->socket);
 		return CTL_DONE;
 	}
-	json_begin(&j, stdout);
-	json_object(&j, NULL);
-	json_text(&j, "result", "done");
+	ctl_begin_done(&j);
 	json_text(&j, "volume", a->volume);
 	places_json(&j, a);
 	json_close_object(&j);

@@ -292,9 +292,7 @@ static void show_json(const struct init_plan *plan)
 {
 	struct json j;
 
-	json_begin(&j, stdout);
-	json_object(&j, NULL);
-	json_text(&j, "result", "done");
+	ctl_begin_done(&j);
 	json_text(&j, "directory", plan->dir);
 	json_array(&j, "machines");
 	for (uint32_t i = 0; i < plan->count; i++) {

@@ -136,9 +136,7 @@ static int pki_told(const struct pki *p, const char *name, const char *cert, boo
 	pki_path(p, "ca", ".pem", ca_path);
 	print_date(end, date);
 	if (p->ctl->json) {
-		json_begin(&j, stdout);
-		json_object(&j, NULL);
-		json_text(&j, "result", "done");
+		ctl_begin_done(&j);
 		json_bool(&j, "new", is_new);
 		json_text(&j, "ca", ca_path);
 		json_text(&j, "cert", cert_path);
@@ -415,9 +413,7 @@ static int revoke_told(const struct pki *p, const char *name, const char *path,
 		       path, r->found, name, r->added);
 		return CTL_DONE;
 	}
-	json_begin(&j, stdout);
-	json_object(&j, NULL);
-	json_text(&j, "result", "done");
+	ctl_begin_done(&j);
 	json_text(&j, "crl", path);
 	json_number(&j, "certificates", r->found);
 	json_number(&j, "added", r->added);

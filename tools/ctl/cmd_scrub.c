@@ -24,9 +24,7 @@ static void show(const struct ctl *ctl, const Adm__ScrubReply *n)
 		       (unsigned long long)n->unrepairable);
 		return;
 	}
-	json_begin(&j, stdout);
-	json_object(&j, NULL);
-	json_text(&j, "result", "done");
+	ctl_begin_done(&j);
 	json_number(&j, "bytes", n->bytes);
 	json_number(&j, "bad", n->bad);
 	json_number(&j, "repaired", n->repaired);

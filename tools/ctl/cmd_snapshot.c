@@ -30,9 +30,7 @@ static int make(struct ctl *ctl, Adm__Request *request, const char *group)
 	int rc = client_ask(ctl, request, ADM__RESPONSE__BODY_SNAPSHOT_MADE, &arena, &r);
 
 	if (rc == 0 && ctl->json) {
-		json_begin(&j, stdout);
-		json_object(&j, NULL);
-		json_text(&j, "result", "done");
+		ctl_begin_done(&j);
 		json_text(&j, "group", group);
 		json_text(&j, "name", r->snapshot_made->name);
 		json_text(&j, "uuid", r->snapshot_made->uuid);

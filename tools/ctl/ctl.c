@@ -119,6 +119,13 @@ int ctl_later(const struct ctl *ctl, const char *what)
 			what);
 }
 
+void ctl_begin_done(struct json *j)
+{
+	json_begin(j, stdout);
+	json_object(j, NULL);
+	json_text(j, "result", "done");
+}
+
 int ctl_done(const struct ctl *ctl, const char *key, const char *value)
 {
 	struct json j;
@@ -127,9 +134,7 @@ int ctl_done(const struct ctl *ctl, const char *key, const char *value)
 		printf("done\n");
 		return CTL_DONE;
 	}
-	json_begin(&j, stdout);
-	json_object(&j, NULL);
-	json_text(&j, "result", "done");
+	ctl_begin_done(&j);
 	if (key != NULL)
 		json_text(&j, key, value);
 	json_close_object(&j);

@@ -11,6 +11,8 @@
 #include "engine/base/types.h"
 #include "engine/base/version.h"
 
+struct json;
+
 #define CTL_VERSION TWINSHORE_VERSION
 #define SITE_CONFIG "/etc/twinshore/twinshored.yaml"
 #define WITNESS_CONFIG "/etc/twinshore/witness.yaml"
@@ -81,6 +83,8 @@ bool ctl_on_witness(void);
 /* Print a note on stderr, also with --json. */
 PRINTF_LIKE(1, 2)
 void ctl_note(const char *fmt, ...);
+/* Start the object {"result": "done", ...} on stdout. The caller adds its keys and closes it. */
+void ctl_begin_done(struct json *j);
 /* Done: {"result": "done", key: value} or a word on stdout. */
 int ctl_done(const struct ctl *ctl, const char *key, const char *value);
 

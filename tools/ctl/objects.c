@@ -285,9 +285,7 @@ int object_change(const struct ctl *ctl, Adm__Request *request, object_printer *
 	objects_init(&o);
 	rc = objects_change(ctl, request, &o);
 	if (o.count == 1 && ctl->json) {
-		json_begin(&j, stdout);
-		json_object(&j, NULL);
-		json_text(&j, "result", "done");
+		ctl_begin_done(&j);
 		object_json(&j, o.list[0]);
 		json_close_object(&j);
 		json_end(&j);

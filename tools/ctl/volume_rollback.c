@@ -217,9 +217,7 @@ static void print_result(const struct rollback *r)
 	} else if (!r->ctl->json) {
 		ctl_note("%s/%s did not exist, and was created", r->name.group, r->name.volume);
 	} else {
-		json_begin(&j, stdout);
-		json_object(&j, NULL);
-		json_text(&j, "result", "done");
+		ctl_begin_done(&j);
 		json_text(&j, "group", r->name.group);
 		json_text(&j, "volume", r->name.volume);
 		json_text(&j, "name", r->saved);
