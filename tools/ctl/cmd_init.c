@@ -211,7 +211,7 @@ static int write_directory(const struct ctl *ctl, const struct init_plan *plan,
 	char path[INIT_PATH_BYTES];
 
 	snprintf(path, sizeof(path), "%s/%s", plan->dir, m->name);
-	if (mkdir(path, 0700) != 0)
+	if (mkdir(path, 0700) != 0 && errno != EEXIST) /* that of the CA is written several times */
 		return io_fail(ctl, path);
 	for (const struct output_file *f = files; f < files + count; f++) {
 		bool written;
@@ -259,10 +259,15 @@ static int write_machine(const struct ctl *ctl, const struct init_plan *plan,
 		{m->name, ".key", 0600, own.key},
 		{init_config_name(m), "", 0644, NULL, init_print_config},
 		{"install", ".sh", 0755, NULL, init_print_installer}};
+	const struct output_file record = {m->name, ".pem", 0644,
+					   own.cert}; /* to renew or revoke it */
 	int rc = pki_make_cert(ca, &request, now, &own);
 
 	if (rc < 0)
 		return pki_fail(ctl, m->name, rc);
+	rc = write_directory(ctl, plan, &(struct init_machine){.name = "ca"}, &record, 1);
+	if (rc != 0)
+		return rc;
 	if (is_client)
 		return write_directory(ctl, plan, m, client, ARRAY_COUNT(client));
 	return write_directory(ctl, plan, m, server,
