@@ -61,6 +61,8 @@ static bool about_the_role(const struct outlook *o, const struct conductor *c, c
 			g->name, o->self, flag, conductor_site_name(c, better));
 	if (better == 0 && g->outlook.store_replaced && o->peer[0] == '\0' && g->peer_count > 0)
 		better = g->peers[0].site;
+	if (better != 0 && conductor_site_is_distant(c, better))
+		flag = " --without-quorum";
 	if (better != 0)
 		return advise(ret, "run 'twinshore failover %s --to %s%s' on %s", g->name,
 			      conductor_site_name(c, better), flag, conductor_site_name(c, better));
@@ -69,7 +71,8 @@ static bool about_the_role(const struct outlook *o, const struct conductor *c, c
 			ret,
 			"check the status of %s; if it has lost data, run "
 			"'twinshore failover %s --to %s%s' here. If it was reinstalled, first "
-			"run 'twinshore backup restore %s --seed' there to avoid a full copy",
+			"run 'twinshore backup restore %s --seed' there, before it rejoins a quorum, "
+			"to avoid a full copy",
 			o->primary, g->name, o->self, flag, g->name);
 	if (primary != NULL && !primary->connected &&
 	    (g->outlook.undrained || (g->state == GROUP_STARTING && o->q->told)))

@@ -126,6 +126,7 @@ static void explain_evidence(struct lines *l, const struct admin_server *s,
 				 st.failed		  ? "has failed"
 				 : g->usage.destage_stall ? "cannot destage this group's journal"
 				 : g->usage.store_full	  ? "is full"
+				 : st.room_level != 0	  ? "is low on free space; see 'twinshore df'"
 							  : "is ok"));
 	for (uint32_t i = 0; i < g->peer_count; i++)
 		explain_peer(l, s, &g->peers[i], g->peers[i].site == g->primary);

@@ -273,7 +273,6 @@ static inline struct replica *group_replica(const struct group *g)
 struct group *conductor_group(struct conductor *c, const struct uuid *uuid);
 struct group *conductor_group_named(struct conductor *c, const char *name, uint32_t bytes);
 struct peer_site *conductor_peer(struct conductor *c, uint32_t site);
-bool conductor_site_is_distant(const struct conductor *c, uint32_t site); /* no quorum member */
 uint32_t group_pair_peer(const struct group *g); /* vg_pair_peer: site id, 0: none */
 bool group_is_imported(const struct group *g);
 PRINTF_LIKE(8, 9)

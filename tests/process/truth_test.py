@@ -125,6 +125,24 @@ def commands_on_all_groups_name_those_left_out():
         expect("east serves all", all(g["role"] == "primary" for g in c.status("east")["groups"]))
 
 
+def failover_of_all_names_suspended_groups():
+    with Sites(timers=BACK_SOON, size="128MiB") as c:
+        c.create("8MiB")
+        c.ctl("east", "group", "set", "pg", "--min-isr", "2")
+        c.kill("east")
+        c.wait_state("west", "suspended", role="primary")
+        p = subprocess.run([c.bin("twinshore"), "--admin", c.path("west", "admin"), "failover", "--all", "--to",
+                            "west"], capture_output=True, text=True, check=True)
+        expect("the command says that pg does not serve", "pg is suspended" in p.stderr, p)
+
+
+def explain_mentions_low_space():
+    with Sites(size="128MiB", south="pair") as c:
+        c.create_local("256MiB")
+        c.do_io("east", f"write -P 1 0 {(c.ctl('east', 'df')['writable'] >> 20) - 8}M")
+        wait_for("explain mentions it", 30, lambda: "low on free space" in str(c.ctl("east", "explain", "pg")))
+
+
 def switchover_of_all_pauses_a_group_once():
     """One group never becomes ready, and the other cannot drain."""
     with Stores(west="", timers=BACK_SOON + ", peer_drop: 12s, lease: 13s, disk_stall: 20s") as c:
@@ -168,4 +186,5 @@ if __name__ == "__main__":
     sys.exit(main(an_idle_secondary_notices_that_its_disk_has_gone, a_rejected_certificate_calls_for_a_reload,
                   a_missing_store_at_the_primary_calls_for_a_reload, replicas_that_are_behind_say_so,
                   a_split_brain_is_reported_until_its_branch_is_deleted, commands_on_all_groups_name_those_left_out,
+                  failover_of_all_names_suspended_groups, explain_mentions_low_space,
                   etcd_loses_one_group, slow=(switchover_of_all_pauses_a_group_once,)))

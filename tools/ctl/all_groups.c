@@ -178,6 +178,22 @@ static void failover_summarize(struct report *r)
 		 "Run 'twinshore failover GROUP --to %s' for the details of one.", r->site);
 }
 
+/* A primary that requires its peer does not serve without it. */
+static void note_suspended(const struct ctl *ctl)
+{
+	struct ctl quiet = *ctl;
+	struct snapshot s;
+	struct arena arena;
+
+	quiet.quiet = true;
+	if (status_query(&quiet, "", &arena, &s) != 0)
+		s.group_count = 0;
+	for (size_t i = 0; i < s.group_count; i++)
+		if (ts_group_state(s.groups[i]) == TS_GROUP_SUSPENDED)
+			ctl_note("%s is suspended: %s", s.groups[i]->name, s.groups[i]->reason);
+	arena_fini(&arena);
+}
+
 int failover_all(const struct ctl *ctl, Adm__Request *request)
 {
 	const struct ts_options options = client_options(ctl);
@@ -201,6 +217,7 @@ int failover_all(const struct ctl *ctl, Adm__Request *request)
 		failover_batch(&options, request, r.outcomes + at,
 			       r.count - at < CONNECTIONS ? r.count - at : CONNECTIONS);
 	failover_summarize(&r);
+	note_suspended(ctl);
 	rc = report_print(ctl, &r, true);
 	free(r.outcomes);
 	arena_fini(&arena);

@@ -156,9 +156,12 @@ static int split(const struct ctl *ctl, const char *text, char mark, char *group
 {
 	const char *at = strchr(text, mark);
 
-	if (at == NULL || at - text > (int)NAME_BYTES_MAX || strlen(at + 1) > NAME_BYTES_MAX)
+	if (at == NULL)
 		return ctl_usage(ctl, "invalid argument '%.140s': expected GROUP%cNAME", text,
 				 mark);
+	if (at - text > (int)NAME_BYTES_MAX || strlen(at + 1) > NAME_BYTES_MAX)
+		return ctl_usage(ctl, "invalid argument '%.140s': a name has at most %u characters",
+				 text, NAME_BYTES_MAX);
 	snprintf(group, NAME_BYTES_MAX + 1, "%.*s", (int)(at - text), text);
 	snprintf(name, NAME_BYTES_MAX + 1, "%s", at + 1);
 	return ctl_name(ctl, "group", group) != 0 ||

@@ -71,7 +71,8 @@ static int seed_group(struct invocation *v, struct target_options *o)
 	if (backup_seed(v->repo, v->context.client, v->group, v->snapshot, &r, &v->error) < 0) {
 		if (ts_error_is(&v->error, "in_use"))
 			FORMAT(v->error.hint,
-			       "Run 'twinshore group set %s --remove %s' at the primary first.",
+			       "If this site is still the primary, promote the surviving replica. "
+			       "Then run 'twinshore group set %s --remove %s' there, and repeat.",
 			       v->group, v->context.site);
 		return restore_failed(v, o);
 	}
