@@ -73,14 +73,18 @@ UNIT_SCENES = {
 def install_service_user(root):
     """The files of the Debian package that set up the service user, and the programs that they run."""
     files = {"/usr/lib/sysusers.d/twinshore.conf": "twinshore.sysusers",
-             "/usr/lib/tmpfiles.d/twinshore.conf": "twinshore.tmpfiles"}
+             "/usr/lib/tmpfiles.d/twinshore.conf": "twinshore.tmpfiles",
+             "/usr/lib/twinshore/prepare-service": "prepare-service"}
     files.update({f"{services.UNITS}/{name}.service.d/user.conf": "service-user.conf" for name in services.PROGRAMS})
     for target, source in files.items():
         os.makedirs(root + os.path.dirname(target), exist_ok=True)
         shutil.copy(DEBIAN / source, root + target)
-    for program in ("systemd-sysusers", "systemd-tmpfiles", "chown"):
+    for program in ("systemd-sysusers", "systemd-tmpfiles", "chown", "dash"):
         put(root, shutil.which(program))
+    script = Path(root, "usr/lib/twinshore/prepare-service")  # the shell of busybox would use its own chown
+    script.write_text(script.read_text().replace("#!/bin/sh", "#!/bin/dash"))
     os.symlink("/bin", root + "/usr/bin")
+    os.symlink("/bin", root + "/usr/sbin")
 
 
 def play_commands(machine, scenes):

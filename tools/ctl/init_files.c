@@ -118,7 +118,7 @@ void init_print_config(FILE *out, const struct init_plan *plan, const struct ini
 		fprintf(out, "metrics:\n  listen: '127.0.0.1:%d'\n", PORT_METRICS + m->port_offset);
 }
 
-/* The unit is sandboxed, so a store outside its state directory needs a drop-in. */
+/* The unit is sandboxed, so a store file outside its state directory needs a drop-in. */
 static void print_drop_in(FILE *out, const char *settings)
 {
 	fprintf(out,
@@ -139,7 +139,6 @@ static void print_store_setup(FILE *out, const struct init_plan *plan)
 		fputs("twinshore store inspect \"$store\" superblock >/dev/null 2>&1 ||\n"
 		      "\ttwinshore store format \"$store\"\n",
 		      out);
-		print_drop_in(out, "DeviceAllow=$store rw\nExecStartPre=+chown $user $store\n");
 		return;
 	}
 	fprintf(out,
