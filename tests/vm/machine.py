@@ -85,7 +85,7 @@ def put(root, path, name=None):
         shutil.copy(library, root + library)
 
 
-def initramfs(packages, root, twinshore, more_modules=()):
+def initramfs(packages, root, twinshore, more_modules=(), init=os.path.join(HERE, "guest")):
     """Everything the machine has, as one file."""
     for folder in ("bin", "proc", "sys", "dev", "run", "mnt", "tmp"):
         os.makedirs(os.path.join(root, folder), exist_ok=True)
@@ -103,7 +103,7 @@ def initramfs(packages, root, twinshore, more_modules=()):
         shutil.copy(path, root + order[i])
     with open(os.path.join(root, "modules"), "w", encoding="ascii") as f:
         f.write("\n".join(order) + "\n")
-    shutil.copy(os.path.join(HERE, "guest"), os.path.join(root, "init"))
+    shutil.copy(init, os.path.join(root, "init"))
     sh(["sh", "-c", "find . | cpio -o -H newc --quiet | gzip -1 > ../initramfs"], cwd=root)
     return root + "/../initramfs"
 
