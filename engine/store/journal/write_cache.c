@@ -41,7 +41,7 @@ struct write_cache {
 	uint32_t limit;			   /* the capacity less what is lent */
 	uint32_t target;		   /* within the limit */
 	uint64_t target_bytes, lent_bytes; /* as requested */
-	uint32_t touched;		   /* slots from here on have never been used */
+	uint32_t touched;		   /* slots from here on are in no list */
 	uint32_t users;			   /* that hold blocks */
 };
 
@@ -227,7 +227,7 @@ void write_cache_put(struct write_cache_user *user, const struct index_item *ite
 	if (c->count >= (user->deferred ? c->target / 2 : c->limit))
 		return;
 	slot = c->free != NULL ? c->free : &c->slots[c->touched++];
-	c->free = slot->next;
+	c->free = c->free != NULL ? slot->next : NULL; /* a slot that was lent has a stale link */
 	__builtin_prefetch(c->free, 1);
 	*slot = (struct slot){
 		.next = *bucket, .user = user, .key = key, .off = item->off, .lsn = item->lsn};
