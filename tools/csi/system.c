@@ -46,14 +46,18 @@ int program_run(struct call *call, char *const argv[], int status_max, uint32_t 
 				.output = call_alloc(call, OUTPUT_BYTES_MAX),
 				.output_bytes = OUTPUT_BYTES_MAX};
 	struct ts_error error;
+	bool killed;
 
 	if (ret_output != NULL)
 		*ret_output = program.output;
 	if (child_run(&program, &error) == 0 ||
 	    (program.exit_status != CHILD_NO_STATUS && program.exit_status <= status_max))
 		return 0;
+	/* A killed program may have done a part of its work, so the error must not be final. */
+	killed = ts_error_is(&error, "timeout") ||
+		 (ts_error_is(&error, "failed") && program.exit_status == CHILD_NO_STATUS);
 	return call_fail(
-		call, ts_error_is(&error, "timeout") ? GRPC_DEADLINE_EXCEEDED : GRPC_INTERNAL,
+		call, killed ? GRPC_DEADLINE_EXCEEDED : GRPC_INTERNAL,
 		"%s%s", error.message,
 		ts_error_is(&error, "not_found") ? "; check that it is installed and in PATH" : "");
 }
