@@ -4,11 +4,13 @@
 
 usage: seed_test.py BUILD [CASE...]
 """
+import contextlib
 import os
 import random
 import shutil
 import sys
 
+import nbd
 from cases import MIB, main
 from cluster import wait_for
 from protection import Protected
@@ -20,8 +22,18 @@ rng = random.Random(1)
 
 
 def wait_drained(c, primary):
+    def has_every_write():
+        peer = c.group(primary)["peers"][0]
+        if peer["mode"] != "snapshot":
+            return (peer.get("durable_lsn") or 0) >= head
+        with contextlib.suppress(nbd.Error, ValueError):  # records that only delete snapshots are never shipped
+            newest = max(name for name in c.snapshots("south") if name.startswith("ship-"))
+            with c.volume("south", f"pg/db@{newest}") as v:
+                return v.pread(SIZE, 0) == read(c, primary)
+        return False
+
     head = c.group(primary)["head_lsn"]
-    wait_for("the replica has every write", 60, lambda: (c.group(primary)["peers"][0].get("durable_lsn") or 0) >= head)
+    wait_for("the replica has every write", 60, has_every_write)
 
 
 def set_up(c, *mode):

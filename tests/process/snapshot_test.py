@@ -175,7 +175,7 @@ class Test(Checks):
         w = Writer(self.writes, "east")
         wait_for("a client", 20, lambda: self.c.group("east")["volumes"][0]["clients"] == 1)
         e = self.refused("east", "rollback", "pg@a")
-        self.check("clients are named", e["code"] == "in_use" and "db (1)" in e["message"], e)
+        self.check("clients are named", e["code"] == "in_use" and "db is open at unix:pid=" in e["message"], e)
         w.join()
         wait_for("no clients", 20, lambda: self.c.group("east")["volumes"][0]["clients"] == 0)
         self.fill("east", b)

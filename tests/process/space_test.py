@@ -375,10 +375,10 @@ def every_command_that_takes_a_snapshot_respects_reservations():
         c.create_local(str(size))
         c.ctl("east", "volume", "create", "pg/thin", "--size", "1MiB")
         c.ctl("east", "volume", "set", "pg/db", "--reserve", "on")
-        c.snapshot("east", "empty")
-        c.fio("east", size)
         c.ctl("east", "volume", "create", "pg/spare", "--reserve", "--size",
               str((c.df("east")["writable"] - size // 2) // MIB * MIB))
+        c.snapshot("east", "empty")  # with pg/spare, or a rollback would free its reservation
+        c.fio("east", size)
         c.refuses("east", "thick", "volume", "clone", "pg/db", "pg/copy")
         c.refuses("east", "thick", "snapshot", "create", "pg@one", "--volume", "db")
         c.refuses("east", "thick", "rollback", "pg@empty")

@@ -101,7 +101,8 @@ class Test(Checks):
         self.ctl("east", "group", "set", "pg", "--async", "south")
         wait_for("south follows", 30, lambda: [p for p in self.c.group("east")["peers"]
                                                if p["site"] == "south" and p["state"] == "streaming"])
-        doc = self.ctl("east", "verify", "pg", want=1)
+        self.ctl("east", "verify", "pg")  # a seed is compared with its primary, which repairs the volume
+        doc = self.ctl("east", "verify", "pg@one", want=1)
         self.check("who differs", [s["state"] for s in doc["sites"]] == ["same", "same", "differs"], doc)
         self.check("where, exactly", [(r["site"], r["volume"], r["offset"], r["bytes"]) for r in doc["ranges"]] == [
             ("south", "db", blocks[0] * BLOCK, 2 * BLOCK), ("south", "db", blocks[2] * BLOCK, BLOCK)] and not doc["more"], doc)
