@@ -67,7 +67,7 @@ void group_io_disarm(struct group *g)
 
 void group_io_free(struct group *g)
 {
-	for (struct list_link *n; (n = list_pop_front(&g->catalog.volumes)) != NULL;) {
+	LIST_FOR_EACH_SAFE(n, &g->catalog.volumes) {
 		struct volume *v = container_of(n, struct volume, link);
 
 		throttle_fini(&v->throttle);

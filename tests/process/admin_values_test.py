@@ -17,7 +17,8 @@ from cases import MIB, Sites, main
 from cluster import wait_for
 from scenes import expect
 
-PROTO = re.sub(r"//.*", "", "".join(p.read_text() for p in pathlib.Path(__file__).parents[2].glob("proto/admin*.proto")))
+PROTO_FILES = pathlib.Path(__file__).parents[2].glob("proto/admin*.proto")
+PROTO = re.sub(r"//.*", "", "".join(p.read_text() for p in PROTO_FILES))
 VALUES = {
     "bool": [0, 1],
     "uint32": [0, 1, 3, 256, 1 << 16, 1 << 31, (1 << 32) - 1],

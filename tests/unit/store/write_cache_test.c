@@ -33,8 +33,8 @@ START_TEST(returned_memory_holds_blocks_again)
 	write_cache_join(cache, &user);
 	capacity = write_cache_capacity(cache);
 	fill(&user, 0, capacity);
-	write_cache_lend(cache, write_cache_lendable_bytes(cache));
 	write_cache_drop_below(&user, (struct lsn){UINT64_MAX});
+	write_cache_lend(cache, write_cache_lendable_bytes(cache));
 	write_cache_lend(cache, 0);
 	fill(&user, capacity, capacity);
 	for (uint64_t block = capacity; block < 2ULL * capacity; block++) {
