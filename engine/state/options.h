@@ -42,7 +42,7 @@ struct conductor_opts {
 	struct op *site_op;	/* woken when the store turns out to be an older one; may be NULL */
 	uint32_t mutant;	/* enum rules_mutant; 0 in products */
 };
-bool conductor_site_is_distant(const struct conductor *c, uint32_t site); /* no quorum member */
+bool conductor_site_is_distant(const struct conductor *c, uint32_t site);  /* no quorum member */
 const char *conductor_site_name(const struct conductor *c, uint32_t site); /* "?" if unknown */
 
 #endif

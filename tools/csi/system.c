@@ -57,8 +57,7 @@ int program_run(struct call *call, char *const argv[], int status_max, uint32_t 
 	killed = ts_error_is(&error, "timeout") ||
 		 (ts_error_is(&error, "failed") && program.exit_status == CHILD_NO_STATUS);
 	return call_fail(
-		call, killed ? GRPC_DEADLINE_EXCEEDED : GRPC_INTERNAL,
-		"%s%s", error.message,
+		call, killed ? GRPC_DEADLINE_EXCEEDED : GRPC_INTERNAL, "%s%s", error.message,
 		ts_error_is(&error, "not_found") ? "; check that it is installed and in PATH" : "");
 }
 
