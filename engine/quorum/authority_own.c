@@ -146,6 +146,16 @@ static int delete_held(struct authority *a, const struct vg_view *own)
 	return authority_own_put(a, &v);
 }
 
+/*
+ * The quorum has the group again, but the file still says that this site must give it back.  A
+ * deletion has to wait for the file: otherwise the group would be given back a second time.
+ */
+static bool is_return_unrecorded(const struct authority *a, const struct vg_view *own)
+{
+	return own != NULL && own->primary == a->status.self &&
+	       (own->flags & (VG_FLAG_GIVEN | VG_FLAG_ENDED)) == VG_FLAG_GIVEN;
+}
+
 /* Each command to whoever decides of its group; what nobody here may decide is dropped (OW1). */
 int own_propose(struct authority *a, const struct vg_cmd *cmds, uint32_t n)
 {
@@ -165,6 +175,8 @@ int own_propose(struct authority *a, const struct vg_cmd *cmds, uint32_t n)
 			rc = create_held(a, &cmds[i]);
 		else if (cmds[i].kind == VG_DELETE && authority_is_held(a, &cmds[i].vg))
 			rc = delete_held(a, own);
+		else if (cmds[i].kind == VG_DELETE && is_return_unrecorded(a, own))
+			continue;
 		else if (own == NULL || own != own_or_base(a, &cmds[i].vg))
 			others[other_count++] = cmds[i];
 		else if (authority_is_held(a, &cmds[i].vg))

@@ -140,6 +140,40 @@ START_TEST(a_failed_write_ends_it)
 }
 END_TEST
 
+/* Otherwise the record would outlive the deletion, and the group would be registered again. */
+START_TEST(a_returned_group_is_deleted_only_after_its_return_is_recorded)
+{
+	struct fake *f = fake_open(12, MEMBER_FILE_BYTES);
+	struct sim_disk *file = sim_disk_new(f->sim_disk->node, "own", MEMBER_FILE_BYTES);
+	struct authority_alone_opts opts = {.site_name = "east", .format = true};
+	struct authority *a = open_alone(f);
+	struct vg_cmd c = create(5), delete = {.kind = VG_DELETE, .vg = c.vg, .from = 1};
+	struct vg_view given;
+
+	ck_assert_int_eq(authority_own_open(a, &file->disk, &opts), 0);
+	fake_run_for(f, SEC_NS);
+	ck_assert_int_eq(authority_propose(a, &c, 1), 0);
+	fake_run_for(f, SEC_NS);
+	given = *authority_view(a, &c.vg);
+	given.flags |= VG_FLAG_TAKEN | VG_FLAG_GIVEN;
+	ck_assert_int_eq(authority_own_put(a, &given), 0);
+	fake_run_for(f, SEC_NS);
+	given.flags = 0;
+	delete.cfg = ++given.cfg;
+	ck_assert_int_eq(authority_give_back(a, &given), 0);
+	fake_run_for(f, SEC_NS);
+	ck_assert_ptr_eq(authority_view(a, &c.vg), authority_base_view(a, &c.vg));
+	ck_assert_int_eq(authority_propose(a, &delete, 1), -ERR_REFUSED);
+	ck_assert_int_eq(authority_own_put(a, authority_base_view(a, &c.vg)), 0);
+	fake_run_for(f, SEC_NS);
+	ck_assert_int_eq(authority_propose(a, &delete, 1), 0);
+	fake_run_for(f, SEC_NS);
+	ck_assert_ptr_null(authority_view(a, &c.vg));
+	authority_discard(&a);
+	fake_close(&f);
+}
+END_TEST
+
 int main(void)
 {
 	Suite *s = suite_create("quorum-alone");
@@ -151,6 +185,7 @@ int main(void)
 	tcase_add_test(t, what_was_seen_applied_survives_power_losses);
 	tcase_add_test(t, watches_wake_and_bad_proposals_are_refused);
 	tcase_add_test(t, a_failed_write_ends_it);
+	tcase_add_test(t, a_returned_group_is_deleted_only_after_its_return_is_recorded);
 	suite_add_tcase(s, t);
 	r = srunner_create(s);
 	srunner_run_all(r, CK_NORMAL);
