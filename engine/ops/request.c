@@ -32,8 +32,8 @@ void conductor_submit(struct conductor *c, struct conductor_request *r)
 	r->c = c;
 	r->text[0] = '\0';
 	op_init(&r->op, c->env->ready, request_step);
-	s->deadline.v =
-		clock_now(c->env->clock).v + (r->deadline_ms != 0 ? r->deadline_ms : 30000) * MS_NS;
+	s->began = clock_now(c->env->clock);
+	s->deadline.v = s->began.v + (r->deadline_ms != 0 ? r->deadline_ms : 30000) * MS_NS;
 	list_link_init(&r->link);
 	list_push_back(&c->requests, &r->link);
 	op_wake(&r->op);

@@ -13,7 +13,7 @@ enum request_phase { REQ_NEW, REQ_ASKED, REQ_WRITTEN };
 
 struct request_state {
 	enum request_phase phase;
-	struct mono_ns deadline, again;
+	struct mono_ns began, deadline, again;
 	struct uuid group; /* that r->group named, so that the request follows a rename */
 	struct uuid uuid; /* of the group or snapshot it makes */
 	struct lsn end;

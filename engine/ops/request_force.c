@@ -40,6 +40,19 @@ static bool is_alive(const struct group *g)
 	       clock_now(c->env->clock).v - g->primary.heard.v < c->o.timers.drop_ms * MS_NS;
 }
 
+/*
+ * The sockets of a killed daemon close a moment after its process has ended.  A site counts as
+ * connected once it has been heard since the command arrived, or has kept its link for a second.
+ */
+static bool awaits_sign_of_life(struct conductor_request *r, const struct group *g, uint32_t site)
+{
+	struct mono_ns began = request_state(r)->began;
+	struct repl_peer_status peer;
+
+	return clock_now(g->c->env->clock).v < began.v + SEC_NS &&
+	       group_link_status(g, site, &peer) == 0 && peer.last_heard.v <= began.v;
+}
+
 /* FO4.  0: nobody else can be asked. */
 static int taking_possible(struct conductor_request *r, const struct group *g)
 {
@@ -71,7 +84,7 @@ static int taking_possible(struct conductor_request *r, const struct group *g)
 		struct conductor_peer *p = group_peer(g, id);
 
 		if (p != NULL && p->up && (vg_is_sync(&g->view, id) || id == g->view.primary))
-			return request_fail(r, -ERR_BUSY,
+			return request_fail(r, awaits_sign_of_life(r, g, id) ? -ERR_AGAIN : -ERR_BUSY,
 					    "%s is still connected; stop or isolate it before you "
 					    "force-promote group %s without the quorum",
 					    conductor_site_name(c, p->site), g->name);
@@ -132,7 +145,7 @@ static int force_possible(struct conductor_request *r, struct group *g)
 			role_args(r)->site);
 	if (is_alive(g)) /* FO3 */
 		return request_fail(
-			r, -ERR_BUSY,
+			r, awaits_sign_of_life(r, g, g->view.primary) ? -ERR_AGAIN : -ERR_BUSY,
 			"%s is reachable and is serving group %s; switch over when 'twinshore "
 			"status' shows in-sync, or stop that site first",
 			primary, g->name);

@@ -88,7 +88,9 @@ class Taken(Test):
         self.follows("west")
         # whoever has it may be lost as well: it can be taken again, with a quorum or without
         c.kill("south")
-        wait_for("south is missed", 30, lambda: self.ctl_rc("east", "failover", "pg", "--to", "east") == 1)
+        wait_for("south is missed", 30,
+                 lambda: self.ctl_rc("east", "failover", "pg", "--to", "east", "--without-quorum") == 3)
+        self.ctl("east", "failover", "pg", "--to", "east", want=1)
         doc = self.ctl("east", "failover", "pg", "--to", "east", "--without-quorum", want=3)
         self.check("south must be fenced then", doc["fence"] == ["south"], doc)
         c.start("south")
