@@ -69,6 +69,8 @@ static int request_group_create(struct conductor_request *r)
 	if (v != NULL) {
 		struct group *g = conductor_group(c, &v->vg);
 
+		if (g != NULL && currency_awaits_primary(g))
+			return -ERR_AGAIN; /* wait: it may have been deleted while this site was down */
 		if (!request_same_group(group_args(r), v, &cmd))
 			return request_fail(r, -ERR_EXISTS,
 					    "group %s already exists with different parameters",

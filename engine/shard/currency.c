@@ -32,6 +32,12 @@ bool currency_is_pending(const struct conductor *c)
 	return !c->currency.established && clock_now(c->env->clock).v < c->boot.v + wait;
 }
 
+bool currency_awaits_primary(const struct group *g)
+{
+	return g->view.primary != g->c->o.site && !currency_confirms(g) &&
+	       clock_now(g->c->env->clock).v < g->c->boot.v + ELECTION_WAIT_NS;
+}
+
 void currency_forget_floor(struct conductor *c, const struct uuid *group)
 {
 	store_floor_forget(c->store, group);

@@ -346,6 +346,18 @@ class Life:
         self.image = [0] * BLOCKS
         self.set_up()
 
+    def name_is_reused_after_a_missed_deletion(self):
+        """A site that has just started does not answer from its record of a group that is gone."""
+        self.ctl("east", "group", "create", "reused", "--async", "south")
+        wait_for("south has the group", PATIENCE_S, lambda: self.c.group("south", "reused"))
+        self.c.stop("south")
+        self.ctl("east", "group", "delete", "reused", "--force")
+        self.c.start("south")
+        self.c.wait_admin("south")
+        self.ctl("south", "group", "create", "reused", "--async", "east")
+        expect("the new group is served at south", self.c.group("south", "reused")["role"] == "primary")
+        self.ctl("south", "group", "delete", "reused", "--force")
+
     def archives(self):
         for name, since in (("monday", ()), ("tuesday", ("--since", "monday"))):
             self.serves("east")
@@ -368,7 +380,8 @@ class Life:
 
 CYCLE = (Life.planned_move, Life.two_steps, Life.local_clone, Life.disaster, Life.only_a_store)
 NO_QUORUM = (Life.clean_stop_states_the_loss, Life.split_brain, Life.unseen_promotion_is_fenced,
-             Life.failed_move_is_reverted, Life.groups_at_the_distant_site, Life.all_stores)
+             Life.failed_move_is_reverted, Life.groups_at_the_distant_site,
+             Life.name_is_reused_after_a_missed_deletion, Life.all_stores)
 EAST_SECOND = shapes.Topology(("west", "east"), ("west", "east", "witness"))
 WEST_FOR_WITNESS = shapes.Topology(("east", "south", "west"), ("east", "south", "west"))
 CASES = {  # the topology, the mode of south, the steps, and the arguments of Life.grow

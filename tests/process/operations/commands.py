@@ -39,11 +39,13 @@ def settled_snapshot(run, group):
     return name if name and all(s.get(name) == group.snapshots[name].uuid for s in lists) else None
 
 
-def unused_group_name(run):
-    """A name that the model does not have, once every running site has learned of its deletion."""
+def unused_group_name(run, creator=None):
+    """A name that the model does not have, once `creator` and every running site have learned of its deletion."""
     name = pick(run, GROUP_NAMES, run.groups)
     for _ in run.attempts(f"every site to forget group {name}"):
-        if not name or not any(run.cluster.group(site, name) for site in run.cluster.sites):
+        answers = {site: run.cluster.status(site) for site in run.cluster.sites}
+        listed = {group["name"] for status in answers.values() if status for group in status["groups"]}
+        if not name or (name not in listed and (creator is None or answers[creator])):
             return name
 
 
@@ -57,7 +59,8 @@ def mode_between(*sites):
 
 @operation(3)
 def group_create(run, _group):
-    name, site = unused_group_name(run), pick(run, run.cluster.sites[:2])
+    site = pick(run, run.cluster.sites[:2])
+    name = unused_group_name(run, site)
     if name and run.command(site, "group", "create", name, *replicas(run, site), refusals={"full"},
                             done_before="exists"):
         run.add_group(Group(name))
