@@ -84,6 +84,13 @@ SCENES = {
     "a path that is no store keeps its owner": [
         f"touch /srv/other; sed -i 's|^stores: .|&/srv/other, |' {CONFIG}; if {RELOAD}; then exit 1; fi",
         f"test $(stat -c %U /srv/other) = root; sed -i 's|/srv/other, ||' {CONFIG}; {RELOAD}"],
+    "uninstalling keeps the data, and a new installation serves it": [
+        "apt-get -qy purge twinshore twinshore-client; if pgrep twinshore; then exit 1; fi",
+        f"test -s {CONFIG}; test -s /var/lib/twinshore/store; test -z \"$(find /etc/systemd -xtype l -name 'twin*')\"",
+        "dpkg -i /root/*.deb; systemctl enable --now twinshored",
+        until("twinshore attach pg/db --device /dev/nbd0"),
+        "mount /dev/nbd0 /data; for i in $(seq 100); do cat /run/block; done | cmp - /data/1",
+        "umount /data; twinshore detach /dev/nbd0"],
     "the scripts of init start a site and a witness": [
         "systemctl stop twinshored; systemctl revert twinshored; rm -r /etc/twinshore/* /var/lib/twinshore/*",
         "cd /root; "
