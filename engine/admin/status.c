@@ -25,10 +25,7 @@
 
 static char *uuid_text(struct arena *a, const struct uuid *u)
 {
-	char text[UUID_TEXT_BYTES];
-
-	uuid_format(u, text);
-	return arena_text(a, text);
+	return arena_text(a, UUID_TEXT(u));
 }
 
 /* Site ids of a mask as names, in order of id. */

@@ -64,14 +64,16 @@ static int digits_parse(const char **text, uint64_t *ret_value)
 	return 0;
 }
 
-void size_format(uint64_t bytes, char ret_text[SIZE_TEXT_BYTES])
+const char *size_format(uint64_t bytes, char ret_text[SIZE_TEXT_BYTES])
 {
 	unit_format(bytes, size_binary_units, ARRAY_COUNT(size_binary_units), ret_text);
+	return ret_text;
 }
 
-void duration_format(uint64_t ns, char ret_text[SIZE_TEXT_BYTES])
+const char *duration_format(uint64_t ns, char ret_text[SIZE_TEXT_BYTES])
 {
 	unit_format(ns, duration_units, ARRAY_COUNT(duration_units), ret_text);
+	return ret_text;
 }
 
 /* The largest unit first; 0 is in the base unit of people: "0B", "0s". */
@@ -90,7 +92,7 @@ static void unit_format(uint64_t value, const struct unit *units, size_t count, 
 	UNREACHABLE("the last unit divides every value");
 }
 
-void size_format_short(uint64_t bytes, char ret_text[SIZE_TEXT_BYTES])
+const char *size_format_short(uint64_t bytes, char ret_text[SIZE_TEXT_BYTES])
 {
 	const struct unit *u = size_binary_units;
 	uint64_t tenths;
@@ -103,6 +105,7 @@ void size_format_short(uint64_t bytes, char ret_text[SIZE_TEXT_BYTES])
 	else
 		snprintf(ret_text, SIZE_TEXT_BYTES, "%" PRIu64 ".%" PRIu64 " %s", bytes / u->factor,
 			 tenths, u->name);
+	return ret_text;
 }
 
 static bool char_is_alnum(char c)

@@ -18,13 +18,18 @@
 #define SIZE_TEXT_BYTES 48
 
 /* Exact, by the largest binary unit that divides: "10GiB", "4097B"; size_parse reads it back. */
-void size_format(uint64_t bytes, char ret_text[SIZE_TEXT_BYTES]);
+const char *size_format(uint64_t bytes, char ret_text[SIZE_TEXT_BYTES]);
 
 /* For people, at most one decimal, rounded down: "1.5 GiB", "999 B". */
-void size_format_short(uint64_t bytes, char ret_text[SIZE_TEXT_BYTES]);
+const char *size_format_short(uint64_t bytes, char ret_text[SIZE_TEXT_BYTES]);
 
 /* Exact, by the largest unit that divides: "90s", "1d"; duration_parse reads it back. */
-void duration_format(uint64_t ns, char ret_text[SIZE_TEXT_BYTES]);
+const char *duration_format(uint64_t ns, char ret_text[SIZE_TEXT_BYTES]);
+
+/* All three return `ret_text`.  The text of these macros lives until the end of the enclosing block. */
+#define SIZE_EXACT(bytes) size_format(bytes, (char[SIZE_TEXT_BYTES]){0})
+#define SIZE_SHORT(bytes) size_format_short(bytes, (char[SIZE_TEXT_BYTES]){0})
+#define DURATION_TEXT(ns) duration_format(ns, (char[SIZE_TEXT_BYTES]){0})
 
 /* Decimal digits only. */
 MUST_CHECK int number_parse(const char *text, uint64_t *ret_value);

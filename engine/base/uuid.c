@@ -25,7 +25,7 @@ void uuid_from_random(struct uuid *ret_u, const uint8_t random[16])
 	ret_u->b[8] = (uint8_t)((ret_u->b[8] & 0x3f) | 0x80); /* variant 10 */
 }
 
-void uuid_format(const struct uuid *u, char ret_text[UUID_TEXT_BYTES])
+const char *uuid_format(const struct uuid *u, char ret_text[UUID_TEXT_BYTES])
 {
 	static const char digits[] = "0123456789abcdef";
 	char *at = ret_text;
@@ -37,6 +37,7 @@ void uuid_format(const struct uuid *u, char ret_text[UUID_TEXT_BYTES])
 		*at++ = digits[u->b[i] & 15];
 	}
 	*at = '\0';
+	return ret_text;
 }
 
 int uuid_parse(const char *text, struct uuid *ret_u)
@@ -80,11 +81,9 @@ static int hex_digit(char c)
 void uuid_qualify_name(const struct uuid *u, const char *name, char *ret, uint32_t ret_bytes)
 {
 	size_t n = strnlen(name, ret_bytes - 10);
-	char id[UUID_TEXT_BYTES];
 
-	uuid_format(u, id);
 	memmove(ret, name, n);
 	ret[n] = '-';
-	memcpy(ret + n + 1, id, 8);
+	memcpy(ret + n + 1, UUID_TEXT(u), 8);
 	ret[n + 9] = '\0';
 }

@@ -34,7 +34,8 @@ static inline uint32_t uuid_bucket(const struct uuid *u)
 
 bool uuid_is_nil(const struct uuid *u);
 void uuid_from_random(struct uuid *ret_u, const uint8_t random[16]); /* sets version and variant */
-void uuid_format(const struct uuid *u, char ret_text[UUID_TEXT_BYTES]);
+const char *uuid_format(const struct uuid *u, char ret_text[UUID_TEXT_BYTES]);
+#define UUID_TEXT(u) uuid_format(u, (char[UUID_TEXT_BYTES]){0})	 /* lives until the block ends */
 MUST_CHECK int uuid_parse(const char *text, struct uuid *ret_u); /* -ERR_INVALID */
 
 /* NAME-XXXXXXXX with the start of the UUID, to tell apart two objects of one name.  NAME is

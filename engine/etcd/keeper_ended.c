@@ -53,15 +53,14 @@ static void forget(struct keeper *k, uint32_t i)
 void keeper_ended_tidy(struct keeper *k)
 {
 	const struct ended *e = k->ended;
-	char key[KEEPER_KEY_BYTES], uuid[UUID_TEXT_BYTES];
+	char key[KEEPER_KEY_BYTES];
 	struct wire_if only = {.key = key};
 	struct wire_change gone = {.key = key};
 	struct keeper_call *call;
 
 	if (k->tidying || k->ended_count <= ENDED_KEEP || k->now.v < k->tidy_at.v)
 		return;
-	uuid_format(&e->vg, uuid);
-	keeper_key(k, "groups", uuid, key);
+	keeper_key(k, "groups", UUID_TEXT(&e->vg), key);
 	only.value = e->value;
 	only.value_bytes = strlen(e->value);
 	only.mod = e->mod;

@@ -59,20 +59,18 @@ int in_place_allow(struct group *g, bool discard_snapshots, char text[REQUEST_TE
 {
 	struct snapshot_info info;
 	const char *cause = obstacle(g, discard_snapshots, &info);
-	char size[SIZE_TEXT_BYTES];
 
 	if (cause != NULL) {
 		snprintf(text, REQUEST_TEXT_BYTES, "cannot resync in place: snapshot %s %s",
 			 info.name, cause);
 		return -ERR_IN_USE;
 	}
-	size_format_short(g->features->space.shortage.needed, size);
 	if (g->features->space.shortage.is && group_replica(g) != NULL && !would_fit(g)) {
 		snprintf(
 			text, REQUEST_TEXT_BYTES,
 			"cannot resync in place: the group has %s of data, which would not fit even "
 			"then; run 'twinshore store grow'",
-			size);
+			SIZE_SHORT(g->features->space.shortage.needed));
 		return -ERR_FULL;
 	}
 	g->features->space.shortage.in_place = true;

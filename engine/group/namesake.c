@@ -53,12 +53,11 @@ bool namesake_contest(struct conductor *c, const struct vg_view *v)
 bool namesake_is_superseded(const struct group *g)
 {
 	size_t length = strlen(g->view.name);
-	char id[UUID_TEXT_BYTES];
 
-	uuid_format(&g->uuid, id);
 	return g->known.view_seen && g->view.primary != g->c->o.site &&
 	       g->primary.heard_cfg < g->view.cfg && length > 9 &&
-	       g->view.name[length - 9] == '-' && memcmp(g->view.name + length - 8, id, 8) == 0;
+	       g->view.name[length - 9] == '-' &&
+	       memcmp(g->view.name + length - 8, UUID_TEXT(&g->uuid), 8) == 0;
 }
 
 const struct group *namesake_with_newer_data(const struct group *g)

@@ -279,7 +279,6 @@ static void shortage_note(struct group *g, uint32_t site, const struct link_room
 	struct group_peer_room *p = peer_room(g, site);
 	const char *name = conductor_site_name(g->c, site);
 	uint64_t now = clock_now(g->c->env->clock).v;
-	char text[SIZE_TEXT_BYTES];
 	bool news;
 
 	if (p == NULL && m->is_short != 0)
@@ -295,13 +294,12 @@ static void shortage_note(struct group *g, uint32_t site, const struct link_room
 	news = p->site == 0 || now >= p->heard.v + LAPSE_MS * MS_NS;
 	p->missing = max_u64(m->reserve, sub_or_zero(group_used(g), add_or_max(m->used, m->free)));
 	p->heard.v = now;
-	size_format_short(p->missing, text);
 	if (news)
 		conductor_event(
 			g->c, EVENT_PEER, g, "following", "no space", p->missing, 0,
 			"%s needs %s more free space; run 'twinshore store grow' there or delete "
 			"snapshots, and it will rejoin automatically",
-			name, text);
+			name, SIZE_SHORT(p->missing));
 	p->site = site;
 }
 
@@ -342,20 +340,17 @@ uint64_t shortage_missing(const struct group *g, uint32_t site)
 
 void shortage_say(const struct group *g, uint32_t site, char *text, uint32_t bytes)
 {
-	char size[SIZE_TEXT_BYTES];
-
-	size_format_short(shortage_missing(g, site), size);
-	snprintf(text, bytes,
-		 "the store of %s is full and needs %s more for this group; run 'twinshore "
-		 "store grow' there or delete snapshots, and it will rejoin automatically; if the group's "
-		 "data alone would fit, 'twinshore resync --in-place GROUP' there also works",
-		 conductor_site_name(g->c, site), size);
+	snprintf(
+		text, bytes,
+		"the store of %s is full and needs %s more for this group; run 'twinshore "
+		"store grow' there or delete snapshots, and it will rejoin automatically; if the group's "
+		"data alone would fit, 'twinshore resync --in-place GROUP' there also works",
+		conductor_site_name(g->c, site), SIZE_SHORT(shortage_missing(g, site)));
 }
 
 void peer_space_warn(struct group *g)
 {
 	const struct replica *r = replica_find(g->c->store, &g->uuid);
-	char changed_text[SIZE_TEXT_BYTES], writable_text[SIZE_TEXT_BYTES];
 	struct replica_status st;
 	struct replica_usage usage;
 	struct lsn mark;
@@ -375,12 +370,11 @@ void peer_space_warn(struct group *g)
 		    usage.provisioned_bytes <= p->writable_bytes)
 			continue;
 		g->features->space.shortage.warned[i] = mark;
-		size_format_short(changed, changed_text);
-		size_format_short(p->writable_bytes, writable_text);
 		conductor_event(
 			g->c, EVENT_STORE, g, "ok", "low", p->writable_bytes, 0,
 			"the resync of %s may not fit: up to %s have changed, and it last had %s of writable space",
-			conductor_site_name(g->c, p->site), changed_text, writable_text);
+			conductor_site_name(g->c, p->site), SIZE_SHORT(changed),
+			SIZE_SHORT(p->writable_bytes));
 	}
 }
 

@@ -504,7 +504,6 @@ static int set_word(struct parse *p, const struct config_row *row, uint32_t *ret
 
 static int set_size(struct parse *p, const struct config_row *row, uint64_t *ret, const char *text)
 {
-	char min[SIZE_TEXT_BYTES], max[SIZE_TEXT_BYTES];
 	uint64_t bytes;
 	int rc = strstr(row->path, "bandwidth") != NULL ? rate_parse(text, &bytes)
 							: size_parse(text, &bytes);
@@ -513,10 +512,9 @@ static int set_size(struct parse *p, const struct config_row *row, uint64_t *ret
 		return config_fail(&p->notes, p->line, row->path, "invalid value '%.40s': %s", text,
 				   quantity_problem(text, rc, "expected a size such as 512MiB"));
 	if (bytes < row->min || bytes > row->max) {
-		size_format(row->min, min);
-		size_format(row->max, max);
 		return config_fail(&p->notes, p->line, row->path,
-				   "%.40s is out of range; use %s to %s", text, min, max);
+				   "%.40s is out of range; use %s to %s", text,
+				   SIZE_EXACT(row->min), SIZE_EXACT(row->max));
 	}
 	*ret = bytes;
 	return 0;
@@ -546,7 +544,7 @@ static int set_share(struct parse *p, const struct config_row *row, struct confi
 
 static int set_time(struct parse *p, const struct config_row *row, uint32_t *ret, const char *text)
 {
-	char min[SIZE_TEXT_BYTES], max[SIZE_TEXT_BYTES], hint[64] = "";
+	char hint[64] = "";
 	uint64_t ns;
 	int rc = duration_parse_seconds(text, &ns);
 
@@ -564,11 +562,10 @@ static int set_time(struct parse *p, const struct config_row *row, uint32_t *ret
 		return config_fail(&p->notes, p->line, row->path,
 				   "'%.40s' could mean seconds or milliseconds; add s or ms", text);
 	if (ns % MS_NS != 0 || ns / MS_NS < row->min || ns / MS_NS > row->max) {
-		duration_format(row->min * MS_NS, min);
-		duration_format(row->max * MS_NS, max);
 		return config_fail(&p->notes, p->line, row->path,
-				   "%.40s is out of range; use %s to %s in whole ms%s", text, min,
-				   max, hint);
+				   "%.40s is out of range; use %s to %s in whole ms%s", text,
+				   DURATION_TEXT(row->min * MS_NS), DURATION_TEXT(row->max * MS_NS),
+				   hint);
 	}
 	*ret = (uint32_t)(ns / MS_NS);
 	return 0;

@@ -23,15 +23,11 @@
 static int refuse(struct conductor_request *r, const char *action, uint64_t need, const char *who,
 		  uint64_t has, const char *what)
 {
-	char need_text[SIZE_TEXT_BYTES], has_text[SIZE_TEXT_BYTES];
-
 	if (r == NULL)
 		return -ERR_FULL;
-	size_format_short(need, need_text);
-	size_format_short(has, has_text);
 	return request_fail(r, -ERR_FULL,
 			    "cannot %s: it needs %s, but %s has only %s %s; see 'twinshore df'",
-			    action, need_text, who, has_text, what);
+			    action, SIZE_SHORT(need), who, SIZE_SHORT(has), what);
 }
 
 /* A busy store is always freeing something, so the wait is short, and ends in the refusal `rc`. */

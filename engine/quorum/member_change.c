@@ -358,7 +358,6 @@ static void take_in(struct member *m, const char *address)
 {
 	struct consensus_server servers[QUORUM_PEERS_MAX + 1];
 	uint32_t n = servers_now(m, servers), id = free_id(m);
-	char disk[UUID_TEXT_BYTES];
 
 	if (id == 0 || n >= QUORUM_PEERS_MAX) {
 		answer(m, -ERR_INVALID,
@@ -366,11 +365,10 @@ static void take_in(struct member *m, const char *address)
 		       m->change.ask.name, m->change.hello.id);
 		return;
 	}
-	uuid_format(&m->change.hello.disk, disk);
 	servers[n].id = id;
 	servers[n].joining = true;
-	snprintf(servers[n].text, sizeof(servers[n].text), "%s %s %s", m->change.ask.name, disk,
-		 address);
+	snprintf(servers[n].text, sizeof(servers[n].text), "%s %s %s", m->change.ask.name,
+		 UUID_TEXT(&m->change.hello.disk), address);
 	submit(m, servers, n + 1);
 }
 
@@ -394,13 +392,11 @@ static void move(struct member *m, uint32_t id, const char *address)
 {
 	struct consensus_server servers[QUORUM_PEERS_MAX];
 	uint32_t n = servers_now(m, servers);
-	char disk[UUID_TEXT_BYTES];
 
-	uuid_format(&m->change.hello.disk, disk);
 	for (uint32_t i = 0; i < n; i++)
 		if (servers[i].id == id)
 			snprintf(servers[i].text, sizeof(servers[i].text), "%s %s %s", m->name[id],
-				 disk, address);
+				 UUID_TEXT(&m->change.hello.disk), address);
 	submit(m, servers, n);
 }
 

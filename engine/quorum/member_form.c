@@ -148,12 +148,10 @@ static int first_entry(struct member *m, uint8_t *data, uint32_t bytes, struct u
 	for (uint32_t i = 1; i <= m->count; i++) {
 		const struct uuid *disk =
 			i == m->self ? &m->meta.disk : &qlinks_peer(m->links, i)->hello.disk;
-		char text[UUID_TEXT_BYTES];
 
-		uuid_format(disk, text);
 		servers[i - 1].id = i;
 		snprintf(servers[i - 1].text, sizeof(servers[i - 1].text), "%s %s", m->name[i],
-			 text);
+			 UUID_TEXT(disk));
 	}
 	n = consensus_first_entry(servers, m->count, data, bytes);
 	if (n < 0)

@@ -166,19 +166,17 @@ static void collect(struct launch *l, pid_t pid)
 
 static int judge(struct launch *l, const char *what, struct ts_error *error)
 {
-	char limit[SIZE_TEXT_BYTES];
 	int status = l->status;
 
 	if (l->start_errno != 0) {
 		errno = l->start_errno;
 		return FAIL_ERRNO(error, "run", l->child->argv[0]);
 	}
-	duration_format(l->child->timeout_ms * MS_NS, limit);
 	if (status == INTERRUPTED)
 		return FAIL(error, "failed", "%s was interrupted", what);
 	if (status == TIMED_OUT)
 		return FAIL(error, "timeout", "%s did not finish within %s and was killed", what,
-			    limit);
+			    DURATION_TEXT(l->child->timeout_ms * MS_NS));
 	if (WIFEXITED(status))
 		l->child->exit_status = WEXITSTATUS(status);
 	if (status == 0)

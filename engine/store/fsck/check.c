@@ -792,7 +792,7 @@ static void unreached(struct checking *k)
 
 static void digests(struct checking *k)
 {
-	char group[NAME_BYTES_MAX + 1] = "", id[UUID_TEXT_BYTES];
+	char group[NAME_BYTES_MAX + 1] = "";
 	struct replica *r = NULL;
 	uint64_t digest = 0;
 
@@ -801,8 +801,8 @@ static void digests(struct checking *k)
 		struct volume_root v;
 
 		if (r != NULL && (t == NULL || t->r != r)) {
-			uuid_format(replica_uuid(r), id);
-			check_say(k, CHECK_DIGEST, "group %s %s %016" PRIx64, group, id, digest);
+			check_say(k, CHECK_DIGEST, "group %s %s %016" PRIx64, group,
+				  UUID_TEXT(replica_uuid(r)), digest);
 			k->c->digest_all = crc64(k->c->digest_all, &digest, sizeof(digest));
 			digest = 0;
 		}

@@ -110,8 +110,5 @@ void field_hex(struct inspecting *i, const char *name, uint64_t v)
 
 void field_uuid(struct inspecting *i, const char *name, const struct uuid *u)
 {
-	char text[UUID_TEXT_BYTES];
-
-	uuid_format(u, text);
-	field_text(i, name, text);
+	field_text(i, name, UUID_TEXT(u));
 }

@@ -69,14 +69,13 @@ static void branch_name(const struct replica *r, const struct uuid *uuid, const 
 			char ret[NAME_BYTES_MAX + 1])
 {
 	uint64_t epoch = r->epoch_count > 0 ? r->epochs[r->epoch_count - 1].epoch.number : 0;
-	char id[UUID_TEXT_BYTES];
 	struct snapshot_info info;
 
 	snprintf(ret, NAME_BYTES_MAX + 1, "branch-%" PRIu64 "%s", epoch, suffix);
 	if (replica_snapshot_by_name(r, ret, &info) < 0)
 		return;
-	uuid_format(uuid, id);
-	snprintf(ret, NAME_BYTES_MAX + 1, "branch-%" PRIu64 "-%.8s%s", epoch, id, suffix);
+	snprintf(ret, NAME_BYTES_MAX + 1, "branch-%" PRIu64 "-%.8s%s", epoch, UUID_TEXT(uuid),
+		 suffix);
 }
 
 static struct mark *branch_mark(struct replica *r, struct replica_branch *b)

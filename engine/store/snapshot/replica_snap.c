@@ -615,13 +615,11 @@ static int maps_make(struct replica *r, const struct snapshot *target)
 static void kept_name(const struct replica *r, const struct record_restore *b,
 		      char ret[NAME_BYTES_MAX + 1])
 {
-	char id[UUID_TEXT_BYTES];
-
 	memcpy(ret, b->kept_name, NAME_BYTES_MAX + 1);
 	if (name_holder(r, ret) == NULL)
 		return;
-	uuid_format(&b->kept, id);
-	snprintf(ret, NAME_BYTES_MAX + 1, "%.*s-%.8s", (int)NAME_BYTES_MAX - 9, b->kept_name, id);
+	snprintf(ret, NAME_BYTES_MAX + 1, "%.*s-%.8s", (int)NAME_BYTES_MAX - 9, b->kept_name,
+		 UUID_TEXT(&b->kept));
 }
 
 static int restore_begin(struct replica *r, const struct journal_uncommitted *u,

@@ -9,7 +9,7 @@
 #include "tools/attach/errand.h"
 #include "tools/attach/talk.h"
 
-#define UUID_TEXT "00000000-0000-4000-8000-000000000009"
+#define SAMPLE_UUID "00000000-0000-4000-8000-000000000009"
 
 static uint8_t bytes[8192], out[TALK_OUT_BYTES];
 static struct cursor in, said;
@@ -84,7 +84,7 @@ START_TEST(with_tls_nothing_else_is_said_before)
 	cursor_init(&said, out, sizeof(out));
 	talk_sealed(&talk, &said);
 	cursor_init(&in, bytes, sizeof(bytes));
-	answers("twinshore volume " UUID_TEXT " content 12");
+	answers("twinshore volume " SAMPLE_UUID " content 12");
 	hear(100);
 	ck_assert_int_eq(talk.state, TALK_READY);
 }
@@ -99,11 +99,11 @@ START_TEST(who_cannot_or_does_more_than_tls_is_refused)
 	ck_assert_ptr_nonnull(strstr(talk.message, "does not offer TLS"));
 	greet_as(true);
 	nbd_put_rep(&in, NBD_OPT_STARTTLS, NBD_REP_ACK, 0);
-	answers("twinshore volume " UUID_TEXT " content 12");
+	answers("twinshore volume " SAMPLE_UUID " content 12");
 	hear(sizeof(bytes));
 	ck_assert_int_eq(talk.state, TALK_REFUSED);
 	greet_as(true);
-	answers("twinshore volume " UUID_TEXT " content 12");
+	answers("twinshore volume " SAMPLE_UUID " content 12");
 	hear(100);
 	ck_assert_int_eq(talk.state, TALK_REFUSED);
 	greet();
@@ -117,7 +117,7 @@ START_TEST(the_talk_ends_with_the_volume_known_however_the_bytes_come)
 {
 	for (uint32_t most = 1; most < 400; most += 13) {
 		greet();
-		answers("twinshore volume " UUID_TEXT " content 12");
+		answers("twinshore volume " SAMPLE_UUID " content 12");
 		hear(most);
 		ck_assert_int_eq(talk.state, TALK_READY);
 		ck_assert_uint_eq(talk.export.bytes, 4096);
@@ -145,8 +145,8 @@ END_TEST
 
 START_TEST(another_server_is_not_taken_for_a_site)
 {
-	static const char *const descriptions[] = {"", "a disk", "twinshore volume " UUID_TEXT,
-						   "twinshore volume " UUID_TEXT " content x",
+	static const char *const descriptions[] = {"", "a disk", "twinshore volume " SAMPLE_UUID,
+						   "twinshore volume " SAMPLE_UUID " content x",
 						   "twinshore volume 00000000 content 1"};
 
 	for (uint32_t i = 0; i < sizeof(descriptions) / sizeof(descriptions[0]); i++) {
