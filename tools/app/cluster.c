@@ -268,7 +268,7 @@ static void free_response(void *response)
 	ts_response_free(response);
 }
 
-Adm__Response *site_ask(struct storage_site *site, Adm__Request request)
+Adm__Response *site_ask(struct storage_site *site, Adm__Request *request)
 {
 	uint64_t begun_ns = monotonic_ns();
 	Adm__Response *response = NULL;
@@ -286,8 +286,8 @@ Adm__Response *site_ask(struct storage_site *site, Adm__Request request)
 		return NULL;
 	}
 	site->skip_until_ns = 0;
-	if (request.timeout_ms == 0)
-		request.timeout_ms = REQUEST_MS;
-	ts_call(site->client, &request, 0, &response, &failure);
+	if (request->timeout_ms == 0)
+		request->timeout_ms = REQUEST_MS;
+	ts_call(site->client, request, 0, &response, &failure);
 	return scope_own(response, free_response);
 }

@@ -40,9 +40,8 @@ const char *cluster_outage(const struct cluster *c);
 /* Announce a step, if progress is wanted. */
 void cluster_progress(const struct cluster *c, const char *step);
 
-/* The first response.  ASK(site, CLONE, clone, &message) builds the request. */
-Adm__Response *site_ask(struct storage_site *site, Adm__Request request);
-#define ASK(site, command, member, message) \
-	site_ask(site, (Adm__Request)REQUEST(command, member, message))
+/* The first response.  ASK takes the arguments of REQUEST_OF. */
+Adm__Response *site_ask(struct storage_site *site, Adm__Request *request);
+#define ASK(site, ...) site_ask(site, REQUEST_OF(__VA_ARGS__))
 
 #endif

@@ -7,6 +7,7 @@
  */
 #include "tools/app/archive.h"
 #include "tools/app/command.h"
+#include "tools/ctl/columns.h"
 
 #define STALE_S 300
 
@@ -201,25 +202,15 @@ static void print_details(const json_t *a)
 
 static void print_table(const json_t *applications)
 {
-	json_t *titles = PACK("{ss ss ss ss ss ss ss}", "namespace", "NAMESPACE", "state", "STATE",
-			      "cluster", "CLUSTER", "site", "SITE", "replication", "REPLICATION",
-			      "objects", "OBJECTS", "checked", "CHECKED");
-	json_t *rows = PACK("[O]", titles);
+	struct columns table;
+	FILE *out = columns_begin(&table, stdout);
 
-	json_array_extend(rows, (json_t *)applications);
-	FOR_ITEMS(row, rows) {
-		SCOPE;
-
-		FOR_KEYS(column, titles) {
-			size_t width = 0;
-
-			FOR_ITEMS(other, rows)
-				width = MAX(width, strlen(cell(other, column)) + 2);
-			printf("%-*s", equal(column, "checked") ? 0 : (int)width,
-			       cell(row, column));
-		}
-		putchar('\n');
-	}
+	fputs("NAMESPACE\tSTATE\tCLUSTER\tSITE\tREPLICATION\tOBJECTS\tCHECKED\n", out);
+	FOR_ITEMS(a, applications)
+		fprintf(out, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", cell(a, "namespace"), cell(a, "state"),
+			cell(a, "cluster"), cell(a, "site"), cell(a, "replication"),
+			cell(a, "objects"), cell(a, "checked"));
+	columns_end(&table);
 	FOR_ITEMS(a, applications)
 		FOR_ITEMS(problem, at(a, "problems"))
 			printf("%s: %s\n", cell(a, "namespace"), text_of(problem));

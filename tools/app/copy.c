@@ -21,8 +21,7 @@ static void close_repository(void *repo)
 
 static int load_site_target(struct storage_site *site, const char *name, struct backup_target *ret)
 {
-	Adm__StatusRequest m = ADM__STATUS_REQUEST__INIT;
-	const Adm__Response *r = name_is_valid(name) ? ASK(site, STATUS, status, &m) : NULL;
+	const Adm__Response *r = name_is_valid(name) ? ASK(site, STATUS, status) : NULL;
 
 	if (r != NULL && r->body_case == ADM__RESPONSE__BODY_STATUS && r->status->protect != NULL &&
 	    backup_target_load(r->status->protect->state, name, ret, &failure) == 0)
@@ -116,12 +115,11 @@ int origin_of_backup(struct recovery *r, struct origin *ret)
 {
 	struct cluster *c = r->plan.cluster;
 	struct search search = {r, ret, PACK("{}")};
-	Adm__Ping ping = ADM__PING__INIT;
 
 	*ret = (struct origin){0};
 	for (size_t i = 0; ret->site == NULL && i < c->site_count; i++)
 		if (equal(c->sites[i].name, or_else(c->options.site, c->sites[i].name)) &&
-		    ASK(&c->sites[i], PING, ping, &ping) != NULL)
+		    ASK(&c->sites[i], PING, ping) != NULL)
 			ret->site = &c->sites[i];
 	ret->repo = ret->site != NULL ? repository_open(r, ret->site, false) : NULL;
 	if (ret->repo == NULL)
@@ -178,7 +176,7 @@ static int create_group(struct recovery *r, const struct origin *o, const char *
 		created = backup_restore(o->repo, o->site->bulk, o->group, o->point, name, &result,
 					 &failure) == 0;
 	else
-		created = ASK(o->site, CLONE, clone, &m) != NULL ||
+		created = site_ask(o->site, REQUEST(CLONE, clone, &m)) != NULL ||
 			  is_among(failure.code, "exists busy");
 	progress_end(&r->transfer);
 	if (!created) {
@@ -196,12 +194,10 @@ static int create_group(struct recovery *r, const struct origin *o, const char *
 
 static int set_allow(struct app_group *g, const char *allow)
 {
-	Adm__GroupSet m = ADM__GROUP_SET__INIT;
-
-	m.name = g->name;
-	m.set_allow = true;
-	m.allow = (char *)allow;
-	return ASK(g->site, GROUP_SET, group_set, &m) != NULL ? 0 : -1;
+	return ASK(g->site, GROUP_SET, group_set, .name = g->name, .set_allow = true,
+		   .allow = (char *)allow) != NULL
+		       ? 0
+		       : -1;
 }
 
 static int label_group(struct recovery *r, const struct origin *o, struct app_group *g)

@@ -48,7 +48,6 @@ static int pending_removal(struct plan *p, json_t *texts)
 static int remove_copy(struct recovery *r, struct app_group *g)
 {
 	struct plan p = plan_new(g);
-	Adm__GroupDelete m = ADM__GROUP_DELETE__INIT;
 
 	p.mapping.namespace = r->plan.mapping.namespace;
 	p.existing = inventory_new(g->cluster->kube, p.mapping.namespace);
@@ -56,9 +55,8 @@ static int remove_copy(struct recovery *r, struct app_group *g)
 	if (plan_await(&p, "the copy to be removed", "Repeat the command with --cleanup.",
 		       pending_removal) < 0)
 		return -1;
-	m.name = g->name;
-	m.force = true;
-	return ASK(g->site, GROUP_DELETE, group_delete, &m) != NULL || failed_with("not_found")
+	return ASK(g->site, GROUP_DELETE, group_delete, .name = g->name, .force = true) != NULL ||
+			       failed_with("not_found")
 		       ? 0
 		       : -1;
 }

@@ -32,13 +32,11 @@ static json_t *describe(const Adm__Object *o)
 
 static json_t *list_objects(struct storage_site *site, Adm__ObjectKind kind, const char *group)
 {
-	Adm__ObjectList query = ADM__OBJECT_LIST__INIT;
-	Adm__Request request = REQUEST(OBJECT_LIST, object_list, &query);
+	Adm__Request *request =
+		REQUEST_OF(OBJECT_LIST, object_list, .kind = kind, .group = (char *)group);
 	json_t *objects = PACK("{}");
 
-	query.kind = kind;
-	query.group = (char *)group;
-	request.timeout_ms = LIST_TIMEOUT_MS;
+	request->timeout_ms = LIST_TIMEOUT_MS;
 	do {
 		const Adm__Response *r = site_ask(site, request);
 
@@ -50,8 +48,8 @@ static json_t *list_objects(struct storage_site *site, Adm__ObjectKind kind, con
 		for (size_t i = 0; i < r->objects->n_objects; i++)
 			json_object_set(objects, r->objects->objects[i]->name,
 					describe(r->objects->objects[i]));
-		query.after = r->objects->next;
-	} while (is_set(query.after));
+		request->object_list->after = r->objects->next;
+	} while (is_set(request->object_list->after));
 	return objects;
 }
 
@@ -62,11 +60,9 @@ json_t *group_list(const struct app_group *g, struct storage_site *site, Adm__Ob
 
 const Adm__Group *group_status(const struct app_group *g, struct storage_site *site)
 {
-	Adm__StatusRequest m = ADM__STATUS_REQUEST__INIT;
 	const Adm__Response *r;
 
-	m.group = g->name;
-	r = ASK(site, STATUS, status, &m);
+	r = ASK(site, STATUS, status, .group = g->name);
 	if (r != NULL && (r->body_case != ADM__RESPONSE__BODY_STATUS || r->status->n_groups != 1))
 		return fail_null("protocol", "", "invalid response from site %s", site->name);
 	return r != NULL ? r->status->groups[0] : NULL;
@@ -276,9 +272,7 @@ static Adm__Label **encode_labels(json_t *labels, size_t *count)
 	FOR_KEYS(key, labels) {
 		Adm__Label *label = scope_allocate(sizeof(*label));
 
-		adm__label__init(label);
-		label->key = (char *)key;
-		label->value = (char *)member_text(labels, key);
+		*label = *LABEL_OF(key, member_text(labels, key));
 		if (is_set(label->value))
 			list[(*count)++] = label;
 	}
@@ -314,7 +308,7 @@ int group_change(struct app_group *g, json_t *labels, const char *unchanged)
 		match->test = has_key(g->labels, key) ? ADM__LABEL_MATCH__TEST__EQUAL
 						      : ADM__LABEL_MATCH__TEST__ABSENT;
 	}
-	r = ASK(g->site, LABEL_CHANGE, label_change, &m);
+	r = site_ask(g->site, REQUEST(LABEL_CHANGE, label_change, &m));
 	if (r == NULL)
 		return failed_with("stale") ? moved(g) : -1;
 	/* Not from the response, which may already show someone else's later change. */
@@ -362,7 +356,7 @@ int volume_label(struct app_group *g, const char *volume, json_t *labels)
 	m.group = g->name;
 	m.volume = (char *)volume;
 	m.set = encode_labels(labels, &m.n_set);
-	return ASK(g->site, LABEL_CHANGE, label_change, &m) != NULL ? 0 : -1;
+	return site_ask(g->site, REQUEST(LABEL_CHANGE, label_change, &m)) != NULL ? 0 : -1;
 }
 
 int group_snapshot(struct app_group *g, const char *name, const char *volume, json_t *labels)
@@ -375,16 +369,13 @@ int group_snapshot(struct app_group *g, const char *name, const char *volume, js
 	m.volumes = (char **)&volume;
 	m.n_volumes = volume != NULL;
 	m.must_be_new = true;
-	return ASK(g->site, SNAPSHOT_ENSURE, snapshot_ensure, &m) != NULL ? 0 : -1;
+	return site_ask(g->site, REQUEST(SNAPSHOT_ENSURE, snapshot_ensure, &m)) != NULL ? 0 : -1;
 }
 
 int group_delete_snapshot(struct app_group *g, const char *name)
 {
-	Adm__SnapshotDelete m = ADM__SNAPSHOT_DELETE__INIT;
-
-	m.group = g->name;
-	m.name = (char *)name;
-	return ASK(g->site, SNAPSHOT_DELETE_DEFERRED, snapshot_delete_deferred, &m) != NULL ||
+	return ASK(g->site, SNAPSHOT_DELETE_DEFERRED, snapshot_delete_deferred, .group = g->name,
+		   .name = (char *)name) != NULL ||
 			       failed_with("not_found")
 		       ? 0
 		       : -1;
@@ -392,11 +383,8 @@ int group_delete_snapshot(struct app_group *g, const char *name)
 
 int group_release(struct app_group *g, const char *volume, const char *node)
 {
-	Adm__HolderChange m = ADM__HOLDER_CHANGE__INIT;
-
-	m.group = g->name;
-	m.volume = (char *)volume;
-	m.node = (char *)node;
-	m.release = true;
-	return ASK(g->site, HOLDER_CHANGE, holder_change, &m) != NULL ? 0 : -1;
+	return ASK(g->site, HOLDER_CHANGE, holder_change, .group = g->name,
+		   .volume = (char *)volume, .node = (char *)node, .release = true) != NULL
+		       ? 0
+		       : -1;
 }

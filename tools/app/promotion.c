@@ -93,12 +93,10 @@ int promotion_check_replica(struct app_group *g, const char *site)
 int promotion_switch(struct app_group *g, const char *site, uint32_t wait_ms)
 {
 	struct backoff backoff = {deadline_after(wait_ms)};
-	Adm__Switchover m = ADM__SWITCHOVER__INIT;
-	Adm__Request request = REQUEST(SWITCHOVER, switchover, &m);
+	Adm__Request *request =
+		REQUEST_OF(SWITCHOVER, switchover, .group = g->name, .site = (char *)site);
 
-	m.group = g->name;
-	m.site = (char *)site;
-	request.timeout_ms = wait_ms;
+	request->timeout_ms = wait_ms;
 	cluster_progress(g->cluster, format("making site %s the primary", site));
 	/* The request of an interrupted command may still be running. */
 	do {
@@ -119,17 +117,15 @@ int promotion_switch(struct app_group *g, const char *site, uint32_t wait_ms)
 
 static int force(struct app_group *g, enum ts_promotion step, Adm__Failover *m)
 {
-	Adm__Promote promote = ADM__PROMOTE__INIT;
-
 	cluster_progress(g->cluster, format("promoting site %s", g->home->name));
-	promote.group = m->group = g->name;
-	promote.fenced = m->fenced;
-	promote.n_fenced = m->n_fenced;
+	m->group = g->name;
 	m->site = (char *)g->home->name;
 	m->reason = format("failover of application %s to cluster %s",
 			   group_label(g, APP_NAMESPACE), g->cluster->name);
-	if ((step == TS_PROMOTION_PROMOTE && ASK(g->home, PROMOTE, promote, &promote) != NULL) ||
-	    ASK(g->home, FAILOVER, failover, m) != NULL || failed_with("busy"))
+	if ((step == TS_PROMOTION_PROMOTE &&
+	     ASK(g->home, PROMOTE, promote, .group = g->name, .fenced = m->fenced,
+		 .n_fenced = m->n_fenced) != NULL) ||
+	    site_ask(g->home, REQUEST(FAILOVER, failover, m)) != NULL || failed_with("busy"))
 		return 0;
 	if (failed_with("permission"))
 		COPY(failure.hint,

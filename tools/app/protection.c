@@ -96,17 +96,17 @@ int protection_begin(struct app_group *g, const json_t *namespace)
 static int delete_if_empty(struct app_group *g)
 {
 	const Adm__Group *status = group_status(g, g->site);
-	Adm__GroupDelete m = ADM__GROUP_DELETE__INIT;
 
 	if (status == NULL || status->n_volumes > 0 || status->snapshots > 0 ||
 	    !is_set(group_label(g, "csi/class")))
 		return 0;
-	m.name = g->name;
-	m.uuid = status->uuid;
 	if (group_change(g, PACK("{ss}", "csi/closed", "true"), "") < 0)
 		return -1;
-	return ASK(g->site, GROUP_DELETE, group_delete, &m) != NULL || failed_with("in_use") ? 0
-											     : -1;
+	return ASK(g->site, GROUP_DELETE, group_delete, .name = g->name, .uuid = status->uuid) !=
+				       NULL ||
+			       failed_with("in_use")
+		       ? 0
+		       : -1;
 }
 
 int protection_end(struct app_group *g)

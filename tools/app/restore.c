@@ -24,18 +24,15 @@ static int adopt_current(struct recovery *r)
 static int roll_back(struct recovery *r)
 {
 	struct app_group *g = r->plan.group;
-	Adm__Rollback m = ADM__ROLLBACK__INIT;
 	const Adm__Response *response;
 
-	m.group = g->name;
-	m.name = (char *)r->snapshot;
-	m.force = true;
 	if (recovery_claim(r, PHASE_REVERTING, PACK("{ss}", APP_REVERTED, r->snapshot)) < 0 ||
 	    workloads_stop(&r->plan) < 0 || holders_revoke(g, true) < 0 ||
 	    holders_revoke(g, false) < 0)
 		return -1;
 	cluster_progress(g->cluster, "rolling back the volumes");
-	response = ASK(g->site, ROLLBACK, rollback, &m);
+	response = ASK(g->site, ROLLBACK, rollback, .group = g->name, .name = (char *)r->snapshot,
+		       .force = true);
 	if (response == NULL)
 		return -1;
 	if (response->body_case == ADM__RESPONSE__BODY_SNAPSHOT_MADE) {

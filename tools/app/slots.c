@@ -227,20 +227,16 @@ static int write_capture(const struct slots *s, const json_t *capture, const jso
 /* Create the volume if necessary, and return the holder's token. */
 static const char *acquire(struct app_group *g, const char *node)
 {
-	Adm__VolumeCreate create = ADM__VOLUME_CREATE__INIT;
-	Adm__HolderChange hold = ADM__HOLDER_CHANGE__INIT;
-	const Adm__Response *r;
+	Adm__Request *hold =
+		REQUEST_OF(HOLDER_CHANGE, holder_change, .group = g->name,
+			   .volume = (char *)SLOTS_VOLUME, .node = (char *)node, .force = true);
+	const Adm__Response *r = site_ask(g->site, hold);
 	const Adm__Holder *holder;
 
-	create.group = hold.group = g->name;
-	create.name = hold.volume = (char *)SLOTS_VOLUME;
-	create.bytes = 2 * SLOT_BYTES;
-	hold.node = (char *)node;
-	hold.force = true;
-	r = ASK(g->site, HOLDER_CHANGE, holder_change, &hold);
 	if (r == NULL && failed_with("not_found") &&
-	    ASK(g->site, VOLUME_ENSURE, volume_ensure, &create) != NULL)
-		r = ASK(g->site, HOLDER_CHANGE, holder_change, &hold);
+	    ASK(g->site, VOLUME_ENSURE, volume_ensure, .group = g->name,
+		.name = (char *)SLOTS_VOLUME, .bytes = 2 * SLOT_BYTES) != NULL)
+		r = site_ask(g->site, hold);
 	if (r == NULL)
 		return NULL;
 	holder = r->body_case == ADM__RESPONSE__BODY_OBJECTS && r->objects->n_objects == 1
@@ -298,12 +294,9 @@ int slots_write(struct app_group *g, const json_t *capture, const json_t *keys, 
 
 int slots_remove(struct app_group *g)
 {
-	Adm__VolumeDelete m = ADM__VOLUME_DELETE__INIT;
-
-	m.group = g->name;
-	m.name = (char *)SLOTS_VOLUME;
 	if ((group_release(g, SLOTS_VOLUME, "") < 0 ||
-	     ASK(g->site, VOLUME_DELETE, volume_delete, &m) == NULL) &&
+	     ASK(g->site, VOLUME_DELETE, volume_delete, .group = g->name,
+		 .name = (char *)SLOTS_VOLUME) == NULL) &&
 	    !failed_with("not_found"))
 		return -1;
 	return replace_previews(g, NULL);

@@ -28,15 +28,14 @@ static int take_begin(struct archive_parser *x, const uint8_t *head, uint32_t by
 		      struct ts_error *error)
 {
 	struct archive_begin *b = &x->content->begin;
-	char to[UUID_TEXT_BYTES], from[UUID_TEXT_BYTES] = "";
+	char from[UUID_TEXT_BYTES] = "";
 	struct layer *l = x->writer->layer;
 
 	if (archive_begin_decode(head, bytes, b) < 0)
 		return malformed(error);
-	uuid_format(&b->snapshot, to);
 	if (b->is_delta)
 		uuid_format(&b->base, from);
-	if (strcmp(to, l->to) != 0 || strcmp(from, l->from) != 0)
+	if (strcmp(UUID_TEXT(&b->snapshot), l->to) != 0 || strcmp(from, l->from) != 0)
 		return FAIL_HINT(error, "stale", "Repeat the command.",
 				 "a snapshot was replaced while the backup was starting");
 	b->is_delta = false; /* a point is restored as a full archive */
@@ -156,20 +155,17 @@ static uint32_t finish_within_s(uint64_t deadline_ns)
 int export_snapshot(struct ts_client *client, const char *snapshot, const char *base,
 		    struct layer_writer *writer, struct point_content *ret, struct ts_error *error)
 {
-	Adm__SnapshotExport m = ADM__SNAPSHOT_EXPORT__INIT;
-	Adm__Request request = REQUEST(SNAPSHOT_EXPORT, snapshot_export, &m);
+	Adm__Request *request = REQUEST_OF(
+		SNAPSHOT_EXPORT, snapshot_export, .group = (char *)writer->catalog->group,
+		.name = (char *)snapshot, .since = (char *)base, .for_backup = true,
+		.finish_within_s = finish_within_s(writer->catalog->repo->target.deadline_ns));
 	struct archive_parser *x = allocate(sizeof(*x));
 	int rc;
 
 	x->writer = writer;
 	x->content = ret;
-	m.group = (char *)writer->catalog->group;
-	m.name = (char *)snapshot;
-	m.since = (char *)base;
-	m.for_backup = true;
-	m.finish_within_s = finish_within_s(writer->catalog->repo->target.deadline_ns);
-	request.timeout_ms = SITE_BULK_TIMEOUT_MS;
-	rc = site_stream(client, &request, ADM__RESPONSE__BODY_ARCHIVE_PART, take_part, x, error);
+	request->timeout_ms = SITE_BULK_TIMEOUT_MS;
+	rc = site_stream(client, request, ADM__RESPONSE__BODY_ARCHIVE_PART, take_part, x, error);
 	if (rc == 0 && !x->ended)
 		rc = malformed(error);
 	free(x);

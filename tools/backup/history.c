@@ -101,17 +101,15 @@ static int take_epochs(void *arg, const Adm__Response *response, struct ts_error
 int history_load(struct ts_client *client, const char *group, struct site_snapshots *list,
 		 struct ts_error *error)
 {
-	Adm__ObjectList m = ADM__OBJECT_LIST__INIT;
-	Adm__Request request = REQUEST(OBJECT_LIST, object_list, &m);
 	struct labeling l = {list};
 	int rc;
 
-	m.kind = ADM__OBJECT_KIND__SNAPSHOT;
-	m.group = (char *)group;
-	m.after = l.after;
 	do
-		rc = site_stream(client, &request, ADM__RESPONSE__BODY_OBJECTS, take_epochs, &l,
-				 error);
+		rc = site_stream(client,
+				 REQUEST_OF(OBJECT_LIST, object_list,
+					    .kind = ADM__OBJECT_KIND__SNAPSHOT,
+					    .group = (char *)group, .after = l.after),
+				 ADM__RESPONSE__BODY_OBJECTS, take_epochs, &l, error);
 	while (rc == 0 && l.after[0] != '\0');
 	if (rc == 0)
 		rc = history_sort_at_site(client, group, list, error);

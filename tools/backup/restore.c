@@ -57,18 +57,15 @@ static int await_parts(struct restore *r, uint32_t unanswered, struct ts_error *
 
 static int send_part(struct restore *r, bool last, struct ts_error *error)
 {
-	Adm__SnapshotImport m = ADM__SNAPSHOT_IMPORT__INIT;
-	Adm__Request request = REQUEST(SNAPSHOT_IMPORT, snapshot_import, &m);
+	Adm__Request *request = REQUEST_OF(SNAPSHOT_IMPORT, snapshot_import,
+					   .data = (ProtobufCBinaryData){r->part_bytes, r->part},
+					   .last = last, .new_group = (char *)r->new_group,
+					   .resume_token = r->token, .position = r->packs);
 
-	m.data = (ProtobufCBinaryData){r->part_bytes, r->part};
-	m.last = last;
-	m.new_group = (char *)r->new_group;
-	m.resume_token = r->token;
-	m.position = r->packs;
-	request.timeout_ms = SITE_BULK_TIMEOUT_MS;
+	request->timeout_ms = SITE_BULK_TIMEOUT_MS;
 	r->part_bytes = 0;
 	if (await_parts(r, PARTS_IN_FLIGHT - 1, error) < 0 ||
-	    ts_send(r->client, &request, TS_PIPELINE, error) < 0)
+	    ts_send(r->client, request, TS_PIPELINE, error) < 0)
 		return -1;
 	r->unanswered++;
 	r->sent_ns = monotonic_ns();
@@ -211,8 +208,6 @@ static int mark_as_seed(struct point_content *content, struct ts_error *error)
 static int restore(struct restore *r, struct catalog *c, const char *name,
 		   struct backup_result *result, struct ts_error *error)
 {
-	Adm__GroupAdopt m = ADM__GROUP_ADOPT__INIT;
-	Adm__Request adopt = REQUEST(GROUP_ADOPT, group_adopt, &m);
 	struct point *p = catalog_load(c, error) == 0 ? select_point(r, c, name, error) : NULL;
 	bool is_seed = r->new_group[0] == '\0';
 	int rc;
@@ -227,9 +222,8 @@ static int restore(struct restore *r, struct catalog *c, const char *name,
 		COPY(error->hint, RESUME_HINT);
 	if (rc < 0 || is_seed)
 		return rc;
-	m.name = (char *)r->new_group;
-	m.force = true;
-	if (ts_call(r->client, &adopt, 0, NULL, error) == 0)
+	if (ADMIN_CALL(r->client, error, GROUP_ADOPT, group_adopt, .name = (char *)r->new_group,
+		       .force = true) == 0)
 		return 0;
 	FORMAT(error->hint,
 	       "The data is complete. Run 'twinshore group adopt %s --force' to make it writable.",
@@ -284,10 +278,6 @@ int backup_seed(struct backup_repo *repo, struct ts_client *client, const char *
 
 int backup_restore_abandon(struct ts_client *client, const char *new_group, struct ts_error *error)
 {
-	Adm__SnapshotImport m = ADM__SNAPSHOT_IMPORT__INIT;
-	Adm__Request request = REQUEST(SNAPSHOT_IMPORT, snapshot_import, &m);
-
-	m.new_group = (char *)new_group;
-	m.abandon = true;
-	return ts_call(client, &request, 0, NULL, error);
+	return ADMIN_CALL(client, error, SNAPSHOT_IMPORT, snapshot_import,
+			  .new_group = (char *)new_group, .abandon = true);
 }

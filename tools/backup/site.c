@@ -52,13 +52,9 @@ static int add_snapshots(void *arg, const Adm__Response *response, struct ts_err
 int site_snapshots(struct ts_client *client, const char *group, struct site_snapshots *ret,
 		   struct ts_error *error)
 {
-	Adm__SnapshotList m = ADM__SNAPSHOT_LIST__INIT;
-	Adm__Request request = REQUEST(SNAPSHOT_LIST, snapshot_list, &m);
-
-	m.group = (char *)group;
 	ret->count = 0;
-	if (site_stream(client, &request, ADM__RESPONSE__BODY_SNAPSHOTS, add_snapshots, ret,
-			error) < 0)
+	if (site_stream(client, REQUEST_OF(SNAPSHOT_LIST, snapshot_list, .group = (char *)group),
+			ADM__RESPONSE__BODY_SNAPSHOTS, add_snapshots, ret, error) < 0)
 		return -1;
 	return history_load(client, group, ret, error);
 }
@@ -77,12 +73,8 @@ const struct site_snapshot *site_snapshot_find(const struct site_snapshots *list
 int site_snapshot_create(struct ts_client *client, const char *group, const char *name,
 			 struct ts_error *error)
 {
-	Adm__SnapshotCreate m = ADM__SNAPSHOT_CREATE__INIT;
-	Adm__Request request = REQUEST(SNAPSHOT_CREATE, snapshot_create, &m);
-
-	m.group = (char *)group;
-	m.name = (char *)name;
-	return ts_call(client, &request, 0, NULL, error);
+	return ADMIN_CALL(client, error, SNAPSHOT_CREATE, snapshot_create, .group = (char *)group,
+			  .name = (char *)name);
 }
 
 static int call_delete(struct ts_client *client, const Adm__Request *request,
@@ -96,32 +88,26 @@ static int call_delete(struct ts_client *client, const Adm__Request *request,
 int site_snapshot_delete(struct ts_client *client, const char *group, const char *name,
 			 struct ts_error *error)
 {
-	Adm__SnapshotDelete m = ADM__SNAPSHOT_DELETE__INIT;
-	Adm__Request request = REQUEST(SNAPSHOT_DELETE, snapshot_delete, &m);
-
-	m.group = (char *)group;
-	m.name = (char *)name;
-	return call_delete(client, &request, error);
+	return call_delete(client,
+			   REQUEST_OF(SNAPSHOT_DELETE, snapshot_delete, .group = (char *)group,
+				      .name = (char *)name),
+			   error);
 }
 
 int site_group_delete(struct ts_client *client, const char *group, struct ts_error *error)
 {
-	Adm__GroupDelete m = ADM__GROUP_DELETE__INIT;
-	Adm__Request request = REQUEST(GROUP_DELETE, group_delete, &m);
-
-	m.name = (char *)group;
-	m.force = true;
-	return call_delete(client, &request, error);
+	return call_delete(
+		client,
+		REQUEST_OF(GROUP_DELETE, group_delete, .name = (char *)group, .force = true),
+		error);
 }
 
 Adm__Response *site_status(struct ts_client *client, const char *group, struct ts_error *error)
 {
-	Adm__StatusRequest m = ADM__STATUS_REQUEST__INIT;
-	Adm__Request request = REQUEST(STATUS, status, &m);
 	Adm__Response *response;
 
-	m.group = (char *)group;
-	if (ts_call(client, &request, 0, &response, error) < 0)
+	if (ts_call(client, REQUEST_OF(STATUS, status, .group = (char *)group), 0, &response,
+		    error) < 0)
 		return NULL;
 	if (response->body_case == ADM__RESPONSE__BODY_STATUS &&
 	    (group[0] == '\0' || response->status->n_groups == 1))

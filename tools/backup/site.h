@@ -4,16 +4,10 @@
 #define TS_BACKUP_SITE_H
 
 #include "engine/base/uuid.h"
+#include "tools/client/request.h"
 #include "tools/common/util.h"
 
 #define SITE_BULK_TIMEOUT_MS (30u * 60 * 1000) /* for one part of an export or import */
-
-/* An initializer for a request, as in REQUEST(GROUP_DELETE, group_delete, &message). */
-#define REQUEST(command, member, message)                                            \
-	{                                                                            \
-		.base = PROTOBUF_C_MESSAGE_INIT(&adm__request__descriptor),          \
-		.command_case = ADM__REQUEST__COMMAND_##command, .member = (message) \
-	}
 
 typedef int site_visit(void *arg, const Adm__Response *response, struct ts_error *error);
 

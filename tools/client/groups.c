@@ -9,11 +9,7 @@
 #include <string.h>
 
 #include "tools/client/connection.h"
-
-#define REQUEST(command, member, message)                                            \
-	(&(Adm__Request){.base = PROTOBUF_C_MESSAGE_INIT(&adm__request__descriptor), \
-			 .command_case = ADM__REQUEST__COMMAND_##command,            \
-			 .member = (message)})
+#include "tools/client/request.h"
 
 /* A primary that cannot serve may have lost its store, and then knows less than a replica. */
 static bool leads(const ts_group *group, const char *site, const ts_group *other)
@@ -82,13 +78,13 @@ static int take_part(struct ts_client *client, Adm__Response *response, ts_statu
 int ts_status_get(struct ts_client *client, const char *group, ts_status **ret,
 		  struct ts_error *error)
 {
-	Adm__StatusRequest m = ADM__STATUS_REQUEST__INIT;
 	Adm__Response *response;
 	int rc;
 
 	*ret = NULL;
-	m.group = (char *)(group != NULL ? group : "");
-	rc = ts_send(client, REQUEST(STATUS, status, &m), 0, error);
+	rc = ts_send(client,
+		     REQUEST_OF(STATUS, status, .group = (char *)(group != NULL ? group : "")), 0,
+		     error);
 	for (bool more = true; rc == 0 && more; ts_response_free(response)) {
 		rc = ts_receive(client, NULL, &response, error) < 0
 			     ? -1
@@ -140,13 +136,12 @@ int ts_status_lookup(struct ts_client *client, const char *group, ts_status **re
 int ts_promote(struct ts_client *client, const char *group, const char *site,
 	       struct ts_error *error)
 {
-	Adm__Switchover switchover = ADM__SWITCHOVER__INIT;
-	Adm__Failover failover = ADM__FAILOVER__INIT;
-	Adm__Promote promote = ADM__PROMOTE__INIT;
 	Adm__Request *requests[] = {
-		[TS_PROMOTION_SWITCHOVER] = REQUEST(SWITCHOVER, switchover, &switchover),
-		[TS_PROMOTION_PROMOTE] = REQUEST(PROMOTE, promote, &promote),
-		[TS_PROMOTION_FAILOVER] = REQUEST(FAILOVER, failover, &failover)};
+		[TS_PROMOTION_SWITCHOVER] = REQUEST_OF(
+			SWITCHOVER, switchover, .group = (char *)group, .site = (char *)site),
+		[TS_PROMOTION_PROMOTE] = REQUEST_OF(PROMOTE, promote, .group = (char *)group),
+		[TS_PROMOTION_FAILOVER] = REQUEST_OF(FAILOVER, failover, .group = (char *)group,
+						     .site = (char *)site)};
 	char selected[TSI_SELECTED_BYTES];
 	enum ts_promotion step;
 	ts_status *status;
@@ -158,8 +153,6 @@ int ts_promote(struct ts_client *client, const char *group, const char *site,
 				   strcmp(status->groups[0]->primary, status->site) == 0 &&
 					   ts_group_is_available(status->groups[0]),
 				   site);
-	switchover.group = promote.group = failover.group = (char *)group;
-	switchover.site = failover.site = (char *)site;
 	memcpy(selected, tsi_selected(client), sizeof(selected));
 	ts_select_site(client, step == TS_PROMOTION_SWITCHOVER ? status->site : site);
 	rc = requests[step] != NULL ? ts_call(client, requests[step], 0, NULL, error) : 0;
@@ -179,14 +172,13 @@ static const char *label_of(const Adm__Object *object, const char *key)
 int ts_ownership_get(struct ts_client *client, const char *group, const char *cluster,
 		     enum ts_ownership *ret, struct ts_error *error)
 {
-	Adm__ObjectList m = ADM__OBJECT_LIST__INIT;
 	Adm__Response *response;
 	bool found;
 
-	m.kind = ADM__OBJECT_KIND__GROUP;
-	m.group = (char *)group;
-	if (ts_call(client, REQUEST(OBJECT_LIST, object_list, &m), TS_PRIMARY, &response, error) <
-	    0)
+	if (ts_call(client,
+		    REQUEST_OF(OBJECT_LIST, object_list, .kind = ADM__OBJECT_KIND__GROUP,
+			       .group = (char *)group),
+		    TS_PRIMARY, &response, error) < 0)
 		return -1;
 	found = response->body_case == ADM__RESPONSE__BODY_OBJECTS &&
 		response->objects->n_objects == 1;

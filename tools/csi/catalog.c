@@ -60,13 +60,10 @@ bool catalog_may_delete(const struct call *call, const struct found *found)
 int catalog_get(struct call *call, const struct pool *pool, Adm__ObjectKind kind, char *group,
 		char *name, Adm__Object **ret)
 {
-	Adm__ObjectList query = ADM__OBJECT_LIST__INIT;
-
-	query.kind = kind;
-	query.group = group;
-	query.name = name;
-	query.authoritative = true;
-	return pool_object(call, pool, REQUEST(OBJECT_LIST, object_list, &query), ret);
+	return pool_object(call, pool,
+			   REQUEST_OF(OBJECT_LIST, object_list, .kind = kind, .group = group,
+				      .name = name, .authoritative = true),
+			   ret);
 }
 
 int catalog_label(struct call *call, const struct pool *pool, Adm__Object **object, char *key,
@@ -268,11 +265,9 @@ static void visit_if_best_source(struct call *call, const Adm__Object *object, v
 int catalog_search(struct call *call, const struct survey *survey, Adm__ObjectKind kind, char *name,
 		   catalog_visitor *visit, void *arg)
 {
-	Adm__ObjectList query = ADM__OBJECT_LIST__INIT;
+	Adm__ObjectList query = *OBJECT_QUERY(.kind = kind, .name = name);
 	int rc = 0;
 
-	query.kind = kind;
-	query.name = name;
 	for (size_t i = 0; rc == 0 && i < survey->n_groups; i++) {
 		const struct surveyed_group *group = survey->groups[i];
 		struct scan scan = {(struct survey *)survey, group->pool, group->site, visit, arg};
@@ -303,11 +298,9 @@ int catalog_locate(struct call *call, const struct survey *survey, Adm__ObjectKi
 int catalog_list(struct call *call, const struct surveyed_group *group, Adm__ObjectKind kind,
 		 catalog_visitor *visit, void *arg)
 {
-	Adm__ObjectList query = ADM__OBJECT_LIST__INIT;
-	int rc;
+	Adm__ObjectList query = *OBJECT_QUERY(.kind = kind, .group = group->object->name);
+	int rc =
+		list_at(call, group->pool, group->disowned ? NULL : group->site, query, visit, arg);
 
-	query.kind = kind;
-	query.group = group->object->name;
-	rc = list_at(call, group->pool, group->disowned ? NULL : group->site, query, visit, arg);
 	return rc == GRPC_NOT_FOUND ? 0 : rc; /* it was deleted after the survey */
 }

@@ -54,26 +54,21 @@ static int refuse_kept_snapshots(const Adm__Response *response, void *arg)
 /* GRPC_FAILED_PRECONDITION if it is not empty. */
 static int check_empty(struct call *call, const struct pool *pool, const Adm__Object *group)
 {
-	Adm__SnapshotList list = ADM__SNAPSHOT_LIST__INIT;
-
 	if (group->volume_count > 0 || group_is_foreign(call, group))
 		return GRPC_FAILED_PRECONDITION;
 	if (group->snapshot_count == 0)
 		return 0;
-	list.group = group->name;
-	return pool_stream(call, pool, REQUEST(SNAPSHOT_LIST, snapshot_list, &list),
+	return pool_stream(call, pool,
+			   REQUEST_OF(SNAPSHOT_LIST, snapshot_list, .group = group->name),
 			   refuse_kept_snapshots, NULL);
 }
 
 /* Names are reused, so the UUID keeps a late request away from a group's successor. */
 int groups_delete(struct call *call, const struct pool *pool, char *name, char *uuid, bool force)
 {
-	Adm__GroupDelete request = ADM__GROUP_DELETE__INIT;
-
-	request.name = name;
-	request.uuid = uuid;
-	request.force = force;
-	return pool_change(call, pool, REQUEST(GROUP_DELETE, group_delete, &request));
+	return pool_change(
+		call, pool,
+		REQUEST_OF(GROUP_DELETE, group_delete, .name = name, .uuid = uuid, .force = force));
 }
 
 int groups_prune(struct call *call, const struct pool *pool, Adm__Object *group)

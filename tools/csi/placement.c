@@ -27,9 +27,8 @@ struct choice {
 /* An outage is not an error, but a site that answers under another name is. */
 static int measure(struct call *call, const struct pool *pool, struct candidate *candidate)
 {
-	Adm__StatusRequest status = ADM__STATUS_REQUEST__INIT;
 	Adm__Response *response;
-	int rc = pool_call(call, pool, candidate->site, REQUEST(STATUS, status, &status),
+	int rc = pool_call(call, pool, candidate->site, REQUEST_OF(STATUS, status),
 			   ADM__RESPONSE__BODY_STATUS, &response);
 
 	if (rc != 0)

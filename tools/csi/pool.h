@@ -3,14 +3,8 @@
 #ifndef TS_CSI_POOL_H
 #define TS_CSI_POOL_H
 
-#include "proto/admin.pb-c.h"
+#include "tools/client/request.h"
 #include "tools/csi/call.h"
-
-/* A temporary Adm__Request, as in REQUEST(GROUP_SET, group_set, &set). */
-#define REQUEST(CASE, field, message)                                                \
-	(&(Adm__Request){.base = PROTOBUF_C_MESSAGE_INIT(&adm__request__descriptor), \
-			 .command_case = ADM__REQUEST__COMMAND_##CASE,               \
-			 .field = (message)})
 
 /* Validate the pool's admin addresses and certificates.  Does not connect. */
 MUST_CHECK int pool_open(struct call *call, struct pool *pool);

@@ -154,14 +154,13 @@ static int create_in_group(struct call *call, const struct survey *survey,
 
 static int remove_volume(struct call *call, const struct found *found)
 {
-	Adm__VolumeDelete request = ADM__VOLUME_DELETE__INIT;
 	int rc = ownership_drop_stale_hold(call, found);
 
 	if (rc != 0)
 		return rc;
-	request.group = found->object->group;
-	request.name = found->object->name;
-	return pool_change(call, found->pool, REQUEST(VOLUME_DELETE, volume_delete, &request));
+	return pool_change(call, found->pool,
+			   REQUEST_OF(VOLUME_DELETE, volume_delete, .group = found->object->group,
+				      .name = found->object->name));
 }
 
 static int create_new(struct call *call, const struct survey *survey, const struct order *order,

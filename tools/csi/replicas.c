@@ -18,13 +18,11 @@ int replicas_lock(struct call *call, const char *group)
 int replicas_ask(struct call *call, const struct pool *pool, const struct site *site, char *group,
 		 struct report *ret)
 {
-	Adm__StatusRequest request = ADM__STATUS_REQUEST__INIT;
 	const Adm__StatusReply *reply;
 	Adm__Response *response;
 	int rc;
 
-	request.group = group;
-	rc = pool_call(call, pool, site, REQUEST(STATUS, status, &request),
+	rc = pool_call(call, pool, site, REQUEST_OF(STATUS, status, .group = group),
 		       ADM__RESPONSE__BODY_STATUS, &response);
 	if (rc != 0)
 		return rc;

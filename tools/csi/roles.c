@@ -91,24 +91,23 @@ static int fail_over(struct call *call, const struct replicas *replicas, bool fo
 static int start_serving(struct call *call, const struct replicas *replicas, enum ts_promotion step,
 			 bool force)
 {
-	Adm__Promote promote = ADM__PROMOTE__INIT;
 	const struct report *local = &replicas->local;
 	const Adm__Peer *primary;
 	int rc = need_local(call, replicas, "promote");
 
-	promote.group = replicas->group->name;
 	if (rc != 0)
 		return rc;
 	primary = ts_group_peer_named(local->status, local->status->primary);
 	if (step == TS_PROMOTION_PROMOTE) {
 		rc = pool_command(call, replicas->pool, local->site,
-				  REQUEST(PROMOTE, promote, &promote), NULL);
+				  REQUEST_OF(PROMOTE, promote, .group = replicas->group->name),
+				  NULL);
 		if (rc != GRPC_FAILED_PRECONDITION || is_primary(&replicas->newest))
 			return not_forceable(rc);
 	}
 	if (primary == NULL)
 		return call_fail(call, GRPC_ABORTED, "cannot promote group %s: it is %s at %s: %s",
-				 promote.group, local->status->state, local->site->name,
+				 replicas->group->name, local->status->state, local->site->name,
 				 local->status->reason);
 	return ts_peer_state(primary) == TS_PEER_DOWN ? fail_over(call, replicas, force)
 						      : refuse_active(call, replicas);
@@ -149,14 +148,13 @@ static int check_abandoned(struct call *call, const struct survey *survey,
 
 static int switch_to_local(struct call *call, const struct replicas *replicas)
 {
-	Adm__Switchover switchover = ADM__SWITCHOVER__INIT;
-
 	if (replicas->local.site == NULL || replicas->newest.site->local)
 		return 0;
-	switchover.group = replicas->group->name;
-	switchover.site = replicas->local.site->name;
-	return not_forceable(pool_command(call, replicas->pool, replicas->newest.site,
-					  REQUEST(SWITCHOVER, switchover, &switchover), NULL));
+	return not_forceable(
+		pool_command(call, replicas->pool, replicas->newest.site,
+			     REQUEST_OF(SWITCHOVER, switchover, .group = replicas->group->name,
+					.site = replicas->local.site->name),
+			     NULL));
 }
 
 int roles_promote(struct call *call, struct replicas *replicas, bool force)
@@ -215,7 +213,6 @@ int roles_demote(struct call *call, const struct replicas *replicas)
 {
 	const char *owner = label_of(replicas->group, LABEL_OWNER);
 	const struct report *newest = &replicas->newest;
-	Adm__Demote demote = ADM__DEMOTE__INIT;
 	int rc = 0;
 
 	if (owner[0] != '\0' ? !group_is_ours(call, replicas->group)
@@ -226,9 +223,8 @@ int roles_demote(struct call *call, const struct replicas *replicas)
 	/* A primary elsewhere may be the result of the other cluster's promotion, and must go on. */
 	if (rc != 0 || !newest->site->local || !is_primary(newest))
 		return rc;
-	demote.group = replicas->group->name;
-	return pool_command(call, replicas->pool, newest->site, REQUEST(DEMOTE, demote, &demote),
-			    NULL);
+	return pool_command(call, replicas->pool, newest->site,
+			    REQUEST_OF(DEMOTE, demote, .group = replicas->group->name), NULL);
 }
 
 static bool has_caught_up(const struct report *replica)
@@ -248,11 +244,9 @@ static bool has_caught_up(const struct report *replica)
 int roles_resync(struct call *call, const struct replicas *replicas, bool force, bool *ret_ready)
 {
 	const struct report *local = &replicas->local;
-	Adm__Resync resync = ADM__RESYNC__INIT;
 	int rc = need_local(call, replicas, "resync");
 
 	*ret_ready = false;
-	resync.group = replicas->group->name;
 	if (rc != 0 || local->status->epoch < replicas->newest.status->epoch)
 		return rc;
 	if (is_primary(local)) {
@@ -261,7 +255,7 @@ int roles_resync(struct call *call, const struct replicas *replicas, bool force,
 			return 0;
 		return call_fail(call, GRPC_FAILED_PRECONDITION,
 				 "cannot resync group %s: it is primary in this cluster",
-				 resync.group);
+				 replicas->group->name);
 	}
 	if (ts_group_state(local->status) != TS_GROUP_FAILED) {
 		*ret_ready = has_caught_up(local); /* the engine resyncs automatically */
@@ -269,8 +263,8 @@ int roles_resync(struct call *call, const struct replicas *replicas, bool force,
 	}
 	if (!force)
 		return call_fail(call, GRPC_FAILED_PRECONDITION,
-				 "cannot resync group %s at %s without force: %s", resync.group,
-				 local->site->name, local->status->reason);
-	return pool_command(call, replicas->pool, local->site, REQUEST(RESYNC, resync, &resync),
-			    NULL);
+				 "cannot resync group %s at %s without force: %s",
+				 replicas->group->name, local->site->name, local->status->reason);
+	return pool_command(call, replicas->pool, local->site,
+			    REQUEST_OF(RESYNC, resync, .group = replicas->group->name), NULL);
 }

@@ -142,14 +142,10 @@ static int ensure(struct call *call, const char *csi_name, const char *kind, cha
 /* `rc` is the result of looking the snapshot up. */
 static int remove_snapshot(struct call *call, const struct found *found, int rc)
 {
-	Adm__SnapshotDelete request = ADM__SNAPSHOT_DELETE__INIT;
-
-	request.group = found->id.group;
-	request.name = found->id.snapshot;
 	if (rc == 0 && catalog_may_delete(call, found))
-		rc = pool_change(
-			call, found->pool,
-			REQUEST(SNAPSHOT_DELETE_DEFERRED, snapshot_delete_deferred, &request));
+		rc = pool_change(call, found->pool,
+				 REQUEST_OF(SNAPSHOT_DELETE_DEFERRED, snapshot_delete_deferred,
+					    .group = found->id.group, .name = found->id.snapshot));
 	return rc == 0 || rc == GRPC_NOT_FOUND ? groups_prune(call, found->pool, found->group) : rc;
 }
 

@@ -56,7 +56,6 @@ static int stream_ranges(struct call *call, char *base, const struct found *targ
 			 int32_t max_results)
 {
 	struct forwarder *f = call_alloc(call, sizeof(*f));
-	Adm__Diff diff = ADM__DIFF__INIT;
 	int rc = 0;
 
 	if (max_results < 0)
@@ -65,18 +64,17 @@ static int stream_ranges(struct call *call, char *base, const struct found *targ
 		return call_fail(call, GRPC_OUT_OF_RANGE, "starting_offset is outside the volume");
 	f->call = call;
 	f->limit = max_results == 0 || max_results > RANGES_MAX ? RANGES_MAX : (size_t)max_results;
-	f->offset = diff.offset = (uint64_t)offset;
+	f->offset = (uint64_t)offset;
 	f->data_only = base[0] == '\0';
 	csi__v1__get_metadata_delta_response__init(&f->message);
 	f->message.block_metadata_type = CSI__V1__BLOCK_METADATA_TYPE__VARIABLE_LENGTH;
 	f->message.volume_capacity_bytes = (int64_t)target->volume->size;
 	f->message.block_metadata = f->pointers;
-	diff.group = target->id.group;
-	diff.volume = target->id.volume;
-	diff.from = base;
-	diff.to = target->id.snapshot;
-	if (diff.offset < target->volume->size)
-		rc = pool_stream(call, target->pool, REQUEST(VOLUME_DIFF, volume_diff, &diff),
+	if (f->offset < target->volume->size)
+		rc = pool_stream(call, target->pool,
+				 REQUEST_OF(VOLUME_DIFF, volume_diff, .group = target->id.group,
+					    .volume = target->id.volume, .from = base,
+					    .to = target->id.snapshot, .offset = f->offset),
 				 forward, f);
 	return rc != 0 ? rc : grpc_send(call, &f->message.base);
 }

@@ -33,17 +33,11 @@ static void report_json(const struct report *r, bool lists_moved)
 {
 	struct json j;
 
-	json_begin(&j, stdout);
-	json_object(&j, NULL);
-	if (r->error.exit_code == 0) {
+	json_document(&j, stdout);
+	if (r->error.exit_code == 0)
 		json_text(&j, "result", "done");
-	} else {
-		json_object(&j, "error");
-		json_text(&j, "code", r->error.code);
-		json_text(&j, "message", r->error.message);
-		json_text(&j, "hint", r->error.hint);
-		json_close_object(&j);
-	}
+	else
+		json_error(&j, r->error.code, r->error.message, r->error.hint);
 	json_text(&j, "site", r->site);
 	if (lists_moved) {
 		json_array(&j, "promoted");
@@ -62,8 +56,6 @@ static void report_json(const struct report *r, bool lists_moved)
 		json_text(&j, "message", o->error.message);
 		json_close_object(&j);
 	}
-	json_close_array(&j);
-	json_close_object(&j);
 	json_end(&j);
 }
 
@@ -87,11 +79,8 @@ static int report_print(const struct ctl *ctl, const struct report *r, bool list
 
 static void describe_unmoved(const Adm__Group *g, const struct report *r, struct ts_error *ret)
 {
-	const Adm__Peer *target = NULL;
+	const Adm__Peer *target = ts_group_peer_named(g, r->site);
 
-	for (size_t i = 0; i < g->n_peers; i++)
-		if (strcmp(g->peers[i]->site, r->site) == 0)
-			target = g->peers[i];
 	ret->exit_code = CTL_FAILED;
 	snprintf(ret->code, sizeof(ret->code), "%s", target == NULL ? "not_found" : "busy");
 	if (target == NULL)
@@ -106,10 +95,9 @@ int switchover_all(const struct ctl *ctl, Adm__Request *request)
 {
 	struct report r = {.site = request->switchover->site};
 	char self[SITE_NAME_BYTES_MAX + 1];
-	struct ctl quiet = *ctl;
-	struct snapshot s = {0};
+	struct ctl there = *ctl;
+	struct snapshot s;
 	struct client c;
-	struct arena arena;
 	int rc = client_open(&c, ctl);
 
 	if (rc != 0)
@@ -118,12 +106,10 @@ int switchover_all(const struct ctl *ctl, Adm__Request *request)
 	if (ts_call(c.handle, request, 0, NULL, &r.error) == 0)
 		r.error.exit_code = 0;
 	snprintf(self, sizeof(self), "%s", ts_site_name(c.handle));
-	quiet.admin = ts_site_address(c.handle); /* the site that ran the command */
-	quiet.quiet = true;
-	if (status_query(&quiet, "", &arena, &s) != 0) {
-		s.group_count = 0;
+	there.admin = ts_site_address(c.handle); /* the site that ran the command */
+	s = status_peek(&there, "");
+	if (s.head == NULL)
 		ctl_note("cannot list the groups that stayed; run 'twinshore status'");
-	}
 	r.outcomes = calloc(s.group_count + 1, sizeof(*r.outcomes));
 	for (size_t i = 0; i < s.group_count && r.outcomes != NULL; i++) {
 		if (strcmp(s.groups[i]->primary, self) != 0 || strcmp(self, r.site) == 0)
@@ -133,7 +119,6 @@ int switchover_all(const struct ctl *ctl, Adm__Request *request)
 	}
 	rc = report_print(ctl, &r, false);
 	free(r.outcomes);
-	arena_fini(&arena);
 	client_close(&c);
 	return rc;
 }
@@ -181,17 +166,11 @@ static void failover_summarize(struct report *r)
 /* A primary that requires its peer does not serve without it. */
 static void note_suspended(const struct ctl *ctl)
 {
-	struct ctl quiet = *ctl;
-	struct snapshot s;
-	struct arena arena;
+	struct snapshot s = status_peek(ctl, "");
 
-	quiet.quiet = true;
-	if (status_query(&quiet, "", &arena, &s) != 0)
-		s.group_count = 0;
 	for (size_t i = 0; i < s.group_count; i++)
 		if (ts_group_state(s.groups[i]) == TS_GROUP_SUSPENDED)
 			ctl_note("%s is suspended: %s", s.groups[i]->name, s.groups[i]->reason);
-	arena_fini(&arena);
 }
 
 int failover_all(const struct ctl *ctl, Adm__Request *request)
@@ -199,17 +178,14 @@ int failover_all(const struct ctl *ctl, Adm__Request *request)
 	const struct ts_options options = client_options(ctl);
 	struct report r = {.site = request->failover->site};
 	struct snapshot s;
-	struct arena arena;
-	int rc = status_query(ctl, "", &arena, &s);
+	int rc = status_query(ctl, "", &s);
 
 	if (rc == 0 && strcmp(s.head->site, r.site) != 0)
 		rc = ctl_fail(ctl, CTL_FAILED, "invalid", "",
 			      "cannot promote another site; run this command on %s", r.site);
 	r.outcomes = rc == 0 ? calloc(s.group_count + 1, sizeof(*r.outcomes)) : NULL;
-	if (r.outcomes == NULL) {
-		arena_fini(&arena);
+	if (r.outcomes == NULL)
 		return rc != 0 ? rc : ctl_fail(ctl, CTL_FAILED, "failed", "", "out of memory");
-	}
 	for (; r.count < s.group_count; r.count++)
 		r.outcomes[r.count].group = s.groups[r.count]->name;
 	request->timeout_ms = ctl->timeout_ms;
@@ -220,6 +196,5 @@ int failover_all(const struct ctl *ctl, Adm__Request *request)
 	note_suspended(ctl);
 	rc = report_print(ctl, &r, true);
 	free(r.outcomes);
-	arena_fini(&arena);
 	return rc;
 }

@@ -8,11 +8,15 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
-#include "engine/admin/frame.h"
 #include "engine/base/err.h"
 #include "tools/ctl/json.h"
 #include "tools/ctl/show.h"
+
+#define RESPONSES_BYTES_MAX (1u << 30)
+
+static struct arena responses;
 
 /* {"error": ..., "loss": ..., "fence": [...]}, or a sentence and a table. */
 static int client_loss(const struct client *c, const Adm__Error *e)
@@ -25,15 +29,9 @@ static int client_loss(const struct client *c, const Adm__Error *e)
 		show_loss(stderr, e->loss);
 		return code;
 	}
-	json_begin(&j, stdout);
-	json_object(&j, NULL);
-	json_object(&j, "error");
-	json_text(&j, "code", e->code);
-	json_text(&j, "message", e->message);
-	json_text(&j, "hint", e->hint);
-	json_close_object(&j);
+	json_document(&j, stdout);
+	json_error(&j, e->code, e->message, e->hint);
 	loss_json(&j, e->loss);
-	json_close_object(&j);
 	json_end(&j);
 	return code;
 }
@@ -83,6 +81,8 @@ int client_open(struct client *c, const struct ctl *ctl)
 	int rc;
 
 	*c = (struct client){.ctl = ctl};
+	if (responses.allocator.alloc == NULL)
+		client_forget();
 	if (ts_open(&options, &c->handle, &error) == 0 && ts_connect(c->handle, &error) == 0)
 		return 0;
 	rc = client_fail(c, &error);
@@ -104,8 +104,38 @@ int client_send(struct client *c, Adm__Request *request)
 	return ts_send(c->handle, request, 0, &error) < 0 ? client_fail(c, &error) : 0;
 }
 
-int client_take(struct client *c, struct arena *arena, Adm__Response **ret_response)
+void client_forget(void)
 {
+	arena_fini(&responses);
+	arena_init(&responses, RESPONSES_BYTES_MAX);
+}
+
+int client_gather(const struct ctl *ctl, void *list_address, size_t *length, const void *items,
+		  size_t count)
+{
+	char *list;
+
+	memcpy(&list, list_address, sizeof(list));
+	for (size_t i = 0; i < count; i++, ++*length) {
+		if ((*length & (*length - 1)) == 0) { /* 0 or a power of two: it is full */
+			char *longer = arena_take(&responses, (2 * *length + 1) * sizeof(void *));
+
+			if (longer == NULL)
+				return ctl_fail(ctl, CTL_FAILED, "no_memory", "",
+						"the daemon's response is too large");
+			list = list != NULL ? memcpy(longer, list, *length * sizeof(void *))
+					    : longer;
+			memcpy(list_address, &list, sizeof(list));
+		}
+		memcpy(list + *length * sizeof(void *), (const char *)items + i * sizeof(void *),
+		       sizeof(void *));
+	}
+	return 0;
+}
+
+int client_take(struct client *c, Adm__Response **ret_response)
+{
+	struct arena *arena = c->arena != NULL ? c->arena : &responses;
 	struct ts_error error;
 
 	if (c->patient)
@@ -121,10 +151,9 @@ int client_invalid_response(const struct ctl *ctl)
 			ctl->admin);
 }
 
-int client_expect(struct client *c, struct arena *arena, Adm__Response__BodyCase body,
-		  Adm__Response **ret_response)
+int client_expect(struct client *c, Adm__Response__BodyCase body, Adm__Response **ret_response)
 {
-	int rc = client_take(c, arena, ret_response);
+	int rc = client_take(c, ret_response);
 
 	if (rc != 0 || (*ret_response)->body_case == body ||
 	    (body == ADM__RESPONSE__BODY_DONE &&
@@ -133,27 +162,39 @@ int client_expect(struct client *c, struct arena *arena, Adm__Response__BodyCase
 	return client_invalid_response(c->ctl);
 }
 
-void client_patient(struct client *c)
-{
-	c->patient = true;
-}
-
 bool client_is_waiting(const struct client *c, int wait_ms)
 {
 	return !ts_poll(c->handle, (uint32_t)wait_ms);
 }
 
 int client_ask(const struct ctl *ctl, Adm__Request *request, Adm__Response__BodyCase body,
-	       struct arena *arena, Adm__Response **ret_response)
+	       Adm__Response **ret_response)
 {
 	struct client c;
 	int rc = client_open(&c, ctl);
 
-	arena_init(arena, FRAME_ARENA_BYTES);
 	if (rc == 0)
 		rc = client_send(&c, request);
 	if (rc == 0)
-		rc = client_expect(&c, arena, body, ret_response);
+		rc = client_expect(&c, body, ret_response);
+	client_close(&c);
+	return rc;
+}
+
+int client_stream(const struct ctl *ctl, Adm__Request *request, Adm__Response__BodyCase body,
+		  int (*each)(const struct ctl *ctl, const Adm__Response *r, void *arg), void *arg)
+{
+	struct client c;
+	Adm__Response *r;
+	int rc = client_open(&c, ctl);
+
+	if (rc == 0)
+		rc = client_send(&c, request);
+	for (bool more = true; rc == 0 && more && (rc = client_expect(&c, body, &r)) == 0;
+	     c.patient = true) {
+		more = r->more;
+		rc = each(ctl, r, arg);
+	}
 	client_close(&c);
 	return rc;
 }
@@ -161,11 +202,8 @@ int client_ask(const struct ctl *ctl, Adm__Request *request, Adm__Response__Body
 int client_call(const struct ctl *ctl, Adm__Request *request)
 {
 	Adm__Response *response;
-	struct arena arena;
-	int rc = client_ask(ctl, request, ADM__RESPONSE__BODY_DONE, &arena, &response);
 
-	arena_fini(&arena);
-	return rc;
+	return client_ask(ctl, request, ADM__RESPONSE__BODY_DONE, &response);
 }
 
 int client_change(struct ctl *ctl, Adm__Request *request, const char *key, const char *value)

@@ -4,19 +4,14 @@
 #define TS_CTL_CLIENT_H
 
 #include "engine/admin/arena.h"
-#include "tools/client/twinshore.h"
+#include "tools/client/request.h"
 #include "tools/ctl/ctl.h"
-
-/* A request that lives until the end of the enclosing block. */
-#define CTL_REQUEST(CASE, field, message)                                            \
-	(&(Adm__Request){.base = PROTOBUF_C_MESSAGE_INIT(&adm__request__descriptor), \
-			 .command_case = ADM__REQUEST__COMMAND_##CASE,               \
-			 .field = (message)})
 
 struct client {
 	const struct ctl *ctl;
 	struct ts_client *handle;
-	bool patient;
+	struct arena *arena; /* gets the responses; NULL: see client_forget */
+	bool patient;	     /* no deadline any more: a stream */
 };
 
 /* The library's options from the command line and the environment.  They borrow from `ctl`. */
@@ -28,21 +23,26 @@ void client_close(struct client *c);
 
 /* Send a request (id and timeout are filled in). */
 int client_send(struct client *c, Adm__Request *request);
-/* Wait for a response, in `arena`; one with an error is told and its exit code returned. */
-int client_take(struct client *c, struct arena *arena, Adm__Response **ret_response);
+/* Wait for a response; one with an error is told and its exit code returned. */
+int client_take(struct client *c, Adm__Response **ret_response);
 /* The same; a response with another body is an error. */
-int client_expect(struct client *c, struct arena *arena, Adm__Response__BodyCase body,
-		  Adm__Response **ret_response);
+int client_expect(struct client *c, Adm__Response__BodyCase body, Adm__Response **ret_response);
+/* Responses stay valid until this frees all of them.  Only a command that loops has to call it. */
+void client_forget(void);
+/* Append `count` pointers to a list that starts as NULL and lives as long as responses do. */
+int client_gather(const struct ctl *ctl, void *list_address, size_t *length, const void *items,
+		  size_t count);
 int client_invalid_response(const struct ctl *ctl);
-/* No deadline any more: a stream. */
-void client_patient(struct client *c);
 
 /* Wait up to `wait_ms`.  True if there is no response yet and the deadline has not passed. */
 bool client_is_waiting(const struct client *c, int wait_ms);
 
-/* Open, send, wait for one response with this body, close.  Initializes `arena`, even on failure. */
+/* Open, send, wait for one response with this body, close. */
 int client_ask(const struct ctl *ctl, Adm__Request *request, Adm__Response__BodyCase body,
-	       struct arena *arena, Adm__Response **ret_response);
+	       Adm__Response **ret_response);
+/* The same for a series, which is passed to `each`.  Only the first response has a deadline. */
+int client_stream(const struct ctl *ctl, Adm__Request *request, Adm__Response__BodyCase body,
+		  int (*each)(const struct ctl *ctl, const Adm__Response *r, void *arg), void *arg);
 /* Open, send, wait for Done, close. */
 int client_call(const struct ctl *ctl, Adm__Request *request);
 /* The same, and print the result. */

@@ -14,7 +14,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "engine/admin/frame.h"
 #include "engine/base/size.h"
 #include "engine/uring/file.h"
 #include "tools/ctl/client.h"
@@ -40,6 +39,7 @@ struct output {
 	uint64_t bytes;
 	char digest[32];
 	bool no_clobber, replaced;
+	struct progress progress;
 };
 
 static int output_fail(const struct ctl *ctl, const struct output *o, const char *what)
@@ -166,42 +166,28 @@ static int output_end(const struct ctl *ctl, struct output *o, int rc)
 	return rc;
 }
 
-static int export_run(const struct ctl *ctl, struct client *c, struct output *o)
+static int export_part(const struct ctl *ctl, const Adm__Response *r, void *arg)
 {
-	struct progress progress = {.label = "export", .enabled = ctl->progress};
-	struct arena arena;
-	Adm__Response *r;
-	bool more;
-	int rc;
+	const Adm__ArchivePart *part = r->archive_part;
+	struct output *o = arg;
+	int rc = output_write(ctl, o, part->data.data, part->data.len);
 
-	do {
-		arena_init(&arena, FRAME_ARENA_BYTES);
-		rc = client_expect(c, &arena, ADM__RESPONSE__BODY_ARCHIVE_PART, &r);
-		more = rc == 0 && r->more;
-		client_patient(c); /* it has answered: the rest takes what it takes */
-		if (rc == 0)
-			rc = output_write(ctl, o, r->archive_part->data.data,
-					  r->archive_part->data.len);
-		if (rc == 0)
-			progress_update(&progress, r->archive_part->done, r->archive_part->total);
-		if (rc == 0 && r->archive_part->last)
-			snprintf(o->digest, sizeof(o->digest), "%s", r->archive_part->digest);
-		arena_fini(&arena);
-	} while (rc == 0 && more);
-	progress_end(&progress);
+	if (rc == 0)
+		progress_update(&o->progress, part->done, part->total);
+	if (part->last)
+		snprintf(o->digest, sizeof(o->digest), "%s", part->digest);
+	client_forget();
 	return rc;
 }
 
 static void export_show(const struct ctl *ctl, const struct output *o, const char *snapshot)
 {
-	char size[SIZE_TEXT_BYTES];
 	struct json j;
 
 	if (is_std(o->path))
 		return;
 	if (!ctl->json) {
-		size_format_short(o->bytes, size);
-		printf("%s: %s, digest %s\n", o->path, size, o->digest);
+		printf("%s: %s, digest %s\n", o->path, SIZE_SHORT(o->bytes), o->digest);
 		return;
 	}
 	ctl_begin_done(&j);
@@ -209,7 +195,6 @@ static void export_show(const struct ctl *ctl, const struct output *o, const cha
 	json_text(&j, "file", o->path);
 	json_number(&j, "bytes", o->bytes);
 	json_text(&j, "digest", o->digest);
-	json_close_object(&j);
 	json_end(&j);
 }
 
@@ -220,10 +205,8 @@ int cmd_snapshot_export(struct ctl *ctl, int argc, char **argv)
 	const struct opt opts[] = {{"--since", &since, NULL, false},
 				   {"--no-clobber", NULL, &no_clobber, false},
 				   {NULL, NULL, NULL, false}};
-	char group[NAME_BYTES_MAX + 1], name[NAME_BYTES_MAX + 1], from[2 * NAME_BYTES_MAX + 2];
-	Adm__SnapshotExport m = ADM__SNAPSHOT_EXPORT__INIT;
+	char group[NAME_BYTES_MAX + 1], name[NAME_BYTES_MAX + 1];
 	struct output o;
-	struct client c;
 	int rc = ctl_parse(ctl, argc, argv, opts, 2, 2, args);
 
 	if (rc != 0 || (rc = ctl_split_snapshot(ctl, args[0], group, name)) != 0)
@@ -232,19 +215,14 @@ int cmd_snapshot_export(struct ctl *ctl, int argc, char **argv)
 		since += strlen(group) + 1; /* GROUP@SNAP is understood, too */
 	if (since[0] != '\0' && (rc = ctl_name(ctl, "snapshot", since)) != 0)
 		return rc;
-	snprintf(from, sizeof(from), "%s", since);
-	m.group = group;
-	m.name = name;
-	m.since = from;
-	rc = client_open(&c, ctl);
-	if (rc != 0)
-		return rc;
 	rc = output_open(ctl, &o, args[1], no_clobber);
+	o.progress = (struct progress){.label = "export", .enabled = ctl->progress};
 	if (rc == 0)
-		rc = client_send(&c, CTL_REQUEST(SNAPSHOT_EXPORT, snapshot_export, &m));
-	if (rc == 0)
-		rc = export_run(ctl, &c, &o);
-	client_close(&c);
+		rc = client_stream(ctl,
+				   REQUEST_OF(SNAPSHOT_EXPORT, snapshot_export, .group = group,
+					      .name = name, .since = (char *)since),
+				   ADM__RESPONSE__BODY_ARCHIVE_PART, export_part, &o);
+	progress_end(&o.progress);
 	rc = output_end(ctl, &o, rc);
 	if (rc == 0)
 		export_show(ctl, &o, args[0]);
@@ -291,29 +269,25 @@ static void import_show(const struct ctl *ctl, const Adm__ImportReply *r)
 	json_text(&j, "uuid", r->uuid);
 	json_number(&j, "lsn", r->lsn);
 	json_bool(&j, "existed", r->had_it);
-	json_close_object(&j);
 	json_end(&j);
 }
 
 static int import_part(const struct ctl *ctl, struct client *c, Adm__SnapshotImport *m,
 		       struct progress *progress, bool *ret_complete)
 {
-	struct arena arena;
 	Adm__Response *r;
-	int rc;
+	int rc = client_send(c, REQUEST(SNAPSHOT_IMPORT, snapshot_import, m));
 
-	arena_init(&arena, FRAME_ARENA_BYTES);
-	rc = client_send(c, CTL_REQUEST(SNAPSHOT_IMPORT, snapshot_import, m));
 	if (rc == 0)
-		rc = client_expect(c, &arena, ADM__RESPONSE__BODY_IMPORT, &r);
-	client_patient(c);
+		rc = client_expect(c, ADM__RESPONSE__BODY_IMPORT, &r);
+	c->patient = true;
 	if (rc == 0 && r->import->complete) {
 		*ret_complete = true;
 		progress_end(progress);
 		if (m->new_group[0] == '\0')
 			import_show(ctl, r->import);
 	}
-	arena_fini(&arena);
+	client_forget();
 	return rc;
 }
 

@@ -313,18 +313,10 @@ static int explain(const struct ctl *ctl, const struct attachment *a, int rc)
 			a->reason[0] != '\0' ? a->reason : err_text(rc));
 }
 
-static void text_or_null(struct json *j, const char *key, const char *text)
-{
-	if (text[0] != '\0')
-		json_text(j, key, text);
-	else
-		json_null(j, key);
-}
-
 static void places_json(struct json *j, const struct attachment *a)
 {
-	text_or_null(j, "socket", a->socket);
-	text_or_null(j, "device", a->device);
+	json_text_or_null(j, "socket", a->socket);
+	json_text_or_null(j, "device", a->device);
 	json_bool(j, "direct", a->direct);
 	json_bool(j, "read_only", a->read_only);
 }
@@ -346,7 +338,6 @@ static int say_attached(const struct start *s)
 	ctl_begin_done(&j);
 	json_text(&j, "volume", a->volume);
 	places_json(&j, a);
-	json_close_object(&j);
 	json_end(&j);
 	return CTL_DONE;
 }
@@ -602,8 +593,7 @@ int cmd_attached(struct ctl *ctl, int argc, char **argv)
 	if (rc != 0)
 		return rc;
 	if (ctl->json) {
-		json_begin(&j, stdout);
-		json_object(&j, NULL);
+		json_document(&j, stdout);
 		json_array(&j, "attached");
 	}
 	while (attachment_next(folder, &at, &a)) {
@@ -612,11 +602,8 @@ int cmd_attached(struct ctl *ctl, int argc, char **argv)
 		else
 			show(&a);
 	}
-	if (ctl->json) {
-		json_close_array(&j);
-		json_close_object(&j);
+	if (ctl->json)
 		json_end(&j);
-	}
 	return CTL_DONE;
 }
 

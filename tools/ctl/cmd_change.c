@@ -7,7 +7,6 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "engine/admin/frame.h"
 #include "engine/base/err.h"
 #include "engine/base/size.h"
 #include "tools/ctl/client.h"
@@ -20,24 +19,14 @@
 /* The quota is already set, so a failure to read the usage is not an error. */
 static void warn_if_over_quota(const struct ctl *ctl, const char *group)
 {
-	char quota[SIZE_TEXT_BYTES], live[SIZE_TEXT_BYTES], reserved[SIZE_TEXT_BYTES];
-	const Adm__Usage *u = NULL;
-	struct ctl quiet = *ctl;
-	struct snapshot s;
-	struct arena arena;
+	struct snapshot s = status_peek(ctl, group);
+	const Adm__Usage *u = s.group_count > 0 ? s.groups[0]->usage : NULL;
 
-	quiet.quiet = true;
-	if (status_query(&quiet, group, &arena, &s) == 0 && s.group_count > 0)
-		u = s.groups[0]->usage;
 	if (u != NULL && u->limit != 0 && u->writable == 0 && u->live + u->reserved > u->limit) {
-		size_format_short(u->limit, quota);
-		size_format_short(u->live, live);
-		size_format_short(u->reserved, reserved);
 		ctl_note("group %s already exceeds its quota of %s (%s of data, %s reserved); "
 			 "writes that need new space will fail or wait, according to --on-full",
-			 group, quota, live, reserved);
+			 group, SIZE_SHORT(u->limit), SIZE_SHORT(u->live), SIZE_SHORT(u->reserved));
 	}
-	arena_fini(&arena);
 }
 
 /* Send the request, and then the quota and the RTO, which are not settings of the quorum. */
@@ -45,25 +34,20 @@ static int group_change(struct ctl *ctl, Adm__Request *request, char *name)
 {
 	const struct group_options *o = ctl->settings->values;
 	const char *quota = ctl->settings->text[GROUP_OPTION_QUOTA];
-	Adm__GroupQuota m = ADM__GROUP_QUOTA__INIT;
 	bool has_settings = request->command_case != 0;
 	int rc;
 
 	if (!has_settings && ctl->settings->given == 0)
 		return ctl_usage(ctl, "specify at least one setting to change");
 	rc = has_settings ? client_call(ctl, request) : 0;
-	m.group = name;
-	m.bytes = o->quota_bytes;
-	request->command_case = ADM__REQUEST__COMMAND_GROUP_QUOTA;
-	request->group_quota = &m;
 	if (rc == 0 && quota != NULL) {
-		rc = client_call(ctl, request);
+		rc = client_call(ctl, REQUEST_OF(GROUP_QUOTA, group_quota, .group = name,
+						 .bytes = o->quota_bytes));
 		if (rc != 0 && has_settings)
 			ctl_note("group %s has its other settings, but not the quota; run "
 				 "'twinshore group set %s --quota %s' on its primary",
 				 name, name, quota);
 	}
-	request->group_quota = NULL;
 	if (rc == 0 && o->quota_bytes != 0)
 		warn_if_over_quota(ctl, name);
 	if (rc == 0 && ctl->settings->text[GROUP_OPTION_RTO] != NULL)
@@ -94,20 +78,18 @@ static bool is_same_file(const char *path, const struct stat *file)
 static int store_resolve(const struct ctl *ctl, const char *path, char ret[PATH_MAX])
 {
 	struct snapshot s;
-	struct arena arena;
 	struct stat file;
 	int rc;
 
 	snprintf(ret, PATH_MAX, "%s", path != NULL ? path : "");
 	if (path == NULL || path[0] == '/' || stat(path, &file) < 0)
 		return 0;
-	rc = status_query(ctl, "", &arena, &s);
+	rc = status_query(ctl, "", &s);
 	if (rc == 0 && is_same_file(s.head->store->path, &file))
 		snprintf(ret, PATH_MAX, "%s", s.head->store->path);
 	for (size_t i = 0; rc == 0 && i < s.head->n_stores; i++)
 		if (is_same_file(s.head->stores[i]->path, &file))
 			snprintf(ret, PATH_MAX, "%s", s.head->stores[i]->path);
-	arena_fini(&arena);
 	return rc;
 }
 
@@ -115,8 +97,6 @@ static int placement_take(const struct ctl *ctl, const char *store, const char *
 			  char path[PATH_MAX], Adm__GroupCreate *m)
 {
 	struct snapshot s;
-	struct arena arena;
-	int rc;
 
 	if (store != NULL && near != NULL)
 		return ctl_usage(ctl, "specify either --store or --near");
@@ -125,9 +105,7 @@ static int placement_take(const struct ctl *ctl, const char *store, const char *
 		return store_resolve(ctl, store, path);
 	}
 	m->near = (char *)near;
-	rc = status_query(ctl, near, &arena, &s); /* the daemon takes it as a mere hint */
-	arena_fini(&arena);
-	return rc;
+	return status_query(ctl, near, &s); /* the daemon takes it as a mere hint */
 }
 
 int cmd_group_create(struct ctl *ctl, int argc, char **argv)
@@ -203,14 +181,13 @@ int cmd_group_delete(struct ctl *ctl, int argc, char **argv)
 	bool force = false;
 	const char *name;
 	const struct opt opts[] = {{"--force", NULL, &force, false}, {NULL, NULL, NULL, false}};
-	Adm__GroupDelete m = ADM__GROUP_DELETE__INIT;
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
 
 	if (rc != 0 || (rc = ctl_name(ctl, "group", name)) != 0)
 		return rc;
-	m.name = (char *)name;
-	m.force = force;
-	return client_change(ctl, CTL_REQUEST(GROUP_DELETE, group_delete, &m), "group", name);
+	return client_change(
+		ctl, REQUEST_OF(GROUP_DELETE, group_delete, .name = (char *)name, .force = force),
+		"group", name);
 }
 
 int cmd_volume_create(struct ctl *ctl, int argc, char **argv)
@@ -262,8 +239,7 @@ static int current_size(const struct ctl *ctl, const char *group, const char *vo
 			uint64_t *ret_bytes, uint64_t *block_bytes)
 {
 	struct snapshot s;
-	struct arena arena;
-	int rc = status_query(ctl, group, &arena, &s);
+	int rc = status_query(ctl, group, &s);
 
 	*ret_bytes = rc == 0 && group[0] == '\0' ? s.head->store->size : 0;
 	for (size_t i = 0; rc == 0 && group[0] == '\0' && i < s.head->n_stores; i++)
@@ -275,7 +251,6 @@ static int current_size(const struct ctl *ctl, const char *group, const char *vo
 			*block_bytes = s.groups[0]->volumes[i]->block_size;
 		}
 	}
-	arena_fini(&arena);
 	if (rc == 0 && *ret_bytes == 0)
 		return ctl_fail(ctl, CTL_NOT_FOUND, "not_found", "", "group %s has no volume %s",
 				group, volume);
@@ -300,12 +275,8 @@ static int grown_size(const struct ctl *ctl, const char *text, const char *group
 /* Report the result of +SIZE. */
 static void note_new_size(const char *what, const char *size, uint64_t bytes)
 {
-	char text[SIZE_TEXT_BYTES];
-
-	if (size == NULL || size[0] != '+')
-		return;
-	size_format(bytes, text);
-	ctl_note("the size of %s is now %s", what, text);
+	if (size != NULL && size[0] == '+')
+		ctl_note("the size of %s is now %s", what, SIZE_EXACT(bytes));
 }
 
 int cmd_volume_resize(struct ctl *ctl, int argc, char **argv)
@@ -313,20 +284,21 @@ int cmd_volume_resize(struct ctl *ctl, int argc, char **argv)
 	const char *name, *size = NULL;
 	const struct opt opts[] = {{"--size", &size, NULL, false}, {NULL, NULL, NULL, false}};
 	char group[NAME_BYTES_MAX + 1], volume[NAME_BYTES_MAX + 1];
-	Adm__VolumeResize m = ADM__VOLUME_RESIZE__INIT;
+	uint64_t bytes;
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
 
 	if (rc != 0 || (rc = ctl_split(ctl, name, group, volume)) != 0)
 		return rc;
 	if (size == NULL)
 		return ctl_usage(ctl, "--size is required");
-	if ((rc = grown_size(ctl, size, group, volume, &m.bytes)) != 0)
+	if ((rc = grown_size(ctl, size, group, volume, &bytes)) != 0)
 		return rc;
-	m.group = group;
-	m.name = volume;
-	rc = client_change(ctl, CTL_REQUEST(VOLUME_RESIZE, volume_resize, &m), "volume", name);
+	rc = client_change(ctl,
+			   REQUEST_OF(VOLUME_RESIZE, volume_resize, .group = group, .name = volume,
+				      .bytes = bytes),
+			   "volume", name);
 	if (rc == 0)
-		note_new_size(name, size, m.bytes);
+		note_new_size(name, size, bytes);
 	return rc;
 }
 
@@ -357,14 +329,13 @@ int cmd_volume_delete(struct ctl *ctl, int argc, char **argv)
 {
 	const char *name;
 	char group[NAME_BYTES_MAX + 1], volume[NAME_BYTES_MAX + 1];
-	Adm__VolumeDelete m = ADM__VOLUME_DELETE__INIT;
 	int rc = ctl_parse(ctl, argc, argv, NULL, 1, 1, &name);
 
 	if (rc != 0 || (rc = ctl_split(ctl, name, group, volume)) != 0)
 		return rc;
-	m.group = group;
-	m.name = volume;
-	return client_change(ctl, CTL_REQUEST(VOLUME_DELETE, volume_delete, &m), "volume", name);
+	return client_change(
+		ctl, REQUEST_OF(VOLUME_DELETE, volume_delete, .group = group, .name = volume),
+		"volume", name);
 }
 
 int cmd_store_grow(struct ctl *ctl, int argc, char **argv)
@@ -376,7 +347,6 @@ int cmd_store_grow(struct ctl *ctl, int argc, char **argv)
 	Adm__StoreGrow m = ADM__STORE_GROW__INIT;
 	char path[PATH_MAX];
 	Adm__Response *response;
-	struct arena arena;
 	int rc = ctl_parse(ctl, argc, argv, opts, 0, 0, NULL);
 
 	if (rc == 0)
@@ -384,9 +354,7 @@ int cmd_store_grow(struct ctl *ctl, int argc, char **argv)
 	m.store = path;
 	if (rc != 0 || (size != NULL && (rc = grown_size(ctl, size, "", m.store, &m.bytes)) != 0))
 		return rc;
-	arena_init(&arena, FRAME_ARENA_BYTES);
-	rc = job_run(ctl, CTL_REQUEST(STORE_GROW, store_grow, &m), &arena, &response);
-	arena_fini(&arena);
+	rc = job_run(ctl, REQUEST(STORE_GROW, store_grow, &m), &response);
 	if (rc == 0)
 		note_new_size("the store", size, m.bytes);
 	return rc != 0 ? rc : ctl_done(ctl, "store", "grow");

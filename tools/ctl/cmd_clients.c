@@ -13,6 +13,7 @@
 
 #include "engine/base/size.h"
 #include "tools/ctl/client.h"
+#include "tools/ctl/columns.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/objects.h"
 
@@ -96,9 +97,10 @@ static int sample_take(struct watch *w)
 	w->before = w->now;
 	w->now = (struct sample){.count = 0};
 	arena_init(&w->now.arena, SAMPLE_BYTES_MAX);
+	c.arena = &w->now.arena;
 	m.group = w->only.group;
-	while (rc == 0 && (rc = client_send(&c, CTL_REQUEST(CLIENT_LIST, client_list, &m))) == 0 &&
-	       (rc = client_expect(&c, &w->now.arena, ADM__RESPONSE__BODY_CLIENTS, &r)) == 0) {
+	while (rc == 0 && (rc = client_send(&c, REQUEST(CLIENT_LIST, client_list, &m))) == 0 &&
+	       (rc = client_expect(&c, ADM__RESPONSE__BODY_CLIENTS, &r)) == 0) {
 		rc = w->of_clients ? add_rows(w, r->clients->clients, r->clients->n_clients)
 				   : add_rows(w, r->clients->volumes, r->clients->n_volumes);
 		w->now.time_ns = r->clients->monotonic_ns;
@@ -153,20 +155,11 @@ static int sample_next(struct watch *w)
 	return 0;
 }
 
-static void latency_json(struct json *j, const char *key, double ms)
-{
-	if (ms < 0)
-		json_null(j, key);
-	else
-		json_number(j, key, (uint64_t)(ms * 1e3));
-}
-
 static void print_json(const struct watch *w)
 {
 	struct json j;
 
-	json_begin(&j, stdout);
-	json_object(&j, NULL);
+	json_document(&j, stdout);
 	json_array(&j, w->of_clients ? "clients" : "volumes");
 	for (size_t i = 0; i < w->now.count; i++) {
 		const struct row *x = &w->now.rows[i];
@@ -182,8 +175,10 @@ static void print_json(const struct watch *w)
 			json_bool(&j, "read_only", x->m->read_only);
 		} else {
 			json_number(&j, "clients", x->m->clients);
-			latency_json(&j, "read_latency_us", x->read_ms);
-			latency_json(&j, "write_latency_us", x->write_ms);
+			json_number_or_null(&j, "read_latency_us", x->read_ms >= 0,
+					    (uint64_t)(int64_t)(x->read_ms * 1e3));
+			json_number_or_null(&j, "write_latency_us", x->write_ms >= 0,
+					    (uint64_t)(int64_t)(x->write_ms * 1e3));
 		}
 		json_number(&j, "reads", x->m->reads);
 		json_number(&j, "writes", x->m->writes);
@@ -195,63 +190,44 @@ static void print_json(const struct watch *w)
 		json_real(&j, "written_bytes_per_second", x->written_bytes);
 		json_close_object(&j);
 	}
-	json_close_array(&j);
-	json_close_object(&j);
 	json_end(&j);
 }
 
-static void widen(int *width, const char *text)
-{
-	if ((int)strlen(text) > *width)
-		*width = (int)strlen(text);
-}
-
-static void print_latency(double ms)
+static void print_latency(FILE *out, double ms)
 {
 	if (ms < 0)
-		printf("  %8s", "-");
+		fprintf(out, "  %8s", "-");
 	else
-		printf("  %8.2f", ms);
+		fprintf(out, "  %8.2f", ms);
 }
 
 /* At most `limit` rows. */
 static void print_table(const struct watch *w, size_t limit)
 {
-	char since[32], read[SIZE_TEXT_BYTES], written[SIZE_TEXT_BYTES];
-	int name = 6, address = 7, certificate = 11;
 	size_t count = w->now.count < limit ? w->now.count : limit;
+	struct columns table;
+	FILE *out = columns_begin(&table, stdout);
 
-	for (size_t i = 0; i < count; i++) {
-		widen(&name, w->now.rows[i].name);
-		widen(&address, w->now.rows[i].m->address);
-		widen(&certificate, w->now.rows[i].m->certificate);
-	}
-	printf("%-*s  ", name, "VOLUME");
-	if (w->of_clients)
-		printf("%-*s  %-*s  MODE  %-20s", address, "ADDRESS", certificate, "CERTIFICATE",
-		       "SINCE");
-	printf("%s  READS/S  WRITES/S      READ/S   WRITTEN/S%s\n", w->of_clients ? "" : "CLIENTS",
-	       w->of_clients ? "" : "   READ MS  WRITE MS");
-	for (size_t i = 0; i < count; i++) {
-		const struct row *x = &w->now.rows[i];
-
-		time_text(x->m->since_ns, since);
-		size_format_short((uint64_t)x->read_bytes, read);
-		size_format_short((uint64_t)x->written_bytes, written);
+	fprintf(out, "VOLUME\t%s\tREADS/S  WRITES/S      READ/S   WRITTEN/S%s\n",
+		w->of_clients ? "ADDRESS\tCERTIFICATE\tMODE\tSINCE" : "CLIENTS",
+		w->of_clients ? "" : "   READ MS  WRITE MS");
+	for (const struct row *x = w->now.rows; x < w->now.rows + count; x++) {
 		if (w->of_clients)
-			printf("%-*s  %-*s  %-*s  %-4s  %.19sZ", name, x->name, address,
-			       x->m->address, certificate,
-			       x->m->certificate[0] != '\0' ? x->m->certificate : "-",
-			       x->m->read_only ? "ro" : "rw", since);
+			fprintf(out, "%s\t%s\t%s\t%s\t%.19sZ", x->name, x->m->address,
+				x->m->certificate[0] != '\0' ? x->m->certificate : "-",
+				x->m->read_only ? "ro" : "rw", TIME_TEXT(x->m->since_ns));
 		else
-			printf("%-*s  %7u", name, x->name, x->m->clients);
-		printf("  %7.0f  %8.0f  %10s  %10s", x->reads, x->writes, read, written);
+			fprintf(out, "%s\t%7u", x->name, x->m->clients);
+		fprintf(out, "\t%7.0f  %8.0f  %10s  %10s", x->reads, x->writes,
+			SIZE_SHORT((uint64_t)x->read_bytes),
+			SIZE_SHORT((uint64_t)x->written_bytes));
 		if (!w->of_clients) {
-			print_latency(x->read_ms);
-			print_latency(x->write_ms);
+			print_latency(out, x->read_ms);
+			print_latency(out, x->write_ms);
 		}
-		putchar('\n');
+		fputc('\n', out);
 	}
+	columns_end(&table);
 	if (count < w->now.count)
 		printf("and %zu more\n", w->now.count - count);
 }
@@ -272,7 +248,6 @@ void clients_describe_volume(const struct ctl *ctl, const struct object_name *vo
 {
 	struct ctl quiet = *ctl;
 	struct watch w = {&quiet, *volume, .of_clients = true};
-	char since[32];
 	int rc;
 
 	quiet.quiet = true;
@@ -282,11 +257,10 @@ void clients_describe_volume(const struct ctl *ctl, const struct object_name *vo
 		const Adm__Activity *m = w.now.rows[i].m;
 		bool named = m->certificate[0] != '\0';
 
-		time_text(m->since_ns, since);
 		if (m->snapshot[0] == '\0')
 			snprintf(ret, bytes, ": %s is open at %s%s%s%s since %.19sZ", m->volume,
 				 m->address, named ? " (" : "", m->certificate, named ? ")" : "",
-				 since);
+				 TIME_TEXT(m->since_ns));
 	}
 	sample_free(&w.now);
 }

@@ -13,10 +13,7 @@
 
 static void print_size(uint64_t bytes, bool is_limit)
 {
-	char text[SIZE_TEXT_BYTES];
-
-	size_format_short(bytes, text);
-	printf(" %11s", is_limit && bytes == 0 ? "-" : text);
+	printf(" %11s", is_limit && bytes == 0 ? "-" : SIZE_SHORT(bytes));
 }
 
 static void print_share(const char *label, uint64_t bytes, const Adm__Store *store)
@@ -91,10 +88,7 @@ static void json_usage(struct json *j, const Adm__Usage *u, const char *limit_ke
 	json_number(j, "reserved", u->reserved);
 	json_number(j, "writable", u->writable);
 	json_number(j, "provisioned", u->provisioned);
-	if (u->limit != 0)
-		json_number(j, limit_key, u->limit);
-	else
-		json_null(j, limit_key);
+	json_number_or_null(j, limit_key, u->limit != 0, u->limit);
 }
 
 static void json_store(struct json *j, const Adm__Store *store)
@@ -124,8 +118,7 @@ static void print_json(const struct snapshot *s)
 	const Adm__Store *store = s->head->store;
 	struct json j;
 
-	json_begin(&j, stdout);
-	json_object(&j, NULL);
+	json_document(&j, stdout);
 	json_text(&j, "site", s->head->site);
 	json_store(&j, store);
 	if (s->head->n_stores > 0)
@@ -141,8 +134,6 @@ static void print_json(const struct snapshot *s)
 		json_usage(&j, s->groups[i]->usage, "quota");
 		json_close_object(&j);
 	}
-	json_close_array(&j);
-	json_close_object(&j);
 	json_end(&j);
 }
 
@@ -150,18 +141,16 @@ int cmd_df(struct ctl *ctl, int argc, char **argv)
 {
 	const char *group = NULL;
 	struct snapshot s;
-	struct arena arena;
 	int rc = ctl_parse(ctl, argc, argv, NULL, 0, 1, &group);
 
 	if (rc != 0 || (group != NULL && (rc = ctl_name(ctl, "group", group)) != 0))
 		return rc;
-	rc = status_query(ctl, group != NULL ? group : "", &arena, &s);
+	rc = status_query(ctl, group != NULL ? group : "", &s);
 	if (rc == 0 && s.head->store->usage == NULL)
 		rc = ctl_fail(ctl, CTL_FAILED, "unsupported",
 			      "Upgrade twinshored, or run 'twinshore status'.",
 			      "cannot show space usage: the daemon is too old");
 	else if (rc == 0)
 		(ctl->json ? print_json : print_text)(&s);
-	arena_fini(&arena);
 	return rc;
 }

@@ -134,34 +134,32 @@ static void check_daemon(struct doctor *d)
 	struct ctl ctl = {
 		.admin = d->config.admin, .timeout_ms = d->ctl->timeout_ms, .quiet = true};
 	struct snapshot s;
-	struct arena arena;
 
-	if (status_query(&ctl, "", &arena, &s) != 0) {
+	if (status_query(&ctl, "", &s) != 0) {
 		doctor_report(
 			d, DOCTOR_ERROR, "daemon",
 			"cannot query twinshored at %s; check that it is running and that you "
 			"can open the socket",
 			ctl.admin);
-	} else {
-		doctor_report(d, DOCTOR_OK, "daemon", "twinshored %s is running", s.head->version);
-		if (ts_store_state(s.head->store) != TS_STORE_OK)
-			doctor_report(d, DOCTOR_ERROR, "store", "%s",
-				      s.head->store->problem[0] != '\0' ? s.head->store->problem
-				      : s.head->n_stores > 1
-					      ? "a store is out of service; run 'twinshore status'"
-					      : "the store has failed; see the log");
-		if (strcmp(s.head->store->room, "ok") != 0)
-			doctor_report(d, DOCTOR_WARNING, "store",
-				      "free space is low; run 'twinshore store grow'");
-		check_quorum(d, s.head->quorum);
-		for (size_t i = 0; i < s.group_count; i++) {
-			check_group(d, s.groups[i]);
-			check_protection(d, s.groups[i]);
-		}
-		for (size_t i = 0; i < s.head->n_warnings; i++)
-			check_warning(d, s.head->warnings[i]);
+		return;
 	}
-	arena_fini(&arena);
+	doctor_report(d, DOCTOR_OK, "daemon", "twinshored %s is running", s.head->version);
+	if (ts_store_state(s.head->store) != TS_STORE_OK)
+		doctor_report(d, DOCTOR_ERROR, "store", "%s",
+			      s.head->store->problem[0] != '\0' ? s.head->store->problem
+			      : s.head->n_stores > 1
+				      ? "a store is out of service; run 'twinshore status'"
+				      : "the store has failed; see the log");
+	if (strcmp(s.head->store->room, "ok") != 0)
+		doctor_report(d, DOCTOR_WARNING, "store",
+			      "free space is low; run 'twinshore store grow'");
+	check_quorum(d, s.head->quorum);
+	for (size_t i = 0; i < s.group_count; i++) {
+		check_group(d, s.groups[i]);
+		check_protection(d, s.groups[i]);
+	}
+	for (size_t i = 0; i < s.head->n_warnings; i++)
+		check_warning(d, s.head->warnings[i]);
 }
 
 static void show_summary(struct doctor *d)
@@ -174,7 +172,6 @@ static void show_summary(struct doctor *d)
 	json_close_array(&d->json);
 	json_number(&d->json, "errors", d->counts[DOCTOR_ERROR]);
 	json_number(&d->json, "warnings", d->counts[DOCTOR_WARNING]);
-	json_close_object(&d->json);
 	json_end(&d->json);
 }
 
@@ -191,8 +188,7 @@ int cmd_doctor(struct ctl *ctl, int argc, char **argv)
 	if (!ctl->timeout_given)
 		ctl->timeout_ms = TIMEOUT_DEFAULT_MS;
 	if (ctl->json) {
-		json_begin(&d.json, stdout);
-		json_object(&d.json, NULL);
+		json_document(&d.json, stdout);
 		json_array(&d.json, "checks");
 	}
 	if (check_config(&d, path)) {

@@ -35,7 +35,7 @@ static int change_holder(struct ctl *ctl, const char *const args[2], Adm__Holder
 	m.volume = name.volume;
 	m.node = (char *)args[1];
 	return rc != 0 ? rc
-		       : object_change(ctl, CTL_REQUEST(HOLDER_CHANGE, holder_change, &m),
+		       : object_change(ctl, REQUEST(HOLDER_CHANGE, holder_change, &m),
 				       m.release ? print_released : print_token);
 }
 
@@ -81,25 +81,20 @@ static void print_fences(const Adm__Object *m)
 
 static int list_fences(struct ctl *ctl, int argc, char **argv, Adm__ObjectKind kind)
 {
-	Adm__ObjectList query = ADM__OBJECT_LIST__INIT;
 	const char *group = "";
-	struct objects o;
+	struct objects o = {0};
 	size_t kept = 0;
 	int rc = ctl_parse(ctl, argc, argv, NULL, 0, 1, &group);
 
 	if (rc != 0 || (group[0] != '\0' && (rc = ctl_name(ctl, "group", group)) != 0))
 		return rc;
-	query.kind = kind;
-	query.group = (char *)group;
-	objects_init(&o);
-	rc = objects_list(ctl, &query, &o);
+	rc = objects_list(ctl, OBJECT_QUERY(.kind = kind, .group = (char *)group), &o);
 	for (size_t i = 0; i < o.count; i++)
 		if (o.list[i]->holder != NULL || o.list[i]->n_denied > 0)
 			o.list[kept++] = o.list[i];
 	o.count = kept;
 	if (rc == 0)
 		objects_print(ctl, &o, print_fences);
-	objects_free(&o);
 	return rc;
 }
 
@@ -115,15 +110,12 @@ int cmd_deny_list(struct ctl *ctl, int argc, char **argv)
 
 static int deny_in_all(const struct ctl *ctl, Adm__Request *request)
 {
-	Adm__ObjectList query = ADM__OBJECT_LIST__INIT;
 	struct ctl each = *ctl;
 	size_t groups, failed = 0;
 	char names[900] = "";
-	struct objects o;
-	int rc;
+	struct objects o = {0};
+	int rc = objects_list(ctl, OBJECT_QUERY(.kind = ADM__OBJECT_KIND__GROUP), &o);
 
-	objects_init(&o);
-	rc = objects_list(ctl, &query, &o);
 	groups = o.count;
 	each.json = false; /* the single errors go to standard error */
 	for (size_t i = 0; i < groups && rc == 0; i++) {
@@ -132,7 +124,6 @@ static int deny_in_all(const struct ctl *ctl, Adm__Request *request)
 			snprintf(names + strlen(names), sizeof(names) - strlen(names), "%s%s",
 				 failed++ == 0 ? "" : ", ", each.error_subject);
 	}
-	objects_free(&o);
 	if (failed > 0)
 		return ctl_fail(ctl, CTL_FAILED, "incomplete",
 				"Repeat the command for these groups at their primaries.",
@@ -157,7 +148,7 @@ static size_t deny_batch(char *const *entries)
 static int deny_entries(struct ctl *ctl, const char *group, char **entries, bool add)
 {
 	Adm__DenyChange m = ADM__DENY_CHANGE__INIT;
-	Adm__Request *request = CTL_REQUEST(DENY_CHANGE, deny_change, &m);
+	Adm__Request *request = REQUEST(DENY_CHANGE, deny_change, &m);
 	size_t *count = add ? &m.n_add : &m.n_remove, total = 0;
 	int rc = 0;
 

@@ -306,8 +306,6 @@ static void show_json(const struct init_plan *plan)
 		json_text(&j, "role", role_options[plan->machines[i].role] + strlen("--"));
 		json_close_object(&j);
 	}
-	json_close_array(&j);
-	json_close_object(&j);
 	json_end(&j);
 }
 

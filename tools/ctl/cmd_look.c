@@ -2,14 +2,12 @@
 /*
  * tools/ctl/cmd_look.c
  * Purpose.     The commands that only look: status, events, explain, quorum status, lists, ping.
- * Limits.      A snapshot takes SNAPSHOT_BYTES_MAX of memory at most.
  */
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
 
-#include "engine/admin/frame.h"
 #include "engine/base/size.h"
 #include "tools/ctl/client.h"
 #include "tools/ctl/commands.h"
@@ -19,71 +17,53 @@
 #include "tools/ctl/show.h"
 #include "tools/ctl/status_query.h"
 
-#define SNAPSHOT_BYTES_MAX (512u << 20)
-
 /* Put the parts of one snapshot together; 0 or an exit code. */
-static int snapshot_take(struct client *c, struct arena *a, struct snapshot *ret)
+static int snapshot_take(struct client *c, struct snapshot *ret)
 {
-	const Adm__Group **groups = NULL;
-	size_t count = 0, room = 0;
 	Adm__Response *r;
 	int rc;
 
 	memset(ret, 0, sizeof(*ret));
 	do {
-		rc = client_take(c, a, &r);
+		rc = client_expect(c, ADM__RESPONSE__BODY_STATUS, &r);
 		if (rc != 0)
 			return rc;
-		if (r->body_case != ADM__RESPONSE__BODY_STATUS ||
-		    (ret->head == NULL) != (r->status->first != 0) ||
+		if ((ret->head == NULL) != (r->status->first != 0) ||
 		    (r->status->first && (r->status->store == NULL || r->status->quorum == NULL)))
 			return client_invalid_response(c->ctl);
 		if (r->status->first)
 			ret->head = r->status;
-		for (size_t i = 0; i < r->status->n_groups; i++) {
-			if (count == room) {
-				const Adm__Group **more =
-					arena_take(a, (room * 2 + 16) * sizeof(*more));
-
-				if (more == NULL)
-					return ctl_fail(c->ctl, CTL_FAILED, "no_memory", "",
-							"the daemon's response is too large");
-				if (count != 0)
-					memcpy(more, groups, count * sizeof(*more));
-				groups = more;
-				room = room * 2 + 16;
-			}
-			groups[count++] = r->status->groups[i];
-		}
-	} while (!r->status->last);
-	ret->groups = groups;
-	ret->group_count = count;
-	return 0;
+		rc = client_gather(c->ctl, &ret->groups, &ret->group_count, r->status->groups,
+				   r->status->n_groups);
+	} while (rc == 0 && !r->status->last);
+	return rc;
 }
 
 static int status_send(struct client *c, const char *group, bool watch)
 {
-	Adm__StatusRequest status = ADM__STATUS_REQUEST__INIT;
-
-	status.group = (char *)group;
-	status.watch = watch;
-	return client_send(c, CTL_REQUEST(STATUS, status, &status));
+	return client_send(c, REQUEST_OF(STATUS, status, .group = (char *)group, .watch = watch));
 }
 
-int status_query(const struct ctl *ctl, const char *group, struct arena *arena,
-		 struct snapshot *ret)
+int status_query(const struct ctl *ctl, const char *group, struct snapshot *ret)
 {
 	struct client c;
 	int rc = client_open(&c, ctl);
 
-	arena_init(arena, SNAPSHOT_BYTES_MAX);
-	if (rc != 0)
-		return rc;
-	rc = status_send(&c, group, false);
 	if (rc == 0)
-		rc = snapshot_take(&c, arena, ret);
+		rc = status_send(&c, group, false);
+	if (rc == 0)
+		rc = snapshot_take(&c, ret);
 	client_close(&c);
 	return rc;
+}
+
+struct snapshot status_peek(const struct ctl *ctl, const char *group)
+{
+	struct ctl quiet = *ctl;
+	struct snapshot s;
+
+	quiet.quiet = true;
+	return status_query(&quiet, group, &s) == 0 ? s : (struct snapshot){0};
 }
 
 typedef void show_fn(FILE *out, const struct snapshot *s);
@@ -93,23 +73,21 @@ static int look(struct ctl *ctl, const char *group, bool watch, show_fn *show)
 {
 	struct snapshot snapshot;
 	struct client c;
-	struct arena arena;
 	int rc = client_open(&c, ctl);
 
 	if (rc != 0)
 		return rc;
 	rc = status_send(&c, group, watch);
 	while (rc == 0) {
-		arena_init(&arena, SNAPSHOT_BYTES_MAX);
-		rc = snapshot_take(&c, &arena, &snapshot);
+		rc = snapshot_take(&c, &snapshot);
 		if (rc == 0 && watch && !ctl->json && isatty(STDOUT_FILENO))
 			printf("\033[H\033[2J"); /* a fresh screen */
 		if (rc == 0)
 			show(stdout, &snapshot);
-		arena_fini(&arena);
+		client_forget();
 		if (fflush(stdout) != 0 || !watch)
 			break;
-		client_patient(&c);
+		c.patient = true;
 	}
 	client_close(&c);
 	return rc;
@@ -153,68 +131,40 @@ int cmd_volume_list(struct ctl *ctl, int argc, char **argv)
 	return list(ctl, argc, argv, false, show_volumes, show_volumes_json);
 }
 
-/* Ask once, and show what comes. */
-static int ask(struct ctl *ctl, Adm__Request *request, Adm__Response__BodyCase want,
-	       void (*show)(struct ctl *ctl, const Adm__Response *r))
-{
-	Adm__Response *r;
-	struct arena arena;
-	int rc = client_ask(ctl, request, want, &arena, &r);
-
-	if (rc == 0)
-		show(ctl, r);
-	arena_fini(&arena);
-	return rc;
-}
-
-static void quorum_shown(struct ctl *ctl, const Adm__Response *r)
-{
-	if (ctl->json)
-		show_quorum_json(stdout, r->quorum->quorum);
-	else
-		show_quorum(stdout, r->quorum->quorum);
-}
-
 int cmd_quorum_status(struct ctl *ctl, int argc, char **argv)
 {
-	Adm__QuorumRequest quorum = ADM__QUORUM_REQUEST__INIT;
+	Adm__Response *r;
 	int rc = ctl_parse(ctl, argc, argv, NULL, 0, 0, NULL);
 
-	if (rc != 0)
-		return rc;
-	return ask(ctl, CTL_REQUEST(QUORUM, quorum, &quorum), ADM__RESPONSE__BODY_QUORUM,
-		   quorum_shown);
-}
-
-static void explain_shown(struct ctl *ctl, const Adm__Response *r)
-{
-	if (ctl->json)
-		show_explain_json(stdout, r->explain);
-	else
-		show_explain(stdout, r->explain);
+	if (rc == 0)
+		rc = client_ask(ctl, REQUEST_OF(QUORUM, quorum), ADM__RESPONSE__BODY_QUORUM, &r);
+	if (rc == 0)
+		(ctl->json ? show_quorum_json : show_quorum)(stdout, r->quorum->quorum);
+	return rc;
 }
 
 int cmd_explain(struct ctl *ctl, int argc, char **argv)
 {
-	Adm__ExplainRequest explain = ADM__EXPLAIN_REQUEST__INIT;
 	const char *group;
+	Adm__Response *r;
 	int rc = ctl_parse(ctl, argc, argv, NULL, 1, 1, &group);
 
 	if (rc != 0 || (rc = ctl_name(ctl, "group", group)) != 0)
 		return rc;
-	explain.group = (char *)group;
-	return ask(ctl, CTL_REQUEST(EXPLAIN, explain, &explain), ADM__RESPONSE__BODY_EXPLAIN,
-		   explain_shown);
+	rc = client_ask(ctl, REQUEST_OF(EXPLAIN, explain, .group = (char *)group),
+			ADM__RESPONSE__BODY_EXPLAIN, &r);
+	if (rc == 0)
+		(ctl->json ? show_explain_json : show_explain)(stdout, r->explain);
+	return rc;
 }
 
 int cmd_ping(struct ctl *ctl, int argc, char **argv)
 {
-	Adm__Ping ping = ADM__PING__INIT;
 	int rc = ctl_parse(ctl, argc, argv, NULL, 0, 0, NULL);
 
 	if (rc != 0)
 		return rc;
-	return client_change(ctl, CTL_REQUEST(PING, ping, &ping), NULL, NULL);
+	return client_change(ctl, REQUEST_OF(PING, ping), NULL, NULL);
 }
 
 /* Followed events are one document per line, the others one document in all. */
@@ -241,15 +191,13 @@ static void events_shown(const struct ctl *ctl, struct json *whole, const Adm__E
 static int events_run(struct ctl *ctl, struct client *c, bool follow, uint64_t since_ns)
 {
 	struct json whole;
-	struct arena arena;
 	Adm__Response *r;
 	bool more, started = false;
 	int rc;
 
 	json_begin(&whole, stdout);
 	do {
-		arena_init(&arena, FRAME_ARENA_BYTES);
-		rc = client_take(c, &arena, &r);
+		rc = client_take(c, &r);
 		more = rc == 0 && r->more;
 		if (rc == 0 && r->body_case == ADM__RESPONSE__BODY_EVENTS) {
 			if (ctl->json && !follow && !started) {
@@ -259,15 +207,12 @@ static int events_run(struct ctl *ctl, struct client *c, bool follow, uint64_t s
 			started = true;
 			events_shown(ctl, &whole, r->events, follow, since_ns);
 		}
-		arena_fini(&arena);
+		client_forget();
 		if (follow && fflush(stdout) != 0)
 			break;
 	} while (more);
-	if (rc == 0 && started && ctl->json && !follow) {
-		json_close_array(&whole);
-		json_close_object(&whole);
+	if (rc == 0 && started && ctl->json && !follow)
 		json_end(&whole);
-	}
 	return rc;
 }
 
@@ -302,17 +247,15 @@ int cmd_events(struct ctl *ctl, int argc, char **argv)
 	struct client c;
 	int rc = ctl_parse(ctl, argc, argv, opts, 0, 0, &none);
 
-	if (rc != 0)
-		return rc;
-	rc = since_parse(ctl, since, &events.since, &since_ns);
+	if (rc == 0)
+		rc = since_parse(ctl, since, &events.since, &since_ns);
 	if (rc == 0)
 		rc = client_open(&c, ctl);
 	if (rc != 0)
 		return rc;
 	events.follow = follow;
-	rc = client_send(&c, CTL_REQUEST(EVENTS, events, &events));
-	if (follow)
-		client_patient(&c);
+	rc = client_send(&c, REQUEST(EVENTS, events, &events));
+	c.patient = follow;
 	if (rc == 0)
 		rc = events_run(ctl, &c, follow, since_ns);
 	client_close(&c);

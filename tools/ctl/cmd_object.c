@@ -54,7 +54,7 @@ static int change_labels(struct ctl *ctl, int argc, char **argv, bool remove)
 	m.n_set = labels.count;
 	m.expect = conditions.list;
 	m.n_expect = conditions.count;
-	return object_change(ctl, CTL_REQUEST(LABEL_CHANGE, label_change, &m), NULL);
+	return object_change(ctl, REQUEST(LABEL_CHANGE, label_change, &m), NULL);
 }
 
 int cmd_label_set(struct ctl *ctl, int argc, char **argv)
@@ -88,7 +88,7 @@ static int show(const struct ctl *ctl, struct object_name *name, const char *kin
 	struct condition_args selector = {0};
 	int rc = condition_args_take(ctl, "--selector", &selector);
 	bool known = false;
-	struct objects o;
+	struct objects o = {0};
 
 	query.group = name->group;
 	query.name = name->volume[0] != '\0' ? name->volume : name->snapshot;
@@ -96,7 +96,6 @@ static int show(const struct ctl *ctl, struct object_name *name, const char *kin
 	query.n_selector = selector.count;
 	if (query.name[0] != '\0')
 		kind = query.name == name->volume ? "volume" : "snapshot";
-	objects_init(&o);
 	for (size_t i = 0; i < ARRAY_COUNT(kinds) && rc == 0; i++) {
 		if (strcmp(kind, "all") != 0 && strcmp(kind, kinds[i]) != 0)
 			continue;
@@ -111,7 +110,6 @@ static int show(const struct ctl *ctl, struct object_name *name, const char *kin
 			      name->group, kind, query.name);
 	if (rc == 0)
 		objects_print(ctl, &o, print);
-	objects_free(&o);
 	return rc;
 }
 
@@ -131,28 +129,21 @@ int cmd_label_list(struct ctl *ctl, int argc, char **argv)
 
 static void print_hold(const Adm__Object *m)
 {
-	char when[32];
-
-	time_text(m->hold_until_ns, when);
 	if (m->hold_until_ns != 0)
-		printf("held until %s\n", when);
+		printf("held until %s\n", TIME_TEXT(m->hold_until_ns));
 }
 
 static void print_snapshot(const Adm__Object *m)
 {
-	char when[32], size[SIZE_TEXT_BYTES], used[SIZE_TEXT_BYTES];
-
 	print_labels(m);
-	time_text(m->time_ns, when);
-	printf("created %s%s%s%s\n", when, m->partial ? ", of chosen volumes" : "",
+	printf("created %s%s%s%s\n", TIME_TEXT(m->time_ns), m->partial ? ", of chosen volumes" : "",
 	       m->ready ? "" : ", not readable at this site",
 	       m->deferred ? ", awaiting deletion" : "");
 	print_hold(m);
 	printf("%-40s %12s %12s\n", "VOLUME", "SIZE", "USED");
 	for (size_t i = 0; i < m->n_members; i++) {
-		size_format_short(m->members[i]->size, size);
-		size_format_short(m->members[i]->used, used);
-		printf("%-40s %12s %12s\n", m->members[i]->name, size, used);
+		printf("%-40s %12s %12s\n", m->members[i]->name, SIZE_SHORT(m->members[i]->size),
+		       SIZE_SHORT(m->members[i]->used));
 	}
 }
 
@@ -222,8 +213,7 @@ int cmd_snapshot_hold(struct ctl *ctl, int argc, char **argv)
 	m.group = name.group;
 	m.name = name.snapshot;
 	return rc != 0 ? rc
-		       : object_change(ctl, CTL_REQUEST(SNAPSHOT_HOLD, snapshot_hold, &m),
-				       print_hold);
+		       : object_change(ctl, REQUEST(SNAPSHOT_HOLD, snapshot_hold, &m), print_hold);
 }
 
 int cmd_volume_clone(struct ctl *ctl, int argc, char **argv)
@@ -258,5 +248,5 @@ int cmd_volume_clone(struct ctl *ctl, int argc, char **argv)
 	m.source = &origin;
 	m.labels = labels.list;
 	m.n_labels = labels.count;
-	return object_change(ctl, CTL_REQUEST(VOLUME_ENSURE, volume_ensure, &m), NULL);
+	return object_change(ctl, REQUEST(VOLUME_ENSURE, volume_ensure, &m), NULL);
 }

@@ -142,7 +142,6 @@ static int pki_told(const struct pki *p, const char *name, const char *cert, boo
 		json_text(&j, "cert", cert_path);
 		json_text(&j, "key", key_path);
 		json_time(&j, "expires", end.v);
-		json_close_object(&j);
 		json_end(&j);
 		return CTL_DONE;
 	}
@@ -417,7 +416,6 @@ static int revoke_told(const struct pki *p, const char *name, const char *path,
 	json_text(&j, "crl", path);
 	json_number(&j, "certificates", r->found);
 	json_number(&j, "added", r->added);
-	json_close_object(&j);
 	json_end(&j);
 	return CTL_DONE;
 }

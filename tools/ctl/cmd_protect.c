@@ -34,17 +34,11 @@ int cmd_protect(struct ctl *ctl, int argc, char **argv)
 
 int ctl_set_rto(const struct ctl *ctl, const char *group, uint32_t seconds)
 {
-	Adm__Label label = ADM__LABEL__INIT, *labels = &label;
-	Adm__LabelChange m = ADM__LABEL_CHANGE__INIT;
 	char value[16];
+	Adm__Label *labels = LABEL_OF(PROTECT_RTO, value);
 
 	snprintf(value, sizeof(value), "%u", seconds);
-	label.key = (char *)PROTECT_RTO;
-	label.value = value;
-	m.group = (char *)group;
-	m.set = &labels;
-	m.n_set = seconds != 0;
-	m.remove = &label.key;
-	m.n_remove = seconds == 0;
-	return client_call(ctl, CTL_REQUEST(LABEL_CHANGE, label_change, &m));
+	return client_call(ctl, REQUEST_OF(LABEL_CHANGE, label_change, .group = (char *)group,
+					   .set = &labels, .n_set = seconds != 0,
+					   .remove = &labels->key, .n_remove = seconds == 0));
 }

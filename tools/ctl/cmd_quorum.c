@@ -16,7 +16,6 @@ static int members_change(struct ctl *ctl, int argc, char **argv, const char *ve
 {
 	const char *args[2] = {NULL, NULL};
 	char address[128] = "";
-	Adm__QuorumChange m = ADM__QUORUM_CHANGE__INIT;
 	int rc = ctl_parse(ctl, argc, argv, NULL, args_min, args_max, args);
 
 	if (rc != 0)
@@ -28,10 +27,10 @@ static int members_change(struct ctl *ctl, int argc, char **argv, const char *ve
 				 args[0]);
 	if (args[1] != NULL && address_complete(args[1], PORT_QUORUM, false, address) < 0)
 		return ctl_invalid(ctl, "address", args[1], 0, "expected HOST or HOST:PORT");
-	m.what = (char *)verb;
-	m.name = (char *)args[0];
-	m.address = address;
-	return client_change(ctl, CTL_REQUEST(QUORUM_CHANGE, quorum_change, &m), "member", args[0]);
+	return client_change(ctl,
+			     REQUEST_OF(QUORUM_CHANGE, quorum_change, .what = (char *)verb,
+					.name = (char *)args[0], .address = address),
+			     "member", args[0]);
 }
 
 int cmd_quorum_add(struct ctl *ctl, int argc, char **argv)

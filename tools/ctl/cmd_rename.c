@@ -9,16 +9,11 @@
 /* A target files backups under the name of their group. */
 static bool has_backups(const struct ctl *ctl, const char *group)
 {
-	struct ctl quiet = *ctl;
-	struct snapshot s;
-	struct arena arena;
+	struct snapshot s = status_peek(ctl, group);
 	bool found = false;
 
-	quiet.quiet = true;
-	if (status_query(&quiet, group, &arena, &s) == 0 && s.group_count > 0)
-		for (size_t i = 0; i < s.groups[0]->n_tasks; i++)
-			found |= strcmp(s.groups[0]->tasks[i]->kind, "backup") == 0;
-	arena_fini(&arena);
+	for (size_t i = 0; s.group_count > 0 && i < s.groups[0]->n_tasks; i++)
+		found |= strcmp(s.groups[0]->tasks[i]->kind, "backup") == 0;
 	return found;
 }
 
@@ -35,7 +30,7 @@ int cmd_group_rename(struct ctl *ctl, int argc, char **argv)
 	m.group = (char *)args[0];
 	m.to = (char *)args[1];
 	backups = strcmp(m.group, m.to) != 0 && has_backups(ctl, m.group);
-	rc = client_change(ctl, CTL_REQUEST(RENAME, rename, &m), "group", m.to);
+	rc = client_change(ctl, REQUEST(RENAME, rename, &m), "group", m.to);
 	if (rc == 0 && backups)
 		ctl_note(
 			"the next backup of %s is a full one. Earlier backups stay under the old name, where no policy "
@@ -66,7 +61,7 @@ static int rename_member(struct ctl *ctl, int argc, char **argv, bool volume)
 	m.to = (char *)(mark != NULL ? mark + 1 : args[1]);
 	snprintf(result, sizeof(result), "%s%c%.63s", group, volume ? '/' : '@', m.to);
 	rc = ctl_name(ctl, what, m.to);
-	return rc != 0 ? rc : client_change(ctl, CTL_REQUEST(RENAME, rename, &m), what, result);
+	return rc != 0 ? rc : client_change(ctl, REQUEST(RENAME, rename, &m), what, result);
 }
 
 int cmd_volume_rename(struct ctl *ctl, int argc, char **argv)

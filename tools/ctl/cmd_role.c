@@ -25,8 +25,8 @@ int cmd_switchover(struct ctl *ctl, int argc, char **argv)
 	const struct opt opts[] = {{"--to", &to, NULL, false},
 				   {"--all", NULL, &all, false},
 				   {NULL, NULL, NULL, false}};
-	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__Switchover m = ADM__SWITCHOVER__INIT;
+	Adm__Request *request = REQUEST(SWITCHOVER, switchover, &m);
 	int rc = ctl_parse(ctl, argc, argv, opts, 0, 1, &name);
 
 	if (rc != 0 || (rc = take_site(ctl, to, &m.site)) != 0)
@@ -37,9 +37,7 @@ int cmd_switchover(struct ctl *ctl, int argc, char **argv)
 		return rc;
 	m.group = (char *)(all ? "" : name);
 	m.all = all;
-	request.command_case = ADM__REQUEST__COMMAND_SWITCHOVER;
-	request.switchover = &m;
-	return all ? switchover_all(ctl, &request) : client_change(ctl, &request, "group", name);
+	return all ? switchover_all(ctl, request) : client_change(ctl, request, "group", name);
 }
 
 /* Every --fenced, in order; 0 or an exit code. */
@@ -86,8 +84,8 @@ int cmd_failover(struct ctl *ctl, int argc, char **argv)
 				   {"--without-quorum", NULL, &alone, false},
 				   {NULL, NULL, NULL, false}};
 	char why[OPERATOR_REASON_BYTES] = "", *list[SITES_MAX];
-	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__Failover m = ADM__FAILOVER__INIT;
+	Adm__Request *request = REQUEST(FAILOVER, failover, &m);
 	int rc = ctl_parse(ctl, argc, argv, opts, 0, 1, &name);
 
 	if (rc == 0 && all == (name != NULL))
@@ -102,21 +100,17 @@ int cmd_failover(struct ctl *ctl, int argc, char **argv)
 	m.fenced = list;
 	m.reason = why;
 	m.without_quorum = alone;
-	request.command_case = ADM__REQUEST__COMMAND_FAILOVER;
-	request.failover = &m;
-	return all ? failover_all(ctl, &request) : client_change(ctl, &request, "group", name);
+	return all ? failover_all(ctl, request) : client_change(ctl, request, "group", name);
 }
 
 int cmd_demote(struct ctl *ctl, int argc, char **argv)
 {
-	Adm__Demote m = ADM__DEMOTE__INIT;
 	const char *name;
 	int rc = ctl_parse(ctl, argc, argv, NULL, 1, 1, &name);
 
 	if (rc != 0 || (rc = ctl_name(ctl, "group", name)) != 0)
 		return rc;
-	m.group = (char *)name;
-	return client_change(ctl, CTL_REQUEST(DEMOTE, demote, &m), "group", name);
+	return client_change(ctl, REQUEST_OF(DEMOTE, demote, .group = (char *)name), "group", name);
 }
 
 int cmd_promote(struct ctl *ctl, int argc, char **argv)
@@ -132,17 +126,16 @@ int cmd_promote(struct ctl *ctl, int argc, char **argv)
 		return rc;
 	m.group = (char *)name;
 	m.fenced = list;
-	return client_change(ctl, CTL_REQUEST(PROMOTE, promote, &m), "group", name);
+	return client_change(ctl, REQUEST(PROMOTE, promote, &m), "group", name);
 }
 
 int ctl_adopt(struct ctl *ctl, const char *name, bool force)
 {
-	Adm__GroupAdopt m = ADM__GROUP_ADOPT__INIT;
 	int rc;
 
-	m.name = (char *)name;
-	m.force = force;
-	rc = client_change(ctl, CTL_REQUEST(GROUP_ADOPT, group_adopt, &m), "group", name);
+	rc = client_change(
+		ctl, REQUEST_OF(GROUP_ADOPT, group_adopt, .name = (char *)name, .force = force),
+		"group", name);
 	if (rc == 0)
 		ctl_note("to admit TCP clients, run 'twinshore group set %s --allow CLIENT'", name);
 	return rc;
@@ -172,7 +165,7 @@ static int site_flow(struct ctl *ctl, int argc, char **argv, bool resume)
 		return rc;
 	m.group = (char *)names[0];
 	m.resume = resume;
-	return client_change(ctl, CTL_REQUEST(PAUSE, pause, &m), "group", names[0]);
+	return client_change(ctl, REQUEST(PAUSE, pause, &m), "group", names[0]);
 }
 
 int cmd_pause(struct ctl *ctl, int argc, char **argv)
@@ -194,8 +187,8 @@ int cmd_resync(struct ctl *ctl, int argc, char **argv)
 				   {"--discard-snapshots", NULL, &discard, false},
 				   {"--wait", NULL, &wait, false},
 				   {NULL, NULL, NULL, false}};
-	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__Resync m = ADM__RESYNC__INIT;
+	Adm__Request *request = REQUEST(RESYNC, resync, &m);
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
 
 	if (rc != 0 || (rc = ctl_name(ctl, "group", name)) != 0 ||
@@ -208,10 +201,9 @@ int cmd_resync(struct ctl *ctl, int argc, char **argv)
 	if (in_place)
 		ctl_note("a replica that is resynced in place is unusable until the resync ends: it "
 			 "cannot take over, even by force");
-	request.command_case =
-		in_place ? ADM__REQUEST__COMMAND_RESYNC_IN_PLACE : ADM__REQUEST__COMMAND_RESYNC;
-	request.resync = &m;
-	rc = wait ? job_resync(ctl, &request) : client_call(ctl, &request);
+	if (in_place)
+		request->command_case = ADM__REQUEST__COMMAND_RESYNC_IN_PLACE;
+	rc = wait ? job_resync(ctl, request) : client_call(ctl, request);
 	if (rc == 0 && !wait && ctl->progress)
 		ctl_note(
 			"the resync runs in the background; 'twinshore status' shows its progress");

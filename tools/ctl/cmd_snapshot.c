@@ -2,12 +2,10 @@
 /*
  * tools/ctl/cmd_snapshot.c
  * Purpose.     Snapshots, clones, rollback, and what differs between two snapshots.
- * Limits.      A list of snapshots takes LIST_BYTES_MAX of memory at most; a difference is shown as it
- *              comes and held nowhere.
+ * Limits.      A difference is shown as it comes and held nowhere.
  */
 #include <string.h>
 
-#include "engine/admin/frame.h"
 #include "engine/base/plural.h"
 #include "engine/base/size.h"
 #include "tools/ctl/client.h"
@@ -19,15 +17,12 @@
 #include "tools/ctl/show.h"
 #include "tools/ctl/volume_rollback.h"
 
-#define LIST_BYTES_MAX (64u << 20)
-
 /* A request that makes a snapshot: its name is what scripts want. */
 static int make(struct ctl *ctl, Adm__Request *request, const char *group)
 {
 	Adm__Response *r;
-	struct arena arena;
 	struct json j;
-	int rc = client_ask(ctl, request, ADM__RESPONSE__BODY_SNAPSHOT_MADE, &arena, &r);
+	int rc = client_ask(ctl, request, ADM__RESPONSE__BODY_SNAPSHOT_MADE, &r);
 
 	if (rc == 0 && ctl->json) {
 		ctl_begin_done(&j);
@@ -37,33 +32,26 @@ static int make(struct ctl *ctl, Adm__Request *request, const char *group)
 		json_number(&j, "lsn", r->snapshot_made->lsn);
 		if (r->snapshot_made->at_time_ns != 0)
 			json_time(&j, "at", r->snapshot_made->at_time_ns);
-		json_close_object(&j);
 		json_end(&j);
 	} else if (rc == 0) {
 		printf("%s@%s\n", group, r->snapshot_made->name);
 	}
-	if (rc == 0 && r->snapshot_made->at_time_ns != 0) {
-		char utc[32];
-
-		time_text(r->snapshot_made->at_time_ns, utc);
-		ctl_note("%s@%s has the content as of %s", group, r->snapshot_made->name, utc);
-	}
-	arena_fini(&arena);
+	if (rc == 0 && r->snapshot_made->at_time_ns != 0)
+		ctl_note("%s@%s has the content as of %s", group, r->snapshot_made->name,
+			 TIME_TEXT(r->snapshot_made->at_time_ns));
 	return rc;
 }
 
 static int moment_set(const struct ctl *ctl, const char *at, Adm__SnapshotCreate *m)
 {
 	struct moment moment;
-	char utc[32];
 
 	if (moment_parse(at, &moment) < 0)
 		return ctl_invalid(ctl, "--at", at, 0, moment_problem(at));
 	if (strcmp(at, "now") == 0)
 		return 0;
-	time_text(moment.time_ns, utc);
 	if (moment.assumed)
-		ctl_note("--at '%s' read as %s (UTC)", at, utc);
+		ctl_note("--at '%s' read as %s (UTC)", at, TIME_TEXT(moment.time_ns));
 	if (moment.kind == MOMENT_LSN && moment.lsn % BLOCK_BYTES != 0)
 		ctl_note("--at %s read as an LSN; write @%s for a Unix time", at, at);
 	m->at = (uint32_t)moment.kind;
@@ -86,7 +74,7 @@ static int ensure(struct ctl *ctl, Adm__SnapshotCreate m, bool may_exist)
 	m.n_labels = labels.count;
 	m.must_be_new = !may_exist;
 	return rc != 0 ? rc
-		       : object_change(ctl, CTL_REQUEST(SNAPSHOT_ENSURE, snapshot_ensure, &m),
+		       : object_change(ctl, REQUEST(SNAPSHOT_ENSURE, snapshot_ensure, &m),
 				       object_print_name);
 }
 
@@ -118,7 +106,7 @@ int cmd_snapshot_create(struct ctl *ctl, int argc, char **argv)
 	m.name = (char *)name;
 	if (label != NULL || volume != NULL || may_exist)
 		return ensure(ctl, m, may_exist);
-	return make(ctl, CTL_REQUEST(SNAPSHOT_CREATE, snapshot_create, &m), group);
+	return make(ctl, REQUEST(SNAPSHOT_CREATE, snapshot_create, &m), group);
 }
 
 int cmd_snapshot_delete(struct ctl *ctl, int argc, char **argv)
@@ -127,18 +115,15 @@ int cmd_snapshot_delete(struct ctl *ctl, int argc, char **argv)
 	const struct opt opts[] = {{"--defer", NULL, &defer, false}, {NULL, NULL, NULL, false}};
 	const char *text;
 	char group[NAME_BYTES_MAX + 1], name[NAME_BYTES_MAX + 1];
-	Adm__Request request = ADM__REQUEST__INIT;
-	Adm__SnapshotDelete m = ADM__SNAPSHOT_DELETE__INIT;
+	Adm__Request *request =
+		REQUEST_OF(SNAPSHOT_DELETE, snapshot_delete, .group = group, .name = name);
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &text);
 
 	if (rc != 0 || (rc = ctl_split_snapshot(ctl, text, group, name)) != 0)
 		return rc;
-	m.group = group;
-	m.name = name;
-	request.command_case = defer ? ADM__REQUEST__COMMAND_SNAPSHOT_DELETE_DEFERRED
-				     : ADM__REQUEST__COMMAND_SNAPSHOT_DELETE;
-	request.snapshot_delete = &m;
-	return client_change(ctl, &request, "snapshot", text);
+	if (defer)
+		request->command_case = ADM__REQUEST__COMMAND_SNAPSHOT_DELETE_DEFERRED;
+	return client_change(ctl, request, "snapshot", text);
 }
 
 int cmd_clone(struct ctl *ctl, int argc, char **argv)
@@ -147,17 +132,15 @@ int cmd_clone(struct ctl *ctl, int argc, char **argv)
 	const struct opt opts[] = {{"--local", NULL, &local, false}, {NULL, NULL, NULL, false}};
 	const char *args[2];
 	char group[NAME_BYTES_MAX + 1], name[NAME_BYTES_MAX + 1];
-	Adm__Clone m = ADM__CLONE__INIT;
 	int rc = ctl_parse(ctl, argc, argv, opts, 2, 2, args);
 
 	if (rc != 0 || (rc = ctl_split_snapshot(ctl, args[0], group, name)) != 0 ||
 	    (rc = ctl_name(ctl, "group", args[1])) != 0)
 		return rc;
-	m.group = group;
-	m.name = name;
-	m.new_group = (char *)args[1];
-	m.local = local;
-	return client_change(ctl, CTL_REQUEST(CLONE, clone, &m), "group", args[1]);
+	return client_change(ctl,
+			     REQUEST_OF(CLONE, clone, .group = group, .name = name,
+					.new_group = (char *)args[1], .local = local),
+			     "group", args[1]);
 }
 
 int cmd_rollback(struct ctl *ctl, int argc, char **argv)
@@ -166,76 +149,46 @@ int cmd_rollback(struct ctl *ctl, int argc, char **argv)
 	const struct opt opts[] = {{"--force", NULL, &force, false}, {NULL, NULL, NULL, false}};
 	const char *text;
 	char group[NAME_BYTES_MAX + 1], name[NAME_BYTES_MAX + 1];
-	Adm__Rollback m = ADM__ROLLBACK__INIT;
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &text);
 
 	if (rc == 0 && strchr(text, '/') != NULL)
 		return volume_rollback(ctl, text, force);
 	if (rc != 0 || (rc = ctl_split_snapshot(ctl, text, group, name)) != 0)
 		return rc;
-	m.group = group;
-	m.name = name;
-	m.force = force;
-	return make(ctl, CTL_REQUEST(ROLLBACK, rollback, &m), group);
+	return make(ctl,
+		    REQUEST_OF(ROLLBACK, rollback, .group = group, .name = name, .force = force),
+		    group);
 }
 
 /* --- list --- */
 
 struct listed {
 	Adm__Snapshot **list;
-	size_t count, room;
+	size_t count;
 };
 
-static int listed_add(const struct ctl *ctl, struct arena *a, struct listed *l,
-		      const Adm__SnapshotsReply *m)
+static int listed_add(const struct ctl *ctl, const Adm__Response *r, void *arg)
 {
-	for (size_t i = 0; i < m->n_snapshots; i++) {
-		if (l->count == l->room) {
-			Adm__Snapshot **more =
-				arena_take(a, (l->room * 2 + 64) * sizeof(Adm__Snapshot *));
+	struct listed *l = arg;
 
-			if (more == NULL)
-				return ctl_fail(ctl, CTL_FAILED, "no_memory", "",
-						"the daemon's response is too large");
-			if (l->count != 0)
-				memcpy(more, l->list, l->count * sizeof(Adm__Snapshot *));
-			l->list = more;
-			l->room = l->room * 2 + 64;
-		}
-		l->list[l->count++] = m->snapshots[i];
-	}
-	return 0;
+	return client_gather(ctl, &l->list, &l->count, r->snapshots->snapshots,
+			     r->snapshots->n_snapshots);
 }
 
 int cmd_snapshot_list(struct ctl *ctl, int argc, char **argv)
 {
-	Adm__SnapshotList m = ADM__SNAPSHOT_LIST__INIT;
-	Adm__Response *r = NULL;
 	struct listed listed = {0};
-	struct client c;
-	struct arena arena;
 	const char *group;
 	int rc = ctl_parse(ctl, argc, argv, NULL, 1, 1, &group);
 
-	if (rc != 0 || (rc = ctl_name(ctl, "group", group)) != 0 ||
-	    (rc = client_open(&c, ctl)) != 0)
+	if (rc != 0 || (rc = ctl_name(ctl, "group", group)) != 0)
 		return rc;
-	m.group = (char *)group;
-	arena_init(&arena, LIST_BYTES_MAX);
-	rc = client_send(&c, CTL_REQUEST(SNAPSHOT_LIST, snapshot_list, &m));
-	do {
-		if (rc == 0)
-			rc = client_expect(&c, &arena, ADM__RESPONSE__BODY_SNAPSHOTS, &r);
-		client_patient(&c); /* it has answered: the rest takes what it takes */
-		if (rc == 0)
-			rc = listed_add(ctl, &arena, &listed, r->snapshots);
-	} while (rc == 0 && r->more);
+	rc = client_stream(ctl, REQUEST_OF(SNAPSHOT_LIST, snapshot_list, .group = (char *)group),
+			   ADM__RESPONSE__BODY_SNAPSHOTS, listed_add, &listed);
 	if (rc == 0 && ctl->json)
 		show_snapshots_json(stdout, group, listed.list, listed.count);
 	else if (rc == 0)
 		show_snapshots(stdout, listed.list, listed.count);
-	arena_fini(&arena);
-	client_close(&c);
 	return rc;
 }
 
@@ -248,7 +201,7 @@ struct differ {
 	uint64_t bytes[3], ranges;
 };
 
-static void differ_begin(struct ctl *ctl, struct differ *d)
+static void differ_begin(const struct ctl *ctl, struct differ *d)
 {
 	if (d->started)
 		return;
@@ -257,16 +210,18 @@ static void differ_begin(struct ctl *ctl, struct differ *d)
 		printf("%-20s %16s %16s  %s\n", "VOLUME", "OFFSET", "BYTES", "KIND");
 		return;
 	}
-	json_begin(&d->j, stdout);
-	json_object(&d->j, NULL);
+	json_document(&d->j, stdout);
 	json_text(&d->j, "group", d->group);
 	json_text(&d->j, "from", d->from);
 	json_text(&d->j, "to", d->to);
 	json_array(&d->j, "ranges");
 }
 
-static void differ_part(struct ctl *ctl, struct differ *d, const Adm__DiffReply *m)
+static int differ_part(const struct ctl *ctl, const Adm__Response *r, void *arg)
 {
+	const Adm__DiffReply *m = r->diff;
+	struct differ *d = arg;
+
 	differ_begin(ctl, d);
 	for (size_t i = 0; i < m->n_runs; i++) {
 		const Adm__DiffRun *run = m->runs[i];
@@ -287,17 +242,17 @@ static void differ_part(struct ctl *ctl, struct differ *d, const Adm__DiffReply 
 		json_text(&d->j, "kind", kind);
 		json_close_object(&d->j);
 	}
+	client_forget();
+	return 0;
 }
 
 static void differ_end(struct ctl *ctl, struct differ *d)
 {
 	uint64_t all = d->bytes[0] + d->bytes[1] + d->bytes[2];
-	char text[SIZE_TEXT_BYTES];
 
 	if (!ctl->json) {
-		size_format_short(all, text);
 		printf("%llu range%s, %s\n", (unsigned long long)d->ranges, plural(d->ranges),
-		       text);
+		       SIZE_SHORT(all));
 		return;
 	}
 	json_close_array(&d->j);
@@ -305,29 +260,7 @@ static void differ_end(struct ctl *ctl, struct differ *d)
 	json_number(&d->j, "data_bytes", d->bytes[0]);
 	json_number(&d->j, "zero_bytes", d->bytes[1]);
 	json_number(&d->j, "discarded_bytes", d->bytes[2]);
-	json_close_object(&d->j);
 	json_end(&d->j);
-}
-
-static int differ_run(struct ctl *ctl, struct client *c, struct differ *d)
-{
-	struct arena arena;
-	Adm__Response *r;
-	bool more;
-	int rc;
-
-	do {
-		arena_init(&arena, FRAME_ARENA_BYTES);
-		rc = client_expect(c, &arena, ADM__RESPONSE__BODY_DIFF, &r);
-		more = rc == 0 && r->more;
-		client_patient(c);
-		if (rc == 0)
-			differ_part(ctl, d, r->diff);
-		arena_fini(&arena);
-	} while (rc == 0 && more);
-	if (rc == 0)
-		differ_end(ctl, d);
-	return rc;
 }
 
 static int diff_name(const struct ctl *ctl, const char *text, struct object_name *ret)
@@ -360,9 +293,7 @@ int cmd_diff(struct ctl *ctl, int argc, char **argv)
 	const struct opt opts[] = {{"--offset", &offset, NULL, false}, {NULL, NULL, NULL, false}};
 	struct object_name from = {0}, to = {0};
 	struct differ d = {.group = to.group, .from = from.snapshot, .to = to.snapshot};
-	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__Diff m = ADM__DIFF__INIT;
-	struct client c;
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 2, args);
 
 	if (rc != 0 || (rc = diff_names(ctl, args, &from, &to)) != 0)
@@ -371,18 +302,15 @@ int cmd_diff(struct ctl *ctl, int argc, char **argv)
 		return ctl_usage(ctl, "--offset requires a volume, as in GROUP/VOLUME@SNAPSHOT");
 	if (offset != NULL && (rc = size_parse(offset, &m.offset)) < 0)
 		return ctl_invalid(ctl, "--offset", offset, rc, "expected a size such as 1GiB");
-	if ((rc = client_open(&c, ctl)) != 0)
-		return rc;
 	m.group = to.group;
 	m.from = from.snapshot;
 	m.to = to.snapshot;
 	m.volume = to.volume;
-	request.command_case = to.volume[0] != '\0' ? ADM__REQUEST__COMMAND_VOLUME_DIFF
-						    : ADM__REQUEST__COMMAND_DIFF;
-	request.diff = &m;
-	rc = client_send(&c, &request);
+	rc = client_stream(ctl,
+			   to.volume[0] != '\0' ? REQUEST(VOLUME_DIFF, volume_diff, &m)
+						: REQUEST(DIFF, diff, &m),
+			   ADM__RESPONSE__BODY_DIFF, differ_part, &d);
 	if (rc == 0)
-		rc = differ_run(ctl, &c, &d);
-	client_close(&c);
+		differ_end(ctl, &d);
 	return rc;
 }

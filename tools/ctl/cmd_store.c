@@ -87,7 +87,6 @@ static int format_fail(const struct format *f, const char *what, int rc)
 static int format_probe(const struct format *f, struct offline *o)
 {
 	struct completion done;
-	char size[SIZE_TEXT_BYTES];
 	int rc;
 
 	offline_arm(o, &done);
@@ -101,11 +100,11 @@ static int format_probe(const struct format *f, struct offline *o)
 				"%s already exists with a different size", f->path);
 	if (rc == STORE_PROBE_EMPTY || f->force)
 		return 0;
-	size_format_short(o->disk->bytes, size);
 	return ctl_fail(f->ctl, CTL_REFUSED, "refused",
 			"Use --force to overwrite it. All data on it will be lost.",
 			"cannot format %s: it contains %s (%s)", f->path,
-			rc == STORE_PROBE_STORE ? "a Twinshore store" : "other data", size);
+			rc == STORE_PROBE_STORE ? "a Twinshore store" : "other data",
+			SIZE_SHORT(o->disk->bytes));
 }
 
 static int format_disk(struct format *f, struct offline *o)
@@ -132,25 +131,20 @@ static int format_disk(struct format *f, struct offline *o)
 static int format_done(const struct format *f, uint64_t bytes)
 {
 	const char *hazard = file_store_hazard(f->path);
-	char uuid[UUID_TEXT_BYTES], size[SIZE_TEXT_BYTES];
 	struct json j;
 
 	if (hazard != NULL)
 		ctl_note("%s %s", f->path, hazard);
-	uuid_format(&f->opts.uuid, uuid);
-	size_format_short(bytes, size);
 	if (!f->ctl->json) {
-		printf("formatted %s: %s, UUID %s\n", f->path, size, uuid);
+		printf("formatted %s: %s, UUID %s\n", f->path, SIZE_SHORT(bytes),
+		       UUID_TEXT(&f->opts.uuid));
 		return CTL_DONE;
 	}
-	json_begin(&j, stdout);
-	json_object(&j, NULL);
+	json_document(&j, stdout);
 	json_object(&j, "store");
 	json_text(&j, "path", f->path);
 	json_number(&j, "size", bytes);
-	json_text(&j, "uuid", uuid);
-	json_close_object(&j);
-	json_close_object(&j);
+	json_text(&j, "uuid", UUID_TEXT(&f->opts.uuid));
 	json_end(&j);
 	return CTL_DONE;
 }

@@ -61,14 +61,6 @@ static void look_free(struct look *l)
 	}
 }
 
-static void lines_json(struct json *j, const char *key, const struct look *l, enum check_line kind)
-{
-	json_array(j, key);
-	for (uint32_t i = 0; i < l->count[kind]; i++)
-		json_text(j, NULL, l->lines[kind][i]);
-	json_close_array(j);
-}
-
 /* "group NAME UUID DIGEST", "volume GROUP/NAME DIGEST" as objects. */
 static void digests_json(struct json *j, const struct look *l)
 {
@@ -96,8 +88,7 @@ static void check_json(const char *path, const struct look *l, const struct stor
 	char digest[20];
 	struct json j;
 
-	json_begin(&j, stdout);
-	json_object(&j, NULL);
+	json_document(&j, stdout);
 	json_text(&j, "path", path);
 	json_text(&j, "result", c->bad_count == 0 ? "ok" : "bad");
 	json_number(&j, "bad", c->bad_count);
@@ -111,13 +102,12 @@ static void check_json(const char *path, const struct look *l, const struct stor
 		json_text(&j, "digest", digest);
 		digests_json(&j, l);
 	}
-	lines_json(&j, "problems", l, CHECK_BAD);
-	lines_json(&j, "notes", l, CHECK_NOTE);
+	json_texts(&j, "problems", l->count[CHECK_BAD], l->lines[CHECK_BAD]);
+	json_texts(&j, "notes", l->count[CHECK_NOTE], l->lines[CHECK_NOTE]);
 	if (l->repair) {
 		json_number(&j, "repaired", l->repaired);
-		lines_json(&j, "repairs", l, CHECK_REPAIR);
+		json_texts(&j, "repairs", l->count[CHECK_REPAIR], l->lines[CHECK_REPAIR]);
 	}
-	json_close_object(&j);
 	json_end(&j);
 }
 

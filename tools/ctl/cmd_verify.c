@@ -5,7 +5,6 @@
  */
 #include <string.h>
 
-#include "engine/admin/frame.h"
 #include "tools/ctl/client.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/ctl.h"
@@ -23,8 +22,7 @@ static void show_json(const Adm__VerifyReply *r)
 {
 	struct json j;
 
-	json_begin(&j, stdout);
-	json_object(&j, NULL);
+	json_document(&j, stdout);
 	json_text(&j, "result", all_same(r) ? "same" : "differs");
 	json_text(&j, "group", r->group);
 	json_text(&j, "snapshot", r->snapshot);
@@ -35,10 +33,7 @@ static void show_json(const Adm__VerifyReply *r)
 		json_object(&j, NULL);
 		json_text(&j, "site", r->sites[i]->name);
 		json_text(&j, "state", r->sites[i]->state);
-		if (r->sites[i]->digest[0] != '\0')
-			json_text(&j, "digest", r->sites[i]->digest);
-		else
-			json_null(&j, "digest");
+		json_text_or_null(&j, "digest", r->sites[i]->digest);
 		json_text(&j, "snapshot", r->sites[i]->snapshot);
 		json_number(&j, "lsn", r->sites[i]->lsn);
 		json_close_object(&j);
@@ -55,7 +50,6 @@ static void show_json(const Adm__VerifyReply *r)
 	}
 	json_close_array(&j);
 	json_bool(&j, "more", r->more);
-	json_close_object(&j);
 	json_end(&j);
 }
 
@@ -93,9 +87,7 @@ static void show(const Adm__VerifyReply *r)
 int cmd_verify(struct ctl *ctl, int argc, char **argv)
 {
 	char group[NAME_BYTES_MAX + 1], snapshot[NAME_BYTES_MAX + 1] = "";
-	Adm__Verify m = ADM__VERIFY__INIT;
 	Adm__Response *r;
-	struct arena arena;
 	const char *name;
 	int rc = ctl_parse(ctl, argc, argv, NULL, 1, 1, &name);
 
@@ -105,17 +97,10 @@ int cmd_verify(struct ctl *ctl, int argc, char **argv)
 		snprintf(group, sizeof(group), "%s", name);
 	if (rc != 0)
 		return rc;
-	m.snapshot = snapshot;
-	m.group = group;
-	rc = client_ask(ctl, CTL_REQUEST(VERIFY, verify, &m), ADM__RESPONSE__BODY_VERIFY, &arena,
-			&r);
-	if (rc == 0) {
-		if (ctl->json)
-			show_json(r->verify);
-		else
-			show(r->verify);
-		rc = all_same(r->verify) ? CTL_DONE : CTL_FAILED;
-	}
-	arena_fini(&arena);
-	return rc;
+	rc = client_ask(ctl, REQUEST_OF(VERIFY, verify, .snapshot = snapshot, .group = group),
+			ADM__RESPONSE__BODY_VERIFY, &r);
+	if (rc != 0)
+		return rc;
+	(ctl->json ? show_json : show)(r->verify);
+	return all_same(r->verify) ? CTL_DONE : CTL_FAILED;
 }

@@ -82,14 +82,8 @@ int ctl_fail(const struct ctl *ctl, int exit_code, const char *code, const char 
 		return exit_code;
 	fflush(stdout);
 	if (ctl->json) {
-		json_begin(&j, stdout);
-		json_object(&j, NULL);
-		json_object(&j, "error");
-		json_text(&j, "code", code);
-		json_text(&j, "message", text);
-		json_text(&j, "hint", hint);
-		json_close_object(&j);
-		json_close_object(&j);
+		json_document(&j, stdout);
+		json_error(&j, code, text, hint);
 		json_end(&j);
 		return exit_code;
 	}
@@ -121,8 +115,7 @@ int ctl_later(const struct ctl *ctl, const char *what)
 
 void ctl_begin_done(struct json *j)
 {
-	json_begin(j, stdout);
-	json_object(j, NULL);
+	json_document(j, stdout);
 	json_text(j, "result", "done");
 }
 
@@ -137,7 +130,6 @@ int ctl_done(const struct ctl *ctl, const char *key, const char *value)
 	ctl_begin_done(&j);
 	if (key != NULL)
 		json_text(&j, key, value);
-	json_close_object(&j);
 	json_end(&j);
 	return CTL_DONE;
 }

@@ -50,11 +50,8 @@ static void print_settings(FILE *out, const Adm__Group *g)
 
 void show_history(FILE *out, const Adm__Group *g)
 {
-	char earliest[32];
-
-	time_text(u64_round_up(g->history_time_ns, MS_NS), earliest);
 	if (g->history_reachable)
-		fprintf(out, "back to %s", earliest);
+		fprintf(out, "back to %s", TIME_TEXT(u64_round_up(g->history_time_ns, MS_NS)));
 	else
 		fputs("no point in time yet", out);
 	fputs(g->history_short ? " (shorter than configured: not enough journal space)\n" : "\n",

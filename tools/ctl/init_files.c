@@ -131,9 +131,7 @@ static void print_drop_in(FILE *out, const char *settings)
 static void print_store_setup(FILE *out, const struct init_plan *plan)
 {
 	static const char state_dir[] = "/var/lib/twinshore/";
-	char size[SIZE_TEXT_BYTES];
 
-	size_format(plan->store_bytes, size);
 	fprintf(out, "\nstore='%s'\n", plan->store);
 	if (plan->store_bytes == 0) {
 		fputs("twinshore store inspect \"$store\" superblock >/dev/null 2>&1 ||\n"
@@ -150,7 +148,7 @@ static void print_store_setup(FILE *out, const struct init_plan *plan)
 		"fi\n"
 		"[ -s \"$store\" ] || twinshore store format \"$store\" --size %s\n"
 		"chown $user: \"$store\"\n",
-		size);
+		SIZE_EXACT(plan->store_bytes));
 	if (strncmp(plan->store, state_dir, strlen(state_dir)) != 0)
 		print_drop_in(out, "ReadWritePaths=\"$dir\"\n");
 }

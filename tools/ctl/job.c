@@ -20,24 +20,19 @@
 
 static void report(const struct ctl *ctl, bool scrub, struct progress *progress)
 {
-	struct ctl quiet = *ctl;
-	struct snapshot s;
-	struct arena arena;
+	struct ctl quick = *ctl;
+	const Adm__StatusReply *head;
 
-	quiet.timeout_ms = POLL_MS;
-	quiet.quiet = true;
-	if (status_query(&quiet, "", &arena, &s) == 0) {
-		const Adm__Store *store = s.head->store;
-
-		if (scrub && store->scrub_done != 0)
-			progress_update(progress, store->scrub_done, store->scrub_total);
-		else if (!scrub && store->grow_total != 0)
-			progress_update(progress, store->grow_done, store->grow_total);
-	}
-	arena_fini(&arena);
+	quick.timeout_ms = POLL_MS;
+	head = status_peek(&quick, "").head;
+	if (head != NULL && scrub && head->store->scrub_done != 0)
+		progress_update(progress, head->store->scrub_done, head->store->scrub_total);
+	else if (head != NULL && !scrub && head->store->grow_total != 0)
+		progress_update(progress, head->store->grow_done, head->store->grow_total);
+	client_forget();
 }
 
-int job_run(struct ctl *ctl, Adm__Request *request, struct arena *arena, Adm__Response **ret)
+int job_run(struct ctl *ctl, Adm__Request *request, Adm__Response **ret)
 {
 	bool scrub = request->command_case == ADM__REQUEST__COMMAND_SCRUB;
 	struct progress progress = {.label = scrub ? "scrub" : "grow", .enabled = true};
@@ -53,25 +48,24 @@ int job_run(struct ctl *ctl, Adm__Request *request, struct arena *arena, Adm__Re
 		report(ctl, scrub, &progress);
 	progress_end(&progress);
 	if (rc == 0)
-		rc = client_take(&c, arena, ret);
+		rc = client_take(&c, ret);
 	client_close(&c);
 	return rc;
 }
 
 static bool has_caught_up(const Adm__Group *g)
 {
-	for (size_t i = 0; i < g->n_peers; i++)
-		if (strcmp(g->peers[i]->site, g->primary) == 0)
-			return ts_peer_state(g->peers[i]) == TS_PEER_STREAMING;
-	return ts_group_role(g) == TS_ROLE_PRIMARY;
+	const Adm__Peer *p = ts_group_peer_named(g, g->primary);
+
+	return p != NULL ? ts_peer_state(p) == TS_PEER_STREAMING
+			 : ts_group_role(g) == TS_ROLE_PRIMARY;
 }
 
 static int resync_poll(const struct ctl *ctl, const char *group, struct progress *progress,
 		       bool explain, bool *ret_done)
 {
 	struct snapshot s;
-	struct arena arena;
-	int rc = status_query(ctl, group, &arena, &s);
+	int rc = status_query(ctl, group, &s);
 
 	for (size_t i = 0; rc == 0 && i < s.group_count; i++) {
 		const Adm__Group *g = s.groups[i];
@@ -85,7 +79,7 @@ static int resync_poll(const struct ctl *ctl, const char *group, struct progress
 		else if (explain && !*ret_done && !ctl->quiet && g->reason[0] != '\0')
 			ctl_note("still waiting: %s", g->reason);
 	}
-	arena_fini(&arena);
+	client_forget();
 	return rc;
 }
 

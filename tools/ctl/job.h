@@ -6,10 +6,10 @@
 #include "tools/ctl/client.h"
 
 /*
- * Send a scrub or grow request and report its progress until the response arrives in `arena`.  While
+ * Send a scrub or grow request and report its progress until the response arrives.  While
  * progress is shown, the default timeout does not apply.
  */
-int job_run(struct ctl *ctl, Adm__Request *request, struct arena *arena, Adm__Response **ret);
+int job_run(struct ctl *ctl, Adm__Request *request, Adm__Response **ret);
 
 /* Send a resync request and wait until the replica has caught up. */
 int job_resync(struct ctl *ctl, Adm__Request *request);

@@ -23,9 +23,16 @@ void json_begin(struct json *j, FILE *out)
 	j->out = out;
 }
 
+void json_document(struct json *j, FILE *out)
+{
+	json_begin(j, out);
+	json_object(j, NULL);
+}
+
 void json_end(struct json *j)
 {
-	assert(j->depth == 0);
+	while (j->depth > 0)
+		fputc(j->closers[j->depth--], j->out);
 	fputc('\n', j->out);
 }
 
@@ -47,6 +54,7 @@ void json_open(struct json *j, const char *key, char bracket)
 	j->depth++;
 	assert(j->depth < JSON_DEPTH_MAX);
 	j->filled[j->depth] = false;
+	j->closers[j->depth] = bracket == '[' ? ']' : '}';
 }
 
 static void json_shut(struct json *j, char bracket)
@@ -99,19 +107,45 @@ void json_write_null(struct json *j, const char *key)
 	fputs("null", j->out);
 }
 
-void json_time(struct json *j, const char *key, uint64_t ns)
+void json_text_or_null(struct json *j, const char *key, const char *text)
 {
-	char text[32];
-
-	if (ns == 0) {
+	if (text[0] != '\0')
+		json_text(j, key, text);
+	else
 		json_null(j, key);
-		return;
-	}
-	time_text(ns, text);
-	json_text(j, key, text);
 }
 
-void time_text(uint64_t ns, char *ret)
+void json_number_or_null(struct json *j, const char *key, bool known, uint64_t value)
+{
+	if (known)
+		json_number(j, key, value);
+	else
+		json_null(j, key);
+}
+
+void json_texts(struct json *j, const char *key, size_t count, char *const *texts)
+{
+	json_array(j, key);
+	for (size_t i = 0; i < count; i++)
+		json_text(j, NULL, texts[i]);
+	json_close_array(j);
+}
+
+void json_error(struct json *j, const char *code, const char *message, const char *hint)
+{
+	json_object(j, "error");
+	json_text(j, "code", code);
+	json_text(j, "message", message);
+	json_text(j, "hint", hint);
+	json_close_object(j);
+}
+
+void json_time(struct json *j, const char *key, uint64_t ns)
+{
+	json_text_or_null(j, key, ns != 0 ? TIME_TEXT(ns) : "");
+}
+
+const char *time_text(uint64_t ns, char *ret)
 {
 	time_t seconds = (time_t)(ns / 1000000000u);
 	struct tm tm;
@@ -120,6 +154,7 @@ void time_text(uint64_t ns, char *ret)
 	gmtime_r(&seconds, &tm);
 	n = strftime(ret, 32, "%Y-%m-%dT%H:%M:%S", &tm);
 	snprintf(ret + n, 32 - n, ".%03uZ", (unsigned)(ns / 1000000u % 1000u));
+	return ret;
 }
 
 static void quote(FILE *out, const char *text)

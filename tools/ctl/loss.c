@@ -61,22 +61,13 @@ void loss_json(struct json *j, const Adm__Loss *l)
 	json_number(j, "lsn", l->newest_lsn);
 	json_time(j, "time", l->newest_time_ns);
 	json_close_object(j);
-	if (l->newer_at[0] != '\0')
-		json_text(j, "newer_at", l->newer_at);
-	else
-		json_null(j, "newer_at");
+	json_text_or_null(j, "newer_at", l->newer_at);
 	json_object(j, "heard");
 	json_number(j, "lsn", l->heard_lsn);
 	json_time(j, "time", l->heard_time_ns);
 	json_bool(j, "final", l->heard_final);
 	json_close_object(j);
-	json_array(j, "asked");
-	for (size_t i = 0; i < l->n_asked; i++)
-		json_text(j, NULL, l->asked[i]);
-	json_close_array(j);
+	json_texts(j, "asked", l->n_asked, l->asked);
 	json_close_object(j);
-	json_array(j, "fence");
-	for (size_t i = 0; i < l->n_fence; i++)
-		json_text(j, NULL, l->fence[i]);
-	json_close_array(j);
+	json_texts(j, "fence", l->n_fence, l->fence);
 }

@@ -27,9 +27,8 @@ static int age_parse(const char *text, uint64_t *ret)
 		*ret = 0;
 		return 0;
 	}
-	if (text[0] == '-') {
+	if (text[0] == '-')
 		return duration_parse(text + 1, ret) < 0 ? -ERR_INVALID : 0;
-	}
 	if (n < sizeof(ago) || n >= sizeof(age) + sizeof(ago) - 1 ||
 	    strcmp(text + n - (sizeof(ago) - 1), ago) != 0)
 		return -ERR_INVALID;

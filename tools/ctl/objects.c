@@ -4,11 +4,6 @@
  * as the same JSON members, so that a script can treat the result of a change like a listing's entry.
  */
 #include "tools/ctl/objects.h"
-#include "tools/ctl/client.h"
-
-#include <stdlib.h>
-
-#define ANSWERS_BYTES_MAX (1u << 30)
 
 static int take_name(const struct ctl *ctl, const char *what, const char **text, const char *stop,
 		     char ret[NAME_BYTES_MAX + 1])
@@ -109,40 +104,20 @@ int condition_args_take(const struct ctl *ctl, const char *option,
 	return rc;
 }
 
-void objects_init(struct objects *o)
-{
-	*o = (struct objects){0};
-	arena_init(&o->arena, ANSWERS_BYTES_MAX);
-}
-
-void objects_free(struct objects *o)
-{
-	arena_fini(&o->arena);
-	free(o->list);
-}
-
 /* One request.  `next` receives the start of the next page; without it, one object is expected. */
 static int ask(struct client *c, Adm__Request *request, struct objects *o, char **next)
 {
 	Adm__Response *r;
-	Adm__Object **list;
 	int rc = client_send(c, request);
 
-	if (rc != 0 || (rc = client_take(c, &o->arena, &r)) != 0)
+	if (rc != 0 || (rc = client_expect(c, ADM__RESPONSE__BODY_OBJECTS, &r)) != 0)
 		return rc;
-	if (r->body_case != ADM__RESPONSE__BODY_OBJECTS ||
-	    (next == NULL && r->objects->n_objects != 1))
+	if (next == NULL && r->objects->n_objects != 1)
 		return client_invalid_response(c->ctl);
-	list = realloc(o->list, (o->count + r->objects->n_objects + 1) * sizeof(Adm__Object *));
-	if (list == NULL)
-		return ctl_fail(c->ctl, CTL_FAILED, "no_memory", "",
-				"the daemon's response is too large");
-	o->list = list;
-	for (size_t i = 0; i < r->objects->n_objects; i++)
-		list[o->count++] = r->objects->objects[i];
 	if (next != NULL)
 		*next = r->objects->next;
-	return 0;
+	return client_gather(c->ctl, &o->list, &o->count, r->objects->objects,
+			     r->objects->n_objects);
 }
 
 static int ask_all(const struct ctl *ctl, Adm__Request *request, struct objects *o, char **next)
@@ -162,7 +137,7 @@ static int ask_all(const struct ctl *ctl, Adm__Request *request, struct objects 
 int objects_list(const struct ctl *ctl, Adm__ObjectList *query, struct objects *o)
 {
 	query->with_deferred = true;
-	return ask_all(ctl, CTL_REQUEST(OBJECT_LIST, object_list, query), o, &query->after);
+	return ask_all(ctl, REQUEST(OBJECT_LIST, object_list, query), o, &query->after);
 }
 
 int objects_change(const struct ctl *ctl, Adm__Request *request, struct objects *o)
@@ -247,10 +222,7 @@ void object_json(struct json *j, const Adm__Object *m)
 		snapshot_json(j, m);
 	} else {
 		json_text(j, "kind", "group");
-		json_array(j, "denied");
-		for (size_t i = 0; i < m->n_denied; i++)
-			json_text(j, NULL, m->denied[i]);
-		json_close_array(j);
+		json_texts(j, "denied", m->n_denied, m->denied);
 	}
 }
 
@@ -263,37 +235,30 @@ void objects_print(const struct ctl *ctl, const struct objects *o, object_printe
 			print(o->list[i]);
 		return;
 	}
-	json_begin(&j, stdout);
-	json_object(&j, NULL);
+	json_document(&j, stdout);
 	json_array(&j, "objects");
 	for (size_t i = 0; i < o->count; i++) {
 		json_object(&j, NULL);
 		object_json(&j, o->list[i]);
 		json_close_object(&j);
 	}
-	json_close_array(&j);
-	json_close_object(&j);
 	json_end(&j);
 }
 
 int object_change(const struct ctl *ctl, Adm__Request *request, object_printer *print)
 {
-	struct objects o;
+	struct objects o = {0};
 	struct json j;
-	int rc;
+	int rc = objects_change(ctl, request, &o);
 
-	objects_init(&o);
-	rc = objects_change(ctl, request, &o);
 	if (o.count == 1 && ctl->json) {
 		ctl_begin_done(&j);
 		object_json(&j, o.list[0]);
-		json_close_object(&j);
 		json_end(&j);
 	} else if (o.count == 1 && print != NULL) {
 		print(o.list[0]);
 	} else if (rc == 0) {
 		rc = ctl_done(ctl, NULL, NULL);
 	}
-	objects_free(&o);
 	return rc;
 }

@@ -36,14 +36,11 @@ struct condition_args {
 int condition_args_take(const struct ctl *ctl, const char *option,
 			struct condition_args *conditions);
 
-/* The objects of one or more answers. */
+/* The objects of one or more answers.  It starts zeroed. */
 struct objects {
-	struct arena arena;
 	Adm__Object **list;
 	size_t count;
 };
-void objects_init(struct objects *o);
-void objects_free(struct objects *o);
 int objects_list(const struct ctl *ctl, Adm__ObjectList *query, struct objects *o); /* all pages */
 int objects_change(const struct ctl *ctl, Adm__Request *request, struct objects *o);
 

@@ -20,7 +20,7 @@
 void progress_line(struct progress *p, uint64_t now_ms, uint64_t done, uint64_t total,
 		   char ret[PROGRESS_LINE_BYTES])
 {
-	char size[SIZE_TEXT_BYTES], share[64] = "", rate[64] = "", eta[48] = "";
+	char share[64] = "", rate[64] = "", eta[48] = "";
 	bool bounded = total > 0 && done <= total;
 	uint64_t bytes_s = 0;
 
@@ -30,23 +30,19 @@ void progress_line(struct progress *p, uint64_t now_ms, uint64_t done, uint64_t 
 	}
 	if (now_ms > p->first_ms)
 		bytes_s = (done - p->first_done) * 1000 / (now_ms - p->first_ms);
-	if (bounded) {
-		size_format_short(total, size);
-		snprintf(share, sizeof(share), " of %s (%hhu%%)", size,
+	if (bounded)
+		snprintf(share, sizeof(share), " of %s (%hhu%%)", SIZE_SHORT(total),
 			 (unsigned char)(100.0 * (double)done / (double)total));
-	}
-	if (bytes_s > 0) {
-		size_format_short(bytes_s, size);
-		snprintf(rate, sizeof(rate), ", %s/s", size);
-	}
+	if (bytes_s > 0)
+		snprintf(rate, sizeof(rate), ", %s/s", SIZE_SHORT(bytes_s));
 	if (bytes_s > 0 && bounded) {
 		uint64_t left_s = (total - done + bytes_s / 2) / bytes_s;
 
 		snprintf(eta, sizeof(eta), ", ETA %" PRIu64 ":%02u:%02u", left_s / 3600,
 			 (unsigned)(left_s / 60 % 60), (unsigned)(left_s % 60));
 	}
-	size_format_short(done, size);
-	snprintf(ret, PROGRESS_LINE_BYTES, "%.16s: %s%s%s%s", p->label, size, share, rate, eta);
+	snprintf(ret, PROGRESS_LINE_BYTES, "%.16s: %s%s%s%s", p->label, SIZE_SHORT(done), share,
+		 rate, eta);
 }
 
 void progress_update(struct progress *p, uint64_t done, uint64_t total)

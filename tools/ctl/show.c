@@ -13,26 +13,10 @@
 #include "tools/ctl/json.h"
 #include "tools/ctl/task_show.h"
 
-static void names_json(struct json *j, const char *key, size_t n, char *const *names)
-{
-	json_array(j, key);
-	for (size_t i = 0; i < n; i++)
-		json_text(j, NULL, names[i]);
-	json_close_array(j);
-}
-
-static void text_or_null(struct json *j, const char *key, const char *text)
-{
-	if (text[0] == '\0')
-		json_null(j, key);
-	else
-		json_text(j, key, text);
-}
-
 static void quorum_json(struct json *j, const Adm__Quorum *q)
 {
 	json_text(j, "state", q->state);
-	text_or_null(j, "leader", q->leader);
+	json_text_or_null(j, "leader", q->leader);
 	json_array(j, "members");
 	for (size_t i = 0; i < q->n_members; i++) {
 		json_object(j, NULL);
@@ -41,10 +25,8 @@ static void quorum_json(struct json *j, const Adm__Quorum *q)
 		json_number(j, "id", q->members[i]->id);
 		json_bool(j, "vote", !q->members[i]->joining);
 		json_text(j, "address", q->members[i]->address);
-		if (q->members[i]->heard)
-			json_real(j, "heard_seconds", q->members[i]->heard_seconds);
-		else
-			json_null(j, "heard_seconds");
+		json_real(j, "heard_seconds",
+			  q->members[i]->heard ? q->members[i]->heard_seconds : -1);
 		json_text(j, "note", q->members[i]->note);
 		json_close_object(j);
 	}
@@ -152,21 +134,15 @@ static void bandwidth_json(struct json *j, const Adm__Peer *p)
 
 static void peer_json(struct json *j, const Adm__Peer *p)
 {
+	bool has_lag = !p->lag_unknown || p->lag_bytes != 0;
+
 	json_object(j, NULL);
 	json_text(j, "site", p->site);
 	json_text(j, "mode", p->mode);
 	json_text(j, "state", p->state);
-	if (p->durable_known)
-		json_number(j, "durable_lsn", p->durable_lsn);
-	else
-		json_null(j, "durable_lsn");
-	if (p->lag_unknown && p->lag_bytes == 0) {
-		json_null(j, "lag_bytes");
-		json_null(j, "lag_seconds");
-	} else {
-		json_number(j, "lag_bytes", p->lag_bytes);
-		json_real(j, "lag_seconds", p->lag_seconds);
-	}
+	json_number_or_null(j, "durable_lsn", p->durable_known, p->durable_lsn);
+	json_number_or_null(j, "lag_bytes", has_lag, p->lag_bytes);
+	json_real(j, "lag_seconds", has_lag ? p->lag_seconds : -1);
 	json_object(j, "resync");
 	json_number(j, "bytes_left", p->resync_bytes_left);
 	json_real(j, "eta_seconds", p->resync_eta_seconds);
@@ -176,11 +152,11 @@ static void peer_json(struct json *j, const Adm__Peer *p)
 	json_time(j, "newest_time", p->newest_time_ns);
 	if (ts_peer_mode(p) == TS_MODE_SNAPSHOT) {
 		json_object(j, "shipped");
-		text_or_null(j, "name", p->shipped_name);
+		json_text_or_null(j, "name", p->shipped_name);
 		json_time(j, "time", p->shipped_time_ns);
 		json_real(j, "age_seconds", p->shipped_age_seconds);
 		json_time(j, "next", p->ship_next_time_ns);
-		text_or_null(j, "rpo", p->rpo);
+		json_text_or_null(j, "rpo", p->rpo);
 		json_close_object(j);
 	}
 	json_bool(j, "lag_known", !p->lag_unknown);
@@ -188,11 +164,9 @@ static void peer_json(struct json *j, const Adm__Peer *p)
 		json_object(j, "recovery_point");
 		json_text(j, "site", p->recovery_site);
 		json_time(j, "time", p->recovery_time_ns);
-		if (p->recovery_time_ns != 0)
-			json_real(j, "age_seconds", p->recovery_age_seconds);
-		else
-			json_null(j, "age_seconds");
-		text_or_null(j, "rpo", p->rpo);
+		json_real(j, "age_seconds",
+			  p->recovery_time_ns != 0 ? p->recovery_age_seconds : -1);
+		json_text_or_null(j, "rpo", p->rpo);
 		json_close_object(j);
 	}
 	json_number(j, "hold_down_ms", p->hold_down_ms);
@@ -214,11 +188,11 @@ static void group_head_json(struct json *j, const Adm__Group *g)
 	json_text(j, "guarantee", g->guarantee);
 	if (g->store[0] != '\0')
 		json_text(j, "store", g->store);
-	text_or_null(j, "primary", g->primary);
+	json_text_or_null(j, "primary", g->primary);
 	json_number(j, "epoch", g->epoch);
 	json_number(j, "cfg", g->cfg);
-	names_json(j, "in_sync", g->n_in_sync, g->in_sync);
-	names_json(j, "ack_set", g->n_ack_set, g->ack_set);
+	json_texts(j, "in_sync", g->n_in_sync, g->in_sync);
+	json_texts(j, "ack_set", g->n_ack_set, g->ack_set);
 	json_number(j, "head_lsn", g->head_lsn);
 	json_number(j, "commit_lsn", g->commit_lsn);
 	json_number(j, "fold_lsn", g->fold_lsn);
@@ -244,10 +218,7 @@ static void group_head_json(struct json *j, const Adm__Group *g)
 	json_bool(j, "demoted", g->demoted);
 	json_bool(j, "split_brain", g->split_brain);
 	tasks_json(j, g);
-	if (g->is_stale)
-		json_real(j, "age_seconds", g->age_seconds);
-	else
-		json_null(j, "age_seconds");
+	json_real(j, "age_seconds", g->is_stale ? g->age_seconds : -1);
 }
 
 static void group_json(struct json *j, const Adm__Group *g)
@@ -279,8 +250,7 @@ void show_status_json(FILE *out, const struct snapshot *s)
 {
 	struct json j;
 
-	json_begin(&j, out);
-	json_object(&j, NULL);
+	json_document(&j, out);
 	json_text(&j, "site", s->head->site);
 	json_text(&j, "version", s->head->version);
 	store_json(&j, "store", s->head->store);
@@ -294,15 +264,10 @@ void show_status_json(FILE *out, const struct snapshot *s)
 	quorum_json(&j, s->head->quorum);
 	json_close_object(&j);
 	json_time(&j, "certificate_expires", s->head->certificate_end_ns);
-	json_array(&j, "warnings");
-	for (size_t i = 0; i < s->head->n_warnings; i++)
-		json_text(&j, NULL, s->head->warnings[i]);
-	json_close_array(&j);
+	json_texts(&j, "warnings", s->head->n_warnings, s->head->warnings);
 	json_array(&j, "groups");
 	for (size_t i = 0; i < s->group_count; i++)
 		group_json(&j, s->groups[i]);
-	json_close_array(&j);
-	json_close_object(&j);
 	json_end(&j);
 }
 
@@ -310,13 +275,10 @@ void show_groups_json(FILE *out, const struct snapshot *s)
 {
 	struct json j;
 
-	json_begin(&j, out);
-	json_object(&j, NULL);
+	json_document(&j, out);
 	json_array(&j, "groups");
 	for (size_t i = 0; i < s->group_count; i++)
 		group_json(&j, s->groups[i]);
-	json_close_array(&j);
-	json_close_object(&j);
 	json_end(&j);
 }
 
@@ -324,14 +286,11 @@ void show_volumes_json(FILE *out, const struct snapshot *s)
 {
 	struct json j;
 
-	json_begin(&j, out);
-	json_object(&j, NULL);
+	json_document(&j, out);
 	json_array(&j, "volumes");
 	for (size_t i = 0; i < s->group_count; i++)
 		for (size_t k = 0; k < s->groups[i]->n_volumes; k++)
 			volume_json(&j, s->groups[i]->name, s->groups[i]->volumes[k]);
-	json_close_array(&j);
-	json_close_object(&j);
 	json_end(&j);
 }
 
@@ -339,12 +298,9 @@ void show_quorum_json(FILE *out, const Adm__Quorum *q)
 {
 	struct json j;
 
-	json_begin(&j, out);
-	json_object(&j, NULL);
+	json_document(&j, out);
 	json_object(&j, "quorum");
 	quorum_json(&j, q);
-	json_close_object(&j);
-	json_close_object(&j);
 	json_end(&j);
 }
 
@@ -352,15 +308,13 @@ void show_explain_json(FILE *out, const Adm__ExplainReply *e)
 {
 	struct json j;
 
-	json_begin(&j, out);
-	json_object(&j, NULL);
+	json_document(&j, out);
 	json_text(&j, "group", e->group);
 	json_text(&j, "state", e->state);
 	json_text(&j, "because", e->because);
-	names_json(&j, "evidence", e->n_evidence, e->evidence);
-	names_json(&j, "next", e->n_next, e->next);
-	names_json(&j, "advice", e->n_advice, e->advice);
-	json_close_object(&j);
+	json_texts(&j, "evidence", e->n_evidence, e->evidence);
+	json_texts(&j, "next", e->n_next, e->next);
+	json_texts(&j, "advice", e->n_advice, e->advice);
 	json_end(&j);
 }
 
@@ -388,21 +342,12 @@ static void snapshot_json(struct json *j, const Adm__Snapshot *s)
 	json_number(j, "lsn", s->lsn);
 	json_time(j, "time", s->time_ns);
 	json_bool(j, "pinned", s->pinned);
-	if (s->pinned)
-		json_number(j, "used", s->used);
-	else
-		json_null(j, "used");
-	if (s->owned_known)
-		json_number(j, "owned", s->owned);
-	else
-		json_null(j, "owned");
+	json_number_or_null(j, "used", s->pinned, s->used);
+	json_number_or_null(j, "owned", s->owned_known, s->owned);
 	json_number(j, "volumes", s->volumes);
 	json_number(j, "clones", s->clones);
 	json_number(j, "readers", s->readers);
-	json_array(j, "sites");
-	for (size_t i = 0; i < s->n_sites; i++)
-		json_text(j, NULL, s->sites[i]);
-	json_close_array(j);
+	json_texts(j, "sites", s->n_sites, s->sites);
 	json_array(j, "flags");
 	if (s->kept)
 		json_text(j, NULL, "kept");
@@ -428,14 +373,11 @@ void show_snapshots_json(FILE *out, const char *group, Adm__Snapshot *const *lis
 {
 	struct json j;
 
-	json_begin(&j, out);
-	json_object(&j, NULL);
+	json_document(&j, out);
 	json_text(&j, "group", group);
 	json_array(&j, "snapshots");
 	for (size_t i = 0; i < count; i++)
 		snapshot_json(&j, list[i]);
-	json_close_array(&j);
-	json_close_object(&j);
 	json_end(&j);
 }
 

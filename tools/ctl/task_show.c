@@ -10,12 +10,9 @@
 
 static void print_time(FILE *out, const char *label, int64_t time_s)
 {
-	char text[32];
-
 	if (time_s == 0)
 		return;
-	time_text((uint64_t)time_s * SEC_NS, text);
-	fprintf(out, ", %s %.19sZ", label, text);
+	fprintf(out, ", %s %.19sZ", label, TIME_TEXT((uint64_t)time_s * SEC_NS));
 }
 
 void tasks_print(FILE *out, const Adm__Group *g, bool all)

@@ -28,16 +28,11 @@ struct rollback {
 
 static int find(struct rollback *r, Adm__ObjectKind kind, char *name, const Adm__Object **ret)
 {
-	Adm__ObjectList query = ADM__OBJECT_LIST__INIT;
+	Adm__ObjectList *query = OBJECT_QUERY(.kind = kind, .group = r->name.group, .name = name,
+					      .authoritative = true);
 	size_t before = r->answers.count;
-	int rc;
+	int rc = objects_list(r->ctl, query, &r->answers);
 
-	query.kind = kind;
-	query.group = r->name.group;
-	query.name = name;
-	query.authoritative = true;
-	query.with_deferred = true;
-	rc = objects_list(r->ctl, &query, &r->answers);
 	*ret = rc == 0 && r->answers.count > before ? r->answers.list[before] : NULL;
 	return rc;
 }
@@ -80,19 +75,15 @@ static int check(struct rollback *r, bool force)
 
 static int change_holder(struct rollback *r, const struct ctl *ctl, bool release, bool force)
 {
-	Adm__HolderChange m = ADM__HOLDER_CHANGE__INIT;
-
-	m.group = r->name.group;
-	m.volume = r->name.volume;
-	m.node = (char *)HOLDER;
-	m.release = release;
-	m.force = force;
-	return objects_change(ctl, CTL_REQUEST(HOLDER_CHANGE, holder_change, &m), &r->answers);
+	return objects_change(ctl,
+			      REQUEST_OF(HOLDER_CHANGE, holder_change, .group = r->name.group,
+					 .volume = r->name.volume, .node = (char *)HOLDER,
+					 .release = release, .force = force),
+			      &r->answers);
 }
 
 static int save_content(struct rollback *r)
 {
-	Adm__SnapshotCreate m = ADM__SNAPSHOT_CREATE__INIT;
 	char *volume = r->name.volume;
 	const Adm__Object *taken;
 	time_t when = time(NULL);
@@ -105,43 +96,28 @@ static int save_content(struct rollback *r)
 		when++;
 		rc = find(r, ADM__OBJECT_KIND__SNAPSHOT, r->saved, &taken);
 	} while (taken != NULL);
-	m.group = r->name.group;
-	m.name = r->saved;
-	m.volumes = &volume;
-	m.n_volumes = 1;
-	m.must_be_new = true;
 	return rc != 0 ? rc
-		       : objects_change(r->ctl, CTL_REQUEST(SNAPSHOT_ENSURE, snapshot_ensure, &m),
-					&r->answers);
+		       : client_call(r->ctl, REQUEST_OF(SNAPSHOT_ENSURE, snapshot_ensure,
+							.group = r->name.group, .name = r->saved,
+							.volumes = &volume, .n_volumes = 1,
+							.must_be_new = true));
 }
 
 static int delete_volume(struct rollback *r)
 {
-	Adm__VolumeDelete m = ADM__VOLUME_DELETE__INIT;
-
-	m.group = r->name.group;
-	m.name = r->name.volume;
-	m.holder = (char *)HOLDER;
-	return client_call(r->ctl, CTL_REQUEST(VOLUME_DELETE, volume_delete, &m));
+	return client_call(r->ctl, REQUEST_OF(VOLUME_DELETE, volume_delete, .group = r->name.group,
+					      .name = r->name.volume, .holder = (char *)HOLDER));
 }
 
 /* All labels together may not fit in the record that creates the volume. */
 static int copy_labels(struct rollback *r, const struct ctl *ctl)
 {
-	Adm__LabelChange m = ADM__LABEL_CHANGE__INIT;
 	int rc = 0;
 
-	m.group = r->name.group;
-	m.volume = r->name.volume;
-	m.n_set = 1;
-	for (size_t i = 0; rc == 0 && r->old != NULL && i < r->old->n_labels; i++) {
-		struct objects ignored;
-
-		m.set = &r->old->labels[i];
-		objects_init(&ignored);
-		rc = objects_change(ctl, CTL_REQUEST(LABEL_CHANGE, label_change, &m), &ignored);
-		objects_free(&ignored);
-	}
+	for (size_t i = 0; rc == 0 && r->old != NULL && i < r->old->n_labels; i++)
+		rc = client_call(ctl, REQUEST_OF(LABEL_CHANGE, label_change, .group = r->name.group,
+						 .volume = r->name.volume,
+						 .set = &r->old->labels[i], .n_set = 1));
 	return rc;
 }
 
@@ -160,7 +136,7 @@ static int clone_from(struct rollback *r, const struct ctl *ctl, char *snapshot,
 		m.bandwidth_bytes_s = r->old->volume->bandwidth_bytes_s;
 		m.exclusive = r->old->volume->exclusive;
 	}
-	return objects_change(ctl, CTL_REQUEST(VOLUME_ENSURE, volume_ensure, &m), &r->answers);
+	return objects_change(ctl, REQUEST(VOLUME_ENSURE, volume_ensure, &m), &r->answers);
 }
 
 static int recreate(struct rollback *r, const struct ctl *ctl, char *snapshot)
@@ -221,7 +197,6 @@ static void print_result(const struct rollback *r)
 		json_text(&j, "group", r->name.group);
 		json_text(&j, "volume", r->name.volume);
 		json_text(&j, "name", r->saved);
-		json_close_object(&j);
 		json_end(&j);
 	}
 }
@@ -237,12 +212,10 @@ int volume_rollback(const struct ctl *ctl, const char *text, bool force)
 		return ctl_usage(ctl, "invalid snapshot '%.140s': expected GROUP/VOLUME@NAME",
 				 text);
 	r.quiet.quiet = true;
-	objects_init(&r.answers);
 	rc = check(&r, force);
 	if (rc == 0)
 		rc = replace(&r, force);
 	if (rc == 0)
 		print_result(&r);
-	objects_free(&r.answers);
 	return rc;
 }

@@ -216,8 +216,6 @@ static int open_signals(void)
 
 int run_agent(struct invocation *v)
 {
-	Adm__ProtectReport nothing = ADM__PROTECT_REPORT__INIT;
-	Adm__Request reset = REQUEST(PROTECT_REPORT, protect_report, &nothing);
 	struct agent a = {.context = &v->context};
 	int signals = open_signals(), lock_fd;
 	bool reloaded = false;
@@ -230,7 +228,7 @@ int run_agent(struct invocation *v)
 	if (!command_connect(v, NULL, NULL))
 		return -1;
 	lock_fd = exclude_predecessor(a.context);
-	if (ts_call(a.context->client, &reset, 0, NULL, &v->error) < 0 ||
+	if (ADMIN_CALL(a.context->client, &v->error, PROTECT_REPORT, protect_report) < 0 ||
 	    jobs_open(&a.jobs, &job_host, a.context, &v->error) < 0)
 		return -1;
 	a.jobs.lock_fd = lock_fd;

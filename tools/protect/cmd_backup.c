@@ -25,7 +25,7 @@ json_t *point_document(const struct backup_point *p)
 int print_transfer(struct invocation *v, const struct backup_result *r, const char *direction,
 		   const char *summary, json_t *document)
 {
-	char size[SIZE_TEXT_BYTES], key[NAME_BYTES];
+	char key[NAME_BYTES];
 
 	progress_end(&v->progress);
 	if (r->recovered_objects != 0)
@@ -38,9 +38,8 @@ int print_transfer(struct invocation *v, const struct backup_result *r, const ch
 			       json_pack("{ss sI sI}", "result", "done", key,
 					 (json_int_t)r->transferred_bytes, "recovered_objects",
 					 (json_int_t)r->recovered_objects));
-	size_format_short(r->transferred_bytes, size);
 	if (!command_print_json(v, document))
-		printf("%s, %s %s\n", summary, size, direction);
+		printf("%s, %s %s\n", summary, SIZE_SHORT(r->transferred_bytes), direction);
 	return 0;
 }
 
@@ -317,7 +316,6 @@ static void print_pruned(const struct backup_retention *rule, uint64_t deleted_b
 	const json_t *removed = json_object_get(rule->arg, "removed"),
 		     *locked = json_object_get(rule->arg, "locked"),
 		     *in_use = json_object_get(rule->arg, "in_use");
-	char size[SIZE_TEXT_BYTES];
 
 	for (size_t i = 0; i < json_array_size(removed); i++)
 		printf("%s %s@%s\n", rule->dry_run ? "would remove" : "removed", rule->group,
@@ -329,11 +327,10 @@ static void print_pruned(const struct backup_retention *rule, uint64_t deleted_b
 	for (size_t i = 0; i < json_array_size(in_use); i++)
 		printf("kept %s@%s: it is being read\n", rule->group,
 		       member_text(json_array_get(in_use, i), "name"));
-	size_format_short(deleted_bytes, size);
 	if (rule->dry_run)
 		puts("dry run; nothing was changed");
 	else
-		printf("%s of objects deleted\n", size);
+		printf("%s of objects deleted\n", SIZE_SHORT(deleted_bytes));
 }
 
 int run_backup_prune(struct invocation *v)

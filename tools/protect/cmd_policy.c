@@ -303,7 +303,6 @@ int run_policy_delete(struct invocation *v)
 					       PROTECT_UPLOAD, PROTECT_PAUSED};
 	char keys[ARRAY_COUNT(prefixes)][2 * NAME_BYTES], *pointers[ARRAY_COUNT(prefixes)];
 	Adm__LabelChange m = ADM__LABEL_CHANGE__INIT;
-	Adm__Request request = REQUEST(LABEL_CHANGE, label_change, &m);
 	struct policy p = {0};
 
 	if (load_named(v, &p) < 0 && (p.name[0] == '\0' || ts_error_is(&v->error, "not_found")))
@@ -313,7 +312,8 @@ int run_policy_delete(struct invocation *v)
 		FORMAT(keys[m.n_remove], "%s%s", prefixes[m.n_remove], p.name);
 		pointers[m.n_remove] = keys[m.n_remove];
 	}
-	return ts_call(v->context.client, &request, 0, NULL, &v->error) < 0
+	return ts_call(v->context.client, REQUEST(LABEL_CHANGE, label_change, &m), 0, NULL,
+		       &v->error) < 0
 		       ? -1
 		       : ctl_done(&v->ctl, "policy", p.name);
 }
@@ -334,18 +334,14 @@ int run_policy_pause(struct invocation *v)
 
 int run_policy_resume(struct invocation *v)
 {
-	Adm__LabelChange m = ADM__LABEL_CHANGE__INIT;
-	Adm__Request request = REQUEST(LABEL_CHANGE, label_change, &m);
 	char key[2 * NAME_BYTES], *pointer = key;
 	struct policy p;
 
 	if (load_named(v, &p) < 0)
 		return -1;
 	FORMAT(key, PROTECT_PAUSED "%s", p.name);
-	m.group = v->group;
-	m.remove = &pointer;
-	m.n_remove = 1;
-	return ts_call(v->context.client, &request, 0, NULL, &v->error) < 0
+	return ADMIN_CALL(v->context.client, &v->error, LABEL_CHANGE, label_change,
+			  .group = v->group, .remove = &pointer, .n_remove = 1) < 0
 		       ? -1
 		       : ctl_done(&v->ctl, "policy", p.name);
 }

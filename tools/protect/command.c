@@ -2,13 +2,10 @@
 /* Arguments and output.  Options and errors go through the same code as in `twinshore`. */
 #include "tools/protect/command.h"
 
-#include <sys/param.h>
-
 #include "engine/base/size.h"
 #include "engine/base/utf8.h"
 #include "tools/ctl/client.h"
-
-#define COLUMNS_MAX 12u
+#include "tools/ctl/columns.h"
 
 bool command_accept(struct invocation *v, int exit_code)
 {
@@ -127,34 +124,23 @@ bool command_print_json(const struct invocation *v, json_t *document)
 	return v->ctl.json;
 }
 
-static int cell_text(const json_t *row, size_t column, char ret[PATH_BYTES])
-{
-	const json_t *cell = json_array_get(row, column);
-
-	utf8_escape(json_string_length(cell) > 0 ? json_string_value(cell) : "-", ret, PATH_BYTES);
-	return (int)strlen(ret);
-}
-
 void table_print(json_t *rows)
 {
-	size_t columns = MIN(json_array_size(json_array_get(rows, 0)), COLUMNS_MAX);
-	int widths[COLUMNS_MAX] = {0};
+	size_t count = json_array_size(json_array_get(rows, 0));
+	struct columns table;
+	FILE *out = columns_begin(&table, stdout);
 	char text[PATH_BYTES];
 
 	for (size_t i = 0; i < json_array_size(rows); i++) {
-		for (size_t k = 0; k + 1 < columns; k++) {
-			int width = cell_text(json_array_get(rows, i), k, text) + 2;
+		for (size_t k = 0; k < count; k++) {
+			const json_t *cell = json_array_get(json_array_get(rows, i), k);
 
-			widths[k] = MAX(widths[k], width);
+			utf8_escape(json_string_length(cell) > 0 ? json_string_value(cell) : "-",
+				    text, sizeof(text));
+			fprintf(out, "%s%c", text, k + 1 < count ? '\t' : '\n');
 		}
 	}
-	for (size_t i = 0; i < json_array_size(rows); i++) {
-		for (size_t k = 0; k < columns; k++) {
-			cell_text(json_array_get(rows, i), k, text);
-			printf("%-*s", widths[k], text);
-		}
-		putchar('\n');
-	}
+	columns_end(&table);
 	json_decref(rows);
 }
 
@@ -167,8 +153,5 @@ json_t *time_value(int64_t time_s)
 
 json_t *size_value(uint64_t bytes)
 {
-	char text[SIZE_TEXT_BYTES];
-
-	size_format_short(bytes, text);
-	return json_string(text);
+	return json_string(SIZE_SHORT(bytes));
 }

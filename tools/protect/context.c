@@ -6,17 +6,13 @@
 
 int context_open(struct context *c, const char *site, const char *group, struct ts_error *error)
 {
-	Adm__StatusRequest m = ADM__STATUS_REQUEST__INIT;
-	Adm__Request locate = REQUEST(STATUS, status, &m);
-
 	if (ts_open(&c->options, &c->client, error) < 0)
 		return -1;
 	ts_select_site(c->client, site);
-	m.group = (char *)group;
 	if (site == NULL && group != NULL && group[0] != '\0' &&
 	    strchr(c->options.addresses, ',') != NULL)
-		ts_call(c->client, &locate, TS_PRIMARY, NULL,
-			error); /* without a primary, any site will do */
+		ts_call(c->client, REQUEST_OF(STATUS, status, .group = (char *)group), TS_PRIMARY,
+			NULL, error); /* without a primary, any site will do */
 	return context_load_settings(c, error);
 }
 
@@ -63,8 +59,6 @@ int context_open_target(const struct context *c, const char *name, struct backup
 void context_event(const struct context *c, const char *group, const char *subject, bool failed,
 		   const char *fmt, ...)
 {
-	Adm__ProtectEvent m = ADM__PROTECT_EVENT__INIT;
-	Adm__Request request = REQUEST(PROTECT_EVENT, protect_event, &m);
 	struct ts_error ignored;
 	char text[sizeof(ignored.message)];
 	va_list ap;
@@ -72,24 +66,15 @@ void context_event(const struct context *c, const char *group, const char *subje
 	va_start(ap, fmt);
 	vsnprintf(text, sizeof(text), fmt, ap);
 	va_end(ap);
-	m.group = (char *)group;
-	m.subject = (char *)subject;
-	m.failed = failed;
-	m.text = text;
-	ts_call(c->client, &request, 0, NULL, &ignored);
+	ADMIN_CALL(c->client, &ignored, PROTECT_EVENT, protect_event, .group = (char *)group,
+		   .subject = (char *)subject, .failed = failed, .text = text);
 }
 
 int context_relay(const struct context *c, const char *group, Adm__ProtectRelay__Action action,
 		  const char *name, const char *value, struct ts_error *error)
 {
-	Adm__ProtectRelay m = ADM__PROTECT_RELAY__INIT;
-	Adm__Request request = REQUEST(PROTECT_RELAY, protect_relay, &m);
-
-	m.group = (char *)group;
-	m.action = action;
-	m.name = (char *)name;
-	m.value = (char *)value;
-	return ts_call(c->client, &request, 0, NULL, error);
+	return ADMIN_CALL(c->client, error, PROTECT_RELAY, protect_relay, .group = (char *)group,
+			  .action = action, .name = (char *)name, .value = (char *)value);
 }
 
 struct pager {
@@ -110,13 +95,12 @@ int context_list(const struct context *c, Adm__ObjectList *list, site_visit *vis
 		 struct ts_error *error)
 {
 	Adm__ObjectList page = *list;
-	Adm__Request request = REQUEST(OBJECT_LIST, object_list, &page);
 	struct pager p = {visit, arg};
 
 	page.after = p.after;
 	do {
-		if (site_stream(c->client, &request, ADM__RESPONSE__BODY_OBJECTS, take_page, &p,
-				error) < 0)
+		if (site_stream(c->client, REQUEST(OBJECT_LIST, object_list, &page),
+				ADM__RESPONSE__BODY_OBJECTS, take_page, &p, error) < 0)
 			return -1;
 	} while (p.after[0] != '\0');
 	return 0;
@@ -146,11 +130,8 @@ static int add_views(void *arg, const Adm__Response *response, struct ts_error *
 int views_load(const struct context *c, const char *group, struct group_views *ret,
 	       struct ts_error *error)
 {
-	Adm__ObjectList list = ADM__OBJECT_LIST__INIT;
-
 	views_free(ret);
-	list.group = (char *)group;
-	if (context_list(c, &list, add_views, ret, error) < 0)
+	if (context_list(c, OBJECT_QUERY(.group = (char *)group), add_views, ret, error) < 0)
 		return -1;
 	for (size_t i = 0; c->is_local && i < ret->count; i++)
 		results_overlay(c, &ret->items[i]);
@@ -173,24 +154,17 @@ int view_set_label(const struct context *c, const struct group_view *g, const ch
 		   const char *policy, const char *value, struct ts_error *error)
 {
 	Adm__LabelMatch match = ADM__LABEL_MATCH__INIT, *matches = &match;
-	Adm__Label label = ADM__LABEL__INIT, *labels = &label;
-	Adm__LabelChange m = ADM__LABEL_CHANGE__INIT;
-	Adm__Request request = REQUEST(LABEL_CHANGE, label_change, &m);
 	char key[PATH_BYTES], policy_key[PATH_BYTES];
+	Adm__Label *labels = LABEL_OF(key, value);
 
 	FORMAT(key, "%s%s", prefix, policy);
 	FORMAT(policy_key, PROTECT_POLICY "%s", policy);
-	label.key = key;
-	label.value = (char *)value;
 	match.key = policy_key;
 	match.value = (char *)member_text(g->labels, policy_key);
 	match.test = match.value[0] != '\0' ? ADM__LABEL_MATCH__TEST__EQUAL
 					    : ADM__LABEL_MATCH__TEST__ABSENT;
-	m.group = (char *)g->name;
-	m.set = &labels;
-	m.expect = &matches;
-	m.n_set = m.n_expect = 1;
-	if (ts_call(c->client, &request, 0, NULL, error) < 0)
+	if (ADMIN_CALL(c->client, error, LABEL_CHANGE, label_change, .group = (char *)g->name,
+		       .set = &labels, .n_set = 1, .expect = &matches, .n_expect = 1) < 0)
 		return -1;
 	json_object_set_new(g->labels, key, json_string(value));
 	return 0;

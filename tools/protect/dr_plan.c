@@ -179,12 +179,11 @@ static void print_backups(FILE *out, const struct assessment *a)
 void dr_plan_add(FILE *out, const struct assessment *a)
 {
 	const Adm__Group *g = a->status;
-	char size[SIZE_TEXT_BYTES];
 
 	fprintf(out, "\n## Group %s\n\n- Primary: %s\n", g->name, g->primary);
 	for (size_t i = 0; i < g->n_volumes; i++) {
-		size_format_short(g->volumes[i]->size, size);
-		fprintf(out, "- Volume `%s/%s`: %s\n", g->name, g->volumes[i]->name, size);
+		fprintf(out, "- Volume `%s/%s`: %s\n", g->name, g->volumes[i]->name,
+			SIZE_SHORT(g->volumes[i]->size));
 	}
 	fputc('\n', out);
 	print_checks(out, a->checks);

@@ -142,18 +142,15 @@ static int choose_snapshot(struct drill *d, struct ts_error *error)
 
 static int recover_replica(struct drill *d, struct ts_error *error)
 {
-	Adm__Clone m = ADM__CLONE__INIT;
-	Adm__Request request = REQUEST(CLONE, clone, &m);
+	Adm__Request *request =
+		REQUEST_OF(CLONE, clone, .group = (char *)d->group, .name = d->measured.snapshot,
+			   .new_group = d->clone, .local = true);
 
 	if (choose_snapshot(d, error) < 0)
 		return -1;
 	d->begun_ns = monotonic_ns();
-	m.group = (char *)d->group;
-	m.name = d->measured.snapshot;
-	m.new_group = d->clone;
-	m.local = true;
-	request.timeout_ms = 2 * WAIT_NS / MS_NS;
-	return ts_call(d->context->client, &request, 0, NULL, error);
+	request->timeout_ms = 2 * WAIT_NS / MS_NS;
+	return ts_call(d->context->client, request, 0, NULL, error);
 }
 
 static int recover_backup(struct drill *d, struct ts_error *error)

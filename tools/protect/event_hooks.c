@@ -193,8 +193,6 @@ static void demote_absent(const struct survey *s)
 
 int events_offer_hooks(struct jobs *j, json_t *memory, bool daemon_is_gone, struct ts_error *error)
 {
-	Adm__StatusRequest m = ADM__STATUS_REQUEST__INIT;
-	Adm__Request request = REQUEST(STATUS, status, &m);
 	struct survey s = {j, memory};
 	int rc;
 
@@ -202,8 +200,8 @@ int events_offer_hooks(struct jobs *j, json_t *memory, bool daemon_is_gone, stru
 		return 0;
 	s.seen = json_object();
 	rc = daemon_is_gone ? 0
-			    : site_stream(j->context->client, &request, ADM__RESPONSE__BODY_STATUS,
-					  survey_part, &s, error);
+			    : site_stream(j->context->client, REQUEST_OF(STATUS, status),
+					  ADM__RESPONSE__BODY_STATUS, survey_part, &s, error);
 	if (rc == 0) {
 		demote_absent(&s);
 		json_object_clear(memory);

@@ -48,17 +48,14 @@ int policy_snapshots(const struct context *c, const char *group, const char *pol
 		     struct site_snapshots *ret, struct ts_error *error)
 {
 	Adm__LabelMatch owner = ADM__LABEL_MATCH__INIT, *selector = &owner;
-	Adm__ObjectList list = ADM__OBJECT_LIST__INIT;
+	Adm__ObjectList *list =
+		OBJECT_QUERY(.kind = ADM__OBJECT_KIND__SNAPSHOT, .group = (char *)group,
+			     .selector = &selector, .n_selector = 1, .authoritative = true);
 
 	owner.key = (char *)PROTECT_OWNER;
 	owner.value = (char *)policy;
-	list.kind = ADM__OBJECT_KIND__SNAPSHOT;
-	list.group = (char *)group;
-	list.selector = &selector;
-	list.n_selector = 1;
-	list.authoritative = true;
 	ret->count = 0;
-	if (context_list(c, &list, add_own, ret, error) < 0)
+	if (context_list(c, list, add_own, ret, error) < 0)
 		return -1;
 	return history_sort_at_site(c->client, group, ret, error);
 }
@@ -71,32 +68,24 @@ static int host_list(struct policy_host *h, struct site_snapshots *ret, struct t
 
 static int host_create(struct policy_host *h, const char *snapshot, struct ts_error *error)
 {
-	Adm__Label owner = ADM__LABEL__INIT, epoch = ADM__LABEL__INIT, ship = ADM__LABEL__INIT,
-		   *labels[] = {&owner, &epoch, &ship};
-	Adm__SnapshotCreate m = ADM__SNAPSHOT_CREATE__INIT;
-	Adm__Request request = REQUEST(SNAPSHOT_ENSURE, snapshot_ensure, &m);
-	Adm__Response *status =
-		site_status(host_of(h)->context->client, host_of(h)->group->name, error);
-	char number[32];
+	const struct context *c = host_of(h)->context;
+	char epoch[32], *group = (char *)host_of(h)->group->name;
+	Adm__Label *labels[] = {LABEL_OF(PROTECT_OWNER, h->policy->name),
+				LABEL_OF(PROTECT_EPOCH, epoch),
+				LABEL_OF(PROTECT_SHIP, h->policy->ship)};
+	Adm__Request *request =
+		REQUEST_OF(SNAPSHOT_ENSURE, snapshot_ensure, .group = group,
+			   .name = (char *)snapshot, .labels = labels,
+			   .n_labels = h->policy->ship[0] != '\0' ? 3 : 2, .scheduled = true);
+	Adm__Response *status = site_status(c->client, group, error);
 
 	if (status == NULL)
 		return -1;
-	FORMAT(number, "%llu", (unsigned long long)status->status->groups[0]->epoch);
+	FORMAT(epoch, "%llu", (unsigned long long)status->status->groups[0]->epoch);
 	ts_response_free(status);
-	owner.key = (char *)PROTECT_OWNER;
-	owner.value = (char *)h->policy->name;
-	epoch.key = (char *)PROTECT_EPOCH;
-	epoch.value = number;
-	ship.key = (char *)PROTECT_SHIP;
-	ship.value = (char *)h->policy->ship;
-	m.group = (char *)host_of(h)->group->name;
-	m.name = (char *)snapshot;
-	m.labels = labels;
-	m.n_labels = h->policy->ship[0] != '\0' ? 3 : 2;
-	m.scheduled = true;
 	if (h->policy->pre[0] != '\0') /* the application may be frozen */
-		request.timeout_ms = host_of(h)->context->hook_timeout_ms;
-	return ts_call(host_of(h)->context->client, &request, 0, NULL, error);
+		request->timeout_ms = c->hook_timeout_ms;
+	return ts_call(c->client, request, 0, NULL, error);
 }
 
 static int host_remove(struct policy_host *h, const char *snapshot, struct ts_error *error)
@@ -212,7 +201,6 @@ static int upload(struct host *h, struct backup_repo *repo, const struct site_sn
 	struct outcome o = {
 		.lsn = (int64_t)s->lsn, .epoch = (int64_t)s->epoch, .point_s = s->time_s};
 	struct backup_result result;
-	char size[SIZE_TEXT_BYTES];
 	uint64_t deleted;
 
 	if (backup_create(repo, h->context->client, &source, &result, error) < 0)
@@ -231,9 +219,9 @@ static int upload(struct host *h, struct backup_repo *repo, const struct site_sn
 	COPY(o.target, p->backup);
 	if (host_record(&h->base, PROTECT_UPLOAD, &o, error) < 0)
 		return -1;
-	size_format_short(result.transferred_bytes, size);
 	context_event(h->context, source.group, "backup", false,
-		      "backed up %s@%s to %s: %s uploaded", source.group, s->name, p->backup, size);
+		      "backed up %s@%s to %s: %s uploaded", source.group, s->name, p->backup,
+		      SIZE_SHORT(result.transferred_bytes));
 	if (policy_retain(&h->base, error) == 0 &&
 	    (backup_prune(repo, &rule, &deleted, error) == 0 || ts_error_is(error, "busy")))
 		return 0;

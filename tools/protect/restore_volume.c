@@ -63,32 +63,21 @@ static int inspect(void *arg, const Adm__Response *response, struct ts_error *er
 /* Like a restored group, it denies TCP clients. */
 static int create_group(const struct destination *d, struct ts_error *error)
 {
-	Adm__GroupCreate m = ADM__GROUP_CREATE__INIT;
-	Adm__Request request = REQUEST(GROUP_CREATE_RESTRICTED, group_create_restricted, &m);
 	char allow[NAME_BYTES];
 
 	FORMAT(allow, geteuid() != 0 ? "uid:0,uid:%u" : "uid:%u", (unsigned)geteuid());
-	m.name = d->group;
-	m.allow = allow;
-	return ts_call(d->client, &request, 0, NULL, error);
+	return ADMIN_CALL(d->client, error, GROUP_CREATE_RESTRICTED, group_create_restricted,
+			  .name = d->group, .allow = allow);
 }
 
 static int create_volume(struct destination *d, const struct backup_volume *volume,
 			 struct ts_error *error)
 {
-	Adm__Label label = ADM__LABEL__INIT, *labels = &label;
-	Adm__VolumeCreate m = ADM__VOLUME_CREATE__INIT;
-	Adm__Request request = REQUEST(VOLUME_ENSURE, volume_ensure, &m);
+	Adm__Label *labels = LABEL_OF(SOURCE_LABEL, d->source);
 
-	label.key = (char *)SOURCE_LABEL;
-	label.value = d->source;
-	m.group = d->group;
-	m.name = d->name;
-	m.bytes = volume->bytes;
-	m.block_bytes = volume->block_bytes;
-	m.labels = &labels;
-	m.n_labels = 1;
-	return ts_call(d->client, &request, 0, NULL, error);
+	return ADMIN_CALL(d->client, error, VOLUME_ENSURE, volume_ensure, .group = d->group,
+			  .name = d->name, .bytes = volume->bytes,
+			  .block_bytes = volume->block_bytes, .labels = &labels, .n_labels = 1);
 }
 
 static int take_token(void *arg, const Adm__Response *response, struct ts_error *error)
@@ -103,33 +92,22 @@ static int take_token(void *arg, const Adm__Response *response, struct ts_error 
 
 static int change_holder(struct destination *d, bool release, struct ts_error *error)
 {
-	Adm__HolderChange m = ADM__HOLDER_CHANGE__INIT;
-	Adm__Request request = REQUEST(HOLDER_CHANGE, holder_change, &m);
-
-	m.group = d->group;
-	m.volume = d->name;
-	m.node = (char *)HOLDER;
-	m.release = release;
-	return site_stream(d->client, &request, ADM__RESPONSE__BODY_OBJECTS, take_token, d, error);
+	return site_stream(d->client,
+			   REQUEST_OF(HOLDER_CHANGE, holder_change, .group = d->group,
+				      .volume = d->name, .node = (char *)HOLDER,
+				      .release = release),
+			   ADM__RESPONSE__BODY_OBJECTS, take_token, d, error);
 }
 
 /* Without a progress, remove both labels. */
 static int change_labels(const struct destination *d, const char *progress, struct ts_error *error)
 {
 	char *keys[] = {(char *)PROGRESS_LABEL, (char *)SOURCE_LABEL};
-	Adm__Label label = ADM__LABEL__INIT, *labels = &label;
-	Adm__LabelChange m = ADM__LABEL_CHANGE__INIT;
-	Adm__Request request = REQUEST(LABEL_CHANGE, label_change, &m);
+	Adm__Label *labels = LABEL_OF(PROGRESS_LABEL, progress);
 
-	label.key = keys[0];
-	label.value = (char *)progress;
-	m.group = d->group;
-	m.volume = d->name;
-	m.set = &labels;
-	m.n_set = progress != NULL;
-	m.remove = keys;
-	m.n_remove = progress != NULL ? 0 : 2;
-	return ts_call(d->client, &request, 0, NULL, error);
+	return ADMIN_CALL(d->client, error, LABEL_CHANGE, label_change, .group = d->group,
+			  .volume = d->name, .set = &labels, .n_set = progress != NULL,
+			  .remove = keys, .n_remove = progress != NULL ? 0 : 2);
 }
 
 static int volume_write(void *arg, uint64_t offset, const void *data, size_t bytes,
@@ -154,17 +132,14 @@ static int volume_checkpoint(void *arg, const char *progress, struct ts_error *e
 static int prepare(struct destination *d, const struct context *site,
 		   const struct backup_volume *volume, struct ts_error *error)
 {
-	Adm__ObjectList list = ADM__OBJECT_LIST__INIT;
+	Adm__ObjectList *list = OBJECT_QUERY(.kind = ADM__OBJECT_KIND__VOLUME, .group = d->group,
+					     .name = d->name, .authoritative = true);
 
 	if (site->nbd_socket[0] == '\0')
 		return FAIL_HINT(error, "config",
 				 "Add a unix: address to nbd.listen, or use --image.",
 				 "site %s does not serve NBD on a Unix socket", site->site);
-	list.kind = ADM__OBJECT_KIND__VOLUME;
-	list.group = d->group;
-	list.name = d->name;
-	list.authoritative = true;
-	if (context_list(site, &list, inspect, d, error) < 0 &&
+	if (context_list(site, list, inspect, d, error) < 0 &&
 	    (!ts_error_is(error, "not_found") || create_group(d, error) < 0))
 		return -1;
 	if (!d->exists && create_volume(d, volume, error) < 0)
@@ -178,11 +153,11 @@ int restore_to_volume(struct backup_reader *reader, const struct backup_volume *
 {
 	struct destination d = {site->client, (char *)group, (char *)name};
 	const struct backup_sink sink = {volume_write, volume_settle, volume_checkpoint, &d};
-	char uuid[UUID_TEXT_BYTES], address[2 * PATH_BYTES], export[PATH_BYTES];
+	char address[2 * PATH_BYTES], export[PATH_BYTES];
 	int rc;
 
-	uuid_format(&volume->uuid, uuid);
-	FORMAT(d.source, "%s/%s", backup_reader_contents(reader)->point.id, uuid);
+	FORMAT(d.source, "%s/%s", backup_reader_contents(reader)->point.id,
+	       UUID_TEXT(&volume->uuid));
 	if (prepare(&d, site, volume, error) < 0)
 		return -1;
 	FORMAT(address, "unix:%s", site->nbd_socket);

@@ -63,15 +63,13 @@ static bool parse_time(const char *text, const char *prefix, struct schedule *s)
 
 static bool parse_interval(const char *text, struct schedule *s)
 {
-	char shown[SIZE_TEXT_BYTES];
 	uint64_t ns;
 
 	if (duration_parse(text, &ns) < 0 || ns == 0 || ns % SEC_NS != 0 ||
 	    ns / SEC_NS > 366 * DAY_S)
 		return false;
 	s->period_s = (int64_t)(ns / SEC_NS);
-	duration_format(ns, shown);
-	FORMAT(s->text, "every %s", shown);
+	FORMAT(s->text, "every %s", DURATION_TEXT(ns));
 	return true;
 }
 

@@ -38,12 +38,8 @@ static enum policy_pressure measure(const struct context *c, const char *group, 
 static int evict(const struct context *c, const struct job *job, const struct site_snapshot *s,
 		 enum policy_pressure level, struct ts_error *error)
 {
-	Adm__SnapshotDelete m = ADM__SNAPSHOT_DELETE__INIT;
-	Adm__Request request = REQUEST(SNAPSHOT_DELETE_DEFERRED, snapshot_delete_deferred, &m);
-
-	m.group = (char *)job->group;
-	m.name = (char *)s->name;
-	if (ts_call(c->client, &request, 0, NULL, error) < 0)
+	if (ADMIN_CALL(c->client, error, SNAPSHOT_DELETE_DEFERRED, snapshot_delete_deferred,
+		       .group = (char *)job->group, .name = (char *)s->name) < 0)
 		return -1;
 	if (level != PRESSURE_BACKLOG)
 		job_cancel_sibling("backup");

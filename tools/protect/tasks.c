@@ -336,7 +336,6 @@ int tasks_report(const struct context *c, const struct group_view *g, const stru
 {
 	Adm__ProtectTask messages[TASKS_MAX], *pointers[TASKS_MAX];
 	Adm__ProtectReport m = ADM__PROTECT_REPORT__INIT;
-	Adm__Request request = REQUEST(PROTECT_REPORT, protect_report, &m);
 	uint64_t fresh;
 	uint8_t *packed;
 
@@ -349,7 +348,8 @@ int tasks_report(const struct context *c, const struct group_view *g, const stru
 	packed = allocate(adm__protect_report__get_packed_size(&m));
 	fresh = m.n_tasks > 0 ? crc64(0, packed, adm__protect_report__pack(&m, packed)) : 0;
 	free(packed);
-	if (fresh != *sum && ts_call(c->client, &request, 0, NULL, error) < 0)
+	if (fresh != *sum &&
+	    ts_call(c->client, REQUEST(PROTECT_REPORT, protect_report, &m), 0, NULL, error) < 0)
 		return -1;
 	*sum = fresh;
 	return 0;
