@@ -1,4 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
+# Also for programs that need no other format.
+endpoints_lib = static_library('ts_endpoints', 'endpoints.c', include_directories: root_inc)
+endpoints_dep = declare_dependency(link_with: endpoints_lib, include_directories: root_inc)
+
 proto_sources = files(
   'archive.c',
   'labels.c',
@@ -16,7 +20,7 @@ proto_sources = files(
 )
 if proto_sources.length() > 0
   proto_lib = static_library('ts_proto', proto_sources, include_directories: root_inc, dependencies: [base_dep, dep_protobuf])
-  proto_dep = declare_dependency(link_with: proto_lib, include_directories: root_inc, dependencies: [base_dep, dep_protobuf])
+  proto_dep = declare_dependency(link_with: [proto_lib, endpoints_lib], include_directories: root_inc, dependencies: [base_dep, dep_protobuf])
 else
   proto_dep = declare_dependency(include_directories: root_inc, dependencies: [base_dep, dep_protobuf])
 endif

@@ -9,6 +9,7 @@
 #include "engine/admin/arena.h"
 #include "proto/admin.pb-c.h"
 
+#define ADMIN_FEATURE_SITES 1u /* in Hello.features */
 #define ADMIN_VERSION_MIN 1u
 #define ADMIN_VERSION_MAX 1u
 #define FRAME_HEAD_BYTES 4u

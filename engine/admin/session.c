@@ -151,6 +151,23 @@ static int session_take(struct session *s, struct arena *arena,
 	return rc;
 }
 
+static void session_send_hello_with_sites(struct session *s, Adm__Hello *answer)
+{
+	struct shard_directory *d = s->server->o.shards;
+	Adm__SiteAddress sites[ENDPOINT_SITES_MAX], *pointers[ENDPOINT_SITES_MAX];
+	struct endpoint_list list;
+	bool known = d != NULL && d->endpoints(d, &list);
+
+	answer->sites = pointers;
+	for (size_t i = 0; known && i < ENDPOINT_SITES_MAX && list.site[i].name[0] != '\0'; i++) {
+		adm__site_address__init(&sites[i]);
+		sites[i].name = list.site[i].name;
+		sites[i].admin = list.site[i].admin;
+		pointers[answer->n_sites++] = &sites[i];
+	}
+	session_send(s, &answer->base);
+}
+
 static void session_hello(struct session *s, const Adm__Hello *hello)
 {
 	Adm__Hello answer = ADM__HELLO__INIT;
@@ -179,6 +196,9 @@ static void session_hello(struct session *s, const Adm__Hello *hello)
 	} else if (!access_identify(s, &refusal, text, sizeof(text))) {
 		answer.refusal = &refusal;
 		s->closing = true;
+	} else if ((hello->features & ADMIN_FEATURE_SITES) != 0) {
+		session_send_hello_with_sites(s, &answer);
+		return;
 	}
 	session_send(s, &answer.base);
 }

@@ -151,6 +151,8 @@ static inline struct volume_extent *volume_look_extents(struct volume_look *q, u
 /* Starts the message of a refusal that is final: the client has lost its right to the volume. */
 #define BDEV_FENCED "fenced: "
 
+struct endpoint_list;
+
 struct bdev_ops {
 	/* `name` is not terminated.  On failure, `message` may hold a sentence for the client. */
 	int (*find)(void *context, const char *name, uint32_t name_bytes,
@@ -167,6 +169,8 @@ struct bdev_ops {
 	void (*forsake)(struct volume_client *client);
 	/* Never completes synchronously. */
 	void (*submit)(struct volume_client *client, struct volume_io *io);
+	/* The sites at which a client can look for an export; false if unknown.  May be NULL. */
+	bool (*sites)(void *context, struct endpoint_list *ret);
 };
 
 struct bdev {

@@ -15,5 +15,5 @@ nbd_sources = files(
 )
 # The daemon links nbd_dep; programs with another back end link nbd_alone_dep.
 nbd_lib = static_library('ts_nbd', nbd_sources, include_directories: root_inc)
-nbd_alone_dep = declare_dependency(link_with: nbd_lib, include_directories: root_inc, dependencies: [base_dep])
+nbd_alone_dep = declare_dependency(link_with: nbd_lib, include_directories: root_inc, dependencies: [base_dep, endpoints_dep])
 nbd_dep = declare_dependency(link_with: nbd_lib, include_directories: root_inc, dependencies: [base_dep, proto_dep, volume_dep])

@@ -32,6 +32,7 @@
 #include "engine/nbd/nbd_intake.h"
 #include "engine/nbd/nbd_reply.h"
 #include "engine/nbd/nbd_server.h"
+#include "proto/endpoints.h"
 
 #define MESSAGE_BYTES 256u
 #define LISTED_PER_TICK 4u /* a client that has listed exports gets time to ask about each */
@@ -303,6 +304,7 @@ static bool conn_haggle(struct nbd_conn *c)
 	case NBD_HANDSHAKE_AGAIN:
 	case NBD_HANDSHAKE_FIND:
 	case NBD_HANDSHAKE_LIST:
+	case NBD_HANDSHAKE_SITES:
 		break;
 	}
 	UNREACHABLE("options were answered without a result");
@@ -321,6 +323,15 @@ static void conn_seal(struct nbd_conn *c)
 	c->stage_at = c->stage_end = 0;
 	c->next = NBD_HANDSHAKE_AGAIN;
 	nbd_handshake_sealed(&c->handshake);
+}
+
+static enum nbd_handshake_effect conn_sites(struct nbd_conn *c, struct cursor *out)
+{
+	const struct bdev *bdev = &c->world->bdev;
+	struct endpoint_list list;
+	bool known = bdev->ops->sites != NULL && bdev->ops->sites(bdev->context, &list);
+
+	return nbd_handshake_sites(&c->handshake, known ? &list : NULL, out);
 }
 
 /* Answer options until bytes, or room for answers, run out.  AGAIN: send `out`, then call again. */
@@ -353,6 +364,8 @@ static enum nbd_handshake_effect conn_options(struct nbd_conn *c)
 		assert(c->stage_at <= c->stage_end);
 		if (effect == NBD_HANDSHAKE_FIND)
 			effect = conn_find(c, &out);
+		if (effect == NBD_HANDSHAKE_SITES)
+			effect = conn_sites(c, &out);
 		if (effect == NBD_HANDSHAKE_LIST) {
 			c->list_index = 0;
 			effect = NBD_HANDSHAKE_AGAIN;

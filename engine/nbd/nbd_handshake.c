@@ -31,6 +31,7 @@
 #include "engine/base/err.h"
 #include "engine/base/types.h"
 #include "engine/nbd/nbd_request.h"
+#include "proto/endpoints.h"
 
 #define NOT_AVAILABLE "not available in this version"
 #define MESSAGE_BYTES_MAX 256u
@@ -217,6 +218,8 @@ static enum nbd_handshake_effect option_answer(struct nbd_handshake *h, const ui
 		h->structured = h->extended = true;
 		nbd_put_rep(out, h->option, NBD_REP_ACK, 0);
 		return NBD_HANDSHAKE_AGAIN;
+	case NBD_OPT_TWINSHORE_SITES:
+		return NBD_HANDSHAKE_SITES;
 	case NBD_OPT_STARTTLS:
 		return refuse(h, NBD_REP_ERR_UNSUP, NOT_AVAILABLE, out);
 	default:
@@ -237,6 +240,26 @@ static enum nbd_handshake_effect option_starttls(struct nbd_handshake *h, uint32
 	nbd_put_rep(out, h->option, NBD_REP_ACK, 0);
 	h->state = NBD_HANDSHAKE_SEALING;
 	return NBD_HANDSHAKE_SEAL;
+}
+
+enum nbd_handshake_effect nbd_handshake_sites(struct nbd_handshake *h,
+					      const struct endpoint_list *list, struct cursor *out)
+{
+	uint8_t payload[NBD_HANDSHAKE_OUT_BYTES - 2 * NBD_REP_BYTES]; /* H4 */
+	struct cursor c;
+
+	_Static_assert(SITES_MAX * ENDPOINT_ENTRY_BYTES_MAX <= sizeof(payload), "every site fits");
+	if (list == NULL)
+		return refuse(h, NBD_REP_ERR_UNSUP, "this server has no list of sites", out);
+	cursor_init(&c, payload, sizeof(payload));
+	for (uint32_t i = 0; i < SITES_MAX && list->site[i].name[0] != '\0'; i++) {
+		endpoint_put_text(&c, list->site[i].name);
+		endpoint_put_text(&c, list->site[i].nbd);
+	}
+	nbd_put_rep(out, h->option, NBD_REP_TWINSHORE_SITES, (uint32_t)(c.at - payload));
+	put_bytes(out, payload, (size_t)(c.at - payload));
+	nbd_put_rep(out, h->option, NBD_REP_ACK, 0);
+	return NBD_HANDSHAKE_AGAIN;
 }
 
 void nbd_handshake_offer_tls(struct nbd_handshake *h, enum nbd_tls tls)

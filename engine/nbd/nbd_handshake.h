@@ -32,6 +32,7 @@ enum nbd_handshake_effect {
 	NBD_HANDSHAKE_AGAIN,	/* something was consumed: call again with the rest */
 	NBD_HANDSHAKE_FIND,	/* find export `name`; answer with found or not_found */
 	NBD_HANDSHAKE_LIST,	/* answer with entry for each export, then list_end */
+	NBD_HANDSHAKE_SITES,	/* answer with nbd_handshake_sites */
 	NBD_HANDSHAKE_CLOSE,	/* send what is in `out`, then close */
 	NBD_HANDSHAKE_TRANSMIT, /* send what is in `out`; requests start at the next byte */
 	NBD_HANDSHAKE_SEAL, /* send what is in `out`, begin TLS, then call nbd_handshake_sealed */
@@ -81,6 +82,11 @@ void nbd_handshake_offer_tls(struct nbd_handshake *h, enum nbd_tls tls); /* afte
 /* The stream is sealed now: everything that was agreed or asked for in clear is forgotten, and no byte
  * that came in clear may be given to a step any more. */
 void nbd_handshake_sealed(struct nbd_handshake *h);
+
+/* Answers SITES.  A NULL list means that the server has none. */
+struct endpoint_list;
+enum nbd_handshake_effect nbd_handshake_sites(struct nbd_handshake *h,
+					      const struct endpoint_list *list, struct cursor *out);
 
 /* Take at most one option from `in`; *ret_used bytes were consumed.
  * Legal in FLAGS, OPTION, DRAIN. */

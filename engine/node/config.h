@@ -96,6 +96,7 @@ struct config {
 	char state[CONFIG_PATH_BYTES]; /* the quorum's folder; empty in a site alone */
 	char admin[CONFIG_PATH_BYTES];
 	char admin_listen[CONFIG_ADDRESS_BYTES];
+	char admin_advertise[CONFIG_ADDRESS_BYTES], nbd_advertise[CONFIG_ADDRESS_BYTES];
 	char nbd_listen[CONFIG_LISTEN_MAX][CONFIG_ADDRESS_BYTES];
 	uint32_t nbd_listen_count;
 	uint32_t nbd_tls;

@@ -12,10 +12,20 @@
 #include <string.h>
 
 #include "engine/node/config_check.h"
+#include "engine/uring/address.h"
 
 static uint32_t line_of(const struct config_notes *notes, const char *path, uint32_t index)
 {
 	return notes->lines[config_row_index(config_row_find(path, notes->kind))][index];
+}
+
+/* An address that only a listener can use. */
+static bool is_not_reachable(const char *text)
+{
+	struct address a;
+
+	return text[0] != '\0' &&
+	       (address_parse(text, &a) < 0 || a.is_unix || a.host[strspn(a.host, ":.0")] == '\0');
 }
 
 int config_access_check(const struct config *c, const struct config_notes *notes)
@@ -27,6 +37,13 @@ int config_access_check(const struct config *c, const struct config_notes *notes
 	if (strncmp(c->admin_listen, "unix:", 5) == 0)
 		return config_fail(notes, line_of(notes, "admin_listen", 0), "admin_listen",
 				   "must be a TCP address; the Unix socket is set with 'admin'");
+	if (is_not_reachable(c->nbd_advertise) || is_not_reachable(c->admin_advertise)) {
+		const char *key =
+			is_not_reachable(c->nbd_advertise) ? "nbd.advertise" : "admin_advertise";
+
+		return config_fail(notes, line_of(notes, key, 0), key,
+				   "must be the host name or IP address that clients connect to");
+	}
 	if (c->tls_crl[0] != '\0' && c->tls_ca[0] == '\0')
 		return config_fail(notes, line_of(notes, "tls.crl", 0), "tls.crl",
 				   "requires tls.ca, tls.cert and tls.key");

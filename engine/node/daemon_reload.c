@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "engine/base/err.h"
+#include "engine/node/advertise.h"
 #include "engine/node/certs.h"
 #include "engine/node/config_diff.h"
 #include "engine/node/config_stores.h"
@@ -144,6 +145,16 @@ static int apply_admin(void *owner, struct reload_step *step)
 	rc = desk_set_remote(d->desk, address,
 			     address[0] != '\0' ? tls_net(seal_tls(d->seals[SEAL_ADMIN])) : NULL);
 	return rc < 0 ? FAIL(step, "cannot listen on %s: %s", address, err_text(rc)) : 0;
+}
+
+/* The defaults follow the listeners and the list of sites, so this handler always runs. */
+static int apply_advertise(void *owner, struct reload_step *step)
+{
+	struct site_endpoints endpoints;
+
+	advertised_endpoints(step->next, &endpoints);
+	site_set_endpoints(((struct daemon *)owner)->site, &endpoints);
+	return 0;
 }
 
 static int apply_metrics(void *owner, struct reload_step *step)
@@ -300,6 +311,7 @@ const struct reload_handler *daemon_reload_handlers(void)
 		[CONFIG_RELOAD_SPACE] = {apply_space},
 		[CONFIG_RELOAD_SITES] = {apply_sites},
 		[CONFIG_RELOAD_PEER_LISTENER] = {apply_peer_listener},
+		[CONFIG_RELOAD_ADVERTISE] = {apply_advertise, .always = true},
 		[CONFIG_RELOAD_STORES] = {apply_stores, .always = true},
 	};
 

@@ -19,6 +19,7 @@
 #include "engine/base/err.h"
 #include "engine/base/saturate.h"
 #include "engine/event/event_history.h"
+#include "engine/node/advertise.h"
 #include "engine/node/cert_watch.h"
 #include "engine/node/certs.h"
 #include "engine/node/config.h"
@@ -323,6 +324,7 @@ void daemon_site_opts(struct daemon *d, const struct config *c, struct site_opts
 	for (uint32_t i = 0; i < c->nbd_listen_count; i++)
 		o->nbd_listen[o->nbd_listen_count++] = nbd_address(c, i, d->nbd_addresses[i]);
 	o->nbd_connections_max = 10240;
+	advertised_endpoints(c, &o->endpoints);
 	o->nbd_allow = d->nbd_allow;
 	if (d->seals[SEAL_REPLICATION] != NULL)
 		o->links = tls_net(seal_tls(d->seals[SEAL_REPLICATION]));

@@ -186,6 +186,7 @@ static void conductor_step(struct op *op)
 	views_tell(c);
 	heard_tell(c);
 	taken_progress(c);
+	endpoints_progress(c);
 	pings_send(c);
 	session_progress(c);
 	c->o.ops->wake_requests(c);
@@ -318,6 +319,9 @@ static void conductor_links(struct conductor *c)
 		case LINK_SNAPS_TOLD:
 		case LINK_SNAPS_DELETED:
 			earlier_link(c, m);
+			break;
+		case LINK_ENDPOINTS:
+			endpoints_told(c, m);
 			break;
 		case LINK_ROUTES:
 			routes_told(c, m);

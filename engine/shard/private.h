@@ -34,6 +34,10 @@ void currency_view_missing(struct group *g);
 void currency_forget_floor(struct conductor *c, const struct uuid *group);
 void currency_progress(struct conductor *c);
 
+/* endpoints.c */
+void endpoints_progress(struct conductor *c);
+void endpoints_told(struct conductor *c, const struct link_msg *m);
+
 /* forgotten.c: groups that a quorum which was formed anew does not know */
 bool group_is_unknown(const struct group *g); /* to the quorum, as far as this site knows */
 void forgotten_progress(struct group *g);     /* of one that is */

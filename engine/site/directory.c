@@ -139,6 +139,20 @@ static bool stranded(struct shard_directory *d, uint32_t *cursor, struct group_s
 	return false;
 }
 
+static void endpoints_here(struct shard_view *v, void *ret)
+{
+	if (v->conductor != NULL)
+		conductor_endpoints(v->conductor, ret);
+}
+
+static bool endpoints(struct shard_directory *d, struct endpoint_list *ret)
+{
+	struct shard *s = shard_set_first(set_of(d));
+
+	memset(ret, 0, sizeof(*ret));
+	return s != NULL && shard_call(s, endpoints_here, ret) == 0 && ret->site[0].name[0] != '\0';
+}
+
 void directory_init(struct shard_set *set)
 {
 	set->directory = (struct shard_directory){.events = &set->events,
@@ -148,5 +162,6 @@ void directory_init(struct shard_set *set)
 						  .find = find,
 						  .is_registered = is_registered,
 						  .choose = choose,
+						  .endpoints = endpoints,
 						  .stranded = stranded};
 }

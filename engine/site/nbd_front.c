@@ -153,6 +153,13 @@ static bool list_snapshots(void *context, const char *name, uint32_t *cursor,
 	return q.rc != 0;
 }
 
+static bool sites(void *context, struct endpoint_list *ret)
+{
+	struct shard_set *set = context;
+
+	return set->directory.endpoints(&set->directory, ret);
+}
+
 static void adopt(struct shard_view *v, void *arg)
 {
 	struct query *q = arg;
@@ -172,8 +179,11 @@ static int route(struct nbd_router *router, struct nbd_conn *conn)
 
 struct bdev nbd_front_bdev(struct shard_set *set)
 {
-	static const struct bdev_ops ops = {
-		.find = find, .info = info, .list = list, .list_snapshots = list_snapshots};
+	static const struct bdev_ops ops = {.find = find,
+					    .info = info,
+					    .list = list,
+					    .list_snapshots = list_snapshots,
+					    .sites = sites};
 
 	set->nbd.router.route = route;
 	return (struct bdev){&ops, set};

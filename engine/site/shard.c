@@ -167,6 +167,7 @@ void shard_start(struct shard *s)
 	if (rc == 0)
 		rc = open_repl(s);
 	if (rc == 0) {
+		conductor_set_endpoints(l->conductor, &l->opts.endpoints);
 		conductor_start(l->conductor, l->repl);
 		conductor_watch_events(l->conductor, &l->op);
 		site_nbd_opts(&l->opts, &no);
@@ -192,6 +193,7 @@ int shard_configure(struct shard *s)
 		repl_set_sharded(l->repl, &l->map.shard_count);
 	if (l->repl != NULL)
 		repl_set_peers(l->repl, l->opts.peers, l->opts.peer_count);
+	conductor_set_endpoints(l->conductor, &l->opts.endpoints);
 	conductor_set_sites(l->conductor, l->repl, l->opts.sites, l->opts.site_count);
 	return 0;
 }

@@ -233,6 +233,14 @@ int site_set_nbd(struct site *s, const struct site_opts *opts, char *text, size_
 	return rc;
 }
 
+void site_set_endpoints(struct site *s, const struct site_endpoints *endpoints)
+{
+	if (memcmp(&s->o.endpoints, endpoints, sizeof(*endpoints)) == 0)
+		return;
+	s->o.endpoints = *endpoints;
+	shard_set_reconfigure(s->o.shards);
+}
+
 void site_set_overcommit(struct site *s, uint64_t bytes, uint32_t percent)
 {
 	s->o.store.overcommit_bytes = bytes;

@@ -15,6 +15,7 @@
 #include "engine/port/mailbox.h"
 #include "engine/repl/repl.h"
 #include "engine/store/store.h"
+#include "proto/endpoints.h"
 
 struct site;
 struct authority;
@@ -39,6 +40,7 @@ struct site_opts {
 	uint32_t nbd_connections_max;  /* 0: default */
 	struct net_sealer *nbd_sealer; /* TLS for clients; NULL: none */
 	bool nbd_tls_required;
+	struct site_endpoints endpoints; /* announced to clients */
 	const char *nbd_allow;		/* nbd_server_opts.allow */
 	uint32_t groups_max;		/* 0: VG_COUNT_MAX */
 	uint32_t probe_ms;		/* between checks of the disk; 0: none */
@@ -78,6 +80,7 @@ struct authority *site_authority(struct site *s);
 MUST_CHECK int site_set_sites(struct site *s, const struct site_opts *opts, char *text);
 /* Replace the NBD listeners; established clients stay.  After a failure other than -ERR_BUSY there are none. */
 MUST_CHECK int site_set_nbd(struct site *s, const struct site_opts *opts, char *text, size_t bytes);
+void site_set_endpoints(struct site *s, const struct site_endpoints *endpoints);
 void site_set_overcommit(struct site *s, uint64_t bytes, uint32_t percent);
 /* Prepare a site with one store for more.  Its peers reconnect. */
 void site_set_sharded(struct site *s);

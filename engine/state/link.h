@@ -18,10 +18,11 @@ struct peer_space {
 /* The session with one shard of another site. */
 struct conductor_peer {
 	uint32_t site, link;
-	uint64_t session;     /* last seen; 0 none */
-	uint64_t incarnation; /* of that session */
-	uint64_t lineage;     /* the same */
-	bool wants_views;     /* views.c: it asked, in this session */
+	uint64_t session;	    /* last seen; 0 none */
+	uint64_t incarnation;	    /* of that session */
+	uint64_t lineage;	    /* the same */
+	uint64_t endpoints_session; /* endpoints.c: in which it got the current addresses */
+	bool wants_views;	    /* views.c: it asked, in this session */
 	struct mono_ns ask_at;
 	bool up, gone;
 	struct mono_ns lost_at;

@@ -10,6 +10,7 @@
 #include "engine/state/options.h"
 #include "engine/state/shard_map.h"
 #include "engine/state/upcalls.h"
+#include "proto/endpoints.h"
 
 #define HEARD_BATCH 64u
 
@@ -127,6 +128,9 @@ struct conductor {
 	struct shard_batch batch;
 	struct shard_gossip gossip;
 	struct site_copy site;
+	struct {
+		struct site_endpoints own, peers[SITES_MAX]; /* by index into conductor.peers */
+	} endpoints;
 };
 
 #endif

@@ -35,6 +35,8 @@ static enum nbd_handshake_effect answer(struct nbd_handshake *h, enum nbd_handsh
 	if (effect == NBD_HANDSHAKE_FIND)
 		effect = known ? nbd_handshake_found(h, &info, out)
 			       : nbd_handshake_not_found(h, -ERR_NOT_FOUND, "", out);
+	if (effect == NBD_HANDSHAKE_SITES)
+		return nbd_handshake_sites(h, NULL, out);
 	if (effect == NBD_HANDSHAKE_SEAL) {
 		nbd_handshake_sealed(h);
 		return NBD_HANDSHAKE_AGAIN;

@@ -99,6 +99,11 @@ if get_option('tests')
                             include_directories: [root_inc, '../../tools/client'], dependencies: [dep_protobuf, dep_threads])
   test('remote-admin', find_program('remote_admin_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
        depends: [library_user, twinshored_exe, twinshore_exe, witness_exe])
+  library_follower = executable('library_follower', 'library_user.c', 'library_follow.c', admin_pb[1], c_args: admin_c_args,
+                                link_with: client_shared, link_args: '-Wl,--wrap=ts_open',
+                                include_directories: [root_inc, '../../tools/client'], dependencies: [dep_protobuf, dep_threads])
+  test('follow', find_program('follow_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
+       depends: [library_follower, twinshored_exe, twinshore_exe, witness_exe])
   test('app', find_program('app_commands_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
        depends: [app_exe, twinshored_exe, twinshore_exe, witness_exe])
   test('input', find_program('input_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,

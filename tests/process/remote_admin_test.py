@@ -136,7 +136,7 @@ def requests_follow_the_primary():
     with Remote() as c:
         c.create("8MiB")
         files = c.make_admin_cert("app", "operator")
-        c.gets("not_primary", "app", "volume", "resize", "pg/db", "--size", "9M", sites=["west"])
+        c.gets("not_primary", "app", "--no-follow", "volume", "resize", "pg/db", "--size", "9M", sites=["west"])
         c.ctl("east", "group", "create", "local")
         c.gets("done", "app", "volume", "create", "local/db", "--size", "1M")
         c.gets("not_found", "app", "volume", "delete", "absent/db")

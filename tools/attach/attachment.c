@@ -83,6 +83,19 @@ static void copy(char *to, size_t bytes, const char *value)
 	snprintf(to, bytes, "%s", value);
 }
 
+/* "NAME ADDRESS" */
+static void take_learned(struct attachment *a, const char *value)
+{
+	const char *address = strchr(value, ' ');
+	int at = endpoints_find(&a->learned, "");
+
+	if (at < 0 || address == NULL || !endpoint_text_is_valid(address + 1))
+		return;
+	snprintf(a->learned.site[at].name, sizeof(a->learned.site[at].name), "%.*s",
+		 (int)(address - value), value);
+	copy(a->learned.site[at].nbd, ENDPOINT_BYTES, address + 1);
+}
+
 static bool take(struct attachment *a, const char *key, const char *value)
 {
 	uint64_t number = strtoull(value, NULL, 10);
@@ -109,6 +122,8 @@ static bool take(struct attachment *a, const char *key, const char *value)
 		copy(a->certs, sizeof(a->certs), value);
 	else if (strcmp(key, "site") == 0 && a->site_count < REMOTE_SITES_MAX)
 		copy(a->sites[a->site_count++], ATTACHMENT_SITE_BYTES, value);
+	else if (strcmp(key, "learned") == 0)
+		take_learned(a, value);
 	else if (strcmp(key, "silent_ms") == 0)
 		a->silent_ms = (uint32_t)number;
 	else if (strcmp(key, "session") == 0)
@@ -185,6 +200,9 @@ int attachment_save(const char *folder, const struct attachment *a)
 		a->starts);
 	for (uint32_t i = 0; i < a->site_count; i++)
 		fprintf(f, "site %s\n", a->sites[i]);
+	for (uint32_t i = 0; i < ENDPOINT_SITES_MAX; i++)
+		if (a->learned.site[i].nbd[0] != '\0')
+			fprintf(f, "learned %s %s\n", a->learned.site[i].name, a->learned.site[i].nbd);
 	fprintf(f, "uuid %s\ncontent %" PRIu64 "\nbytes %" PRIu64 "\nblock_bytes %u\n", uuid,
 		a->export.content, a->export.bytes, a->export.block_bytes);
 	uuid_format(&a->export.group, uuid);

@@ -31,6 +31,8 @@ struct attachment {
 	char certs[ATTACHMENT_CERTS_BYTES]; /* folder of pass.h; "": no TLS */
 	char sites[REMOTE_SITES_MAX][ATTACHMENT_SITE_BYTES];
 	uint32_t site_count;
+	bool no_follow;		      /* use only those */
+	struct endpoint_list learned; /* the sites that they have listed */
 	uint32_t silent_ms;
 	struct uuid session;
 	uint64_t starts;	   /* helpers so far */

@@ -113,6 +113,7 @@ static void save(struct helper *h, const struct remote_view *view)
 	snprintf(a->site, sizeof(a->site), "%s", view->site);
 	snprintf(a->reason, sizeof(a->reason), "%s", view->reason);
 	a->pauses = view->pauses;
+	a->learned = *view->learned;
 	if (view->known)
 		a->export = view->export;
 	if (attachment_save(h->opts->folder, a) < 0)
@@ -203,7 +204,7 @@ static void step_seek(struct helper *h)
 	if ((h->op.waits & WAIT_TIMER) != 0 && view.state != REMOTE_FAILED)
 		return; /* wait: a site, or the time to look */
 	if (h->find_ns == 0 || view.state == REMOTE_FAILED || view.shut_out ||
-	    view.refusal == NBD_REP_ERR_UNKNOWN)
+	    (view.refusal == NBD_REP_ERR_UNKNOWN && !view.exploring))
 		give_up(h, &view);
 	else
 		look_later(h);
@@ -245,7 +246,8 @@ static void step_serve(struct helper *h)
 		direct_look(h->direct);
 	view_take(h, &view);
 	grown = view.export.bytes > h->a->export.bytes;
-	if (grown || view.pauses != h->a->pauses || strcmp(view.site, h->a->site) != 0 ||
+	if (memcmp(view.learned, &h->a->learned, sizeof(h->a->learned)) != 0 ||
+	    grown || view.pauses != h->a->pauses || strcmp(view.site, h->a->site) != 0 ||
 	    (view.refusal == NBD_REP_ERR_TLS_REQD && strcmp(view.reason, h->a->reason) != 0) ||
 	    (view.state == REMOTE_FAILED) != (h->a->state == REMOTE_FAILED))
 		save(h, &view);
@@ -341,6 +343,8 @@ static int helper_begin(struct helper *h)
 	struct attachment *a = h->a;
 	struct remote_opts o = {.volume = h->remote_name,
 				.site_count = a->site_count,
+				.follow = !a->no_follow,
+				.learned = &a->learned,
 				.silent_ns = a->silent_ms * MS_NS,
 				.session = a->session,
 				.gen = ++a->starts << 32, /* above all that earlier helpers had */

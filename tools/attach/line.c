@@ -13,6 +13,7 @@
 #include "tools/attach/line.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/assert.h"
@@ -50,10 +51,20 @@ void line_init(struct line *l, const struct env *env, struct op *owner, uint8_t 
 	snprintf(l->address, sizeof(l->address), "%s", address);
 }
 
+bool line_set_address(struct line *l, const char *address)
+{
+	assert(l->state == LINE_IDLE);
+	snprintf(l->address, sizeof(l->address), "%s", address);
+	if (l->stage == NULL)
+		l->stage = malloc(LINE_STAGE_BYTES);
+	return l->stage != NULL;
+}
+
 void line_open(struct line *l, const char *volume, const struct uuid *session, uint64_t gen)
 {
 	assert(l->state == LINE_IDLE && l->op.waits == 0); /* L1 */
 	talk_init(&l->talk, volume, session, gen, l->tls != NULL);
+	talk_for(&l->talk, l->purpose);
 	if (l->for_kernel)
 		talk_for_kernel(&l->talk);
 	l->unwanted = false;

@@ -31,13 +31,14 @@ struct tls;
 enum line_state { LINE_IDLE, LINE_CONNECT, LINE_TALK, LINE_READY, LINE_SERVE, LINE_ENDING };
 
 struct line {
-	/* fields may be read; only line.c writes them, but for `due`, `tls` and `for_kernel` */
+	/* fields may be read; only line.c writes them, but for `due`, `tls`, `for_kernel` and `purpose` */
 	struct op op;
 	const struct env *env;
 	struct op *owner;
 	char address[128];
 	struct tls *tls; /* the owner's: to the site only over it; NULL: in clear */
 	bool for_kernel; /* the owner's: it ends with line_take, not line_serve */
+	enum talk_purpose purpose; /* the owner's */
 	enum line_state state;
 	struct mono_ns began; /* this state */
 	struct mono_ns due;   /* the owner's: IDLE, when to try again */
@@ -70,6 +71,8 @@ struct line {
 /* env, owner and stage (LINE_STAGE_BYTES) are borrowed for life. */
 void line_init(struct line *l, const struct env *env, struct op *owner, uint8_t *stage,
 	       const char *address);
+/* IDLE, for a line that was given no stage: it gets one now, which the owner frees.  False without memory. */
+MUST_CHECK bool line_set_address(struct line *l, const char *address);
 void line_open(struct line *l, const char *volume, const struct uuid *session,
 	       uint64_t gen);				  /* IDLE */
 void line_serve(struct line *l, struct errands *errands); /* READY */

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 # The part that does no I/O of its own is a library of its own: its tests bring their own volumes and network.
-attach_lib = static_library('ts_attach', files('answer.c', 'direct.c', 'errand.c', 'line.c', 'remote.c', 'talk.c'),
-                            include_directories: root_inc, dependencies: [base_dep, tls_dep])
-attach_dep = declare_dependency(link_with: attach_lib, include_directories: root_inc, dependencies: [base_dep, tls_dep])
+attach_lib = static_library('ts_attach', files('answer.c', 'direct.c', 'discovery.c', 'errand.c', 'line.c', 'remote.c', 'talk.c'),
+                            include_directories: root_inc, dependencies: [base_dep, endpoints_dep, tls_dep])
+attach_dep = declare_dependency(link_with: attach_lib, include_directories: root_inc, dependencies: [base_dep, endpoints_dep, tls_dep])
 dep_mnl = dependency('libmnl', include_type: 'system')
 # The helper: the front door of engine/nbd over that, on the real ports.
 attach_helper_lib = static_library('ts_attach_helper', files('attachment.c', 'background.c', 'device.c', 'driver.c', 'export.c', 'genl.c', 'helper.c', 'memory.c', 'pass.c'),

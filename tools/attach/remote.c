@@ -12,6 +12,8 @@
  *                  anew, because only a handshake tells the size.
  *              R6  A refusal over TLS does not pass by itself.  Where no other site answers, waiting is of no use: the owner
  *                  is told so, and decides.
+ *              R7  A learned site is tried only after a short pause, and not while another line reaches it.  Its address may be
+ *                  outdated, so its word alone never fails the volume as unknown or replaced.
  * States.      SEEKING <-> SERVED     both -> FAILED [R2]
  * Failure.     Seeking never ends by itself: a volume that is away is a pause, until it is detached.
  * Limits.      Between two attempts at a site passes a tenth of the pause so far: RETRY_NS_MIN to RETRY_NS_MAX.
@@ -28,6 +30,7 @@
 #include "engine/base/log.h"
 #include "engine/port/clock.h"
 #include "proto/nbd.h"
+#include "tools/attach/discovery.h"
 #include "tools/attach/errand.h"
 #include "tools/attach/line.h"
 
@@ -40,6 +43,9 @@
 #define RIVAL_NS SEC_NS /* how long an offer waits for a site that may have a newer epoch */
 #define LOOK_NS (2 * SEC_NS)
 #define REACH_NS (2 * SEC_NS) /* who is not connected to by then does not answer: R6 */
+
+#define LEARNED_NS (100 * MS_NS) /* R7 */
+#define LINES_MAX (REMOTE_SITES_MAX + ENDPOINT_SITES_MAX)
 
 enum { WAIT_TIMER = 1, WAIT_LOOK = 2, WAIT_LOOK_TIMER = 4 };
 enum heard { HEARD_NOT_YET, HEARD_NOTHING, HEARD_NO_TRUST, HEARD_SOMETHING };
@@ -77,14 +83,21 @@ struct remote {
 	} look;
 	struct completion *done; /* closing */
 	struct errands errands;
-	uint32_t line_count;
-	struct line lines[REMOTE_SITES_MAX];
-	enum heard heard[REMOTE_SITES_MAX]; /* at the last attempt that has ended */
+	uint32_t given_count, line_count; /* the lines after the given ones are for discovery.sites */
+	struct line lines[LINES_MAX];
+	enum heard heard[LINES_MAX]; /* at the last attempt that has ended */
+	struct {
+		uint64_t gen;			    /* of the handshake whose list was taken */
+		char site[SITE_NAME_BYTES_MAX + 1]; /* that answered it; "": none answers now */
+	} listed[LINES_MAX];
+	uint32_t witnesses; /* one bit for each given line, and each learned one that has had the volume */
+	struct discovery discovery;
 	uint8_t *stages;
 };
 
 static void remote_step(struct op *op);
 static bool is_shut_out(const struct remote *r);
+static bool is_exploring(const struct remote *r);
 
 int remote_open(const struct env *env, const struct remote_opts *o, struct op *owner,
 		struct remote **ret_remote)
@@ -97,6 +110,9 @@ int remote_open(const struct env *env, const struct remote_opts *o, struct op *o
 	r = calloc(1, sizeof(*r));
 	if (r == NULL)
 		return -ERR_NOMEM;
+	r->given_count = o->site_count;
+	r->line_count = o->site_count + (o->follow ? ENDPOINT_SITES_MAX : 0);
+	r->witnesses = (1u << o->site_count) - 1;
 	r->stages = malloc((size_t)o->site_count * LINE_STAGE_BYTES);
 	r->look.buf = buf_take(env->bufs, BLOCK_BYTES);
 	if (r->stages == NULL || r->look.buf == NULL) {
@@ -118,13 +134,17 @@ int remote_open(const struct env *env, const struct remote_opts *o, struct op *o
 	r->known = !uuid_is_nil(&o->export.uuid);
 	r->lost = clock_now(env->clock);
 	errands_init(&r->errands);
-	for (uint32_t i = 0; i < o->site_count; i++) {
-		line_init(&r->lines[i], &r->env, &r->op, r->stages + (size_t)i * LINE_STAGE_BYTES,
-			  o->sites[i]);
-		if (strncmp(o->sites[i], "unix:", 5) != 0)
+	for (uint32_t i = 0; i < r->line_count; i++) {
+		const char *address = i < o->site_count ? o->sites[i] : "";
+
+		line_init(&r->lines[i], &r->env, &r->op,
+			  i < o->site_count ? r->stages + (size_t)i * LINE_STAGE_BYTES : NULL,
+			  address);
+		r->lines[i].purpose = o->follow ? TALK_FOR_VOLUME_AND_SITES : TALK_FOR_VOLUME;
+		if (strncmp(address, "unix:", 5) != 0)
 			r->lines[i].tls = o->tls;
 	}
-	r->line_count = o->site_count;
+	discovery_init(&r->discovery, &r->env, &r->op, o->follow ? o->learned : NULL);
 	r->look.io.done.rc = -ERR_RANGE; /* none was answered */
 	op_wake(&r->op);
 	*ret_remote = r;
@@ -150,7 +170,9 @@ void remote_view(const struct remote *r, struct remote_view *ret)
 				    .known = r->known,
 				    .export = r->export,
 				    .pauses = r->pauses,
-				    .waiting = r->errands.count};
+				    .waiting = r->errands.count,
+				    .learned = &r->discovery.sites,
+				    .exploring = is_exploring(r)};
 }
 
 void remote_submit(struct remote *r, struct volume_io *io)
@@ -161,6 +183,45 @@ void remote_submit(struct remote *r, struct volume_io *io)
 		line_poke(r->serving);
 	if ((r->op.waits & WAIT_TIMER) == 0)
 		op_wake(&r->op);
+}
+
+/* --- learned sites: R7 --- */
+
+static bool is_learned(const struct remote *r, const struct line *l)
+{
+	return l >= r->lines + r->given_count;
+}
+
+/* The address that line i is to try, or NULL. */
+static const char *address_of(const struct remote *r, uint32_t i)
+{
+	const struct site_endpoints *site;
+
+	if (i < r->given_count)
+		return r->lines[i].address;
+	site = &r->discovery.sites.site[i - r->given_count];
+	for (uint32_t k = 0; k < r->given_count; k++)
+		if (strcmp(r->lines[k].address, site->nbd) == 0 ||
+		    strcmp(r->listed[k].site, site->name) == 0)
+			return NULL;
+	return site->nbd[0] != '\0' ? site->nbd : NULL;
+}
+
+static void take_lists(struct remote *r)
+{
+	struct endpoint_list *known = &r->discovery.sites;
+
+	for (uint32_t i = 0; i < r->line_count; i++) {
+		const struct line *l = &r->lines[i];
+
+		if (!l->talk.has_sites || l->state == LINE_TALK || r->listed[i].gen == l->talk.gen ||
+		    (is_learned(r, l) &&
+		     strcmp(l->talk.sites.site[0].name, known->site[i - r->given_count].name) != 0))
+			continue;
+		r->listed[i].gen = l->talk.gen;
+		memcpy(r->listed[i].site, l->talk.sites.site[0].name, sizeof(r->listed[i].site));
+		discovery_learn(&r->discovery, &l->talk.sites, false);
+	}
 }
 
 /* --- roles --- */
@@ -207,7 +268,8 @@ static bool awaits_rivals(const struct remote *r, const struct line *l)
 	    clock_now(r->env.clock).v - l->began.v >= RIVAL_NS)
 		return false;
 	for (uint32_t i = 0; i < r->line_count; i++)
-		if (r->lines[i].state == LINE_CONNECT || r->lines[i].state == LINE_TALK)
+		if ((r->lines[i].state == LINE_CONNECT && i < r->given_count) ||
+		    r->lines[i].state == LINE_TALK)
 			return true;
 	return false;
 }
@@ -259,6 +321,9 @@ static void serve(struct remote *r, struct line *l)
 	r->refusal = 0;
 	r->fenced.v = 0;
 	r->unknown.sites = 0;
+	r->witnesses |= 1u << (l - r->lines);
+	if (l->talk.has_sites)
+		discovery_learn(&r->discovery, &l->talk.sites, true);
 	log_info(r->env.log, "attach", "%s is served by %s after %.2f s; %u requests waited",
 		 r->volume, l->address, seconds, r->errands.count);
 	line_serve(l, &r->errands);
@@ -348,6 +413,7 @@ static uint32_t weight(uint32_t refusal)
 static void note_refusal(struct remote *r, const struct line *l)
 {
 	if (r->state != REMOTE_SEEKING || l->fault[0] == '\0' ||
+	    (is_learned(r, l) && (l->refusal == NBD_REP_ERR_UNKNOWN || l->refusal == 0)) ||
 	    (weight(l->refusal) < weight(r->refusal) && l != r->refuser))
 		return;
 	if (weight(l->refusal) > weight(r->refusal))
@@ -369,10 +435,20 @@ static bool may_serve(const struct remote *r, uint32_t i)
 {
 	const struct line *l = &r->lines[i];
 
+	if (address_of(r, i) == NULL)
+		return false;
 	if (r->heard[i] == HEARD_NOT_YET && l->state == LINE_CONNECT)
 		return clock_now(r->env.clock).v - l->began.v < REACH_NS;
 	return r->heard[i] == HEARD_NOT_YET || r->heard[i] == HEARD_SOMETHING ||
 	       l->state == LINE_TALK || l->state == LINE_READY;
+}
+
+static bool is_exploring(const struct remote *r)
+{
+	for (uint32_t i = r->given_count; i < r->line_count; i++)
+		if (r->heard[i] == HEARD_NOT_YET && may_serve(r, i))
+			return true;
+	return false;
 }
 
 static bool is_shut_out(const struct remote *r)
@@ -392,34 +468,44 @@ static bool is_shut_out(const struct remote *r)
 static bool is_fenced(struct remote *r, const struct line *l)
 {
 	struct mono_ns now = clock_now(r->env.clock);
+	uint32_t sites = 0;
 
 	if (l->refusal != NBD_REP_ERR_POLICY ||
 	    strncmp(l->fault, BDEV_FENCED, strlen(BDEV_FENCED)) != 0 || r->serving != NULL)
 		return false;
 	if (r->fenced.v == 0)
 		r->fenced = now;
-	return r->line_count == 1 || now.v - r->fenced.v >= 2 * RIVAL_NS;
+	for (uint32_t i = 0; i < r->line_count; i++)
+		sites += address_of(r, i) != NULL;
+	return sites == 1 || now.v - r->fenced.v >= 2 * RIVAL_NS;
 }
 
 /* Once its group is deleted, no site is left to tell a former holder that it is fenced. */
 static bool is_deleted(struct remote *r, const struct line *l)
 {
 	struct mono_ns now = clock_now(r->env.clock);
-	uint32_t site = 1u << (l - r->lines), all = (1u << r->line_count) - 1;
+	uint32_t site = 1u << (l - r->lines), all;
 
-	if (r->unknown.sites != all)
+	if (l->refusal == NBD_REP_ERR_POLICY)
+		r->witnesses |= site;
+	all = r->witnesses;
+	for (uint32_t i = 0; i < r->line_count; i++)
+		if (address_of(r, i) == NULL)
+			all &= ~(1u << i);
+	if ((r->unknown.sites & all) != all)
 		r->unknown.since = now;
 	r->unknown.sites &= ~site;
 	if (l->refusal == NBD_REP_ERR_UNKNOWN && r->serving == NULL)
 		r->unknown.sites |= site;
-	return r->unknown.sites == all && now.v - r->unknown.since.v >= 2 * RIVAL_NS && r->known &&
-	       strchr(r->export_name, '+') != NULL;
+	return (r->unknown.sites & all) == all && now.v - r->unknown.since.v >= 2 * RIVAL_NS &&
+	       r->known && strchr(r->export_name, '+') != NULL;
 }
 
 static void seek_on(struct remote *r, struct line *l)
 {
 	struct mono_ns now = clock_now(r->env.clock);
 	uint64_t pause = pause_ns(r) / 10;
+	uint32_t i = (uint32_t)(l - r->lines);
 
 	if (l->state == LINE_IDLE) {
 		if (l->due.v == UINT64_MAX) { /* an attempt has ended */
@@ -428,11 +514,16 @@ static void seek_on(struct remote *r, struct line *l)
 				return;
 			}
 			note_refusal(r, l);
-			r->heard[l - r->lines] = heard_from(l);
+			r->heard[i] = heard_from(l);
+			if (r->heard[i] != HEARD_SOMETHING)
+				r->listed[i].site[0] = '\0';
 			pause = pause < RETRY_NS_MIN ? RETRY_NS_MIN : pause;
 			l->due.v = now.v + (pause > RETRY_NS_MAX ? RETRY_NS_MAX : pause);
 		}
 		if (now.v < l->due.v)
+			return;
+		if (is_learned(r, l) && (pause_ns(r) < LEARNED_NS || address_of(r, i) == NULL ||
+					 !line_set_address(l, address_of(r, i))))
 			return;
 		l->due.v = UINT64_MAX;
 		line_open(l, r->export_name, &r->session, ++r->gen); /* R3 */
@@ -450,6 +541,8 @@ static void seek(struct remote *r)
 			continue;
 		if (l->state != LINE_READY) {
 			seek_on(r, l);
+		} else if (is_learned(r, l) && r->known && !is_same_volume(&l->talk.export, &r->export)) {
+			line_end(l, "the site has another volume with this name"); /* R7 */
 		} else if (is_superseded(r, l)) {
 			line_end(l, "the site is a stale primary: another site has a newer epoch");
 		} else if (awaits_rivals(r, l)) {
@@ -503,7 +596,7 @@ static bool is_quiet(const struct remote *r)
 	for (uint32_t i = 0; i < r->line_count; i++)
 		if (r->lines[i].state != LINE_IDLE)
 			return false;
-	return true;
+	return r->discovery.probe.state == LINE_IDLE;
 }
 
 static void step_closing(struct remote *r)
@@ -512,6 +605,7 @@ static void step_closing(struct remote *r)
 
 	for (uint32_t i = 0; i < r->line_count; i++)
 		line_end(&r->lines[i], "detached");
+	discovery_step(&r->discovery, NULL);
 	if (!is_quiet(r))
 		return; /* wait: connections end */
 	if (timer_armed(&r->timer))
@@ -523,10 +617,28 @@ static void step_closing(struct remote *r)
 	buf_unref(&r->look.buf);
 	for (uint32_t i = 0; i < r->line_count; i++)
 		op_unqueue(&r->lines[i].op);
+	for (uint32_t i = r->given_count; i < r->line_count; i++)
+		free(r->lines[i].stage);
+	discovery_fini(&r->discovery);
 	op_unqueue(&r->op);
 	free(r->stages);
 	free(r);
 	completion_fire(done, 0);
+}
+
+/* Not for every request: only while seeking, and when the periodic look or the probe wakes us. */
+static void follow_sites(struct remote *r)
+{
+	struct endpoint_list before;
+
+	if (r->line_count == r->given_count ||
+	    (r->serving != NULL && !r->discovery.probing && (r->op.waits & WAIT_LOOK_TIMER) != 0))
+		return;
+	before = r->discovery.sites;
+	take_lists(r);
+	discovery_step(&r->discovery, r->serving);
+	if (memcmp(&before, &r->discovery.sites, sizeof(before)) != 0)
+		op_wake(r->owner);
 }
 
 static void remote_step(struct op *op)
@@ -544,6 +656,7 @@ static void remote_step(struct op *op)
 			answer_all(r, -ERR_IO);
 		return; /* wait: requests, the end */
 	}
+	follow_sites(r);
 	if (is_silent(r, r->silent_ns))
 		line_end(r->serving, "the site is not responding");
 	if (r->serving == NULL || is_silent(r, ASK_OTHERS_NS) || r->serving->state != LINE_SERVE)

@@ -33,6 +33,8 @@ struct remote_opts {
 	const char *volume;		     /* GROUP/VOLUME[+TOKEN] */
 	const char *sites[REMOTE_SITES_MAX]; /* NBD addresses as of port/net.h */
 	uint32_t site_count;		     /* 1.. */
+	bool follow;			     /* also try the sites that these list */
+	const struct endpoint_list *learned; /* what an earlier helper knew of those; may be NULL */
 	struct tls *tls;    /* for all sites that are not on this machine; NULL: in clear */
 	uint64_t silent_ns; /* a site that leaves a request unanswered for so long is given up */
 	struct uuid session;
@@ -50,6 +52,8 @@ struct remote_view {
 	struct talk_export export;
 	uint64_t pauses;  /* times that a site was lost */
 	uint64_t waiting; /* requests without an answer */
+	const struct endpoint_list *learned;
+	bool exploring; /* a learned site has yet to answer for the first time */
 };
 
 struct remote;

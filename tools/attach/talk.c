@@ -50,6 +50,20 @@ void talk_for_kernel(struct talk *t)
 	t->for_kernel = true;
 }
 
+void talk_for(struct talk *t, enum talk_purpose purpose)
+{
+	assert(t->state == TALK_GREETING);
+	t->purpose = purpose;
+}
+
+static void ask_sites(const struct talk *t, struct cursor *out)
+{
+	uint32_t name = (uint32_t)strcspn(t->volume, "+");
+
+	nbd_put_option(out, NBD_OPT_TWINSHORE_SITES, name);
+	put_bytes(out, t->volume, name);
+}
+
 static void ask_map(const struct talk *t, struct cursor *out)
 {
 	static const char query[] = "base:allocation";
@@ -83,11 +97,16 @@ static void ask_go(const struct talk *t, struct cursor *out)
 
 static void ask(struct talk *t, struct cursor *out)
 {
-	if (!t->for_kernel) { /* T4 */
+	if (t->purpose != TALK_FOR_VOLUME)
+		ask_sites(t, out);
+	if (!t->for_kernel && t->purpose != TALK_FOR_SITES) { /* T4 */
 		nbd_put_option(out, NBD_OPT_EXTENDED_HEADERS, 0);
 		ask_map(t, out);
 	}
-	ask_go(t, out);
+	if (t->purpose != TALK_FOR_SITES)
+		ask_go(t, out);
+	else
+		nbd_put_option(out, NBD_OPT_ABORT, 0);
 	assert(cursor_ok(out));
 	t->state = TALK_OPTIONS;
 }
@@ -194,6 +213,22 @@ static void take_go(struct talk *t, uint32_t type, const uint8_t *at, uint32_t b
 		t->state = TALK_READY;
 }
 
+/* A list with an invalid entry is ignored.  Entries beyond ENDPOINT_SITES_MAX are dropped. */
+static void take_sites(struct talk *t, const uint8_t *at, uint32_t bytes)
+{
+	struct cursor c;
+
+	cursor_init_read(&c, at, bytes);
+	memset(&t->sites, 0, sizeof(t->sites));
+	t->has_sites = bytes != 0 && t->purpose != TALK_FOR_VOLUME;
+	for (uint32_t i = 0; t->has_sites && i < ENDPOINT_SITES_MAX && cursor_left(&c) != 0; i++) {
+		struct site_endpoints *s = &t->sites.site[i];
+
+		t->has_sites = endpoint_get_text(&c, s->name, sizeof(s->name)) &&
+			       endpoint_get_text(&c, s->nbd, sizeof(s->nbd)) && s->name[0] != '\0';
+	}
+}
+
 /* T3.  After the acknowledgement the first word is ours: more than that is somebody else's. */
 static void take_starttls(struct talk *t, uint32_t option, uint32_t type, uint32_t length,
 			  uint32_t bytes)
@@ -229,6 +264,11 @@ static uint32_t step_option(struct talk *t, const uint8_t *in, uint32_t bytes)
 		return 0;
 	if (t->state == TALK_CLEAR) {
 		take_starttls(t, option, type, length, bytes);
+	} else if (option == NBD_OPT_TWINSHORE_SITES && type == NBD_REP_TWINSHORE_SITES) {
+		take_sites(t, in + NBD_REP_BYTES, length);
+	} else if (t->purpose == TALK_FOR_SITES) {
+		if (option != NBD_OPT_TWINSHORE_SITES)
+			refuse(t, 0, "no export was asked for");
 	} else if (option == NBD_OPT_EXTENDED_HEADERS) {
 		t->extended = type == NBD_REP_ACK;
 	} else if (option == NBD_OPT_SET_META_CONTEXT && type == NBD_REP_META_CONTEXT) {

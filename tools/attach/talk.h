@@ -18,6 +18,7 @@
 #include "engine/base/types.h"
 #include "engine/base/uuid.h"
 #include "proto/cursor.h"
+#include "proto/endpoints.h"
 
 #define TALK_OUT_BYTES 1024u /* room `out` must have for a step */
 #define TALK_TOKEN_BYTES 16u
@@ -25,6 +26,12 @@
 #define TALK_MESSAGE_BYTES 256u
 
 enum talk_state { TALK_GREETING, TALK_CLEAR, TALK_SEAL, TALK_OPTIONS, TALK_READY, TALK_REFUSED };
+
+enum talk_purpose {
+	TALK_FOR_VOLUME,
+	TALK_FOR_VOLUME_AND_SITES,
+	TALK_FOR_SITES, /* opens no export, and so always ends in TALK_REFUSED */
+};
 
 /* What the site says of the volume. */
 struct talk_export {
@@ -44,6 +51,9 @@ struct talk {
 	uint64_t gen;
 	bool tls; /* nothing but STARTTLS is said in clear */
 	bool for_kernel;
+	enum talk_purpose purpose;
+	bool has_sites;
+	struct endpoint_list sites;
 	bool extended, described;
 	bool has_map;
 	uint32_t map_id; /* context of BLOCK_STATUS answers */
@@ -58,6 +68,8 @@ void talk_init(struct talk *t, const char *volume, const struct uuid *session, u
 	       bool tls);
 void talk_for_kernel(
 	struct talk *t); /* GREETING: the requests will be those of the kernel's driver */
+
+void talk_for(struct talk *t, enum talk_purpose purpose); /* GREETING */
 
 /* Take what can be taken of `in`: the bytes used; 0: more are needed, or the talk is over. */
 uint32_t talk_step(struct talk *t, const uint8_t *in, uint32_t bytes, struct cursor *out);

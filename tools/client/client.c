@@ -6,7 +6,8 @@
  * moves on when a site is unreachable, is not the primary or does not have the group, and it
  * prefers the site that was named as the primary.  A round without an answer reports its most
  * informative failure, or is repeated under TS_RETRY.  A change whose connection breaks is resent
- * only under TS_RETRY, and no request is resent once the caller has seen a response to it.
+ * only under TS_RETRY, and no request is resent once the caller has seen a response to it.  With
+ * ts_follow, a round continues at sites that other sites have listed (redirect.c).
  */
 #include <poll.h>
 #include <stdio.h>
@@ -16,17 +17,19 @@
 #include "engine/admin/command_table.h"
 #include "engine/admin/frame.h"
 #include "engine/base/err.h"
-#include "tools/client/connection.h"
+#include "tools/client/redirect.h"
 
 #define TIMEOUT_DEFAULT_MS 30000u
 #define GRACE_MS 1500u	 /* lets the daemon report the timeout itself */
 #define CONNECT_MS 5000u /* for one site, while others remain to be tried */
 #define ROUND_PAUSE_MS 200u
+#define SITE_LIST_MS 1000u /* an older list of sites is fetched again before it is followed */
 
 enum failure_rank { RANK_NONE, RANK_UNREACHABLE, RANK_REJECTED, RANK_NO_GROUP, RANK_NOT_PRIMARY };
 
 struct round {
-	uint32_t visited; /* one bit per site */
+	uint32_t visited;    /* one bit per site */
+	uint32_t redirected; /* the same, for listed sites */
 	bool incomplete;
 	enum failure_rank rank;
 	struct ts_error failure;
@@ -37,6 +40,7 @@ struct call {
 	size_t bytes;
 	unsigned flags;
 	bool changes, follows; /* from the command table */
+	bool needs_primary;    /* of an existing group */
 	bool pending;	       /* a response is due from the current site */
 	uint32_t queued;       /* responses that are due after that one */
 	bool answered, uncertain, unlimited;
@@ -47,8 +51,9 @@ struct call {
 };
 
 struct ts_client {
-	struct ts_options options; /* owns its strings */
-	struct tsi_connection sites[TS_ADDRESSES_MAX];
+	struct ts_options options;			   /* owns its strings */
+	struct tsi_connection sites[TS_ADDRESSES_MAX + 1]; /* sites[count] goes to a listed site */
+	struct tsi_redirect redirect;
 	uint32_t count, current, id;
 	uint32_t excluded; /* by tsi_pin, one bit per site */
 	char selected[TSI_SELECTED_BYTES];
@@ -108,6 +113,7 @@ int ts_open(const struct ts_options *options, struct ts_client **ret_client, str
 		ts_close(c);
 		return -1;
 	}
+	c->sites[c->count].fd = -1;
 	*ret_client = c;
 	return 0;
 }
@@ -129,6 +135,14 @@ void ts_disconnect(struct ts_client *c)
 	call_reset(c, 0);
 	for (uint32_t i = 0; i < c->count; i++)
 		tsi_disconnect(&c->sites[i]);
+	if (c->redirect.learned_ms != 0)
+		tsi_disconnect(&c->sites[c->count]);
+}
+
+void ts_follow(struct ts_client *c)
+{
+	for (uint32_t i = 0; i <= c->count; i++)
+		c->sites[i].redirect = &c->redirect;
 }
 
 void ts_close(struct ts_client *c)
@@ -201,11 +215,31 @@ static void round_note(struct call *call, enum failure_rank rank, const struct t
 		       const Adm__Error *remote)
 {
 	call->round.incomplete |= remote == NULL;
-	if (rank <= call->round.rank)
+	if (rank < call->round.rank ||
+	    (rank == call->round.rank && (rank != RANK_NOT_PRIMARY || call->round.redirected == 0)))
 		return;
 	call->round.rank = rank;
 	call->round.failure = *error;
 	call_keep_detail(call, remote);
+}
+
+/* Continues at the site that was named, or at any listed one if no site has answered. */
+static bool round_redirect(struct ts_client *c)
+{
+	struct call *call = &c->call;
+	const char *wanted = c->selected[0] != '\0' || call->detail == NULL ? c->selected
+									    : call->detail->primary;
+
+	if (c->excluded != 0 ||
+	    (wanted[0] == '\0' && (!call->needs_primary || call->round.rank != RANK_UNREACHABLE)))
+		return false;
+	for (uint32_t i = 0; wanted[0] != '\0' && i < c->count; i++)
+		if (c->sites[i].fd >= 0 && strcmp(c->sites[i].site, wanted) == 0)
+			return false; /* it has answered */
+	if (!tsi_redirect_next(&c->redirect, wanted, &call->round.redirected, &c->sites[c->count]))
+		return false;
+	c->current = c->count;
+	return true;
 }
 
 /* Makes the next site of this round the current one.  False if none is left. */
@@ -223,7 +257,7 @@ static bool round_next(struct ts_client *c)
 			next = i;
 	}
 	if (next == c->count)
-		return false;
+		return round_redirect(c);
 	c->current = next;
 	c->call.round.visited |= 1u << next;
 	return true;
@@ -249,7 +283,8 @@ static int site_connect(struct ts_client *c, struct ts_error *error)
 	if (site->fd >= 0 && !tsi_readable(site, 0))
 		return 0;
 	site->deadline_ms = tsi_now_ms() + (share_ms < CONNECT_MS ? share_ms : CONNECT_MS);
-	if (c->count == 1 || (others == 0 && c->excluded == 0 && (c->call.flags & TS_RETRY) == 0))
+	if ((c->redirect.learned_ms == 0 || !c->call.needs_primary) &&
+	    (c->count == 1 || (others == 0 && c->excluded == 0 && (c->call.flags & TS_RETRY) == 0)))
 		site->deadline_ms = c->call.deadline_ms + GRACE_MS;
 	return tsi_connect(site, &c->options, error);
 }
@@ -348,6 +383,11 @@ int ts_send(struct ts_client *c, const Adm__Request *request, unsigned flags,
 	c->call.flags = flags;
 	c->call.changes = command == NULL || command->audited;
 	c->call.follows = c->selected[0] == '\0' && !is_local;
+	c->call.needs_primary =
+		c->call.follows && command != NULL &&
+		admin_command_group(command, request)[0] != '\0' &&
+		((flags & TS_PRIMARY) != 0 || command->audited) &&
+		admin_command_arguments(request)->descriptor != &adm__group_create__descriptor;
 	return call_encode(c, request, flags, error) < 0 ? -1 : call_route(c, error);
 }
 
@@ -386,6 +426,20 @@ static bool call_refused(struct call *call, const Adm__Error *remote, struct ts_
 	return false;
 }
 
+/* The primary may be a site that has joined or moved since the connection was opened. */
+static void refresh_sites(struct ts_client *c)
+{
+	struct tsi_connection *site = &c->sites[c->current];
+	struct ts_error ignored;
+
+	if (site->redirect == NULL || site->address.is_unix ||
+	    tsi_now_ms() < c->redirect.learned_ms + SITE_LIST_MS)
+		return;
+	tsi_disconnect(site);
+	if (site_connect(c, &ignored) < 0)
+		tsi_disconnect(site);
+}
+
 int ts_receive(struct ts_client *c, ProtobufCAllocator *allocator, Adm__Response **ret_response,
 	       struct ts_error *error)
 {
@@ -422,6 +476,8 @@ int ts_receive(struct ts_client *c, ProtobufCAllocator *allocator, Adm__Response
 		}
 		again = call_refused(call, response->error, error);
 		adm__response__free_unpacked(response, allocator);
+		if (again)
+			refresh_sites(c);
 	} while (again && call_route(c, error) == 0);
 	return call_fail(call, error);
 }

@@ -27,6 +27,7 @@
 #include "engine/tls/tls_words.h"
 #include "engine/tls/trust.h"
 #include "engine/uring/address_input.h"
+#include "tools/client/redirect.h"
 
 #define TLS_CHUNK_BYTES 16384
 #define BACKLOG_RETRY_MS 10
@@ -342,6 +343,8 @@ static int hello_check(struct tsi_connection *c, const Adm__Hello *hello, struct
 				hello->program, hello->version_min, hello->version_max,
 				ADMIN_VERSION_MIN, ADMIN_VERSION_MAX);
 	snprintf(c->site, sizeof(c->site), "%s", hello->site);
+	if (c->redirect != NULL)
+		tsi_redirect_learn(c->redirect, hello);
 	return 0;
 }
 
@@ -357,6 +360,7 @@ int tsi_connect(struct tsi_connection *c, const struct ts_options *options, stru
 		return -1;
 	hello.version_min = ADMIN_VERSION_MIN;
 	hello.version_max = ADMIN_VERSION_MAX;
+	hello.features = c->redirect != NULL && !c->address.is_unix ? ADMIN_FEATURE_SITES : 0;
 	hello.program = (char *)(options->program != NULL ? options->program : "libtwinshore");
 	rc = frame_encode(&hello.base, &data, &bytes);
 	if (rc < 0)

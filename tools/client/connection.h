@@ -6,6 +6,7 @@
 #include "engine/base/attr.h"
 #include "engine/tls/identity.h"
 #include "engine/uring/address.h"
+#include "proto/endpoints.h"
 #include "tools/client/twinshore.h"
 
 #define TSI_NEVER UINT64_MAX
@@ -16,7 +17,8 @@ struct tsi_connection {
 	char site[SITE_NAME_BYTES_MAX + 1]; /* from the last Hello */
 	int fd;				    /* -1 when closed */
 	struct ssl_st *ssl;
-	uint64_t deadline_ms; /* of every wait, on the clock of tsi_now_ms */
+	struct tsi_redirect *redirect; /* gets the sites from each Hello over TCP; may be NULL */
+	uint64_t deadline_ms;	       /* of every wait, on the clock of tsi_now_ms */
 };
 
 #define TSI_SELECTED_BYTES (SITE_NAME_BYTES_MAX + 2) /* a name that is too long matches no site */

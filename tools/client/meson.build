@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-client_sources = files('accessors.c', 'client.c', 'connection.c', 'error.c', 'groups.c')
+client_sources = files('accessors.c', 'client.c', 'connection.c', 'error.c', 'groups.c', 'redirect.c')
 client_lib = static_library('ts_client', client_sources, c_args: admin_c_args, include_directories: root_inc,
-                            dependencies: [admin_alone_dep, certs_dep])
+                            dependencies: [admin_alone_dep, certs_dep, endpoints_dep])
 client_dep = declare_dependency(link_with: client_lib, include_directories: root_inc,
-                                dependencies: [admin_alone_dep, certs_dep])
+                                dependencies: [admin_alone_dep, certs_dep, endpoints_dep])
 
 # The installed libraries compile their few engine files again as position-independent code.
 client_pic = static_library('ts_client_pic', client_sources, admin_pb, admin_commands,
@@ -11,7 +11,8 @@ client_pic = static_library('ts_client_pic', client_sources, admin_pb, admin_com
         '../../engine/admin/frame.c', '../../engine/base/assert.c',
         '../../engine/base/err.c', '../../engine/node/certs.c', '../../engine/tls/identity.c', '../../engine/tls/names.c',
         '../../engine/tls/principal.c', '../../engine/tls/tls_words.c', '../../engine/tls/trust.c',
-        '../../engine/uring/address.c', '../../engine/uring/address_input.c', '../../engine/uring/file.c'),
+        '../../engine/uring/address.c', '../../engine/uring/address_input.c', '../../engine/uring/file.c',
+        '../../proto/endpoints.c'),
   c_args: admin_c_args + ['-ffunction-sections', '-fdata-sections'], include_directories: root_inc, pic: true,
   dependencies: [dep_protobuf, dep_ssl])
 

@@ -61,6 +61,12 @@ void ts_disconnect(struct ts_client *client);
  */
 void ts_select_site(struct ts_client *client, const char *site);
 
+/*
+ * Lets the handle follow a group to a primary, or go to a selected site, whose address it was not
+ * given.  It learns such addresses from the sites that it reaches over TCP.
+ */
+void ts_follow(struct ts_client *client);
+
 /* The site that was used last.  The name is empty until its daemon has reported it. */
 const char *ts_site_name(const struct ts_client *client);
 const char *ts_site_address(const struct ts_client *client);

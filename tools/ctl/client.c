@@ -83,8 +83,12 @@ int client_open(struct client *c, const struct ctl *ctl)
 	*c = (struct client){.ctl = ctl};
 	if (responses.allocator.alloc == NULL)
 		client_forget();
-	if (ts_open(&options, &c->handle, &error) == 0 && ts_connect(c->handle, &error) == 0)
-		return 0;
+	if (ts_open(&options, &c->handle, &error) == 0) {
+		if (!ctl->no_follow)
+			ts_follow(c->handle);
+		if (ts_connect(c->handle, &error) == 0)
+			return 0;
+	}
 	rc = client_fail(c, &error);
 	client_close(c);
 	return rc;

@@ -286,6 +286,7 @@ static int take_earlier(const struct ctl *ctl, const char *folder, struct attach
 	a->session = old.session;
 	a->starts = old.starts;
 	a->export = old.export;
+	a->learned = old.learned;
 	a->pauses = 0;
 	return 0;
 }
@@ -514,6 +515,7 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 	    (rc = check_socket_access(&s, socket)) != 0)
 		return rc;
 	s.a.direct = direct;
+	s.a.no_follow = ctl->no_follow;
 	s.a.read_only |= read_only;
 	s.a.unique_backend = true;
 	folder = absolute(folder, full);
@@ -565,6 +567,11 @@ static void show_json(struct json *j, const struct attachment *a)
 	json_array(j, "sites");
 	for (uint32_t i = 0; i < a->site_count; i++)
 		json_text(j, NULL, a->sites[i]);
+	json_close_array(j);
+	json_array(j, "learned_sites");
+	for (uint32_t i = 0; i < ENDPOINT_SITES_MAX; i++)
+		if (a->learned.site[i].nbd[0] != '\0')
+			json_text(j, NULL, a->learned.site[i].nbd);
 	json_close_array(j);
 	json_close_object(j);
 }

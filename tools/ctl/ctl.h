@@ -37,6 +37,7 @@ struct ctl_value {
 struct ctl {
 	const char *admin; /* addresses, separated by commas */
 	const char *admin_ca, *admin_cert, *admin_key, *admin_crl;
+	bool no_follow;
 	char admin_list[2048]; /* holds `admin` if --admin was repeated */
 	bool json;
 	uint32_t timeout_ms;

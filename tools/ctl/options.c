@@ -199,6 +199,7 @@ int ctl_parse(struct ctl *ctl, int argc, char **argv, const struct opt *opts, ui
 				      {"--admin-cert", &ctl->admin_cert, NULL, false},
 				      {"--admin-key", &ctl->admin_key, NULL, false},
 				      {"--admin-crl", &ctl->admin_crl, NULL, false},
+				      {"--no-follow", NULL, &ctl->no_follow, false},
 				      {"--json", NULL, &ctl->json, false},
 				      {"--timeout", &p.timeout, NULL, false},
 				      {"--progress", NULL, &ctl->progress, false},

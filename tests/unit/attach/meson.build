@@ -4,6 +4,9 @@ test('attach-parts', exe, suite: 'unit')
 exe = executable('attach_remote_test', 'remote_test.c', '../nbd/fake_volume.c', include_directories: root_inc,
                  dependencies: [attach_dep, nbd_alone_dep, testlib_dep, dep_check])
 test('attach-remote', exe, suite: 'unit', timeout: 120)
+exe = executable('attach_discovery_test', 'discovery_test.c', '../nbd/fake_volume.c', include_directories: root_inc,
+                 dependencies: [attach_dep, nbd_alone_dep, testlib_dep, dep_check])
+test('attach-discovery', exe, suite: 'unit', timeout: 120)
 exe = executable('attach_direct_test', 'direct_test.c', '../nbd/fake_volume.c', include_directories: root_inc,
                  dependencies: [attach_dep, nbd_alone_dep, testlib_dep, dep_check])
 test('attach-direct', exe, suite: 'unit', timeout: 120)

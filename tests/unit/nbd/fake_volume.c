@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "proto/endpoints.h"
 
 static void io_step(struct op *op);
 static void io_finish(struct conductor *c, struct volume_io *io, int rc);
@@ -314,6 +315,15 @@ void fake_revoke(struct volume *v)
 	fake_release(v->conductor, UINT32_MAX, -ERR_CLOSED);
 }
 
+static bool memory_sites(void *context, struct endpoint_list *ret)
+{
+	const struct conductor *c = context;
+
+	if (c->sites != NULL)
+		*ret = *c->sites;
+	return c->sites != NULL;
+}
+
 struct bdev fake_bdev(struct conductor *c)
 {
 	static const struct bdev_ops ops = {
@@ -325,6 +335,7 @@ struct bdev fake_bdev(struct conductor *c)
 		.detach = memory_detach,
 		.forsake = memory_forsake,
 		.submit = memory_submit,
+		.sites = memory_sites,
 	};
 
 	return (struct bdev){&ops, c};

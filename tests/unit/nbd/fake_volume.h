@@ -24,6 +24,7 @@ struct conductor {
 	uint32_t count;
 	int refuse_rc; /* what volume_find says about a name it knows, if not 0 */
 	int attach_rc;
+	const struct endpoint_list *sites; /* may be NULL */
 	int fail_rc; /* result of a request that touches fail_off */
 	uint64_t fail_off;
 	bool hold;    /* keep requests until fake_release */
