@@ -70,6 +70,7 @@ bool journal_pool_poll(struct store *s)
 	if (any_is_starving(s) || space_journals_exceed(s->space))
 		note_pressure(p, now);
 	pressure = p->pressure_last.v != 0 && now <= p->pressure_last.v + PRESSURE_NS;
+	journal_pinned_poll(s, pressure);
 	if (!pressure && space_journals_are_few(s->space))
 		return false;
 	if (now < p->next_poll.v)

@@ -13,5 +13,7 @@ struct store;
 void journal_pool_reclaim(struct store *s);
 /* Called by the background worker.  Returns true if it should be called again soon. */
 bool journal_pool_poll(struct store *s);
+/* journal_pinned.c: keeps segments available beside those that hold uncommitted records. */
+void journal_pinned_poll(struct store *s, bool shortage);
 
 #endif

@@ -32,6 +32,8 @@ bool space_journal_may_grow(const struct space *sp, uint32_t held, bool follower
 bool space_journals_are_few(const struct space *sp);
 /* The journals hold segments that data needs by now. */
 bool space_journals_exceed(const struct space *sp);
+/* This many journal segments will not be freed for now.  Returns true if the journals may now hold more. */
+bool space_set_pinned(struct space *sp, uint32_t segments);
 /* Small journal segments are single chunks, which are named like those of records (see below). */
 MUST_CHECK int space_small_take(struct space *sp, uint64_t *ret_chunk); /* -ERR_FULL */
 MUST_CHECK int space_small_mark(struct space *sp, uint64_t chunk);	/* recovery; -ERR_CORRUPT */

@@ -23,6 +23,7 @@
 #define JOURNAL_FLOOR_MAX 64u
 #define JOURNAL_PER_REPLICA 3u /* segments that a busy group needs to write without pauses */
 #define FOLLOWER_SEGMENTS 1u
+#define UNPINNED_SEGMENTS 2u
 #define SMALL_PER_REPLICA 4u
 #define SMALL_SPARE 32u
 #define FEW_REPLICAS 4u
@@ -100,8 +101,10 @@ uint64_t space_meta_surplus_pages(const struct space *sp)
 
 static uint64_t journal_floor(const struct space *sp)
 {
-	return max_u64(min_u64(JOURNAL_FLOOR_MIN, max_u64(sp->segment_count / 10, 2)),
-		       min_u64(JOURNAL_FLOOR_MAX, sp->segment_count / 64));
+	uint64_t floor = max_u64(min_u64(JOURNAL_FLOOR_MIN, max_u64(sp->segment_count / 10, 2)),
+				 min_u64(JOURNAL_FLOOR_MAX, sp->segment_count / 64));
+
+	return max_u64(floor, sp->raised_floor);
 }
 
 static uint64_t small_chunks(const struct space *sp)
@@ -264,7 +267,7 @@ bool space_journal_may_grow(const struct space *sp, uint32_t held, bool follower
 	if (follower && held < JOURNAL_PER_REPLICA && sp->free_count > space_reserve(sp) &&
 	    space_free_bytes(sp) > sp->committed_bytes + sp->segment_bytes)
 		return true;
-	if (follower && held == 0)
+	if ((follower || sp->raised_floor != 0) && held == 0)
 		limit += FOLLOWER_SEGMENTS;
 	return sp->journal_count < limit &&
 	       page_places(sp, sp->free_count) >= rewrite_pages(sp) + sp->pages_per_segment;
@@ -279,6 +282,26 @@ bool space_journals_are_few(const struct space *sp)
 bool space_journals_exceed(const struct space *sp)
 {
 	return sp->journal_count > journal_limit(sp) + FOLLOWER_SEGMENTS;
+}
+
+/* The floor rises only into free segments that no admitted write needs. */
+bool space_set_pinned(struct space *sp, uint32_t segments)
+{
+	uint32_t wanted = segments != 0 ? segments + UNPINNED_SEGMENTS : 0,
+		 before = journal_limit(sp);
+
+	sp->raised_floor = (uint32_t)min_u64(sp->raised_floor, wanted);
+	while (sp->raised_floor < wanted) {
+		uint32_t reserve = space_reserve(sp);
+
+		sp->raised_floor++;
+		if (space_reserve(sp) > reserve && (sp->free_count < space_reserve(sp) ||
+						    space_free_bytes(sp) < sp->committed_bytes)) {
+			sp->raised_floor--;
+			break;
+		}
+	}
+	return journal_limit(sp) > before;
 }
 
 uint64_t space_replica_cost_bytes(const struct space *sp)

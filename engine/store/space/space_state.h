@@ -75,6 +75,7 @@ struct space {
 
 	struct space_blocks blocks;
 	uint64_t pages_promised, committed_bytes, share_bytes_max;
+	uint32_t raised_floor; /* of the journals, by space_set_pinned */
 	uint32_t small_count; /* chunks that serve as journal segments */
 
 };

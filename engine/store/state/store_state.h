@@ -59,6 +59,8 @@ struct replica_entry {
 struct journal_pool {
 	struct mono_ns next_poll;
 	struct mono_ns pressure_since, pressure_last; /* of the present shortage */
+	struct mono_ns next_count; /* journal_pinned.c */
+	uint32_t pinned;
 };
 
 /* Events that higher modules must see at once.  core/store.c passes them on. */

@@ -10,6 +10,7 @@
 #include "engine/base/err.h"
 #include "engine/port/clock.h"
 #include "engine/store/record.h"
+#include "engine/store/state/replica_state.h"
 #include "tests/unit/store/check_bench.h"
 
 #define MODEL_SLOTS (1U << 20)
@@ -93,12 +94,16 @@ static void append(struct scatter *b, struct record *record, struct record_spec 
 	for (uint32_t waits = 0; (rc = replica_append(r, record, done)) == -ERR_JOURNAL_FULL;
 	     waits++) {
 		ck_assert_msg(waits < WAITS_MAX, "the journal stays full");
+		if (r->space_waiter_count == 0)
+			replica_space_wait(r, fake_arm(b->f, &b->space));
 		fake_run_for(b->f, MS_NS);
 	}
 	ck_assert_int_eq(rc, 0);
+	replica_space_wait_cancel(r, &b->space.done);
 	ck_assert_int_eq(fake_wait(b->f, &wait), 0);
 	record_unref(&record);
-	commit_all(b);
+	if (!b->uncommitted)
+		commit_all(b);
 	fake_run_for(b->f, replica_delay_us(r) * 1000ULL);
 }
 

@@ -24,10 +24,12 @@ struct scatter {
 	struct store *store;
 	struct store_opts opts;
 	struct replica *replicas[SCATTER_GROUPS];
-	uint32_t group; /* the one that the functions below act on */
+	uint32_t group;	  /* the one that the functions below act on */
+	bool uncommitted; /* leave new records so */
 	uint32_t version;
 	uint64_t random;
 	struct scatter_block *model;
+	struct fake_wait space; /* for the journal, as a primary waits */
 };
 
 struct scatter *scatter_open(uint64_t disk_bytes, uint64_t memory_bytes);

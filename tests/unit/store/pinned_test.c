@@ -1,0 +1,102 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A replica that keeps uncommitted records does not stop the other groups of a full store. */
+#include <check.h>
+
+#include "engine/store/replica/journal_pool.h"
+#include "engine/store/state/replica_state.h"
+#include "tests/unit/store/scatter_bench.h"
+
+#define STORE_BYTES (128 * MIB)
+#define RUN 256U /* blocks: too many for a small segment */
+
+static struct scatter *open_with_volumes(void)
+{
+	struct scatter *b = scatter_open(STORE_BYTES, 64 * MIB);
+
+	for (b->group = 0; b->group < SCATTER_GROUPS; b->group++) {
+		scatter_create(b, 0, GIB);
+		ck_assert_int_eq(scatter_change(b, EXTENT_DATA, 0, &(uint64_t){0}, 1, RUN),
+				 ADMIT_OK);
+	}
+	b->group = 0;
+	scatter_rest(b);
+	return b;
+}
+
+/* The second group overwrites its data as a follower whose primary never sends a commit. */
+static void pin(struct scatter *b, uint32_t segments)
+{
+	b->group = 1;
+	b->uncommitted = true;
+	while (journal_full_segments(b->replicas[1]->journal) < segments)
+		ck_assert_int_eq(scatter_change(b, EXTENT_DATA, 0, &(uint64_t){0}, 1, RUN),
+				 ADMIT_OK);
+	b->uncommitted = false;
+	b->group = 0;
+}
+
+static uint64_t fill(struct scatter *b, uint64_t block)
+{
+	while (scatter_change(b, EXTENT_DATA, 0, &block, 1, RUN) == ADMIT_OK)
+		block += RUN;
+	return block;
+}
+
+static void overwrite(struct scatter *b, uint64_t end)
+{
+	for (uint64_t block = 0; block < end; block += RUN)
+		ck_assert_int_eq(scatter_change(b, EXTENT_DATA, 0, &block, 1, RUN), ADMIT_OK);
+}
+
+START_TEST(a_store_fills_beside_pinned_segments_and_gets_their_space_back)
+{
+	struct scatter *b = open_with_volumes();
+	uint64_t end;
+
+	pin(b, 10);
+	end = fill(b, 0);
+	overwrite(b, 16 * RUN);
+	b->group = 1;
+	scatter_create(b, 1, MIB); /* commits everything */
+	b->group = 0;
+	scatter_rest(b);
+	ck_assert_uint_gt(fill(b, end), end);
+	scatter_rest(b);
+	scatter_crash_and_verify(b);
+	scatter_close(&b);
+}
+END_TEST
+
+START_TEST(a_full_store_takes_overwrites_after_its_journal_segments_were_pinned)
+{
+	struct scatter *b = open_with_volumes();
+
+	(void)fill(b, 0);
+	scatter_rest(b);
+	while (journal_full_segments(b->replicas[0]->journal) != 0) {
+		journal_pool_reclaim(b->store); /* as when the other group is short of segments */
+		fake_run_for(b->f, 100 * MS_NS);
+	}
+	pin(b, (uint32_t)_i);
+	overwrite(b, 16 * RUN);
+	scatter_close(&b);
+}
+END_TEST
+
+int main(void)
+{
+	Suite *s = suite_create("store-pinned");
+	TCase *t = tcase_create("pinned");
+	SRunner *runner = srunner_create(s);
+	int failed;
+
+	tcase_set_timeout(t, 120);
+	tcase_add_test(t, a_store_fills_beside_pinned_segments_and_gets_their_space_back);
+	tcase_add_loop_test(t, a_full_store_takes_overwrites_after_its_journal_segments_were_pinned,
+			    5, 7);
+	suite_add_tcase(s, t);
+	srunner_run_all(runner, CK_NORMAL);
+	failed = srunner_ntests_failed(runner);
+	srunner_free(runner);
+	return failed == 0 ? 0 : 1;
+}
