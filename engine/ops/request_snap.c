@@ -394,11 +394,8 @@ static int request_clone(struct conductor_request *r)
 	made = rc > 0 ? conductor_group_named(r->c, snapshot_args(r)->clone,
 					      (uint32_t)strlen(snapshot_args(r)->clone))
 		      : NULL;
-	if (made != NULL && made->eff.lacks_copies) { /* an earlier attempt wrote it */
-		if (s->held == NULL)
-			s->snapshot = (struct uuid){{0}}; /* so that clone_open looks again */
+	if (made != NULL && made->eff.lacks_copies) /* an earlier attempt wrote it */
 		return redundancy_await(r, made);
-	}
 	return rc > 0 ? rename_inherit(r, g, made) : rc;
 }
 
@@ -456,13 +453,9 @@ static int clone_open(struct conductor_request *r, struct group *g)
 	struct snapshot_info info;
 	int rc;
 
-	if (!uuid_is_nil(&s->snapshot) && s->opened.rc == -ERR_AGAIN)
-		memset(&s->snapshot, 0, sizeof(s->snapshot)); /* not yet */
-	if (!uuid_is_nil(&s->snapshot)) {
-		rc = s->opened.rc;
-		return request_fail(r, rc < 0 ? rc : -ERR_FAILED, "cannot open snapshot %s@%s: %s",
-				    g->name, r->name, err_text(rc));
-	}
+	if (s->opened.rc < 0 && s->opened.rc != -ERR_AGAIN)
+		return request_fail(r, s->opened.rc, "cannot open snapshot %s@%s: %s", g->name,
+				    r->name, err_text(s->opened.rc));
 	if (g->catalog.volumes_at.v != UINT64_MAX)
 		return -ERR_AGAIN; /* Q1: its deletion may be in flight */
 	rc = snapshot_find(r, replica, &info);

@@ -69,6 +69,22 @@ def names_survive_failover_restart_and_rollback():
         await_names(c, ["west"], shop="data db @a @first", copy="data", pg="")
 
 
+def a_repeated_clone_waits_until_its_group_is_served():
+    with Sites() as c:
+        c.create("8MiB")
+        clone = ("clone", "pg@a", "copy", "--local")
+        do(c, "east", "snapshot create pg@a", "volume rename pg/db data", " ".join(clone))
+        for member in c.members:
+            c.kill(member)
+        c.start("east")
+        c.wait_admin("east")
+        code = c.run("east", *clone, "--timeout", "5s")[1]["error"]["code"]
+        expect("it waits for the quorum", code in ("timeout", "no_quorum"), code)
+        c.start("witness")
+        c.start("west")
+        c.ctl("east", *clone)
+
+
 def a_site_that_was_away_learns_exchanged_names():
     with Sites(south="distant") as c:
         c.create("8MiB")
@@ -236,5 +252,5 @@ if __name__ == "__main__":
     sys.exit(main(names_survive_failover_restart_and_rollback, a_name_in_use_is_kept,
                   policies_backups_and_archives_follow,
                   slow=(a_site_that_was_away_learns_exchanged_names, a_replica_without_a_quorum_learns_reused_names,
-                        etcd_frees_the_old_name),
+                        etcd_frees_the_old_name, a_repeated_clone_waits_until_its_group_is_served),
                   on_request=(an_older_site_prevents_it,)))
