@@ -4,7 +4,8 @@
 Each case runs 4 KiB random writes at depth 32 on a synchronous pair with default settings, first on
 a filled volume of 512 MiB and then on a large one.  A run is limited by the bytes that it writes, so
 that a thin volume does not fill the store on a fast disk.  Its first third is a warm-up: destaging
-must have reached its steady state, or the journal would hide its cost.
+must have reached its steady state, or the journal would hide its cost.  The soak instead repeats
+its writes until its time is over, which takes no further space.
 """
 import json
 import os
@@ -13,15 +14,16 @@ import re
 import statistics
 import subprocess
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Iterable
 
 from contenders import SITES, Cluster, Failed, QemuNbd, Sync, aio, own_ports, wait_for
 
 KIB, MIB, GIB = 1 << 10, 1 << 20, 1 << 30
 BLOCK, LEAF, SMALL = 4 * KIB, 2 * MIB, 512 * MIB
-THIN, MAP, SNAPSHOT, SOAK = "large-thin", "large-map", "after-snapshot", "large-soak"
-CASES = [THIN, MAP, SNAPSHOT]
+THIN, MAP, SNAPSHOT, SOAK, RESTART = "large-thin", "large-map", "after-snapshot", "large-soak", "restart"
+CASES = [THIN, MAP, SNAPSHOT, RESTART]
+RESTART_RATIO_MAX = 2
 Result = dict[str, Any]
 
 
@@ -34,11 +36,18 @@ class Shape:
     filled: int = 0  # bytes of every 2 MiB that hold data and are overwritten; 0: the volume is empty
     ratio_min: float = 0.7
     seconds_max: int = 120
+    repeats: bool = False  # the same writes, until seconds_max
+
+    def scaled(self, divisor: int) -> "Shape":
+        return replace(self, store=max(self.store // divisor, 2 * GIB), written=self.written // divisor,
+                       volume=max(self.volume // divisor // LEAF * LEAF, SMALL),
+                       seconds_max=max(self.seconds_max // divisor, 20))
 
 
 SHAPES = {THIN: Shape("512MiB", 8 * GIB, 256 * GIB, 3 * GIB),
           MAP: Shape("64MiB", 8 * GIB, 64 * GIB, 3 * GIB, filled=64 * KIB, ratio_min=0.8),
-          SOAK: Shape("512MiB", 24 * GIB, 256 * GIB, 18 * GIB, seconds_max=600),
+          SOAK: Shape("512MiB", 24 * GIB, 256 * GIB, 18 * GIB, seconds_max=600, repeats=True),
+          RESTART: Shape("512MiB", 8 * GIB, 256 * GIB, 256 * MIB),
           SNAPSHOT: Shape("512MiB", 8 * GIB, 2 * GIB, 256 * MIB, filled=LEAF)}
 
 
@@ -116,16 +125,8 @@ def offsets_file(path: str, offsets: Iterable[int]) -> str:
     return path
 
 
-def random_writes(pair: Pair, volume: str, size: int, filled: int, written: int) -> Result:
-    if pair.shape.filled:
-        offsets = (random.randrange(size // LEAF) * LEAF + random.randrange(filled // BLOCK) * BLOCK
-                   for _ in range(written // BLOCK))
-        load = [f"--read_iolog={offsets_file(pair.path('offsets'), offsets)}", "--read_iolog_chunked=1"]
-    else:
-        load = ["--rw=randwrite", f"--io_size={written}"]
-    drops, samples = pair.peer_drops(), [pair.counters()]
-    process = fio_start(pair.cluster.uri("east", volume), size, "--bs=4k", "--iodepth=32",
-                        f"--runtime={pair.shape.seconds_max}", *load)
+def sampled_run(pair: Pair, volume: str, size: int, load: list[str], samples: list[dict[str, float]]) -> Result:
+    process = fio_start(pair.cluster.uri("east", volume), size, "--bs=4k", "--iodepth=32", *load)
     try:
         while process.poll() is None:
             samples.append(pair.counters())
@@ -133,7 +134,22 @@ def random_writes(pair: Pair, volume: str, size: int, filled: int, written: int)
     except BaseException:
         process.kill()
         raise
-    job = fio_wait(process)
+    return fio_wait(process)
+
+
+def random_writes(pair: Pair, volume: str, size: int, filled: int, written: int) -> Result:
+    if pair.shape.filled:
+        offsets = (random.randrange(size // LEAF) * LEAF + random.randrange(filled // BLOCK) * BLOCK
+                   for _ in range(written // BLOCK))
+        load = [f"--read_iolog={offsets_file(pair.path('offsets'), offsets)}", "--read_iolog_chunked=1"]
+    else:
+        load = ["--rw=randwrite", f"--io_size={written}", f"--randseed={random.randrange(1, 1 << 31)}"]
+    drops, samples = pair.peer_drops(), [pair.counters()]
+    jobs: list[Result] = []
+    left_ms = pair.shape.seconds_max * 1000
+    while not jobs or (pair.shape.repeats and volume == "pg/large" and left_ms > 0):
+        jobs.append(sampled_run(pair, volume, size, [*load, f"--runtime={left_ms}ms"], samples))
+        left_ms -= jobs[-1]["runtime"]
     busy = [sample for sample in samples if sample["client"] < samples[-1]["client"]]
     last = busy[-1]
     first = next(x for x in busy if 3 * x["client"] >= 2 * samples[0]["client"] + last["client"])
@@ -141,12 +157,41 @@ def random_writes(pair: Pair, volume: str, size: int, filled: int, written: int)
     if steady["client"] == 0:
         raise Failed(f"{pair.name}: the run was too short to measure")
     result = {"iops": steady["client"] / BLOCK / steady["time"], "amplification": steady["disk"] / steady["client"],
-              "slowest_write_ms": job["clat_ns"]["max"] / 1e6, "peer_drops": pair.peer_drops() - drops,
-              "seconds": job["runtime"] / 1000, "memory_mib": pair.peak_memory_mib()}
+              "slowest_write_ms": max(job["clat_ns"]["max"] for job in jobs) / 1e6,
+              "peer_drops": pair.peer_drops() - drops, "seconds": sum(job["runtime"] for job in jobs) / 1000,
+              "first_pass_seconds": jobs[0]["runtime"] / 1000, "first_pass_iops": jobs[0]["iops"],
+              "data_mib": pair.cluster.ctl("east", "df")["live"] >> 20, "memory_mib": pair.peak_memory_mib()}
     if volume == "pg/large":
         result["restart_seconds"] = pair.restart_seconds()
     pair.wait_destaged()
     pair.cluster.wait_state("east", "in-sync", seconds=600)
+    return result
+
+
+def delete_large(pair: Pair) -> None:
+    pair.ctl("volume", "delete", "pg/large")
+    deadline = time.monotonic() + 300
+    while any(pair.cluster.ctl(site, "df")["snapshots"] > 0 for site in SITES):
+        if time.monotonic() > deadline:
+            raise Failed(f"{pair.name} has not freed the volume in 300 s")
+        time.sleep(0.5)
+
+
+def restart_turn(pair: Pair, turn: int) -> Result:
+    """Every build gets the same number of writes, and its secondary is killed as soon as they end."""
+    if turn == 0:
+        fill(pair.uri(), SMALL, LEAF)
+    pair.ctl("volume", "create", "pg/large", "--size", str(pair.shape.volume))
+    result = {}
+    for key, volume, size in (("reference_restart_seconds", "pg/db", SMALL),
+                              ("restart_seconds", "pg/large", pair.shape.volume)):
+        pair.wait_destaged()
+        pair.cluster.wait_state("east", "in-sync", seconds=600)
+        fio_wait(fio_start(pair.cluster.uri("east", volume), size, "--rw=randwrite", "--bs=4k", "--iodepth=32",
+                           f"--io_size={pair.shape.written}"))
+        result[key] = pair.restart_seconds()
+    pair.cluster.wait_state("east", "in-sync", seconds=600)
+    delete_large(pair)
     return result
 
 
@@ -159,15 +204,10 @@ def sized_turn(pair: Pair, turn: int) -> Result:
     if turn == 0 and shape.filled:
         fill(pair.cluster.uri("east", "pg/large"), shape.volume, shape.filled)
     pair.wait_destaged()
-    small = random_writes(pair, "pg/db", SMALL, LEAF, 2 * SMALL)
+    small = random_writes(pair, "pg/db", SMALL, LEAF, min(2 * SMALL, shape.written))
     large = random_writes(pair, "pg/large", shape.volume, shape.filled, shape.written)
     if not shape.filled:
-        pair.ctl("volume", "delete", "pg/large")
-        deadline = time.monotonic() + 300
-        while any(pair.cluster.ctl(site, "df")["snapshots"] > 0 for site in SITES):
-            if time.monotonic() > deadline:
-                raise Failed(f"{pair.name} has not freed the volume in 300 s")
-            time.sleep(0.5)
+        delete_large(pair)
     return {**large, "reference_iops": small["iops"], "ratio": large["iops"] / small["iops"]}
 
 
@@ -186,12 +226,11 @@ class Qcow2(QemuNbd):
         self.start()
 
 
-def snapshot_turn(server: Pair | Qcow2, turn: int) -> Result:
+def snapshot_turn(server: Pair | Qcow2, shape: Shape, turn: int) -> Result:
     """The same writes before and just after a snapshot of a filled volume."""
-    shape = SHAPES[SNAPSHOT]
     load = ["--rw=randwrite", "--bs=4k", "--iodepth=32", f"--io_size={shape.written}"]
     if turn == 0:
-        if isinstance(server, Pair):
+        if isinstance(server, Pair) and shape.volume > SMALL:
             server.ctl("volume", "resize", "pg/db", "--size", str(shape.volume))
         fill(server.uri(), shape.volume, LEAF)
     server.settle()
@@ -214,6 +253,10 @@ def summary(case: str, name: str, turns: list[Result]) -> None:
     def median(key: str) -> float:
         return statistics.median(turn[key] for turn in turns)
 
+    if case == RESTART:
+        print(f"{case}: {name}: {median('reference_restart_seconds'):.2f} s after writes to 512 MiB, "
+              f"{median('restart_seconds'):.2f} s after writes to the large volume")
+        return
     ratios = [turn["ratio"] for turn in turns]
     slowest = max(turn["slowest_write_ms"] for turn in turns)
     print(f"{case}: {name}: {median('iops'):.0f} IOPS, {median('ratio'):.2f} "
@@ -226,6 +269,9 @@ def summary(case: str, name: str, turns: list[Result]) -> None:
     print(f"  {median('amplification'):.2f} bytes written per byte at the primary; {drops} peer drops; "
           f"runs of {median('seconds'):.0f} s; peak memory {turns[-1]['memory_mib']} MiB of {SHAPES[case].memory}; "
           f"restart after a kill {median('restart_seconds'):.2f} s")
+    if SHAPES[case].repeats:
+        print(f"  the first pass took {median('first_pass_seconds'):.0f} s at {median('first_pass_iops'):.0f} IOPS; "
+              f"the volumes hold {median('data_mib'):.0f} MiB")
     met = median("ratio") >= SHAPES[case].ratio_min and (
         median("amplification") <= 2.8 if case == MAP else slowest <= 1000 and drops == 0)
     if name == "sync":
@@ -234,9 +280,25 @@ def summary(case: str, name: str, turns: list[Result]) -> None:
               f"{'met' if met else 'NOT MET'}")
 
 
-def run(case: str, folder: str, builds: dict[str, str], turns: int) -> list[Result]:
+def compare_restarts(case: str, results: list[Result]) -> None:
+    for key, what in (("reference_restart_seconds", "512 MiB"), ("restart_seconds", "the large volume")):
+        new, old = ([r[key] for r in results if r["contender"] == name and key in r] for name in ("sync", "old-sync"))
+        if new and old:
+            ratio = statistics.median(new) / statistics.median(old)
+            print(f"bar: {case}: a restart after writes to {what} and a kill takes {ratio:.2f} times as long as "
+                  f"that of old-sync, at most {RESTART_RATIO_MAX}: "
+                  f"{'met' if ratio <= RESTART_RATIO_MAX else 'NOT MET'}")
+
+
+def run_turn(case: str, server: Pair | Qcow2, shape: Shape, turn: int) -> Result:
+    if case == SNAPSHOT or not isinstance(server, Pair):
+        return snapshot_turn(server, shape, turn)
+    return restart_turn(server, turn) if case == RESTART else sized_turn(server, turn)
+
+
+def run(case: str, folder: str, builds: dict[str, str], turns: int, scale: int) -> list[Result]:
     """Run one case on each build, one at a time because of the size of the stores."""
-    shape = SHAPES[case]
+    shape = SHAPES[case].scaled(scale)
     servers: list[Pair | Qcow2] = [Pair(folder, name, build, shape) for name, build in builds.items()]
     if case == SNAPSHOT:
         servers.append(Qcow2(folder, shape.volume, ""))
@@ -244,10 +306,10 @@ def run(case: str, folder: str, builds: dict[str, str], turns: int) -> list[Resu
     for server in servers:
         try:
             server.start()
-            own = [sized_turn(server, turn) if isinstance(server, Pair) and case != SNAPSHOT
-                   else snapshot_turn(server, turn) for turn in range(1 if case == SOAK else turns)]
+            own = [run_turn(case, server, shape, turn) for turn in range(1 if case == SOAK else turns)]
         finally:
             server.stop()
         summary(case, server.name, own)
         results += [{**result, "case": case, "contender": server.name, "turn": i} for i, result in enumerate(own)]
+    compare_restarts(case, results)
     return results
