@@ -150,7 +150,7 @@ static bool copy_is_due(struct group *g)
 	struct group_earlier *e = &g->features->earlier;
 	struct store_status store;
 
-	store_status(g->c->store, &store);
+	store_status_brief(g->c->store, &store);
 	if (store.bytes != e->store_bytes)
 		e->copy_at.v = e->retry_ms = 0;
 	e->store_bytes = store.bytes;

@@ -104,6 +104,8 @@ uint64_t flow_limit_bytes_s(const struct group *g);
 void group_delete_replica(struct group *g); /* the group is idle */
 void group_facts(struct group *g, struct rules_facts *f);
 bool group_streams(const struct group *g); /* it follows, and has caught up */
+/* It streams, or waits for the next shipped snapshot: its follower wakes it for any news. */
+bool group_follows_quietly(const struct group *g);
 
 /* group_repl.c: sources, followers, tails */
 void group_close_repl(struct group *g);
@@ -131,10 +133,21 @@ void older_look(struct group *g);
 /* ping.c */
 void ping_reads(struct group *g); /* lets parked ones go on, or asks for what they need */
 
+/* ping_list.c */
+void ping_list_add(struct group *g); /* after each step */
+/* The group's entry in a ping on this link; false if it has none. */
+bool ping_list_entry(struct group *g, const struct conductor_peer *p, struct link_group *ret);
+void ping_list_sent(struct conductor *c); /* on all links */
+void ping_list_answered(struct group *g, const struct link_msg *pong, const struct link_group *lg);
+void ping_list_accept(struct group *g, const struct link_msg *ping, const struct link_group *lg,
+		      struct link_group *answer);
+void ping_list_withdrawn(struct group *g, const struct link_msg *ping);
+
 /* route.c */
 void routes_open(struct group *g);
 
 /* session.c: R11 */
+void session_note(struct group *g); /* after each step */
 void session_doubt(struct conductor *c);
 bool session_is_asked(const struct group *g);	     /* --solo lease is on its way to the quorum */
 struct mono_ns session_until(const struct group *g); /* UINT64_MAX: this site decides alone */

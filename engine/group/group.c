@@ -94,6 +94,10 @@ bool group_is_idle(const struct group *g)
 void group_free(struct group *g)
 {
 	op_unqueue(&g->op);
+	if (list_linked(&g->ping.link))
+		list_remove(&g->ping.link);
+	if (list_linked(&g->known.dropped_link))
+		list_remove(&g->known.dropped_link);
 	export_free_all(g);
 	snapshot_sync_free(g);
 	group_io_free(g);
@@ -277,6 +281,8 @@ static void group_step(struct op *op)
 	group_set_history(g);
 	recovery_point_progress(g);
 	g->c->o.ops->note_changes(g);
+	session_note(g);
+	ping_list_add(g);
 	group_arm(g);
 }
 
@@ -354,7 +360,6 @@ static void group_apply(struct group *g, const struct rules_facts *f)
 /* The authority has deleted the group: volumes go with their clients, then the replica. */
 static void group_delete(struct group *g)
 {
-	g->c->reap_next.v = 0;
 	LIST_FOR_EACH(n, &g->catalog.volumes)
 		container_of(n, struct volume, link)->gone = true;
 	if (!group_is_idle(g) || !group_may_retry(g) || group_is_imported(g) ||
@@ -463,6 +468,7 @@ static void group_open_progress(struct group *g)
 		return; /* wait: fold; until then volumes are neither the old ones nor the target's */
 	g->open_phase = OPEN_DONE;
 	g->c->o.ops->serving_changed(g);
+	g->c->o.ops->wake_requests(g->c);
 	g->claim.whole = true;
 	g->follow.rebuild = false; /* what it has is the group's content now */
 	group_io_start(g, st.commit);
@@ -545,17 +551,27 @@ bool group_streams(const struct group *g)
 	       g->follow.follower_state == REPL_STREAMING;
 }
 
+bool group_follows_quietly(const struct group *g)
+{
+	int self = vg_site_index(&g->view, g->c->o.site);
+
+	return group_streams(g) ||
+	       (g->follow.follower != NULL && !g->follow.follower_fetches && !g->wait.close_busy &&
+		g->follow.follower_state == REPL_ATTACHING && !g->features->space.shortage.is &&
+		self >= 0 && g->view.site[self].mode == VG_SITE_SNAPSHOT);
+}
+
 static void group_arm(struct group *g)
 {
 	uint64_t now = clock_now(g->c->env->clock).v, next = g->eff.next.v, soon = now + 50 * MS_NS;
 
 	/* Anything that is polled is looked at again within 50 ms.  A follower that streams tells its news. */
 	if (g->open_phase == OPEN_COMMIT || g->open_phase == OPEN_RECORD || g->eff.ask_tail ||
-	    handover_is_running(g) || (g->eff.follow && !group_streams(g)) || g->eff.set_floor ||
+	    handover_is_running(g) || (g->eff.follow && !group_follows_quietly(g)) || g->eff.set_floor ||
 	    !list_empty(&g->io.flights) || !list_empty(&g->io.queued) || !list_empty(&g->io.held) ||
 	    g->suspension.suspended_since.v != 0)
 		next = next < soon ? next : soon;
-	if (next == UINT64_MAX)
+	if (next > now + SEC_NS)
 		next = now + SEC_NS;
 	if (snapshot_sync_next_ns(g) < next)
 		next = snapshot_sync_next_ns(g);

@@ -141,6 +141,10 @@ const struct group *namesake_with_newer_data(const struct group *g);
 void older_progress(struct conductor *c);
 void older_store_identity(const struct store *s, struct uuid *ret);
 
+/* ping_list.c */
+/* When the primary was last known to serve the group; 0: never. */
+struct mono_ns ping_last_heard(const struct group *g);
+
 /* ping.c */
 void pings_send(struct conductor *c); /* when it is time */
 void ping_asked(struct conductor *c, const struct link_msg *m);

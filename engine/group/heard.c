@@ -23,6 +23,7 @@ void heard_ping(struct group *g, const struct link_group *lg, bool final)
 	g->primary.heard_cfg = lg->cfg;
 	g->primary.heard_wall = clock_wall(g->c->env->clock);
 	g->primary.heard_final = final; /* HE1 */
+	g->primary.quiet_session = 0;
 	recovery_point_heard(g);
 }
 

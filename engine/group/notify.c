@@ -7,6 +7,8 @@
 
 void group_drop(struct group *g)
 {
+	if (!g->known.dropped)
+		list_push_back(&g->c->dropped, &g->known.dropped_link);
 	g->known.dropped = true;
 }
 

@@ -33,7 +33,7 @@ void older_store_identity(const struct store *s, struct uuid *ret)
 	struct store_status st;
 	uint64_t word;
 
-	store_status(s, &st);
+	store_status_brief(s, &st);
 	store_floor_get(s, &mark, &floor);
 	*ret = st.uuid;
 	memcpy(&word, ret->b, sizeof(word));

@@ -32,9 +32,15 @@ void ping_asked(struct conductor *c, const struct link_msg *m)
 	for (uint32_t i = 0; i < m->group_count; i++) {
 		const struct link_group *lg = &m->groups[i];
 		struct group *g = route_group(c, m, &lg->group);
-		struct link_group *out = &pong.groups[pong.group_count++];
+		struct link_group *out = &pong.groups[pong.group_count];
 		struct rules_facts f;
 
+		if (lg->role == 0) {
+			if (g != NULL)
+				ping_list_withdrawn(g, m);
+			continue;
+		}
+		pong.group_count++;
 		*out = *lg;
 		out->granted = 0;
 		out->cfg = 0;
@@ -49,6 +55,7 @@ void ping_asked(struct conductor *c, const struct link_msg *m)
 			tenure_pinged(g, lg->cfg);
 			split_brain_told(g, m->site, lg->granted);
 			out->role |= g->features->split.notices;
+			ping_list_accept(g, m, lg, out);
 		}
 		if (g->open_epoch != 0 && lg->epoch < g->view.last_forced_epoch &&
 		    (g->view.flags & VG_FLAG_PLANNED) == 0)
@@ -65,7 +72,7 @@ void ping_asked(struct conductor *c, const struct link_msg *m)
 			out->cfg = stored != NULL ? stored->cfg : 0;
 		}
 		if (g->eff.role != RULES_SECONDARY || g->rules.role != RULES_SECONDARY ||
-		    !group_streams(g))
+		    !group_follows_quietly(g))
 			op_wake(&g->op); /* PG5 */
 	}
 	(void)!link_reply(c, m, &pong);
@@ -94,8 +101,10 @@ void ping_answered(struct conductor *c, const struct link_msg *m)
 
 		if (g != NULL && group_link(g, m->site) != repl_link(m->site, m->shard))
 			continue;
-		if (g != NULL)
+		if (g != NULL) {
 			split_brain_told(g, m->site, lg->role);
+			ping_list_answered(g, m, lg);
+		}
 		if (g != NULL && vg_is_demoted(&g->view) && vg_site_index(&g->view, m->site) >= 0)
 			g->features->handover.stored_cfg[vg_site_index(&g->view, m->site)] =
 				lg->cfg;
@@ -131,11 +140,12 @@ void pings_send(struct conductor *c)
 		if (!p->up || c->stopping)
 			continue;
 		m->group_count = 0;
-		LIST_FOR_EACH(n, &c->groups)
-			ping_add(c, container_of(n, struct group, link), p, m);
+		LIST_FOR_EACH(n, &c->pings.groups)
+			ping_add(c, container_of(n, struct group, ping.link), p, m);
 		if (m->group_count > 0)
 			(void)!repl_link_send(c->repl, p->link, m);
 	}
+	ping_list_sent(c);
 	completion_arm(&c->pings.ping.done, &c->op, W_PING);
 	c->pings.ping.deadline.v = clock_now(c->env->clock).v + c->o.timers.ping_ms * MS_NS;
 	clock_timer_arm(c->env->clock, &c->pings.ping);
@@ -156,27 +166,15 @@ static void ping_begin(struct conductor *c, struct link_msg *m)
 static void ping_add(struct conductor *c, struct group *g, const struct conductor_peer *p,
 		     struct link_msg *m)
 {
-	struct lsn tail, commit;
-	struct replica *r;
+	struct link_group entry;
 
-	if (!g->eff.ping || p == NULL || vg_site_index(&g->view, p->site) < 0 ||
-	    group_peer(g, p->site) != p)
-		return;
-	r = replica_find(c->store, &g->uuid);
-	if (r == NULL)
+	if (!ping_list_entry(g, p, &entry))
 		return;
 	if (m->group_count == LINK_GROUPS_MAX) {
 		(void)!repl_link_send(c->repl, p->link, m);
 		m->group_count = 0;
 	}
-	replica_head(r, &tail, &commit);
-	m->groups[m->group_count++] = (struct link_group){.group = g->uuid,
-							  .epoch = g->view.epoch,
-							  .cfg = g->view.cfg,
-							  .head = tail,
-							  .commit = commit,
-							  .granted = g->features->split.notices,
-							  .role = 1};
+	m->groups[m->group_count++] = entry;
 }
 
 void ping_reads(struct group *g)

@@ -39,7 +39,7 @@ static bool hears_primary(const struct group *g)
 {
 	return is_connected(g, g->view.primary) && g->primary.heard_epoch == g->view.epoch &&
 	       clock_now(g->c->env->clock).v <
-		       g->primary.heard.v + 2 * g->c->o.timers.drop_ms * MS_NS;
+		       ping_last_heard(g).v + 2 * g->c->o.timers.drop_ms * MS_NS;
 }
 
 static bool is_async_replica(const struct group *g)

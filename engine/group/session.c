@@ -26,6 +26,12 @@ bool session_is_asked(const struct group *g)
 	return g->wish.solo_asked != 0 && g->wish.solo_asked == g->view.cfg;
 }
 
+void session_note(struct group *g)
+{
+	if (is_wanted(g))
+		g->c->session_wanted = true;
+}
+
 /* When the quorum has answered, those groups look at their lease again. */
 static bool look(struct conductor *c, bool news)
 {
@@ -33,12 +39,15 @@ static bool look(struct conductor *c, bool news)
 		!currency_is_established(c) && (authority_has_quorum(c->site.authority) ||
 						authority_status(c->site.authority)->read_only);
 
+	if (!c->session_wanted)
+		return wanted;
+	c->session_wanted = false;
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
 
 		if (!is_wanted(g))
 			continue;
-		wanted = true;
+		wanted = c->session_wanted = true;
 		if (news)
 			op_wake(&g->op);
 	}

@@ -131,7 +131,7 @@ static void shortage_tell(struct group *g, uint32_t site, enum link_kind kind,
 	struct link_msg *m = &g->c->msg;
 	struct store_status st;
 
-	store_status(g->c->store, &st);
+	store_status_brief(g->c->store, &st);
 	memset(m, 0, sizeof(*m));
 	m->kind = kind;
 	m->room = (struct link_room){
@@ -249,7 +249,7 @@ void shortage_progress(struct group *g)
 	if (now < s->look_at.v || g->follow.follower != NULL)
 		return;
 	s->look_at.v = now + LOOK_MS * MS_NS;
-	store_status(g->c->store, &st);
+	store_status_brief(g->c->store, &st);
 	free_bytes = store_import_bytes(g->c->store, &g->uuid);
 	if (s->free == 0)
 		s->free = free_bytes + 1;

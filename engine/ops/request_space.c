@@ -179,7 +179,7 @@ int room_check_new_group(struct conductor_request *r)
 				    "cannot create the group: this site has reached the "
 				    "limit of %u groups",
 				    c->group_count);
-	store_status(c->store, &st);
+	store_status_brief(c->store, &st);
 	if (st.has_chunks_for_replica &&
 	    store_writable_bytes(c->store) >= HEADROOM_BYTES + st.replica_cost_bytes)
 		return 0;

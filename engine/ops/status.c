@@ -559,7 +559,7 @@ static void group_fill(struct group *g, struct group_status *s)
 	}
 	s->ack_mask = g->open_epoch != 0 ? g->eff.ack_mask : s->isr_mask;
 	if (s->role == GROUP_ROLE_SECONDARY && g->primary.heard.v != 0)
-		s->state_age_ms = (now - g->primary.heard.v) / MS_NS;
+		s->state_age_ms = (now - ping_last_heard(g).v) / MS_NS;
 	s->failover_ns = g->ops->report.failover_ns;
 	s->volume_count = g->catalog.volume_count;
 	group_reason(g, s);

@@ -361,15 +361,14 @@ const struct authority_member *authority_older(const struct authority *a, uint32
 {
 	const struct authority_status *s = &a->status;
 	const struct authority_member *who = s->foreign ? s->site : s->member;
-	uint32_t count = s->foreign ? s->site_count : s->member_count;
+	uint32_t count = s->foreign ? s->site_count : s->member_count, i = 0;
 
-	if (version <= 1 || s->alone || fsm_state_version(a->fsm) >= version ||
+	while (i < count && who[i].fsm_version >= version)
+		i++;
+	if (i == count || version <= 1 || s->alone || fsm_state_version(a->fsm) >= version ||
 	    (version <= VG_ADOPT_VERSION && own_is_given(a)))
 		return NULL;
-	for (uint32_t i = 0; i < count; i++)
-		if (who[i].fsm_version < version)
-			return &who[i];
-	return NULL;
+	return &who[i];
 }
 
 int authority_check(const struct authority *a, const struct vg_cmd *cmd)

@@ -151,6 +151,17 @@ void authority_heard(struct authority *a, const struct head *heads, uint32_t cou
 /* Counts applied changes; a watcher compares it to what it saw. */
 uint64_t authority_version(const struct authority *a);
 
+/* A reader's position in the log of changed views.  It starts zeroed. */
+struct authority_cursor {
+	uint64_t base, own;
+	bool loaded;
+};
+/* Call this first.  True: changes were missed, so the reader must scan all views once. */
+bool authority_changes_overran(const struct authority *a, struct authority_cursor *cursor);
+/* The next group whose view was added, changed or deleted; false if there is none. */
+bool authority_next_change(const struct authority *a, struct authority_cursor *cursor,
+			   struct uuid *ret_group);
+
 /* While attached, op is woken (op_wake) after every applied change and every change of status. */
 struct authority_watch {
 	struct op *op;

@@ -23,7 +23,6 @@
 #include "engine/base/seeded_bug.h"
 #include "engine/quorum/fsm_state.h"
 
-static void make_room(struct fsm *f);
 static int check_create(const struct fsm *f, const struct vg_cmd *cmd);
 static int check_sites(const struct vg_cmd *cmd);
 static int check_config(const struct vg_view *v, const struct vg_cmd *cmd);
@@ -40,7 +39,6 @@ static void apply_adopt(struct fsm *f, const struct vg_cmd *cmd);
 static void apply_change(struct fsm *f, struct vg_view *v, const struct vg_cmd *cmd);
 static void new_epoch(struct vg_view *v, uint32_t site, uint64_t incarnation);
 static void set_sites(struct fsm *f, struct vg_view *v, const struct vg_cmd *cmd);
-static uint32_t lower_bound(const struct fsm *f, const struct uuid *vg);
 
 int fsm_open(struct fsm **ret_f)
 {
@@ -62,27 +60,14 @@ void fsm_close(struct fsm **f)
 	if (*f == NULL)
 		return;
 	free((*f)->vg);
+	free((*f)->keys);
 	free(*f);
 	*f = NULL;
 }
 
 void fsm_reset(struct fsm *f)
 {
-	free(f->vg);
-	memset(f, 0, sizeof(*f));
-}
-
-void fsm_copy(struct fsm *f, const struct fsm *from)
-{
-	struct fsm copy = *from;
-
-	for (f->count = 0; f->count < from->count; f->count++) {
-		make_room(f);
-		f->vg[f->count] = from->vg[f->count];
-	}
-	copy.vg = f->vg;
-	copy.capacity = f->capacity;
-	*f = copy;
+	(void)fsm_table_replace(f, &(struct fsm){0}); /* an empty table needs no memory */
 }
 
 uint32_t fsm_count(const struct fsm *f)
@@ -93,21 +78,6 @@ uint32_t fsm_count(const struct fsm *f)
 const struct vg_view *fsm_at(const struct fsm *f, uint32_t index)
 {
 	return index < f->count ? &f->vg[index] : NULL;
-}
-
-const struct vg_view *fsm_find(const struct fsm *f, const struct uuid *vg)
-{
-	uint32_t i = lower_bound(f, vg);
-
-	return i < f->count && uuid_equal(&f->vg[i].vg, vg) ? &f->vg[i] : NULL;
-}
-
-const struct vg_view *fsm_find_name(const struct fsm *f, const char *name)
-{
-	for (uint32_t i = 0; i < f->count; i++)
-		if (strcmp(f->vg[i].name, name) == 0)
-			return &f->vg[i];
-	return NULL;
 }
 
 uint32_t fsm_node_count(const struct fsm *f)
@@ -159,13 +129,11 @@ int fsm_apply(struct fsm *f, const struct vg_cmd *cmd, struct vg_view *ret_chang
 		apply_node(f, cmd);
 		return 0;
 	}
-	if (cmd->kind == VG_CREATE) {
-		make_room(f);
+	if (cmd->kind == VG_CREATE)
 		apply_create(f, cmd);
-	}
 	if (cmd->kind == VG_ADOPT)
 		apply_adopt(f, cmd);
-	i = lower_bound(f, &cmd->vg);
+	i = fsm_table_search(f, &cmd->vg);
 	assert(i < f->count && uuid_equal(&f->vg[i].vg, &cmd->vg));
 	if (cmd->kind == VG_DELETE) {
 		if (ret_changed != NULL) {
@@ -176,8 +144,10 @@ int fsm_apply(struct fsm *f, const struct vg_cmd *cmd, struct vg_view *ret_chang
 		apply_delete(f, i);
 		return 0;
 	}
-	if (cmd->kind != VG_CREATE && cmd->kind != VG_ADOPT)
+	if (cmd->kind != VG_CREATE && cmd->kind != VG_ADOPT) {
 		apply_change(f, &f->vg[i], cmd);
+		change_log_add(&f->changes, &cmd->vg);
+	}
 	assert(f->vg[i].isr != 0);			/* F1 */
 	assert(vg_in_isr(&f->vg[i], f->vg[i].primary)); /* F2 */
 	if (ret_changed != NULL)
@@ -187,7 +157,7 @@ int fsm_apply(struct fsm *f, const struct vg_cmd *cmd, struct vg_view *ret_chang
 
 int fsm_mirror_view(struct fsm *f, const struct vg_view *v)
 {
-	uint32_t i = lower_bound(f, &v->vg);
+	uint32_t i = fsm_table_search(f, &v->vg);
 	bool known = i < f->count && uuid_equal(&f->vg[i].vg, &v->vg);
 
 	if ((v->flags & VG_FLAG_DELETED) != 0) {
@@ -197,14 +167,9 @@ int fsm_mirror_view(struct fsm *f, const struct vg_view *v)
 			note_deleted(f, &v->vg);
 		return 0;
 	}
-	if (!known) {
-		if (f->count == VG_COUNT_MAX)
-			return -ERR_FULL;
-		make_room(f);
-		memmove(&f->vg[i + 1], &f->vg[i], (f->count - i) * sizeof(f->vg[0]));
-		f->count++;
-	}
-	f->vg[i] = *v;
+	if (!known && f->count == VG_COUNT_MAX)
+		return -ERR_FULL;
+	fsm_table_put(f, v);
 	return 0;
 }
 
@@ -214,19 +179,6 @@ void fsm_mirror_boot(struct fsm *f, uint32_t site, uint64_t boot)
 
 	if (check_node(f, &cmd) == 0)
 		apply_node(f, &cmd);
-}
-
-static void make_room(struct fsm *f)
-{
-	uint32_t want = f->capacity == 0 ? 16 : f->capacity * 2;
-	struct vg_view *grown;
-
-	if (f->count < f->capacity)
-		return;
-	grown = realloc(f->vg, want * sizeof(*grown));
-	assert(grown != NULL); /* members must not diverge by memory: stop here */
-	f->vg = grown;
-	f->capacity = want;
 }
 
 /* ---- conditions ---- */
@@ -397,12 +349,9 @@ static bool name_valid(const char *name)
 
 static void apply_create(struct fsm *f, const struct vg_cmd *cmd)
 {
-	uint32_t at = lower_bound(f, &cmd->vg);
-	struct vg_view *v = &f->vg[at];
+	struct vg_view created, *v = &created;
 	int first;
 
-	memmove(v + 1, v, (f->count - at) * sizeof(*v));
-	f->count++;
 	memset(v, 0, sizeof(*v));
 	v->vg = cmd->vg;
 	memcpy(v->name, cmd->name, strlen(cmd->name));
@@ -416,6 +365,7 @@ static void apply_create(struct fsm *f, const struct vg_cmd *cmd)
 	v->primary = cmd->site;
 	v->primary_incarnation = cmd->incarnation;
 	v->epoch = 1;
+	fsm_table_put(f, v);
 }
 
 static void apply_adopt(struct fsm *f, const struct vg_cmd *cmd)
@@ -430,6 +380,7 @@ static void apply_adopt(struct fsm *f, const struct vg_cmd *cmd)
 
 static void note_deleted(struct fsm *f, const struct uuid *vg)
 {
+	change_log_add(&f->changes, vg);
 	f->deleted[f->deleted_next] = *vg;
 	f->deleted_next = (f->deleted_next + 1) % DELETED_MAX;
 }
@@ -437,8 +388,7 @@ static void note_deleted(struct fsm *f, const struct uuid *vg)
 static void apply_delete(struct fsm *f, uint32_t index)
 {
 	note_deleted(f, &f->vg[index].vg);
-	f->count--;
-	memmove(&f->vg[index], &f->vg[index + 1], (f->count - index) * sizeof(f->vg[0]));
+	fsm_table_remove(f, index);
 }
 
 static void apply_node(struct fsm *f, const struct vg_cmd *cmd)
@@ -453,8 +403,10 @@ static void apply_node(struct fsm *f, const struct vg_cmd *cmd)
 	for (uint32_t g = 0; g < f->count; g++) {
 		int x = vg_site_index(&f->vg[g], cmd->site);
 
-		if (x >= 0)
-			f->vg[g].site[x].boot = cmd->incarnation;
+		if (x < 0 || f->vg[g].site[x].boot == cmd->incarnation)
+			continue;
+		f->vg[g].site[x].boot = cmd->incarnation;
+		change_log_add(&f->changes, &f->vg[g].vg);
 	}
 }
 
@@ -567,21 +519,4 @@ uint32_t fsm_deleted(const struct fsm *f, struct vg_view ret[FSM_DELETED_MAX])
 			ret[count++] =
 				(struct vg_view){.vg = f->deleted[i], .flags = VG_FLAG_DELETED};
 	return count;
-}
-
-static uint32_t lower_bound(const struct fsm *f, const struct uuid *vg)
-{
-	uint32_t low = 0, high = f->count;
-
-	while (low < high) {
-		uint32_t mid = (low + high) / 2;
-		const struct uuid *other = &f->vg[mid].vg;
-
-		/* The first byte decides most steps, without a call. */
-		if (other->b[0] != vg->b[0] ? other->b[0] < vg->b[0] : uuid_compare(other, vg) < 0)
-			low = mid + 1;
-		else
-			high = mid;
-	}
-	return low;
 }

@@ -9,10 +9,14 @@
 #include "engine/base/attr.h"
 #include "engine/quorum/view.h"
 
+struct change_log;
 struct fsm;
 
 MUST_CHECK int fsm_open(struct fsm **ret_f); /* -ERR_NOMEM */
+/* Bring a copy up to date.  `f` is empty, or was changed only by earlier calls with the same `from`. */
 void fsm_copy(struct fsm *f, const struct fsm *from);
+/* The groups whose view was added, changed or deleted. */
+const struct change_log *fsm_changes(const struct fsm *f);
 void fsm_seed_bug(struct fsm *f); /* test builds only: R10 is taken away */
 void fsm_close(struct fsm **f);
 void fsm_reset(struct fsm *f); /* back to no group, no node */

@@ -199,9 +199,10 @@ int fsm_load(struct fsm *f, const void *data, uint32_t bytes)
 		free(fresh.vg);
 		return -ERR_CORRUPT;
 	}
-	free(f->vg);
-	*f = fresh;
-	return 0;
+	if (fsm_table_replace(f, &fresh) == 0)
+		return 0;
+	free(fresh.vg);
+	return -ERR_NOMEM;
 }
 
 /* ---- one command ---- */

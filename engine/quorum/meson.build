@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 quorum_sources = files(
   'authority.c',
-  'authority_alone.c', 'authority_mirror.c',
+  'authority_alone.c', 'authority_changes.c', 'authority_mirror.c',
   'authority_own.c', 'authority_told.c',
   'consensus.c', 'consensus_members.c',
   'fsm.c',
-  'fsm_codec.c',
+  'fsm_codec.c', 'fsm_table.c',
   'heads.c',
   'member.c', 'member_change.c', 'member_seats.c',
   'member_form.c',

@@ -201,7 +201,7 @@ static void base_send(struct base_copy *b, struct base_slot *slot)
 	rc = conn_send_payload(s->member.peer->conns[FRAME_CONN_BULK], &h, head,
 			       frame_base_encode(head, &m), slot->buf, bytes);
 	if (rc < 0) {
-		s->member.wants_room = true;
+		member_wait_for_room(&s->member);
 		return; /* wait: room */
 	}
 	buf_unref(&slot->buf);

@@ -483,7 +483,7 @@ static bool slot_send(struct compare *c, struct compare_slot *slot)
 	member_header(&s->member, FRAME_BASE, s->epoch.number, s->base_lsn, &h);
 	if (conn_send_payload(s->member.peer->conns[FRAME_CONN_BULK], &h, head,
 			      frame_base_encode(head, &m), slot->buf, bytes) < 0) {
-		s->member.wants_room = true;
+		member_wait_for_room(&s->member);
 		return false; /* wait: room */
 	}
 	buf_unref(&slot->buf);

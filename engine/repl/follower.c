@@ -310,7 +310,7 @@ static uint64_t follower_window(const struct repl_follower *f)
 	struct store_status st;
 	uint64_t bytes;
 
-	store_status(f->store, &st);
+	store_status_brief(f->store, &st);
 	bytes = st.journal_bytes / 8; /* so that what waits in the pipe never fills the journal */
 	if (bytes < WINDOW_BYTES_MIN)
 		bytes = WINDOW_BYTES_MIN;

@@ -67,11 +67,13 @@ void peer_init(struct repl_peer *p, struct repl *r, const struct repl_peer_opts 
 	op_init(&p->op, r->env->ready, peer_step);
 	list_init(&p->followers);
 	list_init(&p->sources);
-	list_init(&p->attaches);
+	list_init(&p->room_waiters);
+	list_init(&p->new_attaches);
 	repair_init(p);
 	for (uint32_t i = 0; i < PEER_BUCKETS; i++) {
 		list_init(&p->follower_buckets[i]);
 		list_init(&p->source_buckets[i]);
+		list_init(&p->attach_buckets[i]);
 	}
 }
 
@@ -384,7 +386,6 @@ static void peer_end_members(struct list *members, void (*ended)(struct repl_mem
 void peer_down(struct repl_peer *p, const char *why)
 {
 	bool was_up = p->state == PEER_UP;
-	struct list_link *link;
 	char text[sizeof(p->error)];
 
 	if (p->state == PEER_IDLE)
@@ -403,9 +404,7 @@ void peer_down(struct repl_peer *p, const char *why)
 	peer_end_members(&p->followers, follower_session_ended);
 	peer_end_members(&p->sources, source_session_ended);
 	repair_session_ended(p);
-	while ((link = list_pop_front(&p->attaches)) != NULL)
-		free(container_of(link, struct attach_pending, link));
-	p->attach_count = 0;
+	peer_free_attaches(p);
 	p->retry_at.v = clock_now(p->env->clock).v + p->retry_ms * MS_NS;
 	p->retry_ms = 2 * p->retry_ms < RETRY_MS_MAX ? 2 * p->retry_ms : RETRY_MS_MAX;
 	repl_wake(p->repl);
@@ -528,6 +527,43 @@ static int peer_dispatch(struct repl_peer *p, const struct conn_frame *f)
 	return -ERR_PROTOCOL;
 }
 
+static struct list *attach_bucket(struct repl_peer *p, const struct uuid *group)
+{
+	return &p->attach_buckets[uuid_bucket(group) % PEER_BUCKETS];
+}
+
+struct attach_pending *peer_find_attach(struct repl_peer *p, const struct repl_attach *attach)
+{
+	if (p == NULL || p->state != PEER_UP || p->session != attach->session)
+		return NULL;
+	LIST_FOR_EACH(link, attach_bucket(p, &attach->group)) {
+		struct attach_pending *a = container_of(link, struct attach_pending, bucket);
+
+		if (a->attach.ticket == attach->ticket)
+			return a;
+	}
+	return NULL;
+}
+
+void peer_remove_attach(struct repl_peer *p, struct attach_pending *a)
+{
+	list_remove(&a->bucket);
+	if (list_linked(&a->new_link))
+		list_remove(&a->new_link);
+	p->attach_count--;
+}
+
+void peer_free_attaches(struct repl_peer *p)
+{
+	for (uint32_t i = 0; i < PEER_BUCKETS && p->attach_count > 0; i++)
+		LIST_FOR_EACH_SAFE(link, &p->attach_buckets[i]) {
+			struct attach_pending *a = container_of(link, struct attach_pending, bucket);
+
+			peer_remove_attach(p, a);
+			free(a);
+		}
+}
+
 static int peer_attach(struct repl_peer *p, const struct conn_frame *f)
 {
 	struct attach_pending *a;
@@ -561,7 +597,8 @@ static int peer_attach(struct repl_peer *p, const struct conn_frame *f)
 		.can_ship = (p->features & REPL_FEATURE_SHIP) != 0,
 		.snapshot = a->body.snapshot,
 	};
-	list_push_back(&p->attaches, &a->link);
+	list_push_back(attach_bucket(p, &a->attach.group), &a->bucket);
+	list_push_back(&p->new_attaches, &a->new_link);
 	p->repl->attach_arrived = true;
 	p->attach_count++;
 	repl_wake(r);
@@ -574,14 +611,13 @@ static void peer_detach(struct repl_peer *p, const struct conn_frame *f)
 
 	if (m != NULL)
 		(void)source_frame(m, f);
-	LIST_FOR_EACH_SAFE(link, &p->attaches) {
-		struct attach_pending *a = container_of(link, struct attach_pending, link);
+	LIST_FOR_EACH_SAFE(link, attach_bucket(p, &f->h.group)) {
+		struct attach_pending *a = container_of(link, struct attach_pending, bucket);
 
 		if (a->group_session != f->h.group_session ||
 		    !uuid_equal(&a->attach.group, &f->h.group))
 			continue;
-		list_remove(link);
-		p->attach_count--;
+		peer_remove_attach(p, a);
 		free(a);
 	}
 }
@@ -626,23 +662,25 @@ void peer_remove(struct repl_member *m)
 	op_wake(&m->peer->op); /* a frame of it may wait: it is dropped now */
 	list_remove(&m->all);
 	list_remove(&m->bucket);
+	if (list_linked(&m->room))
+		list_remove(&m->room);
 	m->peer = NULL;
 }
 
 /* Those who met a full queue look again. */
 static void peer_room(struct repl_peer *p)
 {
-	struct list *lists[2] = {&p->followers, &p->sources};
+	struct list_link *link;
 
-	for (uint32_t i = 0; i < ARRAY_COUNT(lists); i++)
-		LIST_FOR_EACH(link, lists[i]) {
-			struct repl_member *m = container_of(link, struct repl_member, all);
+	while ((link = list_pop_front(&p->room_waiters)) != NULL)
+		op_wake(container_of(link, struct repl_member, room)->op);
+}
 
-			if (m->wants_room) {
-				m->wants_room = false;
-				op_wake(m->op);
-			}
-		}
+void member_wait_for_room(struct repl_member *m)
+{
+	/* A member without an operation lives on the stack, for a single frame. */
+	if (m->peer != NULL && m->op != NULL && !list_linked(&m->room))
+		list_push_back(&m->peer->room_waiters, &m->room);
 }
 
 void member_header(const struct repl_member *m, enum frame_kind kind, uint64_t epoch,
@@ -667,7 +705,7 @@ int member_send(struct repl_member *m, enum frame_conn conn, struct frame_header
 		return -ERR_CLOSED;
 	rc = conn_send(m->peer->conns[conn], h, head, head_bytes);
 	if (rc == -ERR_BUSY || rc == -ERR_NOMEM) {
-		m->wants_room = true;
+		member_wait_for_room(m);
 		return -ERR_BUSY;
 	}
 	return rc;

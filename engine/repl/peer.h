@@ -81,7 +81,9 @@ struct repl_peer {
 
 	struct list followers, sources; /* of the session that is up; by repl_member.all */
 	struct list follower_buckets[PEER_BUCKETS], source_buckets[PEER_BUCKETS];
-	struct list attaches; /* not answered yet, oldest first */
+	struct list room_waiters; /* members that met a full queue */
+	struct list attach_buckets[PEER_BUCKETS]; /* not answered yet, by group */
+	struct list new_attaches;		  /* those not taken yet, oldest first */
 	uint32_t attach_count;
 
 	/* repair.c */
@@ -100,14 +102,13 @@ struct repl_member {
 	uint64_t group_session;
 	struct uuid group;
 	struct op *op;	 /* woken when room was freed and when the session ended */
-	bool wants_room; /* woken once when a queue has room */
+	struct list_link room; /* of repl_peer.room_waiters: woken once when a queue has room */
 };
 
 struct attach_pending {
-	struct list_link link;
+	struct list_link bucket, new_link;
 	struct repl_attach attach; /* what volume sees */
 	uint64_t group_session;
-	bool taken;
 	struct frame_attach body;
 };
 
@@ -156,7 +157,12 @@ void peer_remove(struct repl_member *m); /* no effect when it is removed already
 /* Headers of frames of a member: session, group and group session are filled in. */
 void member_header(const struct repl_member *m, enum frame_kind kind, uint64_t epoch,
 		   struct lsn lsn, struct frame_header *ret);
-/* Small frames of a member on one of its peer's connections: 0, -ERR_BUSY (wants_room is set),
+/* An attach of the current session that is not answered yet, or NULL. */
+struct attach_pending *peer_find_attach(struct repl_peer *p, const struct repl_attach *attach);
+void peer_remove_attach(struct repl_peer *p, struct attach_pending *a); /* the caller frees it */
+void peer_free_attaches(struct repl_peer *p);
+void member_wait_for_room(struct repl_member *m);
+/* Small frames of a member on one of its peer's connections: 0, -ERR_BUSY (it waits for room),
  * -ERR_CLOSED. */
 MUST_CHECK int member_send(struct repl_member *m, enum frame_conn conn, struct frame_header *h,
 			   const void *head, uint32_t head_bytes);

@@ -158,8 +158,7 @@ void repl_abandon(struct repl **repl)
 		for (uint32_t k = 0; k < FRAME_CONN_COUNT; k++)
 			conn_abandon(&r->peers[i].conns[k]);
 		conn_abandon(&r->peers[i].probe.conn);
-		LIST_FOR_EACH_SAFE(link, &r->peers[i].attaches)
-			free(container_of(link, struct attach_pending, link));
+		peer_free_attaches(&r->peers[i]);
 	}
 	free(r);
 }
@@ -478,17 +477,18 @@ bool repl_attach_take(struct repl *r, struct repl_attach *ret)
 
 	if (!r->attach_arrived)
 		return false;
-	for (uint32_t i = 0; i < r->peer_count; i++)
-		LIST_FOR_EACH(link, &r->peers[i].attaches) {
-			struct attach_pending *a = container_of(link, struct attach_pending, link);
+	for (uint32_t i = 0; i < r->peer_count; i++) {
+		struct list_link *link = list_first(&r->peers[i].new_attaches);
+		struct attach_pending *a =
+			link != NULL ? container_of(link, struct attach_pending, new_link) : NULL;
 
-			if (!a->taken && (best == NULL || a->attach.ticket < best->attach.ticket))
-				best = a;
-		}
+		if (a != NULL && (best == NULL || a->attach.ticket < best->attach.ticket))
+			best = a;
+	}
 	r->attach_arrived = best != NULL;
 	if (best == NULL)
 		return false;
-	best->taken = true;
+	list_remove(&best->new_link);
 	*ret = best->attach;
 	return true;
 }
@@ -496,25 +496,16 @@ bool repl_attach_take(struct repl *r, struct repl_attach *ret)
 void repl_attach_refuse(struct repl *r, const struct repl_attach *a, const char *why)
 {
 	struct repl_peer *p = repl_find_peer(r, repl_link(a->site, a->shard));
-	struct attach_pending *found = NULL;
+	struct attach_pending *found = peer_find_attach(p, a);
 	struct frame_refuse m = {.rc = -ERR_REFUSED};
 	struct repl_member tmp = {.peer = p, .group = a->group};
 	struct frame_header h;
 	uint8_t head[FRAME_REFUSE_BYTES_MAX];
 
-	if (p == NULL || p->state != PEER_UP || p->session != a->session)
-		return;
-	LIST_FOR_EACH(link, &p->attaches) {
-		struct attach_pending *x = container_of(link, struct attach_pending, link);
-
-		if (x->attach.ticket == a->ticket)
-			found = x;
-	}
 	if (found == NULL)
 		return;
 	tmp.group_session = found->group_session;
-	list_remove(&found->link);
-	p->attach_count--;
+	peer_remove_attach(p, found);
 	free(found);
 	snprintf(m.text, sizeof(m.text), "%s", why);
 	member_header(&tmp, FRAME_ATTACH_REFUSE, a->epoch_number, (struct lsn){0}, &h);

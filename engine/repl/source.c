@@ -63,26 +63,17 @@ static void source_end(struct repl_source *s, enum repl_state state, int rc);
 int repl_source_open(struct repl *r, const struct repl_source_spec *spec,
 		     struct repl_source **ret_source)
 {
-	struct attach_pending *a = NULL;
 	struct replica_status st;
 	struct repl_source *s;
 	struct repl_peer *p = repl_find_peer(r, repl_link(spec->attach.site, spec->attach.shard));
+	struct attach_pending *a = peer_find_attach(p, &spec->attach);
 
-	if (p == NULL || p->state != PEER_UP || p->session != spec->attach.session)
-		return -ERR_CLOSED;
-	LIST_FOR_EACH(link, &p->attaches) {
-		struct attach_pending *x = container_of(link, struct attach_pending, link);
-
-		if (x->attach.ticket == spec->attach.ticket)
-			a = x;
-	}
 	if (a == NULL)
 		return -ERR_CLOSED;
 	s = calloc(1, sizeof(*s));
 	if (s == NULL)
 		return -ERR_NOMEM;
-	list_remove(&a->link);
-	p->attach_count--;
+	peer_remove_attach(p, a);
 	s->repl = r;
 	s->env = r->env;
 	s->wake = spec->wake;

@@ -283,6 +283,7 @@ void stage_begun(struct repl_follower *f, int rc)
 	counter_add(f->env->counters, CTR_REPL_COMPARES_RESUMED, f->resumes);
 	f->phase = FOLLOWER_STAGING;
 	f->state = REPL_STAGING;
+	op_wake(f->wake);
 	f->told.v = 0;
 	f->acked_once = false; /* the first ACK lets the source begin */
 	op_wake(&f->op);

@@ -163,13 +163,13 @@ static int tail_send(struct repl_source *s, struct record *rec)
 	if (s->received.v < s->commit.v &&
 	    conn_is_backlogged(s->member.peer->conns[FRAME_CONN_DATA], BACKLOG_BYTES) &&
 	    s->next.v - s->received.v > BACKLOG_BYTES) {
-		s->member.wants_room = true;
+		member_wait_for_room(&s->member);
 		return -ERR_BUSY; /* T4: queued records hold the writers' buffers, too */
 	}
 	member_header(&s->member, FRAME_RECORD, s->epoch.number, s->commit, &h);
 	rc = conn_send_record(s->member.peer->conns[FRAME_CONN_DATA], &h, rec);
 	if (rc < 0) {
-		s->member.wants_room = true;
+		member_wait_for_room(&s->member);
 		return rc;
 	}
 	s->next = rec->view.end; /* S2 */

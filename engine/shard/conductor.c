@@ -22,7 +22,7 @@
 
 static void conductor_step(struct op *op);
 static void conductor_links(struct conductor *c);
-static void conductor_views(struct conductor *c);
+static void conductor_reap(struct conductor *c);
 static void conductor_tell_all(struct conductor *c, enum link_kind kind);
 static void conductor_last_head(struct group *g, struct link_msg *m);
 static void conductor_wake_groups(struct conductor *c);
@@ -56,6 +56,9 @@ int conductor_open(struct env *env, const struct conductor_opts *opts, struct co
 	for (uint32_t i = 0; i < UUID_BUCKETS; i++)
 		list_init(&c->buckets[i]);
 	list_init(&c->requests);
+	list_init(&c->dropped);
+	list_init(&c->changes.groups);
+	list_init(&c->pings.groups);
 	list_link_init(&c->site.watch.link);
 	c->site.watch.op = &c->op;
 	for (uint32_t i = 0; i < opts->site_count; i++) {
@@ -63,7 +66,10 @@ int conductor_open(struct env *env, const struct conductor_opts *opts, struct co
 			continue;
 		links_init(&c->peers[c->peer_count++], c->site.sites[i].id, c->boot);
 	}
-	if (c->o.ops->jobs_open(c) < 0 || bulk_open(c) < 0 || repairs_open(c) < 0) {
+	c->by_name = calloc(opts->groups_max + 1, sizeof(struct group *));
+	if (c->o.ops->jobs_open(c) < 0 || c->by_name == NULL || bulk_open(c) < 0 ||
+	    repairs_open(c) < 0) {
+		free(c->by_name);
 		free(c->bulk);
 		c->o.ops->jobs_free(c);
 		free(c);
@@ -114,6 +120,8 @@ void conductor_detach(struct conductor *c)
 
 static void conductor_free_group(struct group *g)
 {
+	if (list_linked(&g->changed))
+		list_remove(&g->changed);
 	free(g->gossip);
 	free(g->ops);
 	group_free(g);
@@ -128,6 +136,7 @@ void conductor_abandon(struct conductor **cp)
 	while ((n = list_pop_front(&c->groups)) != NULL)
 		conductor_free_group(container_of(n, struct group, link));
 	op_unqueue(&c->op);
+	free(c->by_name);
 	free(c->repairs);
 	free(c->bulk);
 	c->o.ops->jobs_free(c);
@@ -177,7 +186,8 @@ static void conductor_step(struct op *op)
 		conductor_links(c);
 		bulk_progress(c);
 	}
-	conductor_views(c);
+	conductor_reap(c);
+	changes_progress(c);
 	routes_progress(c);
 	currency_progress(c);
 	unfinished_progress(c);
@@ -337,134 +347,50 @@ static void conductor_links(struct conductor *c)
 	conductor_attaches(c);
 }
 
-static void conductor_add_group(struct conductor *c, const struct uuid *uuid, const char *name)
+struct group *conductor_add_group(struct conductor *c, const struct uuid *uuid, const char *name)
 {
-	struct group *g;
+	struct group *g = conductor_group(c, uuid);
 
-	if (conductor_group(c, uuid) != NULL || c->group_count >= c->o.groups_max ||
-	    !shard_owns(c, uuid))
-		return;
+	if (g != NULL || c->group_count >= c->o.groups_max || !shard_owns(c, uuid))
+		return g;
 	g = group_open(c, uuid);
 	if (g == NULL)
-		return;
+		return NULL;
 	memcpy(g->name, name, strnlen(name, NAME_BYTES_MAX));
-	list_link_init(&g->link);
-	list_link_init(&g->bucket);
 	g->gossip = calloc(1, sizeof(*g->gossip));
 	g->ops = calloc(1, c->o.ops->group_state_bytes);
 	if (g->gossip == NULL || g->ops == NULL) {
 		conductor_free_group(g);
-		return;
+		return NULL;
 	}
-	c->group_count++;
-	c->at.link = NULL;
 	list_push_back(&c->buckets[uuid_bucket(uuid)], &g->bucket);
 	group_name_insert(g);
-	c->version_seen = 0; /* its name may be in use */
+	return g;
 }
 
 /* Deleted groups whose replica is gone. */
 static void conductor_reap(struct conductor *c)
 {
-	uint64_t now = clock_now(c->env->clock).v;
+	LIST_FOR_EACH_SAFE(n, &c->dropped) {
+		struct group *g = container_of(n, struct group, known.dropped_link);
+		struct uuid uuid = g->uuid;
 
-	if (now < c->reap_next.v && !c->stopping)
-		return;
-	c->reap_next.v = now + SEC_NS;
-	LIST_FOR_EACH_SAFE(n, &c->groups) {
-		struct group *g = container_of(n, struct group, link);
-
-		if (g->known.dropped)
-			c->reap_next.v = 0;
-		if (g->known.dropped && replica_find(c->store, &g->uuid) == NULL)
-			group_refresh_volumes(
-				g); /* none is left: they go with their last clients */
+		if (group_replica(g) != NULL)
+			continue;
+		group_refresh_volumes(g); /* none is left: they go with their last clients */
 		group_reap_volumes(g);
-		if (!g->known.dropped || !group_is_idle(g) ||
-		    replica_find(c->store, &g->uuid) != NULL || !list_empty(&g->catalog.volumes))
+		if (!group_is_idle(g) || !list_empty(&g->catalog.volumes))
 			continue;
 		group_disarm(g);
 		if (!group_is_imported(g) && !c->stopping)
-			(void)replica_stage_drop(c->store, &g->uuid);
-		c->at.link = NULL;
-		list_remove(&g->link);
+			(void)replica_stage_drop(c->store, &uuid);
+		group_name_remove(g);
 		list_remove(&g->bucket);
-		c->group_count--;
 		c->routing.due = true;
-		currency_forget_floor(c, &g->uuid);
+		currency_forget_floor(c, &uuid);
 		conductor_free_group(g);
-		c->version_seen = c->replicas_seen =
-			0; /* C1: it may have got this site again meanwhile */
+		changes_group_freed(c, &uuid); /* C1: it may have got this site again meanwhile */
 	}
-}
-
-/* C1: those of the store's replicas. */
-static void conductor_replicas(struct conductor *c)
-{
-	uint64_t version = store_replicas_version(c->store);
-
-	if (version == c->replicas_seen)
-		return;
-	c->replicas_seen = version;
-	for (struct replica *r = replica_next(c->store, NULL); r != NULL;
-	     r = replica_next(c->store, r)) {
-		struct replica_status st;
-
-		replica_status(r, &st);
-		conductor_add_group(c, &st.group, st.name);
-	}
-	group_names_store(c); /* a resync keeps the name that it began with */
-}
-
-/* Of a thousand groups one has changed: the others need no step for it. */
-static bool group_view_moved(struct group *g, const struct vg_view *v)
-{
-	bool own = v == authority_own_view(g->c->site.authority, &g->uuid);
-	uint64_t boots = 0;
-
-	for (uint32_t i = 0; i < v->site_count; i++)
-		boots += v->site[i].boot;
-	if (g->gossip->woken.cfg == v->cfg && g->gossip->woken.epoch == v->epoch &&
-	    g->gossip->woken.boots == boots && g->gossip->woken.own == own)
-		return false;
-	g->gossip->woken.own = own;
-	g->gossip->woken.cfg = v->cfg;
-	g->gossip->woken.epoch = v->epoch;
-	g->gossip->woken.boots = boots;
-	return true;
-}
-
-/* C1, and what the authority has deleted goes. */
-static void conductor_views(struct conductor *c)
-{
-	uint64_t version = authority_version(c->site.authority);
-	const struct authority_status *as = authority_status(c->site.authority);
-	const struct vg_view *v;
-
-	conductor_replicas(c);
-	conductor_reap(c);
-	if (!as->ready ||
-	    (version == c->version_seen && c->currency.established == currency_is_established(c)))
-		return;
-	if (!c->currency.established)
-		conductor_wake_groups(c);
-	c->currency.established = currency_is_established(c);
-	c->version_seen = version;
-	for (uint32_t i = 0; (v = authority_view_at(c->site.authority, i)) != NULL; i++)
-		if (conductor_group(c, &v->vg) == NULL && vg_site_index(v, c->o.site) >= 0 &&
-		    authority_view(c->site.authority, &v->vg) != NULL &&
-		    currency_view(c, &v->vg) != NULL)
-			conductor_add_group(c, &v->vg, v->name);
-	LIST_FOR_EACH(n, &c->groups) {
-		struct group *g = container_of(n, struct group, link);
-
-		v = authority_view(c->site.authority, &g->uuid);
-		if (v == NULL)
-			currency_view_missing(g);
-		if (v == NULL || group_view_moved(g, v))
-			op_wake(&g->op);
-	}
-	group_names_resolve(c);
 }
 
 /* Where the history ends of a group that this site was primary of: so that a loss can be stated before it happens. */

@@ -17,26 +17,46 @@
 #include "engine/quorum/authority.h"
 #include "engine/store/snapshot_catalog.h"
 
+static uint32_t name_index(const struct conductor *c, const char *name)
+{
+	return conductor_name_index(c, name, (uint32_t)strlen(name));
+}
+
 void group_name_insert(struct group *g)
 {
-	g->c->at.link = NULL;
-	LIST_FOR_EACH(n, &g->c->groups) {
-		if (strcmp(container_of(n, struct group, link)->name, g->name) > 0) {
-			list_insert_between_(&g->link, n->prev, n);
-			return;
-		}
-	}
-	list_push_back(&g->c->groups, &g->link);
+	struct conductor *c = g->c;
+	uint32_t i = name_index(c, g->name);
+	struct list_link *next;
+
+	while (i < c->group_count && strcmp(c->by_name[i]->name, g->name) == 0)
+		i++;
+	next = i < c->group_count ? &c->by_name[i]->link : &c->groups.head;
+	list_insert_between_(&g->link, next->prev, next);
+	memmove(c->by_name + i + 1, c->by_name + i,
+		(c->group_count++ - i) * sizeof(struct group *));
+	c->by_name[i] = g;
+	c->at.link = NULL;
+}
+
+void group_name_remove(struct group *g)
+{
+	struct conductor *c = g->c;
+	uint32_t i = name_index(c, g->name);
+
+	while (c->by_name[i] != g)
+		i++;
+	memmove(c->by_name + i, c->by_name + i + 1,
+		(--c->group_count - i) * sizeof(struct group *));
+	list_remove(&g->link);
+	c->at.link = NULL;
 }
 
 static bool is_taken_here(struct conductor *c, const char *name, const struct uuid *group)
 {
-	LIST_FOR_EACH(n, &c->groups) {
-		const struct group *g = container_of(n, struct group, link);
-
-		if (!g->known.dropped && strcmp(g->name, name) == 0 && !uuid_equal(&g->uuid, group))
+	for (uint32_t i = name_index(c, name);
+	     i < c->group_count && strcmp(c->by_name[i]->name, name) == 0; i++)
+		if (!c->by_name[i]->known.dropped && !uuid_equal(&c->by_name[i]->uuid, group))
 			return true;
-	}
 	return false;
 }
 
@@ -57,8 +77,8 @@ static bool is_taken_at_site(const struct group *g)
 
 static void rename_to(struct group *g, const char *name)
 {
+	group_name_remove(g);
 	snprintf(g->name, sizeof(g->name), "%s", name);
-	list_remove(&g->link);
 	group_name_insert(g);
 }
 
@@ -72,48 +92,37 @@ bool group_name_is_qualified(const char *name, const struct uuid *group)
 }
 
 /* After `group rename`, the store learns the name too, for archives and for `group adopt`. */
-void group_names_store(struct conductor *c)
+void group_name_store(struct group *g)
 {
-	if (!currency_is_established(c) || c->stopping || c->store_failed)
-		return;
-	for (struct replica *r = replica_next(c->store, NULL); r != NULL;
-	     r = replica_next(c->store, r)) {
-		struct replica_status st;
-		const struct vg_view *v;
-		struct group *g;
+	struct conductor *c = g->c;
+	const struct vg_view *v = authority_view(c->site.authority, &g->uuid);
+	struct replica *r = group_replica(g);
 
-		replica_status(r, &st);
-		v = authority_view(c->site.authority, &st.group);
-		g = v != NULL && strcmp(v->name, st.name) != 0 ? conductor_group(c, &st.group)
-							       : NULL;
-		if (g == NULL || strcmp(g->name, v->name) != 0 ||
-		    group_name_is_qualified(v->name, &st.group))
-			continue;
-		replica_set_name(r, v->name);
-		snapshot_sync_mark_dirty(g);
-		op_wake(&g->op);
-	}
+	if (!currency_is_established(c) || c->stopping || c->store_failed || r == NULL ||
+	    v == NULL || strcmp(g->name, v->name) != 0 ||
+	    strcmp(group_local_status(g).name, v->name) == 0 ||
+	    group_name_is_qualified(v->name, &g->uuid))
+		return;
+	replica_set_name(r, v->name);
+	snapshot_sync_mark_dirty(g);
+	op_wake(&g->op);
 }
 
-void group_names_resolve(struct conductor *c)
+void group_name_resolve(struct group *g)
 {
-	LIST_FOR_EACH_SAFE(n, &c->groups) {
-		struct group *g = container_of(n, struct group, link);
-		const struct vg_view *v = authority_view(c->site.authority, &g->uuid);
-		char name[NAME_BYTES_MAX + 1];
-		bool yields = v != NULL && namesake_contest(c, v);
+	struct conductor *c = g->c;
+	const struct vg_view *v = authority_view(c->site.authority, &g->uuid);
+	char name[NAME_BYTES_MAX + 1];
+	bool yields = v != NULL && namesake_contest(c, v);
 
-		if (v != NULL && !yields && strcmp(v->name, g->name) != 0)
-			rename_to(g, v->name);
-		if (g->known.dropped || (!yields && (v != NULL || !is_taken_at_site(g))))
-			continue;
-		uuid_qualify_name(&g->uuid, yields ? v->name : g->name, name, sizeof(name));
-		if (strcmp(name, g->name) == 0)
-			continue;
-		conductor_event(
-			c, EVENT_STORE, g, g->name, name, 0, 0,
+	if (v != NULL && !yields && strcmp(v->name, g->name) != 0)
+		rename_to(g, v->name);
+	if (g->known.dropped || (!yields && (v != NULL || !is_taken_at_site(g))))
+		return;
+	uuid_qualify_name(&g->uuid, yields ? v->name : g->name, name, sizeof(name));
+	if (strcmp(name, g->name) == 0)
+		return;
+	conductor_event(c, EVENT_STORE, g, g->name, name, 0, 0,
 			"another group has this name; the unserved copy is now listed as %s", name);
-		rename_to(g, name);
-	}
-	group_names_store(c);
+	rename_to(g, name);
 }

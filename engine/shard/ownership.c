@@ -34,7 +34,7 @@ bool site_store_is_replaced(const struct conductor *c, const struct vg_view *v)
 
 void conductor_map_changed(struct conductor *c)
 {
-	c->version_seen = c->replicas_seen = 0;
+	c->version_seen = 0;
 	c->routing.due = true;
 	op_wake(&c->op);
 }
@@ -42,6 +42,7 @@ void conductor_map_changed(struct conductor *c)
 void conductor_set_map(struct conductor *c, const struct shard_map *map)
 {
 	c->o.map = map;
+	c->changes.map = c->changes.replicas = c->changes.views.base = 0;
 	conductor_map_changed(c);
 }
 

@@ -28,6 +28,19 @@ struct group_gossip {
 MUST_CHECK int bulk_open(struct conductor *c);
 void bulk_progress(struct conductor *c);
 
+/* changes.c */
+void changes_progress(struct conductor *c);
+/* Open a group that was freed, if it belongs to this shard again. */
+void changes_group_freed(struct conductor *c, const struct uuid *group);
+/* Walk over all groups, or only over the changed ones.  `g` is NULL at the start. */
+struct group *changes_next(struct conductor *c, bool all, const struct group *g);
+/* Every module has seen the changes: keep only the groups that still need attention. */
+void changes_prune(struct conductor *c);
+
+/* conductor.c */
+/* The group, opened if necessary.  NULL if it is another shard's, or if there is no room. */
+struct group *conductor_add_group(struct conductor *c, const struct uuid *uuid, const char *name);
+
 /* currency.c */
 /* The table has no view of the group: delete the local replica or keep it as an orphan. */
 void currency_view_missing(struct group *g);
@@ -45,11 +58,12 @@ void forgotten_told(struct conductor *c, const struct link_msg *m, const struct 
 void forgotten_ended(struct conductor *c, uint32_t site, const struct uuid *vg); /* it says so */
 
 /* group_name.c */
-/* Link the group into the conductor's list, which is sorted by name. */
+/* Add the group to the conductor's list and array, which are sorted by name, and count it. */
 void group_name_insert(struct group *g);
-void group_names_store(struct conductor *c);
-/* Rename unserved copies whose name is ambiguous.  Call when groups or views have changed. */
-void group_names_resolve(struct conductor *c);
+void group_name_remove(struct group *g);
+void group_name_store(struct group *g);
+/* Follow a rename, or qualify an ambiguous name.  Call when groups or views have changed. */
+void group_name_resolve(struct group *g);
 
 /* links.c */
 void links_init(struct peer_site *s, uint32_t site, struct mono_ns now);

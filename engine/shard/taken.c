@@ -32,7 +32,7 @@
 #include "engine/shard/private.h"
 
 #define LOOK_NS (100 * MS_NS)
-#define QUIET_LOOK_NS_PER_GROUP MS_NS /* while no view changes, up to a second */
+#define QUIET_LOOK_NS_PER_GROUP MS_NS /* for unchanged groups, up to a second */
 #define TELL_NS SEC_NS
 #define SITE_SHARE \
 	(1u << 16) /* TA5: of epochs, and of content generations, for each site's number */
@@ -280,43 +280,45 @@ static void taken_look(struct conductor *c, struct group *g)
 }
 
 /* News does not wait for the next look: a planned move pauses writes until it has arrived. */
-static void taken_tell_all(struct conductor *c)
+static void taken_tell_changed(struct conductor *c)
 {
-	const struct vg_view *own;
+	for (struct group *g = NULL; (g = changes_next(c, false, g)) != NULL;) {
+		const struct vg_view *own = authority_own_view(c->site.authority, &g->uuid);
 
-	for (uint32_t i = 0; (own = authority_own_at(c->site.authority, i)) != NULL; i++)
-		if ((own->flags & (VG_FLAG_TAKEN | VG_FLAG_ENDED)) == VG_FLAG_TAKEN &&
-		    conductor_group(c, &own->vg) != NULL)
-			taken_tell(c, conductor_group(c, &own->vg), own);
+		if (own != NULL && (own->flags & (VG_FLAG_TAKEN | VG_FLAG_ENDED)) == VG_FLAG_TAKEN)
+			taken_tell(c, g, own);
+	}
 }
 
 void taken_progress(struct conductor *c)
 {
 	uint64_t now = clock_now(c->env->clock).v;
+	bool all = now >= c->gossip.taken_quiet_until.v;
 
 	if (c->stopping || c->store_failed)
 		return;
-	if (c->gossip.taken_version != authority_version(c->site.authority)) {
-		c->gossip.taken_version = authority_version(c->site.authority);
-		c->gossip.taken_quiet_until.v = 0;
-		taken_tell_all(c);
+	if (c->gossip.taken_passes != c->changes.passes) {
+		c->gossip.taken_passes = c->changes.passes;
+		taken_tell_changed(c);
 		if (authority_status(c->site.authority)->alone)
 			c->gossip.taken_next.v =
 				now; /* only what is remembered survives gaining a quorum */
 	}
-	if (now < c->gossip.taken_next.v || now < c->gossip.taken_quiet_until.v)
+	if (now < c->gossip.taken_next.v)
 		return;
 	c->gossip.taken_next.v = now + LOOK_NS;
-	c->gossip.taken_quiet_until.v = now + min_u64(c->group_count * QUIET_LOOK_NS_PER_GROUP, SEC_NS);
-	LIST_FOR_EACH(n, &c->groups) {
-		struct group *g = container_of(n, struct group, link);
-
+	if (all)
+		c->gossip.taken_quiet_until.v =
+			now + min_u64(c->group_count * QUIET_LOOK_NS_PER_GROUP, SEC_NS);
+	for (struct group *g = NULL; (g = changes_next(c, all, g)) != NULL;)
 		if (!g->known.dropped && g->known.view_seen)
 			taken_look(c, g);
+	if (all || c->changes.view_removed) {
+		if (c->currency.established)
+			tombstones_progress(c);
+		authority_own_tidy(c->site.authority);
 	}
-	if (c->currency.established)
-		tombstones_progress(c);
-	authority_own_tidy(c->site.authority);
+	changes_prune(c);
 }
 
 /* --- taking --- */

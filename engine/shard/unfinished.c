@@ -40,7 +40,7 @@ static const char *restore_expiry_cause(struct conductor *c, struct mono_ns now)
 	struct shard_expiry *e = &c->expiry;
 	struct store_status st;
 
-	store_status(c->store, &st);
+	store_status_brief(c->store, &st);
 	if (e->import_idle_since.v == 0) {
 		e->import_idle_since = now;
 		e->import_free_bytes = st.free_bytes;

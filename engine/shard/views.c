@@ -18,7 +18,7 @@
 #include "engine/shard/private.h"
 
 #define ASK_NS SEC_NS
-#define SCAN_NS MS_NS /* per group: the pause between two looks at all, while no view changes */
+#define SCAN_NS MS_NS /* per group: the pause between two looks at all groups */
 
 _Static_assert(FSM_VIEW_BYTES_MAX <= LINK_VIEW_BYTES_MAX, "a view fits a message");
 
@@ -88,7 +88,7 @@ void views_told(struct conductor *c, const struct link_msg *m)
 	if (authority_tell(c->site.authority, m->view, m->view_bytes) < 0)
 		return; /* D1 */
 	if (g == NULL)
-		return; /* conductor_views makes it */
+		return; /* changes_progress opens it */
 	if ((v.flags & VG_FLAG_DELETED) != 0) {
 		own = authority_own_view(c->site.authority, &v.vg);
 		if (own != NULL && (own->flags & VG_FLAG_TAKEN) != 0 && own->primary != m->site)
@@ -137,20 +137,21 @@ void views_asked(struct conductor *c, const struct link_msg *m)
 /* What is new since it was told last, of the groups that are here, too. */
 void views_tell(struct conductor *c)
 {
-	uint64_t now = clock_now(c->env->clock).v, version = authority_version(c->site.authority);
+	uint64_t now = clock_now(c->env->clock).v;
+	bool all = now >= c->gossip.views_next.v;
 
 	if (c->repl == NULL || c->stopping || views_is_told(c) ||
-	    (version == c->gossip.views_version && now < c->gossip.views_next.v))
+	    (!all && c->changes.passes == c->gossip.views_passes))
 		return;
-	c->gossip.views_version = version;
-	c->gossip.views_next.v = currency_is_established(c) ? now + c->group_count * SCAN_NS : 0;
+	c->gossip.views_passes = c->changes.passes;
+	if (all && currency_is_established(c))
+		c->gossip.views_next.v = now + c->group_count * SCAN_NS;
 	FOR_EACH_LINK(p, c) {
 		ptrdiff_t i = conductor_peer(c, p->site) - c->peers;
 
 		if (!p->up || !p->wants_views)
 			continue;
-		LIST_FOR_EACH(n, &c->groups) {
-			struct group *g = container_of(n, struct group, link);
+		for (struct group *g = NULL; (g = changes_next(c, all, g)) != NULL;) {
 			const struct vg_view *v = authority_view(c->site.authority, &g->uuid);
 			struct vg_view gone = {.vg = g->uuid, .flags = VG_FLAG_DELETED};
 			bool told = g->gossip->view_told[i].session == p->session;

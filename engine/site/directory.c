@@ -114,12 +114,22 @@ static int choose(struct shard_directory *d, const uint32_t *creating)
 	return s != NULL ? (int)s->number : -ERR_SUSPENDED;
 }
 
+static bool all_shards_answer(const struct shard_set *set)
+{
+	for (const struct shard *s = set->shards; s < set->shards + set->map.shard_count; s++)
+		if (s->phase != SHARD_UNUSED && !shard_answers(s))
+			return false;
+	return true;
+}
+
 static bool stranded(struct shard_directory *d, uint32_t *cursor, struct group_status *ret)
 {
 	struct shard_set *set = set_of(d);
 	const struct vg_view *v;
 
 	placement_update(set);
+	if (!set->has_unplaced && all_shards_answer(set))
+		return false;
 	while ((v = authority_view_at(set->authority, (*cursor)++)) != NULL) {
 		if (vg_site_index(v, set->opts->id) < 0 || running_owner(set, &v->vg) >= 0 ||
 		    authority_view(set->authority, &v->vg) == NULL)

@@ -13,6 +13,8 @@
 
 #include "engine/site/shard_state.h"
 
+#define SCAN_NS_PER_GROUP MS_NS /* the pause between two scans of the whole map */
+
 /* The journals decide: a stale copy that stood in for a missing store has a current floor. */
 static bool is_later(const struct shard_map_entry *a, const struct shard_map_entry *b)
 {
@@ -58,14 +60,20 @@ static void claim(struct shard *s, struct store *store, const struct uuid *group
 void placement_claim(struct shard *s, struct store *store)
 {
 	const struct conductor *c = s->local.view.conductor;
-	uint64_t version = store_replicas_version(store) + 1;
+	const struct change_log *changes = store_replica_changes(store);
 	struct replica_status st;
+	struct uuid group;
 
 	if (c != NULL && conductor_import_group(c) != NULL)
 		claim(s, store, conductor_import_group(c));
-	if (version == s->replicas_seen && s->shadowed == 0)
-		return;
-	s->replicas_seen = version;
+	if (!change_log_overran(changes, &s->replicas_seen) && s->shadowed == 0) {
+		while (change_log_next(changes, &s->replicas_seen, &group))
+			if (replica_find(store, &group) != NULL)
+				claim(s, store, &group);
+		if (s->shadowed == 0)
+			return;
+	}
+	s->replicas_seen = change_log_end(changes);
 	s->shadowed = 0;
 	for (struct replica *r = replica_next(store, NULL); r != NULL; r = replica_next(store, r)) {
 		replica_status(r, &st);
@@ -113,7 +121,11 @@ static bool is_member(const struct shard_set *set, const struct uuid *group)
 void placement_release(struct shard *s)
 {
 	struct shard_map *map = &s->set->map;
+	uint64_t now = clock_now(s->set->env->clock).v;
 
+	if (now < s->release_at.v)
+		return;
+	s->release_at.v = now + map->count * SCAN_NS_PER_GROUP;
 	for (uint32_t i = map->count; i-- > 0;) {
 		const struct shard_map_entry *e = &map->entries[i];
 
@@ -183,10 +195,24 @@ static uint32_t place(struct shard_set *set, const struct vg_view *v)
 	return emptiest != NULL ? emptiest->number : SHARD_NONE;
 }
 
+static void place_if_new(struct shard_set *set, const struct uuid *group)
+{
+	struct shard_map_entry e = {.group = *group};
+
+	if (shard_map_find(&set->map, group) != NULL || !is_member(set, group))
+		return;
+	e.shard = place(set, authority_view(set->authority, group));
+	if (e.shard != SHARD_NONE)
+		shard_map_put(&set->map, &e);
+	if (shard_map_find(&set->map, group) == NULL)
+		set->has_unplaced = true;
+}
+
 void placement_update(struct shard_set *set)
 {
 	const struct vg_view *v;
-	bool incomplete = false;
+	bool incomplete = false, scan;
+	struct uuid group;
 
 	for (const struct shard *s = set->shards; s < set->shards + set->map.shard_count; s++)
 		incomplete |= s->phase != SHARD_UNUSED && !s->surveyed;
@@ -196,14 +222,15 @@ void placement_update(struct shard_set *set)
 	    (set->placed_views == authority_version(set->authority) &&
 	     set->placed_map == set->map.version))
 		return;
-	for (uint32_t i = 0; (v = authority_view_at(set->authority, i)) != NULL; i++) {
-		struct shard_map_entry e = {.group = v->vg, .shard = SHARD_NONE};
-
-		if (shard_map_find(&set->map, &v->vg) == NULL && is_member(set, &v->vg))
-			e.shard = place(set, v);
-		if (e.shard != SHARD_NONE)
-			shard_map_put(&set->map, &e);
-	}
+	scan = authority_changes_overran(set->authority, &set->view_cursor) || set->has_unplaced;
+	scan = change_log_overran(&set->map.changes, &set->map_cursor) || scan;
+	set->has_unplaced = false;
+	for (uint32_t i = 0; scan && (v = authority_view_at(set->authority, i)) != NULL; i++)
+		place_if_new(set, &v->vg);
+	while (change_log_next(&set->map.changes, &set->map_cursor, &group))
+		place_if_new(set, &group); /* its store may have been given up */
+	while (authority_next_change(set->authority, &set->view_cursor, &group))
+		place_if_new(set, &group);
 	set->placed_views = authority_version(set->authority);
 	set->placed_map = set->map.version;
 }

@@ -72,6 +72,7 @@ struct shard {
 	bool surveyed; /* the map has its groups */
 	bool failed, has_older_peer;
 	uint64_t writable_bytes, replicas_seen, event_seen, sites_seen;
+	struct mono_ns release_at; /* of the next placement_release */
 	uint32_t shadowed;
 	char shadowed_names[(SHADOWED_NAMES_MAX + 1) * (NAME_BYTES_MAX + 2)];
 	struct authority_mirror mirror;
@@ -98,6 +99,9 @@ struct shard_set {
 	struct mono_ns open_deadline;
 	bool stopping;
 	uint64_t placed_views, placed_map, shared_map; /* versions that have been acted on */
+	struct authority_cursor view_cursor;
+	uint64_t map_cursor;
+	bool has_unplaced; /* a group of this site is waiting for a store */
 	struct shard_directory directory;
 	struct nbd_front nbd;
 	struct shard_map map;

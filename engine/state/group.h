@@ -69,6 +69,7 @@ struct group_waits {
 struct group_registration {
 	bool view_seen; /* the authority knew it in this boot */
 	bool dropped;	/* the authority has deleted it: replica goes, then this struct */
+	struct list_link dropped_link; /* of conductor.dropped */
 	struct mono_ns born;
 	bool currency_member; /* a confirmed view named this site in this boot */
 	uint64_t primary_cfg; /* of the first view that its primary sent in this boot; 0: none */
@@ -167,6 +168,14 @@ struct group_lease {
 	uint64_t round_trip_ns; /* of the last ping to the synchronous peer; 0: none */
 };
 
+/* Which peers the next ping tells about this group (ping_list.c). */
+struct group_ping_list {
+	struct list_link link;		   /* of shard_pings.groups */
+	uint32_t due, due_again;	   /* bits by index of conductor.peers */
+	uint64_t quiet_session[SITES_MAX]; /* the same index: in which the peer agreed to omissions */
+	bool offered;			   /* a peer may be relying on omissions */
+};
+
 struct group_fence {
 	uint64_t labels_version; /* whose deny list has been enforced */
 	bool closing;		 /* fenced clients are still attached */
@@ -222,6 +231,7 @@ struct group_primary {
 	uint64_t heard_epoch; /* in which it said so */
 	struct wall_ns heard_wall;
 	bool heard_final; /* it has stopped serving since, and head is the end of what it wrote */
+	uint64_t quiet_session; /* in which its pings may omit the group while it is idle; 0: none */
 	struct head head_told; /* heard.c */
 	struct mono_ns head_told_at;
 	struct wall_ns synced; /* as primary: when the pair last was in sync; heard.c */
@@ -247,12 +257,14 @@ struct group {
 	struct group_following follow;
 	struct group_claim claim;
 	struct group_lease lease;
+	struct group_ping_list ping;
 	struct group_primary primary;
 	const struct group_upcalls *upcalls;
 	struct group_features *features; /* opaque outside engine/group */
 	/* Written by engine/shard. */
 	struct list_link link;	 /* of conductor, name order */
 	struct list_link bucket; /* of conductor.buckets */
+	struct list_link changed; /* of shard_changes.groups */
 	char name[NAME_BYTES_MAX + 1];
 	struct group_gossip *gossip;	 /* opaque outside engine/shard */
 	struct group_ops_state *ops;	 /* opaque outside engine/ops */
@@ -272,6 +284,8 @@ static inline struct replica *group_replica(const struct group *g)
 /* lookup.c */
 struct group *conductor_group(struct conductor *c, const struct uuid *uuid);
 struct group *conductor_group_named(struct conductor *c, const char *name, uint32_t bytes);
+/* The index in conductor.by_name of the first group whose name does not sort before this one. */
+uint32_t conductor_name_index(const struct conductor *c, const char *name, uint32_t bytes);
 struct peer_site *conductor_peer(struct conductor *c, uint32_t site);
 uint32_t group_pair_peer(const struct group *g); /* vg_pair_peer: site id, 0: none */
 bool group_is_imported(const struct group *g);

@@ -2,7 +2,8 @@
 /*
  * Finding a shard's groups and peers, and recording its events.
  *
- * Groups are in a list sorted by name and in a hash table by UUID.  engine/shard maintains both.
+ * Groups are in a list and an array that are sorted by name, and in a hash table by UUID.
+ * engine/shard maintains all three.
  */
 
 #include "engine/state/group.h"
@@ -26,10 +27,32 @@ static bool has_qualified_name(const struct group *g, const char *name, uint32_t
 {
 	char qualified[NAME_BYTES_MAX + 1];
 
-	if (bytes < 10 || name[bytes - 9] != '-' || strncmp(g->name, name, bytes - 9) != 0)
-		return false;
 	uuid_qualify_name(&g->uuid, g->name, qualified, sizeof(qualified));
 	return strlen(qualified) == bytes && memcmp(qualified, name, bytes) == 0;
+}
+
+/* As strcmp, for a name that is not terminated. */
+static int compare_name(const struct group *g, const char *name, uint32_t bytes)
+{
+	size_t length = strlen(g->name);
+	int order = memcmp(g->name, name, length < bytes ? length : bytes);
+
+	return order != 0 ? order : (length > bytes) - (length < bytes);
+}
+
+uint32_t conductor_name_index(const struct conductor *c, const char *name, uint32_t bytes)
+{
+	uint32_t begin = 0, end = c->group_count;
+
+	while (begin < end) {
+		uint32_t middle = (begin + end) / 2;
+
+		if (compare_name(c->by_name[middle], name, bytes) < 0)
+			begin = middle + 1;
+		else
+			end = middle;
+	}
+	return begin;
 }
 
 struct group *conductor_group_named(struct conductor *c, const char *name, uint32_t bytes)
@@ -37,19 +60,19 @@ struct group *conductor_group_named(struct conductor *c, const char *name, uint3
 	struct group *found = NULL;
 
 	/* An orphan, or one that is being deleted, may have the name of a newer one. */
-	LIST_FOR_EACH(n, &c->groups) {
-		struct group *g = container_of(n, struct group, link);
-
-		if (strlen(g->name) != bytes || memcmp(g->name, name, bytes) != 0) {
-			if (found == NULL && has_qualified_name(g, name, bytes))
-				found = g;
-			continue;
-		}
-		if (g->known.view_seen && !g->known.dropped)
-			return g;
-		found = g;
+	for (uint32_t i = conductor_name_index(c, name, bytes);
+	     i < c->group_count && compare_name(c->by_name[i], name, bytes) == 0; i++) {
+		found = c->by_name[i];
+		if (found->known.view_seen && !found->known.dropped)
+			break;
 	}
-	return found;
+	if (found != NULL || bytes < 10 || name[bytes - 9] != '-')
+		return found;
+	for (uint32_t i = conductor_name_index(c, name, bytes - 9);
+	     i < c->group_count && strncmp(c->by_name[i]->name, name, bytes - 9) == 0; i++)
+		if (has_qualified_name(c->by_name[i], name, bytes))
+			return c->by_name[i];
+	return NULL;
 }
 
 struct peer_site *conductor_peer(struct conductor *c, uint32_t site)

@@ -35,7 +35,8 @@ struct shard_expiry {
 /* Lease pings, and doubts about the clock (ping.c). */
 struct shard_pings {
 	struct timer ping;
-	uint64_t ping_mark;					/* ping.c PG1: of the last one */
+	struct list groups; /* those that the next ping lists (ping_list.c) */
+	uint64_t ping_mark; /* ping.c PG1: of the last one */
 	struct mono_ns ticked, ticked_raw, doubted, doubt_told; /* ping.c */
 };
 
@@ -50,12 +51,21 @@ struct shard_batch {
 /* What is due to be told to the quorum and the peers (heard.c, taken.c). */
 struct shard_gossip {
 	struct mono_ns heard_next, taken_next;
-	struct mono_ns views_next; /* views.c: when all groups are looked at again; 0: now */
-	uint64_t views_version;
-	struct mono_ns
-		taken_quiet_until; /* many groups are looked at less often, unless a view changes */
-	uint64_t taken_version;	   /* of the authority, when views were last sent */
-	struct head heads[HEARD_BATCH]; /* heard.c */
+	struct mono_ns views_next;	  /* views.c: when all groups are looked at again; 0: now */
+	uint64_t views_passes;		  /* shard_changes.passes, when views were last told */
+	struct mono_ns taken_quiet_until; /* until then, only changed groups are looked at */
+	uint64_t taken_passes;		  /* shard_changes.passes, when views were last sent */
+	struct head heads[HEARD_BATCH];	  /* heard.c */
+};
+
+/* Groups whose view has changed recently or needs attention (engine/shard/changes.c). */
+struct shard_changes {
+	struct list groups;
+	uint64_t passes; /* over that list, after a change */
+	struct authority_cursor views;
+	uint64_t replicas, map;	  /* cursors */
+	struct mono_ns review_at; /* of the next pass over all groups; 0: none is needed */
+	bool view_removed;	  /* since the list was last pruned */
 };
 
 struct room {
@@ -103,9 +113,11 @@ struct conductor {
 	struct {
 		struct list_link *link; /* NULL: none */
 		uint32_t index;
-	} at;				      /* status.c: the group that was looked at last */
-	struct mono_ns reap_next;	      /* 0: a deleted group or volume waits to be freed */
-	uint64_t version_seen, replicas_seen; /* of the authority, of the store; 0: look again */
+	} at;			/* status.c: the group that was looked at last */
+	struct group **by_name; /* the same groups and order, for binary search */
+	struct list dropped;	/* those that are being deleted */
+	struct shard_changes changes;
+	uint64_t version_seen; /* of the authority; 0: look at the changed groups again */
 	bool started, stopping, store_failed, failure_told;
 	struct completion failure, *stop_done;
 	uint32_t attached; /* who must be gone before stop is done */
@@ -114,6 +126,7 @@ struct conductor {
 	struct {
 		uint64_t mark, seen, doubted, next;
 	} session; /* session.c: asked last; confirmed, as seen last; void up to here; looked at again */
+	bool session_wanted; /* session.c: by some group, perhaps */
 	struct room room;
 	struct repairs *repairs;
 	struct scrubs *scrubs;

@@ -52,11 +52,13 @@ void shard_map_put(struct shard_map *m, const struct shard_map_entry *entry)
 		memmove(m->entries + i + 1, m->entries + i, (m->count++ - i) * sizeof(*entry));
 	}
 	m->entries[i] = *entry;
+	change_log_add(&m->changes, &entry->group);
 	m->version++;
 }
 
 void shard_map_remove(struct shard_map *m, uint32_t index)
 {
+	change_log_add(&m->changes, &m->entries[index].group);
 	memmove(m->entries + index, m->entries + index + 1,
 		(--m->count - index) * sizeof(*m->entries));
 	m->version++;

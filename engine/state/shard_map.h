@@ -3,6 +3,7 @@
 #ifndef TS_SHARD_SHARD_MAP_H
 #define TS_SHARD_SHARD_MAP_H
 
+#include "engine/base/change_log.h"
 #include "engine/base/types.h"
 #include "engine/base/uuid.h"
 
@@ -20,6 +21,7 @@ struct shard_map {
 	uint32_t shard_count;
 	struct uuid stores[SHARDS_MAX]; /* nil: never opened */
 	bool incomplete;		/* the groups of some store are not known */
+	struct change_log changes;	/* of entries */
 	uint32_t count;
 	struct shard_map_entry entries[SHARD_MAP_MAX]; /* sorted by UUID */
 };

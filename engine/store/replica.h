@@ -245,7 +245,7 @@ void replica_stage_begin(struct store *s, const struct uuid *group, const char *
 			 const struct replica_stage_spec *spec, struct replica **ret_staging,
 			 struct completion *done);
 struct replica *replica_staging(struct store *s, const struct uuid *group); /* NULL: none */
-struct replica *replica_next_staging(struct store *s, struct replica *prev); /* as replica_next */
+struct replica *replica_next_staging(struct store *s, struct replica *prev); /* in no fixed order */
 struct uuid replica_stage_aside(const struct replica *staging);		    /* as in its spec */
 /*
  * Of a staging replica from_own: a block that was not changed since this LSN in its tree, nor at the

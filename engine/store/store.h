@@ -14,6 +14,7 @@
 #include "engine/port/disk.h"
 #include "engine/port/env.h"
 
+struct change_log;
 struct store;
 
 struct store_format_opts {
@@ -133,8 +134,10 @@ struct store_status {
 	bool failed;
 };
 void store_status(const struct store *s, struct store_status *ret);
-/* Grows when a replica comes, goes, or takes the place of another: what replica_next gives is the same until then. */
-uint64_t store_replicas_version(const struct store *s);
+/* The same without `index_entries`, `index_entries_max` and `shares`, which visit every replica. */
+void store_status_brief(const struct store *s, struct store_status *ret);
+/* The groups whose replica was added, removed or replaced (engine/base/change_log.h). */
+const struct change_log *store_replica_changes(const struct store *s);
 
 /*
  * Make the store larger, online, in the background: to `bytes` (a multiple of 4096; a file is enlarged and

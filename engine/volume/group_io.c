@@ -658,7 +658,6 @@ void group_reap_volumes(struct group *g)
 			throttle_fini(&v->throttle);
 			free(v);
 		} else {
-			g->c->reap_next.v = 0;
 			volume_revoke(v);
 			fence_volume(
 				v); /* its queued writes must not reach the slot's next volume */

@@ -140,7 +140,7 @@ static void boot_site(struct sim_site *x, struct mailbox *inbox, struct mailbox 
 			   .peer_wait_reboot_ms = x->sim->peer_wait_reboot_ms},
 		.store = x->sim->store_opts,
 		.nbd_listen_count = 1,
-		.groups_max = 4,
+		.groups_max = 64,
 		.inbox = inbox,
 		.outbox = outbox,
 		.rules_mutant = x->sim->rules_mutant,

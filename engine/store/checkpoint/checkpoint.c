@@ -23,7 +23,7 @@
  *                  is taken where one is on its way.  The flush covers them.
  * States.      IDLE -> GATE -> PAGES -> TWINS -> TABLES -> INDEX -> ROOT -> DRAIN -> FLUSH -> SUPER -> IDLE;
  *              stealing: IDLE -> STEAL -> IDLE.
- * Ownership.   Roots are malloced for one run (background work, not the data path).
+ * Ownership.   Roots are malloced and kept between runs (background work, not the data path).
  * Failure.     Any error fails the store: pages were moved already, so there is no way back.
  */
 #include "engine/store/checkpoint/checkpoint.h"
@@ -39,6 +39,7 @@
 #include "engine/store/state/beside.h"
 #include "engine/store/common/breath.h"
 #include "engine/store/map/map_edit.h"
+#include "engine/store/checkpoint/root_cache.h"
 #include "engine/store/checkpoint/root_codec.h"
 #include "engine/store/snapshot/snapshot_state.h"
 #include "engine/store/space/space_blocks.h"
@@ -48,7 +49,6 @@
 #include "engine/store/checkpoint/tables.h"
 #include "engine/store/replica/import.h"
 #include "engine/store/replica/replica_fold.h"
-#include "engine/store/snapshot/past_state.h"
 
 #define BIT_FLUSH (1u << 16)
 #define BIT_SUPER (1u << 17)
@@ -67,17 +67,6 @@ enum checkpoint_phase {
 	CHECKPOINT_DRAIN,
 	CHECKPOINT_FLUSH,
 	CHECKPOINT_SUPER,
-};
-
-struct captured {
-	struct replica *r; /* NULL: went away since */
-	struct replica_root root;
-};
-
-/* One entry of the volume table: a replica's volume, or a ghost. */
-struct captured_volume {
-	uint32_t group;
-	struct volume_root root;
 };
 
 struct checkpoint {
@@ -99,10 +88,7 @@ struct checkpoint {
 
 	uint32_t level; /* of pages or index pages being written */
 	uint32_t table, at;
-	struct captured *roots;
-	uint32_t root_count, root_max; /* the array is kept between runs */
-	struct captured_volume *volumes;
-	uint32_t volume_count;
+	struct root_cache cache;
 	struct snapshot_capture snaps; /* only when they changed */
 	struct table_capture labels;   /* the same */
 	_Alignas(8) uint8_t page[PAGE_BYTES];
@@ -118,9 +104,7 @@ static int step_index(struct checkpoint *cp);
 static int step_root(struct checkpoint *cp);
 static int step_drain(struct checkpoint *cp);
 static void write_super(struct checkpoint *cp);
-static void tell_replicas(struct checkpoint *cp);
 static void finish(struct checkpoint *cp, int rc);
-static void volumes_encode(const struct checkpoint *cp, uint32_t page, struct disk_volumes *ret);
 
 int checkpoint_open(struct store *s, struct checkpoint **ret_checkpoint)
 {
@@ -154,16 +138,10 @@ int checkpoint_open(struct store *s, struct checkpoint **ret_checkpoint)
 	return 0;
 }
 
-static void roots_free(struct checkpoint *cp)
+static void captures_free(struct checkpoint *cp)
 {
-	for (uint32_t i = 0; i < cp->root_count; i++)
-		free(cp->roots[i].root.volumes);
-	free(cp->volumes);
 	snapshot_capture_free(&cp->snaps);
 	table_capture_free(&cp->labels);
-	cp->volumes = NULL;
-	cp->root_count = 0;
-	cp->volume_count = 0;
 }
 
 void checkpoint_close(struct checkpoint **cpp)
@@ -177,8 +155,8 @@ void checkpoint_close(struct checkpoint **cpp)
 		breath_end(cp->s->env, &cp->breath);
 		op_unqueue(&cp->op);
 	}
-	roots_free(cp);
-	free(cp->roots);
+	captures_free(cp);
+	root_cache_free(&cp->cache);
 	for (uint32_t i = 0; i < TABLE_COUNT; i++)
 		table_fini(&cp->tables[i]);
 	page_writer_fini(&cp->writer);
@@ -223,9 +201,7 @@ void checkpoint_run(struct checkpoint *cp, struct completion *done)
 
 void checkpoint_replica_gone(struct checkpoint *cp, const struct replica *r)
 {
-	for (uint32_t i = 0; i < cp->root_count; i++)
-		if (cp->roots[i].r == r)
-			cp->roots[i].r = NULL;
+	root_cache_replica_gone(&cp->cache, r);
 }
 
 /* May one more page be put?  False: wait: a slot of the writer, or our next turn.  K8 */
@@ -410,31 +386,18 @@ static void finish(struct checkpoint *cp, int rc)
 		space_durable(s->space); /* K4 */
 		s->cache->seq = cp->progress->seq + 1;
 		counter_add(s->env->counters, CTR_CHECKPOINTS, 1);
-		tell_replicas(cp);
+		root_cache_durable(&cp->cache, s);
 	}
 	counter_add(s->env->counters, CTR_MAP_BYTES, cp->writer.bytes + cp->twins.bytes);
 	cp->writer.bytes = cp->twins.bytes = 0;
 	cp->twin = NULL;
 	cp->twinning = false;
-	roots_free(cp);
+	captures_free(cp);
 	move(cp, CHECKPOINT_IDLE);
 	s->capturing = false;
 	store_imports_go(s);
 	cp->done = NULL;
 	completion_fire(done, rc);
-}
-
-static void tell_replicas(struct checkpoint *cp)
-{
-	for (uint32_t i = 0; i < cp->root_count; i++) {
-		struct replica *r = cp->roots[i].r;
-		struct replica_entry *e = r == NULL ? NULL : store_entry(cp->s, r);
-
-		if (e == NULL)
-			continue; /* it went away since */
-		e->commit_durable = lsn_max(e->commit_durable, cp->roots[i].root.commit);
-		replica_checkpointed(r, &cp->roots[i].root);
-	}
 }
 
 static int writers_rc(struct checkpoint *cp)
@@ -495,80 +458,18 @@ static int step_pages(struct checkpoint *cp)
 
 /* --- capture --- */
 
-/* Trees without an owner: being given back, or in the making (past.c PA2). */
-static uint32_t ghosts_count(const struct store *s)
-{
-	uint32_t n = 0;
-
-	LIST_FOR_EACH(link, &s->ghosts)
-		n += container_of(link, struct ghost, link)->map->root.address != DISK_NONE;
-	for (uint32_t i = 0; i < PAST_MAPS; i++)
-		n += past_map(s->past, i) != NULL &&
-		     past_map(s->past, i)->root.address != DISK_NONE;
-	return n;
-}
-
-static bool capture_ghost(struct captured_volume *to, const struct map *m)
-{
-	if (m == NULL || m->root.address == DISK_NONE)
-		return false;
-	to->group = VOLUME_GROUP_NONE;
-	map_root_get(m, &to->root);
-	return true;
-}
-
 static int capture_roots(struct checkpoint *cp)
 {
-	struct store *s = cp->s;
-	uint32_t volumes, n = 0;
-	int rc;
-
-	snapshots_run_marks(s);
-	replica_stages_share(s);
-	volumes = ghosts_count(s);
-	if (cp->root_max <= s->entry_count) {
-		free(cp->roots);
-		cp->root_max = s->entry_count + s->entry_count / 8 + 1;
-		cp->roots = malloc(cp->root_max * sizeof(*cp->roots));
-	}
-	if (cp->roots == NULL)
-		return -ERR_NOMEM;
-	for (uint32_t i = 0; i < s->entry_count; i++) {
-		/* One that is leaving is in it until its maps are ghosts: K5. */
-		struct replica_entry *e = s->by_index[i];
-		struct captured *c = &cp->roots[cp->root_count];
-
-		rc = replica_to_root(e->r, e->folded, &c->root);
-		if (rc < 0)
-			return rc;
-		assert(c->root.volume_count <= VOLUMES_MAX && c->root.epoch_count <= EPOCHS_MAX);
-		c->r = e->r;
-		cp->root_count++;
-		volumes += c->root.volume_count;
-	}
-	cp->volumes = calloc(volumes + 1, sizeof(*cp->volumes));
-	if (cp->volumes == NULL)
-		return -ERR_NOMEM;
-	for (uint32_t i = 0; i < cp->root_count; i++) {
-		for (uint32_t k = 0; k < cp->roots[i].root.volume_count; k++) {
-			cp->volumes[n].group = i;
-			cp->volumes[n++].root = cp->roots[i].root.volumes[k];
-		}
-	}
-	LIST_FOR_EACH(link, &s->ghosts)
-		n += capture_ghost(&cp->volumes[n], container_of(link, struct ghost, link)->map);
-	for (uint32_t i = 0; i < PAST_MAPS; i++)
-		n += capture_ghost(&cp->volumes[n], past_map(s->past, i));
-	assert(n == volumes);
-	cp->volume_count = n;
-	return 0;
+	snapshots_run_marks(cp->s);
+	replica_stages_share(cp->s);
+	return root_cache_capture(&cp->cache, cp->s);
 }
 
 /* What a leaf page of groups or volumes says now. */
 static void content_encode(struct checkpoint *cp, uint32_t table, uint32_t i)
 {
 	if (table == TABLE_GROUPS)
-		root_group_encode(&cp->roots[i].root, (struct disk_group *)(void *)cp->page);
+		root_group_encode(&cp->cache.roots[i].root, (struct disk_group *)(void *)cp->page);
 	else if (table == TABLE_LABELS)
 		memcpy(cp->page, table_capture_page(&cp->labels, i), PAGE_BYTES);
 	else if (table == TABLE_SNAPSHOTS)
@@ -576,7 +477,7 @@ static void content_encode(struct checkpoint *cp, uint32_t table, uint32_t i)
 	else if (table == TABLE_SNAPSHOT_VOLUMES)
 		memcpy(cp->page, table_capture_page(&cp->snaps.volumes, i), PAGE_BYTES);
 	else
-		volumes_encode(cp, i, (struct disk_volumes *)(void *)cp->page);
+		root_cache_encode_volumes(&cp->cache, i, (struct disk_volumes *)(void *)cp->page);
 }
 
 static uint64_t content_crc(const struct checkpoint *cp)
@@ -584,17 +485,21 @@ static uint64_t content_crc(const struct checkpoint *cp)
 	return crc64(0, cp->page + PAGE_HEADER_BYTES, PAGE_BYTES - PAGE_HEADER_BYTES);
 }
 
-static int assign_changed(struct checkpoint *cp, uint32_t table, uint32_t pages)
+static int assign_volumes(struct checkpoint *cp)
 {
-	struct table *t = &cp->tables[table];
+	struct table *t = &cp->tables[TABLE_VOLUMES];
+	uint32_t pages = (cp->cache.volume_count + VOLUMES_PER_PAGE - 1) / VOLUMES_PER_PAGE;
+	uint64_t *crcs = cp->cache.page_crcs;
 	int rc = table_resize(t, cp->s->space, pages);
 
 	for (uint32_t i = 0; i < pages && rc == 0; i++) {
-		content_encode(cp, table, i);
-		if (t->pages[0][i].ref.address == DISK_NONE ||
-		    t->pages[0][i].content != content_crc(cp))
+		if (crcs[i] == 0) {
+			content_encode(cp, TABLE_VOLUMES, i);
+			crcs[i] = content_crc(cp);
+		}
+		if (t->pages[0][i].ref.address == DISK_NONE || t->pages[0][i].content != crcs[i])
 			rc = table_freshen(t, cp->s->space, i);
-		t->pages[0][i].content = content_crc(cp);
+		t->pages[0][i].content = crcs[i];
 	}
 	return rc;
 }
@@ -603,10 +508,10 @@ static int assign_changed(struct checkpoint *cp, uint32_t table, uint32_t pages)
 static int assign_groups(struct checkpoint *cp)
 {
 	struct table *t = &cp->tables[TABLE_GROUPS];
-	int rc = table_resize(t, cp->s->space, cp->root_count);
+	int rc = table_resize(t, cp->s->space, cp->cache.root_count);
 
-	for (uint32_t i = 0; i < cp->root_count && rc == 0; i++) {
-		uint64_t content = root_group_digest(&cp->roots[i].root);
+	for (uint32_t i = 0; i < cp->cache.root_count && rc == 0; i++) {
+		uint64_t content = cp->cache.digests[i];
 
 		if (t->pages[0][i].ref.address == DISK_NONE || t->pages[0][i].content != content)
 			rc = table_freshen(t, cp->s->space, i);
@@ -675,8 +580,7 @@ static int assign_tables(struct checkpoint *cp)
 	int rc = assign_groups(cp);
 
 	if (rc == 0)
-		rc = assign_changed(cp, TABLE_VOLUMES,
-				    (cp->volume_count + VOLUMES_PER_PAGE - 1) / VOLUMES_PER_PAGE);
+		rc = assign_volumes(cp);
 	if (rc == 0)
 		rc = labels_capture(cp->s, &cp->labels, &cp->tables[TABLE_LABELS]);
 	if (rc == 0)
@@ -777,8 +681,8 @@ static int step_root(struct checkpoint *cp)
 	root->segment_count = space_segment_count(cp->s->space);
 	root->segments = table_root(&cp->tables[TABLE_SEGMENTS], (uint32_t)root->segment_count);
 	root->bitmaps = table_root(&cp->tables[TABLE_BITMAPS], 0);
-	root->groups = table_root(&cp->tables[TABLE_GROUPS], cp->root_count);
-	root->volumes = table_root(&cp->tables[TABLE_VOLUMES], cp->volume_count);
+	root->groups = table_root(&cp->tables[TABLE_GROUPS], cp->cache.root_count);
+	root->volumes = table_root(&cp->tables[TABLE_VOLUMES], cp->cache.volume_count);
 	root->refs = table_root(&cp->tables[TABLE_REFS], 0);
 	root->snapshots = table_root(&cp->tables[TABLE_SNAPSHOTS], cp->snaps.entry_slots);
 	root->snapshot_volumes =
@@ -816,18 +720,4 @@ static void write_super(struct checkpoint *cp)
 	}
 	completion_arm(&cp->super, &cp->op, BIT_SUPER);
 	supers_write(cp->s->supers, &next, &cp->super);
-}
-
-/* --- encoding --- */
-
-static void volumes_encode(const struct checkpoint *cp, uint32_t page, struct disk_volumes *ret)
-{
-	memset(ret, 0, sizeof(*ret));
-	for (uint32_t k = 0; k < VOLUMES_PER_PAGE; k++) {
-		uint32_t i = page * VOLUMES_PER_PAGE + k;
-
-		if (i < cp->volume_count)
-			root_volume_encode(&cp->volumes[i].root, cp->volumes[i].group,
-					   &ret->volumes[k]);
-	}
 }

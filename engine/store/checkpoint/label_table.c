@@ -35,6 +35,8 @@ static bool is_stale(const struct store *s, uint32_t group)
 
 	if (group >= s->entry_count)
 		return true;
+	if (!list_linked(&s->by_index[group]->activity.link))
+		return false; /* dormant */
 	labels = &s->by_index[group]->r->labels;
 	return labels->table_group != group + 1 || labels->table_version != labels->version;
 }
@@ -107,9 +109,9 @@ int labels_capture(struct store *s, struct table_capture *c, struct table *t)
 	for (uint32_t i = 0; i < all->page_count; i++)
 		if (all->page_groups[i] != 0 && is_stale(s, all->page_groups[i] - 1))
 			all->page_groups[i] = PAGE_RELEASED;
-	for (uint32_t i = 0; i < s->entry_count && rc == 0; i++)
-		if (is_stale(s, i) && !s->by_index[i]->r->staging)
-			rc = group_capture(s->by_index[i]->r, c, &page);
+	FOR_EACH_ACTIVE(e, s)
+		if (rc == 0 && is_stale(s, e->index) && !e->r->staging)
+			rc = group_capture(e->r, c, &page);
 	if (rc == 0)
 		rc = released_capture(all, c);
 	all->wanted |= all->page_count > 0;

@@ -25,9 +25,7 @@ bool snapshots_marks_reached(struct store *s)
 {
 	bool any = past_pin_wanted(s->past);
 
-	LIST_FOR_EACH(link, &s->entries) {
-		const struct replica_entry *e = container_of(link, struct replica_entry, link);
-
+	FOR_EACH_ACTIVE(e, s) {
 		any = any || (!e->leaving && replica_mark_lsn(e->r).v <= e->folded.v);
 	}
 	return any;
@@ -39,8 +37,7 @@ void snapshots_run_marks(struct store *s)
 
 	while (more) { /* a clone's mark waits for its source's */
 		more = false;
-		LIST_FOR_EACH(link, &s->entries) {
-			struct replica_entry *e = container_of(link, struct replica_entry, link);
+		FOR_EACH_ACTIVE(e, s) {
 			int rc = e->leaving ? 0 : replica_marks_run(e->r, &e->folded);
 
 			more = more || rc > 0;
@@ -57,9 +54,7 @@ void snapshots_run_marks(struct store *s)
 		}
 	}
 	past_pin(s->past);
-	LIST_FOR_EACH(link, &s->entries) {
-		struct replica_entry *e = container_of(link, struct replica_entry, link);
-
+	FOR_EACH_ACTIVE(e, s) {
 		if (!e->leaving)
 			replica_anchors_capture(e->r, e->folded);
 	}

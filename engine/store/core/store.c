@@ -106,6 +106,7 @@ int store_create(struct env *env, struct disk *disk, const struct store_opts *op
 	if (s->opts.memory_bytes == 0)
 		s->opts.memory_bytes = MEMORY_DEFAULT;
 	list_init(&s->entries);
+	list_init(&s->activity.active);
 	for (uint32_t i = 0; i < UUID_BUCKETS; i++)
 		list_init(&s->buckets[i]);
 	list_init(&s->ghosts);
@@ -204,6 +205,8 @@ void store_free(struct store **sp)
 	fold_close(&s->fold);
 	checkpoint_close(&s->checkpoint);
 	beside_close(&s->beside);
+	for (uint32_t i = 0; i < s->entry_count; i++)
+		replica_activate(s->by_index[i]->r); /* freeing would link it to freed entries */
 	while ((link = list_pop_front(&s->entries)) != NULL) {
 		struct replica_entry *e = container_of(link, struct replica_entry, link);
 
@@ -319,7 +322,7 @@ static void failed_from_supers(void *ctx, int rc, const char *what)
 	store_fail(ctx, rc, what);
 }
 
-void store_status(const struct store *s, struct store_status *ret)
+void store_status_brief(const struct store *s, struct store_status *ret)
 {
 	memset(ret, 0, sizeof(*ret));
 	ret->uuid = s->uuid;
@@ -332,14 +335,21 @@ void store_status(const struct store *s, struct store_status *ret)
 	ret->has_chunks_for_replica = space_has_chunks_for_replica(s->space);
 	ret->journal_used_bytes = space_journal_used_bytes(s->space);
 	ret->segment_bytes = space_segment_bytes(s->space);
+	ret->recovery_read_bytes = s->recovery_read_bytes;
+	ret->checkpoint_seq = checkpoint_seq(&s->progress);
+	ret->stalled_replicas = store_stalled_replicas(s);
+	ret->failed = s->failed;
+}
+
+void store_status(const struct store *s, struct store_status *ret)
+{
+	store_status_brief(s, ret);
 	LIST_FOR_EACH(link, &s->entries) {
 		struct index *x = replica_index(container_of(link, struct replica_entry, link)->r);
 
 		ret->index_entries += index_count(x);
 		ret->index_entries_max += index_max(x);
 	}
-	ret->recovery_read_bytes = s->recovery_read_bytes;
-	ret->checkpoint_seq = checkpoint_seq(&s->progress);
 	ret->shares = !list_empty(&s->ghosts);
 	LIST_FOR_EACH(link, &s->entries) {
 		const struct replica_snaps *n =
@@ -347,8 +357,6 @@ void store_status(const struct store *s, struct store_status *ret)
 
 		ret->shares = ret->shares || n->cloned || !list_empty(&n->list);
 	}
-	ret->stalled_replicas = store_stalled_replicas(s);
-	ret->failed = s->failed;
 }
 
 void store_floor_get(const struct store *s, const struct uuid *group, struct store_floor *ret)

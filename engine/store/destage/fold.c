@@ -56,6 +56,9 @@
 #define WINDOW_ITEMS_MAX 131072u
 #define WINDOW_ITEMS_MIN 4096u
 #define WINDOWS_PER_CHECKPOINT 8u
+#define SMALL_WINDOW_ITEMS 16u
+#define SMALL_WINDOWS_MAX 32u
+#define ACTIVE_PER_SMALL_WINDOW 8u
 #define RETRY_NS (100 * MS_NS)
 #define RETRY_BAD_NS (30 * SEC_NS) /* a damaged record does not mend itself */
 #define POLL_MS 100u
@@ -104,6 +107,7 @@ struct fold {
 	bool taking;		     /* a window was begun, not all of it is taken and sorted */
 	struct timer breath;
 	uint32_t windows; /* since the last checkpoint */
+	uint32_t small_windows; /* those of them that had hardly any content */
 	struct uuid last; /* whose turn it was */
 
 	struct waits checkpoint_now;
@@ -298,7 +302,7 @@ static void start_checkpoint(struct fold *f)
 	f->queue->checkpoint_waits = now;
 	f->after = f->phase;
 	phase_set(f, FOLD_CHECKPOINT);
-	f->windows = 0;
+	f->windows = f->small_windows = 0;
 	f->queue->freed = false;
 	completion_arm(&f->checkpoint_done, &f->op, BIT_CHECKPOINT);
 	checkpoint_run(f->s->checkpoint, &f->checkpoint_done);
@@ -330,8 +334,7 @@ static void start_past(struct fold *f)
 /* Those who waited for a fold that is durable now. */
 static void waits_check(struct fold *f)
 {
-	LIST_FOR_EACH(link, &f->s->entries) {
-		struct replica_entry *e = container_of(link, struct replica_entry, link);
+	FOR_EACH_ACTIVE(e, f->s) {
 		uint32_t kept = 0, n = e->wait_count;
 
 		if (e->leaving)
@@ -372,30 +375,36 @@ static bool entry_may_run(const struct fold *f, const struct replica_entry *e)
 /* The next replica after `last` in uuid order that wants a window; NULL: none. */
 static struct replica_entry *entry_next(const struct fold *f)
 {
-	struct replica_entry *first = NULL;
+	struct replica_entry *first[2] = {NULL, NULL}; /* up to `last`, and after it */
 
-	LIST_FOR_EACH(link, &f->s->entries) {
-		struct replica_entry *e = container_of(link, struct replica_entry, link);
+	FOR_EACH_ACTIVE(e, f->s) {
+		struct replica_entry **best = &first[uuid_compare(&e->group, &f->last) > 0];
 
-		if (!entry_may_run(f, e) || e->folded.v >= entry_upto(e).v)
-			continue;
-		if (uuid_compare(replica_uuid(e->r), &f->last) > 0)
-			return e;
-		if (first == NULL)
-			first = e;
+		if ((*best == NULL || uuid_compare(&e->group, &(*best)->group) < 0 ||
+		     (uuid_equal(&e->group, &(*best)->group) && !replica_is_staging(e->r))) &&
+		    entry_may_run(f, e) && e->folded.v < entry_upto(e).v)
+			*best = e;
 	}
-	return first;
+	return first[1] != NULL ? first[1] : first[0];
+}
+
+/* A checkpoint visits every active replica, so when there are many, small windows share one. */
+static bool checkpoint_can_wait(const struct fold *f)
+{
+	return f->windows == f->small_windows && f->small_windows < SMALL_WINDOWS_MAX &&
+	       f->small_windows < f->s->activity.active_count / ACTIVE_PER_SMALL_WINDOW;
 }
 
 /* Is it time, although nobody asked?  Something was folded and its journal is wanted, or all is quiet. */
 static bool checkpoint_due(const struct fold *f, bool more)
 {
-	if (f->windows >= WINDOWS_PER_CHECKPOINT || f->queue->freed ||
-	    space_wants_checkpoint(f->s->space))
+	if (f->queue->freed || space_wants_checkpoint(f->s->space))
 		return true;
-	LIST_FOR_EACH(link, &f->s->entries) {
-		const struct replica_entry *e = container_of(link, struct replica_entry, link);
-
+	if (more && checkpoint_can_wait(f))
+		return false;
+	if (f->windows >= WINDOWS_PER_CHECKPOINT)
+		return true;
+	FOR_EACH_ACTIVE(e, f->s) {
 		if (entry_may_run(f, e) && e->folded.v >= entry_upto(e).v &&
 		    e->folded.v < replica_fold_cap_lsn(e->r).v)
 			return true; /* F7: first the commit */
@@ -531,8 +540,8 @@ static void timer_set(struct fold *f)
 
 	if (any && merge.v < clock_now(f->s->env->clock).v + POLL_MS * MS_NS)
 		timer_arm_at(f, merge);
-	LIST_FOR_EACH(link, &f->s->entries)
-		any = any || entry_has_work(container_of(link, struct replica_entry, link));
+	FOR_EACH_ACTIVE(e, f->s)
+		any = any || entry_has_work(e);
 	if (any)
 		timer_arm(f);
 }
@@ -690,6 +699,7 @@ static void window_end(struct fold *f, int rc)
 		e->retry.v = 0;
 		e->retry_rc = 0;
 		f->windows += f->window.sliced && f->window.count > 0 ? WINDOWS_PER_CHECKPOINT : 1;
+		f->small_windows += f->window.count <= SMALL_WINDOW_ITEMS;
 		counter_add(f->s->env->counters, CTR_FOLDS, 1);
 		room_tell(f);
 	} else if (e != NULL) {

@@ -61,19 +61,31 @@ static uint64_t now_ns(const struct merge *m)
 	return clock_now(m->s->env->clock).v;
 }
 
-/* Find a volume that this round has not finished. */
+static bool replica_has_work(struct merge *m, struct replica *r)
+{
+	m->r = r;
+	for (m->slot = 0; m->slot < r->volume_count; m->slot++) {
+		const struct rvolume *v = &r->volumes[m->slot];
+
+		if (v->map != NULL && !v->v.deleted && v->map->recount.round != m->round &&
+		    !journal_has_hole(r->journal) &&
+		    (!v->map->usage.merged || (m->recounts && v->v.options.reserve)))
+			return true;
+	}
+	return false;
+}
+
+/* Find a volume that this round has not finished.  Those of dormant replicas are merged. */
 static bool volume_find(struct merge *m)
 {
-	for (m->r = replica_next(m->s, NULL); m->r != NULL; m->r = replica_next(m->s, m->r)) {
-		for (m->slot = 0; m->slot < m->r->volume_count; m->slot++) {
-			const struct rvolume *v = &m->r->volumes[m->slot];
-
-			if (v->map != NULL && !v->v.deleted && v->map->recount.round != m->round &&
-			    !journal_has_hole(m->r->journal) &&
-			    (!v->map->usage.merged || (m->recounts && v->v.options.reserve)))
-				return true;
-		}
-	}
+	FOR_EACH_ACTIVE(e, m->s)
+		if (!e->leaving && !e->r->staging && replica_has_work(m, e->r))
+			return true;
+	for (struct replica *r = m->recounts ? replica_next(m->s, NULL) : NULL; r != NULL;
+	     r = replica_next(m->s, r))
+		if (replica_has_work(m, r))
+			return true;
+	m->r = NULL;
 	return false;
 }
 
@@ -231,6 +243,7 @@ static void turn_end(struct merge *m, struct map *map)
 	if (m->moving && (m->moved.rc < 0 || fold_batch_more(m->batch)))
 		map->recount.merged = false;
 	if (map->recount.leaf_no == UINT64_MAX) {
+		map_note_change(map);
 		map->usage.owned_blocks = map->recount.owned_blocks;
 		map->usage.merged |= map->recount.merged;
 		map->recount = (struct map_recount){.round = m->round};

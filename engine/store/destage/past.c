@@ -263,8 +263,7 @@ static bool choose(struct past *p)
 
 	if (s->failed || s->closing || !s->ready || s->opts.read_only)
 		return false;
-	LIST_FOR_EACH(link, &s->entries) {
-		struct replica_entry *e = container_of(link, struct replica_entry, link);
+	FOR_EACH_ACTIVE(e, s) {
 		struct snapshot *snap =
 			e->leaving || e->r->snaps.pasts == 0 ? NULL : past_of(e->r, &waits);
 

@@ -460,6 +460,7 @@ int map_root_share(struct map *m, struct volume_root *ret)
 		rc = space_ref_add(m->cache->opts.space, m->root.address);
 	if (rc < 0)
 		return rc;
+	map_note_change(m);
 	m->usage.owned_blocks = m->recount.owned_blocks = 0;
 	m->times_shared++;
 	map_root_get(m, ret);

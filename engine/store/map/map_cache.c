@@ -605,6 +605,7 @@ int cache_write_page(struct map_cache *c, struct cpage *p, struct page_writer *w
 			entry;
 		cpage_set_dirty(p->parent);
 	} else {
+		map_note_change(p->map);
 		p->map->root = entry;
 	}
 	return 0;

@@ -95,6 +95,10 @@ struct map {
 	struct map_cache *cache;
 	struct store *store; /* NULL in tests of the map alone */
 	struct ghost ghost;
+	struct map_watch {
+		void (*on_change)(void *owner); /* NULL: nobody watches */
+		void *owner;
+	} watch;
 	uint64_t id, times_shared;
 	uint64_t bytes;
 	uint32_t depth; /* inner levels; 0: the root is a leaf */
@@ -112,6 +116,13 @@ struct map {
 		bool merged;
 	} recount;
 };
+
+/* Call when the result of map_root_get changes other than by a record of the map's replica. */
+static inline void map_note_change(struct map *m)
+{
+	if (m->watch.on_change != NULL)
+		m->watch.on_change(m->watch.owner);
+}
 
 static inline struct disk_leaf *cpage_leaf(const struct cpage *p)
 {

@@ -21,6 +21,7 @@ static void disown(struct leaf *l, uint32_t count)
 {
 	struct map *m = l->page.map;
 
+	map_note_change(m);
 	m->usage.owned_blocks = sub_or_zero(m->usage.owned_blocks, count);
 	if (l->page.index < m->recount.leaf_no)
 		m->recount.owned_blocks = sub_or_zero(m->recount.owned_blocks, count);

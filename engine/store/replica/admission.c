@@ -269,8 +269,8 @@ static bool has_pending_trims(const struct replica *r)
 
 bool store_is_freeing(const struct store *s)
 {
-	LIST_FOR_EACH(link, &s->entries)
-		if (has_pending_trims(container_of(link, struct replica_entry, link)->r))
+	FOR_EACH_ACTIVE(e, s)
+		if (has_pending_trims(e->r))
 			return true;
 	return store_gives_back(s);
 }

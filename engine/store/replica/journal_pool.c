@@ -34,9 +34,9 @@ void journal_pool_reclaim(struct store *s)
 
 static bool any_is_starving(struct store *s)
 {
-	for (struct replica *r = store_first_replica(s); r != NULL; r = store_next_replica(s, r))
-		if (r->was_full && r->space_waiter_count > 0 &&
-		    journal_full_segments(r->journal) < STARVING_SEGMENTS)
+	FOR_EACH_ACTIVE(e, s)
+		if (!e->leaving && e->r->was_full && e->r->space_waiter_count > 0 &&
+		    journal_full_segments(e->r->journal) < STARVING_SEGMENTS)
 			return true;
 	return false;
 }
@@ -77,7 +77,11 @@ bool journal_pool_poll(struct store *s)
 		return true;
 	p->next_poll.v = now + POLL_NS;
 	again = pressure;
-	for (struct replica *r = store_first_replica(s); r != NULL; r = store_next_replica(s, r))
-		again |= replica_poll(r, now, pressure);
+	for (uint32_t i = 0; i < s->entry_count && s->activity.with_segments > 0; i++)
+		if (s->by_index[i]->activity.has_segments)
+			replica_activate(s->by_index[i]->r);
+	FOR_EACH_ACTIVE(e, s)
+		if (!e->leaving)
+			again |= replica_poll(e->r, now, pressure);
 	return again;
 }

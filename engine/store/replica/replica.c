@@ -199,6 +199,7 @@ bool replica_trees_are_bad(const struct replica *r)
 
 void replica_set_staging(struct replica *r, bool staging)
 {
+	replica_activate(r);
 	r->staging = staging;
 }
 
@@ -362,6 +363,7 @@ int replica_append(struct replica *r, struct record *rec, struct completion *don
 		return -ERR_FAILED;
 	if (store_opts(r->s)->read_only)
 		return -ERR_READONLY;
+	replica_activate(r);
 	if (!format_admits(r, rec))
 		return -ERR_JOURNAL_FULL;
 	rc = journal_append(r->journal, rec, done);
@@ -389,6 +391,7 @@ void replica_cut(struct replica *r, struct lsn lsn, struct completion *done)
 		completion_fire(done, -ERR_INVALID);
 		return;
 	}
+	replica_activate(r);
 	while (r->epoch_count > 0 && r->epochs[r->epoch_count - 1].first.v >= lsn.v)
 		r->epoch_count--;
 	journal_cut(r->journal, lsn, chain, done);

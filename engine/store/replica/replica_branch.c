@@ -101,6 +101,7 @@ static struct mark *branch_mark(struct replica *r, struct replica_branch *b)
 	b->uuid = snap->uuid;
 	memcpy(b->name, snap->name, sizeof(b->name));
 	index_barrier(r->index, m->begin); /* replica_snap.c N1 */
+	replica_activate(r);
 	list_push_back(&r->snaps.marks, &m->link);
 	return m;
 }

@@ -52,6 +52,7 @@ struct replica_maker {
 
 void replica_give_all(struct replica *r)
 {
+	replica_activate(r);
 	replica_snaps_give_all(r);
 	for (uint32_t i = 0; i < r->volume_count; i++) {
 		if (r->volumes[i].map != NULL)

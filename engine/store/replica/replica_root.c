@@ -259,12 +259,12 @@ void replica_checkpointed(struct replica *r, const struct replica_root *root)
 	freed = journal_trim_to(r->journal, &root->journal);
 	if (freed) {
 		/* Those after r go first, so that every group gets a turn at the segments. */
-		for (struct replica *x = store_next_replica(s, r); x != NULL;
-		     x = store_next_replica(s, x))
-			replica_space_freed(x);
-		for (struct replica *x = store_first_replica(s); x != NULL;
-		     x = store_next_replica(s, x))
-			replica_space_freed(x);
+		for (struct replica_entry *e = r->entry; (e = active_next(s, e)) != NULL;)
+			if (!e->leaving)
+				replica_space_freed(e->r);
+		FOR_EACH_ACTIVE(e, s)
+			if (!e->leaving)
+				replica_space_freed(e->r);
 	} else if (r->was_full) {
 		replica_space_freed(r); /* the index has room again; or the journal of another */
 	}

@@ -41,6 +41,7 @@ struct wall_ns replica_snapshot_held_until(const struct replica *r, const struct
 
 static void note_change(struct replica *r)
 {
+	replica_activate(r);
 	r->labels.version = ++r->s->labels.version;
 	r->s->labels.changed = true;
 	r->labels.renamed = replica_label(r, NULL, LABEL_RENAMED) != NULL;

@@ -19,6 +19,7 @@
 #include "engine/store/labels.h"
 #include "engine/store/snapshot/snapshot_state.h"
 #include "engine/store/snapshot_catalog.h"
+#include "engine/store/state/dormant.h"
 #include "engine/store/state/replica_state.h"
 
 /* *ret_rank is 0 if the object has its original name, and greater for later renames. */
@@ -71,6 +72,7 @@ void volumes_apply_names(const struct replica *r, struct replica_volume *list, u
 
 void replica_set_name(struct replica *r, const char *name)
 {
+	replica_activate(r);
 	memset(r->name, 0, sizeof(r->name));
 	snprintf(r->name, sizeof(r->name), "%s", name);
 }

@@ -65,6 +65,7 @@ void replica_history_set(struct replica *r, const struct replica_history *want)
 
 	if (want->ns == h->want.ns && want->bytes == h->want.bytes)
 		return;
+	replica_activate(r);
 	h->want = *want;
 	h->count = 0;
 	h->floor.v = 0;

@@ -61,6 +61,7 @@ void store_snapshots_close(struct store *s)
 
 void replica_snaps_changed(struct replica *r)
 {
+	replica_activate(r);
 	r->snaps.changed = r->s->snapshots_changed = true;
 }
 
@@ -757,8 +758,11 @@ uint32_t replica_snaps_readers(const struct replica *r)
 
 bool replica_snaps_needed(struct replica *r)
 {
-	for (struct replica *x = store_first_replica(r->s); x != NULL;
-	     x = store_next_replica(r->s, x)) {
+	FOR_EACH_ACTIVE(e, r->s) {
+		struct replica *x = e->r;
+
+		if (e->leaving)
+			continue;
 		LIST_FOR_EACH(link, &x->snaps.marks) {
 			struct mark *m = container_of(link, struct mark, link);
 

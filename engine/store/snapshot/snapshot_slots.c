@@ -240,9 +240,9 @@ static int replicas_assign(struct store *s)
 {
 	int rc = 0;
 
-	for (uint32_t i = 0; i < s->entry_count && rc == 0; i++)
-		if (!s->by_index[i]->r->staging) /* it would not survive a restart */
-			rc = replica_assign(s->by_index[i]->r);
+	FOR_EACH_ACTIVE(e, s)
+		if (rc == 0 && !e->r->staging) /* it would not survive a restart */
+			rc = replica_assign(e->r);
 	return rc;
 }
 

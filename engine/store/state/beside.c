@@ -120,8 +120,7 @@ static uint64_t haste(const struct beside *b)
 	uint32_t most = (b->s->sweeps.running ? WRITE_CACHE_PRESSURE_MAX
 					      : write_cache_pressure(b->s->write_cache)) / 4;
 
-	LIST_FOR_EACH(link, &b->s->entries) {
-		const struct replica_entry *e = container_of(link, struct replica_entry, link);
+	FOR_EACH_ACTIVE(e, b->s) {
 		uint32_t us = e->leaving ? 0 : replica_delay_us(e->r);
 
 		most = us > most ? us : most;
@@ -134,8 +133,8 @@ static bool is_quiet(const struct beside *b)
 {
 	if (clock_now(b->s->env->clock).v < b->at.v + QUIET_NS)
 		return false;
-	LIST_FOR_EACH(link, &b->s->entries)
-		if (replica_is_writing(container_of(link, struct replica_entry, link)->r))
+	FOR_EACH_ACTIVE(e, b->s)
+		if (replica_is_writing(e->r))
 			return false;
 	return true;
 }

@@ -83,6 +83,8 @@ void store_watch_destaging(struct store *s)
 	LIST_FOR_EACH(link, &s->entries) {
 		struct replica_entry *e = container_of(link, struct replica_entry, link);
 
+		if (!list_linked(&e->activity.link) && !s->failed && !replica_may_be_dormant(e->r))
+			replica_activate_late(e->r);
 		entry_check(e, advanced);
 		w->stalled += e->watch.stall != DESTAGE_RUNNING;
 		if (e->watch.checks > 0 && is_failing(e))

@@ -22,21 +22,20 @@ struct replica *store_find_replica(struct store *s, const struct uuid *group, bo
 	LIST_FOR_EACH(link, &s->buckets[uuid_bucket(group)]) {
 		struct replica_entry *e = container_of(link, struct replica_entry, bucket);
 
-		if (!e->leaving && replica_is_staging(e->r) == staging &&
-		    uuid_equal(replica_uuid(e->r), group))
+		if (uuid_equal(&e->group, group) && !e->leaving && e->r->staging == staging)
 			return e->r;
 	}
 	return NULL;
 }
 
-uint64_t store_replicas_version(const struct store *s)
+const struct change_log *store_replica_changes(const struct store *s)
 {
-	return s->entries_version;
+	return &s->entry_changes;
 }
 
 static int entry_compare(const struct replica_entry *a, const struct replica_entry *b)
 {
-	int c = uuid_compare(replica_uuid(a->r), replica_uuid(b->r));
+	int c = uuid_compare(&a->group, &b->group);
 
 	return c != 0 ? c : (int)replica_is_staging(a->r) - (int)replica_is_staging(b->r);
 }
@@ -57,6 +56,8 @@ static void indexes_exchange(struct store *s, struct replica_entry *a, struct re
 {
 	uint32_t index = a->index;
 
+	replica_activate(a->r);
+	replica_activate(b->r);
 	a->index = b->index;
 	b->index = index;
 	s->by_index[a->index] = a;
@@ -81,14 +82,16 @@ void store_add_replica(struct store *s, struct replica *r)
 		assert(s->by_index != NULL);
 	}
 	e->r = r;
+	e->group = r->group;
 	e->index = s->entry_count;
 	s->by_index[e->index] = e;
 	replica_set_entry(r, e);
+	replica_activate(r);
 	e->folded = e->commit_durable = replica_fold_lsn(r);
 	entry_insert(s, e);
 	list_push_back(&s->buckets[uuid_bucket(replica_uuid(r))], &e->bucket);
 	s->entry_count++;
-	s->entries_version++;
+	change_log_add(&s->entry_changes, replica_uuid(r));
 	s->snapshots_changed = true;
 	space_set_replicas(s->space, s->entry_count);
 }
@@ -97,9 +100,10 @@ void store_resort_replica(struct store *s, struct replica *r)
 {
 	struct replica_entry *e = replica_entry(r);
 
+	replica_activate(r);
 	list_remove(&e->link);
 	entry_insert(s, e);
-	s->entries_version++;
+	change_log_add(&s->entry_changes, replica_uuid(r));
 	s->snapshots_changed = true;
 }
 
@@ -109,8 +113,9 @@ void store_remove_replica(struct store *s, struct replica *r)
 
 	if (e == NULL)
 		return;
+	replica_activate(r);
 	e->leaving = true;
-	s->entries_version++;
+	change_log_add(&s->entry_changes, replica_uuid(r));
 	s->events->replica_removed(s, e);
 }
 
@@ -124,6 +129,8 @@ void store_forget_replica(struct store *s, struct replica *r)
 	s->events->replica_forgotten(s, r);
 	list_remove(&e->link);
 	list_remove(&e->bucket);
+	list_remove(&e->activity.link);
+	s->activity.active_count--;
 	replica_set_entry(r, NULL);
 	indexes_exchange(s, e, s->by_index[--s->entry_count]);
 	space_set_replicas(s->space, s->entry_count);
@@ -175,9 +182,12 @@ struct replica *replica_next(struct store *s, struct replica *prev)
 
 struct replica *replica_next_staging(struct store *s, struct replica *prev)
 {
-	struct replica *r = prev == NULL ? store_first_replica(s) : store_next_replica(s, prev);
+	const struct replica_entry *e = prev != NULL ? prev->entry : NULL;
 
-	while (r != NULL && !r->staging)
-		r = store_next_replica(s, r);
-	return r;
+	if (prev != NULL && e == NULL)
+		return NULL;
+	while ((e = active_next(s, e)) != NULL) /* a staging replica is never dormant */
+		if (!e->leaving && e->r->staging)
+			return e->r;
+	return NULL;
 }

@@ -72,6 +72,7 @@ void fold_want_fold(struct fold_queue *f, struct replica_entry *e, struct comple
 		e->waits = more;
 		e->wait_max = max;
 	}
+	replica_activate(e->r);
 	e->waits[e->wait_count++] =
 		(struct fold_wait){.done = done, .upto = replica_commit_lsn(e->r)};
 	e->retry.v = 0;

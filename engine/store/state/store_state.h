@@ -5,7 +5,9 @@
 #ifndef TS_STORE_STORE_STATE_H
 #define TS_STORE_STORE_STATE_H
 
+#include "engine/base/change_log.h"
 #include "engine/store/state/destage_watch.h"
+#include "engine/store/state/dormant.h"
 #include "engine/store/state/label_state.h"
 #include "engine/store/state/ledger.h"
 #include "engine/store/map/map_cache.h"
@@ -44,6 +46,7 @@ struct replica_entry {
 	struct list_link link;	 /* store.entries, by uuid, staging after visible */
 	struct list_link bucket; /* store.buckets */
 	struct replica *r;
+	struct uuid group; /* of r, here so that lookups need not touch it */
 	uint32_t index; /* in store.by_index, and in the group table of the next checkpoint */
 	bool leaving; /* deleted, its trees not yet given: only checkpoints see it */
 	struct lsn
@@ -52,6 +55,7 @@ struct replica_entry {
 	struct mono_ns retry; /* fold failed (space, bad record): not before */
 	int retry_rc;
 	struct replica_watch watch;
+	struct replica_activity activity;
 	struct fold_wait *waits;
 	uint32_t wait_count, wait_max;
 };
@@ -101,10 +105,11 @@ struct store {
 	struct discard *discard;
 
 	struct list entries;
+	struct store_activity activity;
 	struct list buckets[UUID_BUCKETS]; /* the same entries, by uuid_bucket */
 	struct replica_entry **by_index;   /* the same; others rarely move when one comes or goes */
 	uint32_t entry_count, by_index_max;
-	uint64_t entries_version; /* grows when one comes, goes or is switched */
+	struct change_log entry_changes; /* one comes, goes or is switched */
 	struct list switches;	  /* stage_switch.all: freed with a store that is abandoned */
 	struct list stage_makers; /* replica_maker.sharing: in the next capture */
 	struct list shelvings;	  /* shelving.link: the same */

@@ -63,13 +63,20 @@ void replica_usage(const struct replica *r, struct replica_usage *ret)
 	ret->snapshot_bytes = min_u64(ret->snapshot_bytes, thick_bytes);
 }
 
+static uint64_t saturate(usage_sum sum)
+{
+	return sum < UINT64_MAX ? (uint64_t)sum : UINT64_MAX;
+}
+
+/* Only the live, reserved and provisioned bytes are complete. */
 static struct replica_usage replicas_usage(const struct store *s)
 {
-	struct replica_usage sum = {0}, u;
+	struct replica_usage u,
+		sum = {.live_bytes = saturate(s->activity.live_bytes),
+		       .reserved_bytes = saturate(s->activity.reserved_bytes),
+		       .provisioned_bytes = saturate(s->activity.provisioned_bytes)};
 
-	LIST_FOR_EACH(link, &s->entries) {
-		const struct replica_entry *e = container_of(link, struct replica_entry, link);
-
+	FOR_EACH_ACTIVE(e, s) {
 		if (e->leaving || e->r->staging)
 			continue;
 		replica_usage(e->r, &u);

@@ -271,7 +271,7 @@ bool store_is_failed(const struct store *s)
 	return s->failed;
 }
 
-void store_status(const struct store *s, struct store_status *ret)
+void store_status_brief(const struct store *s, struct store_status *ret)
 {
 	*ret = (struct store_status){.journal_bytes = s->limit < 64u << 20 ? s->limit : 64u << 20};
 }

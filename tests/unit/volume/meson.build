@@ -32,3 +32,7 @@ test('volume-objects',
      executable('volume_objects_test', 'objects_test.c', 'volume_bench.c', '../store/check_bench.c',
                 dependencies: [volume_dep, testlib_dep, dep_check]),
      suite: 'unit', timeout: 240)
+test('volume-dormant',
+     executable('volume_dormant_test', 'dormant_test.c', 'volume_bench.c', '../store/check_bench.c',
+                dependencies: [volume_dep, testlib_dep, dep_check]),
+     suite: 'unit', timeout: 240)

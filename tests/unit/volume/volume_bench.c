@@ -39,7 +39,7 @@ void vb_start(struct vb *b)
 				    .ops = ops_upcalls(),
 				    .sites = sites,
 				    .site_count = 1,
-				    .groups_max = 4,
+				    .groups_max = 128,
 				    .timers = {.ping_ms = 100,
 					       .drop_ms = 600,
 					       .lease_ms = 800,

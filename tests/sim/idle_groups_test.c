@@ -1,0 +1,226 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Idle groups cost little, and add nothing to the cost of a command.
+ *
+ * The groups ship snapshots to a distant site.  Work is counted in steps of operations and in the
+ * lengths of the lists that the engine walks, never in time.
+ */
+#include <check.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "engine/base/saturate.h"
+#include "engine/group/group.h"
+#include "engine/store/state/store_state.h"
+#include "tests/sim/site_sim.h"
+
+#define FEW 4U
+#define MANY 40U
+#define IDLE_S 10U
+
+static uint64_t counts[SIM_KINDS];
+static struct sim sim;
+static struct sim_site *const primary = &sim.sites[0], *const distant = &sim.sites[SIM_THIRD];
+static uint32_t group_count;
+
+/* The longest lists at either site since the last reset. */
+static struct peaks {
+	uint64_t active_replicas, changed_groups;
+} peaks;
+
+static uint64_t length_of(const struct list *list)
+{
+	uint64_t length = 0;
+
+	LIST_FOR_EACH(n, list)
+		length++;
+	return length;
+}
+
+static bool sample(struct sim *s)
+{
+	const struct conductor *sites[] = {site_conductor(primary->site),
+					   site_conductor(distant->site)};
+
+	for (uint32_t i = 0; i < ARRAY_COUNT(sites); i++) {
+		peaks.active_replicas = max_u64(peaks.active_replicas,
+						length_of(&sites[i]->store->activity.active));
+		peaks.changed_groups =
+			max_u64(peaks.changed_groups, length_of(&sites[i]->changes.groups));
+	}
+	return false;
+}
+
+static void run_for(uint64_t ns)
+{
+	(void)sim_run(&sim, ns, sample);
+	ck_assert_msg(!sim.failed, "%s", sim.what);
+}
+
+static void submit(struct conductor_request *q)
+{
+	ck_assert_msg(sim_request(&sim, q, q->kind->name), "%s", sim.what);
+}
+
+static void add_group(uint32_t rpo_s)
+{
+	struct conductor_request q = {.kind = REQUEST_GROUP_CREATE};
+
+	(void)snprintf(q.group, sizeof(q.group), "idle%u", group_count++);
+	(void)snprintf(group_args(&q)->async_site, sizeof(group_args(&q)->async_site), "c");
+	group_args(&q)->mode_snapshot = true;
+	group_args(&q)->config = (struct vg_config){.ship_every_s = 3600, .rpo_s = rpo_s};
+	if (rpo_s != 0)
+		group_args(&q)->config.ship_every_s = 1;
+	submit(&q);
+}
+
+static void grow_to(uint32_t count)
+{
+	while (group_count < count)
+		add_group(0);
+	run_for(5 * SEC_NS);
+}
+
+static void start(void)
+{
+	sim = (struct sim){.kinds = counts, .has_third = true, .has_own = true};
+	group_count = 0;
+	sim_open(&sim, 1);
+	sim.store_opts.memory_bytes = 64U << 20;
+	ck_assert_msg(sim_setup(&sim, 1U << 20), "%s", sim.what);
+}
+
+static uint64_t steps_at(const struct sim_site *x)
+{
+	return x->engine->env.ready->steps;
+}
+
+static uint64_t idle_steps(const struct sim_site *x)
+{
+	uint64_t before = steps_at(x);
+
+	run_for(IDLE_S * SEC_NS);
+	return steps_at(x) - before;
+}
+
+static struct group *group_at(const struct sim_site *x, const char *name)
+{
+	struct group *g =
+		conductor_group_named(site_conductor(x->site), name, (uint32_t)strlen(name));
+
+	ck_assert_ptr_nonnull(g);
+	return g;
+}
+
+START_TEST(an_idle_group_takes_about_one_step_a_second_at_each_site)
+{
+	const struct sim_site *x = _i == 0 ? primary : distant;
+	uint64_t few;
+
+	start();
+	grow_to(FEW);
+	few = idle_steps(x);
+	grow_to(MANY);
+	ck_assert_uint_le(sub_or_zero(idle_steps(x), few), 2ULL * (MANY - FEW) * IDLE_S);
+	sim_close(&sim);
+}
+END_TEST
+
+START_TEST(creating_a_group_does_not_visit_the_idle_ones)
+{
+	start();
+	grow_to(MANY);
+	peaks = (struct peaks){0};
+	add_group(0);
+	run_for(5 * SEC_NS);
+	/* The new group, its staging replica, and the few that the last checkpoint could not retire. */
+	ck_assert_uint_le(peaks.active_replicas, 4);
+	ck_assert_uint_eq(peaks.changed_groups, 1);
+	sim_close(&sim);
+}
+END_TEST
+
+/* How many entries for the group the distant site receives, while it always knows that it is served. */
+static uint32_t entries_during(const char *name, uint32_t seconds)
+{
+	const struct group *g = group_at(distant, name);
+	uint64_t heard = g->primary.heard.v;
+	uint32_t entries = 0;
+
+	for (uint32_t i = 0; i < seconds * 50; i++) {
+		run_for(20 * MS_NS);
+		entries += g->primary.heard.v != heard;
+		heard = g->primary.heard.v;
+		ck_assert_uint_lt(clock_now(g->c->env->clock).v - ping_last_heard(g).v,
+				  g->c->o.timers.drop_ms * MS_NS);
+	}
+	return entries;
+}
+
+START_TEST(pings_omit_an_idle_group_unless_its_rpo_is_short)
+{
+	start();
+	add_group(5);
+	grow_to(FEW);
+	ck_assert_uint_ge(entries_during("idle0", IDLE_S), 8ULL * IDLE_S);
+	ck_assert_uint_le(entries_during("idle1", IDLE_S), IDLE_S + 2);
+	sim_close(&sim);
+}
+END_TEST
+
+START_TEST(the_next_ping_reports_a_change_of_an_omitted_group)
+{
+	struct conductor_request q = {.kind = REQUEST_VOLUME_CREATE, .group = "idle0", .name = "v"};
+
+	start();
+	grow_to(FEW);
+	run_for((uint64_t)_i * 250 * MS_NS);
+	*volume_args(&q) = (struct volume_args){.bytes = 1U << 20, .block_bytes = 512};
+	submit(&q);
+	run_for(150 * MS_NS);
+	ck_assert_uint_eq(group_at(distant, "idle0")->primary.heard_commit.v,
+			  group_local_status(group_at(primary, "idle0")).commit.v);
+	sim_close(&sim);
+}
+END_TEST
+
+START_TEST(silence_is_noticed_as_soon_for_an_omitted_group)
+{
+	const struct group *g;
+	uint64_t cut_at;
+
+	start();
+	grow_to(FEW);
+	g = group_at(distant, "idle0");
+	world_cut(primary->node, distant->node, true);
+	run_for(20 * MS_NS);
+	cut_at = clock_now(g->c->env->clock).v;
+	run_for(2 * SEC_NS);
+	ck_assert_uint_le(ping_last_heard(g).v, cut_at);
+	world_cut(primary->node, distant->node, false);
+	run_for(10 * SEC_NS);
+	ck_assert_uint_le(entries_during("idle0", IDLE_S), IDLE_S + 2);
+	sim_close(&sim);
+}
+END_TEST
+
+int main(void)
+{
+	Suite *suite = suite_create("idle-groups");
+	TCase *cases = tcase_create("idle-groups");
+	SRunner *runner = srunner_create(suite);
+	int failed;
+
+	tcase_set_timeout(cases, 120);
+	tcase_add_loop_test(cases, an_idle_group_takes_about_one_step_a_second_at_each_site, 0, 2);
+	tcase_add_test(cases, creating_a_group_does_not_visit_the_idle_ones);
+	tcase_add_test(cases, pings_omit_an_idle_group_unless_its_rpo_is_short);
+	tcase_add_loop_test(cases, the_next_ping_reports_a_change_of_an_omitted_group, 0, 4);
+	tcase_add_test(cases, silence_is_noticed_as_soon_for_an_omitted_group);
+	suite_add_tcase(suite, cases);
+	srunner_run_all(runner, CK_NORMAL);
+	failed = srunner_ntests_failed(runner);
+	srunner_free(runner);
+	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}
