@@ -117,6 +117,7 @@ const char *frame_kind_name(enum frame_kind kind);
 #define REPL_FEATURE_RECALL (1ull << 26) /* TAIL_TOLD has the stored view; honors recalled marks */
 #define REPL_FEATURE_RENAME (1ull << 29) /* honors LABEL_NAME, and stores the new name of a group */
 #define REPL_FEATURE_RELAY (1ull << 30)	 /* link message RELAY */
+#define REPL_FEATURE_CLUSTER (1ull << 36) /* link message CLUSTER; reads views of placed groups */
 #define REPL_FEATURE_ENDPOINTS (1ull << 45) /* link message ENDPOINTS */
 #define REPL_FEATURE_LABELS (1ull << 15) /* LABELS, record extensions, options for all volumes */
 

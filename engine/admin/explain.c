@@ -242,6 +242,9 @@ Adm__ExplainReply *explain_group(struct arena *a, const struct admin_server *s,
 		line_add(&l, outlook_advice(a, &o));
 	l.text = m->next;
 	l.count = &m->n_next;
-	line_add(&l, outlook_next(a, &o));
+	if (g->relocation != GROUP_RELOCATION_NONE)
+		line_add(&l, arena_text(a, g->relocation_text));
+	if (g->relocation != GROUP_RELOCATION_COPYING)
+		line_add(&l, outlook_next(a, &o));
 	return l.failed || m->because == NULL ? NULL : m;
 }

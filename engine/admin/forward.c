@@ -3,8 +3,8 @@
  * Sending requests to the shards that they concern.
  *
  * The site authorizes and audits every request.  One that names a group then runs on that group's shard, and
- * its responses are passed on unchanged.  A new or unknown group goes to the shard with the most space.  `scrub`
- * and `switchover --all` run on all shards at once, and their results are merged.
+ * its responses are passed on unchanged.  A new or unknown group goes to the shard with the most space.  `scrub`,
+ * `switchover --all` and a change of the site's mode run on all shards at once, and their results are merged.
  */
 #include "engine/admin/forward.h"
 
@@ -261,7 +261,7 @@ bool forward_request(struct session *s, const Adm__Request *m)
 		return false;
 	f->creating = creates_group(m);
 	f->to_all = (IS(m, SCRUB) && m->scrub->group[0] == '\0') ||
-		    (IS(m, SWITCHOVER) && m->switchover->all);
+		    (IS(m, SWITCHOVER) && m->switchover->all) || IS(m, SITE_MODE);
 	shard = f->to_all ? -ERR_NOT_FOUND : shard_for(s, m);
 	if (shard >= 0 && !(creates_group(m) ? placement_ok(s, m->group_create, (uint32_t)shard)
 					     : origin_ok(s, m, shard)))

@@ -150,6 +150,20 @@ static void recovery_samples(struct text *t, struct conductor *c, const struct g
 	}
 }
 
+static void relocation_samples(struct text *t, const char *name, const struct group_status *g)
+{
+	static const char *const states[] = {[GROUP_RELOCATION_WAITING] = "waiting",
+					     [GROUP_RELOCATION_COPYING] = "copying",
+					     [GROUP_RELOCATION_BLOCKED] = "blocked"};
+
+	if (g->role != GROUP_ROLE_PRIMARY ||
+	    (g->config.copies == 0 && g->relocation == GROUP_RELOCATION_NONE))
+		return;
+	for (uint32_t s = GROUP_RELOCATION_WAITING; s <= GROUP_RELOCATION_BLOCKED; s++)
+		text_add(t, "%s{group=\"%s\",state=\"%s\"} %d\n", name, g->name, states[s],
+			 g->relocation == (enum group_relocation)s);
+}
+
 /* The samples of one metric for one group. */
 static void group_samples(struct text *t, struct conductor *c, const struct group_status *g,
 			  enum metric_id id)
@@ -166,6 +180,8 @@ static void group_samples(struct text *t, struct conductor *c, const struct grou
 			text_add(t, "%s{group=\"%s\",state=\"%s\"} %d\n", name, g->name,
 				 group_state_word((enum group_state)s),
 				 g->state == (enum group_state)s);
+	} else if (id == METRIC_GROUP_RELOCATION) {
+		relocation_samples(t, name, g);
 	} else if (id == METRIC_FAILOVER_SECONDS) {
 		if (g->failover_ns != 0)
 			text_add(t, "%s{group=\"%s\"} %.6f\n", name, g->name,

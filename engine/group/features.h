@@ -4,6 +4,7 @@
 #define TS_GROUP_FEATURES_H
 
 #include "engine/group/damage.h"
+#include "engine/group/exchange.h"
 #include "engine/group/group.h"
 #include "engine/group/handover.h"
 #include "engine/group/peer_wait.h"
@@ -70,6 +71,7 @@ struct group_features {
 	struct remembering remembering;
 	struct group_damage damage;
 	struct handover handover;
+	struct exchange exchange;
 	struct rivals rivals;
 	struct survey survey;
 	struct tenure tenure;

@@ -39,8 +39,13 @@ static void group_track_suspension(struct group *g);
 static void group_delete(struct group *g);
 static void group_refused(struct group *g, const char *what, int rc);
 
+static bool is_sealed(const struct group *g)
+{
+	return handover_is_sealed(g) || exchange_is_sealed(g);
+}
+
 static const struct group_upcalls upcalls = {
-	.is_sealed = handover_is_sealed,
+	.is_sealed = is_sealed,
 	.snapshot_appended = shortage_snapshot_record,
 };
 
@@ -235,6 +240,7 @@ void group_facts(struct group *g, struct rules_facts *f)
 			g->io.flight_count == 0 && g->io.stuck == NULL && st.commit.v == st.tail.v;
 		f->local_io = f->local_io || st.durable.v < st.tail.v;
 	}
+	exchange_facts(g, f);
 	group_peer_facts(g, f);
 	group_source_facts(g, f);
 	tenure_facts(g, f);
@@ -263,6 +269,7 @@ static void group_step(struct op *op)
 	peer_wait_step(g);
 	group_apply(g, &f);
 	group_io_progress(g);
+	exchange_progress(g, &f);
 	handover_progress(g);
 	survey_progress(g);
 	ships_progress(g);

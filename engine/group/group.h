@@ -66,6 +66,13 @@ void earlier_forget_removed_sites(struct group *g);
 MUST_CHECK int earlier_look(struct group *g, const struct uuid *snapshot);
 void earlier_link(struct conductor *c, const struct link_msg *m);
 
+/* exchange.c */
+/* Replace the peer with the newcomer of the group's move (R15).  Repeat the call while that is wanted. */
+void exchange_request(struct group *g);
+/* At the primary: whether the site is known to have every snapshot that can be copied. */
+bool group_site_has_snapshots(const struct group *g, uint32_t site);
+bool snapshot_is_shipping_base(const struct snapshot_info *info); /* new replicas do not get it */
+
 /* flow.c */
 /* The rate that this group's resync is entitled to, whatever it costs clients in latency. */
 uint64_t flow_copy_bytes_s(const struct group *g);
@@ -180,6 +187,7 @@ struct uuid route_choose_store(struct conductor *c, uint32_t site, const struct 
 bool route_awaits_offers(struct conductor *c, uint32_t site);
 
 /* session.c: R11 */
+uint64_t session_renew(struct conductor *c); /* ask now; returns the mark of authority_renew */
 void session_progress(struct conductor *c);
 
 /* ship.c */

@@ -108,6 +108,8 @@ void ping_answered(struct conductor *c, const struct link_msg *m)
 		if (g != NULL && vg_is_demoted(&g->view) && vg_site_index(&g->view, m->site) >= 0)
 			g->features->handover.stored_cfg[vg_site_index(&g->view, m->site)] =
 				lg->cfg;
+		if (g != NULL)
+			exchange_answered(g, m->site, lg->cfg);
 		if (g == NULL || lg->granted == 0 || m->site != group_pair_peer(g))
 			continue; /* J11: an async site's word is no lease */
 		g->lease.round_trip_ns = now > m->sent.v ? now - m->sent.v : 0;

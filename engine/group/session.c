@@ -68,8 +68,16 @@ void session_progress(struct conductor *c)
 		return;
 	if (mark > c->session.doubted && now < mark + (renewed >= mark ? RENEW_NS : AGAIN_NS))
 		return; /* wait: the answer, or until it is time */
-	c->session.mark = now > mark ? now : mark + 1;
+	(void)session_renew(c);
+}
+
+uint64_t session_renew(struct conductor *c)
+{
+	uint64_t now = clock_now(c->env->clock).v;
+
+	c->session.mark = now > c->session.mark ? now : c->session.mark + 1;
 	authority_renew(c->site.authority, c->session.mark);
+	return c->session.mark;
 }
 
 void session_doubt(struct conductor *c)

@@ -88,6 +88,7 @@ struct config_webhook {
 struct config {
 	enum config_kind kind;
 	char name[CONFIG_NAME_BYTES]; /* of the site or the witness */
+	char zone[CONFIG_NAME_BYTES];
 	char store
 		[CONFIG_PATH_BYTES]; /* with `stores`: the one that the site's files are named after */
 	char stores[SHARDS_MAX][CONFIG_PATH_BYTES];

@@ -286,7 +286,10 @@ void daemon_site_opts(struct daemon *d, const struct config *c, struct site_opts
 		uint32_t id = config_site_id(c, i);
 
 		o->sites[o->site_count].id = id;
+		if (i == c->site_self)
+			memcpy(o->sites[o->site_count].zone, c->zone, sizeof(c->zone));
 		o->sites[o->site_count].is_distant = config_site_is_distant(c, i);
+		o->sites[o->site_count].is_async = c->sites[i].async;
 		snprintf(o->sites[o->site_count++].name, sizeof(o->name), "%s", c->sites[i].name);
 		if (i == c->site_self)
 			continue;
@@ -299,6 +302,7 @@ void daemon_site_opts(struct daemon *d, const struct config *c, struct site_opts
 	}
 	if (c->site_count == 0) {
 		o->sites[0].id = 1;
+		memcpy(o->sites[0].zone, c->zone, sizeof(c->zone));
 		snprintf(o->sites[0].name, sizeof(o->name), "%s", c->name);
 		o->site_count = 1;
 	} else {

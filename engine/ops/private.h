@@ -3,6 +3,7 @@
 #ifndef TS_OPS_PRIVATE_H
 #define TS_OPS_PRIVATE_H
 
+#include "engine/ops/cluster.h"
 #include "engine/ops/command.h"
 #include "engine/ops/sweep.h"
 #include "engine/shard/shard.h"
@@ -31,6 +32,7 @@ struct group_ops_state {
 	struct group_sweep sweep;
 	struct group_verification verify;
 	struct group_report report;
+	struct group_cluster cluster;
 	struct mono_ns
 		switch_all_deadline; /* identifies the last `switchover --all` that tried it */
 };

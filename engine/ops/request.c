@@ -126,6 +126,8 @@ int request_older(struct conductor_request *r, const struct vg_cmd *cmd)
 	if (authority_is_held(r->c->site.authority, &cmd->vg) &&
 	    fsm_batch_version(cmd, 1) <= VG_LARGE_VERSION)
 		return 0; /* no member applies it, and they may all be lost */
+	if (request_check_readers(r, cmd) < 0)
+		return -ERR_VERSION;
 	return request_needs(r, fsm_batch_version(cmd, 1));
 }
 

@@ -16,7 +16,7 @@
 #define ALWAYS_COMPARED                                                             \
 	(OPTION_BIT(GROUP_OPTION_MIN_ISR) | OPTION_BIT(GROUP_OPTION_ACK) |          \
 	 OPTION_BIT(GROUP_OPTION_ON_PEER_LOSS) | OPTION_BIT(GROUP_OPTION_ON_FULL) | \
-	 OPTION_BIT(GROUP_OPTION_EVERY))
+	 OPTION_BIT(GROUP_OPTION_EVERY) | OPTION_BIT(GROUP_OPTION_COPIES))
 
 static struct vg_config config_wanted(const struct group_args *a, const struct vg_config *now)
 {
@@ -49,7 +49,8 @@ static bool request_same_group(const struct group_args *a, const struct vg_view 
 {
 	uint64_t differing = options_differing(&group_option_table, &v->config, &cmd->config);
 
-	return (differing & (a->given | ALWAYS_COMPARED)) == 0 && request_same_sites(v, cmd);
+	return (differing & (a->given | ALWAYS_COMPARED)) == 0 &&
+	       (v->config.copies != 0 || request_same_sites(v, cmd));
 }
 
 static int request_group_create(struct conductor_request *r)
@@ -63,7 +64,9 @@ static int request_group_create(struct conductor_request *r)
 
 	if (s->phase == REQ_NEW && uuid_is_nil(&s->uuid))
 		uuid_draw(c, &s->uuid);
-	rc = request_create_cmd(r, &cmd);
+	rc = v == NULL && group_args(r)->config.copies != 0 ? request_place_group(r) : 0;
+	if (rc == 0)
+		rc = request_create_cmd(r, &cmd);
 	if (rc < 0)
 		return rc;
 	if (v != NULL) {
@@ -82,11 +85,13 @@ static int request_group_create(struct conductor_request *r)
 				r->group);
 		if (v->primary == c->o.site && (g == NULL || g->open_phase != OPEN_DONE))
 			return -ERR_AGAIN; /* wait: it is served */
+		if (v->config.copies != 0 && v->primary_incarnation == 0)
+			return -ERR_AGAIN; /* wait: the site that was chosen serves it */
 		return request_group_labels(r, g);
 	}
 	if (!authority_status(c->site.authority)->ready)
 		return -ERR_AGAIN;
-	rc = s->phase == REQ_NEW ? room_check_new_group(r) : 0;
+	rc = s->phase == REQ_NEW && !group_args(r)->placed ? room_check_new_group(r) : 0;
 	if (rc == 0)
 		rc = request_older(r, &cmd);
 	if (rc == 0 && s->phase == REQ_NEW)
@@ -113,6 +118,7 @@ bool command_group_create(struct conductor_request *r, const Adm__GroupCreate *m
 
 	a->mode_snapshot = m->mode_snapshot;
 	snprintf(a->near, sizeof(a->near), "%s", m->near);
+	a->primary_here = m->store[0] != '\0' || m->n_labels != 0;
 	return request_take_site(r, m->sync_site, a->sync_site) &&
 	       request_take_site(r, m->async_site, a->async_site) &&
 	       request_take_site(r, m->primary_site, a->primary_site) &&
@@ -195,10 +201,13 @@ static int request_group_change(struct conductor_request *r)
 	if (r->kind == REQUEST_GROUP_SET) {
 		struct vg_config want = config_wanted(group_args(r), &g->view.config);
 
-		rc = request_set_sites(r, g, &cmd);
+		rc = request_check_placed(r, g, &want);
+		if (rc == 0)
+			rc = request_set_sites(r, g, &cmd);
 		if (rc < 0)
 			return rc;
 		if (request_same_sites(&g->view, &cmd) &&
+		    want.relocation.kind == g->view.config.relocation.kind &&
 		    options_differing(&group_option_table, &want, &g->view.config) == 0)
 			return remember_view(g) ? 0 : -ERR_AGAIN;
 		cmd.config = want;

@@ -105,7 +105,7 @@ int request_create_sites(struct conductor_request *r, struct vg_cmd *cmd)
 		first = c->o.site;
 	if (second == first) /* --sync east --primary east, said at west */
 		second = second == c->o.site ? 0 : c->o.site;
-	if (second == 0 && first != c->o.site)
+	if (second == 0 && first != c->o.site && g->config.copies == 0)
 		return request_fail(r, -ERR_INVALID,
 				    "to create a group that exists only at %s, run this "
 				    "command on that site",

@@ -502,6 +502,7 @@ static int clone_group(struct conductor_request *r, struct group *g)
 		else if (conductor_peer(c, x->id) != NULL &&
 			 peer_is_sharded(conductor_peer(c, x->id)) && group_peer(g, x->id)->up)
 			x->replica = route_choose_store(c, x->id, g, NULL);
+	plan_settle_clone(&cmd);
 	if (snapshot_args(r)->local) {
 		cmd.site_count = 1;
 		cmd.sites[0] = (struct vg_site){.id = c->o.site, .replica = c->store_uuid};

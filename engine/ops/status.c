@@ -149,6 +149,7 @@ void group_note_changes(struct group *g)
 	enum group_state state = group_state_of(g);
 	uint64_t epoch_was = g->ops->report.epoch_was;
 
+	cluster_note(g);
 	if (g->view.epoch != g->ops->report.epoch_was) {
 		uint32_t was = g->ops->report.primary_was;
 		bool moved = was != 0 && was != g->view.primary;
@@ -571,6 +572,7 @@ static void group_fill(struct group *g, struct group_status *s)
 	recovery_point_status(g, s);
 	lost_group_status(g, s);
 	stall_report_status(g, s);
+	cluster_status(g, s);
 	s->outlook.kept_branch =
 		s->reason[0] == '\0' && (branch_describe_kept(g, s->reason, sizeof(s->reason)) ||
 					 split_brain_describe_peer(g, s->reason, sizeof(s->reason)));

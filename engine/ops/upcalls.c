@@ -5,6 +5,7 @@
  * Whoever opens a conductor passes this table in conductor_opts.
  */
 
+#include "engine/base/err.h"
 #include "engine/ops/adopt.h"
 #include "engine/ops/private.h"
 #include "engine/ops/relay.h"
@@ -12,13 +13,16 @@
 
 static int jobs_open(struct conductor *c)
 {
-	int rc = scrubs_open(c);
+	int rc;
 
+	c->cluster = calloc(1, sizeof(*c->cluster));
+	rc = c->cluster != NULL ? scrubs_open(c) : -ERR_NOMEM;
 	return rc < 0 ? rc : verifies_open(c);
 }
 
 static void jobs_free(struct conductor *c)
 {
+	free(c->cluster);
 	free(c->scrubs);
 	verifies_free(c);
 }
@@ -27,6 +31,7 @@ static void jobs_progress(struct conductor *c)
 {
 	scrubs_progress(c);
 	verifies_progress(c);
+	cluster_progress(c);
 }
 
 static bool jobs_are_idle(const struct conductor *c)
@@ -38,6 +43,8 @@ static void receive(struct conductor *c, const struct link_msg *m)
 {
 	if (m->kind == LINK_RELAY)
 		relay_receive(c, m);
+	else if (m->kind == LINK_CLUSTER)
+		cluster_receive(c, m);
 	else if (m->kind == LINK_VERIFY_ASK)
 		verifies_asked(c, m);
 	else

@@ -326,7 +326,8 @@ static bool config_valid(const struct vg_config *c)
 	       c->min_isr >= 1 && c->min_isr <= SITES_MAX && c->solo <= VG_SOLO_LEASE &&
 	       c->strict_reads <= 1 && c->on_full <= VG_FULL_STOP &&
 	       c->bandwidth_from_min < VG_DAY_MIN && c->bandwidth_to_min < VG_DAY_MIN &&
-	       allow_is_valid(c->allow);
+	       allow_is_valid(c->allow) && c->copies <= VG_COPIES_MAX &&
+	       c->relocation.kind < VG_RELOCATION_KINDS;
 }
 
 static bool name_valid(const char *name)
@@ -500,6 +501,7 @@ static void set_sites(struct fsm *f, struct vg_view *v, const struct vg_cmd *cmd
 		if (was >= 0 && (old.isr >> was & 1u) != 0)
 			v->isr |= 1u << i;
 	}
+	v->config.retired &= ~vg_site_set(v);
 }
 
 bool fsm_was_deleted(const struct fsm *f, const struct uuid *vg)

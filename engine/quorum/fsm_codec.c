@@ -80,6 +80,8 @@ static uint32_t config_version(const struct vg_config *k)
 		   k->bandwidth_bytes_s != 0 || k->bandwidth_from_min != 0 ||
 		   k->bandwidth_to_min != 0 || k->allow[0] != '\0' || k->ack == VG_ACK_RECEIVED;
 
+	if (k->copies != 0 || k->rebuild_after_s != 0 || k->relocation.kind != 0 || k->retired != 0)
+		return VG_PLACEMENT_VERSION;
 	if (strstr(k->allow, ALLOW_READ_ONLY) != NULL)
 		return VG_READ_ONLY_VERSION;
 	/* An older member has the field, and as primary would not keep to it. */
@@ -389,7 +391,8 @@ static bool view_valid(const struct vg_view *v, const struct vg_view *before)
 {
 	if (v->isr == 0 || v->isr >> v->site_count != 0 || !vg_in_isr(v, v->primary))
 		return false;
-	if (v->cfg == 0 || v->epoch == 0 || (v->flags & VG_FLAG_DELETED) != 0)
+	if (v->cfg == 0 || v->epoch == 0 || (v->flags & VG_FLAG_DELETED) != 0 ||
+	    v->config.relocation.kind >= VG_RELOCATION_KINDS)
 		return false;
 	for (uint32_t i = 0; i < v->site_count; i++)
 		if ((v->isr >> i & 1u) != 0 && v->site[i].mode != VG_SITE_SYNC)
@@ -462,6 +465,14 @@ static void put_config(struct cursor *c, const struct vg_config *k, uint32_t ver
 	put_u16(c, k->bandwidth_to_min);
 	put_u8(c, (uint8_t)strlen(k->allow));
 	put_bytes(c, k->allow, strlen(k->allow));
+	if (version < VG_PLACEMENT_VERSION)
+		return;
+	put_u8(c, k->copies);
+	put_u32(c, k->rebuild_after_s);
+	put_u8(c, k->relocation.kind);
+	put_u16(c, k->relocation.from);
+	put_u16(c, k->relocation.to);
+	put_u64(c, k->retired);
 }
 
 static void get_config(struct cursor *c, struct vg_config *k, uint32_t version)
@@ -485,4 +496,12 @@ static void get_config(struct cursor *c, struct vg_config *k, uint32_t version)
 	k->bandwidth_from_min = get_u16(c);
 	k->bandwidth_to_min = get_u16(c);
 	get_allow(c, k->allow);
+	if (version < VG_PLACEMENT_VERSION)
+		return;
+	k->copies = get_u8(c);
+	k->rebuild_after_s = get_u32(c);
+	k->relocation.kind = get_u8(c);
+	k->relocation.from = get_u16(c);
+	k->relocation.to = get_u16(c);
+	k->retired = get_u64(c);
 }

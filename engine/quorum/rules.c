@@ -511,7 +511,7 @@ static void rules_step_primary(struct rules *r, const struct rules_facts *f,
 	bool in_isr = peer != 0 && vg_in_isr(v, peer);
 	bool leaving = in_isr && f->switch_to == peer;
 	bool adding = rules_is_proposed(r, v, VG_ADD);
-	bool leaves_memory = f->journaled_wanted || leaving;
+	bool leaves_memory = f->journaled_wanted || leaving || f->exchange_drains;
 	bool needs;
 
 	e->set_floor = f->floor_cfg < v->cfg;
@@ -561,6 +561,8 @@ static void rules_step_primary(struct rules *r, const struct rules_facts *f,
 	e->admit = !e->lacks_copies;
 	if (f->duplicate && !SEEDED_BUG(r->o.mutant, RULES_MUTANT_SERVE_DUPLICATE))
 		e->admit = e->may_read = false; /* R12 */
+	e->admit = e->admit && !f->exchange_drains && !f->exchange_proposed;
+	e->may_read = e->may_read && !f->exchange_proposed; /* R15 */
 	if (SEEDED_BUG(r->o.mutant, RULES_MUTANT_NO_DRAIN))
 		return;
 	e->admit = e->admit && !leaving && !rules_is_proposed(r, v, VG_SWITCH);

@@ -121,6 +121,9 @@ struct rules_facts {
 	struct mono_ns unacked_since; /* oldest record the peer has not acknowledged; 0: none */
 	uint32_t switch_to; /* an operator wants that site to be primary; 0: nobody (R7) */
 	bool drained;	    /* nothing that has an LSN is unacknowledged */
+	/* R15 */
+	bool exchange_drains;	/* writes are paused so that a newcomer can replace the peer */
+	bool exchange_proposed; /* and the outcome of that proposal is not known yet */
 	/* R11 */
 	struct mono_ns
 		session_until; /* renewed by the quorum; UINT64_MAX: this site decides alone */

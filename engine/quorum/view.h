@@ -16,10 +16,11 @@
 #include "engine/base/types.h"
 #include "engine/base/uuid.h"
 
-#define VG_FSM_VERSION 5u	/* newest version of the commands below (README.md: how to add) */
+#define VG_FSM_VERSION 6u	/* newest version of the commands below (README.md: how to add) */
 #define VG_ADOPT_VERSION 2u	/* ADOPT came with it */
 #define VG_OPTIONS_VERSION 3u	/* members since then keep the options of volumes */
 #define VG_READ_ONLY_VERSION 5u /* allow lists may have entries that end in ":ro" */
+#define VG_PLACEMENT_VERSION 6u /* placed groups and relocations */
 #define VG_LARGE_VERSION 4u	/* members since then take entries of more than VG_BATCH_OLD */
 #define VG_SOLO_VERSION \
 	4u /* the same for VG_SOLO_LEASE: a primary of an older one serves without it */
@@ -51,6 +52,34 @@ enum vg_full {
 #define VG_SHIP_KEEP_DEFAULT 3u
 #define VG_DAY_MIN 1440u
 
+#define VG_COPIES_MAX 2u
+#define VG_REBUILD_AFTER_DEFAULT_S 600u
+#define VG_REBUILD_NEVER UINT32_MAX
+
+/* A set of sites, with one bit for each site id. */
+#define SITE_SET_MAX 64u
+static inline uint64_t site_bit(uint32_t site)
+{
+	return site != 0 && site < SITE_SET_MAX ? UINT64_C(1) << site : 0;
+}
+
+enum vg_relocation_kind {
+	VG_RELOCATION_NONE,
+	VG_RELOCATION_REBUILD,	 /* `from` was lost, or is 0 */
+	VG_RELOCATION_MOVE,	 /* by `group move` */
+	VG_RELOCATION_DRAIN,	 /* `from` is being drained */
+	VG_RELOCATION_REBALANCE, /* a move by `rebalance` */
+	VG_RELOCATION_ROLE,	 /* by `rebalance`: only the primary role moves, to its peer */
+	VG_RELOCATION_REVERT,	 /* a cancelled move: `to` is the replica that stays */
+	VG_RELOCATION_KINDS
+};
+
+/* The replica at `to` is taking the place of the one at `from` (engine/plan/README.md). */
+struct vg_relocation {
+	uint8_t kind;	   /* enum vg_relocation_kind */
+	uint16_t from, to; /* site ids; while `to` is not a site of the group, the move is queued */
+};
+
 /* What an operator chooses for a group; changed by CONFIG only. */
 struct vg_config {
 	uint8_t ack;		/* enum vg_ack */
@@ -72,6 +101,11 @@ struct vg_config {
 		bandwidth_from_min; /* the limit holds from this minute of the day (primary's local time) ... */
 	uint16_t bandwidth_to_min;	 /* ... to this one; equal: always */
 	char allow[ALLOW_BYTES_MAX + 1]; /* who may use its volumes: base/allow.h; "": everybody */
+	/* Since VG_PLACEMENT_VERSION. */
+	uint8_t copies; /* synchronous replicas that the cluster maintains; 0: the sites are named */
+	struct vg_relocation relocation;
+	uint32_t rebuild_after_s; /* 0: VG_REBUILD_AFTER_DEFAULT_S; or VG_REBUILD_NEVER */
+	uint64_t retired; /* site_bit of former sites that may delete their replica when that is safe */
 };
 
 struct vg_site {
@@ -204,6 +238,15 @@ static inline uint32_t vg_pair_peer(const struct vg_view *v, uint32_t self)
 static inline uint32_t vg_isr_count(const struct vg_view *v)
 {
 	return (uint32_t)__builtin_popcount(v->isr);
+}
+
+static inline uint64_t vg_site_set(const struct vg_view *v)
+{
+	uint64_t set = 0;
+
+	for (uint32_t i = 0; i < v->site_count; i++)
+		set |= site_bit(v->site[i].id);
+	return set;
 }
 
 /* The group's policy suspends it rather than continue without its synchronous peer. */

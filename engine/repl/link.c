@@ -28,7 +28,8 @@ static bool link_has_view(enum link_kind kind)
 {
 	return kind == LINK_VIEW || kind == LINK_TAKEN || kind == LINK_VERIFY_ASK ||
 	       kind == LINK_VERIFY_TOLD || kind == LINK_SNAPS_ASK || kind == LINK_SNAPS_DELETED ||
-	       kind == LINK_SNAPS_TOLD || kind == LINK_RELAY || kind == LINK_ENDPOINTS;
+	       kind == LINK_SNAPS_TOLD || kind == LINK_RELAY || kind == LINK_ENDPOINTS ||
+	       kind == LINK_CLUSTER;
 }
 
 static bool link_has_room(enum link_kind kind)
@@ -41,7 +42,7 @@ static bool link_is_known(uint32_t kind)
 	return (kind >= LINK_PING && kind <= LINK_TAKEN) || kind == LINK_ROUTES ||
 	       kind == LINK_RELAY || (kind >= LINK_VERIFY_ASK && kind <= LINK_ROOM_NEEDED) ||
 	       kind == LINK_SNAPS_DELETED || kind == LINK_SNAPS_ASK || kind == LINK_SNAPS_TOLD ||
-	       kind == LINK_ENDPOINTS;
+	       kind == LINK_ENDPOINTS || kind == LINK_CLUSTER;
 }
 
 uint32_t link_encode(uint8_t out[LINK_BYTES_MAX], const struct link_msg *msg)
@@ -130,6 +131,8 @@ uint64_t link_feature(enum link_kind kind)
 {
 	if (kind == LINK_ROUTES)
 		return REPL_FEATURE_ROUTES;
+	if (kind == LINK_CLUSTER)
+		return REPL_FEATURE_CLUSTER;
 	if (kind == LINK_RELAY)
 		return REPL_FEATURE_RELAY;
 	if (kind == LINK_ENDPOINTS)

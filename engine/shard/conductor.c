@@ -337,6 +337,7 @@ static void conductor_links(struct conductor *c)
 			routes_told(c, m);
 			break;
 		case LINK_RELAY:
+		case LINK_CLUSTER:
 		case LINK_VERIFY_ASK:
 		case LINK_VERIFY_TOLD:
 			c->o.ops->receive(c, m);

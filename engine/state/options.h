@@ -23,7 +23,9 @@ struct conductor_site {
 	uint32_t
 		id; /* raft id of its quorum member, or a number of its own (engine/node/config.h) */
 	char name[SITE_NAME_BYTES_MAX + 1];
-	bool is_distant; /* no member of the quorum: it only ever follows */
+	bool is_distant;		    /* no member of the quorum: it only ever follows */
+	bool is_async;			    /* `async: true`, whether or not it is a member */
+	char zone[SITE_NAME_BYTES_MAX + 1]; /* of this site only; the others report theirs */
 };
 
 struct conductor_opts {

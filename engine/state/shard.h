@@ -132,6 +132,7 @@ struct conductor {
 	struct scrubs *scrubs;
 	struct bulk *bulk;
 	struct verifies *verifies;
+	struct cluster_state *cluster; /* opaque outside engine/ops */
 	struct list requests;
 	struct link_msg msg;
 	struct link_tail tail_out;

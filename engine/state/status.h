@@ -105,6 +105,14 @@ struct group_usage {
 	const char *destage_stall; /* static text: the cause and the remedy; NULL: none */
 };
 
+/* What the primary is doing about the sites of a group. */
+enum group_relocation {
+	GROUP_RELOCATION_NONE,
+	GROUP_RELOCATION_WAITING, /* it will proceed without a command */
+	GROUP_RELOCATION_COPYING,
+	GROUP_RELOCATION_BLOCKED,
+};
+
 struct group_status {
 	char name[NAME_BYTES_MAX + 1];
 	struct uuid uuid;
@@ -135,6 +143,8 @@ struct group_status {
 	bool orphan;		    /* in the store, unknown to the authority: never served */
 	struct wall_ns newest_time; /* newest record here */
 	struct group_outlook outlook;
+	enum group_relocation relocation;
+	char relocation_text[REQUEST_TEXT_BYTES]; /* also part of `reason`; "": nothing to say */
 	const char *mode; /* of this site: sync, async or snapshot; NULL: not a site of the group */
 };
 

@@ -31,6 +31,14 @@ if dep_nbd.found()
          suite: ['process', 'timing'], priority: 10, timeout: 600, depends: [ack_writer, twinshored_exe])
     test('tls', find_program('tls_test.py'), args: [meson.project_build_root()],
          suite: 'process', timeout: 300, depends: [ack_writer, twinshored_exe, witness_exe, twinshore_exe])
+    test('placement', find_program('placement_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 900,
+         depends: [ack_writer, twinshored_exe, witness_exe, twinshore_exe])
+    test('placement-100', find_program('placement_test.py'), suite: ['process', 'full'], timeout: 900,
+         args: [meson.project_build_root(), 'destroyed_site_with_100_groups_is_replaced'],
+         depends: [ack_writer, twinshored_exe, witness_exe, twinshore_exe])
+    test('previous-placement', find_program('placement_test.py'), suite: ['upgrade', 'full'], is_parallel: false, timeout: 1200,
+         args: [meson.project_build_root(), 'placement_is_refused_until_all_are_upgraded'],
+         depends: [twinshored_exe, twinshore_exe])
     test('attach', find_program('attach_test.py'), args: [meson.project_build_root()],
          suite: 'process', timeout: 300, depends: [ack_writer, twinshored_exe, twinshore_exe])
     test('attach-tls', find_program('attach_tls_test.py'), args: [meson.project_build_root()],

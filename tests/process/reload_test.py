@@ -45,6 +45,7 @@ def changes(s):
     etcd = {"sites": pair, "quorum.etcd.endpoints": [f"http://{port[2]}"]}
     s.format("other")
     plain = {
+        "zone": "one",
         "site": "west", "store": s.path("other"), "admin": s.path("admin2"), "admin_group": "daemon",
         "admin_mode": "0600",
         "nbd.listen": [f"unix:{s.path('nbd2')}"], "nbd.socket_group": "daemon", "nbd.socket_mode": "0600",

@@ -23,6 +23,10 @@ sim_operations = executable('sim_operations', 'sim_operations.c', 'operations_ad
 sim_stores = executable('sim_stores', 'sim_stores.c', 'stores_site.c', 'runner.c', link_with: simsite,
                         dependencies: [node_dep, testlib_dep], include_directories: root_inc)
 test('sim-stores', sim_stores, args: ['--seeds', '1..6', '--twice', '1'], suite: 'sim', timeout: 240)
+sim_pool = executable('sim_pool', 'sim_pool.c', 'pool_world.c', 'runner.c', link_with: simlib,
+                      dependencies: [node_dep, testlib_dep], include_directories: root_inc)
+test('sim-pool', sim_pool, args: ['--seeds', '1..2'], suite: 'sim', timeout: 240)
+test('sim-pool-2', sim_pool, args: ['--seeds', '3..12', '--twice', '1'], suite: ['sim', 'full'], timeout: 600)
 test('sim-catchup', executable('catchup_test', 'catchup_test.c', link_with: simsite,
                                dependencies: [node_dep, testlib_dep, dep_check], include_directories: root_inc),
      suite: 'sim', timeout: 240)

@@ -10,6 +10,7 @@
 #include "engine/base/err.h"
 #include "engine/base/size.h"
 #include "tools/ctl/client.h"
+#include "tools/ctl/cmd_cluster.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/job.h"
 #include "tools/ctl/objects.h"
@@ -52,6 +53,8 @@ static int group_change(struct ctl *ctl, Adm__Request *request, char *name)
 		warn_if_over_quota(ctl, name);
 	if (rc == 0 && ctl->settings->text[GROUP_OPTION_RTO] != NULL)
 		rc = ctl_set_rto(ctl, name, o->rto_s);
+	if (rc == 0 && o->config.copies != 0)
+		return cluster_show_placed(ctl, name);
 	return rc != 0 ? rc : ctl_done(ctl, "group", name);
 }
 

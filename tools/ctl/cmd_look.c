@@ -10,6 +10,7 @@
 
 #include "engine/base/size.h"
 #include "tools/ctl/client.h"
+#include "tools/ctl/cmd_cluster.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/json.h"
@@ -95,13 +96,16 @@ static int look(struct ctl *ctl, const char *group, bool watch, show_fn *show)
 
 int cmd_status(struct ctl *ctl, int argc, char **argv)
 {
-	bool watch = false;
-	const struct opt opts[] = {{"--watch", NULL, &watch, false}, {NULL, NULL, NULL, false}};
+	bool watch = false, cluster = false;
+	const struct opt opts[] = {{"--watch", NULL, &watch}, {"--cluster", NULL, &cluster}, {NULL}};
 	const char *group = "";
 	int rc = ctl_parse(ctl, argc, argv, opts, 0, 1, &group);
 
 	if (rc == 0 && group[0] != '\0')
 		rc = ctl_name(ctl, "group", group);
+	if (rc == 0 && cluster)
+		return watch ? ctl_usage(ctl, "specify either --watch or --cluster")
+			     : cluster_show_status(ctl, group);
 	return rc != 0 ? rc : look(ctl, group, watch, ctl->json ? show_status_json : show_status);
 }
 

@@ -1,0 +1,273 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Replacing the in-sync peer with a newcomer in one command of the quorum (rule R15).
+ *
+ * The newcomer follows as an asynchronous replica.  The primary first advances the configuration and
+ * waits until the newcomer reports the new number, which no earlier process of that site can hold (R12).
+ * When the newcomer is near the head, the primary pauses writes.  Once everything in its journal is
+ * committed and durable at the newcomer, it proposes the exchange, and serves nothing until the
+ * configuration advances.  A pause that does not lead to a proposal in time ends, and is retried later.
+ *
+ * The new peer then reattaches as a synchronous follower.  Writes stay paused for that too, with a deadline,
+ * because their wait would count against the peer and could have it dropped as slow.
+ */
+#include "engine/base/seeded_bug.h"
+#include "engine/group/features.h"
+#include "engine/plan/plan.h"
+#include "engine/store/snapshot_catalog.h"
+
+#define WANTED_NS (2 * SEC_NS) /* a request lasts until the controller repeats it */
+#define NEAR_NS (200 * MS_NS)  /* the age of the oldest write that the newcomer may lack */
+#define PAUSE_NS (500 * MS_NS)
+#define REATTACH_NS SEC_NS
+#define RETRY_NS SEC_NS /* doubles after each failed pause */
+#define RETRY_DOUBLINGS_MAX 5u
+#define POLL_NS (20 * MS_NS)
+
+static uint64_t now_ns(const struct group *g)
+{
+	return clock_now(g->c->env->clock).v;
+}
+
+static bool is_proposed(const struct group *g)
+{
+	const struct exchange *x = &g->features->exchange;
+
+	return x->proposed_cfg != 0 && g->view.cfg <= x->proposed_cfg;
+}
+
+static bool is_paused(const struct group *g)
+{
+	return g->features->exchange.pause_until.v != 0;
+}
+
+bool exchange_is_sealed(const struct group *g)
+{
+	return is_paused(g) ||
+	       (is_proposed(g) && !SEEDED_BUG(g->c->o.mutant, PLAN_MUTANT_EXCHANGE_SERVES));
+}
+
+/* A new process of the newcomer, or a new newcomer, starts over. */
+static void track_newcomer(struct group *g, uint32_t site)
+{
+	struct exchange *x = &g->features->exchange;
+	const struct conductor_peer *p = group_peer(g, site);
+
+	if (p == NULL || x->proposed_cfg != 0 ||
+	    (x->site == site && x->epoch == g->view.epoch && x->incarnation == p->incarnation))
+		return;
+	*x = (struct exchange){.site = site,
+			       .epoch = g->view.epoch,
+			       .incarnation = p->incarnation,
+			       .seen_cfg = g->view.cfg};
+}
+
+void exchange_request(struct group *g)
+{
+	track_newcomer(g, g->view.config.relocation.to);
+	g->features->exchange.wanted_until.v = now_ns(g) + WANTED_NS;
+	op_wake(&g->op);
+}
+
+void exchange_answered(struct group *g, uint32_t site, uint64_t earned_cfg)
+{
+	struct exchange *x = &g->features->exchange;
+
+	if (x->site != site)
+		return;
+	track_newcomer(g, site);
+	x->earned_cfg = earned_cfg;
+}
+
+/* The configuration has advanced.  If the exchange won, the newcomer is the peer from this step on. */
+static void resolve(struct group *g)
+{
+	const struct exchange x = g->features->exchange;
+	const struct conductor_peer *p = group_peer(g, x.site);
+
+	g->features->exchange.proposed_cfg = 0;
+	g->features->exchange.retry_at.v = now_ns(g) + RETRY_NS;
+	if (g->view.epoch != x.epoch || group_pair_peer(g) != x.site)
+		return;
+	g->features->exchange = (struct exchange){.reattach_until = {now_ns(g) + REATTACH_NS}};
+	g->send.slow = (struct group_slow){0};
+	g->lease.peer_floor_cfg = x.joined_cfg;
+	if (p == NULL || p->incarnation != x.incarnation)
+		tenure_peer_restarted(g, &(struct tenure_restart){0});
+}
+
+static bool awaits_reattach(struct group *g)
+{
+	struct exchange *x = &g->features->exchange;
+
+	for (uint32_t i = 0; i < REPL_PEERS_MAX && x->reattach_until.v != 0; i++) {
+		const struct group_source *s = &g->send.sources[i];
+		struct repl_source_status ss;
+
+		if (s->site == 0 || s->site != group_pair_peer(g) || s->at_commit)
+			continue;
+		repl_source_status(s->source, &ss);
+		if (ss.state == REPL_STREAMING)
+			x->reattach_until.v = 0;
+	}
+	return now_ns(g) < x->reattach_until.v;
+}
+
+void exchange_facts(struct group *g, struct rules_facts *f)
+{
+	if (g->features->exchange.proposed_cfg != 0 && !is_proposed(g))
+		resolve(g);
+	f->exchange_drains = awaits_reattach(g) || is_paused(g);
+	f->exchange_proposed =
+		is_proposed(g) && !SEEDED_BUG(g->c->o.mutant, PLAN_MUTANT_EXCHANGE_SERVES);
+}
+
+/* Whether the exchange can go on at all.  Fills in the newcomer's session. */
+static bool is_possible(struct group *g, struct repl_source_status *ret)
+{
+	const struct exchange *x = &g->features->exchange;
+	const struct vg_relocation *r = &g->view.config.relocation;
+	struct repl_source *source = group_source(g, x->site);
+
+	if (g->eff.role != RULES_PRIMARY || g->c->stopping || now_ns(g) >= x->wanted_until.v ||
+	    source == NULL || r->to != x->site || vg_is_sync(&g->view, r->to) ||
+	    r->from != group_pair_peer(g) || !vg_in_isr(&g->view, r->from) ||
+	    (g->view.flags & (VG_FLAG_TAKEN | VG_FLAG_GIVEN | VG_FLAG_DEMOTED)) != 0)
+		return false;
+	repl_source_status(source, ret);
+	return ret->state == REPL_STREAMING && ret->incarnation == x->incarnation &&
+	       g->eff.may_read && !g->rules.proposed && !handover_is_running(g) &&
+	       !group_is_rolling_back(g) && g->features->tenure.shared == 0 &&
+	       authority_has_quorum(g->c->site.authority);
+}
+
+static bool may_propose(struct group *g)
+{
+	struct exchange *x = &g->features->exchange;
+
+	if (now_ns(g) < x->propose_at.v)
+		return false;
+	x->propose_at.v = now_ns(g) + REQUEST_AGAIN_MS * MS_NS;
+	return true;
+}
+
+/* R8: the same command until the configuration advances. */
+static void propose_exchange(struct group *g)
+{
+	const struct exchange *x = &g->features->exchange;
+	struct vg_cmd cmd = {.kind = VG_ADOPT,
+			     .vg = g->uuid,
+			     .cfg = g->view.cfg,
+			     .from = g->c->o.site,
+			     .site = g->c->o.site,
+			     .view = g->view};
+
+	if (g->view.cfg != x->proposed_cfg || !may_propose(g))
+		return;
+	plan_exchange(&cmd.view, &x->store, x->joined_cfg);
+	(void)!authority_propose(g->c->site.authority, &cmd, 1);
+}
+
+static void end_pause(struct group *g, bool failed)
+{
+	struct exchange *x = &g->features->exchange;
+
+	x->pause_until.v = 0;
+	op_wake(&g->op);
+	if (!failed)
+		return;
+	x->retry_at.v = now_ns(g) + (RETRY_NS << x->failures);
+	x->failures += x->failures < RETRY_DOUBLINGS_MAX;
+}
+
+static void step_paused(struct group *g, const struct rules_facts *f,
+			const struct repl_source_status *newcomer)
+{
+	struct exchange *x = &g->features->exchange;
+	const struct replica_status st = group_local_status(g);
+	struct repl_peer_status link;
+	bool drained = f->exchange_drains && f->drained && st.commit.v == st.tail.v;
+
+	if (!drained || group_link_status(g, x->site, &link) < 0 ||
+	    (newcomer->durable.v < st.tail.v &&
+	     !SEEDED_BUG(g->c->o.mutant, PLAN_MUTANT_EXCHANGE_BEHIND))) {
+		if (now_ns(g) >= x->pause_until.v)
+			end_pause(g, true);
+		return;
+	}
+	x->proposed_cfg = g->view.cfg;
+	x->joined_cfg = x->earned_cfg;
+	x->store = link.store;
+	x->propose_at.v = 0;
+	g->eff.may_read = false; /* before the proposal leaves, not only from the next step on */
+	end_pause(g, false);
+	propose_exchange(g);
+}
+
+static void step_unpaused(struct group *g, const struct repl_source_status *newcomer)
+{
+	struct exchange *x = &g->features->exchange;
+	struct mono_ns now = {now_ns(g)};
+
+	if (g->view.cfg <= x->seen_cfg && may_propose(g))
+		conductor_propose(g->c, &(struct vg_cmd){.kind = VG_TOUCH,
+							 .vg = g->uuid,
+							 .cfg = g->view.cfg,
+							 .from = g->c->o.site,
+							 .site = g->c->o.site});
+	if (x->earned_cfg <= x->seen_cfg || now.v < x->retry_at.v ||
+	    lag_age_ns(&g->meter.lag, newcomer->durable, now) > NEAR_NS)
+		return;
+	x->pause_until.v = now.v + PAUSE_NS;
+	op_wake(&g->op);
+}
+
+void exchange_progress(struct group *g, const struct rules_facts *f)
+{
+	struct exchange *x = &g->features->exchange;
+	struct repl_source_status newcomer;
+	bool was_paused = is_paused(g);
+
+	if (f->exchange_drains && g->eff.next.v > now_ns(g) + POLL_NS)
+		g->eff.next.v = now_ns(g) + POLL_NS;
+	if (x->site == 0)
+		return;
+	track_newcomer(g, x->site);
+	if (was_paused && !is_paused(g))
+		op_wake(&g->op);
+	if (is_proposed(g)) {
+		propose_exchange(g);
+	} else if (!is_possible(g, &newcomer)) {
+		if (is_paused(g))
+			end_pause(g, true);
+	} else if (is_paused(g)) {
+		step_paused(g, f, &newcomer);
+	} else {
+		step_unpaused(g, &newcomer);
+	}
+	if ((is_proposed(g) || now_ns(g) < x->wanted_until.v) &&
+	    g->eff.next.v > now_ns(g) + POLL_NS)
+		g->eff.next.v = now_ns(g) + POLL_NS;
+}
+
+bool group_site_has_snapshots(const struct group *g, uint32_t site)
+{
+	struct snapshot_info info;
+	struct earlier_one wanted;
+	uint32_t cursor = 0;
+
+	if (site == g->c->o.site)
+		return !snapshot_sync_is_pending(g) && snapshot_sync_wanted(g, &wanted) == 0;
+	if (group_replica(g) == NULL || !replica_snapshot_next(group_replica(g), &cursor, &info))
+		return true;
+	for (uint32_t i = 0; i < REPL_PEERS_MAX; i++)
+		if (g->features->earlier.sites[i].site == site)
+			return g->features->earlier.sites[i].known &&
+			       g->features->earlier.sites[i].lacks.count == 0;
+	return false;
+}
+
+bool snapshot_is_shipping_base(const struct snapshot_info *info)
+{
+	return ship_is_made(info->flags, info->name);
+}

@@ -1,0 +1,147 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The state of placement, repair and moves on one shard, and the calls between their files. */
+#ifndef TS_OPS_CLUSTER_H
+#define TS_OPS_CLUSTER_H
+
+#include "engine/ops/command.h"
+#include "engine/plan/plan.h"
+#include "engine/shard/shard.h"
+#include "proto/cursor.h"
+
+#define RELOCATION_TEXT_BYTES 384u
+
+/* The first byte of a LINK_CLUSTER message (proto/repl.md). */
+enum cluster_message {
+	CLUSTER_REPORT = 1,
+	CLUSTER_ADMIT_ASK,
+	CLUSTER_ADMIT_ANSWER,
+	CLUSTER_RELEASE_ASK,
+	CLUSTER_RELEASE_ANSWER,
+};
+
+enum admission { ADMISSION_GRANTED, ADMISSION_BUSY, ADMISSION_DECLINED };
+
+/* What one store of another site has last reported (cluster_report.c). */
+struct store_offer {
+	uint32_t site; /* 0: nothing */
+	uint64_t session;
+	struct mono_ns heard, mode_until;
+	enum site_mode mode;
+	bool accepts;
+	uint64_t writable_bytes;
+	char zone[SITE_NAME_BYTES_MAX + 1];
+};
+
+/* A copy that this store has agreed to receive, until the view shows it (cluster_admit.c). */
+struct admitted_copy {
+	struct uuid group;
+	uint64_t cfg, bytes;
+	struct mono_ns until;
+};
+
+struct cluster_state {
+	struct store_offer offers[SITES_MAX][SHARDS_MAX]; /* by index of conductor.peers */
+	struct mono_ns report_at, ask_at, announce_until;
+	struct admitted_copy admitted[PLAN_COPIES_AT_ONCE];
+	/* cluster_control.c */
+	bool attention; /* some group may need a step */
+	struct mono_ns pass_at, stepped_at, reports_until;
+};
+
+/* Of one group. */
+struct group_cluster {
+	/* At its primary (cluster_control.c). */
+	uint64_t noted_cfg, epoch;
+	struct {
+		uint32_t site;
+		struct mono_ns since;
+	} lost[SITES_MAX];
+	enum plan_reason reason;
+	uint32_t reason_site;
+	char text[RELOCATION_TEXT_BYTES];
+	uint64_t bytes;
+	struct mono_ns measured_until, propose_at, switch_at;
+	struct plan_outcome {
+		uint64_t cfg; /* of a proposal that ends or reverses the relocation; 0: none */
+		struct vg_relocation next;
+		enum plan_reason reason;
+		char text[RELOCATION_TEXT_BYTES / 2];
+	} outcome;
+	/* The admission of its next copy (cluster_admit.c). */
+	struct {
+		uint32_t site;
+		uint64_t cfg, declined;
+		struct uuid store;
+		struct mono_ns asked, granted_until, declined_until;
+	} target;
+	/* At a retired site (cluster_release.c). */
+	struct {
+		uint64_t cfg;
+		uint32_t cursor, next_cursor; /* of the snapshots in the question */
+		bool last_page;
+		struct mono_ns ask_at;
+		enum plan_release verdict;
+	} release;
+};
+
+struct cluster_facts {
+	struct plan_cluster plan;
+	struct plan_site sites[SITES_MAX];
+};
+
+/* cluster_report.c */
+/* The sites as this shard knows them.  The counts stay 0. */
+void cluster_sites(const struct conductor *c, struct cluster_facts *ret);
+/* The same with the counts, which visits every view. */
+void cluster_gather(const struct conductor *c, struct cluster_facts *ret);
+/* Ask for reports.  True if every connected store has sent a recent one. */
+bool cluster_refresh(struct conductor *c);
+enum site_mode cluster_mode(const struct conductor *c, uint32_t site, uint32_t *ret_seconds);
+void cluster_set_mode(struct conductor *c, enum site_mode mode, uint32_t seconds,
+		      struct completion *done);
+void cluster_mode_changed(struct conductor *c);
+/* The link to the store of `site` with the most space for a new replica; NULL: none. */
+const struct conductor_peer *cluster_best_store(const struct conductor *c, uint32_t site);
+uint64_t cluster_writable_bytes(const struct conductor *c); /* for new replicas */
+bool cluster_accepts(const struct conductor *c);
+void cluster_reports_progress(struct conductor *c);
+void cluster_message_begin(struct conductor *c, enum cluster_message type, struct cursor *ret);
+void cluster_message_send(struct conductor *c, const struct cursor *out, uint32_t link);
+void cluster_receive(struct conductor *c, const struct link_msg *m);
+
+/* cluster_admit.c */
+/* Whether a store of `site`, which is returned, has agreed to receive the group.  Asks if not. */
+bool cluster_is_admitted(struct group *g, uint32_t site, uint64_t bytes, struct uuid *ret_store);
+bool cluster_is_asking(const struct group *g);
+void cluster_admit_asked(struct conductor *c, const struct link_msg *m, struct cursor *in);
+void cluster_admit_answered(struct conductor *c, const struct link_msg *m, struct cursor *in);
+
+/* cluster_control.c */
+void cluster_note(struct group *g); /* in each step of a group */
+void cluster_progress(struct conductor *c);
+uint64_t cluster_group_bytes(const struct group *g); /* that another copy needs; an estimate */
+bool cluster_replica_streams(const struct group *g, uint32_t site);
+/* Propose the sites and the configuration of `next` in place of `now`. */
+struct vg_cmd cluster_change(const struct vg_view *now, const struct vg_view *next);
+enum group_relocation cluster_describe(const struct group *g, char *text, size_t bytes);
+void cluster_status(const struct group *g, struct group_status *s);
+
+/* cluster_release.c */
+bool cluster_is_retired(const struct group *g);
+void cluster_release_progress(struct group *g);
+void cluster_release_asked(struct conductor *c, const struct link_msg *m, struct cursor *in);
+void cluster_release_answered(struct conductor *c, const struct link_msg *m, struct cursor *in);
+
+/* request_place.c */
+/* 0 once the reports are in or have had their time, counted from *asked (0 at first). */
+MUST_CHECK int request_await_reports(struct conductor_request *r, struct mono_ns *asked);
+/* Choose the sites of the new group, or refuse. */
+MUST_CHECK int request_place_group(struct conductor_request *r);
+/* Refuse a `group set` that conflicts with placement; may amend `config`. */
+MUST_CHECK int request_check_placed(struct conductor_request *r, const struct group *g,
+				    struct vg_config *config);
+/* Refuse a command that a site of the group could not read. */
+MUST_CHECK int request_check_readers(struct conductor_request *r, const struct vg_cmd *cmd);
+MUST_CHECK int request_check_quorum_site(struct conductor_request *r, const char *verb);
+
+#endif

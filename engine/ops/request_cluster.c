@@ -1,0 +1,388 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The state of the whole cluster, and questions about it: where a group would be placed, whether a site
+ * can be stopped, what a drain has left to do, and which moves would balance the sites.
+ *
+ * Every site of the quorum has all views, so any of them can answer.  The request first has a majority
+ * confirm those views and collects current reports.  It changes nothing.
+ */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "engine/base/err.h"
+#include "engine/ops/cluster.h"
+#include "engine/ops/handler.h"
+#include "engine/ops/request.h"
+#include "engine/ops/request_cluster.h"
+
+#define CONFIRM_NS (3 * SEC_NS)
+#define CONFIRM_AGAIN_NS (SEC_NS / 2)
+
+struct cluster_args {
+	char only_group[NAME_BYTES_MAX + 1];
+	char stop_site[SITE_NAME_BYTES_MAX + 1], drain_site[SITE_NAME_BYTES_MAX + 1];
+	bool no_groups, rebalance;
+	uint32_t place_copies;
+	uint64_t place_bytes;
+	struct mono_ns asked;
+	uint64_t session; /* the first mark with which the quorum was asked */
+	bool confirmed;
+	struct plan_placement placement;
+};
+REQUEST_ARGUMENTS(cluster_args);
+
+struct group_row {
+	Adm__ClusterGroup message;
+	const struct vg_view *view;
+	char note[RELOCATION_TEXT_BYTES];
+	bool listed;
+};
+
+struct answer {
+	struct conductor *c;
+	struct cluster_facts facts;
+	struct group_row *rows;
+	uint32_t row_count;
+};
+
+/* --- waiting --- */
+
+static int await_confirmation(struct conductor_request *r)
+{
+	const struct authority_status *q = authority_status(r->c->site.authority);
+	struct request_state *s = request_state(r);
+	struct cluster_args *a = cluster_args(r);
+	uint64_t now = clock_now(r->c->env->clock).v;
+
+	a->confirmed = q->alone || (a->session != 0 && q->session >= a->session);
+	if (a->confirmed || q->told || now >= a->asked.v + CONFIRM_NS ||
+	    now + SEC_NS / 2 >= s->deadline.v)
+		return 0;
+	if (now >= s->again.v) {
+		uint64_t mark = session_renew(r->c);
+
+		a->session = a->session != 0 ? a->session : mark;
+		s->again.v = now + CONFIRM_AGAIN_NS;
+	}
+	return -ERR_AGAIN;
+}
+
+static int place(struct conductor_request *r)
+{
+	struct cluster_args *a = cluster_args(r);
+	struct plan_need need = {.bytes = a->place_bytes};
+	struct cluster_facts facts;
+
+	cluster_gather(r->c, &facts);
+	if (plan_place_group(&facts.plan, a->place_copies, &need, &a->placement))
+		return 0;
+	r->hint = "See 'twinshore status --cluster'.";
+	request_fail(r, -ERR_FULL, "cannot place %s: ",
+		     a->placement.primary != 0 ? "the second copy" : "the primary");
+	plan_describe_refusal(&facts.plan, &need, r->text, sizeof(r->text));
+	return -ERR_FULL;
+}
+
+static int check_stop_site(struct conductor_request *r)
+{
+	const struct cluster_args *a = cluster_args(r);
+	uint32_t site = request_site_named(r->c, a->stop_site);
+	bool told = authority_status(r->c->site.authority)->told;
+
+	/* A site outside the quorum can serve groups that no other site knows. */
+	if (site != r->c->o.site && (told || conductor_site_is_distant(r->c, site))) {
+		r->hint = "Run this command on the site that you want to stop.";
+		return request_fail(
+			r, -ERR_UNSUPPORTED,
+			"cannot tell whether %s can be stopped: %s is not in the quorum",
+			a->stop_site,
+			told ? conductor_site_name(r->c, r->c->o.site) : a->stop_site);
+	}
+	if (a->confirmed || (told && authority_is_loaded(r->c->site.authority)))
+		return 0;
+	return request_fail(r, -ERR_NO_QUORUM, "cannot tell whether %s can be stopped: no quorum",
+			    a->stop_site);
+}
+
+static int request_cluster(struct conductor_request *r)
+{
+	struct cluster_args *a = cluster_args(r);
+	int reports = request_await_reports(r, &a->asked);
+
+	if (await_confirmation(r) < 0 || reports < 0)
+		return -ERR_AGAIN;
+	if (a->stop_site[0] != '\0')
+		return check_stop_site(r);
+	if (request_check_quorum_site(r, "describe the cluster") < 0)
+		return -ERR_UNSUPPORTED;
+	if (a->only_group[0] != '\0' &&
+	    authority_view_by_name(r->c->site.authority, a->only_group) == NULL)
+		return request_fail(r, -ERR_NOT_FOUND, "no group named %s", a->only_group);
+	return a->place_copies != 0 ? place(r) : 0;
+}
+
+/* --- the questions --- */
+
+static char *name_of(const struct answer *x, uint32_t site)
+{
+	return (char *)plan_site_name(&x->facts.plan, site);
+}
+
+/* Members that the site itself cannot reach do not count, so only that site can be sure. */
+static bool keeps_majority(const struct conductor *c, uint32_t site)
+{
+	const struct authority_status *q = authority_status(c->site.authority);
+	uint32_t voters = 0, remaining = 0;
+
+	if (q->foreign || q->alone || q->told)
+		return true;
+	for (const struct authority_member *m = q->member; m < q->member + q->member_count; m++) {
+		voters += !m->joining;
+		remaining += !m->joining && m->id != site && (m->reachable || m->id == q->self);
+	}
+	return remaining > voters / 2;
+}
+
+/* The sites whose store that the view counts on is connected and works. */
+static uint64_t available_sites(struct conductor *c, const struct vg_view *v)
+{
+	const struct group *g = conductor_group(c, &v->vg);
+	uint64_t set = g != NULL && c->store_failed ? 0 : site_bit(c->o.site);
+	struct repl_peer_status link;
+
+	FOR_EACH_LINK(p, c)
+		if (p->up && !p->gone && repl_peer_status(c->repl, p->link, &link) == 0 &&
+		    !vg_is_replaced(v, p->site, &link.store))
+			set |= site_bit(p->site);
+	return set;
+}
+
+static void ask_stop(struct answer *x, uint32_t site)
+{
+	struct plan_stop_facts f = {.site = site, .keeps_majority = keeps_majority(x->c, site)};
+
+	for (struct group_row *row = x->rows; row < x->rows + x->row_count; row++) {
+		enum plan_stop stop;
+
+		f.available = available_sites(x->c, row->view);
+		stop = plan_stop(row->view, &f);
+		if (stop < PLAN_STOP_ONLY_COPY && vg_in_isr(row->view, site) &&
+		    (authority_has_lost(x->c->site.authority, &row->view->vg) ||
+		     (row->view->flags & (VG_FLAG_TAKEN | VG_FLAG_GIVEN)) != 0))
+			stop = PLAN_STOP_NO_MAJORITY;
+		row->listed = row->listed && stop != PLAN_STOP_UNAFFECTED;
+		row->message.blocks = stop >= PLAN_STOP_ONLY_COPY;
+		plan_describe_stop(&x->facts.plan, row->view, site, stop, row->note,
+				   sizeof(row->note));
+	}
+}
+
+/* Where the replica at `from` would go now.  Blocks the group if there is no such site. */
+static uint32_t find_target(struct answer *x, struct group_row *row, uint32_t from, uint32_t only)
+{
+	struct plan_need need = plan_need_of(row->view, from);
+	uint32_t to;
+
+	need.only = only;
+	need.bytes = cluster_group_bytes(conductor_group(x->c, &row->view->vg));
+	to = plan_place(&x->facts.plan, &need);
+	if (to == 0) {
+		row->message.blocks = true;
+		snprintf(row->note, sizeof(row->note), "it has no target: ");
+		plan_describe_refusal(&x->facts.plan, &need, row->note, sizeof(row->note));
+	}
+	return to;
+}
+
+static void ask_drain_of(struct answer *x, struct group_row *row, uint32_t site)
+{
+	const struct vg_view *v = row->view;
+	const struct vg_relocation *move = &v->config.relocation;
+	const char *name = name_of(x, site);
+	uint32_t to;
+
+	row->message.plan_from = (char *)name;
+	if (plan_is_left_alone(v)) {
+		row->message.blocks = true;
+		snprintf(row->note, sizeof(row->note),
+			 "it is demoted or force-promoted; see 'twinshore explain %s'", v->name);
+	} else if (move->kind != VG_RELOCATION_NONE) {
+		row->message.plan_to = name_of(x, move->from == site ? move->to : 0);
+	} else if (!vg_is_sync(v, site) || v->config.copies == 0) {
+		row->message.blocks = true;
+		snprintf(
+			row->note, sizeof(row->note),
+			vg_is_sync(v, site)
+				? "its sites are named; run 'twinshore group move %s --from %s'"
+				: "its replica is asynchronous; run 'twinshore group set %s --remove %s'",
+			v->name, name);
+	} else if ((to = find_target(x, row, site, 0)) != 0) {
+		row->message.plan_to = name_of(x, to);
+		plan_site(&x->facts.plan, to)->replicas++;
+		if (vg_isr_count(v) < vg_sync_count(v) && row->note[0] == '\0')
+			snprintf(row->note, sizeof(row->note), "it must be in sync first");
+	}
+}
+
+static void ask_drain(struct answer *x, uint32_t site)
+{
+	for (struct group_row *row = x->rows; row < x->rows + x->row_count; row++) {
+		row->listed = row->listed && vg_site_index(row->view, site) >= 0;
+		if (row->listed)
+			ask_drain_of(x, row, site);
+	}
+}
+
+/* Replicas first, because their moves shift primaries too.  A group takes part in one move. */
+static void ask_rebalance(struct answer *x)
+{
+	for (uint32_t i = 0; i < 2 * x->row_count; i++) {
+		struct group_row *row = &x->rows[i % x->row_count];
+		struct vg_relocation move;
+
+		if (row->message.plan_from[0] != '\0')
+			continue;
+		move = i < x->row_count ? plan_rebalance_replica(&x->facts.plan, row->view)
+					: plan_rebalance_role(&x->facts.plan, row->view);
+		row->listed = move.kind != VG_RELOCATION_NONE;
+		row->message.plan_from = name_of(x, move.from);
+		row->message.plan_to = name_of(x, move.to);
+	}
+}
+
+/* --- the reply --- */
+
+static void fill_row(struct answer *x, struct group_row *row)
+{
+	const struct vg_view *v = row->view;
+	const struct vg_relocation *move = &v->config.relocation;
+	const struct group *g = conductor_group(x->c, &v->vg);
+	uint32_t peer = vg_pair_peer(v, v->primary);
+	Adm__ClusterGroup *m = &row->message;
+
+	adm__cluster_group__init(m);
+	m->name = (char *)v->name;
+	m->primary = name_of(x, v->primary);
+	m->peer = name_of(x, peer);
+	m->in_sync = vg_isr_count(v);
+	m->copies = v->config.copies;
+	m->move = (char *)plan_relocation_word(move->kind);
+	m->move_from = name_of(x, move->from);
+	m->move_to = name_of(x, move->to);
+	m->move_queued = move->kind != VG_RELOCATION_NONE && vg_site_index(v, move->to) < 0;
+	m->same_zone = plan_same_zone(&x->facts.plan, v->primary, peer);
+	m->note = row->note;
+	if (g != NULL && g->open_epoch != 0)
+		m->blocks = cluster_describe(g, row->note, sizeof(row->note)) ==
+			    GROUP_RELOCATION_BLOCKED;
+	else if (m->move_queued)
+		(void)find_target(x, row, move->from, move->to);
+}
+
+static int compare_rows(const void *a, const void *b)
+{
+	return strcmp(((const struct group_row *)a)->view->name,
+		      ((const struct group_row *)b)->view->name);
+}
+
+static void fill_rows(struct answer *x, const struct cluster_args *a, uint32_t capacity)
+{
+	const struct vg_view *v;
+
+	for (uint32_t i = 0; !a->no_groups && x->row_count < capacity &&
+			     (v = authority_view_at(x->c->site.authority, i)) != NULL;
+	     i++)
+		if (a->only_group[0] == '\0' || strcmp(a->only_group, v->name) == 0)
+			x->rows[x->row_count++] = (struct group_row){.view = v, .listed = true};
+	qsort(x->rows, x->row_count, sizeof(*x->rows), compare_rows);
+	for (uint32_t i = 0; i < x->row_count; i++)
+		fill_row(x, &x->rows[i]);
+	if (a->stop_site[0] != '\0')
+		ask_stop(x, request_site_named(x->c, a->stop_site));
+	else if (a->drain_site[0] != '\0')
+		ask_drain(x, request_site_named(x->c, a->drain_site));
+	else if (a->rebalance)
+		ask_rebalance(x);
+}
+
+static const char *state_word(const struct plan_site *s)
+{
+	if (!s->connected)
+		return "down";
+	if (s->older)
+		return "older-version";
+	if (!s->in_quorum || s->async)
+		return "async";
+	return !s->reported ? "unknown" : s->accepts ? "up" : "no-space";
+}
+
+static void fill_site(const struct answer *x, const struct plan_site *s, Adm__ClusterSite *m)
+{
+	adm__cluster_site__init(m);
+	m->name = (char *)s->name;
+	m->zone = (char *)s->zone;
+	m->state = (char *)state_word(s);
+	m->mode = (char *)site_mode_word(cluster_mode(x->c, s->id, &m->mode_seconds));
+	m->writable = s->writable_bytes;
+	m->primaries = s->primaries;
+	m->replicas = s->replicas;
+	m->incoming = s->incoming;
+}
+
+static void answer_cluster(struct conductor_request *r, struct reply *to)
+{
+	const struct cluster_args *a = cluster_args(r);
+	uint32_t capacity = 0;
+	Adm__ClusterReply reply = ADM__CLUSTER_REPLY__INIT;
+	Adm__ClusterSite sites[SITES_MAX], *site_list[SITES_MAX];
+	struct answer x = {.c = r->c};
+
+	while (authority_view_at(r->c->site.authority, capacity) != NULL)
+		capacity++;
+	x.rows = calloc(capacity + 1, sizeof(*x.rows));
+	reply.groups = calloc(capacity + 1, sizeof(Adm__ClusterGroup *));
+	cluster_gather(r->c, &x.facts);
+	for (; reply.n_sites < x.facts.plan.site_count; reply.n_sites++) {
+		site_list[reply.n_sites] = &sites[reply.n_sites];
+		fill_site(&x, &x.facts.sites[reply.n_sites], &sites[reply.n_sites]);
+	}
+	reply.sites = site_list;
+	reply.site = name_of(&x, r->c->o.site);
+	reply.confirmed = a->confirmed;
+	reply.primary = name_of(&x, a->placement.primary);
+	reply.peer = name_of(&x, a->placement.peer);
+	if (x.rows != NULL && reply.groups != NULL)
+		fill_rows(&x, a, capacity);
+	for (uint32_t i = 0; x.rows != NULL && reply.groups != NULL && i < x.row_count; i++)
+		if (x.rows[i].listed)
+			reply.groups[reply.n_groups++] = &x.rows[i].message;
+	to->send(to, ADM__RESPONSE__BODY_CLUSTER,
+		 x.rows != NULL && reply.groups != NULL ? &reply.base : NULL);
+	free(reply.groups);
+	free(x.rows);
+}
+
+REQUEST_KIND(REQUEST_CLUSTER, "cluster_args", request_cluster, .reply = answer_cluster,
+	     .site_wide = true);
+
+bool command_cluster(struct conductor_request *r, const Adm__ClusterRequest *m)
+{
+	struct cluster_args *a = cluster_args(request_of_kind(r, REQUEST_CLUSTER));
+	int questions = (m->place_copies != 0) + (m->stop_site[0] != '\0') +
+			(m->drain_site[0] != '\0') + (m->rebalance != 0);
+
+	a->no_groups = m->no_groups || m->place_copies != 0;
+	a->rebalance = m->rebalance;
+	a->place_copies = m->place_copies;
+	a->place_bytes = m->place_bytes;
+	return request_require(r, questions <= 1, "ask one question about the cluster at a time") &&
+	       request_require(r, m->place_copies <= VG_COPIES_MAX, "a group has 1 or 2 copies") &&
+	       (m->only_group[0] == '\0' ||
+		request_take_name(r, "group", m->only_group, a->only_group)) &&
+	       request_take_site(r,
+				 strcmp(m->stop_site, ".") == 0
+					 ? conductor_site_name(r->c, r->c->o.site)
+					 : m->stop_site,
+				 a->stop_site) &&
+	       request_take_site(r, m->drain_site, a->drain_site);
+}

@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The requests that move groups, change the mode of a site and describe the cluster. */
+#ifndef TS_OPS_REQUEST_CLUSTER_H
+#define TS_OPS_REQUEST_CLUSTER_H
+
+#include "engine/ops/command.h"
+#include "engine/plan/plan.h"
+
+#define MOVE_WARNINGS_MAX 3u
+#define MOVE_WARNING_BYTES 256u
+
+struct move_args {
+	char from[SITE_NAME_BYTES_MAX + 1], to[SITE_NAME_BYTES_MAX + 1]; /* "": not named */
+	bool cancel, dry_run, rebalance;
+	struct mono_ns asked;
+	struct vg_relocation record; /* as proposed */
+	uint64_t cfg;		     /* at which it was last proposed */
+	uint32_t target;	     /* out: as chosen now */
+	uint32_t warning_count;
+	char warnings[MOVE_WARNINGS_MAX][MOVE_WARNING_BYTES];
+};
+REQUEST_ARGUMENTS(move_args);
+
+struct mode_args {
+	enum site_mode mode;
+	uint32_t seconds;
+};
+REQUEST_ARGUMENTS(mode_args);
+
+extern const struct request_kind REQUEST_GROUP_MOVE[], REQUEST_SITE_MODE[], REQUEST_CLUSTER[];
+
+#endif

@@ -1,0 +1,142 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The choice of a site for a replica (PL1).
+ *
+ * One function serves creation, repair, moves and rebalancing.  It rules out the sites that cannot take
+ * the replica, and ranks the others.  Volumes are thin, so a new group takes no space yet; free space is
+ * therefore divided by the number of replicas that will grow into it.
+ */
+#include <string.h>
+
+#include "engine/base/seeded_bug.h"
+#include "engine/plan/plan.h"
+
+struct plan_site *plan_site(const struct plan_cluster *c, uint32_t id)
+{
+	for (uint32_t i = 0; i < c->site_count; i++)
+		if (c->sites[i].id == id)
+			return &c->sites[i];
+	return NULL;
+}
+
+const char *plan_site_name(const struct plan_cluster *c, uint32_t id)
+{
+	const struct plan_site *s = plan_site(c, id);
+
+	return s != NULL ? s->name : id != 0 ? "?" : "";
+}
+
+bool plan_same_zone(const struct plan_cluster *c, uint32_t a, uint32_t b)
+{
+	const struct plan_site *x = plan_site(c, a), *y = plan_site(c, b);
+
+	return x != NULL && y != NULL && x->zone[0] != '\0' && strcmp(x->zone, y->zone) == 0;
+}
+
+uint32_t plan_under_construction(const struct vg_view *v)
+{
+	const struct vg_relocation *r = &v->config.relocation;
+
+	if (r->kind == VG_RELOCATION_NONE || r->kind == VG_RELOCATION_ROLE ||
+	    vg_site_index(v, r->to) < 0 || vg_in_isr(v, r->to))
+		return 0;
+	return r->to;
+}
+
+void plan_count_view(struct plan_cluster *c, const struct vg_view *v)
+{
+	const struct vg_relocation *r = &v->config.relocation;
+	uint64_t holders = vg_site_set(v) | site_bit(r->to);
+
+	for (struct plan_site *s = c->sites; s < c->sites + c->site_count; s++) {
+		s->replicas += (holders & site_bit(s->id)) != 0;
+		s->primaries += v->primary == s->id;
+		s->incoming += plan_under_construction(v) == s->id;
+	}
+}
+
+enum plan_verdict plan_judge(const struct plan_cluster *c, const struct plan_need *need,
+			     const struct plan_site *s)
+{
+	if (need->only != 0 && need->only != s->id)
+		return PLAN_NOT_WANTED;
+	if ((need->holders & site_bit(s->id)) != 0)
+		return PLAN_HAS_REPLICA;
+	if (!s->in_quorum)
+		return PLAN_NOT_IN_QUORUM;
+	if (s->async && need->only == 0)
+		return PLAN_MARKED_ASYNC;
+	if (!s->connected)
+		return PLAN_UNREACHABLE;
+	if (s->older)
+		return PLAN_OLDER_VERSION;
+	if (!s->reported)
+		return PLAN_NO_REPORT;
+	if (s->mode != SITE_MODE_NORMAL)
+		return s->mode == SITE_MODE_DRAIN ? PLAN_DRAINING : PLAN_IN_MAINTENANCE;
+	if (need->only == 0 && plan_same_zone(c, s->id, need->partner) &&
+	    !SEEDED_BUG(c->mutant, PLAN_MUTANT_SAME_ZONE))
+		return PLAN_SAME_ZONE;
+	if (!s->accepts)
+		return PLAN_NO_STORE;
+	if (s->writable_bytes < need->bytes)
+		return PLAN_NO_SPACE;
+	return (need->declined & site_bit(s->id)) != 0 ? PLAN_DECLINED : PLAN_ELIGIBLE;
+}
+
+#define RANKS 5u
+
+/* Compared in order; greater is better. */
+static void rank(const struct plan_cluster *c, const struct plan_need *need,
+		 const struct plan_site *s, uint64_t ret[RANKS])
+{
+	uint32_t stores = s->store_count != 0 ? s->store_count : 1;
+
+	ret[0] = plan_same_zone(c, s->id, need->replaces);
+	ret[1] = need->holders == 0 || s->incoming < PLAN_COPIES_AT_ONCE * stores;
+	ret[2] = s->id == need->chosen;
+	ret[3] = s->writable_bytes / (s->replicas / stores + 1);
+	ret[4] = UINT32_MAX - s->primaries;
+}
+
+uint32_t plan_place(const struct plan_cluster *c, const struct plan_need *need)
+{
+	uint64_t best_rank[RANKS] = {0};
+	uint32_t best = 0;
+
+	for (const struct plan_site *s = c->sites; s < c->sites + c->site_count; s++) {
+		uint64_t own[RANKS];
+		uint32_t i = 0;
+
+		if (plan_judge(c, need, s) != PLAN_ELIGIBLE)
+			continue;
+		rank(c, need, s, own);
+		while (i < RANKS && own[i] == best_rank[i])
+			i++;
+		if (best != 0 && (i < RANKS ? own[i] < best_rank[i] : s->id > best))
+			continue;
+		best = s->id;
+		memcpy(best_rank, own, sizeof(own));
+	}
+	return best;
+}
+
+bool plan_place_group(const struct plan_cluster *c, uint32_t copies, struct plan_need *need,
+		      struct plan_placement *ret)
+{
+	bool primary_is_named = need->only != 0;
+
+	*ret = (struct plan_placement){.primary = plan_place(c, need)};
+	if (ret->primary == 0 || copies < 2)
+		return ret->primary != 0;
+	need->only = 0;
+	need->holders |= site_bit(ret->primary);
+	need->partner = ret->primary;
+	ret->peer = plan_place(c, need);
+	if (ret->peer == 0)
+		return false;
+	if (!primary_is_named &&
+	    plan_site(c, ret->peer)->primaries < plan_site(c, ret->primary)->primaries)
+		*ret = (struct plan_placement){ret->peer, ret->primary};
+	return true;
+}

@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Evening out the numbers of replicas and primaries.
+ *
+ * The caller offers each group in turn.  A replica or a role moves only to a site that has at least two
+ * fewer, so every move lowers the sum of the squares of the counts, and repeated runs come to an end.
+ */
+#include "engine/plan/plan.h"
+
+static bool is_settled(const struct plan_cluster *c, const struct vg_view *v)
+{
+	for (uint32_t i = 0; i < v->site_count; i++) {
+		const struct plan_site *s = plan_site(c, v->site[i].id);
+
+		if (v->site[i].mode == VG_SITE_SYNC &&
+		    (s == NULL || !s->reported || s->mode != SITE_MODE_NORMAL))
+			return false;
+	}
+	return v->config.copies == vg_isr_count(v) && v->config.copies == vg_sync_count(v) &&
+	       v->config.relocation.kind == VG_RELOCATION_NONE &&
+	       (v->flags & (VG_FLAG_TAKEN | VG_FLAG_GIVEN)) == 0;
+}
+
+/* The eligible site with the fewest replicas, if that has at least two fewer than `from`. */
+static struct plan_site *lighter_site(const struct plan_cluster *c, const struct vg_view *v,
+				      const struct plan_site *from)
+{
+	const struct plan_need need = plan_need_of(v, from->id);
+	struct plan_site *best = NULL;
+
+	for (struct plan_site *s = c->sites; s < c->sites + c->site_count; s++)
+		if (s->replicas + 2 <= from->replicas && plan_judge(c, &need, s) == PLAN_ELIGIBLE &&
+		    (best == NULL || s->replicas < best->replicas))
+			best = s;
+	return best;
+}
+
+struct vg_relocation plan_rebalance_replica(struct plan_cluster *c, const struct vg_view *v)
+{
+	struct plan_site *primary = plan_site(c, v->primary), *from, *to;
+	struct plan_site *peer = plan_site(c, vg_pair_peer(v, v->primary));
+
+	if (!is_settled(c, v))
+		return (struct vg_relocation){0};
+	from = peer != NULL && peer->replicas >= primary->replicas ? peer : primary;
+	to = lighter_site(c, v, from);
+	if (to == NULL && peer != NULL) {
+		from = from == peer ? primary : peer;
+		to = lighter_site(c, v, from);
+	}
+	if (to == NULL)
+		return (struct vg_relocation){0};
+	from->replicas--;
+	to->replicas++;
+	if (from == primary) {
+		primary->primaries--;
+		(peer != NULL ? peer : to)->primaries++;
+	}
+	return (struct vg_relocation){VG_RELOCATION_REBALANCE, (uint16_t)from->id,
+				      (uint16_t)to->id};
+}
+
+struct vg_relocation plan_rebalance_role(struct plan_cluster *c, const struct vg_view *v)
+{
+	struct plan_site *primary = plan_site(c, v->primary);
+	struct plan_site *peer = plan_site(c, vg_pair_peer(v, v->primary));
+
+	if (!is_settled(c, v) || peer == NULL || peer->primaries + 2 > primary->primaries)
+		return (struct vg_relocation){0};
+	primary->primaries--;
+	peer->primaries++;
+	return (struct vg_relocation){VG_RELOCATION_ROLE, (uint16_t)primary->id,
+				      (uint16_t)peer->id};
+}

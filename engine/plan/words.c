@@ -1,0 +1,201 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The decisions of this module as text for status, events and errors. */
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "engine/base/attr.h"
+#include "engine/base/size.h"
+#include "engine/plan/plan.h"
+
+PRINTF_LIKE(3, 4)
+static void append(char *text, size_t bytes, const char *format, ...)
+{
+	size_t used = strlen(text);
+	va_list ap;
+
+	va_start(ap, format);
+	vsnprintf(text + used, bytes - used, format, ap);
+	va_end(ap);
+}
+
+const char *site_mode_word(enum site_mode mode)
+{
+	static const char *const words[SITE_MODES] = {"normal", "maintenance", "drain"};
+
+	return words[mode];
+}
+
+const char *plan_relocation_word(enum vg_relocation_kind kind)
+{
+	static const char *const words[VG_RELOCATION_KINDS] = {
+		[VG_RELOCATION_NONE] = "",
+		[VG_RELOCATION_REBUILD] = "rebuild",
+		[VG_RELOCATION_MOVE] = "move",
+		[VG_RELOCATION_DRAIN] = "drain",
+		[VG_RELOCATION_REBALANCE] = "rebalance",
+		[VG_RELOCATION_ROLE] = "switchover",
+		[VG_RELOCATION_REVERT] = "revert",
+	};
+
+	return words[kind];
+}
+
+const char *plan_release_text(enum plan_release release)
+{
+	static const char *const texts[PLAN_RELEASES] = {
+		[PLAN_RELEASE_OK] = "it is being deleted",
+		[PLAN_RELEASE_UNCONFIRMED] =
+			"the primary has not confirmed yet that it is redundant",
+		[PLAN_RELEASE_LACKS_COPIES] = "the group does not have all its copies yet",
+		[PLAN_RELEASE_FORKED] = "it may have acknowledged writes that the primary lacks",
+		[PLAN_RELEASE_SNAPSHOT] = "it has a snapshot that the primary lacks",
+		[PLAN_RELEASE_BRANCH] = "it has a branch",
+		[PLAN_RELEASE_CLONE] = "a clone at this site depends on it",
+		[PLAN_RELEASE_READERS] = "a client is reading one of its snapshots",
+	};
+
+	return texts[release];
+}
+
+void plan_describe_refusal(const struct plan_cluster *c, const struct plan_need *need, char *text,
+			   size_t bytes)
+{
+	static const char *const texts[] = {
+		[PLAN_ELIGIBLE] = "is eligible",
+		[PLAN_HAS_REPLICA] = "holds another copy",
+		[PLAN_NOT_IN_QUORUM] = "is not in the quorum",
+		[PLAN_MARKED_ASYNC] = "is marked async",
+		[PLAN_UNREACHABLE] = "is unreachable",
+		[PLAN_OLDER_VERSION] = "runs an older version",
+		[PLAN_NO_REPORT] = "has not reported its space",
+		[PLAN_IN_MAINTENANCE] = "is in maintenance",
+		[PLAN_DRAINING] = "is being drained",
+		[PLAN_NO_STORE] = "has no working store with room for another group",
+		[PLAN_DECLINED] = "has declined the copy for lack of space",
+	};
+	char has[SIZE_TEXT_BYTES], needed[SIZE_TEXT_BYTES];
+	const char *separator = "";
+
+	size_format_short(need->bytes, needed);
+	for (const struct plan_site *s = c->sites; s < c->sites + c->site_count; s++) {
+		enum plan_verdict verdict = plan_judge(c, need, s);
+
+		if (verdict == PLAN_NOT_WANTED)
+			continue;
+		size_format_short(s->writable_bytes, has);
+		append(text, bytes, "%s%s ", separator, s->name);
+		if (verdict == PLAN_SAME_ZONE)
+			append(text, bytes, "is in zone %s with %s", s->zone,
+			       plan_site_name(c, need->partner));
+		else if (verdict == PLAN_NO_SPACE)
+			append(text, bytes, "has %s free of the %s needed", has, needed);
+		else
+			append(text, bytes, "%s", texts[verdict]);
+		separator = ", ";
+	}
+}
+
+/* "the rebuild of the copy at west", "the move from west to north" */
+static void describe_relocation(const struct plan_cluster *c, const struct vg_relocation *r,
+				char *text, size_t bytes)
+{
+	const char *from = plan_site_name(c, r->from), *to = plan_site_name(c, r->to);
+
+	if (r->kind == VG_RELOCATION_REBUILD)
+		snprintf(text, bytes, "the rebuild%s%s%s%s", r->to != 0 ? " at " : "", to,
+			 r->from != 0 ? " of the copy from " : " of the second copy", from);
+	else if (r->kind == VG_RELOCATION_REVERT)
+		snprintf(text, bytes, "the return from %s to %s", from, to);
+	else if (r->kind != VG_RELOCATION_NONE)
+		snprintf(text, bytes, "the move from %s%s%s", from, r->to != 0 ? " to " : "", to);
+	else
+		snprintf(text, bytes, "the next step");
+}
+
+/* The reasons why a lost copy is not replaced.  False for any other reason. */
+static bool describe_loss(const struct vg_view *v, const struct plan_step *step, const char *site,
+			  char *text, size_t bytes)
+{
+	uint64_t seconds = (step->wait_ms + 999) / 1000;
+	char left[SIZE_TEXT_BYTES];
+
+	duration_format((seconds > 120 ? (seconds + 59) / 60 * 60 : seconds) * SEC_NS, left);
+	if (step->reason == PLAN_DELAY)
+		append(text, bytes, "the copy at %s will be replaced in %s unless it returns", site,
+		       left);
+	else if (step->reason == PLAN_MAINTENANCE)
+		append(text, bytes, "waiting for the maintenance of %s to end", site);
+	else if (step->reason == PLAN_REBUILD_OFF)
+		append(text, bytes, "the copy at %s is lost, and automatic rebuilds are off", site);
+	else if (step->reason == PLAN_MASS_LOSS)
+		append(text, bytes,
+		       "the copy at %s is not rebuilt, because several sites were lost at once",
+		       site);
+	else
+		return false;
+	if (step->reason == PLAN_REBUILD_OFF || step->reason == PLAN_MASS_LOSS)
+		append(text, bytes, "; to replace it, run 'twinshore group move %s --from %s'",
+		       v->name, site);
+	return true;
+}
+
+void plan_describe_step(const struct plan_cluster *c, const struct vg_view *v,
+			const struct plan_step *step, char *text, size_t bytes)
+{
+	const char *site = plan_site_name(c, step->site);
+	char what[128];
+
+	text[0] = '\0';
+	describe_relocation(c, &step->relocation, what, sizeof(what));
+	if (step->reason == PLAN_IDLE || describe_loss(v, step, site, text, bytes))
+		return;
+	if (step->reason == PLAN_LEFT_ALONE) {
+		append(text, bytes,
+		       "rebuilds and moves are suspended while the group is demoted, "
+		       "force-promoted or served by a former asynchronous replica");
+	} else if (step->reason == PLAN_NO_TARGET) {
+		append(text, bytes, "%s has no target: ", what);
+		plan_describe_refusal(c, &step->need, text, bytes);
+	} else if (step->reason == PLAN_SWITCHING) {
+		append(text, bytes, "the primary role is moving to %s", site);
+	} else if (step->reason == PLAN_AWAITS_PEER || step->reason == PLAN_AWAITS_TARGET) {
+		append(text, bytes, "%s is waiting for %s to %s", what, site,
+		       step->reason == PLAN_AWAITS_PEER ? "be in sync" : "return or to have space");
+	} else if (step->reason == PLAN_RETURNED) {
+		append(text, bytes, "%s has caught up first and keeps its replica", site);
+	} else {
+		append(text, bytes, "%s %s", what,
+		       step->reason == PLAN_NO_QUORUM	? "is waiting for the quorum"
+		       : step->reason == PLAN_QUEUED	? "is queued"
+		       : step->reason == PLAN_COPYING	? "is in progress"
+		       : step->reason == PLAN_ABANDONED ? "is abandoned"
+							: "is complete");
+	}
+}
+
+void plan_describe_stop(const struct plan_cluster *c, const struct vg_view *v, uint32_t site,
+			enum plan_stop stop, char *text, size_t bytes)
+{
+	const char *peer = plan_site_name(c, vg_pair_peer(v, site));
+
+	text[0] = '\0';
+	if (stop == PLAN_STOP_FAILS_OVER)
+		append(text, bytes, "it will fail over to %s", peer);
+	else if (stop == PLAN_STOP_ONLY_COPY && vg_sync_count(v) > 1)
+		append(text, bytes, "%s is not in sync; wait for it", peer);
+	else if (stop == PLAN_STOP_ONLY_COPY)
+		append(text, bytes,
+		       "it has no other synchronous replica; add one, or run 'twinshore group move %s'",
+		       v->name);
+	else if (stop == PLAN_STOP_REQUIRES_PEER)
+		append(text, bytes,
+		       "its policy requires both sites; run 'twinshore group move %s --from %s', or "
+		       "set '--min-isr 1 --on-peer-loss continue'",
+		       v->name, plan_site_name(c, site));
+	else if (stop == PLAN_STOP_PEER_UNREACHABLE)
+		append(text, bytes, "its other in-sync site, %s, is unreachable", peer);
+	else if (stop == PLAN_STOP_NO_MAJORITY)
+		append(text, bytes,
+		       "the quorum would have no majority; see 'twinshore quorum status'");
+}

@@ -1,0 +1,239 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Placement, automatic rebuilds, moves and the modes of a site, on real processes.
+
+usage: placement_test.py BUILD [CASE...]
+"""
+import collections
+import os
+import sys
+
+sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+from cases import main  # noqa: E402
+from cluster import wait_for  # noqa: E402
+from pool import AttachedWriter, Pool  # noqa: E402
+from previous_test import build_of  # noqa: E402
+from scenes import defer, expect  # noqa: E402
+
+TWO_ZONES = {"east": "one", "west": "one", "north": "two", "south": "two"}
+QUICK = ("--copies", "2", "--rebuild-after", "2s")
+PATIENT = "default, peer_drop: 5s, lease: 6s, peer_slow: 4s"  # no peer is dropped because the machine is busy
+
+
+def verify_at_both_sites(c, writer):
+    writer.verify()
+
+    def switched():
+        primary, peer = c.sites_of(writer.group)
+        return c.run(primary, "switchover", writer.group, "--to", peer)[0] == 0
+    wait_for(f"{writer.group} is switched over", 60, switched)
+    writer.verify()
+
+
+def destroy_a_site(c, count):
+    groups = [f"g{i}" for i in range(count)]
+    for group in groups:
+        c.add(group, *QUICK)
+    c.add("strict", *QUICK, "--min-isr", "2", "--primary", "east")
+    victim = next(site for site in c.sites_of("strict") if site != "east")
+    c.add("served", *QUICK, "--primary", victim)
+    c.add("named", "--sync", victim, "--rebuild-after", "1s")
+    c.at_primary("served", "snapshot", "create", "served", "--name", "before")
+    writers = [AttachedWriter(c, group) for group in ("served", "strict")]
+    c.destroy(victim)
+    now = c.settled(*groups, "served", "strict")
+    for w in writers:
+        w.finish()
+    expect("a group with named sites stays", victim in c.sites_of("named") and not now["named"]["move"], now)
+    expect("both replicas have the snapshot", all("before" in c.snapshots(s, "served") for s in c.sites_of("served")))
+    if c.zones:
+        expect("the zones differ", not any(now[g]["same_zone"] for g in now if g != "named"), now)
+    states = [e["to"] for e in c.events(now["served"]["primary"], "served") if e["from"] == "placement"]
+    expect("events tell the rebuild", "waiting" in states and "copying" in states, states)
+    for w in writers:
+        verify_at_both_sites(c, w)
+
+
+def destroyed_site_is_replaced_with_a_witness():
+    with Pool(4, zones=TWO_ZONES) as c:
+        destroy_a_site(c, 4)
+
+
+def destroyed_site_is_replaced_with_etcd():
+    with Pool(3, etcd=True) as c:
+        destroy_a_site(c, 4)
+
+
+def destroyed_site_is_replaced_among_sites_with_several_stores():
+    with Pool(3, stores={site: ["a", "b"] for site in ("east", "west", "north")}) as c:
+        destroy_a_site(c, 6)
+
+
+def destroyed_site_with_100_groups_is_replaced():
+    with Pool(4, zones=TWO_ZONES, size="2GiB", memory="256MiB", segment="1MiB") as c:
+        destroy_a_site(c, 100)
+
+
+def groups_are_spread_and_refusals_name_each_site():
+    with Pool(3, zones={"east": "one", "west": "one", "north": "two"}) as c:
+        placed = [c.add(f"g{i}", "--copies", "2") for i in range(4)]
+        expect("each group has a copy in each zone", all("north" in sites for sites in placed), placed)
+        expect("the others are spread", {"east", "west"} <= {s for sites in placed for s in sites}, placed)
+        again = c.ctl("west", "group", "create", "g0", "--copies", "2")
+        expect("a creation can be repeated", (again["primary"], again["peer"]) == c.sites_of("g0"), again)
+        c.refuses("east", "different parameters", "group", "create", "g0", "--copies", "1")
+        c.refuses(placed[0][0], "the cluster chooses them", "group", "set", "g0", "--remove", placed[0][1])
+        alone = c.add("alone", "--copies", "1")
+        expect("one copy has no peer", alone[1] is None, alone)
+        rc, doc = c.run("east", "site", "safe-to-stop", alone[0])
+        blocking = [g["name"] for g in doc["groups"] if g["blocked"]]
+        expect("the only copy blocks a stop", rc == 1 and blocking == ["alone"], doc)
+        c.at_primary("alone", "group", "delete", "alone", "--force")
+        c.settled()
+        wait_for("north can be stopped", 60, lambda: c.run("north", "site", "safe-to-stop")[0] == 0)
+        c.stop("north")
+        wait_for("east sees that north is down", 60,
+                 lambda: c.ctl("east", "status", "--cluster")["sites"][2]["state"] == "down")
+        rc, doc = c.run("east", "group", "create", "late", "--copies", "2")
+        reasons = ("holds another copy", "is in zone one", "north is unreachable")
+        expect("a refusal names each site", rc == 1 and all(text in doc["error"]["message"] for text in reasons), doc)
+        expect("a second site cannot be stopped", c.run("east", "site", "safe-to-stop")[0] != 0)
+        primary = wait_for("g0 is served", 60, lambda: next(
+            (s for s in ("east", "west") if (c.group(s, "g0") or {}).get("role") == "primary"), None))
+        c.wait_reason(primary, "g0", "will be replaced in")
+        c.ctl(primary, "group", "set", "g0", "--rebuild-after", "1s")
+        c.wait_reason(primary, "g0", "is in zone one")
+        expect("explain says why", "is in zone one" in " ".join(c.ctl(primary, "explain", "g0")["next"]))
+        expect("a metric shows it", 'twinshore_group_relocation{group="g0",state="blocked"} 1' in c.metrics(primary))
+        c.ctl(primary, "group", "move", "g0", "--to", "west" if primary == "east" else "east", "--wait")
+        c.wait_reason(primary, "g0", "not zone-redundant")
+        c.resume("north")
+        c.wait_released("north", "g0")
+        c.settled()
+
+
+def moves_keep_two_copies_under_load():
+    with Pool(3, timers=PATIENT) as c:
+        c.add("pg", "--sync", "west")
+        c.add("single")
+        c.snapshot("east", "early")
+        writers = [AttachedWriter(c, group) for group in ("pg", "single")]
+        plan = c.ctl("north", "group", "move", "pg", "--dry-run")["groups"][0]
+        expect("a dry run names the sites", (plan["from"], plan["to"]) == ("west", "north"), plan)
+        expect("a dry run changes nothing", c.placement()["pg"]["move"] is None)
+        c.refuses("east", "holds another copy", "group", "move", "pg", "--to", "east")
+        before = len(c.events("east", "pg"))
+        c.ctl("north", "group", "move", "pg", "--wait", timeout=120)
+        alone = [e for e in c.events("east", "pg")[before:] if e["kind"] == "isr" and e["to"] != "2"]
+        expect("the in-sync set always has two sites", not alone and c.sites_of("pg") == ("east", "north"), alone)
+        expect("the snapshot has moved too", "early" in c.snapshots("north"))
+        c.wait_released("west", "pg")
+        c.ctl("west", "group", "move", "pg", "--from", "east", "--to", "west", "--wait", timeout=120)
+        c.ctl("west", "group", "move", "single", "--to", "north", "--wait", timeout=120)
+        sites = c.sites_of("pg"), c.sites_of("single")
+        expect("primaries move too", sites == (("north", "west"), ("north", None)), sites)
+        c.wait_released("east", "pg", "single")
+        for w in writers:
+            w.finish()
+        writers[1].verify()
+        verify_at_both_sites(c, writers[0])
+
+
+def move_survives_a_restart_and_can_be_cancelled():
+    with Pool(3) as c:
+        c.add("pg", "--sync", "west", "--bandwidth", "16KiB/s")
+        c.do_io("east", "write -P 7 0 4M")
+        c.ctl("west", "group", "move", "pg", "--to", "north")
+        c.wait_reason("east", "pg", "the move from west to north is in progress")
+        c.refuses("east", "a move is in progress", "group", "set", "pg", "--remove", "west")
+        c.ctl("west", "group", "move", "pg", "--cancel")
+        expect("the group is where it was", c.settled()["pg"]["peer"] == "west")
+        c.wait_released("north", "pg")
+        c.ctl("west", "group", "move", "pg", "--to", "north")
+        c.wait_reason("east", "pg", "is in progress")
+        c.kill("east")
+        c.resume("east")
+        wait_for("the limit is lifted", 60,
+                 lambda: any(c.run(s, "group", "set", "pg", "--bandwidth", "off")[0] == 0 for s in c.sites))
+        c.settled(without=["west"])
+        expect("the move completes", set(c.sites_of("pg")) == {"east", "north"})
+        wait_for("the data is there", 60, lambda: c.try_io(c.sites_of("pg")[0], "read -P 7 0 4M"))
+
+
+def replica_with_unique_writes_is_kept():
+    with Pool(3) as c:
+        c.add("pg", "--sync", "west", "--rebuild-after", "2s")
+        c.stop("west")
+        c.wait_state("east", "degraded")
+        c.do_io("east", "write -P 1 0 64k")
+        c.stop("east")
+        c.resume("west")
+        force = ("failover", "pg", "--to", "west", "--accept-loss", "unknown", "--fenced", "east")
+        wait_for("west is forced", 60, lambda: c.run("west", *force)[0] == 0)
+        c.ctl("west", "group", "set", "pg", "--copies", "2")
+        expect("the copy is rebuilt", c.settled()["pg"]["peer"] == "north")
+        c.resume("east")
+        c.wait_reason("east", "pg", "may have acknowledged writes that the primary lacks")
+        c.ctl("east", "group", "delete", "pg", "--force")
+        c.wait_released("east", "pg")
+
+
+def maintenance_drain_and_rebalance():
+    with Pool(3) as c:
+        for i in range(4):
+            c.add(f"g{i}", "--copies", "2")
+        c.add("quick", *QUICK, "--primary", "west")
+        c.add("named", "--sync", "east", at="west")
+        writer = AttachedWriter(c, "quick")
+        c.refuses("east", "this site is east", "site", "maintenance", "west", "--for", "1h")
+        c.ctl("west", "site", "maintenance", "--for", "1h", "--wait", timeout=120)
+        primary = c.sites_of("quick")[0]
+        expect("west has no primaries", all(g["primary"] != "west" for g in c.placement().values()))
+        c.stop("west")
+        c.wait_reason(primary, "quick", "waiting for the maintenance of west")
+        c.resume("west")
+        c.settled()
+        mode = c.ctl("west", "status", "--cluster")["sites"][1]["mode"]
+        expect("the mode survives a restart", mode == "maintenance" and c.sites_of("quick")[1] == "west", mode)
+        rc, doc = c.run("west", "site", "drain", "--wait")
+        expect("a named group blocks the drain", rc == 1 and [g["name"] for g in doc["groups"]] == ["named"]
+               and "group move named --from west" in doc["groups"][0]["note"], doc)
+        c.ctl("west", "group", "move", "--all", "--from", "west", "--wait", timeout=120)
+        c.ctl("west", "site", "drain", "--wait")
+        c.wait_released("west", *c.settled(without=["west"]))
+        c.refuses("east", "west is being drained", "group", "move", "g0", "--to", "west")
+        c.ctl("west", "site", "drain", "--cancel")
+        wait_for("there is something to balance", 60, lambda: c.ctl("east", "rebalance", "--dry-run")["groups"])
+        wait_for("the sites are balanced", 120, lambda: not c.ctl("east", "rebalance", "--wait", timeout=99)["groups"])
+        counts = collections.Counter(site for g in c.settled().values() for site in (g["primary"], g["peer"]))
+        expect("each site has four replicas", set(counts.values()) == {4}, counts)
+        writer.finish()
+        writer.verify()
+
+
+def placement_is_refused_until_all_are_upgraded():
+    older = os.environ.get("TS_OLDER_BUILD") or build_of(sys.argv[1], "0bc6048")
+    if older is None:
+        defer("this checkout has no history")
+        return
+    with Pool(3, builds={"north": older}) as c:
+        c.add("pg", "--sync", "north")
+        for command in (("group", "create", "new", "--copies", "2"), ("group", "set", "pg", "--copies", "2"),
+                        ("group", "move", "pg"), ("site", "drain")):
+            c.refuses("east", "north runs an older version", *command)
+        c.do_io("east", "write -P 3 0 64k")
+        c.stop("north")
+        c.builds.clear()
+        c.resume("north")
+        wait_for("the group can be moved", 60, lambda: c.run("east", "group", "move", "pg", "--wait")[0] == 0)
+        c.wait_released("north", "pg")
+
+
+if __name__ == "__main__":
+    sys.exit(main(destroyed_site_is_replaced_with_a_witness, groups_are_spread_and_refusals_name_each_site,
+                  moves_keep_two_copies_under_load,
+                  slow=(destroyed_site_is_replaced_with_etcd,
+                        destroyed_site_is_replaced_among_sites_with_several_stores,
+                        move_survives_a_restart_and_can_be_cancelled, replica_with_unique_writes_is_kept,
+                        maintenance_drain_and_rebalance),
+                  on_request=(destroyed_site_with_100_groups_is_replaced, placement_is_refused_until_all_are_upgraded)))

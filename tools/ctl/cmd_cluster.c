@@ -1,0 +1,239 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * `status --cluster` and `site safe-to-stop`.
+ *
+ * The daemon answers each with one reply, from the views of all groups and the reports of the other sites.
+ */
+#include "tools/ctl/cmd_cluster.h"
+
+#include <string.h>
+
+#include "engine/base/plural.h"
+#include "engine/base/size.h"
+#include "tools/ctl/columns.h"
+#include "tools/ctl/commands.h"
+#include "tools/ctl/json.h"
+
+int cluster_query(const struct ctl *ctl, Adm__Request *request, const Adm__ClusterReply **ret)
+{
+	Adm__Response *response;
+	int rc = client_ask(ctl, request, ADM__RESPONSE__BODY_CLUSTER, &response);
+
+	*ret = rc == 0 ? response->cluster : NULL;
+	return rc;
+}
+
+void cluster_group_json(struct json *j, const Adm__ClusterGroup *g)
+{
+	json_object(j, NULL);
+	json_text(j, "name", g->name);
+	json_text(j, "primary", g->primary);
+	json_text_or_null(j, "peer", g->peer);
+	json_number(j, "in_sync", g->in_sync);
+	json_number(j, "copies", g->copies);
+	json_bool(j, "same_zone", g->same_zone);
+	if (g->move[0] != '\0') {
+		json_object(j, "move");
+		json_text(j, "kind", g->move);
+		json_text_or_null(j, "from", g->move_from);
+		json_text_or_null(j, "to", g->move_to);
+		json_bool(j, "queued", g->move_queued);
+		json_close_object(j);
+	} else {
+		json_null(j, "move");
+	}
+	json_bool(j, "blocked", g->blocks);
+	json_text_or_null(j, "note", g->note);
+	if (g->plan_from[0] != '\0') {
+		json_text(j, "from", g->plan_from);
+		json_text_or_null(j, "to", g->plan_to);
+	}
+	json_close_object(j);
+}
+
+static void status_json(const Adm__ClusterReply *r)
+{
+	struct json j;
+
+	json_document(&j, stdout);
+	json_text(&j, "site", r->site);
+	json_bool(&j, "confirmed", r->confirmed);
+	json_array(&j, "sites");
+	for (size_t i = 0; i < r->n_sites; i++) {
+		const Adm__ClusterSite *s = r->sites[i];
+
+		json_object(&j, NULL);
+		json_text(&j, "name", s->name);
+		json_text_or_null(&j, "zone", s->zone);
+		json_text(&j, "state", s->state);
+		json_text(&j, "mode", s->mode);
+		json_number_or_null(&j, "mode_seconds", s->mode_seconds != 0, s->mode_seconds);
+		json_number(&j, "writable", s->writable);
+		json_number(&j, "primaries", s->primaries);
+		json_number(&j, "replicas", s->replicas);
+		json_number(&j, "incoming", s->incoming);
+		json_close_object(&j);
+	}
+	json_close_array(&j);
+	json_array(&j, "groups");
+	for (size_t i = 0; i < r->n_groups; i++)
+		cluster_group_json(&j, r->groups[i]);
+	json_end(&j);
+}
+
+static const char *or_dash(const char *text)
+{
+	return text[0] != '\0' ? text : "-";
+}
+
+static void print_sites(const Adm__ClusterReply *r)
+{
+	struct columns table;
+	FILE *out = columns_begin(&table, stdout);
+
+	fputs("SITE\tZONE\tSTATE\tMODE\tWRITABLE\tPRIMARIES\tREPLICAS\tINCOMING\n", out);
+	for (size_t i = 0; i < r->n_sites; i++) {
+		const Adm__ClusterSite *s = r->sites[i];
+
+		fprintf(out, "%s\t%s\t%s\t%s", s->name, or_dash(s->zone), s->state, s->mode);
+		if (s->mode_seconds != 0)
+			fprintf(out, " (%u min left)", (s->mode_seconds + 59) / 60);
+		fprintf(out, "\t%s\t%u\t%u\t%u\n", s->writable != 0 ? SIZE_SHORT(s->writable) : "-",
+			s->primaries, s->replicas, s->incoming);
+	}
+	columns_end(&table);
+}
+
+static bool is_down(const Adm__ClusterReply *r, const char *site)
+{
+	for (size_t i = 0; i < r->n_sites; i++)
+		if (strcmp(r->sites[i]->name, site) == 0)
+			return strcmp(r->sites[i]->state, "down") == 0;
+	return site[0] != '\0';
+}
+
+static void print_groups(const Adm__ClusterReply *r)
+{
+	struct columns table;
+	FILE *out = columns_begin(&table, stdout);
+
+	fputs("GROUP\tPRIMARY\tPEER\tIN SYNC\tSITES\tMOVE\n", out);
+	for (size_t i = 0; i < r->n_groups; i++) {
+		const Adm__ClusterGroup *g = r->groups[i];
+
+		fprintf(out, "%s\t%s%s\t%s%s\t%u of %u\t%s\t%s", g->name, g->primary,
+			is_down(r, g->primary) ? " (down)" : "", or_dash(g->peer),
+			is_down(r, g->peer) ? " (down)" : "", g->in_sync,
+			g->peer[0] != '\0' || g->copies > 1 ? 2 : 1,
+			g->copies != 0 ? "placed" : "named", or_dash(g->move));
+		if (g->move_from[0] != '\0')
+			fprintf(out, " from %s", g->move_from);
+		if (g->move_to[0] != '\0')
+			fprintf(out, " to %s", g->move_to);
+		fputs(g->move_queued ? " (queued)\n" : "\n", out);
+		if (g->note[0] != '\0')
+			fprintf(out, "  %s\n", g->note);
+		if (g->same_zone)
+			fputs("  not zone-redundant: both copies are in one zone\n", out);
+	}
+	columns_end(&table);
+}
+
+int cluster_show_status(const struct ctl *ctl, const char *group)
+{
+	const Adm__ClusterReply *r;
+	int rc = cluster_query(ctl, REQUEST_OF(CLUSTER, cluster, .only_group = (char *)group), &r);
+
+	if (rc != 0)
+		return rc;
+	if (ctl->json) {
+		status_json(r);
+		return 0;
+	}
+	if (!r->confirmed)
+		printf("warning: %s has no quorum, so what follows may be out of date\n\n",
+		       r->site);
+	print_sites(r);
+	if (r->n_groups > 0) {
+		putchar('\n');
+		print_groups(r);
+	}
+	return 0;
+}
+
+int cluster_show_placed(const struct ctl *ctl, const char *group)
+{
+	struct ctl quiet = *ctl;
+	const Adm__ClusterReply *r;
+	const Adm__ClusterGroup *g;
+	struct json j;
+
+	quiet.quiet = true;
+	if (cluster_query(&quiet, REQUEST_OF(CLUSTER, cluster, .only_group = (char *)group), &r) !=
+		    0 ||
+	    r->n_groups != 1)
+		return ctl_done(ctl, "group", group);
+	g = r->groups[0];
+	if (!ctl->json) {
+		printf("the primary of %s is %s%s%s\n", group, g->primary,
+		       g->peer[0] != '\0' ? ", and its peer is " : "", g->peer);
+		return 0;
+	}
+	ctl_begin_done(&j);
+	json_text(&j, "group", group);
+	json_text(&j, "primary", g->primary);
+	json_text_or_null(&j, "peer", g->peer);
+	json_end(&j);
+	return 0;
+}
+
+static int report_stop(const struct ctl *ctl, const char *site, const Adm__ClusterReply *r)
+{
+	size_t blocking = 0;
+	char message[160];
+	struct json j;
+
+	for (size_t i = 0; i < r->n_groups; i++)
+		blocking += r->groups[i]->blocks != 0;
+	snprintf(message, sizeof(message), "cannot stop %s now: that would interrupt %zu group%s",
+		 site, blocking, plural(blocking));
+	if (ctl->json) {
+		json_document(&j, stdout);
+		if (blocking != 0)
+			json_error(&j, "in_use", message, "");
+		json_text(&j, "site", site);
+		json_bool(&j, "safe", blocking == 0);
+		json_array(&j, "groups");
+		for (size_t i = 0; i < r->n_groups; i++)
+			cluster_group_json(&j, r->groups[i]);
+		json_end(&j);
+		return blocking != 0 ? CTL_FAILED : 0;
+	}
+	for (size_t i = 0; i < r->n_groups; i++)
+		if (r->groups[i]->blocks)
+			printf("%s: %s\n", r->groups[i]->name, r->groups[i]->note);
+	if (blocking != 0) {
+		fflush(stdout);
+		return ctl_fail(ctl, CTL_FAILED, "in_use", "", "%s", message);
+	}
+	printf("%s can be stopped", site);
+	if (r->n_groups != 0)
+		printf("; %zu group%s will fail over", r->n_groups, plural(r->n_groups));
+	putchar('\n');
+	return 0;
+}
+
+int cmd_site_safe_to_stop(struct ctl *ctl, int argc, char **argv)
+{
+	const Adm__ClusterReply *r;
+	const char *given = NULL;
+	char *site;
+	int rc = ctl_parse(ctl, argc, argv, NULL, 0, 1, &given);
+
+	if (rc != 0 || (rc = ctl_site(ctl, given, &site)) != 0)
+		return rc;
+	rc = cluster_query(
+		ctl, REQUEST_OF(CLUSTER, cluster, .stop_site = given != NULL ? site : (char *)"."),
+		&r);
+	return rc != 0 ? rc : report_stop(ctl, given != NULL ? site : r->site, r);
+}
