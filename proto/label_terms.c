@@ -96,20 +96,26 @@ static const char *take_word(const char *text, char *ret, size_t ret_bytes)
 	return text + bytes + (text[bytes] == ' ');
 }
 
-bool holder_get(const struct label_set *set, const struct uuid *volume, struct holder *ret)
+void holder_parse(const char *text, struct holder *ret)
 {
-	const char *text = label_set_get(set, volume, LABEL_HOLDER);
 	char access[3];
 
 	memset(ret, 0, sizeof(*ret));
-	if (text == NULL)
-		return false;
 	text = take_word(text, ret->token, sizeof(ret->token));
 	text = take_word(text, access, sizeof(access));
 	text = take_word(text, ret->node, sizeof(ret->node));
 	snprintf(ret->mode, sizeof(ret->mode), "%s", text);
 	ret->read_only = strcmp(access, "rw") != 0;
-	return true;
+}
+
+bool holder_get(const struct label_set *set, const struct uuid *volume, struct holder *ret)
+{
+	const char *text = label_set_get(set, volume, LABEL_HOLDER);
+
+	memset(ret, 0, sizeof(*ret));
+	if (text != NULL)
+		holder_parse(text, ret);
+	return text != NULL;
 }
 
 void holder_format(const struct holder *holder, char ret[LABEL_VALUE_BYTES_MAX + 1])

@@ -55,7 +55,8 @@ struct holder {
 	bool read_only;
 };
 
-/* False, with *ret zeroed, if the volume has no holder. */
+void holder_parse(const char *text, struct holder *ret);
+/* The first holder (see holders.h).  False, with *ret zeroed, if the volume has none. */
 bool holder_get(const struct label_set *set, const struct uuid *volume, struct holder *ret);
 void holder_format(const struct holder *holder, char ret[LABEL_VALUE_BYTES_MAX + 1]);
 

@@ -6,6 +6,7 @@ endpoints_dep = declare_dependency(link_with: endpoints_lib, include_directories
 proto_sources = files(
   'archive.c',
   'labels.c',
+  'holders.c',
   'label_terms.c',
   'record_extension.c',
   'quorum.c',

@@ -17,6 +17,7 @@
 #include "engine/base/err.h"
 #include "engine/ops/catalog.h"
 #include "engine/ops/request_label.h"
+#include "proto/holders.h"
 
 #define BEFORE_ALL_NAMES " "
 #define PAGE_OBJECTS_MAX 512u
@@ -152,15 +153,35 @@ static Adm__Volume *volume_message(struct listing *l, const char *name,
 	return m;
 }
 
-static void add_holder(struct listing *l, Adm__Object *m, const struct holder *holder)
+static Adm__Holder *holder_message(struct listing *l, const struct holder *holder)
 {
-	m->holder = message_new(l, &adm__holder__descriptor);
-	if (m->holder == NULL)
+	Adm__Holder *m = message_new(l, &adm__holder__descriptor);
+
+	if (m == NULL)
+		return NULL;
+	m->node = text(l, holder->node);
+	m->token = text(l, holder->token);
+	m->mode = text(l, holder->mode);
+	m->read_only = holder->read_only;
+	return m;
+}
+
+static void add_holders(struct listing *l, Adm__Object *m, const struct uuid *volume)
+{
+	const struct label_set *set = catalog_labels(&l->catalog);
+	uint32_t count = holders_count(set, volume);
+	struct holder holder;
+
+	if (count == 0)
 		return;
-	m->holder->node = text(l, holder->node);
-	m->holder->token = text(l, holder->token);
-	m->holder->mode = text(l, holder->mode);
-	m->holder->read_only = holder->read_only;
+	m->holders = take(l, count * sizeof(Adm__Holder *));
+	for (uint32_t slot = 0; m->holders != NULL && holders_next(set, volume, &slot, &holder);) {
+		Adm__Holder *added = holder_message(l, &holder);
+
+		if (added != NULL)
+			m->holders[m->n_holders++] = added;
+	}
+	m->holder = m->n_holders > 0 ? m->holders[0] : NULL;
 }
 
 static void add_origin(struct listing *l, Adm__Object *m, const char *origin)
@@ -190,14 +211,12 @@ static void list_volumes(struct listing *l)
 		qsort(l->volumes, count, sizeof(l->volumes[0]), volume_order);
 	for (const struct volume_status *v = l->volumes; v < l->volumes + count; v++) {
 		Adm__Object *m = add_object(l, v->name, &v->uuid);
-		struct holder holder;
 		const char *origin;
 
 		if (m == NULL)
 			continue;
 		m->volume = volume_message(l, v->name, v);
-		if (holder_get(set, &v->uuid, &holder))
-			add_holder(l, m, &holder);
+		add_holders(l, m, &v->uuid);
 		origin = label_set_get(set, &v->uuid, LABEL_ORIGIN);
 		if (origin != NULL)
 			add_origin(l, m, origin);
@@ -352,7 +371,7 @@ static void answer(struct session *s, const Adm__ObjectList *query,
 		/* A later request may have set another holder, whose token is not for this client. */
 		if (change != NULL && change->kind == REQUEST_HOLDER &&
 		    !label_args(change)->release && l->count == 1)
-			add_holder(l, l->objects[0], &label_args(change)->holder);
+			l->objects[0]->holder = holder_message(l, &label_args(change)->holder);
 		if (l->failed)
 			session_refuse(s, -ERR_NOMEM, "",
 				       "cannot build the response: out of memory");

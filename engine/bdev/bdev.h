@@ -3,7 +3,7 @@
  * The block-device interface between the NBD server and a back end.
  *
  * The server finds an export by name, attaches a client to it and submits requests.  A back end
- * supplies these steps as a callback table.  All callbacks are required and run in the server's thread.
+ * supplies these steps as a callback table.  Callbacks run in the server's thread.
  */
 #ifndef TS_BDEV_BDEV_H
 #define TS_BDEV_BDEV_H
@@ -20,6 +20,8 @@
 
 struct volume; /* a back end's handle of one export */
 
+#define BDEV_TOKEN_BYTES 16u
+
 struct volume_info {
 	char name[3 * NAME_BYTES_MAX + 3]; /* "GROUP/VOLUME" or "GROUP/VOLUME@SNAPSHOT" */
 	struct uuid uuid;
@@ -31,8 +33,9 @@ struct volume_info {
 	bool allow_unknown; /* the list is not confirmed: `allow` names local administrators */
 	char allow[ALLOW_BYTES_MAX + 1]; /* who may open it: base/allow.h; "": everybody */
 	struct uuid group;
-	uint64_t epoch;		     /* of the group; 0: unknown */
-	uint64_t content_generation; /* J14; 0: of a snapshot */
+	uint64_t epoch;			  /* of the group; 0: unknown */
+	uint64_t content_generation;	  /* J14; 0: of a snapshot */
+	char token[BDEV_TOKEN_BYTES + 1]; /* of the holder that the client is; "": none */
 };
 
 enum volume_io_kind {
@@ -52,10 +55,11 @@ enum volume_io_kind {
  * gets -ERR_PERMISSION instead, and its socket is closed at once.
  */
 struct volume_client {
-	struct completion revoked; /* armed by the client before attach */
-	char peer[64];		   /* set before attach, as by net_peer_name */
-	char certificate[64];	   /* set before attach; "": none */
-	bool read_only;		   /* set before attach */
+	struct completion revoked;	  /* armed by the client before attach */
+	char peer[64];			  /* set before attach, as by net_peer_name */
+	char certificate[64];		  /* set before attach; "": none */
+	bool read_only;			  /* set before attach */
+	char token[BDEV_TOKEN_BYTES + 1]; /* set before attach, from volume_info */
 	/* fields below are private to volume */
 	struct volume *volume;
 	struct list_link link;
@@ -158,6 +162,9 @@ struct bdev_ops {
 	int (*find)(void *context, const char *name, uint32_t name_bytes,
 		    struct volume **ret_volume, char *message, uint32_t message_bytes);
 	void (*info)(const struct volume *v, struct volume_info *ret);
+	/* May be NULL.  Adjusts `info` to the client for which `find` has just accepted `name`. */
+	void (*client_info)(const struct volume *v, const char *name, uint32_t name_bytes,
+			    struct volume_info *info);
 	/* Both start at 0 and return false at the end. */
 	bool (*list)(void *context, uint32_t index, struct volume_info *ret);
 	bool (*list_snapshots)(void *context, const char *name, uint32_t *cursor,

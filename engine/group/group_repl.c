@@ -19,6 +19,7 @@
 #include "engine/base/log.h"
 #include "engine/group/features.h"
 #include "proto/repl.h"
+#include "proto/holders.h"
 
 #define W_CLOSE 4u
 #define FOLLOW_RETRY_MS 100u
@@ -517,6 +518,8 @@ bool group_excludes_version(const struct group *g, uint32_t site)
 {
 	return group_is_extended(g) &&
 	       (site_lacks_feature(g->c, site, REPL_FEATURE_LABELS) ||
+		(site_lacks_feature(g->c, site, REPL_FEATURE_HOLDERS) &&
+		 replica_label(group_replica(g), NULL, LABEL_SHARED) != NULL) ||
 		(site_lacks_feature(g->c, site, REPL_FEATURE_RENAME) &&
 		 replica_label(group_replica(g), NULL, LABEL_RENAMED) != NULL));
 }

@@ -426,6 +426,9 @@ static enum nbd_handshake_effect conn_find(struct nbd_conn *c, struct cursor *ou
 				      c->handshake.name_bytes, &v, message, sizeof(message));
 	if (rc == 0) {
 		c->world->bdev.ops->info(v, &c->info);
+		if (c->world->bdev.ops->client_info != NULL)
+			c->world->bdev.ops->client_info(v, c->handshake.name,
+							c->handshake.name_bytes, &c->info);
 		rc = nbd_access_check(c->net, &c->info, c->world->allow, message, sizeof(message));
 		if (rc < 0 && c->info.allow_unknown)
 			snprintf(
@@ -539,6 +542,7 @@ static int conn_attach(struct nbd_conn *c, struct volume *v)
 		return -ERR_BUSY;
 	net_peer_name(c->net, c->client.peer, sizeof(c->client.peer));
 	c->client.read_only = c->info.read_only;
+	memcpy(c->client.token, c->info.token, sizeof(c->client.token));
 	if (c->net->ops->peer_subject != NULL)
 		c->net->ops->peer_subject(c->net, c->client.certificate,
 					  sizeof(c->client.certificate));

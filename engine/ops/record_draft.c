@@ -12,7 +12,6 @@
 #include "proto/repl.h"
 
 #define LABELS_PER_OBJECT_MAX 256u
-#define GROUP_LABEL_BYTES_MAX (LABEL_SET_BYTES_MAX / 2) /* the rest is for the engine's labels */
 
 void draft_begin(struct record_draft *d, enum record_type type, enum object_kind kind,
 		 const struct uuid *owner)

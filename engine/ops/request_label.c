@@ -13,7 +13,6 @@
 #include "engine/ops/handler.h"
 #include "engine/ops/request_label.h"
 #include "engine/ops/request_object.h"
-#include "engine/port/random.h"
 
 static int change_labels(struct conductor_request *r, struct group *g, struct record_draft *d)
 {
@@ -29,47 +28,6 @@ static int change_labels(struct conductor_request *r, struct group *g, struct re
 		return 0;
 	rc = draft_terms(r, g, d);
 	return rc < 0 ? rc : draft_finish(r, g, d, REQ_WRITTEN);
-}
-
-static int keep_holder(struct conductor_request *r, const struct holder *now)
-{
-	if (strcmp(now->node, label_args(r)->holder.node) != 0)
-		return request_fail(
-			r, -ERR_IN_USE,
-			"cannot set the holder of %s/%s: it is held by %s; release it, or fence that node with 'twinshore holder set --force'",
-			r->group, r->name, now->node);
-	if (now->read_only != label_args(r)->holder.read_only ||
-	    strcmp(now->mode, label_args(r)->holder.mode) != 0)
-		return request_fail(
-			r, -ERR_EXISTS,
-			"cannot set the holder of %s/%s: %s already holds it in another mode",
-			r->group, r->name, now->node);
-	label_args(r)->holder = *now;
-	return 0;
-}
-
-static int change_holder(struct conductor_request *r, struct volume *v, struct record_draft *d)
-{
-	struct holder now, *want = &label_args(r)->holder;
-	bool held = holder_get(replica_labels(group_replica(v->g)), &v->uuid, &now);
-	char value[LABEL_VALUE_BYTES_MAX + 1];
-	uint64_t token;
-	int rc;
-
-	if (label_args(r)->release &&
-	    (!held || (want->node[0] != '\0' && strcmp(want->node, now.node) != 0)))
-		return 0;
-	if (!label_args(r)->release && held && !r->force)
-		return keep_holder(r, &now);
-	/* Random, because a counter would repeat a token after a failover that lost its record. */
-	r->c->env->random->fill(r->c->env->random, &token, sizeof(token));
-	snprintf(want->token, sizeof(want->token), "%016" PRIx64, token);
-	holder_format(want, value);
-	draft_label(d, LABEL_HOLDER, label_args(r)->release ? NULL : value);
-	rc = draft_finish(r, v->g, d, REQ_WRITTEN);
-	if (request_state(r)->phase == REQ_WRITTEN)
-		fence_volume(v);
-	return rc;
 }
 
 static int extend_hold(struct conductor_request *r, struct group *g,
@@ -112,7 +70,7 @@ static int change_object(struct conductor_request *r, struct group *g)
 			return request_fail(r, -ERR_NOT_FOUND, "group %s has no volume %s", g->name,
 					    r->name);
 		draft_begin(&d, RECORD_LABEL, r->object, &v->uuid);
-		return r->kind == REQUEST_HOLDER ? change_holder(r, v, &d)
+		return r->kind == REQUEST_HOLDER ? request_change_holders(r, v, &d)
 						 : change_labels(r, g, &d);
 	}
 	if (replica_snapshot_by_name(group_replica(g), r->name, &info) < 0)
@@ -223,29 +181,6 @@ bool command_label_change(struct conductor_request *r, const Adm__LabelChange *m
 		    !request_take_term(r, TERM_REMOVE, m->remove[i], ""))
 			return false;
 	return request_take_tests(r, &r->terms, m->expect, m->n_expect);
-}
-
-static bool is_holder_text(const char *text)
-{
-	return strlen(text) <= HOLDER_TEXT_BYTES_MAX && label_value_is_valid(text);
-}
-
-bool command_holder_change(struct conductor_request *r, const Adm__HolderChange *m)
-{
-	struct label_args *a = label_args(request_of_kind(r, REQUEST_HOLDER));
-
-	snprintf(a->holder.node, sizeof(a->holder.node), "%s", m->node);
-	snprintf(a->holder.mode, sizeof(a->holder.mode), "%s", m->mode);
-	a->holder.read_only = m->read_only;
-	a->release = m->release;
-	r->force = m->force;
-	return request_take_object(r, OBJECT_VOLUME, m->volume) &&
-	       request_require(r,
-			       is_holder_text(m->node) && strchr(m->node, ' ') == NULL &&
-				       (m->release || m->node[0] != '\0'),
-			       "invalid node name: use 1 to 256 bytes of text without spaces") &&
-	       request_require(r, is_holder_text(m->mode),
-			       "invalid mode: use at most 256 bytes of text");
 }
 
 static bool take_denied(struct conductor_request *r, enum term_kind kind, char *const *entries,

@@ -7,7 +7,8 @@
 
 struct label_args {
 	struct holder holder; /* the token comes out */
-	bool release;
+	bool release, add;
+	char others_mode_prefix[64];
 	struct wall_ns hold_until;
 	uint64_t quota_bytes; /* 0: none */
 };

@@ -6,6 +6,8 @@
 #include "engine/ops/request.h"
 #include "proto/record_extension.h"
 
+#define GROUP_LABEL_BYTES_MAX (LABEL_SET_BYTES_MAX / 2) /* the rest is for the engine's labels */
+
 /* --- record_draft.c: a record under construction, about one object --- */
 
 struct record_draft {
@@ -36,6 +38,12 @@ MUST_CHECK int draft_finish(struct conductor_request *r, struct group *g, struct
 			    enum request_phase phase);
 /* 0 once the group is extended, for a change that only such sites can replicate. */
 MUST_CHECK int request_extend_group(struct conductor_request *r, struct group *g);
+
+/* --- request_holder.c --- */
+
+/* `d` is an empty LABEL record about the volume. */
+MUST_CHECK int request_change_holders(struct conductor_request *r, struct volume *v,
+				      struct record_draft *d);
 
 /* --- request_label.c --- */
 

@@ -9,6 +9,7 @@
 #include "engine/ops/clients.h"
 #include "engine/ops/handler.h"
 #include "engine/ops/request_object.h"
+#include "proto/holders.h"
 
 #define VOLUME_BYTES_MAX (1ull << 60) /* proto/record.h */
 
@@ -74,6 +75,15 @@ static int request_volume_record(struct conductor_request *r, struct group *g,
 	return 1;
 }
 
+static bool is_held_by_other(struct conductor_request *r, const struct group *g,
+			     const struct uuid *volume, struct holder *ret)
+{
+	for (uint32_t slot = 0; holders_next(replica_labels(group_replica(g)), volume, &slot, ret);)
+		if (strcmp(ret->node, volume_args(r)->holder) != 0)
+			return true;
+	return false;
+}
+
 static int request_volume(struct conductor_request *r)
 {
 	struct request_state *s = request_state(r);
@@ -108,9 +118,7 @@ static int request_volume(struct conductor_request *r)
 		return rc;
 	if (rec.op == RECORD_VOLUME_CREATE)
 		return provision_volume(r, g, &rec);
-	if (rec.op == RECORD_VOLUME_DELETE &&
-	    holder_get(replica_labels(group_replica(g)), &rec.uuid, &holder) &&
-	    strcmp(holder.node, volume_args(r)->holder) != 0)
+	if (rec.op == RECORD_VOLUME_DELETE && is_held_by_other(r, g, &rec.uuid, &holder))
 		return request_fail(
 			r, -ERR_IN_USE,
 			"cannot delete volume %s/%s: it is held by %s; release it first", g->name,

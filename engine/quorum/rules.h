@@ -64,6 +64,7 @@ enum rules_mutant {
 	RULES_MUTANT_PROMOTE_TOGETHER, /* R14: a site ignores that its rival is being promoted */
 	RULES_MUTANT_SERVE_DEMOTED, /* R14: a demoted primary accepts clients */
 	RULES_MUTANT_READ_UNCHECKED, /* R9: a read is answered without a check of the lease */
+	RULES_MUTANT_KEEP_REVOKED, /* volume/fence.c: one of several holders writes after its release */
 	RULES_MUTANT_COUNT
 };
 

@@ -68,8 +68,10 @@ static void find_here(struct shard_view *v, void *arg)
 		return;
 	q->rc = volume_find(v->conductor, q->name, q->name_bytes, &volume, q->message,
 			    q->message_bytes);
-	if (q->rc == 0)
-		volume_info(volume, q->info);
+	if (q->rc != 0)
+		return;
+	volume_info(volume, q->info);
+	volume_client_info(volume, q->name, q->name_bytes, q->info);
 }
 
 static int find(void *context, const char *name, uint32_t name_bytes, struct volume **ret_volume,

@@ -24,6 +24,7 @@ struct bdev volume_bdev(struct conductor *c)
 	static const struct bdev_ops ops = {
 		.find = find,
 		.info = volume_info,
+		.client_info = volume_client_info,
 		.list = list,
 		.list_snapshots = list_snapshots,
 		.attach = volume_attach,

@@ -3,9 +3,9 @@
  * Fencing of clients.
  *
  * A holder is checked twice.  At connect, the export name must carry its token.  When a record that
- * changes the holder is appended, all sessions of the volume are revoked and their queued writes
- * dropped in the same step, and no client is admitted until the record commits.  In the journal,
- * every write of the old holder therefore precedes the change and every write of the new one follows.
+ * revokes holders is appended, their sessions are revoked and their queued writes dropped in the same
+ * step, and they are not admitted while the record commits.  In the journal, every write of a revoked
+ * holder therefore precedes the change and every write of a new one follows.  Other holders continue.
  *
  * The deny list takes effect at each site when its record commits there.  Fenced connections are
  * closed without draining their replies, because a frozen node would never read them.
@@ -14,26 +14,57 @@
 #include <stdio.h>
 
 #include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/volume/export.h"
 #include "engine/volume/io.h"
+#include "proto/holders.h"
 #include <string.h>
+
+_Static_assert(BDEV_TOKEN_BYTES == HOLDER_TOKEN_BYTES, "a client records its holder's token");
+
+static bool find_holder(const struct volume *v, const char *suffix, uint32_t suffix_bytes,
+			struct holder *ret)
+{
+	const struct replica *r = v->export == NULL ? group_replica(v->g) : NULL;
+
+	return r != NULL && suffix_bytes == 1 + HOLDER_TOKEN_BYTES &&
+	       holders_find_token(replica_labels(r), &v->uuid, suffix + 1, ret);
+}
+
+/* Whether the change that is being committed revokes a client with this token, or with none for "". */
+static bool is_fenced(const struct volume *v, const char *token)
+{
+	return v->fenced_token[0] == '\0' || token[0] == '\0' ||
+	       strcmp(token, v->fenced_token) == 0;
+}
+
+void volume_client_info(const struct volume *v, const char *name, uint32_t name_bytes,
+			struct volume_info *info)
+{
+	const char *mark = memchr(name, FENCE_TOKEN_MARK, name_bytes);
+	struct holder holder;
+
+	if (mark == NULL || !find_holder(v, mark, name_bytes - (uint32_t)(mark - name), &holder))
+		return;
+	info->read_only = info->restricted = holder.read_only;
+	memcpy(info->token, holder.token, sizeof(info->token));
+}
 
 int fence_admit(const struct volume *v, const char *suffix, uint32_t suffix_bytes, char *message,
 		uint32_t message_bytes)
 {
 	const struct replica *r = group_replica(v->g);
-	struct holder holder;
+	struct holder holder, client;
 	bool held =
 		r != NULL && v->export == NULL && holder_get(replica_labels(r), &v->uuid, &holder);
+	bool is_holder = find_holder(v, suffix, suffix_bytes, &client);
 
-	if (v->fencing) {
+	if (v->fencing && is_fenced(v, is_holder ? client.token : "")) {
 		snprintf(message, message_bytes, "the holder of %s/%s is changing: try again",
 			 v->g->name, v->name);
 		return -ERR_SUSPENDED;
 	}
-	if (held ? suffix_bytes == 1 + HOLDER_TOKEN_BYTES &&
-			    memcmp(suffix + 1, holder.token, HOLDER_TOKEN_BYTES) == 0
-		 : suffix_bytes == 0)
+	if (held ? is_holder : suffix_bytes == 0)
 		return 0;
 	if (v->export == NULL &&
 	    !group_is_current(v->g)) { /* a newer primary may have issued the token */
@@ -85,16 +116,17 @@ static uint32_t drop_revoked(struct list *ios)
 	return blocks;
 }
 
-/* Revoke all clients of a volume, or the denied ones. */
-static void revoke_clients(struct volume *v, bool all)
+/* Revoke the denied clients of a volume and, with `fenced`, those that are losing their hold. */
+static void revoke_clients(struct volume *v, bool fenced)
 {
 	struct group *g = v->g;
-	bool any = all;
+	bool any = fenced;
 
 	LIST_FOR_EACH(link, &v->clients) {
 		struct volume_client *client = container_of(link, struct volume_client, link);
 
-		if (completion_armed(&client->revoked) && (all || fence_denies(g, client))) {
+		if (completion_armed(&client->revoked) &&
+		    ((fenced && is_fenced(v, client->token)) || fence_denies(g, client))) {
 			completion_fire(&client->revoked, -ERR_PERMISSION);
 			any = true;
 		}
@@ -110,7 +142,16 @@ static void revoke_clients(struct volume *v, bool all)
 void fence_volume(struct volume *v)
 {
 	v->fencing = true;
+	v->fenced_token[0] = '\0';
 	revoke_clients(v, true);
+}
+
+void fence_holder(struct volume *v, const char *token)
+{
+	v->fencing = true;
+	snprintf(v->fenced_token, sizeof(v->fenced_token), "%s", token);
+	if (!SEEDED_BUG(v->g->c->o.mutant, RULES_MUTANT_KEEP_REVOKED))
+		revoke_clients(v, true);
 }
 
 static bool enforce(struct volume *v)

@@ -28,7 +28,8 @@ struct volume {
 	uint64_t read_bytes, written_bytes, attachments; /* activity.c */
 	struct volume_options options;
 	struct throttle throttle;
-	bool fencing;	       /* a change of its holder is not committed yet */
+	bool fencing;				 /* a change of its holder is not committed yet */
+	char fenced_token[BDEV_TOKEN_BYTES + 1]; /* while fencing: whom it revokes; "": all */
 	uint64_t share;	       /* of the group that it has taken, in blocks (fair.c) */
 	bool gone;	       /* deleted: freed when its last client has left */
 	struct export *export; /* a volume of a snapshot; NULL: of the group, and in its list */
@@ -54,6 +55,8 @@ struct mono_ns flow_waiting_since(const struct group *g, struct mono_ns since);
 /* fence.c */
 /* A record that changes the holder was just appended: none of the present clients may write after it. */
 void fence_volume(struct volume *v);
+/* The same for a record that revokes one of several holders. */
+void fence_holder(struct volume *v, const char *token);
 /* End the sessions that the committed deny list names.  Returns true while fenced clients remain. */
 bool fence_progress(struct group *g);
 

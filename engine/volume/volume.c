@@ -188,7 +188,6 @@ int volume_find(struct conductor *c, const char *name, uint32_t name_bytes,
 void volume_info(const struct volume *v, struct volume_info *ret)
 {
 	const struct replica *r;
-	struct holder holder;
 
 	memset(ret, 0, sizeof(*ret));
 	if (v->export != NULL)
@@ -207,8 +206,6 @@ void volume_info(const struct volume *v, struct volume_info *ret)
 	r = v->export == NULL ? replica_find(v->g->c->store, &v->g->uuid) : NULL;
 	if (r != NULL)
 		ret->content_generation = group_content_generation(v->g, r);
-	if (r != NULL && holder_get(replica_labels(r), &v->uuid, &holder))
-		ret->read_only = ret->restricted = holder.read_only;
 }
 
 bool volume_list(struct conductor *c, uint32_t index, struct volume_info *ret)

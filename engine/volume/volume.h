@@ -22,6 +22,9 @@ MUST_CHECK int volume_find(struct conductor *c, const char *name, uint32_t name_
 			   struct volume **ret_volume, char *message, uint32_t message_bytes);
 
 void volume_info(const struct volume *v, struct volume_info *ret);
+/* Add the token and the rights of the holder in `name`, which volume_find has just accepted. */
+void volume_client_info(const struct volume *v, const char *name, uint32_t name_bytes,
+			struct volume_info *info);
 
 /* Exports that a client may open here now: volumes in name order, then snapshots of groups, the
  * newest first. index 0..; false at the end. */

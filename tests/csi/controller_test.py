@@ -163,6 +163,66 @@ def publishing_fences_other_nodes(pool, csi):
     csi.publish(volume, OTHER_NODE)
 
 
+def publish_shared(csi, volume, node, mode="MULTI_NODE_MULTI_WRITER"):
+    context = csi.race("ControllerPublishVolume", volume_id=volume, node_id=node,
+                       volume_capability=capability("block", mode)).publish_context
+    return f"{volume}+{context['token']}"
+
+
+def published(csi, volume):
+    nodes = sorted(csi.ControllerGetVolume(volume_id=volume).status.published_node_ids)
+    listed = {e.volume.volume_id: sorted(e.status.published_node_ids) for e in csi.ListVolumes().entries}
+    expect("the listing agrees", listed[volume] == nodes, listed)
+    return nodes
+
+
+@case
+def raw_volumes_are_shared_between_nodes(pool, csi):
+    many = capability("block", "MULTI_NODE_MULTI_WRITER")
+    volume = csi.create("v", volume_capabilities=[many])
+    expect("it is confirmed",
+           csi.ValidateVolumeCapabilities(volume_id=volume, volume_capabilities=[many]).HasField("confirmed"))
+    csi.publish(volume, NODE, "block")
+    csi.refuses("FAILED_PRECONDITION", "ControllerPublishVolume", "does not share", volume_id=volume,
+                node_id=OTHER_NODE,
+                volume_capability=many)
+    csi.ControllerUnpublishVolume(volume_id=volume, node_id=NODE)
+    first, second = (publish_shared(csi, volume, node) for node in (NODE, OTHER_NODE))
+    expect("both are published", published(csi, volume) == [NODE, OTHER_NODE] and
+           publish_shared(csi, volume, NODE) == first)
+    expect("they share the data", pool.try_io(first, "write -P 1 0 4k") and pool.try_io(second, "read -P 1 0 4k"))
+    csi.refuses("FAILED_PRECONDITION", "ControllerPublishVolume", volume_id=volume, node_id="three@test",
+                volume_capability=capability("block"))
+    csi.refuses("ALREADY_EXISTS", "ControllerPublishVolume", volume_id=volume, node_id=OTHER_NODE,
+                volume_capability=many,
+                readonly=True)
+    for name in "wx":
+        csi.publish(csi.create(name), "full@test")
+    csi.refuses("RESOURCE_EXHAUSTED", "ControllerPublishVolume", volume_id=volume, node_id="full@test",
+                volume_capability=many)
+    csi.race("ControllerUnpublishVolume", volume_id=volume, node_id=NODE)
+    expect("only that node is fenced", not pool.try_io(first, "write 0 4k") and pool.try_io(second, "write 0 4k"))
+    csi.refuses("FAILED_PRECONDITION", "DeleteVolume", volume_id=volume)
+    reader = publish_shared(csi, volume, NODE, "MULTI_NODE_READER_ONLY")
+    expect("the site refuses a reader's writes", not pool.try_io(reader, "write 0 4k") and
+           "virtual size" in pool.sh(["qemu-img", "info", pool.uri("east", reader)]))
+    csi.ControllerUnpublishVolume(volume_id=volume)
+    expect("without a node, all are unpublished", published(csi, volume) == [])
+
+
+@case
+def a_rollback_makes_all_shared_holds_stale(pool, csi):
+    volume = csi.create("v", kind="block")
+    for node in NODE, OTHER_NODE:
+        publish_shared(csi, volume, node)
+    pool.ctl("east", "snapshot", "create", f"{group_of(volume)}@old")
+    pool.ctl("east", "rollback", f"{group_of(volume)}@old")
+    csi.retry("ControllerPublishVolume", volume_id=volume, node_id="three@test", volume_capability=capability("block"))
+    expect("they do not block another node", published(csi, volume) == ["three@test"])
+    csi.ControllerUnpublishVolume(volume_id=volume)
+    pool.ctl("east", "group", "delete", group_of(volume), "--force")
+
+
 @case
 def copies_outlive_their_sources(pool, csi):
     volume = csi.create("v")
@@ -291,7 +351,8 @@ if __name__ == "__main__":
         STATUS = main(
             every_call_can_be_repeated_and_raced, missing_fields_and_unknown_ids_are_refused,
             bad_volume_requests_create_nothing, names_and_sizes_follow_the_specification,
-            classes_select_groups_and_their_settings, publishing_fences_other_nodes, copies_outlive_their_sources,
+            classes_select_groups_and_their_settings, publishing_fences_other_nodes,
+            raw_volumes_are_shared_between_nodes, a_rollback_makes_all_shared_holds_stale, copies_outlive_their_sources,
             group_snapshots_are_handled_as_a_whole, changed_blocks_are_streamed, many_volumes_spill_over_and_are_paged,
             the_last_deletion_does_not_take_a_new_volume_with_it, deletions_are_visible_at_once,
             data_of_other_owners_is_never_deleted)

@@ -138,6 +138,29 @@ def raw_data_is_never_formatted(csi):
                 **Claim(csi, "clone", source=csi.create("blank")).stage)
 
 
+def a_raw_volume_is_shared_with_another_node(csi):
+    def stage(mode):
+        request = dict(volume_id=v.id, volume_capability=capability("block", mode))
+        context = dict(csi.ControllerPublishVolume(node_id=NODE, **request).publish_context)
+        for fields in v.stage, v.publish:
+            fields.update(request, publish_context=context)
+        return v.mount()
+    v = Claim(csi, "many", "block")
+    csi.ControllerUnpublishVolume(volume_id=v.id)
+    other = csi.ControllerPublishVolume(volume_id=v.id, node_id="other@test",
+                                        volume_capability=capability("block", "MULTI_NODE_MULTI_WRITER"))
+    export = f"{v.id}+{other.publish_context['token']}"
+    expect("both write", stage("MULTI_NODE_MULTI_WRITER").write("y", v.path) and
+           csi.pool.try_io(export, "read -P 121 0 1", "write -P 122 0 1"))
+    csi.ControllerUnpublishVolume(volume_id=v.id, node_id="other@test")
+    expect("this node continues", csi.sh(f"dd if={v.path} bs=4k count=1 iflag=direct 2> /dev/null | head -c 1") == "z")
+    v.unmount()
+    csi.ControllerUnpublishVolume(volume_id=v.id)
+    expect("a reader cannot write", not stage("MULTI_NODE_READER_ONLY").write("x", v.path) and
+           csi.sh(f"head -c 1 {v.path}") == "z")
+    v.unmount()
+
+
 def interrupt(csi, syscall, number, method, fields, options=""):
     """Make the call, kill the plugin or its child on entry to its nth use of a system call, and restart the plugin."""
     csi.sh(f"p=$(cat /run/plugin.pid); strace -f -o /dev/null -e inject={syscall}:signal=KILL:when={number} "
@@ -244,7 +267,8 @@ def a_deleted_volume_can_be_unstaged(csi):
 
 CASES = (every_call_can_be_repeated_and_raced, raw_data_is_never_formatted, every_call_survives_a_kill,
          *unless_sampled(xfs_restores_beside_its_source, an_interrupted_format_never_erases_later_data,
-                         attachments_resume_unless_they_are_revoked, a_deleted_volume_can_be_unstaged))
+                         attachments_resume_unless_they_are_revoked, a_deleted_volume_can_be_unstaged,
+                         a_raw_volume_is_shared_with_another_node))
 
 
 def run(arguments):

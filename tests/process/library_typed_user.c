@@ -2,11 +2,13 @@
 /*
  * A program that uses only twinshore_stable.h.
  *
- * usage: library_typed_user ADDRESSES list | lookup GROUP | promote GROUP SITE | owner GROUP CLUSTER
+ * usage: library_typed_user ADDRESSES list | lookup GROUP | promote GROUP SITE | owner GROUP CLUSTER |
+ *                                     hold GROUP VOLUME NODE FLAGS | release GROUP VOLUME [NODE]
  *
  * It prints the numbers of the enums, or "error CODE".
  */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <twinshore_stable.h>
 
@@ -23,8 +25,16 @@ static void print_group(const ts_status *status, const ts_group *g)
 static int run(struct ts_client *client, char **args, struct ts_error *error)
 {
 	enum ts_ownership ownership;
+	char token[TS_HOLDER_TOKEN_BYTES];
 	ts_status *status;
 
+	if (strcmp(args[0], "hold") == 0)
+		return ts_holder_set(client, args[1], args[2], args[3],
+				     (unsigned)strtoul(args[4], NULL, 10), token, error) < 0
+			       ? -1
+			       : puts(token);
+	if (strcmp(args[0], "release") == 0)
+		return ts_holder_release(client, args[1], args[2], args[3], error);
 	if (strcmp(args[0], "promote") == 0)
 		return ts_promote(client, args[1], args[2], error);
 	if (strcmp(args[0], "owner") == 0)

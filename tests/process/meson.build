@@ -194,6 +194,12 @@ if get_option('tests')
   test('admin', find_program('admin_test'), args: [twinshored_exe, twinshore_exe], suite: 'process', timeout: 300)
   test('labels', find_program('labels_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 400,
        depends: [twinshored_exe, twinshore_exe, witness_exe])
+  test('holders', find_program('holders_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 400,
+       depends: [twinshored_exe, twinshore_exe, witness_exe, typed_user])
+  test('previous-holders', find_program('holders_test.py'), args: [meson.project_build_root(), 'an_older_site_allows_only_one'],
+       suite: 'upgrade', is_parallel: false, timeout: 1200, depends: [twinshored_exe, twinshore_exe, witness_exe])
+  test('libvirt', find_program('../vm/libvirt_test.py'), args: [meson.project_build_root()], suite: ['process', 'full'],
+       timeout: 900, depends: [twinshored_exe, twinshore_exe, witness_exe])
   test('previous-rename', find_program('rename_test.py'), args: [meson.project_build_root(), 'an_older_site_prevents_it'],
        suite: 'upgrade', is_parallel: false, timeout: 1200, depends: [twinshored_exe, twinshore_exe, witness_exe])
   test('previous-labels', find_program('upgrade_labels_test.py'), args: [meson.project_build_root()], suite: 'upgrade',

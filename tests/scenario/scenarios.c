@@ -21,6 +21,7 @@
 #include "tests/scenario/force.h"
 #include "tests/scenario/frozen.h"
 #include "tests/scenario/heal.h"
+#include "tests/scenario/holders.h"
 #include "tests/scenario/members.h"
 #include "tests/scenario/older.h"
 #include "tests/scenario/policy.h"
@@ -606,6 +607,7 @@ static const struct scenario scenarios[] = {
 	{"clocks-disagree", clocks_disagree, false},
 	{"limited-volume-keeps-its-limit", limited_volume_keeps_its_limit, false},
 	{"exclusive-volume-has-one-client", exclusive_volume_has_one_client, false},
+	{"one-of-several-holders-is-revoked", one_of_several_holders_is_revoked, false},
 	{"only-reads-wait-for-a-stuck-disk", only_reads_wait_for_a_stuck_disk, false},
 	{"link-between-sites-is-cut", link_between_sites_is_cut, false},
 	{"secondary-dies", secondary_dies, false},

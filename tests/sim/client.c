@@ -658,6 +658,11 @@ void client_start(struct client *c)
 	op_wake(&c->main);
 }
 
+void client_set_export(struct client *c, const char *export)
+{
+	snprintf(c->opts.export, sizeof(c->opts.export), "%s", export);
+}
+
 void client_quiesce(struct client *c)
 {
 	c->quiet = true;

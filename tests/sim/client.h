@@ -47,6 +47,7 @@ struct client;
 struct client *client_new(struct world *w, const struct client_opts *opts);
 void client_free(struct client **c);
 void client_start(struct client *c);
+void client_set_export(struct client *c, const char *export); /* from its next connection on */
 /* Stop issuing; requests in flight end. */
 void client_quiesce(struct client *c);
 bool client_is_idle(const struct client *c);

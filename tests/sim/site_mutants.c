@@ -53,6 +53,7 @@ const char *const sim_mutant_names[] = {"none",
 					"promote-together",
 					"serve-demoted",
 					"read-unchecked",
+					"keep-revoked",
 					"cut-below-commit",
 					"ack-before-durable",
 					"skip-chain",
@@ -97,7 +98,7 @@ const char *const sim_mutant_names[] = {"none",
 					"change-early",
 					"claim-keeps-peer",
 					NULL};
-#define RULES_MUTANTS 49u
+#define RULES_MUTANTS 50u
 #define REPL_MUTANTS 15u
 #define STORE_MUTANTS 24u
 

@@ -10,6 +10,7 @@
 #include "tools/app/group.h"
 
 #include "engine/base/utf8.h"
+#include "tools/client/holder_list.h"
 
 #define GUARDED OWNER " " APP_PHASE " " APP_MOVE
 #define LIST_TIMEOUT_MS 10000u
@@ -17,17 +18,19 @@
 
 static json_t *describe(const Adm__Object *o)
 {
-	json_t *labels = PACK("{}"), *members = PACK("{}");
+	json_t *labels = PACK("{}"), *members = PACK("{}"), *holders = PACK("{}");
 
+	for (size_t i = 0; object_holder(o, i) != NULL; i++)
+		json_object_set(holders, object_holder(o, i)->node, json_true());
 	for (size_t i = 0; i < o->n_labels; i++)
 		json_object_set_new(labels, o->labels[i]->key, json_string(o->labels[i]->value));
 	for (size_t i = 0; i < o->n_members; i++)
 		json_object_set(members, o->members[i]->name, json_true());
-	return PACK("{sO sO ss* ss* sI sI sb sb sb}", "labels", labels, "members", members,
-		    "holder", o->holder != NULL ? o->holder->node : NULL, "token",
-		    o->holder != NULL ? o->holder->token : NULL, "time_ns", (json_int_t)o->time_ns,
-		    "lsn", (json_int_t)o->lsn, "ready", o->ready, "partial", o->partial, "current",
-		    o->current);
+	return PACK("{sO sO sO ss* ss* sI sI sb sb sb}", "labels", labels, "members", members,
+		    "holders", holders, "holder", o->holder != NULL ? o->holder->node : NULL,
+		    "token", o->holder != NULL ? o->holder->token : NULL, "time_ns",
+		    (json_int_t)o->time_ns, "lsn", (json_int_t)o->lsn, "ready", o->ready, "partial",
+		    o->partial, "current", o->current);
 }
 
 static json_t *list_objects(struct storage_site *site, Adm__ObjectKind kind, const char *group)

@@ -163,12 +163,13 @@ int holders_revoke(struct app_group *g, bool local)
 	if (volumes == NULL || group_confirm(g) < 0)
 		return -1;
 	FOR_KEYS(name, volumes) {
-		const char *node = text_at(json_object_get(volumes, name), "holder");
+		json_t *holders = json_object_get(json_object_get(volumes, name), "holders");
 
-		if (is_set(node) &&
-		    equal(strchrnul(node, '@'), format("@%s", g->cluster->name)) == local &&
-		    group_release(g, name, node) < 0)
-			return -1;
+		FOR_KEYS(node, holders) {
+			if (equal(strchrnul(node, '@'), format("@%s", g->cluster->name)) == local &&
+			    group_release(g, name, node) < 0)
+				return -1;
+		}
 	}
 	return 0;
 }

@@ -16,6 +16,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -23,6 +24,7 @@
 #include "engine/uring/file.h"
 
 #define FILE_BYTES_MAX 8192u
+#define FOLDER_WAIT_MS 10000u
 
 const char *attachment_state_word(enum remote_state state)
 {
@@ -57,6 +59,11 @@ static void path_of(const char *folder, const char *volume, const char *end, cha
 	/* A snapshot may be named "stop", so its separator differs from that of the suffix. */
 	if (slash != NULL && strchr(volume, '@') != NULL)
 		*strchr(slash, '@') = '=';
+}
+
+static const char *key_of(const struct attachment *a)
+{
+	return a->key[0] != '\0' ? a->key : a->volume;
 }
 
 /* Whether a helper holds the lock.  The kernel reports pid 0 for one in another PID namespace. */
@@ -154,9 +161,11 @@ static bool take(struct attachment *a, const char *key, const char *value)
 int attachment_load(const char *folder, const char *volume, struct attachment *ret)
 {
 	char path[PATH_MAX], text[FILE_BYTES_MAX + 1], *at = text, *line;
-	char backend[DEVICE_BACKEND_BYTES];
+	char backend[DEVICE_BACKEND_BYTES], key[ATTACHMENT_KEY_BYTES];
 	int rc;
 
+	copy(key, sizeof(key), volume); /* it may point into *ret */
+	volume = key;
 	path_of(folder, volume, "", path);
 	rc = file_read(path, text, FILE_BYTES_MAX);
 	if (rc < 0)
@@ -174,7 +183,10 @@ int attachment_load(const char *folder, const char *volume, struct attachment *r
 		if (!take(ret, line, value))
 			return -ERR_CORRUPT;
 	}
-	if (strcmp(ret->volume, volume) != 0 || ret->site_count == 0 || uuid_is_nil(&ret->session))
+	copy(ret->key, sizeof(ret->key), volume);
+	if (strlen(ret->volume) != strcspn(volume, "~") ||
+	    strncmp(ret->volume, volume, strlen(ret->volume)) != 0 ||
+	    ret->site_count == 0 || uuid_is_nil(&ret->session))
 		return -ERR_CORRUPT;
 	attachment_backend(ret, backend);
 	device_resolve(ret->device, backend);
@@ -212,7 +224,7 @@ int attachment_save(const char *folder, const struct attachment *a)
 	fprintf(f, "state %s\nserved_by %s\nreason %s\nsince_ns %" PRIu64 "\npauses %" PRIu64 "\n",
 		attachment_state_word(a->state), a->site, a->reason, a->since_ns, a->pauses);
 	rc = fclose(f) != 0 ? -ERR_NOMEM : 0;
-	path_of(folder, a->volume, "", path);
+	path_of(folder, key_of(a), "", path);
 	if (rc == 0)
 		rc = file_replace(path, text, (uint32_t)bytes);
 	free(text);
@@ -300,7 +312,7 @@ void attachment_stop(const char *folder, const struct attachment *a)
 
 	if (!a->running || (a->pid > 0 && kill(a->pid, SIGTERM) == 0))
 		return;
-	path_of(folder, a->volume, "@stop", path);
+	path_of(folder, key_of(a), "@stop", path);
 	fd = open(path, O_RDWR | O_NONBLOCK | O_CLOEXEC);
 	if (fd < 0)
 		return;
@@ -339,6 +351,26 @@ int attachment_lock(const char *folder, const char *volume)
 	rc = errno == EAGAIN || errno == EACCES ? -ERR_LOCKED : err_from_errno(errno);
 	close(fd);
 	return rc;
+}
+
+int attachment_lock_folder(const char *folder)
+{
+	int fd, rc = make_folders(folder);
+
+	if (rc < 0)
+		return rc;
+	fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (fd < 0)
+		return err_from_errno(errno);
+	for (uint32_t ms = 0; ms < FOLDER_WAIT_MS; ms += 10) {
+		if (flock(fd, LOCK_EX | LOCK_NB) == 0)
+			return fd;
+		if (errno != EWOULDBLOCK)
+			break;
+		(void)usleep(10000);
+	}
+	close(fd);
+	return -ERR_LOCKED;
 }
 
 bool attachment_next(const char *folder, void **at, struct attachment *ret)

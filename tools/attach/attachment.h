@@ -19,9 +19,13 @@
 #define ATTACHMENT_PATH_BYTES 108u
 #define ATTACHMENT_SITE_BYTES 128u
 #define ATTACHMENT_CERTS_BYTES 256u
+#define ATTACHMENT_KEY_BYTES (TALK_VOLUME_BYTES + 12)
+#define ATTACHMENTS_PER_VOLUME_MAX 32u
 
 struct attachment {
 	char volume[TALK_VOLUME_BYTES + 1];
+	/* Names its files: the volume, followed by ~N if that was already attached.  "": the volume. */
+	char key[ATTACHMENT_KEY_BYTES];
 	char socket[ATTACHMENT_PATH_BYTES];
 	char device[16]; /* /dev/nbdN, "", or DEVICE_AUTO while the kernel has not chosen one */
 	bool direct;	 /* the device is connected to the site itself; no socket */
@@ -48,6 +52,8 @@ struct attachment {
 	int pid;      /* of the helper; 0: none runs, or it is in another PID namespace */
 };
 
+/* The functions below take an attachment's key as `volume`. */
+
 /* -ERR_NOT_FOUND, -ERR_CORRUPT, -ERR_IO, -ERR_PERMISSION.  With pid. */
 MUST_CHECK int attachment_load(const char *folder, const char *volume, struct attachment *ret);
 MUST_CHECK int attachment_save(const char *folder, const struct attachment *a);
@@ -55,6 +61,9 @@ void attachment_forget(const char *folder, const char *volume);
 
 /* Make the folder, and be the helper of the volume: a descriptor to be kept open, or -ERR_LOCKED: another one is. */
 MUST_CHECK int attachment_lock(const char *folder, const char *volume);
+
+/* Make the folder, and wait for other commands that are choosing a key: a descriptor to close, or an error. */
+MUST_CHECK int attachment_lock_folder(const char *folder);
 
 /* The default socket of a volume.  Long names are hashed; -ERR_INVALID if the folder is too long. */
 MUST_CHECK int attachment_socket(const char *folder, const char *volume,

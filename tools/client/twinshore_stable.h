@@ -244,6 +244,20 @@ enum ts_promotion ts_promotion_choose(const ts_group *group, bool served, const 
 int ts_promote(struct ts_client *client, const char *group, const char *site,
 	       struct ts_error *error);
 
+/* --- holders of a volume --- */
+
+#define TS_HOLDER_TOKEN_BYTES 17 /* with the terminator */
+#define TS_HOLDER_READ_ONLY 1u
+#define TS_HOLDER_ADD 2u   /* keep the other holders, as `twinshore holder add` does */
+#define TS_HOLDER_FORCE 4u /* revoke all other holders; not with TS_HOLDER_ADD */
+
+/* The node can then open the export GROUP/VOLUME+TOKEN. */
+int ts_holder_set(struct ts_client *client, const char *group, const char *volume, const char *node,
+		  unsigned flags, char ret_token[TS_HOLDER_TOKEN_BYTES], struct ts_error *error);
+/* On success the node, or with NULL every holder, can no longer read or write. */
+int ts_holder_release(struct ts_client *client, const char *group, const char *volume,
+		      const char *node, struct ts_error *error);
+
 /* --- ownership by Kubernetes clusters --- */
 
 #define TS_LABEL_OWNER "csi/owner"	 /* of a group: the cluster that may use it */

@@ -2,8 +2,8 @@
 /*
  * Volume capabilities and capacity ranges.
  *
- * A volume has one holder, so only the single-node access modes are supported.  Sizes are multiples
- * of 4 KiB, and large enough for mkfs if the volume is to have a filesystem.
+ * ext4 and xfs cannot be shared, so only raw block volumes have multi-node access modes.  Sizes are
+ * multiples of 4 KiB, and large enough for mkfs if the volume is to have a filesystem.
  */
 #include "tools/csi/capability.h"
 
@@ -57,16 +57,25 @@ int capability_parse(struct call *call, const Csi__V1__VolumeCapability *capabil
 	if (rc != 0)
 		return rc;
 	mode = capability->access_mode->mode;
-	ret->read_only = mode == MODE(SINGLE_NODE_READER_ONLY);
-	ret->shared = mode == MODE(SINGLE_NODE_MULTI_WRITER);
+	ret->multi_node =
+		mode == MODE(MULTI_NODE_READER_ONLY) || mode == MODE(MULTI_NODE_MULTI_WRITER);
+	ret->read_only =
+		mode == MODE(SINGLE_NODE_READER_ONLY) || mode == MODE(MULTI_NODE_READER_ONLY);
+	ret->shared = mode == MODE(SINGLE_NODE_MULTI_WRITER) || ret->multi_node;
 	if (!ret->read_only && !ret->shared && mode != MODE(SINGLE_NODE_WRITER) &&
 	    mode != MODE(SINGLE_NODE_SINGLE_WRITER))
 		return call_fail(call, GRPC_INVALID_ARGUMENT,
-				 "only single-node access is supported; "
-				 "use ReadWriteOnce or ReadWriteOncePod");
-	if (capability->access_type_case == CSI__V1__VOLUME_CAPABILITY__ACCESS_TYPE_MOUNT)
-		return parse_mount(call, capability->mount, ret);
-	return 0;
+				 "access mode %d is not supported; use ReadWriteOnce, "
+				 "ReadWriteOncePod, ReadWriteMany or ReadOnlyMany",
+				 (int)mode);
+	if (capability->access_type_case != CSI__V1__VOLUME_CAPABILITY__ACCESS_TYPE_MOUNT)
+		return 0;
+	if (ret->multi_node)
+		return call_fail(
+			call, GRPC_INVALID_ARGUMENT,
+			"a filesystem supports only single-node access; use ReadWriteOnce, "
+			"ReadWriteOncePod or volumeMode: Block");
+	return parse_mount(call, capability->mount, ret);
 }
 
 int range_check(struct call *call, const Csi__V1__CapacityRange *range)

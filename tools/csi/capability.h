@@ -14,6 +14,7 @@ struct access {
 	bool fs_type_given;
 	bool read_only;
 	bool shared; /* several pods of one node may use the volume */
+	bool multi_node;
 	uint64_t bytes_min;
 };
 

@@ -14,6 +14,8 @@
 
 #include <inttypes.h>
 
+#include "tools/client/holder_list.h"
+
 #define STAMP ",generation="
 
 int ownership_check_idle(struct call *call, const struct replicas *replicas)
@@ -33,13 +35,14 @@ int ownership_check_idle(struct call *call, const struct replicas *replicas)
 	return 0;
 }
 
-static int revoke_hold(struct call *call, const struct pool *pool, Adm__Object *volume)
+static int revoke_hold(struct call *call, const struct pool *pool, Adm__Object *volume,
+		       const Adm__Holder *holder)
 {
 	Adm__HolderChange change = ADM__HOLDER_CHANGE__INIT;
 
 	change.group = volume->group;
 	change.volume = volume->name;
-	change.node = volume->holder->node;
+	change.node = holder->node;
 	change.release = true;
 	return pool_object(call, pool, REQUEST(HOLDER_CHANGE, holder_change, &change), &volume);
 }
@@ -55,9 +58,11 @@ static int revoke_holds(struct call *call, const struct replicas *replicas, bool
 
 	for (size_t i = 0; rc == 0 && i < replicas->n_volumes; i++) {
 		Adm__Object *volume = replicas->volumes[i];
+		const Adm__Holder *holder;
 
-		if (volume->holder != NULL && (all || is_of_other_cluster(call, volume->holder)))
-			rc = revoke_hold(call, replicas->pool, volume);
+		for (size_t h = 0; rc == 0 && (holder = object_holder(volume, h)) != NULL; h++)
+			if (all || is_of_other_cluster(call, holder))
+				rc = revoke_hold(call, replicas->pool, volume, holder);
 	}
 	return rc;
 }
@@ -114,12 +119,14 @@ int ownership_release(struct call *call, const struct replicas *replicas)
 
 	for (size_t i = 0; i < replicas->n_volumes; i++) {
 		const Adm__Object *volume = replicas->volumes[i];
+		const Adm__Holder *holder;
 
-		if (volume->holder != NULL && strstr(volume->holder->mode, STAMP) != NULL)
-			return call_fail(call, GRPC_FAILED_PRECONDITION,
-					 "cannot demote group %s: %s is published to %s. "
-					 "Stop all pods that use the group's volumes.",
-					 volume->group, volume->name, volume->holder->node);
+		for (size_t h = 0; (holder = object_holder(volume, h)) != NULL; h++)
+			if (strstr(holder->mode, STAMP) != NULL)
+				return call_fail(call, GRPC_FAILED_PRECONDITION,
+						 "cannot demote group %s: %s is published to %s. "
+						 "Stop all pods that use the group's volumes.",
+						 volume->group, volume->name, holder->node);
 	}
 	PUT(call, &change, set, LABEL_RELEASED, "true");
 	return change_labels(call, replicas, &change);
@@ -136,9 +143,9 @@ static int current_stamp(struct call *call, const struct found *found, const cha
 }
 
 /* A hold that an administrator has set has no stamp, and is never stale. */
-static bool is_stale(const struct call *call, const struct found *found, const char *stamp)
+static bool is_stale(const struct call *call, const struct found *found, const Adm__Holder *holder,
+		     const char *stamp)
 {
-	const Adm__Holder *holder = found->object->holder;
 	const char *own = strstr(holder->mode, STAMP);
 
 	return (own != NULL && !streq(own, stamp)) ||
@@ -148,12 +155,11 @@ static bool is_stale(const struct call *call, const struct found *found, const c
 
 int ownership_prepare_hold(struct call *call, const struct found *found, Adm__HolderChange *change)
 {
-	const Adm__Holder *holder = found->object->holder;
+	const Adm__Holder *holder = object_holder_named(found->object, change->node);
 	const char *prefix = call_printf(call, "%s" STAMP, change->mode), *stamp;
 	int rc;
 
-	if (holder != NULL && streq(holder->node, change->node) &&
-	    holder->read_only == change->read_only &&
+	if (holder != NULL && holder->read_only == change->read_only &&
 	    strncmp(holder->mode, prefix, strlen(prefix)) == 0) {
 		change->mode = holder->mode; /* a repeated call keeps its token */
 		return 0;
@@ -168,6 +174,7 @@ int ownership_prepare_hold(struct call *call, const struct found *found, Adm__Ho
 int ownership_drop_stale_hold(struct call *call, const struct found *found)
 {
 	struct found now = *found;
+	const Adm__Holder *holder;
 	const char *stamp;
 	int rc;
 
@@ -177,9 +184,14 @@ int ownership_drop_stale_hold(struct call *call, const struct found *found)
 	if (rc == 0) /* the holder may be that of a cluster that has just become the owner */
 		rc = catalog_get(call, found->pool, ADM__OBJECT_KIND__GROUP, found->id.group, "",
 				 &now.group);
-	if (rc != 0 || group_is_foreign(call, now.group) || !is_stale(call, &now, stamp))
+	if (rc != 0 || group_is_foreign(call, now.group))
 		return rc;
-	csi_log("revoking the stale hold of %s on %s/%s", found->object->holder->node,
-		found->id.group, found->id.volume);
-	return revoke_hold(call, found->pool, found->object);
+	for (size_t i = 0; rc == 0 && (holder = object_holder(found->object, i)) != NULL; i++) {
+		if (!is_stale(call, &now, holder, stamp))
+			continue;
+		csi_log("revoking the stale hold of %s on %s/%s", holder->node, found->id.group,
+			found->id.volume);
+		rc = revoke_hold(call, found->pool, found->object, holder);
+	}
+	return rc;
 }

@@ -2,7 +2,8 @@
 /*
  * Controller calls on existing volumes.
  *
- * Publishing makes a node the volume's holder in the engine and hands it the holder's token.
+ * Publishing makes a node a holder of the volume and hands it its token.  It is the only holder, unless
+ * all of them have a multi-node access mode, which the engine checks in the same step.
  * Unpublishing revokes the token, and the engine ends the node's sessions before it answers.  That
  * is the fence: it does not involve the node, which may be dead or frozen.
  */
@@ -10,6 +11,7 @@
 
 #include <inttypes.h>
 
+#include "tools/client/holder_list.h"
 #include "tools/csi/capability.h"
 #include "tools/csi/listing.h"
 #include "tools/csi/network_fence.h"
@@ -19,6 +21,7 @@
 #include "tools/csi/storage_class.h"
 
 #define NODE_LOCK_WAIT_MS 30000u
+#define MULTI_NODE_MODE "block,multi-node"
 #define RPC(name) CSI__V1__CONTROLLER_SERVICE_CAPABILITY__RPC__TYPE__##name
 
 Csi__V1__Volume *volume_describe(struct call *call, const Adm__Object *object)
@@ -75,7 +78,7 @@ static void count_held(struct call *call, const Adm__Object *object, void *arg)
 {
 	struct node_load *load = arg;
 
-	load->volumes += object->holder != NULL && streq(object->holder->node, load->node);
+	load->volumes += object_holder_named(object, load->node) != NULL;
 }
 
 static int check_node_limit(struct call *call, const struct survey *survey, const char *node)
@@ -116,6 +119,20 @@ static int find_for_node(struct call *call, const char *volume, const char *node
 	return rc != 0 ? rc : catalog_find_ours(call, volume, ID_VOLUME, ret);
 }
 
+static void describe_hold(struct call *call, const Csi__V1__ControllerPublishVolumeRequest *request,
+			  const struct access *access, Adm__HolderChange *ret)
+{
+	const char *kind = access->fs_type[0] != '\0' ? access->fs_type : "block";
+
+	ret->node = request->node_id;
+	ret->read_only = request->readonly || (access->multi_node && access->read_only);
+	ret->mode = call_printf(call, "%s%s", access->multi_node ? MULTI_NODE_MODE : kind,
+				access->read_only ? ",ro" : "");
+	ret->add = access->multi_node;
+	if (ret->add)
+		ret->others_mode_prefix = MULTI_NODE_MODE;
+}
+
 static int publish(struct call *call, const void *in, void *out)
 {
 	const Csi__V1__ControllerPublishVolumeRequest *request = in;
@@ -134,13 +151,10 @@ static int publish(struct call *call, const void *in, void *out)
 		return rc;
 	catalog_survey(call, &survey);
 	rc = fence_inherit(call, &survey, found.pool, found.group);
-	if (rc == 0 && found.object->holder == NULL)
+	if (rc == 0 && (access.multi_node ? object_holder_named(found.object, request->node_id)
+					  : found.object->holder) == NULL)
 		rc = check_node_limit(call, &survey, request->node_id);
-	change.node = request->node_id;
-	change.read_only = request->readonly;
-	change.mode =
-		call_printf(call, "%s%s", access.fs_type[0] != '\0' ? access.fs_type : "block",
-			    access.read_only ? ",ro" : "");
+	describe_hold(call, request, &access, &change);
 	if (rc == 0)
 		rc = ownership_prepare_hold(call, &found, &change);
 	if (rc == 0)
@@ -152,27 +166,40 @@ static int publish(struct call *call, const void *in, void *out)
 				 request->volume_id);
 	PUT(call, response, publish_context, CONTEXT_POOL, found.pool->name);
 	PUT(call, response, publish_context, CONTEXT_TOKEN, found.object->holder->token);
-	if (request->readonly)
+	if (change.read_only)
 		PUT(call, response, publish_context, CONTEXT_READ_ONLY, "true");
 	return 0;
 }
 
+static int release(struct call *call, struct found *found, char *node)
+{
+	Adm__HolderChange change = ADM__HOLDER_CHANGE__INIT;
+	int rc;
+
+	if (!id_is_our_node(call->config, node))
+		return 0;
+	change.release = true;
+	change.node = node;
+	rc = change_holder(call, found, &change);
+	if (rc == GRPC_FAILED_PRECONDITION && object_holder_named(found->object, node) == NULL)
+		return 0; /* a demoted group refuses even a change without effect */
+	return rc;
+}
+
+/* Without a node, the volume is unpublished from all nodes of this cluster. */
 static int unpublish(struct call *call, const void *in, void *out)
 {
 	const Csi__V1__ControllerUnpublishVolumeRequest *request = in;
-	Adm__HolderChange change = ADM__HOLDER_CHANGE__INIT;
+	const Adm__Object *before;
 	struct found found;
 	int rc = catalog_find(call, request->volume_id, ID_VOLUME, &found);
 
-	change.release = true;
-	change.node = request->node_id;
-	if (rc == 0 && change.node[0] == '\0' && found.object->holder != NULL)
-		change.node = found.object->holder->node;
-	if (rc == 0 && id_is_our_node(call->config, change.node))
-		rc = change_holder(call, &found, &change);
-	if (rc == GRPC_FAILED_PRECONDITION && found.object != NULL &&
-	    (found.object->holder == NULL || !streq(found.object->holder->node, change.node)))
-		return 0; /* a demoted group refuses even a change without effect */
+	before = found.object;
+	if (rc == 0 && request->node_id[0] != '\0')
+		rc = release(call, &found, request->node_id);
+	for (size_t i = 0;
+	     rc == 0 && request->node_id[0] == '\0' && object_holder(before, i) != NULL; i++)
+		rc = release(call, &found, object_holder(before, i)->node);
 	return rc == GRPC_NOT_FOUND ? 0 : rc;
 }
 
@@ -320,8 +347,9 @@ static int get_volume(struct call *call, const void *in, void *out)
 	response->status = NEW(call, csi__v1__controller_get_volume_response__volume_status);
 	response->status->volume_condition =
 		condition_of(call, &(struct surveyed_group){found.pool, NULL, found.group});
-	if (found.object->holder != NULL)
-		APPEND(call, response->status, published_node_ids, found.object->holder->node);
+	for (size_t i = 0; object_holder(found.object, i) != NULL; i++)
+		APPEND(call, response->status, published_node_ids,
+		       object_holder(found.object, i)->node);
 	return 0;
 }
 
@@ -333,20 +361,22 @@ struct group_listing {
 /* A volume that the driver did not create is listed while it is published. */
 static void list_volume(struct call *call, const Adm__Object *object, void *arg)
 {
-	bool published =
-		object->holder != NULL && id_is_our_node(call->config, object->holder->node);
+	Csi__V1__ListVolumesResponse__VolumeStatus *status =
+		NEW(call, csi__v1__list_volumes_response__volume_status);
 	const struct group_listing *group = arg;
 	Csi__V1__ListVolumesResponse__Entry *entry;
+	const Adm__Holder *holder;
 
-	if (!published && label_of(object, LABEL_REQUEST)[0] == '\0')
+	for (size_t i = 0; (holder = object_holder(object, i)) != NULL; i++)
+		if (id_is_our_node(call->config, holder->node))
+			APPEND(call, status, published_node_ids,
+			       call_printf(call, "%s", holder->node));
+	if (status->n_published_node_ids == 0 && label_of(object, LABEL_REQUEST)[0] == '\0')
 		return;
 	entry = NEW(call, csi__v1__list_volumes_response__entry);
 	entry->volume = volume_describe(call, object);
-	entry->status = NEW(call, csi__v1__list_volumes_response__volume_status);
-	entry->status->volume_condition = group->condition;
-	if (published)
-		APPEND(call, entry->status, published_node_ids,
-		       call_printf(call, "%s", object->holder->node));
+	entry->status = status;
+	status->volume_condition = group->condition;
 	listing_add(call, group->listing, entry->volume->volume_id, entry);
 }
 

@@ -130,7 +130,7 @@ static void learn_device(const char *folder, struct attachment *a)
 	struct attachment saved;
 
 	if (strcmp(a->device, DEVICE_AUTO) == 0 &&
-	    attachment_load(folder, a->volume, &saved) == 0 && saved.device[0] != '\0')
+	    attachment_load(folder, a->key, &saved) == 0 && saved.device[0] != '\0')
 		memcpy(a->device, saved.device, sizeof(a->device));
 }
 
@@ -178,6 +178,68 @@ static int take_volume(const struct ctl *ctl, const char *text, const char *toke
 	return 0;
 }
 
+static bool share_a_site(const struct attachment *a, const struct attachment *b)
+{
+	for (uint32_t i = 0; i < a->site_count; i++)
+		for (uint32_t j = 0; j < b->site_count; j++)
+			if (strcmp(a->sites[i], b->sites[j]) == 0)
+				return true;
+	return false;
+}
+
+/* Whether the command `a` repeats `old` or collides with it, instead of adding an attachment. */
+static bool is_continued_by(const struct attachment *old, const char *socket, const char *device,
+			    const struct attachment *a)
+{
+	bool same_token = strcmp(old->holder_token, a->holder_token) == 0;
+
+	if (socket != NULL && strcmp(old->socket, socket) == 0)
+		return true;
+	if (same_token && !share_a_site(old, a))
+		return true; /* at other sites, the name may be that of another volume */
+	if (device == NULL || old->device[0] == '\0')
+		return false;
+	/* Two kernel devices have separate caches, so each needs a holder of its own. */
+	return same_token || old->holder_token[0] == '\0' || a->holder_token[0] == '\0' ||
+	       old->state == REMOTE_FAILED ||
+	       (strcmp(old->device, device) == 0 && strcmp(device, DEVICE_AUTO) != 0);
+}
+
+/* The key of the attachment that the command repeats or collides with, or else the first free one. */
+static int choose_key(const struct ctl *ctl, const char *socket, const char *device,
+		      const char *folder, struct attachment *a)
+{
+	char full[PATH_MAX], key[ATTACHMENT_KEY_BYTES];
+	bool found = false;
+
+	if (socket != NULL)
+		socket = absolute(socket, full);
+	for (uint32_t i = 0; i < ATTACHMENTS_PER_VOLUME_MAX; i++) {
+		struct attachment old;
+		bool exact;
+		int rc;
+
+		snprintf(key, sizeof(key), i == 0 ? "%s" : "%s~%u", a->volume, i);
+		rc = attachment_load(folder, key, &old);
+		if (rc == -ERR_NOT_FOUND && a->key[0] == '\0')
+			memcpy(a->key, key, sizeof(key));
+		if (rc == -ERR_NOT_FOUND ||
+		    (rc == 0 && !is_continued_by(&old, socket, device, a)))
+			continue;
+		exact = rc < 0 || strcmp(old.holder_token, a->holder_token) == 0;
+		if (!found || exact)
+			memcpy(a->key, key, sizeof(key));
+		if (exact)
+			break;
+		found = true;
+	}
+	return a->key[0] != '\0' ? 0
+				 : ctl_fail(ctl, CTL_FAILED, "full",
+					    "Run 'twinshore attached', and detach one of them.",
+					    "cannot attach %s: it is already attached %u times",
+					    a->volume, ATTACHMENTS_PER_VOLUME_MAX);
+}
+
 static int take_places(const struct ctl *ctl, const char *socket, const char *device,
 		       const char *folder, struct attachment *a)
 {
@@ -191,12 +253,14 @@ static int take_places(const struct ctl *ctl, const char *socket, const char *de
 			ctl,
 			"invalid --device '%.40s': expected auto or a device such as /dev/nbd0",
 			device);
+	if (choose_key(ctl, socket, device, folder, a) != 0)
+		return CTL_FAILED;
 	snprintf(a->device, sizeof(a->device), "%s", device != NULL ? device : "");
 	learn_device(folder, a);
 	if (a->direct)
 		return 0;
 	if (socket == NULL) {
-		if (attachment_socket(folder, a->volume, own) < 0)
+		if (attachment_socket(folder, a->key, own) < 0)
 			return ctl_usage(
 				ctl, "the path of --state is too long for a socket; pass --socket");
 		socket = own;
@@ -260,7 +324,7 @@ static int take_certs(const struct ctl *ctl, const char *certs, struct attachmen
 static int take_earlier(const struct ctl *ctl, const char *folder, struct attachment *a)
 {
 	struct attachment old;
-	int rc = attachment_load(folder, a->volume, &old);
+	int rc = attachment_load(folder, a->key, &old);
 
 	if (rc == -ERR_NOT_FOUND)
 		return 0;
@@ -302,6 +366,23 @@ static int fresh_session(const struct ctl *ctl, struct uuid *ret)
 				"cannot get random numbers from the kernel");
 	uuid_from_random(ret, random);
 	return 0;
+}
+
+/* A new attachment is saved under the folder's lock, so that a concurrent command picks another key. */
+static int reserve(const struct ctl *ctl, const char *socket, const char *device,
+		   const char *folder, struct attachment *a)
+{
+	int lock = attachment_lock_folder(folder);
+	int rc = take_places(ctl, socket, device, folder, a);
+
+	if (rc == 0)
+		rc = take_earlier(ctl, folder, a);
+	if (rc == 0 && uuid_is_nil(&a->session) && (rc = fresh_session(ctl, &a->session)) == 0 &&
+	    lock >= 0)
+		(void)!attachment_save(folder, a); /* the helper reports a folder that it cannot use */
+	if (lock >= 0)
+		close(lock);
+	return rc;
 }
 
 static int explain(const struct ctl *ctl, const struct attachment *a, int rc)
@@ -368,7 +449,7 @@ static int use_device(struct start *s)
 
 	if (!needs_device(s))
 		return 0;
-	rc = attachment_load(s->opts.folder, s->a.volume, &a);
+	rc = attachment_load(s->opts.folder, s->a.key, &a);
 	if (rc < 0)
 		return rc;
 	attachment_backend(&a, backend);
@@ -418,10 +499,10 @@ static void attached(void *arg)
 
 static int helper(struct start *s)
 {
-	int rc = attachment_lock(s->opts.folder, s->a.volume);
+	int rc = attachment_lock(s->opts.folder, s->a.key);
 
 	if (rc >= 0)
-		rc = attachment_accept_stop(s->opts.folder, s->a.volume);
+		rc = attachment_accept_stop(s->opts.folder, s->a.key);
 	if (rc < 0) {
 		snprintf(s->a.reason, sizeof(s->a.reason),
 			 "cannot access the state files in %s: %s", s->opts.folder, err_text(rc));
@@ -429,7 +510,7 @@ static int helper(struct start *s)
 	}
 	rc = helper_run(&s->opts, &s->a);
 	if (rc < 0 && uuid_is_nil(&s->a.export.uuid))
-		attachment_forget(s->opts.folder, s->a.volume);
+		attachment_forget(s->opts.folder, s->a.key);
 	return rc; /* the lock ends with the process */
 }
 
@@ -474,7 +555,7 @@ static int helper_background(struct start *s)
 	}
 	(void)waitpid(pid, &status, 0);
 	if (s->a.starts == 0 && o.rc != -ERR_LOCKED)
-		attachment_forget(s->opts.folder, s->a.volume);
+		attachment_forget(s->opts.folder, s->a.key);
 	return o.rc;
 }
 
@@ -489,7 +570,7 @@ static int helper_foreground(struct start *s)
 		exit_code = WEXITSTATUS(status); /* it has said why */
 	learn_device(s->opts.folder, &s->a);
 	if (exit_code != CTL_DONE && first && rc != -ERR_LOCKED && !attachment_owns_device(&s->a))
-		attachment_forget(s->opts.folder, s->a.volume);
+		attachment_forget(s->opts.folder, s->a.key);
 	return exit_code;
 }
 
@@ -520,12 +601,11 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 	s.a.unique_backend = true;
 	folder = absolute(folder, full);
 	if ((direct && (rc = check_direct(ctl, socket, device, certs)) != 0) ||
-	    (rc = take_places(ctl, socket, device, folder, &s.a)) != 0 ||
 	    (rc = take_sites(ctl, &s.a)) != 0 || (rc = take_certs(ctl, certs, &s.a)) != 0)
 		return rc;
 	s.a.silent_ms = ctl->timeout_given ? ctl->timeout_ms : SILENT_DEFAULT_MS;
-	rc = take_earlier(ctl, folder, &s.a);
-	if (rc != 0 || (rc = fresh_session(ctl, &s.a.session)) != 0)
+	rc = reserve(ctl, socket, device, folder, &s.a);
+	if (rc != 0)
 		return rc;
 	if (!foreground)
 		log.level = LOG_WARN; /* until it is there; then everything, to syslog */
@@ -538,7 +618,7 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 	if (foreground)
 		return helper_foreground(&s);
 	rc = helper_background(&s);
-	if (rc == -ERR_LOCKED && attachment_load(folder, s.a.volume, &running) == 0 &&
+	if (rc == -ERR_LOCKED && attachment_load(folder, s.a.key, &running) == 0 &&
 	    strcmp(running.socket, s.a.socket) == 0 && strcmp(running.device, s.a.device) == 0)
 		rc = set_socket_access(&s); /* it runs */
 	return rc < 0 ? explain(ctl, &s.a, rc) : say_attached(&s);
@@ -634,6 +714,16 @@ static bool find(const char *folder, const char *what, struct attachment *ret)
 	return found;
 }
 
+static uint32_t count_of_volume(const char *folder, const char *volume)
+{
+	struct attachment a;
+	uint32_t count = 0;
+
+	for (void *at = NULL; attachment_next(folder, &at, &a);)
+		count += strcmp(a.volume, volume) == 0;
+	return count;
+}
+
 /* End the helper; false: it did not in time. */
 static bool end_helper(const char *folder, struct attachment *a, uint32_t timeout_ms)
 {
@@ -642,7 +732,7 @@ static bool end_helper(const char *folder, struct attachment *a, uint32_t timeou
 	attachment_stop(folder, a);
 	for (uint32_t ms = 0; a->running && ms < timeout_ms; ms += 10) {
 		(void)nanosleep(&pause, NULL);
-		if (attachment_load(folder, a->volume, a) < 0)
+		if (attachment_load(folder, a->key, a) < 0)
 			break;
 	}
 	return !a->running;
@@ -666,7 +756,7 @@ static bool wait_for_site(const char *folder, const struct attachment *a, uint32
 
 	for (uint32_t ms = 0; now.state == REMOTE_SEEKING; ms += 10) {
 		(void)nanosleep(&pause, NULL);
-		if (ms >= timeout_ms || attachment_load(folder, a->volume, &now) < 0)
+		if (ms >= timeout_ms || attachment_load(folder, a->key, &now) < 0)
 			return false;
 	}
 	return true;
@@ -685,6 +775,10 @@ int cmd_detach(struct ctl *ctl, int argc, char **argv)
 
 	if (rc != 0)
 		return rc;
+	if (count_of_volume(folder, what) > 1)
+		return ctl_fail(ctl, CTL_FAILED, "invalid",
+				"Name its socket or device; 'twinshore attached' lists them.",
+				"cannot detach %.140s: it is attached more than once", what);
 	if (!find(folder, what, &a)) {
 		if (strchr(what, '/') != NULL && what[0] != '/')
 			attachment_forget(folder, what); /* one that could not be read */
@@ -709,6 +803,6 @@ int cmd_detach(struct ctl *ctl, int argc, char **argv)
 		return ctl_fail(ctl, CTL_TIMEOUT, "timeout", "",
 				"timed out waiting for the helper of %s (process %d) to exit",
 				a.volume, a.pid);
-	attachment_forget(folder, a.volume);
+	attachment_forget(folder, a.key);
 	return ctl_done(ctl, "volume", a.volume);
 }

@@ -5,6 +5,7 @@
  */
 #include "engine/base/allow.h"
 #include "engine/base/utf8.h"
+#include "tools/client/holder_list.h"
 #include "tools/ctl/client.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/objects.h"
@@ -18,8 +19,10 @@ static void print_token(const Adm__Object *m)
 
 static void print_released(const Adm__Object *m)
 {
-	if (m->holder != NULL)
-		ctl_note("%s/%s is still held by %s", m->group, m->name, m->holder->node);
+	const Adm__Holder *holder;
+
+	for (size_t i = 0; (holder = object_holder(m, i)) != NULL; i++)
+		ctl_note("%s/%s is still held by %s", m->group, m->name, holder->node);
 	printf("done\n");
 }
 
@@ -54,6 +57,19 @@ int cmd_holder_set(struct ctl *ctl, int argc, char **argv)
 	return rc != 0 ? rc : change_holder(ctl, args, m);
 }
 
+int cmd_holder_add(struct ctl *ctl, int argc, char **argv)
+{
+	bool read_only = false;
+	const struct opt opts[] = {{"--read-only", NULL, &read_only}, {NULL}};
+	Adm__HolderChange m = ADM__HOLDER_CHANGE__INIT;
+	const char *args[2];
+	int rc = ctl_parse(ctl, argc, argv, opts, 2, 2, args);
+
+	m.add = true;
+	m.read_only = read_only;
+	return rc != 0 ? rc : change_holder(ctl, args, m);
+}
+
 int cmd_holder_release(struct ctl *ctl, int argc, char **argv)
 {
 	Adm__HolderChange m = ADM__HOLDER_CHANGE__INIT;
@@ -67,11 +83,12 @@ int cmd_holder_release(struct ctl *ctl, int argc, char **argv)
 static void print_fences(const Adm__Object *m)
 {
 	char text[4 * HOLDER_TEXT_BYTES_MAX];
+	const Adm__Holder *holder;
 
-	if (m->holder != NULL) {
-		utf8_escape(m->holder->node, text, sizeof(text));
+	for (size_t i = 0; (holder = object_holder(m, i)) != NULL; i++) {
+		utf8_escape(holder->node, text, sizeof(text));
 		printf("%s/%s\t%s\t%s\t%s\n", m->group, m->name, text,
-		       m->holder->read_only ? "ro" : "rw", m->holder->token);
+		       holder->read_only ? "ro" : "rw", holder->token);
 	}
 	for (size_t i = 0; i < m->n_denied; i++) {
 		utf8_escape(m->denied[i], text, sizeof(text));

@@ -4,6 +4,7 @@
  * as the same JSON members, so that a script can treat the result of a change like a listing's entry.
  */
 #include "tools/ctl/objects.h"
+#include "tools/client/holder_list.h"
 
 static int take_name(const struct ctl *ctl, const char *what, const char **text, const char *stop,
 		     char ret[NAME_BYTES_MAX + 1])
@@ -161,20 +162,28 @@ static void sizes_json(struct json *j, const Adm__Volume *v)
 	json_number(j, "block_size", v->block_size);
 }
 
+static void holder_json(struct json *j, const char *key, const Adm__Holder *holder)
+{
+	json_object(j, key);
+	json_text(j, "node", holder->node);
+	json_text(j, "token", holder->token);
+	json_bool(j, "read_only", holder->read_only);
+	json_text(j, "mode", holder->mode);
+	json_close_object(j);
+}
+
 static void volume_json(struct json *j, const Adm__Object *m)
 {
 	if (m->volume != NULL)
 		sizes_json(j, m->volume);
-	if (m->holder != NULL) {
-		json_object(j, "holder");
-		json_text(j, "node", m->holder->node);
-		json_text(j, "token", m->holder->token);
-		json_bool(j, "read_only", m->holder->read_only);
-		json_text(j, "mode", m->holder->mode);
-		json_close_object(j);
-	} else {
+	if (m->holder != NULL)
+		holder_json(j, "holder", m->holder);
+	else
 		json_null(j, "holder");
-	}
+	json_array(j, "holders");
+	for (size_t i = 0; object_holder(m, i) != NULL; i++)
+		holder_json(j, NULL, object_holder(m, i));
+	json_close_array(j);
 	if (m->origin != NULL) {
 		json_object(j, "origin");
 		json_text(j, "group", m->origin->group);

@@ -12,10 +12,11 @@
 #include <string.h>
 #include <time.h>
 
+#include "proto/holders.h"
 #include "tools/ctl/client.h"
 #include "tools/ctl/objects.h"
 
-#define HOLDER "rollback"
+#define HOLDER HOLDER_OF_ROLLBACK
 
 struct rollback {
 	const struct ctl *ctl;

@@ -8,12 +8,13 @@
  */
 #include <unistd.h>
 
+#include "proto/holders.h"
 #include "tools/protect/nbd_link.h"
 #include "tools/protect/restore.h"
 
 #define SOURCE_LABEL BACKUP_RESTORE_SOURCE_LABEL
 #define PROGRESS_LABEL "twinshore.restore.progress"
-#define HOLDER "backup-restore"
+#define HOLDER HOLDER_OF_RESTORE
 
 struct destination {
 	struct ts_client *client;

@@ -712,6 +712,7 @@ static void write_super(struct checkpoint *cp)
 	next.incompat |= cp->snaps.any_past ? STORE_INCOMPAT_PAST : 0;
 	next.incompat |= cp->s->labels.wanted ? STORE_INCOMPAT_LABELS : 0;
 	next.incompat |= cp->s->labels.renamed ? STORE_INCOMPAT_NAMES : 0;
+	next.incompat |= cp->s->labels.shared ? STORE_INCOMPAT_HOLDERS : 0;
 	next.incompat |= space_has_wide_counts(cp->s->space) ? STORE_INCOMPAT_WIDE_COUNTS : 0;
 	next.incompat |= space_overflow_pages(cp->s->space) > 0 ? STORE_INCOMPAT_OVERFLOW_PAGES : 0;
 	if (space_grown_bytes(cp->s->space) != 0) { /* the root counts these segments, too */

@@ -15,6 +15,7 @@
 #include "engine/store/snapshot/snapshot_state.h"
 #include "engine/store/state/replica_state.h"
 #include "engine/store/state/store_state.h"
+#include "proto/holders.h"
 
 const struct label_set *replica_labels(const struct replica *r)
 {
@@ -46,6 +47,7 @@ static void note_change(struct replica *r)
 	r->s->labels.changed = true;
 	r->labels.renamed = replica_label(r, NULL, LABEL_RENAMED) != NULL;
 	r->s->labels.renamed |= r->labels.renamed;
+	r->s->labels.shared |= replica_label(r, NULL, LABEL_SHARED) != NULL;
 }
 
 int labels_commit(struct replica *r, const struct record_extension *x)

@@ -42,15 +42,22 @@ def change_holders(run, group):
         return
     volume = f"{group.name}/{name}"
     old, new = (run.command(group, "holder", "set", volume, node, "--force")["holder"]["token"] for node in "ab")
+    released, added = (run.command(group, "holder", "add", volume, node, refusals={"full"}) for node in "cd")
+    run.command(group, "holder", "release", volume, "c")
+    if added and run.rng.random() < 0.5:
+        run.command(group, "holder", "release", volume, "b")
+        old, new = new, added["holder"]["token"]
     move_primary(run, group)
     expect_refused(run, f"{volume}+{old}")
+    if released:
+        expect_refused(run, f"{volume}+{released['holder']['token']}")
     for _ in run.attempts(f"the holder of {volume} to connect"):
         try:
             read_export(run.cluster.path(run.primary(group), "nbd"), f"{volume}+{new}")
             break
         except Disconnected as e:
             run.last = str(e)
-    run.command(group, "holder", "release", volume, "b")
+    run.command(group, "holder", "release", volume)
 
 
 @operation(1)

@@ -30,7 +30,7 @@ static void teardown(void)
 START_TEST(an_attachment_is_read_as_it_was_written)
 {
 	struct attachment a = {
-		.volume = "pg/db",
+		.volume = "pg/db", .key = "pg/db",
 		.socket = "/run/a b.sock",
 		.device = "/dev/nbd3",
 		.certs = "/etc/my certs",
@@ -59,7 +59,7 @@ END_TEST
 START_TEST(one_helper_at_a_time_and_others_know_its_process)
 {
 	struct attachment a = {
-		.volume = "pg/db", .sites = {"x:1"}, .site_count = 1, .session = {{1}}};
+		.volume = "pg/db", .key = "pg/db", .sites = {"x:1"}, .site_count = 1, .session = {{1}}};
 	int lock = attachment_lock(folder, "pg/db"), status;
 	pid_t self = getpid(), child;
 

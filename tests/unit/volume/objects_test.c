@@ -399,6 +399,70 @@ START_TEST(a_late_resync_block_does_not_reach_the_next_volume_of_its_slot)
 }
 END_TEST
 
+static void add_holder(struct vb *b, const char *node, char ret_export[32])
+{
+	struct conductor_request r = {
+		.kind = REQUEST_HOLDER, .object = OBJECT_VOLUME, .group = "g", .name = "v"};
+
+	label_args(&r)->add = true;
+	NAME(label_args(&r)->holder.node, "%s", node);
+	succeed(b, &r);
+	snprintf(ret_export, 32, "g/v+%.16s", label_args(&r)->holder.token);
+}
+
+/* Two holders take turns.  Two writes are in the journal at the release, and the others are queued. */
+START_TEST(a_release_drops_only_the_writes_of_that_holder)
+{
+	struct conductor_request r = {
+		.kind = REQUEST_HOLDER, .object = OBJECT_VOLUME, .group = "g", .name = "v"};
+	const uint32_t gone = (uint32_t)_i, kept = 1 - gone;
+	struct vb *b = vb_open(1, STORE_BYTES);
+	uint8_t data[BLOCK_BYTES] = {1};
+	struct vb_client clients[2], late;
+	struct fake_wait changed;
+	struct vb_io writes[8];
+	char names[2][32];
+
+	vb_make(b, 1u << 20);
+	for (uint32_t i = 0; i < 2; i++) {
+		add_holder(b, i == 0 ? "first" : "second", names[i]);
+		ck_assert_int_eq(vb_attach(b, names[i], &clients[i]), 0);
+	}
+	for (uint64_t i = 0; i < ARRAY_COUNT(writes); i++) {
+		vb_submit(b, &clients[i % 2], &writes[i], VOLUME_WRITE, i * BLOCK_BYTES,
+			  BLOCK_BYTES, 0, data);
+		fake_run_for(b->f, 1);
+	}
+	label_args(&r)->release = true;
+	NAME(label_args(&r)->holder.node, "%s", gone == 0 ? "first" : "second");
+	fake_arm_on(b->f->env, &changed, &r.done);
+	conductor_submit(b->c, &r);
+	fake_run_for(b->f, 1);
+	ck_assert(vb_revoked(&clients[gone]) && !vb_revoked(&clients[kept]));
+	ck_assert_int_eq(vb_attach(b, names[gone], &late), -ERR_SUSPENDED);
+	ck_assert_int_eq(vb_attach(b, names[kept], &late), 0);
+	vb_detach(&late);
+	for (uint32_t i = 0; i < ARRAY_COUNT(writes); i++)
+		ck_assert_int_eq(vb_io_end(b, &writes[i], NULL),
+				 i < 2 || i % 2 == kept ? 0 : -ERR_CLOSED);
+	vb_detach(&clients[gone]);
+	ck_assert_int_eq(fake_wait(b->f, &changed), 0);
+	vb_detach(&clients[kept]);
+	vb_crash(b);
+	vb_boot(b);
+	ck_assert_int_eq(vb_attach(b, names[gone], &late), -ERR_PERMISSION);
+	ck_assert_int_eq(vb_attach(b, names[kept], &late), 0);
+	for (uint64_t i = 0; i < ARRAY_COUNT(writes); i++) {
+		ck_assert_int_eq(vb_io(b, &late, VOLUME_READ, i * BLOCK_BYTES, BLOCK_BYTES, data),
+				 0);
+		ck_assert_uint_eq(data[0], i < 2 || i % 2 == kept);
+	}
+	vb_detach(&late);
+	vb_shut(b);
+	vb_close(&b);
+}
+END_TEST
+
 /* Two writes are in the journal when the holder changes, and the others wait for a record. */
 START_TEST(no_write_follows_the_change_of_holder)
 {
@@ -518,6 +582,7 @@ int main(int argc, char **argv)
 	tcase_add_test(tc, history_leads_past_clones_and_reused_slots);
 	tcase_add_loop_test(tc, an_uncommitted_clone_keeps_its_deleted_origin, 0, 2);
 	tcase_add_test(tc, a_late_resync_block_does_not_reach_the_next_volume_of_its_slot);
+	tcase_add_loop_test(tc, a_release_drops_only_the_writes_of_that_holder, 0, 2);
 	tcase_add_test(tc, no_write_follows_the_change_of_holder);
 	tcase_add_test(tc, earlier_versions_are_locked_out_with_the_first_extension);
 	tcase_add_test(tc, one_of_concurrent_compare_and_sets_wins);

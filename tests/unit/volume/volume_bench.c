@@ -139,12 +139,15 @@ void vb_make(struct vb *b, uint64_t bytes)
 int vb_attach(struct vb *b, const char *name, struct vb_client *c)
 {
 	struct volume *v;
+	struct volume_info info = {0};
 	char message[256];
 	int rc = volume_find(b->c, name, (uint32_t)strlen(name), &v, message, sizeof(message));
 
 	if (rc < 0)
 		return rc;
 	memset(c, 0, sizeof(*c));
+	volume_client_info(v, name, (uint32_t)strlen(name), &info);
+	memcpy(c->client.token, info.token, sizeof(info.token));
 	op_init(&c->op, b->f->env->ready, nothing_step);
 	completion_arm(&c->client.revoked, &c->op, 1);
 	rc = volume_attach(v, &c->client);
