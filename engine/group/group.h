@@ -107,6 +107,10 @@ bool site_lacks_feature(const struct conductor *c, uint32_t site,
 /* The group has extended records, and the site runs a version that cannot read them. */
 bool group_excludes_version(const struct group *g, uint32_t site);
 
+/* session.c */
+/* Ask now.  The views are current as of this call once the authority's session reaches the result. */
+uint64_t session_renew(struct conductor *c);
+
 /* handover.c */
 uint32_t handover_target(const struct group *g); /* site id; 0: none */
 bool handover_is_quiesced(const struct group *g);

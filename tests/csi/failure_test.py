@@ -88,6 +88,76 @@ def calls_follow_a_failover():
             e.status.volume_condition.abnormal for e in csi.retry("ListVolumes").entries] == [False] * 4)
 
 
+def deleted_volume(csi, name, **parameters):
+    """The calls that Kubernetes may repeat for a volume whose group has been deleted."""
+    volume = csi.create(name, parameters={NAMESPACE: name, **parameters})
+    snapshot = csi.snapshot(f"of-{name}", volume)
+    calls = {"ControllerUnpublishVolume": dict(volume_id=volume, node_id="one@test"),
+             "DeleteSnapshot": dict(snapshot_id=snapshot), "DeleteVolume": dict(volume_id=volume)}
+    for method, fields in calls.items():
+        csi.retry(method, **fields)
+    return calls
+
+
+def expect_gone(csi, calls):
+    for method, fields in calls.items():
+        csi.retry(method, **fields)
+    never_seen = "x" + calls["DeleteVolume"]["volume_id"]  # as if it had left the list of recent deletions
+    csi.retry("DeleteVolume", volume_id=never_seen)
+
+
+def deletions_are_repeated_while_a_site_is_down(kind=Pool, **options):
+    with kind(sys.argv[1], size="128MiB", **options) as pool, Controller(pool.build, pool.entry()) as csi:
+        calls = deleted_volume(csi, "gone")
+        pool.expect_empty()
+        for site in pool.sites:
+            alone = site != "south" and csi.create(site, parameters={"replication": "none", "primary": site})
+            pool.kill(site)
+            expect_gone(csi, calls)
+            if alone:
+                csi.refuses("UNAVAILABLE", "DeleteVolume", volume_id=alone)
+            else:  # it could have been imported there
+                csi.refuses("UNAVAILABLE", "ControllerUnpublishVolume", volume_id="by-hand/db")
+            pool.start(site)
+            wait_for("all sites answer", 60, lambda: csi.code("DeleteVolume", volume_id="by-hand/db") == "OK")
+
+
+def the_same_with_a_distant_site_and_several_stores():
+    deletions_are_repeated_while_a_site_is_down(south="distant", stores={"west": ["spare", "store"]})
+
+
+def the_same_with_etcd():
+    deletions_are_repeated_while_a_site_is_down(EtcdPool)
+
+
+def a_stale_view_proves_nothing():
+    with Pool(sys.argv[1], size="128MiB") as pool, Controller(pool.build, pool.entry()) as csi:
+        calls = deleted_volume(csi, "gone")
+        pool.expect_empty()
+        pool.kill("witness")
+        pool.kill("east")  # west's view was confirmed a moment ago, but anything may have been created since
+        for method, fields in calls.items():
+            csi.refuses("UNAVAILABLE", method, **fields)
+        pool.start("witness")
+        expect_gone(csi, calls)
+
+
+def a_standalone_site_speaks_only_for_its_own_replicas():
+    with Pool(sys.argv[1], size="128MiB", south="pair") as pool, Controller(pool.build, pool.entry()) as csi:
+        calls = deleted_volume(csi, "gone")
+        pool.expect_empty()
+        pool.kill("south")
+        expect_gone(csi, calls)
+        entry = pool.entry()
+        entry["sites"][1].update(name="stranger")
+        with Controller(pool.build, entry) as mixed:
+            mixed.refuses("UNAVAILABLE", "DeleteVolume", **calls["DeleteVolume"])
+        pool.start("south")
+        pool.wait_admin("south")
+        pool.kill("east")
+        csi.refuses("UNAVAILABLE", "DeleteVolume", **calls["DeleteVolume"])
+
+
 def a_lossy_failover_does_not_restore_a_former_holder():
     with Pool(sys.argv[1], size="128MiB", south="member") as pool, Controller(pool.build, pool.entry()) as csi:
         moved, deleted = volumes = [csi.create(name, parameters={"replication": "async"}) for name in "ab"]
@@ -147,4 +217,6 @@ def groups_are_placed_by_class_and_free_space():
 if __name__ == "__main__":
     sys.exit(main(every_call_survives_a_kill_after_each_step, a_stalled_deletion_spares_a_new_volume,
                   calls_follow_a_failover, a_lossy_failover_does_not_restore_a_former_holder,
-                  groups_are_placed_by_class_and_free_space))
+                  groups_are_placed_by_class_and_free_space, the_same_with_a_distant_site_and_several_stores,
+                  a_stale_view_proves_nothing, a_standalone_site_speaks_only_for_its_own_replicas,
+                  slow=(deletions_are_repeated_while_a_site_is_down, the_same_with_etcd)))

@@ -16,7 +16,7 @@ csi_c_args = admin_c_args + ['-Wno-write-strings', '-DCSI_VENDOR_VERSION="@0@"'.
 csi_c_args += cc.get_supported_arguments('-Wno-incompatible-pointer-types-discards-qualifiers')
 csi_framing_sources = files('call.c', 'grpc_decode.c', 'grpc_session.c')
 csi_exe = executable('twinshore-csi', csi_framing_sources,
-  files('allocation.c', 'capability.c', 'catalog.c', 'filesystem.c', 'format.c', 'groups.c',
+  files('absence.c', 'allocation.c', 'capability.c', 'catalog.c', 'filesystem.c', 'format.c', 'groups.c',
         'grpc_server.c', 'id.c', 'identity.c', 'listing.c', 'main.c', 'mounts.c', 'network_fence.c', 'node.c',
         'ownership.c', 'placement.c', 'pool.c', 'provision.c', 'registry.c', 'replicas.c', 'replication.c',
         'roles.c', 'snapshot.c', 'snapshot_metadata.c', 'staging.c', 'storage_class.c', 'supervisor.c', 'system.c',

@@ -12,6 +12,7 @@
 #include <stdatomic.h>
 
 #include "tools/client/twinshore.h"
+#include "tools/csi/absence.h"
 
 #define ROUTE_CLIENTS 4u
 #define PRIMARY_TIMEOUT_MS 15000u /* outlasts a failover */
@@ -174,6 +175,7 @@ static int converse(struct call *call, const struct pool *pool, const struct sit
 	struct ts_client *client = route_borrow(route);
 	uint64_t began_ms = monotonic_ms();
 	Adm__Response *response = NULL;
+	bool unseen = false; /* no reachable site has the group */
 	struct ts_error error;
 	int rc = 0;
 
@@ -183,6 +185,7 @@ static int converse(struct call *call, const struct pool *pool, const struct sit
 	if (exchange(call, client, request, site != NULL ? 0 : TS_PRIMARY | TS_RETRY, &response,
 		     &error) < 0) {
 		rc = engine_fail(call, pool, &error);
+		unseen = site == NULL && ts_error_is(&error, "not_found") && error.incomplete;
 		if (ret_loss != NULL && error.detail != NULL && error.detail->loss != NULL)
 			*ret_loss = call_copy(call, &error.detail->loss->base);
 		if (site != NULL && error.detail == NULL &&
@@ -201,6 +204,10 @@ static int converse(struct call *call, const struct pool *pool, const struct sit
 	route_return(route, client);
 	if (ret != NULL)
 		*ret = response;
+	if (unseen && request->command_case == ADM__REQUEST__COMMAND_OBJECT_LIST &&
+	    absence_is_proven(call, pool, request->object_list->group))
+		return call_fail(call, GRPC_NOT_FOUND, "pool %s has no group %s", pool->name,
+				 request->object_list->group);
 	return rc;
 }
 

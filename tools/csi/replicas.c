@@ -8,6 +8,8 @@
  */
 #include "tools/csi/replicas.h"
 
+#include "tools/csi/absence.h"
+
 #define LOCK_WAIT_MS 30000u
 
 int replicas_lock(struct call *call, const char *group)
@@ -95,7 +97,7 @@ int replicas_load(struct call *call, char *group, struct replicas *ret)
 	}
 	if (ret->pool != NULL)
 		return load_objects(call, group, ret);
-	if (outage != NULL)
+	if (outage != NULL && (tagged == NULL || !absence_is_proven(call, tagged, group)))
 		return call_fail(call, GRPC_UNAVAILABLE, "cannot find group %s: %s", group, outage);
 	return call_fail(call, GRPC_NOT_FOUND, "group %s does not exist", group);
 }
