@@ -147,6 +147,10 @@ static bool about_this_copy(const struct outlook *o, char *ret)
 		return advise(ret,
 			      "if %s has the correct data, run 'twinshore resync %s' on this site",
 			      o->primary, g->name);
+	if (g->outlook.outsider && g->relocation == GROUP_RELOCATION_WAITING)
+		return advise(ret,
+			      "leave this replica in place, and check 'twinshore status %s' on %s",
+			      g->name, o->primary);
 	if (g->outlook.outsider)
 		return advise(
 			ret,

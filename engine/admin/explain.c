@@ -244,7 +244,8 @@ Adm__ExplainReply *explain_group(struct arena *a, const struct admin_server *s,
 	l.count = &m->n_next;
 	if (g->relocation != GROUP_RELOCATION_NONE)
 		line_add(&l, arena_text(a, g->relocation_text));
-	if (g->relocation != GROUP_RELOCATION_COPYING)
+	if (g->relocation != GROUP_RELOCATION_COPYING &&
+	    !(g->outlook.outsider && g->relocation != GROUP_RELOCATION_NONE))
 		line_add(&l, outlook_next(a, &o));
 	return l.failed || m->because == NULL ? NULL : m;
 }

@@ -19,7 +19,12 @@ enum cluster_message {
 	CLUSTER_RELEASE_ANSWER,
 };
 
-enum admission { ADMISSION_GRANTED, ADMISSION_BUSY, ADMISSION_DECLINED };
+enum admission {
+	ADMISSION_GRANTED,
+	ADMISSION_BUSY,
+	ADMISSION_DECLINED,
+	ADMISSION_ELSEWHERE, /* another store of that site has the group, or had it */
+};
 
 /* What one store of another site has last reported (cluster_report.c). */
 struct store_offer {
@@ -72,7 +77,7 @@ struct group_cluster {
 		uint32_t site;
 		uint64_t cfg, declined;
 		struct uuid store;
-		struct mono_ns asked, granted_until, declined_until;
+		struct mono_ns asked, granted_until, declined_until, elsewhere_since;
 	} target;
 	/* At a retired site (cluster_release.c). */
 	struct {
@@ -129,6 +134,7 @@ void cluster_status(const struct group *g, struct group_status *s);
 /* cluster_release.c */
 bool cluster_is_retired(const struct group *g);
 void cluster_release_progress(struct group *g);
+void cluster_release_status(const struct group *g, struct group_status *s);
 void cluster_release_asked(struct conductor *c, const struct link_msg *m, struct cursor *in);
 void cluster_release_answered(struct conductor *c, const struct link_msg *m, struct cursor *in);
 

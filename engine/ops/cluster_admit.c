@@ -12,9 +12,10 @@
 #include "engine/ops/private.h"
 
 #define ASK_NS (100 * MS_NS)
-#define ASKING_NS SEC_NS	  /* a question occupies one of the source's slots for this long */
-#define GRANTED_NS (2 * SEC_NS)	  /* at the primary */
-#define ADMITTED_NS (6 * SEC_NS)  /* at the target */
+#define ASKING_NS SEC_NS	 /* a question occupies one of the source's slots for this long */
+#define GRANTED_NS (2 * SEC_NS)	 /* at the primary */
+#define ADMITTED_NS (6 * SEC_NS) /* at the target */
+#define ROUTE_NS (5 * SEC_NS) /* to find that other store; after it, that store is out of service */
 #define DECLINED_NS (10 * SEC_NS) /* other sites are tried meanwhile */
 
 static uint64_t now_ns(const struct conductor *c)
@@ -51,6 +52,7 @@ bool cluster_is_admitted(struct group *g, uint32_t site, uint64_t bytes, struct 
 		own->target.site = site;
 		own->target.cfg = g->view.cfg;
 		own->target.asked.v = own->target.granted_until.v = 0;
+		own->target.elsewhere_since.v = 0;
 	}
 	*ret_store = own->target.store;
 	if (now < own->target.granted_until.v) {
@@ -83,6 +85,12 @@ void cluster_admit_answered(struct conductor *c, const struct link_msg *m, struc
 	g = cursor_ok(in) ? conductor_group(c, &group) : NULL;
 	own = g != NULL ? &g->ops->cluster : NULL;
 	if (own == NULL || own->target.site != m->site || own->target.cfg != cfg)
+		return;
+	if (answer != ADMISSION_ELSEWHERE)
+		own->target.elsewhere_since.v = 0;
+	else if (own->target.elsewhere_since.v == 0)
+		own->target.elsewhere_since.v = now_ns(c);
+	if (answer == ADMISSION_ELSEWHERE && now_ns(c) < own->target.elsewhere_since.v + ROUTE_NS)
 		return;
 	if (answer == ADMISSION_GRANTED) {
 		own->target.store = store;
@@ -124,7 +132,9 @@ static enum admission admit(struct conductor *c, const struct admitted_copy *ask
 	if (!cluster_accepts(c) || cluster_mode(c, c->o.site, &seconds) != SITE_MODE_NORMAL ||
 	    cluster_writable_bytes(c) < asked->bytes)
 		return ADMISSION_DECLINED;
-	if (!shard_may_act(c, &asked->group) || (own != NULL && own->known.dropped))
+	if (!shard_may_act(c, &asked->group))
+		return ADMISSION_ELSEWHERE;
+	if (own != NULL && own->known.dropped)
 		return ADMISSION_BUSY;
 	if (SEEDED_BUG(c->o.mutant, PLAN_MUTANT_NO_TARGET_LIMIT))
 		return ADMISSION_GRANTED;

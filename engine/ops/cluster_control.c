@@ -412,11 +412,7 @@ void cluster_status(const struct group *g, struct group_status *s)
 
 	s->relocation = cluster_describe(g, s->relocation_text, sizeof(s->relocation_text));
 	if (cluster_is_retired(g) && group_replica(g) != NULL) {
-		snprintf(s->reason, sizeof(s->reason),
-			 "another site has replaced this replica, which is kept because %s",
-			 plan_release_text(g->ops->cluster.release.cfg == g->view.cfg
-						   ? g->ops->cluster.release.verdict
-						   : PLAN_RELEASE_UNCONFIRMED));
+		cluster_release_status(g, s);
 		return;
 	}
 	if (s->relocation == GROUP_RELOCATION_NONE && g->view.config.copies > 1) {

@@ -8,6 +8,8 @@
  * only if every page is approved and its own view still has that number.  Otherwise it keeps the replica,
  * shows the reason in its status, and asks again.
  */
+#include <stdio.h>
+
 #include "engine/ops/cluster.h"
 #include "engine/ops/private.h"
 #include "engine/store/snapshot_catalog.h"
@@ -57,10 +59,31 @@ static enum plan_release local_verdict(const struct group *g)
 	return group_is_idle(g) ? PLAN_RELEASE_OK : PLAN_RELEASE_UNCONFIRMED;
 }
 
+static bool needs_operator(enum plan_release verdict)
+{
+	return verdict >= PLAN_RELEASE_FORKED && verdict <= PLAN_RELEASE_BRANCH;
+}
+
+void cluster_release_status(const struct group *g, struct group_status *s)
+{
+	const struct group_cluster *own = &g->ops->cluster;
+	enum plan_release verdict =
+		own->release.cfg != 0 ? own->release.verdict : PLAN_RELEASE_UNCONFIRMED;
+
+	snprintf(s->reason, sizeof(s->reason),
+		 "another site has replaced this replica, which is kept because %s",
+		 plan_release_text(verdict));
+	if (needs_operator(verdict))
+		return;
+	s->relocation = GROUP_RELOCATION_WAITING;
+	snprintf(s->relocation_text, sizeof(s->relocation_text),
+		 "this site will delete the replica as soon as that is safe");
+}
+
 static void keep(struct group *g, enum plan_release verdict)
 {
 	struct group_cluster *own = &g->ops->cluster;
-	bool lasting = verdict >= PLAN_RELEASE_FORKED && verdict <= PLAN_RELEASE_BRANCH;
+	bool lasting = needs_operator(verdict);
 
 	if (lasting && verdict != own->release.verdict)
 		conductor_event(

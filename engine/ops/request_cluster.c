@@ -198,6 +198,7 @@ static void ask_drain_of(struct answer *x, struct group_row *row, uint32_t site)
 {
 	const struct vg_view *v = row->view;
 	const struct vg_relocation *move = &v->config.relocation;
+	const struct plan_site *peer = plan_site(&x->facts.plan, vg_pair_peer(v, site));
 	const char *name = name_of(x, site);
 	uint32_t to;
 
@@ -216,6 +217,12 @@ static void ask_drain_of(struct answer *x, struct group_row *row, uint32_t site)
 				? "its sites are named; run 'twinshore group move %s --from %s'"
 				: "its replica is asynchronous; run 'twinshore group set %s --remove %s'",
 			v->name, name);
+	} else if (v->primary == site && peer != NULL && peer->mode == SITE_MODE_MAINTENANCE) {
+		row->message.blocks = true;
+		snprintf(
+			row->note, sizeof(row->note),
+			"its peer %s is in maintenance, and cannot become the primary until that ends",
+			peer->name);
 	} else if ((to = find_target(x, row, site, 0)) != 0) {
 		row->message.plan_to = name_of(x, to);
 		plan_site(&x->facts.plan, to)->replicas++;

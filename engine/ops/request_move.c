@@ -83,7 +83,7 @@ static int cancel(struct conductor_request *r, const struct vg_view *v)
 			    v->name, conductor_site_name(r->c, move->to));
 }
 
-/* A queued move can be replaced, and so can one whose new replica is the unreachable `from`. */
+/* A queued move can be replaced, and so can one that has made the unreachable `from` the only peer. */
 static int replace_record(struct conductor_request *r, const struct plan_cluster *plan,
 			  struct vg_view *next)
 {
@@ -92,9 +92,9 @@ static int replace_record(struct conductor_request *r, const struct plan_cluster
 
 	if (old.kind == VG_RELOCATION_NONE || vg_site_index(next, old.to) < 0)
 		return 0;
-	if (from != NULL && from->id == old.to && !from->connected && old.to != next->primary) {
-		if (vg_site_index(next, old.from) >= 0 && !vg_is_sync(next, old.from))
-			plan_retire(next, old.from);
+	if (from != NULL && from->id == old.to && !from->connected && old.to != next->primary &&
+	    !vg_is_sync(next, old.from)) {
+		plan_retire(next, old.from);
 		return 0;
 	}
 	r->hint = "Wait for it, or cancel it with 'twinshore group move GROUP --cancel'.";

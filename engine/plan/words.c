@@ -72,7 +72,7 @@ void plan_describe_refusal(const struct plan_cluster *c, const struct plan_need 
 		[PLAN_IN_MAINTENANCE] = "is in maintenance",
 		[PLAN_DRAINING] = "is being drained",
 		[PLAN_NO_STORE] = "has no working store with room for another group",
-		[PLAN_DECLINED] = "has declined the copy for lack of space",
+		[PLAN_DECLINED] = "has declined the copy (see its status)",
 	};
 	char has[SIZE_TEXT_BYTES], needed[SIZE_TEXT_BYTES];
 	const char *separator = "";
@@ -88,6 +88,8 @@ void plan_describe_refusal(const struct plan_cluster *c, const struct plan_need 
 		if (verdict == PLAN_SAME_ZONE)
 			append(text, bytes, "is in zone %s with %s", s->zone,
 			       plan_site_name(c, need->partner));
+		else if (verdict == PLAN_HAS_REPLICA && s->id == need->replaces)
+			append(text, bytes, "is being replaced");
 		else if (verdict == PLAN_NO_SPACE)
 			append(text, bytes, "has %s free of the %s needed", has, needed);
 		else

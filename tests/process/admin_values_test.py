@@ -62,6 +62,12 @@ REQUESTS = [
     ("resync", {"group": "pg", "from": "east"}),
     ("group_create", {"name": NEW, "sync_site": "west", "primary_site": "east", "min_isr": 1}),
     ("group_create", {"name": NEW, "async_site": "south", "mode_snapshot": 1, "every_seconds": 60}),
+    ("cluster", {"place_copies": 2, "place_bytes": MIB}),
+    ("cluster", {"only_group": "pg", "stop_site": "west"}),
+    ("cluster", {"drain_site": "west", "no_groups": 0, "rebalance": 0}),
+    ("group_move", {"group": "pg", "from": "west", "to": "south", "dry_run": 0, "rebalance": 0}),
+    ("group_move", {"group": "pg", "cancel": 1}),
+    ("site_mode", {"mode": "maintenance", "seconds": 1, "site": "west"}),
 ]
 
 

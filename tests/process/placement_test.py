@@ -6,9 +6,12 @@ usage: placement_test.py BUILD [CASE...]
 """
 import collections
 import os
+import socket
+import struct
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+from admin_values_test import encode  # noqa: E402
 from cases import main  # noqa: E402
 from cluster import wait_for  # noqa: E402
 from pool import AttachedWriter, Pool  # noqa: E402
@@ -28,6 +31,17 @@ def verify_at_both_sites(c, writer):
         return c.run(primary, "switchover", writer.group, "--to", peer)[0] == 0
     wait_for(f"{writer.group} is switched over", 60, switched)
     writer.verify()
+
+
+def ask_for_placement(c, **question):
+    """The encoded response of the admin API."""
+    with socket.socket(socket.AF_UNIX) as s, s.makefile("rb") as replies:
+        s.settimeout(60)
+        s.connect(c.path("east", "admin"))
+        for frame in (encode("Hello", {"version_min": 1, "version_max": 1}), encode("Request", {"cluster": question})):
+            s.sendall(struct.pack("<I", len(frame)) + frame)
+            reply = replies.read(int.from_bytes(replies.read(4), "little"))
+    return reply
 
 
 def destroy_a_site(c, count):
@@ -70,7 +84,7 @@ def destroyed_site_is_replaced_among_sites_with_several_stores():
 
 
 def destroyed_site_with_100_groups_is_replaced():
-    with Pool(4, zones=TWO_ZONES, size="2GiB", memory="256MiB", segment="1MiB") as c:
+    with Pool(4, zones=TWO_ZONES, size="768MiB", memory="128MiB", segment="2MiB") as c:
         destroy_a_site(c, 100)
 
 
@@ -79,6 +93,12 @@ def groups_are_spread_and_refusals_name_each_site():
         placed = [c.add(f"g{i}", "--copies", "2") for i in range(4)]
         expect("each group has a copy in each zone", all("north" in sites for sites in placed), placed)
         expect("the others are spread", {"east", "west"} <= {s for sites in placed for s in sites}, placed)
+        reply = ask_for_placement(c, place_copies=2)
+        pairs = [pair for site in ("east", "west") for pair in ((site, "north"), ("north", site))]
+        expect("a program can ask for a placement",
+               any(reply.endswith(encode("ClusterReply", {"primary": a, "peer": b})) for a, b in pairs), reply)
+        reply = ask_for_placement(c, place_copies=1, place_bytes=1 << 40)
+        expect("it can state the size", reply.count(b"free of the 1 TiB needed") == 3, reply)
         again = c.ctl("west", "group", "create", "g0", "--copies", "2")
         expect("a creation can be repeated", (again["primary"], again["peer"]) == c.sites_of("g0"), again)
         c.refuses("east", "different parameters", "group", "create", "g0", "--copies", "1")
@@ -178,6 +198,32 @@ def replica_with_unique_writes_is_kept():
         c.wait_released("east", "pg")
 
 
+def copy_on_a_full_store_is_rebuilt():
+    with Pool(3, size="256MiB", sizes={"west": "64MiB"}) as c:
+        c.add("pg", "--sync", "west", *QUICK)
+        c.ctl("east", "volume", "resize", "pg/db", "--size", "96MiB")
+        c.do_io("east", *[f"write -P {i + 1} {8 * i}M 8M" for i in range(10)])
+        c.settled(without=["west"])
+        c.wait_released("west", "pg")
+        c.refuses("east", "free of the", "group", "move", "pg")
+        c.ctl("east", "switchover", "pg", "--to", "north")
+        c.do_io("north", *[f"read -P {i + 1} {8 * i}M 8M" for i in range(10)])
+
+
+def sites_with_several_stores_are_drained_in_turn():
+    with Pool(3, stores={site: ["a", "b"] for site in ("east", "west", "north")}) as c:
+        for i in range(4):
+            c.add(f"g{i}", "--copies", "2" if i else "1")
+        writers = [AttachedWriter(c, group) for group in ("g0", "g1")]
+        for site in c.sites:
+            c.ctl(site, "site", "drain", "--wait", timeout=180)
+            c.wait_released(site, *c.settled(without=[site]))
+            c.ctl(site, "site", "drain", "--cancel")
+        for w in writers:
+            w.finish()
+            w.verify()
+
+
 def maintenance_drain_and_rebalance():
     with Pool(3) as c:
         for i in range(4):
@@ -235,5 +281,6 @@ if __name__ == "__main__":
                   slow=(destroyed_site_is_replaced_with_etcd,
                         destroyed_site_is_replaced_among_sites_with_several_stores,
                         move_survives_a_restart_and_can_be_cancelled, replica_with_unique_writes_is_kept,
-                        maintenance_drain_and_rebalance),
+                        copy_on_a_full_store_is_rebuilt, maintenance_drain_and_rebalance,
+                        sites_with_several_stores_are_drained_in_turn),
                   on_request=(destroyed_site_with_100_groups_is_replaced, placement_is_refused_until_all_are_upgraded)))

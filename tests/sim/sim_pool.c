@@ -2,17 +2,19 @@
 /*
  * Placement, repair and moves in the simulator (engine/plan/README.md).
  *
- * Even seeds have three sites.  Odd seeds have four and a witness, and half of those two zones.  A run
- * first goes through single events, each of which has one permitted outcome: a short outage, moves under
- * load, a long outage, the return of that site, the loss of several sites and a forced failover.  A storm of
- * crashes, partitions, moves, cancellations and drains follows.  After every event, at most one site serves a
- * group, and each member of an in-sync set has every acknowledged write.  In the end every group has its copies.
+ * Even seeds have three sites.  Odd seeds have four and a witness, and half of those two zones.  A run first
+ * goes through single events, each of which has one permitted outcome: outages, moves under load, failures
+ * during an exchange or a rebuild, the loss of several sites and a forced failover.  A storm of crashes,
+ * partitions, moves, cancellations and drains follows.  After every event, at most one site serves a group,
+ * and each member of an in-sync set has every acknowledged write.  In the end every group has its copies,
+ * and each copy has the group's snapshot.
  */
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "engine/base/err.h"
 #include "engine/ops/request_cluster.h"
+#include "engine/store/snapshot.h"
 #include "tests/sim/client.h"
 #include "tests/sim/pool_world.h"
 #include "tests/sim/runner.h"
@@ -47,7 +49,7 @@ struct run {
 enum { REBUILDS, EXCHANGES, REVERSALS, DRAINS, KINDS };
 static struct runner_kind kinds[KINDS] = {{"rebuilds", 0, true},
 					  {"exchanges", 0, true},
-					  {"reversals", 0, false},
+					  {"reversals", 0, true},
 					  {"drained replicas", 0, false}};
 
 static const char *const mutants[] = {"none",
@@ -161,7 +163,7 @@ static void check_group(struct run *r, struct tracked *g)
 		pool_fail(&r->pool, "two sites serve %s", g->name);
 	for (uint32_t site = 1; site <= r->pool.site_count; site++)
 		if (vg_in_isr(&g->view, site) && pool_conductor(node_of(r, site)) != NULL &&
-		    ((present & site_bit(site)) != 0 ? p[site].durable.v : 0) < g->acknowledged.v)
+		    ((present & site_bit(site)) != 0 ? p[site].tail.v : 0) < g->acknowledged.v)
 			pool_fail(&r->pool,
 				  "site %u is in sync for %s and lacks an acknowledged write", site,
 				  g->name);
@@ -300,6 +302,27 @@ static void set_mode(struct run *r, uint32_t site, enum site_mode mode)
 	(void)pool_submit(node_of(r, site));
 }
 
+static void set_ack(struct run *r, const struct tracked *g, enum vg_ack ack)
+{
+	struct conductor_request *q = pool_request(&r->pool, REQUEST_GROUP_SET, g->name);
+
+	SET_GROUP_OPTION(q, ACK)->ack = (uint8_t)ack;
+	must(r, g->view.primary);
+}
+
+static void snapshot(struct run *r, const struct tracked *g, const struct request_kind *kind,
+		     const char *name)
+{
+	snprintf(pool_request(&r->pool, kind, g->name)->name, NAME_BYTES_MAX + 1, "%s", name);
+	must(r, g->view.primary);
+}
+
+static void cut(struct run *r, uint32_t a, uint32_t b)
+{
+	world_cut(node_of(r, a)->node, node_of(r, b)->node, true);
+	world_cut(node_of(r, b)->node, node_of(r, a)->node, true);
+}
+
 static void start_client(struct run *r, struct tracked *g, uint64_t seed)
 {
 	struct client_opts o = {.address_count = r->pool.site_count,
@@ -347,6 +370,9 @@ static void create_group(struct run *r, uint32_t index, uint64_t seed)
 	must(r, g->view.primary);
 	if (index < CLIENTS)
 		start_client(r, g, seed + index);
+	pool_run(&r->pool, SEC_NS / 2);
+	snapshot(r, g, REQUEST_SNAPSHOT_CREATE, "kept");
+	snapshot(r, g, REQUEST_SNAPSHOT_CREATE, "deleted");
 }
 
 /* --- single events --- */
@@ -369,6 +395,7 @@ static void set_latency(struct run *r, uint64_t ns)
 
 static void moves_keep_their_copies(struct run *r)
 {
+	set_ack(r, r->groups, draw(r, 2) ? VG_ACK_RECEIVED : VG_ACK_JOURNALED);
 	r->keeps_copies = true;
 	for (uint32_t round = 0; round < 3; round++) {
 		set_latency(r, 30 * MS_NS);
@@ -382,6 +409,106 @@ static void moves_keep_their_copies(struct run *r)
 	}
 	set_latency(r, MS_NS);
 	r->keeps_copies = false;
+	set_ack(r, r->groups, VG_ACK_JOURNALED);
+}
+
+static bool is_exchanging(void *context)
+{
+	struct run *r = context;
+	const struct tracked *g = r->groups;
+	struct group_probe p;
+
+	return r->pool.failed ||
+	       (plan_under_construction(&g->view) != 0 && vg_isr_count(&g->view) == 2 &&
+		probe(r, g->view.primary, g, &p) && p.is_open && !p.has_lease);
+}
+
+/* One of the three sites fails or is cut off while the outcome of the exchange is unknown. */
+static void exchange_is_interrupted(struct run *r)
+{
+	struct tracked *g = r->groups;
+
+	r->calm = false;
+	for (uint32_t round = 0; round < 3 && !r->pool.failed; round++) {
+		uint32_t victim;
+
+		set_latency(r, 30 * MS_NS);
+		move_of(r, g, 0);
+		must(r, g->view.primary);
+		if (!world_run_until(r->pool.w, r->pool.w->now + 20 * SEC_NS, is_exchanging, r))
+			pool_fail(&r->pool, "the exchange was not proposed");
+		victim = g->view.site[draw(r, g->view.site_count)].id;
+		world_run_for(r->pool.w, draw(r, 60) * MS_NS);
+		if (draw(r, 2) == 0)
+			pool_crash(node_of(r, victim),
+				   draw(r, 2) ? WORLD_CRASH_POWER : WORLD_CRASH_KILL,
+				   (1 + draw(r, 2500)) * MS_NS);
+		else
+			for (uint32_t other = 1; other <= r->pool.node_count; other++)
+				if (other != victim && draw(r, 4) != 0)
+					cut(r, victim, other);
+		pool_run(&r->pool, 3 * SEC_NS);
+		set_latency(r, MS_NS);
+		heal(r);
+	}
+}
+
+static bool is_rebuilding(void *context)
+{
+	struct run *r = context;
+
+	return r->pool.failed || plan_under_construction(&r->groups[FORCED].view) != 0;
+}
+
+/* Returns the lost peer, after cutting the primary off from the site that is to replace it. */
+static uint32_t stall_rebuild(struct run *r)
+{
+	struct tracked *g = &r->groups[FORCED];
+	uint32_t lost = peer_of(g);
+
+	pool_crash(node_of(r, lost), WORLD_CRASH_KILL, 0);
+	if (!world_run_until(r->pool.w, r->pool.w->now + 60 * SEC_NS, is_rebuilding, r))
+		report_stuck(r, g, "the rebuild starts");
+	else if (!r->pool.failed)
+		cut(r, g->view.primary, plan_under_construction(&g->view));
+	return lost;
+}
+
+static void returning_copy_keeps_its_place(struct run *r)
+{
+	uint32_t lost = stall_rebuild(r);
+
+	pool_boot(node_of(r, lost));
+	for (uint32_t i = 0; i < 600 && !has_copies(r, &r->groups[FORCED]); i++)
+		pool_run(&r->pool, 100 * MS_NS);
+	if (heal(r) && !vg_in_isr(&r->groups[FORCED].view, lost))
+		pool_fail(&r->pool, "the copy that returned first was replaced");
+}
+
+/* The primary is lost too.  The operator promotes the old copy, and then names its peer. */
+static void old_copy_can_be_promoted(struct run *r)
+{
+	struct tracked *g = &r->groups[FORCED];
+	uint32_t primary = g->view.primary, lost = stall_rebuild(r), target = peer_of(g);
+	struct conductor_request *q;
+
+	pool_crash(node_of(r, primary), WORLD_CRASH_KILL, 0);
+	pool_boot(node_of(r, lost));
+	if (!pool_run(&r->pool, 5 * SEC_NS))
+		return;
+	q = pool_request(&r->pool, REQUEST_FAILOVER, g->name);
+	role_args(q)->site[0] = node_of(r, lost)->name[0];
+	role_args(q)->failover = (struct failover_spec){
+		.accept_unknown = true,
+		.fenced_count = 2,
+		.fenced = {{node_of(r, primary)->name[0]}, {node_of(r, target)->name[0]}}};
+	must(r, lost);
+	q = pool_request(&r->pool, REQUEST_GROUP_SET, g->name);
+	SET_GROUP_OPTION(q, COPIES)->copies = 2;
+	group_args(q)->sync_site[0] = node_of(r, primary)->name[0];
+	group_args(q)->remove_site[0] = node_of(r, target)->name[0];
+	must(r, lost);
+	heal(r);
 }
 
 /* Site c returns while the group that it used to hold has one copy again. */
@@ -414,6 +541,9 @@ static void long_outage_is_repaired(struct run *r)
 		return;
 	if (take_copies_started(r) > 1)
 		pool_fail(&r->pool, "a lost copy was rebuilt more than once");
+	for (const struct tracked *g = r->groups; g < r->groups + NAMED; g++)
+		if (g != &r->groups[SINGLE])
+			snapshot(r, g, REQUEST_SNAPSHOT_DELETE, "deleted");
 	r->calm = false;
 	set_latency(r, MS_NS);
 	if (held != NULL && r->pool.site_count == 4)
@@ -508,25 +638,47 @@ static void storm(struct run *r)
 	heal(r);
 }
 
+static const struct tracked *lacks_snapshot(struct run *r)
+{
+	struct snapshot_info info;
+
+	for (const struct tracked *g = r->groups; g < r->groups + GROUPS; g++) {
+		for (uint32_t i = 0; i < g->view.site_count; i++) {
+			const struct replica *replica = conductor_replica(
+				pool_conductor(node_of(r, g->view.site[i].id)), g->name);
+
+			if (replica == NULL ||
+			    replica_snapshot_by_name(replica, "kept", &info) < 0 || info.missing)
+				return g;
+		}
+	}
+	return NULL;
+}
+
 static void healthy_cluster_is_still(struct run *r)
 {
 	(void)take_copies_started(r);
 	for (struct tracked *g = r->groups; g < r->groups + CLIENTS; g++)
 		client_verify(g->client);
-	if (await(r, is_unverified, "the clients have read their volumes") &&
+	if (await(r, lacks_snapshot, "every replica has the snapshot") &&
+	    await(r, is_unverified, "the clients have read their volumes") &&
 	    pool_run(&r->pool, 2 * REBUILD_AFTER_S * SEC_NS) && take_copies_started(r) != 0)
 		pool_fail(&r->pool, "a group has moved in a healthy cluster");
 }
 
+typedef void phase(struct run *r);
+
 static void play(struct run *r, uint64_t seed)
 {
-	void (*const phases[])(struct run * r) = {short_outage_moves_nothing,
-						  moves_keep_their_copies,
-						  long_outage_is_repaired,
-						  seed % 2 != 0 ? mass_loss_moves_nothing
-								: forked_replica_is_kept,
-						  storm,
-						  healthy_cluster_is_still};
+	phase *const phases[] = {short_outage_moves_nothing,
+				 moves_keep_their_copies,
+				 long_outage_is_repaired,
+				 exchange_is_interrupted,
+				 seed % 8 == 3 ? old_copy_can_be_promoted
+					       : returning_copy_keeps_its_place,
+				 seed % 2 != 0 ? mass_loss_moves_nothing : forked_replica_is_kept,
+				 storm,
+				 healthy_cluster_is_still};
 
 	pool_run(&r->pool, 4 * SEC_NS);
 	for (uint32_t i = 0; i < GROUPS && !r->pool.failed; i++)
