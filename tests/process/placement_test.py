@@ -200,12 +200,13 @@ def replica_with_unique_writes_is_kept():
 
 def copy_on_a_full_store_is_rebuilt():
     with Pool(3, size="256MiB", sizes={"west": "64MiB"}) as c:
-        c.add("pg", "--sync", "west", *QUICK)
+        c.add("pg", "--sync", "west", "--copies", "2", "--rebuild-after", "20s")  # longer than west's retries
         c.ctl("east", "volume", "resize", "pg/db", "--size", "96MiB")
         c.do_io("east", *[f"write -P {i + 1} {8 * i}M 8M" for i in range(10)])
         c.settled(without=["west"])
         c.wait_released("west", "pg")
-        c.refuses("east", "free of the", "group", "move", "pg")
+        wait_for("west has freed the space, which is still too little", 60,
+                 lambda: "free of the" in c.run("east", "group", "move", "pg", "--dry-run")[1]["error"]["message"])
         c.ctl("east", "switchover", "pg", "--to", "north")
         c.do_io("north", *[f"read -P {i + 1} {8 * i}M 8M" for i in range(10)])
 
