@@ -8,8 +8,17 @@
  */
 #include "tools/app/recovery.h"
 #include "tools/common/child.h"
+#include "tools/common/rehearsal.h"
 
 #define ARRIVAL_MS 60000u
+
+struct drill {
+	struct rehearsal steps; /* whose errors are in `failure` */
+	struct recovery *request;
+	const char *check;
+	bool keep, has_origin;
+	struct origin origin;
+};
 
 static const char *snapshot_name(const struct recovery *r)
 {
@@ -119,8 +128,30 @@ static int choose_origin(struct recovery *r, struct origin *ret)
 	return 0;
 }
 
-static int run_check(const struct recovery *r, const char *command)
+static int choose_snapshot(struct rehearsal *steps, struct ts_error *error)
 {
+	struct drill *d = container_of(steps, struct drill, steps);
+
+	return choose_origin(d->request, &d->origin);
+}
+
+static int recover(struct rehearsal *steps, struct ts_error *error)
+{
+	struct drill *d = container_of(steps, struct drill, steps);
+	struct recovery *r = d->request;
+
+	r->begun_ns = monotonic_ns();
+	if (r->backup.location != NULL && origin_of_backup(r, &d->origin) < 0)
+		return -1;
+	d->has_origin = true;
+	steps->point_s = d->origin.time_s;
+	return copy_run(r, &d->origin, copy_name(r, d->origin.site, "drill"));
+}
+
+static int run_check(struct rehearsal *steps, struct ts_error *error)
+{
+	const struct drill *d = container_of(steps, struct drill, steps);
+	const struct recovery *r = d->request;
 	const struct cluster *c = r->plan.cluster;
 	json_t *environment =
 		PACK("{ss ss ss so*}", "TWINSHORE_NAMESPACE", r->plan.mapping.namespace,
@@ -128,19 +159,20 @@ static int run_check(const struct recovery *r, const char *command)
 		     or_else(c->options.context, ""), "KUBECONFIG",
 		     json_string_nocheck(c->options.kubeconfig));
 
+	if (d->check == NULL || r->dry_run)
+		return 0;
 	cluster_progress(c, "running the check");
-	return child_run_check(command, environment, c->wait_ms, &failure) == 0
+	return child_run_check(d->check, environment, c->wait_ms, error) == 0
 		       ? 0
-		       : fail("failed", "the drill of %s failed: %s", r->namespace,
-			      failure.message);
+		       : fail("failed", "the drill of %s failed: %s", r->namespace, error->message);
 }
 
-static void record(struct recovery *r, bool passed, int64_t rpo_s)
+static void record(struct recovery *r, bool passed, const struct rehearsal *steps)
 {
 	struct app_group *g = group_find(r->plan.cluster, r->namespace, r->group);
-	json_t *result =
-		PACK("{sb sI sI}", "passed", passed, "rpo_seconds", (json_int_t)MAX(0, rpo_s),
-		     "rto_seconds", (json_int_t)((monotonic_ns() - r->begun_ns) / SEC_NS + 1));
+	json_t *result = PACK("{sb sI sI}", "passed", passed, "rpo_seconds",
+			      (json_int_t)(steps->rpo_ms / 1000), "rto_seconds",
+			      (json_int_t)(steps->rto_ms / 1000 + 1));
 
 	json_object_update(r->report, result);
 	json_object_update(result, PACK("{ss ss}", "time", time_of(wall_s()), "cluster",
@@ -163,31 +195,30 @@ static int check_namespace(const struct recovery *r)
 	return namespace != NULL ? 0 : -1;
 }
 
+static int finish(struct rehearsal *steps, const struct ts_error *cause, struct ts_error *error)
+{
+	const struct drill *d = container_of(steps, struct drill, steps);
+
+	if (d->request->dry_run || !d->has_origin)
+		return 0;
+	record(d->request, cause == NULL, steps);
+	if (!d->keep)
+		return recovery_drill_cleanup(d->request);
+	ctl_note("namespace %s is kept; to remove it, repeat the command with --cleanup",
+		 d->request->plan.mapping.namespace);
+	return 0;
+}
+
 int recovery_drill(struct recovery *r, const char *check, bool keep)
 {
-	struct ts_error cause;
-	int64_t disaster_s;
-	struct origin o;
-	int rc;
+	struct drill d = {
+		{r->backup.location == NULL ? choose_snapshot : NULL, recover, run_check, finish},
+		r,
+		check,
+		keep};
 
 	if ((!r->dry_run && recovery_drill_cleanup(r) < 0) || check_namespace(r) < 0)
 		return -1;
 	r->plan.mapping.drill = true;
-	r->begun_ns = monotonic_ns();
-	disaster_s = wall_s();
-	if ((r->backup.location != NULL ? origin_of_backup(r, &o) : choose_origin(r, &o)) < 0)
-		return -1;
-	rc = copy_run(r, &o, copy_name(r, o.site, "drill"));
-	if (r->dry_run)
-		return rc;
-	if (rc == 0 && check != NULL)
-		rc = run_check(r, check);
-	cause = failure;
-	record(r, rc == 0, disaster_s - o.time_s);
-	if (keep)
-		ctl_note("namespace %s is kept; to remove it, repeat the command with --cleanup",
-			 r->plan.mapping.namespace);
-	else if (recovery_drill_cleanup(r) < 0 && rc == 0)
-		return -1;
-	return rc == 0 ? 0 : fail_hint(cause.code, cause.hint, "%s", cause.message);
+	return rehearsal_run(&d.steps, &failure);
 }

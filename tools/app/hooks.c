@@ -9,10 +9,9 @@
  */
 #include "tools/app/hooks.h"
 
-#include <signal.h>
-
 #include "tools/app/pod_exec.h"
 #include "tools/app/settings.h"
+#include "tools/common/hooked_snapshot.h"
 
 #define PRE "pre-snapshot"
 #define POST "post-snapshot"
@@ -177,41 +176,64 @@ static int resume(struct app_group *g, const json_t *pods, json_t *failures)
 	return json_array_size(failures) == 0 ? 0 : fail("hook", "%s", summarize(failures));
 }
 
+struct attempt {
+	struct hooked_snapshot steps;
+	struct app_group *group;
+	const json_t *pods;
+	json_t *labels, *failures; /* of all steps */
+};
+
+static int run_pre_hooks(struct hooked_snapshot *s, struct ts_error *error)
+{
+	struct attempt *a = container_of(s, struct attempt, steps);
+
+	run_phase(a->group, a->pods, PRE, a->failures);
+	return json_array_size(a->failures) == 0 ? 0 : -1;
+}
+
+static int create_under_lease(struct hooked_snapshot *s, struct ts_error *error)
+{
+	struct attempt *a = container_of(s, struct attempt, steps);
+	bool created = group_snapshot(a->group, s->name, NULL, a->labels) == 0;
+
+	if (created && set_lease(a->group, true) == 0)
+		return 0;
+	append_text(a->failures, failure.message);
+	if (created)
+		(void)!group_delete_snapshot(a->group, s->name);
+	return -1;
+}
+
+static int run_post_hooks(struct hooked_snapshot *s, bool created, struct ts_error *error)
+{
+	struct attempt *a = container_of(s, struct attempt, steps);
+	int rc = resume(a->group, a->pods, a->failures);
+
+	*error = failure;
+	return rc;
+}
+
 int hooks_snapshot(struct app_group *g, const json_t *pods, const char *name, json_t *labels)
 {
-	json_t *failures = PACK("[]");
-	sigset_t deferred, previous;
-	bool taken = false;
-	int rc;
+	struct attempt a = {{run_pre_hooks, create_under_lease, run_post_hooks, name},
+			    g,
+			    pods,
+			    labels,
+			    PACK("[]")};
 
 	if (json_array_size(pods) == 0)
 		return group_snapshot(g, name, NULL, labels);
 	if (hooks_recover(g) < 0 || set_lease(g, true) < 0)
 		return -1;
-	sigemptyset(&deferred);
-	sigaddset(&deferred, SIGINT);
-	sigaddset(&deferred, SIGTERM);
-	sigaddset(&deferred, SIGHUP);
-	sigprocmask(SIG_BLOCK, &deferred, &previous);
-	run_phase(g, pods, PRE, failures);
-	if (json_array_size(failures) == 0) {
-		rc = group_snapshot(g, name, NULL, labels);
-		if (rc < 0 || set_lease(g, true) < 0)
-			append_text(failures, failure.message);
-		if (rc == 0 && json_array_size(failures) > 0)
-			(void)!group_delete_snapshot(g, name);
-		taken = json_array_size(failures) == 0;
-	}
-	rc = resume(g, pods, failures);
-	sigprocmask(SIG_SETMASK, &previous, NULL);
-	if (rc == 0)
-		return 0;
-	return fail_hint(
-		"hook",
-		taken ? format("Snapshot %s was created. Check that the application has resumed.",
-			       name)
-		      : "No snapshot was created.",
-		"%s", summarize(failures));
+	if (hooked_snapshot_take(&a.steps, &failure) < 0)
+		return fail_hint("hook", "No snapshot was created.", "%s", summarize(a.failures));
+	if (a.steps.post_failed)
+		return fail_hint(
+			"hook",
+			format("Snapshot %s was created. Check that the application has resumed.",
+			       name),
+			"%s", summarize(a.failures));
+	return 0;
 }
 
 bool hooks_are_abandoned(const struct app_group *g)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-app_deps = [repository_dep, ctl_common_dep, dep_yaml, dependency('libnbd', include_type: sys)]
+app_deps = [repository_dep, ctl_common_dep, dep_yaml]
 app_parsing_sources = files('archive.c', 'document.c', 'mapping.c', 'object.c', 'omission.c', 'pod_exec.c')
 app_lib = static_library('ts_app', app_parsing_sources,
   files('apply.c', 'capture.c', 'cluster.c', 'converge.c', 'copy.c', 'drill.c', 'group.c', 'heartbeat.c', 'hooks.c',

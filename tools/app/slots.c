@@ -12,12 +12,11 @@
  */
 #include "tools/app/slots.h"
 
-#include <libnbd.h>
-
 #include "engine/base/size.h"
 #include "engine/uring/address.h"
 #include "engine/uring/address_input.h"
 #include "tools/app/archive.h"
+#include "tools/backup/nbd_link.h"
 
 #define PREVIEW_PREFIX SLOTS_VOLUME "-"
 #define IO_BYTES (1u << 20)
@@ -25,63 +24,32 @@
 #define READ_ATTEMPTS 5
 
 struct slots {
-	struct nbd_handle *nbd;
+	struct nbd_link link;
 	const char *name;	   /* for messages */
 	struct slot_header newest; /* its sequence is 0 if there is none */
 	bool damaged;
 };
 
-/* Wait for a command, or for the handshake if its cookie is 0. */
-static int complete(const struct slots *s, int64_t cookie)
+static int access_failed(const struct slots *s)
 {
-	for (int polled = 1; cookie >= 0 && polled >= 0; polled = nbd_poll(s->nbd, IO_TIMEOUT_MS)) {
-		int done = cookie != 0 ? nbd_aio_command_completed(s->nbd, (uint64_t)cookie)
-				       : nbd_aio_is_ready(s->nbd);
-
-		if (done > 0)
-			return 0;
-		if (done < 0)
-			break;
-		if (polled == 0)
-			return fail("timeout", "cannot access %s: the site does not respond",
-				    s->name);
-	}
+	if (s->link.timed_out)
+		return fail("timeout", "cannot access %s: the site does not respond", s->name);
 	return fail_hint("io", "Check that the site's NBD allow list admits this client.",
-			 "cannot access %s: %s", s->name, or_else(nbd_get_error(), "disconnected"));
+			 "cannot access %s: %s", s->name, failure.message);
 }
 
-static int transfer(const struct slots *s, uint8_t *data, uint64_t bytes, uint64_t offset,
-		    bool write)
+static int transfer(struct slots *s, uint8_t *data, uint64_t bytes, uint64_t offset, bool write)
 {
 	bytes = u64_round_up(bytes, BLOCK_BYTES);
 	for (uint64_t done = 0; done < bytes; done += IO_BYTES) {
 		size_t part = MIN(IO_BYTES, bytes - done);
 
-		if (complete(s, write ? nbd_aio_pwrite(s->nbd, data + done, part, offset + done,
-						       NBD_NULL_COMPLETION, LIBNBD_CMD_FLAG_FUA)
-				      : nbd_aio_pread(s->nbd, data + done, part, offset + done,
-						      NBD_NULL_COMPLETION, 0)) < 0)
-			return -1;
+		if ((write ? nbd_link_write(&s->link, offset + done, data + done, part, &failure)
+			   : nbd_link_read(&s->link, offset + done, part, data + done, &failure)) <
+		    0)
+			return access_failed(s);
 	}
-	return 0;
-}
-
-static int start_connection(struct nbd_handle *nbd, const struct storage_site *site,
-			    const char *export)
-{
-	char text[ADDRESS_BYTES_MAX + 1];
-	struct address address;
-
-	if (nbd == NULL || nbd_set_export_name(nbd, export) < 0 ||
-	    address_complete(site->nbd, PORT_NBD, false, text) < 0 ||
-	    address_parse(text, &address) < 0)
-		return -1;
-	if (address.is_unix)
-		return nbd_aio_connect_unix(nbd, address.host);
-	if (is_set(site->nbd_certs) && (nbd_set_tls(nbd, LIBNBD_TLS_REQUIRE) < 0 ||
-					nbd_set_tls_certificates(nbd, site->nbd_certs) < 0))
-		return -1;
-	return nbd_aio_connect_tcp(nbd, address.host, format("%u", address.port));
+	return !write || nbd_link_flush(&s->link, &failure) == 0 ? 0 : access_failed(s);
 }
 
 static uint64_t slot_offset(uint64_t sequence)
@@ -95,12 +63,15 @@ static int slots_open(struct slots *s, const struct app_group *g, const struct s
 {
 	static const struct slot_header blank;
 	struct slot_header *header = scope_allocate(BLOCK_BYTES);
+	char address[ADDRESS_BYTES_MAX + 1];
 
-	*s = (struct slots){nbd_create(),
+	*s = (struct slots){{.silence_ms = IO_TIMEOUT_MS},
 			    format("volume %s/" SLOTS_VOLUME " at site %s", g->name, site->name)};
-	if (complete(s, start_connection(s->nbd, site,
-					 format("%s/" SLOTS_VOLUME "%s", g->name, suffix))) < 0)
-		return -1;
+	if (address_complete(site->nbd, PORT_NBD, false, address) < 0)
+		return fail("config", "cannot access %s: invalid address %s", s->name, site->nbd);
+	if (nbd_link_open(&s->link, address, format("%s/" SLOTS_VOLUME "%s", g->name, suffix),
+			  or_else(site->nbd_certs, NULL), &failure) < 0)
+		return access_failed(s);
 	for (uint64_t slot = 0; slot < 2; slot++) {
 		if (transfer(s, (uint8_t *)header, BLOCK_BYTES, slot_offset(slot), false) < 0)
 			return -1;
@@ -112,14 +83,7 @@ static int slots_open(struct slots *s, const struct app_group *g, const struct s
 	return 0;
 }
 
-static void slots_close(const struct slots *s)
-{
-	if (s->nbd != NULL && nbd_aio_is_ready(s->nbd) > 0)
-		nbd_aio_disconnect(s->nbd, 0);
-	nbd_close(s->nbd);
-}
-
-static json_t *read_capture(const struct slots *s, const json_t *keys)
+static json_t *read_capture(struct slots *s, const json_t *keys)
 {
 	uint8_t *payload = scope_allocate(s->newest.payload_bytes + BLOCK_BYTES);
 
@@ -169,7 +133,7 @@ json_t *slots_read(struct app_group *g, struct storage_site *site, const char *s
 		if (suffix == NULL)
 			return NULL;
 		capture = slots_open(&s, g, site, suffix) == 0 ? read_capture(&s, keys) : NULL;
-		slots_close(&s);
+		nbd_link_close(&s.link);
 		if (capture != NULL || !failed_with("io") || attempt == READ_ATTEMPTS ||
 		    !backoff_wait(&backoff))
 			return capture;
@@ -208,7 +172,7 @@ json_t *slots_read_newest(struct app_group *g, struct storage_site *site, const 
 	return snapshot != NULL ? slots_read(g, site, snapshot, keys) : NULL;
 }
 
-static int write_capture(const struct slots *s, const json_t *capture, const json_t *keys)
+static int write_capture(struct slots *s, const json_t *capture, const json_t *keys)
 {
 	struct slot_header *header = scope_allocate(BLOCK_BYTES);
 	uint64_t sequence = s->newest.sequence + 1;
@@ -281,7 +245,7 @@ int slots_write(struct app_group *g, const json_t *capture, const json_t *keys, 
 	if (group_change(g, PACK("{ss}", APP_CAPTURE, serialize(intent)), APP_CAPTURE) == 0 &&
 	    slots_open(&s, g, g->site, format("+%s", token)) == 0)
 		rc = write_capture(&s, capture, keys);
-	slots_close(&s);
+	nbd_link_close(&s.link);
 	cause = failure;
 	if (group_release(g, SLOTS_VOLUME, node) < 0 && rc == 0)
 		return -1;

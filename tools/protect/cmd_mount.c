@@ -15,8 +15,8 @@
 #include <unistd.h>
 
 #include "engine/uring/address_input.h"
+#include "tools/backup/nbd_link.h"
 #include "tools/protect/mount.h"
-#include "tools/protect/nbd_link.h"
 #include "tools/protect/repository.h"
 
 struct mounting {

@@ -3,8 +3,7 @@
  * A drill recovers a group under a temporary name, checks it and deletes it.
  *
  * The copy is an unreplicated clone of a snapshot, or a restored backup.  A streaming replica asks
- * the primary for a fresh snapshot, so the drill sees the replica's current content.  The RTO runs
- * from the start of the recovery to the end of the check.
+ * the primary for a fresh snapshot, so the drill sees the replica's current content.
  *
  * A note in STATE/drills names what the drill may create, and the drill holds a lock on a file next
  * to it.  The agent cleans up after any note whose lock is free.
@@ -12,13 +11,14 @@
 #include "tools/protect/drill.h"
 
 #include <fcntl.h>
-#include <libnbd.h>
 #include <limits.h>
 #include <sys/file.h>
 #include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "tools/backup/nbd_link.h"
+#include "tools/common/rehearsal.h"
 #include "tools/protect/hook.h"
 
 #define CLONE_PREFIX "drill-"
@@ -29,12 +29,12 @@
 #define SETTLE_S 90	      /* by then, no request of a killed drill is still under way */
 
 struct drill {
+	struct rehearsal steps;
 	const struct context *context;
 	const struct drill_plan *plan;
 	const char *group;
 	char clone[NAME_BYTES];
 	struct outcome measured;
-	uint64_t begun_ns;
 	bool requested, arrived; /* the fresh snapshot */
 };
 
@@ -98,15 +98,15 @@ static int64_t stream_lag_ms(const Adm__Group *g, const char *site)
 								: p->lag_seconds)));
 }
 
-static void set_point(struct drill *d, const char *snapshot, int64_t time_s, int64_t disaster_s)
+static void set_point(struct drill *d, const char *snapshot, int64_t time_s)
 {
 	COPY(d->measured.snapshot, snapshot);
-	d->measured.point_s = time_s;
-	d->measured.rpo_ms = 1000 * MAX(0, disaster_s - time_s);
+	d->steps.point_s = time_s;
 }
 
-static int choose_snapshot(struct drill *d, struct ts_error *error)
+static int choose_snapshot(struct rehearsal *steps, struct ts_error *error)
 {
+	struct drill *d = container_of(steps, struct drill, steps);
 	Adm__Response *status = site_status(d->context->client, d->group, error);
 	struct site_snapshots list = {0};
 	const struct site_snapshot *s;
@@ -121,14 +121,14 @@ static int choose_snapshot(struct drill *d, struct ts_error *error)
 	d->arrived = d->requested && relay_and_wait(d, true, error) == 0;
 	if (d->arrived) {
 		fresh_name(d, d->measured.snapshot);
-		d->measured.point_s = wall_s();
-		d->measured.rpo_ms = lag_ms;
+		steps->point_s = wall_s();
+		steps->lag_ms = lag_ms;
 		return 0;
 	}
 	rc = site_snapshots(d->context->client, d->group, &list, error);
 	s = site_snapshot_find(&list, d->plan->snapshot);
 	if (s != NULL)
-		set_point(d, s->name, s->time_s, wall_s());
+		set_point(d, s->name, s->time_s);
 	else if (rc == 0 && d->plan->snapshot[0] != '\0')
 		rc = FAIL(error, "not_found", "this site has no snapshot named %s",
 			  d->plan->snapshot);
@@ -140,83 +140,50 @@ static int choose_snapshot(struct drill *d, struct ts_error *error)
 	return rc;
 }
 
-static int recover_replica(struct drill *d, struct ts_error *error)
+static int recover_replica(struct rehearsal *steps, struct ts_error *error)
 {
+	struct drill *d = container_of(steps, struct drill, steps);
 	Adm__Request *request =
 		REQUEST_OF(CLONE, clone, .group = (char *)d->group, .name = d->measured.snapshot,
 			   .new_group = d->clone, .local = true);
 
-	if (choose_snapshot(d, error) < 0)
-		return -1;
-	d->begun_ns = monotonic_ns();
 	request->timeout_ms = 2 * WAIT_NS / MS_NS;
 	return ts_call(d->context->client, request, 0, NULL, error);
 }
 
-static int recover_backup(struct drill *d, struct ts_error *error)
+static int recover_backup(struct rehearsal *steps, struct ts_error *error)
 {
-	int64_t disaster_s = wall_s();
+	struct drill *d = container_of(steps, struct drill, steps);
 	struct backup_result result;
 	struct backup_repo *repo;
 	int rc;
 
-	d->begun_ns = monotonic_ns();
 	if (context_open_target(d->context, d->plan->from, &repo, error) < 0)
 		return -1;
 	rc = backup_restore(repo, d->context->client, d->group, d->plan->snapshot, d->clone,
 			    &result, error);
-	set_point(d, result.point.name, result.point.time_s, disaster_s);
+	set_point(d, result.point.name, result.point.time_s);
 	backup_close(repo);
 	return rc;
 }
 
-/* Wait for a command, or for the handshake if its cookie is 0. */
-static int await_nbd(struct nbd_handle *nbd, int64_t cookie, struct ts_error *error)
-{
-	int state = cookie < 0 ? -1 : 0;
-
-	while (state == 0) {
-		state = cookie != 0 ? nbd_aio_command_completed(nbd, (uint64_t)cookie)
-				    : nbd_aio_is_ready(nbd);
-		if (state == 0) {
-			int polled = nbd_poll(nbd, WAIT_NS / MS_NS);
-
-			if (polled == 0)
-				return FAIL(error, "io", "the request timed out");
-			state = polled < 0 ? -1 : 0;
-		}
-	}
-	return state > 0 ? 0 : FAIL(error, "io", "%s", nbd_get_error());
-}
-
 /* Open the volume as a client would, and read and rewrite its first block. */
-static int probe(const char *uri, const Adm__Volume *v, struct ts_error *error)
+static int probe(const struct drill *d, const Adm__Volume *v, struct ts_error *error)
 {
-	struct nbd_handle *nbd = nbd_create();
+	struct nbd_link link = {.silence_ms = WAIT_NS / MS_NS};
+	char address[PATH_MAX], export[2 * NAME_BYTES];
 	size_t bytes = MIN(v->size, BLOCK_BYTES);
 	uint8_t block[BLOCK_BYTES];
-	int rc = await_nbd(nbd, nbd != NULL ? nbd_aio_connect_uri(nbd, uri) : -1, error);
+	bool usable;
 
-	if (rc == 0)
-		rc = await_nbd(nbd, nbd_aio_pread(nbd, block, bytes, 0, NBD_NULL_COMPLETION, 0),
-			       error);
-	if (rc == 0)
-		rc = await_nbd(nbd,
-			       nbd_aio_pwrite(nbd, block, bytes, 0, NBD_NULL_COMPLETION,
-					      LIBNBD_CMD_FLAG_FUA),
-			       error);
-	if (rc == 0)
-		nbd_aio_disconnect(nbd, 0);
-	nbd_close(nbd);
-	return rc == 0 ? 0 : FAIL(error, "io", "cannot use volume %s: %s", v->name, error->message);
-}
-
-static void volume_uri(const struct drill *d, const char *volume, char ret[PATH_MAX])
-{
-	char socket[URI_TEXT_BYTES];
-
-	format_into(ret, PATH_MAX, "nbd+unix:///%s/%s?socket=%s", d->clone, volume,
-		    uri_escape(d->context->nbd_socket, socket));
+	FORMAT(address, "unix:%s", d->context->nbd_socket);
+	FORMAT(export, "%s/%s", d->clone, v->name);
+	usable = nbd_link_open(&link, address, export, NULL, error) == 0 &&
+		 nbd_link_read(&link, 0, bytes, block, error) == 0 &&
+		 nbd_link_write(&link, 0, block, bytes, error) == 0 &&
+		 nbd_link_flush(&link, error) == 0;
+	nbd_link_close(&link);
+	return usable ? 0 : FAIL(error, "io", "cannot use volume %s: %s", v->name, error->message);
 }
 
 static int check(const struct drill *d, const Adm__Group *copy, struct ts_error *error)
@@ -227,20 +194,20 @@ static int check(const struct drill *d, const Adm__Group *copy, struct ts_error 
 				 d->group,
 				 .timeout_ms = 1000ull * d->plan->timeout_s,
 				 .kill_leftovers = true};
-	char uri[PATH_MAX], volumes[VOLUMES_MAX * NAME_BYTES] = "";
+	char uri[PATH_MAX], socket[URI_TEXT_BYTES], volumes[VOLUMES_MAX * NAME_BYTES] = "";
 
 	if (copy->n_volumes == 0)
 		return FAIL(error, "failed", "the recovered group has no volumes");
 	for (size_t i = 0; i < copy->n_volumes; i++) {
-		volume_uri(d, copy->volumes[i]->name, uri);
-		if (probe(uri, copy->volumes[i], error) < 0)
+		if (probe(d, copy->volumes[i], error) < 0)
 			return -1;
 		format_into(volumes + strlen(volumes), sizeof(volumes) - strlen(volumes), "%s%s",
 			    i > 0 ? " " : "", copy->volumes[i]->name);
 	}
 	if (call.command == NULL && call.name[0] == '\0')
 		return 0;
-	volume_uri(d, copy->volumes[0]->name, uri);
+	FORMAT(uri, "nbd+unix:///%s/%s?socket=%s", d->clone, copy->volumes[0]->name,
+	       uri_escape(d->context->nbd_socket, socket));
 	call.environment =
 		json_pack("{ss ss ss ss ss}", "TWINSHORE_CLONE", d->clone, "TWINSHORE_VOLUMES",
 			  volumes, "TWINSHORE_URI", uri, "TWINSHORE_NBD_SOCKET",
@@ -248,8 +215,10 @@ static int check(const struct drill *d, const Adm__Group *copy, struct ts_error 
 	return hook_run(d->context, &call, error);
 }
 
-static int serve_and_check(struct drill *d, struct ts_error *error)
+static int serve_and_check(struct rehearsal *steps, struct ts_error *error)
 {
+	struct drill *d = container_of(steps, struct drill, steps);
+
 	for (uint64_t deadline = monotonic_ns() + WAIT_NS; monotonic_ns() < deadline;
 	     sleep_ns(POLL_NS)) {
 		Adm__Response *status = site_status(d->context->client, d->clone, error);
@@ -303,9 +272,19 @@ static int clean_up(const struct drill *d, bool settled, struct ts_error *error)
 	return 0;
 }
 
+static int finish(struct rehearsal *steps, const struct ts_error *cause, struct ts_error *error)
+{
+	const struct drill *d = container_of(steps, struct drill, steps);
+
+	/* If this fails, the agent tries again. */
+	(void)!clean_up(d,
+			d->requested == d->arrived && (cause == NULL || ts_error_is(cause, "hook")),
+			error);
+	return 0;
+}
+
 static int rehearse(struct drill *d, struct ts_error *error)
 {
-	struct ts_error ignored; /* the agent tries again */
 	char path[PATH_MAX];
 	int lock, rc;
 
@@ -322,13 +301,7 @@ static int rehearse(struct drill *d, struct ts_error *error)
 	rc = document_save(
 		path, json_pack("{ss sI}", "group", d->group, "time", (json_int_t)wall_s()), error);
 	if (rc == 0)
-		rc = d->plan->from[0] != '\0' ? recover_backup(d, error)
-					      : recover_replica(d, error);
-	if (rc == 0)
-		rc = serve_and_check(d, error);
-	d->measured.rto_ms = (int64_t)((monotonic_ns() - d->begun_ns) / MS_NS) + 1;
-	(void)!clean_up(d, d->requested == d->arrived && (rc == 0 || ts_error_is(error, "hook")),
-			&ignored);
+		rc = rehearsal_run(&d->steps, error);
 	close(lock);
 	return rc;
 }
@@ -336,7 +309,13 @@ static int rehearse(struct drill *d, struct ts_error *error)
 int drill_run(const struct context *c, const struct drill_plan *plan, struct outcome *o,
 	      struct ts_error *error)
 {
-	struct drill d = {.context = c, .plan = plan, .group = plan->group, .clone = CLONE_PREFIX};
+	bool of_backup = plan->from[0] != '\0';
+	struct drill d = {{of_backup ? NULL : choose_snapshot,
+			   of_backup ? recover_backup : recover_replica, serve_and_check, finish},
+			  c,
+			  plan,
+			  plan->group,
+			  CLONE_PREFIX};
 	uint8_t nonce[NONCE_BYTES];
 
 	COPY(o->target, plan->from);
@@ -349,6 +328,9 @@ int drill_run(const struct context *c, const struct drill_plan *plan, struct out
 		return -1;
 	}
 	*o = d.measured;
+	o->point_s = d.steps.point_s;
+	o->rpo_ms = d.steps.rpo_ms;
+	o->rto_ms = d.steps.rto_ms;
 	o->success_s = wall_s();
 	o->error[0] = '\0';
 	context_event(c, d.group, "drill", false,

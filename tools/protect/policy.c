@@ -224,22 +224,6 @@ int policy_retain(struct policy_host *h, struct ts_error *error)
 	return retain(h, true, error);
 }
 
-/* A hook failure that does not prevent the snapshot is left in the outcome. */
-static int take_with_hooks(struct policy_host *h, bool exists, struct outcome *o,
-			   struct ts_error *error)
-{
-	int rc = exists ? 0 : h->pre_hook(h, o->snapshot, error);
-	struct ts_error post;
-
-	outcome_set_error(o, rc < 0 ? error->message : "");
-	if (!exists && (rc == 0 || h->policy->despite_hook))
-		rc = h->create(h, o->snapshot, error);
-	o->owes_post_hook = h->post_hook(h, o->snapshot, rc == 0, &post) < 0;
-	if (o->owes_post_hook)
-		outcome_set_error(o, post.message);
-	return rc;
-}
-
 /*
  * A snapshot with the run's name is that of an interrupted attempt only if it follows the last run.
  * One from a discarded branch must not pass for the present state, so we borrow a later second.
@@ -261,12 +245,19 @@ static int take(struct policy_host *h, struct site_snapshots *own, int64_t slot_
 		struct outcome *o, struct ts_error *error)
 {
 	const struct site_snapshot *s;
+	int rc;
 
 	if (h->list(h, own, error) < 0)
 		return -1;
 	name_run(h->policy, own, slot_s, o);
-	if (take_with_hooks(h, site_snapshot_find(own, o->snapshot) != NULL, o, error) < 0 ||
-	    h->list(h, own, error) < 0)
+	h->snapshot.name = o->snapshot;
+	h->snapshot.exists = site_snapshot_find(own, o->snapshot) != NULL;
+	h->snapshot.despite_pre_hook = h->policy->despite_hook;
+	rc = hooked_snapshot_take(&h->snapshot, error);
+	/* A hook failure that does not prevent the snapshot is left in the outcome. */
+	o->owes_post_hook = h->snapshot.post_failed;
+	outcome_set_error(o, h->snapshot.hook_error.message);
+	if (rc < 0 || h->list(h, own, error) < 0)
 		return -1;
 	s = site_snapshot_find(own, o->snapshot);
 	if (s == NULL)

@@ -11,6 +11,7 @@
 #include "engine/option/option.h"
 #include "tools/backup/retention.h"
 #include "tools/backup/site.h"
+#include "tools/common/hooked_snapshot.h"
 #include "tools/protect/schedule.h"
 
 #define POLICY_NAME_BYTES_MAX 46u /* leaves space for the time in a snapshot's name */
@@ -77,12 +78,9 @@ void policy_outcome(const json_t *labels, const struct policy *p, struct outcome
 /* --- policy.c --- */
 
 struct policy_host {
+	struct hooked_snapshot snapshot; /* the host supplies its steps */
 	/* The policy's own snapshots, in the order of the group's history. */
 	int (*list)(struct policy_host *h, struct site_snapshots *ret, struct ts_error *error);
-	int (*pre_hook)(struct policy_host *h, const char *snapshot, struct ts_error *error);
-	int (*create)(struct policy_host *h, const char *snapshot, struct ts_error *error);
-	int (*post_hook)(struct policy_host *h, const char *snapshot, bool created,
-			 struct ts_error *error);
 	int (*remove)(struct policy_host *h, const char *snapshot, struct ts_error *error);
 	/* Store the outcome in the label `prefix` + policy, and in `labels`. */
 	int (*record)(struct policy_host *h, const char *prefix, const struct outcome *o,

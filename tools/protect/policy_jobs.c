@@ -66,8 +66,9 @@ static int host_list(struct policy_host *h, struct site_snapshots *ret, struct t
 				error);
 }
 
-static int host_create(struct policy_host *h, const char *snapshot, struct ts_error *error)
+static int host_create(struct hooked_snapshot *s, struct ts_error *error)
 {
+	struct policy_host *h = container_of(s, struct policy_host, snapshot);
 	const struct context *c = host_of(h)->context;
 	char epoch[32], *group = (char *)host_of(h)->group->name;
 	Adm__Label *labels[] = {LABEL_OF(PROTECT_OWNER, h->policy->name),
@@ -75,7 +76,7 @@ static int host_create(struct policy_host *h, const char *snapshot, struct ts_er
 				LABEL_OF(PROTECT_SHIP, h->policy->ship)};
 	Adm__Request *request =
 		REQUEST_OF(SNAPSHOT_ENSURE, snapshot_ensure, .group = group,
-			   .name = (char *)snapshot, .labels = labels,
+			   .name = (char *)s->name, .labels = labels,
 			   .n_labels = h->policy->ship[0] != '\0' ? 3 : 2, .scheduled = true);
 	Adm__Response *status = site_status(c->client, group, error);
 
@@ -117,24 +118,30 @@ static void host_skipped(struct policy_host *h, const char *snapshot)
 		      host->group->name, snapshot, h->policy->backup);
 }
 
-static int host_pre_hook(struct policy_host *h, const char *snapshot, struct ts_error *error)
+static int host_pre_hook(struct hooked_snapshot *s, struct ts_error *error)
 {
-	return pre_hook_run(host_of(h)->context, host_of(h)->group->name, h->policy, snapshot,
-			    error);
+	const struct host *h = container_of(s, struct host, base.snapshot);
+
+	return pre_hook_run(h->context, h->group->name, h->base.policy, s->name, error);
 }
 
-static int host_post_hook(struct policy_host *h, const char *snapshot, bool created,
-			  struct ts_error *error)
+static int host_post_hook(struct hooked_snapshot *s, bool created, struct ts_error *error)
 {
-	return post_hook_run(host_of(h)->context, host_of(h)->group->name, h->policy, snapshot,
-			     created, error);
+	const struct host *h = container_of(s, struct host, base.snapshot);
+
+	return post_hook_run(h->context, h->group->name, h->base.policy, s->name, created, error);
 }
 
 static struct host host_for(const struct context *c, const struct job *job)
 {
 	schedule_select_zone(&JOB_POLICY(job)->schedule);
-	return (struct host){{host_list, host_pre_hook, host_create, host_post_hook, host_remove,
-			      host_record, host_skipped, JOB_POLICY(job), JOB_VIEW(job)->labels},
+	return (struct host){{{host_pre_hook, host_create, host_post_hook},
+			      host_list,
+			      host_remove,
+			      host_record,
+			      host_skipped,
+			      JOB_POLICY(job),
+			      JOB_VIEW(job)->labels},
 			     c,
 			     JOB_VIEW(job)};
 }

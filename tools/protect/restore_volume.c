@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "proto/holders.h"
-#include "tools/protect/nbd_link.h"
+#include "tools/backup/nbd_link.h"
 #include "tools/protect/restore.h"
 
 #define SOURCE_LABEL BACKUP_RESTORE_SOURCE_LABEL

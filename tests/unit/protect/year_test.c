@@ -47,27 +47,26 @@ static int sim_list(struct policy_host *h, struct site_snapshots *ret, struct ts
 	return step(error);
 }
 
-static int sim_pre(struct policy_host *h, const char *snapshot, struct ts_error *error)
+static int sim_pre(struct hooked_snapshot *h, struct ts_error *error)
 {
 	w.frozen = true;
 	return step(error);
 }
 
-static int sim_create(struct policy_host *h, const char *name, struct ts_error *error)
+static int sim_create(struct hooked_snapshot *h, struct ts_error *error)
 {
 	struct site_snapshot s = {.lsn = w.created.count + 1, .time_s = w.now, .readable = true};
 
 	ck_assert(w.frozen);
 	if (w.full)
 		return FAIL(error, "full", "the store is full");
-	COPY(s.name, name);
+	COPY(s.name, h->name);
 	*APPEND(w.snapshots.items, w.snapshots.count) = s;
 	*APPEND(w.created.items, w.created.count) = s;
 	return step(error);
 }
 
-static int sim_post(struct policy_host *h, const char *snapshot, bool created,
-		    struct ts_error *error)
+static int sim_post(struct hooked_snapshot *h, bool created, struct ts_error *error)
 {
 	if (step(error) < 0)
 		return -1;
@@ -110,8 +109,13 @@ static void begin(const char *schedule, const char *zone)
 {
 	struct ts_error error;
 
-	w = (struct world){.host = {sim_list, sim_pre, sim_create, sim_post, sim_remove, sim_record,
-				    sim_skipped, &w.policy, json_object()},
+	w = (struct world){.host = {{sim_pre, sim_create, sim_post},
+				    sim_list,
+				    sim_remove,
+				    sim_record,
+				    sim_skipped,
+				    &w.policy,
+				    json_object()},
 			   .policy = {.name = "p", .keep = KEEP, .since_s = YEAR_BEGIN},
 			   .now = YEAR_BEGIN,
 			   .seed = 1};

@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A libnbd connection on which every wait has a deadline. */
-#ifndef TS_PROTECT_NBD_LINK_H
-#define TS_PROTECT_NBD_LINK_H
+#ifndef TS_BACKUP_NBD_LINK_H
+#define TS_BACKUP_NBD_LINK_H
 
 #include "tools/common/util.h"
 
 struct nbd_link {
 	struct nbd_handle *handle; /* NULL: closed */
-	int failure;		   /* the errno of a failed request since the last wait */
+	bool timed_out;
+	int failure;	/* the errno of a failed request since the last wait */
+	int silence_ms; /* how long the server may not answer; set before opening, or 0 */
 	uint64_t bytes;
 	uint32_t block_bytes;
 };

@@ -3,7 +3,7 @@
  * libnbd's blocking calls wait forever, so we use its asynchronous ones and poll with a timeout.  A
  * timeout or a broken connection closes the link, and later requests fail.
  */
-#include "tools/protect/nbd_link.h"
+#include "tools/backup/nbd_link.h"
 
 #include <errno.h>
 #include <libnbd.h>
@@ -30,8 +30,9 @@ static int broken(struct nbd_link *l, const char *cause, struct ts_error *error)
 
 static int poll_once(struct nbd_link *l, struct ts_error *error)
 {
-	int rc = nbd_poll(l->handle, SILENCE_MS);
+	int rc = nbd_poll(l->handle, l->silence_ms);
 
+	l->timed_out = rc == 0;
 	if (rc > 0)
 		return 0;
 	return broken(l, rc == 0 ? "the NBD server does not answer" : nbd_get_error(), error);
@@ -55,7 +56,8 @@ static int start_connecting(struct nbd_handle *h, const char *address, const cha
 int nbd_link_open(struct nbd_link *l, const char *address, const char *export, const char *certs,
 		  struct ts_error *error)
 {
-	*l = (struct nbd_link){nbd_create()};
+	*l = (struct nbd_link){nbd_create(),
+			       .silence_ms = l->silence_ms != 0 ? l->silence_ms : SILENCE_MS};
 	if (l->handle == NULL)
 		return FAIL(error, "no_memory", "out of memory");
 	if (nbd_set_export_name(l->handle, export) < 0 ||
