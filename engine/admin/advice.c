@@ -7,18 +7,14 @@
  * and a site is named as one to restart only if it is not connected.
  */
 #include "engine/admin/advice.h"
+#include "engine/base/vformat.h"
 
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
 PRINTF_LIKE(2, 3) static bool advise(char *ret, const char *format, ...)
 {
-	va_list args;
-
-	va_start(args, format);
-	vsnprintf(ret, ADVICE_BYTES, format, args);
-	va_end(args);
+	VFORMAT(ret, ADVICE_BYTES, format);
 	return true;
 }
 

@@ -7,12 +7,12 @@
  */
 #include "engine/admin/arena.h"
 
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/assert.h"
+#include "engine/base/vformat.h"
 
 #define CHUNK_ROOM 8192u
 
@@ -58,9 +58,10 @@ void arena_fini(struct arena *a)
 	}
 	a->chunks = NULL;
 	a->bytes = 0;
+	a->failed = false;
 }
 
-void *arena_take(struct arena *a, size_t bytes)
+static void *take(struct arena *a, size_t bytes)
 {
 	struct arena_chunk *c = a->chunks;
 	size_t room;
@@ -87,6 +88,23 @@ void *arena_take(struct arena *a, size_t bytes)
 	return piece;
 }
 
+void *arena_take(struct arena *a, size_t bytes)
+{
+	void *piece = take(a, bytes);
+
+	a->failed |= piece == NULL;
+	return piece;
+}
+
+void *arena_message(struct arena *a, const ProtobufCMessageDescriptor *type)
+{
+	void *m = arena_take(a, type->sizeof_message);
+
+	if (m != NULL)
+		protobuf_c_message_init(type, m);
+	return m;
+}
+
 char *arena_text(struct arena *a, const char *text)
 {
 	size_t bytes = strlen(text) + 1;
@@ -100,10 +118,7 @@ char *arena_text(struct arena *a, const char *text)
 char *arena_format(struct arena *a, const char *fmt, ...)
 {
 	char text[1024];
-	va_list ap;
 
-	va_start(ap, fmt);
-	vsnprintf(text, sizeof(text), fmt, ap);
-	va_end(ap);
+	VFORMAT(text, sizeof(text), fmt);
 	return arena_text(a, text);
 }

@@ -4,6 +4,7 @@
 #define TS_ADMIN_ARENA_H
 
 #include <protobuf-c/protobuf-c.h>
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -16,6 +17,7 @@ struct arena {
 	/* Optional and borrowed: the allocator returns it for the first large field that fits. */
 	void *spare;
 	size_t spare_bytes;
+	bool failed; /* since init, some allocation has returned NULL */
 	/* fields below are private */
 	struct arena_chunk *chunks; /* the newest first */
 	size_t bytes, bytes_max;
@@ -30,6 +32,8 @@ static inline void *arena_provide(void *arena, size_t bytes) /* the same as a ca
 {
 	return arena_take(arena, bytes);
 }
+/* An initialized message; NULL like arena_take. */
+void *arena_message(struct arena *a, const ProtobufCMessageDescriptor *type);
 /* A copy; NULL like arena_take. */
 char *arena_text(struct arena *a, const char *text);
 PRINTF_LIKE(2, 3)

@@ -19,16 +19,7 @@ struct page {
 	const char *group;
 	uint32_t skip, row;
 	Adm__ClientsReply *reply;
-	bool failed;
 };
-
-static char *text(struct page *p, const char *from)
-{
-	char *copy = arena_text(p->arena, from);
-
-	p->failed |= copy == NULL;
-	return copy;
-}
 
 static void add_row(void *arg, const struct volume_activity *v, const struct client_activity *c)
 {
@@ -38,14 +29,12 @@ static void add_row(void *arg, const struct volume_activity *v, const struct cli
 
 	if (p->row++ < p->skip || p->row - p->skip > PAGE_ROWS)
 		return;
-	m = arena_take(p->arena, sizeof(*m));
-	p->failed |= m == NULL;
+	m = arena_message(p->arena, &adm__activity__descriptor);
 	if (m == NULL)
 		return;
-	adm__activity__init(m);
-	m->group = text(p, v->group);
-	m->volume = text(p, v->volume);
-	m->snapshot = text(p, v->snapshot);
+	m->group = arena_text(p->arena, v->group);
+	m->volume = arena_text(p->arena, v->volume);
+	m->snapshot = arena_text(p->arena, v->snapshot);
 	m->reads = totals->reads;
 	m->writes = totals->writes;
 	m->read_bytes = totals->read_bytes;
@@ -58,8 +47,8 @@ static void add_row(void *arg, const struct volume_activity *v, const struct cli
 		return;
 	}
 	m->id = c->id;
-	m->address = text(p, c->address);
-	m->certificate = text(p, c->certificate);
+	m->address = arena_text(p->arena, c->address);
+	m->certificate = arena_text(p->arena, c->certificate);
 	m->since_ns = c->since.v;
 	m->read_only = c->read_only;
 	p->reply->clients[p->reply->n_clients++] = m;
@@ -75,12 +64,11 @@ static void add_shard(const struct admin_server *shard, void *arg)
 Adm__ClientsReply *clients_page(struct arena *a, const struct admin_server *s, const char *group,
 				uint32_t skip)
 {
-	Adm__ClientsReply *m = arena_take(a, sizeof(*m));
+	Adm__ClientsReply *m = arena_message(a, &adm__clients_reply__descriptor);
 	struct page p = {a, group, skip, .reply = m};
 
 	if (m == NULL)
 		return NULL;
-	adm__clients_reply__init(m);
 	m->volumes = arena_take(a, PAGE_ROWS * sizeof(Adm__Activity *));
 	m->clients = arena_take(a, PAGE_ROWS * sizeof(Adm__Activity *));
 	if (m->volumes == NULL || m->clients == NULL)
@@ -88,7 +76,7 @@ Adm__ClientsReply *clients_page(struct arena *a, const struct admin_server *s, c
 	admin_visit_all(s, add_shard, &p);
 	m->monotonic_ns = clock_now(s->env->clock).v;
 	m->next = p.row > skip && p.row - skip > PAGE_ROWS ? skip + PAGE_ROWS : 0;
-	return p.failed ? NULL : m;
+	return a->failed ? NULL : m;
 }
 
 void serve_client_list(struct session *s, const Adm__ClientList *m, uint32_t timeout_ms)

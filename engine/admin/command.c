@@ -159,11 +159,10 @@ bool command_status_next(struct session *s)
 
 static Adm__Event *event_message(struct arena *a, const struct event *e)
 {
-	Adm__Event *m = arena_take(a, sizeof(*m));
+	Adm__Event *m = arena_message(a, &adm__event__descriptor);
 
 	if (m == NULL)
 		return NULL;
-	adm__event__init(m);
 	m->seq = e->seq;
 	m->time_ns = e->time.v;
 	m->kind = arena_text(a, event_kind_word(e->kind));

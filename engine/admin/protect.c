@@ -95,10 +95,9 @@ bool protect_site_status(struct arena *a, const struct admin_server *s, Adm__Sta
 
 	if (o == NULL)
 		return true;
-	m->protect = arena_take(a, sizeof(*m->protect));
+	m->protect = arena_message(a, &adm__protect_settings__descriptor);
 	if (m->protect == NULL)
 		return false;
-	adm__protect_settings__init(m->protect);
 	m->protect->state = (char *)o->state;
 	m->protect->hooks = (char *)o->hooks;
 	m->protect->hook_timeout_ms = o->hook_timeout_ms;

@@ -23,39 +23,26 @@
 
 #define DAY_NS (86400 * SEC_NS)
 
-static char *uuid_text(struct arena *a, const struct uuid *u)
-{
-	return arena_text(a, UUID_TEXT(u));
-}
-
 /* Site ids of a mask as names, in order of id. */
-static bool sites_text(struct arena *a, const struct admin_server *s, uint32_t mask, size_t *ret_n,
+static void sites_text(struct arena *a, const struct admin_server *s, uint32_t mask, size_t *ret_n,
 		       char ***ret)
 {
 	char **names = arena_take(a, 32 * sizeof(*names));
 	size_t n = 0;
 
-	if (names == NULL)
-		return false;
-	for (uint32_t id = 0; id < 32; id++) {
-		if ((mask >> id & 1u) == 0)
-			continue;
-		names[n] = arena_text(a, admin_site_name(s, id));
-		if (names[n++] == NULL)
-			return false;
-	}
+	for (uint32_t id = 0; names != NULL && id < 32; id++)
+		if ((mask >> id & 1u) != 0)
+			names[n++] = arena_text(a, admin_site_name(s, id));
 	*ret_n = n;
 	*ret = names;
-	return true;
 }
 
 static Adm__Usage *group_usage_of(struct arena *a, const struct group_usage *u)
 {
-	Adm__Usage *m = arena_take(a, sizeof(*m));
+	Adm__Usage *m = arena_message(a, &adm__usage__descriptor);
 
 	if (m == NULL)
 		return NULL;
-	adm__usage__init(m);
 	m->live = u->live_bytes;
 	m->journal = u->journal_bytes;
 	m->reserved = u->reserved_bytes;
@@ -97,11 +84,10 @@ static bool quorum_members(struct arena *a, const struct authority_status *q, Ad
 	if (m->members == NULL)
 		return false;
 	for (uint32_t i = 0; i < q->member_count; i++) {
-		Adm__Member *x = arena_take(a, sizeof(*x));
+		Adm__Member *x = arena_message(a, &adm__member__descriptor);
 
 		if (x == NULL)
 			return false;
-		adm__member__init(x);
 		x->name = arena_text(a, q->member[i].name);
 		x->id = q->member[i].id;
 		x->reachable = q->member[i].reachable || q->member[i].id == q->self;
@@ -118,37 +104,32 @@ static bool quorum_members(struct arena *a, const struct authority_status *q, Ad
 Adm__Quorum *status_quorum(struct arena *a, const struct admin_server *s)
 {
 	const struct authority_status *q = authority_status(s->o.authority);
-	Adm__Quorum *m = arena_take(a, sizeof(*m));
+	Adm__Quorum *m = arena_message(a, &adm__quorum__descriptor);
 
 	if (m == NULL)
 		return NULL;
-	adm__quorum__init(m);
 	m->state = arena_text(a, quorum_state_word(q));
 	m->term = q->term;
 	m->applied = q->applied;
 	m->generation = q->generation;
 	m->self = arena_text(a, s->o.site);
-	m->cluster = uuid_text(a, &q->cluster);
+	m->cluster = arena_text(a, UUID_TEXT(&q->cluster));
 	m->error = arena_text(a, q->rc < 0 ? err_text(q->rc) : "");
 	m->notice = arena_text(a, q->notice);
 	m->authority = (char *)(uintptr_t)(q->foreign ? "etcd"
 					   : q->alone ? "site"
 					   : q->told  ? "others"
 						      : "members");
-	if (m->state == NULL || m->self == NULL || m->cluster == NULL || m->error == NULL ||
-	    m->notice == NULL)
-		return NULL;
-	return quorum_members(a, q, m) ? m : NULL;
+	return quorum_members(a, q, m) && !a->failed ? m : NULL;
 }
 
 static Adm__Peer *status_peer(struct arena *a, const struct admin_server *s,
 			      const struct group_peer_status *p)
 {
-	Adm__Peer *m = arena_take(a, sizeof(*m));
+	Adm__Peer *m = arena_message(a, &adm__peer__descriptor);
 
 	if (m == NULL)
 		return NULL;
-	adm__peer__init(m);
 	m->site = arena_text(a, conductor_site_name(s->o.conductor, p->site));
 	m->mode = arena_text(a, p->ships ? "snapshot" : p->is_async ? "async" : "sync");
 	m->state = arena_text(a, p->state);
@@ -180,46 +161,24 @@ static Adm__Peer *status_peer(struct arena *a, const struct admin_server *s,
 	m->shipped_age_seconds = p->shipped_age_seconds;
 	m->ship_next_time_ns = p->ship_next.v;
 	m->rpo = arena_text(a, p->rpo_word);
-	if (m->shipped_name == NULL || m->rpo == NULL || m->recovery_site == NULL)
-		return NULL;
-	return m->reason != NULL && m->site != NULL && m->mode != NULL && m->state != NULL &&
-			       m->resync_rung != NULL
-		       ? m
-		       : NULL;
-}
-
-static bool status_peers(struct arena *a, const struct admin_server *s,
-			 const struct group_status *g, Adm__Group *m)
-{
-	m->peers = arena_take(a, SITES_MAX * sizeof(Adm__Peer *));
-	if (m->peers == NULL)
-		return false;
-	for (uint32_t i = 0; i < g->peer_count; i++) {
-		m->peers[i] = status_peer(a, s, &g->peers[i]);
-		if (m->peers[i] == NULL)
-			return false;
-		m->n_peers++;
-	}
-	return true;
+	return m;
 }
 
 Adm__Volume *status_volume(struct arena *a, const char *name, const struct volume_status *v)
 {
 	const struct option_table *t = &volume_option_table;
-	Adm__Volume *m = arena_take(a, sizeof(*m));
+	Adm__Volume *m = arena_message(a, &adm__volume__descriptor);
 
 	if (m == NULL)
 		return NULL;
-	adm__volume__init(m);
 	m->name = arena_text(a, name);
-	m->uuid = uuid_text(a, &v->uuid);
+	m->uuid = arena_text(a, UUID_TEXT(&v->uuid));
 	m->size = v->bytes;
 	m->used = v->used_bytes;
 	m->block_size = v->block_bytes;
 	m->clients = v->clients;
-	return m->name != NULL && m->uuid != NULL &&
-			       options_to_message(t, options_differing(t, &v->options, NULL),
-						  &v->options, &m->base, arena_provide, a)
+	return !a->failed && options_to_message(t, options_differing(t, &v->options, NULL),
+						&v->options, &m->base, arena_provide, a)
 		       ? m
 		       : NULL;
 }
@@ -244,47 +203,42 @@ static bool status_volumes(struct arena *a, const struct admin_server *s, Adm__G
 }
 
 /* The newest recovery point this site can vouch for: its own. */
-static bool status_recoverable(struct arena *a, const struct admin_server *s,
-			       const struct group_status *g, Adm__Group *m)
+static Adm__Recoverable *status_recoverable(struct arena *a, const struct admin_server *s,
+					    const struct group_status *g)
 {
-	Adm__Recoverable *r = arena_take(a, sizeof(*r));
+	Adm__Recoverable *r = arena_message(a, &adm__recoverable__descriptor);
 
 	if (r == NULL)
-		return false;
-	adm__recoverable__init(r);
+		return NULL;
 	r->site = arena_text(a, s->o.site);
 	r->lsn = g->head.v;
 	r->time_ns = g->newest_time.v;
-	m->newest_recoverable = r;
-	return r->site != NULL;
+	return r;
 }
 
-static bool group_texts(struct arena *a, const struct admin_server *s, const struct group_status *g,
+static void group_texts(struct arena *a, const struct admin_server *s, const struct group_status *g,
 			Adm__Group *m)
 {
 	if (s->o.is_shard)
 		m->store = (char *)s->o.store_path;
 	m->name = arena_text(a, g->name);
-	m->uuid = uuid_text(a, &g->uuid);
+	m->uuid = arena_text(a, UUID_TEXT(&g->uuid));
 	m->role = arena_text(a, group_role_word(g->role));
 	m->state = arena_text(a, group_state_word(g->state));
 	m->guarantee = arena_text(a, g->guarantee);
 	m->reason = arena_text(a, g->reason);
 	m->primary = arena_text(a, g->primary != 0 ? admin_site_name(s, g->primary) : "");
-	return m->name != NULL && m->uuid != NULL && m->role != NULL && m->state != NULL &&
-	       m->guarantee != NULL && m->reason != NULL && m->primary != NULL &&
-	       sites_text(a, s, g->isr_mask, &m->n_in_sync, &m->in_sync) &&
-	       sites_text(a, s, g->ack_mask, &m->n_ack_set, &m->ack_set);
+	sites_text(a, s, g->isr_mask, &m->n_in_sync, &m->in_sync);
+	sites_text(a, s, g->ack_mask, &m->n_ack_set, &m->ack_set);
 }
 
 static Adm__Group *status_group(struct arena *a, const struct admin_server *s,
 				const struct group_status *g)
 {
-	Adm__Group *m = arena_take(a, sizeof(*m));
+	Adm__Group *m = arena_message(a, &adm__group__descriptor);
 
 	if (m == NULL)
 		return NULL;
-	adm__group__init(m);
 	m->epoch = g->epoch;
 	m->cfg = g->cfg;
 	m->head_lsn = g->head.v;
@@ -310,11 +264,16 @@ static Adm__Group *status_group(struct arena *a, const struct admin_server *s,
 	m->usage = group_usage_of(a, &g->usage);
 	m->resync_done = g->resync_done_bytes;
 	m->resync_total = g->resync_total_bytes;
-	if (!options_to_message(&group_option_table,
+	m->newest_recoverable = status_recoverable(a, s, g);
+	group_texts(a, s, g, m);
+	m->peers = arena_take(a, SITES_MAX * sizeof(Adm__Peer *));
+	for (; m->peers != NULL && m->n_peers < g->peer_count; m->n_peers++)
+		m->peers[m->n_peers] = status_peer(a, s, &g->peers[m->n_peers]);
+	if (a->failed ||
+	    !options_to_message(&group_option_table,
 				options_differing(&group_option_table, &g->config, NULL),
 				&g->config, &m->base, arena_provide, a) ||
-	    !group_texts(a, s, g, m) || !status_peers(a, s, g, m) || !status_volumes(a, s, m) ||
-	    !status_recoverable(a, s, g, m) || !protect_group_status(a, s, m))
+	    !status_volumes(a, s, m) || !protect_group_status(a, s, m))
 		return NULL;
 	return m;
 }
@@ -348,12 +307,10 @@ bool status_find(const struct admin_server *s, const char *group, struct group_s
 
 #define WARNINGS_MAX 32u
 
-static bool warning_add(struct arena *a, Adm__StatusReply *m, const char *text)
+static void warning_add(struct arena *a, Adm__StatusReply *m, const char *text)
 {
-	if (text == NULL || m->n_warnings == WARNINGS_MAX)
-		return true;
-	m->warnings[m->n_warnings] = arena_text(a, text);
-	return m->warnings[m->n_warnings++] != NULL;
+	if (text != NULL && m->n_warnings < WARNINGS_MAX)
+		m->warnings[m->n_warnings++] = arena_text(a, text);
 }
 
 static bool status_warnings(struct arena *a, const struct admin_server *s, Adm__StatusReply *m)
@@ -366,12 +323,12 @@ static bool status_warnings(struct arena *a, const struct admin_server *s, Adm__
 		return false;
 	while (s->o.listener_fault != NULL &&
 	       s->o.listener_fault(s->o.listeners, index++, text, sizeof(text)))
-		if (!warning_add(a, m, text))
-			return false;
-	if (s->o.agent != NULL && s->o.agent->fault[0] != '\0' &&
-	    !warning_add(a, m, s->o.agent->fault))
-		return false;
-	return s->o.access_warning == NULL || warning_add(a, m, *s->o.access_warning);
+		warning_add(a, m, text);
+	if (s->o.agent != NULL && s->o.agent->fault[0] != '\0')
+		warning_add(a, m, s->o.agent->fault);
+	if (s->o.access_warning != NULL)
+		warning_add(a, m, *s->o.access_warning);
+	return true;
 }
 
 static bool status_head(struct arena *a, const struct admin_server *s, Adm__StatusReply *m)
@@ -385,12 +342,9 @@ static bool status_head(struct arena *a, const struct admin_server *s, Adm__Stat
 	}
 	m->site = arena_text(a, s->o.site);
 	m->version = arena_text(a, s->o.version);
-	if (!status_warnings(a, s, m) || !protect_site_status(a, s, m))
-		return false;
-	if (!status_stores(a, s, m))
-		return false;
 	m->quorum = status_quorum(a, s);
-	return m->site != NULL && m->version != NULL && m->store != NULL && m->quorum != NULL;
+	return status_warnings(a, s, m) && protect_site_status(a, s, m) && status_stores(a, s, m) &&
+	       !a->failed;
 }
 
 /* The first groups after a name, of all shards. */
@@ -440,13 +394,12 @@ static void part_collect(const struct admin_server *s, void *arg)
 Adm__StatusReply *status_part(struct arena *a, const struct admin_server *s, const char *only,
 			      const char *last, char ret_last[NAME_BYTES_MAX + 1])
 {
-	Adm__StatusReply *m = arena_take(a, sizeof(*m));
+	Adm__StatusReply *m = arena_message(a, &adm__status_reply__descriptor);
 	struct part part = {a, only, last, m, false};
 	struct group_status g;
 
 	if (m == NULL)
 		return NULL;
-	adm__status_reply__init(m);
 	m->groups = arena_take(a, STATUS_GROUPS_PER_PART * sizeof(Adm__Group *));
 	if (m->groups == NULL || (last[0] == '\0' && !status_head(a, s, m)))
 		return NULL;

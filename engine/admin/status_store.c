@@ -9,13 +9,12 @@
 static Adm__Store *store_message(struct arena *a, const struct store_report *r, const char *path,
 				 const char *state)
 {
-	Adm__Store *m = arena_take(a, sizeof(*m));
-	Adm__Usage *u = arena_take(a, sizeof(*u));
+	Adm__Store *m = arena_message(a, &adm__store__descriptor);
+	Adm__Usage *u = arena_message(a, &adm__usage__descriptor);
 	char *uuid = arena_take(a, UUID_TEXT_BYTES);
 
 	if (m == NULL || u == NULL || uuid == NULL)
 		return NULL;
-	adm__usage__init(u);
 	u->live = r->usage.live;
 	u->snapshots = r->usage.snapshots;
 	u->journal = r->usage.journal;
@@ -26,7 +25,6 @@ static Adm__Store *store_message(struct arena *a, const struct store_report *r, 
 	u->limit = r->usage.limit;
 	if (r->bytes != 0)
 		uuid_format(&r->uuid, uuid);
-	adm__store__init(m);
 	m->path = (char *)path;
 	m->state = (char *)state;
 	if (r->stalled_replicas > 0 && strcmp(state, "ok") == 0) {

@@ -74,13 +74,3 @@ void text_join(struct text *t, struct text *from)
 		t->bytes += from->bytes;
 	text_fini(from);
 }
-
-char *text_give(struct text *t, size_t *ret_bytes)
-{
-	char *data = t->data;
-
-	assert(!t->failed);
-	*ret_bytes = t->bytes;
-	text_init(t, t->bytes_max);
-	return data;
-}

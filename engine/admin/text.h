@@ -21,7 +21,4 @@ void text_add(struct text *t, const char *fmt, ...); /* one piece is at most 409
 
 void text_join(struct text *t, struct text *from); /* its end; from is empty then */
 
-/* Gives the bytes (malloc) to the caller; t is empty then. */
-char *text_give(struct text *t, size_t *ret_bytes);
-
 #endif

@@ -16,7 +16,6 @@
  */
 #include "engine/backup/archive_read.h"
 
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -28,6 +27,7 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/base/pack.h"
+#include "engine/base/vformat.h"
 #include "engine/ops/command.h"
 #include "engine/port/random.h"
 #include "engine/store/labels.h"
@@ -129,12 +129,8 @@ int archive_read_open(struct env *env, struct conductor *c, struct store *store,
 PRINTF_LIKE(3, 4)
 static int fail(struct archive_read *a, int rc, const char *fmt, ...)
 {
-	va_list ap;
-
 	assert(rc < 0);
-	va_start(ap, fmt);
-	vsnprintf(a->text, sizeof(a->text), fmt, ap);
-	va_end(ap);
+	VFORMAT(a->text, sizeof(a->text), fmt);
 	return rc;
 }
 

@@ -16,7 +16,6 @@
  */
 #include "engine/backup/archive_write.h"
 
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -26,6 +25,7 @@
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
 #include "engine/base/pack.h"
+#include "engine/base/vformat.h"
 #include "engine/ops/command.h"
 #include "engine/port/clock.h"
 #include "engine/port/offload.h"
@@ -117,11 +117,7 @@ static void write_step(struct op *op);
 PRINTF_LIKE(3, 4)
 static int begin_refuse(char *text, int rc, const char *fmt, ...)
 {
-	va_list ap;
-
-	va_start(ap, fmt);
-	vsnprintf(text, ARCHIVE_TEXT_BYTES, fmt, ap);
-	va_end(ap);
+	VFORMAT(text, ARCHIVE_TEXT_BYTES, fmt);
 	return rc;
 }
 

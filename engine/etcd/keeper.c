@@ -20,7 +20,6 @@
  */
 #include "engine/etcd/keeper.h"
 
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -28,6 +27,7 @@
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/vformat.h"
 #include "engine/etcd/keeper_state.h"
 
 #define LOOK_MS 1000u
@@ -513,11 +513,8 @@ void keeper_fail(struct keeper *k, int rc, const char *why)
 void keeper_warn(struct keeper *k, const char *fmt, ...)
 {
 	char text[sizeof(k->warning)];
-	va_list args;
 
-	va_start(args, fmt);
-	vsnprintf(text, sizeof(text), fmt, args);
-	va_end(args);
+	VFORMAT(text, sizeof(text), fmt);
 	if (strcmp(text, k->warning) == 0)
 		return;
 	memcpy(k->warning, text, sizeof(text));

@@ -9,10 +9,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "engine/base/err.h"
 #include "engine/uring/file.h"
+#include "engine/uring/system_clock.h"
 
 #define PEM_BYTES_MAX (16u << 20) /* system CA bundles and revocation lists are large */
 
@@ -48,7 +48,6 @@ int certs_read(const char *const paths[IDENTITY_PARTS], const char *crl_path, en
 {
 	uint8_t *text = malloc((IDENTITY_PARTS + 1) * PEM_BYTES_MAX);
 	struct identity_pem pem = {.text = {NULL}};
-	struct timespec now;
 	struct wall_ns wall;
 	int rc = 0;
 
@@ -70,8 +69,7 @@ int certs_read(const char *const paths[IDENTITY_PARTS], const char *crl_path, en
 					"(the revocation list) cannot be read");
 	}
 	if (rc >= 0) {
-		clock_gettime(CLOCK_REALTIME, &now);
-		wall.v = (uint64_t)now.tv_sec * SEC_NS + (uint64_t)now.tv_nsec;
+		wall.v = system_clock_ns(CLOCK_REALTIME);
 		rc = identity_open(&pem, use, name, wall, ret_identity, ret_fault);
 		if (rc < 0)
 			rc = certs_fail(ret_fault, ret_fault->part, paths[ret_fault->part],

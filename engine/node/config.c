@@ -11,7 +11,6 @@
  */
 #include "engine/node/config.h"
 
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -22,6 +21,7 @@
 #include "engine/base/size.h"
 #include "engine/base/suggest.h"
 #include "engine/base/utf8.h"
+#include "engine/base/vformat.h"
 #include "engine/node/config_check.h"
 #include "engine/node/config_table.h"
 #include "engine/node/config_yaml.h"
@@ -128,11 +128,8 @@ int config_fail(const struct config_notes *notes, uint32_t line, const char *pat
 	struct config_error *e = notes->error;
 	char what[320], text[sizeof(e->text)], shown[64], at[16] = "";
 	size_t n = 0;
-	va_list args;
 
-	va_start(args, fmt);
-	vsnprintf(what, sizeof(what), fmt, args);
-	va_end(args);
+	VFORMAT(what, sizeof(what), fmt);
 	for (const char *s = path; *s != '\0' && n + 1 < sizeof(shown); s++)
 		if (*s != '[' && *s != ']')
 			shown[n++] = *s;

@@ -15,7 +15,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
@@ -23,6 +22,7 @@
 #include "engine/etcd/http.h"
 #include "engine/etcd/keeper.h"
 #include "engine/uring/file.h"
+#include "engine/uring/system_clock.h"
 
 #define TRY_MS_MIN 500u /* etcd pauses for as long when it compacts */
 #define PASSWORD_BYTES_MAX 1024u
@@ -61,11 +61,7 @@ static struct mail *inbox_take(struct mailbox *m)
 
 static struct mono_ns thread_now(void)
 {
-	struct timespec ts;
-	int rc = clock_gettime(CLOCK_BOOTTIME, &ts);
-
-	assert(rc == 0);
-	return (struct mono_ns){(uint64_t)ts.tv_sec * SEC_NS + (uint64_t)ts.tv_nsec};
+	return (struct mono_ns){system_clock_ns(CLOCK_BOOTTIME)};
 }
 
 static void take_answers(struct etcd_thread *t)

@@ -20,13 +20,13 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "engine/base/crc.h"
 #include "engine/base/log.h"
 #include "engine/event/event_history.h"
 #include "engine/node/event_json.h"
+#include "engine/uring/system_clock.h"
 
 #define LINE_BYTES 8192u
 #define CRC_BYTES 9u /* with the space */
@@ -56,16 +56,6 @@ struct event_file {
 	bool loaded, stopping, ended;
 	struct event_history copy;
 };
-
-static struct timespec deadline_in(uint32_t ms)
-{
-	struct timespec now;
-	uint64_t ns;
-
-	clock_gettime(CLOCK_MONOTONIC, &now);
-	ns = (uint64_t)now.tv_nsec + ms * MS_NS;
-	return (struct timespec){now.tv_sec + (time_t)(ns / SEC_NS), (long)(ns % SEC_NS)};
-}
 
 /* With the lock held; returns the flag. */
 static bool wait_until(struct event_file *f, const bool *flag, struct timespec deadline)
@@ -232,7 +222,8 @@ static void *thread_main(void *arg)
 		if (error != 0 && f->stopping)
 			break;
 		if (error != 0)
-			wait_until(f, &f->stopping, deadline_in(RETRY_MS));
+			wait_until(f, &f->stopping,
+				   system_deadline(CLOCK_MONOTONIC, RETRY_MS * MS_NS));
 	}
 	f->ended = true;
 	pthread_cond_broadcast(&f->changed);
@@ -268,7 +259,7 @@ struct event_file *event_file_open(const char *path, struct log *log)
 	if (f != NULL) {
 		snprintf(f->path, sizeof(f->path), "%s", path);
 		f->log = log;
-		f->load_deadline = deadline_in(LOAD_WAIT_MS);
+		f->load_deadline = system_deadline(CLOCK_MONOTONIC, LOAD_WAIT_MS * MS_NS);
 		pthread_mutex_init(&f->lock, NULL);
 		pthread_cond_init(&f->changed, NULL);
 		sigfillset(&all);
@@ -310,7 +301,7 @@ void event_file_close(struct event_file **file)
 	pthread_mutex_lock(&f->lock);
 	f->stopping = true;
 	pthread_cond_broadcast(&f->changed);
-	ended = wait_until(f, &f->ended, deadline_in(CLOSE_WAIT_MS));
+	ended = wait_until(f, &f->ended, system_deadline(CLOCK_MONOTONIC, CLOSE_WAIT_MS * MS_NS));
 	if (!ended)
 		log_warn(f->log, "node", "cannot write the event file %s: timed out", f->path);
 	f->log = NULL;

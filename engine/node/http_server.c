@@ -15,7 +15,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "engine/base/err.h"
@@ -26,6 +25,7 @@
 #include "engine/uring/bind.h"
 #include "engine/uring/call.h"
 #include "engine/uring/loop.h"
+#include "engine/uring/system_clock.h"
 
 #define CONNECTIONS_MAX 512u
 #define IDLE_TIMEOUT_S 10u
@@ -55,8 +55,7 @@ static bool bind_with_retries(struct http_server *s)
 			log_warn(s->log, "node", "cannot listen on %s for metrics: %s; retrying",
 				 s->address, err_text(rc));
 		s->bind_rc = logged = rc;
-		clock_gettime(CLOCK_MONOTONIC, &retry);
-		retry.tv_sec++;
+		retry = system_deadline(CLOCK_MONOTONIC, SEC_NS);
 		if (sem_clockwait(&s->stop, CLOCK_MONOTONIC, &retry) == 0)
 			return false;
 	}

@@ -6,18 +6,10 @@
  * taking another place, so that a retry loop does not push out the other causes.
  */
 #include "engine/node/log_memory.h"
+#include "engine/uring/system_clock.h"
 
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
-
-static uint64_t now_s(void)
-{
-	struct timespec now;
-
-	clock_gettime(CLOCK_MONOTONIC, &now);
-	return (uint64_t)now.tv_sec;
-}
 
 void log_memory_init(struct log_memory *m)
 {
@@ -41,7 +33,7 @@ void log_memory_add(struct log_memory *m, const char *module, const char *text)
 		m->count++;
 	memmove(&m->lines[1], &m->lines[0], at * sizeof(m->lines[0]));
 	m->lines[0].warning = warning;
-	m->lines[0].logged_s = now_s();
+	m->lines[0].logged_s = system_clock_ns(CLOCK_MONOTONIC) / SEC_NS;
 	pthread_mutex_unlock(&m->lock);
 }
 
@@ -54,7 +46,7 @@ bool log_memory_get(void *memory, uint32_t index, struct logged_warning *ret)
 	found = index < m->count;
 	if (found) {
 		*ret = m->lines[index].warning;
-		ret->age_s = now_s() - m->lines[index].logged_s;
+		ret->age_s = system_clock_ns(CLOCK_MONOTONIC) / SEC_NS - m->lines[index].logged_s;
 	}
 	pthread_mutex_unlock(&m->lock);
 	return found;

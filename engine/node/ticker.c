@@ -8,9 +8,9 @@
 #include "engine/node/ticker.h"
 
 #include <signal.h>
-#include <time.h>
 
 #include "engine/base/err.h"
+#include "engine/uring/system_clock.h"
 
 #define STOP_WAIT_S 2
 
@@ -19,11 +19,8 @@ static void *run(void *arg)
 	struct ticker *t = arg;
 
 	while (!t->stopping) {
-		uint32_t pause_s = t->tick(t);
-		struct timespec next;
+		struct timespec next = system_deadline(CLOCK_MONOTONIC, t->tick(t) * SEC_NS);
 
-		clock_gettime(CLOCK_MONOTONIC, &next);
-		next.tv_sec += pause_s;
 		(void)sem_clockwait(&t->wakeup, CLOCK_MONOTONIC, &next);
 	}
 	return NULL;
@@ -54,13 +51,11 @@ void ticker_wake(struct ticker *t)
 
 bool ticker_stop(struct ticker *t)
 {
-	struct timespec deadline;
+	struct timespec deadline = system_deadline(CLOCK_REALTIME, STOP_WAIT_S * SEC_NS);
 
 	t->stopping = true;
 	call_queue_stop(t->loop);
 	ticker_wake(t);
-	clock_gettime(CLOCK_REALTIME, &deadline);
-	deadline.tv_sec += STOP_WAIT_S;
 	if (pthread_timedjoin_np(t->thread, NULL, &deadline) != 0)
 		return false;
 	sem_destroy(&t->wakeup);

@@ -20,7 +20,6 @@
 #include <string.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "engine/base/assert.h"
@@ -30,6 +29,7 @@
 #include "engine/uring/file.h"
 #include "engine/uring/loop.h"
 #include "engine/uring/notify.h"
+#include "engine/uring/system_clock.h"
 
 #define PARTS 8u
 #define PERIOD_MS_MAX 1000u
@@ -57,14 +57,6 @@ uint64_t lateness_look(struct lateness *l, uint64_t due_ns, uint64_t now_ns, uin
 	}
 	l->late_ns += passed > 2 * period_ns ? 2 * period_ns : passed; /* WD1 */
 	return l->late_ns;
-}
-
-static uint64_t now_ns(void)
-{
-	struct timespec ts;
-
-	clock_gettime(CLOCK_BOOTTIME, &ts);
-	return (uint64_t)ts.tv_sec * SEC_NS + (uint64_t)ts.tv_nsec;
 }
 
 /* Where in the kernel the thread is, if that can be told. */
@@ -111,12 +103,9 @@ static void give_up(const struct watchdog *w, uint64_t late_ns)
 /* False: the thread ends. */
 static bool sleep_period(struct watchdog *w)
 {
-	struct timespec until;
+	/* Nobody sets this clock back. */
+	struct timespec until = system_deadline(CLOCK_MONOTONIC, w->period_ns);
 
-	clock_gettime(CLOCK_MONOTONIC, &until); /* nobody sets it back */
-	until.tv_nsec += (long)(w->period_ns % SEC_NS);
-	until.tv_sec += (time_t)(w->period_ns / SEC_NS) + until.tv_nsec / (long)SEC_NS;
-	until.tv_nsec %= (long)SEC_NS;
 	while (sem_clockwait(&w->end, CLOCK_MONOTONIC, &until) != 0)
 		if (errno != EINTR)
 			return true;
@@ -130,7 +119,7 @@ static void *watchdog_main(void *arg)
 	uint64_t told = 0;
 
 	while (sleep_period(w)) {
-		uint64_t now = now_ns();
+		uint64_t now = system_clock_ns(CLOCK_BOOTTIME);
 		uint64_t late = lateness_look(&l, uring_loop_due(w->loop), now, w->period_ns);
 
 		if (w->hang_ns != 0 && late >= w->hang_ns)

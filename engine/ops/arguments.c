@@ -1,19 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Validation of the arguments that several commands have.  All text from a client is checked here or in a handler. */
-#include <stdarg.h>
 #include <stdio.h>
 
 #include "engine/base/err.h"
 #include "engine/base/size.h"
+#include "engine/base/vformat.h"
 #include "engine/ops/handler.h"
 
 bool request_refuse(struct conductor_request *r, int rc, const char *hint, const char *fmt, ...)
 {
-	va_list ap;
-
-	va_start(ap, fmt);
-	vsnprintf(r->text, sizeof(r->text), fmt, ap);
-	va_end(ap);
+	VFORMAT(r->text, sizeof(r->text), fmt);
 	r->hint = hint;
 	r->done.rc = rc;
 	return false;

@@ -16,13 +16,13 @@
  * Failure.     members_answer: a sentence, and nothing was changed or it can be said again.
  * Limits.      CALL_MS for the new one's answer, the command's own deadline for everything.
  */
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
+#include "engine/base/vformat.h"
 #include "engine/quorum/authority_mail.h"
 #include "engine/quorum/member_state.h"
 
@@ -37,11 +37,8 @@ PRINTF_LIKE(3, 4)
 static void answer(struct member *m, int rc, const char *fmt, ...)
 {
 	struct members_answer *a = &m->change.answer;
-	va_list ap;
 
-	va_start(ap, fmt);
-	vsnprintf(a->text, sizeof(a->text), fmt, ap);
-	va_end(ap);
+	VFORMAT(a->text, sizeof(a->text), fmt);
 	a->rc = rc;
 	a->done = true;
 	m->change.ask.ticket = 0;

@@ -20,6 +20,7 @@
 
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
+#include "engine/base/vformat.h"
 #include "engine/tls/names.h"
 #include "engine/tls/trust.h"
 
@@ -42,12 +43,8 @@ static void set_rules(struct identity *i);
 PRINTF_LIKE(3, 4)
 static int identity_fail(struct identity_fault *f, enum identity_part part, const char *fmt, ...)
 {
-	va_list args;
-
 	f->part = part;
-	va_start(args, fmt);
-	vsnprintf(f->text, sizeof(f->text), fmt, args);
-	va_end(args);
+	VFORMAT(f->text, sizeof(f->text), fmt);
 	ERR_clear_error();
 	return -ERR_CONFIG;
 }

@@ -10,13 +10,13 @@
 
 #include <pthread.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "engine/base/err.h"
 #include "engine/port/env.h"
 #include "engine/port/mailbox.h"
 #include "engine/uring/loop.h"
 #include "engine/uring/mailbox.h"
+#include "engine/uring/system_clock.h"
 
 struct call {
 	struct list_link link;
@@ -77,11 +77,9 @@ int call_queue_open(struct uring_loop *loop, struct call_queue **ret_queue)
 int call_queue_run(struct call_queue *q, call_function *function, void *arg, uint32_t timeout_s)
 {
 	struct call call = {.function = function, .arg = arg};
-	struct timespec deadline;
+	struct timespec deadline = system_deadline(CLOCK_MONOTONIC, timeout_s * SEC_NS);
 	int late = 0;
 
-	clock_gettime(CLOCK_MONOTONIC, &deadline);
-	deadline.tv_sec += timeout_s;
 	list_link_init(&call.link);
 	pthread_mutex_lock(&q->lock);
 	list_push_back(&q->calls, &call.link);

@@ -13,11 +13,11 @@
 #include "engine/uring/clock.h"
 
 #include <stdlib.h>
-#include <time.h>
 
 #include "engine/base/err.h"
 #include "engine/base/heap.h"
 #include "engine/port/clock.h"
+#include "engine/uring/system_clock.h"
 
 #define TIMERS_FIRST 4096u
 #define HELD_USES 32u /* so that a long turn still sees time pass */
@@ -104,23 +104,14 @@ void uring_clock_expire(struct uring_clock *clock)
 	}
 }
 
-static uint64_t clock_read(clockid_t id)
-{
-	struct timespec ts;
-	int rc = clock_gettime(id, &ts);
-
-	assert(rc == 0);
-	return (uint64_t)ts.tv_sec * SEC_NS + (uint64_t)ts.tv_nsec;
-}
-
 static struct mono_ns clock_boot_now(struct clock *clock)
 {
 	struct uring_clock *c = container_of(clock, struct uring_clock, clock);
 
 	if (!c->holding)
-		return (struct mono_ns){clock_read(CLOCK_BOOTTIME)};
+		return (struct mono_ns){system_clock_ns(CLOCK_BOOTTIME)};
 	if (c->uses_left == 0) {
-		c->held.v = clock_read(CLOCK_BOOTTIME);
+		c->held.v = system_clock_ns(CLOCK_BOOTTIME);
 		c->uses_left = HELD_USES;
 	}
 	c->uses_left--;
@@ -135,12 +126,12 @@ void uring_clock_hold(struct uring_clock *clock, bool hold)
 
 static struct wall_ns clock_real_now(struct clock *clock)
 {
-	return (struct wall_ns){clock_read(CLOCK_REALTIME)};
+	return (struct wall_ns){system_clock_ns(CLOCK_REALTIME)};
 }
 
 static struct mono_ns clock_raw_now(struct clock *clock)
 {
-	return (struct mono_ns){clock_read(CLOCK_MONOTONIC_RAW)};
+	return (struct mono_ns){system_clock_ns(CLOCK_MONOTONIC_RAW)};
 }
 
 static int32_t clock_zone(struct clock *clock)

@@ -12,11 +12,11 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/uring/system_clock.h"
 
 #define RETRY_S 1
 
@@ -59,10 +59,8 @@ static void *retry_main(void *arg)
 	int rc;
 
 	do {
-		struct timespec due;
+		struct timespec due = system_deadline(CLOCK_MONOTONIC, RETRY_S * SEC_NS);
 
-		clock_gettime(CLOCK_MONOTONIC, &due);
-		due.tv_sec += RETRY_S;
 		if (sem_clockwait(&r->stop, CLOCK_MONOTONIC, &due) == 0)
 			return NULL;
 		rc = bind_listen(r->address, 0, r->log, &r->bound);

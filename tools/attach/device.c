@@ -18,7 +18,6 @@
 #include <inttypes.h>
 #include <linux/nbd-netlink.h>
 #include <pthread.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -31,6 +30,7 @@
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/vformat.h"
 #include "proto/nbd.h"
 #include "tools/attach/genl.h"
 
@@ -44,11 +44,7 @@
 PRINTF_LIKE(3, 4)
 static int fail(int rc, char reason[DEVICE_REASON_BYTES], const char *fmt, ...)
 {
-	va_list args;
-
-	va_start(args, fmt);
-	vsnprintf(reason, DEVICE_REASON_BYTES, fmt, args);
-	va_end(args);
+	VFORMAT(reason, DEVICE_REASON_BYTES, fmt);
 	return rc;
 }
 

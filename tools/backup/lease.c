@@ -14,10 +14,10 @@
 #include <errno.h>
 #include <semaphore.h>
 #include <signal.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "engine/uring/file.h"
+#include "engine/uring/system_clock.h"
 #include "tools/backup/repo.h"
 
 #define RENEW_S 60
@@ -145,11 +145,9 @@ static void *renew(void *arg)
 	struct ts_error error;
 
 	for (;;) {
-		struct timespec until;
+		struct timespec until = system_deadline(CLOCK_MONOTONIC, RENEW_S * SEC_NS);
 		uint64_t begun;
 
-		clock_gettime(CLOCK_MONOTONIC, &until);
-		until.tv_sec += RENEW_S;
 		if (sem_clockwait(&l->released, CLOCK_MONOTONIC, &until) == 0)
 			return NULL;
 		begun = monotonic_ns();

@@ -15,13 +15,14 @@
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "engine/base/err.h"
 #include "engine/base/size.h"
 #include "engine/base/utf8.h"
+#include "engine/base/vformat.h"
 #include "engine/uring/file.h"
+#include "engine/uring/system_clock.h"
 
 void format_escaped(char *out, size_t bytes, const char *fmt, va_list ap)
 {
@@ -33,11 +34,7 @@ void format_escaped(char *out, size_t bytes, const char *fmt, va_list ap)
 
 void format_into(char *out, size_t bytes, const char *fmt, ...)
 {
-	va_list ap;
-
-	va_start(ap, fmt);
-	vsnprintf(out, bytes, fmt, ap);
-	va_end(ap);
+	VFORMAT(out, bytes, fmt);
 }
 
 void error_set(struct ts_error *error, const char *code, const char *hint, const char *fmt, ...)
@@ -86,18 +83,12 @@ void *array_extend(void *array, size_t count, size_t item_bytes)
 
 int64_t wall_s(void)
 {
-	struct timespec t;
-
-	clock_gettime(CLOCK_REALTIME, &t);
-	return t.tv_sec;
+	return (int64_t)(system_clock_ns(CLOCK_REALTIME) / SEC_NS);
 }
 
 uint64_t monotonic_ns(void)
 {
-	struct timespec t;
-
-	clock_gettime(CLOCK_BOOTTIME, &t);
-	return (uint64_t)t.tv_sec * SEC_NS + (uint64_t)t.tv_nsec;
+	return system_clock_ns(CLOCK_BOOTTIME);
 }
 
 void sleep_ns(uint64_t ns)

@@ -7,12 +7,12 @@
  * of the call that holds them.
  */
 #include "tools/csi/call.h"
+#include "engine/uring/system_clock.h"
 
 #include <pthread.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 
 struct lock {
 	struct lock *next;
@@ -150,10 +150,7 @@ void *pair_new(struct call *call, const ProtobufCMessage *owner, const char *fie
 
 uint64_t monotonic_ms(void)
 {
-	struct timespec now;
-
-	clock_gettime(CLOCK_MONOTONIC, &now);
-	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+	return system_clock_ns(CLOCK_MONOTONIC) / MS_NS;
 }
 
 void csi_log(const char *format, ...)

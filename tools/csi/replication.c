@@ -8,8 +8,8 @@
  * last volume or volume group that has asked for replication.  roles.c promotes and demotes.
  */
 #include <sys/param.h>
-#include <time.h>
 
+#include "engine/uring/system_clock.h"
 #include "tools/csi/registry.h"
 #include "tools/csi/replication.pb-c.h"
 #include "tools/csi/roles.h"
@@ -309,7 +309,6 @@ static uint64_t recovery_point_ns(const struct replicas *replicas)
 {
 	const Adm__Group *status = replicas->newest.status;
 	uint64_t oldest_ns = UINT64_MAX;
-	struct timespec now;
 
 	for (size_t i = 0; i < status->n_peers; i++)
 		if (status->peers[i]->recovery_site[0] != '\0')
@@ -318,8 +317,7 @@ static uint64_t recovery_point_ns(const struct replicas *replicas)
 		return oldest_ns;
 	if (!replicas->group->current || status->n_in_sync < 2)
 		return status->peers[0]->newest_time_ns;
-	clock_gettime(CLOCK_REALTIME, &now);
-	return (uint64_t)now.tv_sec * SECOND_NS + (uint64_t)now.tv_nsec;
+	return system_clock_ns(CLOCK_REALTIME);
 }
 
 static int get_info(struct call *call, const void *in, void *out)

@@ -6,12 +6,12 @@
  * doctor_host.c examines the local machine and doctor_peers.c the network.  This file adds what only
  * the running daemon knows, and prints each finding as soon as it is available.
  */
-#include <stdarg.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "engine/base/utf8.h"
+#include "engine/base/vformat.h"
 #include "engine/node/reload.h"
 #include "engine/node/webhook.h"
 #include "proto/protect.h"
@@ -29,11 +29,8 @@ void doctor_report(struct doctor *d, enum doctor_level level, const char *check,
 		   ...)
 {
 	char text[1024], shown[2048];
-	va_list ap;
 
-	va_start(ap, fmt);
-	vsnprintf(text, sizeof(text), fmt, ap);
-	va_end(ap);
+	VFORMAT(text, sizeof(text), fmt);
 	d->counts[level]++;
 	if (d->ctl->json) {
 		json_object(&d->json, NULL);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A person is asked; a script, whose input or error output is no terminal, only gets the warning. */
 #include "tools/ctl/confirm.h"
+#include "engine/base/vformat.h"
 
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
@@ -11,11 +11,8 @@
 int ctl_confirm(const struct ctl *ctl, bool yes, const char *fmt, ...)
 {
 	char text[1024], answer[64] = "";
-	va_list ap;
 
-	va_start(ap, fmt);
-	vsnprintf(text, sizeof(text), fmt, ap);
-	va_end(ap);
+	VFORMAT(text, sizeof(text), fmt);
 	fprintf(stderr, "twinshore: warning: %s\n", text);
 	if (yes || ctl->json || !isatty(STDIN_FILENO) || !isatty(STDERR_FILENO))
 		return 0;

@@ -5,7 +5,6 @@
  */
 #include "tools/ctl/ctl.h"
 
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -13,6 +12,7 @@
 #include "engine/base/err.h"
 #include "engine/base/size.h"
 #include "engine/base/utf8.h"
+#include "engine/base/vformat.h"
 #include "tools/ctl/json.h"
 
 #define ADMIN_DEFAULT "/run/twinshore/admin.sock"
@@ -55,11 +55,8 @@ bool ctl_on_witness(void)
 void ctl_note(const char *fmt, ...)
 {
 	char text[1024];
-	va_list ap;
 
-	va_start(ap, fmt);
-	vsnprintf(text, sizeof(text), fmt, ap);
-	va_end(ap);
+	VFORMAT(text, sizeof(text), fmt);
 	print_escaped("twinshore: note: ", text);
 }
 
@@ -69,15 +66,12 @@ int ctl_fail(const struct ctl *ctl, int exit_code, const char *code, const char 
 	char text[1024];
 	size_t at = 0;
 	struct json j;
-	va_list ap;
 
 	if (ctl->error_subject != NULL)
 		at = (size_t)snprintf(text, sizeof(text), "%.500s: ", ctl->error_subject);
 	if (ctl->error_hint != NULL && hint[0] == '\0')
 		hint = ctl->error_hint;
-	va_start(ap, fmt);
-	vsnprintf(text + at, sizeof(text) - at, fmt, ap);
-	va_end(ap);
+	VFORMAT(text + at, sizeof(text) - at, fmt);
 	if (ctl->quiet)
 		return exit_code;
 	fflush(stdout);
@@ -96,11 +90,8 @@ int ctl_fail(const struct ctl *ctl, int exit_code, const char *code, const char 
 int ctl_usage(const struct ctl *ctl, const char *fmt, ...)
 {
 	char text[512], hint[512] = "Run 'twinshore --help' for usage.";
-	va_list ap;
 
-	va_start(ap, fmt);
-	vsnprintf(text, sizeof(text), fmt, ap);
-	va_end(ap);
+	VFORMAT(text, sizeof(text), fmt);
 	if (ctl->command != NULL)
 		snprintf(hint, sizeof(hint), "Usage: twinshore %s %s (see --help)",
 			 ctl->command->name, ctl->command->synopsis);

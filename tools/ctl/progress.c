@@ -10,10 +10,10 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "engine/base/size.h"
+#include "engine/uring/system_clock.h"
 
 #define INTERVAL_MS 1000u
 
@@ -48,11 +48,8 @@ void progress_line(struct progress *p, uint64_t now_ms, uint64_t done, uint64_t 
 void progress_update(struct progress *p, uint64_t done, uint64_t total)
 {
 	char line[PROGRESS_LINE_BYTES];
-	struct timespec now;
-	uint64_t now_ms;
+	uint64_t now_ms = system_clock_ns(CLOCK_MONOTONIC) / MS_NS;
 
-	clock_gettime(CLOCK_MONOTONIC, &now);
-	now_ms = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 	if (!p->enabled || now_ms - p->shown_ms < INTERVAL_MS)
 		return;
 	p->shown_ms = now_ms;

@@ -12,9 +12,9 @@
 #include <signal.h>
 #include <sys/file.h>
 #include <sys/signalfd.h>
-#include <time.h>
 #include <unistd.h>
 
+#include "engine/uring/system_clock.h"
 #include "tools/protect/command.h"
 #include "tools/protect/drill.h"
 #include "tools/protect/post_hook.h"
@@ -159,10 +159,8 @@ static bool await_round(int signals, bool *reloaded)
 {
 	struct pollfd fds[] = {{STDIN_FILENO, POLLIN}, {signals, POLLIN}};
 	struct signalfd_siginfo info;
-	struct timespec now;
 
-	clock_gettime(CLOCK_REALTIME, &now);
-	poll(fds, ARRAY_COUNT(fds), 1001 - (int)(now.tv_nsec / 1000000));
+	poll(fds, ARRAY_COUNT(fds), 1001 - (int)(system_clock_ns(CLOCK_REALTIME) % SEC_NS / MS_NS));
 	while (read(signals, &info, sizeof(info)) == sizeof(info))
 		if (info.ssi_signo == SIGTERM || info.ssi_signo == SIGINT)
 			return false;

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Admin requests for labels, events and the site's settings. */
 #include "tools/protect/context.h"
-
-#include <stdarg.h>
+#include "engine/base/vformat.h"
 
 int context_open(struct context *c, const char *site, const char *group, struct ts_error *error)
 {
@@ -61,11 +60,8 @@ void context_event(const struct context *c, const char *group, const char *subje
 {
 	struct ts_error ignored;
 	char text[sizeof(ignored.message)];
-	va_list ap;
 
-	va_start(ap, fmt);
-	vsnprintf(text, sizeof(text), fmt, ap);
-	va_end(ap);
+	VFORMAT(text, sizeof(text), fmt);
 	ADMIN_CALL(c->client, &ignored, PROTECT_EVENT, protect_event, .group = (char *)group,
 		   .subject = (char *)subject, .failed = failed, .text = text);
 }

@@ -27,13 +27,13 @@
 #include "engine/store/check.h"
 
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
+#include "engine/base/vformat.h"
 #include "engine/store/checkpoint/checkpoint.h"
 #include "engine/store/core/core.h"
 #include "engine/store/fsck/check_digest.h"
@@ -64,7 +64,6 @@ static void check_end(struct checking *k, int rc);
 void check_say(struct checking *k, enum check_line kind, const char *fmt, ...)
 {
 	char line[LINE_BYTES];
-	va_list ap;
 
 	if (kind == CHECK_BAD) {
 		k->c->bad_count++;
@@ -72,9 +71,7 @@ void check_say(struct checking *k, enum check_line kind, const char *fmt, ...)
 	}
 	if (k->c->report == NULL)
 		return;
-	va_start(ap, fmt);
-	vsnprintf(line, sizeof(line), fmt, ap);
-	va_end(ap);
+	VFORMAT(line, sizeof(line), fmt);
 	k->c->report(k->c->ctx, kind, line);
 }
 

@@ -17,13 +17,13 @@
 #include "engine/store/check.h"
 
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
+#include "engine/base/vformat.h"
 #include "engine/store/space/leaks.h"
 #include "engine/store/space/space_blocks.h"
 #include "engine/store/state/store_parts.h"
@@ -58,13 +58,10 @@ PRINTF_LIKE(2, 3)
 static void say(struct repairing *p, const char *fmt, ...)
 {
 	char line[LINE_BYTES];
-	va_list ap;
 
 	if (p->q->report == NULL)
 		return;
-	va_start(ap, fmt);
-	vsnprintf(line, sizeof(line), fmt, ap);
-	va_end(ap);
+	VFORMAT(line, sizeof(line), fmt);
 	p->q->report(p->q->ctx, CHECK_REPAIR, line);
 }
 

@@ -137,8 +137,6 @@ END_TEST
 START_TEST(text_that_did_not_fit_stays_failed)
 {
 	struct text t;
-	size_t bytes;
-	char *data;
 
 	text_init(&t, 10);
 	text_add(&t, "%s", "12345");
@@ -149,9 +147,8 @@ START_TEST(text_that_did_not_fit_stays_failed)
 	text_fini(&t);
 	text_add(&t, "%s", "1234567890");
 	ck_assert(!t.failed);
-	data = text_give(&t, &bytes);
-	ck_assert_uint_eq(bytes, 10);
-	free(data);
+	ck_assert_uint_eq(t.bytes, 10);
+	text_fini(&t);
 }
 END_TEST
 
