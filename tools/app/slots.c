@@ -13,7 +13,6 @@
 #include "tools/app/slots.h"
 
 #include "engine/base/size.h"
-#include "engine/uring/address.h"
 #include "engine/uring/address_input.h"
 #include "tools/app/archive.h"
 #include "tools/backup/nbd_link.h"

@@ -9,6 +9,8 @@
 #include <libnbd.h>
 #include <sys/param.h>
 
+#include "engine/uring/address.h"
+
 #define SILENCE_MS 120000
 #define IN_FLIGHT_MAX 64
 
@@ -40,17 +42,18 @@ static int poll_once(struct nbd_link *l, struct ts_error *error)
 
 static int start_connecting(struct nbd_handle *h, const char *address, const char *certs)
 {
-	const char *port = strrchr(address, ':');
-	int bracket = address[0] == '[';
-	char host[PATH_BYTES];
+	struct address a;
+	char port[8];
 
-	if (starts_with(address, "unix:"))
-		return nbd_aio_connect_unix(h, address + strlen("unix:"));
+	if (address_parse(address, &a) < 0)
+		return -1;
+	if (a.is_unix)
+		return nbd_aio_connect_unix(h, a.host);
 	if (certs != NULL &&
 	    (nbd_set_tls(h, LIBNBD_TLS_REQUIRE) < 0 || nbd_set_tls_certificates(h, certs) < 0))
 		return -1;
-	FORMAT(host, "%.*s", (int)(port - address) - 2 * bracket, address + bracket);
-	return nbd_aio_connect_tcp(h, host, port + 1);
+	FORMAT(port, "%u", a.port);
+	return nbd_aio_connect_tcp(h, a.host, port);
 }
 
 int nbd_link_open(struct nbd_link *l, const char *address, const char *export, const char *certs,

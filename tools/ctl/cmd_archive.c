@@ -264,10 +264,7 @@ static void import_show(const struct ctl *ctl, const Adm__ImportReply *r)
 		return;
 	}
 	ctl_begin_done(&j);
-	json_text(&j, "group", r->group);
-	json_text(&j, "name", r->name);
-	json_text(&j, "uuid", r->uuid);
-	json_number(&j, "lsn", r->lsn);
+	json_fields(&j, &r->base, "group name uuid lsn");
 	json_bool(&j, "existed", r->had_it);
 	json_end(&j);
 }

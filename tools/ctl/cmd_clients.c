@@ -165,12 +165,9 @@ static void print_json(const struct watch *w)
 		const struct row *x = &w->now.rows[i];
 
 		json_object(&j, NULL);
-		json_text(&j, "group", x->m->group);
-		json_text(&j, "volume", x->m->volume);
-		json_text(&j, "snapshot", x->m->snapshot);
+		json_fields(&j, &x->m->base, "group volume snapshot");
 		if (w->of_clients) {
-			json_text(&j, "address", x->m->address);
-			json_text(&j, "certificate", x->m->certificate);
+			json_fields(&j, &x->m->base, "address certificate");
 			json_time(&j, "since", x->m->since_ns);
 			json_bool(&j, "read_only", x->m->read_only);
 		} else {
@@ -180,10 +177,7 @@ static void print_json(const struct watch *w)
 			json_number_or_null(&j, "write_latency_us", x->write_ms >= 0,
 					    (uint64_t)(int64_t)(x->write_ms * 1e3));
 		}
-		json_number(&j, "reads", x->m->reads);
-		json_number(&j, "writes", x->m->writes);
-		json_number(&j, "read_bytes", x->m->read_bytes);
-		json_number(&j, "written_bytes", x->m->written_bytes);
+		json_fields(&j, &x->m->base, "reads writes read_bytes written_bytes");
 		json_real(&j, "reads_per_second", x->reads);
 		json_real(&j, "writes_per_second", x->writes);
 		json_real(&j, "read_bytes_per_second", x->read_bytes);

@@ -83,19 +83,14 @@ static void print_text(const struct snapshot *s)
 
 static void json_usage(struct json *j, const Adm__Usage *u, const char *limit_key)
 {
-	json_number(j, "live", u->live);
-	json_number(j, "journal", u->journal);
-	json_number(j, "reserved", u->reserved);
-	json_number(j, "writable", u->writable);
-	json_number(j, "provisioned", u->provisioned);
+	json_fields(j, &u->base, "live journal reserved writable provisioned");
 	json_number_or_null(j, limit_key, u->limit != 0, u->limit);
 }
 
 static void json_store(struct json *j, const Adm__Store *store)
 {
 	json_number(j, "size", store->size);
-	json_number(j, "snapshots", store->usage->snapshots);
-	json_number(j, "metadata", store->usage->metadata);
+	json_fields(j, &store->usage->base, "snapshots metadata");
 	json_usage(j, store->usage, "overcommit_limit");
 }
 
@@ -104,8 +99,7 @@ static void json_stores(struct json *j, const Adm__StatusReply *h)
 	json_array(j, "stores");
 	for (size_t i = 0; i < h->n_stores; i++) {
 		json_object(j, NULL);
-		json_text(j, "path", h->stores[i]->path);
-		json_text(j, "state", h->stores[i]->state);
+		json_fields(j, &h->stores[i]->base, "path state");
 		if (h->stores[i]->usage != NULL)
 			json_store(j, h->stores[i]);
 		json_close_object(j);

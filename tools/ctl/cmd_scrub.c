@@ -22,10 +22,7 @@ static void show(const struct ctl *ctl, const Adm__ScrubReply *n)
 		return;
 	}
 	ctl_begin_done(&j);
-	json_number(&j, "bytes", n->bytes);
-	json_number(&j, "bad", n->bad);
-	json_number(&j, "repaired", n->repaired);
-	json_number(&j, "unrepairable", n->unrepairable);
+	json_fields(&j, &n->base, "bytes bad repaired unrepairable");
 	json_end(&j);
 }
 

@@ -27,9 +27,7 @@ static int make(struct ctl *ctl, Adm__Request *request, const char *group)
 	if (rc == 0 && ctl->json) {
 		ctl_begin_done(&j);
 		json_text(&j, "group", group);
-		json_text(&j, "name", r->snapshot_made->name);
-		json_text(&j, "uuid", r->snapshot_made->uuid);
-		json_number(&j, "lsn", r->snapshot_made->lsn);
+		json_fields(&j, &r->snapshot_made->base, "name uuid lsn");
 		if (r->snapshot_made->at_time_ns != 0)
 			json_time(&j, "at", r->snapshot_made->at_time_ns);
 		json_end(&j);
@@ -237,8 +235,7 @@ static int differ_part(const struct ctl *ctl, const Adm__Response *r, void *arg)
 		}
 		json_object(&d->j, NULL);
 		json_text(&d->j, "volume", m->volume);
-		json_number(&d->j, "offset", run->offset);
-		json_number(&d->j, "bytes", run->bytes);
+		json_fields(&d->j, &run->base, "offset bytes");
 		json_text(&d->j, "kind", kind);
 		json_close_object(&d->j);
 	}

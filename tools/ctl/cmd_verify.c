@@ -24,28 +24,21 @@ static void show_json(const Adm__VerifyReply *r)
 
 	json_document(&j, stdout);
 	json_text(&j, "result", all_same(r) ? "same" : "differs");
-	json_text(&j, "group", r->group);
-	json_text(&j, "snapshot", r->snapshot);
-	json_number(&j, "lsn", r->lsn);
-	json_bool(&j, "current", r->current);
+	json_fields(&j, &r->base, "group snapshot lsn current");
 	json_array(&j, "sites");
 	for (size_t i = 0; i < r->n_sites; i++) {
 		json_object(&j, NULL);
 		json_text(&j, "site", r->sites[i]->name);
 		json_text(&j, "state", r->sites[i]->state);
 		json_text_or_null(&j, "digest", r->sites[i]->digest);
-		json_text(&j, "snapshot", r->sites[i]->snapshot);
-		json_number(&j, "lsn", r->sites[i]->lsn);
+		json_fields(&j, &r->sites[i]->base, "snapshot lsn");
 		json_close_object(&j);
 	}
 	json_close_array(&j);
 	json_array(&j, "ranges");
 	for (size_t i = 0; i < r->n_ranges; i++) {
 		json_object(&j, NULL);
-		json_text(&j, "site", r->ranges[i]->site);
-		json_text(&j, "volume", r->ranges[i]->volume);
-		json_number(&j, "offset", r->ranges[i]->offset);
-		json_number(&j, "bytes", r->ranges[i]->bytes);
+		json_fields(&j, &r->ranges[i]->base, "site volume offset bytes");
 		json_close_object(&j);
 	}
 	json_close_array(&j);

@@ -131,6 +131,36 @@ void json_texts(struct json *j, const char *key, size_t count, char *const *text
 	json_close_array(j);
 }
 
+void json_fields(struct json *j, const ProtobufCMessage *m, const char *names)
+{
+	char name[64];
+
+	for (int used; sscanf(names, "%63s%n", name, &used) == 1; names += used) {
+		const ProtobufCFieldDescriptor *f =
+			protobuf_c_message_descriptor_get_field_by_name(m->descriptor, name);
+		const void *value;
+
+		assert(f != NULL);
+		value = (const char *)m + f->offset;
+		if (f->type == PROTOBUF_C_TYPE_STRING && f->label == PROTOBUF_C_LABEL_REPEATED)
+			json_texts(j, name,
+				   *(const size_t *)((const char *)m + f->quantifier_offset),
+				   *(char **const *)value);
+		else if (f->type == PROTOBUF_C_TYPE_STRING)
+			json_text(j, name, *(char *const *)value);
+		else if (f->type == PROTOBUF_C_TYPE_BOOL)
+			json_bool(j, name, *(const protobuf_c_boolean *)value);
+		else if (f->type == PROTOBUF_C_TYPE_DOUBLE)
+			json_real(j, name, *(const double *)value);
+		else if (f->type == PROTOBUF_C_TYPE_UINT32)
+			json_number(j, name, *(const uint32_t *)value);
+		else if (f->type == PROTOBUF_C_TYPE_UINT64)
+			json_number(j, name, *(const uint64_t *)value);
+		else
+			UNREACHABLE("no field of another type is shown");
+	}
+}
+
 void json_error(struct json *j, const char *code, const char *message, const char *hint)
 {
 	json_object(j, "error");

@@ -3,6 +3,7 @@
 #ifndef TS_CTL_JSON_H
 #define TS_CTL_JSON_H
 
+#include <protobuf-c/protobuf-c.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -33,6 +34,8 @@ void json_write_null(struct json *j, const char *key);
 void json_text_or_null(struct json *j, const char *key, const char *text);
 void json_number_or_null(struct json *j, const char *key, bool known, uint64_t value);
 void json_texts(struct json *j, const char *key, size_t count, char *const *texts);
+/* Write these fields of a protocol message, separated by spaces, under their own names. */
+void json_fields(struct json *j, const ProtobufCMessage *m, const char *names);
 void json_error(struct json *j, const char *code, const char *message, const char *hint);
 /* Nanoseconds since 1970 as "2026-11-20T13:00:00.123Z"; 0: null. */
 void json_time(struct json *j, const char *key, uint64_t ns);

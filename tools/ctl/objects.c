@@ -157,18 +157,13 @@ void object_print_name(const Adm__Object *m)
 
 static void sizes_json(struct json *j, const Adm__Volume *v)
 {
-	json_number(j, "size", v->size);
-	json_number(j, "used", v->used);
-	json_number(j, "block_size", v->block_size);
+	json_fields(j, &v->base, "size used block_size");
 }
 
 static void holder_json(struct json *j, const char *key, const Adm__Holder *holder)
 {
 	json_object(j, key);
-	json_text(j, "node", holder->node);
-	json_text(j, "token", holder->token);
-	json_bool(j, "read_only", holder->read_only);
-	json_text(j, "mode", holder->mode);
+	json_fields(j, &holder->base, "node token read_only mode");
 	json_close_object(j);
 }
 
@@ -186,9 +181,7 @@ static void volume_json(struct json *j, const Adm__Object *m)
 	json_close_array(j);
 	if (m->origin != NULL) {
 		json_object(j, "origin");
-		json_text(j, "group", m->origin->group);
-		json_text(j, "volume", m->origin->volume);
-		json_text(j, "snapshot", m->origin->snapshot);
+		json_fields(j, &m->origin->base, "group volume snapshot");
 		json_close_object(j);
 	} else {
 		json_null(j, "origin");
@@ -199,15 +192,12 @@ static void snapshot_json(struct json *j, const Adm__Object *m)
 {
 	json_number(j, "lsn", m->lsn);
 	json_time(j, "time", m->time_ns);
-	json_bool(j, "ready", m->ready);
-	json_bool(j, "partial", m->partial);
-	json_bool(j, "deferred", m->deferred);
+	json_fields(j, &m->base, "ready partial deferred");
 	json_time(j, "held_until", m->hold_until_ns);
 	json_array(j, "volumes");
 	for (size_t i = 0; i < m->n_members; i++) {
 		json_object(j, NULL);
-		json_text(j, "name", m->members[i]->name);
-		json_text(j, "uuid", m->members[i]->uuid);
+		json_fields(j, &m->members[i]->base, "name uuid");
 		sizes_json(j, m->members[i]);
 		json_close_object(j);
 	}
@@ -216,9 +206,7 @@ static void snapshot_json(struct json *j, const Adm__Object *m)
 
 void object_json(struct json *j, const Adm__Object *m)
 {
-	json_text(j, "group", m->group);
-	json_text(j, "name", m->name);
-	json_text(j, "uuid", m->uuid);
+	json_fields(j, &m->base, "group name uuid");
 	json_object(j, "labels");
 	for (size_t i = 0; i < m->n_labels; i++)
 		json_text(j, m->labels[i]->key, m->labels[i]->value);

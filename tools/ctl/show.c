@@ -20,9 +20,7 @@ static void quorum_json(struct json *j, const Adm__Quorum *q)
 	json_array(j, "members");
 	for (size_t i = 0; i < q->n_members; i++) {
 		json_object(j, NULL);
-		json_text(j, "name", q->members[i]->name);
-		json_bool(j, "reachable", q->members[i]->reachable);
-		json_number(j, "id", q->members[i]->id);
+		json_fields(j, &q->members[i]->base, "name reachable id");
 		json_bool(j, "vote", !q->members[i]->joining);
 		json_text(j, "address", q->members[i]->address);
 		json_real(j, "heard_seconds",
@@ -31,35 +29,19 @@ static void quorum_json(struct json *j, const Adm__Quorum *q)
 		json_close_object(j);
 	}
 	json_close_array(j);
-	json_text(j, "self", q->self);
-	json_number(j, "term", q->term);
-	json_number(j, "applied", q->applied);
-	json_number(j, "generation", q->generation);
-	json_text(j, "cluster", q->cluster);
-	json_text(j, "error", q->error);
-	json_text(j, "notice", q->notice);
-	json_text(j, "authority", q->authority);
+	json_fields(j, &q->base, "self term applied generation cluster error notice authority");
 }
 
 /* `key` is NULL for an element of the list of stores. */
 static void store_json(struct json *j, const char *key, const Adm__Store *s)
 {
 	json_object(j, key);
-	json_text(j, "path", s->path);
-	json_number(j, "size", s->size);
-	json_number(j, "used", s->used);
-	json_text(j, "state", s->state);
-	json_number(j, "free", s->free);
-	json_text(j, "room", s->room);
-	json_number(j, "journal_size", s->journal_size);
-	json_number(j, "journal_used", s->journal_used);
-	json_number(j, "volume_snapshots", s->volume_snapshots);
-	json_number(j, "volume_snapshots_limit", s->volume_snapshots_limit);
-	json_number(j, "incarnation", s->incarnation);
-	json_text(j, "uuid", s->uuid);
+	json_fields(
+		j, &s->base,
+		"path size used state free room "
+		"journal_size journal_used volume_snapshots volume_snapshots_limit incarnation uuid");
 	if (key == NULL) {
-		json_number(j, "groups", s->groups);
-		json_text(j, "problem", s->problem);
+		json_fields(j, &s->base, "groups problem");
 	}
 	json_close_object(j);
 }
@@ -99,12 +81,7 @@ static void volume_json(struct json *j, const char *group, const Adm__Volume *v)
 	json_object(j, NULL);
 	if (group != NULL)
 		json_text(j, "group", group);
-	json_text(j, "name", v->name);
-	json_number(j, "size", v->size);
-	json_number(j, "used", v->used);
-	json_number(j, "clients", v->clients);
-	json_number(j, "block_size", v->block_size);
-	json_text(j, "uuid", v->uuid);
+	json_fields(j, &v->base, "name size used clients block_size uuid");
 	options_from_status(&volume_option_table, &v->base, &options);
 	options_json(j, &volume_option_table, &options);
 	json_close_object(j);
@@ -137,9 +114,7 @@ static void peer_json(struct json *j, const Adm__Peer *p)
 	bool has_lag = !p->lag_unknown || p->lag_bytes != 0;
 
 	json_object(j, NULL);
-	json_text(j, "site", p->site);
-	json_text(j, "mode", p->mode);
-	json_text(j, "state", p->state);
+	json_fields(j, &p->base, "site mode state");
 	json_number_or_null(j, "durable_lsn", p->durable_known, p->durable_lsn);
 	json_number_or_null(j, "lag_bytes", has_lag, p->lag_bytes);
 	json_real(j, "lag_seconds", has_lag ? p->lag_seconds : -1);
@@ -169,10 +144,7 @@ static void peer_json(struct json *j, const Adm__Peer *p)
 		json_text_or_null(j, "rpo", p->rpo);
 		json_close_object(j);
 	}
-	json_number(j, "hold_down_ms", p->hold_down_ms);
-	json_text(j, "reason", p->reason);
-	json_number(j, "missing_bytes", p->missing_bytes);
-	json_number(j, "ack_p99_us", p->ack_p99_us);
+	json_fields(j, &p->base, "hold_down_ms reason missing_bytes ack_p99_us");
 	bandwidth_json(j, p);
 	json_time(j, "last_verified", p->last_verified_ns);
 	json_close_object(j);
@@ -182,29 +154,18 @@ static void group_head_json(struct json *j, const Adm__Group *g)
 {
 	struct group_options options = group_options_of(g);
 
-	json_text(j, "name", g->name);
-	json_text(j, "role", g->role);
-	json_text(j, "state", g->state);
-	json_text(j, "guarantee", g->guarantee);
+	json_fields(j, &g->base, "name role state guarantee");
 	if (g->store[0] != '\0')
 		json_text(j, "store", g->store);
 	json_text_or_null(j, "primary", g->primary);
-	json_number(j, "epoch", g->epoch);
-	json_number(j, "cfg", g->cfg);
-	json_texts(j, "in_sync", g->n_in_sync, g->in_sync);
-	json_texts(j, "ack_set", g->n_ack_set, g->ack_set);
-	json_number(j, "head_lsn", g->head_lsn);
-	json_number(j, "commit_lsn", g->commit_lsn);
-	json_number(j, "fold_lsn", g->fold_lsn);
-	json_number(j, "stable_lsn", g->stable_lsn);
-	json_number(j, "content_generation", g->content_generation);
-	json_text(j, "reason", g->reason);
+	json_fields(j, &g->base,
+		    "epoch cfg in_sync ack_set head_lsn "
+		    "commit_lsn fold_lsn stable_lsn content_generation reason");
 	json_text(j, "reason_code",
 		  code_word(&adm__reason__code__descriptor, g->reason_code, (char[CODE_WORD_BYTES]){0}));
 	json_text(j, "uuid", g->uuid);
 	options_json(j, &group_option_table, &options);
-	json_number(j, "history_kept", g->history_kept);
-	json_bool(j, "history_short", g->history_short);
+	json_fields(j, &g->base, "history_kept history_short");
 	if (g->history_reachable) {
 		json_object(j, "history_earliest");
 		json_number(j, "lsn", g->history_lsn);
@@ -215,8 +176,7 @@ static void group_head_json(struct json *j, const Adm__Group *g)
 	}
 	json_bool(j, "orphan", g->orphan);
 	json_bool(j, "taken_without_quorum", g->taken);
-	json_bool(j, "demoted", g->demoted);
-	json_bool(j, "split_brain", g->split_brain);
+	json_fields(j, &g->base, "demoted split_brain");
 	tasks_json(j, g);
 	json_real(j, "age_seconds", g->is_stale ? g->age_seconds : -1);
 }
@@ -236,8 +196,7 @@ static void group_json(struct json *j, const Adm__Group *g)
 	json_number(j, "snapshots", g->snapshots);
 	if (g->newest_recoverable != NULL) {
 		json_object(j, "newest_recoverable");
-		json_text(j, "site", g->newest_recoverable->site);
-		json_number(j, "lsn", g->newest_recoverable->lsn);
+		json_fields(j, &g->newest_recoverable->base, "site lsn");
 		json_time(j, "time", g->newest_recoverable->time_ns);
 		json_close_object(j);
 	} else {
@@ -251,8 +210,7 @@ void show_status_json(FILE *out, const struct snapshot *s)
 	struct json j;
 
 	json_document(&j, out);
-	json_text(&j, "site", s->head->site);
-	json_text(&j, "version", s->head->version);
+	json_fields(&j, &s->head->base, "site version");
 	store_json(&j, "store", s->head->store);
 	if (s->head->n_stores != 0) {
 		json_array(&j, "stores");
@@ -309,12 +267,7 @@ void show_explain_json(FILE *out, const Adm__ExplainReply *e)
 	struct json j;
 
 	json_document(&j, out);
-	json_text(&j, "group", e->group);
-	json_text(&j, "state", e->state);
-	json_text(&j, "because", e->because);
-	json_texts(&j, "evidence", e->n_evidence, e->evidence);
-	json_texts(&j, "next", e->n_next, e->next);
-	json_texts(&j, "advice", e->n_advice, e->advice);
+	json_fields(&j, &e->base, "group state because evidence next advice");
 	json_end(&j);
 }
 
@@ -323,31 +276,19 @@ void show_event_json(struct json *j, const Adm__Event *e)
 	json_object(j, NULL);
 	json_number(j, "seq", e->seq);
 	json_time(j, "time", e->time_ns);
-	json_text(j, "kind", e->kind);
-	json_text(j, "group", e->group);
-	json_text(j, "site", e->site);
-	json_text(j, "from", e->from);
-	json_text(j, "to", e->to);
-	json_text(j, "reason", e->reason);
-	json_number(j, "bytes", e->bytes);
-	json_real(j, "seconds", e->seconds);
+	json_fields(j, &e->base, "kind group site from to reason bytes seconds");
 	json_close_object(j);
 }
 
 static void snapshot_json(struct json *j, const Adm__Snapshot *s)
 {
 	json_object(j, NULL);
-	json_text(j, "uuid", s->uuid);
-	json_text(j, "name", s->name);
-	json_number(j, "lsn", s->lsn);
+	json_fields(j, &s->base, "uuid name lsn");
 	json_time(j, "time", s->time_ns);
 	json_bool(j, "pinned", s->pinned);
 	json_number_or_null(j, "used", s->pinned, s->used);
 	json_number_or_null(j, "owned", s->owned_known, s->owned);
-	json_number(j, "volumes", s->volumes);
-	json_number(j, "clones", s->clones);
-	json_number(j, "readers", s->readers);
-	json_texts(j, "sites", s->n_sites, s->sites);
+	json_fields(j, &s->base, "volumes clones readers sites");
 	json_array(j, "flags");
 	if (s->kept)
 		json_text(j, NULL, "kept");

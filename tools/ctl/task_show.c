@@ -48,12 +48,7 @@ void tasks_json(struct json *j, const Adm__Group *g)
 		const Adm__ProtectTask *t = g->tasks[i];
 
 		json_object(j, NULL);
-		json_text(j, "kind", t->kind);
-		json_text(j, "policy", t->policy);
-		json_text(j, "target", t->target);
-		json_text(j, "site", t->site);
-		json_text(j, "state", t->state);
-		json_text(j, "error", t->error);
+		json_fields(j, &t->base, "kind policy target site state error");
 		json_time(j, "last_success", (uint64_t)t->last_success_s * SEC_NS);
 		json_time(j, "next_run", (uint64_t)t->next_run_s * SEC_NS);
 		json_time(j, "recovery_point", (uint64_t)t->point_s * SEC_NS);
