@@ -173,10 +173,7 @@ static Adm__Event *event_message(struct arena *a, const struct event *e)
 	m->reason = arena_text(a, e->reason);
 	m->bytes = e->bytes;
 	m->seconds = e->seconds;
-	return m->kind != NULL && m->group != NULL && m->site != NULL && m->from != NULL &&
-			       m->to != NULL && m->reason != NULL
-		       ? m
-		       : NULL;
+	return a->failed ? NULL : m;
 }
 
 /* How many events were put into m, or -ERR_NOMEM. */

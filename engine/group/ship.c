@@ -69,11 +69,6 @@ static bool is_shipped(const struct snapshot_info *i)
 	return ship_is_made(i->flags, i->name);
 }
 
-static struct replica *ship_replica(const struct group *g)
-{
-	return replica_find(g->c->store, &g->uuid);
-}
-
 /* Of that site, from now on if it has none. */
 static struct group_ship *ship_place(struct group *g, uint32_t site)
 {
@@ -84,7 +79,7 @@ static struct group_ship *ship_place(struct group *g, uint32_t site)
 		return s;
 	s = ship_of(g, 0);
 	assert(s != NULL); /* one per peer */
-	replica_status(ship_replica(g), &st);
+	replica_status(group_replica(g), &st);
 	s->site = site;
 	s->since = st.tail;
 	return s;
@@ -142,7 +137,7 @@ static void ship_learn(struct group *g, struct group_ship *s)
 	s->has_name[0] = '\0';
 	if (!a->known || a->commit.v != a->tail.v)
 		return;
-	for (uint32_t i = 0; replica_snapshot_at(ship_replica(g), i, &info); i++) {
+	for (uint32_t i = 0; replica_snapshot_at(group_replica(g), i, &info); i++) {
 		if ((info.flags & (RECORD_SNAP_BRANCH | SNAPSHOT_PARTIAL)) != 0 || info.past ||
 		    info.missing ||
 		    (info.lsn.v != a->tail.v && info.lsn.v + BLOCK_BYTES != a->tail.v))
@@ -215,7 +210,7 @@ static struct ship_facts ship_promise(const struct group *g, const struct group_
 static bool ship_find(const struct group *g, const struct group_ship *s, struct snapshot_info *ret)
 {
 	uint64_t every = g->view.config.ship_every_s * SEC_NS;
-	struct replica *r = ship_replica(g);
+	struct replica *r = group_replica(g);
 	struct snapshot_info info;
 	struct replica_status st;
 	bool found = false;
@@ -239,7 +234,7 @@ static bool ship_find(const struct group *g, const struct group_ship *s, struct 
 static bool ship_find_requested(const struct group *g, const struct group_ship *s,
 				struct snapshot_info *ret)
 {
-	struct replica *r = ship_replica(g);
+	struct replica *r = group_replica(g);
 	struct replica_status st;
 
 	if (replica_labels(r)->count == 0 || s->delivered.v < g->features->handover.ship_until.v ||
@@ -270,7 +265,7 @@ static void ship_choose(const struct group *g, struct group_ship *s, const struc
 /* Is there room for another snapshot?  A change of the answer is an event. */
 static bool ship_fits(struct group *g, struct group_ship *s)
 {
-	enum snapshot_limit limit = replica_snapshot_limit(ship_replica(g), 0, SNAPSHOT_BY_ENGINE);
+	enum snapshot_limit limit = replica_snapshot_limit(group_replica(g), 0, SNAPSHOT_BY_ENGINE);
 	const char *site = conductor_site_name(g->c, s->site);
 
 	if (limit != s->limit && limit != SNAPSHOT_LIMIT_NONE)
@@ -326,7 +321,7 @@ static void ship_begin(struct group *g, struct group_ship *s)
 		return; /* wait: it is not due */
 	request_snapshot_name(g, &name, rec.name);
 	if (!ship_fits(g, s) ||
-	    replica_snapshot_admit(ship_replica(g), rec.name, 0, SNAPSHOT_BY_ENGINE) < 0)
+	    replica_snapshot_admit(group_replica(g), rec.name, 0, SNAPSHOT_BY_ENGINE) < 0)
 		return; /* wait: fold, or room for one more */
 	g->c->env->random->fill(g->c->env->random, random, sizeof(random));
 	uuid_from_random(&rec.uuid, random);
@@ -341,7 +336,7 @@ static void ship_begin(struct group *g, struct group_ship *s)
 /* MAKES */
 static void ship_made(struct group *g, struct group_ship *s)
 {
-	struct replica *r = ship_replica(g);
+	struct replica *r = group_replica(g);
 	struct snapshot_info info;
 	struct replica_status st;
 
@@ -384,7 +379,7 @@ static void ship_open(struct group *g, struct group_ship *s)
 			return; /* wait: one at a time */
 	s->opening = true;
 	completion_arm(&s->opened, &g->op, W_SHIP);
-	replica_snapshot_open(ship_replica(g), from ? &s->has : &s->snapshot,
+	replica_snapshot_open(group_replica(g), from ? &s->has : &s->snapshot,
 			      from ? &s->open.from : &s->open.to, &s->opened);
 }
 
@@ -402,7 +397,7 @@ static void ship_watch(struct group *g, struct group_ship *s)
 	repl_source_status(source, &ss);
 	if (ss.state != REPL_STREAMING || ss.durable.v < s->end.v)
 		return; /* wait: the follower */
-	if (replica_snapshot_by_uuid(ship_replica(g), &s->snapshot, &info) == 0)
+	if (replica_snapshot_by_uuid(group_replica(g), &s->snapshot, &info) == 0)
 		ship_has(g, s, &info);
 	s->took_ns = ship_now(g) - s->taken;
 	s->delivered = s->end;
@@ -425,7 +420,7 @@ void ships_record_lost(struct group *g, uint32_t site)
 	if (s->lost.v > s->has_lsn.v) /* nor could the one before: no snapshots without end */
 		s->again.v = clock_now(g->c->env->clock).v + g->view.config.ship_every_s * SEC_NS;
 	s->lost = s->end;
-	if (replica_snapshot_by_uuid(ship_replica(g), &s->snapshot, &info) == 0)
+	if (replica_snapshot_by_uuid(group_replica(g), &s->snapshot, &info) == 0)
 		log_warn(g->c->env->log, "volume",
 			 "group %s: the journal record of snapshot %s is damaged; %s will receive "
 			 "a newer snapshot",
@@ -502,7 +497,7 @@ static void ship_count(const struct group *g, struct ship_counts *ret)
 	struct snapshot_info info;
 
 	memset(ret, 0, sizeof(*ret));
-	for (uint32_t i = 0; replica_snapshot_at(ship_replica(g), i, &info); i++) {
+	for (uint32_t i = 0; replica_snapshot_at(group_replica(g), i, &info); i++) {
 		if (!is_shipped(&info))
 			continue;
 		ret->all++;
@@ -533,12 +528,12 @@ static bool ship_find_old(const struct group *g, bool serves, struct snapshot_in
 	if (keep == 0)
 		keep = VG_SHIP_KEEP_DEFAULT;
 	if (room == SHIP_ROOM_OK &&
-	    replica_snapshot_limit(ship_replica(g), 0, SNAPSHOT_BY_ENGINE) != SNAPSHOT_LIMIT_NONE)
+	    replica_snapshot_limit(group_replica(g), 0, SNAPSHOT_BY_ENGINE) != SNAPSHOT_LIMIT_NONE)
 		room = SHIP_ROOM_LOW; /* old ones must not use up the reserve */
 	if (!serves && room == SHIP_ROOM_LITTLE)
 		room = SHIP_ROOM_LOW; /* the newest is what this site is for */
 	ship_count(g, &counts);
-	for (uint32_t i = 0; replica_snapshot_at(ship_replica(g), i, &info); i++) {
+	for (uint32_t i = 0; replica_snapshot_at(group_replica(g), i, &info); i++) {
 		if (!is_shipped(&info))
 			continue;
 		seen++;
@@ -698,7 +693,7 @@ bool ships_has(const struct group *g, uint32_t site, const struct snapshot_info 
 /* A site in snapshot mode receives no deletions, but each shipment brings the primary's labels. */
 static bool ship_find_expired(const struct group *g, struct snapshot_info *ret)
 {
-	const struct replica *r = ship_replica(g);
+	const struct replica *r = group_replica(g);
 	uint32_t count = replica_labels(r)->count > 0 ? replica_snapshots(r, NULL, 0) : 0;
 
 	for (uint32_t i = 0; i + 1 < count && replica_snapshot_at(r, i, ret); i++)
@@ -710,7 +705,7 @@ static bool ship_find_expired(const struct group *g, struct snapshot_info *ret)
 
 const char *ships_find_old(const struct group *g, struct snapshot_info *ret)
 {
-	if (!g->known.view_seen || ship_replica(g) == NULL || g->open_phase != OPEN_NOT)
+	if (!g->known.view_seen || group_replica(g) == NULL || g->open_phase != OPEN_NOT)
 		return NULL;
 	if (ship_wants(g, g->c->o.site) && ship_find_expired(g, ret))
 		return "was created by a policy and has been deleted at the primary";
@@ -721,7 +716,7 @@ const char *ships_find_old(const struct group *g, struct snapshot_info *ret)
 	if (!g->features->space.shortage.is ||
 	    SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_HOLD_SHIPPED))
 		return NULL;
-	for (uint32_t i = 0; replica_snapshot_at(ship_replica(g), i, ret); i++)
+	for (uint32_t i = 0; replica_snapshot_at(group_replica(g), i, ret); i++)
 		if (is_shipped(ret) && !snapshot_is_needed(ret)) /* DS5 */
 			return "was created for an async site, and this store needs the space";
 	return NULL;

@@ -36,16 +36,11 @@ static uint64_t now_ns(const struct group *g)
 	return clock_now(g->c->env->clock).v;
 }
 
-static struct replica *replica_of(const struct group *g)
-{
-	return replica_find(g->c->store, &g->uuid);
-}
-
 static struct lsn commit_of(const struct group *g)
 {
 	struct replica_status st;
 
-	replica_status(replica_of(g), &st);
+	replica_status(group_replica(g), &st);
 	return st.commit;
 }
 
@@ -80,7 +75,7 @@ bool snapshot_sync_holds_back(const struct group *g, uint32_t site)
 	const struct snapshot_scan *s;
 
 	if (vg_in_isr(&g->view, site) || !snapshot_sync_is_partner(g, site) ||
-	    !replica_has_tombstones(replica_of(g)))
+	    !replica_has_tombstones(group_replica(g)))
 		return false;
 	s = &g->features->snapshot_sync.scans[partner_index(g, site)];
 	return s->epoch != g->view.epoch || (!s->reconciled && now_ns(g) < s->deadline.v);
@@ -148,9 +143,9 @@ static bool queue_advance(const struct group *g, struct snapshot_scan *s)
 		const struct earlier_one *next = &s->queue[s->queued - 1];
 		struct snapshot_info local;
 
-		if (replica_snapshot_by_uuid(replica_of(g), &next->s.uuid, &local) == 0
+		if (replica_snapshot_by_uuid(group_replica(g), &next->s.uuid, &local) == 0
 			    ? local.damaged || local.missing
-			    : replica_tombstone(replica_of(g), &next->s.uuid) == NULL) {
+			    : replica_tombstone(group_replica(g), &next->s.uuid) == NULL) {
 			s->last.oldest = *next;
 			return true;
 		}
@@ -243,15 +238,15 @@ void snapshot_sync_progress(struct group *g)
 	if (!x->dirty || completion_armed(&x->flushed))
 		return;
 	x->dirty = false;
-	if (replica_of(g) != NULL && !g->c->stopping && !g->c->store_failed) {
+	if (group_replica(g) != NULL && !g->c->stopping && !g->c->store_failed) {
 		completion_arm(&x->flushed, &g->op, WAIT_FLUSH);
-		replica_catalog_flush(replica_of(g), &x->flushed);
+		replica_catalog_flush(group_replica(g), &x->flushed);
 	}
 }
 
 static void yield_name(struct group *g, const struct snapshot_info *local)
 {
-	replica_snapshot_yield_name(replica_of(g), &local->uuid);
+	replica_snapshot_yield_name(group_replica(g), &local->uuid);
 	g->features->snapshot_sync.dirty = true;
 }
 
@@ -260,7 +255,7 @@ static void resolve_name(struct group *g, struct earlier_one *remote)
 {
 	struct snapshot_info local;
 
-	if (replica_snapshot_by_name(replica_of(g), remote->s.name, &local) < 0 ||
+	if (replica_snapshot_by_name(group_replica(g), remote->s.name, &local) < 0 ||
 	    (local.flags & RECORD_SNAP_BRANCH) != 0)
 		return;
 	if (local.lsn.v < remote->lsn.v ||
@@ -275,11 +270,11 @@ static void resolve_name(struct group *g, struct earlier_one *remote)
 static void compare_entry(struct group *g, struct snapshot_scan *s, struct earlier_one remote,
 			  struct earlier_told *deleted)
 {
-	const struct tombstone *tombstone = replica_tombstone(replica_of(g), &remote.s.uuid);
+	const struct tombstone *tombstone = replica_tombstone(group_replica(g), &remote.s.uuid);
 	struct snapshot_pass *pass = &s->pass;
 	struct snapshot_info local;
 
-	if (replica_snapshot_by_uuid(replica_of(g), &remote.s.uuid, &local) == 0) {
+	if (replica_snapshot_by_uuid(group_replica(g), &remote.s.uuid, &local) == 0) {
 		char yielded[NAME_BYTES_MAX + 1];
 
 		uuid_qualify_name(&local.uuid, local.name, yielded, sizeof(yielded));
@@ -378,11 +373,11 @@ void snapshot_sync_deleted(struct group *g, uint32_t site, const struct earlier_
 
 		/* Records before the deletion may still need the snapshot. */
 		if (tombstone.lsn.v > commit_of(g).v ||
-		    replica_snapshot_by_uuid(replica_of(g), &tombstone.snapshot, &local) < 0 ||
+		    replica_snapshot_by_uuid(group_replica(g), &tombstone.snapshot, &local) < 0 ||
 		    (local.flags & RECORD_SNAP_BRANCH) != 0)
 			continue;
 		if (g->open_epoch == 0) {
-			replica_tombstone_apply(replica_of(g), &tombstone);
+			replica_tombstone_apply(group_replica(g), &tombstone);
 			g->features->snapshot_sync.dirty = true;
 		} else if (!delete_by_record(g, &local)) {
 			continue;

@@ -11,6 +11,7 @@
  * and the attempt is repeated later.  So is a peer whose backlog fills the journal and thereby
  * holds the clients below the floor.
  */
+#include "engine/base/saturate.h"
 #include "engine/policy/catchup.h"
 
 #define LAG_BYTES_MIN (1ull << 20)
@@ -23,11 +24,6 @@
 #define APPLIED_WINDOW_NS (400 * MS_NS)
 #define DEMAND_WINDOW_NS SEC_NS
 #define IN_SYNC_WINDOW_NS (2 * SEC_NS)
-
-static uint64_t larger(uint64_t a, uint64_t b)
-{
-	return a > b ? a : b;
-}
 
 static void count_down(uint64_t *left_ns, uint64_t ns)
 {
@@ -48,7 +44,7 @@ static uint64_t floor_of(const struct catchup *c)
 	uint64_t usual = c->in_sync < c->demand ? c->in_sync : c->demand;
 	uint64_t percent = c->in_sync != 0 ? FLOOR_DEMAND_PERCENT : FLOOR_UNKNOWN_PERCENT;
 
-	return larger(larger(usual * FLOOR_IN_SYNC_PERCENT, c->demand * percent) / 100, RATE_MIN);
+	return max_u64(max_u64(usual * FLOOR_IN_SYNC_PERCENT, c->demand * percent) / 100, RATE_MIN);
 }
 
 static bool is_behind(const struct catchup *c, const struct catchup_sample *s)
@@ -67,10 +63,10 @@ static void give_up(struct catchup *c)
 
 static void tighten(struct catchup *c, const struct catchup_sample *s)
 {
-	uint64_t target = larger(c->applied / 2, floor_of(c));
+	uint64_t target = max_u64(c->applied / 2, floor_of(c));
 
 	if (c->limit == 0)
-		c->limit = larger(c->demand, target);
+		c->limit = max_u64(c->demand, target);
 	c->limit = (c->limit + target) / 2;
 	if (c->trial_ns == 0)
 		c->trial_lag_bytes = s->lag_bytes;

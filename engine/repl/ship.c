@@ -39,7 +39,6 @@
 #define SLOT_BYTES (FRAME_PACK_BLOCKS_MAX * BLOCK_BYTES)
 #define BUF_RESERVE 2u
 #define RETRY_NS (5 * MS_NS)
-#define BLOCKS_ALL (1ull << 48)
 
 _Static_assert(SLOT_BYTES == PACK_BYTES_MAX, "a pack is one piece of zstd");
 

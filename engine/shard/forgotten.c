@@ -22,14 +22,10 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/quorum/fsm.h"
 #include "engine/shard/private.h"
-
-static uint64_t max_u64(uint64_t a, uint64_t b)
-{
-	return a > b ? a : b;
-}
 
 bool group_is_unknown(const struct group *g)
 {

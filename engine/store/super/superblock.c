@@ -29,7 +29,6 @@
 #include "engine/base/seeded_bug.h"
 
 #define FLOOR_WAIT_STEP 64u
-#define WIPE_BYTES SUPER_BYTES
 
 enum supers_phase {
 	SUPERS_IDLE,
