@@ -155,3 +155,9 @@ enum ts_task_state ts_task_state(const ts_task *task)
 {
 	return (enum ts_task_state)RESOLVE(task, state, task_state);
 }
+
+enum ts_verify_state ts_verify_state(const Adm__VerifySite *site)
+{
+	return (enum ts_verify_state)code_resolve(&adm__verify_state__code__descriptor, 0,
+						  site->state);
+}

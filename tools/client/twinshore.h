@@ -60,6 +60,9 @@ bool ts_poll(struct ts_client *client, uint32_t wait_ms);
 /* Each response is due within the request's timeout.  This lifts the limit for the current request. */
 void ts_disable_timeout(struct ts_client *client);
 
+/* The code of a site's state, which the reply gives only as a word. */
+enum ts_verify_state ts_verify_state(const Adm__VerifySite *site);
+
 #ifdef __cplusplus
 }
 #endif

@@ -153,6 +153,14 @@ enum ts_task_state {
 	TS_TASK_FAILING,
 };
 
+enum ts_verify_state {
+	TS_VERIFY_UNKNOWN,
+	TS_VERIFY_SAME,
+	TS_VERIFY_DIFFERS,
+	TS_VERIFY_DAMAGED,
+	TS_VERIFY_LAGS
+};
+
 /* The main cause in a group's `reason`. */
 enum ts_reason {
 	TS_REASON_UNKNOWN,

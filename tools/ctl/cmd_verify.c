@@ -13,7 +13,7 @@
 static bool all_same(const Adm__VerifyReply *r)
 {
 	for (size_t i = 0; i < r->n_sites; i++)
-		if (strcmp(r->sites[i]->state, "same") != 0)
+		if (ts_verify_state(r->sites[i]) != TS_VERIFY_SAME)
 			return false;
 	return true;
 }
@@ -68,10 +68,10 @@ static void show(const Adm__VerifyReply *r)
 		if (s->digest[0] != '\0' && s->snapshot[0] != '\0' && s->lsn != r->lsn)
 			printf("%s was compared at its newest snapshot, %s (LSN %llu)%s.\n",
 			       s->name, s->snapshot, (unsigned long long)s->lsn,
-			       strcmp(s->state, "lags") == 0
+			       ts_verify_state(s) == TS_VERIFY_LAGS
 				       ? ", which matches; it lacks later writes"
 				       : "");
-		if (strcmp(s->state, "damaged") == 0)
+		if (ts_verify_state(s) == TS_VERIFY_DAMAGED)
 			printf("%s has unrepaired corruption; run 'twinshore status' there.\n",
 			       s->name);
 	}
