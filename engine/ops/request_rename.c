@@ -15,6 +15,7 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/ops/clients.h"
 #include "engine/ops/handler.h"
 #include "engine/ops/request_object.h"
@@ -73,7 +74,8 @@ static int check_unused(struct conductor_request *r, struct group *g, const stru
 
 	if (rc < 0)
 		return rc;
-	if (clients_describe(g, filter, text) != 0) {
+	if (clients_describe(g, filter, text) != 0 &&
+	    !SEEDED_BUG(r->c->o.mutant, RULES_MUTANT_RENAME_IN_USE)) {
 		r->hint = "Detach the clients, rename it, and attach them under the new name.";
 		return refuse(r, -ERR_IN_USE, text);
 	}

@@ -65,6 +65,7 @@ enum rules_mutant {
 	RULES_MUTANT_SERVE_DEMOTED, /* R14: a demoted primary accepts clients */
 	RULES_MUTANT_READ_UNCHECKED, /* R9: a read is answered without a check of the lease */
 	RULES_MUTANT_KEEP_REVOKED, /* volume/fence.c: one of several holders writes after its release */
+	RULES_MUTANT_RENAME_IN_USE, /* ops/request_rename.c: an export with clients is renamed */
 	RULES_MUTANT_COUNT
 };
 

@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "engine/base/err.h"
+#include "engine/ops/handler.h"
 #include "tests/scenario/force.h"
 #include "tests/scenario/words.h"
 
@@ -78,6 +80,40 @@ void exclusive_volume_has_one_client(struct sim *s)
 			 (unsigned long long)second->connects, (unsigned long long)second->refused);
 	client_quiesce(s->clients[1]);
 	expect_acks(s, SEC_NS, "of the only client");
+}
+
+static void ignore_completion(struct op *op)
+{
+}
+
+/* A client finds its volume by name when it reconnects, so neither that name nor the group's may change. */
+void rename_leaves_clients_alone(struct sim *s)
+{
+	for (int of_volume = 0; of_volume < 2 && !s->failed; of_volume++) {
+		struct conductor_request *q = calloc(1, sizeof(*q));
+		Adm__Rename m = ADM__RENAME__INIT;
+		struct op op;
+
+		assert(q != NULL);
+		snprintf(q->group, sizeof(q->group), "g");
+		m.group = q->group;
+		m.volume = of_volume ? (char[]){"v"} : m.volume;
+		m.to = (char[]){"other"};
+		if (!command_rename(q, &m))
+			sim_fail(s, "the rename is invalid: %s", q->text);
+		op_init(&op, s->sites[0].engine->env.ready, ignore_completion);
+		completion_arm(&q->done, &op, 1);
+		q->deadline_ms = 2000;
+		conductor_submit(site_conductor(s->sites[0].site), q);
+		while (op.waits != 0 && world_step(s->w))
+			;
+		world_settle(s->w);
+		if (q->done.rc != -ERR_IN_USE)
+			sim_fail(s, "a rename with a client attached gave %s",
+				 err_name(q->done.rc));
+		free(q);
+	}
+	expect_acks(s, SEC_NS, "after the refusals");
 }
 
 static bool b_is_open(struct sim *s)

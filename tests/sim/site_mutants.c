@@ -54,6 +54,7 @@ const char *const sim_mutant_names[] = {"none",
 					"serve-demoted",
 					"read-unchecked",
 					"keep-revoked",
+					"rename-in-use",
 					"cut-below-commit",
 					"ack-before-durable",
 					"skip-chain",
@@ -98,7 +99,7 @@ const char *const sim_mutant_names[] = {"none",
 					"change-early",
 					"claim-keeps-peer",
 					NULL};
-#define RULES_MUTANTS 50u
+#define RULES_MUTANTS 51u
 #define REPL_MUTANTS 15u
 #define STORE_MUTANTS 24u
 
