@@ -6,7 +6,6 @@ usage: snapshot_limit_test.py BUILD [CASE...]
 """
 import re
 import sys
-import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -65,7 +64,6 @@ def shipping_says_when_the_reserve_is_used_up():
         def write_until(text):
             """Holds keep the engine from freeing the reserve by itself."""
             c.do_io("east", "write 0 4k")
-            time.sleep(0.5)
             log = Path(c.path("east", "log")).read_text(encoding="utf-8")
             for name in set(re.findall(r"pg@ship-\w+", log)) - held:
                 c.run("east", "snapshot", "hold", name, "--until", "1d")
