@@ -176,7 +176,7 @@ static void group_samples(struct text *t, struct conductor *c, const struct grou
 				 group_role_word((enum group_role)r),
 				 g->role == (enum group_role)r);
 	} else if (id == METRIC_GROUP_STATE) {
-		for (uint32_t s = GROUP_STARTING; s <= GROUP_ASYNC; s++)
+		for (uint32_t s = GROUP_STARTING; s <= GROUP_REMOVED; s++)
 			text_add(t, "%s{group=\"%s\",state=\"%s\"} %d\n", name, g->name,
 				 group_state_word((enum group_state)s),
 				 g->state == (enum group_state)s);

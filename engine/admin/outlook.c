@@ -70,6 +70,7 @@ char *outlook_next(struct arena *a, const struct outlook *o)
 	if (o->g->outlook.awaits_quorum)
 		return arena_text(a, "no change until the quorum is reachable");
 	switch (o->g->state) {
+	case GROUP_REMOVED:
 	case GROUP_STARTING:
 		if (o->g->orphan)
 			return arena_text(a, "no change; this site does not serve the group");
@@ -134,6 +135,9 @@ static char *next_takeover(struct arena *a, const struct outlook *o)
 {
 	const struct group_outlook *w = &o->g->outlook;
 
+	if (w->store_replaced)
+		return arena_format(a, "this site will resync from %s once that site is primary",
+				    o->peer);
 	if (!o->quorum)
 		return arena_format(
 			a,
@@ -272,6 +276,7 @@ static char *advice_by_state(struct arena *a, const struct outlook *o)
 	const struct group_status *g = o->g;
 
 	switch (g->state) {
+	case GROUP_REMOVED:
 	case GROUP_STARTING:
 		if (g->orphan)
 			return arena_format(a,

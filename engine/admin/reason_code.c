@@ -16,6 +16,7 @@ static Adm__Reason__Code by_state(const struct group_status *g)
 	const struct group_outlook *o = &g->outlook;
 
 	switch (g->state) {
+	case GROUP_REMOVED:
 	case GROUP_STARTING:
 		return g->orphan || o->outsider ? REASON(NOT_A_MEMBER) : REASON(STARTING);
 	case GROUP_DEGRADED:

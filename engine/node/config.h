@@ -41,7 +41,7 @@ enum config_log_format { CONFIG_LOG_TEXT, CONFIG_LOG_JSON };
 struct config_place {
 	char name[CONFIG_NAME_BYTES];
 	char address[CONFIG_ADDRESS_BYTES];
-	bool async; /* of a site */
+	bool async, retired; /* of a site */
 };
 
 #define CONFIG_DISTANT_ID 16u /* numbers of sites that are no members are above */

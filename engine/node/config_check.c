@@ -157,6 +157,10 @@ static int check_site(struct config *c, const struct config_notes *n)
 		return 0;
 	}
 	c->site_self = (uint32_t)find_place(c->sites, c->site_count, c->name);
+	if (c->sites[c->site_self].retired)
+		return config_fail(n, line_of(n, "sites[].retired", c->site_self),
+				   "sites[].retired",
+				   "is true for this site; set it only at the sites that remain");
 	if (c->replication_listen[0] == '\0')
 		memcpy(c->replication_listen, c->sites[c->site_self].address, CONFIG_ADDRESS_BYTES);
 	return check_members(c, n);

@@ -40,7 +40,8 @@ void page_links_find(const struct config *c, struct page_links *ret)
 	if (address_parse(c->metrics_listen, &own) < 0 || address_is_loopback(&own))
 		return;
 	for (uint32_t i = 0; i < c->site_count; i++)
-		guess(c, &c->sites[i], own.port, ret);
+		if (!c->sites[i].retired)
+			guess(c, &c->sites[i], own.port, ret);
 	for (uint32_t i = 0; i < c->member_count; i++)
 		guess(c, &c->members[i], own.port, ret);
 }

@@ -285,6 +285,8 @@ void daemon_site_opts(struct daemon *d, const struct config *c, struct site_opts
 	for (uint32_t i = 0; i < c->site_count; i++) {
 		uint32_t id = config_site_id(c, i);
 
+		if (c->sites[i].retired)
+			continue;
 		o->sites[o->site_count].id = id;
 		if (i == c->site_self)
 			memcpy(o->sites[o->site_count].zone, c->zone, sizeof(c->zone));

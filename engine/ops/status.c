@@ -34,7 +34,7 @@ const char *group_state_word(enum group_state s)
 		[GROUP_IN_SYNC] = "in-sync",	 [GROUP_DEGRADED] = "degraded",
 		[GROUP_RESYNCING] = "resyncing", [GROUP_SUSPENDED] = "suspended",
 		[GROUP_FAILED] = "failed",	 [GROUP_BLOCKED] = "blocked",
-		[GROUP_ASYNC] = "async"};
+		[GROUP_ASYNC] = "async",	 [GROUP_REMOVED] = "removed"};
 
 	return words[s];
 }
@@ -94,6 +94,8 @@ static enum group_state group_state_of(struct group *g)
 		return GROUP_FAILED;
 	if (survey_found_original(g))
 		return GROUP_BLOCKED;
+	if (g->known.view_seen && vg_site_index(&g->view, g->c->o.site) < 0)
+		return GROUP_REMOVED;
 	if (!g->known.view_seen || g->eff.role == RULES_IDLE)
 		return GROUP_STARTING;
 	if (group_is_forgotten(g))
@@ -404,6 +406,7 @@ static void group_reason(struct group *g, struct group_status *s)
 		return;
 	}
 	switch (s->state) {
+	case GROUP_REMOVED:
 	case GROUP_STARTING:
 		snprintf(
 			s->reason, sizeof(s->reason), "%s",
@@ -483,7 +486,8 @@ static void group_guarantee(struct group *g, struct group_status *s)
 	for (uint32_t i = 0; i < g->view.site_count; i++) {
 		uint32_t id = g->view.site[i].id;
 
-		if ((s->ack_mask >> id & 1u) == 0)
+		if ((s->ack_mask >> id & 1u) == 0 ||
+		    (id == c->o.site && vg_is_replaced(&g->view, id, &c->store_uuid)))
 			continue;
 		snprintf(where + strlen(where), sizeof(where) - strlen(where), "%s%s",
 			 where[0] != '\0' ? " and " : "", conductor_site_name(c, id));

@@ -11,8 +11,8 @@
  * and the attempt is repeated later.  So is a peer whose backlog fills the journal and thereby
  * holds the clients below the floor.
  */
-#include "engine/base/saturate.h"
 #include "engine/policy/catchup.h"
+#include "engine/base/saturate.h"
 
 #define LAG_BYTES_MIN (1ull << 20)
 #define RATE_MIN (1ull << 20)

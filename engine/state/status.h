@@ -21,6 +21,7 @@ enum group_state { /* words of the command line: group_state_word */
 		   GROUP_FAILED,
 		   GROUP_BLOCKED,
 		   GROUP_ASYNC,
+		   GROUP_REMOVED,
 };
 
 struct group_peer_status {

@@ -313,7 +313,7 @@ class Cluster:
 
     # --- processes ---
     def start(self, m):
-        program = "twinshore-witness" if m == "witness" else "twinshored"
+        program = "twinshore-witness" if m in ("witness", "arbiter") else "twinshored"
         args = [self.bin(program), "--config", self.path(m, "config")]
         if self.netns:
             args = ["ip", "netns", "exec", self.ns(m)] + args

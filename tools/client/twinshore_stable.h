@@ -109,6 +109,7 @@ enum ts_group_state {
 	TS_GROUP_FAILED,
 	TS_GROUP_BLOCKED,
 	TS_GROUP_ASYNC,
+	TS_GROUP_REMOVED,
 };
 
 enum ts_peer_state {

@@ -124,12 +124,12 @@ static void check_peer(struct doctor *d, const struct probe *p)
 	close(fd);
 }
 
-static bool is_site(const struct config *c, const char *name)
+static const struct config_place *site_named(const struct config *c, const char *name)
 {
 	for (uint32_t i = 0; i < c->site_count; i++)
 		if (strcmp(c->sites[i].name, name) == 0)
-			return true;
-	return false;
+			return &c->sites[i];
+	return NULL;
 }
 
 void doctor_check_peers(struct doctor *d)
@@ -146,10 +146,11 @@ void doctor_check_peers(struct doctor *d)
 					.rtt_advice = "; every synchronous write waits this long",
 					.check_tls = true};
 
-		if (i != c->site_self)
+		if (i != c->site_self && !c->sites[i].retired)
 			check_peer(d, &p);
 	}
 	for (uint32_t i = 0; i < c->member_count; i++) {
+		const struct config_place *site = site_named(c, c->members[i].name);
 		const struct probe p = {
 			.name = c->members[i].name,
 			.address = c->members[i].address,
@@ -157,8 +158,10 @@ void doctor_check_peers(struct doctor *d)
 			.rtt_limit_ms = c->timers.election_ms / ROUND_TRIPS_PER_ELECTION,
 			.rtt_advice = "; raise the timers, for example with the preset 'far'",
 			.check_tls = i != c->member_self, /* it would reject its own certificate */
-			.repeated = is_site(c, c->members[i].name)};
+			.repeated = site != NULL};
 
+		if (site != NULL && site->retired)
+			continue;
 		/* A witness has no admin socket, so its own port shows whether it is running. */
 		if (i != c->member_self || c->kind == CONFIG_WITNESS)
 			check_peer(d, &p);

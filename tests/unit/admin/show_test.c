@@ -172,7 +172,7 @@ START_TEST(explain_names_evidence_and_advice)
 	Adm__ExplainReply *e;
 	struct arena arena;
 
-	for (uint32_t s = GROUP_STARTING; s <= GROUP_ASYNC; s++) {
+	for (uint32_t s = GROUP_STARTING; s <= GROUP_REMOVED; s++) {
 		g->state = (enum group_state)s;
 		arena_init(&arena, 1 << 20);
 		e = explain_group(&arena, &server, g);
