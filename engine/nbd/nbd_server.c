@@ -412,23 +412,3 @@ void nbd_server_status(const struct nbd_server *s, struct nbd_server_status *ret
 	ret->connections_max = s->connections_max;
 	ret->accepted = s->accepted;
 }
-
-bool nbd_server_client(const struct nbd_server *s, uint32_t index, struct nbd_client_status *ret)
-{
-	assert(s->magic == SERVER_MAGIC);
-	LIST_FOR_EACH(n, &s->conns) {
-		const struct nbd_conn *c = container_of(n, struct nbd_conn, link);
-
-		if (c->state == NBD_CONN_GONE || index-- > 0)
-			continue;
-		memset(ret, 0, sizeof(*ret));
-		net_peer_name(c->net, ret->peer, sizeof(ret->peer));
-		if (c->attached)
-			(void)snprintf(ret->volume, sizeof(ret->volume), "%s", c->info.name);
-		ret->requests = c->requests;
-		ret->in_flight = c->in_flight;
-		ret->closing = c->state != NBD_CONN_HANDSHAKE && c->state != NBD_CONN_TRANSMIT;
-		return true;
-	}
-	return false;
-}

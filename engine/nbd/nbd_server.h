@@ -82,17 +82,6 @@ struct nbd_server_status {
 	uint64_t accepted; /* since open */
 };
 
-struct nbd_client_status {
-	char peer[128];
-	char volume[192];  /* GROUP/VOLUME[@SNAPSHOT], or "" during the handshake */
-	uint64_t requests; /* decoded since it connected */
-	uint32_t in_flight;
-	bool closing;
-};
-
 void nbd_server_status(const struct nbd_server *server, struct nbd_server_status *ret);
-/* index 0.. in order of arrival; false at the end. */
-bool nbd_server_client(const struct nbd_server *server, uint32_t index,
-		       struct nbd_client_status *ret);
 
 #endif

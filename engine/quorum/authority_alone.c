@@ -43,7 +43,6 @@ struct alone {
 	struct qlog *qlog;
 	struct completion load_done;
 	struct qlog_req mark;
-	bool mark_used;
 	struct completion *stop_done;
 	struct quorum_meta meta;
 	uint64_t next_index, applied, snapshot_index;

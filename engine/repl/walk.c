@@ -174,11 +174,6 @@ void walk_leave_mark(const struct walk *w)
 		replica_stage_mark_set(w->f->replica, &m);
 }
 
-void walk_status(const struct walk *w, struct walk_status *ret)
-{
-	*ret = w->status;
-}
-
 void walk_step(struct walk *w)
 {
 	bool more = true;
@@ -416,7 +411,6 @@ static void page_compare(struct walk *w, bool marked)
 	if (SEEDED_BUG(mutant, REPL_MUTANT_FORGET_DISCARDS))
 		either = b->present;
 	w->path[w->level].todo = either & ~same;
-	w->status.pages_skipped += (uint64_t)__builtin_popcountll(either & same);
 	counter_add(w->env->counters, CTR_REPL_SUBTREES_SKIPPED,
 		    (uint64_t)__builtin_popcountll(either & same));
 }

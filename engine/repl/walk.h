@@ -31,10 +31,4 @@ void walk_leave_mark(const struct walk *w);
 void walk_free(struct walk **w);
 void walk_abandon(struct walk **w);
 
-struct walk_status {
-	uint64_t pages_skipped, leaves, fetched_bytes,
-		holes; /* subtrees passed over; compared; blocks */
-};
-void walk_status(const struct walk *w, struct walk_status *ret);
-
 #endif

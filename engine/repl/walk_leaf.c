@@ -132,7 +132,6 @@ static void sums_compare(struct walk *w, struct walk_leaf *l)
 			bit_set(l->doubt, i);
 	}
 	reservations_compare(w, l);
-	w->status.leaves++;
 	l->question = (struct walk_question){0};
 	l->next = 0;
 	l->hash = 0;
@@ -230,7 +229,6 @@ static bool holes_run(struct walk *w, struct walk_leaf *l, bool reserve)
 		slot->leaf = l;
 		l->imports++;
 		f->imports_flying++;
-		w->status.holes += n;
 		for (uint32_t i = first; i < first + n; i++)
 			mask[i / 64] &= ~(1ull << i % 64);
 		completion_arm(&slot->import.done, &slot->op, 1);
@@ -312,7 +310,6 @@ int walk_base(struct walk *w, struct import_slot *slot)
 		l->got += im->count;
 		l->imports++;
 		w->heard = clock_now(w->env->clock);
-		w->status.fetched_bytes += (uint64_t)im->count * BLOCK_BYTES;
 		return 0;
 	}
 	return -ERR_PROTOCOL;

@@ -71,9 +71,7 @@ struct walk {
 	uint64_t window_bytes;
 	uint32_t hashing;
 	struct walk_question end;
-	bool end_wanted;
 	struct mono_ns heard; /* the last answer, or the first question since */
-	struct walk_status status;
 	struct walk_leaf leaves[WALK_LEAVES];
 };
 

@@ -201,3 +201,11 @@ const char *file_store_hazard(const char *path)
 	close(fd);
 	return hazard;
 }
+
+int file_rename(const char *from, const char *to, bool exclusive)
+{
+	if (renameat2(AT_FDCWD, from, AT_FDCWD, to, exclusive ? RENAME_NOREPLACE : 0) == 0)
+		return 0;
+	/* NFS does not support the flag. */
+	return errno == EINVAL && link(from, to) == 0 ? unlink(from) : -1;
+}

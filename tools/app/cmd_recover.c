@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The command lines and the results of failover, relocate, restore and drill. */
-#include "engine/base/size.h"
 #include "tools/app/command.h"
+#include "tools/ctl/client.h"
 
 static int connect_with_keys(struct invocation *v)
 {
@@ -38,38 +38,20 @@ static int print_result(const struct invocation *v)
 	return 0;
 }
 
-static int take_consent(struct invocation *v, const char *loss)
-{
-	Adm__Failover *m = &v->request.consent;
-	const char *site;
-
-	m->accept_unknown = loss != NULL && equal(loss, "unknown");
-	m->accept = loss != NULL && !m->accept_unknown;
-	if (m->accept && size_parse(loss, &m->accept_bytes) < 0)
-		return fail(
-			"usage",
-			"invalid --accept-loss '%.80s': expected a size such as 1MiB, or 'unknown'",
-			loss);
-	m->fenced = scope_allocate(CTL_VALUES_MAX * sizeof(*m->fenced));
-	for (int position = 0; (site = ctl_next(&v->ctl, "--fenced", &position)) != NULL;) {
-		if (!site_name_is_valid(site))
-			return fail("usage", "invalid site name '%.80s'", site);
-		m->fenced[m->n_fenced++] = (char *)site;
-	}
-	return 0;
-}
-
 int run_failover(struct invocation *v)
 {
 	const char *loss = NULL, *fenced = NULL;
+	char *sites[SITES_MAX];
 	bool without_quorum = false;
 	const struct opt opts[] = {{"--accept-loss", &loss},
 				   {"--fenced", &fenced},
 				   {"--without-quorum", NULL, &without_quorum},
 				   {NULL}};
 
-	if (command_parse(v, opts, 1, 1) < 0 || take_consent(v, loss) < 0 ||
-	    connect_with_keys(v) < 0)
+	if (command_parse(v, opts, 1, 1) < 0)
+		return -1;
+	v->exit_code = ctl_consent(&v->ctl, loss, sites, &v->request.consent);
+	if (v->exit_code != 0 || connect_with_keys(v) < 0)
 		return -1;
 	v->request.consent.without_quorum = without_quorum;
 	return recovery_failover(&v->request) < 0 ? -1 : print_result(v);

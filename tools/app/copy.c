@@ -31,11 +31,6 @@ static int load_site_target(struct storage_site *site, const char *name, struct 
 		"--backup requires --backup-key-file, unless it names a target of a site on this machine");
 }
 
-static void show_progress(void *progress, uint64_t done, uint64_t total)
-{
-	progress_update(progress, done, total);
-}
-
 struct backup_repo *repository_open(struct recovery *r, struct storage_site *site, bool initialize)
 {
 	const struct backup_options *o = &r->backup;
@@ -57,7 +52,7 @@ struct backup_repo *repository_open(struct recovery *r, struct storage_site *sit
 	    backup_open(&t, initialize, &repo, &failure) < 0)
 		return NULL;
 	r->transfer = (struct progress){"backup", r->plan.cluster->ctl->progress};
-	backup_watch(repo, show_progress, &r->transfer);
+	backup_watch(repo, progress_callback, &r->transfer);
 	return scope_own(repo, close_repository);
 }
 

@@ -219,14 +219,6 @@ static int write_durably(int fd, const char *data, size_t bytes)
 	return fsync(fd);
 }
 
-int file_rename(const char *from, const char *to, bool exclusive)
-{
-	if (renameat2(AT_FDCWD, from, AT_FDCWD, to, exclusive ? RENAME_NOREPLACE : 0) == 0)
-		return 0;
-	/* NFS does not support the flag. */
-	return errno == EINVAL && link(from, to) == 0 ? unlink(from) : -1;
-}
-
 int file_publish(const char *path, const void *data, size_t bytes, bool exclusive,
 		 struct ts_error *error)
 {

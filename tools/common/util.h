@@ -44,8 +44,6 @@ int64_t member_number(const json_t *object, const char *key);
 /* What root creates with these functions belongs to the owner of the parent directory, so that a
  * daemon that runs as a service user can continue an administrator's work. */
 MUST_CHECK int directory_create(const char *path, struct ts_error *error); /* with its parents */
-/* 0, or -1 and errno.  With `exclusive`, an existing file gives EEXIST. */
-int file_rename(const char *from, const char *to, bool exclusive);
 /* Write a file atomically and durably.  With `exclusive`, an existing file gives "exists". */
 MUST_CHECK int file_publish(const char *path, const void *data, size_t bytes, bool exclusive,
 			    struct ts_error *error);

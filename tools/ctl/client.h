@@ -17,6 +17,9 @@ struct client {
 /* The library's options from the command line and the environment.  They borrow from `ctl`. */
 struct ts_options client_options(const struct ctl *ctl);
 
+/* Fill in `m` from --accept-loss, which may be NULL, and every --fenced.  0 or CTL_USAGE. */
+int ctl_consent(const struct ctl *ctl, const char *loss, char *fenced[SITES_MAX], Adm__Failover *m);
+
 /* Connect and say hello: 0, or an exit code (told already). */
 int client_open(struct client *c, const struct ctl *ctl);
 void client_close(struct client *c);

@@ -79,23 +79,8 @@ static bool is_occupied(const char *path)
 	return lstat(path, &sb) == 0;
 }
 
-/* Give the finished file its name.  Returns 0, or -1 and errno. */
-static int output_rename(struct output *o)
-{
-	if (!o->no_clobber) {
-		o->replaced = is_occupied(o->path);
-		return rename(o->part, o->path);
-	}
-	if (renameat2(AT_FDCWD, o->part, AT_FDCWD, o->path, RENAME_NOREPLACE) == 0)
-		return 0;
-	/* NFS does not support the flag. */
-	return errno == EINVAL && link(o->part, o->path) == 0 ? unlink(o->part) : -1;
-}
-
 static int output_open(const struct ctl *ctl, struct output *o, const char *path, bool no_clobber)
 {
-	size_t n = strlen(path);
-
 	*o = (struct output){.path = path, .fd = -1, .no_clobber = no_clobber};
 	if (no_clobber && !is_std(path) && is_occupied(path))
 		return ctl_fail(ctl, CTL_FAILED, "exists",
@@ -119,11 +104,10 @@ static int output_open(const struct ctl *ctl, struct output *o, const char *path
 		o->fd = open(path, O_WRONLY | O_CLOEXEC);
 		return o->fd < 0 ? output_fail(ctl, o, "cannot open") : 0;
 	}
-	o->part = malloc(n + 6);
-	if (o->part == NULL)
+	if (asprintf(&o->part, "%s.part", path) < 0) {
+		o->part = NULL;
 		return ctl_fail(ctl, CTL_FAILED, "no_memory", "", "out of memory");
-	memcpy(o->part, path, n);
-	memcpy(o->part + n, ".part", 6);
+	}
 	if (output_check(ctl, o->part) != 0)
 		return CTL_FAILED;
 	o->fd = open(o->part, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
@@ -156,7 +140,9 @@ static int output_end(const struct ctl *ctl, struct output *o, int rc)
 		rc = output_fail(ctl, o, "cannot write");
 	if (o->part == NULL)
 		return rc;
-	if (rc == 0 && (output_rename(o) < 0 || file_sync_folder_of(o->path) < 0))
+	o->replaced = !o->no_clobber && is_occupied(o->path);
+	if (rc == 0 &&
+	    (file_rename(o->part, o->path, o->no_clobber) < 0 || file_sync_folder_of(o->path) < 0))
 		rc = output_fail(ctl, o, "cannot rename");
 	if (rc == 0 && o->replaced)
 		ctl_note("replaced the existing file %s; --no-clobber prevents this", o->path);

@@ -7,6 +7,7 @@
 
 #include "engine/base/size.h"
 #include "engine/base/utf8.h"
+#include "engine/uring/system_clock.h"
 #include "tools/ctl/client.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/confirm.h"
@@ -160,14 +161,12 @@ int cmd_snapshot_show(struct ctl *ctl, int argc, char **argv)
 
 static int hold_end(const struct ctl *ctl, const char *text, uint64_t *ret_ns)
 {
-	uint64_t limit_ns = HOLD_YEARS_MAX * 366ull * 86400 * SEC_NS, now_ns, ns;
+	uint64_t limit_ns = HOLD_YEARS_MAX * 366ull * 86400 * SEC_NS, ns;
+	uint64_t now_ns = system_clock_ns(CLOCK_REALTIME) / MS_NS * MS_NS;
 	struct timestamp stamp;
-	struct timespec now;
 
-	clock_gettime(CLOCK_REALTIME, &now);
-	now_ns = (uint64_t)now.tv_sec * SEC_NS + (uint64_t)now.tv_nsec / MS_NS * MS_NS;
 	if (duration_parse(text + (text[0] == '+'), &ns) < 0) {
-		if (timestamp_parse(text, now.tv_sec, &stamp) != NULL)
+		if (timestamp_parse(text, (time_t)(now_ns / SEC_NS), &stamp) != NULL)
 			return ctl_invalid(
 				ctl, "--until", text, 0,
 				"expected a time such as '2027-03-31 18:00', or a duration such as 30d");

@@ -114,19 +114,10 @@ static bool pki_read(const struct pki *p, const char *name, const char *ending, 
 
 /* --- what is printed --- */
 
-static void print_date(struct wall_ns end, char text[32])
-{
-	time_t at = (time_t)(end.v / SEC_NS);
-	struct tm tm;
-
-	gmtime_r(&at, &tm);
-	strftime(text, 32, "%Y-%m-%d", &tm);
-}
-
 static int pki_told(const struct pki *p, const char *name, const char *cert, bool is_new,
 		    const struct pki_request *r)
 {
-	char cert_path[PKI_PATH_BYTES], key_path[PKI_PATH_BYTES], ca_path[PKI_PATH_BYTES], date[32];
+	char cert_path[PKI_PATH_BYTES], key_path[PKI_PATH_BYTES], ca_path[PKI_PATH_BYTES];
 	struct wall_ns end;
 	struct json j;
 
@@ -134,7 +125,6 @@ static int pki_told(const struct pki *p, const char *name, const char *cert, boo
 	pki_path(p, name, ".pem", cert_path);
 	pki_path(p, name, ".key", key_path);
 	pki_path(p, "ca", ".pem", ca_path);
-	print_date(end, date);
 	if (p->ctl->json) {
 		ctl_begin_done(&j);
 		json_bool(&j, "new", is_new);
@@ -145,8 +135,8 @@ static int pki_told(const struct pki *p, const char *name, const char *cert, boo
 		json_end(&j);
 		return CTL_DONE;
 	}
-	printf("# %s and %s %s, valid until %s\n", cert_path, key_path,
-	       is_new ? "were created" : "already exist", date);
+	printf("# %s and %s %s, valid until %.10s\n", cert_path, key_path,
+	       is_new ? "were created" : "already exist", TIME_TEXT(end.v));
 	if (strcmp(name, "ca") == 0)
 		printf("# Next, for each site and the witness: twinshore pki site %s NAME "
 		       "ADDRESS...\n"
@@ -367,13 +357,12 @@ static int check_name(struct pki *p, const char *name)
 
 int cmd_pki_renew(struct ctl *ctl, int argc, char **argv)
 {
-	const struct opt opts[] = {{NULL, NULL, NULL, false}};
 	char hosts[PKI_ADDRESSES_MAX][NAMES_HOST_BYTES];
 	struct pki p = {.ctl = ctl, .force = true};
 	struct pki_request r = {0};
 	char old[sizeof(p.ca.cert)];
 	const char *args[2];
-	int rc = ctl_parse(ctl, argc, argv, opts, 2, 2, args);
+	int rc = ctl_parse(ctl, argc, argv, NULL, 2, 2, args);
 
 	if (rc != 0)
 		return rc;

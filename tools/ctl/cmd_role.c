@@ -5,7 +5,6 @@
  */
 #include <string.h>
 
-#include "engine/base/size.h"
 #include "engine/base/utf8.h"
 #include "tools/ctl/all_groups.h"
 #include "tools/ctl/client.h"
@@ -40,38 +39,6 @@ int cmd_switchover(struct ctl *ctl, int argc, char **argv)
 	return all ? switchover_all(ctl, request) : client_change(ctl, request, "group", name);
 }
 
-/* Every --fenced, in order; 0 or an exit code. */
-static int take_fenced(const struct ctl *ctl, char *list[SITES_MAX], size_t *count)
-{
-	const char *site;
-
-	for (int at = 0; (site = ctl_next(ctl, "--fenced", &at)) != NULL;) {
-		if (*count == SITES_MAX)
-			return ctl_usage(ctl, "at most %u sites can be fenced", SITES_MAX);
-		if (ctl_site(ctl, site, &list[(*count)++]) != 0)
-			return CTL_USAGE;
-	}
-	return 0;
-}
-
-static int take_loss(const struct ctl *ctl, const char *text, Adm__Failover *m)
-{
-	int rc;
-
-	if (text == NULL)
-		return 0;
-	if (strcmp(text, "unknown") == 0) {
-		m->accept_unknown = true;
-		return 0;
-	}
-	m->accept = true;
-	rc = size_parse(text, &m->accept_bytes);
-	if (rc < 0)
-		return ctl_invalid(ctl, "--accept-loss", text, rc,
-				   "expected a size such as 1MiB, or 'unknown'");
-	return 0;
-}
-
 int cmd_failover(struct ctl *ctl, int argc, char **argv)
 {
 	const char *to = NULL, *name = NULL, *loss = NULL, *fenced = NULL, *reason = NULL;
@@ -91,13 +58,11 @@ int cmd_failover(struct ctl *ctl, int argc, char **argv)
 	if (rc == 0 && all == (name != NULL))
 		return ctl_usage(ctl, "specify either a group or --all");
 	if (rc != 0 || (!all && (rc = ctl_name(ctl, "group", name)) != 0) ||
-	    (rc = take_site(ctl, to, &m.site)) != 0 || (rc = take_loss(ctl, loss, &m)) != 0 ||
-	    (rc = take_fenced(ctl, list, &m.n_fenced)) != 0)
+	    (rc = take_site(ctl, to, &m.site)) != 0 || (rc = ctl_consent(ctl, loss, list, &m)) != 0)
 		return rc;
 	if (reason != NULL && !utf8_escape(reason, why, sizeof(why)))
 		ctl_note("--reason is too long; recording its first %zu bytes", strlen(why));
 	m.group = (char *)(all ? "" : name);
-	m.fenced = list;
 	m.reason = why;
 	m.without_quorum = alone;
 	return all ? failover_all(ctl, request) : client_change(ctl, request, "group", name);
@@ -118,15 +83,16 @@ int cmd_promote(struct ctl *ctl, int argc, char **argv)
 	const char *name, *fenced = NULL;
 	const struct opt opts[] = {{"--fenced", &fenced, NULL, false}, {NULL, NULL, NULL, false}};
 	char *list[SITES_MAX];
-	Adm__Promote m = ADM__PROMOTE__INIT;
+	Adm__Failover consent = ADM__FAILOVER__INIT;
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
 
 	if (rc != 0 || (rc = ctl_name(ctl, "group", name)) != 0 ||
-	    (rc = take_fenced(ctl, list, &m.n_fenced)) != 0)
+	    (rc = ctl_consent(ctl, NULL, list, &consent)) != 0)
 		return rc;
-	m.group = (char *)name;
-	m.fenced = list;
-	return client_change(ctl, REQUEST(PROMOTE, promote, &m), "group", name);
+	return client_change(ctl,
+			     REQUEST_OF(PROMOTE, promote, .group = (char *)name, .fenced = list,
+					.n_fenced = consent.n_fenced),
+			     "group", name);
 }
 
 int ctl_adopt(struct ctl *ctl, const char *name, bool force)

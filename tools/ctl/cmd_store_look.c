@@ -230,13 +230,12 @@ static int inspect_args(const struct ctl *ctl, const char **args, struct store_i
 
 int cmd_store_inspect(struct ctl *ctl, int argc, char **argv)
 {
-	const struct opt opts[] = {{NULL, NULL, NULL, false}};
 	struct uring_disk_options disk = {.read_only = true};
 	struct store_inspect q = {.line = inspect_line};
 	const char *args[17] = {NULL};
 	struct inspect_target target;
 	struct offline o;
-	int rc = ctl_parse(ctl, argc, argv, opts, 1, ARRAY_COUNT(args) - 1, args);
+	int rc = ctl_parse(ctl, argc, argv, NULL, 1, ARRAY_COUNT(args) - 1, args);
 
 	if (rc == 0)
 		rc = inspect_args(ctl, args + 1, &q, &target);

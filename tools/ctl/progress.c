@@ -57,6 +57,11 @@ void progress_update(struct progress *p, uint64_t done, uint64_t total)
 	fprintf(stderr, "%s%s", line, isatty(STDERR_FILENO) ? "\033[K\r" : "\n");
 }
 
+void progress_callback(void *progress, uint64_t done, uint64_t total)
+{
+	progress_update(progress, done, total);
+}
+
 void progress_end(struct progress *p)
 {
 	if (p->shown_ms != 0 && isatty(STDERR_FILENO))

@@ -18,6 +18,7 @@ struct progress {
 
 /* Report `done` of `total` bytes (0 if unknown).  Prints at most once a second. */
 void progress_update(struct progress *p, uint64_t done, uint64_t total);
+void progress_callback(void *progress, uint64_t done, uint64_t total); /* the same */
 
 /* Erase the line from a terminal. */
 void progress_end(struct progress *p);

@@ -13,7 +13,7 @@
 #include "engine/base/err.h"
 #include "engine/base/size.h"
 #include "engine/base/suggest.h"
-#include "tools/ctl/ctl.h"
+#include "tools/ctl/client.h"
 
 int ctl_invalid(const struct ctl *ctl, const char *option, const char *text, int rc,
 		const char *expected)
@@ -76,5 +76,25 @@ int ctl_site(const struct ctl *ctl, const char *site, char **ret)
 			"invalid site name '%.80s': use 1 to 32 lowercase letters, digits or '-'",
 			site);
 	*ret = (char *)(site != NULL ? site : "");
+	return 0;
+}
+
+int ctl_consent(const struct ctl *ctl, const char *loss, char *fenced[SITES_MAX], Adm__Failover *m)
+{
+	const char *site;
+	int rc;
+
+	m->accept_unknown = loss != NULL && strcmp(loss, "unknown") == 0;
+	m->accept = loss != NULL && !m->accept_unknown;
+	if (m->accept && (rc = size_parse(loss, &m->accept_bytes)) < 0)
+		return ctl_invalid(ctl, "--accept-loss", loss, rc,
+				   "expected a size such as 1MiB, or 'unknown'");
+	m->fenced = fenced;
+	for (int at = 0; (site = ctl_next(ctl, "--fenced", &at)) != NULL;) {
+		if (m->n_fenced == SITES_MAX)
+			return ctl_usage(ctl, "at most %u sites can be fenced", SITES_MAX);
+		if (ctl_site(ctl, site, &fenced[m->n_fenced++]) != 0)
+			return CTL_USAGE;
+	}
 	return 0;
 }

@@ -302,18 +302,17 @@ int run_policy_delete(struct invocation *v)
 	static const char *const prefixes[] = {PROTECT_POLICY, PROTECT_REQUEST, PROTECT_SNAPSHOT,
 					       PROTECT_UPLOAD, PROTECT_PAUSED};
 	char keys[ARRAY_COUNT(prefixes)][2 * NAME_BYTES], *pointers[ARRAY_COUNT(prefixes)];
-	Adm__LabelChange m = ADM__LABEL_CHANGE__INIT;
 	struct policy p = {0};
 
 	if (load_named(v, &p) < 0 && (p.name[0] == '\0' || ts_error_is(&v->error, "not_found")))
 		return -1;
-	m.group = v->group;
-	for (m.remove = pointers; m.n_remove < ARRAY_COUNT(prefixes); m.n_remove++) {
-		FORMAT(keys[m.n_remove], "%s%s", prefixes[m.n_remove], p.name);
-		pointers[m.n_remove] = keys[m.n_remove];
+	for (size_t i = 0; i < ARRAY_COUNT(prefixes); i++) {
+		FORMAT(keys[i], "%s%s", prefixes[i], p.name);
+		pointers[i] = keys[i];
 	}
-	return ts_call(v->context.client, REQUEST(LABEL_CHANGE, label_change, &m), 0, NULL,
-		       &v->error) < 0
+	return ADMIN_CALL(v->context.client, &v->error, LABEL_CHANGE, label_change,
+			  .group = v->group, .remove = pointers,
+			  .n_remove = ARRAY_COUNT(prefixes)) < 0
 		       ? -1
 		       : ctl_done(&v->ctl, "policy", p.name);
 }

@@ -16,10 +16,8 @@ bool command_accept(struct invocation *v, int exit_code)
 bool command_parse(struct invocation *v, const struct opt *opts, uint32_t args_min,
 		   uint32_t args_max)
 {
-	static const struct opt none[] = {{NULL}};
-
-	return command_accept(v, ctl_parse(&v->ctl, v->argc, v->argv, opts != NULL ? opts : none,
-					   args_min, args_max, v->args));
+	return command_accept(
+		v, ctl_parse(&v->ctl, v->argc, v->argv, opts, args_min, args_max, v->args));
 }
 
 bool command_name(struct invocation *v, const char *what, const char *text, char ret[NAME_BYTES])

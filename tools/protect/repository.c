@@ -12,11 +12,6 @@
 
 #define READER_JOBS BACKUP_JOBS_MAX /* most requests of a reader are small */
 
-static void show_progress(void *arg, uint64_t done, uint64_t total)
-{
-	progress_update(arg, done, total);
-}
-
 static int only_target(struct invocation *v, char ret[NAME_BYTES])
 {
 	json_t *names = backup_target_names(v->context.state, &v->error);
@@ -63,17 +58,13 @@ bool command_path(struct invocation *v, const char *text, char ret[PATH_BYTES])
 
 bool command_volume_subject(struct invocation *v, char ret[NAME_BYTES])
 {
-	char text[PATH_BYTES], *snapshot, *volume;
+	char text[PATH_BYTES], *snapshot = text, *volume;
 
 	COPY(text, v->args[0]);
-	snapshot = strchr(text, '@');
-	if (snapshot != NULL)
-		*snapshot++ = '\0';
-	volume = strchr(text, '/');
-	if (volume != NULL)
-		*volume++ = '\0';
+	volume = strsep(&snapshot, "@");
 	ret[0] = '\0';
-	return command_name(v, "group", text, v->group) && command_name(v, "volume", volume, ret) &&
+	return command_name(v, "group", strsep(&volume, "/"), v->group) &&
+	       command_name(v, "volume", volume, ret) &&
 	       command_name(v, "snapshot", snapshot, v->snapshot);
 }
 
@@ -130,7 +121,7 @@ static bool open_selected(struct invocation *v, const struct target_options *o)
 		return false;
 	backup_use_state(v->repo, v->context.state);
 	v->progress = (struct progress){.label = v->ctl.command->name, .enabled = v->ctl.progress};
-	backup_watch(v->repo, show_progress, &v->progress);
+	backup_watch(v->repo, progress_callback, &v->progress);
 	return true;
 }
 

@@ -791,14 +791,13 @@ END_TEST
 START_TEST(connections_are_limited_and_slots_are_reused)
 {
 	struct raw_client a, b;
-	struct nbd_client_status status;
+	struct nbd_server_status status;
 
 	opts.connections_max = 1;
 	start();
 	a = client();
-	ck_assert(nbd_server_client(server, 0, &status));
-	ck_assert_str_eq(status.volume, "g/v");
-	ck_assert(!nbd_server_client(server, 1, &status));
+	nbd_server_status(server, &status);
+	ck_assert_uint_eq(status.connections, 1);
 	raw_connect(&b, f, client_env, ADDRESS);
 	ck_assert_uint_eq(raw_go(&b, "g/v"), NBD_REP_ERR_PLATFORM); /* told why */
 	raw_close(&a);
