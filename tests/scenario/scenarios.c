@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tests/scenario/scenarios.c: one failure or two, and what must happen, each as a script on the simulator.
- *
  * Site a is primary, b is in sync, w is the witness, one client writes all the time.  Times are virtual; the bounds follow
  * from the default timers (QUORUM C2).  Every scenario ends with everything healed, in sync, and all content read back.
  */

@@ -31,7 +31,8 @@ export function rateGroup(group) {
   if (group.orphan) return rating("warning", "orphaned");
   if (group.demoted) return rating("warning", "demoted");
   const result = rate(group.state, {
-    ok: ["in-sync", "async", "single"], warning: ["degraded", "resyncing"], critical: ["suspended", "blocked", "failed"],
+    ok: ["in-sync", "async", "single"], warning: ["degraded", "resyncing", "removed"],
+    critical: ["suspended", "blocked", "failed"],
   });
   if (result.level !== "ok") return result;
   if (!isCurrent(group)) return rating("unknown", "unknown");
