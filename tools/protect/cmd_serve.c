@@ -211,9 +211,14 @@ static void announce(struct invocation *v, const struct server *s, const char *a
 
 static int serve(struct invocation *v, struct server *s, const char *address, const char *allow)
 {
-	static const struct bdev_ops ops = {export_find,	   export_info,	  export_list,
-					    export_list_snapshots, export_attach, export_detach,
-					    export_forsake,	   export_submit};
+	static const struct bdev_ops ops = {.find = export_find,
+					    .info = export_info,
+					    .list = export_list,
+					    .list_snapshots = export_list_snapshots,
+					    .attach = export_attach,
+					    .detach = export_detach,
+					    .forsake = export_forsake,
+					    .submit = export_submit};
 	static const int signals[] = {SIGTERM, SIGINT, SIGHUP, 0};
 	struct log log = {LOG_WARN, log_write};
 	const struct uring_options io = {
