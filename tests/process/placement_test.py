@@ -194,8 +194,28 @@ def replica_with_unique_writes_is_kept():
         expect("the copy is rebuilt", c.settled()["pg"]["peer"] == "north")
         c.resume("east")
         c.wait_reason("east", "pg", "may have acknowledged writes that the primary lacks")
+        c.at_primary("pg", "group", "set", "pg", "--async", "east")
+        branch = wait_for("east saves its writes as a branch", 60, lambda: c.branches("east"))[0]
+        c.at_primary("pg", "group", "set", "pg", "--remove", "east")
+        c.at_primary("pg", "group", "set", "pg", "--rebuild-after", "off")
+        c.ctl("west", "group", "move", "pg", "--from", "north", "--to", "east", "--wait", timeout=120)
+        c.wait_released("north", "pg")
+        c.ctl("west", "group", "move", "pg", "--from", "east", "--to", "north", "--wait", timeout=120)
+        c.wait_reason("east", "pg", "it has a branch")
+        c.do_io("east", "read -P 1 0 64k", volume=f"pg/db@{branch}")
         c.ctl("east", "group", "delete", "pg", "--force")
         c.wait_released("east", "pg")
+
+
+def zone_is_applied_by_a_reload():
+    with Pool(3) as c:
+        c.add("pg", "--copies", "2", "--sync", "west")
+        for site in ("east", "west"):
+            c.zones[site] = "one"
+            c.reload(site)
+        c.wait_reason("east", "pg", "not zone-redundant")
+        c.ctl("east", "group", "move", "pg", "--wait", timeout=120)
+        expect("the move ends that", not c.settled()["pg"]["same_zone"])
 
 
 def copy_on_a_full_store_is_rebuilt():
@@ -283,5 +303,5 @@ if __name__ == "__main__":
                         destroyed_site_is_replaced_among_sites_with_several_stores,
                         move_survives_a_restart_and_can_be_cancelled, replica_with_unique_writes_is_kept,
                         copy_on_a_full_store_is_rebuilt, maintenance_drain_and_rebalance,
-                        sites_with_several_stores_are_drained_in_turn),
+                        sites_with_several_stores_are_drained_in_turn, zone_is_applied_by_a_reload),
                   on_request=(destroyed_site_with_100_groups_is_replaced, placement_is_refused_until_all_are_upgraded)))

@@ -4,6 +4,7 @@ import json
 import os
 import pathlib
 import shutil
+import signal
 import subprocess
 
 from cases import Sites
@@ -74,6 +75,10 @@ class Pool(Sites):
     def resume(self, site):
         self.start(site)
         self.wait_admin(site)
+
+    def reload(self, site):
+        self._write_config(site)
+        self.procs[site].send_signal(signal.SIGHUP)
 
     def destroy(self, site):
         self.reboot(site)
