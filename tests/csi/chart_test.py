@@ -88,7 +88,9 @@ def check_replication_classes():
     page = pathlib.Path(ROOT, "docs/kubernetes/csi-addons.md").read_text()
     addons = yaml.safe_load(re.search(r"```yaml\n(.*?)```", page, re.S)[1])["addons"]
     addons["replicationClasses"]["plain"] = {}
-    found = objects({"addons": addons})
+    found = objects({"addons": {**addons, "encryptionSecrets": ["keys"]}})
+    readable = [rule["resourceNames"] for rule in found["Role", "t-addons"]["rules"] if "secrets" in rule["resources"]]
+    expect("the sidecar reads only the named Secrets", readable == [["t-addons", "keys"]], readable)
     for kind, name, prefix, interval in (("Volume", "twinshore-5m", "", "5m"), ("Volume", "plain", "", "1m"),
                                          ("VolumeGroup", "twinshore-5m", "group-", "5m")):
         parameters = found[f"{kind}ReplicationClass", name]["spec"]["parameters"]

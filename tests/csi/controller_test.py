@@ -224,6 +224,26 @@ def a_rollback_makes_all_shared_holds_stale(pool, csi):
 
 
 @case
+def encryption_is_a_property_of_the_volume(pool, csi):
+    luks = {"encryption": "luks2"}
+    plain, volume = csi.create("plain"), csi.CreateVolume(**volume_request("v", 1, parameters=luks)).volume
+    expect("it has room for the header", volume.capacity_bytes == 3 * MIB and volume.volume_context == luks, volume)
+    expect("it shares the group", group_of(plain) == group_of(volume.volume_id))
+    csi.refuses("ALREADY_EXISTS", "CreateVolume", **volume_request("v", 1))
+    expect("an earlier node plugin gets no token",
+           csi.publish(volume.volume_id, NODE).keys() == {"pool", "encrypted-token"})
+    many = capability("block", "MULTI_NODE_MULTI_WRITER")
+    csi.refuses("INVALID_ARGUMENT", "ControllerPublishVolume", "several nodes", volume_id=volume.volume_id,
+                node_id=NODE,
+                volume_capability=many)
+    for cause, change in (("several nodes", dict(parameters=luks, volume_capabilities=[many])),
+                          ("none|luks2", dict(parameters={"encryption": "true"})),
+                          ("is encrypted", dict(source=volume.volume_id)),
+                          ("not encrypted", dict(source=plain, parameters=luks))):
+        csi.refuses("INVALID_ARGUMENT", "CreateVolume", cause, **volume_request("w", **change))
+
+
+@case
 def copies_outlive_their_sources(pool, csi):
     volume = csi.create("v")
     expect("written", pool.try_io(volume, "write -P 1 0 64k"))
@@ -355,5 +375,5 @@ if __name__ == "__main__":
             raw_volumes_are_shared_between_nodes, a_rollback_makes_all_shared_holds_stale, copies_outlive_their_sources,
             group_snapshots_are_handled_as_a_whole, changed_blocks_are_streamed, many_volumes_spill_over_and_are_paged,
             the_last_deletion_does_not_take_a_new_volume_with_it, deletions_are_visible_at_once,
-            data_of_other_owners_is_never_deleted)
+            data_of_other_owners_is_never_deleted, encryption_is_a_property_of_the_volume)
     sys.exit(STATUS)

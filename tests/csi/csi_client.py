@@ -21,7 +21,7 @@ os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"  # its fork handler can hang, and o
 
 MIB = 1 << 20
 NAMESPACE = "csi.storage.k8s.io/pvc/namespace"
-ADDONS = ("identity", "replication", "volumegroup", "fence", "reclaimspace")
+ADDONS = ("identity", "replication", "volumegroup", "fence", "reclaimspace", "encryptionkeyrotation")
 RETRYABLE = ("ABORTED", "UNAVAILABLE", "DEADLINE_EXCEEDED")
 
 

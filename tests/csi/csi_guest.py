@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The driver in the test VM, whose kernel has nbd. The sites run on the host, and so does the client."""
+import glob
 import os
 import shutil
 
@@ -20,8 +21,8 @@ class Guest(Client):
     If `controller` is given, it gets all calls except the node's. That spares the emulated CPU.
     """
 
-    def __init__(self, pool, share=None, options="", controller=None):
-        self.controller = controller
+    def __init__(self, pool, share=None, options="", controller=None, encrypts=False):
+        self.controller, self.encrypts = controller, encrypts
         self.pool, self.share, self.options, self.machine, self.port = pool, share, options, None, pool.port + 30
         super().__init__(f"127.0.0.1:{self.port}")
         self.addons = Client(f"127.0.0.1:{self.port + 1}", *ADDONS)
@@ -29,7 +30,7 @@ class Guest(Client):
     def __enter__(self):
         packages, root = machine.kernel(self.pool.build), self.pool.path("guest", "root")
         os.makedirs(f"{root}/bin")
-        for name in (program(self.pool.build), *PROGRAMS):
+        for name in (program(self.pool.build), *PROGRAMS, *(["cryptsetup"] if self.encrypts else [])):
             if not shutil.which(name):
                 raise machine.Skipped(f"missing: {name}")
             machine.put(root, shutil.which(name))
@@ -37,6 +38,11 @@ class Guest(Client):
         os.symlink("/proc/mounts", f"{root}/etc/mtab")
         write_config(f"{root}/etc/twinshore/csi.yaml", [self.pool.entry("/etc/twinshore")])
         modules = ("xfs", "9pnet_virtio", "9p") if self.share else ("xfs",)
+        if self.encrypts:
+            modules += ("dm_crypt", "ecb", "xts")
+            for library in glob.glob("/lib/*/libgcc_s.so.1"):  # for the threads of libargon2
+                os.makedirs(root + os.path.dirname(library), exist_ok=True)
+                shutil.copy(library, root + library)
         initrd = machine.initramfs(packages, root, self.pool.bin("twinshore"), modules)
         shutil.rmtree(f"{root}/lib")
         sharing = ("-virtfs", f"local,path={self.share},mount_tag=host,security_model=none") if self.share else ()

@@ -4,3 +4,5 @@ foreach name : ['node', 'failure', 'addons', 'controller', 'program', 'descripto
        suite: name == 'serve' ? ['process', 'full'] : 'process', priority: name == 'node' ? 10 : 0, timeout: 600,
        depends: [csi_exe, twinshored_exe, twinshore_exe, witness_exe])
 endforeach
+test('csi-encryption', find_program('encryption_test.py'), args: [meson.project_build_root()], suite: ['process', 'full'],
+     timeout: 1800, depends: [csi_exe, twinshored_exe, twinshore_exe, witness_exe])

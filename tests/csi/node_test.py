@@ -23,7 +23,7 @@ class Claim:
         volume = csi.CreateVolume(**volume_request(name, size, kind, **more)).volume
         self.csi, self.id, self.path = csi, volume.volume_id, f"/mnt/pods/{name}"
         context = csi.publish(self.id, NODE, kind)
-        self.export = f"{self.id}+{context['token']}"
+        self.export = f"{self.id}+{context.get('token') or context['encrypted-token']}"
         self.unstage = dict(volume_id=self.id, staging_target_path=f"/mnt/{'long ' * 30}/{name}")
         self.stage = dict(self.unstage, volume_capability=capability(kind, mode), publish_context=context,
                           volume_context=dict(volume.volume_context))
@@ -215,7 +215,8 @@ def an_interrupted_format_never_erases_later_data(csi):
 
 def check_reclaim(csi, v):
     kinds = [(c.WhichOneof("type"), c.ListFields()[0][1].type) for c in csi.GetCapabilities().capabilities]
-    expect("a node offers online reclaim", kinds == [("service", 2), ("reclaim_space", 2)], kinds)
+    expect("a node offers online reclaim", kinds[:2] == [("service", 2), ("reclaim_space", 2)], kinds)
+    expect("and key rotation", kinds[2:] == [("encryption_key_rotation", 1)], kinds)
     csi.sh(f"yes | head -c {2 * MIB} > {v.path}/junk && sync && rm {v.path}/junk")
     interrupt(csi, "syncfs", 1, "NodeReclaimSpace", v.unstage)
     done = csi.NodeReclaimSpace(**v.unstage)

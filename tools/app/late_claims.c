@@ -10,6 +10,7 @@
  */
 #include "tools/app/late_claims.h"
 
+#define STAGE_SECRET "spec.csi.nodeStageSecretRef"
 #define CLASS_PATH "spec.storageClassName"
 
 static bool is_instance(const char *name, const json_t *set, const json_t *template)
@@ -79,6 +80,8 @@ static void bind_claim(json_t *capture, json_t *claim, const char *name, const c
 		 or_else(text_at(similar, "spec.persistentVolumeReclaimPolicy"), "Retain"));
 	set_text(volume, "spec.claimRef.name", text_at(claim, "metadata.name"));
 	set_text(volume, "spec.csi.volumeHandle", format("%s/%s", text_at(capture, "group"), name));
+	if (at(similar, STAGE_SECRET) != NULL) /* the passphrase, if the class encrypts */
+		set_at(volume, STAGE_SECRET, json_deep_copy(at(similar, STAGE_SECRET)));
 	set_text(claim, CLASS_PATH, class);
 	set_text(claim, "spec.volumeName", name);
 	json_object_set(objects, key_of(volume), volume);

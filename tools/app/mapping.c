@@ -74,9 +74,13 @@ static void map_binding(const struct mapping *m, json_t *binding, const char *or
 static void map_volume(const struct mapping *m, json_t *volume)
 {
 	const char *provisioner = "pv.kubernetes.io/provisioned-by";
+	const char *secret = "spec.csi.nodeStageSecretRef.namespace";
 
 	set_text(volume, "spec.csi.volumeHandle", format("%s/%s", m->group, volume_name(volume)));
 	set_text(volume, "spec.csi.driver", m->driver);
+	if (is_set(text_at(volume, secret)) &&
+	    equal(text_at(volume, secret), text_at(volume, "spec.claimRef.namespace")))
+		set_text(volume, secret, m->namespace); /* the Secret is restored with the claim */
 	set_text(volume, "spec.claimRef.namespace", m->namespace);
 	if (is_set(annotation(volume, provisioner)))
 		annotate(volume, provisioner, m->driver);

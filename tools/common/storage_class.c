@@ -31,8 +31,11 @@ static const struct parameter {
 	{"async", AT(async)},
 	{"grouping", AT(grouping), "namespace|volume"},
 	{"mode", AT(mode), "stream|snapshot"},
-	{"block-size", AT(block_size), "4096|512"}, /* last: it is not a setting of the group */
+	{"block-size", AT(block_size), "4096|512"},
+	{"encryption", AT(encryption), "none|luks2"},
 };
+
+#define VOLUME_PARAMETERS 2u /* the last rows, which are not settings of the group */
 
 static struct setting *setting_of(struct storage_class *class, const struct parameter *parameter)
 {
@@ -145,7 +148,8 @@ static void compute_keys(const struct class_reader *r, struct storage_class *cla
 {
 	char *all = "";
 
-	for (const struct parameter *p = table; p < table + ARRAY_COUNT(table) - 1; p++)
+	for (const struct parameter *p = table; p < table + ARRAY_COUNT(table) - VOLUME_PARAMETERS;
+	     p++)
 		all = append(r, all, p->name, setting_of(class, p)->value,
 			     p->expected == NULL ? setting_of(class, p)->text : "");
 	for (uint32_t i = 0; i < group_option_table.count; i++)
@@ -156,6 +160,7 @@ static void compute_keys(const struct class_reader *r, struct storage_class *cla
 		all = append(r, all, "block-size",
 			     i == VOLUME_OPTION_RESERVE && class->block_size.value != 0, "");
 	}
+	all = append(r, all, "encryption", class->encryption.value, "");
 	class->full_key = csi_hash(r->memory, all, KEY_CHARS);
 }
 

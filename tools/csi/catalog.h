@@ -15,6 +15,7 @@
 	"csi/added-replica"	    /* of a group: a site that its class did not ask for */
 #define LABEL_REQUEST "csi/request" /* of a volume or snapshot: identifies what was asked for */
 #define LABEL_CLAIM "csi/claim"	    /* of a volume: the name of its PersistentVolumeClaim */
+#define LABEL_ENCRYPTION "csi/encryption" /* of a volume: "luks2" */
 
 #define label_of(object, key) pairs_get(PAIRS(object, labels), key)
 

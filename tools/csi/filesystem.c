@@ -18,6 +18,7 @@
 
 #define PROGRAM_TIMEOUT_MS 3600000u
 #define FSCK_CORRECTED 3
+#define XFS_IN_PROGRESS_OFFSET 126 /* sb_inprogress */
 
 struct disk {
 	const struct attachment *attachment;
@@ -54,7 +55,8 @@ static int prepare(struct call *call, const struct disk *disk, struct access *ac
 	if (type[0] == '\0' && !may_format)
 		return call_fail(call, GRPC_FAILED_PRECONDITION,
 				 "cannot mount %s: it has no filesystem, "
-				 "and read-only, cloned or restored volumes are never formatted",
+				 "and volumes that are read-only, cloned, restored or not empty "
+				 "are never formatted",
 				 volume);
 	if (type[0] == '\0')
 		return format_volume(call, disk->attachment, disk->fd, access);
@@ -70,19 +72,35 @@ static int prepare(struct call *call, const struct disk *disk, struct access *ac
 			   PROGRAM_TIMEOUT_MS, NULL);
 }
 
-int filesystem_prepare(struct call *call, const struct attachment *attachment,
+int filesystem_prepare(struct call *call, const struct attachment *attachment, char *device,
 		       struct access *access, bool may_format)
 {
-	struct disk disk = {attachment, (char *)attachment->device};
+	struct disk disk = {attachment, device};
 	int rc;
 
 	if (access->fs_type[0] == '\0')
 		return 0;
-	disk.fd = open(disk.device, (attachment->read_only ? O_RDONLY : O_RDWR) | O_CLOEXEC);
+	disk.fd = open(disk.device, (may_format ? O_RDWR : O_RDONLY) | O_CLOEXEC);
 	if (disk.fd < 0)
 		return system_fail(call, "open", disk.device);
 	rc = prepare(call, &disk, access, may_format);
 	close(disk.fd);
+	return rc;
+}
+
+/* mkfs.ext4 writes the superblock last.  mkfs.xfs writes it first, and sets a flag in it until the end. */
+int filesystem_is_unfinished(struct call *call, char *device, bool *ret)
+{
+	struct disk disk = {NULL, device, open(device, O_RDONLY | O_CLOEXEC)};
+	uint8_t in_progress = 0;
+	char *type = "";
+	int rc = disk.fd < 0 ? system_fail(call, "open", device) : probe(call, &disk, &type);
+
+	if (rc == 0 && streq(type, "xfs") &&
+	    pread(disk.fd, &in_progress, 1, XFS_IN_PROGRESS_OFFSET) != 1)
+		rc = system_fail(call, "read", device);
+	close(disk.fd);
+	*ret = type[0] == '\0' || in_progress != 0;
 	return rc;
 }
 

@@ -9,7 +9,8 @@
  * For that proof, mkfs writes to a sparse temporary file instead of the device.  The digests of the
  * file's blocks are stored on the volume as a manifest, a chain that starts in block 0 and continues
  * behind the new filesystem.  Then the blocks are copied.  The superblock comes last and replaces
- * the head of the manifest, so the filesystem appears atomically.
+ * the head of the manifest, so the filesystem appears atomically.  A LUKS header is installed in the
+ * same way, with the manifest in a gap between its key slots and its data.
  */
 #include "tools/csi/format.h"
 
@@ -20,6 +21,7 @@
 #include <openssl/sha.h>
 #include <stdlib.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "tools/csi/allocation.h"
@@ -57,7 +59,9 @@ struct job {
 	const char *volume;
 	int device, image;
 	uint64_t device_bytes, image_bytes;
-	struct blocks listed; /* the digests in an earlier manifest, sorted */
+	uint64_t manifest_offset; /* of its second page; the image has no data from there on */
+	const char *lacks;	  /* what the volume would have if it were formatted */
+	struct blocks listed;	  /* the digests in an earlier manifest, sorted */
 	struct blocks old_data, old_pages;
 	struct blocks fresh; /* the image's blocks, except block 0 */
 };
@@ -121,7 +125,8 @@ bool format_was_interrupted(int fd)
 
 static void load_manifest(struct job *job)
 {
-	uint64_t left = (job->device_bytes - job->image_bytes) / sizeof(struct page) + 1, at = 0;
+	uint64_t left = (job->device_bytes - job->manifest_offset) / sizeof(struct page) + 1,
+		 at = 0;
 	struct page page;
 
 	while (left-- > 0 && get(job->device, at, &page) && is_manifest(at, &page)) {
@@ -164,9 +169,9 @@ static int check_range(uint64_t begin, uint64_t end, void *arg)
 			add(job, &job->old_pages, block);
 		else
 			return call_fail(job->call, GRPC_FAILED_PRECONDITION,
-					 "cannot format %s: it has no filesystem, "
+					 "cannot format %s: it has no %s, "
 					 "but contains data near offset %" PRIu64,
-					 job->volume, at);
+					 job->volume, job->lacks, at);
 	}
 	return 0;
 }
@@ -195,17 +200,21 @@ static int open_image(struct job *job)
 	return 0;
 }
 
-static int build_image(struct job *job, const char *fs_type)
+static int build_image(struct job *job, char *const *argv)
 {
-	char *path = call_printf(job->call, "/proc/%d/fd/%d", getpid(), job->image);
-	char *ext4[] = {
-		"mkfs.ext4", "-qF", "-m0", "-b4096", "-Enodiscard,assume_storage_prezeroed=1",
-		path,	     NULL};
-	char *xfs[] = {"mkfs.xfs", "-qK", "-ssize=4096", path, NULL};
-	int rc = program_run(job->call, streq(fs_type, "xfs") ? xfs : ext4, 0, MKFS_TIMEOUT_MS,
-			     NULL);
+	struct {
+		size_t n_words;
+		char **words;
+	} command = {0};
 	struct page page;
+	int rc;
 
+	while (*argv != NULL)
+		APPEND(job->call, &command, words, *argv++);
+	APPEND(job->call, &command, words,
+	       call_printf(job->call, "/proc/%d/fd/%d", getpid(), job->image));
+	APPEND(job->call, &command, words, NULL);
+	rc = program_run(job->call, command.words, 0, MKFS_TIMEOUT_MS, NULL);
 	if (rc != 0)
 		return rc;
 	for (off_t at = SIZE_UNIT_BYTES; (at = lseek(job->image, at, SEEK_DATA)) >= 0;
@@ -222,7 +231,7 @@ static int build_image(struct job *job, const char *fs_type)
 static bool write_manifest(const struct job *job)
 {
 	for (uint64_t at = 0, done = 0; done < job->fresh.n_items;) {
-		uint64_t next = at == 0 ? job->image_bytes : at + sizeof(struct page);
+		uint64_t next = at == 0 ? job->manifest_offset : at + sizeof(struct page);
 		struct page page = {MAGIC};
 
 		for (size_t i = 0; i < PAGE_DIGESTS && done < job->fresh.n_items; i++)
@@ -265,24 +274,85 @@ static int install_image(struct job *job, const struct attachment *attachment)
 	return rc;
 }
 
+static int run_job(struct job *job, const struct attachment *attachment, char *const *argv)
+{
+	int rc = open_image(job);
+
+	if (rc == 0)
+		rc = build_image(job, argv);
+	if (rc == 0)
+		rc = install_image(job, attachment);
+	if (job->image >= 0)
+		close(job->image);
+	return rc;
+}
+
 int format_volume(struct call *call, const struct attachment *attachment, int fd,
 		  const struct access *access)
 {
-	struct job job = {call, attachment->volume, fd,
+	char *ext4[] = {
+		"mkfs.ext4", "-qF", "-m0", "-b4096", "-Enodiscard,assume_storage_prezeroed=1",
+		NULL};
+	char *xfs[] = {"mkfs.xfs", "-qK", "-ssize=4096", NULL};
+	struct job job = {call, attachment->volume, fd, .lacks = "filesystem",
 			  .device_bytes = device_bytes(device_index(attachment->device))};
-	int rc;
 
 	if (job.device_bytes < access->bytes_min)
 		return call_fail(call, GRPC_FAILED_PRECONDITION, "%s is too small for %s",
 				 job.volume, access->fs_type);
 	job.image_bytes = job.device_bytes - MANIFEST_BYTES_MIN - job.device_bytes / MANIFEST_SHARE;
 	job.image_bytes -= job.image_bytes % SIZE_UNIT_BYTES;
-	rc = open_image(&job);
-	if (rc == 0)
-		rc = build_image(&job, access->fs_type);
-	if (rc == 0)
-		rc = install_image(&job, attachment);
-	if (job.image >= 0)
-		close(job.image);
+	job.manifest_offset = job.image_bytes;
+	return run_job(&job, attachment, streq(access->fs_type, "xfs") ? xfs : ext4);
+}
+
+int format_header(struct call *call, const struct attachment *attachment, char *const *argv,
+		  uint64_t manifest_offset)
+{
+	struct job job = {call,
+			  attachment->volume,
+			  open(attachment->device, O_RDWR | O_CLOEXEC),
+			  .lacks = "LUKS header",
+			  .manifest_offset = manifest_offset,
+			  .device_bytes = device_bytes(device_index(attachment->device))};
+	int rc;
+
+	if (job.device < 0)
+		return system_fail(call, "open", attachment->device);
+	job.image_bytes = MIN(job.device_bytes, 2 * manifest_offset);
+	rc = run_job(&job, attachment, argv);
+	close(job.device);
 	return rc;
+}
+
+struct zero_scan {
+	struct job job;
+	uint64_t begin;
+};
+
+static int check_zero_range(uint64_t begin, uint64_t end, void *arg)
+{
+	struct zero_scan *scan = arg;
+
+	return end > scan->begin ? check_range(MAX(begin, scan->begin), end, &scan->job) : 0;
+}
+
+int format_is_zero_from(struct call *call, const struct attachment *attachment, uint64_t offset,
+			bool *ret)
+{
+	struct zero_scan scan = {{call, attachment->volume,
+				  open(attachment->device, O_RDONLY | O_CLOEXEC),
+				  .lacks = "filesystem"},
+				 offset};
+	int rc;
+
+	if (scan.job.device < 0)
+		return system_fail(call, "open", attachment->device);
+	if (posix_fadvise(scan.job.device, 0, 0, POSIX_FADV_DONTNEED) != 0)
+		rc = system_fail(call, "flush", attachment->volume);
+	else
+		rc = allocation_scan(call, attachment, check_zero_range, &scan);
+	close(scan.job.device);
+	*ret = rc == 0;
+	return rc == GRPC_FAILED_PRECONDITION ? 0 : rc;
 }

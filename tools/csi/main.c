@@ -47,6 +47,7 @@ static const struct {
 	{&volume_group_service, CONTROLLER, SOCKET_ADDONS},
 	{&fence_service, CONTROLLER, SOCKET_ADDONS},
 	{&reclaim_service, NODE, SOCKET_ADDONS},
+	{&key_rotation_service, NODE, SOCKET_ADDONS},
 	{&registration_service, NODE, SOCKET_REGISTRATION},
 };
 

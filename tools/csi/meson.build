@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 csi_pb_sources = []
 csi_pb_headers = []
-foreach name : ['csi', 'registration', 'staging', 'fence', 'identity', 'reclaimspace', 'replication', 'volumegroup']
+foreach name : ['csi', 'registration', 'staging', 'encryptionkeyrotation', 'fence', 'identity', 'reclaimspace', 'replication', 'volumegroup']
   generated = custom_target(name + '.pb-c', input: name + '.proto', output: [name + '.pb-c.c', name + '.pb-c.h'],
                             command: [protoc_c, '--c_out=@OUTDIR@', '--proto_path=@CURRENT_SOURCE_DIR@', '@INPUT@'])
   csi_pb_sources += generated
@@ -16,8 +16,8 @@ csi_c_args = admin_c_args + ['-Wno-write-strings', '-DCSI_VENDOR_VERSION="@0@"'.
 csi_c_args += cc.get_supported_arguments('-Wno-incompatible-pointer-types-discards-qualifiers')
 csi_framing_sources = files('call.c', 'grpc_decode.c', 'grpc_session.c')
 csi_exe = executable('twinshore-csi', csi_framing_sources,
-  files('absence.c', 'allocation.c', 'capability.c', 'catalog.c', 'filesystem.c', 'format.c', 'groups.c',
-        'grpc_server.c', 'id.c', 'identity.c', 'listing.c', 'main.c', 'mounts.c', 'network_fence.c', 'node.c',
+  files('absence.c', 'allocation.c', 'capability.c', 'catalog.c', 'encryption.c', 'filesystem.c', 'format.c', 'groups.c',
+        'grpc_server.c', 'id.c', 'identity.c', 'listing.c', 'luks.c', 'main.c', 'mounts.c', 'network_fence.c', 'node.c',
         'ownership.c', 'placement.c', 'pool.c', 'provision.c', 'registry.c', 'replicas.c', 'replication.c',
         'roles.c', 'snapshot.c', 'snapshot_metadata.c', 'staging.c', 'storage_class.c', 'supervisor.c', 'system.c',
         'volume.c', 'volume_group.c'),

@@ -2,10 +2,11 @@
 /*
  * The Node service.
  *
- * Staging attaches the volume as /dev/nbdN and mounts its filesystem; publishing binds that mount,
- * or the device, to a pod's path.  The request is recorded before anything is changed.  A staging
- * that was interrupted, has failed or has an outdated token is torn down and done again, but never
- * while a pod still has it mounted.  The node has no access to the admin API.
+ * Staging attaches the volume as /dev/nbdN and mounts its filesystem, through dm-crypt if it is
+ * encrypted; publishing binds that mount, or the device, to a pod's path.  The request is recorded
+ * before anything is changed.  A staging that was interrupted, has failed or has an outdated token
+ * is torn down and done again, but never while a pod still has it mounted.  The node has no access to
+ * the admin API.
  *
  * I/O blocks while no site serves a volume, so the attachment is checked before the device is used.
  */
@@ -18,6 +19,8 @@
 #include <unistd.h>
 
 #include "tools/csi/allocation.h"
+#include "tools/csi/encryption.h"
+#include "tools/csi/encryptionkeyrotation.pb-c.h"
 #include "tools/csi/filesystem.h"
 #include "tools/csi/id.h"
 #include "tools/csi/mounts.h"
@@ -89,6 +92,13 @@ static bool is_block(const Staging__Volume *staged)
 	return staged->fs_type[0] == '\0';
 }
 
+/* The device that is mounted or given to pods. */
+static char *device_of(struct call *call, const Staging__Volume *staged,
+		       struct attachment *attachment)
+{
+	return staged->encrypted ? luks_device(call, staged->id) : attachment->device;
+}
+
 static char *hash_options(struct call *call, const struct access *access)
 {
 	return id_hash(call,
@@ -101,12 +111,14 @@ static char *hash_options(struct call *call, const struct access *access)
 static int check_staged(struct call *call, const Staging__Volume *staged, uint32_t wait_ms,
 			struct attachment *ret)
 {
-	char *source = ret->device;
 	int rc = check_served(call, staged->id, wait_ms, ret);
+	char *source = device_of(call, staged, ret);
 
 	if (rc == 0 && !is_block(staged))
 		rc = mount_source(call, staged->path, &source);
-	if (rc == 0 && (!staged->complete || !streq(source, ret->device)))
+	if (rc == 0 &&
+	    (!staged->complete || !(staged->encrypted ? luks_is_source(call, staged->id, source)
+						      : streq(source, ret->device))))
 		return call_fail(call, GRPC_FAILED_PRECONDITION, "%s is not staged at %s",
 				 staged->id, staged->path);
 	return rc;
@@ -138,6 +150,27 @@ static int protect_device(struct call *call, const char *device, int read_only)
 	return rc;
 }
 
+static bool is_own_mount(struct call *call, const Staging__Volume *staged,
+			 const struct attachment *attachment, const char *source)
+{
+	if (staged->encrypted)
+		return luks_is_source(call, staged->id, source);
+	return device_index(source) >= 0 &&
+	       (attachment_owns_device(attachment) ? streq(source, attachment->device)
+						   : staged->complete);
+}
+
+/* The staging is incomplete from here on, so a mapping that remains is never taken for a working one. */
+static int close_mapping(struct call *call, const Staging__Volume *staged)
+{
+	Staging__Volume closing = *staged;
+	int rc;
+
+	closing.complete = false;
+	rc = staging_save(call, &closing);
+	return rc != 0 ? rc : luks_close(call, staged->id);
+}
+
 static int tear_down(struct call *call, const Staging__Volume *staged)
 {
 	struct attachment attachment = {0};
@@ -150,11 +183,10 @@ static int tear_down(struct call *call, const Staging__Volume *staged)
 	if (rc == GRPC_UNAVAILABLE)
 		return rc;
 	rc = mount_source(call, staged->path, &source);
-	if (rc == 0 && device_index(source) >= 0 &&
-	    (attachment_owns_device(&attachment) ? streq(source, attachment.device)
-						 : staged->complete) &&
-	    !is_block(staged))
+	if (rc == 0 && !is_block(staged) && is_own_mount(call, staged, &attachment, source))
 		rc = mount_undo(call, staged->path);
+	if (rc == 0 && staged->encrypted)
+		rc = close_mapping(call, staged);
 	if (rc == 0 && attachment_owns_device(&attachment))
 		(void)protect_device(call, attachment.device, false);
 	if (rc == 0)
@@ -163,9 +195,10 @@ static int tear_down(struct call *call, const Staging__Volume *staged)
 }
 
 static int set_up(struct call *call, Staging__Volume *staged, struct access *access,
-		  bool may_format)
+		  struct pairs secrets, bool may_format)
 {
-	struct attachment attachment;
+	struct attachment attachment = {0};
+	char *device;
 	int rc = staging_save(call, staged);
 
 	if (rc == 0)
@@ -174,9 +207,12 @@ static int set_up(struct call *call, Staging__Volume *staged, struct access *acc
 		rc = check_served(call, staged->id, SERVED_WAIT_MS, &attachment);
 	if (rc == 0)
 		rc = protect_device(call, attachment.device, false);
+	if (rc == 0 && staged->encrypted)
+		rc = encryption_open(call, &attachment, secrets, access, may_format);
+	device = device_of(call, staged, &attachment);
 	if (rc == 0)
-		rc = filesystem_prepare(call, &attachment, access,
-					may_format && !access->read_only);
+		rc = filesystem_prepare(call, &attachment, device, access,
+					may_format && !staged->encrypted);
 	staged->fs_type = access->fs_type;
 	if (rc == 0 && !is_block(staged)) {
 		/* A clone has the filesystem UUID of its source, which xfs would refuse. */
@@ -184,11 +220,9 @@ static int set_up(struct call *call, Staging__Volume *staged, struct access *acc
 						  streq(access->fs_type, "xfs") ? ",nouuid" : "",
 						  access->read_only ? ",ro" : "");
 
-		rc = mount_filesystem(call, attachment.device, staged->path, access->fs_type,
-				      options);
+		rc = mount_filesystem(call, device, staged->path, access->fs_type, options);
 		if (rc == 0 && !access->read_only)
-			rc = filesystem_grow(call, attachment.device, staged->path,
-					     access->fs_type);
+			rc = filesystem_grow(call, device, staged->path, access->fs_type);
 	}
 	staged->complete = rc == 0;
 	return rc != 0 ? rc : staging_save(call, staged);
@@ -209,7 +243,12 @@ static int parse_staging(struct call *call, const Csi__V1__NodeStageVolumeReques
 		return rc;
 	staged->id = request->volume_id;
 	staged->pool = pairs_get(context, CONTEXT_POOL);
-	staged->token = pairs_get(context, CONTEXT_TOKEN);
+	staged->token = pairs_get(context, CONTEXT_ENCRYPTED_TOKEN);
+	staged->encrypted =
+		staged->token[0] != '\0' ||
+		streq(pairs_get(PAIRS(request, volume_context), CONTEXT_ENCRYPTION), "luks2");
+	if (staged->token[0] == '\0')
+		staged->token = pairs_get(context, CONTEXT_TOKEN);
 	staged->device_read_only = pairs_get(context, CONTEXT_READ_ONLY)[0] != '\0';
 	staged->read_only = access->read_only |= staged->device_read_only;
 	staged->fs_type = access->fs_type;
@@ -220,7 +259,11 @@ static int parse_staging(struct call *call, const Csi__V1__NodeStageVolumeReques
 		return call_fail(call, GRPC_INVALID_ARGUMENT,
 				 "publish_context needs a token and a pool that this node knows; "
 				 "pass the result of ControllerPublishVolume");
-	return 0;
+	if (staged->encrypted)
+		rc = encryption_check_access(call, access);
+	if (rc == 0 && staged->encrypted)
+		rc = luks_check_secrets(call, staged->id, PAIRS(request, secrets));
+	return rc;
 }
 
 /* Returns 0 if the request is already fulfilled, and GRPC_NOT_FOUND once the way is clear for it. */
@@ -245,7 +288,7 @@ static int settle_earlier(struct call *call, const Staging__Volume *wanted)
 	if (!streq(earlier->path, wanted->path))
 		return call_fail(call, GRPC_FAILED_PRECONDITION, "%s is already staged at %s",
 				 wanted->id, earlier->path);
-	if (!streq(earlier->options, wanted->options))
+	if (!streq(earlier->options, wanted->options) || earlier->encrypted != wanted->encrypted)
 		return call_fail(call, GRPC_ALREADY_EXISTS,
 				 "%s is already staged with other options", wanted->id);
 	return 0;
@@ -268,7 +311,7 @@ static int stage(struct call *call, const void *in, void *out)
 	rc = check_vacant(call, staged.path);
 	if (rc != 0)
 		return rc;
-	rc = set_up(call, &staged, &access, !cloned);
+	rc = set_up(call, &staged, &access, PAIRS(request, secrets), !cloned && !access.read_only);
 	if (rc == 0)
 		return 0;
 	/* kubelet does not unstage after a final error, so nothing may be left behind then. */
@@ -354,7 +397,9 @@ static int publish(struct call *call, const void *in, void *out)
 		return call_fail(call, GRPC_FAILED_PRECONDITION,
 				 "%s is staged at another path or with another access type",
 				 staged->id);
-	return earlier != NULL ? 0 : add_target(call, staged, target, attachment.device);
+	return earlier != NULL
+		       ? 0
+		       : add_target(call, staged, target, device_of(call, staged, &attachment));
 }
 
 static int unpublish(struct call *call, const void *in, void *out)
@@ -478,9 +523,12 @@ static int expand(struct call *call, const void *in, void *out)
 	if (rc != 0)
 		return rc;
 	response->capacity_bytes = (int64_t)bytes;
-	if (is_block(staged) || staged->read_only) /* it grows when it is next staged writable */
-		return 0;
-	return filesystem_grow(call, attachment.device, staged->path, staged->fs_type);
+	if (staged->encrypted)
+		rc = luks_grow(call, staged->id);
+	if (rc != 0 || is_block(staged) || staged->read_only)
+		return rc; /* a filesystem grows when it is next staged writable */
+	return filesystem_grow(call, device_of(call, staged, &attachment), staged->path,
+			       staged->fs_type);
 }
 
 static int get_capabilities(struct call *call, const void *in, void *out)
@@ -564,3 +612,34 @@ static const struct grpc_method reclaim_methods[] = {
 
 const struct grpc_service reclaim_service = {&reclaimspace__reclaim_space_node__descriptor,
 					     reclaim_methods};
+
+/* The sidecar passes the volume's node stage Secret as it is now. */
+static int rotate_key(struct call *call, const void *in, void *out)
+{
+	const Encryptionkeyrotation__Request *request = in;
+	struct attachment attachment;
+	Staging__Volume *staged;
+	int rc;
+
+	if (request->encryption_key[0] != '\0')
+		return call_fail(call, GRPC_INVALID_ARGUMENT,
+				 "encryption_key is not supported; change the volume's Secret");
+	rc = load(call, request->volume_id, &staged);
+	if (rc == 0 && (!staged->encrypted || staged->read_only))
+		return call_fail(call, GRPC_FAILED_PRECONDITION,
+				 "cannot rotate the passphrase of %s: it is %s", staged->id,
+				 staged->encrypted ? "staged read-only" : "not encrypted");
+	if (rc == 0)
+		rc = luks_check_secrets(call, staged->id, PAIRS(request, secrets));
+	if (rc == 0)
+		rc = check_staged(call, staged, SERVED_WAIT_MS, &attachment);
+	return rc != 0 ? rc : luks_rotate(call, &attachment, PAIRS(request, secrets));
+}
+
+static const struct grpc_method rotation_methods[] = {
+	{"EncryptionKeyRotate", rotate_key, "volume_id", "mount"},
+	{NULL},
+};
+
+const struct grpc_service key_rotation_service = {
+	&encryptionkeyrotation__encryption_key_rotation_controller__descriptor, rotation_methods};

@@ -9,6 +9,7 @@
 #include <inttypes.h>
 
 #include "tools/csi/capability.h"
+#include "tools/csi/encryption.h"
 #include "tools/csi/groups.h"
 #include "tools/csi/ownership.h"
 #include "tools/csi/placement.h"
@@ -46,6 +47,24 @@ static int parse_source(struct call *call, const Csi__V1__VolumeContentSource *s
 	return 0;
 }
 
+static int parse_encryption(struct call *call, const Csi__V1__CreateVolumeRequest *request,
+			    struct order *order)
+{
+	int rc = 0;
+
+	if (order->class.encryption.value == 0)
+		return 0;
+	order->bytes_min += LUKS_HEADER_BYTES;
+	for (size_t i = 0; rc == 0 && i < request->n_volume_capabilities; i++) {
+		struct access access;
+
+		rc = capability_parse(call, request->volume_capabilities[i], &access);
+		if (rc == 0)
+			rc = encryption_check_access(call, &access);
+	}
+	return rc;
+}
+
 static int parse_order(struct call *call, const Csi__V1__CreateVolumeRequest *request,
 		       struct order *order)
 {
@@ -67,6 +86,8 @@ static int parse_order(struct call *call, const Csi__V1__CreateVolumeRequest *re
 	if (rc == 0)
 		rc = storage_class_parse(call, PAIRS(request, parameters),
 					 PAIRS(request, mutable_parameters), &order->class);
+	if (rc == 0)
+		rc = parse_encryption(call, request, order);
 	if (rc == 0) {
 		const char *normalized = call_printf(call, "%s %s %s", class->full_key,
 						     class->namespace, order->source_id);
@@ -107,6 +128,12 @@ static int prepare_clone(struct call *call, const struct order *order, struct fo
 
 	if (rc != 0)
 		return rc;
+	if (order->source_kind == ID_VOLUME && label_of(source->object, LABEL_REQUEST)[0] != '\0' &&
+	    volume_is_encrypted(source->object) != (order->class.encryption.value != 0))
+		return call_fail(
+			call, GRPC_INVALID_ARGUMENT,
+			"cannot clone %s: it is %sencrypted, and the clone's class must agree",
+			order->source_id, volume_is_encrypted(source->object) ? "" : "not ");
 	create->source = NEW(call, adm__origin);
 	create->source->group = source->id.group;
 	create->source->volume = source->id.volume;
@@ -178,6 +205,8 @@ static int create_new(struct call *call, const struct survey *survey, const stru
 	PUT(call, &create, labels, LABEL_REQUEST, order->hash);
 	if (class->claim[0] != '\0')
 		PUT(call, &create, labels, LABEL_CLAIM, class->claim);
+	if (class->encryption.value != 0)
+		PUT(call, &create, labels, LABEL_ENCRYPTION, class->encryption.text);
 	rc = clones ? prepare_clone(call, order, &source, &create)
 		    : range_choose(call, order->range, order->bytes_min, DEFAULT_BYTES,
 				   &create.bytes);

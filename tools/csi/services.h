@@ -9,8 +9,11 @@
 
 #define CONTEXT_POOL "pool" /* in publish_context */
 #define CONTEXT_TOKEN "token"
+/* In place of CONTEXT_TOKEN, so that an earlier node plugin cannot store plain text in the volume. */
+#define CONTEXT_ENCRYPTED_TOKEN "encrypted-token"
 #define CONTEXT_READ_ONLY "read-only"
 #define CONTEXT_CLONED "cloned" /* in volume_context */
+#define CONTEXT_ENCRYPTION "encryption"
 
 extern const struct grpc_service identity_service, registration_service, node_service;
 extern const struct grpc_service group_snapshot_service, snapshot_metadata_service;
@@ -18,6 +21,6 @@ extern const struct grpc_service group_snapshot_service, snapshot_metadata_servi
 extern const struct grpc_service provision_service, volume_service, snapshot_service;
 /* csi-addons. */
 extern const struct grpc_service addons_identity_service, replication_service, volume_group_service;
-extern const struct grpc_service fence_service, reclaim_service;
+extern const struct grpc_service fence_service, reclaim_service, key_rotation_service;
 
 #endif

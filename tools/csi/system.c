@@ -36,10 +36,10 @@ bool wait_readable(int fd, uint32_t timeout_ms)
 	return TEMP_FAILURE_RETRY(poll(&watch, 1, (int)timeout_ms)) > 0;
 }
 
-int program_run(struct call *call, char *const argv[], int status_max, uint32_t timeout_ms,
-		char **ret_output)
+static int run_child(struct call *call, char *const argv[], int status_max, uint32_t timeout_ms,
+		     char **ret_output, int *ret_status)
 {
-	struct child program = {NULL,
+	struct child program = {streq(argv[0], "env") ? argv[2] : NULL, /* after one variable */
 				(const char *const *)argv,
 				NULL,
 				timeout_ms,
@@ -47,10 +47,13 @@ int program_run(struct call *call, char *const argv[], int status_max, uint32_t 
 				.output_bytes = OUTPUT_BYTES_MAX};
 	struct ts_error error;
 	bool killed;
+	int rc;
 
 	if (ret_output != NULL)
 		*ret_output = program.output;
-	if (child_run(&program, &error) == 0 ||
+	rc = child_run(&program, &error);
+	*ret_status = program.exit_status;
+	if (rc == 0 ||
 	    (program.exit_status != CHILD_NO_STATUS && program.exit_status <= status_max))
 		return 0;
 	/* A killed program may have done a part of its work, so the error must not be final. */
@@ -59,6 +62,19 @@ int program_run(struct call *call, char *const argv[], int status_max, uint32_t 
 	return call_fail(
 		call, killed ? GRPC_DEADLINE_EXCEEDED : GRPC_INTERNAL, "%s%s", error.message,
 		ts_error_is(&error, "not_found") ? "; check that it is installed and in PATH" : "");
+}
+
+int program_run(struct call *call, char *const argv[], int status_max, uint32_t timeout_ms,
+		char **ret_output)
+{
+	int status;
+
+	return run_child(call, argv, status_max, timeout_ms, ret_output, &status);
+}
+
+int program_run_status(struct call *call, char *const argv[], uint32_t timeout_ms, int *ret_status)
+{
+	return run_child(call, argv, 0, timeout_ms, NULL, ret_status);
 }
 
 int make_parents(struct call *call, const char *path)

@@ -19,6 +19,10 @@ MUST_CHECK bool thread_start(void *(*run)(void *arg), void *arg);
 MUST_CHECK int program_run(struct call *call, char *const argv[], int status_max,
 			   uint32_t timeout_ms, char **ret_output);
 
+/* The same with a status_max of 0.  *ret_status is negative if the program did not exit. */
+MUST_CHECK int program_run_status(struct call *call, char *const argv[], uint32_t timeout_ms,
+				  int *ret_status);
+
 /* Create the directories that lead to `path`. */
 MUST_CHECK int make_parents(struct call *call, const char *path);
 

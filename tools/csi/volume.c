@@ -13,6 +13,7 @@
 
 #include "tools/client/holder_list.h"
 #include "tools/csi/capability.h"
+#include "tools/csi/encryption.h"
 #include "tools/csi/listing.h"
 #include "tools/csi/network_fence.h"
 #include "tools/csi/ownership.h"
@@ -24,6 +25,11 @@
 #define MULTI_NODE_MODE "block,multi-node"
 #define RPC(name) CSI__V1__CONTROLLER_SERVICE_CAPABILITY__RPC__TYPE__##name
 
+bool volume_is_encrypted(const Adm__Object *object)
+{
+	return label_of(object, LABEL_ENCRYPTION)[0] != '\0';
+}
+
 Csi__V1__Volume *volume_describe(struct call *call, const Adm__Object *object)
 {
 	Csi__V1__Volume *volume = NEW(call, csi__v1__volume);
@@ -32,6 +38,9 @@ Csi__V1__Volume *volume_describe(struct call *call, const Adm__Object *object)
 	volume->capacity_bytes = object->volume != NULL ? (int64_t)object->volume->size : 0;
 	if (object->origin != NULL)
 		PUT(call, volume, volume_context, CONTEXT_CLONED, "true");
+	if (volume_is_encrypted(object))
+		PUT(call, volume, volume_context, CONTEXT_ENCRYPTION,
+		    call_printf(call, "%s", label_of(object, LABEL_ENCRYPTION)));
 	return volume;
 }
 
@@ -145,6 +154,8 @@ static int publish(struct call *call, const void *in, void *out)
 
 	if (rc == 0)
 		rc = find_for_node(call, request->volume_id, request->node_id, &found);
+	if (rc == 0 && volume_is_encrypted(found.object))
+		rc = encryption_check_access(call, &access);
 	if (rc == 0)
 		rc = call_lock(call, "node", request->node_id, NODE_LOCK_WAIT_MS);
 	if (rc != 0)
@@ -165,7 +176,7 @@ static int publish(struct call *call, const void *in, void *out)
 		return call_fail(call, GRPC_ABORTED, "the holder of %s has changed again",
 				 request->volume_id);
 	PUT(call, response, publish_context, CONTEXT_POOL, found.pool->name);
-	PUT(call, response, publish_context, CONTEXT_TOKEN, found.object->holder->token);
+	PUT(call, response, publish_context, volume_is_encrypted(found.object) ? CONTEXT_ENCRYPTED_TOKEN : CONTEXT_TOKEN, found.object->holder->token);
 	if (change.read_only)
 		PUT(call, response, publish_context, CONTEXT_READ_ONLY, "true");
 	return 0;
@@ -218,6 +229,8 @@ static int check_supported(struct call *call,
 		struct access access;
 
 		rc = capability_parse(call, request->volume_capabilities[i], &access);
+		if (rc == 0 && volume_is_encrypted(found->object))
+			rc = encryption_check_access(call, &access);
 		if (rc == 0 && found->volume->size < access.bytes_min)
 			rc = call_fail(call, GRPC_OUT_OF_RANGE, "the volume is too small for %s",
 				       access.fs_type);

@@ -8,5 +8,6 @@
 
 /* The result does not refer to `object`. */
 Csi__V1__Volume *volume_describe(struct call *call, const Adm__Object *object);
+bool volume_is_encrypted(const Adm__Object *object);
 
 #endif

@@ -94,7 +94,8 @@ agent:
 # Requires the csi-addons CRDs and controller; see docs/kubernetes/csi-addons.md.
 addons:
   enabled: false
-  reclaimSpace: false # adds the sidecar to the node pods too
+  reclaimSpace: false # adds the sidecar to the node pods too, which key rotation also needs
+  encryptionSecrets: [] # Secrets in this namespace with passphrases, which that sidecar must read
   image: quay.io/csiaddons/k8s-sidecar:v0.13.0
   controllerPort: 7790
   nodePort: 7791 # on the host's network

@@ -26,7 +26,7 @@ kind: Role
 {{ include "twinshore.metadata" (list . "addons") }}
 rules:
   - {apiGroups: [csiaddons.openshift.io], resources: [csiaddonsnodes], verbs: [get, list, watch, create, update, delete]}
-  - {apiGroups: [""], resources: [secrets], resourceNames: [{{ $name }}], verbs: [get]}
+  - {apiGroups: [""], resources: [secrets], resourceNames: {{ prepend (.Values.addons.encryptionSecrets | default list) $name | toJson }}, verbs: [get]}
   - {apiGroups: [""], resources: [pods], verbs: [get]}
   - {apiGroups: [apps], resources: [replicasets], verbs: [get]}
   - {apiGroups: [apps], resources: [deployments/finalizers, daemonsets/finalizers], verbs: [update]}

@@ -54,9 +54,8 @@ spec:
             - {name: dev, mountPath: /dev}
             {{- if eq $role "node" }}
             - {name: kubelet, mountPath: {{ $kubelet }}, mountPropagation: Bidirectional}
-            {{- else }}
-            - {name: modules, mountPath: /lib/modules, readOnly: true}
             {{- end }}
+            - {name: modules, mountPath: /lib/modules, readOnly: true}
         {{- if $reclaims }}
             - {name: socket, mountPath: /csi}
         {{- include "twinshore.addonsSidecar" (list $ $.Values.addons.nodePort) | nindent 8 }}
@@ -66,12 +65,12 @@ spec:
         - {name: socket, emptyDir: {}}
         {{- end }}
         - {name: state, hostPath: {path: /run/{{ $.Values.driver }}, type: DirectoryOrCreate}}
+        - {name: modules, hostPath: {path: /lib/modules}}
         - {name: dev, hostPath: {path: /dev, type: Directory}}
         {{- if eq $role "node" }}
         - {name: kubelet, hostPath: {path: {{ $kubelet }}, type: Directory}}
         {{- include "twinshore.configVolume" (list $ "none") | nindent 8 }}
         {{- else }}
-        - {name: modules, hostPath: {path: /lib/modules}}
         {{- include "twinshore.configVolume" (list $ "nbd") | nindent 8 }}
         {{- end }}
 {{- end }}
