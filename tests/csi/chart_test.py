@@ -84,6 +84,24 @@ def check_monitor():
            == [{"name": service["spec"]["ports"][0]["targetPort"], "containerPort": 9790}])
 
 
+def check_driver_monitoring():
+    found = objects({"serviceMonitor.enabled": True, "serviceMonitor.nodePort": 19771, "addons.enabled": True,
+                     "addons.reclaimSpace": True})
+    for kind, role, port in ("Deployment", "controller", 9770), ("DaemonSet", "node", 19771):
+        service, pod = found["Service", f"t-{role}-metrics"], found[kind, f"t-{role}"]["spec"]["template"]
+        driver = pod["spec"]["containers"][0]
+        expect(f"the monitor reaches the {role}", service["spec"]["selector"] == pod["metadata"]["labels"] and
+               found["ServiceMonitor", "t"]["spec"]["selector"]["matchLabels"] == service["metadata"]["labels"])
+        expect("it listens at that port", driver["ports"] == [{"name": "metrics", "containerPort": port}] and
+               f"--metrics=[$(POD_IP)]:{port}" in driver["args"] and driver["env"][0]["name"] == "POD_IP", driver)
+    expect("nothing listens by default", "--metrics" not in render({}).stdout)
+    for values, wanted in ({}, True), ({"sidecars.health-monitor.image": ""}, False):
+        found = objects(values)
+        names = [c["name"] for c in found["Deployment", "t-controller"]["spec"]["template"]["spec"]["containers"]]
+        rights = any("pods" in rule["resources"] for rule in found["ClusterRole", "t-controller"]["rules"])
+        expect("the health monitor comes with its rights", ("health-monitor" in names) == rights == wanted)
+
+
 def check_replication_classes():
     page = pathlib.Path(ROOT, "docs/kubernetes/csi-addons.md").read_text()
     addons = yaml.safe_load(re.search(r"```yaml\n(.*?)```", page, re.S)[1])["addons"]
@@ -130,7 +148,7 @@ def run(arguments):
     for cause, values in mistakes.items():
         chart = render(values)
         expect(f"{values} is refused", chart.returncode != 0 and cause in chart.stderr, chart.stderr)
-    checks = (check_scheduling, check_monitor, check_replication_classes, check_notes)
+    checks = (check_scheduling, check_monitor, check_driver_monitoring, check_replication_classes, check_notes)
     for check in checks:
         check()
     return len(topologies) + len(mistakes) + len(checks)

@@ -40,7 +40,8 @@ def chart_values(node, cluster):
              "volumeMounts": [{"name": "socket", "mountPath": "/csi"}]}
     return {"cluster": cluster, "image": IMAGE, "snapshots": {"enabled": True},
             "livenessProbe": {"periodSeconds": 300, "timeoutSeconds": 200},
-            "sidecars": {name: {"image": ""} for name in ("provisioner", "attacher", "resizer", "snapshotter")},
+            "sidecars": {name: {"image": ""} for name in ("provisioner", "attacher", "resizer", "snapshotter",
+                                                          "health-monitor")},
             "controller": {"hostNetwork": True, "extraContainers": [relay],
                            "nodeSelector": {"kubernetes.io/hostname": node.name}}}
 

@@ -17,6 +17,7 @@
 
 #include "tools/csi/grpc.h"
 #include "tools/csi/grpc_session.h"
+#include "tools/csi/metrics.h"
 #include "tools/csi/system.h"
 
 #define CONNECTIONS_MAX 256u
@@ -74,7 +75,9 @@ static int job_run(struct job *job)
 	int rc = grpc_decode(call, job->types->input, method->required,
 			     in->data + GRPC_PREFIX_BYTES, in->bytes - GRPC_PREFIX_BYTES, &request);
 	const char *subject = rc == 0 ? grpc_subject(request, method->required) : "";
+	uint64_t began_ms = monotonic_ms();
 
+	metrics_call_began(method->name);
 	if (rc == 0 && method->lock != NULL)
 		rc = call_lock(call, method->lock, subject, 0);
 	if (rc == 0)
@@ -86,7 +89,7 @@ static int job_run(struct job *job)
 	if (rc == 0 && !method->streams)
 		rc = grpc_send(call, response);
 	call_end(call); /* before the status, so that the client's next call finds no lock */
-
+	metrics_call_ended(method->name, rc, monotonic_ms() - began_ms);
 	return rc;
 }
 

@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 #include "tools/csi/id.h"
+#include "tools/csi/metrics.h"
 #include "tools/csi/pool.h"
 #include "tools/csi/services.h"
 #include "tools/csi/supervisor.h"
@@ -54,7 +55,7 @@ static const struct {
 struct arguments {
 	struct csi_config config;
 	char *sockets[SOCKET_COUNT]; /* NULL: not served */
-	char *node_name;
+	char *node_name, *metrics;
 	bool controller, node, supervisor, check, probe, help, version;
 };
 
@@ -73,6 +74,7 @@ static const struct {
 	{"endpoint", "SOCKET", AT(sockets[SOCKET_CSI]), "unix:///PATH (default: $CSI_ENDPOINT)"},
 	{"addons", "SOCKET", AT(sockets[SOCKET_ADDONS]), "Serve the csi-addons services here"},
 	{"registration", "SOCKET", AT(sockets[SOCKET_REGISTRATION]), "Register with kubelet here"},
+	{"metrics", "ADDRESS", AT(metrics), "Serve Prometheus metrics at ADDRESS:PORT"},
 	{"node-name", "NAME", AT(node_name), "Default: the host name"},
 	{"state", "DIRECTORY", AT(config.state_dir), "Default: /run/twinshore-csi"},
 	{"snapshot-metadata", NULL, AT(config.snapshot_metadata), "Advertise SnapshotMetadata"},
@@ -207,7 +209,9 @@ static int serve(struct call *call, const struct arguments *args)
 	stop_fd = signalfd(-1, &signals, SFD_CLOEXEC);
 	if (stop_fd < 0)
 		return system_fail(call, "watch", "signals");
-	if (args->supervisor)
+	if (args->metrics != NULL)
+		rc = metrics_serve(call, args->metrics);
+	if (rc == 0 && args->supervisor)
 		rc = supervisor_start(call);
 	for (size_t kind = 0; kind < SOCKET_COUNT; kind++) {
 		size_t count = 0;

@@ -10,6 +10,7 @@
 #include <sys/param.h>
 
 #include "engine/uring/system_clock.h"
+#include "tools/csi/health.h"
 #include "tools/csi/registry.h"
 #include "tools/csi/replication.pb-c.h"
 #include "tools/csi/roles.h"
@@ -322,6 +323,10 @@ static uint64_t recovery_point_ns(const struct replicas *replicas)
 
 static int get_info(struct call *call, const void *in, void *out)
 {
+	static const Replication__InfoResponse__Status statuses[] = {
+		[HEALTH_GOOD] = REPLICATION__INFO_RESPONSE__STATUS__HEALTHY,
+		[HEALTH_DEGRADED] = REPLICATION__INFO_RESPONSE__STATUS__DEGRADED,
+		[HEALTH_UNAVAILABLE] = REPLICATION__INFO_RESPONSE__STATUS__ERROR};
 	const Replication__InfoRequest *request = in;
 	Replication__InfoResponse *response = out;
 	struct replicas replicas;
@@ -331,11 +336,13 @@ static int get_info(struct call *call, const void *in, void *out)
 
 	if (rc != 0)
 		return rc;
+	response->status = statuses[health_of(call, replicas.newest.status, replicas.group->current,
+					      &response->status_message)];
 	time_ns = recovery_point_ns(&replicas);
 	if (time_ns == 0)
 		return call_fail(call, GRPC_NOT_FOUND,
-				 "the replica of group %s has not reported a complete copy yet",
-				 replicas.group->name);
+				 "the replica of group %s has not reported a complete copy yet: %s",
+				 replicas.group->name, response->status_message);
 	response->last_sync_time = NEW(call, csi__v1__timestamp);
 	response->last_sync_time->seconds = (int64_t)(time_ns / SECOND_NS);
 	response->last_sync_time->nanos = (int32_t)(time_ns % SECOND_NS);

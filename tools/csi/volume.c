@@ -14,6 +14,7 @@
 #include "tools/client/holder_list.h"
 #include "tools/csi/capability.h"
 #include "tools/csi/encryption.h"
+#include "tools/csi/health.h"
 #include "tools/csi/listing.h"
 #include "tools/csi/network_fence.h"
 #include "tools/csi/ownership.h"
@@ -176,7 +177,9 @@ static int publish(struct call *call, const void *in, void *out)
 		return call_fail(call, GRPC_ABORTED, "the holder of %s has changed again",
 				 request->volume_id);
 	PUT(call, response, publish_context, CONTEXT_POOL, found.pool->name);
-	PUT(call, response, publish_context, volume_is_encrypted(found.object) ? CONTEXT_ENCRYPTED_TOKEN : CONTEXT_TOKEN, found.object->holder->token);
+	PUT(call, response, publish_context,
+	    volume_is_encrypted(found.object) ? CONTEXT_ENCRYPTED_TOKEN : CONTEXT_TOKEN,
+	    found.object->holder->token);
 	if (change.read_only)
 		PUT(call, response, publish_context, CONTEXT_READ_ONLY, "true");
 	return 0;
@@ -320,30 +323,20 @@ static int modify(struct call *call, const void *in, void *out)
 				   : REQUEST(VOLUME_SET, volume_set, &set));
 }
 
-/* A volume is healthy only if its primary reports that the group has all its synchronous copies. */
+/* A volume is healthy only if its primary reports that all replicas are. */
 static Csi__V1__VolumeCondition *condition_of(struct call *call, const struct surveyed_group *group)
 {
 	Csi__V1__VolumeCondition *condition = NEW(call, csi__v1__volume_condition);
-	Adm__ExplainRequest explain = ADM__EXPLAIN_REQUEST__INIT;
-	Adm__Response *response;
-	const char *state;
+	const Adm__Object *object = group->object;
+	struct report report = {.status = &(Adm__Group){.name = object->name, .state = ""}};
 
-	explain.group = group->object->name;
 	condition->abnormal = true;
-	if (!group->object->current) {
-		condition->message =
-			call_printf(call, "no reachable site serves group %s", explain.group);
-		return condition;
-	}
-	if (pool_call(call, group->pool, group->site, REQUEST(EXPLAIN, explain, &explain),
-		      ADM__RESPONSE__BODY_EXPLAIN, &response) != 0) {
+	if (object->current &&
+	    replicas_ask(call, group->pool, group->site, object->name, &report) != 0)
 		condition->message = call_printf(call, "the state is unknown: %s", call->error);
-		return condition;
-	}
-	state = response->explain->state;
-	condition->abnormal =
-		!streq(state, "in-sync") && !streq(state, "async") && !streq(state, "single");
-	condition->message = call_printf(call, "group %s is %s", explain.group, state);
+	else
+		condition->abnormal = health_of(call, report.status, object->current,
+						&condition->message) != HEALTH_GOOD;
 	return condition;
 }
 

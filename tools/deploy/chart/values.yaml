@@ -70,10 +70,12 @@ node:
 # Creates the ResourceQuota without which GKE refuses pods of the two system priority classes.
 criticalPodsQuota: true
 
-# Scrapes the members of `sites`. Requires the CRDs of the Prometheus operator.
+# Scrapes the driver and the members of `sites`. Requires the CRDs of the Prometheus operator.
 serviceMonitor:
   enabled: false
   interval: 30s
+  controllerPort: 9770
+  nodePort: 9771 # on the host's network
   labels: {}
 
 livenessProbe: {initialDelaySeconds: 30, periodSeconds: 60, timeoutSeconds: 30}
@@ -119,3 +121,6 @@ sidecars:
   snapshotter:
     image: registry.k8s.io/sig-storage/csi-snapshotter:v8.3.0
     args: []
+  health-monitor: # raises events on the claims of degraded volumes
+    image: registry.k8s.io/sig-storage/csi-external-health-monitor-controller:v0.16.0
+    args: [--list-volumes-interval=1m]

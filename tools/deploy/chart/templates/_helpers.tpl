@@ -152,3 +152,9 @@ pools:
     sites: {{ toJson .sites }}
   {{- end }}
 {{- end }}
+
+{{/* Takes the root context and "controller" or "node". Empty unless metrics are enabled. */}}
+{{- define "twinshore.metricsPort" -}}
+{{- $monitor := (first .).Values.serviceMonitor | default dict -}}
+{{- if $monitor.enabled }}{{ dig (printf "%sPort" (last .)) (eq (last .) "node" | ternary 9771 9770) $monitor }}{{ end -}}
+{{- end }}

@@ -27,7 +27,14 @@ spec:
         - name: driver
           {{- include "twinshore.image" . | nindent 10 }}
           command: [twinshore-csi, --controller, --endpoint, /csi/csi.sock{{ if .Values.addons.enabled }}, --addons, /csi/addons.sock{{ end }}]
-          args: {{ toJson .Values.controller.extraArgs }}
+          {{- $args := .Values.controller.extraArgs | default list }}
+          {{- with include "twinshore.metricsPort" (list . "controller") }}
+          {{- $args = append $args (printf "--metrics=[$(POD_IP)]:%s" .) }}
+          ports: [{name: metrics, containerPort: {{ . }}}]
+          env:
+            - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+          {{- end }}
+          args: {{ toJson $args }}
           resources: {{ toJson .Values.controller.resources }}
           {{- include "twinshore.unprivileged" . | nindent 10 }}
           {{- include "twinshore.liveness" (list . "/csi/csi.sock") | nindent 10 }}

@@ -1,7 +1,23 @@
 {{- $monitor := .Values.serviceMonitor | default dict }}
 {{- if $monitor.enabled }}
-{{- if not .Values.sites.members }}{{ fail "serviceMonitor.enabled requires sites.members" }}{{ end }}
 {{- $labels := include "twinshore.labels" (list . "metrics") }}
+{{- range $role := list "controller" "node" }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $.Release.Name }}-{{ $role }}-metrics
+  namespace: {{ quote $.Release.Namespace }}
+  labels: {{ $labels }}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {{ include "twinshore.labels" (list $ $role) }}
+  ports:
+    - {name: metrics, port: {{ include "twinshore.metricsPort" (list $ $role) }}, targetPort: metrics}
+{{- end }}
+{{- if .Values.sites.members }}
+---
 apiVersion: v1
 kind: Service
 {{ include "twinshore.metadata" (list . "metrics") }}
@@ -11,6 +27,7 @@ spec:
   selector: {app.kubernetes.io/instance: {{ quote .Release.Name }}, twinshore/pool: {{ quote .Values.sites.pool }}}
   ports:
     - {name: metrics, port: 9780, targetPort: metrics}
+{{- end }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor

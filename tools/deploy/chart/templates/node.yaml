@@ -44,7 +44,12 @@ spec:
             {{- if $reclaims }}
             - --addons=/csi/addons.sock
             {{- end }}
+          {{- with include "twinshore.metricsPort" (list $ "node") }}
+            - --metrics=[$(POD_IP)]:{{ . }}
+          ports: [{name: metrics, containerPort: {{ . }}}]
+          {{- end }}
           env:
+            - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
             - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
           {{- include "twinshore.liveness" (list $ $socket) | nindent 10 }}
           {{- end }}

@@ -19,6 +19,9 @@ rules:
     verbs: [get, list, watch]
   - {apiGroups: [storage.k8s.io], resources: [volumeattachments], verbs: [get, list, watch, patch]}
   - {apiGroups: [storage.k8s.io], resources: [volumeattachments/status], verbs: [patch]}
+  {{- if dig "health-monitor" "image" "" .Values.sidecars }}
+  - {apiGroups: [""], resources: [pods, events], verbs: [get, list, watch]}
+  {{- end }}
   {{- if .Values.snapshots.enabled }}
   - {apiGroups: [snapshot.storage.k8s.io], resources: [volumesnapshotclasses], verbs: [get, list, watch]}
   - {apiGroups: [snapshot.storage.k8s.io], resources: [volumesnapshots], verbs: [get, list, watch, update]}

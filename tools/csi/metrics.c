@@ -1,0 +1,220 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Metrics.
+ *
+ * Each call is counted in a fixed table under a mutex.  A node also reports its attachments, from the
+ * state files that their helpers keep.  A scrape contacts no site and touches no device, so it works
+ * during an outage, and the unauthenticated listener cannot put load on the storage.
+ */
+#include "tools/csi/metrics.h"
+
+#include <inttypes.h>
+#include <microhttpd.h>
+#include <netdb.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "engine/base/assert.h"
+#include "tools/csi/staging.h"
+#include "tools/csi/system.h"
+
+#define PREFIX "twinshore_csi_"
+#define METHODS_MAX 96u
+#define CONNECTIONS_MAX 32u
+#define IDLE_SECONDS 10u
+
+static const char *const code_names[] = {
+	"OK",	    "Canceled",	     "Unknown",		 "InvalidArgument",   "DeadlineExceeded",
+	"NotFound", "AlreadyExists", "PermissionDenied", "ResourceExhausted", "FailedPrecondition",
+	"Aborted",  "OutOfRange",    "Unimplemented",	 "Internal",	      "Unavailable"};
+static const uint32_t bounds_ms[] = {10, 100, 1000, 5000, 15000, 60000, 300000};
+
+struct method {
+	const char *name;
+	uint64_t running, ended, total_ms;
+	uint64_t by_code[ARRAY_COUNT(code_names)], within[ARRAY_COUNT(bounds_ms)];
+};
+
+static struct {
+	pthread_mutex_t mutex;
+	struct method methods[METHODS_MAX];
+	size_t count;
+} calls = {PTHREAD_MUTEX_INITIALIZER};
+
+static struct method *method_named(const char *name)
+{
+	for (size_t i = 0; i < calls.count; i++)
+		if (streq(calls.methods[i].name, name))
+			return &calls.methods[i];
+	assert(calls.count < METHODS_MAX); /* only the names in our own tables get here */
+	calls.methods[calls.count].name = name;
+	return &calls.methods[calls.count++];
+}
+
+void metrics_call_began(const char *method)
+{
+	pthread_mutex_lock(&calls.mutex);
+	method_named(method)->running++;
+	pthread_mutex_unlock(&calls.mutex);
+}
+
+void metrics_call_ended(const char *method, int status, uint64_t duration_ms)
+{
+	struct method *m;
+
+	pthread_mutex_lock(&calls.mutex);
+	m = method_named(method);
+	m->running--;
+	m->ended++;
+	m->total_ms += duration_ms;
+	m->by_code[(size_t)status < ARRAY_COUNT(code_names) ? status : GRPC_INTERNAL]++;
+	for (size_t i = 0; i < ARRAY_COUNT(bounds_ms); i++)
+		m->within[i] += duration_ms <= bounds_ms[i];
+	pthread_mutex_unlock(&calls.mutex);
+}
+
+static void family(FILE *out, const char *name, const char *type, const char *help)
+{
+	fprintf(out, "# HELP " PREFIX "%s %s\n# TYPE " PREFIX "%s %s\n", name, help, name, type);
+}
+
+static void write_durations(FILE *out, const struct method *m)
+{
+	const char *name = PREFIX "call_duration_seconds";
+
+	for (size_t i = 0; i < ARRAY_COUNT(bounds_ms); i++)
+		fprintf(out, "%s_bucket{method=\"%s\",le=\"%g\"} %" PRIu64 "\n", name, m->name,
+			bounds_ms[i] / 1e3, m->within[i]);
+	fprintf(out, "%s_bucket{method=\"%s\",le=\"+Inf\"} %" PRIu64 "\n", name, m->name, m->ended);
+	fprintf(out, "%s_sum{method=\"%s\"} %.3f\n", name, m->name, (double)m->total_ms / 1e3);
+	fprintf(out, "%s_count{method=\"%s\"} %" PRIu64 "\n", name, m->name, m->ended);
+}
+
+static void write_calls(FILE *out)
+{
+	const struct method *end;
+
+	pthread_mutex_lock(&calls.mutex);
+	end = calls.methods + calls.count;
+	family(out, "calls_total", "counter", "Completed calls, by gRPC status.");
+	for (const struct method *m = calls.methods; m < end; m++)
+		for (size_t code = 0; code < ARRAY_COUNT(code_names); code++)
+			if (m->by_code[code] != 0)
+				fprintf(out,
+					PREFIX "calls_total{method=\"%s\",code=\"%s\"} %" PRIu64
+					       "\n",
+					m->name, code_names[code], m->by_code[code]);
+	family(out, "calls_in_progress", "gauge", "Calls that are running.");
+	for (const struct method *m = calls.methods; m < end; m++)
+		fprintf(out, PREFIX "calls_in_progress{method=\"%s\"} %" PRIu64 "\n", m->name,
+			m->running);
+	family(out, "call_duration_seconds", "histogram", "Time taken by completed calls.");
+	for (const struct method *m = calls.methods; m < end; m++)
+		write_durations(out, m);
+	pthread_mutex_unlock(&calls.mutex);
+}
+
+/* The names of groups and volumes need no escaping. */
+static void write_attachments(struct call *call, FILE *out)
+{
+	const char *directory = staging_attachments(call);
+	struct attachment a;
+
+	family(out, "attachment_served", "gauge",
+	       "1 if a site serves the staged volume; 0 if its I/O is paused or has failed.");
+	for (void *at = NULL; attachment_next(directory, &at, &a);)
+		fprintf(out, PREFIX "attachment_served{volume=\"%s\"} %d\n", a.key,
+			a.running && a.state == REMOTE_SERVED);
+	family(out, "attachment_failed", "gauge",
+	       "1 if the hold was revoked or acknowledged writes were discarded.");
+	for (void *at = NULL; attachment_next(directory, &at, &a);)
+		fprintf(out, PREFIX "attachment_failed{volume=\"%s\"} %d\n", a.key,
+			a.state == REMOTE_FAILED);
+	family(out, "attachment_pauses_total", "counter", "Times that I/O waited for a primary.");
+	for (void *at = NULL; attachment_next(directory, &at, &a);)
+		fprintf(out, PREFIX "attachment_pauses_total{volume=\"%s\"} %" PRIu64 "\n", a.key,
+			a.pauses);
+}
+
+static void write_page(const struct csi_config *config, FILE *out)
+{
+	struct call call = {.config = config};
+
+	family(out, "build_info", "gauge", "The version of the driver.");
+	fputs(PREFIX "build_info{version=\"" CSI_VENDOR_VERSION "\"} 1\n", out);
+	write_calls(out);
+	if (config->is_node)
+		write_attachments(&call, out);
+	call_end(&call);
+}
+
+static enum MHD_Result answer(void *config, struct MHD_Connection *connection, const char *url,
+			      const char *method, const char *version, const char *upload,
+			      size_t *upload_bytes, void **state)
+{
+	bool found = streq(url, "/metrics") && (streq(method, "GET") || streq(method, "HEAD"));
+	struct MHD_Response *response = NULL;
+	enum MHD_Result result = MHD_NO;
+	char *text = NULL;
+	size_t bytes = 0;
+	FILE *out = open_memstream(&text, &bytes);
+
+	if (out == NULL)
+		return MHD_NO;
+	if (found)
+		write_page(config, out);
+	else
+		fputs("Not found. Use GET /metrics.\n", out);
+	if (fclose(out) == 0)
+		response = MHD_create_response_from_buffer(bytes, text, MHD_RESPMEM_MUST_COPY);
+	free(text);
+	if (response == NULL)
+		return MHD_NO;
+	if (MHD_add_response_header(response, "Content-Type", "text/plain; version=0.0.4") ==
+	    MHD_YES)
+		result = MHD_queue_response(connection, found ? MHD_HTTP_OK : MHD_HTTP_NOT_FOUND,
+					    response);
+	MHD_destroy_response(response);
+	return result;
+}
+
+/* Brackets are allowed around any address, because the chart cannot know the family of a pod's. */
+static struct addrinfo *resolve(struct call *call, const char *address)
+{
+	const struct addrinfo hints = {.ai_flags = AI_NUMERICHOST | AI_NUMERICSERV,
+				       .ai_socktype = SOCK_STREAM};
+	char *host = call_printf(call, "%s", address), *port = strrchr(host, ':');
+	struct addrinfo *found;
+
+	if (port == NULL || strtoul(port + 1, NULL, 10) - 1 >= UINT16_MAX)
+		return NULL;
+	*port = '\0';
+	if (host[0] == '[' && port[-1] == ']') {
+		host++;
+		port[-1] = '\0';
+	}
+	return getaddrinfo(host, port + 1, &hints, &found) == 0 ? found : NULL;
+}
+
+int metrics_serve(struct call *call, const char *address)
+{
+	struct addrinfo *to = resolve(call, address);
+	int fd, on = 1, rc = 0;
+
+	if (to == NULL)
+		return call_fail(
+			call, GRPC_INVALID_ARGUMENT,
+			"invalid --metrics '%.80s': expected ADDRESS:PORT, such as 127.0.0.1:9770",
+			address);
+	fd = socket(to->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) < 0 ||
+	    bind(fd, to->ai_addr, to->ai_addrlen) < 0 || listen(fd, SOMAXCONN) < 0 ||
+	    MHD_start_daemon(MHD_USE_AUTO_INTERNAL_THREAD, 0, NULL, NULL, answer,
+			     (void *)call->config, MHD_OPTION_LISTEN_SOCKET, fd,
+			     MHD_OPTION_CONNECTION_LIMIT, CONNECTIONS_MAX,
+			     MHD_OPTION_CONNECTION_TIMEOUT, IDLE_SECONDS, MHD_OPTION_END) == NULL)
+		rc = system_fail(call, "serve metrics at", address); /* the program then exits */
+	freeaddrinfo(to);
+	return rc;
+}
