@@ -160,9 +160,11 @@ START_TEST(a_copy_shares_nothing_with_the_original)
 	add(o, CLUSTER_BINDING "/b", "{'subjects':[{'namespace':'shop'},{'namespace':'other'}]}");
 	add(o, "Pod/p",
 	    "{'spec':{'containers':[{'image':'hub/a'},{'image':'hub/team/a'},{'image':'hubble'}]}}");
+	set_text(json_object_get(o, VOLUME "/v"), "spec.csi.nodeStageSecretRef.namespace", "shop");
 	o = mapping_apply(&m, capture);
 	volume = claim_volume(o, json_object_get(o, CLAIM "/c"));
 	ck_assert(!has_key(o, VOLUME "/v"));
+	ck_assert_str_eq(text_at(volume, "spec.csi.nodeStageSecretRef.namespace"), "copy");
 	ck_assert_str_eq(text_at(volume, "spec.csi.volumeHandle"), "clone/v");
 	assert_json(at(json_object_get(o, CLUSTER_BINDING "/b-copy"), "subjects"),
 		    "[{'namespace':'copy'}]");
