@@ -45,7 +45,8 @@ def add_arbiter(c):
 
 def retire_west(c, site):
     config, log = Path(c.path(site, "config")), Path(c.path(site, "log"))
-    config.write_text(re.sub(r"(sites:\n.*\n  - .name: west,)", r"\1 retired: true,", config.read_text("utf-8")), "utf-8")
+    text = re.sub(r"(sites:\n.*\n  - .name: west,)", r"\1 retired: true,", config.read_text("utf-8"))
+    config.write_text(text, "utf-8")
 
     def reload():
         c.procs[site].send_signal(signal.SIGHUP)
@@ -132,7 +133,7 @@ def an_emptied_site_claims_no_writes():
             c.start(member)
         wait_for("east knows the group", 60, lambda: (g := c.group("east")) and len(g["in_sync"]) == 2)
         told = str(c.ctl("east", "explain", "pg"))
-        expect("only west is said to have the writes", "storage at west" in told and "storage at east" not in told, told)
+        expect("only west has the writes", "storage at west" in told and "storage at east" not in told, told)
         expect("east does not promise to take over", "taking over" not in told and "will take over" not in told, told)
 
 
