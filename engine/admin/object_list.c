@@ -41,57 +41,26 @@ struct listing {
 	struct volume_status volumes[VOLUMES_MAX];
 };
 
-static void *take(struct listing *l, size_t bytes)
-{
-	void *memory = arena_take(&l->arena, bytes + 1);
-
-	l->failed |= memory == NULL;
-	return memory;
-}
-
-static void *message_new(struct listing *l, const ProtobufCMessageDescriptor *type)
-{
-	void *m = take(l, type->sizeof_message);
-
-	if (m != NULL)
-		protobuf_c_message_init(type, m);
-	return m;
-}
-
-static char *text(struct listing *l, const char *from)
-{
-	char *copy = arena_text(&l->arena, from);
-
-	l->failed |= copy == NULL;
-	return copy;
-}
-
-static char *uuid_text(struct listing *l, const struct uuid *uuid)
-{
-	char formatted[UUID_TEXT_BYTES];
-
-	uuid_format(uuid, formatted);
-	return text(l, formatted);
-}
-
 static void add_labels(struct listing *l, Adm__Object *m, const struct uuid *owner)
 {
 	const struct label_set *set = catalog_labels(&l->catalog);
 	struct label_range range = label_set_range(set, owner, "");
 
-	m->labels = take(l, (range.end - range.begin) * sizeof(Adm__Label *));
-	m->denied = take(l, (range.end - range.begin) * sizeof(char *));
+	m->labels = arena_take(&l->arena, (range.end - range.begin) * sizeof(Adm__Label *));
+	m->denied = arena_take(&l->arena, (range.end - range.begin) * sizeof(char *));
 	for (uint32_t i = range.begin; i < range.end && m->labels != NULL && m->denied != NULL;
 	     i++) {
 		const struct label *from = set->items[i];
-		Adm__Label *label =
-			from->key[0] != '.' ? message_new(l, &adm__label__descriptor) : NULL;
+		Adm__Label *label = from->key[0] != '.'
+					    ? arena_message(&l->arena, &adm__label__descriptor)
+					    : NULL;
 
 		if (strncmp(from->key, LABEL_DENY, strlen(LABEL_DENY)) == 0)
-			m->denied[m->n_denied++] = text(l, from->key + strlen(LABEL_DENY));
+			m->denied[m->n_denied++] =
+				arena_text(&l->arena, from->key + strlen(LABEL_DENY));
 		if (label != NULL) {
-			label->key = text(l, from->key);
-			label->value = text(l, from->value);
+			label->key = arena_text(&l->arena, from->key);
+			label->value = arena_text(&l->arena, from->value);
 			m->labels[m->n_labels++] = label;
 		}
 	}
@@ -103,7 +72,8 @@ static Adm__Object *add_object(struct listing *l, const char *name, const struct
 	const Adm__ObjectList *q = l->query;
 	Adm__Object *m;
 
-	if (l->more || l->failed || (q->name[0] != '\0' && strcmp(q->name, name) != 0) ||
+	if (l->more || l->failed || l->arena.failed ||
+	    (q->name[0] != '\0' && strcmp(q->name, name) != 0) ||
 	    (strcmp(l->catalog.name, l->after_group) == 0 && strcmp(name, l->after_name) <= 0) ||
 	    label_terms_failed(&l->selector, catalog_labels(&l->catalog), owner) != NULL)
 		return NULL;
@@ -112,14 +82,14 @@ static Adm__Object *add_object(struct listing *l, const char *name, const struct
 		l->more = l->count == q->limit || l->count == PAGE_OBJECTS_MAX ||
 			  l->bytes > PAGE_BYTES_MAX;
 	}
-	m = l->more ? NULL : message_new(l, &adm__object__descriptor);
+	m = l->more ? NULL : arena_message(&l->arena, &adm__object__descriptor);
 	if (m == NULL)
 		return NULL;
 	m->kind = q->kind;
-	m->group = text(l, l->catalog.name);
-	m->name = text(l, name);
-	m->uuid = uuid_text(l, owner != NULL ? owner : &l->catalog.uuid);
-	m->primary = text(l, l->catalog.primary);
+	m->group = arena_text(&l->arena, l->catalog.name);
+	m->name = arena_text(&l->arena, name);
+	m->uuid = arena_text(&l->arena, UUID_TEXT(owner != NULL ? owner : &l->catalog.uuid));
+	m->primary = arena_text(&l->arena, l->catalog.primary);
 	m->current = l->catalog.current;
 	add_labels(l, m, owner);
 	l->objects[l->count++] = m;
@@ -155,13 +125,13 @@ static Adm__Volume *volume_message(struct listing *l, const char *name,
 
 static Adm__Holder *holder_message(struct listing *l, const struct holder *holder)
 {
-	Adm__Holder *m = message_new(l, &adm__holder__descriptor);
+	Adm__Holder *m = arena_message(&l->arena, &adm__holder__descriptor);
 
 	if (m == NULL)
 		return NULL;
-	m->node = text(l, holder->node);
-	m->token = text(l, holder->token);
-	m->mode = text(l, holder->mode);
+	m->node = arena_text(&l->arena, holder->node);
+	m->token = arena_text(&l->arena, holder->token);
+	m->mode = arena_text(&l->arena, holder->mode);
 	m->read_only = holder->read_only;
 	return m;
 }
@@ -174,7 +144,7 @@ static void add_holders(struct listing *l, Adm__Object *m, const struct uuid *vo
 
 	if (count == 0)
 		return;
-	m->holders = take(l, count * sizeof(Adm__Holder *));
+	m->holders = arena_take(&l->arena, count * sizeof(Adm__Holder *));
 	for (uint32_t slot = 0; m->holders != NULL && holders_next(set, volume, &slot, &holder);) {
 		Adm__Holder *added = holder_message(l, &holder);
 
@@ -186,9 +156,9 @@ static void add_holders(struct listing *l, Adm__Object *m, const struct uuid *vo
 
 static void add_origin(struct listing *l, Adm__Object *m, const char *origin)
 {
-	char *rest = text(l, origin);
+	char *rest = arena_text(&l->arena, origin);
 
-	m->origin = message_new(l, &adm__origin__descriptor);
+	m->origin = arena_message(&l->arena, &adm__origin__descriptor);
 	if (m->origin == NULL)
 		return;
 	m->origin->group = strsep(&rest, "/");
@@ -240,7 +210,8 @@ static void add_snapshot(struct listing *l, const struct snapshot_status *info)
 	m->hold_until_ns = info->held_until.v;
 	count = catalog_members(&l->catalog, &info->uuid, l->volumes);
 	l->failed |= count < 0;
-	m->members = count >= 0 ? take(l, (size_t)count * sizeof(Adm__Volume *)) : NULL;
+	m->members =
+		count >= 0 ? arena_take(&l->arena, (size_t)count * sizeof(Adm__Volume *)) : NULL;
 	for (int i = 0; i < count && m->members != NULL; i++)
 		m->members[m->n_members++] = volume_message(l, l->volumes[i].name, &l->volumes[i]);
 }
@@ -372,7 +343,7 @@ static void answer(struct session *s, const Adm__ObjectList *query,
 		if (change != NULL && change->kind == REQUEST_HOLDER &&
 		    !label_args(change)->release && l->count == 1)
 			l->objects[0]->holder = holder_message(l, &label_args(change)->holder);
-		if (l->failed)
+		if (l->failed || l->arena.failed)
 			session_refuse(s, -ERR_NOMEM, "",
 				       "cannot build the response: out of memory");
 		else if (change != NULL && l->count == 0)
