@@ -289,10 +289,11 @@ static void search_shard(const struct admin_server *s, void *arg)
 	struct search *q = arg;
 	const char *name;
 
-	for (uint32_t i = 0; !q->found && (name = conductor_group_name(s->o.conductor, i)) != NULL;
+	for (uint32_t i = conductor_group_index(s->o.conductor, q->name);
+	     !q->found && (name = conductor_group_name(s->o.conductor, i)) != NULL &&
+	     strcmp(name, q->name) == 0;
 	     i++)
-		q->found = strcmp(name, q->name) == 0 &&
-			   conductor_group_status(s->o.conductor, i, q->status);
+		q->found = conductor_group_status(s->o.conductor, i, q->status);
 }
 
 bool status_find(const struct admin_server *s, const char *group, struct group_status *ret)
@@ -383,12 +384,18 @@ static void part_insert(struct part *p, const struct admin_server *s, const stru
 
 static void part_collect(const struct admin_server *s, void *arg)
 {
+	struct conductor *c = s->o.conductor;
+	struct part *p = arg;
 	struct group_status g;
 	const char *name;
 
-	for (uint32_t i = 0; (name = conductor_group_name(s->o.conductor, i)) != NULL; i++)
-		if (part_wants(arg, name) && conductor_group_status(s->o.conductor, i, &g))
-			part_insert(arg, s, &g);
+	for (uint32_t i = conductor_group_index(c, p->only[0] != '\0' ? p->only : p->after);
+	     (name = conductor_group_name(c, i)) != NULL; i++) {
+		if (part_wants(p, name) && conductor_group_status(c, i, &g))
+			part_insert(p, s, &g);
+		else if (strcmp(name, p->after) > 0)
+			break; /* no later name is wanted either */
+	}
 }
 
 Adm__StatusReply *status_part(struct arena *a, const struct admin_server *s, const char *only,

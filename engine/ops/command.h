@@ -80,6 +80,8 @@ const char *group_role_word(enum group_role r);
 
 /* index 0.. in name order; false, or NULL, at the end.  One after the other they cost no search. */
 const char *conductor_group_name(struct conductor *c, uint32_t index);
+/* The index of the first group whose name does not sort before this one. */
+uint32_t conductor_group_index(const struct conductor *c, const char *name);
 bool conductor_group_status(struct conductor *c, uint32_t index, struct group_status *ret);
 bool conductor_volume_status(struct conductor *c, const char *group, uint32_t index,
 			     struct volume_status *ret);

@@ -601,15 +601,12 @@ struct replica *conductor_replica(struct conductor *c, const char *group)
 /* From the one that was looked at last on, if that is not too far. */
 static struct group *group_at(struct conductor *c, uint32_t index)
 {
-	if (c->at.link == NULL || c->at.index > index) {
-		c->at.link = list_first(&c->groups);
-		c->at.index = 0;
-	}
-	while (c->at.link != NULL && c->at.index < index) {
-		c->at.link = list_next(&c->groups, c->at.link);
-		c->at.index++;
-	}
-	return c->at.link != NULL ? container_of(c->at.link, struct group, link) : NULL;
+	return index < c->group_count ? c->by_name[index] : NULL;
+}
+
+uint32_t conductor_group_index(const struct conductor *c, const char *name)
+{
+	return conductor_name_index(c, name, (uint32_t)strlen(name));
 }
 
 const char *conductor_group_name(struct conductor *c, uint32_t index)

@@ -35,7 +35,6 @@ void group_name_insert(struct group *g)
 	memmove(c->by_name + i + 1, c->by_name + i,
 		(c->group_count++ - i) * sizeof(struct group *));
 	c->by_name[i] = g;
-	c->at.link = NULL;
 }
 
 void group_name_remove(struct group *g)
@@ -48,7 +47,6 @@ void group_name_remove(struct group *g)
 	memmove(c->by_name + i, c->by_name + i + 1,
 		(--c->group_count - i) * sizeof(struct group *));
 	list_remove(&g->link);
-	c->at.link = NULL;
 }
 
 static bool is_taken_here(struct conductor *c, const char *name, const struct uuid *group)

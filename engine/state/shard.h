@@ -110,10 +110,6 @@ struct conductor {
 	struct list groups;		   /* name order */
 	struct list buckets[UUID_BUCKETS]; /* the same groups, by uuid_bucket */
 	uint32_t group_count;
-	struct {
-		struct list_link *link; /* NULL: none */
-		uint32_t index;
-	} at;			/* status.c: the group that was looked at last */
 	struct group **by_name; /* the same groups and order, for binary search */
 	struct list dropped;	/* those that are being deleted */
 	struct shard_changes changes;

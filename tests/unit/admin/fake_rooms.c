@@ -240,6 +240,15 @@ const char *conductor_group_name(struct conductor *c, uint32_t index)
 	return index < c->group_count ? c->groups[index].name : NULL;
 }
 
+uint32_t conductor_group_index(const struct conductor *c, const char *name)
+{
+	uint32_t i = 0;
+
+	while (i < c->group_count && strcmp(c->groups[i].name, name) < 0)
+		i++;
+	return i;
+}
+
 bool conductor_group_status(struct conductor *c, uint32_t index, struct group_status *ret)
 {
 	if (index >= c->group_count)
