@@ -83,7 +83,7 @@ bool logged_cause_find(const struct admin_server *s, const struct group_status *
 		       struct logged_cause *ret)
 {
 	struct logged_cause cause = {0};
-	bool found = false;
+	bool found = false, was_connected = false; /* since the warning in hand */
 
 	if (g->reason[0] == '\0' || s->o.recent_warning == NULL)
 		return false;
@@ -91,15 +91,16 @@ bool logged_cause_find(const struct admin_server *s, const struct group_status *
 		cause.misconfigured_site = NULL;
 		if (!concerns(s, g, &cause))
 			continue;
-		/* A rejection also ends the connection, which is logged right after it. */
-		if (found && (cause.misconfigured_site == NULL ||
-			      cause.warning.age_s > ret->warning.age_s + 1 ||
-			      strstr(ret->warning.text, "cannot connect") != NULL))
-			break;
-		*ret = cause;
+		/* A rejection also ends the connection, which is logged after it, possibly more than once. */
+		if (!found || (cause.misconfigured_site != NULL &&
+			       (!was_connected || cause.warning.age_s <= ret->warning.age_s + 1)))
+			*ret = cause;
 		found = true;
-		if (cause.misconfigured_site != NULL)
+		if (cause.misconfigured_site != NULL ||
+		    strstr(cause.warning.text, "cannot connect") != NULL)
 			break;
+		was_connected |= strstr(cause.warning.text, "the session ended") != NULL ||
+				 is_about(&cause.warning, "group", g->name);
 	}
 	return found;
 }

@@ -50,8 +50,9 @@ def a_rejected_certificate_calls_for_a_reload():
         config.write_text(config.read_text().replace(c.path("pki", ""), renewed))
         c.restart("east")
         for site in c.sites:
-            wait_for(f"{site} names the cause", 30, lambda: "certificate" in explanation(c, site).get("because", ""))
-            advice = str(explanation(c, site)["advice"])
+            named = wait_for(f"{site} names the cause", 30,
+                             lambda: "certificate" in (doc := explanation(c, site)).get("because", "") and doc)
+            advice = str(named["advice"])
             expect("the advice is a reload", "reload" in advice and "failover" not in advice, advice)
 
 
