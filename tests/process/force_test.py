@@ -35,7 +35,7 @@ class Test(Checks):
 
     def is_noted(self):
         """The head of east stands in the witness's notes (proto/quorum.md): it knows it after a restart."""
-        head = struct.pack("<Q", self.c.group("east")["head_lsn"])
+        head = struct.pack("<Q", self.c.group("east")["head_lsn"]) * 2  # and its commit, which can be told later
         with open(os.path.join(self.c.path("witness", "quorum"), "quorum.log"), "rb") as f:
             f.seek(NOTES)
             return head in f.read(NOTES_BYTES)

@@ -122,6 +122,16 @@ static void change_holder(struct ops *o, uint32_t i, bool release)
 		     release ? "" : label_args(&o->request)->holder.token);
 }
 
+/* A replica that is behind can still have the snapshot under its former name. */
+static bool has_by_name(struct sim_site *x, const struct ops_snapshot *snapshot)
+{
+	struct replica *r = sim_site_replica(x);
+	struct snapshot_info info;
+
+	return r != NULL && replica_snapshot_by_name(r, snapshot->name, &info) == 0 &&
+	       uuid_equal(&info.uuid, &snapshot->uuid);
+}
+
 static void replace_clone(struct ops *o, uint32_t i)
 {
 	const struct ops_snapshot *snapshot = &o->snapshots[below(o, OPS_SNAPSHOTS)];
@@ -134,8 +144,8 @@ static void replace_clone(struct ops *o, uint32_t i)
 		ask(o, &q, -ERR_NOT_FOUND);
 	q = request_of(REQUEST_VOLUME_CREATE, i);
 	memset(clone->image, 0, OPS_VOLUME_BYTES);
-	if (snapshot->image != NULL && ops_has_snapshot(&o->sim.sites[0], &snapshot->uuid) &&
-	    ops_has_snapshot(&o->sim.sites[1], &snapshot->uuid)) {
+	if (snapshot->image != NULL && has_by_name(&o->sim.sites[0], snapshot) &&
+	    has_by_name(&o->sim.sites[1], snapshot)) {
 		volume_args(&q)->origin = (struct origin_spec){"g", "v"};
 		NAME(volume_args(&q)->origin.snapshot, "%s", snapshot->name);
 		memcpy(clone->image, snapshot->image, OPS_VOLUME_BYTES);
