@@ -15,6 +15,7 @@
 #include "engine/node/config_diff.h"
 #include "engine/node/config_stores.h"
 #include "engine/node/daemon.h"
+#include "engine/node/listen_check.h"
 #include "engine/node/socket_access.h"
 #include "engine/uring/loop.h"
 
@@ -110,6 +111,8 @@ static int apply_nbd(void *owner, struct reload_step *step)
 						       : 0;
 	char ignored[RELOAD_TEXT_BYTES];
 
+	if (rc == 0)
+		rc = listen_check(step);
 	if (rc < 0)
 		return rc;
 	rc = listen_for_clients(d, step->next, step->cause);
@@ -140,6 +143,8 @@ static int apply_admin(void *owner, struct reload_step *step)
 	const char *address = step->next->admin_listen;
 	int rc = address[0] != '\0' ? open_seal(d, SEAL_ADMIN, step->next, step) : 0;
 
+	if (rc == 0)
+		rc = listen_check(step);
 	if (rc < 0)
 		return rc;
 	rc = desk_set_remote(d->desk, address,
@@ -159,6 +164,8 @@ static int apply_advertise(void *owner, struct reload_step *step)
 
 static int apply_metrics(void *owner, struct reload_step *step)
 {
+	if (listen_check(step) < 0)
+		return -ERR_CONFIG;
 	if (!desk_set_metrics(((struct daemon *)owner)->desk, step->next))
 		return FAIL(step, "cannot start the HTTP server; see the log");
 	return 0;

@@ -111,7 +111,8 @@ static void report(struct reload *r, const struct reload_names *applied)
 		tell(r, waiter, LOG_INFO, "reloaded ", applied->lines[i]);
 	if (applied->count == 0 && !failed)
 		tell(r, waiter, LOG_INFO, "reloaded the configuration; ",
-		     r->pending.count != 0 ? "no key could be applied" : "no key has changed");
+		     r->pending.count != 0 ? "the changes take effect after a restart"
+					   : "no key has changed");
 	reload_reply_close(waiter, !failed);
 }
 

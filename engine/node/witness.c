@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "engine/base/err.h"
+#include "engine/node/listen_check.h"
 #include "engine/node/cert_watch.h"
 #include "engine/node/certs.h"
 #include "engine/node/config.h"
@@ -62,6 +63,8 @@ static int apply_tls(void *owner, struct reload_step *step)
 
 static int apply_metrics(void *owner, struct reload_step *step)
 {
+	if (listen_check(step) < 0)
+		return -ERR_CONFIG;
 	snprintf(step->cause, sizeof(step->cause), "out of memory");
 	return quorum_thread_set_metrics(((struct witness *)owner)->quorum,
 					 step->next);

@@ -218,7 +218,12 @@ def hooks_metrics_and_overcommit_need_no_restart():
         expect("metrics have moved", answers(s.port + 1) and not answers(s.port))
         s.ctl("volume", "create", "pg/big", "--size", "16MiB")
         with socket.create_server(("127.0.0.1", s.port + 2)):
-            s.reload({"metrics.listen": f"127.0.0.1:{s.port + 2}"})
+            busy = f"127.0.0.1:{s.port + 2}"
+            for edit in ({"nbd.listen": [busy]}, {"nbd.listen": [f"unix:{s.path('nbd')}"], "metrics.listen": busy}):
+                code, lines = s.reload(edit)
+                expect("a busy address fails the reload", code != 0 and "cannot listen" in str(lines), lines)
+                expect("the old listeners stay", answers(s.port + 1) and os.path.exists(s.path("nbd")))
+            s.restart()
             wait_for("status shows a busy address", 60, lambda: "for metrics" in str(s.status()["warnings"]))
         wait_for("it is retried", 60, lambda: answers(s.port + 2))
 
