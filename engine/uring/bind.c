@@ -11,6 +11,8 @@
 
 #include <errno.h>
 #include <netinet/in.h>
+#include <poll.h>
+#include <signal.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -20,6 +22,8 @@
 #include "engine/base/log.h"
 
 #define BACKLOG 128
+#define CLOSING_MS 3000u
+#define CLOSING_POLL_MS 50
 
 static int bind_error(void)
 {
@@ -32,25 +36,50 @@ static int bind_error(void)
 	return errno == ENOENT ? -ERR_NOT_FOUND : err_from_errno(errno);
 }
 
+/* Whether the process that created the listener at the other end of `fd` has ended. */
+static bool listener_has_ended(int fd)
+{
+	struct ucred peer;
+	socklen_t bytes = sizeof(peer);
+
+	return getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &bytes) == 0 && peer.pid > 0 &&
+	       kill(peer.pid, 0) < 0 && errno == ESRCH;
+}
+
+/* -ERR_AGAIN if the socket may be about to close. */
+static int unix_probe(const char *path, const struct address_socket *s)
+{
+	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0), rc;
+
+	if (fd < 0)
+		return err_from_errno(errno);
+	rc = connect(fd, (const struct sockaddr *)(const void *)s->storage, (socklen_t)s->bytes);
+	if (rc == 0)
+		rc = listener_has_ended(fd) ? -ERR_AGAIN : -ERR_IN_USE;
+	else if (errno == ECONNREFUSED)
+		rc = unlink(path) < 0 && errno != ENOENT ? bind_error() : 0;
+	else
+		rc = errno == EACCES ? -ERR_PERMISSION : -ERR_IN_USE;
+	close(fd);
+	return rc;
+}
+
+/* The io_uring of a killed process keeps its listeners open for a moment after the process has ended. */
 static int unix_clear_stale(const char *path, const struct address_socket *s)
 {
 	struct stat st;
-	int fd, rc;
+	int rc;
 
 	if (lstat(path, &st) < 0)
 		return 0; /* bind will say what is wrong, if anything is */
 	if (!S_ISSOCK(st.st_mode))
 		return -ERR_IN_USE;
-	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	if (fd < 0)
-		return err_from_errno(errno);
-	rc = connect(fd, (const struct sockaddr *)(const void *)s->storage, (socklen_t)s->bytes);
-	if (rc < 0 && errno == ECONNREFUSED)
-		rc = unlink(path) < 0 && errno != ENOENT ? bind_error() : 0;
-	else
-		rc = rc < 0 && errno == EACCES ? -ERR_PERMISSION : -ERR_IN_USE;
-	close(fd);
-	return rc;
+	rc = unix_probe(path, s);
+	for (uint32_t ms = 0; rc == -ERR_AGAIN && ms < CLOSING_MS; ms += CLOSING_POLL_MS) {
+		(void)poll(NULL, 0, CLOSING_POLL_MS);
+		rc = unix_probe(path, s);
+	}
+	return rc == -ERR_AGAIN ? -ERR_IN_USE : rc;
 }
 
 /* A listening descriptor, or a negative code. */
