@@ -71,6 +71,10 @@ def a_recreated_clone_is_not_the_attached_volume():
             c.ctl("east", "group", "delete", "test", "--force")
             wait_for("the name is free", 30, lambda: c.run("east", "clone", "pg@base", "test")[0] == 0)
             wait_for("the attachment fails", 30, lambda: states(c) == {"test/db": "failed"})
+            c.refuses("east", "has failed", "attach", "test/db", "--socket", f"{c.dir}/test-db",
+                      "--state", f"{c.dir}/attached")
+            c.sh(command(c, "detach", os.path.relpath(f"{c.dir}/test-db")))
+            expect("a relative path detaches it", not states(c))
 
 
 def a_read_only_attachment_refuses_writes():

@@ -126,7 +126,7 @@ int remote_open(const struct env *env, const struct remote_opts *o, struct op *o
 	op_init(&r->op, env->ready, remote_step);
 	snprintf(r->volume, sizeof(r->volume), "%.*s", (int)strcspn(o->volume, "+"), o->volume);
 	r->export_name = o->volume;
-	snprintf(r->reason, sizeof(r->reason), "no site has been contacted yet");
+	snprintf(r->reason, sizeof(r->reason), "no site has answered as an NBD server");
 	r->session = o->session;
 	r->gen = o->gen;
 	r->silent_ns = o->silent_ns;

@@ -619,8 +619,13 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 		return helper_foreground(&s);
 	rc = helper_background(&s);
 	if (rc == -ERR_LOCKED && attachment_load(folder, s.a.key, &running) == 0 &&
-	    strcmp(running.socket, s.a.socket) == 0 && strcmp(running.device, s.a.device) == 0)
+	    strcmp(running.socket, s.a.socket) == 0 && strcmp(running.device, s.a.device) == 0) {
+		if (running.state == REMOTE_FAILED)
+			return ctl_fail(ctl, CTL_FAILED, "stale", "Detach it, then attach it again.",
+					"the attachment of %s has failed: %s", running.volume,
+					running.reason);
 		rc = set_socket_access(&s); /* it runs */
+	}
 	return rc < 0 ? explain(ctl, &s.a, rc) : say_attached(&s);
 }
 
@@ -697,6 +702,13 @@ int cmd_attached(struct ctl *ctl, int argc, char **argv)
 /* --- detach --- */
 
 /* A stale attachment may name a device that now belongs to another one; the owner is preferred. */
+static bool is_same_file(const char *a, const char *b)
+{
+	struct stat x, y;
+
+	return stat(a, &x) == 0 && stat(b, &y) == 0 && x.st_dev == y.st_dev && x.st_ino == y.st_ino;
+}
+
 static bool find(const char *folder, const char *what, struct attachment *ret)
 {
 	struct attachment a;
@@ -705,7 +717,7 @@ static bool find(const char *folder, const char *what, struct attachment *ret)
 
 	while (what[0] != '\0' && attachment_next(folder, &at, &a)) {
 		if (strcmp(a.volume, what) != 0 && strcmp(a.socket, what) != 0 &&
-		    strcmp(a.device, what) != 0)
+		    strcmp(a.device, what) != 0 && !is_same_file(a.socket, what))
 			continue;
 		if (!found || (a.device[0] != '\0' ? attachment_owns_device(&a) : a.running))
 			*ret = a;
