@@ -21,6 +21,7 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/base/size.h"
+#include "engine/quorum/authority.h"
 
 #define HELLO_BYTES_MAX 4096u
 #define VIEWER_BYTES_MAX 65536u
@@ -203,10 +204,18 @@ void access_redirect(const struct session *s, int rc, Adm__Error *error)
 
 	if (s->access.group[0] == '\0' || (rc != -ERR_NOT_PRIMARY && rc != -ERR_NOT_FOUND))
 		return;
-	if (!status_find(s->server, s->access.group, &g))
+	if (!status_find(s->server, s->access.group, &g)) {
+		const struct authority *a = s->server->o.authority;
+		const struct vg_view *v =
+			a != NULL ? authority_view_by_name(a, s->access.group) : NULL;
+
 		error->no_group = rc == -ERR_NOT_FOUND;
-	else if (rc == -ERR_NOT_FOUND) /* it may have arrived since the request was admitted */
+		if (v != NULL &&
+		    strcmp(admin_site_name(s->server, v->primary), s->server->o.site) != 0)
+			error->primary = (char *)admin_site_name(s->server, v->primary);
+	} else if (rc == -ERR_NOT_FOUND) { /* it may have arrived since the request was admitted */
 		error->no_group = s->access.primary_only && g.role != GROUP_ROLE_PRIMARY;
-	else if (g.primary != 0)
+	} else if (g.primary != 0) {
 		error->primary = (char *)admin_site_name(s->server, g.primary);
+	}
 }

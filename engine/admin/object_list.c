@@ -151,7 +151,7 @@ static void add_holders(struct listing *l, Adm__Object *m, const struct uuid *vo
 		if (added != NULL)
 			m->holders[m->n_holders++] = added;
 	}
-	m->holder = m->n_holders > 0 ? m->holders[0] : NULL;
+	m->holder = m->holders != NULL && m->n_holders > 0 ? m->holders[0] : NULL;
 }
 
 static void add_origin(struct listing *l, Adm__Object *m, const char *origin)

@@ -128,6 +128,9 @@ void session_refuse_loss(struct session *s, int rc, const char *hint, char *text
 	error.hint = advice;
 	error.exit_code = error_exit_code(rc);
 	access_redirect(s, rc, &error);
+	if (error.no_group && error.primary[0] != '\0')
+		snprintf(advice, sizeof(advice), "This site has no replica of it. Run the command on %s.",
+			 error.primary);
 	response.id = s->id;
 	response.body_case = ADM__RESPONSE__BODY_ERROR;
 	response.error = &error;

@@ -141,6 +141,11 @@ def commands_follow_the_primary():
         expect("--no-follow stays", code(west, "--no-follow", "volume", "delete", "pg/a") == "not_primary")
         expect("a Unix socket stays local", code(c.path("west", "admin"), "volume", "delete", "pg/a") == "not_primary")
 
+        c.ctl("east", "group", "create", "local")
+        wait_for("a site without a replica names the primary", 30,
+                 lambda: code(west, "volume", "create", "local/db", "--size", "1M") is None)
+        expect("a missing group is still missing", code(west, "snapshot", "create", "absent") == "not_found")
+
         user = [f"{c.build}/tests/process/library_follower", west, *files]
         with subprocess.Popen(user, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                               text=True) as program:

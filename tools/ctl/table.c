@@ -184,7 +184,7 @@ void show_status(FILE *out, const struct snapshot *s)
 
 	site_line(out, s->head);
 	if (s->group_count == 0) {
-		fprintf(out, "no groups; create one with 'twinshore group create NAME'\n");
+		fprintf(out, "no groups at this site; create one with 'twinshore group create NAME'\n");
 		return;
 	}
 	out = columns_begin(&table, out);
