@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The holders in a daemon's description of a volume.  Daemons before 0.4.0 fill in only `holder`. */
+/* The holders in a daemon's description of a volume.  Daemons before 0.3.1 fill in only `holder`. */
 #ifndef TS_CLIENT_HOLDER_LIST_H
 #define TS_CLIENT_HOLDER_LIST_H
 
