@@ -356,6 +356,8 @@ static void answer_cluster(struct conductor_request *r, struct reply *to)
 	reply.sites = site_list;
 	reply.site = name_of(&x, r->c->o.site);
 	reply.confirmed = a->confirmed;
+	reply.loses_quorum = a->stop_site[0] != '\0' &&
+			     !keeps_majority(r->c, request_site_named(r->c, a->stop_site));
 	reply.primary = name_of(&x, a->placement.primary);
 	reply.peer = name_of(&x, a->placement.peer);
 	if (x.rows != NULL && reply.groups != NULL)

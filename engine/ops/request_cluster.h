@@ -23,6 +23,7 @@ REQUEST_ARGUMENTS(move_args);
 
 struct mode_args {
 	enum site_mode mode;
+	char cancel[16];
 	uint32_t seconds;
 };
 REQUEST_ARGUMENTS(mode_args);

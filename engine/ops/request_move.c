@@ -299,6 +299,15 @@ static int request_site_mode(struct conductor_request *r)
 	}
 	if (mode == a->mode && mode != SITE_MODE_MAINTENANCE)
 		return 0;
+	if (mode == SITE_MODE_DRAIN && (a->mode == SITE_MODE_MAINTENANCE ||
+					(a->cancel[0] != '\0' && strcmp(a->cancel, "drain") != 0)))
+		return request_fail(r, -ERR_IN_USE,
+				    "cannot change the maintenance: this site is being drained; to "
+				    "end that, run 'twinshore site drain --cancel'");
+	if (mode == SITE_MODE_MAINTENANCE && strcmp(a->cancel, "drain") == 0)
+		return request_fail(r, -ERR_IN_USE,
+				    "cannot cancel a drain: this site is in maintenance; to end "
+				    "that, run 'twinshore site maintenance --cancel'");
 	rc = a->mode == SITE_MODE_DRAIN ? request_needs(r, VG_PLACEMENT_VERSION) : 0;
 	if (rc < 0)
 		return rc;
@@ -329,6 +338,7 @@ bool command_site_mode(struct conductor_request *r, const Adm__SiteMode *m)
 			"cannot change the mode of %.40s: this site is %s", m->site, self);
 	while (a->mode < SITE_MODES && strcmp(site_mode_word(a->mode), m->mode) != 0)
 		a->mode++;
+	snprintf(a->cancel, sizeof(a->cancel), "%s", m->cancel);
 	a->seconds = a->mode == SITE_MODE_MAINTENANCE ? m->seconds : 0;
 	return request_require(r, a->mode < SITE_MODES,
 			       "the mode must be normal, maintenance or drain") &&

@@ -62,8 +62,11 @@ def destroy_a_site(c, count):
     expect("both replicas have the snapshot", all("before" in c.snapshots(s, "served") for s in c.sites_of("served")))
     if c.zones:
         expect("the zones differ", not any(now[g]["same_zone"] for g in now if g != "named"), now)
-    states = [e["to"] for e in c.events(now["served"]["primary"], "served") if e["from"] == "placement"]
-    expect("events tell the rebuild", "waiting" in states and "copying" in states, states)
+
+    def states():  # a small copy can be complete before it is reported as in progress
+        return [e["to"] for e in c.events(now["served"]["primary"], "served") if e["from"] == "placement"]
+    wait_for("an event tells the end of the rebuild", 60, lambda: "done" in states())
+    expect("events tell the wait first", states()[0] == "waiting", states())
     for w in writers:
         verify_at_both_sites(c, w)
 
@@ -117,7 +120,8 @@ def groups_are_spread_and_refusals_name_each_site():
         rc, doc = c.run("east", "group", "create", "late", "--copies", "2")
         reasons = ("holds another copy", "is in zone one", "north is unreachable")
         expect("a refusal names each site", rc == 1 and all(text in doc["error"]["message"] for text in reasons), doc)
-        expect("a second site cannot be stopped", c.run("east", "site", "safe-to-stop")[0] != 0)
+        rc, doc = c.run("east", "site", "safe-to-stop")
+        expect("a second site cannot be stopped", rc != 0 and doc["loses_quorum"], doc)
         primary = wait_for("g0 is served", 60, lambda: next(
             (s for s in ("east", "west") if (c.group(s, "g0") or {}).get("role") == "primary"), None))
         c.wait_reason(primary, "g0", "will be replaced in")
@@ -165,6 +169,7 @@ def move_survives_a_restart_and_can_be_cancelled():
         c.do_io("east", "write -P 7 0 4M")
         c.ctl("west", "group", "move", "pg", "--to", "north")
         c.wait_reason("east", "pg", "the move from west to north is in progress")
+        wait_for("an event tells the copying", 60, lambda: "copying" in [e["to"] for e in c.events("east", "pg")])
         c.refuses("east", "a move is in progress", "group", "set", "pg", "--remove", "west")
         c.ctl("west", "group", "move", "pg", "--cancel")
         expect("the group is where it was", c.settled()["pg"]["peer"] == "west")
@@ -269,6 +274,8 @@ def maintenance_drain_and_rebalance():
         c.ctl("west", "site", "drain", "--wait")
         c.wait_released("west", *c.settled(without=["west"]))
         c.refuses("east", "west is being drained", "group", "move", "g0", "--to", "west")
+        for options in (("--for", "1s"), ("--cancel",)):
+            c.refuses("west", "is being drained", "site", "maintenance", *options)
         c.ctl("west", "site", "drain", "--cancel")
         wait_for("there is something to balance", 60, lambda: c.ctl("east", "rebalance", "--dry-run")["groups"])
         wait_for("the sites are balanced", 120, lambda: not c.ctl("east", "rebalance", "--wait", timeout=99)["groups"])

@@ -298,7 +298,8 @@ static struct move_args *move_of(struct run *r, const struct tracked *g, uint32_
 
 static void set_mode(struct run *r, uint32_t site, enum site_mode mode)
 {
-	*mode_args(pool_request(&r->pool, REQUEST_SITE_MODE, "")) = (struct mode_args){mode, 20};
+	*mode_args(pool_request(&r->pool, REQUEST_SITE_MODE, "")) =
+		(struct mode_args){.mode = mode, .seconds = 20};
 	(void)pool_submit(node_of(r, site));
 }
 

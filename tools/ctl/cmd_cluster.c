@@ -203,6 +203,7 @@ static int report_stop(const struct ctl *ctl, const char *site, const Adm__Clust
 			json_error(&j, "in_use", message, "");
 		json_text(&j, "site", site);
 		json_bool(&j, "safe", blocking == 0);
+		json_bool(&j, "loses_quorum", r->loses_quorum);
 		json_array(&j, "groups");
 		for (size_t i = 0; i < r->n_groups; i++)
 			cluster_group_json(&j, r->groups[i]);
@@ -220,6 +221,9 @@ static int report_stop(const struct ctl *ctl, const char *site, const Adm__Clust
 	if (r->n_groups != 0)
 		printf("; %zu group%s will fail over", r->n_groups, plural(r->n_groups));
 	putchar('\n');
+	if (r->loses_quorum)
+		printf("warning: the quorum would lose its majority, so no group could fail over or "
+		       "be rebuilt\n");
 	return 0;
 }
 

@@ -449,6 +449,7 @@ static int change_mode(struct work *w, const char *given, uint32_t seconds)
 	if (rc == 0 && !w->dry_run)
 		rc = client_call(w->ctl, REQUEST_OF(SITE_MODE, site_mode, .site = named,
 						    .mode = (char *)(w->cancel ? "normal" : mode),
+						    .cancel = (char *)(w->cancel ? mode : ""),
 						    .seconds = seconds));
 	if (rc != 0 || w->cancel)
 		return rc != 0 ? rc : ctl_done(w->ctl, "mode", "normal");
