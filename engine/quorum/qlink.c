@@ -7,7 +7,7 @@
  *              N2  A session opens only if versions meet and name, id, members, cluster and disk
  *                  are the expected ones, and the peer's position has not gone back: a rolled-back
  *                  VM snapshot or a replaced disk would vote twice or forget what it acknowledged.
- *              N3  When a session ends nothing of it is delivered or sent any more.
+ *              N3  When a session ends nothing of it is delivered or sent any more, except HEADS that have arrived.
  *              N4  An unknown connection may make us hold one small frame, no more.
  * States.      conn: CONNECT -> HELLO -> OPEN -> ENDING -> freed;  accepted ones start at HELLO.
  * Ownership.   A conn belongs to the list until its own step frees it.
@@ -889,7 +889,8 @@ static void inbox_drop(struct qlinks *l, uint64_t generation)
 	LIST_FOR_EACH_SAFE(n, &l->inbox) {
 		struct qlink_frame *f = container_of(n, struct qlink_frame, link);
 
-		if (f->generation != generation)
+		/* A final journal position is sent just before the end, and is true in any session. */
+		if (f->generation != generation || f->type == QUORUM_HEADS)
 			continue;
 		list_remove(n);
 		l->inbox_count--;
