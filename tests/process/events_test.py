@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Events survive restarts, and the event file never holds up the site."""
+import json
 import os
+import socket
+import subprocess
 import sys
 from pathlib import Path
 
@@ -93,6 +96,26 @@ def a_stalled_or_unwritable_file_blocks_nothing():
         expect("the file is written again", len(c.saved()) <= c.file.read_bytes().count(b"\n"))
 
 
+def a_listing_that_breaks_off_is_one_json_document():
+    def forward(source, to):
+        head = source.recv(4, socket.MSG_WAITALL)
+        to.sendall(head + source.recv(int.from_bytes(head, "little"), socket.MSG_WAITALL))
+
+    with Events() as c, socket.create_server(c.path("east", "proxy"), family=socket.AF_UNIX) as proxy:
+        for _ in range(600):
+            answers(c.path("east", "admin"), "group_delete", {"name": "none"})
+        command = [c.bin("twinshore"), "--admin", c.path("east", "proxy"), "--json", "events"]
+        with subprocess.Popen(command, stdout=subprocess.PIPE) as ctl:
+            with proxy.accept()[0] as client, socket.socket(socket.AF_UNIX) as daemon:
+                daemon.connect(c.path("east", "admin"))
+                for _ in ("hello", "the first part"):
+                    forward(client, daemon)
+                    forward(daemon, client)
+            document = json.loads(ctl.stdout.read())
+        expect("it has the first events and the error",
+               ctl.returncode == 1 and document["events"] and document["error"]["code"] == "closed", list(document))
+
+
 def audit_events_do_not_displace_a_failover():
     with Events() as c:
         c.create("8MiB", primary="west")
@@ -113,4 +136,4 @@ def audit_events_do_not_displace_a_failover():
 
 if __name__ == "__main__":
     sys.exit(main(events_survive_a_stop_a_kill_and_damage, a_stalled_or_unwritable_file_blocks_nothing,
-                  slow=(audit_events_do_not_displace_a_failover,)))
+                  a_listing_that_breaks_off_is_one_json_document, slow=(audit_events_do_not_displace_a_failover,)))

@@ -65,7 +65,6 @@ int ctl_fail(const struct ctl *ctl, int exit_code, const char *code, const char 
 {
 	char text[1024];
 	size_t at = 0;
-	struct json j;
 
 	if (ctl->error_subject != NULL)
 		at = (size_t)snprintf(text, sizeof(text), "%.500s: ", ctl->error_subject);
@@ -76,9 +75,7 @@ int ctl_fail(const struct ctl *ctl, int exit_code, const char *code, const char 
 		return exit_code;
 	fflush(stdout);
 	if (ctl->json) {
-		json_document(&j, stdout);
-		json_error(&j, code, text, hint);
-		json_end(&j);
+		json_fail(code, text, hint);
 		return exit_code;
 	}
 	print_escaped("twinshore: ", text);

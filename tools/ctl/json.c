@@ -15,12 +15,23 @@
 #include "engine/base/assert.h"
 #include "engine/base/utf8.h"
 
+/* The state of the document on stdout, for an error that interrupts it.  Its owner may have returned. */
+static struct json on_stdout;
+static bool interrupted;
+
 static void quote(FILE *out, const char *text);
+
+static void remember(const struct json *j)
+{
+	if (j->out == stdout)
+		on_stdout = *j;
+}
 
 void json_begin(struct json *j, FILE *out)
 {
 	memset(j, 0, sizeof(*j));
 	j->out = out;
+	interrupted = interrupted && out != stdout;
 }
 
 void json_document(struct json *j, FILE *out)
@@ -31,9 +42,29 @@ void json_document(struct json *j, FILE *out)
 
 void json_end(struct json *j)
 {
+	if (j->out == stdout && j->depth > 0 && interrupted) {
+		interrupted = false; /* json_fail has ended it */
+		return;
+	}
 	while (j->depth > 0)
 		fputc(j->closers[j->depth--], j->out);
 	fputc('\n', j->out);
+	remember(j);
+}
+
+void json_fail(const char *code, const char *message, const char *hint)
+{
+	struct json j = on_stdout;
+	bool was_open = j.depth > 0;
+
+	interrupted = false;
+	if (!was_open)
+		json_document(&j, stdout);
+	while (j.depth > 1)
+		fputc(j.closers[j.depth--], stdout);
+	json_error(&j, code, message, hint);
+	json_end(&j);
+	interrupted = was_open;
 }
 
 static void json_key(struct json *j, const char *key)
@@ -41,6 +72,8 @@ static void json_key(struct json *j, const char *key)
 	if (j->filled[j->depth])
 		fputs(j->depth == 0 ? "\n" : ", ", j->out);
 	j->filled[j->depth] = true;
+	if (j->depth == 1)
+		remember(j);
 	if (key == NULL)
 		return;
 	quote(j->out, key);
@@ -55,6 +88,7 @@ void json_open(struct json *j, const char *key, char bracket)
 	assert(j->depth < JSON_DEPTH_MAX);
 	j->filled[j->depth] = false;
 	j->closers[j->depth] = bracket == '[' ? ']' : '}';
+	remember(j);
 }
 
 static void json_shut(struct json *j, char bracket)
@@ -62,6 +96,7 @@ static void json_shut(struct json *j, char bracket)
 	assert(j->depth > 0);
 	j->depth--;
 	fputc(bracket, j->out);
+	remember(j);
 }
 
 void json_close_object(struct json *j)

@@ -37,6 +37,8 @@ void json_texts(struct json *j, const char *key, size_t count, char *const *text
 /* Write these fields of a protocol message, separated by spaces, under their own names. */
 void json_fields(struct json *j, const ProtobufCMessage *m, const char *names);
 void json_error(struct json *j, const char *code, const char *message, const char *hint);
+/* Write an error to stdout.  If a document is open there, the error becomes its last member. */
+void json_fail(const char *code, const char *message, const char *hint);
 /* Nanoseconds since 1970 as "2026-11-20T13:00:00.123Z"; 0: null. */
 void json_time(struct json *j, const char *key, uint64_t ns);
 

@@ -63,7 +63,10 @@ class Run:
         done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_S, check=False)
         if done.returncode < 0 or not done.stdout:
             raise Failed(f"{' '.join(args)} at {site}: exit {done.returncode}: {done.stderr}")
-        document = json.loads(done.stdout)
+        try:
+            document = json.loads(done.stdout)
+        except ValueError as e:
+            raise Failed(f"{' '.join(args)} at {site}: {e}: {done.stdout[-300:]}") from e
         error = document.get("error")
         if error:
             self.last = f"{site}: {error['code']}: {error['message']}"
