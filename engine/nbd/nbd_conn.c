@@ -415,16 +415,18 @@ static bool conn_list(struct nbd_conn *c, struct cursor *out)
 static enum nbd_handshake_effect conn_find(struct nbd_conn *c, struct cursor *out)
 {
 	char message[MESSAGE_BYTES] = "";
+	bool counted = c->handshake.options > NBD_FINDS_FREE;
 	struct volume *v = NULL;
 	int rc;
 
-	if (c->handshake.options > NBD_FINDS_FREE) { /* C6 */
-		if (c->world->census->looks >= NBD_LOOKS_MAX)
-			return NBD_HANDSHAKE_WAIT;
-		c->world->census->looks++;
-	}
+	if (counted && c->world->census->looks >= NBD_LOOKS_MAX)
+		return NBD_HANDSHAKE_WAIT; /* C6 */
 	rc = c->world->bdev.ops->find(c->world->bdev.context, c->handshake.name,
 				      c->handshake.name_bytes, &v, message, sizeof(message));
+	/* Clients that poll for the end of a failover must not hold each other up. */
+	if (counted && (c->handshake.options > NBD_OPTIONS_MAX ||
+			(rc != -ERR_NOT_PRIMARY && rc != -ERR_SUSPENDED && rc != -ERR_NO_QUORUM)))
+		c->world->census->looks++;
 	if (rc == 0) {
 		c->world->bdev.ops->info(v, &c->info);
 		if (c->world->bdev.ops->client_info != NULL)

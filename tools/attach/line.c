@@ -2,7 +2,8 @@
 /*
  * tools/attach/line.c
  * Purpose.     Carry errands to a site and their answers back.
- * Invariants.  L1  At most one send and one receive are under way; IDLE means none, and no net connection.
+ * Invariants.  L1  At most one send and one receive are under way; IDLE means none, and no net connection
+ *                  but one that is kept for reuse.
  *              L2  An answer that does not fit its request ends the line; the errand stays, for the next one.
  *              L3  A READ is answered only when all its bytes have come.
  * Ownership.   Payloads are sent from, and data is received into, the bufs of the errands; only what came together with
@@ -26,12 +27,17 @@
 	"; both certificates must come from the same CA, and the site's must contain the " \
 	"--site address"
 
+/* A site ends a negotiation after 10 s or 256 options, and each attempt has four. */
+#define REUSE_NS (5 * SEC_NS)
+#define REUSES_MAX 60u
+
 enum { WAIT_CONNECT = 1, WAIT_RECV = 2, WAIT_SEND = 4 };
 
 _Static_assert(LINE_STAGE_BYTES / 2 >= NBD_EXT_CHUNK_BYTES + ANSWER_BYTES_MAX,
 	       "a chunk without data fits what is free after moving");
 
 static void line_step(struct op *op);
+static void send_options(struct line *l, const struct cursor *out);
 
 static void line_move(struct line *l, enum line_state state)
 {
@@ -51,9 +57,30 @@ void line_init(struct line *l, const struct env *env, struct op *owner, uint8_t 
 	snprintf(l->address, sizeof(l->address), "%s", address);
 }
 
+static void close_kept(struct line *l)
+{
+	if (l->state != LINE_IDLE || l->net == NULL)
+		return;
+	net_shutdown(l->net);
+	net_close(&l->net);
+}
+
+static void resume(struct line *l)
+{
+	struct cursor out;
+
+	cursor_init(&out, l->out, sizeof(l->out));
+	talk_resume(&l->talk, &out);
+	l->reuses_left--;
+	line_move(l, LINE_TALK);
+	send_options(l, &out);
+}
+
 bool line_set_address(struct line *l, const char *address)
 {
 	assert(l->state == LINE_IDLE);
+	if (strcmp(l->address, address) != 0)
+		close_kept(l);
 	snprintf(l->address, sizeof(l->address), "%s", address);
 	if (l->stage == NULL)
 		l->stage = malloc(LINE_STAGE_BYTES);
@@ -70,6 +97,13 @@ void line_open(struct line *l, const char *volume, const struct uuid *session, u
 	l->unwanted = false;
 	l->stage_at = l->stage_end = 0;
 	l->refusal = 0;
+	if (l->net != NULL && l->reuses_left > 0 && clock_now(l->env->clock).v < l->reuse_until.v) {
+		resume(l);
+		return;
+	}
+	close_kept(l);
+	l->reuse_until.v = clock_now(l->env->clock).v + REUSE_NS;
+	l->reuses_left = REUSES_MAX;
 	snprintf(l->connect.address, sizeof(l->connect.address), "%s", l->address);
 	completion_arm(&l->connect.done, &l->op, WAIT_CONNECT);
 	line_move(l, LINE_CONNECT);
@@ -99,6 +133,7 @@ struct net_conn *line_take(struct line *l)
 
 void line_end(struct line *l, const char *why)
 {
+	close_kept(l);
 	if (l->state == LINE_IDLE || l->state == LINE_ENDING || l->unwanted)
 		return;
 	snprintf(l->fault, sizeof(l->fault), "%s", why);
@@ -147,6 +182,12 @@ static void send_start(struct line *l, uint32_t iovs)
 	l->send_busy = true;
 	completion_arm(&l->send.done, &l->op, WAIT_SEND);
 	net_send(l->net, &l->send);
+}
+
+static void send_options(struct line *l, const struct cursor *out)
+{
+	l->send_iov[0] = (struct iovec){l->out, sizeof(l->out) - cursor_left(out)};
+	send_start(l, 1);
 }
 
 /* The stream is broken: TLS says more than a code. */
@@ -226,6 +267,21 @@ static bool seal(struct line *l, struct cursor *out)
 	return rc == 0;
 }
 
+/*
+ * Only a site that knows the volume is asked again.  A connection that has been passed to one store
+ * of a site would not find a group that has moved to another.
+ */
+static void refused(struct line *l)
+{
+	l->refusal = l->talk.refusal;
+	if (!l->reuse || l->refusal != NBD_REP_ERR_POLICY || l->stage_at != l->stage_end) {
+		line_end(l, l->talk.message);
+		return;
+	}
+	snprintf(l->fault, sizeof(l->fault), "%s", l->talk.message);
+	line_move(l, LINE_IDLE);
+}
+
 static void step_talk(struct line *l)
 {
 	struct cursor out;
@@ -242,15 +298,13 @@ static void step_talk(struct line *l)
 	if (l->talk.state == TALK_SEAL && !seal(l, &out))
 		return;
 	if (l->talk.state == TALK_REFUSED) {
-		l->refusal = l->talk.refusal;
-		line_end(l, l->talk.message);
+		refused(l);
 	} else if (l->talk.state == TALK_READY && l->for_kernel && l->stage_at != l->stage_end) {
 		line_end(l, "the site sent an unsolicited reply");
 	} else if (l->talk.state == TALK_READY) {
 		line_move(l, LINE_READY);
 	} else if (cursor_left(&out) < sizeof(l->out)) {
-		l->send_iov[0] = (struct iovec){l->out, sizeof(l->out) - cursor_left(&out)};
-		send_start(l, 1);
+		send_options(l, &out);
 	} else {
 		recv_start(l);
 	}

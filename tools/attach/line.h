@@ -7,6 +7,10 @@
  * With `tls` the connection is sealed in TALK, before the volume is named.
  * Any state may end.  The owner is woken at every change.  Only in SERVE, and in ENDING after it, does a line touch the
  * errands and their bufs: before another line serves, this one must be IDLE.
+ *
+ * With `reuse`, a line whose site does not serve the volume yet becomes IDLE but keeps its connection, and the next
+ * line_open asks again over it.  line_end closes that connection.  Otherwise all clients of a failed site would
+ * repeat their TLS handshakes with every other site many times a second, and delay the failover that they wait for.
  */
 #ifndef TS_ATTACH_LINE_H
 #define TS_ATTACH_LINE_H
@@ -31,7 +35,7 @@ struct tls;
 enum line_state { LINE_IDLE, LINE_CONNECT, LINE_TALK, LINE_READY, LINE_SERVE, LINE_ENDING };
 
 struct line {
-	/* fields may be read; only line.c writes them, but for `due`, `tls`, `for_kernel` and `purpose` */
+	/* fields may be read; only line.c writes them, but for `due`, `tls`, `for_kernel`, `purpose` and `reuse` */
 	struct op op;
 	const struct env *env;
 	struct op *owner;
@@ -39,6 +43,7 @@ struct line {
 	struct tls *tls; /* the owner's: to the site only over it; NULL: in clear */
 	bool for_kernel; /* the owner's: it ends with line_take, not line_serve */
 	enum talk_purpose purpose; /* the owner's */
+	bool reuse;		   /* the owner's */
 	enum line_state state;
 	struct mono_ns began; /* this state */
 	struct mono_ns due;   /* the owner's: IDLE, when to try again */
@@ -49,6 +54,8 @@ struct line {
 
 	struct net_connect_req connect;
 	struct net_conn *net;
+	struct mono_ns reuse_until; /* of `net` */
+	uint32_t reuses_left;
 	struct net_io_req recv, send;
 	struct iovec recv_iov[2], send_iov[2 * LINE_SEND_MAX];
 	bool recv_busy, send_busy;

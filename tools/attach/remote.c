@@ -142,6 +142,7 @@ int remote_open(const struct env *env, const struct remote_opts *o, struct op *o
 			  i < o->site_count ? r->stages + (size_t)i * LINE_STAGE_BYTES : NULL,
 			  address);
 		r->lines[i].purpose = o->follow ? TALK_FOR_VOLUME_AND_SITES : TALK_FOR_VOLUME;
+		r->lines[i].reuse = true;
 		if (strncmp(address, "unix:", 5) != 0)
 			r->lines[i].tls = o->tls;
 	}

@@ -117,6 +117,12 @@ void talk_sealed(struct talk *t, struct cursor *out)
 	ask(t, out);
 }
 
+void talk_resume(struct talk *t, struct cursor *out)
+{
+	assert(t->state == TALK_GREETING);
+	ask(t, out);
+}
+
 static uint32_t step_greeting(struct talk *t, const uint8_t *in, uint32_t bytes, struct cursor *out)
 {
 	struct cursor c;

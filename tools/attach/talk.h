@@ -75,5 +75,7 @@ void talk_for(struct talk *t, enum talk_purpose purpose); /* GREETING */
 uint32_t talk_step(struct talk *t, const uint8_t *in, uint32_t bytes, struct cursor *out);
 
 void talk_sealed(struct talk *t, struct cursor *out); /* SEAL */
+/* GREETING, on a connection whose last GO was refused: the greeting and TLS are not repeated. */
+void talk_resume(struct talk *t, struct cursor *out);
 
 #endif

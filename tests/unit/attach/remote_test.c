@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "engine/base/counters.h"
 #include "engine/base/err.h"
 #include "engine/nbd/nbd_server.h"
 #include "proto/nbd.h"
@@ -71,6 +72,7 @@ static void site_open(struct site *s, struct env *env, const char *address, bool
 	opts.addresses[0] = address;
 	opts.address_count = 1;
 	opts.buf_reserve = 0;
+	opts.connections_max = 256;
 	opts.sealer = &sealer;
 	opts.tls_required = tls;
 	ck_assert_int_eq(nbd_server_open(env, fake_bdev(s->conductor), &opts, &s->server), 0);
@@ -265,6 +267,58 @@ START_TEST(a_new_primary_is_used_without_waiting_for_a_frozen_site)
 	ck_assert_int_eq(answer(&asks[0]), 0);
 	ck_assert_uint_lt(f->world->now - began, 300 * MS_NS);
 	world_resume(sites[0].node);
+}
+END_TEST
+
+START_TEST(a_site_that_is_not_primary_yet_is_asked_again_over_the_same_connection)
+{
+	const uint64_t *accepted = &sites[1].env->counters->v[CTR_NBD_CONNECTIONS];
+	const uint64_t pause_s = _i == 0 ? 2 : 60;
+	uint64_t before;
+
+	ask(&asks[0], VOLUME_FLUSH, 0, 0, 0);
+	ck_assert_int_eq(answer(&asks[0]), 0);
+	before = *accepted;
+	sites[0].conductor->refuse_rc = -ERR_NOT_PRIMARY;
+	fake_revoke(sites[0].volume);
+	ask(&asks[0], VOLUME_WRITE, 0, 4096, 1);
+	for (uint64_t i = 0; i < pause_s * 100; i++) {
+		struct remote_view view;
+
+		fake_run_for(f, 10 * MS_NS);
+		remote_view(remote, &view);
+		ck_assert_msg(i < 10 || view.refusal == NBD_REP_ERR_POLICY, "%s", view.reason);
+	}
+	sites[1].conductor->refuse_rc = 0;
+	ck_assert_int_eq(answer(&asks[0]), 0);
+	ck_assert_uint_eq(sites[1].volume->data[0], 1);
+	ck_assert_uint_le(*accepted - before, 1 + pause_s / 5);
+}
+END_TEST
+
+START_TEST(many_waiting_attachments_are_served_as_soon_as_the_site_is_primary)
+{
+	struct remote_opts o = {.volume = "g/v", .sites = {"west:1"}, .site_count = 1, .silent_ns = 10 * SEC_NS};
+	struct remote *others[150];
+	struct remote_view view;
+	struct fake_wait wait;
+
+	for (uint32_t i = 0; i < ARRAY_COUNT(others); i++) {
+		o.session.b[1] = (uint8_t)(i + 1);
+		ck_assert_int_eq(remote_open(here, &o, &owner, &others[i]), 0);
+		fake_run_for(f, MS_NS); /* the simulated listener has a short backlog */
+	}
+	fake_run_for(f, 550 * MS_NS);
+	sites[1].conductor->refuse_rc = 0;
+	fake_run_for(f, 150 * MS_NS);
+	for (uint32_t i = 0; i < ARRAY_COUNT(others); i++) {
+		remote_view(others[i], &view);
+		ck_assert_msg(view.state == REMOTE_SERVED, "%u: %s", i, view.reason);
+	}
+	for (uint32_t i = 0; i < ARRAY_COUNT(others); i++) {
+		remote_close(&others[i], fake_arm_env(here, &wait));
+		ck_assert_int_eq(fake_wait(f, &wait), 0);
+	}
 }
 END_TEST
 
@@ -468,6 +522,8 @@ int main(void)
 	tcase_add_test(tc, a_change_waits_for_an_earlier_one_of_the_same_bytes);
 	tcase_add_test(tc, a_site_that_falls_silent_is_left_when_another_serves);
 	tcase_add_test(tc, a_new_primary_is_used_without_waiting_for_a_frozen_site);
+	tcase_add_loop_test(tc, a_site_that_is_not_primary_yet_is_asked_again_over_the_same_connection, 0, 2);
+	tcase_add_test(tc, many_waiting_attachments_are_served_as_soon_as_the_site_is_primary);
 	tcase_add_test(tc, after_a_loss_everything_is_answered_with_an_error_for_good);
 	tcase_add_test(tc, a_site_that_does_nothing_is_not_asked_without_end);
 	tcase_add_test(tc, a_volume_that_has_grown_is_known_by_its_new_size);
