@@ -13,6 +13,25 @@
 #define CRC_PIECE_BYTES ((size_t)1 << 30)
 #define CRC32C_ZERO_BLOCK 0x98f94189u /* tests/unit/base/crc_test.c computes it */
 
+/*
+ * The AVX routines of isa-l 2.30 return with the upper halves of the vector registers in use.  Until
+ * those are cleared, SSE instructions are slower and each context switch has to save them.
+ */
+#ifdef __x86_64__
+__attribute__((target("avx"))) static void zero_upper_halves(void)
+{
+	__builtin_ia32_vzeroupper();
+}
+#endif
+
+static void leave_avx(void)
+{
+#ifdef __x86_64__
+	if (__builtin_cpu_supports("avx"))
+		zero_upper_halves();
+#endif
+}
+
 uint32_t crc32c(const void *data, size_t bytes)
 {
 	/* isa-l forgot the const; it does not write. */
@@ -26,6 +45,7 @@ uint32_t crc32c(const void *data, size_t bytes)
 		at += piece;
 		bytes -= piece;
 	}
+	leave_avx();
 	return ~crc;
 }
 
@@ -36,5 +56,8 @@ uint32_t crc32c_block_of_zeroes(void)
 
 uint64_t crc64(uint64_t seed, const void *data, size_t bytes)
 {
-	return crc64_ecma_refl(seed, data, bytes);
+	uint64_t crc = crc64_ecma_refl(seed, data, bytes);
+
+	leave_avx();
+	return crc;
 }

@@ -69,8 +69,14 @@ void memory_copy_cold(void *to, const void *from, size_t bytes)
 #ifdef __SSE2__
 	for (size_t i = 0; i < bytes / sizeof(__m128i); i++)
 		_mm_stream_si128((__m128i *)to + i, _mm_loadu_si128((const __m128i *)from + i));
-	_mm_sfence(); /* a device or another thread may read it */
 #else
 	memcpy(to, from, bytes);
+#endif
+}
+
+void memory_publish_cold(void)
+{
+#ifdef __SSE2__
+	_mm_sfence();
 #endif
 }

@@ -19,6 +19,8 @@ void *memory_alloc_sparse(size_t count, size_t entry_bytes);
 
 /* Copy whole blocks to an aligned place that will not be read soon, past the processor's caches. */
 void memory_copy_cold(void *to, const void *from, size_t bytes);
+/* Call this before a device or another thread reads such a copy. */
+void memory_publish_cold(void);
 
 /* Prefer huge pages for a range that has not been touched yet. */
 void memory_advise_huge(void *base, size_t bytes);

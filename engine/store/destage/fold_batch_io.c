@@ -34,8 +34,13 @@ void batch_order_add(struct fold_batch *b, bool home)
 /* Heap sort: no memory, no luck. */
 void batch_order_by(struct fold_batch *b, bool home)
 {
-	uint32_t n = b->order_count;
+	uint32_t n = b->order_count, sorted = 1;
 
+	while (sorted < n &&
+	       place_of(b, b->order[sorted - 1], home) < place_of(b, b->order[sorted], home))
+		sorted++;
+	if (sorted >= n)
+		return;
 	for (uint32_t start = n / 2, end = n; end > 1;) {
 		uint32_t root;
 

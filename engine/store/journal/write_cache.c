@@ -253,6 +253,7 @@ uint8_t *write_cache_take(struct write_cache_user *user, const struct index_item
 			user->cache->taken_last = slot;
 		slot->next = user->cache->taken;
 		user->cache->taken = slot;
+		memory_publish_cold();
 		return data_of(user->cache, slot);
 	}
 	return NULL;
