@@ -369,6 +369,16 @@ def thick_volume_is_always_writable():
         wait_for("the reservation ends with the snapshot", 60, lambda: c.df("west")["groups"][1]["reserved"] == 0)
 
 
+def scattered_thin_writes_leave_a_reservation_alone():
+    with Store(south="pair") as c:
+        c.create_local("64TiB")
+        c.ctl("east", "volume", "create", "pg/thick", "--size", str(mib(700)), "--reserve")
+        c.fio("east", 64 << 40, "--rw=randwrite", "--bs=4k", "--iodepth=32", "--norandommap", fails=True)
+        expect("the reservation is whole", c.df("east")["reserved"] >= mib(700), c.df("east"))
+        c.fio("east", mib(700), volume="pg/thick")
+        c.ends_clean("east")
+
+
 def every_command_that_takes_a_snapshot_respects_reservations():
     size = mib(64)
     with Store(256, south="pair") as c:
@@ -415,6 +425,7 @@ def quota_and_overcommit_limit_apply():
 
 if __name__ == "__main__":
     sys.exit(main(snapshots_cost_what_changed, deleting_a_snapshot_frees_its_blocks,
+                  scattered_thin_writes_leave_a_reservation_alone,
                   peer_rejoins_a_store_that_is_80_percent_used, resync_in_place_needs_no_extra_space,
                   full_store_takes_overwrites_trims_and_restarts, idle_groups_take_little_space,
                   zeroes_without_holes_are_reserved_or_refused, thick_volume_is_always_writable,

@@ -614,3 +614,14 @@ void index_visit_leaves(const struct index *x, uint32_t volume, index_leaf_fn *v
 			visit(ctx, (e->key & ((1ull << KEY_GRAIN_SHIFT) - 1)) / LEAF_BLOCKS);
 	}
 }
+
+void index_visit_data(const struct index *x, index_block_fn *visit, void *ctx)
+{
+	struct index_item item;
+
+	for (uint32_t i = x->oldest; i != NIL; i = x->entries[i].newer) {
+		item_take(&x->entries[i], &item);
+		if (item.kind == INDEX_DATA)
+			visit(ctx, item.volume, item.block);
+	}
+}

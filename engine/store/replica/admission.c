@@ -56,13 +56,29 @@ void ledger_init(struct replica *r)
 	op_init(&r->ledger.op, r->env->ready, load_step);
 }
 
+struct recovered_pages {
+	struct replica *replica;
+	uint64_t count;
+};
+
+static void charge_recovered(void *arg, uint32_t volume, uint64_t block)
+{
+	struct recovered_pages *pages = arg;
+	const struct record_extent x = {.volume = (uint16_t)volume, .block = block, .count = 1};
+
+	pages->count += page_charge(pages->replica, &x, true);
+}
+
 void ledger_recovered(struct replica *r)
 {
 	struct lsn tail = journal_tail(r->journal);
 	uint64_t blocks = index_count(r->index) + (tail.v - r->commit.v) / BLOCK_BYTES;
+	struct recovered_pages pages = {r};
 
 	r->ledger.reshaped = r->ledger.trimmed = tail;
-	ledger_charge(r, (struct lsn){tail.v - 1}, &(struct charge){blocks, 0, blocks}, NULL);
+	index_visit_data(r->index, charge_recovered, &pages);
+	ledger_charge(r, (struct lsn){tail.v - 1}, &(struct charge){blocks, pages.count, blocks},
+		      NULL);
 }
 
 void ledger_appended(struct replica *r, const struct record *rec)
@@ -78,8 +94,11 @@ void ledger_appended(struct replica *r, const struct record *rec)
 
 bool ledger_is_urgent(const struct store *s)
 {
-	return now_ns(s) < s->ledger.urgent_until.v ||
-	       store_admitted_bytes(s) > space_free_bytes(s->space) / 4 * 3;
+	uint64_t room = space_free_bytes(s->space);
+
+	if (s->ledger.reserved_bytes != 0)
+		room = min_u64(room, store_writable_bytes(s));
+	return now_ns(s) < s->ledger.urgent_until.v || store_admitted_bytes(s) > room / 4 * 3;
 }
 
 /* --- the cost of a write --- */

@@ -31,6 +31,16 @@ static struct leaf_group *group_find(const struct replica *r, const struct map *
 	return place;
 }
 
+/* A map grows only when it is destaged, so it may not have the levels above this leaf yet. */
+static uint32_t path_pages(const struct map *m, uint64_t leaf_no)
+{
+	uint32_t depth = m != NULL ? m->depth : 0;
+
+	while (depth < MAP_DEPTH_MAX && leaf_no >> depth * MAP_FAN_SHIFT != 0)
+		depth++;
+	return depth;
+}
+
 uint64_t page_charge(struct replica *r, const struct record_extent *x, bool pay)
 {
 	const struct map *m = replica_map(r, x->volume);
@@ -42,8 +52,8 @@ uint64_t page_charge(struct replica *r, const struct record_extent *x, bool pay)
 		known.paid = 0;
 		known.paid_since = journal_tail(r->journal);
 	}
-	if ((known.paid | known.own_leaf) == 0 && m != NULL)
-		pages += m->depth;
+	if ((known.paid | known.own_leaf) == 0)
+		pages += path_pages(m, last);
 	if ((known.paid & leaf) == 0)
 		pages += (uint64_t)((known.own_leaf & leaf) == 0) +
 			 ((known.own_addresses & leaf) == 0);

@@ -119,6 +119,30 @@ START_TEST(data_fills_the_gaps_between_metadata)
 }
 END_TEST
 
+/* 1: the store restarts with the writes in its journal. */
+START_TEST(writes_to_an_empty_map_are_charged_for_the_pages_that_they_will_take)
+{
+	struct scatter *b = scatter_open(STORE_BYTES, 64 * MIB);
+	uint64_t blocks[PER_RECORD], promised;
+
+	scatter_create(b, 0, 65536 * GIB);
+	scatter_rest(b);
+	for (uint32_t record = 0; record < 40; record++) {
+		for (uint32_t i = 0; i < PER_RECORD; i++)
+			blocks[i] = scatter_random(b, 65536 * GIB / BLOCK_BYTES);
+		ck_assert_int_eq(scatter_change(b, EXTENT_DATA, 0, blocks, PER_RECORD, 1),
+				 ADMIT_OK);
+	}
+	if (_i == 1)
+		scatter_crash_and_verify(b);
+	ck_assert_uint_gt(store_admitted_bytes(b->store), 0);
+	promised = used_bytes(b) + store_admitted_bytes(b->store);
+	scatter_rest(b);
+	ck_assert_uint_le(used_bytes(b), promised);
+	scatter_close(&b);
+}
+END_TEST
+
 int main(void)
 {
 	Suite *suite = suite_create("fill");
@@ -130,6 +154,8 @@ int main(void)
 	tcase_add_loop_test(tests, scattered_writes_fill_an_empty_store, 0, 2);
 	tcase_add_test(tests, metadata_fills_the_gaps_between_data);
 	tcase_add_test(tests, data_fills_the_gaps_between_metadata);
+	tcase_add_loop_test(
+		tests, writes_to_an_empty_map_are_charged_for_the_pages_that_they_will_take, 0, 2);
 	suite_add_tcase(suite, tests);
 	runner = srunner_create(suite);
 	srunner_run_all(runner, CK_ENV);
