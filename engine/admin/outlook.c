@@ -268,6 +268,8 @@ static char *advice_healthy(struct arena *a, const struct group_status *g)
 		return arena_text(a, "trim, delete snapshots or run 'twinshore store grow'");
 	if (g->usage.quota_reached)
 		return arena_format(a, "trim, or run 'twinshore group set %s --quota SIZE'", g->name);
+	if (g->outlook.lacks_snapshots)
+		return arena_text(a, "check 'twinshore df' at that site, and free space or grow its store");
 	return arena_text(a, "nothing");
 }
 

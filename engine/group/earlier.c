@@ -29,6 +29,7 @@
 #define RETRY_MIN_MS 2000u
 #define LOOK_MS 5000u /* nobody asks any more */
 #define RETRY_MAX_MS 120000u
+#define STALLED_MS 15000u
 
 static void answer(struct group *g, uint32_t site, uint32_t from);
 
@@ -222,6 +223,7 @@ static void sources_progress(struct group *g)
 
 		if (g->features->earlier.sites[i].source == NULL)
 			continue;
+		g->features->earlier.sites[i].progress.v = now_of(g);
 		repl_source_status(g->features->earlier.sites[i].source, &ss);
 		if (ss.state == REPL_CLOSED || ss.state == REPL_FAILED || g->c->stopping ||
 		    (g->open_epoch == 0 &&
@@ -307,6 +309,9 @@ static void asked(struct group *g, uint32_t site, const struct earlier_ask *a)
 	if (place < 0 || vg_site_index(&g->view, site) < 0)
 		return;
 	if (a->known) {
+		if (!g->features->earlier.sites[place].known ||
+		    g->features->earlier.sites[place].lacks.count != a->lacks.count)
+			g->features->earlier.sites[place].progress.v = now_of(g);
 		g->features->earlier.sites[place].known = true;
 		g->features->earlier.sites[place].lacks = a->lacks;
 	}
@@ -457,6 +462,22 @@ bool earlier_holds_staging(const struct group *g)
 bool earlier_is_copying(const struct group *g)
 {
 	return g->features->earlier.follower != NULL;
+}
+
+uint32_t earlier_stalled_site(const struct group *g)
+{
+	const struct group_earlier *e = &g->features->earlier;
+	struct earlier_one wanted;
+
+	if (e->follower == NULL && snapshot_sync_wanted(g, &wanted) != 0 &&
+	    store_room(g->c->store) != STORE_ROOM_OK)
+		return g->c->o.site; /* EA4 */
+	for (uint32_t i = 0; i < GROUP_SOURCES_MAX; i++)
+		if (e->sites[i].known && e->sites[i].lacks.count != 0 && e->sites[i].source == NULL &&
+		    now_of(g) > e->sites[i].progress.v + STALLED_MS * MS_NS &&
+		    snapshot_sync_is_partner(g, e->sites[i].site))
+			return e->sites[i].site;
+	return 0;
 }
 
 void earlier_forget_lacks(struct group *g, uint32_t site)

@@ -73,6 +73,7 @@ struct group_earlier {
 		struct repl_source *source;
 		bool known;
 		struct earlier_lacks lacks;
+		struct mono_ns progress; /* when `lacks` last changed, or a copy last ran */
 	} sites[GROUP_SOURCES_MAX];
 };
 

@@ -60,6 +60,8 @@ uint32_t earlier_snapshot_sites(struct conductor *c, const char *group,
 				const struct snapshot_info *i, uint32_t ret[SITES_MAX]);
 bool earlier_holds_staging(const struct group *g); /* also while a copy is being closed */
 bool earlier_is_copying(const struct group *g);	   /* a snapshot is arriving */
+/* A site that lacks snapshots and is not copying them, or 0. */
+uint32_t earlier_stalled_site(const struct group *g);
 void earlier_forget_removed_sites(struct group *g);
 /* At a secondary: has the primary that snapshot?  Asked anew until it has answered.  0: no; -ERR_EXISTS: yes; -ERR_AGAIN: not known
  * yet; -ERR_BUSY: another one is looked for; -ERR_UNSUPPORTED. */

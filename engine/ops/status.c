@@ -519,6 +519,18 @@ static void history_fill(const struct group *g, struct replica *r, struct group_
 	s->history_time = history.earliest_time;
 }
 
+static void missing_snapshots_status(const struct group *g, struct group_status *s)
+{
+	uint32_t site = s->reason[0] == '\0' ? earlier_stalled_site(g) : 0;
+
+	s->outlook.lacks_snapshots = site != 0;
+	if (site != 0)
+		snprintf(s->reason, sizeof(s->reason),
+			 "%s lacks snapshots and is not copying them; that needs an eighth of its "
+			 "store to be writable",
+			 conductor_site_name(g->c, site));
+}
+
 static void group_fill(struct group *g, struct group_status *s)
 {
 	struct conductor *c = g->c;
@@ -575,6 +587,7 @@ static void group_fill(struct group *g, struct group_status *s)
 	recovery_point_status(g, s);
 	lost_group_status(g, s);
 	stall_report_status(g, s);
+	missing_snapshots_status(g, s);
 	cluster_status(g, s);
 	s->outlook.kept_branch =
 		s->reason[0] == '\0' && (branch_describe_kept(g, s->reason, sizeof(s->reason)) ||

@@ -85,6 +85,7 @@ struct group_outlook {
 	bool outsider;	      /* the group has no copy at this site any more */
 	bool forgotten;	      /* by a quorum that was formed anew (forgotten.c) */
 	bool store_stale;     /* it lacks writes that the quorum knows were committed */
+	bool lacks_snapshots; /* the reason names a site that has stopped copying them */
 	bool kept_branch;     /* the reason names a branch that awaits inspection */
 	bool duplicate;	      /* two processes run with one identity */
 	bool store_replaced;  /* the group counts on another store at this site */
