@@ -81,6 +81,7 @@ enum store_mutant {
 	STORE_MUTANT_READS_FOR_EVER, /* stall.c SW3: reads that never end fail no store */
 	STORE_MUTANT_SHARE_UNREAD,   /* an import shares a block because its checksum matches */
 	STORE_MUTANT_SHARE_UNCOUNTED, /* an import shares a block without taking a reference */
+	STORE_MUTANT_PARENT_UNCOUNTED, /* the same with an inner page */
 	STORE_MUTANT_SWEEP_NEWEST,   /* one destaged slice counts for all of them */
 	STORE_MUTANT_CACHE_STALE,    /* destaging trusts an outdated copy in the write cache */
 	STORE_MUTANT_BLOCK_UNCOUNTED, /* a copied leaf takes no references to its single blocks */

@@ -128,7 +128,45 @@ def hundreds_of_clones_share_their_maps():
         c.expect_equal_space()
 
 
+def clones_of_a_sparse_terabyte_share_their_inner_pages():
+    def scatter(volume, blocks):
+        c.do_io("east", *(f"write -P {c.random.randrange(1, 256)} {block * 4096} 4k" for block in blocks),
+                volume=volume)
+    with Pair() as c:
+        c.create_local("1TiB")
+        image = c.random.sample(range(1 << 28), 200)
+        scatter("pg/db", image)
+        c.write("pg/db", 0, 2 * MIB)
+        c.snapshot("east", "image")
+        for i in range(20):
+            c.ctl("east", "volume", "clone", "pg/db@image", f"pg/c{i}")
+            scatter(f"pg/c{i}", c.random.sample(range(1 << 28), 5) + c.random.sample(image, 3))
+        for i in range(4):
+            c.snapshot("east", f"s{i}")
+            scatter(f"pg/c{i}", c.random.sample(range(1 << 28), 5) + c.random.sample(image, 3))
+        c.outrun()
+        c.replicate()
+        c.expect_equal_space()
+
+
+def snapshots_that_a_replica_has_no_space_for_are_reported():
+    with Pair() as c:
+        c.create_image()
+        c.outrun()
+        c.ctl("south", "group", "create", "filler")
+        spare = c.ctl("south", "df")["writable"] - (IMAGE_MIB + 24) * MIB
+        c.ctl("south", "volume", "create", "filler/v", "--size", str(spare), "--reserve")
+        c.ctl("east", "group", "set", "pg", "--async", "south")
+        for site in c.sites:
+            wait_for(f"{site} says so", 90,
+                     lambda site=site: "south lacks snapshots" in (c.group(site) or {}).get("reason", ""))
+        c.ctl("south", "volume", "delete", "filler/v")
+        wait_for("the snapshot arrives, and the warnings end", 90, lambda: "image" in c.snapshots("south") and not any(
+            c.group(site)["reason"] for site in c.sites))
+
+
 if __name__ == "__main__":
     sys.exit(main(full_copy_of_cloned_volumes, full_copy_of_cloned_groups,
                   comparison_brings_clones_of_a_deleted_snapshot, snapshot_mode_ships_clones,
-                  slow=(hundreds_of_clones_share_their_maps,)))
+                  clones_of_a_sparse_terabyte_share_their_inner_pages,
+                  slow=(hundreds_of_clones_share_their_maps, snapshots_that_a_replica_has_no_space_for_are_reported)))

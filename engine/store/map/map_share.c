@@ -4,7 +4,8 @@
  *
  * A snapshot or clone shares a whole tree from its root.  A resync instead builds each tree from
  * blocks, so it has to restore the sharing from below: first block by block, and then, when a leaf
- * has come to name exactly the blocks of another, by replacing it with that page.  The result obeys
+ * has come to name exactly the blocks of another, by replacing it with that page.  Inner pages follow
+ * in the same way, because a sparse volume has as many of them as it has leaves.  The result obeys
  * the ordinary rules of map.c, so later writes copy what is shared.
  */
 #include "engine/store/map/map_share.h"
@@ -109,11 +110,16 @@ bool leaf_duplicates(const struct leaf *l, const struct leaf *donor)
 	return any;
 }
 
+static struct disk_inner *inner_of(const struct cpage *p)
+{
+	return (void *)p->image;
+}
+
 static struct disk_inner_entry *entry_of(const struct cpage *p)
 {
 	if (p->parent == NULL)
 		return &p->map->root;
-	return &((struct disk_inner *)(void *)p->parent->image)->entries[p->index % MAP_FAN];
+	return &inner_of(p->parent)->entries[p->index % MAP_FAN];
 }
 
 /* The disk has exactly what the cache has, so another map can read it by its address. */
@@ -121,14 +127,42 @@ static bool is_on_disk(const struct cpage *p)
 {
 	struct page_name name = {.address = p->address,
 				 .crc = entry_of(p)->crc,
-				 .kind = PAGE_LEAF,
+				 .kind = p->level == 0 ? PAGE_LEAF : PAGE_INNER,
+				 .level = p->level,
 				 .index = p->index};
 
 	return !p->dirty && p->on != ON_WRITING && p->address != DISK_NONE &&
 	       page_check(p->image, &name, &p->map->cache->opts.store) == 0;
 }
 
-/* Release the blocks and pages of a private leaf, and leave it clean. */
+/* A dirty page becomes the donor's, to which the caller has taken a reference. */
+static void page_replace(struct cpage *p, const struct cpage *from)
+{
+	struct map_cache *c = p->map->cache;
+	struct disk_inner_entry *entry = entry_of(p);
+
+	assert(p->dirty);
+	if (p->address != DISK_NONE)
+		space_page_drop(c->opts.space, p->address);
+	cpage_unpromise(c, p);
+	c->dirty_count--;
+	p->dirty = false;
+	cpage_pin(p); /* takes it off the dirty list */
+	cpage_unpin(p);
+	memcpy(p->image, from->image, PAGE_BYTES);
+	p->address = from->address;
+	p->birth = from->birth;
+	if (p->level == 0)
+		leaf_summary(cpage_leaf(p), entry);
+	else
+		inner_summary(inner_of(p), entry);
+	entry->address = p->address;
+	entry->crc = entry_of(from)->crc;
+	entry->birth = p->birth;
+	map_note_change(p->map);
+}
+
+/* Release the blocks and the address page of a private leaf. */
 static void leaf_release(struct leaf *l)
 {
 	struct cpage *p = &l->page;
@@ -139,21 +173,51 @@ static void leaf_release(struct leaf *l)
 	p->map->used_blocks = used_blocks;
 	if (cpage_leaf(p)->addresses.address != 0)
 		space_page_give(c->opts.space, cpage_leaf(p)->addresses.address);
-	if (p->address != DISK_NONE)
-		space_page_drop(c->opts.space, p->address);
-	cpage_unpromise(c, p);
 	cpage_unpromise(c, p->addresses);
-	c->dirty_count--;
-	p->dirty = p->addresses->dirty = false;
-	cpage_pin(p); /* takes it off the dirty list */
-	cpage_unpin(p);
+	p->addresses->dirty = false;
+}
+
+/*
+ * Whether the entries of the page's parent describe all its children.  Whoever has locked another leaf
+ * may already have made its path private, and marks the leaf dirty only after writing its blocks.
+ */
+static bool siblings_are_settled(const struct cpage *p)
+{
+	for (uint64_t i = 0; i < MAP_FAN; i++) {
+		const struct cpage *other =
+			cache_find(p->map->cache, p->map, p->level, p->parent->index * MAP_FAN + i);
+
+		if (other != NULL && other != p && (other->dirty || other->locked))
+			return false;
+	}
+	return true;
+}
+
+/* `child` has just been replaced, so its parent is private and dirty. */
+static bool parent_share(const struct cpage *child, const struct cpage *from)
+{
+	const struct map_cache_opts *o = &child->map->cache->opts;
+	struct cpage *p = child->parent;
+
+	if (p == NULL || from == NULL || p->on == ON_WRITING ||
+	    memcmp(inner_of(p)->entries, inner_of(from)->entries, sizeof(inner_of(p)->entries)) !=
+		    0 ||
+	    !siblings_are_settled(child) || !is_on_disk(from))
+		return false;
+	if (!SEEDED_BUG(o->mutant, STORE_MUTANT_PARENT_UNCOUNTED) &&
+	    space_ref_add(o->space, from->address) < 0)
+		return false;
+	for (uint32_t i = 0; i < MAP_FAN; i++)
+		if (inner_of(p)->entries[i].address != DISK_NONE)
+			space_page_drop(o->space, inner_of(p)->entries[i].address);
+	page_replace(p, from);
+	return true;
 }
 
 int leaf_share_page(struct leaf *l, const struct leaf *donor)
 {
 	const struct cpage *from = &donor->page;
 	struct cpage *p = &l->page;
-	struct disk_inner_entry *entry = entry_of(p);
 	int rc;
 
 	if (p->on == ON_WRITING || !is_on_disk(from))
@@ -164,14 +228,12 @@ int leaf_share_page(struct leaf *l, const struct leaf *donor)
 	if (rc < 0)
 		return rc;
 	leaf_release(l);
-	memcpy(p->image, from->image, PAGE_BYTES);
+	page_replace(p, from);
 	if (leaf_has_packed(cpage_leaf(from)))
 		memcpy(p->addresses->image, from->addresses->image, PAGE_BYTES);
-	p->address = from->address;
-	p->birth = from->birth;
-	leaf_summary(cpage_leaf(p), entry);
-	entry->address = p->address;
-	entry->crc = entry_of(from)->crc;
-	entry->birth = p->birth;
+	while (parent_share(p, from->parent)) {
+		p = p->parent;
+		from = from->parent;
+	}
 	return 0;
 }

@@ -18,8 +18,9 @@ MUST_CHECK int leaf_share_blocks(struct leaf *l, struct leaf *donor, uint32_t i,
 /* Whether both have data, name the same blocks on the disk, and are not one page already. */
 bool leaf_duplicates(const struct leaf *l, const struct leaf *donor);
 /*
- * Replace a leaf by the page of a donor that it duplicates.  Returns 0; -ERR_AGAIN if a checkpoint
- * must write one of them first; or the errors of leaf_own.  The content is unchanged in any case.
+ * Replace a leaf by the page of a donor that it duplicates, and then each parent that has become
+ * equal to the donor's.  Returns 0; -ERR_AGAIN if a checkpoint must write one of the leaves first;
+ * or the errors of leaf_own.  The content is unchanged in any case.
  */
 MUST_CHECK int leaf_share_page(struct leaf *l, const struct leaf *donor);
 

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/store/map/map_share.h"
 #include "tests/unit/store/map_bench.h"
 
 #define PAGES (DISK_BYTES / PAGE_BYTES)
@@ -144,6 +145,63 @@ static void tree_discard(struct tree *t)
 	map_destroy(&t->m);
 }
 
+static struct leaf *leaf_take(struct map *m, uint64_t leaf_no)
+{
+	struct leaf *l;
+	int rc;
+
+	while ((rc = map_leaf_edit(m, leaf_no, &l)) == -ERR_AGAIN)
+		ck_assert_int_eq(load(&b, m, &(struct leaf_load){.leaf_no = leaf_no}), 0);
+	ck_assert_int_eq(rc, 0);
+	ck_assert(leaf_lock(l));
+	return l;
+}
+
+static void leaf_give(struct leaf *l)
+{
+	leaf_unlock(l);
+	leaf_unpin(l);
+}
+
+/* As a resync does it: first the blocks of an entry, then the leaf if that has become equal. */
+static void tree_import(struct tree *from, struct tree *to, uint32_t entry)
+{
+	uint64_t at = entry_at(entry);
+	struct leaf *donor, *l;
+	uint16_t blocks = 0;
+
+	for (uint32_t k = 0, i = entry * CHUNK_BLOCKS; k < CHUNK_BLOCKS; k++, i++) {
+		if (from->model[i] == 0 || to->model[i] != 0)
+			continue;
+		blocks |= (uint16_t)(1u << k);
+		to->model[i] = from->model[i];
+	}
+	if (blocks == 0)
+		return;
+	donor = leaf_take(from->m, at / LEAF_CHUNKS);
+	l = leaf_take(to->m, at / LEAF_CHUNKS);
+	ck_assert_int_eq(leaf_own(l), 0);
+	ck_assert_int_eq(leaf_share_blocks(l, donor, at % LEAF_CHUNKS, blocks, (struct lsn){0}), 0);
+	if (leaf_duplicates(l, donor))
+		ck_assert_int_eq(leaf_share_page(l, donor), 0);
+	leaf_give(l);
+	leaf_give(donor);
+}
+
+/* A new tree from the entries of another, with writes and write-outs in between. */
+static void tree_rebuild(struct tree *from, struct tree *to)
+{
+	write_out(&b);
+	*to = (struct tree){.m = empty_map(&b)};
+	for (uint32_t entry = ENTRIES; entry-- > 0;) {
+		tree_import(from, to, entry);
+		if (next_random(16) == 0)
+			ck_assert_int_gt(tree_put(to, next_random(ENTRIES), 1, 0), 0);
+		if (next_random(16) == 0)
+			write_out(&b);
+	}
+}
+
 static void trees_open(uint64_t seed)
 {
 	memset(trees, 0, sizeof(trees));
@@ -257,6 +315,42 @@ START_TEST(chunk_whose_other_reference_went_is_not_written_in_place_before_that_
 }
 END_TEST
 
+/* 1: a write has changed another leaf of the subtree; 2: one is about to. */
+START_TEST(rebuilt_tree_shares_the_inner_pages_below_which_nothing_differs)
+{
+	struct leaf *busy = NULL;
+
+	trees_open(6);
+	for (uint32_t entry = 0; entry < ENTRIES; entry += 12)
+		ck_assert_int_eq(tree_put(&trees[0], entry, 0x0101, 0), 2);
+	write_out(&b);
+	trees[1].m = empty_map(&b);
+	for (uint32_t entry = ENTRIES; entry-- > 1;)
+		tree_import(&trees[0], &trees[1], entry);
+	if (_i == 1)
+		ck_assert_int_eq(tree_put(&trees[1], 4, 1, 0), 1);
+	if (_i == 2) {
+		busy = leaf_take(trees[1].m, entry_at(4) / LEAF_CHUNKS);
+		ck_assert_int_eq(leaf_own(busy), 0);
+	}
+	tree_import(&trees[0], &trees[1], 0);
+	if (busy != NULL) {
+		ck_assert(leaf_is_private(busy));
+		leaf_give(busy);
+	}
+	write_out(&b);
+	check_counts();
+	ck_assert_int_eq(trees[1].m->root.address == trees[0].m->root.address, _i == 0);
+	ck_assert_int_eq(tree_put(&trees[0], 12, 1, 0), 1);
+	ck_assert_int_eq(tree_put(&trees[1], 24, 1, 0), 1);
+	write_out(&b);
+	check_counts();
+	check_content(&trees[0]);
+	check_content(&trees[1]);
+	trees_close();
+}
+END_TEST
+
 /* Everything that can happen to trees, in random order; counts are compared at every write-out. */
 static void random_trees(uint64_t seed, uint32_t steps)
 {
@@ -275,7 +369,7 @@ static void random_trees(uint64_t seed, uint32_t steps)
 		switch (next_random(12)) {
 		case 0:
 			if (other->m == NULL) {
-				tree_share(t, other);
+				(next_random(2) == 0 ? tree_share : tree_rebuild)(t, other);
 				live++;
 			}
 			break;
@@ -355,6 +449,7 @@ int main(void)
 	tcase_add_test(c, discards_in_a_shared_chunk_change_masks_only);
 	tcase_add_test(
 		c, chunk_whose_other_reference_went_is_not_written_in_place_before_that_is_durable);
+	tcase_add_loop_test(c, rebuilt_tree_shares_the_inner_pages_below_which_nothing_differs, 0, 3);
 	tcase_add_test(c, random_trees_equal_their_models_and_counts_are_exact);
 	tcase_add_test(c, full_store_refuses_and_leaves_everything_as_it_was);
 	suite_add_tcase(suite, c);
