@@ -240,9 +240,15 @@ static bool remove_site(struct roster_request *q, struct roster *r, const struct
 bool roster_request_apply(struct roster_request *q, const struct roster *now, struct roster *next,
 			  const struct fsm *groups, uint32_t self)
 {
-	bool changed = q->ask.kind == MEMBERS_SITE_ADD ? add_site(q, next)
-						       : remove_site(q, next, groups, self);
+	const struct roster_site *s = roster_named(next, q->ask.name);
+	bool changed;
 
+	/* A drain may just have ended at another site, so a refusal needs current state too. */
+	if (q->ask.kind == MEMBERS_SITE_REMOVE && now != NULL && s != NULL && s->id != self &&
+	    group_at(groups, s->id) != NULL && !roster_request_confirm(q, now, next))
+		return true;
+	changed = q->ask.kind == MEMBERS_SITE_ADD ? add_site(q, next)
+						  : remove_site(q, next, groups, self);
 	if (q->answer.done)
 		return false;
 	q->changed |= changed;

@@ -148,6 +148,18 @@ START_TEST(a_removal_and_a_new_replica_exclude_each_other)
 }
 END_TEST
 
+START_TEST(a_removal_is_not_refused_by_state_that_may_be_outdated)
+{
+	struct vg_cmd group = create(1, 1, 32);
+
+	ck_assert_int_eq(ask(MEMBERS_SITE_ADD, "north"), 0);
+	ck_assert_int_eq(fsm_apply(groups, &group, NULL), 0);
+	ck_assert_int_eq(ask(MEMBERS_SITE_REMOVE, "north"), -ERR_IN_USE);
+	ck_assert_uint_eq(fsm_roster(groups)->request, request.tag);
+	ck_assert_ptr_nonnull(roster_named(fsm_roster(groups), "north"));
+}
+END_TEST
+
 START_TEST(a_vote_goes_to_the_same_zone_or_to_the_one_with_fewest)
 {
 	bool ready[CLUSTER_SITES_MAX] = {true, true, true, true, true};
@@ -272,6 +284,7 @@ int main(void)
 	tcase_add_test(t, an_id_is_never_used_again);
 	tcase_add_test(t, a_full_roster_is_refused_more_and_is_wholly_checked);
 	tcase_add_test(t, a_removal_and_a_new_replica_exclude_each_other);
+	tcase_add_test(t, a_removal_is_not_refused_by_state_that_may_be_outdated);
 	tcase_add_test(t, a_vote_goes_to_the_same_zone_or_to_the_one_with_fewest);
 	tcase_add_test(t, a_saved_roster_restores_only_its_own_cluster);
 	tcase_add_test(t, a_view_with_new_ids_keeps_its_pair_and_its_retired_sites);
