@@ -158,6 +158,13 @@ def check_topology():
                ("--enable-capacity" in provisioner["args"]) == ("env" in provisioner))
 
 
+def check_numbers():
+    chart = render({"image.repository": "example.com:5000/a", "image.tag": 20261227, "sites.storeSize": 1 << 30,
+                    "sites.nodeSelector.rack": 1000001, "storageClasses.a.parameters.iops": 2000000}).stdout
+    expect("large numbers keep their digits", "e+0" not in chart and all(
+        text in chart for text in ("example.com:5000/a:20261227", str(1 << 30), "1000001", '"2000000"')))
+
+
 def check_notes():
     def notes(*values):
         return sh([tool("helm"), "install", "t", f"{ROOT}/tools/deploy/chart", "--dry-run=client", "--set=cluster=a",
@@ -175,7 +182,8 @@ def run(arguments):
                 "add a witness": {"sites.members": [EAST, WEST]}, "config/nbd": {"sites.config.nbd.tls": "off"},
                 "addons.enabled": {"addons.reclaimSpace": True}, "agent.enabled": {"agent.standby": True},
                 "either": {"sites.members": [EAST], "sites.nodeSelector": {"a": "b"}},
-                "^/dev/": {"sites.devices": ["sdb"]},
+                "^/dev/": {"sites.devices": ["sdb"]}, "hostPath": {"sites.hostPath": "mnt/a"},
+                "storeSize": {"sites.storeSize": "lots"}, "image.tag": {"image.repository": "example.com/a:1"},
                 "portOffset": {"sites.members": [EAST, {**SOUTH, "address": EAST["address"]}]}}
     ctl = find_bin(arguments[0], "twinshore")
     with tempfile.TemporaryDirectory() as directory:
@@ -191,7 +199,7 @@ def run(arguments):
         chart = render(values)
         expect(f"{values} is refused", chart.returncode != 0 and cause in chart.stderr, chart.stderr)
     checks = (check_scheduling, check_monitor, check_driver_monitoring, check_replication_classes, check_notes,
-              check_node_selector, check_drainable, check_topology)
+              check_node_selector, check_drainable, check_topology, check_numbers)
     for check in checks:
         check()
     return len(topologies) + len(mistakes) + len(checks)

@@ -67,6 +67,16 @@ class Scenes(contextlib.ExitStack):
         self.plane.run_tool("helm", "install", SYSTEM, f"{ROOT}/tools/deploy/chart", "-n", SYSTEM,
                             "-f", write(f"{self.plane.dir}/values.json", {"image": IMAGE, **values}))
 
+    def helm_upgrade(self, *options):
+        self.plane.run_tool("helm", "upgrade", SYSTEM, f"{ROOT}/tools/deploy/chart", "-n", SYSTEM, *options)
+
+    def upgrade_is_refused(self, reason, *options):
+        try:
+            self.helm_upgrade(*options)
+        except Failed as e:
+            return expect("Helm gives the reason", reason in str(e), e)
+        raise Failed(f"the upgrade with {options} succeeds")
+
     def start_database(self, storage_class):
         self.wait_sites(3)
         self.sidecars = self.enter_context(StandIn(self.plane, self.plane.as_account(SYSTEM, f"{SYSTEM}-controller"),
@@ -168,6 +178,7 @@ class Scenes(contextlib.ExitStack):
         (second, waiting), = drains.items()
         blocked = f"{self.kubelets.pod('site-', second).component[len('site-'):]}: group {group}"
         self.event("DrainBlocked", blocked, "Node")
+        self.event("DrainBlocked", "it is waiting for", "Node")
         expect("kubectl shows the reason", blocked in self.plane.kubectl("describe", "node", second.name))
         self.keeps_every_row()
         expect("the other drain waits", waiting.poll() is None)
@@ -208,6 +219,15 @@ class Selector(Scenes):
         self.nodes["node-3.example.com"].label(STORAGE)
         self.start_database("zonal")
         expect("the primary is in the pod's zone", self.copies()[1] is self.kubelets.pod("db-0").node)
+
+    def harmful_values_do_not_reach_the_sites(self):
+        for key in "cluster", "sites.pool":
+            self.upgrade_is_refused(f"cannot change {key}", "--reuse-values", f"--set={key}=other")
+        self.helm_upgrade("--reuse-values", "--set=sites.config.memroy=1GiB")
+        self.event("InvalidConfig", "memroy: unknown key")
+        configs = [item["data"].get("config.yaml", "") for item in self.plane.items(f"{OURS}/configmaps")]
+        expect("the sites keep their files", any(configs) and "memroy" not in "".join(configs), configs)
+        self.helm_upgrade("-f", f"{self.plane.dir}/values.json")
 
     def a_certificate_is_renewed(self):
         pod = self.kubelets.pod("site-")
@@ -308,8 +328,7 @@ class Selector(Scenes):
 
     def no_store_is_created_on_the_root_filesystem(self):
         """The nodes' directories are all on one filesystem, which stands for their root."""
-        self.plane.run_tool("helm", "upgrade", SYSTEM, f"{ROOT}/tools/deploy/chart", "-n", SYSTEM, "--reuse-values",
-                            "--set=sites.requireDisk=true")
+        self.helm_upgrade("--reuse-values", "--set=sites.requireDisk=true")
         wait("the operator has the new values", lambda: all(len(
             s["spec"]["template"]["spec"]["containers"][0]["command"]) == 4
             for s in self.plane.items(f"/apis/apps/v1/namespaces/{SYSTEM}/statefulsets")), 120)
@@ -350,7 +369,8 @@ class Selector(Scenes):
         return self.keeps_every_row()
 
     def scenes(self):
-        return (self.three_labelled_nodes_form_a_pool, self.a_certificate_is_renewed, self.each_node_is_drained_in_turn,
+        return (self.three_labelled_nodes_form_a_pool, self.harmful_values_do_not_reach_the_sites,
+                self.a_certificate_is_renewed, self.each_node_is_drained_in_turn,
                 self.of_two_drains_one_waits_and_names_the_group, self.a_missing_disk_is_not_replaced,
                 self.a_lost_node_is_survived_and_its_copy_rebuilt, self.a_deleted_node_is_replaced_by_one_with_devices,
                 self.an_unlabelled_node_is_drained_and_removed, self.a_fourth_site_joins_and_can_be_drained,
@@ -397,12 +417,7 @@ class Members(Scenes):
         self.wait_sites(3)
 
     def the_pool_is_not_exchanged_for_an_empty_one(self):
-        try:
-            self.plane.run_tool("helm", "upgrade", SYSTEM, f"{ROOT}/tools/deploy/chart", "-n", SYSTEM,
-                                "--set=sites.nodeSelector.a=b")
-        except Failed as e:
-            return expect("Helm gives the reason", "cannot convert" in str(e), e)
-        raise Failed("the upgrade succeeds")
+        self.upgrade_is_refused("cannot convert", "--set=sites.nodeSelector.a=b")
 
     def scenes(self):
         return (self.listed_members_form_a_pool, self.each_node_is_drained_in_turn, self.a_resyncing_site_is_unready,

@@ -17,7 +17,7 @@
 
 #define LABEL_EVICTABLE "twinshore/evictable"
 #define SWITCHING_MS 20000u /* in one pass */
-#define GROUPS_NAMED 5u
+#define GROUPS_NAMED 3u
 
 struct verdict {
 	const json_t *site;
@@ -73,8 +73,10 @@ static const char *stop_obstacle(const struct pass *p, const char *site,
 	}
 	if (count > GROUPS_NAMED)
 		text = format("%s; and %zu more groups", text, count - GROUPS_NAMED);
-	if (text == NULL && answer->loses_quorum)
-		text = or_else(quorum_obstacle(p, site), "the quorum would lose its majority");
+	if (answer->loses_quorum)
+		text = format(
+			"%s%s%s", or_else(text, ""), text != NULL ? "; " : "",
+			or_else(quorum_obstacle(p, site), "the quorum would lose its majority"));
 	return text;
 }
 

@@ -6,9 +6,6 @@
  * site.  kubelet updates the files in the pods, and the programs read them again by themselves.  The Secrets
  * outlive the release, like the data to which they give access.
  */
-#include <sys/mman.h>
-#include <unistd.h>
-
 #include "engine/tls/pki.h"
 #include "tools/operator/operator.h"
 
@@ -104,22 +101,6 @@ int certificates_reconcile(struct pass *p)
 	return 0;
 }
 
-static void close_file(void *file)
-{
-	fclose(file);
-}
-
-/* The client library reads files, and the container has no writable directory. */
-static const char *as_file(const char *text)
-{
-	int fd = memfd_create("twinshore", MFD_CLOEXEC);
-	FILE *file = scope_own(fd >= 0 ? fdopen(fd, "w") : NULL, close_file);
-
-	if (file == NULL || fputs(text, file) < 0 || fflush(file) != 0)
-		return fail_null("io", "", "cannot keep a certificate in memory: %m");
-	return format("/proc/self/fd/%d", fd);
-}
-
 int certificates_load_admin(struct pass *p)
 {
 	const char *name = text_at(p->settings, "adminSecret");
@@ -128,9 +109,9 @@ int certificates_load_admin(struct pass *p)
 	if (secret == NULL &&
 	    (secret = kube_request(p->kube, "GET", object_path(p, "secrets", name), NULL)) == NULL)
 		return -1;
-	p->admin = (struct ts_options){.tls_ca = as_file(secret_item(secret, "ca.crt")),
-				       .tls_cert = as_file(secret_item(secret, "tls.crt")),
-				       .tls_key = as_file(secret_item(secret, "tls.key")),
+	p->admin = (struct ts_options){.tls_ca = memory_file(secret_item(secret, "ca.crt")),
+				       .tls_cert = memory_file(secret_item(secret, "tls.crt")),
+				       .tls_key = memory_file(secret_item(secret, "tls.key")),
 				       .program = "twinshore-operator"};
 	return p->admin.tls_ca != NULL && p->admin.tls_cert != NULL && p->admin.tls_key != NULL
 		       ? 0

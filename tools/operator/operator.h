@@ -100,4 +100,7 @@ const char *host_and_port(const char *host, unsigned port);
 MUST_CHECK int startup_run(const char *size, const char *disk);
 MUST_CHECK int readiness_check(void);
 
+/* memory_file.c: the path of a file with this text, until the scope ends; NULL after a failure. */
+const char *memory_file(const char *text);
+
 #endif

@@ -5,6 +5,7 @@
  * The chart supplies the StatefulSet as a template, so that its pods are like those of sites.members.  A site
  * is not a pod of a DaemonSet, because `kubectl drain` would ignore that and its budget.
  */
+#include "engine/node/config.h"
 #include "tools/operator/operator.h"
 
 const char *host_and_port(const char *host, unsigned port)
@@ -90,17 +91,34 @@ static json_t *site_config(const struct pass *p, const json_t *site)
 	return config;
 }
 
+/* A site reads its file only at its next start, which may be that of all sites after a power failure. */
+static bool is_valid_config(struct pass *p, const char *text)
+{
+	SCOPE;
+	const char *path = memory_file(text), *cause;
+	struct config_error error = {""};
+
+	if (path == NULL ||
+	    config_load_copy(path, scope_allocate(sizeof(struct config)), &error) == 0)
+		return true;
+	cause = strstr(error.text, ": "); /* after the path */
+	event_warn(p, "InvalidConfig",
+		   format("cannot apply sites.config: %s", cause != NULL ? cause + 2 : error.text));
+	return false;
+}
+
 static int run_site(struct pass *p, const json_t *site)
 {
 	const char *name = object_name(p, format("site-%s", text_at(site, "name")));
 	const char *text = serialize(at(p->settings, json_array_size(at(site, "devices")) > 0
 							     ? "statefulSets.devices"
 							     : "statefulSets.file"));
+	const char *config = serialize(site_config(p, site));
 
 	text = replace(replace(text, "@SITE@", text_at(site, "name")), "@NODE@",
 		       text_at(site, "node"));
-	if (object_ensure(p, "configmaps", name,
-			  PACK("{s{ss}}", "data", "config.yaml", serialize(site_config(p, site))),
+	if (is_valid_config(p, config) &&
+	    object_ensure(p, "configmaps", name, PACK("{s{ss}}", "data", "config.yaml", config),
 			  true) < 0)
 		return -1;
 	return object_ensure(p, "statefulsets", name, scoped(parse_reply(text, strlen(text))),

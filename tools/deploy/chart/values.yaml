@@ -22,7 +22,7 @@ pools: []
 
 # A pool that runs in this cluster, if it has a nodeSelector or members. Each site uses the network and a directory of one node.
 sites:
-  pool: local
+  pool: local # cannot be changed later
   nodeSelector: {} # each node with these labels runs a site, and the operator issues the certificates
   devices: [] # blank block devices to use in place of a file; a node's annotation twinshore/devices overrides them
   # Or list the sites, and bring their certificates:
@@ -112,7 +112,7 @@ addons:
   image: quay.io/csiaddons/k8s-sidecar:v0.13.0
   controllerPort: 7790
   nodePort: 7791 # on the host's network
-  replicationClasses: {}
+  replicationClasses: {} # created only if addons are enabled
   #  twinshore-5m:
   #    parameters: {mirroringMode: snapshot, schedulingInterval: 5m}
   #    groups: true # also a VolumeGroupReplicationClass of this name

@@ -1,5 +1,11 @@
+{{/* A value as it was written. Helm reads every number as a float, and would print 1000000 as 1e+06. */}}
+{{- define "twinshore.text" -}}
+{{ if kindIs "float64" . }}{{ toJson . }}{{ else if not (kindIs "invalid" .) }}{{ . }}{{ end }}
+{{- end }}
+
 {{- define "twinshore.image" -}}
-image: {{ printf "%s:%v" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+{{- if regexMatch ":[^/@]*$" .Values.image.repository }}{{ fail "image.repository has a tag; set that as image.tag" }}{{ end -}}
+image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion | include "twinshore.text") | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 {{- end }}
 

@@ -73,7 +73,7 @@ spec:
             httpGet: {host: {{ quote .address }}, port: {{ add 9780 (.portOffset | default 0) }}, path: /healthz}
             timeoutSeconds: 10
           {{- else }}
-          command: [twinshore-operator, site, {{ quote $pool.storeSize }}{{ if $disk }}, {{ clean $directory | quote }}{{ end }}]
+          command: [twinshore-operator, site, {{ include "twinshore.text" $pool.storeSize | quote }}{{ if $disk }}, {{ clean $directory | quote }}{{ end }}]
           resources: {{ toJson $pool.resources }}
           readinessProbe:
             exec: {command: [twinshore-operator, ready]}

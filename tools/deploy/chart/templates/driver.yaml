@@ -32,7 +32,7 @@ volumeBindingMode: {{ . }}
 mountOptions: {{ $class.mountOptions | default list | toJson }}
 parameters:
   {{- range $key, $value := $class.parameters }}
-  {{ $key }}: {{ quote $value }}
+  {{ $key }}: {{ include "twinshore.text" $value | quote }}
   {{- end }}
 {{- end }}
 {{- if .Values.snapshots.enabled }}

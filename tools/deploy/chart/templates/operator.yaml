@@ -11,6 +11,15 @@
 {{- $settings := dict "release" .Release.Name "namespace" .Release.Namespace "podLabels" (include "twinshore.siteLabels" . | fromJson) }}
 {{- $_ := set $settings "intervalSeconds" (.Values.sites.operatorIntervalSeconds | default 2) }}
 {{- $_ := set $settings "csi" (include "twinshore.config" . | fromYaml) }}
+{{- with lookup "v1" "ConfigMap" .Release.Namespace $name | dig "data" "operator.json" "{}" | fromJson }}
+  {{- $before := get .podLabels "twinshore/pool" | toString }}
+  {{- if ne $before (toString $.Values.sites.pool) }}
+    {{- fail (printf "cannot change sites.pool from %q: the running sites would lose their disruption budget" $before) }}
+  {{- end }}
+  {{- if ne .csi.cluster $settings.csi.cluster }}
+    {{- fail (printf "cannot change cluster from %q: the existing volumes belong to that name" .csi.cluster) }}
+  {{- end }}
+{{- end }}
 {{- if $managed }}
   {{- if gt (len .Release.Name) 32 }}{{ fail "with sites.nodeSelector, the release's name has at most 32 characters" }}{{ end }}
   {{- $sets := dict }}
@@ -19,7 +28,7 @@
     {{- $_ := set $sets $kind (include "twinshore.site" (list $ $site) | fromYaml) }}
   {{- end }}
   {{- $selector := dict }}
-  {{- range $key, $value := .Values.sites.nodeSelector }}{{ $_ := set $selector $key (toString $value) }}{{ end }}
+  {{- range $key, $value := .Values.sites.nodeSelector }}{{ $_ := set $selector $key (include "twinshore.text" $value) }}{{ end }}
   {{- $_ := merge $settings (dict "adminSecret" $name "driverSecret" $pool.adminSecret "nbdSecret" $pool.nbdSecret "statefulSets" $sets) }}
   {{- $_ := set $settings "nodeSelector" $selector }}
   {{- $_ := set $settings "zoneLabel" (include "twinshore.zoneLabel" .) }}
