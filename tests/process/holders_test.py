@@ -62,7 +62,10 @@ def each_holder_is_revoked_by_itself(**options):
         others = connect(c, "east", second), connect(c, "east", reader)
         for _ in range(8):
             frozen.send(READ, 0, 256)  # it never takes these replies
-        c.ctl("east", "holder", "release", "pg/db", "a")
+        for node in "typo", "a":
+            p = subprocess.run([c.bin("twinshore"), "--admin", c.path("east", "admin"), "holder", "release", "pg/db",
+                                node], capture_output=True, text=True, timeout=60, check=True)
+            expect("a name that holds nothing gets a note", ("fences nobody" in p.stderr) == (node == "typo"), p)
         expect("only the others are connected", c.group("east")["volumes"][0]["clients"] == 2)
         expect("they continue", not any(map(is_closed, others)) and nodes(c, "east") == ["b", "c"])
         await_fenced(c, "east", first)

@@ -10,6 +10,7 @@
 #include "tools/ctl/commands.h"
 #include "tools/ctl/objects.h"
 #include <stdlib.h>
+#include <string.h>
 
 static void print_token(const Adm__Object *m)
 {
@@ -26,6 +27,27 @@ static void print_released(const Adm__Object *m)
 	printf("done\n");
 }
 
+/* A release succeeds for any name, so that it can be repeated.  A typo must not pass for a fence. */
+static void note_unknown_holder(const struct ctl *ctl, const Adm__HolderChange *m)
+{
+	struct ctl quiet = *ctl;
+	struct objects o = {0};
+
+	quiet.quiet = true;
+	(void)!objects_list(&quiet,
+			    OBJECT_QUERY(.kind = ADM__OBJECT_KIND__VOLUME, .group = m->group), &o);
+	for (size_t i = 0; i < o.count; i++) {
+		const Adm__Holder *holder;
+		bool holds = false;
+
+		for (size_t k = 0; (holder = object_holder(o.list[i], k)) != NULL; k++)
+			holds |= strcmp(holder->node, m->node) == 0;
+		if (!holds && o.list[i]->holder != NULL && strcmp(o.list[i]->name, m->volume) == 0)
+			ctl_note("%s is not a holder of %s/%s, so this command fences nobody",
+				 m->node, m->group, m->volume);
+	}
+}
+
 static int change_holder(struct ctl *ctl, const char *const args[2], Adm__HolderChange m)
 {
 	struct object_name name;
@@ -37,6 +59,8 @@ static int change_holder(struct ctl *ctl, const char *const args[2], Adm__Holder
 	m.group = name.group;
 	m.volume = name.volume;
 	m.node = (char *)args[1];
+	if (rc == 0 && m.release && m.node != NULL && !ctl->json)
+		note_unknown_holder(ctl, &m);
 	return rc != 0 ? rc
 		       : object_change(ctl, REQUEST(HOLDER_CHANGE, holder_change, &m),
 				       m.release ? print_released : print_token);
