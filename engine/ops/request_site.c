@@ -59,7 +59,8 @@ static int check_group_limit(struct conductor_request *r, const struct vg_site *
 {
 	uint32_t limit = conductor_group_limit(r->c);
 
-	if (uuid_is_nil(&s->replica) || conductor_groups_at(r->c, s->id, &s->replica) < limit)
+	if (uuid_is_nil(&s->replica) || authority_view_count(r->c->site.authority) < limit ||
+	    conductor_groups_at(r->c, s->id, &s->replica) < limit)
 		return 0;
 	r->hint = "Choose another site, or add a store to that one.";
 	return request_fail(r, -ERR_FULL,

@@ -150,6 +150,7 @@ struct repl {
 	uint64_t group_sessions; /* made by us as follower */
 	uint64_t tickets;
 	struct list all_sources, all_followers; /* by repl_member.life; closing ones too */
+	struct list group_sources[PEER_BUCKETS]; /* the same sources, hashed by group */
 	struct list link_messages;		/* peers that may have one, served in turn */
 	struct link_tail link_tail;
 	struct bucket bulk;
@@ -218,8 +219,8 @@ void shards_take_hello(struct repl_peer *first, struct conn **c, const struct fr
 void shards_refused(struct repl_peer *p, struct frame_refuse *m);
 uint32_t shards_count(const struct repl *r); /* of this site; 0: it is not sharded */
 void shards_connected(struct repl_peer *p);
-/* Keep the journal of `replica` from where its slowest source reads. */
-void repl_pin(struct repl *r, struct replica *replica);
+/* Keep the journal of this source's replica from where its slowest source reads. */
+void repl_pin(const struct repl_source *changed);
 void repl_check_closed(struct repl *r); /* a source or follower was freed */
 
 /* pace.c: 0: a piece of bulk traffic may go on now; else look again in so long.  Who reads, sends or takes

@@ -57,6 +57,8 @@ int repl_open(struct env *env, const struct repl_opts *opts, struct repl **ret_r
 	list_init(&r->pending);
 	list_init(&r->dying);
 	list_init(&r->all_sources);
+	for (uint32_t i = 0; i < PEER_BUCKETS; i++)
+		list_init(&r->group_sources[i]);
 	list_init(&r->all_followers);
 	op_init(&r->op, env->ready, repl_step);
 	if (opts->listen[0] != '\0') {

@@ -110,7 +110,7 @@ void ship_begin(struct repl_source *s)
 		return;
 	}
 	s->pin = info.lsn;
-	repl_pin(s->repl, s->replica);
+	repl_pin(s);
 	s->read.lsn = info.lsn;
 	s->read.record = NULL;
 	s->read_flying = true;
@@ -170,7 +170,7 @@ void ship_begun(struct repl_source *s)
 	s->read_record = s->read.record;
 	s->read.record = NULL;
 	s->pin.v = UINT64_MAX; /* H2 */
-	repl_pin(s->repl, s->replica);
+	repl_pin(s);
 	if (s->read_record->view.type != RECORD_SNAP) {
 		source_fail(s, -ERR_INVALID, "the snapshot to ship has no journal record");
 		return;

@@ -60,6 +60,11 @@ static int source_ack(struct repl_source *s, const struct conn_frame *f);
 static void source_free(struct repl_source *s);
 static void source_end(struct repl_source *s, enum repl_state state, int rc);
 
+static struct list *group_bucket(const struct repl_source *s)
+{
+	return &s->repl->group_sources[uuid_bucket(&s->member.group) % PEER_BUCKETS];
+}
+
 int repl_source_open(struct repl *r, const struct repl_source_spec *spec,
 		     struct repl_source **ret_source)
 {
@@ -104,6 +109,8 @@ int repl_source_open(struct repl *r, const struct repl_source_spec *spec,
 	s->member.op = &s->op;
 	list_link_init(&s->member.life);
 	list_push_back(&r->all_sources, &s->member.life);
+	list_link_init(&s->by_group);
+	list_push_back(group_bucket(s), &s->by_group);
 	peer_add_source(p, &s->member);
 	source_find_common(s);
 	s->to = spec->ship.to;
@@ -258,6 +265,7 @@ static void source_free(struct repl_source *s)
 	ship_release(s);
 	tail_release(s);
 	list_remove(&s->member.life);
+	list_remove(&s->by_group);
 	op_unqueue(&s->op);
 	free(s->attach);
 	free(s->full);
@@ -344,7 +352,7 @@ static void source_decide(struct repl_source *s)
 	}
 	s->next = s->common;
 	s->pin = s->common;
-	repl_pin(s->repl, s->replica);
+	repl_pin(s);
 	if (s->common.v == 0)
 		source_send_start(s, 0);
 	else if (s->common.v == st.tail.v)
@@ -429,7 +437,7 @@ static void source_begin_base(struct repl_source *s)
 	s->phase = SOURCE_BASE_CHAIN;
 	s->base_lsn = s->next = st.commit; /* S4: s */
 	s->pin = s->base_lsn;
-	repl_pin(s->repl, s->replica);
+	repl_pin(s);
 	source_fill_full(s, &st);
 	if (s->base_lsn.v == 0)
 		source_send_full(s, 0);
@@ -670,7 +678,7 @@ static void source_end(struct repl_source *s, enum repl_state state, int rc)
 	s->state = state;
 	s->rc = rc;
 	s->pin.v = UINT64_MAX;
-	repl_pin(s->repl, s->replica);
+	repl_pin(s);
 	if (s->base != NULL)
 		base_stop(s->base);
 	if (s->compare != NULL)
@@ -723,16 +731,15 @@ void source_abandon_all(struct repl *r)
 }
 
 /* One pin per replica: the lowest of its sources. */
-void repl_pin(struct repl *r, struct replica *replica)
+void repl_pin(const struct repl_source *changed)
 {
 	struct lsn pin = {.v = UINT64_MAX};
 
-	LIST_FOR_EACH(link, &r->all_sources) {
-		struct repl_member *m = container_of(link, struct repl_member, life);
-		struct repl_source *s = container_of(m, struct repl_source, member);
+	LIST_FOR_EACH(link, group_bucket(changed)) {
+		const struct repl_source *s = container_of(link, struct repl_source, by_group);
 
-		if (s->replica == replica && s->phase != SOURCE_ENDED)
+		if (s->replica == changed->replica && s->phase != SOURCE_ENDED)
 			pin = lsn_min(pin, s->pin);
 	}
-	replica_pin(replica, r->opts.pin_for, pin);
+	replica_pin(changed->replica, changed->repl->opts.pin_for, pin);
 }

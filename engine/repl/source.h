@@ -41,6 +41,7 @@ struct compare;
 struct repl_source {
 	struct repl *repl;
 	struct env *env;
+	struct list_link by_group; /* in repl.group_sources */
 	struct repl_member member;
 	struct op op;
 	struct op *wake;

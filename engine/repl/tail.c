@@ -292,7 +292,7 @@ static void tail_pin(struct repl_source *s, struct lsn head)
 	    (pin.v != UINT64_MAX && s->pin.v != UINT64_MAX && pin.v - s->pin.v < PIN_STEP_BYTES))
 		return;
 	s->pin = pin;
-	repl_pin(s->repl, s->replica);
+	repl_pin(s);
 }
 
 static void tail_arm(struct repl_source *s, struct lsn head)
