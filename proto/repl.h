@@ -120,6 +120,7 @@ const char *frame_kind_name(enum frame_kind kind);
 #define REPL_FEATURE_CLUSTER (1ull << 36) /* link message CLUSTER; reads views of placed groups */
 #define REPL_FEATURE_ENDPOINTS (1ull << 45) /* link message ENDPOINTS */
 #define REPL_FEATURE_DORMANT (1ull << 47) /* slows its keepalives on an unused link */
+#define REPL_FEATURE_SUMMARY (1ull << 48) /* answers and relays questions about its groups */
 #define REPL_FEATURE_HOLDERS (1ull << 40) /* honors several holders of a volume */
 #define REPL_FEATURE_LABELS (1ull << 15) /* LABELS, record extensions, options for all volumes */
 

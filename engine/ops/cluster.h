@@ -18,6 +18,8 @@ enum cluster_message {
 	CLUSTER_RELEASE_ASK,
 	CLUSTER_RELEASE_ANSWER,
 	CLUSTER_OTHERS = 16,
+	CLUSTER_SUMMARY_ASK,
+	CLUSTER_SUMMARY_ANSWER,
 };
 
 enum admission {
@@ -52,6 +54,7 @@ struct cluster_state {
 	uint64_t greeted[CLUSTER_SITES_MAX][SHARDS_MAX]; /* the session that got the first report */
 	uint64_t link_changes;
 	struct admitted_copy admitted[PLAN_COPIES_AT_ONCE];
+	struct summary_table *summaries; /* cluster_summary.c; NULL while unused */
 	/* cluster_control.c */
 	bool attention; /* some group may need a step */
 	struct mono_ns pass_at, stepped_at, reports_until;
@@ -112,6 +115,8 @@ void cluster_set_mode(struct conductor *c, enum site_mode mode, uint32_t seconds
 void cluster_mode_changed(struct conductor *c);
 /* The link to the store of `site` with the most space for a new replica; NULL: none. */
 const struct conductor_peer *cluster_best_store(const struct conductor *c, uint32_t site);
+/* The sites whose store that the view counts on is connected and works. */
+struct site_set cluster_available_sites(struct conductor *c, const struct vg_view *v);
 uint64_t cluster_writable_bytes(const struct conductor *c); /* for new replicas */
 bool cluster_accepts(const struct conductor *c);
 void cluster_reports_progress(struct conductor *c);

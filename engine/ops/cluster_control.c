@@ -250,6 +250,29 @@ static enum group_relocation state_of(enum plan_reason reason)
 	return reason == PLAN_COPYING ? GROUP_RELOCATION_COPYING : GROUP_RELOCATION_WAITING;
 }
 
+static void record_outcome(struct group *g, const struct pass *pass, const struct plan_step *step)
+{
+	struct plan_outcome *o = &g->ops->cluster.outcome;
+
+	*o = (struct plan_outcome){g->view.cfg, step->next.config.relocation, step->reason};
+	plan_describe_step(&pass->facts.plan, &g->view, step, o->text, sizeof(o->text));
+}
+
+/* A group has one relocation at a time, and a rebuild takes the place of a move. */
+static void record_displaced_move(struct group *g, const struct pass *pass,
+				  const struct plan_step *step)
+{
+	const struct vg_relocation *move = &g->view.config.relocation;
+
+	if (step->action == PLAN_START && move->kind != VG_RELOCATION_NONE &&
+	    move->kind != step->relocation.kind)
+		record_outcome(g, pass,
+			       &(struct plan_step){.reason = PLAN_ABANDONED,
+						   .site = group_pair_peer(g),
+						   .relocation = *move,
+						   .next = step->next});
+}
+
 static void record_step(struct group *g, const struct pass *pass, const struct plan_step *step)
 {
 	static const char *const words[] = {"", "waiting", "copying", "blocked"};
@@ -257,12 +280,10 @@ static void record_step(struct group *g, const struct pass *pass, const struct p
 	bool news = step->reason != own->reason || step->site != own->reason_site;
 
 	if (step->reason >= PLAN_RETURNED) {
-		own->outcome = (struct plan_outcome){g->view.cfg, step->next.config.relocation,
-						     step->reason};
-		plan_describe_step(&pass->facts.plan, &g->view, step, own->outcome.text,
-				   sizeof(own->outcome.text));
+		record_outcome(g, pass, step);
 		return;
 	}
+	record_displaced_move(g, pass, step);
 	plan_describe_step(&pass->facts.plan, &g->view, step, own->text, sizeof(own->text));
 	own->reason = step->reason;
 	own->reason_site = step->site;

@@ -17,6 +17,7 @@
 
 #include "engine/base/size.h"
 #include "engine/ops/cluster.h"
+#include "engine/ops/cluster_summary.h"
 #include "engine/state/move_record.h"
 #include "engine/store/admission.h"
 #include "proto/repl.h"
@@ -276,6 +277,10 @@ void cluster_receive(struct conductor *c, const struct link_msg *m)
 		cluster_release_asked(c, m, &in);
 	else if (type == CLUSTER_RELEASE_ANSWER)
 		cluster_release_answered(c, m, &in);
+	else if (type == CLUSTER_SUMMARY_ASK)
+		summary_asked(c, m, &in);
+	else if (type == CLUSTER_SUMMARY_ANSWER)
+		summary_answered(c, m, &in);
 }
 
 static void greet_new_sessions(struct conductor *c)
@@ -408,6 +413,22 @@ const struct conductor_peer *cluster_best_store(const struct conductor *c, uint3
 		}
 	}
 	return best;
+}
+
+struct site_set cluster_available_sites(struct conductor *c, const struct vg_view *v)
+{
+	const struct group *g = conductor_group(c, &v->vg);
+	bool lost_here = g != NULL && shard_may_act(c, &v->vg) &&
+			 (c->store_failed || vg_is_replaced(v, c->o.site, &c->store_uuid));
+	struct site_set set = site_set_of(lost_here ? 0 : c->o.site);
+	struct repl_peer_status link;
+
+	FOR_EACH_LINK(p, c)
+		if (p->up && !p->gone && vg_site_index(v, p->site) >= 0 &&
+		    repl_peer_status(c->repl, p->link, &link) == 0 &&
+		    !vg_is_replaced(v, p->site, &link.store))
+			site_set_add(&set, p->site);
+	return set;
 }
 
 static void describe_peer(const struct conductor *c, const struct peer_site *s,

@@ -7,13 +7,20 @@
  * in the primary's place, but only after asking the connected sites: if one of them has a copy, the
  * operator is sent there.  A site that takes no part in the group's decisions deletes just its own record.
  * So does a site whose primary has replaced the group with a namesake.
+ *
+ * If the group's sites are gone for good, `group delete --lost` deletes it at any other site of the
+ * quorum.  Until then those sites cannot be removed.
  */
 #include "engine/ops/lost_group.h"
 
 #include <stdio.h>
 
 #include "engine/base/err.h"
+#include "engine/ops/cluster.h"
+#include "engine/ops/handler.h"
 #include "engine/quorum/fsm.h"
+
+#define RECONNECT_S 5U
 
 static bool has_data_here(const struct group *g)
 {
@@ -30,10 +37,9 @@ static bool is_known_replaced(const struct group *g, uint32_t site)
 	       vg_is_replaced(&g->view, site, &peer.store);
 }
 
-static bool is_reachable(const struct group *g, uint32_t site)
+static bool quorum_reaches(const struct conductor *c, uint32_t site)
 {
-	const struct authority_status *quorum = authority_status(g->c->site.authority);
-	const struct conductor_peer *p = group_contact(g, site);
+	const struct authority_status *quorum = authority_status(c->site.authority);
 
 	for (uint32_t i = 0; i < quorum->member_count && !quorum->foreign; i++)
 		if (quorum->member[i].id == site && quorum->member[i].reachable)
@@ -41,7 +47,49 @@ static bool is_reachable(const struct group *g, uint32_t site)
 	for (uint32_t i = 0; i < quorum->follower_count; i++)
 		if (quorum->follower[i].id == site && quorum->follower[i].reachable)
 			return true;
-	return p != NULL && p->up;
+	return false;
+}
+
+static bool is_reachable(const struct group *g, uint32_t site)
+{
+	const struct conductor_peer *p = group_contact(g, site);
+
+	return quorum_reaches(g->c, site) || (p != NULL && p->up);
+}
+
+/* A site of the group that is running, or 0. */
+static uint32_t running_site(struct conductor *c, const struct vg_view *v)
+{
+	for (const struct vg_site *s = v->site; s < v->site + v->site_count; s++) {
+		const struct peer_site *peer = conductor_peer(c, s->id);
+
+		if (s->id == c->o.site || quorum_reaches(c, s->id) ||
+		    (peer != NULL && peer_is_connected(peer)))
+			return s->id;
+	}
+	return 0;
+}
+
+bool lost_group_is_unreachable(struct conductor *c, const struct vg_view *v, char *text,
+			       size_t bytes)
+{
+	const struct site_set available = cluster_available_sites(c, v);
+	uint32_t running;
+
+	for (uint32_t i = 0; i < available.count; i++)
+		if (vg_in_isr(v, available.ids[i]))
+			return false;
+	running = running_site(c, v);
+	if (running != 0)
+		snprintf(text, bytes,
+			 "no in-sync copy is available; run 'twinshore explain %s' on %s", v->name,
+			 conductor_site_name(c, running));
+	else
+		snprintf(text, bytes,
+			 "no site with a copy is reachable; start %s, or give up the data with "
+			 "'twinshore group delete %s --lost --force'",
+			 conductor_site_name(c, v->primary), v->name);
+	return true;
 }
 
 bool lost_group_is_unserved(const struct group *g)
@@ -93,13 +141,25 @@ static int check_no_copy(struct conductor_request *r, struct group *g)
 			    g->name, holder, g->name);
 }
 
+static int propose_deletion(struct conductor_request *r, const struct vg_view *v)
+{
+	struct request_state *s = request_state(r);
+	const struct vg_cmd cmd = {
+		.kind = VG_DELETE, .vg = v->vg, .cfg = v->cfg, .from = v->primary};
+	uint64_t now = clock_now(r->c->env->clock).v;
+
+	if (now < s->again.v)
+		return -ERR_AGAIN;
+	s->again.v = now + REQUEST_AGAIN_MS * MS_NS;
+	if (authority_propose(r->c->site.authority, &cmd, 1) == 0)
+		s->phase = REQ_ASKED;
+	return -ERR_AGAIN;
+}
+
 int lost_group_delete(struct conductor_request *r, struct group *g)
 {
 	struct request_state *s = request_state(r);
 	struct authority *a = r->c->site.authority;
-	const struct vg_cmd cmd = {
-		.kind = VG_DELETE, .vg = g->uuid, .cfg = g->view.cfg, .from = g->view.primary};
-	uint64_t now = clock_now(r->c->env->clock).v;
 	bool superseded = namesake_is_superseded(g);
 	int rc;
 
@@ -118,12 +178,48 @@ int lost_group_delete(struct conductor_request *r, struct group *g)
 			s->phase = REQ_ASKED;
 		return -ERR_AGAIN;
 	}
-	if (now < s->again.v)
+	return propose_deletion(r, &g->view);
+}
+
+static int request_delete_lost(struct conductor_request *r)
+{
+	struct request_state *s = request_state(r);
+	const struct authority *a = r->c->site.authority;
+	const struct vg_view *v = uuid_is_nil(&s->uuid) ? authority_view_by_name(a, r->group)
+							: authority_view(a, &s->uuid);
+	uint32_t running;
+
+	if (request_check_quorum_site(r, "delete a lost group") < 0)
+		return -ERR_UNSUPPORTED;
+	if (v == NULL)
+		return s->phase == REQ_ASKED
+			       ? 0
+			       : request_fail(r, -ERR_NOT_FOUND, "no group named %s", r->group);
+	s->uuid = v->vg;
+	running = running_site(r->c, v);
+	if (running != 0 && s->phase == REQ_NEW) {
+		r->hint = "";
+		return request_fail(r, -ERR_IN_USE,
+				    "cannot delete group %s as lost: its site %s is running; run "
+				    "'twinshore explain %s' there",
+				    v->name, conductor_site_name(r->c, running), v->name);
+	}
+	if (running != 0 || !authority_has_quorum(a))
 		return -ERR_AGAIN;
-	s->again.v = now + REQUEST_AGAIN_MS * MS_NS;
-	if (authority_propose(a, &cmd, 1) == 0)
-		s->phase = REQ_ASKED;
-	return -ERR_AGAIN;
+	if (clock_now(r->c->env->clock).v < s->began.v + RECONNECT_S * SEC_NS)
+		return request_fail(r, -ERR_AGAIN,
+				    "cannot delete group %s yet: its sites get %u s to reconnect",
+				    v->name, RECONNECT_S);
+	r->text[0] = '\0';
+	return propose_deletion(r, v);
+}
+
+REQUEST_KIND(REQUEST_GROUP_DELETE_LOST, "", request_delete_lost);
+
+bool command_group_delete_lost(struct conductor_request *r, const Adm__GroupDeleteLost *m)
+{
+	r->kind = REQUEST_GROUP_DELETE_LOST;
+	return true;
 }
 
 void lost_group_status(const struct group *g, struct group_status *s)

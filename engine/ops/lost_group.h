@@ -9,6 +9,9 @@
 bool lost_group_is_unserved(const struct group *g);
 /* `group delete` for such a group. */
 MUST_CHECK int lost_group_delete(struct conductor_request *r, struct group *g);
+/* True, with the cause and the way out, if this shard reaches no in-sync copy of the group. */
+bool lost_group_is_unreachable(struct conductor *c, const struct vg_view *v, char *text,
+			       size_t bytes);
 /* Name the loss in an otherwise complete status. */
 void lost_group_status(const struct group *g, struct group_status *s);
 

@@ -11,7 +11,9 @@
 
 #include "engine/base/err.h"
 #include "engine/ops/cluster.h"
+#include "engine/ops/cluster_summary.h"
 #include "engine/ops/handler.h"
+#include "engine/ops/lost_group.h"
 #include "engine/ops/request.h"
 #include "engine/ops/request_cluster.h"
 
@@ -26,7 +28,7 @@ struct cluster_args {
 	bool no_groups, rebalance;
 	uint32_t place_copies;
 	uint64_t place_bytes;
-	struct mono_ns asked;
+	struct mono_ns asked, summaries_asked;
 	uint64_t session; /* the first mark with which the quorum was asked */
 	bool confirmed;
 	struct plan_placement placement;
@@ -37,7 +39,7 @@ struct group_row {
 	Adm__ClusterGroup message;
 	const struct vg_view *view;
 	char note[RELOCATION_TEXT_BYTES];
-	bool listed;
+	bool listed, unreachable;
 };
 
 struct answer {
@@ -67,6 +69,32 @@ static int await_confirmation(struct conductor_request *r)
 		s->again.v = now + CONFIRM_AGAIN_NS;
 	}
 	return -ERR_AGAIN;
+}
+
+/* Of the groups that are moving or lack a copy, and of those at the site that is to be drained. */
+static void request_summaries(struct conductor *c, const struct cluster_args *a)
+{
+	uint32_t drained = request_site_named(c, a->drain_site);
+	const struct vg_view *v;
+
+	for (uint32_t i = 0; (v = authority_view_at(c->site.authority, i)) != NULL; i++)
+		if ((drained != 0 ? vg_site_index(v, drained) >= 0
+				  : plan_needs_attention(v, true)) &&
+		    (a->only_group[0] == '\0' || strcmp(a->only_group, v->name) == 0))
+			summary_request(c, v);
+}
+
+static int await_summaries(struct conductor_request *r)
+{
+	struct cluster_args *a = cluster_args(r);
+
+	if (a->no_groups)
+		return 0;
+	if (a->summaries_asked.v == 0) {
+		a->summaries_asked = clock_now(r->c->env->clock);
+		request_summaries(r->c, a);
+	}
+	return summary_await(r, a->summaries_asked);
 }
 
 static int place(struct conductor_request *r)
@@ -120,7 +148,7 @@ static int request_cluster(struct conductor_request *r)
 	if (a->only_group[0] != '\0' &&
 	    authority_view_by_name(r->c->site.authority, a->only_group) == NULL)
 		return request_fail(r, -ERR_NOT_FOUND, "no group named %s", a->only_group);
-	return a->place_copies != 0 ? place(r) : 0;
+	return a->place_copies != 0 ? place(r) : await_summaries(r);
 }
 
 /* --- the questions --- */
@@ -145,21 +173,6 @@ static bool keeps_majority(const struct conductor *c, uint32_t site)
 	return remaining > voters / 2;
 }
 
-/* The sites whose store that the view counts on is connected and works. */
-static struct site_set available_sites(struct conductor *c, const struct vg_view *v)
-{
-	const struct group *g = conductor_group(c, &v->vg);
-	struct site_set set = site_set_of(g != NULL && c->store_failed ? 0 : c->o.site);
-	struct repl_peer_status link;
-
-	FOR_EACH_LINK(p, c)
-		if (p->up && !p->gone && vg_site_index(v, p->site) >= 0 &&
-		    repl_peer_status(c->repl, p->link, &link) == 0 &&
-		    !vg_is_replaced(v, p->site, &link.store))
-			site_set_add(&set, p->site);
-	return set;
-}
-
 static void ask_stop(struct answer *x, uint32_t site)
 {
 	struct plan_stop_facts f = {.site = site, .keeps_majority = keeps_majority(x->c, site)};
@@ -167,7 +180,7 @@ static void ask_stop(struct answer *x, uint32_t site)
 	for (struct group_row *row = x->rows; row < x->rows + x->row_count; row++) {
 		enum plan_stop stop;
 
-		f.available = available_sites(x->c, row->view);
+		f.available = cluster_available_sites(x->c, row->view);
 		stop = plan_stop(row->view, &f);
 		if (stop < PLAN_STOP_ONLY_COPY && vg_in_isr(row->view, site) &&
 		    (authority_has_lost(x->c->site.authority, &row->view->vg) ||
@@ -193,7 +206,7 @@ static uint32_t find_target(struct answer *x, struct group_row *row, uint32_t fr
 		return 0;
 	}
 	need.only = only;
-	need.bytes = cluster_group_bytes(conductor_group(x->c, &row->view->vg));
+	need.bytes = summary_bytes(x->c, row->view);
 	to = plan_place(&x->facts.plan, &need);
 	if (to == 0) {
 		row->message.blocks = true;
@@ -212,6 +225,8 @@ static void ask_drain_of(struct answer *x, struct group_row *row, uint32_t site)
 	uint32_t to;
 
 	row->message.plan_from = (char *)name;
+	if (row->unreachable)
+		return;
 	if (plan_is_left_alone(v)) {
 		row->message.blocks = true;
 		snprintf(row->note, sizeof(row->note),
@@ -279,6 +294,7 @@ static void fill_row(struct answer *x, struct group_row *row)
 	const struct vg_relocation *move = &v->config.relocation;
 	const struct group *g = conductor_group(x->c, &v->vg);
 	uint32_t peer = vg_pair_peer(v, v->primary);
+	const struct group_summary *summary = summary_of(x->c, v);
 	Adm__ClusterGroup *m = &row->message;
 
 	adm__cluster_group__init(m);
@@ -293,15 +309,21 @@ static void fill_row(struct answer *x, struct group_row *row)
 	m->move_queued = move->kind != VG_RELOCATION_NONE && vg_site_index(v, move->to) < 0;
 	m->same_zone = plan_same_zone(&x->facts.plan, v->primary, peer);
 	m->note = row->note;
-	if (g != NULL && g->open_epoch != 0)
+	if (g != NULL && g->open_epoch != 0) {
 		m->blocks = cluster_describe(g, row->note, sizeof(row->note)) ==
 			    GROUP_RELOCATION_BLOCKED;
-	else if (m->move_queued)
+	} else if (lost_group_is_unreachable(x->c, v, row->note, sizeof(row->note))) {
+		m->blocks = row->unreachable = true;
+	} else if (summary != NULL && summary->text[0] != '\0') {
+		m->blocks = summary->blocked;
+		memcpy(row->note, summary->text, sizeof(row->note));
+	} else if (m->move_queued) {
 		(void)find_target(x, row, move->from, move->to);
-	else if (move->kind == VG_RELOCATION_NONE && m->in_sync < m->copies)
+	} else if (move->kind == VG_RELOCATION_NONE && m->in_sync < m->copies) {
 		snprintf(row->note, sizeof(row->note),
 			 "it lacks a copy; run 'twinshore explain %s' on %s for the cause", v->name,
 			 m->primary);
+	}
 }
 
 static int compare_rows(const void *a, const void *b)
@@ -422,6 +444,7 @@ bool cluster_overview(struct conductor *c, struct reply *to)
 
 	if (q->alone || q->told)
 		return false;
+	request_summaries(c, &a); /* for the next refresh of the page */
 	send_cluster(c, &a, to);
 	return true;
 }

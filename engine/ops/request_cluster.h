@@ -12,7 +12,7 @@
 struct move_args {
 	char from[SITE_NAME_BYTES_MAX + 1], to[SITE_NAME_BYTES_MAX + 1]; /* "": not named */
 	bool cancel, dry_run, rebalance;
-	struct mono_ns asked;
+	struct mono_ns asked, summary_asked;
 	struct vg_relocation record; /* as proposed */
 	uint64_t cfg;		     /* at which it was last proposed */
 	uint32_t target;	     /* out: as chosen now */
@@ -34,6 +34,7 @@ bool cluster_overview_is_recent(struct conductor *c);
 /* Sends a ClusterReply at once.  False: this site is not in a quorum. */
 bool cluster_overview(struct conductor *c, struct reply *to);
 
-extern const struct request_kind REQUEST_GROUP_MOVE[], REQUEST_SITE_MODE[], REQUEST_CLUSTER[];
+extern const struct request_kind REQUEST_GROUP_MOVE[], REQUEST_SITE_MODE[], REQUEST_CLUSTER[],
+	REQUEST_GROUP_DELETE_LOST[];
 
 #endif

@@ -14,7 +14,9 @@
 #include "engine/base/size.h"
 #include "engine/ops/clients.h"
 #include "engine/ops/cluster.h"
+#include "engine/ops/cluster_summary.h"
 #include "engine/ops/handler.h"
+#include "engine/ops/lost_group.h"
 #include "engine/ops/request.h"
 #include "engine/ops/request_cluster.h"
 #include "engine/shard/move.h"
@@ -173,7 +175,7 @@ static int choose_target(struct conductor_request *r, const struct plan_cluster 
 		return -ERR_FULL;
 	}
 	need.only = a->record.to;
-	need.bytes = cluster_group_bytes(conductor_group(r->c, &v->vg));
+	need.bytes = summary_bytes(r->c, v);
 	a->target = plan_place(plan, &need);
 	if (a->target != 0) {
 		add_warnings(r, plan, v, &need);
@@ -224,6 +226,25 @@ static bool is_recorded(struct conductor_request *r, const struct vg_view *v)
 	return asked && vg_site_index(v, want->from) < 0;
 }
 
+/* Only a serving primary can carry the move out, and it knows the size of the group. */
+static int await_primary(struct conductor_request *r, const struct vg_view *v)
+{
+	struct move_args *a = move_args(r);
+	char cause[RELOCATION_TEXT_BYTES];
+
+	if (request_state(r)->phase != REQ_NEW)
+		return 0;
+	if (lost_group_is_unreachable(r->c, v, cause, sizeof(cause))) {
+		r->hint = "";
+		return request_fail(r, -ERR_BUSY, "cannot move group %s: %s", v->name, cause);
+	}
+	if (a->summary_asked.v == 0) {
+		a->summary_asked = clock_now(r->c->env->clock);
+		summary_request(r->c, v);
+	}
+	return summary_await(r, a->summary_asked);
+}
+
 static int record_move(struct conductor_request *r, const struct vg_view *v)
 {
 	struct move_args *a = move_args(r);
@@ -235,6 +256,12 @@ static int record_move(struct conductor_request *r, const struct vg_view *v)
 		a->record = record_of(r, v);
 	if (is_recorded(r, v))
 		return 0;
+	if (a->from[0] == '\0' && a->record.from == a->record.to &&
+	    v->config.relocation.kind == VG_RELOCATION_NONE) {
+		a->target = a->record.to; /* a repeated command: the replica is there */
+		a->record.from = 0;
+		return 0;
+	}
 	if (!vg_is_sync(v, a->record.from)) {
 		r->hint =
 			"Change asynchronous replicas with 'twinshore group set GROUP --async SITE "
@@ -244,7 +271,8 @@ static int record_move(struct conductor_request *r, const struct vg_view *v)
 				    v->name, conductor_site_name(r->c, a->record.from));
 	}
 	rc = request_needs(r, VG_PLACEMENT_VERSION);
-	if (rc < 0 || (rc = request_await_reports(r, &a->asked)) < 0)
+	if (rc < 0 || (rc = request_await_reports(r, &a->asked)) < 0 ||
+	    (rc = await_primary(r, v)) < 0)
 		return rc;
 	cluster_gather(r->c, &facts);
 	rc = replace_record(r, &facts.plan, &next);

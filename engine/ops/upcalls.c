@@ -7,6 +7,7 @@
 
 #include "engine/base/err.h"
 #include "engine/ops/adopt.h"
+#include "engine/ops/cluster_summary.h"
 #include "engine/ops/private.h"
 #include "engine/ops/relay.h"
 #include <stdlib.h>
@@ -22,6 +23,7 @@ static int jobs_open(struct conductor *c)
 
 static void jobs_free(struct conductor *c)
 {
+	summary_free_all(c);
 	free(c->cluster);
 	free(c->scrubs);
 	verifies_free(c);
@@ -32,6 +34,7 @@ static void jobs_progress(struct conductor *c)
 	scrubs_progress(c);
 	verifies_progress(c);
 	cluster_progress(c);
+	summary_progress(c);
 }
 
 static bool jobs_are_idle(const struct conductor *c)

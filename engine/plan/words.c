@@ -90,6 +90,8 @@ void plan_describe_refusal(const struct plan_cluster *c, const struct plan_need 
 			       plan_site_name(c, need->partner));
 		else if (verdict == PLAN_HAS_REPLICA && s->id == need->replaces)
 			append(text, bytes, "is being replaced");
+		else if (verdict == PLAN_NOT_IN_QUORUM && !s->connected)
+			append(text, bytes, "%s and is unreachable", texts[verdict]);
 		else if (verdict == PLAN_NO_SPACE)
 			append(text, bytes, "has %s free of the %s needed", has, needed);
 		else
@@ -181,6 +183,9 @@ void plan_describe_step(const struct plan_cluster *c, const struct vg_view *v,
 	} else if (step->reason == PLAN_AWAITS_PEER || step->reason == PLAN_AWAITS_TARGET) {
 		append(text, bytes, "%s is waiting for %s to %s", what, site,
 		       step->reason == PLAN_AWAITS_PEER ? "be in sync" : "return or to have space");
+	} else if (step->reason == PLAN_ABANDONED && plan_site(c, step->site) != NULL &&
+		   !plan_site(c, step->site)->connected) {
+		append(text, bytes, "%s is abandoned, because %s is unreachable", what, site);
 	} else if (step->reason == PLAN_RETURNED) {
 		append(text, bytes, "%s has caught up first and keeps its replica", site);
 	} else {

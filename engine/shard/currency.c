@@ -18,6 +18,7 @@
 #include <string.h>
 
 #include "engine/shard/private.h"
+#include "engine/store/snapshot_catalog.h"
 
 #define W_FLOORS (1u << 12) /* of the conductor */
 #define ELECTION_WAIT_NS (3 * SEC_NS)
@@ -52,6 +53,18 @@ static bool took_part(const struct group *g)
 	       authority_own_view(g->c->site.authority, &g->uuid) != NULL;
 }
 
+/* `group delete --lost` cannot see holds.  Such a replica stays, as one that is not registered. */
+static bool has_held_snapshot(const struct group *g)
+{
+	const struct replica *r = group_replica(g);
+	struct snapshot_info info;
+
+	for (uint32_t cursor = 0; r != NULL && replica_snapshot_next(r, &cursor, &info);)
+		if (info.held_until.v != 0)
+			return true;
+	return false;
+}
+
 void currency_view_missing(struct group *g)
 {
 	struct conductor *c = g->c;
@@ -62,7 +75,7 @@ void currency_view_missing(struct group *g)
 	if (g->known.dropped || !currency_is_established(c) || group_is_imported(g))
 		return;
 	deleted = authority_was_deleted(c->site.authority, &g->uuid);
-	if ((deleted && took_part(g)) ||
+	if ((deleted && took_part(g) && !has_held_snapshot(g)) ||
 	    (g->known.view_seen && replica_find(c->store, &g->uuid) == NULL)) {
 		group_drop(g);
 		return;

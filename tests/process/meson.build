@@ -158,7 +158,7 @@ if get_option('tests')
   test('degrade', find_program('degrade_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 300,
        depends: [twinshored_exe, twinshore_exe])
   foreach name : ['views', 'signals', 'duplicate', 'lone_restart', 'etcd_refusals', 'recovery_point', 'advice', 'reload_sites',
-                  'nightly', 'redundancy', 'truth', 'way_out', 'reload', 'remove_site', 'webhook']
+                  'nightly', 'redundancy', 'truth', 'way_out', 'reload', 'remove_site', 'webhook', 'any_site']
     test(name, find_program(name + '_test.py'), args: [meson.project_build_root()], suite: 'process', timeout: 400,
          depends: [twinshored_exe, twinshore_exe, witness_exe])
   endforeach

@@ -182,13 +182,19 @@ int cmd_group_set(struct ctl *ctl, int argc, char **argv)
 
 int cmd_group_delete(struct ctl *ctl, int argc, char **argv)
 {
-	bool force = false;
+	bool force = false, lost = false;
 	const char *name;
-	const struct opt opts[] = {{"--force", NULL, &force, false}, {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {{"--force", NULL, &force}, {"--lost", NULL, &lost}, {NULL}};
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
 
 	if (rc != 0 || (rc = ctl_name(ctl, "group", name)) != 0)
 		return rc;
+	if (lost && !force)
+		return ctl_usage(ctl, "--lost requires --force, because it gives up the group's data");
+	if (lost)
+		return client_change(
+			ctl, REQUEST_OF(GROUP_DELETE_LOST, group_delete_lost, .group = (char *)name),
+			"group", name);
 	return client_change(
 		ctl, REQUEST_OF(GROUP_DELETE, group_delete, .name = (char *)name, .force = force),
 		"group", name);

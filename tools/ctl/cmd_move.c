@@ -104,6 +104,8 @@ static void print_item(const struct work *w, const struct item *item)
 
 	if (item->failed)
 		printf("%s: %s\n", item->group, item->note);
+	else if (item->from[0] == '\0' && item->to[0] != '\0')
+		printf("%s: it is already at %s\n", item->group, item->to);
 	else if (item->from[0] == '\0')
 		printf("%s: it is not being moved\n", item->group);
 	else
@@ -131,8 +133,11 @@ static int finish(struct work *w, bool timed_out)
 			 pending, plural(pending));
 	} else if (failed != 0) {
 		rc = CTL_FAILED;
-		snprintf(message, sizeof(message), "cannot %s: %zu group%s blocked", w->verb,
-			 failed, failed == 1 ? " is" : "s are");
+		snprintf(message, sizeof(message), "cannot %s: %zu group%s blocked%s", w->verb,
+			 failed, failed == 1 ? " is" : "s are",
+			 w->site == NULL || w->dry_run ? ""
+			 : w->drains		       ? "; the drain stays in effect"
+						       : "; the maintenance stays in effect");
 	}
 	if (w->ctl->json)
 		result_json(w, rc == 0 ? NULL : timed_out ? "timeout" : "busy", message);
@@ -306,7 +311,7 @@ static void take_reply(struct item *item, const Adm__GroupMoveReply *reply)
 {
 	COPY(item->from, reply->from);
 	COPY(item->to, reply->to);
-	item->pending = true;
+	item->pending = reply->from[0] != '\0';
 	for (size_t i = 0; i < reply->n_warnings; i++)
 		ctl_note("%s: %s", item->group, reply->warnings[i]);
 }

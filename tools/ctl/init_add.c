@@ -97,8 +97,9 @@ static int check_name_is_free(const struct ctl *ctl, const struct init_plan *pla
 		return 0;
 	return ctl_fail(
 		ctl, CTL_FAILED, "exists",
-		"Choose another name. A machine that was removed can be added again with its "
-		"old certificate and 'join: true'.",
+		"Choose another name, or delete its directory and certificate if it was never "
+		"installed. A machine that was removed can be added again with its old certificate "
+		"and 'join: true'.",
 		"cannot add %s: %s exists", name, path);
 }
 

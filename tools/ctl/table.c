@@ -81,6 +81,12 @@ static void site_line(FILE *out, const Adm__StatusReply *h)
 	fputc('\n', out);
 	for (size_t i = 0; i < h->n_stores; i++)
 		store_line(out, h->stores[i]);
+	for (size_t i = 0; i < h->n_stores && h->n_store_moves == 0; i++)
+		if (h->stores[i]->draining && h->stores[i]->groups != 0)
+			fprintf(out,
+				"  ! no group is moving; 'twinshore store drain %s --dry-run' "
+				"names the obstacles\n",
+				h->stores[i]->path);
 	for (size_t i = 0; i < h->n_store_moves; i++) {
 		fputs(h->store_moves[i]->blocked ? "  ! " : "  ", out);
 		store_move_print(out, h->store_moves[i]);

@@ -84,7 +84,10 @@ class PoolRun:
 
     def destroy(self):
         site = self.site()
+        self.fleet.ctl(site, "group", "create", f"only-{site}")
         self.fleet.destroy(site)
+        wait_for("the group that had its only copy there is deleted", PATIENCE_S, lambda: self.fleet.run(
+            *self.fleet.admin(self.fleet.running()[0]), "group", "delete", f"only-{site}", "--lost", "--force")[0] == 0)
         self.fleet.settled()
         self.fleet.remove(site)
         self.add_beside(site)

@@ -1,0 +1,287 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Summaries of groups that are served elsewhere.
+ *
+ * Commands about the cluster run at any site, but a view says neither how large a group is nor why its
+ * move waits.  A command therefore asks the primaries of the groups that it concerns.  Only a few
+ * questions are outstanding at a time, because they share a connection with the leases.  The answers
+ * are kept for a few seconds, and no decision of the controller depends on them.
+ *
+ * The stores of one site have no links to each other, so another site relays their questions.
+ */
+#include "engine/ops/cluster_summary.h"
+
+#include <stdlib.h>
+
+#include "engine/base/err.h"
+#include "engine/ops/request.h"
+#include "proto/repl.h"
+
+#define OUTSTANDING_MAX 16U
+#define ANSWER_NS (500 * MS_NS)
+#define AWAIT_NS SEC_NS
+#define RECENT_NS (500 * MS_NS) /* a younger answer is not asked for again */
+#define KEEP_NS (10 * SEC_NS)
+
+struct entry {
+	struct entry *next;    /* in its bucket */
+	struct list_link link; /* in `queued` or `outstanding` */
+	struct uuid group;
+	uint32_t site;	     /* that is asked */
+	uint32_t relay_link; /* that waits for the answer; 0: none */
+	struct mono_ns asked, heard;
+	struct group_summary summary;
+};
+
+struct summary_table {
+	struct entry *buckets[UUID_BUCKETS];
+	struct list queued, outstanding;
+	uint32_t count, outstanding_count;
+	struct mono_ns used;
+};
+
+static uint64_t now_ns(const struct conductor *c)
+{
+	return clock_now(c->env->clock).v;
+}
+
+static struct entry *find(const struct conductor *c, const struct uuid *group)
+{
+	const struct summary_table *t = c->cluster->summaries;
+	struct entry *e = t != NULL ? t->buckets[uuid_bucket(group)] : NULL;
+
+	while (e != NULL && !uuid_equal(&e->group, group))
+		e = e->next;
+	return e;
+}
+
+void summary_free_all(struct conductor *c)
+{
+	struct summary_table *t = c->cluster != NULL ? c->cluster->summaries : NULL;
+
+	if (t == NULL)
+		return;
+	for (uint32_t i = 0; i < UUID_BUCKETS; i++) {
+		for (struct entry *e = t->buckets[i], *next; e != NULL; e = next) {
+			next = e->next;
+			free(e);
+		}
+	}
+	free(t);
+	c->cluster->summaries = NULL;
+}
+
+/* NULL without memory.  A full table has entries of deleted groups, and starts again. */
+static struct entry *add(struct conductor *c, const struct uuid *group)
+{
+	struct summary_table *t;
+	struct entry *e;
+
+	if (c->cluster->summaries != NULL && c->cluster->summaries->count == VG_COUNT_MAX)
+		summary_free_all(c);
+	t = c->cluster->summaries;
+	if (t == NULL) {
+		t = c->cluster->summaries = calloc(1, sizeof(*t));
+		if (t == NULL)
+			return NULL;
+		list_init(&t->queued);
+		list_init(&t->outstanding);
+	}
+	e = calloc(1, sizeof(*e));
+	if (e == NULL)
+		return NULL;
+	e->group = *group;
+	list_link_init(&e->link);
+	e->next = t->buckets[uuid_bucket(group)];
+	t->buckets[uuid_bucket(group)] = e;
+	t->count++;
+	return e;
+}
+
+/* --- asking --- */
+
+static void send_questions(struct conductor *c)
+{
+	struct summary_table *t = c->cluster->summaries;
+
+	while (t->outstanding_count < OUTSTANDING_MAX && !list_empty(&t->queued)) {
+		struct entry *e = container_of(list_pop_front(&t->queued), struct entry, link);
+		const struct peer_site *s = conductor_peer(c, e->site);
+		struct cursor out;
+
+		e->asked.v = now_ns(c);
+		list_push_back(&t->outstanding, &e->link);
+		t->outstanding_count++;
+		cluster_message_begin(c, CLUSTER_SUMMARY_ASK, &out);
+		put_bytes(&out, e->group.b, sizeof(e->group.b));
+		put_u8(&out, e->relay_link != 0);
+		for (uint32_t shard = 0; s != NULL && shard < s->link_count; shard++)
+			cluster_message_send(c, &out, s->links[shard].link);
+	}
+}
+
+static void end_question(struct conductor *c, struct entry *e)
+{
+	struct summary_table *t = c->cluster->summaries;
+
+	list_remove(&e->link);
+	e->asked.v = 0;
+	e->relay_link = 0;
+	t->outstanding_count--;
+	send_questions(c);
+	if (t->outstanding_count == 0)
+		conductor_wake_requests(c);
+}
+
+static void enqueue(struct conductor *c, const struct uuid *group, uint32_t site,
+		    uint32_t relay_link)
+{
+	struct entry *e = find(c, group);
+
+	if (e == NULL && (e = add(c, group)) == NULL)
+		return;
+	c->cluster->summaries->used.v = now_ns(c);
+	if (relay_link != 0)
+		e->relay_link = relay_link;
+	if (list_linked(&e->link))
+		return;
+	e->site = site;
+	list_push_back(&c->cluster->summaries->queued, &e->link);
+	send_questions(c);
+}
+
+static const struct entry *find_answer(const struct conductor *c, const struct vg_view *v,
+				       uint64_t age_ns)
+{
+	const struct entry *e = find(c, &v->vg);
+
+	return e != NULL && e->heard.v != 0 && now_ns(c) - e->heard.v <= age_ns ? e : NULL;
+}
+
+void summary_request(struct conductor *c, const struct vg_view *v)
+{
+	const struct entry *recent = find_answer(c, v, RECENT_NS);
+	bool at_this_site = v->primary == c->o.site;
+
+	if ((at_this_site && shard_may_act(c, &v->vg)) ||
+	    (recent != NULL && recent->summary.cfg == v->cfg))
+		return;
+	for (const struct peer_site *s = c->peers; s < c->peers + c->peer_count; s++) {
+		if ((at_this_site ? !conductor_site_is_distant(c, s->site)
+				  : s->site == v->primary) &&
+		    peer_is_connected(s) && (s->features & REPL_FEATURE_SUMMARY) != 0) {
+			enqueue(c, &v->vg, s->site, 0);
+			return;
+		}
+	}
+}
+
+int summary_await(struct conductor_request *r, struct mono_ns since)
+{
+	const struct summary_table *t = r->c->cluster->summaries;
+	uint64_t now = now_ns(r->c);
+
+	if (t == NULL || t->outstanding_count == 0 || now >= since.v + AWAIT_NS ||
+	    now + SEC_NS / 2 >= request_state(r)->deadline.v)
+		return 0;
+	return -ERR_AGAIN;
+}
+
+void summary_progress(struct conductor *c)
+{
+	const struct summary_table *t = c->cluster->summaries;
+
+	if (t != NULL && now_ns(c) > t->used.v + KEEP_NS) {
+		summary_free_all(c);
+		return;
+	}
+	while (t != NULL && t->outstanding_count != 0) {
+		struct entry *e = container_of(list_first(&t->outstanding), struct entry, link);
+
+		if (now_ns(c) < e->asked.v + ANSWER_NS)
+			return;
+		end_question(c, e);
+	}
+}
+
+const struct group_summary *summary_of(const struct conductor *c, const struct vg_view *v)
+{
+	const struct entry *e = find_answer(c, v, KEEP_NS);
+
+	return e != NULL && e->summary.cfg == v->cfg ? &e->summary : NULL;
+}
+
+uint64_t summary_bytes(struct conductor *c, const struct vg_view *v)
+{
+	const struct group *g = conductor_group(c, &v->vg);
+	const struct entry *e = find_answer(c, v, KEEP_NS);
+
+	return e != NULL && (g == NULL || g->open_epoch == 0) ? e->summary.bytes
+							      : cluster_group_bytes(g);
+}
+
+/* --- answering --- */
+
+static void send_answer(struct conductor *c, const struct uuid *group,
+			const struct group_summary *s, uint32_t link)
+{
+	struct cursor out;
+
+	cluster_message_begin(c, CLUSTER_SUMMARY_ANSWER, &out);
+	put_bytes(&out, group->b, sizeof(group->b));
+	put_u64(&out, s->cfg);
+	put_u64(&out, s->bytes);
+	put_u8(&out, s->blocked);
+	put_bytes(&out, s->text, strlen(s->text));
+	cluster_message_send(c, &out, link);
+}
+
+void summary_asked(struct conductor *c, const struct link_msg *m, struct cursor *in)
+{
+	const struct vg_view *v;
+	const struct group *g;
+	struct group_summary s;
+	struct uuid group;
+	bool relayed;
+
+	get_bytes(in, group.b, sizeof(group.b));
+	relayed = get_u8(in) != 0;
+	v = cursor_ok(in) ? authority_view(c->site.authority, &group) : NULL;
+	if (v == NULL)
+		return;
+	if (v->primary == m->site && !relayed)
+		enqueue(c, &group, m->site, repl_link(m->site, m->shard));
+	g = conductor_group(c, &group);
+	if (v->primary != c->o.site || g == NULL || !shard_may_act(c, &group))
+		return;
+	s.cfg = g->view.cfg;
+	s.bytes = cluster_group_bytes(g);
+	s.blocked = cluster_describe(g, s.text, sizeof(s.text)) == GROUP_RELOCATION_BLOCKED;
+	send_answer(c, &group, &s, repl_link(m->site, m->shard));
+}
+
+void summary_answered(struct conductor *c, const struct link_msg *m, struct cursor *in)
+{
+	struct group_summary s = {0};
+	struct uuid group;
+	struct entry *e;
+
+	get_bytes(in, group.b, sizeof(group.b));
+	s.cfg = get_u64(in);
+	s.bytes = get_u64(in);
+	s.blocked = get_u8(in) != 0;
+	e = cursor_ok(in) ? find(c, &group) : NULL;
+	if (e == NULL || e->site != m->site)
+		return;
+	for (size_t i = 0; i + 1 < sizeof(s.text) && cursor_left(in) != 0; i++) {
+		uint8_t byte = get_u8(in);
+
+		s.text[i] = (char)(byte >= ' ' && byte <= '~' ? byte : '?');
+	}
+	e->summary = s;
+	e->heard.v = now_ns(c);
+	if (e->relay_link != 0)
+		send_answer(c, &group, &s, e->relay_link);
+	if (e->asked.v != 0)
+		end_question(c, e);
+}

@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What a shard can tell about a group that is served elsewhere; see cluster_summary.c. */
+#ifndef TS_OPS_CLUSTER_SUMMARY_H
+#define TS_OPS_CLUSTER_SUMMARY_H
+
+#include "engine/ops/cluster.h"
+
+struct group_summary {
+	uint64_t cfg;	/* of the view to which `blocked` and `text` apply */
+	uint64_t bytes; /* that another copy needs */
+	bool blocked;
+	char text[RELOCATION_TEXT_BYTES];
+};
+
+/* Ask the group's primary, unless that is this shard or has just answered. */
+void summary_request(struct conductor *c, const struct vg_view *v);
+/* -ERR_AGAIN while answers are outstanding, for at most a second after `since`. */
+MUST_CHECK int summary_await(struct conductor_request *r, struct mono_ns since);
+/* NULL unless the primary has recently described the group in this view. */
+const struct group_summary *summary_of(const struct conductor *c, const struct vg_view *v);
+/* The space that another copy needs, from the primary or the local replica.  0: unknown. */
+uint64_t summary_bytes(struct conductor *c, const struct vg_view *v);
+
+void summary_asked(struct conductor *c, const struct link_msg *m, struct cursor *in);
+void summary_answered(struct conductor *c, const struct link_msg *m, struct cursor *in);
+void summary_progress(struct conductor *c);
+void summary_free_all(struct conductor *c);
+
+#endif
