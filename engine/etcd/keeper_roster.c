@@ -114,8 +114,10 @@ static void propose(struct keeper *k, const struct roster *next)
 				 {.key = groups, .mod = k->revision, .none_after = true}};
 	char *value = value_roster(next);
 	struct wire_change change = {key, value, value != NULL ? strlen(value) : 0};
+	const struct roster_site *kept = roster_named(next, k->roster.request.ask.name);
 	bool removes = k->roster.request.ask.ticket != 0 &&
-		       k->roster.request.ask.kind == MEMBERS_SITE_REMOVE;
+		       k->roster.request.ask.kind == MEMBERS_SITE_REMOVE &&
+		       (kept == NULL || kept->leaving);
 	struct keeper_call *call;
 
 	keeper_roster_key(k, key);

@@ -796,7 +796,7 @@ START_TEST(of_a_removal_and_a_new_replica_that_cross_one_fails)
 	fake_etcd_answer(&w->etcd, call[1 - _i]);
 	give_back(w, west, call[0]);
 	give_back(w, east, call[1]);
-	for (uint32_t i = 0; i < 2; i++)
+	for (uint32_t i = 0; i < (_i == 0 ? 3 : 2); i++) /* a refusal takes a transaction of its own */
 		pass(w, 1000);
 	ck_assert(east->status.change.done);
 	ck_assert_int_eq(east->status.change.rc, _i == 0 ? -ERR_IN_USE : 0);
