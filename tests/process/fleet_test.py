@@ -73,7 +73,7 @@ def a_distant_site_joins_and_is_not_chosen():
         expect("a mistyped site is not blamed on the group", "site add" in doc["error"]["hint"], doc)
         fleet.kill(fleet.placement()["h"]["peer"])
         wait_for("a site without a replica explains the missing copy", PATIENCE_S, lambda: any(
-            g["name"] == "h" and "lacks a copy" in (g["note"] or "") for g in fleet.report("c1")["groups"]))
+            g["name"] == "h" and "rebuilds are off" in (g["note"] or "") for g in fleet.report("c1")["groups"]))
 
 
 def both_sites_that_the_clients_knew_are_replaced():
