@@ -328,6 +328,11 @@ static void step_group(struct group *g, struct pass *pass)
 	facts.declined = own->target.declined;
 	gather_replicas(g, &facts);
 	plan_step(&pass->facts.plan, &facts, &step);
+	if (step.action == PLAN_START && !was_asking) {
+		/* One command can multiply the size, so a copy does not start from an estimate. */
+		facts.bytes = own->bytes = cluster_group_bytes(g);
+		plan_step(&pass->facts.plan, &facts, &step);
+	}
 	carry_out(g, &step, facts.bytes);
 	record_step(g, pass, &step);
 	pass->outgoing = facts.outgoing + is_sending(g);

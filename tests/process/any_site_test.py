@@ -22,6 +22,14 @@ def create_thick(fleet, site, group, *options):
     fleet.ctl(site, "volume", "create", f"{group}/db", "--size", "140MiB", "--reserve")
 
 
+def fill(fleet, full):
+    """Leave no room at `full`, and wait for the other sites: a command accepts a report that is half a second old."""
+    create_thick(fleet, full, "filler")
+    wait_for(f"every site knows that {full} is full", PATIENCE_S, lambda: all(
+        0 < (s["writable"] or 0) < 140 << 20
+        for site in fleet.sites for s in fleet.report(site)["sites"] if s["name"] == full))
+
+
 def wait_blocked(fleet, site, group, cause):
     wait_for(f"{site} says of {group}: {cause}", PATIENCE_S, lambda: any(
         g["name"] == group and g["blocked"] and cause in g["note"] for g in fleet.report(site)["groups"]))
@@ -29,7 +37,7 @@ def wait_blocked(fleet, site, group, cause):
 
 def every_site_knows_that_a_group_does_not_fit():
     with Fleet(sys.argv[1], sites=SIX[:4]) as fleet:
-        create_thick(fleet, "b2", "filler")
+        fill(fleet, "b2")
         create_thick(fleet, "a1", "g", "--copies", "2", "--sync", "b1", "--rebuild-after", "1s")
         for site in fleet.sites:
             for command in ("group", "move", "g"), ("site", "drain", "b1", "--dry-run"):
@@ -42,7 +50,7 @@ def every_site_knows_that_a_group_does_not_fit():
 def a_drain_knows_the_groups_of_every_store():
     with Fleet(sys.argv[1], sites=SIX[:2]) as fleet:
         config, second = fleet.root / "a1/twinshored.yaml", fleet.root / "a1/store2"
-        create_thick(fleet, "b1", "filler")
+        fill(fleet, "b1")
         create_thick(fleet, "a1", "g", "--copies", "1", "--primary", "a1")
         fleet.kill("a1")
         fleet.twinshore("store", "format", second, "--size", fleet.size)
