@@ -105,6 +105,7 @@ struct map {
 	uint32_t pages; /* in memory */
 	uint32_t loads; /* leaf_loads that have not fired */
 	bool reads_pairs; /* the last leaf that was read lay just after its address page */
+	bool borrowed; /* its tree can be freed while its pages are still cached */
 	struct cpage *root_page;
 	struct disk_inner_entry root; /* as of the last write-out */
 	uint64_t used_blocks;

@@ -395,6 +395,7 @@ static struct map *snapshot_map_get(struct donors *d, const struct volume_root *
 		*found = (struct snapshot_map){.root = root->root, .root_crc = root->root_crc};
 		if (map_open(d->s, root, &found->map) < 0)
 			return NULL;
+		found->map->borrowed = true;
 	}
 	found->users++;
 	found->last_use = ++d->uses;

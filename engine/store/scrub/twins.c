@@ -5,6 +5,7 @@
  * Invariants.  TW1 What a clean page in memory says is what belongs in its place.  Else a copy counts that is whole by
  *                  itself; of two that are, the one of the newer checkpoint; of one age, neither is touched.
  *                  A copy that is too old for its parent is never served: who reads compares with the parent.
+ *                  A cached page does not count if its map is borrowed, or if the disk has a newer one.
  *              TW2 Nothing is written but to the place of a page in use, and to that of its second copy when no
  *                  page has it, in what is durable either.  In the worker's turn this does not change.
  *              TW3 It is repaired when it was read back and is right.
@@ -190,10 +191,15 @@ static const uint8_t *page_in_memory(const struct twins *t, uint64_t page)
 		const struct cpage *p = &c->pages[i].page;
 
 		if (p->map != NULL && p->address == page && !p->dirty && !p->loading &&
-		    page_is_whole(p->image, page, &t->s->uuid))
+		    !p->map->borrowed && page_is_whole(p->image, page, &t->s->uuid))
 			return p->image;
 	}
 	return NULL;
+}
+
+static uint64_t birth_of(const uint8_t *page)
+{
+	return ((const struct disk_page *)(const void *)page)->birth;
 }
 
 static void fix_add(struct twins *t, uint64_t at, uint64_t page, const uint8_t *good, bool was_bad)
@@ -217,8 +223,7 @@ static void page_judge(struct twins *t, uint64_t page, const uint8_t *is, const 
 	if (whole && (copy == NULL || memcmp(is, copy, PAGE_BYTES) == 0))
 		return;
 	if (whole && copy_whole) {
-		uint64_t a = ((const struct disk_page *)(const void *)is)->birth;
-		uint64_t b = ((const struct disk_page *)(const void *)copy)->birth;
+		uint64_t a = birth_of(is), b = birth_of(copy);
 
 		good = a > b ? is : a < b ? copy : NULL;
 	} else if (copy_whole) {
@@ -227,7 +232,8 @@ static void page_judge(struct twins *t, uint64_t page, const uint8_t *is, const 
 	if (!whole || copy_whole) {
 		const uint8_t *known = page_in_memory(t, page);
 
-		good = known != NULL ? known : good;
+		if (known != NULL && (good == NULL || birth_of(known) >= birth_of(good)))
+			good = known;
 	}
 	if (good == NULL) {
 		t->q->bad += !whole;

@@ -182,6 +182,37 @@ START_TEST(an_older_page_in_its_place_is_not_believed)
 }
 END_TEST
 
+/* The cache has a freed page whose address is in use again, since a later checkpoint or the same one. */
+START_TEST(a_freed_page_in_the_cache_repairs_nothing)
+{
+	struct rb *b = worked(45, 0);
+	uint32_t first, second, n = 0;
+
+	rb_check_content(b);
+	for (uint32_t i = 0; i < b->store->cache->page_count && n < 3; i++) {
+		struct cpage *p = &b->store->cache->pages[i].page;
+		struct page_name name = {.address = p->address, .kind = PAGE_LEAF};
+
+		if (p->map == NULL || p->dirty || p->level != 0 || p->address == DISK_NONE)
+			continue;
+		p->map->borrowed = _i == 1;
+		name.index = p->index + 1;
+		page_seal(p->image, &name, p->birth - (_i == 0), &b->store->uuid);
+		sim_disk_flip(b->f->sim_disk, p->address + 200, 2);
+		b->store->cache->opts.page_suspect(b->store, p->address);
+		n++;
+	}
+	ck_assert_uint_eq(n, 3);
+	fake_run_for(b->f, SEC_NS);
+	bad_count(b, &first, &second);
+	ck_assert_uint_eq(first + second, 0);
+	rb_crash(b);
+	ck_assert_int_eq(rb_reopen(b), 0);
+	rb_check_content(b);
+	rb_close(&b);
+}
+END_TEST
+
 /* As a store that was written before there were any. */
 START_TEST(a_scrub_heals_pages_in_memory_and_gives_second_copies_to_all)
 {
@@ -291,6 +322,7 @@ int main(void)
 	tcase_add_test(c, each_page_has_a_second_copy);
 	tcase_add_test(c, a_rotten_page_is_read_from_its_second_copy_and_written_again);
 	tcase_add_test(c, an_older_page_in_its_place_is_not_believed);
+	tcase_add_loop_test(c, a_freed_page_in_the_cache_repairs_nothing, 0, 2);
 	tcase_add_test(c, a_scrub_heals_pages_in_memory_and_gives_second_copies_to_all);
 	tcase_add_test(c, a_page_that_is_bad_in_both_places_is_an_error_and_is_counted);
 	tcase_add_test(c, a_store_that_writes_pages_once_is_found);
