@@ -59,15 +59,20 @@ def end_in_order(signum, _frame):
 def wait_for(what, seconds, check, eager=False):
     """Poll check() until it is true; its last value. The deadline is far beyond what is usual.
 
-    Objects reach other sites asynchronously, so NotFound counts as false.
+    Objects reach other sites asynchronously, and a site answers before it lists all of them.  A check that
+    looks into something absent therefore counts as false, and is reported if it still does so at the deadline.
     """
     begun = time.monotonic()
     end = begun + seconds
     while True:
         try:
             value, cause = check(), ""
-        except NotFound as e:
-            value, cause = None, f": {e}"
+        except (NotFound, LookupError, StopIteration) as e:
+            value, cause = None, f": {e!r}"
+        except (TypeError, AttributeError) as e:
+            if "NoneType" not in str(e):
+                raise
+            value, cause = None, f": {e!r}"
         if value:
             return value
         if time.monotonic() > end:
