@@ -87,6 +87,7 @@ enum store_mutant {
 	STORE_MUTANT_BLOCK_UNCOUNTED, /* a copied leaf takes no references to its single blocks */
 	STORE_MUTANT_DISCARD_EARLY,    /* space is discarded while a checkpoint or record refers to it */
 	STORE_MUTANT_DISCARD_UNFENCED, /* space is written while its discard is in flight */
+	STORE_MUTANT_REPAIR_FREED,     /* a page is repaired from the cached image of a freed one */
 };
 
 /*

@@ -21,6 +21,7 @@
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/store/space/space_tables.h"
 #include "engine/store/state/store_state.h"
 
@@ -191,7 +192,8 @@ static const uint8_t *page_in_memory(const struct twins *t, uint64_t page)
 		const struct cpage *p = &c->pages[i].page;
 
 		if (p->map != NULL && p->address == page && !p->dirty && !p->loading &&
-		    !p->map->borrowed && page_is_whole(p->image, page, &t->s->uuid))
+		    (!p->map->borrowed || SEEDED_BUG(t->s->opts.mutant, STORE_MUTANT_REPAIR_FREED)) &&
+		    page_is_whole(p->image, page, &t->s->uuid))
 			return p->image;
 	}
 	return NULL;

@@ -9,9 +9,10 @@
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
 #include "engine/store/repair.h"
+#include "engine/store/replica/donors.h"
 #include "engine/store/scrub.h"
 #include "engine/store/state/store_state.h"
-#include "tests/unit/store/replica_bench.h"
+#include "tests/unit/store/snapshot_bench.h"
 
 #define FAST (1ull << 40)
 #define PAGES_MAX 512u
@@ -182,37 +183,6 @@ START_TEST(an_older_page_in_its_place_is_not_believed)
 }
 END_TEST
 
-/* The cache has a freed page whose address is in use again, since a later checkpoint or the same one. */
-START_TEST(a_freed_page_in_the_cache_repairs_nothing)
-{
-	struct rb *b = worked(45, 0);
-	uint32_t first, second, n = 0;
-
-	rb_check_content(b);
-	for (uint32_t i = 0; i < b->store->cache->page_count && n < 3; i++) {
-		struct cpage *p = &b->store->cache->pages[i].page;
-		struct page_name name = {.address = p->address, .kind = PAGE_LEAF};
-
-		if (p->map == NULL || p->dirty || p->level != 0 || p->address == DISK_NONE)
-			continue;
-		p->map->borrowed = _i == 1;
-		name.index = p->index + 1;
-		page_seal(p->image, &name, p->birth - (_i == 0), &b->store->uuid);
-		sim_disk_flip(b->f->sim_disk, p->address + 200, 2);
-		b->store->cache->opts.page_suspect(b->store, p->address);
-		n++;
-	}
-	ck_assert_uint_eq(n, 3);
-	fake_run_for(b->f, SEC_NS);
-	bad_count(b, &first, &second);
-	ck_assert_uint_eq(first + second, 0);
-	rb_crash(b);
-	ck_assert_int_eq(rb_reopen(b), 0);
-	rb_check_content(b);
-	rb_close(&b);
-}
-END_TEST
-
 /* As a store that was written before there were any. */
 START_TEST(a_scrub_heals_pages_in_memory_and_gives_second_copies_to_all)
 {
@@ -311,6 +281,67 @@ START_TEST(a_store_that_writes_pages_once_is_found)
 }
 END_TEST
 
+/* Pages rot while the cache has freed ones at their addresses: borrowed ones of the same age, or older ones. */
+static uint32_t errors_after_repair(bool borrowed, uint32_t mutant)
+{
+	struct rb *b = worked(45, mutant);
+	uint32_t first, second, errors, n = 0;
+
+	rb_check_content(b);
+	for (uint32_t i = 0; i < b->store->cache->page_count && n < 3; i++) {
+		struct cpage *p = &b->store->cache->pages[i].page;
+		struct page_name name = {.address = p->address, .kind = PAGE_LEAF};
+
+		if (p->map == NULL || p->dirty || p->level != 0 || p->address == DISK_NONE)
+			continue;
+		p->map->borrowed = borrowed;
+		name.index = p->index + 1;
+		page_seal(p->image, &name, p->birth - !borrowed, &b->store->uuid);
+		sim_disk_flip(b->f->sim_disk, p->address + 200, 2);
+		b->store->cache->opts.page_suspect(b->store, p->address);
+		n++;
+	}
+	ck_assert_uint_eq(n, 3);
+	fake_run_for(b->f, SEC_NS);
+	bad_count(b, &first, &second);
+	ck_assert_uint_eq(first + second, 0);
+	rb_crash(b);
+	ck_assert_int_eq(rb_reopen(b), 0);
+	errors = errors_of_reads(b);
+	rb_close(&b);
+	return errors;
+}
+
+START_TEST(a_freed_page_in_the_cache_repairs_nothing)
+{
+	ck_assert_uint_eq(errors_after_repair(false, 0), 0);
+	ck_assert_uint_eq(errors_after_repair(true, 0), 0);
+	ck_assert_uint_gt(errors_after_repair(true, STORE_MUTANT_REPAIR_FREED), 0);
+}
+END_TEST
+
+START_TEST(the_map_of_a_donor_snapshot_is_borrowed)
+{
+	struct rb *b = worked(47, 0);
+	struct donor_id id = {.group = b->group, .snapshot = sb_uuid(1)};
+	struct replica_volume volumes[RB_VOLUMES];
+	struct donors *donors;
+	struct donor donor;
+
+	ck_assert_int_eq(sb_create(b, 1), 0);
+	rb_settle(b);
+	sb_check(b);
+	ck_assert_uint_gt(replica_volumes(b->r, volumes, RB_VOLUMES), 0);
+	id.volume = volumes[0].uuid;
+	ck_assert_int_eq(donors_open(b->store, &donors), 0);
+	ck_assert(donor_open(donors, &id, &(struct replica_import){.r = b->r}, &donor));
+	ck_assert(donor.map->borrowed);
+	donor_close(donors, &donor);
+	donors_close(&donors);
+	rb_close(&b);
+}
+END_TEST
+
 int main(void)
 {
 	Suite *s = suite_create("store/twins");
@@ -322,7 +353,8 @@ int main(void)
 	tcase_add_test(c, each_page_has_a_second_copy);
 	tcase_add_test(c, a_rotten_page_is_read_from_its_second_copy_and_written_again);
 	tcase_add_test(c, an_older_page_in_its_place_is_not_believed);
-	tcase_add_loop_test(c, a_freed_page_in_the_cache_repairs_nothing, 0, 2);
+	tcase_add_test(c, a_freed_page_in_the_cache_repairs_nothing);
+	tcase_add_test(c, the_map_of_a_donor_snapshot_is_borrowed);
 	tcase_add_test(c, a_scrub_heals_pages_in_memory_and_gives_second_copies_to_all);
 	tcase_add_test(c, a_page_that_is_bad_in_both_places_is_an_error_and_is_counted);
 	tcase_add_test(c, a_store_that_writes_pages_once_is_found);
