@@ -20,6 +20,7 @@
 #define DISK_SLOWDOWN 40u	     /* a saturating client then costs few events */
 #define TINY_MEMORY_BYTES (4u << 20) /* of a store */
 #define METADATA_BYTES_MAX (256u << 10)
+#define UNKNOWN_COPY_NS (600 * SEC_NS)
 
 static bool all_in_sync(struct sim *s)
 {
@@ -105,6 +106,17 @@ static bool stores_are_empty(struct sim *s)
 	return true;
 }
 
+/* A site that missed a group's deletion keeps its unfinished copy until no peer has named it for long. */
+static void outwait_unfinished_copies(struct sim *s)
+{
+	for (uint64_t end = s->w->now + OPS_PATIENCE_NS; s->w->now < end;)
+		if (stores_are_empty(s) || !sim_run(s, 100 * MS_NS, NULL))
+			return;
+	for (struct sim_site *x = s->sites; x < s->sites + SIM_SITES; x++)
+		if (sim_site_serving(x) && replica_next_staging(site_store(x->site), NULL) != NULL)
+			(void)sim_run(s, UNKNOWN_COPY_NS - OPS_PATIENCE_NS, NULL);
+}
+
 static void eventually(struct sim *s, bool (*holds)(struct sim *s), const char *what)
 {
 	uint64_t end = s->w->now + OPS_PATIENCE_NS;
@@ -180,6 +192,7 @@ static void operate(struct ops *o, uint64_t seed)
 	ops_group_delete(o, OPS_OBJECTS);
 	s->group_known = false; /* its invariants end here */
 	ops_group_delete(o, "g");
+	outwait_unfinished_copies(s);
 	eventually(s, stores_are_empty, "all space is free");
 }
 
