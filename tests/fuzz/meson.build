@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-# Instrumented sources, not the libraries of the engine.  Run: nbd_server_fuzz -max_len=4096 CORPUS
+# The sources under test are instrumented; the engine's libraries supply whatever else they call.
+# Run: nbd_server_fuzz -max_len=4096 CORPUS
 fuzz_args = ['-fsanitize=fuzzer,address,undefined', '-fno-sanitize-recover=all', '-DTS_SLOW_ASSERTS']
 fuzz_base = static_library('ts_fuzz_base', base_sources, include_directories: root_inc, dependencies: [dep_isal, dep_jansson, dep_zstd],
                            c_args: fuzz_args)
@@ -7,7 +8,7 @@ fuzz_nbd = static_library('ts_fuzz_nbd', '../unit/nbd/fake_volume.c', nbd_source
                           dependencies: [dep_isal, dep_jansson, dep_zstd], c_args: fuzz_args)
 foreach name : ['nbd_handshake_fuzz', 'nbd_server_fuzz']
   executable(name, name + '.c', link_with: [fuzz_nbd, fuzz_base],
-             include_directories: root_inc, dependencies: [dep_isal, dep_jansson, dep_zstd], c_args: fuzz_args, link_args: fuzz_args,
+             include_directories: root_inc, dependencies: proto_dep, c_args: fuzz_args, link_args: fuzz_args,
              build_by_default: true)
 endforeach
 fuzz_extension = files('../../proto/labels.c', '../../proto/record_extension.c', '../../proto/volume_options.c')
@@ -26,16 +27,17 @@ executable('archive_fuzz', 'archive_fuzz.c', fuzz_extension, files('../../proto/
 executable('repl_fuzz', 'repl_fuzz.c', files('../../proto/repl.c', '../../proto/volume_options.c', '../../engine/repl/link.c'), link_with: fuzz_base,
            include_directories: root_inc, dependencies: [dep_isal, dep_jansson, dep_zstd], c_args: fuzz_args, link_args: fuzz_args,
            build_by_default: true)
-executable('quorum_fuzz', 'quorum_fuzz.c',
+fuzz_tables = files('../../engine/quorum/fsm_table.c', '../../engine/quorum/roster.c')
+executable('quorum_fuzz', 'quorum_fuzz.c', fuzz_tables,
            files('../../proto/quorum.c', '../../engine/quorum/consensus.c', '../../engine/quorum/consensus_members.c',
                  '../../engine/quorum/raft_conf.c', '../../engine/quorum/fsm.c',
                  '../../engine/quorum/fsm_codec.c', '../../engine/quorum/memlog.c'), link_with: fuzz_base,
-           include_directories: root_inc, dependencies: [dep_isal, dep_jansson, dep_zstd, dep_raft], c_args: fuzz_args, link_args: fuzz_args,
+           include_directories: root_inc, dependencies: quorum_dep, c_args: fuzz_args, link_args: fuzz_args,
            build_by_default: true)
-executable('etcd_fuzz', 'etcd_fuzz.c',
+executable('etcd_fuzz', 'etcd_fuzz.c', fuzz_tables,
            files('../../engine/etcd/base64.c', '../../engine/etcd/value.c', '../../engine/etcd/wire.c',
                  '../../engine/quorum/fsm.c', '../../engine/quorum/fsm_codec.c'), link_with: fuzz_base,
-           include_directories: root_inc, dependencies: [dep_isal, dep_jansson, dep_zstd, dep_jansson], c_args: fuzz_args, link_args: fuzz_args,
+           include_directories: root_inc, dependencies: etcd_dep, c_args: fuzz_args, link_args: fuzz_args,
            build_by_default: true)
 executable('store_fuzz', 'store_fuzz.c', files('../../proto/store.c', '../../engine/store/checkpoint/root_codec.c'), link_with: fuzz_base,
            include_directories: root_inc, dependencies: [dep_isal, dep_jansson, dep_zstd], c_args: fuzz_args, link_args: fuzz_args,
