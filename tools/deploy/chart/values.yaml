@@ -74,7 +74,8 @@ node:
   nodeSelector: {kubernetes.io/os: linux}
   tolerations:
     - operator: Exists
-  # Of the plugin and the supervisor. Set no limits: all I/O passes through the supervisor's pod.
+  # Of the plugin and the supervisor. All I/O passes through the supervisor's pod, so set no limits, and
+  # raise the CPU request if nodes run out of CPU: the pod's share is then proportional to it.
   resources:
     requests: {cpu: 10m, memory: 32Mi}
 
