@@ -53,11 +53,18 @@ uint64_t option_get(const struct option_field *f, const void *values)
 {
 	const void *p = (const char *)values + f->offset;
 
-	if (f->bytes <= 2)
-		return f->bytes == 0   ? 0
-		       : f->bytes == 1 ? *(const uint8_t *)p
-				       : *(const uint16_t *)p;
-	return f->bytes == 4 ? *(const uint32_t *)p : *(const uint64_t *)p;
+	switch (f->bytes) {
+	case 1:
+		return *(const uint8_t *)p;
+	case 2:
+		return *(const uint16_t *)p;
+	case 4:
+		return *(const uint32_t *)p;
+	case 8:
+		return *(const uint64_t *)p;
+	default:
+		return 0; /* an unused field, or text */
+	}
 }
 
 void option_set(const struct option_field *f, void *values, uint64_t number)
