@@ -111,6 +111,7 @@ int store_create(struct env *env, struct disk *disk, const struct store_opts *op
 	for (uint32_t i = 0; i < UUID_BUCKETS; i++)
 		list_init(&s->buckets[i]);
 	list_init(&s->ghosts);
+	list_init(&s->makers);
 	list_init(&s->stage_makers);
 	list_init(&s->shelvings);
 	list_init(&s->switches);
@@ -218,6 +219,7 @@ void store_free(struct store **sp)
 		free(e->waits);
 		free(e);
 	}
+	replica_makers_abandon(s);
 	free(s->by_index);
 	store_snapshots_close(s);
 	while ((link = list_pop_front(&s->ghosts)) != NULL) {

@@ -63,6 +63,7 @@ bool ledger_is_urgent(const struct store *s);
  * -ERR_TRIMMED, -ERR_RANGE, -ERR_INVALID (not of that place), -ERR_CORRUPT. */
 MUST_CHECK int replica_header_check(const struct replica *r, struct lsn lsn, const uint8_t *block,
 				    struct record_view *ret_view, struct record_chunks *ret_chunks);
+void replica_makers_abandon(struct store *s); /* frees unfinished creations */
 void stage_switches_abandon(struct store *s); /* stage.c: the world is dead */
 bool shelvings_wait(const struct store *s);   /* shelve.c: for a capture */
 void shelvings_run(struct store *s);

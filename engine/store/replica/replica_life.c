@@ -35,6 +35,7 @@ enum make_phase { MAKE_CLEAR, MAKE_BUILD, MAKE_DURABLE, MAKE_FOLD, MAKE_SHARE };
 
 struct replica_maker {
 	struct op op;
+	struct list_link all; /* store.makers */
 	struct store *s;
 	enum make_phase phase;
 	struct uuid group;
@@ -347,8 +348,21 @@ static void make_end(struct replica_maker *m, int rc)
 
 	if (rc == 0 && m->ret_staging != NULL)
 		*m->ret_staging = m->made;
+	list_remove(&m->all);
 	free(m);
 	completion_fire(done, rc);
+}
+
+void replica_makers_abandon(struct store *s)
+{
+	struct list_link *link;
+
+	while ((link = list_pop_front(&s->makers)) != NULL) {
+		struct replica_maker *m = container_of(link, struct replica_maker, all);
+
+		op_unqueue(&m->op);
+		free(m);
+	}
 }
 
 /* Where a staging replica from_own comes from: an earlier one for the same, or what is visible; NULL: nothing is here. */
@@ -460,6 +474,8 @@ static void make(struct store *s, const struct uuid *group, const char *name,
 	}
 	op_init(&m->op, store_env(s)->ready, make_step);
 	list_link_init(&m->sharing);
+	list_link_init(&m->all);
+	list_push_back(&s->makers, &m->all);
 	m->s = s;
 	m->group = *group;
 	memcpy(m->name, name, strnlen(name, NAME_BYTES_MAX));
