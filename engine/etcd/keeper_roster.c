@@ -89,7 +89,9 @@ void keeper_roster_read(struct keeper *k, const struct wire_answer *a, bool whol
 	if (whole)
 		k->roster.mod = 0;
 	k->roster.settled = false;
-	for (const struct wire_kv *kv = a->kv; kv < a->kv + a->kv_count; kv++) {
+	for (uint32_t i = 0; i < a->kv_count; i++) {
+		const struct wire_kv *kv = &a->kv[i];
+
 		if (strcmp(kv->key, key) != 0)
 			continue;
 		k->roster.mod = kv->mod;
