@@ -335,6 +335,7 @@ START_TEST(the_position_of_an_import_survives_a_power_cut_and_claims_only_stored
 	feed_frames(b, a, f, f->bytes / 8 * (uint32_t)(_i + 3));
 	replica_stage_progress_save(replica_next_staging(b->store, NULL), fake_arm(b->f, &wait));
 	ck_assert_int_eq(fake_wait(b->f, &wait), 0);
+	fake_crash(b->f); /* first, because writes in flight use the import's buffers */
 	archive_read_abandon(&a);
 	vb_crash(b);
 	vb_boot(b);

@@ -8,6 +8,18 @@
 #include "engine/quorum/fsm.h"
 #include "tests/sim/prng.h"
 
+/* There is padding between the members after `copies`. */
+static void check_same_config(const struct vg_config *a, const struct vg_config *b)
+{
+	ck_assert_mem_eq(a, b, offsetof(struct vg_config, copies) + sizeof(a->copies));
+	ck_assert_uint_eq(a->relocation.kind, b->relocation.kind);
+	ck_assert_uint_eq(a->relocation.from, b->relocation.from);
+	ck_assert_uint_eq(a->relocation.to, b->relocation.to);
+	ck_assert_uint_eq(a->rebuild_after_s, b->rebuild_after_s);
+	ck_assert_uint_eq(a->retired.count, b->retired.count);
+	ck_assert_mem_eq(a->retired.ids, b->retired.ids, sizeof(a->retired.ids));
+}
+
 static struct uuid uuid_of(uint8_t x)
 {
 	struct uuid u;
@@ -487,12 +499,12 @@ START_TEST(what_is_new_in_version_2_is_written_only_when_it_is_used)
 	ck_assert_uint_eq(data[4], 2);
 	ck_assert_int_eq(fsm_batch_decode(data, (uint32_t)n, back), 1);
 	ck_assert_int_eq(fsm_apply(f, &back[0], &v), 0);
-	ck_assert_int_eq(memcmp(&v.config, &c.config, sizeof(v.config)), 0);
+	check_same_config(&v.config, &c.config);
 	ck_assert_uint_eq(fsm_state_version(f), 2);
 	n = fsm_encode(f, data, sizeof(data));
 	ck_assert_uint_eq(data[4], 3);
 	ck_assert_int_eq(fsm_load(g, data, (uint32_t)n), 0);
-	ck_assert_int_eq(memcmp(&view(g, 1)->config, &c.config, sizeof(v.config)), 0);
+	check_same_config(&view(g, 1)->config, &c.config);
 	n = fsm_view_encode(&v, told);
 	ck_assert_int_eq(fsm_view_decode(told, (uint32_t)n, &v), 0);
 	ck_assert_uint_eq(v.config.bandwidth_to_min, 1080);
