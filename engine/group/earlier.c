@@ -314,6 +314,8 @@ static void asked(struct group *g, uint32_t site, const struct earlier_ask *a)
 			g->features->earlier.sites[place].progress.v = now_of(g);
 		g->features->earlier.sites[place].known = true;
 		g->features->earlier.sites[place].lacks = a->lacks;
+		if (a->lacks.count == 0 && site == g->view.config.relocation.to)
+			op_wake(&g->op); /* it may join now (PL11) */
 	}
 	answer(g, site, a->from);
 }

@@ -19,7 +19,9 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/group/features.h"
+#include "engine/plan/plan.h"
 #include "engine/store/snapshot_catalog.h"
 #include "proto/repl.h"
 
@@ -70,12 +72,27 @@ bool snapshot_sync_is_partner(const struct group *g, uint32_t site)
 	       (ps.features & FEATURES) == FEATURES;
 }
 
+/* PL11: if the target took over now, the snapshots that it lacks would stay behind. */
+static bool is_incomplete_target(const struct group *g, uint32_t site)
+{
+	const struct vg_relocation *r = &g->view.config.relocation;
+
+	return (r->kind == VG_RELOCATION_MOVE || r->kind == VG_RELOCATION_DRAIN ||
+		r->kind == VG_RELOCATION_REBALANCE) &&
+	       r->from == g->c->o.site && r->to == site && g->view.config.copies < 2 &&
+	       !group_site_has_snapshots(g, site) &&
+	       !SEEDED_BUG(g->c->o.mutant, PLAN_MUTANT_JOIN_INCOMPLETE);
+}
+
 bool snapshot_sync_holds_back(const struct group *g, uint32_t site)
 {
 	const struct snapshot_scan *s;
 
-	if (vg_in_isr(&g->view, site) || !snapshot_sync_is_partner(g, site) ||
-	    !replica_has_tombstones(group_replica(g)))
+	if (vg_in_isr(&g->view, site) || !snapshot_sync_is_partner(g, site))
+		return false;
+	if (is_incomplete_target(g, site))
+		return true;
+	if (!replica_has_tombstones(group_replica(g)))
 		return false;
 	s = scan_of(g, site);
 	return s == NULL || s->epoch != g->view.epoch ||

@@ -37,7 +37,7 @@ void snapshot_sync_progress(struct group *g);
 uint64_t snapshot_sync_next_ns(const struct group *g);
 /* Whether this site currently exchanges snapshots with `site`. */
 bool snapshot_sync_is_partner(const struct group *g, uint32_t site);
-/* Whether `site` must stay out of the in-sync set because it may list deleted snapshots. */
+/* Whether `site` must stay out of the in-sync set until its list of snapshots is reconciled. */
 bool snapshot_sync_holds_back(const struct group *g, uint32_t site);
 /* The next snapshot to copy and the site that has it; 0 if nothing is lacking. */
 uint32_t snapshot_sync_wanted(const struct group *g, struct earlier_one *ret);

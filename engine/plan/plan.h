@@ -32,6 +32,7 @@ enum plan_mutant {
 	PLAN_MUTANT_MOVE_BY_DROP,    /* PL7: a move drops the old replica first */
 	PLAN_MUTANT_EXCHANGE_BEHIND, /* R15: the newcomer need not have every write */
 	PLAN_MUTANT_EXCHANGE_SERVES, /* R15: writes continue during the proposal */
+	PLAN_MUTANT_JOIN_INCOMPLETE, /* PL11 */
 };
 
 enum site_mode { SITE_MODE_NORMAL, SITE_MODE_MAINTENANCE, SITE_MODE_DRAIN, SITE_MODES };

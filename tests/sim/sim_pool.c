@@ -65,8 +65,9 @@ static const char *const mutants[] = {"none",
 				      "move-by-drop",
 				      "exchange-behind",
 				      "exchange-serves",
+				      "join-incomplete",
 				      NULL};
-_Static_assert(ARRAY_COUNT(mutants) - 3 == PLAN_MUTANT_EXCHANGE_SERVES - PLAN_MUTANT_FIRST,
+_Static_assert(ARRAY_COUNT(mutants) - 3 == PLAN_MUTANT_JOIN_INCOMPLETE - PLAN_MUTANT_FIRST,
 	       "every seeded bug has a name");
 
 static uint32_t draw(struct run *r, uint32_t below)
@@ -107,6 +108,15 @@ static void check_limits(struct run *r)
 	}
 }
 
+static bool has_snapshot(struct conductor *c, const struct tracked *g)
+{
+	const struct replica *replica = conductor_replica(c, g->name);
+	struct snapshot_info info;
+
+	return replica != NULL && replica_snapshot_by_name(replica, "kept", &info) == 0 &&
+	       !info.missing;
+}
+
 static void take_view(struct run *r, struct tracked *g, const struct vg_view *v)
 {
 	const struct vg_relocation *was = &g->view.config.relocation, *now = &v->config.relocation;
@@ -122,6 +132,11 @@ static void take_view(struct run *r, struct tracked *g, const struct vg_view *v)
 		pool_fail(&r->pool, "both copies of %s are in one zone", g->name);
 	if (r->keeps_copies && vg_isr_count(v) < v->config.copies)
 		pool_fail(&r->pool, "%s has lost a copy in a planned move", g->name);
+	if (g == &r->groups[SINGLE] && now->to != 0 && vg_in_isr(v, now->to) &&
+	    pool_conductor(node_of(r, now->to)) != NULL &&
+	    !has_snapshot(pool_conductor(node_of(r, now->to)), g))
+		pool_fail(&r->pool, "site %u can take over %s without its snapshot", now->to,
+			  g->name);
 	g->copies_started += grew;
 	kinds[REBUILDS].count += grew && now->kind == VG_RELOCATION_REBUILD;
 	kinds[DRAINS].count += grew && now->kind == VG_RELOCATION_DRAIN;
@@ -643,18 +658,10 @@ static void storm(struct run *r)
 
 static const struct tracked *lacks_snapshot(struct run *r)
 {
-	struct snapshot_info info;
-
-	for (const struct tracked *g = r->groups; g < r->groups + GROUPS; g++) {
-		for (uint32_t i = 0; i < g->view.site_count; i++) {
-			const struct replica *replica = conductor_replica(
-				pool_conductor(node_of(r, g->view.site[i].id)), g->name);
-
-			if (replica == NULL ||
-			    replica_snapshot_by_name(replica, "kept", &info) < 0 || info.missing)
+	for (const struct tracked *g = r->groups; g < r->groups + GROUPS; g++)
+		for (uint32_t i = 0; i < g->view.site_count; i++)
+			if (!has_snapshot(pool_conductor(node_of(r, g->view.site[i].id)), g))
 				return g;
-		}
-	}
 	return NULL;
 }
 
