@@ -106,15 +106,21 @@ static bool stores_are_empty(struct sim *s)
 	return true;
 }
 
-/* A site that missed a group's deletion keeps its unfinished copy until no peer has named it for long. */
-static void outwait_unfinished_copies(struct sim *s)
+/* A site that missed a group's deletion keeps its unfinished copy until that expires. */
+static void await_empty_stores(struct sim *s)
 {
-	for (uint64_t end = s->w->now + OPS_PATIENCE_NS; s->w->now < end;)
-		if (stores_are_empty(s) || !sim_run(s, 100 * MS_NS, NULL))
-			return;
-	for (struct sim_site *x = s->sites; x < s->sites + SIM_SITES; x++)
-		if (sim_site_serving(x) && replica_next_staging(site_store(x->site), NULL) != NULL)
-			(void)sim_run(s, UNKNOWN_COPY_NS - OPS_PATIENCE_NS, NULL);
+	uint64_t end = s->w->now + OPS_PATIENCE_NS;
+
+	while (!stores_are_empty(s) && sim_run(s, 100 * MS_NS, NULL)) {
+		for (struct sim_site *x = s->sites; x < s->sites + SIM_SITES; x++)
+			if (s->w->now > end && sim_site_serving(x) &&
+			    replica_next_staging(site_store(x->site), NULL) != NULL) {
+				(void)sim_run(s, UNKNOWN_COPY_NS, NULL);
+				break;
+			}
+		if (s->w->now > end && !stores_are_empty(s))
+			sim_fail(s, "waited in vain until all space is free");
+	}
 }
 
 static void eventually(struct sim *s, bool (*holds)(struct sim *s), const char *what)
@@ -192,8 +198,7 @@ static void operate(struct ops *o, uint64_t seed)
 	ops_group_delete(o, OPS_OBJECTS);
 	s->group_known = false; /* its invariants end here */
 	ops_group_delete(o, "g");
-	outwait_unfinished_copies(s);
-	eventually(s, stores_are_empty, "all space is free");
+	await_empty_stores(s);
 }
 
 static void run(const struct runner_opts *opts, uint64_t seed, struct runner_result *ret)
