@@ -6,6 +6,7 @@ import json
 import os
 import pathlib
 import re
+import socket
 import sys
 
 from csi_client import NAMESPACE, volume_request
@@ -178,6 +179,42 @@ def a_pair_keeps_named_sites():
                    == [("east", "west", 0)] * 2, groups)
 
 
+def a_claim_waits_for_a_slow_local_site():
+    with DriverPool(sys.argv[1], size="128MiB") as pool, socket.socket(socket.AF_UNIX) as silent:
+        silent.bind(pool.path("east", "silent"))
+        silent.listen(128)
+        link = pathlib.Path(pool.path("east", "link"))
+        entry = pool.entry(local=True, home="east")
+        entry["sites"][0]["admin"] = f"unix:{link}"
+
+        def driver():
+            link.unlink(missing_ok=True)
+            link.symlink_to("silent")
+            return Controller(pool.build, entry)
+
+        def request(name):
+            return volume_request(name, 1 << 20, "block", parameters={NAMESPACE: name})
+
+        def is_primary(site, name):
+            volume = csi.CreateVolume(**request(name)).volume.volume_id
+            return pool.group(site, volume.split("/")[0])["role"] == "primary"
+
+        with driver() as csi:
+            csi.refuses("UNAVAILABLE", "CreateVolume", "local site east", **request("slow"))
+            link.unlink()
+            link.symlink_to("admin")
+            wait_for("the claim succeeds", 60, lambda: csi.code("CreateVolume", **request("slow")) == "OK")
+            expect("the local site is its primary", is_primary("east", "slow"))
+            csi.retry("DeleteVolume", volume_id=csi.volumes()[0])
+            pool.expect_empty()
+        with driver() as csi:
+            wait_for("the wait ends", 180, lambda: csi.code("CreateVolume", **request("cut")) == "OK")
+            expect("the other site is then the primary", is_primary("west", "cut"))
+        pool.kill("east")
+        with driver() as csi:
+            expect("nothing waits for a site that is down", is_primary("west", "down"))
+
+
 def older_sites_get_named_groups():
     older = os.environ.get("TS_OLDER_BUILD") or build_of(sys.argv[1], "0bc6048")
     if older is None:
@@ -195,5 +232,5 @@ if __name__ == "__main__":
     sys.exit(main(groups_spread_over_sites_that_the_driver_was_not_given,
                   preferences_choose_among_the_sites_that_can_take_a_group,
                   slow=(simultaneous_claims_spread_over_the_local_sites_of_one_zone, a_pair_keeps_named_sites,
-                        groups_are_found_at_any_of_many_sites),
+                        groups_are_found_at_any_of_many_sites, a_claim_waits_for_a_slow_local_site),
                   on_request=(older_sites_get_named_groups,)))

@@ -13,6 +13,8 @@
 
 #include "tools/csi/spread.h"
 
+#define LOCAL_SITE_WAIT_MS 60000u
+
 enum role { PRIMARY, SYNC, ASYNC };
 
 struct candidate {
@@ -155,6 +157,27 @@ static int no_site(struct call *call, const struct pool *pool, const char *role,
 			 pool->name, sites);
 }
 
+/*
+ * A group stays with its first primary, so one timeout must not send its I/O to the other data center.
+ * The claim waits while the remote site is still connected to the local one.
+ */
+static bool waits_for_local_site(struct call *call, const struct choice *choice)
+{
+	const struct placement *p = &choice->placement;
+	const struct candidate *local = &choice->candidates[0];
+	const Adm__ClusterSite *report;
+	Adm__Response *response;
+
+	if (!p->pool->marks_local || p->primary->local || local->reachable ||
+	    !is_eligible(choice->class, local, PRIMARY) ||
+	    !pool_site_began_timing_out(local->site, LOCAL_SITE_WAIT_MS) ||
+	    pool_call(call, p->pool, p->primary, REQUEST_OF(CLUSTER, cluster, .no_groups = true),
+		      ADM__RESPONSE__BODY_CLUSTER, &response) != 0)
+		return false;
+	report = spread_report(response->cluster, local->site->name);
+	return report != NULL && !streq(report->state, "down");
+}
+
 static int place_in_pool(struct call *call, struct choice *choice)
 {
 	const struct storage_class *class = choice->class;
@@ -198,6 +221,10 @@ static int place_in_pool(struct call *call, struct choice *choice)
 		return call_fail(call, GRPC_INVALID_ARGUMENT,
 				 "mode, rpo and async-bandwidth need an async site; "
 				 "set replication to async or both");
+	if (waits_for_local_site(call, choice))
+		return call_fail(call, GRPC_UNAVAILABLE,
+				 "pool %s: the local site %s is running but not responding",
+				 p->pool->name, p->pool->sites[0]->name);
 	return reachable ? 0 : GRPC_UNAVAILABLE; /* measure has recorded the cause */
 }
 

@@ -18,6 +18,7 @@
 #define PRIMARY_TIMEOUT_MS 15000u /* outlasts a failover */
 #define SITE_TIMEOUT_MS 5000u
 #define SKIP_MS 15000u
+#define SILENCE_GAP_MS 600000u /* timeouts further apart than this are separate outages */
 #define BORROW_SECONDS 30
 
 struct route {
@@ -28,6 +29,7 @@ struct route {
 	unsigned idle_count;
 	bool retired; /* it keeps no connection between requests */
 	_Atomic uint64_t skip_until_ms;
+	_Atomic uint64_t silent_since_ms; /* the first of consecutive timeouts, or 0 */
 };
 
 int engine_status(const char *code)
@@ -194,6 +196,27 @@ static void route_return(struct route *route, struct ts_client *client)
 	pthread_mutex_unlock(&route->mutex);
 }
 
+static void route_record(struct route *route, bool timed_out)
+{
+	uint64_t now_ms = monotonic_ms();
+
+	if (!timed_out) {
+		if (now_ms >= route->skip_until_ms)
+			route->silent_since_ms = 0;
+		return;
+	}
+	if (route->silent_since_ms == 0 || now_ms > route->skip_until_ms + SILENCE_GAP_MS)
+		route->silent_since_ms = now_ms;
+	route->skip_until_ms = now_ms + SKIP_MS;
+}
+
+bool pool_site_began_timing_out(const struct site *site, uint64_t within_ms)
+{
+	uint64_t since_ms = site->route->silent_since_ms;
+
+	return since_ms != 0 && monotonic_ms() - since_ms < within_ms;
+}
+
 /* Further responses are read and dropped, which keeps the connection usable. */
 static int exchange(struct call *call, struct ts_client *client, const Adm__Request *request,
 		    unsigned flags, Adm__Response **ret, struct ts_error *error)
@@ -234,6 +257,7 @@ static int converse(struct call *call, const struct pool *pool, const struct sit
 	uint64_t began_ms = monotonic_ms();
 	Adm__Response *response = NULL;
 	bool unseen = false; /* no reachable site has the group */
+	bool timed_out = false;
 	struct ts_error error;
 	int rc = 0;
 
@@ -247,9 +271,7 @@ static int converse(struct call *call, const struct pool *pool, const struct sit
 		unseen = site == NULL && ts_error_is(&error, "not_found") && error.incomplete;
 		if (ret_loss != NULL && error.detail != NULL && error.detail->loss != NULL)
 			*ret_loss = call_copy(call, &error.detail->loss->base);
-		if (site != NULL && error.detail == NULL &&
-		    monotonic_ms() - began_ms > SITE_TIMEOUT_MS / 2)
-			route->skip_until_ms = monotonic_ms() + SKIP_MS;
+		timed_out = error.detail == NULL && monotonic_ms() - began_ms > SITE_TIMEOUT_MS / 2;
 	} else if (site != NULL && !streq(ts_site_name(client), site->name)) {
 		rc = call_fail(
 			call, GRPC_INVALID_ARGUMENT,
@@ -260,6 +282,8 @@ static int converse(struct call *call, const struct pool *pool, const struct sit
 	} else if (response->body_case != body) {
 		rc = call_fail(call, GRPC_INTERNAL, "pool %s: unexpected response", pool->name);
 	}
+	if (site != NULL)
+		route_record(route, timed_out);
 	route_return(route, client);
 	if (ret != NULL)
 		*ret = response;

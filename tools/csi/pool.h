@@ -37,6 +37,9 @@ MUST_CHECK int pool_object(struct call *call, const struct pool *pool, Adm__Requ
 MUST_CHECK int pool_stream(struct call *call, const struct pool *pool, Adm__Request *request,
 			   int (*each)(const Adm__Response *response, void *arg), void *arg);
 
+/* Whether requests to the site are timing out, and the first of them did so within that time. */
+bool pool_site_began_timing_out(const struct site *site, uint64_t within_ms);
+
 /* The gRPC status for an error code of the admin protocol. */
 int engine_status(const char *code);
 
