@@ -133,7 +133,7 @@ void views_asked(struct conductor *c, const struct link_msg *m)
 {
 	struct conductor_peer *p = link_of(c, m->site, m->shard);
 
-	if (views_is_told(c) || p == NULL || !authority_status(c->site.authority)->ready)
+	if (views_is_told(c) || p == NULL)
 		return;
 	if (!p->wants_views)
 		c->gossip.views_next.v = 0;

@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A distant site may connect before the primary has loaded its groups.  That must not delay it. */
+#include <check.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "engine/group/group.h"
+#include "tests/sim/site_sim.h"
+
+static uint64_t counts[SIM_KINDS];
+static struct sim sim;
+static struct sim_site *const primary = &sim.sites[0], *const distant = &sim.sites[1];
+
+static bool primary_is_loaded(struct sim *s)
+{
+	return sim_site_serving(primary) && authority_is_loaded(site_authority(primary->site));
+}
+
+static bool distant_knows_the_group(struct sim *s)
+{
+	return authority_view_by_name(site_authority(distant->site), "new") != NULL;
+}
+
+START_TEST(a_group_created_after_a_slow_start_is_announced_at_once)
+{
+	struct conductor_request q = {.kind = REQUEST_GROUP_CREATE, .group = "new"};
+
+	sim = (struct sim){.kinds = counts, .no_quorum = true, .has_own = true};
+	sim_open(&sim, 1);
+	ck_assert_msg(sim_setup(&sim, 1U << 20), "%s", sim.what);
+	sim_site_crash(primary, WORLD_CRASH_KILL, MS_NS);
+	primary->qdisk->read_ns = (uint64_t)_i * 100 * MS_NS;
+	ck_assert(sim_run(&sim, 30 * SEC_NS, primary_is_loaded));
+
+	(void)snprintf(group_args(&q)->async_site, sizeof(group_args(&q)->async_site), "b");
+	ck_assert_msg(sim_request(&sim, &q, "creating the group"), "%s", sim.what);
+	ck_assert(sim_run(&sim, 50 * MS_NS, distant_knows_the_group));
+	sim_close(&sim);
+}
+END_TEST
+
+int main(void)
+{
+	Suite *suite = suite_create("startup");
+	TCase *cases = tcase_create("startup");
+	SRunner *runner = srunner_create(suite);
+	int failed;
+
+	tcase_set_timeout(cases, 120);
+	tcase_add_loop_test(cases, a_group_created_after_a_slow_start_is_announced_at_once, 2, 6);
+	suite_add_tcase(suite, cases);
+	srunner_run_all(runner, CK_NORMAL);
+	failed = srunner_ntests_failed(runner);
+	srunner_free(runner);
+	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}
