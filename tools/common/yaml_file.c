@@ -46,8 +46,9 @@ static const struct translation {
 
 char *file_load(struct region *r, const char *path, size_t *ret_bytes, struct ts_error *error)
 {
-	FILE *file = fopen(path, "re");
-	char *data = allocate(FILE_BYTES_MAX), *copy = NULL;
+	char *data = malloc(FILE_BYTES_MAX); /* not zeroed, so only the part read is resident */
+	FILE *file = data != NULL ? fopen(path, "re") : NULL;
+	char *copy = NULL;
 
 	*ret_bytes = file != NULL ? fread(data, 1, FILE_BYTES_MAX, file) : 0;
 	if (file == NULL || ferror(file))
