@@ -236,6 +236,7 @@ static int request_rename(struct conductor_request *r)
 	rc = request_group_refusal(r, g, r->group);
 	if (rc < 0)
 		return rc;
+	assert(g != NULL);
 	if (r->object == OBJECT_GROUP && strcmp(g->name, rename_args(r)->to) == 0)
 		return 0;
 	if (g->catalog.volumes_at.v != UINT64_MAX || group_is_rolling_back(g) ||

@@ -151,7 +151,7 @@ int64_t history_place_point(const struct catalog *c, const struct site_snapshots
 	for (const struct point *p = c->points; p < c->points + c->point_count; p++) {
 		const struct site_snapshot *local = snapshot_of(list, p);
 
-		if (local == s || (local == NULL && strcmp(p->info.group_id, group_id) != 0))
+		if (local != NULL ? local == s : strcmp(p->info.group_id, group_id) != 0)
 			continue;
 		if (is_later(p, local, s, now_s))
 			limit_ns = MIN(limit_ns, p->order_ns - 1);

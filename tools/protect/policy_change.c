@@ -118,7 +118,7 @@ static bool count_backups(struct change *c, struct loss *ret)
 
 static void describe_backups(struct change *c, char *ret, size_t bytes)
 {
-	struct retention_rule before, after = policy_backup_rule(c->new);
+	struct retention_rule before = {0}, after = policy_backup_rule(c->new);
 	struct loss loss = {0};
 
 	if (c->new->backup[0] == '\0')
