@@ -22,7 +22,7 @@ import tempfile
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "../process"))
 from alone import Alone, find_bin  # noqa: E402
-from cluster import Cluster, Failed, wait_for  # noqa: E402
+from cluster import Cluster, Failed, serves, wait_for  # noqa: E402
 
 PIECE = 65536
 
@@ -64,7 +64,7 @@ def write(site, volume):
 
 def serving(site, groups):
     found = {g["name"]: g for g in (site.status() or {}).get("groups", [])}
-    return all(found.get(name, {}).get("role") == "primary" for name in groups)
+    return all(serves(found.get(name)) for name in groups)
 
 
 def use(site, wanted):

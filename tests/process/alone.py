@@ -5,7 +5,7 @@ import os
 import signal
 import subprocess
 
-from cluster import Cluster, Failed, wait_for
+from cluster import Cluster, Failed, serves, wait_for
 
 
 def find_bin(build, name):
@@ -78,7 +78,7 @@ class Alone:
 
     def is_primary(self):
         for g in (self.status() or {}).get("groups", []):
-            if g["name"] == "pg" and g["role"] == "primary" and g["volumes"]:
+            if g["name"] == "pg" and serves(g) and g["volumes"]:
                 return g
         return None
 

@@ -81,6 +81,11 @@ def wait_for(what, seconds, check, eager=False):
         time.sleep(0.02 if eager or os.environ.get("TS_TIMING") else min(0.03 + (time.monotonic() - begun) / 3, 0.25))
 
 
+def serves(group):
+    """A new primary is suspended, and refuses clients, until the start of its epoch is durable."""
+    return bool(group) and group["role"] == "primary" and group["state"] not in ("suspended", "blocked")
+
+
 def watermark_files(directory):
     """The files in /dev/shm that belong to the stores below a directory."""
     return glob.glob(glob.escape("/dev/shm/twinshore" + os.path.realpath(directory).replace("/", "-")) + "-*")
@@ -411,7 +416,7 @@ class Cluster:
 
     def wait_serving(self, site, group="pg", seconds=30):
         return wait_for(f"{site} serves {group}", seconds,
-                        lambda: (lambda g: g if g and g["role"] == "primary" else None)(self.group(site, group)))
+                        lambda: (lambda g: g if serves(g) else None)(self.group(site, group)))
 
     def snapshots(self, site, group="pg"):
         """Those that this site has, by name."""

@@ -13,7 +13,7 @@ import sys
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from admin_values_test import encode  # noqa: E402
 from cases import main  # noqa: E402
-from cluster import wait_for  # noqa: E402
+from cluster import serves, wait_for  # noqa: E402
 from pool import AttachedWriter, Pool  # noqa: E402
 from previous_test import build_of  # noqa: E402
 from scenes import defer, expect  # noqa: E402
@@ -123,7 +123,7 @@ def groups_are_spread_and_refusals_name_each_site():
         rc, doc = c.run("east", "site", "safe-to-stop")
         expect("a second site cannot be stopped", rc != 0 and doc["loses_quorum"], doc)
         primary = wait_for("g0 is served", 60, lambda: next(
-            (s for s in ("east", "west") if (c.group(s, "g0") or {}).get("role") == "primary"), None))
+            (s for s in ("east", "west") if serves(c.group(s, "g0"))), None))
         c.wait_reason(primary, "g0", "will be replaced in")
         c.ctl(primary, "group", "set", "g0", "--rebuild-after", "1s")
         c.wait_reason(primary, "g0", "is in zone one")

@@ -12,7 +12,7 @@ import subprocess
 import sys
 
 from cases import MIB, Sites, main
-from cluster import wait_for
+from cluster import serves, wait_for
 from scenes import expect
 
 SCALE = float(os.environ.get("TS_SPACE_SCALE", "0.5"))
@@ -320,8 +320,7 @@ def idle_groups_take_little_space():
         expect("a group takes less than half a MiB", each < MIB / 2, each)
         wait_for("all are in sync", PATIENCE, lambda: all(g["state"] == "in-sync" for g in c.status("east")["groups"]))
         c.kill("east")
-        wait_for("west serves all groups", PATIENCE,
-                 lambda: all(g["role"] == "primary" for g in c.status("west")["groups"]))
+        wait_for("west serves all groups", PATIENCE, lambda: all(map(serves, c.status("west")["groups"])))
         c.start("east")
         list(pool.map(use, names))
         wait_for("all are in sync", PATIENCE, lambda: all(g["state"] == "in-sync" for g in c.status("west")["groups"]))
