@@ -61,6 +61,7 @@ class Received(Writes):
         self.expect("it does not serve alone", g["role"] != "primary", g)
         self.c.start(primary)
         site = wait_for("a primary", 60, self.c.primary)
+        self.c.wait_serving(site)
         r = subprocess.run(["qemu-io", "-r", "-f", "raw", "-c", "read -P 77 200M 1M", self.c.uri(site)], capture_output=True,
                            text=True, check=False, timeout=60)
         self.expect("what was flushed is there", r.returncode == 0 and "ailed" not in r.stdout + r.stderr, r.stdout + r.stderr)
