@@ -37,7 +37,7 @@ const char *object_path(const struct pass *p, const char *resource, const char *
 								    : "api/v1";
 
 	return format("/%s/namespaces/%s/%s%s%s", api, p->namespace, resource,
-		      is_set(name) ? "/" : "", name);
+		      is_set(name) ? "/" : "", or_else(name, ""));
 }
 
 json_t *object_cached(const struct pass *p, const char *resource, const char *name)
