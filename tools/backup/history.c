@@ -148,7 +148,8 @@ int64_t history_place_point(const struct catalog *c, const struct site_snapshots
 {
 	int64_t order_ns = time_ns, limit_ns = INT64_MAX;
 
-	for (const struct point *p = c->points; p < c->points + c->point_count; p++) {
+	for (size_t i = 0; i < c->point_count; i++) {
+		const struct point *p = &c->points[i];
 		const struct site_snapshot *local = snapshot_of(list, p);
 
 		if (local != NULL ? local == s : strcmp(p->info.group_id, group_id) != 0)

@@ -74,9 +74,9 @@ void site_health_publish(const struct jobs *j, const struct group_view *g,
 	if (label_next(g->labels, PROTECT_POLICY, NULL) == NULL)
 		return;
 	report.lsn = needs_checksum(g, j->context->site, j, &checked);
-	for (const struct task *t = tasks->items; t < tasks->items + tasks->count; t++)
-		if (t->scope > (worst != NULL ? worst->scope : TASK_SHARED))
-			worst = t;
+	for (size_t i = 0; i < tasks->count; i++)
+		if (tasks->items[i].scope > (worst != NULL ? worst->scope : TASK_SHARED))
+			worst = &tasks->items[i];
 	if (worst != NULL) {
 		FORMAT(text, "%s%s%s%s", worst->policy[0] != '\0' ? "policy " : "", worst->policy,
 		       worst->policy[0] != '\0' ? ": " : "", worst->outcome.error);
