@@ -36,8 +36,8 @@
 static inline void *message_complete(void *message, const ProtobufCMessageDescriptor *type)
 {
 	((ProtobufCMessage *)message)->descriptor = type;
-	for (const ProtobufCFieldDescriptor *f = type->fields; f < type->fields + type->n_fields;
-	     f++) {
+	for (unsigned i = 0; i < type->n_fields; i++) {
+		const ProtobufCFieldDescriptor *f = &type->fields[i];
 		const char **text = (void *)((char *)message + f->offset);
 
 		if (f->type == PROTOBUF_C_TYPE_STRING && f->label != PROTOBUF_C_LABEL_REPEATED &&
