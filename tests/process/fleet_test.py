@@ -62,8 +62,10 @@ def a_distant_site_joins_and_is_not_chosen():
         fleet.add("c1", "--async")
         fleet.create(["g"], "--rebuild-after", "off")
         fleet.at_primary("g", "group", "set", "g", "--async", "c1")
-        wait_for("c1 follows", PATIENCE_S,
-                 lambda: [g["state"] for g in fleet.ctl("c1", "status")["groups"]] == ["async"])
+        wait_for("c1 has caught up", PATIENCE_S, lambda: [
+            (g["state"], len(g["volumes"])) for g in fleet.ctl("c1", "status")["groups"]] == [("in-sync", 1)])
+        modes = {p["site"]: p["mode"] for p in fleet.at_primary("g", "status")["groups"][0]["peers"]}
+        expect("c1 is an asynchronous replica", modes["c1"] == "async", modes)
         fleet.create(["h"], "--rebuild-after", "off")
         expect("c1 got no synchronous replica", not fleet.groups_at("c1"))
         plan = subprocess.run([fleet.build / "tools/ctl/twinshore", *fleet.admin("a1"), "group", "move", "h", "--to",
