@@ -117,25 +117,25 @@ static void switch_ask(struct conductor_request *r, struct group *g, uint32_t to
 	op_wake(&g->op);
 }
 
+/* After the grant: the new primary serves the group, or the wait for that has expired. */
+static bool switch_is_complete(const struct group *g)
+{
+	if (g->view.primary == g->c->o.site)
+		return g->open_phase == OPEN_DONE;
+	if (!vg_is_sync(&g->view, g->c->o.site)) /* in snapshot mode no stream follows */
+		return g->primary.heard_epoch == g->view.epoch &&
+		       g->primary.heard_commit.v > g->io.told_commit.v;
+	return g->follow.follower_state == REPL_STREAMING ||
+	       now_of(g->c) >= g->wish.switch_until.v + SERVE_MS * MS_NS;
+}
+
 /* What became of it: -ERR_AGAIN: not decided yet. */
 static int switch_outcome(struct conductor_request *r, struct group *g, uint32_t to, uint64_t epoch)
 {
 	struct conductor *c = r->c;
 
-	if (g->view.epoch > epoch && g->view.primary == to) {
-		uint64_t served = g->wish.switch_until.v + SERVE_MS * MS_NS;
-
-		if (to == c->o.site)
-			return g->open_phase == OPEN_DONE ? 0 : -ERR_AGAIN;
-		if (!vg_is_sync(&g->view, c->o.site)) /* in snapshot mode no stream follows */
-			return g->primary.heard_epoch == g->view.epoch &&
-					       g->primary.heard_commit.v > g->io.told_commit.v
-				       ? 0
-				       : -ERR_AGAIN;
-		return g->follow.follower_state == REPL_STREAMING || now_of(c) >= served
-			       ? 0
-			       : -ERR_AGAIN;
-	}
+	if (g->view.epoch > epoch && g->view.primary == to)
+		return switch_is_complete(g) ? 0 : -ERR_AGAIN;
 	if (g->view.epoch > epoch)
 		return request_fail(r, -ERR_BUSY, "group %s moved to %s in the meantime", g->name,
 				    conductor_site_name(c, g->view.primary));
@@ -170,8 +170,12 @@ static int switch_all(struct conductor_request *r, uint32_t to)
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
 
-		if (!g->known.view_seen || g->known.dropped || g->view.primary != c->o.site ||
-		    vg_site_index(&g->view, to) < 0)
+		if (!g->known.view_seen || g->known.dropped)
+			continue;
+		if (g->view.primary == to && g->ops->switch_all_deadline.v == s->deadline.v &&
+		    !switch_is_complete(g))
+			left++;
+		if (g->view.primary != c->o.site || vg_site_index(&g->view, to) < 0)
 			continue;
 		rc = switch_check(r, g, to);
 		if (rc == 1 && g->ops->switch_all_deadline.v != s->deadline.v) {

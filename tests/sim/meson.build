@@ -47,6 +47,9 @@ test('sim-idle-groups', executable('idle_groups_test', 'idle_groups_test.c', lin
 test('sim-startup', executable('startup_test', 'startup_test.c', link_with: simsite,
                                dependencies: [node_dep, testlib_dep, dep_check], include_directories: root_inc),
      suite: 'sim', timeout: 240)
+test('sim-switchover', executable('switchover_test', 'switchover_test.c', link_with: simsite,
+                                  dependencies: [node_dep, testlib_dep, dep_check], include_directories: root_inc),
+     suite: 'sim', timeout: 240)
 sim_authority = executable('sim_authority', 'sim_authority.c', 'auth_site.c', 'auth_link.c', 'auth_check.c', 'auth_faults.c',
                            'auth_members.c', 'auth_scripts.c', 'runner.c', '../unit/quorum/cluster.c',
                            dependencies: [quorum_dep, testlib_dep], include_directories: root_inc)
