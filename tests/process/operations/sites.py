@@ -8,7 +8,7 @@ import threading
 
 from cluster import Failed, wait_for
 
-from .audit import check_snapshots, wait_in_sync
+from .audit import SPARE_MIB, check_snapshots, wait_in_sync
 from .commands import grow, move_primary, operation, pick, resume_service, snapshot_create, volume_create
 from .objects import change_holders, count_in_label
 from .run import TRANSIENT
@@ -75,7 +75,7 @@ def reinstall(run, _group):
     victim, heir = cluster.sites[-1], cluster.sites[0]
     with run.faults.busy:
         for site in cluster.sites:
-            grow(run, site, 64)
+            grow(run, site, SPARE_MIB)  # a peer that the load fills cannot be in sync
         for group in run.groups.values():
             group.load.stop()
             resume_service(run, group)
