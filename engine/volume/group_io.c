@@ -21,6 +21,7 @@
 #include "engine/base/counters.h"
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
+#include "engine/base/memory.h"
 #include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/store/watermark.h"
@@ -622,7 +623,7 @@ void group_refresh_volumes(struct group *g)
 		if (list[i].deleted)
 			continue;
 		if (v == NULL) {
-			v = calloc(1, sizeof(*v));
+			v = memory_alloc_sparse(1, sizeof(*v)); /* most histograms stay empty */
 			if (v == NULL)
 				break;
 			v->g = g;
