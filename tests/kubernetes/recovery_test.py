@@ -136,7 +136,10 @@ class Metro(Scenes):
 
 class Distant(Scenes):
     def wait_shipped(self):
-        self.pool.wait_copied(self.group, "east", "south")
+        """The replica's commit LSN advances before the snapshot that a drill would use is listed."""
+        lsn = self.pool.groups("east")[self.group]["commit_lsn"]
+        wait("a current snapshot at south",
+             lambda: any(s["lsn"] >= lsn for s in self.pool.snapshots("south", self.group).values()), 120)
 
     def a_backup_restores_the_state_between_the_hooks(self):
         before = self.load.advance()
