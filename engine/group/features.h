@@ -110,6 +110,8 @@ uint64_t flow_limit_bytes_s(const struct group *g);
 void group_delete_replica(struct group *g); /* the group is idle */
 void group_facts(struct group *g, struct rules_facts *f);
 bool group_streams(const struct group *g); /* it follows, and has caught up */
+/* This site is in snapshot mode. */
+bool group_receives_snapshots(const struct group *g);
 /* It streams, or waits for the next shipped snapshot: its follower wakes it for any news. */
 bool group_follows_quietly(const struct group *g);
 

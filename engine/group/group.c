@@ -575,14 +575,19 @@ bool group_streams(const struct group *g)
 	       g->follow.follower_state == REPL_STREAMING;
 }
 
-bool group_follows_quietly(const struct group *g)
+bool group_receives_snapshots(const struct group *g)
 {
 	int self = vg_site_index(&g->view, g->c->o.site);
 
+	return self >= 0 && g->view.site[self].mode == VG_SITE_SNAPSHOT;
+}
+
+bool group_follows_quietly(const struct group *g)
+{
 	return group_streams(g) ||
 	       (g->follow.follower != NULL && !g->follow.follower_fetches && !g->wait.close_busy &&
 		g->follow.follower_state == REPL_ATTACHING && !g->features->space.shortage.is &&
-		self >= 0 && g->view.site[self].mode == VG_SITE_SNAPSHOT);
+		group_receives_snapshots(g));
 }
 
 static void group_arm(struct group *g)

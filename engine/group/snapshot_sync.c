@@ -119,6 +119,12 @@ uint32_t snapshot_sync_wanted(const struct group *g, struct earlier_one *ret)
 {
 	uint32_t site = 0;
 
+	/*
+	 * A replica in snapshot mode streams only for the last round trip of a shipment.  A copy begun
+	 * then is cancelled, and its staging replica would turn the next delta into a comparison.
+	 */
+	if (g->open_epoch == 0 && group_receives_snapshots(g))
+		return 0;
 	for (uint32_t i = 0; i < SITES_MAX; i++) {
 		const struct snapshot_scan *s = &g->features->snapshot_sync.scans[i];
 

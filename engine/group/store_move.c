@@ -40,14 +40,6 @@ static bool is_serving(const struct group *g)
 	return g->open_phase == OPEN_DONE && g->open_epoch == g->view.epoch;
 }
 
-/* A shipped snapshot replaces the replica without notice, so such a site stops following for the whole move. */
-static bool receives_snapshots(const struct group *g)
-{
-	int self = vg_site_index(&g->view, g->c->o.site);
-
-	return self >= 0 && g->view.site[self].mode == VG_SITE_SNAPSHOT;
-}
-
 static bool is_paused(const struct group *g)
 {
 	enum store_move_phase phase = g->features->store_move.phase;
@@ -57,10 +49,11 @@ static bool is_paused(const struct group *g)
 	return phase >= STORE_MOVE_PAUSING;
 }
 
+/* A shipped snapshot replaces the replica without notice, so such a site stops following for the whole move. */
 static bool stops_following(const struct group *g)
 {
 	return is_paused(g) ||
-	       (g->features->store_move.phase != STORE_MOVE_IDLE && receives_snapshots(g));
+	       (g->features->store_move.phase != STORE_MOVE_IDLE && group_receives_snapshots(g));
 }
 
 bool store_move_is_sealed(const struct group *g)
@@ -90,7 +83,7 @@ const char *store_move_obstacle(const struct group *g)
 	if (group_replica(g) == NULL || g->follow.forked || damage_in_journal(g))
 		return "its replica is missing, damaged or has diverged; see 'twinshore explain'";
 	if (is_serving(g) ? g->eff.lacks_copies
-			  : !group_streams(g) && !receives_snapshots(g) && !is_paused(g))
+			  : !group_streams(g) && !group_receives_snapshots(g) && !is_paused(g))
 		return "it is not in sync; wait for its other site, or see 'twinshore explain'";
 	return NULL;
 }

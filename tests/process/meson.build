@@ -176,6 +176,8 @@ if get_option('tests')
        suite: ['process', 'full'], timeout: 1800, depends: [twinshored_exe, twinshore_exe])
   test('discard', find_program('discard_test.py'), args: [meson.project_build_root()], suite: 'process',
        timeout: 300, depends: [twinshored_exe, twinshore_exe])
+  test('ship-delta', find_program('ship_delta_test.py'), args: [meson.project_build_root()], suite: 'process',
+       timeout: 400, depends: [wan_relay, twinshored_exe, twinshore_exe])
   test('slow-link', find_program('slow_link_test.py'), args: [meson.project_build_root()], suite: 'process',
        timeout: 600, depends: [twinshored_exe, twinshore_exe])
   test('store-mounts', find_program('store_limits_test.py'), suite: ['process', 'full'], depends: [twinshore_exe],

@@ -1,0 +1,51 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Snapshot mode keeps sending deltas over a link with a long round trip.
+
+usage: ship_delta_test.py BUILD [CASE...]
+"""
+import pathlib
+import sys
+
+from cases import Sites, main
+from cluster import wait_for
+from scenes import expect
+from wan import Line
+
+
+class Delayed(Sites):
+    """East and south, 80 ms apart."""
+
+    def __init__(self):
+        super().__init__(south="pair")
+        self.link = None
+
+    def _write_config(self, m):
+        super()._write_config(m)
+        if m == "east":
+            config, direct = pathlib.Path(self.path(m, "config")), self.address("south", 0)
+            relayed = direct.replace("127.0.0.1", "127.0.0.2")
+            self.link = Line(f"{self.build}/tests/process/wan_relay", "--delay-us 40000", [f"{relayed}={direct}"], None)
+            config.write_text(config.read_text().replace(direct, relayed))
+
+    def logged(self, site, text):
+        return pathlib.Path(self.path(site, "log")).read_text().count(text)
+
+
+def local_snapshots_do_not_turn_shipments_into_comparisons():
+    with Delayed() as c:
+        c.create_local()
+        c.do_io("east", "write -P 1 0 1M")
+        c.snapshot("east", "local")
+        c.ctl("east", "group", "set", "pg", "--async", "south", "--mode", "snapshot", "--every", "1s")
+        for count in range(1, 5):
+            c.do_io("east", f"write -P {count + 1} 0 64k")
+            wait_for("the next shipment", 60, lambda count=count: c.logged("east", "is complete at south") >= count)
+        started = {kind: c.logged("south", kind) for kind in ("backfill of", "comparison with")}
+        expect("only deltas are sent", not any(started.values()), started)
+        c.ctl("east", "group", "set", "pg", "--async", "south", "--mode", "stream")
+        wait_for("stream mode copies the snapshot", 60, lambda: "local" in c.snapshots("south"))
+
+
+if __name__ == "__main__":
+    sys.exit(main(local_snapshots_do_not_turn_shipments_into_comparisons))
