@@ -76,8 +76,9 @@ START_TEST(only_what_changed_is_encoded_and_all_of_it_is_read_back)
 	ck_assert(heads_is(data, bytes));
 	ck_assert_int_eq(heads_decode(b, data, bytes), 200);
 	ck_assert_int_eq(heads_decode(b, data, bytes), 0);
-	for (uint32_t i = 0; i < 200; i++)
-		ck_assert_mem_eq(heads_at(a, i), heads_at(b, i), sizeof(struct head));
+	for (uint32_t i = 0; i < 200; i++) /* every member, but not the trailing padding */
+		ck_assert_mem_eq(heads_at(a, i), heads_at(b, i),
+				 offsetof(struct head, final) + sizeof(bool));
 	version = heads_version(a);
 	ck_assert(
 		heads_learn(a, &(struct head){.vg = heads_at(a, 5)->vg, .epoch = 900, .site = 2}));
