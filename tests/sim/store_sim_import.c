@@ -88,8 +88,10 @@ static void copy_import(struct ss *s, uint32_t copy)
 	memcpy(x->data[copy], x->read, (size_t)count * BLOCK_BYTES);
 	for (uint64_t n = prng_below(&s->prng, 2) * prng_below(&s->prng, 24); n > 0; n--) {
 		uint8_t *block = x->data[copy] + prng_below(&s->prng, count) * BLOCK_BYTES;
+		/* A forged checksum would also match the old block that a misdirected write leaves. */
+		bool collides = n % 2 == 0 && !s->misplaces;
 
-		for (size_t i = 0; i < (n % 2 == 0 ? sizeof(polynomial) : 1); i++)
+		for (size_t i = 0; i < (collides ? sizeof(polynomial) : 1); i++)
 			block[100 + i] ^= polynomial[i];
 	}
 	for (uint32_t i = 0; i < count; i++)
