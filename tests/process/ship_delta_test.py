@@ -43,6 +43,7 @@ def local_snapshots_do_not_turn_shipments_into_comparisons():
             wait_for("the next shipment", 60, lambda count=count: c.logged("east", "is complete at south") >= count)
         started = {kind: c.logged("south", kind) for kind in ("backfill of", "comparison with")}
         expect("only deltas are sent", not any(started.values()), started)
+        expect("each shipment is logged as a delta", c.logged("south", "snapshot transfer from") >= 4)
         c.ctl("east", "group", "set", "pg", "--async", "south", "--mode", "stream")
         wait_for("stream mode copies the snapshot", 60, lambda: "local" in c.snapshots("south"))
 
