@@ -15,7 +15,7 @@ import time
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path.insert(0, os.path.join(ROOT, "tests/process"))
 from alone import Alone  # noqa: E402
-from cluster import SITES, Cluster, Failed, own_ports, wait_for  # noqa: E402
+from cluster import SITES, Cluster, Failed, wait_for  # noqa: E402
 
 JOURNAL_PERCENT = 12
 STORE_FACTOR = 2  # a store's size in sizes of the volume
@@ -198,23 +198,14 @@ class Single(Twinshore):
             self.site.end()
 
 
-class BenchCluster(Cluster):
-    def _write_config(self, m):
-        super()._write_config(m)
-        if m != "witness":
-            with open(self.path(m, "config"), "a", encoding="utf-8") as f:
-                f.write(f"journal: {JOURNAL_PERCENT}%\n")
-
-
 class Sync(Twinshore):
     """East serves, west must have every write on its disk, a witness looks on; loopback TCP."""
     name = "sync"
     tls = False
 
     def start(self):
-        self.cluster = BenchCluster(self.build, size=str(self.bytes * STORE_FACTOR), memory="512MiB", base=self.dir,
-                                    tls=self.tls)
-        self.cluster.port, self.port_lock = own_ports.__wrapped__()  # an earlier release may run beside it
+        self.cluster = Cluster(self.build, size=str(self.bytes * STORE_FACTOR), memory="512MiB", base=self.dir,
+                               tls=self.tls, journal=f"{JOURNAL_PERCENT}%")
         self.cluster.__enter__()
         self.cluster.create(size=str(self.bytes))
 

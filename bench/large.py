@@ -17,7 +17,7 @@ import time
 from dataclasses import dataclass, replace
 from typing import Any, Iterable
 
-from contenders import SITES, Cluster, Failed, QemuNbd, Sync, aio, own_ports, wait_for
+from contenders import SITES, Cluster, Failed, QemuNbd, Sync, aio, wait_for
 
 KIB, MIB, GIB = 1 << 10, 1 << 20, 1 << 30
 BLOCK, LEAF, SMALL = 4 * KIB, 2 * MIB, 512 * MIB
@@ -60,7 +60,6 @@ class Pair(Sync):
 
     def start(self) -> None:
         self.cluster = Cluster(self.build, size=str(self.shape.store), memory=self.shape.memory, base=self.dir)
-        self.cluster.port, self.port_lock = own_ports.__wrapped__()
         self.cluster.__enter__()
         self.cluster.create(size=str(SMALL))
 

@@ -3,7 +3,6 @@
 import contextlib
 import json
 import os
-import pathlib
 import shutil
 import socket
 import subprocess
@@ -11,7 +10,7 @@ import tempfile
 import threading
 
 from csi_client import ADDONS, Client
-from cluster import Cluster, die_with_parent, own_ports, wait_for
+from cluster import Cluster, Daemon, wait_for
 
 
 def program(build):
@@ -24,19 +23,14 @@ class Pool(Cluster):
     def __init__(self, build, name="main", host=None, size="512MiB", nbd_tls=False, **options):
         super().__init__(build, size=size, tls=bool(host), admin_tcp=bool(host), **options)
         self.name, self.host, self.nbd_tls = name, host, nbd_tls
-        self.port, self.port_lock = own_ports.__wrapped__()
+        if host and not nbd_tls:
+            self.config["nbd.tls"] = "off"
 
     def __enter__(self):
         super().__enter__()
         if self.members:
             wait_for("a quorum", 60, lambda: self.wait_admin("east")["quorum"]["state"] == "ok")
         return self
-
-    def _write_config(self, m):
-        super()._write_config(m)
-        if not self.nbd_tls:
-            config = pathlib.Path(self.path(m, "config"))
-            config.write_text(config.read_text().replace("tls: required", "tls: off"))
 
     def make_cert(self, m, *options):
         super().make_cert(m, self.host, *options)
@@ -105,8 +99,7 @@ class Controller(Client):
                         "--addons", self.addons.target, *options]
 
     def __enter__(self):
-        with open(f"{self.dir}/log", "ab") as log:
-            self.process = subprocess.Popen(self.command, stderr=log, preexec_fn=die_with_parent)
+        self.process = Daemon(self.command, f"{self.dir}/log")
         self.wait_ready()
         self.addons.reconnect()
         return self

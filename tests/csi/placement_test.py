@@ -2,10 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """placement_test.py BUILD [CASE...]: where the controller puts groups among several sites, and how it finds them."""
 import collections
-import json
 import os
 import pathlib
-import re
 import socket
 import sys
 
@@ -25,21 +23,13 @@ class Sites(Pool):
     """A cluster with remote administration, through which a driver can learn of sites."""
 
     def __init__(self, count, **options):
-        super().__init__(count, tls=True, timers=PATIENT, **options)
+        super().__init__(count, tls=True, admin_tcp=True, timers=PATIENT, **options)
 
     def make_certs(self):
         super().make_certs()
         files = self.make_admin_cert("csi-admin", "operator")
         for source, name in zip(files, ("ca-cert", "client-cert", "client-key")):
             os.link(source, self.path("certs", f"{name}.pem"))
-
-    def _write_config(self, m):
-        super()._write_config(m)
-        keys = {"tls": {"ca": self.path("pki", "ca.pem"), "cert": self.path("pki", f"{m}.pem"),
-                        "key": self.path("pki", f"{m}.key")},
-                **({} if m == "witness" else {"admin_listen": self.admin_address(m)})}
-        with open(self.path(m, "config"), "a", encoding="utf-8") as f:
-            f.writelines(f"{key}: {json.dumps(value)}\n" for key, value in keys.items())
 
     def entry(self, *sites, local=()):
         return {"name": "main", "admin_certs": self.path("certs", ""),
@@ -55,7 +45,7 @@ class ManySites(Sites):
 
     def __init__(self, count):
         super().__init__(3, etcd=True, size="64MiB")
-        self.sites = self.all = ("east", *(f"s{i}" for i in range(1, count)))
+        self.set_shape(("east", *(f"s{i}" for i in range(1, count))), "etcd")
 
     def host(self, site):
         return f"127.0.3.{self.sites.index(site) + 1}"
@@ -77,11 +67,6 @@ class ManySites(Sites):
 
     def make_cert(self, m, *options):
         super().make_cert(m, self.host(m), *options)
-
-    def _write_config(self, m):
-        super()._write_config(m)
-        config = pathlib.Path(self.path(m, "config"))
-        config.write_text(re.sub(r"(?m)^metrics:.*\n", "", config.read_text()))
 
 
 def create(csi, name, claim="", zone=None, source=None, **parameters):

@@ -34,10 +34,8 @@ class DistantPair(Pool):
         self.link = Line(f"{self.build}/tests/process/wan_relay", "--delay-us 40000",
                          [f"{self.relayed[site]}={self.address(site, 0)}" for site in self.sites], None)
 
-    def _write_config(self, m):
-        super()._write_config(m)
-        config, (peer,) = pathlib.Path(self.path(m, "config")), set(self.sites) - {m}
-        config.write_text(config.read_text().replace(self.address(peer, 0), self.relayed[peer]))
+    def advertised_address(self, site):
+        return self.relayed[site]
 
 
 class Location:

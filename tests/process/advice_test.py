@@ -97,7 +97,7 @@ class Operator(Checks):
         c.kill("east")
         os.replace(self.path("old"), c.path("west", "store"))
         c.start("west")
-        self.check("the stale store is detected", c.procs["west"].wait(60) == 1)
+        self.check("the stale store is detected", c.procs["west"].wait_exit(60) == 1)
         c.start("west")
         wait_for("west has a quorum", 30, lambda: c.wait_admin("west")["quorum"]["state"] == "ok")
         self.follow("west", "failover")

@@ -5,15 +5,7 @@ import os
 import signal
 import subprocess
 
-from cluster import Cluster, Failed, serves, wait_for
-
-
-def find_bin(build, name):
-    for folder in ("engine/node", "tools/ctl", "tests/process"):
-        path = os.path.join(build, folder, name)
-        if os.path.exists(path):
-            return path
-    raise Failed(f"{name} is not in {build}")
+from cluster import Cluster, Daemon, Failed, find_bin, serves, wait_for
 
 
 class Alone:
@@ -42,8 +34,7 @@ class Alone:
         if var_lib is not None:
             os.makedirs(os.path.join(var_lib, "twinshore"), exist_ok=True)
             args = ["unshare", "--mount", "sh", "-c", "mount --bind \"$0\" /var/lib && exec \"$@\"", var_lib] + args
-        with open(self.path("log"), "ab") as log:
-            self.proc = subprocess.Popen(args, stderr=log, stdout=log, stdin=subprocess.DEVNULL)
+        self.proc = Daemon(args, self.path("log"), preexec_fn=None)
 
     def end(self, sig=signal.SIGKILL):
         if self.proc is None:

@@ -16,6 +16,7 @@ from pathlib import Path
 
 from cases import Sites, main
 from cluster import die_with_parent, inside, wait_for
+from daemons import Daemon
 from scenes import expect
 
 
@@ -42,9 +43,7 @@ def start_with_hosts(c, site, hosts):
     args = ["ip", "netns", "exec", c.ns(site), "unshare", "--mount", "sh", "-c",
             'mount --bind "$0" /etc/hosts && exec "$@"', c.path(site, "hosts"),
             c.bin("twinshored"), "--config", c.path(site, "config")]
-    with open(c.path(site, "log"), "ab") as log:
-        c.procs[site] = subprocess.Popen(args, stderr=log, env={**os.environ, "RESOLV_MULTI": "on"},
-                                         preexec_fn=die_with_parent)
+    c.procs[site] = Daemon(args, c.path(site, "log"), env={**os.environ, "RESOLV_MULTI": "on"})
 
 
 def a_full_stderr_pipe_stops_nothing():
@@ -178,7 +177,7 @@ def threads_work_together_and_stop_cleanly():
     """Exercises the engine, quorum, resolver, disk, log and HTTP threads, also for ThreadSanitizer."""
     with Sites(tls=True, io={"west": "libaio"}) as c, ThreadPoolExecutor(4) as pool:
         edit_config(c, "witness", "timers:", f"metrics: {{listen: '127.0.0.1:{c.metrics_port('witness')}'}}\ntimers:")
-        edit_config(c, "east", f"address: {c.address('west', 0)}", f"address: localhost:{c.port + 2}")
+        edit_config(c, "east", f"address: {c.address('west', 0)}", f"address: localhost:{c.port_of('west', 0)}")
         c.restart("east")
         wait_log(c, "witness", "is ready")
         c.stop("witness")

@@ -1,12 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Two sites and a witness as real processes, for tests: start, break, mend, ask.  A third site, south,
-by wish: "distant" is listed async-only and no member of the quorum, "member" is one in the witness's
-place, "pair" has east and south only, without a quorum.
+"""The cluster fixture: sites and their quorum as real processes, described by the arguments of Cluster.
 
-Everything lives in one folder made by tempfile; the processes are ended by their ids. With
-netns=True each process gets a network namespace of its own, joined by a bridge in a fourth, so that
-a site can be cut off; NBD and admin are unix sockets, which namespaces do not touch.  timers is a preset,
-and behind a comma what is different from it: "default, peer_drop: 5s, lease: 6s".
+Tests get it from the `cluster` fixture of pytest, and scripts use `with Cluster(build, ...) as c`. All files are in one
+temporary directory, whose logs are kept after a failure. An exit of a daemon that the test did not cause is a failure
+(daemons.py). NBD and admin clients use Unix sockets, which faults of the links do not affect.
 """
 import contextlib
 import ctypes
@@ -24,8 +21,15 @@ import tempfile
 import time
 import urllib.request
 
+from cluster_config import member_keys, to_yaml
+from daemons import Daemon, DaemonFailed, check_crashes, die_with_parent, take_problems
+from releases import ROOT, release_build
+
 SITES = ("east", "west")
 MEMBERS = ("east", "west", "witness")
+# Shorthands for clusters with a site named south: sites, voters, and sites that are only asynchronous.
+SOUTH = {"distant": (SITES + ("south",), MEMBERS, ("south",)), "member": (SITES + ("south",), SITES + ("south",), ()),
+         "pair": (("east", "south"), None, ("south",))}
 # Who is dropped again and again is kept out for longer each time: seconds that say nothing of what is tested.
 BACK_SOON = "default, hold_down: 100ms"
 # Stores whose journal keeps what is written in 12 s for a site that is away, so that it comes back by the tail.
@@ -34,7 +38,7 @@ BACK_BY_TAIL = "512MiB"
 
 PORTS = 32  # of one program
 PORTS_BEGIN, PORTS_END = 20000, 32480  # below those that outgoing connections get (from 32768 on)
-PR_SET_PDEATHSIG = 1
+STORE_BYTES_MIN = 64 << 20
 CLONE_NEWNET = 0x40000000
 
 
@@ -46,9 +50,9 @@ class NotFound(Failed):
     """A command named an object that the site does not have."""
 
 
-def die_with_parent():
-    """In the child, before exec: however this program ends, nothing of it is left running."""
-    ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
+def expect(fact, ok, detail=""):
+    if not ok:
+        raise Failed(f"not so: {fact}: {detail}")
 
 
 def end_in_order(signum, _frame):
@@ -75,6 +79,7 @@ def wait_for(what, seconds, check, eager=False):
             value, cause = None, f": {e!r}"
         if value:
             return value
+        check_crashes()
         if time.monotonic() > end:
             raise Failed(f"waited {seconds} s for: {what}{cause}")
         # Most checks start a process, so long waits poll less often.
@@ -101,9 +106,8 @@ def is_free(port):
             return False
 
 
-@functools.lru_cache(maxsize=None)
-def own_ports():
-    """The first of PORTS that are this program's alone until it ends, and what keeps them: others may run beside it."""
+def reserve_ports():
+    """The first of PORTS consecutive ports, and a socket that reserves them until it is closed."""
     count = (PORTS_END - PORTS_BEGIN) // PORTS
     for i in range(os.getpid(), os.getpid() + count):
         first, lock = PORTS_BEGIN + i % count * PORTS, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
@@ -115,6 +119,9 @@ def own_ports():
             pass
         lock.close()
     raise Failed(f"no {PORTS} ports in a row are free between {PORTS_BEGIN} and {PORTS_END}")
+
+
+own_ports = functools.lru_cache(maxsize=None)(reserve_ports)
 
 
 @contextlib.contextmanager
@@ -133,50 +140,119 @@ def inside(ns):
             libc.setns(home.fileno(), CLONE_NEWNET)
 
 
+class Line:
+    """One wan_relay; it ends with this object's process."""
+
+    def __init__(self, program, options, places, log):
+        self.p = subprocess.Popen([program, "relay", *options.split(), *places], stdin=subprocess.PIPE,
+                                  stdout=subprocess.PIPE, stderr=log, text=True, preexec_fn=die_with_parent)
+        if not self.p.stdout.readline():
+            raise Failed("wan_relay does not start")
+
+    def say(self, words):
+        """Options, `hold`, `go`, `stats`; what it answers."""
+        self.p.stdin.write(words + "\n")
+        self.p.stdin.flush()
+        return json.loads(self.p.stdout.readline())
+
+    def end(self):
+        self.p.stdin.close()
+        self.p.wait(10)
+
+
+def find_bin(build, name):
+    for folder in ("engine/node", "tools/ctl", "tools", "tests/process"):
+        path = os.path.join(build, folder, name)
+        if os.path.exists(path):
+            return path
+    raise Failed(f"{name} is not in {build}")
+
+
+def size_bytes(size):
+    number, unit = re.fullmatch(r"(\d+)([KMGT]?)(?:i?B)?", str(size)).groups()
+    return int(number) << 10 * " KMGT".index(unit or " ")
+
+
 class Cluster:
-    def __init__(self, build, size="256MiB", netns=False, timers="default", memory="128MiB", base=None,
-                 log_level="info", south=None, tls=False, sizes=None, journal=None,
-                 nbd_tcp=False, io=None, before_exec=None, segment=None, admin_tcp=False, stores=None):
-        self.build = build
-        self.sizes = sizes or {}  # of stores that are not of the common size
-        self.segment = ["--segment", segment] if segment else []
-        self.south = south
-        self.sites = {None: SITES, "pair": ("east", "south")}.get(south, SITES + ("south",))
-        self.members = {"member": ("east", "west", "south"), "pair": ()}.get(south, MEMBERS)
-        self.all = self.members + (() if south in (None, "member") else self.sites if south == "pair" else ("south",))
-        # The file names under `stores:`, by site. TS_SHARDED=1 runs any test with a small extra store at each site.
-        self.sharded = stores is None and bool(os.environ.get("TS_SHARDED"))
-        self.stores = stores or {site: ["spare", "store"] for site in SITES + ("south",) if self.sharded}
-        self.dir = tempfile.mkdtemp(prefix="ts-", dir=base)
-        self.netns = netns
-        self.size, self.timers, self.memory, self.log_level, self.journal = size, timers, memory, log_level, journal
-        self.procs = {}
-        self.tag = os.path.basename(self.dir)[3:]
-        self.port = own_ports()[0]
-        self.links = []
-        # Links between the processes are sealed, by certificates of `twinshore pki`; "both": or in clear.
-        self.tls = tls
+    """By default, the sites east and west with a witness.
+
+    sites, zones    the names of the sites; {site: zone}
+    quorum          "witness" (added to an even number of sites), "etcd", None, or the names of the voters
+    distant         the sites that hold only asynchronous replicas; `south` selects a shape from SOUTH instead
+    joining         the sites that are configured with `join: true`
+    stores          1; 2 for the file "store" and a slightly smaller "spare"; or {site: [file name, ...]}
+    size, sizes     the size of a store; {site: size}
+    tls             True, False, or "both" to accept plain links too
+    versions        {member: commit or build directory}; see upgrade()
+    timers          a preset and its exceptions, such as "default, peer_drop: 5s, lease: 6s"
+    config          dotted keys for every site, such as {"scrub.bandwidth": "4MiB/s"}; None removes a key
+    member_config   {member: dotted keys}
+    netns           gives each member a network namespace, for cut(), mend(), cut_link() and set_rate()
+    rate            limits what each site sends and receives with tbf: "100mbit" or {site: rate}; implies netns
+    link            passes replication through wan_relay: {"delay_us": 500, "jitter_us": 0, "loss": 0.1, "rate": bytes
+                    per second}. `c.link.say("hold")` stalls it, "go" resumes it and "--delay-us 9" changes it.
+    nbd_tcp         serves NBD over TCP without TLS; `admin_tcp` serves the admin API over TLS
+    base            the parent of the temporary directory
+    """
+
+    def __init__(self, build=None, size="256MiB", *, sites=SITES, zones=None, quorum="witness", distant=(), south=None,
+                 joining=(), stores=1, sizes=None, tls=False, versions=None, timers="default", config=None,
+                 member_config=None, netns=False, rate=None, link=None, nbd_tcp=False, admin_tcp=False, base=None,
+                 memory="128MiB", log_level="info", journal=None, io=None, before_exec=None, segment=None):
+        self.build = str(build or os.environ.get("TS_BUILD") or ROOT / "build/gcc")
+        self.builds = {m: str(v) if os.path.isdir(v) else release_build(v) for m, v in (versions or {}).items()}
+        self.sharded = stores == 2
+        self.stores = stores if isinstance(stores, dict) else {}
+        self.south, self.zones, self.joining = south, zones or {}, joining
+        self.size, self.sizes, self.segment = size, sizes or {}, ["--segment", segment] if segment else []
+        self.set_shape(*SOUTH[south] if south else (sites, quorum, distant))
+        self.timers, self.memory, self.log_level, self.journal = timers, memory, log_level, journal
+        self.config, self.member_config = dict(config or {}), dict(member_config or {})
+        self.tls, self.nbd_tcp, self.admin_tcp = tls, nbd_tcp, admin_tcp
+        self.rates = dict.fromkeys(self.sites, rate) if isinstance(rate, str) else rate or {}
+        self.netns, self.link_options = netns or bool(rate), link
         self.io = io or {}  # the key of that name, by site
         self.before_exec = before_exec or {}  # by member: runs in the child
-        self.nbd_tcp = nbd_tcp  # serve NBD over TCP, too, in clear
-        self.admin_tcp = admin_tcp  # serve the admin API over TCP; requires tls
         self.keep = False  # True: the processes outlive this one
+        self.dir = tempfile.mkdtemp(prefix="ts-", dir=base)
+        self.tag = os.path.basename(self.dir)[3:]
+        self.procs, self.links, self.etcd, self.link = {}, [], None, None
+        self.cleanup = contextlib.ExitStack()
+        self.ports, self._free_ports = {}, []
+        self.port = self._reserve_ports()  # PORTS ports for the test's own servers
         signal.signal(signal.SIGTERM, end_in_order)
 
     # --- set-up ---
+    def set_shape(self, sites, quorum, distant=()):
+        self.sites, self.distant, self.uses_etcd = tuple(sites), distant, quorum == "etcd"
+        if quorum == "witness":
+            near = tuple(site for site in sites if site not in (*distant, *self.joining))[:5]
+            quorum = None if len(near) < 2 else near if len(near) % 2 else near + ("witness",)
+        self.members = () if quorum in (None, "etcd") else tuple(quorum)
+        self.all = tuple(dict.fromkeys(self.members + self.sites))
+        for site in sites if self.sharded else ():
+            # The first group goes to the larger store, or to the first of two equal ones.
+            larger = size_bytes(self.sizes.get(site, self.size)) > STORE_BYTES_MIN
+            self.stores.setdefault(site, ["spare", "store"] if larger else ["store", "spare"])
+
     def __enter__(self):
         try:
             if self.netns:
                 self._make_netns()
+            for site, rate in self.rates.items():
+                self.set_rate(site, rate)
             if self.tls:
                 self.make_certs()
+            if self.uses_etcd:
+                self.start_etcd()
+            if self.link_options is not None:
+                self._start_link()
             for site in self.sites:
-                for path in self.store_paths(site):
-                    self.format_store(path, self.sizes.get(site, self.size))
+                self.format_stores(site)
             for m in self.all:
-                self._write_config(m)
+                self.write_config(m)
                 self.start(m)
-            for site in self.sites:
+            for site in set(self.sites) - set(self.joining):
                 self.wait_admin(site)
             return self
         except BaseException as e:
@@ -186,55 +262,95 @@ class Cluster:
     def __exit__(self, kind, value, trace):
         for m in list(self.procs):
             self.kill(m)
+        self.cleanup.close()
         for name in watermark_files(self.dir):
             os.unlink(name)
         for ns in self.links:
             subprocess.run(["ip", "netns", "del", ns], stderr=subprocess.DEVNULL, check=False)
-        if kind is None:
+        problems = take_problems(self.dir)
+        if kind is None and not problems:
             shutil.rmtree(self.dir, ignore_errors=True)
-        else:
-            print(f"logs are kept in {self.dir}")
-            self.tell_logs()
-            for site in self.sites:
-                for path in self.store_paths(site):
-                    with contextlib.suppress(OSError):
-                        os.unlink(path)
+            return
+        print(f"logs are kept in {self.dir}")
+        self.tell_logs()
+        for site in self.sites:
+            for path in self.store_paths(site):
+                with contextlib.suppress(OSError):
+                    os.unlink(path)
+        if problems:
+            raise DaemonFailed(problems)
+
+    def start_etcd(self, pki=None):
+        from etcd import Etcd  # which imports this module
+        if self.netns:
+            raise Failed("cannot start etcd: sites in network namespaces would not reach it")
+        self.etcd = Etcd(self.path("etcd", ""), self._reserve_ports(), pki)
+        self.cleanup.callback(self.etcd.stop)
+
+    def _start_link(self):
+        options = " ".join(f"--{key.replace('_', '-')} {value}" for key, value in self.link_options.items())
+        prefixes = {site: f"{self.ns(site)}/" if self.netns else "" for site in self.sites}
+        places = [f"{ns}{self.advertised_address(site)}={ns}{self.address(site, 0)}" for site, ns in prefixes.items()]
+        with open(self.path("relay", "log"), "ab") as log:
+            self.link = Line(os.path.join(self.build, "tests/process/wan_relay"), options, places, log)
+        self.cleanup.callback(self.link.end)
+
+    def log(self, m):
+        with open(self.path(m, "log"), "a+", encoding="utf-8", errors="replace") as f:
+            f.seek(0)
+            return f.read()
 
     def tell_logs(self):
         """The last warnings and errors of each: all that is left when the machine is gone."""
         for m in self.all:
-            with open(self.path(m, "log"), encoding="utf-8", errors="replace") as f:
-                told = [line.strip() for line in f if re.search(r"\b(warn|error|assert)", line, re.I)]
+            told = re.findall(r"(?im)^.*\b(?:warn|error|assert).*$", Cluster.log(self, m))
             for line in told[-4:]:
                 print(f"FAILED at {m}: {line[:300]}")
 
     def bin(self, name):
-        for folder in ("engine/node", "tools/ctl", "tools"):
-            path = os.path.join(self.build, folder, name)
-            if os.path.exists(path):
-                return path
-        raise Failed(f"{name} is not in {self.build}")
+        return find_bin(self.build, name)
+
+    def bin_of(self, m, name):
+        """The program of the version that a member runs."""
+        return find_bin(self.builds[m], name) if m in self.builds else self.bin(name)
 
     def path(self, member, name):
         folder = os.path.join(self.dir, member)
         os.makedirs(folder, exist_ok=True)
         return os.path.join(folder, name)
 
+    def _reserve_ports(self):
+        first, lock = reserve_ports()
+        self.cleanup.enter_context(lock)
+        return first
+
+    def port_of(self, member, purpose):
+        if (member, purpose) not in self.ports:
+            if not self._free_ports:
+                first = self._reserve_ports()
+                self._free_ports = list(range(first, first + PORTS))
+            self.ports[member, purpose] = self._free_ports.pop(0)
+        return self.ports[member, purpose]
+
     def address(self, member, kind):
-        i = self.all.index(member)
+        """Kind 0 is for replication, and 1 for the quorum."""
         if self.netns:
-            return f"10.99.0.{i + 1}:{7780 + kind}"
-        return f"127.0.0.1:{self.port + 2 * i + kind}"
+            return f"10.99.0.{self.all.index(member) + 1}:{7780 + kind}"
+        return f"127.0.0.1:{self.port_of(member, kind)}"
+
+    def advertised_address(self, site):
+        """Where the other sites connect for replication."""
+        return self.address(site, 0 if self.link_options is None else 3)
 
     def metrics_port(self, member):
-        return self.port + 10 + self.all.index(member)
+        return self.port_of(member, "metrics")
 
     def nbd_port(self, member):
         """Where it serves NBD over TCP; only with tls or nbd_tcp."""
-        return self.port + 20 + self.all.index(member)
+        return self.port_of(member, "nbd")
 
     def admin_address(self, site):
-        return f"127.0.0.1:{self.port + 16 + self.all.index(site)}"
+        return f"127.0.0.1:{self.port_of(site, 'admin')}"
 
     def make_admin_cert(self, name, role):
         """The paths of the CA, the certificate and the key."""
@@ -249,7 +365,7 @@ class Cluster:
     def reconfigure(self, m, tls):
         """A clean restart with another section tls."""
         self.tls = tls
-        self._write_config(m)
+        self.write_config(m)
         self.stop(m)
         self.start(m)
 
@@ -259,48 +375,26 @@ class Cluster:
     def store_paths(self, site):
         return [self.path(site, name) for name in self.stores.get(site, ["store"])]
 
+    def store_of(self, site, group="pg"):
+        """The path of the store that holds a group at a running site."""
+        return self.group(site, group).get("store") or self.path(site, "store")
+
     def format_store(self, path, size):
-        size = "64MiB" if path.endswith("spare") else size
-        self.sh([self.bin("twinshore"), "store", "format", path, "--size", size, *self.segment,
-                 *os.environ.get("TS_FORMAT_OPTIONS", "").split()])
+        options = os.environ.get("TS_FORMAT_OPTIONS", "").split()
+        if path.endswith("spare"):
+            size, options = f"{max(size_bytes(size) * 7 // 8, STORE_BYTES_MIN) >> 20}MiB", ["--sparse"]
+        site = os.path.basename(os.path.dirname(path))
+        self.sh([self.bin_of(site, "twinshore"), "store", "format", path, "--size", size, *self.segment,
+                 *(() if site in self.builds else options)])
 
-    def _store_keys(self, site):
-        if site not in self.stores:
-            return f"store: {self.path(site, 'store')}"
-        return f"stores: {self.store_paths(site)}" + (f"\nsite_files: {self.path(site, 'store')}" if self.sharded else "")
+    def format_stores(self, site):
+        for path in self.store_paths(site):
+            self.format_store(path, self.sizes.get(site, self.size))
 
-    def _write_config(self, m):
-        members = "\n".join(f"    - {{name: {n}, address: {self.address(n, 1)}}}" for n in self.members)
-        quorum = f"quorum:\n  state: {self.path(m, 'quorum')}\n  listen: {self.address(m, 1)}\n  members:\n{members}\n"
-        if m == "witness":
-            text = f"name: witness\nstate: {self.path(m, 'quorum')}\n" + quorum.replace(
-                f"  state: {self.path(m, 'quorum')}\n", "")
-        else:
-            distant = self.south in ("distant", "pair")
-            sites = "\n".join(f"  - {{name: {n}, address: {self.address(n, 0)}"
-                              f"{', async: true' if distant and n == 'south' else ''}}}" for n in self.sites)
-            nbd = f", \"tcp:127.0.0.1:{self.nbd_port(m)}\"]" if self.tls or self.nbd_tcp else "]"
-            nbd += "\n  tls: required" if self.tls else ""
-            if self.south == "pair" or (distant and m == "south"):
-                quorum = ""
-            text = (f"site: {m}\n{self._store_keys(m)}\nadmin: {self.path(m, 'admin')}\n"
-                    f"nbd:\n  listen: [\"unix:{self.path(m, 'nbd')}\"{nbd}\n"
-                    f"replication:\n  listen: {self.address(m, 0)}\nsites:\n{sites}\n{quorum}"
-                    f"memory: {self.memory}\n")
-            if self.admin_tcp:
-                text += f"admin_listen: {self.admin_address(m)}\n"
-            if m in self.io:
-                text += f"io: {self.io[m]}\n"
-            if self.journal:
-                text += f"journal: {self.journal}\n"
-            text += f"metrics: {{listen: \"127.0.0.1:{self.metrics_port(m)}\"}}\n"
-        text += f"timers: {{preset: {self.timers}}}\nlog: {{level: {self.log_level}}}\n"
-        if self.tls:
-            text += f"tls: {{ca: {self.path('pki', 'ca.pem')}, cert: {self.path('pki', m + '.pem')}, key: {self.path('pki', m + '.key')}}}\n"
-        if self.tls == "both" or (self.netns and not self.tls):
-            text += "insecure: true\n"
+    def write_config(self, m, keys=None):
+        """Write a member's file. The dotted keys apply until it is written again."""
         with open(self.path(m, "config"), "w", encoding="utf-8") as f:
-            f.write(text)
+            f.write(to_yaml({**member_keys(self, m), **(keys or {})}))
 
     def _make_netns(self):
         hub = f"tsh{self.tag}"
@@ -324,17 +418,32 @@ class Cluster:
     # --- processes ---
     def start(self, m):
         program = "twinshore-witness" if m in ("witness", "arbiter") else "twinshored"
-        args = [self.bin(program), "--config", self.path(m, "config")]
+        args = [self.bin_of(m, program), "--config", self.path(m, "config")]
         if self.netns:
             args = ["ip", "netns", "exec", self.ns(m)] + args
-        log = open(self.path(m, "log"), "ab")
 
         def prepare():
             if not self.keep:
                 die_with_parent()
             self.before_exec.get(m, lambda: None)()
-        self.procs[m] = subprocess.Popen(args, stderr=log, stdout=log, stdin=subprocess.DEVNULL, preexec_fn=prepare)
-        log.close()
+        self.procs[m] = Daemon(args, self.path(m, "log"), preexec_fn=prepare)
+
+    def restart(self, m):
+        self.stop(m)
+        self.start(m)
+        if m in self.sites:
+            self.wait_admin(m)
+
+    def upgrade(self, m):
+        """Restart a member with the build under test."""
+        del self.builds[m]
+        self.restart(m)
+
+    def wait_exit(self, m, seconds=60):
+        """The status of a member that is expected to exit by itself."""
+        status = self.procs[m].wait_exit(seconds)
+        del self.procs[m]
+        return status
 
     def kill(self, m, sig=signal.SIGKILL):
         p = self.procs.pop(m, None)
@@ -361,6 +470,12 @@ class Cluster:
 
     def thaw(self, m):
         self.procs[m].send_signal(signal.SIGCONT)
+
+    def set_rate(self, m, rate, latency="50ms"):
+        """Limit both directions of a member's link. Packets that would queue for longer than `latency` are dropped."""
+        for ns, device in ((self.ns(m), "eth0"), (f"tsh{self.tag}", f"p{self.all.index(m)}")):
+            self.sh(["tc", "-n", ns, "qdisc", "replace", "dev", device, "root", "tbf", "rate", rate, "burst", "128k",
+                     "latency", latency])
 
     def cut(self, m):
         self.sh(["ip", "-n", f"tsh{self.tag}", "link", "set", f"p{self.all.index(m)}", "down"])
@@ -469,3 +584,46 @@ class Cluster:
             return True
         except Failed:
             return False
+
+    def run(self, site, *args):
+        """The exit code and the JSON document of a command."""
+        p = subprocess.run([self.bin("twinshore"), "--admin", self.path(site, "admin"), "--json", *args],
+                           capture_output=True, text=True, timeout=90, check=False)
+        return p.returncode, json.loads(p.stdout)
+
+    def refuses(self, site, cause, *args):
+        rc, doc = self.run(site, *args)
+        expect(f"{' '.join(args)} is refused: {cause}", rc != 0 and cause in doc["error"]["message"], doc)
+
+    def try_io(self, site, *commands, volume="pg/db"):
+        """Whether all qemu-io commands succeed."""
+        args = ["qemu-io", "-f", "raw"] + (["-r"] if "@" in volume else [])
+        args += [word for command in commands for word in ("-c", command)]
+        p = subprocess.run(args + [self.uri(site, volume)], capture_output=True, text=True, timeout=120, check=False)
+        return p.returncode == 0 and "failed" not in p.stdout + p.stderr
+
+    def do_io(self, site, *commands, volume="pg/db"):
+        expect(f"I/O on {volume} at {site}", self.try_io(site, *commands, volume=volume), commands[:4])
+
+    def snapshot(self, site, name, group="pg"):
+        self.ctl(site, "snapshot", "create", group, "--name", name)
+
+    def create_local(self, size="8MiB"):
+        """Group pg with volume db at east only."""
+        wait_for("a group can be created", 60, lambda: self.run("east", "group", "create", "pg")[0] == 0)
+        self.ctl("east", "volume", "create", "pg/db", "--size", size)
+
+    def in_sync(self):
+        """The primary, once the pair is in sync."""
+        def check():
+            site = self.primary()
+            g = self.group(site) if site else None
+            return site if g and g["state"] == "in-sync" and g["peers"][0]["state"] == "streaming" else None
+        return wait_for("the pair is in sync", 60, check)
+
+    def outrun_journal(self, site):
+        """Write more than the journal of a 64 MiB store holds, between 4 and 8 MiB of pg/db."""
+        self.do_io(site, *["write -P 99 4M 4M"] * 7)
+
+    def checks_clean(self, site):
+        return self.run(site, "store", "check", self.path(site, "store"))[0] == 0

@@ -72,7 +72,7 @@ class Duplicates(Checks):
                 return "serves"
             if self.c.sharded and "treating it as a new disk" in self.log(site):
                 return "refuses"  # only that shard restarts
-            return "refuses" if self.c.procs[site].poll() == 1 or g.get("state") == "blocked" else None
+            return "refuses" if self.c.procs[site].may_exit() == 1 or g.get("state") == "blocked" else None
         self.check(f"the stale store at {site} is not served", wait_for("a verdict", 60, verdict) == "refuses")
 
     def beside_the_original(self):

@@ -160,27 +160,20 @@ class Etcd:
 
 
 class EtcdCluster(Cluster):
-    """Sites east and west, no witness: `quorum` names endpoints of etcd.  keys: more of quorum.etcd; secure: over TLS, with a user."""
+    """Sites east and west, no witness: `quorum` names endpoints of etcd.  secure: over TLS, with a user."""
 
     def __init__(self, build, secure=False, **kw):
-        super().__init__(build, **kw)
-        self.members = self.all = ("east", "west")
-        self.secure, self.keys, self.etcd = secure, {}, None
-        self.endpoints = None  # others than those of etcd
+        super().__init__(build, quorum="etcd", **kw)
+        self.secure = secure
 
-    def __enter__(self):
-        try:
-            folder = self.path("etcd", "")
-            if self.secure:
+    def start_etcd(self):
+        if self.secure:
+            if not self.tls:
                 self.make_certs()
-                self.make_cert("etcd")
-            self.etcd = Etcd(folder, self.port + 13, self.path("pki", "")[:-1] if self.secure else None)
-            if self.secure:
-                self.secure_etcd()
-        except BaseException:
-            self.__exit__(None, None, None)
-            raise
-        return super().__enter__()
+            self.make_cert("etcd")
+        super().start_etcd(self.path("pki", "")[:-1] if self.secure else None)
+        if self.secure:
+            self.secure_etcd()
 
     def make_client(self):
         """A certificate without a CommonName: etcd refuses others where it has users."""
@@ -195,22 +188,6 @@ class EtcdCluster(Cluster):
         self.etcd.make_user("twinshore", "a secret", "/twinshore/east,west/")
         with open(self.path("etcd", "password"), "w", encoding="utf-8") as f:
             f.write("a secret\n")
-        self.keys = {"ca": self.path("pki", "ca.pem"), "cert": self.path("pki", "client.pem"), "key": self.path("pki", "client.key"),
-                     "user": "twinshore", "password_file": self.path("etcd", "password")}
-
-    def __exit__(self, kind, value, trace):
-        super().__exit__(kind, value, trace)
-        if self.etcd:
-            self.etcd.stop()
-
-    def _write_config(self, m):
-        super()._write_config(m)
-        path = self.path(m, "config")
-        with open(path, encoding="utf-8") as f:
-            text = f.read()
-        begin, end = text.index("quorum:\n"), text.index("memory:")
-        lines = "".join(f"      - {e}\n" for e in self.endpoints or self.etcd.endpoints())
-        lines += "".join(f"    {key}: {value}\n" for key, value in self.keys.items())
-        text = text[:begin] + f"quorum:\n  etcd:\n    endpoints:\n{lines}" + text[end:]
-        with open(path, "w", encoding="utf-8") as f:
-            f.write(text)
+        keys = {"ca": self.path("pki", "ca.pem"), "cert": self.path("pki", "client.pem"), "key": self.path("pki", "client.key"),
+                "user": "twinshore", "password_file": self.path("etcd", "password")}
+        self.config.update({f"quorum.etcd.{key}": value for key, value in keys.items()})

@@ -73,7 +73,7 @@ class Refusals(Checks):
         gateway.target = c.etcd.url(c.etcd.port)
         gateway.handle_error = lambda *_: None  # a site that stops abandons its requests
         threading.Thread(target=gateway.serve_forever, daemon=True).start()
-        c.endpoints = [c.etcd.url(gateway.server_port)]
+        c.config["quorum.etcd.endpoints"] = [c.etcd.url(gateway.server_port)]
         self.restart_sites()
         wait_for("a denial is not 'unreachable'", 30, lambda: self.quorum("ok")["members"][0]["reachable"])
         member = c.etcd.ask(0, "/v3/maintenance/status")["header"]["member_id"]
@@ -81,7 +81,7 @@ class Refusals(Checks):
         self.reported("quota")
         c.etcd.ask(0, "/v3/maintenance/alarm", action="DEACTIVATE", memberID=member, alarm="NOSPACE")
         self.quorum("ok")
-        c.endpoints = None
+        del c.config["quorum.etcd.endpoints"]
 
     def grant(self, permission):
         url = self.c.etcd.url(self.c.etcd.port)
@@ -95,7 +95,7 @@ class Refusals(Checks):
         c.etcd.make_user("twinshore", "test", PREFIX)
         with open(self.path("password"), "w", encoding="utf-8") as f:
             f.write("test\n")
-        c.keys = {"user": "twinshore", "password_file": self.path("password")}
+        c.config = {"quorum.etcd.user": "twinshore", "quorum.etcd.password_file": self.path("password")}
         self.restart_sites()
         self.grant("READ")
         self.reported("permission denied")
@@ -112,13 +112,13 @@ class Refusals(Checks):
         for name in ("store", "store.taken"):
             os.unlink(c.path("east", name))
         c.sh([c.bin("twinshore"), "store", "format", c.path("east", "store"), "--size", c.size])
-        c.port += 1
-        c._write_config("east")
+        c.ports.clear()
+        c.write_config("east")
         c.start("east")
-        wait_for("it exits or sees the group", 30, lambda: c.procs["east"].poll() or c.group("east"))
+        wait_for("it exits or sees the group", 30, lambda: c.procs["east"].may_exit() or c.group("east"))
         self.check("it refuses the prefix", c.procs["east"].poll() == 1 and "quorum.etcd.prefix" in self.log())
-        c.keys["prefix"] = PREFIX + "second"
-        c._write_config("east")
+        c.config["quorum.etcd.prefix"] = PREFIX + "second"
+        c.write_config("east")
         c.start("east")
         c.wait_admin("east")
         self.quorum("ok")

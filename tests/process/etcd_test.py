@@ -152,13 +152,10 @@ def plain(build, writer):
 class Secure(Law):
     def restart(self, site, **keys):
         """With other keys of quorum.etcd; None: without it."""
-        have = dict(self.c.keys)
-        self.c.keys = {k: v for k, v in {**have, **keys}.items() if v}
         self.c.stop(site)
-        self.c._write_config(site)  # pylint: disable=protected-access
+        self.c.write_config(site, {f"quorum.etcd.{key}": value for key, value in keys.items()})
         self.c.start(site)
         self.c.wait_admin(site)
-        self.c.keys = have
 
     def is_told(self, words, **keys):
         self.restart("west", **keys)
@@ -174,11 +171,8 @@ class Secure(Law):
         self.is_told("certificate", cert=None, key=None)
         self.is_told("authentication failed", password_file=c.path("west", "config"))
         self.is_told("user name is empty", user=None, password_file=None)
-        c.endpoints = [f"http://127.0.0.1:{c.metrics_port('east')}"]
-        self.is_told("the endpoint is not etcd")
-        c.endpoints = [f"https://127.0.0.1:{c.port + 31}"]
-        self.is_told("onnect to")
-        c.endpoints = None
+        self.is_told("the endpoint is not etcd", endpoints=[f"http://127.0.0.1:{c.metrics_port('east')}"])
+        self.is_told("onnect to", endpoints=[f"https://127.0.0.1:{c.port + 31}"])
         self.restart("west")
         self.writes.wait_in_sync()
 

@@ -14,6 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from cluster import Failed, die_with_parent, end_in_order, own_ports, wait_for, watermark_files
+from daemons import Daemon, DaemonFailed, take_problems
 from etcd import Etcd
 from scenes import SOME, expect
 
@@ -60,7 +61,8 @@ class Fleet:
             self.etcd.stop()
         for name in watermark_files(str(self.dir)):
             Path(name).unlink()
-        if kind is None:
+        problems = take_problems(self.dir)
+        if kind is None and not problems:
             shutil.rmtree(self.dir)
             return
         print(f"logs are kept in {self.dir}")
@@ -69,6 +71,8 @@ class Fleet:
             (log.parent / "store").unlink(missing_ok=True)
             for line in re.findall(r"(?im)^.*\b(?:error|assert).*$", log.read_text(errors="replace"))[-3:]:
                 print(f"FAILED at {log.parent.name}: {line[:300]}")
+        if problems:
+            raise DaemonFailed(problems)
 
     def host(self, machine):
         return self.hosts.setdefault(machine, f"127.{self.port >> 8}.{self.port & 255}.{len(self.hosts) + 1}")
@@ -85,10 +89,8 @@ class Fleet:
     # --- processes ---
     def start(self, machine):
         program, config = ("twinshore-witness", "witness") if machine == "witness" else ("twinshored", "twinshored")
-        with open(self.root / machine / "log", "ab") as log:
-            self.procs[machine] = subprocess.Popen(
-                [self.build / "engine/node" / program, "--config", self.root / machine / f"{config}.yaml"],
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log, preexec_fn=die_with_parent)
+        args = [self.build / "engine/node" / program, "--config", self.root / machine / f"{config}.yaml"]
+        self.procs[machine] = Daemon(args, self.root / machine / "log")
 
     def kill(self, machine):
         process = self.procs.pop(machine)
@@ -196,7 +198,7 @@ class Fleet:
         self.ctl(next(s for s in self.running() if s != site), "site", "remove", site)
         self.sites.remove(site)
         if site in self.procs:
-            self.procs[site].wait(PATIENCE_S)
+            self.procs[site].wait_exit(PATIENCE_S)
             self.destroy(site)
         self.wait_connected()
 

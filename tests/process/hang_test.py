@@ -49,7 +49,7 @@ def scene(c, writer):
         expect("the connection ends", silent.recv(1) == b"")
     except ConnectionError:
         pass
-    rc = c.procs.pop("east").wait(30)
+    rc = c.procs.pop("east").wait_exit(30)
     print(f"east ended after {time.monotonic() - began:.1f} s", flush=True)
     with open(c.path("east", "log"), encoding="utf-8") as f:
         last = f.read().splitlines()[-1]

@@ -218,7 +218,7 @@ def replaced_store_of_the_only_in_sync_site_blocks_the_group():
             c.kill("east")
             os.replace(c.path("east", "copy"), c.path("east", "store"))
             c.start("east")
-            expect("it finds the store stale", c.procs["east"].wait(60) == 1)
+            expect("it finds the store stale", c.procs["east"].wait_exit(60) == 1)
             for site in c.sites:
                 c.start(site)
             for site in c.sites:
@@ -329,7 +329,7 @@ def unlimited_wait_also_holds_a_complete_store():
         write_and_crash(c)
         start_alone(c, "east")
         c.timers = LIMITED
-        c._write_config("east")
+        c.write_config("east")
         c.procs["east"].send_signal(signal.SIGHUP)
         wait_for("a reload is not enough", 60, lambda: "restart is needed to apply timers" in Duplicates(c).log("east"))
         c.refuses("east", "--accept-loss", "failover", "pg", "--to", "east")

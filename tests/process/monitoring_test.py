@@ -19,12 +19,7 @@ RULE_TESTS = Path(__file__).resolve().with_name("alerts_test.yaml")
 class Monitored(Protected):
     def __init__(self, **options):
         super().__init__(south="distant", **options)
-
-    def _write_config(self, m):
-        super()._write_config(m)
-        if m == "witness":
-            with open(self.path(m, "config"), "a", encoding="utf-8") as config:
-                config.write(f"metrics: {{listen: '127.0.0.1:{self.metrics_port(m)}'}}\n")
+        self.member_config["witness"] = {"metrics.listen": f"127.0.0.1:{self.metrics_port('witness')}"}
 
     def populate(self, size="8MiB"):
         """Group pg with both kinds of replica, a policy, a backup and a drill."""

@@ -22,7 +22,6 @@ from operations.audit import audit
 from operations.client import Disconnected
 from operations.commands import OPERATIONS, group_create, pick
 from operations.faults import Faults
-from operations.link import RelayedCluster
 from operations.pool import run_pool_seed
 from operations.run import Run
 from operations.sparse import sparse_clones
@@ -48,12 +47,12 @@ def run_seed(build, seed, steps, store_count):
     rng = random.Random(f"cluster {seed}")
     sizes = {site: f"{rng.choice((96, 128, 192))}MiB" for site in ("east", "west", "south")}
     shape = TOPOLOGIES[seed % len(TOPOLOGIES)]
-    kind = RelayedCluster if len(shape.sites) > 1 and seed % 3 == 1 else topology.TopologyCluster
+    link = {} if len(shape.sites) > 1 and seed % 3 == 1 else None
     if store_count is None:
         store_count = 2 if seed % 7 in (2, 5) else 0
     stores = {site: [f"store{n or ''}" for n in range(store_count)] for site in sizes if store_count}
     memory = rng.choice(("64MiB", "128MiB"))
-    with kind(build, shape, sizes=sizes, stores=stores, memory=memory) as cluster:
+    with topology.TopologyCluster(build, shape, link=link, sizes=sizes, stores=stores, memory=memory) as cluster:
         run = Run(cluster, seed)
         run.counts.update([f"seeds with {memory} of memory", f"seeds with {max(store_count, 1)} stores per site"])
         group_create(run, None)

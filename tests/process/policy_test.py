@@ -170,8 +170,8 @@ def the_post_hook_runs_after_any_failure():
             if victims == ["daemon"]:
                 c.wait_call("east post-snapshot pg unknown", n)
             if n == 3:
-                c.hook_timeout = "1s"
-                c._write_config("east")
+                c.config["hooks.timeout"] = "1s"
+                c.write_config("east")
             if "daemon" in victims:
                 c.start("east")
             c.wait_call("east post-snapshot pg unknown", n)

@@ -2,14 +2,12 @@
 """Three or four synchronous sites as real processes, and writers that reach their volumes through `attach`."""
 import json
 import os
-import pathlib
 import shutil
 import signal
 import subprocess
 
 from cases import Sites
 from cluster import Failed, die_with_parent, wait_for
-from etcd import Etcd
 from scenes import SOME, expect
 
 NAMES = ("east", "west", "north", "south")
@@ -19,15 +17,10 @@ TIMERS = "default, hold_down: 100ms, peer_drop: 2s, lease: 2500ms"  # five daemo
 class Pool(Sites):
     """Four sites have a witness as the fifth member, and three need none.  With etcd, no site votes."""
 
-    def __init__(self, count=3, etcd=False, zones=None, builds=None, **options):
-        super().__init__(**{"size": "128MiB", "memory": "64MiB", "timers": TIMERS, **options})
-        self.sites, self.zones, self.builds = NAMES[:count], zones or {}, builds or {}
-        self.members = () if etcd else self.sites + (("witness",) if count == 4 else ())
-        self.all = self.members or self.sites
-        self.etcd = Etcd(self.path("etcd", ""), self.port + 20) if etcd else None
+    def __init__(self, count=3, etcd=False, builds=None, **options):
+        super().__init__(**{"size": "128MiB", "memory": "64MiB", "timers": TIMERS, "sites": NAMES[:count],
+                            "quorum": "etcd" if etcd else "witness", "versions": builds, **options})
         self.writers = []
-        for m in self.all:
-            pathlib.Path(self.path(m, "log")).touch()
 
     def __enter__(self):
         super().__enter__()
@@ -39,45 +32,18 @@ class Pool(Sites):
         for w in self.writers:
             w.kill()
         super().__exit__(kind, value, trace)
-        if self.etcd:
-            self.etcd.stop()
 
     def sees_all(self, site):
         rc, doc = self.run(site, "status", "--cluster")
         return (rc == 0 and doc["confirmed"] and all(s["state"] not in ("down", "unknown") for s in doc["sites"])
                 and (self.etcd or all(m["reachable"] for m in self.status(site)["quorum"]["members"])))
 
-    def _write_config(self, m):
-        members = {"listen": self.address(m, 1),
-                   "members": [{"name": n, "address": self.address(n, 1)} for n in self.members]}
-        if m == "witness":
-            config = {"name": m, "state": self.path(m, "quorum"), "quorum": members}
-        else:
-            config = {"site": m, "admin": self.path(m, "admin"), "memory": self.memory,
-                      **({"stores": self.store_paths(m)} if m in self.stores else {"store": self.path(m, "store")}),
-                      **({"zone": self.zones[m]} if m in self.zones else {}),
-                      "nbd": {"listen": [f"unix:{self.path(m, 'nbd')}"]},
-                      "metrics": {"listen": f"127.0.0.1:{self.metrics_port(m)}"},
-                      "sites": [{"name": n, "address": self.address(n, 0)} for n in self.sites],
-                      "quorum": {"etcd": {"endpoints": self.etcd.endpoints()}} if self.etcd
-                      else {"state": self.path(m, "quorum"), **members}}
-        with open(self.path(m, "config"), "w", encoding="utf-8") as f:
-            f.writelines(f"{key}: {json.dumps(value)}\n" for key, value in config.items())
-            f.write(f"timers: {{preset: {self.timers}}}\n")
-
-    def start(self, m):
-        own, self.build = self.build, self.builds.get(m, self.build)
-        try:
-            super().start(m)
-        finally:
-            self.build = own
-
     def resume(self, site):
         self.start(site)
         self.wait_admin(site)
 
     def reload(self, site):
-        self._write_config(site)
+        self.write_config(site)
         self.procs[site].send_signal(signal.SIGHUP)
 
     def destroy(self, site):

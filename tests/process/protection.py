@@ -42,30 +42,21 @@ class Protected(Sites):
 
     def __init__(self, alone=False, hook_timeout=None, **options):
         super().__init__(**options)
-        self.alone, self.hook_timeout = alone, hook_timeout
+        self.alone = alone
         if alone:
-            self.all = self.sites
+            self.set_shape(self.sites, None)
+            self.config.update({"sites": None, "replication.listen": None})
         self.root = Path(self.dir)
         self.key, self.repo, self.hooks, self.calls = (self.root / name for name in ("key", "repo", "hooks", "calls"))
         self.hooks.mkdir(0o755)
         self.calls.touch()
+        if hook_timeout:
+            self.config.update({"hooks.directory": str(self.hooks), "hooks.timeout": hook_timeout})
 
     def notes(self, site, *args):
         """What a command that succeeds prints to standard error."""
         return subprocess.run([self.bin("twinshore"), "--admin", self.path(site, "admin"), *args], capture_output=True,
                               text=True, timeout=120, check=True).stderr
-
-    def _write_config(self, m):
-        config = Path(self.path(m, "config"))
-        if self.alone:
-            config.write_text(f"site: {m}\n{self._store_keys(m)}\nadmin: {self.path(m, 'admin')}\n"
-                              f"nbd: {{listen: ['unix:{self.path(m, 'nbd')}']}}\nmemory: {self.memory}\n"
-                              f"metrics: {{listen: '127.0.0.1:{self.metrics_port(m)}'}}\n")
-        else:
-            super()._write_config(m)
-        if self.hook_timeout and m != "witness":
-            hooks = f"hooks: {{directory: {self.hooks}, timeout: {self.hook_timeout}}}\n"
-            config.write_text(config.read_text() + hooks)
 
     def hook(self, name, script=""):
         """Install a hook that logs each call before it runs the script."""

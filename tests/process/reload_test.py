@@ -236,7 +236,7 @@ def second_store_needs_no_restart():
         for site in ("east", "west"):
             c.stores[site] = ["store", "second"]
             c.format_store(c.path(site, "second"), "64MiB")
-            c._write_config(site)
+            c.write_config(site)
             code, lines = reload(c.bin("twinshored"), c.procs[site].pid)
             expect(f"{site} applies the stores", code == 0 and "stores" in named(lines, "reloaded "), lines)
             wait_for("both stores serve", 60, lambda: [s["state"] for s in c.status(site)["stores"]] == ["ok", "ok"])

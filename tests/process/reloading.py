@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """A standalone site whose configuration is a dictionary of dotted keys that tests edit and reload."""
-import json
 import pathlib
 import shutil
 import signal
@@ -10,6 +9,7 @@ import tempfile
 
 from alone import Alone, find_bin
 from cluster import Cluster, own_ports, wait_for
+from cluster_config import to_yaml
 
 
 def reload(program, pid):
@@ -48,15 +48,7 @@ class Standalone(Alone):
         Cluster.sh([self.ctl_bin, "store", "format", self.path(name), "--size", self.size, "--sparse"])
 
     def write(self):
-        document = {}
-        for key, value in self.keys.items():
-            *sections, leaf = key.split(".")
-            place = document
-            for section in sections if value is not None else ():
-                place = place.setdefault(section, {})
-            if value is not None:
-                place[leaf] = value
-        pathlib.Path(self.path("config")).write_text(json.dumps(document, indent=1))
+        pathlib.Path(self.path("config")).write_text(to_yaml(self.keys))
 
     def restart(self, var_lib=None):
         assert self.end(signal.SIGTERM) in (None, 0), self.log()[-3000:]

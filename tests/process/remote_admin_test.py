@@ -102,7 +102,7 @@ def certificates_serve_one_purpose():
         c.restart("west")
         c.gets("permission", "alice", "ping", sites=["west"])
         c.tls = False
-        c._write_config("east")
+        c.write_config("east")
         expect("there is no listener without TLS", "admin_listen" in check_config(c).stderr)
 
 

@@ -196,7 +196,7 @@ class Scenes(Writes):
     def _start_older(self, site, or_else=lambda: False):
         """Start it again whenever it ends, as a service manager does, until it has noticed what store it has, and runs."""
         def look():
-            if self.c.procs[site].poll() is None:
+            if self.c.procs[site].may_exit() is None:
                 return or_else()
             with open(self.c.path(site, "log"), encoding="utf-8") as f:
                 said = "as a new disk" in f.read()

@@ -15,6 +15,7 @@ import sys
 
 from cases import main
 from cluster import wait_for
+from cluster_config import site_entry
 from pool import Pool
 from previous_test import build_of
 from scenes import defer, expect
@@ -24,49 +25,18 @@ GROUPS_MAX = 4096
 
 
 class Growing(Pool):
-    """east, west and a witness or etcd.  The other machines join, or are appended to `listed`."""
+    """east, west and a witness or etcd.  The other machines join, or are added with list_sites()."""
 
     def __init__(self, etcd=False, listed=("east", "west"), voters=("east", "west"), **options):
-        super().__init__(2, etcd=etcd, **options)
-        self.sites = self.listed = listed
-        self.members = () if etcd else voters + ("witness",)
-        self.all = listed + (() if etcd else ("witness",))
-        for m in MACHINES:
-            pathlib.Path(self.path(m, "log")).touch()
+        super().__init__(sites=listed, quorum="etcd" if etcd else voters + ("witness",), distant=("far",),
+                         joining=set(MACHINES) - {*listed, "witness"}, **options)
 
-    def address(self, member, kind):
-        return f"127.0.0.1:{self.port + 2 * MACHINES.index(member) + kind}"
+    def list_sites(self, *sites):
+        self.joining -= set(sites)
+        self.config["sites"] = [site_entry(self, site) for site in sites]
 
     def sees_all(self, site):
         return self.status(site)["quorum"]["state"] in ("ok", "none")
-
-    def _quorum(self, m):
-        if self.etcd:
-            prefix = {} if m in self.listed else {"prefix": "/twinshore/east,west"}
-            return {"etcd": {"endpoints": self.etcd.endpoints(), **prefix}}
-        members = [{"name": n, "address": self.address(n, 1)} for n in self.members]
-        return {"listen": self.address(m, 1), **({"members": members} if m in self.listed + ("witness",) else {})}
-
-    def _write_config(self, m):
-        config = {"name": m, "state": self.path(m, "quorum")}
-        if m != "witness":
-            config = {"site": m, "admin": self.path(m, "admin"), "memory": self.memory, "store": self.path(m, "store"),
-                      "nbd": {"listen": [f"unix:{self.path(m, 'nbd')}"]},
-                      **({"zone": self.zones[m]} if m in self.zones else {})}
-        if m in self.listed:
-            config["sites"] = [{"name": n, "address": self.address(n, 0), **({"async": True} if n == "far" else {}),
-                                **({} if self.etcd or n in self.members + ("far",)
-                                   else {"quorum_address": self.address(n, 1)})} for n in self.listed]
-        elif m != "witness":
-            config.update(join=True, replication={"listen": self.address(m, 0)})
-        if m != "far":
-            config["quorum"] = self._quorum(m)
-        if self.tls:
-            config["tls"] = {"ca": self.path("pki", "ca.pem"), "cert": self.path("pki", m + ".pem"),
-                             "key": self.path("pki", m + ".key")}
-        with open(self.path(m, "config"), "w", encoding="utf-8") as f:
-            f.writelines(f"{key}: {json.dumps(value)}\n" for key, value in config.items())
-            f.write(f"timers: {{preset: {self.timers}}}\n")
 
     def prepare(self, site):
         """Start a new machine, or one whose files have been deleted."""
@@ -75,7 +45,8 @@ class Growing(Pool):
         if site not in self.all:
             self.all, self.sites = self.all + (site,), self.sites + (site,)
         self.format_store(self.path(site, "store"), self.size)
-        self._write_config(site)
+        joins_etcd = self.etcd and site in self.joining - {"far"}
+        self.write_config(site, {"quorum.etcd.prefix": "/twinshore/east,west"} if joins_etcd else {})
         self.start(site)
 
     def wipe(self, site):
@@ -113,12 +84,8 @@ class Growing(Pool):
     def doctor(self, site):
         return json.dumps(self.run(site, "doctor", "--config", self.path(site, "config"))[1])
 
-    def log(self, site):
-        return pathlib.Path(self.path(site, "log")).read_text(encoding="utf-8")
-
     def wait_refused(self, site, text="was removed from the cluster"):
-        code = self.procs[site].wait(60)
-        del self.procs[site]
+        code = self.wait_exit(site)
         expect(f"{site} stops, and says why", code == 1 and text in self.log(site), self.log(site)[-600:])
         os.truncate(self.path(site, "log"), 0)
 
@@ -162,7 +129,7 @@ def sites_are_replaced_in_turn(**options):
         c.do_io(peer, "read -P 7 0 64k")
         c.resume(primary)
         c.wipe("west")
-        c.listed = ()
+        c.joining |= set(c.sites)
         c.join("west", at="north")
 
 
@@ -196,8 +163,9 @@ def roster_is_kept_without_a_quorum(**options):
         wait_for("far knows north", 60, lambda: "site north was added" in json.dumps(c.ctl("far", "events")))
         for site in list(c.procs):
             c.stop(site)
-        c.listed = ("west", "north", "far", "east") if c.etcd else c.listed
-        c._write_config("west")  # with etcd, this order and these names would give another id and prefix
+        if c.etcd:
+            c.list_sites("west", "north", "far", "east")
+        c.write_config("west")  # with etcd, this order and these names would give another id and prefix
         for site in ("west", "north", "far"):
             c.resume(site)
         for site in ("west", "north"):
@@ -221,7 +189,7 @@ def site_is_added_by_a_reload_and_gets_a_vote():
     with Growing(zones={"east": "a", "north": "a", "west": "b", "south": "b"}) as c:
         c.join("south")
         wait_for("doctor approves", 60, lambda: "a majority survives the loss of any" in c.doctor("south"))
-        c.listed = ("east", "west", "north", "south")
+        c.list_sites("east", "west", "north", "south")
         c.reload("east")
         c.prepare("north")
         c.wait_usable("north")

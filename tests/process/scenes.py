@@ -6,16 +6,11 @@ import os
 import subprocess
 import time
 
-from cluster import Failed, die_with_parent, wait_for
+from cluster import Failed, die_with_parent, expect, wait_for
 
 RATE = 100  # writes per second, 2.5 MB: light load
 SOME = 4096  # bytes of a writer's record: 40 writes, more than are on their way at a time
 DEFERRED = []
-
-
-def expect(fact, ok, detail=""):
-    if not ok:
-        raise Failed(f"not so: {fact}: {detail}")
 
 
 def defer(what):

@@ -105,7 +105,7 @@ def finds(config, result, check, words):
 
 
 def doctor_names_each_problem():
-    with Sites(tls=True, nbd_tcp=True) as c:
+    with Sites(tls=True) as c:
         config, copy = Path(c.path("east", "config")), Path(c.path("east", "copy"))
         wait_for("a healthy cluster passes", 60, lambda: twinshore("doctor", "--config", config)[0] == 0)
         finds(config, "ok", "network", "RTT")

@@ -10,23 +10,13 @@ import sys
 from cases import Sites, main
 from cluster import wait_for
 from scenes import expect
-from wan import Line
 
 
 class Delayed(Sites):
     """East and south, 80 ms apart."""
 
     def __init__(self):
-        super().__init__(south="pair")
-        self.link = None
-
-    def _write_config(self, m):
-        super()._write_config(m)
-        if m == "east":
-            config, direct = pathlib.Path(self.path(m, "config")), self.address("south", 0)
-            relayed = direct.replace("127.0.0.1", "127.0.0.2")
-            self.link = Line(f"{self.build}/tests/process/wan_relay", "--delay-us 40000", [f"{relayed}={direct}"], None)
-            config.write_text(config.read_text().replace(direct, relayed))
+        super().__init__(south="pair", link={"delay_us": 40000})
 
     def logged(self, site, text):
         return pathlib.Path(self.path(site, "log")).read_text().count(text)

@@ -66,17 +66,10 @@ class Distant(Sites):
 
     def __init__(self):
         super().__init__(size="256MiB", south="pair")
-        self.link = None
+        self.link = Link(self.port_of("south", 0))
 
-    def _write_config(self, m):
-        super()._write_config(m)
-        if m == "east":
-            address = self.address("south", 0)
-            self.link = Link(int(address.split(":")[1]))
-            with open(self.path(m, "config"), encoding="utf-8") as file:
-                text = file.read()
-            with open(self.path(m, "config"), "w", encoding="utf-8") as file:
-                file.write(text.replace(address, f"127.0.0.1:{self.link.port}"))
+    def advertised_address(self, site):
+        return f"127.0.0.1:{self.link.port}" if site == "south" else self.address(site, 0)
 
     def write_data(self):
         with open(self.path("east", "data"), "wb") as file:

@@ -4,7 +4,6 @@
 
 usage: store_move_test.py BUILD [CASE...]
 """
-import json
 import os
 import subprocess
 import sys
@@ -50,12 +49,6 @@ class Standalone(Pool):
 
     def sees_all(self, site: str) -> bool:
         return bool(self.status(site))
-
-    def _write_config(self, m: str) -> None:
-        config = {"site": m, "admin": self.path(m, "admin"), "memory": self.memory, "stores": self.store_paths(m),
-                  "nbd": {"listen": [f"unix:{self.path(m, 'nbd')}"]}}
-        with open(self.path(m, "config"), "w", encoding="utf-8") as f:
-            f.writelines(f"{key}: {json.dumps(value)}\n" for key, value in config.items())
 
     def store(self, path: str) -> Any:
         return next(s for s in self.wait_admin("east")["stores"] if s["path"] == path)

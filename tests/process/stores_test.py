@@ -23,11 +23,8 @@ PATIENT = BACK_SOON + ", peer_drop: 4s, lease: 5s"  # a busy machine causes no f
 class Stores(Sites):
     def __init__(self, east="ab", west="ab", timers=BACK_SOON, threads="auto", **options):
         stores = {site: list(names) for site, names in (("east", east), ("west", west)) if names}
-        super().__init__(stores=stores, timers=timers, memory="64MiB", **options)
-        self.patterns, self.threads = {}, threads
-
-    def _store_keys(self, site):
-        return f"{super()._store_keys(site)}\nthreads: {self.threads}"
+        super().__init__(stores=stores, timers=timers, memory="64MiB", config={"threads": threads}, **options)
+        self.patterns = {}
 
     def add_group(self, name, *options):
         wait_for(name, 60, lambda: self.run("east", "group", "create", name, "--sync", "west", *options)[0] == 0)
@@ -74,7 +71,7 @@ class Stores(Sites):
 
     def configure(self, site, names):
         self.stores[site] = list(names)
-        self._write_config(site)
+        self.write_config(site)
         if site in self.procs:
             self.procs[site].send_signal(signal.SIGHUP)
 

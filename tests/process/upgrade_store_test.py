@@ -36,7 +36,7 @@ def grown_store_opens(c):
     c.do_io("east", "read -P 2 799G 4k", volume="pg/db@one")
     c.stop("east")
     c.start("east")
-    expect("the release cannot open the store", c.procs["east"].wait(30) != 0)
+    expect("the release cannot open the store", c.procs["east"].wait_exit(30) != 0)
     upgrade_and_read(c, "pg/db@one", "read -P 1 0 280M", "read -P 2 799G 4k")
 
 

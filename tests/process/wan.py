@@ -16,7 +16,7 @@ import json
 import os
 import subprocess
 
-from cluster import Cluster, Failed, die_with_parent
+from cluster import Cluster, Line, die_with_parent
 
 PING = 2  # the third port of each address: wan_relay echo
 
@@ -37,26 +37,6 @@ def missing():
         subprocess.run(["ip", "netns", "del", name], capture_output=True, check=False) if os.path.exists(
             f"/run/netns/{name}") else None
     return ""
-
-
-class Line:
-    """One wan_relay; it ends with this object's process."""
-
-    def __init__(self, program, options, places, log):
-        self.p = subprocess.Popen([program, "relay", *options.split(), *places], stdin=subprocess.PIPE,
-                                  stdout=subprocess.PIPE, stderr=log, text=True, preexec_fn=die_with_parent)
-        if not self.p.stdout.readline():
-            raise Failed("wan_relay does not start")
-
-    def say(self, words):
-        """Options, `hold`, `go`, `stats`; what it answers."""
-        self.p.stdin.write(words + "\n")
-        self.p.stdin.flush()
-        return json.loads(self.p.stdout.readline())
-
-    def end(self):
-        self.p.stdin.close()
-        self.p.wait(10)
 
 
 class Wan(Cluster):

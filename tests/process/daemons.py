@@ -1,0 +1,90 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Daemons whose exits are accounted for.
+
+A Daemon notes which exits its test has asked for: death by a signal that the test sent, status 0 after SIGTERM, and
+status 0 or 1 while the test waits for it to end. Any other exit is a problem, and so is a sanitizer's report in its
+log. Problems are raised when a cluster or a pytest case ends. Those that remain make the program exit with status 1.
+"""
+import atexit
+import ctypes
+import os
+import re
+import signal
+import subprocess
+import sys
+
+PR_SET_PDEATHSIG = 1
+SANITIZER_REPORT = re.compile(rb"(?:ERROR|WARNING): \w+Sanitizer.*|: runtime error: .*")
+UNCHECKED = []
+
+
+class DaemonFailed(Exception):
+    """Not a cluster.Failed, which tests catch in order to retry."""
+
+
+def die_with_parent():
+    """Call in a child before exec, so that it cannot outlive the test."""
+    ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
+
+
+class Daemon(subprocess.Popen):
+    def __init__(self, args, log, preexec_fn=die_with_parent, **options):
+        self.log, self.expected = str(log), set()
+        with open(log, "ab") as output:
+            super().__init__(args, stdin=subprocess.DEVNULL, stdout=output, stderr=output, preexec_fn=preexec_fn,
+                             **options)
+        UNCHECKED.append(self)
+
+    def send_signal(self, sig):
+        if self.poll() is None:
+            if sig in (signal.SIGTERM, signal.SIGINT):
+                self.expected |= {0, -sig}  # the signal may arrive before main() runs
+            elif sig not in (signal.SIGHUP, signal.SIGSTOP, signal.SIGCONT):
+                self.expected.add(-sig)
+        super().send_signal(sig)
+
+    def may_exit(self):
+        """Allow it to exit by itself, but not to crash. Returns its status, or None while it runs."""
+        self.expected |= {0, 1}
+        return self.poll()
+
+    def wait_exit(self, seconds=60):
+        self.may_exit()
+        return self.wait(seconds)
+
+    def problem(self):
+        try:
+            with open(self.log, "rb") as f:
+                text = f.read()
+        except FileNotFoundError:
+            text = b""
+        if report := SANITIZER_REPORT.search(text):
+            return f"{self.log} has a sanitizer report:\n{text[report.start():][:4000].decode(errors='replace')}"
+        if self.poll() is None or self.returncode in self.expected:
+            return None
+        how = signal.Signals(-self.returncode).name if self.returncode < 0 else f"status {self.returncode}"
+        return f"a daemon exited unexpectedly with {how}; {self.log} ends with:\n" + \
+            text[-1500:].decode(errors="replace")
+
+
+def check_crashes():
+    """Fail at once after a crash, instead of waiting for an event that cannot happen."""
+    for daemon in list(UNCHECKED):
+        if (daemon.poll() or 0) < 0 and daemon.returncode not in daemon.expected:
+            raise DaemonFailed(daemon.problem())
+
+
+def take_problems(directory=""):
+    """The problems of the daemons that log below a directory, as text. Each daemon is checked once."""
+    daemons = [daemon for daemon in UNCHECKED if daemon.log.startswith(str(directory))]
+    for daemon in daemons:
+        UNCHECKED.remove(daemon)
+    return "\n".join(dict.fromkeys(filter(None, (daemon.problem() for daemon in daemons))))
+
+
+@atexit.register
+def _fail_program():
+    if problems := take_problems():
+        sys.stdout.flush()
+        print(f"FAILED: {problems}", file=sys.stderr, flush=True)
+        os._exit(1)

@@ -1,0 +1,46 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Builds of earlier releases, made from the git history.
+
+Each is built once, in $TS_RELEASE_CACHE (default: ~/.cache/twinshore/releases), and shared by all checkouts.
+"""
+import fcntl
+import os
+import shutil
+import subprocess
+import unittest
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+RELEASES = ("b1dfeab", "0bc6048", "8049b25")  # rolling upgrades from each of these must work
+PROGRAMS = ("engine/node/twinshored", "engine/node/twinshore-witness", "tools/ctl/twinshore")
+
+
+def _succeeds(*args):
+    try:
+        return subprocess.run(args, capture_output=True, check=False).returncode == 0
+    except OSError:
+        return False
+
+
+def release_build(commit):
+    """The build directory of a commit. The test is skipped if the source tree has no history."""
+    if not _succeeds("git", "-C", ROOT, "cat-file", "-e", f"{commit}^{{commit}}"):
+        raise unittest.SkipTest(f"release {commit} is not in the git history")
+    user_cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
+    cache = Path(os.environ.get("TS_RELEASE_CACHE") or user_cache / "twinshore/releases")
+    source, build = cache / commit, cache / commit / "build"
+    cache.mkdir(parents=True, exist_ok=True)
+    with open(cache / f"{commit}.lock", "wb") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        # An upgrade of the system's libraries can invalidate a complete build.
+        if not (source / "complete").exists() or not _succeeds(build / PROGRAMS[0], "--version"):
+            shutil.rmtree(source, ignore_errors=True)
+            source.mkdir()
+            archive = subprocess.check_output(["git", "-C", ROOT, "archive", commit])
+            subprocess.run(["tar", "-x", "-C", source], input=archive, check=True)
+            agent = ["tools/protect/twinshore-protect"] if (source / "tools/protect").exists() else []
+            subprocess.run(["meson", "setup", build, source, "-Dbuildtype=plain", "-Dtests=false", "-Dwerror=false"],
+                           check=True)
+            subprocess.run(["ninja", "--quiet", "-C", build, *PROGRAMS, *agent], check=True)
+            (source / "complete").touch()
+    return str(build)
