@@ -427,6 +427,12 @@ uint64_t consensus_deadline_ms(const struct consensus *c)
 	return raft_timeout(&c->raft);
 }
 
+void consensus_restart_election_timer(struct consensus *c, uint64_t at_ms)
+{
+	if (c->raft.election_timer_start < at_ms)
+		c->raft.election_timer_start = at_ms;
+}
+
 enum consensus_role consensus_role(const struct consensus *c)
 {
 	if (c->raft.state == RAFT_LEADER)

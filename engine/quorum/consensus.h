@@ -140,5 +140,7 @@ uint64_t consensus_commit(const struct consensus *c);
 uint64_t consensus_applied(const struct consensus *c);
 uint64_t consensus_first_index(const struct consensus *c); /* of the log in memory */
 uint64_t consensus_last_index(const struct consensus *c);
+/* As if the leader, or at the leader a majority, had been heard at that time. */
+void consensus_restart_election_timer(struct consensus *c, uint64_t at_ms);
 
 #endif

@@ -29,7 +29,7 @@ struct heads_entry {
 
 struct heads {
 	uint32_t count;
-	uint64_t version;
+	uint64_t version, final_version;
 	struct heads_entry entry[HEADS_MAX];
 };
 
@@ -47,6 +47,7 @@ void heads_copy(struct heads *h, const struct heads *from)
 {
 	h->count = from->count;
 	h->version = from->version;
+	h->final_version = from->final_version;
 	memcpy(h->entry, from->entry, from->count * sizeof(*from->entry));
 }
 
@@ -101,6 +102,8 @@ bool heads_learn(struct heads *h, const struct head *head)
 	if (head->synced.v < synced.v)
 		h->entry[i].head.synced = synced; /* not everybody knows it */
 	h->entry[i].version = ++h->version;
+	if (head->final)
+		h->final_version = h->version;
 	return true;
 }
 
@@ -137,6 +140,11 @@ uint64_t heads_version(const struct heads *h)
 	return h->version;
 }
 
+uint64_t heads_final_version(const struct heads *h)
+{
+	return h->final_version;
+}
+
 /* ---- bytes ---- */
 
 static void put_head(struct cursor *c, const struct head *head)
@@ -166,17 +174,24 @@ static uint32_t put_end(struct cursor *c, uint8_t *out, uint32_t count)
 
 uint32_t heads_encode_first(const struct heads *h, uint64_t since, uint32_t max, uint8_t *out)
 {
-	uint32_t count = 0;
+	return heads_encode_next(h, since, max, &(uint32_t){0}, out);
+}
+
+uint32_t heads_encode_next(const struct heads *h, uint64_t since, uint32_t max, uint32_t *index,
+			   uint8_t *out)
+{
+	uint32_t count = 0, i = *index;
 	struct cursor c;
 
 	cursor_init(&c, out, HEADS_BYTES(h->count));
 	put_zeroes(&c, HEADS_HEAD_BYTES);
-	for (uint32_t i = 0; i < h->count && count < max; i++) {
+	for (; i < h->count && count < max; i++) {
 		if (h->entry[i].version <= since)
 			continue;
 		put_head(&c, &h->entry[i].head);
 		count++;
 	}
+	*index = i < h->count ? i : 0;
 	return put_end(&c, out, count);
 }
 

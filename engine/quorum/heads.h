@@ -44,10 +44,14 @@ void heads_forget(struct heads *h, const struct uuid *vg);
 uint32_t heads_count(const struct heads *h);
 const struct head *heads_at(const struct heads *h, uint32_t index);
 uint64_t heads_version(const struct heads *h); /* grows with each change */
+uint64_t heads_final_version(const struct heads *h); /* of the last change to a final head */
 
 /* Layout: proto/quorum.md, "heads".  Of the changes after version `since`, all of them with 0; the bytes used, 0 if there are none. */
 uint32_t heads_encode(const struct heads *h, uint64_t since, uint8_t *out); /* HEADS_BYTES of all */
 uint32_t heads_encode_first(const struct heads *h, uint64_t since, uint32_t max, uint8_t *out);
+/* The same from *index on, which is advanced, and is 0 again after the last head. */
+uint32_t heads_encode_next(const struct heads *h, uint64_t since, uint32_t max, uint32_t *index,
+			   uint8_t *out);
 uint32_t heads_encode_list(const struct head *head, uint32_t count, uint8_t *out); /* HEADS_BYTES */
 /* A word of the header that belongs to whoever stores the bytes; older versions ignore it. */
 uint32_t heads_user_word(const void *data);

@@ -54,6 +54,7 @@ enum {
 	MEMBER_MUTANT_CLAIM_KEEPS_PEER, /* R10: a CLAIM leaves the in-sync set as it is */
 	MEMBER_MUTANT_REMOVAL_UNCHECKED, /* R16: only the proposer checks a removal */
 	MEMBER_MUTANT_FOLLOWERS_COUNT,	 /* R17: sites without a vote count towards a session */
+	MEMBER_MUTANT_REPEAT_IN_TRANSIT, /* member_traffic.c: retries flood a slow link */
 };
 
 enum member_state {

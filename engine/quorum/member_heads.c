@@ -6,14 +6,20 @@
  * Invariants.  E1  Nothing here is decided by, waited for, or flushed: a member that loses it says `unknown` later.
  *              E2  A change is told once in each session; a new session is told everything.
  *              E3  A member whose HELLO does not say that it takes HEADS is not sent any.
+ *              E4  A link of a witness carries WITNESS_BYTES_PER_MS of them, in small frames.  Final heads do not wait.
  * Limits.      One write of the notes in flight.
  */
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/base/saturate.h"
 #include "engine/quorum/authority_mail.h"
 #include "engine/quorum/member_state.h"
+
+#define WITNESS_BYTES_PER_MS 8u
+#define WITNESS_BURST_MS 250u
+#define WITNESS_FRAME_HEADS 28u
 
 _Static_assert(QUORUM_NOTES_HEAD_BYTES + HEADS_BYTES(HEADS_SAVED_MAX) <= QUORUM_NOTES_SLOT_BYTES,
 	       "the notes hold them");
@@ -51,36 +57,52 @@ static void tell_engine(struct member *m)
 		m->engine->post(m->engine, &mail->mail);
 }
 
+static void tell_member(struct member *m, uint32_t id, const struct qlink_peer *p)
+{
+	struct heads_sent *sent = &m->heads_sent[id];
+	uint64_t version = heads_version(m->heads), now = member_now_ms(m);
+	uint32_t max = p->hello.fsm_version < VG_ROSTER_VERSION ? VG_COUNT_OLD : HEADS_MAX, bytes;
+	uint8_t *data;
+	bool paced;
+
+	if (sent->generation != p->generation) /* E2 */
+		*sent = (struct heads_sent){.generation = p->generation, .tick = sent->tick};
+	paced = (m->engine == NULL || (p->hello.features & QUORUM_FEATURE_SITE) == 0) &&
+		heads_final_version(m->heads) <= sent->version; /* E4 */
+	/* Followers are many, so they get one frame a second, however many sites report. */
+	if (sent->version == version || (m->follower[id] && sent->tick == m->ticks) ||
+	    (paced && sent->paid_ms > now + WITNESS_BURST_MS))
+		return;
+	data = malloc(HEADS_BYTES(heads_count(m->heads)));
+	if (data == NULL)
+		return;
+	if (!paced || sent->pass_index == 0) {
+		sent->pass_index = 0;
+		sent->pass_version = version;
+	}
+	bytes = heads_encode_next(m->heads, sent->version, paced ? WITNESS_FRAME_HEADS : max,
+				  &sent->pass_index, data);
+	if (bytes != 0)
+		(void)qlinks_send(m->links, id, p->generation, QUORUM_HEADS, data, bytes);
+	if (!paced)
+		sent->pass_index = 0;
+	else
+		sent->paid_ms = max_u64(sent->paid_ms, now) + bytes / WITNESS_BYTES_PER_MS;
+	if (sent->pass_index == 0)
+		sent->version = sent->pass_version;
+	sent->tick = m->ticks;
+	free(data);
+}
+
 void member_heads_run(struct member *m)
 {
-	uint64_t version = heads_version(m->heads);
-	uint8_t *data = NULL;
-
 	tell_engine(m);
 	for (uint32_t i = 1; i <= m->count; i++) {
 		const struct qlink_peer *p = i == m->self ? NULL : qlinks_peer(m->links, i);
-		uint64_t since;
-		uint32_t bytes;
 
-		if (p == NULL || !p->open || (p->hello.features & QUORUM_FEATURE_HEADS) == 0)
-			continue; /* E3 */
-		since = m->heads_sent[i].generation == p->generation ? m->heads_sent[i].version : 0;
-		/* Followers are many, so they get one frame a second, however many sites report. */
-		if (since == version || (m->follower[i] && m->heads_sent[i].tick == m->ticks))
-			continue;
-		if (data == NULL)
-			data = malloc(HEADS_BYTES(heads_count(m->heads)));
-		if (data == NULL)
-			return;
-		bytes = heads_encode_first(m->heads, since,
-					   p->hello.fsm_version < VG_ROSTER_VERSION ? VG_COUNT_OLD : HEADS_MAX, data);
-		if (bytes != 0)
-			(void)qlinks_send(m->links, i, p->generation, QUORUM_HEADS, data, bytes);
-		m->heads_sent[i].generation = p->generation; /* E2 */
-		m->heads_sent[i].version = version;
-		m->heads_sent[i].tick = m->ticks;
+		if (p != NULL && p->open && (p->hello.features & QUORUM_FEATURE_HEADS) != 0) /* E3 */
+			tell_member(m, i, p);
 	}
-	free(data);
 }
 
 static void forget_deleted(struct member *m)

@@ -61,6 +61,7 @@ void member_run(struct member *m)
 			continue;
 		if (m->timed_out) {
 			m->timed_out = false;
+			traffic_excuse_silence(m);
 			if (!m->joining && /* W3: it would elect itself if that vote was the only one */
 			    member_now_ms(m) >= consensus_deadline_ms(m->consensus)) {
 				member_carry_out(m,
@@ -191,7 +192,7 @@ static void send_messages(struct member *m, const struct consensus_effects *fx)
 		     (out->payload[0] == QUORUM_VOTE || out->payload[0] == QUORUM_VOTE_RESULT)))
 			continue; /* W3 of member_seats.c */
 		p = qlinks_peer(m->links, out->to);
-		if (!p->open)
+		if (!p->open || !traffic_admit_message(m, out->to, out->payload, out->bytes))
 			continue;
 		if (!m->meta_busy) {
 			qlinks_send(m->links, out->to, p->generation, QUORUM_RAFT, out->payload,
@@ -337,6 +338,7 @@ static bool take_frame(struct member *m)
 	} else if (f->type == QUORUM_HEADS) {
 		member_heads_take(m, f->payload, f->bytes);
 	} else if (f->bytes <= FSM_BATCH_BYTES_MAX && is_valid_entry(f->payload, f->bytes)) {
+		traffic_received(m, f->from, f->bytes);
 		member_propose(m, f->payload, f->bytes);
 	}
 	free(f);
@@ -347,12 +349,15 @@ static bool take_proposal(struct member *m)
 {
 	uint32_t leader = consensus_leader(m->consensus);
 	struct authority_proposal *p;
+	bool submits;
 	int rc = 0;
 
 	if (list_empty(&m->proposals) || leader == 0)
 		return false;
 	p = container_of(list_first(&m->proposals), struct authority_proposal, mail.link);
-	if (leader == m->self) {
+	p->bytes = traffic_filter_proposal(m, p->data, p->bytes);
+	submits = p->bytes > 0 && leader == m->self;
+	if (submits) {
 		if (!qlog_has_room(m->qlog, p->bytes + 2 * ROOM_RESERVE_BYTES) ||
 		    consensus_last_index(m->consensus) - consensus_commit(m->consensus) >=
 			    SUBMITTED_MAX)
@@ -360,14 +365,15 @@ static bool take_proposal(struct member *m)
 		rc = consensus_submit(m->consensus, member_now_ms(m), p->data, p->bytes);
 		if (rc == -ERR_NOT_PRIMARY)
 			return false; /* being handed over: the next leader will be told */
-	} else {
+	} else if (p->bytes > 0) {
 		qlinks_send(m->links, leader, qlinks_peer(m->links, leader)->generation,
 			    QUORUM_PROPOSE, p->data, p->bytes);
 	}
 	list_remove(&p->mail.link);
 	m->proposal_count--;
+	traffic_proposed(m, p->data, p->bytes);
 	free(p);
-	if (leader == m->self)
+	if (submits)
 		member_carry_out(m, rc);
 	return true;
 }
@@ -396,6 +402,7 @@ static int apply_commands(struct member *m, const struct quorum_entry *entry)
 						: fsm_batch_decode(entry->data, entry->bytes, cmds);
 
 	for (int i = 0; i < n; i++) {
+		traffic_applied(m, &cmds[i]);
 		if (SEEDED_BUG(m->mutant, MEMBER_MUTANT_CLAIM_KEEPS_PEER))
 			fsm_seed_bug(m->fsm);
 		if (fsm_apply(m->fsm, &cmds[i], &changed[count]) < 0)

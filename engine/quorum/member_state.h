@@ -10,6 +10,7 @@
 #include "engine/quorum/fsm.h"
 #include "engine/quorum/heads.h"
 #include "engine/quorum/member.h"
+#include "engine/quorum/member_traffic.h"
 #include "engine/quorum/qlink.h"
 #include "engine/quorum/qlog.h"
 #include "engine/quorum/roster_change.h"
@@ -129,6 +130,7 @@ struct member {
 	bool snapshot_busy;
 	struct list proposals; /* authority_proposal, ours or from peers */
 	uint32_t proposal_count;
+	struct member_traffic traffic;
 	uint64_t preferred_generation; /* its session at the last tick */
 	uint32_t ticks;
 	uint32_t stray_since, stray_at; /* ticks of the first and last vote request under a live leader */
@@ -140,8 +142,10 @@ struct member {
 	uint32_t upgraded; /* a bit for each founding seat last heard with VG_ROSTER_VERSION */
 	uint64_t heads_saved,
 		heads_engine; /* version of heads that is in the file, that the engine knows */
-	struct {
+	struct heads_sent {
 		uint64_t generation, version;
+		uint64_t pass_version, paid_ms; /* of a pass in several frames (E4) */
+		uint32_t pass_index;
 		uint32_t tick;
 	} heads_sent[QUORUM_PEERS_MAX + 1]; /* in which session, up to which version */
 

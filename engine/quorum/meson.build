@@ -10,7 +10,7 @@ quorum_sources = files(
   'member.c', 'member_change.c', 'member_seats.c',
   'member_form.c',
   'member_heads.c', 'member_reconcile.c', 'member_roster.c',
-  'member_run.c', 'member_session.c',
+  'member_run.c', 'member_session.c', 'member_traffic.c',
   'memlog.c',
   'membership.c', 'move.c', 'promotion.c',
   'qlink.c',

@@ -530,6 +530,9 @@ static bool conn_received(struct qconn *c)
 	} else {
 		c->payload_have += (uint32_t)c->recv.done.rc;
 	}
+	if (c->state == CONN_OPEN)
+		c->links->peer[c->peer].arriving_bytes =
+			c->payload_have < c->in->bytes ? c->in->bytes : 0;
 	if (c->payload_have < c->in->bytes)
 		return true;
 	c->head_have = 0;

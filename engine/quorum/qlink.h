@@ -61,6 +61,7 @@ struct qlink_peer {
 	struct uuid cluster;		 /* it told */
 	struct quorum_position position; /* newest told; kept after the session */
 	struct mono_ns heard;		 /* last frame of a session; 0: none since we started */
+	uint32_t arriving_bytes;	 /* the size of the frame that is partly received */
 	char refusal[160]; /* why the last attempt failed by refusal (ours or its), "" */
 };
 

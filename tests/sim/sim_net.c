@@ -16,6 +16,8 @@
 
 #define WINDOW_BYTES (1u << 20) /* in the pipe and unread by the peer together */
 #define CHUNK_MAX 65536u
+#define SLOW_BYTES_S (1u << 20) /* a link below it delivers one TLS record at a time */
+#define SLOW_CHUNK_MAX 16384u
 #define BACKLOG_MAX 64u
 #define DIAL_DEADLINE (5 * SEC_NS)
 
@@ -180,6 +182,8 @@ static void send_chunk(struct sim_conn *c, uint64_t max)
 	uint64_t want = 0;
 	struct sim_chunk *k;
 
+	if (link_of(c)->bytes_per_sec != 0 && link_of(c)->bytes_per_sec < SLOW_BYTES_S)
+		max = max < SLOW_CHUNK_MAX ? max : SLOW_CHUNK_MAX;
 	for (uint32_t i = c->send_iov; i < r->iov_count && want < max; i++)
 		want += r->iov[i].iov_len - (i == c->send_iov ? c->send_off : 0);
 	want = want < max ? want : max;

@@ -195,6 +195,7 @@ START_TEST(uncommitted_entries_of_a_deposed_leader_do_not_block_its_session)
 	committed = cluster_status(&c, deposed).last_index;
 	set_isolated(&c, deposed, true);
 	for (uint32_t i = 0; i < 3; i++) {
+		cmd.cfg++; /* a repetition would get no entry */
 		ck_assert_int_eq(authority_propose(c.n[deposed].authority, &cmd, 1), 0);
 		cluster_run_ms(&c, 20);
 	}

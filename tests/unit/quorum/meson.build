@@ -9,6 +9,9 @@ test('quorum-members',
                 dependencies: [quorum_dep, testlib_dep, dep_check]),
      env: get_option('b_sanitize') == 'none' ? [] : ['TS_QUORUM_SEEDS=8'],
      suite: 'unit', timeout: 120)
+test('quorum-slow-link',
+     executable('quorum_slow_link_test', 'slow_link_test.c', 'cluster.c', dependencies: [quorum_dep, testlib_dep, dep_check]),
+     suite: 'unit', timeout: 120)
 test('quorum-qlog',
      executable('quorum_qlog_test', 'qlog_test.c', dependencies: [quorum_dep, dep_check]),
      suite: 'unit', timeout: 120)
