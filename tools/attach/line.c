@@ -389,6 +389,8 @@ static bool finish(struct line *l, struct errand *e)
 	    e->covered != io->bytes)
 		return false;
 	l->answers += e->rc == 0;
+	if (e->rc == 0)
+		l->answered = clock_now(l->env->clock);
 	errands_remove(l->errands, e);
 	completion_fire(&io->done, e->rc);
 	return true;

@@ -72,6 +72,7 @@ struct line {
 	uint8_t *fill_at;
 	uint32_t fill_bytes; /* missing */
 	bool fill_last;
+	struct mono_ns answered; /* the last of: */
 	uint64_t answers; /* since it serves, but for errors */
 };
 

@@ -39,6 +39,7 @@
 #define SEEK_TICK_NS (10 * MS_NS)
 #define WATCH_TICK_NS (100 * MS_NS)
 #define ASK_OTHERS_NS (500 * MS_NS) /* a request without an answer for so long */
+#define TIMEOUT_DOUBLINGS 5u
 
 #define RIVAL_NS SEC_NS /* how long an offer waits for a site that may have a newer epoch */
 #define LOOK_NS (2 * SEC_NS)
@@ -58,6 +59,8 @@ struct remote {
 	char volume[TALK_VOLUME_BYTES + 1]; /* for the log: without the holder token */
 	struct uuid session;
 	uint64_t gen, silent_ns;
+	uint32_t timeouts;	       /* of the site below, up to TIMEOUT_DOUBLINGS */
+	const struct line *timed_out; /* its connection was ended for silence */
 	enum remote_state state;
 	struct talk_export export;
 	bool known;
@@ -348,6 +351,9 @@ static void serve(struct remote *r, struct line *l)
 	assert(r->serving == NULL); /* R1 */
 	errands_again(&r->errands);
 	r->serving = l;
+	if (l != r->timed_out)
+		r->timeouts = 0;
+	r->timed_out = NULL;
 	r->found = clock_now(r->env.clock);
 	r->state = REMOTE_SERVED;
 	r->reason[0] = '\0';
@@ -427,12 +433,14 @@ static void look(struct remote *r)
 
 /* --- seeking --- */
 
-/* For how long a request has waited for the serving site, or all of them for a site. */
+/* For how long requests have waited without any answer from the serving site, or for a site. */
 static uint64_t pause_ns(const struct remote *r)
 {
 	struct mono_ns from = r->serving != NULL ? errands_oldest(&r->errands) : r->lost;
 	struct mono_ns now = clock_now(r->env.clock);
 
+	if (r->serving != NULL && r->serving->answered.v > from.v)
+		from = r->serving->answered;
 	return from.v < now.v ? now.v - from.v : 0;
 }
 
@@ -696,8 +704,12 @@ static void remote_step(struct op *op)
 		return; /* wait: requests, the end */
 	}
 	follow_sites(r);
-	if (is_silent(r, r->silent_ns))
+	/* A site that serves again after a timeout was busy.  Its requests must get time to finish. */
+	if (r->timed_out == NULL && is_silent(r, r->silent_ns << r->timeouts)) {
+		r->timeouts += r->timeouts < TIMEOUT_DOUBLINGS;
+		r->timed_out = r->serving;
 		line_end(r->serving, "the site is not responding");
+	}
 	if (r->serving == NULL || is_silent(r, ASK_OTHERS_NS) || r->serving->state != LINE_SERVE)
 		seek(r);
 	else

@@ -36,7 +36,7 @@ struct remote_opts {
 	bool follow;			     /* also try the sites that these list */
 	const struct endpoint_list *learned; /* what an earlier helper knew of those; may be NULL */
 	struct tls *tls;    /* for all sites that are not on this machine; NULL: in clear */
-	uint64_t silent_ns; /* a site that leaves a request unanswered for so long is given up */
+	uint64_t silent_ns; /* a site that answers no request for so long is given up */
 	struct uuid session;
 	uint64_t gen;		   /* greater than all that this session has used */
 	struct talk_export export; /* what was attached before; a nil uuid: nothing */

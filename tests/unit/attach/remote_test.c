@@ -368,6 +368,36 @@ START_TEST(a_site_that_does_nothing_is_not_asked_without_end)
 END_TEST
 
 /* Its user may go on meanwhile, and notices nothing. */
+START_TEST(a_long_queue_at_a_site_that_makes_progress_is_no_failure)
+{
+	struct remote_view view;
+
+	sites[0].conductor->hold = true;
+	for (uint32_t i = 0; i < 10; i++)
+		ask(&asks[i], VOLUME_WRITE, i * 4096, 4096, 1);
+	for (uint32_t i = 0; i < 10; i++) {
+		fake_run_for(f, 4 * SEC_NS);
+		fake_release(sites[0].conductor, 1, 0);
+		ck_assert_int_eq(answer(&asks[i]), 0);
+	}
+	remote_view(remote, &view);
+	ck_assert_uint_eq(view.pauses, 0);
+}
+END_TEST
+
+START_TEST(a_request_that_always_takes_longer_than_the_timeout_completes)
+{
+	sites[0].conductor->hold = true;
+	ask(&asks[0], VOLUME_WRITE, 0, 4096, 1);
+	for (uint32_t i = 0; i < 2; i++) {
+		fake_run_for(f, 15 * SEC_NS);
+		fake_release(sites[0].conductor, 1, 0);
+	}
+	fake_run_for(f, SEC_NS);
+	ck_assert(answered(&asks[0]));
+}
+END_TEST
+
 START_TEST(a_volume_that_has_grown_is_known_by_its_new_size)
 {
 	struct remote_view view;
@@ -521,6 +551,8 @@ int main(void)
 	tcase_add_test(tc, requests_reach_the_primary_and_come_back);
 	tcase_add_test(tc, a_change_waits_for_an_earlier_one_of_the_same_bytes);
 	tcase_add_test(tc, a_site_that_falls_silent_is_left_when_another_serves);
+	tcase_add_test(tc, a_long_queue_at_a_site_that_makes_progress_is_no_failure);
+	tcase_add_test(tc, a_request_that_always_takes_longer_than_the_timeout_completes);
 	tcase_add_test(tc, a_new_primary_is_used_without_waiting_for_a_frozen_site);
 	tcase_add_loop_test(tc, a_site_that_is_not_primary_yet_is_asked_again_over_the_same_connection, 0, 2);
 	tcase_add_test(tc, many_waiting_attachments_are_served_as_soon_as_the_site_is_primary);
