@@ -16,6 +16,7 @@ ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path.insert(0, os.path.join(ROOT, "tests/process"))
 from alone import Alone  # noqa: E402
 from cluster import SITES, Cluster, Failed, wait_for  # noqa: E402
+from load import attached  # noqa: E402
 
 JOURNAL_PERCENT = 12
 STORE_FACTOR = 2  # a store's size in sizes of the volume
@@ -239,5 +240,34 @@ class SyncTls(Sync):
     tls = True
 
 
-ALL = [Raw, QemuNbd, Nbdkit, QemuPair, Single, Sync, SyncTls]
+class AttachTls(SyncTls):
+    """The path of pods and VMs: the same through the attach helper, which also uses TLS."""
+    name = "attach-tls"
+
+    def start(self):
+        super().start()
+        self.attachment = self.cluster.cleanup.enter_context(contextlib.ExitStack())
+        self.export = None
+
+    def attach(self, export):
+        if export != self.export:
+            self.attachment.close()
+            self.helper, self.helper_uri = self.attachment.enter_context(attached(self.cluster, export))
+            self.export = export
+        return self.helper_uri
+
+    def uri(self):
+        return self.attach("pg/db")
+
+    def database_uri(self):
+        self.attach("pg/db")
+        super().database_uri()
+        return self.attach("pg/fs")
+
+    def pids(self):
+        self.attach("pg/db")
+        return super().pids() + [self.helper.pid]
+
+
+ALL = [Raw, QemuNbd, Nbdkit, QemuPair, Single, Sync, SyncTls, AttachTls]
 BY_NAME = ALL + [NbdkitMemory]  # the rest only when asked for

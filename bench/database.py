@@ -11,6 +11,7 @@ import re
 import shutil
 import subprocess
 import tempfile
+from typing import Iterator
 
 from contenders import Failed, wait_for
 
@@ -35,22 +36,32 @@ def postgres(program: str, *args: str) -> str:
     return run("runuser", "-u", "postgres", "--", f"{os.path.dirname(max(glob.glob(SERVERS)))}/{program}", *args)
 
 
-def transactions_per_second(uri: str, seconds: int) -> float:
+@contextlib.contextmanager
+def server(uri: str, create: bool = True) -> Iterator[str]:
+    """The socket directory of a server with the tables of pgbench: new ones, or those on the export."""
     with contextlib.ExitStack() as stack:
         fuse, mount = (stack.enter_context(tempfile.TemporaryDirectory()) for _ in range(2))
         device = f"{fuse}/nbd"
         stack.enter_context(subprocess.Popen(["nbdfuse", "-C", "1", device, uri]))
         stack.callback(run, "fusermount3", "-uz", fuse)
         wait_for("nbdfuse serves", 30, lambda: os.path.exists(device))
-        run("env", "UNIX_IO_NOZEROOUT=1", "mkfs.ext4", "-qF", "-b", "4096", "-E", "nodiscard", device)
+        if create:
+            run("env", "UNIX_IO_NOZEROOUT=1", "mkfs.ext4", "-qF", "-b", "4096", "-E", "nodiscard", device)
         run("mount", "-o", "loop,noinit_itable", device, mount)
         stack.callback(run, "umount", mount)  # also releases the loop device
         shutil.chown(mount, "postgres")
-        postgres("initdb", "--no-sync", f"{mount}/db")
+        if create:
+            postgres("initdb", "--no-sync", f"{mount}/db")
         postgres("pg_ctl", "start", "-D", f"{mount}/db", "-l", f"{mount}/log", "-o",
                  f"-k {mount} -h '' -c max_wal_size=128MB")
         stack.callback(postgres, "pg_ctl", "stop", "-D", f"{mount}/db", "-m", "immediate")
-        postgres("pgbench", "-h", mount, "-i", "-s", "4", "postgres")
+        if create:
+            postgres("pgbench", "-h", mount, "-i", "-s", "4", "postgres")
         run("sync", "-f", mount)
+        yield mount
+
+
+def transactions_per_second(uri: str, seconds: int) -> float:
+    with server(uri) as mount:
         report = postgres("pgbench", "-h", mount, "-n", "-c", "4", "-T", str(seconds), "postgres")
     return float(re.findall(r"tps = ([\d.]+)", report)[0])

@@ -1,0 +1,85 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Synchronous groups under fio loads, for the tests and the benchmark of the I/O scheduler."""
+import contextlib
+import json
+import shutil
+import signal
+import subprocess
+
+from cluster import Failed, wait_for
+
+COPIER = ("--rw=write", "--bs=1M", "--iodepth=8")
+READER = ("--rw=read", "--bs=1M", "--iodepth=8")
+RANDOM_WRITER = ("--rw=randwrite", "--bs=4k", "--iodepth=32")
+DATABASE = ("--rw=randwrite", "--bs=4k", "--iodepth=1")
+
+
+def groups(c, site="east"):
+    return c.ctl(site, "status")["groups"]
+
+
+def wait_in_sync(c, seconds=120):
+    wait_for("all groups are in sync", seconds, lambda: all(g["state"] == "in-sync" for g in groups(c)))
+
+
+def add_groups(c, count, size):
+    """The exports of new synchronous groups with one volume each."""
+    names = [f"g{i}" for i in range(count)]
+    for name in names:
+        c.ctl("east", "group", "create", name, "--sync", "west")
+        c.ctl("east", "volume", "create", f"{name}/v", "--size", size)
+    wait_in_sync(c)
+    return [f"{name}/v" for name in names]
+
+
+def drops(c):
+    """How often the secondary has left an in-sync set."""
+    return c.log("east").count("west left because")
+
+
+class Fio:
+    """One job per export, until finish() or for `seconds`."""
+
+    def __init__(self, c, exports, load, seconds=3600, ramp=0):
+        jobs = [word for export in exports for word in (f"--name={export}", f"--uri={c.uri('east', export)}")]
+        self.direction = "read" if "read" in load[0] else "write"
+        self.process = subprocess.Popen(
+            ["fio", "--thread", "--ioengine=nbd", "--output-format=json", "--time_based", f"--runtime={seconds}",
+             f"--ramp_time={ramp}", "--norandommap", *load, *jobs], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *exception):
+        self.process.kill()
+        self.process.communicate()
+
+    def results(self):
+        out = self.process.communicate(timeout=3600)[0]
+        jobs = json.loads(out[out.index("{"):])["jobs"]
+        if any(job["error"] for job in jobs):
+            raise Failed(f"fio failed: {out[:out.index('{')]}")
+        return [job[self.direction] for job in jobs]
+
+    def finish(self):
+        self.process.send_signal(signal.SIGINT)
+        return self.results()
+
+
+@contextlib.contextmanager
+def attached(c, export="pg/db"):
+    """The process and the URI of an attach helper on east's machine, which connects with TLS."""
+    pki, socket = c.path("pki", ""), c.path("client", "nbd")
+    c.sh([c.bin("twinshore"), "pki", "client", pki, "node", "--force"])
+    for source, target in (("ca.pem", "ca-cert"), ("node.pem", "client-cert"), ("node.key", "client-key")):
+        shutil.copy(f"{pki}/{source}", f"{pki}/{target}.pem")
+    args = [*(("ip", "netns", "exec", c.ns("east")) if c.netns else ()), c.bin("twinshore"), "attach", export,
+            "--foreground", "--socket", socket, "--state", c.path("client", "state"), "--tls-certs", pki,
+            "--site", f"127.0.0.1:{c.nbd_port('east')}", "--site", f"unix:{c.path('west', 'nbd')}"]
+    with open(c.path("client", "log"), "ab") as log, subprocess.Popen(args, stdout=subprocess.PIPE, stderr=log) as helper:
+        try:
+            if not helper.stdout.readline():
+                raise Failed(f"attach failed: {c.log('client')}")
+            yield helper, f"nbd+unix:///?socket={socket}"
+        finally:
+            helper.terminate()
