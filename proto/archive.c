@@ -26,9 +26,11 @@ _Static_assert(ARCHIVE_PAYLOAD_BYTES_MAX <= PACK_BYTES_MAX, "a frame's blocks ca
 
 /* --- frames --- */
 
-static uint16_t version_of(enum archive_kind kind)
+static uint16_t version_of(const struct archive_header *h)
 {
-	return kind == ARCHIVE_LABELS ? ARCHIVE_LABELS_VERSION : ARCHIVE_VERSION;
+	if (h->kind == ARCHIVE_BEGIN && h->xxh3)
+		return ARCHIVE_XXH3_VERSION;
+	return h->kind == ARCHIVE_LABELS ? ARCHIVE_LABELS_VERSION : ARCHIVE_VERSION;
 }
 
 uint32_t archive_frame_encode(uint8_t *frame, const struct archive_header *h, uint64_t *sum)
@@ -39,7 +41,7 @@ uint32_t archive_frame_encode(uint8_t *frame, const struct archive_header *h, ui
 	*sum = crc64(*sum, frame + ARCHIVE_HEADER_BYTES, body);
 	cursor_init(&c, frame, ARCHIVE_HEADER_BYTES);
 	put_u32(&c, ARCHIVE_MAGIC);
-	put_u16(&c, version_of(h->kind));
+	put_u16(&c, version_of(h));
 	put_u16(&c, (uint16_t)h->kind);
 	put_u32(&c, h->head_bytes);
 	put_u32(&c, h->payload_bytes);
@@ -87,7 +89,8 @@ int archive_header_decode(const uint8_t in[ARCHIVE_HEADER_BYTES], struct archive
 	crc = get_u32(&c);
 	if (crc != crc32c(in, HEADER_SUMMED_BYTES) || get_u32(&c) != 0)
 		return -ERR_CORRUPT;
-	if (version != version_of(h.kind))
+	h.xxh3 = version == ARCHIVE_XXH3_VERSION;
+	if (version != version_of(&h))
 		return -ERR_VERSION;
 	if (!sizes_fit(&h))
 		return -ERR_CORRUPT;

@@ -19,6 +19,7 @@
 #define ARCHIVE_MAGIC 0x31415354u /* "TSA1" */
 #define ARCHIVE_VERSION 1u
 #define ARCHIVE_LABELS_VERSION 2u /* of LABELS frames only, so that other archives stay readable */
+#define ARCHIVE_XXH3_VERSION 3u	  /* of BEGIN, if blocks can have XXH3 checksums */
 #define ARCHIVE_HEADER_BYTES 40u
 #define ARCHIVE_BLOCKS_MAX 32u /* of one DATA frame: 128 KiB */
 #define ARCHIVE_EPOCHS_MAX 120u
@@ -41,6 +42,7 @@ struct archive_header {
 	uint32_t head_bytes, payload_bytes;
 	uint64_t number; /* of the frame: 0, 1, 2... */
 	uint64_t sum;
+	bool xxh3; /* only in BEGIN: blocks can have XXH3 checksums */
 };
 
 /* The frame at `frame`: head and payload stand behind room for the header, which is filled in.  `sum`: of the frame
@@ -93,7 +95,7 @@ struct archive_data {
 	uint32_t count;	       /* 1..ARCHIVE_BLOCKS_MAX */
 	uint32_t packed_bytes; /* by zstd (engine/base/pack.h); 0: the payload is the blocks */
 	uint64_t blocks[ARCHIVE_BLOCKS_MAX];
-	uint32_t crcs[ARCHIVE_BLOCKS_MAX]; /* CRC32C */
+	uint32_t crcs[ARCHIVE_BLOCKS_MAX]; /* checksums of either kind */
 };
 #define ARCHIVE_DATA_BYTES_MAX (16u + ARCHIVE_BLOCKS_MAX * 12u)
 uint32_t archive_data_encode(uint8_t *out, const struct archive_data *m);

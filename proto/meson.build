@@ -5,6 +5,7 @@ endpoints_dep = declare_dependency(link_with: endpoints_lib, include_directories
 
 proto_sources = files(
   'archive.c',
+  'block_version.c',
   'labels.c',
   'holders.c',
   'label_terms.c',

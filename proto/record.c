@@ -21,6 +21,7 @@
 #include "proto/record_extension.h"
 #include "proto/record_snap.h"
 
+#define FLAG_XXH3 1u
 #define OFF_CHAIN 8u /* the chain field; the checksum leaves it out */
 #define OFF_CHAIN_END 16u
 #define RESERVED_BYTES 26u
@@ -74,7 +75,7 @@ void record_encode(uint8_t *header, const struct record_spec *spec, uint64_t *re
 	cursor_init(&c, header, RECORD_LOGICAL_BYTES_MAX);
 	put_u32(&c, RECORD_MAGIC);
 	put_u16(&c, (uint16_t)spec->type);
-	put_u16(&c, 0);
+	put_u16(&c, spec->checksum == CHECKSUM_XXH3 ? FLAG_XXH3 : 0);
 	put_u64(&c, 0);
 	put_bytes(&c, spec->group.b, sizeof(spec->group.b));
 	put_u64(&c, spec->begin.v);
@@ -309,6 +310,7 @@ int record_decode(const uint8_t *header, uint32_t bytes, struct record_view *ret
 		return -ERR_CORRUPT;
 	v.type = (enum record_type)get_u16(&c);
 	flags = get_u16(&c);
+	v.checksum = (flags & FLAG_XXH3) != 0 ? CHECKSUM_XXH3 : CHECKSUM_CRC32C;
 	v.chain = get_u64(&c);
 	get_bytes(&c, v.group.b, sizeof(v.group.b));
 	v.begin.v = get_u64(&c);
@@ -327,7 +329,7 @@ int record_decode(const uint8_t *header, uint32_t bytes, struct record_view *ret
 	rc = check_bounds(&v, bytes);
 	if (rc < 0 || v.chain != chain_of(header, v.logical_bytes)) /* R2 */
 		return -ERR_CORRUPT;
-	if (flags != 0 || memcmp(reserved, zero, sizeof(zero)) != 0)
+	if ((flags & ~FLAG_XXH3) != 0 || memcmp(reserved, zero, sizeof(zero)) != 0)
 		return -ERR_UNSUPPORTED;
 	rc = check_values(header, &v);
 	if (rc == 0)

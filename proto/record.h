@@ -14,6 +14,7 @@
 #include <stdint.h>
 
 #include "engine/base/attr.h"
+#include "engine/base/checksum.h"
 #include "engine/base/types.h"
 #include "engine/base/uuid.h"
 
@@ -100,6 +101,7 @@ struct record_view {
 	uint32_t extent_count;
 	uint32_t payload_blocks;
 	uint32_t body_bytes;
+	enum checksum_kind checksum; /* of the payload blocks */
 };
 
 /* Everything an encoder needs; chain comes out. */
@@ -113,7 +115,8 @@ struct record_spec {
 	struct wall_ns wall;
 	const struct record_extent *extents;
 	uint32_t extent_count;
-	const uint32_t *crcs; /* CRC32C per payload block */
+	const uint32_t *crcs; /* the checksum of each payload block */
+	enum checksum_kind checksum;
 	uint32_t payload_blocks;
 	const void *body;
 	uint32_t body_bytes;

@@ -57,7 +57,7 @@ static const struct kind_rule kind_rules[] = {
 	{FRAME_BASE_ACK, ON_BULK, FRAME_NUMBER_BYTES, FRAME_NUMBER_BYTES, 0, "BASE_ACK"},
 	{FRAME_BASE_END, ON_BULK, FRAME_NUMBER_BYTES, FRAME_NUMBER_BYTES, 0, "BASE_END"},
 	{FRAME_REPAIR_ASK, ON_BULK, FRAME_REPAIR_BYTES, FRAME_REPAIR_BYTES, 0, "REPAIR_ASK"},
-	{FRAME_REPAIR_TOLD, ON_BULK, FRAME_REPAIRED_BYTES, FRAME_REPAIRED_BYTES, BLOCK_BYTES,
+	{FRAME_REPAIR_TOLD, ON_BULK, FRAME_REPAIRED_BYTES_MIN, FRAME_REPAIRED_BYTES, BLOCK_BYTES,
 	 "REPAIR_TOLD"},
 	{FRAME_COMPARE_ASK, ON_BULK, FRAME_COMPARE_ASK_BYTES, FRAME_COMPARE_ASK_BYTES, 0,
 	 "COMPARE_ASK"},
@@ -557,6 +557,8 @@ uint32_t frame_repaired_encode(uint8_t out[FRAME_REPAIRED_BYTES], const struct f
 	cursor_init(&c, out, FRAME_REPAIRED_BYTES);
 	put_u64(&c, m->question);
 	put_u32(&c, (uint32_t)m->rc);
+	if (block_version_is_known(&m->version))
+		block_version_put(&c, &m->version);
 	return used(&c, out);
 }
 
@@ -568,6 +570,7 @@ int frame_repaired_decode(const uint8_t *in, uint32_t bytes, uint32_t payload_by
 	cursor_init_read(&c, in, bytes);
 	ret->question = get_u64(&c);
 	ret->rc = (int32_t)get_u32(&c);
+	ret->version = cursor_left(&c) > 0 ? block_version_get(&c) : (struct block_version){0};
 	if (ret->rc > 0 || ret->rc < -4096 || payload_bytes != (ret->rc == 0 ? BLOCK_BYTES : 0))
 		return -ERR_PROTOCOL;
 	return whole(&c);

@@ -16,6 +16,7 @@
 #include "engine/base/attr.h"
 #include "engine/base/types.h"
 #include "engine/base/uuid.h"
+#include "proto/block_version.h"
 #include "proto/volume_options.h"
 
 #define FRAME_MAGIC 0x31465354u /* "TSF1" */
@@ -121,6 +122,9 @@ const char *frame_kind_name(enum frame_kind kind);
 #define REPL_FEATURE_ENDPOINTS (1ull << 45) /* link message ENDPOINTS */
 #define REPL_FEATURE_DORMANT (1ull << 47) /* slows its keepalives on an unused link */
 #define REPL_FEATURE_SUMMARY (1ull << 48) /* answers and relays questions about its groups */
+#define REPL_FEATURE_XXH3 (1ull << 50) /* reads blocks with XXH3 checksums */
+#define REPL_FEATURE_XXH3_START (1ull << 51) /* lets groups start to use them */
+#define REPL_FEATURE_BLOCK_VERSION (1ull << 52) /* REPAIR_TOLD with the block's version */
 #define REPL_FEATURE_HOLDERS (1ull << 40) /* honors several holders of a volume */
 #define REPL_FEATURE_LABELS (1ull << 15) /* LABELS, record extensions, options for all volumes */
 
@@ -234,7 +238,7 @@ struct frame_ack {
 uint32_t frame_ack_encode(uint8_t out[FRAME_ACK_BYTES], const struct frame_ack *m);
 MUST_CHECK int frame_ack_decode(const uint8_t *in, uint32_t bytes, struct frame_ack *ret);
 
-/* BASE: payload is `count` blocks; crcs are CRC32C of each. */
+/* BASE: payload is `count` blocks; crcs are their checksums. */
 #define FRAME_BASE_BYTES_MAX (16u + FRAME_BASE_BLOCKS_MAX * 4u)
 struct frame_base {
 	uint32_t volume, count;
@@ -268,7 +272,7 @@ struct frame_pack {
 	uint64_t block;
 	uint32_t run_count, data_blocks;
 	struct frame_pack_run runs[FRAME_PACK_RUNS_MAX];
-	uint32_t crcs[FRAME_PACK_BLOCKS_MAX]; /* CRC32C of each block with data */
+	uint32_t crcs[FRAME_PACK_BLOCKS_MAX]; /* checksum of each block with data */
 };
 uint32_t frame_pack_encode(uint8_t out[FRAME_PACK_BYTES_MAX], const struct frame_pack *m);
 MUST_CHECK int frame_pack_decode(const uint8_t *in, uint32_t bytes, uint32_t payload_bytes,
@@ -280,17 +284,19 @@ struct frame_repair {
 	uint64_t question;
 	uint64_t block;
 	uint32_t volume;      /* slot */
-	uint32_t crc;	      /* CRC32C of the block wanted */
+	uint32_t crc;	      /* checksum of the block wanted */
 	struct uuid snapshot; /* zero: the live volumes */
 };
 uint32_t frame_repair_encode(uint8_t out[FRAME_REPAIR_BYTES], const struct frame_repair *m);
 MUST_CHECK int frame_repair_decode(const uint8_t *in, uint32_t bytes, struct frame_repair *ret);
 
 /* REPAIR_TOLD: payload is the block when rc is 0, else nothing. */
-#define FRAME_REPAIRED_BYTES 12u
+#define FRAME_REPAIRED_BYTES_MIN 12u
+#define FRAME_REPAIRED_BYTES (FRAME_REPAIRED_BYTES_MIN + BLOCK_VERSION_BYTES)
 struct frame_repaired {
 	uint64_t question;
 	int32_t rc;
+	struct block_version version; /* sent only if it is known */
 };
 uint32_t frame_repaired_encode(uint8_t out[FRAME_REPAIRED_BYTES], const struct frame_repaired *m);
 MUST_CHECK int frame_repaired_decode(const uint8_t *in, uint32_t bytes, uint32_t payload_bytes,

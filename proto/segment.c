@@ -24,6 +24,7 @@
 #define ENTRY_EPOCH_BYTES 20u
 #define ENTRY_FLAG_EPOCH 1u
 #define ENTRY_FLAG_CHUNKS 2u
+#define ENTRY_FLAG_XXH3 4u
 
 /* Both blocks: {magic u32, version u32, crc64 of the block from byte 16 on, fields, zeroes}. */
 static void block_begin(struct cursor *c, uint8_t *block, uint32_t magic)
@@ -161,6 +162,7 @@ uint32_t footer_entry_put(uint8_t *at, struct footer_state *s, const uint8_t *he
 	cursor_init(&c, at, footer_entry_bytes(view, chunks->count));
 	put_u8(&c, (uint8_t)view->type);
 	put_u8(&c, (uint8_t)((with_epoch ? ENTRY_FLAG_EPOCH : 0) |
+			     (view->checksum == CHECKSUM_XXH3 ? ENTRY_FLAG_XXH3 : 0) |
 			     (chunks->count > 0 ? ENTRY_FLAG_CHUNKS : 0)));
 	put_u16(&c, (uint16_t)view->extent_count);
 	put_u16(&c, (uint16_t)view->payload_blocks);
@@ -237,6 +239,7 @@ int footer_entry_get(const uint8_t *at, const uint8_t *end, struct footer_state 
 	cursor_init_read(&c, at, (size_t)(end - at));
 	spec.type = (enum record_type)get_u8(&c);
 	flags = get_u8(&c);
+	spec.checksum = (flags & ENTRY_FLAG_XXH3) != 0 ? CHECKSUM_XXH3 : CHECKSUM_CRC32C;
 	spec.extent_count = get_u16(&c);
 	spec.payload_blocks = get_u16(&c);
 	spec.body_bytes = get_u16(&c);
@@ -252,7 +255,7 @@ int footer_entry_get(const uint8_t *at, const uint8_t *end, struct footer_state 
 	    spec.body_bytes > RECORD_BODY_BYTES_MAX ||
 	    (spec.body_bytes != 0 && spec.extent_count != 0) || spec.commit.v > spec.begin.v)
 		return -ERR_CORRUPT;
-	if ((flags & ~(ENTRY_FLAG_EPOCH | ENTRY_FLAG_CHUNKS)) != 0)
+	if ((flags & ~(ENTRY_FLAG_EPOCH | ENTRY_FLAG_CHUNKS | ENTRY_FLAG_XXH3)) != 0)
 		return -ERR_UNSUPPORTED;
 	rc = entry_rebuild(&c, &spec, header);
 	if (rc == 0)

@@ -63,11 +63,13 @@
 #define STORE_INCOMPAT_SNAPSHOT_SLOTS (1ull << 12)
 #define STORE_INCOMPAT_NAMES (1ull << 15) /* labels override the names in the tables */
 #define STORE_INCOMPAT_HOLDERS (1ull << 24) /* a volume has had several holders */
+#define STORE_INCOMPAT_XXH3 (1ull << 25)    /* blocks can have XXH3 checksums */
 #define STORE_INCOMPAT_KNOWN                                                                  \
 	(STORE_INCOMPAT_SHARING | STORE_INCOMPAT_BY_REFERENCE | STORE_INCOMPAT_SNAPSHOTS |    \
 	 STORE_INCOMPAT_GROWN | STORE_INCOMPAT_PAST | STORE_INCOMPAT_LABELS |                 \
 	 STORE_INCOMPAT_BLOCKS | STORE_INCOMPAT_WIDE_COUNTS | STORE_INCOMPAT_OVERFLOW_PAGES | \
-	 STORE_INCOMPAT_SNAPSHOT_SLOTS | STORE_INCOMPAT_NAMES | STORE_INCOMPAT_HOLDERS)
+	 STORE_INCOMPAT_SNAPSHOT_SLOTS | STORE_INCOMPAT_NAMES | STORE_INCOMPAT_HOLDERS |      \
+	 STORE_INCOMPAT_XXH3)
 
 struct disk_super {
 	uint64_t magic;
@@ -418,7 +420,8 @@ struct disk_leaf {
 	uint64_t flags;
 	struct disk_ref addresses;	/* store_leaf.h; address 0: no block is packed */
 	uint16_t reserved[LEAF_CHUNKS]; /* zero blocks for which space is set aside */
-	uint8_t zero[PAGE_BYTES - 64 - 32 * 104 - 88];
+	uint16_t xxh3[LEAF_CHUNKS];	/* stored blocks whose checksum is XXH3, not CRC32C */
+	uint8_t zero[PAGE_BYTES - 64 - 32 * 104 - 152];
 };
 _Static_assert(sizeof(struct disk_leaf) == PAGE_BYTES, "leaf page");
 

@@ -9,6 +9,7 @@
 #ifndef TS_PROTO_STORE_LEAF_H
 #define TS_PROTO_STORE_LEAF_H
 
+#include "engine/base/checksum.h"
 #include "proto/store.h"
 
 #define WHOLE_CHUNK UINT16_MAX /* the mask of all 16 blocks */
@@ -41,6 +42,13 @@ static inline uint32_t mask_count(uint32_t mask)
 static inline bool mask_has(uint32_t mask, uint32_t bit)
 {
 	return (mask >> bit & 1) != 0;
+}
+
+/* Meaningful only for a block that has data. */
+static inline enum checksum_kind leaf_checksum_kind(const struct disk_leaf *leaf, uint32_t block)
+{
+	return mask_has(leaf->xxh3[block / CHUNK_BLOCKS], block % CHUNK_BLOCKS) ? CHECKSUM_XXH3
+										: CHECKSUM_CRC32C;
 }
 
 bool leaf_has_packed(const struct disk_leaf *leaf);

@@ -264,6 +264,8 @@ static void group_texts(struct arena *a, const struct admin_server *s, const str
 	m->guarantee = arena_text(a, g->guarantee);
 	m->reason = arena_text(a, g->reason);
 	m->primary = arena_text(a, g->primary != 0 ? admin_site_name(s, g->primary) : "");
+	if (g->checksum_held_by != 0)
+		m->checksum_held_by = arena_text(a, admin_site_name(s, g->checksum_held_by));
 	sites_text(a, s, &g->in_sync, &m->n_in_sync, &m->in_sync);
 	sites_text(a, s, &g->ack_sites, &m->n_ack_set, &m->ack_set);
 }
@@ -282,6 +284,8 @@ static Adm__Group *status_group(struct arena *a, const struct admin_server *s,
 	m->fold_lsn = g->fold.v;
 	m->stable_lsn = g->stable.v;
 	m->content_generation = g->content_generation;
+	if (g->checksum != NULL)
+		m->checksum = (char *)g->checksum;
 	m->is_stale = g->role != GROUP_ROLE_PRIMARY;
 	m->age_seconds = (double)g->state_age_ms / 1e3;
 	if (g->mode != NULL)

@@ -5,7 +5,7 @@
  * Invariants.  AI1 A frame is looked at only when its sums are right, in the place where it belongs (archive.h).
  *              AI2 Nobody sees anything before END has come, nothing follows it, the totals fit and the content has
  *                  the digest that the source told; then one checkpoint does it (store/stage.c, replica_keep.c).
- *              AI3 A delta goes only onto what its base has: the live content here has the digest of that snapshot.
+ *              AI3 A delta goes only onto what its base has: the live content here is that snapshot, unwritten since.
  *              AI4 The conductor does not follow the group meanwhile (conductor_import_begin).
  * States.      FRAME -> [BEGIN frame] BASE_OPEN -> BASE_DIGEST -> STAGE -> TRUNCATE -> FRAME -> ... [END frame] SETTLE -> DIGEST ->
  *              SWITCH -> COMPLETE.    any -> BROKEN [fail]    close: DISCARD -> freed.
@@ -340,7 +340,8 @@ static int base_opened(struct archive_read *a)
 
 static int base_known(struct archive_read *a)
 {
-	bool same = a->digest.done.rc == 0 && a->digest.digest == snapshot_digest(a->base);
+	bool same = a->digest.done.rc == 0 && a->digest.digest == snapshot_digest(a->base) &&
+		    snapshot_is_current(a->base);
 
 	if (a->digest.done.rc < 0)
 		return fail(a, a->digest.done.rc, "cannot read group %s: %s", a->begin.group_name,

@@ -29,6 +29,7 @@
 #include "engine/ops/command.h"
 #include "engine/port/clock.h"
 #include "engine/port/offload.h"
+#include "engine/store/checksum.h"
 #include "engine/store/labels.h"
 #include "engine/store/snapshot.h"
 #include "proto/archive.h"
@@ -64,6 +65,7 @@ struct archive_write {
 	enum write_phase phase;
 	struct archive_write_spec spec;
 	struct archive_begin begin;
+	bool xxh3;
 	struct archive_end end;
 	struct label_set labels; /* of the group, as of the start of the export */
 	uint32_t labels_written;
@@ -183,6 +185,7 @@ static int begin_fill(struct archive_write *w, const struct replica *r, char *te
 				    "one to export",
 				    w->spec.group, w->spec.since);
 	replica_status(r, &st);
+	w->xxh3 = replica_checksum(r) == CHECKSUM_XXH3;
 	b->group = st.group;
 	memcpy(b->group_name, st.name, sizeof(b->group_name));
 	b->snapshot = to.uuid;
@@ -285,7 +288,8 @@ static void frame_put(struct archive_write *w, enum archive_kind kind, uint32_t 
 	struct archive_header h = {.kind = kind,
 				   .head_bytes = head_bytes,
 				   .payload_bytes = payload_bytes,
-				   .number = w->frames++};
+				   .number = w->frames++,
+				   .xxh3 = w->xxh3};
 
 	w->part_bytes += archive_frame_encode(w->part + w->part_bytes, &h, &w->sum);
 	assert(w->part_bytes <= ARCHIVE_PART_BYTES);

@@ -517,6 +517,9 @@ bool site_lacks_feature(const struct conductor *c, uint32_t site, uint64_t featu
 
 bool group_excludes_version(const struct group *g, uint32_t site)
 {
+	if (site_lacks_feature(g->c, site, REPL_FEATURE_XXH3) && group_replica(g) != NULL &&
+	    replica_checksum(group_replica(g)) == CHECKSUM_XXH3)
+		return true;
 	return group_is_extended(g) &&
 	       (site_lacks_feature(g->c, site, REPL_FEATURE_LABELS) ||
 		(site_lacks_feature(g->c, site, REPL_FEATURE_HOLDERS) &&

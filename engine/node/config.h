@@ -145,7 +145,7 @@ struct config {
 	uint64_t memory_bytes;
 	uint32_t threads; /* 0: auto */
 	uint64_t scrub_bytes_s;
-	bool discard, busy_poll;
+	bool discard, busy_poll, xxh3;
 	struct config_timers timers;
 	char protect_state[CONFIG_PATH_BYTES], hooks_directory[CONFIG_PATH_BYTES];
 	uint32_t hook_timeout_ms;

@@ -325,6 +325,7 @@ void daemon_site_opts(struct daemon *d, const struct config *c, struct site_opts
 					      c->timers.peer_wait_reboot_ms};
 	o->store.memory_bytes = store_memory_bytes(c->memory_bytes);
 	o->scrub_bytes_s = c->scrub_bytes_s;
+	o->keep_crc32c = !c->xxh3;
 	o->owner_uid = geteuid();
 	o->store.discard_delay_ms = c->discard ? STORE_DISCARD_DELAY_MS : 0;
 	o->store.keep_staging = true;

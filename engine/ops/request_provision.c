@@ -16,6 +16,7 @@
 #include "engine/ops/request_snap.h"
 #include "engine/ops/request_volume.h"
 #include "engine/store/volume_create.h"
+#include "proto/repl.h"
 
 #define ORIGIN_TEXT_BYTES (3 * (NAME_BYTES_MAX + 1))
 #define WAIT_STORE 1u
@@ -24,6 +25,14 @@ static void origin_format(const struct origin_spec *o, char ret[ORIGIN_TEXT_BYTE
 {
 	snprintf(ret, ORIGIN_TEXT_BYTES, "%s%s%s%s%s", o->group, o->group[0] != '\0' ? "/" : "",
 		 o->volume, o->snapshot[0] != '\0' ? "@" : "", o->snapshot);
+}
+
+static bool has_site_without_xxh3(const struct group *g)
+{
+	for (uint32_t i = 0; i < g->view.site_count; i++)
+		if (site_lacks_feature(g->c, g->view.site[i].id, REPL_FEATURE_XXH3))
+			return true;
+	return false;
 }
 
 static int clone_fail(struct conductor_request *r, int rc, const char *cause)
@@ -158,6 +167,11 @@ int provision_prepare(struct conductor_request *r, struct group *g)
 	source = conductor_group_named(r->c, o->group, (uint32_t)strlen(o->group));
 	if (source == NULL || source->known.dropped || group_replica(source) == NULL)
 		return clone_fail(r, -ERR_NOT_FOUND, "its group has no data at this site");
+	if (source != g && replica_checksum(group_replica(source)) == CHECKSUM_XXH3 &&
+	    has_site_without_xxh3(g))
+		return clone_fail(r, -ERR_VERSION,
+				  "a site of the target group runs an older version that cannot "
+				  "read its checksums; upgrade that site first");
 	if (s->held == NULL)
 		return origin_open(r, source);
 	rc = member_find(group_replica(source), &s->snapshot, o->volume, &origin);

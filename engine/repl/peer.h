@@ -28,6 +28,7 @@ struct repair_serve {
 	uint64_t session, question;
 	struct uuid group;
 	uint32_t crc, found;
+	struct block_version version; /* before the read */
 	struct buf *buf;
 	struct snapshot *snap; /* NULL: a live volume is read */
 	struct replica_read read;

@@ -3,7 +3,7 @@
  * engine/repl/repair.c
  * Purpose.     Ask a peer for one block that is bad here, and give peers blocks that are bad there.
  * Invariants.  Q1  A block is given only after it was read with its checksum right here, and only if
- *                  that is the checksum asked for: whoever lags or leads gives nothing.
+ *                  that is the checksum asked for.  The answer states the version that was read, if that is known.
  *              Q2  A read for a peer asks nobody: two sites with the same bad block do not ask in
  *                  circles.
  *              Q3  An answer counts for the question that is open under its number in this pair session;
@@ -15,10 +15,10 @@
 #include <string.h>
 
 #include "engine/base/counters.h"
-#include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/repl/peer.h"
+#include "engine/store/checksum.h"
 #include "engine/store/snapshot.h"
 
 #define BIT_READ 1u
@@ -112,13 +112,14 @@ int repair_told(struct repl_peer *p, const struct conn_frame *f)
 	if (q == NULL)
 		return 0; /* Q3 */
 	asked_remove(q);
-	if (m.rc == 0 && crc32c(f->payload->data, BLOCK_BYTES) != q->crc &&
+	if (m.rc == 0 && !block_has_checksum(f->payload->data, q->crc) &&
 	    !SEEDED_BUG(p->repl->opts.mutant, REPL_MUTANT_REPAIR_UNVERIFIED)) {
 		counter_add(p->env->counters, CTR_CHECKSUM_WIRE, 1);
 		m.rc = -ERR_CORRUPT;
 	}
 	if (m.rc == 0)
 		memcpy(q->data, f->payload->data, BLOCK_BYTES);
+	q->version = m.version;
 	completion_fire(&q->done, m.rc);
 	return 0;
 }
@@ -147,7 +148,7 @@ static void serve_answer(struct repair_serve *s, int rc)
 	struct repl_peer *p = s->peer;
 	struct frame_header h = {
 		.kind = FRAME_REPAIR_TOLD, .session = s->session, .group = s->group};
-	struct frame_repaired m = {.question = s->question, .rc = rc};
+	struct frame_repaired m = {.question = s->question, .rc = rc, .version = s->version};
 	uint8_t head[FRAME_REPAIRED_BYTES];
 	uint32_t bytes = frame_repaired_encode(head, &m);
 
@@ -198,6 +199,7 @@ int repair_asked(struct repl_peer *p, const struct conn_frame *f)
 	s->question = m.question;
 	s->group = f->h.group;
 	s->crc = m.crc;
+	s->version = replica_block_version(r, m.volume, m.block);
 	s->read = (struct replica_read){.volume = m.volume,
 					.block = m.block,
 					.count = 1,
@@ -212,6 +214,17 @@ int repair_asked(struct repl_peer *p, const struct conn_frame *f)
 	return 0;
 }
 
+/* A write during the read leaves it open which version was read. */
+static bool serve_states_version(struct repair_serve *s)
+{
+	const struct repl_opts *opts = &s->peer->repl->opts;
+	struct replica *r = replica_find(opts->local, &s->group);
+
+	return (s->peer->features & ~opts->features_off & REPL_FEATURE_BLOCK_VERSION) != 0 &&
+	       s->snap == NULL && r != NULL &&
+	       replica_block_version_extend(r, s->read.volume, s->read.block, &s->version);
+}
+
 static void serve_step(struct op *op)
 {
 	struct repair_serve *s = container_of(op, struct repair_serve, op);
@@ -223,6 +236,8 @@ static void serve_step(struct op *op)
 		rc = -ERR_NOT_FOUND; /* Q1 */
 	if (SEEDED_BUG(s->peer->repl->opts.mutant, REPL_MUTANT_REPAIR_UNVERIFIED))
 		rc = 0;
+	if (rc < 0 || !serve_states_version(s))
+		s->version = (struct block_version){0};
 	serve_answer(s, rc);
 	replica_snapshot_peeked(&s->snap);
 	buf_unref(&s->buf);

@@ -19,6 +19,7 @@
 #include "engine/port/env.h"
 #include "engine/store/replica.h"
 #include "engine/store/snapshot.h"
+#include "proto/block_version.h"
 
 struct repl;
 struct repl_source;
@@ -425,6 +426,7 @@ struct repl_repair {
 	uint32_t volume, crc;
 	uint64_t block;
 	uint8_t *data; /* BLOCK_BYTES */
+	struct block_version version; /* out: of a live block, if the peer states it */
 	/* fields below are private */
 	struct list_link link;
 	struct repl_peer *peer; /* NULL: not asked */

@@ -302,6 +302,8 @@ static void conductor_links(struct conductor *c)
 				group_tail_ask(g, m->site, m->tail->question);
 			break;
 		case LINK_TAIL_TOLD:
+			if (repairs_tail_told(c, m->tail))
+				break;
 			if (g != NULL)
 				survey_told(g, m);
 			if (g != NULL)

@@ -4,10 +4,10 @@
  * Purpose.     Bad blocks of this site's store: who is asked for them, and what people are told.
  * Invariants.  RP1 Each request ends: every question has repl's deadline, each peer is asked at most
  *                  ROUNDS times, and what waits when the conductor closes is told so.
- *              RP2 Who is asked decides nothing: the store takes only what has its checksum, so any
- *                  site that answers will do.
+ *              RP2 Who is asked decides nothing: only the same version of the block is taken (repair_fetch.c),
+ *                  so any site that answers will do.
  *              RP3 For a block of a snapshot the snapshot is asked for first, then the live volume: the peer may not have
- *                  that snapshot (a branch), or be of a version that looks in live volumes only.
+ *                  that snapshot (a branch).
  *              RP4 A map that cannot be read is not repaired but replaced, by the same way and rules as an operator's
  *                  resync (request_resync.c RS1, RS2).
  * States.      waiting -> ASK (peer after peer) -> PAUSE (a peer may be a commit behind) -> ASK -> done.
@@ -17,12 +17,11 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
-#include "engine/shard/private.h"
+#include "engine/shard/repair_fetch.h"
 #include "engine/store/repair.h"
 
 #define ASKS 4u
 #define ROUNDS 2u
-#define PAUSE_NS (60 * MS_NS) /* a commit is told within 20 ms */
 
 enum { BIT_ANSWER = 1, BIT_PAUSE = 2 };
 
@@ -30,7 +29,7 @@ struct ask {
 	struct op op;
 	struct conductor *c;
 	struct repair_request *q; /* NULL: free */
-	struct repl_repair out;
+	struct block_fetch out;
 	struct timer timer;
 	uint32_t next, rounds; /* peer to ask next */
 	bool asked;
@@ -81,6 +80,7 @@ int repairs_open(struct conductor *c)
 	list_init(&x->waiting);
 	for (uint32_t i = 0; i < ASKS; i++) {
 		x->asks[i].c = c;
+		block_fetch_init(&x->asks[i].out, c, i);
 		op_init(&x->asks[i].op, c->env->ready, ask_step);
 	}
 	c->repairs = x;
@@ -100,7 +100,7 @@ void repairs_close(struct conductor *c)
 
 		if (timer_armed(&a->timer))
 			clock_timer_disarm(c->env->clock, &a->timer);
-		repl_repair_cancel(&a->out);
+		block_fetch_cancel(&a->out);
 		op_unqueue(&a->op);
 		if (a->q != NULL)
 			completion_fire(&a->q->done, -ERR_CLOSED);
@@ -108,6 +108,14 @@ void repairs_close(struct conductor *c)
 	while ((link = list_pop_front(&x->waiting)) != NULL)
 		completion_fire(&container_of(link, struct repair_request, link)->done,
 				-ERR_CLOSED);
+}
+
+bool repairs_tail_told(struct conductor *c, const struct link_tail *tail)
+{
+	for (uint32_t i = 0; i < ASKS; i++)
+		if (block_fetch_tail_told(&c->repairs->asks[i].out, tail))
+			return true;
+	return false;
 }
 
 static bool may_have_replica(const struct group *g, uint32_t site)
@@ -121,24 +129,15 @@ static bool ask_next(struct ask *a)
 {
 	struct conductor *c = a->c;
 	const struct group *g = conductor_group(c, &a->q->group);
-	int rc;
 
 	while (a->next < c->peer_count && !may_have_replica(g, c->peers[a->next].site))
 		a->next++;
 	if (c->repl == NULL || a->next == c->peer_count)
 		return false;
-	a->out = (struct repl_repair){.group = a->q->group,
-				      .snapshot = a->rounds == 0 ? a->q->snapshot
-								 : (struct uuid){{0}}, /* RP3 */
-				      .volume = a->q->volume,
-				      .crc = a->q->crc,
-				      .block = a->q->block,
-				      .data = a->q->data};
 	completion_arm(&a->out.done, &a->op, BIT_ANSWER);
 	a->asked = true;
-	rc = repl_repair_ask(c->repl, group_link(g, c->peers[a->next++].site), &a->out);
-	if (rc < 0)
-		completion_fire(&a->out.done, rc);
+	block_fetch_start(&a->out, a->q, group_link(g, c->peers[a->next++].site),
+			  a->rounds > 0); /* RP3 */
 	return true;
 }
 
@@ -172,7 +171,7 @@ static void ask_step(struct op *op)
 		return;
 	}
 	a->next = 0;
-	a->timer.deadline.v = clock_now(a->c->env->clock).v + PAUSE_NS;
+	a->timer.deadline.v = clock_now(a->c->env->clock).v + REPAIR_COMMIT_PAUSE_NS;
 	completion_arm(&a->timer.done, op, BIT_PAUSE);
 	clock_timer_arm(a->c->env->clock, &a->timer);
 	/* wait: the pause */

@@ -15,6 +15,7 @@
 #include "engine/store/admission.h"
 #include "engine/store/watermark.h"
 #include "engine/volume/volume.h"
+#include "proto/repl.h"
 #include "proto/store.h"
 
 static void fail(struct shard_local *l, int rc, const char *what)
@@ -114,6 +115,8 @@ static int open_conductor(struct shard *s)
 					  .groups_spare =
 						  l->opts.groups_max != 0 ? 0 : STORE_GROUPS_SPARE,
 					  .scrub_bytes_s = l->opts.scrub_bytes_s,
+					  .keep_crc32c = l->opts.keep_crc32c,
+					  .store_mutant = l->opts.store.mutant,
 					  .owner_uid = l->opts.owner_uid,
 					  .site_op = &l->op,
 					  .mutant = l->opts.rules_mutant};
@@ -131,7 +134,8 @@ static int open_repl(struct shard *s)
 			       .peer_count = l->opts.peer_count,
 			       .groups_max = groups_max(&l->opts),
 			       .mutant = l->opts.repl_mutant,
-			       .features_off = l->opts.repl_features_off,
+			       .features_off = l->opts.repl_features_off |
+					       (l->opts.keep_crc32c ? REPL_FEATURE_XXH3_START : 0),
 			       .shard = s->number,
 			       .shard_count = l->opts.sharded ? &l->map.shard_count : NULL,
 			       .local = l->view.store,

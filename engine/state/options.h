@@ -50,6 +50,8 @@ struct conductor_opts {
 	uint64_t scrub_bytes_s;		   /* a scrub reads at most so much per second; 0: 64 MiB */
 	struct op *site_op; /* woken when the store turns out to be an older one; may be NULL */
 	uint32_t mutant;    /* enum rules_mutant; 0 in products */
+	uint32_t store_mutant; /* enum store_mutant, likewise */
+	bool keep_crc32c;      /* no group may start to use XXH3 */
 };
 bool conductor_site_is_distant(const struct conductor *c, uint32_t site);  /* no quorum member */
 const char *conductor_site_name(const struct conductor *c, uint32_t site); /* "?" if unknown */

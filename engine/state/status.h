@@ -128,6 +128,8 @@ struct group_status {
 	struct lsn head, commit, stable, fold; /* stable: durable wherever it has to be */
 	struct vg_config config;
 	uint64_t content_generation;
+	const char *checksum; /* of new writes */
+	uint32_t checksum_held_by; /* a site that prevents the switch to XXH3, or 0 */
 	struct group_peer_status peers[SITES_MAX];
 	uint32_t peer_count;
 	uint32_t volume_count, snapshot_count;

@@ -4,7 +4,8 @@
  * it tells of such blocks.  The store knows no peers: whoever does (volume) gives it a `fetch`.
  *
  * A block is known by its group, volume slot and number, and by the checksum that the store keeps
- * away from it.  What comes is used only if it has that checksum.
+ * away from it.  What comes is used only if it has that checksum.  A CRC32C does not identify a
+ * version, so for such a block `fetch` must also establish that the version is the same.
  */
 #ifndef TS_STORE_REPAIR_H
 #define TS_STORE_REPAIR_H
@@ -12,6 +13,7 @@
 #include "engine/base/op.h"
 #include "engine/base/types.h"
 #include "engine/base/uuid.h"
+#include "engine/store/checksum.h"
 #include "engine/store/store.h"
 
 /* One block to be fetched; borrowed until done.  done.rc: 0 (data is filled), or why not:
@@ -21,7 +23,9 @@ struct repair_request {
 	struct uuid group;
 	struct uuid snapshot; /* zero: the live volumes */
 	uint32_t volume;      /* slot */
-	uint32_t crc;	      /* CRC32C the block must have */
+	uint32_t crc;	      /* the checksum that the block must have */
+	enum checksum_kind checksum;
+	struct block_version version; /* of a live block, if it is known */
 	uint64_t block;
 	uint8_t *data;	       /* BLOCK_BYTES, 4096 aligned */
 	struct list_link link; /* for who carries it out */

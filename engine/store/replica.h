@@ -132,7 +132,7 @@ struct replica_read {
 	bool no_repair;	    /* in: do not ask a peer for a bad block: this read is for a peer */
 	uint32_t repaired;  /* out: blocks that came from a peer */
 	uint64_t bad_block; /* out */
-	uint32_t *crcs;	    /* out, may be NULL: CRC32C of each block */
+	uint32_t *crcs;	    /* out, may be NULL: checksum of each block */
 	uint64_t holes[4];  /* out: a bit for each block that has no data */
 	/* fields below are private */
 	struct op op;

@@ -168,6 +168,8 @@ void snapshot_info_get(const struct snapshot *snap, struct snapshot_info *ret);
 uint32_t snapshot_volumes(const struct snapshot *snap, struct replica_volume *ret, uint32_t max);
 /* Logical digest of the whole snapshot (as replica_digest's): no I/O. */
 uint64_t snapshot_digest(const struct snapshot *snap);
+/* Whether the volumes of an open snapshot are provably unwritten since.  Call it after replica_digest. */
+bool snapshot_is_current(const struct snapshot *snap);
 
 /*
  * The same for a moment and for what no client asked for (scrub, repair, a peer's question): now, without a fold,
@@ -231,8 +233,8 @@ void replica_snapshot_owned(struct replica *r, struct snapshot_owned *q);
  * different kind, nor blocks that are apart; the delta ends with the end of `to`.  Blocks and whole
  * subtrees are equal when they are the same place on disk, which is exact and costs what has changed; a
  * block that was written again with the content it had, or moved, is in the delta.
- * by_checksum: equal CRCs and digests are taken for equal content, too, wherever it lies.  For showing
- * what differs, not for copying: of blocks written anew one in 2^32 keeps its CRC by chance.
+ * by_checksum: equal XXH3 checksums are taken for equal content, too, wherever it lies.  For showing
+ * what differs, not for copying: of blocks written anew one in 2^32 keeps its checksum by chance.
  * A volume only in `to` differs from nothing; one only in `from` is discarded whole, by one run.
  * done: 0, -ERR_NOT_FOUND (volume in neither), -ERR_CORRUPT, -ERR_IO.
  */

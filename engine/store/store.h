@@ -79,6 +79,9 @@ enum store_mutant {
 	STORE_MUTANT_NO_TWINS,	     /* pages are written once */
 	STORE_MUTANT_REPAIR_LIVE,    /* a snapshot's block is asked for in the live volume */
 	STORE_MUTANT_READS_FOR_EVER, /* stall.c SW3: reads that never end fail no store */
+	STORE_MUTANT_REPAIR_ANY_VERSION, /* a matching CRC32C is enough for a repair */
+	STORE_MUTANT_DIFF_TRUSTS_CRC,	 /* a diff takes equal CRC32Cs for equal data */
+	STORE_MUTANT_CRC_ONLY,		 /* no group starts to use XXH3 */
 	STORE_MUTANT_SHARE_UNREAD,   /* an import shares a block because its checksum matches */
 	STORE_MUTANT_SHARE_UNCOUNTED, /* an import shares a block without taking a reference */
 	STORE_MUTANT_PARENT_UNCOUNTED, /* the same with an inner page */

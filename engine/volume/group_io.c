@@ -19,7 +19,6 @@
 #include <string.h>
 
 #include "engine/base/counters.h"
-#include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "engine/base/memory.h"
 #include "engine/base/saturate.h"
@@ -363,6 +362,7 @@ static int group_append(struct group *g, struct flight *f)
 struct batch {
 	struct record_extent extents[RECORD_EXTENTS_MAX];
 	uint32_t crcs[RECORD_PAYLOAD_BLOCKS_MAX];
+	enum checksum_kind checksum;
 	uint32_t extent_count, blocks;
 	uint64_t range_blocks; /* of extents without data */
 	bool waiting;	       /* an operation was passed over because it waits for space */
@@ -382,7 +382,8 @@ static void batch_add(struct batch *b, struct record *rec, const struct volume *
 	x->payload_block = b->blocks;
 	record_add_payload(rec, p->buf, p->data, p->count);
 	for (uint32_t i = 0; i < p->count; i++)
-		b->crcs[b->blocks++] = crc32c(p->data + (uint64_t)i * BLOCK_BYTES, BLOCK_BYTES);
+		b->crcs[b->blocks++] =
+			block_checksum(b->checksum, p->data + (uint64_t)i * BLOCK_BYTES);
 }
 
 /* The first always has room. */
@@ -478,6 +479,7 @@ static void group_seal_one(struct group *g)
 	}
 	b.range_blocks = b.extent_count = b.blocks = 0;
 	b.waiting = false;
+	b.checksum = spec.checksum = group_checksum(g);
 	group_gather(g, &g->io.held, &b, f);
 	group_gather(g, &g->io.queued, &b, f);
 	if (b.extent_count == 0) {
@@ -515,6 +517,8 @@ int group_append_control(struct group *g, enum record_type type, const void *bod
 		flight_give(g, f);
 		return -ERR_AGAIN;
 	}
+	if (type == RECORD_VOLUME) /* switch now, so that no write waits for the checkpoint */
+		spec.checksum = group_checksum(g);
 	group_seal(g, f, &spec);
 	rc = group_append(g, f);
 	if (rc < 0 && rc != -ERR_JOURNAL_FULL)

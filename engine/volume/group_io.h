@@ -6,6 +6,7 @@
 #include "engine/base/hist.h"
 #include "engine/state/group.h"
 #include "engine/store/admission.h"
+#include "engine/store/checksum.h"
 #include "engine/volume/gate.h"
 #include "engine/volume/throttle.h"
 #include "engine/volume/volume.h"
@@ -102,6 +103,10 @@ struct peer_space *peer_space_of(const struct group *g, uint32_t site, bool rece
 bool group_is_rolling_back(const struct group *g);
 void group_restore_progress(struct group *g); /* is a RESTORE folded by now? */
 uint64_t group_content_generation(const struct group *g, const struct replica *r);
+
+/* checksum.c */
+enum checksum_kind group_checksum(const struct group *g); /* for the next write */
+uint32_t group_xxh3_blocker(const struct group *g); /* a site that keeps it on CRC32C, or 0 */
 
 /* room.c */
 const char *room_level_word(const struct conductor *c);

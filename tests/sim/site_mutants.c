@@ -94,6 +94,9 @@ const char *const sim_mutant_names[] = {"none",
 					"no-twins",
 					"repair-live",
 					"reads-for-ever",
+					"repair-any-version",
+					"diff-trusts-crc",
+					"crc-only",
 					"keep-position",
 					"lead-alone",
 					"change-early",
@@ -101,7 +104,7 @@ const char *const sim_mutant_names[] = {"none",
 					NULL};
 #define RULES_MUTANTS 51u
 #define REPL_MUTANTS 15u
-#define STORE_MUTANTS 24u
+#define STORE_MUTANTS 27u
 
 _Static_assert(RULES_MUTANTS == RULES_MUTANT_COUNT - 1, "every rule's mutant has a name");
 

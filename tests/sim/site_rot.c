@@ -9,8 +9,8 @@
  */
 #include <string.h>
 
+#include "engine/base/checksum.h"
 #include "engine/base/counters.h"
-#include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "engine/store/map/map_cache.h"
 #include "engine/store/map/map_edit.h"
@@ -75,7 +75,7 @@ static int read_block(struct sim *s, struct sim_site *x, struct snapshot *snap,
 	struct replica_read rd = {.block = rot->block, .count = 1, .data = data};
 	int rc = read_at(s, x, snap, &rd);
 
-	if (rc == 0 && crc32c(data, BLOCK_BYTES) != rot->crc)
+	if (rc == 0 && !block_has_checksum(data, rot->crc))
 		sim_fail(s, "P4: %s gave wrong data for the rotten block %llu", x->name,
 			 (unsigned long long)rot->block);
 	return rc;
@@ -86,7 +86,7 @@ static bool is_on_disk(struct sim_site *x, const struct rot *rot)
 	uint8_t data[BLOCK_BYTES];
 
 	sim_disk_peek(x->disk, rot->off, data, BLOCK_BYTES);
-	return crc32c(data, BLOCK_BYTES) == rot->crc;
+	return block_has_checksum(data, rot->crc);
 }
 
 static struct sim_site *other_of(struct sim *s, const struct sim_site *x)

@@ -47,6 +47,9 @@ static const char *const mutant_names[] = {"none",
 					   "no-twins",
 					   "repair-live",
 					   "reads-for-ever",
+					   "repair-any-version",
+					   "diff-trusts-crc",
+					   "crc-only",
 					   "share-unread",
 					   "share-uncounted",
 					   "parent-uncounted",
@@ -590,6 +593,7 @@ static void run_seed(const struct runner_opts *o, uint64_t seed, uint64_t stop_a
 		s->opts.discard_delay_ms = 1 + (uint32_t)(seed % 7 * (seed % 7));
 	s->rots = stop_at == 0 && o->mutant == 0 && prng_below(&s->prng, 5) == 0;
 	s->misplaces = stop_at == 0 && o->mutant == 0 && !s->rots && seed % 8 == 3;
+	s->mixed_checksums = seed % 2 == 0; /* never with lost writes, which CRC32C can miss */
 	prng_init(&s->past_prng, seed, 51);
 	s->looks = seed % 4 == 1;
 	s->imports = seed % 5 == 2;

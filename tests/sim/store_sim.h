@@ -134,6 +134,7 @@ struct ss {
 	/* Bits were flipped, or a write lands elsewhere: errors are allowed and end the run; wrong data
 	 * never is. */
 	bool rots, misplaces, rotten, excused;
+	bool mixed_checksums; /* some records and imports use CRC32C */
 	bool failed;
 	char what[1024];
 	uint64_t *kinds;

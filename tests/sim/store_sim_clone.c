@@ -46,6 +46,7 @@ static struct ss *clone_new(struct ss *s)
 	c->store = s->store;
 	c->kinds = s->kinds;
 	c->rotten = s->rotten;
+	c->mixed_checksums = s->mixed_checksums;
 	c->m = model_new();
 	c->group.b[0] = 0x63;
 	c->group.b[1] = (uint8_t)++s->clones_made;
@@ -231,6 +232,7 @@ void ss_clone_reopened(struct ss *s, bool clean)
 		return;
 	c->store = s->store;
 	c->rotten = s->rotten;
+	c->mixed_checksums = s->mixed_checksums;
 	c->r = replica_find(c->store, &c->group);
 	if (c->r == NULL) {
 		if (c->created && !c->leaving)

@@ -29,7 +29,7 @@ struct ends {
 	uint32_t slot;
 	const struct model_volume *from, *to;
 	uint64_t next; /* blocks below were compared */
-	bool exact;    /* by checksum: equal content is in no run */
+	bool exact;    /* by checksum: equal XXH3 blocks are in no run */
 };
 
 static void wrong(struct ss *s, const struct ends *e, uint64_t block, const char *what)
@@ -58,7 +58,7 @@ static void compare_run(struct ss *s, struct ends *e, const struct delta_run *ru
 	for (; e->next < run->block + run->count && !s->failed; e->next++) {
 		uint32_t from = id_at(e->from, e->next), to = id_at(e->to, e->next);
 
-		if (run->kind == DELTA_DATA && (to == 0 || (e->exact && from == to)))
+		if (run->kind == DELTA_DATA && (to == 0 || (e->exact && !s->mixed_checksums && from == to)))
 			wrong(s, e, e->next, to == 0 ? "has no data" : "is equal");
 		if (run->kind != DELTA_DATA && to != 0)
 			wrong(s, e, e->next, "is told to be empty");

@@ -3,14 +3,14 @@
  * Imports that share blocks and leaves with the simulated group and with each other.
  *
  * We read a range of a live volume and import it, with a few blocks changed, into several volumes of a
- * staging replica at once.  Some changes keep the checksum.  The group goes on being written, destaged
+ * staging replica at once.  Some changes keep the CRC32C.  The group goes on being written, destaged
  * and snapshotted meanwhile, and the power can fail.  The copies must read back as they were imported,
  * the ordinary checks cover the group, and the offline check covers the reference counts.
  */
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/base/crc.h"
+#include "engine/base/checksum.h"
 #include "engine/base/err.h"
 #include "tests/sim/store_sim.h"
 
@@ -84,18 +84,17 @@ static void copy_import(struct ss *s, uint32_t copy)
 	static const uint8_t polynomial[] = {0xf1, 0x76, 0xec, 0x05, 0x01}; /* keeps the CRC32C */
 	struct ss_import *x = s->import;
 	uint32_t count = x->rd.count;
+	enum checksum_kind kind = s->mixed_checksums && copy > 0 ? CHECKSUM_CRC32C : CHECKSUM_XXH3;
 
 	memcpy(x->data[copy], x->read, (size_t)count * BLOCK_BYTES);
 	for (uint64_t n = prng_below(&s->prng, 2) * prng_below(&s->prng, 24); n > 0; n--) {
 		uint8_t *block = x->data[copy] + prng_below(&s->prng, count) * BLOCK_BYTES;
-		/* A forged checksum would also match the old block that a misdirected write leaves. */
-		bool collides = n % 2 == 0 && !s->misplaces;
 
-		for (size_t i = 0; i < (collides ? sizeof(polynomial) : 1); i++)
+		for (size_t i = 0; i < (n % 2 == 0 ? sizeof(polynomial) : 1); i++)
 			block[100 + i] ^= polynomial[i];
 	}
 	for (uint32_t i = 0; i < count; i++)
-		x->crcs[copy][i] = crc32c(x->data[copy] + (size_t)i * BLOCK_BYTES, BLOCK_BYTES);
+		x->crcs[copy][i] = block_checksum(kind, x->data[copy] + (size_t)i * BLOCK_BYTES);
 	x->imports[copy] = (struct replica_import){.volume = copy,
 						   .block = x->rd.block,
 						   .count = count,

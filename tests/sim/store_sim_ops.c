@@ -2,7 +2,7 @@
 /* tests/sim/store_sim_ops.c: what the only user of the store does to it. */
 #include <string.h>
 
-#include "engine/base/crc.h"
+#include "engine/base/checksum.h"
 #include "engine/base/err.h"
 #include "tests/sim/store_sim.h"
 
@@ -132,7 +132,7 @@ static void make_large(struct ss *s, struct record_extent *e)
 
 /* Fill ext and the payload of rec. Returns the extents made. */
 static uint32_t make_extents(struct ss *s, struct record *rec, struct record_extent *ext,
-			     uint32_t *crcs, uint32_t *ret_blocks, uint32_t id)
+			     enum checksum_kind kind, uint32_t *crcs, uint32_t *ret_blocks, uint32_t id)
 {
 	uint32_t want = prng_below(&s->prng, 8) == 0
 				? (uint32_t)prng_range(&s->prng, 1, RECORD_EXTENTS_MAX)
@@ -169,7 +169,7 @@ static uint32_t make_extents(struct ss *s, struct record *rec, struct record_ext
 				uint8_t *at = b->data + (size_t)i * BLOCK_BYTES;
 
 				model_fill(id + n, e->volume, e->block + i, at);
-				crcs[blocks + i] = crc32c(at, BLOCK_BYTES);
+				crcs[blocks + i] = block_checksum(kind, at);
 			}
 			record_add_payload(rec, b, b->data, e->count);
 			buf_unref(&b);
@@ -222,7 +222,8 @@ void ss_append_write(struct ss *s)
 	if (rec == NULL)
 		return;
 	id = model_ids(s->m, RECORD_EXTENTS_MAX);
-	spec.extent_count = make_extents(s, rec, ext, crcs, &blocks, id);
+	spec.checksum = s->mixed_checksums && id % 5 < 3 ? CHECKSUM_CRC32C : CHECKSUM_XXH3;
+	spec.extent_count = make_extents(s, rec, ext, spec.checksum, crcs, &blocks, id);
 	if (spec.extent_count == 0) {
 		record_unref(&rec);
 		return;

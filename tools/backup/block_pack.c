@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The plaintext of a data object: a table of runs and CRCs, then the blocks (pack_frames.c).
+ * The plaintext of a data object: a table of runs and checksums, then the blocks (pack_frames.c).
  *
- * The CRCs are the store's own.  They are checked before compression and after decompression, so
+ * The checksums are the store's own.  They are checked before compression and after decompression, so
  * they cover the whole path from the source's disk to the restored one.
  */
 #include "tools/backup/block_pack.h"
 
-#include "engine/base/crc.h"
+#include "engine/base/checksum.h"
 #include "proto/cursor.h"
 #include "tools/backup/pack_frames.h"
 
@@ -15,8 +15,11 @@
 
 static int check_blocks(struct transfer *t)
 {
+	enum checksum_kind kind = CHECKSUM_XXH3;
+
 	for (uint32_t i = 0; i < t->pack->block_count; i++)
-		if (crc32c(t->pack->data + i * BLOCK_BYTES, BLOCK_BYTES) != t->pack->crcs[i])
+		if (!block_checksum_identify(t->pack->data + i * BLOCK_BYTES, t->pack->crcs[i],
+					     &kind))
 			return FAIL(&t->error, "corrupt",
 				    "block %u of object %s has a checksum mismatch", i,
 				    t->entry.key);

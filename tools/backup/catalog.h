@@ -59,6 +59,7 @@ struct point {
 struct point_content {
 	struct archive_begin begin;
 	uint64_t digest;
+	bool xxh3; /* as in struct archive_header */
 	struct label_set
 		labels; /* of the group, its volumes and this snapshot; the owner clears it */
 };

@@ -136,6 +136,7 @@ static int take_part(void *arg, const Adm__Response *response, struct ts_error *
 		if (at > part->data.len || (h.kind == ARCHIVE_BEGIN) != (x->frames == 0) ||
 		    archive_frame_check(frame, &h, x->frames, &x->sum) < 0)
 			return malformed(error);
+		x->content->xxh3 |= h.xxh3;
 		if (take_frame(x, frame + ARCHIVE_HEADER_BYTES, &h, error) < 0)
 			return -1;
 	}

@@ -190,6 +190,7 @@ static bool decode_content(const json_t *document, struct point_content *ret)
 		     label_set_apply(&ret->labels, data, (uint32_t)bytes) == 0;
 
 	free(data);
+	ret->xxh3 = json_is_true(json_object_get(document, "xxh3"));
 	return valid && hex_member(document, "digest", &ret->digest, sizeof(ret->digest)) ==
 				sizeof(ret->digest);
 }
@@ -206,6 +207,7 @@ int point_store(const struct catalog *c, const struct point *p, const struct poi
 			  p->info.policy, "order_ns", (json_int_t)p->order_ns);
 	char key[KEY_BYTES];
 
+	json_object_set_new(document, "xxh3", json_boolean(content->xxh3));
 	FORMAT(key, "points/%s/%s", c->group, p->info.id);
 	return object_put_document(c->repo, key, document, p->info.locked_until_s, error);
 }

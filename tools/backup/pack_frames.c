@@ -15,7 +15,7 @@
 #include <openssl/evp.h>
 #include <sys/param.h>
 
-#include "engine/base/crc.h"
+#include "engine/base/checksum.h"
 #include "engine/base/size.h"
 #include "proto/cursor.h"
 
@@ -209,6 +209,7 @@ static bool decode_frame(struct transfer *t, const struct pack_head *h, uint32_t
 int pack_read_frames(struct transfer *t, const struct pack_head *h, uint32_t *begin, uint32_t *end)
 {
 	int usable = h->seekable ? fetch(t, h->header, h->offsets[*begin], h->offsets[*end]) : 0;
+	enum checksum_kind kind = CHECKSUM_XXH3;
 
 	for (uint32_t i = *begin; usable > 0 && i < *end; i++)
 		usable = decode_frame(t, h, i);
@@ -222,7 +223,8 @@ int pack_read_frames(struct transfer *t, const struct pack_head *h, uint32_t *be
 		*end = frame_count(h->block_count);
 	}
 	for (uint32_t i = *begin * FRAME_BLOCKS; i < MIN(*end * FRAME_BLOCKS, h->block_count); i++)
-		if (crc32c(t->pack->data + (size_t)i * BLOCK_BYTES, BLOCK_BYTES) != h->crcs[i])
+		if (!block_checksum_identify(t->pack->data + (size_t)i * BLOCK_BYTES, h->crcs[i],
+					     &kind))
 			return FAIL(&t->error, "corrupt",
 				    "block %u of object %s has a checksum mismatch", i,
 				    t->entry.key);

@@ -80,7 +80,8 @@ static uint8_t *frame_head(struct restore *r)
 static int frame_end(struct restore *r, enum archive_kind kind, uint32_t head_bytes,
 		     uint32_t payload_bytes, struct ts_error *error)
 {
-	struct archive_header h = {kind, head_bytes, payload_bytes, r->frames++};
+	struct archive_header h = {kind, head_bytes, payload_bytes, r->frames++,
+				   .xxh3 = r->content.xxh3};
 
 	r->part_bytes += archive_frame_encode(r->part + r->part_bytes, &h, &r->sum);
 	if (kind == ARCHIVE_DATA && r->part_bytes + ARCHIVE_FRAME_BYTES_MAX <= PART_BYTES)

@@ -176,6 +176,8 @@ static void group_head_json(struct json *j, const Adm__Group *g)
 	json_text(j, "reason_code",
 		  code_word(&adm__reason__code__descriptor, g->reason_code, (char[CODE_WORD_BYTES]){0}));
 	json_text(j, "uuid", g->uuid);
+	json_text_or_null(j, "checksum", g->checksum);
+	json_text_or_null(j, "checksum_held_by", g->checksum_held_by);
 	options_json(j, &group_option_table, &options);
 	json_fields(j, &g->base, "history_kept history_short");
 	if (g->history_reachable) {

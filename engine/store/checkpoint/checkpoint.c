@@ -383,6 +383,7 @@ static void finish(struct checkpoint *cp, int rc)
 		cp->progress->seq++;
 		s->labels.enabled =
 			(supers_content(s->supers)->incompat & STORE_INCOMPAT_LABELS) != 0;
+		s->xxh3.enabled = (supers_content(s->supers)->incompat & STORE_INCOMPAT_XXH3) != 0;
 		space_durable(s->space); /* K4 */
 		s->cache->seq = cp->progress->seq + 1;
 		counter_add(s->env->counters, CTR_CHECKPOINTS, 1);
@@ -713,6 +714,7 @@ static void write_super(struct checkpoint *cp)
 	next.incompat |= cp->s->labels.wanted ? STORE_INCOMPAT_LABELS : 0;
 	next.incompat |= cp->s->labels.renamed ? STORE_INCOMPAT_NAMES : 0;
 	next.incompat |= cp->s->labels.shared ? STORE_INCOMPAT_HOLDERS : 0;
+	next.incompat |= cp->s->xxh3.wanted ? STORE_INCOMPAT_XXH3 : 0;
 	next.incompat |= space_has_wide_counts(cp->s->space) ? STORE_INCOMPAT_WIDE_COUNTS : 0;
 	next.incompat |= space_overflow_pages(cp->s->space) > 0 ? STORE_INCOMPAT_OVERFLOW_PAGES : 0;
 	if (space_grown_bytes(cp->s->space) != 0) { /* the root counts these segments, too */

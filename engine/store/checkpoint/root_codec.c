@@ -83,7 +83,8 @@ int root_group_decode(const struct disk_group *d, struct replica_root *ret)
 {
 	memset(ret, 0, sizeof(*ret));
 	if (d->epoch_count > EPOCHS_MAX || d->volume_count > VOLUMES_MAX ||
-	    memchr(d->name, 0, sizeof(d->name)) == NULL || (d->flags & ~REPLICA_FLAG_STAGING) != 0)
+	    memchr(d->name, 0, sizeof(d->name)) == NULL ||
+	    (d->flags & ~(REPLICA_FLAG_STAGING | REPLICA_FLAG_XXH3)) != 0)
 		return -ERR_CORRUPT; /* RC1 */
 	if (!lsn_ok(d->fold) || !lsn_ok(d->commit) || !lsn_ok(d->durable_known) ||
 	    !lsn_ok(d->journal_trim) || d->fold > d->commit)

@@ -35,6 +35,7 @@
 #include "engine/store/common/breath.h"
 #include "engine/store/destage/fold_batch_state.h"
 #include "engine/store/replica/page_charge.h"
+#include "engine/store/state/replica_state.h"
 
 #define SKIPS_PER_STEP 4096u
 #define LEAVES_PER_STEP 16u
@@ -340,17 +341,29 @@ static bool reserves(const struct fold_batch *b, const struct batch_leaf *l, uin
 	return false;
 }
 
+/* Known only if no later record has replaced the block. */
+static struct block_version version_of(const struct fold_batch *b, const struct batch_block *k)
+{
+	uint64_t block = b->leaves[k->leaf].leaf_no * LEAF_BLOCKS + k->block;
+	struct index_hit hit = index_get(b->r->index, k->volume, block);
+
+	if ((b->maps != NULL && !b->merging) || (hit.kind != INDEX_NONE && hit.off != k->from))
+		return (struct block_version){0};
+	return replica_block_version(b->r, k->volume, block);
+}
+
 /* Block k of the leaf that is being gathered. */
 static void gather_data(struct fold_batch *b, const struct index_item *it, uint32_t k)
 {
 	uint8_t *copy = b->maps == NULL ? write_cache_take(replica_cached(b->r), it) : NULL;
-	bool cached = copy != NULL && (crc32c(copy, BLOCK_BYTES) == it->crc ||
+	bool cached = copy != NULL && (block_checksum(it->checksum, copy) == it->crc ||
 				       SEEDED_BUG(b->s->opts.mutant, STORE_MUTANT_CACHE_STALE));
 
 	b->blocks[b->block_count] = (struct batch_block){
 		.from = it->off,
 		.data = cached ? copy : b->data + (uint64_t)b->block_count * BLOCK_BYTES,
 		.crc = it->crc,
+		.checksum = it->checksum,
 		.volume = it->volume,
 		.leaf = (uint16_t)b->leaf_count,
 		.block = (uint16_t)k,
@@ -518,7 +531,7 @@ static int verify(struct fold_batch *b)
 		k = &b->blocks[b->verified];
 		data = k->data;
 		k->zero = block_is_zeroes(data, k->crc); /* FB6 */
-		if (k->cached || crc32c(data, BLOCK_BYTES) == k->crc)
+		if (k->cached || block_checksum(k->checksum, data) == k->crc)
 			continue;
 		b->mend.off = k->from;
 		b->mend.q = (struct repair_request){
@@ -526,6 +539,8 @@ static int verify(struct fold_batch *b)
 			.volume = k->volume,
 			.block = b->leaves[k->leaf].leaf_no * LEAF_BLOCKS + k->block,
 			.crc = k->crc,
+			.checksum = k->checksum,
+			.version = version_of(b, k),
 			.data = data};
 		completion_arm(&b->mend.done, &b->op, BIT_MEND);
 		mend_begin(b->s, &b->mend);
@@ -666,10 +681,11 @@ static void apply_entry(struct fold_batch *b, const struct batch_leaf *l, uint32
 			continue;
 		newest = lsn_max(newest, (struct lsn){it->lsn.v & ~(uint64_t)(BLOCK_BYTES - 1)});
 		if (it->kind == INDEX_DATA && (is_adopted(l, k) || !b->blocks[(*at)++].zero))
-			leaf_put_home(l->leaf, k, it->crc, newest);
+			leaf_put_home(l->leaf, k, it->crc, it->checksum, newest);
 		else
 			empty[empty_kind(b, l, it)] |= (uint16_t)(1u << k % CHUNK_BLOCKS);
 	}
+	b->r->newest_destaged = lsn_max(b->r->newest_destaged, newest);
 	for (enum leaf_empty how = LEAF_HOLE; how < LEAF_EMPTY_KINDS; how++)
 		if (empty[how] != 0)
 			leaf_put_empty(l->leaf, i, empty[how], how, newest);

@@ -59,6 +59,7 @@ struct batch_block {
 	uint16_t block; /* in the leaf */
 	bool zero;	/* FB6 */
 	bool cached;	/* its data came from the write cache */
+	enum checksum_kind checksum;
 };
 
 /* An entry of a leaf that gets data. */

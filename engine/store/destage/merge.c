@@ -160,7 +160,8 @@ static void entry_gather(struct merge *m, const struct leaf *l, uint32_t i, uint
 							.grain = GRAIN_BLOCK,
 							.block = block,
 							.off = place.off,
-							.crc = place.crc};
+							.crc = place.crc,
+							.checksum = place.checksum};
 	}
 	m->count = count;
 }

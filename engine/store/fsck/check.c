@@ -637,7 +637,7 @@ static void chunk_check(struct checking *k, uint32_t r)
 		const uint8_t *data = k->chunk_data + r * CHUNK_BYTES + b * BLOCK_BYTES;
 
 		k->c->blocks++;
-		if (crc32c(data, BLOCK_BYTES) == crcs[b])
+		if (block_checksum(leaf_checksum_kind(leaf, k->chunk_of[r] + b), data) == crcs[b])
 			continue;
 		if (t->r == NULL && !t->strict)
 			continue; /* of no use to anybody */

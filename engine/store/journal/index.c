@@ -27,6 +27,7 @@
 #define KEY_GRAIN_SHIFT 48
 #define KEY_VOLUME_SHIFT 56
 #define OFF_KIND_SHIFT 60
+#define OFF_CHECKSUM_SHIFT 59
 #define STEP_ENTRIES 256u /* taken, sorted or dropped at once */
 #define STEP_VISITS 2048u  /* of entries in other slices */
 #define LEAF_SLOTS_SHIFT 12
@@ -298,9 +299,10 @@ static int put(struct index *x, uint64_t key, uint64_t off_kind, uint32_t crc, u
 }
 
 int index_put_data(struct index *x, uint32_t volume, uint64_t block, uint64_t off, uint32_t crc,
-		   struct lsn lsn)
+		   enum checksum_kind checksum, struct lsn lsn)
 {
 	assert(volume < VOLUMES_MAX && block < 1ull << 48 && off < 1ull << OFF_KIND_SHIFT);
+	off |= (uint64_t)checksum << OFF_CHECKSUM_SHIFT;
 	return put(x, key_of(volume, GRAIN_BLOCK, block),
 		   off | (uint64_t)INDEX_DATA << OFF_KIND_SHIFT, crc, lsn.v);
 }
@@ -380,8 +382,9 @@ struct index_hit index_get(const struct index *x, uint32_t volume, uint64_t bloc
 		if (hit.kind != INDEX_NONE && e->lsn < hit.lsn.v)
 			continue;
 		hit.kind = (enum index_kind)(e->off_kind >> OFF_KIND_SHIFT);
-		hit.off = e->off_kind & ((1ull << OFF_KIND_SHIFT) - 1);
+		hit.off = e->off_kind & ((1ull << OFF_CHECKSUM_SHIFT) - 1);
 		hit.crc = e->crc;
+		hit.checksum = (enum checksum_kind)(e->off_kind >> OFF_CHECKSUM_SHIFT & 1);
 		hit.lsn.v = e->lsn;
 	}
 	return hit;
@@ -443,8 +446,9 @@ static void item_take(const struct entry *e, struct index_item *ret)
 		.kind = (uint8_t)(e->off_kind >> OFF_KIND_SHIFT),
 		.grain = (uint8_t)key_grain(e->key),
 		.block = e->key & ((1ull << KEY_GRAIN_SHIFT) - 1),
-		.off = e->off_kind & ((1ull << OFF_KIND_SHIFT) - 1),
+		.off = e->off_kind & ((1ull << OFF_CHECKSUM_SHIFT) - 1),
 		.crc = e->crc,
+		.checksum = (enum checksum_kind)(e->off_kind >> OFF_CHECKSUM_SHIFT & 1),
 		.lsn = {e->lsn},
 	};
 }

@@ -15,6 +15,7 @@
 #define TS_STORE_INDEX_H
 
 #include "engine/base/attr.h"
+#include "engine/base/checksum.h"
 #include "engine/base/types.h"
 
 struct index;
@@ -24,9 +25,10 @@ enum index_grain { GRAIN_BLOCK, GRAIN_CHUNK, GRAIN_LEAF };
 
 struct index_hit {
 	enum index_kind kind;
-	uint32_t crc;	/* DATA: CRC32C of the block */
+	uint32_t crc;	/* DATA: checksum of the block */
 	uint64_t off;	/* DATA: byte offset on disk of the block's payload in the journal */
 	struct lsn lsn; /* begin of the record */
+	enum checksum_kind checksum;
 };
 
 MUST_CHECK int index_open(uint32_t entries_max, struct index **ret_index);
@@ -41,7 +43,7 @@ void index_reduce(struct index *x, uint32_t entries_max);
 
 /* Insert; replaces an older entry of the same key.  -ERR_FULL: at the bound. */
 MUST_CHECK int index_put_data(struct index *x, uint32_t volume, uint64_t block, uint64_t off,
-			      uint32_t crc, struct lsn lsn);
+			      uint32_t crc, enum checksum_kind checksum, struct lsn lsn);
 /* The block is about to be inserted: overlap its cache miss with those of others. */
 void index_prefetch(const struct index *x, uint32_t volume, uint64_t block);
 /* ZERO or DISCARD over any range; needs at most 1024 + blocks/512 entries: -ERR_FULL has no effect. */
@@ -76,6 +78,7 @@ struct index_item {
 	uint32_t volume;
 	uint8_t kind;  /* enum index_kind */
 	uint8_t grain; /* enum index_grain */
+	enum checksum_kind checksum;
 	uint64_t block;
 	uint64_t off;
 	uint32_t crc;

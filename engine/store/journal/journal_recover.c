@@ -429,7 +429,8 @@ static uint64_t payload_in_place(const struct scanned *r, const uint8_t *header,
 			continue;
 		end = off + (uint64_t)n * BLOCK_BYTES;
 		for (uint32_t k = i; ret_good != NULL && k < i + n; k++)
-			*ret_good &= crc32c(header + (size_t)(1 + k) * BLOCK_BYTES, BLOCK_BYTES) ==
+			*ret_good &= block_checksum(r->view.checksum,
+					    header + (size_t)(1 + k) * BLOCK_BYTES) ==
 				     record_crc_at(header, &r->view, k);
 	}
 	return end;

@@ -14,7 +14,7 @@
 #include <stdlib.h>
 
 #include "engine/base/assert.h"
-#include "engine/base/crc.h"
+#include "engine/base/checksum.h"
 #include "engine/base/err.h"
 
 struct record_pool {
@@ -182,7 +182,7 @@ int record_verify_payload(const struct record *r)
 		const uint8_t *at = r->iov[i].iov_base;
 
 		for (size_t off = 0; off < r->iov[i].iov_len; off += BLOCK_BYTES, block++) {
-			if (crc32c(at + off, BLOCK_BYTES) !=
+			if (block_checksum(r->view.checksum, at + off) !=
 			    record_crc_at(r->head->data, &r->view, block))
 				return -ERR_CORRUPT;
 		}

@@ -12,6 +12,7 @@
 #ifndef TS_STORE_MAP_H
 #define TS_STORE_MAP_H
 
+#include "engine/base/checksum.h"
 #include "engine/base/op.h"
 #include "engine/base/types.h"
 
@@ -28,6 +29,7 @@ struct block_place {
 	enum block_place_kind kind;
 	uint32_t crc;
 	uint64_t off; /* byte offset on disk */
+	enum checksum_kind checksum;
 };
 
 /* The leaf `leaf_no` (volume offset / 2 MiB), pinned.  0; -ERR_AGAIN (load it); *ret_leaf is NULL

@@ -60,7 +60,8 @@ void leaf_plan_apply(struct leaf *l, const struct leaf_plan *p);
 bool leaf_plan_drops(const struct leaf *l, const struct leaf_plan *p);
 
 bool leaf_block_is_set(const struct leaf *l, uint32_t block); /* in home, or zero */
-void leaf_put_home(struct leaf *l, uint32_t block, uint32_t crc, struct lsn lsn);
+void leaf_put_home(struct leaf *l, uint32_t block, uint32_t crc, enum checksum_kind checksum,
+		   struct lsn lsn);
 /* LEAF_ZERO keeps an existing reservation, LEAF_RESERVED makes one, and LEAF_HOLE ends it.
  * LEAF_TRIMMED ends it too, but leaves the block set. */
 enum leaf_empty { LEAF_HOLE, LEAF_ZERO, LEAF_RESERVED, LEAF_TRIMMED, LEAF_EMPTY_KINDS };

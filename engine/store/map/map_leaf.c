@@ -121,6 +121,7 @@ struct block_place leaf_place(const struct leaf *l, uint32_t block_in_leaf)
 	if (mask_has(chunk_stored(c), b)) {
 		place.kind = PLACE_HOME;
 		place.crc = c->crcs[b];
+		place.checksum = leaf_checksum_kind(leaf_of(l), block_in_leaf);
 		place.off = address_of(l, block_in_leaf);
 	} else if (mask_has(c->zero, b)) {
 		place.kind = PLACE_ZERO;
@@ -315,12 +316,16 @@ void leaf_plan_apply(struct leaf *l, const struct leaf_plan *p)
 		m->usage.merged = m->recount.merged = false;
 }
 
-void leaf_put_home(struct leaf *l, uint32_t block, uint32_t crc, struct lsn lsn)
+void leaf_put_home(struct leaf *l, uint32_t block, uint32_t crc, enum checksum_kind checksum,
+		   struct lsn lsn)
 {
 	struct disk_chunk *c = &leaf_of(l)->chunks[block / CHUNK_BLOCKS];
+	uint16_t *xxh3 = &leaf_of(l)->xxh3[block / CHUNK_BLOCKS];
+	uint32_t bit = 1u << block % CHUNK_BLOCKS;
 
 	assert(mask_has(chunk_stored(c), block % CHUNK_BLOCKS)); /* M2 */
 	c->crcs[block % CHUNK_BLOCKS] = crc;
+	*xxh3 = (uint16_t)(checksum == CHECKSUM_XXH3 ? *xxh3 | bit : *xxh3 & ~bit);
 	entry_stamp(l, block / CHUNK_BLOCKS, lsn);
 }
 

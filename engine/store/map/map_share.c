@@ -89,7 +89,8 @@ int leaf_share_blocks(struct leaf *l, struct leaf *donor, uint32_t i, uint16_t b
 	disown(donor, mask_count(owned));
 	for (uint32_t block = i * CHUNK_BLOCKS; block < (i + 1) * CHUNK_BLOCKS; block++)
 		if (mask_has(blocks, block % CHUNK_BLOCKS))
-			leaf_put_home(l, block, leaf_place(donor, block).crc, lsn);
+			leaf_put_home(l, block, leaf_place(donor, block).crc,
+				      leaf_place(donor, block).checksum, lsn);
 	return 0;
 }
 

@@ -20,7 +20,7 @@
 #include <string.h>
 
 #include "engine/base/counters.h"
-#include "engine/base/crc.h"
+#include "engine/base/checksum.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/base/seeded_bug.h"
@@ -140,7 +140,7 @@ bool repair_is_good(const struct store *s, const struct repair_request *q)
 		return false;
 	if (SEEDED_BUG(s->opts.mutant, STORE_MUTANT_REPAIR_UNCHECKED))
 		return true;
-	return crc32c(q->data, BLOCK_BYTES) == q->crc; /* R1 */
+	return block_checksum(q->checksum, q->data) == q->crc; /* R1 */
 }
 
 /* --- telling --- */
@@ -174,7 +174,9 @@ static struct repair_request name_of(const struct repair_request *q)
 				       .snapshot = q->snapshot,
 				       .volume = q->volume,
 				       .block = q->block,
-				       .crc = q->crc};
+				       .crc = q->crc,
+				       .checksum = q->checksum,
+				       .version = q->version};
 }
 
 static void failed_tell(struct rewrites *w, const struct repair_request *q,
@@ -342,6 +344,15 @@ static struct map *rewrite_map(const struct rewrites *w)
 	return w->snap != NULL && snapshot_volume(w->snap, x->q.volume, &m) != NULL ? m : NULL;
 }
 
+/* A later version may have been destaged to the same place, with the same CRC32C. */
+static bool may_be_outdated(const struct rewrites *w, const struct repair_request *q)
+{
+	struct block_version now = replica_block_version(w->r, q->volume, q->block);
+
+	return q->checksum == CHECKSUM_CRC32C && !of_snapshot(q) &&
+	       !block_versions_overlap(&q->version, &now);
+}
+
 /* R2: is it still there?  1: a page is being loaded; 0: no; 2: yes. */
 static int rewrite_look(struct rewrites *w)
 {
@@ -365,7 +376,7 @@ static int rewrite_look(struct rewrites *w)
 		map_leaf_load(m, &w->load);
 		return 1;
 	}
-	if (rc < 0 || w->leaf == NULL)
+	if (rc < 0 || w->leaf == NULL || may_be_outdated(w, &x->q))
 		return 0;
 	at = leaf_place(w->leaf, (uint32_t)(x->q.block % LEAF_BLOCKS));
 	return at.kind == PLACE_HOME && at.off == x->off && at.crc == x->q.crc ? 2 : 0;
@@ -436,7 +447,8 @@ static void rewrite_end(struct rewrites *w, bool written)
 	w->r = NULL;
 	w->now = NULL;
 	w->phase = REWRITE_NEXT;
-	if (written && w->req.done.rc == 0 && crc32c(w->proof, BLOCK_BYTES) == x->q.crc) /* R3 */
+	if (written && w->req.done.rc == 0 &&
+	    block_checksum(x->q.checksum, w->proof) == x->q.crc) /* R3 */
 		repaired(w, &x->q);
 	else if (written)
 		repair_failed(w->s, &x->q, -ERR_IO);
@@ -471,7 +483,7 @@ static void mend_step(struct op *op)
 		return; /* wait: the disk, an answer */
 	switch ((enum mend_phase)m->phase) {
 	case MEND_READ:
-		if (m->req.done.rc == 0 && crc32c(m->q.data, BLOCK_BYTES) == m->q.crc) {
+		if (m->req.done.rc == 0 && block_checksum(m->q.checksum, m->q.data) == m->q.crc) {
 			completion_fire(&m->done, 0); /* a neighbour could not be read */
 			return;
 		}

@@ -49,7 +49,7 @@ static int data_index(struct index *x, const struct journal_uncommitted *u,
 						u->view.payload_blocks, NULL);
 
 		rc = index_put_data(x, e->volume, e->block + b, off,
-				    record_crc_at(u->header, &u->view, nth), lsn);
+				    record_crc_at(u->header, &u->view, nth), u->view.checksum, lsn);
 	}
 	return rc;
 }

@@ -28,10 +28,10 @@
 
 #include <stdlib.h>
 
-#include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/port/clock.h"
+#include "engine/store/checksum.h"
 #include "engine/store/map/map_edit.h"
 #include "engine/store/replica/import_share.h"
 #include "engine/store/state/store_state.h"
@@ -69,6 +69,7 @@ struct import_job {
 	struct leaf_plan plans[LEAF_CHUNKS]; /* dirty: blocks of the entry that we write */
 	uint16_t gone[LEAF_CHUNKS];	     /* blocks of the entry that become holes */
 	uint32_t next;			     /* block of the import: not yet submitted */
+	enum checksum_kind checksums[IO_BYTES_MAX / BLOCK_BYTES]; /* of each block */
 	int rc;
 };
 
@@ -168,8 +169,9 @@ static void job_take(struct replica_import *im)
 	p->job->serial = ++pool->serial;
 }
 
-static int import_check(const struct replica_import *im)
+static int import_check(const struct replica_import *im, struct import_job *j)
 {
+	enum checksum_kind kind = replica_checksum(im->r);
 	uint32_t first = (uint32_t)(im->block % LEAF_BLOCKS);
 
 	if (im->count == 0 || im->count > IO_BYTES_MAX / BLOCK_BYTES ||
@@ -179,9 +181,12 @@ static int import_check(const struct replica_import *im)
 	if (im->data == NULL)
 		return im->over || im->reserve ? 0 : -ERR_INVALID;
 	assert(!im->reserve);
-	for (uint32_t i = 0; i < im->count; i++)
-		if (crc32c(im->data + (size_t)i * BLOCK_BYTES, BLOCK_BYTES) != im->crcs[i])
+	for (uint32_t i = 0; i < im->count; i++) {
+		if (!block_checksum_identify(im->data + (size_t)i * BLOCK_BYTES, im->crcs[i], &kind))
 			return -ERR_CORRUPT; /* I2 */
+		j->checksums[i] = kind;
+		replica_note_checksum(im->r, kind);
+	}
 	return 0;
 }
 
@@ -222,7 +227,7 @@ static int phase_step(struct replica_import *im)
 	case IMPORT_JOB:
 		if (p->job == NULL)
 			job_take(im);
-		rc = p->job == NULL ? 1 : import_check(im);
+		rc = p->job == NULL ? 1 : import_check(im, p->job);
 		if (rc == 0)
 			share_begin(&p->job->share, pool->donors, im);
 		return rc;
@@ -490,7 +495,7 @@ static void apply(struct replica_import *im)
 	}
 	for (uint32_t i = 0; i < im->count; i++)
 		if (taken(j, first + i))
-			leaf_put_home(j->leaf, first + i, im->crcs[i], lsn);
+			leaf_put_home(j->leaf, first + i, im->crcs[i], j->checksums[i], lsn);
 }
 
 /* 1: wait; 0: in home and in the leaf. */

@@ -280,7 +280,8 @@ static void release_step(struct op *op)
 {
 	struct replica *r = container_of(op, struct replica, release_op);
 
-	if (r->s->labels.wanted && !r->s->labels.enabled)
+	if ((r->s->labels.wanted && !r->s->labels.enabled) ||
+	    (r->s->xxh3.wanted && !r->s->xxh3.enabled))
 		replica_space_freed(r); /* format_admits asks for another checkpoint */
 	op_wake(&r->op); /* someone may wait for us to be idle */
 }
@@ -338,16 +339,20 @@ static void make_room_wanted(struct replica *r)
 	store_kick(r->s);
 }
 
-/* An earlier version would truncate the journal at an extended record, so a checkpoint must lock it
- * out before the first one is written.  The caller waits as it does for journal space. */
+/* An earlier version would truncate the journal at an extended or XXH3 record, so a checkpoint must
+ * lock it out before the first one is written.  The caller waits as it does for journal space. */
 static bool format_admits(struct replica *r, const struct record *rec)
 {
 	struct record_extension x;
 
-	if (rec->view.type == RECORD_WRITE || r->s->labels.enabled ||
-	    !record_extension_of(rec->head->data, &rec->view, &x))
+	if (rec->view.checksum == CHECKSUM_XXH3 && !r->s->xxh3.enabled)
+		r->s->xxh3.wanted = true;
+	else if (rec->view.type != RECORD_WRITE && !r->s->labels.enabled &&
+		 record_extension_of(rec->head->data, &rec->view, &x))
+		r->s->labels.wanted = true;
+	else
 		return true;
-	r->s->labels.wanted = r->was_full = true;
+	r->was_full = true;
 	if (r->release_op.waits == 0) {
 		completion_arm(&r->released, &r->release_op, 1);
 		store_checkpoint(r->s, &r->released);
@@ -364,6 +369,7 @@ int replica_append(struct replica *r, struct record *rec, struct completion *don
 	if (store_opts(r->s)->read_only)
 		return -ERR_READONLY;
 	replica_activate(r);
+	replica_note_checksum(r, rec->view.checksum);
 	if (!format_admits(r, rec))
 		return -ERR_JOURNAL_FULL;
 	rc = journal_append(r->journal, rec, done);

@@ -275,7 +275,9 @@ static int build(struct replica_maker *m, const struct replica *from)
 	rc = replica_make(m->s, &spec, &r);
 	if (rc < 0)
 		return rc;
-	r->fold = r->commit = r->seen_durable = begin;
+	r->fold = r->commit = r->seen_durable = r->newest_destaged = begin;
+	if (from != NULL)
+		replica_note_checksum(r, from->checksum);
 	if (stage != NULL) {
 		if (stage->epoch_count > 0)
 			memcpy(r->epochs, stage->epochs, stage->epoch_count * sizeof(r->epochs[0]));
@@ -319,6 +321,8 @@ int replica_stage_revive(struct store *s, const struct replica_root *root)
 	r->fold = r->commit = r->seen_durable = root->fold;
 	r->stage_aside = root->aside;
 	r->stage_progress = root->progress;
+	if ((root->flags & REPLICA_FLAG_XXH3) != 0)
+		replica_note_checksum(r, CHECKSUM_XXH3);
 	for (uint32_t i = 0; i < root->volume_count && rc == 0; i++) {
 		const struct volume_root *from = &root->volumes[i];
 		struct rvolume *v = &r->volumes[from->volume.slot];

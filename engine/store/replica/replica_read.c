@@ -92,7 +92,8 @@ static struct index_hit hit_find(const struct replica *r, const struct read_wait
 
 static struct read_place place_of_hit(const struct replica *r, const struct index_hit *hit)
 {
-	struct read_place p = {.crc = hit->crc, .off = hit->off, .source = READ_JOURNAL};
+	struct read_place p = {
+		.crc = hit->crc, .checksum = hit->checksum, .off = hit->off, .source = READ_JOURNAL};
 
 	if (hit->kind != INDEX_DATA) {
 		p.source = READ_ZERO;
@@ -114,6 +115,7 @@ static struct read_place place_of_leaf(const struct leaf *l, uint64_t block)
 		p.source = READ_HOME;
 		p.off = bp.off;
 		p.crc = bp.crc;
+		p.checksum = bp.checksum;
 	}
 	return p;
 }
@@ -197,8 +199,11 @@ static bool read_ask(struct replica_read *rd, struct read_job *job)
 								  : (struct uuid){{0}},
 					      .volume = rd->volume,
 					      .crc = job->places[i].crc,
+					      .checksum = job->places[i].checksum,
 					      .block = rd->bad_block,
 					      .data = rd->data + (size_t)i * BLOCK_BYTES};
+	if (wait_of(rd)->snap == NULL)
+		job->repair.version = replica_block_version(rd->r, rd->volume, rd->bad_block);
 	completion_arm(&job->repair.done, &rd->op, WAIT_ASK);
 	repair_fetch(rd->r->s, &job->repair);
 	return true;
@@ -335,7 +340,7 @@ static void read_verify(struct replica_read *rd, struct read_job *job)
 			struct read_place *p = &job->places[i];
 
 			if (!io_failed &&
-			    crc32c(rd->data + (size_t)i * BLOCK_BYTES, BLOCK_BYTES) == p->crc) {
+			    block_checksum(p->checksum, rd->data + (size_t)i * BLOCK_BYTES) == p->crc) {
 				p->wanted = 0; /* D2 */
 				continue;
 			}

@@ -77,6 +77,9 @@ int replica_from_root(struct store *s, const struct replica_root *root, struct r
 	r->fold = r->commit = root->fold;
 	r->recover_commit = lsn_max(root->fold, root->commit);
 	r->snaps.applied = root->commit;
+	r->newest_destaged = r->recover_commit;
+	if ((root->flags & REPLICA_FLAG_XXH3) != 0)
+		replica_note_checksum(r, CHECKSUM_XXH3);
 	r->commit_wall = root->newest;
 	r->durable_known = lsn_max(root->durable_known, root->commit);
 	r->content_generation = root->content_generation;
@@ -113,6 +116,7 @@ static int recover_record(void *ctx, const struct record_view *view, const uint8
 		return 0; /* in home; its effects are in the root */
 	if (view->type == RECORD_EPOCH)
 		replica_epoch_add(r, view);
+	replica_note_checksum(r, view->checksum);
 	r->recover_commit = lsn_max(r->recover_commit, view->commit);
 	rc = journal_keep_uncommitted(r->journal, view, header, place);
 	if (rc == 0)
@@ -207,6 +211,7 @@ int replica_to_root(struct replica *r, struct lsn fold, struct replica_root *ret
 	ret_root->group = r->group;
 	memcpy(ret_root->name, r->name, sizeof(ret_root->name));
 	ret_root->flags = r->staging ? REPLICA_FLAG_STAGING : 0;
+	ret_root->flags |= r->checksum == CHECKSUM_XXH3 ? REPLICA_FLAG_XXH3 : 0;
 	ret_root->fold = fold;
 	ret_root->commit = replica_commit_lsn(r);
 	ret_root->newest = r->commit_wall;

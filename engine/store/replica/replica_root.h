@@ -8,6 +8,7 @@
 #include "engine/store/stage_progress.h"
 
 #define REPLICA_FLAG_STAGING 1u
+#define REPLICA_FLAG_XXH3 2u
 
 struct replica_root {
 	struct uuid group;

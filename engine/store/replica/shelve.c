@@ -76,6 +76,7 @@ static int shelve(struct store *s, const struct uuid *group)
 	snap->time = kept.time;
 	snap->flags = kept.flags;
 	snap->listed = snap->pinned = true;
+	replica_note_checksum(r, staging->checksum);
 	snapshot_link(r, snap);
 	memset(&r->snaps.awaited, 0, sizeof(r->snaps.awaited));
 	(void)replica_stage_drop(s, group);

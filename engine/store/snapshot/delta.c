@@ -2,8 +2,8 @@
 /*
  * engine/store/snapshot/delta.c
  * Purpose.     What differs between two maps: both trees are walked down together, in block order.
- * Invariants.  DL1 A subtree is passed over only if both maps name the same page, if nothing below
- *                  holds data in either, or (by_checksum) if the digests are equal.
+ * Invariants.  DL1 A subtree is passed over only if both maps name the same page, or if nothing below
+ *                  holds data in either.  Equal digests prove nothing: they may be made of CRC32Cs.
  *              DL2 Two pages of one address are one page: a page that a snapshot names is copied before
  *                  it is changed, and so is a chunk.  Trees of different depth are compared as if the
  *                  lower one had inner pages above its root that hold only it.
@@ -18,9 +18,12 @@
 
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/port/clock.h"
 #include "engine/store/common/breath.h"
 #include "engine/store/map/map_cache.h"
+#include "engine/store/snapshot/snapshot_state.h"
+#include "engine/store/state/replica_state.h"
 
 #define DELTA_LOADS 16u
 #define AHEAD_LEAVES 6u /* of the next differing ones, in each tree */
@@ -42,7 +45,7 @@ enum delta_look { LOOK_ON, LOOK_WAIT, LOOK_FULL };
 struct delta_node {
 	bool there;
 	uint32_t level;
-	uint64_t address, digest, used;
+	uint64_t address, used;
 };
 
 struct delta_load {
@@ -74,8 +77,7 @@ struct delta_path {
 static void delta_step(struct op *op);
 static enum delta_look look(struct snapshot_delta *d);
 static bool descend(struct snapshot_delta *d, struct delta_path *p, uint32_t *level);
-static bool node_same(const struct snapshot_delta *d, const struct delta_node *a,
-		      const struct delta_node *b);
+static bool node_same(const struct delta_node *a, const struct delta_node *b);
 static enum delta_look leaves_compare(struct snapshot_delta *d, const struct delta_path *p);
 static void read_ahead(struct snapshot_delta *d, const struct delta_path *p, uint64_t block,
 		       uint32_t stopped);
@@ -167,7 +169,6 @@ static struct delta_node root_node(const struct map *m)
 	if (n.there) {
 		n.level = m->depth;
 		n.address = m->root.address;
-		n.digest = m->root.digest;
 		n.used = m->used_blocks;
 	}
 	return n;
@@ -188,25 +189,18 @@ static struct delta_node child_node(const struct delta_node *n, const struct cpa
 	child.there = e->address != DISK_NONE;
 	child.level = level - 1;
 	child.address = e->address;
-	child.digest = e->digest;
 	child.used = e->used;
 	return child;
 }
 
 /* DL1 */
-static bool node_same(const struct snapshot_delta *d, const struct delta_node *a,
-		      const struct delta_node *b)
+static bool node_same(const struct delta_node *a, const struct delta_node *b)
 {
 	uint64_t used_a = a->there ? a->used : 0, used_b = b->there ? b->used : 0;
 
 	if (a->there && b->there && a->address == b->address)
 		return true;
-	if (used_a == 0 && used_b == 0)
-		return true; /* zeroes and holes */
-	if (!d->by_checksum)
-		return false;
-	return map_digest_wrap(a->there ? a->digest : 0, a->level) ==
-	       map_digest_wrap(b->there ? b->digest : 0, b->level);
+	return used_a == 0 && used_b == 0; /* zeroes and holes */
 }
 
 /* Pass over what is the same at d->block, or compare two leaves there. */
@@ -226,7 +220,7 @@ static enum delta_look look(struct snapshot_delta *d)
 		top = p.nodes[s].there && p.nodes[s].level > top ? p.nodes[s].level : top;
 	}
 	level = top;
-	if (page_index(d->block, top) > 0 || node_same(d, &p.nodes[0], &p.nodes[1])) {
+	if (page_index(d->block, top) > 0 || node_same(&p.nodes[0], &p.nodes[1])) {
 		d->block = st->blocks;
 		found = LOOK_ON;
 	} else if (!descend(d, &p, &level)) {
@@ -275,7 +269,7 @@ static bool descend(struct snapshot_delta *d, struct delta_path *p, uint32_t *le
 				return false;
 			for (uint32_t s = 0; s < SIDES; s++)
 				below[s] = child_node(&p->nodes[s], p->pages[*level][s], *level, i);
-			if (!node_same(d, &below[0], &below[1]))
+			if (!node_same(&below[0], &below[1]))
 				break;
 			d->block = (d->block / span + 1) * span;
 		}
@@ -294,6 +288,13 @@ static struct block_place place_at(const struct cpage *p, uint32_t block)
 	return p == NULL ? hole : leaf_place((const struct leaf *)(const void *)p, block);
 }
 
+static bool checksum_identifies(const struct snapshot_delta *d, const struct block_place *p)
+{
+	return p->kind != PLACE_HOME || p->checksum == CHECKSUM_XXH3 ||
+	       (d->to != NULL &&
+		SEEDED_BUG(store_opts(d->to->r->s)->mutant, STORE_MUTANT_DIFF_TRUSTS_CRC));
+}
+
 /* Does a block differ, and what is it now? */
 static bool block_differs(const struct snapshot_delta *d, const struct block_place *from,
 			  const struct block_place *to, enum delta_kind *ret_kind)
@@ -305,7 +306,8 @@ static bool block_differs(const struct snapshot_delta *d, const struct block_pla
 		return false;
 	if (was && is && from->off == to->off && from->crc == to->crc)
 		return false; /* DL2 */
-	if (d->by_checksum && (was ? from->crc : zero) == (is ? to->crc : zero))
+	if (d->by_checksum && (was ? from->crc : zero) == (is ? to->crc : zero) &&
+	    checksum_identifies(d, from) && checksum_identifies(d, to))
 		return false;
 	*ret_kind = is ? DELTA_DATA : to->kind == PLACE_ZERO ? DELTA_ZERO : DELTA_DISCARDED;
 	return true;
@@ -361,7 +363,7 @@ static void ahead_of_level(struct snapshot_delta *d, struct cpage *const pages[S
 			if (pages[s] != NULL)
 				below[s] = child_node(&at, pages[s], level,
 						      (uint32_t)(index % MAP_FAN));
-		if (node_same(d, &below[0], &below[1]))
+		if (node_same(&below[0], &below[1]))
 			continue;
 		n++;
 		for (uint32_t s = 0; s < SIDES; s++)

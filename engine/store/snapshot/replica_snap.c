@@ -692,6 +692,7 @@ static int apply_clone(struct replica *r, const struct journal_uncommitted *u)
 	}
 	if (!is_applied(r, u))
 		volumes_revert(r, base, u->view.end);
+	replica_note_checksum(r, source->checksum);
 	clone_base_set(r, &b);
 	r->snaps.base_entry.changed = true;
 	replica_snaps_changed(r);
@@ -830,6 +831,7 @@ void replica_snaps_move(struct replica *from, struct replica *to)
 			replica_release(from);
 		}
 	}
+	replica_note_checksum(to, from->checksum);
 	if (from->snaps.cloned)
 		clone_base_set(to, &from->snaps.base);
 	to->snaps.base_entry = from->snaps.base_entry;

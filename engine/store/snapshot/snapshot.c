@@ -372,6 +372,22 @@ void snapshot_delta(struct snapshot_delta *d)
 		delta_walk(d, d->to->r->env, from, to);
 }
 
+bool snapshot_is_current(const struct snapshot *snap)
+{
+	if (snap->r->commit.v - snap->lsn.v <= RECORD_HEADER_BYTES)
+		return true; /* at most its own record follows it */
+	for (uint32_t i = 0; i < snap->volume_count; i++) {
+		struct volume_root then = snapshot_root(snap, i), now = {.root = CHUNK_NONE};
+		struct map *map = snap->r->volumes[then.volume.slot].map;
+
+		if (map != NULL)
+			map_root_get(map, &now);
+		if (now.root != then.root)
+			return false;
+	}
+	return true;
+}
+
 uint64_t digest_volume(uint64_t digest, const struct volume_root *v)
 {
 	uint64_t fields[2] = {v->volume.bytes, v->root == CHUNK_NONE

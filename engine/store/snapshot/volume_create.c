@@ -182,6 +182,7 @@ static int clone_begin(struct replica *r, const struct record_view *view, uint32
 			   .origin = origin_index(snap, &origin->volume),
 			   .slot = slot};
 	snapshot_hold(snap);
+	replica_note_checksum(r, snap->r->checksum);
 	index_barrier(r->index, m->begin);
 	list_push_back(&r->snaps.marks, &m->link);
 	r->volumes[slot].cloning = true;

@@ -6,6 +6,7 @@
 #define TS_STORE_REPLICA_STATE_H
 
 #include "engine/port/disk.h"
+#include "engine/store/checksum.h"
 #include "engine/store/journal/index.h"
 #include "engine/store/journal/journal.h"
 #include "engine/store/stage_progress.h"
@@ -45,6 +46,7 @@ enum read_source { READ_ZERO, READ_MEMORY, READ_JOURNAL, READ_HOME };
 struct read_place {
 	uint64_t off; /* on disk; MEMORY: begin of the record */
 	uint32_t crc;
+	enum checksum_kind checksum;
 	uint8_t source;	 /* enum read_source */
 	uint8_t wanted;	 /* still to be read */
 	uint8_t tried;	 /* was read from this very place and was wrong */
@@ -156,6 +158,8 @@ struct replica {
 	struct replica_snaps snaps;
 	struct replica_label_state labels;
 	struct lsn fold, commit;
+	struct lsn newest_destaged; /* the maps have no write of a record that begins after it */
+	enum checksum_kind checksum;
 	struct lsn stable;	/* replica_stable */
 	struct lsn fold_cap;	/* replica_fold_cap */
 	struct lsn stage_since; /* replica_stage_since */

@@ -356,7 +356,7 @@ START_TEST(footer_entries_keep_the_chunks)
 	ck_assert_mem_eq(&e.chunks, &chunks, sizeof(chunks));
 	get = (struct footer_state){0};
 	ck_assert_int_eq(footer_entry_get(entry, entry + n - 8, &get, rebuilt, &e), -ERR_CORRUPT);
-	entry[1] |= 4;
+	entry[1] |= 0x80;
 	get = (struct footer_state){0};
 	ck_assert_int_eq(footer_entry_get(entry, entry + n, &get, rebuilt, &e), -ERR_UNSUPPORTED);
 }

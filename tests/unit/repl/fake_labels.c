@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The store of fake_store.c has no labels or clones and never reuses a slot. */
+/* The store of fake_store.c has no labels, clones or block versions, and never reuses a slot. */
 #include "engine/base/err.h"
+#include "engine/store/checksum.h"
 #include "engine/store/labels.h"
 #include "engine/store/volume_create.h"
 
@@ -17,6 +18,17 @@ int replica_stage_labels(struct replica *staging, const struct label_set *labels
 }
 
 bool replica_slot_was_reused(const struct replica *r, uint32_t slot)
+{
+	return false;
+}
+
+struct block_version replica_block_version(struct replica *r, uint32_t volume, uint64_t block)
+{
+	return (struct block_version){0};
+}
+
+bool replica_block_version_extend(struct replica *r, uint32_t volume, uint64_t block,
+				  struct block_version *version)
 {
 	return false;
 }

@@ -133,7 +133,7 @@ static void put(struct bench *b, struct map *m, uint64_t block, enum put what, u
 		leaf_plan(l, i / CHUNK_BLOCKS, (uint16_t)(1u << i % CHUNK_BLOCKS), 0, &plan);
 		ck_assert_int_eq(leaf_plan_take(l, &plan), 0);
 		leaf_plan_apply(l, &plan);
-		leaf_put_home(l, i, crc, (struct lsn){4096});
+		leaf_put_home(l, i, crc, CHECKSUM_XXH3, (struct lsn){4096});
 	} else {
 		leaf_put_empty(l, i / CHUNK_BLOCKS, (uint16_t)(1u << i % CHUNK_BLOCKS),
 			       what == PUT_ZERO ? LEAF_ZERO : LEAF_HOLE, (struct lsn){4096});
@@ -390,10 +390,8 @@ START_TEST(equal_checksums_are_trusted_only_when_told_to)
 		ck_assert_int_eq(d->runs[50].kind, i == 0 ? DELTA_DATA : DELTA_DISCARDED);
 		d->by_checksum = true;
 		d->block = 0;
-		d->pages_read = 0;
 		ck_assert_int_eq(delta_next(&b, d, frozen[i], frozen[1 - i]), 0);
 		ck_assert_uint_eq(d->run_count, 0);
-		ck_assert_uint_eq(d->pages_read, 0);
 		d->by_checksum = false;
 	}
 	for (uint32_t i = 0; i < 2; i++) {

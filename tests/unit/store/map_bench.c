@@ -99,7 +99,8 @@ int put_entry(struct bench *b, struct map *m, uint64_t entry, uint16_t dirty, ui
 	for (uint32_t k = 0; k < CHUNK_BLOCKS && rc == 0; k++) {
 		if ((dirty >> k & 1) != 0) {
 			b->home[plan.to[k] / BLOCK_BYTES] = crc + k;
-			leaf_put_home(l, i * CHUNK_BLOCKS + k, crc + k, (struct lsn){4096});
+			leaf_put_home(l, i * CHUNK_BLOCKS + k, crc + k, CHECKSUM_XXH3,
+				      (struct lsn){4096});
 		} else if ((gone >> k & 1) != 0) {
 			leaf_put_empty(l, i, (uint16_t)(1u << k), LEAF_ZERO, (struct lsn){4096});
 		}

@@ -1,0 +1,59 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Block checksums, computed by ISA-L and libxxhash.
+ *
+ * The XXH3 checksum is the low half of XXH3_64bits, XORed with a constant that gives a block of zeroes
+ * the value that it has in CRC32C.  Holes thus count the same in digests, whichever kind surrounds them.
+ */
+#include "engine/base/checksum.h"
+
+#ifdef HAVE_XXH3_DISPATCH
+#include <xxh_x86dispatch.h>
+#else
+#include <xxhash.h>
+#endif
+
+#include "engine/base/crc.h"
+#include "engine/base/types.h"
+
+#define XXH3_ZERO_ADJUSTMENT 0xd03fc833u
+
+uint32_t block_checksum(enum checksum_kind kind, const void *block)
+{
+	if (kind == CHECKSUM_CRC32C)
+		return crc32c(block, BLOCK_BYTES);
+	return (uint32_t)XXH3_64bits(block, BLOCK_BYTES) ^ XXH3_ZERO_ADJUSTMENT;
+}
+
+/* libxxhash selects its implementation at the first call, which must not race with another thread. */
+__attribute__((constructor)) static void select_implementation(void)
+{
+	static const uint8_t block[BLOCK_BYTES];
+	volatile uint32_t checksum = block_checksum(CHECKSUM_XXH3, block);
+
+	(void)checksum;
+}
+
+bool block_checksum_identify(const void *block, uint32_t checksum, enum checksum_kind *kind)
+{
+	enum checksum_kind other = *kind == CHECKSUM_XXH3 ? CHECKSUM_CRC32C : CHECKSUM_XXH3;
+
+	if (block_checksum(*kind, block) == checksum)
+		return true;
+	if (block_checksum(other, block) != checksum)
+		return false;
+	*kind = other;
+	return true;
+}
+
+bool block_has_checksum(const void *block, uint32_t checksum)
+{
+	enum checksum_kind kind = CHECKSUM_XXH3;
+
+	return block_checksum_identify(block, checksum, &kind);
+}
+
+const char *checksum_name(enum checksum_kind kind)
+{
+	return kind == CHECKSUM_XXH3 ? "xxh3" : "crc32c";
+}
