@@ -80,7 +80,7 @@ struct archive_write {
 
 	/* the window: blocks that are being read, then packed */
 	uint64_t blocks[WINDOW];
-	uint32_t crcs[WINDOW];
+	uint32_t crcs[WINDOW], base_crcs[WINDOW];
 	uint8_t *data;
 	uint32_t filled, packed;
 	struct replica_read reads[READS];
@@ -373,7 +373,7 @@ static void read_submit(struct archive_write *w, bool base, uint64_t block, uint
 		.block = block,
 		.count = count,
 		.data = (base ? w->base_data : w->data) + (size_t)w->filled * BLOCK_BYTES,
-		.crcs = base ? NULL : &w->crcs[w->filled]};
+		.crcs = (base ? w->base_crcs : w->crcs) + w->filled};
 	w->reading[i] = true;
 	w->reading_base[i] = base;
 	completion_arm(&w->reads[i].done, &w->op, 1u << i);
@@ -395,7 +395,10 @@ static void read_start(struct archive_write *w, uint64_t block, uint32_t count)
 	w->position = block;
 }
 
-/* A delta also lists blocks that copy-on-write has only moved.  Equal CRCs would prove nothing. */
+/*
+ * A delta also lists blocks that copy-on-write has only moved.  Equal checksums would prove nothing, but
+ * equal data with another kind of checksum must stay, because the digest depends on it.
+ */
 static void omit_unchanged(struct archive_write *w)
 {
 	uint32_t kept = 0;
@@ -403,7 +406,7 @@ static void omit_unchanged(struct archive_write *w)
 	for (uint32_t i = 0; i < w->filled; i++) {
 		const uint8_t *data = w->data + i * BLOCK_BYTES;
 
-		if (w->base_valid[i] &&
+		if (w->base_valid[i] && w->crcs[i] == w->base_crcs[i] &&
 		    memcmp(data, w->base_data + i * BLOCK_BYTES, BLOCK_BYTES) == 0)
 			continue;
 		if (kept != i)

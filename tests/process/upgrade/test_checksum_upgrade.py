@@ -160,6 +160,7 @@ def test_incremental_backups_and_archives_continue(cluster, tmp_path):
     c.upgrade("east")
     c.wait_serving("east")
     overwrite_some(c, "east", image)
+    write_blocks(c, "east", 1, image[BLOCK:2 * BLOCK])  # the same data gets another checksum
     assert checksum(c, "east") == ("xxh3", None)
     c.snapshot("east", "b")
     c.ctl("east", "backup", "create", "pg@b")
