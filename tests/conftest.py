@@ -1,49 +1,132 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The fixtures and options of the Python tests; README.md shows their use."""
+"""The fixtures of the Python tests, and the rules by which tests are selected and judged.
+
+tools/test sets TS_FULL=0 to leave out the tests marked `full`, TS_QUICK=1 to run only those marked `quick`, and
+TS_RESULTS to the directory in which --full remembers passes. Without them, pytest runs whatever it is given.
+"""
 import contextlib
 import os
+import signal
+import subprocess
+from pathlib import Path
 
 import pytest
 
-from cluster import ROOT, Cluster, Failed
+import results
+from cluster import BUILD, ROOT, Cluster, Failed
 from daemons import take_problems
+from s3_server import Minio
+from steps import MARKERS, ONLY_FULL, REUSED, SERIAL
 
-FAILED = pytest.StashKey[bool]()
+OUTCOME, RESULT_FILE = pytest.StashKey[str](), pytest.StashKey[Path]()
 
 
 def pytest_configure(config):
-    os.environ["TS_BUILD"] = os.path.abspath(os.environ.get("TS_BUILD", ROOT / "build/gcc"))
+    os.environ.update(TS_BUILD=BUILD, PYTHONPATH=str(ROOT / "tests/process"), no_proxy="127.0.0.1,localhost",
+                      GRPC_ENABLE_FORK_SUPPORT="0")
+    with contextlib.suppress(ValueError):  # xdist does not always use the main thread
+        signal.signal(signal.SIGTERM, signal.default_int_handler)
+    for step in MARKERS:
+        config.addinivalue_line("markers", f"{step}: a step of tools/test")
+
+
+def result_file(item):
+    """A parameter that starts with the name of a program adds that program to the test's inputs."""
+    values = item.callspec.params.values() if hasattr(item, "callspec") else ()
+    names = [value.partition(" ")[0] for value in values if isinstance(value, str)]
+    places = (ROOT, Path(BUILD, "tests/sim"), Path(BUILD, "tests/fuzz"))
+    programs = [place / name for place in places for name in names if os.path.isfile(place / name)]
+    inputs = results.with_imports([item.path, *programs])
+    return Path(os.environ["TS_RESULTS"], results.fingerprint(item.nodeid + results.shared_inputs(BUILD), inputs))
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items):
+    for item in items:
+        marks = {mark.name for mark in item.iter_markers()}
+        if not marks & set(MARKERS):
+            item.add_marker("upgrade" if item.path.parent.name == "upgrade" else "process")
+        if marks & {"full", "scalable", "seeds", "operations", *SERIAL}:
+            item.add_marker(pytest.mark.timeout(3600))
+        if ("full" in marks and os.environ.get("TS_FULL") == "0" or
+                "quick" not in marks and os.environ.get("TS_QUICK") == "1"):
+            item.add_marker(pytest.mark.skip(ONLY_FULL))
+        elif os.environ.get("TS_RESULTS") and "lint" not in marks:
+            item.stash[RESULT_FILE] = result_file(item)
+            if item.stash[RESULT_FILE].exists():
+                item.add_marker(pytest.mark.skip(REUSED))
 
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item):
-    if (yield).get_result().failed:
-        item.stash[FAILED] = True
+    report = (yield).get_result()
+    if report.skipped and os.environ.get("CI") == "true" and not item.get_closest_marker("may_skip"):
+        if not any(reason in str(report.longrepr) for reason in (ONLY_FULL, REUSED)):
+            report.outcome, report.longrepr = "failed", f"CI does not allow this skip: {report.longrepr}"
+    if item.stash.get(OUTCOME, "passed") == "passed":
+        item.stash[OUTCOME] = report.outcome
+    if report.when == "teardown" and item.stash[OUTCOME] == "passed" and RESULT_FILE in item.stash:
+        item.stash[RESULT_FILE].touch()
 
 
 @pytest.fixture
 def build():
-    return os.environ["TS_BUILD"]
+    return BUILD
 
 
-@pytest.fixture(autouse=True)
-def no_crashes(monkeypatch, tmp_path_factory):
+@pytest.fixture(scope="session", autouse=True)
+def sanitizer_reports(tmp_path_factory):
     """Sanitizers report to files, because tests discard the output of many programs."""
     reports = tmp_path_factory.mktemp("sanitizers")
     for name in ("ASAN_OPTIONS", "UBSAN_OPTIONS", "TSAN_OPTIONS"):
-        monkeypatch.setenv(name, f"{os.environ.get(name, '')}:log_path={reports}/report")
+        os.environ[name] = f"{os.environ.get(name, '')}:log_path={reports}/report"
+    return reports
+
+
+@pytest.fixture(autouse=True)
+def no_crashes(sanitizer_reports):
     yield
-    problems = take_problems() + "".join(report.read_text(errors="replace") for report in reports.iterdir())
+    problems = take_problems()
+    for report in sanitizer_reports.iterdir():
+        problems += report.read_text(errors="replace")
+        report.unlink()
     if problems:
         pytest.fail(problems, pytrace=False)
 
 
 @pytest.fixture
-def cluster(request, build):
+def cluster(request):
     """A function that starts a Cluster, which runs until the test ends."""
     with contextlib.ExitStack() as running:
         def start(**options):
-            c = Cluster(build, **{"tls": True, "stores": 2, **options}).__enter__()
-            running.callback(lambda: c.__exit__(Failed if FAILED in request.node.stash else None, None, None))
+            c = Cluster(**{"tls": True, "stores": 2, **options}).__enter__()
+            stash = request.node.stash
+            running.callback(lambda: c.__exit__(Failed if stash.get(OUTCOME, "") == "failed" else None, None, None))
             return c
         yield start
+
+
+@pytest.fixture
+def minio():
+    with Minio() as server:
+        yield server
+
+
+@pytest.fixture
+def run_program():
+    """A function that runs a command as a test. Its exit status is the verdict, and 77 skips the test."""
+    def run(*args):
+        with subprocess.Popen(args, cwd=ROOT, stdin=subprocess.DEVNULL, process_group=0) as process:
+            try:
+                status = process.wait()
+            finally:
+                with contextlib.suppress(ProcessLookupError):
+                    os.killpg(process.pid, signal.SIGTERM)
+                    with contextlib.suppress(subprocess.TimeoutExpired):
+                        process.wait(30)
+                    os.killpg(process.pid, signal.SIGKILL)
+        if status == 77:
+            pytest.skip("a prerequisite is missing; pytest -s shows which")
+        if status != 0:
+            pytest.fail(f"{' '.join(map(str, args))} exited with status {status}", pytrace=False)
+    return run

@@ -57,7 +57,7 @@ class Mixed(Sites):
     """West is the arm64 site.  Emulation is slow, so the timers are long."""
 
     def __init__(self, scripts):
-        super().__init__(size="128MiB", tls=True,
+        super().__init__(build=sys.argv[1], size="128MiB", tls=True,
                          timers="far, lease: 8s, peer_drop: 6s, disk_stall: 60s, suspend_max: 60s")
         self.scripts, self.starting = scripts, None
 

@@ -16,7 +16,7 @@ test('fault-store-crash',
 test('fault-store-rot',
      executable('store_rot_test', 'store_rot_test.c', dependencies: [store_bench_dep]),
      env: fault_env, suite: ['fault', 'long'], timeout: 400, priority: 5)
-# Length 2 takes a quarter of an hour with sanitizers: there it is length 1, and tools/test.d/30-fault runs both builds.
+# Length 2 takes a quarter of an hour with sanitizers: there it is length 1, and tools/test --full runs both builds.
 sequences_env = ['MALLOC_PERTURB_=0']
 if get_option('b_sanitize') != 'none'
   sequences_env += 'TS_FAULT_LENGTH=1'

@@ -21,7 +21,7 @@ import threading
 import time
 
 from bed_images import CLUSTER, ROOT, install, tool, write
-from cluster import Failed, die_with_parent, end_in_order
+from cluster import Failed, die_with_parent, unwind_on_sigterm
 from csi_client import Client
 from deployment import IMAGE, SYSTEM, claim
 from host_kubelet import Kubelets, private_mounts
@@ -430,7 +430,7 @@ def run(arguments):
             and private_mounts()):
         raise Skipped("it needs root, PostgreSQL, nbdfuse, FUSE and loop devices")
     install(CLUSTER)
-    signal.signal(signal.SIGTERM, end_in_order)
+    unwind_on_sigterm()
     parts, passed = {"selector": Selector, "members": Members}, 0
     for name in arguments[1:] or parts:
         with ControlPlane() as plane, Kubelets(plane, os.path.abspath(arguments[0])) as kubelets, \

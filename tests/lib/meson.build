@@ -5,11 +5,13 @@ testlib_sources = files(
   '../sim/sim_disk.c',
   '../sim/sim_net.c',
   '../sim/sim_pages.c',
+  '../sim/verdict.c',
   '../sim/world.c',
 )
 testlib_lib = static_library('ts_testlib', testlib_sources, include_directories: root_inc,
                              dependencies: [base_dep], build_by_default: false)
 testlib_dep = declare_dependency(link_with: testlib_lib, include_directories: root_inc, dependencies: [base_dep])
+test('sim-verdict', executable('verdict_test', '../sim/verdict_test.c', dependencies: [testlib_dep]), suite: 'unit')
 
 alloc_fault_lib = static_library('ts_alloc_fault', 'alloc_fault.c', include_directories: root_inc,
                                  build_by_default: false)

@@ -25,6 +25,7 @@ from cluster_config import member_keys, to_yaml
 from daemons import Daemon, DaemonFailed, check_crashes, die_with_parent, take_problems
 from releases import ROOT, release_build
 
+BUILD = os.path.abspath(os.environ.get("TS_BUILD") or ROOT / "build/gcc")
 SITES = ("east", "west")
 MEMBERS = ("east", "west", "witness")
 # Shorthands for clusters with a site named south: sites, voters, and sites that are only asynchronous.
@@ -55,9 +56,11 @@ def expect(fact, ok, detail=""):
         raise Failed(f"not so: {fact}: {detail}")
 
 
-def end_in_order(signum, _frame):
-    """SIGTERM (a test's time is over) ends the program by its finally clauses."""
-    sys.exit(128 + signum)
+def unwind_on_sigterm():
+    """Make SIGTERM end the program through its finally clauses, unless it has a handler."""
+    if signal.getsignal(signal.SIGTERM) == signal.SIG_DFL:
+        with contextlib.suppress(ValueError):  # not in the main thread
+            signal.signal(signal.SIGTERM, lambda signum, _frame: sys.exit(128 + signum))
 
 
 def wait_for(what, seconds, check, eager=False):
@@ -174,7 +177,7 @@ def size_bytes(size):
 
 
 class Cluster:
-    """By default, the sites east and west with a witness.
+    """By default, the sites east and west with a witness, TLS and two stores per site.
 
     sites, zones    the names of the sites; {site: zone}
     quorum          "witness" (added to an even number of sites), "etcd", None, or the names of the voters
@@ -195,11 +198,11 @@ class Cluster:
     base            the parent of the temporary directory
     """
 
-    def __init__(self, build=None, size="256MiB", *, sites=SITES, zones=None, quorum="witness", distant=(), south=None,
+    def __init__(self, build=BUILD, size="256MiB", *, sites=SITES, zones=None, quorum="witness", distant=(), south=None,
                  joining=(), stores=1, sizes=None, tls=False, versions=None, timers="default", config=None,
                  member_config=None, netns=False, rate=None, link=None, nbd_tcp=False, admin_tcp=False, base=None,
                  memory="128MiB", log_level="info", journal=None, io=None, before_exec=None, segment=None):
-        self.build = str(build or os.environ.get("TS_BUILD") or ROOT / "build/gcc")
+        self.build = str(build)
         self.builds = {m: str(v) if os.path.isdir(v) else release_build(v) for m, v in (versions or {}).items()}
         self.sharded = stores == 2
         self.stores = stores if isinstance(stores, dict) else {}
@@ -220,7 +223,7 @@ class Cluster:
         self.cleanup = contextlib.ExitStack()
         self.ports, self._free_ports = {}, []
         self.port = self._reserve_ports()  # PORTS ports for the test's own servers
-        signal.signal(signal.SIGTERM, end_in_order)
+        unwind_on_sigterm()
 
     # --- set-up ---
     def set_shape(self, sites, quorum, distant=()):

@@ -6,6 +6,7 @@ status 0 or 1 while the test waits for it to end. Any other exit is a problem, a
 log. Problems are raised when a cluster or a pytest case ends. Those that remain make the program exit with status 1.
 """
 import atexit
+import contextlib
 import ctypes
 import os
 import re
@@ -41,6 +42,10 @@ class Daemon(subprocess.Popen):
                 self.expected |= {0, -sig}  # the signal may arrive before main() runs
             elif sig not in (signal.SIGHUP, signal.SIGSTOP, signal.SIGCONT):
                 self.expected.add(-sig)
+            if sig == signal.SIGKILL and os.environ.get("TS_COVERAGE"):  # see tests/lib/coverage.c
+                self.send_signal(signal.SIGPROF)
+                with contextlib.suppress(subprocess.TimeoutExpired):
+                    self.wait(5)
         super().send_signal(sig)
 
     def may_exit(self):
@@ -75,10 +80,11 @@ def check_crashes():
 
 
 def take_problems(directory=""):
-    """The problems of the daemons that log below a directory, as text. Each daemon is checked once."""
+    """The problems of the daemons that log below a directory, as text. Each exit is reported once."""
     daemons = [daemon for daemon in UNCHECKED if daemon.log.startswith(str(directory))]
     for daemon in daemons:
-        UNCHECKED.remove(daemon)
+        if daemon.poll() is not None:
+            UNCHECKED.remove(daemon)
     return "\n".join(dict.fromkeys(filter(None, (daemon.problem() for daemon in daemons))))
 
 

@@ -12,7 +12,7 @@ import threading
 import urllib.error
 import urllib.request
 
-from cluster import Cluster, Failed, die_with_parent, wait_for
+from cluster import BUILD, Cluster, Failed, die_with_parent, wait_for
 
 MEMBERS = 3
 
@@ -162,7 +162,7 @@ class Etcd:
 class EtcdCluster(Cluster):
     """Sites east and west, no witness: `quorum` names endpoints of etcd.  secure: over TLS, with a user."""
 
-    def __init__(self, build, secure=False, **kw):
+    def __init__(self, build=BUILD, secure=False, **kw):
         super().__init__(build, quorum="etcd", **kw)
         self.secure = secure
 

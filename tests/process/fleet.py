@@ -7,13 +7,12 @@ the default ports. A site's zone is the first letter of its name.
 import json
 import re
 import shutil
-import signal
 import subprocess
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from cluster import Failed, die_with_parent, end_in_order, own_ports, wait_for, watermark_files
+from cluster import Failed, die_with_parent, own_ports, unwind_on_sigterm, wait_for, watermark_files
 from daemons import Daemon, DaemonFailed, take_problems
 from etcd import Etcd
 from scenes import SOME, expect
@@ -31,7 +30,7 @@ class Fleet:
         self.first, self.uses_etcd, self.etcd = sites, etcd, None
         self.sites, self.hosts, self.procs, self.clients = list(sites), {}, {}, []
         self.port = own_ports()[0]
-        signal.signal(signal.SIGTERM, end_in_order)
+        unwind_on_sigterm()
 
     def __enter__(self):
         try:

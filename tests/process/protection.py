@@ -6,7 +6,6 @@ import hashlib
 import os
 import struct
 import subprocess
-import sys
 import tempfile
 import time
 from pathlib import Path
@@ -15,17 +14,21 @@ from unittest import mock
 import nbd
 
 from cases import MIB, Sites
-from cluster import wait_for
+from cluster import BUILD, wait_for
 from scenes import expect
 
 
 class SteppedClock(contextlib.ExitStack):
     """The wall clock of all processes that are started within it."""
 
+    def __init__(self, build=BUILD):
+        super().__init__()
+        self.build = build
+
     def __enter__(self):
         self.file = self.enter_context(tempfile.NamedTemporaryFile())
         self.set(0)
-        library = os.environ.get("TS_CLOCK_LIBRARY") or Path(sys.argv[1], "tests/process/libclock_step.so").resolve()
+        library = os.environ.get("TS_CLOCK_LIBRARY") or Path(self.build, "tests/process/libclock_step.so").resolve()
         self.enter_context(mock.patch.dict(os.environ, LD_PRELOAD=str(library), TS_CLOCK_STEP=self.file.name))
         return self
 

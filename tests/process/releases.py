@@ -40,7 +40,7 @@ def release_build(commit):
             subprocess.run(["tar", "-x", "-C", source], input=archive, check=True)
             agent = ["tools/protect/twinshore-protect"] if (source / "tools/protect").exists() else []
             subprocess.run(["meson", "setup", build, source, "-Dbuildtype=plain", "-Dtests=false", "-Dwerror=false"],
-                           check=True)
+                           stdout=subprocess.DEVNULL, check=True)
             subprocess.run(["ninja", "--quiet", "-C", build, *PROGRAMS, *agent], check=True)
             (source / "complete").touch()
     return str(build)

@@ -4,11 +4,10 @@ import pathlib
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
 
 from alone import Alone, find_bin
-from cluster import Cluster, own_ports, wait_for
+from cluster import BUILD, Cluster, own_ports, wait_for
 from cluster_config import to_yaml
 
 
@@ -23,7 +22,7 @@ class Standalone(Alone):
 
     def __init__(self, size="64MiB"):
         folder = tempfile.mkdtemp(prefix="ts-")
-        super().__init__(sys.argv[1], folder, f"{folder}/store")
+        super().__init__(BUILD, folder, f"{folder}/store")
         self.ctl_bin = find_bin(self.build, "twinshore")
         self.size = size
         self.port = own_ports()[0]

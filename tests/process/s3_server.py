@@ -13,10 +13,10 @@ import shutil
 import socket
 import struct
 import subprocess
-import sys
 import tempfile
 import threading
 import time
+import unittest
 from pathlib import Path
 from urllib.parse import quote, urlencode
 from xml.etree import ElementTree
@@ -29,8 +29,7 @@ CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache")) / "twinsh
 
 
 def skip(needs):
-    print(f"skipped {Path(sys.argv[0]).name}: it needs {needs}\n0 passed, 0 failed, 1 skipped")
-    sys.exit(77)
+    raise unittest.SkipTest(f"needs {needs}")
 
 
 def find_program(program, package, directory):

@@ -32,6 +32,7 @@
 #include "tests/scenario/steps.h"
 #include "tests/scenario/third.h"
 #include "tests/sim/site_sim.h"
+#include "tests/sim/verdict.h"
 
 #define VOLUME_BYTES SCENARIO_VOLUME_BYTES
 
@@ -821,15 +822,9 @@ static bool run_one(const struct scenario *x, uint64_t seed, uint32_t mutant)
 	return ok;
 }
 
-/* True: with this mutant the scenario fails, by an assertion or a violation. */
-static bool run_mutant(const struct scenario *x, uint64_t seed, uint32_t mutant)
+static bool passes(const void *scenario, uint64_t seed, uint32_t mutant)
 {
-	int status = 0;
-	pid_t pid = fork();
-
-	if (pid == 0)
-		_exit(run_one(x, seed, mutant) ? 0 : 1);
-	return waitpid(pid, &status, 0) == pid && !(WIFEXITED(status) && WEXITSTATUS(status) == 0);
+	return run_one(scenario, seed, mutant);
 }
 
 static int usage(void)
@@ -877,7 +872,8 @@ int main(int argc, char **argv)
 			if (only != NULL ? strcmp(only, scenarios[i].name) != 0
 					 : scenarios[i].steps != steps)
 				continue;
-			if (mutant != 0 && run_mutant(&scenarios[i], seed, mutant)) {
+			if (mutant != 0 &&
+			    verdict_of(passes, &scenarios[i], seed, mutant) == VERDICT_FOUND) {
 				printf("mutant %s: found by %s after %llu seeds\n",
 				       sim_mutant_names[mutant], scenarios[i].name,
 				       (unsigned long long)(seed - from + 1));

@@ -8,9 +8,10 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
-#include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
+
+#include "tests/sim/verdict.h"
 
 #define HEAP_BYTES (896ull << 20) /* below M_TRIM_THRESHOLD, or free gives it back */
 #define HEAP_BLOCK_BYTES (8ull << 20)
@@ -119,7 +120,7 @@ static int parse(struct runner *r, int argc, char **argv)
 	return -1;
 }
 
-static volatile uint64_t runner_seed; /* for the handler of SIGABRT only */
+static volatile uint64_t runner_seed; /* that is running; the handler of SIGABRT reads it */
 
 static void on_abort(int sig)
 {
@@ -132,24 +133,31 @@ static void on_abort(int sig)
 		_exit(3);
 }
 
-/* With a mutant an assertion is a way to find it: a process per seed. True: the seed passed. */
-static bool run_forked(struct runner *r, uint64_t seed)
+static bool seed_passes(const void *runner, uint64_t seed, uint32_t mutant)
 {
-	struct runner_result a;
-	int status = 0;
-	pid_t pid = fork();
+	const struct runner *r = runner;
+	struct runner_opts opts = r->opts;
+	struct runner_result result = {0};
 
-	if (pid == 0) {
-		memset(&a, 0, sizeof(a));
-		r->run(&r->opts, seed, &a);
-		if (a.failed)
-			printf("seed %llu: FAILED: %s\n", (unsigned long long)seed, a.what);
-		fflush(stdout);
-		_exit(a.failed);
-	}
-	if (waitpid(pid, &status, 0) != pid)
-		return false;
-	return WIFEXITED(status) && WEXITSTATUS(status) == 0;
+	opts.seeks_bug = true;
+	opts.mutant = mutant;
+	r->run(&opts, seed, &result);
+	if (result.failed)
+		printf("seed %llu: FAILED: %s\n", (unsigned long long)seed, result.what);
+	return !result.failed;
+}
+
+static int find_mutant(struct runner *r)
+{
+	enum verdict verdict = VERDICT_MISSED;
+
+	for (runner_seed = r->opts.seed_first;
+	     runner_seed <= r->opts.seed_last && verdict == VERDICT_MISSED; runner_seed++)
+		verdict = verdict_of(seed_passes, r, runner_seed, r->opts.mutant);
+	printf("mutant %s: %s after %llu seeds\n", r->mutants[r->opts.mutant],
+	       verdict == VERDICT_FOUND ? "found" : "NOT FOUND",
+	       (unsigned long long)(runner_seed - r->opts.seed_first));
+	return verdict != VERDICT_FOUND;
 }
 
 static bool run_one(struct runner *r, uint64_t seed, uint64_t index, uint64_t *sim_ns)
@@ -159,8 +167,6 @@ static bool run_one(struct runner *r, uint64_t seed, uint64_t index, uint64_t *s
 	memset(&a, 0, sizeof(a));
 	memset(&b, 0, sizeof(b));
 	runner_seed = seed;
-	if (r->opts.mutant != 0)
-		return run_forked(r, seed);
 	r->run(&r->opts, seed, &a);
 	*sim_ns += a.sim_ns;
 	if (a.failed) {
@@ -198,7 +204,7 @@ static bool kinds_report(const struct runner *r, uint64_t seeds)
 
 int runner_main(struct runner *r, int argc, char **argv)
 {
-	uint64_t start = real_ms(), sim_ns = 0, failed = 0, seeds = 0, first_found = 0;
+	uint64_t start = real_ms(), sim_ns = 0, failed = 0, seeds = 0;
 	bool kinds_ok;
 	int rc;
 
@@ -215,26 +221,17 @@ int runner_main(struct runner *r, int argc, char **argv)
 	rc = parse(r, argc, argv);
 	if (rc >= 0)
 		return rc;
+	if (r->opts.mutant != 0)
+		return find_mutant(r);
 	for (uint64_t s = r->opts.seed_first; s <= r->opts.seed_last; s++) {
 		if (r->opts.limit_ms > 0 && real_ms() - start > r->opts.limit_ms)
 			break;
 		seeds++;
-		if (!run_one(r, s, s - r->opts.seed_first, &sim_ns)) {
-			if (failed++ == 0)
-				first_found = seeds;
-			if (r->opts.mutant != 0)
-				break;
-		}
+		failed += !run_one(r, s, s - r->opts.seed_first, &sim_ns);
 	}
 	printf("%s: %llu seeds, %llu failed, %.1f s simulated in %.1f s\n", r->name,
 	       (unsigned long long)seeds, (unsigned long long)failed, (double)sim_ns / 1e9,
 	       (double)(real_ms() - start) / 1e3);
-	if (r->opts.mutant != 0) {
-		printf("mutant %s: %s after %llu seeds\n", r->mutants[r->opts.mutant],
-		       failed > 0 ? "found" : "NOT FOUND",
-		       (unsigned long long)(failed > 0 ? first_found : seeds));
-		return failed > 0 ? 0 : 1;
-	}
 	kinds_ok = kinds_report(r, seeds);
 	printf("%llu passed, %llu failed, 0 skipped\n", (unsigned long long)(seeds - failed),
 	       (unsigned long long)(failed + !kinds_ok));

@@ -25,6 +25,7 @@ struct runner_result {
 struct runner_opts {
 	uint64_t seed_first, seed_last;
 	uint32_t mutant;
+	bool seeks_bug; /* also in the control run, in which `mutant` is 0 */
 	uint32_t twice; /* the first n seeds run twice; UINT32_MAX: all */
 	bool verbose, exhaustive;
 	uint64_t limit_ms; /* stop starting seeds after so much real time; 0: none */

@@ -23,7 +23,7 @@ class Skipped(Exception):
 
 
 def outcome(run, arguments):
-    """Has `run` play its scenes; prints the line that tools/test counts.  The exit code."""
+    """Has `run` play its scenes.  The exit code."""
     passed = failed = skipped = 0
     try:
         missing = [c for c in COMMANDS if shutil.which(c) is None]
@@ -37,7 +37,7 @@ def outcome(run, arguments):
         failed = 1
         print(f"FAILED: {e}")
     print(f"{passed} passed, {failed} failed, {skipped} skipped")
-    return failed
+    return 77 if skipped else failed
 
 
 def sh(args, **kw):

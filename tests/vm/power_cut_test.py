@@ -14,7 +14,6 @@ import argparse
 import json
 import os
 import random
-import signal
 import subprocess
 import sys
 import tempfile
@@ -22,7 +21,7 @@ import tempfile
 from disk import Disk
 from machine import Machine, initramfs, kernel, outcome, put, sh  # also finds tests/process
 from alone import find_bin
-from cluster import Failed, die_with_parent, end_in_order, wait_for
+from cluster import Failed, die_with_parent, unwind_on_sigterm, wait_for
 from scenes import play
 
 STORE_BYTES, STATE_BYTES = 128 << 20, 32 << 20
@@ -147,7 +146,7 @@ def main():
     ap.add_argument("--seed", type=int, default=random.randrange(1 << 30))
     ap.add_argument("--verbose", action="store_true")
     a = ap.parse_args()
-    signal.signal(signal.SIGTERM, end_in_order)
+    unwind_on_sigterm()
     print(f"seed {a.seed}")
     return outcome(run, a)
 

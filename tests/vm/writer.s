@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# The guest of libvirt_test.py: a boot sector that writes the number N to sector N, for N = 1, 2 and so on, once per
+# The guest of test_libvirt.py: a boot sector that writes the number N to sector N, for N = 1, 2 and so on, once per
 # timer tick.  It stops for good at the first error, so a guest that still writes has never seen one.
 	.code16
 	xor	%ax, %ax

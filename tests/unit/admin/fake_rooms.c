@@ -420,7 +420,7 @@ void nbd_server_status(const struct nbd_server *server, struct nbd_server_status
 	memset(ret, 0, sizeof(*ret));
 }
 
-/* Listings of objects find no groups here; tests/process/labels_test.py covers them. */
+/* Listings of objects find no groups here; tests/process/admin/test_labels.py covers them. */
 bool conductor_catalog_next(struct conductor *c, struct group_catalog *catalog)
 {
 	return false;

@@ -1,0 +1,72 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The cluster fixture builds what its arguments describe, and notices a daemon that dies."""
+import os
+import signal
+import subprocess
+import sys
+
+import pytest
+
+from cluster import ROOT, Cluster, DaemonFailed, wait_for
+from marks import needs_root
+
+
+@pytest.mark.quick
+def test_a_write_survives_a_failover(cluster):
+    c = cluster()
+    c.create("8MiB")
+    assert c.tls and len(c.status("west")["stores"]) == 2 and c.store_of("east") == c.path("east", "store")
+    c.do_io("east", "write -P 7 0 64k")
+    c.kill("east")
+    c.wait_serving("west")
+    c.do_io("west", "read -P 7 0 64k")
+
+
+@pytest.mark.parametrize("how", ["SIGABRT", "SIGKILL", "SIGTERM"])
+def test_an_unasked_exit_fails_even_after_a_restart(how):
+    with pytest.raises(DaemonFailed, match="exited unexpectedly"), Cluster(sites=["east"]) as c:
+        os.kill(c.procs["east"].pid, signal.Signals[how])
+        c.procs["east"].wait(60)
+        c.kill("east")
+        c.start("east")
+
+
+def test_a_sanitizer_report_fails():
+    with pytest.raises(DaemonFailed, match="data race"), Cluster(sites=["east"]) as c:
+        with open(c.path("east", "log"), "a", encoding="utf-8") as log:
+            log.write("WARNING: ThreadSanitizer: data race\n")
+
+
+def test_a_script_fails_if_its_daemon_has_exited(tmp_path):
+    script = f"import daemons; daemons.Daemon(['false'], '{tmp_path}/log').wait()"
+    result = subprocess.run([sys.executable, "-c", script], cwd=ROOT / "tests/process", capture_output=True, text=True)
+    assert result.returncode == 1 and "exited unexpectedly with status 1" in result.stderr
+
+
+@needs_root()
+def test_replication_passes_through_the_shaped_link(cluster):
+    c = cluster(rate="200mbit", link={"delay_us": 500})
+    c.create("8MiB")
+    assert "rate 200Mbit" in c.sh(["tc", "-n", c.ns("west"), "qdisc"])
+    c.link.say("hold")
+    wait_for("the pair is split", 60, lambda: c.group("east")["state"] != "in-sync")
+    c.link.say("go")
+    c.in_sync()
+
+
+@pytest.mark.full
+def test_sites_zones_and_etcd_are_configured(cluster):
+    zones = {"a": "one", "b": "two", "c": "two"}
+    c = cluster(sites=zones, zones=zones, quorum="etcd")
+    wait_for("all zones are known", 60,
+             lambda: {s["name"]: s["zone"] for s in c.run("a", "status", "--cluster")[1].get("sites", ())} == zones)
+
+
+@pytest.mark.full
+def test_a_member_runs_its_version_until_it_is_upgraded(cluster):
+    c = cluster(versions={"west": "8049b25"})
+    c.create("8MiB")
+    assert "8049b25" in os.readlink(f"/proc/{c.procs['west'].pid}/exe")
+    c.upgrade("west")
+    assert os.path.samefile(f"/proc/{c.procs['west'].pid}/exe", c.bin("twinshored"))
+    c.in_sync()

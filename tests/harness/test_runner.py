@@ -1,0 +1,84 @@
+# SPDX-License-Identifier: Apache-2.0
+"""tools/test counts, fails, resumes and searches as documented. It runs here on a tiny project."""
+import os
+import shutil
+import subprocess
+
+import pytest
+
+from cluster import ROOT
+
+MESON = """project('tiny')
+check = configure_file(input: 'check', output: 'check', copy: true)
+test('check', find_program(check), suite: 'unit')
+test('slow', find_program(check), args: 'slow', suite: ['unit', 'full'])
+"""
+
+
+class Project:
+    def __init__(self, root):
+        self.root, self.output = root, ""
+        for pattern in ("pytest.ini", "meson_options.txt", "tools/test", "tests/conftest.py", "tests/process/*.py",
+                        "tests/harness/[!t]*.py"):
+            for path in ROOT.glob(pattern):
+                self.write(path.relative_to(ROOT), path.read_text())
+        self.write("meson.build", MESON)
+        self.write("check", "#!/bin/sh\necho 'ok 1 - a'; echo 'ok 2 - b'")
+
+    def write(self, name, text):
+        (self.root / name).parent.mkdir(parents=True, exist_ok=True)
+        (self.root / name).write_text(text)
+        (self.root / name).chmod(0o755)
+
+    def run(self, options, **env):
+        """The exit status and the last line."""
+        result = subprocess.run([self.root / "tools/test", "--no-deps", *options.split()], text=True,
+                                env={"PATH": os.environ["PATH"], "TS_JOBS": "0", **env}, stdout=subprocess.PIPE)
+        self.output = result.stdout
+        print(self.output)
+        return result.returncode, self.output.splitlines()[-1]
+
+
+@pytest.fixture
+def project(build):
+    root = ROOT / build / f"tiny-{os.getpid()}"  # not in /dev/shm, which may forbid running programs
+    yield Project(root)
+    shutil.rmtree(root)
+
+
+def test_c_cases_are_counted_and_resumed(project):
+    assert project.run("--step unit") == (0, "2 passed, 0 failed, 1 skipped")
+    project.write("meson.build", MESON.replace("unit", "corpus"))
+    for reused in (False, True):
+        assert project.run("--full --step corpus") == (0, "4 passed, 0 failed, 0 skipped")
+        assert ("4 passed in an earlier run" in project.output) == reused
+    project.write("check", "#!/bin/sh\necho 'ok 1 - a'; kill -KILL $$")
+    assert project.run("--full --step corpus") == (1, "2 passed, 2 failed, 0 skipped")
+
+
+def test_a_python_case_runs_again_when_its_inputs_change(project):
+    project.write("tests/process/helper.py", "GOOD = {2}")
+    project.write("tests/test_a.py", "import helper\nimport pytest\n@pytest.mark.model\n"
+                  "@pytest.mark.parametrize('n', [1, 2])\ndef test_a(n): assert n in helper.GOOD")
+    for reused in (False, True):
+        assert project.run("--full --step model") == (1, "1 passed, 1 failed, 0 skipped")
+        assert ("1 passed in an earlier run" in project.output) == reused
+    project.write("tests/process/helper.py", "GOOD = ()")
+    assert project.run("--full --step model") == (1, "0 passed, 2 failed, 0 skipped")
+
+
+def test_missing_history_skips_by_name_except_in_ci(project):
+    project.write("tests/test_a.py", "def test_new(): pass\ndef test_old(cluster): cluster(versions={'west': '0000'})")
+    assert project.run("--step process", GIT_DIR="none") == (0, "1 passed, 0 failed, 1 skipped")
+    assert "test_a.py::test_old: release 0000 is not in the git history" in project.output
+    assert project.run("--step process", GIT_DIR="none", CI="true") == (1, "1 passed, 1 failed, 0 skipped")
+
+
+def test_a_step_that_cannot_run_fails(project):
+    assert project.run("--step unit --step disk", TS_DISK_TMPDIR="/dev/shm") == (1, "2 passed, 1 failed, 1 skipped")
+
+
+def test_a_search_records_its_find(project):
+    project.write("build/gcc/tests/sim/sim_authority", '#!/bin/sh\n[ "$2" != 12 ]')
+    assert project.run("--search 5 --step authority", TS_SEED="10")[0] == 1
+    assert (project.root / "tests/found_seeds.txt").read_text() == "sim_authority --seeds 12\n"

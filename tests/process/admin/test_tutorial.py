@@ -1,0 +1,126 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Run the commands of docs/start/metro-pair.md and two-zones.md as printed.
+
+Each case runs in private network, mount and PID namespaces. The scripts in tutorial/ stand in for ssh, scp
+and systemctl. The page checks its own data with qemu-io, and this test checks the roles that `status` printed.
+"""
+import os
+import re
+import shutil
+import subprocess
+import tempfile
+from pathlib import Path
+
+import pytest
+
+from cluster import BUILD
+from scenes import expect
+
+HERE = Path(__file__).resolve().parent
+MACHINES, ONE_MACHINE = (HERE / "../../../docs/start/metro-pair.md").read_text().split("## Try it on one machine")
+UNSHARE = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
+# The working directory can be in /dev/shm.
+PRIVATE_MOUNTS = """
+    mount -t tmpfs tmpfs /run
+    mount -t tmpfs tmpfs /dev/shm
+    mkdir -p "$MACHINES"
+    mount --no-canonicalize --bind . "$MACHINES"
+    cd "$MACHINES"
+"""
+
+
+@pytest.fixture(autouse=True)
+def namespaces():
+    if subprocess.run([*UNSHARE, "true"], check=False).returncode != 0:
+        pytest.skip("cannot create namespaces")
+
+
+def commands(text):
+    return "".join(re.findall(r"```sh\n(.*?)```", text, re.S))
+
+
+def run(script):
+    """Run a script that must succeed at every step, and return its output."""
+    with tempfile.TemporaryDirectory(prefix="ts-tutorial-") as work:
+        shutil.copytree(HERE / "tutorial", f"{work}/bin")
+        for program in ("engine/node/twinshored", "engine/node/twinshore-witness", "tools/ctl/twinshore"):
+            shutil.copy(Path(BUILD, program), f"{work}/bin")
+        env = dict(os.environ, PATH=f"{work}/bin:{os.environ['PATH']}", MACHINES=work)
+        p = subprocess.run(["timeout", "-s", "KILL", "280", *UNSHARE, "bash", "-exc",
+                            PRIVATE_MOUNTS + script],
+                           cwd=work, env=env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+        logs = "".join(f"\n{log}:\n{log.read_text()[-1500:]}" for log in Path(work).glob("*/*/log"))
+        expect("every command succeeds", p.returncode == 0, p.stdout[-4000:] + logs)
+        return p.stdout
+
+
+def expect_failover_and_failback(output):
+    primaries = re.findall(r"^pg +\w+ +[\w-]+ +(\w+)", output, re.M)
+    expect("the primary moves to west and back", primaries == ["east", "west", "west", "east"], output)
+    expect("doctor verifies the peer over TLS", re.search(r"^ok +certificate .* of west ", output, re.M), output)
+    expect("doctor finds no open access", re.search(r"^ok +access ", output, re.M), output)
+
+
+def test_three_machines():
+    setup = commands(MACHINES.split("## Write some data")[0])
+    expect("the setup takes at most ten commands", len(setup.splitlines()) <= 10, setup)
+    strangers = """
+        twinshore pki client cluster/ca stranger
+        mkdir anonymous stranger
+        cp cluster/ca/ca.pem anonymous/ca-cert.pem
+        cp cluster/ca/ca.pem stranger/ca-cert.pem
+        cp cluster/ca/stranger.pem stranger/client-cert.pem
+        cp cluster/ca/stranger.key stranger/client-key.pem
+        nbdinfo --size nbd://10.0.0.1/pg/db && exit 1
+        nbdinfo --size nbds://10.0.0.1/pg/db?tls-certificates=anonymous && exit 1
+        nbdinfo --size nbds://10.0.0.1/pg/db?tls-certificates=stranger && exit 1
+        nbdinfo --size nbds://10.0.0.1/pg/db?tls-certificates=cluster/client
+        ssh 10.0.0.1 nbdinfo --size nbd+unix:///pg/db?socket=/run/twinshore/nbd.sock
+        ssh 10.0.2.1 twinshore doctor
+        test "$(ls /dev/shm/twinshore-var-lib-twinshore-store.* | wc -l)" = 2  # same path, different stores
+    """
+    expect_failover_and_failback(run("machines 10.0.0.1 10.0.1.1 10.0.2.1\n" + commands(MACHINES) + strangers))
+
+
+def test_two_zones():
+    machines = " ".join(f"10.0.{zone}.{n}" for zone in (0, 1) for n in (1, 2, 3))
+    in_sync = "until ssh 10.0.0.1 twinshore status pg | grep 'primary  *in-sync'; do sleep 0.2; done\n"
+    output = run(f"machines {machines} 10.0.2.1\n" + commands(MACHINES.split("## Write some data")[0]) + in_sync
+                 + commands((HERE / "../../../docs/start/two-zones.md").read_text()))
+    last = output.rsplit("status --cluster", 1)[1]
+    up = sorted(re.findall(r"^(\w+) .* up ", last, re.M))
+    expect("four sites remain", up == ["east2", "east3", "west2", "west3"], last)
+
+
+def test_one_machine():
+    expect_failover_and_failback(run(commands(ONE_MACHINE)))
+
+
+def test_the_installer_handles_a_service_user_and_a_custom_store():
+    run("""
+        machines 10.0.0.1
+        ssh 10.0.0.1 'id twinshore || useradd --system --no-log-init --user-group twinshore'
+        twinshore init first --site east=10.0.0.1 --store '/var/lib/my data/store' --store-size 64M
+        scp -r first/east 10.0.0.1:
+        ssh 10.0.0.1 sh east/install.sh
+        ssh 10.0.0.1 "runuser -u twinshore -- test -w '/var/lib/my data/store' -a -r /etc/twinshore/east.key"
+        ssh 10.0.0.1 cat /etc/systemd/system/twinshored.service.d/store.conf | grep 'Paths="/var/lib/my data"'
+        twinshore init second --site east=10.0.0.1
+        scp -r second/east 10.0.0.1:
+        ssh 10.0.0.1 sh east/install.sh 2>&1 | grep 'a different file exists'
+        ssh 10.0.0.1 cat /etc/twinshore/east.key | cmp - first/east/east.key
+    """)
+
+
+def test_a_name_that_does_not_resolve_is_reported_as_such():
+    run("""
+        ip link set lo up
+        twinshore init lab --in-place --site east=127.0.0.1 --site west=west.invalid --witness witness.invalid:7791
+        twinshore store format lab/east/store --size 64M
+        twinshored --config lab/east/twinshored.yaml 2> lab/east/log &
+        until grep 'site west: .* does not resolve' lab/east/log; do sleep 0.1; done
+        until twinshore --admin lab/east/admin.sock ping; do sleep 0.1; done
+        twinshore doctor --config lab/east/twinshored.yaml | grep 'cannot reach witness .* does not resolve'
+        twinshore-witness --config lab/witness/witness.yaml 2> lab/witness/log &
+        until grep 'west is unreachable: .* does not resolve' lab/witness/log; do sleep 0.1; done
+    """)

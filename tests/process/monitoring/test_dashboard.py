@@ -1,0 +1,207 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""The web page in Chromium, through a failover.  If TS_SCREENSHOTS names a directory, each stage is saved there."""
+import json
+import os
+import re
+import shutil
+import subprocess
+
+import pytest
+
+from selenium import webdriver
+from selenium.webdriver.chrome.service import Service
+
+from cluster import BUILD, wait_for
+from monitoring.test_monitoring import Monitored
+from pool import Pool
+from reloading import Standalone, reload
+from scenes import Writer, Writes, expect
+
+MARKUP = '<img src=x> & <b id="markup">"flööd"</b>'
+FLAGS = ("--headless --disable-gpu --disable-quic --no-first-run --disable-background-networking "
+         "--disable-component-update --disable-sync --hide-scrollbars --window-size=1320,2200")
+
+pytestmark = pytest.mark.full
+
+
+class Page(webdriver.Chrome):
+    def __init__(self, cluster):
+        expect("Chromium is installed (tools/deps --test)", shutil.which("chromium") and shutil.which("chromedriver"))
+        options = webdriver.ChromeOptions()
+        options.binary_location = shutil.which("chromium")
+        options.arguments.extend(FLAGS.split() + ["--no-sandbox"] * (os.geteuid() == 0))
+        options.add_argument("--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1")
+        super().__init__(service=Service(shutil.which("chromedriver")), options=options)
+        self.cluster = cluster
+
+    def visit(self, site):
+        self.get(f"http://127.0.0.1:{self.cluster.metrics_port(site)}/")
+        self.shows("#site", site)
+
+    def text(self, selector):
+        """The text of the first such element, or None."""
+        return self.execute_script("return document.querySelector(arguments[0])?.innerText", selector)
+
+    def shows(self, selector, pattern):
+        wait_for(f"{selector} shows {pattern}", 60, lambda: re.search(pattern, self.text(selector) or ""))
+
+    def is_stale(self):
+        self.shows("#summary.critical", "Cannot reach this site")
+        expect("nothing looks healthy", self.text(".ok") is None, self.text(".ok"))
+
+    def capture(self, name):
+        if "TS_SCREENSHOTS" in os.environ:
+            self.save_screenshot(os.path.join(os.environ["TS_SCREENSHOTS"], name + ".png"))
+
+
+def healthy_site(c, page):
+    page.visit("east")
+    page.shows("#throughput .plot", r"\d\d:\d\d")
+    expect("the first labels have no fractions", "." not in page.text("#throughput .plot"))
+    writer = Writer(Writes(c, os.path.join(BUILD, "tests/process/ack_writer")), "east")
+    page.shows("#summary.ok", "no problems")
+    page.shows("#groups", r"pg\s+in-sync\s+primary")
+    page.shows("#replicas", r"east → south\s+async\s+streaming.* old\)\s+5 min: ok")
+    page.shows("#tasks", r"RPO .*, RTO ")
+    page.shows("#space", "writable of 256 MiB")
+    page.shows("#lag .legend", r"worst sync \d")
+    page.shows("#latency .legend", "write p99 [1-9]")
+    page.shows("#throughput .legend", "write [1-9]")
+    page.shows("#throughput .plot", "iB/s")
+    page.shows("#volumes", r"pg/db\s+32 MiB")
+    page.shows("#clients", r"pg/db\s+unix:.*\d\d:\d\d:\d\d.*iB")
+    page.shows("#snapshots", r"pg@\S+\s+ready")
+    page.shows("#backups", r"pg\s.*\sok\s[\s\S]*Recovery point")
+    expect("no failover is announced", page.text("#failover:not([hidden])") is None)
+    page.capture("healthy")
+    writer.join()
+    messages = page.get_log("browser")
+    expect("the console has no errors", not messages, messages)
+    page.find_element("id", "filter").send_keys("other")
+    page.shows("#groups", "No groups")
+    page.shows("#volumes", "No volumes")
+
+
+def history_and_links(c, page):
+    wait_for("the site has sampled the writes", 60, lambda: c.page_data("east", "/history.json")[-1]["write_bytes"])
+    with open(c.path("east", "config"), "r+", encoding="utf-8") as f:
+        text = f.read().replace("metrics: {", f"metrics: {{links: [{{name: west, url: "
+                                f"'http://127.0.0.1:{c.metrics_port('west')}/'}}], ")
+        f.seek(0)
+        f.write(text)
+    expect("the link is accepted", reload(c.bin("twinshored"), c.procs["east"].pid)[0] == 0)
+    page.visit("east")
+    page.shows("#throughput .legend", "write 0 B/s")
+    page.shows("#throughput .plot", "iB/s")  # only the earlier writes raise the axis
+    page.execute_script("document.querySelector('#sites a').click()")
+    page.shows("#site", "west")
+
+
+def failover(c, page):
+    c.in_sync()
+    page.visit("west")
+    page.shows("#groups", r"pg\s+in-sync\s+secondary")
+    page.shows("#replicas", r"east → west\s+sync\s+streaming.*every acknowledged write")
+    c.kill("east")
+    page.shows("#groups", r"pg\s+degraded\s+primary\s+west")
+    page.shows("#sites", r"east\s+down\s+unreachable")
+    page.shows("#events", "granted to site west")
+    page.shows("#summary.critical", "east")
+    page.shows("#failover", "the primary of pg moved from east to west")
+    page.capture("failover")
+    page.visit("witness")
+    page.shows("#summary.critical", "east is unreachable")
+    page.capture("witness")
+
+
+def frozen_and_dead_site(c, page):
+    page.visit("west")
+    c.freeze("west")
+    page.is_stale()
+    page.capture("stale")
+    c.thaw("west")
+    page.shows("#groups", "degraded")
+    c.kill("west")
+    page.is_stale()
+
+
+def disaster(c, page):
+    page.visit("south")
+    page.shows("#groups .unknown", "unknown")
+    page.shows("#replicas", r"west → south\s+async\s+down")
+    page.capture("cut-off")
+    c.ctl("south", "failover", "pg", "--to", "south", "--without-quorum", "--accept-loss", "unknown",
+          "--fenced", "east", "--fenced", "west", "--reason", MARKUP)
+    page.shows("#events", re.escape(MARKUP))
+    expect("a user's text stays text", page.text("img, #markup") is None)
+
+
+def test_the_page_follows_a_failover():
+    with Monitored(size="256MiB") as c, Page(c) as page:
+        c.add_target("south")
+        c.populate("32MiB")
+        for stage in (healthy_site, history_and_links, failover, frozen_and_dead_site, disaster):
+            try:
+                stage(c, page)
+            except Exception:
+                print(page.text("body"), page.get_log("browser"))
+                raise
+
+
+def test_the_page_copes_with_500_groups():
+    with Standalone(size="8GiB") as s:
+        s.keys.update({"memory": "512MiB", "metrics.listen": f"127.0.0.1:{s.port}"})
+        s.restart()
+        subprocess.run(["xargs", "-P4", "-I{}", "sh", "-ec",
+                        "$0 group create {}; $0 volume create {}/v --size 1GiB; $0 snapshot create {} --name s",
+                        s.ctl_bin],
+                       input="\n".join(f"g{i:03}" for i in range(499)), text=True, stdout=subprocess.DEVNULL,
+                       check=True,
+                       env={"TWINSHORE_ADMIN": s.path("admin"), "PATH": os.environ["PATH"]})
+        with Page(None) as page:
+            page.get(f"http://127.0.0.1:{s.port}/")
+            page.shows("#groups", "300 more rows")
+            page.shows("#volumes", r"g199/v[\s\S]*There are more")
+            page.shows("#snapshots", r"g199@s[\s\S]*There are more")
+            page.shows("#summary.ok", "no problems")
+            page.capture("500-groups")
+            page.find_element("id", "filter").send_keys("G498")
+            page.shows("#volumes", "g498/v")
+            page.shows("#snapshots", "g498@s")
+            expect("the console has no errors", not page.get_log("browser"))
+
+
+def serve_cluster(page, document):
+    """From now on the page gets this document in place of the site's."""
+    page.execute_script("""
+        const [body, real] = [arguments[0], window.fetch];
+        window.fetch = (path, options) => path.startsWith("cluster.json") ? Promise.resolve(new Response(body))
+                                                                          : real(path, options);
+    """, json.dumps(document))
+
+
+def test_the_page_shows_the_cluster():
+    with Pool(3, zones={"east": "one", "west": "one", "north": "two"}) as c, Page(c) as page:
+        c.add("pg", "--sync", "west", "--bandwidth", "16KiB/s")
+        c.add("placed", "--copies", "2")
+        c.do_io("east", "write -P 7 0 4M")
+        c.ctl("east", "group", "move", "pg", "--to", "north")
+        page.visit("west")
+        page.shows("#cluster", r"Zone one: 2 of 2 sites[\s\S]*north\s+two\s+up")
+        page.shows("#placement", r"pg\s+east\s+west\s+2 of 2\s+named\s+move from west to north[\s\S]*placed")
+        c.kill("north")
+        page.shows("#cluster .critical", "down")
+        page.capture("cluster")
+        document = page.execute_script("return fetch('cluster.json?filter=PLA').then((response) => response.json())")
+        real = document["cluster"]
+        expect("the site filters the groups", (real["total"], [g["name"] for g in real["groups"]]) == (2, ["placed"]))
+        real.update(total=4096, matches=4096, sites=[{**real["sites"][0], "name": f"s{i}"} for i in range(64)],
+                    groups=[{**real["groups"][0], "name": f"g{i}", "note": MARKUP} for i in range(200)])
+        document["store_moves"] = [{"name": "pg", "state": "copying", "blocked": True, "left_bytes": 0}]
+        serve_cluster(page, document)
+        page.shows("#cluster", r"64 sites[\s\S]*s9\s[\s\S]*s63")
+        page.shows("#placement", re.escape(MARKUP) + r"[\s\S]*3896 more groups")
+        page.shows("#storeMoves", r"pg\s+blocked")
+        expect("a note stays text", page.text("img, #markup") is None)
+        expect("the console has no errors", not page.get_log("browser"))

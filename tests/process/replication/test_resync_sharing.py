@@ -1,0 +1,164 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A replica that is built by a resync shares the blocks of clones as its source does."""
+import random
+
+import pytest
+
+from cases import MIB, Sites
+from cluster import wait_for
+from scenes import expect
+
+IMAGE_MIB = 32
+
+
+class Pair(Sites):
+    """A primary, east, with an image in pg/db, and an equal asynchronous site, south."""
+
+    def __init__(self):
+        super().__init__(size="256MiB", south="pair")
+        self.random = random.Random(28)
+
+    def write(self, volume, offset, size):
+        source = self.path("east", "data")
+        with open(source, "wb") as file:
+            file.write(self.random.randbytes(size))
+        self.do_io("east", f"write -s {source} {offset} {size}", volume=volume)
+
+    def create_image(self):
+        self.create_local(f"{IMAGE_MIB}MiB")
+        self.write("pg/db", 0, IMAGE_MIB * MIB)
+        self.snapshot("east", "image")
+
+    def clone_volumes(self, count, changed=256 << 10):
+        for i in range(count):
+            self.ctl("east", "volume", "clone", "pg/db@image", f"pg/c{i}")
+            self.write(f"pg/c{i}", i % IMAGE_MIB * MIB, changed)
+
+    def replicate(self, *options):
+        for group in self.status("east")["groups"]:
+            self.ctl("east", "group", "set", group["name"], "--async", "south", *options)
+
+    def stored(self, site):
+        """Data and metadata, once everything is destaged."""
+        wait_for("the journals are destaged", 60,
+                 lambda: all(g["fold_lsn"] == g["head_lsn"] for g in self.status(site)["groups"]))
+        doc = self.ctl(site, "df")
+        return doc["live"] + doc["snapshots"] + doc["metadata"]
+
+    def heads(self, site):
+        return {g["name"]: g["head_lsn"] for g in self.status(site)["groups"]}
+
+    def expect_equal_space(self, streaming=True):
+        wait_for("south has every group", 90, lambda: self.heads("south") == self.heads("east"))
+        if streaming:
+            wait_for("south has the snapshots", 90,
+                     lambda: self.snapshots("south").keys() == self.snapshots("east").keys())
+        source = self.stored("east")
+        wait_for(f"south takes at most 1.1 times {source / MIB:.1f} MiB", 20,
+                 lambda: self.stored("south") <= 1.1 * source)
+        print(f"the source takes {source / MIB:.1f} MiB and the replica {self.stored('south') / MIB:.1f} MiB")
+        if streaming:
+            for group in self.heads("east"):
+                self.ctl("east", "verify", group)
+        for site in self.sites:
+            self.stop(site)
+            expect(f"the store of {site} is clean", self.checks_clean(site))
+
+    def outrun(self):
+        """Write more than the journal holds, so that south cannot follow from it."""
+        self.ctl("east", "volume", "create", "pg/scratch", "--size", "4MiB")
+        self.do_io("east", *["write -P 9 0 4M"] * 24, volume="pg/scratch")
+        self.ctl("east", "volume", "delete", "pg/scratch")
+
+
+def test_full_copy_of_cloned_volumes():
+    with Pair() as c:
+        c.create_image()
+        c.clone_volumes(10)
+        c.write("pg/db", 0, 8 * MIB)
+        c.outrun()
+        c.replicate()
+        c.expect_equal_space()
+
+
+def test_full_copy_of_cloned_groups():
+    with Pair() as c:
+        c.create_image()
+        for i in range(10):
+            c.ctl("east", "clone", "pg@image", f"g{i}")
+            c.write(f"g{i}/db", i * MIB, 256 << 10)
+        c.outrun()
+        c.replicate()
+        c.expect_equal_space()
+
+
+def test_comparison_brings_clones_of_a_deleted_snapshot():
+    with Pair() as c:
+        c.create_image()
+        c.replicate()
+        wait_for("south has the image", 60, lambda: c.group("south") and "image" in c.snapshots("south"))
+        c.stop("south")
+        c.ctl("east", "group", "create", "other", "--async", "south")
+        c.ctl("east", "volume", "clone", "pg/db", "other/c")
+        c.clone_volumes(10)
+        c.ctl("east", "snapshot", "delete", "pg@image")
+        c.outrun()
+        c.start("south")
+        c.wait_admin("south")
+        c.expect_equal_space()
+
+
+def test_snapshot_mode_ships_clones():
+    with Pair() as c:
+        c.create_image()
+        c.clone_volumes(10)
+        c.replicate("--mode", "snapshot", "--every", "1h")
+        c.expect_equal_space(streaming=False)
+
+
+@pytest.mark.full
+def test_hundreds_of_clones_share_their_maps():
+    with Pair() as c:
+        c.create_image()
+        c.clone_volumes(200, changed=4096)
+        c.outrun()
+        c.replicate()
+        c.expect_equal_space()
+
+
+def test_clones_of_a_sparse_terabyte_share_their_inner_pages():
+    def scatter(volume, blocks):
+        c.do_io("east", *(f"write -P {c.random.randrange(1, 256)} {block * 4096} 4k" for block in blocks),
+                volume=volume)
+    with Pair() as c:
+        c.create_local("1TiB")
+        image = c.random.sample(range(1 << 28), 200)
+        scatter("pg/db", image)
+        c.write("pg/db", 0, 2 * MIB)
+        c.snapshot("east", "image")
+        for i in range(20):
+            c.ctl("east", "volume", "clone", "pg/db@image", f"pg/c{i}")
+            scatter(f"pg/c{i}", c.random.sample(range(1 << 28), 5) + c.random.sample(image, 3))
+        for i in range(4):
+            c.snapshot("east", f"s{i}")
+            scatter(f"pg/c{i}", c.random.sample(range(1 << 28), 5) + c.random.sample(image, 3))
+        c.outrun()
+        c.replicate()
+        c.expect_equal_space()
+
+
+@pytest.mark.full
+def test_snapshots_that_a_replica_has_no_space_for_are_reported():
+    with Pair() as c:
+        c.create_image()
+        c.outrun()
+        c.ctl("south", "group", "create", "filler")
+        spare = c.ctl("south", "df")["writable"] - (IMAGE_MIB + 24) * MIB
+        c.ctl("south", "volume", "create", "filler/v", "--size", str(spare), "--reserve")
+        c.ctl("east", "group", "set", "pg", "--async", "south")
+        for site in c.sites:
+            wait_for(f"{site} says so", 90,
+                     lambda site=site: "south lacks snapshots" in (c.group(site) or {}).get("reason", ""))
+        c.ctl("south", "volume", "delete", "filler/v")
+        wait_for("the snapshot arrives, and the warnings end", 90, lambda: "image" in c.snapshots("south") and not any(
+            c.group(site)["reason"] for site in c.sites))

@@ -1,0 +1,172 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Damage is never forgotten, and a damaged copy never outranks a good one."""
+import json
+import mmap
+import struct
+
+from cases import Sites
+from cluster import Failed, wait_for
+from scenes import expect
+
+BLOCK = 4096
+LEAF = b"TPG1" + struct.pack("<H", 7)
+
+
+def blocks(verb, first, last):
+    return [f"{verb} -P {i} {i * BLOCK} 4k" for i in range(first, last + 1)]
+
+
+def corrupt(c, site, wanted):
+    """Overwrite every block of the store for which wanted(that block and the next) holds."""
+    with open(c.path(site, "store"), "r+b") as f, mmap.mmap(f.fileno(), 0) as store:
+        places = [at for at in range(0, len(store), BLOCK) if wanted(store[at:at + 2 * BLOCK])]
+        for at in places:
+            store[at:at + BLOCK] = b"\xee" * BLOCK
+        store.flush()
+    expect("something was corrupted", places)
+
+
+def crash_with_corrupt_journal(c, *sites):
+    """Write blocks 1 to 100, kill the sites, and destroy the header of write 51 at east."""
+    for _ in range(10):  # again if the journal was destaged before the kill
+        before = c.group("east")["head_lsn"]
+        c.do_io("east", *blocks("write -f", 1, 100))
+        for site in sites:
+            c.freeze(site)
+        for site in sites:
+            c.kill(site)
+        if c.run("east", "store", "inspect", c.path("east", "store"), "journal")[1]["journal"][0]["fold"] <= before:
+            corrupt(c, "east", lambda pair: pair[BLOCK:] == bytes([51]) * BLOCK and len(set(pair[:BLOCK])) > 1)
+            return
+        for site in sites:
+            c.start(site)
+        if len(sites) > 1:
+            c.ctl(c.in_sync(), "switchover", "pg", "--to", "east")
+        c.wait_serving("east")
+        c.do_io("east", "write -z 0 1M")
+    raise Failed("the journal was always destaged before the kill")
+
+
+def stays_blocked(c):
+    for _ in range(2):
+        c.start("east")
+        expect("status names the cause", "corrupt" in c.wait_state("east", "blocked", 20)["reason"])
+        c.ctl("east", "scrub")  # writes a checkpoint
+        c.refuses("east", "--accept-loss unknown", "failover", "pg", "--to", "east")
+        c.stop("east")
+        c.run("east", "store", "check", c.path("east", "store"), "--repair")
+        expect("the check still finds it", not c.checks_clean("east"))
+    c.start("east")
+    c.wait_state("east", "blocked")
+
+
+def test_good_peer_takes_over_from_a_corrupt_journal():
+    with Sites() as c:
+        c.create("8MiB")
+        crash_with_corrupt_journal(c, "east", "west")
+        stays_blocked(c)
+        c.start("west")
+        expect("the good copy is primary", c.in_sync() == "west")
+        c.ctl("west", "switchover", "pg", "--to", "east")
+        c.do_io("east", *blocks("read", 1, 100))
+        c.stop("east")
+        expect("the store is repaired", c.checks_clean("east"))
+
+
+def accept_loss(c):
+    c.ctl("east", *c.ctl("east", "explain", "pg")["advice"][0].split("'")[1].split()[1:])
+    c.do_io("east", *blocks("read", 1, 50), *blocks("write", 101, 110))
+    c.kill("east")
+    c.start("east")
+    c.wait_serving("east")
+    c.do_io("east", *blocks("read", 1, 50), *blocks("read", 101, 110), f"read -P 0 {51 * BLOCK} {50 * BLOCK}")
+
+
+def test_only_copy_serves_after_the_loss_is_accepted():
+    with Sites(south="pair") as c:
+        c.create_local()
+        crash_with_corrupt_journal(c, "east")
+        stays_blocked(c)
+        accept_loss(c)
+        c.stop("east")
+        expect("the store is consistent", c.checks_clean("east"))
+
+
+def test_late_peer_keeps_the_discarded_writes_as_a_branch():
+    with Sites() as c:
+        c.create("8MiB")
+        crash_with_corrupt_journal(c, "east", "west")
+        c.start("east")
+        c.wait_state("east", "blocked", 20)
+        accept_loss(c)
+        c.start("west")
+        c.in_sync()
+        c.do_io("west", *blocks("read", 1, 100), volume=f"pg/db@{c.branches('west')[0]}")
+        c.ctl("east", "verify", "pg")
+
+
+def lose_snapshot_page(c, site):
+    """Snapshots one and two share the second leaf of the map; destroy both copies of it at the site."""
+    c.create("8MiB")
+    c.do_io("east", "write -P 1 0 4M")
+    c.snapshot("east", "one")
+    c.do_io("east", "write -P 2 0 4k")
+    c.snapshot("east", "two")
+    c.do_io("east", "discard 2M 2M")
+    c.ctl("east", "verify", "pg")
+    c.stop(site)
+    corrupt(c, site, lambda page: page.startswith(LEAF) and struct.unpack_from("<Q", page, 48) == (1,))
+    c.start(site)
+    c.ctl(c.in_sync(), "switchover", "pg", "--to", "east")
+
+
+def wait_repaired(c, site):
+    for name in ("one", "two"):
+        wait_for(f"{name} is readable", 30, lambda: c.try_io(site, "read -P 1 1M 3M", volume=f"pg/db@{name}"))
+    c.ctl(c.in_sync(), "verify", "pg")
+    wait_for("a scrub finds nothing", 30, lambda: c.run(site, "scrub")[0] == 0)
+
+
+def test_scrub_gets_a_lost_snapshot_page_replaced():
+    with Sites() as c:
+        lose_snapshot_page(c, "west")
+        expect("the scrub finds it", c.run("west", "scrub")[1]["bad"] > 0)
+        wait_for("both are copied without a reader asking", 30, lambda: c.run("east", "verify", "pg")[0] == 0)
+        wait_repaired(c, "west")
+
+
+def test_primary_remembers_a_lost_page_until_its_peer_returns():
+    with Sites() as c:
+        lose_snapshot_page(c, "east")
+        c.stop("west")
+        expect("the scrub fails", c.run("east", "scrub")[0] == 1)
+        c.restart("east")
+        c.wait_serving("east")
+        expect("verify reports it", c.run("east", "verify", "pg")[1]["sites"][0]["state"] == "damaged")
+        c.refuses("east", "corrupt", "rollback", "pg@two")
+        c.start("west")
+        wait_repaired(c, "east")
+
+
+def test_store_is_clean_after_a_lost_page_was_replaced():
+    with Sites() as c:
+        c.create("8MiB")
+        c.do_io("east", "write -P 1 0 4M")
+        c.ctl("east", "verify", "pg")
+        c.stop("west")
+        corrupt(c, "west", lambda page: page.startswith(LEAF) and struct.unpack_from("<Q", page, 48) == (1,))
+        c.start("west")
+        c.in_sync()
+        wait_for("west is rebuilt", 60, lambda: c.run("west", "scrub")[0] == 0)
+        with open(c.path("west", "log"), encoding="utf-8") as log:
+            wait_for("the old map is freed", 60, lambda: "a map page of deleted data" in log.read())
+        c.stop("west")
+        c.start("west")
+        c.in_sync()
+        c.stop("west")
+        check = [c.bin("twinshore"), "--json", "store", "check", c.path("west", "store")]
+        report = json.loads(c.sh(check))
+        expect("the space below the page is not an error",
+               report["bad"] == 0 and report["reclaimable_bytes"] == 2 << 20, report)
+        c.sh(check + ["--repair"])
+        expect("a repair frees it", json.loads(c.sh(check))["reclaimable_bytes"] == 0)

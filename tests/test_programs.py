@@ -1,0 +1,87 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Tests that are programs with a command line of their own. Each row is one case: its name, markers and command."""
+import shutil
+from pathlib import Path
+
+import pytest
+
+from cluster import BUILD, ROOT
+from marks import needs_root
+
+FAILOVER = "tests/process/failover/failover_test.py BUILD"
+OPERATIONS = "tests/process/operations_test.py BUILD"
+PROTECTION = "tests/process/backup/protection_model_test.py BUILD"
+PROGRAMS = [
+    ("lint", "lint", "tools/lint --build BUILD"),
+    ("model", "model", "tests/model/check"),
+    ("csi-node", "", "tests/csi/node_test.py BUILD"),
+    ("failover", "root", f"{FAILOVER} --rounds 12"),
+    ("many-100", "", "tests/process/failover/many_test.py BUILD --groups 100"),
+    ("operations", "", f"{OPERATIONS} --seeds 1 --steps 30"),
+    ("failover-short", "quick disk asan tsan", f"{FAILOVER} --rounds 2 --kinds kill,switch"),
+    ("admin", "quick", "tests/process/admin/admin_test BUILD/engine/node/twinshored BUILD/tools/ctl/twinshore"),
+    ("images", "", "tests/images/images_test.py BUILD"),
+    ("csi-chart", "", "tests/csi/chart_test.py BUILD"),
+    ("csi-descriptor", "", "tests/csi/descriptor_test.py BUILD"),
+    ("protection-model", "", f"{PROTECTION} --steps 7"),
+    ("install", "install", "tests/install/install_test.py BUILD built"),
+    ("clients", "clients quick", "tests/process/attach/clients_test.py BUILD"),
+    ("power-cut-20", "power-cut may_skip", "tests/process/stores/power_cut_test.py BUILD --points 20"),
+
+    ("lint-deep", "lint full", "tools/lint --build BUILD --deep"),
+    ("install-source", "install full", "tests/install/install_test.py BUILD source"),
+    ("power-cut-40", "power-cut may_skip full", "tests/process/stores/power_cut_test.py BUILD --points 40"),
+    ("switchover", "full", f"{FAILOVER} --rounds 6 --kinds switch,switch,takeover"),
+    ("chaos", "full", "tests/process/chaos.py --build BUILD --rounds 4 --seed 3"),
+    ("csi-serve", "full", "tests/csi/serve_test.py BUILD"),
+    ("csi-encryption", "vm", "tests/csi/encryption_test.py BUILD"),
+    ("operations-stores", "full asan tsan", f"{OPERATIONS} --seeds 3 --steps 30 --stores 2"),
+    *((f"protection-model-{seed}", "full", f"{PROTECTION} --seeds {seed}..{seed} --steps 22") for seed in (2, 3, 4)),
+    *((f"operations-{seed}", "operations", f"{OPERATIONS} --seeds {seed}") for seed in range(2, 10)),
+    *((f"operations-pool-{seed}", "operations", f"{OPERATIONS} --pool --steps 25 --seeds {seed}") for seed in (1, 2)),
+    ("many-200", "timing", "tests/process/failover/many_test.py BUILD --groups 200"),
+    ("package", "package", "tests/install/install_test.py BUILD package"),
+    ("vm", "vm", "tests/vm/vm_test.py BUILD"),
+    ("vm-identity", "vm", "tests/vm/identity_test.py BUILD"),
+    ("vm-direct", "vm", "tests/vm/direct.py BUILD"),
+    ("vm-power-cut", "vm", "tests/vm/power_cut_test.py BUILD"),
+    ("pgbench", "pgbench", "tests/vm/pgbench_test.py BUILD"),
+    ("applications", "applications", "tests/kubernetes/app_test.py BUILD"),
+    ("kubernetes", "kubernetes", "tests/kubernetes/cluster_test.py BUILD"),
+    ("pool", "pool", "tests/kubernetes/pool_test.py BUILD"),
+    ("recovery", "recovery", "tests/kubernetes/recovery_test.py BUILD"),
+    ("systemd", "distro", "tests/distro/systemd_test.py BUILD"),
+    ("arm64", "distro", "tests/distro/arm64_test.py BUILD"),
+]
+
+
+@pytest.mark.parametrize("command", [
+    pytest.param(command, id=name,
+                 marks=[needs_root() if mark == "root" else getattr(pytest.mark, mark) for mark in marks.split()])
+    for name, marks, command in PROGRAMS])
+@pytest.mark.timeout(3600)
+def test_program(run_program, request, command):
+    computes = any(map(request.node.get_closest_marker, ("lint", "model")))
+    run_program(*["nice"] * computes, *(word.replace("BUILD", BUILD) for word in command.split()))
+
+
+def test_every_program_has_a_row():
+    found = {path for path in ROOT.glob("tests/**/*_test.py")
+             if path.relative_to(ROOT).parts[1] not in ("unit", "tidy")}
+    assert not found - {ROOT / command.split()[0] for _, _, command in PROGRAMS}
+
+
+@pytest.mark.asan
+def test_only_a_build_with_tests_has_seeded_bugs():
+    seeded = b"seeded bug: " in Path(BUILD, "engine/node/twinshored").read_bytes()
+    assert seeded == Path(BUILD, "tests/sim").exists()
+
+
+@pytest.mark.fuzz
+@pytest.mark.parametrize("name", sorted(path.stem for path in ROOT.glob("tests/fuzz/*_fuzz.c")))
+def test_fuzzer_runs_from_its_corpus(run_program, name, tmp_path):
+    if not Path(BUILD, "tests/fuzz", name).exists():
+        pytest.skip("needs a build with -Dfuzz=true")
+    shutil.copytree(ROOT / "tests/fuzz/corpus" / name, tmp_path / name)
+    run_program(f"{BUILD}/tests/fuzz/{name}", "-seed=1", "-max_total_time=5", "-timeout=10",
+                f"-artifact_prefix={BUILD}/{name}-", tmp_path / name)
