@@ -125,6 +125,7 @@ const char *frame_kind_name(enum frame_kind kind);
 #define REPL_FEATURE_XXH3 (1ull << 50) /* reads blocks with XXH3 checksums */
 #define REPL_FEATURE_XXH3_START (1ull << 51) /* lets groups start to use them */
 #define REPL_FEATURE_BLOCK_VERSION (1ull << 52) /* REPAIR_TOLD with the block's version */
+#define REPL_FEATURE_COPIES (1ull << 53) /* answers a search for the copies of a group */
 #define REPL_FEATURE_HOLDERS (1ull << 40) /* honors several holders of a volume */
 #define REPL_FEATURE_LABELS (1ull << 15) /* LABELS, record extensions, options for all volumes */
 

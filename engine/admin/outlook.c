@@ -337,10 +337,16 @@ static char *advice_suspended(struct arena *a, const struct outlook *o)
 	if (g->outlook.held)
 		return arena_text(a,
 				  "run 'twinshore store grow', trim volumes or delete snapshots");
+	if (g->outlook.forgotten && o->q->forgetful)
+		return arena_format(a,
+				    "to serve this copy again, run 'twinshore group adopt %s', which "
+				    "states the risk first; 'twinshore group delete %s --force' erases "
+				    "it, and it may be the only copy",
+				    g->name, g->name);
 	if (g->outlook.forgotten)
 		return arena_format(
 			a,
-			"start every site of the group; if one is permanently lost, run "
+			"start every site of the cluster; if one is permanently lost, run "
 			"'twinshore failover %s --to %s --without-quorum' on the site with the "
 			"newest data to see the data loss of a forced failover",
 			g->name, o->self);

@@ -581,6 +581,7 @@ static void fill_status(struct keeper *k)
 
 	s->ready = k->loaded;
 	s->forgot = k->went_back;
+	s->forgetful = fsm_is_forgetful(k->fsm);
 	keeper_list_lost(k, s);
 	s->leader = 0;
 	for (uint32_t i = 0; i < k->o.endpoint_count; i++) {

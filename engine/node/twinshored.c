@@ -202,13 +202,21 @@ static uint64_t store_memory_bytes(uint64_t memory_bytes)
 }
 
 /* A former standalone site of an earlier version knows its groups only from its authority file. */
-static void inherit_authority(const char *path)
+static int inherit_authority(const char *path)
 {
 	char from[CONFIG_PATH_BYTES + 32];
+	void *content;
+	int rc;
 
 	snprintf(from, sizeof(from), "%.*s.authority", (int)(strrchr(path, '.') - path), path);
-	if (access(path, F_OK) < 0 && errno == ENOENT)
-		(void)rename(from, path); /* usually there is none */
+	if (access(path, F_OK) == 0 || errno != ENOENT || file_is_blank(from))
+		return 0;
+	content = malloc(MEMBER_FILE_BYTES);
+	rc = content != NULL ? file_read(from, content, MEMBER_FILE_BYTES) : -ERR_NOMEM;
+	if (rc >= 0)
+		rc = file_replace(path, content, (uint32_t)rc);
+	free(content);
+	return rc;
 }
 
 /* The path is filled in even if its directory cannot be created. */
@@ -243,10 +251,10 @@ static int daemon_open_beside(struct daemon *d, const char *kind, bool inherit,
 				       .lock_wait_ms = URING_LOCK_WAIT_MS};
 	int rc = path_beside(&d->config, kind, path);
 
+	if (rc == 0 && inherit)
+		rc = inherit_authority(path);
 	if (rc < 0)
 		return rc;
-	if (inherit)
-		inherit_authority(path);
 	*ret_new = file_is_blank(path);
 	return uring_disk_open(d->loop, path, &o, ret_disk);
 }
@@ -354,6 +362,14 @@ void daemon_site_opts(struct daemon *d, const struct config *c, struct site_opts
 	o->own_format = d->own_format;
 }
 
+/* The file proves which groups have never been under a quorum (QUORUM R18). */
+static bool was_standalone(const struct config *c)
+{
+	char path[BESIDE_PATH_BYTES];
+
+	return path_beside(c, "authority", path) == 0 && !file_is_blank(path);
+}
+
 static int daemon_open_quorum(struct daemon *d)
 {
 	bool distant = d->config.site_count != 0 &&
@@ -361,7 +377,7 @@ static int daemon_open_quorum(struct daemon *d)
 	bool alone = !distant && !config_has_member(&d->config) && d->config.etcd_endpoint_count == 0;
 	int rc = daemon_open_beside(d, "taken", !alone, &d->own_disk, &d->own_format);
 
-	if (rc == 0 && alone)
+	if (rc == 0 && (alone || (!distant && was_standalone(&d->config))))
 		rc = daemon_open_beside(d, "authority", false, &d->alone_disk, &d->alone_format);
 	if (rc < 0)
 		log_error(&d->log.log, "node", "cannot open the group registry of store %s: %s",

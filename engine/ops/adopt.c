@@ -19,6 +19,7 @@
 #include "engine/ops/handler.h"
 #include "engine/ops/request.h"
 #include "engine/ops/request_role.h"
+#include "engine/ops/unregistered.h"
 
 #define ASSIGNED_ID_FIRST 32u /* below it, an id above those of the members is a distant site's */
 
@@ -27,7 +28,7 @@ static bool may_be_member(uint32_t site)
 	return site <= QUORUM_MEMBERS_MAX || site >= ASSIGNED_ID_FIRST;
 }
 
-/* No quorum can have made another site its primary. */
+/* No other site has to agree on the in-sync set. */
 static bool has_no_other_member(const struct vg_view *v)
 {
 	for (uint32_t i = 0; i < v->site_count; i++)
@@ -36,7 +37,7 @@ static bool has_no_other_member(const struct vg_view *v)
 	return true;
 }
 
-static bool needs_new_home(const struct group *g, const struct vg_view *own)
+static bool needs_new_home(struct group *g, const struct vg_view *own)
 {
 	const struct authority *a = g->c->site.authority;
 	const struct authority_status *status = authority_status(a);
@@ -49,7 +50,7 @@ static bool needs_new_home(const struct group *g, const struct vg_view *own)
 		return false;
 	return status->alone || /* its authority file is missing, or was restored from a backup */
 	       (authority_base_view(a, &g->uuid) == NULL && g->floor.cfg <= own->cfg &&
-		(status->forming || group_is_forgotten(g)));
+		(status->forming || group_is_forgotten(g)) && unregistered_may_register(g));
 }
 
 /* Track the store of each asynchronous replica, and follow it if its site id has changed. */

@@ -20,6 +20,8 @@ enum cluster_message {
 	CLUSTER_OTHERS = 16,
 	CLUSTER_SUMMARY_ASK,
 	CLUSTER_SUMMARY_ANSWER,
+	CLUSTER_COPY_ASK = 32,
+	CLUSTER_COPY_ANSWER,
 };
 
 enum admission {
@@ -55,6 +57,7 @@ struct cluster_state {
 	uint64_t link_changes;
 	struct admitted_copy admitted[PLAN_COPIES_AT_ONCE];
 	struct summary_table *summaries; /* cluster_summary.c; NULL while unused */
+	struct copy_searches *searches;	 /* copy_search.c; the same */
 	/* cluster_control.c */
 	bool attention; /* some group may need a step */
 	struct mono_ns pass_at, stepped_at, reports_until;

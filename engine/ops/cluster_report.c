@@ -18,6 +18,7 @@
 #include "engine/base/size.h"
 #include "engine/ops/cluster.h"
 #include "engine/ops/cluster_summary.h"
+#include "engine/ops/copy_search.h"
 #include "engine/state/move_record.h"
 #include "engine/store/admission.h"
 #include "proto/repl.h"
@@ -281,6 +282,10 @@ void cluster_receive(struct conductor *c, const struct link_msg *m)
 		summary_asked(c, m, &in);
 	else if (type == CLUSTER_SUMMARY_ANSWER)
 		summary_answered(c, m, &in);
+	else if (type == CLUSTER_COPY_ASK)
+		copy_search_asked(c, m, &in);
+	else if (type == CLUSTER_COPY_ANSWER)
+		copy_search_answered(c, m, &in);
 }
 
 static void greet_new_sessions(struct conductor *c)

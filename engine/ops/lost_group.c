@@ -18,6 +18,7 @@
 #include "engine/base/err.h"
 #include "engine/ops/cluster.h"
 #include "engine/ops/handler.h"
+#include "engine/ops/unregistered.h"
 #include "engine/quorum/fsm.h"
 
 #define RECONNECT_S 5U
@@ -222,8 +223,9 @@ bool command_group_delete_lost(struct conductor_request *r, const Adm__GroupDele
 	return true;
 }
 
-void lost_group_status(const struct group *g, struct group_status *s)
+void lost_group_status(struct group *g, struct group_status *s)
 {
+	unregistered_status(g, s);
 	s->outlook.superseded = namesake_is_superseded(g);
 	if (s->outlook.superseded) {
 		snprintf(s->reason, sizeof(s->reason),

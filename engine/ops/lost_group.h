@@ -13,6 +13,6 @@ MUST_CHECK int lost_group_delete(struct conductor_request *r, struct group *g);
 bool lost_group_is_unreachable(struct conductor *c, const struct vg_view *v, char *text,
 			       size_t bytes);
 /* Name the loss in an otherwise complete status. */
-void lost_group_status(const struct group *g, struct group_status *s);
+void lost_group_status(struct group *g, struct group_status *s);
 
 #endif

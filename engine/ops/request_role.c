@@ -340,7 +340,7 @@ static int request_failover(struct conductor_request *r)
 		return request_fail(
 			r, -ERR_INVALID,
 			"the quorum was recreated without group %s; its last primary, %s, will "
-			"register it automatically when every synchronous site is reachable; if "
+			"register it automatically when every site is reachable; if "
 			"one is permanently lost, add --without-quorum",
 			g->name, conductor_site_name(c, g->view.primary));
 	if (tenure_check_failover(r, g) < 0)

@@ -8,8 +8,10 @@
 #include "engine/base/err.h"
 #include "engine/ops/adopt.h"
 #include "engine/ops/cluster_summary.h"
+#include "engine/ops/copy_search.h"
 #include "engine/ops/private.h"
 #include "engine/ops/relay.h"
+#include "engine/ops/unregistered.h"
 #include <stdlib.h>
 
 static int jobs_open(struct conductor *c)
@@ -24,6 +26,7 @@ static int jobs_open(struct conductor *c)
 static void jobs_free(struct conductor *c)
 {
 	summary_free_all(c);
+	copy_search_free_all(c);
 	free(c->cluster);
 	free(c->scrubs);
 	verifies_free(c);
@@ -35,6 +38,7 @@ static void jobs_progress(struct conductor *c)
 	verifies_progress(c);
 	cluster_progress(c);
 	summary_progress(c);
+	copy_search_progress(c);
 }
 
 static bool jobs_are_idle(const struct conductor *c)
@@ -84,6 +88,7 @@ const struct ops_upcalls *ops_upcalls(void)
 		.receive = receive,
 		.has_request = has_request,
 		.adopt = adopt_progress,
+		.may_register = unregistered_may_register,
 		.sweep = sweep_progress,
 		.note_changes = group_note_changes,
 		.serving_changed = serving_changed,

@@ -90,6 +90,7 @@ struct authority_status {
 	bool foreign; /* an etcd cluster holds it: members are its endpoints, and none is a site */
 	int rc;	      /* 0, or why it has stopped for good (-ERR_CORRUPT, -ERR_IO, ...) */
 	bool forming; /* waiting for every member, all empty */
+	bool forgetful; /* the quorum may no longer list every group that it has deleted */
 	bool has_quorum; /* a leader is known and was heard within its election timeout */
 	uint32_t self;	 /* our site id */
 	uint32_t leader; /* 0: none known */
@@ -249,6 +250,12 @@ MUST_CHECK int authority_own_open(struct authority *a, struct disk *disk,
 				  const struct authority_alone_opts *opts);
 int authority_own_rc(const struct authority *a); /* why that file cannot be used */
 const struct vg_view *authority_own_view(const struct authority *a, const struct uuid *vg);
+/*
+ * The views that this site made when it was standalone.  `former` is a loaded authority of that
+ * file, which is never changed again and outlives `a` and its mirrors.
+ */
+void authority_set_standalone(struct authority *a, const struct authority *former);
+const struct vg_view *authority_standalone_view(const struct authority *a, const struct uuid *vg);
 /* Every view of that file, tombstones too: index 0.., NULL at the end. */
 const struct vg_view *authority_own_at(const struct authority *a, uint32_t index);
 /* The current view of the group that this site's own file knows by that name, or NULL. */

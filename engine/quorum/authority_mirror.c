@@ -84,6 +84,7 @@ void mirror_renew(struct authority *a, uint64_t mark)
 static void copy_state(struct authority *a, const struct authority *from, bool views)
 {
 	a->status = from->status;
+	a->standalone = from->standalone;
 	if (heads_version(a->heads) != heads_version(from->heads))
 		heads_copy(a->heads, from->heads);
 	if (views) {

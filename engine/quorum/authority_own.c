@@ -48,6 +48,20 @@ const struct vg_view *authority_own_view(const struct authority *a, const struct
 	return a->own != NULL ? authority_view(a->own, vg) : NULL;
 }
 
+void authority_set_standalone(struct authority *a, const struct authority *former)
+{
+	if (a->standalone != NULL)
+		return;
+	a->standalone = former->fsm;
+	a->version++;
+	authority_changed(a);
+}
+
+const struct vg_view *authority_standalone_view(const struct authority *a, const struct uuid *vg)
+{
+	return a->standalone != NULL ? fsm_find(a->standalone, vg) : NULL;
+}
+
 const struct vg_view *authority_own_at(const struct authority *a, uint32_t index)
 {
 	return a->own != NULL ? authority_view_at(a->own, index) : NULL;

@@ -40,6 +40,7 @@ struct authority {
 		uint64_t version;
 		uint32_t index, position;
 	} own_cursor;		  /* the last result of own_only_at */
+	const struct fsm *standalone; /* borrowed and constant; NULL: none */
 	struct authority *parent; /* whose `own` this is */
 };
 

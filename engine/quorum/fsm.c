@@ -532,6 +532,11 @@ bool fsm_was_deleted(const struct fsm *f, const struct uuid *vg)
 	return false;
 }
 
+bool fsm_is_forgetful(const struct fsm *f)
+{
+	return !uuid_is_nil(&f->deleted[DELETED_MAX - 1]);
+}
+
 uint32_t fsm_deleted(const struct fsm *f, struct vg_view ret[FSM_DELETED_MAX])
 {
 	uint32_t count = 0;

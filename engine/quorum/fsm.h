@@ -86,6 +86,8 @@ int fsm_view_encode(const struct vg_view *v, uint8_t out[FSM_VIEW_BYTES_MAX]);
 MUST_CHECK int fsm_view_decode(const void *data, uint32_t bytes, struct vg_view *ret);
 /* Among the last deleted ones (F5). */
 bool fsm_was_deleted(const struct fsm *f, const struct uuid *vg);
+/* That list is full, so an earlier deletion may have left it. */
+bool fsm_is_forgetful(const struct fsm *f);
 /* They, for a mirror: those that are not there again, each with VG_FLAG_DELETED; how many. */
 #define FSM_DELETED_MAX 64u
 uint32_t fsm_deleted(const struct fsm *f, struct vg_view ret[FSM_DELETED_MAX]);

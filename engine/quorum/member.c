@@ -447,6 +447,7 @@ void member_fill_status(const struct member *m, struct authority_status *ret)
 	memset(ret, 0, sizeof(*ret));
 	ret->ready = m->state == MEMBER_RUNNING;
 	ret->forming = m->state == MEMBER_FORMING;
+	ret->forgetful = fsm_is_forgetful(m->fsm);
 	ret->rc = m->rc;
 	ret->self = m->site != 0 ? m->site : member_public_id(m, m->self);
 	ret->generation = m->meta.generation;

@@ -8,6 +8,7 @@
  *              FG2 It is given back by the site that opened the newest epoch which any sync site's journal knows: that one has all
  *                  that was acknowledged.  Each sync site must be connected and say what it has; one that is away, has another
  *                  disk, or does not know the group, may have been primary later, or may know that it was deleted.
+ *                  The other sites of the cluster must have nothing later either (R18).
  *              FG3 What is given back is above every floor (J10) and every memory, or somebody could not follow it.
  *              FG4 Only this site is in the in-sync set then, and the others come back to it by R6; but a primary that
  *                  serves at this moment goes on as it is.
@@ -193,9 +194,9 @@ void forgotten_progress(struct group *g)
 		return;
 	g->gossip->taken_next.v = now + SEC_NS;
 	forgotten_tell(g, &v, &st);
-	if (st.epoch.site != c->o.site ||
+	if (st.epoch.site != c->o.site || vg_site_index(&v, c->o.site) < 0 ||
 	    authority_older(c->site.authority, VG_ADOPT_VERSION) != NULL ||
-	    (forgotten_missing(g, &v, st.epoch.number) >= 0 &&
+	    ((!c->o.ops->may_register(g) || forgotten_missing(g, &v, st.epoch.number) >= 0) &&
 	     !SEEDED_BUG(c->o.mutant, RULES_MUTANT_GIVE_UNASKED)))
 		return;
 	v.cfg++;

@@ -23,7 +23,7 @@
 #include "engine/quorum/authority.h"
 #include "engine/site/shard_state.h"
 
-enum stop_step { STOP_SHARDS, STOP_NBD, STOP_ACCEPTOR, STOP_AUTHORITY, STOP_DONE };
+enum stop_step { STOP_SHARDS, STOP_NBD, STOP_ACCEPTOR, STOP_AUTHORITY, STOP_FORMER, STOP_DONE };
 
 struct site {
 	struct op op;
@@ -34,11 +34,12 @@ struct site {
 	enum stop_step stop_step;
 	int rc;
 	struct authority *authority;
+	struct authority *former; /* of a quorum member that once was standalone; only read */
 	struct nbd_server *nbd;
 	struct acceptor *acceptor;
 	struct completion done, nbd_replaced;
 	struct completion *stop_done;
-	struct authority_watch watch;
+	struct authority_watch watch, former_watch;
 };
 
 static void site_step(struct op *op);
@@ -97,6 +98,22 @@ static int site_open_authority(struct site *s)
 		       : rc;
 }
 
+static int site_open_former(struct site *s)
+{
+	const struct authority_alone_opts opts = {.site_name = s->o.name};
+	int rc;
+
+	if (s->o.inbox == NULL || s->o.alone_disk == NULL)
+		return 0;
+	rc = authority_alone_open(s->env, s->o.alone_disk, &opts, &s->former);
+	if (rc < 0)
+		return rc;
+	s->former_watch.op = &s->op;
+	list_link_init(&s->former_watch.link);
+	authority_watch_attach(s->former, &s->former_watch);
+	return 0;
+}
+
 static int site_open_acceptor(struct site *s, const struct site_opts *o)
 {
 	if (s->acceptor != NULL || o->replication_listen == NULL)
@@ -131,6 +148,8 @@ static void site_serve(struct site *s)
 		what = "opening the quorum state";
 		rc = site_open_authority(s);
 	}
+	if (rc == 0)
+		rc = site_open_former(s);
 	if (rc == 0) {
 		what = "listening for peers at ";
 		which = s->o.replication_listen;
@@ -175,6 +194,10 @@ static void site_stop_next(struct site *s)
 		authority_watch_detach(s->authority, &s->watch);
 	if (step == STOP_AUTHORITY && s->authority != NULL)
 		authority_stop(s->authority, await(s));
+	if (step == STOP_FORMER && s->former != NULL) {
+		authority_watch_detach(s->former, &s->former_watch);
+		authority_stop(s->former, await(s));
+	}
 	if (step == STOP_DONE)
 		completion_fire(s->stop_done, 0);
 }
@@ -185,6 +208,8 @@ static void site_step(struct op *op)
 
 	while (s->stop_done != NULL && s->state != SITE_STOPPED && op->waits == 0)
 		site_stop_next(s);
+	if (s->state == SITE_SERVING && s->former != NULL && authority_status(s->former)->ready)
+		authority_set_standalone(s->authority, s->former);
 	if (s->state == SITE_OPENING && op->waits == 0)
 		site_serve(s);
 	else if (s->state == SITE_SERVING && authority_status(s->authority)->rc < 0) /* N3 */
@@ -280,6 +305,7 @@ void site_close(struct site **sp)
 	if (s->state == SITE_STOPPED)
 		authority_close(&s->authority);
 	authority_discard(&s->authority);
+	authority_discard(&s->former);
 	acceptor_free(s->acceptor);
 	op_unqueue(&s->op);
 	free(s);

@@ -48,7 +48,7 @@ struct site_opts {
 	bool keep_crc32c;		/* no group may start to use XXH3 */
 	struct mailbox *inbox, *outbox; /* to and from the quorum member; NULL: a site alone */
 	struct disk *
-		alone_disk; /* site alone: the authority's file; NULL with inbox NULL: a distant site */
+		alone_disk; /* of a standalone site, or of a former one; NULL with inbox NULL: a distant site */
 	bool alone_format; /* it was just made */
 	struct disk *
 		own_disk; /* others: for groups taken without the quorum; NULL: not possible here */

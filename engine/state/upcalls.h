@@ -29,6 +29,7 @@ struct ops_upcalls {
 	bool (*jobs_are_idle)(const struct conductor *c);
 	void (*receive)(struct conductor *c, const struct link_msg *m);
 	bool (*adopt)(struct group *g);		    /* true while its view is being replaced */
+	bool (*may_register)(struct group *g);	    /* rule R18 */
 	bool (*has_request)(const struct group *g); /* a command for it is under way */
 	/* For engine/group. */
 	void (*sweep)(struct group *g);

@@ -1,0 +1,139 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Groups that this site remembers and the quorum does not know.
+ *
+ * Two paths register such a group without a command: adopt.c for one that has no other member, and
+ * shard/forgotten.c for the rest.  Both ask here first.  We gather the facts from the quorum and
+ * from a search of the cluster, and quorum/registration.c decides (R18).
+ */
+#include "engine/ops/unregistered.h"
+
+#include <stdio.h>
+
+#include "engine/ops/copy_search.h"
+#include "engine/quorum/registration.h"
+#include "proto/repl.h"
+
+#define CONNECT_NS (3 * SEC_NS) /* that a former standalone site waits for the others */
+
+/* A distant site becomes primary only with an epoch that outranks any registration. */
+static uint32_t silent_site(const struct group *g, const struct copy_reports *reports)
+{
+	const struct conductor *c = g->c;
+
+	for (const struct peer_site *s = c->peers; s < c->peers + c->peer_count; s++) {
+		if (conductor_site_is_distant(c, s->site))
+			continue;
+		if (!peer_is_connected(s))
+			return s->site;
+		if ((s->features & REPL_FEATURE_COPIES) == 0
+			    ? !forgotten_is_said(g, s->site)
+			    : reports != NULL && copy_report_of(reports, s->site) == NULL)
+			return s->site;
+	}
+	return 0;
+}
+
+static void take_reports(struct group *g, const struct vg_view *own,
+			 const struct copy_reports *reports, struct registration_facts *f)
+{
+	const struct replica_status local = group_local_status(g);
+	const struct copy_report *newest = copy_report_newest(reports);
+
+	f->asked = true;
+	f->silent = silent_site(g, reports);
+	for (const struct copy_report *r = reports->of; r < reports->of + reports->count; r++) {
+		if ((r->flags & COPY_EXCLUDES) != 0 && r->cfg > own->cfg && r->cfg > g->floor.cfg)
+			f->newer = r->site;
+		if ((r->flags & COPY_DELETED) != 0)
+			f->deleted = r->site;
+		if ((r->flags & COPY_NAMESAKE) != 0)
+			f->namesake = r->site;
+		/* The list of sites here may be as old as the view. */
+		if (r->highest_site != g->c->o.site && !conductor_site_is_distant(g->c, r->site) &&
+		    conductor_peer(g->c, r->highest_site) == NULL)
+			f->silent = r->highest_site;
+	}
+	if (newest != NULL && copy_is_newer(newest, &local))
+		f->newer = newest->site;
+}
+
+static struct registration_facts gather(struct group *g)
+{
+	struct conductor *c = g->c;
+	const struct vg_view *own = authority_own_view(c->site.authority, &g->uuid);
+	const struct vg_view *former = authority_standalone_view(c->site.authority, &g->uuid);
+	struct registration_facts f = {
+		.standalone =
+			former != NULL && own->cfg <= former->cfg && g->floor.cfg <= former->cfg,
+		.confirmed = group_is_forgotten(g),
+		.forgetful = authority_status(c->site.authority)->forgetful,
+		.silent = silent_site(g, NULL),
+		.mutant = c->o.mutant,
+	};
+	const struct copy_reports *reports;
+
+	if (registration_decide(&f) != REGISTRATION_PENDING || (!f.standalone && !f.confirmed) ||
+	    (f.silent != 0 && clock_now(c->env->clock).v < c->boot.v + CONNECT_NS))
+		return f;
+	reports = copy_search(c, &g->uuid, own->name, c->boot);
+	if (reports != NULL)
+		take_reports(g, own, reports, &f);
+	return f;
+}
+
+bool unregistered_may_register(struct group *g)
+{
+	const struct registration_facts f = gather(g);
+
+	return registration_decide(&f) == REGISTRATION_ALLOWED;
+}
+
+static void describe_silence(struct conductor *c, uint32_t site, struct group_status *s)
+{
+	const struct peer_site *peer = conductor_peer(c, site);
+
+	snprintf(s->reason, sizeof(s->reason),
+		 "the quorum was recreated without this group: waiting for the state of %s%s",
+		 peer != NULL ? conductor_site_name(c, site) : "a site that is not listed here",
+		 peer == NULL || !peer_is_connected(peer) ? ""
+		 : (peer->features & REPL_FEATURE_COPIES) == 0
+			 ? ", which must be upgraded first"
+			 : ", one of whose stores is not open");
+}
+
+void unregistered_status(struct group *g, struct group_status *s)
+{
+	struct registration_facts f;
+
+	if (!group_is_forgotten(g) || s->state != GROUP_SUSPENDED)
+		return;
+	f = gather(g);
+	switch (registration_decide(&f)) {
+	case REGISTRATION_SITE_SILENT:
+		describe_silence(g->c, f.silent, s);
+		break;
+	case REGISTRATION_OUTDATED:
+		snprintf(s->reason, sizeof(s->reason),
+			 "the quorum was recreated without this group, and %s has a later state of "
+			 "it than this site",
+			 conductor_site_name(g->c, f.newer));
+		break;
+	case REGISTRATION_MAYBE_DELETED:
+		snprintf(
+			s->reason, sizeof(s->reason),
+			"the quorum does not know this group, which may have been deleted while this "
+			"site was unreachable; its data is kept here, but is not served");
+		break;
+	case REGISTRATION_NAME_CONTESTED:
+		snprintf(
+			s->reason, sizeof(s->reason),
+			"the quorum was recreated without this group, and %s has another group with "
+			"the same name; promote the one that you need",
+			conductor_site_name(g->c, f.namesake));
+		break;
+	case REGISTRATION_ALLOWED:
+	case REGISTRATION_PENDING:
+		break;
+	}
+}

@@ -1,0 +1,127 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A site never serves an old copy just because the quorum does not know the group (rule R18)."""
+import shutil
+
+import pytest
+
+from cluster import serves, wait_for
+from machine_image import readmit, restore_image, take_image
+from pool import Pool
+
+
+def one_copy(c, group="pg"):
+    c.add(group, "--copies", "1", "--primary", "east")
+    c.do_io("east", "write -P 1 0 64k", volume=f"{group}/db")
+
+
+def image_of_east(c):
+    c.restart("east")  # the site's own file has the group by now
+    c.wait_serving("east")
+    c.stop("east")
+    image = take_image(c, "east")
+    c.resume("east")
+    c.wait_serving("east")
+    return image
+
+
+def move_away(c):
+    c.ctl("east", "group", "move", "pg", "--to", "north", "--wait", timeout=120)
+    c.wait_serving("north")
+    c.do_io("north", "write -P 2 0 64k")
+
+
+def lose_quorum_state(c):
+    for site in c.sites:
+        c.kill(site)
+        shutil.rmtree(c.path(site, "quorum"), ignore_errors=True)
+
+
+def held_back(c, site, cause):
+    def check():
+        g = c.group(site)
+        assert not serves(g), f"{site} serves its old copy"
+        return cause in g["reason"]
+    wait_for(f"{site} says: {cause}", 90, check)
+
+
+@pytest.mark.parametrize("version", [None, pytest.param("8049b25", marks=pytest.mark.full)])
+def test_a_restored_voter_does_not_serve_a_group_that_has_moved(version):
+    with Pool(stores=2, tls=True, builds=version and {"east": version}) as c:
+        one_copy(c)
+        image = image_of_east(c)
+        move_away(c)
+        restore_image(c, "east", image)
+        c.builds.clear()
+        for _ in range(2):
+            c.kill("east")
+            c.resume("east")
+            assert c.run("east", "--timeout", "4s", "snapshot", "create", "pg")[0] != 0
+            assert not serves(c.group("east"))
+        readmit(c, "east", at="west")
+        c.wait_released("east", "pg")
+        c.do_io("north", "read -P 2 0 64k")
+
+
+def test_a_recreated_quorum_waits_for_every_site_and_takes_the_newest_copy():
+    with Pool(stores=2, tls=True, sites=("east", "west", "north"), quorum=("east", "west", "witness")) as c:
+        one_copy(c)
+        one_copy(c, "stays")
+        image = image_of_east(c)
+        move_away(c)
+        c.restart("north")
+        c.wait_serving("north")
+        restore_image(c, "east", image)
+        lose_quorum_state(c)
+        c.kill("witness")
+        shutil.rmtree(c.path("witness", "quorum"))
+        for member in c.members:
+            c.start(member)
+        held_back(c, "east", "waiting for the state of north")
+        c.resume("north")
+        c.wait_serving("north", seconds=90)
+        c.do_io("north", "read -P 2 0 64k")
+        c.wait_serving("east", "stays", seconds=90)
+        c.do_io("east", "read -P 1 0 64k", volume="stays/db")
+        c.wait_released("east", "pg")
+
+
+@pytest.mark.full
+def test_a_restored_primary_does_not_outrank_its_peer_in_the_same_epoch():
+    with Pool() as c:
+        c.add("pg", "--sync", "west")
+        c.do_io("east", "write -P 1 0 64k")
+        c.ctl("east", "scrub", "pg", "--wait")
+        c.freeze("east")
+        image = take_image(c, "east")
+        c.thaw("east")
+        c.settled()
+        c.do_io(c.sites_of("pg")[0], "write -P 2 0 64k", "write -P 2 0 64k")
+        c.stop("north")
+        c.stop("west")
+        restore_image(c, "east", image)
+        lose_quorum_state(c)
+        for site in c.sites:
+            c.start(site)
+        held_back(c, "east", "west has a later state")
+        c.ctl("west", "failover", "pg", "--to", "west", "--without-quorum", "--accept-loss", "unknown", "--fenced", "east")
+        c.do_io("west", "read -P 2 0 64k")
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("etcd", [False, True])
+def test_a_group_deleted_as_lost_is_not_served_after_the_quorum_has_forgotten_that(etcd):
+    with Pool(etcd=etcd) as c:
+        one_copy(c)
+        image_of_east(c)
+        c.kill("east")
+        wait_for("pg is deleted", 60, lambda: c.run("west", "group", "delete", "pg", "--lost", "--force")[0] == 0)
+        for _ in range(140 if etcd else 290):  # until the log is compacted, or etcd's record is removed
+            c.ctl("west", "group", "create", "other")
+            c.ctl("west", "group", "delete", "other")
+        for site in ("west", "north"):
+            c.restart(site)
+        c.resume("east")
+        held_back(c, "east", "may have been deleted")
+        assert "pg" not in [g["name"] for g in c.ctl("west", "status", "--cluster")["groups"]]
+        c.ctl("east", "group", "adopt", "pg", "--force")
+        c.do_io("east", "read -P 1 0 64k")
