@@ -106,8 +106,9 @@ void unregistered_status(struct group *g, struct group_status *s)
 {
 	struct registration_facts f;
 
-	if (!group_is_forgotten(g) || s->state != GROUP_SUSPENDED)
+	if (!group_is_forgotten(g) || (s->state != GROUP_SUSPENDED && s->state != GROUP_STARTING))
 		return;
+	s->state = GROUP_SUSPENDED; /* also if the site's own file is behind the floor */
 	f = gather(g);
 	switch (registration_decide(&f)) {
 	case REGISTRATION_SITE_SILENT:

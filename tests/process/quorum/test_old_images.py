@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A site never serves an old copy just because the quorum does not know the group (rule R18)."""
 import shutil
+import time
 
 import pytest
 
@@ -14,9 +15,13 @@ def one_copy(c, group="pg"):
     c.do_io("east", "write -P 1 0 64k", volume=f"{group}/db")
 
 
+def let_views_be_saved():
+    """Sites copy the views to their own files in the background, and report nothing about it."""
+    time.sleep(1)
+
+
 def image_of_east(c):
-    c.restart("east")  # the site's own file has the group by now
-    c.wait_serving("east")
+    let_views_be_saved()
     c.stop("east")
     image = take_image(c, "east")
     c.resume("east")
@@ -68,8 +73,7 @@ def test_a_recreated_quorum_waits_for_every_site_and_takes_the_newest_copy():
         one_copy(c, "stays")
         image = image_of_east(c)
         move_away(c)
-        c.restart("north")
-        c.wait_serving("north")
+        let_views_be_saved()
         restore_image(c, "east", image)
         lose_quorum_state(c)
         c.kill("witness")
@@ -90,7 +94,7 @@ def test_a_restored_primary_does_not_outrank_its_peer_in_the_same_epoch():
     with Pool() as c:
         c.add("pg", "--sync", "west")
         c.do_io("east", "write -P 1 0 64k")
-        c.ctl("east", "scrub", "pg", "--wait")
+        let_views_be_saved()
         c.freeze("east")
         image = take_image(c, "east")
         c.thaw("east")
