@@ -323,6 +323,8 @@ _Static_assert(offsetof(struct disk_group, epochs) == 256, "group page");
 #define VOLUMES_PER_PAGE 21u
 #define VOLUME_GROUP_NONE UINT32_MAX
 #define DISK_VOLUME_MERGED 256u /* flag: the map has nothing left to merge */
+#define DISK_STAMPS_RECORDED 1u /* earlier versions write no floor */
+#define DISK_STAMPS_UNVERIFIED 2u /* an earlier version's resync may have left wrong blocks */
 struct disk_volume {
 	uint32_t group; /* index in the group table; VOLUME_GROUP_NONE: a tree being discarded */
 	uint32_t slot;
@@ -339,7 +341,7 @@ struct disk_volume {
 	uint32_t iops, options; /* volume_options.h */
 	uint64_t bandwidth;
 	uint64_t deleted_lsn; /* end of the record that deleted it; 0: unknown */
-	uint8_t zero[8];
+	uint64_t stamp_floor; /* the replica's, an LSN, with the DISK_STAMPS flags in its low bits */
 	uint64_t reserved_blocks, owned_blocks;
 };
 _Static_assert(sizeof(struct disk_volume) == 192, "volume entry");

@@ -91,6 +91,9 @@ enum store_mutant {
 	STORE_MUTANT_DISCARD_EARLY,    /* space is discarded while a checkpoint or record refers to it */
 	STORE_MUTANT_DISCARD_UNFENCED, /* space is written while its discard is in flight */
 	STORE_MUTANT_REPAIR_FREED,     /* a page is repaired from the cached image of a freed one */
+	STORE_MUTANT_NO_STAMP_FLOOR,   /* the stamps that a resync leaves are trusted */
+	STORE_MUTANT_UNREADABLE_ZEROES, /* a copy gets zeroes for an unreadable block */
+	STORE_MUTANT_PLACEHOLDER_WINS, /* a placeholder replaces a good copy of its block */
 };
 
 /*

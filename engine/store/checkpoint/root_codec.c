@@ -141,6 +141,7 @@ void root_volume_encode(const struct volume_root *v, uint32_t group, struct disk
 	d->root_digest = v->root_digest;
 	d->depth = v->depth;
 	d->deleted_lsn = v->deleted_lsn.v;
+	d->stamp_floor = v->stamp_floor;
 	d->flags |= v->usage.merged ? DISK_VOLUME_MERGED : 0;
 	d->reserved_blocks = v->usage.reserved_blocks;
 	d->owned_blocks = v->usage.owned_blocks;
@@ -171,6 +172,7 @@ int root_volume_decode(const struct disk_volume *d, uint64_t disk_bytes, struct 
 	ret->root_digest = d->root_digest;
 	ret->depth = d->depth;
 	ret->deleted_lsn.v = d->deleted_lsn;
+	ret->stamp_floor = d->stamp_floor;
 	ret->usage = (struct map_usage){d->reserved_blocks, d->owned_blocks,
 					(d->flags & DISK_VOLUME_MERGED) != 0};
 	ret->volume.options = (struct volume_options){

@@ -21,6 +21,7 @@ struct volume_root {
 	uint64_t root_digest; /* logical digest */
 	uint32_t depth;
 	struct lsn deleted_lsn; /* of a deleted volume; 0: unknown */
+	uint64_t stamp_floor;	/* as in struct disk_volume */
 	struct map_usage usage;
 };
 

@@ -325,6 +325,7 @@ static int leaf_apply(struct import_share *sh)
 
 	sh->unwritten |= rc == -ERR_AGAIN;
 	if (rc == 0) {
+		sh->im->r->stage_since.v = 0; /* a resumed copy cannot rely on the donor's stamps */
 		donor_promote(sh->im->r, &sh->donor.id);
 		sh->search.next = sh->search.count;
 		sh->unwritten = false;

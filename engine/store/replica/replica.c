@@ -201,6 +201,7 @@ void replica_set_staging(struct replica *r, bool staging)
 {
 	replica_activate(r);
 	r->staging = staging;
+	stamps_raise_floor(r, r->commit);
 }
 
 struct record_pool *replica_records(struct replica *r)

@@ -9,6 +9,7 @@
  *              CM2 A child is left out of `changed` only if every write to a block below it, by fold or
  *                  by import, carried an LSN below `since`: entries keep the newest one, removed children's
  *                  too.  A child that is only in memory, or above the tree's root, counts as changed.
+ *                  So does everything if `since` is below the replica's stamp floor (state/stamps.c).
  *              CM3 Checksums of blocks are of what is committed: index before map, all of one moment.
  * States.      FILL <-> (wait: a page) -> done.
  * Limits.      A read job each (replica_read_job.c); ATTEMPTS_MAX pages waited for.
@@ -61,7 +62,7 @@ static int page_fill(struct replica_page *q, struct map **ret_map)
 	int rc = volume_map(q->r, q->snapshot, q->volume, ret_map);
 
 	if (rc == 0)
-		rc = map_page(*ret_map, q->level, q->index, q->since, &page);
+		rc = map_page(*ret_map, q->level, q->index, stamps_since(q->r, q->since), &page);
 	if (rc < 0)
 		return rc;
 	q->present = page.present;
@@ -142,7 +143,7 @@ static int sums_fill(struct replica_sums *q, struct map **ret_map)
 		sums_block(q, i, p.kind == PLACE_HOME, p.crc);
 	}
 	for (uint32_t c = 0; leaf != NULL && c < LEAF_CHUNKS; c++)
-		if (leaf_newest(leaf, c).v >= q->since.v)
+		if (leaf_newest(leaf, c).v >= stamps_since(q->r, q->since).v)
 			q->changed |= 1u << c;
 	if (leaf != NULL)
 		leaf_unpin(leaf);

@@ -264,6 +264,7 @@ static int build(struct replica_maker *m, const struct replica *from)
 {
 	struct replica_spec spec = {.group = m->group, .name = m->name, .staging = m->spec != NULL};
 	const struct replica_stage_spec *stage = m->spec;
+	const struct replica *visible = replica_find(m->s, &m->group);
 	struct lsn begin = stage != NULL ? stage->begin : (struct lsn){0};
 	struct journal_opts opts;
 	struct replica *r;
@@ -284,13 +285,15 @@ static int build(struct replica_maker *m, const struct replica *from)
 		r->epoch_count = stage->epoch_count;
 		r->content_generation = stage->content_generation;
 		r->last_forced_epoch = stage->last_forced_epoch;
+		r->stamps.unverified = visible != NULL && visible->stamps.unverified;
 		r->stage_aside = stage->aside;
 		rc = stage_volumes(r, stage, from);
 		r->stage_since = from == NULL ? (struct lsn){0} : lsn_min(stage->since, begin);
 	}
 	if (from != NULL)
 		r->stage_since =
-			lsn_min(r->stage_since, from->staging ? from->stage_since : from->fold);
+			stamps_since(from, lsn_min(r->stage_since,
+						   from->staging ? from->stage_since : from->fold));
 	if (from != NULL && from->staging) {
 		r->stage_mark = from->stage_mark;
 		r->stage_progress = from->stage_progress;

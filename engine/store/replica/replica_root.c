@@ -77,6 +77,8 @@ int replica_from_root(struct store *s, const struct replica_root *root, struct r
 	r->fold = r->commit = root->fold;
 	r->recover_commit = lsn_max(root->fold, root->commit);
 	r->snaps.applied = root->commit;
+	if (root->volume_count > 0)
+		stamps_load(r, root->volumes[0].stamp_floor, root->commit);
 	r->newest_destaged = r->recover_commit;
 	if ((root->flags & REPLICA_FLAG_XXH3) != 0)
 		replica_note_checksum(r, CHECKSUM_XXH3);
@@ -242,6 +244,7 @@ int replica_to_root(struct replica *r, struct lsn fold, struct replica_root *ret
 			map_root_get(v->map, &ret_root->volumes[n]);
 		ret_root->volumes[n].volume = v->v;
 		ret_root->volumes[n].deleted_lsn = v->deleted_lsn;
+		ret_root->volumes[n].stamp_floor = stamps_encode(r);
 		ret_root->volumes[n].volume.used_bytes =
 			v->map != NULL ? map_used_bytes(v->map) : 0;
 		n++;

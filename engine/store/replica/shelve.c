@@ -78,6 +78,7 @@ static int shelve(struct store *s, const struct uuid *group)
 	snap->listed = snap->pinned = true;
 	replica_note_checksum(r, staging->checksum);
 	snapshot_link(r, snap);
+	stamps_raise_floor(r, snap->lsn);
 	memset(&r->snaps.awaited, 0, sizeof(r->snaps.awaited));
 	(void)replica_stage_drop(s, group);
 	return 0;

@@ -42,7 +42,7 @@ static struct lsn last_write(struct replica *r, uint32_t volume, uint64_t block)
 		lsn = lsn_min(lsn, leaf_newest(leaf, block % LEAF_BLOCKS / CHUNK_BLOCKS));
 		leaf_unpin(leaf);
 	}
-	return lsn;
+	return stamps_last_write(r, lsn);
 }
 
 struct block_version replica_block_version(struct replica *r, uint32_t volume, uint64_t block)

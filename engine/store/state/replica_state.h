@@ -15,6 +15,7 @@
 #include "engine/store/state/ledger.h"
 #include "engine/store/state/read_pool.h"
 #include "engine/store/state/snapshot_store.h"
+#include "engine/store/state/stamps.h"
 #include "engine/store/state/sweep.h"
 #include "engine/store/state/watermark_state.h"
 #include "engine/store/map/map.h"
@@ -173,6 +174,7 @@ struct replica {
 	struct mono_ns commit_time;
 	struct wall_ns commit_wall; /* of the newest committed record; 0: not known */
 	uint64_t content_generation, last_forced_epoch;
+	struct replica_stamps stamps;
 	bool pin_broken[REPLICA_PINS];
 	bool was_full; /* an append was refused since space was freed last */
 

@@ -147,6 +147,46 @@ START_TEST(it_begins_with_the_own_content_and_leaves_it_alone)
 END_TEST
 
 /* A crash in the middle of it costs nothing of the visible replica, wherever it comes. */
+/* Whether a chunk that a resync left alone counts as changed before its end, and after it. */
+static void changed_around_a_resync(uint32_t mutant, bool ret[2])
+{
+	struct rb *b = rb_open(3, mutant);
+	struct replica_status st[2];
+	struct replica *staging;
+	struct fake_wait wait;
+
+	ck_assert_int_eq(rb_start(b), 0);
+	for (uint32_t i = 0; i < 2; i++) {
+		write_at(b, i * LEAF_BLOCKS, 1);
+		replica_status(b->r, &st[i]);
+	}
+	ck_assert_int_eq(stage(b, st[0].commit, &staging), 0);
+	replica_stage_switch(b->store, &b->group, fake_arm(b->f, &wait));
+	ck_assert_int_eq(fake_wait(b->f, &wait), 0);
+	rb_crash(b);
+	ck_assert_int_eq(rb_reopen(b), 0);
+	for (uint32_t i = 0; i < 2; i++) {
+		struct replica_sums sums = {.since = st[i].commit};
+
+		fake_arm_on(b->f->env, &wait, &sums.done);
+		replica_sums(b->r, &sums);
+		ck_assert_int_eq(fake_wait(b->f, &wait), 0);
+		ret[i] = (sums.changed & 1) != 0;
+	}
+	rb_close(&b);
+}
+
+START_TEST(stamps_count_only_from_the_end_of_the_last_resync)
+{
+	bool changed[2];
+
+	changed_around_a_resync(0, changed);
+	ck_assert(changed[0] && !changed[1]);
+	changed_around_a_resync(STORE_MUTANT_NO_STAMP_FLOOR, changed);
+	ck_assert(!changed[0]);
+}
+END_TEST
+
 START_TEST(a_crash_beside_it_leaves_the_visible_replica)
 {
 	for (uint32_t n = 0; n < 30; n++) {
@@ -490,6 +530,7 @@ int main(void)
 
 	tcase_set_timeout(c, 120);
 	tcase_add_test(c, it_begins_with_the_own_content_and_leaves_it_alone);
+	tcase_add_test(c, stamps_count_only_from_the_end_of_the_last_resync);
 	tcase_add_test(c, a_crash_beside_it_leaves_the_visible_replica);
 	tcase_add_test(c, the_next_one_begins_with_what_the_last_one_had);
 	tcase_add_test(c, a_late_import_does_not_replace_what_is_newer);
