@@ -13,6 +13,7 @@
 #include "engine/base/err.h"
 #include "engine/store/replica/replica_fold.h"
 #include "proto/repl.h"
+#include "tests/scenario/checksums.h"
 #include "tests/scenario/clients.h"
 #include "tests/scenario/crossed.h"
 #include "tests/scenario/deferred.h"
@@ -58,6 +59,8 @@ struct scenario {
 	bool solo;	     /* the group has --solo lease */
 	bool varied;	     /* the seed chooses the kind of quorum and --on-peer-loss */
 	bool received, weak; /* the group acknowledges from memory; only flushed writes count */
+	bool crc32c;	     /* the group does not switch to XXH3 */
+	uint64_t b_and_c_lack; /* replication features */
 };
 
 /* --- words of the scripts --- */
@@ -631,6 +634,11 @@ static const struct scenario scenarios[] = {
 	{"switchover-without-a-quorum", switchover_without_a_quorum, false},
 	{"failover-by-hand-to-an-in-sync-site", failover_by_hand_to_an_in_sync_site, false},
 	{"deposed-with-io-in-flight", deposed_with_io_in_flight, false},
+	{"disks-lose-writes", disks_lose_writes, false},
+	{"only-a-lagging-site-has-the-block", only_a_lagging_site_has_the_block, .third = true,
+	 .crc32c = true},
+	{"only-an-older-lagging-site-has-the-block", only_a_lagging_site_has_the_block,
+	 .third = true, .crc32c = true, .b_and_c_lack = REPL_FEATURE_BLOCK_VERSION},
 	{"async-site-streams", async_site_streams, .third = true},
 	{"async-site-is-away", async_site_is_away, .third = true},
 	{"async-site-is-away-for-long", async_site_is_away_for_long, .third = true},
@@ -792,6 +800,8 @@ static bool run_one(const struct scenario *x, uint64_t seed, uint32_t mutant)
 	s->has_silent = x->silent;
 	s->tight = x->tight;
 	s->has_own = x->own;
+	s->keep_crc32c = x->crc32c;
+	s->features_off[1] = s->features_off[SIM_THIRD] = x->b_and_c_lack;
 	sim_open(s, seed);
 	if (sim_setup(s, volume_bytes)) {
 		s->clients[s->client_count++] = client_new(s->w, &o);

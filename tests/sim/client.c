@@ -165,8 +165,10 @@ static void slot_begin(struct client *c, struct slot *s)
 	if (s->cmd == CMD_READ) {
 		s->id = oracle_read_begin(c->oracle, now);
 	} else if (s->cmd != CMD_FLUSH) {
+		bool has_data = s->cmd == CMD_WRITE && c->cookie % 64 != 0; /* or sends zeroes */
+
 		s->id = oracle_write_begin(c->oracle, now,
-					   s->cmd == CMD_WRITE	? ORACLE_DATA
+					   has_data		? ORACLE_DATA
 					   : s->cmd == CMD_TRIM ? ORACLE_TRIM
 								: ORACLE_ZERO,
 					   s->off, s->bytes);

@@ -7,8 +7,18 @@
 #include <string.h>
 
 #include "engine/base/assert.h"
+#include "tests/lib/self_checksum.h"
 
 #define MAGIC 0x54536d6f64656c21ull
+
+static uint32_t content_id(uint32_t id, uint64_t block)
+{
+	if (id == 0 || id >= MODEL_ID_REPEATED)
+		return id;
+	if ((id + block) % 97 == 0)
+		return MODEL_ID_ZEROES;
+	return id % 17 == 0 ? MODEL_ID_REPEATED : id;
+}
 
 struct model *model_new(void)
 {
@@ -243,7 +253,7 @@ void model_commit_to(struct model *m, struct lsn lsn)
 			if (!v->exists)
 				continue;
 			for (uint64_t b = e->block; b < e->block + e->count && b < v->blocks; b++)
-				v->ids[b] = e->kind == EXTENT_DATA ? r->id + i : 0;
+				v->ids[b] = e->kind == EXTENT_DATA ? content_id(r->id + i, b) : 0;
 		}
 	}
 }
@@ -259,12 +269,18 @@ void model_fill(uint32_t id, uint32_t volume, uint64_t block, void *data)
 {
 	uint64_t *w = data, x = ((uint64_t)id << 32 | volume) * 0x9fb21c651e98df25ull + block;
 
+	if (content_id(id, block) >= MODEL_ID_REPEATED) {
+		memset(data, content_id(id, block) == MODEL_ID_ZEROES ? 0 : 0x5a, BLOCK_BYTES);
+		return;
+	}
 	w[0] = MAGIC;
 	w[1] = id;
 	w[2] = volume;
 	w[3] = block;
 	for (uint32_t i = 4; i < BLOCK_BYTES / 8; i++)
 		w[i] = x ^ (i * 0x9e3779b97f4a7c15ull);
+	if (block % 4 == 0)
+		self_checksum(data, BLOCK_BYTES, block << 8 | volume, id / (256 * RECORD_EXTENTS_MAX));
 }
 
 /* What model_fill would write, compared without writing it: this is most of what sim_store does. */
@@ -276,6 +292,12 @@ static bool content_is(uint32_t id, uint32_t volume, uint64_t block, const void 
 
 	if (id == 0)
 		return memcmp(zero, data, BLOCK_BYTES) == 0;
+	if (block % 4 == 0 || content_id(id, block) >= MODEL_ID_REPEATED) {
+		uint64_t want[BLOCK_BYTES / 8];
+
+		model_fill(id, volume, block, want);
+		return memcmp(want, data, BLOCK_BYTES) == 0;
+	}
 	if (have[0] != MAGIC || have[1] != id || have[2] != volume || have[3] != block)
 		return false;
 	for (uint32_t i = 4; i < BLOCK_BYTES / 8; i++)

@@ -12,6 +12,10 @@
 #include "proto/record.h"
 #include "proto/record_snap.h"
 
+/* The ids of blocks whose content does not depend on their write or address. */
+#define MODEL_ID_ZEROES UINT32_MAX
+#define MODEL_ID_REPEATED (UINT32_MAX - 1)
+
 #define MODEL_VOLUMES_MAX 16u
 
 /* What a control record says. */

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "engine/base/assert.h"
+#include "tests/lib/self_checksum.h"
 
 #define MAGIC 0x54536f7261636c65ull
 #define READS_MAX 256u
@@ -181,17 +182,20 @@ uint32_t oracle_write_begin(struct oracle *o, uint64_t now, enum oracle_kind kin
  */
 static void sector_content(uint32_t id, uint64_t sector, uint64_t out[ORACLE_SECTOR / 8])
 {
-	uint64_t x = ((uint64_t)id << 32) ^ sector ^ MAGIC;
+	uint64_t place = id % 16 == 15 ? sector % 8 : sector; /* these writes repeat one block */
+	uint64_t x = ((uint64_t)id << 32) ^ place ^ MAGIC;
 
 	out[0] = MAGIC;
 	out[1] = id;
-	out[2] = sector;
+	out[2] = place;
 	for (uint32_t i = 3; i < 11; i++) {
 		x = x * STEP + ADD;
 		out[i] = x;
 	}
 	for (uint32_t i = 11; i < ORACLE_SECTOR / 8; i++)
 		out[i] = out[i - 8] * STEP_8 + ADD_8;
+	if (sector / 8 % 4 == 0)
+		self_checksum(out, ORACLE_SECTOR, sector, id / 256);
 }
 
 void oracle_fill(const struct oracle *o, uint32_t id, void *data)
@@ -202,7 +206,10 @@ void oracle_fill(const struct oracle *o, uint32_t id, void *data)
 	for (uint64_t s = w->off / ORACLE_SECTOR; s < (w->off + w->bytes) / ORACLE_SECTOR; s++) {
 		uint64_t words[ORACLE_SECTOR / 8];
 
-		sector_content(id, s, words);
+		if (w->kind == ORACLE_DATA)
+			sector_content(id, s, words);
+		else
+			memset(words, 0, sizeof(words));
 		memcpy(p, words, ORACLE_SECTOR);
 		p += ORACLE_SECTOR;
 	}

@@ -17,6 +17,7 @@ struct sim_io {
 	struct disk_req *req;
 	uint64_t submit_order; /* done_order when it was submitted: what a flush covers */
 	uint64_t shift;	       /* misdirected by this much */
+	bool lost;
 	int rc;
 };
 
@@ -248,6 +249,8 @@ static void io_write_done(struct sim_disk *d, struct sim_io *io)
 	bool fua = (req->flags & DISK_FUA) != 0 && !d->faults.lie_flush && io->rc == 0;
 	uint64_t off = req->off + io->shift;
 
+	if (io->lost)
+		return;
 	undo_push(d, off, req->bytes, fua);
 	write_iov(d, off, req, io->rc != 0);
 	if (fua) {
@@ -342,6 +345,7 @@ static void io_choose_place(struct sim_disk *d, struct sim_io *io)
 		shift = true;
 	if (shift && io->req->off + io->req->bytes + SIM_DISK_CHUNK <= d->disk.bytes)
 		io->shift = SIM_DISK_CHUNK;
+	io->lost = f->lose_nth > 0 && io->req->kind == DISK_WRITE && --f->lose_nth == 0;
 }
 
 /* Which fault hits this request; false: it never completes. */

@@ -30,6 +30,7 @@ struct sim_disk_faults {
 	bool lie_flush;		/* flushes and FUA promise and do nothing (canary) */
 	uint32_t misdirect_ppm; /* a write lands 64 KiB further */
 	uint64_t misdirect_nth; /* the nth write from now on does (1: the next; 0: none) */
+	uint64_t lose_nth;	/* likewise: that write succeeds without reaching the medium */
 	uint32_t torn_ppm;	/* of sectors of undurable writes kept at a crash; default 500000 */
 	/* At a crash the fate of each undurable write is a bit: in flight first, then the newest first;
 	 * crash_units tells how many there were. */

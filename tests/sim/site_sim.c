@@ -285,6 +285,7 @@ static void seed_flow(struct sim *s, uint64_t seed)
 	sim_members_choose(s, seed);
 	make_clients(s, seed);
 	sim_run(s, SEC_NS, NULL);
+	s->keep_crc32c = seed % 5 == 1; /* else the group switches once every site has restarted */
 	s->faults_on = true;
 	s->next_fault = s->w->now;
 	sim_run(s, STORM_NS / 2, NULL);
@@ -350,6 +351,7 @@ static void run(const struct runner_opts *o, uint64_t seed, struct runner_result
 	sim_third_choose(s, seed);
 	s->has_own = !s->has_third && seed % 5 == 0;
 	s->has_etcd = SIM_ETCD;
+	s->keep_crc32c = seed % 5 == 1 || seed % 5 == 2;
 	sim_past_choose(s, seed);
 	s->kinds[SIM_THIRD_SEEDS] += s->has_third;
 	s->kinds[SIM_SHIP_SEEDS] += s->has_third && s->third_ships;

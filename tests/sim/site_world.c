@@ -139,6 +139,7 @@ static void boot_site(struct sim_site *x, struct mailbox *inbox, struct mailbox 
 			   .peer_wait_ms = x->sim->peer_wait_ms,
 			   .peer_wait_reboot_ms = x->sim->peer_wait_reboot_ms},
 		.store = x->sim->store_opts,
+		.keep_crc32c = x->sim->keep_crc32c,
 		.nbd_listen_count = 1,
 		.groups_max = 64,
 		.inbox = inbox,

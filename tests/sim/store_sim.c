@@ -86,7 +86,7 @@ static struct runner_kind kinds[SS_KINDS] = {
 	[SS_VOLUMES_DELETED] = {"volumes deleted", 0, false},
 	[SS_DIGESTS] = {"digests compared", 0, true},
 	[SS_BIT_FLIPS] = {"bit flips", 0, true},
-	[SS_MISPLACED] = {"writes to the wrong place", 0, true},
+	[SS_MISPLACED] = {"misdirected or lost writes", 0, true},
 	[SS_EXCUSED] = {"runs ended by them", 0, false},
 	[SS_SNAPS] = {"snapshots made", 0, true},
 	[SS_SNAP_DELETES] = {"snapshots deleted", 0, true},
@@ -225,15 +225,16 @@ static void rot(struct ss *s)
 	}
 }
 
-/* Some write soon lands elsewhere: old data where it should be, damage where it should not. */
+/* Some write soon lands elsewhere or nowhere: old data where it should be, damage where it should not. */
 static void misplace(struct ss *s)
 {
 	struct sim_disk_faults *f = &s->disk->faults;
+	uint64_t *nth = s->w->seed % 8 == 3 ? &f->misdirect_nth : &f->lose_nth;
 
 	if (!s->misplaces)
 		return;
-	s->kinds[SS_MISPLACED] += s->rotten && f->misdirect_nth == 0;
-	f->misdirect_nth = 1 + prng_below(&s->prng, 1000);
+	s->kinds[SS_MISPLACED] += s->rotten && *nth == 0;
+	*nth = 1 + prng_below(&s->prng, 1000);
 	s->rotten = true;
 }
 
@@ -592,7 +593,7 @@ static void run_seed(const struct runner_opts *o, uint64_t seed, uint64_t stop_a
 	if (s->disk->faults.discard_zeroes && seed % 3 != 0 && stop_at == 0)
 		s->opts.discard_delay_ms = 1 + (uint32_t)(seed % 7 * (seed % 7));
 	s->rots = stop_at == 0 && o->mutant == 0 && prng_below(&s->prng, 5) == 0;
-	s->misplaces = stop_at == 0 && o->mutant == 0 && !s->rots && seed % 8 == 3;
+	s->misplaces = stop_at == 0 && o->mutant == 0 && !s->rots && (seed % 8 == 3 || seed % 16 == 9);
 	s->mixed_checksums = seed % 2 == 0; /* never with lost writes, which CRC32C can miss */
 	prng_init(&s->past_prng, seed, 51);
 	s->looks = seed % 4 == 1;

@@ -21,7 +21,7 @@ static bool well(const struct ss *s)
 
 static uint32_t id_at(const struct model_volume *v, uint64_t block)
 {
-	return v->exists && block < v->blocks ? v->ids[block] : 0;
+	return v->exists && block < v->blocks && v->ids[block] != MODEL_ID_ZEROES ? v->ids[block] : 0;
 }
 
 /* Both ends of a delta of one volume. */

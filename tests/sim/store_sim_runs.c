@@ -32,10 +32,11 @@ static void check_block(struct ss *s, uint32_t slot, uint64_t block, uint32_t fl
 			uint32_t then, bool since)
 {
 	char text[160];
-	bool good = (flags & RUN_ZERO) != 0 ? now == 0 : since || now != 0;
+	bool zero = now == 0 || now == MODEL_ID_ZEROES; /* the latter is data until it is destaged */
+	bool good = (flags & RUN_ZERO) != 0 ? zero : since || now != 0;
 
 	if (since && (flags & RUN_CHANGED) == 0)
-		good = now == then;
+		good = now == then || (zero && (then == 0 || then == MODEL_ID_ZEROES));
 	else if (since && (flags & RUN_ZERO) == 0)
 		good = now != 0;
 	if (good)
