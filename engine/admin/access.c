@@ -207,7 +207,7 @@ void access_redirect(const struct session *s, int rc, Adm__Error *error)
 	if (!status_find(s->server, s->access.group, &g)) {
 		const struct authority *a = s->server->o.authority;
 		const struct vg_view *v =
-			a != NULL ? authority_view_by_name(a, s->access.group) : NULL;
+			a != NULL ? authority_resolve_name(a, s->access.group) : NULL;
 
 		error->no_group = rc == -ERR_NOT_FOUND;
 		if (v != NULL &&

@@ -155,6 +155,7 @@ static void start(struct shard_view *v, void *arg)
 	s->id = e->client->id;
 	s->access = e->client->access;
 	s->access.quota = NULL;
+	s->forward.group = e->client->forward.group;
 	channel_events(&s->channel);
 	channel_deadline(&s->channel, 0);
 	command_dispatch(s, e->request);

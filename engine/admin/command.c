@@ -287,6 +287,7 @@ static struct conductor_request *change_new(struct session *s)
 	struct conductor_request *r = memset(&s->change, 0, sizeof(s->change));
 
 	r->c = s->server->o.conductor;
+	r->group_uuid = s->forward.group;
 	r->caller = s->access.principal;
 	if (s->access.door != REMOTE_DOOR)
 		snprintf(r->caller.name, sizeof(r->caller.name), "%.63s", s->access.peer);

@@ -144,7 +144,7 @@ static int shard_for(struct session *s, const Adm__Request *m)
 		shard = s->forward.importing ? (int)s->forward.import_shard
 					     : shard_for_import(d, m->snapshot_import);
 	else
-		shard = d->find(d, NULL,
+		shard = d->find(d, &s->forward.group,
 				IS(m, PROTECT_EVENT) ? m->protect_event->group : s->access.group);
 	if (shard == -ERR_NOT_FOUND && creates_group(m))
 		shard = shard_for_new_group(s, m->group_create);
@@ -264,6 +264,7 @@ bool forward_request(struct session *s, const Adm__Request *m)
 		return false;
 	if (IS(m, EXPLAIN) && store_is_out_of_service(s->server->o.shards, s->access.group))
 		return false;
+	f->group = s->server->o.shards->resolve(s->server->o.shards, s->access.group);
 	f->creating = creates_group(m);
 	f->to_all = (IS(m, SCRUB) && m->scrub->group[0] == '\0') ||
 		    (IS(m, SWITCHOVER) && m->switchover->all) || IS(m, SITE_MODE);

@@ -10,7 +10,8 @@ struct session;
 
 struct forward {
 	struct bridge *bridges[SHARDS_MAX];
-	uint32_t waiting; /* a bit for each shard whose last response is outstanding */
+	uint32_t waiting;  /* a bit for each shard whose last response is outstanding */
+	struct uuid group; /* that the request names; nil: the shard looks the name up */
 	bool to_all;
 	bool creating; /* a group */
 	bool importing;

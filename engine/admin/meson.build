@@ -28,6 +28,7 @@ admin_sources = files(
   'reason_code.c',
   'session.c',
   'shards.c',
+  'startup.c',
   'status.c',
   'status_store.c',
   'text.c',

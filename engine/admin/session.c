@@ -21,6 +21,7 @@
 
 #include "engine/admin/frame.h"
 #include "engine/admin/shards.h"
+#include "engine/admin/startup.h"
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 
@@ -137,7 +138,7 @@ void session_refuse_loss(struct session *s, int rc, const char *hint, char *text
 	session_answer(s, &response);
 }
 
-/* The next frame as a message in `arena`; 0, -ERR_AGAIN (not all there), -ERR_PROTOCOL. */
+/* The next frame as a message in `arena`; 0, -ERR_AGAIN (incomplete or held), -ERR_PROTOCOL. */
 static int session_take(struct session *s, struct arena *arena,
 			const ProtobufCMessageDescriptor *type, ProtobufCMessage **ret_message)
 {
@@ -150,6 +151,9 @@ static int session_take(struct session *s, struct arena *arena,
 		return rc;
 	rc = frame_decode(arena, type, channel_data(&s->channel) + FRAME_HEAD_BYTES, bytes,
 			  ret_message);
+	if (rc == 0 && s->state == SESSION_IDLE && !s->channel.ended &&
+	    startup_holds(s, (Adm__Request *)(void *)*ret_message))
+		return -ERR_AGAIN;
 	channel_consume(&s->channel, FRAME_HEAD_BYTES + bytes);
 	return rc;
 }
@@ -240,7 +244,7 @@ static bool session_is_over(const struct session *s)
 
 	if (c->broken || s->server->stopping)
 		return true;
-	if (c->late && !s->access.delayed)
+	if (c->late && !s->access.delayed && s->held_since.v == 0)
 		return channel_sending(c) || s->state == SESSION_HELLO || s->state == SESSION_IDLE;
 	if (c->ended && (s->state == SESSION_STATUS || s->state == SESSION_EVENTS ||
 			 s->state == SESSION_SNAPSHOTS || s->state == SESSION_MEMBERS ||

@@ -35,6 +35,7 @@ struct session {
 	enum session_state state;
 	bool closing; /* after what is being sent */
 	uint32_t id;  /* of the request being answered */
+	struct mono_ns held_since; /* of the next request (startup.c); 0: it is not held */
 	struct admin_access access;
 	struct admin_audit audit;
 	struct conductor_request change;

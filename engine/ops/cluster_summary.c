@@ -21,6 +21,7 @@
 #define ANSWER_NS (500 * MS_NS)
 #define AWAIT_NS SEC_NS
 #define RECENT_NS (500 * MS_NS) /* a younger answer is not asked for again */
+#define REPEAT_NS (10 * MS_NS)	/* the same while its primary does not serve the group */
 #define KEEP_NS (10 * SEC_NS)
 
 struct entry {
@@ -158,22 +159,46 @@ static const struct entry *find_answer(const struct conductor *c, const struct v
 	return e != NULL && e->heard.v != 0 && now_ns(c) - e->heard.v <= age_ns ? e : NULL;
 }
 
+/* 0: this shard has the answer, or no site can give it. */
+static uint32_t site_to_ask(const struct conductor *c, const struct vg_view *v)
+{
+	bool at_this_site = v->primary == c->o.site;
+
+	if (at_this_site && shard_may_act(c, &v->vg))
+		return 0;
+	for (const struct peer_site *s = c->peers; s < c->peers + c->peer_count; s++)
+		if ((at_this_site ? !conductor_site_is_distant(c, s->site)
+				  : s->site == v->primary) &&
+		    peer_is_connected(s) && (s->features & REPL_FEATURE_SUMMARY) != 0)
+			return s->site;
+	return 0;
+}
+
 void summary_request(struct conductor *c, const struct vg_view *v)
 {
 	const struct entry *recent = find_answer(c, v, RECENT_NS);
-	bool at_this_site = v->primary == c->o.site;
+	uint32_t site = site_to_ask(c, v);
 
-	if ((at_this_site && shard_may_act(c, &v->vg)) ||
-	    (recent != NULL && recent->summary.cfg == v->cfg))
-		return;
-	for (const struct peer_site *s = c->peers; s < c->peers + c->peer_count; s++) {
-		if ((at_this_site ? !conductor_site_is_distant(c, s->site)
-				  : s->site == v->primary) &&
-		    peer_is_connected(s) && (s->features & REPL_FEATURE_SUMMARY) != 0) {
-			enqueue(c, &v->vg, s->site, 0);
-			return;
-		}
-	}
+	if (site != 0 && (recent == NULL || recent->summary.cfg != v->cfg))
+		enqueue(c, &v->vg, site, 0);
+}
+
+bool summary_is_opening(struct conductor *c, const struct vg_view *v)
+{
+	const struct group *g = conductor_group(c, &v->vg);
+
+	if (v->primary == c->o.site && shard_may_act(c, &v->vg))
+		return g == NULL || g->open_phase != OPEN_DONE;
+	return site_to_ask(c, v) != 0 && summary_of(c, v) == NULL;
+}
+
+bool summary_awaits_primary(struct conductor *c, const struct vg_view *v)
+{
+	if (!summary_is_opening(c, v))
+		return false;
+	if (find_answer(c, v, REPEAT_NS) == NULL)
+		summary_request(c, v);
+	return true;
 }
 
 int summary_await(struct conductor_request *r, struct mono_ns since)
@@ -254,7 +279,7 @@ void summary_asked(struct conductor *c, const struct link_msg *m, struct cursor 
 	g = conductor_group(c, &group);
 	if (v->primary != c->o.site || g == NULL || !shard_may_act(c, &group))
 		return;
-	s.cfg = g->view.cfg;
+	s.cfg = g->open_phase == OPEN_DONE ? g->view.cfg : 0;
 	s.bytes = cluster_group_bytes(g);
 	s.blocked = cluster_describe(g, s.text, sizeof(s.text)) == GROUP_RELOCATION_BLOCKED;
 	send_answer(c, &group, &s, repl_link(m->site, m->shard));

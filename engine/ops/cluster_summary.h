@@ -6,7 +6,7 @@
 #include "engine/ops/cluster.h"
 
 struct group_summary {
-	uint64_t cfg;	/* of the view to which `blocked` and `text` apply */
+	uint64_t cfg; /* of the view to which `blocked` and `text` apply; 0: it is not served yet */
 	uint64_t bytes; /* that another copy needs */
 	bool blocked;
 	char text[RELOCATION_TEXT_BYTES];
@@ -18,6 +18,10 @@ void summary_request(struct conductor *c, const struct vg_view *v);
 MUST_CHECK int summary_await(struct conductor_request *r, struct mono_ns since);
 /* NULL unless the primary has recently described the group in this view. */
 const struct group_summary *summary_of(const struct conductor *c, const struct vg_view *v);
+/* The primary can be asked, but is not known to accept clients in this view. */
+bool summary_is_opening(struct conductor *c, const struct vg_view *v);
+/* The same for a request that waits for it: the primary is asked again when that is due. */
+bool summary_awaits_primary(struct conductor *c, const struct vg_view *v);
 /* The space that another copy needs, from the primary or the local replica.  0: unknown. */
 uint64_t summary_bytes(struct conductor *c, const struct vg_view *v);
 

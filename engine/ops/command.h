@@ -40,6 +40,7 @@ struct conductor_request {
 	struct completion done;
 	const struct request_kind *kind;
 	char group[NAME_BYTES_MAX + 1];
+	struct uuid group_uuid;	       /* that the caller has resolved it to, or nil */
 	char name[NAME_BYTES_MAX + 1]; /* of the volume or snapshot */
 	enum object_kind object;       /* that `terms` apply to */
 	struct label_terms terms;

@@ -23,12 +23,11 @@
 #include "engine/quorum/fsm.h"
 
 /* Its caller must not take a group that has gone to another store for a deleted one. */
-static bool group_has_left(const struct conductor_request *r)
+static bool group_has_left(struct conductor_request *r)
 {
-	const struct vg_view *v =
-		r->c->o.map != NULL ? authority_view_by_name(r->c->site.authority, r->group) : NULL;
+	const struct uuid *group = &request_state(r)->group;
 
-	return v != NULL && !shard_may_act(r->c, &v->vg);
+	return !uuid_is_nil(group) && !shard_may_act(r->c, group);
 }
 
 static void request_step(struct op *op);
@@ -38,6 +37,7 @@ void conductor_submit(struct conductor *c, struct conductor_request *r)
 	struct request_state *s = request_state(r);
 
 	memset(s, 0, sizeof(*s));
+	s->group = r->group_uuid;
 	r->c = c;
 	r->text[0] = '\0';
 	op_init(&r->op, c->env->ready, request_step);
@@ -93,7 +93,7 @@ static void request_step(struct op *op)
 				  "group %s has just moved to another store; repeat the command",
 				  r->group);
 	else
-		rc = !r->kind->local && currency_is_pending(r->c) ? -ERR_AGAIN : r->kind->run(r);
+		rc = !r->kind->local && conductor_is_starting(r->c) ? -ERR_AGAIN : r->kind->run(r);
 	if (rc == -ERR_AGAIN && op->waits != 0)
 		return; /* wait: what it has begun is in its memory, also when its time is over */
 	if (rc == -ERR_AGAIN && clock_now(r->c->env->clock).v >= s->deadline.v) {

@@ -25,7 +25,7 @@
 struct cluster_args {
 	char only_group[NAME_BYTES_MAX + 1];
 	char stop_site[SITE_NAME_BYTES_MAX + 1], drain_site[SITE_NAME_BYTES_MAX + 1];
-	bool no_groups, rebalance;
+	bool no_groups, rebalance, check_opening;
 	uint32_t place_copies;
 	uint64_t place_bytes;
 	struct mono_ns asked, summaries_asked;
@@ -78,8 +78,9 @@ static void request_summaries(struct conductor *c, const struct cluster_args *a)
 	const struct vg_view *v;
 
 	for (uint32_t i = 0; (v = authority_view_at(c->site.authority, i)) != NULL; i++)
-		if ((drained != 0 ? vg_site_index(v, drained) >= 0
-				  : plan_needs_attention(v, true)) &&
+		if ((a->check_opening ? summary_is_opening(c, v)
+		     : drained != 0   ? vg_site_index(v, drained) >= 0
+				      : plan_needs_attention(v, true)) &&
 		    (a->only_group[0] == '\0' || strcmp(a->only_group, v->name) == 0))
 			summary_request(c, v);
 }
@@ -342,8 +343,11 @@ static void fill_rows(struct answer *x, const struct cluster_args *a, uint32_t c
 		if (a->only_group[0] == '\0' || strcmp(a->only_group, v->name) == 0)
 			x->rows[x->row_count++] = (struct group_row){.view = v, .listed = true};
 	qsort(x->rows, x->row_count, sizeof(*x->rows), compare_rows);
-	for (uint32_t i = 0; i < x->row_count; i++)
+	for (uint32_t i = 0; i < x->row_count; i++) {
 		fill_row(x, &x->rows[i]);
+		x->rows[i].message.opening =
+			a->check_opening && summary_is_opening(x->c, x->rows[i].view);
+	}
 	if (a->stop_site[0] != '\0')
 		ask_stop(x, request_site_named(x->c, a->stop_site));
 	else if (a->drain_site[0] != '\0')
@@ -459,6 +463,7 @@ bool command_cluster(struct conductor_request *r, const Adm__ClusterRequest *m)
 			(m->drain_site[0] != '\0') + (m->rebalance != 0);
 
 	a->no_groups = m->no_groups || m->place_copies != 0;
+	a->check_opening = m->check_opening;
 	a->rebalance = m->rebalance;
 	a->place_copies = m->place_copies;
 	a->place_bytes = m->place_bytes;

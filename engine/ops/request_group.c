@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Creating, changing and deleting groups.  Each request proposes its change to the quorum until the view shows it. */
 #include "engine/ops/request_group.h"
+#include "engine/ops/cluster_summary.h"
 
 #include <stdio.h>
 
@@ -87,6 +88,10 @@ static int request_group_create(struct conductor_request *r)
 			return -ERR_AGAIN; /* wait: it is served */
 		if (v->config.copies != 0 && v->primary_incarnation == 0)
 			return -ERR_AGAIN; /* wait: the site that was chosen serves it */
+		if (s->phase == REQ_ASKED && summary_awaits_primary(c, v))
+			return request_fail(r, -ERR_AGAIN,
+					    "group %s was created, but %s does not serve it yet",
+					    r->group, conductor_site_name(c, v->primary));
 		return request_group_labels(r, g);
 	}
 	if (!authority_status(c->site.authority)->ready)

@@ -291,7 +291,7 @@ static int record_move(struct conductor_request *r, const struct vg_view *v)
 
 static int request_group_move(struct conductor_request *r)
 {
-	const struct vg_view *v = authority_view_by_name(r->c->site.authority, r->group);
+	const struct vg_view *v = authority_resolve_name(r->c->site.authority, r->group);
 	int rc = request_check_quorum_site(r, "move a group");
 
 	if (rc < 0)

@@ -70,7 +70,7 @@ static struct plan_need need_of(const struct conductor_request *r)
 {
 	const struct group_args *a = group_args(r);
 	const struct vg_view *origin =
-		a->near[0] != '\0' ? authority_view_by_name(r->c->site.authority, a->near) : NULL;
+		a->near[0] != '\0' ? authority_resolve_name(r->c->site.authority, a->near) : NULL;
 	struct plan_need need = {.holders = site_set_of(request_site_named(r->c, a->async_site)),
 				 .only = request_site_named(r->c, a->primary_site)};
 

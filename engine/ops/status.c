@@ -69,7 +69,7 @@ void conductor_watch_events(struct conductor *c, struct op *op)
 
 static enum group_role group_role_of(const struct group *g)
 {
-	if (g->open_epoch != 0)
+	if (g->open_phase == OPEN_DONE) /* only then are clients accepted */
 		return GROUP_ROLE_PRIMARY;
 	return g->known.view_seen && vg_site_index(&g->view, g->c->o.site) >= 0
 		       ? GROUP_ROLE_SECONDARY
@@ -110,7 +110,8 @@ static enum group_state group_state_of(struct group *g)
 		return survey_site_ahead(g) != 0 ? GROUP_BLOCKED : GROUP_STARTING;
 	if (g->eff.blocked || tenure_missing_bytes(g) != 0 || outlook_last_is_replaced(g))
 		return GROUP_BLOCKED;
-	if (g->open_epoch == 0 && (g->eff.role == RULES_CLAIMANT || g->eff.role == RULES_OPENING))
+	if (g->open_phase == OPEN_RECORD ||
+	    (g->open_epoch == 0 && (g->eff.role == RULES_CLAIMANT || g->eff.role == RULES_OPENING)))
 		return g->c->peer_count == 0 ? GROUP_STARTING : GROUP_SUSPENDED;
 	if (recovery_point_is_cut_off(g))
 		return GROUP_ASYNC; /* the state of the pair is unknown here */
@@ -563,6 +564,8 @@ static void group_fill(struct group *g, struct group_status *s)
 	history_fill(g, r, s);
 	if (r != NULL)
 		replica_status(r, &st);
+	if (replica_stage_is_switching(c->store, &g->uuid, &st.commit))
+		st.tail = st.visible = st.fold = st.commit;
 	s->newest_time = lag_time(&g->meter.lag, st.commit);
 	s->head = st.tail;
 	s->commit = st.visible;

@@ -260,6 +260,8 @@ const struct vg_view *authority_standalone_view(const struct authority *a, const
 const struct vg_view *authority_own_at(const struct authority *a, uint32_t index);
 /* The current view of the group that this site's own file knows by that name, or NULL. */
 const struct vg_view *authority_own_named(const struct authority *a, const char *name);
+/* The group that a user means.  Of two groups with one name, the site's own file decides. */
+const struct vg_view *authority_resolve_name(const struct authority *a, const char *name);
 /* etcd has lost this group's state, or may have, so it can decide nothing about the group. */
 bool authority_has_lost(const struct authority *a, const struct uuid *vg);
 bool authority_has_own(const struct authority *a); /* the site has such a file */

@@ -75,6 +75,13 @@ const struct vg_view *authority_own_named(const struct authority *a, const char 
 	return v != NULL && strcmp(v->name, name) == 0 ? v : NULL;
 }
 
+const struct vg_view *authority_resolve_name(const struct authority *a, const char *name)
+{
+	const struct vg_view *v = authority_own_named(a, name);
+
+	return v != NULL ? v : authority_view_by_name(a, name);
+}
+
 bool authority_has_own(const struct authority *a)
 {
 	return a->own != NULL;

@@ -67,6 +67,8 @@ bool conductor_has_group(struct conductor *c, const struct uuid *group);
 const struct uuid *conductor_import_group(const struct conductor *c); /* NULL: no import runs */
 uint32_t conductor_volume_count(const struct conductor *c);
 bool conductor_has_name(struct conductor *c, const char *group);
+/* Its groups are not confirmed yet, and that is worth waiting for. */
+bool conductor_is_starting(const struct conductor *c);
 /* A peer runs a version that replicates with the first store only. */
 bool conductor_has_older_peer(const struct conductor *c);
 /* Like conductor_attach, but also after the store has failed. */

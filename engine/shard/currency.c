@@ -26,7 +26,7 @@
 
 static const struct uuid store_mark = {{0}};
 
-bool currency_is_pending(const struct conductor *c)
+bool conductor_is_starting(const struct conductor *c)
 {
 	uint64_t wait = authority_has_quorum(c->site.authority) ? REPLAY_WAIT_NS : ELECTION_WAIT_NS;
 

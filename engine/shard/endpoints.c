@@ -113,7 +113,7 @@ static void list_others(struct listing *l, uint32_t first, bool only_connected)
 uint32_t conductor_endpoints(const struct conductor *c, const char *group,
 			     struct site_endpoints *ret, uint32_t capacity)
 {
-	const struct vg_view *v = authority_view_by_name(c->site.authority, group);
+	const struct vg_view *v = authority_resolve_name(c->site.authority, group);
 	struct listing l = {.c = c, .entries = ret, .capacity = capacity};
 	uint32_t first = v != NULL ? uuid_bucket(&v->vg) : 0;
 

@@ -7,8 +7,6 @@
 #include "engine/shard/conductor.h"
 
 /* currency.c */
-/* It does not yet, but is expected to soon: commands wait. */
-bool currency_is_pending(const struct conductor *c);
 /* This site has just started, and neither the quorum nor the primary has confirmed the group yet. */
 bool currency_awaits_primary(const struct group *g);
 

@@ -80,23 +80,52 @@ static int running_owner(const struct shard_set *set, const struct uuid *group)
 									 : -ERR_SUSPENDED;
 }
 
+static struct uuid resolve(struct shard_directory *d, const char *name)
+{
+	const struct shard_set *set = set_of(d);
+	const struct vg_view *v = authority_resolve_name(set->authority, name);
+
+	return v != NULL && vg_site_index(v, set->opts->id) >= 0 ? v->vg : (struct uuid){{0}};
+}
+
 static int find(struct shard_directory *d, const struct uuid *group, const char *name)
 {
 	struct shard_set *set = set_of(d);
-	const struct vg_view *v = authority_own_named(set->authority, name);
 	struct search search = {.name = name};
+	struct uuid named;
 
 	placement_update(set);
 	if (group != NULL && shard_map_find(&set->map, group) != NULL)
 		return running_owner(set, group);
-	if (v == NULL) /* of two groups with one name, the own file knows which keeps it */
-		v = authority_view_by_name(set->authority, name);
-	if (v != NULL && vg_site_index(v, set->opts->id) >= 0)
-		return running_owner(set, &v->vg);
+	named = resolve(d, name);
+	if (!uuid_is_nil(&named))
+		return running_owner(set, &named);
 	for (struct shard *s = set->shards; s < set->shards + set->map.shard_count; s++)
 		if (shard_answers(s) && shard_call(s, search_name, &search) == 0 && search.found)
 			return (int)s->number;
 	return -ERR_NOT_FOUND;
+}
+
+static void check_starting(struct shard_view *v, void *starting)
+{
+	*(bool *)starting = v->conductor != NULL && conductor_is_starting(v->conductor);
+}
+
+static bool is_starting(struct shard_directory *d)
+{
+	struct shard_set *set = set_of(d);
+	bool starting = false;
+
+	if (set->has_started)
+		return false;
+	for (struct shard *s = set->shards; !starting && s < set->shards + set->map.shard_count;
+	     s++) {
+		starting = s->phase == SHARD_READY && !s->stalled;
+		if (shard_answers(s))
+			(void)shard_call(s, check_starting, &starting);
+	}
+	set->has_started = !starting;
+	return starting;
 }
 
 static bool is_registered(struct shard_directory *d, const char *group)
@@ -179,7 +208,9 @@ void directory_init(struct shard_set *set)
 						  .site_name = site_name,
 						  .describe = describe,
 						  .call = call,
+						  .resolve = resolve,
 						  .find = find,
+						  .is_starting = is_starting,
 						  .is_registered = is_registered,
 						  .choose = choose,
 						  .endpoints = endpoints,

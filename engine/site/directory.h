@@ -55,6 +55,9 @@ struct shard_directory {
  * its store is unavailable.
  */
 	int (*find)(struct shard_directory *d, const struct uuid *group, const char *name);
+	/* The registered group of this site that a name means, or the nil UUID. */
+	struct uuid (*resolve)(struct shard_directory *d, const char *name);
+	bool (*is_starting)(struct shard_directory *d); /* it does not know its groups yet */
 	bool (*is_registered)(struct shard_directory *d, const char *group); /* it has a view */
 	/* The shard for a new group, or -ERR_SUSPENDED.  `creating` (may be NULL): groups under way, by shard. */
 	int (*choose)(struct shard_directory *d, const uint32_t *creating);

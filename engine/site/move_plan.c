@@ -267,7 +267,7 @@ static void list(struct shard_directory *d, store_move_visitor *visit, void *arg
 
 static int find_group(struct shard_set *set, const char *name, struct candidate *c)
 {
-	const struct vg_view *v = authority_view_by_name(set->authority, name);
+	const struct vg_view *v = authority_resolve_name(set->authority, name);
 
 	*c->status = (struct store_move_status){.from = "", .to = "", .state = "planned"};
 	snprintf(c->status->group, sizeof(c->status->group), "%s", name);

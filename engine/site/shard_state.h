@@ -104,6 +104,7 @@ struct shard_set {
 	uint64_t placed_views, placed_map, shared_map; /* versions that have been acted on */
 	struct authority_cursor view_cursor;
 	uint64_t map_cursor;
+	bool has_started;  /* the shards have learned their groups once */
 	bool has_unplaced; /* a group of this site is waiting for a store */
 	struct shard_directory directory;
 	struct nbd_front nbd;

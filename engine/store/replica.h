@@ -292,6 +292,8 @@ struct replica_import {
 };
 void replica_stage_import(struct replica *staging, struct replica_import *im);
 void replica_stage_switch(struct store *s, const struct uuid *group, struct completion *done);
+/* True, with the previous commit, until a switch is durable and the snapshot that it brings is listed. */
+bool replica_stage_is_switching(struct store *s, const struct uuid *group, struct lsn *ret_commit);
 void replica_stage_discard(struct store *s, const struct uuid *group, struct completion *done);
 /* The same, and nobody waits for it: false: there is none.  It must not be appended to any more. */
 bool replica_stage_drop(struct store *s, const struct uuid *group);

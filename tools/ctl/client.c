@@ -41,6 +41,8 @@ static int client_fail(const struct client *c, const struct ts_error *e)
 {
 	const char *hint = e->hint;
 
+	if (c->ctl->last_error != NULL)
+		*c->ctl->last_error = *e;
 	if (e->detail != NULL && e->detail->loss != NULL)
 		return client_loss(c, e->detail);
 	if (e->sys_errno == EACCES)

@@ -4,7 +4,8 @@
  *
  * Each command records what is wanted and returns; the sites do the work whether or not it keeps running.
  * With --wait it polls the state of the cluster until the work is done, or until every group that is left
- * has been blocked for a few seconds.  It then names those groups.
+ * has been blocked for a few seconds.  It then names those groups.  Work is done only when the new primaries
+ * accept clients.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -37,15 +38,10 @@ struct work {
 	bool drains, dry_run, wait, cancel;
 	struct item *items;
 	size_t count;
+	struct item
+		*first_items; /* when the wait began; a site's items disappear as they are done */
+	size_t first_count;
 };
-
-static uint64_t now_ms(void)
-{
-	struct timespec t;
-
-	clock_gettime(CLOCK_MONOTONIC, &t);
-	return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / MS_NS;
-}
 
 #define COPY(to, from) snprintf(to, sizeof(to), "%s", from)
 
@@ -274,9 +270,52 @@ static size_t count_running(const struct work *w, size_t *ret_left, const char *
 	return running;
 }
 
+static int remember_items(struct work *w)
+{
+	w->first_items = calloc(w->count + 1, sizeof(*w->items));
+	if (w->first_items == NULL)
+		return ctl_fail(w->ctl, CTL_FAILED, "failed", "", "out of memory");
+	for (size_t i = 0; i < w->count; i++)
+		w->first_items[w->first_count++] = w->items[i];
+	return 0;
+}
+
+static bool concerns(const struct work *w, const Adm__ClusterGroup *g)
+{
+	for (size_t i = 0; i < w->first_count; i++)
+		if (strcmp(w->first_items[i].group, g->name) == 0)
+			return true;
+	return w->site != NULL && strcmp(g->peer, w->site) == 0;
+}
+
+/* The quorum names a new primary before that site has made the start of its epoch durable. */
+static int await_primaries(const struct work *w, uint64_t deadline_ms)
+{
+	for (;;) {
+		const Adm__ClusterReply *r;
+		int rc = cluster_query(w->ctl, REQUEST_OF(CLUSTER, cluster, .check_opening = true),
+				       &r);
+		size_t i = 0;
+
+		if (rc != 0)
+			return rc;
+		while (i < r->n_groups && !(r->groups[i]->opening && concerns(w, r->groups[i])))
+			i++;
+		if (i == r->n_groups)
+			return 0;
+		if (ctl_now_ms() >= deadline_ms)
+			return ctl_fail(w->ctl, CTL_TIMEOUT, "timeout",
+					"Run 'twinshore explain GROUP' on that site.",
+					"timed out waiting to %s: %s does not serve group %s yet",
+					w->verb, r->groups[i]->primary, r->groups[i]->name);
+		client_forget();
+		(void)nanosleep(&(struct timespec){0, POLL_MS * MS_NS}, NULL);
+	}
+}
+
 static int wait_and_finish(struct work *w)
 {
-	uint64_t began = now_ms(), running_at = began, shown_at = began;
+	uint64_t began = ctl_now_ms(), running_at = began, shown_at = began;
 	bool timed_out = false;
 
 	while (w->wait && !w->dry_run && !w->cancel) {
@@ -285,23 +324,30 @@ static int wait_and_finish(struct work *w)
 		size_t left;
 
 		client_forget();
+		if (rc == 0 && w->first_items == NULL)
+			rc = remember_items(w);
+		if (count_running(w, &left, &note) != 0)
+			running_at = ctl_now_ms();
+		if (rc == 0 && left == 0)
+			rc = await_primaries(w, (w->ctl->timeout_given ? began : ctl_now_ms()) +
+							w->ctl->timeout_ms);
 		if (rc != 0) {
+			free(w->first_items);
 			free(w->items);
 			return rc;
 		}
-		if (count_running(w, &left, &note) != 0)
-			running_at = now_ms();
 		timed_out = left != 0 && w->ctl->timeout_given &&
-			    now_ms() - began >= w->ctl->timeout_ms;
-		if (left == 0 || timed_out || now_ms() - running_at >= BLOCKED_MS)
+			    ctl_now_ms() - began >= w->ctl->timeout_ms;
+		if (left == 0 || timed_out || ctl_now_ms() - running_at >= BLOCKED_MS)
 			break;
-		if (w->ctl->progress && now_ms() - shown_at >= PROGRESS_MS) {
-			shown_at = now_ms();
+		if (w->ctl->progress && ctl_now_ms() - shown_at >= PROGRESS_MS) {
+			shown_at = ctl_now_ms();
 			ctl_note("%s: %zu group%s left%s%s", w->verb, left, plural(left),
 				 note[0] != '\0' ? "; " : "", note);
 		}
 		(void)nanosleep(&(struct timespec){0, POLL_MS * MS_NS}, NULL);
 	}
+	free(w->first_items);
 	return finish(w, timed_out);
 }
 

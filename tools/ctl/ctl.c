@@ -7,6 +7,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "engine/base/err.h"
@@ -82,6 +83,14 @@ int ctl_fail(const struct ctl *ctl, int exit_code, const char *code, const char 
 	if (hint[0] != '\0')
 		print_escaped("  ", hint);
 	return exit_code;
+}
+
+uint64_t ctl_now_ms(void)
+{
+	struct timespec t;
+
+	clock_gettime(CLOCK_MONOTONIC, &t);
+	return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / MS_NS;
 }
 
 int ctl_usage(const struct ctl *ctl, const char *fmt, ...)

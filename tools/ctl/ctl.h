@@ -46,6 +46,7 @@ struct ctl {
 	bool quiet;    /* do not print errors */
 	const char *error_subject; /* if set, errors start with it */
 	const char *error_hint;	   /* if set, the hint of errors that have none */
+	struct ts_error *last_error; /* if set, it receives each error of a request */
 	const struct command *command;
 	struct settings *settings;		 /* if set, ctl_parse also accepts these options */
 	struct ctl_value values[CTL_VALUES_MAX]; /* every option value, in order */
@@ -71,6 +72,7 @@ struct opt {
 /* The defaults from the environment, and the process's status after a command has returned `rc`. */
 void ctl_init(struct ctl *ctl);
 int ctl_exit_status(int rc);
+uint64_t ctl_now_ms(void); /* monotonic */
 
 /* The document {"error": ...} on stdout with --json, a sentence on stderr without.  Returns exit_code. */
 PRINTF_LIKE(5, 6)

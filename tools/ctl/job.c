@@ -53,11 +53,14 @@ int job_run(struct ctl *ctl, Adm__Request *request, Adm__Response **ret)
 	return rc;
 }
 
-static bool has_caught_up(const Adm__Group *g)
+static bool has_caught_up(const Adm__Group *g, const char *site)
 {
 	const Adm__Peer *p = ts_group_peer_named(g, g->primary);
+	bool joined = strcmp(g->mode, "sync") != 0;
 
-	return p != NULL ? ts_peer_state(p) == TS_PEER_STREAMING
+	for (size_t i = 0; i < g->n_in_sync; i++)
+		joined |= strcmp(g->in_sync[i], site) == 0;
+	return p != NULL ? ts_peer_state(p) == TS_PEER_STREAMING && joined
 			 : ts_group_role(g) == TS_ROLE_PRIMARY;
 }
 
@@ -70,7 +73,7 @@ static int resync_poll(const struct ctl *ctl, const char *group, struct progress
 	for (size_t i = 0; rc == 0 && i < s.group_count; i++) {
 		const Adm__Group *g = s.groups[i];
 
-		*ret_done = has_caught_up(g);
+		*ret_done = has_caught_up(g, s.head->site);
 		if (ts_group_state(g) == TS_GROUP_FAILED)
 			rc = ctl_fail(ctl, CTL_FAILED, "failed", "", "cannot resync group %s: %s",
 				      group, g->reason);

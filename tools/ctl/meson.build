@@ -9,7 +9,7 @@ ctl_common_dep = declare_dependency(link_with: ctl_common_lib, dependencies: [ct
 twinshore_exe = executable('twinshore',
   files('all_groups.c', 'cmd_cluster.c', 'cmd_move.c', 'cmd_store_move.c', 'cmd_clients.c', 'cmd_df.c', 'cmd_rename.c', 'cmd_fence.c', 'cmd_object.c', 'objects.c',
         'cmd_doctor.c', 'cmd_init.c', 'doctor_host.c', 'doctor_peers.c', 'doctor_zones.c', 'init_add.c', 'init_files.c',
-        'init_quorum.c', 'cmd_site.c',
+        'init_quorum.c', 'cmd_site.c', 'cmd_wait.c',
         'cmd_archive.c', 'cmd_attach.c', 'cmd_change.c', 'cmd_look.c', 'cmd_pki.c', 'cmd_protect.c', 'cmd_quorum.c', 'cmd_role.c', 'cmd_scrub.c', 'cmd_snapshot.c', 'cmd_store.c', 'cmd_store_look.c', 'cmd_verify.c', 'job.c', 'main.c', 'offline.c', 'store_file.c', 'volume_rollback.c'),
   c_args: admin_c_args, include_directories: root_inc,
   dependencies: [ctl_common_dep, admin_alone_dep, store_dep, uring_dep, tls_dep, config_dep, dep_ssl, attach_helper_dep], install: true)

@@ -34,6 +34,7 @@ struct stage_switch {
 	struct uuid group;
 	struct fold_turn turn;
 	struct replica *old;
+	struct lsn old_commit;
 	bool switched;
 	struct timer timer;
 	uint32_t tries; /* checkpoints that did not pin what is to be kept */
@@ -94,6 +95,10 @@ static void switch_turn(struct fold_turn *t)
 		return;
 	}
 	if (old != NULL) {
+		struct replica_status st;
+
+		replica_status(old, &st);
+		w->old_commit = st.commit;
 		replica_snaps_move(old, staging); /* SG3 */
 		store_exchange_indexes(w->s, old, staging);
 		store_forget_replica(w->s, old);
@@ -161,6 +166,19 @@ void replica_stage_switch(struct store *s, const struct uuid *group, struct comp
 	list_link_init(&w->all);
 	list_push_back(&s->switches, &w->all);
 	op_wake(&w->op);
+}
+
+bool replica_stage_is_switching(struct store *s, const struct uuid *group, struct lsn *ret_commit)
+{
+	LIST_FOR_EACH(link, &s->switches) {
+		const struct stage_switch *w = container_of(link, struct stage_switch, all);
+
+		if (w->switched && uuid_equal(&w->group, group)) {
+			*ret_commit = w->old_commit;
+			return true;
+		}
+	}
+	return false;
 }
 
 void stage_switches_abandon(struct store *s)

@@ -56,7 +56,7 @@ def run(script):
 
 def expect_failover_and_failback(output):
     primaries = re.findall(r"^pg +\w+ +[\w-]+ +(\w+)", output, re.M)
-    expect("the primary moves to west and back", primaries == ["east", "west", "west", "east"], output)
+    expect("the primary moves to west and back", primaries == ["west", "east"], output)
     expect("doctor verifies the peer over TLS", re.search(r"^ok +certificate .* of west ", output, re.M), output)
     expect("doctor finds no open access", re.search(r"^ok +access ", output, re.M), output)
 
@@ -84,7 +84,7 @@ def test_three_machines():
 
 def test_two_zones():
     machines = " ".join(f"10.0.{zone}.{n}" for zone in (0, 1) for n in (1, 2, 3))
-    in_sync = "until ssh 10.0.0.1 twinshore status pg | grep 'primary  *in-sync'; do sleep 0.2; done\n"
+    in_sync = "ssh 10.0.0.1 twinshore wait pg --for in-sync --timeout 5m\n"
     output = run(f"machines {machines} 10.0.2.1\n" + commands(MACHINES.split("## Write some data")[0]) + in_sync
                  + commands((HERE / "../../../docs/start/two-zones.md").read_text()))
     last = output.rsplit("status --cluster", 1)[1]
