@@ -11,6 +11,7 @@
 #include "engine/base/err.h"
 #include "engine/store/repair.h"
 #include "engine/store/replica/replica_fold.h"
+#include "engine/store/state/store_state.h"
 #include "tests/unit/store/replica_bench.h"
 
 struct peer {
@@ -301,6 +302,71 @@ START_TEST(a_block_that_has_moved_is_not_written_to_its_old_place)
 }
 END_TEST
 
+static void write_and_destage_block_0(struct rb *b)
+{
+	struct record_extent e = {.kind = EXTENT_DATA, .count = 1};
+	struct fake_wait wait;
+
+	ck_assert_int_eq(rb_append_extents(b, &e, 1), 0);
+	rb_settle(b);
+	replica_fold(b->r, fake_arm(b->f, &wait));
+	ck_assert_int_eq(fake_wait(b->f, &wait), 0);
+}
+
+static void fetch_later(void *ctx, struct repair_request *q)
+{
+	*(struct repair_request **)ctx = q;
+}
+
+/* Every version of block 0 has the same CRC32C, and goes to the same place. */
+START_TEST(a_late_repair_does_not_undo_a_newer_write)
+{
+	_Alignas(BLOCK_BYTES) uint8_t data[BLOCK_BYTES], old[BLOCK_BYTES];
+	struct replica_read rd = {.count = 1, .data = old};
+	struct repair_request *asked = NULL;
+	struct rb *b = rb_open(1, 0);
+	struct fake_wait wait;
+
+	ck_assert_int_eq(rb_start(b), 0);
+	write_and_destage_block_0(b);
+	ck_assert_int_eq(read_blocks(b, &rd), 0);
+	ck_assert_uint_gt(rot(b, old), 0);
+	store_repair_set(b->store, &(struct store_repair){.fetch = fetch_later, .ctx = &asked});
+	rd.data = data;
+	fake_arm_on(b->f->env, &wait, &rd.done);
+	replica_read(b->r, &rd);
+	fake_run_for(b->f, 100 * MS_NS);
+	ck_assert_ptr_nonnull(asked);
+	write_and_destage_block_0(b);
+	memcpy(asked->data, old, BLOCK_BYTES);
+	completion_fire(&asked->done, 0);
+	ck_assert_int_eq(fake_wait(b->f, &wait), 0);
+	fake_run_for(b->f, SEC_NS);
+	rb_check_content(b);
+	rb_close(&b);
+}
+END_TEST
+
+/* They would take such a record for a torn write, and truncate the journal. */
+START_TEST(earlier_versions_are_locked_out_before_the_first_xxh3_record)
+{
+	struct rb *b = worked(1, 0, true);
+
+	ck_assert((supers_content(b->store->supers)->incompat & STORE_INCOMPAT_XXH3) == 0);
+	b->checksum = CHECKSUM_XXH3;
+	ck_assert_int_eq(rb_append(b), -ERR_JOURNAL_FULL);
+	fake_run_for(b->f, SEC_NS);
+	ck_assert((supers_content(b->store->supers)->incompat & STORE_INCOMPAT_XXH3) != 0);
+	ck_assert_int_eq(rb_append(b), 0);
+	rb_settle(b);
+	rb_crash(b);
+	ck_assert_int_eq(rb_reopen(b), 0);
+	ck_assert_int_eq(replica_checksum(b->r), CHECKSUM_XXH3);
+	rb_check(b);
+	rb_close(&b);
+}
+END_TEST
+
 int main(void)
 {
 	Suite *s = suite_create("store/repair");
@@ -316,6 +382,8 @@ int main(void)
 	tcase_add_test(c, a_read_for_a_peer_asks_nobody);
 	tcase_add_test(c, fold_mends_the_journal_with_the_peer_and_waits_without);
 	tcase_add_test(c, a_block_that_has_moved_is_not_written_to_its_old_place);
+	tcase_add_test(c, a_late_repair_does_not_undo_a_newer_write);
+	tcase_add_test(c, earlier_versions_are_locked_out_before_the_first_xxh3_record);
 	suite_add_tcase(s, c);
 	r = srunner_create(s);
 	srunner_run_all(r, CK_NORMAL);

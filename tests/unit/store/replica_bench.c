@@ -9,6 +9,7 @@
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "engine/port/clock.h"
+#include "tests/lib/self_checksum.h"
 
 #define DISK_BYTES (96ull << 20)
 
@@ -19,6 +20,8 @@ static void pattern(uint8_t *block, uint32_t record, uint32_t volume, uint64_t a
 
 	memset(block, (int)(record & 0xff), BLOCK_BYTES);
 	memcpy(block + 8, words, sizeof(words));
+	if (at % 4 == 0)
+		self_checksum(block, BLOCK_BYTES, at << 8 | volume, record / 256);
 }
 
 uint64_t rb_random(struct rb *b)
@@ -203,6 +206,7 @@ int rb_append_extents(struct rb *b, struct record_extent *e, uint32_t count)
 		payload += e[i].kind == EXTENT_DATA ? e[i].count : 0;
 	}
 	spec.payload_blocks = payload;
+	spec.checksum = b->checksum;
 	buf = payload > 0 ? buf_take(b->f->env->bufs, payload * BLOCK_BYTES) : NULL;
 	if (payload > 0 && buf == NULL) {
 		record_unref(&r);
@@ -212,7 +216,7 @@ int rb_append_extents(struct rb *b, struct record_extent *e, uint32_t count)
 		for (uint32_t k = 0; e[i].kind == EXTENT_DATA && k < e[i].count; k++, at++) {
 			pattern(buf->data + at * BLOCK_BYTES, b->first + b->count + 1, e[i].volume,
 				e[i].block + k);
-			crcs[at] = crc32c(buf->data + at * BLOCK_BYTES, BLOCK_BYTES);
+			crcs[at] = block_checksum(b->checksum, buf->data + at * BLOCK_BYTES);
 		}
 	}
 	if (payload > 0)

@@ -41,6 +41,7 @@ struct rb {
 	uint32_t first;	       /* added to record numbers in content */
 	const struct rb *base; /* a clone of it as of base_lsn */
 	uint64_t base_lsn;
+	enum checksum_kind checksum; /* of the next records */
 };
 
 struct rb *rb_open(uint64_t seed, uint32_t mutant);
