@@ -29,6 +29,7 @@
 #include "tests/scenario/protection.h"
 #include "tests/scenario/received.h"
 #include "tests/scenario/restart.h"
+#include "tests/scenario/scenario.h"
 #include "tests/scenario/slow.h"
 #include "tests/scenario/steps.h"
 #include "tests/scenario/third.h"
@@ -44,24 +45,6 @@ const char *__lsan_default_suppressions(void)
 {
 	return "leak:replica_stage_switch\nleak:replica_life.c\n";
 }
-
-struct scenario {
-	const char *name;
-	void (*act)(struct sim *s);
-	bool alone;	     /* one site stays out: an operator must decide */
-	bool older;	     /* a is of a version that sends full copies only */
-	bool third, ships;   /* c is there, distant and async; it gets snapshots, one a second */
-	bool silent;	     /* d is in the configurations, and never starts */
-	bool tight;	     /* stores without the room that these snapshots may take */
-	bool steps;	     /* many runs in one: only with --steps, or by its name */
-	bool own;	     /* sites can be taken without the quorum */
-	bool strict;	     /* reads need the other site's word */
-	bool solo;	     /* the group has --solo lease */
-	bool varied;	     /* the seed chooses the kind of quorum and --on-peer-loss */
-	bool received, weak; /* the group acknowledges from memory; only flushed writes count */
-	bool crc32c;	     /* the group does not switch to XXH3 */
-	uint64_t b_and_c_lack; /* replication features */
-};
 
 /* --- words of the scripts --- */
 
@@ -637,8 +620,8 @@ static const struct scenario scenarios[] = {
 	{"disks-lose-writes", disks_lose_writes, false},
 	{"only-a-lagging-site-has-the-block", only_a_lagging_site_has_the_block, .third = true,
 	 .crc32c = true},
-	{"only-an-older-lagging-site-has-the-block", only_a_lagging_site_has_the_block,
-	 .third = true, .crc32c = true, .b_and_c_lack = REPL_FEATURE_BLOCK_VERSION},
+	{"lagging-site-states-no-block-version", only_a_lagging_site_has_the_block,
+	 .third = true, .crc32c = true, .older = true},
 	{"async-site-streams", async_site_streams, .third = true},
 	{"async-site-is-away", async_site_is_away, .third = true},
 	{"async-site-is-away-for-long", async_site_is_away_for_long, .third = true},
@@ -792,7 +775,7 @@ static bool run_one(const struct scenario *x, uint64_t seed, uint32_t mutant)
 	s->solo = x->solo;
 	s->waits = stops_on_peer_loss(x, seed);
 	s->has_etcd = x->varied && seed % 3 == 0;
-	s->features_off[0] = x->older ? REPL_FEATURE_COMPARE : 0;
+	s->features_off[0] = x->older ? REPL_FEATURE_COMPARE | REPL_FEATURE_BLOCK_VERSION : 0;
 	if (x->third)
 		sim_third_choose(s, seed);
 	s->has_third = x->third;
@@ -801,7 +784,6 @@ static bool run_one(const struct scenario *x, uint64_t seed, uint32_t mutant)
 	s->tight = x->tight;
 	s->has_own = x->own;
 	s->keep_crc32c = x->crc32c;
-	s->features_off[1] = s->features_off[SIM_THIRD] = x->b_and_c_lack;
 	sim_open(s, seed);
 	if (sim_setup(s, volume_bytes)) {
 		s->clients[s->client_count++] = client_new(s->w, &o);
