@@ -126,6 +126,9 @@ const char *frame_kind_name(enum frame_kind kind);
 #define REPL_FEATURE_XXH3_START (1ull << 51) /* lets groups start to use them */
 #define REPL_FEATURE_BLOCK_VERSION (1ull << 52) /* REPAIR_TOLD with the block's version */
 #define REPL_FEATURE_COPIES (1ull << 53) /* answers a search for the copies of a group */
+#define REPL_FEATURE_STAMP_FLOOR (1ull << 56) /* COMPARE_TOLD omits no change since an LSN */
+#define REPL_FEATURE_UNREADABLE (1ull << 57) /* accepts placeholders for unreadable blocks */
+#define REPL_FEATURE_VERIFY_DEEP (1ull << 58) /* VERIFY_ASK for hashes of the data */
 #define REPL_FEATURE_HOLDERS (1ull << 40) /* honors several holders of a volume */
 #define REPL_FEATURE_LABELS (1ull << 15) /* LABELS, record extensions, options for all volumes */
 

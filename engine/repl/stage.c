@@ -152,6 +152,8 @@ static struct lsn stage_since(const struct repl_follower *f)
 	if (f->replica == NULL || f->purpose == REPL_EARLIER)
 		return (struct lsn){0};
 	replica_status(f->replica, &st);
+	if (f->member.peer == NULL || (f->member.peer->features & REPL_FEATURE_STAMP_FLOOR) == 0)
+		return (struct lsn){0}; /* an older source can report a changed block as unchanged */
 	if (f->rebuild)
 		return (struct lsn){0}; /* what is here is doubted: nothing is equal for certain */
 	if ((!m->common_known && !f->agreed) || st.content_generation != m->content_generation ||

@@ -39,7 +39,8 @@ def block_at_south(c):
     return read_blocks(c, "south", 0, volume="pg/db@result")
 
 
-@pytest.mark.parametrize("upgraded", [None, pytest.param("west", marks=pytest.mark.full)])
+@pytest.mark.parametrize("upgraded", [None, pytest.param("west", marks=pytest.mark.full),
+                                      pytest.param("south", marks=pytest.mark.full)])
 def test_a_leaf_that_is_shared_with_a_clone_hides_no_change(cluster, upgraded):
     c = start(cluster, ["west"] if upgraded else [])
     stop_when_current(c, "south")
