@@ -26,13 +26,13 @@
 #define OFF_CHAIN_END 16u
 #define RESERVED_BYTES 26u
 #define LOCAL_CRC_OFF 56u
-#define LOCAL_RESERVED_BYTES 20u
+#define LOCAL_RESERVED_BYTES 8u
 #define EPOCH_BODY_BYTES 16u
 
 _Static_assert(4 + 2 + 2 + 8 + 16 + 8 * 5 + 4 + 4 + 8 + 8 + 2 * 3 + RESERVED_BYTES ==
 		       RECORD_FIXED_BYTES,
 	       "the fixed part has no gaps");
-_Static_assert(4 + 4 + 8 + 8 + 8 + 4 + LOCAL_RESERVED_BYTES + 8 == RECORD_LOCAL_BYTES,
+_Static_assert(4 + 4 + 8 + 8 + 8 + 4 + 4 + 8 + LOCAL_RESERVED_BYTES + 8 == RECORD_LOCAL_BYTES,
 	       "the local part has no gaps");
 _Static_assert(RECORD_FIXED_BYTES + RECORD_BODY_BYTES_MAX <= RECORD_LOGICAL_BYTES_MAX,
 	       "a body fits");
@@ -130,6 +130,8 @@ void record_encode_local(uint8_t *header, const struct record_local *local)
 	put_u64(&c, local->segment_salt);
 	put_u64(&c, local->durable.v);
 	put_u32(&c, n);
+	put_u32(&c, local->next_segment);
+	put_u64(&c, local->next_link);
 	put_zeroes(&c, LOCAL_RESERVED_BYTES);
 	put_u64(&c, local_crc(header, n));
 	assert(cursor_ok(&c) && cursor_left(&c) == 0);
@@ -149,6 +151,8 @@ int record_decode_local(const uint8_t *header, struct record_local *ret_local)
 	l.segment_salt = get_u64(&c);
 	l.durable.v = get_u64(&c);
 	l.chunks.count = get_u32(&c);
+	l.next_segment = get_u32(&c);
+	l.next_link = get_u64(&c);
 	(void)cursor_skip(&c, LOCAL_RESERVED_BYTES);
 	crc = get_u64(&c);
 	if (!cursor_ok(&c) || l.chunks.count > RECORD_CHUNKS_MAX ||

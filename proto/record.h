@@ -135,6 +135,8 @@ struct record_local {
 	uint64_t segment_salt;	/* random number of that segment's header: no older record has it */
 	uint32_t segment_block; /* block index in the segment */
 	struct lsn durable;	/* newest LSN this site knew durable here when it wrote this */
+	uint32_t next_segment;	/* as in the segment's header; earlier versions write 0 in both */
+	uint64_t next_link;
 	struct record_chunks chunks;
 };
 

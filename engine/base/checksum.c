@@ -7,6 +7,7 @@
  */
 #include "engine/base/checksum.h"
 
+#include <string.h>
 #ifdef HAVE_XXH3_DISPATCH
 #include <xxh_x86dispatch.h>
 #else
@@ -51,6 +52,17 @@ bool block_has_checksum(const void *block, uint32_t checksum)
 	enum checksum_kind kind = CHECKSUM_XXH3;
 
 	return block_checksum_identify(block, checksum, &kind);
+}
+
+bool block_is_zeroes(const uint8_t *block, uint32_t checksum)
+{
+	return checksum == crc32c_block_of_zeroes() && block[0] == 0 &&
+	       memcmp(block, block + 1, BLOCK_BYTES - 1) == 0;
+}
+
+uint64_t block_hash(const void *block, uint64_t seed)
+{
+	return XXH3_64bits_withSeed(block, BLOCK_BYTES, seed);
 }
 
 const char *checksum_name(enum checksum_kind kind)

@@ -26,6 +26,10 @@ uint32_t block_checksum(enum checksum_kind kind, const void *block);
 bool block_checksum_identify(const void *block, uint32_t checksum, enum checksum_kind *kind);
 /* The same for a single block whose kind does not matter. */
 bool block_has_checksum(const void *block, uint32_t checksum);
+/* Whether a block with this checksum consists of zeroes. */
+bool block_is_zeroes(const uint8_t *block, uint32_t checksum);
+/* A 64-bit hash, for comparing the bytes at two sites. */
+uint64_t block_hash(const void *block, uint64_t seed);
 const char *checksum_name(enum checksum_kind kind);
 
 #endif

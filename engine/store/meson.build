@@ -4,7 +4,7 @@ store_sources = files(
   'space/space_budget.c', 'space/space_grow.c', 'space/space_names.c', 'space/space_pages.c', 'space/space_refs.c',
   'space/run_array.c', 'space/space_overflow.c', 'space/table.c',
   'journal/index.c', 'journal/journal.c', 'journal/journal_chunks.c', 'journal/journal_queue.c',
-  'journal/journal_recover.c', 'journal/journal_rules.c', 'journal/journal_segment.c', 'journal/journal_write.c',
+  'journal/journal_recover.c', 'journal/journal_rules.c', 'journal/journal_salvage.c', 'journal/journal_segment.c', 'journal/journal_write.c',
   'journal/journal_memory.c', 'journal/record.c', 'journal/write_cache.c',
   'map/map.c', 'map/map_addresses.c', 'map/map_cache.c', 'map/map_leaf.c', 'map/map_page.c',
   'map/map_share.c',

@@ -128,17 +128,17 @@ START_TEST(any_failed_read_of_recovery_is_told)
 		work(b);
 		tail = journal_tail(b->j).v;
 		bench_crash(b);
-		b->f->sim_disk->faults.fail_nth = n;
+		b->f->sim_disk->faults.fail_nth = (n + 1) / 2;
+		b->f->sim_disk->faults.fail_count = n % 2 != 0 ? 1 : UINT64_MAX; /* or all from there on */
 		b->f->sim_disk->faults.fail_rc = -ERR_IO;
 		if (bench_recover(b) == 0) {
-			ck_assert_uint_eq(journal_tail(b->j).v,
-					  tail); /* a footer may be done without */
+			ck_assert_uint_eq(journal_tail(b->j).v, tail);
 		} else {
 			ck_assert_int_eq(b->recover_rc, -ERR_IO);
 			failed++;
 		}
 		bench_close(&b);
-		if (n > 60)
+		if (n > 121)
 			break;
 	}
 	ck_assert_uint_gt(failed, 3);

@@ -370,6 +370,12 @@ static bool io_choose_faults(struct sim_disk *d, struct sim_io *io)
 				f->fail_nth = 0;
 		}
 	}
+	if (f->bad_sector != 0 && f->bad_sector >= req->off && f->bad_sector - req->off < req->bytes) {
+		if (req->kind == DISK_READ)
+			io->rc = -ERR_IO;
+		else if (req->kind == DISK_WRITE)
+			f->bad_sector = 0;
+	}
 	io_choose_place(d, io);
 	return !f->stuck;
 }

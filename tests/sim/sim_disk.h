@@ -22,6 +22,7 @@ struct sim_disk_faults {
 	uint32_t fail_kinds;
 	uint64_t fail_count;
 	int fail_rc;
+	uint64_t bad_sector; /* reads that include this byte fail until it is written; 0: none */
 	/* The power fails when the nth I/O is submitted: it and all later ones never complete.
 	 * `stopped` tells; then call world_crash. */
 	uint64_t stop_nth;

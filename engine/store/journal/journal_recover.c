@@ -18,9 +18,7 @@
  *                  valid header whose chunk is damaged is a record with damaged content, as after a bit
  *                  flip in the payload of any old record; it is never a torn tail.
  * States.      HEADERS -> (TRAILER -> FOOTER | SCAN <-> LOOK)* -> END; one function per state.
- * Failure.     An unreadable header, or record at or beyond fold: -ERR_IO (to cut there could lose
- *              what was acknowledged); below fold it counts as damaged; an unreadable footer only makes
- *              its segment be scanned.
+ * Failure.     An unreadable block counts as damaged (journal_salvage.c); too many of them give -ERR_IO.
  * Limits.      One read in flight; one buffer of 4 MiB; look-ahead of LOOK_BYTES per segment, more
  *              than all writes in flight.
  */
@@ -35,6 +33,7 @@
 #include "engine/base/seeded_bug.h"
 #include "engine/port/env.h"
 #include "engine/store/journal/journal_rules.h"
+#include "engine/store/journal/journal_salvage.h"
 #include "engine/store/journal/journal_state.h"
 #include "engine/store/store.h"
 
@@ -61,6 +60,7 @@ struct recovery {
 	struct journal *j;
 	enum recover_phase phase;
 	struct disk_req req;
+	struct journal_salvage salvage;
 	uint8_t *buffer;
 	uint64_t buffer_off, buffer_bytes; /* what of the disk it holds; 0 bytes: nothing */
 	uint8_t scratch[RECORD_HEADER_BYTES];
@@ -77,6 +77,7 @@ struct recovery {
 	bool looked;			    /* behind pos */
 	uint64_t look_at; /* segment looked at; segment_tail is the reserved one */
 	uint64_t look_off, look_end;
+	uint64_t look_unreadable; /* the place of the next record's header, if it is; else 0 */
 	struct segment_trailer trailer;
 	uint32_t footer_guess; /* bytes of the last footer: the next is likely alike */
 	int rc;
@@ -102,6 +103,7 @@ static void load(struct recovery *v, uint64_t off, uint64_t bytes)
 	v->buffer_bytes = bytes;
 	v->result->read_bytes += bytes;
 	completion_arm(&v->req.done, &v->op, WAIT_READ);
+	salvage_prepare(&v->salvage, off, v->buffer, bytes);
 	disk_io(v->j->o.disk, &v->req, DISK_READ, 0, off, v->buffer, bytes);
 }
 
@@ -121,6 +123,7 @@ static void load_more(struct recovery *v, uint64_t off, uint64_t end)
 	v->buffer_bytes = have + bytes;
 	v->result->read_bytes += bytes;
 	completion_arm(&v->req.done, &v->op, WAIT_READ);
+	salvage_prepare(&v->salvage, off + have, v->buffer + have, bytes);
 	disk_io(v->j->o.disk, &v->req, DISK_READ, 0, off + have, v->buffer + have, bytes);
 }
 
@@ -161,14 +164,28 @@ static bool header_fits(const struct journal *j, const struct segment_header *h)
 	return !is_root || (h->first.v == j->tail && h->chain_before == j->tail_chain);
 }
 
+/* From the first two blocks of the reserved segment. */
+static bool header_find(const struct journal *j, const uint8_t *blocks, struct segment_header *ret)
+{
+	for (uint32_t i = 0; i < 2; i++)
+		if (segment_header_decode(blocks + i * BLOCK_BYTES, ret) == 0 && header_fits(j, ret))
+			return true;
+	if (!salvage_header(j, blocks, ret) || !header_fits(j, ret))
+		return false;
+	log_warn(j->o.env->log, "store",
+		 "reconstructed the damaged header of the journal segment at LSN %" PRIu64,
+		 ret->first.v);
+	return true;
+}
+
 /* The header of the reserved segment is loaded: does the chain go on there? */
-static bool header_take(struct recovery *v, const uint8_t *block)
+static bool header_take(struct recovery *v)
 {
 	struct journal *j = v->j;
 	struct segment_header h;
 	struct jsegment s = {0};
 
-	if (segment_header_decode(block, &h) < 0 || !header_fits(j, &h))
+	if (!header_find(j, v->buffer, &h))
 		return false;
 	s.id = j->next_id;
 	s.seq = h.seq;
@@ -211,11 +228,7 @@ static void step_headers(struct recovery *v)
 
 	if (v->buffer_bytes > 0) {
 		v->buffer_bytes = 0;
-		if (v->req.done.rc < 0) {
-			finish(v, -ERR_IO);
-			return;
-		}
-		if (!header_take(v, v->buffer) && !header_take(v, v->buffer + BLOCK_BYTES)) {
+		if (!header_take(v)) {
 			limits_compute(v);
 			v->at = j->segment_head;
 			v->pos = j->tail;
@@ -293,10 +306,7 @@ static void step_trailer(struct recovery *v)
 	struct jsegment *s = journal_segment(v->j, v->at);
 	uint64_t end = segment_off(v, s) + segment_bytes(v, s);
 
-	if (v->req.done.rc < 0)
-		v->buffer_bytes = 0;
-	if (v->buffer_bytes == 0 ||
-	    segment_trailer_decode(v->buffer + v->buffer_bytes - BLOCK_BYTES, &v->trailer) < 0 ||
+	if (segment_trailer_decode(v->buffer + v->buffer_bytes - BLOCK_BYTES, &v->trailer) < 0 ||
 	    !trailer_fits(v, s)) {
 		move(v, RECOVER_SCAN);
 		return;
@@ -313,8 +323,6 @@ static void step_trailer(struct recovery *v)
 	if (loaded(v, end - BLOCK_BYTES - padded(v->trailer.entries_bytes), BLOCK_BYTES) == NULL)
 		load(v, end - BLOCK_BYTES - padded(v->trailer.entries_bytes),
 		     padded(v->trailer.entries_bytes) + BLOCK_BYTES);
-	else
-		v->req.done.rc = 0;
 }
 
 static int tell(struct recovery *v, const struct record_view *view, const uint8_t *header,
@@ -372,8 +380,7 @@ static void step_footer(struct recovery *v)
 	uint64_t off = segment_off(v, s) + segment_bytes(v, s) - BLOCK_BYTES - bytes;
 	const uint8_t *entries = bytes > 0 ? loaded(v, off, bytes) : v->buffer;
 
-	if (v->req.done.rc < 0 || entries == NULL ||
-	    crc64(0, entries, bytes) != v->trailer.entries_crc) {
+	if (entries == NULL || crc64(0, entries, bytes) != v->trailer.entries_crc) {
 		v->buffer_bytes = 0;
 		move(v, RECOVER_SCAN);
 		return;
@@ -479,7 +486,8 @@ static bool facts_gather(struct recovery *v, struct journal_facts *f, struct sca
 	f->header_ok = true;
 	f->payload_ok = true;
 	(void)payload_in_place(r, at, &f->payload_ok);
-	if (v->known >= r->view.end.v)
+	/* A bad sector is no sign of a torn write, so the record may have been acknowledged. */
+	if (v->known >= r->view.end.v || salvage_is_unreadable(&v->salvage, off, want))
 		f->known = KNOWN_BEYOND;
 	know(v, r->local.durable.v, v->pos);
 	*ret_header = at;
@@ -537,15 +545,6 @@ static void step_scan(struct recovery *v)
 	struct scanned r;
 	const uint8_t *header = NULL;
 
-	if (v->buffer_bytes > 0 && v->req.done.rc < 0) {
-		v->buffer_bytes = 0;
-		v->req.done.rc = 0;
-		if (v->pos < v->fold)
-			skip_to_fold(v);
-		else
-			finish(v, -ERR_IO);
-		return;
-	}
 	if (!facts_gather(v, &f, &r, &header))
 		return;
 	switch (journal_decide(&f)) {
@@ -620,9 +619,29 @@ static void look_block(struct recovery *v, const uint8_t *at, uint64_t seq, uint
 	    (r.local.segment_salt ^ salt) <= JOURNAL_SALT_BITS)
 		salt = r.local.segment_salt;
 	if (record_is_of(v->j, at, seq, salt, block, &r))
-		know(v, r.local.durable.v, limit);
+		know(v, v->look_unreadable != 0 ? r.view.begin.v : r.local.durable.v, limit);
 	else if (segment_trailer_decode(at, &t) == 0 && t.seq == seq && t.salt == salt)
 		know(v, t.end.v, limit);
+}
+
+/* A crash during writes, and data behind an unreadable block: that may be the header of the last one. */
+static void look_behind_unreadable(struct recovery *v, uint64_t limit)
+{
+	uint64_t off = v->look_unreadable + BLOCK_BYTES;
+	const uint8_t *payload = v->look_unreadable != 0 ? loaded(v, off, BLOCK_BYTES) : NULL;
+
+	if (payload != NULL && v->pos > v->root_known &&
+	    (salvage_is_unreadable(&v->salvage, off, BLOCK_BYTES) ||
+	     !block_is_zeroes(payload, crc32c(payload, BLOCK_BYTES))))
+		know(v, v->pos + BLOCK_BYTES, limit);
+}
+
+/* A reserved segment whose header is readable, but not valid, has no durable record. */
+static bool look_starts_unreadable(const struct recovery *v, uint64_t segment, uint64_t start)
+{
+	return salvage_is_unreadable(&v->salvage, start, BLOCK_BYTES) &&
+	       (v->look_at < v->j->segment_tail ||
+		salvage_is_unreadable(&v->salvage, segment, BLOCK_BYTES));
 }
 
 static void step_look(struct recovery *v)
@@ -630,10 +649,6 @@ static void step_look(struct recovery *v)
 	uint64_t seq, salt, off, limit, pos_off;
 	bool counts;
 
-	if (v->buffer_bytes > 0 && v->look_end != 0 && v->req.done.rc < 0) {
-		finish(v, -ERR_IO);
-		return;
-	}
 	if (v->look_at > v->j->segment_tail) {
 		v->looked = true;
 		v->buffer_bytes = 0;
@@ -645,6 +660,7 @@ static void step_look(struct recovery *v)
 		for (uint64_t i = 0; i < v->buffer_bytes; i += BLOCK_BYTES)
 			look_block(v, v->buffer + i, seq, salt,
 				   (v->buffer_off + i - off) / BLOCK_BYTES, limit);
+		look_behind_unreadable(v, limit);
 		v->look_off = v->buffer_off + v->buffer_bytes;
 	} else {
 		const struct jsegment *s = journal_segment(v->j, v->look_at);
@@ -655,6 +671,7 @@ static void step_look(struct recovery *v)
 		if (v->look_at == v->at && v->at < v->j->segment_tail && v->pos >= s->first)
 			pos_off += v->pos - s->first;
 		v->look_off = pos_off;
+		v->look_unreadable = look_starts_unreadable(v, off, pos_off) ? pos_off : 0;
 		v->look_end = pos_off + LOOK_BYTES;
 		if (v->look_end > off + bytes)
 			v->look_end = off + bytes;
@@ -720,6 +737,15 @@ static void recover_step(struct op *op)
 	struct recovery *v = container_of(op, struct recovery, op);
 
 	while (op->waits == 0) {
+		if (v->req.done.rc < 0) {
+			int rc = salvage_read(&v->salvage, v->j, op, WAIT_READ);
+
+			if (rc > 0)
+				return;
+			v->req.done.rc = 0;
+			if (rc < 0)
+				finish(v, rc);
+		}
 		switch (v->phase) {
 		case RECOVER_HEADERS:
 			step_headers(v);

@@ -273,6 +273,8 @@ static bool add_record(struct journal *j, struct jwrite *w)
 	local.segment_block =
 		(uint32_t)((p->off - journal_segment_off(j, s->id)) / BLOCK_BYTES);
 	local.chunks = p->chunks;
+	local.next_segment = s->next;
+	local.next_link = s->next_link;
 	record_encode_local(p->rec->head->data, &local);
 	put_record(w, p); /* W1 */
 	assert(f->state == FOOTER_FILLING);

@@ -112,9 +112,6 @@ MUST_CHECK int map_alike(struct map *a, struct map *b, uint64_t leaf_no, uint64_
 			 struct map_missing *ret_page);
 struct lsn leaf_newest(const struct leaf *l, uint32_t i); /* written to entry i */
 
-/* Is it a block of zeroes, whose checksum is crc? */
-bool block_is_zeroes(const uint8_t *data, uint32_t crc);
-
 /* Something of it is pinned: somebody reads it. */
 bool map_is_pinned(const struct map *m);
 bool map_is_dirty(

@@ -362,9 +362,3 @@ void leaf_clear(struct leaf *l)
 	for (uint32_t i = 0; i < LEAF_CHUNKS; i++)
 		leaf_put_empty(l, i, WHOLE_CHUNK, LEAF_HOLE, (struct lsn){0});
 }
-
-bool block_is_zeroes(const uint8_t *data, uint32_t crc)
-{
-	return crc == crc32c_block_of_zeroes() && data[0] == 0 &&
-	       memcmp(data, data + 1, BLOCK_BYTES - 1) == 0;
-}

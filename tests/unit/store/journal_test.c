@@ -276,6 +276,66 @@ START_TEST(record_of_another_history_is_not_recovered)
 }
 END_TEST
 
+/* Records of `blocks` blocks, each written by itself.  Returns the place of the last one. */
+static uint64_t append_singly(struct bench *b, uint32_t count, uint32_t blocks)
+{
+	struct journal_position at;
+	struct journal_uncommitted u;
+
+	for (uint32_t i = 0; i < count; i++) {
+		ck_assert_int_eq(bench_append(b, blocks, NULL), 0);
+		bench_settle(b);
+		while (journal_uncommitted_first(b->j, &u))
+			journal_committed_first(b->j);
+	}
+	ck_assert_int_eq(journal_locate(b->j, (struct lsn){b->records[count - 1].begin}, &at), 0);
+	return at.off;
+}
+
+/* The sector lies in the header of the last record, in its payload, or behind it. */
+START_TEST(bad_sector_near_the_end_loses_no_record_silently)
+{
+	struct bench *b = bench_open(7);
+
+	b->f->sim_disk->faults.bad_sector = append_singly(b, 10, 2) + (uint64_t)_i * BLOCK_BYTES;
+	bench_crash(b);
+	ck_assert_int_eq(bench_recover(b), 0);
+	ck_assert_int_eq(b->result.has_hole, _i == 0);
+	ck_assert_uint_eq(b->found_count, _i == 0 ? 9 : 10);
+	bench_close(&b);
+}
+END_TEST
+
+START_TEST(damaged_segment_header_loses_nothing)
+{
+	enum { OVERWRITTEN, UNREADABLE, ONE_BIT_AND_NO_RECORD };
+	static const uint8_t garbage[BLOCK_BYTES] = {1};
+	struct bench *b = bench_open(7);
+	struct journal_position at;
+	uint64_t header;
+
+	(void)append_singly(b, 150, 10);
+	ck_assert_int_eq(journal_locate(b->j, (struct lsn){b->records[_i / 3 * 70].begin}, &at), 0);
+	header = at.off - (uint64_t)at.block * BLOCK_BYTES;
+	if (_i % 3 == OVERWRITTEN) {
+		sim_disk_poke(b->f->sim_disk, header, garbage, sizeof(garbage));
+	} else if (_i % 3 == UNREADABLE) {
+		b->f->sim_disk->faults.bad_sector = header + 1;
+	} else {
+		sim_disk_flip(b->f->sim_disk, header + 100, 3);
+		sim_disk_flip(b->f->sim_disk, header + 2 * BLOCK_BYTES - 1, 3);
+	}
+	for (uint32_t round = 0; round < 2; round++) {
+		bench_crash(b);
+		ck_assert_int_eq(bench_recover(b), 0);
+		ck_assert_uint_eq(b->found_count, 150 + round);
+		bench_check(b);
+		(void)append_singly(b, 1, 1);
+	}
+	bench_close(&b);
+}
+END_TEST
+
 START_TEST(damage_below_fold_is_skipped)
 {
 	struct bench *b = bench_open(8);
@@ -397,6 +457,8 @@ int main(void)
 	tcase_add_test(c, cut_is_durable_and_history_goes_on_from_it);
 	tcase_add_test(c, damaged_durable_record_makes_a_hole_not_a_cut);
 	tcase_add_test(c, record_of_another_history_is_not_recovered);
+	tcase_add_loop_test(c, bad_sector_near_the_end_loses_no_record_silently, 0, 7);
+	tcase_add_loop_test(c, damaged_segment_header_loses_nothing, 0, 8);
 	tcase_add_test(c, damage_below_fold_is_skipped);
 	tcase_add_test(c, damaged_payload_of_a_durable_record_keeps_the_record);
 	tcase_add_test(c, failed_write_fails_everything_after_it);
