@@ -32,6 +32,9 @@
 #define LABEL_HOLD ".hold"	   /* snapshot: the end of its hold, in ns since 1970 */
 #define LABEL_DEFERRED ".deferred" /* snapshot: delete it when nothing needs it */
 
+/* Group: its volumes may be no prefix of its writes.  The engine sets it, and an operator removes it. */
+#define LABEL_INCONSISTENT "twinshore.inconsistent"
+
 enum object_kind { OBJECT_GROUP, OBJECT_VOLUME, OBJECT_SNAPSHOT };
 enum label_op { LABEL_SET, LABEL_REMOVE, LABEL_REMOVE_ALL };
 

@@ -100,6 +100,7 @@ void carry_export(struct session *s, const Adm__SnapshotExport *m)
 	if (carry_new(s) == NULL)
 		return;
 	spec.for_backup = s->carry->for_backup = m->for_backup;
+	spec.placeholders = m->placeholders;
 	spec.finish_within_s = m->finish_within_s;
 	memcpy(spec.group, m->group, strlen(m->group));
 	memcpy(spec.name, m->name, strlen(m->name));
@@ -130,6 +131,8 @@ static void export_send(struct session *s)
 	part.data.len = bytes;
 	part.last = last;
 	archive_write_progress(w, &part.done, &part.total);
+	part.unreadable_bytes = archive_write_unreadable_bytes(w);
+	part.group_is_readable = archive_write_group_is_readable(w);
 	if (last)
 		snprintf(digest, sizeof(digest), "%016llx",
 			 (unsigned long long)archive_write_digest(w));

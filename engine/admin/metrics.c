@@ -180,6 +180,10 @@ static void group_samples(struct text *t, struct conductor *c, const struct grou
 			text_add(t, "%s{group=\"%s\",state=\"%s\"} %d\n", name, g->name,
 				 group_state_word((enum group_state)s),
 				 g->state == (enum group_state)s);
+	} else if (id == METRIC_GROUP_DAMAGED) {
+		text_add(t, "%s{group=\"%s\"} %d\n", name, g->name,
+			 g->integrity.unreadable_bytes != 0 || g->integrity.replicas_differ ||
+				 g->integrity.inconsistent);
 	} else if (id == METRIC_GROUP_RELOCATION) {
 		relocation_samples(t, name, g);
 	} else if (id == METRIC_FAILOVER_SECONDS) {

@@ -13,6 +13,7 @@
 
 #include "engine/admin/server_state.h"
 #include "engine/base/assert.h"
+#include "proto/labels.h"
 
 static char *next_in_sync(struct arena *a, const struct outlook *o);
 static char *next_degraded(struct arena *a, const struct outlook *o);
@@ -257,13 +258,28 @@ char *outlook_advice(struct arena *a, const struct outlook *o)
 	if (g->outlook.journal_corrupt)
 		return arena_format(
 			a,
-			"start or promote a site that has a good copy; if there is none, 'twinshore failover %s --to %s --accept-loss unknown' continues from the last readable write",
+			"start or promote a site that has a good copy; if there is none, 'twinshore failover %s --to %s --accept-loss unknown' continues with what is readable",
 			g->name, o->self);
 	return advice_by_state(a, o);
 }
 
 static char *advice_healthy(struct arena *a, const struct group_status *g)
 {
+	if (g->integrity.inconsistent)
+		return arena_format(a,
+				    "roll back to a snapshot, or check the filesystems and databases; "
+				    "then run 'twinshore label delete %s " LABEL_INCONSISTENT "'",
+				    g->name);
+	if (g->integrity.replicas_differ)
+		return arena_format(
+			a,
+			"inspect the snapshot at each site, make the site with the right data the "
+			"primary, and run 'twinshore resync %s' at the others; then run 'twinshore "
+			"snapshot delete %s@" DIFFERENCE_SNAPSHOT "'",
+			g->name, g->name);
+	if (g->integrity.unreadable_bytes != 0)
+		return arena_text(a, "connect a site that has these blocks; if there is none, "
+				     "overwrite them from a backup and delete the affected snapshots");
 	if (g->usage.store_full || g->usage.peer_full)
 		return arena_text(a, "trim, delete snapshots or run 'twinshore store grow'");
 	if (g->usage.quota_reached)

@@ -270,6 +270,29 @@ static void group_texts(struct arena *a, const struct admin_server *s, const str
 	sites_text(a, s, &g->ack_sites, &m->n_ack_set, &m->ack_set);
 }
 
+static void status_integrity(struct arena *a, const struct group_integrity *x, Adm__Group *m)
+{
+	m->unreadable_bytes = x->unreadable_bytes;
+	m->deep_verify_done = x->verify_done_bytes;
+	m->deep_verify_total = x->verify_total_bytes;
+	if (x->deep_verify != NULL)
+		m->deep_verify = (char *)x->deep_verify;
+	if (x->range_count > 0)
+		m->unreadable = arena_take(a, x->range_count * sizeof(Adm__UnreadableRange *));
+	while (m->unreadable != NULL && m->n_unreadable < x->range_count) {
+		const struct unreadable_status *from = &x->ranges[m->n_unreadable];
+		Adm__UnreadableRange *to = arena_message(a, &adm__unreadable_range__descriptor);
+
+		if (to == NULL)
+			return;
+		to->volume = arena_text(a, from->volume);
+		to->snapshot = arena_text(a, from->snapshot);
+		to->offset = from->offset;
+		to->bytes = from->bytes;
+		m->unreadable[m->n_unreadable++] = to;
+	}
+}
+
 static Adm__Group *status_group(struct arena *a, const struct admin_server *s,
 				const struct group_status *g)
 {
@@ -306,6 +329,7 @@ static Adm__Group *status_group(struct arena *a, const struct admin_server *s,
 	m->resync_total = g->resync_total_bytes;
 	m->newest_recoverable = status_recoverable(a, s, g);
 	group_texts(a, s, g, m);
+	status_integrity(a, &g->integrity, m);
 	m->peers = arena_take(a, SITES_MAX * sizeof(Adm__Peer *));
 	for (; m->peers != NULL && m->n_peers < g->peer_count; m->n_peers++)
 		m->peers[m->n_peers] = status_peer(a, s, &g->peers[m->n_peers]);

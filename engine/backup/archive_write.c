@@ -32,6 +32,7 @@
 #include "engine/store/checksum.h"
 #include "engine/store/labels.h"
 #include "engine/store/snapshot.h"
+#include "engine/store/unreadable.h"
 #include "proto/archive.h"
 
 #define WINDOW 256u
@@ -107,6 +108,7 @@ struct archive_write {
 	uint8_t *part;
 	uint32_t part_bytes;
 	uint64_t frames, sum;
+	uint64_t unreadable_blocks;
 	struct completion *done;
 	int rc;
 	char text[ARCHIVE_TEXT_BYTES];
@@ -351,6 +353,7 @@ static int reads_reap(struct archive_write *w)
 			continue;
 		}
 		w->reading[i] = false;
+		w->unreadable_blocks += w->reads[i].unreadable;
 		if (w->reading_base[i])
 			memset(&w->base_valid[(w->reads[i].data - w->base_data) / BLOCK_BYTES],
 			       w->reads[i].done.rc == 0, w->reads[i].count);
@@ -372,6 +375,7 @@ static void read_submit(struct archive_write *w, bool base, uint64_t block, uint
 		.volume = base ? w->base_volume->slot : w->volumes[w->at].slot,
 		.block = block,
 		.count = count,
+		.placeholders = !base && w->spec.placeholders,
 		.data = (base ? w->base_data : w->data) + (size_t)w->filled * BLOCK_BYTES,
 		.crcs = (base ? w->base_crcs : w->crcs) + w->filled};
 	w->reading[i] = true;
@@ -715,6 +719,18 @@ const char *archive_write_text(const struct archive_write *w)
 uint64_t archive_write_digest(const struct archive_write *w)
 {
 	return w->end.digest;
+}
+
+uint64_t archive_write_unreadable_bytes(const struct archive_write *w)
+{
+	return w->unreadable_blocks * BLOCK_BYTES;
+}
+
+bool archive_write_group_is_readable(const struct archive_write *w)
+{
+	const struct replica *r = conductor_replica(w->c, w->spec.group);
+
+	return r != NULL && !replica_has_unreadable(r);
 }
 
 void archive_write_progress(const struct archive_write *w, uint64_t *ret_done, uint64_t *ret_total)

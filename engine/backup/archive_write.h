@@ -21,6 +21,7 @@ struct archive_write;
 struct archive_write_spec {
 	char group[NAME_BYTES_MAX + 1], name[NAME_BYTES_MAX + 1], since[NAME_BYTES_MAX + 1];
 	bool for_backup; /* see SnapshotExport in admin.proto */
+	bool placeholders;
 	uint32_t finish_within_s;
 };
 MUST_CHECK int archive_write_open(struct env *env, struct conductor *c,
@@ -41,5 +42,7 @@ void archive_write_abandon(struct archive_write **w); /* the world is dead: memo
 
 /* Bytes of data exported; for an incremental archive, the position within the volumes. */
 void archive_write_progress(const struct archive_write *w, uint64_t *ret_done, uint64_t *ret_total);
+uint64_t archive_write_unreadable_bytes(const struct archive_write *w);
+bool archive_write_group_is_readable(const struct archive_write *w);
 
 #endif

@@ -14,6 +14,7 @@ base_sources = files(
   'memory.c',
   'op.c',
   'pack.c',
+  'placeholder.c',
   'quantity.c',
   'size.c',
   'suggest.c',

@@ -60,8 +60,9 @@ void damage_status(const struct group *g, struct group_status *s)
 	if (s->outlook.journal_corrupt)
 		snprintf(
 			s->reason, sizeof(s->reason),
-			"the journal at this site is corrupt at LSN %llu, so later acknowledged writes cannot be read here",
-			(unsigned long long)s->head.v);
+			"the journal at this site is corrupt at LSN %llu, so later acknowledged writes cannot be read here%s",
+			(unsigned long long)s->head.v,
+			group_local_status(g).beyond_hole ? NO_PREFIX_TEXT : "");
 	else if (s->reason[0] == '\0' && g->follow.map_lost)
 		snprintf(
 			s->reason, sizeof(s->reason),

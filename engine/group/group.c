@@ -467,11 +467,10 @@ static void group_open_progress(struct group *g)
 		if (g->rules.raised_epoch == g->view.epoch || tenure_is_unverified(g, &st.epoch))
 			re.last_forced_epoch =
 				g->view.epoch; /* J6: what the other has more was acknowledged */
-		if (st.has_hole && !damage_is_accepted(g))
-			return; /* wait: an operator */
+		if (st.has_hole && (!damage_is_accepted(g) || replica_discard_damage(r) < 0))
+			return; /* wait: an operator, or memory */
 		if (st.has_hole) {
 			re.last_forced_epoch = g->view.epoch;
-			replica_discard_damage(r);
 			g->features->damage.discard_unsaved = true;
 		}
 		re.content_generation = group_content_generation(g, r);

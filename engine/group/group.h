@@ -47,6 +47,7 @@ void branches_progress(struct conductor *c); /* those whose time is over */
 /* damage.c */
 void damage_accept(struct group *g, struct mono_ns until);
 /* Whether acknowledged writes are unreadable because the local journal is corrupt. */
+#define NO_PREFIX_TEXT "; some of them may remain, leaving the volumes inconsistent"
 bool damage_in_journal(const struct group *g);
 /* Whether the journal, a volume's map or a snapshot's map is known to be corrupt here. */
 bool damage_is_known(const struct group *g);

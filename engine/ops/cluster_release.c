@@ -251,6 +251,7 @@ static enum plan_release judge(const struct group *g, uint32_t site, uint64_t cf
 		return PLAN_RELEASE_UNCONFIRMED;
 	r.confirmed = cfg == g->view.cfg && group_is_current(g) && view_is_current(g) &&
 		      authority_has_quorum(g->c->site.authority) && !damage_is_known(g);
+	r.confirmed &= unreadable_is_settled(g);
 	r.peer_complete = peer == 0 ||
 			  (cluster_replica_streams(g, peer) && group_site_has_snapshots(g, peer));
 	find_epoch(g, &epoch, &r);

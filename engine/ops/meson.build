@@ -6,6 +6,7 @@ ops_sources = files(
   'request_absence.c', 'request_force.c', 'request_holder.c', 'request_label.c', 'request_last.c', 'request_local.c', 'request_past.c', 'request_promote.c',
   'request_provision.c', 'request_resync.c', 'request_role.c', 'request_site.c', 'request_snap.c', 'request_space.c',
   'request_group.c', 'request_grow.c', 'request_rename.c', 'request_volume.c', 'scrub.c', 'snapshot_admit.c', 'status.c', 'sweep.c', 'upcalls.c', 'verify.c', 'verify_row.c',
+  'integrity.c', 'request_verify.c', 'unreadable.c', 'verify_hash.c', 'verify_upgrade.c',
 )
 # Everything that runs inside a shard is one library.
 volume_deps = [base_dep, proto_dep, store_dep, policy_dep, quorum_dep, plan_dep, repl_dep, event_dep, option_dep]

@@ -11,6 +11,8 @@
 /* Results of `verify` (engine/ops/verify.c). */
 struct group_verification {
 	struct mono_ns verify_begun; /* 0: not yet */
+	struct mono_ns upgrade_due;  /* verify_upgrade.c; 0: the sites are not ready */
+	uint32_t upgrade_attempts;
 	struct {
 		uint32_t site;
 		struct wall_ns time;
@@ -36,6 +38,9 @@ struct group_ops_state {
 	struct mono_ns
 		switch_all_deadline; /* identifies the last `switchover --all` that tried it */
 };
+
+/* integrity.c */
+void integrity_status(const struct group *g, struct group_status *s);
 
 /* outlook.c */
 /* S is filled but for its outlook; may add a reason */
@@ -85,7 +90,16 @@ void group_note_changes(struct group *g);
 bool group_why(struct group *g,
 	       char ret[REQUEST_TEXT_BYTES]); /* false: nothing is known to be wrong */
 
+/* unreadable.c */
+void unreadable_progress(struct conductor *c);
+bool unreadable_is_idle(const struct conductor *c);
+/* The connected sites have had their chance to repair this replica's unreadable blocks. */
+bool unreadable_is_settled(const struct group *g);
+void unreadable_free(struct conductor *c);
+void unreadable_fill(const struct group *g, struct group_integrity *ret); /* adds to *ret */
+
 /* verify.c */
+void verifies_fill(const struct group *g, struct group_integrity *ret);
 MUST_CHECK int verifies_open(struct conductor *c);
 void verifies_free(struct conductor *c); /* memory only */
 void verifies_progress(struct conductor *c);

@@ -445,15 +445,16 @@ int damage_check_failover(struct conductor_request *r, struct group *g)
 			.stated = true, .newest = st.tail, .newest_time = st.newest};
 		return request_fail(
 			r, -ERR_REFUSED,
-			"cannot fail over group %s: the journal at %s is corrupt, and all writes after LSN %llu would be lost. "
+			"cannot fail over group %s: the journal at %s is corrupt, and %swrites after LSN %llu would be lost%s. "
 			"Start a site that has a good copy; if there is none, add: --accept-loss unknown",
-			g->name, role_args(r)->site, (unsigned long long)st.tail.v);
+			g->name, role_args(r)->site, st.beyond_hole ? "" : "all ",
+			(unsigned long long)st.tail.v, st.beyond_hole ? NO_PREFIX_TEXT : "");
 	}
 	conductor_event(g->c, EVENT_LOSS, g, "bad", role_args(r)->site, 0, 0,
-			"%s accepted the loss of all writes after the corrupt record at LSN %llu",
+			"%s accepted the loss of all writes after the corrupt record at LSN %llu%s",
 			role_args(r)->failover.who[0] != '\0' ? role_args(r)->failover.who
 							      : "an operator",
-			(unsigned long long)st.tail.v);
+			(unsigned long long)st.tail.v, st.beyond_hole ? NO_PREFIX_TEXT : "");
 	damage_accept(g, request_state(r)->deadline);
 	op_wake(&g->op);
 	return 0;

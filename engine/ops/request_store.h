@@ -35,6 +35,8 @@ struct verify_range {  /* not the same as here */
 struct verify_result {
 	char snapshot[NAME_BYTES_MAX + 1]; /* that was compared */
 	bool current;			   /* it was taken for this comparison */
+	bool deep;			   /* also in: compare the bytes */
+	bool kept;			   /* DIFFERENCE_SNAPSHOT has each site's version */
 	struct lsn lsn;
 	uint32_t site_count; /* the first is this one */
 	struct verify_site sites[SITES_MAX];

@@ -597,6 +597,7 @@ static void group_fill(struct group *g, struct group_status *s)
 	s->outlook.kept_branch =
 		s->reason[0] == '\0' && (branch_describe_kept(g, s->reason, sizeof(s->reason)) ||
 					 split_brain_describe_peer(g, s->reason, sizeof(s->reason)));
+	integrity_status(g, s);
 }
 
 bool group_why(struct group *g, char ret[REQUEST_TEXT_BYTES])
@@ -605,7 +606,7 @@ bool group_why(struct group *g, char ret[REQUEST_TEXT_BYTES])
 
 	group_fill(g, &s);
 	memcpy(ret, s.reason, sizeof(s.reason));
-	return s.reason[0] != '\0' && !s.outlook.kept_branch;
+	return s.reason[0] != '\0' && !s.outlook.kept_branch && !s.integrity.is_only_reason;
 }
 
 struct replica *conductor_replica(struct conductor *c, const char *group)

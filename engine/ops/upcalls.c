@@ -30,12 +30,14 @@ static void jobs_free(struct conductor *c)
 	free(c->cluster);
 	free(c->scrubs);
 	verifies_free(c);
+	unreadable_free(c);
 }
 
 static void jobs_progress(struct conductor *c)
 {
 	scrubs_progress(c);
 	verifies_progress(c);
+	unreadable_progress(c);
 	cluster_progress(c);
 	summary_progress(c);
 	copy_search_progress(c);
@@ -43,7 +45,7 @@ static void jobs_progress(struct conductor *c)
 
 static bool jobs_are_idle(const struct conductor *c)
 {
-	return scrubs_are_idle(c) && verifies_are_idle(c);
+	return scrubs_are_idle(c) && verifies_are_idle(c) && unreadable_is_idle(c);
 }
 
 static void receive(struct conductor *c, const struct link_msg *m)

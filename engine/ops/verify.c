@@ -3,13 +3,15 @@
  * engine/ops/verify.c
  * Purpose.     Do all sites of a group hold the same?  The primary compares digests of one snapshot, and names the blocks
  *              that differ: by request, and by itself.
- * Invariants.  VF1 One group at a time, one question at a time: it reads maps, no data, and costs clients nothing.
+ * Invariants.  VF1 One group at a time, one question at a time.  A quick comparison reads only maps.
  *              VF2 Unless a snapshot is named, one is made of the current state; it, and whatever an earlier run had to
  *                  leave, is deleted at the end.  A site that gets shipped snapshots only (ship.c) is compared at its
  *                  newest, and lags unless that equals the current state.
  *              VF3 An answer counts for the question that is open; a lost one is asked again.
  *              VF4 Only what was compared counts as verified: a site that is away, or lags for too long, does not.
- * States.      IDLE -> [MAKE ->] ROOT -> ASK, for each site -> WALK, for each that differs -> CLEAN -> IDLE
+ *              VF5 A deep comparison walks every subtree with data and compares hashes of the bytes, at the pace of
+ *                  a scrub.  It cannot tell which site is right, so after a difference it only takes a snapshot.
+ * States.      IDLE -> [MAKE ->] ROOT -> ASK, for each site -> WALK, for each that differs -> CONFIRM, for each -> CLEAN -> IDLE
  * Ownership.   The sub-request is the conductor's until it is answered; the conductor stops after that.
  * Failure.     In words; a role that ends meanwhile ends it.
  * Limits.      VERIFY_RANGES_MAX ranges are named, then the walk of that site ends.
@@ -18,18 +20,18 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "engine/base/counters.h"
 #include "engine/base/err.h"
 #include "engine/base/seeded_bug.h"
-#include "engine/ops/handler.h"
 #include "engine/ops/request.h"
 #include "engine/ops/request_snap.h"
 #include "engine/ops/request_store.h"
-#include "engine/ops/verify.h"
+#include "engine/ops/verify_state.h"
+#include "engine/store/unverified.h"
 
 #define W_SUB 1u
 #define W_LOCAL 2u
-#define SERVES 4u
-#define STACK (REPLICA_LEVELS_MAX * REPLICA_PAGE_CHILDREN + REPLICA_TOP_PAGES_MAX)
+#define W_PAUSE 4u
 #define HOUR_NS (3600 * SEC_NS)
 #define VERIFY_FIRST_NS (24 * HOUR_NS)
 #define VERIFY_EVERY_NS (30 * 24 * HOUR_NS)
@@ -39,82 +41,27 @@
 #define LAG_NS (120 * SEC_NS)
 #define OTHERS_MAX 8u
 #define PREFIX "verify-"
-
-enum verify_phase {
-	VERIFY_IDLE,
-	VERIFY_MAKE,
-	VERIFY_ROOT_HERE,
-	VERIFY_ASK,
-	VERIFY_WALK,
-	VERIFY_CLEAN
-};
-
-struct verify_node {
-	uint32_t level;
-	uint64_t index;
-};
-
-struct verify_serve {
-	struct op op;
-	struct conductor *c;
-	struct verify_query query;
-	struct completion done;
-	uint32_t site;
-	bool busy;
-};
-
-struct verifies {
-	struct op op;
-	struct conductor *c;
-	enum verify_phase phase;
-	struct mono_ns look_at; /* for a group that is due */
-	struct uuid group;
-	struct conductor_request sub;
-	bool asked_sub;
-	uint32_t others; /* shipped snapshots that were tried after the first one */
-	struct uuid snapshots[SITES_MAX]; /* at which each site is compared */
-	bool matches[SITES_MAX];	  /* ... and equals this site */
-	struct verify_result result;
-	uint32_t ids[SITES_MAX]; /* of result.sites; the first is this one */
-	uint32_t site;		 /* index: which is asked or walked */
-	uint64_t pass;
-
-	/* the open question */
-	struct verify_query query;
-	struct completion queried;
-	struct verify_row told;
-	bool open, told_yet, lags;
-	uint64_t questions;
-	struct mono_ns sent, since;
-
-	/* the walk */
-	struct replica_volume volumes[VOLUMES_MAX];
-	uint32_t volume_count, volume;
-	struct verify_node stack[STACK];
-	uint32_t depth, row;
-	uint64_t differs; /* children of the node on top */
-
-	struct {
-		uint64_t pass;
-		int rc;
-		char text[REQUEST_TEXT_BYTES];
-		struct verify_result result;
-	} ended;
-	struct verify_serve serves[SERVES];
-};
+#define DEEP_PREFIX "deep-verify-"
+#define DEEP_ANSWER_NS (60 * SEC_NS)
+#define DEEP_BYTES_S_DEFAULT (64ull << 20)
+#define DEEP_BUSY_PART 4u /* of that rate, while clients are active */
 
 static void verify_step(struct op *op);
 static void serve_step(struct op *op);
 
 int verifies_open(struct conductor *c)
 {
-	struct verifies *x = calloc(1, sizeof(*x));
+	struct verifies *x = calloc(VERIFY_LANES, sizeof(*x));
 
 	if (x == NULL)
 		return -ERR_NOMEM;
-	x->c = c;
-	op_init(&x->op, c->env->ready, verify_step);
-	for (uint32_t i = 0; i < SERVES; i++) {
+	for (uint32_t i = 0; i < VERIFY_LANES; i++) {
+		x[i].c = c;
+		x[i].deep = i == VERIFY_DEEP;
+		x[i].questions = (uint64_t)i << 63;
+		op_init(&x[i].op, c->env->ready, verify_step);
+	}
+	for (uint32_t i = 0; i < VERIFY_SERVES; i++) {
 		x->serves[i].c = c;
 		op_init(&x->serves[i].op, c->env->ready, serve_step);
 	}
@@ -128,16 +75,22 @@ void verifies_free(struct conductor *c)
 
 	if (x == NULL)
 		return;
-	op_unqueue(&x->op);
-	for (uint32_t i = 0; i < SERVES; i++)
+	for (uint32_t i = 0; i < VERIFY_LANES; i++) {
+		op_unqueue(&x[i].op);
+		free(x[i].query.data);
+	}
+	for (uint32_t i = 0; i < VERIFY_SERVES; i++) {
 		op_unqueue(&x->serves[i].op);
+		free(x->serves[i].query.data);
+	}
 	free(x);
 	c->verifies = NULL;
 }
 
 bool verifies_are_idle(const struct conductor *c)
 {
-	return c->verifies->phase == VERIFY_IDLE;
+	return c->verifies[VERIFY_QUICK].phase == VERIFY_IDLE &&
+	       c->verifies[VERIFY_DEEP].phase == VERIFY_IDLE;
 }
 
 /* --- for a peer --- */
@@ -148,7 +101,11 @@ void verifies_asked(struct conductor *c, const struct link_msg *m)
 
 	if (verify_ask_decode(m->view, m->view_bytes, &ask) < 0)
 		return;
-	for (uint32_t i = 0; i < SERVES; i++) {
+	for (const struct verify_serve *s = c->verifies->serves; s < c->verifies->serves + VERIFY_SERVES; s++)
+		if (s->busy && s->site == repl_link(m->site, m->shard) &&
+		    s->query.ask.question == ask.question)
+			return; /* repeated while we read */
+	for (uint32_t i = 0; i < VERIFY_SERVES; i++) {
 		struct verify_serve *s = &c->verifies->serves[i];
 
 		if (s->busy)
@@ -179,11 +136,14 @@ static void serve_step(struct op *op)
 
 void verifies_told(struct conductor *c, const struct link_msg *m)
 {
-	struct verifies *x = c->verifies;
+	struct verifies *x;
 	struct verify_row row;
 
-	if (verify_row_decode(m->view, m->view_bytes, &row) < 0 || !x->open || x->told_yet ||
-	    row.question != x->query.ask.question || m->site != x->ids[x->site])
+	if (verify_row_decode(m->view, m->view_bytes, &row) < 0)
+		return;
+	x = &c->verifies[row.question >> 63];
+	if (!x->open || x->told_yet || row.question != x->query.ask.question ||
+	    m->site != x->ids[x->site])
 		return; /* VF3 */
 	x->told = row;
 	x->told_yet = true;
@@ -279,7 +239,7 @@ static void make_snapshot(struct verifies *x)
 {
 	char name[NAME_BYTES_MAX + 1];
 
-	snprintf(name, sizeof(name), PREFIX "%llu",
+	snprintf(name, sizeof(name), "%s%llu", x->deep ? DEEP_PREFIX : PREFIX,
 		 (unsigned long long)(clock_wall(x->c->env->clock).v / MS_NS));
 	x->result.current = true;
 	x->phase = VERIFY_MAKE;
@@ -327,8 +287,7 @@ static void site_add(struct verifies *x, uint32_t id)
 	snprintf(s->name, sizeof(s->name), "%s", conductor_site_name(x->c, id));
 }
 
-/* named: the snapshot to compare; NULL: the current state. */
-static void verify_begin(struct verifies *x, struct group *g, const struct snapshot_info *named)
+void verify_begin(struct verifies *x, struct group *g, const struct snapshot_info *named)
 {
 	memset(x->snapshots, 0, sizeof(x->snapshots));
 	memset(x->matches, 0, sizeof(x->matches));
@@ -338,6 +297,9 @@ static void verify_begin(struct verifies *x, struct group *g, const struct snaps
 	x->others = 0;
 	x->site = 0;
 	memset(&x->result, 0, sizeof(x->result));
+	x->result.deep = x->deep;
+	x->automatic = x->canceled = x->incomplete = false;
+	x->done_bytes = x->total_bytes = 0;
 	site_add(x, x->c->o.site);
 	for (uint32_t i = 0; i < g->view.site_count; i++)
 		if (g->view.site[i].id != x->c->o.site)
@@ -390,6 +352,18 @@ static bool snapshot_is_coming(const struct verifies *x)
 
 static const char *root_verdict(struct verifies *x)
 {
+	const struct group *g = conductor_group(x->c, &x->group);
+	struct snapshot_info info;
+	bool connected;
+
+	if (x->told.known != 0)
+		replica_set_unverified(group_replica(g), true);
+	if (x->deep && !verify_site_hashes(g, x->ids[x->site], &connected)) {
+		x->result.sites[x->site].known = false;
+		return no_answer(connected ? -ERR_UNSUPPORTED : -ERR_CLOSED);
+	}
+	if (replica_snapshot_by_uuid(group_replica(g), &x->snapshots[x->site], &info) == 0)
+		x->total_bytes += info.used_bytes;
 	if (x->told.digests[0] != x->query.row.digests[0])
 		return "differs";
 	if (x->told.present != 0)
@@ -439,6 +413,8 @@ static void range_add(struct verifies *x, uint64_t block, uint64_t count)
 	struct verify_range *last = r->range_count > 0 ? &r->ranges[r->range_count - 1] : NULL;
 	uint64_t begin = block * BLOCK_BYTES, bytes = count * BLOCK_BYTES;
 
+	site_state(x, "differs");
+	x->matches[x->site] = false;
 	if (begin >= v->bytes)
 		return;
 	if (bytes > v->bytes - begin)
@@ -463,27 +439,108 @@ static void row_ask(struct verifies *x)
 {
 	const struct verify_node *n = &x->stack[x->depth - 1];
 
-	ask_begin(x, n->level, n->index, x->row);
+	if (!x->deep || n->level > 0)
+		ask_begin(x, n->level, n->index, x->row);
+	else if (x->chunks == 0)
+		ask_begin(x, VERIFY_HASH_LEAF, n->index, 0);
+	else
+		ask_begin(x, VERIFY_HASH_CHUNK, n->index, (uint32_t)__builtin_ctzll(x->chunks));
 	x->query.ask.volume = x->volumes[x->volume].slot;
+	if (x->deep)
+		(void)ask_send(x); /* both sites read at the same time */
 	completion_arm(&x->queried, &x->op, W_LOCAL);
 	verify_query(x->c, &x->query, &x->queried);
 }
 
-/* The next volume of a site that differs, or the next such site. */
+static bool site_differs(const struct verifies *x, uint32_t site)
+{
+	return strcmp(x->result.sites[site].state, "differs") == 0;
+}
+
+static bool site_needs_walk(const struct verifies *x)
+{
+	if (site_differs(x, x->site))
+		return !x->result.more;
+	return x->deep && x->result.sites[x->site].known;
+}
+
+/* VF4: equal digests do not count in a deep comparison. */
+static void site_abandon(struct verifies *x, const char *state)
+{
+	if (!site_differs(x, x->site))
+		site_state(x, state);
+	x->matches[x->site] = false;
+	x->incomplete = true;
+	x->volume = x->volume_count;
+}
+
+/*
+ * A shipped snapshot is replaced sooner than a large one is read, so the walk continues in the site's
+ * newest.  Returns false if there is no other.
+ */
+static bool follow_shipment(struct verifies *x)
+{
+	const struct group *g = conductor_group(x->c, &x->group);
+	struct snapshot_info info;
+
+	for (uint32_t i = 0; x->result.current && replica_snapshot_at(group_replica(g), i, &info); i++) {
+		if (!ships_has(g, x->ids[x->site], &info) ||
+		    uuid_equal(&info.uuid, &x->snapshots[x->site]))
+			continue;
+		x->snapshots[x->site] = info.uuid;
+		if (x->volume_count == 0)
+			x->volume_count = replica_snapshot_volumes(group_replica(g), &info.uuid,
+								   x->volumes, VOLUMES_MAX);
+		return true;
+	}
+	return false;
+}
+
+/* VF5 */
+static void walks_end(struct verifies *x)
+{
+	struct replica *r = replica_find(x->c->store, &x->group);
+	bool differs = false;
+
+	for (uint32_t i = 1; i < x->result.site_count; i++) {
+		differs |= site_differs(x, i);
+		x->incomplete |= !x->result.sites[i].known;
+	}
+	x->phase = VERIFY_CLEAN;
+	x->open = false;
+	if (!x->deep || !x->result.current || (x->incomplete && !differs))
+		return;
+	replica_set_unverified(r, differs);
+	if (!differs) {
+		x->phase = VERIFY_CONFIRMING;
+		x->site = 1;
+		ask_begin(x, VERIFY_CONFIRM, 0, 0);
+	} else if (!verify_difference_is_kept(r)) {
+		sub_submit(x, REQUEST_SNAPSHOT_CREATE, DIFFERENCE_SNAPSHOT);
+	}
+}
+
+/* The next volume of a site that needs a walk, or the next such site. */
 static void walk_next(struct verifies *x)
 {
-	while (x->volume == x->volume_count || x->result.more ||
-	       strcmp(x->result.sites[x->site].state, "differs") != 0) {
+	const struct replica *r = replica_find(x->c->store, &x->group);
+	struct snapshot_info info;
+
+	while (x->volume == x->volume_count || !site_needs_walk(x)) {
 		if (++x->site >= x->result.site_count) {
-			x->phase = VERIFY_CLEAN;
+			walks_end(x);
 			return;
 		}
 		x->volume = 0;
 		x->volume_count =
-			replica_snapshot_volumes(replica_find(x->c->store, &x->group),
-						 &x->snapshots[x->site], x->volumes, VOLUMES_MAX);
+			replica_snapshot_volumes(r, &x->snapshots[x->site], x->volumes, VOLUMES_MAX);
+		if (x->deep && site_needs_walk(x) &&
+		    replica_snapshot_by_uuid(r, &x->snapshots[x->site], &info) < 0 &&
+		    !follow_shipment(x))
+			site_abandon(x, "failed");
 	}
 	x->depth = 0;
+	x->chunks = 0;
 	for (uint32_t i = replica_top_pages(x->volumes[x->volume].bytes); i-- > 0;)
 		x->stack[x->depth++] =
 			(struct verify_node){.level = REPLICA_LEVELS_MAX, .index = i};
@@ -506,18 +563,59 @@ static void node_done(struct verifies *x)
 	for (uint32_t i = REPLICA_PAGE_CHILDREN; n.level > 0 && i-- > 0;) {
 		if ((x->differs >> i & 1) == 0)
 			continue;
-		assert(x->depth < STACK);
+		assert(x->depth < VERIFY_STACK);
 		x->stack[x->depth++] = (struct verify_node){
 			.level = n.level - 1, .index = n.index * REPLICA_PAGE_CHILDREN + i};
 	}
 	x->row = 0;
 	x->differs = 0;
-	if (x->depth > 0 && !x->result.more) {
+	if (x->depth > 0 && site_needs_walk(x)) {
 		row_ask(x);
 		return;
 	}
 	x->volume++;
 	walk_next(x);
+}
+
+/* The next row is taken when this one's data has had its share of the bandwidth. */
+static void pace(struct verifies *x)
+{
+	uint64_t requests = x->c->env->counters->v[CTR_NBD_REQUESTS];
+	uint64_t bytes_s = x->c->o.scrub_bytes_s != 0 ? x->c->o.scrub_bytes_s : DEEP_BYTES_S_DEFAULT;
+	uint64_t ns = x->query.read_bytes * SEC_NS / bytes_s;
+
+	x->pause.deadline.v = now_ns(x) + (requests != x->client_requests ? DEEP_BUSY_PART * ns : ns);
+	x->client_requests = requests;
+	completion_arm(&x->pause.done, &x->op, W_PAUSE);
+	clock_timer_arm(x->c->env->clock, &x->pause);
+}
+
+static void hashes_done(struct verifies *x)
+{
+	const struct verify_ask *ask = &x->query.ask;
+	uint64_t bits = verify_row_differs(&x->query.row, &x->told, ask->level);
+
+	if (x->query.row.present != 0)
+		snprintf(x->result.sites[0].state, sizeof(x->result.sites[0].state), "damaged");
+	if (x->told.present != 0 && !site_differs(x, x->site)) {
+		site_state(x, "damaged");
+		x->matches[x->site] = false;
+	}
+	if (ask->level == VERIFY_HASH_LEAF) {
+		x->chunks = bits;
+		x->done_bytes += x->query.read_bytes;
+	} else {
+		bits &= ~(x->query.row.present | x->told.present);
+		for (uint32_t i = 0; i < CHUNK_BLOCKS; i++)
+			if ((bits >> i & 1) != 0)
+				range_add(x, ask->index * LEAF_BLOCKS + ask->row * CHUNK_BLOCKS + i, 1);
+		x->chunks &= x->chunks - 1;
+	}
+	pace(x);
+	if (x->chunks == 0)
+		node_done(x);
+	else
+		row_ask(x);
 }
 
 static void row_done(struct verifies *x)
@@ -532,6 +630,8 @@ static void row_done(struct verifies *x)
 	for (uint32_t i = 0; n->level == 0 && i < VERIFY_BLOCKS; i++)
 		if ((bits >> i & 1) != 0)
 			range_add(x, n->index * LEAF_BLOCKS + x->row * VERIFY_BLOCKS + i, 1);
+	if (x->deep)
+		bits |= (x->query.row.present | x->told.present) & UINT32_MAX;
 	if (n->level > 0)
 		x->differs |= bits << x->row * VERIFY_CHILDREN;
 	if (++x->row == rows)
@@ -542,15 +642,22 @@ static void row_done(struct verifies *x)
 
 static bool walk_step(struct verifies *x)
 {
-	int rc = ask_wait(x, ANSWER_NS);
+	int rc = ask_wait(x, x->deep ? DEEP_ANSWER_NS : ANSWER_NS);
 
 	if (rc == -ERR_AGAIN)
 		return false;
 	if (rc == 0 && x->query.row.rc == 0 && x->told.rc == 0) {
-		row_done(x);
+		(x->query.ask.level > REPLICA_LEVELS_MAX ? hashes_done : row_done)(x);
 		return true;
 	}
-	if (rc == 0 && (x->query.row.rc == 0 || x->told.rc == -ERR_NOT_FOUND)) {
+	if (x->deep && rc == 0 && follow_shipment(x)) {
+		row_ask(x);
+		return true;
+	}
+	if (x->deep) {
+		x->result.more |= site_differs(x, x->site);
+		site_abandon(x, rc < 0 ? no_answer(rc) : "failed");
+	} else if (rc == 0 && (x->query.row.rc == 0 || x->told.rc == -ERR_NOT_FOUND)) {
 		range_add(x, 0, 1ull << 48); /* the volume is at one of them only */
 		x->volume++;
 	} else { /* that it differs is known, where is not */
@@ -561,6 +668,21 @@ static bool walk_step(struct verifies *x)
 }
 
 /* --- the end --- */
+
+/* A site that misses this stays unverified, which only costs another comparison. */
+static bool confirm_step(struct verifies *x)
+{
+	if (ask_wait(x, ANSWER_NS) == -ERR_AGAIN)
+		return false;
+	if (++x->site < x->result.site_count) {
+		ask_begin(x, VERIFY_CONFIRM, 0, 0);
+		return true;
+	}
+	conductor_event(x->c, EVENT_REPAIR, conductor_group(x->c, &x->group), "verifying", "verified",
+			x->done_bytes, 0, "the deep comparison has found no difference");
+	x->phase = VERIFY_CLEAN;
+	return true;
+}
 
 static void tell(struct verifies *x, struct group *g)
 {
@@ -576,10 +698,21 @@ static void tell(struct verifies *x, struct group *g)
 		}
 		if (strcmp(s->state, "differs") == 0)
 			conductor_event(x->c, EVENT_REPAIR, g, "same", "differs", 0, 0,
-					"snapshot %.64s differs at %s; run 'twinshore verify' to "
+					"snapshot %.64s differs at %s; run 'twinshore verify%s' to "
 					"list the ranges",
-					s->snapshot, s->name);
+					s->snapshot, s->name, x->deep ? " --deep" : "");
 	}
+}
+
+/* A comparison's snapshot, unless the other lane may be using it. */
+static bool is_leftover(const struct verifies *x, const struct snapshot_info *info)
+{
+	bool deep = strncmp(info->name, DEEP_PREFIX, sizeof(DEEP_PREFIX) - 1) == 0;
+	const struct verifies *owner = &x->c->verifies[deep];
+
+	return (info->flags & RECORD_SNAP_SCHEDULED) != 0 &&
+	       (deep || strncmp(info->name, PREFIX, sizeof(PREFIX) - 1) == 0) &&
+	       (owner == x || owner->phase == VERIFY_IDLE || !uuid_equal(&owner->group, &x->group));
 }
 
 /* VF2: true: one is being deleted. */
@@ -590,8 +723,7 @@ static bool clean(struct verifies *x, const struct replica *r)
 	if (x->sub.kind == REQUEST_SNAPSHOT_DELETE && x->asked_sub && x->sub.done.rc < 0)
 		return false; /* the next run does it */
 	for (uint32_t i = 0; replica_snapshot_at(r, i, &info); i++) {
-		if ((info.flags & RECORD_SNAP_SCHEDULED) == 0 ||
-		    strncmp(info.name, PREFIX, sizeof(PREFIX) - 1) != 0)
+		if (!is_leftover(x, &info))
 			continue;
 		sub_submit(x, REQUEST_SNAPSHOT_DELETE, info.name);
 		return true;
@@ -629,10 +761,18 @@ static bool verify_run(struct verifies *x, struct group *g)
 	case VERIFY_ASK:
 		return root_step(x);
 	case VERIFY_WALK:
-		return walk_step(x);
+		if (!x->canceled)
+			return walk_step(x);
+		memset(x->matches, 0, sizeof(x->matches));
+		x->incomplete = true;
+		walks_end(x);
+		return true;
+	case VERIFY_CONFIRMING:
+		return confirm_step(x);
 	case VERIFY_CLEAN:
 		if (clean(x, r))
 			return false;
+		x->result.kept = x->deep && verify_difference_is_kept(r);
 		tell(x, g);
 		verify_end(x, 0, "");
 		return false;
@@ -659,11 +799,51 @@ static void verify_step(struct op *op)
 	}
 }
 
+static void deep_progress(struct verifies *x, uint64_t now)
+{
+	struct conductor *c = x->c;
+	struct group *due = NULL;
+
+	if (c->stopping && timer_armed(&x->pause))
+		clock_timer_disarm(c->env->clock, &x->pause);
+	if (x->phase != VERIFY_IDLE)
+		op_wake(&x->op);
+	if (x->phase != VERIFY_IDLE || now < x->look_at.v || c->stopping || c->store_failed)
+		return;
+	x->look_at.v = now + SEC_NS;
+	LIST_FOR_EACH(n, &c->groups) {
+		struct group *g = container_of(n, struct group, link);
+
+		if (verify_upgrade_is_due(g) && due == NULL)
+			due = g;
+	}
+	if (due == NULL)
+		return;
+	verify_upgrade_begin(due);
+	verify_begin(x, due, NULL);
+	x->automatic = true;
+}
+
+void verifies_fill(const struct group *g, struct group_integrity *ret)
+{
+	const struct verifies *x = &g->c->verifies[VERIFY_DEEP];
+
+	ret->replicas_differ = verify_difference_is_kept(group_replica(g));
+	if (x->phase != VERIFY_IDLE && uuid_equal(&x->group, &g->uuid)) {
+		ret->deep_verify = "running";
+		ret->verify_done_bytes = x->done_bytes;
+		ret->verify_total_bytes = x->total_bytes;
+	} else if (g->view.site_count > 1 && verify_upgrade_is_pending(g)) {
+		ret->deep_verify = "pending";
+	}
+}
+
 void verifies_progress(struct conductor *c)
 {
 	struct verifies *x = c->verifies;
 	uint64_t now = clock_now(c->env->clock).v;
 
+	deep_progress(&c->verifies[VERIFY_DEEP], now);
 	if (x->phase != VERIFY_IDLE) {
 		op_wake(&x->op);
 		return;
@@ -684,95 +864,4 @@ void verifies_progress(struct conductor *c)
 		return;
 	}
 	x->look_at.v = now + SEC_NS;
-}
-
-static int request_verify(struct conductor_request *r)
-{
-	struct request_state *s = request_state(r);
-	struct verifies *x = r->c->verifies;
-	bool current = r->name[0] == '\0';
-	struct snapshot_info named;
-	struct group *g;
-	int rc;
-
-	if (s->phase == REQ_ASKED && x->ended.pass >= s->pass) {
-		*verify_result(r) = x->ended.result;
-		return x->ended.rc < 0 ? request_fail(r, x->ended.rc, "%s", x->ended.text) : 0;
-	}
-	if (s->phase == REQ_ASKED) {
-		snprintf(r->text, sizeof(r->text),
-			 "the comparison is still running; repeat the command to get its result");
-		return -ERR_AGAIN;
-	}
-	g = request_group(r);
-	rc = request_group_refusal(r, g, r->group);
-	if (rc < 0)
-		return rc;
-	if (g->view.site_count < 2)
-		return request_fail(r, -ERR_INVALID,
-				    "cannot verify group %s: it has no other replica", g->name);
-	if (!current &&
-	    replica_snapshot_by_name(replica_find(r->c->store, &g->uuid), r->name, &named) < 0)
-		return request_fail(r, -ERR_NOT_FOUND, "group %s has no snapshot %s", g->name,
-				    r->name);
-	if (x->phase != VERIFY_IDLE &&
-	    (!uuid_equal(&x->group, &g->uuid) ||
-	     strcmp(x->result.current ? "" : x->result.snapshot, r->name) != 0)) {
-		snprintf(r->text, sizeof(r->text), "another comparison is in progress");
-		return -ERR_AGAIN; /* wait: VF1 */
-	}
-	if (x->phase == VERIFY_IDLE)
-		verify_begin(x, g, current ? NULL : &named);
-	s->pass = x->pass;
-	s->phase = REQ_ASKED;
-	return -ERR_AGAIN;
-}
-
-static void answer_verified(struct conductor_request *r, struct reply *to)
-{
-	struct verify_result *v = verify_result(r);
-	Adm__VerifyReply reply = ADM__VERIFY_REPLY__INIT;
-	Adm__VerifySite sites[SITES_MAX], *site_list[SITES_MAX];
-	Adm__VerifyRange ranges[VERIFY_RANGES_MAX], *range_list[VERIFY_RANGES_MAX];
-	char digests[SITES_MAX][24];
-
-	for (uint32_t i = 0; i < v->site_count; i++) {
-		adm__verify_site__init(&sites[i]);
-		digests[i][0] = '\0';
-		if (v->sites[i].known)
-			snprintf(digests[i], sizeof(digests[i]), "%016llx",
-				 (unsigned long long)v->sites[i].digest);
-		sites[i].name = v->sites[i].name;
-		sites[i].state = v->sites[i].state;
-		sites[i].digest = digests[i];
-		sites[i].snapshot = v->sites[i].snapshot;
-		sites[i].lsn = v->sites[i].lsn.v;
-		site_list[i] = &sites[i];
-	}
-	for (uint32_t i = 0; i < v->range_count; i++) {
-		adm__verify_range__init(&ranges[i]);
-		ranges[i].site = v->sites[v->ranges[i].site].name;
-		ranges[i].volume = v->ranges[i].volume;
-		ranges[i].offset = v->ranges[i].offset;
-		ranges[i].bytes = v->ranges[i].bytes;
-		range_list[i] = &ranges[i];
-	}
-	reply.group = r->group;
-	reply.snapshot = v->snapshot;
-	reply.lsn = v->lsn.v;
-	reply.n_sites = v->site_count;
-	reply.sites = site_list;
-	reply.n_ranges = v->range_count;
-	reply.ranges = range_list;
-	reply.more = v->more;
-	reply.current = v->current;
-	to->send(to, ADM__RESPONSE__BODY_VERIFY, &reply.base);
-}
-
-REQUEST_KIND(REQUEST_VERIFY, "verify_result", request_verify, .reply = answer_verified);
-
-bool command_verify(struct conductor_request *r, const Adm__Verify *m)
-{
-	r->kind = REQUEST_VERIFY;
-	return m->snapshot[0] == '\0' || request_take_name(r, "snapshot", m->snapshot, r->name);
 }

@@ -7,11 +7,13 @@
  * States.      OPEN -> READ -> done.
  * Failure.     In the row: -ERR_NOT_FOUND (no such snapshot or volume here, yet), what the store says.
  */
+#include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "engine/ops/verify.h"
+#include "engine/store/unverified.h"
 #include "proto/cursor.h"
 
 #define WAIT 1u
@@ -20,6 +22,11 @@ enum { QUERY_OPEN, QUERY_READ };
 
 _Static_assert(48 + VERIFY_CHILDREN * 8 <= LINK_VIEW_BYTES_MAX, "a row fits a message");
 _Static_assert(2 * VERIFY_CHILDREN == REPLICA_PAGE_CHILDREN, "two rows are a page");
+
+static bool is_hash(uint32_t level)
+{
+	return level == VERIFY_HASH_LEAF || level == VERIFY_HASH_CHUNK;
+}
 
 /* --- bytes --- */
 
@@ -54,8 +61,11 @@ int verify_ask_decode(const uint8_t *in, uint32_t bytes, struct verify_ask *ret)
 	zero = get_u32(&c);
 	ret->index = get_u64(&c);
 	if (!cursor_ok(&c) || cursor_left(&c) != 0 || zero != 0 ||
-	    (ret->level > REPLICA_LEVELS_MAX && ret->level != VERIFY_ROOT) ||
-	    ret->row >= (ret->level == 0 ? LEAF_BLOCKS / VERIFY_BLOCKS : 2))
+	    (ret->level > REPLICA_LEVELS_MAX && ret->level < VERIFY_CONFIRM) ||
+	    ret->level > VERIFY_ROOT ||
+	    ret->row >= (ret->level == 0		   ? LEAF_BLOCKS / VERIFY_BLOCKS
+			 : ret->level == VERIFY_HASH_CHUNK ? LEAF_CHUNKS
+							   : 2))
 		return -ERR_PROTOCOL;
 	return 0;
 }
@@ -100,6 +110,8 @@ uint64_t verify_row_differs(const struct verify_row *a, const struct verify_row 
 
 		if (level == 0)
 			same = ((a->present ^ b->present) & bit) == 0 && a->crcs[i] == b->crcs[i];
+		else if (is_hash(level))
+			same = a->digests[i] == b->digests[i];
 		else /* VR2; what is not present is known to be nothing */
 			same = ((a->present & ~a->known) & bit) == 0 &&
 			       ((b->present & ~b->known) & bit) == 0 &&
@@ -124,6 +136,12 @@ void verify_query(struct conductor *c, struct verify_query *q, struct completion
 	q->snap = NULL;
 	q->phase = QUERY_OPEN;
 	q->row = (struct verify_row){.question = q->ask.question};
+	q->read_bytes = 0;
+	if (r != NULL && q->ask.level == VERIFY_CONFIRM) {
+		replica_set_unverified(r, false);
+		completion_fire(done, 0);
+		return;
+	}
 	if (r == NULL || !conductor_attach(c)) {
 		q->row.rc = r == NULL ? -ERR_NOT_FOUND : -ERR_CLOSED;
 		completion_fire(done, 0);
@@ -138,6 +156,8 @@ static void query_end(struct verify_query *q, int rc)
 	struct completion *done = q->done;
 
 	q->row.rc = rc;
+	free(q->data);
+	q->data = NULL;
 	if (q->snap != NULL)
 		replica_snapshot_close(&q->snap);
 	conductor_detach(q->c);
@@ -151,12 +171,17 @@ static bool query_read(struct verify_query *q)
 
 	if (a->level == VERIFY_ROOT) {
 		const struct group *g = conductor_group(q->c, &a->group);
+		const struct replica *r = replica_find(q->c->store, &a->group);
+		struct group_integrity integrity = {0};
 
-		q->row.present = g != NULL && damage_is_known(g);
+		if (g != NULL)
+			unreadable_fill(g, &integrity);
+		q->row.present = g != NULL && (damage_is_known(g) || integrity.range_count > 0);
+		q->row.known = r != NULL && replica_is_unverified(r);
 		q->row.digests[0] = snapshot_digest(q->snap);
 		return false;
 	}
-	if (a->level == 0) {
+	if (a->level == 0 || is_hash(a->level)) {
 		memset(&q->sums, 0, sizeof(q->sums));
 		q->sums.volume = a->volume;
 		q->sums.leaf = a->index;
@@ -204,7 +229,10 @@ static void query_step(struct op *op)
 	if (op->waits != 0)
 		return; /* wait: the snapshot, a page */
 	if (q->phase == QUERY_READ) {
-		query_end(q, query_fill(q));
+		int rc = is_hash(q->ask.level) ? verify_hash_step(q, WAIT) : query_fill(q);
+
+		if (rc <= 0)
+			query_end(q, rc);
 		return;
 	}
 	if (q->opened.rc < 0) {

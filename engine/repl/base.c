@@ -358,6 +358,7 @@ static bool base_read_run(struct base_copy *b, struct base_slot *slot, uint32_t 
 	slot->read.count = count;
 	slot->read.data = slot->buf->data;
 	slot->read.crcs = slot->crcs;
+	slot->read.placeholders = peer_takes_placeholders(b->source->member.peer);
 	slot->state = SLOT_READING;
 	b->at = first + count;
 	b->reading_bytes += (uint64_t)count * BLOCK_BYTES;

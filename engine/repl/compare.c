@@ -17,7 +17,7 @@
  *              ASKED -> END (the others are FREE) -> FREE                               [end]
  * Ownership.   A slot holds one buf from its read until its frame is queued or its sum taken.
  * Failure.     A volume that is gone is told as such: the records that deleted it are streamed.  Any
- *              other read error fails the source: a block that is bad here is repaired first.
+ *              other read error fails the source: a bad block is repaired first, or sent as a placeholder.
  * Limits.      FRAME_COMPARE_ASKS_MAX questions; COMPARE_READS reads of up to 1 MiB.  What is sent is
  *              bounded by what the follower asks for, which has a window (walk.c).
  */
@@ -404,6 +404,7 @@ static bool slot_next(struct compare *c, struct compare_slot *slot)
 					   .count = n,
 					   .data = slot->buf->data,
 					   .crcs = slot->crcs};
+	slot->read.placeholders = peer_takes_placeholders(c->source->member.peer);
 	slot->next += n;
 	repl_bulk_took(c->source->repl, (uint64_t)n * BLOCK_BYTES);
 	slot->phase = SLOT_READ;

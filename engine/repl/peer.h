@@ -249,4 +249,9 @@ void follower_session_ended(struct repl_member *m);
 void source_abandon_all(struct repl *r);
 void follower_abandon_all(struct repl *r);
 
+static inline bool peer_takes_placeholders(const struct repl_peer *p)
+{
+	return p != NULL && (p->features & REPL_FEATURE_UNREADABLE) != 0;
+}
+
 #endif

@@ -131,6 +131,7 @@ struct conductor {
 	struct scrubs *scrubs;
 	struct bulk *bulk;
 	struct verifies *verifies;
+	struct unreadable_repair *unreadable; /* NULL: never needed */
 	struct cluster_state *cluster; /* opaque outside engine/ops */
 	struct list requests;
 	struct link_msg msg;

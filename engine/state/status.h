@@ -115,6 +115,26 @@ enum group_relocation {
 	GROUP_RELOCATION_BLOCKED,
 };
 
+#define DIFFERENCE_SNAPSHOT "replicas-differ"
+#define STATUS_UNREADABLE_MAX 16u
+
+struct unreadable_status {
+	char volume[NAME_BYTES_MAX + 1], snapshot[NAME_BYTES_MAX + 1]; /* "": the live volume */
+	uint64_t offset, bytes;
+};
+
+/* What is known about the content at this site (engine/ops/integrity.c). */
+struct group_integrity {
+	bool inconsistent;    /* it has LABEL_INCONSISTENT */
+	bool replicas_differ; /* it has DIFFERENCE_SNAPSHOT */
+	bool is_only_reason;  /* the group has a finding, and nothing else is wrong */
+	const char *deep_verify; /* "pending", "running" or NULL */
+	uint64_t verify_done_bytes, verify_total_bytes;
+	uint64_t unreadable_bytes;
+	uint32_t range_count;
+	struct unreadable_status ranges[STATUS_UNREADABLE_MAX];
+};
+
 struct group_status {
 	char name[NAME_BYTES_MAX + 1];
 	struct uuid uuid;
@@ -147,6 +167,7 @@ struct group_status {
 	bool orphan;		    /* in the store, unknown to the authority: never served */
 	struct wall_ns newest_time; /* newest record here */
 	struct group_outlook outlook;
+	struct group_integrity integrity;
 	enum group_relocation relocation;
 	char relocation_text[REQUEST_TEXT_BYTES]; /* also part of `reason`; "": nothing to say */
 	const char *mode; /* of this site: sync, async or snapshot; NULL: not a site of the group */

@@ -22,5 +22,7 @@ struct wall_ns replica_snapshot_held_until(const struct replica *r, const struct
 uint32_t replica_labels_unowned(const struct replica *r, struct uuid *ret, uint32_t max);
 /* Add the source's labels to a staging replica, before any record.  0 or -ERR_NOMEM. */
 MUST_CHECK int replica_stage_labels(struct replica *staging, const struct label_set *labels);
+/* Set LABEL_INCONSISTENT without a record; it reaches other sites with the data.  0 or -ERR_NOMEM. */
+MUST_CHECK int replica_label_inconsistent(struct replica *r);
 
 #endif

@@ -23,6 +23,7 @@ struct repair_request {
 	struct uuid group;
 	struct uuid snapshot; /* zero: the live volumes */
 	uint32_t volume;      /* slot */
+	bool staged;	      /* of a staging replica */
 	uint32_t crc;	      /* the checksum that the block must have */
 	enum checksum_kind checksum;
 	struct block_version version; /* of a live block, if it is known */

@@ -39,6 +39,7 @@ struct replica_status {
 	struct epoch epoch;	/* the newest of its history; number 0: none */
 	bool is_staging;	/* a base being copied; invisible to readers */
 	bool has_hole;		/* bad record below a durable LSN was found at open */
+	bool beyond_hole;	/* some writes after that record may have been destaged */
 	uint64_t journal_bytes; /* used by its journal */
 };
 
@@ -115,7 +116,7 @@ void replica_stable(struct replica *r, struct lsn lsn);
 void replica_cut(struct replica *r, struct lsn lsn, struct completion *done);
 /* has_hole, and commit is at tail: discard everything beyond the damage and take appends again.
  * Until the next checkpoint, a crash may bring the damage back: acknowledge nothing before it. */
-void replica_discard_damage(struct replica *r);
+MUST_CHECK int replica_discard_damage(struct replica *r); /* 0, or -ERR_NOMEM without effect */
 
 /* Volumes as of commit. slot order; returns count. */
 uint32_t replica_volumes(const struct replica *r, struct replica_volume *ret, uint32_t max);
@@ -130,6 +131,8 @@ struct replica_read {
 	uint64_t block;
 	uint8_t *data;
 	bool no_repair;	    /* in: do not ask a peer for a bad block: this read is for a peer */
+	bool placeholders;  /* in: give a placeholder for an unreadable block instead of failing */
+	uint32_t unreadable; /* out: how many */
 	uint32_t repaired;  /* out: blocks that came from a peer */
 	uint64_t bad_block; /* out */
 	uint32_t *crcs;	    /* out, may be NULL: checksum of each block */

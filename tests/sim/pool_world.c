@@ -117,6 +117,7 @@ static int boot_site(struct pool_node *n)
 		.own_format = !n->opened,
 		.rules_mutant = n->pool->mutant};
 
+	o.store.mutant = n->pool->store_mutant;
 	snprintf(o.name, sizeof(o.name), "%s", n->name);
 	snprintf(o.endpoints.nbd, sizeof(o.endpoints.nbd), "%s", n->nbd);
 	list_sites(n, &o);

@@ -40,7 +40,7 @@ static void check(struct sim *s, const struct verify_result *v)
 }
 
 /* The command, until it is carried out: its request, or NULL: the world has ended, or it failed. */
-static struct conductor_request *compare(struct sim *s)
+static struct conductor_request *compare(struct sim *s, bool deep)
 {
 	struct sim_site *x = &s->sites[s->newest.primary == 2 ? 1 : 0];
 	struct conductor_request *q = calloc(1, sizeof(*q));
@@ -51,6 +51,7 @@ static struct conductor_request *compare(struct sim *s)
 	for (int i = 0; i < TRIES && rc < 0 && !s->failed; i++) {
 		memset(q, 0, sizeof(*q));
 		q->kind = REQUEST_VERIFY;
+		verify_result(q)->deep = deep;
 		q->deadline_ms = 30000;
 		q->group[0] = 'g';
 		op_init(&op, x->engine->env.ready, nothing_step);
@@ -73,7 +74,7 @@ static struct conductor_request *compare(struct sim *s)
 
 void sim_verify(struct sim *s)
 {
-	struct conductor_request *q = compare(s);
+	struct conductor_request *q = compare(s, prng_below(&s->prng, 2) == 0);
 
 	if (q != NULL)
 		check(s, verify_result(q));
@@ -135,7 +136,7 @@ void sim_verify_differs(struct sim *s, uint64_t bytes)
 {
 	struct verify_range runs[VERIFY_RANGES_MAX];
 	uint32_t n = runs_get(s, bytes, runs, VERIFY_RANGES_MAX);
-	struct conductor_request *q = s->failed ? NULL : compare(s);
+	struct conductor_request *q = s->failed ? NULL : compare(s, false);
 	const struct verify_result *v;
 
 	if (q == NULL)

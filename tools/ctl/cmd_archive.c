@@ -36,7 +36,7 @@ struct output {
 	const char *path;
 	char *part; /* NULL: stdout, a device or a pipe */
 	int fd;
-	uint64_t bytes;
+	uint64_t bytes, unreadable_bytes;
 	char digest[32];
 	bool no_clobber, replaced;
 	struct progress progress;
@@ -160,6 +160,7 @@ static int export_part(const struct ctl *ctl, const Adm__Response *r, void *arg)
 
 	if (rc == 0)
 		progress_update(&o->progress, part->done, part->total);
+	o->unreadable_bytes = part->unreadable_bytes;
 	if (part->last)
 		snprintf(o->digest, sizeof(o->digest), "%s", part->digest);
 	client_forget();
@@ -170,6 +171,9 @@ static void export_show(const struct ctl *ctl, const struct output *o, const cha
 {
 	struct json j;
 
+	if (o->unreadable_bytes != 0)
+		ctl_note("%s of %s is unreadable; after an import, reads of those blocks fail",
+			 SIZE_SHORT(o->unreadable_bytes), snapshot);
 	if (is_std(o->path))
 		return;
 	if (!ctl->json) {
@@ -180,6 +184,7 @@ static void export_show(const struct ctl *ctl, const struct output *o, const cha
 	json_text(&j, "snapshot", snapshot);
 	json_text(&j, "file", o->path);
 	json_number(&j, "bytes", o->bytes);
+	json_number(&j, "unreadable_bytes", o->unreadable_bytes);
 	json_text(&j, "digest", o->digest);
 	json_end(&j);
 }
@@ -206,7 +211,7 @@ int cmd_snapshot_export(struct ctl *ctl, int argc, char **argv)
 	if (rc == 0)
 		rc = client_stream(ctl,
 				   REQUEST_OF(SNAPSHOT_EXPORT, snapshot_export, .group = group,
-					      .name = name, .since = (char *)since),
+					      .name = name, .since = (char *)since, .placeholders = true),
 				   ADM__RESPONSE__BODY_ARCHIVE_PART, export_part, &o);
 	progress_end(&o.progress);
 	rc = output_end(ctl, &o, rc);

@@ -10,6 +10,8 @@
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/json.h"
 
+#define DEEP_TIMEOUT_MS (7u * 24 * 3600 * 1000)
+
 static bool all_same(const Adm__VerifyReply *r)
 {
 	for (size_t i = 0; i < r->n_sites; i++)
@@ -24,7 +26,8 @@ static void show_json(const Adm__VerifyReply *r)
 
 	json_document(&j, stdout);
 	json_text(&j, "result", all_same(r) ? "same" : "differs");
-	json_fields(&j, &r->base, "group snapshot lsn current");
+	json_fields(&j, &r->base, "group snapshot lsn current deep");
+	json_text_or_null(&j, "kept_snapshot", r->kept_snapshot);
 	json_array(&j, "sites");
 	for (size_t i = 0; i < r->n_sites; i++) {
 		json_object(&j, NULL);
@@ -59,7 +62,10 @@ static void show(const Adm__VerifyReply *r)
 		       (unsigned long long)r->ranges[i]->offset);
 	if (r->more)
 		printf("further ranges differ\n");
-	printf("Compared %s%s of group %s at LSN %llu.\n",
+	if (r->kept_snapshot[0] != '\0')
+		printf("Snapshot %s keeps each site's version; run 'twinshore explain %s'.\n",
+		       r->kept_snapshot, r->group);
+	printf("Compared %s%s%s of group %s at LSN %llu.\n", r->deep ? "the bytes of " : "",
 	       r->current ? "the current state" : "snapshot ", r->current ? "" : r->snapshot,
 	       r->group, (unsigned long long)r->lsn);
 	for (size_t i = 0; i < r->n_sites; i++) {
@@ -82,7 +88,9 @@ int cmd_verify(struct ctl *ctl, int argc, char **argv)
 	char group[NAME_BYTES_MAX + 1], snapshot[NAME_BYTES_MAX + 1] = "";
 	Adm__Response *r;
 	const char *name;
-	int rc = ctl_parse(ctl, argc, argv, NULL, 1, 1, &name);
+	bool deep = false;
+	const struct opt opts[] = {{"--deep", NULL, &deep, false}, {NULL, NULL, NULL, false}};
+	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
 
 	if (rc == 0 && strchr(name, '@') != NULL)
 		rc = ctl_split_snapshot(ctl, name, group, snapshot);
@@ -90,10 +98,16 @@ int cmd_verify(struct ctl *ctl, int argc, char **argv)
 		snprintf(group, sizeof(group), "%s", name);
 	if (rc != 0)
 		return rc;
-	rc = client_ask(ctl, REQUEST_OF(VERIFY, verify, .snapshot = snapshot, .group = group),
+	if (deep && !ctl->timeout_given)
+		ctl->timeout_ms = DEEP_TIMEOUT_MS;
+	rc = client_ask(ctl,
+			REQUEST_OF(VERIFY, verify, .snapshot = snapshot, .group = group, .deep = deep),
 			ADM__RESPONSE__BODY_VERIFY, &r);
 	if (rc != 0)
 		return rc;
+	if (deep && !r->verify->deep)
+		return ctl_fail(ctl, CTL_FAILED, "unsupported", "Upgrade the primary's site.",
+				"cannot verify %s with --deep: the daemon is an older version", name);
 	(ctl->json ? show_json : show)(r->verify);
 	return all_same(r->verify) ? CTL_DONE : CTL_FAILED;
 }

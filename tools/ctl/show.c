@@ -162,6 +162,20 @@ static void peer_json(struct json *j, const Adm__Peer *p)
 	json_close_object(j);
 }
 
+static void integrity_json(struct json *j, const Adm__Group *g)
+{
+	json_text_or_null(j, "deep_verify", g->deep_verify);
+	json_fields(j, &g->base, "deep_verify_done deep_verify_total unreadable_bytes");
+	json_array(j, "unreadable");
+	for (size_t i = 0; i < g->n_unreadable; i++) {
+		json_object(j, NULL);
+		json_fields(j, &g->unreadable[i]->base, "volume offset bytes");
+		json_text_or_null(j, "snapshot", g->unreadable[i]->snapshot);
+		json_close_object(j);
+	}
+	json_close_array(j);
+}
+
 static void group_head_json(struct json *j, const Adm__Group *g)
 {
 	struct group_options options = group_options_of(g);
@@ -179,6 +193,7 @@ static void group_head_json(struct json *j, const Adm__Group *g)
 	json_text_or_null(j, "checksum", g->checksum);
 	json_text_or_null(j, "checksum_held_by", g->checksum_held_by);
 	options_json(j, &group_option_table, &options);
+	integrity_json(j, g);
 	json_fields(j, &g->base, "history_kept history_short");
 	if (g->history_reachable) {
 		json_object(j, "history_earliest");

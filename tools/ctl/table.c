@@ -168,6 +168,22 @@ static bool replicas_need_attention(const Adm__Group *g)
 	return false;
 }
 
+static void integrity_lines(FILE *out, const Adm__Group *g)
+{
+	for (size_t i = 0; i < g->n_unreadable; i++) {
+		const Adm__UnreadableRange *r = g->unreadable[i];
+
+		fprintf(out, "  ! unreadable: %s/%s%s%s, %llu bytes at %llu\n", g->name, r->volume,
+			r->snapshot[0] != '\0' ? "@" : "", r->snapshot, (unsigned long long)r->bytes,
+			(unsigned long long)r->offset);
+	}
+	if (strcmp(g->deep_verify, "running") == 0)
+		fprintf(out, "  deep comparison: %s of %s\n", SIZE_SHORT(g->deep_verify_done),
+			SIZE_SHORT(g->deep_verify_total));
+	else if (g->deep_verify[0] != '\0')
+		fprintf(out, "  deep comparison: pending; it needs all sites upgraded and connected\n");
+}
+
 static void trouble_line(FILE *out, const Adm__Group *g)
 {
 	if (g->reason[0] == '\0')
@@ -209,6 +225,7 @@ void show_status(FILE *out, const struct snapshot *s)
 			show_history(out, s->groups[i]);
 		}
 		trouble_line(out, s->groups[i]);
+		integrity_lines(out, s->groups[i]);
 		tasks_print(out, s->groups[i], false);
 	}
 	columns_end(&table);

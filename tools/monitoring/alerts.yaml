@@ -113,6 +113,13 @@ groups:
         annotations:
           summary: "The store at {{ $labels.instance }} cannot destage its journal"
           description: "Run twinshore status for the groups and the cause."
+      - alert: TwinshoreDataDamaged
+        expr: twinshore_group_damaged == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Group {{ $labels.group }} has damaged data at {{ $labels.instance }}"
+          description: "Run twinshore explain {{ $labels.group }}."
       - alert: TwinshoreStoreFailed
         expr: twinshore_store_failed == 1
         labels: {severity: critical}

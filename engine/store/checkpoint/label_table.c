@@ -59,11 +59,12 @@ static int page_take(struct store_labels *all, uint32_t *page, uint32_t group)
 	return 0;
 }
 
-static int group_capture(struct replica *r, struct table_capture *c, uint32_t *page)
+static int set_capture(struct replica *r, const struct label_set *set, struct table_capture *c,
+		       uint32_t *page)
 {
 	uint32_t group = r->entry->index;
 
-	for (uint32_t next = 0; next < r->labels.set.count;) {
+	for (uint32_t next = 0; next < set->count;) {
 		struct disk_labels *d = page_take(&r->s->labels, page, group) < 0
 						? NULL
 						: table_capture_add(c, *page);
@@ -71,9 +72,24 @@ static int group_capture(struct replica *r, struct table_capture *c, uint32_t *p
 		if (d == NULL)
 			return -ERR_NOMEM;
 		d->group = group;
-		d->bytes = label_set_encode(&r->labels.set, &next, d->changes, sizeof(d->changes));
+		d->bytes = label_set_encode(set, &next, d->changes, sizeof(d->changes));
 	}
-	r->labels.table_group = group + 1;
+	return 0;
+}
+
+static int group_capture(struct replica *r, struct table_capture *c, uint32_t *page)
+{
+	struct label_set local = {0};
+	int rc = unreadable_to_labels(r, &local);
+
+	if (rc == 0)
+		rc = set_capture(r, &r->labels.set, c, page);
+	if (rc == 0)
+		rc = set_capture(r, &local, c, page);
+	label_set_clear(&local);
+	if (rc < 0)
+		return rc;
+	r->labels.table_group = r->entry->index + 1;
 	r->labels.table_version = r->labels.version;
 	return 0;
 }
@@ -152,6 +168,7 @@ int label_pages_attach(const struct label_pages *p, uint32_t group, struct repli
 		if (r->s->labels.page_groups[i] == group + 1)
 			rc = label_set_apply(&r->labels.set, p->pages[i].changes,
 					     p->pages[i].bytes);
+	unreadable_from_labels(r);
 	r->labels.table_version = r->labels.version = ++r->s->labels.version;
 	r->labels.renamed = label_set_get(&r->labels.set, NULL, LABEL_RENAMED) != NULL;
 	r->labels.table_group = group + 1;

@@ -221,6 +221,7 @@ void store_free(struct store **sp)
 	}
 	replica_makers_abandon(s);
 	free(s->by_index);
+	free(s->unreadable.ranges);
 	store_snapshots_close(s);
 	while ((link = list_pop_front(&s->ghosts)) != NULL) {
 		struct map *m = container_of(link, struct ghost, link)->map;

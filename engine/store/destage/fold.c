@@ -27,7 +27,7 @@
  *              -> FORGET -> IDLE;  IDLE -> DISCARD -> IDLE;  IDLE -> REWRITE -> IDLE (repair.c, twins.c);  IDLE -> PAST -> IDLE (past.c, merge.c);  IDLE -> STEAL, CHECKPOINT ->
  *              back.
  * Ownership.   The replica of a window is held; leaves of a batch are pinned.
- * Failure.     A bad journal record or a full store ends the window; the replica is retried later and
+ * Failure.     A read error, a lost map page or a full store ends the window; the replica is retried later and
  *              who waits for it is told.  A failed home write fails the store.
  * Limits.      A window: WINDOW_ITEMS_MAX entries; a batch: BATCH_BLOCKS of payload, BATCH_LEAVES.
  */
@@ -60,7 +60,8 @@
 #define SMALL_WINDOWS_MAX 32u
 #define ACTIVE_PER_SMALL_WINDOW 8u
 #define RETRY_NS (100 * MS_NS)
-#define RETRY_BAD_NS (30 * SEC_NS) /* a damaged record does not mend itself */
+#define RETRY_READ_NS (2 * SEC_NS) /* before a block that the disk cannot read is given up */
+#define RETRY_BAD_NS (30 * SEC_NS) /* a lost map page does not mend itself */
 #define POLL_MS 100u
 #define DISCARD_LEAVES 32u
 #define GHOST_TURNS 8u
@@ -703,13 +704,15 @@ static void window_end(struct fold *f, int rc)
 		counter_add(f->s->env->counters, CTR_FOLDS, 1);
 		room_tell(f);
 	} else if (e != NULL) {
+		uint64_t bad_ns = e->retry_rc == rc ? RETRY_BAD_NS : RETRY_READ_NS;
+
 		if (rc != e->retry_rc && !f->s->failed)
 			log_warn(f->s->env->log, "store",
 				 "group %s: cannot destage the journal: %s; retrying",
 				 replica_name(e->r), err_text(rc));
 		e->retry_rc = rc;
 		e->retry.v = clock_now(f->s->env->clock).v +
-			     (rc == -ERR_CORRUPT ? RETRY_BAD_NS : RETRY_NS);
+			     (rc == -ERR_CORRUPT ? bad_ns : RETRY_NS);
 		entry_waits_fire(e, rc);
 		if (rc == -ERR_FULL)
 			journal_pool_reclaim(f->s); /* what discards gave comes back, too */

@@ -7,6 +7,7 @@
  *                  says what was written (F4).
  *              FB3 Payload goes home only if its checksum is right; where it is not the block is mended
  *                  first (repair.h), in the journal, too: nothing moves it while the batch runs.
+ *                  Without a good copy, a placeholder goes home.
  *              FB4 A chunk is taken and comes into its leaf between two captures: the worker does a batch
  *                  or a checkpoint.
  *              FB5 Only the blocks of the window are read and written; their neighbors stay (map_leaf.c).
@@ -29,6 +30,7 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/base/memory.h"
+#include "engine/base/placeholder.h"
 #include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/port/clock.h"
@@ -512,12 +514,32 @@ static int leaves_step(struct fold_batch *b)
 
 /* --- moving --- */
 
+/*
+ * Destage a placeholder for the block that could not be mended, so that it does not hold up the journal.
+ * A read error can be temporary, and so fails the first attempt.
+ */
+static void give_up_block(struct fold_batch *b)
+{
+	struct batch_block *k = &b->blocks[b->verified];
+	bool is_retry = b->r->entry != NULL && b->r->entry->retry_rc == -ERR_CORRUPT;
+
+	if (b->maps != NULL || b->mend.done.rc == -ERR_FAILED ||
+	    (b->mend.done.rc == -ERR_IO && !is_retry))
+		return;
+	placeholder_fill(k->data, k->crc, k->checksum);
+	k->zero = false;
+	b->verified++;
+	b->mend.done.rc = 0;
+}
+
 /* FB3.  1: a block is being mended. */
 static int verify(struct fold_batch *b)
 {
 	struct batch_block *k;
 	uint8_t *data;
 
+	if (b->mend.done.rc < 0)
+		give_up_block(b);
 	if (b->mend.done.rc < 0) {
 		log_error(
 			b->s->env->log, "store",
@@ -536,6 +558,7 @@ static int verify(struct fold_batch *b)
 		b->mend.off = k->from;
 		b->mend.q = (struct repair_request){
 			.group = *replica_uuid(b->r),
+			.staged = b->r->staging,
 			.volume = k->volume,
 			.block = b->leaves[k->leaf].leaf_no * LEAF_BLOCKS + k->block,
 			.crc = k->crc,

@@ -190,9 +190,17 @@ static void failed_tell(struct rewrites *w, const struct repair_request *q,
 	note_add(w, q, result, rc);
 }
 
+static struct unreadable_range range_of(const struct repair_request *q)
+{
+	return (struct unreadable_range){q->group, q->snapshot, q->volume, q->staged, q->block};
+}
+
 void repair_failed(struct store *s, const struct repair_request *q, int rc)
 {
-	failed_tell(s->rewrites, q, REPAIR_FAILED, rc);
+	struct unreadable_range range = range_of(q);
+
+	if (store_unreadable_add(s, &range))
+		failed_tell(s->rewrites, q, REPAIR_FAILED, rc);
 }
 
 /* Whose map is it?  False: nobody's who reads it. */
@@ -239,6 +247,9 @@ void repair_journal_bad(struct store *s, const struct uuid *group, struct lsn ls
 
 static void repaired(struct rewrites *w, const struct repair_request *q)
 {
+	struct unreadable_range range = range_of(q);
+
+	store_unreadable_remove(w->s, &range);
 	w->status.repaired++;
 	counter_add(w->s->env->counters, CTR_REPAIRS, 1);
 	for (uint32_t i = 0; i < FAILED_MAX; i++)
@@ -495,7 +506,7 @@ static void mend_step(struct op *op)
 	case MEND_ASK:
 		if (!repair_is_good(s, &m->q)) {
 			repair_failed(s, &m->q, -ERR_CORRUPT);
-			completion_fire(&m->done, -ERR_CORRUPT);
+			completion_fire(&m->done, m->req.done.rc < 0 ? -ERR_IO : -ERR_CORRUPT);
 			return;
 		}
 		m->phase = MEND_WRITE;

@@ -37,7 +37,7 @@ void rewrites_run(struct rewrites *w, struct completion *done);
 
 /* For the worker: what was read from `off` (a place that cannot move now) has not the checksum
  * q->crc.  Reads it once more, asks, and writes it again in place.  done: 0, q->data is good;
- * -ERR_CORRUPT. */
+ * -ERR_CORRUPT, or -ERR_IO if the disk could not read it. */
 struct mend {
 	struct completion done;
 	struct repair_request q; /* group .. data: set by the caller */

@@ -5,7 +5,7 @@
  * Invariants.  I1  A base block never replaces a block that a streamed record wrote: decided per 4 KiB
  *                  by valid and zero mask, under the leaf's lock (QUORUM J8).  What is streamed and not
  *                  yet folded is in the index, which readers ask first and which fold lays on top.
- *              I2  Nothing is written that does not have the checksum the source told.
+ *              I2  Nothing is written that does not have the checksum the source told, except a placeholder.
  *              I3  A change of space and leaf starts only while no checkpoint is being captured, and a
  *                  capture waits for those that have started (store.imports).  One that changes counts
  *                  of references waits until the captured checkpoint is durable, too.
@@ -29,6 +29,7 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
+#include "engine/base/placeholder.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/port/clock.h"
 #include "engine/store/checksum.h"
@@ -169,6 +170,14 @@ static void job_take(struct replica_import *im)
 	p->job->serial = ++pool->serial;
 }
 
+static void list_unreadable(const struct replica_import *im, uint64_t block)
+{
+	struct unreadable_range range = {*replica_uuid(im->r), replica_stage_aside(im->r), im->volume,
+					 true, block};
+
+	(void)store_unreadable_add(replica_store(im->r), &range);
+}
+
 static int import_check(const struct replica_import *im, struct import_job *j)
 {
 	enum checksum_kind kind = replica_checksum(im->r);
@@ -182,7 +191,11 @@ static int import_check(const struct replica_import *im, struct import_job *j)
 		return im->over || im->reserve ? 0 : -ERR_INVALID;
 	assert(!im->reserve);
 	for (uint32_t i = 0; i < im->count; i++) {
-		if (!block_checksum_identify(im->data + (size_t)i * BLOCK_BYTES, im->crcs[i], &kind))
+		const uint8_t *data = im->data + (size_t)i * BLOCK_BYTES;
+
+		if (block_is_placeholder(data, im->crcs[i], &kind))
+			list_unreadable(im, im->block + i);
+		else if (!block_checksum_identify(data, im->crcs[i], &kind))
 			return -ERR_CORRUPT; /* I2 */
 		j->checksums[i] = kind;
 		replica_note_checksum(im->r, kind);
@@ -324,6 +337,20 @@ static bool is_hole(const struct replica_import *im, uint32_t i)
 	return im->data == NULL || block_is_zeroes(im->data + (size_t)i * BLOCK_BYTES, im->crcs[i]);
 }
 
+/* Whether block i is a placeholder for a version that we have.  An equal CRC32C would not prove that. */
+static bool has_lost_version(struct replica_import *im, uint32_t i)
+{
+	const struct import_private *p = private_of(im);
+	struct block_place own;
+
+	if (im->data == NULL ||
+	    !block_is_placeholder(im->data + (size_t)i * BLOCK_BYTES, im->crcs[i], NULL) ||
+	    SEEDED_BUG(p->s->opts.mutant, STORE_MUTANT_PLACEHOLDER_WINS))
+		return false;
+	own = leaf_place(p->job->leaf, (uint32_t)(im->block % LEAF_BLOCKS) + i);
+	return own.kind == PLACE_HOME && own.crc == im->crcs[i] && own.checksum == CHECKSUM_XXH3;
+}
+
 /* Blocks of each entry that are ours to write, or to make holes.  I1, I5 */
 static void choose(struct replica_import *im, uint16_t *dirty)
 {
@@ -335,7 +362,7 @@ static void choose(struct replica_import *im, uint16_t *dirty)
 		uint16_t *mask = &dirty[block / CHUNK_BLOCKS];
 		bool set = leaf_block_is_set(p->job->leaf, block);
 
-		if (share_has_block(&p->job->share, i))
+		if (share_has_block(&p->job->share, i) || has_lost_version(im, i))
 			continue;
 		if (im->reserve) {
 			if (set && !im->over)

@@ -19,6 +19,7 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
+#include "engine/base/placeholder.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/store/map/map_share.h"
 #include "engine/store/state/replica_state.h"
@@ -61,8 +62,11 @@ void share_begin(struct import_share *sh, struct donors *donors, struct replica_
 		return;
 	sh->im = im;
 	sh->donors = donors;
+	/* Equal placeholders can stand for different data, which a repair would then mix up. */
 	for (uint32_t i = 0; i < im->count; i++)
-		put_bit(sh->wanted, i, !block_is_zeroes(block_data(sh, i), im->crcs[i]));
+		put_bit(sh->wanted, i,
+			!block_is_zeroes(block_data(sh, i), im->crcs[i]) &&
+				!block_is_placeholder(block_data(sh, i), im->crcs[i], NULL));
 }
 
 bool share_follows(struct import_share *sh, const struct import_share *earlier)

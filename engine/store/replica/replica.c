@@ -202,6 +202,7 @@ void replica_set_staging(struct replica *r, bool staging)
 	replica_activate(r);
 	r->staging = staging;
 	stamps_raise_floor(r, r->commit);
+	r->s->unreadable.version += replica_has_unreadable(r);
 }
 
 struct record_pool *replica_records(struct replica *r)
@@ -225,6 +226,9 @@ void replica_status(const struct replica *r, struct replica_status *ret)
 		.last_forced_epoch = r->last_forced_epoch,
 		.is_staging = r->staging,
 		.has_hole = journal_has_hole(r->journal),
+		/* Destaging never passes the commit LSN of a checkpoint (fold.c F7). */
+		.beyond_hole = journal_has_hole(r->journal) &&
+			       r->snaps.applied.v > journal_tail(r->journal).v,
 		.journal_bytes = journal_used_bytes(r->journal),
 	};
 	if (r->epoch_count > 0)

@@ -78,6 +78,7 @@ static int apply_write(struct replica *r, const struct journal_uncommitted *u, b
 	rc = index_make_room(r, extents_need(u, &in), may_grow);
 	if (rc == 0)
 		extents_index(r->index, u, &in);
+	unreadable_note_write(r, u->header, &u->view);
 	if (rc == 0 && rec != NULL)
 		extents_cache(&r->cached, u, &in, rec);
 	return rc;

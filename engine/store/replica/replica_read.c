@@ -21,6 +21,8 @@
 #include "engine/base/counters.h"
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
+#include "engine/base/placeholder.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/port/env.h"
 #include "engine/store/common/gather.h"
 #include "engine/store/map/map_edit.h"
@@ -135,6 +137,7 @@ static int place_update(struct read_job *job, uint32_t i, struct read_place p)
 		if (old->tried > 1)
 			return PLAN_BAD;
 		p.tried = old->tried;
+		p.unreadable = old->unreadable;
 	}
 	*old = p;
 	return 0;
@@ -234,6 +237,20 @@ static int read_give_up(struct replica_read *rd, struct read_job *job)
 	return rc;
 }
 
+/* Continue without the block that was given up. */
+static void read_substitute(struct replica_read *rd, struct read_job *job)
+{
+	struct read_place *p = &job->places[rd->bad_block - rd->block];
+	uint8_t *data = rd->data + (rd->bad_block - rd->block) * BLOCK_BYTES;
+
+	placeholder_fill(data, p->crc, p->checksum);
+	if (SEEDED_BUG(store_opts(rd->r->s)->mutant, STORE_MUTANT_UNREADABLE_ZEROES))
+		p->crc = crc32c(memset(data, 0, BLOCK_BYTES), BLOCK_BYTES);
+	p->wanted = 0;
+	rd->unreadable++;
+	job->attempts = 0; /* it was progress */
+}
+
 /* Copy a block of a record that is still in memory (D2: its crc was verified when it came). */
 static int read_memory(struct replica_read *rd, uint32_t i)
 {
@@ -313,6 +330,9 @@ static uint32_t read_issue(struct replica_read *rd, struct read_job *job)
 			uint32_t i = job->order[n] % BLOCK_BYTES;
 			uint64_t gap = (job->places[i].off - q->off - q->bytes) / BLOCK_BYTES;
 
+			/* One bad sector fails a whole request, so its blocks are retried singly. */
+			if (job->places[i].unreadable && q->bytes > 0)
+				break;
 			/* A retry must not depend on the unwanted blocks being readable. */
 			if (gap > (job->places[i].tried > 0 ? 0 : GAP_BLOCKS_MAX) ||
 			    gap > gaps_left || q->iov_count + gap >= DISK_IOV_MAX ||
@@ -321,6 +341,10 @@ static uint32_t read_issue(struct replica_read *rd, struct read_job *job)
 			for (gaps_left -= gap; gap > 0; gap--)
 				gather_block(q, iov, job->scratch);
 			gather_block(q, iov, rd->data + (size_t)i * BLOCK_BYTES);
+			if (job->places[i].unreadable) {
+				n++;
+				break;
+			}
 		}
 		job->run_count[job->runs] = n - job->run_begin[job->runs];
 		iov += q->iov_count;
@@ -408,6 +432,11 @@ static void read_step(struct op *op)
 				w->phase = READ_ASKED;
 				return; /* wait: an answer */
 			}
+			if (rc == PLAN_BAD && rd->placeholders) {
+				(void)read_give_up(rd, job);
+				read_substitute(rd, job);
+				continue;
+			}
 			if (rc == PLAN_BAD)
 				rc = read_give_up(rd, job);
 			if (rc < 0) {
@@ -446,7 +475,7 @@ static void read_begin(struct replica *r, struct snapshot *snap, struct replica_
 	assert(rd->count > 0 && rd->count <= READ_BLOCKS_MAX);
 	rd->r = r;
 	rd->bad_block = rd->block;
-	rd->repaired = 0;
+	rd->repaired = rd->unreadable = 0;
 	op_init(&rd->op, r->env->ready, read_step);
 	read_wait_begin(r, wait_of(rd), &rd->op);
 	wait_of(rd)->snap = snap;

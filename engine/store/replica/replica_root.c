@@ -20,6 +20,7 @@
 #include "engine/base/seeded_bug.h"
 #include "engine/port/clock.h"
 #include "engine/port/env.h"
+#include "engine/store/labels.h"
 #include "engine/store/state/replica_state.h"
 #include "engine/store/state/store_state.h"
 #include "engine/store/replica/replica_private.h"
@@ -170,11 +171,13 @@ static void snapshots_beyond_hole_drop(struct replica *r)
 	}
 }
 
-void replica_discard_damage(struct replica *r)
+int replica_discard_damage(struct replica *r)
 {
 	struct replica_entry *e = store_entry(r->s, r);
 
 	assert(journal_has_hole(r->journal) && r->commit.v == journal_tail(r->journal).v);
+	if (r->snaps.applied.v > r->commit.v && replica_label_inconsistent(r) < 0)
+		return -ERR_NOMEM;
 	journal_close_hole(r->journal);
 	tombstones_cut(r, r->commit);
 	for (uint32_t i = 0; i < r->volume_count; i++)
@@ -182,6 +185,7 @@ void replica_discard_damage(struct replica *r)
 	r->snaps.applied = lsn_min(r->snaps.applied, r->commit);
 	e->commit_durable = lsn_min(e->commit_durable, r->commit);
 	r->history.bad = r->commit; /* the tables may hold effects of discarded records */
+	return 0;
 }
 
 int replica_recovered(struct replica *r)

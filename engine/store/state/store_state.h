@@ -14,6 +14,7 @@
 #include "engine/store/space/space_tables.h"
 #include "engine/store/state/snapshot_store.h"
 #include "engine/store/state/store_parts.h"
+#include "engine/store/state/unreadable_state.h"
 #include "engine/store/super/superblock.h"
 #include "engine/store/state/requests.h"
 #include "engine/store/state/replica_store.h"
@@ -118,6 +119,7 @@ struct store {
 	bool snapshots_changed;	  /* since their tables were assigned */
 	struct snapshot_store snapshots;
 	struct store_labels labels;
+	struct unreadable_list unreadable;
 	struct {
 		bool wanted;  /* the next superblock sets STORE_INCOMPAT_XXH3 */
 		bool enabled; /* the durable one has it */

@@ -173,6 +173,16 @@ tests:
               description: "Run twinshore status for the groups and the cause."
   - interval: 1m
     input_series:
+      - {series: 'twinshore_group_damaged{job="twinshore",instance="east",group="pg"}', values: 1x10}
+    alert_rule_test:
+      - {alertname: TwinshoreDataDamaged, eval_time: 1m}
+      - alertname: TwinshoreDataDamaged
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {job: twinshore, instance: east, group: pg, severity: critical}
+            exp_annotations: {summary: "Group pg has damaged data at east", description: "Run twinshore explain pg."}
+  - interval: 1m
+    input_series:
       - {series: 'twinshore_store_failed{job="twinshore",instance="east"}', values: 0x10 1x10}
     alert_rule_test:
       - {alertname: TwinshoreStoreFailed, eval_time: 10m}

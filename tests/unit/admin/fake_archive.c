@@ -44,6 +44,16 @@ void archive_write_progress(const struct archive_write *w, uint64_t *ret_done, u
 	*ret_done = *ret_total = 0;
 }
 
+uint64_t archive_write_unreadable_bytes(const struct archive_write *w)
+{
+	return 0;
+}
+
+bool archive_write_group_is_readable(const struct archive_write *w)
+{
+	return true;
+}
+
 uint64_t archive_write_digest(const struct archive_write *w)
 {
 	return 0;

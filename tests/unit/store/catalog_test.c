@@ -125,7 +125,7 @@ START_TEST(damage_below_a_checkpointed_snapshot_stays_until_it_is_discarded)
 		ck_assert_uint_eq(replica_snapshots_unpinned(b->r), 0);
 		checkpoint(b);
 	}
-	replica_discard_damage(b->r);
+	ck_assert_int_eq(replica_discard_damage(b->r), 0);
 	checkpoint(b);
 	b->count = surviving;
 	b->acked = st.tail.v;

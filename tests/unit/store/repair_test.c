@@ -12,6 +12,7 @@
 #include "engine/store/repair.h"
 #include "engine/store/replica/replica_fold.h"
 #include "engine/store/state/store_state.h"
+#include "engine/store/unreadable.h"
 #include "tests/unit/store/replica_bench.h"
 
 struct peer {
@@ -250,8 +251,8 @@ START_TEST(a_read_for_a_peer_asks_nobody)
 }
 END_TEST
 
-/* FB3: with the peer's help the journal is folded; without it fold waits. */
-START_TEST(fold_mends_the_journal_with_the_peer_and_waits_without)
+/* FB3: with the peer's help the journal is folded; without it the bad blocks stay unreadable until it returns. */
+START_TEST(fold_mends_the_journal_with_the_peer_and_continues_without)
 {
 	struct rb *b = worked(12, 0, false);
 	struct fake_wait wait;
@@ -260,12 +261,18 @@ START_TEST(fold_mends_the_journal_with_the_peer_and_waits_without)
 	peer_learn(&p, b);
 	ck_assert_uint_gt(rot_all(&p), 10);
 	write_cache_drop_below(replica_cached(b->r), (struct lsn){UINT64_MAX});
-	p.away = true;
-	replica_fold(b->r, fake_arm(b->f, &wait));
-	ck_assert_int_eq(fake_wait(b->f, &wait), -ERR_CORRUPT);
-	p.away = false;
+	p.away = _i == 1;
 	replica_fold(b->r, fake_arm(b->f, &wait));
 	ck_assert_int_eq(fake_wait(b->f, &wait), 0);
+	ck_assert_int_eq(store_unreadable_seek(b->store, &(struct unreadable_range){0}), p.away);
+	for (struct unreadable_range at = {0}; store_unreadable_seek(b->store, &at); at.begin++) {
+		p.away = true;
+		ck_assert_int_eq(rb_compare_blocks(b, at.volume, (uint32_t)at.begin, 1), -ERR_CORRUPT);
+		p.away = false;
+		ck_assert_int_eq(rb_compare_blocks(b, at.volume, (uint32_t)at.begin, 1), 0);
+		fake_run_for(b->f, 100 * MS_NS);
+	}
+	ck_assert(!store_unreadable_seek(b->store, &(struct unreadable_range){0}));
 	ck_assert_uint_gt(b->f->env->counters->v[CTR_REPAIRS], 0);
 	p.away = true;
 	read_everything_right(&p);
@@ -380,7 +387,7 @@ int main(void)
 	tcase_add_test(c, what_comes_with_another_checksum_is_never_served);
 	tcase_add_test(c, without_the_check_wrong_data_would_be_served);
 	tcase_add_test(c, a_read_for_a_peer_asks_nobody);
-	tcase_add_test(c, fold_mends_the_journal_with_the_peer_and_waits_without);
+	tcase_add_loop_test(c, fold_mends_the_journal_with_the_peer_and_continues_without, 0, 2);
 	tcase_add_test(c, a_block_that_has_moved_is_not_written_to_its_old_place);
 	tcase_add_test(c, a_late_repair_does_not_undo_a_newer_write);
 	tcase_add_test(c, earlier_versions_are_locked_out_before_the_first_xxh3_record);

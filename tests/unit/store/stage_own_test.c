@@ -6,6 +6,7 @@
 
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
+#include "engine/base/placeholder.h"
 #include "tests/unit/store/check_bench.h"
 #include "tests/unit/store/replica_bench.h"
 #include "tests/unit/store/snapshot_bench.h"
@@ -184,6 +185,34 @@ START_TEST(stamps_count_only_from_the_end_of_the_last_resync)
 	ck_assert(changed[0] && !changed[1]);
 	changed_around_a_resync(STORE_MUTANT_NO_STAMP_FLOOR, changed);
 	ck_assert(!changed[0]);
+}
+END_TEST
+
+START_TEST(a_placeholder_replaces_only_another_version)
+{
+	enum { SAME_VERSION, OTHER_VERSION, SAME_CRC32C, SEEDED };
+	enum checksum_kind kind = _i == SAME_CRC32C ? CHECKSUM_CRC32C : CHECKSUM_XXH3;
+	struct rb *b = rb_open(3, _i == SEEDED ? STORE_MUTANT_PLACEHOLDER_WINS : 0);
+	uint32_t checksum = block_checksum(kind, memset(data, FOREIGN, BLOCK_BYTES));
+	struct replica_read rd = {.count = 1, .data = data};
+	struct replica *staging;
+	struct fake_wait wait;
+
+	ck_assert_int_eq(rb_start(b), 0);
+	ck_assert_int_eq(stage(b, (struct lsn){0}, &staging), 0);
+	for (uint32_t round = 0; round < 2; round++) {
+		struct replica_import im = {.count = 1, .over = true, .data = data, .crcs = &checksum};
+
+		fake_arm_on(b->f->env, &wait, &im.done);
+		replica_stage_import(staging, &im);
+		ck_assert_int_eq(fake_wait(b->f, &wait), 0);
+		checksum += _i == OTHER_VERSION;
+		placeholder_fill(data, checksum, kind);
+	}
+	fake_arm_on(b->f->env, &wait, &rd.done);
+	replica_read(staging, &rd);
+	ck_assert_int_eq(fake_wait(b->f, &wait), _i == SAME_VERSION ? 0 : -ERR_CORRUPT);
+	rb_close(&b);
 }
 END_TEST
 
@@ -531,6 +560,7 @@ int main(void)
 	tcase_set_timeout(c, 120);
 	tcase_add_test(c, it_begins_with_the_own_content_and_leaves_it_alone);
 	tcase_add_test(c, stamps_count_only_from_the_end_of_the_last_resync);
+	tcase_add_loop_test(c, a_placeholder_replaces_only_another_version, 0, 4);
 	tcase_add_test(c, a_crash_beside_it_leaves_the_visible_replica);
 	tcase_add_test(c, the_next_one_begins_with_what_the_last_one_had);
 	tcase_add_test(c, a_late_import_does_not_replace_what_is_newer);
