@@ -87,6 +87,10 @@ MUST_CHECK int backup_change_key(const struct backup_target *target, const char 
 	"backup %s@%s includes a volume whose own restore had not finished, so that volume is " \
 	"incomplete; it has the label " BACKUP_RESTORE_SOURCE_LABEL
 
+/* Takes a group, a backup and a size. */
+#define BACKUP_UNREADABLE_FORMAT \
+	"backup %s@%s lacks %s that was unreadable at its site; reads of those blocks fail"
+
 /* One snapshot that can be restored. */
 struct backup_point {
 	char group[NAME_BYTES], name[NAME_BYTES];
@@ -100,6 +104,7 @@ struct backup_point {
 	int64_t locked_until_s;
 	uint64_t data_bytes;   /* allocated in its volumes */
 	uint64_t stored_bytes; /* of its newest layer */
+	uint64_t unreadable_bytes; /* that it holds as placeholders */
 	uint32_t layers;       /* that a restore reads; 0: one of them is missing */
 };
 

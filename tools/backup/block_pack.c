@@ -8,6 +8,7 @@
 #include "tools/backup/block_pack.h"
 
 #include "engine/base/checksum.h"
+#include "engine/base/placeholder.h"
 #include "proto/cursor.h"
 #include "tools/backup/pack_frames.h"
 
@@ -19,7 +20,8 @@ static int check_blocks(struct transfer *t)
 
 	for (uint32_t i = 0; i < t->pack->block_count; i++)
 		if (!block_checksum_identify(t->pack->data + i * BLOCK_BYTES, t->pack->crcs[i],
-					     &kind))
+					     &kind) &&
+		    !block_is_placeholder(t->pack->data + i * BLOCK_BYTES, t->pack->crcs[i], NULL))
 			return FAIL(&t->error, "corrupt",
 				    "block %u of object %s has a checksum mismatch", i,
 				    t->entry.key);

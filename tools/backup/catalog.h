@@ -12,6 +12,7 @@
 #include "proto/archive.h"
 #include "proto/labels.h"
 #include "tools/backup/repo.h"
+#include "tools/backup/unreadable.h"
 
 struct layer_volume {
 	struct uuid uuid;
@@ -59,6 +60,7 @@ struct point {
 struct point_content {
 	struct archive_begin begin;
 	uint64_t digest;
+	struct unreadable_blocks unreadable;
 	bool xxh3; /* as in struct archive_header */
 	struct label_set
 		labels; /* of the group, its volumes and this snapshot; the owner clears it */

@@ -13,6 +13,7 @@
 
 #include <sys/param.h>
 
+#include "engine/base/placeholder.h"
 #include "tools/backup/layer.h"
 #include "tools/backup/pack_frames.h"
 #include "tools/backup/read_cache.h"
@@ -450,6 +451,20 @@ static bool copy_blocks(struct chain_reader *r, uint32_t count, uint8_t *ret)
 	return true;
 }
 
+static int check_readable(struct chain_reader *r, struct span span, const uint8_t *data,
+			  struct ts_error *error)
+{
+	for (uint32_t i = 0; i < span.count; i++, data += BLOCK_BYTES) {
+		const struct location *place = &r->locations[i];
+		const struct pack_head *head =
+			place->layer != NULL ? cache_get(&r->cache, head_key(place), NULL) : NULL;
+
+		if (head != NULL && block_is_placeholder(data, head->crcs[place->position], NULL))
+			return unreadable_fail(span.block + i, error);
+	}
+	return 0;
+}
+
 int chain_read(struct chain_reader *r, struct span span, uint32_t ahead, uint8_t *ret,
 	       struct ts_error *error)
 {
@@ -458,14 +473,14 @@ int chain_read(struct chain_reader *r, struct span span, uint32_t ahead, uint8_t
 	if (locate(r, span, error) < 0 || find_positions(r, span, error) < 0)
 		return -1;
 	if (copy_blocks(r, span.count, ret))
-		return 0;
+		return check_readable(r, span, ret, error);
 	rc = fetch(r, span, ahead, error);
 	/* Damage in the blocks that were only read ahead must not fail this read. */
 	if (rc < 0 && ahead > 0 && error_is_damage(error))
 		rc = fetch(r, span, 0, error);
 	if (rc == 0 && !copy_blocks(r, span.count, ret))
 		UNREACHABLE("a block that was just downloaded");
-	return rc;
+	return rc < 0 ? rc : check_readable(r, span, ret, error);
 }
 
 struct chain_reader *chain_open(const struct catalog *c, const struct layer *last)

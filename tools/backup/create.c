@@ -18,7 +18,8 @@ struct creation {
 	struct site_snapshots snapshots;
 	const struct site_snapshot *snapshot;
 	struct point *existing; /* an earlier backup of the same snapshot */
-	const struct point *base;
+	struct point *base;
+	bool needs_whole_base; /* one without unreadable blocks */
 	const char *base_name;
 	struct layer layer;
 	struct point_content content;
@@ -30,9 +31,10 @@ static void choose_base(struct creation *c)
 	c->base_name = "";
 	for (size_t i = 0; i < c->snapshots.count; i++) {
 		const struct site_snapshot *s = &c->snapshots.items[i];
-		const struct point *p = catalog_point(&c->catalog, s->id);
+		struct point *p = catalog_point(&c->catalog, s->id);
 
-		if (p == NULL || s->lsn >= c->snapshot->lsn)
+		if (p == NULL || s->lsn >= c->snapshot->lsn ||
+		    (c->needs_whole_base && p->info.unreadable_bytes != 0))
 			continue;
 		if (!c->source->full && c->existing == NULL && s->readable && s->ordinary &&
 		    point_is_complete(p)) {
@@ -64,13 +66,32 @@ static void resumable_id(const struct creation *c, uint8_t ret[FINGERPRINT_BYTES
 	object_fingerprint(c->catalog.repo, facts, strlen(facts), ret);
 }
 
-static int upload_layer(struct creation *c, const uint8_t id[FINGERPRINT_BYTES],
+static int inherit_unreadable(struct creation *c, struct ts_error *error)
+{
+	struct point_content *base = allocate(sizeof(*base));
+	int rc = 0;
+
+	if (c->base != NULL && c->base->info.unreadable_bytes != 0)
+		rc = point_load(&c->catalog, c->base, base, error);
+	c->content.unreadable = base->unreadable;
+	label_set_clear(&base->labels);
+	free(base);
+	if (rc == 0 && c->content.unreadable.unlisted != 0)
+		return FAIL(error, "repaired", "the previous backup lacks too many blocks");
+	return rc;
+}
+
+static int upload_layer(struct creation *c, const uint8_t id[FINGERPRINT_BYTES], bool resumable,
 			struct backup_result *result, struct ts_error *error)
 {
+	/* A second layer for one snapshot replaces the first, so it must not lack any block. */
+	struct export_spec spec = {c->snapshot->name, c->base_name, c->existing == NULL, resumable};
 	struct layer *l = &c->layer;
 	struct layer_writer writer;
 	int rc;
 
+	if (inherit_unreadable(c, error) < 0)
+		return -1;
 	layer_free(l);
 	hex_format(id, FINGERPRINT_BYTES, l->id);
 	COPY(l->to, c->snapshot->id);
@@ -81,8 +102,7 @@ static int upload_layer(struct creation *c, const uint8_t id[FINGERPRINT_BYTES],
 	l->locked_until_s = lock_deadline(c->catalog.repo);
 	rc = layer_write_begin(&writer, &c->catalog, l, error);
 	if (rc == 0)
-		rc = export_snapshot(c->client, c->snapshot->name, c->base_name, &writer,
-				     &c->content, error);
+		rc = export_snapshot(c->client, &spec, &writer, &c->content, error);
 	rc = layer_write_end(&writer, rc, c->lease, error);
 	result->resumed_bytes = writer.resumed_bytes;
 	return rc;
@@ -98,6 +118,7 @@ static int publish(struct creation *c, struct backup_result *result, struct ts_e
 		p = *c->existing;
 	COPY(p.info.site, ts_site_name(c->client));
 	p.info.damaged = false;
+	p.info.unreadable_bytes = unreadable_bytes(&c->content.unreadable);
 	point_describe(&p, &c->content.begin);
 	if (c->existing == NULL)
 		p.order_ns = history_place_point(&c->catalog, &c->snapshots, c->snapshot,
@@ -113,10 +134,28 @@ static int publish(struct creation *c, struct backup_result *result, struct ts_e
 	return point_store(&c->catalog, &p, &c->content, error);
 }
 
+static int upload(struct creation *c, struct backup_result *result, struct ts_error *error)
+{
+	uint8_t id[FINGERPRINT_BYTES];
+	int rc;
+
+	do {
+		choose_base(c);
+		if (recheck(c, c->base, c->snapshot->time_s, result, error) < 0)
+			return -1;
+	} while (c->base != NULL && !point_is_complete(c->base));
+	resumable_id(c, id);
+	rc = upload_layer(c, id, true, result, error);
+	if (rc < 0 && ts_error_is(error, "fork")) {
+		random_fill(id, sizeof(id));
+		rc = upload_layer(c, id, false, result, error);
+	}
+	return rc;
+}
+
 static int create(struct creation *c, struct backup_result *result, struct ts_error *error)
 {
 	struct backup_repo *repo = c->catalog.repo;
-	uint8_t id[FINGERPRINT_BYTES];
 	int rc;
 
 	if (site_snapshots(c->client, c->source->group, &c->snapshots, error) < 0)
@@ -143,16 +182,10 @@ static int create(struct creation *c, struct backup_result *result, struct ts_er
 		result->existed = true;
 		return rc;
 	}
-	do {
-		choose_base(c);
-		if (recheck(c, c->base, c->snapshot->time_s, result, error) < 0)
-			return -1;
-	} while (c->base != NULL && !point_is_complete(c->base));
-	resumable_id(c, id);
-	rc = upload_layer(c, id, result, error);
-	if (rc < 0 && ts_error_is(error, "fork")) {
-		random_fill(id, sizeof(id));
-		rc = upload_layer(c, id, result, error);
+	rc = upload(c, result, error);
+	if (rc < 0 && ts_error_is(error, "repaired")) {
+		c->needs_whole_base = true;
+		rc = upload(c, result, error);
 	}
 	return rc < 0 ? -1 : publish(c, result, error);
 }

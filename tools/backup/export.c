@@ -8,6 +8,7 @@
  */
 #include "tools/backup/export.h"
 
+#include "engine/base/placeholder.h"
 #include "engine/base/size.h"
 #include "tools/backup/site.h"
 
@@ -17,6 +18,7 @@ struct archive_parser {
 	size_t volume_of_slot[VOLUMES_MAX]; /* the index in the layer plus one */
 	uint64_t frames, sum;
 	bool ended;
+	bool resumable, group_is_readable;
 };
 
 static int malformed(struct ts_error *error)
@@ -39,6 +41,7 @@ static int take_begin(struct archive_parser *x, const uint8_t *head, uint32_t by
 		return FAIL_HINT(error, "stale", "Repeat the command.",
 				 "a snapshot was replaced while the backup was starting");
 	b->is_delta = false; /* a point is restored as a full archive */
+	unreadable_clip(&x->content->unreadable, b);
 	for (uint32_t i = 0; i < b->volume_count; i++) {
 		const struct archive_volume *v = &b->volumes[i];
 
@@ -49,6 +52,20 @@ static int take_begin(struct archive_parser *x, const uint8_t *head, uint32_t by
 		x->volume_of_slot[v->slot] = l->volume_count;
 	}
 	return 0;
+}
+
+static int take_extent(struct archive_parser *x, const struct extent *e, struct ts_error *error)
+{
+	const struct uuid *volume = &x->writer->layer->volumes[e->volume].uuid;
+
+	unreadable_overwrite(&x->content->unreadable, volume, e->block, e->block + e->count);
+	if (e->data != NULL && block_is_placeholder(e->data, e->crcs[0], NULL)) {
+		/* A later attempt would take this pack for one with the repaired block. */
+		if (x->resumable)
+			return FAIL(error, "fork", "the snapshot has an unreadable block");
+		unreadable_add(&x->content->unreadable, volume, e->block);
+	}
+	return layer_write(x->writer, e, error);
 }
 
 static int take_data(struct archive_parser *x, const uint8_t *head, const struct archive_header *h,
@@ -64,7 +81,7 @@ static int take_data(struct archive_parser *x, const uint8_t *head, const struct
 		struct extent e = {x->volume_of_slot[m.volume] - 1, m.blocks[i], 1,
 				   data + i * BLOCK_BYTES, &m.crcs[i]};
 
-		if (layer_write(x->writer, &e, error) < 0)
+		if (take_extent(x, &e, error) < 0)
 			return -1;
 	}
 	return 0;
@@ -105,7 +122,7 @@ static int take_frame(struct archive_parser *x, const uint8_t *head, const struc
 		if (archive_hole_decode(head, h->head_bytes, &hole) < 0 ||
 		    x->volume_of_slot[hole.volume] == 0)
 			break;
-		return layer_write(x->writer,
+		return take_extent(x,
 				   &(struct extent){x->volume_of_slot[hole.volume] - 1, hole.block,
 						    hole.count},
 				   error);
@@ -140,6 +157,7 @@ static int take_part(void *arg, const Adm__Response *response, struct ts_error *
 		if (take_frame(x, frame + ARCHIVE_HEADER_BYTES, &h, error) < 0)
 			return -1;
 	}
+	x->group_is_readable = part->group_is_readable;
 	repo_progress(x->writer->catalog->repo, part->done, part->total);
 	return 0;
 }
@@ -153,22 +171,26 @@ static uint32_t finish_within_s(uint64_t deadline_ns)
 	return deadline_ns > now_ns ? (uint32_t)u64_div_up(deadline_ns - now_ns, SEC_NS) : 1;
 }
 
-int export_snapshot(struct ts_client *client, const char *snapshot, const char *base,
+int export_snapshot(struct ts_client *client, const struct export_spec *spec,
 		    struct layer_writer *writer, struct point_content *ret, struct ts_error *error)
 {
 	Adm__Request *request = REQUEST_OF(
 		SNAPSHOT_EXPORT, snapshot_export, .group = (char *)writer->catalog->group,
-		.name = (char *)snapshot, .since = (char *)base, .for_backup = true,
+		.name = (char *)spec->snapshot, .since = (char *)spec->base, .for_backup = true,
+		.placeholders = spec->placeholders,
 		.finish_within_s = finish_within_s(writer->catalog->repo->target.deadline_ns));
 	struct archive_parser *x = allocate(sizeof(*x));
 	int rc;
 
 	x->writer = writer;
 	x->content = ret;
+	x->resumable = spec->resumable;
 	request->timeout_ms = SITE_BULK_TIMEOUT_MS;
 	rc = site_stream(client, request, ADM__RESPONSE__BODY_ARCHIVE_PART, take_part, x, error);
 	if (rc == 0 && !x->ended)
 		rc = malformed(error);
+	if (rc == 0 && x->group_is_readable && unreadable_has_inherited(&ret->unreadable))
+		rc = FAIL(error, "repaired", "the previous backup lacks blocks that are readable again");
 	free(x);
 	return rc;
 }

@@ -5,9 +5,16 @@
 
 #include "tools/backup/layer.h"
 
+struct export_spec {
+	const char *snapshot, *base;
+	bool placeholders; /* for unreadable blocks, instead of failing */
+	bool resumable;	   /* the layer is; a placeholder then gives the error "fork" */
+};
+
 /* Write the snapshot, or its changes since `base` unless that is "", to the writer.  The names must
- * still denote the layer's snapshots.  Sets the layer's volumes. */
-MUST_CHECK int export_snapshot(struct ts_client *client, const char *snapshot, const char *base,
+ * still denote the layer's snapshots.  Sets the layer's volumes, and updates ret->unreadable, which
+ * starts as the base's.  Fails with "repaired" if the site can read a block that only the base lacks. */
+MUST_CHECK int export_snapshot(struct ts_client *client, const struct export_spec *spec,
 			       struct layer_writer *writer, struct point_content *ret,
 			       struct ts_error *error);
 

@@ -191,6 +191,7 @@ static bool decode_content(const json_t *document, struct point_content *ret)
 
 	free(data);
 	ret->xxh3 = json_is_true(json_object_get(document, "xxh3"));
+	valid = valid && unreadable_decode(document, &ret->unreadable);
 	return valid && hex_member(document, "digest", &ret->digest, sizeof(ret->digest)) ==
 				sizeof(ret->digest);
 }
@@ -208,6 +209,7 @@ int point_store(const struct catalog *c, const struct point *p, const struct poi
 	char key[KEY_BYTES];
 
 	json_object_set_new(document, "xxh3", json_boolean(content->xxh3));
+	unreadable_encode(&content->unreadable, document);
 	FORMAT(key, "points/%s/%s", c->group, p->info.id);
 	return object_put_document(c->repo, key, document, p->info.locked_until_s, error);
 }
@@ -226,6 +228,7 @@ int point_decode(const char *key, const struct blob *blob, struct point *ret,
 	COPY(ret->info.policy, member_text(document, "policy"));
 	COPY(ret->info.site, member_text(document, "site"));
 	ret->order_ns = member_number(document, "order_ns");
+	ret->info.unreadable_bytes = (uint64_t)member_number(document, "unreadable_bytes");
 	ret->info.locked_until_s = blob->locked_until_s;
 	json_decref(document);
 	if (!valid)

@@ -16,6 +16,7 @@
 #include <sys/param.h>
 
 #include "engine/base/checksum.h"
+#include "engine/base/placeholder.h"
 #include "engine/base/size.h"
 #include "proto/cursor.h"
 
@@ -224,7 +225,8 @@ int pack_read_frames(struct transfer *t, const struct pack_head *h, uint32_t *be
 	}
 	for (uint32_t i = *begin * FRAME_BLOCKS; i < MIN(*end * FRAME_BLOCKS, h->block_count); i++)
 		if (!block_checksum_identify(t->pack->data + (size_t)i * BLOCK_BYTES, h->crcs[i],
-					     &kind))
+					     &kind) &&
+		    !block_is_placeholder(t->pack->data + (size_t)i * BLOCK_BYTES, h->crcs[i], NULL))
 			return FAIL(&t->error, "corrupt",
 				    "block %u of object %s has a checksum mismatch", i,
 				    t->entry.key);

@@ -135,8 +135,9 @@ static int expire_of_group(struct prune *p, const char *group_id, struct ts_erro
 	memcpy(rule.periods, p->rule->keep_periods, sizeof(rule.periods));
 	for (size_t i = 0; i < c->point_count; i++)
 		if (rule_applies(p, &c->points[i], group_id))
-			items[count++] = (struct retention_item){c->points[i].info.time_s,
-								 !point_is_complete(&c->points[i])};
+			items[count++] = (struct retention_item){
+				c->points[i].info.time_s, !point_is_complete(&c->points[i]),
+				.lacks_blocks = c->points[i].info.unreadable_bytes != 0};
 	retention_select(&rule, items, count, wall_s());
 	for (size_t i = c->point_count; rc == 0 && i-- > 0;) {
 		struct point *point = &c->points[i];

@@ -13,6 +13,7 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
+#include "engine/base/placeholder.h"
 #include "engine/base/size.h"
 #include "tools/backup/chain_read.h"
 #include "tools/backup/layer.h"
@@ -226,6 +227,9 @@ static int copy_extent(void *arg, const struct extent *e, struct ts_error *error
 
 	if (e->count > 0 && (e->data == NULL || offset >= c->volume->bytes))
 		return 0;
+	for (uint64_t i = 0; i < e->count; i++)
+		if (block_is_placeholder(e->data + i * BLOCK_BYTES, e->crcs[i], NULL))
+			return unreadable_fail(e->block + i, error);
 	if (e->count > 0) {
 		c->unsaved_bytes += e->count * BLOCK_BYTES;
 		return sink->write(sink->arg, offset, e->data,

@@ -102,6 +102,10 @@ void retention_select(const struct retention_rule *rule, struct retention_item *
 	}
 	for (enum retention_period p = 0; p < RETAIN_PERIODS; p++)
 		keep_periods(p, rule->periods[p], items, count);
+	while (count > 0 && (items[count - 1].broken || items[count - 1].lacks_blocks))
+		count--;
+	if (count > 0)
+		items[count - 1].keep = true;
 }
 
 bool retention_has_periods(const uint32_t periods[RETAIN_PERIODS])

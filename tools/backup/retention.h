@@ -30,6 +30,7 @@ struct retention_item {
 	int64_t time_s;
 	bool broken; /* it cannot be restored, so it does not count */
 	bool keep;   /* the result */
+	bool lacks_blocks; /* it counts, but the newest point that lacks none is always kept */
 };
 
 /* `items` is in the order of the group's history, oldest first.  Periods are those of the time

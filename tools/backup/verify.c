@@ -5,6 +5,7 @@
  * Each layer of the selected chains is read once, which authenticates and decompresses every object
  * and checks every block's CRC.
  */
+#include "engine/base/size.h"
 #include "tools/backup/layer.h"
 
 struct verification {
@@ -43,6 +44,10 @@ static int verify_point(const struct catalog *c, const struct point *p,
 				 "Run 'twinshore backup create --full' to start a new chain.",
 				 "backup %s@%s is damaged: %s", c->group, p->info.name,
 				 error->message);
+	if (rc == 0 && p->info.unreadable_bytes != 0)
+		return FAIL_HINT(error, "corrupt", "Run 'twinshore status' at that site.",
+				 BACKUP_UNREADABLE_FORMAT, c->group, p->info.name,
+				 SIZE_SHORT(p->info.unreadable_bytes));
 	result->verified_points += rc == 0;
 	return rc;
 }

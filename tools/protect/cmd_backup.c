@@ -14,12 +14,13 @@
 
 json_t *point_document(const struct backup_point *p)
 {
-	return json_pack("{ss ss ss sb ss ss so ss sI sI si sb so}", "group", p->group, "group_id",
+	return json_pack("{ss ss ss sb ss ss so ss sI sI si sb so sI}", "group", p->group, "group_id",
 			 p->group_id, "site", p->site, "damaged", p->damaged, "name", p->name, "id",
 			 p->id, "time", time_value(p->time_s), "policy", p->policy, "data_bytes",
 			 (json_int_t)p->data_bytes, "stored_bytes", (json_int_t)p->stored_bytes,
 			 "layers", (int)p->layers, "incremental", p->layers > 1, "locked_until",
-			 time_value(p->locked_until_s));
+			 time_value(p->locked_until_s), "unreadable_bytes",
+			 (json_int_t)p->unreadable_bytes);
 }
 
 int print_transfer(struct invocation *v, const struct backup_result *r, const char *direction,
@@ -31,6 +32,9 @@ int print_transfer(struct invocation *v, const struct backup_result *r, const ch
 	if (r->recovered_objects != 0)
 		ctl_note(
 			"someone has deleted or overwritten objects in the bucket; their earlier versions or copies were used");
+	if (r->point.unreadable_bytes != 0)
+		ctl_note(BACKUP_UNREADABLE_FORMAT, r->point.group, r->point.name,
+			 SIZE_SHORT(r->point.unreadable_bytes));
 	if (r->has_unfinished_volume)
 		ctl_note(BACKUP_UNFINISHED_FORMAT, r->point.group, r->point.name);
 	FORMAT(key, "%s_bytes", direction);
@@ -242,6 +246,7 @@ static void add_row(void *arg, const struct backup_point *p)
 	json_array_append_new(arg, json_pack("[s++ o s s# s o o s o]", p->group, "@", p->name,
 					     time_value(p->time_s), p->site, p->group_id, 8,
 					     p->damaged	      ? "damaged"
+					     : p->unreadable_bytes != 0 ? "incomplete"
 					     : p->layers == 1 ? "full"
 							      : "incremental",
 					     size_value(p->data_bytes), size_value(p->stored_bytes),

@@ -218,6 +218,10 @@ static int upload(struct host *h, struct backup_repo *repo, const struct site_sn
 	if (result.found_damage)
 		context_event(h->context, source.group, "backup", true, DAMAGE_FOUND_FORMAT,
 			      source.group, p->backup);
+	if (result.point.unreadable_bytes != 0)
+		context_event(h->context, source.group, "completeness check", true,
+			      BACKUP_UNREADABLE_FORMAT, source.group, s->name,
+			      SIZE_SHORT(result.point.unreadable_bytes));
 	if (result.has_unfinished_volume)
 		context_event(h->context, source.group, "completeness check", true,
 			      BACKUP_UNFINISHED_FORMAT, source.group, s->name);
