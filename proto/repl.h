@@ -129,6 +129,8 @@ const char *frame_kind_name(enum frame_kind kind);
 #define REPL_FEATURE_STAMP_FLOOR (1ull << 56) /* COMPARE_TOLD omits no change since an LSN */
 #define REPL_FEATURE_UNREADABLE (1ull << 57) /* accepts placeholders for unreadable blocks */
 #define REPL_FEATURE_VERIFY_DEEP (1ull << 58) /* VERIFY_ASK for hashes of the data */
+#define REPL_FEATURE_INHERIT (1ull << 54) /* link message TOMBSTONES; flags in a summary */
+#define REPL_FEATURE_UNIQUE (1ull << 55) /* lists the data that only its store has */
 #define REPL_FEATURE_HOLDERS (1ull << 40) /* honors several holders of a volume */
 #define REPL_FEATURE_LABELS (1ull << 15) /* LABELS, record extensions, options for all volumes */
 

@@ -173,6 +173,8 @@ static char *next_resyncing(struct arena *a, const struct outlook *o)
 {
 	const char *who = o->g->role == GROUP_ROLE_PRIMARY ? o->peer : o->self;
 
+	if (o->g->ack_sites.count > 1 && o->g->in_sync.count > 1)
+		return arena_text(a, "the group will be in sync when the snapshots have been copied");
 	for (uint32_t i = 0; i < o->g->peer_count; i++) {
 		const struct group_peer_status *p = &o->g->peers[i];
 

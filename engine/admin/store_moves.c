@@ -14,6 +14,7 @@
 #include "engine/admin/session.h"
 #include "engine/admin/shards.h"
 #include "engine/ops/clients.h"
+#include "engine/quorum/move.h"
 
 #define STATUS_ROWS_MAX 64u
 #define ROWS_MAX 1000u /* of the longest kind, they fit a frame */
@@ -94,14 +95,19 @@ static int find_store(struct session *s, const char *path, struct shard_summary 
 	return -ERR_NOT_FOUND;
 }
 
-static void warn_of_clients(const struct admin_server *shard, void *arg)
+static void add_warnings(const struct admin_server *shard, void *arg)
 {
 	struct rows *rows = arg;
+	const struct vg_view *v = authority_view_by_name(shard->o.authority, rows->only);
 	char text[CLIENTS_TEXT_BYTES];
 
 	if (clients_describe_plain(shard->o.conductor, rows->only, text) != 0)
 		rows->reply.warning = arena_format(
 			rows->arena, "plain NBD clients will be disconnected: %s", text);
+	if (v != NULL && vg_keeps_history(v) && rows->reply.warning != NULL)
+		rows->reply.warning =
+			arena_format(rows->arena, "%s%s" VG_HISTORY_WARNING, rows->reply.warning,
+				     rows->reply.warning[0] != '\0' ? "; " : "");
 }
 
 void serve_store_move(struct session *s, const Adm__StoreMove *m, uint32_t timeout_ms)
@@ -133,7 +139,7 @@ void serve_store_move(struct session *s, const Adm__StoreMove *m, uint32_t timeo
 	if (rc == 0)
 		add_row(&rows, &status);
 	if (!m->cancel && strcmp(status.state, "done") != 0)
-		(void)admin_visit_group(s->server, m->group, warn_of_clients, &rows);
+		(void)admin_visit_group(s->server, m->group, add_warnings, &rows);
 	rows_send(s, &rows);
 }
 

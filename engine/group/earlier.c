@@ -249,7 +249,8 @@ void earlier_progress(struct group *g)
 	uint32_t site;
 
 	sources_progress(g);
-	if (e->answer_due && !completion_armed(&g->features->snapshot_sync.flushed)) { /* EA6 */
+	if (e->answer_due && !snapshot_sync_is_inheriting(g) &&
+	    !completion_armed(&g->features->snapshot_sync.flushed)) { /* EA6 */
 		e->answer_due = false;
 		if (snapshot_sync_is_partner(g, g->view.primary))
 			answer(g, g->view.primary, e->asked);
@@ -314,7 +315,8 @@ static void asked(struct group *g, uint32_t site, const struct earlier_ask *a)
 			g->features->earlier.sites[place].progress.v = now_of(g);
 		g->features->earlier.sites[place].known = true;
 		g->features->earlier.sites[place].lacks = a->lacks;
-		if (a->lacks.count == 0 && site == g->view.config.relocation.to)
+		if (a->lacks.count == 0 && (site == g->view.config.relocation.to ||
+					    g->features->earlier.sites[place].copied))
 			op_wake(&g->op); /* it may join now (PL11) */
 	}
 	answer(g, site, a->from);
@@ -484,9 +486,34 @@ uint32_t earlier_stalled_site(const struct group *g)
 
 void earlier_forget_lacks(struct group *g, uint32_t site)
 {
-	for (uint32_t i = 0; i < GROUP_SOURCES_MAX; i++)
-		if (g->features->earlier.sites[i].site == site)
-			g->features->earlier.sites[i].known = false;
+	int place = site_place(g, site);
+
+	if (place < 0)
+		return;
+	g->features->earlier.sites[place].known = false;
+	g->features->earlier.sites[place].copied = true;
+}
+
+uint32_t earlier_lagging_site(const struct group *g)
+{
+	const struct group_earlier *e = &g->features->earlier;
+	uint32_t peer = group_pair_peer(g), cursor = 0;
+	struct snapshot_info info;
+	struct earlier_one wanted;
+
+	if (vg_isr_count(&g->view) < 2 || !vg_in_isr(&g->view, g->c->o.site))
+		return 0;
+	if (snapshot_sync_wanted(g, &wanted) == peer)
+		return g->c->o.site;
+	for (uint32_t i = 0; i < GROUP_SOURCES_MAX && g->open_phase == OPEN_DONE; i++) {
+		if (e->sites[i].site != peer)
+			continue;
+		if (e->sites[i].known ? e->sites[i].lacks.count != 0
+				      : e->sites[i].copied && snapshot_sync_is_partner(g, peer) &&
+						replica_snapshot_next(own_replica(g), &cursor, &info))
+			return peer;
+	}
+	return 0;
 }
 
 void earlier_forget_removed_sites(struct group *g)

@@ -72,6 +72,7 @@ struct group_earlier {
 		uint32_t site; /* 0: free */
 		struct repl_source *source;
 		bool known;
+		bool copied; /* it was resynced by a copy in this epoch */
 		struct earlier_lacks lacks;
 		struct mono_ns progress; /* when `lacks` last changed, or a copy last ran */
 	} sites[GROUP_SOURCES_MAX];

@@ -258,7 +258,8 @@ bool group_site_has_snapshots(const struct group *g, uint32_t site)
 
 	if (site == g->c->o.site)
 		return !snapshot_sync_is_pending(g) && snapshot_sync_wanted(g, &wanted) == 0;
-	if (group_replica(g) == NULL || !replica_snapshot_next(group_replica(g), &cursor, &info))
+	if (group_replica(g) == NULL || (!replica_has_tombstones(group_replica(g)) &&
+					 !replica_snapshot_next(group_replica(g), &cursor, &info)))
 		return true;
 	for (uint32_t i = 0; i < GROUP_SOURCES_MAX; i++)
 		if (g->features->earlier.sites[i].site == site)

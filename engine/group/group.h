@@ -63,6 +63,8 @@ bool earlier_holds_staging(const struct group *g); /* also while a copy is being
 bool earlier_is_copying(const struct group *g);	   /* a snapshot is arriving */
 /* A site that lacks snapshots and is not copying them, or 0. */
 uint32_t earlier_stalled_site(const struct group *g);
+/* The member of the in-sync pair that has yet to copy snapshots from the other; 0: none. */
+uint32_t earlier_lagging_site(const struct group *g);
 void earlier_forget_removed_sites(struct group *g);
 /* At a secondary: has the primary that snapshot?  Asked anew until it has answered.  0: no; -ERR_EXISTS: yes; -ERR_AGAIN: not known
  * yet; -ERR_BUSY: another one is looked for; -ERR_UNSUPPORTED. */
@@ -225,6 +227,9 @@ void request_snapshot_name(struct group *g, const struct snapshot_name_spec *spe
 			   char ret[NAME_BYTES_MAX + 1]);
 /* RFC 3339 in UTC with milliseconds, rounded up: going back to what was printed is not too early. */
 void wall_format_up(struct wall_ns wall, char ret[WALL_TEXT_BYTES]);
+
+/* tombstone_sync.c */
+void tombstone_sync_receive(struct conductor *c, const struct link_msg *m);
 
 /* snapshot_sync.c */
 void snapshot_sync_mark_dirty(struct group *g); /* the list needs a checkpoint */

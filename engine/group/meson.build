@@ -4,4 +4,5 @@ group_sources = files(
   'heard.c', 'in_place.c', 'limit.c', 'namesake.c', 'older.c', 'peer_wait.c', 'ping.c', 'ping_list.c', 'recovery_point.c', 'remember.c',
   'notify.c', 'rivals.c', 'route.c', 'session.c', 'ship.c',
   'shortage.c', 'slow_peer.c', 'snapshot_name.c', 'snapshot_sync.c', 'split_brain.c', 'store_move.c', 'survey.c', 'tenure.c',
+  'tombstone_sync.c',
 )

@@ -99,6 +99,13 @@ bool snapshot_sync_holds_back(const struct group *g, uint32_t site)
 	       (!s->reconciled && now_ns(g) < s->deadline.v);
 }
 
+bool snapshot_sync_is_inheriting(const struct group *g)
+{
+	const struct snapshot_scan *s = scan_of(g, g->view.primary);
+
+	return g->open_epoch == 0 && (s == NULL || s->epoch == 0 || !s->tombstones.done);
+}
+
 bool snapshot_sync_is_pending(const struct group *g)
 {
 	for (uint32_t i = 0; i < g->view.site_count; i++) {
@@ -222,7 +229,7 @@ uint64_t snapshot_sync_next_ns(const struct group *g)
 	for (uint32_t i = 0; i < SITES_MAX; i++) {
 		const struct snapshot_scan *s = &g->features->snapshot_sync.scans[i];
 
-		if (s->epoch != 0 && s->ask_at.v < next)
+		if (s->epoch != 0 && s->ask_at.v < next && !snapshot_sync_is_inheriting(g))
 			next = s->ask_at.v;
 	}
 	return next;
@@ -247,7 +254,8 @@ static void scan_progress(struct group *g, struct snapshot_scan *s, uint32_t sit
 					    .deadline = {now_ns(g) + FIRST_PASS_MS * MS_NS},
 					    .pause_ms = PAUSE_MIN_MS};
 	}
-	if (now_ns(g) < s->ask_at.v)
+	tombstone_fetch_progress(g, site, &s->tombstones);
+	if (now_ns(g) < s->ask_at.v || snapshot_sync_is_inheriting(g))
 		return;
 	ask = (struct earlier_ask){
 		.group = g->uuid, .from = s->cursor, .known = s->known, .lacks = s->last.lacks};

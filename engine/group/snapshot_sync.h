@@ -4,6 +4,7 @@
 #define TS_VOLUME_SNAPSHOT_SYNC_H
 
 #include "engine/group/earlier.h"
+#include "engine/group/tombstone_sync.h"
 
 /* Repeated passes over the snapshot list of one peer. */
 struct snapshot_scan {
@@ -13,6 +14,7 @@ struct snapshot_scan {
 	struct mono_ns deadline, ask_at;
 	uint64_t pause_ms;
 	uint32_t cursor;
+	struct tombstone_fetch tombstones;
 	bool known;	 /* `last` is valid */
 	bool reconciled; /* the peer has applied all deletions up to `since` */
 	struct snapshot_pass {
@@ -39,6 +41,8 @@ uint64_t snapshot_sync_next_ns(const struct group *g);
 bool snapshot_sync_is_partner(const struct group *g, uint32_t site);
 /* Whether `site` must stay out of the in-sync set until its list of snapshots is reconciled. */
 bool snapshot_sync_holds_back(const struct group *g, uint32_t site);
+/* A follower neither reports nor joins until it has the primary's tombstones. */
+bool snapshot_sync_is_inheriting(const struct group *g);
 /* The next snapshot to copy and the site that has it; 0 if nothing is lacking. */
 uint32_t snapshot_sync_wanted(const struct group *g, struct earlier_one *ret);
 /* That snapshot has arrived: go on to the next one. */

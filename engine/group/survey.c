@@ -60,12 +60,26 @@ static bool lacks_answers(const struct group *g)
 	return false;
 }
 
+/* This site's file may be from an image, taken before the group returned to the quorum and moved. */
+static bool may_have_moved(const struct group *g)
+{
+	const struct authority_status *quorum = authority_status(g->c->site.authority);
+
+	return !quorum->alone && !quorum->told && g->c->peer_count >= g->view.site_count;
+}
+
+static bool may_be_ahead(const struct group *g, uint32_t site, uint64_t epoch)
+{
+	return vg_site_index(&g->view, site) >= 0 ||
+	       (may_have_moved(g) && epoch > group_local_status(g).epoch.number);
+}
+
 uint32_t survey_site_ahead(const struct group *g)
 {
 	const struct survey *s = &g->features->survey;
 
 	if (s->ahead_site == 0 || !decides_alone(g) || s->ahead_epoch < g->view.last_forced_epoch ||
-	    vg_site_index(&g->view, s->ahead_site) < 0)
+	    !may_be_ahead(g, s->ahead_site, s->ahead_epoch))
 		return 0;
 	return s->ahead_site;
 }
@@ -95,7 +109,7 @@ bool survey_delays_start(const struct group *g)
 	if (survey_site_ahead(g) != 0 || is_refused(c, true))
 		return true;
 	return clock_now(c->env->clock).v < c->boot.v + PATIENCE_NS &&
-	       (lacks_answers(g) ||
+	       (lacks_answers(g) || may_have_moved(g) ||
 		g->features->survey.epoch > g->view.epoch); /* a view is on its way */
 }
 
@@ -180,7 +194,7 @@ static void compare_histories(struct group *g, uint32_t site, const struct link_
 	if (s->ahead_site == site)
 		s->ahead_site = 0;
 	if (last == NULL || last->epoch.number < g->view.last_forced_epoch ||
-	    vg_site_index(&g->view, site) < 0 || damage_in_journal(g) ||
+	    !may_be_ahead(g, site, last->epoch.number) || damage_in_journal(g) ||
 	    survey_has_history(g, &last->epoch, t->commit))
 		return;
 	s->ahead_site = site;

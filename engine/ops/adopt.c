@@ -16,6 +16,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/ops/former_copy.h"
 #include "engine/ops/handler.h"
 #include "engine/ops/request.h"
 #include "engine/ops/request_role.h"
@@ -123,6 +124,15 @@ static int check_unmanaged(struct conductor_request *r, struct group *g)
 	    (v->primary != c->o.site && conductor_peer(c, v->primary) == NULL) ||
 	    (authority_status(c->site.authority)->alone && (v->flags & VG_FLAG_TAKEN) == 0))
 		return 0;
+	if (former_copy_may_be_last(g))
+		return request_fail(r, -ERR_IN_USE,
+				    "cannot adopt group %s: it is still registered. To serve the copy "
+				    "at this site, run 'twinshore failover %s --to %s%s'",
+				    g->name, g->name, conductor_site_name(c, c->o.site),
+				    authority_has_quorum(c->site.authority) &&
+						    !handover_bypasses_quorum(g, c->o.site)
+					    ? ""
+					    : " --without-quorum");
 	if (vg_site_index(v, c->o.site) < 0)
 		return request_fail(
 			r, -ERR_IN_USE,
@@ -199,6 +209,7 @@ static int request_adopt(struct conductor_request *r)
 	const struct replica *replica = g != NULL ? replica_find(c->store, &g->uuid) : NULL;
 	const struct vg_view *v;
 	struct replica_status st;
+	uint32_t newer;
 	int rc;
 
 	if (!authority_status(c->site.authority)->ready || (g != NULL && group_is_imported(g)))
@@ -216,6 +227,8 @@ static int request_adopt(struct conductor_request *r)
 		return -ERR_AGAIN;
 	replica_status(replica, &st);
 	rc = check_unmanaged(r, g);
+	if (rc == 0 && s->phase == REQ_NEW)
+		rc = former_copy_check_others(r, g, &newer);
 	if (rc < 0 || !r->force)
 		return rc < 0 ? rc : state_risk(r, g, &st);
 	if (s->phase == REQ_NEW)

@@ -22,6 +22,8 @@ enum cluster_message {
 	CLUSTER_SUMMARY_ANSWER,
 	CLUSTER_COPY_ASK = 32,
 	CLUSTER_COPY_ANSWER,
+	CLUSTER_UNIQUE_ASK,
+	CLUSTER_UNIQUE_ANSWER,
 };
 
 enum admission {
@@ -58,6 +60,7 @@ struct cluster_state {
 	struct admitted_copy admitted[PLAN_COPIES_AT_ONCE];
 	struct summary_table *summaries; /* cluster_summary.c; NULL while unused */
 	struct copy_searches *searches;	 /* copy_search.c; the same */
+	struct unique_list *unique;	 /* unique_data.c; the same */
 	/* cluster_control.c */
 	bool attention; /* some group may need a step */
 	struct mono_ns pass_at, stepped_at, reports_until;
@@ -120,6 +123,7 @@ void cluster_mode_changed(struct conductor *c);
 const struct conductor_peer *cluster_best_store(const struct conductor *c, uint32_t site);
 /* The sites whose store that the view counts on is connected and works. */
 struct site_set cluster_available_sites(struct conductor *c, const struct vg_view *v);
+bool cluster_has_in_sync_copy(struct conductor *c, const struct vg_view *v); /* among those */
 uint64_t cluster_writable_bytes(const struct conductor *c); /* for new replicas */
 bool cluster_accepts(const struct conductor *c);
 void cluster_reports_progress(struct conductor *c);
@@ -147,6 +151,8 @@ void cluster_status(const struct group *g, struct group_status *s);
 /* cluster_release.c */
 bool cluster_is_retired(const struct group *g);
 void cluster_release_progress(struct group *g);
+/* Why a retired replica stays until an operator acts; PLAN_RELEASE_OK if nothing is known. */
+enum plan_release cluster_release_obstacle(const struct group *g);
 void cluster_release_status(const struct group *g, struct group_status *s);
 void cluster_release_asked(struct conductor *c, const struct link_msg *m, struct cursor *in);
 void cluster_release_answered(struct conductor *c, const struct link_msg *m, struct cursor *in);

@@ -64,6 +64,13 @@ static bool needs_operator(enum plan_release verdict)
 	return verdict >= PLAN_RELEASE_FORKED && verdict <= PLAN_RELEASE_BRANCH;
 }
 
+enum plan_release cluster_release_obstacle(const struct group *g)
+{
+	enum plan_release verdict = g->ops->cluster.release.verdict;
+
+	return cluster_is_retired(g) && needs_operator(verdict) ? verdict : PLAN_RELEASE_OK;
+}
+
 void cluster_release_status(const struct group *g, struct group_status *s)
 {
 	const struct group_cluster *own = &g->ops->cluster;
@@ -88,7 +95,7 @@ static void keep(struct group *g, enum plan_release verdict)
 	if (lasting && verdict != own->release.verdict)
 		conductor_event(
 			g->c, EVENT_POLICY, g, "placement", "kept", 0, 0,
-			"the replaced replica at this site is kept because %s; to delete it, "
+			"the replaced replica at this site is kept because %s; to erase that too, "
 			"run 'twinshore group delete %s --force' on %s",
 			plan_release_text(verdict), g->name,
 			conductor_site_name(g->c, g->c->o.site));

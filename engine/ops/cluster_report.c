@@ -19,6 +19,7 @@
 #include "engine/ops/cluster.h"
 #include "engine/ops/cluster_summary.h"
 #include "engine/ops/copy_search.h"
+#include "engine/ops/unique_data.h"
 #include "engine/state/move_record.h"
 #include "engine/store/admission.h"
 #include "proto/repl.h"
@@ -286,6 +287,8 @@ void cluster_receive(struct conductor *c, const struct link_msg *m)
 		copy_search_asked(c, m, &in);
 	else if (type == CLUSTER_COPY_ANSWER)
 		copy_search_answered(c, m, &in);
+	else if (type == CLUSTER_UNIQUE_ASK || type == CLUSTER_UNIQUE_ANSWER)
+		unique_data_receive(c, m, type, &in);
 }
 
 static void greet_new_sessions(struct conductor *c)
@@ -434,6 +437,16 @@ struct site_set cluster_available_sites(struct conductor *c, const struct vg_vie
 		    !vg_is_replaced(v, p->site, &link.store))
 			site_set_add(&set, p->site);
 	return set;
+}
+
+bool cluster_has_in_sync_copy(struct conductor *c, const struct vg_view *v)
+{
+	const struct site_set available = cluster_available_sites(c, v);
+
+	for (uint32_t i = 0; i < available.count; i++)
+		if (vg_in_isr(v, available.ids[i]))
+			return true;
+	return false;
 }
 
 static void describe_peer(const struct conductor *c, const struct peer_site *s,

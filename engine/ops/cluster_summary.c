@@ -245,18 +245,42 @@ uint64_t summary_bytes(struct conductor *c, const struct vg_view *v)
 							      : cluster_group_bytes(g);
 }
 
+static uint8_t snapshot_flags(const struct group *g)
+{
+	if (vg_isr_count(&g->view) < 2)
+		return 0;
+	return (group_site_has_snapshots(g, g->c->o.site) ? 0 : SUMMARY_PRIMARY_INCOMPLETE) |
+	       (group_site_has_snapshots(g, group_pair_peer(g)) ? 0 : SUMMARY_PEER_INCOMPLETE);
+}
+
+bool summary_is_incomplete(struct conductor *c, const struct vg_view *v, uint32_t site)
+{
+	uint8_t flag = site == v->primary ? SUMMARY_PRIMARY_INCOMPLETE : SUMMARY_PEER_INCOMPLETE;
+	const struct group *g = conductor_group(c, &v->vg);
+	const struct group_summary *s = summary_of(c, v);
+
+	if (!vg_in_isr(v, site) || vg_isr_count(v) < 2)
+		return false;
+	if (v->config.relocation.kind == VG_RELOCATION_REBUILD && v->config.relocation.to == site)
+		return true;
+	if (g != NULL && g->open_epoch != 0)
+		return (snapshot_flags(g) & flag) != 0;
+	return s != NULL ? (s->flags & flag) != 0 : summary_is_opening(c, v);
+}
+
 /* --- answering --- */
 
 static void send_answer(struct conductor *c, const struct uuid *group,
 			const struct group_summary *s, uint32_t link)
 {
+	bool older = site_lacks_feature(c, link, REPL_FEATURE_INHERIT);
 	struct cursor out;
 
 	cluster_message_begin(c, CLUSTER_SUMMARY_ANSWER, &out);
 	put_bytes(&out, group->b, sizeof(group->b));
 	put_u64(&out, s->cfg);
 	put_u64(&out, s->bytes);
-	put_u8(&out, s->blocked);
+	put_u8(&out, older ? s->flags & SUMMARY_BLOCKED : s->flags);
 	put_bytes(&out, s->text, strlen(s->text));
 	cluster_message_send(c, &out, link);
 }
@@ -281,7 +305,9 @@ void summary_asked(struct conductor *c, const struct link_msg *m, struct cursor 
 		return;
 	s.cfg = g->open_phase == OPEN_DONE ? g->view.cfg : 0;
 	s.bytes = cluster_group_bytes(g);
-	s.blocked = cluster_describe(g, s.text, sizeof(s.text)) == GROUP_RELOCATION_BLOCKED;
+	s.flags = snapshot_flags(g);
+	if (cluster_describe(g, s.text, sizeof(s.text)) == GROUP_RELOCATION_BLOCKED)
+		s.flags |= SUMMARY_BLOCKED;
 	send_answer(c, &group, &s, repl_link(m->site, m->shard));
 }
 
@@ -294,7 +320,7 @@ void summary_answered(struct conductor *c, const struct link_msg *m, struct curs
 	get_bytes(in, group.b, sizeof(group.b));
 	s.cfg = get_u64(in);
 	s.bytes = get_u64(in);
-	s.blocked = get_u8(in) != 0;
+	s.flags = get_u8(in);
 	e = cursor_ok(in) ? find(c, &group) : NULL;
 	if (e == NULL || e->site != m->site)
 		return;

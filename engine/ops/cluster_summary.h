@@ -5,10 +5,17 @@
 
 #include "engine/ops/cluster.h"
 
+/* These values are sent (proto/repl.md). */
+enum summary_flag {
+	SUMMARY_BLOCKED = 1,
+	SUMMARY_PRIMARY_INCOMPLETE = 2, /* it is not known to have all snapshots */
+	SUMMARY_PEER_INCOMPLETE = 4,
+};
+
 struct group_summary {
-	uint64_t cfg; /* of the view to which `blocked` and `text` apply; 0: it is not served yet */
+	uint64_t cfg; /* of the view to which `flags` and `text` apply; 0: it is not served yet */
 	uint64_t bytes; /* that another copy needs */
-	bool blocked;
+	uint8_t flags;
 	char text[RELOCATION_TEXT_BYTES];
 };
 
@@ -22,6 +29,8 @@ const struct group_summary *summary_of(const struct conductor *c, const struct v
 bool summary_is_opening(struct conductor *c, const struct vg_view *v);
 /* The same for a request that waits for it: the primary is asked again when that is due. */
 bool summary_awaits_primary(struct conductor *c, const struct vg_view *v);
+/* Whether an in-sync site may lack snapshots, according to the primary or else to the view. */
+bool summary_is_incomplete(struct conductor *c, const struct vg_view *v, uint32_t site);
 /* The space that another copy needs, from the primary or the local replica.  0: unknown. */
 uint64_t summary_bytes(struct conductor *c, const struct vg_view *v);
 

@@ -17,11 +17,13 @@
 
 #include "engine/base/err.h"
 #include "engine/ops/cluster.h"
+#include "engine/ops/former_copy.h"
 #include "engine/ops/handler.h"
 #include "engine/ops/unregistered.h"
 #include "engine/quorum/fsm.h"
 
 #define RECONNECT_S 5U
+#define SEARCH_NS (3 * SEC_NS)
 
 static bool has_data_here(const struct group *g)
 {
@@ -71,26 +73,62 @@ static uint32_t running_site(struct conductor *c, const struct vg_view *v)
 	return 0;
 }
 
+static void describe_loss(struct conductor *c, const struct vg_view *v, char *text, size_t bytes)
+{
+	uint32_t former = former_copy_absent_site(c, v);
+
+	if (former != 0)
+		snprintf(text, bytes,
+			 "no site with a copy is reachable; start %s, or its former site %s, which may "
+			 "have an older copy; 'twinshore group delete %s --lost --force' gives up "
+			 "all of them",
+			 conductor_site_name(c, v->primary), conductor_site_name(c, former), v->name);
+	else
+		snprintf(text, bytes,
+			 "no site with a copy is reachable; start %s or add its disk to another "
+			 "site, or give up the data with 'twinshore group delete %s --lost --force'",
+			 conductor_site_name(c, v->primary), v->name);
+}
+
 bool lost_group_is_unreachable(struct conductor *c, const struct vg_view *v, char *text,
 			       size_t bytes)
 {
-	const struct site_set available = cluster_available_sites(c, v);
-	uint32_t running;
+	uint32_t running, holder;
+	int rc;
 
-	for (uint32_t i = 0; i < available.count; i++)
-		if (vg_in_isr(v, available.ids[i]))
-			return false;
+	if (cluster_has_in_sync_copy(c, v))
+		return false;
 	running = running_site(c, v);
-	if (running != 0)
+	rc = former_copy_find(c, v, c->boot, &holder);
+	if (holder != 0)
+		snprintf(text, bytes,
+			 "no in-sync copy is available, but %s has a copy; run 'twinshore failover "
+			 "%s --to %s' there to see the data loss",
+			 conductor_site_name(c, holder), v->name, conductor_site_name(c, holder));
+	else if (running != 0)
 		snprintf(text, bytes,
 			 "no in-sync copy is available; run 'twinshore explain %s' on %s", v->name,
 			 conductor_site_name(c, running));
-	else
+	else if (rc < 0)
 		snprintf(text, bytes,
-			 "no site with a copy is reachable; start %s, or give up the data with "
-			 "'twinshore group delete %s --lost --force'",
-			 conductor_site_name(c, v->primary), v->name);
+			 "no site with a copy is reachable; start %s, or see 'twinshore status "
+			 "--cluster' for other copies",
+			 conductor_site_name(c, v->primary));
+	else
+		describe_loss(c, v, text, bytes);
 	return true;
+}
+
+int lost_group_await_search(struct conductor_request *r, const struct vg_view *v)
+{
+	const struct request_state *s = request_state(r);
+	uint64_t now = clock_now(r->c->env->clock).v;
+	uint32_t holder;
+
+	if (now >= s->began.v + SEARCH_NS || now + SEC_NS / 2 >= s->deadline.v ||
+	    cluster_has_in_sync_copy(r->c, v))
+		return 0;
+	return former_copy_find(r->c, v, s->began, &holder);
 }
 
 bool lost_group_is_unserved(const struct group *g)
@@ -182,6 +220,23 @@ int lost_group_delete(struct conductor_request *r, struct group *g)
 	return propose_deletion(r, &g->view);
 }
 
+static int check_no_former_copy(struct conductor_request *r, const struct vg_view *v)
+{
+	struct mono_ns since = {request_state(r)->began.v + RECONNECT_S * SEC_NS};
+	uint32_t holder;
+	int rc = former_copy_find(r->c, v, since, &holder);
+
+	if (holder == 0)
+		return rc;
+	r->hint = "";
+	return request_fail(r, -ERR_IN_USE,
+			    "cannot delete group %s as lost: %s has a copy, which may be the last one. "
+			    "On that site, serve it with 'twinshore failover %s --to %s', or erase it "
+			    "with 'twinshore group delete %s --force'",
+			    v->name, conductor_site_name(r->c, holder), v->name,
+			    conductor_site_name(r->c, holder), v->name);
+}
+
 static int request_delete_lost(struct conductor_request *r)
 {
 	struct request_state *s = request_state(r);
@@ -189,6 +244,7 @@ static int request_delete_lost(struct conductor_request *r)
 	const struct vg_view *v = uuid_is_nil(&s->uuid) ? authority_view_by_name(a, r->group)
 							: authority_view(a, &s->uuid);
 	uint32_t running;
+	int rc;
 
 	if (request_check_quorum_site(r, "delete a lost group") < 0)
 		return -ERR_UNSUPPORTED;
@@ -212,7 +268,8 @@ static int request_delete_lost(struct conductor_request *r)
 				    "cannot delete group %s yet: its sites get %u s to reconnect",
 				    v->name, RECONNECT_S);
 	r->text[0] = '\0';
-	return propose_deletion(r, v);
+	rc = s->phase == REQ_NEW ? check_no_former_copy(r, v) : 0;
+	return rc < 0 ? rc : propose_deletion(r, v);
 }
 
 REQUEST_KIND(REQUEST_GROUP_DELETE_LOST, "", request_delete_lost);
@@ -225,6 +282,8 @@ bool command_group_delete_lost(struct conductor_request *r, const Adm__GroupDele
 
 void lost_group_status(struct group *g, struct group_status *s)
 {
+	uint32_t holder;
+
 	unregistered_status(g, s);
 	s->outlook.superseded = namesake_is_superseded(g);
 	if (s->outlook.superseded) {
@@ -240,6 +299,14 @@ void lost_group_status(struct group *g, struct group_status *s)
 	for (uint32_t i = 0; i < g->view.site_count; i++)
 		if (!is_known_replaced(g, g->view.site[i].id))
 			return;
+	if (former_copy_find(g->c, &g->view, g->c->boot, &holder) == 0 && holder != 0) {
+		s->outlook.site_ahead = holder;
+		s->outlook.last_replaced = s->outlook.peer_replaced = false;
+		snprintf(s->reason, sizeof(s->reason),
+			 "the store of every site of the group was replaced, but %s has a copy",
+			 conductor_site_name(g->c, holder));
+		return;
+	}
 	s->outlook.all_replaced = true;
 	if (g->view.site_count > 1)
 		snprintf(s->reason, sizeof(s->reason),

@@ -14,5 +14,7 @@ bool lost_group_is_unreachable(struct conductor *c, const struct vg_view *v, cha
 			       size_t bytes);
 /* Name the loss in an otherwise complete status. */
 void lost_group_status(struct group *g, struct group_status *s);
+/* -ERR_AGAIN while lost_group_is_unreachable does not know yet which other sites have a copy. */
+MUST_CHECK int lost_group_await_search(struct conductor_request *r, const struct vg_view *v);
 
 #endif

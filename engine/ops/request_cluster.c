@@ -16,10 +16,13 @@
 #include "engine/ops/lost_group.h"
 #include "engine/ops/request.h"
 #include "engine/ops/request_cluster.h"
+#include "engine/ops/unique_data.h"
 
 #define REPLY_BYTES_MAX (1000u << 10)
 #define NOTE_OMITTED "see its status"
 #define CONFIRM_NS (3 * SEC_NS)
+#define SEARCH_PASS_NS (20 * MS_NS)
+#define SETTLE_NS (2 * SEC_NS)
 #define CONFIRM_AGAIN_NS (SEC_NS / 2)
 
 struct cluster_args {
@@ -28,7 +31,7 @@ struct cluster_args {
 	bool no_groups, rebalance, check_opening;
 	uint32_t place_copies;
 	uint64_t place_bytes;
-	struct mono_ns asked, summaries_asked;
+	struct mono_ns asked, summaries_asked, search_at;
 	uint64_t session; /* the first mark with which the quorum was asked */
 	bool confirmed;
 	struct plan_placement placement;
@@ -85,6 +88,24 @@ static void request_summaries(struct conductor *c, const struct cluster_args *a)
 			summary_request(c, v);
 }
 
+/* Each pass over the views takes a while, so they are spaced out. */
+static int await_searches(struct conductor_request *r)
+{
+	struct cluster_args *a = cluster_args(r);
+	uint64_t now = clock_now(r->c->env->clock).v;
+	const struct vg_view *v;
+	int rc = 0;
+
+	if (now < a->search_at.v)
+		return -ERR_AGAIN;
+	for (uint32_t i = 0; (v = authority_view_at(r->c->site.authority, i)) != NULL; i++)
+		if ((a->only_group[0] == '\0' || strcmp(a->only_group, v->name) == 0) &&
+		    lost_group_await_search(r, v) < 0)
+			rc = -ERR_AGAIN;
+	a->search_at.v = now + SEARCH_PASS_NS;
+	return rc;
+}
+
 static int await_summaries(struct conductor_request *r)
 {
 	struct cluster_args *a = cluster_args(r);
@@ -95,7 +116,10 @@ static int await_summaries(struct conductor_request *r)
 		a->summaries_asked = clock_now(r->c->env->clock);
 		request_summaries(r->c, a);
 	}
-	return summary_await(r, a->summaries_asked);
+	if (a->drain_site[0] != '\0' &&
+	    unique_data_await(r, request_site_named(r->c, a->drain_site), a->summaries_asked) < 0)
+		return -ERR_AGAIN;
+	return summary_await(r, a->summaries_asked) < 0 ? -ERR_AGAIN : await_searches(r);
 }
 
 static int place(struct conductor_request *r)
@@ -114,6 +138,31 @@ static int place(struct conductor_request *r)
 	return -ERR_FULL;
 }
 
+/* Just after a change of roles, the two sites have yet to compare their snapshots. */
+static int await_snapshot_lists(struct conductor_request *r, uint32_t site)
+{
+	struct cluster_args *a = cluster_args(r);
+	struct mono_ns now = clock_now(r->c->env->clock);
+	bool first = a->summaries_asked.v == 0, settled = true;
+	const struct vg_view *v;
+
+	if (first)
+		a->summaries_asked = now;
+	else if (summary_await(r, now) < 0 && now.v < a->summaries_asked.v + 2 * SETTLE_NS)
+		return -ERR_AGAIN;
+	for (uint32_t i = 0; (v = authority_view_at(r->c->site.authority, i)) != NULL; i++) {
+		if (!vg_in_isr(v, site) || vg_isr_count(v) < 2 ||
+		    (!first && !summary_is_incomplete(r->c, v, vg_pair_peer(v, site))))
+			continue;
+		summary_request(r->c, v);
+		settled = false;
+	}
+	if (now.v >= a->summaries_asked.v + SETTLE_NS ||
+	    now.v + SEC_NS / 2 >= request_state(r)->deadline.v)
+		return 0;
+	return settled ? 0 : -ERR_AGAIN;
+}
+
 static int check_stop_site(struct conductor_request *r)
 {
 	const struct cluster_args *a = cluster_args(r);
@@ -130,7 +179,7 @@ static int check_stop_site(struct conductor_request *r)
 			told ? conductor_site_name(r->c, r->c->o.site) : a->stop_site);
 	}
 	if (a->confirmed || (told && authority_is_loaded(r->c->site.authority)))
-		return 0;
+		return await_snapshot_lists(r, site);
 	return request_fail(r, -ERR_NO_QUORUM, "cannot tell whether %s can be stopped: no quorum",
 			    a->stop_site);
 }
@@ -182,6 +231,8 @@ static void ask_stop(struct answer *x, uint32_t site)
 		enum plan_stop stop;
 
 		f.available = cluster_available_sites(x->c, row->view);
+		f.peer_lacks_snapshots =
+			summary_is_incomplete(x->c, row->view, vg_pair_peer(row->view, site));
 		stop = plan_stop(row->view, &f);
 		if (stop < PLAN_STOP_ONLY_COPY && vg_in_isr(row->view, site) &&
 		    (authority_has_lost(x->c->site.authority, &row->view->vg) ||
@@ -215,6 +266,17 @@ static uint32_t find_target(struct answer *x, struct group_row *row, uint32_t fr
 		plan_describe_refusal(&x->facts.plan, &need, row->note, sizeof(row->note));
 	}
 	return to;
+}
+
+static void describe_costs(struct answer *x, struct group_row *row, uint32_t to)
+{
+	size_t used;
+
+	(void)cluster_describe_sharing(x->c, row->view, to, row->note, sizeof(row->note));
+	used = strlen(row->note);
+	if (vg_keeps_history(row->view))
+		snprintf(row->note + used, sizeof(row->note) - used, "%s" VG_HISTORY_WARNING,
+			 used != 0 ? "; " : "");
 }
 
 static void ask_drain_of(struct answer *x, struct group_row *row, uint32_t site)
@@ -254,7 +316,23 @@ static void ask_drain_of(struct answer *x, struct group_row *row, uint32_t site)
 		if (vg_isr_count(v) < vg_sync_count(v) && row->note[0] == '\0')
 			snprintf(row->note, sizeof(row->note), "it must be in sync first");
 		if (row->note[0] == '\0')
-			(void)cluster_describe_sharing(x->c, v, to, row->note, sizeof(row->note));
+			describe_costs(x, row, to);
+	}
+}
+
+/* These rows have no primary, because no move can take their data along. */
+static void add_unique_data(struct answer *x, uint32_t site)
+{
+	const struct unique_item *item;
+
+	for (uint32_t i = 0; (item = unique_data_at(x->c, site, i)) != NULL; i++) {
+		struct group_row *row = &x->rows[x->row_count++];
+
+		adm__cluster_group__init(&row->message);
+		row->message.blocks = row->listed = true;
+		row->message.name = (char *)item->group;
+		row->message.plan_from = name_of(x, site);
+		row->message.note = (char *)item->text;
 	}
 }
 
@@ -265,6 +343,7 @@ static void ask_drain(struct answer *x, uint32_t site)
 		if (row->listed)
 			ask_drain_of(x, row, site);
 	}
+	add_unique_data(x, site);
 }
 
 /* Replicas first, because their moves shift primaries too.  A group takes part in one move. */
@@ -282,8 +361,7 @@ static void ask_rebalance(struct answer *x)
 		row->message.plan_from = name_of(x, move.from);
 		row->message.plan_to = name_of(x, move.to);
 		if (move.kind == VG_RELOCATION_REBALANCE && row->note[0] == '\0')
-			(void)cluster_describe_sharing(x->c, row->view, move.to, row->note,
-						       sizeof(row->note));
+			describe_costs(x, row, move.to);
 	}
 }
 
@@ -303,6 +381,8 @@ static void fill_row(struct answer *x, struct group_row *row)
 	m->primary = name_of(x, v->primary);
 	m->peer = name_of(x, peer);
 	m->in_sync = vg_isr_count(v);
+	if (m->in_sync > 1 && move->kind == VG_RELOCATION_REBUILD && vg_in_isr(v, move->to))
+		m->in_sync--; /* the rebuild ends when the new copy has the snapshots */
 	m->copies = v->config.copies;
 	m->move = (char *)plan_relocation_word(move->kind);
 	m->move_from = name_of(x, move->from);
@@ -316,7 +396,7 @@ static void fill_row(struct answer *x, struct group_row *row)
 	} else if (lost_group_is_unreachable(x->c, v, row->note, sizeof(row->note))) {
 		m->blocks = row->unreachable = true;
 	} else if (summary != NULL && summary->text[0] != '\0') {
-		m->blocks = summary->blocked;
+		m->blocks = (summary->flags & SUMMARY_BLOCKED) != 0;
 		memcpy(row->note, summary->text, sizeof(row->note));
 	} else if (m->move_queued) {
 		(void)find_target(x, row, move->from, move->to);
@@ -404,8 +484,8 @@ static void send_cluster(struct conductor *c, const struct cluster_args *a, stru
 
 	while (authority_view_at(c->site.authority, capacity) != NULL)
 		capacity++;
-	x.rows = calloc(capacity + 1, sizeof(*x.rows));
-	reply.groups = calloc(capacity + 1, sizeof(Adm__ClusterGroup *));
+	x.rows = calloc(capacity + UNIQUE_ITEMS_MAX, sizeof(*x.rows));
+	reply.groups = calloc(capacity + UNIQUE_ITEMS_MAX, sizeof(Adm__ClusterGroup *));
 	cluster_gather(c, &x.facts);
 	for (; reply.n_sites < x.facts.plan.site_count; reply.n_sites++) {
 		site_list[reply.n_sites] = &sites[reply.n_sites];

@@ -28,6 +28,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/seeded_bug.h"
+#include "engine/ops/former_copy.h"
 #include "engine/ops/request.h"
 #include "engine/ops/request_role.h"
 
@@ -347,6 +348,7 @@ static int force_propose(struct conductor_request *r, struct group *g)
 {
 	struct request_state *s = request_state(r);
 	uint64_t now = clock_now(g->c->env->clock).v;
+	struct vg_view v = g->view;
 	struct vg_cmd cmd = {.kind = VG_FORCE,
 			     .vg = g->uuid,
 			     .cfg = g->view.cfg,
@@ -357,18 +359,19 @@ static int force_propose(struct conductor_request *r, struct group *g)
 	if (now < s->again.v)
 		return -ERR_AGAIN;
 	s->again.v = now + REQUEST_AGAIN_MS * MS_NS;
+	if (vg_site_index(&v, cmd.site) < 0)
+		former_copy_admit(g, !role_args(r)->failover.without_quorum, &v);
 	if (role_args(r)->failover.without_quorum) {
 		struct vg_view taken;
 
-		taken_view(g, &taken);
+		taken_view(g, &v, &taken);
 		(void)!authority_own_put(g->c->site.authority,
 					 &taken); /* again: refused, it is there */
 		return -ERR_AGAIN;
 	}
 	if (!vg_is_sync(&g->view, cmd.site) ||
 	    (g->view.flags & (VG_FLAG_DEMOTED | VG_FLAG_PLANNED)) != 0) {
-		struct vg_view v = g->view; /* VG_FORCE would keep the modes and the flags */
-
+		/* VG_FORCE would keep the modes and the flags. */
 		vg_move(&v, cmd.site, cmd.incarnation, &g->c->store_uuid);
 		v.last_forced_epoch = v.epoch;
 		v.content_generation++;
@@ -400,6 +403,7 @@ static int force_outcome(struct conductor_request *r, struct group *g)
 int request_force(struct conductor_request *r, struct group *g)
 {
 	struct request_state *s = request_state(r);
+	uint32_t newer = 0;
 	int rc;
 
 	if (s->phase == REQ_ASKED)
@@ -407,9 +411,14 @@ int request_force(struct conductor_request *r, struct group *g)
 	rc = check_name(r, g);
 	if (rc == 0)
 		rc = force_possible(r, g);
+	if (rc == 0)
+		rc = former_copy_check_others(r, g, &newer);
 	if (rc < 0)
 		return rc;
 	force_state(r, g);
+	if (newer != 0)
+		snprintf(role_args(r)->loss.newer_at, sizeof(role_args(r)->loss.newer_at), "%s",
+			 conductor_site_name(g->c, newer));
 	rc = force_refused(r, g);
 	if (rc < 0)
 		return rc;

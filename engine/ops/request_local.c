@@ -6,6 +6,7 @@
  */
 
 #include "engine/base/err.h"
+#include "engine/ops/former_copy.h"
 #include "engine/ops/private.h"
 #include "engine/ops/request.h"
 #include "engine/store/snapshot.h"
@@ -55,7 +56,13 @@ int request_orphan_delete(struct conductor_request *r, struct group *g)
 {
 	struct request_state *s = request_state(r);
 	bool forgotten = group_is_forgotten(g);
+	char unique[FORMER_COPY_TEXT_BYTES];
 
+	if (!r->force && former_copy_exists(g) && former_copy_describe_unique(g, unique))
+		return request_fail(r, -ERR_IN_USE,
+				    "this site is not part of group %s but has a copy, and %s; use "
+				    "--force to delete it",
+				    g->name, unique);
 	if (!r->force && forgotten)
 		return request_fail(
 			r, -ERR_IN_USE,

@@ -160,6 +160,10 @@ static void add_warnings(struct conductor_request *r, const struct plan_cluster 
 		     successor, text);
 	if (cluster_describe_sharing(r->c, v, a->target, text, sizeof(text)))
 		warn(a, "%s", text);
+	if (vg_keeps_history(v))
+		warn(a, VG_HISTORY_WARNING "; first save any that you need with "
+					     "'twinshore snapshot create %s --at TIME'",
+		     v->name);
 }
 
 static int choose_target(struct conductor_request *r, const struct plan_cluster *plan,
@@ -234,6 +238,8 @@ static int await_primary(struct conductor_request *r, const struct vg_view *v)
 
 	if (request_state(r)->phase != REQ_NEW)
 		return 0;
+	if (lost_group_await_search(r, v) < 0)
+		return -ERR_AGAIN;
 	if (lost_group_is_unreachable(r->c, v, cause, sizeof(cause))) {
 		r->hint = "";
 		return request_fail(r, -ERR_BUSY, "cannot move group %s: %s", v->name, cause);

@@ -62,7 +62,7 @@ static int refuse(struct conductor_request *r, const struct group *g, const stru
 		"; 'twinshore group set %s --history' sets how much is kept%s",
 		g->name, time, st.earliest.v, g->name,
 		st.is_short ? ", but the journal is already too small for the current setting"
-			    : "");
+			    : ", and a replica has none from before it was copied or moved");
 }
 
 static int found(struct conductor_request *r, const struct group *g, const struct replica *replica)

@@ -20,6 +20,7 @@
 #include "engine/base/utf8.h"
 #include "engine/ops/handler.h"
 #include "engine/ops/private.h"
+#include "engine/ops/former_copy.h"
 #include "engine/ops/request.h"
 #include "engine/ops/request_role.h"
 
@@ -333,7 +334,7 @@ static int request_failover(struct conductor_request *r)
 		return request_fail(r, -ERR_INVALID,
 				    "cannot promote another site; run this command on %s",
 				    role_args(r)->site);
-	if (vg_site_index(&g->view, to) < 0)
+	if (vg_site_index(&g->view, to) < 0 && !former_copy_exists(g))
 		return request_fail(r, -ERR_NOT_FOUND, "group %s has no replica at %s", g->name,
 				    role_args(r)->site);
 	if (group_is_forgotten(g) && !role_args(r)->failover.without_quorum)

@@ -15,6 +15,7 @@
 #include "engine/base/log.h"
 #include "engine/base/plural.h"
 #include "engine/ops/isr_cause.h"
+#include "engine/ops/former_copy.h"
 #include "engine/ops/lost_group.h"
 #include "engine/ops/private.h"
 #include "engine/ops/redundancy.h"
@@ -131,6 +132,8 @@ static enum group_state group_state_of(struct group *g)
 		return GROUP_SUSPENDED;
 	if (source == NULL && group_leaves_peer(g))
 		return GROUP_SUSPENDED;
+	if (earlier_lagging_site(g) != 0 && earlier_stalled_site(g) == 0 && !group_leaves_peer(g))
+		return GROUP_RESYNCING;
 	if (vg_isr_count(&g->view) > 1 && !group_leaves_peer(g))
 		return currency_confirms(g) &&
 				       (g->open_epoch != 0 || g->view.primary != g->c->o.site)
@@ -524,6 +527,10 @@ static void missing_snapshots_status(const struct group *g, struct group_status 
 {
 	uint32_t site = s->reason[0] == '\0' ? earlier_stalled_site(g) : 0;
 
+	if (s->state == GROUP_RESYNCING && earlier_lagging_site(g) != 0)
+		snprintf(s->reason, sizeof(s->reason),
+			 "%s has every write and can take over, but is still copying snapshots",
+			 conductor_site_name(g->c, earlier_lagging_site(g)));
 	s->outlook.lacks_snapshots = site != 0;
 	if (site != 0)
 		snprintf(s->reason, sizeof(s->reason),
@@ -594,6 +601,7 @@ static void group_fill(struct group *g, struct group_status *s)
 	stall_report_status(g, s);
 	missing_snapshots_status(g, s);
 	cluster_status(g, s);
+	former_copy_status(g, s);
 	s->outlook.kept_branch =
 		s->reason[0] == '\0' && (branch_describe_kept(g, s->reason, sizeof(s->reason)) ||
 					 split_brain_describe_peer(g, s->reason, sizeof(s->reason)));

@@ -11,6 +11,7 @@
 #include "engine/ops/copy_search.h"
 #include "engine/ops/private.h"
 #include "engine/ops/relay.h"
+#include "engine/ops/unique_data.h"
 #include "engine/ops/unregistered.h"
 #include <stdlib.h>
 
@@ -27,6 +28,7 @@ static void jobs_free(struct conductor *c)
 {
 	summary_free_all(c);
 	copy_search_free_all(c);
+	unique_data_free(c);
 	free(c->cluster);
 	free(c->scrubs);
 	verifies_free(c);

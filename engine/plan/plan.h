@@ -33,6 +33,7 @@ enum plan_mutant {
 	PLAN_MUTANT_EXCHANGE_BEHIND, /* R15: the newcomer need not have every write */
 	PLAN_MUTANT_EXCHANGE_SERVES, /* R15: writes continue during the proposal */
 	PLAN_MUTANT_JOIN_INCOMPLETE, /* PL11 */
+	PLAN_MUTANT_FORGET_DELETIONS, /* PL12: a new replica inherits no tombstones */
 };
 
 enum site_mode { SITE_MODE_NORMAL, SITE_MODE_MAINTENANCE, SITE_MODE_DRAIN, SITE_MODES };
@@ -235,12 +236,14 @@ enum plan_stop {
 	PLAN_STOP_REQUIRES_PEER,
 	PLAN_STOP_PEER_UNREACHABLE,
 	PLAN_STOP_NO_MAJORITY,
+	PLAN_STOP_ONLY_SNAPSHOTS,
 };
 
 struct plan_stop_facts {
 	uint32_t site;
 	struct site_set available; /* the sites whose store of this group is connected and works */
 	bool keeps_majority;	   /* the quorum can decide without that site */
+	bool peer_lacks_snapshots; /* the other in-sync site is not known to have them all */
 };
 enum plan_stop plan_stop(const struct vg_view *v, const struct plan_stop_facts *f);
 

@@ -21,5 +21,7 @@ enum plan_stop plan_stop(const struct vg_view *v, const struct plan_stop_facts *
 		return PLAN_STOP_PEER_UNREACHABLE;
 	if (!f->keeps_majority)
 		return PLAN_STOP_NO_MAJORITY;
+	if (f->peer_lacks_snapshots)
+		return PLAN_STOP_ONLY_SNAPSHOTS;
 	return v->primary == f->site ? PLAN_STOP_FAILS_OVER : PLAN_STOP_UNAFFECTED;
 }

@@ -219,6 +219,8 @@ void plan_describe_stop(const struct plan_cluster *c, const struct vg_view *v, u
 		       v->name, plan_site_name(c, site));
 	else if (stop == PLAN_STOP_PEER_UNREACHABLE)
 		append(text, bytes, "its other in-sync site, %s, is unreachable", peer);
+	else if (stop == PLAN_STOP_ONLY_SNAPSHOTS)
+		append(text, bytes, "%s does not have all snapshots yet; wait for it", peer);
 	else if (stop == PLAN_STOP_NO_MAJORITY)
 		append(text, bytes,
 		       "the quorum would have no majority; see 'twinshore quorum status'");

@@ -29,6 +29,15 @@
 
 _Static_assert(SITES_MAX <= 7, "a bit of VG_FLAGS_SETTLED and VG_FLAGS_RECALLED for each site");
 
+#define VG_HISTORY_WARNING                                                                    \
+	"a move shortens the history: the new replica can recover only points in time after its " \
+	"copy"
+
+static inline bool vg_keeps_history(const struct vg_view *v)
+{
+	return v->config.history_s != 0 || v->config.history_bytes != 0;
+}
+
 static inline bool vg_is_demoted(const struct vg_view *v)
 {
 	return (v->flags & VG_FLAG_DEMOTED) != 0;

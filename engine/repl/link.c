@@ -29,7 +29,7 @@ static bool link_has_view(enum link_kind kind)
 	return kind == LINK_VIEW || kind == LINK_TAKEN || kind == LINK_VERIFY_ASK ||
 	       kind == LINK_VERIFY_TOLD || kind == LINK_SNAPS_ASK || kind == LINK_SNAPS_DELETED ||
 	       kind == LINK_SNAPS_TOLD || kind == LINK_RELAY || kind == LINK_ENDPOINTS ||
-	       kind == LINK_CLUSTER;
+	       kind == LINK_CLUSTER || kind == LINK_TOMBSTONES;
 }
 
 static bool link_has_room(enum link_kind kind)
@@ -42,7 +42,7 @@ static bool link_is_known(uint32_t kind)
 	return (kind >= LINK_PING && kind <= LINK_TAKEN) || kind == LINK_ROUTES ||
 	       kind == LINK_RELAY || (kind >= LINK_VERIFY_ASK && kind <= LINK_ROOM_NEEDED) ||
 	       kind == LINK_SNAPS_DELETED || kind == LINK_SNAPS_ASK || kind == LINK_SNAPS_TOLD ||
-	       kind == LINK_ENDPOINTS || kind == LINK_CLUSTER;
+	       kind == LINK_ENDPOINTS || kind == LINK_CLUSTER || kind == LINK_TOMBSTONES;
 }
 
 uint32_t link_encode(uint8_t out[LINK_BYTES_MAX], const struct link_msg *msg)
@@ -143,6 +143,8 @@ uint64_t link_feature(enum link_kind kind)
 		return REPL_FEATURE_VERIFY;
 	if (kind == LINK_SNAPS_ASK || kind == LINK_SNAPS_TOLD)
 		return REPL_FEATURE_EARLIER;
+	if (kind == LINK_TOMBSTONES)
+		return REPL_FEATURE_INHERIT;
 	if (kind == LINK_SNAPS_DELETED)
 		return REPL_FEATURE_TOMBSTONES;
 	return kind == LINK_ROOM || kind == LINK_ROOM_NEEDED ? REPL_FEATURE_ROOM

@@ -133,6 +133,7 @@ enum link_kind {
 	LINK_SNAPS_ASK = 20,	 /* follower -> primary: which snapshots are there? */
 	LINK_SNAPS_TOLD = 21,	 /* both opaque here (engine/group/earlier.h) */
 	LINK_SNAPS_DELETED = 24, /* these snapshots of the receiver's list were deleted */
+	LINK_TOMBSTONES = 25,	 /* opaque here (engine/group/tombstone_sync.c) */
 	LINK_ROUTES = 44,	 /* which shard has which group (engine/group/route.c) */
 	LINK_ENDPOINTS = 55,	 /* the sender's client addresses (engine/shard/endpoints.c) */
 	LINK_RELAY = 40,	 /* replica -> primary; opaque here (engine/ops/relay.h) */

@@ -332,6 +332,9 @@ static void conductor_links(struct conductor *c)
 		case LINK_SNAPS_DELETED:
 			earlier_link(c, m);
 			break;
+		case LINK_TOMBSTONES:
+			tombstone_sync_receive(c, m);
+			break;
 		case LINK_ENDPOINTS:
 			endpoints_told(c, m);
 			break;

@@ -25,7 +25,8 @@ bool shard_may_act(const struct conductor *c, const struct uuid *group);
 /* taken.c: groups taken without the quorum */
 /* Raise the epoch and cfg of v above anything that the group's other sites may still decide. */
 void taken_outrank(const struct group *g, struct vg_view *v);
-void taken_view(struct group *g, struct vg_view *ret); /* what it is when this site takes it now */
+/* What the view `from`, which includes this site, becomes when this site takes the group now. */
+void taken_view(const struct group *g, const struct vg_view *from, struct vg_view *ret);
 
 /* tombstone.c */
 /* Free the name of a group from which this site was removed without a quorum.  0, or try again. */

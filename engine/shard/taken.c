@@ -332,19 +332,19 @@ void taken_outrank(const struct group *g, struct vg_view *v)
 	v->cfg = max_u64(v->cfg, g->floor.cfg) + VG_GENERATION;
 }
 
-void taken_view(struct group *g, struct vg_view *ret)
+void taken_view(const struct group *g, const struct vg_view *from, struct vg_view *ret)
 {
 	const struct conductor *c = g->c;
-	int self = vg_site_index(&g->view, c->o.site);
+	int self = vg_site_index(from, c->o.site);
 	uint64_t above = SEEDED_BUG(c->o.mutant, RULES_MUTANT_TAKEN_LOW) ? 1 : VG_GENERATION;
 	uint64_t own =
 		SEEDED_BUG(c->o.mutant, RULES_MUTANT_TAKEN_ALIKE) ? 0 : c->o.site * SITE_SHARE;
 
 	assert(self >= 0);
-	*ret = g->view;
+	*ret = *from;
 	memcpy(ret->name, g->name, sizeof(ret->name)); /* a namesake may have the plain one */
-	ret->epoch = max_u64(g->view.epoch, g->floor.epoch) + above + own;
-	ret->cfg = max_u64(g->view.cfg, g->floor.cfg) + above;
+	ret->epoch = max_u64(from->epoch, g->floor.epoch) + above + own;
+	ret->cfg = max_u64(from->cfg, g->floor.cfg) + above;
 	ret->primary = c->o.site;
 	ret->primary_incarnation = c->incarnation;
 	ret->last_forced_epoch = ret->epoch;
@@ -352,7 +352,7 @@ void taken_view(struct group *g, struct vg_view *ret)
 	ret->flags = (ret->flags & ~VG_FLAG_GIVEN) | VG_FLAG_DATA_LOSS | VG_FLAG_TAKEN;
 	ret->isr = 1u << self;
 	ret->flags &= ~(VG_FLAG_PLANNED | VG_FLAGS_DEMOTION);
-	if ((g->view.flags & VG_FLAG_TAKEN) == 0 && !vg_is_sync(&g->view, c->o.site))
+	if ((from->flags & VG_FLAG_TAKEN) == 0 && !vg_is_sync(from, c->o.site))
 		ret->flags |= VG_FLAG_OWN_SITES;
 	if ((ret->flags & VG_FLAG_OWN_SITES) != 0)
 		vg_reverse(ret);
@@ -360,8 +360,8 @@ void taken_view(struct group *g, struct vg_view *ret)
 		struct vg_site *x = &ret->site[i];
 
 		/* Who shall be sync again: taken_give_back. */
-		if ((g->view.flags & VG_FLAG_TAKEN) == 0)
-			x->joined = !vg_is_sync(&g->view, x->id) ? 0 : max_u64(x->joined, 1);
+		if ((from->flags & VG_FLAG_TAKEN) == 0)
+			x->joined = !vg_is_sync(from, x->id) ? 0 : max_u64(x->joined, 1);
 		if (i == (uint32_t)self || x->mode == VG_SITE_SYNC)
 			x->mode = i == (uint32_t)self ? VG_SITE_SYNC : VG_SITE_ASYNC;
 	}

@@ -13,6 +13,7 @@
 #include "engine/base/saturate.h"
 #include "engine/base/size.h"
 #include "engine/ops/capacity.h"
+#include "engine/quorum/move.h"
 #include "engine/site/shard_state.h"
 
 #define DRAIN_PASS_NS SEC_NS
@@ -205,6 +206,16 @@ static void describe_sharing(const struct shard_set *set, struct candidate *c)
 			"it shares blocks with %s; while they are on different stores, up to %s is "
 			"stored twice",
 			relatives, SIZE_SHORT(s->shared_bytes));
+}
+
+static void describe_history(const struct shard_set *set, struct candidate *c)
+{
+	const struct vg_view *v = authority_view(set->authority, &c->group);
+	size_t used = strlen(c->status->note);
+
+	if (v != NULL && vg_keeps_history(v))
+		snprintf(c->status->note + used, sizeof(c->status->note) - used,
+			 "%s" VG_HISTORY_WARNING, used != 0 ? "; " : "");
 }
 
 static struct move *add_move(struct shard_set *set, const struct candidate *c)
@@ -408,6 +419,7 @@ static void list_drain(struct shard_directory *d, uint32_t shard, store_move_vis
 		if (plan_drain_of(set, &room, &c) == 0) {
 			promise(&room, c.to, status.bytes);
 			describe_sharing(set, &c);
+			describe_history(set, &c);
 			status.state = set->shards[shard].draining ? "queued" : status.state;
 		}
 		if (status.group[0] != '\0') /* else it has been deleted */

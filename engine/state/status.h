@@ -83,6 +83,8 @@ struct group_outlook {
 	bool forked;	      /* J7 */
 	bool journal_corrupt; /* damage.c */
 	bool outsider;	      /* the group has no copy at this site any more */
+	bool last_copy;	      /* ... and no in-sync site is available */
+	bool unique_data;     /* ... and the reason names data that only this copy has */
 	bool forgotten;	      /* by a quorum that was formed anew (forgotten.c) */
 	bool store_stale;     /* it lacks writes that the quorum knows were committed */
 	bool lacks_snapshots; /* the reason names a site that has stopped copying them */

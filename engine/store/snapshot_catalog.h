@@ -20,6 +20,8 @@ const struct tombstone *replica_tombstone_at(const struct replica *r, uint32_t i
 bool replica_has_tombstones(const struct replica *r);
 /* Apply a deletion whose record this replica missed.  Durable with the next checkpoint. */
 void replica_tombstone_apply(struct replica *r, const struct tombstone *t);
+/* The same, unless it is known, the snapshot is here, or the table is full of newer ones. */
+bool replica_tombstone_inherit(struct replica *r, const struct tombstone *t);
 /* Rename a listed snapshot to NAME-XXXXXXXX, because a newer one has its name. */
 void replica_snapshot_yield_name(struct replica *r, const struct uuid *snapshot);
 /* Change the name of the group in the store.  Durable with the next checkpoint. */

@@ -173,6 +173,19 @@ bool client_is_waiting(const struct client *c, int wait_ms)
 	return !ts_poll(c->handle, (uint32_t)wait_ms);
 }
 
+const Adm__Response *client_try(struct client *c, Adm__Request *request,
+				Adm__Response__BodyCase body)
+{
+	Adm__Response *response;
+	struct ts_error error;
+
+	request->timeout_ms = c->ctl->timeout_ms;
+	if (ts_send(c->handle, request, 0, &error) < 0 ||
+	    ts_receive(c->handle, &responses.allocator, &response, &error) < 0)
+		return NULL;
+	return response->body_case == body ? response : NULL;
+}
+
 int client_ask(const struct ctl *ctl, Adm__Request *request, Adm__Response__BodyCase body,
 	       Adm__Response **ret_response)
 {

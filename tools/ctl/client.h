@@ -43,6 +43,9 @@ bool client_is_waiting(const struct client *c, int wait_ms);
 /* Open, send, wait for one response with this body, close. */
 int client_ask(const struct ctl *ctl, Adm__Request *request, Adm__Response__BodyCase body,
 	       Adm__Response **ret_response);
+/* For an optional question on an open connection: NULL after any failure, which is not printed. */
+const Adm__Response *client_try(struct client *c, Adm__Request *request,
+				Adm__Response__BodyCase body);
 /* The same for a series, which is passed to `each`.  Only the first response has a deadline. */
 int client_stream(const struct ctl *ctl, Adm__Request *request, Adm__Response__BodyCase body,
 		  int (*each)(const struct ctl *ctl, const Adm__Response *r, void *arg), void *arg);

@@ -65,13 +65,40 @@ int cmd_site_add(struct ctl *ctl, int argc, char **argv)
 	return CTL_DONE;
 }
 
+/* If the daemon cannot describe the site, the removal itself reports why. */
+static int check_unique_data(const struct ctl *ctl, const char *name)
+{
+	const Adm__Response *r = NULL;
+	struct client c;
+	int rc = client_open(&c, ctl);
+
+	if (rc == 0)
+		r = client_try(&c, REQUEST_OF(CLUSTER, cluster, .drain_site = (char *)name),
+			       ADM__RESPONSE__BODY_CLUSTER);
+	client_close(&c);
+	for (size_t i = 0; r != NULL && i < r->cluster->n_groups; i++) {
+		const Adm__ClusterGroup *g = r->cluster->groups[i];
+
+		if (g->primary[0] == '\0')
+			return ctl_fail(ctl, CTL_FAILED, "in_use",
+					"'twinshore site drain --dry-run' on that site lists such data. "
+					"Use --force to give it up.",
+					"cannot remove site %s: group %s: %s", name, g->name, g->note);
+	}
+	return rc;
+}
+
 int cmd_site_remove(struct ctl *ctl, int argc, char **argv)
 {
+	bool force = false;
+	const struct opt opts[] = {{"--force", NULL, &force}, {NULL}};
 	const char *name;
-	int rc = ctl_parse(ctl, argc, argv, NULL, 1, 1, &name);
+	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
 
 	if (rc == 0)
 		rc = check_name(ctl, "site name", name);
+	if (rc == 0 && !force)
+		rc = check_unique_data(ctl, name);
 	if (rc == 0)
 		rc = client_call(ctl, REQUEST_OF(SITE_REMOVE, site_remove, .name = (char *)name));
 	if (rc != 0 || ctl->json)

@@ -6,6 +6,8 @@
  * Invariants.  MO1 Times of records never go back (proto/record.md), so segments are halved by the time of their
  *                  first record; within one it goes from record to record.
  *              MO2 Records that are not committed yet count: they have an earlier time than whatever asks.
+ *              MO3 A journal can begin at a copied state, which includes writes of unknown times.  Its start is the answer
+ *                  only to a time at which that state is known to have existed.
  * States.      HALVE -> SCAN -> done.
  * Failure.     A segment trimmed and reused meanwhile: -ERR_TRIMMED.
  * Limits.      One segment's headers are read, one by one, and one header for each halving.
@@ -28,6 +30,7 @@ struct moment_state {
 		high;  /* segments: the first record of low is early enough, that of high is not */
 	struct lsn at; /* of the header that is looked at */
 	bool reading;
+	bool passed; /* a record that is early enough */
 };
 _Static_assert(sizeof(struct moment_state) <= sizeof(((struct replica_moment *)0)->private),
 	       "fits");
@@ -134,6 +137,22 @@ static int halve(struct replica_moment *q)
 	return 0;
 }
 
+/* MO3 */
+static bool start_is_covered(const struct replica_moment *q, struct lsn start)
+{
+	const struct replica *r = q->r;
+	struct replica_history_status st;
+
+	if (start.v == 0)
+		return true; /* nothing was copied */
+	replica_history_status(r, &st);
+	if (st.reachable && st.earliest.v >= start.v && st.earliest_time.v <= q->time.v)
+		return true;
+	/* A checkpoint keeps this time in whole seconds. */
+	return r->commit.v >= start.v && r->commit_wall.v != 0 &&
+	       r->commit_wall.v + SEC_NS <= q->time.v;
+}
+
 /* 1: wait; 0: q->lsn is the boundary; or an error. */
 static int scan(struct replica_moment *q)
 {
@@ -148,7 +167,10 @@ static int scan(struct replica_moment *q)
 		if (!is_early(q, &v))
 			break;
 		m->at = v.end;
+		m->passed = true;
 	}
+	if (q->by_time && !m->passed && !start_is_covered(q, m->at))
+		return -ERR_TRIMMED;
 	q->lsn = m->at;
 	return 0;
 }

@@ -84,6 +84,21 @@ void replica_tombstone_apply(struct replica *r, const struct tombstone *t)
 		snapshot_unlist(snap);
 }
 
+bool replica_tombstone_inherit(struct replica *r, const struct tombstone *t)
+{
+	const struct snapshot *snap = replica_snap_find(r, &t->snapshot);
+	bool fits = r->snaps.tombstone_count < TOMBSTONES_MAX;
+
+	if (uuid_is_nil(&t->snapshot) || t->lsn.v == 0 || t->lsn.v % BLOCK_BYTES != 0 ||
+	    (snap != NULL && snap->listed) || replica_tombstone(r, &t->snapshot) != NULL)
+		return false;
+	for (uint32_t i = 0; i < r->snaps.tombstone_count && !fits; i++)
+		fits = r->snaps.tombstones[i].t.lsn.v < t->lsn.v;
+	if (fits)
+		replica_tombstone_apply(r, t);
+	return fits;
+}
+
 void tombstones_move(struct replica *from, struct replica *to)
 {
 	struct stored_tombstone *streamed = to->snaps.tombstones;

@@ -67,6 +67,28 @@ def test_a_restored_voter_does_not_serve_a_group_that_has_moved(version):
         c.do_io("north", "read -P 2 0 64k")
 
 
+@pytest.mark.full
+def test_an_image_from_a_time_without_the_quorum_is_not_served():
+    with Pool(stores=2) as c:
+        one_copy(c)
+        for site in ("west", "north"):
+            c.kill(site)
+        c.restart("east")
+        c.ctl("east", "failover", "pg", "--to", "east", "--without-quorum", "--accept-loss", "unknown")
+        image = image_of_east(c)
+        for site in ("west", "north"):
+            c.resume(site)
+        wait_for("the quorum has the group", 60,
+                 lambda: c.run("east", "group", "move", "pg", "--to", "north", "--dry-run")[0] == 0)
+        move_away(c)
+        restore_image(c, "east", image)
+        c.resume("east")
+        held_back(c, "east", "north")
+        readmit(c, "east", at="west")
+        c.wait_released("east", "pg")
+        c.do_io("north", "read -P 2 0 64k")
+
+
 def test_a_recreated_quorum_waits_for_every_site_and_takes_the_newest_copy():
     with Pool(stores=2, tls=True, sites=("east", "west", "north"), quorum=("east", "west", "witness")) as c:
         one_copy(c)
