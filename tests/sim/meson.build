@@ -35,6 +35,9 @@ sim_bad_blocks = executable('sim_bad_blocks', 'sim_bad_blocks.c', 'runner.c', li
                             dependencies: [node_dep, testlib_dep], include_directories: root_inc)
 test('sim-bad-blocks', sim_bad_blocks, args: ['--seeds', '1..4'], suite: 'sim', timeout: 240)
 test('sim-bad-blocks-2', sim_bad_blocks, args: ['--seeds', '5..60', '--twice', '1'], suite: ['sim', 'full'], timeout: 600)
+sim_copies = executable('sim_copies', 'sim_copies.c', 'copies_run.c', 'runner.c', link_with: simsite,
+                        dependencies: [node_dep, testlib_dep], include_directories: root_inc)
+test('sim-copies', sim_copies, args: ['--seeds', '1..2'], suite: 'sim', timeout: 240)
 sim_cluster = executable('sim_cluster', 'sim_cluster.c', 'cluster_run.c', 'runner.c', link_with: simsite,
                          dependencies: [node_dep, testlib_dep], include_directories: root_inc)
 test('sim-cluster', sim_cluster, args: ['--seeds', '1..1'], suite: 'sim', timeout: 600, priority: 10)

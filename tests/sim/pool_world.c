@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The machines of sim_pool and sim_cluster: sites with one store each.
+ * The machines of sim_pool, sim_copies and sim_cluster: sites with one store each.
  *
- * Unlike site_world.c, it has no fixed pair and no fixed group.  Nothing restarts a site that has failed,
- * because no run gives a site a reason to fail.  A site that joins does what the daemon does: it waits for
+ * Unlike site_world.c, it has no fixed pair and no fixed group.  A site that fails ends the run,
+ * unless the run has made its store stale.  A site that joins does what the daemon does: it waits for
  * its id, keeps the newest roster across restarts, and applies each change of it.
  */
 #include "tests/sim/pool_world.h"
@@ -141,6 +141,7 @@ static int boot_member(struct pool_node *n)
 				      .member_count = n->joins ? 1 : p->member_count,
 				      .listen = n->quorum_address,
 				      .format = !n->booted,
+				      .snapshot_entries = p->snapshot_entries,
 				      .engine = n->inbox,
 				      .inbox = n->outbox,
 				      .join = n->joins,
@@ -265,6 +266,9 @@ bool pool_run(struct pool *p, uint64_t ns)
 			if (pool_conductor(n) != NULL &&
 			    roster_version(authority_roster(site_authority(n->site))) > n->applied)
 				follow_roster(n);
+			if (p->restarts_stale_sites && n->site != NULL &&
+			    site_rc(n->site) == -ERR_STALE)
+				pool_crash(n, WORLD_CRASH_KILL, SEC_NS);
 			if (n->site != NULL && site_state(n->site) == SITE_FAILED)
 				pool_fail(p, "%s has failed: %s", n->name,
 					  err_name(site_rc(n->site)));
@@ -384,8 +388,8 @@ static void configure(struct pool_node *n)
 	}
 }
 
-/* At the first site, which must be up. */
-static void change_sites(const struct pool_node *n, enum members_ask_kind kind)
+static void change_at(const struct pool_node *at, const struct pool_node *n,
+		      enum members_ask_kind kind)
 {
 	struct pool *p = n->pool;
 	struct members_ask ask = {.kind = kind, .timeout_ms = 10000};
@@ -393,10 +397,11 @@ static void change_sites(const struct pool_node *n, enum members_ask_kind kind)
 
 	snprintf(ask.name, sizeof(ask.name), "%s", n->name);
 	snprintf(ask.zone, sizeof(ask.zone), "%s", n->zone);
-	snprintf(ask.address, sizeof(ask.address), "%s", n->replication);
+	snprintf(ask.address, sizeof(ask.address), "%s",
+		 kind == MEMBERS_REPLACE ? "" : n->replication);
 	snprintf(ask.quorum_address, sizeof(ask.quorum_address), "%s", n->quorum_address);
 	for (uint64_t end = p->w->now + JOIN_NS; p->w->now < end && pool_run(p, SLICE_NS);) {
-		struct authority *a = site_authority(p->nodes[0].site);
+		struct authority *a = site_authority(at->site);
 		uint64_t ticket;
 
 		if (a == NULL || authority_members(a, &ask, &ticket) < 0)
@@ -408,6 +413,17 @@ static void change_sites(const struct pool_node *n, enum members_ask_kind kind)
 			return;
 	}
 	pool_fail(p, "cannot change site %s: %s", n->name, answer.text);
+}
+
+/* At the first site, which must be up. */
+static void change_sites(const struct pool_node *n, enum members_ask_kind kind)
+{
+	change_at(n->pool->nodes, n, kind);
+}
+
+void pool_readmit(const struct pool_node *n, const struct pool_node *at)
+{
+	change_at(at, n, MEMBERS_REPLACE);
 }
 
 static void await_roster(struct pool *p)

@@ -58,6 +58,8 @@ struct pool {
 	struct pool_node nodes[POOL_NODES_MAX];
 	struct member_peer members[POOL_FIXED_MAX + 1];
 	uint32_t member_count;
+	uint32_t snapshot_entries; /* between compactions of the quorum's log; 0: the default */
+	bool restarts_stale_sites; /* as systemd does; otherwise a stale store fails the run */
 	struct conductor_request request;
 	struct op op;
 	bool failed;
@@ -69,6 +71,8 @@ void pool_open(struct pool *p, uint64_t seed, const struct pool_spec *spec);
 struct pool_node *pool_site(struct pool *p, uint32_t id);
 /* Remove a site for good.  A new machine with a new name and id takes its place among the nodes. */
 void pool_replace(struct pool_node *n, const char *name);
+/* `quorum replace` at another site, for a voter that has lost its state. */
+void pool_readmit(const struct pool_node *n, const struct pool_node *at);
 void pool_close(struct pool *p);
 PRINTF_LIKE(2, 3) void pool_fail(struct pool *p, const char *format, ...);
 PRINTF_LIKE(2, 3) void pool_say(struct pool *p, const char *format, ...); /* with TS_TEST_LOG */

@@ -13,14 +13,15 @@ from fleet import PATIENCE_S, Client, Fleet
 from cluster import wait_for
 from scenes import expect
 
+from .pool_data import PoolData
+
 GROUPS, WRITERS = 12, 4
 
 
-class PoolRun:
+class PoolRun(PoolData):
     def __init__(self, fleet, seed):
-        self.fleet, self.rng, self.numbers = fleet, random.Random(f"pool {seed}"), itertools.count(4)
-        self.groups = [f"g{i}" for i in range(GROUPS)]
-        self.snapshots = collections.defaultdict(set)
+        groups = [f"g{i}" for i in range(GROUPS)]
+        super().__init__(fleet, random.Random(f"pool {seed}"), itertools.count(4), groups, quiet=groups[WRITERS:])
 
     def site(self):
         return self.rng.choice(self.fleet.running())
@@ -39,10 +40,18 @@ class PoolRun:
         time.sleep(self.rng.uniform(0, 12))
         process.send_signal(signal.SIGCONT)
 
-    def snapshot(self):
-        group, name = self.rng.choice(self.groups), f"s{next(self.numbers)}"
-        self.fleet.at_primary(group, "snapshot", "create", group, "--name", name)
-        self.snapshots[group].add(name)
+    def missed_deletions(self):
+        """The site returns after both replicas that saw the deletions were replaced."""
+        group = self.rng.choice(self.quiet)
+        for _ in range(4):
+            self.take_snapshot(group)
+        site = self.rng.choice(self.sites_of(group))
+        self.fleet.kill(site)
+        self.fleet.settled()
+        self.delete_snapshots()
+        for _ in range(2):
+            self.move_primary(group)
+        self.fleet.start(site)
 
     def start_move(self):
         group = self.rng.choice(self.groups[:WRITERS])
@@ -93,19 +102,19 @@ class PoolRun:
         self.add_beside(site)
 
     def audit(self):
-        """Both copies have all snapshots, and no other site keeps a replica."""
-        for group, g in self.fleet.placement().items():
-            for site in (g["primary"], g["peer"]):
-                wait_for(f"{site} has the snapshots of {group}", PATIENCE_S, lambda site=site, group=group: {
-                    s["name"] for s in self.fleet.ctl(site, "snapshot", "list", group)["snapshots"]
-                } >= self.snapshots[group])
+        """Both copies have the model's bytes, and no other site keeps a replica."""
+        for group in self.groups:
+            self.take_snapshot(group)  # each site makes it from its own replica
+            self.check(group)
         for site in self.fleet.running():
             wait_for(f"{site} has deleted its replaced replicas", PATIENCE_S, lambda site=site: {
                 g["name"] for g in self.fleet.ctl(site, "status")["groups"]} == set(self.fleet.groups_at(site)))
 
 
 OPERATIONS = (PoolRun.kill, PoolRun.freeze, PoolRun.snapshot, PoolRun.snapshot, PoolRun.move, PoolRun.crash_during_move,
-              PoolRun.cancel_move, PoolRun.maintenance, PoolRun.rebalance, PoolRun.replace, PoolRun.destroy)
+              PoolRun.cancel_move, PoolRun.maintenance, PoolRun.rebalance, PoolRun.replace, PoolRun.destroy,
+              PoolRun.delete_snapshots, PoolRun.missed_deletions, PoolRun.recover_a_time, PoolRun.bad_block,
+              PoolRun.lost_write, PoolRun.restore_machine)
 
 
 def run_pool_seed(build, seed, steps):
@@ -113,9 +122,11 @@ def run_pool_seed(build, seed, steps):
     with Fleet(build, etcd=seed % 2 == 1, size="192MiB") as fleet, open(fleet.dir / "log", "w", buffering=1) as log:
         run = PoolRun(fleet, seed)
         fleet.create(run.groups, "--rebuild-after", "3s")
+        run.fill()
         clients = [Client(fleet, group).write(rate=50) for group in run.groups[:WRITERS]]
+        once_each = run.rng.sample(OPERATIONS, len(OPERATIONS))
         for _ in range(steps):
-            operation = run.rng.choice(OPERATIONS)
+            operation = once_each.pop() if once_each else run.rng.choice(OPERATIONS)
             print(time.strftime("%FT%T", time.gmtime()), operation.__name__, file=log)
             operation(run)
             counts[operation.__name__] += 1
@@ -126,4 +137,4 @@ def run_pool_seed(build, seed, steps):
         for client in clients:
             client.finish()
         run.audit()
-    return counts
+    return counts + run.counts
