@@ -105,14 +105,27 @@ static void note(struct writer *w, enum entry_kind kind, const struct slot *s)
 	}
 }
 
+/* With this behind it, a head does not affect the CRC32C of its block. */
+static uint32_t head_crc(const uint64_t head[2])
+{
+	uint32_t crc = 0;
+
+	for (uint32_t bit = 0; bit < 128; bit++)
+		crc = crc >> 1 ^ ((crc ^ head[bit / 64] >> bit % 64) & 1 ? 0x82f63b78u : 0);
+	return crc;
+}
+
 static void fill(uint8_t *data, uint64_t number, uint64_t off, uint32_t bytes)
 {
 	for (uint32_t i = 0; i < bytes; i += SECTOR) {
 		uint64_t head[2] = {number, (off + i) / SECTOR};
+		bool keeps_crc = head[1] / 8 % 4 == 0;
 
 		memcpy(data + i, head, sizeof(head));
-		memset(data + i + sizeof(head), (int)(number * 31 + i / SECTOR) & 0xff,
+		memset(data + i + sizeof(head), (int)((keeps_crc ? 0 : number * 31) + head[1]) & 0xff,
 		       SECTOR - sizeof(head));
+		if (keeps_crc)
+			memcpy(data + i + sizeof(head), &(uint32_t){head_crc(head)}, 4);
 	}
 }
 
@@ -431,11 +444,7 @@ static int check_sectors(const struct history *hist, struct nbd_handle *h)
 				why = "content that nobody wrote";
 			} else {
 				x = &hist->writes[head[0]];
-				fill(want, head[0], x->off, SECTOR);
 				fill(want, head[0], off + i, SECTOR);
-				memset(want + 16,
-				       (int)(head[0] * 31 + (off + i - x->off) / SECTOR) & 0xff,
-				       SECTOR - 16);
 				if (off + i < x->off || off + i >= x->off + x->bytes ||
 				    memcmp(want, data + i, SECTOR) != 0)
 					why = "content of another place, or torn";

@@ -15,12 +15,19 @@ _POLYNOMIAL = 0x105ec76f1  # of CRC32C, least significant bit first
 _TERMS = [bit for bit in range(33) if _POLYNOMIAL >> bit & 1]
 
 
+def _shift_out_byte(crc):
+    for _ in range(8):
+        crc = (crc ^ _POLYNOMIAL * (crc & 1)) >> 1
+    return crc
+
+
+_TABLE = [_shift_out_byte(byte) for byte in range(256)]
+
+
 def crc32c(data):
     crc = 0xffffffff
     for byte in data:
-        crc ^= byte
-        for _ in range(8):
-            crc = (crc ^ _POLYNOMIAL * (crc & 1)) >> 1
+        crc = _TABLE[crc & 255 ^ byte] ^ crc >> 8
     return crc ^ 0xffffffff
 
 

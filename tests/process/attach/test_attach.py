@@ -12,6 +12,7 @@ import subprocess
 
 from cluster import BUILD, Cluster, die_with_parent, wait_for
 from scenes import SOME, Writes, play
+from volume_data import volume_data
 
 
 class Attached(Writes):
@@ -117,7 +118,7 @@ class Attached(Writes):
         self.expect("the size is told", json.loads(said)["exports"][0]["export-size"] == 64 << 20, said)
         image, back = os.path.join(self.c.dir, "image"), os.path.join(self.c.dir, "back")
         with open(image, "wb") as f:
-            f.write(os.urandom(3 << 20))
+            f.write(volume_data(3 << 20))
             f.truncate(64 << 20)
         self.c.sh(["nbdcopy", "--flush", image, self.uri()], timeout=120)
         self.c.sh(["nbdcopy", self.uri(), back], timeout=120)

@@ -18,6 +18,7 @@ from cluster import wait_for
 from marks import needs_root
 from protection import Protected
 from scenes import expect
+from volume_data import volume_data
 
 rng = random.Random(4)
 
@@ -153,12 +154,12 @@ def test_prune_frees_space_in_a_full_directory():
         with Protected(alone=True, size="256MiB") as c, mount_point(c.repo):
             run("mount", "-t", "tmpfs", "-o", "size=64m", "full", c.repo)
             c.create_local("24MiB")
-            c.write("east", rng.randbytes(24 * MIB))
+            c.write("east", volume_data(24 * MIB, rng))
             c.add_target("east")
             for name in "abcd":
                 scatter(c, 1200)
                 if name == "d" and not has_reserve:
-                    c.write("east", rng.randbytes(4 * MIB))
+                    c.write("east", volume_data(4 * MIB, rng))
                 c.back_up(name)
             content = c.content("east")
             if not has_reserve:  # as in a repository of an earlier version

@@ -24,6 +24,7 @@ from cluster import Failed, wait_for  # noqa: E402
 from protection import Protected, SteppedClock  # noqa: E402
 from s3_mock import MockS3  # noqa: E402
 from scenes import count, expect, play  # noqa: E402
+from volume_data import volume_data  # noqa: E402
 
 HOUR, DAY = 3600, 86400
 PERIODS = {"daily": "%F", "weekly": "%G-%V", "monthly": "%Y-%m"}
@@ -90,7 +91,7 @@ class Run:
 
     def run_policy(self, p):
         size = self.rng.choice((4096, 65536, MIB))
-        self.c.write(self.primary, self.rng.randbytes(size), self.rng.randrange(7 * 256) * 4096)
+        self.c.write(self.primary, volume_data(size, self.rng), self.rng.randrange(7 * 256) * 4096)
         name = self.ctl("policy", "run", "pg", p.name)["snapshot"]
         taken = self.c.snapshots(self.primary)[name]
         point = Point(taken["uuid"], datetime.datetime.fromisoformat(taken["time"][:19]), self.c.content(self.primary))
@@ -186,7 +187,7 @@ class Run:
         p = self.pick()
         self.c.kill(self.standby)
         self.c.wait_state(self.primary, "degraded")
-        self.c.write(self.primary, self.rng.randbytes(4 * MIB))
+        self.c.write(self.primary, volume_data(4 * MIB, self.rng))
         common = list(p.snapshots)
         self.run_policy(p)
         self.settle()

@@ -9,6 +9,7 @@ import pytest
 
 from cluster import BUILD, Cluster, wait_for
 from scenes import Checks, play
+from volume_data import volume_data
 
 MIB = 1 << 20
 SIZE = 32 * MIB
@@ -27,7 +28,7 @@ class Test(Checks):
     def carried(self):
         """A full archive and two that go on from it; one through a pipe."""
         with open(self.path("image"), "wb") as f:
-            f.write(os.urandom(SIZE // 2))
+            f.write(volume_data(SIZE // 2))
             f.truncate(SIZE)
         self.fill("east", self.path("image"))
         self.ctl("east", "snapshot", "create", "pg", "--name", "one")

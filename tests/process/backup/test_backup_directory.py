@@ -12,6 +12,7 @@ from cases import MIB
 from cluster import wait_for
 from protection import Protected
 from scenes import expect
+from volume_data import volume_data
 
 rng = random.Random(1)
 
@@ -20,7 +21,7 @@ rng = random.Random(1)
 def sites(mib=8):
     with Protected(alone=True, size="256MiB") as c:
         c.create_local(f"{mib}MiB")
-        c.write("east", rng.randbytes(mib * MIB))
+        c.write("east", volume_data(mib * MIB, rng))
         c.add_target("east")
         c.add_target("west")
         yield c
@@ -37,7 +38,7 @@ def stored(c):
 def scatter(c, count):
     with c.volume("east") as v:
         for block in rng.sample(range(v.get_size() // 4096), count):
-            v.pwrite(rng.randbytes(4096), block * 4096)
+            v.pwrite(volume_data(4096, rng), block * 4096)
 
 
 def test_every_point_restores_before_and_after_pruning():
@@ -54,7 +55,7 @@ def test_every_point_restores_before_and_after_pruning():
         c.ctl("east", "volume", "resize", "pg/db", "--size", "12MiB")
         c.ctl("east", "volume", "create", "pg/huge", "--size", "100TiB")
         for offset in ((1 << 38) - 8192, (100 << 40) - 16384):
-            c.write("east", rng.randbytes(16384), offset, "pg/huge")
+            c.write("east", volume_data(16384, rng), offset, "pg/huge")
         scatter(c, 500)
         point("grown")
         c.ctl("east", "rollback", "pg@first")
@@ -228,7 +229,7 @@ def test_a_backup_ends_under_load_and_a_restore_reports_a_full_store():
         c.create_local("80MiB")
         c.add_target("east")
         c.add_target("west")
-        c.write("east", rng.randbytes(2 * MIB))
+        c.write("east", volume_data(2 * MIB, rng))
         with c.volume("east") as v, c.spawn("east", "backup", "create", "pg") as backup:
             wait_for("the backup ends", 60, lambda: all(v.pread(4096, 0) for _ in range(50)) and backup.poll() == 0)
         small, content = c.backups("east")[0], c.content("east")

@@ -11,6 +11,7 @@ from cluster import wait_for
 from protection import Protected
 from s3_server import FaultProxy
 from scenes import expect
+from volume_data import volume_data
 
 
 def test_transient_faults_are_retried(minio):
@@ -20,7 +21,7 @@ def test_transient_faults_are_retried(minio):
         for site in c.sites:
             c.add_target(site, *minio.target("faulty/some/prefix", proxy.endpoint))
         for name in "ab":
-            c.write("east", os.urandom(20 * MIB if name == "a" else MIB))
+            c.write("east", volume_data(20 * MIB if name == "a" else MIB))
             c.back_up(name)
         c.ctl("east", "backup", "prune", "pg", "--keep", "1", "--compact")
         c.expect_restore("pg", c.content("east"))
@@ -33,10 +34,10 @@ def test_locked_backups_survive_deletion_and_overwriting(minio):
     minio.create_bucket("locked", locking=True)
     with Protected(alone=True) as c:
         c.create_local()
-        c.write("east", os.urandom(6 * MIB))
+        c.write("east", volume_data(6 * MIB))
         for name, lock in ("unlocked", []), ("short", ["--lock", "1h"]), ("long", ["--lock", "30d"]):
             c.add_target("east", *minio.target("locked"), *lock)
-            c.write("east", os.urandom(8192))
+            c.write("east", volume_data(8192))
             last = c.back_up(name)["backup"]
         for path, _ in minio.versions("locked"):
             until = minio.request("HEAD", path)[0].getheader("x-amz-object-lock-retain-until-date", "")
@@ -64,7 +65,7 @@ def test_prune_renews_retained_locks_and_deletes_expired_versions(minio):
         c.create_local()
         c.add_target("east", *minio.target("expiring"))
         for name in "ab":
-            c.write("east", os.urandom(MIB))
+            c.write("east", volume_data(MIB))
             c.back_up(name)
         c.add_target("east", *minio.target("expiring"), "--lock", "5s")
         c.ctl("east", "backup", "prune", "pg", "--keep", "2")
@@ -82,7 +83,7 @@ def test_listings_continue_past_1000_keys(minio):
         c.create_local("300TiB")
         with c.volume("east") as v:
             for zone in range(1050):  # each 256 GiB of a volume has its own packs
-                v.pwrite(os.urandom(4096), zone << 38)
+                v.pwrite(volume_data(4096), zone << 38)
         c.add_target("east", *minio.target("many"))
         c.back_up("a")
         expect("all packs of the base are found", c.back_up("b")["backup"]["incremental"])

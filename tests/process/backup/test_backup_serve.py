@@ -19,6 +19,7 @@ from cases import MIB
 from cluster import wait_for
 from protection import Protected
 from scenes import expect
+from volume_data import volume_data
 
 FIXTURE = Path(__file__).resolve().parents[2] / "images/backup-v1"
 rng = random.Random(2)
@@ -61,7 +62,7 @@ def test_every_point_is_served_without_a_daemon():
         c.ctl("east", "volume", "resize", "pg/db", "--size", "32MiB")
         c.ctl("east", "volume", "create", "pg/huge", "--size", "100TiB")
         for offset in ((1 << 38) - 8192, (100 << 40) - 16384):
-            c.write("east", rng.randbytes(16384), offset, "pg/huge")
+            c.write("east", volume_data(16384, rng), offset, "pg/huge")
         scatter(c, 1500)
         point("grown")
         c.ctl("east", "rollback", "pg@first")
@@ -178,7 +179,7 @@ def test_backups_of_the_previous_format_are_restored_served_and_continued():
             expect_served(c, f"pg@{name}", content)
             c.expect_restore(f"pg@{name}", content)
         c.ctl("west", "backup", "restore", "pg")
-        c.write("west", rng.randbytes(MIB), 3 * MIB)
+        c.write("west", volume_data(MIB, rng), 3 * MIB)
         expect("the chain continues", c.back_up("new", "west")["backup"]["incremental"])
         expect_served(c, "pg@new", c.content("west"))
         c.ctl("west", "backup", "key", "change", "--new-key-file", str(c.root / "new"), "--generate-key")
@@ -261,11 +262,11 @@ def test_one_volume_rolls_back_while_the_others_stay_in_use():
         c.ctl("east", "volume", "create", "pg/log", "--size", "1MiB")
         c.ctl("east", "volume", "set", "pg/db", "--iops", "5000", "--reserve", "on")
         c.ctl("east", "label", "set", "pg/db", "tier=gold")
-        c.write("east", rng.randbytes(MIB))
+        c.write("east", volume_data(MIB, rng))
         c.snapshot("east", "monday")
         monday = c.content("east")
         c.ctl("east", "volume", "resize", "pg/db", "--size", "6MiB")
-        c.write("east", rng.randbytes(MIB), 5 * MIB)
+        c.write("east", volume_data(MIB, rng), 5 * MIB)
         today = c.content("east")
         c.refuses("east", "does not exist", "rollback", "pg/db@friday")
         c.refuses("east", "does not have", "rollback", "pg/other@monday")
@@ -297,7 +298,7 @@ def test_one_volume_rolls_back_while_the_others_stay_in_use():
 def test_a_snapshot_is_attached_from_any_site():
     with Protected() as c:
         c.create("4MiB")
-        c.write("east", rng.randbytes(MIB))
+        c.write("east", volume_data(MIB, rng))
         c.snapshot("east", "stop")
         content = c.content("east")
         c.write("east", bytes(MIB))

@@ -17,6 +17,7 @@ from protection import Protected
 from s3_mock import MockS3
 from s3_server import Minio, Rclone, SeaweedFS, backported_libcurl
 from scenes import expect
+from volume_data import volume_data
 
 NOBODY = 65534
 SSE = "server-side-encryption"
@@ -28,7 +29,7 @@ def add(c, *arguments):
 
 def round_trip(c, count=3):
     for n in range(count):
-        c.write("east", os.urandom(5 * MIB if n == 0 else 8192))
+        c.write("east", volume_data(5 * MIB if n == 0 else 8192))
         c.back_up(f"s{n}")
     c.ctl("east", "backup", "prune", "pg", "--keep", "2", "--compact")
     expect("the newest remain", c.backups("east") == [f"s{count - 2}", f"s{count - 1}"])
@@ -104,7 +105,7 @@ def test_a_restore_survives_the_renewal_of_its_credentials():
         c.create_local()
         file, issued, program = c.root / "s3", c.root / "issued", c.root / "program"
         c.add_target("east", *s3.target(file))
-        c.write("east", os.urandom(8 * MIB))
+        c.write("east", volume_data(8 * MIB))
         c.back_up("a")
         s3.secrets.update(second="2", third="3", fourth="4")
         steps = [lambda: file.write_text(""), lambda: s3.expired.add("tester"), file.unlink,
@@ -203,7 +204,7 @@ def test_seaweedfs_keeps_and_locks_backups():
                 server.create_bucket(bucket, locking=bool(lock))
                 c.add_target("east", *server.target(bucket), *lock)
                 if lock:
-                    c.write("east", os.urandom(5 * MIB))
+                    c.write("east", volume_data(5 * MIB))
                     c.back_up("a")
                     server.delete_everything(bucket)
                     c.expect_restore("pg", c.content("east"), "east")

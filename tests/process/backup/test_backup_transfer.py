@@ -3,7 +3,6 @@
 """What backups, reads and resumed restores cost in requests and bytes, counted in front of a real MinIO server."""
 import contextlib
 import hashlib
-import os
 import random
 import signal
 import subprocess
@@ -15,6 +14,7 @@ from cases import MIB
 from cluster import wait_for
 from protection import Protected
 from scenes import expect
+from volume_data import volume_data
 
 rng = random.Random(3)
 
@@ -25,7 +25,7 @@ def sites(minio, bucket, mib, *options):
     with Protected(alone=True, size="512MiB") as c, Meter(minio) as meter:
         c.create_local(f"{mib}MiB")
         for offset in range(0, mib * MIB, 2 * MIB):
-            c.write("east", os.urandom(2 * MIB), offset)
+            c.write("east", volume_data(2 * MIB), offset)
         for site in c.sites:
             c.add_target(site, *minio.target(bucket, meter.endpoint), *options)
         c.location = "--location", *minio.target(bucket, meter.endpoint), "--key-file", c.key
@@ -35,7 +35,7 @@ def sites(minio, bucket, mib, *options):
 def scatter(c, count):
     with c.volume("east") as v:
         for block in rng.sample(range(v.get_size() // 4096), count):
-            v.pwrite(os.urandom(4096), block * 4096)
+            v.pwrite(volume_data(4096), block * 4096)
 
 
 @pytest.mark.full

@@ -12,6 +12,7 @@ from cases import MIB
 from cluster import wait_for
 from protection import Protected
 from scenes import expect
+from volume_data import volume_data
 
 SIZE = 16 * MIB
 FORCE = ("--to", "south", "--without-quorum", "--accept-loss", "unknown", "--fenced", "east")
@@ -36,7 +37,7 @@ def wait_drained(c, primary):
 def set_up(c, *mode):
     c.create_local(str(SIZE))
     c.ctl("east", "group", "set", "pg", "--async", "south", *mode)
-    c.write("east", rng.randbytes(SIZE))
+    c.write("east", volume_data(SIZE, rng))
     c.ctl("east", "volume", "create", "pg/held", "--size", "1MiB")
     c.ctl("east", "volume", "set", "pg/held", "--iops", "500")
     c.ctl("east", "holder", "set", "pg/held", "node1")
@@ -76,7 +77,7 @@ def test_backup_seeds_a_reinstalled_primary():
         with Protected(south="pair") as c:
             set_up(c, *mode)
             c.back_up("monday")
-            c.write("east", rng.randbytes(MIB), 3 * MIB)
+            c.write("east", volume_data(MIB, rng), 3 * MIB)
             wait_drained(c, "east")
             reinstall_east(c)
             wait_for("explain offers the seed", 30,

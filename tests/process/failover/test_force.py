@@ -11,6 +11,7 @@ import pytest
 
 from cluster import BUILD, Cluster, wait_for
 from scenes import Checks
+from volume_data import volume_data
 
 SIZE = 16 << 20
 NOTES, NOTES_BYTES = 256 << 10, 512 << 10
@@ -20,7 +21,7 @@ class Test(Checks):
     def image(self):
         name = self.new_file()
         with open(name, "wb") as f:
-            f.write(os.urandom(SIZE))
+            f.write(volume_data(SIZE))
         return name
 
     def stated(self):

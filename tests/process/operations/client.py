@@ -6,6 +6,7 @@ import socket
 import struct
 
 from cluster import Failed
+from volume_data import crc32c
 
 BLOCK = 4096
 READ, WRITE, FLUSH, TRIM, WRITE_ZEROES = 0, 1, 3, 4, 6
@@ -21,6 +22,8 @@ class Disconnected(Exception):
 
 
 def block_of(tag):
+    if tag % 4 == 1:  # each copy of the tag is followed by its CRC32C, so all these blocks have the same CRC32C
+        return struct.pack("<QQ", tag, crc32c(struct.pack("<Q", tag))) * (BLOCK // 16)
     return struct.pack("<Q", tag) * (BLOCK // 8)
 
 

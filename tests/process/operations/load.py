@@ -17,6 +17,7 @@ from .model import copy_of, expect_equal
 
 TAGS = itertools.count(1)
 PIECE_BLOCKS = 256  # the server admits the part of a write in each MiB separately
+COMMON_TAGS = {30: 0, 62: 1 << 62}  # some blocks are zeroes, and some repeat
 SHAPES = ((1, 4), (1, 32), (3, 16), (16, 8), (256, 2))  # blocks per request, requests per batch
 
 
@@ -103,7 +104,7 @@ class Load:
         keys, written, partial = {}, [], False
         for first in rng.sample(starts, min(depth, len(starts))):
             command = rng.choices((WRITE, TRIM, WRITE_ZEROES), (30, 1, 1))[0]
-            tags = list(itertools.islice(TAGS, count)) if command == WRITE else []
+            tags = [COMMON_TAGS.get(tag % 64, tag) for tag in itertools.islice(TAGS, count)] if command == WRITE else []
             keys[first] = [(volume, block) for block in range(first, first + count)]
             self.unanswered.update(zip(keys[first], tags or itertools.repeat(0)))
             flags = FUA if rng.random() < 0.1 else NO_HOLE if command == WRITE_ZEROES and rng.random() < 0.5 else 0

@@ -9,6 +9,7 @@ import pytest
 
 from cluster import BACK_SOON, BUILD, Cluster, die_with_parent, wait_for
 from scenes import Checks
+from volume_data import volume_data
 
 
 class Views(Checks):
@@ -31,7 +32,7 @@ class Views(Checks):
 
     def snapshot(self, group):
         with open(self.path("image"), "wb") as f:
-            f.write(os.urandom(4 << 20))
+            f.write(volume_data(4 << 20))
         self.fill("east", self.path("image"), f"{group}/db")
         self.ctl("east", "snapshot", "create", group, "--name", "s")
         wait_for("west has the snapshot", 60, lambda: "s" in self.c.snapshots("west", group))

@@ -7,6 +7,7 @@ import pytest
 from cases import MIB, Sites
 from cluster import wait_for
 from scenes import expect
+from volume_data import volume_data
 
 IMAGE_MIB = 32
 
@@ -21,7 +22,7 @@ class Pair(Sites):
     def write(self, volume, offset, size):
         source = self.path("east", "data")
         with open(source, "wb") as file:
-            file.write(self.random.randbytes(size))
+            file.write(volume_data(size, self.random))
         self.do_io("east", f"write -s {source} {offset} {size}", volume=volume)
 
     def create_image(self):

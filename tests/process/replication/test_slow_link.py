@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """A copy to an asynchronous site makes progress over a link that pauses or breaks, and across restarts."""
 import contextlib
-import os
 import socket
 import threading
 import time
@@ -11,6 +10,7 @@ import pytest
 from cases import MIB, Sites
 from cluster import wait_for
 from scenes import expect
+from volume_data import volume_data
 
 DATA_MIB = 32
 RATE = 8 * MIB  # bytes per second
@@ -70,7 +70,7 @@ class Distant(Sites):
 
     def write_data(self):
         with open(self.path("east", "data"), "wb") as file:
-            file.write(os.urandom(DATA_MIB * MIB))
+            file.write(volume_data(DATA_MIB * MIB))
         self.do_io("east", f"write -s {self.path('east', 'data')} 0 {DATA_MIB}M")
 
     def prepare(self, snapshot=False):

@@ -10,6 +10,7 @@ from cases import MIB
 from cluster import wait_for
 from protection import Protected, is_running
 from scenes import expect
+from volume_data import volume_data
 
 ON_REQUEST = ("--every", "366d")
 
@@ -32,7 +33,7 @@ def test_a_policy_and_its_backups_continue_after_a_failover():
     with Protected() as c:
         c.create("8MiB")
         c.in_sync()
-        c.write("east", os.urandom(MIB))
+        c.write("east", volume_data(MIB))
         expect("no agent runs without work", c.agent("east") is None)
         c.add_target("east")
         c.ctl("east", "policy", "set", "pg", "p", "--every", "1s", "--keep", "500", "--backup", "t")
@@ -44,7 +45,7 @@ def test_a_policy_and_its_backups_continue_after_a_failover():
         c.kill("east")
         wait_for("the agent ends with its daemon", 60, lambda: not is_running(agent))
         c.wait_serving("west")
-        c.write("west", os.urandom(8192))
+        c.write("west", volume_data(8192))
         count = len(own(c, "west"))
         wait_for("west continues", 60, lambda: len(c.backups("west")) > count)
         backups = c.ctl("west", "backup", "list")["backups"]

@@ -12,6 +12,7 @@ from cluster import wait_for
 from protection import Protected, SteppedClock
 from s3_mock import MockS3
 from scenes import expect
+from volume_data import volume_data
 
 DAY = 86400
 POLICY = ("policy", "set", "pg", "p", "--every", "366d")
@@ -26,7 +27,7 @@ def own(c, site="east"):
 
 
 def run_and_back_up(c, site="east"):
-    c.write(site, os.urandom(8192))
+    c.write(site, volume_data(8192))
     name = run(c, site)
     wait_for(f"{name} is backed up", 60, lambda: name in c.backups(site))
     return name
@@ -61,7 +62,7 @@ def test_retention_follows_a_forced_failover_and_the_failback():
         run_and_back_up(c)
         c.kill("west")
         c.wait_state("east", "degraded")
-        c.write("east", os.urandom(4 * MIB))
+        c.write("east", volume_data(4 * MIB))
         discarded = [run_and_back_up(c) for _ in range(2)]
         wait_for("the prune", 60, lambda: c.backups("east") == discarded and not os.listdir(c.repo / "leases/pg"))
         c.force_failover("east", "west")
@@ -88,7 +89,7 @@ def test_retention_follows_the_promotion_of_an_asynchronous_replica():
         first = run_and_back_up(c)
         wait_for("south has it", 60, lambda: first in own(c, "south"))
         c.kill("south")
-        c.write("east", os.urandom(4 * MIB))
+        c.write("east", volume_data(4 * MIB))
         run_and_back_up(c)
         c.ctl("east", "backup", "create", "pg")
         c.kill("east")
@@ -100,7 +101,7 @@ def test_retention_follows_the_promotion_of_an_asynchronous_replica():
         c.start("east")
         wait_for("the failback", 60, lambda: c.run("south", "switchover", "pg", "--to", "east")[0] == 0)
         c.wait_serving("east")
-        c.write("east", os.urandom(8192))
+        c.write("east", volume_data(8192))
         c.ctl("east", "backup", "create", "pg")
         c.expect_restore("pg", c.content("east"), "east")
         names = [run_and_back_up(c) for _ in range(2)]
@@ -114,13 +115,13 @@ def test_a_backup_from_the_future_does_not_stay_the_newest():
         c.add_target("east")
         for name, offset in ("first", 0), ("future", 3650 * DAY), ("third", 0), ("past", -3650 * DAY), ("last", 0):
             clock.set(offset)
-            c.write("east", os.urandom(8192))
+            c.write("east", volume_data(8192))
             c.back_up(name)
             c.ctl("east", "snapshot", "delete", f"pg@{name}")
             clock.set(0)
             expect(f"{name} is the newest", c.backups("east")[-1] == name, c.backups("east"))
         c.snapshot("east", "older")
-        c.write("east", os.urandom(8192))
+        c.write("east", volume_data(8192))
         c.back_up("newer")
         c.ctl("east", "backup", "create", "pg@older")
         c.ctl("east", "backup", "prune", "pg", "--keep", "1")
@@ -133,7 +134,7 @@ def test_a_killed_backup_that_nobody_has_reaped_does_not_block_prune():
         c.create_local()
         c.add_target("east")
         c.back_up("a")
-        c.write("east", os.urandom(4 * MIB))
+        c.write("east", volume_data(4 * MIB))
         with c.spawn("east", "backup", "create", "pg", "--bandwidth", "32KiB/s") as backup:
             wait_for("its lease", 60, lambda: list(c.repo.glob("leases/pg/write-*")))
             backup.kill()
@@ -210,7 +211,7 @@ def test_waiting_snapshots_give_way_to_clients(outage="gone"):
         s3.before_request = lambda method, key: key.startswith("data/") and s3.awake.clear()
         names = []
         for _ in range(10):
-            c.write("east", os.urandom(24 * MIB))
+            c.write("east", volume_data(24 * MIB))
             names.append(run(c))
         expect("the policy's own stay", own(c) >= set(names[-3:]), own(c))
         expect("the loss is reported", "the store is filling up" in str(c.ctl("east", "events")))
@@ -273,7 +274,7 @@ def test_a_hung_target_stops_only_its_own_backups():
 def test_a_hung_target_and_a_late_backup_are_reported():
     with Protected(alone=True) as c, MockS3() as s3:
         c.create_local()
-        c.write("east", os.urandom(8 * MIB))
+        c.write("east", volume_data(8 * MIB))
         c.add_target("east", *s3.target(c.root / "s3"), "--bandwidth", "256KiB/s")
         c.ctl("east", "policy", "set", "pg", "p", "--every", "2s", "--keep", "1", "--backup", "t")
         c.wait_task("east", "backup", "failing", "cannot end before the next run is due")

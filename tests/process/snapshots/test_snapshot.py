@@ -10,6 +10,7 @@ import pytest
 
 from cluster import BUILD, SITES, Cluster, wait_for
 from scenes import Checks, Writer, Writes, expect_timing, play
+from volume_data import volume_data
 
 MIB = 1 << 20
 SIZE = 16 * MIB
@@ -25,10 +26,10 @@ class Test(Checks):
     def image(self, name):
         """A file of random bytes, with a hole, that a volume can be filled with."""
         with open(self.path(name), "wb") as f:
-            f.write(os.urandom(SIZE // 2))
+            f.write(volume_data(SIZE // 2))
             f.truncate(SIZE)
             f.seek(SIZE - MIB)
-            f.write(os.urandom(MIB))
+            f.write(volume_data(MIB))
         return self.path(name)
 
     def at_both(self, volume, image):

@@ -5,6 +5,7 @@ import subprocess
 import pytest
 
 from cluster import die_with_parent, wait_for
+from marks import full
 from releases import RELEASES, release_build
 from volume_data import BLOCK, offsets_in_store, read_blocks, replace_in_store, self_checksummed, volume_data, write_blocks
 
@@ -40,7 +41,7 @@ def is_refused(c, site, group="pg"):
     return any(p["site"] == site and "older version" in (p.get("reason") or "") for p in c.group("east", group)["peers"])
 
 
-@pytest.mark.parametrize("release", [r if r == OLD else pytest.param(r, marks=pytest.mark.full) for r in RELEASES])
+@pytest.mark.parametrize("release", [r if r == OLD else full(r) for r in RELEASES])
 def test_a_rolling_upgrade_switches_after_the_last_site(cluster, release):
     c = cluster(stores=1, size="128MiB", versions={"east": release, "west": release})
     c.create("8MiB")
@@ -145,7 +146,7 @@ def test_an_old_peer_that_lags_does_not_repair(cluster):
 def test_incremental_backups_and_archives_continue(cluster, tmp_path):
     c, other = (cluster(sites=("east",), size="128MiB", versions={"east": OLD}) for _ in range(2))
     old_cli = [c.bin_of("east", "twinshore"), "--admin", c.path("east", "admin")]
-    repository, full, delta = tmp_path / "repository", str(tmp_path / "full"), str(tmp_path / "delta")
+    repository, whole, delta = tmp_path / "repository", str(tmp_path / "full"), str(tmp_path / "delta")
 
     def stored_bytes():
         return sum(path.stat().st_size for path in repository.glob("data/*/*/*"))
@@ -155,7 +156,7 @@ def test_incremental_backups_and_archives_continue(cluster, tmp_path):
     c.snapshot("east", "a")
     c.sh([*old_cli, "backup", "target", "add", "t", str(repository), "--key-file", str(tmp_path / "key"), "--generate-key"])
     c.sh([*old_cli, "backup", "create", "pg@a"])
-    c.ctl("east", "snapshot", "export", "pg@a", full)
+    c.ctl("east", "snapshot", "export", "pg@a", whole)
     before = stored_bytes()
     c.upgrade("east")
     c.wait_serving("east")
@@ -171,7 +172,7 @@ def test_incremental_backups_and_archives_continue(cluster, tmp_path):
     assert read_blocks(c, "east", 0, COUNT, "restored/db") == image
 
     c.ctl("east", "snapshot", "export", "pg@b", delta, "--since", "a")
-    other.ctl("east", "snapshot", "import", full)
+    other.ctl("east", "snapshot", "import", whole)
     other.refuses("east", "version", "snapshot", "import", delta)
     other.upgrade("east")
     other.ctl("east", "snapshot", "import", delta)
