@@ -43,12 +43,12 @@ def self_checksummed(rng=random):
     return block.to_bytes(BLOCK, "little")
 
 
-def volume_data(size, rng=random):
-    """Every fourth block is self-checksummed. Few are repeated or zero, so the data stays nearly incompressible."""
+def volume_data(size, rng=random, dense=False):
+    """Every fourth block is self-checksummed. A few are repeated or zero, unless a test that counts bytes sets `dense`."""
     def block(number):
         if number % 4 == 0:
             return self_checksummed(rng)
-        if number % 64 == 63:
+        if number % 64 == 63 and not dense:
             return rng.choice((bytes(BLOCK), REPEATED))
         return rng.randbytes(BLOCK)
     return b"".join(map(block, range(-(-size // BLOCK))))[:size]

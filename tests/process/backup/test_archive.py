@@ -28,7 +28,7 @@ class Test(Checks):
     def carried(self):
         """A full archive and two that go on from it; one through a pipe."""
         with open(self.path("image"), "wb") as f:
-            f.write(volume_data(SIZE // 2))
+            f.write(volume_data(SIZE // 2, dense=True))
             f.truncate(SIZE)
         self.fill("east", self.path("image"))
         self.ctl("east", "snapshot", "create", "pg", "--name", "one")

@@ -79,7 +79,7 @@ def scenario(site, folder):
     with open(image, "wb") as f:
         f.truncate(SIZE)
     for at in (0, 100 * MIB, 599 * MIB):
-        write_at(image, at, volume_data(MIB))
+        write_at(image, at, volume_data(MIB, dense=True))
     run("nbdcopy", "--flush", image, uri)
     data = sum(e["length"] for e in extents(uri, "base:allocation") if e["type"] == 0)
     check("the map tells three mebibytes of data", data == 3 * MIB, str(data))
@@ -89,7 +89,7 @@ def scenario(site, folder):
     shutil.copyfile(image, copy)
     check("nothing has changed yet", all(e["type"] == 0 for e in extents(uri, "twinshore:delta:monday")))
     for at in (MIB // 2, 300 * MIB):
-        write_at(image, at, volume_data(MIB))
+        write_at(image, at, volume_data(MIB, dense=True))
     write_at(image, 599 * MIB, bytes(MIB))
     run("nbdsh", "-u", uri, "-c", f"h.trim({MIB}, {599 * MIB})", "-c", f"f = open('{image}', 'rb')",
         "-c", f"f.seek({MIB // 2}); h.pwrite(f.read({MIB}), {MIB // 2})",

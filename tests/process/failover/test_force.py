@@ -21,7 +21,7 @@ class Test(Checks):
     def image(self):
         name = self.new_file()
         with open(name, "wb") as f:
-            f.write(volume_data(SIZE))
+            f.write(volume_data(SIZE, dense=True))
         return name
 
     def stated(self):
