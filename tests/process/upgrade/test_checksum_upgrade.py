@@ -4,7 +4,7 @@ import subprocess
 
 import pytest
 
-from cluster import die_with_parent, wait_for
+from cluster import Failed, die_with_parent, wait_for
 from marks import full
 from releases import RELEASES, release_build
 from volume_data import BLOCK, offsets_in_store, read_blocks, replace_in_store, self_checksummed, volume_data, write_blocks
@@ -63,17 +63,19 @@ def test_a_rolling_upgrade_switches_after_the_last_site(cluster, release):
     assert c.checks_clean("east") and c.checks_clean("west")
     for site in c.sites:
         c.builds[site] = release_build(release)
-        c.start(site)
-        assert c.wait_exit(site) != 0 and "version" in c.log(site)[-1000:]
+        with pytest.raises(Failed, match="version"):
+            c.sh([c.bin_of(site, "twinshore"), "store", "check", c.path(site, "store")])
 
 
 def test_an_absent_site_delays_the_switch_and_returns_with_its_old_version(cluster):
     c = cluster(south="pair", size="64MiB", versions={"south": OLD})
-    c.create_local()
-    c.ctl("east", "group", "set", "pg", "--async", "south")
+    wait_for("a group can be created", 60, lambda: c.run("east", "group", "create", "pg", "--async", "south")[0] == 0)
+    c.ctl("east", "volume", "create", "pg/db", "--size", "8MiB")
     c.stop("south")
     c.restart("east")
     c.wait_serving("east")
+    c.ctl("east", "group", "create", "local")
+    wait_for("a group without south can switch", 60, lambda: checksum(c, "east", "local") == ("xxh3", None))
     image = filled(c)
     assert checksum(c, "east") == ("crc32c", "south")
     c.start("south")
@@ -98,6 +100,7 @@ def test_an_old_site_gets_no_xxh3_blocks_until_it_is_upgraded(cluster):
     c.stop("south")
     c.restart("east")
     c.create_local()
+    wait_for("east stops waiting for south", 60, lambda: checksum(c, "east") == ("xxh3", None))
     image = filled(c)
     c.snapshot("east", "s")
     c.ctl("east", "clone", "pg@s", "copy")
