@@ -15,6 +15,9 @@
 #include "engine/group/features.h"
 #include "engine/store/snapshot_catalog.h"
 
+#define COPY_FAILURES_MIN 8u
+#define COPY_FAILURE_GAP_NS (3 * MS_NS * DAMAGE_RETRY_MS)
+
 static bool damaged_snapshot(const struct group *g, struct snapshot_info *ret)
 {
 	const struct replica *r = replica_find(g->c->store, &g->uuid);
@@ -32,6 +35,28 @@ bool damage_is_known(const struct group *g)
 	struct snapshot_info snapshot;
 
 	return g->follow.map_lost || damage_in_journal(g) || damaged_snapshot(g, &snapshot);
+}
+
+static uint32_t recent_failures(const struct group *g)
+{
+	const struct group_damage *d = &g->features->damage;
+
+	return clock_now(g->c->env->clock).v - d->copy_failed.v < COPY_FAILURE_GAP_NS
+		       ? d->copy_failures
+		       : 0;
+}
+
+void damage_note_failure(struct group *g, int rc)
+{
+	if (rc != -ERR_CORRUPT && rc != -ERR_IO)
+		return;
+	g->features->damage.copy_failures = recent_failures(g) + 1;
+	g->features->damage.copy_failed = clock_now(g->c->env->clock);
+}
+
+bool damage_stops_copy(const struct group *g)
+{
+	return recent_failures(g) >= COPY_FAILURES_MIN;
 }
 
 bool damage_is_accepted(const struct group *g)
@@ -63,6 +88,10 @@ void damage_status(const struct group *g, struct group_status *s)
 			"the journal at this site is corrupt at LSN %llu, so later acknowledged writes cannot be read here%s",
 			(unsigned long long)s->head.v,
 			group_local_status(g).beyond_hole ? NO_PREFIX_TEXT : "");
+	else if (damage_stops_copy(g) && (s->state == GROUP_DEGRADED || s->state == GROUP_RESYNCING))
+		snprintf(s->reason, sizeof(s->reason),
+			 "the resync keeps failing on corrupt data; 'twinshore events' at the primary "
+			 "names the volume");
 	else if (s->reason[0] == '\0' && g->follow.map_lost)
 		snprintf(
 			s->reason, sizeof(s->reason),

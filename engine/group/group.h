@@ -51,6 +51,8 @@ void damage_accept(struct group *g, struct mono_ns until);
 bool damage_in_journal(const struct group *g);
 /* Whether the journal, a volume's map or a snapshot's map is known to be corrupt here. */
 bool damage_is_known(const struct group *g);
+/* Replication keeps failing on data that cannot be read, such as a lost map page. */
+bool damage_stops_copy(const struct group *g);
 /* Whether an operator currently allows this site to become primary with a corrupt journal. */
 bool damage_is_accepted(const struct group *g);
 /* Add the damage to an otherwise complete status. */

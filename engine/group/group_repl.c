@@ -91,6 +91,8 @@ static void group_sources_progress(struct group *g)
 				 "group %s: replication to %s failed (%s); waiting for the peer "
 				 "to reconnect",
 				 g->name, conductor_site_name(g->c, s->site), err_text(ss.rc));
+		if (ss.state == REPL_FAILED)
+			damage_note_failure(g, ss.rc);
 		if (ss.state == REPL_STAGING)
 			earlier_forget_lacks(g, s->site);
 		if (ss.record_lost)
@@ -492,8 +494,11 @@ static void group_follower_progress(struct group *g)
 		g->claim.tail_trimmed = g->claim.tail_trimmed || fs.rc == -ERR_TRIMMED;
 		g->claim.tail_unfit = g->claim.tail_unfit || fs.wants_full;
 	}
+	if (fs.state == REPL_FAILED)
+		damage_note_failure(g, fs.rc);
 	g->follow.follow_next.v =
-		clock_now(g->c->env->clock).v + branch_retry_ms(g, FOLLOW_RETRY_MS) * MS_NS;
+		clock_now(g->c->env->clock).v +
+		branch_retry_ms(g, damage_stops_copy(g) ? DAMAGE_RETRY_MS : FOLLOW_RETRY_MS) * MS_NS;
 	if (fs.rc == -ERR_FULL && !fs.branch_failed && !g->follow.follower_fetches)
 		shortage_begin(g, &fs);
 	group_close_follower(g);

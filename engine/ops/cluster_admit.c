@@ -111,7 +111,7 @@ static bool is_receiving(const struct group *g)
 	const struct conductor_peer *primary = group_peer(g, g->view.primary);
 
 	return g->known.view_seen && plan_under_construction(&g->view) == g->c->o.site &&
-	       primary != NULL && primary->up;
+	       primary != NULL && primary->up && !damage_stops_copy(g);
 }
 
 /* An admission ends when its group has stepped beyond the view that it was given for. */

@@ -297,7 +297,8 @@ static bool is_sending(const struct group *g)
 {
 	uint32_t target = plan_under_construction(&g->view);
 
-	return is_primary(g) && (cluster_is_asking(g) || (target != 0 && is_available(g, target)));
+	return is_primary(g) && (cluster_is_asking(g) ||
+				 (target != 0 && is_available(g, target) && !damage_stops_copy(g)));
 }
 
 static void step_group(struct group *g, struct pass *pass)
@@ -425,6 +426,11 @@ enum group_relocation cluster_describe(const struct group *g, char *text, size_t
 	text[0] = '\0';
 	if (!is_primary(g) || own->reason == PLAN_IDLE)
 		return GROUP_RELOCATION_NONE;
+	if (own->reason == PLAN_COPYING && damage_stops_copy(g)) {
+		snprintf(text, bytes, "the copy to %s cannot complete",
+			 conductor_site_name(g->c, own->reason_site));
+		return GROUP_RELOCATION_BLOCKED;
+	}
 	if (own->reason == PLAN_COPYING && group_source(g, own->reason_site) != NULL)
 		repl_source_status(group_source(g, own->reason_site), &ss);
 	size_format_short(ss.base_bytes_left, left);

@@ -41,7 +41,7 @@
 #define LAG_NS (120 * SEC_NS)
 #define OTHERS_MAX 8u
 #define PREFIX "verify-"
-#define DEEP_PREFIX "deep-verify-"
+#define DEEP_PREFIX PREFIX "deep-"
 #define DEEP_ANSWER_NS (60 * SEC_NS)
 #define DEEP_BYTES_S_DEFAULT (64ull << 20)
 #define DEEP_BUSY_PART 4u /* of that rate, while clients are active */
@@ -270,6 +270,10 @@ static bool use_shipped(struct verifies *x)
 
 static void verify_end(struct verifies *x, int rc, const char *text)
 {
+	if (x->automatic && !x->canceled && (rc < 0 || x->incomplete))
+		conductor_event(x->c, EVENT_REPAIR, conductor_group(x->c, &x->group), "verifying",
+				"unverified", 0, 0, "the deep comparison will be repeated: %.200s",
+				rc < 0 ? text : "a site could not be compared");
 	x->phase = VERIFY_IDLE;
 	x->open = false;
 	x->ended.pass = x->pass;
@@ -711,7 +715,7 @@ static bool is_leftover(const struct verifies *x, const struct snapshot_info *in
 	const struct verifies *owner = &x->c->verifies[deep];
 
 	return (info->flags & RECORD_SNAP_SCHEDULED) != 0 &&
-	       (deep || strncmp(info->name, PREFIX, sizeof(PREFIX) - 1) == 0) &&
+	       strncmp(info->name, PREFIX, sizeof(PREFIX) - 1) == 0 &&
 	       (owner == x || owner->phase == VERIFY_IDLE || !uuid_equal(&owner->group, &x->group));
 }
 

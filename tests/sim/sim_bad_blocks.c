@@ -29,6 +29,7 @@ struct tracked {
 	_Alignas(BLOCK_BYTES) uint8_t content[IMAGES][BLOCKS][BLOCK_BYTES];
 	char name[8];
 	bool damaged[BLOCKS];
+	struct pool_node *damaged_at;
 	struct client *client;
 };
 
@@ -45,8 +46,8 @@ static struct runner_kind kinds[KINDS] = {
 	{"bad journal blocks", 0, true}, {"bad data blocks", 0, true}, {"failed reads", 0, true}};
 static const char *const mutants[] = {"none", "unreadable-zeroes", NULL};
 
-#define FOR_EACH_GROUP(g, r)                                                                   \
-	for (struct tracked *g = (r)->groups; (g) < (r)->groups + GROUPS && !(r)->pool.failed; \
+#define FOR_EACH_GROUP(g, r)                                                                      \
+	for (struct tracked * (g) = (r)->groups; (g) < (r)->groups + GROUPS && !(r)->pool.failed; \
 	     (g)++)
 
 static uint32_t draw(struct run *r, uint32_t below)
@@ -176,6 +177,7 @@ static void damage_block(struct run *r, struct pool_node *n, struct tracked *g, 
 	if (off == 0)
 		return;
 	g->damaged[block] = true;
+	g->damaged_at = n;
 	kinds[hit.kind == INDEX_DATA ? IN_JOURNAL : IN_DATA_AREA].count++;
 	if (n->disk->faults.bad_sector == 0)
 		n->disk->faults.bad_sector = off;
@@ -247,9 +249,10 @@ static void check_groups(struct run *r, const char *awaited)
 		while (!is_complete(r, g) && pool_run(&r->pool, 100 * MS_NS))
 			if (r->pool.w->now > end)
 				pool_fail(&r->pool, "%s was not %s", g->name, awaited);
-		if (r->lost != NULL) { /* a copy from the journal leaves damage unnoticed */
+		/* A copy from the journal leaves damage unnoticed. */
+		if (r->lost != NULL && g->damaged_at != NULL) {
 			pool_request(&r->pool, REQUEST_SCRUB, g->name);
-			submit(r, primary_of(r, g));
+			submit(r, g->damaged_at);
 		}
 		for (struct pool_node *n = r->pool.nodes; n < r->pool.nodes + SITES; n++)
 			if (replica_at(n, g) != NULL && !r->pool.failed)

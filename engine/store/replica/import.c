@@ -35,6 +35,7 @@
 #include "engine/store/checksum.h"
 #include "engine/store/map/map_edit.h"
 #include "engine/store/replica/import_share.h"
+#include "engine/store/state/replica_state.h"
 #include "engine/store/state/store_state.h"
 #include "engine/store/volume_create.h"
 
@@ -71,6 +72,7 @@ struct import_job {
 	uint16_t gone[LEAF_CHUNKS];	     /* blocks of the entry that become holes */
 	uint32_t next;			     /* block of the import: not yet submitted */
 	enum checksum_kind checksums[IO_BYTES_MAX / BLOCK_BYTES]; /* of each block */
+	bool newly_unreadable; /* it has a placeholder for a block that was not listed */
 	int rc;
 };
 
@@ -170,12 +172,12 @@ static void job_take(struct replica_import *im)
 	p->job->serial = ++pool->serial;
 }
 
-static void list_unreadable(const struct replica_import *im, uint64_t block)
+static bool list_unreadable(const struct replica_import *im, uint64_t block)
 {
 	struct unreadable_range range = {*replica_uuid(im->r), replica_stage_aside(im->r), im->volume,
 					 true, block};
 
-	(void)store_unreadable_add(replica_store(im->r), &range);
+	return store_unreadable_add(replica_store(im->r), &range);
 }
 
 static int import_check(const struct replica_import *im, struct import_job *j)
@@ -194,7 +196,7 @@ static int import_check(const struct replica_import *im, struct import_job *j)
 		const uint8_t *data = im->data + (size_t)i * BLOCK_BYTES;
 
 		if (block_is_placeholder(data, im->crcs[i], &kind))
-			list_unreadable(im, im->block + i);
+			j->newly_unreadable |= list_unreadable(im, im->block + i);
 		else if (!block_checksum_identify(data, im->crcs[i], &kind))
 			return -ERR_CORRUPT; /* I2 */
 		j->checksums[i] = kind;
@@ -348,7 +350,10 @@ static bool has_lost_version(struct replica_import *im, uint32_t i)
 	    SEEDED_BUG(p->s->opts.mutant, STORE_MUTANT_PLACEHOLDER_WINS))
 		return false;
 	own = leaf_place(p->job->leaf, (uint32_t)(im->block % LEAF_BLOCKS) + i);
-	return own.kind == PLACE_HOME && own.crc == im->crcs[i] && own.checksum == CHECKSUM_XXH3;
+	if (own.kind != PLACE_HOME || own.crc != im->crcs[i])
+		return false;
+	im->r->displaces_data |= own.checksum == CHECKSUM_CRC32C && p->job->newly_unreadable;
+	return own.checksum == CHECKSUM_XXH3;
 }
 
 /* Blocks of each entry that are ours to write, or to make holes.  I1, I5 */

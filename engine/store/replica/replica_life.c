@@ -296,6 +296,7 @@ static int build(struct replica_maker *m, const struct replica *from)
 						   from->staging ? from->stage_since : from->fold));
 	if (from != NULL && from->staging) {
 		r->stage_mark = from->stage_mark;
+		r->displaces_data = from->displaces_data;
 		r->stage_progress = from->stage_progress;
 	}
 	replica_journal_opts(r, &opts);

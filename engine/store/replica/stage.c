@@ -19,6 +19,7 @@
 #include "engine/store/map/map_edit.h"
 #include "engine/store/replica/replica_fold.h"
 #include "engine/store/snapshot/snapshot_state.h"
+#include "engine/store/state/replica_state.h"
 #include "engine/store/state/store_state.h"
 #include "engine/store/snapshot/past_state.h"
 
@@ -39,6 +40,7 @@ struct stage_switch {
 	struct timer timer;
 	uint32_t tries; /* checkpoints that did not pin what is to be kept */
 	struct completion part, *done;
+	struct replica_branch branch;
 };
 
 static void switch_step(struct op *op);
@@ -150,6 +152,29 @@ static void switch_step(struct op *op)
 	fold_want_turn(&w->s->fold_queue, &w->turn);
 }
 
+/*
+ * The old replica has a block that the source has lost, in a version that cannot be proved the same.  We
+ * must neither serve it nor destroy it, so it is kept in a branch.  A failure does not stop the switch.
+ */
+static void keep_displaced_data(struct stage_switch *w)
+{
+	const struct replica *staging = replica_staging(w->s, &w->group);
+	struct replica *old = replica_find(w->s, &w->group);
+	struct snapshot_info existing;
+
+	if (staging == NULL || old == NULL || !staging->displaces_data ||
+	    replica_branch_at_tail(old, &existing))
+		return;
+	log_warn(w->s->env->log, "store",
+		 "group %s: this site may have blocks that are unreadable at the primary; keeping "
+		 "its content as a branch",
+		 replica_name(old));
+	w->branch = (struct replica_branch){
+		.common = {UINT64_MAX}, .time = clock_wall(w->s->env->clock), .keep = true};
+	completion_arm(&w->branch.done, &w->op, WAIT_PART);
+	replica_branch(old, &w->branch);
+}
+
 void replica_stage_switch(struct store *s, const struct uuid *group, struct completion *done)
 {
 	struct stage_switch *w = calloc(1, sizeof(*w));
@@ -165,6 +190,7 @@ void replica_stage_switch(struct store *s, const struct uuid *group, struct comp
 	w->done = done;
 	list_link_init(&w->all);
 	list_push_back(&s->switches, &w->all);
+	keep_displaced_data(w);
 	op_wake(&w->op);
 }
 
@@ -189,6 +215,8 @@ void stage_switches_abandon(struct store *s)
 		struct stage_switch *w = container_of(link, struct stage_switch, all);
 
 		op_unqueue(&w->op);
+		if (w->branch.r != NULL)
+			op_unqueue(&w->branch.op);
 		if (w->old != NULL)
 			replica_abandon(&w->old);
 		free(w);

@@ -175,6 +175,7 @@ struct replica {
 	struct wall_ns commit_wall; /* of the newest committed record; 0: not known */
 	uint64_t content_generation, last_forced_epoch;
 	struct replica_stamps stamps;
+	bool displaces_data; /* staging: a placeholder has replaced what may be its lost version */
 	bool pin_broken[REPLICA_PINS];
 	bool was_full; /* an append was refused since space was freed last */
 

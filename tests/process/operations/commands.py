@@ -357,7 +357,8 @@ def scrub_and_verify(run, group):
     found = run.command(pick(run, run.cluster.sites), "scrub", "--timeout", "1s", refusals=TRANSIENT)
     if found and found["bad"]:
         raise Failed(f"scrub found corruption: {found}")
-    found = run.command(group, "verify", group.name, "--timeout", "1s", refusals=TRANSIENT | {"full", "invalid"})
+    found = run.command(group, "verify", group.name, *run.rng.choice(((), ("--deep",))), "--timeout", "1s",
+                        refusals=TRANSIENT | {"full", "invalid"})
     if found and any(site["state"] == "differs" for site in found["sites"]):
         raise Failed(f"verify found a difference: {found}")
 

@@ -4,6 +4,7 @@ import pytest
 
 from cluster import wait_for
 from positions import wait_caught_up, wait_destaged
+from stores import test_damage
 from volume_data import BLOCK, read_blocks, replace_in_store, volume_data, write_blocks
 
 COUNT, BAD = 256, 100
@@ -115,6 +116,46 @@ def test_a_replaced_site_that_returns_repairs_the_block_before_its_replica_is_de
     wait_for("both copies are repaired", 90, lambda: not listed(c, "east") + listed(c, new))
     wait_for("the old replica is deleted", 60, lambda: c.status(lost)["groups"] == [])
     assert read_blocks(c, "east", 0, COUNT) == DATA
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("xxh3", [True, False])
+def test_a_resync_keeps_the_good_copy_of_its_target(cluster, xxh3):
+    c = cluster(size="64MiB", config={"xxh3": xxh3})
+    c.create("8MiB")
+    write_blocks(c, "east", 0, DATA)
+    wait_destaged(c, "west")
+    c.stop("west")
+    write_blocks(c, "east", BAD + 1, GARBAGE)  # a CRC32C no longer proves the version of its neighbor
+    c.outrun_journal("east")
+    corrupt(c)
+    c.start("west")
+    c.ctl(c.in_sync(), "switchover", "pg", "--to", "west")
+    assert read_blocks(c, "west", BAD) == (LOST if xxh3 else None)
+    kept = [read_blocks(c, "west", BAD, volume=f"pg/db@{name}") for name in c.branches("west")]
+    assert kept == ([] if xxh3 else [LOST])
+
+
+@pytest.mark.full
+def test_groups_with_lost_map_pages_do_not_hold_up_other_rebuilds(cluster):
+    c = cluster(stores=1, size="128MiB")
+    for group, block in (("a", 512), ("b", 512), ("c", 0)):
+        wait_for("a group can be created", 60,
+                 lambda: c.run("east", "group", "create", group, "--copies", "1", "--primary", "east")[0] == 0)
+        c.ctl("east", "volume", "create", f"{group}/db", "--size", "8MiB")
+        c.do_io("east", *[f"write -P 1 {block * BLOCK} 2M"] * 4, volume=f"{group}/db")
+        wait_destaged(c, "east", group)
+    c.stop("east")
+    test_damage.corrupt(c, "east", lambda page: page.startswith(test_damage.LEAF) and page[48] == 1)
+    c.start("east")
+    for group in "abc":
+        c.wait_serving("east", group)
+        c.ctl("east", "group", "set", group, "--copies", "2")
+    wait_for("the intact group has two copies", 30, lambda: c.group("east", "c")["state"] == "in-sync")
+    wait_for("status names the cause", 30, lambda: "keeps failing on corrupt data" in c.group("east", "a")["reason"])
+    assert "in progress" not in c.group("east", "a")["reason"]
+    c.ctl("east", "volume", "delete", "a/db")
+    wait_for("the copy completes", 60, lambda: c.group("east", "a")["state"] == "in-sync")
 
 
 def test_an_archive_carries_the_block_as_unreadable(cluster):
