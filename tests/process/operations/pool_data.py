@@ -103,8 +103,8 @@ class PoolData:
         for _ in range(self.rng.randrange(3)):
             self.move_primary(group)
         self.write(group)
-        rc, doc = self.fleet.run(*self.fleet.admin(self.sites_of(group)[0]), "snapshot", "create", group, "--name", name,
-                                 "--at", then)
+        rc, doc = self.fleet.run(*self.fleet.admin(self.sites_of(group)[0]), "snapshot", "create", group,
+                                 "--name", name, "--at", then)
         expect("a time is recovered, or is beyond the history", rc == 0 or doc["error"]["code"] == "trimmed", doc)
         self.counts["times refused" if rc else "times recovered"] += 1
         if rc == 0:
@@ -161,7 +161,8 @@ class PoolData:
                fleet.run(*fleet.admin(site), "--timeout", "4s", "snapshot", "create", single)[0] != 0)
         if site in voters:
             other = next(s for s in fleet.running() if s in voters and s != site)
-            wait_for(f"{site} rejoins", PATIENCE_S, lambda: fleet.run(*fleet.admin(other), "quorum", "replace", site)[0] == 0)
+            wait_for(f"{site} rejoins", PATIENCE_S,
+                     lambda: fleet.run(*fleet.admin(other), "quorum", "replace", site)[0] == 0)
         expect("the moved group has its last write",
                self.read(self.sites_of(single)[0], f"{single}/db") == self.content.pop(single))
         fleet.at_primary(single, "group", "delete", single, "--force")

@@ -129,7 +129,8 @@ def test_a_restored_primary_does_not_outrank_its_peer_in_the_same_epoch():
         for site in c.sites:
             c.start(site)
         held_back(c, "east", "west has a later state")
-        c.ctl("west", "failover", "pg", "--to", "west", "--without-quorum", "--accept-loss", "unknown", "--fenced", "east")
+        c.ctl("west", "failover", "pg", "--to", "west", "--without-quorum", "--accept-loss", "unknown",
+              "--fenced", "east")
         c.do_io("west", "read -P 2 0 64k")
 
 
