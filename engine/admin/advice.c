@@ -104,12 +104,13 @@ static bool about_a_replaced_store(const struct outlook *o, char *ret)
 	bool here = g->outlook.store_replaced;
 
 	if (g->outlook.superseded)
-		return advise(ret,
-			      "to use its data, run 'twinshore clone %s@SNAPSHOT NAME --local' or "
-			      "'twinshore failover %s --to %s --without-quorum'; to free its "
-			      "space, run 'twinshore group delete %s --force', which erases what may "
-			      "be its only copy",
-			      g->name, g->name, o->self, g->name);
+		return advise(
+			ret,
+			"to use its data, run 'twinshore clone %s@SNAPSHOT NAME --local' or "
+			"'twinshore failover %s --to %s --without-quorum'; to free its "
+			"space, run 'twinshore group delete %s --force', which erases what may "
+			"be its only copy",
+			g->name, g->name, o->self, g->name);
 	if (g->outlook.all_replaced)
 		return advise(ret,
 			      "start a site with its original store; if all are lost, run "
@@ -147,12 +148,13 @@ static bool about_this_copy(const struct outlook *o, char *ret)
 	if (g->outlook.last_copy)
 		return advise_failover(o, o->primary, bypasses_quorum(o), ret);
 	if (g->outlook.unique_data)
-		return advise(ret,
-			      "to keep that data, run 'twinshore group set %s --async %s' on %s, which "
-			      "copies the snapshots there and saves discarded writes here as a branch; "
-			      "export or clone a branch. 'twinshore group delete %s --force' on this "
-			      "site erases all of it",
-			      g->name, o->self, o->primary, g->name);
+		return advise(
+			ret,
+			"to keep that data, run 'twinshore group set %s --async %s' on %s, which "
+			"copies the snapshots there and saves discarded writes here as a branch; "
+			"export or clone a branch. 'twinshore group delete %s --force' on this "
+			"site erases all of it",
+			g->name, o->self, o->primary, g->name);
 	if (g->outlook.outsider && g->relocation == GROUP_RELOCATION_WAITING)
 		return advise(ret,
 			      "leave this replica in place, and check 'twinshore status %s' on %s",

@@ -125,14 +125,15 @@ static int check_unmanaged(struct conductor_request *r, struct group *g)
 	    (authority_status(c->site.authority)->alone && (v->flags & VG_FLAG_TAKEN) == 0))
 		return 0;
 	if (former_copy_may_be_last(g))
-		return request_fail(r, -ERR_IN_USE,
-				    "cannot adopt group %s: it is still registered. To serve the copy "
-				    "at this site, run 'twinshore failover %s --to %s%s'",
-				    g->name, g->name, conductor_site_name(c, c->o.site),
-				    authority_has_quorum(c->site.authority) &&
-						    !handover_bypasses_quorum(g, c->o.site)
-					    ? ""
-					    : " --without-quorum");
+		return request_fail(
+			r, -ERR_IN_USE,
+			"cannot adopt group %s: it is still registered. To serve the copy "
+			"at this site, run 'twinshore failover %s --to %s%s'",
+			g->name, g->name, conductor_site_name(c, c->o.site),
+			authority_has_quorum(c->site.authority) &&
+					!handover_bypasses_quorum(g, c->o.site)
+				? ""
+				: " --without-quorum");
 	if (vg_site_index(v, c->o.site) < 0)
 		return request_fail(
 			r, -ERR_IN_USE,

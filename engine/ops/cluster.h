@@ -124,7 +124,7 @@ const struct conductor_peer *cluster_best_store(const struct conductor *c, uint3
 /* The sites whose store that the view counts on is connected and works. */
 struct site_set cluster_available_sites(struct conductor *c, const struct vg_view *v);
 bool cluster_has_in_sync_copy(struct conductor *c, const struct vg_view *v); /* among those */
-uint64_t cluster_writable_bytes(const struct conductor *c); /* for new replicas */
+uint64_t cluster_writable_bytes(const struct conductor *c);		     /* for new replicas */
 bool cluster_accepts(const struct conductor *c);
 void cluster_reports_progress(struct conductor *c);
 void cluster_message_begin(struct conductor *c, enum cluster_message type, struct cursor *ret);

@@ -13,7 +13,7 @@ enum summary_flag {
 };
 
 struct group_summary {
-	uint64_t cfg; /* of the view to which `flags` and `text` apply; 0: it is not served yet */
+	uint64_t cfg;	/* of the view to which `flags` and `text` apply; 0: it is not served yet */
 	uint64_t bytes; /* that another copy needs */
 	uint8_t flags;
 	char text[RELOCATION_TEXT_BYTES];

@@ -78,16 +78,19 @@ static void describe_loss(struct conductor *c, const struct vg_view *v, char *te
 	uint32_t former = former_copy_absent_site(c, v);
 
 	if (former != 0)
-		snprintf(text, bytes,
-			 "no site with a copy is reachable; start %s, or its former site %s, which may "
-			 "have an older copy; 'twinshore group delete %s --lost --force' gives up "
-			 "all of them",
-			 conductor_site_name(c, v->primary), conductor_site_name(c, former), v->name);
+		snprintf(
+			text, bytes,
+			"no site with a copy is reachable; start %s, or its former site %s, which may "
+			"have an older copy; 'twinshore group delete %s --lost --force' gives up "
+			"all of them",
+			conductor_site_name(c, v->primary), conductor_site_name(c, former),
+			v->name);
 	else
-		snprintf(text, bytes,
-			 "no site with a copy is reachable; start %s or add its disk to another "
-			 "site, or give up the data with 'twinshore group delete %s --lost --force'",
-			 conductor_site_name(c, v->primary), v->name);
+		snprintf(
+			text, bytes,
+			"no site with a copy is reachable; start %s or add its disk to another "
+			"site, or give up the data with 'twinshore group delete %s --lost --force'",
+			conductor_site_name(c, v->primary), v->name);
 }
 
 bool lost_group_is_unreachable(struct conductor *c, const struct vg_view *v, char *text,
@@ -229,12 +232,13 @@ static int check_no_former_copy(struct conductor_request *r, const struct vg_vie
 	if (holder == 0)
 		return rc;
 	r->hint = "";
-	return request_fail(r, -ERR_IN_USE,
-			    "cannot delete group %s as lost: %s has a copy, which may be the last one. "
-			    "On that site, serve it with 'twinshore failover %s --to %s', or erase it "
-			    "with 'twinshore group delete %s --force'",
-			    v->name, conductor_site_name(r->c, holder), v->name,
-			    conductor_site_name(r->c, holder), v->name);
+	return request_fail(
+		r, -ERR_IN_USE,
+		"cannot delete group %s as lost: %s has a copy, which may be the last one. "
+		"On that site, serve it with 'twinshore failover %s --to %s', or erase it "
+		"with 'twinshore group delete %s --force'",
+		v->name, conductor_site_name(r->c, holder), v->name,
+		conductor_site_name(r->c, holder), v->name);
 }
 
 static int request_delete_lost(struct conductor_request *r)

@@ -161,8 +161,9 @@ static void add_warnings(struct conductor_request *r, const struct plan_cluster 
 	if (cluster_describe_sharing(r->c, v, a->target, text, sizeof(text)))
 		warn(a, "%s", text);
 	if (vg_keeps_history(v))
-		warn(a, VG_HISTORY_WARNING "; first save any that you need with "
-					     "'twinshore snapshot create %s --at TIME'",
+		warn(a,
+		     VG_HISTORY_WARNING "; first save any that you need with "
+					"'twinshore snapshot create %s --at TIME'",
 		     v->name);
 }
 

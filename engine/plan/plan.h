@@ -26,13 +26,13 @@ enum plan_mutant {
 	PLAN_MUTANT_NO_SOURCE_LIMIT,		   /* PL4 */
 	PLAN_MUTANT_NO_TARGET_LIMIT,		   /* PL4 */
 	PLAN_MUTANT_MASS_REBUILD,		   /* PL5: repair ignores a mass loss */
-	PLAN_MUTANT_UNCOUNTED,	     /* PL6: a copy under construction is started again */
-	PLAN_MUTANT_RELEASE_EARLY,   /* PL8: the group need not have all its copies */
-	PLAN_MUTANT_RELEASE_FORK,    /* PL8: histories are not compared */
-	PLAN_MUTANT_MOVE_BY_DROP,    /* PL7: a move drops the old replica first */
-	PLAN_MUTANT_EXCHANGE_BEHIND, /* R15: the newcomer need not have every write */
-	PLAN_MUTANT_EXCHANGE_SERVES, /* R15: writes continue during the proposal */
-	PLAN_MUTANT_JOIN_INCOMPLETE, /* PL11 */
+	PLAN_MUTANT_UNCOUNTED,	      /* PL6: a copy under construction is started again */
+	PLAN_MUTANT_RELEASE_EARLY,    /* PL8: the group need not have all its copies */
+	PLAN_MUTANT_RELEASE_FORK,     /* PL8: histories are not compared */
+	PLAN_MUTANT_MOVE_BY_DROP,     /* PL7: a move drops the old replica first */
+	PLAN_MUTANT_EXCHANGE_BEHIND,  /* R15: the newcomer need not have every write */
+	PLAN_MUTANT_EXCHANGE_SERVES,  /* R15: writes continue during the proposal */
+	PLAN_MUTANT_JOIN_INCOMPLETE,  /* PL11 */
 	PLAN_MUTANT_FORGET_DELETIONS, /* PL12: a new replica inherits no tombstones */
 };
 

@@ -29,7 +29,7 @@
 
 _Static_assert(SITES_MAX <= 7, "a bit of VG_FLAGS_SETTLED and VG_FLAGS_RECALLED for each site");
 
-#define VG_HISTORY_WARNING                                                                    \
+#define VG_HISTORY_WARNING                                                                        \
 	"a move shortens the history: the new replica can recover only points in time after its " \
 	"copy"
 

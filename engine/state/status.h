@@ -127,9 +127,9 @@ struct unreadable_status {
 
 /* What is known about the content at this site (engine/ops/integrity.c). */
 struct group_integrity {
-	bool inconsistent;    /* it has LABEL_INCONSISTENT */
-	bool replicas_differ; /* it has DIFFERENCE_SNAPSHOT */
-	bool is_only_reason;  /* the group has a finding, and nothing else is wrong */
+	bool inconsistent;	 /* it has LABEL_INCONSISTENT */
+	bool replicas_differ;	 /* it has DIFFERENCE_SNAPSHOT */
+	bool is_only_reason;	 /* the group has a finding, and nothing else is wrong */
 	const char *deep_verify; /* "pending", "running" or NULL */
 	uint64_t verify_done_bytes, verify_total_bytes;
 	uint64_t unreadable_bytes;
@@ -150,7 +150,7 @@ struct group_status {
 	struct lsn head, commit, stable, fold; /* stable: durable wherever it has to be */
 	struct vg_config config;
 	uint64_t content_generation;
-	const char *checksum; /* of new writes */
+	const char *checksum;	   /* of new writes */
 	uint32_t checksum_held_by; /* a site that prevents the switch to XXH3, or 0 */
 	struct group_peer_status peers[SITES_MAX];
 	uint32_t peer_count;
