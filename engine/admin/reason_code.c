@@ -51,7 +51,8 @@ Adm__Reason__Code reason_code_of(const struct group_status *g)
 	} causes[] = {
 		{g->reason[0] == '\0', REASON(NONE)},
 		{g->integrity.is_only_reason && g->integrity.inconsistent, REASON(INCONSISTENT)},
-		{g->integrity.is_only_reason && g->integrity.replicas_differ, REASON(REPLICAS_DIFFER)},
+		{g->integrity.is_only_reason && g->integrity.replicas_differ,
+		 REASON(REPLICAS_DIFFER)},
 		{g->integrity.is_only_reason, REASON(UNREADABLE_BLOCKS)},
 		{o->kept_branch, REASON(BRANCH_KEPT)},
 		{o->duplicate, REASON(DUPLICATE_SITE)},

@@ -88,10 +88,12 @@ void damage_status(const struct group *g, struct group_status *s)
 			"the journal at this site is corrupt at LSN %llu, so later acknowledged writes cannot be read here%s",
 			(unsigned long long)s->head.v,
 			group_local_status(g).beyond_hole ? NO_PREFIX_TEXT : "");
-	else if (damage_stops_copy(g) && (s->state == GROUP_DEGRADED || s->state == GROUP_RESYNCING))
-		snprintf(s->reason, sizeof(s->reason),
-			 "the resync keeps failing on corrupt data; 'twinshore events' at the primary "
-			 "names the volume");
+	else if (damage_stops_copy(g) &&
+		 (s->state == GROUP_DEGRADED || s->state == GROUP_RESYNCING))
+		snprintf(
+			s->reason, sizeof(s->reason),
+			"the resync keeps failing on corrupt data; 'twinshore events' at the primary "
+			"names the volume");
 	else if (s->reason[0] == '\0' && g->follow.map_lost)
 		snprintf(
 			s->reason, sizeof(s->reason),

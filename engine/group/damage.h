@@ -12,7 +12,7 @@ struct group;
 struct group_damage {
 	struct mono_ns accepted_until; /* an operator has accepted losing the end of the journal */
 	bool reported;
-	bool discard_unsaved; /* the last checkpoint still describes the discarded writes */
+	bool discard_unsaved;	/* the last checkpoint still describes the discarded writes */
 	uint32_t copy_failures; /* on data that cannot be read, in close succession */
 	struct mono_ns copy_failed;
 };

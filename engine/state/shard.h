@@ -132,7 +132,7 @@ struct conductor {
 	struct bulk *bulk;
 	struct verifies *verifies;
 	struct unreadable_repair *unreadable; /* NULL: never needed */
-	struct cluster_state *cluster; /* opaque outside engine/ops */
+	struct cluster_state *cluster;	      /* opaque outside engine/ops */
 	struct list requests;
 	struct link_msg msg;
 	struct link_tail tail_out;

@@ -102,10 +102,10 @@ struct backup_point {
 	char site[NAME_BYTES]; /* that uploaded it */
 	bool damaged;	       /* a layer is missing, or a read has found damage in one */
 	int64_t locked_until_s;
-	uint64_t data_bytes;   /* allocated in its volumes */
-	uint64_t stored_bytes; /* of its newest layer */
+	uint64_t data_bytes;	   /* allocated in its volumes */
+	uint64_t stored_bytes;	   /* of its newest layer */
 	uint64_t unreadable_bytes; /* that it holds as placeholders */
-	uint32_t layers;       /* that a restore reads; 0: one of them is missing */
+	uint32_t layers;	   /* that a restore reads; 0: one of them is missing */
 };
 
 struct backup_result {

@@ -190,7 +190,8 @@ int export_snapshot(struct ts_client *client, const struct export_spec *spec,
 	if (rc == 0 && !x->ended)
 		rc = malformed(error);
 	if (rc == 0 && x->group_is_readable && unreadable_has_inherited(&ret->unreadable))
-		rc = FAIL(error, "repaired", "the previous backup lacks blocks that are readable again");
+		rc = FAIL(error, "repaired",
+			  "the previous backup lacks blocks that are readable again");
 	free(x);
 	return rc;
 }

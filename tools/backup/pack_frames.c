@@ -226,7 +226,8 @@ int pack_read_frames(struct transfer *t, const struct pack_head *h, uint32_t *be
 	for (uint32_t i = *begin * FRAME_BLOCKS; i < MIN(*end * FRAME_BLOCKS, h->block_count); i++)
 		if (!block_checksum_identify(t->pack->data + (size_t)i * BLOCK_BYTES, h->crcs[i],
 					     &kind) &&
-		    !block_is_placeholder(t->pack->data + (size_t)i * BLOCK_BYTES, h->crcs[i], NULL))
+		    !block_is_placeholder(t->pack->data + (size_t)i * BLOCK_BYTES, h->crcs[i],
+					  NULL))
 			return FAIL(&t->error, "corrupt",
 				    "block %u of object %s has a checksum mismatch", i,
 				    t->entry.key);

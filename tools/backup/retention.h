@@ -28,8 +28,8 @@ struct retention_rule {
 
 struct retention_item {
 	int64_t time_s;
-	bool broken; /* it cannot be restored, so it does not count */
-	bool keep;   /* the result */
+	bool broken;	   /* it cannot be restored, so it does not count */
+	bool keep;	   /* the result */
 	bool lacks_blocks; /* it counts, but the newest point that lacks none is always kept */
 };
 

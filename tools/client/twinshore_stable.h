@@ -185,9 +185,9 @@ enum ts_reason {
 	TS_REASON_JOURNAL_CORRUPT,
 	TS_REASON_DIVERGED,
 	TS_REASON_SPLIT_BRAIN,
-	TS_REASON_BRANCH_KEPT,	  /* a branch awaits inspection */
-	TS_REASON_DUPLICATE_SITE, /* two processes run with one identity */
-	TS_REASON_INCONSISTENT,	  /* the volumes may be no prefix of the writes */
+	TS_REASON_BRANCH_KEPT,	   /* a branch awaits inspection */
+	TS_REASON_DUPLICATE_SITE,  /* two processes run with one identity */
+	TS_REASON_INCONSISTENT,	   /* the volumes may be no prefix of the writes */
 	TS_REASON_REPLICAS_DIFFER, /* found by a deep comparison */
 	TS_REASON_UNREADABLE_BLOCKS,
 };

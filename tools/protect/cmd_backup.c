@@ -14,13 +14,13 @@
 
 json_t *point_document(const struct backup_point *p)
 {
-	return json_pack("{ss ss ss sb ss ss so ss sI sI si sb so sI}", "group", p->group, "group_id",
-			 p->group_id, "site", p->site, "damaged", p->damaged, "name", p->name, "id",
-			 p->id, "time", time_value(p->time_s), "policy", p->policy, "data_bytes",
-			 (json_int_t)p->data_bytes, "stored_bytes", (json_int_t)p->stored_bytes,
-			 "layers", (int)p->layers, "incremental", p->layers > 1, "locked_until",
-			 time_value(p->locked_until_s), "unreadable_bytes",
-			 (json_int_t)p->unreadable_bytes);
+	return json_pack("{ss ss ss sb ss ss so ss sI sI si sb so sI}", "group", p->group,
+			 "group_id", p->group_id, "site", p->site, "damaged", p->damaged, "name",
+			 p->name, "id", p->id, "time", time_value(p->time_s), "policy", p->policy,
+			 "data_bytes", (json_int_t)p->data_bytes, "stored_bytes",
+			 (json_int_t)p->stored_bytes, "layers", (int)p->layers, "incremental",
+			 p->layers > 1, "locked_until", time_value(p->locked_until_s),
+			 "unreadable_bytes", (json_int_t)p->unreadable_bytes);
 }
 
 int print_transfer(struct invocation *v, const struct backup_result *r, const char *direction,
@@ -245,10 +245,10 @@ static void add_row(void *arg, const struct backup_point *p)
 {
 	json_array_append_new(arg, json_pack("[s++ o s s# s o o s o]", p->group, "@", p->name,
 					     time_value(p->time_s), p->site, p->group_id, 8,
-					     p->damaged	      ? "damaged"
+					     p->damaged			? "damaged"
 					     : p->unreadable_bytes != 0 ? "incomplete"
-					     : p->layers == 1 ? "full"
-							      : "incremental",
+					     : p->layers == 1		? "full"
+									: "incremental",
 					     size_value(p->data_bytes), size_value(p->stored_bytes),
 					     p->policy, time_value(p->locked_until_s)));
 }

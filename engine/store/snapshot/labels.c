@@ -80,8 +80,8 @@ int replica_stage_labels(struct replica *staging, const struct label_set *labels
 int replica_label_inconsistent(struct replica *r)
 {
 	note_change(r);
-	return label_set_add(&r->labels.set,
-			     &(struct label){.key = LABEL_INCONSISTENT, .value = "corrupt-journal"});
+	return label_set_add(&r->labels.set, &(struct label){.key = LABEL_INCONSISTENT,
+							     .value = "corrupt-journal"});
 }
 
 int labels_keep_local(const struct replica *from, struct replica *to)
