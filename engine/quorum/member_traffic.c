@@ -125,6 +125,16 @@ void traffic_applied(struct member *m, const struct vg_cmd *cmd)
 
 /* --- Raft messages --- */
 
+/* The receiver may cut a message at a membership change (K10), and then needs the rest again. */
+static uint32_t entries_before_change(const struct quorum_raft *message)
+{
+	uint32_t count = 0;
+
+	while (count < message->entry_count && message->entries[count].type != QUORUM_CHANGE)
+		count++;
+	return count;
+}
+
 bool traffic_admit_message(struct member *m, uint32_t to, const uint8_t *payload, uint32_t bytes)
 {
 	struct link_traffic *link = &m->traffic.links[to];
@@ -141,7 +151,12 @@ bool traffic_admit_message(struct member *m, uint32_t to, const uint8_t *payload
 		return false;
 	if (!pending || message.index != range->end)
 		range->begin = message.index;
-	range->end = message.index + (message.type == QUORUM_INSTALL ? 1 : message.entry_count);
+	if (message.type == QUORUM_INSTALL) {
+		range->end = message.index + 1;
+		link->append.transit.until_ms = 0; /* those entries were rejected */
+	} else {
+		range->end = message.index + entries_before_change(&message);
+	}
 	range->transit = (struct in_transit){key, note_transfer(m, to, bytes)};
 	return true;
 }
