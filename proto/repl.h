@@ -35,6 +35,7 @@ enum frame_kind {
 	FRAME_REFUSE = 3,    /* or this one, in words */
 	FRAME_KEEPALIVE = 4, /* nothing else to say */
 	FRAME_LINK = 5,	     /* link message (engine/repl/link.h) */
+	FRAME_RECEIPT = 6,   /* lsn = payload bytes of copies that were stored; epoch = flags */
 
 	FRAME_ATTACH = 16,	  /* follower: send me this group */
 	FRAME_ATTACH_REFUSE = 17, /* source: not now, in words */
@@ -131,6 +132,7 @@ const char *frame_kind_name(enum frame_kind kind);
 #define REPL_FEATURE_VERIFY_DEEP (1ull << 58) /* VERIFY_ASK for hashes of the data */
 #define REPL_FEATURE_INHERIT (1ull << 54) /* link message TOMBSTONES; flags in a summary */
 #define REPL_FEATURE_UNIQUE (1ull << 55) /* lists the data that only its store has */
+#define REPL_FEATURE_RECEIPTS (1ull << 59) /* sends and takes RECEIPT */
 #define REPL_FEATURE_HOLDERS (1ull << 40) /* honors several holders of a volume */
 #define REPL_FEATURE_LABELS (1ull << 15) /* LABELS, record extensions, options for all volumes */
 
@@ -234,6 +236,10 @@ MUST_CHECK int frame_full_decode(const uint8_t *in, uint32_t bytes, struct frame
 /* The lsn field in the header of an ACK: backpressure.  Older sites send 0 and ignore it. */
 #define FRAME_ACK_DELAY_US_MASK 0xffffull
 #define FRAME_ACK_JOURNAL_FULL 0x10000ull
+#define FRAME_ACK_JOURNAL_US_SHIFT 32u /* the upper half: the latency of the last append */
+
+#define FRAME_RECEIPT_WORKING 1ull     /* a record is held up, but is making progress */
+#define FRAME_RECEIPT_INTERACTIVE 2ull /* the sender's store has latency-sensitive clients */
 
 #define FRAME_ACK_BYTES 20u
 struct frame_ack {

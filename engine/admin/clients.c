@@ -43,6 +43,7 @@ static void add_row(void *arg, const struct volume_activity *v, const struct cli
 		m->read_ns = v->read_ns;
 		m->write_ns = v->write_ns;
 		m->clients = v->clients;
+		m->limited_by = arena_text(p->arena, group_limit_word(v->limited_by));
 		p->reply->volumes[p->reply->n_volumes++] = m;
 		return;
 	}

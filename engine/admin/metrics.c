@@ -184,6 +184,10 @@ static void group_samples(struct text *t, struct conductor *c, const struct grou
 		text_add(t, "%s{group=\"%s\"} %d\n", name, g->name,
 			 g->integrity.unreadable_bytes != 0 || g->integrity.replicas_differ ||
 				 g->integrity.inconsistent);
+	} else if (id == METRIC_GROUP_LIMITED) {
+		if (g->limited_by != GROUP_LIMIT_NONE)
+			text_add(t, "%s{group=\"%s\",by=\"%s\"} 1\n", name, g->name,
+				 group_limit_word(g->limited_by));
 	} else if (id == METRIC_GROUP_RELOCATION) {
 		relocation_samples(t, name, g);
 	} else if (id == METRIC_FAILOVER_SECONDS) {

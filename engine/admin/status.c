@@ -313,6 +313,7 @@ static Adm__Group *status_group(struct arena *a, const struct admin_server *s,
 	m->age_seconds = (double)g->state_age_ms / 1e3;
 	if (g->mode != NULL)
 		m->mode = (char *)g->mode;
+	m->limited_by = arena_text(a, group_limit_word(g->limited_by));
 	m->history_kept = g->history_kept;
 	m->history_short = g->history_short;
 	m->history_reachable = g->history_reachable;

@@ -190,3 +190,22 @@ uint32_t buf_pool_free_count(const struct buf_pool *pool, enum buf_class class)
 {
 	return pool->free_count[class];
 }
+
+uint64_t buf_pool_spare_bytes(const struct buf_pool *pool, uint32_t bytes)
+{
+	uint64_t spare = 0;
+
+	for (int i = 0; i < BUF_CLASS_COUNT; i++)
+		if (buf_class_bytes[i] >= bytes && pool->free_count[i] > pool->count[i] / 4)
+			spare += (uint64_t)(pool->free_count[i] - pool->count[i] / 4) *
+				 buf_class_bytes[i];
+	return spare;
+}
+
+bool buf_pool_has_plenty(const struct buf_pool *pool)
+{
+	for (int i = 0; i < BUF_CLASS_COUNT; i++)
+		if (pool->free_count[i] < pool->count[i] / 2)
+			return false;
+	return true;
+}

@@ -82,6 +82,10 @@ static inline void buf_unref(struct buf **b)
 }
 
 uint32_t buf_pool_free_count(const struct buf_pool *pool, enum buf_class class);
+/* The free capacity that could serve `bytes`, apart from a quarter of each class. */
+uint64_t buf_pool_spare_bytes(const struct buf_pool *pool, uint32_t bytes);
+/* At least half of each class is free, so buffers can be kept for later. */
+bool buf_pool_has_plenty(const struct buf_pool *pool);
 uint32_t buf_pool_used_count(const struct buf_pool *pool); /* of all classes */
 
 #endif

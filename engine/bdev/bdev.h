@@ -103,8 +103,8 @@ struct volume_io {
 	struct volume_client *client;
 	struct op op;
 	struct list_link link;
-	struct list_link gate_link;
-	uint64_t private[64];
+	struct list_link turn_link;
+	uint64_t private[70];
 };
 
 /*
@@ -177,6 +177,8 @@ struct bdev_ops {
 	void (*forsake)(struct volume_client *client);
 	/* Never completes synchronously. */
 	void (*submit)(struct volume_client *client, struct volume_io *io);
+	/* The buffers that submitted requests of all clients of the export hold.  May be NULL. */
+	uint64_t (*buffer_bytes)(const struct volume *v);
 	/* The sites at which a client can look for an export; false if unknown.  May be NULL. */
 	bool (*sites)(void *context, const char *name, uint32_t name_bytes,
 		      struct endpoint_list *ret);

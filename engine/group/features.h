@@ -103,8 +103,7 @@ void repairs_rebuild(struct group *g);	       /* in each step */
 /* flow.c */
 /* Measure and adjust; called in each step of a primary. */
 void flow_progress(struct group *g);
-/* The limit that is currently holding writers back; 0 if there is none. */
-uint64_t flow_limit_bytes_s(const struct group *g);
+void flow_follow_ack_set(struct group *g); /* after the rules have been stepped */
 
 /* group.c */
 void group_delete_replica(struct group *g); /* the group is idle */

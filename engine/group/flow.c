@@ -3,9 +3,9 @@
  * Flow control for the synchronous peer.
  *
  * A peer that is catching up is not waited for, so nothing would stop clients from outrunning it.
- * This file measures both rates, lets policy/catchup.c choose a limit, and enforces that limit as a
- * pause after each record.  Progress is the peer's received LSN, which advances on every resync
- * path because new writes are streamed during a copy, too.
+ * This file decides whether clients are slowed for it, and lets policy/catchup.c choose the rate that
+ * they keep in any case.  volume/write_turn.c enforces that.  Progress is the peer's received LSN, which
+ * advances on every resync path because new writes are streamed during a copy, too.
  *
  * A peer that is waited for reports the pressure on its journal with each acknowledgement.  Writers
  * are slowed for it as for the local journal, and time in which it is full and destaging does not
@@ -15,9 +15,13 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "engine/base/saturate.h"
 #include "engine/group/features.h"
-#define NEAR_PART 6u /* of peer_drop; a peer may join at a third */
-#define COPY_PER_WRITE 2u
+
+#define JOIN_PART 3u		/* of peer_drop: a peer that lags by more cannot join */
+#define STALLED_NS (3 * SEC_NS) /* after that, clients are no longer slowed for it */
+#define PAUSED_NS (50 * MS_NS)
+#define PAUSED_FLOOR_BYTES_S (1u << 20)
 /* Two equal journals fill together, and up to here the local delay covers both. */
 #define PEER_DELAY_US_IGNORED 1000u
 
@@ -29,6 +33,8 @@ static double mib(uint64_t bytes)
 static enum catchup_peer peer_state(const struct group *g, const struct repl_source_status *ss)
 {
 	uint64_t now = clock_now(g->c->env->clock).v;
+	uint64_t drop_ns = g->c->o.timers.drop_ms * MS_NS;
+	const struct repl_progress *progress = &g->send.flow.progress;
 	uint32_t peer = group_pair_peer(g);
 
 	if (ss->state != REPL_CATCHING_UP && ss->state != REPL_STAGING &&
@@ -41,10 +47,14 @@ static enum catchup_peer peer_state(const struct group *g, const struct repl_sou
 	/* A peer that keeps failing is held down so that it does not slow the clients. */
 	if (g->rules.hold_incarnation == ss->incarnation && g->rules.hold_until.v > now + SEC_NS)
 		return CATCHUP_ABSENT;
-	return ss->state == REPL_CATCHING_UP ? CATCHUP_REPLAYING : CATCHUP_FOLLOWING;
+	if (progress->stalled_ns >=
+		    (g->send.flow.peer == CATCHUP_REJOINING ? STALLED_NS : drop_ns) ||
+	    progress->base_ns > drop_ns / JOIN_PART)
+		return CATCHUP_ABSENT;
+	return CATCHUP_REJOINING;
 }
 
-static void flow_sample(struct group *g, struct mono_ns now, struct lsn received)
+static void flow_sample(struct group *g, struct mono_ns now, const struct repl_source_status *ss)
 {
 	struct flow *f = &g->send.flow;
 	bool was_too_slow = f->catchup.too_slow;
@@ -53,17 +63,14 @@ static void flow_sample(struct group *g, struct mono_ns now, struct lsn received
 		.peer = f->peer,
 		.ns = now.v - f->began.v,
 		.written_bytes = g->meter.written_bytes,
-		.applied_bytes = received.v - lsn_min(received, f->received).v,
-		.lag_bytes = g->io.told_commit.v - lsn_min(received, g->io.told_commit).v,
-		.near_ns = g->c->o.timers.drop_ms * MS_NS / NEAR_PART,
-		.delayed = g->meter.delayed,
+		.applied_bytes = sub_or_zero(ss->received.v, f->received.v),
+		.lag_bytes = sub_or_zero(g->io.told_commit.v, ss->sent.v),
 	};
 	char text[REQUEST_TEXT_BYTES] = "";
 
 	sample.pinning = f->peer != CATCHUP_ABSENT && f->catchup.rest_ns == 0 && r != NULL &&
 			 sample.lag_bytes > 2 * replica_pin_quota_bytes(r);
 	catchup_step(&f->catchup, &sample);
-	meter_limit(g, now, f->catchup.limit);
 	if (was_too_slow || !f->catchup.too_slow)
 		return;
 	flow_describe(g, text, sizeof(text));
@@ -79,16 +86,24 @@ void flow_progress(struct group *g)
 	struct flow *f = &g->send.flow;
 	enum catchup_peer peer;
 
-	if (source != NULL)
+	f->progress = (struct repl_progress){0};
+	if (source != NULL) {
 		repl_source_status(source, &ss);
+		repl_source_poll(source, &f->progress);
+	}
 	peer = peer_state(g, &ss);
 	if (source != NULL)
 		repl_source_limit_pin(source,
 				      ss.state != REPL_ATTACHING &&
 					      (peer == CATCHUP_ABSENT || f->catchup.rest_ns > 0));
-	f->copying = peer != CATCHUP_ABSENT && f->catchup.rest_ns == 0 && ss.state == REPL_STAGING;
-	f->peer_delay_us = peer == CATCHUP_IN_SYNC && ss.delay_us > PEER_DELAY_US_IGNORED
-				   ? ss.delay_us - PEER_DELAY_US_IGNORED
+	f->rejoining_site =
+		peer == CATCHUP_REJOINING && f->catchup.rest_ns == 0 ? group_pair_peer(g) : 0;
+	f->rejoin_paused = !f->progress.sending ||
+			   f->progress.stalled_ns > PAUSED_NS + 2 * f->progress.latency_ns;
+	f->floor_bytes_s = max_u64(catchup_floor_bytes_s(&f->catchup),
+				   f->rejoin_paused ? PAUSED_FLOOR_BYTES_S : 0);
+	f->peer_delay_us = peer == CATCHUP_IN_SYNC
+				   ? (uint32_t)sub_or_zero(ss.delay_us, PEER_DELAY_US_IGNORED)
 				   : 0;
 	f->peer_full_at = ss.full_at;
 	if (ss.received.v == 0)
@@ -96,25 +111,21 @@ void flow_progress(struct group *g)
 	if (peer == f->peer && f->began.v != 0) {
 		if (now.v < f->began.v + CATCHUP_TICK_NS)
 			return;
-		flow_sample(g, now, ss.received);
+		flow_sample(g, now, &ss);
 	}
 	f->peer = peer;
 	f->began = now;
 	f->received = ss.received;
-	meter_begin_interval(g, now);
+	meter_begin_interval(g);
 }
 
-uint64_t flow_copy_bytes_s(const struct group *g)
+void flow_follow_ack_set(struct group *g)
 {
-	return g->send.flow.copying ? COPY_PER_WRITE * g->send.flow.catchup.demand : 0;
-}
-
-uint64_t flow_limit_bytes_s(const struct group *g)
-{
-	const struct flow *f = &g->send.flow;
-
-	return clock_now(g->c->env->clock).v < g->meter.delayed_at.v + SEC_NS ? f->catchup.limit
-									      : 0;
+	for (uint32_t i = 0; i < GROUP_SOURCES_MAX; i++)
+		if (g->send.sources[i].site != 0)
+			repl_source_require(
+				g->send.sources[i].source,
+				site_set_has(&g->eff.ack_sites, g->send.sources[i].site));
 }
 
 void flow_describe(const struct group *g, char *text, size_t bytes)
@@ -127,9 +138,10 @@ void flow_describe(const struct group *g, char *text, size_t bytes)
 			 "%s is too slow to catch up: it applies %.1f MiB/s and clients write %.1f "
 			 "MiB/s; check its disk and the link, or reduce the load",
 			 conductor_site_name(g->c, group_pair_peer(g)), mib(c->applied),
-			 mib(c->demand));
+			 mib(c->written));
 	used = strlen(text);
-	if (flow_limit_bytes_s(g) != 0)
+	if (g->send.flow.rejoining_site != 0 &&
+	    clock_now(g->c->env->clock).v < g->io.schedule.rejoin_at.v + SEC_NS)
 		snprintf(text + used, bytes - used, "; writes are throttled to %.0f MiB/s",
-			 mib(c->limit));
+			 mib(c->written));
 }

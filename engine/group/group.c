@@ -251,8 +251,8 @@ void group_facts(struct group *g, struct rules_facts *f)
 		f->damaged = st.has_hole;
 		f->damage_accepted = damage_is_accepted(g);
 		f->only_in_memory = st.visible.v > st.durable.v;
-		f->drained =
-			g->io.flight_count == 0 && g->io.stuck == NULL && st.commit.v == st.tail.v;
+		f->drained = g->io.flight_count == 0 && g->io.stuck == NULL && g->io.split == NULL &&
+			     st.commit.v == st.tail.v;
 		f->local_io = f->local_io || st.durable.v < st.tail.v;
 	}
 	exchange_facts(g, f);
@@ -285,6 +285,7 @@ static void group_step(struct op *op)
 	peer_wait_step(g);
 	store_move_step(g, &f);
 	group_apply(g, &f);
+	flow_follow_ack_set(g);
 	group_io_progress(g);
 	exchange_progress(g, &f);
 	handover_progress(g);

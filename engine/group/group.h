@@ -81,8 +81,6 @@ bool group_site_has_snapshots(const struct group *g, uint32_t site);
 bool snapshot_is_shipping_base(const struct snapshot_info *info); /* new replicas do not get it */
 
 /* flow.c */
-/* The rate that this group's resync is entitled to, whatever it costs clients in latency. */
-uint64_t flow_copy_bytes_s(const struct group *g);
 /* Complete or replace the status text of a resynchronizing group. */
 void flow_describe(const struct group *g, char *text, size_t bytes);
 

@@ -8,8 +8,9 @@
  *              Q4  buf_bytes is the sum of the capacities of the bufs of all pieces not FREE.
  *              Q5  Memory of requests and pieces is touched when it is needed first: an idle connection
  *                  costs little.
- *              Q6  A connection that holds bufs takes another only while it holds less than is free: any
+ *              Q6  A connection that holds bufs takes another only while it holds less than is spare: any
  *                  number of clients that do not take their replies leave something to the next one.
+ *                  The same applies to a volume, so that one with a long queue leaves something to the others.
  * States.      Request: FREE -> ACTIVE [take] -> READY [settle] -> SENT [nbd_reply] -> FREE [give].
  *              Piece: FREE -> FILL -> FLIGHT -> DONE -> SENT -> FREE; changes skip DONE and SENT.
  * Ownership.   Arrays belong to the connection; bufs are referenced by pieces until given.
@@ -148,23 +149,18 @@ struct nbd_piece *nbd_piece_take(struct nbd_conn *c, struct nbd_req *r, uint64_t
 	return p;
 }
 
-static uint64_t pool_free_bytes(const struct buf_pool *pool)
-{
-	return buf_pool_free_count(pool, BUF_4K) * 4096ull +
-	       buf_pool_free_count(pool, BUF_64K) * 65536ull +
-	       buf_pool_free_count(pool, BUF_1M) * 1048576ull;
-}
-
 static struct buf *conn_buf_take(struct nbd_conn *c, uint32_t bytes)
 {
 	struct buf_pool *pool = c->world->env->bufs;
-	uint64_t share = pool_free_bytes(pool);
-	struct buf *b;
+	const struct bdev_ops *ops = c->world->bdev.ops;
+	uint64_t spare = buf_pool_spare_bytes(pool, bytes);
+	uint64_t share = spare < c->world->buf_bytes_max ? spare : c->world->buf_bytes_max;
+	struct buf *b = NULL;
 
-	share = share < c->world->buf_bytes_max ? share : c->world->buf_bytes_max;
 	if (c->buf_bytes > 0 && c->buf_bytes + bytes > share)
 		return NULL; /* Q6: one of ours comes back and wakes us */
-	b = buf_take_reserve(pool, bytes, c->world->buf_reserve);
+	if (ops->buffer_bytes == NULL || ops->buffer_bytes(c->client.volume) <= spare)
+		b = buf_take_reserve(pool, bytes, c->world->buf_reserve);
 	if (b == NULL && !c->buf_waiting) {
 		counter_add(c->world->env->counters, CTR_QUEUE_FULL_BUF, 1);
 		completion_arm(&c->buf_waiter.done, &c->op, NBD_CONN_WAIT_BUF);

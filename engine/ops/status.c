@@ -588,6 +588,7 @@ static void group_fill(struct group *g, struct group_status *s)
 	s->ack_sites = g->open_epoch != 0 ? g->eff.ack_sites : s->in_sync;
 	if (s->role == GROUP_ROLE_SECONDARY && g->primary.heard.v != 0)
 		s->state_age_ms = (now - ping_last_heard(g).v) / MS_NS;
+	s->limited_by = group_limit(g);
 	s->failover_ns = g->ops->report.failover_ns;
 	s->volume_count = g->catalog.volume_count;
 	group_reason(g, s);

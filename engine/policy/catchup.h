@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The write rate at which a synchronous peer that is behind will catch up.  Rates are journal bytes per second. */
+/* How far clients are slowed for a synchronous peer that is behind.  Rates are journal bytes per second. */
 #ifndef TS_POLICY_CATCHUP_H
 #define TS_POLICY_CATCHUP_H
 
@@ -13,10 +13,9 @@
 #define CATCHUP_REST_NS (30 * SEC_NS)	  /* unthrottled, before a slow peer is tried again */
 
 enum catchup_peer {
-	CATCHUP_ABSENT,	   /* not receiving, or not allowed to rejoin yet */
-	CATCHUP_REPLAYING, /* has not reached the head of the journal */
-	CATCHUP_FOLLOWING, /* receives new writes, during a resync or before it is counted */
-	CATCHUP_IN_SYNC,   /* writes wait for it */
+	CATCHUP_ABSENT, /* not receiving, or not allowed to rejoin yet */
+	CATCHUP_REJOINING,
+	CATCHUP_IN_SYNC, /* writes wait for it */
 };
 
 /* One measuring interval. */
@@ -24,25 +23,23 @@ struct catchup_sample {
 	enum catchup_peer peer;
 	uint64_t ns;
 	uint64_t written_bytes, applied_bytes;
-	uint64_t lag_bytes; /* at its end */
-	uint64_t near_ns;   /* a peer that needs less than this for its lag is not behind */
+	uint64_t lag_bytes; /* not yet sent, at its end */
 	bool pinning;	    /* the journal kept for the peer is so full that it slows writers */
-	bool delayed;	    /* the limit held a write back */
 };
 
 /* All zero is the initial state. */
 struct catchup {
-	uint64_t limit;	  /* 0: writes are not limited */
 	bool too_slow;	  /* throttling did not help */
 	uint64_t applied; /* by the peer, averaged */
-	uint64_t demand;  /* of the clients while they are not held back, averaged */
+	uint64_t written; /* by the clients, averaged */
 	uint64_t rest_ns; /* until writers are slowed for this peer again */
 	/* The fields below are private. */
 	uint64_t in_sync;
 	uint64_t trial_ns, trial_lag_bytes, pinned_ns;
-	uint64_t held_ns; /* until the clients count as unhindered again */
+	bool was_pinning;
 };
 
 void catchup_step(struct catchup *c, const struct catchup_sample *s);
+uint64_t catchup_floor_bytes_s(const struct catchup *c); /* never 0 */
 
 #endif

@@ -66,6 +66,8 @@ enum rules_mutant {
 	RULES_MUTANT_READ_UNCHECKED, /* R9: a read is answered without a check of the lease */
 	RULES_MUTANT_KEEP_REVOKED, /* volume/fence.c: one of several holders writes after its release */
 	RULES_MUTANT_RENAME_IN_USE, /* ops/request_rename.c: an export with clients is renamed */
+	RULES_MUTANT_UNSCHEDULED, /* volume/write_turn.c: no budgets, and the peer is blamed for the queue */
+	RULES_MUTANT_SNAPSHOT_IN_SPLIT, /* volume/group_io.c: a snapshot has part of a write */
 	RULES_MUTANT_COUNT
 };
 

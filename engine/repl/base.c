@@ -159,6 +159,7 @@ static void base_step(struct op *op)
 		base_fill(b);
 	if (!b->stopped)
 		base_end(b);
+	source_copy_settle(b->source, b->reading_bytes);
 	if (b->stopped && op->waits == 0)
 		op_wake(&b->source->op);
 	/* wait: reads, acknowledgements, room, the timer */
@@ -208,7 +209,7 @@ static void base_send(struct base_copy *b, struct base_slot *slot)
 	slot->state = SLOT_FREE;
 	b->reading_bytes -= bytes;
 	b->sent_bytes += bytes;
-	source_sent(s, bytes);
+	source_copy_sent(s, bytes);
 	counter_add(b->env->counters, CTR_REPL_BASE_BYTES, bytes);
 }
 
@@ -241,12 +242,14 @@ static void base_fill(struct base_copy *b)
 				slot = &b->slots[i];
 		if (slot == NULL)
 			return; /* wait: a slot */
-		if (source_copy_wait_ns(b->source) > 0) {
+		if (!source_may_send(b->source)) {
 			base_retry(b);
-			return; /* wait: its turn (W1) */
+			return; /* wait: the bandwidth limit */
 		}
 		if (!base_next_run(b, &first, &count))
 			return; /* wait: the leaf's map; or all is read */
+		if (!source_copy_has_turn(b->source))
+			return; /* wait: its turn */
 		if (!base_read_run(b, slot, first, source_copy_blocks(b->source, count))) {
 			base_retry(b);
 			return; /* wait: a buf */
@@ -362,7 +365,7 @@ static bool base_read_run(struct base_copy *b, struct base_slot *slot, uint32_t 
 	slot->state = SLOT_READING;
 	b->at = first + count;
 	b->reading_bytes += (uint64_t)count * BLOCK_BYTES;
-	repl_bulk_took(b->source->repl, (uint64_t)count * BLOCK_BYTES);
+	source_copy_started(b->source, (uint64_t)count * BLOCK_BYTES);
 	completion_arm(&slot->read.done, &b->op, BIT_SLOT(i));
 	replica_read(b->source->replica, &slot->read);
 	return true;

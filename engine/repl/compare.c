@@ -243,6 +243,16 @@ static void compare_slot_step(struct op *op)
 	op_wake(&container_of(op, struct compare_slot, op)->compare->op);
 }
 
+static uint64_t unsent_bytes(const struct compare *c)
+{
+	uint64_t bytes = 0;
+
+	for (uint32_t i = 0; i < FRAME_COMPARE_ASKS_MAX; i++)
+		if (c->slots[i].buf != NULL)
+			bytes += (uint64_t)c->slots[i].read.count * BLOCK_BYTES;
+	return bytes;
+}
+
 static void compare_step(struct op *op)
 {
 	struct compare *c = container_of(op, struct compare, op);
@@ -266,6 +276,7 @@ static void compare_step(struct op *op)
 		for (uint32_t i = 0; i < FRAME_COMPARE_ASKS_MAX && !c->stopped; i++)
 			more = slot_run(c, &c->slots[i]) || more;
 	}
+	source_copy_settle(c->source, unsent_bytes(c));
 	if (c->stopped && compare_is_idle(c))
 		op_wake(&c->source->op);
 	/* wait: questions, reads, room, fold, the timer */
@@ -369,6 +380,15 @@ static bool is_wanted(const struct compare_slot *slot, uint32_t block)
 	return (slot->ask.blocks[block / 64] >> block % 64 & 1) != 0;
 }
 
+/* The follower cannot destage past its oldest question, so that one gets the next turn. */
+static bool is_oldest_waiting(const struct compare *c, const struct compare_slot *slot)
+{
+	for (uint32_t i = 0; i < FRAME_COMPARE_ASKS_MAX; i++)
+		if (c->slots[i].phase == SLOT_NEXT && c->slots[i].ask.question < slot->ask.question)
+			return false;
+	return true;
+}
+
 /* Read the next run that was asked for. */
 static bool slot_next(struct compare *c, struct compare_slot *slot)
 {
@@ -383,10 +403,12 @@ static bool slot_next(struct compare *c, struct compare_slot *slot)
 	}
 	if (c->reading == COMPARE_READS)
 		return false; /* wait: a read ends */
-	if (source_copy_wait_ns(c->source) > 0) {
+	if (!source_may_send(c->source)) {
 		compare_retry(c);
-		return false; /* wait: its turn (W1) */
+		return false; /* wait: the bandwidth limit */
 	}
+	if (!is_oldest_waiting(c, slot) || !source_copy_has_turn(c->source))
+		return false; /* wait: its turn */
 	while (n < FRAME_BASE_BLOCKS_MAX && slot->next + n < LEAF_BLOCKS &&
 	       is_wanted(slot, slot->next + n))
 		n++;
@@ -406,7 +428,7 @@ static bool slot_next(struct compare *c, struct compare_slot *slot)
 					   .crcs = slot->crcs};
 	slot->read.placeholders = peer_takes_placeholders(c->source->member.peer);
 	slot->next += n;
-	repl_bulk_took(c->source->repl, (uint64_t)n * BLOCK_BYTES);
+	source_copy_started(c->source, (uint64_t)n * BLOCK_BYTES);
 	slot->phase = SLOT_READ;
 	c->reading++;
 	completion_arm(&slot->read.done, &slot->op, BIT_SLOT);
@@ -491,7 +513,7 @@ static bool slot_send(struct compare *c, struct compare_slot *slot)
 	slot->number += m.count;
 	slot->phase = SLOT_NEXT;
 	c->sent_bytes += bytes;
-	source_sent(s, bytes);
+	source_copy_sent(s, bytes);
 	counter_add(c->env->counters, CTR_REPL_BASE_BYTES, bytes);
 	return true;
 }

@@ -225,6 +225,13 @@ uint64_t conn_heard_frames(const struct conn *c)
 	return c->heard_frames;
 }
 
+uint32_t conn_partial_payload_bytes(const struct conn *c, uint32_t min_bytes)
+{
+	return c->frame_begun && c->frame.h.payload_bytes > min_bytes && !conn_is_deferred(c)
+		       ? c->payload_have
+		       : 0;
+}
+
 bool conn_is_deferred(const struct conn *c)
 {
 	return c->buf_waiting || (c->frame_begun && c->payload_have == c->frame.h.payload_bytes);

@@ -75,6 +75,8 @@ uint64_t conn_silent_ns(const struct conn *c);	      /* while this side was list
 struct mono_ns conn_last_sent(const struct conn *c);
 bool conn_is_deferred(const struct conn *c); /* a whole frame waits, or memory for one */
 uint64_t conn_heard_frames(const struct conn *c);
+/* How much has arrived of an incomplete payload that is larger than `min_bytes`; otherwise 0. */
+uint32_t conn_partial_payload_bytes(const struct conn *c, uint32_t min_bytes);
 
 /* Break it (our decision): no effect when it is broken already. */
 void conn_break(struct conn *c, int rc, const char *text);

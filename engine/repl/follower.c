@@ -644,6 +644,7 @@ static void append_step(struct op *op)
 		return; /* wait: durable */
 	assert(f->appends_flying > 0);
 	f->appends_flying--;
+	f->append_ns = clock_now(f->env->clock).v - slot->began.v;
 	list_push_back(&f->append_free, &slot->link);
 	if (slot->done.rc < 0)
 		follower_fail(f, slot->done.rc, "appending a record");
@@ -704,6 +705,8 @@ void follower_end(struct repl_follower *f, enum repl_state state, int rc)
 	if (timer_armed(&f->timer))
 		clock_timer_disarm(f->env->clock, &f->timer);
 	record_unref(&f->pending);
+	if (f->member.peer != NULL)
+		f->member.peer->receipts.importing_bytes -= f->importing_bytes;
 	peer_remove(&f->member);
 	op_wake(&f->op);
 	op_wake(f->wake);

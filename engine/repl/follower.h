@@ -34,6 +34,7 @@ enum follower_phase {
 struct repl_follower;
 
 struct append_slot {
+	struct mono_ns began;
 	struct op op;
 	struct completion done;
 	struct repl_follower *f;
@@ -69,6 +70,8 @@ struct repl_follower_branch {
 };
 
 struct repl_follower {
+	uint64_t append_ns;	  /* the latency of the last one */
+	uint64_t importing_bytes; /* its part of peer_receipts.importing_bytes */
 	struct repl *repl;
 	struct env *env;
 	struct repl_member member;

@@ -187,6 +187,7 @@ static int intake_append(struct repl_follower *f)
 	if (list_empty(&f->append_free))
 		return follower_wait(f); /* until one is durable */
 	slot = container_of(list_first(&f->append_free), struct append_slot, link);
+	slot->began = since;
 	completion_arm(&slot->done, &slot->op, 1);
 	rc = replica_append(f->replica, f->pending, &slot->done);
 	if (rc < 0) { /* without effect: disarm by hand */
@@ -282,6 +283,7 @@ void intake_ack(struct repl_follower *f)
 	m = (struct frame_ack){.durable = st.durable, .received = st.tail};
 	if (f->phase == FOLLOWER_STAGING) {
 		m.staging = true;
+		m.received = st.durable; /* so that the source is paced by our disk */
 		if (SEEDED_BUG(f->mutant, REPL_MUTANT_ACK_WHILE_STAGING) && f->acked_once)
 			m.staging = false;
 		else
@@ -289,7 +291,7 @@ void intake_ack(struct repl_follower *f)
 	}
 	if (SEEDED_BUG(f->mutant, REPL_MUTANT_ACK_BEFORE_DURABLE) && f->phase == FOLLOWER_READY)
 		m.durable = m.received;
-	pressure = intake_pressure(f);
+	pressure = intake_pressure(f) | f->append_ns / 1000 << FRAME_ACK_JOURNAL_US_SHIFT;
 	full = (pressure & FRAME_ACK_JOURNAL_FULL) != 0;
 	if (!full && f->acked_once && m.durable.v == f->acked_durable.v &&
 	    !receipt_is_due(f, m.received) && m.staging == f->acked_staging)

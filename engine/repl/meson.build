@@ -13,8 +13,10 @@ repl_sources = files(
   'peer.c',
   'peer_list.c', 'progress.c',
   'readahead.c',
+  'receipt.c',
   'repair.c',
   'repl.c',
+  'schedule.c',
   'shards.c',
   'ship.c',
   'source.c',
@@ -25,8 +27,8 @@ repl_sources = files(
   'walk_leaf.c',
 )
 if repl_sources.length() > 0
-  repl_lib = static_library('ts_repl', repl_sources, include_directories: root_inc, dependencies: [base_dep, proto_dep, store_dep, policy_dep])
-  repl_dep = declare_dependency(link_with: repl_lib, include_directories: root_inc, dependencies: [base_dep, proto_dep, store_dep, policy_dep])
+  repl_lib = static_library('ts_repl', repl_sources, include_directories: root_inc, dependencies: [base_dep, proto_dep, store_dep, policy_dep, sched_dep])
+  repl_dep = declare_dependency(link_with: repl_lib, include_directories: root_inc, dependencies: [base_dep, proto_dep, store_dep, policy_dep, sched_dep])
 else
-  repl_dep = declare_dependency(include_directories: root_inc, dependencies: [base_dep, proto_dep, store_dep, policy_dep])
+  repl_dep = declare_dependency(include_directories: root_inc, dependencies: [base_dep, proto_dep, store_dep, policy_dep, sched_dep])
 endif

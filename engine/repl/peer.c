@@ -29,7 +29,7 @@
 #include "engine/base/log.h"
 #include "engine/base/saturate.h"
 
-enum { BIT_TIMER = 1, BIT_PACE = 2 };
+enum { BIT_TIMER = 1 };
 
 #define FRAMES_PER_STEP 64u
 #define RETRY_MS_MIN 100u
@@ -50,7 +50,6 @@ static bool peer_shake_one(struct repl_peer *p, uint32_t k);
 static void peer_refused(struct repl_peer *p, const struct conn_frame *f);
 static void peer_check_up(struct repl_peer *p);
 static void peer_frames(struct repl_peer *p);
-static bool peer_has_turn(struct repl_peer *p, const struct conn_frame *f);
 static int peer_dispatch(struct repl_peer *p, const struct conn_frame *f);
 static int peer_attach(struct repl_peer *p, const struct conn_frame *f);
 static void peer_detach(struct repl_peer *p, const struct conn_frame *f);
@@ -88,8 +87,6 @@ static void peer_step(struct op *op)
 {
 	struct repl_peer *p = container_of(op, struct repl_peer, op);
 
-	if ((op->waits & BIT_PACE) == 0)
-		p->pacing = false;
 	if (p->timer_running && (op->waits & BIT_TIMER) == 0) {
 		p->timer_running = false;
 		peer_tick(p);
@@ -105,8 +102,10 @@ static void peer_step(struct op *op)
 		peer_shake(p);
 	if (p->state == PEER_UP)
 		peer_frames(p);
-	if (p->state == PEER_UP)
+	if (p->state == PEER_UP) {
 		peer_room(p);
+		receipt_send(p);
+	}
 	probe_step(p);
 	peer_arm(p);
 	/* wait: frames, room, the tick */
@@ -165,6 +164,7 @@ static void peer_tick(struct repl_peer *p)
 		return;
 	repair_tick(p, now);
 	dormant_tick(p);
+	receipt_tick(p);
 	for (uint32_t k = 0; k < FRAME_CONN_COUNT; k++) {
 		struct conn *c = p->conns[k];
 		char text[96];
@@ -386,6 +386,7 @@ static void peer_check_up(struct repl_peer *p)
 	p->state = PEER_UP; /* P1 */
 	p->repl->link_changes++;
 	dormant_begin(p);
+	peer_schedule_reset(p);
 	duplicate_admit(&p->duplicates, p->incarnation);
 	if (p->closed_by == p->incarnation)
 		p->closed_by = 0;
@@ -459,12 +460,8 @@ static void peer_frames(struct repl_peer *p)
 		struct conn_frame *f;
 
 		while (budget > 0 && (f = conn_frame(c)) != NULL) {
-			int rc = -ERR_AGAIN;
+			int rc = f->h.session != p->session ? -ERR_PROTOCOL : peer_dispatch(p, f);
 
-			if (f->h.session != p->session)
-				rc = -ERR_PROTOCOL;
-			else if (peer_has_turn(p, f))
-				rc = peer_dispatch(p, f);
 			if (rc == -ERR_AGAIN)
 				break; /* it stays, and nothing more is read there */
 			if (rc < 0) {
@@ -478,8 +475,8 @@ static void peer_frames(struct repl_peer *p)
 				return; /* also when a member's frame ended the session */
 			if (f->h.kind == FRAME_KEEPALIVE && k == FRAME_CONN_LINK)
 				dormant_told(p, f->h.epoch);
-			if (f->h.kind == FRAME_BASE)
-				repl_bulk_took(p->repl, f->h.payload_bytes);
+			if (f->h.kind == FRAME_BASE || f->h.kind == FRAME_PACK)
+				p->receipts.taken_bytes += f->h.payload_bytes;
 			conn_consume(c);
 			budget--;
 		}
@@ -498,29 +495,15 @@ static void peer_frames(struct repl_peer *p)
 		op_wake(&p->op);
 }
 
-/* W1: may this frame be taken now?  If not, the timer wakes the peer. */
-static bool peer_has_turn(struct repl_peer *p, const struct conn_frame *f)
-{
-	uint64_t ns;
-
-	if (f->h.kind != FRAME_BASE && f->h.kind != FRAME_PACK)
-		return true;
-	ns = repl_bulk_wait_ns(p->repl);
-	if (ns > 0 && !p->pacing) {
-		p->pacing = true;
-		p->pace.deadline.v = clock_now(p->env->clock).v + ns;
-		completion_arm(&p->pace.done, &p->op, BIT_PACE);
-		clock_timer_arm(p->env->clock, &p->pace);
-	}
-	return ns == 0;
-}
-
 static int peer_dispatch(struct repl_peer *p, const struct conn_frame *f)
 {
 	struct repl_member *m;
 
 	switch (f->h.kind) {
 	case FRAME_KEEPALIVE:
+		return 0;
+	case FRAME_RECEIPT:
+		receipt_received(p, &f->h);
 		return 0;
 	case FRAME_LINK:
 		if (!list_linked(&p->waiting))

@@ -14,6 +14,7 @@
 #include "engine/port/clock.h"
 #include "engine/repl/conn.h"
 #include "engine/repl/repl.h"
+#include "engine/repl/schedule.h"
 
 #define PEER_BUCKETS 64u
 #define PEER_INDEX 251u
@@ -60,8 +61,8 @@ struct repl_peer {
 	struct op op;
 	struct timer timer;
 	bool timer_running;
-	struct timer pace; /* a frame of bulk traffic waits for its turn */
-	bool pacing;
+	struct peer_schedule schedule;
+	struct peer_receipts receipts;
 	bool tick_late;
 	struct peer_dormancy dormancy;
 	struct list_link indexed; /* of repl.index */
@@ -154,7 +155,6 @@ struct repl {
 	struct list group_sources[PEER_BUCKETS]; /* the same sources, hashed by group */
 	struct list link_messages;		/* peers that may have one, served in turn */
 	struct link_tail link_tail;
-	struct bucket bulk;
 };
 
 void peer_init(struct repl_peer *p, struct repl *r, const struct repl_peer_opts *opts);
@@ -223,11 +223,6 @@ void shards_connected(struct repl_peer *p);
 /* Keep the journal of this source's replica from where its slowest source reads. */
 void repl_pin(const struct repl_source *changed);
 void repl_check_closed(struct repl *r); /* a source or follower was freed */
-
-/* pace.c: 0: a piece of bulk traffic may go on now; else look again in so long.  Who reads, sends or takes
- * one says so. */
-uint64_t repl_bulk_wait_ns(const struct repl *r);
-void repl_bulk_took(struct repl *r, uint64_t bytes);
 
 /* repair.c */
 struct conn_frame;

@@ -109,8 +109,6 @@ void repl_close(struct repl **repl, struct completion *done)
 		probe_end(&r->peers[i]);
 		if (timer_armed(&r->peers[i].timer))
 			clock_timer_disarm(r->env->clock, &r->peers[i].timer);
-		if (timer_armed(&r->peers[i].pace))
-			clock_timer_disarm(r->env->clock, &r->peers[i].pace);
 	}
 	LIST_FOR_EACH_SAFE(link, &r->pending) {
 		struct conn *c = conn_of_node(link);
@@ -283,6 +281,7 @@ void repl_hello(const struct repl_peer *p, enum frame_conn conn, uint64_t sessio
 	ret->features |= REPL_FEATURE_CLUSTER | REPL_FEATURE_DORMANT | REPL_FEATURE_SUMMARY;
 	ret->features |= REPL_FEATURE_XXH3 | REPL_FEATURE_XXH3_START | REPL_FEATURE_BLOCK_VERSION;
 	ret->features |= REPL_FEATURE_STAMP_FLOOR | REPL_FEATURE_UNREADABLE | REPL_FEATURE_VERIFY_DEEP;
+	ret->features |= REPL_FEATURE_RECEIPTS;
 	ret->features &= ~r->opts.features_off;
 	memcpy(ret->name, r->opts.name, sizeof(ret->name));
 }

@@ -17,6 +17,7 @@
 #include "engine/base/types.h"
 #include "engine/base/uuid.h"
 #include "engine/port/env.h"
+#include "engine/sched/store.h"
 #include "engine/store/replica.h"
 #include "engine/store/snapshot.h"
 #include "proto/block_version.h"
@@ -61,6 +62,7 @@ struct repl_opts {
 	const uint32_t *shard_count; /* of this site, borrowed; NULL: it is not sharded */
 	struct op *wake;       /* link messages, attaches, peers up or down */
 	struct store *local;   /* its replicas answer peers' repairs; NULL: none does */
+	struct sched_store *sched; /* of the store that the sources read; may be NULL */
 	uint32_t mutant;       /* enum repl_mutant, for followers; 0 in products */
 	enum replica_pin_for pin_for; /* of its sources */
 	uint64_t features_off; /* REPL_FEATURE_*: for tests, as an older version; 0 in products */
@@ -357,7 +359,7 @@ enum repl_mutant {
 	REPL_MUTANT_SWITCH_EARLY,    /* S4: not committed up to E */
 	REPL_MUTANT_NO_BRANCH,	     /* J6: a copy replaces what only the follower had */
 	REPL_MUTANT_CUT_FORCED,	     /* J6: what a forced takeover left behind is cut */
-	REPL_MUTANT_STARVE_BULK,     /* W2: beside clients a copy all but stops */
+	REPL_MUTANT_STARVE_BULK,     /* a copy gets no share of the link */
 	REPL_MUTANT_SHIP_EARLY,	     /* a shipped snapshot is visible before all of it has come */
 	REPL_MUTANT_WATERMARK_LATE,  /* J4: a follower acknowledges before it raises its watermark */
 };
@@ -406,11 +408,26 @@ struct repl_source_status {
 void repl_source_status(const struct repl_source *s, struct repl_source_status *ret);
 void repl_source_close(struct repl_source **s); /* at once; tells the follower if the link is up */
 
-/* --- bulk traffic: copies and comparisons of all groups, with all peers, both ways --- */
+/* --- the budget that all sources of a peer share (schedule.c) --- */
 
-/* Bytes per second that are read for peers and taken from them, from now on; 0: no limit (the beginning). */
-void repl_bulk_limit(struct repl *r, uint64_t bytes_s);
-uint64_t repl_bulk_moved(const struct repl *r); /* bytes since repl_open */
+/* Whether writes wait for this follower.  If so, none of its records is held back. */
+void repl_source_require(struct repl_source *s, bool required);
+/* For the turns of the group's writes.  It wakes repl_source_spec.wake. */
+struct sched_flow *repl_source_write_flow(struct repl_source *s);
+/* A record that is appended at `tail` can be charged, and is then sent without a further turn. */
+bool repl_source_is_at_head(const struct repl_source *s, struct lsn tail);
+void repl_source_charge(struct repl_source *s, const struct record *rec, enum sched_class class);
+
+struct repl_progress {
+	bool sending;
+	/* When the peer last got on with this source's records, or with those ahead of them. */
+	struct mono_ns at;
+	uint64_t stalled_ns;
+	uint64_t base_ns, latency_ns; /* without a queue, and recently */
+	uint64_t journal_ns;	      /* the part of latency_ns that the peer's disk takes */
+};
+/* Call it several times per peer_drop while records are outstanding. */
+void repl_source_poll(struct repl_source *s, struct repl_progress *ret);
 
 /* --- repair: one block that is bad here, from a peer --- */
 

@@ -543,7 +543,7 @@ static int send_pack(struct repl_source *s, struct pack *pack, const struct fram
 	buf_unref(&b);
 	if (rc < 0)
 		return -ERR_BUSY;
-	source_sent(s, bytes);
+	source_copy_sent(s, bytes);
 	counter_add(s->env->counters, CTR_REPL_SHIP_BYTES, FRAME_HEADER_BYTES + head_bytes + bytes);
 	counter_add(s->env->counters, CTR_REPL_SHIP_DATA_BYTES,
 		    (uint64_t)m->data_blocks * BLOCK_BYTES);
@@ -559,7 +559,7 @@ int ship_send_blocks(struct repl_source *s, struct pack *pack, const struct fram
 /* H4.  True: it has gone. */
 static bool slot_send(struct ship *h, struct ship_slot *slot)
 {
-	int rc = source_copy_wait_ns(h->source) > 0
+	int rc = !source_may_send(h->source) || !source_copy_has_turn(h->source)
 			 ? -ERR_AGAIN /* clients first, and --bandwidth */
 			 : send_pack(h->source, NULL, &slot->pack, slot->data,
 				     (uint32_t)slot->packing.done.rc);
@@ -568,7 +568,7 @@ static bool slot_send(struct ship *h, struct ship_slot *slot)
 		ship_retry(h);
 		return false; /* wait: its turn, room, a buf */
 	}
-	repl_bulk_took(h->source->repl, (uint64_t)slot->pack.data_blocks * BLOCK_BYTES); /* read */
+	source_copy_started(h->source, (uint32_t)rc);
 	h->packs_sent++;
 	h->sent_bytes += (uint32_t)rc;
 	return true;
@@ -624,6 +624,7 @@ static void ship_step(struct op *op)
 		ship_fill(h);
 	if (!h->stopped)
 		ship_end(h);
+	source_copy_settle(h->source, 0);
 	if (h->stopped && ship_is_idle(h))
 		op_wake(&h->source->op);
 	/* wait: what differs, reads, acknowledgements, room, the timer */

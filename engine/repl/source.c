@@ -112,6 +112,7 @@ int repl_source_open(struct repl *r, const struct repl_source_spec *spec,
 	list_link_init(&s->by_group);
 	list_push_back(group_bucket(s), &s->by_group);
 	peer_add_source(p, &s->member);
+	source_schedule_open(s);
 	source_find_common(s);
 	s->to = spec->ship.to;
 	s->from = spec->ship.from;
@@ -208,6 +209,7 @@ void repl_source_close(struct repl_source **source)
 		member_send_stop(&s->member, FRAME_STOP, s->epoch.number, -ERR_CLOSED,
 				 "the source stopped replicating");
 	source_end(s, REPL_CLOSED, -ERR_CLOSED);
+	assert(!list_linked(&s->schedule.writes.link));
 	s->closing = true;
 	op_wake(&s->op);
 }
@@ -625,6 +627,8 @@ static int source_ack(struct repl_source *s, const struct conn_frame *f)
 		s->last_ack = clock_now(s->env->clock);
 	s->delay_us = (uint32_t)(f->h.lsn.v & FRAME_ACK_DELAY_US_MASK);
 	s->received = m.received;
+	source_acknowledged(s, m.staging ? m.received : m.durable,
+			    (f->h.lsn.v >> FRAME_ACK_JOURNAL_US_SHIFT) * 1000);
 	if (!m.staging || SEEDED_BUG(s->mutant, REPL_MUTANT_ACK_WHILE_STAGING))
 		s->durable = m.durable; /* S5 */
 	if (!m.staging && s->state == REPL_STAGING) {
@@ -688,6 +692,7 @@ static void source_end(struct repl_source *s, enum repl_state state, int rc)
 	tail_release(s);
 	if (timer_armed(&s->timer))
 		clock_timer_disarm(s->env->clock, &s->timer);
+	source_schedule_close(s);
 	peer_remove(&s->member);
 	op_wake(&s->op);
 	op_wake(s->wake);

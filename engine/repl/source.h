@@ -94,6 +94,7 @@ struct repl_source {
 	struct mono_ns tell_at; /* commit is told by then; 0: nothing to tell */
 
 	struct bucket limit; /* pace.c */
+	struct source_schedule schedule;
 
 	/* the base */
 	struct lsn base_lsn;
@@ -131,8 +132,7 @@ void tail_release(struct repl_source *s); /* records it holds */
 struct lsn tail_head(const struct repl_source *s, const struct replica_status *st);
 uint64_t record_bytes_all(const struct record *rec);
 
-/* pace.c: 0: a piece of a copy may be read for this follower now; else look again in so long.  W1, W3 */
-uint64_t source_copy_wait_ns(const struct repl_source *s);
+/* pace.c */
 uint32_t source_copy_blocks(const struct repl_source *s,
 			    uint32_t count);		 /* of one piece, at most count */
 void source_sent(struct repl_source *s, uint64_t bytes); /* counted; records and copies */

@@ -323,6 +323,8 @@ int stage_base(struct repl_follower *f, const struct conn_frame *frame)
 	}
 	f->imports_flying++;
 	f->base_bytes += frame->h.payload_bytes;
+	f->importing_bytes += frame->h.payload_bytes;
+	f->member.peer->receipts.importing_bytes += frame->h.payload_bytes;
 	completion_arm(&slot->import.done, &slot->op, 1);
 	replica_stage_import(f->replica, &slot->import);
 	return 0;
@@ -355,6 +357,10 @@ static void import_step(struct op *op)
 	rc = slot->import.done.rc;
 	assert(f->imports_flying > 0);
 	f->imports_flying--;
+	if (slot->buf != NULL && f->member.peer != NULL) {
+		f->importing_bytes -= slot->import.count * BLOCK_BYTES;
+		f->member.peer->receipts.importing_bytes -= slot->import.count * BLOCK_BYTES;
+	}
 	buf_unref(&slot->buf);
 	list_push_back(&f->import_free, &slot->link);
 	if (slot->leaf != NULL)

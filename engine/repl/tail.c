@@ -32,7 +32,6 @@
 #define RING_DURABLE_COUNT 64u
 #define RING_DURABLE_BYTES (4u << 20)
 #define POOL_FREE_MIN 32u
-#define BLOCK_BUFS_FREE_MIN 128u
 #define BACKLOG_BYTES (2u << 20) /* queued for a follower that no write waits for */
 #define POLL_NS (5 * MS_NS)
 #define TELL_NS (20 * MS_NS)
@@ -80,6 +79,7 @@ void tail_pump(struct repl_source *s)
 	if (s->purpose == REPL_FETCH && tail_end_fetch(s, st.durable))
 		return;
 	tail_read(s, lsn_min(st.durable, tail_limit(s)));
+	source_replay_settle(s);
 	head = tail_head(s, &st);
 	if (s->state == REPL_CATCHING_UP && s->next.v >= head.v) {
 		s->state = REPL_STREAMING;
@@ -123,7 +123,7 @@ static bool tail_send_next(struct repl_source *s)
 	else if (s->ring_count > 0 && s->ring[s->ring_begin]->view.begin.v == s->next.v)
 		rec = s->ring[s->ring_begin];
 	if (rec == NULL || !tail_window_open(s) || !source_may_send(s) ||
-	    rec->view.end.v > tail_limit(s).v)
+	    rec->view.end.v > tail_limit(s).v || !source_replay_has_turn(s, rec))
 		return false;
 	if (tail_send(s, rec) < 0)
 		return false;
@@ -178,6 +178,7 @@ static int tail_send(struct repl_source *s, struct record *rec)
 	s->commit_told = s->commit;
 	s->tell_at.v = 0;
 	source_sent(s, bytes);
+	source_replay_sent(s, rec);
 	counter_add(s->env->counters, CTR_REPL_RECORD_BYTES, bytes);
 	return 0;
 }
@@ -205,7 +206,7 @@ static void tail_ring_trim(struct repl_source *s, struct lsn durable)
 			return;
 		if (s->ring_count <= RING_DURABLE_COUNT && s->ring_bytes <= RING_DURABLE_BYTES &&
 		    record_pool_free_count(oldest->pool) >= POOL_FREE_MIN &&
-		    buf_pool_free_count(s->env->bufs, BUF_4K) >= BLOCK_BUFS_FREE_MIN)
+		    (buf_pool_has_plenty(s->env->bufs) || oldest->view.end.v > s->commit.v))
 			return;
 		tail_ring_drop(s);
 	}
@@ -219,7 +220,8 @@ static void tail_read(struct repl_source *s, struct lsn durable)
 		return;
 	if (s->ring_count > 0) /* the rest is in memory */
 		limit = lsn_min(limit, s->ring[s->ring_begin]->view.begin);
-	readahead_fill(s, limit);
+	if (s->next.v < limit.v && source_replay_may_read(s))
+		readahead_fill(s, limit);
 }
 
 /* All that is durable here was sent: true if FETCH_END went, too. */

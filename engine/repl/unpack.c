@@ -93,7 +93,6 @@ int unpack_frame(struct unpack *u, const struct conn_frame *frame)
 	p->block = p->pack.block;
 	u->used++;
 	u->f->base_bytes += bytes;
-	repl_bulk_took(u->f->repl, full);
 	return 0;
 }
 

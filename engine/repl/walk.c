@@ -417,7 +417,7 @@ static void page_compare(struct walk *w, bool marked)
 
 static struct walk_leaf *leaf_free(struct walk *w)
 {
-	for (uint32_t i = 0; i < WALK_LEAVES; i++)
+	for (uint32_t i = 0; i < WALK_LEAVES_MIN + w->lookahead; i++)
 		if (w->leaves[i].phase == LEAF_FREE)
 			return &w->leaves[i];
 	return NULL;

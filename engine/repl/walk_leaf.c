@@ -99,6 +99,7 @@ static bool sums_run(struct walk *w, struct walk_leaf *l)
 		follower_fail(w->f, -ERR_PROTOCOL, "the source cannot read a map leaf");
 	else
 		sums_compare(w, l);
+	w->lookahead += w->lookahead < WALK_LEAVES - WALK_LEAVES_MIN;
 	return true;
 }
 
@@ -237,6 +238,15 @@ static bool holes_run(struct walk *w, struct walk_leaf *l, bool reserve)
 	return true;
 }
 
+/* Destaging waits for the oldest leaf (K4), so that one fetches first. */
+static bool older_leaf_waits(const struct walk *w, const struct walk_leaf *l)
+{
+	for (uint32_t i = 0; i < WALK_LEAVES; i++)
+		if (w->leaves[i].phase == LEAF_FETCH && w->leaves[i].cap.v < l->cap.v)
+			return true;
+	return false;
+}
+
 static bool fetch_run(struct walk *w, struct walk_leaf *l)
 {
 	struct frame_compare_ask m = {
@@ -261,8 +271,12 @@ static bool fetch_run(struct walk *w, struct walk_leaf *l)
 		l->phase = LEAF_FREE;
 		return true;
 	}
-	if (w->window_bytes > 0 && w->window_bytes + bytes > WALK_WINDOW_BYTES)
-		return false; /* wait: the window */
+	if (w->window_bytes > 0 && w->window_bytes + bytes > WALK_WINDOW_BYTES) {
+		w->lookahead = 0; /* more leaves would only hold destaging back for longer */
+		return false;	  /* wait: the window */
+	}
+	if (older_leaf_waits(w, l))
+		return false;
 	memcpy(m.blocks, l->want, sizeof(m.blocks));
 	if (!walk_ask(w, &l->question, &m))
 		return false; /* wait: room */

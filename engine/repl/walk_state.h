@@ -6,6 +6,7 @@
 #include "engine/repl/follower.h"
 
 #define WALK_LEAVES 32u
+#define WALK_LEAVES_MIN 6u /* enough to fill the window when everything differs */
 #define BIT_OWN 1u
 #define MAP_SHIFT 6u				 /* FRAME_COMPARE_CHILDREN is 2^6 */
 #define TOP_LEVEL (FRAME_COMPARE_LEVELS_MAX + 1) /* the source is never asked for this page */
@@ -58,6 +59,7 @@ struct walk {
 	struct lsn since;
 	struct replica_stage_mark mark; /* of an earlier walk; epoch.number 0: none that counts */
 	uint64_t questions;
+	uint32_t lookahead; /* leaves that may be at work beyond WALK_LEAVES_MIN */
 	uint32_t volume_index; /* in f->full */
 	bool volume_begun;
 	uint32_t level; /* of the page under the cursor */

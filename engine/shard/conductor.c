@@ -59,6 +59,7 @@ int conductor_open(struct env *env, const struct conductor_opts *opts, struct co
 	list_init(&c->dropped);
 	list_init(&c->changes.groups);
 	list_init(&c->pings.groups);
+	sched_store_init(&c->sched);
 	list_link_init(&c->site.watch.link);
 	c->site.watch.op = &c->op;
 	for (uint32_t i = 0; i < opts->site_count; i++) {
@@ -67,16 +68,19 @@ int conductor_open(struct env *env, const struct conductor_opts *opts, struct co
 		links_init(c, c->peer_count++, c->site.sites[i].id);
 	}
 	c->by_name = calloc(opts->groups_max + 1, sizeof(struct group *));
-	if (c->o.ops->jobs_open(c) < 0 || c->by_name == NULL || bulk_open(c) < 0 ||
-	    repairs_open(c) < 0) {
+	if (c->o.ops->jobs_open(c) < 0 || c->by_name == NULL || repairs_open(c) < 0) {
 		free(c->by_name);
-		free(c->bulk);
 		c->o.ops->jobs_free(c);
 		free(c);
 		return -ERR_NOMEM;
 	}
 	*ret = c;
 	return 0;
+}
+
+struct sched_store *conductor_sched(struct conductor *c)
+{
+	return &c->sched;
 }
 
 struct op *conductor_op(struct conductor *c)
@@ -138,7 +142,6 @@ void conductor_abandon(struct conductor **cp)
 	op_unqueue(&c->op);
 	free(c->by_name);
 	free(c->repairs);
-	free(c->bulk);
 	c->o.ops->jobs_free(c);
 	free(c);
 }
@@ -184,7 +187,7 @@ static void conductor_step(struct op *op)
 	if (c->repl != NULL) {
 		links_progress(c);
 		conductor_links(c);
-		bulk_progress(c);
+		demand_poll(c);
 	}
 	conductor_reap(c);
 	changes_progress(c);

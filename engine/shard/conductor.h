@@ -26,6 +26,7 @@ void conductor_store_identity(const struct store *s, struct uuid *ret);
 bool conductor_store_is_older(const struct conductor *c);
 /* The op that repl and authority must wake. */
 struct op *conductor_op(struct conductor *c);
+struct sched_store *conductor_sched(struct conductor *c);
 void conductor_start(struct conductor *c, struct repl *repl); /* repl NULL: a site alone */
 /* May the sites be replaced by these?  0, or -ERR_IN_USE with the cause in `text`. */
 MUST_CHECK int conductor_check_sites(const struct conductor *c, const struct conductor_site *sites,

@@ -74,6 +74,7 @@ static int open_repl(struct move_end *end, struct conductor *c, enum move_side s
 			      .peer_count = 1,
 			      .groups_max = 2,
 			      .wake = &end->op,
+			      .sched = &c->sched,
 			      .pin_for = REPLICA_PIN_MOVE};
 
 	snprintf(o.name, sizeof(o.name), "%s", names[side]);
@@ -132,8 +133,7 @@ struct move_link *move_link_new(const struct uuid *group)
 	if (link == NULL)
 		return NULL;
 	link->group = *group;
-	link->source.bulk = bulk_new();
-	if (link->source.bulk == NULL || pipe_init(&link->pipe) < 0)
+	if (pipe_init(&link->pipe) < 0)
 		move_link_free(&link);
 	return link;
 }
@@ -158,7 +158,6 @@ void move_link_free(struct move_link **linkp)
 	abandon(&link->target.end);
 	move_catalog_free(&link->catalog);
 	pipe_fini(&link->pipe);
-	free(link->source.bulk);
 	free(link);
 }
 

@@ -47,7 +47,6 @@ struct move_end {
 
 struct move_source {
 	struct move_end end;
-	struct bulk *bulk;
 	struct mono_ns list_at, pause_at;
 	enum store_move_pause pause; /* as of the last exchange */
 	uint32_t failed_pauses;

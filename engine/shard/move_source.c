@@ -145,7 +145,6 @@ void move_source_exchange(struct move_link *link, struct conductor *c, struct mo
 	memcpy(link->name, g->view.name, sizeof(link->name));
 	link->epoch = (struct epoch){g->view.epoch, g->view.primary_incarnation, g->view.primary};
 	link->floor = g->floor.cfg == g->view.cfg ? g->floor : (struct store_floor){0};
-	bulk_pace(s->end.c, s->bulk, s->end.repl);
 	p->left_bytes = store_move_feed(g);
 	if (p->caught_up && lag_bytes(link, g) > NEAR_BYTES)
 		p->left_bytes += lag_bytes(link, g);

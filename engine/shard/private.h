@@ -26,13 +26,6 @@ struct group_gossip {
 	bool taken_older; /* told that a member must be updated first */
 };
 
-/* bulk.c */
-MUST_CHECK int bulk_open(struct conductor *c);
-void bulk_progress(struct conductor *c);
-/* The same for a link of its own.  The caller frees the state; NULL: no memory. */
-struct bulk *bulk_new(void);
-void bulk_pace(struct conductor *c, struct bulk *b, struct repl *repl);
-
 /* changes.c */
 void changes_progress(struct conductor *c);
 /* Open a group that was freed, if it belongs to this shard again. */

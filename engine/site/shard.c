@@ -140,6 +140,7 @@ static int open_repl(struct shard *s)
 			       .shard_count = l->opts.sharded ? &l->map.shard_count : NULL,
 			       .local = l->view.store,
 			       .lineage = watermark_lineage(l->view.store),
+			       .sched = conductor_sched(l->conductor),
 			       .wake = conductor_op(l->conductor)};
 
 	if (l->repl != NULL || l->opts.peer_count == 0)

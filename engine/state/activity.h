@@ -5,6 +5,7 @@
 
 #include "engine/base/types.h"
 #include "engine/base/uuid.h"
+#include "engine/state/limit.h"
 
 struct io_totals {
 	uint64_t reads, writes, read_bytes, written_bytes;
@@ -17,6 +18,7 @@ struct volume_activity {
 	struct io_totals totals;
 	uint64_t read_ns, write_ns; /* the sums of the latencies */
 	uint32_t clients;
+	enum group_limit limited_by;
 };
 
 struct client_activity {

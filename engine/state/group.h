@@ -6,7 +6,6 @@
 #define TS_STATE_GROUP_H
 
 #include "engine/base/hist.h"
-#include "engine/policy/bucket.h"
 #include "engine/policy/catchup.h"
 #include "engine/policy/commit_delay.h"
 #include "engine/port/clock.h"
@@ -17,6 +16,7 @@
 #include "engine/state/lag.h"
 #include "engine/state/peer_table.h"
 #include "engine/state/shard.h"
+#include "engine/state/write_schedule.h"
 #include "engine/store/labels.h"
 
 #define FLIGHTS_MAX 64u /* records of one group between append and commit */
@@ -31,6 +31,9 @@ struct flight {
 	bool timed[IO_STAGE_COUNT];
 	struct mono_ns durable_at; /* here; 0: not yet */
 	bool orphan; /* its operations were given up when clients had waited too long */
+	bool has_piece;	     /* of a split write that a later record completes */
+	bool queued_at_peer; /* it was sent behind a queue, or was large itself */
+	uint8_t class, unadmitted; /* of its struct write_turn */
 	struct list_link link;
 };
 
@@ -91,7 +94,10 @@ struct flow {
 	struct mono_ns began;
 	struct lsn received;
 	/* As of the group's current step. */
-	bool copying;		/* the peer is being resynchronized by copy or comparison */
+	uint32_t rejoining_site; /* clients are slowed so that it catches up; 0: none */
+	uint64_t floor_bytes_s;	 /* but not below this rate */
+	bool rejoin_paused;	 /* it is taking no records at the moment */
+	struct repl_progress progress;
 	uint32_t peer_delay_us; /* per record, requested by a peer that writes wait for */
 	struct mono_ns peer_full_at;
 };
@@ -101,10 +107,7 @@ struct group_meter {
 	struct group_mark marks[SITES_MAX];
 	struct lag lag;
 	struct hist acks[2]; /* of the current window of slow_peer.c: here, there */
-	struct bucket bucket;
 	uint64_t written_bytes; /* in the current interval of flow.c */
-	bool delayed;		/* the same */
-	struct mono_ns delayed_at;
 };
 
 /* Replication from this site (group_repl.c). */
@@ -191,10 +194,13 @@ struct group_io {
 	struct list queued; /* operations ready for the next record, struct volume_io.link */
 	struct list held;   /* writes that wait for room in a full store (--on-full stop) */
 	uint32_t queued_blocks;
+	uint32_t queued_sparse, queued_deep; /* operations */
+	struct volume_io *split;	     /* a queued write of which a part has an LSN */
+	struct write_schedule schedule;
 	uint64_t share;	     /* of the newest change in a record (fair.c) */
 	uint32_t ios;	     /* operations of clients in flight, any phase */
 	struct list flights; /* in LSN order */
-	uint32_t flight_count;
+	uint32_t flight_count, sparse_flights;
 	uint64_t flight_blocks; /* payload of the records in flight */
 	uint32_t orphans;	/* flights that nobody waits for any more */
 	struct flight flight_pool[FLIGHTS_MAX];

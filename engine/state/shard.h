@@ -6,6 +6,7 @@
 #include "engine/event/event_log.h"
 #include "engine/port/clock.h"
 #include "engine/quorum/authority.h"
+#include "engine/sched/store.h"
 #include "engine/state/link.h"
 #include "engine/state/options.h"
 #include "engine/state/shard_map.h"
@@ -129,7 +130,7 @@ struct conductor {
 	struct room room;
 	struct repairs *repairs;
 	struct scrubs *scrubs;
-	struct bulk *bulk;
+	struct sched_store sched;
 	struct verifies *verifies;
 	struct unreadable_repair *unreadable; /* NULL: never needed */
 	struct cluster_state *cluster;	      /* opaque outside engine/ops */

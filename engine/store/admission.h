@@ -25,11 +25,15 @@ struct admit_request {
 	uint64_t quota_bytes; /* see struct replica_usage; 0: none */
 	uint64_t limit_bytes; /* of unreserved space for this write; UINT64_MAX: none */
 	struct mono_ns since; /* when the write arrived */
+	bool split;	      /* it will take several records; one such write at a time */
 	uint64_t cost_bytes;  /* out: the unreserved space that it needs, at most */
 };
 
 /* At a primary. */
 enum admit_result replica_admit(struct replica *r, struct admit_request *q);
+/* A split write holds all of its space until the next record completes it, or it is abandoned. */
+void replica_admit_last_piece(struct replica *r);
+void replica_admit_abandon(struct replica *r);
 /* At a follower, which can go a little further than a primary.  Repeating the call is harmless. */
 enum admit_result replica_admit_record(struct replica *r, const struct record *rec,
 				       struct mono_ns since);

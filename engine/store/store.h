@@ -119,6 +119,8 @@ bool store_is_failed(const struct store *s);
  * warned.  Who refuses writes decides with admission.h. */
 enum store_room { STORE_ROOM_OK, STORE_ROOM_LOW, STORE_ROOM_LITTLE };
 enum store_room store_room(const struct store *s);
+/* Destaging, a checkpoint or an import has completed a disk request within the last `ns`. */
+bool store_is_working(const struct store *s, uint64_t ns);
 /* Writes find no room: what is kept to go back in goes first.  True: something of it is on its way out, since this call or
  * an earlier one: ask for a fold and look again. */
 bool store_history_give(struct store *s);

@@ -38,6 +38,7 @@ static void visit_volume(struct volume *v, activity_visitor *visit, void *arg)
 				    .uuid = &v->uuid,
 				    .snapshot_uuid =
 					    v->export != NULL ? &v->export->snapshot.uuid : NULL,
+				    .limited_by = volume_limit(v),
 				    .read_ns = reads->sum_ns,
 				    .write_ns = writes->sum_ns};
 

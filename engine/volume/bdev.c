@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The site's volumes as a back end of the NBD server.  The context is the conductor. */
-#include "engine/volume/volume.h"
+#include "engine/volume/group_io.h"
 
 static int find(void *context, const char *name, uint32_t name_bytes, struct volume **ret_volume,
 		char *message, uint32_t message_bytes)
@@ -19,6 +19,11 @@ static bool list_snapshots(void *context, const char *name, uint32_t *cursor,
 	return volume_list_snapshots(context, name, cursor, ret);
 }
 
+static uint64_t buffer_bytes(const struct volume *v)
+{
+	return v->demand.buffer_bytes;
+}
+
 struct bdev volume_bdev(struct conductor *c)
 {
 	static const struct bdev_ops ops = {
@@ -31,6 +36,7 @@ struct bdev volume_bdev(struct conductor *c)
 		.detach = volume_detach,
 		.forsake = volume_forsake,
 		.submit = volume_submit,
+		.buffer_bytes = buffer_bytes,
 	};
 
 	return (struct bdev){&ops, c};

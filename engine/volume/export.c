@@ -80,6 +80,7 @@ static struct export *export_new(struct group *g, const struct snapshot_info *sn
 	list_init(&e->v.clients);
 	gate_init(&e->v.gate);
 	throttle_init(&e->v.throttle, g->c->env);
+	demand_init(&e->v);
 	list_init(&e->waiting);
 	list_push_back(&g->catalog.exports, &e->link);
 	op_wake(&g->op); /* reaped unless a client attaches in this step */
@@ -197,6 +198,10 @@ bool export_read(struct volume_io *io)
 
 	if (!export_ready(e, io))
 		return s->phase == IO_END; /* else wait: the snapshot */
+	if (!demand_read_begin(io)) {
+		s->phase = IO_SNAPSHOT;
+		return false; /* wait: its turn */
+	}
 	s->read.volume = s->v->slot;
 	s->read.block = s->begin;
 	s->read.count = (uint32_t)(s->end - s->begin);

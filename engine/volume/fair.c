@@ -16,6 +16,11 @@ static uint64_t share_of(struct list_link *n)
 	return io_state(container_of(n, struct volume_io, link))->share;
 }
 
+static uint32_t *count_of(struct group *g, struct volume_io *io)
+{
+	return io_state(io)->sparse ? &g->io.queued_sparse : &g->io.queued_deep;
+}
+
 void fair_queue(struct group *g, struct volume_io *io)
 {
 	struct io_state *s = io_state(io);
@@ -27,6 +32,8 @@ void fair_queue(struct group *g, struct volume_io *io)
 	s->share = v->share;
 	v->share += io_payload_blocks(io) + 1;
 	g->io.queued_blocks += io_payload_blocks(io);
+	*count_of(g, io) += 1;
+	s->queued = true;
 	if (back == NULL) {
 		list_push_back(&g->io.queued, &io->link);
 		return;
@@ -45,4 +52,24 @@ void fair_taken(struct group *g, struct volume_io *io)
 {
 	if (g->io.share < io_state(io)->share)
 		g->io.share = io_state(io)->share;
+}
+
+void fair_remove(struct group *g, struct volume_io *io)
+{
+	list_remove(&io->link);
+	if (!io_state(io)->queued)
+		return;
+	io_state(io)->queued = false;
+	g->io.queued_blocks -= io_payload_blocks(io);
+	*count_of(g, io) -= 1;
+}
+
+void fair_piece_taken(struct group *g, struct volume_io *io, uint32_t blocks)
+{
+	if (!io_state(io)->queued) { /* it was held */
+		fair_remove(g, io);
+		fair_queue(g, io);
+	}
+	io_state(io)->split_blocks += blocks;
+	g->io.queued_blocks -= blocks;
 }

@@ -8,9 +8,10 @@
 
 #include <string.h>
 
+#include "engine/base/saturate.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/volume/io.h"
 
-#define PAUSE_NS_MAX (250 * MS_NS)
 #define BACKPRESSURE_NS_MAX (10 * SEC_NS) /* for one write */
 
 struct repl_source *group_source(const struct group *g, uint32_t site)
@@ -92,15 +93,9 @@ void meter_reset(struct group *g)
 	memset(&g->meter, 0, sizeof(g->meter));
 }
 
-void meter_limit(struct group *g, struct mono_ns now, uint64_t bytes_s)
-{
-	bucket_limit(&g->meter.bucket, now, bytes_s);
-}
-
-void meter_begin_interval(struct group *g, struct mono_ns now)
+void meter_begin_interval(struct group *g)
 {
 	g->meter.written_bytes = 0;
-	g->meter.delayed = bucket_wait_ns(&g->meter.bucket, now) > 0;
 }
 
 void meter_clear_latencies(struct group *g)
@@ -108,36 +103,27 @@ void meter_clear_latencies(struct group *g)
 	memset(g->meter.acks, 0, sizeof(g->meter.acks));
 }
 
-uint64_t flow_charge(struct group *g, uint64_t bytes)
+static struct mono_ns excuse(struct mono_ns since, uint64_t until)
 {
-	struct mono_ns now = clock_now(g->c->env->clock);
-	const struct flow *f = &g->send.flow;
-	struct group_meter *m = &g->meter;
-	uint64_t pause_ns;
-
-	m->written_bytes += bytes;
-	if (f->peer == CATCHUP_IN_SYNC || f->peer == CATCHUP_ABSENT)
-		return f->peer_delay_us * 1000ull;
-	if (bucket_wait_ns(&m->bucket, now) < PAUSE_NS_MAX)
-		bucket_take(&m->bucket, now, bytes);
-	pause_ns = bucket_wait_ns(&m->bucket, now);
-	if (pause_ns > 0) {
-		m->delayed = true;
-		m->delayed_at = now;
-	}
-	return pause_ns < PAUSE_NS_MAX ? pause_ns : PAUSE_NS_MAX;
+	if (since.v == 0 || until <= since.v || until - since.v > BACKPRESSURE_NS_MAX)
+		return since;
+	return (struct mono_ns){until};
 }
 
 struct mono_ns flow_waiting_since(const struct group *g, struct mono_ns since)
 {
-	struct mono_ns full_at = g->send.flow.peer_full_at;
+	const struct flow *f = &g->send.flow;
 
-	if (since.v == 0 || full_at.v <= since.v || full_at.v - since.v > BACKPRESSURE_NS_MAX)
+	if (SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_UNSCHEDULED))
 		return since;
-	return full_at;
+	return excuse(since, max_u64(f->peer_full_at.v, f->progress.at.v));
 }
 
-void slow_peer_note(struct group *g, enum io_stage stage, uint64_t ns)
+void slow_peer_note(struct group *g, enum io_stage stage, const struct flight *f)
 {
+	uint64_t ns = clock_now(g->c->env->clock).v - excuse(f->at, g->send.flow.peer_full_at.v).v;
+
+	if (stage == IO_STAGE_REMOTE && f->queued_at_peer) /* our own queue is not its fault */
+		ns = min_u64(ns, g->send.flow.progress.base_ns);
 	hist_record(&g->meter.acks[stage == IO_STAGE_REMOTE], ns);
 }

@@ -99,21 +99,17 @@ bool fence_denies(const struct group *g, const struct volume_client *client)
 	return false;
 }
 
-/* End the operations of revoked clients.  Returns their payload, in blocks. */
-static uint32_t drop_revoked(struct list *ios)
+/* End the operations of revoked clients.  A split write has an LSN, so it continues. */
+static void drop_revoked(struct group *g, struct list *ios)
 {
-	uint32_t blocks = 0;
-
 	LIST_FOR_EACH_SAFE(link, ios) {
 		struct volume_io *io = container_of(link, struct volume_io, link);
 
-		if (completion_armed(&io->client->revoked))
+		if (completion_armed(&io->client->revoked) || io == g->io.split)
 			continue;
-		blocks += io_payload_blocks(io);
-		list_remove(link);
+		fair_remove(g, io);
 		volume_io_ended(io, -ERR_CLOSED);
 	}
-	return blocks;
 }
 
 /* Revoke the denied clients of a volume and, with `fenced`, those that are losing their hold. */
@@ -134,8 +130,8 @@ static void revoke_clients(struct volume *v, bool fenced)
 	if (!any)
 		return;
 	g->io.fence.closing = true;
-	g->io.queued_blocks -= drop_revoked(&g->io.queued);
-	(void)drop_revoked(&g->io.held);
+	drop_revoked(g, &g->io.queued);
+	drop_revoked(g, &g->io.held);
 	throttle_wake(&v->throttle);
 }
 

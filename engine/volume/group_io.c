@@ -24,6 +24,7 @@
 #include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/store/watermark.h"
+#include "engine/volume/batch.h"
 #include "engine/volume/io.h"
 
 #define W_SPACE 8u
@@ -38,11 +39,10 @@ static void group_commit_progress(struct group *g, const struct replica_status *
 static void group_answer(struct group *g, const struct replica_status *now);
 static void group_answer_stable(struct group *g, struct lsn stable);
 static void group_seal_all(struct group *g);
-static bool group_may_seal(struct group *g);
 static struct flight *flight_take(struct group *g);
 static void flight_give(struct group *g, struct flight *f);
 static int group_append(struct group *g, struct flight *f);
-static void group_seal_one(struct group *g);
+static bool group_seal_one(struct group *g, const struct write_turn *turn);
 static void group_io_end_waiting(struct group *g);
 static void group_time(struct group *g, enum io_stage stage, struct lsn lsn);
 
@@ -55,6 +55,7 @@ void group_io_progress(struct group *g)
 		return;
 	replica_watch(r, &g->op);
 	replica_status(r, &st);
+	write_turn_durable(g, st.durable);
 	group_commit_progress(g, &st);
 	if (g->open_epoch != 0)
 		group_seal_all(g);
@@ -155,8 +156,7 @@ static void group_time(struct group *g, enum io_stage stage, struct lsn lsn)
 		f->timed[stage] = true;
 		if (stage == IO_STAGE_JOURNAL)
 			f->durable_at = clock_now(g->c->env->clock);
-		slow_peer_note(g, stage,
-			       clock_now(g->c->env->clock).v - flow_waiting_since(g, f->at).v);
+		slow_peer_note(g, stage, f);
 		LIST_FOR_EACH(m, &f->ios)
 			volume_io_time(container_of(m, struct volume_io, link), stage);
 	}
@@ -251,7 +251,9 @@ static struct flight *flight_take(struct group *g)
 	f = container_of(n, struct flight, link);
 	list_init(&f->ios);
 	f->record = NULL;
-	f->orphan = false;
+	f->orphan = f->has_piece = false;
+	f->class = SCHED_CLIENT;
+	f->unadmitted = 0;
 	f->blocks = 0;
 	f->durable_at.v = 0;
 	memset(f->timed, 0, sizeof(f->timed));
@@ -271,66 +273,89 @@ static void flight_give(struct group *g, struct flight *f)
 		g->io.orphans--;
 	}
 	g->io.flight_count--;
+	g->io.sparse_flights -= f->class == SCHED_SPARSE;
 	list_push_back(&g->io.flights_free, &f->link);
 }
 
-static bool group_may_seal(struct group *g)
+static bool group_may_seal(const struct group *g)
 {
-	if (g->open_phase != OPEN_DONE || !g->eff.admit || g->io.stuck != NULL ||
-	    (list_empty(&g->io.queued) && list_empty(&g->io.held)))
-		return false;
-	if (g->io.flight_count == 0)
-		return true;
-	if (g->io.flight_count >= FLIGHTS_MAX - 2) /* the rest is for control records */
-		return false;
-	return g->io.flight_count < SEAL_EAGER_FLIGHTS ||
-	       (g->io.queued_blocks >= SEAL_EAGER_BLOCKS &&
+	return g->open_phase == OPEN_DONE && g->eff.admit && g->io.stuck == NULL &&
+	       (!list_empty(&g->io.queued) || !list_empty(&g->io.held)) &&
+	       g->io.flight_count < FLIGHTS_MAX - 3; /* the rest is for group_append_control */
+}
+
+/* Small writes wait for a record in flight, so that they share the next one. */
+static bool group_wants_turn(const struct group *g)
+{
+	uint32_t flights = g->io.flight_count - (g->io.queued_deep > 0 ? g->io.sparse_flights : 0);
+
+	return flights < SEAL_EAGER_FLIGHTS ||
+	       ((g->io.queued_blocks >= SEAL_EAGER_BLOCKS || g->io.split != NULL) &&
 		g->io.flight_blocks < SEAL_EAGER_FLIGHT_BLOCKS);
 }
 
-/* Slow writers down smoothly while the journal fills, and let a batch form. */
-static bool group_paced(struct group *g, struct replica *r)
+static void group_wake_at(struct group *g, struct mono_ns when)
 {
-	uint64_t now = clock_now(g->c->env->clock).v;
-	uint64_t until = g->io.pace_until.v;
-	uint32_t delay_us;
+	if (when.v == 0)
+		return;
+	if (timer_armed(&g->io.pace) && g->io.pace.deadline.v > when.v)
+		clock_timer_disarm(g->c->env->clock, &g->io.pace);
+	if (timer_armed(&g->io.pace) || completion_armed(&g->io.pace.done))
+		return;
+	completion_arm(&g->io.pace.done, &g->op, W_PACE);
+	g->io.pace.deadline = when;
+	clock_timer_arm(g->c->env->clock, &g->io.pace);
+}
 
-	if (commit_delay_holds(&g->io.commit_delay, (struct mono_ns){now}, g->io.queued_blocks))
-		until = max_u64(until, g->io.commit_delay.until.v);
-	if (now < until) {
-		if (!timer_armed(&g->io.pace) && !completion_armed(&g->io.pace.done)) {
-			completion_arm(&g->io.pace.done, &g->op, W_PACE);
-			g->io.pace.deadline.v = until;
-			clock_timer_arm(g->c->env->clock, &g->io.pace);
-		}
-		return true;
-	}
-	delay_us = replica_delay_us(r);
-	if (delay_us != 0)
-		g->io.pace_until.v = now + delay_us * 1000ull;
-	return false;
+/* Wait before looking for space or memory again, and let a batch form. */
+static bool group_paced(struct group *g)
+{
+	struct mono_ns now = clock_now(g->c->env->clock), until = g->io.pace_until;
+
+	if (commit_delay_holds(&g->io.commit_delay, now, g->io.queued_blocks))
+		until.v = max_u64(until.v, g->io.commit_delay.until.v);
+	if (now.v < until.v)
+		group_wake_at(g, until);
+	return now.v < until.v;
+}
+
+/* Write the rest of a split write without waiting for a turn.  False: that must wait, too. */
+static bool group_finish_split(struct group *g)
+{
+	if (g->io.split != NULL && g->io.stuck == NULL)
+		(void)group_seal_one(g, NULL);
+	return g->io.split == NULL;
 }
 
 static void group_seal_all(struct group *g)
 {
-	struct replica *r = replica_find(g->c->store, &g->uuid);
+	struct write_turn turn;
 
 	if (g->io.stuck != NULL && !g->io.space_busy) {
 		struct flight *f = container_of(list_last(&g->io.flights), struct flight, link);
 
 		assert(f->record == g->io.stuck);
 		g->io.stuck = NULL;
-		if (group_append(g, f) < 0)
-			return;
+		(void)!group_append(g, f);
 	}
-	while (group_may_seal(g) && !group_paced(g, r)) {
-		uint32_t before = g->io.flight_count;
-
-		group_seal_one(g);
-		if (g->io.flight_count == before &&
-		    g->io.pace_until.v <= clock_now(g->c->env->clock).v)
-			return; /* no record free: a commit wakes us */
+	if (!g->eff.admit)
+		(void)group_finish_split(g); /* the group is not drained before */
+	while (group_may_seal(g) && !group_paced(g)) {
+		if (g->io.queued_sparse > 0 && g->io.sparse_flights < SEAL_EAGER_FLIGHTS) {
+			if (write_turn_take_sparse(g, &turn) && group_seal_one(g, &turn))
+				continue;
+			group_wake_at(g, turn.retry_at);
+		}
+		if (!group_wants_turn(g))
+			break;
+		if (!write_turn_take(g, &turn)) {
+			group_wake_at(g, turn.retry_at);
+			return; /* wait: its turn */
+		}
+		if (!group_seal_one(g, &turn) && g->io.pace_until.v <= clock_now(g->c->env->clock).v)
+			break; /* no record free: a commit wakes us */
 	}
+	write_turn_leave(g);
 }
 
 /* Append a sealed record and offer it to the peers; a full journal keeps it. */
@@ -355,88 +380,9 @@ static int group_append(struct group *g, struct flight *f)
 		return rc;
 	}
 	f->at = clock_now(g->c->env->clock);
+	write_turn_charge(g, f);
 	group_sources_record(g, f->record);
 	return 0;
-}
-
-struct batch {
-	struct record_extent extents[RECORD_EXTENTS_MAX];
-	uint32_t crcs[RECORD_PAYLOAD_BLOCKS_MAX];
-	enum checksum_kind checksum;
-	uint32_t extent_count, blocks;
-	uint64_t range_blocks; /* of extents without data */
-	bool waiting;	       /* an operation was passed over because it waits for space */
-};
-
-static void batch_add(struct batch *b, struct record *rec, const struct volume *v,
-		      const struct io_piece *p)
-{
-	struct record_extent *x = &b->extents[b->extent_count++];
-
-	*x = (struct record_extent){
-		.volume = v->slot, .kind = p->kind, .block = p->block, .count = p->count};
-	if (p->kind != EXTENT_DATA) {
-		b->range_blocks += p->count;
-		return;
-	}
-	x->payload_block = b->blocks;
-	record_add_payload(rec, p->buf, p->data, p->count);
-	for (uint32_t i = 0; i < p->count; i++)
-		b->crcs[b->blocks++] =
-			block_checksum(b->checksum, p->data + (uint64_t)i * BLOCK_BYTES);
-}
-
-/* The first always has room. */
-static bool batch_has_room(const struct batch *b, const struct io_piece *pieces, uint32_t count,
-			   uint32_t blocks)
-{
-	uint64_t range_blocks = b->range_blocks;
-
-	for (uint32_t i = 0; i < count; i++)
-		range_blocks += pieces[i].kind == EXTENT_DATA ? 0 : pieces[i].count;
-	return b->extent_count + count <= RECORD_EXTENTS_MAX &&
-	       b->blocks + blocks <= RECORD_PAYLOAD_BLOCKS_MAX &&
-	       (b->range_blocks == 0 || range_blocks <= SEAL_RANGE_BLOCKS_MAX);
-}
-
-/* An operation without space ends, or is held, before it has an LSN (J13). */
-static void group_refuse(struct group *g, struct volume_io *io)
-{
-	if (g->view.config.on_full == VG_FULL_STOP && io->kind == VOLUME_WRITE)
-		list_push_back(&g->io.held, &io->link); /* suspended: group_track_suspension */
-	else
-		volume_io_ended(io, -ERR_FULL);
-}
-
-/* Move queued or held operations into the batch until one does not fit. */
-static void group_gather(struct group *g, struct list *from, struct batch *b, struct flight *f)
-{
-	LIST_FOR_EACH_SAFE(n, from) {
-		struct volume_io *io = container_of(n, struct volume_io, link);
-		struct io_piece pieces[IO_EXTENTS_MAX];
-		uint32_t blocks = io_payload_blocks(io), count = io_pieces(io, pieces);
-		enum room_state room;
-
-		if (!batch_has_room(b, pieces, count, blocks))
-			return;
-		room = room_admit(g, io, b->waiting);
-		if (room != ROOM_OK && from == &g->io.held &&
-		    g->view.config.on_full == VG_FULL_STOP)
-			return;
-		b->waiting |= room == ROOM_WAIT;
-		if (room == ROOM_WAIT)
-			continue;
-		list_remove(n);
-		g->io.queued_blocks -= from == &g->io.queued ? blocks : 0;
-		if (room == ROOM_FULL) {
-			group_refuse(g, io);
-			continue;
-		}
-		fair_taken(g, io);
-		for (uint32_t i = 0; i < count; i++)
-			batch_add(b, f->record, io_state(io)->v, &pieces[i]);
-		list_push_back(&f->ios, &io->link);
-	}
 }
 
 static void group_seal(struct group *g, struct flight *f, struct record_spec *spec)
@@ -458,16 +404,16 @@ static void group_seal(struct group *g, struct flight *f, struct record_spec *sp
 	list_push_back(&g->io.flights, &f->link);
 }
 
-static void group_seal_one(struct group *g)
+/* Without a turn, the record is the rest of the split write.  False: none was sealed. */
+static bool group_seal_one(struct group *g, const struct write_turn *turn)
 {
 	struct replica *r = replica_find(g->c->store, &g->uuid);
 	struct flight *f = flight_take(g);
 	struct batch b;
 	struct record_spec spec = {.type = RECORD_WRITE};
-	uint64_t pause_ns;
 
 	if (f == NULL)
-		return;
+		return false;
 	f->record = record_take(replica_records(r), g->c->env->bufs);
 	if (f->record == NULL) {
 		counter_add(g->c->env->counters, CTR_QUEUE_FULL_RECORD, 1);
@@ -475,28 +421,32 @@ static void group_seal_one(struct group *g)
 		if (g->io.flight_count == 0 && g->io.pace_until.v <= clock_now(g->c->env->clock).v)
 			g->io.pace_until.v =
 				clock_now(g->c->env->clock).v + MS_NS; /* look again soon */
-		return;
+		return false;
 	}
-	b.range_blocks = b.extent_count = b.blocks = 0;
-	b.waiting = false;
-	b.checksum = spec.checksum = group_checksum(g);
-	group_gather(g, &g->io.held, &b, f);
-	group_gather(g, &g->io.queued, &b, f);
+	if (turn != NULL)
+		batch_gather(g, turn, f, &b);
+	else
+		batch_gather_rest(g, f, &b);
 	if (b.extent_count == 0) {
 		flight_give(g, f);
 		if (b.waiting)
 			g->io.pace_until.v = clock_now(g->c->env->clock).v + MS_NS;
-		return;
+		return false;
 	}
 	spec.extents = b.extents;
 	spec.extent_count = b.extent_count;
-	spec.crcs = b.crcs;
+	spec.checksum = b.checksum_kind;
+	spec.crcs = b.checksums;
 	spec.payload_blocks = b.blocks;
 	group_seal(g, f, &spec);
-	pause_ns = flow_charge(g, f->end.v - spec.begin.v);
-	if (pause_ns > 0 && f->at.v + pause_ns > g->io.pace_until.v)
-		g->io.pace_until.v = f->at.v + pause_ns;
+	if (turn != NULL) {
+		f->class = (uint8_t)turn->class;
+		f->unadmitted = (uint8_t)turn->unadmitted;
+		g->io.sparse_flights += f->class == SCHED_SPARSE;
+		write_turn_used(g, turn, f);
+	}
 	(void)!group_append(g, f);
+	return true;
 }
 
 int group_append_control(struct group *g, enum record_type type, const void *body,
@@ -507,6 +457,8 @@ int group_append_control(struct group *g, enum record_type type, const void *bod
 	struct flight *f;
 	int rc;
 
+	if (!SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_SNAPSHOT_IN_SPLIT) && !group_finish_split(g))
+		return -ERR_AGAIN;
 	if (g->io.stuck != NULL || g->upcalls->is_sealed(g))
 		return -ERR_AGAIN;
 	f = flight_take(g);
@@ -541,7 +493,9 @@ static void group_io_end_waiting(struct group *g)
 
 	while ((n = list_pop_front(&g->io.queued)) != NULL)
 		volume_io_ended(container_of(n, struct volume_io, link), -ERR_CLOSED);
-	g->io.queued_blocks = 0;
+	g->io.queued_blocks = g->io.queued_sparse = g->io.queued_deep = 0;
+	batch_abandon_split(g);
+	write_turn_leave(g);
 	while ((n = list_pop_front(&g->io.held)) != NULL)
 		volume_io_ended(container_of(n, struct volume_io, link), -ERR_CLOSED);
 	while ((n = list_pop_front(&g->io.parked)) != NULL)
@@ -562,6 +516,7 @@ void group_io_abort(struct group *g)
 	g->catalog.rollback = NULL;
 	g->catalog.restore_end.v = 0;
 	volume_revoke_all(g);
+	write_turn_reset(g);
 	g->io.stuck = NULL;
 	if (g->io.space_busy) {
 		struct replica *r = replica_find(g->c->store, &g->uuid);
@@ -584,10 +539,11 @@ void group_io_give_up(struct group *g)
 {
 	struct list_link *n;
 
+	(void)group_finish_split(g);
 	LIST_FOR_EACH(l, &g->io.flights) {
 		struct flight *f = container_of(l, struct flight, link);
 
-		if (!f->orphan && !list_empty(&f->ios)) {
+		if (!f->orphan && (f->has_piece || !list_empty(&f->ios))) {
 			f->orphan = true;
 			g->io.orphans++;
 		}
@@ -635,6 +591,7 @@ void group_refresh_volumes(struct group *g)
 			list_init(&v->clients);
 			gate_init(&v->gate);
 			throttle_init(&v->throttle, g->c->env);
+			demand_init(v);
 			list_push_back(&g->catalog.volumes, &v->link);
 		}
 		v->gone = v->fencing = false;

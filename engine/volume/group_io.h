@@ -15,6 +15,16 @@
 
 #define GENERATION_ROLLBACK (1ull << 32) /* J14 */
 
+/* demand.c */
+struct volume_demand {
+	struct sched_demand reads, writes;
+	uint32_t deep_writes, running_reads;
+	uint64_t buffer_bytes;	   /* of all submitted requests */
+	struct list waiting_reads; /* struct volume_io.turn_link */
+	struct sched_flow read_flow;
+	struct mono_ns deep_at, limited_at; /* for status */
+};
+
 struct volume {
 	struct group *g;
 	struct list_link link; /* of group, slot order */
@@ -29,12 +39,20 @@ struct volume {
 	uint64_t read_bytes, written_bytes, attachments; /* activity.c */
 	struct volume_options options;
 	struct throttle throttle;
+	struct volume_demand demand;
 	bool fencing;				 /* a change of its holder is not committed yet */
 	char fenced_token[BDEV_TOKEN_BYTES + 1]; /* while fencing: whom it revokes; "": all */
 	uint64_t share;	       /* of the group that it has taken, in blocks (fair.c) */
 	bool gone;	       /* deleted: freed when its last client has left */
 	struct export *export; /* a volume of a snapshot; NULL: of the group, and in its list */
 };
+
+/* bottleneck.c */
+enum group_limit group_limit(const struct group *g);
+enum group_limit volume_limit(const struct volume *v);
+
+/* demand.c */
+void demand_poll(struct conductor *c); /* at least once per ping */
 
 /* export.c: volumes of snapshots, for readers at any site */
 void export_reap(struct group *g);
@@ -47,10 +65,9 @@ bool group_mark(const struct group *g, uint32_t site,
 		struct lsn *ret_durable); /* false: not known */
 void meter_forget_removed_sites(struct group *g);
 void meter_reset(struct group *g);
-void meter_limit(struct group *g, struct mono_ns now, uint64_t bytes_s);
-void meter_begin_interval(struct group *g, struct mono_ns now);
+void meter_begin_interval(struct group *g);
 void meter_clear_latencies(struct group *g);
-/* The start of a wait for the peer that began at `since`, not counting backpressure. */
+/* The start of a wait for the peer that began at `since`, or the peer's last progress. */
 struct mono_ns flow_waiting_since(const struct group *g, struct mono_ns since);
 
 /* fence.c */
@@ -106,7 +123,7 @@ uint64_t group_content_generation(const struct group *g, const struct replica *r
 
 /* checksum.c */
 enum checksum_kind group_checksum(const struct group *g); /* for the next write */
-uint32_t group_xxh3_blocker(const struct group *g); /* a site that keeps it on CRC32C, or 0 */
+uint32_t group_xxh3_blocker(const struct group *g);	  /* a site that keeps it on CRC32C, or 0 */
 
 /* room.c */
 const char *room_level_word(const struct conductor *c);

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "engine/volume/io.h"
+#include "engine/volume/write_turn.h"
 
 void group_io_open(struct group *g)
 {
@@ -17,6 +18,7 @@ void group_io_open(struct group *g)
 	list_init(&g->io.unstable);
 	list_init(&g->catalog.volumes);
 	list_init(&g->catalog.exports);
+	write_turn_open(g);
 	for (uint32_t i = 0; i < FLIGHTS_MAX; i++) {
 		list_link_init(&g->io.flight_pool[i].link);
 		list_push_back(&g->io.flights_free, &g->io.flight_pool[i].link);

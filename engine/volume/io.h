@@ -26,7 +26,11 @@ struct io_state {
 	uint64_t begin, end; /* blocks, rounded out (TRIM: in) */
 	struct buf *edge[2]; /* old content of partial first and last block */
 	uint32_t edge_now;   /* 0 first, 1 last, 2 done */
-	bool gated, counted;
+	uint32_t split_blocks; /* of a WRITE, that earlier records have */
+	bool gated;
+	bool counted, sparse;	    /* demand.c */
+	bool queued;		    /* fair.c */
+	struct sched_charge charge; /* of a READ */
 	struct buf_waiter wait;
 	union { /* of a STATUS: the second */
 		struct replica_read read;
@@ -63,6 +67,15 @@ uint32_t io_payload_blocks(struct volume_io *io);
 /* fair.c: into the queue of the group; out of it, into a record */
 void fair_queue(struct group *g, struct volume_io *io);
 void fair_taken(struct group *g, struct volume_io *io);
+void fair_piece_taken(struct group *g, struct volume_io *io, uint32_t blocks);
+void fair_remove(struct group *g, struct volume_io *io); /* queued or held */
+
+/* demand.c */
+void demand_init(struct volume *v);
+void demand_enter(struct volume_io *io);
+void demand_leave(struct volume_io *io);      /* whether it has entered or not */
+bool demand_read_begin(struct volume_io *io); /* false: it is woken for its turn */
+void demand_read_end(struct volume_io *io, bool from_disk);
 
 /* extents.c; false: waiting */
 bool extents_start(struct volume_io *io);
@@ -89,9 +102,7 @@ bool export_read(struct volume_io *io); /* false: wait */
 void group_sources_record(struct group *g, struct record *rec); /* appended here just now */
 void group_sources_commit(struct group *g, struct lsn commit);
 void group_sources_mark(struct group *g, struct lsn commit); /* for lag, once per step */
-void slow_peer_note(struct group *g, enum io_stage stage, uint64_t ns);
-/* A record of that size was sealed.  Returns how long the next one must wait, in nanoseconds. */
-uint64_t flow_charge(struct group *g, uint64_t bytes);
+void slow_peer_note(struct group *g, enum io_stage stage, const struct flight *f);
 
 /* fence.c */
 /* May a client open the volume?  `suffix` is "" or "+TOKEN".  0, or an error with a message. */
@@ -112,7 +123,7 @@ uint64_t peer_space_credit(const struct peer_space *p);
 
 /* room.c */
 /* Can the operation go into the next record?  `behind`: an earlier one is waiting for space. */
-enum room_state room_admit(struct group *g, struct volume_io *io, bool behind);
+enum room_state room_admit(struct group *g, struct volume_io *io, bool behind, bool split);
 
 /* volume.c */
 void volume_io_time(struct volume_io *io, enum io_stage stage);

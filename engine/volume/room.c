@@ -109,7 +109,7 @@ static bool peer_may_admit(const struct group *g, const struct peer_space *peer,
 	       (room_peers_may_be_freeing(g->c) && now < q->since.v + PEER_FREEING_NS);
 }
 
-enum room_state room_admit(struct group *g, struct volume_io *io, bool behind)
+enum room_state room_admit(struct group *g, struct volume_io *io, bool behind, bool split)
 {
 	struct replica *r = replica_find(g->c->store, &g->uuid);
 	struct peer_space *peer = required_peer(g);
@@ -129,6 +129,7 @@ enum room_state room_admit(struct group *g, struct volume_io *io, bool behind)
 		g->c->room.freeing = s->admit_since;
 	q.quota_bytes = room_quota_bytes(r);
 	q.since = s->admit_since;
+	q.split = split;
 	q.limit_bytes = behind ? 0 : peer != NULL ? peer_space_credit(peer) : UINT64_MAX;
 	switch (replica_admit(r, &q)) {
 	case ADMIT_OK:

@@ -343,8 +343,9 @@ void volume_submit(struct volume_client *client, struct volume_io *io)
 	io->client = client;
 	op_init(&io->op, g->c->env->ready, io_step);
 	list_link_init(&io->link);
+	list_link_init(&io->turn_link);
 	if (io->buf != NULL)
-		buf_ref(io->buf);
+		v->demand.buffer_bytes += buf_ref(io->buf)->bytes;
 	s->v = v;
 	s->began = clock_now(g->c->env->clock);
 	s->ping_mark = g->c->pings.ping_mark;
@@ -399,6 +400,30 @@ static void io_step(struct op *op)
 	io_finish(io);
 }
 
+static bool io_gate(struct volume_io *io)
+{
+	struct io_state *s = io_state(io);
+
+	if (!s->gated) {
+		s->gated = true; /* V1 */
+		gate_enter(&s->v->gate, &s->gate, s->begin, s->end, io->kind != VOLUME_READ, &io->op);
+		throttle_enter(&s->v->throttle, &s->turn, io->buf != NULL ? io->bytes : 0, &io->op);
+		if (!throttle_may_run(&s->turn))
+			s->v->g->io.schedule.limited_at = s->v->demand.limited_at = s->began;
+	}
+	if (!gate_may_run(&s->gate) || !throttle_may_run(&s->turn))
+		return false; /* wait: an overlapping operation, or the volume's limits */
+	if (io->kind != VOLUME_READ) {
+		demand_enter(io);
+		s->phase = IO_EDGE;
+		return true;
+	}
+	if (!demand_read_begin(io))
+		return false; /* wait: its turn */
+	s->phase = IO_READING;
+	return io_start_read(io, s->begin, (uint32_t)(s->end - s->begin), io->buf->data);
+}
+
 /* One phase; false: waiting. */
 static bool io_run(struct volume_io *io)
 {
@@ -411,22 +436,7 @@ static bool io_run(struct volume_io *io)
 	}
 	switch (s->phase) {
 	case IO_GATE:
-		if (!s->gated) {
-			s->gated = true; /* V1 */
-			gate_enter(&s->v->gate, &s->gate, s->begin, s->end, io->kind != VOLUME_READ,
-				   &io->op);
-			throttle_enter(&s->v->throttle, &s->turn, io->buf != NULL ? io->bytes : 0,
-				       &io->op);
-		}
-		if (!gate_may_run(&s->gate) || !throttle_may_run(&s->turn))
-			return false; /* wait: an overlapping operation, or its turn */
-		if (io->kind == VOLUME_READ) {
-			s->phase = IO_READING;
-			return io_start_read(io, s->begin, (uint32_t)(s->end - s->begin),
-					     io->buf->data);
-		}
-		s->phase = IO_EDGE;
-		return true;
+		return io_gate(io);
 	case IO_EDGE:
 		return io_edge(io);
 	case IO_MERGE:
@@ -443,6 +453,7 @@ static bool io_run(struct volume_io *io)
 		if (io->kind == VOLUME_STATUS)
 			return extents_next(io);
 		s->rc = s->read.done.rc;
+		demand_read_end(io, s->rc == 0 && (s->read.holes[0] & 1) == 0);
 		memcpy(io->holes, s->read.holes, sizeof(io->holes));
 		s->phase = s->rc < 0 || s->v->export != NULL ? IO_END : IO_LEASE;
 		if (SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_READ_UNCHECKED))
@@ -557,12 +568,12 @@ static void io_merge(struct volume_io *io)
 uint32_t io_pieces(struct volume_io *io, struct io_piece ret[IO_EXTENTS_MAX])
 {
 	struct io_state *s = io_state(io);
-	uint64_t begin = s->begin, end = s->end;
+	uint64_t begin = s->begin + s->split_blocks, end = s->end;
 	uint32_t n = 0;
 
 	if (io->kind == VOLUME_WRITE) {
 		ret[0] = (struct io_piece){EXTENT_DATA, begin, (uint32_t)(end - begin), io->buf,
-					   io->buf->data};
+					   io->buf->data + s->split_blocks * BLOCK_BYTES};
 		return 1;
 	}
 	if (s->edge[0] != NULL)
@@ -583,7 +594,7 @@ uint32_t io_payload_blocks(struct volume_io *io)
 	struct io_state *s = io_state(io);
 
 	if (io->kind == VOLUME_WRITE)
-		return (uint32_t)(s->end - s->begin);
+		return (uint32_t)(s->end - s->begin) - s->split_blocks;
 	return (s->edge[0] != NULL ? 1u : 0u) + (s->edge[1] != NULL ? 1u : 0u);
 }
 
@@ -623,6 +634,7 @@ static void io_finish(struct volume_io *io)
 
 	if (list_linked(&io->link))
 		list_remove(&io->link);
+	demand_leave(io);
 	if (s->gated) {
 		throttle_leave(&s->v->throttle, &s->turn);
 		gate_leave(&s->v->gate, &s->gate);
@@ -632,6 +644,7 @@ static void io_finish(struct volume_io *io)
 	if (io->buf != NULL) {
 		struct buf *b = io->buf;
 
+		s->v->demand.buffer_bytes -= b->bytes;
 		buf_unref(&b); /* the client keeps its own reference and pointer */
 	}
 	if (s->rc == 0 && io->kind != VOLUME_STATUS)

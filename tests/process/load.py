@@ -45,7 +45,8 @@ class Fio:
         self.direction = "read" if "read" in load[0] else "write"
         self.process = subprocess.Popen(
             ["fio", "--thread", "--ioengine=nbd", "--output-format=json", "--time_based", f"--runtime={seconds}",
-             f"--ramp_time={ramp}", "--norandommap", *load, *jobs], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+             f"--ramp_time={ramp}", "--norandommap", *load, *jobs],
+            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 
     def __enter__(self):
         return self
@@ -76,7 +77,9 @@ def attached(c, export="pg/db"):
     args = [*(("ip", "netns", "exec", c.ns("east")) if c.netns else ()), c.bin("twinshore"), "attach", export,
             "--foreground", "--socket", socket, "--state", c.path("client", "state"), "--tls-certs", pki,
             "--site", f"127.0.0.1:{c.nbd_port('east')}", "--site", f"unix:{c.path('west', 'nbd')}"]
-    with open(c.path("client", "log"), "ab") as log, subprocess.Popen(args, stdout=subprocess.PIPE, stderr=log) as helper:
+    with open(c.path("client", "log"), "ab") as log:
+        helper = subprocess.Popen(args, stdout=subprocess.PIPE, stderr=log)
+    with helper:
         try:
             if not helper.stdout.readline():
                 raise Failed(f"attach failed: {c.log('client')}")

@@ -332,6 +332,11 @@ static uint64_t io_latency(struct sim_disk *d, const struct disk_req *req)
 		return (100 * d->write_ns + prng_below(&d->world->prng_disk, d->jitter_ns + 1)) * d->slow;
 	}
 	ns += req->bytes * SEC_NS / d->bytes_per_sec;
+	if (d->total_bytes_per_sec != 0) {
+		d->busy_until = d->busy_until > d->world->now ? d->busy_until : d->world->now;
+		d->busy_until += req->bytes * SEC_NS / d->total_bytes_per_sec;
+		ns += d->busy_until - d->world->now;
+	}
 	return (ns + prng_below(&d->world->prng_disk, d->jitter_ns + 1)) * d->slow;
 }
 

@@ -61,6 +61,8 @@ struct sim_disk {
 	struct sim_disk_counts counts;
 	/* latency model, ns */
 	uint64_t read_ns, write_ns, flush_ns, jitter_ns, bytes_per_sec;
+	uint64_t total_bytes_per_sec; /* of all requests, which queue for it; 0: no limit */
+	uint64_t busy_until;
 	uint32_t slow; /* multiplies latencies; 1 is normal */
 	struct list in_flight, undo;
 	struct list spare; /* request slots */

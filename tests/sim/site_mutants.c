@@ -55,6 +55,8 @@ const char *const sim_mutant_names[] = {"none",
 					"read-unchecked",
 					"keep-revoked",
 					"rename-in-use",
+					"unscheduled",
+					"snapshot-in-split",
 					"cut-below-commit",
 					"ack-before-durable",
 					"skip-chain",
@@ -102,7 +104,7 @@ const char *const sim_mutant_names[] = {"none",
 					"change-early",
 					"claim-keeps-peer",
 					NULL};
-#define RULES_MUTANTS 51u
+#define RULES_MUTANTS 53u
 #define REPL_MUTANTS 15u
 #define STORE_MUTANTS 27u
 

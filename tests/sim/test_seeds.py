@@ -9,7 +9,8 @@ import pytest
 from cluster import BUILD, ROOT
 from marks import full
 
-SAMPLE = {"ack-alone", "unconfirmed-drop", "commit-alone", "open-before-commit", "no-grace", "no-tail", "no-branch",
+SAMPLE = {"unscheduled", "snapshot-in-split",
+          "ack-alone", "unconfirmed-drop", "commit-alone", "open-before-commit", "no-grace", "no-tail", "no-branch",
           "memory-alone", "force-early", "no-floor", "fold-beyond-commit", "shared-in-place", "route-sticks",
           "no-peer-wait", "move-named", "release-early", "removal-unchecked", "lead-alone", "switch-behind",
           "register-empty"}

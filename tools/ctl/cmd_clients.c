@@ -172,6 +172,7 @@ static void print_json(const struct watch *w)
 			json_bool(&j, "read_only", x->m->read_only);
 		} else {
 			json_number(&j, "clients", x->m->clients);
+			json_fields(&j, &x->m->base, "limited_by");
 			json_number_or_null(&j, "read_latency_us", x->read_ms >= 0,
 					    (uint64_t)(int64_t)(x->read_ms * 1e3));
 			json_number_or_null(&j, "write_latency_us", x->write_ms >= 0,
@@ -204,7 +205,7 @@ static void print_table(const struct watch *w, size_t limit)
 
 	fprintf(out, "VOLUME\t%s\tREADS/S  WRITES/S      READ/S   WRITTEN/S%s\n",
 		w->of_clients ? "ADDRESS\tCERTIFICATE\tMODE\tSINCE" : "CLIENTS",
-		w->of_clients ? "" : "   READ MS  WRITE MS");
+		w->of_clients ? "" : "   READ MS  WRITE MS  LIMITED BY");
 	for (const struct row *x = w->now.rows; x < w->now.rows + count; x++) {
 		if (w->of_clients)
 			fprintf(out, "%s\t%s\t%s\t%s\t%.19sZ", x->name, x->m->address,
@@ -218,6 +219,7 @@ static void print_table(const struct watch *w, size_t limit)
 		if (!w->of_clients) {
 			print_latency(out, x->read_ms);
 			print_latency(out, x->write_ms);
+			fprintf(out, "  %s", x->m->limited_by[0] != '\0' ? x->m->limited_by : "-");
 		}
 		fputc('\n', out);
 	}

@@ -194,7 +194,7 @@ static void group_head_json(struct json *j, const Adm__Group *g)
 	json_text_or_null(j, "checksum_held_by", g->checksum_held_by);
 	options_json(j, &group_option_table, &options);
 	integrity_json(j, g);
-	json_fields(j, &g->base, "history_kept history_short");
+	json_fields(j, &g->base, "history_kept history_short limited_by");
 	if (g->history_reachable) {
 		json_object(j, "history_earliest");
 		json_number(j, "lsn", g->history_lsn);

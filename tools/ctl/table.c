@@ -224,6 +224,8 @@ void show_status(FILE *out, const struct snapshot *s)
 			fputs("  history: ", out);
 			show_history(out, s->groups[i]);
 		}
+		if (s->groups[i]->limited_by[0] != '\0')
+			fprintf(out, "  I/O limited by: %s\n", s->groups[i]->limited_by);
 		trouble_line(out, s->groups[i]);
 		integrity_lines(out, s->groups[i]);
 		tasks_print(out, s->groups[i], false);

@@ -377,7 +377,10 @@ static enum admit_result admit(struct replica *r, struct admit_request *q, bool 
 			(void)page_charge(r, &q->extents[i], true);
 	}
 	charge_add(&c.charge, &c.prepaid);
-	ledger_charge(r, tail, &c.charge, slices);
+	if (q->split)
+		ledger_charge_split(r, &c.charge);
+	else
+		ledger_charge(r, tail, &c.charge, slices);
 	return ADMIT_OK;
 }
 

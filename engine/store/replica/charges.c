@@ -71,6 +71,14 @@ static void entries_merge(struct replica_ledger *l)
 	entry_remove(l, best + 1);
 }
 
+static void totals_add(struct replica *r, const struct charge *c)
+{
+	r->ledger.growth += c->growth;
+	r->s->ledger.blocks += c->blocks;
+	r->s->ledger.pages += c->pages;
+	space_set_committed(r->s->space, store_admitted_bytes(r->s));
+}
+
 void ledger_charge(struct replica *r, struct lsn lsn, const struct charge *c,
 		   const struct slice_charge *slices)
 {
@@ -86,20 +94,44 @@ void ledger_charge(struct replica *r, struct lsn lsn, const struct charge *c,
 		l->checkpoint = checkpoint_capture_seq(&r->s->progress);
 	}
 	entry_add(&l->entries[l->count - 1], lsn, c, slices);
-	l->growth += c->growth;
-	r->s->ledger.blocks += c->blocks;
-	r->s->ledger.pages += c->pages;
-	space_set_committed(r->s->space, store_admitted_bytes(r->s));
+	totals_add(r, c);
 }
 
-static void release(struct replica *r, struct ledger_entry *e, struct charge c)
+static void release(struct replica *r, struct charge *from, struct charge c)
 {
-	e->charge.blocks -= c.blocks;
-	e->charge.pages -= c.pages;
-	e->charge.growth -= c.growth;
+	from->blocks -= c.blocks;
+	from->pages -= c.pages;
+	from->growth -= c.growth;
 	r->ledger.growth -= c.growth;
 	r->s->ledger.blocks -= c.blocks;
 	r->s->ledger.pages -= c.pages;
+}
+
+void ledger_charge_split(struct replica *r, const struct charge *c)
+{
+	assert(r->ledger.split.blocks == 0 && r->ledger.split.growth == 0);
+	r->ledger.split = *c;
+	totals_add(r, c);
+}
+
+static void end_split(struct replica *r, struct lsn lsn)
+{
+	const struct charge c = r->ledger.split;
+
+	release(r, &r->ledger.split, c);
+	if (r->entry != NULL && r->entry->folded.v <= lsn.v)
+		ledger_charge(r, lsn, &c, NULL);
+	space_set_committed(r->s->space, store_admitted_bytes(r->s));
+}
+
+void replica_admit_last_piece(struct replica *r)
+{
+	end_split(r, journal_tail(r->journal));
+}
+
+void replica_admit_abandon(struct replica *r)
+{
+	end_split(r, (struct lsn){journal_tail(r->journal).v - 1});
 }
 
 void ledger_settle_slice(struct replica *r, uint32_t slice, struct lsn lsn)
@@ -107,7 +139,7 @@ void ledger_settle_slice(struct replica *r, uint32_t slice, struct lsn lsn)
 	for (uint32_t i = 0; i < r->ledger.count && r->ledger.entries[i].lsn.v < lsn.v; i++) {
 		struct ledger_entry *e = &r->ledger.entries[i];
 
-		release(r, e, charge_of(e->slices[slice]));
+		release(r, &e->charge, charge_of(e->slices[slice]));
 		e->slices[slice] = (struct slice_charge){0};
 	}
 }
@@ -119,7 +151,7 @@ void ledger_settle(struct replica *r, struct lsn lsn)
 
 	/* A charge beyond the tail belongs to a record that was cut. */
 	while (l->count > 0 && (l->entries[0].lsn.v < lsn.v || l->entries[0].lsn.v > tail.v)) {
-		release(r, &l->entries[0], l->entries[0].charge);
+		release(r, &l->entries[0].charge, l->entries[0].charge);
 		entry_remove(l, 0);
 	}
 	for (uint32_t i = 0; i < r->volume_count; i++)

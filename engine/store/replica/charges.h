@@ -24,5 +24,7 @@ void ledger_attribute(const struct replica *r, const struct record_extent *x,
 /* Charge the record that begins at `lsn`.  `slices` are parts of `c`, or NULL. */
 void ledger_charge(struct replica *r, struct lsn lsn, const struct charge *c,
 		   const struct slice_charge *slices);
+/* Charge a write that will take several records. */
+void ledger_charge_split(struct replica *r, const struct charge *c);
 
 #endif

@@ -102,11 +102,16 @@ struct disk *beside_front(struct beside *b)
 	return &b->front;
 }
 
+bool store_is_working(const struct store *s, uint64_t ns)
+{
+	return clock_now(s->env->clock).v <= s->beside->ended.v + ns;
+}
+
 bool replica_is_destaging(const struct replica *r, uint64_t ns)
 {
 	const struct replica_entry *e;
 
-	if (clock_now(r->env->clock).v > r->s->beside->ended.v + ns)
+	if (!store_is_working(r->s, ns))
 		return false;
 	e = store_entry(r->s, r);
 	return e != NULL && e->retry_rc == 0;

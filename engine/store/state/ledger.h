@@ -27,6 +27,7 @@ struct replica_ledger {
 		struct slice_charge slices[INDEX_SLICES];
 	} entries[LEDGER_ENTRIES]; /* oldest first */
 	uint32_t count;
+	struct charge split;	 /* of a write whose last record is yet to come; in no entry */
 	uint64_t checkpoint;	 /* that was next when the newest entry was made */
 	uint64_t growth;	 /* the sum over the entries */
 	struct lsn reshaped;	 /* end of the last record that can change what the maps share */

@@ -109,7 +109,7 @@ START_TEST(an_async_follower_pins_the_journal_up_to_its_quota)
 
 	streaming(&p, 53, REPL_MUTANT_NONE);
 	r = site_replica(&p, &p.a);
-	left_behind(&p, (2u << 20) + (1u << 19)); /* a window, and half of the quota */
+	left_behind(&p, (1u << 20) + (1u << 19)); /* the first window, and half of the quota */
 	ck_assert_uint_le(fake_pin(r).v, status(&p, &p.a).tail.v);
 	left_behind(&p, 4u << 20);
 	ck_assert_uint_eq(fake_pin(r).v, UINT64_MAX); /* it gave way */

@@ -807,6 +807,11 @@ void replica_fold(struct replica *r, struct completion *done)
 	completion_fire(done, 0);
 }
 
+bool store_is_working(const struct store *s, uint64_t ns)
+{
+	return false;
+}
+
 enum store_room store_room(const struct store *s)
 {
 	return STORE_ROOM_OK;

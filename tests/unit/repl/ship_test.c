@@ -125,7 +125,7 @@ END_TEST
 
 START_TEST(only_what_differs_is_sent_and_it_is_packed)
 {
-	uint64_t wire, data, changed = 0, moved[2];
+	uint64_t wire, data, changed = 0;
 	struct duo d;
 
 	begin(&d, 2);
@@ -135,8 +135,6 @@ START_TEST(only_what_differs_is_sent_and_it_is_packed)
 	snapshot_make(&d, 11, "second");
 	memset(d.a.env->counters, 0, sizeof(*d.a.env->counters));
 	write_value(&d, 5, 1, ++d.next_value); /* after it: stays here */
-	moved[0] = repl_bulk_moved(d.a.repl);
-	moved[1] = repl_bulk_moved(d.b.repl);
 	ship(&d, 10, 11);
 	ck_assert_int_eq(status(&d).rung, REPL_RUNG_DELTA);
 	wire = d.a.env->counters->v[CTR_REPL_SHIP_BYTES];
@@ -144,9 +142,6 @@ START_TEST(only_what_differs_is_sent_and_it_is_packed)
 	printf("%u KiB changed, %u bytes on the wire\n", (uint32_t)(data >> 10), (uint32_t)wire);
 	ck_assert_uint_eq(data, changed * BLOCK_BYTES);
 	ck_assert_uint_lt(wire, data / 30);
-	/* what clients feel are the disks, which read and write all of it */
-	ck_assert_uint_eq(repl_bulk_moved(d.a.repl) - moved[0], data);
-	ck_assert_uint_eq(repl_bulk_moved(d.b.repl) - moved[1], data);
 	ck_assert_uint_eq(d.a.env->counters->v[CTR_REPL_BASE_BYTES], 0);
 	ck_assert_uint_eq(d.a.env->counters->v[CTR_REPL_COMPARE_BYTES], 0);
 	ck_assert(!blocks_equal(&d, &d.b)); /* no live record */

@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Progress reports for a peer's scheduler.
+ *
+ * A RECEIPT tells the peer how many payload bytes of copies this site has finished with, over all
+ * groups.  It also says when the data connection is held up for a good reason: a large record is
+ * still arriving, or the next one is waiting for a store that is busy.  Without that, the peer could
+ * not tell these cases from a hung disk.
+ */
+#include "engine/repl/peer.h"
+#include "engine/store/store.h"
+
+static void send_receipt(struct repl_peer *p, uint64_t flags)
+{
+	struct peer_receipts *r = &p->receipts;
+	struct frame_header h = {.kind = FRAME_RECEIPT, .session = p->session, .epoch = flags};
+
+	assert(r->taken_bytes >= r->importing_bytes);
+	if ((p->features & ~p->repl->opts.features_off & REPL_FEATURE_RECEIPTS) == 0)
+		return;
+	h.lsn.v = r->taken_bytes - r->importing_bytes;
+	if (sched_has_interactive_volume(p->schedule.budget.contention, clock_now(p->env->clock)))
+		h.epoch |= FRAME_RECEIPT_INTERACTIVE;
+	if (conn_send(p->conns[FRAME_CONN_LINK], &h, NULL, 0) == 0)
+		r->reported_bytes = h.lsn.v;
+}
+
+void receipt_send(struct repl_peer *p)
+{
+	if (p->receipts.taken_bytes - p->receipts.importing_bytes > p->receipts.reported_bytes)
+		send_receipt(p, 0);
+}
+
+static bool store_is_busy(const struct repl_peer *p)
+{
+	struct store *store = p->repl->opts.local;
+
+	return store != NULL && store_room(store) == STORE_ROOM_OK &&
+	       store_is_working(store, p->repl->opts.drop_ms * MS_NS / 8);
+}
+
+void receipt_tick(struct repl_peer *p)
+{
+	const struct conn *data = p->conns[FRAME_CONN_DATA];
+	struct peer_receipts *r = &p->receipts;
+	uint32_t arrived = conn_partial_payload_bytes(data, SCHED_UNLOADED_BYTES);
+	bool same_frame = conn_heard_frames(data) == r->tick_frames;
+
+	if (same_frame &&
+	    (arrived > r->tick_payload_bytes || (conn_is_deferred(data) && store_is_busy(p))))
+		send_receipt(p, FRAME_RECEIPT_WORKING);
+	r->tick_frames = conn_heard_frames(data);
+	r->tick_payload_bytes = arrived;
+}
+
+void receipt_received(struct repl_peer *p, const struct frame_header *h)
+{
+	struct mono_ns now = clock_now(p->env->clock);
+
+	p->schedule.budget.remote_interactive = (h->epoch & FRAME_RECEIPT_INTERACTIVE) != 0;
+	if ((h->epoch & FRAME_RECEIPT_WORKING) != 0)
+		p->schedule.working_at = now;
+	(void)sched_stream_acknowledge(&p->schedule.copies, h->lsn.v, now);
+}

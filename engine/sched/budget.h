@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The bytes in flight on a shared link or disk, and the queue for them; see budget.c. */
+#ifndef TS_SCHED_BUDGET_H
+#define TS_SCHED_BUDGET_H
+
+#include "engine/base/list.h"
+#include "engine/base/op.h"
+#include "engine/sched/contention.h"
+#include "engine/sched/window.h"
+
+enum sched_class {
+	SCHED_SPARSE, /* of volumes with little outstanding; it has no queue */
+	SCHED_CLIENT, /* all other client I/O */
+	SCHED_REPLAY, /* journal records that no client waits for */
+	SCHED_COPY, /* resyncs and shipped snapshots; a full journal at the peer may wait for them */
+	SCHED_CLASSES
+};
+
+struct sched_queue {
+	struct list waiting; /* struct sched_flow, by virtual time */
+	uint64_t virtual_bytes;
+	uint64_t in_flight_bytes, reserved_bytes;
+	struct mono_ns progress_at; /* the last completion, or the first request after a pause */
+};
+
+struct sched_budget {
+	struct sched_window window;
+	struct sched_queue queues[SCHED_CLASSES];
+	const struct sched_contention *contention; /* borrowed; may be NULL */
+	bool remote_interactive;		   /* the far end has such volumes of its own */
+	uint64_t delivered_bytes;
+	struct mono_ns progress_at;
+};
+
+/* One user of one class of a budget. */
+struct sched_flow {
+	struct sched_budget *budget;
+	struct op *op; /* woken when its turn may have come */
+	struct list_link link;
+	enum sched_class class;
+	uint64_t virtual_bytes, reserved_bytes;
+};
+
+/* A request in flight. */
+struct sched_charge {
+	struct mono_ns sent;
+	uint64_t delivered_before;
+	uint32_t bytes, in_flight_bytes;
+	enum sched_class class;
+};
+
+void sched_budget_init(struct sched_budget *b, enum sched_path path,
+		       const struct sched_contention *contention);
+bool sched_is_contended(const struct sched_budget *b, struct mono_ns now);
+uint32_t sched_piece_bytes(const struct sched_budget *b, struct mono_ns now);
+uint64_t sched_in_flight_bytes(const struct sched_budget *b);
+bool sched_admits_sparse(const struct sched_budget *b, struct mono_ns now);
+/* What clients have in flight does not complete, so waiting for a turn is futile. */
+bool sched_is_stalled(const struct sched_budget *b, struct mono_ns now);
+void sched_wake_clients(struct sched_budget *b);
+
+void sched_flow_init(struct sched_flow *f, struct sched_budget *b, enum sched_class class,
+		     struct op *op);
+/*
+ * Join the queue, and return whether the flow may start a request.  Either way it keeps its place,
+ * and holds up those behind it, until sched_flow_served or sched_flow_leave.
+ */
+bool sched_flow_has_turn(struct sched_flow *f, struct mono_ns now);
+void sched_flow_served(struct sched_flow *f, uint64_t cost_bytes);
+void sched_flow_leave(struct sched_flow *f); /* no effect if it is not queued */
+/* Set how much the flow is preparing, after its turn and before the charge. */
+void sched_flow_reserve(struct sched_flow *f, uint64_t bytes);
+
+/* Each charge ends in exactly one sched_complete or sched_cancel. */
+struct sched_charge sched_charge(struct sched_budget *b, enum sched_class class, uint32_t bytes,
+				 struct mono_ns now);
+void sched_complete(struct sched_budget *b, const struct sched_charge *c, struct mono_ns now);
+void sched_cancel(struct sched_budget *b, const struct sched_charge *c);
+/* `earlier` ends together with `later`, and must not be ended by the caller. */
+void sched_merge(struct sched_budget *b, const struct sched_charge *earlier,
+		 struct sched_charge *later);
+
+#endif

@@ -1,0 +1,57 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Detection of unequal neighbors.
+ *
+ * Short queues cost some throughput, and help only a client that waits for each reply.  So volumes
+ * are classed by the bytes that they keep outstanding, and a store counts as contended while a volume
+ * is active beside another of a lower class.  One volume alone, or several equal ones, are not.
+ */
+#include "engine/sched/contention.h"
+
+#include <stddef.h>
+
+#include "engine/base/assert.h"
+
+#define MEDIUM_BYTES (512u << 10)
+#define DEPTH_MEMORY_NS (50 * MS_NS)	/* a deep queue is briefly empty after each batch */
+#define NEIGHBOR_MEMORY_NS (6 * SEC_NS) /* longer than the commit interval of ext4 */
+#define CONTENTION_NS (3 * SEC_NS)
+
+enum sched_depth sched_demand_add(struct sched_demand *d, uint64_t bytes, const void *volume,
+				  struct sched_contention *c, struct mono_ns now)
+{
+	static const uint64_t bounds[SCHED_DEPTH_BULK] = {SCHED_SPARSE_BYTES, MEDIUM_BYTES};
+
+	d->bytes += bytes;
+	for (enum sched_depth depth = SCHED_DEPTH_SPARSE; depth < SCHED_DEPTH_BULK; depth++) {
+		if (d->bytes > bounds[depth])
+			d->exceeds_until[depth].v = now.v + DEPTH_MEMORY_NS;
+		if (now.v >= d->exceeds_until[depth].v) {
+			c->seen[depth].volume = volume;
+			c->seen[depth].until.v = now.v + NEIGHBOR_MEMORY_NS;
+			return depth;
+		}
+		if (c->seen[depth].volume == volume)
+			c->seen[depth].until.v = 0;
+		else if (now.v < c->seen[depth].until.v)
+			c->until.v = now.v + CONTENTION_NS;
+	}
+	return SCHED_DEPTH_BULK;
+}
+
+void sched_demand_remove(struct sched_demand *d, uint64_t bytes)
+{
+	assert(d->bytes >= bytes);
+	d->bytes -= bytes;
+}
+
+bool sched_volumes_contend(const struct sched_contention *c, struct mono_ns now)
+{
+	return c != NULL && now.v < c->until.v;
+}
+
+bool sched_has_interactive_volume(const struct sched_contention *c, struct mono_ns now)
+{
+	return c != NULL && (now.v < c->seen[SCHED_DEPTH_SPARSE].until.v ||
+			     now.v < c->seen[SCHED_DEPTH_MEDIUM].until.v);
+}

@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Whether a store's volumes with deep queues are in the way of others; see contention.c. */
+#ifndef TS_SCHED_CONTENTION_H
+#define TS_SCHED_CONTENTION_H
+
+#include <stdbool.h>
+
+#include "engine/base/types.h"
+
+#define SCHED_SPARSE_BYTES (64u << 10)
+
+/* By the bytes that a volume has recently had outstanding. */
+enum sched_depth { SCHED_DEPTH_SPARSE, SCHED_DEPTH_MEDIUM, SCHED_DEPTH_BULK };
+
+/* The reads or the writes of one volume.  Starts zeroed. */
+struct sched_demand {
+	uint64_t bytes;
+	struct mono_ns exceeds_until[SCHED_DEPTH_BULK];
+};
+
+/* One per store.  Starts zeroed. */
+struct sched_contention {
+	struct {
+		const void *volume; /* only compared */
+		struct mono_ns until;
+	} seen[SCHED_DEPTH_BULK];
+	struct mono_ns until;
+};
+
+/* A request of `volume` has become ready.  Returns the volume's depth. */
+enum sched_depth sched_demand_add(struct sched_demand *d, uint64_t bytes, const void *volume,
+				  struct sched_contention *c, struct mono_ns now);
+void sched_demand_remove(struct sched_demand *d, uint64_t bytes);
+
+/* In both, `c` may be NULL. */
+bool sched_volumes_contend(const struct sched_contention *c, struct mono_ns now);
+bool sched_has_interactive_volume(const struct sched_contention *c, struct mono_ns now);
+
+#endif

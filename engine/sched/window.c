@@ -1,0 +1,152 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The congestion window of a link or a disk.
+ *
+ * The limit is the delivery rate times a target latency, which is a small multiple of the base
+ * latency.  While the path has spare capacity, requests complete sooner than the target, so each
+ * round trip measures a higher rate and the limit grows.  Once it is saturated, the rate stays put
+ * and the queue is as long as the target allows.  A small constant is added to the limit, which
+ * makes several windows on one network card converge to equal shares.
+ *
+ * Any sample can lower the base latency, but only a probe can raise it: our own standing queue would
+ * otherwise be mistaken for distance.  A probe drains the path and sends a few small requests.
+ * Probes start at multiples of a period, so that the stores of a machine drain together.
+ */
+#include "engine/sched/window.h"
+
+#include "engine/base/assert.h"
+#include "engine/base/saturate.h"
+
+#define KIB 1024ull
+#define US_NS 1000ull
+#define UNCONTENDED_SLACK_NS (30 * MS_NS)
+#define LONG_PATH_NS (20 * MS_NS) /* beyond it, the queue grows by only half of the base latency */
+#define EXTRA_BYTES (32 * KIB)
+#define LIMIT_BYTES_MAX (256 * KIB * KIB)
+#define PIPELINE_BYTES (128 * KIB) /* always allowed on a path that delivers it in PIPELINE_NS */
+#define PIPELINE_NS (100 * MS_NS)
+#define BY_REFERENCE_BYTES (256 * KIB) /* the smallest write that is not written to disk twice */
+#define PROBE_PERIOD_NS (1ull << 30)
+#define PROBE_PERIOD_ROUND_TRIPS 128u
+#define PROBE_SAMPLES 3u
+
+static const struct path_parameters {
+	uint64_t slack_ns;   /* of queueing under contention */
+	uint64_t base_times; /* further queueing, in base latencies */
+	uint64_t min_bytes, initial_bytes;
+} parameters[] = {
+	[SCHED_PEER] = {2000 * US_NS, 3, EXTRA_BYTES, 1024 * KIB},
+	[SCHED_DISK_WRITE] = {1000 * US_NS, 3, 512 * KIB, 8192 * KIB},
+	[SCHED_DISK_READ] = {300 * US_NS, 1, 512 * KIB, 8192 * KIB},
+};
+
+void sched_window_init(struct sched_window *w, enum sched_path path)
+{
+	*w = (struct sched_window){.path = path,
+				   .bytes_per_ns = (double)parameters[path].initial_bytes /
+						   UNCONTENDED_SLACK_NS};
+}
+
+static uint64_t bytes_within(const struct sched_window *w, uint64_t ns)
+{
+	return (uint64_t)(w->bytes_per_ns * (double)ns);
+}
+
+uint64_t sched_window_target_ns(const struct sched_window *w, bool contended)
+{
+	const struct path_parameters *p = &parameters[w->path];
+
+	return w->base_ns + min_u64(p->base_times * w->base_ns, LONG_PATH_NS + w->base_ns / 2) +
+	       (contended ? p->slack_ns : UNCONTENDED_SLACK_NS);
+}
+
+uint64_t sched_window_limit_bytes(const struct sched_window *w, bool contended)
+{
+	uint64_t bytes = bytes_within(w, sched_window_target_ns(w, contended)) + EXTRA_BYTES;
+
+	bytes = max_u64(bytes, min_u64(bytes_within(w, PIPELINE_NS), PIPELINE_BYTES));
+	return min_u64(max_u64(bytes, parameters[w->path].min_bytes), LIMIT_BYTES_MAX);
+}
+
+uint32_t sched_window_piece_bytes(const struct sched_window *w, bool contended)
+{
+	uint64_t limit = sched_window_is_probing(w) ? 0 : sched_window_limit_bytes(w, contended);
+	uint32_t bytes = contended ? BY_REFERENCE_BYTES : IO_BYTES_MAX;
+
+	while (bytes >= limit && bytes > SCHED_PIECE_BYTES_MIN) /* so that two are in flight */
+		bytes /= 2;
+	return bytes;
+}
+
+void sched_window_saturated(struct sched_window *w, struct mono_ns now)
+{
+	uint64_t period_ns = PROBE_PERIOD_NS;
+	bool on_time;
+
+	if (now.v < w->probe.due.v || sched_window_is_probing(w))
+		return;
+	while (period_ns < PROBE_PERIOD_ROUND_TRIPS * w->base_ns)
+		period_ns *= 2;
+	on_time = w->probe.due.v != 0 && now.v < w->probe.due.v + period_ns;
+	w->probe.due.v = (now.v / period_ns + 1) * period_ns;
+	if (!on_time)
+		return; /* the load has only just begun */
+	w->probe.began = now;
+	w->probe.samples = 0;
+	w->probe.min_ns = UINT64_MAX;
+}
+
+void sched_window_expire_probe(struct sched_window *w, struct mono_ns now)
+{
+	if (now.v > w->probe.began.v + 4 * PROBE_SAMPLES * (w->latency_ns + LONG_PATH_NS))
+		w->probe.began.v = 0;
+}
+
+static void probe_sample(struct sched_window *w, const struct sched_sample *s, uint64_t latency_ns)
+{
+	struct sched_probe *p = &w->probe;
+
+	if (!sched_window_is_probing(w) || s->sent.v < p->began.v)
+		return;
+	/* Reads and replayed records cannot be split.  Discount the time of their transfer. */
+	if (s->bytes > SCHED_UNLOADED_BYTES)
+		latency_ns = max_u64(latency_ns / 4 + 1, sub_or_zero(latency_ns, LONG_PATH_NS));
+	p->min_ns = min_u64(p->min_ns, latency_ns);
+	if (s->unqueued || ++p->samples < PROBE_SAMPLES)
+		return;
+	/* It takes two probes to raise the estimate, because one may have met a hiccup. */
+	w->base_ns = min_u64(p->min_ns, max_u64(p->previous_ns, w->base_ns));
+	p->previous_ns = p->min_ns;
+	p->began.v = 0;
+}
+
+static void adjust_rate(struct sched_window *w, const struct sched_sample *s, uint64_t latency_ns,
+			bool contended)
+{
+	uint64_t target_ns = sched_window_target_ns(w, contended);
+	uint64_t limit = sched_window_limit_bytes(w, contended);
+	double error = (double)s->delivered_bytes / (double)latency_ns - w->bytes_per_ns;
+	double round_part = (double)s->bytes / (double)max_u64(s->in_flight_bytes, limit / 4);
+	/* A shaper passes bursts at any speed, so the limit at most triples in a round trip. */
+	double growth_max = 2 * (double)s->bytes / (double)target_ns;
+
+	if (error > 0 && s->in_flight_bytes >= limit / 2)
+		w->bytes_per_ns +=
+			error * round_part < growth_max ? error * round_part : growth_max;
+	else if (error < 0 && latency_ns > target_ns)
+		w->bytes_per_ns += error * round_part / (latency_ns > 2 * target_ns ? 1 : 2);
+}
+
+void sched_window_sample(struct sched_window *w, const struct sched_sample *s, bool contended)
+{
+	uint64_t latency_ns = max_u64(sub_or_zero(s->now.v, s->sent.v), 1);
+
+	assert(s->bytes <= s->in_flight_bytes);
+	if (w->base_ns == 0 || (latency_ns < w->base_ns && !s->atypical))
+		w->base_ns = latency_ns;
+	w->latency_ns += latency_ns / 8 - w->latency_ns / 8;
+	if (!sched_window_is_probing(w) || s->sent.v < w->probe.began.v)
+		adjust_rate(w, s, latency_ns, contended);
+	if (!s->atypical)
+		probe_sample(w, s, latency_ns);
+}

@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * What limits the I/O of a group.
+ *
+ * A group is limited if its clients have recently waited for a turn or kept a deep queue.  Writes go to
+ * the local disk and to the peers at the same time, so the part with the highest latency is the
+ * bottleneck.  A peer reports how much of its latency is its own disk's; the rest is the link's.
+ */
+#include "engine/volume/io.h"
+
+#define RECENT_NS SEC_NS
+
+static bool is_recent(const struct group *g, struct mono_ns at)
+{
+	return at.v != 0 && clock_now(g->c->env->clock).v < at.v + RECENT_NS;
+}
+
+static enum group_limit write_limit(const struct group *g)
+{
+	const struct flow *f = &g->send.flow;
+	const struct replica *r = group_replica(g);
+	uint64_t own_ns = g->c->sched.writes.window.latency_ns;
+	uint32_t own_delay_us = r != NULL ? replica_delay_us(r) : 0;
+
+	if (f->peer != CATCHUP_IN_SYNC && f->rejoining_site == 0)
+		return GROUP_LIMIT_DISK;
+	if (is_recent(g, f->peer_full_at) || f->peer_delay_us > own_delay_us)
+		return GROUP_LIMIT_PEER_DISK;
+	if (g->io.stuck != NULL ||
+	    own_ns + own_delay_us * 1000ull >= f->progress.latency_ns * 2 / 3)
+		return GROUP_LIMIT_DISK;
+	return 2 * f->progress.journal_ns > f->progress.latency_ns ? GROUP_LIMIT_PEER_DISK
+								   : GROUP_LIMIT_LINK;
+}
+
+enum group_limit group_limit(const struct group *g)
+{
+	const struct write_schedule *s = &g->io.schedule;
+
+	if (g->open_epoch != 0 && is_recent(g, s->busy_at))
+		return write_limit(g);
+	if (is_recent(g, s->limited_at))
+		return GROUP_LIMIT_VOLUME;
+	return is_recent(g, s->reads_busy_at) ? GROUP_LIMIT_DISK : GROUP_LIMIT_NONE;
+}
+
+enum group_limit volume_limit(const struct volume *v)
+{
+	enum group_limit limit = group_limit(v->g);
+
+	if (is_recent(v->g, v->demand.limited_at))
+		return GROUP_LIMIT_VOLUME;
+	if (v->demand.deep_writes == 0 && !is_recent(v->g, v->demand.deep_at))
+		return GROUP_LIMIT_NONE;
+	return limit != GROUP_LIMIT_VOLUME ? limit : GROUP_LIMIT_NONE;
+}

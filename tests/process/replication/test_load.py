@@ -1,0 +1,78 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A saturated link slows the writers and costs no copy. bench/load measures the rates."""
+import nbd
+import pytest
+
+import load
+from cluster import serves, wait_for
+from marks import full, needs_root
+from volume_data import volume_data
+
+MIB = 1 << 20
+
+
+def wait_until_sent(c, size):
+    begin = c.sent("east")["record"]
+    wait_for("the link has carried the load", 120, lambda: load.drops(c) or c.sent("east")["record"] > begin + size)
+
+
+def limit_in_top(c, group):
+    return c.ctl("east", "top", group, "--count", "1")["volumes"][0]["limited_by"]
+
+
+@needs_root()
+@pytest.mark.parametrize("pattern, count, versions", [
+    (load.COPIER, 4, {}), full(load.COPIER, 32, {}), full(load.RANDOM_WRITER, 16, {}),
+    full(load.COPIER, 4, {"west": "8049b25"})], ids=["copiers", "many", "random", "older-secondary"])
+def test_a_saturated_link_costs_no_copy(cluster, pattern, count, versions):
+    c = cluster(size="1GiB", rate="100mbit", versions=versions)
+    c.create("8MiB")
+    with load.Fio(c, load.add_groups(c, count, "8MiB"), pattern):
+        wait_until_sent(c, 72 * MIB)  # for longer than it takes to judge a peer slow
+        assert load.drops(c) == 0
+        wait_for("status names the link", 30, lambda: c.group("east", "g0")["limited_by"] == "link")
+        wait_for("top names it", 30, lambda: limit_in_top(c, "g0") == "link")
+        wait_for("a metric names it", 30, lambda: 'twinshore_group_limited{group="g0",by="link"}' in c.metrics("east"))
+        assert not c.group("east")["limited_by"]
+        c.do_io("east", "write -P 7 0 3M")
+        c.kill("east")
+    wait_for("all groups fail over", 60, lambda: all(map(serves, load.groups(c, "west"))))
+    c.do_io("west", "read -P 7 0 3M")
+
+
+@needs_root()
+def test_a_frozen_peer_is_dropped_by_groups_that_wait_for_their_turn(cluster):
+    c = cluster(size="1GiB", rate="100mbit")
+    c.create("8MiB")
+    with load.Fio(c, load.add_groups(c, 6, "2MiB"), (*load.COPIER, "--rate=8m")):
+        wait_until_sent(c, 8 * MIB)
+        c.freeze("west")
+        wait_for("all groups go on alone", 30, lambda: all(g["state"] == "degraded" for g in load.groups(c)))
+        c.thaw("west")
+        load.wait_in_sync(c)
+
+
+def test_a_limited_volume_leaves_buffers_to_the_others(cluster):
+    c = cluster(stores=1)
+    c.create("64MiB")
+    exports = load.add_groups(c, 1, "64MiB")
+    c.ctl("east", "volume", "set", exports[0], "--bandwidth", "2MiB/s")
+    with load.Fio(c, exports * 12, (*load.COPIER, "--iodepth=32")):
+        wait_for("the limit applies", 30, lambda: limit_in_top(c, "g0") == "volume-limit")
+        before = c.group("east", "g0")["commit_lsn"]
+        c.do_io("east", *(f"write {i}M 1M" for i in range(32)))
+        # Without a spare buffer, each of these writes would have waited for at least one of the limited volume.
+        assert c.group("east", "g0")["commit_lsn"] - before < 16 * MIB
+
+
+@needs_root()
+def test_a_split_write_that_finds_no_space_changes_nothing(cluster):
+    c = cluster(size="64MiB", stores=1, rate="100mbit")
+    c.create("256MiB")
+    data, handle = volume_data(MIB), nbd.NBD()
+    handle.connect_uri(c.uri("east"))
+    with pytest.raises(nbd.Error) as refusal:
+        for offset in range(0, 256 * MIB, MIB):
+            handle.pwrite(data, offset)
+    assert refusal.value.errno == "ENOSPC"
+    assert handle.pread(2 * MIB, offset - MIB) == data + bytes(MIB)

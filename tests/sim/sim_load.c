@@ -1,0 +1,256 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A synchronous pair under saturating load, on links and disks of finite speed.
+ *
+ * A database writes single blocks beside copiers.  The seed chooses the bottleneck, the number of
+ * copiers and their request size.  No in-sync set may shrink unless a fault has been injected.  The
+ * run also checks utilization, fairness and latency, that snapshots contain whole writes, that a hung
+ * disk is dropped, that the peer rejoins under load, and that a failover loses nothing.
+ */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "engine/base/saturate.h"
+#include "engine/volume/group_io.h"
+#include "tests/sim/load_client.h"
+
+#define MB 1000000ull
+#define COPIERS_MAX 12u
+#define STORE_BYTES (1ull << 30)
+#define MEASURED_BYTES (100 * MB)
+
+static const struct path {
+	enum group_limit bottleneck;
+	uint64_t bytes_s, round_trip_ns;
+} paths[] = {
+	{GROUP_LIMIT_LINK, 12 * MB, 0},		{GROUP_LIMIT_LINK, 118 * MB, 0},
+	{GROUP_LIMIT_PEER_DISK, 40 * MB, 0},	{GROUP_LIMIT_LINK, 3 * MB, MS_NS},
+	{GROUP_LIMIT_DISK, 40 * MB, 0},		{GROUP_LIMIT_LINK, 12 * MB, 40 * MS_NS},
+	{GROUP_LIMIT_LINK, 60 * MB, 5 * MS_NS},
+};
+
+struct run {
+	struct sim sim;
+	const struct path *path;
+	struct load_client database, copiers[COPIERS_MAX];
+	uint32_t copier_count;
+	bool faulty;
+};
+
+static struct run *run_of(struct sim *s)
+{
+	return container_of(s, struct run, sim);
+}
+
+static uint32_t groups_in_sync(struct sim *s)
+{
+	uint32_t count = 0;
+
+	LIST_FOR_EACH(link, &site_conductor(s->sites[0].site)->groups)
+		count += vg_isr_count(&container_of(link, struct group, link)->view) > 1;
+	return count;
+}
+
+static bool all_in_sync(struct sim *s)
+{
+	return groups_in_sync(s) == site_conductor(s->sites[0].site)->group_count;
+}
+
+static bool none_in_sync(struct sim *s)
+{
+	return groups_in_sync(s) == 0;
+}
+
+static bool has_lost_a_copy(struct sim *s)
+{
+	if (!run_of(s)->faulty && !all_in_sync(s))
+		sim_fail(s, "an in-sync set has shrunk without a fault");
+	return s->failed;
+}
+
+static void run_for(struct run *r, uint64_t ns)
+{
+	(void)sim_run(&r->sim, ns, has_lost_a_copy);
+}
+
+static void expect_within(struct run *r, uint64_t ns, bool (*fact)(struct sim *s), const char *what)
+{
+	if (!sim_run(&r->sim, ns, fact))
+		sim_fail(&r->sim, "not within %.1f s: %s", (double)ns / SEC_NS, what);
+}
+
+static void expect_at_most(struct run *r, const char *what, uint64_t value, uint64_t bound)
+{
+	sim_say(&r->sim, "%s: %llu of at most %llu", what, (unsigned long long)value,
+		(unsigned long long)bound);
+	if (value > bound)
+		sim_fail(&r->sim, "%s is %llu, above %llu", what, (unsigned long long)value,
+			 (unsigned long long)bound);
+}
+
+static uint64_t transfer_ns(const struct run *r, uint64_t bytes)
+{
+	return bytes * SEC_NS / r->path->bytes_s;
+}
+
+/* The first two share the database's group. */
+static void add_copier(struct run *r, uint32_t request_bytes)
+{
+	uint32_t number = r->copier_count++;
+	struct load_client *c = &r->copiers[number];
+	struct conductor_request group = {.kind = REQUEST_GROUP_CREATE, .group = "g"};
+	struct conductor_request volume = {.kind = REQUEST_VOLUME_CREATE};
+
+	if (number >= 2) {
+		(void)snprintf(group.group, sizeof(group.group), "g%u", number);
+		group_args(&group)->sync_site[0] = 'b';
+		(void)sim_request(&r->sim, &group, "creating a group");
+	}
+	(void)snprintf(volume.group, sizeof(volume.group), "%s", group.group);
+	(void)snprintf(volume.name, sizeof(volume.name), "v%u", number);
+	*volume_args(&volume) =
+		(struct volume_args){.bytes = LOAD_VOLUME_BYTES, .block_bytes = 512};
+	(void)sim_request(&r->sim, &volume, "creating a volume");
+	(void)snprintf(c->export, sizeof(c->export), "%.8s/%.8s", volume.group, volume.name);
+	c->kind = VOLUME_WRITE;
+	c->request_bytes = request_bytes;
+	c->depth = request_bytes == IO_BYTES_MAX ? 2 : 16;
+}
+
+static void limit_path(struct run *r)
+{
+	struct sim_site *a = &r->sim.sites[0], *b = &r->sim.sites[1];
+	struct world_link *link = &r->sim.w->links[a->node->id][b->node->id];
+
+	link->latency_ns += r->path->round_trip_ns;
+	if (r->path->bottleneck == GROUP_LIMIT_LINK)
+		link->bytes_per_sec = r->path->bytes_s;
+	else
+		(r->path->bottleneck == GROUP_LIMIT_DISK ? a : b)->disk->total_bytes_per_sec =
+			r->path->bytes_s;
+}
+
+static void measure(struct run *r, uint64_t alone_ns)
+{
+	const struct group *g = conductor_group_named(site_conductor(r->sim.sites[0].site), "g", 1);
+	uint64_t ns = transfer_ns(r, MEASURED_BYTES), total = 0, least = UINT64_MAX, most = 0;
+	/* On a slow link, the smallest window takes longer than 4 ms. */
+	uint64_t bound_ns = 8 * alone_ns + max_u64(4 * MS_NS, transfer_ns(r, 256u << 10));
+
+	r->database.latency = (struct hist){0};
+	for (uint32_t i = 0; i < r->copier_count; i++)
+		r->copiers[i].done_bytes = 0;
+	run_for(r, ns);
+	for (uint32_t i = 0; i < r->copier_count; i++) {
+		total += r->copiers[i].done_bytes;
+		least = min_u64(least, r->copiers[i].done_bytes);
+		most = max_u64(most, r->copiers[i].done_bytes);
+	}
+	if (group_limit(g) != r->path->bottleneck)
+		sim_fail(&r->sim, "the status blames '%s'", group_limit_word(group_limit(g)));
+	expect_at_most(r, "the fastest copier's bytes", most, 2 * least);
+	if (r->path->bottleneck != GROUP_LIMIT_LINK) /* the disk also destages */
+		bound_ns *= 8;
+	else
+		expect_at_most(r, "the link's unused percentage",
+			       sub_or_zero(100, total * 100 / MEASURED_BYTES), 15);
+	expect_at_most(r, "the database's median in ns",
+		       hist_quantile_ns(&r->database.latency, 500000), bound_ns);
+	expect_at_most(r, "the database's p99 in ns",
+		       hist_quantile_ns(&r->database.latency, 990000), 3 * bound_ns);
+}
+
+static void take_snapshots(struct run *r)
+{
+	struct sim_site *a = &r->sim.sites[0];
+
+	for (char name[] = "s0"; name[1] < '3' && !r->sim.failed; name[1]++) {
+		sim_snapshot_ask(&r->sim, a, true, name);
+		for (uint32_t i = 0; i < min_u64(r->copier_count, 2); i++)
+			load_check(&r->copiers[i], a, name);
+		sim_snapshot_ask(&r->sim, a, false, name);
+		run_for(r, transfer_ns(r, prng_range(&r->sim.prng, MB, 2 * MB)));
+	}
+}
+
+static void lose_and_regain_the_peer(struct run *r)
+{
+	struct sim_disk *own = r->sim.sites[0].disk;
+	struct sim_site *b = &r->sim.sites[1];
+	uint64_t bytes = (r->copier_count + 1ull) * LOAD_VOLUME_BYTES;
+
+	r->faulty = true;
+	if (own->total_bytes_per_sec == 0) /* so that the simulation of the outage ends */
+		own->total_bytes_per_sec = 300 * MB;
+	b->disk->faults.stuck = true;
+	expect_within(r, 1200 * MS_NS, none_in_sync, "every group drops a hung peer");
+	sim_site_crash(b, WORLD_CRASH_POWER, SEC_NS / 2);
+	sim_disk_unstick(b->disk);
+	/* It may replay the journal instead of comparing. */
+	expect_within(r, 5 * SEC_NS + 3 * transfer_ns(r, bytes + STORE_BYTES / 10), all_in_sync,
+		      "the peer rejoins under load");
+	r->faulty = false;
+	run_for(r, transfer_ns(r, 20 * MB));
+}
+
+static void play(struct run *r)
+{
+	static const uint32_t counts[] = {1, 4, COPIERS_MAX};
+	struct sim_site *a = &r->sim.sites[0];
+	uint32_t count = counts[prng_below(&r->sim.prng, ARRAY_COUNT(counts))];
+	uint32_t request_bytes = prng_below(&r->sim.prng, 4) == 0 ? CHUNK_BYTES : IO_BYTES_MAX;
+	uint64_t alone_ns;
+
+	sim_say(&r->sim, "%u copiers write %u bytes at a time", count, request_bytes);
+	while (r->copier_count < count)
+		add_copier(r, request_bytes);
+	expect_within(r, 10 * SEC_NS, all_in_sync, "the new groups are in sync");
+	limit_path(r);
+	r->database = (struct load_client){
+		.export = "g/v", .kind = VOLUME_WRITE, .request_bytes = BLOCK_BYTES, .depth = 1};
+	load_start(&r->database, a);
+	run_for(r, 200 * MS_NS);
+	alone_ns = hist_quantile_ns(&r->database.latency, 500000);
+	for (uint32_t i = 0; i < count; i++)
+		load_start(&r->copiers[i], a);
+	/* The round trip has just grown, which takes two probes to learn. */
+	run_for(r, r->path->round_trip_ns > 0 ? 4 * SEC_NS : SEC_NS / 2);
+	measure(r, alone_ns);
+	take_snapshots(r);
+	lose_and_regain_the_peer(r);
+	r->faulty = true;
+	sim_site_crash(a, WORLD_CRASH_POWER, 1000 * SEC_NS);
+	run_for(r, 5 * SEC_NS);
+	load_check(&r->database, &r->sim.sites[1], NULL);
+	for (uint32_t i = 0; i < count; i++)
+		load_check(&r->copiers[i], &r->sim.sites[1], NULL);
+}
+
+static void run(const struct runner_opts *opts, uint64_t seed, struct runner_result *ret)
+{
+	static uint64_t kinds[SIM_KINDS];
+	struct run *r = calloc(1, sizeof(*r));
+
+	assert(r != NULL);
+	r->sim.kinds = kinds;
+	r->path = &paths[(seed - 1) % ARRAY_COUNT(paths)];
+	sim_set_mutant(&r->sim, opts->mutant);
+	sim_open(&r->sim, seed);
+	r->sim.store_opts.memory_bytes = 64u << 20;
+	for (uint32_t i = 0; i < SIM_SITES; i++)
+		sim_disk_resize(r->sim.sites[i].disk, STORE_BYTES);
+	if (sim_setup(&r->sim, LOAD_VOLUME_BYTES))
+		play(r);
+	*ret = (struct runner_result){
+		.failed = r->sim.failed, .hash = r->sim.w->hash, .sim_ns = r->sim.w->now};
+	(void)snprintf(ret->what, sizeof(ret->what), "%s", r->sim.what);
+	sim_close(&r->sim);
+	free(r);
+}
+
+int main(int argc, char **argv)
+{
+	struct runner r = {.name = "sim_load", .mutants = sim_mutant_names, .run = run};
+
+	return runner_main(&r, argc, argv);
+}
