@@ -11,7 +11,8 @@ from cluster import die_with_parent, wait_for
 from marks import needs_root
 
 PROGRAMS = max(Path("/usr/lib/postgresql").glob("*/bin"), default=None)
-NEEDS_POSTGRESQL = [needs_root("/dev/fuse", "/dev/loop-control"), pytest.mark.skipif(not PROGRAMS, reason="needs PostgreSQL")]
+NEEDS_POSTGRESQL = [needs_root("/dev/fuse", "/dev/loop-control"),
+                    pytest.mark.skipif(not PROGRAMS, reason="needs PostgreSQL")]
 
 
 class Database(contextlib.ExitStack):
@@ -48,6 +49,8 @@ class Database(contextlib.ExitStack):
         self.was_clean = "needs_recovery" not in self.sites.sh(["dumpe2fs", "-h", str(disk)])
         self.sites.sh(["mount", "-o", "loop", str(disk), str(self.mount)])
         self.callback(subprocess.run, ["umount", self.mount])
+        # Another test's `ip netns exec` can inherit the mount, and umount alone then leaves the filesystem dirty.
+        self.callback(subprocess.run, ["mount", "-o", "remount,ro", self.mount])
 
     def start(self, volume, new=False, stop_mode="immediate"):
         self.attach(volume, new)

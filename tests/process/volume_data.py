@@ -36,7 +36,7 @@ REPEATED = random.Random(0).randbytes(BLOCK)
 
 
 def self_checksummed(rng=random):
-    """A random block that ends in its own CRC32C: adding a multiple of the polynomial to one such block gives another."""
+    """A random block that ends in its own CRC32C. Adding a multiple of the polynomial keeps that property."""
     factor, block = rng.getrandbits(8 * (BLOCK - 4)), _SEALED_ZEROES
     for bit in _TERMS:
         block ^= factor << bit
@@ -44,7 +44,7 @@ def self_checksummed(rng=random):
 
 
 def volume_data(size, rng=random, dense=False):
-    """Every fourth block is self-checksummed. A few are repeated or zero, unless a test that counts bytes sets `dense`."""
+    """Every fourth block is self-checksummed. A few are repeated or zero, unless `dense` is set."""
     def block(number):
         if number % 4 == 0:
             return self_checksummed(rng)

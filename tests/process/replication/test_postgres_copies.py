@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Real ext4 with PostgreSQL goes through each kind of copy.
 
-Each round runs transactions and extends a fragmented file, which rewrites pg_control, the superblock and an extent block
-without changing their CRC32C. Every copy must then have the bytes of the original, and pass e2fsck and pg_checksums.
+Each round runs transactions and extends a fragmented file, which rewrites pg_control, the superblock and an extent
+block without changing their CRC32C. Every copy must have the original bytes, and pass e2fsck and pg_checksums.
 """
 import filecmp
 import os

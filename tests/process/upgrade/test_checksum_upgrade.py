@@ -7,7 +7,8 @@ import pytest
 from cluster import Failed, die_with_parent, wait_for
 from marks import full
 from releases import RELEASES, release_build
-from volume_data import BLOCK, offsets_in_store, read_blocks, replace_in_store, self_checksummed, volume_data, write_blocks
+from volume_data import (BLOCK, offsets_in_store, read_blocks, replace_in_store, self_checksummed, volume_data,
+                         write_blocks)
 
 OLD = "8049b25"
 COUNT = 256
@@ -38,7 +39,8 @@ def filled(c):
 
 
 def is_refused(c, site, group="pg"):
-    return any(p["site"] == site and "older version" in (p.get("reason") or "") for p in c.group("east", group)["peers"])
+    return any(p["site"] == site and "older version" in (p.get("reason") or "")
+               for p in c.group("east", group)["peers"])
 
 
 @pytest.mark.parametrize("release", [r if r == OLD else full(r) for r in RELEASES])
@@ -157,7 +159,8 @@ def test_incremental_backups_and_archives_continue(cluster, tmp_path):
     c.create_local()
     image = filled(c)
     c.snapshot("east", "a")
-    c.sh([*old_cli, "backup", "target", "add", "t", str(repository), "--key-file", str(tmp_path / "key"), "--generate-key"])
+    c.sh([*old_cli, "backup", "target", "add", "t", str(repository), "--key-file", str(tmp_path / "key"),
+          "--generate-key"])
     c.sh([*old_cli, "backup", "create", "pg@a"])
     c.ctl("east", "snapshot", "export", "pg@a", whole)
     before = stored_bytes()
@@ -169,8 +172,12 @@ def test_incremental_backups_and_archives_continue(cluster, tmp_path):
     c.snapshot("east", "b")
     c.ctl("east", "backup", "create", "pg@b")
     assert before < stored_bytes() < before * 1.2
-    c.ctl("east", "backup", "prune", "pg@a")
+    with pytest.raises(Failed, match="checksum mismatch"):
+        c.sh([*old_cli, "backup", "verify", "pg"])
+    assert list(repository.glob("damaged/*/*"))
     c.ctl("east", "backup", "verify", "pg")
+    assert not list(repository.glob("damaged/*/*"))
+    c.ctl("east", "backup", "prune", "pg@a")
     c.ctl("east", "backup", "restore", "pg@b", "--as", "restored")
     assert read_blocks(c, "east", 0, COUNT, "restored/db") == image
 
