@@ -206,7 +206,7 @@ class Sync(Twinshore):
 
     def start(self):
         self.cluster = Cluster(self.build, size=str(self.bytes * STORE_FACTOR), memory="512MiB", base=self.dir,
-                               tls=self.tls, journal=f"{JOURNAL_PERCENT}%")
+                               tls=self.tls, journal=f"{JOURNAL_PERCENT}%", stores=1)
         self.cluster.__enter__()
         self.cluster.create(size=str(self.bytes))
 

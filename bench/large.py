@@ -59,7 +59,8 @@ class Pair(Sync):
         super().__init__(folder, SMALL, build)
 
     def start(self) -> None:
-        self.cluster = Cluster(self.build, size=str(self.shape.store), memory=self.shape.memory, base=self.dir)
+        self.cluster = Cluster(self.build, size=str(self.shape.store), memory=self.shape.memory, base=self.dir,
+                               stores=1, tls=False)
         self.cluster.__enter__()
         self.cluster.create(size=str(SMALL))
 

@@ -99,7 +99,7 @@ def cluster(request):
     """A function that starts a Cluster, which runs until the test ends."""
     with contextlib.ExitStack() as running:
         def start(**options):
-            c = Cluster(**{"tls": True, "stores": 2, **options}).__enter__()
+            c = Cluster(**options).__enter__()
             stash = request.node.stash
             running.callback(lambda: c.__exit__(Failed if stash.get(OUTCOME, "") == "failed" else None, None, None))
             return c

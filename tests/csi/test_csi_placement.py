@@ -44,7 +44,7 @@ class ManySites(Sites):
     """More than a client handle has addresses. Each has a loopback address of its own."""
 
     def __init__(self, count):
-        super().__init__(3, etcd=True, size="64MiB")
+        super().__init__(3, etcd=True, size="64MiB", stores=1)
         self.set_shape(("east", *(f"s{i}" for i in range(1, count))), "etcd")
 
     def host(self, site):
@@ -102,7 +102,7 @@ def test_groups_spread_over_sites_that_the_driver_was_not_given():
 
 def test_preferences_choose_among_the_sites_that_can_take_a_group():
     zones = {"east": "one", "west": "one", "north": "two", "south": "two"}
-    with Sites(4, zones=zones, sizes={"east": "256MiB", "north": "256MiB"}) as c, \
+    with Sites(4, zones=zones, sizes={"east": "256MiB", "north": "256MiB"}, stores=1) as c, \
             Controller(c.build, c.entry(), topology=True) as csi:
         replicas = [c.of(create(csi, f"r{i}", f"data-pg-{i}")) for i in range(4)]
         expect("two replicas of a StatefulSet share no site",
@@ -209,7 +209,7 @@ def test_a_claim_waits_for_a_slow_local_site():
 def test_older_sites_get_named_groups():
     older = release_build("0bc6048")
     for old in (["north"], ["witness"], ["east", "west", "north", "south", "witness"]):
-        with Sites(4, builds=dict.fromkeys(old, older)) as c, Controller(c.build, c.entry()) as csi:
+        with Sites(4, builds=dict.fromkeys(old, older), stores=1) as c, Controller(c.build, c.entry()) as csi:
             volume = create(csi, "a")
             wait_for("it has two copies", 60, lambda volume=volume: any(
                 (c.group(site, volume.split("/")[0]) or {}).get("state") == "in-sync" for site in c.sites))

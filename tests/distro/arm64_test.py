@@ -58,7 +58,7 @@ class Mixed(Sites):
 
     def __init__(self, scripts):
         super().__init__(build=sys.argv[1], size="128MiB", tls=True,
-                         timers="far, lease: 8s, peer_drop: 6s, disk_stall: 60s, suspend_max: 60s")
+                         timers="far, lease: 8s, peer_drop: 6s, disk_stall: 60s, suspend_max: 60s", stores=1)
         self.scripts, self.starting = scripts, None
 
     def start(self, m):

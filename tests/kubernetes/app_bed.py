@@ -137,7 +137,8 @@ class Bed(contextlib.ExitStack):
         super().__init__()
         install(CLUSTER)
         self.build, self.key, self.standbys = os.path.abspath(build), secrets.token_hex(32), standbys
-        self.pools = {name: Pool(self.build, name, "127.0.0.1", nbd_tls=True, base="/dev/shm", south=south, size=size)
+        self.pools = {name: Pool(self.build, name, "127.0.0.1", nbd_tls=True, base="/dev/shm", south=south, size=size,
+                                 stores=1)
                       for name, south, size in (("main", None, "512MiB"), ("far", "pair", "128MiB"))}
         self.twinshore = self.pools["main"].bin("twinshore")
         self.a, self.b = sides = [Side(self, name) for name in HOMES]

@@ -164,7 +164,7 @@ def play_all(*scenes):
 
 
 def external(build):
-    with Pool(build, host=HOST_IN_GUEST, nbd_tls=True) as pool, deployed(pool, 2) as bed:
+    with Pool(build, host=HOST_IN_GUEST, nbd_tls=True, stores=1) as pool, deployed(pool, 2) as bed:
         s = Scenes(pool, *bed)
         return play_all(s.rights_are_minimal_and_examples_valid, s.a_stateful_set_writes, s.the_primary_site_is_killed,
                         s.the_plugin_pod_restarts, s.the_supervisor_pod_restarts, s.the_volume_grows_online,
@@ -173,7 +173,7 @@ def external(build):
 
 
 def internal(build):
-    pool = Pool(build, host=NODE_ADDRESS)  # never started: it only issues the certificates
+    pool = Pool(build, host=NODE_ADDRESS, stores=1)  # never started: it only issues the certificates
     pool.make_certs()
     members = [{"name": name, "node": "127.0.1.1", "address": NODE_ADDRESS, "secret": name, "portOffset": 10 * i,
                 "witness": name == "witness"} for i, name in enumerate(pool.all)]

@@ -236,7 +236,7 @@ class Distant(Scenes):
 
 
 def metro(build):
-    with TwoClusters(Pool(build, host=HOST_IN_GUEST, nbd_tls=True), {"twinshore-sync": {}}) as bed:
+    with TwoClusters(Pool(build, host=HOST_IN_GUEST, nbd_tls=True, stores=1), {"twinshore-sync": {}}) as bed:
         s = Metro(bed)
         return play_all(s.postgres_is_protected, s.both_sites_are_active, s.a_failover_keeps_every_commit,
                         s.the_lost_cluster_returns_and_cannot_write, s.the_application_moves_back,

@@ -26,7 +26,7 @@ class DistantPair(Pool):
     """east and south without a quorum, 80 ms apart."""
 
     def __init__(self, build, **options):
-        super().__init__(build, south="pair", **options)
+        super().__init__(build, south="pair", stores=1, **options)
         self.relayed = {site: f"127.0.0.1:{port}" for site, port in zip(self.sites, free_ports(2))}
         self.connect()
 

@@ -64,33 +64,21 @@ def unwind_on_sigterm():
 
 
 def wait_for(what, seconds, check, eager=False):
-    """Poll check() until it is true; its last value. The deadline is far beyond what is usual.
-
-    Objects reach other sites asynchronously, and a site answers before it lists all of them.  A check that
-    looks into something absent therefore counts as false, and is reported if it still does so at the deadline.
-    """
+    """Poll check() until it is true; its last value. An exception is a failure."""
     begun = time.monotonic()
     end = begun + seconds
     while True:
-        try:
-            value, cause = check(), ""
-        except (NotFound, LookupError, StopIteration) as e:
-            value, cause = None, f": {e!r}"
-        except (TypeError, AttributeError) as e:
-            if "NoneType" not in str(e):
-                raise
-            value, cause = None, f": {e!r}"
-        if value:
+        if value := check():
             return value
         check_crashes()
         if time.monotonic() > end:
-            raise Failed(f"waited {seconds} s for: {what}{cause}")
+            raise Failed(f"waited {seconds} s for: {what}")
         # Most checks start a process, so long waits poll less often.
         time.sleep(0.02 if eager or os.environ.get("TS_TIMING") else min(0.03 + (time.monotonic() - begun) / 3, 0.25))
 
 
 def serves(group):
-    """A new primary is suspended, and refuses clients, until the start of its epoch is durable."""
+    """Whether the site is the primary, and completes I/O."""
     return bool(group) and group["role"] == "primary" and group["state"] not in ("suspended", "blocked")
 
 
@@ -199,7 +187,7 @@ class Cluster:
     """
 
     def __init__(self, build=BUILD, size="256MiB", *, sites=SITES, zones=None, quorum="witness", distant=(), south=None,
-                 joining=(), stores=1, sizes=None, tls=False, versions=None, timers="default", config=None,
+                 joining=(), stores=2, sizes=None, tls=True, versions=None, timers="default", config=None,
                  member_config=None, netns=False, rate=None, link=None, nbd_tcp=False, admin_tcp=False, base=None,
                  memory="128MiB", log_level="info", journal=None, io=None, before_exec=None, segment=None):
         self.build = str(build)
@@ -507,12 +495,14 @@ class Cluster:
 
     def ctl_offline(self, site):
         """The digest roots of a stopped site's store."""
-        out = self.sh([self.bin("twinshore"), "--json", "store", "check", self.path(site, "store"), "--digest"], timeout=300)
-        return json.loads(out).get("digests")
+        check = [self.bin("twinshore"), "--json", "store", "check", "--digest"]
+        return [digest for path in self.store_paths(site) for digest in json.loads(self.sh([*check, path], timeout=300))["digests"]]
 
     def status(self, site):
+        """None if the site is down or frozen. A running one gets ample time, so that callers can rely on an answer."""
+        timeout = "2s" if getattr(self.procs.get(site), "frozen", True) else "20s"
         try:
-            return self.ctl(site, "--timeout", "2s", "status", timeout=10)
+            return self.ctl(site, "--timeout", timeout, "status")
         except (Failed, ValueError, subprocess.TimeoutExpired):
             return None
 
@@ -526,6 +516,9 @@ class Cluster:
     def wait_admin(self, site, seconds=60):
         return wait_for(f"{site} answers", seconds, lambda: self.status(site))
 
+    def wait(self, site, condition, group="pg"):
+        self.ctl(site, "wait", group, "--for", condition, "--timeout", "90s", timeout=120)
+
     def wait_state(self, site, state, seconds=60, role=None):
         def check():
             g = self.group(site)
@@ -537,8 +530,11 @@ class Cluster:
                         lambda: (lambda g: g if serves(g) else None)(self.group(site, group)))
 
     def snapshots(self, site, group="pg"):
-        """Those that this site has, by name."""
-        return {s["name"]: s for s in self.ctl(site, "snapshot", "list", group)["snapshots"]}
+        """Those that this site has, by name. A replica has none before its first data arrives."""
+        try:
+            return {s["name"]: s for s in self.ctl(site, "snapshot", "list", group)["snapshots"]}
+        except NotFound:
+            return {}
 
     def branches(self, site):
         return [name for name, s in self.snapshots(site).items() if "branch" in s["flags"]]
@@ -629,4 +625,4 @@ class Cluster:
         self.do_io(site, *["write -P 99 4M 4M"] * 7)
 
     def checks_clean(self, site):
-        return self.run(site, "store", "check", self.path(site, "store"))[0] == 0
+        return all(self.run(site, "store", "check", path)[0] == 0 for path in self.store_paths(site))

@@ -30,7 +30,7 @@ def die_with_parent():
 
 class Daemon(subprocess.Popen):
     def __init__(self, args, log, preexec_fn=die_with_parent, **options):
-        self.log, self.expected = str(log), set()
+        self.log, self.expected, self.frozen = str(log), set(), False
         with open(log, "ab") as output:
             super().__init__(args, stdin=subprocess.DEVNULL, stdout=output, stderr=output, preexec_fn=preexec_fn,
                              **options)
@@ -40,7 +40,9 @@ class Daemon(subprocess.Popen):
         if self.poll() is None:
             if sig in (signal.SIGTERM, signal.SIGINT):
                 self.expected |= {0, -sig}  # the signal may arrive before main() runs
-            elif sig not in (signal.SIGHUP, signal.SIGSTOP, signal.SIGCONT):
+            elif sig in (signal.SIGSTOP, signal.SIGCONT):
+                self.frozen = sig == signal.SIGSTOP
+            elif sig != signal.SIGHUP:
                 self.expected.add(-sig)
             if sig == signal.SIGKILL and os.environ.get("TS_COVERAGE"):  # see tests/lib/coverage.c
                 self.send_signal(signal.SIGPROF)

@@ -75,7 +75,7 @@ def main():
     ap.add_argument("--keep", action="store_true")
     a = ap.parse_args()
     writer = os.path.join(a.build, "tests/process/ack_writer")
-    c = Cluster(a.build, size="2GiB", memory="256MiB")
+    c = Cluster(a.build, size="2GiB", memory="256MiB", stores=1, tls=False)
     c.keep = a.keep
     try:
         c.__enter__()

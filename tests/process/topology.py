@@ -70,5 +70,5 @@ class TopologyCluster(Cluster):
         for m in self.all:
             self.kill(m)
             shutil.rmtree(self.path(m, "quorum"), ignore_errors=True)
-            for name in set(os.listdir(self.path(m, ""))) - {"log"} - ({"store"} if m in stores else set()):
+            for name in set(os.listdir(self.path(m, ""))) - {"log"} - ({"store", "spare"} if m in stores else set()):
                 os.unlink(self.path(m, name))

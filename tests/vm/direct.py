@@ -79,7 +79,7 @@ class Direct(Scenes):
 
 def run(a):
     packages = kernel(a.build)
-    with Cluster(a.build, nbd_tcp=True) as c:
+    with Cluster(a.build, nbd_tcp=True, stores=1, tls=False) as c:
         root = os.path.join(c.dir, "root")
         os.makedirs(root + "/bin")
         machine = Brisk(packages, initramfs(packages, root, c.bin("twinshore")), a.verbose)

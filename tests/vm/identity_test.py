@@ -97,7 +97,7 @@ def play_commands(machine, scenes):
 
 def run(build):
     packages = kernel(build)
-    with Cluster(build, nbd_tcp=True, south="pair") as c:
+    with Cluster(build, nbd_tcp=True, south="pair", stores=1, tls=False) as c:
         for group in ("pg", LONG.split("/")[0]):
             c.ctl("east", "group", "create", group)
         for volume, size in (("pg/db", "32MiB"), (LONG + "1", "1MiB"), (LONG + "2", "2MiB")):

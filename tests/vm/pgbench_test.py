@@ -159,7 +159,7 @@ def run(args):
     server = max(Path("/usr/lib/postgresql").glob("*/bin/postgres"), default=None)
     if server is None:
         raise Skipped("PostgreSQL is not installed")
-    with Cluster(args.build, size="2GiB", nbd_tcp=True) as c:
+    with Cluster(args.build, size="2GiB", nbd_tcp=True, stores=1, tls=False) as c:
         db = Database(c, server.parent, kernel(args.build))
         db.create()
         with db.running(args.verbose):

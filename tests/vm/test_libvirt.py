@@ -176,7 +176,7 @@ def obstacle():
 def test_a_guest_migrates_through_a_site_failover():
     if why := obstacle():
         pytest.skip(why)
-    with Sites() as c, Host(c, "source") as source, Host(c, "destination") as destination:
+    with Sites(stores=1, tls=False) as c, Host(c, "source") as source, Host(c, "destination") as destination:
         c.create(str(VOLUME_BYTES))
         install_guest(c)
         for host in source, destination:

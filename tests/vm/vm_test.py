@@ -121,7 +121,7 @@ class Scenes:
 
 def run(a):
     packages = kernel(a.build)
-    with Cluster(a.build, nbd_tcp=True) as c:
+    with Cluster(a.build, nbd_tcp=True, stores=1, tls=False) as c:
         root = os.path.join(c.dir, "root")
         os.makedirs(root + "/bin")
         managed = services.install(root, a.build)

@@ -137,7 +137,7 @@ def test_a_partial_last_block_survives_everything():
 
 
 def test_long_commands_report_progress():
-    with Sites() as c:
+    with Sites(stores=1) as c:
         with open(c.path("east", "config"), "a", encoding="utf-8") as config:
             config.write("\nscrub: {bandwidth: 4MiB/s}\n")
         c.create_local()

@@ -134,7 +134,7 @@ def documents(line, document):
 
 
 def running_pair():
-    with Protected(size="128MiB", south="distant") as c:
+    with Protected(size="128MiB", south="distant", stores=1) as c:
         c.create("8MiB")
         for line in SESSION.splitlines():
             if line.startswith("snapshot create"):

@@ -173,7 +173,7 @@ def test_state_follows_every_kind_of_copy():
 
 
 def test_single_volumes_are_snapshotted_and_cloned():
-    with Sites() as c:
+    with Sites(stores=1) as c:
         c.create("8MiB")
         c.ctl("east", "group", "create", "test", "--sync", "west", "--min-isr", "2")
         c.ctl("east", "volume", "create", "pg/log", "--size", "1MiB")
@@ -206,7 +206,7 @@ def test_single_volumes_are_snapshotted_and_cloned():
 
 
 def test_replicas_without_the_origin_copy_a_clone():
-    with Sites(south="distant", timers=BACK_SOON) as c:
+    with Sites(south="distant", timers=BACK_SOON, stores=1) as c:
         c.create("8MiB")
         c.outrun_journal("east")
         c.ctl("east", "group", "create", "local")

@@ -228,7 +228,7 @@ def test_hooks_metrics_and_overcommit_need_no_restart():
 
 
 def test_second_store_needs_no_restart():
-    with Sites(tls=True, timers="far") as c:
+    with Sites(tls=True, timers="far", stores=1) as c:
         c.create("8MiB")
         c.do_io("east", "write -P 1 0 1M")
         for site in ("east", "west"):

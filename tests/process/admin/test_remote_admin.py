@@ -19,7 +19,7 @@ ADMIN_URI = "URI:twinshore://role/admin"
 
 class Remote(Sites):
     def __init__(self):
-        super().__init__(tls=True, admin_tcp=True)
+        super().__init__(tls=True, admin_tcp=True, stores=1)
 
     def command(self, name, *args, sites=("west", "east")):
         return [self.bin("twinshore"), "--json", *(f"--admin={self.admin_address(site)}" for site in sites),

@@ -152,7 +152,7 @@ def test_access_is_checked_as_the_user_of_the_daemon():
         os.setresgid(NOBODY, NOBODY, NOBODY)
         os.setresuid(NOBODY, NOBODY, NOBODY)
 
-    with Protected(alone=True) as c:
+    with Protected(alone=True, stores=1, tls=False) as c:
         c.stop("east")
         c.root.chmod(0o755)
         programs = c.root / "programs"

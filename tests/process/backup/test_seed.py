@@ -49,7 +49,7 @@ def reinstall_east(c):
     for name in set(os.listdir(c.path("east", ""))) - {"log", "config"}:
         path = c.path("east", name)
         (shutil.rmtree if os.path.isdir(path) else os.unlink)(path)
-    c.format_store(c.path("east", "store"), c.size)
+    c.format_stores("east")
     c.start("east")
     c.wait_admin("east")
     c.add_target("east")

@@ -189,7 +189,7 @@ class Many:
 def play(build, groups, idle, timers, restart):
     size = max(groups * BYTES_PER_GROUP, 1 << 30)
     with Cluster(build, size=str(size), timers=timers, memory="512MiB", segment=SEGMENT,
-                 journal=JOURNAL) as c:
+                 journal=JOURNAL, stores=1, tls=False) as c:
         m = Many(c, groups)
         m.timed("created in", m.create)
         m.idle(idle)

@@ -156,7 +156,7 @@ class Duplicates(Checks):
 
 
 def run(case):
-    with (EtcdCluster if case.startswith("etcd") else Cluster)(BUILD, size="128MiB", timers=BACK_SOON) as c:
+    with (EtcdCluster if case.startswith("etcd") else Cluster)(BUILD, size="128MiB", timers=BACK_SOON, stores=1) as c:
         c.create(size="4MiB")
         test = Duplicates(c)
         test.write("east", 1)

@@ -46,8 +46,8 @@ def scene(c, writer):
     rc = c.procs.pop("east").wait_exit(30)
     print(f"east ended after {time.monotonic() - began:.1f} s", flush=True)
     with open(c.path("east", "log"), encoding="utf-8") as f:
-        last = f.read().splitlines()[-1]
-    expect("it failed, and its last line says why", rc == 1 and "the engine has hung for" in last, (rc, last))
+        last = f.read().splitlines()[-20:]  # the threads of the stores still log
+    expect("it failed, and says why", rc == 1 and "the engine has hung for" in str(last), (rc, last))
     os.unlink(c.path("east", "config"))
     with open(c.path("east", "config"), "w", encoding="utf-8") as f:
         f.write(text)

@@ -112,7 +112,7 @@ def test_every_kind_of_loss_at_either_site():
 def test_copy_from_before_the_group_does_not_recreate_it():
     """To its creator, the group looks as if it had never been opened."""
     for degraded in (False, True):
-        with EtcdSites() as c:
+        with EtcdSites(stores=1) as c:
             Duplicates(c).copy_live_store("east", c.path("east", "copy"))
             c.create("8MiB")
             if degraded:
@@ -135,7 +135,7 @@ def test_copy_from_before_the_group_does_not_recreate_it():
 
 def test_demoted_group_needs_the_same_consent():
     for site in OTHER:
-        with Sites() as c:
+        with Sites(stores=1) as c:
             c.create("8MiB")
             c.do_io("east", f"write -P {PATTERN} 0 4k")
             c.ctl("east", "demote", "pg")
@@ -162,7 +162,7 @@ def test_restarted_daemon_serves_alone():
 
 def test_only_copy_stops_until_its_loss_is_accepted():
     """etcd notes no positions, so only the watermark shows this loss."""
-    with EtcdSites() as c:
+    with EtcdSites(stores=1) as c:
         c.create("8MiB")
         c.stop("west")
         c.wait_state("east", "degraded")
@@ -185,7 +185,7 @@ def advised_commands(c, site):
 
 
 def test_empty_peer_confirms_nothing():
-    with Sites() as c:
+    with Sites(stores=1) as c:
         c.create("8MiB")
         generation = c.group("east")["content_generation"]
         write_and_crash(c)
@@ -204,7 +204,7 @@ def test_empty_peer_confirms_nothing():
 
 def test_replaced_store_of_the_only_in_sync_site_blocks_the_group():
     for way_out in range(2):
-        with Sites() as c:
+        with Sites(stores=1) as c:
             c.create("8MiB")
             c.do_io("east", "write -P 1 0 4k")
             c.stop("west")
@@ -262,7 +262,7 @@ def write_survives(c, first):
 
 
 def last_write_is_corrupt(site):
-    with Sites(timers=LIMITED) as c:
+    with Sites(timers=LIMITED, stores=1) as c:
         c.create("8MiB")
         corrupt_last_write(c, site)
         write_survives(c, site)
@@ -301,7 +301,7 @@ def starts_first_and_waits(c, site):
 
 def test_waiting_site_fetches_its_corrupt_last_write():
     for site in OTHER:
-        with Sites(timers="default, peer_wait: 10m") as c:
+        with Sites(timers="default, peer_wait: 10m", stores=1) as c:
             starts_first_and_waits(c, site)
             c.start(OTHER[site])
             c.do_io(c.in_sync(), WRITTEN)
@@ -309,7 +309,7 @@ def test_waiting_site_fetches_its_corrupt_last_write():
 
 
 def test_unlimited_wait_ends_only_with_consent():
-    with Sites() as c:
+    with Sites(stores=1) as c:
         starts_first_and_waits(c, "east")
         expect("explain names the way out", "failover pg --to east" in str(c.run("east", "explain", "pg")[1]))
         c.refuses("east", "--accept-loss", "failover", "pg", "--to", "east")
@@ -323,7 +323,7 @@ def test_unlimited_wait_ends_only_with_consent():
 
 
 def test_unlimited_wait_also_holds_a_complete_store():
-    with Sites(timers="default, peer_wait: forever") as c:
+    with Sites(timers="default, peer_wait: forever", stores=1) as c:
         c.create("8MiB")
         write_and_crash(c)
         start_alone(c, "east")
@@ -335,7 +335,7 @@ def test_unlimited_wait_also_holds_a_complete_store():
 
 
 def test_failover_command_ends_a_limited_wait():
-    with Sites(timers="default, peer_wait: 10m") as c:
+    with Sites(timers="default, peer_wait: 10m", stores=1) as c:
         c.create("8MiB")
         write_and_crash(c)
         c.start("west")
@@ -363,7 +363,7 @@ def expect_not_counted(c, primary):
 
 def test_without_etcd_a_secondary_may_restart_but_not_be_replaced():
     """East opens the replication link, so its copy can connect from any address."""
-    with EtcdSites(timers="default, suspend_max: 3s") as c:
+    with EtcdSites(timers="default, suspend_max: 3s", stores=1) as c:
         test = Duplicates(c)
         c.create("8MiB")
         c.ctl("east", "switchover", "pg", "--to", "west")
@@ -386,7 +386,7 @@ def test_without_etcd_a_secondary_may_restart_but_not_be_replaced():
 
 def test_without_etcd_a_copy_does_not_replace_a_stopped_secondary():
     """The original could be started again, and its watermark would not show the copy's writes."""
-    with EtcdSites(timers="default, suspend_max: 3s") as c:
+    with EtcdSites(timers="default, suspend_max: 3s", stores=1) as c:
         test = Duplicates(c)
         c.create("8MiB")
         c.ctl("east", "switchover", "pg", "--to", "west")
@@ -401,7 +401,7 @@ def test_without_etcd_a_copy_does_not_replace_a_stopped_secondary():
 
 @pytest.mark.full
 def test_without_etcd_a_limited_wait_counts_a_reboot():
-    with EtcdSites(timers=LIMITED) as c:
+    with EtcdSites(timers=LIMITED, stores=1) as c:
         c.create("8MiB")
         lose_etcd(c, "east")
         c.stop("west")
@@ -411,7 +411,7 @@ def test_without_etcd_a_limited_wait_counts_a_reboot():
 
 
 def test_unlimited_wait_does_not_count_a_restart_that_etcd_cannot_record():
-    with EtcdSites(timers="default, peer_wait: forever") as c:
+    with EtcdSites(timers="default, peer_wait: forever", stores=1) as c:
         c.create("8MiB")
         lose_etcd(c, "east")
         c.kill("west")
@@ -425,7 +425,7 @@ def test_unlimited_wait_does_not_count_a_restart_that_etcd_cannot_record():
 
 @pytest.mark.full
 def test_switchover_of_all_groups_waits_for_etcd():
-    with EtcdSites() as c, ThreadPoolExecutor(1) as pool:
+    with EtcdSites(stores=1) as c, ThreadPoolExecutor(1) as pool:
         c.create("8MiB")
         lose_etcd(c, "east")
         switchover = pool.submit(c.ctl, "east", "switchover", "--all", "--to", "west")
@@ -439,7 +439,7 @@ def test_switchover_of_all_groups_waits_for_etcd():
 @pytest.mark.full
 def test_forced_failover_recovers_a_group_that_etcd_has_lost():
     for survivor, lost in OTHER.items():
-        with EtcdSites() as c:
+        with EtcdSites(stores=1) as c:
             c.create("8MiB")
             c.do_io("east", f"write -P {PATTERN} 0 4k")
             keys = [base64.b64encode(f"/twinshore/east,west{end}".encode()).decode() for end in "/0"]
@@ -459,7 +459,7 @@ def test_forced_failover_recovers_a_group_that_etcd_has_lost():
 
 def test_clone_of_a_primary_without_a_quorum_does_not_serve():
     """East opens the replication link and south accepts it, so their copies find out in different ways."""
-    with Sites(south="pair") as c:
+    with Sites(south="pair", stores=1) as c:
         test = Duplicates(c)
         c.create_local()
         c.ctl("east", "group", "set", "pg", "--async", "south")
@@ -478,7 +478,7 @@ def test_clone_of_a_primary_without_a_quorum_does_not_serve():
 
 def test_clone_with_stale_views_is_named_and_can_be_adopted():
     """The files of a machine were not copied at one moment."""
-    with Sites(south="pair") as c:
+    with Sites(south="pair", stores=1) as c:
         test = Duplicates(c)
         c.create_local()
         c.ctl("east", "group", "set", "pg", "--async", "south")
@@ -501,7 +501,7 @@ def test_clone_with_stale_views_is_named_and_can_be_adopted():
 
 
 def test_clone_that_already_serves_stops_at_first_contact():
-    with Sites(south="pair", timers="default, suspend_max: 3s") as c:
+    with Sites(south="pair", timers="default, suspend_max: 3s", stores=1) as c:
         test = Duplicates(c)
         c.create_local()
         c.ctl("east", "group", "set", "pg", "--async", "south")

@@ -291,6 +291,6 @@ TAILS = ("secondary_restarts", "primary_restarts")
 
 @pytest.mark.parametrize("name", SCENES)
 def test_restart(name):
-    with Cluster(BUILD, size=BACK_BY_TAIL if name in TAILS else "128MiB") as c:
+    with Cluster(BUILD, size=BACK_BY_TAIL if name in TAILS else "128MiB", stores=1 if "older" in name else 2) as c:
         c.create()
         print(getattr(Scenes(c, c.bin("ack_writer")), name)())

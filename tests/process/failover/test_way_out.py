@@ -131,7 +131,7 @@ def test_undoing_a_rollback_restores_holder_and_limits():
 
 
 def test_a_rollback_needs_space_for_the_reservations_that_it_restores():
-    with Sites(south="pair") as c:
+    with Sites(south="pair", stores=1) as c:
         c.create_local("8MiB")
         size = str(c.ctl("east", "df")["writable"] * 2 // 3 >> 20 << 20)
         c.ctl("east", "volume", "create", "pg/thick", "--size", size, "--reserve")

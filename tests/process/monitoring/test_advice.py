@@ -157,7 +157,7 @@ CASES = {"policy_then_blocked": None, "quorum_state_then_quorum_lost": None, "me
 
 
 def run(case):
-    with Cluster(BUILD, timers=BACK_SOON, south=CASES[case]) as c:
+    with Cluster(BUILD, timers=BACK_SOON, south=CASES[case], stores=1 if "store" in case else 2) as c:
         if c.south == "pair":
             c.ctl("east", "group", "create", "pg")
             c.ctl("east", "volume", "create", "pg/db", "--size", "4MiB")

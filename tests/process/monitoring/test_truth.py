@@ -25,7 +25,7 @@ def explanation(c, site, name="pg"):
 
 
 def test_an_idle_secondary_notices_that_its_disk_has_gone():
-    with Sites() as c:
+    with Sites(stores=1) as c:
         c.create("8MiB")
         c.ctl("east", "verify", "pg")
         wait_for("west is idle", 30, lambda: (g := c.group("west"))["fold_lsn"] == g["head_lsn"])
@@ -135,7 +135,7 @@ def test_failover_of_all_names_suspended_groups():
 
 
 def test_explain_mentions_low_space():
-    with Sites(size="128MiB", south="pair") as c:
+    with Sites(size="128MiB", south="pair", stores=1) as c:
         c.create_local("256MiB")
         c.do_io("east", f"write -P 1 0 {(c.ctl('east', 'df')['writable'] >> 20) - 8}M")
         wait_for("explain mentions it", 30, lambda: "low on free space" in str(c.ctl("east", "explain", "pg")))

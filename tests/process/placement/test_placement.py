@@ -292,7 +292,7 @@ def test_maintenance_drain_and_rebalance():
 @pytest.mark.full
 def test_placement_is_refused_until_all_are_upgraded():
     older = release_build("0bc6048")
-    with Pool(3, builds={"north": older}) as c:
+    with Pool(3, builds={"north": older}, stores=1) as c:
         c.add("pg", "--sync", "north")
         for command in (("group", "create", "new", "--copies", "2"), ("group", "set", "pg", "--copies", "2"),
                         ("group", "move", "pg"), ("site", "drain")):

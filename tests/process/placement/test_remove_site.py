@@ -15,7 +15,7 @@ class Trio(Sites):
     """East, west and south are the quorum, and each can be the primary."""
 
     def __init__(self):
-        super().__init__(south="member")
+        super().__init__(south="member", stores=1, tls=False)
 
     def primary(self):
         said = {site: self.group(site) for site in self.sites if site in self.procs}
@@ -84,7 +84,7 @@ def remove(c):
 
 
 def test_a_site_of_a_pair_is_removed():
-    with Sites() as c:
+    with Sites(stores=1, tls=False) as c:
         remove(c)
 
 
@@ -100,14 +100,14 @@ def test_a_site_in_the_middle_of_the_list_is_removed():
 
 
 def test_a_site_is_reinstalled():
-    with Sites() as c:
+    with Sites(stores=1, tls=False) as c:
         c.create("8MiB")
         c.do_io(c.in_sync(), "write -P 7 0 1M")
         c.reboot("west")
         c.wait_state("east", "degraded")
         shutil.rmtree(c.path("west", "quorum"))
         for path in Path(c.path("west", "")).glob("store*"):
-            (shutil.rmtree if path.is_dir() else os.unlink)(path)
+            (shutil.rmtree if path.is_dir() else os.unlink)(path, stores=1, tls=False)
         c.format_store(c.path("west", "store"), c.size)
         c.start("west")
         until_accepted(c, "east", "quorum", "replace", "west")
@@ -117,7 +117,7 @@ def test_a_site_is_reinstalled():
 
 
 def test_an_emptied_site_claims_no_writes():
-    with Sites() as c:
+    with Sites(stores=1, tls=False) as c:
         c.create("8MiB")
         c.do_io(c.in_sync(), "write -P 7 0 1M")
         for member in ("witness", "east", "west"):  # in this order, so that both stay in the in-sync set

@@ -28,7 +28,7 @@ class Growing(Pool):
 
     def __init__(self, etcd=False, listed=("east", "west"), voters=("east", "west"), **options):
         super().__init__(sites=listed, quorum="etcd" if etcd else voters + ("witness",), distant=("far",),
-                         joining=set(MACHINES) - {*listed, "witness"}, **options)
+                         joining=set(MACHINES) - {*listed, "witness"}, stores=1, **options)
 
     def list_sites(self, *sites):
         self.joining -= set(sites)
@@ -52,7 +52,7 @@ class Growing(Pool):
         self.reboot(site)
         shutil.rmtree(self.path(site, "quorum"), ignore_errors=True)
         for path in glob.glob(self.path(site, "store*")):
-            (shutil.rmtree if os.path.isdir(path) else os.unlink)(path)
+            (shutil.rmtree if os.path.isdir(path) else os.unlink)(path, stores=1)
 
     def site_add(self, site, *options, at="east"):
         return self.ctl(at, "site", "add", site, self.address(site, 0), "--quorum-address", self.address(site, 1),

@@ -120,7 +120,7 @@ class Refusals(Checks):
 
 
 def test_refusals_of_etcd_are_explained():
-    with EtcdCluster(BUILD, timers=BACK_SOON) as c:
+    with EtcdCluster(BUILD, timers=BACK_SOON, stores=1) as c:
         c.create(size="4MiB")
         test = Refusals(c)
         for case in ("quota_without_status", "read_only_role", "unrelated_pair"):

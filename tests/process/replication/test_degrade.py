@@ -128,10 +128,10 @@ def run(c, size, scenes):
 
 
 def test_a_failing_secondary_is_dropped():
-    with Cluster(BUILD, size="512MiB", sizes={"west": "160MiB"}) as c:
+    with Cluster(BUILD, size="512MiB", sizes={"west": "160MiB"}, stores=1) as c:
         run(c, "256MiB", SCENES)
 
 
 def test_a_slow_secondary():
-    with Cluster(BUILD, timers=PATIENT) as c:
+    with Cluster(BUILD, timers=PATIENT, stores=1) as c:
         run(c, "16MiB", {"slow": slow})

@@ -16,7 +16,7 @@ class Pair(Sites):
     """A primary, east, with an image in pg/db, and an equal asynchronous site, south."""
 
     def __init__(self):
-        super().__init__(size="256MiB", south="pair")
+        super().__init__(size="256MiB", south="pair", stores=1)
         self.random = random.Random(28)
 
     def write(self, volume, offset, size):
@@ -97,7 +97,7 @@ def test_comparison_brings_clones_of_a_deleted_snapshot():
     with Pair() as c:
         c.create_image()
         c.replicate()
-        wait_for("south has the image", 60, lambda: c.group("south") and "image" in c.snapshots("south"))
+        c.wait("south", "snapshot=image")
         c.stop("south")
         c.ctl("east", "group", "create", "other", "--async", "south")
         c.ctl("east", "volume", "clone", "pg/db", "other/c")

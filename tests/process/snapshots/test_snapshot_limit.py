@@ -22,7 +22,7 @@ def expect_memory_is_kept(c):
 
 
 def test_a_million_volume_snapshots():
-    with Sites(size="2GiB", memory=f"{MEMORY_MIB}MiB", south="pair") as c, ThreadPoolExecutor(6) as pool:
+    with Sites(size="2GiB", memory=f"{MEMORY_MIB}MiB", south="pair", stores=1) as c, ThreadPoolExecutor(6) as pool:
         def count():
             return c.ctl("east", "status")["store"]["volume_snapshots"]
 
@@ -57,7 +57,7 @@ def test_a_million_volume_snapshots():
 
 
 def test_shipping_says_when_the_reserve_is_used_up():
-    with Sites(size="512MiB", memory=f"{MEMORY_MIB}MiB", south="pair") as c, ThreadPoolExecutor(4) as pool:
+    with Sites(size="512MiB", memory=f"{MEMORY_MIB}MiB", south="pair", stores=1) as c, ThreadPoolExecutor(4) as pool:
         held = set()
 
         def write_until(text):

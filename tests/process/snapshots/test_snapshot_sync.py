@@ -39,7 +39,7 @@ def test_deletion_during_an_outage_reaches_the_peer():
 
 
 def test_new_primary_fetches_what_only_its_peer_has():
-    with Sites(sizes={"east": "160MiB"}) as c:
+    with Sites(sizes={"east": "160MiB"}, stores=1) as c:
         c.create_local("64MiB")
         c.do_io("east", "write -P 1 8M 56M")
         c.snapshot("east", "daily")  # does not fit at west, and holds up the later ones

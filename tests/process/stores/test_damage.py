@@ -61,7 +61,7 @@ def stays_blocked(c):
 
 
 def test_good_peer_takes_over_from_a_corrupt_journal():
-    with Sites() as c:
+    with Sites(stores=1) as c:
         c.create("8MiB")
         crash_with_corrupt_journal(c, "east", "west")
         stays_blocked(c)
@@ -83,7 +83,7 @@ def accept_loss(c):
 
 
 def test_only_copy_serves_after_the_loss_is_accepted():
-    with Sites(south="pair") as c:
+    with Sites(south="pair", stores=1) as c:
         c.create_local()
         crash_with_corrupt_journal(c, "east")
         stays_blocked(c)
@@ -93,7 +93,7 @@ def test_only_copy_serves_after_the_loss_is_accepted():
 
 
 def test_late_peer_keeps_the_discarded_writes_as_a_branch():
-    with Sites() as c:
+    with Sites(stores=1) as c:
         c.create("8MiB")
         crash_with_corrupt_journal(c, "east", "west")
         c.start("east")
@@ -128,7 +128,7 @@ def wait_repaired(c, site):
 
 
 def test_scrub_gets_a_lost_snapshot_page_replaced():
-    with Sites() as c:
+    with Sites(stores=1) as c:
         lose_snapshot_page(c, "west")
         expect("the scrub finds it", c.run("west", "scrub")[1]["bad"] > 0)
         wait_for("both are copied without a reader asking", 30, lambda: c.run("east", "verify", "pg")[0] == 0)
@@ -136,7 +136,7 @@ def test_scrub_gets_a_lost_snapshot_page_replaced():
 
 
 def test_primary_remembers_a_lost_page_until_its_peer_returns():
-    with Sites() as c:
+    with Sites(stores=1) as c:
         lose_snapshot_page(c, "east")
         c.stop("west")
         expect("the scrub fails", c.run("east", "scrub")[0] == 1)
@@ -149,7 +149,7 @@ def test_primary_remembers_a_lost_page_until_its_peer_returns():
 
 
 def test_store_is_clean_after_a_lost_page_was_replaced():
-    with Sites() as c:
+    with Sites(stores=1) as c:
         c.create("8MiB")
         c.do_io("east", "write -P 1 0 4M")
         c.ctl("east", "verify", "pg")

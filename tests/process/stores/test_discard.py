@@ -22,7 +22,7 @@ class OnDevices(Sites):
     """Each site's store is a loop device."""
 
     def __init__(self, **settings):
-        super().__init__(south="pair")
+        super().__init__(south="pair", stores=1)
         self.settings, self.devices = settings, []
 
     def format_store(self, path, size):

@@ -79,7 +79,7 @@ def scattered(size, count):
 
 def test_scattered_writes_survive_a_failover_with_little_memory():
     blocks = scattered(TIB, 12000)
-    with Large(size="512MiB", memory="64MiB") as c:
+    with Large(size="512MiB", memory="64MiB", stores=1) as c:
         c.create("1TiB")
         c.write_blocks("east", blocks)
         c.kill("east")
@@ -104,7 +104,7 @@ def expect_empty(c):
 
 
 def test_deleting_a_huge_sparse_volume_frees_it():
-    with Large(size="512MiB", memory="64MiB", south="pair") as c:
+    with Large(size="512MiB", memory="64MiB", south="pair", stores=1) as c:
         delete_huge_volume(c)
         expect_empty(c)
 
@@ -112,7 +112,7 @@ def test_deleting_a_huge_sparse_volume_frees_it():
 @pytest.mark.upgrade
 @pytest.mark.full
 def test_store_that_the_release_cannot_free_recovers():
-    c = Large(size="512MiB", memory="64MiB", south="pair")
+    c = Large(size="512MiB", memory="64MiB", south="pair", stores=1)
     c.build = release_build(RELEASE)
     with c:
         delete_huge_volume(c)
@@ -146,7 +146,7 @@ def expect_clones(c, rounds):
 
 @pytest.mark.full
 def test_a_block_takes_more_than_32768_references():
-    with Large(size="1GiB", memory="512MiB", south="pair") as c:
+    with Large(size="1GiB", memory="512MiB", south="pair", stores=1) as c:
         clones_rewrite_a_block_between_snapshots(c, 135)
         expect_clones(c, 135)
 
@@ -154,7 +154,7 @@ def test_a_block_takes_more_than_32768_references():
 @pytest.mark.upgrade
 @pytest.mark.full
 def test_store_that_reached_the_releases_reference_limit_recovers():
-    c = Large(size="4GiB", memory="512MiB", south="pair")
+    c = Large(size="4GiB", memory="512MiB", south="pair", stores=1)
     c.build = release_build(RELEASE)
     with c:
         clones_rewrite_a_block_between_snapshots(c, 132)
@@ -168,7 +168,7 @@ def test_store_that_reached_the_releases_reference_limit_recovers():
 def test_snapshots_of_many_volumes_fill_the_store():
     """Every round leaves one lone block and one new leaf for each volume."""
     rng = random.Random(1)
-    with Large(size="1GiB", memory="512MiB", south="pair") as c, contextlib.ExitStack() as stack:
+    with Large(size="1GiB", memory="512MiB", south="pair", stores=1) as c, contextlib.ExitStack() as stack:
         c.create_local("2MiB")
         handles, writable = [], []
         for i in range(CLONES):
@@ -191,7 +191,7 @@ def test_snapshots_of_many_volumes_fill_the_store():
 @pytest.mark.full
 def test_scattered_writes_replicate_to_and_from_the_release():
     blocks = scattered(256 * GIB, 24000)
-    c = Large(size="2GiB", memory="64MiB")
+    c = Large(size="2GiB", memory="64MiB", stores=1)
     c.build = release_build(RELEASE)
     with c:
         c.create("256GiB")
@@ -207,7 +207,7 @@ def test_scattered_writes_replicate_to_and_from_the_release():
 
 
 def fill_both_stores(store, volume_gib):
-    with Large(size=store, memory="512MiB") as c:
+    with Large(size=store, memory="512MiB", stores=1) as c:
         c.create(f"{volume_gib}GiB")
         fio = subprocess.run(["fio", "--name=w", "--ioengine=nbd", f"--uri={c.uri('east')}", f"--size={volume_gib}G",
                               "--bs=4k", "--rw=randwrite", "--norandommap", "--iodepth=32"],
@@ -237,7 +237,7 @@ def test_stalled_destaging_is_reported_and_spares_other_groups():
     def stalled():
         return c.metric("east", "twinshore_destage_stalled_groups")
 
-    with Large(size="128MiB", south="pair") as c:
+    with Large(size="128MiB", south="pair", stores=1) as c:
         c.create_local()
         c.do_io("east", "write -P 1 0 64k")
         c.wait_destaged("east")

@@ -158,5 +158,5 @@ def run(c):
 
 
 def test_damage_is_repaired():
-    with Cluster(BUILD) as c:
+    with Cluster(BUILD, stores=1) as c:
         run(c)

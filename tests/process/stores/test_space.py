@@ -30,7 +30,7 @@ class Store(Sites):
     """Sites with default settings, written to by fio."""
 
     def __init__(self, size=1024, **options):
-        super().__init__(size=str(mib(size)), memory="512MiB", **options)
+        super().__init__(size=str(mib(size)), memory="512MiB", stores=1, **options)
         self.seed = 0
 
     def fio(self, site, size, *options, volume="pg/db", fails=False):

@@ -16,7 +16,7 @@ EIB = 1 << 60
 
 
 def test_grown_store_reopens_with_snapshots():
-    with Sites(south="pair") as c:
+    with Sites(south="pair", stores=1) as c:
         c.create_local("1TiB")
         c.ctl("east", "store", "grow", "--size", "192MiB")
         c.do_io("east", "write -P 1 0 70M", *[f"write -P 2 {i}G 4k" for i in range(1, 400)])
@@ -28,7 +28,7 @@ def test_grown_store_reopens_with_snapshots():
 
 
 def test_journal_of_a_grown_store_exceeds_the_original_size():
-    with Sites(south="pair", segment="4MiB", journal="75%") as c:
+    with Sites(south="pair", segment="4MiB", journal="75%", stores=1) as c:
         c.create_local()
         c.ctl("east", "store", "grow", "--size", "544MiB", timeout=200)
         c.ctl("east", "group", "set", "pg", "--history", "1GiB")
@@ -42,7 +42,7 @@ def test_largest_volume_is_usable_to_its_last_block():
     def each(verb, value):
         return [f"{verb} -P {value} {at} 4k" for at in places]
 
-    with Sites(south="distant") as c:
+    with Sites(south="distant", stores=1) as c:
         c.create_local(str(EIB))
         c.refuses("east", "1 EiB", "volume", "resize", "pg/db", "--size", str(EIB + 4096))
         c.do_io("east", *each("write", 1))
@@ -74,7 +74,7 @@ def test_largest_volume_is_usable_to_its_last_block():
 
 
 def test_largest_group_reopens():
-    with Sites(south="pair") as c:
+    with Sites(south="pair", stores=1) as c:
         c.create_local()
         names = [f"pg/{i:063}" for i in range(255)]
         for name in names:
@@ -92,7 +92,7 @@ def test_largest_group_reopens():
 
 
 def test_too_many_groups_are_refused_before_writes_fail():
-    with Sites(south="pair", size="64MiB") as c:
+    with Sites(south="pair", size="64MiB", stores=1) as c:
         c.create_local()
         c.snapshot("east", "one")
         for i in range(256):  # each takes at least 256 KiB
@@ -106,7 +106,7 @@ def test_too_many_groups_are_refused_before_writes_fail():
 
 
 def test_incremental_archive_of_a_shrunken_volume_imports():
-    with Sites(south="pair") as c:
+    with Sites(south="pair", stores=1) as c:
         c.create_local("3MiB")
         c.do_io("east", "write -P 1 0 3M")
         c.snapshot("east", "small")
@@ -125,7 +125,7 @@ def test_incremental_archive_of_a_shrunken_volume_imports():
 
 
 def test_two_groups_never_share_a_name():
-    with Sites(south="pair") as c:
+    with Sites(south="pair", stores=1) as c:
         archive = c.path("east", "archive")
         c.create_local()
         c.snapshot("east", "one")
@@ -147,7 +147,7 @@ def test_two_groups_never_share_a_name():
 
 
 def test_export_never_overwrites_a_store_or_its_state():
-    with Sites(south="pair") as c:
+    with Sites(south="pair", stores=1) as c:
         c.create_local()
         c.snapshot("east", "one")
         c.stop("south")
