@@ -71,7 +71,7 @@ sim_etcd = executable('sim_etcd', 'site_sim.c', 'runner.c', link_with: simsite, 
 scenarios = executable('scenarios', '../scenario/scenarios.c', '../scenario/checksums.c', '../scenario/clients.c', '../scenario/crossed.c', '../scenario/deferred.c', '../scenario/duplicate.c', '../scenario/force.c', '../scenario/frozen.c', '../scenario/heal.c', '../scenario/holders.c', '../scenario/members.c', '../scenario/older.c', '../scenario/policy.c', '../scenario/promotion.c', '../scenario/protection.c', '../scenario/received.c', '../scenario/restart.c', '../scenario/slow.c', '../scenario/steps.c', '../scenario/third.c', '../scenario/words.c', link_with: simsite,
                        dependencies: [node_dep, testlib_dep], include_directories: root_inc)
 
-# Fixed seeds; fresh ones and the seeded bugs are tools/test.d/45-seeds.  The longest begin first: both cores are busy to the end.
+# Fixed seeds; test_seeds.py has longer runs and the seeded bugs.  The longest begin first: both cores are busy to the end.
 foreach run : [['store', sim_store, '1..6', '7..12'], ['sites', sim_sites, '1..8', '9..20'],
                ['operations', sim_operations, '1..6', '7..12'], ['etcd', sim_etcd, '171..175', '176..180']]
   test('sim-' + run[0], run[1], args: ['--seeds', run[2], '--twice', '1'], suite: 'sim', timeout: 240)

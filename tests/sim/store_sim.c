@@ -592,8 +592,8 @@ static void run_seed(const struct runner_opts *o, uint64_t seed, uint64_t stop_a
 	s->disk->faults.discard_zeroes = prng_below(&s->prng, 2) == 0;
 	if (s->disk->faults.discard_zeroes && seed % 3 != 0 && stop_at == 0)
 		s->opts.discard_delay_ms = 1 + (uint32_t)(seed % 7 * (seed % 7));
-	s->rots = stop_at == 0 && o->mutant == 0 && prng_below(&s->prng, 5) == 0;
-	s->misplaces = stop_at == 0 && o->mutant == 0 && !s->rots && (seed % 8 == 3 || seed % 16 == 9);
+	s->rots = stop_at == 0 && !o->seeks_bug && prng_below(&s->prng, 5) == 0;
+	s->misplaces = stop_at == 0 && !o->seeks_bug && !s->rots && (seed % 8 == 3 || seed % 16 == 9);
 	s->mixed_checksums = seed % 2 == 0; /* never with lost writes, which CRC32C can miss */
 	prng_init(&s->past_prng, seed, 51);
 	s->looks = seed % 4 == 1;
