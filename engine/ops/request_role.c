@@ -18,6 +18,7 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/base/utf8.h"
+#include "engine/ops/cluster_summary.h"
 #include "engine/ops/handler.h"
 #include "engine/ops/private.h"
 #include "engine/ops/former_copy.h"
@@ -70,6 +71,9 @@ static int switch_check(struct conductor_request *r, struct group *g, uint32_t t
 		return request_fail(r, -ERR_BUSY,
 				    "replication to %s is paused; run 'twinshore resume %s %s'",
 				    role_args(r)->site, g->name, role_args(r)->site);
+	if (!vg_in_isr(&g->view, to) && g->rules.proposed && g->rules.proposed_kind == VG_ADD &&
+	    g->rules.proposed_cfg == g->view.cfg && authority_has_quorum(c->site.authority))
+		return -ERR_AGAIN; /* wait: the peer may already report that it is in sync */
 	if (!vg_in_isr(&g->view, to) && !needs_handover(g, to))
 		return request_fail(
 			r, -ERR_BUSY,
@@ -118,7 +122,7 @@ static void switch_ask(struct conductor_request *r, struct group *g, uint32_t to
 	op_wake(&g->op);
 }
 
-/* After the grant: the new primary serves the group, or the wait for that has expired. */
+/* After the grant: the new primary serves the group, or it cannot be asked. */
 static bool switch_is_complete(const struct group *g)
 {
 	if (g->view.primary == g->c->o.site)
@@ -127,7 +131,8 @@ static bool switch_is_complete(const struct group *g)
 		return g->primary.heard_epoch == g->view.epoch &&
 		       g->primary.heard_commit.v > g->io.told_commit.v;
 	return g->follow.follower_state == REPL_STREAMING ||
-	       now_of(g->c) >= g->wish.switch_until.v + SERVE_MS * MS_NS;
+	       (now_of(g->c) >= g->wish.switch_until.v + SERVE_MS * MS_NS &&
+		!summary_awaits_primary(g->c, &g->view));
 }
 
 /* What became of it: -ERR_AGAIN: not decided yet. */
