@@ -17,6 +17,7 @@
 
 #define REJECTION_AGE_MAX_S 300u /* the peer may have failed since */
 #define GROUP_AGE_MAX_S 120u
+#define SAME_FAULT_S 60u
 
 static bool starts_with(const char *text, const char *prefix)
 {
@@ -79,6 +80,19 @@ static bool concerns(const struct admin_server *s, const struct group_status *g,
 	return site != NULL;
 }
 
+/* Sites with several stores make several handshakes at once, and only some of them learn the cause. */
+static void prefer_certificate(const struct admin_server *s, const struct group_status *g,
+			       uint32_t index, struct logged_cause *best)
+{
+	struct logged_cause other = {0};
+
+	while (strstr(best->warning.text, "certificate") == NULL &&
+	       s->o.recent_warning(s->o.warnings, ++index, &other.warning) &&
+	       other.warning.age_s <= best->warning.age_s + SAME_FAULT_S)
+		if (strstr(other.warning.text, "certificate") != NULL && concerns(s, g, &other))
+			*best = other;
+}
+
 bool logged_cause_find(const struct admin_server *s, const struct group_status *g,
 		       struct logged_cause *ret)
 {
@@ -96,6 +110,8 @@ bool logged_cause_find(const struct admin_server *s, const struct group_status *
 			       (!was_connected || cause.warning.age_s <= ret->warning.age_s + 1)))
 			*ret = cause;
 		found = true;
+		if (ret->misconfigured_site != NULL)
+			prefer_certificate(s, g, i, ret);
 		if (cause.misconfigured_site != NULL ||
 		    strstr(cause.warning.text, "cannot connect") != NULL)
 			break;

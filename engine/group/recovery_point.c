@@ -35,6 +35,14 @@ static bool is_connected(const struct group *g, uint32_t site)
 	return p != NULL && p->up && !p->gone;
 }
 
+/* The site is connected, but none of its stores has the group, as after a reinstallation. */
+static bool lacks_group(const struct group *g, uint32_t site)
+{
+	const struct peer_site *s = conductor_peer(g->c, site);
+
+	return s != NULL && group_peer(g, site) == &s->nowhere && peer_is_connected(s);
+}
+
 static bool hears_primary(const struct group *g)
 {
 	return is_connected(g, g->view.primary) && g->primary.heard_epoch == g->view.epoch &&
@@ -247,11 +255,11 @@ static void status_at_replica(struct group *g, struct group_status *s, struct gr
 	if (s->state == GROUP_IN_SYNC && (p->lag_bytes != 0 || p->lag_unknown || st.tail.v == 0))
 		s->state = GROUP_ASYNC; /* the pair is in sync, but this site is behind it */
 	size_format_short(p->lag_bytes, size);
-	s->outlook.primary_idle = p->connected && !hears_primary(g);
+	s->outlook.primary_idle = (p->connected || lacks_group(g, p->site)) && !hears_primary(g);
 	if (!hears_primary(g))
 		snprintf(text, sizeof(text), "the primary, %s, is %s; this site lacks %s%s",
 			 conductor_site_name(g->c, p->site),
-			 p->connected ? "not serving the group" : "unreachable",
+			 s->outlook.primary_idle ? "not serving the group" : "unreachable",
 			 p->lag_bytes != 0 ? "at least " : "any later writes",
 			 p->lag_bytes != 0 ? size : "");
 	else if (g->features->space.shortage.is)

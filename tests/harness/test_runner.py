@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """tools/test counts, fails, resumes and searches as documented. It runs here on a tiny project."""
 import os
+import re
 import shutil
 import subprocess
 
@@ -82,3 +83,20 @@ def test_a_search_records_its_find(project):
     project.write("build/gcc/tests/sim/sim_authority", '#!/bin/sh\n[ "$2" != 12 ]')
     assert project.run("--search 5 --step authority", TS_SEED="10")[0] == 1
     assert (project.root / "tests/found_seeds.txt").read_text() == "sim_authority --seeds 12\n"
+
+
+@pytest.mark.full
+def test_coverage_includes_a_killed_daemon(project):
+    project.write("tests/lib/coverage.c", (ROOT / "tests/lib/coverage.c").read_text())
+    project.write("meson.build", "project('tiny', 'c')\nexecutable('d', 'engine/a/d.c', 'tools/b/unused.c')")
+    project.write("engine/a/d.c", '#include <unistd.h>\nint main(void) { write(1, "x", 1); pause(); }')
+    project.write("tools/b/unused.c", "int unused(void) { return 0; }")
+    project.write("tests/test_a.py", """from cluster import Daemon, wait_for
+def test_a(build, tmp_path):
+    with Daemon([build + "/d"], tmp_path / "log") as daemon:
+        wait_for("it runs", 60, (tmp_path / "log").read_text)
+        daemon.kill()
+""")
+    assert project.run("--coverage --step process")[0] == 0
+    assert re.findall(r"(\S+) +([\d.]+)%", project.output) == [("engine/a", "100.0"), ("tools/b", "0.0"),
+                                                               ("total", "50.0")]
