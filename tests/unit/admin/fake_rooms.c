@@ -458,3 +458,8 @@ void conductor_activity(struct conductor *c, const char *group, activity_visitor
 	visit(arg, &v, NULL);
 	visit(arg, &v, &(struct client_activity){1, "10.0.0.7:40022", "db1"});
 }
+
+const struct vg_view *authority_resolve_name(const struct authority *a, const char *name)
+{
+	return NULL;
+}
