@@ -376,7 +376,7 @@ class Cluster:
             size, options = f"{max(size_bytes(size) * 7 // 8, STORE_BYTES_MIN) >> 20}MiB", ["--sparse"]
         site = os.path.basename(os.path.dirname(path))
         self.sh([self.bin_of(site, "twinshore"), "store", "format", path, "--size", size, *self.segment,
-                 *(() if site in self.builds else options)])
+                 *(() if self.builds.get(site, os.path.abspath(self.build)) != BUILD else options)])
 
     def format_stores(self, site):
         for path in self.store_paths(site):
@@ -500,11 +500,15 @@ class Cluster:
 
     def status(self, site):
         """None if the site is down or frozen. A running one gets ample time, so that callers can rely on an answer."""
-        timeout = "2s" if getattr(self.procs.get(site), "frozen", True) else "20s"
-        try:
-            return self.ctl(site, "--timeout", timeout, "status")
-        except (Failed, ValueError, subprocess.TimeoutExpired):
-            return None
+        daemon = self.procs.get(site)
+        running = isinstance(daemon, Daemon) and not daemon.frozen
+        while True:
+            try:
+                return self.ctl(site, "--timeout", "20s" if running else "2s", "status")
+            except (Failed, ValueError, subprocess.TimeoutExpired):
+                if not running or daemon.poll() is not None or time.monotonic() > daemon.started + 20:
+                    return None
+            time.sleep(0.05)  # it does not listen yet
 
     def group(self, site, name="pg"):
         s = self.status(site)

@@ -13,6 +13,7 @@ import re
 import signal
 import subprocess
 import sys
+import time
 
 PR_SET_PDEATHSIG = 1
 SANITIZER_REPORT = re.compile(rb"(?:ERROR|WARNING): \w+Sanitizer.*|: runtime error: .*")
@@ -34,6 +35,7 @@ class Daemon(subprocess.Popen):
         with open(log, "ab") as output:
             super().__init__(args, stdin=subprocess.DEVNULL, stdout=output, stderr=output, preexec_fn=preexec_fn,
                              **options)
+        self.started = time.monotonic()
         UNCHECKED.append(self)
 
     def send_signal(self, sig):

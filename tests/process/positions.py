@@ -9,4 +9,4 @@ def wait_destaged(c, site, group="pg"):
 
 def wait_caught_up(c, site, primary, group="pg"):
     wait_for(f"{site} has all of {group}", 90,
-             lambda: c.group(site, group)["commit_lsn"] == c.group(primary, group)["head_lsn"])
+             lambda: (c.group(site, group) or {}).get("commit_lsn") == c.group(primary, group)["head_lsn"])

@@ -25,7 +25,7 @@ def main():
     build = sys.argv[1]
     passed = failed = skipped = 0
     try:
-        with Cluster(build, size="2GiB") as c:
+        with Cluster(build, size="2GiB", tls=False) as c:
             c.create()
             for name, block in (("small", "512"), ("large", "4096")):
                 c.ctl("east", "volume", "create", f"pg/{name}", "--size", "300MiB", "--block-size", block)

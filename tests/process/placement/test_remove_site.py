@@ -107,7 +107,7 @@ def test_a_site_is_reinstalled():
         c.wait_state("east", "degraded")
         shutil.rmtree(c.path("west", "quorum"))
         for path in Path(c.path("west", "")).glob("store*"):
-            (shutil.rmtree if path.is_dir() else os.unlink)(path, stores=1, tls=False)
+            (shutil.rmtree if path.is_dir() else os.unlink)(path)
         c.format_store(c.path("west", "store"), c.size)
         c.start("west")
         until_accepted(c, "east", "quorum", "replace", "west")

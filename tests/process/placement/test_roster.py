@@ -52,7 +52,7 @@ class Growing(Pool):
         self.reboot(site)
         shutil.rmtree(self.path(site, "quorum"), ignore_errors=True)
         for path in glob.glob(self.path(site, "store*")):
-            (shutil.rmtree if os.path.isdir(path) else os.unlink)(path, stores=1)
+            (shutil.rmtree if os.path.isdir(path) else os.unlink)(path)
 
     def site_add(self, site, *options, at="east"):
         return self.ctl(at, "site", "add", site, self.address(site, 0), "--quorum-address", self.address(site, 1),

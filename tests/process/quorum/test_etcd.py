@@ -165,7 +165,7 @@ class Secure(Law):
         c.sh([c.bin("twinshore"), "pki", "init", other])
         self.is_told("certificate", ca=os.path.join(other, "ca.pem"))
         self.is_told("certificate", cert=None, key=None)
-        self.is_told("authentication failed", password_file=c.path("west", "config"))
+        self.is_told("authentication failed", password_file=os.path.join(other, "ca.key"))
         self.is_told("user name is empty", user=None, password_file=None)
         self.is_told("the endpoint is not etcd", endpoints=[f"http://127.0.0.1:{c.metrics_port('east')}"])
         self.is_told("onnect to", endpoints=[f"https://127.0.0.1:{c.port + 31}"])

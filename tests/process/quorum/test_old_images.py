@@ -30,6 +30,8 @@ def image_of_east(c):
 
 
 def move_away(c):
+    wait_for("north is up", 60, lambda: ("north", "up") in
+             ((site["name"], site["state"]) for site in c.ctl("east", "status", "--cluster")["sites"]))
     c.ctl("east", "group", "move", "pg", "--to", "north", "--wait", timeout=120)
     c.wait_serving("north")
     c.do_io("north", "write -P 2 0 64k")
@@ -45,7 +47,7 @@ def held_back(c, site, cause):
     def check():
         g = c.group(site)
         assert not serves(g), f"{site} serves its old copy"
-        return cause in g["reason"]
+        return g and cause in g["reason"]
     wait_for(f"{site} says: {cause}", 90, check)
 
 

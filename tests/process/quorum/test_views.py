@@ -123,7 +123,7 @@ class Views(Checks):
         c.kill("witness")
         c.kill("east")
         self.ctl("south", "snapshot", "import", self.path("archive"))
-        wait_for("west tells south of the group", 30, lambda: c.group("south")["primary"] == "east")
+        wait_for("west tells south of the group", 30, lambda: (c.group("south") or {}).get("primary") == "east")
         self.check("a secondary's word admits nobody", not self.readable_over_tcp("south"))
         c.start("east")
         wait_for("the primary confirms that there is no list", 60, lambda: self.readable_over_tcp("south"))

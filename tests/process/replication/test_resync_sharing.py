@@ -16,7 +16,7 @@ class Pair(Sites):
     """A primary, east, with an image in pg/db, and an equal asynchronous site, south."""
 
     def __init__(self):
-        super().__init__(size="256MiB", south="pair", stores=1)
+        super().__init__(size="256MiB", south="pair", stores=1, tls=False)
         self.random = random.Random(28)
 
     def write(self, volume, offset, size):

@@ -22,8 +22,10 @@ class OnDevices(Sites):
     """Each site's store is a loop device."""
 
     def __init__(self, **settings):
-        super().__init__(south="pair", stores=1)
-        self.settings, self.devices = settings, []
+        super().__init__(south="pair", stores={"east": ["store"], "south": ["store"]})
+        self.devices = []
+        for site in self.sites:  # without site_files, the files of a site on a device would go to /var/lib
+            self.member_config[site] = {"site_files": self.path(site, "site"), **settings.get(site, {})}
 
     def format_store(self, path, size):
         with open(f"{path}.backing", "wb") as file:
@@ -31,11 +33,6 @@ class OnDevices(Sites):
         self.devices.append(self.sh(["losetup", "--find", "--show", f"{path}.backing"]).strip())
         os.symlink(self.devices[-1], path)
         self.sh([self.bin("twinshore"), "store", "format", path])
-
-    def _store_keys(self, site):
-        """Without site_files, the files of a site on a device would go to /var/lib."""
-        return (f"stores: [{self.path(site, 'store')}]\nsite_files: {self.path(site, 'site')}\n"
-                f"{self.settings.get(site, '')}")
 
     def __exit__(self, kind, value, trace):
         for device in self.devices:  # takes effect when the daemon closes it
@@ -75,7 +72,7 @@ def test_freed_space_is_discarded_and_data_is_not():
 @pytest.mark.full
 def test_the_setting_turns_it_off():
     """A second site with the default shows when discards would have happened."""
-    with OnDevices(east="discard: false") as c:
+    with OnDevices(east={"discard": "false"}) as c:
         c.write_and_delete()
         c.write_and_delete("south", "other")
         wait_for("the other device has the space back", 90, lambda: c.allocated_mib("south") < 2 * KEPT_MIB)

@@ -58,7 +58,7 @@ def test_a_snapshot_is_shipped(cluster):
     c = start_alone(cluster, south="pair")
     corrupt(c)
     c.ctl("east", "group", "set", "pg", "--async", "south", "--mode", "snapshot", "--every", "1s")
-    name = wait_for("south has a snapshot", 30, lambda: next(iter(c.snapshots("south"))))
+    name = wait_for("south has a snapshot", 30, lambda: min(c.snapshots("south"), default=None))
     assert_lacks_one_block(c, "south", f"pg/db@{name}")
 
 

@@ -16,26 +16,11 @@ pytestmark = pytest.mark.full
 class Mixed(Cluster):
     """West, its store too, is of the earlier build until update()."""
 
-    def __init__(self, build, older, **kw):
-        super().__init__(build, **{"stores": 1, **kw})
-        self.newer, self.older = build, older
-
-    def start(self, m):
-        self.build = self.older if m == "west" else self.newer
-        try:
-            super().start(m)
-        finally:
-            self.build = self.newer
-
-    def sh(self, args, **kw):  # pylint: disable=arguments-differ
-        if self.older and args[1:3] == ["store", "format"] and args[3] == self.path("west", "store"):
-            args = [args[0].replace(self.newer, self.older)] + args[1:]
-        return Cluster.sh(args, **kw)
+    def __init__(self, build=BUILD, older=None, **kw):
+        super().__init__(build, versions={"west": older}, **{"stores": 1, **kw})
 
     def update(self):
-        self.stop("west")
-        self.older = self.newer
-        self.start("west")
+        self.upgrade("west")
 
 
 def run(c, writer):

@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Stores that release 0.1.0 wrote but cannot reopen, and snapshot backfill between the versions."""
+import signal
+
 import pytest
 
 from cluster import wait_for
@@ -33,12 +35,14 @@ def grown_store_opens(c):
     c.do_io("east", "read -P 2 799G 4k", volume="pg/db@one")
     c.stop("east")
     c.start("east")
+    c.procs["east"].expected.add(-signal.SIGABRT)
     expect("the release cannot open the store", c.procs["east"].wait_exit(30) != 0)
     upgrade_and_read(c, "pg/db@one", "read -P 1 0 280M", "read -P 2 799G 4k")
 
 
 def write_at_the_end_of_the_largest_volume_survives(c):
     c.create_local(str(EIB))
+    c.procs["east"].expected.add(-signal.SIGABRT)
     c.do_io("east", "write -P 1 0 4k", f"write -P 2 {EIB - 4096} 4k")
     wait_for("the release aborts while destaging", 60, lambda: c.run("east", "status")[0] != 0)
     upgrade_and_read(c, "pg/db", "read -P 1 0 4k", f"read -P 2 {EIB - 4096} 4k")
