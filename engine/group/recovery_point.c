@@ -35,12 +35,17 @@ static bool is_connected(const struct group *g, uint32_t site)
 	return p != NULL && p->up && !p->gone;
 }
 
-/* The site is connected, but none of its stores has the group, as after a reinstallation. */
+/* All stores of the site are connected, but none has the group, as after a reinstallation. */
 static bool lacks_group(const struct group *g, uint32_t site)
 {
 	const struct peer_site *s = conductor_peer(g->c, site);
 
-	return s != NULL && group_peer(g, site) == &s->nowhere && peer_is_connected(s);
+	if (s == NULL || group_peer(g, site) != &s->nowhere)
+		return false;
+	for (uint32_t shard = 0; shard < s->shard_count; shard++)
+		if (!s->links[shard].up || s->links[shard].gone)
+			return false;
+	return s->shard_count != 0;
 }
 
 static bool hears_primary(const struct group *g)
@@ -255,7 +260,9 @@ static void status_at_replica(struct group *g, struct group_status *s, struct gr
 	if (s->state == GROUP_IN_SYNC && (p->lag_bytes != 0 || p->lag_unknown || st.tail.v == 0))
 		s->state = GROUP_ASYNC; /* the pair is in sync, but this site is behind it */
 	size_format_short(p->lag_bytes, size);
-	s->outlook.primary_idle = (p->connected || lacks_group(g, p->site)) && !hears_primary(g);
+	p->connected |= lacks_group(g, p->site);
+	s->outlook.primary_idle = p->connected && !hears_primary(g);
+	s->outlook.primary_store_down &= !s->outlook.primary_idle;
 	if (!hears_primary(g))
 		snprintf(text, sizeof(text), "the primary, %s, is %s; this site lacks %s%s",
 			 conductor_site_name(g->c, p->site),
