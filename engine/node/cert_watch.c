@@ -2,59 +2,36 @@
 /*
  * Picking up renewed certificate files.
  *
- * A thread compares the identity, size and times of the files of the tls section every two seconds.  Polling
- * also sees a symbolic link that was switched, as in a Kubernetes Secret.  The files are loaded once they have
- * been the same for two looks, so that a certificate and its key can be replaced one after the other.  Files that
- * are rejected are tried again every minute, because a certificate may not be valid yet.
+ * A thread polls the files of the tls section (cert_poll.c), and the main thread loads them.
  */
 #include "engine/node/cert_watch.h"
 
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 
 #include "engine/base/log.h"
+#include "engine/node/cert_poll.h"
 #include "engine/node/ticker.h"
 
-#define FILES 4u
-#define LOOK_S 2u
-#define RETRY_LOOKS 30u
 #define CALL_TIMEOUT_S 5u
-
-struct file_versions {
-	uint64_t of[FILES][4];
-};
 
 struct cert_watch {
 	struct ticker ticker;
 	struct reload *reload;
 	/* The main thread uses the rest only at the start and during calls. */
-	char paths[FILES][CONFIG_PATH_BYTES];
-	struct file_versions seen, loaded;
-	uint32_t retry_in; /* looks; 0: the last load succeeded */
+	char paths[CERT_POLL_FILES][CONFIG_PATH_BYTES];
+	struct cert_poll poll;
 };
 
 static void copy_paths(void *arg)
 {
 	struct cert_watch *w = arg;
 	const struct config *c = &w->reload->running;
-	const char *const paths[FILES] = {c->tls_ca, c->tls_cert, c->tls_key, c->tls_crl};
+	const char *const paths[] = {c->tls_ca, c->tls_cert, c->tls_key, c->tls_crl};
 
-	for (uint32_t i = 0; i < FILES; i++)
+	for (uint32_t i = 0; i < CERT_POLL_FILES; i++) {
 		memcpy(w->paths[i], paths[i], CONFIG_PATH_BYTES);
-}
-
-static void look(struct cert_watch *w)
-{
-	for (uint32_t i = 0; i < FILES; i++) {
-		struct stat st = {0};
-
-		(void)stat(w->paths[i], &st);
-		w->seen.of[i][0] = st.st_dev;
-		w->seen.of[i][1] = st.st_ino;
-		w->seen.of[i][2] = (uint64_t)st.st_size;
-		w->seen.of[i][3] =
-			(uint64_t)st.st_ctim.tv_sec * SEC_NS + (uint64_t)st.st_ctim.tv_nsec;
+		w->poll.paths[i] = w->paths[i];
 	}
 }
 
@@ -62,23 +39,17 @@ static void load(void *arg)
 {
 	struct cert_watch *w = arg;
 
-	w->loaded = w->seen;
-	w->retry_in = reload_certificates(w->reload) ? 0 : RETRY_LOOKS;
+	cert_poll_loaded(&w->poll, reload_certificates(w->reload));
 }
 
 static uint32_t tick(struct ticker *t)
 {
 	struct cert_watch *w = container_of(t, struct cert_watch, ticker);
-	struct file_versions before = w->seen;
 
-	if (call_queue_run(t->loop, copy_paths, w, CALL_TIMEOUT_S) < 0)
-		return LOOK_S;
-	look(w);
-	if (memcmp(&w->seen, &before, sizeof(before)) == 0 &&
-	    (memcmp(&w->seen, &w->loaded, sizeof(before)) != 0 ||
-	     (w->retry_in != 0 && --w->retry_in == 0)))
+	if (call_queue_run(t->loop, copy_paths, w, CALL_TIMEOUT_S) >= 0 &&
+	    cert_poll_is_due(&w->poll))
 		(void)!call_queue_run(t->loop, load, w, CALL_TIMEOUT_S);
-	return LOOK_S;
+	return CERT_POLL_INTERVAL_S;
 }
 
 void cert_watch_update(struct cert_watch **watch, struct uring_loop *loop, struct reload *reload)
@@ -91,8 +62,7 @@ void cert_watch_update(struct cert_watch **watch, struct uring_loop *loop, struc
 	if (w != NULL) {
 		w->reload = reload;
 		copy_paths(w);
-		look(w);
-		w->loaded = w->seen;
+		cert_poll_start(&w->poll);
 	}
 	if (w != NULL && ticker_start(&w->ticker, loop, tick) == 0) {
 		*watch = w;

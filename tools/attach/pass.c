@@ -15,6 +15,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/node/cert_poll.h"
 #include "engine/node/certs.h"
 #include "engine/port/clock.h"
 #include "engine/port/env.h"
@@ -23,7 +24,7 @@
 #define DAY_NS (86400 * SEC_NS)
 #define SOON_NS (30 * DAY_NS)
 
-enum { WAIT_DAY = 1 };
+enum { WAIT_POLL = 1 };
 
 struct pass {
 	struct op op;
@@ -31,7 +32,9 @@ struct pass {
 	struct tls *tls;
 	char paths[IDENTITY_PARTS][PATH_MAX];
 	char crl_path[PATH_MAX]; /* optional, as for qemu and libnbd */
-	struct timer day;
+	struct cert_poll poll;
+	struct timer timer;
+	struct mono_ns warn_at; /* of the expiry */
 	bool stopping;
 };
 
@@ -63,6 +66,9 @@ int pass_open(struct env *env, const char *folder, struct pass **ret_pass,
 	for (uint32_t i = 0; i < IDENTITY_PARTS; i++)
 		snprintf(p->paths[i], sizeof(p->paths[i]), "%s/%s", folder, names[i]);
 	snprintf(p->crl_path, sizeof(p->crl_path), "%s/ca-crl.pem", folder);
+	p->poll = (struct cert_poll){.paths = {p->paths[IDENTITY_CA], p->paths[IDENTITY_CERT],
+					       p->paths[IDENTITY_KEY], p->crl_path}};
+	cert_poll_start(&p->poll);
 	p->env = env;
 	op_init(&p->op, env->ready, pass_step);
 	rc = load(p, &identity, ret_fault);
@@ -87,14 +93,16 @@ void pass_renew(struct pass *p)
 {
 	struct identity *identity = NULL;
 	struct identity_fault fault;
+	int rc = load(p, &identity, &fault);
 
-	if (load(p, &identity, &fault) < 0) {
+	cert_poll_loaded(&p->poll, rc == 0);
+	if (rc < 0) {
 		log_error(p->env->log, "attach", "%s; keeping the old certificate", fault.text);
 		return;
 	}
 	tls_renew(p->tls, &identity);
 	log_info(p->env->log, "attach", "reloaded the certificates for new connections");
-	op_wake(&p->op);
+	p->warn_at.v = 0;
 }
 
 static void tell_end(const struct pass *p)
@@ -104,35 +112,41 @@ static void tell_end(const struct pass *p)
 	if (end <= now)
 		log_error(p->env->log, "attach",
 			  "%s or its CA has expired, so failover will not work; renew it with "
-			  "'twinshore pki client --force' and send SIGHUP",
+			  "'twinshore pki client --force'",
 			  p->paths[IDENTITY_CERT]);
 	else if (end <= now + SOON_NS)
 		log_warn(p->env->log, "attach",
 			 "%s or its CA expires in %u days; renew it with 'twinshore pki client "
-			 "--force' and send SIGHUP",
+			 "--force'",
 			 p->paths[IDENTITY_CERT], (unsigned)((end - now) / DAY_NS));
 }
 
 static void pass_step(struct op *op)
 {
 	struct pass *p = container_of(op, struct pass, op);
+	uint64_t now = clock_now(p->env->clock).v;
 	char text[TLS_FAULT_BYTES];
 
 	while (tls_take_fault(p->tls, text))
 		log_warn(p->env->log, "attach", "%s", text);
-	if (p->stopping || (op->waits & WAIT_DAY) != 0)
-		return; /* wait: a refusal, the next day */
-	tell_end(p);
-	p->day.deadline.v = clock_now(p->env->clock).v + DAY_NS;
-	completion_arm(&p->day.done, op, WAIT_DAY);
-	clock_timer_arm(p->env->clock, &p->day);
+	if (p->stopping || (op->waits & WAIT_POLL) != 0)
+		return; /* wait: a refusal, the next poll */
+	if (cert_poll_is_due(&p->poll))
+		pass_renew(p);
+	if (now >= p->warn_at.v) {
+		tell_end(p);
+		p->warn_at.v = now + DAY_NS;
+	}
+	p->timer.deadline.v = now + CERT_POLL_INTERVAL_S * SEC_NS;
+	completion_arm(&p->timer.done, op, WAIT_POLL);
+	clock_timer_arm(p->env->clock, &p->timer);
 }
 
 void pass_stop(struct pass *p, struct completion *done)
 {
 	p->stopping = true;
-	if (timer_armed(&p->day))
-		clock_timer_disarm(p->env->clock, &p->day);
+	if (timer_armed(&p->timer))
+		clock_timer_disarm(p->env->clock, &p->timer);
 	tls_stop(p->tls, done);
 }
 
