@@ -338,8 +338,10 @@ static void secondary_is_long_away(struct sim *s)
 static void resync_under_load(struct sim *s)
 {
 	secondary_is_long_away(s);
+	s->w->links[0][1].loss_ppm = 20000; /* a retransmission delays only its own connection */
 	sim_site_boot(&s->sites[1]);
 	expect(s, 60 * SEC_NS, sim_is_in_sync, "b is in sync again");
+	s->w->links[0][1].loss_ppm = 0;
 	s->w->links[0][1].bytes_per_sec = 0;
 	sim_site_crash(&s->sites[0], WORLD_CRASH_POWER, FOREVER);
 	expect(s, 1300 * MS_NS, b_is_open, "b takes over");
