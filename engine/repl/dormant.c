@@ -43,7 +43,8 @@ uint64_t dormant_quiet_ns(const struct repl_peer *p, enum frame_conn conn)
 	uint64_t ns =
 		dormant_is(p) ? dormant_interval_ns(p) / 2 : p->repl->opts.drop_ms * MS_NS / 4;
 
-	if (conn == FRAME_CONN_LINK || !p->dormancy.peer_sparse)
+	if (conn == FRAME_CONN_LINK || !p->dormancy.peer_sparse ||
+	    sched_has_backlog(&p->schedule.budget))
 		return ns;
 	return ns * (dormant_is(p) ? DORMANT_SPARSE_FACTOR : SPARSE_FACTOR);
 }
@@ -130,7 +131,7 @@ bool dormant_is_overdue(const struct repl_peer *p, enum frame_conn conn, uint64_
 	if (p->dormancy.unused)
 		return conn == FRAME_CONN_LINK &&
 		       silent_ns > timeout_ns + 2 * dormant_interval_ns(p);
-	if (conn != FRAME_CONN_LINK && p->dormancy.sparse)
+	if (conn != FRAME_CONN_LINK && (p->dormancy.sparse || receipt_expects_stalls(p)))
 		timeout_ns += (SPARSE_FACTOR - 1) * p->repl->opts.drop_ms * MS_NS;
 	return min_u64(silent_ns, now_ns(p) - p->dormancy.woken.v) > timeout_ns;
 }

@@ -8,6 +8,7 @@ repl_sources = files(
   'follower.c',
   'intake.c',
   'link.c',
+  'link_share.c',
   'pace.c',
   'probe.c',
   'peer.c',

@@ -165,6 +165,7 @@ static void peer_tick(struct repl_peer *p)
 	repair_tick(p, now);
 	dormant_tick(p);
 	receipt_tick(p);
+	link_share_tick(p);
 	for (uint32_t k = 0; k < FRAME_CONN_COUNT; k++) {
 		struct conn *c = p->conns[k];
 		char text[96];

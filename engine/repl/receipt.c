@@ -6,6 +6,11 @@
  * groups.  It also says when the data connection is held up for a good reason: a large record is
  * still arriving, or the next one is waiting for a store that is busy.  Without that, the peer could
  * not tell these cases from a hung disk.
+ *
+ * Connections that compete for a saturated link lose packets, and TCP can then pause one of them for
+ * longer than peer_drop.  While the peer reports a backlog on the link connection, silence on the data
+ * connection is therefore blamed on the network, until the session times out.  A dead or frozen peer
+ * reports nothing, and one with a hung disk still exchanges keepalives.
  */
 #include "engine/repl/peer.h"
 #include "engine/store/store.h"
@@ -39,16 +44,34 @@ static bool store_is_busy(const struct repl_peer *p)
 	       store_is_working(store, p->repl->opts.drop_ms * MS_NS / 8);
 }
 
+bool receipt_expects_stalls(const struct repl_peer *p)
+{
+	return p->receipts.backlog_at.v != 0 &&
+	       clock_now(p->env->clock).v <
+		       p->receipts.backlog_at.v + p->repl->opts.drop_ms * MS_NS;
+}
+
+/* A keepalive is overdue. */
+static bool network_is_stalled(const struct repl_peer *p)
+{
+	const struct conn *data = p->conns[FRAME_CONN_DATA];
+
+	return !conn_is_deferred(data) && conn_silent_ns(data) > p->repl->opts.drop_ms * MS_NS / 2;
+}
+
 void receipt_tick(struct repl_peer *p)
 {
 	const struct conn *data = p->conns[FRAME_CONN_DATA];
 	struct peer_receipts *r = &p->receipts;
 	uint32_t arrived = conn_partial_payload_bytes(data, SCHED_UNLOADED_BYTES);
 	bool same_frame = conn_heard_frames(data) == r->tick_frames;
+	uint64_t flags = sched_has_backlog(&p->schedule.budget) ? FRAME_RECEIPT_BACKLOG : 0;
 
 	if (same_frame &&
 	    (arrived > r->tick_payload_bytes || (conn_is_deferred(data) && store_is_busy(p))))
-		send_receipt(p, FRAME_RECEIPT_WORKING);
+		flags |= FRAME_RECEIPT_WORKING;
+	if (flags != 0)
+		send_receipt(p, flags);
 	r->tick_frames = conn_heard_frames(data);
 	r->tick_payload_bytes = arrived;
 }
@@ -60,5 +83,12 @@ void receipt_received(struct repl_peer *p, const struct frame_header *h)
 	p->schedule.budget.remote_interactive = (h->epoch & FRAME_RECEIPT_INTERACTIVE) != 0;
 	if ((h->epoch & FRAME_RECEIPT_WORKING) != 0)
 		p->schedule.working_at = now;
+	if ((h->epoch & FRAME_RECEIPT_BACKLOG) != 0) {
+		p->receipts.backlog_at = now;
+		if (network_is_stalled(p)) {
+			p->schedule.working_at = now; /* its acknowledgements are held up too */
+			send_receipt(p, FRAME_RECEIPT_WORKING);
+		}
+	}
 	(void)sched_stream_acknowledge(&p->schedule.copies, h->lsn.v, now);
 }

@@ -419,6 +419,7 @@ bool repl_source_is_at_head(const struct repl_source *s, struct lsn tail);
 void repl_source_charge(struct repl_source *s, const struct record *rec, enum sched_class class);
 
 struct repl_progress {
+	bool backlog; /* either side has a queue for the other */
 	bool sending;
 	/* When the peer last got on with this source's records, or with those ahead of them. */
 	struct mono_ns at;

@@ -11,8 +11,15 @@ struct record;
 struct repl_peer;
 struct repl_source;
 
+struct link_share {
+	uint64_t delivered_bytes; /* at the last tick */
+	uint64_t group_bytes;	  /* per tick and busy group, averaged */
+	uint32_t waiting_ticks;	  /* rises while the link is the bottleneck */
+};
+
 struct peer_schedule {
 	struct sched_budget budget;
+	struct link_share share;
 	struct sched_stream copies; /* by payload bytes on the bulk connection */
 	struct mono_ns acknowledged_at, acknowledged_sent_at; /* of the last record of any group */
 	struct mono_ns working_at; /* it last said that it is busy with a record */
@@ -24,6 +31,7 @@ struct peer_receipts {
 	uint64_t taken_bytes, importing_bytes, reported_bytes;
 	uint64_t tick_frames; /* on the data connection, at the last tick */
 	uint32_t tick_payload_bytes;
+	struct mono_ns backlog_at; /* the peer last said that it has a queue */
 };
 
 struct source_schedule {
@@ -50,9 +58,13 @@ void source_copy_started(struct repl_source *s, uint64_t bytes);
 void source_copy_sent(struct repl_source *s, uint32_t payload_bytes);
 void source_copy_settle(struct repl_source *s, uint64_t unsent_bytes);
 
+/* link_share.c */
+void link_share_tick(struct repl_peer *p);
+
 /* receipt.c */
 void receipt_send(struct repl_peer *p); /* after each step */
 void receipt_tick(struct repl_peer *p);
+bool receipt_expects_stalls(const struct repl_peer *p); /* of the data and bulk connections */
 void receipt_received(struct repl_peer *p, const struct frame_header *h);
 
 #endif

@@ -13,6 +13,7 @@
 #include "engine/base/saturate.h"
 
 #define ACTIVE_NS (200 * MS_NS) /* a class counts as active for this long after its last request */
+#define NARROW_BYTES (8u << 20) /* flows that share a smaller window take shorter turns */
 #define STALL_NS (50 * MS_NS)
 #define CLASS_STALL_NS SEC_NS /* while another class makes progress */
 
@@ -46,7 +47,14 @@ static uint64_t limit_bytes(const struct sched_budget *b, struct mono_ns now)
 
 uint32_t sched_piece_bytes(const struct sched_budget *b, struct mono_ns now)
 {
-	return sched_window_piece_bytes(&b->window, sched_is_contended(b, now));
+	const struct list *waiting = &b->queues[SCHED_CLIENT].waiting;
+	uint32_t bytes = sched_window_piece_bytes(&b->window, sched_is_contended(b, now));
+
+	if (b->yielding)
+		return SCHED_PIECE_BYTES_MIN;
+	if (list_first(waiting) != list_last(waiting) && limit_bytes(b, now) < NARROW_BYTES)
+		return (uint32_t)min_u64(bytes, SCHED_PIECE_BYTES_SHARED);
+	return bytes;
 }
 
 uint64_t sched_in_flight_bytes(const struct sched_budget *b)
@@ -56,6 +64,14 @@ uint64_t sched_in_flight_bytes(const struct sched_budget *b)
 	for (uint32_t i = 0; i < SCHED_CLASSES; i++)
 		bytes += b->queues[i].in_flight_bytes;
 	return bytes;
+}
+
+bool sched_has_backlog(const struct sched_budget *b)
+{
+	for (uint32_t i = 0; i < SCHED_CLASSES; i++)
+		if (!list_empty(&b->queues[i].waiting))
+			return true;
+	return sched_in_flight_bytes(b) > SCHED_UNLOADED_BYTES;
 }
 
 bool sched_admits_sparse(const struct sched_budget *b, struct mono_ns now)
@@ -98,7 +114,7 @@ static bool has_room(const struct sched_budget *b, enum sched_class class, struc
 
 	if (used == 0)
 		return true;
-	if (sched_window_is_probing(&b->window))
+	if (b->yielding || sched_window_is_probing(&b->window))
 		return false;
 	limit = limit_bytes(b, now);
 	for (uint32_t i = SCHED_CLIENT; i < SCHED_CLASSES; i++) {

@@ -28,6 +28,7 @@ struct sched_budget {
 	struct sched_queue queues[SCHED_CLASSES];
 	const struct sched_contention *contention; /* borrowed; may be NULL */
 	bool remote_interactive;		   /* the far end has such volumes of its own */
+	bool yielding; /* to another budget on the same path: one small request at a time */
 	uint64_t delivered_bytes;
 	struct mono_ns progress_at;
 };
@@ -54,6 +55,7 @@ void sched_budget_init(struct sched_budget *b, enum sched_path path,
 bool sched_is_contended(const struct sched_budget *b, struct mono_ns now);
 uint32_t sched_piece_bytes(const struct sched_budget *b, struct mono_ns now);
 uint64_t sched_in_flight_bytes(const struct sched_budget *b);
+bool sched_has_backlog(const struct sched_budget *b); /* in flight, or waiting for a turn */
 bool sched_admits_sparse(const struct sched_budget *b, struct mono_ns now);
 /* What clients have in flight does not complete, so waiting for a turn is futile. */
 bool sched_is_stalled(const struct sched_budget *b, struct mono_ns now);

@@ -25,7 +25,6 @@
 #define LIMIT_BYTES_MAX (256 * KIB * KIB)
 #define PIPELINE_BYTES (128 * KIB) /* always allowed on a path that delivers it in PIPELINE_NS */
 #define PIPELINE_NS (100 * MS_NS)
-#define BY_REFERENCE_BYTES (256 * KIB) /* the smallest write that is not written to disk twice */
 #define PROBE_PERIOD_NS (1ull << 30)
 #define PROBE_PERIOD_ROUND_TRIPS 128u
 #define PROBE_SAMPLES 3u
@@ -71,7 +70,7 @@ uint64_t sched_window_limit_bytes(const struct sched_window *w, bool contended)
 uint32_t sched_window_piece_bytes(const struct sched_window *w, bool contended)
 {
 	uint64_t limit = sched_window_is_probing(w) ? 0 : sched_window_limit_bytes(w, contended);
-	uint32_t bytes = contended ? BY_REFERENCE_BYTES : IO_BYTES_MAX;
+	uint32_t bytes = contended ? SCHED_PIECE_BYTES_SHARED : IO_BYTES_MAX;
 
 	while (bytes >= limit && bytes > SCHED_PIECE_BYTES_MIN) /* so that two are in flight */
 		bytes /= 2;

@@ -8,6 +8,7 @@
 #include "engine/base/types.h"
 
 #define SCHED_PIECE_BYTES_MIN (16u << 10)
+#define SCHED_PIECE_BYTES_SHARED (256u << 10) /* the smallest that is not written to disk twice */
 /* With no more than this in flight, a request's latency is the path's own. */
 #define SCHED_UNLOADED_BYTES (96u << 10)
 

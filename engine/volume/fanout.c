@@ -123,7 +123,8 @@ void slow_peer_note(struct group *g, enum io_stage stage, const struct flight *f
 {
 	uint64_t ns = clock_now(g->c->env->clock).v - excuse(f->at, g->send.flow.peer_full_at.v).v;
 
-	if (stage == IO_STAGE_REMOTE && f->queued_at_peer) /* our own queue is not its fault */
+	/* Queues, and the packet loss that they cause, are not its fault. */
+	if (stage == IO_STAGE_REMOTE && (f->queued_at_peer || g->send.flow.progress.backlog))
 		ns = min_u64(ns, g->send.flow.progress.base_ns);
 	hist_record(&g->meter.acks[stage == IO_STAGE_REMOTE], ns);
 }

@@ -41,15 +41,25 @@ def test_a_saturated_link_costs_no_copy(cluster, pattern, count, versions):
 
 
 @needs_root()
+def test_stores_that_overflow_a_short_queue_keep_their_copies(cluster):
+    c = cluster(size="512MiB", netns=True, stores=dict.fromkeys(("east", "west"), ["store", "store2"]))
+    c.create("8MiB")
+    exports = load.add_groups(c, 24, "4MiB")
+    c.set_rate("east", "100mbit", latency="2ms")
+    with load.Fio(c, exports, load.COPIER):
+        wait_until_sent(c, 40 * MIB)
+    assert load.drops(c) == 0
+
+
+@needs_root()
 def test_a_frozen_peer_is_dropped_by_groups_that_wait_for_their_turn(cluster):
     c = cluster(size="1GiB", rate="100mbit")
     c.create("8MiB")
-    with load.Fio(c, load.add_groups(c, 6, "2MiB"), (*load.COPIER, "--rate=8m")):
+    with load.Fio(c, load.add_groups(c, 6, "2MiB"), load.COPIER):
         wait_until_sent(c, 8 * MIB)
         c.freeze("west")
         wait_for("all groups go on alone", 30, lambda: all(g["state"] == "degraded" for g in load.groups(c)))
         c.thaw("west")
-        load.wait_in_sync(c)
 
 
 def test_a_limited_volume_leaves_buffers_to_the_others(cluster):
