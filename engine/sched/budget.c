@@ -45,14 +45,23 @@ static uint64_t limit_bytes(const struct sched_budget *b, struct mono_ns now)
 	return sched_window_limit_bytes(&b->window, sched_is_contended(b, now));
 }
 
+static bool is_shared(const struct sched_budget *b, struct mono_ns now)
+{
+	const struct list *clients = &b->queues[SCHED_CLIENT].waiting;
+	uint32_t classes = 0;
+
+	for (uint32_t i = SCHED_CLIENT; i < SCHED_CLASSES; i++)
+		classes += is_active(&b->queues[i], now);
+	return classes > 1 || list_first(clients) != list_last(clients);
+}
+
 uint32_t sched_piece_bytes(const struct sched_budget *b, struct mono_ns now)
 {
-	const struct list *waiting = &b->queues[SCHED_CLIENT].waiting;
 	uint32_t bytes = sched_window_piece_bytes(&b->window, sched_is_contended(b, now));
 
 	if (b->yielding)
 		return SCHED_PIECE_BYTES_MIN;
-	if (list_first(waiting) != list_last(waiting) && limit_bytes(b, now) < NARROW_BYTES)
+	if (is_shared(b, now) && limit_bytes(b, now) < NARROW_BYTES)
 		return (uint32_t)min_u64(bytes, SCHED_PIECE_BYTES_SHARED);
 	return bytes;
 }
