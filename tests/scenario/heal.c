@@ -326,6 +326,8 @@ void earlier_snapshots_come(struct sim *s)
 		sim_snapshot_ask(s, &s->sites[0], true, earlier_names[k]);
 	}
 	sim_run(s, 30 * SEC_NS, NULL);
+	/* Otherwise copying them takes less time than a decision of the quorum. */
+	s->w->links[s->sites[0].node->id][s->sites[1].node->id].bytes_per_sec = 10000000;
 	sim_site_boot(&s->sites[1]);
 	expect(s, 10 * SEC_NS, sim_is_in_sync, "b is in sync again");
 	if (!s->failed && earlier_at_b(s) == EARLIER)
