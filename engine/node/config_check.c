@@ -120,7 +120,8 @@ static int check_places(const struct config *c, const struct config_notes *n, co
 			if (strcmp(places[j].name, places[i].name) == 0)
 				return config_fail(n, name_line, name_path, "'%s' is listed twice",
 						   places[i].name);
-			if (strcmp(places[j].address, places[i].address) == 0)
+			if (!places[i].retired && !places[j].retired &&
+			    strcmp(places[j].address, places[i].address) == 0)
 				return config_fail(n, address_line, address_path,
 						   "%s is used by two entries", places[i].address);
 		}
@@ -433,6 +434,13 @@ static int check_etcd(struct config *c, const struct config_notes *n)
 	return rc < 0 ? rc : check_etcd_files(c, n);
 }
 
+static bool is_retired(const struct config *c, const char *name)
+{
+	int at = find_place(c->sites, c->site_count, name);
+
+	return at >= 0 && c->sites[at].retired;
+}
+
 /* The default quorum address of a site without a vote is ambiguous if sites share a host. */
 static int check_followers(const struct config *c, const struct config_notes *n)
 {
@@ -448,7 +456,8 @@ static int check_followers(const struct config *c, const struct config_notes *n)
 			memcpy(other, p->address, sizeof(other));
 			if (k < i)
 				config_quorum_address(c, k, other);
-			if (!p->async && strcmp(address, other) == 0)
+			if (!p->async && strcmp(address, other) == 0 && !c->sites[i].retired &&
+			    !is_retired(c, p->name))
 				return config_fail(n, line_of(n, "sites[].name", i), "sites[].quorum_address",
 						   "'%s' and '%s' both use %s; set another one for '%s'",
 						   p->name, c->sites[i].name, address, c->sites[i].name);

@@ -325,6 +325,14 @@ static void quorum_seal_add(struct quorum_thread *q, struct tls_peer *peers, uin
 	(*count)++;
 }
 
+static bool has_address(const struct tls_peer *peers, uint32_t count, const char *address)
+{
+	for (uint32_t i = 0; i < count; i++)
+		if (strcmp(peers[i].address, address) == 0)
+			return true;
+	return false;
+}
+
 /* Links are sealed with whoever is expected, is a member, or is configured: the quorum's own handshake says who is one. */
 static void quorum_seal_members(struct quorum_thread *q, const struct member_status *s)
 {
@@ -335,9 +343,13 @@ static void quorum_seal_members(struct quorum_thread *q, const struct member_sta
 	quorum_seal_add(q, peers, &count, s->expected.name, s->expected.address);
 	for (uint32_t i = 0; member_contact(q->member, i, &contact); i++)
 		quorum_seal_add(q, peers, &count, contact.name, contact.address);
-	for (uint32_t i = 0; i < q->config->member_count; i++)
-		quorum_seal_add(q, peers, &count, q->config->members[i].name,
-				q->config->members[i].address);
+	for (uint32_t i = 0; i < q->config->member_count; i++) {
+		const struct config_place *listed = &q->config->members[i];
+
+		/* The file may list a removed member, whose address another one has taken. */
+		quorum_seal_add(q, peers, &count, listed->name,
+				has_address(peers, count, listed->address) ? "" : listed->address);
+	}
 	/* A member that is new or was away cannot know who will call, and relies on the CA alone. */
 	tls_peers_set(seal_tls(q->seal), peers, s->open_to_all ? 0 : count);
 }

@@ -57,7 +57,8 @@ static void peers_set(struct tls_opts *o, const struct config *c, enum seal_use 
 		if (strcmp(places[i].name, c->name) == 0)
 			continue;
 		memcpy(p->name, places[i].name, sizeof(p->name));
-		memcpy(p->address, places[i].address, sizeof(p->address));
+		if (!places[i].retired)
+			memcpy(p->address, places[i].address, sizeof(p->address));
 		o->peer_count++;
 	}
 }

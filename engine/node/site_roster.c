@@ -14,6 +14,7 @@
 
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
+#include "engine/node/config_stores.h"
 #include "engine/uring/address.h"
 #include "engine/uring/file.h"
 #include "proto/cursor.h"
@@ -77,6 +78,14 @@ void site_roster_configure(struct site_roster *r, const struct config *file)
 	if (seed->saved.version != 0)
 		return;
 	r->self = file->join ? 0 : file->site_count != 0 ? seed->self.id : 1;
+}
+
+void site_file_path(const struct config *c, const char *kind, char *ret, size_t bytes)
+{
+	if (config_store_is_device(c->store)) /* /dev is created anew at each boot */
+		snprintf(ret, bytes, SITE_FILES_DIRECTORY "/%s.%s", c->name, kind);
+	else
+		snprintf(ret, bytes, "%s.%s", c->store, kind);
 }
 
 int site_roster_load(struct site_roster *r, const char *path, const struct config *file)
@@ -163,4 +172,17 @@ const char *site_roster_unplaced(const struct site_roster *r)
 		    roster_removed_named(&all, file->sites[i].name) == NULL)
 			return file->sites[i].name;
 	return NULL;
+}
+
+void site_roster_retire_removed(struct config *file)
+{
+	struct site_roster r = {0};
+	char path[sizeof(r.path)];
+
+	site_file_path(file, "sites", path, sizeof(path));
+	if (site_roster_load(&r, path, file) < 0)
+		return;
+	for (uint32_t i = 0; i < file->site_count; i++)
+		if (roster_removed_named(&r.seed.saved, file->sites[i].name) != NULL)
+			file->sites[i].retired = true;
 }

@@ -222,13 +222,8 @@ static int inherit_authority(const char *path)
 /* The path is filled in even if its directory cannot be created. */
 static int path_beside(const struct config *c, const char *kind, char ret[BESIDE_PATH_BYTES])
 {
-	if (config_store_is_device(c->store)) {
-		/* Not beside a device node: /dev is made anew at each boot. */
-		snprintf(ret, BESIDE_PATH_BYTES, "/var/lib/twinshore/%s.%s", c->name, kind);
-		return file_make_folder("/var/lib/twinshore");
-	}
-	snprintf(ret, BESIDE_PATH_BYTES, "%s.%s", c->store, kind);
-	return 0;
+	site_file_path(c, kind, ret, BESIDE_PATH_BYTES);
+	return config_store_is_device(c->store) ? file_make_folder(SITE_FILES_DIRECTORY) : 0;
 }
 
 /* The lock on the group registry also keeps a second daemon away from this file. */

@@ -66,12 +66,10 @@ static const char *parse_machine(const char *text, struct init_machine *m)
 
 static const char *conflict(const struct init_machine *a, const struct init_machine *b)
 {
-	int distance = a->port_offset - b->port_offset;
-
 	if (strcmp(a->name, b->name) == 0)
 		return "the name is already in use";
 	if (a->role != INIT_CLIENT && strcmp(a->address.host, b->address.host) == 0 &&
-	    distance >= -1 && distance <= 1)
+	    init_ports_overlap(a->port_offset, b->port_offset))
 		return "the address is already in use";
 	return NULL;
 }

@@ -15,6 +15,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "engine/node/site_roster.h"
 #include "engine/tls/names.h"
 #include "engine/uring/address.h"
 #include "tools/ctl/doctor.h"
@@ -136,6 +137,7 @@ void doctor_check_peers(struct doctor *d)
 {
 	const struct config *c = &d->config;
 
+	site_roster_retire_removed(&d->config);
 	signal(SIGPIPE, SIG_IGN); /* OpenSSL writes without MSG_NOSIGNAL */
 	for (uint32_t i = 0; i < c->site_count; i++) {
 		bool async = c->sites[i].async || c->sites[c->site_self].async;

@@ -40,6 +40,12 @@ struct init_existing {
 	struct pki_pair ca;
 };
 
+/* Whether two machines on one host collide.  The replication and quorum ports are adjacent. */
+static inline bool init_ports_overlap(int offset, int other_offset)
+{
+	return offset - other_offset >= -1 && offset - other_offset <= 1;
+}
+
 struct ctl;
 
 /* Read plan->dir and complete the plan from it.  Returns 0 or an exit code. */

@@ -3,9 +3,11 @@
  * What `twinshore init --add` takes from the directory of an existing cluster.
  *
  * A new site gets its certificate from the CA there, and its allowed clients, its kind of quorum and
- * its store settings from the first site that has a quorum.  The running cluster is not contacted.
+ * its store settings from the first site that has a quorum.  The running cluster is not contacted,
+ * so an address counts as used for as long as the directory of its machine exists.
  */
 #include <dirent.h>
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -22,7 +24,7 @@
 static int read_text(const struct init_plan *plan, const char *machine, const char *name,
 		     char *text, uint32_t bytes)
 {
-	char path[INIT_PATH_BYTES];
+	char path[PATH_MAX];
 	int rc;
 
 	snprintf(path, sizeof(path), "%s/%s/%s", plan->dir, machine, name);
@@ -103,6 +105,54 @@ static int check_name_is_free(const struct ctl *ctl, const struct init_plan *pla
 		"cannot add %s: %s exists", name, path);
 }
 
+/* A machine with a host name listens on a wildcard, so only its certificate has the host. */
+static bool uses_address(const struct init_plan *plan, const char *name,
+			 const struct init_machine *added)
+{
+	const struct pki_request request = {PKI_SITE, name, {added->address.host}, 1};
+	struct config_error error;
+	char path[2 * INIT_PATH_BYTES];
+	struct address listener;
+	struct config config;
+	struct pki_pair pair;
+	struct wall_ns end;
+
+	snprintf(path, sizeof(path), "%s.pem", name);
+	if (read_text(plan, name, path, pair.cert, sizeof(pair.cert)) < 0 ||
+	    !pki_fits(pair.cert, &request, &end))
+		return false;
+	snprintf(path, sizeof(path), "%s/%s/twinshored.yaml", plan->dir, name);
+	if (config_load_copy(path, &config, &error) == 0 &&
+	    address_parse(config.replication_listen, &listener) == 0)
+		return init_ports_overlap(added->port_offset, listener.port - PORT_REPLICATION);
+	for (uint32_t i = 0; i < plan->existing->member_count; i++) /* a witness */
+		if (strcmp(plan->existing->members[i].name, name) == 0 &&
+		    address_parse(plan->existing->members[i].address, &listener) == 0)
+			return init_ports_overlap(added->port_offset, listener.port - PORT_QUORUM);
+	return init_ports_overlap(added->port_offset, 0);
+}
+
+static int check_address_is_free(const struct ctl *ctl, const struct init_plan *plan,
+				 const struct init_machine *added)
+{
+	struct dirent **entries = NULL;
+	int count = scandir(plan->dir, &entries, is_visible, alphasort), rc = 0;
+
+	for (int i = 0; i < count; i++) {
+		const char *name = entries[i]->d_name;
+
+		if (rc == 0 && uses_address(plan, name, added))
+			rc = ctl_fail(ctl, CTL_FAILED, "exists",
+				      "Choose another address or port. If that machine was removed "
+				      "from the cluster, delete its directory first.",
+				      "cannot add %s: the address is already in use by %s (%s/%s)",
+				      added->name, name, plan->dir, name);
+		free(entries[i]);
+	}
+	free((void *)entries);
+	return rc;
+}
+
 /* The size of a store file is not in the configuration, only in the script that formats it. */
 static uint64_t read_store_bytes(const struct init_plan *plan, const char *site)
 {
@@ -125,11 +175,13 @@ int init_add_read(const struct ctl *ctl, struct init_plan *plan, struct init_exi
 
 	if (rc == 0)
 		rc = read_first_site(ctl, plan, &ret->config);
+	plan->existing = &ret->config;
 	for (uint32_t i = 0; rc == 0 && i < plan->count; i++)
 		rc = check_name_is_free(ctl, plan, plan->machines[i].name);
+	for (uint32_t i = 0; rc == 0 && i < plan->count; i++)
+		rc = check_address_is_free(ctl, plan, &plan->machines[i]);
 	if (rc != 0)
 		return rc;
-	plan->existing = &ret->config;
 	plan->store_bytes = read_store_bytes(plan, ret->config.name);
 	return 0;
 }
