@@ -123,27 +123,11 @@ void cluster_note(struct group *g)
 	state->attention = true;
 }
 
-/* Snapshots share most of their blocks, so they are bounded by all that the store holds for snapshots. */
 uint64_t cluster_group_bytes(const struct group *g)
 {
 	const struct replica *r = g != NULL ? group_replica(g) : NULL;
-	struct snapshot_info info;
-	struct replica_usage usage;
-	struct store_usage store;
-	uint64_t snapshots = 0;
-	uint32_t cursor = 0;
 
-	if (r == NULL)
-		return 0;
-	replica_usage(r, &usage);
-	if (!replica_snapshot_next(r, &cursor, &info))
-		return usage.live_bytes + usage.reserved_bytes;
-	store_usage(g->c->store, &store);
-	do
-		snapshots += info.used_bytes;
-	while (snapshots < store.snapshot_bytes && replica_snapshot_next(r, &cursor, &info));
-	return usage.live_bytes + usage.reserved_bytes +
-	       (snapshots < store.snapshot_bytes ? snapshots : store.snapshot_bytes);
+	return r != NULL ? replica_copy_bytes(r) : 0;
 }
 
 static void gather_replicas(struct group *g, struct plan_group *ret)

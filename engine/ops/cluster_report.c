@@ -15,6 +15,7 @@
  */
 #include <stdio.h>
 
+#include "engine/base/saturate.h"
 #include "engine/base/size.h"
 #include "engine/ops/cluster.h"
 #include "engine/ops/cluster_summary.h"
@@ -30,7 +31,7 @@
 #define RECENT_NS (500 * MS_NS)	 /* a command does not ask again for a younger report */
 #define CURRENT_NS (5 * SEC_NS)	 /* nothing is placed by an older one */
 #define ANNOUNCE_NS (5 * SEC_NS) /* of a return to the normal mode */
-#define HEADROOM_PART 16u	 /* of a store, which new replicas leave for the existing ones */
+#define HEADROOM_PART 16u	 /* of a store, which new groups leave for the existing ones */
 
 #define OTHER_BYTES_MAX (9u + SITE_NAME_BYTES_MAX)
 
@@ -95,14 +96,13 @@ void cluster_mode_changed(struct conductor *c)
 	op_wake(&c->op);
 }
 
+/* The limit for every move and rebuild.  A larger copy would wait for its snapshots for ever. */
 uint64_t cluster_writable_bytes(const struct conductor *c)
 {
-	uint64_t writable = store_writable_bytes(c->store), needed;
 	struct store_status st;
 
 	store_status_brief(c->store, &st);
-	needed = st.bytes / HEADROOM_PART + st.replica_cost_bytes;
-	return writable > needed ? writable - needed : 0;
+	return sub_or_zero(store_spare_bytes(c->store), st.replica_cost_bytes);
 }
 
 bool cluster_accepts(const struct conductor *c)
@@ -113,7 +113,8 @@ bool cluster_accepts(const struct conductor *c)
 	if (store_is_draining(c->store))
 		return false;
 	return !c->store_failed && !c->stopping && !c->stale.older && st.has_chunks_for_replica &&
-	       c->group_count < conductor_group_limit(c) && cluster_writable_bytes(c) > 0;
+	       c->group_count < conductor_group_limit(c) &&
+	       store_writable_bytes(c->store) > st.bytes / HEADROOM_PART + st.replica_cost_bytes;
 }
 
 /* --- messages --- */
@@ -415,7 +416,8 @@ const struct conductor_peer *cluster_best_store(const struct conductor *c, uint3
 	for (uint32_t shard = 0; s != NULL && shard < s->link_count; shard++) {
 		const struct store_offer *o = offer_of(c, s, shard, CURRENT_NS);
 
-		if (o != NULL && o->accepts && !s->links[shard].gone && o->writable_bytes > most) {
+		if (o != NULL && o->accepts && !s->links[shard].gone &&
+		    (best == NULL || o->writable_bytes > most)) {
 			most = o->writable_bytes;
 			best = &s->links[shard];
 		}

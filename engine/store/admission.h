@@ -56,6 +56,8 @@ void store_set_overcommit(struct store *s, uint64_t bytes, uint32_t percent); /*
 /* How much new data thin volumes can still write, and how much of that is admitted already. */
 uint64_t store_writable_bytes(const struct store *s);
 uint64_t store_admitted_bytes(const struct store *s);
+/* How much more can be written before store_room() reports low space. */
+uint64_t store_spare_bytes(const struct store *s);
 /* How much a resync of the group can store. */
 uint64_t store_import_bytes(struct store *s, const struct uuid *group);
 /* Space is being freed in the background, so store_writable_bytes() is about to grow. */
@@ -63,10 +65,13 @@ bool store_is_freeing(const struct store *s);
 
 struct replica_usage {
 	uint64_t live_bytes, reserved_bytes, provisioned_bytes;
+	uint64_t unshared_bytes; /* a lower bound of the live bytes that nothing else refers to */
 	uint64_t quota_bytes;	 /* what counts against a quota: data, and reservations for holes */
 	uint64_t snapshot_bytes; /* by how much a snapshot could raise reserved_bytes */
 };
 void replica_usage(const struct replica *r, struct replica_usage *ret);
+/* An estimate of the space that a copy with its snapshots takes in another store. */
+uint64_t replica_copy_bytes(const struct replica *r);
 /* The usage of one volume if it had this size and were thick or thin. */
 void replica_volume_usage(const struct replica *r, uint32_t slot, uint64_t bytes, bool thick,
 			  struct replica_usage *ret);

@@ -43,6 +43,7 @@ void replica_activate(struct replica *r)
 	if (a == NULL || list_linked(&a->link))
 		return;
 	all->live_bytes -= a->usage.live_bytes;
+	all->unshared_bytes -= a->usage.unshared_bytes;
 	all->reserved_bytes -= a->usage.reserved_bytes;
 	all->provisioned_bytes -= a->usage.provisioned_bytes;
 	all->with_segments -= a->has_segments;
@@ -104,6 +105,7 @@ void replica_make_dormant(struct replica *r)
 		return; /* the journal pool wants them back */
 	replica_usage(r, &a->usage);
 	all->live_bytes += a->usage.live_bytes;
+	all->unshared_bytes += a->usage.unshared_bytes;
 	all->reserved_bytes += a->usage.reserved_bytes;
 	all->provisioned_bytes += a->usage.provisioned_bytes;
 	all->with_segments += a->has_segments;

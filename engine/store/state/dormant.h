@@ -20,7 +20,7 @@ struct store_activity {
 	struct list active; /* replica_activity.link */
 	uint32_t active_count;
 	/* Of the dormant replicas: */
-	usage_sum live_bytes, reserved_bytes, provisioned_bytes;
+	usage_sum live_bytes, unshared_bytes, reserved_bytes, provisioned_bytes;
 	uint32_t with_segments; /* those that hold full-size journal segments */
 };
 

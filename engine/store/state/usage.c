@@ -8,6 +8,7 @@
  * the margin, so that a secondary accepts whatever a primary with an equal store has accepted.
  */
 #include "engine/base/saturate.h"
+#include "engine/store/snapshot.h"
 #include "engine/store/state/ledger.h"
 #include "engine/store/state/replica_state.h"
 #include "engine/store/state/store_state.h"
@@ -15,6 +16,7 @@
 #define MARGIN_SEGMENTS 2u
 #define MARGIN_PART 256u  /* of the store */
 #define METADATA_PART 64u /* of new data, for its maps and their headroom */
+#define LOW_PART 8u	  /* of the store; with less writable, snapshots are not copied to it */
 #define SPARE_PAGES_MIN 96u
 
 void replica_volume_usage(const struct replica *r, uint32_t slot, uint64_t bytes, bool thick,
@@ -26,6 +28,7 @@ void replica_volume_usage(const struct replica *r, uint32_t slot, uint64_t bytes
 	*ret = (struct replica_usage){.live_bytes = m != NULL ? map_used_bytes(m) : 0,
 				      .reserved_bytes = u.reserved_blocks * BLOCK_BYTES,
 				      .provisioned_bytes = bytes};
+	ret->unshared_bytes = min_u64(u.owned_blocks * BLOCK_BYTES, ret->live_bytes);
 	ret->quota_bytes = thick ? bytes : ret->live_bytes + ret->reserved_bytes;
 	if (thick) {
 		ret->reserved_bytes = sub_or_zero(bytes, u.owned_blocks * BLOCK_BYTES);
@@ -36,6 +39,7 @@ void replica_volume_usage(const struct replica *r, uint32_t slot, uint64_t bytes
 static void usage_add(struct replica_usage *sum, const struct replica_usage *u)
 {
 	sum->live_bytes += u->live_bytes;
+	sum->unshared_bytes += u->unshared_bytes;
 	sum->snapshot_bytes += u->snapshot_bytes;
 	sum->reserved_bytes = add_or_max(sum->reserved_bytes, u->reserved_bytes);
 	sum->provisioned_bytes = add_or_max(sum->provisioned_bytes, u->provisioned_bytes);
@@ -68,11 +72,12 @@ static uint64_t saturate(usage_sum sum)
 	return sum < UINT64_MAX ? (uint64_t)sum : UINT64_MAX;
 }
 
-/* Only the live, reserved and provisioned bytes are complete. */
+/* Only the live, unshared, reserved and provisioned bytes are complete. */
 static struct replica_usage replicas_usage(const struct store *s)
 {
 	struct replica_usage u,
 		sum = {.live_bytes = saturate(s->activity.live_bytes),
+		       .unshared_bytes = saturate(s->activity.unshared_bytes),
 		       .reserved_bytes = saturate(s->activity.reserved_bytes),
 		       .provisioned_bytes = saturate(s->activity.provisioned_bytes)};
 
@@ -158,12 +163,45 @@ void store_usage(const struct store *s, struct store_usage *ret)
 	ret->provision_limit_bytes = store_provision_limit(s);
 }
 
+/*
+ * Maps count a shared block once for each volume and snapshot, whereas a copy shares it again.  An
+ * exact figure would mean reading the maps, so we limit the sum by what the store holds: snapshots
+ * by the data that no volume accounts for, and the total by the data that can belong to this group.
+ */
+uint64_t replica_copy_bytes(const struct replica *r)
+{
+	struct replica_usage all, own;
+	uint64_t data = space_data_bytes(r->s->space), snapshots = 0, others, bytes;
+	uint64_t all_snapshots;
+	struct snapshot_info info;
+	uint32_t cursor = 0;
+
+	replica_usage(r, &own);
+	if (own.unshared_bytes == own.live_bytes && !replica_snapshot_at(r, 0, &info))
+		return add_or_max(own.live_bytes, own.reserved_bytes);
+	all = replicas_usage(r->s);
+	all_snapshots = sub_or_zero(data, all.live_bytes);
+	while (snapshots < all_snapshots && replica_snapshot_next(r, &cursor, &info))
+		snapshots += info.used_bytes;
+	others = sub_or_zero(all.unshared_bytes, own.unshared_bytes);
+	bytes = min_u64(own.live_bytes + min_u64(snapshots, all_snapshots),
+			sub_or_zero(data, others));
+	/* Even empty snapshots are copied only to a store with spare space. */
+	return max_u64(add_or_max(bytes, own.reserved_bytes), BLOCK_BYTES);
+}
+
+uint64_t store_spare_bytes(const struct store *s)
+{
+	return sub_or_zero(store_writable_bytes(s),
+			   super_disk_bytes(supers_content(s->supers)) / LOW_PART);
+}
+
 enum store_room store_room(const struct store *s)
 {
 	uint64_t bytes = super_disk_bytes(supers_content(s->supers));
 	uint64_t free_bytes = store_writable_bytes(s);
 
-	return free_bytes < bytes / 16	? STORE_ROOM_LITTLE
-	       : free_bytes < bytes / 8 ? STORE_ROOM_LOW
-					: STORE_ROOM_OK;
+	return free_bytes < bytes / 16	       ? STORE_ROOM_LITTLE
+	       : free_bytes < bytes / LOW_PART ? STORE_ROOM_LOW
+					       : STORE_ROOM_OK;
 }
