@@ -32,6 +32,7 @@ static int check_own_entry(struct daemon *d)
 
 	if (fault == NULL)
 		return 0;
+	d->removed = roster_was_removed(&d->roster.seed.saved, d->roster.self);
 	log_error(&d->log.log, "node", "cannot serve as site %s: %s", d->config.name, fault);
 	return -ERR_REFUSED;
 }

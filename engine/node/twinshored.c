@@ -51,6 +51,7 @@
 #define BUSY_POLL_US 50u
 #define MMAP_BYTES (128 << 10)
 
+#define EXIT_REMOVED 3
 #define BESIDE_PATH_BYTES (CONFIG_PATH_BYTES + 16)
 
 #define DISK_PROBE_MS 2000u
@@ -118,6 +119,9 @@ static int serve(struct daemon *d)
 	watchdog_stop(&d->watchdog);
 	daemon_close(d);
 	log_stderr_fini(&d->log);
+	/* The unit's RestartPreventExitStatus needs a status of its own; scripts still get 1. */
+	if (d->removed && getenv("NOTIFY_SOCKET") != NULL)
+		return EXIT_REMOVED;
 	return rc < 0 ? 1 : d->exit_code;
 }
 
@@ -635,6 +639,10 @@ static void daemon_step(struct op *op)
 	}
 	if (!d->stopping && ((d->announced && daemon_follow_roster(d) < 0) ||
 			     site_state(d->site) == SITE_FAILED)) {
+		const struct authority *authority = site_authority(d->site);
+
+		/* A removed site is usually turned away before the new roster reaches it. */
+		d->removed |= authority != NULL && authority_status(authority)->rc == -ERR_REFUSED;
 		d->exit_code = 1;
 		daemon_signal(d, SIGTERM);
 	}

@@ -54,7 +54,7 @@ class Daemon(subprocess.Popen):
 
     def may_exit(self):
         """Allow it to exit by itself, but not to crash. Returns its status, or None while it runs."""
-        self.expected |= {0, 1}
+        self.expected |= {0, 1, 3}  # 3: a removed site under a service manager
         return self.poll()
 
     def wait_exit(self, seconds=60):

@@ -51,6 +51,7 @@ struct helper {
 	enum phase phase;
 	struct export export;
 	char remote_name[TALK_VOLUME_BYTES + 1]; /* with the holder token */
+	struct endpoint_list cached; /* as last written to the site cache */
 	struct pass *pass; /* NULL: no TLS */
 	struct remote *remote;
 	struct nbd_server *door; /* or: */
@@ -103,6 +104,24 @@ static void view_take(const struct helper *h, struct remote_view *view)
 	view->site = "";
 }
 
+/* The cache is on a disk and is flushed, so it is written only when the list changes. */
+static void cache_sites(struct helper *h)
+{
+	struct attachment copy = *h->a;
+	int rc;
+
+	if (h->opts->site_cache == NULL || copy.no_follow ||
+	    memcmp(&h->cached, &copy.learned, sizeof(h->cached)) == 0)
+		return;
+	copy.holder_token[0] = '\0';
+	rc = attachment_save(h->opts->site_cache, &copy);
+	if (rc == 0)
+		h->cached = copy.learned;
+	else
+		log_warn(h->env->log, "attach", "cannot save the sites of %s in %s: %s",
+			 copy.volume, h->opts->site_cache, err_text(rc));
+}
+
 static void save(struct helper *h, const struct remote_view *view)
 {
 	struct attachment *a = h->a;
@@ -119,6 +138,7 @@ static void save(struct helper *h, const struct remote_view *view)
 	if (attachment_save(h->opts->folder, a) < 0)
 		log_warn(h->env->log, "attach", "cannot write the state of %s to %s", a->volume,
 			 h->opts->folder);
+	cache_sites(h);
 }
 
 /* The search is over, or the time for it. */

@@ -10,6 +10,7 @@ struct log;
 
 struct helper_opts {
 	const char *folder;	  /* of attachments; the caller holds the lock */
+	const char *site_cache;	  /* a directory that keeps the learned sites, or NULL */
 	uint64_t find_ns;	  /* how long the first search for a primary may take */
 	struct log *log;	  /* borrowed */
 	void (*attached)(void *); /* called once, when clients can connect */

@@ -22,6 +22,7 @@
 #include "engine/node/socket_access.h"
 #include "engine/uring/address.h"
 #include "engine/uring/address_input.h"
+#include "engine/uring/file.h"
 #include "engine/uring/notify.h"
 #include "tools/attach/background.h"
 #include "tools/attach/device.h"
@@ -355,6 +356,34 @@ static int take_earlier(const struct ctl *ctl, const char *folder, struct attach
 	return 0;
 }
 
+static bool is_same_file(const char *a, const char *b)
+{
+	struct stat x, y;
+
+	return stat(a, &x) == 0 && stat(b, &y) == 0 && x.st_dev == y.st_dev && x.st_ino == y.st_ino;
+}
+
+static int check_site_cache(const struct ctl *ctl, const char *cache, const char *folder)
+{
+	int rc = file_make_folder(cache);
+
+	if (rc < 0)
+		return ctl_fail(ctl, CTL_FAILED, err_admin_code(rc), "",
+				"cannot create the site cache %s: %s", cache, err_text(rc));
+	return is_same_file(cache, folder)
+		       ? ctl_usage(ctl, "--site-cache must not be the state directory")
+		       : 0;
+}
+
+/* The cache has a copy of an earlier state.  With other sites, that may be of another cluster. */
+static void take_cached_sites(const char *cache, struct attachment *a)
+{
+	struct attachment old;
+
+	if (a->starts == 0 && attachment_load(cache, a->key, &old) == 0 && share_a_site(&old, a))
+		a->learned = old.learned;
+}
+
 static int fresh_session(const struct ctl *ctl, struct uuid *ret)
 {
 	uint8_t random[16];
@@ -577,7 +606,7 @@ static int helper_foreground(struct start *s)
 int cmd_attach(struct ctl *ctl, int argc, char **argv)
 {
 	const char *volume, *site = NULL, *socket = NULL, *device = NULL, *certs = NULL;
-	const char *folder = ATTACHMENT_FOLDER, *token = NULL;
+	const char *folder = ATTACHMENT_FOLDER, *token = NULL, *cache = NULL;
 	bool foreground = false, direct = false, read_only = false;
 	struct start s = {.ctl = ctl, .told = -1};
 	const struct opt opts[] = {
@@ -586,8 +615,9 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 		{"--device", &device, NULL, false},	 {"--tls-certs", &certs, NULL, false},
 		{"--state", &folder, NULL, false},	 {"--foreground", NULL, &foreground, false},
 		{"--direct", NULL, &direct, false},	 {"--read-only", NULL, &read_only, false},
-		{"--holder-token", &token, NULL, false}, {NULL, NULL, NULL, false}};
-	char full[PATH_MAX];
+		{"--holder-token", &token, NULL, false}, {"--site-cache", &cache, NULL, false},
+		{NULL, NULL, NULL, false}};
+	char full[PATH_MAX], full_cache[PATH_MAX];
 	struct log log = {LOG_INFO, log_stderr_write};
 	struct attachment running;
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &volume);
@@ -601,15 +631,19 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 	s.a.unique_backend = true;
 	folder = absolute(folder, full);
 	if ((direct && (rc = check_direct(ctl, socket, device, certs)) != 0) ||
+	    (cache != NULL && (rc = check_site_cache(ctl, cache, folder)) != 0) ||
 	    (rc = take_sites(ctl, &s.a)) != 0 || (rc = take_certs(ctl, certs, &s.a)) != 0)
 		return rc;
 	s.a.silent_ms = ctl->timeout_given ? ctl->timeout_ms : SILENT_DEFAULT_MS;
 	rc = reserve(ctl, socket, device, folder, &s.a);
 	if (rc != 0)
 		return rc;
+	if (cache != NULL)
+		take_cached_sites(cache, &s.a);
 	if (!foreground)
 		log.level = LOG_WARN; /* until it is there; then everything, to syslog */
 	s.opts = (struct helper_opts){.folder = folder,
+				      .site_cache = cache != NULL ? absolute(cache, full_cache) : NULL,
 				      .find_ns = s.a.silent_ms * MS_NS,
 				      .log = &log,
 				      .attached = attached,
@@ -702,13 +736,6 @@ int cmd_attached(struct ctl *ctl, int argc, char **argv)
 /* --- detach --- */
 
 /* A stale attachment may name a device that now belongs to another one; the owner is preferred. */
-static bool is_same_file(const char *a, const char *b)
-{
-	struct stat x, y;
-
-	return stat(a, &x) == 0 && stat(b, &y) == 0 && x.st_dev == y.st_dev && x.st_ino == y.st_ino;
-}
-
 static bool find(const char *folder, const char *what, struct attachment *ret)
 {
 	struct attachment a;
