@@ -101,12 +101,24 @@ static bool is_manual_base(const json_t *labels, const struct site_snapshot *s)
 	return false;
 }
 
-static bool is_base(const json_t *labels, const struct policy *p, const struct site_snapshot *s)
+/*
+ * The LSN of the next backup's base, or -1.  In snapshot mode, this site lacks what another primary
+ * has uploaded, and continues from its own last snapshot before that.
+ */
+static int64_t base_lsn(const json_t *labels, const struct policy *p,
+			const struct site_snapshots *own)
 {
+	size_t pending = first_pending(labels, p, own);
+	const struct site_snapshot *last;
 	struct outcome upload;
 
-	return p->backup[0] != '\0' && last_upload(labels, p, &upload) &&
-	       (int64_t)s->lsn == upload.lsn;
+	if (p->backup[0] == '\0' || !last_upload(labels, p, &upload))
+		return -1;
+	if (pending == 0 || site_snapshot_find(own, upload.snapshot) != NULL)
+		return upload.lsn;
+	last = &own->items[pending - 1];
+	return !last->discarded && (int64_t)last->epoch < upload.epoch ? (int64_t)last->lsn
+								       : upload.lsn;
 }
 
 /* The caller frees the result. */
@@ -146,13 +158,14 @@ void policy_select_expired(const json_t *labels, const struct policy *p,
 	struct retention_rule rule = policy_backup_rule(p);
 	struct retention_item *kept = select_kept(labels, p, own), *wanted = apply_rule(&rule, own);
 	size_t pending = first_pending(labels, p, own), waiting = 0;
+	int64_t base = base_lsn(labels, p, own);
 
 	for (size_t i = own->count; i-- > 0;) {
 		const struct site_snapshot *s = &own->items[i];
 		bool waits =
 			backlog && i >= pending && wanted[i].keep && waiting++ < POLICY_BACKLOG_MAX;
 
-		ret[i] = !kept[i].keep && !waits && s != uploading && !is_base(labels, p, s);
+		ret[i] = !kept[i].keep && !waits && s != uploading && (int64_t)s->lsn != base;
 	}
 	free(kept);
 	free(wanted);
@@ -179,6 +192,7 @@ const struct site_snapshot *policy_expendable(const json_t *labels, const struct
 	const struct site_snapshot *uploading = policy_next_upload(labels, p, own), *found = NULL;
 	struct retention_item *kept = select_kept(labels, p, own);
 	size_t pending = first_pending(labels, p, own);
+	int64_t base = base_lsn(labels, p, own);
 
 	for (size_t i = 0; i < own->count; i++) {
 		const struct site_snapshot *s = &own->items[i];
@@ -187,7 +201,7 @@ const struct site_snapshot *policy_expendable(const json_t *labels, const struct
 							    : PRESSURE_BASE;
 
 		if (kept[i].keep || level > pressure ||
-		    (level == PRESSURE_BASE && !is_base(labels, p, s)) ||
+		    (level == PRESSURE_BASE && (int64_t)s->lsn != base) ||
 		    (found != NULL && level >= *ret_level))
 			continue;
 		found = s;
