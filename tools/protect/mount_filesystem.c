@@ -22,6 +22,7 @@
 
 #define MOUNT_FLAGS (MS_NOSUID | MS_NODEV)
 #define LOOP_ATTEMPTS 64
+#define DEVICE_HINT "Open it as a device, with 'twinshore attach' or 'backup serve'."
 
 struct filesystem {
 	uint32_t partition; /* 0: the whole disk */
@@ -57,7 +58,7 @@ static void probe_range(const struct mount_request *r, struct filesystem f, stru
 	COPY(f.label, label);
 	if (strcmp(usage, "filesystem") == 0)
 		*APPEND(s->items, s->count) = f;
-	else if (type[0] != '\0')
+	else if (type[0] != '\0' && (s->other[0] == '\0' || strcmp(type, "swap") != 0))
 		COPY(s->other, type);
 	blkid_free_probe(probe);
 }
@@ -93,6 +94,12 @@ static int survey_disk(const struct mount_request *r, struct survey *s, struct t
 		probe_partitions(r, r->block_bytes == 512 ? BLOCK_BYTES : 512, s);
 	if (s->count == 0 && r->partition == 0)
 		probe_range(r, (struct filesystem){.bytes = r->bytes}, s);
+	if (s->count > 0 && s->other[0] != '\0' && strcmp(s->other, "swap") != 0)
+		ctl_note(
+			"only part of the volume is mounted: another partition holds %s. " DEVICE_HINT,
+			s->other);
+	if (s->count > 0 && s->unreadable)
+		ctl_note("only part of the volume is mounted: another partition cannot be read");
 	if (s->count > 0)
 		return 0;
 	if (r->partition != 0)
@@ -101,8 +108,7 @@ static int survey_disk(const struct mount_request *r, struct survey *s, struct t
 		return FAIL_HINT(error, "io", "The system log has the cause.", "%s cannot be read",
 				 where);
 	if (s->other[0] != '\0')
-		return FAIL_HINT(error, "unsupported",
-				 "Open it as a device, with 'twinshore attach' or 'backup serve'.",
+		return FAIL_HINT(error, "unsupported", DEVICE_HINT,
 				 "%s holds %s, which is not a filesystem", where, s->other);
 	return FAIL(error, "not_found", "%s %s", where,
 		    r->partition != 0 ? "does not exist or has no filesystem"
@@ -140,6 +146,15 @@ static int loop_open(const struct mount_request *r, const struct filesystem *f, 
 	return device;
 }
 
+static const char *options_for(const char *type)
+{
+	/* XFS refuses a second filesystem with the UUID of a mounted one, such as the original. */
+	if (strcmp(type, "xfs") == 0)
+		return "nouuid";
+	/* The superblock could ask for a kernel panic at the first inconsistency. */
+	return starts_with(type, "ext") ? "errors=remount-ro" : NULL;
+}
+
 static int mount_one(const struct mount_request *r, const struct filesystem *f, const char *path,
 		     json_t *mounted, struct ts_error *error)
 {
@@ -148,9 +163,7 @@ static int mount_one(const struct mount_request *r, const struct filesystem *f, 
 
 	if (device < 0)
 		return -1;
-	/* XFS refuses a second filesystem with the UUID of a mounted one, such as the original. */
-	if (mount(name, path, f->type, MS_RDONLY | MOUNT_FLAGS,
-		  strcmp(f->type, "xfs") == 0 ? "nouuid" : NULL) < 0)
+	if (mount(name, path, f->type, MS_RDONLY | MOUNT_FLAGS, options_for(f->type)) < 0)
 		rc = errno == ENODEV
 			     ? FAIL(error, "unsupported", "this kernel does not support %s",
 				    f->type)

@@ -106,6 +106,21 @@ def test_a_file_comes_from_a_snapshot_or_backup_with_an_unreplayed_journal():
         wait_for("umount ends the helper", 60, lambda: not helpers(c))
 
 
+def test_a_boot_partition_is_not_the_whole_disk_and_cannot_panic_the_host():
+    with site("32MiB") as c, mount_point(c.root / "files") as files:
+        disk = c.root / "disk"
+        disk.write_bytes((bytes(16 * MIB) + b"LUKS\xba\xbe\0\1").ljust(32 * MIB, b"\0"))
+        run("sfdisk", "--wipe-partitions=never", disk, input=b"1M,8M\n16M,8M\n")
+        run("mkfs.ext4", "-qF", "-e", "panic", "-E", f"offset={MIB},nodiscard", disk, "8M")
+        run("nbdcopy", disk, c.uri("east"))
+        c.snapshot("east", "monday")
+        result = run(c.bin("twinshore"), "--admin", c.path("east", "admin"), "mount", "pg/db@monday", files)
+        assert b"another partition holds crypto_LUKS" in result.stderr
+        assert b"errors=remount-ro" in run("findmnt", "-no", "OPTIONS", files).stdout
+        run("umount", files)
+        wait_for("umount ends the helper", 60, lambda: not helpers(c))
+
+
 @pytest.mark.full
 def test_partitions_are_mounted_side_by_side():
     with site("340MiB") as c:
