@@ -25,6 +25,7 @@
 #define CALL_TIMEOUT_S 5u
 #define BACKOFF_MAX_S 30u
 #define TOKEN_BYTES 4096u
+#define BYTE_ORDER_MARK "\xef\xbb\xbf"
 
 struct webhook {
 	struct ticker ticker;
@@ -107,19 +108,21 @@ static char *document(const struct webhook *w)
 
 static bool authorize(struct webhook *w, CURL *curl)
 {
-	char token[TOKEN_BYTES] = "";
+	char content[TOKEN_BYTES] = "", *token = content;
 	int rc;
 
 	if (w->target.token_file[0] == '\0')
 		return true;
-	rc = file_read(w->target.token_file, token, sizeof(token) - 1);
+	rc = file_read(w->target.token_file, content, sizeof(content) - 1);
+	if (strncmp(token, BYTE_ORDER_MARK, strlen(BYTE_ORDER_MARK)) == 0)
+		token += strlen(BYTE_ORDER_MARK);
 	token[strcspn(token, "\r\n")] = '\0';
 	if (rc < 0 || token[0] == '\0')
 		snprintf(w->cause, sizeof(w->cause), "cannot read a token from %.160s: %s",
 			 w->target.token_file, rc < 0 ? err_text(rc) : "its first line is empty");
 	curl_easy_setopt(curl, CURLOPT_HTTPAUTH, CURLAUTH_BEARER);
 	curl_easy_setopt(curl, CURLOPT_XOAUTH2_BEARER, token);
-	explicit_bzero(token, sizeof(token));
+	explicit_bzero(content, sizeof(content));
 	return w->cause[0] == '\0';
 }
 

@@ -58,7 +58,7 @@ def test_events_arrive_in_order_despite_failures():
     with Standalone() as s:
         tls = s.certificates()
         endpoint = Endpoint(tls)
-        pathlib.Path(s.path("token")).write_text("sesame\n")
+        pathlib.Path(s.path("token")).write_text("sesame\r\n", encoding="utf-8-sig")
         s.reload({"webhook.url": endpoint.url, "webhook.token_file": s.path("token")})
         s.ctl("snapshot", "create", "pg", "--name", "first")
         wait_for("an untrusted server is reported", 60, lambda: "certificate" in warning(s))
