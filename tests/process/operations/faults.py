@@ -55,9 +55,19 @@ class Faults:
             self.cluster.link.say("go")
             self.stopping.wait(self.rng.uniform(0, 0.5))
 
+    def _congest(self):
+        rate = self.rng.choice((2, 12)) * 10**6
+        self.run.note(f"the link carries only {rate} bytes a second")
+        self.run.counts["slow links"] += 1
+        self.cluster.link.say(f"--rate {rate}")
+        self.stopping.wait(self.rng.uniform(1, 3))
+        self.cluster.link.say("--rate 0")
+
     def _one(self):
         rng, cluster = self.rng, self.cluster
         if getattr(cluster, "link", None) and rng.random() < 0.4:
+            if rng.random() < 0.5:
+                self._congest()
             self._flap()
             return
         victims = rng.choice([[m] for m in cluster.all + 2 * cluster.sites[:2]] + [cluster.sites, cluster.all])
