@@ -125,6 +125,8 @@ static enum group_state group_state_of(struct group *g)
 	if (!list_empty(&g->io.held) || (vg_in_isr(&g->view, g->c->o.site) &&
 					 vg_is_replaced(&g->view, g->c->o.site, &g->c->store_uuid)))
 		return GROUP_SUSPENDED;
+	if (!sync_peer && g->view.primary == g->c->o.site && !currency_confirms(g))
+		return GROUP_STARTING; /* R18 */
 	if (!sync_peer)
 		return g->view.site_count > 1 ? GROUP_ASYNC : GROUP_SINGLE;
 	if (g->suspension.suspended_since.v != 0 ||
