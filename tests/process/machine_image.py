@@ -26,6 +26,22 @@ def restore_image(c, site, image):
     c.sh(["cp", "-a", *(str(p) for p in image.iterdir() if p.name != "quorum"), c.path(site, "")])
 
 
-def readmit(c, site, at):
-    """Let a voter with an empty quorum directory rejoin."""
-    wait_for(f"{site} is a member again", 90, lambda: c.run(at, "quorum", "replace", site)[0] == 0)
+def readmit(c, site, at, moved, run=None):
+    """Let a restored site rejoin, and wait until it has deleted its copy of a group that has moved.
+
+    `at` is another voter, or None if the site has no vote. A site that finds its store stale exits, and is started
+    again as systemd would.
+    """
+    def ask(where, *args):
+        if c.procs[site].poll() is not None:
+            assert c.procs[site].may_exit() == 1 and "this store is older" in Path(c.procs[site].log).read_text()
+            c.start(site)
+        rc, doc = (run or c.run)(where, *args)
+        return doc if rc == 0 else None
+
+    def is_released():
+        status = ask(site, "status")
+        return status and status["quorum"]["state"] == "ok" and moved not in [g["name"] for g in status["groups"]]
+    if at:
+        wait_for(f"{site} is a member again", 120, lambda: ask(at, "quorum", "replace", site))
+    wait_for(f"{site} has deleted its old copy", 120, is_released)

@@ -12,6 +12,7 @@ import nbd
 
 from cluster import wait_for
 from fleet import PATIENCE_S
+from machine_image import readmit
 from scenes import expect
 from volume_data import BLOCK, read_blocks, replace_in_store, self_checksummed, volume_data, write_blocks
 
@@ -156,13 +157,12 @@ class PoolData:
         shutil.copytree(image, home, dirs_exist_ok=True)
         shutil.rmtree(image)
         fleet.start(site)
-        wait_for(f"{site} answers", PATIENCE_S, lambda: fleet.run(*fleet.admin(site), "ping")[0] == 0)
-        expect("the old copy is not served",
-               fleet.run(*fleet.admin(site), "--timeout", "4s", "snapshot", "create", single)[0] != 0)
-        if site in voters:
-            other = next(s for s in fleet.running() if s in voters and s != site)
-            wait_for(f"{site} rejoins", PATIENCE_S,
-                     lambda: fleet.run(*fleet.admin(other), "quorum", "replace", site)[0] == 0)
+        other = next(s for s in fleet.running() if s in voters and s != site) if site in voters else None
+        if other:
+            wait_for(f"{site} answers", PATIENCE_S, lambda: fleet.run(*fleet.admin(site), "ping")[0] == 0)
+            expect("the old copy is not served",
+                   fleet.run(*fleet.admin(site), "--timeout", "4s", "snapshot", "create", single)[0] != 0)
+        readmit(fleet, site, other, single, lambda where, *args: fleet.run(*fleet.admin(where), *args))
         expect("the moved group has its last write",
                self.read(self.sites_of(single)[0], f"{single}/db") == self.content.pop(single))
         fleet.at_primary(single, "group", "delete", single, "--force")

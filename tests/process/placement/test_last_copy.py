@@ -90,7 +90,7 @@ def test_a_removed_replica_is_promoted_without_the_quorum(cluster, shape):
     c.ctl("east", "group", "set", "pg", "--async", "south")
     c.do_io("east", "write -P 1 0 64k")
     c.snapshot("east", "s")
-    wait_for("south has the data", 60, lambda: "s" in c.snapshots("south"))
+    c.ctl("south", "wait", "pg", "--for", "snapshot=s")
     c.ctl("east", "group", "set", "pg", "--remove", "south")
     c.wait_state("south", "removed")
     promote = ("failover", "pg", "--to", "south", "--without-quorum", *CONSENT[:4])
@@ -107,6 +107,7 @@ def test_a_removed_replica_is_promoted_without_the_quorum(cluster, shape):
     c.do_io("east", "read -P 2 0 64k", volume=f"pg/db@{branch}")
 
 
+@pytest.mark.full
 def test_a_drain_and_a_removal_name_the_only_copy_of_a_branch():
     with Pool(stores=2) as c:
         c.add("pg", "--copies", "2", "--sync", "west")

@@ -63,9 +63,8 @@ def test_a_restored_voter_does_not_serve_a_group_that_has_moved(version):
             c.kill("east")
             c.resume("east")
             assert c.run("east", "--timeout", "4s", "snapshot", "create", "pg")[0] != 0
-            assert not serves(c.group("east"))
-        readmit(c, "east", at="west")
-        c.wait_released("east", "pg")
+            assert c.group("east")["state"] == "starting"
+        readmit(c, "east", at="west", moved="pg")
         c.do_io("north", "read -P 2 0 64k")
 
 
@@ -73,9 +72,11 @@ def test_a_restored_voter_does_not_serve_a_group_that_has_moved(version):
 def test_an_image_from_a_time_without_the_quorum_is_not_served():
     with Pool(stores=2) as c:
         one_copy(c)
+        let_views_be_saved()
         for site in ("west", "north"):
             c.kill(site)
         c.restart("east")
+        wait_for("east has loaded the group", 60, lambda: (c.group("east") or {}).get("epoch"))
         c.ctl("east", "failover", "pg", "--to", "east", "--without-quorum", "--accept-loss", "unknown")
         image = image_of_east(c)
         for site in ("west", "north"):
@@ -86,11 +87,11 @@ def test_an_image_from_a_time_without_the_quorum_is_not_served():
         restore_image(c, "east", image)
         c.resume("east")
         held_back(c, "east", "north")
-        readmit(c, "east", at="west")
-        c.wait_released("east", "pg")
+        readmit(c, "east", at="west", moved="pg")
         c.do_io("north", "read -P 2 0 64k")
 
 
+@pytest.mark.full
 def test_a_recreated_quorum_waits_for_every_site_and_takes_the_newest_copy():
     with Pool(stores=2, tls=True, sites=("east", "west", "north"), quorum=("east", "west", "witness")) as c:
         one_copy(c)

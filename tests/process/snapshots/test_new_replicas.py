@@ -96,6 +96,7 @@ def rebuild_without_snapshots(c):
     wait_for("north has every write", 60, lambda: "north" in c.group("east")["in_sync"])
 
 
+@pytest.mark.full
 def test_a_rebuilt_copy_counts_only_with_its_snapshots():
     with Pool(4, stores={"east": ["store", "second"]}, zones=ZONES, link={}) as c:
         rebuild_without_snapshots(c)
@@ -111,7 +112,7 @@ def test_a_rebuilt_copy_counts_only_with_its_snapshots():
 
 @pytest.mark.full
 def test_snapshots_that_stay_in_a_retired_replica_are_named_and_recovered():
-    with Pool(4, zones=ZONES, link={}) as c:
+    with Pool(4, stores=1, zones=ZONES, link={}) as c:
         rebuild_without_snapshots(c)
         c.kill("east")
         c.link.say("--delay-us 0")
