@@ -150,7 +150,7 @@ static void enqueue(struct sched_queue *q, struct sched_flow *f)
 
 	/* Busy flows tie with the queue's time, and an idle one must not wait for all of them. */
 	f->virtual_bytes = max_u64(f->virtual_bytes, sub_or_zero(q->virtual_bytes, 1));
-	if (back == NULL) {
+	if (list_empty(&q->waiting)) {
 		list_push_back(&q->waiting, &f->link);
 		return;
 	}

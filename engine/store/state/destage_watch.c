@@ -29,7 +29,7 @@ const char *destage_stall_text(enum destage_stall stall)
 				      "store, or delete snapshots or volumes"),
 		[DESTAGE_NO_MEMORY] = ("there is not enough memory for the volume maps; raise the "
 				       "memory setting and restart the daemon"),
-		[DESTAGE_CORRUPTION] = ("a map page is corrupt; resync this "
+		[DESTAGE_CORRUPTION] = ("a journal record or map page is corrupt; resync this "
 					"replica, or delete the affected volume"),
 		[DESTAGE_NO_PROGRESS] = ("the store's background I/O does not complete; check the "
 					 "disk and the kernel log"),
