@@ -240,9 +240,14 @@ static char *next_suspended(struct arena *a, const struct outlook *o)
 			    o->peer, clients);
 }
 
+#define UNREADABLE_ADVICE \
+	"connect a site that has these blocks; if there is none, overwrite them from a backup " \
+	"and delete the affected snapshots"
+
 char *outlook_advice(struct arena *a, const struct outlook *o)
 {
 	const struct group_status *g = o->g;
+	char *advice;
 
 	if (g->outlook.duplicate)
 		return arena_text(a, "stop the copied machine; if the remaining process is the one "
@@ -262,7 +267,11 @@ char *outlook_advice(struct arena *a, const struct outlook *o)
 			a,
 			"start or promote a site that has a good copy; if there is none, 'twinshore failover %s --to %s --accept-loss unknown' continues with what is readable",
 			g->name, o->self);
-	return advice_by_state(a, o);
+	advice = advice_by_state(a, o);
+	if (g->integrity.unreadable_bytes == 0 || advice == NULL ||
+	    strcmp(advice, UNREADABLE_ADVICE) == 0)
+		return advice;
+	return arena_format(a, "%s. Some blocks are unreadable: " UNREADABLE_ADVICE, advice);
 }
 
 static char *advice_healthy(struct arena *a, const struct group_status *g)
@@ -280,8 +289,7 @@ static char *advice_healthy(struct arena *a, const struct group_status *g)
 			"snapshot delete %s@" DIFFERENCE_SNAPSHOT "'",
 			g->name, g->name);
 	if (g->integrity.unreadable_bytes != 0)
-		return arena_text(a, "connect a site that has these blocks; if there is none, "
-				     "overwrite them from a backup and delete the affected snapshots");
+		return arena_text(a, UNREADABLE_ADVICE);
 	if (g->usage.store_full || g->usage.peer_full)
 		return arena_text(a, "trim, delete snapshots or run 'twinshore store grow'");
 	if (g->usage.quota_reached)

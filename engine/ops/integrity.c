@@ -41,9 +41,12 @@ void integrity_status(const struct group *g, struct group_status *s)
 	if (x->range_count == 0)
 		return;
 	(void)snprintf(text, sizeof(text),
-		       "%s is unreadable at this site, starting at byte %" PRIu64 " of %s/%s%s%s",
+		       "%s is unreadable at this site, starting at byte %" PRIu64 " of %s/%s%s%s%s",
 		       SIZE_SHORT(x->unreadable_bytes), x->ranges[0].offset, g->name,
 		       x->ranges[0].volume, x->ranges[0].snapshot[0] != '\0' ? "@" : "",
-		       x->ranges[0].snapshot);
+		       x->ranges[0].snapshot,
+		       x->range_count > 1 && x->ranges[x->range_count - 1].snapshot[0] != '\0'
+			       ? " (a block counts once for each snapshot that has it)"
+			       : "");
 	add_reason(s, text);
 }

@@ -29,7 +29,6 @@
 #include "engine/ops/verify_state.h"
 #include "engine/store/unverified.h"
 
-#define W_SUB 1u
 #define W_LOCAL 2u
 #define W_PAUSE 4u
 #define HOUR_NS (3600 * SEC_NS)
@@ -40,8 +39,6 @@
 #define FOUND_NS (2 * SEC_NS) /* an older snapshot is there at once, or never */
 #define LAG_NS (120 * SEC_NS)
 #define OTHERS_MAX 8u
-#define PREFIX "verify-"
-#define DEEP_PREFIX PREFIX "deep-"
 #define DEEP_ANSWER_NS (60 * SEC_NS)
 #define DEEP_BYTES_S_DEFAULT (64ull << 20)
 #define DEEP_BUSY_PART 4u /* of that rate, while clients are active */
@@ -203,20 +200,6 @@ static int ask_wait(struct verifies *x, uint64_t ns)
 
 /* --- the snapshot --- */
 
-static void sub_submit(struct verifies *x, const struct request_kind *kind, const char *name)
-{
-	const struct group *g = conductor_group(x->c, &x->group);
-
-	memset(&x->sub, 0, sizeof(x->sub));
-	x->sub.kind = kind;
-	memcpy(x->sub.group, g->name, sizeof(x->sub.group));
-	snprintf(x->sub.name, sizeof(x->sub.name), "%s", name);
-	snapshot_args(&x->sub)->flags = RECORD_SNAP_SCHEDULED;
-	x->asked_sub = true;
-	completion_arm(&x->sub.done, &x->op, W_SUB);
-	conductor_submit(x->c, &x->sub);
-}
-
 static void use_snapshot(struct verifies *x, const struct uuid *uuid, const char *name,
 			 struct lsn lsn)
 {
@@ -237,13 +220,9 @@ static void use_snapshot(struct verifies *x, const struct uuid *uuid, const char
 
 static void make_snapshot(struct verifies *x)
 {
-	char name[NAME_BYTES_MAX + 1];
-
-	snprintf(name, sizeof(name), "%s%llu", x->deep ? DEEP_PREFIX : PREFIX,
-		 (unsigned long long)(clock_wall(x->c->env->clock).v / MS_NS));
 	x->result.current = true;
 	x->phase = VERIFY_MAKE;
-	sub_submit(x, REQUEST_SNAPSHOT_CREATE, name);
+	verify_create_snapshot(x);
 }
 
 /* VF2: compare the current site at its newest shipped snapshot; false if there is no untried one. */
@@ -298,7 +277,7 @@ void verify_begin(struct verifies *x, struct group *g, const struct snapshot_inf
 	x->group = g->uuid;
 	x->pass++;
 	x->asked_sub = false;
-	x->others = 0;
+	x->others = x->renewals = 0;
 	x->site = 0;
 	memset(&x->result, 0, sizeof(x->result));
 	x->result.deep = x->deep;
@@ -520,7 +499,7 @@ static void walks_end(struct verifies *x)
 		x->site = 1;
 		ask_begin(x, VERIFY_CONFIRM, 0, 0);
 	} else if (!verify_difference_is_kept(r)) {
-		sub_submit(x, REQUEST_SNAPSHOT_CREATE, DIFFERENCE_SNAPSHOT);
+		verify_submit(x, REQUEST_SNAPSHOT_CREATE, DIFFERENCE_SNAPSHOT);
 	}
 }
 
@@ -650,7 +629,15 @@ static bool walk_step(struct verifies *x)
 
 	if (rc == -ERR_AGAIN)
 		return false;
+	if (rc == 0 && x->deep && x->query.row.rc == 0 && snapshot_is_coming(x) &&
+	    (x->told.rc == -ERR_NOT_FOUND || x->told.rc == -ERR_AGAIN) &&
+	    now_ns(x) - x->since.v < LAG_NS) {
+		x->open = true; /* a renewed snapshot has yet to arrive */
+		x->told_yet = false;
+		return false;
+	}
 	if (rc == 0 && x->query.row.rc == 0 && x->told.rc == 0) {
+		x->renewals = 0;
 		(x->query.ask.level > REPLICA_LEVELS_MAX ? hashes_done : row_done)(x);
 		return true;
 	}
@@ -708,33 +695,6 @@ static void tell(struct verifies *x, struct group *g)
 	}
 }
 
-/* A comparison's snapshot, unless the other lane may be using it. */
-static bool is_leftover(const struct verifies *x, const struct snapshot_info *info)
-{
-	bool deep = strncmp(info->name, DEEP_PREFIX, sizeof(DEEP_PREFIX) - 1) == 0;
-	const struct verifies *owner = &x->c->verifies[deep];
-
-	return (info->flags & RECORD_SNAP_SCHEDULED) != 0 &&
-	       strncmp(info->name, PREFIX, sizeof(PREFIX) - 1) == 0 &&
-	       (owner == x || owner->phase == VERIFY_IDLE || !uuid_equal(&owner->group, &x->group));
-}
-
-/* VF2: true: one is being deleted. */
-static bool clean(struct verifies *x, const struct replica *r)
-{
-	struct snapshot_info info;
-
-	if (x->sub.kind == REQUEST_SNAPSHOT_DELETE && x->asked_sub && x->sub.done.rc < 0)
-		return false; /* the next run does it */
-	for (uint32_t i = 0; replica_snapshot_at(r, i, &info); i++) {
-		if (!is_leftover(x, &info))
-			continue;
-		sub_submit(x, REQUEST_SNAPSHOT_DELETE, info.name);
-		return true;
-	}
-	return false;
-}
-
 /* true: go on; false: wait, or it has ended. */
 static bool verify_run(struct verifies *x, struct group *g)
 {
@@ -764,17 +724,30 @@ static bool verify_run(struct verifies *x, struct group *g)
 		return true;
 	case VERIFY_ASK:
 		return root_step(x);
+	case VERIFY_RENEW:
+		if (verify_renew_snapshot(x, r))
+			return false;
+		x->phase = VERIFY_WALK;
+		if (!x->canceled)
+			row_ask(x);
+		return true;
 	case VERIFY_WALK:
+		if (!x->canceled && (!x->told_yet || x->renewals == 0) &&
+		    verify_snapshot_is_outgrown(x)) {
+			x->phase = VERIFY_RENEW;
+			x->open = x->asked_sub = false;
+			return true;
+		}
 		if (!x->canceled)
 			return walk_step(x);
-		memset(x->matches, 0, sizeof(x->matches));
-		x->incomplete = true;
+		for (x->site = 1; x->site < x->result.site_count; x->site++)
+			site_abandon(x, "failed");
 		walks_end(x);
 		return true;
 	case VERIFY_CONFIRMING:
 		return confirm_step(x);
 	case VERIFY_CLEAN:
-		if (clean(x, r))
+		if (verify_delete_leftover(x, r))
 			return false;
 		x->result.kept = x->deep && verify_difference_is_kept(r);
 		tell(x, g);
@@ -808,8 +781,10 @@ static void deep_progress(struct verifies *x, uint64_t now)
 	struct conductor *c = x->c;
 	struct group *due = NULL;
 
-	if (c->stopping && timer_armed(&x->pause))
+	if (timer_armed(&x->pause) && (c->stopping || verify_snapshot_is_outgrown(x)))
 		clock_timer_disarm(c->env->clock, &x->pause);
+	if (x->phase == VERIFY_WALK && x->automatic && store_room(c->store) != STORE_ROOM_OK)
+		x->canceled = true;
 	if (x->phase != VERIFY_IDLE)
 		op_wake(&x->op);
 	if (x->phase != VERIFY_IDLE || now < x->look_at.v || c->stopping || c->store_failed)
@@ -821,7 +796,7 @@ static void deep_progress(struct verifies *x, uint64_t now)
 		if (verify_upgrade_is_due(g) && due == NULL)
 			due = g;
 	}
-	if (due == NULL)
+	if (due == NULL || store_room(c->store) != STORE_ROOM_OK)
 		return;
 	verify_upgrade_begin(due);
 	verify_begin(x, due, NULL);

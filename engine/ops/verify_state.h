@@ -8,12 +8,15 @@
 #define VERIFY_SERVES 8u
 #define VERIFY_STACK (REPLICA_LEVELS_MAX * REPLICA_PAGE_CHILDREN + REPLICA_TOP_PAGES_MAX)
 
+#define VERIFY_WAIT_REQUEST 1u
+
 enum verify_phase {
 	VERIFY_IDLE,
 	VERIFY_MAKE,
 	VERIFY_ROOT_HERE,
 	VERIFY_ASK,
 	VERIFY_WALK,
+	VERIFY_RENEW,
 	VERIFY_CONFIRMING,
 	VERIFY_CLEAN
 };
@@ -68,7 +71,8 @@ struct verifies {
 	bool deep;
 	bool automatic; /* no command waits for it */
 	bool canceled;
-	bool incomplete; /* some site was not compared to the end */
+	bool incomplete;   /* some site was not compared to the end */
+	uint32_t renewals; /* of the snapshot, since the last row was compared */
 	uint64_t done_bytes, total_bytes;
 	uint64_t client_requests; /* at the last pause */
 	struct timer pause;
@@ -87,5 +91,12 @@ enum { VERIFY_QUICK, VERIFY_DEEP, VERIFY_LANES };
 
 /* named: the snapshot to compare; NULL: the current state. */
 void verify_begin(struct verifies *x, struct group *g, const struct snapshot_info *named);
+
+/* verify_snapshot.c.  The two functions that take a replica return true if they have started a request. */
+void verify_submit(struct verifies *x, const struct request_kind *kind, const char *name);
+void verify_create_snapshot(struct verifies *x);
+bool verify_delete_leftover(struct verifies *x, const struct replica *r);
+bool verify_snapshot_is_outgrown(const struct verifies *x);
+bool verify_renew_snapshot(struct verifies *x, const struct replica *r); /* cancels if it fails */
 
 #endif

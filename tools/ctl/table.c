@@ -181,7 +181,7 @@ static void integrity_lines(FILE *out, const Adm__Group *g)
 		fprintf(out, "  deep comparison: %s of %s\n", SIZE_SHORT(g->deep_verify_done),
 			SIZE_SHORT(g->deep_verify_total));
 	else if (g->deep_verify[0] != '\0')
-		fprintf(out, "  deep comparison: pending; it needs all sites upgraded and connected\n");
+		fprintf(out, "  deep comparison: pending; it needs all sites upgraded and connected, and free space\n");
 }
 
 static void trouble_line(FILE *out, const Adm__Group *g)

@@ -2,6 +2,7 @@
 """A deep comparison finds replicas whose bytes differ although all their checksums are right."""
 import pytest
 
+import load
 from cluster import wait_for
 from positions import wait_destaged
 from volume_data import BLOCK, read_blocks, replace_in_store, self_checksummed, volume_data, write_blocks
@@ -40,6 +41,21 @@ def test_it_names_the_block_and_keeps_both_versions(cluster):
     take_the_version_of_west(c)
     assert c.ctl("west", "verify", "pg", "--deep")["deep"]
     assert read_blocks(c, "west", PLACE) == RIGHT and not c.snapshots("west")
+
+
+def test_overwrites_during_a_comparison_do_not_fill_the_store(cluster):
+    c = cluster(stores=1, config={"xxh3": False})
+    c.create("150MiB")
+    c.do_io("east", "write -P 1 0 150M")
+    last = (150 << 20) // BLOCK - 1
+    write_blocks(c, "east", last, RIGHT)
+    wait_destaged(c, "east")
+    replace_in_store(c.store_of("east"), RIGHT, WRONG)
+    with load.Fio(c, ["pg/db"], ("--rw=write", "--bs=64k", "--size=149m", "--rate=16m")) as client:
+        result = c.run("east", "verify", "pg", "--deep")[1]
+        client.finish()
+    assert result["ranges"] == [{"site": "west", "volume": "db", "offset": last * BLOCK, "bytes": BLOCK}]
+    assert list(c.snapshots("east")) == [KEPT]
 
 
 @pytest.mark.full
