@@ -29,7 +29,7 @@ static int bio_read(BIO *b, char *to, int bytes)
 static int bio_write(BIO *b, const char *from, int bytes)
 {
 	struct tls_conn *c = BIO_get_data(b);
-	uint32_t n = c->buffer_bytes - c->out_end;
+	uint32_t n = c->out_bytes - c->out_end;
 
 	BIO_clear_retry_flags(b);
 	if (n == 0) {

@@ -18,7 +18,7 @@
  *              freed: given back, the stream below shut down, nothing in flight.
  * Ownership.   The owner has a struct net_conn until net_close; what follows happens without him.
  * Failure.     BROKEN has rc and words; the alert is sent, and for a moment its reader is waited for.
- * Limits.      Two buffers taken at the start; TLS_HANDSHAKE_NS; TLS_GOODBYE_NS; of those who wait for
+ * Limits.      Two buffers, which grow once; TLS_HANDSHAKE_NS; TLS_GOODBYE_NS; of those who wait for
  *              their reader TLS_LINGER_MAX.
  */
 #include "engine/tls/tls_conn.h"
@@ -90,8 +90,10 @@ static int tls_conn_move(struct net_conn *conn, const struct net_home *to)
 		return rc;
 	op_unqueue(&c->op);
 	list_remove(&c->link);
+	from->busy_buffers -= c->busy_buffers;
 	tls_check_idle(from);
 	c->tls = container_of(to->encrypted, struct tls, net);
+	c->tls->busy_buffers += c->busy_buffers;
 	list_push_back(&c->tls->conns, &c->link);
 	op_init(&c->op, c->tls->env->ready, conn_step);
 	op_wake(&c->op);
@@ -149,12 +151,12 @@ struct tls_conn *tls_conn_new(struct tls *t, bool is_server)
 	c->conn.ops = &tls_conn_ops;
 	c->tls = t;
 	c->is_server = is_server;
-	c->buffer_bytes = (many ? TLS_NBD_RECORDS : TLS_LINK_RECORDS) * TLS_RECORD_ROOM;
+	c->in_bytes = c->out_bytes = (many ? TLS_NBD_RECORDS : TLS_LINK_RECORDS) * TLS_RECORD_ROOM;
 	op_init(&c->op, t->env->ready, conn_step);
 	list_link_init(&c->link);
 	list_push_back(&t->conns, &c->link);
-	c->in = malloc(c->buffer_bytes);
-	c->out = malloc(c->buffer_bytes);
+	c->in = malloc(c->in_bytes);
+	c->out = malloc(c->out_bytes);
 	if (c->in == NULL || c->out == NULL || !conn_open_ssl(c)) {
 		ERR_clear_error();
 		conn_free(c);
@@ -187,6 +189,7 @@ static void conn_free(struct tls_conn *c)
 	assert(c->op.waits == 0);
 	op_unqueue(&c->op);
 	list_remove(&c->link);
+	t->busy_buffers -= c->busy_buffers;
 	SSL_free(c->ssl);
 	free(c->in);
 	free(c->out);
@@ -239,6 +242,30 @@ static bool conn_connected(struct tls_conn *c)
 	return true;
 }
 
+/* Each system call moves at most one buffer.  No I/O may be in flight on it. */
+static void grow_buffer(struct tls_conn *c, uint8_t **buffer, uint32_t *bytes)
+{
+	const uint32_t busy_bytes = TLS_BUSY_RECORDS * TLS_RECORD_ROOM;
+	uint8_t *grown;
+
+	if (c->state != TLS_OPEN || *bytes >= busy_bytes || c->tls->busy_buffers >= TLS_BUSY_BUFFERS_MAX)
+		return;
+	grown = realloc(*buffer, busy_bytes);
+	if (grown == NULL)
+		return;
+	*buffer = grown;
+	*bytes = busy_bytes;
+	c->busy_buffers++;
+	c->tls->busy_buffers++;
+}
+
+/* Looking at OpenSSL's error queue is much cheaper than clearing it. */
+static void clear_errors(void)
+{
+	if (ERR_peek_error() != 0)
+		ERR_clear_error();
+}
+
 static void conn_reap(struct tls_conn *c)
 {
 	if (c->receiving && (c->op.waits & TLS_WAIT_RECV) == 0) {
@@ -249,6 +276,8 @@ static void conn_reap(struct tls_conn *c)
 		c->in_end = rc > 0 ? (uint32_t)rc : 0;
 		c->end_of_stream = rc <= 0;
 		c->end_rc = rc < 0 ? rc : 0;
+		if (c->in_end == c->in_bytes)
+			grow_buffer(c, &c->in, &c->in_bytes);
 	}
 	if (c->sending && (c->op.waits & TLS_WAIT_SEND) == 0) {
 		c->sending = false;
@@ -257,6 +286,8 @@ static void conn_reap(struct tls_conn *c)
 			conn_break(c, c->below_send.done.rc, "");
 			c->out_at = c->out_end;
 		}
+		if (c->out_bytes - c->out_end < TLS_RECORD_ROOM)
+			grow_buffer(c, &c->out, &c->out_bytes);
 		if (c->out_at == c->out_end)
 			c->out_at = c->out_end = 0;
 	}
@@ -396,7 +427,9 @@ static void conn_read(struct tls_conn *c)
 
 	if (r == NULL)
 		return; /* S4 */
-	ERR_clear_error();
+	if (c->receiving)
+		return; /* wait: the bytes that the last attempt lacked */
+	clear_errors();
 	for (uint32_t i = 0; i < r->iov_count && ret > 0; i++) {
 		uint8_t *to = r->iov[i].iov_base;
 		size_t left = r->iov[i].iov_len;
@@ -428,11 +461,11 @@ static void conn_write(struct tls_conn *c)
 
 	if (r == NULL)
 		return;
-	while (c->buffer_bytes - c->out_end >= TLS_RECORD_ROOM) {
+	while (c->out_bytes - c->out_end >= TLS_RECORD_ROOM) {
 		bytes = conn_record(c, &from);
 		if (bytes == 0)
 			break;
-		ERR_clear_error();
+		clear_errors();
 		if (c->key_bytes >= c->tls->opts.rekey_bytes &&
 		    SSL_version(c->ssl) == TLS1_3_VERSION) {
 			(void)SSL_key_update(c->ssl, SSL_KEY_UPDATE_NOT_REQUESTED);
@@ -594,7 +627,7 @@ static void conn_pump(struct tls_conn *c)
 	}
 	if (!c->receiving && !c->end_of_stream && (c->wants_more || c->is_lingering)) {
 		assert(c->in_at == c->in_end || c->is_lingering);
-		c->recv_iov = (struct iovec){c->in, c->buffer_bytes};
+		c->recv_iov = (struct iovec){c->in, c->in_bytes};
 		c->below_recv.iov = &c->recv_iov;
 		c->below_recv.iov_count = 1;
 		c->receiving = true;

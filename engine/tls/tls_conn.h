@@ -16,6 +16,8 @@
 #define TLS_RECORD_ROOM (TLS_RECORD_BYTES + 1024u)
 #define TLS_LINK_RECORDS 8u /* between sites: fewer, larger transfers */
 #define TLS_NBD_RECORDS 2u  /* there may be thousands of clients */
+#define TLS_BUSY_RECORDS 16u /* for a connection that has filled a buffer */
+#define TLS_BUSY_BUFFERS_MAX 64u
 #define TLS_HANDSHAKE_NS (5 * SEC_NS)
 #define TLS_GOODBYE_NS (500 * MS_NS)
 #define TLS_CLEAR_NS (2 * SEC_NS) /* longer than its owners wait before they try again */
@@ -31,6 +33,7 @@ struct tls {
 	BIO_METHOD *method;
 	struct list conns; /* also those whose owner is gone */
 	uint32_t lingering;
+	uint32_t busy_buffers;
 	struct completion *done;
 	struct {
 		char text[TLS_FAULT_BYTES];
@@ -87,7 +90,8 @@ struct tls_conn {
 	struct timer timer;
 	bool timing;
 	uint64_t key_bytes;    /* sent with the present key */
-	uint32_t buffer_bytes; /* of in and of out */
+	uint32_t in_bytes, out_bytes;
+	uint32_t busy_buffers; /* of these two */
 	uint32_t in_at, in_end;
 	uint32_t out_at, out_end; /* [at, end) is to be sent */
 	uint32_t out_flying;	  /* of them */
