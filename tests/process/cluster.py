@@ -268,7 +268,7 @@ class Cluster:
             for path in self.store_paths(site):
                 with contextlib.suppress(OSError):
                     os.unlink(path)
-        if problems:
+        if problems and kind is not KeyboardInterrupt:
             raise DaemonFailed(problems)
 
     def start_etcd(self, pki=None):
