@@ -7,6 +7,9 @@
  * start-time fair queueing: the one that has been served the fewest bytes goes first, and one that
  * was idle starts level with the flow served last.  Sparse traffic bypasses the queues, up to a window
  * of its own.
+ *
+ * It cannot bypass what a disk is already doing, and reads are not split.  While large reads delay it,
+ * they go one at a time, each followed by a pause as long as itself.
  */
 #include "engine/sched/budget.h"
 
@@ -14,11 +17,12 @@
 
 #define ACTIVE_NS (200 * MS_NS) /* a class counts as active for this long after its last request */
 #define NARROW_BYTES (8u << 20) /* flows that share a smaller window take shorter turns */
+#define IDLE_NS_MAX (2 * MS_NS)
 #define STALL_NS (50 * MS_NS)
 #define CLASS_STALL_NS SEC_NS /* while another class makes progress */
 
 void sched_budget_init(struct sched_budget *b, enum sched_path path,
-		       const struct sched_contention *contention)
+		       struct sched_contention *contention)
 {
 	*b = (struct sched_budget){.contention = contention};
 	sched_window_init(&b->window, path);
@@ -116,16 +120,23 @@ static void wake_first(const struct sched_queue *q)
 		op_wake(flow_of(list_first(&q->waiting))->op);
 }
 
+static bool delays_sparse(const struct sched_budget *b, struct mono_ns now)
+{
+	return b->window.path == SCHED_DISK_READ && now.v < b->contention->sparse_delayed_until.v;
+}
+
 static bool has_room(const struct sched_budget *b, enum sched_class class, struct mono_ns now)
 {
 	const struct sched_queue *own = &b->queues[class];
 	uint64_t used = own->in_flight_bytes + own->reserved_bytes, limit, taken = 0;
 
+	if (class == SCHED_CLIENT && now.v < b->resume_at.v)
+		return false;
 	if (used == 0)
 		return true;
 	if (b->yielding || sched_window_is_probing(&b->window))
 		return false;
-	limit = limit_bytes(b, now);
+	limit = delays_sparse(b, now) ? SCHED_PIECE_BYTES_SHARED : limit_bytes(b, now);
 	for (uint32_t i = SCHED_CLIENT; i < SCHED_CLASSES; i++) {
 		const struct sched_queue *q = &b->queues[i];
 
@@ -262,6 +273,11 @@ void sched_complete(struct sched_budget *b, const struct sched_charge *c, struct
 	b->delivered_bytes += c->bytes;
 	b->progress_at = b->queues[c->class].progress_at = now;
 	sched_window_sample(&b->window, &sample, sched_is_contended(b, now));
+	if (c->class == SCHED_SPARSE && b->window.path != SCHED_PEER)
+		sched_sparse_completed(b->contention, c->sent, b->window.base_ns, now);
+	if (c->class == SCHED_CLIENT && c->bytes >= SCHED_PIECE_BYTES_SHARED &&
+	    delays_sparse(b, now))
+		b->resume_at.v = now.v + min_u64(now.v - c->sent.v, IDLE_NS_MAX);
 	sched_cancel(b, c);
 }
 

@@ -26,11 +26,12 @@ struct sched_queue {
 struct sched_budget {
 	struct sched_window window;
 	struct sched_queue queues[SCHED_CLASSES];
-	const struct sched_contention *contention; /* borrowed; may be NULL */
-	bool remote_interactive;		   /* the far end has such volumes of its own */
+	struct sched_contention *contention; /* borrowed; may be NULL */
+	bool remote_interactive;	     /* the far end has such volumes of its own */
 	bool yielding; /* to another budget on the same path: one small request at a time */
 	uint64_t delivered_bytes;
 	struct mono_ns progress_at;
+	struct mono_ns resume_at; /* reads pause until then; a refused one must set a timer */
 };
 
 /* One user of one class of a budget. */
@@ -51,7 +52,7 @@ struct sched_charge {
 };
 
 void sched_budget_init(struct sched_budget *b, enum sched_path path,
-		       const struct sched_contention *contention);
+		       struct sched_contention *contention);
 bool sched_is_contended(const struct sched_budget *b, struct mono_ns now);
 uint32_t sched_piece_bytes(const struct sched_budget *b, struct mono_ns now);
 uint64_t sched_in_flight_bytes(const struct sched_budget *b);

@@ -11,11 +11,14 @@
 #include <stddef.h>
 
 #include "engine/base/assert.h"
+#include "engine/base/saturate.h"
 
 #define MEDIUM_BYTES (512u << 10)
 #define DEPTH_MEMORY_NS (50 * MS_NS)	/* a deep queue is briefly empty after each batch */
 #define NEIGHBOR_MEMORY_NS (6 * SEC_NS) /* longer than the commit interval of ext4 */
 #define CONTENTION_NS (3 * SEC_NS)
+#define NOTICEABLE_NS (MS_NS / 5)
+#define DELAY_MEMORY_NS (10 * MS_NS)
 
 enum sched_depth sched_demand_add(struct sched_demand *d, uint64_t bytes, const void *volume,
 				  struct sched_contention *c, struct mono_ns now)
@@ -43,6 +46,19 @@ void sched_demand_remove(struct sched_demand *d, uint64_t bytes)
 {
 	assert(d->bytes >= bytes);
 	d->bytes -= bytes;
+}
+
+/* A delay matters only to a client that spends much of its time waiting for the disk. */
+void sched_sparse_completed(struct sched_contention *c, struct mono_ns sent, uint64_t base_ns,
+			    struct mono_ns now)
+{
+	uint64_t latency_ns = now.v - sent.v,
+		 elsewhere_ns = sub_or_zero(sent.v, c->sparse_done_at.v);
+
+	c->sparse_done_at = now;
+	if (latency_ns > 3 * base_ns + NOTICEABLE_NS && 2 * latency_ns > elsewhere_ns &&
+	    sched_volumes_contend(c, now))
+		c->sparse_delayed_until.v = now.v + DELAY_MEMORY_NS;
 }
 
 bool sched_volumes_contend(const struct sched_contention *c, struct mono_ns now)

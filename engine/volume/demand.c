@@ -22,8 +22,24 @@ static struct sched_demand *demand_of(struct volume_io *io)
 	return io->kind == VOLUME_READ ? &d->reads : &d->writes;
 }
 
+static void resume_reads(struct op *op)
+{
+	struct volume_demand *d = container_of(op, struct volume_demand, resume);
+
+	if (!list_empty(&d->waiting_reads))
+		op_wake(d->read_flow.op);
+}
+
+void demand_fini(struct volume *v)
+{
+	if (timer_armed(&v->demand.timer))
+		clock_timer_disarm(v->g->c->env->clock, &v->demand.timer);
+	op_unqueue(&v->demand.resume);
+}
+
 void demand_init(struct volume *v)
 {
+	op_init(&v->demand.resume, v->g->c->env->ready, resume_reads);
 	list_init(&v->demand.waiting_reads);
 	sched_flow_init(&v->demand.read_flow, &v->g->c->sched.reads, SCHED_CLIENT, NULL);
 }
@@ -84,6 +100,11 @@ static enum sched_class read_turn(struct volume_io *io, struct mono_ns now)
 	if (sched_flow_has_turn(&d->read_flow, now)) {
 		sched_flow_served(&d->read_flow, payload_bytes(io) + BLOCK_BYTES);
 		return SCHED_CLIENT;
+	}
+	if (now.v < d->read_flow.budget->resume_at.v && d->resume.waits == 0) {
+		d->timer.deadline = d->read_flow.budget->resume_at;
+		completion_arm(&d->timer.done, &d->resume, 1);
+		clock_timer_arm(io_state(io)->v->g->c->env->clock, &d->timer);
 	}
 	io_state(io)->v->g->io.schedule.reads_busy_at = now;
 	/* The reads of another volume may be waiting for a repair. */

@@ -287,6 +287,7 @@ void export_reap(struct group *g)
 		if (e->snap != NULL)
 			replica_snapshot_close(&e->snap); /* X1 */
 		op_unqueue(&e->op);
+		demand_fini(&e->v);
 		list_remove(&e->link);
 		free(e);
 	}
@@ -300,6 +301,7 @@ void export_free_all(struct group *g)
 		struct export *e = container_of(n, struct export, link);
 
 		op_unqueue(&e->op);
+		demand_fini(&e->v);
 		free(e);
 	}
 }

@@ -619,6 +619,7 @@ void group_reap_volumes(struct group *g)
 		} else if (list_empty(&v->clients)) {
 			list_remove(&v->link);
 			throttle_fini(&v->throttle);
+			demand_fini(v);
 			free(v);
 		} else {
 			volume_revoke(v);

@@ -17,6 +17,8 @@
 
 /* demand.c */
 struct volume_demand {
+	struct op resume; /* ends a pause of the reads */
+	struct timer timer;
 	struct sched_demand reads, writes;
 	uint32_t deep_writes, running_reads;
 	uint64_t buffer_bytes;	   /* of all submitted requests */

@@ -73,6 +73,7 @@ void group_io_free(struct group *g)
 		struct volume *v = container_of(n, struct volume, link);
 
 		throttle_fini(&v->throttle);
+		demand_fini(v);
 		free(v);
 	}
 }

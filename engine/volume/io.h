@@ -72,6 +72,7 @@ void fair_remove(struct group *g, struct volume_io *io); /* queued or held */
 
 /* demand.c */
 void demand_init(struct volume *v);
+void demand_fini(struct volume *v);
 void demand_enter(struct volume_io *io);
 void demand_leave(struct volume_io *io);      /* whether it has entered or not */
 bool demand_read_begin(struct volume_io *io); /* false: it is woken for its turn */
