@@ -37,7 +37,7 @@ enum group_limit group_limit(const struct group *g)
 {
 	const struct write_schedule *s = &g->io.schedule;
 
-	if (g->open_epoch != 0 && is_recent(g, s->busy_at))
+	if (g->open_epoch != 0 && (g->io.stuck != NULL || is_recent(g, s->busy_at)))
 		return write_limit(g);
 	if (is_recent(g, s->limited_at))
 		return GROUP_LIMIT_VOLUME;
