@@ -59,4 +59,7 @@ uint64_t usage_margin_bytes(const struct store *s);
 /* The space for new data, before reservations are subtracted. */
 uint64_t usage_room_bytes(const struct store *s, bool follower);
 
+/* Only the live, unshared, reserved and provisioned bytes are complete. */
+struct replica_usage replicas_usage(const struct store *s);
+
 #endif
