@@ -177,15 +177,34 @@ END_TEST
 START_TEST(corrupt_header_after_a_restart_is_not_taken_for_the_end)
 {
 	struct rb *b = scattered(4);
+	uint64_t off;
+
+	rb_crash(b);
+	ck_assert_int_eq(rb_reopen(b), 0);
+	put(b, 1, 1);
+	put(b, 2, 1);
+	off = journal_segment_off(
+		b->r->journal, journal_segment(b->r->journal, b->r->journal->segment_tail - 1)->id);
+	corrupt_header(b, 1, false);
+	/* Recovery can correct one bit, or rebuild the header from the first record. */
+	sim_disk_flip(b->f->sim_disk, off + 21, 0);
+	sim_disk_flip(b->f->sim_disk, off + BLOCK_BYTES + 20, 0);
+	ck_assert_int_eq(rb_reopen(b), 0);
+	ck_assert(journal_has_hole(b->r->journal));
+	rb_close(&b);
+}
+END_TEST
+
+START_TEST(one_wrong_bit_in_that_header_loses_nothing)
+{
+	struct rb *b = scattered(4);
 
 	rb_crash(b);
 	ck_assert_int_eq(rb_reopen(b), 0);
 	put(b, 1, 1);
 	put(b, 2, 1);
 	corrupt_header(b, 1, false);
-	ck_assert_int_eq(rb_reopen(b), 0);
-	ck_assert(journal_has_hole(b->r->journal));
-	rb_close(&b);
+	recover_and_close(b);
 }
 END_TEST
 
@@ -254,6 +273,7 @@ int main(int argc, char **argv)
 	tcase_add_loop_test(c, corrupt_address_page_is_read_from_its_copy_or_reported, 0, 2);
 	tcase_add_test(c, corrupt_header_of_a_skipped_segment_loses_nothing);
 	tcase_add_test(c, corrupt_header_after_a_restart_is_not_taken_for_the_end);
+	tcase_add_test(c, one_wrong_bit_in_that_header_loses_nothing);
 	suite_add_tcase(suite, c);
 	srunner_run_all(runner, CK_ENV);
 	failed = srunner_ntests_failed(runner);

@@ -198,17 +198,21 @@ static void fill_store(struct cluster_run *r, struct pool_node *n)
 {
 	char group[16];
 	struct conductor_request *q;
+	struct store_status st;
+	uint64_t bytes;
 
 	snprintf(group, sizeof(group), "fill-%s", n->name);
 	group_args(pool_request(&r->pool, REQUEST_GROUP_CREATE, group))->config.min_isr = 1;
 	run_must(n);
 	pool_run(&r->pool, 300 * MS_NS);
+	/* A new group needs a sixteenth of the store less than a copy does. */
+	store_status_brief(pool_conductor(n)->store, &st);
+	bytes = cluster_writable_bytes(pool_conductor(n)) + st.bytes / 16;
 	q = pool_request(&r->pool, REQUEST_VOLUME_CREATE, group);
 	q->name[0] = 'v';
-	*volume_args(q) = (struct volume_args){
-		.bytes = (cluster_writable_bytes(pool_conductor(n)) / LEAF_BYTES + 1) * LEAF_BYTES,
-		.block_bytes = 4096,
-		.options.reserve = true};
+	*volume_args(q) = (struct volume_args){.bytes = (bytes / LEAF_BYTES + 1) * LEAF_BYTES,
+					       .block_bytes = 4096,
+					       .options.reserve = true};
 	run_must(n);
 }
 
