@@ -573,7 +573,9 @@ static void group_fill(struct group *g, struct group_status *s)
 	history_fill(g, r, s);
 	if (r != NULL)
 		replica_status(r, &st);
-	if (replica_stage_is_switching(c->store, &g->uuid, &st.commit))
+	if (replica_stage_is_switching(c->store, &g->uuid, &st.commit) ||
+	    (g->follow.follower != NULL &&
+	     repl_follower_awaits_snapshot(g->follow.follower, &st.commit)))
 		st.tail = st.visible = st.fold = st.commit;
 	s->newest_time = lag_time(&g->meter.lag, st.commit);
 	s->head = st.tail;

@@ -151,6 +151,7 @@ struct repl_follower {
 	bool compare_sent;
 	bool ships;	      /* SHIP came: FULL is of a snapshot */
 	struct lsn ship_from; /* told with it */
+	struct lsn replaced_commit; /* of the replica that the copy has replaced */
 	bool delta;	      /* what differs is pushed, into: */
 	struct unpack *unpack;
 	bool spoiled; /* the staging replica must go */

@@ -39,3 +39,11 @@ void repl_follower_progress(const struct repl_follower *f, uint64_t *ret_done, u
 				i < f->walk->volume_index ? v->bytes : walk_position(f->walk, v);
 	}
 }
+
+bool repl_follower_awaits_snapshot(const struct repl_follower *f, struct lsn *commit)
+{
+	if (!f->ships || !f->base_ended || f->state == REPL_STAGING || commit->v != f->base_end.v)
+		return false;
+	*commit = f->replaced_commit;
+	return true;
+}

@@ -298,6 +298,8 @@ void repl_follower_ack_durable_only(struct repl_follower *f, bool only);
 void repl_follower_status(const struct repl_follower *f, struct repl_follower_status *ret);
 /* Bytes copied or compared by the running resync; both are 0 if there is none. */
 void repl_follower_progress(const struct repl_follower *f, uint64_t *ret_done, uint64_t *ret_total);
+/* If a shipped snapshot's data is in place but its record is not, set *commit back to before it. */
+bool repl_follower_awaits_snapshot(const struct repl_follower *f, struct lsn *commit);
 /* R5: accept no more frames, now.  done fires when nothing of it is in flight (appends, cuts,
  * imports); then f is freed and *f NULL already. */
 void repl_follower_close(struct repl_follower **f, struct completion *done);

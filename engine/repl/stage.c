@@ -468,6 +468,10 @@ void stage_step(struct repl_follower *f)
 			return;
 		}
 	}
+	if (replica_find(f->store, &f->member.group) != NULL) {
+		replica_status(replica_find(f->store, &f->member.group), &st);
+		f->replaced_commit = st.commit;
+	}
 	f->phase = FOLLOWER_SWITCH;
 	f->state = REPL_SWITCHING;
 	op_wake(f->wake);
