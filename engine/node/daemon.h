@@ -25,7 +25,7 @@ struct daemon {
 	struct op op;
 	struct config config; /* as at the start, because other threads read it */
 	struct reload reload; /* has the configuration that is in effect */
-	bool removed; /* this site is no longer part of its cluster */
+	bool removed;	      /* this site is no longer part of its cluster */
 	struct site_roster roster;
 	struct config with_sites; /* the result of daemon_with_sites */
 	struct authority_watch roster_watch;

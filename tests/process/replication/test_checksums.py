@@ -11,6 +11,7 @@ EITHER_CHECKSUM = pytest.mark.parametrize("config", [{}, {"xxh3": False}], ids=[
 
 def destage(c, site):
     commit = c.group("east")["commit_lsn"]
+    c.wait(site, "exists")
     wait_for(f"{site} has destaged the writes", 60, lambda: c.group(site)["fold_lsn"] >= commit)
 
 
