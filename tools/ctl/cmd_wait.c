@@ -44,7 +44,7 @@ static bool has_state(struct waiter *w)
 
 static bool has_role(struct waiter *w)
 {
-	int state = ts_group_state(w->group);
+	enum ts_group_state state = ts_group_state(w->group);
 
 	return strcmp(w->group->role, w->condition) == 0 && state != TS_GROUP_STARTING &&
 	       state != TS_GROUP_SUSPENDED && state != TS_GROUP_BLOCKED && state != TS_GROUP_FAILED;
