@@ -252,6 +252,8 @@ class Test:
         shutil.copyfile(self.authority + ".taken", site.store + ".taken")
         try:
             site.start()
+            if cut.must_fail:
+                site.proc.may_exit()  # it can refuse to open a canary
             try:
                 wait_for("the site alone serves", 20, lambda: serves(site))
             except Failed as e:
