@@ -52,8 +52,13 @@ def server(uri: str, create: bool = True) -> Iterator[str]:
         shutil.chown(mount, "postgres")
         if create:
             postgres("initdb", "--no-sync", f"{mount}/db")
-        postgres("pg_ctl", "start", "-D", f"{mount}/db", "-l", f"{mount}/log", "-o",
-                 f"-k {mount} -h '' -c max_wal_size=128MB")
+        else:  # the stopped server may not have been reaped yet
+            run("rm", "-f", f"{mount}/db/postmaster.pid", *glob.glob(f"{mount}/.s.PGSQL.*"))
+        try:
+            postgres("pg_ctl", "start", "-D", f"{mount}/db", "-l", f"{mount}/log", "-o",
+                     f"-k {mount} -h '' -c max_wal_size=128MB")
+        except Failed:
+            raise Failed("PostgreSQL does not start: " + run("tail", "-n", "4", f"{mount}/log")) from None
         stack.callback(postgres, "pg_ctl", "stop", "-D", f"{mount}/db", "-m", "immediate")
         if create:
             postgres("pgbench", "-h", mount, "-i", "-s", "4", "postgres")
