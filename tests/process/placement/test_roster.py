@@ -30,6 +30,13 @@ class Growing(Pool):
         super().__init__(sites=listed, quorum="etcd" if etcd else voters + ("witness",), distant=("far",),
                          joining=set(MACHINES) - {*listed, "witness"}, stores=1, **options)
 
+    def __enter__(self):
+        super().__enter__()
+        if self.etcd and not self.builds:  # a site can be added only once the others have announced their versions
+            for site in set(self.running()) - {"far"}:
+                self.wait_usable(site)
+        return self
+
     def list_sites(self, *sites):
         self.joining -= set(sites)
         self.config["sites"] = [site_entry(self, site) for site in sites]
