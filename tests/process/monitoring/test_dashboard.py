@@ -138,7 +138,7 @@ def disaster(c, page):
 
 
 def test_the_page_follows_a_failover():
-    with Monitored(size="256MiB", config={"nbd.client_certs": "required"}) as c, Page(c) as page:
+    with Monitored(size="256MiB", tls=False, stores=1) as c, Page(c) as page:
         c.add_target("south")
         c.populate("32MiB")
         for stage in (healthy_site, history_and_links, failover, frozen_and_dead_site, disaster):
