@@ -3,7 +3,7 @@
 #ifndef TS_NODE_ADVERTISE_H
 #define TS_NODE_ADVERTISE_H
 
-#include "engine/node/config.h"
+#include "engine/config/config.h"
 #include "proto/endpoints.h"
 
 void advertised_endpoints(const struct config *c, struct site_endpoints *ret);

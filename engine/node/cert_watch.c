@@ -10,8 +10,8 @@
 #include <string.h>
 
 #include "engine/base/log.h"
-#include "engine/node/cert_poll.h"
-#include "engine/node/ticker.h"
+#include "engine/config/cert_poll.h"
+#include "engine/uring/ticker.h"
 
 #define CALL_TIMEOUT_S 5u
 

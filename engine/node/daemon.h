@@ -3,7 +3,8 @@
 #ifndef TS_NODE_DAEMON_H
 #define TS_NODE_DAEMON_H
 
-#include "engine/node/config_access.h"
+#include "engine/config/config_access.h"
+#include "engine/config/site_roster.h"
 #include "engine/node/desk.h"
 #include "engine/node/log_memory.h"
 #include "engine/node/log_stderr.h"
@@ -11,7 +12,6 @@
 #include "engine/node/reload.h"
 #include "engine/node/seal.h"
 #include "engine/node/shard_threads.h"
-#include "engine/node/site_roster.h"
 #include "engine/port/clock.h"
 #include "engine/uring/rebind.h"
 

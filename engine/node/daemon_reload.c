@@ -10,13 +10,13 @@
 #include <unistd.h>
 
 #include "engine/base/err.h"
+#include "engine/config/certs.h"
+#include "engine/config/config_diff.h"
+#include "engine/config/config_stores.h"
+#include "engine/config/socket_access.h"
 #include "engine/node/advertise.h"
-#include "engine/node/certs.h"
-#include "engine/node/config_diff.h"
-#include "engine/node/config_stores.h"
 #include "engine/node/daemon.h"
 #include "engine/node/listen_check.h"
-#include "engine/node/socket_access.h"
 #include "engine/uring/loop.h"
 
 #define FAIL(step, ...) (snprintf((step)->cause, sizeof((step)->cause), __VA_ARGS__), -ERR_CONFIG)

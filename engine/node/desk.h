@@ -5,7 +5,7 @@
 
 #include "engine/base/attr.h"
 #include "engine/base/version.h"
-#include "engine/node/config.h"
+#include "engine/config/config.h"
 #include "engine/site/directory.h"
 #include "engine/site/site.h"
 

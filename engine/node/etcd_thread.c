@@ -21,7 +21,7 @@
 #include "engine/base/log.h"
 #include "engine/etcd/http.h"
 #include "engine/etcd/keeper.h"
-#include "engine/node/site_roster.h"
+#include "engine/config/site_roster.h"
 #include "engine/uring/file.h"
 #include "engine/uring/system_clock.h"
 

@@ -7,7 +7,7 @@
 #define TS_NODE_ETCD_THREAD_H
 
 #include "engine/base/attr.h"
-#include "engine/node/config.h"
+#include "engine/config/config.h"
 #include "engine/port/mailbox.h"
 
 struct etcd_thread;

@@ -25,8 +25,8 @@
 #include "engine/base/crc.h"
 #include "engine/base/log.h"
 #include "engine/event/event_history.h"
-#include "engine/node/event_json.h"
 #include "engine/uring/system_clock.h"
+#include "engine/web/event_json.h"
 
 #define LINE_BYTES 8192u
 #define CRC_BYTES 9u /* with the space */

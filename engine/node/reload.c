@@ -13,7 +13,7 @@
 #include <string.h>
 
 #include "engine/base/log.h"
-#include "engine/node/config_diff.h"
+#include "engine/config/config_diff.h"
 #include "engine/node/reload_reply.h"
 
 struct attempt {

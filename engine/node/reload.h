@@ -3,7 +3,7 @@
 #ifndef TS_NODE_RELOAD_H
 #define TS_NODE_RELOAD_H
 
-#include "engine/node/config_table.h"
+#include "engine/config/config_table.h"
 
 /* `twinshore doctor` recognizes the warnings of `status` by these phrases. */
 #define RELOAD_FAILED "cannot reload"

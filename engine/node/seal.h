@@ -6,7 +6,7 @@
 #ifndef TS_NODE_SEAL_H
 #define TS_NODE_SEAL_H
 
-#include "engine/node/config.h"
+#include "engine/config/config.h"
 #include "engine/port/env.h"
 #include "engine/tls/tls.h"
 

@@ -14,8 +14,8 @@
 #include <unistd.h>
 
 #include "engine/base/log.h"
-#include "engine/node/certs.h"
-#include "engine/node/config_stores.h"
+#include "engine/config/certs.h"
+#include "engine/config/config_stores.h"
 #include "engine/node/log_queue.h"
 #include "engine/node/seal.h"
 #include "engine/node/watchdog.h"

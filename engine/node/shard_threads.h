@@ -3,7 +3,7 @@
 #ifndef TS_NODE_SHARD_THREADS_H
 #define TS_NODE_SHARD_THREADS_H
 
-#include "engine/node/config.h"
+#include "engine/config/config.h"
 #include "engine/site/shard_set.h"
 #include "engine/uring/loop.h"
 

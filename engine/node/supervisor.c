@@ -23,9 +23,9 @@
 
 #include "engine/admin/shards.h"
 #include "engine/base/log.h"
-#include "engine/node/config_stores.h"
+#include "engine/config/config_stores.h"
+#include "engine/config/protect_path.h"
 #include "engine/node/io_flusher.h"
-#include "engine/node/protect_path.h"
 #include "engine/ops/objects.h"
 #include "engine/store/labels.h"
 #include "engine/uring/call.h"

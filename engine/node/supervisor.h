@@ -4,7 +4,7 @@
 #define TS_NODE_SUPERVISOR_H
 
 #include "engine/admin/admin_server.h"
-#include "engine/node/config.h"
+#include "engine/config/config.h"
 
 struct supervisor;
 struct uring_loop;

@@ -16,9 +16,9 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/event/event_log.h"
-#include "engine/node/event_json.h"
-#include "engine/node/ticker.h"
 #include "engine/uring/file.h"
+#include "engine/uring/ticker.h"
+#include "engine/web/event_json.h"
 
 #define BATCH_MAX 100u
 #define POST_TIMEOUT_S 10L

@@ -3,7 +3,7 @@
 #ifndef TS_NODE_WEBHOOK_H
 #define TS_NODE_WEBHOOK_H
 
-#include "engine/node/config.h"
+#include "engine/config/config.h"
 
 #define WEBHOOK_FAULT "cannot send events" /* how its warnings begin */
 

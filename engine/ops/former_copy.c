@@ -13,7 +13,7 @@
 #include <stdio.h>
 
 #include "engine/base/err.h"
-#include "engine/ops/copy_search.h"
+#include "engine/controller/copy_search.h"
 #include "engine/ops/request.h"
 #include "engine/store/snapshot_catalog.h"
 #include "proto/repl.h"

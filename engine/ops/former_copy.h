@@ -3,7 +3,8 @@
 #ifndef TS_OPS_FORMER_COPY_H
 #define TS_OPS_FORMER_COPY_H
 
-#include "engine/ops/cluster.h"
+#include "engine/controller/cluster.h"
+#include "engine/ops/command.h"
 
 #define FORMER_COPY_TEXT_BYTES 256U
 

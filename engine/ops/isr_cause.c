@@ -32,7 +32,7 @@ static const char *cause_at_primary(const struct group *g)
 		[RULES_DROP_TIMEOUT] = "it did not acknowledge a write within timers.peer_drop",
 	};
 
-	if (g->rules.drop_cause == RULES_DROP_REQUESTED && g->ops->cluster.reason != PLAN_IDLE)
+	if (g->rules.drop_cause == RULES_DROP_REQUESTED && g->cluster->reason != PLAN_IDLE)
 		return "another site is replacing it";
 	if (shortage_missing(g, group_pair_peer(g)) != 0)
 		return "its store is full";

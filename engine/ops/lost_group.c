@@ -16,7 +16,7 @@
 #include <stdio.h>
 
 #include "engine/base/err.h"
-#include "engine/ops/cluster.h"
+#include "engine/controller/cluster.h"
 #include "engine/ops/former_copy.h"
 #include "engine/ops/handler.h"
 #include "engine/ops/unregistered.h"

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 ops_sources = files(
-  'cluster_admit.c', 'cluster_control.c', 'cluster_release.c', 'cluster_report.c', 'cluster_summary.c', 'request_cluster.c', 'request_move.c', 'request_place.c',
+  'request_cluster.c', 'request_move.c', 'request_place.c',
   'adopt.c', 'arguments.c', 'clients.c', 'isr_cause.c', 'lost_group.c', 'objects.c', 'options.c', 'outlook.c', 'record_draft.c', 'redundancy.c', 'relay.c', 'request.c',
-  'copy_search.c', 'former_copy.c', 'unique_data.c', 'unregistered.c',
+  'former_copy.c', 'unique_data.c', 'unregistered.c',
   'request_absence.c', 'request_force.c', 'request_holder.c', 'request_label.c', 'request_last.c', 'request_local.c', 'request_past.c', 'request_promote.c',
   'request_provision.c', 'request_resync.c', 'request_role.c', 'request_site.c', 'request_snap.c', 'request_space.c',
   'request_group.c', 'request_grow.c', 'request_rename.c', 'request_volume.c', 'scrub.c', 'snapshot_admit.c', 'status.c', 'sweep.c', 'upcalls.c', 'verify.c', 'verify_row.c', 'verify_snapshot.c',
@@ -10,7 +10,7 @@ ops_sources = files(
 )
 # Everything that runs inside a shard is one library.
 volume_deps = [base_dep, proto_dep, store_dep, policy_dep, quorum_dep, plan_dep, repl_dep, event_dep, option_dep]
-volume_lib = static_library('ts_volume', state_sources, volume_sources, group_sources, shard_sources, ops_sources,
+volume_lib = static_library('ts_volume', state_sources, volume_sources, group_sources, shard_sources, controller_sources, ops_sources,
                             include_directories: root_inc, dependencies: volume_deps)
 volume_dep = declare_dependency(link_with: volume_lib, include_directories: root_inc, dependencies: volume_deps)
 # These use only the public interfaces of the conductor and the store, so the admin tests can link them to fakes.

@@ -3,7 +3,7 @@
 #ifndef TS_OPS_PRIVATE_H
 #define TS_OPS_PRIVATE_H
 
-#include "engine/ops/cluster.h"
+#include "engine/controller/cluster.h"
 #include "engine/ops/command.h"
 #include "engine/ops/sweep.h"
 #include "engine/shard/shard.h"
@@ -34,7 +34,6 @@ struct group_ops_state {
 	struct group_sweep sweep;
 	struct group_verification verify;
 	struct group_report report;
-	struct group_cluster cluster;
 	struct mono_ns
 		switch_all_deadline; /* identifies the last `switchover --all` that tried it */
 };
@@ -56,6 +55,23 @@ void conductor_wake_requests(struct conductor *c);
 MUST_CHECK int damage_check_failover(struct conductor_request *r, struct group *g);
 /* 0, or -ERR_REFUSED until the operator accepts losing them. */
 MUST_CHECK int tenure_check_failover(struct conductor_request *r, struct group *g);
+
+/* request_move.c */
+/* The space that it costs to move the group away from its clones or origin.  False: none is known here. */
+bool cluster_describe_sharing(struct conductor *c, const struct vg_view *v, uint32_t target,
+			      char *text, size_t bytes);
+
+/* request_place.c */
+/* 0 once the reports are in or have had their time, counted from *asked (0 at first). */
+MUST_CHECK int request_await_reports(struct conductor_request *r, struct mono_ns *asked);
+/* Choose the sites of the new group, or refuse. */
+MUST_CHECK int request_place_group(struct conductor_request *r);
+/* Refuse a `group set` that conflicts with placement; may amend `config`. */
+MUST_CHECK int request_check_placed(struct conductor_request *r, const struct group *g,
+				    struct vg_config *config);
+/* Refuse a command that a site of the group could not read. */
+MUST_CHECK int request_check_readers(struct conductor_request *r, const struct vg_cmd *cmd);
+MUST_CHECK int request_check_quorum_site(struct conductor_request *r, const char *verb);
 
 /* request_promote.c */
 MUST_CHECK int request_promote(struct conductor_request *r);

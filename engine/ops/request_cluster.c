@@ -10,8 +10,8 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
-#include "engine/ops/cluster.h"
-#include "engine/ops/cluster_summary.h"
+#include "engine/controller/cluster.h"
+#include "engine/controller/cluster_summary.h"
 #include "engine/ops/handler.h"
 #include "engine/ops/lost_group.h"
 #include "engine/ops/request.h"
@@ -119,7 +119,9 @@ static int await_summaries(struct conductor_request *r)
 	if (a->drain_site[0] != '\0' &&
 	    unique_data_await(r, request_site_named(r->c, a->drain_site), a->summaries_asked) < 0)
 		return -ERR_AGAIN;
-	return summary_await(r, a->summaries_asked) < 0 ? -ERR_AGAIN : await_searches(r);
+	return summary_await(r->c, a->summaries_asked, request_state(r)->deadline) < 0
+		       ? -ERR_AGAIN
+		       : await_searches(r);
 }
 
 static int place(struct conductor_request *r)
@@ -148,7 +150,8 @@ static int await_snapshot_lists(struct conductor_request *r, uint32_t site)
 
 	if (first)
 		a->summaries_asked = now;
-	else if (summary_await(r, now) < 0 && now.v < a->summaries_asked.v + 2 * SETTLE_NS)
+	else if (summary_await(r->c, now, request_state(r)->deadline) < 0 &&
+		 now.v < a->summaries_asked.v + 2 * SETTLE_NS)
 		return -ERR_AGAIN;
 	for (uint32_t i = 0; (v = authority_view_at(r->c->site.authority, i)) != NULL; i++) {
 		if (!vg_in_isr(v, site) || vg_isr_count(v) < 2 ||

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Creating, changing and deleting groups.  Each request proposes its change to the quorum until the view shows it. */
 #include "engine/ops/request_group.h"
-#include "engine/ops/cluster_summary.h"
+#include "engine/controller/cluster_summary.h"
 
 #include <stdio.h>
 

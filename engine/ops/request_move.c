@@ -12,9 +12,9 @@
 #include "engine/base/err.h"
 #include "engine/base/plural.h"
 #include "engine/base/size.h"
+#include "engine/controller/cluster.h"
+#include "engine/controller/cluster_summary.h"
 #include "engine/ops/clients.h"
-#include "engine/ops/cluster.h"
-#include "engine/ops/cluster_summary.h"
 #include "engine/ops/handler.h"
 #include "engine/ops/lost_group.h"
 #include "engine/ops/request.h"
@@ -249,7 +249,7 @@ static int await_primary(struct conductor_request *r, const struct vg_view *v)
 		a->summary_asked = clock_now(r->c->env->clock);
 		summary_request(r->c, v);
 	}
-	return summary_await(r, a->summary_asked);
+	return summary_await(r->c, a->summary_asked, request_state(r)->deadline);
 }
 
 static int record_move(struct conductor_request *r, const struct vg_view *v)

@@ -8,7 +8,7 @@
 #include <stdio.h>
 
 #include "engine/base/err.h"
-#include "engine/ops/cluster.h"
+#include "engine/controller/cluster.h"
 #include "engine/ops/request.h"
 #include "engine/ops/request_group.h"
 #include "engine/quorum/fsm.h"

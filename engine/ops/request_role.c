@@ -18,7 +18,7 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/base/utf8.h"
-#include "engine/ops/cluster_summary.h"
+#include "engine/controller/cluster_summary.h"
 #include "engine/ops/handler.h"
 #include "engine/ops/private.h"
 #include "engine/ops/former_copy.h"

@@ -3,7 +3,8 @@
 #ifndef TS_OPS_UNIQUE_DATA_H
 #define TS_OPS_UNIQUE_DATA_H
 
-#include "engine/ops/cluster.h"
+#include "engine/controller/cluster.h"
+#include "engine/ops/command.h"
 
 #define UNIQUE_STORE_ITEMS_MAX 8U
 #define UNIQUE_ITEMS_MAX ((size_t)SHARDS_MAX * UNIQUE_STORE_ITEMS_MAX)

@@ -10,7 +10,7 @@
 
 #include <stdio.h>
 
-#include "engine/ops/copy_search.h"
+#include "engine/controller/copy_search.h"
 #include "engine/quorum/registration.h"
 #include "proto/repl.h"
 

@@ -6,9 +6,9 @@
  */
 
 #include "engine/base/err.h"
+#include "engine/controller/cluster_summary.h"
+#include "engine/controller/copy_search.h"
 #include "engine/ops/adopt.h"
-#include "engine/ops/cluster_summary.h"
-#include "engine/ops/copy_search.h"
 #include "engine/ops/private.h"
 #include "engine/ops/relay.h"
 #include "engine/ops/unique_data.h"
@@ -50,12 +50,25 @@ static bool jobs_are_idle(const struct conductor *c)
 	return scrubs_are_idle(c) && verifies_are_idle(c) && unreadable_is_idle(c);
 }
 
+static void receive_cluster(struct conductor *c, const struct link_msg *m)
+{
+	struct cursor in;
+	uint8_t type;
+
+	cursor_init_read(&in, m->view, m->view_bytes);
+	type = get_u8(&in);
+	if (type == CLUSTER_UNIQUE_ASK || type == CLUSTER_UNIQUE_ANSWER)
+		unique_data_receive(c, m, type, &in);
+	else
+		cluster_receive(c, m);
+}
+
 static void receive(struct conductor *c, const struct link_msg *m)
 {
 	if (m->kind == LINK_RELAY)
 		relay_receive(c, m);
 	else if (m->kind == LINK_CLUSTER)
-		cluster_receive(c, m);
+		receive_cluster(c, m);
 	else if (m->kind == LINK_VERIFY_ASK)
 		verifies_asked(c, m);
 	else
@@ -73,6 +86,18 @@ static void serving_changed(struct group *g)
 	g->wish.journaled_until.v = 0;
 }
 
+static void ask_for_switchover(struct group *g, uint32_t site, uint64_t timeout_ns)
+{
+	g->wish.switch_to = site;
+	g->wish.switch_until.v = clock_now(g->c->env->clock).v + timeout_ns;
+}
+
+static void ask_for_drop(struct group *g, uint32_t site, uint64_t timeout_ns)
+{
+	g->wish.let_go = site;
+	g->wish.let_go_until.v = clock_now(g->c->env->clock).v + timeout_ns;
+}
+
 static bool has_request(const struct group *g)
 {
 	LIST_FOR_EACH(n, &g->c->requests)
@@ -85,6 +110,7 @@ const struct ops_upcalls *ops_upcalls(void)
 {
 	static const struct ops_upcalls table = {
 		.group_state_bytes = sizeof(struct group_ops_state),
+		.cluster_state_bytes = sizeof(struct group_cluster),
 		.jobs_open = jobs_open,
 		.jobs_free = jobs_free,
 		.jobs_progress = jobs_progress,
@@ -93,6 +119,9 @@ const struct ops_upcalls *ops_upcalls(void)
 		.has_request = has_request,
 		.adopt = adopt_progress,
 		.may_register = unregistered_may_register,
+		.repair_is_settled = unreadable_is_settled,
+		.request_switchover = ask_for_switchover,
+		.request_drop = ask_for_drop,
 		.sweep = sweep_progress,
 		.note_changes = group_note_changes,
 		.serving_changed = serving_changed,

@@ -139,7 +139,7 @@ enum link_kind {
 	LINK_ROUTES = 44,	 /* which shard has which group (engine/group/route.c) */
 	LINK_ENDPOINTS = 55,	 /* the sender's client addresses (engine/shard/endpoints.c) */
 	LINK_RELAY = 40,	 /* replica -> primary; opaque here (engine/ops/relay.h) */
-	LINK_CLUSTER = 48,	 /* placement; opaque here (engine/ops/cluster_report.c) */
+	LINK_CLUSTER = 48,	 /* placement; opaque here (engine/controller/cluster_report.c) */
 };
 
 #define LINK_VIEW_BYTES_MAX 512u

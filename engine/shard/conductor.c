@@ -128,6 +128,7 @@ static void conductor_free_group(struct group *g)
 		list_remove(&g->changed);
 	free(g->gossip);
 	free(g->ops);
+	free(g->cluster);
 	group_free(g);
 }
 
@@ -368,7 +369,8 @@ struct group *conductor_add_group(struct conductor *c, const struct uuid *uuid, 
 	memcpy(g->name, name, strnlen(name, NAME_BYTES_MAX));
 	g->gossip = calloc(1, sizeof(*g->gossip));
 	g->ops = calloc(1, c->o.ops->group_state_bytes);
-	if (g->gossip == NULL || g->ops == NULL) {
+	g->cluster = calloc(1, c->o.ops->cluster_state_bytes);
+	if (g->gossip == NULL || g->ops == NULL || g->cluster == NULL) {
 		conductor_free_group(g);
 		return NULL;
 	}

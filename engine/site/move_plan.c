@@ -12,7 +12,7 @@
 #include "engine/base/plural.h"
 #include "engine/base/saturate.h"
 #include "engine/base/size.h"
-#include "engine/ops/capacity.h"
+#include "engine/controller/capacity.h"
 #include "engine/quorum/move.h"
 #include "engine/site/shard_state.h"
 

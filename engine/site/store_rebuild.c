@@ -9,7 +9,7 @@
  */
 #include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
-#include "engine/ops/capacity.h"
+#include "engine/controller/capacity.h"
 #include "engine/site/shard_state.h"
 
 #define PASS_NS (200 * MS_NS)

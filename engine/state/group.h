@@ -278,6 +278,7 @@ struct group {
 	char name[NAME_BYTES_MAX + 1];
 	struct group_gossip *gossip;	 /* opaque outside engine/shard */
 	struct group_ops_state *ops;	 /* opaque outside engine/ops */
+	struct group_cluster *cluster;	 /* opaque below engine/controller */
 	/* Written by engine/volume. */
 	struct group_io io;
 	struct group_content catalog;

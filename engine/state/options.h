@@ -28,7 +28,7 @@ struct conductor_timers {
 
 struct conductor_site {
 	uint32_t
-		id; /* raft id of its quorum member, or a number of its own (engine/node/config.h) */
+		id; /* raft id of its quorum member, or a number of its own (engine/config/config.h) */
 	char name[SITE_NAME_BYTES_MAX + 1];
 	bool is_distant;		    /* no member of the quorum: it only ever follows */
 	bool is_async;			    /* `async: true`, whether or not it is a member */

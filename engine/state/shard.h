@@ -133,7 +133,7 @@ struct conductor {
 	struct sched_store sched;
 	struct verifies *verifies;
 	struct unreadable_repair *unreadable; /* NULL: never needed */
-	struct cluster_state *cluster;	      /* opaque outside engine/ops */
+	struct cluster_state *cluster;	      /* opaque below engine/controller */
 	struct list requests;
 	struct link_msg msg;
 	struct link_tail tail_out;

@@ -23,6 +23,7 @@ struct group_upcalls {
 struct ops_upcalls {
 	/* For engine/shard.  Jobs are scrubs and verifications, which outlive their requests. */
 	size_t group_state_bytes;	       /* of group.ops, which starts zeroed */
+	size_t cluster_state_bytes;	       /* of group.cluster; the same */
 	int (*jobs_open)(struct conductor *c); /* 0 or -ERR_NOMEM; jobs_free follows either */
 	void (*jobs_free)(struct conductor *c);
 	void (*jobs_progress)(struct conductor *c);
@@ -31,6 +32,10 @@ struct ops_upcalls {
 	bool (*adopt)(struct group *g);		    /* true while its view is being replaced */
 	bool (*may_register)(struct group *g);	    /* rule R18 */
 	bool (*has_request)(const struct group *g); /* a command for it is under way */
+	/* For engine/controller. */
+	bool (*repair_is_settled)(const struct group *g); /* of unreadable blocks */
+	void (*request_switchover)(struct group *g, uint32_t site, uint64_t timeout_ns);
+	void (*request_drop)(struct group *g, uint32_t site, uint64_t timeout_ns);
 	/* For engine/group. */
 	void (*sweep)(struct group *g);
 	void (*note_changes)(struct group *g);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * engine/tls/identity.h: who we are and whom we believe: a certificate, its key and a CA, checked
- * and ready for handshakes.  Texts are PEM; who reads the files is elsewhere (engine/node/certs.c).
+ * and ready for handshakes.  Texts are PEM; who reads the files is elsewhere (engine/config/certs.c).
  */
 #ifndef TS_TLS_IDENTITY_H
 #define TS_TLS_IDENTITY_H

@@ -57,5 +57,5 @@ executable('protect_fuzz', 'protect_fuzz.c', scheduler_sources,
            files('../../tools/backup/block_pack.c', '../../tools/backup/metadata.c', '../../tools/backup/s3_reply.c'),
            link_with: fuzz_base, dependencies: repository_dep, c_args: fuzz_args + admin_c_args, link_args: fuzz_args,
            build_by_default: true)
-executable('app_fuzz', 'app_fuzz.c', app_parsing_sources, link_with: fuzz_base, dependencies: app_dep,
+executable('app_fuzz', 'app_fuzz.c', app_parsing_sources, kube_parsing_sources, link_with: fuzz_base, dependencies: app_dep,
            c_args: fuzz_args + admin_c_args, link_args: fuzz_args, build_by_default: true)

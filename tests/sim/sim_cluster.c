@@ -11,7 +11,7 @@
 #include <stdio.h>
 
 #include "engine/base/err.h"
-#include "engine/ops/cluster.h"
+#include "engine/controller/cluster.h"
 #include "engine/store/snapshot.h"
 #include "tests/sim/cluster_run.h"
 #include "tests/sim/runner.h"

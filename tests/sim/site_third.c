@@ -14,7 +14,7 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
-#include "engine/node/config.h"
+#include "engine/config/config.h"
 #include "engine/store/snapshot.h"
 #include "tests/sim/site_sim.h"
 

@@ -3,7 +3,7 @@
 #ifndef TS_APP_ARCHIVE_H
 #define TS_APP_ARCHIVE_H
 
-#include "tools/app/document.h"
+#include "tools/kube/document.h"
 
 #define SLOT_BYTES (64u << 20) /* a block for the header, then the payload */
 #define KEY_ID_BYTES 8

@@ -3,8 +3,8 @@
 #ifndef TS_APP_INVENTORY_H
 #define TS_APP_INVENTORY_H
 
-#include "tools/app/kube.h"
 #include "tools/app/object.h"
+#include "tools/kube/kube.h"
 
 struct inventory {
 	struct kube *kube;

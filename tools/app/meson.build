@@ -1,10 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-app_deps = [repository_dep, ctl_common_dep, dep_yaml]
-app_parsing_sources = files('archive.c', 'document.c', 'mapping.c', 'object.c', 'omission.c', 'pod_exec.c')
+app_deps = [repository_dep, ctl_common_dep, kube_dep]
+app_parsing_sources = files('archive.c', 'mapping.c', 'object.c', 'omission.c', 'pod_exec.c')
 app_lib = static_library('ts_app', app_parsing_sources,
   files('apply.c', 'capture.c', 'cluster.c', 'converge.c', 'copy.c', 'drill.c', 'group.c', 'heartbeat.c', 'hooks.c',
-        'inventory.c', 'kube.c', 'kubeconfig.c', 'late_claims.c', 'move.c', 'plan.c', 'promotion.c', 'protection.c',
-        'recovery.c', 'restore.c', 'scope.c', 'selection.c', 'settings.c', 'slots.c', 'snapshot.c', 'watch.c', 'workloads.c'),
+        'inventory.c', 'late_claims.c', 'move.c', 'plan.c', 'promotion.c', 'protection.c',
+        'recovery.c', 'restore.c', 'selection.c', 'settings.c', 'slots.c', 'snapshot.c', 'watch.c', 'workloads.c'),
   c_args: admin_c_args, dependencies: app_deps)
 app_dep = declare_dependency(link_with: app_lib, dependencies: app_deps)
 app_exe = executable('twinshore-app',

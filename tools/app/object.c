@@ -111,11 +111,6 @@ bool has_condition(const json_t *object, const char *type)
 	return false;
 }
 
-bool is_terminating(const json_t *object)
-{
-	return at(object, "metadata.deletionTimestamp") != NULL;
-}
-
 bool is_finished(const json_t *object)
 {
 	if (key_is(key_of(object), "Pod"))

@@ -8,7 +8,7 @@
 #ifndef TS_APP_OBJECT_H
 #define TS_APP_OBJECT_H
 
-#include "tools/app/document.h"
+#include "tools/kube/document.h"
 
 #define ANNOTATION "app.twinshore/"
 #define MARK ANNOTATION "group"	      /* on each restored object: the group that it came from */
@@ -54,7 +54,6 @@ const char *annotation(const json_t *object, const char *name);
 void annotate(json_t *object, const char *name, const char *value);
 bool annotation_is_true(const json_t *object, const char *name);
 bool has_condition(const json_t *object, const char *type);
-bool is_terminating(const json_t *object);
 bool is_finished(const json_t *object);		 /* a Pod or Job */
 const char *controller_of(const json_t *object); /* a key, or "" */
 json_t *pod_spec(const json_t *object);		 /* of a Pod or workload, otherwise NULL */

@@ -3,7 +3,7 @@
 #ifndef TS_APP_POD_EXEC_H
 #define TS_APP_POD_EXEC_H
 
-#include "tools/app/kube.h"
+#include "tools/kube/kube.h"
 
 #define EXEC_TEXT_BYTES 2048
 

@@ -15,8 +15,8 @@
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
-#include "engine/node/cert_poll.h"
-#include "engine/node/certs.h"
+#include "engine/config/cert_poll.h"
+#include "engine/config/certs.h"
 #include "engine/port/clock.h"
 #include "engine/port/env.h"
 #include "engine/tls/tls.h"

@@ -22,7 +22,7 @@
 
 #include "engine/admin/frame.h"
 #include "engine/base/err.h"
-#include "engine/node/certs.h"
+#include "engine/config/certs.h"
 #include "engine/tls/names.h"
 #include "engine/tls/tls_words.h"
 #include "engine/tls/trust.h"

@@ -9,7 +9,7 @@ client_dep = declare_dependency(link_with: client_lib, include_directories: root
 client_pic = static_library('ts_client_pic', client_sources, admin_pb, admin_commands,
   files('../../engine/admin/codes.c', '../../engine/admin/command_table.c',
         '../../engine/admin/frame.c', '../../engine/base/assert.c',
-        '../../engine/base/err.c', '../../engine/node/certs.c', '../../engine/tls/identity.c', '../../engine/tls/names.c',
+        '../../engine/base/err.c', '../../engine/config/certs.c', '../../engine/tls/identity.c', '../../engine/tls/names.c',
         '../../engine/tls/principal.c', '../../engine/tls/tls_words.c', '../../engine/tls/trust.c',
         '../../engine/uring/address.c', '../../engine/uring/address_input.c', '../../engine/uring/file.c',
         '../../proto/endpoints.c'),

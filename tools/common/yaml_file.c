@@ -9,7 +9,7 @@
 
 #include <sys/param.h>
 
-#include "engine/node/config_yaml.h"
+#include "engine/config/config_yaml.h"
 #include "tools/common/util.h"
 
 #define FILE_BYTES_MAX (16u << 20)

@@ -19,7 +19,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
-#include "engine/node/socket_access.h"
+#include "engine/config/socket_access.h"
 #include "engine/uring/address.h"
 #include "engine/uring/address_input.h"
 #include "engine/uring/file.h"

@@ -9,7 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "engine/node/protect_path.h"
+#include "engine/config/protect_path.h"
 #include "proto/protect.h"
 #include "tools/ctl/client.h"
 #include "tools/ctl/commands.h"

@@ -3,7 +3,7 @@
 #ifndef TS_CTL_DOCTOR_H
 #define TS_CTL_DOCTOR_H
 
-#include "engine/node/config.h"
+#include "engine/config/config.h"
 #include "tools/ctl/client.h"
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/json.h"

@@ -16,8 +16,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "engine/node/certs.h"
-#include "engine/node/config_access.h"
+#include "engine/config/certs.h"
+#include "engine/config/config_access.h"
 #include "engine/uring/address.h"
 #include "engine/uring/file.h"
 #include "tools/ctl/doctor.h"

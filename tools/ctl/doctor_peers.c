@@ -15,7 +15,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "engine/node/site_roster.h"
+#include "engine/config/site_roster.h"
 #include "engine/tls/names.h"
 #include "engine/uring/address.h"
 #include "tools/ctl/doctor.h"

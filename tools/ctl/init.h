@@ -6,7 +6,7 @@
 #include <stdio.h>
 
 #include "engine/base/types.h"
-#include "engine/node/config.h"
+#include "engine/config/config.h"
 #include "engine/tls/pki.h"
 #include "engine/uring/address_input.h"
 

@@ -8,7 +8,7 @@
 
 #include "engine/admin/metrics.h"
 #include "engine/base/version.h"
-#include "engine/node/config.h"
+#include "engine/config/config.h"
 #include "tools/ctl/help.h"
 
 static void escaped(const char *text)

@@ -32,11 +32,6 @@ static bool is_cordoned(const json_t *node)
 	return json_is_true(at(node, "spec.unschedulable"));
 }
 
-static bool is_terminating(const json_t *pod)
-{
-	return at(pod, "metadata.deletionTimestamp") != NULL;
-}
-
 static const char *quorum_obstacle(const struct pass *p, const char *site)
 {
 	json_t *absent = PACK("[]");

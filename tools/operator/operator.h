@@ -9,8 +9,8 @@
 #define TS_OPERATOR_OPERATOR_H
 
 #include "engine/uring/address_input.h"
-#include "tools/app/kube.h"
 #include "tools/client/request.h"
+#include "tools/kube/kube.h"
 
 #define LABEL_MANAGED "twinshore/operator" /* of the objects that it creates: the release */
 #define QUORUM_SITES 3u

@@ -5,7 +5,7 @@
  * The chart supplies the StatefulSet as a template, so that its pods are like those of sites.members.  A site
  * is not a pod of a DaemonSet, because `kubectl drain` would ignore that and its budget.
  */
-#include "engine/node/config.h"
+#include "engine/config/config.h"
 #include "tools/operator/operator.h"
 
 const char *host_and_port(const char *host, unsigned port)

@@ -21,7 +21,7 @@ from cluster import wait_for
 from reloading import Standalone, reload
 from scenes import expect
 
-TABLE = pathlib.Path(__file__).parents[3] / "engine/node/config.tbl"
+TABLE = pathlib.Path(__file__).parents[3] / "engine/config/config.tbl"
 PENDING = "a restart is needed to apply "
 
 

@@ -7,7 +7,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "engine/node/certs.h"
+#include "engine/config/certs.h"
 #include "engine/tls/pki.h"
 
 #define ALONE "site: east\nstore: /s\n"

@@ -6,7 +6,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
-#include "engine/node/config.h"
+#include "engine/config/config.h"
 
 #define ALONE "site: east\nstore: /s\n"
 #define TEN(text) text text text text text text text text text text

@@ -1,0 +1,82 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/config/certs.c
+ * Purpose.     From three paths to an identity, or to a sentence that names the file.
+ * Ownership.   Nothing is kept: a key is wiped from memory here as soon as TLS has it.
+ */
+#include "engine/config/certs.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "engine/base/err.h"
+#include "engine/uring/file.h"
+#include "engine/uring/system_clock.h"
+
+#define PEM_BYTES_MAX (16u << 20) /* system CA bundles and revocation lists are large */
+
+static int certs_fail(struct identity_fault *f, uint32_t part, const char *path, const char *why)
+{
+	char text[sizeof(f->text)];
+
+	snprintf(text, sizeof(text), "%.110s %.110s", path, why);
+	memcpy(f->text, text, sizeof(f->text));
+	f->part = (enum identity_part)part;
+	return -ERR_CONFIG;
+}
+
+static const char *read_words(int rc)
+{
+	return rc == -ERR_NOT_FOUND    ? "does not exist; create it with 'twinshore pki'"
+	       : rc == -ERR_PERMISSION ? "cannot be read: permission denied"
+	       : rc == -ERR_TOO_BIG    ? "is too large for a certificate or a key"
+				       : "cannot be read";
+}
+
+int certs_load(const struct config *config, enum identity_use use, struct identity **ret_identity,
+	       struct identity_fault *ret_fault)
+{
+	const char *paths[IDENTITY_PARTS] = {config->tls_ca, config->tls_cert, config->tls_key};
+
+	return certs_read(paths, config->tls_crl[0] != '\0' ? config->tls_crl : NULL, use,
+			  use == IDENTITY_LINK ? config->name : NULL, ret_identity, ret_fault);
+}
+
+int certs_read(const char *const paths[IDENTITY_PARTS], const char *crl_path, enum identity_use use,
+	       const char *name, struct identity **ret_identity, struct identity_fault *ret_fault)
+{
+	uint8_t *text = malloc((IDENTITY_PARTS + 1) * PEM_BYTES_MAX);
+	struct identity_pem pem = {.text = {NULL}};
+	struct wall_ns wall;
+	int rc = 0;
+
+	if (text == NULL)
+		return certs_fail(ret_fault, 0, paths[0], "cannot be read: out of memory");
+	for (uint32_t i = 0; rc >= 0 && i < IDENTITY_PARTS; i++) {
+		pem.text[i] = text + i * PEM_BYTES_MAX;
+		rc = file_read(paths[i], text + i * PEM_BYTES_MAX, PEM_BYTES_MAX);
+		pem.bytes[i] = rc < 0 ? 0 : (uint32_t)rc;
+		if (rc < 0)
+			rc = certs_fail(ret_fault, i, paths[i], read_words(rc));
+	}
+	if (rc >= 0 && crl_path != NULL) {
+		pem.crl = text + IDENTITY_PARTS * PEM_BYTES_MAX;
+		rc = file_read(crl_path, text + IDENTITY_PARTS * PEM_BYTES_MAX, PEM_BYTES_MAX);
+		pem.crl_bytes = rc < 0 ? 0 : (uint32_t)rc;
+		if (rc < 0)
+			rc = certs_fail(ret_fault, IDENTITY_CA, crl_path,
+					"(the revocation list) cannot be read");
+	}
+	if (rc >= 0) {
+		wall.v = system_clock_ns(CLOCK_REALTIME);
+		rc = identity_open(&pem, use, name, wall, ret_identity, ret_fault);
+		if (rc < 0)
+			rc = certs_fail(ret_fault, ret_fault->part, paths[ret_fault->part],
+					ret_fault->text);
+	}
+	for (uint32_t i = 0; i < IDENTITY_PARTS; i++)
+		explicit_bzero(text + i * PEM_BYTES_MAX, pem.bytes[i]);
+	free(text);
+	return rc;
+}

@@ -1,0 +1,446 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The controller that rebuilds and moves the groups of which this shard is the primary.
+ *
+ * A pass gathers facts, calls plan_step for each group that needs attention, and carries out the result.
+ * Groups with one copy go first.  Only the times since replicas were lost are kept in memory, so a restart
+ * or a failover delays a rebuild and never hastens it.  Passes run only while some group has asked for
+ * attention in its own step; a healthy shard does no work here.
+ */
+#include <stdio.h>
+
+#include "engine/base/seeded_bug.h"
+#include "engine/base/size.h"
+#include "engine/controller/cluster.h"
+#include "engine/store/admission.h"
+#include "engine/store/snapshot_catalog.h"
+
+#define BUSY_PASS_NS (100 * MS_NS)
+#define IDLE_PASS_NS SEC_NS /* while every group waits for something slow */
+#define QUIET_NS (3 * SEC_NS)
+#define REPORTS_NS SEC_NS
+#define MEASURE_NS (5 * SEC_NS) /* between two estimates of the size of a group */
+#define DROP_NS SEC_NS
+#define SWITCH_NS (2 * SEC_NS) /* the longest pause of writes for one attempt */
+#define SWITCH_RETRY_NS (10 * SEC_NS)
+
+struct pass {
+	struct cluster_facts facts;
+	uint32_t outgoing;
+	bool busy, attention;
+};
+
+static uint64_t now_ns(const struct group *g)
+{
+	return clock_now(g->c->env->clock).v;
+}
+
+static bool is_primary(const struct group *g)
+{
+	return g->open_phase == OPEN_DONE && g->open_epoch == g->view.epoch && !g->known.dropped;
+}
+
+static bool is_available(const struct group *g, uint32_t site)
+{
+	const struct conductor_peer *p = group_peer(g, site);
+
+	return site == g->c->o.site || (site == group_pair_peer(g) && store_move_holds_peer(g)) ||
+	       (p != NULL && p->up && !p->gone && shortage_missing(g, site) == 0);
+}
+
+bool cluster_replica_streams(const struct group *g, uint32_t site)
+{
+	struct repl_source *source = site != 0 ? group_source(g, site) : NULL;
+	struct repl_source_status ss = {.state = REPL_CLOSED};
+
+	if (source != NULL)
+		repl_source_status(source, &ss);
+	return ss.state == REPL_STREAMING;
+}
+
+static bool needs_step(const struct group *g)
+{
+	const struct vg_config *config = &g->view.config;
+	uint32_t peer = group_pair_peer(g), seconds;
+
+	if (!is_primary(g))
+		return false;
+	if (cluster_mode(g->c, g->c->o.site, &seconds) != SITE_MODE_NORMAL &&
+	    (peer != 0 || config->copies != 0))
+		return true;
+	if (SEEDED_BUG(g->c->o.mutant, PLAN_MUTANT_MOVE_NAMED) && vg_isr_count(&g->view) < 2)
+		return true;
+	if (config->copies == 0 && config->relocation.kind == VG_RELOCATION_NONE)
+		return false;
+	return plan_needs_attention(&g->view, peer != 0 && is_available(g, peer)) ||
+	       cluster_mode(g->c, peer, &seconds) == SITE_MODE_DRAIN;
+}
+
+/* The outcome of a relocation is reported once the quorum has applied it. */
+static void report_outcome(struct group *g)
+{
+	struct plan_outcome *o = &g->cluster->outcome;
+	const struct vg_relocation *r = &g->view.config.relocation;
+
+	if (o->cfg != 0 && g->view.cfg > o->cfg && r->kind == o->next.kind && r->to == o->next.to)
+		conductor_event(g->c, EVENT_POLICY, g, "placement",
+				o->reason == PLAN_FINISHED   ? "done"
+				: o->reason == PLAN_RETURNED ? "returned"
+							     : "abandoned",
+				0, 0, "%s", o->text);
+	if (g->view.cfg > o->cfg)
+		o->cfg = 0;
+}
+
+void cluster_note(struct group *g)
+{
+	struct cluster_state *state = g->c->cluster;
+	struct group_cluster *own = g->cluster;
+	bool changed = own->noted_cfg != g->view.cfg;
+
+	own->noted_cfg = g->view.cfg;
+	if (changed)
+		report_outcome(g);
+	/* A mode of the site concerns all groups, and is looked at only when something changes. */
+	if (!changed && own->epoch == g->open_epoch && g->view.config.copies == 0 &&
+	    g->view.config.retired.count == 0 &&
+	    g->view.config.relocation.kind == VG_RELOCATION_NONE)
+		return;
+	if (own->epoch != g->open_epoch && (g->open_epoch == 0 || is_primary(g))) {
+		own->epoch = g->open_epoch;
+		memset(own->lost, 0, sizeof(own->lost));
+		own->reason = PLAN_IDLE;
+		own->switch_at.v = 0;
+	}
+	if (!needs_step(g) && !cluster_is_retired(g)) {
+		memset(own->lost, 0, sizeof(own->lost));
+		own->reason = PLAN_IDLE;
+		return;
+	}
+	if (changed || !state->attention)
+		state->pass_at.v = 0;
+	state->attention = true;
+}
+
+uint64_t cluster_group_bytes(const struct group *g)
+{
+	const struct replica *r = g != NULL ? group_replica(g) : NULL;
+
+	return r != NULL ? replica_copy_bytes(r) : 0;
+}
+
+static void gather_replicas(struct group *g, struct plan_group *ret)
+{
+	struct group_cluster *own = g->cluster;
+	struct mono_ns since[SITES_MAX] = {{0}};
+
+	for (uint32_t i = 0; i < g->view.site_count; i++) {
+		uint32_t site = g->view.site[i].id;
+		struct plan_replica *r = &ret->replicas[i];
+
+		r->available = is_available(g, site);
+		r->streaming = r->available && cluster_replica_streams(g, site);
+		r->complete =
+			site == g->view.config.relocation.to && group_site_has_snapshots(g, site);
+		if (r->available)
+			continue;
+		since[i].v = now_ns(g);
+		for (uint32_t k = 0; k < SITES_MAX; k++)
+			if (own->lost[k].site == site && own->lost[k].since.v != 0)
+				since[i] = own->lost[k].since;
+		r->lost_ms = (now_ns(g) - since[i].v) / MS_NS;
+	}
+	for (uint32_t i = 0; i < SITES_MAX; i++) {
+		own->lost[i].site = i < g->view.site_count ? g->view.site[i].id : 0;
+		own->lost[i].since = since[i];
+	}
+}
+
+struct vg_cmd cluster_change(const struct vg_view *now, const struct vg_view *next)
+{
+	struct vg_cmd cmd = {.kind = VG_CONFIG,
+			     .vg = now->vg,
+			     .cfg = now->cfg,
+			     .from = now->primary,
+			     .config = next->config,
+			     .site_count = next->site_count};
+
+	memcpy(cmd.sites, next->site, sizeof(cmd.sites));
+	return cmd;
+}
+
+static void propose(struct group *g, const struct vg_view *next)
+{
+	const struct vg_cmd cmd = cluster_change(&g->view, next);
+	struct group_cluster *own = g->cluster;
+
+	if (now_ns(g) < own->propose_at.v)
+		return;
+	own->propose_at.v = now_ns(g) + REQUEST_AGAIN_MS * MS_NS;
+	(void)!authority_propose(g->c->site.authority, &cmd, 1); /* R8: again in the next pass */
+}
+
+static void switch_over(struct group *g, uint32_t to)
+{
+	struct group_cluster *own = g->cluster;
+
+	if (now_ns(g) < own->switch_at.v || now_ns(g) < g->wish.switch_until.v ||
+	    handover_is_running(g) || !cluster_replica_streams(g, to))
+		return;
+	own->switch_at.v = now_ns(g) + SWITCH_RETRY_NS;
+	g->c->o.ops->request_switchover(g, to, SWITCH_NS);
+	group_switchover_begins(g);
+	op_wake(&g->op);
+}
+
+static void carry_out(struct group *g, struct plan_step *step, uint64_t bytes)
+{
+	struct vg_view *next = &step->next;
+
+	switch (step->action) {
+	case PLAN_WAIT:
+		break;
+	case PLAN_CHANGE:
+		propose(g, next);
+		break;
+	case PLAN_START:
+		if (cluster_is_admitted(g, step->site, bytes,
+					&next->site[vg_site_index(next, step->site)].replica))
+			propose(g, next);
+		break;
+	case PLAN_DROP:
+		g->c->o.ops->request_drop(g, step->site, DROP_NS);
+		op_wake(&g->op);
+		break;
+	case PLAN_SWITCH:
+		switch_over(g, step->site);
+		break;
+	case PLAN_EXCHANGE:
+		exchange_request(g);
+		break;
+	}
+}
+
+static enum group_relocation state_of(enum plan_reason reason)
+{
+	if (reason == PLAN_IDLE)
+		return GROUP_RELOCATION_NONE;
+	if (reason == PLAN_LEFT_ALONE || reason == PLAN_REBUILD_OFF || reason == PLAN_MASS_LOSS ||
+	    reason == PLAN_NO_TARGET)
+		return GROUP_RELOCATION_BLOCKED;
+	return reason == PLAN_COPYING ? GROUP_RELOCATION_COPYING : GROUP_RELOCATION_WAITING;
+}
+
+static void record_outcome(struct group *g, const struct pass *pass, const struct plan_step *step)
+{
+	struct plan_outcome *o = &g->cluster->outcome;
+
+	*o = (struct plan_outcome){g->view.cfg, step->next.config.relocation, step->reason};
+	plan_describe_step(&pass->facts.plan, &g->view, step, o->text, sizeof(o->text));
+}
+
+/* A group has one relocation at a time, and a rebuild takes the place of a move. */
+static void record_displaced_move(struct group *g, const struct pass *pass,
+				  const struct plan_step *step)
+{
+	const struct vg_relocation *move = &g->view.config.relocation;
+
+	if (step->action == PLAN_START && move->kind != VG_RELOCATION_NONE &&
+	    move->kind != step->relocation.kind)
+		record_outcome(g, pass,
+			       &(struct plan_step){.reason = PLAN_ABANDONED,
+						   .site = group_pair_peer(g),
+						   .relocation = *move,
+						   .next = step->next});
+}
+
+static void record_step(struct group *g, const struct pass *pass, const struct plan_step *step)
+{
+	static const char *const words[] = {"", "waiting", "copying", "blocked"};
+	struct group_cluster *own = g->cluster;
+	bool news = step->reason != own->reason || step->site != own->reason_site;
+
+	if (step->reason >= PLAN_RETURNED) {
+		record_outcome(g, pass, step);
+		return;
+	}
+	record_displaced_move(g, pass, step);
+	plan_describe_step(&pass->facts.plan, &g->view, step, own->text, sizeof(own->text));
+	own->reason = step->reason;
+	own->reason_site = step->site;
+	if (news && step->reason != PLAN_IDLE && step->reason != PLAN_QUEUED)
+		conductor_event(g->c, EVENT_POLICY, g, "placement", words[state_of(step->reason)],
+				0, 0, "%s", own->text);
+}
+
+/* The group occupies one of this store's slots (PL4). */
+static bool is_sending(const struct group *g)
+{
+	uint32_t target = plan_under_construction(&g->view);
+
+	return is_primary(g) && (cluster_is_asking(g) ||
+				 (target != 0 && is_available(g, target) && !damage_stops_copy(g)));
+}
+
+static void step_group(struct group *g, struct pass *pass)
+{
+	struct group_cluster *own = g->cluster;
+	const struct authority *a = g->c->site.authority;
+	const struct vg_view *newest = authority_view(a, &g->uuid);
+	bool was_asking = cluster_is_asking(g);
+	struct plan_group facts = {
+		.view = &g->view,
+		.serving = !damage_in_journal(g) && !group_is_forgotten(g),
+		.has_quorum = currency_is_established(g->c) && !authority_has_lost(a, &g->uuid) &&
+			      (authority_has_quorum(a) || authority_status(a)->alone),
+		.outgoing = pass->outgoing - is_sending(g),
+		.chosen = was_asking ? own->target.site : 0,
+	};
+	struct plan_step step;
+
+	if (newest == NULL || newest->cfg != g->view.cfg)
+		return; /* the group's next step asks for another pass */
+	if (now_ns(g) >= own->target.declined_until.v)
+		own->target.declined = (struct site_set){0};
+	if (now_ns(g) >= own->measured_until.v) {
+		own->measured_until.v = now_ns(g) + MEASURE_NS;
+		own->bytes = cluster_group_bytes(g);
+	}
+	facts.bytes = own->bytes;
+	facts.declined = own->target.declined;
+	gather_replicas(g, &facts);
+	plan_step(&pass->facts.plan, &facts, &step);
+	if (step.action == PLAN_START && !was_asking) {
+		/* One command can multiply the size, so a copy does not start from an estimate. */
+		facts.bytes = own->bytes = cluster_group_bytes(g);
+		plan_step(&pass->facts.plan, &facts, &step);
+	}
+	carry_out(g, &step, facts.bytes);
+	record_step(g, pass, &step);
+	pass->outgoing = facts.outgoing + is_sending(g);
+	pass->busy |= step.action != PLAN_WAIT || step.reason == PLAN_COPYING;
+	if (step.action == PLAN_START && !was_asking) {
+		plan_site(&pass->facts.plan, step.site)->replicas++;
+		plan_site(&pass->facts.plan, step.site)->incoming++;
+		plan_add_partners(&pass->facts.plan, step.site, g->c->o.site);
+	}
+}
+
+/* Returns false if no group needs a step.  Retired replicas need no facts about the cluster. */
+static bool survey_groups(struct conductor *c, struct pass *pass)
+{
+	bool any = false;
+
+	LIST_FOR_EACH(n, &c->groups) {
+		struct group *g = container_of(n, struct group, link);
+
+		if (cluster_is_retired(g)) {
+			pass->attention = true;
+			cluster_release_progress(g);
+		} else if (needs_step(g)) {
+			any = pass->attention = true;
+			pass->outgoing += is_sending(g);
+		} else {
+			g->cluster->reason = PLAN_IDLE;
+		}
+	}
+	return any;
+}
+
+static void step_groups(struct conductor *c, struct pass *pass, bool with_one_copy)
+{
+	LIST_FOR_EACH(n, &c->groups) {
+		struct group *g = container_of(n, struct group, link);
+
+		if (needs_step(g) &&
+		    with_one_copy ==
+			    (vg_isr_count(&g->view) < g->view.config.copies ||
+			     (group_pair_peer(g) != 0 && !is_available(g, group_pair_peer(g)))))
+			step_group(g, pass);
+	}
+}
+
+/* The first pass after a quiet time waits a moment for reports, so that no site is passed over. */
+static bool has_reports(struct conductor *c, uint64_t now)
+{
+	struct cluster_state *state = c->cluster;
+	bool recent = cluster_refresh(c);
+
+	if (now > state->stepped_at.v + QUIET_NS)
+		state->reports_until.v = now + REPORTS_NS;
+	state->stepped_at.v = now;
+	if (recent)
+		state->reports_until.v = 0;
+	return now >= state->reports_until.v;
+}
+
+void cluster_progress(struct conductor *c)
+{
+	struct cluster_state *state = c->cluster;
+	uint64_t now = clock_now(c->env->clock).v;
+	struct pass pass;
+
+	if (c->stopping || c->repl == NULL)
+		return;
+	cluster_reports_progress(c);
+	if (!state->attention || now < state->pass_at.v || c->store_failed)
+		return;
+	pass = (struct pass){.outgoing = 0};
+	if (survey_groups(c, &pass)) {
+		pass.busy = !has_reports(c, now);
+		if (!pass.busy) {
+			cluster_gather(c, &pass.facts);
+			step_groups(c, &pass, true);
+			step_groups(c, &pass, false);
+		}
+	}
+	state->attention = pass.attention;
+	state->pass_at.v = now + (pass.busy ? BUSY_PASS_NS : IDLE_PASS_NS);
+}
+
+enum group_relocation cluster_describe(const struct group *g, char *text, size_t bytes)
+{
+	const struct group_cluster *own = g->cluster;
+	struct repl_source_status ss = {.base_bytes_left = 0};
+	char left[SIZE_TEXT_BYTES];
+
+	text[0] = '\0';
+	if (!is_primary(g) || own->reason == PLAN_IDLE)
+		return GROUP_RELOCATION_NONE;
+	if (own->reason == PLAN_COPYING && damage_stops_copy(g)) {
+		snprintf(text, bytes, "the copy to %s cannot complete",
+			 conductor_site_name(g->c, own->reason_site));
+		return GROUP_RELOCATION_BLOCKED;
+	}
+	if (own->reason == PLAN_COPYING && group_source(g, own->reason_site) != NULL)
+		repl_source_status(group_source(g, own->reason_site), &ss);
+	size_format_short(ss.base_bytes_left, left);
+	snprintf(text, bytes, "%s%s%s%s", own->text, ss.base_bytes_left != 0 ? ", with " : "",
+		 ss.base_bytes_left != 0 ? left : "", ss.base_bytes_left != 0 ? " to copy" : "");
+	return state_of(own->reason);
+}
+
+void cluster_status(const struct group *g, struct group_status *s)
+{
+	size_t used = strlen(s->reason);
+	struct cluster_facts facts;
+
+	s->relocation = cluster_describe(g, s->relocation_text, sizeof(s->relocation_text));
+	if (cluster_is_retired(g) && group_replica(g) != NULL) {
+		cluster_release_status(g, s);
+		return;
+	}
+	if (s->relocation == GROUP_RELOCATION_NONE && g->view.config.copies > 1) {
+		cluster_sites(g->c, &facts);
+		if (plan_same_zone(&facts.plan, g->view.primary,
+				   vg_pair_peer(&g->view, g->view.primary)))
+			snprintf(s->relocation_text, sizeof(s->relocation_text),
+				 "the group is not zone-redundant: both copies are in zone %s; run "
+				 "'twinshore group move %s'",
+				 plan_site(&facts.plan, g->view.primary)->zone, g->name);
+	}
+	if (s->relocation_text[0] != '\0' && used + 2 < sizeof(s->reason))
+		snprintf(s->reason + used, sizeof(s->reason) - used, "%s%.*s",
+			 used != 0 ? "; " : "", (int)(sizeof(s->reason) - used - 3),
+			 s->relocation_text);
+}

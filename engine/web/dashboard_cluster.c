@@ -1,0 +1,182 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The sites, groups and moves of the whole cluster for the web page, as in `status --cluster`.
+ *
+ * The engine packs the reply of one shard, and the thread of the HTTP connection filters and formats it.  The page
+ * gets every site, but only the first ROWS_MAX groups that match its filter, those that need attention first.  The
+ * listener is unauthenticated, so moves between stores are listed without their paths.
+ */
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "engine/admin/shards.h"
+#include "engine/ops/handler.h"
+#include "engine/ops/request_cluster.h"
+#include "engine/uring/call.h"
+#include "engine/web/dashboard.h"
+#include "engine/web/event_json.h"
+
+#define ROWS_MAX 200u
+#define REPORT_WAITS 5u
+#define REPORT_WAIT_NS (100 * MS_NS)
+
+enum urgency { URGENCY_BLOCKED, URGENCY_DEGRADED, URGENCY_MOVING, URGENCY_NONE, URGENCIES };
+
+struct overview {
+	const struct admin_server *admin;
+	const char *filter;
+	struct reply reply;
+	bool may_wait, waits, failed;
+	uint8_t *packed; /* NULL: this site knows no cluster */
+	size_t packed_bytes;
+	json_t *store_moves;
+};
+
+static void keep_reply(struct reply *reply, Adm__Response__BodyCase which, ProtobufCMessage *body)
+{
+	struct overview *o = container_of(reply, struct overview, reply);
+
+	o->packed = body != NULL ? malloc(protobuf_c_message_get_packed_size(body) + 1) : NULL;
+	o->failed |= o->packed == NULL;
+	if (o->packed != NULL)
+		o->packed_bytes = protobuf_c_message_pack(body, o->packed);
+}
+
+static void collect_shard(const struct admin_server *shard, void *arg)
+{
+	struct overview *o = arg;
+	struct conductor *c = admin_options(shard)->conductor;
+
+	o->waits = !cluster_overview_is_recent(c) && o->may_wait;
+	if (!o->waits)
+		(void)cluster_overview(c, &o->reply);
+}
+
+static void add_store_move(void *arg, const struct store_move_status *m)
+{
+	struct overview *o = arg;
+
+	if (json_array_size(o->store_moves) <= ROWS_MAX && strcasestr(m->group, o->filter) != NULL)
+		o->failed |= json_array_append_new(
+				     o->store_moves,
+				     json_pack("{so ss sb sI}", "name", text_to_json(m->group),
+					       "state", m->state, "blocked", m->blocked,
+					       "left_bytes", (json_int_t)m->left_bytes)) < 0;
+}
+
+static void collect(void *arg)
+{
+	struct overview *o = arg;
+	struct shard_directory *d = admin_options(o->admin)->shards;
+	uint32_t shard = 0;
+
+	while (d != NULL && shard < SHARDS_MAX && !admin_visit(o->admin, shard, collect_shard, o))
+		shard++;
+	o->waits = o->waits && shard < SHARDS_MAX;
+	if (d != NULL && !o->waits)
+		d->moves->list(d, add_store_move, o);
+}
+
+static bool is_down(const Adm__ClusterReply *r, const char *site)
+{
+	for (size_t i = 0; i < r->n_sites; i++)
+		if (strcmp(r->sites[i]->name, site) == 0)
+			return strcmp(r->sites[i]->state, "down") == 0;
+	return site[0] != '\0';
+}
+
+static uint32_t copies_wanted(const Adm__ClusterGroup *g)
+{
+	return g->peer[0] != '\0' || g->copies > 1 ? 2 : 1;
+}
+
+static enum urgency urgency_of(const Adm__ClusterReply *r, const Adm__ClusterGroup *g)
+{
+	if (g->blocks || is_down(r, g->primary))
+		return URGENCY_BLOCKED;
+	if (g->in_sync < copies_wanted(g) || is_down(r, g->peer) || g->same_zone)
+		return URGENCY_DEGRADED;
+	return g->move[0] != '\0' ? URGENCY_MOVING : URGENCY_NONE;
+}
+
+static json_t *site_to_json(const Adm__ClusterSite *s)
+{
+	return json_pack("{so so ss ss sI sI sI sI sI}", "name", text_to_json(s->name), "zone",
+			 text_to_json(s->zone), "state", s->state, "mode", s->mode, "mode_seconds",
+			 (json_int_t)s->mode_seconds, "writable", (json_int_t)s->writable,
+			 "primaries", (json_int_t)s->primaries, "replicas", (json_int_t)s->replicas,
+			 "incoming", (json_int_t)s->incoming);
+}
+
+static json_t *group_to_json(const Adm__ClusterGroup *g)
+{
+	return json_pack("{so so so sI sI sb ss so so sb sb sb so}", "name", text_to_json(g->name),
+			 "primary", text_to_json(g->primary), "peer", text_to_json(g->peer),
+			 "in_sync", (json_int_t)g->in_sync, "wanted", (json_int_t)copies_wanted(g),
+			 "placed", g->copies != 0, "move", g->move, "move_from",
+			 text_to_json(g->move_from), "move_to", text_to_json(g->move_to),
+			 "move_queued", g->move_queued, "same_zone", g->same_zone, "blocked",
+			 g->blocks, "note", text_to_json(g->note));
+}
+
+static json_t *cluster_to_json(const Adm__ClusterReply *r, const char *filter)
+{
+	json_t *sites = json_array(), *groups = json_array();
+	json_int_t counts[URGENCIES] = {0}, moves = 0, matches = 0;
+	uint8_t *urgencies = calloc(r->n_groups + 1, 1);
+	bool failed = urgencies == NULL;
+
+	for (size_t i = 0; i < r->n_sites; i++)
+		failed |= json_array_append_new(sites, site_to_json(r->sites[i])) < 0;
+	for (size_t i = 0; i < r->n_groups && !failed; i++) {
+		urgencies[i] = (uint8_t)urgency_of(r, r->groups[i]);
+		counts[urgencies[i]]++;
+		moves += r->groups[i]->move[0] != '\0';
+	}
+	for (uint32_t urgency = 0; urgency < URGENCIES && !failed; urgency++)
+		for (size_t i = 0; i < r->n_groups; i++)
+			if (urgencies[i] == urgency &&
+			    strcasestr(r->groups[i]->name, filter) != NULL && matches++ < ROWS_MAX)
+				failed |= json_array_append_new(groups,
+								group_to_json(r->groups[i])) < 0;
+	free(urgencies);
+	if (failed) {
+		json_decref(groups);
+		groups = NULL;
+	}
+	return json_pack("{sb so so sI sI sI sI sI}", "confirmed", r->confirmed, "sites", sites,
+			 "groups", groups, "total", (json_int_t)r->n_groups, "matches", matches,
+			 "blocked", counts[URGENCY_BLOCKED], "degraded", counts[URGENCY_DEGRADED],
+			 "moves", moves);
+}
+
+char *dashboard_cluster_json(const struct admin_server *admin, struct call_queue *engine,
+			     uint32_t timeout_s, const char *filter)
+{
+	struct overview o = {
+		admin, filter, {keep_reply}, .waits = true, .store_moves = json_array()};
+	Adm__ClusterReply *reply = NULL;
+	json_t *page = NULL;
+	char *text;
+
+	for (uint32_t attempt = 0; o.waits && !o.failed; attempt++) {
+		if (attempt != 0)
+			(void)nanosleep(&(struct timespec){0, REPORT_WAIT_NS}, NULL);
+		o.may_wait = attempt < REPORT_WAITS;
+		if (call_queue_run(engine, collect, &o, timeout_s) < 0)
+			o.failed = true;
+	}
+	if (o.packed != NULL)
+		reply = adm__cluster_reply__unpack(NULL, o.packed_bytes, o.packed);
+	if (!o.failed && (o.packed == NULL || reply != NULL))
+		page = json_pack("{so sO}", "cluster",
+				 reply != NULL ? cluster_to_json(reply, filter) : json_null(),
+				 "store_moves", o.store_moves);
+	text = page != NULL ? json_dumps(page, JSON_COMPACT) : NULL;
+	json_decref(page);
+	json_decref(o.store_moves);
+	adm__cluster_reply__free_unpacked(reply, NULL);
+	free(o.packed);
+	return text;
+}
