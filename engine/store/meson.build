@@ -18,7 +18,7 @@ store_sources = files(
   'snapshot/snapshot.c', 'snapshot/snapshot_catalog.c', 'snapshot/snapshot_owned.c', 'snapshot/volume_create.c',
   'snapshot/snapshot_index.c', 'snapshot/snapshot_limit.c', 'snapshot/snapshot_roots.c', 'snapshot/snapshot_slots.c',
   'repair/repair.c',
-  'replica/admission.c', 'replica/charges.c', 'replica/page_charge.c', 'replica/digest.c', 'replica/extents.c', 'replica/import.c', 'replica/journal_pool.c',
+  'replica/admission.c', 'replica/charges.c', 'replica/page_charge.c', 'replica/digest.c', 'replica/extents.c', 'replica/import.c', 'replica/journal_pool.c', 'replica/journal_turn.c',
   'replica/journal_pinned.c',
   'replica/journal_run.c', 'replica/replica.c', 'replica/replica_branch.c', 'replica/replica_commit.c',
   'replica/replica_compare.c', 'replica/replica_journal_read.c', 'replica/replica_life.c', 'replica/replica_moment.c',

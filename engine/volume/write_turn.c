@@ -252,6 +252,7 @@ void write_turn_used(struct group *g, const struct write_turn *turn, const struc
 	uint64_t cost_bytes = bytes / max_u64(g->io.schedule.writers, 1);
 
 	g->meter.written_bytes += bytes;
+	replica_set_writers(group_replica(g), g->io.schedule.writers);
 	pause_for_journals(g, turn, f->blocks);
 	if (g->send.flow.rejoining_site != 0)
 		rejoin_spend(g, bytes, now_of(g));

@@ -15,18 +15,24 @@
 #include "tests/sim/load_client.h"
 
 #define MB 1000000ull
-#define COPIERS_MAX 12u
+#define COPIERS_MAX 64u
 #define STORE_BYTES (1ull << 30)
 #define MEASURED_BYTES (100 * MB)
 
 static const struct path {
 	enum group_limit bottleneck;
 	uint64_t bytes_s, round_trip_ns;
+	bool crowded; /* more copiers than the store has journal segments for */
 } paths[] = {
-	{GROUP_LIMIT_LINK, 12 * MB, 0},		{GROUP_LIMIT_LINK, 118 * MB, 0},
-	{GROUP_LIMIT_PEER_DISK, 40 * MB, 0},	{GROUP_LIMIT_LINK, 3 * MB, MS_NS},
-	{GROUP_LIMIT_DISK, 40 * MB, 0},		{GROUP_LIMIT_LINK, 12 * MB, 40 * MS_NS},
+	{GROUP_LIMIT_LINK, 12 * MB, 0},
+	{GROUP_LIMIT_LINK, 118 * MB, 0},
+	{GROUP_LIMIT_PEER_DISK, 40 * MB, 0},
+	{GROUP_LIMIT_LINK, 3 * MB, MS_NS},
+	{GROUP_LIMIT_DISK, 40 * MB, 0},
+	{GROUP_LIMIT_LINK, 12 * MB, 40 * MS_NS},
 	{GROUP_LIMIT_LINK, 60 * MB, 5 * MS_NS},
+	{GROUP_LIMIT_DISK, 400 * MB, 0, true},
+	{GROUP_LIMIT_PEER_DISK, 130 * MB, 0, true},
 };
 
 struct run {
@@ -133,15 +139,20 @@ static void limit_path(struct run *r)
 static void measure(struct run *r, uint64_t alone_ns)
 {
 	const struct group *g = conductor_group_named(site_conductor(r->sim.sites[0].site), "g", 1);
-	uint64_t ns = transfer_ns(r, MEASURED_BYTES), total = 0, least = UINT64_MAX, most = 0;
+	uint64_t ns = transfer_ns(r, MEASURED_BYTES) * (r->path->crowded ? 25 : 1), total = 0,
+		 least = UINT64_MAX, most = 0;
 	/* On a slow link, the smallest window takes longer than 4 ms. */
 	uint64_t bound_ns = 8 * alone_ns + max_u64(4 * MS_NS, transfer_ns(r, 256u << 10));
+	/* The database shares its journal with two copiers, and so their waits for a segment. */
+	uint64_t journal_wait_ns = r->path->crowded ? transfer_ns(r, STORE_BYTES / 4) : 0;
 
 	r->database.latency = (struct hist){0};
 	for (uint32_t i = 0; i < r->copier_count; i++)
 		r->copiers[i].done_bytes = 0;
 	run_for(r, ns);
 	for (uint32_t i = 0; i < r->copier_count; i++) {
+		sim_say(&r->sim, "%s wrote %llu MB", r->copiers[i].export,
+			r->copiers[i].done_bytes / MB);
 		total += r->copiers[i].done_bytes;
 		least = min_u64(least, r->copiers[i].done_bytes);
 		most = max_u64(most, r->copiers[i].done_bytes);
@@ -157,7 +168,8 @@ static void measure(struct run *r, uint64_t alone_ns)
 	expect_at_most(r, "the database's median in ns",
 		       hist_quantile_ns(&r->database.latency, 500000), bound_ns);
 	expect_at_most(r, "the database's p99 in ns",
-		       hist_quantile_ns(&r->database.latency, 990000), 3 * bound_ns);
+		       hist_quantile_ns(&r->database.latency, 990000),
+		       3 * bound_ns + journal_wait_ns);
 }
 
 static void take_snapshots(struct run *r)
@@ -183,7 +195,9 @@ static void lose_and_regain_the_peer(struct run *r)
 	if (own->total_bytes_per_sec == 0) /* so that the simulation of the outage ends */
 		own->total_bytes_per_sec = 300 * MB;
 	b->disk->faults.stuck = true;
-	expect_within(r, 1200 * MS_NS, none_in_sync, "every group drops a hung peer");
+	/* A peer with a full journal reports backpressure for one more peer_drop. */
+	expect_within(r, (r->path->crowded ? 1800 : 1200) * MS_NS, none_in_sync,
+		      "every group drops a hung peer");
 	sim_site_crash(b, WORLD_CRASH_POWER, SEC_NS / 2);
 	sim_disk_unstick(b->disk);
 	/* It may replay the journal instead of comparing. */
@@ -195,9 +209,10 @@ static void lose_and_regain_the_peer(struct run *r)
 
 static void play(struct run *r)
 {
-	static const uint32_t counts[] = {1, 4, COPIERS_MAX};
+	static const uint32_t counts[] = {1, 4, 12};
 	struct sim_site *a = &r->sim.sites[0];
-	uint32_t count = counts[prng_below(&r->sim.prng, ARRAY_COUNT(counts))];
+	uint32_t count = r->path->crowded ? COPIERS_MAX
+					  : counts[prng_below(&r->sim.prng, ARRAY_COUNT(counts))];
 	uint32_t request_bytes = prng_below(&r->sim.prng, 4) == 0 ? CHUNK_BYTES : IO_BYTES_MAX;
 	uint64_t alone_ns;
 
@@ -226,6 +241,17 @@ static void play(struct run *r)
 		load_check(&r->copiers[i], &r->sim.sites[1], NULL);
 }
 
+static void enlarge_buffer_pool(struct world_env *e)
+{
+	int rc;
+
+	for (size_t i = 0; i < ARRAY_COUNT(e->buf_sizes.count); i++)
+		e->buf_sizes.count[i] *= 6;
+	buf_pool_abandon(&e->env.bufs);
+	rc = buf_pool_open(&e->buf_sizes, &e->env.bufs);
+	assert(rc == 0);
+}
+
 static void run(const struct runner_opts *opts, uint64_t seed, struct runner_result *ret)
 {
 	static uint64_t kinds[SIM_KINDS];
@@ -239,6 +265,8 @@ static void run(const struct runner_opts *opts, uint64_t seed, struct runner_res
 	r->sim.store_opts.memory_bytes = 64u << 20;
 	for (uint32_t i = 0; i < SIM_SITES; i++)
 		sim_disk_resize(r->sim.sites[i].disk, STORE_BYTES);
+	if (r->path->crowded)
+		enlarge_buffer_pool(r->sim.sites[0].engine);
 	if (sim_setup(&r->sim, LOAD_VOLUME_BYTES))
 		play(r);
 	*ret = (struct runner_result){

@@ -16,6 +16,7 @@
 #define POLL_NS (10 * MS_NS)
 #define IDLE_NS (2 * SEC_NS)
 #define PRESSURE_NS (300 * MS_NS) /* a shortage ends if nobody reports it for this long */
+#define BUSY_NS (500 * MS_NS)	  /* since the last commit */
 #define PATIENCE_NS (200 * MS_NS)
 #define STARVING_SEGMENTS 3u /* a journal with more can wait for its own destaging */
 
@@ -28,7 +29,8 @@ static void note_pressure(struct journal_pool *p, uint64_t now)
 
 void journal_pool_reclaim(struct store *s)
 {
-	note_pressure(&s->journal_pool, clock_now(s->env->clock).v);
+	s->journal_pool.reclaim_last = clock_now(s->env->clock);
+	note_pressure(&s->journal_pool, s->journal_pool.reclaim_last.v);
 	fold_want_space(&s->fold_queue);
 }
 
@@ -39,6 +41,14 @@ static bool any_is_starving(struct store *s)
 		    journal_full_segments(e->r->journal) < STARVING_SEGMENTS)
 			return true;
 	return false;
+}
+
+/* Closing the segment of a busy journal wastes it, which pays only if there is not one for each. */
+static bool fills_its_segment(const struct replica *r, uint64_t now)
+{
+	return now < r->commit_time.v + BUSY_NS &&
+	       now > r->s->journal_pool.reclaim_last.v + PRESSURE_NS &&
+	       space_journals_suffice(r->s->space, r->s->activity.active_count);
 }
 
 /* Returns true if the replica still has segments that it should give up later. */
@@ -52,7 +62,8 @@ static bool replica_poll(struct replica *r, uint64_t now, bool pressure)
 		return false;
 	if (pressure && now >= r->s->journal_pool.pressure_since.v + PATIENCE_NS)
 		replica_journal_give_way(r);
-	if (pressure || (surplus && now >= r->commit_time.v + IDLE_NS)) {
+	if ((pressure && !fills_its_segment(r, now)) ||
+	    (surplus && now >= r->commit_time.v + IDLE_NS)) {
 		journal_shrink(r->journal);
 		replica_journal_release(r);
 	}

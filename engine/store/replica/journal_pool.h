@@ -7,6 +7,7 @@
 
 #include "engine/base/types.h"
 
+struct replica;
 struct store;
 
 /* Data is waiting for space that journals hold, or that a checkpoint would free. */
@@ -15,5 +16,8 @@ void journal_pool_reclaim(struct store *s);
 bool journal_pool_poll(struct store *s);
 /* journal_pinned.c: keeps segments available beside those that hold uncommitted records. */
 void journal_pinned_poll(struct store *s, bool shortage);
+/* journal_turn.c: the order in which replicas that wait for a segment retry. */
+void journal_turn_appended(struct replica *r, uint64_t bytes);
+void journal_turn_wake(struct store *s);
 
 #endif

@@ -28,6 +28,7 @@
 #include "engine/port/clock.h"
 #include "engine/port/env.h"
 #include "engine/store/repair/rewrite.h"
+#include "engine/store/replica/journal_pool.h"
 #include "engine/store/replica/replica_private.h"
 #include "engine/store/snapshot/names.h"
 #include "engine/store/state/replica_state.h"
@@ -383,6 +384,7 @@ int replica_append(struct replica *r, struct record *rec, struct completion *don
 	if (rc < 0)
 		return rc;
 	ledger_appended(r, rec);
+	journal_turn_appended(r, rec->view.end.v - rec->view.begin.v);
 	if (rec->view.type == RECORD_EPOCH)
 		replica_epoch_add(r, &rec->view);
 	if (origin_claim(r, rec->head->data, &rec->view) < 0)

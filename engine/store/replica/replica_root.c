@@ -23,6 +23,7 @@
 #include "engine/store/labels.h"
 #include "engine/store/state/replica_state.h"
 #include "engine/store/state/store_state.h"
+#include "engine/store/replica/journal_pool.h"
 #include "engine/store/replica/replica_private.h"
 
 static void recover_step(struct op *op);
@@ -269,17 +270,8 @@ void replica_checkpointed(struct replica *r, const struct replica_root *root)
 	r->fold = root->fold;
 	index_drop_below(r->index, root->fold); /* L2 */
 	freed = journal_trim_to(r->journal, &root->journal);
-	if (freed) {
-		/* Those after r go first, so that every group gets a turn at the segments. */
-		for (struct replica_entry *e = r->entry; (e = active_next(s, e)) != NULL;)
-			if (!e->leaving)
-				replica_space_freed(e->r);
-		FOR_EACH_ACTIVE(e, s)
-			if (!e->leaving)
-				replica_space_freed(e->r);
-	} else if (r->was_full) {
-		replica_space_freed(r); /* the index has room again; or the journal of another */
-	}
+	if (freed || r->was_full) /* the index has room again; or the journal of another */
+		journal_turn_wake(s);
 	/* A checkpoint is for a few groups, and the others may be a thousand. */
 	if (moved || freed || journal_trim(r->journal).v != trim.v || r->commit.v != r->fold.v ||
 	    journal_tail(r->journal).v != r->commit.v || r->snaps.anchors > 0)

@@ -32,6 +32,8 @@ bool space_journal_may_grow(const struct space *sp, uint32_t held, bool follower
 bool space_journals_are_few(const struct space *sp);
 /* The journals hold segments that data needs by now. */
 bool space_journals_exceed(const struct space *sp);
+/* Each of `busy` journals can keep a segment open while others are destaged. */
+bool space_journals_suffice(const struct space *sp, uint32_t busy);
 /* This many journal segments will not be freed for now.  Returns true if the journals may now hold more. */
 bool space_set_pinned(struct space *sp, uint32_t segments);
 /* Small journal segments are single chunks, which are named like those of records (see below). */

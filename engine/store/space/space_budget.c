@@ -279,6 +279,11 @@ bool space_journals_are_few(const struct space *sp)
 	       sp->replicas * JOURNAL_PER_REPLICA <= journal_limit(sp);
 }
 
+bool space_journals_suffice(const struct space *sp, uint32_t busy)
+{
+	return busy + busy / 4 + JOURNAL_FLOOR_MIN <= journal_limit(sp);
+}
+
 bool space_journals_exceed(const struct space *sp)
 {
 	return sp->journal_count > journal_limit(sp) + FOLLOWER_SEGMENTS;

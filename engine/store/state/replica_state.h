@@ -178,6 +178,10 @@ struct replica {
 	bool displaces_data; /* staging: a placeholder has replaced what may be its lost version */
 	bool pin_broken[REPLICA_PINS];
 	bool was_full; /* an append was refused since space was freed last */
+	struct {
+		uint64_t bytes, period;
+		uint32_t writers;
+	} journal_use; /* journal_turn.c */
 
 	struct replica_history_state history;
 	struct replica_ledger ledger;

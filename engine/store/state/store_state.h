@@ -64,8 +64,10 @@ struct replica_entry {
 struct journal_pool {
 	struct mono_ns next_poll;
 	struct mono_ns pressure_since, pressure_last; /* of the present shortage */
+	struct mono_ns reclaim_last;		      /* when data last waited for their space */
 	struct mono_ns next_count; /* journal_pinned.c */
 	uint32_t pinned;
+	uint64_t period, period_left_bytes; /* journal_turn.c */
 };
 
 /* Events that higher modules must see at once.  core/store.c passes them on. */
