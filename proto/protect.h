@@ -16,6 +16,7 @@
 #define PROTECT_SNAPSHOT "protect/snapshot/" /* + POLICY: its last snapshot and completed runs */
 #define PROTECT_UPLOAD "protect/upload/"     /* + POLICY: its last backup */
 #define PROTECT_PAUSED "protect/paused/"     /* + POLICY: when it was paused */
+#define PROTECT_HORIZON "protect/horizon/"   /* + POLICY: it retains nothing of earlier epochs */
 #define PROTECT_SITE "protect/site/" /* + SITE/NAME: a drill or manual backup at that site */
 #define PROTECT_RTO "protect/rto"    /* in seconds */
 /* Of a snapshot: */

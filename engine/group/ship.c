@@ -32,6 +32,7 @@
 #include "engine/base/log.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/group/features.h"
+#include "engine/group/policy_expiry.h"
 #include "engine/policy/ship.h"
 #include "engine/port/random.h"
 #include "proto/protect.h"
@@ -690,25 +691,12 @@ bool ships_has(const struct group *g, uint32_t site, const struct snapshot_info 
 	return s != NULL && s->has_lsn.v != 0 && uuid_equal(&s->has, &i->uuid);
 }
 
-/* A site in snapshot mode receives no deletions, but each shipment brings the primary's labels. */
-static bool ship_find_expired(const struct group *g, struct snapshot_info *ret)
-{
-	const struct replica *r = group_replica(g);
-	uint32_t count = replica_labels(r)->count > 0 ? replica_snapshots(r, NULL, 0) : 0;
-
-	for (uint32_t i = 0; i + 1 < count && replica_snapshot_at(r, i, ret); i++)
-		if (ret->flags == RECORD_SNAP_SCHEDULED && !is_shipped(ret) &&
-		    !snapshot_is_needed(ret) && replica_label(r, &ret->uuid, PROTECT_OWNER) == NULL)
-			return true;
-	return false;
-}
-
 const char *ships_find_old(const struct group *g, struct snapshot_info *ret)
 {
 	if (!g->known.view_seen || group_replica(g) == NULL || g->open_phase != OPEN_NOT)
 		return NULL;
-	if (ship_wants(g, g->c->o.site) && ship_find_expired(g, ret))
-		return "was created by a policy and has been deleted at the primary";
+	if (ship_wants(g, g->c->o.site) && policy_expiry_find(g, ret))
+		return "was created by a policy and has been deleted at the primary or has expired";
 	if (ship_wants(g, g->c->o.site))
 		return ship_find_old(g, false, ret)
 			       ? "has been superseded by newer shipped snapshots"

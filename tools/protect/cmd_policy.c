@@ -300,7 +300,7 @@ static int load_named(struct invocation *v, struct policy *p)
 int run_policy_delete(struct invocation *v)
 {
 	static const char *const prefixes[] = {PROTECT_POLICY, PROTECT_REQUEST, PROTECT_SNAPSHOT,
-					       PROTECT_UPLOAD, PROTECT_PAUSED};
+					       PROTECT_UPLOAD, PROTECT_PAUSED,	PROTECT_HORIZON};
 	char keys[ARRAY_COUNT(prefixes)][2 * NAME_BYTES], *pointers[ARRAY_COUNT(prefixes)];
 	struct policy p = {0};
 

@@ -171,6 +171,25 @@ void policy_select_expired(const json_t *labels, const struct policy *p,
 	free(wanted);
 }
 
+uint64_t policy_horizon(const struct policy *p, const struct site_snapshots *own)
+{
+	struct retention_item *items = allocate((own->count + 1) * sizeof(*items));
+	struct retention_rule rule = {p->keep};
+	uint64_t epoch = UINT64_MAX;
+
+	/* The first item stands for any older snapshot. */
+	memcpy(rule.periods, p->keep_periods, sizeof(rule.periods));
+	for (size_t i = 0; i < own->count; i++)
+		items[i + 1].time_s = own->items[i].time_s;
+	retention_select(&rule, items, own->count + 1, 0);
+	for (size_t i = 0; i < own->count; i++)
+		if (items[i + 1].keep && own->items[i].epoch < epoch)
+			epoch = own->items[i].epoch;
+	epoch = items[0].keep ? 0 : epoch;
+	free(items);
+	return epoch;
+}
+
 /* Space is short below a third of the store if snapshots hold more than is free, and always below an eighth. */
 enum policy_pressure policy_pressure(uint64_t store_bytes, uint64_t free_bytes,
 				     uint64_t snapshot_bytes, bool backup_is_failing)

@@ -146,11 +146,34 @@ static struct host host_for(const struct context *c, const struct job *job)
 			     JOB_VIEW(job)};
 }
 
+/* A former primary in snapshot mode has snapshots that this site cannot delete. */
+static int publish_horizon(struct host *h, struct ts_error *error)
+{
+	const struct policy *p = h->base.policy;
+	int64_t known = MAX(label_number(h->base.labels, PROTECT_HORIZON, p->name), 1);
+	struct site_snapshots own = {0};
+	struct outcome taken;
+	uint64_t horizon;
+	char text[32];
+	int rc;
+
+	outcome_load(h->base.labels, PROTECT_SNAPSHOT, p->name, &taken);
+	if (taken.epoch <= known)
+		return 0;
+	rc = host_list(&h->base, &own, error);
+	horizon = rc == 0 ? policy_horizon(p, &own) : 0;
+	free(own.items);
+	if (horizon <= (uint64_t)known)
+		return rc;
+	FORMAT(text, "%llu", (unsigned long long)horizon);
+	return view_set_label(h->context, h->group, PROTECT_HORIZON, p->name, text, error);
+}
+
 static int snapshot_job(const struct context *c, const struct job *job, struct ts_error *error)
 {
 	struct host h = host_for(c, job);
 
-	return policy_run(&h.base, wall_s(), error);
+	return policy_run(&h.base, wall_s(), error) < 0 ? -1 : publish_horizon(&h, error);
 }
 
 struct forecast {

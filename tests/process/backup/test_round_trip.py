@@ -31,3 +31,30 @@ def test_the_first_backup_after_the_return_is_incremental():
         assert backups[name]["incremental"]
         c.expect_restore(f"pg@{name}", c.content("east"))
         wait_for("the former base expires", 60, lambda: own(c, "east") == [name])
+
+
+def test_snapshots_that_were_taken_at_the_distant_site_expire():
+    with Protected(south="distant") as c:
+        def ship():
+            c.do_io("east", "write -P 1 0 4k")
+            lsn = c.group("east")["commit_lsn"]
+            wait_for("a shipment", 60, lambda: (c.group("south") or {}).get("commit_lsn", 0) >= lsn)
+
+        def move(old, new):
+            wait_for("the move", 60, lambda: c.run(old, "switchover", "pg", "--to", new)[0] == 0)
+            c.wait_serving(new)
+        c.create("8MiB")
+        c.ctl("east", "group", "set", "pg", "--async", "south", "--mode", "snapshot", "--every", "1s")
+        c.ctl("east", "policy", "set", "pg", "p", *ON_REQUEST, "--keep", "2")
+        ship()
+        move("east", "south")
+        held, last = run(c, "south"), run(c, "south")
+        c.ctl("south", "snapshot", "hold", f"pg@{held}", "--until", "+1h")
+        move("south", "east")
+        run(c, "east")
+        ship()
+        ship()
+        assert own(c, "south") == [held, last]
+        run(c, "east")
+        ship()
+        wait_for("the snapshot expires", 60, lambda: own(c, "south") == [held])
