@@ -103,6 +103,16 @@ def copy_within_sites(c, rounds):
         rounds.check("journal", site, "pg/db@reverted")
 
 
+def recover_a_point_in_time(c, rounds):
+    c.ctl("east", "group", "set", "pg", "--history", "1h")
+    wait_for("the history begins", 60, lambda: c.group("east").get("history_earliest"))
+    rounds.change("recovered", snapshot=False)
+    lsn = c.group("east")["commit_lsn"]
+    rounds.change("mistake", snapshot=False)
+    c.ctl("east", "snapshot", "create", "pg", "--name", "recovered", "--at", str(lsn), timeout=120)
+    rounds.check_everywhere("recovered")
+
+
 def export_and_restore(c, rounds, other):
     for site in c, other:
         site.ctl("east", "backup", "target", "add", "t", str(rounds.directory / "repository"), "--key-file",
@@ -132,6 +142,7 @@ def test_postgresql_is_intact_after_each_kind_of_copy(cluster, tmp_path, first, 
     compare_and_ship(c, rounds)
     export_and_restore(c, rounds, cluster(sites=("east",)))
     copy_within_sites(c, rounds)
+    recover_a_point_in_time(c, rounds)
     c.ctl("east", "verify", "pg@reverted")
     for site in c.sites:
         assert c.ctl(site, "scrub", "pg", timeout=120)["bad"] == 0
