@@ -48,7 +48,8 @@ struct backup_repo *repository_open(struct recovery *r, struct storage_site *sit
 	COPY(t.region, or_else(o->region, ""));
 	COPY(t.credentials_file, or_else(o->credentials, ""));
 	COPY(t.ca_file, or_else(o->ca_file, ""));
-	if ((o->key_file == NULL && load_site_target(site, o->location, &t) < 0) ||
+	if ((o->key_file == NULL ? load_site_target(site, o->location, &t)
+				 : backup_target_adopt_environment(&t, &failure)) < 0 ||
 	    backup_open(&t, initialize, &repo, &failure) < 0)
 		return NULL;
 	r->transfer = (struct progress){"backup", r->plan.cluster->ctl->progress};

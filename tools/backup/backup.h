@@ -45,8 +45,9 @@ MUST_CHECK int backup_target_remove(const char *state, const char *name, struct 
 json_t *backup_target_names(const char *state, struct ts_error *error); /* NULL on failure */
 json_t *backup_target_document(const struct backup_target *target);
 
-/* Record $AWS_PROFILE in the target if it is in effect, because the daemon does not inherit it. */
-void backup_target_adopt_profile(struct backup_target *target);
+/* Record the caller's AWS profile and region in a new target, because the daemon does not inherit them. */
+MUST_CHECK int backup_target_adopt_environment(struct backup_target *target,
+					       struct ts_error *error);
 
 /* Write and delete throwaway objects.  `thorough` also checks what reads, listings and Object Lock
  * really do, which takes a few seconds with a lock period.  A server that misbehaves gives

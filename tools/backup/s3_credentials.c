@@ -22,12 +22,15 @@
 #define PROCESS_TIMEOUT_NS (60 * SEC_NS)
 #define REFRESH_AHEAD_S 300
 #define HINT "See --credentials in 'twinshore backup target add --help'."
+#define ROLE_HINT \
+	"Use a profile with 'credential_process = aws configure export-credentials --profile NAME'."
 
 struct profile {
 	const char *name;
 	struct s3_credentials keys;
 	char process[S3_SECRET_BYTES];
-	bool has_section;
+	char region[NAME_BYTES];
+	bool has_section, has_role;
 	bool untrusted; /* others can change the file that names the process */
 };
 
@@ -81,6 +84,10 @@ static void take_setting(struct profile *p, char *line, bool untrusted)
 		secret = p->keys.token;
 	}
 	value += strspn(value, "\"'");
+	p->has_role |= strcasecmp(name, "role_arn") == 0 || strcmp(name, "AWS_ROLE_ARN") == 0;
+	if (strcasecmp(name, "region") == 0 || strcmp(name, "AWS_REGION") == 0 ||
+	    (strcmp(name, "AWS_DEFAULT_REGION") == 0 && p->region[0] == '\0'))
+		FORMAT(p->region, "%.*s", (int)strcspn(value, " \t\"'"), value);
 	if (secret != NULL)
 		format_into(secret, S3_SECRET_BYTES, "%.*s", (int)strcspn(value, " \t\"'"), value);
 }
@@ -160,15 +167,44 @@ static int profile_load(const struct backup_target *t, struct profile *p, struct
 	return profile_read(p, t->credentials_file, error);
 }
 
-void backup_target_adopt_profile(struct backup_target *t)
+/* The order is that of the AWS command-line tools. */
+static int adopt_region(struct backup_target *t, const struct profile *p, struct ts_error *error)
 {
-	struct ts_error ignored;
-	struct profile p;
+	const char *const sources[][2] = {{"AWS_REGION", variable("AWS_REGION")},
+					  {"AWS_DEFAULT_REGION", variable("AWS_DEFAULT_REGION")},
+					  {"the profile", p->region}};
 
-	if (starts_with(t->location, "s3://") && t->profile[0] == '\0' && !uses_environment(t) &&
-	    profile_load(t, &p, &ignored) == 0 && p.has_section && strcmp(p.name, "default") != 0)
+	for (size_t i = 0; i < ARRAY_COUNT(sources) && t->region[0] == '\0'; i++) {
+		for (const char *c = sources[i][1]; *c != '\0'; c++)
+			if (!isalnum((unsigned char)*c) && strchr("-_.", *c) == NULL)
+				return FAIL_HINT(
+					error, "config", "Correct it, or use --region.",
+					"cannot use the region from %s: it is not a name such as eu-west-1",
+					sources[i][0]);
+		COPY(t->region, sources[i][1]);
+	}
+	return 0;
+}
+
+int backup_target_adopt_environment(struct backup_target *t, struct ts_error *error)
+{
+	struct ts_error ignored; /* the first request reports an unreadable file */
+	struct profile p;
+	bool used;
+	int rc;
+
+	if (!starts_with(t->location, "s3://"))
+		return 0;
+	used = profile_load(t, &p, &ignored) == 0 && !uses_environment(t);
+	if (used && p.has_role && (p.keys.access_key[0] != '\0' || p.process[0] != '\0'))
+		fprintf(stderr,
+			"twinshore: warning: role_arn is not supported, so the profile's own keys are used. " ROLE_HINT
+			"\n");
+	if (used && t->profile[0] == '\0' && p.has_section && strcmp(p.name, "default") != 0)
 		COPY(t->profile, p.name);
+	rc = adopt_region(t, &p, error);
 	OPENSSL_cleanse(&p, sizeof(p));
+	return rc;
 }
 
 static int run_process(struct profile *p, struct ts_error *error)
@@ -229,6 +265,10 @@ static int fetch(const struct backup_target *t, struct profile *p, struct ts_err
 	}
 	if (p->process[0] != '\0')
 		return run_process(p, error);
+	if (p->has_role || (t->credentials_file[0] == '\0' && variable("AWS_ROLE_ARN")[0] != '\0'))
+		return FAIL_HINT(error, "config", ROLE_HINT,
+				 "cannot find S3 credentials for profile %s: %s is not supported",
+				 p->name, p->has_role ? "role_arn" : "AWS_ROLE_ARN");
 	if (t->credentials_file[0] == '\0' && strcmp(p->name, "default") == 0 && !p->has_section)
 		return FAIL_HINT(
 			error, "config", HINT,

@@ -213,8 +213,7 @@ static int take_s3_options(struct invocation *v, const struct s3_options *o,
 	     t->profile[0] | t->sse[0] | t->storage_class[0]) != '\0')
 		return FAIL(&v->error, "usage",
 			    "the S3 options require a location of the form s3://BUCKET[/PREFIX]");
-	backup_target_adopt_profile(t);
-	return 0;
+	return backup_target_adopt_environment(t, &v->error);
 }
 
 /* The target stays: commands run as their caller, so it may still serve for a restore. */

@@ -86,7 +86,8 @@ static bool select_location(struct invocation *v, struct target_options *o)
 	       command_path(v, o->credentials, t->credentials_file) &&
 	       command_path(v, o->ca_file, t->ca_file) &&
 	       command_name(v, "region", o->region, t->region) &&
-	       command_name(v, "profile", o->profile, t->profile);
+	       command_name(v, "profile", o->profile, t->profile) &&
+	       backup_target_adopt_environment(t, &v->error) == 0;
 }
 
 static bool select_target(struct invocation *v, struct target_options *o)

@@ -135,6 +135,28 @@ def test_a_restore_survives_the_renewal_of_its_credentials():
             c.refuses("east", "other users can change", "backup", "list")
 
 
+def test_the_region_comes_from_the_environment_or_the_profile():
+    with Protected(alone=True) as c, MockS3() as s3:
+        file = c.root / "s3"
+        target = s3.target(file)
+        keys = "aws_access_key_id = tester\naws_secret_access_key = secret\n"
+        file.write_text(f"[default]\n{keys}region = eu-west-3\n[profile role]\nrole_arn = arn:aws:iam::1:role/r\n"
+                        f"[profile both]\n{keys}role_arn = arn:aws:iam::1:role/r\n")
+        for region, variables, options in [("eu-west-3", {}, ()), ("a-1", {"AWS_DEFAULT_REGION": "a-1"}, ()),
+                                           ("b-1", {"AWS_DEFAULT_REGION": "a-1", "AWS_REGION": "b-1"}, ()),
+                                           ("c-1", {"AWS_REGION": "b-1"}, ("--region", "c-1"))]:
+            with mock.patch.dict(os.environ, variables):
+                c.add_target("east", *target, *options, "--replace")
+            c.ctl("east", "backup", "list")
+            assert f"/{region}/s3/" in s3.requests[-1][2]["Authorization"]
+        with mock.patch.dict(os.environ, AWS_REGION="a\r\nb: c"):
+            c.refuses("east", "region from AWS_REGION", *add(c, *target))
+        c.refuses("east", "role_arn is not supported", *add(c, *target, "--profile", "role"))
+        added = subprocess.run([c.bin("twinshore"), "--admin", c.path("east", "admin"),
+                                *add(c, *target, "--profile", "both")], capture_output=True, text=True, check=True)
+        assert "warning: role_arn is not supported" in added.stderr
+
+
 def test_a_key_file_may_begin_with_a_byte_order_mark():
     with Protected(alone=True) as c:
         c.create_local()
