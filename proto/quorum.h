@@ -39,6 +39,7 @@ enum quorum_frame_type {
 		8, /* to the leader, if it has QUORUM_FEATURE_MEMBERS: let me lead; no payload */
 	QUORUM_RENEW = 9,    /* to a member with QUORUM_FEATURE_SESSION; payload: a mark */
 	QUORUM_RENEWED = 10, /* its answer: the mark, and the last index of its log */
+	QUORUM_YIELD = 11,   /* the sender would rather not vote; no payload */
 };
 
 /* Of quorum_hello.features: */
@@ -46,6 +47,7 @@ enum quorum_frame_type {
 #define QUORUM_FEATURE_MEMBERS 2u /* takes INVITE and LEAD; members may change */
 #define QUORUM_FEATURE_SITE 4u	  /* a site, not a witness */
 #define QUORUM_FEATURE_SESSION 8u /* takes RENEW */
+#define QUORUM_FEATURE_YIELD 16u  /* takes YIELD */
 
 struct quorum_frame {
 	uint32_t payload_bytes;

@@ -77,10 +77,24 @@ static void ask_quorum(struct session *s, struct members_ask *ask, const char *a
 	channel_deadline(&s->channel, ask->timeout_ms * MS_NS + GRACE_NS);
 }
 
+static void resize(struct session *s, uint32_t voters, uint32_t timeout_ms)
+{
+	struct members_ask ask = {.kind = MEMBERS_RESIZE, .voters = voters};
+
+	if (voters == 3 || voters == 5)
+		ask_quorum(s, &ask, "change the number of voters", timeout_ms);
+	else
+		session_refuse(s, -ERR_INVALID, "", "cannot change to %u voters: use 3 or 5", voters);
+}
+
 void serve_quorum_change(struct session *s, const Adm__QuorumChange *m, uint32_t timeout_ms)
 {
 	struct members_ask ask = {.kind = kind_of(m->what)};
 
+	if (strcmp(m->what, "voters") == 0) {
+		resize(s, m->voters, timeout_ms);
+		return;
+	}
 	if (ask.kind == 0 || !site_name_is_valid(m->name) || !address_fits(m->address) ||
 	    (ask.kind == MEMBERS_ADD && m->address[0] == '\0')) {
 		session_refuse(s, -ERR_INVALID, "",

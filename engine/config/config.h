@@ -62,6 +62,7 @@ struct config_timers {
 	uint32_t preset;
 	uint32_t heartbeat_ms;
 	uint32_t election_ms;
+	uint32_t vote_timeout_ms;
 	uint32_t ping_ms;
 	uint32_t peer_drop_ms;
 	uint32_t peer_slow_ms;

@@ -317,6 +317,8 @@ void cluster_reports_progress(struct conductor *c)
 	if (now_ns(c) < state->report_at.v)
 		return;
 	state->report_at.v = now_ns(c) + REPORT_NS;
+	if (own_mode(c, &seconds) != SITE_MODE_NORMAL)
+		authority_yield_vote(c->site.authority);
 	announces = now_ns(c) < state->announce_until.v;
 	if (own_site(c)->zone[0] == '\0' && own_mode(c, &seconds) == SITE_MODE_NORMAL && !announces)
 		return;

@@ -38,6 +38,8 @@
 #define W_METRICS 2u
 #define W_SEAL 4u
 
+_Static_assert(CONFIG_TIME_UNLIMITED == MEMBER_VOTES_STAY, "timers.vote_timeout is passed on");
+
 /* New certificates, or else a new metrics section, on their way to the thread. */
 struct renewal {
 	struct mail mail;
@@ -189,6 +191,7 @@ static int quorum_open_member(struct quorum_thread *q, struct uring_loop *loop, 
 				.listen = q->config->quorum_listen,
 				.heartbeat_ms = q->config->timers.heartbeat_ms,
 				.election_ms = q->config->timers.election_ms,
+				.vote_timeout_ms = q->config->timers.vote_timeout_ms,
 				.format = is_new,
 				.join = q->config->join || !config_is_listed_member(q->config),
 				.site = q->roster != NULL ? q->roster->self : 0,

@@ -412,6 +412,16 @@ void authority_renew(struct authority *a, uint64_t mark)
 	(void)post(a, SESSION_ASK_MAGIC, &mark, sizeof(mark)); /* it is asked again */
 }
 
+void authority_yield_vote(struct authority *a)
+{
+	if (a->status.foreign || a->stopping || a->status.rc < 0 || !a->status.ready)
+		return;
+	if (a->mirror != NULL)
+		(void)mirror_queue(a, MIRROR_YIELD, "", 0);
+	else if (a->outbox != NULL)
+		(void)post(a, YIELD_MAGIC, "", 0);
+}
+
 /* What the state already needs, every member has announced: one that is away now is no obstacle. */
 const struct authority_member *authority_older(const struct authority *a, uint32_t version)
 {

@@ -48,6 +48,7 @@ enum members_ask_kind {
 	MEMBERS_ADD = 1,
 	MEMBERS_REMOVE,
 	MEMBERS_REPLACE,
+	MEMBERS_RESIZE,
 	/* These change the roster, and also work with etcd and at a site without a vote. */
 	MEMBERS_SITE_ADD,
 	MEMBERS_SITE_REMOVE,
@@ -59,6 +60,7 @@ struct members_ask {
 	char name[SITE_NAME_BYTES_MAX + 1];
 	char address[128]; /* "": as it is (REPLACE).  SITE_ADD: for replication */
 	uint32_t timeout_ms;
+	uint32_t voters; /* RESIZE */
 	/* SITE_ADD */
 	char quorum_address[128]; /* required with the built-in quorum, ignored with etcd */
 	char zone[SITE_NAME_BYTES_MAX + 1]; /* optional; the site publishes that of its own file */
@@ -236,6 +238,9 @@ MUST_CHECK int authority_await_id(struct mailbox *inbox, uint32_t *ret_id, struc
  * command that was committed before this call is in the views here.  Nothing is written for it.  Fire and forget.
  */
 void authority_renew(struct authority *a, uint64_t mark);
+
+/* Ask the leader to pass this site's vote on, and to give it none.  Repeat it every second. */
+void authority_yield_vote(struct authority *a);
 
 /* May commands of this FSM version be asked for?  NULL: yes.  Else a member that is not known to apply
  * them: its fsm_version is older, or 0. */

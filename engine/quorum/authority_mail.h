@@ -41,6 +41,8 @@ bool authority_status_differs(const struct authority_status *a, const struct aut
 
 #define SESSION_ASK_MAGIC 0x53535354u /* "TSSS", before a mark of 8 bytes */
 
+#define YIELD_MAGIC 0x44595354u /* "TSYD", alone */
+
 /* Engine to member: an encoded batch, heads (heads_is), or a magic and what belongs to it. */
 struct authority_proposal {
 	struct mail mail;

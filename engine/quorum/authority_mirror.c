@@ -149,6 +149,9 @@ static int apply(struct authority *a, const struct change *c)
 	case MIRROR_HEARD:
 		authority_heard(a, data, c->bytes / (uint32_t)sizeof(struct head));
 		break;
+	case MIRROR_YIELD:
+		authority_yield_vote(a);
+		break;
 	case MIRROR_DELETED:
 		authority_note_deleted(a, data);
 		break;

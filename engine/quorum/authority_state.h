@@ -60,7 +60,14 @@ int own_propose(struct authority *a, const struct vg_cmd *cmds, uint32_t n);
 bool own_is_given(const struct authority *a); /* a group of it: every member had announced ADOPT */
 
 /* authority_mirror.c: queue a change for the original.  0, -ERR_BUSY or -ERR_NOMEM. */
-enum mirror_change { MIRROR_PROPOSE, MIRROR_PUT, MIRROR_HEARD, MIRROR_TELL, MIRROR_DELETED };
+enum mirror_change {
+	MIRROR_PROPOSE,
+	MIRROR_PUT,
+	MIRROR_HEARD,
+	MIRROR_TELL,
+	MIRROR_DELETED,
+	MIRROR_YIELD,
+};
 int mirror_queue(struct authority *a, enum mirror_change kind, const void *data, size_t bytes);
 void mirror_renew(struct authority *a, uint64_t mark);
 

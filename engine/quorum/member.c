@@ -64,6 +64,7 @@ int member_open(struct env *env, struct disk *disk, const struct member_opts *op
 	m->heartbeat_ms = opts->heartbeat_ms != 0 ? opts->heartbeat_ms : 100;
 	m->election_ms = opts->election_ms != 0 ? opts->election_ms : 500;
 	m->snapshot_entries = opts->snapshot_entries != 0 ? opts->snapshot_entries : 512;
+	m->votes.configured_ms = opts->vote_timeout_ms != 0 ? opts->vote_timeout_ms : 60000;
 	m->mutant = opts->mutant;
 	m->join = opts->join;
 	m->site = opts->site != 0 || opts->join || opts->engine == NULL ? opts->site : self;
@@ -283,6 +284,8 @@ static bool take_control_mail(struct member *m, const struct authority_proposal 
 		member_heads_take(m, p->data, p->bytes);
 	} else if (authority_proposal_is(p, SESSION_ASK_MAGIC, &mark, sizeof(mark))) {
 		member_session_ask(m, mark);
+	} else if (authority_proposal_is(p, YIELD_MAGIC, &mark, 0)) {
+		member_votes_yield(m, m->self);
 	} else if (authority_proposal_is(p, MEMBERS_ASK_MAGIC, &ask, sizeof(ask))) {
 		if (!member_roster_ask(m, &ask))
 			member_change_ask(m, &ask);

@@ -18,6 +18,8 @@ struct member;
 #define MEMBER_FILE_BYTES \
 	(8u << 20) /* of the disk given to member_open (and authority_alone_open) */
 
+#define MEMBER_VOTES_STAY UINT32_MAX
+
 struct member_peer {
 	const char *name;
 	const char *address; /* of engine/port/net.h */
@@ -35,6 +37,7 @@ struct member_opts {
 				    * member any more: one that is not in members[] */
 	uint32_t heartbeat_ms;	   /* 0: 100 */
 	uint32_t election_ms;	   /* 0: 500 */
+	uint32_t vote_timeout_ms;  /* until an absent voter is replaced; 0: 60 s; or MEMBER_VOTES_STAY */
 	uint32_t snapshot_entries; /* a snapshot is taken after as many; 0: 512 */
 	bool format; /* the file was just made: a wholly zero disk becomes an empty member */
 	struct mailbox *inbox;	/* of env, or NULL: no engine here */
@@ -55,6 +58,7 @@ enum {
 	MEMBER_MUTANT_REMOVAL_UNCHECKED, /* R16: only the proposer checks a removal */
 	MEMBER_MUTANT_FOLLOWERS_COUNT,	 /* R17: sites without a vote count towards a session */
 	MEMBER_MUTANT_REPEAT_IN_TRANSIT, /* member_traffic.c: retries flood a slow link */
+	MEMBER_MUTANT_VOTES_STAY,	 /* member_votes.c: a lost site keeps its vote */
 };
 
 enum member_state {

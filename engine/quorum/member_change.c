@@ -71,7 +71,7 @@ void member_change_ask(struct member *m, const struct members_ask *ask)
 static bool somebody_joins(const struct member *m)
 {
 	for (uint32_t i = 1; i <= m->count; i++)
-		if (m->voteless[i] && !m->follower[i])
+		if (m->voteless[i] && !m->follower[i] && !member_is_lost(m, i))
 			return true;
 	return false;
 }
@@ -484,7 +484,7 @@ static void work(struct member *m)
 	if (!all_understand(m) || pass_to_roster(m))
 		return;
 	for (uint32_t i = 1; i <= m->count; i++)
-		if (m->voteless[i] && !m->follower[i] && i != id) {
+		if (m->voteless[i] && !m->follower[i] && i != id && !member_is_lost(m, i)) {
 			answer(m, -ERR_BUSY, "%s is still catching up: wait for it, or remove it",
 			       m->name[i]);
 			return;

@@ -17,7 +17,6 @@
 
 #define RECONCILE_MS 100U
 #define CALL_PAUSE_MS 100U
-#define VOTERS_MIN 3U
 
 static bool is_caught_up(const struct member *m, uint32_t seat)
 {
@@ -28,24 +27,21 @@ static bool is_caught_up(const struct member *m, uint32_t seat)
 /* Returns true while a vote is being reassigned. */
 static bool fill_vacancy(struct member *m, const struct roster *now)
 {
-	bool ready[CLUSTER_SITES_MAX] = {false}, complete;
 	struct roster *next = now->vacant ? malloc(sizeof(*next)) : NULL;
 	struct roster_site *successor = NULL;
-	uint32_t voters = 0;
+	struct voter_facts facts;
+	uint32_t voters;
+	bool complete;
 
 	if (next == NULL)
 		return false;
 	*next = *now;
 	next->version++;
-	for (uint32_t i = 1; i <= m->count; i++)
-		voters += m->name[i][0] != '\0' && member_site_at(m, i) == 0;
-	for (uint32_t i = 0; i < now->count; i++) {
-		voters += now->sites[i].voter;
-		ready[i] = is_caught_up(m, member_seat_of(m, now->sites[i].id));
-	}
+	member_voter_facts(m, now, &facts);
+	voters = voters_count(now, &facts);
 	complete = voters >= VOTERS_MIN && voters % 2 == 1;
 	if (!complete)
-		successor = roster_successor(next, ready);
+		successor = voters_successor(next, &facts, now->vacant_zone, VOTER_YIELDING);
 	if (successor != NULL)
 		successor->voter = true;
 	next->vacant = !complete;
@@ -58,7 +54,8 @@ static bool fill_vacancy(struct member *m, const struct roster *now)
 static bool promotion_is_due(const struct member *m)
 {
 	for (uint32_t i = 1; i <= m->count; i++)
-		if (m->voteless[i] && !m->follower[i] && is_caught_up(m, i))
+		if (m->voteless[i] && !m->follower[i] && is_caught_up(m, i) &&
+		    !member_is_lost(m, i))
 			return member_voter_count(m) < QUORUM_MEMBERS_MAX;
 	return false;
 }
@@ -83,6 +80,8 @@ static bool demote(struct member *m, struct consensus_server *server, bool may_d
 
 	if (site == 0 || (s != NULL && (s->voter || m->voteless[seat])))
 		return false;
+	/* A lost voter goes first, so that the majority never depends on its successor. */
+	may_demote |= member_is_lost(m, seat);
 	if (!m->voteless[seat] && (!may_demote || !member_has_majority(m, seat, 0)))
 		return false;
 	if (seat == m->self) {
@@ -202,14 +201,16 @@ void member_reconcile(struct member *m)
 	const struct roster *r = fsm_roster(m->fsm);
 	uint64_t now = member_now_ms(m);
 
-	if (r == NULL || member_change_busy(m) || !consensus_may_change(m->consensus))
+	if (member_change_busy(m) || !consensus_may_change(m->consensus))
 		return;
 	if (now >= m->roster.reconcile_ms) {
+		bool settled = (r == NULL || !fill_vacancy(m, r)) && !promotion_is_due(m);
+
 		m->roster.reconcile_ms = now + RECONCILE_MS;
-		if (adjust_seats(m, !fill_vacancy(m, r) && !promotion_is_due(m)))
+		if ((r != NULL && adjust_seats(m, settled)) || (settled && member_votes_repair(m)))
 			return;
 	}
-	if (qlinks_answer(m->links)->busy)
+	if (r == NULL || qlinks_answer(m->links)->busy)
 		return;
 	if (m->roster.calling != 0)
 		take_answer(m);

@@ -107,7 +107,7 @@ bool member_roster_ask(struct member *m, const struct members_ask *ask)
 	const struct roster_site *s = roster_named(now, ask->name);
 	bool about_vote = s != NULL && !s->distant && ask->kind != MEMBERS_REPLACE;
 
-	if (ask->kind != MEMBERS_SITE_ADD && ask->kind != MEMBERS_SITE_REMOVE && !about_vote)
+	if (ask->kind < MEMBERS_RESIZE && !about_vote)
 		return false;
 	roster_request_start(&m->roster.request, ask, m->site, member_now_ms(m));
 	m->roster.propose_ms = 0;
@@ -189,6 +189,10 @@ static bool change_vote(struct member *m, struct roster *next)
 	else if (moved && has_vote(m, s->name))
 		roster_request_fail(q, -ERR_EXISTS, "it is already a member, at %s",
 				    s->quorum_address);
+	else if (add && !s->voter &&
+		 (q->confirmed || member_is_lost(m, member_seat_named(m, s->name))))
+		roster_request_fail(q, -ERR_REFUSED,
+				    "it is not responding, in maintenance or being drained");
 	else if (add && !s->voter && voters >= QUORUM_MEMBERS_MAX)
 		roster_request_fail(q, -ERR_FULL, "the quorum already has %u voters", voters);
 	if (s == NULL || q->answer.done || (!add && !can_spare_vote(m, s->name)))
@@ -203,6 +207,31 @@ static bool change_vote(struct member *m, struct roster *next)
 		return true;
 	}
 	if (has_vote(m, s->name) == add && member_seats_are_applied(m))
+		roster_request_end(q, 0, "%s", "");
+	return false;
+}
+
+/* `quorum voters`.  Returns true if `next` must be proposed. */
+static bool change_voter_count(struct member *m, struct roster *next)
+{
+	struct roster_request *q = &m->roster.request;
+	struct voter_facts facts;
+	const char *obstacle;
+	bool differs;
+
+	member_voter_facts(m, next, &facts);
+	differs = voters_count(next, &facts) != q->ask.voters;
+	obstacle = voters_resize(next, &facts, q->ask.voters);
+	if (obstacle != NULL) {
+		roster_request_fail(q, -ERR_REFUSED, "%s", obstacle);
+		return false;
+	}
+	q->changed |= differs;
+	next->vacant = false;
+	if (differs ||
+	    (fsm_roster(m->fsm) != NULL && !roster_request_confirm(q, fsm_roster(m->fsm), next)))
+		return true;
+	if (member_voter_count(m) == q->ask.voters && member_seats_are_applied(m))
 		roster_request_end(q, 0, "%s", "");
 	return false;
 }
@@ -246,7 +275,9 @@ static bool serve_request(struct member *m, struct roster *next)
 {
 	struct roster_request *q = &m->roster.request;
 	uint32_t older = older_member(m, q->ask.kind == MEMBERS_SITE_REMOVE ? q->ask.name : "");
-	bool propose = q->ask.kind < MEMBERS_SITE_ADD ? change_vote(m, next) : change_site(m, next);
+	bool propose = q->ask.kind == MEMBERS_RESIZE	? change_voter_count(m, next)
+		       : q->ask.kind < MEMBERS_SITE_ADD ? change_vote(m, next)
+							: change_site(m, next);
 
 	if (!propose || older == 0)
 		return propose;

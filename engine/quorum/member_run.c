@@ -89,6 +89,7 @@ void member_run_tick(struct member *m)
 	m->ticks++;
 	member_seats_tick(m);
 	member_heads_tick(m);
+	member_votes_tick(m);
 	if (!can_step(m))
 		return;
 	if (p != NULL && p->open && !m->voteless[m->preferred] && !member_change_busy(m) &&
@@ -335,6 +336,8 @@ static bool take_frame(struct member *m)
 				m, consensus_transfer(m->consensus, member_now_ms(m), f->from));
 	} else if (f->type == QUORUM_RENEW || f->type == QUORUM_RENEWED) {
 		member_session_take(m, f);
+	} else if (f->type == QUORUM_YIELD) {
+		member_votes_yield(m, f->from);
 	} else if (f->type == QUORUM_HEADS) {
 		member_heads_take(m, f->payload, f->bytes);
 	} else if (f->bytes <= FSM_BATCH_BYTES_MAX && is_valid_entry(f->payload, f->bytes)) {

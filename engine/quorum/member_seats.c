@@ -262,6 +262,8 @@ static int seats_use(struct member *m, const struct seat *seat, uint32_t self)
 			m->forget = true;
 			m->upgraded &= i <= QUORUM_MEMBERS_MAX ? ~(1u << i) : ~0u;
 		}
+		if (!same)
+			m->votes.seats[i] = (struct seat_health){0};
 		m->identity.peer[i].known = known;
 		m->identity.peer[i].disk = seat[i].disk;
 		memcpy(m->name[i], seat[i].name, sizeof(m->name[i]));

@@ -14,6 +14,7 @@
 #include "engine/quorum/qlink.h"
 #include "engine/quorum/qlog.h"
 #include "engine/quorum/roster_change.h"
+#include "engine/quorum/voters.h"
 
 enum { MEMBER_BIT_LOAD = 1, MEMBER_BIT_TIMER = 2, MEMBER_BIT_TICK = 4 };
 enum disk_job_kind { JOB_META, JOB_APPEND, JOB_INSTALL, JOB_SNAPSHOT, JOB_FORM, JOB_NOTES };
@@ -68,6 +69,18 @@ struct member_roster {
 	bool resigning;
 };
 
+/* member_votes.c */
+struct member_votes {
+	struct seat_health {
+		uint64_t absent_ms, present_ms, yields_until_ms;
+	} seats[QUORUM_PEERS_MAX + 1];
+	uint64_t unseated_ms; /* for which some voter of the roster has had no seat */
+	uint32_t configured_ms;
+	uint64_t timeout_ms, applied; /* the effective timeout, as of that log index */
+	uint64_t commit, next_commit; /* the commit index at the last two ticks */
+	bool due;
+};
+
 struct member {
 	struct env *env;
 	struct op op;
@@ -90,6 +103,7 @@ struct member {
 	uint64_t leader_heard_ms;
 	uint32_t leaderless_ticks;
 	struct member_roster roster;
+	struct member_votes votes;
 	struct {
 		char name[QUORUM_NAME_BYTES], address[QLINK_ADDRESS_BYTES];
 	} file[QUORUM_PEERS_MAX]; /* as configured */
@@ -210,6 +224,13 @@ void member_roster_run(struct member *m);
 
 /* member_reconcile.c */
 void member_reconcile(struct member *m);
+
+/* member_votes.c */
+void member_votes_tick(struct member *m);
+void member_votes_yield(struct member *m, uint32_t seat);
+bool member_votes_repair(struct member *m); /* at the leader; true: a change has begun */
+bool member_is_lost(const struct member *m, uint32_t seat);
+void member_voter_facts(const struct member *m, const struct roster *r, struct voter_facts *ret);
 
 /* member_run.c */
 void member_run(struct member *m);

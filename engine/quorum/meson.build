@@ -10,7 +10,7 @@ quorum_sources = files(
   'member.c', 'member_change.c', 'member_seats.c',
   'member_form.c',
   'member_heads.c', 'member_reconcile.c', 'member_roster.c',
-  'member_run.c', 'member_session.c', 'member_traffic.c',
+  'member_run.c', 'member_session.c', 'member_traffic.c', 'member_votes.c',
   'memlog.c',
   'membership.c', 'move.c', 'promotion.c',
   'qlink.c',
@@ -21,6 +21,7 @@ quorum_sources = files(
   'registration.c',
   'roster.c', 'roster_change.c',
   'rules.c',
+  'voters.c',
 )
 if quorum_sources.length() > 0
   quorum_lib = static_library('ts_quorum', quorum_sources, include_directories: root_inc, dependencies: [base_dep, proto_dep, dep_raft])

@@ -577,7 +577,8 @@ static bool conn_frame(struct qconn *c)
 			l->peer[c->peer].position = (struct quorum_position){ping.lsn, ping.seq};
 	} else if (c->frame.type == QUORUM_PROPOSE || c->frame.type == QUORUM_RAFT ||
 		   c->frame.type == QUORUM_HEADS || c->frame.type == QUORUM_LEAD ||
-		   c->frame.type == QUORUM_RENEW || c->frame.type == QUORUM_RENEWED) {
+		   c->frame.type == QUORUM_RENEW || c->frame.type == QUORUM_RENEWED ||
+		   c->frame.type == QUORUM_YIELD) {
 		in->from = c->peer;
 		in->generation = c->generation;
 		list_push_back(&l->inbox, &in->link);
@@ -599,7 +600,7 @@ static void conn_say_hello(struct qconn *c)
 	struct quorum_hello h = {.version_min = QUORUM_VERSION_MIN,
 				 .version_max = QUORUM_VERSION_MAX,
 				 .features = QUORUM_FEATURE_HEADS | QUORUM_FEATURE_MEMBERS |
-					     QUORUM_FEATURE_SESSION,
+					     QUORUM_FEATURE_SESSION | QUORUM_FEATURE_YIELD,
 				 .id = c->links->opts.self,
 				 .fsm_version = me->fsm_version,
 				 .disk = me->disk,

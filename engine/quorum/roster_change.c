@@ -140,7 +140,11 @@ void roster_request_fail(struct roster_request *q, int rc, const char *fmt, ...)
 	char cause[sizeof(q->answer.text)];
 
 	VFORMAT(cause, sizeof(cause), fmt);
-	roster_request_end(q, rc, "cannot %s site %s: %s", verbs[q->ask.kind], q->ask.name, cause);
+	if (q->ask.kind == MEMBERS_RESIZE)
+		roster_request_end(q, rc, "cannot change to %u voters: %s", q->ask.voters, cause);
+	else
+		roster_request_end(q, rc, "cannot %s site %s: %s", verbs[q->ask.kind], q->ask.name,
+				   cause);
 }
 
 static const struct roster_site *address_user(const struct roster *r, const struct roster_site *of)
@@ -256,33 +260,4 @@ bool roster_request_apply(struct roster_request *q, const struct roster *now, st
 		return true;
 	roster_request_end(q, 0, "%s", "");
 	return false;
-}
-
-static uint32_t voters_in_zone(const struct roster *r, const char *zone)
-{
-	uint32_t count = 0;
-
-	for (uint32_t i = 0; i < r->count; i++)
-		count += r->sites[i].voter && strcmp(r->sites[i].zone, zone) == 0;
-	return count;
-}
-
-struct roster_site *roster_successor(struct roster *r, const bool ready[CLUSTER_SITES_MAX])
-{
-	struct roster_site *best = NULL;
-	uint32_t best_rank = 0;
-
-	for (uint32_t i = 0; i < r->count; i++) {
-		struct roster_site *s = &r->sites[i];
-		bool same_zone = s->zone[0] != '\0' && strcmp(s->zone, r->vacant_zone) == 0;
-		uint32_t rank = same_zone ? 0 : 1 + voters_in_zone(r, s->zone);
-
-		/* Among equals the newest site wins, because old machines are replaced first. */
-		if (ready[i] && !s->voter && !s->leaving && !s->async &&
-		    (best == NULL || rank <= best_rank)) {
-			best = s;
-			best_rank = rank;
-		}
-	}
-	return best;
 }

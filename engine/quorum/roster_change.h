@@ -55,9 +55,6 @@ PRINTF_LIKE(3, 4) void roster_request_fail(struct roster_request *q, int rc, con
 bool roster_request_apply(struct roster_request *q, const struct roster *now, struct roster *next,
 			  const struct fsm *groups, uint32_t self);
 
-/* The site that should get a vacant vote, among those marked as `ready` by index; NULL: none. */
-struct roster_site *roster_successor(struct roster *r, const bool ready[CLUSTER_SITES_MAX]);
-
 /* Like roster_named, for a roster that is being changed. */
 struct roster_site *roster_edit(struct roster *r, const char *name);
 

@@ -151,6 +151,20 @@ class Fleet:
     def groups_at(self, site):
         return [name for name, g in self.placement().items() if site in (g["primary"], g["peer"])]
 
+    def voters(self):
+        members = self.ctl(self.running()[0], "quorum", "status")["quorum"]["members"]
+        return {m["name"] for m in members if m["vote"]}
+
+    def wait_voters(self, zones, without=()):
+        """Wait until only running machines vote, whose initials in sorted order are `zones`."""
+        def check():
+            names = self.voters()
+            return names <= set(self.procs) - set(without) and "".join(sorted(n[0] for n in names)) == zones
+        wait_for(f"the votes are in {zones}", PATIENCE_S, check)
+
+    def doctor(self, site):
+        return json.dumps(self.run(*self.admin(site), "doctor", "--config", self.root / site / "twinshored.yaml")[1])
+
     def wait_connected(self):
         """Every running site knows exactly the sites of the cluster, and reaches those that run."""
         def sees_all(site):

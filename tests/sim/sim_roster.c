@@ -8,6 +8,7 @@
  * After every event we check I8 (tests/unit/quorum/cluster.c), that a session includes everything
  * committed before it was requested (R17), and that ids are permanent and no group has a removed
  * site (R16).  When the faults end, every site must follow the log and three members must vote.
+ * Voters are then destroyed one after another, and their votes must pass on without a command.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -24,6 +25,7 @@
 #define IDS_MAX 256U
 #define TICK_MS 20U
 #define STORM_MS 30000U
+#define VOTE_TIMEOUT_MS 3000U
 #define RECOVERY_MS 40000U
 
 enum kind {
@@ -32,6 +34,7 @@ enum kind {
 	VOTERS_REMOVED,
 	WIPED,
 	VOTES_MOVED,
+	VOTERS_LOST,
 	REFUSED,
 	SESSIONS,
 	INSTALLS,
@@ -44,12 +47,16 @@ static struct runner_kind kinds[KINDS] = {
 	[VOTERS_REMOVED] = {"  that had a vote", 0, true},
 	[WIPED] = {"followers that lost their disk", 0, true},
 	[VOTES_MOVED] = {"votes moved", 0, true},
+	[VOTERS_LOST] = {"voters replaced without a command", 0, true},
 	[REFUSED] = {"removed sites turned away", 0, true},
 	[SESSIONS] = {"sessions of followers", 0, true},
 	[INSTALLS] = {"snapshots installed", 0, true},
 };
 
-static const char *const mutants[] = {"none", "removal-unchecked", "followers-count", NULL};
+static const char *const mutants[] = {"none", "removal-unchecked", "followers-count", "votes-stay",
+				      NULL};
+static const uint32_t mutant_codes[] = {0, MEMBER_MUTANT_REMOVAL_UNCHECKED,
+					MEMBER_MUTANT_FOLLOWERS_COUNT, MEMBER_MUTANT_VOTES_STAY};
 
 struct machine {
 	struct roster_seed seed; /* with the roster that its daemon would have saved */
@@ -284,14 +291,14 @@ static void recover(struct sim *s, uint32_t node)
 		cluster_boot(&s->c, node);
 }
 
-/* The Raft configuration matches the roster, and has three voters who all know that. */
-static bool has_three_voters(struct sim *s)
+/* The Raft configuration matches the roster, and has that many voters who all know that. */
+static bool has_voters(struct sim *s, uint32_t count)
 {
 	const struct member *leader = leader_of(s);
 	const struct roster *r = leader != NULL ? fsm_roster(leader->fsm) : NULL;
 
 	if (leader == NULL || !consensus_is_settled(leader->consensus) ||
-	    member_voter_count(leader) != FOUNDERS || (r != NULL && r->vacant))
+	    member_voter_count(leader) != count || (r != NULL && r->vacant))
 		return false;
 	for (uint32_t node = 0; node < NODES; node++) {
 		uint32_t seat = member_seat_named(leader, s->c.names[node]);
@@ -391,7 +398,7 @@ static void tick(struct sim *s)
 	work(s);
 	if (s->step.kind != 0)
 		continue_step(s);
-	else if (s->storm && pick(s, 5) == 0 && has_three_voters(s))
+	else if (s->storm && pick(s, 5) == 0 && has_voters(s, FOUNDERS))
 		begin_step(s);
 	world_settle(s->c.world);
 }
@@ -415,7 +422,7 @@ static const char *straggler(struct sim *s)
 
 	if (s->step.kind != 0)
 		return "the operator";
-	if (!has_three_voters(s))
+	if (!has_voters(s, FOUNDERS))
 		return "the set of voters";
 	for (uint32_t node = 0; node < NODES; node++) {
 		const char *name = s->c.names[node];
@@ -433,9 +440,9 @@ static const char *straggler(struct sim *s)
 	return NULL;
 }
 
-static void give_up(struct sim *s)
+static void give_up(struct sim *s, const char *who)
 {
-	fail(s, "I9: %s has not recovered (step %d of q%u)", straggler(s), (int)s->step.kind,
+	fail(s, "I9: %s has not recovered (step %d of q%u)", who, (int)s->step.kind,
 	     s->step.node + 1);
 	for (uint32_t node = 0; node < NODES && getenv("TS_TEST_LOG") != NULL; node++) {
 		const struct member *m = s->c.n[node].member;
@@ -451,6 +458,53 @@ static void give_up(struct sim *s)
 	}
 }
 
+/* A running site with or without a vote, or -1. */
+static int find_site(struct sim *s, bool voter)
+{
+	const struct roster *r = fsm_roster(leader_of(s)->fsm);
+
+	for (uint32_t turn = 0, first = pick(s, NODES); turn < NODES; turn++) {
+		uint32_t node = (first + turn) % NODES;
+		const struct roster_site *site = roster_named(r, s->c.names[node]);
+
+		if (site != NULL && s->m[node].exists && site->voter == voter && !site->leaving)
+			return (int)node;
+	}
+	return -1;
+}
+
+/* The other machines keep failing during each transfer. */
+static void lose_voters(struct sim *s)
+{
+	for (uint32_t node = 0; node < NODES; node++) {
+		if (s->c.n[node].member != NULL)
+			cluster_crash(&s->c, node, WORLD_CRASH_KILL);
+		s->m[node].back_ms = s->now_ms;
+	}
+	s->c.opts.vote_timeout_ms = VOTE_TIMEOUT_MS;
+	for (uint64_t begin = s->now_ms; s->c.fault[0] == '\0'; tick(s)) {
+		int node;
+
+		if (s->now_ms < begin + 2ULL * VOTE_TIMEOUT_MS && pick(s, 100) == 0)
+			injure(s);
+		if (s->now_ms > begin + RECOVERY_MS)
+			give_up(s, "the vote of a destroyed site");
+		/* The quorum has grown if the witness was away for long enough. */
+		if (!has_voters(s, FOUNDERS) &&
+		    !(s->m[FOUNDERS - 1].is_witness && has_voters(s, VOTERS_LARGE)))
+			continue;
+		node = find_site(s, true);
+		if (node < 0 || find_site(s, false) < 0)
+			return;
+		if (!is_running(s, (uint32_t)node))
+			continue;
+		cluster_crash(&s->c, (uint32_t)node, WORLD_CRASH_POWER);
+		s->m[node].exists = false;
+		kinds[VOTERS_LOST].count++;
+		begin = s->now_ms;
+	}
+}
+
 static void run(const struct runner_opts *o, uint64_t seed, struct runner_result *ret)
 {
 	struct sim *s = calloc(1, sizeof(*s));
@@ -459,7 +513,7 @@ static void run(const struct runner_opts *o, uint64_t seed, struct runner_result
 	cluster_open(&s->c, seed, NODES);
 	prng_init(&s->prng, seed, 62);
 	s->c.configure = configure;
-	s->c.opts.mutant = o->mutant != 0 ? MEMBER_MUTANT_CLAIM_KEEPS_PEER + o->mutant : 0;
+	s->c.opts.mutant = mutant_codes[o->mutant];
 	s->c.opts.preferred = seed % 3 != 0 ? "q3" : NULL;
 	s->c.opts.snapshot_entries = seed % 2 == 0 ? 8 + pick(s, 60) : 0;
 	s->check_raft = s->c.world->check;
@@ -467,13 +521,14 @@ static void run(const struct runner_opts *o, uint64_t seed, struct runner_result
 	s->c.world->check_ctx = s;
 	s->now_ms = 1;
 	found(s, seed % 3 != 0);
-	while (!has_three_voters(s) && s->now_ms < RECOVERY_MS)
+	while (!has_voters(s, FOUNDERS) && s->now_ms < RECOVERY_MS)
 		tick(s);
 	for (s->storm = true; s->now_ms < STORM_MS && s->c.fault[0] == '\0';)
 		tick(s);
 	for (s->storm = false; straggler(s) != NULL && s->c.fault[0] == '\0'; tick(s))
 		if (s->now_ms > STORM_MS + RECOVERY_MS)
-			give_up(s);
+			give_up(s, straggler(s));
+	lose_voters(s);
 	ret->failed = s->c.fault[0] != '\0';
 	snprintf(ret->what, sizeof(ret->what), "%s", s->c.fault);
 	ret->hash = s->c.world->hash;

@@ -47,3 +47,19 @@ int cmd_quorum_replace(struct ctl *ctl, int argc, char **argv)
 {
 	return members_change(ctl, argc, argv, "replace", 1, 2);
 }
+
+int cmd_quorum_voters(struct ctl *ctl, int argc, char **argv)
+{
+	const char *text = NULL;
+	uint64_t count;
+	int rc = ctl_parse(ctl, argc, argv, NULL, 1, 1, &text);
+
+	if (rc != 0)
+		return rc;
+	if (number_parse(text, &count) < 0 || (count != 3 && count != 5))
+		return ctl_invalid(ctl, "number of voters", text, 0, "expected 3 or 5");
+	return client_change(ctl,
+			     REQUEST_OF(QUORUM_CHANGE, quorum_change, .what = (char *)"voters",
+					.voters = (uint32_t)count),
+			     "voters", text);
+}

@@ -3,7 +3,8 @@
  * `twinshore doctor`: whether the built-in quorum survives the loss of a zone.
  *
  * The sites report their zones, and a voter without one, such as a witness, is taken to fail alone.
- * The check applies only if the sites are in at least two zones.
+ * Only voters that are connected count as survivors.  The check of zones applies only if the sites are
+ * in at least two of them.
  */
 #include <string.h>
 
@@ -16,6 +17,15 @@ static const char *zone_of(const Adm__ClusterReply *cluster, const char *name)
 		if (strcmp(cluster->sites[i]->name, name) == 0)
 			return cluster->sites[i]->zone;
 	return "";
+}
+
+static bool is_in_service(const Adm__ClusterReply *cluster, const char *name)
+{
+	for (size_t i = 0; i < cluster->n_sites; i++)
+		if (strcmp(cluster->sites[i]->name, name) == 0)
+			return strcmp(cluster->sites[i]->state, "up") == 0 &&
+			       strcmp(cluster->sites[i]->mode, "normal") == 0;
+	return false;
 }
 
 static bool has_several_zones(const Adm__ClusterReply *cluster)
@@ -46,37 +56,93 @@ static uint32_t count_voters(const Adm__Quorum *q, const Adm__ClusterReply *clus
 	return count;
 }
 
+/* The connected voters outside a zone; all of them if `zone` is empty. */
+static uint32_t count_survivors(const Adm__Quorum *q, const Adm__ClusterReply *cluster,
+				const char *zone)
+{
+	uint32_t count = 0;
+
+	for (size_t i = 0; i < q->n_members; i++)
+		count += !q->members[i]->joining && q->members[i]->reachable &&
+			 (zone[0] == '\0' ||
+			  strcmp(zone_of(cluster, q->members[i]->name), zone) != 0);
+	return count;
+}
+
+static const char *absent_voter(const Adm__Quorum *q)
+{
+	for (size_t i = 0; i < q->n_members; i++)
+		if (!q->members[i]->reachable)
+			return q->members[i]->name;
+	return NULL;
+}
+
+static bool is_first_of_zone(const Adm__ClusterReply *cluster, size_t index)
+{
+	for (size_t i = 0; i < index; i++)
+		if (strcmp(cluster->sites[i]->zone, cluster->sites[index]->zone) == 0)
+			return false;
+	return true;
+}
+
+/* Returns false after a warning. */
+static bool check_zone(struct doctor *d, const Adm__Quorum *q, const Adm__ClusterReply *cluster,
+		       const char *zone)
+{
+	uint32_t voters = count_voters(q, cluster, NULL);
+
+	if (count_survivors(q, cluster, zone) > voters / 2)
+		return true;
+	if (absent_voter(q) != NULL)
+		doctor_report(d, DOCTOR_WARNING, "zones",
+			      "no majority survives the loss of zone %s while the voter %s is not "
+			      "connected",
+			      zone, absent_voter(q));
+	else
+		doctor_report(
+			d, DOCTOR_WARNING, "zones",
+			"zone %s has %u of the %u votes, so no majority survives its loss; keep a "
+			"site in service in each zone, and a witness in a third place",
+			zone, count_voters(q, cluster, zone), voters);
+	return false;
+}
+
+/* The voters that are possible if no zone of several may have more than two. */
+static uint32_t possible_voters(const Adm__Quorum *q, const Adm__ClusterReply *cluster)
+{
+	uint32_t count = count_voters(q, cluster, NULL);
+
+	for (size_t i = 0; i < q->n_followers; i++) {
+		const char *zone = zone_of(cluster, q->followers[i]->name);
+		uint32_t before = count_voters(q, cluster, zone);
+
+		for (size_t k = 0; k < i; k++)
+			before += is_in_service(cluster, q->followers[k]->name) &&
+				  strcmp(zone_of(cluster, q->followers[k]->name), zone) == 0;
+		count += is_in_service(cluster, q->followers[i]->name) &&
+			 (zone[0] == '\0' || before < 2 || !has_several_zones(cluster));
+	}
+	return count;
+}
+
 void doctor_check_zones(struct doctor *d, struct ctl *ctl, const Adm__Quorum *q)
 {
 	const Adm__ClusterReply *cluster;
-	const char *unknown = NULL;
-	uint32_t voters;
+	bool safe = true;
 
 	if (strcmp(q->authority, "members") != 0 ||
-	    cluster_query(ctl, REQUEST_OF(CLUSTER, cluster, .no_groups = true), &cluster) != 0 ||
-	    !has_several_zones(cluster))
+	    cluster_query(ctl, REQUEST_OF(CLUSTER, cluster, .no_groups = true), &cluster) != 0)
 		return;
-	voters = count_voters(q, cluster, NULL);
-	for (size_t i = 0; i < q->n_members; i++) {
-		const char *zone = zone_of(cluster, q->members[i]->name);
-		uint32_t lost = zone[0] != '\0' ? count_voters(q, cluster, zone) : 0;
-
-		if (zone[0] == '\0' && !q->members[i]->reachable)
-			unknown = q->members[i]->name;
-		if (voters - lost > voters / 2)
-			continue;
-		doctor_report(
-			d, DOCTOR_WARNING, "zones",
-			"zone %s has %u of the %u votes, so no majority survives its loss; move "
-			"votes with 'twinshore quorum add' and 'twinshore quorum remove', and keep "
-			"a witness in a third place",
-			zone, lost, voters);
+	if (q->n_members == 3 && absent_voter(q) == NULL && possible_voters(q, cluster) >= 5)
+		doctor_report(d, DOCTOR_OK, "voters",
+			      "three voters survive one failure at a time; to survive two, run "
+			      "'twinshore quorum voters 5'");
+	if (!has_several_zones(cluster))
 		return;
-	}
-	if (unknown != NULL)
-		doctor_report(d, DOCTOR_WARNING, "zones",
-			      "cannot check the zones of the voters: %s is not connected", unknown);
-	else
+	for (size_t i = 0; i < cluster->n_sites; i++)
+		if (cluster->sites[i]->zone[0] != '\0' && is_first_of_zone(cluster, i))
+			safe &= check_zone(d, q, cluster, cluster->sites[i]->zone);
+	if (safe)
 		doctor_report(d, DOCTOR_OK, "zones",
 			      "a majority survives the loss of any one zone");
 }

@@ -55,7 +55,7 @@ def changes(s):
         "scrub.bandwidth": "1MiB", "protect.state": s.path("protect"), "hooks.directory": s.path(""),
         "hooks.timeout": "5s",
         "threads": 2, "timers.preset": "far", "timers.heartbeat": "50ms", "timers.election": "1s",
-        "timers.ping": "50ms",
+        "timers.ping": "50ms", "timers.vote_timeout": "5m",
         "timers.peer_drop": "500ms", "timers.peer_slow": "100ms", "timers.async_timeout": "5s",
         "timers.peer_wait": "1s",
         "timers.peer_wait_reboot": "1s", "timers.lease": "1s", "timers.hold_down": "2s", "timers.suspend_max": "9s",

@@ -15,7 +15,7 @@ import pytest
 
 from cluster import wait_for
 from cluster_config import site_entry
-from pool import Pool
+from pool import TIMERS, Pool
 from releases import release_build
 from scenes import expect
 
@@ -196,7 +196,8 @@ def test_roster_is_kept_with_etcd_and_a_reordered_file():
 
 @pytest.mark.full
 def test_site_is_added_by_a_reload_and_gets_a_vote():
-    with Growing(zones={"east": "a", "north": "a", "west": "b", "south": "b"}) as c:
+    with Growing(zones={"east": "a", "north": "a", "west": "b", "south": "b"},
+                 timers=TIMERS + ", vote_timeout: forever") as c:
         c.join("south")
         wait_for("doctor approves", 60, lambda: "a majority survives the loss of any" in c.doctor("south"))
         c.list_sites("east", "west", "north", "south")

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The roster: its encoding, the decisions about it, and what it means for groups. */
 #include <check.h>
+#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,6 +9,7 @@
 #include "engine/base/err.h"
 #include "engine/quorum/move.h"
 #include "engine/quorum/roster_change.h"
+#include "engine/quorum/voters.h"
 #include "tests/unit/quorum/cluster.h"
 
 static struct roster_seed seed;
@@ -160,20 +162,72 @@ START_TEST(a_removal_is_not_refused_by_state_that_may_be_outdated)
 }
 END_TEST
 
+/* A site is its zone, in capitals if it votes, and its health as a digit.  A witness votes too. */
+static struct voter_facts lay_out(const char *layout)
+{
+	struct voter_facts facts = {.witnesses = 1};
+
+	memset(&now, 0, sizeof(now));
+	for (; *layout != '\0'; layout += 2, now.count++) {
+		now.sites[now.count].zone[0] = (char)tolower(layout[0]);
+		now.sites[now.count].voter = isupper(layout[0]) != 0;
+		facts.health[now.count] = (enum voter_health)(layout[1] - '0');
+	}
+	return facts;
+}
+
+static const char *votes(void)
+{
+	static char text[CLUSTER_SITES_MAX + 1];
+
+	for (uint32_t i = 0; i < now.count; i++)
+		text[i] = (char)(now.sites[i].voter ? toupper(now.sites[i].zone[0])
+						    : now.sites[i].zone[0]);
+	text[now.count] = '\0';
+	return text;
+}
+
 START_TEST(a_vote_goes_to_the_same_zone_or_to_the_one_with_fewest)
 {
-	bool ready[CLUSTER_SITES_MAX] = {true, true, true, true, true};
+	static const char *const cases[][2] = {
+		{"A0B4a3c4b4", "aBAcb"}, /* lost: its own zone first */
+		{"A0B4a1c3b4", "aBaCb"}, /* then the zone with the fewest votes */
+		{"A0B4b4", "aBB"},	 /* then any live site */
+		{"A0B4a2", "aBA"},	 /* even one that yields */
+		{"A0B4a4a3", "aBAa"},	 /* a stable site before a recent one */
+		{"A1B4a4", "ABa"},	 /* a short absence moves nothing */
+		{"A2B4a3", "aBA"},	 /* yielding */
+		{"A2B4b4a2", "ABba"},	 /* but not if one zone would have the majority */
+		{"a3B4B4", "aBB"},	 /* the vote returns to a zone */
+		{"a4B4B4", "AbB"},	 /* when that is stable */
+	};
+	struct voter_facts facts;
 
-	now = seed.file;
-	list(&now, 32, "same", "a");
-	list(&now, 33, "empty", "c");
-	list(&now, 34, "other", "b");
-	snprintf(now.vacant_zone, sizeof(now.vacant_zone), "a");
-	ck_assert_str_eq(roster_successor(&now, ready)->name, "same");
-	ready[2] = false;
-	ck_assert_str_eq(roster_successor(&now, ready)->name, "empty");
-	now.sites[3].async = now.sites[4].leaving = true;
-	ck_assert_ptr_null(roster_successor(&now, ready));
+	for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+		facts = lay_out(cases[i][0]);
+		(void)voters_repair(&now, &facts);
+		ck_assert_str_eq(votes(), cases[i][1]);
+		ck_assert_int_eq(voters_repair(&now, &facts).cause, VOTE_UNCHANGED);
+	}
+	facts = lay_out("A0B4a4a4");
+	now.sites[2].async = now.sites[3].leaving = true;
+	ck_assert_int_eq(voters_repair(&now, &facts).cause, VOTE_UNCHANGED);
+}
+END_TEST
+
+START_TEST(five_voters_keep_the_spread_over_zones)
+{
+	struct voter_facts facts = lay_out("A4B4b4b4b4");
+
+	ck_assert_ptr_nonnull(voters_resize(&now, &facts, 5));
+	ck_assert_str_eq(votes(), "ABbbb");
+	facts = lay_out("A4B4a4b4b4");
+	facts.witness_lost = true;
+	ck_assert_int_eq(voters_repair(&now, &facts).cause, VOTE_WITNESS_LOST);
+	ck_assert_str_eq(votes(), "ABAbB");
+	facts.health[0] = VOTER_ABSENT;
+	ck_assert_ptr_null(voters_resize(&now, &facts, 3));
+	ck_assert_str_eq(votes(), "aBAbb");
 }
 END_TEST
 
@@ -286,6 +340,7 @@ int main(void)
 	tcase_add_test(t, a_removal_and_a_new_replica_exclude_each_other);
 	tcase_add_test(t, a_removal_is_not_refused_by_state_that_may_be_outdated);
 	tcase_add_test(t, a_vote_goes_to_the_same_zone_or_to_the_one_with_fewest);
+	tcase_add_test(t, five_voters_keep_the_spread_over_zones);
 	tcase_add_test(t, a_saved_roster_restores_only_its_own_cluster);
 	tcase_add_test(t, a_view_with_new_ids_keeps_its_pair_and_its_retired_sites);
 	tcase_add_test(t, the_most_groups_are_saved_and_sent_in_a_snapshot);
