@@ -36,6 +36,7 @@ enum frame_kind {
 	FRAME_KEEPALIVE = 4, /* nothing else to say */
 	FRAME_LINK = 5,	     /* link message (engine/repl/link.h) */
 	FRAME_RECEIPT = 6,   /* lsn = payload bytes of copies that were stored; epoch = flags */
+	FRAME_HEALTH = 7,    /* epoch = the state of the sender's disk and network */
 
 	FRAME_ATTACH = 16,	  /* follower: send me this group */
 	FRAME_ATTACH_REFUSE = 17, /* source: not now, in words */
@@ -133,6 +134,7 @@ const char *frame_kind_name(enum frame_kind kind);
 #define REPL_FEATURE_INHERIT (1ull << 54) /* link message TOMBSTONES; flags in a summary */
 #define REPL_FEATURE_UNIQUE (1ull << 55) /* lists the data that only its store has */
 #define REPL_FEATURE_RECEIPTS (1ull << 59) /* sends and takes RECEIPT */
+#define REPL_FEATURE_HEALTH (1ull << 60) /* sends and takes HEALTH */
 #define REPL_FEATURE_HOLDERS (1ull << 40) /* honors several holders of a volume */
 #define REPL_FEATURE_LABELS (1ull << 15) /* LABELS, record extensions, options for all volumes */
 

@@ -136,9 +136,8 @@ void admin_site_report(const struct admin_server *s, struct site_report *ret)
 			ret->healthy_count +=
 				strcmp(ret->stores[ret->store_count++].summary.state, "ok") == 0;
 	}
-	if (*s->o.shards->sharded)
-		ret->total.failed = ret->healthy_count < ret->store_count;
-	else
+	ret->total.failed |= ret->healthy_count < ret->store_count;
+	if (!*s->o.shards->sharded)
 		ret->store_count = ret->healthy_count = 0;
 }
 

@@ -31,6 +31,9 @@ static Adm__Store *store_message(struct arena *a, const struct store_report *r, 
 	if (r->stalled_replicas > 0 && strcmp(state, "ok") == 0) {
 		m->state = (char *)"degraded";
 		m->problem = (char *)"destaging has stalled; 'twinshore status' names the groups";
+	} else if (r->disk_is_sick && strcmp(state, "ok") == 0) {
+		m->state = (char *)"degraded";
+		m->problem = (char *)"its disk keeps stalling; check the device and the path to it";
 	}
 	m->room = (char *)(r->room != NULL ? r->room : "unknown");
 	m->uuid = uuid;

@@ -11,6 +11,7 @@ base_sources = files(
   'heap.c',
   'hist.c',
   'log.c',
+  'loss.c',
   'memory.c',
   'op.c',
   'pack.c',

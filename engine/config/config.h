@@ -142,6 +142,7 @@ struct config {
 		io_mask; /* no key: features that the first loop found absent; the next need not try */
 	struct rebind_list *listener_retries; /* no key: shared by the loops of the process */
 	struct config_share journal, overcommit;
+	bool auto_switchover;
 	uint64_t journal_max_bytes;
 	uint64_t memory_bytes;
 	uint32_t threads; /* 0: auto */

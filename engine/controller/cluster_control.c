@@ -185,7 +185,7 @@ static void switch_over(struct group *g, uint32_t to)
 	struct group_cluster *own = g->cluster;
 
 	if (now_ns(g) < own->switch_at.v || now_ns(g) < g->wish.switch_until.v ||
-	    handover_is_running(g) || !cluster_replica_streams(g, to))
+	    handover_is_running(g) || !cluster_replica_streams(g, to) || group_peer_is_sick(g, to))
 		return;
 	own->switch_at.v = now_ns(g) + SWITCH_RETRY_NS;
 	g->c->o.ops->request_switchover(g, to, SWITCH_NS);

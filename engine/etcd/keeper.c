@@ -40,6 +40,7 @@
 #define WATCH_MS 60000u
 #define RECOUNT_MS 2000u /* between two whole looks for deleted keys */
 #define LOGIN_MS 1000u
+#define RETRANSMISSION_MS 190u
 #define MEMBER_ID_FIRST ROSTER_ENDPOINT_ID
 
 static struct mono_ns later(const struct keeper *k, uint32_t ms);
@@ -329,6 +330,16 @@ static void start_due(struct keeper *k)
 
 /* --- answers --- */
 
+/* libcurl owns the connections, so an answer that is late by TCP's timeout stands for a lost packet. */
+static void estimate_loss(struct keeper *k, uint64_t answer_ns)
+{
+	if (k->usual_answer_ns == 0 || answer_ns < k->usual_answer_ns)
+		k->usual_answer_ns = answer_ns;
+	else
+		k->usual_answer_ns += MS_NS;
+	loss_record(&k->loss, answer_ns >= k->usual_answer_ns + RETRANSMISSION_MS * MS_NS, 1);
+}
+
 void keeper_answered(struct keeper *k, struct http_call *http, struct mono_ns now)
 {
 	struct keeper_call *call = container_of(http, struct keeper_call, http);
@@ -345,6 +356,8 @@ void keeper_answered(struct keeper *k, struct http_call *http, struct mono_ns no
 	else if (call->kind != CALL_HEALTH && a != NULL && a->revision > k->newest)
 		k->newest = a->revision;
 	keeper_probe_note(k, call, a != NULL);
+	if (a != NULL && call->kind != CALL_LOGIN && !call->whole)
+		estimate_loss(k, now.v - call->began.v);
 	switch (call->kind) {
 	case CALL_PROBE:
 		k->probe.busy = false;
@@ -586,6 +599,7 @@ static void fill_status(struct keeper *k)
 	s->leader = 0;
 	for (uint32_t i = 0; i < k->o.endpoint_count; i++) {
 		full = full || k->no_space[i];
+		s->member[i].loss_percent = loss_percent(&k->loss);
 		if (k->member_id[i] != 0 && k->member_id[i] == k->leader_id)
 			s->leader = s->member[i].id;
 	}

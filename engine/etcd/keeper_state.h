@@ -3,6 +3,7 @@
 #ifndef TS_ETCD_KEEPER_STATE_H
 #define TS_ETCD_KEEPER_STATE_H
 
+#include "engine/base/loss.h"
 #include "engine/etcd/keeper.h"
 #include "engine/etcd/wire.h"
 #include "engine/quorum/authority_mail.h"
@@ -70,6 +71,8 @@ struct keeper {
 	char prefix[KEEPER_PREFIX_BYTES];
 	char *user, *password, *token; /* token: NULL or "" until logged in */
 	struct mono_ns now;
+	struct loss_meter loss;	   /* on the paths to all endpoints */
+	uint64_t usual_answer_ns; /* follows the fastest answers */
 
 	struct fsm *fsm; /* as last read */
 	struct entry **entry;

@@ -11,6 +11,7 @@
 #include "engine/group/recovery_point.h"
 #include "engine/group/rivals.h"
 #include "engine/group/ship.h"
+#include "engine/group/sick_site.h"
 #include "engine/group/snapshot_sync.h"
 #include "engine/group/split_brain.h"
 #include "engine/group/store_move.h"
@@ -86,6 +87,7 @@ struct group_features {
 	struct group_earlier earlier;
 	struct snapshot_sync snapshot_sync;
 	struct split_brain split;
+	struct sick_site sick;
 };
 
 /* away.c: the journal for a sync site that is away */

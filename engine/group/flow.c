@@ -44,6 +44,10 @@ static enum catchup_peer peer_state(const struct group *g, const struct repl_sou
 		return CATCHUP_IN_SYNC;
 	if (!vg_is_sync(&g->view, peer) || shortage_missing(g, peer) != 0)
 		return CATCHUP_ABSENT;
+	if (peer == g->features->sick.target)
+		return CATCHUP_REJOINING;
+	if (group_peer_is_sick(g, peer))
+		return CATCHUP_ABSENT;
 	/* A peer that keeps failing is held down so that it does not slow the clients. */
 	if (g->rules.hold_incarnation == ss->incarnation && g->rules.hold_until.v > now + SEC_NS)
 		return CATCHUP_ABSENT;
@@ -91,6 +95,8 @@ void flow_progress(struct group *g)
 		repl_source_status(source, &ss);
 		repl_source_poll(source, &f->progress);
 	}
+	if (g->features->sick.target != 0) /* the clients' former rate is out of reach here */
+		f->catchup = (struct catchup){.written = f->catchup.written};
 	peer = peer_state(g, &ss);
 	if (source != NULL)
 		repl_source_limit_pin(source,
@@ -100,8 +106,9 @@ void flow_progress(struct group *g)
 		peer == CATCHUP_REJOINING && f->catchup.rest_ns == 0 ? group_pair_peer(g) : 0;
 	f->rejoin_paused = !f->progress.sending ||
 			   f->progress.stalled_ns > PAUSED_NS + 2 * f->progress.latency_ns;
-	f->floor_bytes_s = max_u64(catchup_floor_bytes_s(&f->catchup),
-				   f->rejoin_paused ? PAUSED_FLOOR_BYTES_S : 0);
+	f->floor_bytes_s = max_u64(
+		catchup_floor_bytes_s(&f->catchup),
+		f->rejoin_paused && g->features->sick.target == 0 ? PAUSED_FLOOR_BYTES_S : 0);
 	f->peer_delay_us = peer == CATCHUP_IN_SYNC
 				   ? (uint32_t)sub_or_zero(ss.delay_us, PEER_DELAY_US_IGNORED)
 				   : 0;

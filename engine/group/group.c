@@ -265,6 +265,7 @@ void group_facts(struct group *g, struct rules_facts *f)
 	f->unacked_since = flow_waiting_since(g, f->unacked_since);
 	store_move_facts(g, f);
 	f->peer_slow = slow_peer_look(g, f->now.v);
+	sick_site_facts(g, f);
 }
 
 static void group_step(struct op *op)
@@ -277,6 +278,7 @@ static void group_step(struct op *op)
 	if (!g->c->started)
 		return; /* wait: conductor_start */
 	group_repl_progress(g);
+	sick_site_progress(g);
 	if (g->open_phase == OPEN_DONE)
 		flow_progress(g);
 	group_facts(g, &f);

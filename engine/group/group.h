@@ -4,6 +4,7 @@
 #define TS_GROUP_GROUP_H
 
 #include "engine/quorum/promotion.h"
+#include "engine/state/sickness.h"
 #include "engine/store/snapshot.h"
 #include "engine/volume/group_io.h"
 
@@ -218,6 +219,12 @@ uint64_t shortage_missing(const struct group *g,
 			  uint32_t site); /* 0: it has room, as far as is known */
 void shortage_say(const struct group *g, uint32_t site, char *text, uint32_t bytes);
 bool shortage_is_active(const struct group *g); /* this site lacks the space to follow */
+
+/* sick_site.c */
+bool group_peer_is_sick(const struct group *g, uint32_t site); /* and this site is not */
+struct group_sickness group_sickness(const struct group *g);
+void sickness_describe(const struct conductor *c, const struct group_sickness *s, char *text,
+		       size_t bytes);
 
 /* slow_peer.c */
 bool slow_peer_say(const struct group *g, char *text, uint32_t bytes); /* false: it is not slow */

@@ -139,6 +139,7 @@ void pings_send(struct conductor *c)
 		return; /* not yet time */
 	ping_doubt_clock(c);
 	room_poll(c);
+	health_tick(c);
 	ping_begin(c, m);
 	sites = ping_list_sites(c);
 	FOR_EACH_LINK(p, c) {

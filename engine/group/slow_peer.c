@@ -38,7 +38,8 @@ bool slow_peer_look(struct group *g, uint64_t now)
 	struct slow_facts f = {
 		.bound_ns = g->c->o.timers.slow_ms * MS_NS, .begin = s->begin, .since = s->since};
 
-	if (g->open_phase != OPEN_DONE || peer == 0 || !vg_in_isr(&g->view, peer)) {
+	if (g->open_phase != OPEN_DONE || peer == 0 || !vg_in_isr(&g->view, peer) ||
+	    peer == g->features->sick.target) {
 		s->since = s->begin = 0; /* SP1 */
 		return false;
 	}

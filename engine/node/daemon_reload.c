@@ -186,6 +186,12 @@ static int apply_webhook(void *owner, struct reload_step *step)
 	return 0;
 }
 
+static int apply_switchover(void *owner, struct reload_step *step)
+{
+	site_set_auto_switchover(((struct daemon *)owner)->site, step->next->auto_switchover);
+	return 0;
+}
+
 static int apply_space(void *owner, struct reload_step *step)
 {
 	site_set_overcommit(((struct daemon *)owner)->site, step->next->overcommit.bytes,
@@ -323,6 +329,7 @@ const struct reload_handler *daemon_reload_handlers(void)
 		[CONFIG_RELOAD_HOOKS] = {apply_hooks},
 		[CONFIG_RELOAD_WEBHOOK] = {apply_webhook},
 		[CONFIG_RELOAD_SPACE] = {apply_space},
+		[CONFIG_RELOAD_SWITCHOVER] = {apply_switchover},
 		[CONFIG_RELOAD_SITES] = {apply_sites},
 		[CONFIG_RELOAD_PEER_LISTENER] = {apply_peer_listener},
 		[CONFIG_RELOAD_ADVERTISE] = {apply_advertise, .always = true},

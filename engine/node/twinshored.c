@@ -333,6 +333,7 @@ void daemon_site_opts(struct daemon *d, const struct config *c, struct site_opts
 	o->store.memory_bytes = store_memory_bytes(c->memory_bytes);
 	o->scrub_bytes_s = c->scrub_bytes_s;
 	o->keep_crc32c = !c->xxh3;
+	o->keep_sick_primary = !c->auto_switchover;
 	o->owner_uid = geteuid();
 	o->store.discard_delay_ms = c->discard ? STORE_DISCARD_DELAY_MS : 0;
 	o->store.keep_staging = true;

@@ -546,7 +546,6 @@ static void group_fill(struct group *g, struct group_status *s)
 	struct conductor *c = g->c;
 	struct replica *r = replica_find(c->store, &g->uuid);
 	struct replica_status st = {0};
-	uint64_t now = clock_now(c->env->clock).v;
 
 	memset(s, 0, sizeof(*s));
 	memcpy(s->name, g->name, sizeof(s->name));
@@ -591,8 +590,9 @@ static void group_fill(struct group *g, struct group_status *s)
 	s->in_sync = vg_sites(&g->view, g->view.isr);
 	s->ack_sites = g->open_epoch != 0 ? g->eff.ack_sites : s->in_sync;
 	if (s->role == GROUP_ROLE_SECONDARY && g->primary.heard.v != 0)
-		s->state_age_ms = (now - ping_last_heard(g).v) / MS_NS;
+		s->state_age_ms = (clock_now(c->env->clock).v - ping_last_heard(g).v) / MS_NS;
 	s->limited_by = group_limit(g);
+	s->sickness = group_sickness(g);
 	s->failover_ns = g->ops->report.failover_ns;
 	s->volume_count = g->catalog.volume_count;
 	group_reason(g, s);

@@ -22,6 +22,7 @@ void store_report_read(const struct conductor *c, const struct store *store,
 		.incarnation = st.incarnation,
 		.failed = st.failed,
 		.full = conductor_store_is_full(c),
+		.disk_is_sick = conductor_disk_is_sick(c),
 		.stalled_replicas = st.stalled_replicas,
 		.room_level = store_room(store),
 		.room = conductor_room_word(c),
@@ -58,6 +59,7 @@ void store_report_add(struct store_report *total, const struct store_report *r)
 		total->scrub.last_success_s = r->scrub.last_success_s;
 	total->failed |= r->failed;
 	total->full |= r->full;
+	total->disk_is_sick |= r->disk_is_sick;
 	total->stalled_replicas += r->stalled_replicas;
 	total->bytes += r->bytes;
 	total->used_bytes += r->used_bytes;

@@ -8,7 +8,7 @@
 struct store_report {
 	struct uuid uuid;
 	uint64_t incarnation;
-	bool failed, full;
+	bool failed, full, disk_is_sick;
 	uint32_t stalled_replicas; /* that cannot be destaged */
 	uint32_t room_level;	   /* 0: normal, 1: low, 2: almost full */
 	const char *room;	   /* as conductor_room_word */

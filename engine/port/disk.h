@@ -57,6 +57,16 @@ struct disk_ops {
 	void (*submit)(struct disk *disk, struct disk_req *req);
 };
 
+struct disk_queue {
+	uint64_t submitted, completed, completed_bytes, failed;
+};
+
+/* Counted by the implementation since the disk was opened, without discards and extensions. */
+struct disk_activity {
+	struct disk_queue reads, writes; /* a flush is a write of no bytes */
+	uint64_t cached_bytes;		 /* written since the last flush or FUA write */
+};
+
 struct disk {
 	const struct disk_ops *ops;
 	uint64_t bytes;	  /* usable size, a multiple of 4096 */
@@ -65,7 +75,29 @@ struct disk {
 
 	void *host_memory; /* NULL: none */
 	uint32_t host_memory_bytes;
+	struct disk_activity activity;
 };
+
+static inline void disk_count_submission(struct disk *d, const struct disk_req *req)
+{
+	if (req->kind <= DISK_FLUSH)
+		(req->kind == DISK_READ ? &d->activity.reads : &d->activity.writes)->submitted++;
+}
+
+static inline void disk_count_completion(struct disk *d, const struct disk_req *req, int rc)
+{
+	struct disk_queue *q = req->kind == DISK_READ ? &d->activity.reads : &d->activity.writes;
+
+	if (req->kind > DISK_FLUSH)
+		return;
+	q->completed++;
+	q->completed_bytes += req->kind != DISK_FLUSH ? req->bytes : 0;
+	q->failed += rc < 0;
+	if (req->kind == DISK_WRITE && (req->flags & DISK_FUA) == 0)
+		d->activity.cached_bytes += req->bytes;
+	else if (req->kind != DISK_READ)
+		d->activity.cached_bytes = 0;
+}
 
 static inline void disk_submit(struct disk *d, struct disk_req *req)
 {

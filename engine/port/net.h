@@ -19,6 +19,7 @@
 #define NET_SILENCE_S 40
 
 struct net;
+struct packet_counts;
 struct net_conn;     /* made by accept and connect, ends with net_close */
 struct net_listener; /* made by net_listen, ends with net_unlisten */
 
@@ -73,6 +74,7 @@ struct net_ops {
 	int (*move)(struct net_conn *c, const struct net_home *to); /* may be NULL */
 	/* The name in the peer's certificate, printable; may be NULL. */
 	void (*peer_subject)(struct net_conn *c, char *text, uint32_t bytes);
+	bool (*count_packets)(struct net_conn *c, struct packet_counts *ret); /* may be NULL */
 };
 
 struct net {
@@ -145,6 +147,12 @@ static inline bool net_peer_closed(struct net_conn *c)
 static inline void net_peer_name(struct net_conn *c, char *text, uint32_t bytes)
 {
 	c->ops->peer_name(c, text, bytes);
+}
+
+/* False for a stream that has no packets. */
+static inline bool net_count_packets(struct net_conn *c, struct packet_counts *ret)
+{
+	return c->ops->count_packets != NULL && c->ops->count_packets(c, ret);
 }
 
 /* Does the peer's certificate name it `name`? */

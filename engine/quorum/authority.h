@@ -36,6 +36,7 @@ struct authority_member {
 	bool reachable;	      /* an open session now (self: true) */
 	bool duplicated;      /* a copy of it is being refused; `note` names it */
 	bool joining;	      /* has no vote yet: it is catching up */
+	uint8_t loss_percent; /* on the path to it (engine/base/loss.h) */
 	uint64_t lsn;	      /* of its log, as last told */
 	uint32_t fsm_version; /* newest commands it can apply, as last told; 0: not heard yet */
 	struct mono_ns heard; /* last frame of it; 0: none since this member started */

@@ -484,6 +484,7 @@ void member_fill_status(const struct member *m, struct authority_status *ret)
 		s->id = i == m->self ? ret->self : member_public_id(m, i);
 		s->joining = m->voteless[i];
 		s->duplicated = p->duplicated;
+		s->loss_percent = loss_percent(&p->loss);
 		s->heard = i == m->self ? ret->leader_seen : p->heard;
 		memcpy(s->address, m->address[i], sizeof(s->address));
 		memcpy(s->note, p->refusal, sizeof(s->note));

@@ -470,6 +470,7 @@ static void conn_tick(struct qconn *c)
 	struct qlinks *l = c->links;
 	uint64_t now = clock_now(l->env->clock).v;
 	uint8_t ping[QUORUM_PING_BYTES];
+	struct packet_counts packets;
 
 	if (c->state == CONN_ENDING || c->tick.done.rc < 0)
 		return;
@@ -492,6 +493,8 @@ static void conn_tick(struct qconn *c)
 		l->peer[c->peer].duplicated = false;
 		l->peer[c->peer].refusal[0] = 0;
 	}
+	if (net_count_packets(c->conn, &packets))
+		loss_sample(&l->peer[c->peer].loss, &packets);
 	quorum_ping_encode(&(struct quorum_ping){l->identity.lsn, l->identity.seq}, ping);
 	conn_queue(c, QUORUM_PING, ping, sizeof(ping));
 }
@@ -788,6 +791,7 @@ static void conn_open(struct qconn *c)
 	c->state = CONN_OPEN;
 	c->generation = ++l->generations;
 	p->open = true;
+	p->loss.seen = (struct packet_counts){0};
 	duplicate_admit(&l->duplicates[c->peer], p->hello.nonce >> 32);
 	p->generation = c->generation;
 	p->position = (struct quorum_position){p->hello.lsn, p->hello.seq};

@@ -11,6 +11,7 @@
 
 #include "engine/base/attr.h"
 #include "engine/base/list.h"
+#include "engine/base/loss.h"
 #include "engine/base/op.h"
 #include "proto/quorum.h"
 
@@ -62,6 +63,7 @@ struct qlink_peer {
 	struct quorum_position position; /* newest told; kept after the session */
 	struct mono_ns heard;		 /* last frame of a session; 0: none since we started */
 	uint32_t arriving_bytes;	 /* the size of the frame that is partly received */
+	struct loss_meter loss;
 	char refusal[160]; /* why the last attempt failed by refusal (ours or its), "" */
 };
 

@@ -77,6 +77,11 @@ void rules_init(struct rules *r, const struct rules_opts *opts)
 	r->primary_seen = opts->boot;
 }
 
+static uint64_t drop_ns(const struct rules *r, const struct rules_facts *f)
+{
+	return ms(r->o.drop_ms + f->patience_ms);
+}
+
 static bool rules_disk_is_replaced(const struct rules *r, const struct vg_view *v)
 {
 	return vg_is_replaced(v, r->o.self, &r->o.disk) &&
@@ -136,7 +141,7 @@ static bool rules_wants_claim(struct rules *r, const struct rules_facts *f, stru
 	if (v->primary == r->o.self && (rules_is_reclaim(r, f) || v->epoch == 1))
 		return true;
 	if (!r->released) {
-		uint64_t seen = f->take_over ? 0 : r->primary_seen.v + ms(r->o.drop_ms);
+		uint64_t seen = f->take_over ? 0 : r->primary_seen.v + drop_ns(r, f);
 		uint64_t grant = r->last_grant.v != 0 ? r->last_grant.v + ms(r->o.grace_ms) : 0;
 		uint64_t boot = r->o.boot.v + ms(promise);
 
@@ -357,7 +362,7 @@ static enum rules_drop rules_drop_cause(const struct rules *r, const struct rule
 					struct rules_effects *e, uint32_t peer)
 {
 	const struct vg_view *v = f->view;
-	uint64_t drop = ms(r->o.drop_ms);
+	uint64_t drop = drop_ns(r, f);
 
 	if (f->source_short)
 		return RULES_DROP_INCOMPLETE; /* J3, whatever the policy: it does not hold what was acknowledged */
@@ -398,20 +403,22 @@ static void rules_join(struct rules *r, const struct rules_facts *f, struct rule
 	const struct vg_site *s = &v->site[vg_site_index(v, peer)];
 	bool skip = SEEDED_BUG(r->o.mutant, RULES_MUTANT_NO_GATE);
 
-	if (!f->peer_up || !f->source_ready || f->let_go == peer) {
+	if (!f->peer_up || !f->source_ready || f->let_go == peer || f->peer_sick) {
 		r->gated = false; /* R6: abort, a new session starts over */
 		return;
 	}
 	if (r->gated && f->unacked_since.v != 0 &&
-	    f->now.v >= f->unacked_since.v + ms(r->o.drop_ms))
+	    f->now.v >= f->unacked_since.v + drop_ns(r, f))
 		rules_hold_down(r, f, true); /* P7: it was near the head, and stopped */
+	if (f->peer_preferred && r->hold_until.v > f->now.v + ms(r->o.hold_down_ms))
+		r->hold_until.v = f->now.v + ms(r->o.hold_down_ms);
 	if (r->hold_incarnation == f->peer_incarnation && f->now.v < r->hold_until.v) {
 		e->hold_down_ms = (r->hold_until.v - f->now.v + MS_NS - 1) / MS_NS;
 		rules_wake_at(e, r->hold_until.v);
 		r->gated = false;
 		return;
 	}
-	if (!r->gated && !skip && f->behind_ns > ms(r->o.drop_ms) / NEAR_PART) {
+	if (!r->gated && !skip && f->behind_ns > drop_ns(r, f) / NEAR_PART) {
 		rules_wake_at(e, f->now.v + ms(NEAR_LOOK_MS));
 		return;
 	}
@@ -419,7 +426,7 @@ static void rules_join(struct rules *r, const struct rules_facts *f, struct rule
 		r->gated_since = f->now;
 	r->gated = !skip;
 	if (f->unacked_since.v != 0)
-		rules_wake_at(e, f->unacked_since.v + ms(r->o.drop_ms));
+		rules_wake_at(e, f->unacked_since.v + drop_ns(r, f));
 	if (!skip && f->source_durable.v < f->commit.v)
 		return;
 	if (f->now.v >= r->lease_until.v)

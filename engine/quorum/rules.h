@@ -111,6 +111,7 @@ struct rules_facts {
 	uint64_t peer_incarnation;
 	struct uuid peer_store;
 	uint64_t peer_floor_cfg; /* durable there, as its newest grant said; 0: none yet */
+	uint64_t patience_ms;	 /* added to T_drop, because this site's own network is at fault */
 	enum rules_tail tail;
 	/* as primary */
 	bool opened;	    /* EPOCH record of view->epoch is durable, floors too */
@@ -119,6 +120,8 @@ struct rules_facts {
 	bool source_asked;  /* ... because an operator has it rebuilt */
 	uint32_t let_go;    /* an operator takes this site out of the in-sync set; 0: none */
 	bool peer_slow;	    /* it answers, and too slowly for too long (engine/policy/slow.h) */
+	bool peer_sick;	    /* it does not join, because it would only be dropped again */
+	bool peer_preferred; /* this site is the sick one, so the hold-down does not grow */
 	uint64_t behind_ns; /* age of the oldest committed write that the peer lacks; 0: none */
 	struct lsn source_durable;
 	struct lsn commit;

@@ -188,6 +188,11 @@ void conn_peer_address(const struct conn *c, char *ret, uint32_t bytes)
 		net_peer_name(c->net, ret, bytes);
 }
 
+bool conn_count_packets(const struct conn *c, struct packet_counts *ret)
+{
+	return c->net != NULL && net_count_packets(c->net, ret);
+}
+
 bool conn_is_anothers(const struct conn *c, const char *name)
 {
 	return c->net != NULL && net_peer_named(c->net, name) == NET_NAMED_OTHER;

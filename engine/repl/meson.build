@@ -10,6 +10,7 @@ repl_sources = files(
   'link.c',
   'link_share.c',
   'pace.c',
+  'path.c',
   'probe.c',
   'peer.c',
   'peer_list.c', 'progress.c',

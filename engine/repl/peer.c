@@ -113,7 +113,9 @@ static void peer_step(struct op *op)
 
 static uint64_t peer_timeout_ns(const struct repl_peer *p)
 {
-	return max_u64(p->repl->opts.drop_ms, p->opts.timeout_ms) * MS_NS;
+	uint64_t factor = p->path.loss.lossy ? PATH_LOSSY_TIMEOUT_FACTOR : 1;
+
+	return max_u64(factor * p->repl->opts.drop_ms, p->opts.timeout_ms) * MS_NS;
 }
 
 static void peer_arm(struct repl_peer *p)
@@ -166,6 +168,7 @@ static void peer_tick(struct repl_peer *p)
 	dormant_tick(p);
 	receipt_tick(p);
 	link_share_tick(p);
+	path_tick(p);
 	for (uint32_t k = 0; k < FRAME_CONN_COUNT; k++) {
 		struct conn *c = p->conns[k];
 		char text[96];
@@ -275,6 +278,7 @@ static bool peer_shake_one(struct repl_peer *p, uint32_t k)
 	p->incarnation = hello.incarnation;
 	p->lineage = hello.lineage;
 	p->features = hello.features;
+	peer_limit_handshake(p, HANDSHAKE_NS); /* the path is not cut, but may lose packets */
 	p->shaken[k] = true;
 	return true;
 }
@@ -387,6 +391,7 @@ static void peer_check_up(struct repl_peer *p)
 	p->state = PEER_UP; /* P1 */
 	p->repl->link_changes++;
 	dormant_begin(p);
+	path_session_began(p);
 	peer_schedule_reset(p);
 	duplicate_admit(&p->duplicates, p->incarnation);
 	if (p->closed_by == p->incarnation)
@@ -424,6 +429,8 @@ void peer_down(struct repl_peer *p, const char *why)
 	if (p->state == PEER_IDLE)
 		return;
 	snprintf(text, sizeof(text), "%s", why); /* why may lie in a connection */
+	if (was_up)
+		path_session_ended(p);
 	p->state = PEER_IDLE;
 	p->repl->link_changes++;
 	if (was_up && !p->repl->closing && (!list_empty(&p->sources) || !list_empty(&p->followers)))
@@ -505,6 +512,9 @@ static int peer_dispatch(struct repl_peer *p, const struct conn_frame *f)
 		return 0;
 	case FRAME_RECEIPT:
 		receipt_received(p, &f->h);
+		return 0;
+	case FRAME_HEALTH:
+		p->path.peer_health = f->h.epoch;
 		return 0;
 	case FRAME_LINK:
 		if (!list_linked(&p->waiting))

@@ -13,6 +13,7 @@
 #include "engine/policy/bucket.h"
 #include "engine/port/clock.h"
 #include "engine/repl/conn.h"
+#include "engine/repl/path.h"
 #include "engine/repl/repl.h"
 #include "engine/repl/schedule.h"
 
@@ -63,6 +64,7 @@ struct repl_peer {
 	bool timer_running;
 	struct peer_schedule schedule;
 	struct peer_receipts receipts;
+	struct peer_path path;
 	bool tick_late;
 	struct peer_dormancy dormancy;
 	struct list_link indexed; /* of repl.index */

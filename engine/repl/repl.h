@@ -115,6 +115,15 @@ struct repl_peer_status {
 /* -ERR_NOT_FOUND */
 MUST_CHECK int repl_peer_status(const struct repl *r, uint32_t site, struct repl_peer_status *ret);
 
+/* What is known of the network path to a peer, also between sessions (path.c). */
+struct repl_path {
+	uint8_t loss_percent;	  /* as loss_percent() */
+	bool drops_large_packets; /* while small ones pass */
+	uint64_t peer_health;	  /* its last HEALTH; 0: none */
+};
+/* `own_health` is sent to the peer in each session, and when it changes. */
+struct repl_path repl_path_exchange(struct repl *r, uint32_t link, uint64_t own_health);
+
 /* --- link messages: small, unordered against data --- */
 
 enum link_kind {

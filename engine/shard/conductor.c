@@ -83,6 +83,16 @@ struct sched_store *conductor_sched(struct conductor *c)
 	return &c->sched;
 }
 
+void conductor_set_auto_switchover(struct conductor *c, bool enabled)
+{
+	c->o.keep_sick_primary = !enabled;
+}
+
+bool conductor_disk_is_sick(const struct conductor *c)
+{
+	return c->health.disk.sick;
+}
+
 struct op *conductor_op(struct conductor *c)
 {
 	return &c->op;

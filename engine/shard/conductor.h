@@ -61,6 +61,8 @@ void conductor_import_end(struct conductor *c);
 #define IMPORT_RESUME_HOURS 12u /* for which the data of an interrupted restore stays */
 
 /* --- for a site with several stores --- */
+void conductor_set_auto_switchover(struct conductor *c, bool enabled);
+bool conductor_disk_is_sick(const struct conductor *c);
 void conductor_set_map(struct conductor *c, const struct shard_map *map); /* if it had none */
 
 void conductor_map_changed(struct conductor *c);

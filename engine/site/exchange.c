@@ -13,6 +13,7 @@
 #include "engine/base/log.h"
 #include "engine/site/shard_state.h"
 #include "engine/store/admission.h"
+#include "engine/store/failure.h"
 
 struct call {
 	struct shard *shard;
@@ -126,8 +127,12 @@ static void synchronize(struct shard *s, bool thorough)
 
 	s->failed = set->opts->sharded && store_is_failed(l->view.store);
 	if (s->failed)
-		snprintf(s->problem, sizeof(s->problem),
-			 "a write or flush has failed or timed out, or the disk has gone");
+		snprintf(
+			s->problem, sizeof(s->problem), "%s",
+			store_has_timed_out(l->view.store)
+				? "its disk has timed out; it will be reopened once the disk responds"
+				: "a write or flush has failed, or the disk has gone");
+	store_reopen_progress(s);
 	s->writable_bytes = store_writable_bytes(l->view.store);
 	s->draining = store_is_draining(l->view.store);
 	s->has_older_peer = conductor_has_older_peer(l->view.conductor);
@@ -180,6 +185,8 @@ static void report_phase(struct shard *s, enum shard_phase was)
 		log_error(s->set->env->log, "node", "store %s is unavailable: %s", s->path,
 			  s->problem);
 		shard_report(s, "opening", "unavailable");
+	} else if (s->phase == SHARD_STOPPING && s->must_reopen) {
+		shard_report(s, "failed", "opening");
 	} else if (s->phase == SHARD_RUNNING && was == SHARD_OPENING) {
 		shard_report(s, "opening", "ok");
 	}

@@ -116,6 +116,8 @@ static int open_conductor(struct shard *s)
 						  l->opts.groups_max != 0 ? 0 : STORE_GROUPS_SPARE,
 					  .scrub_bytes_s = l->opts.scrub_bytes_s,
 					  .keep_crc32c = l->opts.keep_crc32c,
+					  .disk = &l->disk->activity,
+					  .keep_sick_primary = l->opts.keep_sick_primary,
 					  .store_mutant = l->opts.store.mutant,
 					  .owner_uid = l->opts.owner_uid,
 					  .site_op = &l->op,
@@ -196,6 +198,7 @@ int shard_configure(struct shard *s)
 		return rc;
 	store_set_overcommit(l->view.store, l->opts.store.overcommit_bytes,
 			     l->opts.store.overcommit_percent);
+	conductor_set_auto_switchover(l->conductor, !l->opts.keep_sick_primary);
 	if (l->opts.sharded)
 		conductor_set_map(l->conductor, &l->map);
 	if (l->opts.sharded && l->repl != NULL)

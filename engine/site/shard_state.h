@@ -78,6 +78,10 @@ struct shard {
 	struct mono_ns release_at; /* of the next placement_release */
 	uint32_t shadowed;
 	char shadowed_names[(SHADOWED_NAMES_MAX + 1) * (NAME_BYTES_MAX + 2)];
+	struct store_reopen {
+		struct mono_ns due, last;
+		uint64_t delay_ns;
+	} reopen;
 	struct authority_mirror mirror;
 	struct shard_local local;
 };
@@ -139,6 +143,9 @@ void shard_start(struct shard *s);
 MUST_CHECK int shard_configure(struct shard *s); /* applies local.opts */
 void shard_free(struct shard_local *l);		 /* after a stop or a simulated crash */
 void site_nbd_opts(const struct site_opts *o, struct nbd_server_opts *ret);
+
+/* store_reopen.c, during a call */
+void store_reopen_progress(struct shard *s);
 
 /* site.c */
 void site_fail(struct site *s, int rc, const char *what);

@@ -273,6 +273,12 @@ void site_set_overcommit(struct site *s, uint64_t bytes, uint32_t percent)
 	shard_set_reconfigure(s->o.shards);
 }
 
+void site_set_auto_switchover(struct site *s, bool enabled)
+{
+	s->o.keep_sick_primary = !enabled;
+	shard_set_reconfigure(s->o.shards);
+}
+
 void site_set_sharded(struct site *s)
 {
 	s->o.sharded = true;

@@ -46,6 +46,7 @@ struct site_opts {
 	uint32_t probe_ms;		/* between checks of the disk; 0: none */
 	uint64_t scrub_bytes_s;		/* 0: default */
 	bool keep_crc32c;		/* no group may start to use XXH3 */
+	bool keep_sick_primary;		/* auto_switchover is off */
 	struct mailbox *inbox, *outbox; /* to and from the quorum member; NULL: a site alone */
 	struct disk *
 		alone_disk; /* of a standalone site, or of a former one; NULL with inbox NULL: a distant site */
@@ -83,6 +84,7 @@ MUST_CHECK int site_set_sites(struct site *s, const struct site_opts *opts, char
 MUST_CHECK int site_set_nbd(struct site *s, const struct site_opts *opts, char *text, size_t bytes);
 void site_set_endpoints(struct site *s, const struct site_endpoints *endpoints);
 void site_set_overcommit(struct site *s, uint64_t bytes, uint32_t percent);
+void site_set_auto_switchover(struct site *s, bool enabled);
 /* Prepare a site with one store for more.  Its peers reconnect. */
 void site_set_sharded(struct site *s);
 

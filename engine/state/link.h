@@ -3,6 +3,7 @@
 #ifndef TS_SHARD_ROUTE_H
 #define TS_SHARD_ROUTE_H
 
+#include "engine/policy/health.h"
 #include "engine/repl/repl.h"
 
 struct conductor;
@@ -13,6 +14,14 @@ struct peer_space {
 	uint64_t writable_bytes, admitted_bytes; /* as reported */
 	uint64_t sent_bytes[2];			 /* that the last two reports may not include */
 	struct mono_ns heard;
+};
+
+/* Both ends of a link, and the path between them (engine/group/health.c). */
+struct link_health {
+	struct health_report own, peer;
+	struct repl_path path;
+	bool own_network_is_suspect;
+	uint64_t suspect_ms;
 };
 
 /* The session with one shard of another site. */
@@ -26,6 +35,7 @@ struct conductor_peer {
 	struct mono_ns ask_at;
 	bool up, gone;
 	struct mono_ns lost_at;
+	struct link_health health;
 	struct peer_space space;
 	uint64_t offered_bytes; /* for new groups */
 	uint32_t group_count;

@@ -7,6 +7,7 @@
 #include "engine/base/types.h"
 
 struct conductor;
+struct disk_activity;
 
 #define PEER_WAIT_FOREVER UINT32_MAX
 
@@ -52,6 +53,8 @@ struct conductor_opts {
 	uint32_t mutant;       /* enum rules_mutant; 0 in products */
 	uint32_t store_mutant; /* enum store_mutant, likewise */
 	bool keep_crc32c;      /* no group may start to use XXH3 */
+	const struct disk_activity *disk; /* of the store; may be NULL */
+	bool keep_sick_primary;		  /* auto_switchover is off */
 };
 bool conductor_site_is_distant(const struct conductor *c, uint32_t site);  /* no quorum member */
 const char *conductor_site_name(const struct conductor *c, uint32_t site); /* "?" if unknown */

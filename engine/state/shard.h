@@ -4,6 +4,7 @@
 #define TS_STATE_SHARD_H
 
 #include "engine/event/event_log.h"
+#include "engine/policy/disk_health.h"
 #include "engine/port/clock.h"
 #include "engine/quorum/authority.h"
 #include "engine/sched/store.h"
@@ -40,6 +41,13 @@ struct shard_pings {
 	struct list groups; /* those that the next ping lists (ping_list.c) */
 	uint64_t ping_mark; /* ping.c PG1: of the last one */
 	struct mono_ns ticked, ticked_raw, doubted, doubt_told; /* ping.c */
+};
+
+/* The store's own health (engine/group/health.c). */
+struct shard_health {
+	struct disk_health disk;
+	struct probation probation;
+	bool on_probation;
 };
 
 /* Proposals that are gathered into one log entry (conductor.c). */
@@ -140,6 +148,7 @@ struct conductor {
 	struct shard_staleness stale;
 	struct shard_expiry expiry;
 	struct shard_pings pings;
+	struct shard_health health;
 	struct shard_batch batch;
 	struct shard_gossip gossip;
 	struct site_copy site;

@@ -7,6 +7,7 @@
 #include "engine/base/uuid.h"
 #include "engine/quorum/view.h"
 #include "engine/state/limit.h"
+#include "engine/state/sickness.h"
 #include "proto/volume_options.h"
 
 #define REQUEST_TEXT_BYTES 512u
@@ -158,6 +159,7 @@ struct group_status {
 	uint32_t volume_count, snapshot_count;
 	struct group_usage usage;
 	enum group_limit limited_by;
+	struct group_sickness sickness;
 	uint64_t resync_done_bytes, resync_total_bytes; /* at a secondary */
 	uint64_t failover_ns;	/* duration of the last takeover by this site; 0: unknown or none */
 	uint64_t state_age_ms;	/* secondary: how old what it knows of the primary is */

@@ -3,9 +3,13 @@
 #ifndef TS_STORE_FAILURE_H
 #define TS_STORE_FAILURE_H
 
+#include <stdbool.h>
+
 struct store;
 
 /* As after a failed write.  `what` names the operation for the log, and `rc` is its error. */
 void store_report_failure(struct store *s, int rc, const char *what);
+/* It has failed only because the disk was late: no write or flush has returned an error. */
+bool store_has_timed_out(const struct store *s);
 
 #endif

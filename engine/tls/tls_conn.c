@@ -100,6 +100,13 @@ static int tls_conn_move(struct net_conn *conn, const struct net_home *to)
 	return 0;
 }
 
+static bool tls_conn_count_packets(struct net_conn *conn, struct packet_counts *ret)
+{
+	struct tls_conn *c = container_of(conn, struct tls_conn, conn);
+
+	return c->below != NULL && net_count_packets(c->below, ret);
+}
+
 const struct net_ops tls_conn_ops = {
 	.send = tls_conn_send,
 	.recv = tls_conn_recv,
@@ -110,6 +117,7 @@ const struct net_ops tls_conn_ops = {
 	.peer_named = tls_conn_peer_named,
 	.fault = tls_conn_fault,
 	.move = tls_conn_move,
+	.count_packets = tls_conn_count_packets,
 	.peer_subject = tls_conn_peer_subject,
 };
 

@@ -477,6 +477,7 @@ static void disk_submit_req(struct disk *disk, struct disk_req *req)
 	t->req.prep = transfer_prep;
 	t->req.done = transfer_done;
 	d->in_flight++;
+	disk_count_submission(disk, req);
 	if (req->kind == DISK_EXTEND)
 		disk_extend(d, req);
 	else if (req->kind == DISK_FLUSH)
@@ -600,5 +601,6 @@ static void transfer_finish(struct disk_req *req, struct transfer *t, int rc)
 {
 	assert(t->disk->in_flight > 0);
 	t->disk->in_flight--;
+	disk_count_completion(&t->disk->disk, req, rc);
 	completion_fire(&req->done, rc);
 }

@@ -44,6 +44,7 @@ const struct net_ops uring_net_ops = {
 	.peer_closed = socket_peer_closed,
 	.peer_name = socket_peer_name,
 	.move = net_port_move,
+	.count_packets = socket_count_packets,
 };
 
 int uring_net_open(struct uring_loop *loop, uint32_t unix_mode, struct uring_net **ret_net)

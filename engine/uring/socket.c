@@ -13,16 +13,20 @@
 
 #include <errno.h>
 #include <liburing.h>
+#include <linux/sockios.h>
+#include <linux/tcp.h>
 #include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "engine/base/err.h"
+#include "engine/base/loss.h"
+#include "engine/base/saturate.h"
 #include "engine/port/net.h"
 #include "engine/uring/address.h"
 #include "engine/uring/loop.h"
@@ -152,6 +156,27 @@ void socket_peer_name(struct net_conn *conn, char *text, uint32_t bytes)
 		snprintf(text, bytes, "unix");
 	else
 		snprintf(text, bytes, "unix:pid=%d,uid=%u", (int)cred.pid, (unsigned)cred.uid);
+}
+
+bool socket_count_packets(struct net_conn *conn, struct packet_counts *ret)
+{
+	struct conn *c = container_of(conn, struct conn, conn);
+	struct tcp_info info = {0};
+	socklen_t bytes = sizeof(info);
+	int queued_bytes = 0;
+
+	if (getsockopt(c->fd, IPPROTO_TCP, TCP_INFO, &info, &bytes) < 0)
+		return false;
+	if (info.tcpi_retransmits != 0)
+		(void)ioctl(c->fd, SIOCOUTQ, &queued_bytes);
+	*ret = (struct packet_counts){
+		.sent = info.tcpi_data_segs_out - info.tcpi_total_retrans,
+		.retransmitted = info.tcpi_total_retrans,
+		.duplicated = info.tcpi_dsack_dups,
+		.out_of_order = info.tcpi_rcv_ooopack,
+		.bytes = info.tcpi_bytes_acked + info.tcpi_bytes_received,
+		.stuck_bytes = (uint32_t)min_u64((uint64_t)queued_bytes, info.tcpi_snd_mss)};
+	return true;
 }
 
 int socket_descriptor(const struct net_conn *conn)

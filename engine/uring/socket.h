@@ -10,6 +10,7 @@
 
 struct net_conn;
 struct net_io_req;
+struct packet_counts;
 struct uring_loop;
 
 /* Takes fd on success.  -ERR_NOMEM: fd is still the caller's. */
@@ -21,6 +22,7 @@ void socket_move(struct net_conn *conn, struct uring_loop *to);
 void socket_shutdown(struct net_conn *conn);
 void socket_close(struct net_conn **conn);
 bool socket_peer_closed(struct net_conn *conn);
+bool socket_count_packets(struct net_conn *conn, struct packet_counts *ret);
 void socket_peer_name(struct net_conn *conn, char *text, uint32_t bytes);
 
 /* Its descriptor, still ours: to be lent to a driver of the kernel. */

@@ -311,6 +311,7 @@ static void io_fire(struct wevent *ev)
 		    req->bytes ^ ((uint64_t)(uint32_t)io->rc << 32));
 	list_remove(&io->link);
 	list_push_back(&d->spare, &io->link);
+	disk_count_completion(&d->disk, req, io->rc);
 	completion_fire(&req->done, io->rc);
 }
 
@@ -407,6 +408,7 @@ static void sim_disk_submit(struct disk *disk, struct disk_req *req)
 	io->event.fire = io_fire;
 	io->event.kind = WEV_DISK;
 	io->event.node = d->node->id;
+	disk_count_submission(disk, req);
 	d->counts.ios++;
 	d->counts.reads += req->kind == DISK_READ;
 	d->counts.writes += req->kind == DISK_WRITE;
@@ -538,6 +540,7 @@ void sim_disk_crash(struct sim_disk *d, enum world_crash_how how)
 		list_remove(&io->link);
 		free(io);
 	}
+	d->disk.activity = (struct disk_activity){0};
 	d->faults.stopped = false;
 	d->faults.stop_nth = 0;
 	d->faults.fail_nth = 0;

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/base/loss.h"
 #include "tests/sim/sim_net.h"
 #include "tests/sim/world.h"
 
@@ -50,6 +51,7 @@ struct sim_conn {
 	bool broken; /* reset or timed out */
 	bool rx_fin;
 	uint64_t stalled_since, patience;
+	struct packet_counts packets;
 	struct wevent arrive_ev, io_ev, rst_ev;
 	char peer_text[160];
 };
@@ -152,6 +154,11 @@ static void pipe_push(struct sim_conn *c, struct sim_chunk *k)
 	k->arrive = depart + l->latency_ns + prng_below(&w->prng_net, l->jitter_ns + 1);
 	if (l->loss_ppm > 0 && prng_ppm(&w->prng_net, l->loss_ppm)) {
 		k->arrive += prng_range(&w->prng_net, 2 * l->latency_ns, 220 * MS_NS);
+		for (uint64_t timeout = 200 * MS_NS;
+		     l->backs_off && prng_ppm(&w->prng_net, l->loss_ppm); timeout *= 2)
+			k->arrive += timeout;
+		c->packets.retransmitted++;
+		conn_peer(c)->packets.out_of_order++;
 		w->stats.retransmits++;
 	}
 	if (!list_empty(&c->pipe)) {
@@ -162,6 +169,7 @@ static void pipe_push(struct sim_conn *c, struct sim_chunk *k)
 	}
 	list_push_back(&c->pipe, &k->link);
 	c->pipe_bytes += k->bytes;
+	c->packets.sent++;
 	if (!wevent_planned(&c->arrive_ev))
 		world_plan(w, &c->arrive_ev, k->arrive - w->now);
 }
@@ -338,6 +346,7 @@ static void pipe_stall(struct sim_conn *c)
 		conn_break(c);
 		return;
 	}
+	c->packets.retransmitted++;
 	w->stats.retransmits++;
 	world_plan(w, &c->arrive_ev, prng_range(&w->prng_net, 30 * MS_NS, 250 * MS_NS));
 }
@@ -385,6 +394,8 @@ static void conn_arrive_fire(struct wevent *ev)
 	}
 	k = container_of(list_pop_front(&c->pipe), struct sim_chunk, link);
 	c->pipe_bytes -= k->bytes;
+	c->packets.bytes += k->bytes;
+	p->packets.bytes += k->bytes;
 	world_trace(w, k->bytes, c->node->id * 64ull + p->node->id);
 	if (!list_empty(&c->pipe)) {
 		const struct sim_chunk *next =
@@ -717,6 +728,15 @@ static int sim_move(struct net_conn *conn, const struct net_home *to)
 	return 0;
 }
 
+static bool sim_count_packets(struct net_conn *conn, struct packet_counts *ret)
+{
+	const struct sim_conn *c = container_of(conn, struct sim_conn, base);
+
+	*ret = c->packets;
+	ret->stuck_bytes = c->stalled_since != 0 ? (uint32_t)c->pipe_bytes : 0;
+	return true;
+}
+
 const struct net_ops sim_net_ops = {.listen = sim_listen,
 				    .accept = sim_accept,
 				    .unlisten = sim_unlisten,
@@ -726,6 +746,7 @@ const struct net_ops sim_net_ops = {.listen = sim_listen,
 				    .shutdown = sim_shutdown,
 				    .close = sim_close,
 				    .move = sim_move,
+				    .count_packets = sim_count_packets,
 				    .peer_closed = sim_peer_closed,
 				    .peer_name = sim_peer_name};
 

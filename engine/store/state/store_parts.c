@@ -22,10 +22,10 @@ void store_fail(struct store *s, int rc, const char *what)
 		return; /* ST1 */
 	s->failed = true;
 	s->fail_rc = rc;
-	log_error(
-		s->env->log, "store",
-		"%s on %s failed: %s; the store is offline; repair the disk and restart the daemon",
-		what, s->disk->name, err_text(rc));
+	log_error(s->env->log, "store", "%s on %s failed: %s; the store is offline%s", what,
+		  s->disk->name, err_text(rc),
+		  store_has_timed_out(s) ? " until the disk responds"
+					 : "; repair the disk and restart the daemon");
 	if (s->failure_watch != NULL) {
 		struct completion *c = s->failure_watch;
 
@@ -38,6 +38,11 @@ void store_fail(struct store *s, int rc, const char *what)
 void store_report_failure(struct store *s, int rc, const char *what)
 {
 	store_fail(s, rc, what);
+}
+
+bool store_has_timed_out(const struct store *s)
+{
+	return s->failed && s->fail_rc == -ERR_TIMEOUT && s->disk->activity.writes.failed == 0;
 }
 
 bool store_is_failed(const struct store *s)

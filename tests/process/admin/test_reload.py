@@ -59,7 +59,8 @@ def changes(s):
         "timers.peer_drop": "500ms", "timers.peer_slow": "100ms", "timers.async_timeout": "5s",
         "timers.peer_wait": "1s",
         "timers.peer_wait_reboot": "1s", "timers.lease": "1s", "timers.hold_down": "2s", "timers.suspend_max": "9s",
-        "timers.disk_stall": "5s", "timers.hang": "30s", "log.level": "debug", "log.format": "json"}
+        "timers.disk_stall": "5s", "timers.hang": "30s", "log.level": "debug", "log.format": "json",
+        "auto_switchover": False}
     edits = {key: {key: value} for key, value in plain.items()}
     stores = {"store": None, "stores": [s.path("store")]}
     client = {"quorum.etcd.cert": tls["tls.cert"], "quorum.etcd.key": tls["tls.key"]}

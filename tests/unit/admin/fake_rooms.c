@@ -302,6 +302,11 @@ bool conductor_volume_times(struct conductor *c, uint32_t group, uint32_t index,
 	return group == 0 && index == 0;
 }
 
+bool conductor_disk_is_sick(const struct conductor *c)
+{
+	return false;
+}
+
 bool conductor_store_is_full(const struct conductor *c)
 {
 	return false;

@@ -1,0 +1,232 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The sick side of a group gives way.
+ *
+ * A primary that is clearly worse off than a synchronous peer (policy/health.c) asks the rules for an ordinary
+ * switchover, which loses nothing (R7).  As soon as it suspects its own network, it stops blaming that peer: it
+ * waits longer before it drops it, and slows its clients so that a dropped one catches up.  Neither applies while
+ * a client is connected that could not follow.
+ *
+ * A sick secondary is slow to claim the group, is dropped once it delays a write, and rejoins when it has
+ * recovered.  It receives the writes meanwhile.  All of this changes only when the rules act, not what they allow.
+ */
+#include "engine/group/sick_site.h"
+
+#include <stdio.h>
+
+#include "engine/base/saturate.h"
+#include "engine/base/seeded_bug.h"
+#include "engine/group/features.h"
+#include "engine/volume/activity.h"
+
+#define PATIENCE_DROPS 6U
+#define ATTEMPT_NS (20 * SEC_NS) /* a stalling disk has to drain the writes */
+#define ATTEMPT_INTERVAL_NS (2 * ATTEMPT_NS)
+
+static const struct link_health *health_of(const struct group *g, uint32_t site)
+{
+	static const struct link_health unknown;
+	const struct conductor_peer *p = vg_is_sync(&g->view, site) ? group_peer(g, site) : NULL;
+
+	return p != NULL && !p->gone ? &p->health : &unknown;
+}
+
+bool group_peer_is_sick(const struct group *g, uint32_t site)
+{
+	const struct link_health *h = health_of(g, site);
+
+	return health_is_worse(&h->peer, &h->own);
+}
+
+static void find_plain_client(void *found, const struct volume_activity *v,
+			      const struct client_activity *client)
+{
+	if (client != NULL && !client->follows && v->snapshot_uuid == NULL)
+		*(bool *)found = true;
+}
+
+static bool has_plain_client(struct group *g)
+{
+	bool found = false;
+
+	activity_visit(g, find_plain_client, &found);
+	return found;
+}
+
+static bool could_take_over(const struct group *g, uint32_t site)
+{
+	const struct link_health *h = health_of(g, site);
+
+	return (health_is_worse(&h->own, &h->peer) || h->own_network_is_suspect) &&
+	       !health_is_sick(&h->peer) && !h->peer.on_probation &&
+	       !site_set_has(&g->send.paused, site);
+}
+
+static enum sickness_response respond(struct group *g, uint32_t *ret_target)
+{
+	bool sick = g->c->health.disk.sick;
+	const struct link_health *h;
+	uint32_t target = 0;
+
+	*ret_target = 0;
+	if (g->open_phase != OPEN_DONE || vg_is_demoted(&g->view) || handover_is_running(g))
+		return SICKNESS_UNCONCERNED;
+	for (const struct vg_site *s = g->view.site; s < g->view.site + g->view.site_count; s++) {
+		sick = sick || health_of(g, s->id)->own.network_is_sick;
+		if (could_take_over(g, s->id) && (target == 0 || vg_in_isr(&g->view, s->id)))
+			target = s->id;
+	}
+	if (target == 0 || SEEDED_BUG(g->c->o.mutant, HEALTH_MUTANT_STAY))
+		return sick ? SICKNESS_NO_TARGET : SICKNESS_OBSERVING;
+	if (g->c->o.keep_sick_primary)
+		return sick ? SICKNESS_DISABLED : SICKNESS_OBSERVING;
+	if (has_plain_client(g))
+		return sick ? SICKNESS_PLAIN_CLIENT : SICKNESS_OBSERVING;
+	*ret_target = target;
+	h = health_of(g, target);
+	return health_is_worse(&h->own, &h->peer) ? SICKNESS_SWITCHING : SICKNESS_OBSERVING;
+}
+
+/* Once proposed, a switchover suspends I/O until the quorum decides. */
+static bool can_switch(const struct group *g)
+{
+	const struct sick_site *s = &g->features->sick;
+	const struct authority *a = g->c->site.authority;
+
+	return s->response == SICKNESS_SWITCHING && vg_in_isr(&g->view, s->target) &&
+	       authority_may_decide(a, &g->uuid) && !authority_has_lost(a, &g->uuid);
+}
+
+static void report(struct group *g, const char *state)
+{
+	const struct group_sickness sickness = group_sickness(g);
+	char text[REQUEST_TEXT_BYTES];
+
+	sickness_describe(g->c, &sickness, text, sizeof(text));
+	conductor_event(g->c, EVENT_ROLE, g, "primary", state, 0, 0, "%s", text);
+}
+
+void sick_site_progress(struct group *g)
+{
+	struct sick_site *s = &g->features->sick;
+	struct mono_ns now = clock_now(g->c->env->clock);
+	enum sickness_response previous = s->response;
+
+	s->response = respond(g, &s->target);
+	if (s->response != previous &&
+	    (s->response == SICKNESS_DISABLED || s->response == SICKNESS_PLAIN_CLIENT))
+		report(g, "slow");
+	if (s->response != SICKNESS_SWITCHING || !vg_in_isr(&g->view, s->target))
+		s->attempt.v = 0;
+	if (!can_switch(g) || (s->attempt.v != 0 && now.v < s->attempt.v + ATTEMPT_INTERVAL_NS))
+		return;
+	s->attempt = now;
+	group_switchover_begins(g);
+	report(g, "draining");
+}
+
+void sick_site_facts(const struct group *g, struct rules_facts *f)
+{
+	const struct conductor_timers *t = &g->c->o.timers;
+	const struct sick_site *s = &g->features->sick;
+	uint32_t peer = group_pair_peer(g);
+	const struct link_health *h = health_of(g, peer);
+
+	f->peer_preferred = peer != 0 && s->target == peer;
+	if ((h->own_network_is_suspect || h->own.network_is_sick) &&
+	    (f->peer_preferred || g->view.primary == peer))
+		f->patience_ms = min_u64(PATIENCE_DROPS * t->drop_ms, t->suspend_max_ms / 2);
+	/* A lossy session outlasts peer_drop, but the group must not wait for its end. */
+	if (h->path.loss_percent != 0 &&
+	    f->now.v > f->peer_heard.v + (t->drop_ms + f->patience_ms) * MS_NS)
+		f->peer_up = false;
+	f->peer_sick = group_peer_is_sick(g, peer) && !vg_requires_peer(&g->view) &&
+		       !SEEDED_BUG(g->c->o.mutant, HEALTH_MUTANT_READMIT);
+	if (f->peer_sick && f->unacked_since.v != 0 &&
+	    f->now.v >= f->unacked_since.v + t->slow_ms * MS_NS / 2)
+		f->peer_slow = true;
+	if (f->switch_to == 0 && can_switch(g) && f->now.v < s->attempt.v + ATTEMPT_NS)
+		f->switch_to = s->target;
+}
+
+/* --- status --- */
+
+static struct group_sickness link_sickness(const struct group *g, uint32_t site)
+{
+	const struct link_health *h = health_of(g, site);
+	bool harmed = !vg_in_isr(&g->view, site) || !vg_in_isr(&g->view, g->c->o.site);
+	struct group_sickness s = {.site = site, .percent = h->path.loss_percent};
+
+	if (h->own.network_is_sick || (h->own_network_is_suspect && harmed)) {
+		s.kind = SICKNESS_NETWORK;
+		s.site = g->c->o.site;
+	} else if (h->peer.disk_is_sick) {
+		s.kind = SICKNESS_DISK;
+		s.percent = h->peer.stalled_percent;
+	} else if (h->peer.network_is_sick) {
+		s.kind = SICKNESS_NETWORK;
+	} else if (harmed && h->path.drops_large_packets) {
+		s.kind = SICKNESS_MTU;
+	} else if (harmed && h->path.loss_percent != 0) {
+		s.kind = SICKNESS_PATH;
+	}
+	return s;
+}
+
+struct group_sickness group_sickness(const struct group *g)
+{
+	const struct disk_health *disk = &g->c->health.disk;
+	struct group_sickness s = {0};
+
+	if (g->c->store_failed)
+		return s;
+	if (disk->sick || (disk->stalling && g->suspension.suspended_since.v != 0 &&
+			   g->eff.may_read && g->eff.admit))
+		s = (struct group_sickness){.kind = SICKNESS_DISK,
+					    .site = g->c->o.site,
+					    .percent = disk->stalled_percent};
+	for (uint32_t i = 0; i < g->view.site_count && s.kind == SICKNESS_NONE; i++)
+		s = link_sickness(g, g->view.site[i].id);
+	if (s.kind != SICKNESS_NONE && s.site == g->c->o.site) {
+		s.response = g->features->sick.response;
+		s.target = g->features->sick.target;
+	}
+	return s;
+}
+
+void sickness_describe(const struct conductor *c, const struct group_sickness *s, char *text,
+		       size_t bytes)
+{
+	static const char *const responses[] = {
+		[SICKNESS_UNCONCERNED] = "",
+		[SICKNESS_OBSERVING] = "",
+		[SICKNESS_SWITCHING] = "; switching over to ",
+		[SICKNESS_DISABLED] = "; it stays the primary because auto_switchover is off",
+		[SICKNESS_PLAIN_CLIENT] =
+			"; it stays the primary because a plain NBD client could not follow a switchover",
+		[SICKNESS_NO_TARGET] =
+			"; it stays the primary because no peer is known to be healthier",
+	};
+	const char *site = conductor_site_name(c, s->site),
+		   *self = conductor_site_name(c, c->o.site);
+	const char *target =
+		s->response == SICKNESS_SWITCHING ? conductor_site_name(c, s->target) : "";
+
+	if (s->kind == SICKNESS_DISK)
+		(void)snprintf(text, bytes,
+			       "the disk of %s has stalled for %u%% of the last %u s%s%s", site,
+			       s->percent, DISK_HEALTH_WINDOW_S, responses[s->response], target);
+	else if (s->kind == SICKNESS_NETWORK)
+		(void)snprintf(text, bytes, "the network of %s loses packets on all its links%s%s",
+			       site, responses[s->response], target);
+	else if (s->kind == SICKNESS_PATH)
+		(void)snprintf(text, bytes,
+			       "the link between %s and %s loses about %u%% of its packets", self,
+			       site, s->percent);
+	else
+		(void)snprintf(
+			text, bytes,
+			"the link from %s to %s drops large packets; a device on it probably has "
+			"a smaller MTU or lacks jumbo frames",
+			self, site);
+}

@@ -1,0 +1,91 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The quality of the network path to a peer.
+ *
+ * Loss is measured on the link connection, which carries a steady trickle of small packets.  A path that
+ * delivers much data is full rather than faulty, so its losses do not count.  A lossy path gets longer
+ * timeouts, because a new session would only meet the same loss in its handshakes.
+ *
+ * A device with too small an MTU has its own signature: one session after another ends with a large packet
+ * being retransmitted, while the link connection loses nothing.
+ */
+#include "engine/repl/path.h"
+
+#include "engine/base/saturate.h"
+#include "engine/repl/peer.h"
+
+#define SAMPLE_NS (200 * MS_NS)
+#define FULL_BYTES_PER_MS 4000U
+#define LARGE_PACKET_BYTES 1200U
+#define STUCK_SESSIONS_MIN 3U
+#define MEMORY_NS (20 * SEC_NS)
+
+void path_session_began(struct repl_peer *p)
+{
+	struct peer_path *path = &p->path;
+
+	path->loss.seen = (struct packet_counts){0};
+	path->payload_bytes = path->sent_health = 0;
+	path->large_packet_is_stuck = false;
+	if (path->peer_health_incarnation != p->incarnation)
+		path->peer_health = 0;
+	path->peer_health_incarnation = p->incarnation;
+}
+
+void path_session_ended(struct repl_peer *p)
+{
+	if (!p->path.large_packet_is_stuck)
+		return;
+	p->path.stuck_sessions++;
+	p->path.stuck_at = clock_now(p->env->clock);
+}
+
+void path_tick(struct repl_peer *p)
+{
+	struct peer_path *path = &p->path;
+	struct mono_ns now = clock_now(p->env->clock);
+	uint64_t elapsed_ns = now.v - path->sampled_at.v;
+	struct packet_counts link, data, bulk;
+
+	if (elapsed_ns < min_u64(SAMPLE_NS, p->repl->opts.drop_ms * MS_NS / 3) ||
+	    !conn_count_packets(p->conns[FRAME_CONN_LINK], &link) ||
+	    !conn_count_packets(p->conns[FRAME_CONN_DATA], &data) ||
+	    !conn_count_packets(p->conns[FRAME_CONN_BULK], &bulk))
+		return;
+	if (data.bytes + bulk.bytes - path->payload_bytes >=
+	    elapsed_ns / MS_NS * FULL_BYTES_PER_MS) {
+		loss_record(&path->loss, 0, 1);
+		path->loss.seen = link;
+	}
+	loss_sample(&path->loss, &link);
+	path->sampled_at = now;
+	path->payload_bytes = data.bytes + bulk.bytes;
+	path->large_packet_is_stuck =
+		max_u64(data.stuck_bytes, bulk.stuck_bytes) >= LARGE_PACKET_BYTES &&
+		link.retransmitted <= link.duplicated && !path->loss.lossy;
+	if (now.v > path->stuck_at.v + MEMORY_NS)
+		path->stuck_sessions = 0;
+}
+
+static void send_health(struct repl_peer *p, uint64_t health)
+{
+	struct frame_header h = {.kind = FRAME_HEALTH, .session = p->session, .epoch = health};
+
+	if (p->state == PEER_UP && health != p->path.sent_health &&
+	    (p->features & ~p->repl->opts.features_off & REPL_FEATURE_HEALTH) != 0 &&
+	    conn_send(p->conns[FRAME_CONN_LINK], &h, NULL, 0) == 0)
+		p->path.sent_health = health;
+}
+
+struct repl_path repl_path_exchange(struct repl *r, uint32_t link, uint64_t own_health)
+{
+	struct repl_peer *p = repl_find_peer(r, link);
+
+	if (p == NULL || clock_now(r->env->clock).v > p->last_heard.v + MEMORY_NS)
+		return (struct repl_path){0};
+	send_health(p, own_health);
+	return (struct repl_path){.loss_percent = loss_percent(&p->path.loss),
+				  .drops_large_packets =
+					  p->path.stuck_sessions >= STUCK_SESSIONS_MIN,
+				  .peer_health = p->path.peer_health};
+}

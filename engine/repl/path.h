@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The quality of the network path to a peer; see path.c.  Private to engine/repl. */
+#ifndef TS_REPL_PATH_H
+#define TS_REPL_PATH_H
+
+#include "engine/base/loss.h"
+#include "engine/base/types.h"
+
+#define PATH_LOSSY_TIMEOUT_FACTOR 8U
+
+struct repl_peer;
+
+struct peer_path {
+	struct loss_meter loss;
+	struct mono_ns sampled_at;
+	uint64_t payload_bytes; /* of this session, at that time */
+	bool large_packet_is_stuck;
+	uint32_t stuck_sessions; /* that have recently ended so */
+	struct mono_ns stuck_at;
+	uint64_t sent_health, peer_health, peer_health_incarnation;
+};
+
+void path_session_began(struct repl_peer *p);
+void path_session_ended(struct repl_peer *p);
+void path_tick(struct repl_peer *p);
+
+#endif
