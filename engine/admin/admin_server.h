@@ -22,7 +22,6 @@
 struct admin_server;
 struct authority;
 struct conductor;
-struct logged_warning;
 struct member;
 struct nbd_server;
 struct net_conn;
@@ -59,9 +58,6 @@ struct admin_server_opts {
 	/* Describes each fault of the daemon, such as a listener that is down, for status; false at the end.  May be NULL. */
 	bool (*listener_fault)(void *listeners, uint32_t index, char *text, size_t bytes);
 	void *listeners;
-	/* The latest warnings and errors, newest first; false at the end.  Thread-safe; may be NULL. */
-	bool (*recent_warning)(void *warnings, uint32_t index, struct logged_warning *ret);
-	void *warnings;
 	const struct agent_settings *agent; /* may be NULL */
 };
 

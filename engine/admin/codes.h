@@ -7,8 +7,6 @@
 
 #define CODE_WORD_BYTES 32
 
-struct group_status;
-
 /* The code if this version knows it, or without one that of the word.  Otherwise 0. */
 unsigned code_resolve(const ProtobufCEnumDescriptor *type, unsigned code, const char *word);
 /* Returns `ret`, which is "unknown" for 0. */
@@ -16,7 +14,5 @@ const char *code_word(const ProtobufCEnumDescriptor *type, unsigned code,
 		      char ret[CODE_WORD_BYTES]);
 /* Set the codes of a status from its strings, except for the reasons. */
 void codes_fill(Adm__StatusReply *reply);
-
-Adm__Reason__Code reason_code_of(const struct group_status *g); /* in reason_code.c */
 
 #endif

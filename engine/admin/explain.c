@@ -1,15 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * engine/admin/explain.c
- * Purpose.     `explain GROUP`: why it is in its state, on what evidence, what comes next (outlook.c), what to do.
+ * Purpose.     `explain GROUP`: why it is in its state, on what evidence, what comes next, what to do.
  * Failure.     NULL when the arena is full.
  */
 #include <stdio.h>
 #include <string.h>
 
-#include "engine/admin/advice.h"
-#include "engine/admin/logged_cause.h"
-#include "engine/admin/outlook.h"
+#include "engine/admin/problems.h"
 #include "engine/admin/server_state.h"
 #include "engine/admin/shards.h"
 #include "engine/base/assert.h"
@@ -54,8 +52,6 @@ static void explain_peer(struct lines *l, const struct admin_server *s,
 		line_add(l, arena_format(l->arena, "the recovery point at %s is %.1f s old",
 					 conductor_site_name(s->o.conductor, p->recovery_site),
 					 p->recovery_age_seconds));
-	if (p->reason[0] != '\0')
-		line_add(l, arena_text(l->arena, p->reason));
 	if (p->ships && p->shipped[0] != '\0')
 		line_add(l, arena_format(l->arena, "its newest complete snapshot is %s, %.0f s old",
 					 p->shipped, p->shipped_age_seconds));
@@ -81,11 +77,13 @@ static void explain_in_sync(struct lines *l, const struct admin_server *s,
 }
 
 static void explain_evidence(struct lines *l, const struct admin_server *s,
-			     const struct group_status *g, const struct outlook *o)
+			     const struct group_status *g)
 {
 	const struct authority_status *q = authority_status(s->o.authority);
+	char away[VOTERS_TEXT_BYTES];
 	struct store_report st;
 
+	unreachable_voters(q, away);
 	store_report_read(s->o.conductor, s->o.store, &st);
 	line_add(l,
 		 arena_format(l->arena, "%s has role %s for %s in epoch %llu, configuration %llu",
@@ -114,14 +112,14 @@ static void explain_evidence(struct lines *l, const struct admin_server *s,
 				      q->has_quorum  ? "answers"
 				      : q->read_only ? "rejects writes"
 						     : "is unavailable",
-				      o->away[0] != '\0' ? "; unreachable from this site: " : "",
-				      o->away, q->notice[0] != '\0' ? "; " : "", q->notice));
+				      away[0] != '\0' ? "; unreachable from this site: " : "",
+				      away, q->notice[0] != '\0' ? "; " : "", q->notice));
 	else if (!q->alone)
 		line_add(l, arena_format(l->arena, "the quorum %s; term %llu%s%s",
 					 q->has_quorum ? "has a leader" : "has no reachable leader",
 					 (unsigned long long)q->term,
-					 o->away[0] != '\0' ? "; unreachable from this site: " : "",
-					 o->away));
+					 away[0] != '\0' ? "; unreachable from this site: " : "",
+					 away));
 	line_add(l, arena_format(l->arena, "the store %s",
 				 st.failed		  ? "has failed"
 				 : g->usage.destage_stall ? "cannot destage this group's journal"
@@ -154,53 +152,18 @@ static void explain_stores(struct lines *l, struct shard_directory *d, const str
 		line_add(l, arena_text(l->arena, "none of the configured stores has the group"));
 }
 
-/* With several stores, the site answers for a group whose store is out of service. */
-static bool explain_outage(struct arena *a, const struct admin_server *s,
-			   const struct group_status *g, Adm__ExplainReply *m)
+static void explain_advice(struct lines *l, const struct diagnosis *d)
 {
-	struct lines evidence = {a, m->evidence, &m->n_evidence};
-	struct lines advice = {a, m->advice, &m->n_advice};
-	struct lines next = {a, m->next, &m->n_next};
-	const char *primary = g->primary != 0 ? admin_site_name(s, g->primary) : "unknown";
-	const char *other = NULL;
+	for (uint32_t i = 0; i < d->count; i++) {
+		uint32_t first = 0;
 
-	for (uint32_t i = 0; i < g->in_sync.count; i++)
-		if (strcmp(admin_site_name(s, g->in_sync.ids[i]), s->o.site) != 0)
-			other = admin_site_name(s, g->in_sync.ids[i]);
-	explain_stores(&evidence, s->o.shards, g);
-	line_add(&evidence, arena_format(a, "the primary is %s, in epoch %llu", primary,
-					 (unsigned long long)g->epoch));
-	line_add(&advice, arena_text(a, "repair or mount the store, then reload the daemon"));
-	if (other == NULL) {
-		line_add(&next,
-			 arena_text(a,
-				    "no other site is in sync, so the group waits for the store"));
-		line_add(
-			&advice,
-			arena_format(
-				a,
-				"if the store is lost, remove it from 'stores' and reload, then run 'twinshore explain %s' again",
-				g->name));
-	} else {
-		line_add(
-			&next,
-			strcmp(other, primary) == 0
-				? arena_format(
-					  a,
-					  "%s remains the primary; this site resyncs when the store returns",
-					  other)
-				: arena_format(
-					  a,
-					  "%s is in sync and can take over if it reaches the quorum",
-					  other));
-		line_add(
-			&advice,
-			arena_format(
-				a,
-				"if the store is lost, check that %s serves the group, then remove the store from 'stores' and reload to resync onto another one",
-				other));
+		while (strcmp(d->findings[first].advice, d->findings[i].advice) != 0)
+			first++;
+		if (first == i)
+			line_add(l, arena_text(l->arena, d->findings[i].advice));
 	}
-	return !evidence.failed && !advice.failed && !next.failed;
+	if (d->count == 0)
+		line_add(l, arena_text(l->arena, "nothing"));
 }
 
 Adm__ExplainReply *explain_group(struct arena *a, const struct admin_server *s,
@@ -208,44 +171,42 @@ Adm__ExplainReply *explain_group(struct arena *a, const struct admin_server *s,
 {
 	Adm__ExplainReply *m = arena_take(a, sizeof(*m));
 	struct lines l = {.arena = a};
-	struct outlook o;
-	struct logged_cause cause = {0};
-	char advice[ADVICE_BYTES];
+	const struct group_facts facts = admin_group_facts(s, g);
+	char text[4 * FINDING_TEXT_BYTES];
+	struct diagnosis d;
 
 	if (m == NULL)
 		return NULL;
 	adm__explain_reply__init(m);
 	m->group = arena_text(a, g->name);
 	m->state = arena_text(a, group_state_word(g->state));
-	m->because = arena_text(a, g->reason[0] != '\0' ? g->reason : "nothing is wrong");
+	diagnose_group(&facts, &d);
+	diagnosis_reason(&d, true, text, sizeof(text));
+	m->because = arena_text(a, d.count > 0 ? text : "nothing is wrong");
 	m->evidence = arena_take(a, LINES_MAX * sizeof(char *));
 	m->advice = arena_take(a, LINES_MAX * sizeof(char *));
 	m->next = arena_take(a, LINES_MAX * sizeof(char *));
 	if (m->group == NULL || m->state == NULL || m->because == NULL || m->evidence == NULL ||
 	    m->advice == NULL || m->next == NULL)
 		return NULL;
-	if (s->o.shards != NULL)
-		return explain_outage(a, s, g, m) ? m : NULL;
-	outlook_init(&o, s, g);
-	if (logged_cause_find(s, g, &cause))
-		m->because = arena_format(a, "%s (logged %llu s ago: %s)", g->reason,
-					  (unsigned long long)cause.warning.age_s, cause.warning.text);
-	o.misconfigured_site = cause.misconfigured_site;
 	l.text = m->evidence;
 	l.count = &m->n_evidence;
-	explain_evidence(&l, s, g, &o);
+	if (s->o.shards != NULL) {
+		explain_stores(&l, s->o.shards, g);
+		line_add(&l, arena_format(a, "the primary is %s, in epoch %llu",
+					  admin_site_name(s, g->primary), (unsigned long long)g->epoch));
+	} else {
+		explain_evidence(&l, s, g);
+	}
 	l.text = m->advice;
 	l.count = &m->n_advice;
-	if (advice_specific(&o, s->o.conductor, advice))
-		line_add(&l, arena_text(a, advice));
-	else
-		line_add(&l, outlook_advice(a, &o));
+	explain_advice(&l, &d);
 	l.text = m->next;
 	l.count = &m->n_next;
-	if (g->relocation != GROUP_RELOCATION_NONE)
+	if (g->relocation_text[0] != '\0')
 		line_add(&l, arena_text(a, g->relocation_text));
-	if (g->relocation != GROUP_RELOCATION_COPYING &&
-	    !(g->outlook.outsider && g->relocation != GROUP_RELOCATION_NONE))
-		line_add(&l, outlook_next(a, &o));
-	return l.failed || m->because == NULL ? NULL : m;
+	diagnosis_forecast(&facts, &d, text);
+	if (g->relocation != GROUP_RELOCATION_COPYING)
+		line_add(&l, arena_text(a, text));
+	return l.failed || a->failed ? NULL : m;
 }

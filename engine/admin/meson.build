@@ -2,7 +2,6 @@
 admin_sources = files(
   'access.c',
   'admin_server.c',
-  'advice.c',
   'arena.c',
   'audit.c',
   'bridge.c',
@@ -16,16 +15,14 @@ admin_sources = files(
   'explain.c',
   'forward.c',
   'frame.c',
-  'logged_cause.c',
   'look.c',
   'members.c',
   'metrics.c',
   'metrics_manual.c',
   'object_list.c',
-  'outlook.c',
+  'problems.c',
   'protect.c',
   'protect_request.c',
-  'reason_code.c',
   'session.c',
   'shards.c',
   'startup.c',
@@ -36,7 +33,7 @@ admin_sources = files(
 # The rooms it shows are parameters: programs link admin_dep, tests link admin_alone_dep and a conductor of their own.
 # protoc-c's initialisers cast away const
 admin_c_args = ['-Wno-cast-qual']
-admin_lib = static_library('ts_admin', admin_sources, c_args: admin_c_args, include_directories: root_inc, link_with: [query_lib, event_lib], dependencies: [option_dep])
+admin_lib = static_library('ts_admin', admin_sources, c_args: admin_c_args, include_directories: root_inc, link_with: [query_lib, event_lib, diagnosis_lib], dependencies: [option_dep])
 admin_alone_dep = declare_dependency(link_with: admin_lib, include_directories: root_inc,
                                      dependencies: [proto_dep, base_dep, policy_dep, option_dep])
 admin_dep = declare_dependency(link_with: admin_lib, include_directories: root_inc,

@@ -36,9 +36,7 @@ void admin_view(const struct admin_server *s, uint32_t shard, const struct shard
 					    .conductor = v->conductor,
 					    .store = v->store,
 					    .authority = v->authority,
-					    .nbd = v->nbd,
-					    .recent_warning = s->o.recent_warning,
-					    .warnings = s->o.warnings};
+					    .nbd = v->nbd};
 }
 
 static void visit_here(struct shard_view *v, void *arg)

@@ -14,6 +14,7 @@
 #include <string.h>
 
 #include "engine/admin/codes.h"
+#include "engine/admin/problems.h"
 #include "engine/admin/protect.h"
 #include "engine/admin/server_state.h"
 #include "engine/admin/shards.h"
@@ -191,7 +192,6 @@ static Adm__Peer *status_peer(struct arena *a, const struct admin_server *s,
 	m->bandwidth_from_min = p->limit_from_min;
 	m->bandwidth_to_min = p->limit_to_min;
 	m->bandwidth_holds = p->limit_holds;
-	m->reason = arena_text(a, p->reason);
 	m->shipped_name = arena_text(a, p->shipped);
 	m->shipped_time_ns = p->shipped_time.v;
 	m->shipped_age_seconds = p->shipped_age_seconds;
@@ -262,7 +262,6 @@ static void group_texts(struct arena *a, const struct admin_server *s, const str
 	m->role = arena_text(a, group_role_word(g->role));
 	m->state = arena_text(a, group_state_word(g->state));
 	m->guarantee = arena_text(a, g->guarantee);
-	m->reason = arena_text(a, g->reason);
 	m->primary = arena_text(a, g->primary != 0 ? admin_site_name(s, g->primary) : "");
 	if (g->checksum_held_by != 0)
 		m->checksum_held_by = arena_text(a, admin_site_name(s, g->checksum_held_by));
@@ -293,6 +292,25 @@ static void status_integrity(struct arena *a, const struct group_integrity *x, A
 	}
 }
 
+static bool status_diagnosis(struct arena *a, const struct admin_server *s,
+			     const struct group_status *g, Adm__Group *m)
+{
+	const struct group_facts facts = admin_group_facts(s, g);
+	char reason[2 * FINDING_TEXT_BYTES];
+	struct diagnosis d;
+
+	diagnose_group(&facts, &d);
+	diagnosis_reason(&d, false, reason, sizeof(reason));
+	m->reason = arena_text(a, reason);
+	m->reason_code = (Adm__Reason__Code)diagnosis_reason_code(&d, g->state);
+	for (uint32_t i = 0; i < g->peer_count; i++) {
+		diagnose_peer(&facts, &g->peers[i], &d);
+		diagnosis_reason(&d, false, reason, sizeof(reason));
+		m->peers[i]->reason = arena_text(a, reason);
+	}
+	return !a->failed;
+}
+
 static Adm__Group *status_group(struct arena *a, const struct admin_server *s,
 				const struct group_status *g)
 {
@@ -319,7 +337,6 @@ static Adm__Group *status_group(struct arena *a, const struct admin_server *s,
 	m->history_reachable = g->history_reachable;
 	m->history_lsn = g->history_lsn.v;
 	m->history_time_ns = g->history_time.v;
-	m->reason_code = reason_code_of(g);
 	m->orphan = g->orphan;
 	m->taken = g->taken;
 	m->demoted = g->demoted;
@@ -334,7 +351,7 @@ static Adm__Group *status_group(struct arena *a, const struct admin_server *s,
 	m->peers = arena_take(a, SITES_MAX * sizeof(Adm__Peer *));
 	for (; m->peers != NULL && m->n_peers < g->peer_count; m->n_peers++)
 		m->peers[m->n_peers] = status_peer(a, s, &g->peers[m->n_peers]);
-	if (a->failed ||
+	if (a->failed || !status_diagnosis(a, s, g, m) ||
 	    !options_to_message(&group_option_table,
 				options_differing(&group_option_table, &g->config, NULL),
 				&g->config, &m->base, arena_provide, a) ||

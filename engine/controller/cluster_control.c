@@ -422,7 +422,6 @@ enum group_relocation cluster_describe(const struct group *g, char *text, size_t
 
 void cluster_status(const struct group *g, struct group_status *s)
 {
-	size_t used = strlen(s->reason);
 	struct cluster_facts facts;
 
 	s->relocation = cluster_describe(g, s->relocation_text, sizeof(s->relocation_text));
@@ -430,17 +429,10 @@ void cluster_status(const struct group *g, struct group_status *s)
 		cluster_release_status(g, s);
 		return;
 	}
-	if (s->relocation == GROUP_RELOCATION_NONE && g->view.config.copies > 1) {
-		cluster_sites(g->c, &facts);
-		if (plan_same_zone(&facts.plan, g->view.primary,
-				   vg_pair_peer(&g->view, g->view.primary)))
-			snprintf(s->relocation_text, sizeof(s->relocation_text),
-				 "the group is not zone-redundant: both copies are in zone %s; run "
-				 "'twinshore group move %s'",
-				 plan_site(&facts.plan, g->view.primary)->zone, g->name);
-	}
-	if (s->relocation_text[0] != '\0' && used + 2 < sizeof(s->reason))
-		snprintf(s->reason + used, sizeof(s->reason) - used, "%s%.*s",
-			 used != 0 ? "; " : "", (int)(sizeof(s->reason) - used - 3),
-			 s->relocation_text);
+	if (s->relocation != GROUP_RELOCATION_NONE || g->view.config.copies < 2)
+		return;
+	cluster_sites(g->c, &facts);
+	if (plan_same_zone(&facts.plan, g->view.primary, vg_pair_peer(&g->view, g->view.primary)))
+		snprintf(s->outlook.same_zone, sizeof(s->outlook.same_zone), "%s",
+			 plan_site(&facts.plan, g->view.primary)->zone);
 }

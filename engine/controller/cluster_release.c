@@ -76,14 +76,9 @@ void cluster_release_status(const struct group *g, struct group_status *s)
 	enum plan_release verdict =
 		own->release.cfg != 0 ? own->release.verdict : PLAN_RELEASE_UNCONFIRMED;
 
-	snprintf(s->reason, sizeof(s->reason),
-		 "another site has replaced this replica, which is kept because %s",
-		 plan_release_text(verdict));
-	if (needs_operator(verdict))
-		return;
-	s->relocation = GROUP_RELOCATION_WAITING;
-	snprintf(s->relocation_text, sizeof(s->relocation_text),
-		 "this site will delete the replica as soon as that is safe");
+	s->outlook.retired = plan_release_text(verdict);
+	if (!needs_operator(verdict))
+		s->relocation = GROUP_RELOCATION_WAITING;
 }
 
 static void keep(struct group *g, enum plan_release verdict)

@@ -73,20 +73,6 @@ bool branch_name_is_reserved(const char *name)
 	return strncmp(name, PREFIX, sizeof(PREFIX) - 1) == 0;
 }
 
-bool branch_describe_kept(const struct group *g, char *text, size_t bytes)
-{
-	const struct replica *r = replica_find(g->c->store, &g->uuid);
-	struct snapshot_info info;
-
-	if (r == NULL || !replica_branch_find(r, BRANCH_KEEP_SUFFIX, &info))
-		return false;
-	snprintf(text, bytes,
-		 "%.64s@%.64s holds writes that the primary lacks and that may have been "
-		 "acknowledged; recover what you need, then delete it",
-		 g->name, info.name);
-	return true;
-}
-
 static uint64_t keep_ns(const struct group *g)
 {
 	uint32_t hours = g->view.config.branch_keep_h;

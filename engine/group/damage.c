@@ -82,27 +82,12 @@ void damage_status(const struct group *g, struct group_status *s)
 	struct snapshot_info snapshot;
 
 	s->outlook.journal_corrupt = s->state == GROUP_BLOCKED && damage_in_journal(g);
-	if (s->outlook.journal_corrupt)
-		snprintf(
-			s->reason, sizeof(s->reason),
-			"the journal at this site is corrupt at LSN %llu, so later acknowledged writes cannot be read here%s",
-			(unsigned long long)s->head.v,
-			group_local_status(g).beyond_hole ? NO_PREFIX_TEXT : "");
-	else if (damage_stops_copy(g) &&
-		 (s->state == GROUP_DEGRADED || s->state == GROUP_RESYNCING))
-		snprintf(
-			s->reason, sizeof(s->reason),
-			"the resync keeps failing on corrupt data; 'twinshore events' at the primary "
-			"names the volume");
-	else if (s->reason[0] == '\0' && g->follow.map_lost)
-		snprintf(
-			s->reason, sizeof(s->reason),
-			"a volume's block map is corrupt at this site; it is resynced when this site is a secondary that writes do not wait for");
-	else if (s->reason[0] == '\0' && damaged_snapshot(g, &snapshot))
-		snprintf(
-			s->reason, sizeof(s->reason),
-			"snapshot %s is corrupt at this site; it is replaced automatically when a site with a good copy is connected",
-			snapshot.name);
+	s->outlook.beyond_hole = s->outlook.journal_corrupt && group_local_status(g).beyond_hole;
+	s->outlook.copy_fails = damage_stops_copy(g);
+	s->outlook.map_corrupt = g->follow.map_lost;
+	if (damaged_snapshot(g, &snapshot))
+		snprintf(s->outlook.corrupt_snapshot, sizeof(s->outlook.corrupt_snapshot), "%s",
+			 snapshot.name);
 }
 
 void repairs_rebuild(struct group *g)

@@ -70,16 +70,17 @@ static void flow_sample(struct group *g, struct mono_ns now, const struct repl_s
 		.applied_bytes = sub_or_zero(ss->received.v, f->received.v),
 		.lag_bytes = sub_or_zero(g->io.told_commit.v, ss->sent.v),
 	};
-	char text[REQUEST_TEXT_BYTES] = "";
 
 	sample.pinning = f->peer != CATCHUP_ABSENT && f->catchup.rest_ns == 0 && r != NULL &&
 			 sample.lag_bytes > 2 * replica_pin_quota_bytes(r);
 	catchup_step(&f->catchup, &sample);
 	if (was_too_slow || !f->catchup.too_slow)
 		return;
-	flow_describe(g, text, sizeof(text));
-	conductor_event(g->c, EVENT_PEER, g, "catching-up", "slow", sample.lag_bytes, 0, "%s",
-			text);
+	conductor_event(
+		g->c, EVENT_PEER, g, "catching-up", "slow", sample.lag_bytes, 0,
+		"%s is too slow to catch up: it applies %.1f MiB/s and clients write %.1f MiB/s",
+		conductor_site_name(g->c, group_pair_peer(g)), mib(f->catchup.applied),
+		mib(f->catchup.written));
 }
 
 void flow_progress(struct group *g)
@@ -133,22 +134,4 @@ void flow_follow_ack_set(struct group *g)
 			repl_source_require(
 				g->send.sources[i].source,
 				site_set_has(&g->eff.ack_sites, g->send.sources[i].site));
-}
-
-void flow_describe(const struct group *g, char *text, size_t bytes)
-{
-	const struct catchup *c = &g->send.flow.catchup;
-	size_t used;
-
-	if (c->too_slow)
-		snprintf(text, bytes,
-			 "%s is too slow to catch up: it applies %.1f MiB/s and clients write %.1f "
-			 "MiB/s; check its disk and the link, or reduce the load",
-			 conductor_site_name(g->c, group_pair_peer(g)), mib(c->applied),
-			 mib(c->written));
-	used = strlen(text);
-	if (g->send.flow.rejoining_site != 0 &&
-	    clock_now(g->c->env->clock).v < g->io.schedule.rejoin_at.v + SEC_NS)
-		snprintf(text + used, bytes - used, "; writes are throttled to %.0f MiB/s",
-			 mib(c->written));
 }

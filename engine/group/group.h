@@ -9,6 +9,7 @@
 #include "engine/volume/group_io.h"
 
 struct ship_status {
+	const char *limit;	       /* why the next snapshot cannot be made, or NULL */
 	char name[NAME_BYTES_MAX + 1]; /* of the newest complete copy there; "": none is known */
 	struct wall_ns time, next;     /* when it was taken; when the next will be (0: now) */
 	uint64_t age_ns;	       /* of it; at least, where its time cannot be true */
@@ -80,10 +81,6 @@ void exchange_request(struct group *g);
 /* At the primary: whether the site is known to have every snapshot that can be copied. */
 bool group_site_has_snapshots(const struct group *g, uint32_t site);
 bool snapshot_is_shipping_base(const struct snapshot_info *info); /* new replicas do not get it */
-
-/* flow.c */
-/* Complete or replace the status text of a resynchronizing group. */
-void flow_describe(const struct group *g, char *text, size_t bytes);
 
 /* group.c */
 struct group *group_open(struct conductor *c, const struct uuid *uuid);
@@ -202,8 +199,6 @@ void session_progress(struct conductor *c);
 
 /* ship.c */
 /* False: not a site that gets snapshots, or this one is not the primary. */
-/* Adds to the reason if a limit keeps a site from getting its next snapshot. */
-void ships_explain(const struct group *g, char *reason, size_t bytes);
 bool ships_status(const struct group *g, uint32_t site, struct ship_status *ret);
 /* A snapshot is about to be deleted: 0, or the refusal: a site needs it. */
 MUST_CHECK int ships_may_delete(const struct group *g, const struct snapshot_info *info,
@@ -216,8 +211,7 @@ bool ships_need(const struct group *g, const struct snapshot_info *i);
 /* shortage.c: a follower without room */
 void shortage_told(struct conductor *c, const struct link_msg *m);
 uint64_t shortage_missing(const struct group *g,
-			  uint32_t site); /* 0: it has room, as far as is known */
-void shortage_say(const struct group *g, uint32_t site, char *text, uint32_t bytes);
+			  uint32_t site);	/* 0: it has room, as far as is known */
 bool shortage_is_active(const struct group *g); /* this site lacks the space to follow */
 
 /* sick_site.c */
@@ -225,9 +219,6 @@ bool group_peer_is_sick(const struct group *g, uint32_t site); /* and this site 
 struct group_sickness group_sickness(const struct group *g);
 void sickness_describe(const struct conductor *c, const struct group_sickness *s, char *text,
 		       size_t bytes);
-
-/* slow_peer.c */
-bool slow_peer_say(const struct group *g, char *text, uint32_t bytes); /* false: it is not slow */
 
 /* snapshot_name.c */
 void request_snapshot_name(struct group *g, const struct snapshot_name_spec *spec,
@@ -250,11 +241,7 @@ bool snapshot_sync_is_pending(const struct group *g);
 void split_brain_seen(struct group *g, uint32_t rival, bool lost);
 /* `other` is a different group that was created under the name of g, which may be NULL. */
 void split_brain_namesake(struct group *g, const struct vg_view *other);
-/* The status text, including the command to run.  Returns false once nothing is left to resolve. */
-bool split_brain_describe(struct group *g, char *text, size_t bytes);
-
-/* The same for a branch that another site has reported. */
-bool split_brain_describe_peer(const struct group *g, char *text, size_t bytes);
+void split_brain_status(struct group *g, struct group_status *status);
 
 /* survey.c */
 struct survey_replica survey_newest(const struct group *g);
@@ -298,8 +285,6 @@ bool store_move_holds_peer(const struct group *g);
 void tenure_progress(struct conductor *c);
 /* Bytes that the quorum knows were committed, and that this nominally in-sync store lacks. */
 uint64_t tenure_missing_bytes(const struct group *g);
-/* branch.c: describe a branch of writes whose loss nobody has accepted; false if there is none. */
-bool branch_describe_kept(const struct group *g, char *text, size_t bytes);
 /* peer_wait.c: the group has no journal watermark, so timers.peer_wait_reboot applies. */
 bool peer_wait_follows_reboot(const struct group *g);
 /* The peer that this site waits for is connected, but not with the store that was in sync. */

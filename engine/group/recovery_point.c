@@ -177,39 +177,20 @@ void recovery_point_progress(struct group *g)
 	}
 }
 
-static void add_warning(struct group_status *s, const char *text)
+static void report(const struct group *g, struct group_peer_status *p, struct estimate e)
 {
-	size_t used = strlen(s->reason);
-
-	snprintf(s->reason + used, sizeof(s->reason) - used, "%s%s", used != 0 ? "; " : "", text);
-}
-
-static void report(const struct group *g, struct group_status *s, struct group_peer_status *p,
-		   struct estimate e)
-{
-	char text[128];
-
 	p->recovery_time.v = e.known ? clock_wall(g->c->env->clock).v - e.age_ns : 0;
 	p->recovery_age_seconds = (double)e.age_ns / 1e9;
 	p->rpo_word = g->view.config.rpo_s != 0 ? rpo_words[e.rpo] : "";
-	if (e.rpo == RPO_OK)
-		return;
-	snprintf(text, sizeof(text), "the newest copy at %s %s older than its RPO of %u s",
-		 conductor_site_name(g->c, p->recovery_site),
-		 e.rpo == RPO_MISSED ? "is"
-		 : e.rpo == RPO_LATE ? "will soon be"
-				     : "may be",
-		 g->view.config.rpo_s);
-	add_warning(s, text);
+	p->rpo_missed = e.rpo == RPO_MISSED;
+	p->rpo_at_risk = e.rpo != RPO_OK && !p->rpo_missed;
 }
 
 static void status_at_primary(const struct group *g, struct group_status *s,
 			      struct group_peer_status *p)
 {
-	const char *name = conductor_site_name(g->c, p->site);
 	struct lsn durable = {0};
 	struct estimate e;
-	char text[128] = "";
 
 	p->lag_unknown = !group_mark(g, p->site, &durable);
 	if (p->lag_unknown && g->features->recovery.primary_since.v != 0 &&
@@ -223,21 +204,19 @@ static void status_at_primary(const struct group *g, struct group_status *s,
 	if (!p->is_async)
 		return;
 	if (site_set_has(&g->send.paused, p->site))
-		snprintf(text, sizeof(text), "replication to %s is paused", name);
+		p->fault = ASYNC_PAUSED;
 	else if (!p->connected)
-		snprintf(text, sizeof(text), "the asynchronous replica %s is unreachable", name);
+		p->fault = ASYNC_UNREACHABLE;
 	else if (p->missing_bytes != 0)
-		snprintf(text, sizeof(text), "the store of %s is too full to replicate", name);
+		p->fault = ASYNC_FULL;
 	else if (p->lag_unknown)
-		snprintf(text, sizeof(text), "%s has not reported a complete copy yet", name);
-	if (text[0] != '\0')
-		add_warning(s, text);
+		p->fault = ASYNC_INCOMPLETE;
 	p->recovery_site = p->site;
 	e = estimate_at(g, p->site);
 	/* This primary has no times for the writes of earlier epochs, so the recovery point bounds them. */
 	if (p->lag_bytes != 0 && e.known && lag_time(&g->meter.lag, durable).v == 0)
 		p->lag_seconds = (double)e.age_ns / 1e9;
-	report(g, s, p, e);
+	report(g, p, e);
 }
 
 /* `p` is the primary; its lag fields say how far this site is behind it. */
@@ -245,7 +224,6 @@ static void status_at_replica(struct group *g, struct group_status *s, struct gr
 {
 	struct replica_status st = group_local_status(g);
 	struct estimate e = estimate_here(g);
-	char text[160] = "", size[SIZE_TEXT_BYTES];
 	struct head head;
 
 	if (heard_newest(g, &head) && head.epoch >= g->view.last_forced_epoch &&
@@ -259,29 +237,18 @@ static void status_at_replica(struct group *g, struct group_status *s, struct gr
 		return;
 	if (s->state == GROUP_IN_SYNC && (p->lag_bytes != 0 || p->lag_unknown || st.tail.v == 0))
 		s->state = GROUP_ASYNC; /* the pair is in sync, but this site is behind it */
-	size_format_short(p->lag_bytes, size);
 	p->connected |= lacks_group(g, p->site);
-	s->outlook.primary_idle = p->connected && !hears_primary(g);
-	s->outlook.primary_store_down &= !s->outlook.primary_idle;
 	if (!hears_primary(g))
-		snprintf(text, sizeof(text), "the primary, %s, is %s; this site lacks %s%s",
-			 conductor_site_name(g->c, p->site),
-			 s->outlook.primary_idle ? "not serving the group" : "unreachable",
-			 p->lag_bytes != 0 ? "at least " : "any later writes",
-			 p->lag_bytes != 0 ? size : "");
+		p->fault = p->connected ? ASYNC_SOURCE_IDLE : ASYNC_SOURCE_UNREACHABLE;
 	else if (g->features->space.shortage.is)
-		snprintf(text, sizeof(text), "this site's store is too full to replicate");
+		p->fault = ASYNC_FULL;
 	else if (g->follow.refused.v != 0 && p->lag_bytes != 0 &&
 		 (g->follow.follower == NULL || g->follow.follower_state == REPL_ATTACHING) &&
 		 g->view.site[vg_site_index(&g->view, g->c->o.site)].mode == VG_SITE_ASYNC)
-		snprintf(
-			text, sizeof(text),
-			"the primary is not sending (replication may be paused); this site lacks %s",
-			size);
-	if (text[0] != '\0')
-		add_warning(s, text);
+		p->fault = ASYNC_NOT_SENDING;
+	s->outlook.primary_store_down &= p->fault != ASYNC_SOURCE_IDLE;
 	p->recovery_site = g->c->o.site;
-	report(g, s, p, e);
+	report(g, p, e);
 }
 
 void recovery_point_status(struct group *g, struct group_status *s)

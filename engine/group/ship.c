@@ -279,22 +279,6 @@ static bool ship_fits(struct group *g, struct group_ship *s)
 	return limit == SNAPSHOT_LIMIT_NONE;
 }
 
-void ships_explain(const struct group *g, char *reason, size_t bytes)
-{
-	size_t used = strlen(reason);
-
-	for (uint32_t i = 0; i < GROUP_SOURCES_MAX; i++) {
-		const struct group_ship *s = &g->features->shipping.ships[i];
-
-		if (s->site == 0 || s->limit == SNAPSHOT_LIMIT_NONE)
-			continue;
-		snprintf(reason + used, bytes - used, "%scannot ship a snapshot to %s: %s",
-			 used != 0 ? "; " : "", conductor_site_name(g->c, s->site),
-			 snapshot_limit_text(s->limit));
-		return;
-	}
-}
-
 /* WAITS */
 static void ship_begin(struct group *g, struct group_ship *s)
 {
@@ -672,6 +656,7 @@ bool ships_status(const struct group *g, uint32_t site, struct ship_status *ret)
 		return true;
 	f = ship_promise(g, s);
 	ret->word = ship_judge(&f);
+	ret->limit = s->limit != SNAPSHOT_LIMIT_NONE ? snapshot_limit_text(s->limit) : NULL;
 	ret->age_ns = f.newest != 0 ? f.now - f.newest : 0;
 	f = ship_facts_of(g, s);
 	next = ship_next(&f);

@@ -329,16 +329,6 @@ uint64_t shortage_missing(const struct group *g, uint32_t site)
 	return 0;
 }
 
-void shortage_say(const struct group *g, uint32_t site, char *text, uint32_t bytes)
-{
-	snprintf(
-		text, bytes,
-		"the store of %s is full and needs %s more for this group; run 'twinshore "
-		"store grow' there or delete snapshots, and it will rejoin automatically; if the group's "
-		"data alone would fit, 'twinshore resync --in-place GROUP' there also works",
-		conductor_site_name(g->c, site), SIZE_SHORT(shortage_missing(g, site)));
-}
-
 void peer_space_warn(struct group *g)
 {
 	const struct replica *r = replica_find(g->c->store, &g->uuid);

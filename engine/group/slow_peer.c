@@ -63,21 +63,3 @@ bool slow_peer_look(struct group *g, uint64_t now)
 	s->told = true;
 	return true;
 }
-
-bool slow_peer_say(const struct group *g, char *text, uint32_t bytes)
-{
-	uint32_t peer = group_pair_peer(g);
-
-	if (!g->send.slow.told || peer == 0)
-		return false;
-	snprintf(text, bytes,
-		 "%s is responding too slowly: %.0f ms per acknowledgement (p99), compared with "
-		 "%.1f ms for the local journal; %s",
-		 conductor_site_name(g->c, peer), ms_of(g->send.slow.remote_p99_ns),
-		 ms_of(g->send.slow.local_p99_ns),
-		 vg_in_isr(&g->view, peer)
-			 ? "writes wait for it; check its disk and link, or use 'group set "
-			   "--on-peer-loss continue'"
-			 : "it will rejoin when it recovers; check its disk and link");
-	return true;
-}

@@ -129,23 +129,6 @@ void split_brain_told(struct group *g, uint32_t site, uint32_t notices)
 	s->site_notices = notices;
 }
 
-bool split_brain_describe_peer(const struct group *g, char *text, size_t bytes)
-{
-	const struct split_brain *s = &g->features->split;
-
-	if (s->notice_site == 0 || vg_site_index(&g->view, s->notice_site) < 0)
-		return false;
-	snprintf(text, bytes,
-		 "%s keeps a branch with writes that this site lacks and that %s; run "
-		 "'twinshore explain %s' there",
-		 conductor_site_name(g->c, s->notice_site),
-		 (s->site_notices & NOTICE_SPLIT_BRAIN) != 0
-			 ? "it accepted while both sites were primary"
-			 : "may have been acknowledged",
-		 g->name);
-	return true;
-}
-
 void split_brain_namesake(struct group *g, const struct vg_view *other)
 {
 	if (g == NULL || g->open_epoch == 0 || other->primary == g->c->o.site)
@@ -165,30 +148,26 @@ static uint32_t namesake_site(const struct group *g)
 		       : 0;
 }
 
-bool split_brain_describe(struct group *g, char *text, size_t bytes)
+void split_brain_status(struct group *g, struct group_status *status)
 {
-	const char *rival = conductor_site_name(g->c, g->features->split.rival);
+	const struct split_brain *s = &g->features->split;
+	const struct replica *r = group_replica(g);
+	struct group_outlook *o = &status->outlook;
 	struct snapshot_info branch;
 
-	if (g->features->split.lost && newest_branch(g, &branch))
-		snprintf(
-			text, bytes,
-			"split brain: this site also accepted writes and now follows %s; recover what "
-			"you need from its branch, then run 'twinshore snapshot delete %s@%s'",
-			rival, g->name, branch.name);
-	else if (!g->features->split.lost && rival_is_heard(g))
-		snprintf(
-			text, bytes,
-			"split brain: %s also acted as primary; run 'twinshore explain %s' there, and "
-			"stop it if it is still serving",
-			rival, g->name);
+	if (s->lost && newest_branch(g, &branch))
+		o->split = SPLIT_LOST;
+	else if (!s->lost && rival_is_heard(g))
+		o->split = SPLIT_WON;
 	else if (namesake_site(g) != 0)
-		snprintf(
-			text, bytes,
-			"split brain: %s serves a different group with this name; save what you need, "
-			"then run 'twinshore group delete %s --force' on one of the two sites",
-			conductor_site_name(g->c, namesake_site(g)), g->name);
-	else
-		return false;
-	return true;
+		o->split = SPLIT_NAME;
+	o->rival = o->split == SPLIT_NAME ? namesake_site(g) : s->rival;
+	status->split_brain = o->split != SPLIT_NONE;
+	if (o->split == SPLIT_LOST ||
+	    (r != NULL && replica_branch_find(r, BRANCH_KEEP_SUFFIX, &branch)))
+		snprintf(o->branch, sizeof(o->branch), "%s", branch.name);
+	if (s->notice_site != 0 && vg_site_index(&g->view, s->notice_site) >= 0) {
+		o->branch_site = s->notice_site;
+		o->branch_of_split = (s->site_notices & NOTICE_SPLIT_BRAIN) != 0;
+	}
 }

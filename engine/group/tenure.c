@@ -379,21 +379,7 @@ void tenure_progress(struct conductor *c)
 
 void tenure_status(const struct group *g, struct group_status *s)
 {
-	uint64_t missing = tenure_missing_bytes(g);
-	size_t used;
-	char text[256];
-
-	s->outlook.store_stale = missing != 0;
-	if (missing != 0)
-		snprintf(
-			s->reason, sizeof(s->reason),
-			"this store is a stale copy or is damaged: it lacks at least %llu bytes of acknowledged writes",
-			(unsigned long long)missing);
-	if (survey_found_original(g))
-		s->reason[0] = '\0';
-	s->outlook.duplicate = describe_duplicate(g->c, text, sizeof(text));
-	used = strlen(s->reason);
-	if (s->outlook.duplicate)
-		snprintf(s->reason + used, sizeof(s->reason) - used, "%s%s", used != 0 ? "; " : "",
-			 text);
+	s->outlook.stale_bytes = tenure_missing_bytes(g);
+	s->outlook.is_duplicate = survey_found_original(g);
+	(void)describe_duplicate(g->c, s->outlook.duplicate, sizeof(s->outlook.duplicate));
 }

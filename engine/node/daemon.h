@@ -6,7 +6,6 @@
 #include "engine/config/config_access.h"
 #include "engine/config/site_roster.h"
 #include "engine/node/desk.h"
-#include "engine/node/log_memory.h"
 #include "engine/node/log_stderr.h"
 #include "engine/node/quorum_thread.h"
 #include "engine/node/reload.h"
@@ -42,9 +41,6 @@ struct daemon {
 	char nbd_addresses[CONFIG_LISTEN_MAX][CONFIG_ADDRESS_BYTES];
 	const char *access_warning;
 	struct log_stderr log;
-	void (*write_log)(struct log *log, enum log_level level, const char *room,
-			  const char *line);
-	struct log_memory warnings;
 	struct uring_loop *loop;
 	struct disk *alone_disk, *own_disk;
 	bool alone_format, own_format;

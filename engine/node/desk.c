@@ -17,7 +17,6 @@
 #include "engine/base/log.h"
 #include "engine/web/http_server.h"
 #include "engine/config/socket_access.h"
-#include "engine/node/log_memory.h"
 #include "engine/node/supervisor.h"
 #include "engine/port/net.h"
 #include "engine/tls/principal.h"
@@ -79,8 +78,6 @@ int desk_open(struct env *env, struct site *site, const struct desk_opts *opts,
 	o.remote_address = opts->remote_net != NULL ? config->admin_listen : NULL;
 	o.remote_net = opts->remote_net;
 	o.identify = principal_identify;
-	o.recent_warning = opts->warnings != NULL ? log_memory_get : NULL;
-	o.warnings = opts->warnings;
 	o.listener_fault = opts->fault;
 	o.listeners = opts->owner;
 	d->supervisor = supervisor_start(opts->loop, config, &d->server);

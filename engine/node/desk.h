@@ -16,7 +16,6 @@ struct uring_loop;
 struct desk_opts {
 	const struct config *config; /* borrowed for life */
 	struct log *log;
-	struct log_memory *warnings; /* may be NULL */
 	struct uring_loop *loop;
 	struct shard_directory *shards;
 	struct net *remote_net; /* TLS for config->admin_listen; NULL: none */

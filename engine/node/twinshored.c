@@ -81,23 +81,6 @@ static void usage(FILE *out)
 		"Exit codes: 0 stopped, 1 failed, 2 invalid configuration. See twinshored(8).\n");
 }
 
-static void log_and_remember(struct log *log, enum log_level level, const char *room,
-			     const char *line)
-{
-	struct daemon *d = container_of(log, struct daemon, log.log);
-
-	if (level <= LOG_WARN)
-		log_memory_add(&d->warnings, room, line);
-	d->write_log(log, level, room, line);
-}
-
-static void remember_warnings(struct daemon *d)
-{
-	log_memory_init(&d->warnings);
-	d->write_log = d->log.log.write;
-	d->log.log.write = log_and_remember;
-}
-
 static int serve(struct daemon *d)
 {
 	int flusher_error = io_flusher_set(true) ? 0 : errno; /* before any thread starts */
@@ -105,7 +88,6 @@ static int serve(struct daemon *d)
 
 	log_stderr_init(&d->log, STDERR_FILENO, (enum log_level)d->config.log_level,
 			d->config.log_format == CONFIG_LOG_JSON);
-	remember_warnings(d);
 	if (flusher_error != 0)
 		log_info(&d->log.log, "node",
 			 "cannot set PR_SET_IO_FLUSHER: %s; grant CAP_SYS_RESOURCE before mounting "
@@ -558,7 +540,6 @@ static void daemon_serving(struct daemon *d)
 			      .shards = shard_set_directory(shard_threads_set(d->shards)),
 			      .certificate_end = &d->certificate_end,
 			      .access_warning = &d->access_warning,
-			      .warnings = &d->warnings,
 			      .fault = daemon_warning,
 			      .owner = d};
 

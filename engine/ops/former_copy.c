@@ -68,19 +68,11 @@ bool former_copy_describe_unique(const struct group *g, char ret[FORMER_COPY_TEX
 
 void former_copy_status(const struct group *g, struct group_status *s)
 {
-	char unique[FORMER_COPY_TEXT_BYTES];
-
 	if (s->state != GROUP_REMOVED || !former_copy_exists(g) ||
-	    !former_copy_describe_unique(g, unique))
+	    !former_copy_describe_unique(g, s->outlook.unique_data))
 		return;
-	s->outlook.unique_data = true;
 	s->outlook.last_copy = former_copy_may_be_last(g);
 	s->relocation = GROUP_RELOCATION_NONE;
-	s->relocation_text[0] = '\0';
-	snprintf(s->reason, sizeof(s->reason), "%s kept because %s",
-		 cluster_is_retired(g) ? "another site has replaced this replica, which is"
-				       : "this site is no longer part of the group; its replica is",
-		 unique);
 }
 
 /* --- finding them --- */

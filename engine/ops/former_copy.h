@@ -6,7 +6,7 @@
 #include "engine/controller/cluster.h"
 #include "engine/ops/command.h"
 
-#define FORMER_COPY_TEXT_BYTES 256U
+#define FORMER_COPY_TEXT_BYTES FACT_TEXT_BYTES
 
 /* This site has a complete copy of a registered group, and is not one of its sites. */
 bool former_copy_exists(const struct group *g);

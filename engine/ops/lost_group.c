@@ -290,29 +290,13 @@ void lost_group_status(struct group *g, struct group_status *s)
 
 	unregistered_status(g, s);
 	s->outlook.superseded = namesake_is_superseded(g);
-	if (s->outlook.superseded) {
-		snprintf(s->reason, sizeof(s->reason),
-			 "%s no longer has this group and uses its name for another one; the data "
-			 "here is preserved, but is not updated",
-			 conductor_site_name(g->c, g->view.primary));
-		return;
-	}
-	if (!g->known.view_seen || g->open_epoch != 0 || has_data_here(g) ||
-	    s->state == GROUP_FAILED)
+	if (s->outlook.superseded || !g->known.view_seen || g->open_epoch != 0 ||
+	    has_data_here(g) || s->state == GROUP_FAILED)
 		return;
 	for (uint32_t i = 0; i < g->view.site_count; i++)
 		if (!is_known_replaced(g, g->view.site[i].id))
 			return;
-	if (former_copy_find(g->c, &g->view, g->c->boot, &holder) == 0 && holder != 0) {
-		s->outlook.site_ahead = holder;
-		s->outlook.last_replaced = s->outlook.peer_replaced = false;
-		snprintf(s->reason, sizeof(s->reason),
-			 "the store of every site of the group was replaced, but %s has a copy",
-			 conductor_site_name(g->c, holder));
-		return;
-	}
 	s->outlook.all_replaced = true;
-	if (g->view.site_count > 1)
-		snprintf(s->reason, sizeof(s->reason),
-			 "the store of every site was replaced, so no site has the group's data");
+	if (former_copy_find(g->c, &g->view, g->c->boot, &holder) == 0 && holder != 0)
+		s->outlook.site_ahead = holder;
 }

@@ -9,7 +9,7 @@ ops_sources = files(
   'integrity.c', 'request_verify.c', 'unreadable.c', 'verify_hash.c', 'verify_upgrade.c',
 )
 # Everything that runs inside a shard is one library.
-volume_deps = [base_dep, proto_dep, store_dep, policy_dep, quorum_dep, plan_dep, repl_dep, event_dep, option_dep]
+volume_deps = [base_dep, proto_dep, store_dep, policy_dep, quorum_dep, plan_dep, diagnosis_dep, repl_dep, event_dep, option_dep]
 volume_lib = static_library('ts_volume', state_sources, volume_sources, group_sources, shard_sources, controller_sources, ops_sources,
                             include_directories: root_inc, dependencies: volume_deps)
 volume_dep = declare_dependency(link_with: volume_lib, include_directories: root_inc, dependencies: volume_deps)

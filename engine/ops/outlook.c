@@ -1,29 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * engine/ops/outlook.c
- * Purpose.     When the rules will do what next to a group, for people: nothing is decided by it.
+ * Purpose.     Gathers the facts about a group for engine/diagnosis: nothing is decided by them.
  */
 #include <stdio.h>
 
 #include "engine/ops/private.h"
 #include "engine/ops/request.h"
+#include "engine/store/failure.h"
 
 static uint64_t left_ms(uint64_t now, uint64_t until)
 {
 	return until > now ? (until - now + MS_NS - 1) / MS_NS : 0;
 }
 
-/* Without the primary no majority of the quorum would be left.  *ret_away: a member that is missing. */
-static bool outlook_no_takeover(const struct group *g, const char **ret_away)
+/* Without the primary no majority of the quorum would be left. */
+static bool outlook_no_takeover(const struct group *g)
 {
 	const struct authority_status *q = authority_status(g->c->site.authority);
 	uint32_t left = 0, voters = 0;
 
-	*ret_away = "";
-	if (q->foreign && (!q->has_quorum || authority_has_lost(g->c->site.authority, &g->uuid))) {
-		*ret_away = "the etcd cluster";
+	if (q->foreign && (!q->has_quorum || authority_has_lost(g->c->site.authority, &g->uuid)))
 		return true;
-	}
 	if (q->alone || q->told || q->foreign || !q->ready || q->member_count < 3)
 		return false;
 	for (uint32_t i = 0; i < q->member_count; i++) {
@@ -34,13 +32,11 @@ static bool outlook_no_takeover(const struct group *g, const char **ret_away)
 			continue;
 		if (m->reachable || m->id == q->self)
 			left++;
-		else
-			*ret_away = m->name;
 	}
 	return left <= voters / 2;
 }
 
-/* Conditions of a move between sites, which take precedence over the reason of the state. */
+/* Conditions of a move between sites. */
 static void outlook_moves(struct group *g, struct group_status *s)
 {
 	int self = vg_site_index(&g->view, g->c->o.site);
@@ -52,21 +48,9 @@ static void outlook_moves(struct group *g, struct group_status *s)
 	s->outlook.no_quorum_role = (g->view.flags & VG_FLAG_TAKEN) != 0;
 	if (s->state == GROUP_FAILED)
 		return;
-	s->split_brain = split_brain_describe(g, s->reason, sizeof(s->reason));
-	if (s->outlook.site_ahead != 0)
-		snprintf(s->reason, sizeof(s->reason),
-			 "%s has writes that this site lacks, so this store is outdated or was replaced; %s",
-			 conductor_site_name(g->c, s->outlook.site_ahead),
-			 g->open_epoch != 0 ? "replication has stopped" : "it does not serve");
-	else if (survey_delays_start(g))
-		snprintf(s->reason, sizeof(s->reason),
-			 "checking whether another site was promoted while this one was down");
-	else if (s->demoted && handover_is_running(g))
-		snprintf(s->reason, sizeof(s->reason), "a switchover to %s is in progress",
-			 conductor_site_name(g->c, handover_target(g)));
-	else if (s->demoted)
-		snprintf(s->reason, sizeof(s->reason),
-			 "the group is demoted, so no site serves it");
+	split_brain_status(g, s);
+	s->outlook.surveying = survey_delays_start(g);
+	s->outlook.switching_to = s->demoted && handover_is_running(g) ? handover_target(g) : 0;
 }
 
 /* The secondary returned while the quorum was unavailable. */
@@ -81,12 +65,6 @@ static void outlook_return(struct group *g, struct group_status *s)
 	    (!suspended && s->state != GROUP_RESYNCING))
 		return;
 	s->outlook.awaits_quorum = true;
-	snprintf(
-		s->reason, sizeof(s->reason),
-		suspended
-			? "%s is connected, but writes are suspended until the quorum can record its restart"
-			: "%s is connected again, but automatic failover is unavailable until the quorum returns",
-		conductor_site_name(g->c, peer));
 }
 
 bool outlook_last_is_replaced(const struct group *g)
@@ -106,16 +84,6 @@ static void outlook_replaced(struct group *g, struct group_status *s)
 {
 	s->outlook.last_replaced = s->state == GROUP_BLOCKED && outlook_last_is_replaced(g);
 	s->outlook.peer_replaced = g->eff.waits_memory && peer_wait_peer_is_replaced(g);
-	if (s->outlook.last_replaced)
-		snprintf(s->reason, sizeof(s->reason),
-			 "the only in-sync site, %s, has an empty or stale store, so no site has "
-			 "the latest writes",
-			 conductor_site_name(g->c, g->view.primary));
-	else if (s->outlook.peer_replaced)
-		snprintf(s->reason, sizeof(s->reason),
-			 "this site has no journal watermark, as after a reboot, and %s has an empty or "
-			 "stale store, so it cannot confirm that no acknowledged write is missing here",
-			 conductor_site_name(g->c, group_pair_peer(g)));
 }
 
 /* The primary's site has several stores, and none that is connected has the group. */
@@ -137,6 +105,62 @@ bool outlook_is_lost_by_etcd(const struct group *g)
 	       (authority_status(a)->forgot && g->view.config.solo == VG_SOLO_LEASE);
 }
 
+/* The site that a state other than healthy is about. */
+static uint32_t group_peer_away(const struct group *g)
+{
+	for (uint32_t i = 0; i < g->view.site_count; i++)
+		if (g->view.site[i].mode == VG_SITE_SYNC && (g->view.isr >> i & 1u) == 0)
+			return g->view.site[i].id;
+	return group_pair_peer(g);
+}
+
+static void outlook_pair(struct group *g, struct group_outlook *o)
+{
+	struct repl_source *source = group_source(g, group_peer_away(g));
+	const struct catchup *catchup = &g->send.flow.catchup;
+	struct repl_source_status ss = {.why = ""};
+
+	o->absent = shortage_is_active(g) ? g->c->o.site : group_peer_away(g);
+	o->missing_bytes = shortage_missing(g, o->absent);
+	if (source != NULL)
+		repl_source_status(source, &ss);
+	if (ss.state == REPL_STAGING && ss.rung == REPL_RUNG_COMPARE)
+		o->resync_method = "by comparison";
+	else if (ss.state == REPL_STAGING && ss.rung == REPL_RUNG_FULL)
+		o->resync_method = "by a full copy";
+	else if (ss.rung == REPL_RUNG_JOURNAL)
+		o->resync_method = "from the journal";
+	o->resync_why = ss.state == REPL_STAGING ? ss.why : NULL;
+	o->peer_catches_up = g->eff.lacks_copies && source != NULL;
+	o->peer_slow = g->send.slow.told && group_pair_peer(g) != 0;
+	o->remote_p99_ns = g->send.slow.remote_p99_ns;
+	o->local_p99_ns = g->send.slow.local_p99_ns;
+	o->cannot_catch_up = catchup->too_slow;
+	o->applied_mib_s = (double)catchup->applied / (1 << 20);
+	o->written_mib_s = (double)catchup->written / (1 << 20);
+	o->throttled = g->send.flow.rejoining_site != 0 &&
+		       clock_now(g->c->env->clock).v < g->io.schedule.rejoin_at.v + SEC_NS;
+	o->copies_snapshots = earlier_lagging_site(g);
+	o->lacks_snapshots = earlier_stalled_site(g);
+}
+
+static void outlook_this_site(const struct group *g, struct group_outlook *o)
+{
+	const struct conductor *c = g->c;
+
+	snprintf(o->store_error, sizeof(o->store_error), "%s", store_failure_text(c->store));
+	o->branch_failed = g->follow.branch_rc != 0;
+	o->view_stale = g->known.view_seen && g->eff.role == RULES_IDLE;
+	o->awaits_peer = g->eff.waits_memory;
+	o->old_lease = g->eff.held;
+	o->no_lease = g->eff.session && !g->eff.may_read;
+	o->exempt = g->open_phase == OPEN_DONE && g->eff.exempt;
+	o->full_here = room_is_full(c);
+	o->no_journal_space = g->open_phase == OPEN_RECORD && g->io.stuck != NULL;
+	o->dispensable = g->view.primary != 0 && g->view.primary != c->o.site &&
+			 !(vg_is_sync(&g->view, c->o.site) && vg_requires_peer(&g->view));
+}
+
 void outlook_fill(struct group *g, struct group_status *s)
 {
 	const struct conductor *c = g->c;
@@ -144,7 +168,6 @@ void outlook_fill(struct group *g, struct group_status *s)
 	struct group_outlook *o = &s->outlook;
 	struct conductor_peer *p = group_peer(g, group_pair_peer(g));
 	uint64_t now = clock_now(c->env->clock).v;
-	const char *away;
 	bool silent = p != NULL && !p->up;
 
 	outlook_replaced(g, s);
@@ -157,30 +180,14 @@ void outlook_fill(struct group *g, struct group_status *s)
 			  peer_wait_follows_reboot(g);
 	o->peer_wait_ms = peer_wait_left_ms(g);
 	o->store_replaced = vg_is_replaced(&g->view, c->o.site, &c->store_uuid);
-	o->store_short =
-		shortage_is_active(g) || (room_is_full(c) && g->eff.may_read && g->open_epoch != 0);
-	if (g->open_phase == OPEN_RECORD && g->io.stuck != NULL && !c->store_failed) {
-		o->store_short = true;
-		snprintf(s->reason, sizeof(s->reason),
-			 "the group cannot start until the store has space for its journal");
-	}
+	outlook_this_site(g, o);
+	outlook_pair(g, o);
 	outlook_stores(g, s);
 	o->lost_by_etcd = outlook_is_lost_by_etcd(g);
 	o->forked = g->follow.forked;
 	o->outsider = g->known.view_seen && vg_site_index(&g->view, c->o.site) < 0;
 	o->forgotten = group_is_forgotten(g);
-	o->no_takeover = s->state == GROUP_IN_SYNC && outlook_no_takeover(g, &away);
-	if (o->no_takeover && authority_status(c->site.authority)->read_only &&
-	    s->reason[0] == '\0')
-		snprintf(s->reason, sizeof(s->reason), "automatic failover is impossible: %s",
-			 authority_status(c->site.authority)->notice);
-	if (o->no_takeover && o->lost_by_etcd && s->reason[0] == '\0')
-		snprintf(s->reason, sizeof(s->reason),
-			 "automatic failover is impossible: etcd has lost this group's state");
-	if (o->no_takeover && s->role == GROUP_ROLE_PRIMARY && s->reason[0] == '\0')
-		snprintf(s->reason, sizeof(s->reason),
-			 "automatic failover is unavailable: %s%s is unreachable", away,
-			 authority_status(c->site.authority)->foreign ? "" : ", a quorum member,");
+	o->no_takeover = s->state == GROUP_IN_SYNC && outlook_no_takeover(g);
 	if (g->open_epoch != 0 && g->suspension.suspended_since.v != 0) {
 		o->suspended_ms = (now - g->suspension.suspended_since.v) / MS_NS + 1;
 		o->close_ms =

@@ -42,7 +42,7 @@ struct group_ops_state {
 void integrity_status(const struct group *g, struct group_status *s);
 
 /* outlook.c */
-/* S is filled but for its outlook; may add a reason */
+/* S is filled but for its outlook */
 void outlook_fill(struct group *g, struct group_status *s);
 /* The only in-sync site of a pair runs with another store, so neither site can serve. */
 bool outlook_last_is_replaced(const struct group *g);

@@ -14,6 +14,7 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/base/plural.h"
+#include "engine/diagnosis/group.h"
 #include "engine/ops/isr_cause.h"
 #include "engine/ops/former_copy.h"
 #include "engine/ops/lost_group.h"
@@ -25,7 +26,6 @@
 #include "engine/volume/stall_report.h"
 
 static enum group_state group_state_of(struct group *g);
-static void group_reason(struct group *g, struct group_status *s);
 static void group_guarantee(struct group *g, struct group_status *s);
 
 const char *group_state_word(enum group_state s)
@@ -234,6 +234,7 @@ static void group_ship_status(const struct group *g, struct group_peer_status *p
 	if (s.time.v != 0)
 		p->shipped_age_seconds = (double)s.age_ns / 1e9;
 	p->ship_next = s.next;
+	p->ship_limit = s.limit;
 }
 
 static const char *own_mode(const struct group *g)
@@ -245,6 +246,19 @@ static const char *own_mode(const struct group *g)
 	if (g->view.site[i].mode == VG_SITE_SNAPSHOT)
 		return "snapshot";
 	return g->view.site[i].mode == VG_SITE_SYNC ? "sync" : "async";
+}
+
+static void group_link_facts(const struct group *g, struct group_peer_status *p)
+{
+	struct repl_peer_status link;
+
+	p->unlisted = conductor_peer(g->c, p->site) == NULL;
+	p->is_distant = conductor_site_is_distant(g->c, p->site);
+	/* The link to a site's first store exists before any handshake has told of the others. */
+	if (g->c->repl == NULL || repl_peer_status(g->c->repl, p->site, &link) < 0)
+		return;
+	p->rejected = link.rejected;
+	snprintf(p->link_error, sizeof(p->link_error), "%s", link.error);
 }
 
 static void group_peer_status(struct group *g, const struct vg_site *site,
@@ -265,14 +279,8 @@ static void group_peer_status(struct group *g, const struct vg_site *site,
 	limit_status(g, p);
 	p->ships = site->mode == VG_SITE_SNAPSHOT;
 	p->missing_bytes = shortage_missing(g, site->id);
-	if (p->missing_bytes != 0)
-		shortage_say(g, site->id, p->reason, sizeof(p->reason));
-	else if (group_excludes_version(g, site->id))
-		snprintf(p->reason, sizeof(p->reason),
-			 "%s runs an older version that cannot replicate this group; upgrade it",
-			 conductor_site_name(g->c, site->id));
-	else if (g->open_epoch != 0 && site->id == group_pair_peer(g))
-		(void)!slow_peer_say(g, p->reason, sizeof(p->reason));
+	p->too_old = group_excludes_version(g, site->id);
+	group_link_facts(g, p);
 	if (g->open_epoch != 0 && site->id == group_pair_peer(g))
 		p->ack_p99_ns = g->send.slow.remote_p99_ns;
 	for (uint32_t i = 0; i < SITES_MAX; i++)
@@ -316,174 +324,6 @@ static void group_peer_status(struct group *g, const struct vg_site *site,
 		ss.state == REPL_STAGING || ss.state == REPL_CATCHING_UP ? rung_word(ss.rung) : "";
 }
 
-/* The site that a state other than healthy is about. */
-static uint32_t group_peer_away(const struct group *g)
-{
-	for (uint32_t i = 0; i < g->view.site_count; i++)
-		if (g->view.site[i].mode == VG_SITE_SYNC && (g->view.isr >> i & 1u) == 0)
-			return g->view.site[i].id;
-	return group_pair_peer(g);
-}
-
-/* How it catches up, and why not by less. */
-static void group_resync_reason(struct group *g, const char *peer, struct group_status *s)
-{
-	struct repl_source *source = group_source(g, group_peer_away(g));
-	struct repl_source_status ss = {.why = ""};
-	const char *how = "";
-
-	if (source != NULL)
-		repl_source_status(source, &ss);
-	if (ss.state == REPL_STAGING && ss.rung == REPL_RUNG_COMPARE)
-		how = " by comparison";
-	else if (ss.state == REPL_STAGING && ss.rung == REPL_RUNG_FULL)
-		how = " by a full copy";
-	else if (ss.rung == REPL_RUNG_JOURNAL)
-		how = " from the journal";
-	snprintf(s->reason, sizeof(s->reason), "%s is catching up%s%s%s", peer, how,
-		 ss.state == REPL_STAGING && ss.why[0] != '\0' ? ": " : "",
-		 ss.state == REPL_STAGING ? ss.why : "");
-}
-
-static void group_suspended_reason(const struct group *g, struct group_status *s)
-{
-	uint32_t pair = group_pair_peer(g);
-	const char *peer = pair != 0 ? conductor_site_name(g->c, pair) : "a replica";
-
-	if (!list_empty(&g->io.held))
-		return; /* the store is full: told by the caller */
-	if (group_is_forgotten(g)) {
-		forgotten_say(g, s->reason, sizeof(s->reason));
-		return;
-	}
-	if (g->open_epoch != 0 && vg_requires_peer(&g->view)) {
-		snprintf(s->reason, sizeof(s->reason),
-			 "waiting for %s%s: the group's policy requires both sites (%s)", peer,
-			 g->eff.lacks_copies && group_source(g, pair) != NULL ? " to catch up" : "",
-			 redundancy_policy(g));
-		return;
-	}
-	if ((g->eff.session && !g->eff.may_read) || g->eff.held) {
-		snprintf(s->reason, sizeof(s->reason), "%s",
-			 g->eff.held ? "the forced failover is waiting for the old primary's lease "
-				       "with the quorum to expire"
-			 : authority_status(g->c->site.authority)->forgot
-				 ? "the peer is unreachable and etcd has lost data, so another "
-				   "site may have been promoted; check that no other site serves "
-				   "the group, then restart twinshored"
-				 : "neither the peer nor the quorum is reachable, and --solo "
-				   "lease requires one of them");
-		return;
-	}
-	if (g->view.site_count == 1 && vg_is_replaced(&g->view, g->c->o.site, &g->c->store_uuid)) {
-		snprintf(s->reason, sizeof(s->reason),
-			 "this site's store was replaced, and the group has no other replica; "
-			 "configure the original store again and restart");
-		return;
-	}
-	snprintf(
-		s->reason, sizeof(s->reason),
-		vg_is_replaced(&g->view, g->c->o.site, &g->c->store_uuid)
-			? "this site's store was replaced; waiting to resync from %s"
-		: g->eff.waits_memory && g->view.config.ack != VG_ACK_RECEIVED &&
-				peer_wait_follows_reboot(g)
-			? "this site has no journal watermark, as after a reboot; waiting for %s to "
-			  "confirm that no acknowledged write is missing here (timers.peer_wait_reboot)"
-		: g->eff.waits_memory && g->view.config.ack != VG_ACK_RECEIVED
-			? "this site has restarted; waiting for %s to confirm that no acknowledged "
-			  "write is missing here (timers.peer_wait)"
-		: g->eff.waits_memory
-			? "this site has restarted and may lack writes that were acknowledged "
-			  "from memory; waiting for %s, which may have them"
-			: "waiting for the quorum or for %s; writes are suspended and no data is lost",
-		peer);
-}
-
-static void group_reason(struct group *g, struct group_status *s)
-{
-	struct conductor *c = g->c;
-	uint32_t away = shortage_is_active(g) ? c->o.site : group_peer_away(g);
-	const char *peer = conductor_site_name(c, away);
-
-	if (shortage_missing(g, away) != 0 &&
-	    (s->state == GROUP_DEGRADED || s->state == GROUP_RESYNCING ||
-	     s->state == GROUP_SUSPENDED)) {
-		shortage_say(g, away, s->reason, sizeof(s->reason));
-		return;
-	}
-	switch (s->state) {
-	case GROUP_REMOVED:
-	case GROUP_STARTING:
-		snprintf(
-			s->reason, sizeof(s->reason), "%s",
-			s->orphan ? "the quorum does not know this group; its data is preserved, "
-				    "but only its snapshots can be read"
-			: g->known.view_seen && vg_site_index(&g->view, c->o.site) < 0
-				? "this site is no longer part of the group; its data is "
-				  "preserved, but only its snapshots can be read"
-			: g->known.view_seen && g->eff.role != RULES_IDLE
-				? "the quorum has not confirmed this site's role since it started or was cut off"
-			: g->known.view_seen
-				? "this site's view of the group is stale; its data is "
-				  "preserved, but only its snapshots can be read"
-				: "waiting for the group's state from the quorum");
-		break;
-	case GROUP_DEGRADED:
-		if (!slow_peer_say(g, s->reason, sizeof(s->reason)))
-			snprintf(s->reason, sizeof(s->reason), "%s is not in the in-sync set",
-				 peer);
-		break;
-	case GROUP_RESYNCING:
-		if (!slow_peer_say(g, s->reason, sizeof(s->reason)))
-			group_resync_reason(g, peer, s);
-		flow_describe(g, s->reason, sizeof(s->reason));
-		break;
-	case GROUP_SUSPENDED:
-		group_suspended_reason(g, s);
-		break;
-	case GROUP_BLOCKED:
-		snprintf(s->reason, sizeof(s->reason),
-			 "the only in-sync site, %s, is unreachable, and this site may lack its "
-			 "latest writes",
-			 conductor_site_name(c, g->view.primary));
-		break;
-	case GROUP_FAILED:
-		snprintf(s->reason, sizeof(s->reason), "%s",
-			 g->follow.branch_rc != 0
-				 ? "cannot save the writes discarded by a forced failover as a "
-				   "branch (see events); free some space or repair the store"
-			 : g->follow.forked
-				 ? "the replicas have diverged; 'twinshore resync' rebuilds this "
-				   "site and saves its unreplicated writes as a branch"
-				 : "the store has failed; check the log, repair the disk and "
-				   "restart the daemon");
-		break;
-	case GROUP_IN_SYNC:
-		(void)!slow_peer_say(g, s->reason, sizeof(s->reason)); /* --on-peer-loss stop */
-		break;
-	case GROUP_SINGLE:
-	case GROUP_ASYNC:
-		break;
-	}
-	if (s->reason[0] == '\0' || !list_empty(&g->io.held))
-		room_explain(g, s);
-	ships_explain(g, s->reason, sizeof(s->reason));
-}
-
-/* R13: the one case in which `stop` does not stop. */
-static void group_exemption(const struct group *g, struct group_status *s)
-{
-	size_t used = strlen(s->reason);
-
-	if (g->open_phase != OPEN_DONE || !g->eff.exempt ||
-	    (s->state != GROUP_DEGRADED && s->state != GROUP_RESYNCING))
-		return;
-	snprintf(s->reason + used, sizeof(s->reason) - used,
-		 "%sthis site serves alone despite --on-peer-loss stop, because %s has not been in "
-		 "sync since this site was promoted or restarted; --min-isr 2 forbids that",
-		 used != 0 ? "; " : "", conductor_site_name(g->c, group_pair_peer(g)));
-}
-
 static void group_guarantee(struct group *g, struct group_status *s)
 {
 	struct conductor *c = g->c;
@@ -523,22 +363,6 @@ static void history_fill(const struct group *g, struct replica *r, struct group_
 	s->history_reachable = history.reachable;
 	s->history_lsn = history.earliest;
 	s->history_time = history.earliest_time;
-}
-
-static void missing_snapshots_status(const struct group *g, struct group_status *s)
-{
-	uint32_t site = s->reason[0] == '\0' ? earlier_stalled_site(g) : 0;
-
-	if (s->state == GROUP_RESYNCING && earlier_lagging_site(g) != 0)
-		snprintf(s->reason, sizeof(s->reason),
-			 "%s has every write and can take over, but is still copying snapshots",
-			 conductor_site_name(g->c, earlier_lagging_site(g)));
-	s->outlook.lacks_snapshots = site != 0;
-	if (site != 0)
-		snprintf(s->reason, sizeof(s->reason),
-			 "%s lacks snapshots and is not copying them; that needs an eighth of its "
-			 "store to be writable",
-			 conductor_site_name(g->c, site));
 }
 
 static void group_fill(struct group *g, struct group_status *s)
@@ -595,31 +419,45 @@ static void group_fill(struct group *g, struct group_status *s)
 	s->sickness = group_sickness(g);
 	s->failover_ns = g->ops->report.failover_ns;
 	s->volume_count = g->catalog.volume_count;
-	group_reason(g, s);
 	group_guarantee(g, s);
 	outlook_fill(g, s);
 	damage_status(g, s);
 	tenure_status(g, s);
-	group_exemption(g, s);
 	recovery_point_status(g, s);
 	lost_group_status(g, s);
 	stall_report_status(g, s);
-	missing_snapshots_status(g, s);
 	cluster_status(g, s);
 	former_copy_status(g, s);
-	s->outlook.kept_branch =
-		s->reason[0] == '\0' && (branch_describe_kept(g, s->reason, sizeof(s->reason)) ||
-					 split_brain_describe_peer(g, s->reason, sizeof(s->reason)));
 	integrity_status(g, s);
+	s->outlook.ahead_is_distant =
+		s->outlook.site_ahead != 0 && conductor_site_is_distant(c, s->outlook.site_ahead);
+}
+
+static const char *site_name(const void *conductor, uint32_t id)
+{
+	return conductor_site_name(conductor, id);
+}
+
+static void group_diagnose(struct group *g, struct group_status *s, struct diagnosis *d)
+{
+	const struct conductor *c = g->c;
+	const struct group_facts facts = {s, authority_status(c->site.authority),
+					  authority_has_quorum(c->site.authority),
+					  site_name(c, c->o.site), site_name, c};
+
+	group_fill(g, s);
+	diagnose_group(&facts, d);
+	diagnosis_reason(d, false, s->reason, sizeof(s->reason));
 }
 
 bool group_why(struct group *g, char ret[REQUEST_TEXT_BYTES])
 {
 	struct group_status s;
+	struct diagnosis d;
 
-	group_fill(g, &s);
+	group_diagnose(g, &s, &d);
 	memcpy(ret, s.reason, sizeof(s.reason));
-	return s.reason[0] != '\0' && !s.outlook.kept_branch && !s.integrity.is_only_reason;
+	return d.count > 0 && (cause_info(d.findings[0].cause)->flags & CAUSE_FLAG_CONTENT) == 0;
 }
 
 struct replica *conductor_replica(struct conductor *c, const char *group)
@@ -650,9 +488,10 @@ const char *conductor_group_name(struct conductor *c, uint32_t index)
 bool conductor_group_status(struct conductor *c, uint32_t index, struct group_status *ret)
 {
 	struct group *g = group_at(c, index);
+	struct diagnosis d;
 
 	if (g != NULL)
-		group_fill(g, ret);
+		group_diagnose(g, ret, &d);
 	return g != NULL;
 }
 

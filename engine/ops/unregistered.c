@@ -89,17 +89,16 @@ bool unregistered_may_register(struct group *g)
 	return registration_decide(&f) == REGISTRATION_ALLOWED;
 }
 
-static void describe_silence(struct conductor *c, uint32_t site, struct group_status *s)
+static enum unregistered silence_of(struct conductor *c, uint32_t site)
 {
 	const struct peer_site *peer = conductor_peer(c, site);
 
-	snprintf(s->reason, sizeof(s->reason),
-		 "the quorum was recreated without this group: waiting for the state of %s%s",
-		 peer != NULL ? conductor_site_name(c, site) : "a site that is not listed here",
-		 peer == NULL || !peer_is_connected(peer) ? ""
-		 : (peer->features & REPL_FEATURE_COPIES) == 0
-			 ? ", which must be upgraded first"
-			 : ", one of whose stores is not open");
+	if (peer == NULL)
+		return UNREGISTERED_SITE_UNLISTED;
+	if (!peer_is_connected(peer))
+		return UNREGISTERED_SITE_SILENT;
+	return (peer->features & REPL_FEATURE_COPIES) == 0 ? UNREGISTERED_SITE_OLDER
+							   : UNREGISTERED_STORE_CLOSED;
 }
 
 void unregistered_status(struct group *g, struct group_status *s)
@@ -112,29 +111,23 @@ void unregistered_status(struct group *g, struct group_status *s)
 	f = gather(g);
 	switch (registration_decide(&f)) {
 	case REGISTRATION_SITE_SILENT:
-		describe_silence(g->c, f.silent, s);
+		s->outlook.unregistered = silence_of(g->c, f.silent);
+		s->outlook.unregistered_site = f.silent;
 		break;
 	case REGISTRATION_OUTDATED:
-		snprintf(s->reason, sizeof(s->reason),
-			 "the quorum was recreated without this group, and %s has a later state of "
-			 "it than this site",
-			 conductor_site_name(g->c, f.newer));
+		s->outlook.unregistered = UNREGISTERED_OUTDATED;
+		s->outlook.unregistered_site = f.newer;
 		break;
 	case REGISTRATION_MAYBE_DELETED:
-		snprintf(
-			s->reason, sizeof(s->reason),
-			"the quorum does not know this group, which may have been deleted while this "
-			"site was unreachable; its data is kept here, but is not served");
+		s->outlook.unregistered = UNREGISTERED_MAYBE_DELETED;
 		break;
 	case REGISTRATION_NAME_CONTESTED:
-		snprintf(
-			s->reason, sizeof(s->reason),
-			"the quorum was recreated without this group, and %s has another group with "
-			"the same name; promote the one that you need",
-			conductor_site_name(g->c, f.namesake));
+		s->outlook.unregistered = UNREGISTERED_NAME_CONTESTED;
+		s->outlook.unregistered_site = f.namesake;
 		break;
 	case REGISTRATION_ALLOWED:
 	case REGISTRATION_PENDING:
+		forgotten_status(g, &s->outlook);
 		break;
 	}
 }

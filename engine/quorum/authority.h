@@ -34,6 +34,7 @@ struct authority_member {
 	uint32_t id; /* its site id; for a witness, a number that no site has */
 	char name[SITE_NAME_BYTES_MAX + 1];
 	bool reachable;	      /* an open session now (self: true) */
+	bool needs_replacing; /* one end has lost its state; `note` says which */
 	bool duplicated;      /* a copy of it is being refused; `note` names it */
 	bool joining;	      /* has no vote yet: it is catching up */
 	uint8_t loss_percent; /* on the path to it (engine/base/loss.h) */

@@ -488,6 +488,8 @@ void member_fill_status(const struct member *m, struct authority_status *ret)
 		s->heard = i == m->self ? ret->leader_seen : p->heard;
 		memcpy(s->address, m->address[i], sizeof(s->address));
 		memcpy(s->note, p->refusal, sizeof(s->note));
+		/* The protocol sends a refusal as text, and every version names this command. */
+		s->needs_replacing = strstr(p->refusal, "quorum replace") != NULL;
 		memcpy(s->name, m->name[i], sizeof(s->name));
 		s->reachable = i == m->self || p->open;
 		s->fsm_version = i == m->self ? m->identity.fsm_version : p->hello.fsm_version;

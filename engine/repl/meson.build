@@ -11,7 +11,7 @@ repl_sources = files(
   'link_share.c',
   'pace.c',
   'path.c',
-  'probe.c',
+  'probe.c', 'rejection.c',
   'peer.c',
   'peer_list.c', 'progress.c',
   'readahead.c',

@@ -225,10 +225,13 @@ static void peer_shake(struct repl_peer *p)
 
 		if (c == NULL)
 			continue; /* the other side has not connected it yet */
-		if (conn_state(c) == CONN_BROKEN || conn_state(c) == CONN_CLOSED)
+		if (conn_state(c) == CONN_BROKEN || conn_state(c) == CONN_CLOSED) {
+			if (p->connector)
+				rejection_note_failure(p, c, p->hello_sent[k]);
 			peer_down(p, conn_text(c));
-		else if (p->connector && conn_state(c) == CONN_OPEN && !peer_shake_one(p, k))
+		} else if (p->connector && conn_state(c) == CONN_OPEN && !peer_shake_one(p, k)) {
 			return;
+		}
 	}
 	if (p->state == PEER_CONNECTING)
 		peer_check_up(p);
@@ -262,7 +265,8 @@ static bool peer_shake_one(struct repl_peer *p, uint32_t k)
 	    hello.site != p->opts.site || hello.shard != p->shard || hello.session != p->session ||
 	    (uint32_t)hello.conn != k || hello.version_min < REPL_VERSION_MIN ||
 	    hello.version_max > REPL_VERSION_MAX) {
-		peer_down(p, "the responding site is not the configured peer");
+		rejection_note(p, "the responding site is not the configured peer");
+		peer_down(p, p->rejection.text);
 		return false;
 	}
 	conn_consume(p->conns[k]);
@@ -270,6 +274,7 @@ static bool peer_shake_one(struct repl_peer *p, uint32_t k)
 		char text[FRAME_TEXT_BYTES_MAX + 1];
 
 		repl_misnamed(text, sizeof(text), p->repl, p, hello.name);
+		rejection_note(p, text);
 		peer_down(p, text);
 		return false;
 	}
@@ -294,6 +299,7 @@ static void peer_refused(struct repl_peer *p, const struct conn_frame *f)
 	else
 		snprintf(text, sizeof(text), "%.120s", m.text);
 	probe_take_verdict(p, m.rc);
+	rejection_note_refusal(p, &m);
 	shards_refused(p, &m);
 	if (m.rc == -ERR_BUSY)
 		p->retry_ms = RETRY_MS_MIN; /* our previous session is about to time out */
@@ -399,6 +405,7 @@ static void peer_check_up(struct repl_peer *p)
 	probe_take_verdict(p, 0);
 	shards_connected(p);
 	p->error[0] = '\0';
+	p->rejection.until.v = p->lost_at.v = 0;
 	p->retry_ms = RETRY_MS_MIN;
 	p->last_heard = clock_now(p->env->clock);
 	memset(p->heard_frames, 0, sizeof(p->heard_frames));

@@ -94,6 +94,11 @@ struct repl_peer {
 	uint64_t lineage;
 	uint64_t closed_by; /* see repl_peer_status */
 	char error[128];
+	struct mono_ns lost_at; /* probe.c: since when there is no session */
+	struct {
+		struct mono_ns until;
+		char text[128];
+	} rejection; /* rejection.c */
 
 	struct list followers, sources; /* of the session that is up; by repl_member.all */
 	struct list follower_buckets[PEER_BUCKETS], source_buckets[PEER_BUCKETS];
@@ -168,6 +173,12 @@ void probe_step(struct repl_peer *p);
 void probe_end(struct repl_peer *p);
 void probe_take_verdict(struct repl_peer *p, int rc); /* of a refused HELLO */
 void peer_take_hello(struct repl_peer *p, struct conn **c, const struct frame_hello *hello);
+
+/* rejection.c */
+void rejection_note(struct repl_peer *p, const char *why);
+void rejection_note_refusal(struct repl_peer *p, const struct frame_refuse *m);
+/* `c` is a connection to the peer's address that has ended during the handshake. */
+void rejection_note_failure(struct repl_peer *p, const struct conn *c, bool was_open);
 
 void peer_add_follower(struct repl_peer *p, struct repl_member *m);
 void peer_add_source(struct repl_peer *p, struct repl_member *m);

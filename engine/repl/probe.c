@@ -6,11 +6,14 @@
  * accepting site would never hear it, because the peer connects only to the original's address.
  * On request, that site therefore sends a HELLO with REPL_FEATURE_PROBE while it has no session.
  * The peer always refuses a probe, and the refusal's code is the answer.
+ *
+ * A link that stays down is also probed unasked, but only to find a misconfiguration (rejection.c).
  */
 #include "engine/base/err.h"
 #include "engine/repl/peer.h"
 
 #define PROBE_PAUSE_NS (500 * MS_NS)
+#define UNASKED_PAUSE_NS (3 * SEC_NS)
 #define PROBE_TIMEOUT_NS (5 * SEC_NS)
 #define REJECTED_PAUSE_NS (60 * SEC_NS) /* an earlier version logs each probe */
 #define CONTESTED_NS (2 * SEC_NS)	/* longer than the pause between two attempts */
@@ -32,7 +35,8 @@ void probe_end(struct repl_peer *p)
 	if (p->probe.conn == NULL)
 		return;
 	repl_bury(p->repl, &p->probe.conn, 0);
-	p->probe.due.v = clock_now(p->env->clock).v + PROBE_PAUSE_NS;
+	p->probe.due.v =
+		clock_now(p->env->clock).v + (p->probe.wanted ? PROBE_PAUSE_NS : UNASKED_PAUSE_NS);
 	op_wake(&p->repl->op);
 }
 
@@ -51,12 +55,19 @@ static void probe_answered(struct repl_peer *p, const struct conn_frame *f)
 {
 	struct frame_refuse m = {0};
 
-	if (f->h.kind == FRAME_REFUSE && frame_refuse_decode(f->head, f->h.head_bytes, &m) == 0)
-		probe_take_verdict(p, m.rc);
+	if (f->h.kind == FRAME_REFUSE && frame_refuse_decode(f->head, f->h.head_bytes, &m) == 0) {
+		rejection_note_refusal(p, &m);
+		if (p->probe.wanted)
+			probe_take_verdict(p, m.rc);
+	}
 	probe_end(p);
+	if (!p->probe.wanted)
+		return;
 	shards_refused(p, &m);
-	if (m.rc == -ERR_PERMISSION)
+	if (m.rc == -ERR_PERMISSION) {
 		p->probe.due.v += REJECTED_PAUSE_NS;
+		p->rejection.until.v += REJECTED_PAUSE_NS;
+	}
 	repl_wake(p->repl);
 }
 
@@ -66,12 +77,16 @@ void probe_step(struct repl_peer *p)
 	const struct conn_frame *f;
 	uint64_t now;
 
-	if (!probe->wanted || p->connector || p->retired || p->absent || p->state != PEER_IDLE) {
+	if ((!probe->wanted && p->shard != 0) || p->connector || p->retired || p->absent ||
+	    p->state != PEER_IDLE) {
 		probe_end(p);
 		return;
 	}
 	now = clock_now(p->env->clock).v;
-	if (probe->conn == NULL && now >= probe->due.v) {
+	if (p->lost_at.v == 0)
+		p->lost_at.v = now;
+	if (probe->conn == NULL && now >= probe->due.v &&
+	    (probe->wanted || now >= p->lost_at.v + UNASKED_PAUSE_NS)) {
 		probe->conn = conn_connect(p->env, &p->op, p->opts.address);
 		probe->due.v = now + PROBE_TIMEOUT_NS;
 		probe->sent = false;
@@ -81,9 +96,11 @@ void probe_step(struct repl_peer *p)
 	if (!probe->sent && conn_state(probe->conn) == CONN_OPEN)
 		probe->sent = probe_send(p);
 	f = probe->sent ? conn_frame(probe->conn) : NULL;
-	if (f != NULL)
+	if (f != NULL) {
 		probe_answered(p, f);
-	else if (now >= probe->due.v || conn_state(probe->conn) == CONN_BROKEN ||
-		 conn_state(probe->conn) == CONN_CLOSED)
+	} else if (now >= probe->due.v || conn_state(probe->conn) == CONN_BROKEN ||
+		   conn_state(probe->conn) == CONN_CLOSED) {
+		rejection_note_failure(p, probe->conn, probe->sent);
 		probe_end(p);
+	}
 }

@@ -192,8 +192,10 @@ int repl_peer_status(const struct repl *r, uint32_t site, struct repl_peer_statu
 		.contests_us = clock_now(r->env->clock).v < p->contested_until.v,
 		.has_tenure = (p->features & REPL_FEATURE_TENURE) != 0,
 	};
+	ret->rejected = !ret->up && clock_now(r->env->clock).v < p->rejection.until.v;
 	if (!ret->up)
-		snprintf(ret->error, sizeof(ret->error), "%s", p->error);
+		snprintf(ret->error, sizeof(ret->error), "%s",
+			 ret->rejected ? p->rejection.text : p->error);
 	return 0;
 }
 

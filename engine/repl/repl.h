@@ -110,6 +110,7 @@ struct repl_peer_status {
 	bool calls_us_duplicate;
 	bool contests_us; /* it still has a session with another process of this site */
 	bool has_tenure; /* REPL_FEATURE_TENURE, as of the last handshake */
+	bool rejected; /* it runs, but one end has refused the last handshake */
 	char error[128]; /* why it is not up, in words; "" when up */
 };
 /* -ERR_NOT_FOUND */

@@ -209,21 +209,17 @@ void forgotten_progress(struct group *g)
 				v.name);
 }
 
-void forgotten_say(const struct group *g, char *text, size_t bytes)
+void forgotten_status(const struct group *g, struct group_outlook *o)
 {
 	struct replica_status st;
 	struct vg_view v;
 	int missing;
 
 	if (!forgotten_mine(g, &v, &st)) {
-		snprintf(text, bytes,
-			 "the quorum was recreated without this group, and this site has no "
-			 "intact replica");
+		o->unregistered = UNREGISTERED_NO_REPLICA;
 		return;
 	}
 	missing = forgotten_missing(g, &v, st.epoch.number);
-	snprintf(text, bytes, "the quorum was recreated without this group: %s%s",
-		 missing >= 0 ? "waiting for the state of "
-			      : "it will be registered again by its last primary, ",
-		 conductor_site_name(g->c, missing >= 0 ? v.site[missing].id : st.epoch.site));
+	o->unregistered = missing >= 0 ? UNREGISTERED_SITE_SILENT : UNREGISTERED_PENDING;
+	o->unregistered_site = missing >= 0 ? v.site[missing].id : st.epoch.site;
 }

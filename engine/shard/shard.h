@@ -13,7 +13,7 @@ bool currency_awaits_primary(const struct group *g);
 /* forgotten.c: groups that a quorum which was formed anew does not know */
 bool group_is_forgotten(const struct group *g);
 bool forgotten_is_said(const struct group *g, uint32_t site); /* by that site, in this session */
-void forgotten_say(const struct group *g, char *text, size_t bytes);
+void forgotten_status(const struct group *g, struct group_outlook *o);
 
 /* orphan.c: groups that are here and that nobody serves */
 bool group_is_orphan(const struct group *g);

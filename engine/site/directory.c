@@ -152,6 +152,18 @@ static bool all_shards_answer(const struct shard_set *set)
 	return true;
 }
 
+/* A store that could not be read may hold any group. */
+static void name_store_error(struct shard_directory *d, struct group_status *g)
+{
+	uint32_t owner = shard_map_owner(&set_of(d)->map, &g->uuid);
+	struct shard_summary store;
+
+	for (uint32_t i = 0; i < SHARDS_MAX; i++)
+		if (describe(d, i, &store) && (owner == SHARD_NONE ? !store.answers : i == owner))
+			snprintf(g->outlook.store_error, sizeof(g->outlook.store_error), "%s: %s",
+				 store.path, store.problem);
+}
+
 static bool stranded(struct shard_directory *d, uint32_t *cursor, struct group_status *ret)
 {
 	struct shard_set *set = set_of(d);
@@ -169,10 +181,11 @@ static bool stranded(struct shard_directory *d, uint32_t *cursor, struct group_s
 					     .primary = v->primary,
 					     .epoch = v->epoch,
 					     .cfg = v->cfg,
-					     .reason = "its store at this site is unavailable",
+					     .outlook.store_unavailable = true,
 					     .guarantee = "unknown at this site"};
 		memcpy(ret->name, v->name, sizeof(ret->name));
 		ret->in_sync = vg_sites(v, v->isr);
+		name_store_error(d, ret);
 		return true;
 	}
 	return false;

@@ -131,7 +131,7 @@ static void synchronize(struct shard *s, bool thorough)
 			s->problem, sizeof(s->problem), "%s",
 			store_has_timed_out(l->view.store)
 				? "its disk has timed out; it will be reopened once the disk responds"
-				: "a write or flush has failed, or the disk has gone");
+				: store_failure_text(l->view.store));
 	store_reopen_progress(s);
 	s->writable_bytes = store_writable_bytes(l->view.store);
 	s->draining = store_is_draining(l->view.store);

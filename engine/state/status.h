@@ -26,6 +26,35 @@ enum group_state { /* words of the command line: group_state_word */
 		   GROUP_REMOVED,
 };
 
+#define FACT_TEXT_BYTES 256u
+
+/* Why an asynchronous link carries no data. */
+enum async_fault {
+	ASYNC_OK,
+	ASYNC_FULL,
+	ASYNC_PAUSED, /* these three are seen by the primary */
+	ASYNC_UNREACHABLE,
+	ASYNC_INCOMPLETE,
+	ASYNC_SOURCE_IDLE, /* and these by the replica */
+	ASYNC_SOURCE_UNREACHABLE,
+	ASYNC_NOT_SENDING,
+};
+
+enum split_kind { SPLIT_NONE, SPLIT_LOST, SPLIT_WON, SPLIT_NAME };
+
+/* Why a group that the quorum has forgotten is not registered again. */
+enum unregistered {
+	UNREGISTERED_PENDING,
+	UNREGISTERED_NO_REPLICA,
+	UNREGISTERED_SITE_SILENT,
+	UNREGISTERED_SITE_UNLISTED,
+	UNREGISTERED_SITE_OLDER,
+	UNREGISTERED_STORE_CLOSED,
+	UNREGISTERED_OUTDATED,
+	UNREGISTERED_MAYBE_DELETED,
+	UNREGISTERED_NAME_CONTESTED,
+};
+
 struct group_peer_status {
 	uint32_t site;
 	bool is_async;
@@ -33,7 +62,14 @@ struct group_peer_status {
 		state; /* streaming | catching-up | resyncing | joining | connecting | down | paused */
 	bool durable_known;
 	bool connected;
-	bool lag_unknown; /* lag_bytes is only a lower bound */
+	bool is_distant, unlisted; /* outside the quorum; not in this site's configuration */
+	bool too_old;		   /* its version cannot replicate this group */
+	bool rejected;		   /* it runs, but one end has refused the handshake */
+	char link_error[128];	   /* why it is not connected */
+	enum async_fault fault;
+	bool rpo_missed, rpo_at_risk;
+	const char *ship_limit; /* static text: why no snapshot can be made for it; or NULL */
+	bool lag_unknown;	/* lag_bytes is only a lower bound */
 	uint32_t
 		recovery_site; /* the asynchronous end of this link; 0: no recovery point is reported */
 	struct wall_ns recovery_time; /* it has every write acknowledged until then; 0: unknown */
@@ -48,8 +84,7 @@ struct group_peer_status {
 	uint64_t hold_down_ms;	 /* until it may be added again */
 	uint64_t
 		missing_bytes; /* of room in its store, without which it cannot follow; 0: none is */
-	char reason[REQUEST_TEXT_BYTES]; /* why it is not in sync, when it is known; "" */
-	uint64_t ack_p99_ns; /* of its acknowledgements, in the last seconds; 0: not known */
+	uint64_t ack_p99_ns;   /* of its acknowledgements, in the last seconds; 0: not known */
 	uint64_t
 		limit; /* bytes per second that may go there, 0: as many as can; at these minutes of the day */
 	uint16_t limit_from_min, limit_to_min; /* equal: always */
@@ -64,7 +99,7 @@ struct group_peer_status {
 	struct wall_ns last_verified; /* to hold the same, by this boot; 0: not yet */
 };
 
-/* What the rules will do next, as far as it is known; for people.  Times: from now. */
+/* The facts for engine/diagnosis.  Times count from now.  A site of 0, NULL and "" mean none. */
 struct group_outlook {
 	uint64_t suspended_ms; /* this primary serves nobody for so long; 0: it serves */
 	uint64_t close_ms;     /* until its clients are disconnected; 0: they are */
@@ -74,7 +109,6 @@ struct group_outlook {
 		peer_wait_ms; /* until this restarted site stops waiting for its peer; 0: no wait */
 	uint64_t grace_ms;    /* from the loss of a primary to a takeover, at least */
 	uint32_t site_ahead;  /* a replica that has writes which this primary lacks; 0: none */
-	bool primary_idle;    /* it is connected, but does not serve */
 	bool undrained;	      /* demoted, and this replica may lack writes */
 	bool no_quorum_role;  /* the primary decides without a quorum */
 	bool primary_silent;  /* this secondary has no connection to it */
@@ -86,12 +120,7 @@ struct group_outlook {
 	bool journal_corrupt; /* damage.c */
 	bool outsider;	      /* the group has no copy at this site any more */
 	bool last_copy;	      /* ... and no in-sync site is available */
-	bool unique_data;     /* ... and the reason names data that only this copy has */
 	bool forgotten;	      /* by a quorum that was formed anew (forgotten.c) */
-	bool store_stale;     /* it lacks writes that the quorum knows were committed */
-	bool lacks_snapshots; /* the reason names a site that has stopped copying them */
-	bool kept_branch;     /* the reason names a branch that awaits inspection */
-	bool duplicate;	      /* two processes run with one identity */
 	bool store_replaced;  /* the group counts on another store at this site */
 	bool peer_replaced;   /* this rebooted site waits for a peer whose store was replaced */
 	bool last_replaced;   /* the store of the only in-sync site was replaced */
@@ -99,9 +128,45 @@ struct group_outlook {
 	bool superseded;      /* its primary has lost it, and has reused its name */
 	bool lost_by_etcd;    /* etcd has an older record of the group, or none */
 	bool primary_store_down; /* the primary's site is connected, but not through this group's store */
-	bool store_short;	 /* this site lacks the space to write or to follow */
 	bool awaits_quorum; /* the peer is back, but only the quorum can restore the pair */
 	bool no_takeover;   /* in sync, and no quorum would be left without the primary */
+	/* This site's copy. */
+	bool store_unavailable; /* then no other fact is known, except for: */
+	char store_error[FACT_TEXT_BYTES];
+	bool branch_failed, beyond_hole, map_corrupt;
+	char corrupt_snapshot[NAME_BYTES_MAX + 1];
+	uint64_t stale_bytes; /* committed writes that the store lacks */
+	const char *retired;  /* static text: why a replica that was replaced is kept */
+	char unique_data[FACT_TEXT_BYTES]; /* what only this former replica has */
+	char duplicate[FACT_TEXT_BYTES];   /* two processes that run with one identity */
+	bool is_duplicate;		   /* this process is the copy */
+	/* The role. */
+	bool view_stale, surveying, ahead_is_distant;
+	bool awaits_peer; /* after a restart */
+	bool old_lease,
+		no_lease; /* the quorum's: the old primary still has one; this one has none */
+	bool exempt;	  /* from --on-peer-loss stop */
+	uint32_t switching_to;
+	enum unregistered unregistered; /* if `forgotten` */
+	uint32_t unregistered_site;
+	enum split_kind split;
+	uint32_t rival;
+	char branch[NAME_BYTES_MAX + 1]; /* that awaits inspection here */
+	uint32_t branch_site;		 /* another site that has such a branch */
+	bool branch_of_split;
+	/* Space. */
+	bool full_here, no_journal_space;
+	bool dispensable; /* writes can continue without this replica */
+	/* The pair. */
+	uint32_t absent;			/* the site that is out of sync, or else the peer */
+	uint64_t missing_bytes;			/* in its store */
+	const char *resync_method, *resync_why; /* static texts */
+	bool peer_catches_up, copy_fails, peer_slow, cannot_catch_up, throttled;
+	uint64_t remote_p99_ns, local_p99_ns;
+	double applied_mib_s, written_mib_s;
+	uint32_t copies_snapshots,
+		lacks_snapshots;		 /* a site that is copying them, or has stopped */
+	char same_zone[SITE_NAME_BYTES_MAX + 1]; /* that has both copies */
 };
 
 struct group_usage {
@@ -131,7 +196,6 @@ struct unreadable_status {
 struct group_integrity {
 	bool inconsistent;	 /* it has LABEL_INCONSISTENT */
 	bool replicas_differ;	 /* it has DIFFERENCE_SNAPSHOT */
-	bool is_only_reason;	 /* the group has a finding, and nothing else is wrong */
 	const char *deep_verify; /* "pending", "running" or NULL */
 	uint64_t verify_done_bytes, verify_total_bytes;
 	uint64_t unreadable_bytes;
@@ -144,7 +208,7 @@ struct group_status {
 	struct uuid uuid;
 	enum group_role role;
 	enum group_state state;
-	char reason[REQUEST_TEXT_BYTES];    /* why not healthy; "" when healthy */
+	char reason[REQUEST_TEXT_BYTES];    /* from engine/diagnosis; "" when healthy */
 	char guarantee[REQUEST_TEXT_BYTES]; /* what is acknowledged survives, in a sentence */
 	uint32_t primary;		    /* site id; 0 unknown */
 	uint64_t epoch, cfg;
@@ -175,8 +239,15 @@ struct group_status {
 	struct group_outlook outlook;
 	struct group_integrity integrity;
 	enum group_relocation relocation;
-	char relocation_text[REQUEST_TEXT_BYTES]; /* also part of `reason`; "": nothing to say */
+	char relocation_text[REQUEST_TEXT_BYTES]; /* from engine/plan; "": nothing to say */
 	const char *mode; /* of this site: sync, async or snapshot; NULL: not a site of the group */
+};
+
+/* The most severe finding of a primary, for other sites. */
+struct group_health {
+	bool serves;
+	uint8_t severity; /* enum severity of engine/diagnosis */
+	char cause[32], text[REQUEST_TEXT_BYTES];
 };
 
 struct volume_status {

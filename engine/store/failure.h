@@ -11,5 +11,7 @@ struct store;
 void store_report_failure(struct store *s, int rc, const char *what);
 /* It has failed only because the disk was late: no write or flush has returned an error. */
 bool store_has_timed_out(const struct store *s);
+/* The operation, the path and the error that failed the store; "" if it works. */
+const char *store_failure_text(const struct store *s);
 
 #endif

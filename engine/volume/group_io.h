@@ -134,8 +134,6 @@ void room_poll(struct conductor *c);
 /* Space was freed here a moment ago, so the peers' reports may be about to rise. */
 bool room_peers_may_be_freeing(const struct conductor *c);
 void room_group_usage(const struct group *g, struct group_usage *ret);
-/* Set the reason if writes that need new space are being refused. */
-void room_explain(const struct group *g, struct group_status *s);
 uint64_t room_quota_bytes(const struct replica *replica); /* 0: none */
 
 /* volume.c */

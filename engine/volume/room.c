@@ -70,35 +70,6 @@ void room_group_usage(const struct group *g, struct group_usage *ret)
 			     u.quota_bytes < u.provisioned_bytes;
 }
 
-void room_explain(const struct group *g, struct group_status *s)
-{
-	const char *effect = g->view.config.on_full == VG_FULL_STOP ? "wait" : "fail with ENOSPC";
-	bool needs_this_replica =
-		vg_is_sync(&g->view, g->c->o.site) &&
-		(g->view.config.on_peer_loss == VG_PEER_LOSS_STOP || g->view.config.min_isr > 1);
-	struct group_usage u;
-
-	room_group_usage(g, &u);
-	if (room_is_full(g->c) && g->view.primary != 0 && g->view.primary != g->c->o.site &&
-	    !needs_this_replica)
-		snprintf(
-			s->reason, sizeof(s->reason),
-			"the store of %s is full: this replica will fall behind if writes need new space; free some space or run 'twinshore store grow' there",
-			conductor_site_name(g->c, g->c->o.site));
-	else if (room_is_full(g->c) || u.peer_full)
-		snprintf(
-			s->reason, sizeof(s->reason),
-			"the store of %s is full: writes %s if they need new space; free some space or run 'twinshore store grow' there",
-			conductor_site_name(g->c,
-					    room_is_full(g->c) ? g->c->o.site : group_pair_peer(g)),
-			effect);
-	else if (u.quota_reached)
-		snprintf(
-			s->reason, sizeof(s->reason),
-			"the group has reached its quota: writes %s if they need new space; free some space or raise --quota",
-			effect);
-}
-
 /* The peer may still be settling earlier writes, or freeing what the group has just deleted. */
 static bool peer_may_admit(const struct group *g, const struct peer_space *peer,
 			   const struct admit_request *q)

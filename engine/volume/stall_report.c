@@ -56,12 +56,7 @@ void stall_report_poll(struct conductor *c)
 void stall_report_status(const struct group *g, struct group_status *status)
 {
 	enum destage_stall stall = group_stall(g->c->store, &g->uuid);
-	size_t used = strlen(status->reason);
 
-	if (stall == DESTAGE_RUNNING)
-		return;
-	status->usage.destage_stall = destage_stall_text(stall);
-	(void)snprintf(status->reason + used, sizeof(status->reason) - used,
-		       "%sdestaging has stalled: %s", used > 0 ? "; " : "",
-		       status->usage.destage_stall);
+	if (stall != DESTAGE_RUNNING)
+		status->usage.destage_stall = destage_stall_text(stall);
 }

@@ -7,3 +7,9 @@ foreach source : ['twinshore.1.in', 'twinshored.yaml.5.in', 'twinshored.8.in', '
   custom_target('man ' + page, input: source, output: page, feed: true, capture: true, command: [gen_man],
                 install: true, install_dir: get_option('mandir') / 'man' + page.substring(-1))
 endforeach
+
+gen_problems = executable('gen_problems', 'gen_problems.c', dependencies: diagnosis_dep)
+if get_option('tests')
+  test('doc-problems', find_program('sh'), args: ['-c', '"$0" | diff "$1" -', gen_problems, files('../../docs/reference/problems.md')],
+       suite: 'tidy')
+endif

@@ -4,6 +4,8 @@
  * A discarded map becomes a ghost, which the background worker frees.  The invariants ST1 and ST3
  * are stated in core/store.c.
  */
+#include <stdio.h>
+
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/base/seeded_bug.h"
@@ -22,6 +24,8 @@ void store_fail(struct store *s, int rc, const char *what)
 		return; /* ST1 */
 	s->failed = true;
 	s->fail_rc = rc;
+	snprintf(s->fail_text, sizeof(s->fail_text), "%s on %.150s failed: %s", what, s->disk->name,
+		 err_text(rc));
 	log_error(s->env->log, "store", "%s on %s failed: %s; the store is offline%s", what,
 		  s->disk->name, err_text(rc),
 		  store_has_timed_out(s) ? " until the disk responds"
@@ -33,6 +37,11 @@ void store_fail(struct store *s, int rc, const char *what)
 		completion_fire(c, -ERR_FAILED);
 	}
 	s->events->failed(s);
+}
+
+const char *store_failure_text(const struct store *s)
+{
+	return s->fail_text;
 }
 
 void store_report_failure(struct store *s, int rc, const char *what)

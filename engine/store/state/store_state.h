@@ -131,6 +131,7 @@ struct store {
 	struct mono_ns history_given; /* when it had to make room last; 0: never */
 	bool failed, ready, closing, abandoned;
 	int fail_rc;
+	char fail_text[256];
 	struct completion *failure_watch;
 	uint32_t index_max;
 	uint64_t recovery_read_bytes;

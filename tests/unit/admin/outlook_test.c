@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/admin/outlook.h"
+#include "engine/admin/status.h"
 #include "engine/admin/server_state.h"
 #include "tests/unit/admin/fake_rooms.h"
 

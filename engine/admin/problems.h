@@ -1,0 +1,12 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The findings of engine/diagnosis for this site, and their messages. */
+#ifndef TS_ADMIN_PROBLEMS_H
+#define TS_ADMIN_PROBLEMS_H
+
+#include "engine/admin/status.h"
+#include "engine/diagnosis/group.h"
+
+/* The result borrows both arguments. */
+struct group_facts admin_group_facts(const struct admin_server *s, const struct group_status *g);
+
+#endif

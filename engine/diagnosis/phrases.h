@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Wording that several rows of causes.tbl share. */
+#ifndef TS_DIAGNOSIS_PHRASES_H
+#define TS_DIAGNOSIS_PHRASES_H
+
+#define RECONNECT "restart {site} or restore its network connection"
+#define FAILOVER "'twinshore failover {group} --to {self}'"
+#define FAILOVER_ALONE "'twinshore failover {group} --to {self} --without-quorum'"
+#define RECONNECT_OR_FORCE                                                                            \
+	RECONNECT                                                                                     \
+		"; if it is permanently lost, run 'twinshore failover {group} --to {self}{ bypass}' " \
+		"to see the data loss of a forced failover"
+#define RESTORE_QUORUM \
+	"restart or reconnect one of {voters}; if they are permanently lost, run " FAILOVER_ALONE
+#define START_ALL                                                                          \
+	"start every site of the cluster; if one is permanently lost, run " FAILOVER_ALONE \
+	" on the site with the newest data to see the data loss of a forced failover"
+#define PROMOTE_SITE "run 'twinshore failover {group} --to {site}{ option}' on {site}"
+#define GROW "free some space, or enlarge the disk and run 'twinshore store grow' on {site}"
+#define ASK_SITE "run 'twinshore explain {group}' on {site}"
+#define ONLY_SNAPSHOTS "its data is preserved, but only its snapshots can be read"
+#define RECREATED "the quorum was recreated without this group"
+#define STUCK "no change; the group cannot recover by itself"
+#define UNTIL_STORE \
+	"no change until a current copy of the store is connected or you accept the loss"
+#define UNTIL_PROMOTED "no change until a site is promoted"
+#define UNTIL_QUORUM "no change until a majority of the quorum is reachable"
+#define UNTIL_REGISTERED \
+	"{primary} will register the group with the quorum again once every synchronous site has reported its state"
+
+#endif

@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Prints docs/reference/problems.md from the table of causes, with one Markdown table for each of its sections. */
+#include <ctype.h>
+#include <stdio.h>
+
+#include "engine/diagnosis/diagnosis.h"
+
+/* Quotes become code spans, and apostrophes stay. */
+static void print_cell(const char *template)
+{
+	char text[FINDING_TEXT_BYTES];
+
+	cause_expand(template, NULL, NULL, text);
+	putchar(' ');
+	for (const char *p = text; *p != '\0'; p++) {
+		bool in_word = p > text && isalpha(p[-1]) && isalpha(p[1]);
+
+		putchar(*p == '\'' && !in_word ? '`' : *p);
+	}
+	printf(" |");
+}
+
+static void print_cause(enum cause cause)
+{
+	const struct cause_info *info = cause_info(cause);
+
+	if (cause == CAUSE_REPORTED)
+		return;
+	printf("| `%s` | %s |", info->name, severity_word(info->severity));
+	print_cell(info->text);
+	print_cell(info->advice);
+	putchar('\n');
+}
+
+int main(void)
+{
+	puts("# Problems and their remedies\n\n"
+	     "<!-- Generated from engine/diagnosis/causes.tbl by tools/man/gen_problems. -->\n"
+	     "These are the causes that [every report of health](../operate/monitoring.md#problems) uses. The commands fill in the words\n"
+	     "in capitals; SELF is the site that answers.");
+#define SECTION(title)                                                                        \
+	printf("\n## %s\n\n| Cause | Severity | Message | What to do |\n|---|---|---|---|\n", \
+	       title);
+#define CAUSE(id, ...) print_cause(CAUSE_##id);
+#include "engine/diagnosis/causes.tbl"
+	return fflush(stdout) != 0;
+}
