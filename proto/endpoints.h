@@ -22,6 +22,7 @@
 struct site_endpoints {
 	char name[SITE_NAME_BYTES_MAX + 1];
 	char nbd[ENDPOINT_BYTES], admin[ENDPOINT_BYTES];
+	char version[32]; /* of its daemon; not passed on to NBD clients */
 };
 
 /* An entry without a name is unused.  In a list that a site sends, that site comes first. */

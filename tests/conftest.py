@@ -23,7 +23,7 @@ OUTCOME, RESULT_FILE = pytest.StashKey[str](), pytest.StashKey[Path]()
 
 def pytest_configure(config):
     os.environ.update(TS_BUILD=BUILD, PYTHONPATH=str(ROOT / "tests/process"), no_proxy="127.0.0.1,localhost",
-                      GRPC_ENABLE_FORK_SUPPORT="0")
+                      GRPC_ENABLE_FORK_SUPPORT="0", TWINSHORE_CLIENT_CONFIG="")
     with contextlib.suppress(ValueError):  # xdist does not always use the main thread
         signal.signal(signal.SIGTERM, signal.default_int_handler)
     for step in MARKERS:

@@ -170,6 +170,8 @@ static void session_send_hello_with_sites(struct session *s, Adm__Hello *answer)
 		adm__site_address__init(&sites[i]);
 		sites[i].name = list[i].name;
 		sites[i].admin = list[i].admin;
+		sites[i].nbd = list[i].nbd;
+		sites[i].version = i == 0 ? (char *)s->server->o.version : list[i].version;
 		pointers[answer->n_sites++] = &sites[i];
 	}
 	session_send(s, &answer->base);

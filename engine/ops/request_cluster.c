@@ -28,7 +28,7 @@
 struct cluster_args {
 	char only_group[NAME_BYTES_MAX + 1];
 	char stop_site[SITE_NAME_BYTES_MAX + 1], drain_site[SITE_NAME_BYTES_MAX + 1];
-	bool no_groups, rebalance, check_opening;
+	bool no_groups, rebalance, check_opening, no_wait;
 	uint32_t place_copies;
 	uint64_t place_bytes;
 	struct mono_ns asked, summaries_asked, search_at;
@@ -190,8 +190,10 @@ static int check_stop_site(struct conductor_request *r)
 static int request_cluster(struct conductor_request *r)
 {
 	struct cluster_args *a = cluster_args(r);
-	int reports = request_await_reports(r, &a->asked);
+	int reports = a->no_wait ? 0 : request_await_reports(r, &a->asked);
 
+	if (a->no_wait)
+		return request_check_quorum_site(r, "describe the cluster");
 	if (await_confirmation(r) < 0 || reports < 0)
 		return -ERR_AGAIN;
 	if (a->stop_site[0] != '\0')
@@ -547,6 +549,7 @@ bool command_cluster(struct conductor_request *r, const Adm__ClusterRequest *m)
 
 	a->no_groups = m->no_groups || m->place_copies != 0;
 	a->check_opening = m->check_opening;
+	a->no_wait = m->no_wait && questions == 0;
 	a->rebalance = m->rebalance;
 	a->place_copies = m->place_copies;
 	a->place_bytes = m->place_bytes;

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/base/version.h"
 #include "engine/shard/private.h"
 
 _Static_assert(2 * ENDPOINT_BYTES <= LINK_VIEW_BYTES_MAX, "both addresses fit in one message");
@@ -42,6 +43,7 @@ void endpoints_progress(struct conductor *c)
 		cursor_init(&out, m->view, sizeof(m->view));
 		endpoint_put_text(&out, c->endpoints.own.nbd);
 		endpoint_put_text(&out, c->endpoints.own.admin);
+		endpoint_put_text(&out, TWINSHORE_VERSION);
 		m->view_bytes = (uint32_t)(sizeof(m->view) - cursor_left(&out));
 		if (repl_link_send(c->repl, p->link, m) != -ERR_BUSY)
 			p->endpoints_session = p->session;
@@ -59,6 +61,8 @@ void endpoints_told(struct conductor *c, const struct link_msg *m)
 	if (!endpoint_get_text(&in, told.nbd, sizeof(told.nbd)) ||
 	    !endpoint_get_text(&in, told.admin, sizeof(told.admin)))
 		return;
+	if (!endpoint_get_text(&in, told.version, sizeof(told.version)))
+		told.version[0] = '\0';
 	for (uint32_t i = 0; i < c->o.site_count; i++)
 		if (c->site.sites[i].id == m->site)
 			memcpy(told.name, c->site.sites[i].name, sizeof(told.name));

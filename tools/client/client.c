@@ -56,6 +56,7 @@ struct ts_client {
 	struct tsi_redirect redirect;
 	uint32_t count, current, id;
 	uint32_t excluded; /* by tsi_pin, one bit per site */
+	uint32_t connect_ms;
 	char selected[TSI_SELECTED_BYTES];
 	struct call call;
 };
@@ -143,6 +144,23 @@ void ts_follow(struct ts_client *c)
 {
 	for (uint32_t i = 0; i <= c->count; i++)
 		c->sites[i].redirect = &c->redirect;
+}
+
+void tsi_use_in_cluster(struct ts_client *c, uint32_t connect_ms)
+{
+	ts_follow(c);
+	c->redirect.from_sockets = true;
+	c->connect_ms = connect_ms;
+}
+
+const struct tsi_redirect *tsi_listed(const struct ts_client *c)
+{
+	return &c->redirect;
+}
+
+const struct tsi_connection *tsi_given(const struct ts_client *c, uint32_t index)
+{
+	return index < c->count ? &c->sites[index] : NULL;
 }
 
 bool ts_listed_site(const struct ts_client *c, uint32_t index, const char **ret_name,
@@ -298,6 +316,8 @@ static int site_connect(struct ts_client *c, struct ts_error *error)
 	if ((c->redirect.learned_ms == 0 || !c->call.needs_primary) &&
 	    (c->count == 1 || (others == 0 && c->excluded == 0 && (c->call.flags & TS_RETRY) == 0)))
 		site->deadline_ms = c->call.deadline_ms + GRACE_MS;
+	if (c->connect_ms != 0)
+		site->deadline_ms = tsi_now_ms() + c->connect_ms;
 	return tsi_connect(site, &c->options, error);
 }
 
@@ -389,9 +409,7 @@ int ts_send(struct ts_client *c, const Adm__Request *request, unsigned flags,
 	}
 	call_reset(c, request->timeout_ms);
 	if (is_local && c->count > 1 && c->selected[0] == '\0')
-		return tsi_fail(error, "usage", "Pass only the address of that site.",
-				"cannot choose among several addresses: %s acts on one site",
-				command->name);
+		return tsi_fail_ambiguous(error, command->name);
 	c->call.flags = flags;
 	c->call.changes = command == NULL || command->audited;
 	c->call.follows = c->selected[0] == '\0' && !is_local;

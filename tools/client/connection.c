@@ -360,7 +360,8 @@ int tsi_connect(struct tsi_connection *c, const struct ts_options *options, stru
 		return -1;
 	hello.version_min = ADMIN_VERSION_MIN;
 	hello.version_max = ADMIN_VERSION_MAX;
-	hello.features = c->redirect != NULL && !c->address.is_unix ? ADMIN_FEATURE_SITES : 0;
+	if (c->redirect != NULL && (!c->address.is_unix || c->redirect->from_sockets))
+		hello.features = ADMIN_FEATURE_SITES;
 	hello.program = (char *)(options->program != NULL ? options->program : "libtwinshore");
 	rc = frame_encode(&hello.base, &data, &bytes);
 	if (rc < 0)

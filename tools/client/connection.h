@@ -29,11 +29,16 @@ const char *tsi_selected(const struct ts_client *client); /* by ts_select_site *
 /* Send the following requests only to the address of this index.  If there is none, lift the
  * restriction and return false. */
 bool tsi_pin(struct ts_client *client, uint32_t index);
+/* One of the caller's addresses; NULL beyond the end. */
+const struct tsi_connection *tsi_given(const struct ts_client *client, uint32_t index);
+/* Like ts_follow, but also from a Unix socket.  If not 0, `connect_ms` limits each connection attempt. */
+void tsi_use_in_cluster(struct ts_client *client, uint32_t connect_ms);
 
 /* Replaces the error and returns -1. */
 PRINTF_LIKE(4, 5)
 int tsi_fail(struct ts_error *error, const char *code, const char *hint, const char *fmt, ...);
 int tsi_fail_remote(struct ts_error *error, const Adm__Error *remote);
+int tsi_fail_ambiguous(struct ts_error *error, const char *command);
 
 int tsi_parse(struct tsi_connection *c, const char *text, size_t bytes, struct ts_error *error);
 int tsi_identity(const struct ts_options *options, struct identity **ret, struct ts_error *error);

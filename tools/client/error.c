@@ -33,3 +33,9 @@ int tsi_fail_remote(struct ts_error *error, const Adm__Error *remote)
 		error->exit_code = (int)remote->exit_code;
 	return -1;
 }
+
+int tsi_fail_ambiguous(struct ts_error *error, const char *command)
+{
+	return tsi_fail(error, "usage", "Pass only the address of that site, or name it with --on.",
+			"cannot choose among several addresses: %s acts on one site", command);
+}

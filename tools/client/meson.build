@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-client_sources = files('accessors.c', 'client.c', 'connection.c', 'error.c', 'groups.c', 'holders.c', 'redirect.c')
+client_sources = files('accessors.c', 'client.c', 'cluster.c', 'cluster_route.c',
+                       'connection.c', 'error.c', 'groups.c', 'holders.c', 'redirect.c')
 client_lib = static_library('ts_client', client_sources, c_args: admin_c_args, include_directories: root_inc,
                             dependencies: [admin_alone_dep, certs_dep, endpoints_dep])
 client_dep = declare_dependency(link_with: client_lib, include_directories: root_inc,
@@ -22,7 +23,7 @@ client_abi = meson.project_version()
 client_libraries = []
 foreach library : [['twinshore', 'exports.map', client_abi, 'Client of the Twinshore admin API', ['libprotobuf-c']],
                    ['twinshore-stable', 'exports_stable.map', '1', 'Typed client of Twinshore with a stable ABI', []]]
-  client_libraries += shared_library(library[0], link_whole: client_pic, dependencies: [dep_protobuf, dep_ssl],
+  client_libraries += shared_library(library[0], link_whole: client_pic, dependencies: [dep_protobuf, dep_ssl, dependency('threads')],
     link_args: ['-Wl,--gc-sections', '-Wl,--version-script=' + meson.current_source_dir() / library[1]],
     link_depends: library[1], override_options: ['b_lundef=@0@'.format(get_option('b_sanitize') == 'none')],
     soversion: library[2], install: true)
@@ -32,4 +33,4 @@ foreach library : [['twinshore', 'exports.map', client_abi, 'Client of the Twins
 endforeach
 client_shared = client_libraries[0]
 client_stable = client_libraries[1]
-install_headers('twinshore.h', 'twinshore_stable.h', subdir: 'twinshore')
+install_headers('twinshore.h', 'twinshore_cluster.h', 'twinshore_stable.h', subdir: 'twinshore')

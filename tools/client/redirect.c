@@ -13,7 +13,7 @@
 
 _Static_assert(CLUSTER_SITES_MAX <= 64, "one bit for each site");
 
-static struct tsi_listed_site *find(struct tsi_redirect *r, const char *name)
+static struct site_endpoints *find(struct tsi_redirect *r, const char *name)
 {
 	for (uint32_t i = 0; i < CLUSTER_SITES_MAX; i++)
 		if (strcmp(r->sites[i].name, name) == 0)
@@ -36,10 +36,10 @@ void tsi_redirect_learn(struct tsi_redirect *r, const Adm__Hello *hello)
 		return;
 	for (uint32_t i = 0; i < CLUSTER_SITES_MAX; i++)
 		if (!is_listed(hello, r->sites[i].name))
-			r->sites[i] = (struct tsi_listed_site){0};
+			r->sites[i] = (struct site_endpoints){0};
 	for (size_t i = 0; i < hello->n_sites; i++) {
 		const Adm__SiteAddress *site = hello->sites[i];
-		struct tsi_listed_site *entry = find(r, site->name);
+		struct site_endpoints *entry = find(r, site->name);
 
 		if (entry == NULL)
 			entry = find(r, "");
@@ -48,6 +48,10 @@ void tsi_redirect_learn(struct tsi_redirect *r, const Adm__Hello *hello)
 		snprintf(entry->name, sizeof(entry->name), "%s", site->name);
 		if (endpoint_text_is_valid(site->admin) && strchr(site->admin, ':') != NULL)
 			snprintf(entry->admin, sizeof(entry->admin), "%s", site->admin);
+		if (endpoint_text_is_valid(site->nbd))
+			snprintf(entry->nbd, sizeof(entry->nbd), "%s", site->nbd);
+		if (endpoint_text_is_valid(site->version))
+			snprintf(entry->version, sizeof(entry->version), "%s", site->version);
 	}
 	r->learned_ms = tsi_now_ms();
 }
@@ -56,7 +60,7 @@ bool tsi_redirect_next(const struct tsi_redirect *r, const char *wanted, uint64_
 		       struct tsi_connection *c)
 {
 	for (uint32_t i = 0; i < CLUSTER_SITES_MAX; i++) {
-		const struct tsi_listed_site *site = &r->sites[i];
+		const struct site_endpoints *site = &r->sites[i];
 		struct ts_error ignored;
 
 		if ((*tried >> i & 1U) != 0 || site->admin[0] == '\0' ||

@@ -6,12 +6,13 @@
 #include "tools/client/connection.h"
 
 struct tsi_redirect {
-	struct tsi_listed_site {
-		char name[SITE_NAME_BYTES_MAX + 1], admin[ENDPOINT_BYTES];
-	} sites[CLUSTER_SITES_MAX]; /* an entry keeps its place; one without a name is unused */
-	uint64_t learned_ms;	    /* on the clock of tsi_now_ms; 0: never */
+	/* An entry keeps its place; one without a name is unused. */
+	struct site_endpoints sites[CLUSTER_SITES_MAX];
+	bool from_sockets;   /* sites that are reached by a Unix socket list the others too */
+	uint64_t learned_ms; /* on the clock of tsi_now_ms; 0: never */
 };
 
+const struct tsi_redirect *tsi_listed(const struct ts_client *client);
 void tsi_redirect_learn(struct tsi_redirect *r, const Adm__Hello *hello);
 
 /*

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tools/ctl/cluster_mode.h"
 #include "tools/ctl/json.h"
 #include "tools/ctl/status_query.h"
 
@@ -91,7 +92,7 @@ static void describe_unmoved(const Adm__Group *g, const struct report *r, struct
 			 target->state, g->reason[0] != '\0' ? ": " : "", g->reason);
 }
 
-int switchover_all(const struct ctl *ctl, Adm__Request *request)
+static int switchover_site(const struct ctl *ctl, Adm__Request *request)
 {
 	struct report r = {.site = request->switchover->site};
 	char self[SITE_NAME_BYTES_MAX + 1];
@@ -121,6 +122,63 @@ int switchover_all(const struct ctl *ctl, Adm__Request *request)
 	free(r.outcomes);
 	client_close(&c);
 	return rc;
+}
+
+/* Returns false if the group should have moved and has not. */
+static bool switch_group(const struct ctl *ctl, const struct ts_cluster_group *g, struct report *r)
+{
+	struct outcome *o = &r->outcomes[r->count++];
+	const Adm__Peer *peer = g->status != NULL ? ts_group_peer_named(g->status, r->site) : NULL;
+	struct ctl there = *ctl;
+
+	o->group = g->name;
+	if (g->status == NULL) {
+		o->error = (struct ts_error){"unreachable", "none of its sites answers", "",
+					     CTL_FAILED};
+		return false;
+	}
+	if (peer == NULL && strcmp(g->site->name, r->site) != 0) {
+		describe_unmoved(g->status, r, &o->error);
+		return true;
+	}
+	there.quiet = true;
+	there.last_error = &o->error;
+	there.on = g->site->name;
+	return client_call(&there, REQUEST_OF(SWITCHOVER, switchover, .group = (char *)g->name,
+					      .site = (char *)r->site)) == 0;
+}
+
+/* Every group of the cluster that has a replica at the site, one at a time. */
+static int switchover_cluster(const struct ctl *ctl, const char *site)
+{
+	struct report r = {.site = site};
+	struct ts_cluster_groups groups;
+	struct ts_cluster *cluster;
+	int rc = cluster_list(ctl, &cluster, &groups);
+
+	if (rc != 0)
+		return rc;
+	if (ts_cluster_select(cluster, site, &r.error) == NULL)
+		return client_report(ctl, &r.error);
+	r.outcomes = calloc(groups.count + 1, sizeof(*r.outcomes));
+	if (r.outcomes == NULL)
+		return ctl_fail(ctl, CTL_FAILED, "failed", "", "out of memory");
+	for (const struct ts_cluster_group *g = groups.items; g < groups.items + groups.count; g++)
+		if (g->status == NULL ||
+		    (!g->status->orphan && strcmp(g->status->primary, site) != 0))
+			r.left_out += !switch_group(ctl, g, &r);
+	r.error = (struct ts_error){"incomplete", .exit_code = r.left_out != 0 ? CTL_FAILED : 0};
+	snprintf(r.error.message, sizeof(r.error.message), "cannot switch %zu of %zu groups to %s",
+		 r.left_out, r.count, site);
+	rc = report_print(ctl, &r, true);
+	free(r.outcomes);
+	return rc;
+}
+
+int switchover_all(const struct ctl *ctl, Adm__Request *request)
+{
+	return ctl->cluster ? switchover_cluster(ctl, request->switchover->site)
+			    : switchover_site(ctl, request);
 }
 
 /* Send one failover on each connection, then collect the answers. */
@@ -175,7 +233,7 @@ static void note_suspended(const struct ctl *ctl)
 
 int failover_all(const struct ctl *ctl, Adm__Request *request)
 {
-	const struct ts_options options = client_options(ctl);
+	struct ts_options options = client_options(ctl);
 	struct report r = {.site = request->failover->site};
 	struct snapshot s;
 	int rc = status_query(ctl, "", &s);
@@ -183,6 +241,9 @@ int failover_all(const struct ctl *ctl, Adm__Request *request)
 	if (rc == 0 && strcmp(s.head->site, r.site) != 0)
 		rc = ctl_fail(ctl, CTL_FAILED, "invalid", "",
 			      "cannot promote another site; run this command on %s", r.site);
+	if (rc == 0 && ctl->on != NULL)
+		options.addresses =
+			ts_cluster_site_named(cluster_handle(ctl, &r.error), ctl->on)->admin;
 	r.outcomes = rc == 0 ? calloc(s.group_count + 1, sizeof(*r.outcomes)) : NULL;
 	if (r.outcomes == NULL)
 		return rc != 0 ? rc : ctl_fail(ctl, CTL_FAILED, "failed", "", "out of memory");

@@ -11,12 +11,21 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "tools/ctl/client_config.h"
+#include "tools/ctl/cluster_mode.h"
 #include "tools/ctl/json.h"
 #include "tools/ctl/show.h"
 
 #define RESPONSES_BYTES_MAX (1u << 30)
 
 static struct arena responses;
+
+static struct arena *response_arena(void)
+{
+	if (responses.allocator.alloc == NULL)
+		arena_init(&responses, RESPONSES_BYTES_MAX);
+	return &responses;
+}
 
 /* {"error": ..., "loss": ..., "fence": [...]}, or a sentence and a table. */
 static int client_loss(const struct client *c, const Adm__Error *e)
@@ -47,6 +56,8 @@ static int client_fail(const struct client *c, const struct ts_error *e)
 		return client_loss(c, e->detail);
 	if (e->sys_errno == EACCES)
 		hint = "Run this command as root or as a member of the socket's group.";
+	else if (c->ctl->elsewhere_hint != NULL && e->detail != NULL && e->detail->primary[0] != '\0')
+		hint = c->ctl->elsewhere_hint;
 	else if (e->sys_errno != 0 && hint[0] == '\0' && ctl_on_witness())
 		hint = "This machine is a witness, which has no admin socket. Run 'twinshore "
 		       "doctor' here, or 'twinshore quorum status' on a site.";
@@ -57,23 +68,70 @@ static int client_fail(const struct client *c, const struct ts_error *e)
 			e->incomplete && e->detail != NULL ? " (not every site was reachable)" : "");
 }
 
-static const char *option_or_variable(const char *option, const char *variable)
+int client_report(const struct ctl *ctl, const struct ts_error *error)
+{
+	return client_fail(&(struct client){.ctl = ctl}, error);
+}
+
+int client_check_config(const struct ctl *ctl, struct ts_error *error)
+{
+	if (ctl->config == NULL || !ctl->config->invalid)
+		return 0;
+	*error = ctl->config->error;
+	return -1;
+}
+
+static const char *first_of(const char *option, const char *variable, const char *configured)
 {
 	const char *value = option != NULL ? option : getenv(variable);
 
-	return value != NULL && value[0] != '\0' ? value : NULL;
+	return value != NULL && value[0] != '\0' ? value : configured;
 }
 
 struct ts_options client_options(const struct ctl *ctl)
 {
+	static const struct client_config none;
+	const struct client_config *file = ctl->config != NULL ? ctl->config : &none;
+
 	return (struct ts_options){
 		.addresses = ctl->admin,
-		.tls_ca = option_or_variable(ctl->admin_ca, "TWINSHORE_ADMIN_CA"),
-		.tls_cert = option_or_variable(ctl->admin_cert, "TWINSHORE_ADMIN_CERT"),
-		.tls_key = option_or_variable(ctl->admin_key, "TWINSHORE_ADMIN_KEY"),
-		.tls_crl = option_or_variable(ctl->admin_crl, "TWINSHORE_ADMIN_CRL"),
+		.tls_ca = first_of(ctl->admin_ca, "TWINSHORE_ADMIN_CA", file->ca),
+		.tls_cert = first_of(ctl->admin_cert, "TWINSHORE_ADMIN_CERT", file->cert),
+		.tls_key = first_of(ctl->admin_key, "TWINSHORE_ADMIN_KEY", file->key),
+		.tls_crl = first_of(ctl->admin_crl, "TWINSHORE_ADMIN_CRL", file->crl),
 		.program = "twinshore " CTL_VERSION,
 		.timeout_ms = ctl->timeout_ms};
+}
+
+/* Points the handle at the site of --on, or else at the one that must run the request. */
+static int client_route(struct client *c, const Adm__Request *request, struct ts_error *error)
+{
+	struct ts_cluster *cluster = cluster_handle(c->ctl, error);
+	const struct ts_site *site;
+
+	if (cluster == NULL)
+		return -1;
+	site = c->ctl->on != NULL ? ts_cluster_select(cluster, c->ctl->on, error)
+				  : ts_cluster_route(cluster, request, error);
+	if (site == NULL)
+		return -1;
+	if (cluster_failed_site(0) != NULL)
+		cluster_report_failures(c->ctl);
+	if (c->handle != NULL && strcmp(ts_site_address(c->handle), site->admin) == 0)
+		return 0;
+	client_close(c);
+	if (ts_cluster_connect(cluster, site, &c->handle, error) < 0)
+		return -1;
+	ts_select_site(c->handle, c->ctl->on);
+	return 0;
+}
+
+static int client_start(struct client *c, Adm__Request *request, struct ts_error *error)
+{
+	request->timeout_ms = c->ctl->timeout_ms;
+	if (c->ctl->cluster && client_route(c, request, error) < 0)
+		return -1;
+	return ts_send(c->handle, request, 0, error);
 }
 
 int client_open(struct client *c, const struct ctl *ctl)
@@ -83,9 +141,9 @@ int client_open(struct client *c, const struct ctl *ctl)
 	int rc;
 
 	*c = (struct client){.ctl = ctl};
-	if (responses.allocator.alloc == NULL)
-		client_forget();
-	if (ts_open(&options, &c->handle, &error) == 0) {
+	if (ctl->cluster || ctl->on != NULL)
+		return client_route(c, REQUEST_OF(PING, ping), &error) < 0 ? client_fail(c, &error) : 0;
+	if (client_check_config(ctl, &error) == 0 && ts_open(&options, &c->handle, &error) == 0) {
 		if (!ctl->no_follow)
 			ts_follow(c->handle);
 		if (ts_connect(c->handle, &error) == 0)
@@ -106,12 +164,12 @@ int client_send(struct client *c, Adm__Request *request)
 {
 	struct ts_error error;
 
-	request->timeout_ms = c->ctl->timeout_ms;
-	return ts_send(c->handle, request, 0, &error) < 0 ? client_fail(c, &error) : 0;
+	return client_start(c, request, &error) < 0 ? client_fail(c, &error) : 0;
 }
 
 void client_forget(void)
 {
+	cluster_forget();
 	arena_fini(&responses);
 	arena_init(&responses, RESPONSES_BYTES_MAX);
 }
@@ -124,7 +182,7 @@ int client_gather(const struct ctl *ctl, void *list_address, size_t *length, con
 	memcpy(&list, list_address, sizeof(list));
 	for (size_t i = 0; i < count; i++, ++*length) {
 		if ((*length & (*length - 1)) == 0) { /* 0 or a power of two: it is full */
-			char *longer = arena_take(&responses, (2 * *length + 1) * sizeof(void *));
+			char *longer = arena_take(response_arena(), (2 * *length + 1) * sizeof(void *));
 
 			if (longer == NULL)
 				return ctl_fail(ctl, CTL_FAILED, "no_memory", "",
@@ -141,7 +199,7 @@ int client_gather(const struct ctl *ctl, void *list_address, size_t *length, con
 
 int client_take(struct client *c, Adm__Response **ret_response)
 {
-	struct arena *arena = c->arena != NULL ? c->arena : &responses;
+	struct arena *arena = c->arena != NULL ? c->arena : response_arena();
 	struct ts_error error;
 
 	if (c->patient)
@@ -179,9 +237,8 @@ const Adm__Response *client_try(struct client *c, Adm__Request *request,
 	Adm__Response *response;
 	struct ts_error error;
 
-	request->timeout_ms = c->ctl->timeout_ms;
-	if (ts_send(c->handle, request, 0, &error) < 0 ||
-	    ts_receive(c->handle, &responses.allocator, &response, &error) < 0)
+	if (client_start(c, request, &error) < 0 ||
+	    ts_receive(c->handle, &response_arena()->allocator, &response, &error) < 0)
 		return NULL;
 	return response->body_case == body ? response : NULL;
 }

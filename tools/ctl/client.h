@@ -16,6 +16,10 @@ struct client {
 
 /* The library's options from the command line and the environment.  They borrow from `ctl`. */
 struct ts_options client_options(const struct ctl *ctl);
+/* 0, or -1 and the error in the client configuration file. */
+int client_check_config(const struct ctl *ctl, struct ts_error *error);
+/* Prints an error of the library and returns its exit code. */
+int client_report(const struct ctl *ctl, const struct ts_error *error);
 
 /* Fill in `m` from --accept-loss, which may be NULL, and every --fenced.  0 or CTL_USAGE. */
 int ctl_consent(const struct ctl *ctl, const char *loss, char *fenced[SITES_MAX], Adm__Failover *m);

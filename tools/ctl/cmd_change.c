@@ -6,10 +6,12 @@
 #include <limits.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "engine/base/err.h"
 #include "engine/base/size.h"
 #include "tools/ctl/client.h"
+#include "tools/ctl/client_config.h"
 #include "tools/ctl/cmd_cluster.h"
 #include "tools/ctl/cmd_store_move.h"
 #include "tools/ctl/commands.h"
@@ -180,6 +182,24 @@ int cmd_group_set(struct ctl *ctl, int argc, char **argv)
 	return group_change(ctl, &request, m.name);
 }
 
+/*
+ * At a site that has left a group, `group delete` removes only the local copy.  A default from the
+ * client configuration must not send that command on to the primary, even if the copy is already gone.
+ */
+static int limit_deletion(struct ctl *ctl)
+{
+	if (!ctl->cluster || ctl->cluster_given)
+		return 0;
+	if (ctl->admin != ctl->config->addresses || strchr(ctl->admin, '/') != NULL) {
+		ctl->cluster = false;
+		ctl->elsewhere_hint = "To delete the group at all of its sites, pass --cluster.";
+	} else if (access(ADMIN_DEFAULT, F_OK) == 0) {
+		return ctl_usage(ctl, "this machine is a site; pass --cluster to delete the group, or "
+				      "--on SITE to delete a copy that has left it");
+	}
+	return 0;
+}
+
 int cmd_group_delete(struct ctl *ctl, int argc, char **argv)
 {
 	bool force = false, lost = false;
@@ -195,6 +215,8 @@ int cmd_group_delete(struct ctl *ctl, int argc, char **argv)
 		return client_change(
 			ctl, REQUEST_OF(GROUP_DELETE_LOST, group_delete_lost, .group = (char *)name),
 			"group", name);
+	if ((rc = limit_deletion(ctl)) != 0)
+		return rc;
 	return client_change(
 		ctl, REQUEST_OF(GROUP_DELETE, group_delete, .name = (char *)name, .force = force),
 		"group", name);

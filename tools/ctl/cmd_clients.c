@@ -13,6 +13,7 @@
 
 #include "engine/base/size.h"
 #include "tools/ctl/client.h"
+#include "tools/ctl/cluster_mode.h"
 #include "tools/ctl/columns.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/objects.h"
@@ -22,6 +23,8 @@
 
 struct row {
 	const Adm__Activity *m;
+	uint64_t time_ns;		    /* on the clock of its site */
+	char site[SITE_NAME_BYTES_MAX + 1]; /* with --cluster */
 	char name[EXPORT_BYTES];
 	double reads, writes, read_bytes, written_bytes; /* per second */
 	double read_ms, write_ms; /* the mean latencies; negative: no request */
@@ -31,7 +34,7 @@ struct sample {
 	struct arena arena;
 	struct row *rows;
 	size_t count;
-	uint64_t time_ns;
+	uint64_t taken_ms;
 };
 
 struct watch {
@@ -47,6 +50,7 @@ static int compare_identity(const void *a, const void *b)
 	const struct row *x = a, *y = b;
 	int order = strcmp(x->name, y->name);
 
+	order = order != 0 ? order : strcmp(x->site, y->site);
 	if (order != 0 || x->m->since_ns != y->m->since_ns)
 		return order != 0 ? order : x->m->since_ns < y->m->since_ns ? -1 : 1;
 	return (x->m->id > y->m->id) - (x->m->id < y->m->id);
@@ -60,8 +64,10 @@ static int compare_busiest(const void *a, const void *b)
 	return more != 0 ? (more > 0) - (more < 0) : compare_identity(a, b);
 }
 
-static int add_rows(struct watch *w, Adm__Activity *const *list, size_t count)
+static int add_rows(struct watch *w, const char *site, const Adm__ClientsReply *r)
 {
+	Adm__Activity *const *list = w->of_clients ? r->clients : r->volumes;
+	size_t count = w->of_clients ? r->n_clients : r->n_volumes;
 	struct row *rows = realloc(w->now.rows, (w->now.count + count + 1) * sizeof(*rows));
 
 	if (rows == NULL)
@@ -73,7 +79,8 @@ static int add_rows(struct watch *w, Adm__Activity *const *list, size_t count)
 		if ((w->only.volume[0] != '\0' && strcmp(w->only.volume, m->volume) != 0) ||
 		    (w->only.snapshot[0] != '\0' && strcmp(w->only.snapshot, m->snapshot) != 0))
 			continue;
-		rows[w->now.count] = (struct row){m};
+		rows[w->now.count] = (struct row){m, r->monotonic_ns};
+		snprintf(rows[w->now.count].site, sizeof(rows->site), "%s", site);
 		snprintf(rows[w->now.count++].name, EXPORT_BYTES, "%s/%s%s%s", m->group, m->volume,
 			 m->snapshot[0] != '\0' ? "@" : "", m->snapshot);
 	}
@@ -86,30 +93,62 @@ static void sample_free(struct sample *s)
 	free(s->rows);
 }
 
-static int sample_take(struct watch *w)
+/* A sample outlives the responses of the cluster handle. */
+static int add_copy(struct watch *w, const char *site, const Adm__Response *r)
+{
+	uint8_t *packed = arena_take(&w->now.arena, adm__response__get_packed_size(r));
+
+	r = packed != NULL ? adm__response__unpack(&w->now.arena.allocator,
+						   adm__response__pack(r, packed), packed)
+			   : NULL;
+	return r != NULL && r->body_case == ADM__RESPONSE__BODY_CLIENTS
+		       ? add_rows(w, site, r->clients)
+		       : client_invalid_response(w->ctl);
+}
+
+/* Also for one group, because its secondaries serve snapshots. */
+static int sample_cluster(struct watch *w)
+{
+	struct ts_cluster *cluster;
+	const struct ts_site *site;
+	size_t answers = 0;
+	int rc = cluster_ask(w->ctl, REQUEST_OF(CLIENT_LIST, client_list, .group = w->only.group),
+			     &cluster);
+
+	for (size_t i = 0; rc == 0 && (site = ts_cluster_site(cluster, i)) != NULL; i++)
+		for (size_t k = 0; rc == 0 && k < site->response_count; k++, answers++)
+			rc = add_copy(w, site->name, site->responses[k]);
+	return rc == 0 && answers == 0 ? client_report(w->ctl, &ts_cluster_site(cluster, 0)->error)
+				       : rc;
+}
+
+static int sample_site(struct watch *w)
 {
 	Adm__ClientList m = ADM__CLIENT_LIST__INIT;
 	Adm__Response *r;
 	struct client c;
 	int rc = client_open(&c, w->ctl);
 
-	sample_free(&w->before);
-	w->before = w->now;
-	w->now = (struct sample){.count = 0};
-	arena_init(&w->now.arena, SAMPLE_BYTES_MAX);
 	c.arena = &w->now.arena;
 	m.group = w->only.group;
 	while (rc == 0 && (rc = client_send(&c, REQUEST(CLIENT_LIST, client_list, &m))) == 0 &&
 	       (rc = client_expect(&c, ADM__RESPONSE__BODY_CLIENTS, &r)) == 0) {
-		rc = w->of_clients ? add_rows(w, r->clients->clients, r->clients->n_clients)
-				   : add_rows(w, r->clients->volumes, r->clients->n_volumes);
-		w->now.time_ns = r->clients->monotonic_ns;
+		rc = add_rows(w, "", r->clients);
 		m.skip = r->clients->next;
 		if (m.skip == 0)
 			break;
 	}
 	client_close(&c);
 	return rc;
+}
+
+static int sample_take(struct watch *w)
+{
+	sample_free(&w->before);
+	w->before = w->now;
+	w->now = (struct sample){.taken_ms = ctl_now_ms()};
+	arena_init(&w->now.arena, SAMPLE_BYTES_MAX);
+	return w->ctl->cluster ? sample_cluster(w) : sample_site(w);
 }
 
 static double mean_ms(uint64_t ns, uint64_t count)
@@ -121,23 +160,23 @@ static double mean_ms(uint64_t ns, uint64_t count)
 static int sample_next(struct watch *w)
 {
 	static const Adm__Activity zero = ADM__ACTIVITY__INIT;
-	double seconds;
 	int rc;
 
 	nanosleep(&(struct timespec){(time_t)(w->interval_ns / SEC_NS),
 				     (long)(w->interval_ns % SEC_NS)},
 		  NULL);
+	client_forget();
 	rc = sample_take(w);
 	if (rc != 0)
 		return rc;
-	seconds = (double)(w->now.time_ns > w->before.time_ns ? w->now.time_ns - w->before.time_ns
-							      : w->interval_ns) /
-		  1e9;
 	qsort(w->before.rows, w->before.count, sizeof(struct row), compare_identity);
 	for (struct row *x = w->now.rows; x < w->now.rows + w->now.count; x++) {
 		const struct row *found =
 			bsearch(x, w->before.rows, w->before.count, sizeof(*x), compare_identity);
 		const Adm__Activity *m = x->m, *old = found != NULL ? found->m : &zero;
+		double seconds = found != NULL && x->time_ns > found->time_ns
+					 ? (double)(x->time_ns - found->time_ns) / 1e9
+					 : (double)(w->now.taken_ms - w->before.taken_ms) / 1e3;
 
 		if (old->reads > m->reads || old->writes > m->writes ||
 		    old->read_bytes > m->read_bytes || old->written_bytes > m->written_bytes ||
@@ -166,6 +205,8 @@ static void print_json(const struct watch *w)
 
 		json_object(&j, NULL);
 		json_fields(&j, &x->m->base, "group volume snapshot");
+		if (w->ctl->cluster)
+			json_text(&j, "site", x->site);
 		if (w->of_clients) {
 			json_fields(&j, &x->m->base, "address certificate");
 			json_time(&j, "since", x->m->since_ns);
@@ -203,10 +244,14 @@ static void print_table(const struct watch *w, size_t limit)
 	struct columns table;
 	FILE *out = columns_begin(&table, stdout);
 
+	if (w->ctl->cluster)
+		fputs("SITE\t", out);
 	fprintf(out, "VOLUME\t%s\tREADS/S  WRITES/S      READ/S   WRITTEN/S%s\n",
 		w->of_clients ? "ADDRESS\tCERTIFICATE\tMODE\tSINCE" : "CLIENTS",
 		w->of_clients ? "" : "   READ MS  WRITE MS  LIMITED BY");
 	for (const struct row *x = w->now.rows; x < w->now.rows + count; x++) {
+		if (w->ctl->cluster)
+			fprintf(out, "%s\t", x->site);
 		if (w->of_clients)
 			fprintf(out, "%s\t%s\t%s\t%s\t%.19sZ", x->name, x->m->address,
 				x->m->certificate[0] != '\0' ? x->m->certificate : "-",
@@ -275,7 +320,7 @@ int cmd_clients(struct ctl *ctl, int argc, char **argv)
 	if (rc == 0 && ctl->json)
 		print_json(&w);
 	else if (rc == 0 && w.now.count == 0)
-		puts("no clients at this site");
+		puts(ctl->cluster ? "no clients" : "no clients at this site");
 	else if (rc == 0)
 		print_table(&w, SIZE_MAX);
 	sample_free(&w.before);

@@ -10,6 +10,7 @@
 
 #include "engine/base/plural.h"
 #include "engine/base/size.h"
+#include "tools/ctl/cluster_mode.h"
 #include "tools/ctl/columns.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/json.h"
@@ -51,7 +52,17 @@ void cluster_group_json(struct json *j, const Adm__ClusterGroup *g)
 	json_close_object(j);
 }
 
-static void status_json(const Adm__ClusterReply *r)
+/* "" if it is not known. */
+static const char *version_of(const struct ctl *ctl, const char *name)
+{
+	struct ts_error ignored;
+	struct ts_cluster *cluster = cluster_handle(ctl, &ignored);
+	const struct ts_site *site = cluster != NULL ? ts_cluster_site_named(cluster, name) : NULL;
+
+	return site != NULL ? site->version : "";
+}
+
+static void status_json(const struct ctl *ctl, const Adm__ClusterReply *r)
 {
 	struct json j;
 
@@ -72,6 +83,7 @@ static void status_json(const Adm__ClusterReply *r)
 		json_number(&j, "primaries", s->primaries);
 		json_number(&j, "replicas", s->replicas);
 		json_number(&j, "incoming", s->incoming);
+		json_text_or_null(&j, "version", version_of(ctl, s->name));
 		json_close_object(&j);
 	}
 	json_close_array(&j);
@@ -86,20 +98,21 @@ static const char *or_dash(const char *text)
 	return text[0] != '\0' ? text : "-";
 }
 
-static void print_sites(const Adm__ClusterReply *r)
+static void print_sites(const struct ctl *ctl, const Adm__ClusterReply *r)
 {
 	struct columns table;
 	FILE *out = columns_begin(&table, stdout);
 
-	fputs("SITE\tZONE\tSTATE\tMODE\tWRITABLE\tPRIMARIES\tREPLICAS\tINCOMING\n", out);
+	fputs("SITE\tZONE\tSTATE\tMODE\tWRITABLE\tPRIMARIES\tREPLICAS\tINCOMING\tVERSION\n", out);
 	for (size_t i = 0; i < r->n_sites; i++) {
 		const Adm__ClusterSite *s = r->sites[i];
 
 		fprintf(out, "%s\t%s\t%s\t%s", s->name, or_dash(s->zone), s->state, s->mode);
 		if (s->mode_seconds != 0)
 			fprintf(out, " (%u min left)", (s->mode_seconds + 59) / 60);
-		fprintf(out, "\t%s\t%u\t%u\t%u\n", s->writable != 0 ? SIZE_SHORT(s->writable) : "-",
-			s->primaries, s->replicas, s->incoming);
+		fprintf(out, "\t%s\t%u\t%u\t%u\t%s\n",
+			s->writable != 0 ? SIZE_SHORT(s->writable) : "-", s->primaries, s->replicas,
+			s->incoming, or_dash(version_of(ctl, s->name)));
 	}
 	columns_end(&table);
 }
@@ -147,13 +160,13 @@ int cluster_show_status(const struct ctl *ctl, const char *group)
 	if (rc != 0)
 		return rc;
 	if (ctl->json) {
-		status_json(r);
+		status_json(ctl, r);
 		return 0;
 	}
 	if (!r->confirmed)
 		printf("warning: %s has no quorum, so what follows may be out of date\n\n",
 		       r->site);
-	print_sites(r);
+	print_sites(ctl, r);
 	if (r->n_groups > 0) {
 		putchar('\n');
 		print_groups(r);
@@ -236,6 +249,8 @@ int cmd_site_safe_to_stop(struct ctl *ctl, int argc, char **argv)
 
 	if (rc != 0 || (rc = ctl_site(ctl, given, &site)) != 0)
 		return rc;
+	if (given == NULL && cluster_entry_is_arbitrary(ctl))
+		return ctl_usage(ctl, "name the site that you want to stop");
 	rc = cluster_query(
 		ctl, REQUEST_OF(CLUSTER, cluster, .stop_site = given != NULL ? site : (char *)"."),
 		&r);

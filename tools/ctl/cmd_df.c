@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "engine/base/size.h"
+#include "tools/ctl/cluster_listing.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/json.h"
 #include "tools/ctl/status_query.h"
@@ -107,28 +108,65 @@ static void json_stores(struct json *j, const Adm__StatusReply *h)
 	json_close_array(j);
 }
 
-static void print_json(const struct snapshot *s)
+static void json_site(struct json *j, const struct snapshot *s)
 {
-	const Adm__Store *store = s->head->store;
-	struct json j;
-
-	json_document(&j, stdout);
-	json_text(&j, "site", s->head->site);
-	json_store(&j, store);
+	json_text(j, "site", s->head->site);
+	json_store(j, s->head->store);
 	if (s->head->n_stores > 0)
-		json_stores(&j, s->head);
-	json_array(&j, "groups");
+		json_stores(j, s->head);
+	json_array(j, "groups");
 	for (size_t i = 0; i < s->group_count; i++) {
 		if (s->groups[i]->usage == NULL)
 			continue;
-		json_object(&j, NULL);
-		json_text(&j, "name", s->groups[i]->name);
+		json_object(j, NULL);
+		json_text(j, "name", s->groups[i]->name);
 		if (s->head->n_stores > 0)
-			json_text(&j, "store", s->groups[i]->store);
-		json_usage(&j, s->groups[i]->usage, "quota");
-		json_close_object(&j);
+			json_text(j, "store", s->groups[i]->store);
+		json_usage(j, s->groups[i]->usage, "quota");
+		json_close_object(j);
 	}
+	json_close_array(j);
+}
+
+static void print_json(const struct snapshot *s)
+{
+	struct json j;
+
+	json_document(&j, stdout);
+	json_site(&j, s);
 	json_end(&j);
+}
+
+static int print_cluster(const struct ctl *ctl)
+{
+	struct ts_cluster *cluster;
+	const struct ts_site *site;
+	struct snapshot s;
+	struct json j;
+	int rc = cluster_ask(ctl, REQUEST_OF(STATUS, status), &cluster);
+
+	if (rc == 0 && ctl->json) {
+		json_document(&j, stdout);
+		json_array(&j, "sites");
+	}
+	for (size_t i = 0; rc == 0 && (site = ts_cluster_site(cluster, i)) != NULL; i++) {
+		rc = cluster_site_snapshot(ctl, site, &s);
+		if (rc != 0 || s.head == NULL)
+			continue;
+		if (s.head->store->usage == NULL) {
+			ctl_note("left out site %s: it reports no space usage", site->name);
+		} else if (ctl->json) {
+			json_object(&j, NULL);
+			json_site(&j, &s);
+			json_close_object(&j);
+		} else {
+			printf("%ssite %s\n", i != 0 ? "\n" : "", site->name);
+			print_text(&s);
+		}
+	}
+	if (rc == 0 && ctl->json)
+		json_end(&j);
+	return rc;
 }
 
 int cmd_df(struct ctl *ctl, int argc, char **argv)
@@ -139,6 +177,8 @@ int cmd_df(struct ctl *ctl, int argc, char **argv)
 
 	if (rc != 0 || (group != NULL && (rc = ctl_name(ctl, "group", group)) != 0))
 		return rc;
+	if (ctl->cluster && group == NULL)
+		return print_cluster(ctl);
 	rc = status_query(ctl, group != NULL ? group : "", &s);
 	if (rc == 0 && s.head->store->usage == NULL)
 		rc = ctl_fail(ctl, CTL_FAILED, "unsupported",

@@ -16,6 +16,7 @@
 #include "engine/node/webhook.h"
 #include "proto/protect.h"
 #include "tools/client/twinshore.h"
+#include "tools/ctl/cluster_listing.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/doctor.h"
 #include "tools/ctl/status_query.h"
@@ -35,12 +36,15 @@ void doctor_report(struct doctor *d, enum doctor_level level, const char *check,
 	if (d->ctl->json) {
 		json_object(&d->json, NULL);
 		json_text(&d->json, "check", check);
+		if (d->site != NULL)
+			json_text(&d->json, "site", d->site);
 		json_text(&d->json, "result", level_names[level]);
 		json_text(&d->json, "message", text);
 		json_close_object(&d->json);
 	} else {
 		utf8_escape(text, shown, sizeof(shown));
-		printf("%-8s %-12s %s\n", level_names[level], check, shown);
+		printf("%-8s %-12s %s%s%s\n", level_names[level], check,
+		       d->site != NULL ? d->site : "", d->site != NULL ? ": " : "", shown);
 	}
 }
 
@@ -132,20 +136,8 @@ static void check_warning(struct doctor *d, const char *text)
 			doctor_report(d, known[i].level, known[i].check, "%s", text);
 }
 
-static void check_daemon(struct doctor *d)
+static void check_status(struct doctor *d, struct snapshot s)
 {
-	struct ctl ctl = {
-		.admin = d->config.admin, .timeout_ms = d->ctl->timeout_ms, .quiet = true};
-	struct snapshot s;
-
-	if (status_query(&ctl, "", &s) != 0) {
-		doctor_report(
-			d, DOCTOR_ERROR, "daemon",
-			"cannot query twinshored at %s; check that it is running and that you "
-			"can open the socket",
-			ctl.admin);
-		return;
-	}
 	doctor_report(d, DOCTOR_OK, "daemon", "twinshored %s is running", s.head->version);
 	if (ts_store_state(s.head->store) != TS_STORE_OK)
 		doctor_report(d, DOCTOR_ERROR, "store", "%s",
@@ -163,7 +155,60 @@ static void check_daemon(struct doctor *d)
 	}
 	for (size_t i = 0; i < s.head->n_warnings; i++)
 		check_warning(d, s.head->warnings[i]);
+}
+
+static void check_daemon(struct doctor *d, struct ctl ctl)
+{
+	struct snapshot s;
+
+	ctl.quiet = true;
+	if (status_query(&ctl, "", &s) != 0) {
+		doctor_report(
+			d, DOCTOR_ERROR, "daemon",
+			"cannot query twinshored at %s; check that it is running and that you "
+			"can open the socket",
+			ctl.on != NULL ? ctl.on : ctl.admin);
+		return;
+	}
+	check_status(d, s);
 	doctor_check_zones(d, &ctl, s.head->quorum);
+}
+
+/* What each daemon knows.  The files and the network of another machine cannot be checked from here. */
+static void check_cluster(struct doctor *d)
+{
+	struct ts_error error = {.message = "invalid response"};
+	struct ctl ctl = *d->ctl;
+	struct ts_cluster_groups groups;
+	struct ts_cluster *cluster;
+	const struct ts_site *site;
+	const Adm__Quorum *quorum = NULL;
+	struct snapshot s;
+
+	ctl.quiet = true;
+	ctl.last_error = &error;
+	if (cluster_list(&ctl, &cluster, &groups) != 0) {
+		doctor_report(d, DOCTOR_ERROR, "daemon", "%s", error.message);
+		return;
+	}
+	for (size_t i = 0; (site = ts_cluster_site(cluster, i)) != NULL; i++) {
+		d->site = site->name;
+		if (cluster_site_snapshot(&ctl, site, &s) != 0 || s.head == NULL) {
+			doctor_report(d, DOCTOR_ERROR, "daemon", "%s",
+				      site->failed ? site->error.message : error.message);
+			continue;
+		}
+		quorum = quorum != NULL ? quorum : s.head->quorum;
+		check_status(d, s);
+		if (s.head->certificate_end_ns != 0)
+			doctor_report_expiry(d, site->name, s.head->certificate_end_ns);
+	}
+	d->site = NULL;
+	for (size_t i = 0; cluster_omitted_group(i) != NULL; i++)
+		doctor_report(d, DOCTOR_ERROR, "group", "no site of %s answers",
+			      cluster_omitted_group(i));
+	if (quorum != NULL)
+		doctor_check_zones(d, &ctl, quorum);
 }
 
 static void show_summary(struct doctor *d)
@@ -185,6 +230,7 @@ int cmd_doctor(struct ctl *ctl, int argc, char **argv)
 	const char *path = is_witness ? WITNESS_CONFIG : SITE_CONFIG;
 	const struct opt opts[] = {{"--config", &path, NULL, false}, {NULL, NULL, NULL, false}};
 	struct doctor d = {.ctl = ctl};
+	bool is_routed;
 	int rc = ctl_parse(ctl, argc, argv, opts, 0, 0, NULL);
 
 	if (rc != 0)
@@ -195,12 +241,20 @@ int cmd_doctor(struct ctl *ctl, int argc, char **argv)
 		json_document(&d.json, stdout);
 		json_array(&d.json, "checks");
 	}
-	if (check_config(&d, path)) {
+	is_routed = ctl->cluster || ctl->on != NULL;
+	if ((!is_routed || ctl_next(ctl, "--config", &(int){0}) != NULL ||
+	     (ctl->cluster && access(path, F_OK) == 0)) &&
+	    check_config(&d, path)) {
 		doctor_check_host(&d);
 		doctor_check_peers(&d);
-		if (d.config.kind == CONFIG_SITE)
-			check_daemon(&d);
+		if (d.config.kind == CONFIG_SITE && !is_routed)
+			check_daemon(&d, (struct ctl){.admin = d.config.admin,
+						      .timeout_ms = ctl->timeout_ms});
 	}
+	if (ctl->cluster)
+		check_cluster(&d);
+	else if (is_routed)
+		check_daemon(&d, *ctl);
 	show_summary(&d);
 	return d.counts[DOCTOR_ERROR] > 0 ? CTL_FAILED : CTL_DONE;
 }

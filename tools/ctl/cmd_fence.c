@@ -7,6 +7,7 @@
 #include "engine/base/utf8.h"
 #include "tools/client/holder_list.h"
 #include "tools/ctl/client.h"
+#include "tools/ctl/cluster_mode.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/objects.h"
 #include <stdlib.h>
@@ -149,28 +150,75 @@ int cmd_deny_list(struct ctl *ctl, int argc, char **argv)
 	return list_fences(ctl, argc, argv, ADM__OBJECT_KIND__GROUP);
 }
 
-static int deny_in_all(const struct ctl *ctl, Adm__Request *request)
+struct deny_sweep {
+	struct ctl ctl; /* the single errors go to standard error */
+	Adm__Request *request;
+	size_t changed;
+	struct name_list failed;
+};
+
+static void deny_in(struct deny_sweep *s, const char *group)
 {
-	struct ctl each = *ctl;
-	size_t groups, failed = 0;
-	char names[900] = "";
+	s->ctl.error_subject = s->request->deny_change->group = (char *)group;
+	if (client_call(&s->ctl, s->request) == 0)
+		s->changed++;
+	else
+		name_list_add(&s->failed, group);
+}
+
+static int deny_at_site(const struct ctl *ctl, struct deny_sweep *s)
+{
 	struct objects o = {0};
 	int rc = objects_list(ctl, OBJECT_QUERY(.kind = ADM__OBJECT_KIND__GROUP), &o);
 
-	groups = o.count;
-	each.json = false; /* the single errors go to standard error */
-	for (size_t i = 0; i < groups && rc == 0; i++) {
-		each.error_subject = request->deny_change->group = o.list[i]->group;
-		if (objects_change(&each, request, &o) != 0)
-			snprintf(names + strlen(names), sizeof(names) - strlen(names), "%s%s",
-				 failed++ == 0 ? "" : ", ", each.error_subject);
-	}
-	if (failed > 0)
-		return ctl_fail(ctl, CTL_FAILED, "incomplete",
-				"Repeat the command for these groups at their primaries.",
-				"cannot change the deny lists of %zu of %zu groups: %s", failed,
-				groups, names);
+	for (size_t i = 0; i < o.count && rc == 0; i++)
+		deny_in(s, o.list[i]->group);
+	if (rc == 0)
+		cluster_groups_elsewhere(ctl, &s->failed);
 	return rc;
+}
+
+static int deny_in_cluster(const struct ctl *ctl, struct deny_sweep *s)
+{
+	struct ts_cluster_groups groups;
+	struct ts_cluster *cluster;
+	int rc = cluster_list(ctl, &cluster, &groups);
+
+	for (size_t i = 0; i < groups.count; i++) {
+		const struct ts_cluster_group *g = &groups.items[i];
+
+		if (g->status == NULL) {
+			name_list_add(&s->failed, g->name);
+		} else if (!g->status->orphan) {
+			s->ctl.on = g->site->name; /* a dead primary is not waited for again */
+			deny_in(s, g->name);
+		}
+	}
+	if (rc == 0 && s->failed.count == 0 && !groups.complete)
+		return ctl_fail(
+			ctl, CTL_FAILED, "incomplete",
+			"Repeat the command when the site or the quorum is back.",
+			"changed %zu deny lists, but cannot tell whether %s has further groups",
+			s->changed, cluster_failed_site(0)->name);
+	return rc;
+}
+
+static int deny_in_all(struct ctl *ctl, Adm__Request *request)
+{
+	struct deny_sweep s = {*ctl, request};
+	int rc;
+
+	s.ctl.json = false;
+	cluster_mode_widen(ctl);
+	rc = ctl->cluster ? deny_in_cluster(ctl, &s) : deny_at_site(ctl, &s);
+	if (rc != 0 || s.failed.count == 0)
+		return rc;
+	return ctl_fail(ctl, CTL_FAILED, "incomplete",
+			ctl->cluster ? "Repeat the command when these groups are served again."
+				     : "Repeat the command for these groups at their primaries, or "
+				       "with --cluster.",
+			"cannot change the deny lists of %zu of %zu groups: %s", s.failed.count,
+			s.failed.count + s.changed, s.failed.text);
 }
 
 /* How many entries, from the first, surely fit one request. */

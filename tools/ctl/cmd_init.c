@@ -160,11 +160,32 @@ static int plan_machines(const struct ctl *ctl, struct init_plan *plan, bool add
 		return rc;
 	if (plan->role_count[INIT_CLIENT] == 0)
 		rc = add_machine(ctl, plan, INIT_CLIENT, "--client", "client");
+	if (rc == 0 && ctl->cluster_given) {
+		rc = add_machine(ctl, plan, INIT_CLIENT, "name for --cluster", INIT_ADMIN_NAME);
+		plan->machines[plan->count - 1].is_admin = true;
+	}
 	if (rc == 0)
 		rc = check_topology(ctl, plan);
 	if (rc == 0)
 		init_choose_voters(plan);
 	return rc;
+}
+
+/* The admin port follows those for replication and the quorum. */
+static int check_admin_ports(const struct ctl *ctl, const struct init_plan *plan)
+{
+	const struct init_machine *end = plan->machines + plan->count;
+
+	for (const struct init_machine *a = plan->machines; a < end && a->role < INIT_WITNESS; a++)
+		for (const struct init_machine *b = plan->machines;
+		     b < end && b->role < INIT_WITNESS; b++)
+			if (strcmp(a->address.host, b->address.host) == 0 &&
+			    PORT_ADMIN + a->port_offset == PORT_REPLICATION + b->port_offset)
+				return ctl_usage(
+					ctl,
+					"the port of %s is the admin port of %s; keep them at least 3 apart",
+					b->name, a->name);
+	return 0;
 }
 
 static bool is_quotable(const char *path)
@@ -293,11 +314,16 @@ static int write_machine(const struct ctl *ctl, const struct init_plan *plan,
 	const struct pki_request request = {.kind = is_client ? PKI_CLIENT : PKI_SITE,
 					    .name = m->name,
 					    .addresses = {m->address.host},
-					    .address_count = is_client ? 0 : 1};
+					    .address_count = is_client ? 0 : 1,
+					    .role = m->is_admin ? ADMIN_ROLE_ADMIN
+								: ADMIN_ROLE_NONE};
 	struct pki_pair own;
 	const struct output_file client[] = {{"ca-cert", ".pem", 0644, ca->cert},
 					     {"client-cert", ".pem", 0644, own.cert},
 					     {"client-key", ".pem", 0600, own.key}};
+	const struct output_file admin[] = {
+		{"client", ".yaml", 0644, NULL, init_print_client_config},
+		{"install", ".sh", 0755, NULL, init_print_admin_installer}};
 	const struct output_file server[] = {
 		{"ca", ".pem", 0644, ca->cert},
 		{m->name, ".pem", 0644, own.cert},
@@ -311,6 +337,8 @@ static int write_machine(const struct ctl *ctl, const struct init_plan *plan,
 	if (rc < 0)
 		return pki_fail(ctl, m->name, rc);
 	rc = write_directory(ctl, plan, &(struct init_machine){.name = "ca"}, &record, 1);
+	if (rc == 0 && m->is_admin)
+		rc = write_directory(ctl, plan, m, admin, ARRAY_COUNT(admin));
 	if (rc != 0)
 		return rc;
 	if (is_client)
@@ -357,7 +385,10 @@ static void show_json(const struct init_plan *plan)
 	for (uint32_t i = 0; i < plan->count; i++) {
 		json_object(&j, NULL);
 		json_text(&j, "name", plan->machines[i].name);
-		json_text(&j, "role", role_options[plan->machines[i].role] + strlen("--"));
+		json_text(&j, "role",
+			  plan->machines[i].is_admin
+				  ? "admin"
+				  : role_options[plan->machines[i].role] + strlen("--"));
 		json_close_object(&j);
 	}
 	json_end(&j);
@@ -374,7 +405,10 @@ static void show_next_steps(const struct init_plan *plan, const char *typed_dir)
 		printf("Created %s. Keep %s/ca private: it can issue certificates.\n\nNext steps:\n",
 		       dir, dir);
 	for (const struct init_machine *m = plan->machines; m < plan->machines + plan->count; m++) {
-		if (m->role == INIT_CLIENT) {
+		if (m->is_admin) {
+			printf("  Run %s/%s/install.sh wherever you administer the cluster.\n", dir,
+			       m->name);
+		} else if (m->role == INIT_CLIENT) {
 			printf("  Give %s/%s to the NBD client, for 'attach --tls-certs'.\n", dir,
 			       m->name);
 		} else if (!plan->in_place) {
@@ -425,6 +459,9 @@ int cmd_init(struct ctl *ctl, int argc, char **argv)
 		rc = init_add_read(ctl, &plan, &existing);
 	if (rc == 0 && add != NULL && plan.store == NULL && size == NULL)
 		plan.in_place |= runs_in_place(&existing.config);
+	plan.remote_admin = ctl->cluster_given || existing.config.admin_listen[0] != '\0';
+	if (rc == 0 && plan.remote_admin)
+		rc = check_admin_ports(ctl, &plan);
 	if (rc == 0)
 		rc = plan_store(ctl, &plan, size);
 	if (rc == 0)
@@ -432,6 +469,8 @@ int cmd_init(struct ctl *ctl, int argc, char **argv)
 	if (rc == 0)
 		rc = add != NULL ? write_machines(ctl, &plan, &existing.ca)
 				 : write_cluster(ctl, &plan);
+	if (rc == 0 && add != NULL && plan.remote_admin && !init_extend_client_config(&plan))
+		ctl_note("add the new addresses to your client.yaml");
 	if (rc == 0 && ctl->json)
 		show_json(&plan);
 	else if (rc == 0)

@@ -10,6 +10,7 @@
 
 #include "engine/base/size.h"
 #include "tools/ctl/client.h"
+#include "tools/ctl/cluster_listing.h"
 #include "tools/ctl/cmd_cluster.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/ctl.h"
@@ -96,14 +97,14 @@ static int look(struct ctl *ctl, const char *group, bool watch, show_fn *show)
 
 int cmd_status(struct ctl *ctl, int argc, char **argv)
 {
-	bool watch = false, cluster = false;
-	const struct opt opts[] = {{"--watch", NULL, &watch}, {"--cluster", NULL, &cluster}, {NULL}};
+	bool watch = false;
+	const struct opt opts[] = {{"--watch", NULL, &watch}, {NULL}};
 	const char *group = "";
 	int rc = ctl_parse(ctl, argc, argv, opts, 0, 1, &group);
 
 	if (rc == 0 && group[0] != '\0')
 		rc = ctl_name(ctl, "group", group);
-	if (rc == 0 && cluster)
+	if (rc == 0 && (ctl->cluster_given || (ctl->cluster && !watch && group[0] == '\0')))
 		return watch ? ctl_usage(ctl, "specify either --watch or --cluster")
 			     : cluster_show_status(ctl, group);
 	return rc != 0 ? rc : look(ctl, group, watch, ctl->json ? show_status_json : show_status);
@@ -113,10 +114,17 @@ static int list(struct ctl *ctl, int argc, char **argv, bool needs_group, show_f
 		show_fn *json)
 {
 	const char *group = NULL;
+	struct snapshot all;
 	int rc = ctl_parse(ctl, argc, argv, NULL, needs_group, 1, &group);
 
 	if (rc != 0 || (group != NULL && (rc = ctl_name(ctl, "group", group)) != 0))
 		return rc;
+	if (ctl->cluster && group == NULL) {
+		rc = cluster_snapshot(ctl, &all);
+		if (rc == 0)
+			(ctl->json ? json : text)(stdout, &all);
+		return rc;
+	}
 	return look(ctl, group != NULL ? group : "", false, ctl->json ? json : text);
 }
 
@@ -253,6 +261,11 @@ int cmd_events(struct ctl *ctl, int argc, char **argv)
 
 	if (rc == 0)
 		rc = since_parse(ctl, since, &events.since, &since_ns);
+	if (rc == 0 && ctl->cluster && events.since != 0)
+		return ctl_usage(ctl, "each site numbers its own events; give --since an age or a "
+				      "time, or choose a site with --on");
+	if (rc == 0 && ctl->cluster)
+		return cluster_events(ctl, since_ns, follow);
 	if (rc == 0)
 		rc = client_open(&c, ctl);
 	if (rc != 0)

@@ -457,9 +457,11 @@ int cmd_group_move(struct ctl *ctl, int argc, char **argv)
 	if (all)
 		return move_all(&w, from_site, to_site);
 	rc = ctl_name(ctl, "group", group);
-	if (rc == 0 && (store != NULL || (w.cancel && store_move_is_running(ctl, group))))
+	if (rc == 0 && (store != NULL || (w.cancel && store_move_is_running(ctl, group)))) {
+		ctl->cluster = false; /* a store belongs to one site */
 		return store_move_group(ctl, group, store,
 					(struct store_move_options){w.dry_run, w.wait, w.cancel});
+	}
 	return rc != 0 ? rc : move_one(&w, group, from_site, to_site);
 }
 

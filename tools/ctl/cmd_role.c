@@ -36,6 +36,8 @@ int cmd_switchover(struct ctl *ctl, int argc, char **argv)
 		return rc;
 	m.group = (char *)(all ? "" : name);
 	m.all = all;
+	if (all && !ctl->cluster_given) /* a default never widens --all */
+		ctl->cluster = false;
 	return all ? switchover_all(ctl, request) : client_change(ctl, request, "group", name);
 }
 
@@ -65,6 +67,10 @@ int cmd_failover(struct ctl *ctl, int argc, char **argv)
 	m.group = (char *)(all ? "" : name);
 	m.reason = why;
 	m.without_quorum = alone;
+	if (all && ctl->cluster) { /* a default never widens --all */
+		ctl->on = ctl->cluster_given ? to : NULL;
+		ctl->cluster = false;
+	}
 	return all ? failover_all(ctl, request) : client_change(ctl, request, "group", name);
 }
 

@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "tools/client/twinshore.h"
+#include "tools/ctl/cluster_mode.h"
 #include "tools/ctl/cmd_cluster.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/status_query.h"
@@ -108,7 +109,7 @@ static const struct condition *condition_of(const char *text)
 	return NULL;
 }
 
-static int check_arguments(const struct ctl *ctl, const char *group)
+static int check_arguments(struct ctl *ctl, const char *group)
 {
 	int at = 0, rc = group != NULL ? ctl_name(ctl, "group", group) : 0;
 	const char *text;
@@ -126,6 +127,10 @@ static int check_arguments(const struct ctl *ctl, const char *group)
 			rc = ctl_usage(ctl, "--for %s requires a group", text);
 		else if (condition->holds == has_snapshot)
 			rc = ctl_name(ctl, "snapshot", text + strlen(SNAPSHOT_PREFIX));
+		if (condition != NULL &&
+		    (condition->holds == has_role || condition->holds == has_snapshot) &&
+		    !ctl->cluster_given && !cluster_entry_is_arbitrary(ctl))
+			ctl->cluster = false; /* the question is about this site */
 	}
 	return rc;
 }

@@ -16,7 +16,6 @@
 #include "engine/base/vformat.h"
 #include "tools/ctl/json.h"
 
-#define ADMIN_DEFAULT "/run/twinshore/admin.sock"
 #define TIMEOUT_DEFAULT_MS 30000u
 
 void ctl_init(struct ctl *ctl)

@@ -14,6 +14,7 @@
 struct json;
 
 #define CTL_VERSION TWINSHORE_VERSION
+#define ADMIN_DEFAULT "/run/twinshore/admin.sock"
 #define SITE_CONFIG "/etc/twinshore/twinshored.yaml"
 #define WITNESS_CONFIG "/etc/twinshore/witness.yaml"
 #define CTL_ARGS_MAX 16u
@@ -38,6 +39,11 @@ struct ctl {
 	const char *admin; /* addresses, separated by commas */
 	const char *admin_ca, *admin_cert, *admin_key, *admin_crl;
 	bool no_follow;
+	bool cluster;			/* route requests, and list all sites */
+	bool cluster_given, no_cluster; /* on the command line */
+	const char *on;			/* the site of --on, or NULL */
+	const struct client_config *config; /* NULL before ctl_parse */
+	bool ignores_config;
 	char admin_list[2048]; /* holds `admin` if --admin was repeated */
 	bool json;
 	uint32_t timeout_ms;
@@ -46,6 +52,7 @@ struct ctl {
 	bool quiet;    /* do not print errors */
 	const char *error_subject; /* if set, errors start with it */
 	const char *error_hint;	   /* if set, the hint of errors that have none */
+	const char *elsewhere_hint; /* if set, the hint of errors that name another primary */
 	struct ts_error *last_error; /* if set, it receives each error of a request */
 	const struct command *command;
 	struct settings *settings;		 /* if set, ctl_parse also accepts these options */

@@ -13,6 +13,7 @@ enum doctor_level { DOCTOR_OK, DOCTOR_WARNING, DOCTOR_ERROR, DOCTOR_LEVELS };
 struct doctor {
 	const struct ctl *ctl;
 	struct config config;
+	const char *site; /* that the findings are about, with --cluster; otherwise NULL */
 	struct json json;
 	uint32_t counts[DOCTOR_LEVELS];
 };

@@ -12,6 +12,7 @@
 
 #define INIT_MACHINES_MAX (CLUSTER_SITES_MAX + 16u)
 #define INIT_PATH_BYTES 512u
+#define INIT_ADMIN_NAME "admin" /* the client that --cluster adds */
 
 enum init_role { INIT_SITE, INIT_ASYNC, INIT_WITNESS, INIT_CLIENT, INIT_ROLES };
 
@@ -22,6 +23,7 @@ struct init_machine {
 	int port_offset;	/* added to each default port */
 	char zone[SITE_NAME_BYTES_MAX + 1];
 	bool votes;
+	bool is_admin; /* of a client */
 };
 
 struct init_plan {
@@ -31,6 +33,7 @@ struct init_plan {
 	const char *store;
 	uint64_t store_bytes; /* 0 for a block device */
 	bool in_place;
+	bool remote_admin;	       /* the sites get admin_listen */
 	const struct config *existing; /* with --add: that of a site in `dir`; otherwise NULL */
 };
 
@@ -59,5 +62,13 @@ void init_print_config(FILE *out, const struct init_plan *plan, const struct ini
 /* The command that admits the machine to a running cluster. */
 void init_print_site_add(FILE *out, const struct init_machine *m);
 void init_print_installer(FILE *out, const struct init_plan *plan, const struct init_machine *m);
+void init_print_address(FILE *out, const char *host, int port);
+
+void init_print_client_config(FILE *out, const struct init_plan *plan,
+			      const struct init_machine *m);
+void init_print_admin_installer(FILE *out, const struct init_plan *plan,
+				const struct init_machine *m);
+/* Appends the added sites to admin/client.yaml.  False if it is missing or no longer ends with them. */
+bool init_extend_client_config(const struct init_plan *plan);
 
 #endif

@@ -26,7 +26,7 @@ const char *init_program_name(const struct init_machine *m)
 	return m->role == INIT_WITNESS ? "twinshore-witness" : "twinshored";
 }
 
-static void print_address(FILE *out, const char *host, int port)
+void init_print_address(FILE *out, const char *host, int port)
 {
 	fprintf(out, strchr(host, ':') != NULL ? "'[%s]:%d'" : "'%s:%d'", host, port);
 }
@@ -35,7 +35,8 @@ static void print_address(FILE *out, const char *host, int port)
 static void print_listener(FILE *out, const char *prefix, const struct init_machine *m, int port)
 {
 	fputs(prefix, out);
-	print_address(out, m->address.numeric ? m->address.host : "0.0.0.0", port + m->port_offset);
+	init_print_address(out, m->address.numeric ? m->address.host : "0.0.0.0",
+			   port + m->port_offset);
 	fputc('\n', out);
 }
 
@@ -46,11 +47,11 @@ static void print_entries(FILE *out, const struct init_plan *plan, enum init_rol
 			continue;
 		fprintf(out, "%s  - {name: %s, address: ", port == PORT_QUORUM ? "  " : "",
 			m->name);
-		print_address(out, m->address.host, port + m->port_offset);
+		init_print_address(out, m->address.host, port + m->port_offset);
 		if (role == INIT_SITE && !m->votes && m->port_offset != 0 &&
 		    plan->machines[0].votes) {
 			fputs(", quorum_address: ", out);
-			print_address(out, m->address.host, PORT_QUORUM + m->port_offset);
+			init_print_address(out, m->address.host, PORT_QUORUM + m->port_offset);
 		}
 		fputs(role == INIT_ASYNC && port != PORT_QUORUM ? ", async: true}\n" : "}\n", out);
 	}
@@ -79,6 +80,8 @@ static void print_site(FILE *out, const struct init_plan *plan, const struct ini
 	else
 		fprintf(out, "store: '%s'\n", plan->store);
 	fprintf(out, "admin: '%s/admin.sock'\n", dirs->run);
+	if (plan->remote_admin)
+		print_listener(out, "admin_listen: ", m, PORT_ADMIN);
 	fprintf(out, "nbd:\n  listen:\n    - 'unix:%s/nbd.sock'\n", dirs->run);
 	print_listener(out, "    - ", m, PORT_NBD);
 	fputs("  tls: required\n  client_certs: required\n", out);
@@ -138,7 +141,7 @@ void init_print_site_add(FILE *out, const struct init_machine *m)
 {
 	fprintf(out, "  On an existing site, run: twinshore site add %s ", m->name);
 	if (m->port_offset != 0)
-		print_address(out, m->address.host, PORT_REPLICATION + m->port_offset);
+		init_print_address(out, m->address.host, PORT_REPLICATION + m->port_offset);
 	else
 		fputs(m->address.host, out);
 	fputc('\n', out);

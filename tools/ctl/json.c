@@ -18,6 +18,7 @@
 /* The state of the document on stdout, for an error that interrupts it.  Its owner may have returned. */
 static struct json on_stdout;
 static bool interrupted;
+static void (*trailer)(struct json *j);
 
 static void quote(FILE *out, const char *text);
 
@@ -40,13 +41,22 @@ void json_document(struct json *j, FILE *out)
 	json_object(j, NULL);
 }
 
+void json_set_trailer(void (*add)(struct json *j))
+{
+	trailer = add;
+}
+
 void json_end(struct json *j)
 {
 	if (j->out == stdout && j->depth > 0 && interrupted) {
 		interrupted = false; /* json_fail has ended it */
 		return;
 	}
-	while (j->depth > 0)
+	while (j->depth > 1)
+		fputc(j->closers[j->depth--], j->out);
+	if (trailer != NULL && j->out == stdout && j->depth == 1 && j->closers[1] == '}')
+		trailer(j);
+	if (j->depth > 0)
 		fputc(j->closers[j->depth--], j->out);
 	fputc('\n', j->out);
 	remember(j);

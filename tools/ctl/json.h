@@ -20,6 +20,8 @@ struct json {
 void json_begin(struct json *j, FILE *out);
 void json_document(struct json *j, FILE *out); /* the same, and open its object */
 void json_end(struct json *j);		       /* close what is still open, and write a newline */
+/* From now on, `add` writes the last members of each document on stdout. */
+void json_set_trailer(void (*add)(struct json *j));
 
 /* key is NULL in an array and for the document itself. */
 void json_open(struct json *j, const char *key, char bracket);

@@ -5,6 +5,7 @@
  */
 #include "tools/ctl/objects.h"
 #include "tools/client/holder_list.h"
+#include "tools/ctl/cluster_listing.h"
 
 static int take_name(const struct ctl *ctl, const char *what, const char **text, const char *stop,
 		     char ret[NAME_BYTES_MAX + 1])
@@ -138,6 +139,8 @@ static int ask_all(const struct ctl *ctl, Adm__Request *request, struct objects 
 int objects_list(const struct ctl *ctl, Adm__ObjectList *query, struct objects *o)
 {
 	query->with_deferred = true;
+	if (ctl->cluster && query->group[0] == '\0')
+		return cluster_objects(ctl, query, o);
 	return ask_all(ctl, REQUEST(OBJECT_LIST, object_list, query), o, &query->after);
 }
 

@@ -15,6 +15,7 @@
 #include "engine/base/assert.h"
 #include "engine/base/size.h"
 #include "engine/base/suggest.h"
+#include "tools/ctl/cluster_mode.h"
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/help.h"
 #include "tools/ctl/settings.h"
@@ -28,7 +29,7 @@ struct parser {
 	struct opt opts[OPTIONS_MAX];
 	struct option table[OPTIONS_MAX + 1];
 	uint32_t count;
-	const char *timeout;
+	const char *timeout, *config;
 	bool help, version;
 	const char **args;
 	uint32_t arg_count, args_max;
@@ -108,6 +109,7 @@ static int store_value(struct ctl *ctl, const struct opt *o, const char *value)
 static int take_option(struct parser *p, const struct opt *o, const char *word)
 {
 	char what[160];
+	int rc;
 
 	if (strcspn(word, "=") != strlen(o->name))
 		return reject_option(p, word);
@@ -117,7 +119,9 @@ static int take_option(struct parser *p, const struct opt *o, const char *word)
 	}
 	if (o->value != NULL)
 		return store_value(p->ctl, o, optarg);
-	return ctl_bool(p->ctl, o->name, optarg != NULL ? optarg : "true", o->flag);
+	rc = ctl_bool(p->ctl, o->name, optarg != NULL ? optarg : "true", o->flag);
+	p->ctl->no_cluster |= o->flag == &p->ctl->cluster_given && !*o->flag; /* --cluster=false */
+	return rc;
 }
 
 static int take_positional(struct parser *p, const char *word)
@@ -199,6 +203,10 @@ int ctl_parse(struct ctl *ctl, int argc, char **argv, const struct opt *opts, ui
 				      {"--admin-cert", &ctl->admin_cert, NULL, false},
 				      {"--admin-key", &ctl->admin_key, NULL, false},
 				      {"--admin-crl", &ctl->admin_crl, NULL, false},
+				      {"--client-config", &p.config, NULL, false},
+				      {"--cluster", NULL, &ctl->cluster_given, false},
+				      {"--no-cluster", NULL, &ctl->no_cluster, false},
+				      {"--on", &ctl->on, NULL, false},
 				      {"--no-follow", NULL, &ctl->no_follow, false},
 				      {"--json", NULL, &ctl->json, false},
 				      {"--timeout", &p.timeout, NULL, false},
@@ -221,6 +229,8 @@ int ctl_parse(struct ctl *ctl, int argc, char **argv, const struct opt *opts, ui
 	rc = scan_all(&p, argc, argv);
 	if (rc == 0)
 		rc = join_addresses(ctl);
+	if (rc == 0)
+		rc = cluster_mode_settle(ctl, p.config);
 	if (rc == 0 && p.timeout != NULL)
 		rc = take_timeout(ctl, p.timeout);
 	if (rc == 0 && p.arg_count < args_min)

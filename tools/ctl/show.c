@@ -304,12 +304,17 @@ void show_explain_json(FILE *out, const Adm__ExplainReply *e)
 	json_end(&j);
 }
 
-void show_event_json(struct json *j, const Adm__Event *e)
+void show_event_members(struct json *j, const Adm__Event *e)
 {
-	json_object(j, NULL);
 	json_number(j, "seq", e->seq);
 	json_time(j, "time", e->time_ns);
 	json_fields(j, &e->base, "kind group site from to reason bytes seconds");
+}
+
+void show_event_json(struct json *j, const Adm__Event *e)
+{
+	json_object(j, NULL);
+	show_event_members(j, e);
 	json_close_object(j);
 }
 

@@ -39,6 +39,7 @@ void show_loss(FILE *out, const Adm__Loss *l);
 void loss_json(struct json *j,
 	       const Adm__Loss *l); /* members "loss" and "fence" of an open object */
 void show_event_json(struct json *j, const Adm__Event *e);
+void show_event_members(struct json *j, const Adm__Event *e); /* of an open object */
 void show_event(FILE *out, const Adm__Event *e);
 
 #endif

@@ -209,9 +209,11 @@ void show_status(FILE *out, const struct snapshot *s)
 {
 	struct columns table;
 
-	site_line(out, s->head);
+	if (s->head != NULL)
+		site_line(out, s->head);
 	if (s->group_count == 0) {
-		fprintf(out, "no groups at this site; create one with 'twinshore group create NAME'\n");
+		fprintf(out, "no groups%s; create one with 'twinshore group create NAME'\n",
+			s->head != NULL ? " at this site" : "");
 		return;
 	}
 	out = columns_begin(&table, out);

@@ -220,6 +220,7 @@ int run_agent(struct invocation *v)
 
 	if (signals < 0)
 		return FAIL_ERRNO(&v->error, "handle", "signals");
+	v->ctl.ignores_config = true;
 	if (!command_parse(v, NULL, 0, 0))
 		return -1;
 	v->ctl.quiet = true; /* standard error is the daemon's log, which may be JSON */

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* `assess`: gathers each group's status and tasks, runs the checks and prints the results. */
 #include "engine/base/size.h"
+#include "tools/ctl/cluster_mode.h"
 #include "tools/ctl/overwrite.h"
 #include "tools/protect/assess.h"
 #include "tools/protect/command.h"
 #include "tools/protect/drill.h"
 #include "tools/protect/site_health.h"
+#include "tools/protect/sites.h"
 
 #define DRILL_AGE_S_DEFAULT (90 * 86400)
 #define REPORT_WAIT_NS (8 * SEC_NS)
@@ -92,33 +94,6 @@ static int write_plan(const char *path, const char *text, struct ts_error *error
 	return fclose(file) == 0 && written ? 0 : FAIL_ERRNO(error, "write the plan to", path);
 }
 
-static int assess_all(struct invocation *v, struct assessment *a, const char *path, json_t *groups)
-{
-	char *text = NULL;
-	size_t bytes;
-	FILE *plan = open_memstream(&text, &bytes);
-	int rc = 0, misses = 0;
-
-	if (plan == NULL)
-		return FAIL(&v->error, "no_memory", "out of memory");
-	dr_plan_begin(plan, &v->context);
-	for (size_t i = 0; rc >= 0 && i < v->views.count; i++) {
-		a->view = &v->views.items[i];
-		rc = drill_owns_group(a->view->name) ? 0 : assess_one(*a, plan, groups, &v->error);
-		misses += rc > 0;
-	}
-	fclose(plan);
-	if (rc >= 0 && path != NULL && strcmp(path, "-") != 0)
-		rc = write_plan(path, text, &v->error);
-	if (rc >= 0 && path != NULL && strcmp(path, "-") == 0)
-		fputs(text, stdout);
-	else if (rc >= 0 && !command_print_json(v, json_pack("{ss sb sO}", "site", v->context.site,
-							     "ok", misses == 0, "groups", groups)))
-		print_groups(groups, misses);
-	free(text);
-	return rc >= 0 && command_accept(v, misses > 0 ? CTL_FAILED : 0) ? 0 : -1;
-}
-
 static bool awaits_report(const struct context *c, const struct group_view *g)
 {
 	struct ts_error ignored; /* the assessment asks again */
@@ -152,6 +127,65 @@ static bool await_reports(struct invocation *v)
 	return true;
 }
 
+struct sweep {
+	struct assessment targets;
+	FILE *plan;
+	json_t *groups;
+	int misses;
+};
+
+static int assess_site(struct invocation *v, void *arg)
+{
+	struct sweep *s = arg;
+	int rc = await_reports(v) ? 0 : -1;
+
+	for (size_t i = 0; rc >= 0 && i < v->views.count; i++) {
+		s->targets.view = &v->views.items[i];
+		rc = drill_owns_group(s->targets.view->name)
+			     ? 0
+			     : assess_one(s->targets, s->plan, s->groups, &v->error);
+		s->misses += rc > 0;
+	}
+	return rc < 0 ? -1 : 0;
+}
+
+static void note_unassessed(const struct invocation *v)
+{
+	struct name_list others = {0};
+
+	if (v->group[0] == '\0')
+		cluster_groups_elsewhere(&v->ctl, &others);
+	if (others.count != 0)
+		ctl_note("left out the groups of other sites, which --cluster includes: %s",
+			 others.text);
+}
+
+static int assess_all(struct invocation *v, struct assessment *a, const char *path, json_t *groups)
+{
+	char *text = NULL;
+	size_t bytes;
+	struct sweep s = {*a, open_memstream(&text, &bytes), groups};
+	bool ok;
+	int rc;
+
+	if (s.plan == NULL)
+		return FAIL(&v->error, "no_memory", "out of memory");
+	dr_plan_begin(s.plan, &v->context);
+	rc = sites_each(v, assess_site, &s);
+	fclose(s.plan);
+	note_unassessed(v);
+	ok = s.misses == 0 && cluster_failed_site(0) == NULL;
+	if (rc >= 0 && path != NULL && strcmp(path, "-") != 0)
+		rc = write_plan(path, text, &v->error);
+	if (rc >= 0 && path != NULL && strcmp(path, "-") == 0)
+		fputs(text, stdout);
+	else if (rc >= 0 && !command_print_json(v, json_pack("{ss sb sO}", "site", v->context.site,
+							     "ok", ok, "groups", groups)))
+		print_groups(groups, s.misses);
+	free(text);
+	return rc >= 0 && command_accept(v, ok ? 0 : CTL_FAILED) ? 0 : -1;
+}
+
 int run_assess(struct invocation *v)
 {
 	struct assessment a = {.context = &v->context,
@@ -174,7 +208,9 @@ int run_assess(struct invocation *v)
 	if (v->ctl.json && path != NULL && strcmp(path, "-") == 0)
 		return FAIL(&v->error, "usage",
 			    "cannot use --json while writing the plan to standard output");
-	if (!command_connect(v, NULL, v->group) || !command_load_views(v) || !await_reports(v))
+	if (v->group[0] == '\0')
+		cluster_mode_widen(&v->ctl);
+	if (!command_connect(v, NULL, v->group))
 		return -1;
 	groups = json_array();
 	rc = assess_all(v, &a, path, groups);

@@ -18,6 +18,7 @@
 #include "tools/backup/nbd_link.h"
 #include "tools/protect/mount.h"
 #include "tools/protect/repository.h"
+#include "tools/protect/sites.h"
 
 struct mounting {
 	struct target_options repository;
@@ -73,14 +74,14 @@ static int connect_to_sites(struct invocation *v, struct mounting *m, const char
 	int at = 0;
 
 	if (m->site == NULL) {
-		if (!command_connect(v, NULL, NULL))
+		if (!command_connect(v, NULL, v->ctl.cluster ? v->group : NULL))
 			return -1;
-		if (!v->context.is_local || v->context.nbd_socket[0] == '\0')
+		if ((v->context.is_local ? v->context.nbd_socket : v->context.nbd_address)[0] ==
+		    '\0')
 			return FAIL_HINT(&v->error, "invalid", "Pass its NBD address with --site.",
 					 "site %s has no NBD socket on this machine",
 					 v->context.site);
-		FORMAT(address, "unix:%s", v->context.nbd_socket);
-		return nbd_link_open(&m->link, address, export, NULL, &v->error);
+		return sites_open_export(&v->context, export, m->certs, &m->link, &v->error);
 	}
 	while ((site = ctl_next(&v->ctl, "--site", &at)) != NULL) {
 		if (address_complete(site, PORT_NBD, false, address) < 0)

@@ -7,6 +7,7 @@
 #include "tools/protect/command.h"
 #include "tools/protect/drill.h"
 #include "tools/protect/policy_change.h"
+#include "tools/protect/sites.h"
 #include "tools/protect/tasks.h"
 
 #define POLL_NS (100 * MS_NS)
@@ -246,10 +247,8 @@ static json_t *policy_row(const json_t *d)
 			 member_text(d, "error"));
 }
 
-static json_t *describe_all(const struct invocation *v)
+static int describe_all(struct invocation *v, void *policies)
 {
-	json_t *policies = json_array();
-
 	for (size_t i = 0; i < v->views.count; i++) {
 		struct tasks tasks = tasks_collect(&v->context, &v->views.items[i], NULL);
 
@@ -263,7 +262,7 @@ static json_t *describe_all(const struct invocation *v)
 		}
 		free(tasks.items);
 	}
-	return policies;
+	return 0;
 }
 
 int run_policy_list(struct invocation *v)
@@ -271,9 +270,13 @@ int run_policy_list(struct invocation *v)
 	json_t *policies;
 
 	if (!command_parse(v, NULL, 0, 1) || !command_name(v, "group", v->args[0], v->group) ||
-	    !command_connect(v, NULL, v->group) || !command_load_views(v))
+	    !command_connect(v, NULL, v->group))
 		return -1;
-	policies = describe_all(v);
+	policies = json_array();
+	if (sites_each(v, describe_all, policies) < 0) {
+		json_decref(policies);
+		return -1;
+	}
 	if (!command_print_json(v, json_pack("{sO}", "policies", policies))) {
 		json_t *rows = json_pack("[[sssssss]]", "GROUP", "POLICY", "SCHEDULE", "ACTION",
 					 "LAST SUCCESS", "NEXT RUN", "STATE");

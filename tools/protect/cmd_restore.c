@@ -6,9 +6,11 @@
  * volume (restore_volume.c) or to a file (restore_image.c).  Each of them resumes when repeated.
  */
 #include "tools/backup/seed.h"
+#include "tools/ctl/cluster_mode.h"
 #include "tools/ctl/confirm.h"
 #include "tools/protect/repository.h"
 #include "tools/protect/restore.h"
+#include "tools/protect/sites.h"
 
 static int print_restored(struct invocation *v, const struct backup_result *r, const char *volume,
 			  const char *kind, const char *name)
@@ -41,7 +43,7 @@ static int restore_group(struct invocation *v, struct target_options *o, const c
 	char name[NAME_BYTES];
 
 	if (!command_name(v, "group", as != NULL ? as : v->group, name) || !repository_open(v, o) ||
-	    (v->context.client == NULL && !command_connect(v, NULL, NULL)))
+	    ((v->context.client == NULL || sites_are_routed(v)) && !command_connect(v, NULL, NULL)))
 		return -1;
 	if (as == NULL)
 		ctl_note(
@@ -66,7 +68,7 @@ static int seed_group(struct invocation *v, struct target_options *o)
 	struct backup_result r;
 
 	if (!repository_open(v, o) ||
-	    (v->context.client == NULL && !command_connect(v, NULL, NULL)))
+	    ((v->context.client == NULL || sites_are_routed(v)) && !command_connect(v, NULL, NULL)))
 		return -1;
 	if (backup_seed(v->repo, v->context.client, v->group, v->snapshot, &r, &v->error) < 0) {
 		if (ts_error_is(&v->error, "in_use"))
@@ -112,7 +114,8 @@ static int restore_one(struct invocation *v, struct target_options *o, const cha
 		return -1;
 	FORMAT(destination, "%s/%s", group, name);
 	if (!command_path(v, image, destination) ||
-	    (image == NULL && o->location != NULL && !command_connect_locally(v, NULL)))
+	    (image == NULL && o->location != NULL && !sites_are_routed(v) &&
+	     !command_connect_locally(v, NULL)))
 		return -1;
 	reader = repository_open_reader(v, o, false);
 	if (reader == NULL)
@@ -121,7 +124,8 @@ static int restore_one(struct invocation *v, struct target_options *o, const cha
 	repository_note_unfinished(volume);
 	if (volume != NULL && image != NULL)
 		rc = restore_to_image(reader, volume, destination, &v->error);
-	else if (volume != NULL && confirm_group(v, group, yes))
+	else if (volume != NULL && (!sites_are_routed(v) || sites_connect(v, group)) &&
+		 confirm_group(v, group, yes))
 		rc = restore_to_volume(reader, volume, &v->context, group, name, &v->error);
 	backup_reader_result(reader, &r);
 	COPY(name, volume != NULL ? volume->name : "");
@@ -158,6 +162,8 @@ int run_backup_restore(struct invocation *v)
 		return FAIL(&v->error, "usage",
 			    "--seed restores a whole group under its own name; omit the volume, "
 			    "--as, --image and --abandon");
+	if (seed && cluster_entry_is_arbitrary(&v->ctl))
+		return FAIL(&v->error, "usage", "name the site to seed with --on");
 	if (seed)
 		return seed_group(v, &o);
 	if (abandon && (image != NULL || volume[0] != '\0'))

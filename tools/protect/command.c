@@ -6,6 +6,7 @@
 #include "engine/base/utf8.h"
 #include "tools/ctl/client.h"
 #include "tools/ctl/columns.h"
+#include "tools/protect/sites.h"
 
 bool command_accept(struct invocation *v, int exit_code)
 {
@@ -85,8 +86,12 @@ bool command_subject(struct invocation *v)
 
 bool command_connect(struct invocation *v, const char *site, const char *group)
 {
-	v->context.options = client_options(&v->ctl);
-	if (context_open(&v->context, site, group, &v->error) == 0)
+	if (client_check_config(&v->ctl, &v->error) < 0)
+		return false;
+	if (!sites_are_routed(v))
+		v->context.options = client_options(&v->ctl);
+	if (sites_are_routed(v) ? sites_connect(v, group)
+				: context_open(&v->context, site, group, &v->error) == 0)
 		return true;
 	if (v->error.sys_errno != 0 && v->error.hint[0] == '\0')
 		COPY(v->error.hint,
@@ -109,12 +114,16 @@ bool command_connect_locally(struct invocation *v, const char *site)
 
 bool command_load_views(struct invocation *v)
 {
-	return views_load(&v->context, v->group, &v->views, &v->error) == 0;
+	if (views_load(&v->context, v->group, &v->views, &v->error) < 0)
+		return false;
+	sites_filter_views(v);
+	return true;
 }
 
 bool command_print_json(const struct invocation *v, json_t *document)
 {
 	if (v->ctl.json) {
+		sites_add_omissions(document);
 		json_dumpf(document, stdout, JSON_ENSURE_ASCII | JSON_REAL_PRECISION(12));
 		putchar('\n');
 	}

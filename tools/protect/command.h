@@ -20,6 +20,7 @@ struct invocation {
 	char group[NAME_BYTES], snapshot[NAME_BYTES];
 	struct context context;
 	struct group_views views;
+	const struct ts_cluster_groups *listed; /* during sites_each */
 	struct backup_repo *repo;
 	struct progress progress;
 	struct ts_error error;

@@ -12,6 +12,7 @@ struct context {
 	struct ts_client *client; /* restricted to the site */
 	char site[NAME_BYTES];
 	char state[PATH_BYTES], hooks[PATH_BYTES], nbd_socket[PATH_BYTES];
+	char nbd_address[PATH_BYTES]; /* over TCP; known only with --cluster or --on */
 	uint32_t hook_timeout_ms;
 	bool is_local; /* connected by a Unix socket, so the paths are on this machine */
 };

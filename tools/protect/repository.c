@@ -6,6 +6,7 @@
  * The latter needs no daemon and no store, so backups can be read on any machine after a disaster.
  */
 #include "tools/protect/repository.h"
+#include "tools/protect/sites.h"
 
 #include <limits.h>
 #include <unistd.h>
@@ -107,7 +108,8 @@ static bool select_target(struct invocation *v, struct target_options *o)
 		return false;
 	}
 	return (o->name != NULL || only_target(v, name) == 0) &&
-	       backup_target_load(v->context.state, name, &o->target, &v->error) == 0;
+	       backup_target_load(v->context.state, name, &o->target, &v->error) == 0 &&
+	       sites_prefer_group(v, v->group);
 }
 
 bool repository_select(struct invocation *v, struct target_options *o)
@@ -120,7 +122,7 @@ static bool open_selected(struct invocation *v, const struct target_options *o)
 {
 	if (backup_open(&o->target, false, &v->repo, &v->error) < 0)
 		return false;
-	backup_use_state(v->repo, v->context.state);
+	backup_use_state(v->repo, v->context.is_local ? v->context.state : "");
 	v->progress = (struct progress){.label = v->ctl.command->name, .enabled = v->ctl.progress};
 	backup_watch(v->repo, progress_callback, &v->progress);
 	return true;

@@ -11,6 +11,7 @@
 #include "proto/holders.h"
 #include "tools/backup/nbd_link.h"
 #include "tools/protect/restore.h"
+#include "tools/protect/sites.h"
 
 #define SOURCE_LABEL BACKUP_RESTORE_SOURCE_LABEL
 #define PROGRESS_LABEL "twinshore.restore.progress"
@@ -136,7 +137,10 @@ static int prepare(struct destination *d, const struct context *site,
 	Adm__ObjectList *list = OBJECT_QUERY(.kind = ADM__OBJECT_KIND__VOLUME, .group = d->group,
 					     .name = d->name, .authoritative = true);
 
-	if (site->nbd_socket[0] == '\0')
+	if (!site->is_local && site->nbd_address[0] == '\0')
+		return FAIL_HINT(error, "config", "Run the command on that site, or use --image.",
+				 "site %s does not serve NBD over TCP", site->site);
+	if (site->is_local && site->nbd_socket[0] == '\0')
 		return FAIL_HINT(error, "config",
 				 "Add a unix: address to nbd.listen, or use --image.",
 				 "site %s does not serve NBD on a Unix socket", site->site);
@@ -154,16 +158,15 @@ int restore_to_volume(struct backup_reader *reader, const struct backup_volume *
 {
 	struct destination d = {site->client, (char *)group, (char *)name};
 	const struct backup_sink sink = {volume_write, volume_settle, volume_checkpoint, &d};
-	char address[2 * PATH_BYTES], export[PATH_BYTES];
+	char export[PATH_BYTES];
 	int rc;
 
 	FORMAT(d.source, "%s/%s", backup_reader_contents(reader)->point.id,
 	       UUID_TEXT(&volume->uuid));
 	if (prepare(&d, site, volume, error) < 0)
 		return -1;
-	FORMAT(address, "unix:%s", site->nbd_socket);
 	FORMAT(export, "%s/%s+%s", group, name, d.token);
-	rc = nbd_link_open(&d.link, address, export, NULL, error);
+	rc = sites_open_export(site, export, NULL, &d.link, error);
 	if (rc == 0)
 		rc = backup_reader_copy(reader, volume, d.progress, &sink, error);
 	if (rc == 0)

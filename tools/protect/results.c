@@ -69,6 +69,18 @@ static void publish(const struct context *c, const struct group_view *g, const c
 	free(text);
 }
 
+/* A command on another machine has no file at the site, and sets the label itself. */
+static int save_remotely(const struct context *c, const struct group_view *g, const char *name,
+			 const char *text, struct ts_error *error)
+{
+	char key[PATH_BYTES];
+	Adm__Label *label = LABEL_OF(key, text);
+
+	FORMAT(key, PROTECT_SITE "%s/%s", c->site, name);
+	return ADMIN_CALL(c->client, error, LABEL_CHANGE, label_change, .group = (char *)g->name,
+			  .set = &label, .n_set = 1);
+}
+
 int result_save(const struct context *c, const struct group_view *g, const char *name,
 		const struct outcome *o, struct ts_error *error)
 {
@@ -76,9 +88,10 @@ int result_save(const struct context *c, const struct group_view *g, const char 
 	int rc;
 
 	FORMAT(path, "%s/results/%s/%s", c->state, g->id, name);
-	rc = file_publish(path, text, strlen(text), false, error);
+	rc = c->is_local ? file_publish(path, text, strlen(text), false, error)
+			 : save_remotely(c, g, name, text, error);
 	free(text);
-	if (rc == 0)
+	if (rc == 0 && c->is_local)
 		publish(c, g, name, o);
 	return rc;
 }

@@ -1,0 +1,142 @@
+# SPDX-License-Identifier: Apache-2.0
+"""--cluster, --on and the client configuration: where commands run, and what partial answers and actions report."""
+import json
+import os
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from cluster import BUILD, wait_for
+from workstation import Workstation
+
+GROUPS = {"ab": ("a", "b"), "bc": ("b", "c"), "cb": ("c", "b"), "solo": ("c",)}
+
+
+@pytest.fixture
+def w(cluster):
+    c = cluster(size="64MiB", sites=("a", "b", "c"), admin_tcp=True, memory="64MiB")
+    w = Workstation.of(c)
+    for group, (primary, *peer) in GROUPS.items():
+        w.ok("group", "create", group, "--primary", primary, *(["--sync", *peer] if peer else []))
+        w.ok("volume", "create", f"{group}/db", "--size", "1MiB")
+        if peer:
+            w.ok("wait", group, "--for", "in-sync")
+    return w
+
+
+def primaries(w):
+    return {g["name"]: g["primary"] for g in w.ok("group", "list")["groups"]}
+
+
+def test_commands_run_where_the_group_is_and_listings_cover_all_sites(w):
+    c = w.cluster
+    assert c.run("a", "snapshot", "create", "cb@s")[0] == 4, "without the file, nothing is routed"
+    for command in ("snapshot create cb@s", "snapshot list cb", "snapshot show cb@s",
+                    "volume resize cb/db --size +1MiB",
+                    "label set cb/db tier=gold", "volume clone cb/db@s cb/copy", "volume rename cb/copy twin",
+                    "volume delete cb/twin", "group set cb --quota 32MiB", "group show cb", "explain cb",
+                    "df cb", "verify cb",
+                    "scrub cb", "status cb", "rollback cb@s", "holder set cb/db node", "holder release cb/db",
+                    f"snapshot export cb@s {c.path('w', 'archive')}", "policy set cb hourly --every 1h --keep 2",
+                    "policy run cb hourly", "site maintenance c --cancel"):
+        w.ok(*w.at("a"), *command.split())
+    assert os.path.getsize(c.path("w", "archive")) > 0
+    assert any(e["from"] == "alice" for e in c.ctl("c", "events")["events"]), "the caller's own certificate is used"
+
+    assert [v["group"] for v in w.ok("volume", "list")["volumes"]] == sorted(GROUPS)
+    assert [v["group"] for v in w.ok(*w.at("a"), "--no-cluster", "volume", "list")["volumes"]] == ["ab"]
+    assert [v["group"] for v in w.ok("--on", "b", "volume", "list")["volumes"]] == ["ab", "bc", "cb"]
+    assert [(p["group"], p["name"]) for p in w.ok("policy", "list")["policies"]] == [("cb", "hourly")]
+    assert sorted(s["site"] for s in w.ok("df")["sites"]) == ["a", "b", "c"]
+    top = w.ok("top", "--count", "1", "--interval", "10ms")["volumes"]
+    assert {v["group"]: v["site"] for v in top} == {g: sites[0] for g, sites in GROUPS.items()}
+    events = w.ok("events")["events"]
+    assert {e["recorded_by"] for e in events} == {"a", "b", "c"}
+    assert [e["time"] for e in events] == sorted(e["time"] for e in events)
+    assert {s["version"] for s in w.ok("status")["sites"]} == {c.status("a")["version"]}
+    assert {x["site"] for x in w.ok("doctor")["checks"] if x["check"] == "daemon"} == {"a", "b", "c"}
+    assert sorted(g["name"] for g in w.run("assess").doc["groups"]) == sorted(GROUPS)
+    assert "bc, cb, solo" in Workstation(c.build, "").run(*w.at("a"), "assess").stderr
+
+    w.refuses("acts on one site", "resync", "cb")
+    w.refuses("has no site z", "--on", "z", "ping")
+    assert w.run("volume", "list", "nothing").code == 4
+    ca, cert, key = c.make_admin_cert("bob", "viewer")
+    w.refuses("requires the role operator", *w.at("a"), "--admin-cert", cert, "--admin-key", key,
+              "volume", "delete", "cb/db")
+    c.refuses("a", "certificate is required", "--cluster", "volume", "delete", "cb/db")
+
+
+def test_a_partial_action_fails_and_a_partial_answer_says_so(w):
+    c = w.cluster
+    c.refuses("a", "3 of 4 groups: bc, cb, solo", "deny", "add", "--all", "10.0.0.1")
+    c.ctl("a", "--no-cluster", "deny", "add", "--all", "10.0.0.1")
+    c.ctl("a", "--admin", ",".join(c.path(site, "admin") for site in c.sites), "deny", "add", "--all", "10.0.0.2")
+    assert [o["group"] for o in w.ok("deny", "list")["objects"] if "10.0.0.2" in str(o["denied"])] == sorted(GROUPS)
+
+    c.freeze("c")
+    answer = w.run("--timeout", "30s", "--admin", f"{c.admin_address('c')},{c.admin_address('a')}", "volume", "list")
+    assert answer.code == 0 and [v["group"] for v in answer.doc["volumes"]] == ["ab", "bc", "cb"]
+    assert [s["site"] for s in answer.doc["omitted_sites"]] == ["c"] and answer.doc["omitted_groups"] == ["solo"]
+    assert "left out site c" in answer.stderr and "solo" in answer.stderr
+    c.kill("c")
+    c.wait_serving("b", "cb")
+    w.refuses("1 of 4 groups: solo", "deny", "add", "--all", "10.0.0.3")
+    w.refuses("cannot reach c, the primary of group solo", "volume", "list", "solo")
+    answer = w.run("assess")
+    assert answer.code == 1 and answer.doc["omitted_groups"] == ["solo"]
+    assert w.run("doctor").code == 1
+
+
+def test_the_default_widens_neither_all_nor_a_deletion(w):
+    c = w.cluster
+    w.refuses("acts on one site", "switchover", "--all", "--to", "b")
+    w.refuses("cannot promote another site", *w.at("a"), "failover", "--all", "--to", "b")
+    w.ok(*w.at("a"), "switchover", "--all", "--to", "b")
+    assert primaries(w) == {"ab": "b", "bc": "b", "cb": "c", "solo": "c"}
+    done = w.ok("--cluster", "switchover", "--all", "--to", "b")
+    assert done["promoted"] == ["cb"] and [g["group"] for g in done["left_out"]] == ["solo"]
+
+    w.ok("group", "set", "ab", "--remove", "a")
+    wait_for("a has left the group", 60, lambda: (c.group("a", "ab") or {"state": "removed"})["state"] == "removed")
+    w.run(*w.at("a"), "group", "delete", "ab", "--force")
+    wait_for("its copy is gone", 60, lambda: not c.group("a", "ab"))
+    assert w.run(*w.at("a"), "group", "delete", "ab", "--force").code == 4
+    assert "ab" in primaries(w)
+    w.ok(*w.at("a"), "--cluster", "group", "delete", "ab", "--force")
+    wait_for("the group is gone", 60, lambda: "ab" not in primaries(w))
+
+
+@pytest.mark.full
+def test_followed_events_include_a_site_that_returns(w):
+    c = w.cluster
+    c.stop("c")
+    output = Path(c.path("w", "events"))
+    with output.open("w") as out, subprocess.Popen(w.command("events", "--follow"), stdout=out) as p:
+        try:
+            wait_for("the first events", 60, output.read_text)
+            c.start("c")
+            c.wait_serving("c", "solo")
+            c.snapshot("c", "marker", "solo")
+            wait_for("an event of the site", 60, lambda: "marker" in output.read_text())
+        finally:
+            p.terminate()
+    seen = [(e["recorded_by"], e["seq"]) for e in map(json.loads, output.read_text().splitlines()[:-1])]
+    assert len(seen) == len(set(seen))
+
+
+@pytest.mark.parametrize("text, cause", [
+    ("adresses: [a]", ":1: unknown key 'adresses'; did you mean 'addresses'"),
+    ("cluster: maybe", "true or false"),
+    ("addresses: []", "at least one"),
+    ("addresses: ['a:b:c']", "invalid address"),
+    ("ca: a\nca: b", ":2: duplicate key"),
+    ("key: |\n  -----BEGIN\n  secret", "must be the path"),
+    ("- a", "expected keys")])
+def test_a_broken_file_is_reported_but_does_not_stop_offline_commands(tmp_path, text, cause):
+    (tmp_path / "client.yaml").write_text(text)
+    w = Workstation(BUILD, tmp_path / "client.yaml")
+    w.refuses(cause, "--admin", tmp_path / "socket", "status")
+    w.refuses(cause, "--admin", tmp_path / "socket", "policy", "list")
+    w.ok("pki", "init", tmp_path / "pki")

@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * libtwinshore: all sites of a cluster, from the address of any one.
+ *
+ * The first site that answers is the entry.  It lists the others, and the library contacts each of
+ * them with the caller's own certificate; daemons never forward a request.  A site that does not
+ * accept a connection within 2 s (or 1/15 of a longer timeout) is skipped for the life of the handle.
+ * The conventions of twinshore.h apply.  Threads are used only while a function runs.
+ */
+#ifndef TWINSHORE_CLUSTER_H
+#define TWINSHORE_CLUSTER_H
+
+#include "twinshore.h"
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+struct ts_cluster;
+
+struct ts_site {
+	const char *name;
+	const char *admin, *nbd, *version; /* "" if unknown */
+	bool failed;			   /* it was needed, and `error` says why it is left out */
+	struct ts_error error;
+	const Adm__Request *request; /* if set, the next ts_cluster_ask sends this one here */
+	Adm__Response **responses;   /* to the last ts_cluster_ask */
+	size_t response_count;
+};
+
+struct ts_cluster_group {
+	const char *name;
+	const Adm__Group *status; /* the newest report; NULL if none of its sites has answered */
+	struct ts_site *site;	  /* that sent the report */
+};
+
+struct ts_cluster_groups {
+	struct ts_cluster_group *items; /* ordered by name */
+	size_t count;
+	bool complete; /* every site has answered, or the quorum's records have named the rest */
+};
+
+/* Connects to the entry.  The strings of `options` must outlive the handle. */
+int ts_cluster_open(const struct ts_options *options, struct ts_cluster **ret,
+		    struct ts_error *error);
+void ts_cluster_close(struct ts_cluster *cluster); /* accepts NULL */
+/* Responses and lists stay valid until this frees all of them. */
+void ts_cluster_forget(struct ts_cluster *cluster);
+
+/* The entry has the index 0.  NULL beyond the end, or for an unknown name. */
+struct ts_site *ts_cluster_site(struct ts_cluster *cluster, size_t index);
+struct ts_site *ts_cluster_site_named(struct ts_cluster *cluster, const char *name);
+
+/*
+ * Sends a query to all sites at once, and collects every part and page of their answers.  A site that
+ * does not have the object has no responses.  Returns the number of failed sites.
+ */
+size_t ts_cluster_ask(struct ts_cluster *cluster, const Adm__Request *request);
+/* Each group once.  Afterwards, the responses of each site are its status. */
+int ts_cluster_list(struct ts_cluster *cluster, struct ts_cluster_groups *ret,
+		    struct ts_error *error);
+
+/* These three return NULL after an error.  This one checks that the named site answers. */
+struct ts_site *ts_cluster_select(struct ts_cluster *cluster, const char *name,
+				  struct ts_error *error);
+/*
+ * The group's primary.  If that does not answer, it is marked as failed, and the result is the newest
+ * replica.  The error is "not_found" if no site that answers knows of the group.
+ */
+struct ts_site *ts_cluster_locate(struct ts_cluster *cluster, const char *group,
+				  struct ts_error *error);
+/* The site at which a request must run. */
+struct ts_site *ts_cluster_route(struct ts_cluster *cluster, const Adm__Request *request,
+				 struct ts_error *error);
+/* A new handle that starts at the site, and follows a group whose primary has changed since. */
+int ts_cluster_connect(const struct ts_cluster *cluster, const struct ts_site *site,
+		       struct ts_client **ret, struct ts_error *error);
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif

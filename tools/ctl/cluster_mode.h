@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* --cluster and --on for the commands; see cluster_mode.c. */
+#ifndef TS_CTL_CLUSTER_MODE_H
+#define TS_CTL_CLUSTER_MODE_H
+
+#include "tools/client/twinshore_cluster.h"
+#include "tools/ctl/client.h"
+#include "tools/ctl/name_list.h"
+
+/* For ctl_parse: combine the options with the client configuration.  0 or CTL_USAGE. */
+int cluster_mode_settle(struct ctl *ctl, const char *config_path);
+/* For a command that must not miss a group: several addresses then imply --cluster. */
+void cluster_mode_widen(struct ctl *ctl);
+/* With --cluster and several addresses, "this site" has no meaning. */
+bool cluster_entry_is_arbitrary(const struct ctl *ctl);
+
+/* The handle of this process, until the next client_forget.  NULL after an error. */
+struct ts_cluster *cluster_handle(const struct ctl *ctl, struct ts_error *error);
+void cluster_forget(void);
+
+/* These return 0 or an exit code, and report the sites and groups that they leave out. */
+int cluster_ask(const struct ctl *ctl, const Adm__Request *request, struct ts_cluster **ret);
+int cluster_list(const struct ctl *ctl, struct ts_cluster **ret_cluster,
+		 struct ts_cluster_groups *ret);
+/* Warn about each failed site, once per outage. */
+void cluster_report_failures(const struct ctl *ctl);
+/* What the answer lacks.  NULL beyond the end. */
+const struct ts_site *cluster_failed_site(size_t index);
+const char *cluster_omitted_group(size_t index);
+
+/* Adds the groups of the quorum that the site lacks, unless the caller has chosen the scope. */
+void cluster_groups_elsewhere(const struct ctl *ctl, struct name_list *ret);
+
+#endif
