@@ -17,6 +17,7 @@ enum cluster_message {
 	CLUSTER_ADMIT_ANSWER,
 	CLUSTER_RELEASE_ASK,
 	CLUSTER_RELEASE_ANSWER,
+	CLUSTER_STALLED,
 	CLUSTER_OTHERS = 16,
 	CLUSTER_SUMMARY_ASK,
 	CLUSTER_SUMMARY_ANSWER,
@@ -50,6 +51,7 @@ struct admitted_copy {
 	struct uuid group;
 	uint64_t cfg, bytes;
 	struct mono_ns until;
+	bool urgent;
 };
 
 struct cluster_state {
@@ -57,7 +59,7 @@ struct cluster_state {
 	struct mono_ns report_at, dormant_report_at, ask_at, announce_until;
 	uint64_t greeted[CLUSTER_SITES_MAX][SHARDS_MAX]; /* the session that got the first report */
 	uint64_t link_changes;
-	struct admitted_copy admitted[PLAN_COPIES_AT_ONCE];
+	struct admitted_copy admitted[2 * PLAN_COPIES_AT_ONCE]; /* urgent ones and others */
 	struct summary_table *summaries; /* cluster_summary.c; NULL while unused */
 	struct copy_searches *searches;	 /* copy_search.c; the same */
 	struct unique_list *unique;	 /* unique_data.c; the same */
@@ -70,12 +72,13 @@ struct cluster_state {
 struct group_cluster {
 	/* At its primary (cluster_control.c). */
 	uint64_t noted_cfg, epoch;
-	struct {
+	struct replica_loss {
 		uint32_t site;
-		struct mono_ns since;
+		struct mono_ns since, last; /* when it was first and last seen unavailable */
 	} lost[SITES_MAX];
 	enum plan_reason reason;
 	uint32_t reason_site;
+	bool has_slot; /* when the pass began */
 	char text[RELOCATION_TEXT_BYTES];
 	uint64_t bytes;
 	struct mono_ns measured_until, propose_at, switch_at;
@@ -91,8 +94,15 @@ struct group_cluster {
 		uint64_t cfg;
 		struct site_set declined;
 		struct uuid store;
-		struct mono_ns asked, granted_until, declined_until, elsewhere_since;
+		struct mono_ns asked, granted_until, declined_until, elsewhere_since, busy_since;
 	} target;
+	/* Of the copy that its relocation is making (copy_progress.c). */
+	struct copy_progress {
+		uint32_t site, sessions; /* the sessions that began since it last advanced */
+		uint64_t position, session;
+		struct mono_ns checked_at, connected_at, advanced_at, stalled_until, avoid_until;
+		struct site_set avoided;
+	} progress;
 	/* At a retired site (cluster_release.c). */
 	struct {
 		uint64_t cfg;
@@ -148,6 +158,11 @@ bool cluster_replica_streams(const struct group *g, uint32_t site);
 struct vg_cmd cluster_change(const struct vg_view *now, const struct vg_view *next);
 enum group_relocation cluster_describe(const struct group *g, char *text, size_t bytes);
 void cluster_status(const struct group *g, struct group_status *s);
+
+/* copy_progress.c */
+void copy_progress_update(struct group *g, struct plan_group *facts); /* in each pass */
+bool copy_is_stalled(const struct group *g); /* at the primary or the target */
+void copy_stall_received(struct conductor *c, const struct link_msg *m, struct cursor *in);
 
 /* cluster_release.c */
 bool cluster_is_retired(const struct group *g);

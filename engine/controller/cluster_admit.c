@@ -41,6 +41,17 @@ static const struct conductor_peer *store_for(const struct group *g, uint32_t si
 	return routed != NULL && routed->up ? routed : cluster_best_store(g->c, site);
 }
 
+static bool has_other_target(const struct group *g, uint32_t site, uint64_t bytes)
+{
+	struct plan_need need = plan_need_of(&g->view, 0);
+	struct cluster_facts facts;
+
+	need.bytes = bytes;
+	need.declined = site_set_of(site);
+	cluster_sites(g->c, &facts);
+	return plan_place(&facts.plan, &need) != 0;
+}
+
 bool cluster_is_admitted(struct group *g, uint32_t site, uint64_t bytes, struct uuid *ret_store)
 {
 	struct group_cluster *own = g->cluster;
@@ -53,11 +64,20 @@ bool cluster_is_admitted(struct group *g, uint32_t site, uint64_t bytes, struct 
 		own->target.cfg = g->view.cfg;
 		own->target.asked.v = own->target.granted_until.v = 0;
 		own->target.elsewhere_since.v = 0;
+		own->target.busy_since.v = now;
 	}
 	*ret_store = own->target.store;
 	if (now < own->target.granted_until.v) {
 		own->target.asked.v = now;
 		return true;
+	}
+	/* A store that stays busy or silent must not hold up a copy that could go elsewhere. */
+	if (now >= own->target.busy_since.v + plan_stall_ms(&g->view) * MS_NS) {
+		own->target.busy_since.v = now;
+		if (plan_is_urgent(&g->view) && has_other_target(g, site, bytes)) {
+			site_set_add(&own->target.declined, site);
+			own->target.declined_until.v = now + DECLINED_NS;
+		}
 	}
 	if (store == NULL || now < own->target.asked.v + ASK_NS)
 		return false;
@@ -66,6 +86,7 @@ bool cluster_is_admitted(struct group *g, uint32_t site, uint64_t bytes, struct 
 	put_bytes(&out, g->uuid.b, sizeof(g->uuid.b));
 	put_u64(&out, g->view.cfg);
 	put_u64(&out, bytes);
+	put_u8(&out, plan_is_urgent(&g->view));
 	cluster_message_send(g->c, &out, store->link);
 	return false;
 }
@@ -110,7 +131,7 @@ static bool is_receiving(const struct group *g)
 	const struct conductor_peer *primary = group_peer(g, g->view.primary);
 
 	return g->known.view_seen && plan_under_construction(&g->view) == g->c->o.site &&
-	       primary != NULL && primary->up && !damage_stops_copy(g);
+	       primary != NULL && primary->up && !damage_stops_copy(g) && !copy_is_stalled(g);
 }
 
 /* An admission ends when its group has stepped beyond the view that it was given for. */
@@ -138,7 +159,7 @@ static enum admission admit(struct conductor *c, const struct admitted_copy *ask
 		return ADMISSION_BUSY;
 	if (SEEDED_BUG(c->o.mutant, PLAN_MUTANT_NO_TARGET_LIMIT))
 		return ADMISSION_GRANTED;
-	for (struct admitted_copy *a = all; a < all + PLAN_COPIES_AT_ONCE; a++) {
+	for (struct admitted_copy *a = all; a < all + ARRAY_COUNT(c->cluster->admitted); a++) {
 		const struct group *g = conductor_group(c, &a->group);
 		bool same = uuid_equal(&a->group, &asked->group), pending = is_pending(c, a);
 
@@ -146,12 +167,14 @@ static enum admission admit(struct conductor *c, const struct admitted_copy *ask
 			place = same || place == NULL ? a : place;
 			continue;
 		}
-		count += pending;
+		count += pending && a->urgent >= asked->urgent;
 		promised += a->bytes; /* although a part of it may have arrived */
 	}
-	LIST_FOR_EACH(n, &c->groups)
-		count += container_of(n, struct group, link) != own &&
-			 is_receiving(container_of(n, struct group, link));
+	LIST_FOR_EACH(n, &c->groups) {
+		const struct group *g = container_of(n, struct group, link);
+
+		count += g != own && is_receiving(g) && plan_is_urgent(&g->view) >= asked->urgent;
+	}
 	if (place == NULL || count >= PLAN_COPIES_AT_ONCE ||
 	    cluster_writable_bytes(c) - asked->bytes < promised)
 		return ADMISSION_BUSY;
@@ -168,6 +191,7 @@ void cluster_admit_asked(struct conductor *c, const struct link_msg *m, struct c
 	get_bytes(in, asked.group.b, sizeof(asked.group.b));
 	asked.cfg = get_u64(in);
 	asked.bytes = get_u64(in);
+	asked.urgent = cursor_left(in) != 0 && get_u8(in) != 0;
 	if (!cursor_ok(in))
 		return;
 	answer = admit(c, &asked);

@@ -20,13 +20,14 @@
 #define QUIET_NS (3 * SEC_NS)
 #define REPORTS_NS SEC_NS
 #define MEASURE_NS (5 * SEC_NS) /* between two estimates of the size of a group */
+#define FLAP_NS (20 * SEC_NS)	/* a replica that returns for less, and not into sync, stays lost */
 #define DROP_NS SEC_NS
 #define SWITCH_NS (2 * SEC_NS) /* the longest pause of writes for one attempt */
 #define SWITCH_RETRY_NS (10 * SEC_NS)
 
 struct pass {
 	struct cluster_facts facts;
-	uint32_t outgoing;
+	uint32_t outgoing[2]; /* the copies that occupy a slot, by urgency */
 	bool busy, attention;
 };
 
@@ -132,7 +133,7 @@ uint64_t cluster_group_bytes(const struct group *g)
 static void gather_replicas(struct group *g, struct plan_group *ret)
 {
 	struct group_cluster *own = g->cluster;
-	struct mono_ns since[SITES_MAX] = {{0}};
+	struct replica_loss lost[SITES_MAX] = {{0}};
 
 	for (uint32_t i = 0; i < g->view.site_count; i++) {
 		uint32_t site = g->view.site[i].id;
@@ -142,18 +143,21 @@ static void gather_replicas(struct group *g, struct plan_group *ret)
 		r->streaming = r->available && cluster_replica_streams(g, site);
 		r->complete =
 			site == g->view.config.relocation.to && group_site_has_snapshots(g, site);
-		if (r->available)
-			continue;
-		since[i].v = now_ns(g);
 		for (uint32_t k = 0; k < SITES_MAX; k++)
-			if (own->lost[k].site == site && own->lost[k].since.v != 0)
-				since[i] = own->lost[k].since;
-		r->lost_ms = (now_ns(g) - since[i].v) / MS_NS;
+			if (own->lost[k].site == site)
+				lost[i] = own->lost[k];
+		if (r->available) {
+			if (vg_in_isr(&g->view, site) || site == g->view.config.relocation.to ||
+			    now_ns(g) > lost[i].last.v + FLAP_NS)
+				lost[i].site = 0;
+			continue;
+		}
+		if (lost[i].site == 0)
+			lost[i] = (struct replica_loss){site, {now_ns(g)}};
+		lost[i].last.v = now_ns(g);
+		r->lost_ms = (now_ns(g) - lost[i].since.v) / MS_NS;
 	}
-	for (uint32_t i = 0; i < SITES_MAX; i++) {
-		own->lost[i].site = i < g->view.site_count ? g->view.site[i].id : 0;
-		own->lost[i].since = since[i];
-	}
+	memcpy(own->lost, lost, sizeof(lost));
 }
 
 struct vg_cmd cluster_change(const struct vg_view *now, const struct vg_view *next)
@@ -226,7 +230,7 @@ static enum group_relocation state_of(enum plan_reason reason)
 	if (reason == PLAN_IDLE)
 		return GROUP_RELOCATION_NONE;
 	if (reason == PLAN_LEFT_ALONE || reason == PLAN_REBUILD_OFF || reason == PLAN_MASS_LOSS ||
-	    reason == PLAN_NO_TARGET)
+	    reason == PLAN_NO_TARGET || reason == PLAN_STALLED)
 		return GROUP_RELOCATION_BLOCKED;
 	return reason == PLAN_COPYING ? GROUP_RELOCATION_COPYING : GROUP_RELOCATION_WAITING;
 }
@@ -278,8 +282,18 @@ static bool is_sending(const struct group *g)
 {
 	uint32_t target = plan_under_construction(&g->view);
 
-	return is_primary(g) && (cluster_is_asking(g) ||
-				 (target != 0 && is_available(g, target) && !damage_stops_copy(g)));
+	return is_primary(g) &&
+	       (cluster_is_asking(g) || (target != 0 && is_available(g, target) &&
+					 !damage_stops_copy(g) && !copy_is_stalled(g)));
+}
+
+/* A group whose policy keeps its lost peer in the in-sync set needs a slot before it drops that peer. */
+static bool is_urgent(const struct group *g)
+{
+	for (uint32_t i = 0; i < g->view.site_count; i++)
+		if (vg_in_isr(&g->view, g->view.site[i].id) && !is_available(g, g->view.site[i].id))
+			return true;
+	return plan_is_urgent(&g->view);
 }
 
 static void step_group(struct group *g, struct pass *pass)
@@ -287,13 +301,12 @@ static void step_group(struct group *g, struct pass *pass)
 	struct group_cluster *own = g->cluster;
 	const struct authority *a = g->c->site.authority;
 	const struct vg_view *newest = authority_view(a, &g->uuid);
-	bool was_asking = cluster_is_asking(g);
+	bool was_asking = cluster_is_asking(g), urgent = is_urgent(g);
 	struct plan_group facts = {
 		.view = &g->view,
 		.serving = !damage_in_journal(g) && !group_is_forgotten(g),
 		.has_quorum = currency_is_established(g->c) && !authority_has_lost(a, &g->uuid) &&
 			      (authority_has_quorum(a) || authority_status(a)->alone),
-		.outgoing = pass->outgoing - is_sending(g),
 		.chosen = was_asking ? own->target.site : 0,
 	};
 	struct plan_step step;
@@ -308,6 +321,9 @@ static void step_group(struct group *g, struct pass *pass)
 	}
 	facts.bytes = own->bytes;
 	facts.declined = own->target.declined;
+	pass->outgoing[urgent] -= own->has_slot;
+	facts.outgoing = pass->outgoing[true] + (urgent ? 0 : pass->outgoing[false]);
+	copy_progress_update(g, &facts);
 	gather_replicas(g, &facts);
 	plan_step(&pass->facts.plan, &facts, &step);
 	if (step.action == PLAN_START && !was_asking) {
@@ -317,7 +333,7 @@ static void step_group(struct group *g, struct pass *pass)
 	}
 	carry_out(g, &step, facts.bytes);
 	record_step(g, pass, &step);
-	pass->outgoing = facts.outgoing + is_sending(g);
+	pass->outgoing[urgent] += is_sending(g);
 	pass->busy |= step.action != PLAN_WAIT || step.reason == PLAN_COPYING;
 	if (step.action == PLAN_START && !was_asking) {
 		plan_site(&pass->facts.plan, step.site)->replicas++;
@@ -339,7 +355,8 @@ static bool survey_groups(struct conductor *c, struct pass *pass)
 			cluster_release_progress(g);
 		} else if (needs_step(g)) {
 			any = pass->attention = true;
-			pass->outgoing += is_sending(g);
+			g->cluster->has_slot = is_sending(g);
+			pass->outgoing[is_urgent(g)] += g->cluster->has_slot;
 		} else {
 			g->cluster->reason = PLAN_IDLE;
 		}
@@ -352,10 +369,7 @@ static void step_groups(struct conductor *c, struct pass *pass, bool with_one_co
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
 
-		if (needs_step(g) &&
-		    with_one_copy ==
-			    (vg_isr_count(&g->view) < g->view.config.copies ||
-			     (group_pair_peer(g) != 0 && !is_available(g, group_pair_peer(g)))))
+		if (needs_step(g) && with_one_copy == is_urgent(g))
 			step_group(g, pass);
 	}
 }
@@ -385,7 +399,7 @@ void cluster_progress(struct conductor *c)
 	cluster_reports_progress(c);
 	if (!state->attention || now < state->pass_at.v || c->store_failed)
 		return;
-	pass = (struct pass){.outgoing = 0};
+	pass = (struct pass){.busy = false};
 	if (survey_groups(c, &pass)) {
 		pass.busy = !has_reports(c, now);
 		if (!pass.busy) {

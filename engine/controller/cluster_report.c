@@ -275,6 +275,8 @@ void cluster_receive(struct conductor *c, const struct link_msg *m)
 		cluster_admit_asked(c, m, &in);
 	else if (type == CLUSTER_ADMIT_ANSWER)
 		cluster_admit_answered(c, m, &in);
+	else if (type == CLUSTER_STALLED)
+		copy_stall_received(c, m, &in);
 	else if (type == CLUSTER_RELEASE_ASK)
 		cluster_release_asked(c, m, &in);
 	else if (type == CLUSTER_RELEASE_ANSWER)
@@ -467,6 +469,7 @@ static void describe_peer(const struct conductor *c, const struct peer_site *s,
 	}
 	ret->connected = ret->store_count > 0;
 	ret->lost_ms = ret->connected ? 0 : (now_ns(c) - lost_at) / MS_NS;
+	ret->never_seen = !ret->connected && s->features == 0;
 	ret->older = s->features != 0 && (s->features & REPL_FEATURE_CLUSTER) == 0;
 	ret->accepts = best != NULL;
 	ret->writable_bytes = best != NULL ? offers[best - s->links].writable_bytes : 0;

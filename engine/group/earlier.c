@@ -216,6 +216,19 @@ struct repl_source *earlier_source(const struct group *g, uint32_t site)
 	return NULL;
 }
 
+uint64_t group_snapshot_copy_position(const struct group *g, uint32_t site)
+{
+	struct repl_source_status ss = {.sent_bytes = 0};
+
+	if (earlier_source(g, site) != NULL)
+		repl_source_status(earlier_source(g, site), &ss);
+	for (uint32_t i = 0; i < GROUP_SOURCES_MAX; i++)
+		if (g->features->earlier.sites[i].site == site)
+			return ss.sent_bytes + ss.base_bytes_left * 2 +
+			       g->features->earlier.sites[i].lacks.count + 1;
+	return 0;
+}
+
 static void sources_progress(struct group *g)
 {
 	for (uint32_t i = 0; i < GROUP_SOURCES_MAX; i++) {

@@ -46,9 +46,10 @@ struct plan_site {
 	bool in_quorum;	     /* it can hold synchronous replicas */
 	bool async;	     /* it is marked so, and is chosen only by name */
 	bool connected;
-	bool older;    /* its release does not support placement */
-	bool reported; /* the next two are current */
-	bool accepts;  /* a working store has room for another group */
+	bool never_seen; /* by this process */
+	bool older;	 /* its release does not support placement */
+	bool reported;	 /* the next two are current */
+	bool accepts;	 /* a working store has room for another group */
 	uint64_t writable_bytes;
 	uint64_t lost_ms; /* since it was last connected */
 	uint32_t store_count;
@@ -100,6 +101,8 @@ bool plan_same_zone(const struct plan_cluster *c, uint32_t a, uint32_t b);
 void plan_count_view(struct plan_cluster *c, const struct vg_view *v);
 /* The site at which the group's relocation is building a replica; 0: none. */
 uint32_t plan_under_construction(const struct vg_view *v);
+/* The group lacks a copy, so that its next one does not wait for the moves of others (PL4). */
+bool plan_is_urgent(const struct vg_view *v);
 enum plan_verdict plan_judge(const struct plan_cluster *c, const struct plan_need *need,
 			     const struct plan_site *s);
 /* Whether a replica at `s` keeps the number of partners of both sites within bounds. */
@@ -135,7 +138,8 @@ struct plan_group {
 	struct plan_replica replicas[SITES_MAX]; /* by index of view->site */
 	bool serving;				 /* its epoch is open here */
 	bool has_quorum;
-	uint32_t outgoing; /* copies that other groups of this store are sending */
+	bool stalled;	   /* the copy to the relocation's target makes no progress (PL14) */
+	uint32_t outgoing; /* copies of at least its urgency that other groups of this store send */
 	uint64_t bytes;
 	struct site_set declined;
 	uint32_t chosen; /* these three as in struct plan_need */
@@ -164,6 +168,7 @@ enum plan_reason {
 	PLAN_AWAITS_TARGET,
 	PLAN_COPYING,
 	PLAN_SWITCHING,
+	PLAN_STALLED,
 	/* The rest end or reverse the relocation. */
 	PLAN_RETURNED,
 	PLAN_ABANDONED,
@@ -183,6 +188,8 @@ struct plan_step {
 /* False if plan_step has nothing to do, provided that the primary and its peer are in normal mode. */
 bool plan_needs_attention(const struct vg_view *v, bool peer_available);
 void plan_step(const struct plan_cluster *c, const struct plan_group *g, struct plan_step *ret);
+/* For how long a copy may make no progress (PL14). */
+uint64_t plan_stall_ms(const struct vg_view *v);
 /* PL9: the group is in the hands of an operator. */
 bool plan_is_left_alone(const struct vg_view *v);
 /* Remove a site that is not in the in-sync set, and allow it to delete its replica by PL8. */

@@ -9,11 +9,14 @@
 #include <string.h>
 
 #include "engine/base/assert.h"
+#include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/plan/plan.h"
 #include "engine/quorum/move.h"
 
 #define ARRIVAL_MS 5000u
+#define STALL_MIN_MS 20000U
+#define STALL_MAX_MS 60000U
 
 struct context {
 	const struct plan_cluster *cluster;
@@ -151,6 +154,11 @@ static uint64_t delay_ms(const struct vg_view *v)
 	       (seconds == 0 || seconds == VG_REBUILD_NEVER ? VG_REBUILD_AFTER_DEFAULT_S : seconds);
 }
 
+uint64_t plan_stall_ms(const struct vg_view *v)
+{
+	return max_u64(STALL_MIN_MS, min_u64(delay_ms(v), STALL_MAX_MS));
+}
+
 static bool is_overdue(const struct context *x, uint32_t site)
 {
 	return !replica_at(x, site)->available && replica_at(x, site)->lost_ms >= delay_ms(x->view);
@@ -165,9 +173,18 @@ static bool is_arriving(const struct context *x, uint32_t site)
 	       !is_overdue(x, site) && !vg_in_isr(x->view, site) && s != NULL && s->connected;
 }
 
-/* PL5.  A single site is never a mass loss, even if it is a whole zone. */
-static bool is_mass_loss(const struct plan_cluster *c, uint32_t site)
+/* An earlier loss whose copies have all been rebuilt is no sign of a network failure now. */
+static bool is_past_loss(const struct context *x, const struct plan_site *s,
+			 const struct plan_site *lost)
 {
+	return s != lost && s->replicas == 0 &&
+	       (s->never_seen || s->lost_ms >= lost->lost_ms + delay_ms(x->view));
+}
+
+/* PL5.  A single site is never a mass loss, even if it is a whole zone. */
+static bool is_mass_loss(const struct context *x, uint32_t site)
+{
+	const struct plan_cluster *c = x->cluster;
 	const struct plan_site *lost = plan_site(c, site);
 	uint32_t total = 0, together = 0, zone = 0, zone_together = 0;
 
@@ -175,6 +192,7 @@ static bool is_mass_loss(const struct plan_cluster *c, uint32_t site)
 		return false;
 	for (const struct plan_site *s = c->sites; s < c->sites + c->site_count; s++) {
 		bool vanished = !s->connected && s->mode == SITE_MODE_NORMAL &&
+				!is_past_loss(x, s, lost) &&
 				s->lost_ms <= lost->lost_ms + PLAN_MASS_LOSS_WINDOW_MS &&
 				lost->lost_ms <= s->lost_ms + PLAN_MASS_LOSS_WINDOW_MS;
 
@@ -232,7 +250,7 @@ static bool may_replace(const struct context *x, uint32_t site)
 		decide(x, PLAN_WAIT, PLAN_REBUILD_OFF, site);
 	else if (mode_of(x, site) == SITE_MODE_MAINTENANCE)
 		decide(x, PLAN_WAIT, PLAN_MAINTENANCE, site);
-	else if (is_mass_loss(x->cluster, site))
+	else if (is_mass_loss(x, site))
 		decide(x, PLAN_WAIT, PLAN_MASS_LOSS, site);
 	else if (!is_overdue(x, site) && !SEEDED_BUG(mutant, PLAN_MUTANT_NO_DELAY))
 		decide(x, PLAN_WAIT, PLAN_DELAY, site);
@@ -241,6 +259,13 @@ static bool may_replace(const struct context *x, uint32_t site)
 	if (x->step->reason == PLAN_DELAY)
 		x->step->wait_ms = delay_ms(x->view) - replica_at(x, site)->lost_ms;
 	return false;
+}
+
+/* A group with all its places taken gives up a synchronous replica that does not count. */
+static bool has_place(const struct context *x, uint32_t from)
+{
+	return x->step->next.site_count < SITES_MAX ||
+	       (from == x->peer && from != 0 && !peer_is_in_sync(x));
 }
 
 /* The site that replaces `from`, or 0 after saying why there is none yet. */
@@ -254,7 +279,7 @@ static uint32_t choose_target(const struct context *x, uint32_t from, uint32_t o
 	need->declined = x->group->declined;
 	need->chosen = x->group->chosen;
 	need->only = only;
-	to = x->view->site_count < SITES_MAX ? plan_place(x->cluster, need) : 0;
+	to = has_place(x, from) ? plan_place(x->cluster, need) : 0;
 	if (to == 0)
 		decide(x, PLAN_WAIT, PLAN_NO_TARGET, from);
 	else if (x->group->outgoing >= PLAN_COPIES_AT_ONCE &&
@@ -296,6 +321,8 @@ static void start(const struct context *x, struct vg_relocation r)
 	}
 	if (replaces_peer && !counts)
 		set_mode(&x->step->next, r.from, VG_SITE_ASYNC);
+	if (x->step->next.site_count == SITES_MAX)
+		plan_retire(&x->step->next, r.from);
 	add_target(x, to, counts ? VG_SITE_ASYNC : VG_SITE_SYNC);
 }
 
@@ -367,6 +394,32 @@ static void abandon(const struct context *x, uint32_t because_of)
 {
 	if (plan_cancel(x->view, &x->step->next))
 		decide(x, PLAN_CHANGE, PLAN_ABANDONED, because_of);
+}
+
+/*
+ * PL14: the copy starts again at another site, or else stays and is reported.  The target of a
+ * move may be an operator's choice, and is replaced only if the group lacks a copy.
+ */
+static void step_stalled(const struct context *x, struct vg_relocation r)
+{
+	const struct vg_config *config = &x->view->config;
+	bool counts = vg_in_isr(x->view, r.to);
+	bool repairs = config->copies > 1 && config->rebuild_after_s != VG_REBUILD_NEVER &&
+		       vg_is_sync(x->view, r.to);
+	bool chosen = r.kind == VG_RELOCATION_DRAIN || r.kind == VG_RELOCATION_REBALANCE;
+	uint32_t leaving = counts ? r.from : r.to, to = 0;
+
+	if ((repairs || chosen) && r.to != x->self && !vg_in_isr(x->view, leaving)) {
+		plan_retire(&x->step->next, leaving);
+		to = choose_target(x, r.from == x->self ? r.from : r.to, 0);
+	}
+	if (to == 0) {
+		decide(x, PLAN_WAIT, PLAN_STALLED, r.to);
+		return;
+	}
+	if (counts) /* it has the volumes but not the snapshots, and stays until the exchange */
+		x->step->relocation = (struct vg_relocation){VG_RELOCATION_REBALANCE, r.to, 0};
+	add_target(x, to, counts || !vg_is_sync(x->view, r.to) ? VG_SITE_ASYNC : VG_SITE_SYNC);
 }
 
 /* The newcomer follows without counting. */
@@ -458,6 +511,9 @@ static void step_finishing(const struct context *x, struct vg_relocation r)
 	bool awaits_snapshots = !replica_at(x, r.to)->complete && r.kind != VG_RELOCATION_REVERT &&
 				(r.to != x->self || replica_at(x, r.from)->available);
 
+	/* The missing second copy goes first; a retired site keeps the snapshots that only it has. */
+	if (r.to == x->self && x->peer != r.from && is_overdue(x, x->peer))
+		awaits_snapshots = false;
 	if (r.from == x->self && drain_has_ended(x, r)) {
 		abandon(x, r.from);
 	} else if (awaits_snapshots) {
@@ -491,6 +547,13 @@ static void step_with_record(const struct context *x, struct vg_relocation r)
 	}
 }
 
+static bool waits_for_target(const struct plan_step *step)
+{
+	return step->action == PLAN_WAIT && step->site == step->relocation.to &&
+	       (step->reason == PLAN_COPYING || step->reason == PLAN_AWAITS_TARGET ||
+		step->reason == PLAN_DELAY);
+}
+
 bool plan_is_left_alone(const struct vg_view *v)
 {
 	return (v->flags & (VG_FLAG_TAKEN | VG_FLAG_GIVEN | VG_FLAG_DEMOTED)) != 0 ||
@@ -512,6 +575,8 @@ void plan_step(const struct plan_cluster *c, const struct plan_group *g, struct 
 		step_without_record(&x);
 	else
 		step_with_record(&x, v->config.relocation);
+	if (g->stalled && waits_for_target(ret))
+		step_stalled(&x, v->config.relocation);
 	if (ret->action != PLAN_WAIT && !g->has_quorum)
 		decide(&x, PLAN_WAIT, PLAN_NO_QUORUM, 0);
 }

@@ -174,10 +174,18 @@ void plan_describe_step(const struct plan_cluster *c, const struct vg_view *v,
 		       "force-promoted or served by a former asynchronous replica");
 	} else if (step->reason == PLAN_NO_TARGET) {
 		append(text, bytes, "%s has no target: ", what);
-		if (v->site_count == SITES_MAX)
+		if (v->site_count == SITES_MAX && plan_place(c, &step->need) != 0)
 			plan_describe_full(c, v, text, bytes);
 		else
 			plan_describe_refusal(c, &step->need, text, bytes);
+	} else if (step->reason == PLAN_STALLED) {
+		append(text, bytes,
+		       "%s makes no progress; check the space, disk and link of %s, or ", what,
+		       site);
+		if (step->relocation.kind == VG_RELOCATION_MOVE)
+			append(text, bytes, "run 'twinshore group move %s --cancel'", v->name);
+		else
+			append(text, bytes, "add a site");
 	} else if (step->reason == PLAN_SWITCHING) {
 		append(text, bytes, "the primary role is moving to %s", site);
 	} else if (step->reason == PLAN_AWAITS_PEER || step->reason == PLAN_AWAITS_TARGET) {

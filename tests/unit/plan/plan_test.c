@@ -237,10 +237,67 @@ START_TEST(a_group_with_four_replicas_is_told_the_way_out)
 	view.site[2] = (struct vg_site){.id = 3, .mode = VG_SITE_ASYNC};
 	view.site[3] = (struct vg_site){.id = 4, .mode = VG_SITE_ASYNC};
 	view.site_count = SITES_MAX;
-	lose(2, DELAY_MS);
+	sites[2].mode = SITE_MODE_DRAIN;
 	EXPECT_STEP(WAIT, NO_TARGET, 2);
 	plan_describe_step(&cluster, &view, &step, text, sizeof(text));
 	ck_assert_msg(strstr(text, "group set pg --remove s3") != NULL, "%s", text);
+}
+END_TEST
+
+START_TEST(lost_replicas_give_up_their_places_to_a_rebuild)
+{
+	make_pair("--------");
+	for (uint32_t i = 2; i < SITES_MAX; i++)
+		view.site[view.site_count++] = (struct vg_site){.id = i + 1, .mode = VG_SITE_ASYNC};
+	lose(2, 2 * DELAY_MS);
+	EXPECT_STEP(START, QUEUED, SITES_MAX + 1);
+	commit();
+	ck_assert(site_set_has(&view.config.retired, 2));
+	lose(SITES_MAX + 1, DELAY_MS);
+	EXPECT_STEP(START, QUEUED, SITES_MAX + 2);
+}
+END_TEST
+
+START_TEST(a_stalled_copy_goes_elsewhere_or_is_reported)
+{
+	make_pair("-----");
+	lose(2, DELAY_MS);
+	EXPECT_STEP(START, QUEUED, 3);
+	commit();
+	group.stalled = true;
+	sites[4].accepts = sites[5].accepts = false;
+	EXPECT_STEP(WAIT, STALLED, 3);
+	sites[4].accepts = true;
+	EXPECT_STEP(START, QUEUED, 4);
+	commit();
+	ck_assert(vg_is_sync(&view, 4) && vg_site_index(&view, 3) < 0);
+
+	/* A copy that lacks only snapshots counts until its successor is complete. */
+	view.isr |= vg_site_mask(&view, 4);
+	replica(4)->streaming = true;
+	EXPECT_STEP(START, QUEUED, 3);
+	commit();
+	ck_assert(vg_in_isr(&view, 4) && !vg_is_sync(&view, 3) && view.config.relocation.from == 4);
+	sites[5].accepts = true;
+	view.config.relocation.kind = VG_RELOCATION_MOVE;
+	EXPECT_STEP(WAIT, STALLED, 3);
+}
+END_TEST
+
+START_TEST(a_repaired_loss_is_not_part_of_a_mass_loss)
+{
+	make_pair("----");
+	view.config.rebuild_after_s = 10;
+	lose(2, 10000);
+	lose(3, 11000);
+	EXPECT_STEP(WAIT, MASS_LOSS, 2);
+	sites[3].never_seen = true;
+	EXPECT_STEP(START, QUEUED, 4);
+	sites[3].never_seen = false;
+	lose(3, 30000);
+	EXPECT_STEP(START, QUEUED, 4);
+	sites[3].replicas = 1;
+	EXPECT_STEP(WAIT, MASS_LOSS, 2);
 }
 END_TEST
 
@@ -436,6 +493,9 @@ int main(void)
 		a_lost_target_is_replaced_too,
 		a_new_copy_is_not_lost_while_its_site_opens_it,
 		a_group_with_four_replicas_is_told_the_way_out,
+		lost_replicas_give_up_their_places_to_a_rebuild,
+		a_stalled_copy_goes_elsewhere_or_is_reported,
+		a_repaired_loss_is_not_part_of_a_mass_loss,
 		repair_waits_for_each_of_its_conditions,
 		repair_stops_for_a_zone_or_a_third_of_the_sites,
 		a_required_peer_is_dropped_only_for_a_target,
