@@ -182,6 +182,7 @@ Adm__ExplainReply *explain_group(struct arena *a, const struct admin_server *s,
 	m->state = arena_text(a, group_state_word(g->state));
 	diagnose_group(&facts, &d);
 	diagnosis_reason(&d, true, text, sizeof(text));
+	problems_append(a, &d, &m->n_problems, &m->problems);
 	m->because = arena_text(a, d.count > 0 ? text : "nothing is wrong");
 	m->evidence = arena_take(a, LINES_MAX * sizeof(char *));
 	m->advice = arena_take(a, LINES_MAX * sizeof(char *));

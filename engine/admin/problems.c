@@ -23,3 +23,27 @@ struct group_facts admin_group_facts(const struct admin_server *s, const struct 
 				    site_name,
 				    s};
 }
+
+void problems_append(struct arena *a, const struct diagnosis *d, size_t *count, Adm__Problem ***list)
+{
+	Adm__Problem **longer = d->count > 0 ? arena_take(a, (*count + d->count) * sizeof(Adm__Problem *)) : NULL;
+
+	if (longer == NULL)
+		return;
+	for (size_t i = 0; i < *count; i++)
+		longer[i] = (*list)[i];
+	*list = longer;
+	for (const struct finding *f = d->findings; f < d->findings + d->count; f++) {
+		Adm__Problem *m = arena_message(a, &adm__problem__descriptor);
+
+		if (m == NULL)
+			return;
+		m->cause = (char *)cause_info(f->cause)->name;
+		m->severity = (Adm__Problem__Severity)f->severity;
+		m->text = arena_text(a, f->text);
+		m->advice = arena_text(a, f->advice);
+		m->evidence = arena_text(a, f->evidence);
+		m->site = arena_text(a, f->site);
+		longer[(*count)++] = m;
+	}
+}

@@ -8,5 +8,7 @@
 
 /* The result borrows both arguments. */
 struct group_facts admin_group_facts(const struct admin_server *s, const struct group_status *g);
+/* Append to a repeated field.  A full arena is marked as failed. */
+void problems_append(struct arena *a, const struct diagnosis *d, size_t *count, Adm__Problem ***list);
 
 #endif

@@ -303,6 +303,7 @@ static bool status_diagnosis(struct arena *a, const struct admin_server *s,
 	diagnosis_reason(&d, false, reason, sizeof(reason));
 	m->reason = arena_text(a, reason);
 	m->reason_code = (Adm__Reason__Code)diagnosis_reason_code(&d, g->state);
+	problems_append(a, &d, &m->n_problems, &m->problems);
 	for (uint32_t i = 0; i < g->peer_count; i++) {
 		diagnose_peer(&facts, &g->peers[i], &d);
 		diagnosis_reason(&d, false, reason, sizeof(reason));
