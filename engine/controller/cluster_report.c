@@ -9,9 +9,6 @@
  *
  * A store that has just started cannot hear from a site that is down.  The first report is therefore
  * followed by the zones and maintenance periods of the other sites, which count until those speak.
- *
- * A store keeps its site's mode among its floors, under a UUID that no group can have.  A floor only
- * rises, so the mode shares its number with a counter of changes.
  */
 #include <stdio.h>
 
@@ -34,11 +31,6 @@
 
 #define OTHER_BYTES_MAX (9u + SITE_NAME_BYTES_MAX)
 
-#define MODE_SHIFT 40u /* below it, the end of a maintenance in seconds since 1970 */
-#define CHANGES_SHIFT 42u
-
-static const struct uuid mode_mark = {{[15] = 1}};
-
 static uint64_t now_ns(const struct conductor *c)
 {
 	return clock_now(c->env->clock).v;
@@ -57,8 +49,8 @@ static const struct conductor_site *own_site(const struct conductor *c)
 
 static enum site_mode own_mode(const struct conductor *c, uint32_t *ret_seconds)
 {
-	uint64_t word = conductor_floor(c, &mode_mark).cfg;
-	uint64_t until = word & ((UINT64_C(1) << MODE_SHIFT) - 1), mode = word >> MODE_SHIFT & 3u;
+	const struct store_site_mode stored = store_site_mode_get(c->store);
+	uint64_t until = stored.until_s, mode = stored.mode;
 	uint64_t now = mode == SITE_MODE_MAINTENANCE ? clock_wall(c->env->clock).v / SEC_NS : 0;
 
 	*ret_seconds = 0;
@@ -73,12 +65,9 @@ static enum site_mode own_mode(const struct conductor *c, uint32_t *ret_seconds)
 void cluster_set_mode(struct conductor *c, enum site_mode mode, uint32_t seconds,
 		      struct completion *done)
 {
-	uint64_t changes = (conductor_floor(c, &mode_mark).cfg >> CHANGES_SHIFT) + 1;
 	uint64_t until = clock_wall(c->env->clock).v / SEC_NS + seconds;
-	const struct store_floor floor = {.cfg = changes << CHANGES_SHIFT |
-						 (uint64_t)mode << MODE_SHIFT | until};
 
-	store_floor_set(c->store, &mode_mark, &floor, done);
+	store_site_mode_set(c->store, (struct store_site_mode){mode, until}, done);
 }
 
 static void look_at_all_groups(struct conductor *c)

@@ -19,6 +19,7 @@
 #include "engine/base/err.h"
 #include "engine/base/plural.h"
 #include "engine/group/features.h"
+#include "engine/store/floors.h"
 #include "engine/store/snapshot.h"
 #include "engine/store/snapshot_catalog.h"
 
@@ -28,8 +29,6 @@
 #define HOUR_NS (3600 * SEC_NS)
 #define PREFIX "branch-"
 #define W_JUMPED 128u
-
-static const struct uuid jumped = {{0, 1}}; /* no group has it; its epoch is a time */
 
 void branch_follower(struct group *g, const struct repl_follower_status *fs)
 {
@@ -85,10 +84,9 @@ static uint64_t keep_ns(const struct group *g)
 static bool is_over(const struct group *g, const struct snapshot_info *i)
 {
 	uint64_t now = clock_wall(g->c->env->clock).v, since = i->time.v;
-	struct store_floor floor;
+	uint64_t jumped = store_counter_get(g->c->store, STORE_CLOCK_JUMP_NS);
 
-	store_floor_get(g->c->store, &jumped, &floor);
-	since = since > floor.epoch ? since : floor.epoch;				   /* BK4 */
+	since = since > jumped ? since : jumped; /* BK4 */
 	return (i->flags & RECORD_SNAP_BRANCH) != 0 && branch_name_is_reserved(i->name) && /* BK2 */
 	       strstr(i->name, BRANCH_KEEP_SUFFIX) == NULL &&				   /* BK5 */
 	       !snapshot_is_needed(i) && now > since && now - since > keep_ns(g);
@@ -97,8 +95,8 @@ static bool is_over(const struct group *g, const struct snapshot_info *i)
 /* BK4.  false: wait, it is being noted. */
 static bool clock_is_known(struct conductor *c)
 {
-	struct store_floor floor = {.epoch = clock_wall(c->env->clock).v};
-	uint64_t ahead = floor.epoch - clock_now(c->env->clock).v;
+	uint64_t wall = clock_wall(c->env->clock).v;
+	uint64_t ahead = wall - clock_now(c->env->clock).v;
 	bool jumps = c->expiry.wall_ahead != 0 && ahead > c->expiry.wall_ahead + HOUR_NS;
 
 	if (completion_armed(&c->expiry.jump_noted))
@@ -107,7 +105,7 @@ static bool clock_is_known(struct conductor *c)
 	if (!jumps)
 		return true;
 	completion_arm(&c->expiry.jump_noted, &c->op, W_JUMPED);
-	store_floor_set(c->store, &jumped, &floor, &c->expiry.jump_noted);
+	store_counter_raise(c->store, STORE_CLOCK_JUMP_NS, wall, &c->expiry.jump_noted);
 	return false;
 }
 

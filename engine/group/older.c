@@ -22,22 +22,19 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/group/features.h"
+#include "engine/store/floors.h"
 
 #define W_OLDER 4u /* of the conductor */
 
-static const struct uuid mark = {{0}}; /* no group has it */
-
 void older_store_identity(const struct store *s, struct uuid *ret)
 {
-	struct store_floor floor;
 	struct store_status st;
 	uint64_t word;
 
 	store_status_brief(s, &st);
-	store_floor_get(s, &mark, &floor);
 	*ret = st.uuid;
 	memcpy(&word, ret->b, sizeof(word));
-	word ^= floor.epoch; /* 0: never put back */
+	word ^= store_counter_get(s, STORE_STALE_INCARNATION); /* 0: never put back */
 	memcpy(ret->b, &word, sizeof(word));
 }
 
@@ -46,7 +43,6 @@ void older_look(struct group *g)
 	struct conductor *c = g->c;
 	const struct vg_view *v = &g->view;
 	struct membership_facts f;
-	struct store_floor floor = {.epoch = c->incarnation};
 
 	if (!g->known.view_seen || c->stale.older || c->peer_count == 0 ||
 	    authority_status(c->site.authority)->alone ||
@@ -67,7 +63,8 @@ void older_look(struct group *g)
 	conductor_event(c, EVENT_STORE, g, "ok", "older", 0, 0,
 			"the store was restored from an earlier copy and is treated as a new disk");
 	completion_arm(&c->stale.older_done, &c->op, W_OLDER);
-	store_floor_set(c->store, &mark, &floor, &c->stale.older_done); /* OL2 */
+	store_counter_raise(c->store, STORE_STALE_INCARNATION, c->incarnation,
+			    &c->stale.older_done); /* OL2 */
 }
 
 void older_progress(struct conductor *c)

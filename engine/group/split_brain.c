@@ -13,6 +13,7 @@
 #include <stdio.h>
 
 #include "engine/group/features.h"
+#include "engine/store/floors.h"
 #include "engine/store/snapshot_catalog.h"
 #include "proto/record_snap.h"
 
@@ -43,21 +44,11 @@ void split_brain_seen(struct group *g, uint32_t rival, bool lost)
 	op_wake(&g->op);
 }
 
-/* The key of the mark, whose cfg is the rival.  No group has it, because it is not a valid UUID. */
-static struct uuid mark_of(const struct group *g)
-{
-	struct uuid key = g->uuid;
-
-	key.b[6] ^= 0xf0;
-	return key;
-}
-
 void split_brain_load(struct group *g)
 {
 	struct split_brain *s = &g->features->split;
-	const struct uuid key = mark_of(g);
 
-	s->rival = (uint32_t)conductor_floor(g->c, &key).cfg;
+	s->rival = store_split_brain_get(g->c->store, &g->uuid);
 	s->lost = s->recorded = s->rival != 0;
 }
 
@@ -79,17 +70,15 @@ static bool newest_branch(const struct group *g, struct snapshot_info *ret)
 static void keep_mark(struct group *g)
 {
 	struct split_brain *s = &g->features->split;
-	const struct uuid key = mark_of(g);
 
 	if (s->recorded == s->lost || completion_armed(&s->record_done) || g->c->stopping)
 		return;
 	s->recorded = s->lost;
 	if (s->lost) {
 		completion_arm(&s->record_done, &g->op, W_RECORD);
-		store_floor_set(g->c->store, &key, &(struct store_floor){.cfg = s->rival},
-				&s->record_done);
+		store_split_brain_set(g->c->store, &g->uuid, s->rival, &s->record_done);
 	} else {
-		store_floor_forget(g->c->store, &key);
+		store_split_brain_forget(g->c->store, &g->uuid);
 		g->c->currency.floors_dirty = true;
 	}
 }

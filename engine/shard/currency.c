@@ -11,20 +11,19 @@
  * A replica is deleted only if the quorum records the deletion and the replica took part in the
  * group, which its floor proves.  An archive of the same group that was imported later has no floor.
  * Earlier versions could leave the floor of a deleted group behind, so floors count as proof only
- * once this version has cleaned them, as recorded in the floor of the nil UUID.
+ * once this version has cleaned them, as recorded in STORE_FLOOR_CLEANUPS.
  */
 
 #include <stdio.h>
 #include <string.h>
 
 #include "engine/shard/private.h"
+#include "engine/store/floors.h"
 #include "engine/store/snapshot_catalog.h"
 
 #define W_FLOORS (1u << 12) /* of the conductor */
 #define ELECTION_WAIT_NS (3 * SEC_NS)
 #define REPLAY_WAIT_NS (20 * SEC_NS)
-
-static const struct uuid store_mark = {{0}};
 
 bool conductor_is_starting(const struct conductor *c)
 {
@@ -49,7 +48,8 @@ static bool took_part(const struct group *g)
 {
 	if (g->floor.cfg == 0)
 		return false;
-	return conductor_floor(g->c, &store_mark).cfg != 0 || g->known.currency_member ||
+	return store_counter_get(g->c->store, STORE_FLOOR_CLEANUPS) != 0 ||
+	       g->known.currency_member ||
 	       authority_own_view(g->c->site.authority, &g->uuid) != NULL;
 }
 
@@ -89,15 +89,15 @@ void currency_view_missing(struct group *g)
 void currency_progress(struct conductor *c)
 {
 	struct currency *cur = &c->currency;
-	struct store_floor mark;
+	uint64_t cleanups;
 
 	if (!cur->established || c->store_failed || completion_armed(&cur->floors_written))
 		return;
-	mark = conductor_floor(c, &store_mark);
-	if (!cur->floors_dirty && (mark.cfg != 0 || c->stopping || cur->floors_written.rc < 0))
+	cleanups = store_counter_get(c->store, STORE_FLOOR_CLEANUPS);
+	if (!cur->floors_dirty && (cleanups != 0 || c->stopping || cur->floors_written.rc < 0))
 		return;
 	cur->floors_dirty = false;
-	mark.cfg++; /* raising any floor writes all of them */
 	completion_arm(&cur->floors_written, &c->op, W_FLOORS);
-	store_floor_set(c->store, &store_mark, &mark, &cur->floors_written);
+	/* Raising any record writes the whole table. */
+	store_counter_raise(c->store, STORE_FLOOR_CLEANUPS, cleanups + 1, &cur->floors_written);
 }

@@ -29,7 +29,7 @@ store_sources = files(
   'scrub/scrub.c', 'scrub/twins.c',
   'destage/fold.c', 'destage/fold_batch.c', 'destage/fold_batch_io.c', 'destage/merge.c', 'destage/past.c',
   'core/format.c', 'core/grow.c', 'core/open.c', 'core/stall.c', 'core/store.c',
-  'core/discard.c', 'space/space_idle.c',
+  'core/discard.c', 'core/floors.c', 'space/space_idle.c',
   'fsck/check.c', 'fsck/check_digest.c', 'fsck/check_leaf.c', 'fsck/check_repair.c', 'fsck/check_suspect.c',
   'fsck/inspect.c', 'fsck/inspect_print.c', 'fsck/inspect_walk.c',
 )

@@ -19,7 +19,6 @@
 #include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/port/clock.h"
-#include "engine/store/floors.h"
 #include "engine/store/state/beside.h"
 #include "engine/store/checkpoint/checkpoint.h"
 #include "engine/store/destage/fold.h"
@@ -361,30 +360,4 @@ void store_status(const struct store *s, struct store_status *ret)
 
 		ret->shares = ret->shares || n->cloned || !list_empty(&n->list);
 	}
-}
-
-void store_floor_get(const struct store *s, const struct uuid *group, struct store_floor *ret)
-{
-	supers_floor_get(s->supers, group, ret);
-}
-
-void store_floor_set(struct store *s, const struct uuid *group, const struct store_floor *floor,
-		     struct completion *done)
-{
-	supers_floor_set(s->supers, group, floor, done);
-}
-
-void store_floor_forget(struct store *s, const struct uuid *group)
-{
-	supers_floor_forget(s->supers, group);
-}
-
-bool store_floor_at(const struct store *s, uint32_t index, struct uuid *ret_key)
-{
-	struct store_floor floor;
-
-	if (index >= supers_floor_count(s->supers))
-		return false;
-	supers_floor_at(s->supers, index, ret_key, &floor);
-	return true;
 }

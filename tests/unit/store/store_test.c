@@ -6,6 +6,8 @@
 
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
+#include "engine/store/floors.h"
+#include "proto/store.h"
 #include "tests/unit/store/check_bench.h"
 #include "tests/unit/store/replica_bench.h"
 #include "tests/unit/store/stage_bench.h"
@@ -160,6 +162,57 @@ START_TEST(floors_survive_and_never_go_down)
 	ck_assert_uint_eq(got.epoch, 7);
 	ck_assert_uint_eq(got.cfg, 9);
 	ck_assert_uint_eq(got.promise_ms, 900);
+	rb_close(&b);
+}
+END_TEST
+
+static struct uuid numbered_group(uint32_t number, uint8_t version)
+{
+	return (struct uuid){{(uint8_t)number, (uint8_t)(number >> 8), [6] = version}};
+}
+
+static int set_entry(struct rb *b, struct uuid key, uint64_t epoch, uint64_t cfg)
+{
+	struct fake_wait w;
+
+	store_floor_set(b->store, &key, &(struct store_floor){epoch, cfg}, fake_arm(b->f, &w));
+	return fake_wait(b->f, &w);
+}
+
+/* The records are written with the keys and encodings of earlier releases. */
+START_TEST(floors_displace_split_brain_records_and_no_others)
+{
+	const uint32_t groups = FLOORS_MAX - 5;
+	struct uuid group = numbered_group(0, 0x40);
+	struct rb *b = rb_open(6, 0);
+	struct store_floor got;
+
+	ck_assert_int_eq(rb_start(b), 0);
+	ck_assert_int_eq(set_entry(b, (struct uuid){{0}}, 11, 12), 0);
+	ck_assert_int_eq(set_entry(b, (struct uuid){{0, 1}}, 13, 0), 0);
+	ck_assert_int_eq(set_entry(b, (struct uuid){{[15] = 1}}, 0, 6ULL << 40 | 14), 0);
+	ck_assert_int_eq(set_entry(b, (struct uuid){{[15] = 2}}, 0, 3), 0);
+	ck_assert_int_eq(set_entry(b, numbered_group(0, 0xf0), 7, 15), 0);
+	for (uint32_t i = 0; i < 830; i++)
+		ck_assert_int_eq(set_entry(b, numbered_group(i, 0xb0), 0, 2), 0);
+	ck_assert_uint_eq(store_split_brain_get(b->store, &group), 2);
+	for (uint32_t i = 0; i <= groups; i++)
+		ck_assert_int_eq(set_entry(b, numbered_group(i, 0x40), 1, 1),
+				 i < groups ? 0 : -ERR_FULL);
+	rb_crash(b);
+	ck_assert_int_eq(rb_reopen(b), 0);
+	ck_assert_uint_eq(store_counter_get(b->store, STORE_STALE_INCARNATION), 11);
+	ck_assert_uint_eq(store_counter_get(b->store, STORE_FLOOR_CLEANUPS), 12);
+	ck_assert_uint_eq(store_counter_get(b->store, STORE_CLOCK_JUMP_NS), 13);
+	ck_assert_uint_eq(store_site_mode_get(b->store).mode, 2);
+	ck_assert_uint_eq(store_site_mode_get(b->store).until_s, 14);
+	ck_assert(store_is_draining(b->store));
+	ck_assert_int_eq(move_record_get(b->store, &group).stage, MOVE_ARRIVED);
+	for (uint32_t i = 0; i < groups; i++) {
+		group = numbered_group(i, 0x40);
+		store_floor_get(b->store, &group, &got);
+		ck_assert_uint_eq(got.epoch, 1);
+	}
 	rb_close(&b);
 }
 END_TEST
@@ -391,6 +444,7 @@ int main(void)
 	tcase_add_test(c, check_is_clean_after_any_crash);
 	tcase_add_test(c, check_finds_every_kind_of_damage);
 	tcase_add_test(c, floors_survive_and_never_go_down);
+	tcase_add_test(c, floors_displace_split_brain_records_and_no_others);
 	tcase_add_test(c, incarnation_grows_with_every_opening);
 	tcase_add_test(c, probe_tells_blank_store_and_other);
 	tcase_add_test(c, full_copy_switches_in_and_equals_the_source);
