@@ -21,6 +21,7 @@
 #include "tools/ctl/doctor.h"
 
 #define SYNC_RTT_WARNING_MS 10.0
+#define PADDING_BYTES (80u * 128u) /* more than a jumbo frame */
 #define ROUND_TRIPS_PER_ELECTION 10.0
 
 struct probe {
@@ -31,8 +32,7 @@ struct probe {
 	bool repeated; /* the same certificate has been reported already */
 };
 
-/* Returns a connected socket, or -1 and the cause.  Tries every address of a host name. */
-static int connect_to(const char *text, uint32_t timeout_ms, const char **ret_cause)
+int doctor_connect(const char *text, uint32_t timeout_ms, const char **ret_cause)
 {
 	const struct timeval limit = {timeout_ms / 1000, (long)(timeout_ms % 1000) * 1000};
 	struct address_socket targets[ADDRESS_RESOLVED_MAX];
@@ -100,12 +100,33 @@ static void check_tls(struct doctor *d, const struct probe *p, int fd)
 	SSL_free(ssl);
 }
 
+/* Unlike doctor_check_mtu, this leaves no warning in the peer's log. */
+static bool large_handshake_succeeds(const struct doctor *d, const struct probe *p)
+{
+	SSL *ssl = d->config.tls_ca[0] != '\0' ? tls_client(&d->config) : NULL;
+	unsigned char protocols[PADDING_BYTES];
+	const char *cause;
+	int fd = ssl != NULL ? doctor_connect(p->address, d->ctl->timeout_ms, &cause) : -1;
+	bool succeeded;
+
+	memset(protocols, 127,
+	       sizeof(protocols)); /* names of that length, which the peer ignores */
+	succeeded = fd >= 0 && SSL_set_alpn_protos(ssl, protocols, sizeof(protocols)) == 0 &&
+		    SSL_set_fd(ssl, fd) == 1 && SSL_connect(ssl) == 1;
+	if (succeeded)
+		SSL_shutdown(ssl);
+	SSL_free(ssl);
+	if (fd >= 0)
+		close(fd);
+	return succeeded;
+}
+
 static void check_peer(struct doctor *d, const struct probe *p)
 {
 	struct tcp_info info = {0};
 	socklen_t info_bytes = sizeof(info);
 	const char *cause;
-	int fd = connect_to(p->address, d->ctl->timeout_ms, &cause);
+	int fd = doctor_connect(p->address, d->ctl->timeout_ms, &cause);
 	double rtt_ms = 0;
 	bool slow;
 
@@ -123,6 +144,8 @@ static void check_peer(struct doctor *d, const struct probe *p)
 	if (p->check_tls && d->config.tls_ca[0] != '\0')
 		check_tls(d, p, fd);
 	close(fd);
+	if (p->check_tls && !p->repeated && !large_handshake_succeeds(d, p))
+		doctor_check_mtu(d, p->name, p->address);
 }
 
 static const struct config_place *site_named(const struct config *c, const char *name)
