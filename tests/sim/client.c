@@ -463,16 +463,21 @@ static void sender_step(struct op *op)
 
 static void client_send_go(struct client *c)
 {
-	uint32_t name = (uint32_t)strlen(c->opts.export);
+	char export[sizeof(c->opts.export) + 80];
+	uint32_t name = (uint32_t)snprintf(export, sizeof(export), "%s", c->opts.export);
 	struct cursor cur;
 
+	if (c->opts.names_session)
+		name += (uint32_t)snprintf(export + name, sizeof(export) - name,
+					   "?session=00000000-0000-4000-8000-000000000001&gen=%llu",
+					   (unsigned long long)client_node(c)->world->now);
 	cursor_init(&cur, c->tx, sizeof(c->tx));
 	put_u32_be(&cur, 3); /* fixed newstyle, no zeroes */
 	put_u64_be(&cur, NBD_IHAVEOPT);
 	put_u32_be(&cur, 7);
 	put_u32_be(&cur, 4 + name + 2 + 2);
 	put_u32_be(&cur, name);
-	put_bytes(&cur, c->opts.export, name);
+	put_bytes(&cur, export, name);
 	put_u16_be(&cur, 1);
 	put_u16_be(&cur, 3); /* block sizes */
 	assert(cursor_ok(&cur));

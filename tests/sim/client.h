@@ -32,6 +32,7 @@ struct client_opts {
 	bool weak; /* a write counts when a flush after it is answered, or with FUA; read nothing while it may be lost */
 	struct client *content_of; /* reads only, what that client writes; NULL: its own */
 	uint64_t hot_bytes;	   /* three of four requests are in [0, hot_bytes); 0: none */
+	bool names_session;	   /* as attach does */
 };
 
 struct client_stats {

@@ -180,7 +180,7 @@ bool run_has_no_old_replica(struct cluster_run *r, const struct run_group *g)
 	return true;
 }
 
-static void report_stuck(struct cluster_run *r, const struct run_group *g, const char *what)
+void run_report_stuck(struct cluster_run *r, const struct run_group *g, const char *what)
 {
 	const struct pool_node *n = g->view.cfg != 0 ? run_primary(r, g) : r->pool.nodes;
 	struct conductor *c = pool_conductor(n);
@@ -203,7 +203,7 @@ bool run_await(struct cluster_run *r, run_condition *holds, const char *what)
 		if (g == r->groups + r->group_count)
 			return true;
 		if (r->pool.w->now > end)
-			report_stuck(r, g, what);
+			run_report_stuck(r, g, what);
 	}
 	return false;
 }
@@ -314,6 +314,7 @@ void run_start_client(struct cluster_run *r, struct run_group *g)
 
 	snprintf(o.name, sizeof(o.name), "client-%s", g->name);
 	snprintf(o.export, sizeof(o.export), "%s/v", g->name);
+	o.names_session = r->clients_follow;
 	g->client = client_new(r->pool.w, &o);
 	direct_client(r, g);
 	client_start(g->client);
@@ -321,6 +322,11 @@ void run_start_client(struct cluster_run *r, struct run_group *g)
 
 struct cluster_run *run_open(uint64_t seed, enum pool_kind kind, uint32_t site_count,
 			     uint32_t groups_max, uint32_t mutant)
+{
+	return run_open_spec(seed, (struct pool_spec){kind, site_count, NULL, groups_max}, mutant);
+}
+
+struct cluster_run *run_open_spec(uint64_t seed, struct pool_spec spec, uint32_t mutant)
 {
 	struct cluster_run *r = calloc(1, sizeof(*r));
 	const char *zones[CLUSTER_SITES_MAX];
@@ -330,11 +336,14 @@ struct cluster_run *run_open(uint64_t seed, enum pool_kind kind, uint32_t site_c
 	 * lie in huge pages. */
 	(void)mallopt(M_MMAP_THRESHOLD, 128 << 10);
 	(void)prctl(PR_SET_THP_DISABLE, 1, 0, 0, 0);
-	for (uint32_t i = 0; i < site_count; i++)
+	for (uint32_t i = 0; i < spec.site_count; i++)
 		zones[i] = i % 2 == 0 ? "x" : "y";
+	if (spec.has_distant)
+		zones[spec.site_count - 1] = "far";
+	spec.zones = zones;
 	prng_init(&r->prng, seed, 62);
 	r->pool.mutant = mutant;
-	pool_open(&r->pool, seed, &(struct pool_spec){kind, site_count, zones, groups_max});
+	pool_open(&r->pool, seed, &spec);
 	r->pool.w->check = check;
 	r->pool.w->check_ctx = r;
 	pool_run(&r->pool, 2 * SEC_NS);

@@ -31,14 +31,16 @@ struct cluster_run {
 	uint32_t group_count;
 	uint64_t versions[POOL_NODES_MAX]; /* of each site's table, as last read */
 	uint64_t checked_at;
-	bool calm;	   /* one fault at a time, so the limits hold exactly */
-	bool keeps_copies; /* no fault at all, so no in-sync set may shrink */
+	bool calm;	     /* one fault at a time, so the limits hold exactly */
+	bool keeps_copies;   /* no fault at all, so no in-sync set may shrink */
+	bool clients_follow; /* they name a session, as attach does */
 	uint64_t rebuilds, drained;
 };
 
 /* Sites alternate between the zones x and y. */
 struct cluster_run *run_open(uint64_t seed, enum pool_kind kind, uint32_t site_count,
 			     uint32_t groups_max, uint32_t mutant);
+struct cluster_run *run_open_spec(uint64_t seed, struct pool_spec spec, uint32_t mutant);
 void run_close(struct cluster_run *r);
 uint32_t run_draw(struct cluster_run *r, uint32_t below);
 
@@ -59,6 +61,7 @@ typedef bool run_condition(struct cluster_run *r, const struct run_group *g);
 run_condition run_is_served, run_has_copies, run_has_no_old_replica;
 /* Run until the condition holds for every group.  False if the run has failed. */
 bool run_await(struct cluster_run *r, run_condition *holds, const char *what);
+void run_report_stuck(struct cluster_run *r, const struct run_group *g, const char *what);
 void run_cut(struct pool_node *a, struct pool_node *b, bool cut); /* both ways */
 void run_mend(struct cluster_run *r); /* boot every node and restore every path */
 bool run_heal(struct cluster_run *r); /* the same, and wait until all groups have their copies */

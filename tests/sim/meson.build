@@ -46,6 +46,8 @@ sim_cluster = executable('sim_cluster', 'sim_cluster.c', 'cluster_run.c', 'runne
                          dependencies: [node_dep, testlib_dep], include_directories: root_inc)
 test('sim-cluster', sim_cluster, args: ['--seeds', '1..1'], suite: 'sim', timeout: 600, priority: 10)
 test('sim-cluster-2', sim_cluster, args: ['--seeds', '2..5'], suite: ['sim', 'full'], timeout: 1200, priority: 10)
+sim_liveness = executable('sim_liveness', 'sim_liveness.c', 'cluster_run.c', 'lasting_fault.c', 'runner.c', link_with: simsite,
+                          dependencies: [node_dep, testlib_dep], include_directories: root_inc)
 test('sim-idle-sites', executable('idle_sites_test', 'idle_sites_test.c', 'cluster_run.c', link_with: simsite,
                                   dependencies: [node_dep, testlib_dep, dep_check], include_directories: root_inc),
      suite: 'sim', timeout: 240)

@@ -12,6 +12,7 @@
 #include <stdio.h>
 
 #include "engine/base/err.h"
+#include "engine/config/config.h"
 #include "engine/store/watermark.h"
 #include "proto/quorum.h"
 #include "tests/sim/site_etcd.h"
@@ -19,6 +20,8 @@
 #define STORE_BYTES (192ull << 20)
 #define SLICE_NS (10 * MS_NS)
 #define FOUNDERS 2u
+#define DISTANT_ID (CONFIG_DISTANT_ID + FOUNDERS + 1)
+#define DISTANT_TIMEOUT_MS 10000u
 #define FIRST_ID (ROSTER_LAST_ID - 2 * WORLD_NODES_MAX) /* as after many years */
 #define JOIN_NS (60 * SEC_NS)
 
@@ -80,12 +83,14 @@ static void list_sites(const struct pool_node *n, struct site_opts *o)
 		struct repl_peer_opts *peer = &o->peers[o->peer_count];
 
 		s->id = x->id;
+		s->is_distant = s->is_async = x->distant;
 		snprintf(s->name, sizeof(s->name), "%s", x->name);
 		if (x->id == n->id) {
 			snprintf(s->zone, sizeof(s->zone), "%s", n->zone);
 			continue;
 		}
 		peer->site = x->id;
+		peer->timeout_ms = x->distant || n->distant ? DISTANT_TIMEOUT_MS : 0;
 		snprintf(peer->name, sizeof(peer->name), "%s", x->name);
 		snprintf(peer->address, sizeof(peer->address), "%s", x->address);
 		o->peer_count++;
@@ -111,6 +116,7 @@ static int boot_site(struct pool_node *n)
 		.nbd_listen = {n->nbd},
 		.nbd_listen_count = 1,
 		.groups_max = n->pool->spec.groups_max,
+		.probe_ms = n->pool->spec.probe_ms,
 		.inbox = n->inbox,
 		.outbox = n->outbox,
 		.own_disk = &n->own_disk->disk,
@@ -156,8 +162,8 @@ static void boot_keeper(struct pool_node *n)
 	struct keeper_opts o = {
 		.self = n->id, .seed = &n->seed, .inbox = n->outbox, .engine = n->inbox};
 
-	for (const struct roster_site *s = n->seed.file.sites; o.site_count < n->seed.file.count;
-	     s++) {
+	for (const struct roster_site *s = n->seed.file.sites;
+	     o.site_count < n->seed.file.count && !s->distant; s++) {
 		o.sites[o.site_count].id = s->id;
 		memcpy(o.sites[o.site_count++].name, s->name, sizeof(s->name));
 	}
@@ -174,13 +180,13 @@ void pool_boot(struct pool_node *n)
 	if (!n->node->up)
 		world_boot(n->node);
 	n->boot_at = 0;
-	if (n->engine != NULL) {
+	if (n->engine != NULL && !n->distant) {
 		n->inbox = world_mailbox_new(n->engine);
 		n->outbox = world_mailbox_new(n->quorum);
 	}
-	if (p->etcd == NULL)
+	if (p->etcd == NULL && !n->distant)
 		rc = boot_member(n);
-	else if (n->engine != NULL)
+	else if (n->inbox != NULL)
 		boot_keeper(n);
 	if (rc == 0 && n->engine != NULL && n->id != 0)
 		rc = boot_site(n);
@@ -217,7 +223,7 @@ static void follow_roster(struct pool_node *n)
 static void on_crash(struct world_node *node)
 {
 	struct pool_node *n = node->user;
-	bool had_site = n->site != NULL;
+	bool had_site = n->site != NULL && !n->distant;
 	struct authority *a = NULL;
 	struct completion done;
 
@@ -341,7 +347,9 @@ static void add_node(struct pool *p, uint32_t index, const char *name, const cha
 	memset(n, 0, sizeof(*n));
 	n->pool = p;
 	n->zone = zone;
-	n->joins = joins;
+	n->distant = p->spec.has_distant && index + 1 == p->site_count;
+	n->id = n->distant ? DISTANT_ID : 0;
+	n->joins = joins && !n->distant;
 	set_name(n, name);
 	if (!joins) {
 		p->members[p->member_count++] = (struct member_peer){n->name, n->quorum_address};
@@ -363,12 +371,12 @@ static void add_node(struct pool *p, uint32_t index, const char *name, const cha
 
 static struct roster_site describe(const struct pool_node *n)
 {
-	struct roster_site s = {.id = (uint16_t)n->id};
+	struct roster_site s = {.id = (uint16_t)n->id, .async = n->distant, .distant = n->distant};
 
 	snprintf(s.name, sizeof(s.name), "%s", n->name);
 	snprintf(s.zone, sizeof(s.zone), "%s", n->zone);
 	snprintf(s.address, sizeof(s.address), "%s", n->replication);
-	if (n->pool->etcd == NULL)
+	if (n->pool->etcd == NULL && !n->distant)
 		snprintf(s.quorum_address, sizeof(s.quorum_address), "%s", n->quorum_address);
 	return s;
 }
@@ -465,7 +473,7 @@ void pool_open(struct pool *p, uint64_t seed, const struct pool_spec *spec)
 		pool_boot(&p->nodes[i]);
 	if (fixed)
 		return;
-	for (uint32_t i = FOUNDERS; i < p->site_count; i++)
+	for (uint32_t i = FOUNDERS; i < p->site_count - spec->has_distant; i++)
 		change_sites(&p->nodes[i], MEMBERS_SITE_ADD);
 	await_roster(p);
 }

@@ -24,6 +24,8 @@ struct pool_spec {
 	uint32_t site_count;
 	const char *const *zones; /* for each site */
 	uint32_t groups_max;	  /* of a store */
+	bool has_distant;	  /* the last site is outside the quorum; not with POOL_FIXED */
+	uint32_t probe_ms;	  /* as in struct site_opts */
 };
 
 struct pool;
@@ -45,7 +47,7 @@ struct pool_node {
 	struct shard_host host;
 	struct op op;
 	bool booted, opened; /* its member, and its site, have run before */
-	bool running, joins;
+	bool running, joins, distant;
 	uint64_t boot_at; /* while it is down; 0: not planned */
 };
 

@@ -174,9 +174,11 @@ static void travel_fire(struct wevent *ev)
 	struct sim_etcd *e = t->etcd;
 	bool back = t->answer != NULL;
 	const struct world_node *there = e->node;
+	const struct world_link *link = link_of(e, t->site, back);
 	uint64_t revision = e->table.revision;
 
-	if (link_of(e, t->site, back)->cut || (!back && there->paused)) {
+	if (link->cut || (!back && there->paused) ||
+	    (link->backs_off && prng_ppm(&e->prng, link->loss_ppm))) {
 		if (e->w->now < t->until)
 			plan(e, ev, t->site, AGAIN_NS, travel_fire);
 		else
