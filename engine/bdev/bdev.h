@@ -60,6 +60,7 @@ struct volume_client {
 	char certificate[64];	   /* set before attach; "": none */
 	bool read_only;		   /* set before attach */
 	bool follows;		   /* set before attach: it names a session, as attach does */
+	bool fixed_sites;	   /* the same: but it does not ask where else to look */
 	char token[BDEV_TOKEN_BYTES + 1]; /* set before attach, from volume_info */
 	/* fields below are private to volume */
 	struct volume *volume;

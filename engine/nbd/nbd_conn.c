@@ -546,6 +546,9 @@ static int conn_attach(struct nbd_conn *c, struct volume *v)
 	net_peer_name(c->net, c->client.peer, sizeof(c->client.peer));
 	c->client.read_only = c->info.read_only;
 	c->client.follows = c->handshake.session.known;
+	/* A helper that connects for the kernel has no extended headers, and asks separately. */
+	c->client.fixed_sites =
+		c->client.follows && c->handshake.extended && !c->handshake.asked_for_sites;
 	memcpy(c->client.token, c->info.token, sizeof(c->client.token));
 	if (c->net->ops->peer_subject != NULL)
 		c->net->ops->peer_subject(c->net, c->client.certificate,

@@ -219,6 +219,7 @@ static enum nbd_handshake_effect option_answer(struct nbd_handshake *h, const ui
 		nbd_put_rep(out, h->option, NBD_REP_ACK, 0);
 		return NBD_HANDSHAKE_AGAIN;
 	case NBD_OPT_TWINSHORE_SITES:
+		h->asked_for_sites = true;
 		h->name_bytes = bytes <= sizeof(h->name) ? bytes : 0;
 		memcpy(h->name, payload, h->name_bytes);
 		return NBD_HANDSHAKE_SITES;

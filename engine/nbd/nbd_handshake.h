@@ -69,6 +69,7 @@ struct nbd_handshake {
 	bool no_zeroes;
 	bool structured;	    /* replies were asked for */
 	bool extended;		    /* headers were: replies are structured, too */
+	bool asked_for_sites;
 	struct nbd_contexts asked;  /* by the option being answered */
 	struct nbd_contexts chosen; /* by the last SET_META_CONTEXT */
 	struct nbd_session session; /* what followed the name */

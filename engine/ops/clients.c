@@ -41,7 +41,7 @@ static void describe(void *arg, const struct volume_activity *v, const struct cl
 	size_t at = strlen(d->text), room = CLIENTS_TEXT_BYTES - REST_BYTES - at;
 
 	if (c == NULL || !matches(&d->filter, v) || (d->filter.only_plain && c->follows) ||
-	    d->count++ != d->named)
+	    (d->filter.only_fixed && !c->fixed_sites) || d->count++ != d->named)
 		return;
 	wall_format_up(c->since, since);
 	snprintf(one, sizeof(one), "%s%s%s%s is open at %s%s%s%s since %.19sZ", at != 0 ? ", " : "",
@@ -65,6 +65,15 @@ uint32_t clients_describe(struct group *g, struct client_filter filter,
 		snprintf(ret + strlen(ret), REST_BYTES, ", and %u more (see 'twinshore clients')",
 			 d.count - d.named);
 	return d.count;
+}
+
+uint32_t clients_describe_fixed(struct conductor *c, const char *group,
+				char ret[CLIENTS_TEXT_BYTES])
+{
+	struct group *g = conductor_group_named(c, group, (uint32_t)strlen(group));
+	const struct client_filter fixed = {.live = true, .snapshots = true, .only_fixed = true};
+
+	return g != NULL ? clients_describe(g, fixed, ret) : 0;
 }
 
 uint32_t clients_describe_plain(struct conductor *c, const char *group,

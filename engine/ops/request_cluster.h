@@ -6,7 +6,7 @@
 #include "engine/ops/command.h"
 #include "engine/plan/plan.h"
 
-#define MOVE_WARNINGS_MAX 5u
+#define MOVE_WARNINGS_MAX 6u
 #define MOVE_WARNING_BYTES 256u
 
 struct move_args {

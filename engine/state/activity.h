@@ -26,7 +26,8 @@ struct client_activity {
 	const char *address, *certificate;
 	struct wall_ns since;
 	bool read_only;
-	bool follows; /* it reconnects by itself when the group moves */
+	bool follows;	  /* it reconnects by itself when the group moves */
+	bool fixed_sites; /* but only to the sites that it was given */
 	struct io_totals totals;
 };
 

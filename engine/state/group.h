@@ -292,6 +292,12 @@ static inline struct replica *group_replica(const struct group *g)
 	return replica_find(g->c->store, &g->uuid);
 }
 
+/* Its sites are changing, or can change without a command. */
+static inline bool group_may_relocate(const struct group *g)
+{
+	return g->view.config.copies != 0 || g->view.config.relocation.kind != VG_RELOCATION_NONE;
+}
+
 /* The number of groups up to which a store takes new ones.  It is the same at every site. */
 static inline uint32_t conductor_group_limit(const struct conductor *c)
 {
