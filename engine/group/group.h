@@ -219,8 +219,6 @@ bool shortage_is_active(const struct group *g); /* this site lacks the space to 
 /* sick_site.c */
 bool group_peer_is_sick(const struct group *g, uint32_t site); /* and this site is not */
 struct group_sickness group_sickness(const struct group *g);
-void sickness_describe(const struct conductor *c, const struct group_sickness *s, char *text,
-		       size_t bytes);
 
 /* snapshot_name.c */
 void request_snapshot_name(struct group *g, const struct snapshot_name_spec *spec,

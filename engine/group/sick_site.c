@@ -12,8 +12,6 @@
  */
 #include "engine/group/sick_site.h"
 
-#include <stdio.h>
-
 #include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/group/features.h"
@@ -38,19 +36,27 @@ bool group_peer_is_sick(const struct group *g, uint32_t site)
 	return health_is_worse(&h->peer, &h->own);
 }
 
-static void find_plain_client(void *found, const struct volume_activity *v,
-			      const struct client_activity *client)
+struct client_census {
+	bool plain, fixed_sites;
+};
+
+static void count_client(void *arg, const struct volume_activity *v,
+			 const struct client_activity *client)
 {
-	if (client != NULL && !client->follows && v->snapshot_uuid == NULL)
-		*(bool *)found = true;
+	struct client_census *found = arg;
+
+	if (client == NULL || v->snapshot_uuid != NULL)
+		return;
+	found->plain |= !client->follows;
+	found->fixed_sites |= client->fixed_sites;
 }
 
-static bool has_plain_client(struct group *g)
+static bool clients_would_follow(struct group *g)
 {
-	bool found = false;
+	struct client_census found = {0};
 
-	activity_visit(g, find_plain_client, &found);
-	return found;
+	activity_visit(g, count_client, &found);
+	return !found.plain && !(found.fixed_sites && group_may_relocate(g));
 }
 
 static bool could_take_over(const struct group *g, uint32_t site)
@@ -80,7 +86,7 @@ static enum sickness_response respond(struct group *g, uint32_t *ret_target)
 		return sick ? SICKNESS_NO_TARGET : SICKNESS_OBSERVING;
 	if (g->c->o.keep_sick_primary)
 		return sick ? SICKNESS_DISABLED : SICKNESS_OBSERVING;
-	if (has_plain_client(g))
+	if (!clients_would_follow(g))
 		return sick ? SICKNESS_PLAIN_CLIENT : SICKNESS_OBSERVING;
 	*ret_target = target;
 	h = health_of(g, target);
@@ -97,13 +103,13 @@ static bool can_switch(const struct group *g)
 	       authority_may_decide(a, &g->uuid) && !authority_has_lost(a, &g->uuid);
 }
 
-static void report(struct group *g, const char *state)
+static void report(struct group *g, const char *state, const char *outcome, const char *detail)
 {
-	const struct group_sickness sickness = group_sickness(g);
-	char text[REQUEST_TEXT_BYTES];
+	bool disk = g->c->health.disk.sick;
 
-	sickness_describe(g->c, &sickness, text, sizeof(text));
-	conductor_event(g->c, EVENT_ROLE, g, "primary", state, 0, 0, "%s", text);
+	conductor_event(g->c, EVENT_ROLE, g, "primary", state, 0, 0, "the %s of %s keeps %s; %s %s",
+			disk ? "disk" : "network", conductor_site_name(g->c, g->c->o.site),
+			disk ? "stalling" : "losing packets", outcome, detail);
 }
 
 void sick_site_progress(struct group *g)
@@ -115,14 +121,16 @@ void sick_site_progress(struct group *g)
 	s->response = respond(g, &s->target);
 	if (s->response != previous &&
 	    (s->response == SICKNESS_DISABLED || s->response == SICKNESS_PLAIN_CLIENT))
-		report(g, "slow");
+		report(g, "slow", "it stays the primary because",
+		       s->response == SICKNESS_DISABLED ? "auto_switchover is off"
+							: "a client would not follow");
 	if (s->response != SICKNESS_SWITCHING || !vg_in_isr(&g->view, s->target))
 		s->attempt.v = 0;
 	if (!can_switch(g) || (s->attempt.v != 0 && now.v < s->attempt.v + ATTEMPT_INTERVAL_NS))
 		return;
 	s->attempt = now;
 	group_switchover_begins(g);
-	report(g, "draining");
+	report(g, "draining", "switching over to", conductor_site_name(g->c, s->target));
 }
 
 void sick_site_facts(const struct group *g, struct rules_facts *f)
@@ -137,7 +145,7 @@ void sick_site_facts(const struct group *g, struct rules_facts *f)
 	    (f->peer_preferred || g->view.primary == peer))
 		f->patience_ms = min_u64(PATIENCE_DROPS * t->drop_ms, t->suspend_max_ms / 2);
 	/* A lossy session outlasts peer_drop, but the group must not wait for its end. */
-	if (h->path.loss_percent != 0 &&
+	if ((h->path.loss_percent != 0 || h->peer.loss_percent != 0) &&
 	    f->now.v > f->peer_heard.v + (t->drop_ms + f->patience_ms) * MS_NS)
 		f->peer_up = false;
 	f->peer_sick = group_peer_is_sick(g, peer) && !vg_requires_peer(&g->view) &&
@@ -155,7 +163,7 @@ static struct group_sickness link_sickness(const struct group *g, uint32_t site)
 {
 	const struct link_health *h = health_of(g, site);
 	bool harmed = !vg_in_isr(&g->view, site) || !vg_in_isr(&g->view, g->c->o.site);
-	struct group_sickness s = {.site = site, .percent = h->path.loss_percent};
+	struct group_sickness s = {.site = site};
 
 	if (h->own.network_is_sick || (h->own_network_is_suspect && harmed)) {
 		s.kind = SICKNESS_NETWORK;
@@ -192,41 +200,4 @@ struct group_sickness group_sickness(const struct group *g)
 		s.target = g->features->sick.target;
 	}
 	return s;
-}
-
-void sickness_describe(const struct conductor *c, const struct group_sickness *s, char *text,
-		       size_t bytes)
-{
-	static const char *const responses[] = {
-		[SICKNESS_UNCONCERNED] = "",
-		[SICKNESS_OBSERVING] = "",
-		[SICKNESS_SWITCHING] = "; switching over to ",
-		[SICKNESS_DISABLED] = "; it stays the primary because auto_switchover is off",
-		[SICKNESS_PLAIN_CLIENT] =
-			"; it stays the primary because a plain NBD client could not follow a switchover",
-		[SICKNESS_NO_TARGET] =
-			"; it stays the primary because no peer is known to be healthier",
-	};
-	const char *site = conductor_site_name(c, s->site),
-		   *self = conductor_site_name(c, c->o.site);
-	const char *target =
-		s->response == SICKNESS_SWITCHING ? conductor_site_name(c, s->target) : "";
-
-	if (s->kind == SICKNESS_DISK)
-		(void)snprintf(text, bytes,
-			       "the disk of %s has stalled for %u%% of the last %u s%s%s", site,
-			       s->percent, DISK_HEALTH_WINDOW_S, responses[s->response], target);
-	else if (s->kind == SICKNESS_NETWORK)
-		(void)snprintf(text, bytes, "the network of %s loses packets on all its links%s%s",
-			       site, responses[s->response], target);
-	else if (s->kind == SICKNESS_PATH)
-		(void)snprintf(text, bytes,
-			       "the link between %s and %s loses about %u%% of its packets", self,
-			       site, s->percent);
-	else
-		(void)snprintf(
-			text, bytes,
-			"the link from %s to %s drops large packets; a device on it probably has "
-			"a smaller MTU or lacks jumbo frames",
-			self, site);
 }

@@ -8,7 +8,7 @@
  * Time is counted in ticks, so a process that gets no CPU does not blame the disk.
  *
  * A disk is sick once its stalls take a fifth of the window and are spread over more than half of it.
- * A single pause is not enough.  It is well again after half a window without a stall.
+ * It is well again after half a window without a stall, or at once if there was only one.
  */
 #include "engine/policy/disk_health.h"
 
@@ -47,22 +47,25 @@ static uint64_t wait_tick(struct disk_wait *w, const struct disk_queue *q, uint6
 
 static void judge(struct disk_health *h, uint64_t second)
 {
-	uint32_t newest_s = DISK_HEALTH_WINDOW_S, oldest_s = 0;
+	uint32_t newest_s = DISK_HEALTH_WINDOW_S, oldest_s = 0, stalls = 0;
 	uint64_t total_ms = 0;
 
 	for (uint32_t age_s = 0; age_s < DISK_HEALTH_WINDOW_S && age_s <= second; age_s++) {
-		uint32_t ms = h->stalled_ms[(second - age_s) % DISK_HEALTH_WINDOW_S];
+		const struct disk_second *s = &h->seconds[(second - age_s) % DISK_HEALTH_WINDOW_S];
 
-		if (ms == 0)
+		if (s->stalled_ms == 0)
 			continue;
 		newest_s = total_ms == 0 ? age_s : newest_s;
 		oldest_s = age_s;
-		total_ms += ms;
+		total_ms += s->stalled_ms;
+		stalls += s->stalls_begun;
 	}
 	h->stalled_percent =
 		(uint8_t)min_u64(total_ms * 100 / DISK_HEALTH_WINDOW_S / SECOND_MS, 100);
 	h->stalling = newest_s <= STALLING_S;
-	if (h->sick)
+	if (stalls < 2 && !h->stalled)
+		h->sick = false;
+	else if (h->sick)
 		h->sick = newest_s <= DISK_HEALTH_WINDOW_S / 2 &&
 			  h->stalled_percent >= SICK_PERCENT / 4;
 	else
@@ -73,7 +76,7 @@ void disk_health_tick(struct disk_health *h, const struct disk_activity *a, uint
 		      uint64_t bound_ms)
 {
 	uint64_t second = (h->observed_ms + tick_ms) / SECOND_MS;
-	uint32_t *slot = &h->stalled_ms[second % DISK_HEALTH_WINDOW_S];
+	struct disk_second *slot = &h->seconds[second % DISK_HEALTH_WINDOW_S];
 	/* Reads do not excuse a disk that holds its writes: they may come from a cache. */
 	uint64_t read_ms = wait_tick(&h->reads, &a->reads, work_ms(&a->reads) + work_ms(&a->writes),
 				     a->cached_bytes, tick_ms, bound_ms);
@@ -82,8 +85,10 @@ void disk_health_tick(struct disk_health *h, const struct disk_activity *a, uint
 
 	assert(tick_ms <= SECOND_MS);
 	if (second != h->observed_ms / SECOND_MS)
-		*slot = 0;
+		*slot = (struct disk_second){0};
 	h->observed_ms += tick_ms;
-	*slot += (uint32_t)max_u64(read_ms, write_ms);
+	slot->stalled_ms += (uint32_t)max_u64(read_ms, write_ms);
+	slot->stalls_begun += !h->stalled && read_ms + write_ms != 0;
+	h->stalled = read_ms + write_ms != 0;
 	judge(h, second);
 }

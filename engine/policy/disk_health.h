@@ -21,7 +21,10 @@ struct disk_health {
 	uint64_t observed_ms;
 	/* The fields below are private. */
 	struct disk_wait reads, writes;
-	uint32_t stalled_ms[DISK_HEALTH_WINDOW_S];
+	bool stalled; /* at the last tick */
+	struct disk_second {
+		uint32_t stalled_ms, stalls_begun;
+	} seconds[DISK_HEALTH_WINDOW_S];
 };
 
 /* `tick_ms` is at most 1000.  A wait of less than `bound_ms` is no stall. */

@@ -12,6 +12,7 @@
 #include "engine/repl/path.h"
 
 #include "engine/base/saturate.h"
+#include "engine/policy/health.h"
 #include "engine/repl/peer.h"
 
 #define SAMPLE_NS (200 * MS_NS)
@@ -65,6 +66,12 @@ void path_tick(struct repl_peer *p)
 		link.retransmitted <= link.duplicated && !path->loss.lossy;
 	if (now.v > path->stuck_at.v + MEMORY_NS)
 		path->stuck_sessions = 0;
+}
+
+/* Loss in one direction may show only at the sender. */
+bool path_expects_loss(const struct repl_peer *p)
+{
+	return p->path.loss.lossy || health_decode(p->path.peer_health).loss_percent != 0;
 }
 
 static void send_health(struct repl_peer *p, uint64_t health)

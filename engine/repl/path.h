@@ -23,5 +23,6 @@ struct peer_path {
 void path_session_began(struct repl_peer *p);
 void path_session_ended(struct repl_peer *p);
 void path_tick(struct repl_peer *p);
+bool path_expects_loss(const struct repl_peer *p);
 
 #endif

@@ -113,7 +113,7 @@ static void peer_step(struct op *op)
 
 static uint64_t peer_timeout_ns(const struct repl_peer *p)
 {
-	uint64_t factor = p->path.loss.lossy ? PATH_LOSSY_TIMEOUT_FACTOR : 1;
+	uint64_t factor = path_expects_loss(p) ? PATH_LOSSY_TIMEOUT_FACTOR : 1;
 
 	return max_u64(factor * p->repl->opts.drop_ms, p->opts.timeout_ms) * MS_NS;
 }

@@ -35,7 +35,7 @@ struct group_sickness {
 	enum sickness_kind kind;
 	enum sickness_response response;
 	uint32_t site, target; /* target 0: none */
-	uint32_t percent;      /* of the time, or of the packets */
+	uint32_t percent;      /* of the time for which the disk stalls */
 };
 
 #endif
