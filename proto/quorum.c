@@ -92,6 +92,10 @@ void quorum_hello_encode(const struct quorum_hello *h, uint8_t ret[QUORUM_HELLO_
 	put_u8(&c, h->empty ? 1 : 0);
 	put_bytes(&c, h->name, QUORUM_NAME_BYTES);
 	put_u32(&c, h->site);
+	put_u64(&c, h->standing.roster_version);
+	put_u16(&c, h->standing.generation);
+	put_u8(&c, h->standing.has_leader);
+	put_u8(&c, h->standing.recovering);
 	put_zeroes(&c, cursor_left(&c));
 	assert(cursor_ok(&c));
 }
@@ -117,6 +121,10 @@ int quorum_hello_decode(const void *data, uint32_t bytes, struct quorum_hello *r
 	empty = get_u8(&c);
 	get_bytes(&c, h.name, QUORUM_NAME_BYTES);
 	h.site = get_u32(&c);
+	h.standing.roster_version = get_u64(&c);
+	h.standing.generation = get_u16(&c);
+	h.standing.has_leader = get_u8(&c) != 0;
+	h.standing.recovering = get_u8(&c) != 0;
 	if (!cursor_ok(&c) || bytes < QUORUM_HELLO_BYTES || empty > 1 ||
 	    h.version_min > h.version_max || !name_is_terminated(h.name, QUORUM_NAME_BYTES))
 		return -ERR_CORRUPT;

@@ -48,6 +48,7 @@ enum quorum_frame_type {
 #define QUORUM_FEATURE_SITE 4u	  /* a site, not a witness */
 #define QUORUM_FEATURE_SESSION 8u /* takes RENEW */
 #define QUORUM_FEATURE_YIELD 16u  /* takes YIELD */
+#define QUORUM_FEATURE_RECOVERY 32u /* sends quorum_hello.standing, and joins a later generation */
 
 struct quorum_frame {
 	uint32_t payload_bytes;
@@ -66,6 +67,17 @@ MUST_CHECK int quorum_frame_decode(const uint8_t data[QUORUM_FRAME_BYTES],
 #define QUORUM_HELLO_BYTES 128u
 #define QUORUM_PING_BYTES 16u
 
+/* A recovery starts a generation, whose log indexes have its number in their upper bits. */
+#define QUORUM_GENERATION_SHIFT 40u
+#define QUORUM_GENERATION_MAX 0xffffu
+
+/* What a recovery needs to know about a member. */
+struct quorum_standing {
+	uint64_t roster_version;
+	uint16_t generation;
+	bool has_leader, recovering;
+};
+
 struct quorum_hello {
 	uint16_t version_min, version_max;
 	uint32_t features; /* QUORUM_FEATURE_ */
@@ -78,6 +90,7 @@ struct quorum_hello {
 	bool empty;	       /* has no entry yet: is forming */
 	char name[QUORUM_NAME_BYTES];
 	uint32_t site; /* its site id; 0: a witness, a joining site or an older version */
+	struct quorum_standing standing;
 };
 
 /* The text of a REFUSE that makes the receiver stop. */

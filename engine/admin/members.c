@@ -87,10 +87,32 @@ static void resize(struct session *s, uint32_t voters, uint32_t timeout_ms)
 		session_refuse(s, -ERR_INVALID, "", "cannot change to %u voters: use 3 or 5", voters);
 }
 
+static void recover(struct session *s, const Adm__QuorumChange *m, uint32_t timeout_ms)
+{
+	struct members_ask ask = {.kind = MEMBERS_RECOVER, .accept_loss = m->accept_loss};
+
+	for (; ask.fenced_count < m->n_fenced; ask.fenced_count++) {
+		const char *name = m->fenced[ask.fenced_count];
+
+		if (ask.fenced_count == ARRAY_COUNT(ask.fenced) || !site_name_is_valid(name) ||
+		    strcmp(name, s->server->o.site) == 0) {
+			session_refuse(s, -ERR_INVALID, hint(-ERR_INVALID, false),
+				       "cannot recover the quorum: only other members can be fenced");
+			return;
+		}
+		snprintf(ask.fenced[ask.fenced_count], sizeof(ask.fenced[0]), "%s", name);
+	}
+	ask_quorum(s, &ask, "recover the quorum", timeout_ms);
+}
+
 void serve_quorum_change(struct session *s, const Adm__QuorumChange *m, uint32_t timeout_ms)
 {
 	struct members_ask ask = {.kind = kind_of(m->what)};
 
+	if (strcmp(m->what, "recover") == 0) {
+		recover(s, m, timeout_ms);
+		return;
+	}
 	if (strcmp(m->what, "voters") == 0) {
 		resize(s, m->voters, timeout_ms);
 		return;

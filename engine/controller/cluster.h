@@ -103,6 +103,11 @@ struct group_cluster {
 		struct mono_ns checked_at, connected_at, advanced_at, stalled_until, avoid_until;
 		struct site_set avoided;
 	} progress;
+	/* Its registration with a recovered quorum (group_recovery.c). */
+	struct {
+		uint64_t cfg; /* last proposed */
+		struct mono_ns propose_at;
+	} recovery;
 	/* At a retired site (cluster_release.c). */
 	struct {
 		uint64_t cfg;

@@ -15,6 +15,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "engine/controller/group_recovery.h"
 #include "proto/repl.h"
 
 #define RUNNING_MAX 16U
@@ -205,6 +206,15 @@ void copy_search_answered(struct conductor *c, const struct link_msg *m, struct 
 	r.epoch = get_u64(in);
 	r.commit.v = get_u64(in);
 	r.newest.v = get_u64(in);
+	r.recovery = (struct recovery_copy){.epoch = r.epoch, .tail = r.commit.v};
+	if (cursor_left(in) != 0) {
+		r.recovery.generation = get_u64(in);
+		r.recovery.epoch = get_u64(in);
+		r.recovery.tail = get_u64(in);
+		r.recovery.floor_epoch = get_u64(in);
+		r.recovery.floor_cfg = get_u64(in);
+		r.recovery.flags = get_u32(in);
+	}
 	s = cursor_ok(in) ? find(c->cluster->searches, &group) : NULL;
 	if (s == NULL || round != s->round.asked.v || s->round.count == CLUSTER_SITES_MAX ||
 	    copy_report_of(&s->round, m->site) != NULL)
@@ -261,6 +271,16 @@ static uint32_t flags_of(struct conductor *c, const struct uuid *group, const ch
 	return flags;
 }
 
+static void put_recovery(struct cursor *out, struct recovery_copy copy)
+{
+	put_u64(out, copy.generation);
+	put_u64(out, copy.epoch);
+	put_u64(out, copy.tail);
+	put_u64(out, copy.floor_epoch);
+	put_u64(out, copy.floor_cfg);
+	put_u32(out, copy.flags);
+}
+
 void copy_search_asked(struct conductor *c, const struct link_msg *m, struct cursor *in)
 {
 	char name[UINT8_MAX + 1] = "";
@@ -287,5 +307,6 @@ void copy_search_asked(struct conductor *c, const struct link_msg *m, struct cur
 	put_u64(&out, st.epoch.number);
 	put_u64(&out, st.commit.v);
 	put_u64(&out, st.newest.v);
+	put_recovery(&out, group_recovery_copy(c, &group));
 	cluster_message_send(c, &out, repl_link(m->site, m->shard));
 }

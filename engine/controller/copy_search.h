@@ -4,6 +4,7 @@
 #define TS_CONTROLLER_COPY_SEARCH_H
 
 #include "engine/controller/cluster.h"
+#include "engine/quorum/recovery.h"
 
 /* These values are sent (proto/repl.md). */
 enum copy_flag {
@@ -21,6 +22,7 @@ struct copy_report {
 	uint64_t epoch;	       /* in which its journal ends; 0: it has no complete copy */
 	struct lsn commit;
 	struct wall_ns newest; /* 0: unknown */
+	struct recovery_copy recovery;
 };
 
 /* The answers of the other sites to one round of questions. */

@@ -262,6 +262,7 @@ static void check_registration(const struct group_context *x)
 							     : name_of(x, x->o->unregistered_site);
 
 	REPORT_IF(x, why == UNREGISTERED_MAYBE_DELETED, CAUSE_MAYBE_DELETED);
+	REPORT_IF(x, why == UNREGISTERED_NEEDS_CONSENT, CAUSE_RECOVERY_NEEDS_CONSENT, .site = site);
 	REPORT_IF(x, why == UNREGISTERED_OUTDATED, CAUSE_UNREGISTERED_OUTDATED, .site = site);
 	REPORT_IF(x, why == UNREGISTERED_NAME_CONTESTED, CAUSE_UNREGISTERED_CONFLICT, .site = site);
 	REPORT_IF(x, why == UNREGISTERED_SITE_SILENT || why == UNREGISTERED_SITE_UNLISTED,

@@ -187,6 +187,9 @@ static void take_view(struct group *g, const struct vg_view *v)
 {
 	bool changed = v->cfg != g->view.cfg || v->epoch != g->view.epoch;
 
+	/* R20: what the site has told the others about its view must stay true. */
+	if (g->known.view_seen && authority_awaits_recovery(g->c->site.authority, &g->uuid))
+		return;
 	tenure_view(g, v);
 	g->view = *v;
 	if (!changed)

@@ -96,7 +96,8 @@ struct mono_ns session_until(const struct group *g)
 
 	if (as->alone || authority_is_held(c->site.authority, &g->uuid))
 		return (struct mono_ns){UINT64_MAX};
-	if (as->session <= c->session.doubted)
+	if (as->session <= c->session.doubted ||
+	    authority_awaits_recovery(c->site.authority, &g->uuid))
 		return (struct mono_ns){0};
 	return (struct mono_ns){as->session + VG_SESSION_MS * MS_NS}; /* SS1 */
 }

@@ -16,6 +16,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/controller/group_recovery.h"
 #include "engine/ops/former_copy.h"
 #include "engine/ops/handler.h"
 #include "engine/ops/request.h"
@@ -90,6 +91,8 @@ bool adopt_progress(struct group *g)
 	const struct vg_view *own = authority_own_view(c->site.authority, &g->uuid);
 	struct vg_view v;
 
+	if (group_recovery_progress(g))
+		return true;
 	if (g->open_phase == OPEN_DONE && !vg_is_demoted(&g->view) &&
 	    g->view.site_count > vg_sync_count(&g->view))
 		match_replicas(g);

@@ -250,6 +250,8 @@ static int request_delete_lost(struct conductor_request *r)
 	uint32_t running;
 	int rc;
 
+	if (v == NULL)
+		v = authority_placeholder(a, &s->uuid);
 	if (request_check_quorum_site(r, "delete a lost group") < 0)
 		return -ERR_UNSUPPORTED;
 	if (v == NULL)

@@ -12,6 +12,7 @@
 #include "engine/base/err.h"
 #include "engine/controller/cluster.h"
 #include "engine/controller/cluster_summary.h"
+#include "engine/controller/group_recovery.h"
 #include "engine/ops/handler.h"
 #include "engine/ops/lost_group.h"
 #include "engine/ops/request.h"
@@ -395,7 +396,10 @@ static void fill_row(struct answer *x, struct group_row *row)
 	m->move_queued = move->kind != VG_RELOCATION_NONE && vg_site_index(v, move->to) < 0;
 	m->same_zone = plan_same_zone(&x->facts.plan, v->primary, peer);
 	m->note = row->note;
-	if (g != NULL && g->open_epoch != 0) {
+	if (group_recovery_describe(x->c, v, row->note, sizeof(row->note))) {
+		m->blocks = m->awaits_recovery = row->unreachable = true;
+		m->in_sync = 0;
+	} else if (g != NULL && g->open_epoch != 0) {
 		m->blocks = cluster_describe(g, row->note, sizeof(row->note)) ==
 			    GROUP_RELOCATION_BLOCKED;
 	} else if (lost_group_is_unreachable(x->c, v, row->note, sizeof(row->note))) {

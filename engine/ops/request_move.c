@@ -309,6 +309,11 @@ static int request_group_move(struct conductor_request *r)
 		return rc;
 	if (v == NULL)
 		return request_fail(r, -ERR_NOT_FOUND, "no group named %s", r->group);
+	if (vg_is_placeholder(v) || authority_awaits_recovery(r->c->site.authority, &v->vg))
+		return request_fail(
+			r, -ERR_BUSY,
+			"cannot move group %s: it has not resumed since the quorum was recovered",
+			v->name);
 	if (plan_is_left_alone(v)) {
 		r->hint = "See 'twinshore explain GROUP' on its primary.";
 		return request_fail(

@@ -11,6 +11,7 @@
 #include <stdio.h>
 
 #include "engine/controller/copy_search.h"
+#include "engine/controller/group_recovery.h"
 #include "engine/quorum/registration.h"
 #include "proto/repl.h"
 
@@ -101,29 +102,41 @@ static enum unregistered silence_of(struct conductor *c, uint32_t site)
 							   : UNREGISTERED_STORE_CLOSED;
 }
 
-void unregistered_status(struct group *g, struct group_status *s)
+static enum registration obstacle_of(struct group *g, uint32_t *ret_site)
 {
 	struct registration_facts f;
+	enum registration result;
 
+	if (authority_awaits_recovery(g->c->site.authority, &g->uuid))
+		return group_recovery_obstacle(g, ret_site);
+	f = gather(g);
+	result = registration_decide(&f);
+	*ret_site = result == REGISTRATION_OUTDATED	    ? f.newer
+		    : result == REGISTRATION_NAME_CONTESTED ? f.namesake
+							    : f.silent;
+	return result;
+}
+
+void unregistered_status(struct group *g, struct group_status *s)
+{
 	if (!group_is_forgotten(g) || (s->state != GROUP_SUSPENDED && s->state != GROUP_STARTING))
 		return;
 	s->state = GROUP_SUSPENDED; /* also if the site's own file is behind the floor */
-	f = gather(g);
-	switch (registration_decide(&f)) {
+	switch (obstacle_of(g, &s->outlook.unregistered_site)) {
 	case REGISTRATION_SITE_SILENT:
-		s->outlook.unregistered = silence_of(g->c, f.silent);
-		s->outlook.unregistered_site = f.silent;
+		s->outlook.unregistered = silence_of(g->c, s->outlook.unregistered_site);
 		break;
 	case REGISTRATION_OUTDATED:
 		s->outlook.unregistered = UNREGISTERED_OUTDATED;
-		s->outlook.unregistered_site = f.newer;
 		break;
 	case REGISTRATION_MAYBE_DELETED:
 		s->outlook.unregistered = UNREGISTERED_MAYBE_DELETED;
 		break;
 	case REGISTRATION_NAME_CONTESTED:
 		s->outlook.unregistered = UNREGISTERED_NAME_CONTESTED;
-		s->outlook.unregistered_site = f.namesake;
+		break;
+	case REGISTRATION_NEEDS_CONSENT:
+		s->outlook.unregistered = UNREGISTERED_NEEDS_CONSENT;
 		break;
 	case REGISTRATION_ALLOWED:
 	case REGISTRATION_PENDING:

@@ -122,7 +122,7 @@ const struct vg_view *authority_view(const struct authority *a, const struct uui
 {
 	if (!is_ready(a))
 		return NULL;
-	return a->own != NULL ? own_or_base(a, vg) : fsm_find(a->fsm, vg);
+	return a->own != NULL ? own_or_base(a, vg) : authority_base_view(a, vg);
 }
 
 const struct vg_view *authority_view_by_name(const struct authority *a, const char *name)
@@ -133,7 +133,10 @@ const struct vg_view *authority_view_by_name(const struct authority *a, const ch
 	v = v != NULL ? authority_view(a, &v->vg) : NULL;
 	if (v != NULL && (strcmp(v->name, name) == 0 || (v->flags & VG_FLAG_TAKEN) == 0))
 		return v;
-	return is_ready(a) ? authority_own_named(a, name) : NULL;
+	if (!is_ready(a))
+		return NULL;
+	v = authority_own_named(a, name);
+	return v != NULL ? v : authority_placeholder_named(a, name);
 }
 
 const struct vg_view *authority_view_at(const struct authority *a, uint32_t index)
@@ -348,7 +351,7 @@ int authority_members(struct authority *a, const struct members_ask *ask, uint64
 		return -ERR_UNSUPPORTED;
 	if (a->stopping || a->status.rc < 0)
 		return -ERR_FAILED;
-	if (!a->status.ready || a->status.forming)
+	if (a->status.forming ? ask->kind != MEMBERS_RECOVER : !a->status.ready)
 		return -ERR_AGAIN;
 	if (a->ticket != 0 && (a->status.change.ticket != a->ticket || !a->status.change.done))
 		return -ERR_BUSY;

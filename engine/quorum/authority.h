@@ -51,6 +51,7 @@ enum members_ask_kind {
 	MEMBERS_REMOVE,
 	MEMBERS_REPLACE,
 	MEMBERS_RESIZE,
+	MEMBERS_RECOVER,
 	/* These change the roster, and also work with etcd and at a site without a vote. */
 	MEMBERS_SITE_ADD,
 	MEMBERS_SITE_REMOVE,
@@ -68,6 +69,10 @@ struct members_ask {
 	char zone[SITE_NAME_BYTES_MAX + 1]; /* optional; the site publishes that of its own file */
 	bool async;
 	bool update; /* change the addresses of an existing site, instead of refusing */
+	/* RECOVER */
+	bool accept_loss;
+	uint32_t fenced_count;
+	char fenced[CLUSTER_SITES_MAX + QUORUM_MEMBERS_MAX][SITE_NAME_BYTES_MAX + 1];
 };
 
 struct members_answer {
@@ -100,7 +105,7 @@ struct authority_status {
 	uint32_t leader; /* 0: none known */
 	uint64_t term;
 	uint64_t applied;	    /* index of the last applied entry */
-	uint64_t generation;	    /* of the authority (WITHOUT-QUORUM raises it) */
+	uint64_t generation;	    /* of the built-in quorum: each recovery raises it */
 	struct mono_ns leader_seen; /* on our clock; has_quorum's age */
 	bool read_only;		    /* foreign: it answers but rejects writes; `notice` says why */
 	bool forgot; /* foreign: it knew more once, so it renews no session until that is repaired */
@@ -159,6 +164,7 @@ void authority_discard(struct authority **a);
 bool authority_is_loaded(const struct authority *a);
 /* The latest locally applied view, NULL: no such group (or not ready). */
 const struct vg_view *authority_view(const struct authority *a, const struct uuid *vg);
+/* This and authority_view_at can also return a placeholder, so that such a group exists. */
 const struct vg_view *authority_view_by_name(const struct authority *a, const char *name);
 
 /* All groups in order of uuid: index 0.., NULL at the end. */
@@ -273,6 +279,11 @@ const struct vg_view *authority_resolve_name(const struct authority *a, const ch
 bool authority_has_lost(const struct authority *a, const struct uuid *vg);
 bool authority_has_own(const struct authority *a); /* the site has such a file */
 const struct vg_view *authority_base_view(const struct authority *a, const struct uuid *vg);
+/* What a recovered quorum has of a group that no site has registered yet; NULL: nothing. */
+const struct vg_view *authority_placeholder(const struct authority *a, const struct uuid *vg);
+const struct vg_view *authority_placeholder_named(const struct authority *a, const char *name);
+/* The site has the group from an earlier generation of the quorum, and this one has no view yet. */
+bool authority_awaits_recovery(const struct authority *a, const struct uuid *vg);
 bool authority_is_held(const struct authority *a,
 		       const struct uuid *vg); /* this site decides alone */
 bool authority_may_decide(const struct authority *a,

@@ -89,7 +89,33 @@ bool authority_has_own(const struct authority *a)
 
 const struct vg_view *authority_base_view(const struct authority *a, const struct uuid *vg)
 {
-	return a->status.ready ? fsm_find(a->fsm, vg) : NULL;
+	const struct vg_view *v = a->status.ready ? fsm_find(a->fsm, vg) : NULL;
+
+	return v != NULL && !vg_is_placeholder(v) ? v : NULL;
+}
+
+const struct vg_view *authority_placeholder(const struct authority *a, const struct uuid *vg)
+{
+	const struct vg_view *v = fsm_find(a->fsm, vg);
+
+	return v != NULL && vg_is_placeholder(v) ? v : NULL;
+}
+
+const struct vg_view *authority_placeholder_named(const struct authority *a, const char *name)
+{
+	const struct vg_view *v = fsm_find_name(a->fsm, name);
+
+	return v != NULL && vg_is_placeholder(v) ? v : NULL;
+}
+
+bool authority_awaits_recovery(const struct authority *a, const struct uuid *vg)
+{
+	const struct vg_view *own;
+
+	if (a->status.generation == 0 || a->status.alone || authority_base_view(a, vg) != NULL)
+		return false;
+	own = authority_own_view(a, vg);
+	return own != NULL && (own->flags & (VG_FLAG_TAKEN | VG_FLAG_GIVEN)) == 0;
 }
 
 static bool is_held(const struct authority *a, const struct vg_view *own)

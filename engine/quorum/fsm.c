@@ -134,6 +134,8 @@ int fsm_check(const struct fsm *f, const struct vg_cmd *cmd)
 		return -ERR_NOT_FOUND;
 	if (cmd->cfg != v->cfg)
 		return -ERR_STALE;
+	if (vg_is_placeholder(v) && cmd->kind != VG_DELETE)
+		return -ERR_REFUSED;
 	return check_change(v, cmd);
 }
 
@@ -315,12 +317,14 @@ static int check_adopt(const struct fsm *f, const struct vg_cmd *cmd)
 
 	if (!uuid_equal(&n->vg, &cmd->vg))
 		return -ERR_INVALID;
-	if (cmd->cfg != (v != NULL ? v->cfg : 0))
+	if (cmd->cfg != (v != NULL && !vg_is_placeholder(v) ? v->cfg : 0))
 		return -ERR_STALE;
 	if (same != NULL && same != v)
 		return -ERR_EXISTS; /* F4 */
 	if (v == NULL)
 		return f->count >= fsm_count_max(f) ? -ERR_FULL : 0;
+	if (vg_is_placeholder(v))
+		return 0;
 	if (n->cfg <= v->cfg || n->epoch < v->epoch)
 		return -ERR_REFUSED; /* F3 */
 	return n->epoch > v->epoch || vg_is_primary(v, n->primary, n->primary_incarnation)

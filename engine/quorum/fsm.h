@@ -74,6 +74,10 @@ MUST_CHECK int fsm_roster_decode(const void *data, uint32_t bytes, uint64_t *ret
 /* -ERR_STALE, or an error of roster_check. */
 int fsm_roster_apply(struct fsm *f, uint64_t seen, const struct roster *next);
 
+/* For a recovery (fsm_recovery.c): apply an entry that may not be committed; then turn every group into a placeholder. */
+MUST_CHECK int fsm_apply_unconfirmed(struct fsm *f, const void *entry, uint32_t bytes);
+void fsm_make_placeholders(struct fsm *f);
+
 /* The oldest version that can carry these commands; it is what encode stamps. */
 uint32_t fsm_batch_version(const struct vg_cmd *cmds, uint32_t n);
 /* The same of the state: members that hold it have all announced this version. */

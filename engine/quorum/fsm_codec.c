@@ -67,6 +67,8 @@ uint32_t fsm_state_version(const struct fsm *f)
 {
 	uint32_t version = f->roster != NULL ? VG_ROSTER_VERSION : 1;
 
+	if (roster_version(f->roster) >> ROSTER_GENERATION_SHIFT != 0)
+		version = VG_RECOVERY_VERSION;
 	for (uint32_t i = 0; i < f->count && version < VG_FSM_VERSION; i++)
 		if (view_version(&f->vg[i]) > version)
 			version = view_version(&f->vg[i]);

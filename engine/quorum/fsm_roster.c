@@ -78,7 +78,8 @@ bool fsm_names_removed_site(const struct fsm *f, const struct vg_cmd *cmd)
 		return false;
 	v = fsm_find(f, &cmd->vg);
 	/* A group that was promoted without the quorum must be able to return as it is. */
-	if (cmd->kind == VG_ADOPT && (v == NULL || cmd->view.epoch > v->epoch))
+	if (cmd->kind == VG_ADOPT &&
+	    (v == NULL || vg_is_placeholder(v) || cmd->view.epoch > v->epoch))
 		return roster_was_removed(f->roster, cmd->view.primary);
 	for (uint32_t i = 0; i < SITES_MAX; i++) {
 		const struct vg_site *s =

@@ -185,6 +185,8 @@ static void free_all(struct member *m)
 	fsm_close(&m->fsm);
 	heads_close(&m->heads);
 	free(m->roster.seed);
+	free(m->survey);
+	free(m->founding);
 	member_drop_held(m);
 	LIST_FOR_EACH_SAFE(n, &m->all_jobs)
 		member_job_end(m, container_of(n, struct disk_job, all));
@@ -246,10 +248,14 @@ static void member_step(struct op *op)
 				member_join(m, f);
 			free(f); /* M3 */
 		}
-	if (m->state == MEMBER_FORMING && !m->join)
+	if (m->state == MEMBER_FORMING && m->founding != NULL)
+		member_found_run(m);
+	else if (m->state == MEMBER_FORMING && !m->join && m->meta.generation == 0)
 		member_form(m);
 	if (m->state == MEMBER_RUNNING)
 		member_run(m);
+	member_recover_run(m);
+	member_note_standing(m);
 	member_tell(m, AUTHORITY_STATUS, NULL, 0);
 	/* wait: frames, disk, timers, mail */
 }
@@ -314,12 +320,14 @@ static void take_mail(struct member *m)
 		list_push_back(&m->proposals, &p->mail.link);
 		m->proposal_count++;
 	}
-	while (m->proposal_count > PROPOSALS_MAX) {
-		struct list_link *n = list_pop_front(&m->proposals);
+	while (m->proposal_count > PROPOSALS_MAX)
+		member_drop_proposal(m);
+}
 
-		free(container_of(n, struct authority_proposal, mail.link));
-		m->proposal_count--;
-	}
+void member_drop_proposal(struct member *m)
+{
+	free(container_of(list_pop_front(&m->proposals), struct authority_proposal, mail.link));
+	m->proposal_count--;
 }
 
 void member_propose(struct member *m, const void *data, uint32_t bytes)
@@ -426,6 +434,7 @@ void member_identify(struct member *m)
 	m->identity.empty = m->consensus == NULL;
 	m->identity.members_hash = crc64(0, m->name[1], QUORUM_MEMBERS_MAX * sizeof(m->name[1]));
 	m->identity.site = m->site;
+	m->identity.standing = &m->standing;
 	for (uint32_t i = 1; i <= QUORUM_PEERS_MAX; i++)
 		m->identity.peer[i].at_least = m->meta.peers[i - 1];
 	qlinks_identify(m->links, &m->identity);
@@ -508,7 +517,7 @@ void member_status(const struct member *m, struct member_status *ret)
 	memcpy(ret->detail, m->detail, sizeof(ret->detail));
 	for (uint32_t i = 1; i <= m->count && ret->detail[0] == 0; i++)
 		memcpy(ret->detail, qlinks_peer(m->links, i)->refusal, sizeof(ret->detail));
-	ret->open_to_all = m->state == MEMBER_RUNNING ? m->identity.searching : m->join;
+	ret->open_to_all = m->identity.searching || (m->state != MEMBER_RUNNING && m->join);
 	ret->self = s.self;
 	ret->leader = s.leader;
 	ret->term = s.term;

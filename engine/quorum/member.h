@@ -59,6 +59,7 @@ enum {
 	MEMBER_MUTANT_FOLLOWERS_COUNT,	 /* R17: sites without a vote count towards a session */
 	MEMBER_MUTANT_REPEAT_IN_TRANSIT, /* member_traffic.c: retries flood a slow link */
 	MEMBER_MUTANT_VOTES_STAY,	 /* member_votes.c: a lost site keeps its vote */
+	MEMBER_MUTANT_RECOVER_TWICE,	 /* R19: a recovery ignores another one */
 };
 
 enum member_state {

@@ -348,7 +348,7 @@ static bool is_fit(struct member *m, const char *address)
 		 (site == NULL || (h->site != 0 && h->site != site->id)))
 		answer(m, -ERR_NOT_FOUND,
 		       "%s is not a site of this cluster; run 'twinshore site add' first", h->name);
-	else if (!h->empty)
+	else if (!member_can_invite(m, h))
 		answer(m, -ERR_EXISTS,
 		       "%s at %s already has quorum state; stop it, empty its state directory, "
 		       "start it and retry",

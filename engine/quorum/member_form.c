@@ -42,7 +42,7 @@ void member_loaded(struct member *m)
 	m->meta = f->meta;
 	memcpy(m->saved, m->meta.peers, sizeof(m->saved));
 	member_heads_load(m, f);
-	if (!f->has_snapshot && f->entry_count == 0)
+	if (!member_load_generation(m, f))
 		m->state = MEMBER_FORMING;
 	else
 		rc = member_begin(m, f);
@@ -72,8 +72,8 @@ int member_begin(struct member *m, const struct qlog_found *f)
 				      .election_ms = m->election_ms,
 				      .seed = (uint32_t)random_u64(m->env->random)};
 	struct consensus_start start = {.now_ms = member_now_ms(m),
-					.term = f->meta.term,
-					.vote = f->meta.vote,
+					.term = m->meta.term,
+					.vote = m->meta.vote,
 					.first_index = f->first_index,
 					.entries = f->entries,
 					.entry_count = f->entry_count};
@@ -139,11 +139,20 @@ void member_form(struct member *m)
 	write_first(m, data, (uint32_t)bytes, &cluster);
 }
 
+struct uuid member_cluster_uuid(const void *conf, uint32_t bytes, uint64_t generation)
+{
+	const uint64_t hash[2] = {crc64(generation, conf, bytes),
+				  crc64(0x9e3779b97f4a7c15ull, conf, bytes)};
+	struct uuid cluster;
+
+	uuid_from_random(&cluster, (const uint8_t *)hash);
+	return cluster;
+}
+
 /* O1 */
 static int first_entry(struct member *m, uint8_t *data, uint32_t bytes, struct uuid *ret_cluster)
 {
 	struct consensus_server servers[QUORUM_PEERS_MAX] = {{.id = 0}};
-	uint64_t hash[2];
 	int n;
 
 	for (uint32_t i = 1; i <= m->count; i++) {
@@ -157,9 +166,7 @@ static int first_entry(struct member *m, uint8_t *data, uint32_t bytes, struct u
 	n = consensus_first_entry(servers, m->count, data, bytes);
 	if (n < 0)
 		return n;
-	hash[0] = crc64(0, data, (size_t)n);
-	hash[1] = crc64(0x9e3779b97f4a7c15ull, data, (size_t)n);
-	uuid_from_random(ret_cluster, (const uint8_t *)hash);
+	*ret_cluster = member_cluster_uuid(data, (uint32_t)n, 0);
 	return n;
 }
 
@@ -221,7 +228,6 @@ void member_form_job(struct member *m, struct disk_job *job)
 	}
 	if (rc >= 0) {
 		entry.bytes = (uint32_t)rc;
-		f.meta = m->meta;
 		rc = member_begin(m, &f);
 	}
 	if (rc < 0) {

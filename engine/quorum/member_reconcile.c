@@ -115,15 +115,17 @@ static bool adjust_seats(struct member *m, bool may_demote)
 	return changed || m->roster.resigning;
 }
 
-static const char *fault_of(const struct quorum_hello *h, const struct roster_site *s)
+static const char *fault_of(const struct member *m, const struct quorum_hello *h,
+			    const struct roster_site *s)
 {
 	if (strcmp(h->name, s->name) != 0 || (h->features & QUORUM_FEATURE_SITE) == 0)
 		return "another member is listening at its quorum address";
-	if (h->fsm_version < VG_ROSTER_VERSION)
+	if (h->fsm_version < fsm_state_version(m->fsm))
 		return "it runs an older version; upgrade it";
 	if (h->site != 0 && h->site != s->id)
 		return "it has the id of an earlier site; delete its files and set 'join: true'";
-	return h->empty ? NULL : "it has other quorum state; empty its quorum directory";
+	return member_can_invite(m, h) ? NULL
+				       : "it has other quorum state; empty its quorum directory";
 }
 
 /* The member that answered has no seat, or has lost its disk. */
@@ -132,7 +134,7 @@ static void admit(struct member *m, const struct roster_site *s, const struct qu
 	struct consensus_server servers[QUORUM_PEERS_MAX];
 	uint32_t count = member_servers(m, servers), old = member_seat_named(m, s->name), kept = 0;
 	uint32_t seat = member_free_seat(m, QUORUM_MEMBERS_MAX + 1);
-	const char *fault = fault_of(h, s);
+	const char *fault = fault_of(m, h, s);
 
 	if (fault != NULL && m->roster.refused != s->id)
 		log_warn(m->env->log, "quorum", "cannot admit site %s: %s", s->name, fault);

@@ -111,7 +111,7 @@ bool member_roster_ask(struct member *m, const struct members_ask *ask)
 		return false;
 	roster_request_start(&m->roster.request, ask, m->site, member_now_ms(m));
 	m->roster.propose_ms = 0;
-	if (m->state != MEMBER_RUNNING)
+	if (m->state != MEMBER_RUNNING && ask->kind != MEMBERS_RECOVER)
 		roster_request_fail(&m->roster.request, -ERR_NO_QUORUM,
 				    "this site is not participating in the quorum");
 	return true;
@@ -149,6 +149,12 @@ static bool merge(const struct member *m, struct roster *ret)
 		s->voter = seat != 0;
 		if (seat != 0 && m->address[seat][0] != '\0')
 			memcpy(s->quorum_address, m->address[seat], sizeof(s->quorum_address));
+	}
+	for (struct roster_site *s = ret->sites; s < ret->sites + ret->count; s++) {
+		if (s->id == m->site && s->fenced) { /* it has rejoined */
+			s->fenced = s->accepts_loss = false;
+			wanted = true;
+		}
 	}
 	return wanted || (now == NULL && ret->count != 0 && fsm_count(m->fsm) >= VG_COUNT_RECORD);
 }
@@ -191,7 +197,7 @@ static bool change_vote(struct member *m, struct roster *next)
 				    s->quorum_address);
 	else if (add && !s->voter &&
 		 (q->confirmed || member_is_lost(m, member_seat_named(m, s->name))))
-		roster_request_fail(q, -ERR_REFUSED,
+		roster_request_fail(q, -ERR_UNREACHABLE,
 				    "it is not responding, in maintenance or being drained");
 	else if (add && !s->voter && voters >= QUORUM_MEMBERS_MAX)
 		roster_request_fail(q, -ERR_FULL, "the quorum already has %u voters", voters);
@@ -223,7 +229,7 @@ static bool change_voter_count(struct member *m, struct roster *next)
 	differs = voters_count(next, &facts) != q->ask.voters;
 	obstacle = voters_resize(next, &facts, q->ask.voters);
 	if (obstacle != NULL) {
-		roster_request_fail(q, -ERR_REFUSED, "%s", obstacle);
+		roster_request_fail(q, -ERR_INVALID, "%s", obstacle);
 		return false;
 	}
 	q->changed |= differs;
@@ -310,7 +316,9 @@ void member_roster_run(struct member *m)
 		return;
 	propose = merge(m, next);
 	m->roster.settled = !propose;
-	if (asked ? serve_request(m, next) : propose && older_member(m, "") == 0)
+	if (asked && q->ask.kind == MEMBERS_RECOVER ? member_recover_finish(m, next)
+	    : asked				    ? serve_request(m, next)
+						    : propose && older_member(m, "") == 0)
 		member_roster_propose(m, next);
 	else if (!asked)
 		m->roster.propose_ms = member_now_ms(m) + PROPOSE_AGAIN_MS;

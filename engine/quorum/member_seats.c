@@ -352,15 +352,23 @@ void member_join(struct member *m, const struct qlink_frame *f)
 	struct qlog_found nothing = {.first_index = 1};
 	struct seat seat[QUORUM_PEERS_MAX + 1];
 	struct quorum_invite v;
-	uint64_t index = 0;
+	uint64_t index = 0, generation;
 	uint32_t bytes;
 	int rc;
 
 	if (m->forming_jobs > 0 || m->meta_busy || uuid_is_nil(&f->cluster) ||
-	    (!uuid_is_nil(&m->meta.cluster) && !uuid_equal(&m->meta.cluster, &f->cluster)) ||
 	    quorum_invite_decode(f->payload, f->bytes, &v) < 0 || v.id == 0 ||
 	    seats_read(m, v.conf, v.conf_bytes, seat) < 0 ||
 	    seat_of_disk(seat, &m->meta.disk) != v.id)
+		return;
+	generation = v.index >> QUORUM_GENERATION_SHIFT;
+	if (generation > m->meta.generation && list_empty(&m->all_jobs)) {
+		if (m->consensus != NULL)
+			log_warn(m->env->log, "quorum", "joining the recovered quorum of %s", v.from);
+		member_leave_generation(m, generation);
+	}
+	if (generation != m->meta.generation ||
+	    (!uuid_is_nil(&m->meta.cluster) && !uuid_equal(&m->meta.cluster, &f->cluster)))
 		return;
 	if (m->consensus != NULL)
 		(void)consensus_members(m->consensus, &bytes, &index);
@@ -372,7 +380,6 @@ void member_join(struct member *m, const struct qlink_frame *f)
 		m->meta.self = v.id;
 		m->meta.cluster = f->cluster;
 		m->joining = true;
-		nothing.meta = m->meta;
 		rc = member_begin(m, &nothing);
 	}
 	if (rc < 0)

@@ -104,6 +104,9 @@ struct member {
 	uint32_t leaderless_ticks;
 	struct member_roster roster;
 	struct member_votes votes;
+	struct member_survey *survey;	  /* member_recover.c; NULL: none is under way */
+	struct member_founding *founding; /* member_generation.c; the same */
+	struct quorum_standing standing;
 	struct {
 		char name[QUORUM_NAME_BYTES], address[QLINK_ADDRESS_BYTES];
 	} file[QUORUM_PEERS_MAX]; /* as configured */
@@ -177,8 +180,10 @@ void member_job_end(struct member *m, struct disk_job *job);
 void member_identify(struct member *m);
 uint32_t member_leader(const struct member *m); /* raft id; 0: none that is heard */
 void member_propose(struct member *m, const void *data, uint32_t bytes);
+void member_drop_proposal(struct member *m); /* the oldest */
 
 /* member_form.c */
+struct uuid member_cluster_uuid(const void *conf, uint32_t bytes, uint64_t generation);
 void member_loaded(struct member *m);
 void member_form(struct member *m);
 void member_form_job(struct member *m, struct disk_job *job);
@@ -224,6 +229,23 @@ void member_roster_run(struct member *m);
 
 /* member_reconcile.c */
 void member_reconcile(struct member *m);
+
+/* member_recover.c */
+void member_recover_run(struct member *m);
+bool member_recover_finish(struct member *m, struct roster *next); /* true: propose `next` */
+void member_note_standing(struct member *m);
+
+/* member_generation.c */
+/* Start the generation of that roster.  No disk job may be in flight. */
+MUST_CHECK int member_found(struct member *m, const struct roster *roster,
+			    const struct consensus_server *servers, uint32_t count);
+void member_found_run(struct member *m);
+/* Forget the present quorum, and wait for the log of a later generation.  The same holds. */
+void member_leave_generation(struct member *m, uint64_t generation);
+/* Returns false if the file has no log of the member's generation. */
+bool member_load_generation(struct member *m, const struct qlog_found *f);
+/* The member at the other end has no state, or would give it up for ours. */
+bool member_can_invite(const struct member *m, const struct quorum_hello *h);
 
 /* member_votes.c */
 void member_votes_tick(struct member *m);

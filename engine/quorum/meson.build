@@ -18,6 +18,7 @@ quorum_sources = files(
   'qlog_load.c',
   'raft_conf.c',
   'raft_probe.c',
+  'recovery.c', 'fsm_recovery.c', 'member_generation.c', 'member_recover.c',
   'registration.c',
   'roster.c', 'roster_change.c',
   'rules.c',

@@ -615,6 +615,9 @@ static void conn_say_hello(struct qconn *c)
 				 .site = me->site};
 	uint8_t payload[QUORUM_HELLO_BYTES];
 
+	h.features |= QUORUM_FEATURE_RECOVERY;
+	if (me->standing != NULL)
+		h.standing = *me->standing;
 	if (c->links->opts.is_site)
 		h.features |= QUORUM_FEATURE_SITE;
 	snprintf(h.name, sizeof(h.name), "%s", c->links->own_name);

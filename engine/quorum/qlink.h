@@ -43,6 +43,7 @@ struct qlinks_identity {
 	uint64_t members_hash;
 	uint32_t fsm_version;
 	uint32_t site;
+	const struct quorum_standing *standing; /* borrowed */
 	const struct roster *roster; /* borrowed; sites that it has removed are told so */
 	bool searching;		     /* there is no leader, so every member is tried */
 	struct {

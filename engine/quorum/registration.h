@@ -34,6 +34,7 @@ enum registration {
 	REGISTRATION_OUTDATED,
 	REGISTRATION_MAYBE_DELETED,
 	REGISTRATION_NAME_CONTESTED,
+	REGISTRATION_NEEDS_CONSENT, /* only after a recovery (recovery.h) */
 };
 
 enum registration registration_decide(const struct registration_facts *f);

@@ -17,7 +17,15 @@
 
 #define ROSTER_MAGIC 0x4f525354U /* "TSRO" */
 
-enum { FLAG_ASYNC = 1, FLAG_DISTANT = 2, FLAG_VOTER = 4, FLAG_LEAVING = 8, FLAGS_ALL = 15 };
+enum {
+	FLAG_ASYNC = 1,
+	FLAG_DISTANT = 2,
+	FLAG_VOTER = 4,
+	FLAG_LEAVING = 8,
+	FLAG_FENCED = 16,
+	FLAG_ACCEPTS_LOSS = 32,
+	FLAGS_ALL = 63
+};
 
 _Static_assert(sizeof(struct roster) <= ROSTER_BYTES_MAX, "no field grows when it is encoded");
 
@@ -145,8 +153,10 @@ uint32_t roster_encode(const struct roster *r, uint8_t out[ROSTER_BYTES_MAX])
 	put_text(&c, r->vacant_zone);
 	for (const struct roster_site *s = r->sites; s < r->sites + r->count; s++) {
 		put_u16(&c, s->id);
-		put_u8(&c, (uint8_t)(s->async * FLAG_ASYNC | s->distant * FLAG_DISTANT |
-				     s->voter * FLAG_VOTER | s->leaving * FLAG_LEAVING));
+		put_u8(&c,
+		       (uint8_t)(s->async * FLAG_ASYNC | s->distant * FLAG_DISTANT |
+				 s->voter * FLAG_VOTER | s->leaving * FLAG_LEAVING |
+				 s->fenced * FLAG_FENCED | s->accepts_loss * FLAG_ACCEPTS_LOSS));
 		put_text(&c, s->name);
 		put_text(&c, s->zone);
 		put_text(&c, s->address);
@@ -170,6 +180,8 @@ static bool get_site(struct cursor *c, struct roster *r, struct roster_site *s)
 	s->distant = (flags & FLAG_DISTANT) != 0;
 	s->voter = (flags & FLAG_VOTER) != 0;
 	s->leaving = (flags & FLAG_LEAVING) != 0;
+	s->fenced = (flags & FLAG_FENCED) != 0;
+	s->accepts_loss = (flags & FLAG_ACCEPTS_LOSS) != 0;
 	return get_text(c, s->name, sizeof(s->name)) && get_text(c, s->zone, sizeof(s->zone)) &&
 	       get_text(c, s->address, sizeof(s->address)) &&
 	       get_text(c, s->quorum_address, sizeof(s->quorum_address)) && flags <= FLAGS_ALL &&

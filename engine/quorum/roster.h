@@ -24,6 +24,7 @@
 #define ROSTER_REMOVED_MAX 64U
 #define ROSTER_ADDRESS_BYTES 128U
 #define ROSTER_NAME_BYTES (SITE_NAME_BYTES_MAX + 1)
+#define ROSTER_GENERATION_SHIFT 32U /* the upper bits of a version count the recoveries */
 #define ROSTER_BYTES_MAX 24576U
 
 #define ROSTER_REMOVED_TEXT                                                                     \
@@ -36,6 +37,8 @@ struct roster_site {
 	bool distant; /* it has no quorum section: its peers forward views and the roster */
 	bool voter;   /* it has a vote in the built-in quorum, or gets one when it has caught up */
 	bool leaving; /* its removal has begun, so it is not chosen for a vacant vote */
+	bool fenced;  /* it was absent from a recovery, and has not rejoined */
+	bool accepts_loss; /* its copies may resume after a recovery without the fenced sites */
 	char name[ROSTER_NAME_BYTES];
 	char zone[ROSTER_NAME_BYTES];		   /* "": none, or not published yet */
 	char address[ROSTER_ADDRESS_BYTES];	   /* for replication */

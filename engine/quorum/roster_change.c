@@ -140,7 +140,9 @@ void roster_request_fail(struct roster_request *q, int rc, const char *fmt, ...)
 	char cause[sizeof(q->answer.text)];
 
 	VFORMAT(cause, sizeof(cause), fmt);
-	if (q->ask.kind == MEMBERS_RESIZE)
+	if (q->ask.kind == MEMBERS_RECOVER)
+		roster_request_end(q, rc, "cannot recover the quorum: %s", cause);
+	else if (q->ask.kind == MEMBERS_RESIZE)
 		roster_request_end(q, rc, "cannot change to %u voters: %s", q->ask.voters, cause);
 	else
 		roster_request_end(q, rc, "cannot %s site %s: %s", verbs[q->ask.kind], q->ask.name,
@@ -165,8 +167,8 @@ static bool add_site(struct roster_request *q, struct roster *r)
 	struct roster_site s = {.id = (uint16_t)r->next_id, .async = q->ask.async};
 	const struct roster_site *other;
 
-	if (s.id == ROSTER_ENDPOINT_ID)
-		s.id += ROSTER_ENDPOINT_IDS;
+	if (s.id >= ROSTER_ENDPOINT_ID && s.id < ROSTER_ENDPOINT_ID + ROSTER_ENDPOINT_IDS)
+		s.id = ROSTER_ENDPOINT_ID + ROSTER_ENDPOINT_IDS;
 	(void)set_text(s.name, q->ask.name, sizeof(s.name));
 	(void)set_text(s.address, q->ask.address, sizeof(s.address));
 	if (known == NULL || !known->distant)

@@ -129,11 +129,11 @@ static bool rules_wants_claim(struct rules *r, const struct rules_facts *f, stru
 	uint64_t promise =
 		r->o.old_promise_ms > r->o.grace_ms ? r->o.old_promise_ms : r->o.grace_ms;
 
-	if (!vg_in_isr(v, r->o.self) || f->elsewhere)
+	if (!vg_in_isr(v, r->o.self))
 		return false;
 	if (r->proposed && r->proposed_kind == VG_CLAIM && r->proposed_cfg == v->cfg)
 		return true; /* R8: it may be committed already */
-	if (f->damaged && !f->damage_accepted)
+	if (f->elsewhere || (f->damaged && !f->damage_accepted))
 		return false;
 	if ((vg_is_replaced(v, r->o.self, &r->o.disk) || (!f->has_replica && v->epoch > 1)) &&
 	    !SEEDED_BUG(r->o.mutant, RULES_MUTANT_TRUST_REPLACED))

@@ -17,12 +17,13 @@
 #include "engine/base/types.h"
 #include "engine/base/uuid.h"
 
-#define VG_FSM_VERSION 7u	/* newest version of the commands below (README.md: how to add) */
+#define VG_FSM_VERSION 8u	/* newest version of the commands below (README.md: how to add) */
 #define VG_ADOPT_VERSION 2u	/* ADOPT came with it */
 #define VG_OPTIONS_VERSION 3u	/* members since then keep the options of volumes */
 #define VG_READ_ONLY_VERSION 5u /* allow lists may have entries that end in ":ro" */
 #define VG_PLACEMENT_VERSION 6u /* placed groups and relocations */
 #define VG_ROSTER_VERSION 7u /* the roster, and site ids from 32 upwards */
+#define VG_RECOVERY_VERSION 8u /* the state of a recovered quorum */
 #define VG_LARGE_VERSION 4u	/* members since then take entries of more than VG_BATCH_OLD */
 #define VG_SOLO_VERSION \
 	4u /* the same for VG_SOLO_LEASE: a primary of an older one serves without it */
@@ -49,6 +50,7 @@ enum vg_full {
 #define VG_FLAG_TAKEN 2u /* without the quorum: the primary decides alone, until it gives it back */
 #define VG_FLAG_GIVEN \
 	4u /* beside TAKEN: the quorum was asked to have it back; its primary decides nothing more */
+#define VG_FLAG_PLACEHOLDER 0x80u /* from before a recovery: it reserves the name, and decides nothing */
 #define VG_FLAG_DELETED 0x80000000u /* only in a view handed out once, at its deletion */
 
 #define VG_BRANCH_KEEP_DEFAULT_H 720u /* 30 d */
@@ -171,6 +173,11 @@ struct vg_cmd {
 
 /* WITHOUT-QUORUM raises epoch and cfg by this much: above whatever the quorum that was lost may still decide. */
 #define VG_GENERATION (1ull << 32)
+
+static inline bool vg_is_placeholder(const struct vg_view *v)
+{
+	return (v->flags & VG_FLAG_PLACEHOLDER) != 0;
+}
 
 /* Index of a site in the group, or -1. */
 static inline int vg_site_index(const struct vg_view *v, uint32_t site)

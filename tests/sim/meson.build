@@ -42,6 +42,9 @@ test('sim-bad-blocks-2', sim_bad_blocks, args: ['--seeds', '5..60', '--twice', '
 sim_copies = executable('sim_copies', 'sim_copies.c', 'copies_run.c', 'runner.c', link_with: simsite,
                         dependencies: [node_dep, testlib_dep], include_directories: root_inc)
 test('sim-copies', sim_copies, args: ['--seeds', '1..2'], suite: 'sim', timeout: 240)
+sim_recovery = executable('sim_recovery', 'sim_recovery.c', 'runner.c', link_with: simsite,
+                          dependencies: [node_dep, testlib_dep], include_directories: root_inc)
+test('sim-recovery', sim_recovery, args: ['--seeds', '1..3'], suite: 'sim', timeout: 240)
 sim_cluster = executable('sim_cluster', 'sim_cluster.c', 'cluster_run.c', 'runner.c', link_with: simsite,
                          dependencies: [node_dep, testlib_dep], include_directories: root_inc)
 test('sim-cluster', sim_cluster, args: ['--seeds', '1..1'], suite: 'sim', timeout: 600, priority: 10)

@@ -151,6 +151,7 @@ static int boot_member(struct pool_node *n)
 				      .engine = n->inbox,
 				      .inbox = n->outbox,
 				      .join = n->joins,
+				      .mutant = p->member_mutant,
 				      .site = n->id,
 				      .seed = n->engine != NULL ? &n->seed : NULL};
 

@@ -56,7 +56,7 @@ struct pool {
 	struct pool_spec spec;
 	struct sim_etcd *etcd;
 	uint32_t site_count, node_count, mutant; /* the sites come first among the nodes */
-	uint32_t store_mutant;
+	uint32_t store_mutant, member_mutant;
 	struct pool_node nodes[POOL_NODES_MAX];
 	struct member_peer members[POOL_FIXED_MAX + 1];
 	uint32_t member_count;

@@ -4,12 +4,20 @@
  * Purpose.     The commands that change the members of the quorum.
  */
 #include <stdio.h>
+#include <string.h>
+#include <unistd.h>
 
 #include "engine/base/size.h"
 #include "engine/uring/address_input.h"
 #include "tools/ctl/client.h"
+#include "tools/ctl/cmd_cluster.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/ctl.h"
+#include "tools/ctl/json.h"
+
+#define RECOVER_TIMEOUT_MS 600000U /* each call to a dead machine takes seconds */
+#define QUIET_MS 5000U
+#define POLL_US 200000U
 
 static int members_change(struct ctl *ctl, int argc, char **argv, const char *verb,
 			  uint32_t args_min, uint32_t args_max)
@@ -62,4 +70,89 @@ int cmd_quorum_voters(struct ctl *ctl, int argc, char **argv)
 			     REQUEST_OF(QUORUM_CHANGE, quorum_change, .what = (char *)"voters",
 					.voters = (uint32_t)count),
 			     "voters", text);
+}
+
+static size_t count_waiting(const Adm__ClusterReply *cluster)
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < cluster->n_groups; i++)
+		count += cluster->groups[i]->awaits_recovery != 0;
+	return count;
+}
+
+/* After a recovery the sites register their groups.  Watch for as long as more of them resume. */
+static int await_groups(const struct ctl *ctl, const Adm__ClusterReply **ret)
+{
+	uint64_t until_ms = 0;
+
+	for (size_t fewest = SIZE_MAX;; usleep(POLL_US)) {
+		int rc;
+
+		client_forget();
+		rc = cluster_query(ctl, REQUEST_OF(CLUSTER, cluster, .no_groups = false), ret);
+		if (rc != 0)
+			return rc;
+		if (count_waiting(*ret) < fewest) {
+			fewest = count_waiting(*ret);
+			until_ms = ctl_now_ms() + QUIET_MS;
+		}
+		if (fewest == 0 || ctl_now_ms() >= until_ms)
+			return 0;
+	}
+}
+
+static int report(const struct ctl *ctl, const Adm__ClusterReply *cluster)
+{
+	size_t waiting = count_waiting(cluster);
+	struct json j;
+
+	if (ctl->json) {
+		json_document(&j, stdout);
+		json_text(&j, "result", waiting == 0 ? "done" : "incomplete");
+		json_number(&j, "resumed", cluster->n_groups - waiting);
+		json_array(&j, "waiting");
+	} else {
+		printf("the quorum is working; %zu of %zu known groups have resumed\n",
+		       cluster->n_groups - waiting, cluster->n_groups);
+	}
+	for (size_t i = 0; i < cluster->n_groups; i++) {
+		const Adm__ClusterGroup *g = cluster->groups[i];
+
+		if (g->awaits_recovery && ctl->json)
+			cluster_group_json(&j, g);
+		else if (g->awaits_recovery)
+			printf("%s: %s\n", g->name, g->note);
+	}
+	if (ctl->json)
+		json_end(&j);
+	return waiting == 0 ? CTL_DONE : CTL_REFUSED;
+}
+
+int cmd_quorum_recover(struct ctl *ctl, int argc, char **argv)
+{
+	const char *name = NULL, *loss = NULL;
+	const struct opt opts[] = {{"--fenced", &name, NULL, false},
+				   {"--accept-loss", &loss, NULL, false},
+				   {NULL, NULL, NULL, false}};
+	const Adm__ClusterReply *cluster;
+	char *fenced[CTL_VALUES_MAX];
+	size_t count = 0;
+	int rc = ctl_parse(ctl, argc, argv, opts, 0, 0, NULL);
+
+	for (int at = 0; rc == 0 && (name = ctl_next(ctl, "--fenced", &at)) != NULL;)
+		rc = ctl_site(ctl, name, &fenced[count++]);
+	if (rc != 0)
+		return rc;
+	if (loss != NULL && strcmp(loss, "unknown") != 0)
+		return ctl_invalid(ctl, "--accept-loss", loss, 0,
+				   "expected 'unknown', because a fenced site cannot be asked");
+	if (!ctl->timeout_given)
+		ctl->timeout_ms = RECOVER_TIMEOUT_MS;
+	rc = client_call(ctl, REQUEST_OF(QUORUM_CHANGE, quorum_change, .what = (char *)"recover",
+					 .fenced = fenced, .n_fenced = count,
+					 .accept_loss = loss != NULL));
+	if (rc == 0)
+		rc = await_groups(ctl, &cluster);
+	return rc != 0 ? rc : report(ctl, cluster);
 }

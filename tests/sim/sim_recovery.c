@@ -1,0 +1,469 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Recovering a lost quorum (rules R19 and R20).
+ *
+ * Four sites and a witness serve groups with checking clients.  Twice in a run, some machines that
+ * include a majority of the voters are cut off, go on for a while and then stop.  The survivors may
+ * restart or lose their quorum state.  An operator recovers the quorum at one or two of them, while
+ * they crash, and may accept the loss.  In the end the fenced sites return.
+ *
+ * After every event, a generation has one cluster UUID, at most one site serves a group, and that
+ * site has every acknowledged write unless a loss was accepted and is recorded in the view.
+ */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "engine/base/err.h"
+#include "engine/quorum/member_state.h"
+#include "engine/quorum/recovery.h"
+#include "tests/sim/client.h"
+#include "tests/sim/pool_world.h"
+#include "tests/sim/runner.h"
+
+#define SITES 4U
+#define NODES (SITES + 1)
+#define GROUPS 5U
+#define ROUNDS 2U
+#define GENERATIONS 32U
+#define VOLUME_BYTES (1U << 20)
+#define PATIENCE_NS (90 * SEC_NS)
+
+#define FOR_EACH_NODE(n, r) \
+	for (struct pool_node * (n) = (r)->pool.nodes; (n) < (r)->pool.nodes + NODES; (n)++)
+#define FOR_EACH_GROUP(g, r) \
+	for (struct tracked * (g) = (r)->groups; (g) < (r)->groups + GROUPS; (g)++)
+
+struct tracked {
+	char name[8];
+	struct vg_view view; /* the newest that any quorum has had */
+	struct lsn acknowledged;
+	uint64_t forced_epoch;
+	struct client *client;
+	bool must_resume;
+};
+
+struct run {
+	struct pool pool;
+	struct prng prng;
+	struct tracked groups[GROUPS];
+	struct uuid clusters[GENERATIONS];
+	uint32_t fenced; /* a bit for each node */
+	bool consent, disturbed;
+};
+
+enum { RECOVERIES, CONCURRENT, INTERRUPTED, WIPED, RESUMED, WAITED, FORCED, KINDS };
+static struct runner_kind kinds[KINDS] = {{"recoveries", 0, true},
+					  {"concurrent commands", 0, true},
+					  {"crashes during the command", 0, true},
+					  {"survivors without quorum state", 0, true},
+					  {"groups that resumed at once", 0, true},
+					  {"groups that waited", 0, true},
+					  {"accepted losses", 0, true}};
+
+static const char *const mutants[] = {"none",	  "fenced-is-empty", "any-copy", "low-epoch",
+				      "unforced", "recover-twice",   NULL};
+static const uint32_t mutant_numbers[] = {0,
+					  RECOVERY_MUTANT_FENCED_IS_EMPTY,
+					  RECOVERY_MUTANT_ANY_COPY,
+					  RECOVERY_MUTANT_LOW_EPOCH,
+					  RECOVERY_MUTANT_UNFORCED,
+					  MEMBER_MUTANT_RECOVER_TWICE};
+
+static uint32_t draw(struct run *r, uint32_t below)
+{
+	return (uint32_t)prng_below(&r->prng, below);
+}
+
+static bool pass(struct run *r, uint32_t ms)
+{
+	return pool_run(&r->pool, ms * MS_NS);
+}
+
+static bool is_fenced(const struct run *r, const struct pool_node *n)
+{
+	return (r->fenced >> (n - r->pool.nodes) & 1U) != 0;
+}
+
+static bool serves(const struct pool_node *n, const struct tracked *g, struct group_probe *ret)
+{
+	return pool_conductor(n) != NULL &&
+	       conductor_group_probe(pool_conductor(n), &g->view.vg, ret) && ret->is_open &&
+	       ret->has_lease;
+}
+
+/* --- invariants --- */
+
+static void check_group(struct run *r, struct tracked *g)
+{
+	uint32_t serving = 0;
+	struct group_probe p;
+
+	FOR_EACH_NODE(n, r)
+	{
+		const struct vg_view *v =
+			pool_conductor(n) != NULL
+				? authority_base_view(site_authority(n->site), &g->view.vg)
+				: NULL;
+
+		if (v != NULL && v->cfg > g->view.cfg)
+			g->view = *v;
+		if (v != NULL && v->last_forced_epoch > g->forced_epoch) {
+			if (!r->consent)
+				pool_fail(&r->pool, "%s was forced without consent", g->name);
+			g->forced_epoch = v->last_forced_epoch;
+			g->acknowledged.v = 0;
+			kinds[FORCED].count++;
+		}
+		if (!serves(n, g, &p) || p.epoch < g->forced_epoch)
+			continue;
+		if (++serving > 1)
+			pool_fail(&r->pool, "two sites serve %s", g->name);
+		if (p.tail.v < g->acknowledged.v)
+			pool_fail(&r->pool, "%s serves an old copy of %s", n->name, g->name);
+		g->acknowledged = lsn_max(g->acknowledged, p.acknowledged);
+	}
+	if (g->forced_epoch == 0 && client_violation(g->client) != NULL)
+		pool_fail(&r->pool, "%s: %s", g->name, client_violation(g->client));
+}
+
+static void check(struct world *w, void *context)
+{
+	struct run *r = context;
+
+	FOR_EACH_GROUP(g, r)
+		check_group(r, g);
+	FOR_EACH_NODE(n, r)
+	{
+		const struct member *m = n->member;
+		struct uuid *known;
+
+		if (m != NULL && m->state == MEMBER_FAILED)
+			pool_fail(&r->pool, "%s: %s", n->name, m->detail);
+		if (m == NULL || m->state != MEMBER_RUNNING || m->meta.generation == 0)
+			continue;
+		known = &r->clusters[m->meta.generation % GENERATIONS];
+		if (!uuid_is_nil(known) && !uuid_equal(known, &m->meta.cluster))
+			pool_fail(&r->pool, "R19: %s is in a second quorum", n->name);
+		*known = m->meta.cluster;
+	}
+}
+
+/* --- waiting --- */
+
+typedef bool condition(struct run *r, const struct tracked *g);
+
+static bool is_registered(struct run *r, const struct tracked *g)
+{
+	struct group_probe p;
+
+	FOR_EACH_NODE(n, r)
+	if (serves(n, g, &p) && authority_base_view(site_authority(n->site), &g->view.vg) != NULL)
+		return true;
+	return false;
+}
+
+static bool has_resumed(struct run *r, const struct tracked *g)
+{
+	return !g->must_resume || is_registered(r, g);
+}
+
+static bool is_whole(struct run *r, const struct tracked *g)
+{
+	return is_registered(r, g) && vg_isr_count(&g->view) == g->view.config.copies &&
+	       g->view.config.relocation.kind == VG_RELOCATION_NONE;
+}
+
+static bool is_verified(struct run *r, const struct tracked *g)
+{
+	return g->forced_epoch != 0 || client_verified(g->client);
+}
+
+static void show_group(struct run *r, const struct tracked *g)
+{
+	struct group_status st;
+
+	FOR_EACH_NODE(n, r)
+	for (uint32_t i = 0;
+	     pool_conductor(n) != NULL && conductor_group_status(pool_conductor(n), i, &st); i++)
+		if (strcmp(st.name, g->name) == 0)
+			pool_say(&r->pool, "%s at %s: %s", g->name, n->name, st.reason);
+}
+
+static void await(struct run *r, condition *holds, const char *what)
+{
+	uint64_t end = r->pool.w->now + PATIENCE_NS;
+
+	FOR_EACH_GROUP(g, r) {
+		while (!holds(r, g) && pass(r, 100)) {
+			if (r->pool.w->now <= end)
+				continue;
+			show_group(r, g);
+			pool_fail(&r->pool, "%s %s", g->name, what);
+		}
+	}
+}
+
+/* --- the disaster --- */
+
+static struct pool_node *any_survivor(struct run *r)
+{
+	for (;;) {
+		struct pool_node *n = &r->pool.nodes[draw(r, SITES)];
+
+		if (!is_fenced(r, n))
+			return n;
+	}
+}
+
+static void wipe(struct pool_node *n)
+{
+	uint8_t **empty = NULL;
+
+	sim_disk_load_take(n->quorum_disk, &empty);
+	n->booted = false;
+}
+
+static void choose_victims(struct run *r)
+{
+	const struct member *m = r->pool.nodes[0].member;
+	uint32_t left;
+
+	do {
+		r->fenced = draw(r, (1U << SITES) - 1);
+		r->fenced |= !r->pool.nodes[SITES].running || draw(r, 3) != 0 ? 1U << SITES : 0;
+		left = 0;
+		FOR_EACH_NODE(n, r)
+		left += !is_fenced(r, n) && !m->voteless[member_seat_named(m, n->name)];
+	} while (left > member_voter_count(m) / 2);
+}
+
+static void cut_off_victims(struct run *r, bool cut)
+{
+	FOR_EACH_NODE(a, r)
+	FOR_EACH_NODE(b, r)
+	world_cut(a->node, b->node, cut && is_fenced(r, a) != is_fenced(r, b));
+}
+
+static uint32_t surviving_copies(struct run *r, const struct vg_view *v)
+{
+	uint32_t count = 0;
+
+	for (uint32_t i = 0; i < v->site_count; i++)
+		count += !is_fenced(r, pool_site(&r->pool, v->site[i].id));
+	return count;
+}
+
+static void lose_quorum(struct run *r)
+{
+	choose_victims(r);
+	r->disturbed = draw(r, 2) == 0;
+	if (r->disturbed) { /* one survivor falls behind first */
+		pool_crash(any_survivor(r), WORLD_CRASH_KILL, 0);
+		pass(r, draw(r, 2500));
+	}
+	cut_off_victims(r, true);
+	pass(r, draw(r, 2) * draw(r, 8000));
+	FOR_EACH_NODE(n, r)
+	{
+		if (is_fenced(r, n) || draw(r, 4) == 0)
+			pool_crash(n, draw(r, 2) ? WORLD_CRASH_POWER : WORLD_CRASH_KILL, 0);
+		if (is_fenced(r, n) || n->running)
+			continue;
+		if (r->disturbed && draw(r, 2) == 0) {
+			wipe(n);
+			kinds[WIPED].count++;
+		}
+		pool_boot(n);
+	}
+	cut_off_victims(r, false);
+	pass(r, 6000);
+}
+
+/* --- the operator --- */
+
+static bool ask(struct run *r, struct pool_node *at)
+{
+	struct members_ask ask = {
+		.kind = MEMBERS_RECOVER, .timeout_ms = 60000, .accept_loss = r->consent};
+	uint64_t ticket;
+
+	FOR_EACH_NODE(n, r)
+	if (is_fenced(r, n))
+		memcpy(ask.fenced[ask.fenced_count++], n->name, sizeof(n->name));
+	return pool_conductor(at) != NULL &&
+	       authority_members(site_authority(at->site), &ask, &ticket) == 0;
+}
+
+static bool is_founding(void *node)
+{
+	return ((struct pool_node *)node)->member->founding != NULL;
+}
+
+static void interrupt(struct run *r, struct pool_node *at)
+{
+	if (!world_run_until(r->pool.w, r->pool.w->now + 20 * SEC_NS, is_founding, at))
+		return;
+	world_run_for(r->pool.w, draw(r, draw(r, 2) ? 3000 : 600000) * UINT64_C(1000));
+	pool_crash(draw(r, 2) ? at : any_survivor(r), WORLD_CRASH_POWER, SEC_NS);
+	kinds[INTERRUPTED].count++;
+}
+
+static void recover(struct run *r, bool with_faults)
+{
+	struct members_answer answer = {.text = "the request was not accepted"};
+
+	for (uint32_t attempt = 0; attempt < 30 && pass(r, 500); attempt++) {
+		struct pool_node *at = any_survivor(r);
+
+		if (!ask(r, at))
+			continue;
+		if (with_faults && attempt == 0 && draw(r, 2) == 0)
+			kinds[CONCURRENT].count += ask(r, any_survivor(r));
+		else if (with_faults && attempt < 2 && draw(r, 2) == 0)
+			interrupt(r, at);
+		answer.done = false;
+		while (!answer.done && pass(r, 100) && at->running)
+			answer = authority_status(site_authority(at->site))->change;
+		pool_say(&r->pool, "recover at %s: %d %s", at->name, answer.rc, answer.text);
+		if (answer.done && answer.rc == 0)
+			return;
+	}
+	pool_fail(&r->pool, "%s", answer.text);
+}
+
+/* One site may keep its old state, because that is no majority. */
+static void return_victims(struct run *r)
+{
+	uint32_t keeps = draw(r, SITES);
+
+	for (uint32_t i = 0; i < SITES; i++) {
+		if (!is_fenced(r, &r->pool.nodes[i]))
+			continue;
+		if (i != keeps)
+			wipe(&r->pool.nodes[i]);
+		pool_boot(&r->pool.nodes[i]);
+		pass(r, draw(r, 4000));
+	}
+}
+
+static void play_round(struct run *r)
+{
+	struct vg_view before[GROUPS];
+
+	FOR_EACH_GROUP(g, r)
+		before[g - r->groups] = g->view;
+	lose_quorum(r);
+	r->consent = false;
+	recover(r, true);
+	kinds[RECOVERIES].count++;
+	FOR_EACH_GROUP(g, r)
+		g->must_resume = !r->disturbed && surviving_copies(r, &before[g - r->groups]) ==
+							  g->view.config.copies;
+	await(r, has_resumed, "does not resume although all its sites have survived");
+	pass(r, 3000);
+	FOR_EACH_GROUP(g, r) {
+		kinds[is_registered(r, g) ? RESUMED : WAITED].count++;
+		g->must_resume = surviving_copies(r, &before[g - r->groups]) != 0;
+	}
+	r->consent = draw(r, 3) == 0;
+	if (r->consent) {
+		recover(r, false);
+		await(r, has_resumed, "does not resume although the loss was accepted");
+	}
+	return_victims(r);
+	pass(r, 8000);
+	await(r, is_whole, "does not get all its copies back");
+	pass(r, 5000);
+}
+
+static void must(struct run *r, struct pool_node *at)
+{
+	if (pool_submit(at) < 0)
+		pool_fail(&r->pool, "%s: %s", r->pool.request.kind->name, r->pool.request.text);
+}
+
+static void create_group(struct run *r, struct tracked *g, uint64_t seed)
+{
+	uint32_t index = (uint32_t)(g - r->groups);
+	struct client_opts o = {.address_count = SITES,
+				.bytes = VOLUME_BYTES / 8,
+				.depth = 2,
+				.think_ns = 150 * MS_NS,
+				.timeout_ns = SEC_NS,
+				.seed = seed + index,
+				.read_percent = 30,
+				.align = BLOCK_BYTES,
+				.max_bytes = 2 * BLOCK_BYTES};
+
+	snprintf(g->name, sizeof(g->name), "g%u", index % GROUPS);
+	group_args(pool_request(&r->pool, REQUEST_GROUP_CREATE, g->name))->config =
+		(struct vg_config){.copies = index == 0 ? 1 : 2,
+				   .rebuild_after_s = index == 1 ? 4 : 0,
+				   .solo = index == 2,
+				   .min_isr = 1};
+	must(r, r->pool.nodes);
+	if (!pass(r, 1000))
+		return;
+	g->view = *authority_view_by_name(site_authority(r->pool.nodes[0].site), g->name);
+	pool_request(&r->pool, REQUEST_VOLUME_CREATE, g->name)->name[0] = 'v';
+	*volume_args(&r->pool.request) = (struct volume_args){VOLUME_BYTES, BLOCK_BYTES};
+	must(r, pool_site(&r->pool, g->view.primary));
+	for (uint32_t i = 0; i < SITES; i++)
+		snprintf(o.address[i], sizeof(o.address[i]), "%s", r->pool.nodes[i].nbd);
+	snprintf(o.name, sizeof(o.name), "client-%s", g->name);
+	snprintf(o.export, sizeof(o.export), "%s/v", g->name);
+	g->client = client_new(r->pool.w, &o);
+	client_start(g->client);
+}
+
+static void play(struct run *r)
+{
+	r->pool.w->check = check;
+	r->pool.w->check_ctx = r;
+	pass(r, 3000);
+	for (uint32_t i = 0; i < ROUNDS && !r->pool.failed; i++)
+		play_round(r);
+	FOR_EACH_GROUP(g, r)
+		client_verify(g->client);
+	await(r, is_verified, "cannot be verified");
+}
+
+static void run(const struct runner_opts *opts, uint64_t seed, struct runner_result *ret)
+{
+	static const char *const zones[SITES] = {"", "", "", ""};
+	uint32_t mutant = mutant_numbers[opts->mutant];
+	struct run *r = calloc(1, sizeof(*r));
+	struct pool *p;
+
+	assert(r != NULL);
+	p = &r->pool;
+	prng_init(&r->prng, seed, 71);
+	*(mutant == MEMBER_MUTANT_RECOVER_TWICE ? &p->member_mutant : &p->mutant) = mutant;
+	p->snapshot_entries = draw(r, 2) * 16;
+	pool_open(p, seed,
+		  &(struct pool_spec){seed % 3 == 0 ? POOL_FIXED : POOL_RAFT, SITES, zones, 16});
+	pass(r, 4000);
+	FOR_EACH_GROUP(g, r)
+		create_group(r, g, seed);
+	if (!p->failed)
+		play(r);
+	*ret = (struct runner_result){.failed = p->failed, .hash = p->w->hash, .sim_ns = p->w->now};
+	memcpy(ret->what, p->what, sizeof(ret->what));
+	FOR_EACH_GROUP(g, r)
+		if (g->client != NULL)
+			client_free(&g->client);
+	pool_close(p);
+	free(r);
+}
+
+int main(int argc, char **argv)
+{
+	struct runner r = {.name = "sim_recovery",
+			   .mutants = mutants,
+			   .kinds = kinds,
+			   .kind_count = KINDS,
+			   .kinds_from = 12,
+			   .run = run};
+
+	return runner_main(&r, argc, argv);
+}
