@@ -89,7 +89,8 @@ static void resize(struct session *s, uint32_t voters, uint32_t timeout_ms)
 
 static void recover(struct session *s, const Adm__QuorumChange *m, uint32_t timeout_ms)
 {
-	struct members_ask ask = {.kind = MEMBERS_RECOVER, .accept_loss = m->accept_loss};
+	struct members_ask ask = {.kind = MEMBERS_RECOVER, .accept_loss = m->accept_loss,
+				  .force = m->force};
 
 	for (; ask.fenced_count < m->n_fenced; ask.fenced_count++) {
 		const char *name = m->fenced[ask.fenced_count];

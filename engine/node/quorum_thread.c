@@ -22,6 +22,7 @@
 #include "engine/node/desk.h"
 #include "engine/web/http_server.h"
 #include "engine/node/seal.h"
+#include "engine/config/member_list.h"
 #include "engine/config/site_roster.h"
 #include "engine/node/watchdog.h"
 #include "engine/port/env.h"
@@ -65,6 +66,8 @@ struct quorum_thread {
 	struct http_server *http;
 	struct admin_server *metrics; /* of a witness; a site has its own in the engine */
 	struct completion stopped, metrics_stopped, seal_stopped;
+	struct config metrics_config; /* a witness's, as last reloaded */
+	struct member_list saved_members;
 	char detail[160], notice[200]; /* as logged last */
 	bool stopping, parting, stop, end;
 	int rc;
@@ -232,6 +235,7 @@ static void quorum_open_metrics(struct quorum_thread *q, struct uring_loop *loop
 	if (q->config->kind != CONFIG_WITNESS)
 		return;
 	q->loop = loop;
+	q->metrics_config = *q->config;
 	rc = admin_server_open(uring_loop_env(loop), &o, &q->metrics, &which);
 	if (rc < 0)
 		log_error(q->log, "node", "cannot serve metrics: %s", err_text(rc));
@@ -305,6 +309,7 @@ out:
 static void quorum_renewed(struct quorum_thread *q, struct renewal *r)
 {
 	if (r->identity == NULL && q->metrics != NULL && !q->stopping) {
+		q->metrics_config = r->config;
 		http_server_configure(&q->http, q->loop, &r->config, q->metrics);
 	} else if (r->identity != NULL && q->seal != NULL && !q->stopping) {
 		seal_renew(q->seal, &r->identity);
@@ -357,12 +362,33 @@ static void quorum_seal_members(struct quorum_thread *q, const struct member_sta
 	tls_peers_set(seal_tls(q->seal), peers, s->open_to_all ? 0 : count);
 }
 
+static void quorum_save_members(struct quorum_thread *q, const struct member_status *s)
+{
+	struct member_list list;
+
+	memset(&list, 0, sizeof(list));
+	for (; list.count < s->member_count; list.count++) {
+		struct config_place *p = &list.members[list.count];
+
+		snprintf(p->name, sizeof(p->name), "%s", s->member[list.count].name);
+		snprintf(p->address, sizeof(p->address), "%s", s->member[list.count].address);
+	}
+	if (s->state != MEMBER_RUNNING || memcmp(&list, &q->saved_members, sizeof(list)) == 0)
+		return;
+	memcpy(&q->saved_members, &list, sizeof(list));
+	if (member_list_save(q->config, &list) < 0)
+		log_warn(q->log, "quorum", "cannot save the list of members in %s", q->config->state);
+	if (q->http != NULL)
+		http_server_configure(&q->http, q->loop, &q->metrics_config, q->metrics);
+}
+
 /* The member has news. */
 static void quorum_tell(struct quorum_thread *q)
 {
 	struct member_status s;
 
 	member_status(q->member, &s);
+	quorum_save_members(q, &s);
 	if (q->seal != NULL)
 		quorum_seal_members(q, &s);
 	if (strcmp(s.notice, q->notice) != 0 && s.notice[0] != '\0')

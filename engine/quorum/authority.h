@@ -71,6 +71,7 @@ struct members_ask {
 	bool update; /* change the addresses of an existing site, instead of refusing */
 	/* RECOVER */
 	bool accept_loss;
+	bool force; /* replace a quorum that is working */
 	uint32_t fenced_count;
 	char fenced[CLUSTER_SITES_MAX + QUORUM_MEMBERS_MAX][SITE_NAME_BYTES_MAX + 1];
 };

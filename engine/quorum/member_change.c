@@ -92,8 +92,8 @@ void member_change_run(struct member *m)
 	uint64_t now = member_now_ms(m);
 	uint32_t leader;
 
-	if (m->state != MEMBER_RUNNING || m->meta_busy)
-		return;
+	if (m->state != MEMBER_RUNNING || m->meta_busy || m->survey != NULL)
+		return; /* a survey needs the calls for itself */
 	leader = consensus_leader(m->consensus);
 	if (member_change_busy(m) && now >= c->until_ms)
 		answer(m, leader == 0 ? -ERR_NO_QUORUM : -ERR_TIMEOUT,

@@ -44,6 +44,8 @@ void member_leave_generation(struct member *m, uint64_t generation)
 	assert(generation > m->meta.generation);
 	stop_consensus(m);
 	fsm_reset(m->fsm);
+	free(m->survey);
+	m->survey = NULL;
 	while (!list_empty(&m->proposals))
 		member_drop_proposal(m);
 	m->meta = (struct quorum_meta){.disk = m->meta.disk, .term = 1, .generation = generation};

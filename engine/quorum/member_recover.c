@@ -114,10 +114,10 @@ static void check_answer(struct member *m, const struct contact *c)
 				    c->name);
 	else if (SEEDED_BUG(m->mutant, MEMBER_MUTANT_RECOVER_TWICE))
 		return;
-	else if (other->has_leader)
+	else if (other->has_leader && !q->ask.force)
 		roster_request_fail(
 			q, -ERR_IN_USE,
-			"%s is part of a working quorum; see 'twinshore quorum status' there",
+			"%s is part of a working quorum; see 'twinshore quorum status' there, or replace it with --force",
 			c->name);
 	else if (other->recovering)
 		roster_request_fail(q, -ERR_BUSY, "%s is recovering it too", c->name);
@@ -253,9 +253,11 @@ static void found(struct member *m, struct member_survey *s)
 
 static bool needs_survey(const struct member *m)
 {
-	return is_asked(m) && !m->roster.request.changed && m->identity.searching &&
-	       (m->state == MEMBER_FORMING ||
-		(m->state == MEMBER_RUNNING && member_leader(m) == 0));
+	if (!is_asked(m) || m->roster.request.changed ||
+	    (m->state != MEMBER_FORMING && m->state != MEMBER_RUNNING))
+		return false;
+	return m->roster.request.ask.force ||
+	       (m->identity.searching && (m->state == MEMBER_FORMING || member_leader(m) == 0));
 }
 
 void member_recover_run(struct member *m)
@@ -270,6 +272,7 @@ void member_recover_run(struct member *m)
 	}
 	if (!needs_survey(m))
 		return;
+	member_note_standing(m);
 	if (m->survey == NULL) {
 		m->survey = calloc(1, sizeof(*m->survey));
 		if (m->survey == NULL)
@@ -296,6 +299,8 @@ bool member_recover_finish(struct member *m, struct roster *next)
 {
 	struct roster_request *q = &m->roster.request;
 
+	if (needs_survey(m))
+		return false;
 	for (struct roster_site *s = next->sites; s < next->sites + next->count; s++) {
 		s->fenced |= !q->changed && is_fenced(&q->ask, s->name);
 		s->accepts_loss |= !q->changed && q->ask.accept_loss && !s->fenced;
@@ -303,8 +308,10 @@ bool member_recover_finish(struct member *m, struct roster *next)
 	if (m->meta.generation == 0) {
 		/* A leader that has just lost its majority is still known for a moment. */
 		if (member_now_ms(m) + q->ask.timeout_ms >= q->until_ms + 6ULL * m->election_ms)
-			roster_request_fail(q, -ERR_IN_USE, "it is working, with the leader %s",
-					    m->name[member_leader(m)]);
+			roster_request_fail(
+				q, -ERR_IN_USE,
+				"it is working, with the leader %s; to replace it anyway, add --force",
+				m->name[member_leader(m)]);
 		return false;
 	}
 	if (q->changed && !all_have_joined(m))

@@ -9,6 +9,7 @@
 
 #include <string.h>
 
+#include "engine/config/member_list.h"
 #include "engine/uring/address.h"
 
 static void guess(const struct config *c, const struct config_place *place, uint16_t port,
@@ -33,6 +34,7 @@ static void guess(const struct config *c, const struct config_place *place, uint
 
 void page_links_find(const struct config *c, struct page_links *ret)
 {
+	struct member_list list;
 	struct address own;
 
 	memcpy(ret->to, c->links, sizeof(c->links));
@@ -42,6 +44,7 @@ void page_links_find(const struct config *c, struct page_links *ret)
 	for (uint32_t i = 0; i < c->site_count; i++)
 		if (!c->sites[i].retired)
 			guess(c, &c->sites[i], own.port, ret);
-	for (uint32_t i = 0; i < c->member_count; i++)
-		guess(c, &c->members[i], own.port, ret);
+	member_list_load(c, &list);
+	for (uint32_t i = 0; i < list.count; i++)
+		guess(c, &list.members[i], own.port, ret);
 }

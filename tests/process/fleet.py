@@ -215,6 +215,26 @@ class Fleet:
             self.destroy(site)
         self.wait_connected()
 
+    def lose_quorum_state(self, machines):
+        for machine in machines:
+            self.kill(machine)
+        for machine in machines:
+            next((self.root / machine).rglob("quorum.log")).unlink()
+            self.start(machine)
+        for site in self.running():
+            wait_for(f"{site} answers", PATIENCE_S, lambda site=site: self.run(*self.admin(site), "ping")[0] == 0)
+
+    def recover_quorum(self):
+        """At the site that the command asks for."""
+        site = self.running()[0]
+        for _ in self.running():
+            rc, doc = self.run(*self.admin(site), "quorum", "recover", "--force")
+            if not (later := re.search(r"(\w+) has a later state", str(doc))):
+                break
+            site = later[1]
+        expect("the quorum is recovered with all groups", rc == 0, doc)
+        self.wait_connected()
+
     def drain(self, site):
         self.ctl(site, "--timeout", f"{PATIENCE_S}s", "site", "drain", "--wait")
         expect(f"{site} has no replica after its drain", not self.groups_at(site), self.groups_at(site))

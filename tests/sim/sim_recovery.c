@@ -5,7 +5,8 @@
  * Four sites and a witness serve groups with checking clients.  Twice in a run, some machines that
  * include a majority of the voters are cut off, go on for a while and then stop.  The survivors may
  * restart or lose their quorum state.  An operator recovers the quorum at one or two of them, while
- * they crash, and may accept the loss.  In the end the fenced sites return.
+ * they crash, and may accept the loss.  Some recoveries are forced on a working quorum.
+ * In the end the fenced sites return.
  *
  * After every event, a generation has one cluster UUID, at most one site serves a group, and that
  * site has every acknowledged write unless a loss was accepted and is recorded in the view.
@@ -37,7 +38,7 @@ struct tracked {
 	char name[8];
 	struct vg_view view; /* the newest that any quorum has had */
 	struct lsn acknowledged;
-	uint64_t forced_epoch;
+	uint64_t forced_epoch, generation;
 	struct client *client;
 	bool must_resume;
 };
@@ -49,6 +50,7 @@ struct run {
 	struct uuid clusters[GENERATIONS];
 	uint32_t fenced; /* a bit for each node */
 	bool consent, disturbed;
+	bool force; /* a majority may have survived */
 };
 
 enum { RECOVERIES, CONCURRENT, INTERRUPTED, WIPED, RESUMED, WAITED, FORCED, KINDS };
@@ -93,6 +95,21 @@ static bool serves(const struct pool_node *n, const struct tracked *g, struct gr
 
 /* --- invariants --- */
 
+static void take_view(struct run *r, struct tracked *g, const struct vg_view *v,
+		      uint64_t generation)
+{
+	bool continues = v->epoch == g->view.epoch &&
+			 vg_is_primary(&g->view, v->primary, v->primary_incarnation);
+
+	if (generation > g->generation) {
+		g->generation = generation;
+		if (v->cfg <= g->view.cfg || (v->epoch <= g->view.epoch && !continues))
+			pool_fail(&r->pool, "%s has resumed below an earlier floor", g->name);
+	}
+	if (v->cfg > g->view.cfg)
+		g->view = *v;
+}
+
 static void check_group(struct run *r, struct tracked *g)
 {
 	uint32_t serving = 0;
@@ -105,8 +122,8 @@ static void check_group(struct run *r, struct tracked *g)
 				? authority_base_view(site_authority(n->site), &g->view.vg)
 				: NULL;
 
-		if (v != NULL && v->cfg > g->view.cfg)
-			g->view = *v;
+		if (v != NULL)
+			take_view(r, g, v, authority_status(site_authority(n->site))->generation);
 		if (v != NULL && v->last_forced_epoch > g->forced_epoch) {
 			if (!r->consent)
 				pool_fail(&r->pool, "%s was forced without consent", g->name);
@@ -230,11 +247,12 @@ static void choose_victims(struct run *r)
 
 	do {
 		r->fenced = draw(r, (1U << SITES) - 1);
+		r->fenced &= draw(r, 1U << SITES);
 		r->fenced |= !r->pool.nodes[SITES].running || draw(r, 3) != 0 ? 1U << SITES : 0;
 		left = 0;
 		FOR_EACH_NODE(n, r)
 		left += !is_fenced(r, n) && !m->voteless[member_seat_named(m, n->name)];
-	} while (left > member_voter_count(m) / 2);
+	} while (!r->force && left > member_voter_count(m) / 2);
 }
 
 static void cut_off_victims(struct run *r, bool cut)
@@ -255,6 +273,7 @@ static uint32_t surviving_copies(struct run *r, const struct vg_view *v)
 
 static void lose_quorum(struct run *r)
 {
+	r->force = draw(r, 4) == 0;
 	choose_victims(r);
 	r->disturbed = draw(r, 2) == 0;
 	if (r->disturbed) { /* one survivor falls behind first */
@@ -276,15 +295,17 @@ static void lose_quorum(struct run *r)
 		pool_boot(n);
 	}
 	cut_off_victims(r, false);
-	pass(r, 6000);
+	pass(r, r->force ? draw(r, 3000) : 6000);
 }
 
 /* --- the operator --- */
 
 static bool ask(struct run *r, struct pool_node *at)
 {
-	struct members_ask ask = {
-		.kind = MEMBERS_RECOVER, .timeout_ms = 60000, .accept_loss = r->consent};
+	struct members_ask ask = {.kind = MEMBERS_RECOVER,
+				  .timeout_ms = 60000,
+				  .force = r->force && !r->consent,
+				  .accept_loss = r->consent};
 	uint64_t ticket;
 
 	FOR_EACH_NODE(n, r)

@@ -132,8 +132,10 @@ static int report(const struct ctl *ctl, const Adm__ClusterReply *cluster)
 int cmd_quorum_recover(struct ctl *ctl, int argc, char **argv)
 {
 	const char *name = NULL, *loss = NULL;
+	bool force = false;
 	const struct opt opts[] = {{"--fenced", &name, NULL, false},
 				   {"--accept-loss", &loss, NULL, false},
+				   {"--force", NULL, &force, false},
 				   {NULL, NULL, NULL, false}};
 	const Adm__ClusterReply *cluster;
 	char *fenced[CTL_VALUES_MAX];
@@ -151,7 +153,7 @@ int cmd_quorum_recover(struct ctl *ctl, int argc, char **argv)
 		ctl->timeout_ms = RECOVER_TIMEOUT_MS;
 	rc = client_call(ctl, REQUEST_OF(QUORUM_CHANGE, quorum_change, .what = (char *)"recover",
 					 .fenced = fenced, .n_fenced = count,
-					 .accept_loss = loss != NULL));
+					 .accept_loss = loss != NULL, .force = force));
 	if (rc == 0)
 		rc = await_groups(ctl, &cluster);
 	return rc != 0 ? rc : report(ctl, cluster);

@@ -15,6 +15,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "engine/config/member_list.h"
 #include "engine/config/site_roster.h"
 #include "engine/tls/names.h"
 #include "engine/uring/address.h"
@@ -159,8 +160,10 @@ static const struct config_place *site_named(const struct config *c, const char 
 void doctor_check_peers(struct doctor *d)
 {
 	const struct config *c = &d->config;
+	struct member_list list;
 
 	site_roster_retire_removed(&d->config);
+	member_list_load(c, &list);
 	signal(SIGPIPE, SIG_IGN); /* OpenSSL writes without MSG_NOSIGNAL */
 	for (uint32_t i = 0; i < c->site_count; i++) {
 		bool async = c->sites[i].async || c->sites[c->site_self].async;
@@ -174,21 +177,22 @@ void doctor_check_peers(struct doctor *d)
 		if (i != c->site_self && !c->sites[i].retired)
 			check_peer(d, &p);
 	}
-	for (uint32_t i = 0; i < c->member_count; i++) {
-		const struct config_place *site = site_named(c, c->members[i].name);
+	for (uint32_t i = 0; i < list.count; i++) {
+		bool is_self = strcmp(list.members[i].name, c->name) == 0;
+		const struct config_place *site = site_named(c, list.members[i].name);
 		const struct probe p = {
-			.name = c->members[i].name,
-			.address = c->members[i].address,
+			.name = list.members[i].name,
+			.address = list.members[i].address,
 			.service = "quorum",
 			.rtt_limit_ms = c->timers.election_ms / ROUND_TRIPS_PER_ELECTION,
 			.rtt_advice = "; raise the timers, for example with the preset 'far'",
-			.check_tls = i != c->member_self, /* it would reject its own certificate */
+			.check_tls = !is_self, /* it would reject its own certificate */
 			.repeated = site != NULL};
 
 		if (site != NULL && site->retired)
 			continue;
 		/* A witness has no admin socket, so its own port shows whether it is running. */
-		if (i != c->member_self || c->kind == CONFIG_WITNESS)
+		if (!is_self || c->kind == CONFIG_WITNESS)
 			check_peer(d, &p);
 	}
 	for (uint32_t i = 0; i < c->etcd_endpoint_count; i++) {

@@ -101,6 +101,18 @@ class PoolRun(PoolData):
         self.fleet.remove(site)
         self.add_beside(site)
 
+    def change_voters(self):
+        if not self.fleet.etcd:
+            count = 3 if len(self.fleet.voters()) > 3 else 5
+            wait_for(f"{count} members vote", PATIENCE_S, lambda: self.fleet.run(
+                *self.fleet.admin(self.site()), "quorum", "voters", str(count))[0] == 0)
+
+    def recover_quorum(self):
+        if not self.fleet.etcd:
+            voters = sorted(self.fleet.voters())
+            self.fleet.lose_quorum_state(self.rng.sample(voters, len(voters) // 2 + 1))
+            self.fleet.recover_quorum()
+
     def audit(self):
         """Both copies have the model's bytes, and no other site keeps a replica."""
         for group in self.groups:
@@ -114,7 +126,7 @@ class PoolRun(PoolData):
 OPERATIONS = (PoolRun.kill, PoolRun.freeze, PoolRun.snapshot, PoolRun.snapshot, PoolRun.move, PoolRun.crash_during_move,
               PoolRun.cancel_move, PoolRun.maintenance, PoolRun.rebalance, PoolRun.replace, PoolRun.destroy,
               PoolRun.delete_snapshots, PoolRun.missed_deletions, PoolRun.recover_a_time, PoolRun.bad_block,
-              PoolRun.lost_write, PoolRun.restore_machine)
+              PoolRun.lost_write, PoolRun.restore_machine, PoolRun.change_voters, PoolRun.recover_quorum)
 
 
 def run_pool_seed(build, seed, steps):

@@ -27,6 +27,10 @@ def test_a_site_joins_at_the_address_of_a_removed_founder():
         c.wait_usable("south")
         assert c.add("pg", "--sync", "south") == ("east", "south")
         assert "west" not in c.doctor("east")
+        assert "west" not in c.doctor("witness") and "north" in c.doctor("witness")
+        c.stop("witness")
+        c.ctl("east", "quorum", "remove", "witness")
+        wait_for("doctor forgets the witness", 30, lambda: c.address("witness", 1) not in c.doctor("east"))
 
 
 def test_a_listed_site_takes_the_address_of_a_retired_entry():

@@ -4,8 +4,8 @@ import shutil
 
 import pytest
 
-from cluster import BUILD, wait_for
-from fleet import PATIENCE_S, SIX, Client, Fleet
+from cluster import BUILD
+from fleet import SIX, Client, Fleet
 
 
 def recover(fleet, site, *fenced, accept=False):
@@ -17,6 +17,7 @@ def create(fleet, group, primary, peer):
     fleet.create([group], "--primary", primary, "--sync", peer, "--rebuild-after", "off")
 
 
+@pytest.mark.full
 def test_the_followers_recover_from_the_loss_of_all_founders():
     with Fleet(BUILD, sites=SIX[:2], size="128MiB") as fleet:
         fleet.add("a2")
@@ -62,14 +63,8 @@ def test_all_state_is_lost_after_a_founder_has_left():
         clients = [Client(fleet, group).write() for group in "gh"]
         rc, doc = recover(fleet, "a2")
         assert rc == 1 and "it is working" in doc["error"]["message"]
-        machines = list(fleet.procs)
-        for machine in machines:
-            fleet.kill(machine)
-        for machine in machines:
-            next((fleet.root / machine).rglob("quorum.log")).unlink()
-            fleet.start(machine)
-        wait_for("b1 answers", PATIENCE_S, lambda: fleet.run(*fleet.admin("b1"), "ping")[0] == 0)
-        wait_for("all have started", PATIENCE_S, lambda: recover(fleet, "b1")[0] == 0)
+        fleet.lose_quorum_state(list(fleet.procs))
+        assert recover(fleet, "b1")[0] == 0
         for client in clients:
             client.finish()
         fleet.settled()
@@ -77,7 +72,22 @@ def test_all_state_is_lost_after_a_founder_has_left():
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("accept", (False, True))
+def test_an_empty_quorum_of_the_founders_is_replaced():
+    with Fleet(BUILD, sites=SIX[:2], size="128MiB") as fleet:
+        fleet.add("a2")
+        fleet.add("b2")
+        create(fleet, "g", "a2", "b1")
+        client = Client(fleet, "g").write()
+        fleet.lose_quorum_state(["a1", "b1", "witness"])
+        fleet.report("a1")
+        rc, doc = recover(fleet, "a2")
+        assert rc == 1 and "--force" in doc["error"]["message"]
+        fleet.recover_quorum()
+        fleet.settled()
+        client.finish()
+
+
+@pytest.mark.parametrize("accept", (False, pytest.param(True, marks=pytest.mark.full)))
 def test_the_writes_of_a_fenced_site_are_resumed_or_kept_as_a_branch(cluster, accept):
     c = cluster()
     c.create("8MiB")
