@@ -95,6 +95,7 @@ static void check_copy(const struct group_context *x)
 	REPORT_IF(x, o->is_duplicate, CAUSE_DUPLICATE_REFUSED, .detail = o->duplicate);
 	REPORT_IF(x, o->branch_failed, CAUSE_BRANCH_FAILED);
 	REPORT_IF(x, o->forked, CAUSE_DIVERGED);
+	REPORT_IF(x, o->store_timed_out, CAUSE_STORE_TIMED_OUT, .evidence = o->store_error);
 	REPORT_IF(x, x->g->state == GROUP_FAILED, CAUSE_STORE_FAILED, .evidence = o->store_error);
 	REPORT_IF(x, o->last_copy, CAUSE_LAST_COPY, .site = x->subject.primary);
 	REPORT_IF(x, o->unique_data[0] != '\0', CAUSE_UNIQUE_DATA, .detail = o->unique_data);
@@ -186,8 +187,8 @@ static void check_sickness(const struct group_context *x)
 		   *target = s->target != 0 ? name_of(x, s->target) : x->subject.peer;
 
 	REPORT_IF(x, s->kind == SICKNESS_DISK, CAUSE_DISK_STALLS, .site = site, .n = s->percent);
-	REPORT_IF(x, s->kind == SICKNESS_NETWORK, CAUSE_PACKET_LOSS, .site = site, .n = s->percent);
-	REPORT_IF(x, s->kind == SICKNESS_PATH, CAUSE_PATH_LOSS, .site = site, .n = s->percent);
+	REPORT_IF(x, s->kind == SICKNESS_NETWORK, CAUSE_PACKET_LOSS, .site = site);
+	REPORT_IF(x, s->kind == SICKNESS_PATH, CAUSE_PATH_LOSS, .site = site);
 	REPORT_IF(x, s->kind == SICKNESS_MTU, CAUSE_PATH_MTU, .site = site);
 	if (x->peer == NULL)
 		return;
@@ -291,6 +292,11 @@ struct cause_arguments policy_arguments(const struct vg_config *config)
 	return a;
 }
 
+static bool is_sick_here(const struct group_context *x, enum sickness_kind kind)
+{
+	return x->g->sickness.kind == kind && x->g->sickness.response != SICKNESS_UNCONCERNED;
+}
+
 static void check_suspension(const struct group_context *x)
 {
 	const struct group_outlook *o = x->o;
@@ -321,6 +327,10 @@ static void check_suspension(const struct group_context *x)
 		  .name = policy.name);
 	REPORT_IF(x, !x->quorum, CAUSE_NO_QUORUM, .site = peer,
 		  .detail = x->q->read_only ? x->q->notice : "", .evidence = link_error(x->peer));
+	REPORT_IF(x, is_sick_here(x, SICKNESS_DISK), CAUSE_SUSPENDED_HERE, .site = x->subject.self,
+		  .name = "disk");
+	REPORT_IF(x, is_sick_here(x, SICKNESS_NETWORK), CAUSE_SUSPENDED_HERE,
+		  .site = x->subject.self, .name = "network");
 	REPORT_IF(x, x->quorum, CAUSE_SUSPENDED, .site = peer, .evidence = link_error(x->peer));
 }
 
@@ -342,7 +352,8 @@ static void check_lacking_copy(const struct group_context *x)
 	const struct group_outlook *o = x->o;
 	const char *absent = o->absent != 0 ? name_of(x, o->absent) : x->subject.peer;
 	bool resyncing = x->g->state == GROUP_RESYNCING,
-	     connected = x->peer != NULL && x->peer->connected;
+	     connected =
+		     x->peer != NULL && (x->peer->connected || is_sick_here(x, SICKNESS_NETWORK));
 	char rates[DETAIL_BYTES];
 
 	snprintf(rates, sizeof(rates), "it applies %.1f MiB/s and clients write %.1f MiB/s",
@@ -395,6 +406,8 @@ static void check_placement(const struct group_context *x)
 	REPORT_IF(x, blocked, CAUSE_RELOCATION_BLOCKED, .detail = g->relocation_text);
 	REPORT_IF(x, !blocked && g->relocation_text[0] != '\0', CAUSE_RELOCATING,
 		  .detail = g->relocation_text);
+	REPORT_IF(x, x->o->fixed_helper[0] != '\0', CAUSE_FIXED_HELPER,
+		  .evidence = x->o->fixed_helper);
 	REPORT_IF(x, x->o->same_zone[0] != '\0', CAUSE_SAME_ZONE, .name = x->o->same_zone);
 }
 

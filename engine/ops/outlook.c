@@ -5,6 +5,7 @@
  */
 #include <stdio.h>
 
+#include "engine/ops/clients.h"
 #include "engine/ops/private.h"
 #include "engine/ops/request.h"
 #include "engine/store/failure.h"
@@ -147,7 +148,12 @@ static void outlook_pair(struct group *g, struct group_outlook *o)
 static void outlook_this_site(const struct group *g, struct group_outlook *o)
 {
 	const struct conductor *c = g->c;
+	char clients[CLIENTS_TEXT_BYTES];
 
+	if (group_may_relocate(g) && clients_describe_fixed(g->c, g->name, clients) != 0)
+		snprintf(o->fixed_helper, sizeof(o->fixed_helper), "%.*s",
+			 (int)sizeof(o->fixed_helper) - 1, clients);
+	o->store_timed_out = store_has_timed_out(c->store);
 	snprintf(o->store_error, sizeof(o->store_error), "%s", store_failure_text(c->store));
 	o->branch_failed = g->follow.branch_rc != 0;
 	o->view_stale = g->known.view_seen && g->eff.role == RULES_IDLE;

@@ -134,6 +134,9 @@ struct group_outlook {
 	/* This site's copy. */
 	bool store_unavailable; /* then no other fact is known, except for: */
 	char store_error[FACT_TEXT_BYTES];
+	bool store_timed_out;
+	char fixed_helper
+		[FACT_TEXT_BYTES]; /* a client that would not find the group after a move */
 	bool branch_failed, beyond_hole, map_corrupt;
 	char corrupt_snapshot[NAME_BYTES_MAX + 1];
 	uint64_t stale_bytes; /* committed writes that the store lacks */
