@@ -37,6 +37,11 @@ def drops(c):
     return c.log("east").count("west left because")
 
 
+def role_moves(c):
+    """How often a role has left east, or would have but for a plain NBD client such as fio."""
+    return c.log("west").count("replacing east") + c.log("east").count("it stays the primary because")
+
+
 class Fio:
     """One job per export, until finish() or for `seconds`."""
 

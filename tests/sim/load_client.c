@@ -27,6 +27,7 @@ static bool attach(struct sim_site *site, const char *export, struct volume_clie
 	int rc = volume_find(site_conductor(site->site), export, (uint32_t)strlen(export), &v,
 			     message, sizeof(message));
 
+	client->follows = true; /* so that it prevents no automatic switchover */
 	op_init(op, site->engine->env.ready, ignore);
 	completion_arm(&client->revoked, op, 1);
 	if (rc == 0)

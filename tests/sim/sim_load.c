@@ -3,8 +3,8 @@
  * A synchronous pair under saturating load, on links and disks of finite speed.
  *
  * A database writes single blocks beside copiers.  The seed chooses the bottleneck, the number of
- * copiers and their request size.  No in-sync set may shrink unless a fault has been injected.  The
- * run also checks utilization, fairness and latency, that snapshots contain whole writes, that a hung
+ * copiers and their request size.  No in-sync set may shrink, and no role move, unless a fault has been
+ * injected.  The run also checks utilization, fairness and latency, that snapshots contain whole writes, that a hung
  * disk is dropped, that the peer rejoins under load, and that a failover loses nothing.
  */
 #include <stdio.h>
@@ -71,6 +71,10 @@ static bool has_lost_a_copy(struct sim *s)
 {
 	if (!run_of(s)->faulty && !all_in_sync(s))
 		sim_fail(s, "an in-sync set has shrunk without a fault");
+	for (uint32_t i = 0; i < SIM_SITES && !run_of(s)->faulty; i++)
+		if (site_conductor(s->sites[i].site)->health.disk.stalling)
+			sim_fail(s, "the disk of %s counts as stalling, but is only busy",
+				 s->sites[i].name);
 	return s->failed;
 }
 
@@ -185,6 +189,23 @@ static void take_snapshots(struct run *r)
 	}
 }
 
+/* For longer than it takes to find a sick disk, it waits for a CPU most of the time. */
+static void starve_the_primary(struct run *r)
+{
+	struct world_node *node = r->sim.sites[0].node;
+	uint64_t epoch = r->sim.newest.epoch;
+
+	for (uint64_t end = r->sim.w->now + 30 * SEC_NS; r->sim.w->now < end && !r->sim.failed;) {
+		world_pause(node, false);
+		run_for(r, prng_range(&r->sim.prng, 50, 380) * MS_NS);
+		world_resume(node);
+		run_for(r, prng_range(&r->sim.prng, 1, 50) * MS_NS);
+	}
+	run_for(r, 2 * SEC_NS);
+	if (r->sim.newest.epoch != epoch)
+		sim_fail(&r->sim, "the role has moved without a fault");
+}
+
 static void lose_and_regain_the_peer(struct run *r)
 {
 	struct sim_disk *own = r->sim.sites[0].disk;
@@ -232,6 +253,8 @@ static void play(struct run *r)
 	run_for(r, r->path->round_trip_ns > 0 ? 4 * SEC_NS : SEC_NS / 2);
 	measure(r, alone_ns);
 	take_snapshots(r);
+	if (r->path->bytes_s <= 40 * MB) /* a faster path would take long to simulate */
+		starve_the_primary(r);
 	lose_and_regain_the_peer(r);
 	r->faulty = true;
 	sim_site_crash(a, WORLD_CRASH_POWER, 1000 * SEC_NS);
