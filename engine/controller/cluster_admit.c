@@ -151,7 +151,7 @@ static enum admission admit(struct conductor *c, const struct admitted_copy *ask
 	uint32_t count = 0, seconds;
 
 	if (!cluster_accepts(c) || cluster_mode(c, c->o.site, &seconds) != SITE_MODE_NORMAL ||
-	    cluster_writable_bytes(c) < asked->bytes)
+	    cluster_writable_bytes(c) < asked->bytes || c->health.disk.sick)
 		return ADMISSION_DECLINED;
 	if (!shard_may_act(c, &asked->group))
 		return ADMISSION_ELSEWHERE;

@@ -9,9 +9,11 @@
  */
 #include <stdio.h>
 
+#include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/base/size.h"
 #include "engine/controller/cluster.h"
+#include "engine/controller/unreliable.h"
 #include "engine/store/admission.h"
 #include "engine/store/snapshot_catalog.h"
 
@@ -46,7 +48,8 @@ static bool is_available(const struct group *g, uint32_t site)
 	const struct conductor_peer *p = group_peer(g, site);
 
 	return site == g->c->o.site || (site == group_pair_peer(g) && store_move_holds_peer(g)) ||
-	       (p != NULL && p->up && !p->gone && shortage_missing(g, site) == 0);
+	       (p != NULL && p->up && !p->gone && shortage_missing(g, site) == 0 &&
+		!copy_is_unreliable(g, site));
 }
 
 bool cluster_replica_streams(const struct group *g, uint32_t site)
@@ -155,7 +158,8 @@ static void gather_replicas(struct group *g, struct plan_group *ret)
 		if (lost[i].site == 0)
 			lost[i] = (struct replica_loss){site, {now_ns(g)}};
 		lost[i].last.v = now_ns(g);
-		r->lost_ms = (now_ns(g) - lost[i].since.v) / MS_NS;
+		r->lost_ms =
+			max_u64((now_ns(g) - lost[i].since.v) / MS_NS, copy_flapping_ms(g, site));
 	}
 	memcpy(own->lost, lost, sizeof(lost));
 }
@@ -321,6 +325,7 @@ static void step_group(struct group *g, struct pass *pass)
 	}
 	facts.bytes = own->bytes;
 	facts.declined = own->target.declined;
+	unreliable_sites(g->c, &facts.declined);
 	pass->outgoing[urgent] -= own->has_slot;
 	facts.outgoing = pass->outgoing[true] + (urgent ? 0 : pass->outgoing[false]);
 	copy_progress_update(g, &facts);

@@ -48,6 +48,8 @@ static void link_tick(struct conductor *c, struct conductor_peer *p, uint64_t ti
 	observe_network(c, p->site, &h->own);
 	h->path = repl_path_exchange(c->repl, p->link, health_encode(&h->own));
 	h->peer = health_decode(h->path.peer_health);
+	if (health_is_worse(&h->peer, &h->own))
+		p->sick_at = clock_now(c->env->clock);
 	h->own_network_is_suspect =
 		h->path.loss_percent != 0 && health_explains_loss(&h->own, &h->peer);
 	h->suspect_ms = h->own_network_is_suspect

@@ -148,8 +148,7 @@ void sick_site_facts(const struct group *g, struct rules_facts *f)
 	if ((h->path.loss_percent != 0 || h->peer.loss_percent != 0) &&
 	    f->now.v > f->peer_heard.v + (t->drop_ms + f->patience_ms) * MS_NS)
 		f->peer_up = false;
-	f->peer_sick = group_peer_is_sick(g, peer) && !vg_requires_peer(&g->view) &&
-		       !SEEDED_BUG(g->c->o.mutant, HEALTH_MUTANT_READMIT);
+	f->peer_sick = group_peer_is_sick(g, peer) && !vg_requires_peer(&g->view);
 	if (f->peer_sick && f->unacked_since.v != 0 &&
 	    f->now.v >= f->unacked_since.v + t->slow_ms * MS_NS / 2)
 		f->peer_slow = true;

@@ -72,7 +72,7 @@ void plan_describe_refusal(const struct plan_cluster *c, const struct plan_need 
 		[PLAN_IN_MAINTENANCE] = "is in maintenance",
 		[PLAN_DRAINING] = "is being drained",
 		[PLAN_NO_STORE] = "has no working store with room for another group",
-		[PLAN_DECLINED] = "has declined the copy (see its status)",
+		[PLAN_DECLINED] = "has declined the copy or is unreliable (see its status)",
 	};
 	char has[SIZE_TEXT_BYTES], needed[SIZE_TEXT_BYTES];
 	const char *separator = "";

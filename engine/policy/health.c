@@ -15,6 +15,8 @@
 #define PROBATION_MS 60000ULL
 #define PROBATION_DOUBLINGS_MAX 4U
 #define FORGIVEN_MS 3600000ULL
+#define FLAPPING_LOSSES 4U
+#define STABLE_MS 30000U
 
 enum { KNOWN, DISK_SICK, NETWORK_SICK, OBSERVER, PROBATION, STALLED = 8, LOSS = 16 };
 
@@ -58,4 +60,23 @@ bool probation_tick(struct probation *p, bool sick, uint64_t tick_ms)
 	p->well_ms = sick ? 0 : p->well_ms + tick_ms;
 	return p->episodes > 1 &&
 	       p->well_ms < PROBATION_MS << min_u64(p->episodes - 2, PROBATION_DOUBLINGS_MAX);
+}
+
+static bool is_stable(const struct flapping *f, uint64_t now_ms)
+{
+	return f->losses == 0 || (f->returned_ms != 0 && now_ms >= f->returned_ms + STABLE_MS);
+}
+
+void flapping_note_loss(struct flapping *f, uint64_t now_ms)
+{
+	if (is_stable(f, now_ms))
+		*f = (struct flapping){.first_loss_ms = now_ms};
+	f->losses++;
+	f->returned_ms = 0;
+}
+
+uint64_t flapping_ms(const struct flapping *f, uint64_t now_ms)
+{
+	return f->losses >= FLAPPING_LOSSES && !is_stable(f, now_ms) ? now_ms - f->first_loss_ms
+								     : 0;
 }

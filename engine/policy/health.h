@@ -39,4 +39,14 @@ struct probation {
 /* Returns whether the store is on probation. */
 bool probation_tick(struct probation *p, bool sick, uint64_t tick_ms);
 
+/* The sessions with one peer that have broken in quick succession.  All zero is the initial state. */
+struct flapping {
+	uint32_t losses;
+	uint64_t first_loss_ms, returned_ms; /* the second is 0 while the peer is away */
+};
+
+void flapping_note_loss(struct flapping *f, uint64_t now_ms);
+/* For how long the peer has been flapping; 0: it is not. */
+uint64_t flapping_ms(const struct flapping *f, uint64_t now_ms);
+
 #endif

@@ -38,6 +38,7 @@ static void session_began(struct conductor *c, struct peer_site *s, struct condu
 	if (p->incarnation != ps->incarnation) /* its groups get time to be found */
 		s->nowhere.lost_at = clock_now(c->env->clock);
 	s->features = ps->features;
+	p->flapping.returned_ms = clock_now(c->env->clock).v / MS_NS;
 	p->wants_views = false;
 	p->ask_at.v = 0;
 	p->gone = false; /* what it said in an older session is over */
@@ -62,6 +63,8 @@ static void link_changed(struct conductor *c, struct peer_site *s, uint32_t shar
 
 	if (was_up) /* silence began before the session was given up for it */
 		p->lost_at = ps->last_heard.v != 0 ? ps->last_heard : clock_now(c->env->clock);
+	if (was_up && !was_gone)
+		flapping_note_loss(&p->flapping, clock_now(c->env->clock).v / MS_NS);
 	if (!has_other_link(s, shard))
 		conductor_event(c, EVENT_PEER, NULL, was_up ? "up" : "down", ps->up ? "up" : "down",
 				0, 0, "%s: %s", conductor_site_name(c, p->site),

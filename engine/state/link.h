@@ -36,6 +36,8 @@ struct conductor_peer {
 	bool up, gone;
 	struct mono_ns lost_at;
 	struct link_health health;
+	struct flapping flapping;
+	struct mono_ns sick_at; /* when it was last worse off than this store; 0: never */
 	struct peer_space space;
 	uint64_t offered_bytes; /* for new groups */
 	uint32_t group_count;

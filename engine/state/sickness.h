@@ -9,8 +9,9 @@
 enum health_mutant {
 	HEALTH_MUTANT_FIRST = 3000,
 	HEALTH_MUTANT_STAY = HEALTH_MUTANT_FIRST, /* a sick primary keeps its role */
-	HEALTH_MUTANT_READMIT,			  /* a sick peer rejoins the in-sync set */
 	HEALTH_MUTANT_NO_REOPEN,		  /* a store that has timed out stays failed */
+	HEALTH_MUTANT_KEEP_SICK,		  /* the copy at a sick site is not replaced */
+	HEALTH_MUTANT_KEEP_FLAPPING,		  /* nor is that at a flapping site */
 };
 
 enum sickness_kind {

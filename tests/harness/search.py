@@ -13,7 +13,8 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 OPERATIONS = "tests/process/operations_test.py"
-SIMULATORS = ("store", "sites", "etcd", "operations", "stores", "pool", "copies", "roster", "store_moves", "cluster")
+SIMULATORS = ("store", "sites", "etcd", "operations", "stores", "pool", "copies", "roster", "store_moves", "cluster",
+              "liveness")
 TARGETS = {"seeds": [f"sim_{name}" for name in SIMULATORS], "authority": ["sim_authority"],
            "operations": [OPERATIONS, f"{OPERATIONS} --pool --steps 25"]}
 HANG_S, FUZZ_S = 1200, 10

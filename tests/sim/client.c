@@ -469,7 +469,8 @@ static void client_send_go(struct client *c)
 
 	if (c->opts.names_session)
 		name += (uint32_t)snprintf(export + name, sizeof(export) - name,
-					   "?session=00000000-0000-4000-8000-000000000001&gen=%llu",
+					   "?session=00000000-0000-4000-8000-%012x&gen=%llu",
+					   client_node(c)->id,
 					   (unsigned long long)client_node(c)->world->now);
 	cursor_init(&cur, c->tx, sizeof(c->tx));
 	put_u32_be(&cur, 3); /* fixed newstyle, no zeroes */

@@ -13,6 +13,8 @@
 
 #define FOR_EACH_GROUP(g, r) \
 	for (struct run_group *g = (r)->groups; g < (r)->groups + (r)->group_count; g++)
+#define FOR_EACH_NODE(n, r) \
+	for (struct pool_node *n = (r)->pool.nodes; n < (r)->pool.nodes + (r)->pool.node_count; n++)
 #define FOR_EACH_SITE(n, r) \
 	for (struct pool_node *n = (r)->pool.nodes; n < (r)->pool.nodes + (r)->pool.site_count; n++)
 

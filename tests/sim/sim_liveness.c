@@ -32,9 +32,6 @@
 #define STILL_NS (15 * SEC_NS)
 #define POLL_NS (100 * MS_NS)
 
-#define FOR_EACH_NODE(n, r) \
-	for (struct pool_node *n = (r)->pool.nodes; n < (r)->pool.nodes + (r)->pool.node_count; n++)
-
 struct liveness {
 	struct cluster_run *run;
 	struct lasting_faults faults;
@@ -51,7 +48,8 @@ static struct runner_kind kinds[KINDS] = {[FAULT_NONE] = {"machines added to the
 					  [MOVES] = {"moves in progress", 0, true},
 					  [LONG_PAUSES] = {"stores that timed out", 0, true}};
 
-static const char *const mutants[] = {"none", "sick-stays", "sick-rejoins", "no-reopen", NULL};
+static const char *const mutants[] = {"none",	   "sick-stays",    "no-reopen",
+				      "keep-sick", "keep-flapping", NULL};
 
 static struct pool_node *distant_site(struct cluster_run *r)
 {
@@ -119,8 +117,8 @@ static bool set_up(struct cluster_run *r)
 {
 	r->clients_follow = true;
 	FOR_EACH_NODE(n, r)
-	if (!n->distant)
-		world_link_set(n->node, distant_site(r)->node, 20 * MS_NS, MS_NS);
+		if (!n->distant)
+			world_link_set(n->node, distant_site(r)->node, 20 * MS_NS, MS_NS);
 	while (r->group_count < ORIGINALS)
 		run_create_group(r, &r->pool.nodes[run_draw(r, NEAR_SITES)]);
 	if (!run_await(r, run_has_copies, "the new groups are in sync"))
@@ -202,8 +200,7 @@ static bool core_has_majority(const struct liveness *l)
 
 		if (pool_conductor(at) == NULL || !is_in_core(l, at))
 			continue;
-		FOR_EACH_NODE(n, r)
-		{
+		FOR_EACH_NODE(n, r) {
 			bool votes = is_voter(authority_status(site_authority(at->site)), n);
 
 			voters += votes;
@@ -255,8 +252,8 @@ static void heal_core(struct liveness *l)
 	for (uint32_t i = 0; i < ARRAY_COUNT(victims); i++)
 		try_to_exclude(l, victims[i], (enum fault_kind)(1 + run_draw(r, FAULT_KINDS - 1)));
 	FOR_EACH_NODE(n, r)
-	if (is_in_core(l, n))
-		set_fault(l, n, FAULT_NONE);
+		if (is_in_core(l, n))
+			set_fault(l, n, FAULT_NONE);
 	pool_say(&r->pool, "the core is healed");
 	start_clock(l);
 }
@@ -426,7 +423,7 @@ static void play(struct liveness *l)
 	start_clock(l);
 	require(l, SERVICE_NS, is_verified, "the clients have read their volumes");
 	FOR_EACH_NODE(n, l->run)
-	kinds[fault_of(&l->faults, n)].count += !is_in_core(l, n);
+		kinds[fault_of(&l->faults, n)].count += !is_in_core(l, n);
 	kinds[REBUILDS].count += l->run->rebuilds;
 }
 
@@ -446,8 +443,7 @@ static void run(const struct runner_opts *opts, uint64_t seed, struct runner_res
 	*ret = (struct runner_result){
 		.failed = r->pool.failed, .hash = r->pool.w->hash, .sim_ns = r->pool.w->now};
 	memcpy(ret->what, r->pool.what, sizeof(ret->what));
-	FOR_EACH_NODE(n, r)
-	{
+	FOR_EACH_NODE(n, r) {
 		size_t used = strlen(ret->what);
 
 		if (!is_in_core(&l, n))
