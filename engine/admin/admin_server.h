@@ -11,6 +11,7 @@
 
 #include "engine/base/attr.h"
 #include "engine/base/op.h"
+#include "engine/diagnosis/diagnosis.h"
 #include "engine/base/role.h"
 #include "engine/base/types.h"
 #include "engine/port/env.h"
@@ -56,7 +57,8 @@ struct admin_server_opts {
 	/* Returns NULL, or why a remote client has no access. */
 	const char *(*identify)(struct net_conn *conn, struct admin_principal *ret);
 	/* Describes each fault of the daemon, such as a listener that is down, for status; false at the end.  May be NULL. */
-	bool (*listener_fault)(void *listeners, uint32_t index, char *text, size_t bytes);
+	bool (*listener_fault)(void *listeners, uint32_t index, char *text, size_t bytes,
+			       enum cause *ret_cause);
 	void *listeners;
 	const struct agent_settings *agent; /* may be NULL */
 };

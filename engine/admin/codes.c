@@ -33,7 +33,7 @@ unsigned code_resolve(const ProtobufCEnumDescriptor *type, unsigned code, const 
 	((message)->field##_code = \
 		 code_resolve(&adm__##type##__code__descriptor, 0, (message)->field))
 
-static void fill_group(Adm__Group *g)
+void codes_fill_group(Adm__Group *g)
 {
 	FILL(g, role, role);
 	FILL(g, state, group_state);
@@ -55,5 +55,5 @@ void codes_fill(Adm__StatusReply *reply)
 	for (size_t i = 0; i < reply->n_stores; i++)
 		FILL(reply->stores[i], state, store_state);
 	for (size_t i = 0; i < reply->n_groups; i++)
-		fill_group(reply->groups[i]);
+		codes_fill_group(reply->groups[i]);
 }

@@ -14,5 +14,6 @@ const char *code_word(const ProtobufCEnumDescriptor *type, unsigned code,
 		      char ret[CODE_WORD_BYTES]);
 /* Set the codes of a status from its strings, except for the reasons. */
 void codes_fill(Adm__StatusReply *reply);
+void codes_fill_group(Adm__Group *g);
 
 #endif

@@ -181,6 +181,7 @@ Adm__ExplainReply *explain_group(struct arena *a, const struct admin_server *s,
 	m->group = arena_text(a, g->name);
 	m->state = arena_text(a, group_state_word(g->state));
 	diagnose_group(&facts, &d);
+	problems_diagnose_tasks(a, s, g, &d);
 	diagnosis_reason(&d, true, text, sizeof(text));
 	problems_append(a, &d, &m->n_problems, &m->problems);
 	m->because = arena_text(a, d.count > 0 ? text : "nothing is wrong");

@@ -20,6 +20,7 @@ admin_sources = files(
   'metrics.c',
   'metrics_manual.c',
   'object_list.c',
+  'problem_metrics.c',
   'problems.c',
   'protect.c',
   'protect_request.c',

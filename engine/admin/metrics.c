@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "engine/admin/problems.h"
 #include "engine/admin/protect.h"
 #include "engine/admin/server_state.h"
 #include "engine/admin/shards.h"
@@ -239,7 +240,10 @@ static void groups_collect(const struct admin_server *s, void *arg)
 			return;
 		}
 		for (uint32_t id = METRIC_GROUP_ROLE; id < ARRAY_COUNT(m->groups); id++)
-			group_samples(&m->groups[id], c, &g, (enum metric_id)id);
+			if (id == METRIC_PROBLEM)
+				problem_samples_of_group(&m->groups[id], metrics[id].name, s, &g);
+			else
+				group_samples(&m->groups[id], c, &g, (enum metric_id)id);
 	}
 }
 
@@ -357,6 +361,16 @@ static void protect_write(const struct admin_server *s, struct text *t)
 	}
 }
 
+static void cluster_write(const struct admin_server *s, struct text *t)
+{
+	int unavailable;
+
+	metric_head(t, METRIC_CLUSTER_PROBLEM);
+	unavailable = problem_samples_of_cluster(t, metrics[METRIC_CLUSTER_PROBLEM].name, s);
+	if (unavailable >= 0)
+		metric_number(t, METRIC_CLUSTER_UNAVAILABLE, (uint64_t)unavailable);
+}
+
 static void site_write(const struct admin_server *s, struct text *t)
 {
 	struct site_report r = {0};
@@ -376,6 +390,7 @@ static void site_write(const struct admin_server *s, struct text *t)
 	quorum_write(s, t);
 	if (!admin_is_site(&s->o))
 		return;
+	cluster_write(s, t);
 	protect_write(s, t);
 	counters_write(t, &r.counters);
 }
@@ -416,7 +431,9 @@ static void scrape_begin(struct metrics_scrape *m, const struct admin_server *s)
 	metric_head(&m->site, METRIC_IO_SECONDS);
 	for (uint32_t id = METRIC_GROUP_ROLE; id < ARRAY_COUNT(m->groups); id++)
 		metric_head(&m->groups[id], (enum metric_id)id);
+	problem_samples_of_site(&m->groups[METRIC_PROBLEM], metrics[METRIC_PROBLEM].name, s);
 	for (uint32_t cursor = 0; admin_stranded(s, &cursor, &g);) {
+		problem_samples_of_group(&m->groups[METRIC_PROBLEM], metrics[METRIC_PROBLEM].name, s, &g);
 		group_samples(&m->groups[METRIC_GROUP_ROLE], NULL, &g, METRIC_GROUP_ROLE);
 		group_samples(&m->groups[METRIC_GROUP_STATE], NULL, &g, METRIC_GROUP_STATE);
 	}

@@ -6,6 +6,8 @@
  */
 #include "engine/admin/problems.h"
 
+#include "engine/admin/codes.h"
+#include "engine/admin/protect.h"
 #include "engine/admin/server_state.h"
 #include "engine/admin/shards.h"
 
@@ -24,9 +26,11 @@ struct group_facts admin_group_facts(const struct admin_server *s, const struct 
 				    s};
 }
 
-void problems_append(struct arena *a, const struct diagnosis *d, size_t *count, Adm__Problem ***list)
+void problems_append(struct arena *a, const struct diagnosis *d, size_t *count,
+		     Adm__Problem ***list)
 {
-	Adm__Problem **longer = d->count > 0 ? arena_take(a, (*count + d->count) * sizeof(Adm__Problem *)) : NULL;
+	Adm__Problem **longer =
+		d->count > 0 ? arena_take(a, (*count + d->count) * sizeof(Adm__Problem *)) : NULL;
 
 	if (longer == NULL)
 		return;
@@ -46,4 +50,38 @@ void problems_append(struct arena *a, const struct diagnosis *d, size_t *count, 
 		m->site = arena_text(a, f->site);
 		longer[(*count)++] = m;
 	}
+}
+
+static bool diagnose_reported_tasks(struct arena *a, const struct admin_server *s, Adm__Group *m,
+				    struct diagnosis *d)
+{
+	if (!protect_group_status(a, s, m))
+		return false;
+	if (m->n_tasks > 0)
+		codes_fill_group(m);
+	diagnose_tasks(m, d);
+	return true;
+}
+
+bool problems_of_tasks(struct arena *a, const struct admin_server *s, Adm__Group *m)
+{
+	struct diagnosis d;
+
+	diagnosis_init(&d);
+	if (diagnose_reported_tasks(a, s, m, &d))
+		problems_append(a, &d, &m->n_problems, &m->problems);
+	return !a->failed;
+}
+
+void problems_diagnose_tasks(struct arena *a, const struct admin_server *s,
+			     const struct group_status *g, struct diagnosis *d)
+{
+	Adm__Group m = ADM__GROUP__INIT;
+	char uuid[UUID_TEXT_BYTES];
+
+	uuid_format(&g->uuid, uuid);
+	m.uuid = uuid;
+	m.name = (char *)g->name;
+	m.primary = (char *)admin_site_name(s, g->primary);
+	(void)diagnose_reported_tasks(a, s, &m, d);
 }

@@ -4,11 +4,26 @@
 #define TS_ADMIN_PROBLEMS_H
 
 #include "engine/admin/status.h"
+#include "engine/admin/text.h"
 #include "engine/diagnosis/group.h"
+#include "engine/diagnosis/site.h"
 
 /* The result borrows both arguments. */
 struct group_facts admin_group_facts(const struct admin_server *s, const struct group_status *g);
 /* Append to a repeated field.  A full arena is marked as failed. */
-void problems_append(struct arena *a, const struct diagnosis *d, size_t *count, Adm__Problem ***list);
+void problems_append(struct arena *a, const struct diagnosis *d, size_t *count,
+		     Adm__Problem ***list);
+/* Set the tasks of a group that has its name, UUID and primary, and append their problems. */
+bool problems_of_tasks(struct arena *a, const struct admin_server *s, Adm__Group *m);
+/* Add those problems to `d` instead. */
+void problems_diagnose_tasks(struct arena *a, const struct admin_server *s,
+			     const struct group_status *g, struct diagnosis *d);
+
+/* problem_metrics.c: the samples of the metric with that name. */
+void problem_samples_of_site(struct text *t, const char *name, const struct admin_server *s);
+void problem_samples_of_group(struct text *t, const char *name, const struct admin_server *s,
+			      const struct group_status *g);
+/* Returns the number of groups that are not served, or -1 if this site does not know the cluster. */
+int problem_samples_of_cluster(struct text *t, const char *name, const struct admin_server *s);
 
 #endif

@@ -356,7 +356,7 @@ static Adm__Group *status_group(struct arena *a, const struct admin_server *s,
 	    !options_to_message(&group_option_table,
 				options_differing(&group_option_table, &g->config, NULL),
 				&g->config, &m->base, arena_provide, a) ||
-	    !status_volumes(a, s, m) || !protect_group_status(a, s, m))
+	    !status_volumes(a, s, m) || !problems_of_tasks(a, s, m))
 		return NULL;
 	return m;
 }
@@ -391,33 +391,41 @@ bool status_find(const struct admin_server *s, const char *group, struct group_s
 
 #define WARNINGS_MAX 32u
 
-static void warning_add(struct arena *a, Adm__StatusReply *m, const char *text)
+static void warning_add(struct arena *a, Adm__StatusReply *m, struct diagnosis *d, enum cause cause,
+			const char *text)
 {
-	if (text != NULL && m->n_warnings < WARNINGS_MAX)
-		m->warnings[m->n_warnings++] = arena_text(a, text);
+	if (text == NULL || m->n_warnings == WARNINGS_MAX)
+		return;
+	m->warnings[m->n_warnings++] = arena_text(a, text);
+	diagnosis_add(d, &(struct cause_subject){.self = m->site},
+		      &(struct cause_arguments){cause, .evidence = text});
 }
 
-static bool status_warnings(struct arena *a, const struct admin_server *s, Adm__StatusReply *m)
+static bool status_warnings(struct arena *a, const struct admin_server *s, Adm__StatusReply *m,
+			    struct diagnosis *d)
 {
 	char text[REQUEST_TEXT_BYTES];
 	uint32_t index = 0;
+	enum cause cause;
 
 	m->warnings = arena_take(a, (WARNINGS_MAX + SHARDS_MAX) * sizeof(*m->warnings));
 	if (m->warnings == NULL)
 		return false;
 	while (s->o.listener_fault != NULL &&
-	       s->o.listener_fault(s->o.listeners, index++, text, sizeof(text)))
-		warning_add(a, m, text);
+	       s->o.listener_fault(s->o.listeners, index++, text, sizeof(text), &cause))
+		warning_add(a, m, d, cause, text);
 	if (s->o.agent != NULL && s->o.agent->fault[0] != '\0')
-		warning_add(a, m, s->o.agent->fault);
+		warning_add(a, m, d, CAUSE_PROTECTION_STOPPED, s->o.agent->fault);
 	if (s->o.access_warning != NULL)
-		warning_add(a, m, *s->o.access_warning);
+		warning_add(a, m, d, CAUSE_ACCESS_OPEN, *s->o.access_warning);
 	return true;
 }
 
-static bool status_head(struct arena *a, const struct admin_server *s, Adm__StatusReply *m)
+bool status_head(struct arena *a, const struct admin_server *s, Adm__StatusReply *m)
 {
-	m->first = true;
+	struct diagnosis d;
+
+	m->first = m->diagnosed = true;
 	if (s->o.certificate_end != NULL) {
 		uint64_t end = s->o.certificate_end->v, now = clock_wall(s->env->clock).v;
 
@@ -427,8 +435,14 @@ static bool status_head(struct arena *a, const struct admin_server *s, Adm__Stat
 	m->site = arena_text(a, s->o.site);
 	m->version = arena_text(a, s->o.version);
 	m->quorum = status_quorum(a, s);
-	return status_warnings(a, s, m) && protect_site_status(a, s, m) && status_stores(a, s, m) &&
-	       !a->failed;
+	diagnosis_init(&d);
+	if (!status_warnings(a, s, m, &d) || !protect_site_status(a, s, m) ||
+	    !status_stores(a, s, m, &d) || a->failed)
+		return false;
+	codes_fill(m);
+	diagnose_site(m, m->certificate_end_ns != 0 ? clock_wall(s->env->clock) : (struct wall_ns){0}, &d);
+	problems_append(a, &d, &m->n_problems, &m->problems);
+	return !a->failed;
 }
 
 /* The first groups after a name, of all shards. */

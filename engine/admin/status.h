@@ -18,7 +18,10 @@ Adm__StatusReply *status_part(struct arena *a, const struct admin_server *s, con
 
 Adm__Quorum *status_quorum(struct arena *a, const struct admin_server *s);
 /* status_store.c: sets `store` and `stores`, and appends up to SHARDS_MAX warnings. */
-bool status_stores(struct arena *a, const struct admin_server *s, Adm__StatusReply *m);
+bool status_stores(struct arena *a, const struct admin_server *s, Adm__StatusReply *m,
+		   struct diagnosis *d);
+/* Everything but the groups. */
+bool status_head(struct arena *a, const struct admin_server *s, Adm__StatusReply *m);
 bool status_find(const struct admin_server *s, const char *group, struct group_status *ret);
 
 /* Why the group is as it is. */

@@ -53,8 +53,14 @@ static Adm__Store *store_message(struct arena *a, const struct store_report *r, 
 	return m;
 }
 
+static void report_limit(struct diagnosis *d, const Adm__StatusReply *reply, const char *warning)
+{
+	diagnosis_add(d, &(struct cause_subject){.self = reply->site},
+		      &(struct cause_arguments){CAUSE_STORE_LIMITED, .evidence = warning});
+}
+
 static bool add_store(struct arena *a, const struct shard_summary *s, const struct store_report *r,
-		      Adm__StatusReply *reply)
+		      Adm__StatusReply *reply, struct diagnosis *d)
 {
 	Adm__Store *m = store_message(a, r, s->path, s->state);
 	char *warning;
@@ -83,11 +89,14 @@ static bool add_store(struct arena *a, const struct shard_summary *s, const stru
 				       r->snapshot_limit);
 	else
 		return true;
+	if (s->problem[0] == '\0')
+		report_limit(d, reply, warning);
 	reply->warnings[reply->n_warnings++] = warning;
 	return warning != NULL;
 }
 
-bool status_stores(struct arena *a, const struct admin_server *s, Adm__StatusReply *m)
+bool status_stores(struct arena *a, const struct admin_server *s, Adm__StatusReply *m,
+		   struct diagnosis *d)
 {
 	const char *state = "ok";
 	struct site_report r;
@@ -103,11 +112,12 @@ bool status_stores(struct arena *a, const struct admin_server *s, Adm__StatusRep
 	if (m->store == NULL || m->stores == NULL || !store_moves_status(a, s, m))
 		return false;
 	for (uint32_t i = 0; i < r.store_count; i++)
-		if (!add_store(a, &r.stores[i].summary, &r.stores[i].figures, m))
+		if (!add_store(a, &r.stores[i].summary, &r.stores[i].figures, m, d))
 			return false;
 	if (r.store_count != 0 || r.total.snapshot_limit == NULL)
 		return true;
 	m->warnings[m->n_warnings] =
 		arena_format(a, "cannot create snapshots: %s", r.total.snapshot_limit);
+	report_limit(d, m, m->warnings[m->n_warnings]);
 	return m->warnings[m->n_warnings++] != NULL;
 }

@@ -136,6 +136,8 @@ void cluster_set_mode(struct conductor *c, enum site_mode mode, uint32_t seconds
 void cluster_mode_changed(struct conductor *c);
 /* The link to the store of `site` with the most space for a new replica; NULL: none. */
 const struct conductor_peer *cluster_best_store(const struct conductor *c, uint32_t site);
+uint64_t cluster_site_writable_bytes(const struct conductor *c,
+				     uint32_t site); /* of all its stores */
 /* The sites whose store that the view counts on is connected and works. */
 struct site_set cluster_available_sites(struct conductor *c, const struct vg_view *v);
 bool cluster_has_in_sync_copy(struct conductor *c, const struct vg_view *v); /* among those */

@@ -397,6 +397,20 @@ enum site_mode cluster_mode(const struct conductor *c, uint32_t site, uint32_t *
 	return mode;
 }
 
+uint64_t cluster_site_writable_bytes(const struct conductor *c, uint32_t site)
+{
+	const struct peer_site *s = find_peer(c, site);
+	uint64_t total = 0;
+
+	for (uint32_t shard = 0; s != NULL && shard < s->link_count; shard++) {
+		const struct store_offer *o = offer_of(c, s, shard, CURRENT_NS);
+
+		if (o != NULL && !s->links[shard].gone)
+			total += o->writable_bytes;
+	}
+	return total;
+}
+
 const struct conductor_peer *cluster_best_store(const struct conductor *c, uint32_t site)
 {
 	const struct peer_site *s = find_peer(c, site);
@@ -423,11 +437,15 @@ struct site_set cluster_available_sites(struct conductor *c, const struct vg_vie
 	struct site_set set = site_set_of(lost_here ? 0 : c->o.site);
 	struct repl_peer_status link;
 
-	FOR_EACH_LINK(p, c)
-		if (p->up && !p->gone && vg_site_index(v, p->site) >= 0 &&
-		    repl_peer_status(c->repl, p->link, &link) == 0 &&
-		    !vg_is_replaced(v, p->site, &link.store))
-			site_set_add(&set, p->site);
+	for (uint32_t i = 0; i < v->site_count; i++) {
+		const struct peer_site *s = conductor_peer(c, v->site[i].id);
+
+		for (uint32_t k = 0; s != NULL && k < s->link_count; k++)
+			if (s->links[k].up && !s->links[k].gone &&
+			    repl_peer_status(c->repl, s->links[k].link, &link) == 0 &&
+			    !vg_is_replaced(v, s->site, &link.store))
+				site_set_add(&set, s->site);
+	}
 	return set;
 }
 

@@ -21,6 +21,7 @@
 #define AWAIT_NS SEC_NS
 #define RECENT_NS (500 * MS_NS) /* a younger answer is not asked for again */
 #define REPEAT_NS (10 * MS_NS)	/* the same while its primary does not serve the group */
+#define HEALTH_NS (2 * SEC_NS)
 #define KEEP_NS (10 * SEC_NS)
 
 struct entry {
@@ -29,6 +30,7 @@ struct entry {
 	struct uuid group;
 	uint32_t site;	     /* that is asked */
 	uint32_t relay_link; /* that waits for the answer; 0: none */
+	bool relay_health;
 	struct mono_ns asked, heard;
 	struct group_summary summary;
 };
@@ -115,6 +117,7 @@ static void send_questions(struct conductor *c)
 		cluster_message_begin(c, CLUSTER_SUMMARY_ASK, &out);
 		put_bytes(&out, e->group.b, sizeof(e->group.b));
 		put_u8(&out, e->relay_link != 0);
+		put_u8(&out, SUMMARY_HEALTH);
 		for (uint32_t shard = 0; s != NULL && shard < s->link_count; shard++)
 			cluster_message_send(c, &out, s->links[shard].link);
 	}
@@ -134,15 +137,17 @@ static void end_question(struct conductor *c, struct entry *e)
 }
 
 static void enqueue(struct conductor *c, const struct uuid *group, uint32_t site,
-		    uint32_t relay_link)
+		    uint32_t relay_link, bool relay_health)
 {
 	struct entry *e = find(c, group);
 
 	if (e == NULL && (e = add(c, group)) == NULL)
 		return;
 	c->cluster->summaries->used.v = now_ns(c);
-	if (relay_link != 0)
+	if (relay_link != 0) {
 		e->relay_link = relay_link;
+		e->relay_health = relay_health;
+	}
 	if (list_linked(&e->link))
 		return;
 	e->site = site;
@@ -179,7 +184,7 @@ void summary_request(struct conductor *c, const struct vg_view *v)
 	uint32_t site = site_to_ask(c, v);
 
 	if (site != 0 && (recent == NULL || recent->summary.cfg != v->cfg))
-		enqueue(c, &v->vg, site, 0);
+		enqueue(c, &v->vg, site, 0, false);
 }
 
 bool summary_is_opening(struct conductor *c, const struct vg_view *v)
@@ -235,6 +240,21 @@ const struct group_summary *summary_of(const struct conductor *c, const struct v
 	return e != NULL && e->summary.cfg == v->cfg ? &e->summary : NULL;
 }
 
+const struct group_health *summary_health(const struct conductor *c, const struct vg_view *v)
+{
+	const struct entry *e = find_answer(c, v, HEALTH_NS);
+
+	if (e == NULL || (e->summary.flags & SUMMARY_HEALTH) == 0 ||
+	    (e->summary.cfg != 0 && e->summary.cfg != v->cfg))
+		return NULL;
+	return &e->summary.health;
+}
+
+bool summary_is_pending(const struct conductor *c)
+{
+	return c->cluster->summaries != NULL && c->cluster->summaries->outstanding_count != 0;
+}
+
 uint64_t summary_bytes(struct conductor *c, const struct vg_view *v)
 {
 	const struct group *g = conductor_group(c, &v->vg);
@@ -270,8 +290,9 @@ bool summary_is_incomplete(struct conductor *c, const struct vg_view *v, uint32_
 /* --- answering --- */
 
 static void send_answer(struct conductor *c, const struct uuid *group,
-			const struct group_summary *s, uint32_t link)
+			const struct group_summary *s, uint32_t link, bool wants_health)
 {
+	uint8_t flags = wants_health ? s->flags : s->flags & (uint8_t)~SUMMARY_HEALTH;
 	bool older = site_lacks_feature(c, link, REPL_FEATURE_INHERIT);
 	struct cursor out;
 
@@ -279,35 +300,55 @@ static void send_answer(struct conductor *c, const struct uuid *group,
 	put_bytes(&out, group->b, sizeof(group->b));
 	put_u64(&out, s->cfg);
 	put_u64(&out, s->bytes);
-	put_u8(&out, older ? s->flags & SUMMARY_BLOCKED : s->flags);
+	put_u8(&out, older ? flags & SUMMARY_BLOCKED : flags);
 	put_bytes(&out, s->text, strlen(s->text));
+	if ((flags & SUMMARY_HEALTH) != 0) {
+		put_u8(&out, 0);
+		put_u8(&out, s->health.serves);
+		put_u8(&out, s->health.severity);
+		put_bytes(&out, s->health.cause, strlen(s->health.cause) + 1);
+		put_bytes(&out, s->health.text, strnlen(s->health.text, cursor_left(&out)));
+	}
 	cluster_message_send(c, &out, link);
 }
 
 void summary_asked(struct conductor *c, const struct link_msg *m, struct cursor *in)
 {
 	const struct vg_view *v;
-	const struct group *g;
+	struct group *g;
 	struct group_summary s;
 	struct uuid group;
-	bool relayed;
+	bool relayed, wants_health;
 
 	get_bytes(in, group.b, sizeof(group.b));
 	relayed = get_u8(in) != 0;
+	wants_health = cursor_left(in) != 0 && (get_u8(in) & SUMMARY_HEALTH) != 0;
 	v = cursor_ok(in) ? authority_view(c->site.authority, &group) : NULL;
 	if (v == NULL)
 		return;
 	if (v->primary == m->site && !relayed)
-		enqueue(c, &group, m->site, repl_link(m->site, m->shard));
+		enqueue(c, &group, m->site, repl_link(m->site, m->shard), wants_health);
 	g = conductor_group(c, &group);
 	if (v->primary != c->o.site || g == NULL || !shard_may_act(c, &group))
 		return;
 	s.cfg = g->open_phase == OPEN_DONE ? g->view.cfg : 0;
 	s.bytes = cluster_group_bytes(g);
 	s.flags = snapshot_flags(g);
+	s.flags |= SUMMARY_HEALTH;
+	c->o.ops->health(g, &s.health);
 	if (cluster_describe(g, s.text, sizeof(s.text)) == GROUP_RELOCATION_BLOCKED)
 		s.flags |= SUMMARY_BLOCKED;
-	send_answer(c, &group, &s, repl_link(m->site, m->shard));
+	send_answer(c, &group, &s, repl_link(m->site, m->shard), wants_health);
+}
+
+/* Up to a zero byte or the end of the message.  `text` starts zeroed. */
+static void get_printable(struct cursor *in, char *text, size_t bytes)
+{
+	uint8_t byte;
+
+	for (size_t i = 0; cursor_left(in) != 0 && (byte = get_u8(in)) != 0; i++)
+		if (i + 1 < bytes)
+			text[i] = (char)(byte >= ' ' && byte <= '~' ? byte : '?');
 }
 
 void summary_answered(struct conductor *c, const struct link_msg *m, struct cursor *in)
@@ -323,15 +364,19 @@ void summary_answered(struct conductor *c, const struct link_msg *m, struct curs
 	e = cursor_ok(in) ? find(c, &group) : NULL;
 	if (e == NULL || e->site != m->site)
 		return;
-	for (size_t i = 0; i + 1 < sizeof(s.text) && cursor_left(in) != 0; i++) {
-		uint8_t byte = get_u8(in);
-
-		s.text[i] = (char)(byte >= ' ' && byte <= '~' ? byte : '?');
+	get_printable(in, s.text, sizeof(s.text));
+	if ((s.flags & SUMMARY_HEALTH) != 0) {
+		s.health.serves = get_u8(in) != 0;
+		s.health.severity = get_u8(in);
+		get_printable(in, s.health.cause, sizeof(s.health.cause));
+		get_printable(in, s.health.text, sizeof(s.health.text));
 	}
+	if (!cursor_ok(in))
+		return;
 	e->summary = s;
 	e->heard.v = now_ns(c);
 	if (e->relay_link != 0)
-		send_answer(c, &group, &s, e->relay_link);
+		send_answer(c, &group, &s, e->relay_link, e->relay_health);
 	if (e->asked.v != 0)
 		end_question(c, e);
 }

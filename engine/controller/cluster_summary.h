@@ -10,6 +10,7 @@ enum summary_flag {
 	SUMMARY_BLOCKED = 1,
 	SUMMARY_PRIMARY_INCOMPLETE = 2, /* it is not known to have all snapshots */
 	SUMMARY_PEER_INCOMPLETE = 4,
+	SUMMARY_HEALTH = 128,
 };
 
 struct group_summary {
@@ -17,6 +18,7 @@ struct group_summary {
 	uint64_t bytes; /* that another copy needs */
 	uint8_t flags;
 	char text[RELOCATION_TEXT_BYTES];
+	struct group_health health; /* with SUMMARY_HEALTH */
 };
 
 /* Ask the group's primary, unless that is this shard or has just answered. */
@@ -26,6 +28,9 @@ MUST_CHECK int summary_await(const struct conductor *c, struct mono_ns since,
 			     struct mono_ns deadline);
 /* NULL unless the primary has recently described the group in this view. */
 const struct group_summary *summary_of(const struct conductor *c, const struct vg_view *v);
+/* NULL unless the primary has just sent its diagnosis. */
+const struct group_health *summary_health(const struct conductor *c, const struct vg_view *v);
+bool summary_is_pending(const struct conductor *c); /* any question */
 /* The primary can be asked, but is not known to accept clients in this view. */
 bool summary_is_opening(struct conductor *c, const struct vg_view *v);
 /* The same for a request that waits for it: the primary is asked again when that is due. */

@@ -37,7 +37,7 @@ bool diagnose_remote_group(const struct remote_group_facts *facts, struct diagno
 		{.group = facts->name, .primary = facts->primary, .peer = facts->peer}, ret};
 	const struct vg_config *config = facts->config;
 	struct cause_arguments policy = policy_arguments(config);
-	bool stops = (config->min_isr > 1 && (facts->peer_down || facts->lacks_copy)) ||
+	bool stops = (config->min_isr > 1 && facts->available < config->min_isr) ||
 		     (config->on_peer_loss == VG_PEER_LOSS_STOP && facts->peer_down);
 
 	diagnosis_init(ret);

@@ -19,6 +19,7 @@ struct remote_group_facts {
 	const struct vg_config *config;
 	const struct loss_facts *loss;	     /* NULL: an in-sync site is available */
 	const struct group_health *reported; /* by the primary; NULL: it has not answered */
+	uint32_t available;		     /* in-sync sites that are connected */
 	bool primary_down;
 	bool peer_down; /* but still in the in-sync set */
 	bool demoted, lacks_copy;

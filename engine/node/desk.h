@@ -6,6 +6,7 @@
 #include "engine/base/attr.h"
 #include "engine/base/version.h"
 #include "engine/config/config.h"
+#include "engine/diagnosis/diagnosis.h"
 #include "engine/site/directory.h"
 #include "engine/site/site.h"
 
@@ -21,7 +22,8 @@ struct desk_opts {
 	struct net *remote_net; /* TLS for config->admin_listen; NULL: none */
 	const char *const *access_warning;     /* admin_server_opts */
 	const struct wall_ns *certificate_end; /* 0 there: no TLS */
-	bool (*fault)(void *owner, uint32_t index, char *text, size_t bytes); /* warnings for status */
+	bool (*fault)(void *owner, uint32_t index, char *text, size_t bytes,
+		      enum cause *ret_cause); /* warnings for status */
 	void *owner;
 };
 

@@ -154,11 +154,14 @@ bool reload_certificates(struct reload *r)
 	return false;
 }
 
-bool reload_warning(const struct reload *r, uint32_t *index, char *text, size_t bytes)
+bool reload_warning(const struct reload *r, uint32_t *index, char *text, size_t bytes,
+		    enum cause *ret_cause)
 {
+	*ret_cause = CAUSE_CONFIG_REJECTED;
 	for (uint32_t i = 0; i < CONFIG_RELOAD_COUNT; i++)
 		if (r->errors[i][0] != '\0' && (*index)-- == 0)
 			return snprintf(text, bytes, "%s", r->errors[i]) > 0;
+	*ret_cause = CAUSE_CONFIG_PENDING;
 	for (uint32_t i = 0; i < r->pending.count; i++)
 		if ((*index)-- == 0)
 			return snprintf(text, bytes, RELOAD_PENDING " %s", r->pending.lines[i]) > 0;

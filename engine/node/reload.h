@@ -4,8 +4,9 @@
 #define TS_NODE_RELOAD_H
 
 #include "engine/config/config_table.h"
+#include "engine/diagnosis/diagnosis.h"
 
-/* `twinshore doctor` recognizes the warnings of `status` by these phrases. */
+/* `twinshore doctor` recognizes the warnings of earlier versions by these phrases. */
 #define RELOAD_FAILED "cannot reload"
 #define RELOAD_PENDING "a restart is needed to apply"
 
@@ -52,6 +53,7 @@ void reload_run(struct reload *r);
 /* Runs only the handler of the tls section, for files that have changed.  False if it failed. */
 bool reload_certificates(struct reload *r);
 /* What has failed or waits for a restart.  False at the end, with *index reduced by their number. */
-bool reload_warning(const struct reload *r, uint32_t *index, char *text, size_t bytes);
+bool reload_warning(const struct reload *r, uint32_t *index, char *text, size_t bytes,
+		    enum cause *ret_cause);
 
 #endif

@@ -519,16 +519,22 @@ int daemon_set_webhook(struct daemon *d, const struct config *config, struct wal
 	return rc;
 }
 
-static bool daemon_warning(void *arg, uint32_t index, char *text, size_t bytes)
+static bool daemon_warning(void *arg, uint32_t index, char *text, size_t bytes,
+			   enum cause *ret_cause)
 {
 	struct daemon *d = arg;
-	const char *const faults[] = {webhook_fault(d->webhook), desk_metrics_fault(d->desk)};
+	const struct cause_arguments faults[] = {
+		{CAUSE_WEBHOOK_FAILING, .evidence = webhook_fault(d->webhook)},
+		{CAUSE_NETWORK_NOT_LISTENING, .evidence = desk_metrics_fault(d->desk)}};
 
-	if (reload_warning(&d->reload, &index, text, bytes))
+	if (reload_warning(&d->reload, &index, text, bytes, ret_cause))
 		return true;
-	for (uint32_t i = 0; i < ARRAY_COUNT(faults); i++)
-		if (faults[i] != NULL && index-- == 0)
-			return snprintf(text, bytes, "%s", faults[i]) > 0;
+	for (uint32_t i = 0; i < ARRAY_COUNT(faults); i++) {
+		*ret_cause = faults[i].cause;
+		if (faults[i].evidence != NULL && index-- == 0)
+			return snprintf(text, bytes, "%s", faults[i].evidence) > 0;
+	}
+	*ret_cause = CAUSE_NETWORK_NOT_LISTENING;
 	return rebind_list_describe(&d->listener_retries, index, text, bytes);
 }
 

@@ -73,52 +73,36 @@ static uint32_t running_site(struct conductor *c, const struct vg_view *v)
 	return 0;
 }
 
-static void describe_loss(struct conductor *c, const struct vg_view *v, char *text, size_t bytes)
+static const char *name_or_null(const struct conductor *c, uint32_t site)
 {
-	uint32_t former = former_copy_absent_site(c, v);
+	return site != 0 ? conductor_site_name(c, site) : NULL;
+}
 
-	if (former != 0)
-		snprintf(
-			text, bytes,
-			"no site with a copy is reachable; start %s, or its former site %s, which may "
-			"have an older copy; 'twinshore group delete %s --lost --force' gives up "
-			"all of them",
-			conductor_site_name(c, v->primary), conductor_site_name(c, former),
-			v->name);
-	else
-		snprintf(
-			text, bytes,
-			"no site with a copy is reachable; start %s or add its disk to another "
-			"site, or give up the data with 'twinshore group delete %s --lost --force'",
-			conductor_site_name(c, v->primary), v->name);
+bool lost_group_facts(struct conductor *c, const struct vg_view *v, struct loss_facts *ret)
+{
+	uint32_t holder;
+
+	if (cluster_has_in_sync_copy(c, v))
+		return false;
+	ret->searching = former_copy_find(c, v, c->boot, &holder) < 0;
+	ret->holder = name_or_null(c, holder);
+	ret->running = name_or_null(c, running_site(c, v));
+	ret->former = name_or_null(c, former_copy_absent_site(c, v));
+	return true;
 }
 
 bool lost_group_is_unreachable(struct conductor *c, const struct vg_view *v, char *text,
 			       size_t bytes)
 {
-	uint32_t running, holder;
-	int rc;
+	struct loss_facts loss;
+	const struct remote_group_facts facts = {v->name, conductor_site_name(c, v->primary),
+						 .config = &v->config, .loss = &loss};
+	struct diagnosis d;
 
-	if (cluster_has_in_sync_copy(c, v))
+	if (!lost_group_facts(c, v, &loss))
 		return false;
-	running = running_site(c, v);
-	rc = former_copy_find(c, v, c->boot, &holder);
-	if (holder != 0)
-		snprintf(text, bytes,
-			 "no in-sync copy is available, but %s has a copy; run 'twinshore failover "
-			 "%s --to %s' there to see the data loss",
-			 conductor_site_name(c, holder), v->name, conductor_site_name(c, holder));
-	else if (running != 0)
-		snprintf(text, bytes,
-			 "no in-sync copy is available; run 'twinshore explain %s' on %s", v->name,
-			 conductor_site_name(c, running));
-	else if (rc < 0)
-		snprintf(text, bytes,
-			 "no site with a copy is reachable; start %s, or see 'twinshore status "
-			 "--cluster' for other copies",
-			 conductor_site_name(c, v->primary));
-	else
-		describe_loss(c, v, text, bytes);
+	(void)diagnose_remote_group(&facts, &d);
+	diagnosis_reason(&d, false, text, bytes);
 	return true;
 }
 

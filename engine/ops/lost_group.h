@@ -3,6 +3,7 @@
 #ifndef TS_OPS_LOST_GROUP_H
 #define TS_OPS_LOST_GROUP_H
 
+#include "engine/diagnosis/cluster.h"
 #include "engine/ops/request.h"
 
 /* No primary can be asked to delete the group. */
@@ -16,5 +17,7 @@ bool lost_group_is_unreachable(struct conductor *c, const struct vg_view *v, cha
 void lost_group_status(struct group *g, struct group_status *s);
 /* -ERR_AGAIN while lost_group_is_unreachable does not know yet which other sites have a copy. */
 MUST_CHECK int lost_group_await_search(struct conductor_request *r, const struct vg_view *v);
+/* False if an in-sync site is available. */
+bool lost_group_facts(struct conductor *c, const struct vg_view *v, struct loss_facts *ret);
 
 #endif

@@ -103,6 +103,7 @@ bool scrubs_are_idle(const struct conductor *c);
 
 /* status.c */
 void group_note_changes(struct group *g);
+void group_health(struct group *g, struct group_health *ret);
 bool group_why(struct group *g,
 	       char ret[REQUEST_TEXT_BYTES]); /* false: nothing is known to be wrong */
 

@@ -13,6 +13,7 @@
 #include "engine/controller/cluster.h"
 #include "engine/controller/cluster_summary.h"
 #include "engine/controller/group_recovery.h"
+#include "engine/ops/cluster_health.h"
 #include "engine/ops/handler.h"
 #include "engine/ops/lost_group.h"
 #include "engine/ops/request.h"
@@ -21,6 +22,7 @@
 
 #define REPLY_BYTES_MAX (1000u << 10)
 #define NOTE_OMITTED "see its status"
+#define SITE_STATE(name) ADM__SITE_STATE__CODE__##name
 #define CONFIRM_NS (3 * SEC_NS)
 #define SEARCH_PASS_NS (20 * MS_NS)
 #define SETTLE_NS (2 * SEC_NS)
@@ -34,7 +36,8 @@ struct cluster_args {
 	uint64_t place_bytes;
 	struct mono_ns asked, summaries_asked, search_at;
 	uint64_t session; /* the first mark with which the quorum was asked */
-	bool confirmed;
+	bool confirmed, check_health;
+	bool unasked; /* the primaries were not asked for summaries */
 	struct plan_placement placement;
 };
 REQUEST_ARGUMENTS(cluster_args);
@@ -84,7 +87,7 @@ static void request_summaries(struct conductor *c, const struct cluster_args *a)
 	for (uint32_t i = 0; (v = authority_view_at(c->site.authority, i)) != NULL; i++)
 		if ((a->check_opening ? summary_is_opening(c, v)
 		     : drained != 0   ? vg_site_index(v, drained) >= 0
-				      : plan_needs_attention(v, true)) &&
+				      : a->check_health || plan_needs_attention(v, true)) &&
 		    (a->only_group[0] == '\0' || strcmp(a->only_group, v->name) == 0))
 			summary_request(c, v);
 }
@@ -373,6 +376,16 @@ static void ask_rebalance(struct answer *x)
 
 /* --- the reply --- */
 
+static const Adm__MoveKind__Code move_codes[VG_RELOCATION_KINDS] = {
+	[VG_RELOCATION_NONE] = ADM__MOVE_KIND__CODE__NONE,
+	[VG_RELOCATION_REBUILD] = ADM__MOVE_KIND__CODE__REBUILD,
+	[VG_RELOCATION_MOVE] = ADM__MOVE_KIND__CODE__MOVE,
+	[VG_RELOCATION_DRAIN] = ADM__MOVE_KIND__CODE__DRAIN,
+	[VG_RELOCATION_REBALANCE] = ADM__MOVE_KIND__CODE__REBALANCE,
+	[VG_RELOCATION_ROLE] = ADM__MOVE_KIND__CODE__SWITCHOVER,
+	[VG_RELOCATION_REVERT] = ADM__MOVE_KIND__CODE__REVERT,
+};
+
 static void fill_row(struct answer *x, struct group_row *row)
 {
 	const struct vg_view *v = row->view;
@@ -391,6 +404,7 @@ static void fill_row(struct answer *x, struct group_row *row)
 		m->in_sync--; /* the rebuild ends when the new copy has the snapshots */
 	m->copies = v->config.copies;
 	m->move = (char *)plan_relocation_word(move->kind);
+	m->move_code = move_codes[move->kind];
 	m->move_from = name_of(x, move->from);
 	m->move_to = name_of(x, move->to);
 	m->move_queued = move->kind != VG_RELOCATION_NONE && vg_site_index(v, move->to) < 0;
@@ -445,28 +459,71 @@ static void fill_rows(struct answer *x, const struct cluster_args *a, uint32_t c
 		ask_rebalance(x);
 }
 
-static const char *state_word(const struct plan_site *s)
+static Adm__SiteState__Code state_of(const struct plan_site *s)
 {
 	if (!s->connected)
-		return "down";
+		return SITE_STATE(DOWN);
 	if (s->older)
-		return "older-version";
+		return SITE_STATE(OLDER_VERSION);
 	if (!s->in_quorum || s->async)
-		return "async";
-	return !s->reported ? "unknown" : s->accepts ? "up" : "no-space";
+		return SITE_STATE(ASYNC);
+	return !s->reported ? SITE_STATE(UNKNOWN)
+	       : s->accepts ? SITE_STATE(UP)
+			    : SITE_STATE(NO_SPACE);
 }
 
 static void fill_site(const struct answer *x, const struct plan_site *s, Adm__ClusterSite *m)
 {
+	static const char *const words[] = {[SITE_STATE(UNKNOWN)] = "unknown",
+					    [SITE_STATE(UP)] = "up",
+					    [SITE_STATE(DOWN)] = "down",
+					    [SITE_STATE(ASYNC)] = "async",
+					    [SITE_STATE(OLDER_VERSION)] = "older-version",
+					    [SITE_STATE(NO_SPACE)] = "no-space"};
+	static const Adm__ServiceMode__Code modes[SITE_MODES] = {
+		[SITE_MODE_NORMAL] = ADM__SERVICE_MODE__CODE__NORMAL,
+		[SITE_MODE_MAINTENANCE] = ADM__SERVICE_MODE__CODE__MAINTENANCE,
+		[SITE_MODE_DRAIN] = ADM__SERVICE_MODE__CODE__DRAIN};
+
 	adm__cluster_site__init(m);
 	m->name = (char *)s->name;
 	m->zone = (char *)s->zone;
-	m->state = (char *)state_word(s);
+	m->state_code = state_of(s);
+	m->state = (char *)words[m->state_code];
+	m->mode_code = modes[s->mode];
 	m->mode = (char *)site_mode_word(cluster_mode(x->c, s->id, &m->mode_seconds));
+	m->writable_total = cluster_site_writable_bytes(x->c, s->id);
 	m->writable = s->writable_bytes;
 	m->primaries = s->primaries;
 	m->replicas = s->replicas;
 	m->incoming = s->incoming;
+}
+
+static bool add_health(struct answer *x, const struct cluster_args *a, Adm__ClusterReply *reply)
+{
+	bool complete = true;
+
+	for (size_t i = 0; i < reply->n_sites; i++)
+		complete &= cluster_health_of_site(reply->sites[i]);
+	for (struct group_row *row = x->rows; row < x->rows + x->row_count; row++) {
+		const struct plan_site *primary = plan_site(&x->facts.plan, row->view->primary);
+
+		complete &= cluster_health_of_group(x->c, row->view,
+						    primary != NULL ? primary->zone : "",
+						    !a->unasked, &row->message);
+	}
+	return complete;
+}
+
+/* Returns the bytes saved. */
+static size_t shorten(char **text, const char *replacement)
+{
+	size_t length = strlen(*text);
+
+	if (length <= strlen(replacement))
+		return 0;
+	*text = (char *)replacement;
+	return length - strlen(replacement);
 }
 
 /* The reply is one frame.  When thousands of groups have a note, the later ones refer to the earlier. */
@@ -475,12 +532,12 @@ static void fit_notes(Adm__ClusterReply *reply)
 	size_t bytes = adm__cluster_reply__get_packed_size(reply);
 
 	for (size_t i = reply->n_groups; i-- > 0 && bytes > REPLY_BYTES_MAX;) {
-		size_t length = strlen(reply->groups[i]->note);
+		Adm__Problem *p = reply->groups[i]->problem;
 
-		if (length <= sizeof(NOTE_OMITTED))
-			continue;
-		reply->groups[i]->note = (char *)NOTE_OMITTED;
-		bytes -= length - sizeof(NOTE_OMITTED);
+		bytes -= shorten(&reply->groups[i]->note, p != NULL ? "" : NOTE_OMITTED);
+		if (p != NULL)
+			bytes -= shorten(&p->text, NOTE_OMITTED) + shorten(&p->advice, "") +
+				 shorten(&p->site, "");
 	}
 }
 
@@ -490,6 +547,7 @@ static void send_cluster(struct conductor *c, const struct cluster_args *a, stru
 	Adm__ClusterReply reply = ADM__CLUSTER_REPLY__INIT;
 	Adm__ClusterSite sites[CLUSTER_SITES_MAX], *site_list[CLUSTER_SITES_MAX];
 	struct answer x = {.c = c};
+	bool complete;
 
 	while (authority_view_at(c->site.authority, capacity) != NULL)
 		capacity++;
@@ -512,9 +570,14 @@ static void send_cluster(struct conductor *c, const struct cluster_args *a, stru
 	for (uint32_t i = 0; x.rows != NULL && reply.groups != NULL && i < x.row_count; i++)
 		if (x.rows[i].listed)
 			reply.groups[reply.n_groups++] = &x.rows[i].message;
+	complete = x.rows != NULL && reply.groups != NULL &&
+		   (!a->check_health || add_health(&x, a, &reply));
 	fit_notes(&reply);
-	to->send(to, ADM__RESPONSE__BODY_CLUSTER,
-		 x.rows != NULL && reply.groups != NULL ? &reply.base : NULL);
+	to->send(to, ADM__RESPONSE__BODY_CLUSTER, complete ? &reply.base : NULL);
+	for (size_t i = 0; i < reply.n_sites; i++)
+		free(sites[i].problem);
+	for (size_t i = 0; i < reply.n_groups; i++)
+		free(reply.groups[i]->problem);
 	free(reply.groups);
 	free(x.rows);
 }
@@ -524,20 +587,25 @@ static void answer_cluster(struct conductor_request *r, struct reply *to)
 	send_cluster(r->c, cluster_args(r), to);
 }
 
-bool cluster_overview_is_recent(struct conductor *c)
+bool cluster_overview_is_recent(struct conductor *c, bool ask)
 {
-	return c->repl == NULL || cluster_refresh(c);
+	if (c->repl == NULL)
+		return true;
+	if (ask && !authority_status(c->site.authority)->told)
+		request_summaries(c, &(struct cluster_args){.check_health = true});
+	return cluster_refresh(c) && !summary_is_pending(c);
 }
 
-bool cluster_overview(struct conductor *c, struct reply *to)
+bool cluster_overview(struct conductor *c, bool asked, struct reply *to)
 {
 	const struct authority_status *q = authority_status(c->site.authority);
-	const struct cluster_args a = {.confirmed = currency_is_established(c) &&
+	const struct cluster_args a = {.check_health = true,
+				       .unasked = !asked,
+				       .confirmed = currency_is_established(c) &&
 						    authority_has_quorum(c->site.authority)};
 
 	if (q->alone || q->told)
 		return false;
-	request_summaries(c, &a); /* for the next refresh of the page */
 	send_cluster(c, &a, to);
 	return true;
 }
@@ -554,6 +622,7 @@ bool command_cluster(struct conductor_request *r, const Adm__ClusterRequest *m)
 	a->no_groups = m->no_groups || m->place_copies != 0;
 	a->check_opening = m->check_opening;
 	a->no_wait = m->no_wait && questions == 0;
+	a->check_health = m->check_health && questions == 0;
 	a->rebalance = m->rebalance;
 	a->place_copies = m->place_copies;
 	a->place_bytes = m->place_bytes;

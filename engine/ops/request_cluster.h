@@ -28,11 +28,11 @@ struct mode_args {
 };
 REQUEST_ARGUMENTS(mode_args);
 
-/* For the web page, which cannot wait.  The first asks the other sites for reports if they are old. */
+/* For the web page, which cannot wait.  The first asks the other sites for reports and summaries. */
 struct reply;
-bool cluster_overview_is_recent(struct conductor *c);
-/* Sends a ClusterReply at once.  False: this site is not in a quorum. */
-bool cluster_overview(struct conductor *c, struct reply *to);
+bool cluster_overview_is_recent(struct conductor *c, bool ask);
+/* Sends a ClusterReply at once; `asked`: after the above.  False: this site is not in a quorum. */
+bool cluster_overview(struct conductor *c, bool asked, struct reply *to);
 
 extern const struct request_kind REQUEST_GROUP_MOVE[], REQUEST_SITE_MODE[], REQUEST_CLUSTER[],
 	REQUEST_GROUP_DELETE_LOST[];

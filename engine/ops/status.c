@@ -24,6 +24,7 @@
 #include "engine/policy/ship.h"
 #include "engine/store/snapshot.h"
 #include "engine/volume/stall_report.h"
+#include "proto/protect.h"
 
 static enum group_state group_state_of(struct group *g);
 static void group_guarantee(struct group *g, struct group_status *s);
@@ -448,6 +449,22 @@ static void group_diagnose(struct group *g, struct group_status *s, struct diagn
 	group_fill(g, s);
 	diagnose_group(&facts, d);
 	diagnosis_reason(d, false, s->reason, sizeof(s->reason));
+}
+
+void group_health(struct group *g, struct group_health *ret)
+{
+	const struct finding *worst;
+	struct group_status s;
+	struct diagnosis d;
+
+	group_diagnose(g, &s, &d);
+	worst = diagnosis_worst(&d);
+	*ret = (struct group_health){.severity = (uint8_t)diagnosis_severity(&d)};
+	ret->serves = s.role == GROUP_ROLE_PRIMARY && group_state_serves(group_state_word(s.state));
+	if (worst == NULL)
+		return;
+	snprintf(ret->cause, sizeof(ret->cause), "%s", worst->name);
+	snprintf(ret->text, sizeof(ret->text), "%s", worst->text);
 }
 
 bool group_why(struct group *g, char ret[REQUEST_TEXT_BYTES])

@@ -33,6 +33,7 @@ struct ops_upcalls {
 	bool (*may_register)(struct group *g);	    /* rule R18 */
 	bool (*has_request)(const struct group *g); /* a command for it is under way */
 	/* For engine/controller. */
+	void (*health)(struct group *g, struct group_health *ret);
 	bool (*repair_is_settled)(const struct group *g); /* of unreadable blocks */
 	void (*request_switchover)(struct group *g, uint32_t site, uint64_t timeout_ns);
 	void (*request_drop)(struct group *g, uint32_t site, uint64_t timeout_ns);

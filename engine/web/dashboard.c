@@ -13,10 +13,12 @@
 #include <string.h>
 
 #include "engine/admin/frame.h"
+#include "engine/admin/problems.h"
 #include "engine/admin/shards.h"
 #include "engine/admin/status.h"
 #include "engine/base/counters.h"
 #include "engine/base/hist.h"
+#include "engine/diagnosis/site.h"
 #include "engine/event/event_history.h"
 #include "engine/port/clock.h"
 #include "engine/quorum/member.h"
@@ -33,7 +35,8 @@ static const struct {
 	const ProtobufCMessageDescriptor *message;
 	const char *fields;
 } published[] = {
-	{&adm__status_reply__descriptor, " store quorum certificate_end_ns "},
+	{&adm__status_reply__descriptor, " store quorum certificate_end_ns problems "},
+	{&adm__problem__descriptor, " cause severity text advice site "},
 	{&adm__store__descriptor, " size state room usage "},
 	{&adm__usage__descriptor,
 	 " live snapshots journal metadata reserved writable provisioned limit "},
@@ -41,7 +44,7 @@ static const struct {
 	{&adm__member__descriptor, " name reachable "},
 	{&adm__group__descriptor,
 	 " name role state primary epoch reason peers is_stale age_seconds orphan snapshots"
-	 " rpo_seconds history_reachable history_time_ns usage demoted split_brain tasks mode "},
+	 " rpo_seconds history_reachable history_time_ns usage demoted split_brain tasks mode problems "},
 	{&adm__peer__descriptor,
 	 " site mode state durable_known lag_bytes lag_seconds lag_unknown resync_bytes_left rpo"
 	 " recovery_site recovery_time_ns recovery_age_seconds "},
@@ -85,8 +88,6 @@ struct survey {
 	struct hist reads, writes;
 };
 
-static json_t *message_to_json(const ProtobufCMessage *m);
-
 static bool is_published(const ProtobufCMessage *m, const char *field)
 {
 	char word[64];
@@ -116,13 +117,16 @@ static json_t *field_to_json(const ProtobufCMessage *m, const ProtobufCFieldDesc
 		json_t *list = json_array();
 
 		for (size_t i = 0; i < *(const size_t *)count; i++)
-			push(&list, message_to_json((*(ProtobufCMessage * *const *)value)[i]));
+			push(&list,
+			     dashboard_message_json((*(ProtobufCMessage * *const *)value)[i]));
 		return list;
 	}
 	if (f->type == PROTOBUF_C_TYPE_MESSAGE)
-		return message_to_json(*(ProtobufCMessage *const *)value);
+		return dashboard_message_json(*(ProtobufCMessage *const *)value);
 	if (f->type == PROTOBUF_C_TYPE_STRING)
 		return text_to_json(*(char *const *)value);
+	if (f->descriptor == &adm__problem__severity__descriptor)
+		return json_string(severity_word(*(const enum severity *)value));
 	if (f->type == PROTOBUF_C_TYPE_BOOL)
 		return json_boolean(*(const protobuf_c_boolean *)value);
 	if (f->type == PROTOBUF_C_TYPE_UINT32)
@@ -134,7 +138,7 @@ static json_t *field_to_json(const ProtobufCMessage *m, const ProtobufCFieldDesc
 	return json_null();
 }
 
-static json_t *message_to_json(const ProtobufCMessage *m)
+json_t *dashboard_message_json(const ProtobufCMessage *m)
 {
 	json_t *json = m != NULL ? json_object() : json_null();
 
@@ -245,7 +249,7 @@ static bool collect(struct survey *s, call_function *step)
 	return call_queue_run(s->engine, step, s, s->timeout_s) == 0;
 }
 
-/* As in health.js: a secondary uses only its link to the primary, and only while it hears from it. */
+/* A secondary uses only its link to the primary, and only while it hears from it. */
 static void note_lag(struct survey *s, const Adm__Group *g)
 {
 	for (size_t i = 0; i < g->n_peers; i++) {
@@ -285,12 +289,11 @@ static bool add_status(struct survey *s, json_t *page)
 	do {
 		if (!next_part(s, &m))
 			return false;
-		if (m->first && (json_object_update_new(page, message_to_json(&m->base)) < 0 ||
-				 json_object_set_new(page, "warnings",
-						     json_integer((json_int_t)m->n_warnings)) < 0))
+		if (m->first && json_object_update_new(page, dashboard_message_json(&m->base)) < 0)
 			return false;
 		for (size_t i = 0; i < m->n_groups; i++)
-			if (json_array_append_new(groups, message_to_json(&m->groups[i]->base)) < 0)
+			if (json_array_append_new(groups,
+						  dashboard_message_json(&m->groups[i]->base)) < 0)
 				return false;
 	} while (!m->last);
 	return true;
@@ -391,22 +394,33 @@ static bool add_events(struct survey *s, json_t *page)
 	return json_object_set_new(page, "events", events) == 0;
 }
 
-static bool add_witness(const struct member_status *m, json_t *page)
+static bool add_witness(struct survey *s, json_t *page)
 {
-	const char *state = m->state == MEMBER_RUNNING && m->leader != 0 ? "ok" : "lost";
-	json_t *members = json_array();
-	const char *leader = "";
+	struct member_status *m = &s->witness;
+	bool ok = m->state == MEMBER_RUNNING && m->leader != 0;
+	Adm__Member members[QUORUM_MEMBERS_MAX], *list[QUORUM_MEMBERS_MAX];
+	Adm__StatusReply status = ADM__STATUS_REPLY__INIT;
+	Adm__Quorum quorum = ADM__QUORUM__INIT;
+	struct diagnosis d;
 
+	quorum.state = (char *)(ok ? "ok" : "lost");
+	quorum.state_code = ok ? ADM__QUORUM_STATE__CODE__OK : ADM__QUORUM_STATE__CODE__LOST;
+	quorum.members = list;
 	for (uint32_t i = 0; i < m->member_count; i++) {
-		push(&members,
-		     json_pack("{so sb}", "name", text_to_json(m->member[i].name), "reachable",
-			       m->member[i].reachable || m->member[i].id == m->self));
+		adm__member__init(&members[i]);
+		members[i].name = m->member[i].name;
+		members[i].reachable = m->member[i].reachable || m->member[i].id == m->self;
+		list[quorum.n_members++] = &members[i];
 		if (m->member[i].id == m->leader)
-			leader = m->member[i].name;
+			quorum.leader = m->member[i].name;
 	}
-	return json_object_set_new(page, "quorum",
-				   json_pack("{ss so so}", "state", state, "leader",
-					     text_to_json(leader), "members", members)) == 0;
+	status.site = (char *)s->options.site;
+	status.quorum = &quorum;
+	diagnosis_init(&d);
+	diagnose_site(&status, s->time, &d);
+	problems_append(&s->arena, &d, &status.n_problems, &status.problems);
+	return !s->arena.failed &&
+	       json_object_update_new(page, dashboard_message_json(&status.base)) == 0;
 }
 
 static struct survey *survey_new(const struct admin_server *admin, struct call_queue *engine,
@@ -441,6 +455,45 @@ bool dashboard_take_sample(const struct admin_server *admin, struct call_queue *
 	return ok;
 }
 
+static bool append_problems(json_t *list, const char *group, size_t count,
+			    Adm__Problem *const *problems)
+{
+	for (size_t i = 0; i < count; i++)
+		if (json_array_append_new(list, dashboard_problem_json(group, problems[i])) < 0)
+			return false;
+	return true;
+}
+
+json_t *dashboard_problem_json(const char *group, const Adm__Problem *problem)
+{
+	json_t *json = dashboard_message_json(&problem->base);
+
+	if (json_object_set_new(json, "group", text_to_json(group)) == 0)
+		return json;
+	json_decref(json);
+	return NULL;
+}
+
+bool dashboard_site_problems(const struct admin_server *admin, struct call_queue *engine,
+			     uint32_t timeout_s, json_t *list)
+{
+	struct survey *s = survey_new(admin, engine, timeout_s);
+	const Adm__StatusReply *m;
+	bool ok;
+
+	if (s == NULL)
+		return false;
+	do {
+		ok = next_part(s, &m) && append_problems(list, "", m->n_problems, m->problems);
+		for (size_t i = 0; ok && i < m->n_groups; i++)
+			ok = append_problems(list, m->groups[i]->name, m->groups[i]->n_problems,
+					     m->groups[i]->problems);
+	} while (ok && !m->last);
+	arena_fini(&s->arena);
+	free(s);
+	return ok;
+}
+
 char *dashboard_json(const struct admin_server *admin, struct call_queue *engine,
 		     uint32_t timeout_s, const struct page_links *links)
 {
@@ -458,7 +511,7 @@ char *dashboard_json(const struct admin_server *admin, struct call_queue *engine
 	if (page != NULL && (admin_is_site(&s->options) ? add_status(s, page) && add_io(s, page) &&
 								  add_events(s, page) &&
 								  add_failover(&s->failover, page)
-							: add_witness(&s->witness, page)))
+							: add_witness(s, page)))
 		text = json_dumps(page, JSON_COMPACT);
 	json_decref(page);
 	arena_fini(&s->arena);

@@ -7,6 +7,7 @@
 
 #include "engine/base/hist.h"
 #include "engine/web/page_links.h"
+#include "proto/admin.pb-c.h"
 
 struct admin_server;
 struct call_queue;
@@ -48,5 +49,14 @@ char *dashboard_objects_json(const struct admin_server *admin, struct call_queue
 /* dashboard_cluster.c: all sites, and the groups and moves whose names contain `filter`. */
 char *dashboard_cluster_json(const struct admin_server *admin, struct call_queue *engine,
 			     uint32_t timeout_s, const char *filter);
+/* Append the problems of this site and its groups; those of other sites and of groups that nobody serves. */
+bool dashboard_site_problems(const struct admin_server *admin, struct call_queue *engine,
+			     uint32_t timeout_s, json_t *list);
+bool dashboard_cluster_problems(const struct admin_server *admin, struct call_queue *engine,
+				uint32_t timeout_s, json_t *list);
+
+/* Only the fields that may be published.  NULL without memory. */
+json_t *dashboard_message_json(const ProtobufCMessage *m);
+json_t *dashboard_problem_json(const char *group, const Adm__Problem *problem);
 
 #endif

@@ -4,7 +4,7 @@
  *
  * A site can have a million of these, so the page sends its filter, and each list ends after ROWS_MAX rows.  That
  * also bounds the time that the engine spends here.  A group shows only its newest snapshots, unless the filter is
- * exactly its name.  The listener is unauthenticated, so labels and holders are left out.
+ * "=NAME".  The listener is unauthenticated, so labels and holders are left out.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -56,6 +56,12 @@ static void add_volumes(struct listing *l, const struct group_catalog *g)
 	}
 }
 
+static bool matches(const char *filter, const char *group)
+{
+	return filter[0] == '=' ? strcmp(group, filter + 1) == 0
+				: strcasestr(group, filter) != NULL;
+}
+
 static int newest_first(const void *a, const void *b)
 {
 	uint64_t x = ((const struct snapshot_status *)a)->time.v;
@@ -81,7 +87,7 @@ static void add_snapshots(struct listing *l, const struct group_catalog *g)
 	l->failed |= count < 0;
 	if (count > 0)
 		qsort(all, (size_t)count, sizeof(*all), newest_first);
-	if (count > SNAPSHOTS_PER_GROUP && strcasecmp(g->name, l->filter) != 0)
+	if (count > SNAPSHOTS_PER_GROUP && l->filter[0] != '=')
 		count = SNAPSHOTS_PER_GROUP;
 	for (int i = 0; i < count && !is_full(l->snapshots); i++)
 		add_row(l, l->snapshots,
@@ -99,7 +105,7 @@ static void add_client(void *arg, const struct volume_activity *v, const struct 
 {
 	struct listing *l = arg;
 
-	if (c == NULL || is_full(l->clients) || strcasestr(v->group, l->filter) == NULL)
+	if (c == NULL || is_full(l->clients) || !matches(l->filter, v->group))
 		return;
 	add_row(l, l->clients,
 		json_pack("{so so so so so sI sb sI sI}", "group", text_to_json(v->group), "volume",
@@ -117,7 +123,7 @@ static void collect_shard(const struct admin_server *shard, void *arg)
 
 	while (!(is_full(l->volumes) && is_full(l->snapshots)) &&
 	       conductor_catalog_next(admin_options(shard)->conductor, &g)) {
-		if (g.replica == NULL || strcasestr(g.name, l->filter) == NULL)
+		if (g.replica == NULL || !matches(l->filter, g.name))
 			continue;
 		add_volumes(l, &g);
 		add_snapshots(l, &g);

@@ -14,6 +14,7 @@
 #include "tools/ctl/columns.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/json.h"
+#include "tools/ctl/problem_show.h"
 
 int cluster_query(const struct ctl *ctl, Adm__Request *request, const Adm__ClusterReply **ret)
 {
@@ -45,6 +46,7 @@ void cluster_group_json(struct json *j, const Adm__ClusterGroup *g)
 	}
 	json_bool(j, "blocked", g->blocks);
 	json_text_or_null(j, "note", g->note);
+	problems_json(j, g->problem != NULL, &g->problem);
 	if (g->plan_from[0] != '\0') {
 		json_text(j, "from", g->plan_from);
 		json_text_or_null(j, "to", g->plan_to);
@@ -83,6 +85,7 @@ static void status_json(const struct ctl *ctl, const Adm__ClusterReply *r)
 		json_number(&j, "primaries", s->primaries);
 		json_number(&j, "replicas", s->replicas);
 		json_number(&j, "incoming", s->incoming);
+		problems_json(&j, s->problem != NULL, &s->problem);
 		json_text_or_null(&j, "version", version_of(ctl, s->name));
 		json_close_object(&j);
 	}
@@ -125,6 +128,22 @@ static bool is_down(const Adm__ClusterReply *r, const char *site)
 	return site[0] != '\0';
 }
 
+/* The note is about a move, and repeats the problem if that is the only one or the group is lost. */
+static void print_remarks(FILE *out, const Adm__ClusterGroup *g)
+{
+	const Adm__Problem *p = g->problem;
+
+	if (p != NULL && p->severity >= ADM__PROBLEM__SEVERITY__WARNING)
+		fprintf(out, "  ! %s%s%s%s\n", g->unavailable ? "not served: " : "", p->text,
+			p->advice[0] != '\0' ? "; " : "", p->advice);
+	else
+		p = NULL;
+	if (g->note[0] != '\0' && (p == NULL || strncmp(g->note, p->text, strlen(p->text)) != 0))
+		fprintf(out, "  %s\n", g->note);
+	if (g->same_zone && p == NULL)
+		fputs("  not zone-redundant: both copies are in one zone\n", out);
+}
+
 static void print_groups(const Adm__ClusterReply *r)
 {
 	struct columns table;
@@ -144,10 +163,7 @@ static void print_groups(const Adm__ClusterReply *r)
 		if (g->move_to[0] != '\0')
 			fprintf(out, " to %s", g->move_to);
 		fputs(g->move_queued ? " (queued)\n" : "\n", out);
-		if (g->note[0] != '\0')
-			fprintf(out, "  %s\n", g->note);
-		if (g->same_zone)
-			fputs("  not zone-redundant: both copies are in one zone\n", out);
+		print_remarks(out, g);
 	}
 	columns_end(&table);
 }
@@ -155,7 +171,10 @@ static void print_groups(const Adm__ClusterReply *r)
 int cluster_show_status(const struct ctl *ctl, const char *group)
 {
 	const Adm__ClusterReply *r;
-	int rc = cluster_query(ctl, REQUEST_OF(CLUSTER, cluster, .only_group = (char *)group), &r);
+	int rc = cluster_query(
+		ctl,
+		REQUEST_OF(CLUSTER, cluster, .check_health = true, .only_group = (char *)group),
+		&r);
 
 	if (rc != 0)
 		return rc;

@@ -10,13 +10,16 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "engine/admin/codes.h"
 #include "engine/base/utf8.h"
 #include "engine/base/vformat.h"
+#include "engine/diagnosis/site.h"
 #include "engine/node/reload.h"
 #include "engine/node/webhook.h"
 #include "proto/protect.h"
 #include "tools/client/twinshore.h"
 #include "tools/ctl/cluster_listing.h"
+#include "tools/ctl/cmd_cluster.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/doctor.h"
 #include "tools/ctl/status_query.h"
@@ -63,39 +66,39 @@ static bool check_config(struct doctor *d, const char *path)
 	return true;
 }
 
-static void check_quorum(struct doctor *d, const Adm__Quorum *q)
+/* The first word of a site's cause names its check.  `group` may be NULL. */
+static void report_problem(struct doctor *d, const char *group, const Adm__Problem *p)
 {
-	if (ts_quorum_state(q) == TS_QUORUM_ALONE || ts_quorum_state(q) == TS_QUORUM_NONE)
-		return;
-	doctor_report(d, ts_quorum_state(q) == TS_QUORUM_OK ? DOCTOR_OK : DOCTOR_ERROR, "quorum",
-		      "the quorum is %s%s%s", q->state, q->error[0] != '\0' ? ": " : "", q->error);
-	if (q->notice[0] != '\0')
-		doctor_report(d, DOCTOR_WARNING, "quorum", "%s", q->notice);
-	for (size_t i = 0; i < q->n_members; i++)
-		if (!q->members[i]->reachable)
-			doctor_report(d, DOCTOR_WARNING, "quorum", "%s is not connected%s%s",
-				      q->members[i]->name,
-				      q->members[i]->note[0] != '\0' ? ": " : "",
-				      q->members[i]->note);
-	for (size_t i = 0; i < q->n_followers; i++)
-		if (q->followers[i]->linked && !q->followers[i]->reachable)
-			doctor_report(
-				d, DOCTOR_WARNING, "quorum",
-				"%s is not connected to the quorum; check that it runs and listens at %s",
-				q->followers[i]->name, q->followers[i]->address);
+	char check[CAUSE_NAME_BYTES];
+
+	snprintf(check, sizeof(check), "%.*s", (int)strcspn(p->cause, "-"), p->cause);
+	if (group != NULL && strcmp(check, "protection") != 0)
+		snprintf(check, sizeof(check), "group");
+	if (strcmp(check, "access") == 0 || strcmp(check, "certificate") == 0)
+		return; /* the other checks say more about these */
+	doctor_report(d,
+		      p->severity >= ADM__PROBLEM__SEVERITY__ERROR ? DOCTOR_ERROR : DOCTOR_WARNING,
+		      check, "%s%s%s%s%s%s%s", group != NULL ? group : "",
+		      group != NULL ? ": " : "", p->text, p->evidence[0] != '\0' ? ": " : "",
+		      p->evidence, p->advice[0] != '\0' ? "; " : "", p->advice);
+}
+
+static void report_findings(struct doctor *d, const char *group, const struct diagnosis *found)
+{
+	for (uint32_t i = 0; i < found->count; i++) {
+		const Adm__Problem p = finding_message(&found->findings[i]);
+
+		report_problem(d, group, &p);
+	}
 }
 
 static void check_group(struct doctor *d, const Adm__Group *g)
 {
-	bool down = ts_group_state(g) == TS_GROUP_FAILED || ts_group_state(g) == TS_GROUP_BLOCKED ||
-		    ts_group_state(g) == TS_GROUP_SUSPENDED;
 	uint64_t newest_ns = g->newest_recoverable != NULL ? g->newest_recoverable->time_ns : 0;
 	long ahead_s = (long)(newest_ns / SEC_NS) - (long)time(NULL);
 
-	if (down || g->reason[0] != '\0')
-		doctor_report(d, down ? DOCTOR_ERROR : DOCTOR_WARNING, "group",
-			      "%s is %s: %s; run 'twinshore explain %s'", g->name, g->state,
-			      g->reason, g->name);
+	for (size_t i = 0; i < g->n_problems; i++)
+		report_problem(d, g->name, g->problems[i]);
 	if (ahead_s > CLOCK_AHEAD_MAX_S)
 		doctor_report(
 			d, DOCTOR_WARNING, "clock",
@@ -104,23 +107,24 @@ static void check_group(struct doctor *d, const Adm__Group *g)
 			g->name, ahead_s, g->primary);
 }
 
-static void check_protection(struct doctor *d, const Adm__Group *g)
+static void check_older_group(struct doctor *d, Adm__Group *g)
 {
-	for (size_t i = 0; i < g->n_tasks; i++) {
-		const Adm__ProtectTask *t = g->tasks[i];
+	bool down = ts_group_state(g) == TS_GROUP_FAILED || ts_group_state(g) == TS_GROUP_BLOCKED ||
+		    ts_group_state(g) == TS_GROUP_SUSPENDED;
+	struct diagnosis found;
 
-		if (ts_task_state(t) == TS_TASK_OK || ts_task_state(t) == TS_TASK_PENDING)
-			continue;
-		doctor_report(d, ts_task_state(t) == TS_TASK_PAUSED ? DOCTOR_WARNING : DOCTOR_ERROR,
-			      "protection", "%s: %s%s%s%s%s is %s%s%s", g->name, t->kind,
-			      t->site[0] != '\0' ? " at " : "", t->site,
-			      t->policy[0] != '\0' ? " of policy " : "", t->policy, t->state,
-			      t->error[0] != '\0' ? ": " : "", t->error);
-	}
+	if (down || g->reason[0] != '\0')
+		doctor_report(d, down ? DOCTOR_ERROR : DOCTOR_WARNING, "group",
+			      "%s is %s: %s; run 'twinshore explain %s'", g->name, g->state,
+			      g->reason, g->name);
+	codes_fill_group(g);
+	diagnosis_init(&found);
+	diagnose_tasks(g, &found);
+	report_findings(d, g->name, &found);
 }
 
 /* The other warnings of status have checks of their own. */
-static void check_warning(struct doctor *d, const char *text)
+static void check_older_warning(struct doctor *d, const char *text)
 {
 	static const struct {
 		const char *phrase, *check;
@@ -136,25 +140,61 @@ static void check_warning(struct doctor *d, const char *text)
 			doctor_report(d, known[i].level, known[i].check, "%s", text);
 }
 
+/* An earlier version lists no problems, so they are derived here. */
+static void check_older_status(struct doctor *d, struct snapshot s)
+{
+	struct diagnosis found;
+
+	codes_fill((Adm__StatusReply *)s.head);
+	diagnosis_init(&found);
+	diagnose_site(s.head, (struct wall_ns){(uint64_t)time(NULL) * SEC_NS}, &found);
+	report_findings(d, NULL, &found);
+	for (size_t i = 0; i < s.head->n_warnings; i++)
+		check_older_warning(d, s.head->warnings[i]);
+	for (size_t i = 0; i < s.group_count; i++)
+		check_older_group(d, (Adm__Group *)s.groups[i]);
+}
+
 static void check_status(struct doctor *d, struct snapshot s)
 {
 	doctor_report(d, DOCTOR_OK, "daemon", "twinshored %s is running", s.head->version);
-	if (ts_store_state(s.head->store) != TS_STORE_OK)
-		doctor_report(d, DOCTOR_ERROR, "store", "%s",
-			      s.head->store->problem[0] != '\0' ? s.head->store->problem
-			      : s.head->n_stores > 1
-				      ? "a store is out of service; run 'twinshore status'"
-				      : "the store has failed; see the log");
-	if (strcmp(s.head->store->room, "ok") != 0)
-		doctor_report(d, DOCTOR_WARNING, "store",
-			      "free space is low; run 'twinshore store grow'");
-	check_quorum(d, s.head->quorum);
-	for (size_t i = 0; i < s.group_count; i++) {
+	if (ts_quorum_state(s.head->quorum) == TS_QUORUM_OK)
+		doctor_report(d, DOCTOR_OK, "quorum", "the quorum is ok");
+	if (!s.head->diagnosed)
+		check_older_status(d, s);
+	for (size_t i = 0; i < s.head->n_problems; i++)
+		report_problem(d, NULL, s.head->problems[i]);
+	for (size_t i = 0; i < s.group_count; i++)
 		check_group(d, s.groups[i]);
-		check_protection(d, s.groups[i]);
+}
+
+static bool has_reported_error(const struct snapshot *s, const char *group)
+{
+	for (size_t i = 0; i < s->group_count; i++)
+		for (size_t k = 0; k < s->groups[i]->n_problems; k++)
+			if (s->groups[i]->problems[k]->severity == ADM__PROBLEM__SEVERITY__ERROR &&
+			    strcmp(s->groups[i]->name, group) == 0)
+				return true;
+	return false;
+}
+
+/* A group whose sites are all down appears in the status of no site. */
+static void check_unserved_groups(struct doctor *d, const struct ctl *ctl, const struct snapshot *s)
+{
+	enum ts_quorum_state quorum = ts_quorum_state(s->head->quorum);
+	const Adm__ClusterReply *r;
+
+	if (!s->head->diagnosed || quorum == TS_QUORUM_ALONE || quorum == TS_QUORUM_NONE)
+		return;
+	if (cluster_query(ctl, REQUEST_OF(CLUSTER, cluster, .check_health = true), &r) != 0) {
+		doctor_report(d, DOCTOR_WARNING, "group",
+			      "cannot check the groups of the other sites");
+		return;
 	}
-	for (size_t i = 0; i < s.head->n_warnings; i++)
-		check_warning(d, s.head->warnings[i]);
+	for (size_t i = 0; i < r->n_groups; i++)
+		if (r->groups[i]->unavailable && r->groups[i]->problem != NULL &&
+		    !has_reported_error(s, r->groups[i]->name))
+			report_problem(d, r->groups[i]->name, r->groups[i]->problem);
 }
 
 static void check_daemon(struct doctor *d, struct ctl ctl)
@@ -171,6 +211,7 @@ static void check_daemon(struct doctor *d, struct ctl ctl)
 		return;
 	}
 	check_status(d, s);
+	check_unserved_groups(d, &ctl, &s);
 	doctor_check_zones(d, &ctl, s.head->quorum);
 }
 

@@ -12,6 +12,7 @@
 #include "engine/base/allow.h"
 #include "tools/client/twinshore.h"
 #include "tools/ctl/json.h"
+#include "tools/ctl/problem_show.h"
 #include "tools/ctl/task_show.h"
 
 static void quorum_json(struct json *j, const Adm__Quorum *q)
@@ -187,6 +188,7 @@ static void group_head_json(struct json *j, const Adm__Group *g)
 	json_fields(j, &g->base,
 		    "epoch cfg in_sync ack_set head_lsn "
 		    "commit_lsn fold_lsn stable_lsn content_generation reason");
+	problems_json(j, g->n_problems, g->problems);
 	json_text(j, "reason_code",
 		  code_word(&adm__reason__code__descriptor, g->reason_code, (char[CODE_WORD_BYTES]){0}));
 	json_text(j, "uuid", g->uuid);
@@ -256,6 +258,7 @@ void show_status_json(FILE *out, const struct snapshot *s)
 	json_close_object(&j);
 	json_time(&j, "certificate_expires", s->head->certificate_end_ns);
 	json_texts(&j, "warnings", s->head->n_warnings, s->head->warnings);
+	problems_json(&j, s->head->n_problems, s->head->problems);
 	json_array(&j, "groups");
 	for (size_t i = 0; i < s->group_count; i++)
 		group_json(&j, s->groups[i]);
@@ -301,6 +304,7 @@ void show_explain_json(FILE *out, const Adm__ExplainReply *e)
 
 	json_document(&j, out);
 	json_fields(&j, &e->base, "group state because evidence next advice");
+	problems_json(&j, e->n_problems, e->problems);
 	json_end(&j);
 }
 

@@ -25,6 +25,13 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} is unavailable at {{ $labels.instance }}"
           description: "Run twinshore explain {{ $labels.group }}."
+      - alert: TwinshoreGroupsNotServed
+        expr: max by (job, cluster) (twinshore_cluster_unavailable_groups) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Some groups are not served by any site"
+          description: "Run twinshore status --cluster."
       - alert: TwinshoreGroupDegraded
         expr: sum without (state) (twinshore_group_state{state=~"degraded|resyncing"}) > 0
         for: 5m

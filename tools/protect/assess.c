@@ -92,6 +92,20 @@ static void check_topology(struct assessment *a)
 			  "the group is %s; a failover needs an operator", g->state);
 }
 
+/* check_tasks covers the tasks, including those that the agent has not reported yet. */
+static void check_health(struct assessment *a)
+{
+	for (size_t i = 0; i < a->status->n_problems; i++) {
+		const Adm__Problem *p = a->status->problems[i];
+
+		if (p->severity >= ADM__PROBLEM__SEVERITY__WARNING &&
+		    strncmp(p->cause, "protection-", strlen("protection-")) != 0)
+			add_check(a, "health",
+				  p->severity == ADM__PROBLEM__SEVERITY__WARNING ? WARNING : MISS,
+				  "%s; %s", p->text, p->advice);
+	}
+}
+
 static void consider(struct exposure *best, double seconds, const char *kind, const char *name)
 {
 	if (seconds >= best->seconds)
@@ -247,6 +261,7 @@ void assess_group(struct assessment *a)
 {
 	a->checks = json_array();
 	check_topology(a);
+	check_health(a);
 	check_rpo(a);
 	check_rto(a);
 	check_tasks(a);

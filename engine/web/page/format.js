@@ -25,6 +25,7 @@ function scaled(value, units) {
 const BYTES = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"].map((name, i) => [1024 ** i, name]);
 const SECONDS = [[1e-6, "µs"], [1e-3, "ms"], [1, "s"], [60, "min"], [3600, "h"], [86400, "d"]];
 
+export const count = (number, noun) => `${number} ${noun}${number === 1 ? "" : "s"}`;
 export const bytes = (value) => scaled(value, BYTES);
 export const duration = (seconds) => seconds > 0 ? scaled(seconds, SECONDS) : "0 s";
 

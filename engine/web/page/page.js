@@ -2,7 +2,7 @@
 // Polls the site and redraws the page. When a poll fails or is late, the last data stays visible but
 // every state becomes "unknown".
 import {element, relative, timestamp} from "./format.js";
-import {problems} from "./health.js";
+import {allProblems, summary} from "./problems.js";
 import {addGap, addHistory, addSample} from "./plots.js";
 import * as tables from "./tables.js";
 
@@ -12,7 +12,8 @@ const LATE_MS = 4000;
 const TIMEOUT_MS = 15000;
 const OBJECTS_MS = 5000;
 const FILTER_MS = 200;
-const PROBLEMS_SHOWN = 4;
+const OVERVIEW = ["totals", "problems", "sites", "groups", "space", "events"];
+const DETAIL = ["group", "problems", "replicas", "volumes", "clients", "snapshots", "backups", "tasks", "events"];
 
 const byId = (id) => document.getElementById(id);
 let data = null;
@@ -24,13 +25,14 @@ let fault = null;
 let staleAt = Date.now() + LATE_MS;
 
 function summarize(level, text) {
-  const summary = byId("summary");
-  summary.className = level;
-  if (summary.textContent !== text) summary.textContent = text;
+  const banner = byId("summary");
+  banner.className = level;
+  if (banner.textContent !== text) banner.textContent = text;
   document.title = `${level === "ok" ? "" : "(!) "}Twinshore ${data?.site ?? ""}`;
 }
 
-const filterText = () => byId("filter").value.trim().toLowerCase();
+const selection = () => new URLSearchParams(location.hash.slice(1)).get("group");
+const filterText = () => selection() ?? byId("filter").value.trim().toLowerCase();
 
 function drawFailover({failover: move, time}) {
   byId("failover").hidden = !move;
@@ -41,16 +43,16 @@ function drawFailover({failover: move, time}) {
   if (byId("failover").textContent !== text) byId("failover").textContent = text;
 }
 
-function drawSection(name) {
+function drawSection(name, view) {
   const filter = filterText();
-  const fresh = element("div", "", ...tables[name]({...data, objects, overview}, (group) => group.toLowerCase().includes(filter)));
+  const fresh = element("div", "", ...tables[name](view, (group) => view.selected ? group === view.selected : group.toLowerCase().includes(filter)));
   if (fault) fresh.querySelectorAll(".badge").forEach((badge) => badge.replaceWith(element("span", "badge unknown", "unknown")));
   if (!fresh.isEqualNode(byId(name).firstChild)) byId(name).replaceChildren(fresh); // keeps the reader's selection
 }
 
 function draw() {
   document.body.classList.toggle("stale", fault !== null);
-  if (fault) summarize("critical", `Cannot reach this site: ${fault}. Its current state is unknown.`);
+  if (fault) summarize("error", `Cannot reach this site: ${fault}. Its current state is unknown.`);
   if (!data) return;
   document.querySelector("main").hidden = false;
   document.body.classList.toggle("witness", !data.store);
@@ -58,14 +60,14 @@ function draw() {
   byId("version").textContent = data.version;
   byId("updated").textContent = `Updated ${timestamp(data.time)}`;
   drawFailover(data);
-  for (const id of ["cluster", "placement"]) byId(id).parentNode.hidden = ["alone", "none"].includes(data.quorum.state);
-  byId("storeMoves").parentNode.hidden = !overview?.store_moves.length;
-  (data.store ? Object.keys(tables) : ["sites"]).forEach(drawSection);
-  if (fault) return;
-  const found = problems({...data, overview});
-  const texts = found.slice(0, PROBLEMS_SHOWN).map((problem) => problem.text);
-  if (found.length > PROBLEMS_SHOWN) texts.push(`See below for ${found.length - PROBLEMS_SHOWN} more.`);
-  summarize(found[0]?.level ?? "ok", texts.join(" ") || "This site reports no problems.");
+  const view = {...data, objects, overview, selected: data.store ? selection() : null, found: allProblems({...data, overview})};
+  document.body.classList.toggle("selected", Boolean(view.selected));
+  document.body.classList.toggle("remote", Boolean(view.selected) && !data.groups.some(({name}) => name === view.selected));
+  byId("problems").parentNode.hidden = !view.found.some(({group}) => !view.selected || group === view.selected);
+  const sections = view.selected ? DETAIL : OVERVIEW;
+  (data.store ? sections : ["problems", "sites"]).forEach((name) => drawSection(name, view));
+  const {level, text} = summary(view);
+  if (!fault) summarize(level, text);
 }
 
 function fail(cause) {
@@ -83,8 +85,8 @@ async function load(path) {
 // An answer to an earlier filter is ignored.
 async function pollObjects() {
   const [filter, timer] = [filterText(), objectsTimer];
-  const filtered = (path) => load(`${path}?filter=${encodeURIComponent(filter.slice(0, 64))}`).catch(() => null);
-  const loaded = [await filtered("objects.json"), await filtered("cluster.json")];
+  const filtered = (path, prefix = "") => load(`${path}?filter=${encodeURIComponent(prefix + filter.slice(0, 64))}`).catch(() => null);
+  const loaded = [selection() ? await filtered("objects.json", "=") : null, await filtered("cluster.json")];
   if (timer !== objectsTimer) return;
   [objects, overview] = loaded;
   objectsTimer = setTimeout(pollObjects, OBJECTS_MS);
@@ -127,4 +129,9 @@ function checkAge() {
 // Browsers delay the timers of a hidden tab, which must not look like an outage.
 setInterval(() => document.hidden || checkAge(), POLL_MS / 2);
 byId("filter").addEventListener("input", filterChanged);
+addEventListener("hashchange", () => {
+  objects = null;
+  filterChanged();
+  dispatchEvent(new Event("resize")); // a plot has no size while it is hidden
+});
 poll();

@@ -2,16 +2,20 @@
 // Builds the tables of all sections.
 import {element} from "./format.js";
 
-const ROWS_MAX = 200;
+export const ROWS_MAX = 200;
 export const NONE = "–";
 
 export const note = (text) => element("div", "note", text);
+export const rating = (level, text) => ({level, text});
 export const badge = ({level, text}) => element("span", `badge ${level}`, text);
 
-export function siteName(name, links) {
+export const link = (text, href) => Object.assign(element("a", "", text), {href, rel: "noreferrer"});
+export const groupName = (name) => link(element("b", "", name), `#group=${name}`);
+
+export function siteName(name, links, fragment = "") {
   const url = links.find((link) => link.name === name)?.url;
   if (!/^https?:\/\//.test(url)) return name;
-  return Object.assign(element("a", "", name), {href: url, rel: "noreferrer"});
+  return link(name, url + fragment);
 }
 
 // A cell is a string, a number, an element or a rating.

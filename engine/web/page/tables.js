@@ -1,38 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // The sections of the page. Each exported function returns the contents of the element with its name.
 import {bytes, colored, duration, element, legendEntry, relative, timestamp} from "./format.js";
-import * as health from "./health.js";
-import {NONE, badge, note, siteName, table} from "./table.js";
+import {NONE, note, table} from "./table.js";
 
-export {cluster, placement, storeMoves} from "./cluster.js";
+export {group, groups, sites, totals} from "./overview.js";
+export {problems} from "./problems.js";
 export {clients, snapshots, volumes} from "./objects.js";
 
 const SPACE_COLORS = {
   live: "#2b7bd6", snapshots: "#9467d8", journal: "#18a5a7", metadata: "#66788a", reserved: "#e08a2b", writable: "#8fa3b844",
 };
-
-const rowRating = (row) => row.filter((cell) => cell.level).sort(health.worstFirst)[0];
-const problemsFirst = (rows) => rows.sort((a, b) => health.worstFirst(rowRating(a), rowRating(b)));
-
-export function sites({site, quorum, links: pages, groups = []}) {
-  const peers = groups.flatMap((group) => group.peers);
-  const names = new Set([site, ...quorum.members.map((member) => member.name), ...peers.map((peer) => peer.site),
-                         ...pages.map((page) => page.name)]);
-  const rows = [...names].map((name) => {
-    const member = quorum.members.find((member) => member.name === name);
-    const links = peers.filter((peer) => peer.site === name);
-    return [
-      element("span", "", element("b", "", name === site ? name : siteName(name, pages)), name === site ? " (this site)" : ""),
-      links.length ? health.rateConnection(links) : NONE,
-      member ? health.rateReach(member.reachable) : NONE,
-      groups.filter((group) => group.primary === name).length || NONE,
-    ];
-  });
-  return [
-    ...table(["Site", "Replication link", "Quorum link", "Primary groups"], rows),
-    element("p", "note", "Quorum ", badge(health.rateQuorum(quorum)), quorum.leader && quorum.state !== "alone" ? ` led by ${quorum.leader}` : ""),
-  ];
-}
 
 export function space({store}) {
   const {usage} = store;
@@ -43,46 +20,35 @@ export function space({store}) {
     return segment;
   });
   return [
-    element("span", "figure", bytes(usage.writable)), `writable of ${bytes(store.size)} `, badge(health.rateStore(store)),
+    element("span", "figure", bytes(usage.writable)), `writable of ${bytes(store.size)}`,
     element("div", "bar", ...segments),
     element("div", "legend", ...parts.map(([use, color]) => legendEntry(color, `${use} ${bytes(usage[use])}`))),
     element("p", "note", `${bytes(usage.provisioned)} provisioned`, usage.limit ? `, limit ${bytes(usage.limit)}` : ""),
   ];
 }
 
-export function groups(data, matches) {
-  const rows = data.groups.filter((group) => matches(group.name)).map((group) => [
-    element("b", "", group.name), health.rateGroup(group), group.role, group.primary || "unknown", group.epoch,
-    `${bytes(group.usage.live)} of ${bytes(group.usage.provisioned)}`, group.usage.limit ? bytes(group.usage.limit) : NONE,
-    group.snapshots, group.history_reachable && group.history_time_ns ? timestamp(group.history_time_ns / 1e9) : NONE,
-    note(group.reason),
-  ]);
-  return table(["Group", "State", "Role here", "Primary", "Epoch", "Data", "Quota", "Snapshots", "History from", "Details"],
-               problemsFirst(rows), "No groups.");
-}
-
-function lag(group, peer) {
-  if (health.isLagKnown(group, peer)) return `${bytes(peer.lag_bytes)}, ${duration(peer.lag_seconds)}`;
+function lag(peer) {
+  if (!peer.lag_unknown && (peer.durable_known || peer.recovery_time_ns > 0)) return `${bytes(peer.lag_bytes)}, ${duration(peer.lag_seconds)}`;
   return peer.lag_bytes ? `at least ${bytes(peer.lag_bytes)}` : "unknown";
 }
 
+const linkMode = (group, peer) => group.is_stale ? group.mode : peer.mode;
+
 function recoveryPoint(group, peer) {
   if (peer.recovery_time_ns) return `${timestamp(peer.recovery_time_ns / 1e9)} (${duration(peer.recovery_age_seconds)} old)`;
-  const inSync = health.linkMode(group, peer) === "sync" && group.state === "in-sync";
-  return inSync && health.rateLink(group, peer).level === "ok" ? "every acknowledged write" : "unknown";
+  return linkMode(group, peer) === "sync" && group.state === "in-sync" && peer.state === "streaming" ? "every acknowledged write" : "unknown";
 }
 
+// At a secondary, only the link to the primary carries the group's data.
 export function replicas(data, matches) {
   const row = (group, peer) => [
-    element("b", "", group.name), group.is_stale ? `${peer.site} → ${data.site}` : `${data.site} → ${peer.site}`,
-    health.linkMode(group, peer), health.rateLink(group, peer), lag(group, peer),
+    group.is_stale ? `${peer.site} → ${data.site}` : `${data.site} → ${peer.site}`, linkMode(group, peer), peer.state, lag(peer),
     peer.resync_bytes_left ? bytes(peer.resync_bytes_left) : NONE, recoveryPoint(group, peer),
-    peer.rpo ? health.rating(health.rateRpo(peer).level, `${duration(group.rpo_seconds)}: ${peer.rpo}`) : NONE,
+    peer.rpo ? `${duration(group.rpo_seconds)}: ${peer.rpo}` : NONE,
   ];
   const rows = data.groups.filter((group) => matches(group.name))
-    .flatMap((group) => health.replicationLinks(group).map((peer) => row(group, peer)));
-  return table(["Group", "Link", "Mode", "State", "Lag", "Resync left", "Recovery point", "RPO"], problemsFirst(rows),
-               "No replicas.");
+    .flatMap((group) => group.peers.filter((peer) => !group.is_stale || peer.site === group.primary).map((peer) => row(group, peer)));
+  return table(["Link", "Mode", "State", "Lag", "Resync left", "Recovery point", "RPO"], rows, "No replicas.");
 }
 
 function taskResult(task) {
@@ -92,22 +58,22 @@ function taskResult(task) {
 }
 
 function taskRows(data, matches, wanted) {
-  return problemsFirst(data.groups.filter((group) => matches(group.name)).flatMap((group) => group.tasks.filter(wanted).map((task) => [
-    element("b", "", group.name), task.kind, task.policy || NONE, task.target || task.site || NONE, health.rateTask(task),
+  return data.groups.filter((group) => matches(group.name)).flatMap((group) => group.tasks.filter(wanted).map((task) => [
+    task.kind, task.policy || NONE, task.target || task.site || NONE, task.state,
     task.last_success_s ? relative(task.last_success_s, data.time) : "never",
     task.next_run_s ? relative(task.next_run_s, data.time) : NONE, note(taskResult(task)),
-  ])));
+  ]));
 }
 
 export function tasks(data, matches) {
-  return table(["Group", "Task", "Policy", "Target", "State", "Last success", "Next run", "Result"],
+  return table(["Task", "Policy", "Target", "State", "Last success", "Next run", "Result"],
                taskRows(data, matches, (task) => task.kind !== "backup"), "None reported at this site.");
 }
 
 export function backups(data, matches) {
-  const rows = taskRows(data, matches, (task) => task.kind === "backup").map(([group, , ...rest]) => [group, ...rest]);
+  const rows = taskRows(data, matches, (task) => task.kind === "backup").map((row) => row.slice(1));
   return [
-    ...table(["Group", "Policy", "Target", "State", "Last success", "Next run", "Newest backup"], rows, "None reported at this site."),
+    ...table(["Policy", "Target", "State", "Last success", "Next run", "Newest backup"], rows, "None reported at this site."),
     rows.length ? note("Run twinshore backup list to see every backup in a target.") : "",
   ];
 }

@@ -241,3 +241,13 @@ tests:
         exp_alerts:
           - exp_labels: {job: twinshore, instance: east, severity: warning}
             exp_annotations: {summary: "The certificate of east expires within 30 days", description: "Renew it and send SIGHUP to the daemon."}
+  - interval: 1m
+    input_series:
+      - {series: 'twinshore_cluster_unavailable_groups{job="twinshore",instance="north"}', values: 0x10 2x10}
+    alert_rule_test:
+      - {alertname: TwinshoreGroupsNotServed, eval_time: 11m}
+      - alertname: TwinshoreGroupsNotServed
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {job: twinshore, severity: critical}
+            exp_annotations: {summary: "Some groups are not served by any site", description: "Run twinshore status --cluster."}

@@ -39,6 +39,10 @@ class Page(webdriver.Chrome):
         self.get(f"http://127.0.0.1:{self.cluster.metrics_port(site)}/")
         self.shows("#site", site)
 
+    def click(self, selector):
+        self.shows(selector, ".")
+        self.execute_script("document.querySelector(arguments[0]).click()", selector)
+
     def text(self, selector):
         """The text of the first such element, or None."""
         return self.execute_script("return document.querySelector(arguments[0])?.innerText", selector)
@@ -47,7 +51,7 @@ class Page(webdriver.Chrome):
         wait_for(f"{selector} shows {pattern}", 60, lambda: re.search(pattern, self.text(selector) or ""))
 
     def is_stale(self):
-        self.shows("#summary.critical", "Cannot reach this site")
+        self.shows("#summary.error", "Cannot reach this site")
         expect("nothing looks healthy", self.text(".ok") is None, self.text(".ok"))
 
     def capture(self, name):
@@ -61,26 +65,28 @@ def healthy_site(c, page):
     expect("the first labels have no fractions", "." not in page.text("#throughput .plot"))
     writer = Writer(Writes(c, os.path.join(BUILD, "tests/process/ack_writer")), "east")
     page.shows("#summary.ok", "no problems")
-    page.shows("#groups", r"pg\s+in-sync\s+primary")
-    page.shows("#replicas", r"east → south\s+async\s+streaming.* old\)\s+5 min: ok")
-    page.shows("#tasks", r"RPO .*, RTO ")
-    page.shows("#space", "writable of 256 MiB")
+    page.shows("#groups", r"pg\s+healthy\s+east\s+west\s+2 of 2\s+primary, in-sync")
+    page.shows("#space", "writable of 480 MiB")
     page.shows("#lag .legend", r"worst sync \d")
     page.shows("#latency .legend", "write p99 [1-9]")
     page.shows("#throughput .legend", "write [1-9]")
     page.shows("#throughput .plot", "iB/s")
+    page.capture("healthy")
+    page.click("#groups a")
+    page.shows("#replicas", r"east → south\s+async\s+streaming.* old\)\s+5 min: ok")
+    page.shows("#tasks", r"RPO .*, RTO ")
     page.shows("#volumes", r"pg/db\s+32 MiB")
     page.shows("#clients", r"pg/db\s+unix:.*\d\d:\d\d:\d\d.*iB")
     page.shows("#snapshots", r"pg@\S+\s+ready")
-    page.shows("#backups", r"pg\s.*\sok\s[\s\S]*Recovery point")
+    page.shows("#backups", r"daily\s.*\sok\s[\s\S]*Recovery point")
     expect("no failover is announced", page.text("#failover:not([hidden])") is None)
-    page.capture("healthy")
+    page.capture("group")
+    page.click("#group a")
     writer.join()
     messages = page.get_log("browser")
     expect("the console has no errors", not messages, messages)
     page.find_element("id", "filter").send_keys("other")
     page.shows("#groups", "No groups")
-    page.shows("#volumes", "No volumes")
 
 
 def history_and_links(c, page):
@@ -94,24 +100,26 @@ def history_and_links(c, page):
     page.visit("east")
     page.shows("#throughput .legend", "write 0 B/s")
     page.shows("#throughput .plot", "iB/s")  # only the earlier writes raise the axis
-    page.execute_script("document.querySelector('#sites a').click()")
+    page.click("#sites a")
     page.shows("#site", "west")
 
 
 def failover(c, page):
     c.in_sync()
     page.visit("west")
-    page.shows("#groups", r"pg\s+in-sync\s+secondary")
+    page.shows("#groups", "secondary, in-sync")
+    page.click("#groups a")
     page.shows("#replicas", r"east → west\s+sync\s+streaming.*every acknowledged write")
+    page.click("#group a")
     c.kill("east")
-    page.shows("#groups", r"pg\s+degraded\s+primary\s+west")
-    page.shows("#sites", r"east\s+down\s+unreachable")
+    page.shows("#groups", r"pg\s+peer-down\s+west.*primary, degraded")
+    page.shows("#sites", r"east\s+–\s+down\s+unreachable")
     page.shows("#events", "granted to site west")
-    page.shows("#summary.critical", "east")
+    page.shows("#summary.warning", "east")
     page.shows("#failover", "the primary of pg moved from east to west")
     page.capture("failover")
     page.visit("witness")
-    page.shows("#summary.critical", "east is unreachable")
+    page.shows("#summary.warning", "east is not connected")
     page.capture("witness")
 
 
@@ -128,7 +136,8 @@ def frozen_and_dead_site(c, page):
 
 def disaster(c, page):
     page.visit("south")
-    page.shows("#groups .unknown", "unknown")
+    page.shows("#groups .warning", "source-unreachable")
+    page.click("#groups a")
     page.shows("#replicas", r"west → south\s+async\s+down")
     page.capture("cut-off")
     c.ctl("south", "failover", "pg", "--to", "south", "--without-quorum", "--accept-loss", "unknown",
@@ -138,7 +147,8 @@ def disaster(c, page):
 
 
 def test_the_page_follows_a_failover():
-    with Monitored(size="256MiB", tls=False, stores=1) as c, Page(c) as page:
+    # The default cluster lets any TLS client in, which the page would report as a problem.
+    with Monitored(config={"nbd.client_certs": "required"}) as c, Page(c) as page:
         c.add_target("south")
         c.populate("32MiB")
         for stage in (healthy_site, history_and_links, failover, frozen_and_dead_site, disaster):
@@ -161,12 +171,12 @@ def test_the_page_copes_with_500_groups():
                        env={"TWINSHORE_ADMIN": s.path("admin"), "PATH": os.environ["PATH"]})
         with Page(None) as page:
             page.get(f"http://127.0.0.1:{s.port}/")
-            page.shows("#groups", "300 more rows")
-            page.shows("#volumes", r"g199/v[\s\S]*There are more")
-            page.shows("#snapshots", r"g199@s[\s\S]*There are more")
+            page.shows("#groups", "300 more groups")
             page.shows("#summary.ok", "no problems")
             page.capture("500-groups")
             page.find_element("id", "filter").send_keys("G498")
+            page.shows("#groups a", "g498")
+            page.click("#groups a")
             page.shows("#volumes", "g498/v")
             page.shows("#snapshots", "g498@s")
             expect("the console has no errors", not page.get_log("browser"))
@@ -188,20 +198,30 @@ def test_the_page_shows_the_cluster():
         c.do_io("east", "write -P 7 0 4M")
         c.ctl("east", "group", "move", "pg", "--to", "north")
         page.visit("west")
-        page.shows("#cluster", r"Zone one: 2 of 2 sites[\s\S]*north\s+two\s+up")
-        page.shows("#placement", r"pg\s+east\s+west\s+2 of 2\s+named\s+move from west to north[\s\S]*placed")
+        page.shows("#totals", r"2 of 2\s*served[\s\S]*Zone one: 2 of 2")
+        page.shows("#sites", r"north\s+two\s+up")
+        page.shows("#groups", r"pg\s+\S+\s+east\s+west\s+2 of 2.*move from west to north[\s\S]*placed")
+        c.ctl("north", "group", "create", "logs")
         c.kill("north")
-        page.shows("#cluster .critical", "down")
+        page.shows("#summary.error", "logs: no site with a copy is reachable")
+        page.shows("#sites .warning", "down")
+        page.shows("#problems", r"all-sites-down\s+logs[\s\S]*start north")
+        page.shows("#totals", r"2 of 3\s*served")
         page.capture("cluster")
+        page.click("#problems a")
+        page.shows("#group", r"logs[\s\S]*0 of 1[\s\S]*This site has no copy")
+        page.click("#group a")
         document = page.execute_script("return fetch('cluster.json?filter=PLA').then((response) => response.json())")
         real = document["cluster"]
-        expect("the site filters the groups", (real["total"], [g["name"] for g in real["groups"]]) == (2, ["placed"]))
+        expect("the site filters the groups", (real["total"], [g["name"] for g in real["groups"]]) == (3, ["placed"]))
+        assert "logs" in [problem["group"] for problem in real["problems"]]
+        real["problems"][0]["text"] = MARKUP
         real.update(total=4096, matches=4096, sites=[{**real["sites"][0], "name": f"s{i}"} for i in range(64)],
-                    groups=[{**real["groups"][0], "name": f"g{i}", "note": MARKUP} for i in range(200)])
-        document["store_moves"] = [{"name": "pg", "state": "copying", "blocked": True, "left_bytes": 0}]
+                    groups=[{**real["groups"][0], "name": f"g{i}"} for i in range(200)])
+        document["store_moves"] = [{"name": "g0", "state": "copying", "blocked": True, "left_bytes": 0}]
         serve_cluster(page, document)
-        page.shows("#cluster", r"64 sites[\s\S]*s9\s[\s\S]*s63")
-        page.shows("#placement", re.escape(MARKUP) + r"[\s\S]*3896 more groups")
-        page.shows("#storeMoves", r"pg\s+blocked")
+        page.shows("#sites", r"s9\s[\s\S]*s63")
+        page.shows("#problems", re.escape(MARKUP))
+        page.shows("#groups", r"to another store: blocked[\s\S]*3896 more groups")
         expect("a note stays text", page.text("img, #markup") is None)
         expect("the console has no errors", not page.get_log("browser"))

@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+// The totals, the sites and the groups. Each merges the overview of the cluster, which a standalone or distant site lacks, with
+// what this site knows.
+import {bytes, count, duration, element, timestamp} from "./format.js";
+import {severityOf, worstFirst} from "./problems.js";
+import {NONE, ROWS_MAX, badge, groupName, link, note, rating, siteName, table} from "./table.js";
+
+const sum = (items, value) => items.reduce((total, item) => total + value(item), 0);
+const byName = (a, b) => a.name.localeCompare(b.name, "en", {numeric: true});
+
+function siteRows({site: self, quorum, links, groups: local = [], store, overview, found}) {
+  const reported = overview?.cluster?.sites ?? [];
+  const peers = local.flatMap((entry) => entry.peers).filter((peer) => peer.state !== "paused");
+  const names = new Set([self, ...[...reported, ...quorum.members, ...links].map(({name}) => name), ...peers.map(({site}) => site)]);
+  return [...names].map((name) => {
+    const member = quorum.members.find((entry) => entry.name === name);
+    const peer = peers.find(({site}) => site === name);
+    const isUp = name === self || (peer ? peer.state !== "down" : member?.reachable);
+    const row = {name, member, zone: "", state: {true: "up", false: "down"}[isUp] ?? "unknown", ...reported.find((site) => site.name === name)};
+    const concerns = (problem) => (problem.site || self) === name && (!problem.group || row.state === "down");
+    row.severity = severityOf(found.filter(concerns));
+    return name === self ? {...row, writable: store?.usage.writable} : row;
+  }).sort((a, b) => worstFirst(a, b) || a.zone.localeCompare(b.zone) || byName(a, b));
+}
+
+function mode(site) {
+  if (!site.mode || site.mode === "normal") return NONE;
+  return site.mode_seconds ? `${site.mode} (${duration(site.mode_seconds)} left)` : site.mode;
+}
+
+function vote({member, name}, quorum) {
+  if (!member || quorum.state === "alone") return NONE;
+  if (!member.reachable) return "unreachable";
+  return name === quorum.leader ? "leader" : "voter";
+}
+
+export function sites(data) {
+  return table(["Site", "Zone", "State", "Quorum", "Mode", "Writable", "Primaries", "Replicas", "Incoming"], siteRows(data).map((site) => [
+    site.name === data.site ? element("span", "", element("b", "", site.name), " (this site)") : element("b", "", siteName(site.name, data.links)),
+    site.zone || NONE, rating(site.severity === "ok" && ["down", "unknown"].includes(site.state) ? "unknown" : site.severity, site.state),
+    vote(site, data.quorum), mode(site), site.writable ? bytes(site.writable) : NONE, site.primaries ?? NONE, site.replicas ?? NONE,
+    site.incoming || NONE,
+  ]));
+}
+
+function groupRows({groups: local, overview, found}, matches) {
+  const rows = new Map((overview?.cluster?.groups ?? []).map((entry) => [entry.name, {...entry}]));
+  for (const here of local) rows.set(here.name, {primary: here.primary, ...rows.get(here.name), name: here.name, here});
+  const worst = new Map([...found].reverse().map((problem) => [problem.group, problem]));
+  return [...rows.values()].filter(({name}) => matches(name)).map((row) => {
+    const problem = worst.get(row.name) ?? (row.here?.role === "primary" ? null : row.problem);
+    return {...row, problem, severity: problem?.severity ?? "ok"};
+  }).sort((a, b) => worstFirst(a, b) || byName(a, b));
+}
+
+const health = (row) => rating(row.severity, row.problem?.cause ?? "healthy");
+
+function move(row, overview) {
+  const local = overview?.store_moves.find(({name}) => name === row.name);
+  if (local) return `to another store: ${local.blocked ? "blocked" : local.state}${local.left_bytes ? `, ${bytes(local.left_bytes)} left` : ""}`;
+  return [row.move, row.move_from && `from ${row.move_from}`, row.move_to && `to ${row.move_to}`, row.move_queued && "(queued)"]
+    .filter(Boolean).join(" ") || NONE;
+}
+
+const PLACEMENT = ["Primary", "Peer", "In sync", "At this site", "Data", "Move"];
+const placement = (row, overview) => [
+  row.primary || "unknown", row.peer || NONE, row.wanted ? `${row.in_sync} of ${row.wanted}` : NONE,
+  row.here ? `${row.here.role}, ${row.here.state}` : NONE, row.bytes || row.here ? bytes(row.bytes || row.here.usage.live) : NONE, move(row, overview),
+];
+
+export function groups(data, matches) {
+  const rows = groupRows(data, matches);
+  const total = Math.max(rows.length, data.overview?.cluster?.matches ?? 0);
+  return [
+    ...table(["Group", "Health", ...PLACEMENT], rows.map((row) => [groupName(row.name), health(row), ...placement(row, data.overview)]),
+             "No groups.", ""),
+    total > ROWS_MAX ? note(`${total - ROWS_MAX} more groups; use the filter.`) : "",
+  ];
+}
+
+function localDetails({epoch, usage, snapshots, history_reachable: reachable, history_time_ns: from}) {
+  return [`Epoch ${epoch}`, `${bytes(usage.provisioned)} provisioned`, usage.limit && `quota ${bytes(usage.limit)}`, count(snapshots, "snapshot"),
+          reachable && from && `history from ${timestamp(from / 1e9)}`].filter(Boolean).join(" · ");
+}
+
+export function group(data, matches) {
+  const [row] = groupRows(data, matches);
+  const title = [note(link("← All groups", "#")), element("span", "figure", data.selected)];
+  if (!row) return [...title, note("This site knows no such group.")];
+  return [
+    ...title, badge(health(row)), ...table(PLACEMENT, [placement(row, data.overview)]),
+    row.here ? note(localDetails(row.here))
+      : element("p", "note", "This site has no copy. The page of ", siteName(row.primary, data.links, `#group=${row.name}`), " has the details."),
+  ];
+}
+
+const tile = (title, figure, unit, detail) => element("div", "tile", element("h2", "", title), element("span", "figure", figure), unit, note(detail));
+
+function zones(rows) {
+  return [...new Set(rows.map((site) => site.zone).filter(Boolean))].sort().map((zone) => {
+    const members = rows.filter((site) => site.zone === zone);
+    return `Zone ${zone}: ${members.filter((site) => site.state !== "down").length} of ${members.length}`;
+  }).join(" · ");
+}
+
+export function totals(data) {
+  const {quorum, groups: local} = data;
+  const cluster = data.overview?.cluster;
+  const rows = siteRows(data).filter((site) => cluster ? site.mode : site.state !== "unknown");
+  return [
+    cluster ? tile("Groups", `${cluster.total - cluster.unavailable} of ${cluster.total}`, "served", `${cluster.unavailable} unavailable, ${cluster.impaired} impaired`)
+      : tile("Groups", local.length, "at this site", `${local.filter((entry) => entry.problems.length).length} with problems`),
+    tile("Sites", `${rows.filter((site) => site.state !== "down").length} of ${rows.length}`, "connected", zones(rows)),
+    tile("Capacity", bytes(sum(rows, (site) => site.writable ?? 0)), cluster ? "writable at those sites" : "writable",
+         `${bytes(cluster?.bytes ?? sum(local, (entry) => entry.usage.live))} of data, before replication`),
+    ["alone", "none"].includes(quorum.state) ? ""
+      : tile("Quorum", quorum.state, "", `${quorum.members.filter((member) => member.reachable).length} of ${count(quorum.members.length, "member")} reachable`),
+  ];
+}

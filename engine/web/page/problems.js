@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: Apache-2.0
+// The problems that the daemons have found. The page merges and sorts them, but judges nothing itself.
+import {count, element} from "./format.js";
+import {groupName, rating, table} from "./table.js";
+
+const SEVERITIES = ["error", "warning", "notice", "ok"];
+const NAMES_SHOWN = 3;
+
+export const worstFirst = (a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity);
+export const severityOf = (found) => [...found].sort(worstFirst)[0]?.severity ?? "ok";
+export const hasCluster = ({store, quorum}) => Boolean(store) && !["alone", "none"].includes(quorum.state);
+
+// What this site says about its own groups is more recent than the overview.
+export function allProblems({problems: own, groups = [], overview}) {
+  const local = groups.flatMap((group) => group.problems.map((problem) => ({...problem, group: group.name})));
+  const served = new Set(groups.filter((group) => group.role === "primary").map((group) => group.name));
+  const known = new Set(local.map((problem) => `${problem.group} ${problem.cause}`));
+  const remote = (overview?.cluster?.problems ?? [])
+    .filter((problem) => !served.has(problem.group) && !known.has(`${problem.group} ${problem.cause}`));
+  const down = new Set(remote.filter((problem) => problem.cause === "site-down").map((problem) => problem.site));
+  return [...own.filter((problem) => !down.has(problem.site)), ...remote, ...local].sort(worstFirst);
+}
+
+export function summary(data) {
+  const found = data.found.filter((problem) => problem.severity !== "notice");
+  if (found.length > 0) {
+    const {severity, group, text} = found[0];
+    return rating(severity, `${count(found.length, "problem")}${found.length > 1 ? ", the most serious" : ""}: ${group ? `${group}: ` : ""}${text}.`);
+  }
+  if (!hasCluster(data)) return rating("ok", "This site reports no problems.");
+  return data.overview?.cluster?.confirmed ? rating("ok", "The cluster's groups and this site have no problems.")
+    : rating("unknown", "The state of the cluster is not known.");
+}
+
+const withCommands = (text) => text.split(/'((?:twinshore|systemctl) [^']*)'/).map((part, i) => i % 2 ? element("code", "", part) : part);
+
+function subjects(alike, site) {
+  if (!alike[0].group) return alike[0].site || site;
+  const names = alike.slice(0, NAMES_SHOWN).flatMap((problem) => [", ", groupName(problem.group)]).slice(1);
+  return element("span", "", ...names, alike.length > NAMES_SHOWN ? ` and ${alike.length - NAMES_SHOWN} more` : "");
+}
+
+// One lost site affects many groups alike. They share a row, which has the advice for the first.
+export function problems({found, site, selected}) {
+  const rows = new Map();
+  for (const problem of found.filter(({group}) => !selected || group === selected)) {
+    const key = `${problem.severity} ${problem.site} ${problem.text}`;
+    if (!rows.has(key)) rows.set(key, []);
+    rows.get(key).push(problem);
+  }
+  return table(["Cause", "Affects", "Problem", "What to do"], [...rows.values()].map((alike) => [
+    rating(alike[0].severity, alike[0].cause), subjects(alike, site), element("div", "text", ...withCommands(alike[0].text)),
+    element("div", "note", ...withCommands(alike[0].advice)),
+  ]), "None.", "There are more.");
+}

@@ -1,0 +1,173 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Every report of health names the same cause, and the advice for a cause removes it."""
+import json
+import os
+import pathlib
+import re
+import socket
+import subprocess
+import urllib.request
+
+import pytest
+
+from cluster import BACK_SOON, BUILD, find_bin, wait_for
+from monitoring.test_monitoring import Monitored
+from pool import Pool
+from reloading import reload
+
+TABLE = pathlib.Path(__file__).parents[3] / "docs/reference/problems.md"
+
+
+def problems(c, site, *options):
+    status = c.run(site, "status", *options)[1]
+    return {p["cause"]: p for part in (status, *status.get("groups", []), *status.get("sites", []))
+            for p in part.get("problems", [])}
+
+
+def find(c, site, cause, *options):
+    return wait_for(f"{site} reports {cause}", 60, lambda: problems(c, site, *options).get(cause))
+
+
+def cure(c, site, cause, *options):
+    """Do the first thing that the advice says, and wait until the problem has gone."""
+    advice = find(c, site, cause, *options)["advice"]
+    members = "|".join(c.all)
+    action = re.search(rf"start (?:or reconnect one of )?({members})|'twinshore ([^']*)'(?: on ({members}))?", advice)
+    if action[1]:
+        c.start(action[1])
+    else:
+        c.ctl(action[3] or site, *action[2].replace("SIZE", "1GiB").split())
+    wait_for(f"'{action[0]}' ends {cause}", 60, lambda: c.status(site) and cause not in problems(c, site, *options))
+
+
+def doctor_errors(c, site):
+    checks = c.run(site, "doctor", "--config", c.path(site, "config"))[1]["checks"]
+    return [check["message"] for check in checks if check["result"] == "error" and check["check"] == "group"]
+
+
+def assert_unserved(c, site, cause, in_sync):
+    """Checks a site that has no copy of pg."""
+    text = find(c, site, cause, "--cluster")["text"]
+    group = c.ctl(site, "status", "--cluster")["groups"][0]
+    assert (group["blocked"], group["in_sync"]) == (True, in_sync)
+    assert any(text in message for message in doctor_errors(c, site))
+    assert "twinshore_cluster_unavailable_groups 1\n" in c.metrics(site)
+    assert 'twinshore_cluster_problem{group="pg"' in c.metrics(site)
+    with urllib.request.urlopen(f"http://127.0.0.1:{c.metrics_port(site)}/cluster.json", timeout=30) as response:
+        assert cause in [p["cause"] for p in json.load(response)["cluster"]["problems"]]
+
+
+def test_a_site_without_a_copy_reports_an_outage():
+    with Pool(4) as c:
+        c.add("pg", "--sync", "west")
+        assert "twinshore_cluster_unavailable_groups 0\n" in c.metrics("north") and not doctor_errors(c, "north")
+        c.ctl("east", "demote", "pg")
+        assert_unserved(c, "north", "demoted", 2)
+        cure(c, "east", "demoted")
+        c.in_sync()
+        c.ctl("east", "group", "set", "pg", "--min-isr", "2")
+        c.kill("west")
+        assert_unserved(c, "north", "policy-needs-peer", 1)
+        assert 'twinshore_problem{group="pg",cause="policy-needs-peer",level="error"} 1' in c.metrics("east")
+        assert "requires both sites" in str(c.run("east", "assess", "pg")[1])
+        c.kill("east")
+        assert_unserved(c, "north", "all-sites-down", 0)
+        cure(c, "north", "all-sites-down", "--cluster")
+        cure(c, "north", "site-down", "--cluster")
+        wait_for("the group is served", 60, lambda: not c.placement()["pg"]["blocked"])
+
+
+@pytest.mark.parametrize("primary", ["east", pytest.param("west", marks=pytest.mark.full)])
+def test_a_stray_request_does_not_hide_a_dead_primary(cluster, primary):
+    c = cluster()
+    other = "west" if primary == "east" else "east"
+    c.create("8MiB", primary)
+    c.stop(other)
+    c.wait_state(primary, "degraded")
+    c.kill(primary)
+    c.start(other)
+    c.wait_state(other, "blocked")
+    with socket.create_connection(("127.0.0.1", c.port_of(other, 0))) as stray:
+        stray.sendall(b"GET / HTTP/1.0\r\n\r\n")
+        wait_for("the request is logged", 30, lambda: "not using TLS" in c.log(other))
+    explanation = c.ctl(other, "explain", "pg")
+    assert "certificate" not in str(explanation) and f"restart {primary}" in explanation["advice"][0]
+    cure(c, other, "primary-unreachable")
+
+
+def test_explain_names_the_failed_store_among_several(cluster):
+    c = cluster()
+    c.create("8MiB")
+    store = c.store_of("west")
+    os.truncate(store, 0)
+    c.wait_state("west", "failed")
+    assert store in c.ctl("west", "explain", "pg")["because"]
+    assert store in find(c, "west", "store-out-of-service")["evidence"]
+
+
+@pytest.mark.full
+def test_the_advice_for_lost_sites_helps(cluster):
+    c = cluster(south="distant", timers=BACK_SOON)
+    c.create("8MiB")
+    c.ctl("east", "group", "set", "pg", "--async", "south", "--rpo", "3s")
+    for member, cause in (("witness", "no-automatic-failover"), ("witness", "quorum-member-down"),
+                          ("west", "peer-down"), ("south", "replica-unreachable"), ("south", "rpo-missed")):
+        wait_for("the group is healthy", 60, lambda: not c.group("east")["problems"])
+        c.kill(member)
+        cure(c, "east", cause)
+    c.kill("witness")
+    c.kill("west")
+    find(c, "east", "quorum-lost")
+    cure(c, "east", "no-quorum")
+    c.in_sync()
+    c.kill("west")
+    c.kill("east")
+    cure(c, "south", "source-unreachable")
+
+
+@pytest.mark.full
+def test_the_advice_for_settings_helps():
+    with Monitored() as c:
+        c.populate("32MiB")
+        c.ctl("east", "policy", "pause", "pg", "daily")
+        find(c, "east", "protection-paused")
+        assert "is paused" in c.ctl("east", "explain", "pg")["because"]
+        cure(c, "east", "protection-paused")
+        c.ctl("east", "pause", "pg", "south")
+        cure(c, "east", "paused")
+        c.ctl("east", "group", "set", "pg", "--quota", "4MiB")
+        assert not c.try_io("east", "write -P 3 0 16M")
+        cure(c, "east", "quota-reached")
+        c.ctl("east", "group", "set", "pg", "--bandwidth", "16KiB/s", "--rpo", "3s")
+        c.do_io("east", "write -P 3 0 16M")
+        cure(c, "east", "bandwidth-limited")
+        c.ctl("east", "group", "set", "pg", "--remove", "south")
+        cure(c, "south", "removed")
+        pathlib.Path(c.path("east", "config")).write_text("nonsense: 1\n", encoding="utf-8")
+        reload(c.bin("twinshored"), c.procs["east"].pid)
+        assert "nonsense" in find(c, "east", "config-rejected")["evidence"]
+        c.write_config("east", {"log.format": "json"})
+        reload(c.bin("twinshored"), c.procs["east"].pid)
+        assert {"config-rejected", "config-pending"} & set(problems(c, "east")) == {"config-pending"}
+        c.restart("east")
+        assert "config-pending" not in str(c.wait_admin("east")["problems"])
+
+
+@pytest.mark.full
+def test_the_advice_for_placement_helps():
+    with Pool(3, zones={"east": "one", "west": "one", "north": "two"}) as c:
+        c.add("pg", "--sync", "west")
+        c.ctl("north", "site", "maintenance")
+        cure(c, "east", "site-maintenance", "--cluster")
+        c.ctl("east", "group", "set", "pg", "--copies", "2")
+        cure(c, "east", "same-zone")
+        assert not c.settled()["pg"]["same_zone"]
+
+
+def test_every_advised_command_and_option_exists():
+    commands = set(re.findall(r"`twinshore ([a-z][a-z ]*[a-z])([^`]*)`", TABLE.read_text(encoding="utf-8")))
+    assert len(commands) > 20
+    for verb, arguments in commands:
+        usage = subprocess.run([find_bin(BUILD, "twinshore"), *verb.split(), "--help"], capture_output=True, text=True,
+                               check=True).stdout
+        assert all(word in usage for word in (verb, *re.findall(r"--[a-z-]+", arguments))), verb + arguments
