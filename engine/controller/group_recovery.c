@@ -192,7 +192,7 @@ bool group_recovery_progress(struct group *g)
 	return true;
 }
 
-bool group_recovery_describe(struct conductor *c, const struct vg_view *v, char *text, size_t bytes)
+bool group_recovery_facts(struct conductor *c, const struct vg_view *v, struct loss_facts *ret)
 {
 	const struct authority *a = c->site.authority;
 	const char *fenced = NULL, *present = NULL;
@@ -207,22 +207,6 @@ bool group_recovery_describe(struct conductor *c, const struct vg_view *v, char 
 		else if (s != NULL && x->mode == VG_SITE_SYNC)
 			present = s->name;
 	}
-	if (present == NULL)
-		snprintf(text, bytes,
-			 "its synchronous sites are fenced; start them, promote another copy with "
-			 "'twinshore failover %s --without-quorum', or give up the data with "
-			 "'twinshore group delete %s --lost --force'",
-			 v->name, v->name);
-	else if (fenced != NULL)
-		snprintf(text, bytes,
-			 "%s is fenced and may have newer data; start it, or run 'twinshore quorum "
-			 "recover --accept-loss unknown'",
-			 fenced);
-	else
-		snprintf(
-			text, bytes,
-			"it has not resumed since the quorum was recovered; run 'twinshore explain "
-			"%s' on %s",
-			v->name, present);
+	*ret = (struct loss_facts){.awaits_recovery = true, .fenced = fenced, .running = present};
 	return true;
 }

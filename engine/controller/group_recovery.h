@@ -4,6 +4,7 @@
 #define TS_CONTROLLER_GROUP_RECOVERY_H
 
 #include "engine/controller/cluster.h"
+#include "engine/diagnosis/cluster.h"
 #include "engine/quorum/recovery.h"
 #include "engine/quorum/registration.h"
 
@@ -14,7 +15,6 @@ enum registration group_recovery_obstacle(struct group *g, uint32_t *ret_site);
 /* Returns whether the group awaits recovery. */
 bool group_recovery_progress(struct group *g);
 /* For the cluster's status at any site.  Returns false unless the group awaits recovery. */
-bool group_recovery_describe(struct conductor *c, const struct vg_view *v, char *text,
-			     size_t bytes);
+bool group_recovery_facts(struct conductor *c, const struct vg_view *v, struct loss_facts *ret);
 
 #endif

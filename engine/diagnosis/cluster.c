@@ -13,6 +13,9 @@
 
 static void check_loss(const struct context *x, const struct loss_facts *loss)
 {
+	REPORT_IF(x, loss->awaits_recovery && loss->running == NULL, CAUSE_ALL_SITES_FENCED);
+	REPORT_IF(x, loss->fenced != NULL, CAUSE_SITE_FENCED, .site = loss->fenced);
+	REPORT_IF(x, loss->awaits_recovery, CAUSE_NOT_RESUMED, .site = loss->running);
 	REPORT_IF(x, loss->holder != NULL, CAUSE_ONLY_FORMER_COPY, .site = loss->holder);
 	REPORT_IF(x, loss->running != NULL, CAUSE_NO_IN_SYNC_COPY, .site = loss->running);
 	REPORT_IF(x, loss->searching, CAUSE_SEARCHING_COPIES);

@@ -8,10 +8,12 @@
 
 /* What is left of a group none of whose in-sync sites is available.  NULL: no such site. */
 struct loss_facts {
-	const char *holder;  /* has a copy, but is no site of the group */
-	const char *running; /* a site of the group that is not in sync */
-	const char *former;  /* unreachable, and may have a copy */
-	bool searching;	     /* not every site has said whether it has a copy */
+	bool awaits_recovery; /* the quorum was recovered, and the group has not resumed */
+	const char *fenced;   /* by that recovery */
+	const char *holder;   /* has a copy, but is no site of the group */
+	const char *running;  /* a site of the group that is not in sync */
+	const char *former;   /* unreachable, and may have a copy */
+	bool searching;	      /* not every site has said whether it has a copy */
 };
 
 struct remote_group_facts {

@@ -68,7 +68,7 @@ bool cluster_health_of_group(struct conductor *c, const struct vg_view *v, const
 		}
 	}
 	facts.available = m->in_sync;
-	if (facts.primary_down && lost_group_facts(c, v, &loss))
+	if ((facts.primary_down || m->awaits_recovery) && lost_group_facts(c, v, &loss))
 		facts.loss = &loss;
 	if (asked && v->primary == c->o.site && g != NULL && shard_may_act(c, &v->vg)) {
 		group_health(g, &own);

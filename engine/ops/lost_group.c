@@ -17,6 +17,7 @@
 
 #include "engine/base/err.h"
 #include "engine/controller/cluster.h"
+#include "engine/controller/group_recovery.h"
 #include "engine/ops/former_copy.h"
 #include "engine/ops/handler.h"
 #include "engine/ops/unregistered.h"
@@ -82,9 +83,11 @@ bool lost_group_facts(struct conductor *c, const struct vg_view *v, struct loss_
 {
 	uint32_t holder;
 
+	if (group_recovery_facts(c, v, ret))
+		return true;
 	if (cluster_has_in_sync_copy(c, v))
 		return false;
-	ret->searching = former_copy_find(c, v, c->boot, &holder) < 0;
+	*ret = (struct loss_facts){.searching = former_copy_find(c, v, c->boot, &holder) < 0};
 	ret->holder = name_or_null(c, holder);
 	ret->running = name_or_null(c, running_site(c, v));
 	ret->former = name_or_null(c, former_copy_absent_site(c, v));

@@ -410,7 +410,8 @@ static void fill_row(struct answer *x, struct group_row *row)
 	m->move_queued = move->kind != VG_RELOCATION_NONE && vg_site_index(v, move->to) < 0;
 	m->same_zone = plan_same_zone(&x->facts.plan, v->primary, peer);
 	m->note = row->note;
-	if (group_recovery_describe(x->c, v, row->note, sizeof(row->note))) {
+	if (group_recovery_facts(x->c, v, &(struct loss_facts){0})) {
+		(void)lost_group_is_unreachable(x->c, v, row->note, sizeof(row->note));
 		m->blocks = m->awaits_recovery = row->unreachable = true;
 		m->in_sync = 0;
 	} else if (g != NULL && g->open_epoch != 0) {

@@ -48,7 +48,7 @@ class Page(webdriver.Chrome):
         return self.execute_script("return document.querySelector(arguments[0])?.innerText", selector)
 
     def shows(self, selector, pattern):
-        wait_for(f"{selector} shows {pattern}", 60, lambda: re.search(pattern, self.text(selector) or ""))
+        wait_for(f"{selector} shows {pattern}", 30, lambda: re.search(pattern, self.text(selector) or ""))
 
     def is_stale(self):
         self.shows("#summary.error", "Cannot reach this site")
@@ -148,7 +148,7 @@ def disaster(c, page):
 
 def test_the_page_follows_a_failover():
     # The default cluster lets any TLS client in, which the page would report as a problem.
-    with Monitored(config={"nbd.client_certs": "required"}) as c, Page(c) as page:
+    with Monitored(size="256MiB", config={"nbd.client_certs": "required"}) as c, Page(c) as page:
         c.add_target("south")
         c.populate("32MiB")
         for stage in (healthy_site, history_and_links, failover, frozen_and_dead_site, disaster):
@@ -192,7 +192,8 @@ def serve_cluster(page, document):
 
 
 def test_the_page_shows_the_cluster():
-    with Pool(3, zones={"east": "one", "west": "one", "north": "two"}) as c, Page(c) as page:
+    zones = {"east": "one", "west": "one", "north": "two"}
+    with Pool(3, zones=zones, config={"nbd.client_certs": "required"}) as c, Page(c) as page:
         c.add("pg", "--sync", "west", "--bandwidth", "16KiB/s")
         c.add("placed", "--copies", "2")
         c.do_io("east", "write -P 7 0 4M")
@@ -204,7 +205,7 @@ def test_the_page_shows_the_cluster():
         c.ctl("north", "group", "create", "logs")
         c.kill("north")
         page.shows("#summary.error", "logs: no site with a copy is reachable")
-        page.shows("#sites .warning", "down")
+        page.shows("#sites", r"north\s+two\s+down")
         page.shows("#problems", r"all-sites-down\s+logs[\s\S]*start north")
         page.shows("#totals", r"2 of 3\s*served")
         page.capture("cluster")

@@ -99,8 +99,10 @@ def test_explain_names_the_failed_store_among_several(cluster):
     c = cluster()
     c.create("8MiB")
     store = c.store_of("west")
+    c.ctl("east", "verify", "pg")
+    wait_for("no write will extend the file again", 30, lambda: (g := c.group("west"))["fold_lsn"] == g["head_lsn"])
     os.truncate(store, 0)
-    c.wait_state("west", "failed")
+    c.wait_state("west", "failed", 20)
     assert store in c.ctl("west", "explain", "pg")["because"]
     assert store in find(c, "west", "store-out-of-service")["evidence"]
 

@@ -159,6 +159,14 @@ static const struct {
 	enum cause cause;
 	struct remote_group_facts facts;
 } remote_groups[] = {
+	{CAUSE_ALL_SITES_FENCED,
+	 {.loss = &(const struct loss_facts){.awaits_recovery = true, .fenced = "a"}}},
+	{CAUSE_SITE_FENCED,
+	 {.loss = &(const struct loss_facts){.awaits_recovery = true,
+					     .fenced = "a",
+					     .running = "b"}}},
+	{CAUSE_NOT_RESUMED,
+	 {.loss = &(const struct loss_facts){.awaits_recovery = true, .running = "b"}}},
 	{CAUSE_ONLY_FORMER_COPY,
 	 {.loss = &(const struct loss_facts){.holder = "a", .running = "b"}}},
 	{CAUSE_NO_IN_SYNC_COPY, {.loss = &(const struct loss_facts){.running = "b"}}},
