@@ -1,0 +1,30 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A helper that cannot learn of other sites is reported before a move strands it."""
+import subprocess
+
+import pytest
+from cluster import BUILD, die_with_parent, find_bin, wait_for
+from marks import full
+from pool import AttachedWriter, Pool
+from releases import release_build
+
+
+@pytest.mark.parametrize("release, options", [(None, ["--no-follow"]), full("0bc6048", [])])
+def test_status_and_a_move_warn_about_a_helper_with_fixed_sites(release, options):
+    program = find_bin(release_build(release) if release else BUILD, "twinshore")
+    with Pool() as c:
+        primary, peer = c.add("pg", "--copies", "2")
+        AttachedWriter(c, "pg")
+        assert "attach helper" not in c.group(primary)["reason"]
+        helper = subprocess.Popen([program, "attach", "pg/db", "--foreground", "--socket", c.path("old", "socket"),
+                                   "--state", c.path("old", "state"), *options,
+                                   *(f"--site=unix:{c.path(site, 'nbd')}" for site in (primary, peer))],
+                                  preexec_fn=die_with_parent)
+        try:
+            wait_for("the helper is reported", 30, lambda: "attach helper" in c.group(primary)["reason"])
+            move = [c.bin("twinshore"), "--admin", c.path(primary, "admin"), "group", "move", "pg", "--from", peer]
+            assert f"pid={helper.pid}," in subprocess.check_output(move, stderr=subprocess.STDOUT, text=True)
+        finally:
+            helper.kill()
+            helper.wait()
+        wait_for("the warning ends", 30, lambda: "attach helper" not in c.group(primary)["reason"])
