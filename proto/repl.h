@@ -135,6 +135,7 @@ const char *frame_kind_name(enum frame_kind kind);
 #define REPL_FEATURE_UNIQUE (1ull << 55) /* lists the data that only its store has */
 #define REPL_FEATURE_RECEIPTS (1ull << 59) /* sends and takes RECEIPT */
 #define REPL_FEATURE_HEALTH (1ull << 60) /* sends and takes HEALTH */
+#define REPL_FEATURE_THREE_COPIES (1ull << 62) /* views of FSM version 8, and rules T1 to T7 */
 #define REPL_FEATURE_HOLDERS (1ull << 40) /* honors several holders of a volume */
 #define REPL_FEATURE_LABELS (1ull << 15) /* LABELS, record extensions, options for all volumes */
 

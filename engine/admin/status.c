@@ -349,6 +349,7 @@ static Adm__Group *status_group(struct arena *a, const struct admin_server *s,
 	m->newest_recoverable = status_recoverable(a, s, g);
 	group_texts(a, s, g, m);
 	status_integrity(a, &g->integrity, m);
+	m->three_copies = g->config.three_copies != 0;
 	m->peers = arena_take(a, SITES_MAX * sizeof(Adm__Peer *));
 	for (; m->peers != NULL && m->n_peers < g->peer_count; m->n_peers++)
 		m->peers[m->n_peers] = status_peer(a, s, &g->peers[m->n_peers]);

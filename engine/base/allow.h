@@ -12,7 +12,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define ALLOW_BYTES_MAX 127u
+#define ALLOW_BYTES_MAX 383u /* six entries of any length */
 #define ALLOW_ENTRY_BYTES 64u
 #define ALLOW_READ_ONLY ":ro"
 

@@ -12,7 +12,7 @@
 
 #include "engine/base/types.h"
 
-#define SITE_SET_CAPACITY (2u * SITES_MAX)
+#define SITE_SET_CAPACITY 8u /* part of the format of a view */
 
 struct site_set {
 	uint16_t count;

@@ -49,7 +49,8 @@ static inline struct lsn lsn_max(struct lsn a, struct lsn b)
 #define OPERATOR_REASON_BYTES 256u
 #define SITE_NAME_BYTES_MAX 32u /* [a-z0-9-]{1,32} */
 #define SHARDS_MAX 16u		/* stores of one site */
-#define SITES_MAX 4u		/* data sites of one group */
+#define SITES_MAX 5u	   /* data sites of one group */
+#define SMALL_CLUSTER_SITES 4u /* the first sites of a file determine its ids and its etcd prefix */
 #define CLUSTER_SITES_MAX 64u	/* sites of one cluster */
 #define IO_BYTES_MAX (1u << 20) /* one write or read operation inside the engine */
 #define VOLUMES_MAX 256u	/* of one group; slots 0..255 are never reused */

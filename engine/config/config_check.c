@@ -260,7 +260,7 @@ uint32_t config_site_id(const struct config *c, uint32_t index)
 		return c->sites[index].id;
 	if (member >= 0)
 		return (uint32_t)member + 1;
-	if (index >= SITES_MAX || (c->member_count != 0 && !c->sites[index].async))
+	if (index >= SMALL_CLUSTER_SITES || (c->member_count != 0 && !c->sites[index].async))
 		return ROSTER_FIRST_ID + index;
 	if (c->sites[index].async)
 		return CONFIG_DISTANT_ID + index + 1;
@@ -334,7 +334,7 @@ static void prefix_default(struct config *c)
 {
 	size_t at = (size_t)snprintf(c->etcd_prefix, sizeof(c->etcd_prefix), "/twinshore/");
 
-	for (uint32_t i = 0; i < c->site_count && i < SITES_MAX && at < sizeof(c->etcd_prefix); i++)
+	for (uint32_t i = 0; i < c->site_count && i < SMALL_CLUSTER_SITES && at < sizeof(c->etcd_prefix); i++)
 		if (!c->sites[i].async)
 			at += (size_t)snprintf(c->etcd_prefix + at, sizeof(c->etcd_prefix) - at,
 					       "%s%s", c->etcd_prefix[at - 1] == '/' ? "" : ",",

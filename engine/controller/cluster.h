@@ -133,6 +133,7 @@ bool cluster_refresh(struct conductor *c);
 enum site_mode cluster_mode(const struct conductor *c, uint32_t site, uint32_t *ret_seconds);
 void cluster_set_mode(struct conductor *c, enum site_mode mode, uint32_t seconds,
 		      struct completion *done);
+uint32_t cluster_claim_rank(const struct group *g);
 void cluster_mode_changed(struct conductor *c);
 /* The link to the store of `site` with the most space for a new replica; NULL: none. */
 const struct conductor_peer *cluster_best_store(const struct conductor *c, uint32_t site);

@@ -47,7 +47,7 @@ static bool is_available(const struct group *g, uint32_t site)
 {
 	const struct conductor_peer *p = group_peer(g, site);
 
-	return site == g->c->o.site || (site == group_pair_peer(g) && store_move_holds_peer(g)) ||
+	return site == g->c->o.site || store_move_holds_peer(g, site) ||
 	       (p != NULL && p->up && !p->gone && shortage_missing(g, site) == 0 &&
 		!copy_is_unreliable(g, site));
 }
@@ -65,19 +65,25 @@ bool cluster_replica_streams(const struct group *g, uint32_t site)
 static bool needs_step(const struct group *g)
 {
 	const struct vg_config *config = &g->view.config;
-	uint32_t peer = group_pair_peer(g), seconds;
+	const struct vg_peers peers = vg_peers(&g->view, g->c->o.site);
+	bool available = peers.count > 0;
+	uint32_t seconds;
 
 	if (!is_primary(g))
 		return false;
 	if (cluster_mode(g->c, g->c->o.site, &seconds) != SITE_MODE_NORMAL &&
-	    (peer != 0 || config->copies != 0))
+	    (peers.count > 0 || config->copies != 0))
 		return true;
 	if (SEEDED_BUG(g->c->o.mutant, PLAN_MUTANT_MOVE_NAMED) && vg_isr_count(&g->view) < 2)
 		return true;
 	if (config->copies == 0 && config->relocation.kind == VG_RELOCATION_NONE)
 		return false;
-	return plan_needs_attention(&g->view, peer != 0 && is_available(g, peer)) ||
-	       cluster_mode(g->c, peer, &seconds) == SITE_MODE_DRAIN;
+	for (uint32_t i = 0; i < peers.count; i++) {
+		if (cluster_mode(g->c, peers.ids[i], &seconds) == SITE_MODE_DRAIN)
+			return true;
+		available = available && is_available(g, peers.ids[i]);
+	}
+	return plan_needs_attention(&g->view, available);
 }
 
 /* The outcome of a relocation is reported once the quorum has applied it. */
@@ -145,7 +151,8 @@ static void gather_replicas(struct group *g, struct plan_group *ret)
 		r->available = is_available(g, site);
 		r->streaming = r->available && cluster_replica_streams(g, site);
 		r->complete =
-			site == g->view.config.relocation.to && group_site_has_snapshots(g, site);
+			(site == g->view.config.relocation.to || g->view.config.three_copies) &&
+			group_site_has_snapshots(g, site);
 		for (uint32_t k = 0; k < SITES_MAX; k++)
 			if (own->lost[k].site == site)
 				lost[i] = own->lost[k];
@@ -257,7 +264,7 @@ static void record_displaced_move(struct group *g, const struct pass *pass,
 	    move->kind != step->relocation.kind)
 		record_outcome(g, pass,
 			       &(struct plan_step){.reason = PLAN_ABANDONED,
-						   .site = group_pair_peer(g),
+						   .site = group_critical_peer(g),
 						   .relocation = *move,
 						   .next = step->next});
 }
@@ -369,12 +376,25 @@ static bool survey_groups(struct conductor *c, struct pass *pass)
 	return any;
 }
 
-static void step_groups(struct conductor *c, struct pass *pass, bool with_one_copy)
+/* Groups with the fewest copies come first, and those that lack none last. */
+static uint32_t turn_of(const struct group *g)
+{
+	uint32_t copies = 0;
+
+	if (!is_urgent(g))
+		return VG_COPIES_MAX;
+	for (uint32_t i = 0; i < g->view.site_count; i++)
+		copies += vg_in_isr(&g->view, g->view.site[i].id) &&
+			  is_available(g, g->view.site[i].id);
+	return copies;
+}
+
+static void step_groups(struct conductor *c, struct pass *pass, uint32_t turn)
 {
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
 
-		if (needs_step(g) && with_one_copy == is_urgent(g))
+		if (needs_step(g) && turn_of(g) == turn)
 			step_group(g, pass);
 	}
 }
@@ -409,8 +429,8 @@ void cluster_progress(struct conductor *c)
 		pass.busy = !has_reports(c, now);
 		if (!pass.busy) {
 			cluster_gather(c, &pass.facts);
-			step_groups(c, &pass, true);
-			step_groups(c, &pass, false);
+			for (uint32_t turn = 1; turn <= VG_COPIES_MAX; turn++)
+				step_groups(c, &pass, turn);
 		}
 	}
 	state->attention = pass.attention;
@@ -451,7 +471,17 @@ void cluster_status(const struct group *g, struct group_status *s)
 	if (s->relocation != GROUP_RELOCATION_NONE || g->view.config.copies < 2)
 		return;
 	cluster_sites(g->c, &facts);
-	if (plan_same_zone(&facts.plan, g->view.primary, vg_pair_peer(&g->view, g->view.primary)))
+	if (plan_is_in_one_zone(&facts.plan, &g->view))
 		snprintf(s->outlook.same_zone, sizeof(s->outlook.same_zone), "%s",
 			 plan_site(&facts.plan, g->view.primary)->zone);
+}
+
+uint32_t cluster_claim_rank(const struct group *g)
+{
+	uint32_t self = g->c->o.site, seconds;
+	struct cluster_facts facts;
+
+	cluster_sites(g->c, &facts);
+	return 2u * (cluster_mode(g->c, self, &seconds) == SITE_MODE_NORMAL) +
+	       plan_same_zone(&facts.plan, self, g->view.primary);
 }

@@ -238,7 +238,6 @@ static bool has_snapshots(const struct group *g, struct cursor *in)
 static enum plan_release judge(const struct group *g, uint32_t site, uint64_t cfg,
 			       struct cursor *in)
 {
-	uint32_t peer = group_pair_peer(g);
 	struct plan_retired r = {.view = &g->view, .site = site, .mutant = g->c->o.mutant};
 	enum plan_release verdict;
 	struct epoch epoch;
@@ -253,8 +252,11 @@ static enum plan_release judge(const struct group *g, uint32_t site, uint64_t cf
 	r.confirmed = cfg == g->view.cfg && group_is_current(g) && view_is_current(g) &&
 		      authority_has_quorum(g->c->site.authority) && !damage_is_known(g);
 	r.confirmed &= g->c->o.ops->repair_is_settled(g);
-	r.peer_complete = peer == 0 ||
-			  (cluster_replica_streams(g, peer) && group_site_has_snapshots(g, peer));
+	r.peer_complete = true;
+	FOR_EACH_SYNC_PEER(p, g) {
+		r.peer_complete &=
+			cluster_replica_streams(g, p->site) && group_site_has_snapshots(g, p->site);
+	}
 	find_epoch(g, &epoch, &r);
 	verdict = plan_release(&r);
 	return verdict == PLAN_RELEASE_OK && !has_snapshots(g, in) ? PLAN_RELEASE_SNAPSHOT

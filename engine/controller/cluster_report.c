@@ -110,7 +110,7 @@ bool cluster_accepts(const struct conductor *c)
 void cluster_message_begin(struct conductor *c, enum cluster_message type, struct cursor *ret)
 {
 	c->msg = (struct link_msg){.kind = LINK_CLUSTER};
-	cursor_init(ret, c->msg.view, sizeof(c->msg.view));
+	cursor_init(ret, c->msg.view, LINK_VIEW_BYTES_MAX);
 	put_u8(ret, (uint8_t)type);
 }
 

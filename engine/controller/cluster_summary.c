@@ -266,10 +266,15 @@ uint64_t summary_bytes(struct conductor *c, const struct vg_view *v)
 
 static uint8_t snapshot_flags(const struct group *g)
 {
+	uint8_t flags = 0;
+
 	if (vg_isr_count(&g->view) < 2)
 		return 0;
-	return (group_site_has_snapshots(g, g->c->o.site) ? 0 : SUMMARY_PRIMARY_INCOMPLETE) |
-	       (group_site_has_snapshots(g, group_pair_peer(g)) ? 0 : SUMMARY_PEER_INCOMPLETE);
+	FOR_EACH_SYNC_PEER(p, g) {
+		if (vg_in_isr(&g->view, p->site) && !group_site_has_snapshots(g, p->site))
+			flags = SUMMARY_PEER_INCOMPLETE;
+	}
+	return flags | (group_site_has_snapshots(g, g->c->o.site) ? 0 : SUMMARY_PRIMARY_INCOMPLETE);
 }
 
 bool summary_is_incomplete(struct conductor *c, const struct vg_view *v, uint32_t site)

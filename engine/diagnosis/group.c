@@ -48,6 +48,13 @@ void unreachable_voters(const struct authority_status *quorum, char ret[VOTERS_T
 						 used != 0 ? ", " : "", quorum->member[i].name);
 }
 
+/* Of two synchronous peers, the causes name the one that is worse off. */
+static uint32_t peer_trouble(const struct group_status *g, const struct group_peer_status *p)
+{
+	return 4u * !p->connected + 2u * !site_set_has(&g->in_sync, p->site) +
+	       (p->site == g->outlook.absent);
+}
+
 void group_context_init(struct group_context *x, const struct group_facts *facts,
 			struct diagnosis *result)
 {
@@ -60,7 +67,8 @@ void group_context_init(struct group_context *x, const struct group_facts *facts
 	for (const struct group_peer_status *p = g->peers; p < g->peers + g->peer_count; p++) {
 		if (p->site == g->primary)
 			x->primary = p;
-		if (!p->is_async && (x->peer == NULL || !site_set_has(&g->in_sync, p->site)))
+		if (!p->is_async &&
+		    (x->peer == NULL || peer_trouble(g, p) > peer_trouble(g, x->peer)))
 			x->peer = p;
 	}
 	unreachable_voters(q, x->voters);
@@ -322,6 +330,7 @@ static void check_suspension(const struct group_context *x)
 	REPORT_IF(x, o->no_watermark, CAUSE_NO_WATERMARK, .site = peer);
 	REPORT_IF(x, restarted && config->ack != VG_ACK_RECEIVED, CAUSE_PEER_WAIT, .site = peer);
 	REPORT_IF(x, restarted && config->ack == VG_ACK_RECEIVED, CAUSE_MEMORY_LOST, .site = peer);
+	REPORT_IF(x, o->isolated && x->quorum, CAUSE_MEMBER_ISOLATED, .site = peer);
 	REPORT_IF(x, o->lost_by_etcd, CAUSE_SUSPENDED_BY_ETCD);
 	REPORT_IF(x, needs_peer && !x->quorum, CAUSE_POLICY_AND_NO_QUORUM, .site = peer,
 		  .name = policy.name);
@@ -343,8 +352,10 @@ static void check_slow_peer(const struct group_context *x)
 	snprintf(detail, sizeof(detail),
 		 "%.0f ms per acknowledgement (p99), compared with %.1f ms for the local journal",
 		 (double)x->o->remote_p99_ns / 1e6, (double)x->o->local_p99_ns / 1e6);
-	REPORT_IF(x, x->g->in_sync.count > 1, CAUSE_PEER_SLOW, .detail = detail);
-	REPORT_IF(x, x->g->in_sync.count <= 1, CAUSE_SLOW_PEER_DROPPED, .detail = detail);
+	REPORT_IF(x, x->g->in_sync.count > 1u + x->g->config.three_copies, CAUSE_PEER_SLOW,
+		  .detail = detail);
+	REPORT_IF(x, x->g->in_sync.count <= 1u + x->g->config.three_copies, CAUSE_SLOW_PEER_DROPPED,
+		  .detail = detail);
 }
 
 static void check_lacking_copy(const struct group_context *x)

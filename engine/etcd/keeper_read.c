@@ -235,8 +235,8 @@ void keeper_read_group(struct keeper *k, const struct uuid *vg, const struct wir
 /* A site that shares no address with its namesake in etcd belongs to another cluster. */
 static bool is_unrelated(const struct value_site *own, const struct value_site *found)
 {
-	for (uint32_t i = 0; i < SITES_MAX && found->addresses[i][0] != '\0'; i++)
-		for (uint32_t j = 0; j < SITES_MAX; j++)
+	for (uint32_t i = 0; i < SMALL_CLUSTER_SITES && found->addresses[i][0] != '\0'; i++)
+		for (uint32_t j = 0; j < SMALL_CLUSTER_SITES; j++)
 			if (strcmp(found->addresses[i], own->addresses[j]) == 0)
 				return false;
 	return found->addresses[0][0] != '\0';

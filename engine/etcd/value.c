@@ -97,7 +97,7 @@ char *value_site(const struct value_site *site)
 	bool ok = json_object_set_new(o, "name", json_string(site->name)) == 0 &&
 		  json_object_set_new(o, "commands", json_integer(site->commands)) == 0;
 
-	for (uint32_t i = 0; ok && i < SITES_MAX && site->addresses[i][0] != '\0'; i++)
+	for (uint32_t i = 0; ok && i < SMALL_CLUSTER_SITES && site->addresses[i][0] != '\0'; i++)
 		ok = (i != 0 || json_object_set_new(o, "addresses", json_array()) == 0) &&
 		     json_array_append_new(json_object_get(o, "addresses"),
 					   json_string(site->addresses[i])) == 0;
@@ -116,7 +116,7 @@ int value_site_read(const char *text, size_t bytes, struct value_site *ret)
 	    json_integer_value(commands) > 0 && json_integer_value(commands) <= COMMANDS_MAX) {
 		snprintf(ret->name, sizeof(ret->name), "%s", name);
 		ret->commands = (uint32_t)json_integer_value(commands);
-		for (uint32_t i = 0; i < SITES_MAX; i++) {
+		for (uint32_t i = 0; i < SMALL_CLUSTER_SITES; i++) {
 			const char *address = json_string_value(
 				json_array_get(json_object_get(o, "addresses"), i));
 

@@ -22,7 +22,7 @@ struct value_site {
 	char name[SITE_NAME_BYTES_MAX + 1];
 	uint32_t commands; /* newest version of the commands that it knows; 0: it never said */
 	/* Replication addresses of the first sites, as this one has them configured; "": none. */
-	char addresses[SITES_MAX][128];
+	char addresses[SMALL_CLUSTER_SITES][128];
 };
 
 /* A text to be freed; NULL: no memory. */

@@ -11,9 +11,9 @@
 #include "engine/group/features.h"
 
 /* AW2.  A source that has not begun holds nothing yet. */
-static bool is_away(const struct group *g)
+static bool is_away(const struct group *g, uint32_t site)
 {
-	const struct repl_source *source = group_source(g, group_pair_peer(g));
+	const struct repl_source *source = group_source(g, site);
 	struct repl_source_status ss;
 
 	if (g->open_phase != OPEN_DONE || source == NULL)
@@ -28,20 +28,20 @@ void away_keep(struct group *g)
 	struct lsn pin = {UINT64_MAX}, durable;
 	struct replica_status st;
 
-	if (r == NULL || !is_away(g)) {
-		if (r != NULL && g->send.away_kept)
-			replica_pin(r, REPLICA_PIN_AWAY, pin);
-		g->send.away_kept = g->send.away_lost = false;
-		return;
+	FOR_EACH_SYNC_PEER(p, g) {
+		if (r == NULL || !is_away(g, p->site)) {
+			p->away_lost = false;
+			continue;
+		}
+		replica_status(r, &st);
+		p->away_lost = p->away_lost || replica_pin_broken(r, REPLICA_PIN_AWAY);
+		if (!p->away_lost && group_mark(g, p->site, &durable) && durable.v >= st.trim.v &&
+		    st.tail.v - durable.v <= replica_pin_quota_bytes(r))
+			pin = lsn_min(pin, durable);
+		else
+			p->away_lost = true; /* AW1 */
 	}
-	replica_status(r, &st);
-	g->send.away_lost = g->send.away_lost || replica_pin_broken(r, REPLICA_PIN_AWAY);
-	if (!g->send.away_lost && group_mark(g, group_pair_peer(g), &durable) &&
-	    durable.v >= st.trim.v && st.tail.v - durable.v <= replica_pin_quota_bytes(r))
-		pin = durable;
-	else
-		g->send.away_lost = true; /* AW1 */
-	if (pin.v != UINT64_MAX || g->send.away_kept)
+	if (r != NULL && (pin.v != UINT64_MAX || g->send.away_kept))
 		replica_pin(r, REPLICA_PIN_AWAY, pin);
 	g->send.away_kept = pin.v != UINT64_MAX;
 }

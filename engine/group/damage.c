@@ -111,9 +111,7 @@ bool group_may_rebuild(const struct group *g)
 	    g->open_epoch != 0 || vg_site_index(v, here) < 0 || v->primary == 0 ||
 	    v->primary == here)
 		return false;
-	return !vg_in_isr(v, here) ||
-	       (vg_in_isr(v, v->primary) && v->config.on_peer_loss != VG_PEER_LOSS_STOP &&
-		v->config.min_isr <= 1);
+	return !vg_in_isr(v, here) || (vg_in_isr(v, v->primary) && !vg_requires_peer(v));
 }
 
 void damage_accept(struct group *g, struct mono_ns until)

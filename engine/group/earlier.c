@@ -510,16 +510,18 @@ void earlier_forget_lacks(struct group *g, uint32_t site)
 uint32_t earlier_lagging_site(const struct group *g)
 {
 	const struct group_earlier *e = &g->features->earlier;
-	uint32_t peer = group_pair_peer(g), cursor = 0;
+	uint32_t cursor = 0;
 	struct snapshot_info info;
 	struct earlier_one wanted;
 
 	if (vg_isr_count(&g->view) < 2 || !vg_in_isr(&g->view, g->c->o.site))
 		return 0;
-	if (snapshot_sync_wanted(g, &wanted) == peer)
+	if (vg_in_isr(&g->view, snapshot_sync_wanted(g, &wanted)))
 		return g->c->o.site;
 	for (uint32_t i = 0; i < GROUP_SOURCES_MAX && g->open_phase == OPEN_DONE; i++) {
-		if (e->sites[i].site != peer)
+		uint32_t peer = e->sites[i].site;
+
+		if (!vg_in_isr(&g->view, peer))
 			continue;
 		if (e->sites[i].known ? e->sites[i].lacks.count != 0
 				      : e->sites[i].copied && snapshot_sync_is_partner(g, peer) &&

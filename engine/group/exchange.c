@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Replacing the in-sync peer with a newcomer in one command of the quorum (rule R15).
+ * Replacing an in-sync peer with a newcomer in one command of the quorum (rule R15).
  *
  * The newcomer follows as an asynchronous replica.  The primary first advances the configuration and
  * waits until the newcomer reports the new number, which no earlier process of that site can hold (R12).
  * When the newcomer is near the head, the primary pauses writes.  Once everything in its journal is
- * committed and durable at the newcomer, it proposes the exchange, and serves nothing until the
- * configuration advances.  A pause that does not lead to a proposal in time ends, and is retried later.
+ * committed and durable at the newcomer, the rules propose the exchange as a transition
+ * (R7).  A pause that does not lead to a proposal in time ends, and is retried later.
  *
  * The new peer then reattaches as a synchronous follower.  Writes stay paused for that too, with a deadline,
  * because their wait would count against the peer and could have it dropped as slow.
@@ -31,20 +31,12 @@ static uint64_t now_ns(const struct group *g)
 
 static bool is_proposed(const struct group *g)
 {
-	const struct exchange *x = &g->features->exchange;
-
-	return x->proposed_cfg != 0 && g->view.cfg <= x->proposed_cfg;
+	return g->rules.proposed && g->rules.proposal.kind == VG_ADOPT;
 }
 
 static bool is_paused(const struct group *g)
 {
 	return g->features->exchange.pause_until.v != 0;
-}
-
-bool exchange_is_sealed(const struct group *g)
-{
-	return is_paused(g) ||
-	       (is_proposed(g) && !SEEDED_BUG(g->c->o.mutant, PLAN_MUTANT_EXCHANGE_SERVES));
 }
 
 /* A new process of the newcomer, or a new newcomer, starts over. */
@@ -53,7 +45,7 @@ static void track_newcomer(struct group *g, uint32_t site)
 	struct exchange *x = &g->features->exchange;
 	const struct conductor_peer *p = group_peer(g, site);
 
-	if (p == NULL || x->proposed_cfg != 0 ||
+	if (p == NULL || is_proposed(g) ||
 	    (x->site == site && x->epoch == g->view.epoch && x->incarnation == p->incarnation))
 		return;
 	*x = (struct exchange){.site = site,
@@ -79,21 +71,19 @@ void exchange_answered(struct group *g, uint32_t site, uint64_t earned_cfg)
 	x->earned_cfg = earned_cfg;
 }
 
-/* The configuration has advanced.  If the exchange won, the newcomer is the peer from this step on. */
+/* If the exchange has won, the newcomer is a peer from this step on. */
 static void resolve(struct group *g)
 {
 	const struct exchange x = g->features->exchange;
-	const struct conductor_peer *p = group_peer(g, x.site);
+	const struct conductor_peer *link = group_peer(g, x.site);
+	struct sync_peer *p = group_sync_peer(g, x.site);
 
-	g->features->exchange.proposed_cfg = 0;
-	g->features->exchange.retry_at.v = now_ns(g) + RETRY_NS;
-	if (g->view.epoch != x.epoch || group_pair_peer(g) != x.site)
+	if (g->view.epoch != x.epoch || p == NULL || !vg_in_isr(&g->view, x.site))
 		return;
 	g->features->exchange = (struct exchange){.reattach_until = {now_ns(g) + REATTACH_NS}};
-	g->send.slow = (struct group_slow){0};
-	g->lease.peer_floor_cfg = x.joined_cfg;
-	if (p == NULL || p->incarnation != x.incarnation)
-		tenure_peer_restarted(g, &(struct tenure_restart){0});
+	p->floor_cfg = g->view.site[vg_site_index(&g->view, x.site)].joined;
+	if (link == NULL || link->incarnation != x.incarnation)
+		tenure_peer_restarted(g, p, &(struct tenure_restart){0});
 }
 
 static bool awaits_reattach(struct group *g)
@@ -104,22 +94,16 @@ static bool awaits_reattach(struct group *g)
 		const struct group_source *s = &g->send.sources[i];
 		struct repl_source_status ss;
 
-		if (s->site == 0 || s->site != group_pair_peer(g) || s->at_commit)
+		if (s->site == 0 ||
+		    (g->view.config.relocation.to != 0 &&
+		     s->site != g->view.config.relocation.to) ||
+		    s->at_commit)
 			continue;
 		repl_source_status(s->source, &ss);
 		if (ss.state == REPL_STREAMING)
 			x->reattach_until.v = 0;
 	}
 	return now_ns(g) < x->reattach_until.v;
-}
-
-void exchange_facts(struct group *g, struct rules_facts *f)
-{
-	if (g->features->exchange.proposed_cfg != 0 && !is_proposed(g))
-		resolve(g);
-	f->exchange_drains = awaits_reattach(g) || is_paused(g);
-	f->exchange_proposed =
-		is_proposed(g) && !SEEDED_BUG(g->c->o.mutant, PLAN_MUTANT_EXCHANGE_SERVES);
 }
 
 /* Whether the exchange can go on at all.  Fills in the newcomer's session. */
@@ -131,7 +115,7 @@ static bool is_possible(struct group *g, struct repl_source_status *ret)
 
 	if (g->eff.role != RULES_PRIMARY || g->c->stopping || now_ns(g) >= x->wanted_until.v ||
 	    source == NULL || r->to != x->site || vg_is_sync(&g->view, r->to) ||
-	    r->from != group_pair_peer(g) || !vg_in_isr(&g->view, r->from) ||
+	    r->from == g->c->o.site || !vg_in_isr(&g->view, r->from) ||
 	    (g->view.flags & (VG_FLAG_TAKEN | VG_FLAG_GIVEN | VG_FLAG_DEMOTED)) != 0)
 		return false;
 	repl_source_status(source, ret);
@@ -151,57 +135,34 @@ static bool may_propose(struct group *g)
 	return true;
 }
 
-/* R8: the same command until the configuration advances. */
-static void propose_exchange(struct group *g)
+void exchange_facts(struct group *g, struct rules_facts *f)
 {
 	const struct exchange *x = &g->features->exchange;
-	struct vg_cmd cmd = {.kind = VG_ADOPT,
-			     .vg = g->uuid,
-			     .cfg = g->view.cfg,
-			     .from = g->c->o.site,
-			     .site = g->c->o.site,
-			     .view = g->view};
+	struct repl_source_status newcomer;
+	struct repl_peer_status link;
 
-	if (g->view.cfg != x->proposed_cfg || !may_propose(g))
+	if (is_proposed(g))
+		resolve(g);
+	f->hold_writes = awaits_reattach(g);
+	f->pause = is_paused(g);
+	if (!f->pause || g->view.epoch != x->epoch || !is_possible(g, &newcomer) ||
+	    group_link_status(g, x->site, &link) < 0 ||
+	    (newcomer.durable.v < group_local_status(g).tail.v &&
+	     !SEEDED_BUG(g->c->o.mutant, PLAN_MUTANT_EXCHANGE_BEHIND)))
 		return;
-	plan_exchange(&cmd.view, &x->store, x->joined_cfg);
-	(void)!authority_propose(g->c->site.authority, &cmd, 1);
+	g->features->next_view = g->view;
+	plan_exchange(&g->features->next_view, &link.store, x->earned_cfg);
+	f->next = &g->features->next_view;
 }
 
-static void end_pause(struct group *g, bool failed)
+static void end_pause(struct group *g)
 {
 	struct exchange *x = &g->features->exchange;
 
 	x->pause_until.v = 0;
-	op_wake(&g->op);
-	if (!failed)
-		return;
 	x->retry_at.v = now_ns(g) + (RETRY_NS << x->failures);
 	x->failures += x->failures < RETRY_DOUBLINGS_MAX;
-}
-
-static void step_paused(struct group *g, const struct rules_facts *f,
-			const struct repl_source_status *newcomer)
-{
-	struct exchange *x = &g->features->exchange;
-	const struct replica_status st = group_local_status(g);
-	struct repl_peer_status link;
-	bool drained = f->exchange_drains && f->drained && st.commit.v == st.tail.v;
-
-	if (!drained || group_link_status(g, x->site, &link) < 0 ||
-	    (newcomer->durable.v < st.tail.v &&
-	     !SEEDED_BUG(g->c->o.mutant, PLAN_MUTANT_EXCHANGE_BEHIND))) {
-		if (now_ns(g) >= x->pause_until.v)
-			end_pause(g, true);
-		return;
-	}
-	x->proposed_cfg = g->view.cfg;
-	x->joined_cfg = x->earned_cfg;
-	x->store = link.store;
-	x->propose_at.v = 0;
-	g->eff.may_read = false; /* before the proposal leaves, not only from the next step on */
-	end_pause(g, false);
-	propose_exchange(g);
+	op_wake(&g->op);
 }
 
 static void step_unpaused(struct group *g, const struct repl_source_status *newcomer)
@@ -226,28 +187,19 @@ void exchange_progress(struct group *g, const struct rules_facts *f)
 {
 	struct exchange *x = &g->features->exchange;
 	struct repl_source_status newcomer;
-	bool was_paused = is_paused(g);
+	bool possible;
 
-	if (f->exchange_drains && g->eff.next.v > now_ns(g) + POLL_NS)
+	if ((f->hold_writes || now_ns(g) < x->wanted_until.v) &&
+	    g->eff.next.v > now_ns(g) + POLL_NS)
 		g->eff.next.v = now_ns(g) + POLL_NS;
 	if (x->site == 0)
 		return;
 	track_newcomer(g, x->site);
-	if (was_paused && !is_paused(g))
-		op_wake(&g->op);
-	if (is_proposed(g)) {
-		propose_exchange(g);
-	} else if (!is_possible(g, &newcomer)) {
-		if (is_paused(g))
-			end_pause(g, true);
-	} else if (is_paused(g)) {
-		step_paused(g, f, &newcomer);
-	} else {
+	possible = is_possible(g, &newcomer);
+	if (is_paused(g) && (!possible || now_ns(g) >= x->pause_until.v))
+		end_pause(g); /* after a proposal, the rules keep the group paused */
+	else if (!is_paused(g) && possible)
 		step_unpaused(g, &newcomer);
-	}
-	if ((is_proposed(g) || now_ns(g) < x->wanted_until.v) &&
-	    g->eff.next.v > now_ns(g) + POLL_NS)
-		g->eff.next.v = now_ns(g) + POLL_NS;
 }
 
 bool group_site_has_snapshots(const struct group *g, uint32_t site)

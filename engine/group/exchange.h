@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Replacing the in-sync peer with a newcomer in one step; see exchange.c.  Private to engine/group. */
+/* Replacing an in-sync peer with a newcomer in one step; see exchange.c.  Private to engine/group. */
 #ifndef TS_GROUP_EXCHANGE_H
 #define TS_GROUP_EXCHANGE_H
 
@@ -14,9 +14,6 @@ struct exchange {
 	uint64_t earned_cfg;	     /* as it has reported since (R12) */
 	struct mono_ns wanted_until, pause_until, retry_at, propose_at, reattach_until;
 	uint32_t failures;
-	uint64_t proposed_cfg; /* 0: no proposal is unresolved */
-	uint64_t joined_cfg;   /* of that proposal */
-	struct uuid store;     /* the same */
 };
 
 /* After the view has been copied, and before the facts of tenure.c. */
@@ -25,6 +22,5 @@ void exchange_facts(struct group *g, struct rules_facts *f);
 void exchange_progress(struct group *g, const struct rules_facts *f);
 /* `site` has answered a ping with the configuration number that it has earned. */
 void exchange_answered(struct group *g, uint32_t site, uint64_t earned_cfg);
-bool exchange_is_sealed(const struct group *g); /* the journal must not grow */
 
 #endif

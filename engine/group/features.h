@@ -72,6 +72,7 @@ struct remembering {
 };
 
 struct group_features {
+	struct vg_view next_view; /* of rules_facts.next */
 	struct remembering remembering;
 	struct group_damage damage;
 	struct handover handover;
@@ -120,7 +121,7 @@ bool group_follows_quietly(const struct group *g);
 void group_close_repl(struct group *g);
 void group_close_fetches(struct group *g); /* J4's, either way: this site claims nothing any more */
 void group_follow(struct group *g);
-void group_ask_tail(struct group *g);
+void group_fetch(struct group *g, uint32_t site);      /* J4 */
 void group_source_end(struct group *g, uint32_t site); /* if there is one */
 /* Answer an attach with snapshots, which are the source's then; -ERR_CLOSED: its session is gone. */
 MUST_CHECK int group_source_ship(struct group *g, const struct repl_attach *a,
@@ -143,7 +144,8 @@ void older_look(struct group *g);
 void ping_reads(struct group *g); /* lets parked ones go on, or asks for what they need */
 
 /* ping.c: outside the timer */
-void ping_pair_peer(struct group *g);
+void ping_peers(struct group *g);
+void pings_hurry(struct conductor *c); /* a group waits for answers */
 
 /* ping_list.c */
 uint64_t ping_list_sites(const struct conductor *c); /* as a site_filter */
@@ -176,7 +178,19 @@ void shortage_snapshot_record(struct group *g, const void *body,
 void peer_space_warn(struct group *g);
 
 /* slow_peer.c */
-bool slow_peer_look(struct group *g,
+bool slow_peer_look(struct group *g, struct sync_peer *p,
 		    uint64_t now); /* true: it is to be dropped, as the policy allows */
+
+/* sync_peer.c */
+void sync_peers_follow_view(struct group *g);
+void sync_peers_end_epoch(struct group *g);
+void sync_peers_facts(struct group *g, struct lsn visible, struct rules_facts *all);
+/* Since when a record has waited for a peer that makes no progress. */
+struct mono_ns sync_peers_waiting_since(const struct group *g, const struct flight *f);
+
+/* tail_query.c */
+void tail_query_facts(struct group *g, struct sync_peer *p, struct rules_facts *all);
+void tail_query_progress(struct group *g); /* after the rules have been stepped */
+void tail_query_fetched(struct group *g, const struct repl_follower_status *fs);
 
 #endif

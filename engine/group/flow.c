@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Flow control for the synchronous peer.
+ * Flow control for each synchronous peer.
  *
  * A peer that is catching up is not waited for, so nothing would stop clients from outrunning it.
  * This file decides whether clients are slowed for it, and lets policy/catchup.c choose the rate that
@@ -30,12 +30,14 @@ static double mib(uint64_t bytes)
 	return (double)bytes / (1 << 20);
 }
 
-static enum catchup_peer peer_state(const struct group *g, const struct repl_source_status *ss)
+static enum catchup_peer peer_state(const struct group *g, const struct sync_peer *p,
+				    const struct repl_source_status *ss)
 {
 	uint64_t now = clock_now(g->c->env->clock).v;
 	uint64_t drop_ns = g->c->o.timers.drop_ms * MS_NS;
-	const struct repl_progress *progress = &g->send.flow.progress;
-	uint32_t peer = group_pair_peer(g);
+	const struct repl_progress *progress = &p->flow.progress;
+	const struct rules_peer *rules = &g->rules.peers[p - g->peers];
+	uint32_t peer = p->site;
 
 	if (ss->state != REPL_CATCHING_UP && ss->state != REPL_STAGING &&
 	    ss->state != REPL_STREAMING)
@@ -49,24 +51,24 @@ static enum catchup_peer peer_state(const struct group *g, const struct repl_sou
 	if (group_peer_is_sick(g, peer))
 		return CATCHUP_ABSENT;
 	/* A peer that keeps failing is held down so that it does not slow the clients. */
-	if (g->rules.hold_incarnation == ss->incarnation && g->rules.hold_until.v > now + SEC_NS)
+	if (rules->hold_incarnation == ss->incarnation && rules->hold_until.v > now + SEC_NS)
 		return CATCHUP_ABSENT;
-	if (progress->stalled_ns >=
-		    (g->send.flow.peer == CATCHUP_REJOINING ? STALLED_NS : drop_ns) ||
+	if (progress->stalled_ns >= (p->flow.peer == CATCHUP_REJOINING ? STALLED_NS : drop_ns) ||
 	    progress->base_ns > drop_ns / JOIN_PART)
 		return CATCHUP_ABSENT;
 	return CATCHUP_REJOINING;
 }
 
-static void flow_sample(struct group *g, struct mono_ns now, const struct repl_source_status *ss)
+static void flow_sample(struct group *g, struct sync_peer *p, struct mono_ns now,
+			const struct repl_source_status *ss)
 {
-	struct flow *f = &g->send.flow;
+	struct flow *f = &p->flow;
 	bool was_too_slow = f->catchup.too_slow;
 	const struct replica *r = replica_find(g->c->store, &g->uuid);
 	struct catchup_sample sample = {
 		.peer = f->peer,
 		.ns = now.v - f->began.v,
-		.written_bytes = g->meter.written_bytes,
+		.written_bytes = g->meter.written_bytes - f->written_bytes,
 		.applied_bytes = sub_or_zero(ss->received.v, f->received.v),
 		.lag_bytes = sub_or_zero(g->io.told_commit.v, ss->sent.v),
 	};
@@ -79,16 +81,16 @@ static void flow_sample(struct group *g, struct mono_ns now, const struct repl_s
 	conductor_event(
 		g->c, EVENT_PEER, g, "catching-up", "slow", sample.lag_bytes, 0,
 		"%s is too slow to catch up: it applies %.1f MiB/s and clients write %.1f MiB/s",
-		conductor_site_name(g->c, group_pair_peer(g)), mib(f->catchup.applied),
+		conductor_site_name(g->c, p->site), mib(f->catchup.applied),
 		mib(f->catchup.written));
 }
 
-void flow_progress(struct group *g)
+static void peer_progress(struct group *g, struct sync_peer *p)
 {
-	struct repl_source *source = group_source(g, group_pair_peer(g));
+	struct repl_source *source = group_source(g, p->site);
 	struct repl_source_status ss = {.state = REPL_CLOSED};
 	struct mono_ns now = clock_now(g->c->env->clock);
-	struct flow *f = &g->send.flow;
+	struct flow *f = &p->flow;
 	enum catchup_peer peer;
 
 	f->progress = (struct repl_progress){0};
@@ -96,20 +98,19 @@ void flow_progress(struct group *g)
 		repl_source_status(source, &ss);
 		repl_source_poll(source, &f->progress);
 	}
-	if (g->features->sick.target != 0) /* the clients' former rate is out of reach here */
+	if (g->features->sick.target == p->site) /* the clients' former rate is out of reach here */
 		f->catchup = (struct catchup){.written = f->catchup.written};
-	peer = peer_state(g, &ss);
+	peer = peer_state(g, p, &ss);
 	if (source != NULL)
 		repl_source_limit_pin(source,
 				      ss.state != REPL_ATTACHING &&
 					      (peer == CATCHUP_ABSENT || f->catchup.rest_ns > 0));
-	f->rejoining_site =
-		peer == CATCHUP_REJOINING && f->catchup.rest_ns == 0 ? group_pair_peer(g) : 0;
+	f->rejoining = peer == CATCHUP_REJOINING && f->catchup.rest_ns == 0;
 	f->rejoin_paused = !f->progress.sending ||
 			   f->progress.stalled_ns > PAUSED_NS + 2 * f->progress.latency_ns;
 	f->floor_bytes_s = max_u64(
 		catchup_floor_bytes_s(&f->catchup),
-		f->rejoin_paused && g->features->sick.target == 0 ? PAUSED_FLOOR_BYTES_S : 0);
+		f->rejoin_paused && g->features->sick.target != p->site ? PAUSED_FLOOR_BYTES_S : 0);
 	f->peer_delay_us = peer == CATCHUP_IN_SYNC
 				   ? (uint32_t)sub_or_zero(ss.delay_us, PEER_DELAY_US_IGNORED)
 				   : 0;
@@ -119,12 +120,19 @@ void flow_progress(struct group *g)
 	if (peer == f->peer && f->began.v != 0) {
 		if (now.v < f->began.v + CATCHUP_TICK_NS)
 			return;
-		flow_sample(g, now, &ss);
+		flow_sample(g, p, now, &ss);
 	}
 	f->peer = peer;
 	f->began = now;
 	f->received = ss.received;
-	meter_begin_interval(g);
+	f->written_bytes = g->meter.written_bytes;
+}
+
+void flow_progress(struct group *g)
+{
+	FOR_EACH_SYNC_PEER(p, g) {
+		peer_progress(g, p);
+	}
 }
 
 void flow_follow_ack_set(struct group *g)

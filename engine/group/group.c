@@ -20,6 +20,9 @@
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/seeded_bug.h"
+#include "engine/plan/plan.h"
+#include "engine/state/move_record.h"
 #include "engine/store/snapshot.h"
 #include "engine/store/snapshot_catalog.h"
 
@@ -39,13 +42,7 @@ static void group_track_suspension(struct group *g);
 static void group_delete(struct group *g);
 static void group_refused(struct group *g, const char *what, int rc);
 
-static bool is_sealed(const struct group *g)
-{
-	return handover_is_sealed(g) || exchange_is_sealed(g) || store_move_is_sealed(g);
-}
-
 static const struct group_upcalls upcalls = {
-	.is_sealed = is_sealed,
 	.snapshot_appended = shortage_snapshot_record,
 };
 
@@ -77,6 +74,9 @@ struct group *group_open(struct conductor *c, const struct uuid *uuid)
 	store_floor_get(c->store, uuid, &g->floor);
 	ro.old_promise_ms = g->floor.promise_ms;
 	g->claim.boot_cfg = g->features->tenure.earned = g->floor.cfg;
+	if (SEEDED_BUG(ro.mutant, PLAN_MUTANT_EXCHANGE_SERVES) ||
+	    SEEDED_BUG(ro.mutant, MOVE_MUTANT_RESUME_EARLY))
+		ro.mutant = COPIES_MUTANT_SERVE_PROPOSED;
 	store_move_open(g, &ro);
 	rules_init(&g->rules, &ro);
 	c->routing.due = true;
@@ -111,64 +111,6 @@ void group_free(struct group *g)
 	free(g);
 }
 
-static void group_peer_facts(struct group *g, struct rules_facts *f)
-{
-	struct conductor_peer *p = group_peer(g, group_pair_peer(g));
-	struct repl_peer_status ps;
-
-	f->peer_heard = g->c->boot;
-	if (p == NULL || g->c->repl == NULL || group_link_status(g, p->site, &ps) < 0)
-		return;
-	f->peer_up = ps.up;
-	f->peer_gone = p->gone;
-	f->peer_heard = ps.up || ps.last_heard.v > p->lost_at.v ? ps.last_heard : p->lost_at;
-	f->peer_incarnation = ps.incarnation;
-	f->peer_store = ps.store;
-	f->peer_floor_cfg = g->lease.peer_floor_cfg;
-}
-
-/* J12: what the peer has received must become durable there within the time that a write has. */
-static void group_unstable_facts(struct group *g, struct rules_facts *f, struct lsn visible)
-{
-	group_io_track_unstable(g, f->source_durable, visible, f->now);
-	if (g->io.unstable_since.v != 0 &&
-	    (f->unacked_since.v == 0 || g->io.unstable_since.v < f->unacked_since.v))
-		f->unacked_since = g->io.unstable_since;
-}
-
-static void group_source_facts(struct group *g, struct rules_facts *f)
-{
-	struct repl_source *source = group_source(g, group_pair_peer(g));
-	struct repl_source_status ss;
-
-	if (source == NULL) {
-		f->source_ready = false;
-	} else {
-		repl_source_status(source, &ss);
-		f->source_ready = ss.state == REPL_STREAMING &&
-				  !snapshot_sync_holds_back(g, group_pair_peer(g));
-		f->source_durable = ss.durable;
-		f->source_short = ss.state == REPL_STAGING ||
-				  (ss.state == REPL_CATCHING_UP && ss.durable.v != 0 &&
-				   ss.durable.v < f->commit.v);
-		f->source_asked = ss.asked;
-		f->behind_ns = lag_age_ns(&g->meter.lag, ss.durable, f->now);
-	}
-	if (!site_set_has_other(&g->eff.ack_sites, g->c->o.site))
-		return;
-	LIST_FOR_EACH(n, &g->io.flights) {
-		struct flight *fl = container_of(n, struct flight, link);
-
-		if (fl->record == g->io.stuck)
-			break; /* not appended here yet, not offered to the peer */
-		if (source == NULL || fl->end.v > f->source_durable.v) {
-			/* Dropping the peer gains nothing while the local journal is as late. */
-			f->unacked_since = g->eff.from_memory ? fl->at : fl->durable_at;
-			break;
-		}
-	}
-}
-
 /* Also when another replica has taken the place of the old one. */
 static void group_set_history(struct group *g)
 {
@@ -186,6 +128,8 @@ static void group_set_history(struct group *g)
 static void take_view(struct group *g, const struct vg_view *v)
 {
 	bool changed = v->cfg != g->view.cfg || v->epoch != g->view.epoch;
+	bool begins_epoch = v->epoch != g->view.epoch;
+	uint32_t former_primary = g->view.primary;
 
 	/* R20: what the site has told the others about its view must stay true. */
 	if (g->known.view_seen && authority_awaits_recovery(g->c->site.authority, &g->uuid))
@@ -194,6 +138,11 @@ static void take_view(struct group *g, const struct vg_view *v)
 	g->view = *v;
 	if (!changed)
 		return;
+	sync_peers_follow_view(g);
+	if (begins_epoch)
+		tenure_epoch_begins(g, former_primary);
+	if (vg_copies_max(v) > 2 && vg_in_isr(v, g->c->o.site))
+		g->follow.follow_next.v = 0; /* writes may be waiting for this member */
 	site_set_keep_view(&g->send.paused, &g->view);
 	meter_forget_removed_sites(g);
 	earlier_forget_removed_sites(g);
@@ -206,7 +155,7 @@ void group_facts(struct group *g, struct rules_facts *f)
 	/* A deletion that has begun is completed, even if this site is added back meanwhile. */
 	const struct vg_view *v = g->known.dropped ? NULL : currency_view(c, &g->uuid);
 	struct replica *r = replica_find(c->store, &g->uuid);
-	struct replica_status st;
+	struct replica_status st = {0};
 
 	memset(f, 0, sizeof(*f));
 	f->now = clock_now(c->env->clock);
@@ -231,16 +180,11 @@ void group_facts(struct group *g, struct rules_facts *f)
 	f->solo_asked = session_is_asked(g);
 	f->store_failed = c->store_failed || c->stopping || c->stale.older || g->follow.forked;
 	f->take_over = f->now.v < g->wish.take_over_until.v;
-	if (f->take_over && g->follow.follower != NULL && !g->follow.follower_fetches &&
-	    g->follow.follower_state == REPL_STREAMING && g->follow.follower_epoch == g->view.epoch)
-		g->claim.tail =
-			RULES_TAIL_DONE; /* J3: all that was acknowledged is here, told in this session */
+	f->restarted = !g->claim.whole;
+	f->promised_cfg = g->claim.promised_cfg;
 	f->forgetful = v != NULL && v->config.ack == VG_ACK_RECEIVED && !g->claim.whole;
 	f->loss_accepted = f->now.v < g->wish.loss_accepted_until.v;
 	f->journaled_wanted = f->now.v < g->wish.journaled_until.v;
-	f->tail = g->claim.tail == RULES_TAIL_DONE && f->forgetful && !g->claim.other_whole
-			  ? RULES_TAIL_FORGOT
-			  : g->claim.tail;
 	f->switch_to = f->now.v < g->wish.switch_until.v ? g->wish.switch_to : 0;
 	f->let_go = f->now.v < g->wish.let_go_until.v ? g->wish.let_go : 0;
 	f->opened = g->open_phase == OPEN_DONE && v != NULL && g->open_epoch == v->epoch;
@@ -251,6 +195,7 @@ void group_facts(struct group *g, struct rules_facts *f)
 		f->opened_epoch = st.epoch.site == c->o.site ? st.epoch.number : 0;
 		f->newest_epoch = st.epoch.number;
 		f->commit = st.commit;
+		f->join_lsn = lsn_max(st.visible, g->opened_at);
 		f->damaged = st.has_hole;
 		f->damage_accepted = damage_is_accepted(g);
 		f->only_in_memory = st.visible.v > st.durable.v;
@@ -259,15 +204,11 @@ void group_facts(struct group *g, struct rules_facts *f)
 		f->local_io = f->local_io || st.durable.v < st.tail.v;
 	}
 	exchange_facts(g, f);
-	group_peer_facts(g, f);
-	group_source_facts(g, f);
+	handover_facts(g, f);
+	sync_peers_facts(g, st.visible, f);
 	tenure_facts(g, f);
 	peer_wait_facts(g, f);
-	if (g->open_phase == OPEN_DONE && r != NULL)
-		group_unstable_facts(g, f, st.visible);
-	f->unacked_since = flow_waiting_since(g, f->unacked_since);
 	store_move_facts(g, f);
-	f->peer_slow = slow_peer_look(g, f->now.v);
 	sick_site_facts(g, f);
 }
 
@@ -374,14 +315,10 @@ static void group_apply(struct group *g, const struct rules_facts *f)
 	else if (g->follow.follower != NULL && !g->follow.follower_fetches &&
 		 e->role != RULES_SECONDARY)
 		group_close_repl(g);
-	if (e->role != RULES_CLAIMANT && !g->follow.follower_fetches) {
-		g->claim.tail = RULES_TAIL_NONE;
-		g->claim.tail_trimmed = g->claim.tail_unfit = false;
-		g->claim.tail_asked.v = 0;
-	}
-	if (e->ask_tail)
-		group_ask_tail(g);
-	if (e->propose)
+	tail_query_progress(g);
+	if (e->propose && e->cmd.kind == VG_ADOPT)
+		handover_submit(g, &e->cmd.view);
+	else if (e->propose)
 		conductor_propose(g->c, &e->cmd);
 	if (e->role == RULES_OPENING)
 		group_open_progress(g);
@@ -440,7 +377,6 @@ static void group_open_progress(struct group *g)
 	struct replica_status st;
 	uint8_t body[RECORD_BODY_BYTES_MAX];
 	struct record_epoch re = {.last_forced_epoch = g->view.last_forced_epoch};
-	struct lsn end;
 
 	if (g->floor.epoch < g->view.epoch || g->floor.cfg < g->view.cfg)
 		return; /* J10; wait: floor */
@@ -482,7 +418,7 @@ static void group_open_progress(struct group *g)
 		re.content_generation = group_content_generation(g, r);
 		g->open_epoch = g->view.epoch;
 		if (group_append_control(g, RECORD_EPOCH, body, record_epoch_encode(&re, body),
-					 &end) < 0) {
+					 &g->opened_at) < 0) {
 			g->open_epoch = 0;
 			return; /* wait: a record, looked at again by the timer */
 		}
@@ -510,7 +446,7 @@ static void group_shut(struct group *g)
 
 	g->open_phase = OPEN_NOT;
 	g->open_epoch = 0; /* G3 */
-	g->lease.confirmed = g->lease.confirm_asked = 0;
+	g->lease.confirm_asked = 0;
 	g->c->o.ops->serving_changed(g);
 	g->suspension.suspended_since.v = 0;
 	group_io_abort(g);
@@ -518,7 +454,7 @@ static void group_shut(struct group *g)
 	earlier_shut(g);
 	group_close_sources(g);
 	meter_reset(g);
-	memset(&g->send.flow, 0, sizeof(g->send.flow));
+	sync_peers_end_epoch(g);
 	memset(&g->features->handover, 0, sizeof(g->features->handover));
 	memset(g->features->space.rooms, 0, sizeof(g->features->space.rooms));
 	memset(g->features->space.deleted, 0, sizeof(g->features->space.deleted));
@@ -541,7 +477,7 @@ static void group_track_suspension(struct group *g)
 	struct list_link *n = list_first(&g->io.flights);
 	struct flight *oldest = n != NULL ? container_of(n, struct flight, link) : NULL;
 	bool silent = oldest != NULL && oldest->record != g->io.stuck &&
-		      now - flow_waiting_since(g, oldest->at).v >= g->c->o.timers.drop_ms * MS_NS;
+		      now - sync_peers_waiting_since(g, oldest).v >= g->c->o.timers.drop_ms * MS_NS;
 
 	if (g->open_epoch == 0 || ping_asks_anew(g) ||
 	    (g->eff.may_read && g->eff.admit && !silent && list_empty(&g->io.held))) {

@@ -94,7 +94,7 @@ void group_drop(struct group *g); /* its replica is deleted, and then the group 
 void group_view_missing(struct group *g, bool floor_deleted);
 void group_primary_sent_view(struct group *g, uint64_t cfg);
 void group_primary_left(struct group *g); /* it has said that it serves no longer */
-void group_link_changed(struct group *g, bool pair_lost, bool peer_left);
+void group_link_changed(struct group *g, uint32_t lost_site, bool peer_left);
 void group_switchover_begins(struct group *g);
 void group_pause_site(struct group *g, uint32_t site, bool paused);
 void group_map_lost(struct group *g);
@@ -103,8 +103,8 @@ void group_disarm(struct group *g); /* before it is freed */
 /* group_repl.c: sources, followers, tails */
 /* Follow anew, and begin with a comparison of everything; asked: by an operator. */
 void group_rebuild(struct group *g, bool asked);
-void group_tail_told(struct group *g, const struct link_tail *t, bool whole);
-void group_tail_ask(struct group *g, uint32_t site, uint64_t question);
+void tail_query_told(struct group *g, const struct link_msg *m);
+void tail_query_asked(struct group *g, const struct link_msg *question);
 void group_attach(struct group *g, const struct repl_attach *a);
 bool group_is_extended(const struct group *g); /* it has records with labels */
 bool site_lacks_feature(const struct conductor *c, uint32_t site,
@@ -278,7 +278,7 @@ void store_move_switch(struct group *g, const struct uuid *target, uint64_t inca
 /* The group belongs to another shard now.  It is closed here, and its replica and floor stay. */
 void store_move_release(struct group *g);
 /* This primary or its peer is changing its store, so a break in their link is no loss. */
-bool store_move_holds_peer(const struct group *g);
+bool store_move_holds_peer(const struct group *g, uint32_t site);
 
 /* tenure.c */
 /* In each step of the conductor: proposals and reports of duplicates. */
@@ -288,7 +288,7 @@ uint64_t tenure_missing_bytes(const struct group *g);
 /* peer_wait.c: the group has no journal watermark, so timers.peer_wait_reboot applies. */
 bool peer_wait_follows_reboot(const struct group *g);
 /* The peer that this site waits for is connected, but not with the store that was in sync. */
-bool peer_wait_peer_is_replaced(const struct group *g);
+bool peer_wait_peer_is_replaced(const struct group *g, uint32_t site);
 /* The site waits for its peer until that answers or an operator accepts the loss. */
 bool peer_wait_needs_operator(const struct group *g);
 /* Until the site stops waiting for its peer; 0 if it does not wait, or waits without a limit. */

@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * engine/group/group_repl.c
- * Purpose.     A group's sources and followers, and the question for the longer journal (J4).
+ * Purpose.     A group's sources and followers.
  * Invariants.  R4 A follower exists only in the view's epoch, with its floor durable.
  *              R5 A follower is closed, and what it had in flight has ended, before a CLAIM.
- *              J4 The answer to a tail question is used only for the question last asked.
  *              J7 A forked follower stops the group; nothing is cut.
- *              J11 Whoever is not the other site of the pair gets records up to the commit LSN only.
+ *              J11 Whoever is not a synchronous peer gets records up to the commit LSN only.
  * Ownership.   sources, fetch_source and follower are the group's.
  * Failure.     Any session may end at any time; the next step opens another.
  * Limits.      One follower and GROUP_SOURCES_MAX sources per group; a refused follower tries again after 100 ms,
@@ -24,7 +23,6 @@
 #define W_CLOSE 4u
 #define FOLLOW_RETRY_MS 100u
 #define REFUSED_TELL_NS (60 * SEC_NS) /* between two lines of the log about the same refusals */
-#define TAIL_AGAIN_MS 50u
 #define BASE_WAIT_MS 3000u /* for the base of a clone, before it is copied whole */
 
 static void group_close_follower(struct group *g);
@@ -73,7 +71,7 @@ void group_close_sources(struct group *g)
 /* J11 */
 static bool group_sends_at_commit(const struct group *g, uint32_t site)
 {
-	return site != group_pair_peer(g);
+	return group_sync_peer(g, site) == NULL;
 }
 
 /* Ended ones go, and those of a site whose part in the group has changed: it attaches anew. */
@@ -112,7 +110,7 @@ void group_close_fetches(struct group *g)
 	if (g->follow.follower != NULL && g->follow.follower_fetches) {
 		group_close_follower(g);
 		g->follow.follower_fetches = false;
-		g->claim.tail = RULES_TAIL_NONE;
+		tail_query_fetched(g, &(struct repl_follower_status){.state = REPL_CLOSED});
 	}
 }
 
@@ -177,6 +175,7 @@ static void group_follow_from(struct group *g, uint32_t site, enum repl_purpose 
 		return;
 	}
 	g->follow.follower_fetches = purpose == REPL_FETCH;
+	g->follow.follower_site = site;
 	g->follow.follower_epoch = g->view.epoch;
 	g->follow.follower_state = REPL_ATTACHING;
 	g->follow.branch_told = false;
@@ -199,130 +198,11 @@ void group_rebuild(struct group *g, bool asked)
 	op_wake(&g->op);
 }
 
-void group_ask_tail(struct group *g)
+void group_fetch(struct group *g, uint32_t site)
 {
-	struct conductor *c = g->c;
-	uint64_t now = clock_now(c->env->clock).v, drop = c->o.timers.drop_ms * MS_NS;
-	uint32_t site = group_pair_peer(g);
-	struct conductor_peer *p = group_peer(g, site);
-	struct link_msg *m = &c->msg;
-	struct link_tail t = {.group = g->uuid};
-
-	if (g->follow.follower_fetches)
-		return;
-	if (peer_wait_peer_is_replaced(g)) { /* its answer would prove nothing */
-		g->claim.tail = RULES_TAIL_SILENT;
-		g->claim.tail_asked.v = 0;
-		return;
-	}
-	if (p == NULL || !p->up) { /* unseen for T_drop counts as asked */
-		uint64_t since = p == NULL ? 0 : p->lost_at.v;
-
-		g->claim.tail = now >= since + drop || (p != NULL && p->gone) ? RULES_TAIL_SILENT
-									      : RULES_TAIL_WAITING;
-		g->claim.tail_asked.v = 0;
-		return;
-	}
-	if (g->claim.tail_asked.v == 0)
-		g->claim.tail_asked.v = now;
-	if (now >= g->claim.tail_asked.v + drop) {
-		g->claim.tail = RULES_TAIL_SILENT;
-		if (g->eff.waits_memory)
-			g->claim.tail_asked.v = 0; /* J12: until it answers */
-		return;
-	}
-	g->claim.tail = RULES_TAIL_WAITING;
-	if (now < g->claim.tail_again.v)
-		return;
-	g->claim.tail_again.v = now + TAIL_AGAIN_MS * MS_NS;
-	memset(m, 0, sizeof(*m));
-	m->kind = LINK_TAIL_ASK;
-	t.question = ++g->claim.tail_question;
-	m->tail = &t;
-	(void)!group_send(g, site, m);
-}
-
-/* The other member's answer: fetch what it has more of the same history. */
-void group_tail_told(struct group *g, const struct link_tail *t, bool whole)
-{
-	struct replica *r = replica_find(g->c->store, &g->uuid);
-	struct replica_status st;
-	struct epoch_entry mine[EPOCHS_MAX];
-	uint32_t n;
-
-	if (t->question != g->claim.tail_question || g->claim.tail != RULES_TAIL_WAITING ||
-	    r == NULL)
-		return;
-	if (t->recovering) {
-		const struct conductor_peer *p = group_peer(g, group_pair_peer(g));
-
-		if (p == NULL || !p->gone) /* the writes of a failed store never complete */
-			g->claim.tail_asked =
-				clock_now(g->c->env->clock); /* longer while it says so */
-		return;
-	}
-	g->claim.other_whole = whole;
-	replica_status(r, &st);
-	n = replica_epochs(r, mine, EPOCHS_MAX);
-	if (!t->known) {
-		g->features->peer_wait.empty_peer = t->incarnation;
-		g->claim.tail = peer_wait_peer_is_replaced(g) ? RULES_TAIL_SILENT : RULES_TAIL_DONE;
-	} else if ((st.has_hole && !t->has_hole) || g->claim.tail_unfit) {
-		g->claim.tail = RULES_TAIL_OTHER;
-		g->claim.tail_asked =
-			clock_now(g->c->env->clock); /* J4: as long as the other can claim */
-	} else if (!g->claim.tail_trimmed && t->durable.v > st.tail.v && t->epoch_count > 0 &&
-		   n > 0 &&
-		   t->epochs[t->epoch_count - 1].epoch.number == mine[n - 1].epoch.number &&
-		   t->epochs[t->epoch_count - 1].epoch.incarnation ==
-			   mine[n - 1].epoch.incarnation) {
-		if (g->follow.follower != NULL && !g->follow.follower_fetches)
-			group_close_follower(g);
-		group_follow_from(g, group_pair_peer(g), REPL_FETCH);
-	} else if (t->durable.v > st.tail.v && n == 0) {
-		group_follow_from(g, group_pair_peer(g), REPL_FETCH);
-	} else if (t->commit.v > st.tail.v || peer_wait_yields(g, t)) {
-		/* An earlier copy of this store was put back: it lacks what was committed, and cannot fetch it. */
-		g->claim.tail = RULES_TAIL_OTHER;
-		g->claim.tail_asked = clock_now(g->c->env->clock);
-	} else {
-		g->claim.tail = RULES_TAIL_DONE;
-	}
-	op_wake(&g->op);
-}
-
-void group_tail_ask(struct group *g, uint32_t site, uint64_t question)
-{
-	struct conductor *c = g->c;
-	struct replica *r = replica_find(c->store, &g->uuid);
-	struct link_tail *t = &c->tail_out;
-	struct replica_status st;
-
-	memset(t, 0, sizeof(*t));
-	t->group = g->uuid;
-	t->question = question;
-	t->incarnation = c->incarnation;
-	if (r != NULL) {
-		replica_status(r, &st);
-		t->known = 1;
-		t->tail = st.tail;
-		t->durable = st.durable;
-		t->commit = st.commit;
-		t->fold = st.fold;
-		t->tail_chain = st.tail_chain;
-		t->has_hole = st.has_hole;
-		t->epoch_count = replica_epochs(r, t->epochs, EPOCHS_MAX);
-		t->recovering = st.durable.v < st.tail.v; /* in flight: ask again */
-	}
-	if (t->recovering && c->store_failed)
-		return; /* an earlier version would wait for ever */
-	memset(&c->msg, 0, sizeof(c->msg));
-	c->msg.kind = LINK_TAIL_TOLD;
-	c->msg.tail = t;
-	c->msg.group_count = 1; /* J12: older versions pass over it */
-	c->msg.groups[0] = (struct link_group){.group = g->uuid, .granted = g->claim.whole};
-	rivals_answer(g, &c->msg.groups[0]);
-	(void)!group_send(g, site, &c->msg);
+	if (g->follow.follower != NULL && !g->follow.follower_fetches)
+		group_close_follower(g);
+	group_follow_from(g, site, REPL_FETCH);
 }
 
 static bool group_may_source(const struct group *g, const struct repl_attach *a, const char **why)
@@ -489,11 +369,8 @@ static void group_follower_progress(struct group *g)
 	    (g->follow.refused.v == 0 ||
 	     clock_now(g->c->env->clock).v >= g->follow.refused.v + REFUSED_TELL_NS))
 		g->follow.refused = clock_now(g->c->env->clock); /* repl has told it */
-	if (g->follow.follower_fetches) {
-		g->claim.tail = fs.state == REPL_DONE ? RULES_TAIL_DONE : RULES_TAIL_NONE;
-		g->claim.tail_trimmed = g->claim.tail_trimmed || fs.rc == -ERR_TRIMMED;
-		g->claim.tail_unfit = g->claim.tail_unfit || fs.wants_full;
-	}
+	if (g->follow.follower_fetches)
+		tail_query_fetched(g, &fs);
 	if (fs.state == REPL_FAILED)
 		damage_note_failure(g, fs.rc);
 	g->follow.follow_next.v =
@@ -522,6 +399,8 @@ bool site_lacks_feature(const struct conductor *c, uint32_t site, uint64_t featu
 
 bool group_excludes_version(const struct group *g, uint32_t site)
 {
+	if (g->view.config.three_copies && site_lacks_feature(g->c, site, REPL_FEATURE_THREE_COPIES))
+		return true;
 	if (site_lacks_feature(g->c, site, REPL_FEATURE_XXH3) && group_replica(g) != NULL &&
 	    replica_checksum(group_replica(g)) == CHECKSUM_XXH3)
 		return true;

@@ -27,6 +27,14 @@ bool handover_bypasses_quorum(const struct group *g, uint32_t site)
 	return (g->view.flags & VG_FLAG_TAKEN) != 0 || conductor_site_is_distant(g->c, site);
 }
 
+void handover_submit(struct group *g, const struct vg_view *v)
+{
+	if ((v->flags & VG_FLAG_TAKEN) != 0)
+		(void)!authority_own_put(g->c->site.authority, v);
+	else
+		(void)!authority_give_back(g->c->site.authority, v);
+}
+
 void handover_propose(struct group *g, const struct vg_view *v)
 {
 	struct authority *a = g->c->site.authority;
@@ -38,10 +46,7 @@ void handover_propose(struct group *g, const struct vg_view *v)
 		return;
 	h->proposed_cfg = g->view.cfg;
 	h->propose_at.v = now_of(g) + REQUEST_AGAIN_MS * MS_NS;
-	if ((v->flags & VG_FLAG_TAKEN) != 0)
-		(void)!authority_own_put(a, v);
-	else
-		(void)!authority_give_back(a, v);
+	handover_submit(g, v);
 }
 
 static void propose_flags(struct group *g, uint32_t flags)
@@ -94,19 +99,12 @@ static void record_drained_sites(struct group *g)
 		handover_propose(g, &v);
 }
 
-static void propose_move(struct group *g)
+static void make_next_view(struct group *g)
 {
-	struct handover *h = &g->features->handover;
+	const struct handover *h = &g->features->handover;
 	bool local = handover_bypasses_quorum(g, h->target);
-	struct repl_peer_status peer;
 	struct vg_view v = g->view;
 
-	if (group_link_status(g, h->target, &peer) < 0)
-		return;
-	if (!handover_is_sealed(g)) {
-		h->incarnation = peer.incarnation;
-		h->store = peer.store;
-	}
 	if (local &&
 	    (v.flags & VG_FLAG_TAKEN) == 0) { /* outrank whatever the quorum still decides */
 		v.cfg += VG_GENERATION;
@@ -115,12 +113,35 @@ static void propose_move(struct group *g)
 	v.flags |= local ? VG_FLAGS_LOCAL : 0;
 	vg_move(&v, h->target, h->incarnation, &h->store);
 	v.flags |= VG_FLAG_PLANNED;
-	if (local) { /* the peer may open an epoch of its own before it hears of this */
+	if (local) /* the peer may open an epoch of its own before it hears of this */
 		v.last_forced_epoch = v.epoch;
-		h->undo = false;
-	}
-	h->sealed_cfg = local ? UINT64_MAX : g->view.cfg;
-	handover_propose(g, &v);
+	g->features->next_view = v;
+}
+
+void handover_facts(struct group *g, struct rules_facts *f)
+{
+	const struct handover *h = &g->features->handover;
+
+	if (!f->opened || !(h->irrevocable || (h->ready_cfg == g->view.cfg &&
+					       h->ship_until.v == group_local_status(g).tail.v)))
+		return;
+	make_next_view(g);
+	f->pause = true;
+	f->next = &g->features->next_view;
+}
+
+static void note_ready(struct group *g)
+{
+	struct handover *h = &g->features->handover;
+	struct repl_peer_status peer;
+
+	if (group_link_status(g, h->target, &peer) < 0)
+		return;
+	h->incarnation = peer.incarnation;
+	h->store = peer.store;
+	h->ready_cfg = g->view.cfg;
+	if (!g->eff.sealed)
+		op_wake(&g->op);
 }
 
 /* After `demote`, another replica may have the right to promote itself. */
@@ -141,10 +162,9 @@ static void demoted_progress(struct group *g, const struct vg_site *target)
 		h->quiesced = h->ship_until = st.tail;
 	if (h->quiesced.v != 0 && target != NULL)
 		h->ship_until = st.tail;
-	if (handover_is_sealed(g) ||
-	    (h->quiesced.v != 0 && target != NULL && g->io.flight_count == 0 &&
-	     handover_durable_at(g, target).v == st.tail.v && !has_rivals(g, target)))
-		propose_move(g);
+	if (h->quiesced.v != 0 && target != NULL && g->io.flight_count == 0 &&
+	    handover_durable_at(g, target).v == st.tail.v && !has_rivals(g, target))
+		note_ready(g);
 	else if (target == NULL && h->undo)
 		propose_flags(g, g->view.flags & ~VG_FLAGS_DEMOTION);
 	else if (target == NULL && h->quiesced.v != 0 && rivals_may_mark(g))
@@ -156,13 +176,16 @@ void handover_progress(struct group *g)
 	struct handover *h = &g->features->handover;
 	const struct vg_site *target = NULL;
 
+	if (h->ready_cfg != 0 && handover_is_sealed(g) && handover_bypasses_quorum(g, h->target))
+		h->irrevocable = true;
+	h->ready_cfg = 0;
 	if (!vg_is_demoted(&g->view))
 		h->quiesced.v = 0;
 	if (g->open_phase != OPEN_DONE || (h->target == 0 && !vg_is_demoted(&g->view)))
 		return;
 	if (g->eff.demoted)
 		volume_revoke_all(g);
-	if (!authority_may_decide(g->c->site.authority, &g->uuid))
+	if (handover_is_sealed(g) || !authority_may_decide(g->c->site.authority, &g->uuid))
 		return;
 	if (now_of(g) < h->deadline.v && vg_site_index(&g->view, h->target) >= 0)
 		target = &g->view.site[vg_site_index(&g->view, h->target)];
@@ -187,8 +210,8 @@ void handover_start(struct group *g, uint32_t target, struct mono_ns deadline)
 
 bool handover_is_sealed(const struct group *g)
 {
-	return g->features->handover.sealed_cfg != 0 &&
-	       g->view.cfg <= g->features->handover.sealed_cfg;
+	return g->features->handover.irrevocable ||
+	       (vg_is_demoted(&g->view) && rules_is_proposed(&g->rules, &g->view, VG_ADOPT));
 }
 
 bool handover_is_running(const struct group *g)

@@ -30,10 +30,10 @@ void group_primary_left(struct group *g)
 	rules_released(&g->rules);
 }
 
-void group_link_changed(struct group *g, bool pair_lost, bool peer_left)
+void group_link_changed(struct group *g, uint32_t lost_site, bool peer_left)
 {
-	if (pair_lost)
-		rules_session_lost(&g->rules, peer_left);
+	if (lost_site != 0)
+		rules_session_lost(&g->rules, lost_site, peer_left);
 	g->follow.follow_next.v = 0;
 }
 

@@ -50,16 +50,15 @@ uint64_t peer_wait_left_ms(const struct group *g)
 	return sub_or_zero(limit_ms(g), waited_ns / MS_NS) + 1;
 }
 
-bool peer_wait_peer_is_replaced(const struct group *g)
+bool peer_wait_peer_is_replaced(const struct group *g, uint32_t site)
 {
-	uint32_t peer = group_pair_peer(g);
+	const struct sync_peer *p = group_sync_peer(g, site);
 	struct repl_peer_status ps;
 
 	if (g->claim.whole || !peer_wait_follows_reboot(g) || limit_ms(g) != PEER_WAIT_FOREVER ||
-	    g->c->repl == NULL || group_link_status(g, peer, &ps) < 0 || !ps.up)
+	    p == NULL || group_link_status(g, site, &ps) < 0 || !ps.up)
 		return false;
-	return vg_is_replaced(&g->view, peer, &ps.store) ||
-	       ps.incarnation == g->features->peer_wait.empty_peer;
+	return vg_is_replaced(&g->view, site, &ps.store) || ps.incarnation == p->empty_incarnation;
 }
 
 /* The peer's commit LSN lags after a crash, so any write that only it has may have been acknowledged. */
@@ -88,25 +87,27 @@ static void keep_watermark(struct group *g)
 		watermark_set(r);
 }
 
-static void report_unconfirmed_claim(struct group *g)
+static void report_unconfirmed_claim(struct group *g, const struct sync_peer *p)
 {
 	struct peer_wait *w = &g->features->peer_wait;
 	bool claims = g->eff.propose && g->eff.cmd.kind == VG_CLAIM;
 
-	if (!claims || g->claim.whole || g->claim.tail != RULES_TAIL_SILENT ||
-	    w->reported_epoch == g->view.epoch)
+	if (!claims || g->claim.whole || g->eff.cmd.keep != 0 ||
+	    p->tail.state != RULES_TAIL_SILENT || w->reported_epoch == g->view.epoch)
 		return;
 	w->reported_epoch = g->view.epoch;
 	conductor_event(g->c, EVENT_ROLE, g, "waiting", "claiming", 0, 0,
 			"%s did not answer after this site restarted, so their journals were not "
 			"compared; if it has more writes, it will keep them as a branch",
-			conductor_site_name(g->c, group_pair_peer(g)));
+			conductor_site_name(g->c, p->site));
 }
 
 void peer_wait_step(struct group *g)
 {
 	keep_watermark(g);
-	report_unconfirmed_claim(g);
+	FOR_EACH_SYNC_PEER(p, g) {
+		report_unconfirmed_claim(g, p);
+	}
 }
 
 void peer_wait_facts(struct group *g, struct rules_facts *f)

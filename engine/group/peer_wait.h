@@ -12,7 +12,6 @@ struct rules_facts;
 struct peer_wait {
 	struct mono_ns since; /* when the site began to want the primary role */
 	uint64_t reported_epoch;
-	uint64_t empty_peer;	/* the incarnation that answered without a replica; 0: none */
 	struct lsn complete_at; /* the tail when this process first had every acknowledged write */
 	bool disk_is_complete;	/* that much is durable */
 };

@@ -14,10 +14,12 @@
  */
 #include <string.h>
 
+#include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/group/features.h"
 
 #define W_PING 1u
+#define HURRY_NS (10 * MS_NS)
 #define TELL_NS (10 * SEC_NS) /* between two events of doubt */
 
 static void ping_begin(struct conductor *c, struct link_msg *m);
@@ -83,7 +85,8 @@ static bool ping_is_routine(const struct group *g)
 {
 	uint64_t half = g->c->o.timers.lease_ms * MS_NS / 2;
 
-	return g->eff.role == RULES_PRIMARY && g->eff.may_read && vg_isr_count(&g->view) > 1 &&
+	return g->eff.role == RULES_PRIMARY && g->eff.may_read &&
+	       vg_isr_count(&g->view) == vg_copies_max(&g->view) &&
 	       g->eff.lease_until.v > clock_now(g->c->env->clock).v + half &&
 	       list_empty(&g->io.parked) && g->wish.switch_to == 0 && !g->rules.proposed;
 }
@@ -98,6 +101,7 @@ void ping_answered(struct conductor *c, const struct link_msg *m)
 	for (uint32_t i = 0; i < m->group_count; i++) {
 		const struct link_group *lg = &m->groups[i];
 		struct group *g = conductor_group(c, &lg->group);
+		struct sync_peer *p = g != NULL ? group_sync_peer(g, m->site) : NULL;
 
 		if (g != NULL && group_link(g, m->site) != repl_link(m->site, m->shard))
 			continue;
@@ -111,20 +115,21 @@ void ping_answered(struct conductor *c, const struct link_msg *m)
 				lg->cfg;
 		if (g != NULL)
 			exchange_answered(g, m->site, lg->cfg);
-		if (g == NULL || lg->granted == 0 || m->site != group_pair_peer(g))
+		if (p == NULL || lg->granted == 0)
 			continue; /* J11: an async site's word is no lease */
-		g->lease.round_trip_ns = now > m->sent.v ? now - m->sent.v : 0;
-		g->lease.peer_floor_cfg = lg->cfg;
+		p->round_trip_ns = now > m->sent.v ? now - m->sent.v : 0;
+		g->lease.round_trip_ns = max_u64(g->peers[0].round_trip_ns, g->peers[1].round_trip_ns);
+		p->floor_cfg = lg->cfg;
 		if (g->features->tenure.shared != 0) {
 			c->stale.tenure_pending = true;
 			op_wake(&g->op);
 		}
 		if (!tenure_trusts(g, m->site))
 			continue;
-		rules_granted(&g->rules, authority_view(c->site.authority, &g->uuid), lg->epoch,
-			      m->sent, lease_ms);
-		if (lg->epoch == g->open_epoch && m->sent.v > g->lease.confirmed)
-			g->lease.confirmed = m->sent.v;
+		rules_granted(&g->rules, authority_view(c->site.authority, &g->uuid), m->site,
+			      lg->epoch, m->sent, lease_ms);
+		if (lg->epoch == g->open_epoch && m->sent.v > p->confirmed)
+			p->confirmed = m->sent.v;
 		if (!ping_is_routine(g))
 			op_wake(&g->op);
 	}
@@ -188,21 +193,36 @@ void ping_reads(struct group *g)
 	struct conductor *c = g->c;
 	bool waits = group_io_release_reads(g, ping_confirms);
 
-	if (!waits || !g->eff.may_read || g->lease.confirm_asked > g->lease.confirmed ||
+	if (!waits || !g->eff.may_read || g->lease.confirm_asked > ping_confirmed_mark(g) ||
 	    c->repl == NULL)
 		return; /* PG3 */
-	ping_pair_peer(g);
+	ping_peers(g);
 	g->lease.confirm_asked = c->pings.ping_mark;
 }
 
-void ping_pair_peer(struct group *g)
+void ping_peers(struct group *g)
 {
 	struct conductor *c = g->c;
 
 	ping_begin(c, &c->msg);
-	ping_add(c, g, group_peer(g, group_pair_peer(g)), &c->msg);
-	if (c->msg.group_count > 0)
-		(void)!group_send(g, group_pair_peer(g), &c->msg);
+	FOR_EACH_SYNC_PEER(p, g) {
+		c->msg.group_count = 0;
+		ping_add(c, g, group_peer(g, p->site), &c->msg);
+		if (c->msg.group_count > 0)
+			(void)!group_send(g, p->site, &c->msg);
+	}
+}
+
+void pings_hurry(struct conductor *c)
+{
+	uint64_t soon = clock_now(c->env->clock).v + HURRY_NS;
+
+	if (!timer_armed(&c->pings.ping) || c->pings.ping.deadline.v <= soon)
+		return;
+	clock_timer_disarm(c->env->clock, &c->pings.ping);
+	completion_arm(&c->pings.ping.done, &c->op, W_PING);
+	c->pings.ping.deadline.v = soon;
+	clock_timer_arm(c->env->clock, &c->pings.ping);
 }
 
 bool ping_asks_anew(const struct group *g)

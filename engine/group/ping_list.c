@@ -78,7 +78,7 @@ bool ping_list_entry(struct group *g, const struct conductor_peer *p, struct lin
 		return false;
 	replica_head(r, &ret->head, &ret->commit);
 	ret->granted = g->features->split.notices | (quiet ? PING_QUIET : 0);
-	ret->granted |= store_move_ping_flags(g);
+	ret->granted |= store_move_ping_flags(g, p->site);
 	ret->role = 1;
 	g->ping.offered = g->ping.offered || quiet;
 	return true;
@@ -92,7 +92,7 @@ void ping_list_sent(struct conductor *c)
 		g->ping.due = g->ping.due_again;
 		g->ping.due_again = 0;
 		g->ping.offered = g->ping.offered && g->eff.ping;
-		if (!g->eff.ping || (g->ping.due == 0 && group_pair_peer(g) == 0))
+		if (!g->eff.ping || (g->ping.due == 0 && vg_sync_count(&g->view) < 2))
 			list_remove(n);
 	}
 }

@@ -71,8 +71,8 @@ bool route_offer(struct group *g, uint32_t site, uint32_t shard)
 		.old_lineage = r->lineage,
 		.new_lineage = s->links[shard].lineage};
 	*r = route_to(s, shard);
-	if (restarted && site == group_pair_peer(g))
-		tenure_peer_restarted(g, &restart);
+	if (restarted && group_sync_peer(g, site) != NULL)
+		tenure_peer_restarted(g, group_sync_peer(g, site), &restart);
 	g->follow.follow_next.v = 0;
 	op_wake(&g->op);
 	return true;

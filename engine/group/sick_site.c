@@ -133,25 +133,40 @@ void sick_site_progress(struct group *g)
 	report(g, "draining", "switching over to", conductor_site_name(g->c, s->target));
 }
 
-void sick_site_facts(const struct group *g, struct rules_facts *f)
+static bool can_do_without(const struct vg_view *v, uint32_t site)
+{
+	return v->config.on_peer_loss != VG_PEER_LOSS_STOP &&
+	       vg_isr_count(v) - vg_in_isr(v, site) >= v->config.min_isr;
+}
+
+static void peer_facts(const struct group *g, struct mono_ns now, struct rules_peer_facts *f)
 {
 	const struct conductor_timers *t = &g->c->o.timers;
 	const struct sick_site *s = &g->features->sick;
-	uint32_t peer = group_pair_peer(g);
+	uint32_t peer = f->site;
 	const struct link_health *h = health_of(g, peer);
 
-	f->peer_preferred = peer != 0 && s->target == peer;
+	f->preferred = peer != 0 && s->target == peer;
 	if ((h->own_network_is_suspect || h->own.network_is_sick) &&
-	    (f->peer_preferred || g->view.primary == peer))
+	    (f->preferred || g->view.primary == peer))
 		f->patience_ms = min_u64(PATIENCE_DROPS * t->drop_ms, t->suspend_max_ms / 2);
 	/* A lossy session outlasts peer_drop, but the group must not wait for its end. */
 	if ((h->path.loss_percent != 0 || h->peer.loss_percent != 0) &&
-	    f->now.v > f->peer_heard.v + (t->drop_ms + f->patience_ms) * MS_NS)
-		f->peer_up = false;
-	f->peer_sick = group_peer_is_sick(g, peer) && !vg_requires_peer(&g->view);
-	if (f->peer_sick && f->unacked_since.v != 0 &&
-	    f->now.v >= f->unacked_since.v + t->slow_ms * MS_NS / 2)
-		f->peer_slow = true;
+	    now.v > f->heard.v + (t->drop_ms + f->patience_ms) * MS_NS)
+		f->up = false;
+	f->sick = group_peer_is_sick(g, peer) && can_do_without(&g->view, peer);
+	if (f->sick && f->unacked_since.v != 0 &&
+	    now.v >= f->unacked_since.v + t->slow_ms * MS_NS / 2)
+		f->slow = true;
+}
+
+void sick_site_facts(const struct group *g, struct rules_facts *f)
+{
+	const struct sick_site *s = &g->features->sick;
+
+	FOR_EACH_SYNC_PEER(p, g) {
+		peer_facts(g, f->now, &f->peers[p - g->peers]);
+	}
 	if (f->switch_to == 0 && can_switch(g) && f->now.v < s->attempt.v + ATTEMPT_NS)
 		f->switch_to = s->target;
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * engine/group/slow_peer.c
- * Purpose.     How long the journal here and the pair's other site take for a record, judged once per window.
+ * Purpose.     How long the journal here and each synchronous peer take for a record, judged once per window.
  * Invariants.  SP1 Only a site in the in-sync set is judged: nobody waits for another.
  */
 #include <stdio.h>
@@ -15,51 +15,52 @@ static double ms_of(uint64_t ns)
 	return (double)ns / 1e6;
 }
 
-static void slow_peer_tell(struct group *g, uint32_t peer)
+static void slow_peer_tell(struct group *g, const struct sync_peer *p)
 {
+	uint32_t peer = p->site;
 	char took[64];
 
-	snprintf(took, sizeof(took), "%.0f", ms_of(g->send.slow.remote_p99_ns));
+	snprintf(took, sizeof(took), "%.0f", ms_of(p->slow.remote_p99_ns));
 	conductor_event(g->c, EVENT_PEER, g, "answering", "slow", 0,
-			ms_of(g->send.slow.remote_p99_ns) / 1e3,
+			ms_of(p->slow.remote_p99_ns) / 1e3,
 			"%s takes %s ms to acknowledge (p99), compared with %.1f ms for the local "
 			"journal; %s",
-			conductor_site_name(g->c, peer), took, ms_of(g->send.slow.local_p99_ns),
-			g->view.config.on_peer_loss == VG_PEER_LOSS_STOP ||
-					g->view.config.min_isr >= 2
+			conductor_site_name(g->c, peer), took, ms_of(p->slow.local_p99_ns),
+			vg_requires_peer(&g->view)
 				? "the group's policy makes writes wait for it"
 				: "continuing without it until it recovers");
 }
 
-bool slow_peer_look(struct group *g, uint64_t now)
+bool slow_peer_look(struct group *g, struct sync_peer *p, uint64_t now)
 {
-	struct group_slow *s = &g->send.slow;
-	uint32_t peer = group_pair_peer(g);
+	struct group_slow *s = &p->slow;
+	const struct hist *acks = g->meter.acks[p - g->peers];
+	uint32_t peer = p->site;
 	struct slow_facts f = {
 		.bound_ns = g->c->o.timers.slow_ms * MS_NS, .begin = s->begin, .since = s->since};
 
-	if (g->open_phase != OPEN_DONE || peer == 0 || !vg_in_isr(&g->view, peer) ||
+	if (g->open_phase != OPEN_DONE || p->store_move.since.v != 0 || !vg_in_isr(&g->view, peer) ||
 	    peer == g->features->sick.target) {
 		s->since = s->begin = 0; /* SP1 */
 		return false;
 	}
 	if (s->begin == 0) {
 		memset(s, 0, sizeof(*s));
-		meter_clear_latencies(g);
+		meter_clear_latencies(g, p);
 		s->begin = now;
 	}
-	if (now >= s->begin + SLOW_WINDOW_NS && g->meter.acks[1].count >= SLOW_COUNT_MIN) {
-		f.local_p99_ns = s->local_p99_ns = hist_quantile_ns(&g->meter.acks[0], 990000);
-		f.remote_p99_ns = s->remote_p99_ns = hist_quantile_ns(&g->meter.acks[1], 990000);
+	if (now >= s->begin + SLOW_WINDOW_NS && acks[1].count >= SLOW_COUNT_MIN) {
+		f.local_p99_ns = s->local_p99_ns = hist_quantile_ns(&acks[0], 990000);
+		f.remote_p99_ns = s->remote_p99_ns = hist_quantile_ns(&acks[1], 990000);
 		s->since = slow_since(&f);
 		s->told = s->told && s->since != 0;
 		s->begin = now;
-		meter_clear_latencies(g);
+		meter_clear_latencies(g, p);
 	}
 	if (!slow_is_too_long(s->since, now))
 		return false;
 	if (!s->told)
-		slow_peer_tell(g, peer);
+		slow_peer_tell(g, p);
 	s->told = true;
 	return true;
 }

@@ -136,7 +136,7 @@ uint32_t snapshot_sync_wanted(const struct group *g, struct earlier_one *ret)
 		const struct snapshot_scan *s = &g->features->snapshot_sync.scans[i];
 
 		if (s->known && s->last.lacks.count > 0 &&
-		    (site == 0 || s->site == group_pair_peer(g))) {
+		    (site == 0 || group_sync_peer(g, s->site) != NULL)) {
 			site = s->site;
 			*ret = s->last.oldest;
 		}

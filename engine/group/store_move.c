@@ -3,8 +3,8 @@
  * A group's part in a move between two stores of one site (rules SM2 to SM4 of engine/site/README.md).
  *
  * The group sends its replica to the other store as it would to a peer.  For the switch it pauses: a primary
- * stops admitting writes, and a secondary stops following.  Once the copy is equal, the group proposes the
- * view that names the other store, and stays paused until the configuration advances (R8).  A pause that
+ * stops admitting writes, and a secondary stops following.  Once the copy is equal, the rules propose the
+ * view that names the other store as a transition (R7).  A pause that
  * does not lead to a proposal in time ends.
  *
  * The primary would drop a secondary that pauses, so an in-sync secondary first announces the pause in its
@@ -42,23 +42,7 @@ static bool is_serving(const struct group *g)
 
 static bool is_paused(const struct group *g)
 {
-	enum store_move_phase phase = g->features->store_move.phase;
-
-	if (phase == STORE_MOVE_PROPOSED && SEEDED_BUG(g->c->o.mutant, MOVE_MUTANT_RESUME_EARLY))
-		return false;
-	return phase >= STORE_MOVE_PAUSING;
-}
-
-/* A shipped snapshot replaces the replica without notice, so such a site stops following for the whole move. */
-static bool stops_following(const struct group *g)
-{
-	return is_paused(g) ||
-	       (g->features->store_move.phase != STORE_MOVE_IDLE && group_receives_snapshots(g));
-}
-
-bool store_move_is_sealed(const struct group *g)
-{
-	return is_paused(g);
+	return g->features->store_move.phase >= STORE_MOVE_PAUSING;
 }
 
 bool store_move_is_idle(const struct group *g)
@@ -212,27 +196,19 @@ enum store_move_pause store_move_pause_state(const struct group *g)
 	return phase == STORE_MOVE_PAUSING ? MOVE_PAUSE_BEGUN : MOVE_PAUSE_NONE;
 }
 
-/* R8: the same command until the configuration advances. */
-static void propose(struct group *g)
+static const struct vg_view *next_view(struct group *g)
 {
-	struct store_move *m = &g->features->store_move;
-	struct vg_cmd cmd = {.kind = VG_ADOPT,
-			     .vg = g->uuid,
-			     .cfg = m->cfg,
-			     .from = g->c->o.site,
-			     .site = g->c->o.site,
-			     .view = g->view};
+	const struct store_move *m = &g->features->store_move;
+	struct vg_view *v = &g->features->next_view;
 
-	if (now_ns(g) < m->propose_at.v || g->view.cfg != m->cfg || g->c->stopping)
-		return;
-	m->propose_at.v = now_ns(g) + REQUEST_AGAIN_MS * MS_NS;
-	cmd.view.cfg++;
-	cmd.view.site[vg_site_index(&g->view, g->c->o.site)].replica = m->target;
-	if (g->view.primary == g->c->o.site) {
-		cmd.view.epoch++;
-		cmd.view.primary_incarnation = m->target_incarnation;
+	*v = g->view;
+	v->cfg++;
+	v->site[vg_site_index(v, g->c->o.site)].replica = m->target;
+	if (v->primary == g->c->o.site) {
+		v->epoch++;
+		v->primary_incarnation = m->target_incarnation;
 	}
-	(void)!authority_propose(g->c->site.authority, &cmd, 1);
+	return v;
 }
 
 void store_move_switch(struct group *g, const struct uuid *target, uint64_t incarnation)
@@ -244,9 +220,7 @@ void store_move_switch(struct group *g, const struct uuid *target, uint64_t inca
 	m->phase = STORE_MOVE_PROPOSED;
 	m->target = *target;
 	m->target_incarnation = incarnation;
-	m->propose_at.v = m->decided.v = 0;
-	g->eff.may_read = false; /* before the proposal leaves, not only from the next step on */
-	propose(g);
+	m->decided.v = 0;
 	op_wake(&g->op);
 }
 
@@ -255,10 +229,8 @@ static void step_proposed(struct group *g)
 	struct store_move *m = &g->features->store_move;
 	int self = vg_site_index(&g->view, g->c->o.site);
 
-	if (g->view.cfg <= m->cfg) {
-		propose(g);
+	if (g->view.cfg <= m->cfg)
 		return;
-	}
 	if (m->decided.v == 0)
 		m->decided.v = now_ns(g);
 	/* If the switch has won, J15 keeps this store from serving.  Following would get it dropped. */
@@ -281,28 +253,6 @@ static void step_pause(struct group *g, const struct rules_facts *f)
 		m->phase = STORE_MOVE_STILL;
 }
 
-/* SM3: an earlier process may have proposed the switch in this configuration. */
-static bool awaits_earlier_proposal(struct group *g)
-{
-	struct store_move *m = &g->features->store_move;
-	const struct shard_map_entry *e = !g->claim.whole && g->c->o.map != NULL
-						  ? shard_map_find(g->c->o.map, &g->uuid)
-						  : NULL;
-
-	if (e == NULL || g->view.cfg > e->switch_cfg)
-		return false;
-	if (now_ns(g) >= m->propose_at.v && !g->c->stopping) {
-		m->propose_at.v = now_ns(g) + REQUEST_AGAIN_MS * MS_NS;
-		conductor_propose(g->c, &(struct vg_cmd){.kind = VG_TOUCH,
-							 .vg = g->uuid,
-							 .cfg = g->view.cfg,
-							 .from = g->c->o.site,
-							 .site = g->c->o.site});
-	}
-	g->eff.next.v = min_u64(g->eff.next.v, m->propose_at.v);
-	return true;
-}
-
 /* --- the primary's hold --- */
 
 static uint64_t hold_ns(const struct group *g)
@@ -310,16 +260,16 @@ static uint64_t hold_ns(const struct group *g)
 	return max_u64(HOLD_NS_MIN, HOLD_DROPS * g->c->o.timers.drop_ms * MS_NS);
 }
 
-static bool is_held_for(const struct group *g, uint64_t ns)
+static bool is_held_for(const struct group *g, uint32_t site, uint64_t ns)
 {
-	uint64_t since = g->features->store_move.hold.since.v;
+	const struct sync_peer *p = group_sync_peer(g, site);
 
-	return since != 0 && now_ns(g) < since + ns;
+	return p != NULL && p->store_move.since.v != 0 && now_ns(g) < p->store_move.since.v + ns;
 }
 
-bool store_move_holds_peer(const struct group *g)
+bool store_move_holds_peer(const struct group *g, uint32_t site)
 {
-	return is_held_for(g, hold_ns(g));
+	return is_held_for(g, site, hold_ns(g));
 }
 
 void store_move_open(struct group *g, struct rules_opts *opts)
@@ -327,12 +277,12 @@ void store_move_open(struct group *g, struct rules_opts *opts)
 	if (move_record_get(g->c->store, &g->uuid).stage != MOVE_ARRIVED)
 		return;
 	opts->boot.v = now_ns(g); /* R3: the other store may have just granted a lease */
-	g->features->store_move.hold.since = opts->boot;
+	g->features->store_move.arrived = opts->boot;
 }
 
-uint32_t store_move_ping_flags(const struct group *g)
+uint32_t store_move_ping_flags(const struct group *g, uint32_t site)
 {
-	return is_held_for(g, hold_ns(g) / 2) ? PING_STORE_MOVE : 0;
+	return is_held_for(g, site, hold_ns(g) / 2) ? PING_STORE_MOVE : 0;
 }
 
 uint32_t store_move_pinged(struct group *g, uint32_t flags)
@@ -348,69 +298,66 @@ uint32_t store_move_pinged(struct group *g, uint32_t flags)
 
 void store_move_answered(struct group *g, uint32_t site, uint32_t flags)
 {
-	struct store_move *m = &g->features->store_move;
+	struct sync_peer *p = group_sync_peer(g, site);
 
-	if ((flags & PING_STORE_MOVE) == 0 || site != group_pair_peer(g))
+	if ((flags & PING_STORE_MOVE) == 0 || p == NULL)
 		return;
-	m->hold.since.v = now_ns(g);
-	if (m->hold.cfg == 0 || g->view.cfg > m->hold.cfg)
-		m->hold.cfg = g->view.cfg;
+	p->store_move.since.v = now_ns(g);
+	p->store_move.cfg = g->view.cfg;
 }
 
-static void hold_facts(struct group *g, struct rules_facts *f)
+static void hold_facts(struct group *g, struct sync_peer *p, struct rules_facts *all)
 {
-	struct store_move *m = &g->features->store_move;
-	uint32_t peer = group_pair_peer(g);
-	bool replaced = vg_is_replaced(&g->view, peer, &f->peer_store);
-	bool back = f->peer_up && f->source_ready && !replaced;
+	struct rules_peer_facts *f = &all->peers[p - g->peers];
+	bool back = f->up && f->source_ready && !vg_is_replaced(&g->view, p->site, &f->store);
 	bool prompt = f->unacked_since.v == 0 ||
-		      f->now.v - f->unacked_since.v < g->c->o.timers.drop_ms * MS_NS / 4;
+		      all->now.v - f->unacked_since.v < g->c->o.timers.drop_ms * MS_NS / 4;
 
-	if (f->view == NULL || m->hold.since.v == 0)
-		return;
-	if (!is_held_for(g, hold_ns(g)) || g->view.primary != g->c->o.site ||
-	    !vg_in_isr(&g->view, peer) || (back && prompt && g->view.cfg > m->hold.cfg)) {
-		memset(&m->hold, 0, sizeof(m->hold));
+	if (!store_move_holds_peer(g, p->site) || g->view.primary != g->c->o.site ||
+	    !vg_in_isr(&g->view, p->site) || (back && prompt && g->view.cfg > p->store_move.cfg)) {
+		memset(&p->store_move, 0, sizeof(p->store_move));
 		return;
 	}
-	g->send.slow = (struct group_slow){0};
-	f->exchange_drains = f->exchange_drains || !back;
-	if (SEEDED_BUG(g->c->o.mutant, MOVE_MUTANT_NO_HOLD))
-		return;
-	f->unacked_since.v = 0;
-	f->peer_heard = f->peer_up ? f->peer_heard : f->now;
-	f->peer_store = replaced ? (struct uuid){{0}} : f->peer_store;
-}
-
-/* The peer's new store counts only after several answers (R12), so do not wait for the timer. */
-static void hold_step(struct group *g, const struct rules_facts *f)
-{
-	struct store_move *m = &g->features->store_move;
-
-	poll_soon(g);
-	if (f->source_ready || !f->peer_up || now_ns(g) < m->hold.ping_at.v)
-		return;
-	m->hold.ping_at.v = now_ns(g) + POLL_NS;
-	ping_pair_peer(g);
+	all->hold_writes |= !back;
+	f->moves_store = !SEEDED_BUG(g->c->o.mutant, MOVE_MUTANT_NO_HOLD);
 }
 
 /* --- the group's step --- */
 
 void store_move_facts(struct group *g, struct rules_facts *f)
 {
-	hold_facts(g, f);
-	if (!is_paused(g))
+	struct store_move *m = &g->features->store_move;
+	const struct shard_map_entry *e = !g->claim.whole && g->c->o.map != NULL
+						  ? shard_map_find(g->c->o.map, &g->uuid)
+						  : NULL;
+
+	if (f->view == NULL)
 		return;
-	f->exchange_drains = f->elsewhere = true;
-	f->exchange_proposed |= g->features->store_move.phase == STORE_MOVE_PROPOSED;
+	FOR_EACH_SYNC_PEER(p, g) {
+		p->store_move.since.v = max_u64(p->store_move.since.v, m->arrived.v);
+		if (p->store_move.since.v != 0)
+			hold_facts(g, p, f);
+	}
+	m->arrived.v = 0;
+	f->doubtful_cfg = e != NULL ? e->switch_cfg : 0;
+	/* A shipped snapshot replaces the replica without notice. */
+	f->stop_following = m->phase != STORE_MOVE_IDLE && group_receives_snapshots(g);
+	f->pause |= is_paused(g);
+	if (m->phase == STORE_MOVE_PROPOSED && g->view.cfg == m->cfg)
+		f->next = next_view(g);
 }
 
 void store_move_step(struct group *g, const struct rules_facts *f)
 {
 	struct store_move *m = &g->features->store_move;
 
-	if (m->hold.since.v != 0)
-		hold_step(g, f);
+	for (const struct rules_peer_facts *p = f->peers; p < f->peers + VG_PEERS_MAX; p++) {
+		if (p->moves_store)
+			poll_soon(g);
+		if (p->moves_store && p->up && !p->source_ready)
+			pings_hurry(
+				g->c); /* its new store counts only after several answers (R12) */
+	}
 	if (m->phase == STORE_MOVE_PROPOSED)
 		step_proposed(g);
 	else if (m->phase >= STORE_MOVE_ASKING)
@@ -419,11 +366,6 @@ void store_move_step(struct group *g, const struct rules_facts *f)
 		close_sources(m);
 	if (m->phase >= STORE_MOVE_ASKING)
 		poll_soon(g);
-	if (!g->eff.follow || !(stops_following(g) || awaits_earlier_proposal(g)))
-		return;
-	g->eff.follow = false;
-	if (!g->wait.close_busy)
-		group_close_repl(g);
 }
 
 void store_move_release(struct group *g)

@@ -20,23 +20,18 @@ struct store_move {
 	struct repl_source *stream, *snapshot;
 	uint64_t stream_epoch;
 	uint64_t cfg; /* of the pause */
-	struct mono_ns began, until, propose_at, decided;
+	struct mono_ns began, until, decided;
 	struct uuid target;
 	uint64_t target_incarnation;
-	/* At a primary, while either of the pair changes its store (SM4). */
-	struct {
-		uint64_t cfg;
-		struct mono_ns since, ping_at;
-	} hold;
+	struct mono_ns arrived; /* SM4: at the store that it came to, until its first view */
 };
 
 void store_move_open(struct group *g, struct rules_opts *opts);
 void store_move_facts(struct group *g, struct rules_facts *f);	    /* after the peer's facts */
 void store_move_step(struct group *g, const struct rules_facts *f); /* before the effects */
-bool store_move_is_sealed(const struct group *g);
 bool store_move_is_idle(const struct group *g);
 /* The flags of this group in a ping, and in the answer to one with these flags. */
-uint32_t store_move_ping_flags(const struct group *g);
+uint32_t store_move_ping_flags(const struct group *g, uint32_t site);
 uint32_t store_move_pinged(struct group *g, uint32_t flags);
 void store_move_answered(struct group *g, uint32_t site, uint32_t flags);
 

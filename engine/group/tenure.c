@@ -34,7 +34,7 @@
 #include "engine/store/watermark.h"
 
 #define RETRY_NS (REQUEST_AGAIN_MS * MS_NS)
-#define RENEWALS_MAX 48u /* whole views that fit one log entry */
+#define RENEWALS_MAX 40u /* whole views that fit one log entry */
 
 static void earn(struct group *g, uint64_t cfg)
 {
@@ -53,20 +53,21 @@ static bool decides_alone(const struct group *g)
 	       (g->view.flags & VG_FLAG_TAKEN) != 0;
 }
 
-static bool peer_is_up(const struct group *g)
+static bool peer_is_up(const struct group *g, uint32_t site)
 {
-	const struct conductor_peer *p = group_peer(g, group_pair_peer(g));
+	const struct conductor_peer *p = group_peer(g, site);
 
 	return p != NULL && p->up;
 }
 
-/* An earlier version calls its store stale if `joined` rises before it has streamed. */
+/* An earlier version calls its store stale if `joined` rises before it has streamed.  It has no third copy. */
 static bool peer_is_earlier_version(const struct group *g)
 {
 	struct repl_peer_status ps;
 
-	return group_link_status(g, group_pair_peer(g), &ps) == 0 && ps.incarnation != 0 &&
-	       !ps.has_tenure;
+	return vg_copies_max(&g->view) == 2 &&
+	       group_link_status(g, vg_peers(&g->view, g->c->o.site).ids[0], &ps) == 0 &&
+	       ps.incarnation != 0 && !ps.has_tenure;
 }
 
 static bool is_only_touched(const struct vg_view *was, const struct vg_view *next)
@@ -112,51 +113,72 @@ struct membership_facts tenure_membership(const struct group *g)
 	const struct conductor *c = g->c;
 	const struct authority_status *as = authority_status(c->site.authority);
 	const struct tenure *t = &g->features->tenure;
-	uint32_t peer = vg_site_mask(&g->view, group_pair_peer(g));
+	struct membership_facts f = {.view = &g->view,
+				     .self = c->o.site,
+				     .now = clock_now(c->env->clock),
+				     .drop_ms = c->o.timers.drop_ms,
+				     .peer_wait_ms = c->o.timers.peer_wait_ms,
+				     .peer_wait_reboot_ms = c->o.timers.peer_wait_reboot_ms,
+				     .decides_alone = decides_alone(g),
+				     .etcd = as->foreign,
+				     .has_quorum = as->has_quorum,
+				     .boot_cfg = g->claim.boot_cfg,
+				     .earned_cfg = t->earned,
+				     .moved_at = t->moved_at,
+				     .whole = g->claim.whole,
+				     .mutant = c->o.mutant};
 
-	return (struct membership_facts){
-		.view = &g->view,
-		.self = c->o.site,
-		.now = clock_now(c->env->clock),
-		.drop_ms = c->o.timers.drop_ms,
-		.peer_wait_ms = c->o.timers.peer_wait_ms,
-		.peer_wait_reboot_ms = c->o.timers.peer_wait_reboot_ms,
-		.decides_alone = decides_alone(g),
-		.etcd = as->foreign,
-		.has_quorum = as->has_quorum,
-		.connected = peer_is_up(g) ? peer : 0,
-		.boot_cfg = g->claim.boot_cfg,
-		.earned_cfg = t->earned,
-		.moved_at = t->moved_at,
-		.whole = g->claim.whole,
-		.new_processes = t->peer_is_new ? peer : 0,
-		.predecessors_run = t->predecessor_may_run ? peer : 0,
-		.adding = g->rules.proposed && g->rules.proposed_kind == VG_ADD ? peer : 0,
-		.mutant = c->o.mutant};
+	FOR_EACH_SYNC_PEER(p, g) {
+		uint32_t mask = vg_site_mask(&g->view, p->site);
+
+		f.connected |= peer_is_up(g, p->site) ? mask : 0;
+		f.new_processes |= p->is_new ? mask : 0;
+		f.predecessors_run |= p->predecessor_may_run ? mask : 0;
+	}
+	if (g->rules.proposed && g->rules.proposal.kind == VG_ADD)
+		f.adding = vg_site_mask(&g->view, g->rules.proposal.site);
+	return f;
 }
 
-void tenure_peer_restarted(struct group *g, const struct tenure_restart *restart)
+void tenure_peer_restarted(struct group *g, struct sync_peer *p,
+			   const struct tenure_restart *restart)
 {
 	const struct vg_view *v = authority_view(g->c->site.authority, &g->uuid);
 	const struct membership_facts f = tenure_membership(g);
 
-	g->lease.peer_floor_cfg = 0;
+	p->floor_cfg = 0;
 	if (v == NULL || !vg_is_primary(v, g->c->o.site, g->c->incarnation) ||
 	    !authority_can_adopt(g->c->site.authority) || peer_is_earlier_version(g))
 		return;
 	if (SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_FOLLOW_EARLY))
 		return; /* advancing cfg here also enforces J12, and would hide that bug */
 	g->features->tenure.shared = v->cfg;
-	g->features->tenure.peer_is_new = true;
-	g->features->tenure.predecessor_may_run |= !membership_predecessor_ended(
+	g->features->tenure.for_peer = p->is_new = true;
+	p->predecessor_may_run |= !membership_predecessor_ended(
 		&f, restart->old_lineage, restart->new_lineage, restart->closed);
+}
+
+/* T4: a new primary knows only the processes that it has followed, or that followed beside it. */
+void tenure_epoch_begins(struct group *g, uint32_t former_primary)
+{
+	if (!is_primary(g) || vg_copies_max(&g->view) == 2)
+		return;
+	FOR_EACH_SYNC_PEER(p, g) {
+		const struct conductor_peer *link = group_peer(g, p->site);
+		bool known = p->tail.cfg != 0 ? p->tail.whole && link != NULL &&
+							link->incarnation == p->tail.incarnation
+					      : p->site == former_primary;
+
+		if (!known && vg_in_isr(&g->view, p->site))
+			tenure_peer_restarted(g, p, &(struct tenure_restart){0});
+	}
 }
 
 bool tenure_trusts(const struct group *g, uint32_t site)
 {
 	struct membership_facts f;
 
-	if (!g->features->tenure.peer_is_new)
+	if (!g->features->tenure.for_peer)
 		return true; /* the usual case, once for each ping */
 	f = tenure_membership(g);
 	return (membership_untrusted(&f) & vg_site_mask(&g->view, site)) == 0;
@@ -175,9 +197,11 @@ static struct journal_evidence evidence_of_others(const struct group *g)
 	struct journal_evidence e = {0};
 	struct repl_peer_status ps;
 
-	e.peer_supplies = vg_isr_count(&g->view) > 1 && peer_is_up(g) &&
-			  group_link_status(g, group_pair_peer(g), &ps) == 0 &&
-			  !vg_is_replaced(&g->view, group_pair_peer(g), &ps.store);
+	FOR_EACH_SYNC_PEER(p, g) {
+		e.peer_supplies |= vg_in_isr(&g->view, p->site) && peer_is_up(g, p->site) &&
+				   group_link_status(g, p->site, &ps) == 0 &&
+				   !vg_is_replaced(&g->view, p->site, &ps.store);
+	}
 	if (head != NULL && head->epoch == g->view.epoch && currency_confirms(g))
 		e.quorum_commit = head->commit;
 	return e;
@@ -213,10 +237,11 @@ void tenure_facts(struct group *g, struct rules_facts *f)
 	f->claim_held = claim_is_held(g);
 	f->duplicate = survey_found_original(g);
 	f->damaged = f->damaged || tenure_missing_bytes(g) != 0;
-	if (!vg_in_isr(f->view, group_pair_peer(g)) &&
-	    g->lease.peer_floor_cfg <= g->features->tenure.shared && f->source_ready &&
-	    !peer_is_earlier_version(g))
-		f->source_ready = false; /* ADD would record a number that is not its alone */
+	for (struct rules_peer_facts *p = f->peers; p < f->peers + VG_PEERS_MAX; p++)
+		if (p->source_ready && !vg_in_isr(f->view, p->site) &&
+		    p->floor_cfg <= g->features->tenure.shared && !peer_is_earlier_version(g))
+			p->source_ready =
+				false; /* ADD would record a number that is not its alone */
 }
 
 static bool is_due(struct group *g)
@@ -230,16 +255,43 @@ static bool is_due(struct group *g)
 	return true;
 }
 
+static bool is_recorded(const struct group *g, uint32_t site)
+{
+	return g->view.site[vg_site_index(&g->view, site)].joined > g->features->tenure.shared;
+}
+
+static bool peer_is_settled(const struct group *g, const struct sync_peer *p)
+{
+	uint64_t shared = g->features->tenure.shared;
+
+	if (vg_in_isr(&g->view, p->site))
+		return is_recorded(g, p->site);
+	return !p->is_new || (p->floor_cfg > shared && g->view.cfg > shared);
+}
+
 static bool is_settled(const struct group *g)
 {
-	const struct tenure *t = &g->features->tenure;
-	uint32_t peer = group_pair_peer(g), subject = t->peer_is_new ? peer : g->c->o.site;
-
-	if (!is_primary(g) || subject == 0 || peer_is_earlier_version(g))
+	if (!is_primary(g) || peer_is_earlier_version(g))
 		return true;
-	if (!vg_in_isr(&g->view, subject))
-		return g->lease.peer_floor_cfg > t->shared && g->view.cfg > t->shared;
-	return g->view.site[vg_site_index(&g->view, subject)].joined > t->shared;
+	FOR_EACH_SYNC_PEER(p, g) {
+		if (!peer_is_settled(g, p))
+			return false;
+	}
+	return g->features->tenure.for_peer || is_recorded(g, g->c->o.site);
+}
+
+static void settle(struct group *g)
+{
+	bool all = is_settled(g);
+
+	FOR_EACH_SYNC_PEER(p, g) {
+		if (all || peer_is_settled(g, p))
+			p->is_new = p->predecessor_may_run = false;
+	}
+	if (all) {
+		g->features->tenure.shared = 0;
+		g->features->tenure.for_peer = false;
+	}
 }
 
 /* Whether this process has followed the primary up to its failure, or has compared journals with it. */
@@ -247,8 +299,12 @@ static bool knows_the_tail(const struct group *g)
 {
 	const struct conductor *c = g->c;
 	uint64_t failover_ns = 2 * (c->o.timers.grace_ms + c->o.timers.drop_ms) * MS_NS;
+	uint32_t compared = 0;
 
-	if (g->claim.tail == RULES_TAIL_DONE)
+	FOR_EACH_SYNC_PEER(p, g) {
+		compared += p->tail.state == RULES_TAIL_DONE;
+	}
+	if (compared > 0 && compared + 1 >= vg_isr_count(&g->view))
 		return true;
 	/* During an outage of etcd, a copy of this site may have acknowledged in its place. */
 	return g->claim.whole && (!authority_status(c->site.authority)->foreign ||
@@ -276,10 +332,11 @@ void tenure_step(struct group *g)
 		earn(g, g->eff.cmd.cfg);
 		t->unverified_epoch = knows_the_tail(g) ? 0 : g->view.epoch + 1;
 	}
-	if (t->shared != 0 && is_settled(g)) {
-		t->shared = 0;
-		t->peer_is_new = t->predecessor_may_run = false;
-	}
+	if (t->shared != 0)
+		settle(g);
+	if (g->eff.ping && vg_copies_max(&g->view) > 2 && (!g->eff.may_read || t->shared != 0) &&
+	    clock_now(g->c->env->clock).v < g->rules.epoch_at.v + SEC_NS)
+		pings_hurry(g->c); /* a new primary serves only after several answers */
 	if (t->shared != 0)
 		g->c->stale.tenure_pending = true;
 	if ((announces || (t->shared != 0 && g->view.cfg <= t->shared)) && is_due(g))
@@ -294,12 +351,17 @@ void tenure_step(struct group *g)
 static bool renewal(struct group *g, struct vg_cmd *ret)
 {
 	const struct tenure *t = &g->features->tenure;
-	uint32_t self = g->c->o.site, peer = group_pair_peer(g);
-	bool paired = vg_in_isr(&g->view, peer);
+	uint32_t self = g->c->o.site;
+	bool news = vg_isr_count(&g->view) == 1 && !t->for_peer;
 
 	if (t->shared == 0 || g->eff.role != RULES_PRIMARY || is_settled(g) ||
-	    t->earned <= t->shared ||
-	    (paired ? g->lease.peer_floor_cfg <= t->shared : t->peer_is_new) || !is_due(g))
+	    t->earned <= t->shared)
+		return false;
+	FOR_EACH_SYNC_PEER(p, g) {
+		news |= vg_in_isr(&g->view, p->site) && p->floor_cfg > t->shared &&
+			!(is_recorded(g, p->site) && is_recorded(g, self));
+	}
+	if (!news || !is_due(g))
 		return false;
 	*ret = (struct vg_cmd){.kind = VG_ADOPT,
 			       .vg = g->uuid,
@@ -309,8 +371,10 @@ static bool renewal(struct group *g, struct vg_cmd *ret)
 			       .view = g->view};
 	ret->view.cfg++;
 	ret->view.site[vg_site_index(&g->view, self)].joined = t->earned;
-	if (paired)
-		ret->view.site[vg_site_index(&g->view, peer)].joined = g->lease.peer_floor_cfg;
+	FOR_EACH_SYNC_PEER(p, g) {
+		if (vg_in_isr(&g->view, p->site) && p->floor_cfg > t->shared)
+			ret->view.site[vg_site_index(&g->view, p->site)].joined = p->floor_cfg;
+	}
 	return true;
 }
 

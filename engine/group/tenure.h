@@ -12,6 +12,7 @@
 
 struct group;
 struct rules_facts;
+struct sync_peer;
 struct vg_view;
 
 /* Of one group.  The numbers are configuration numbers (vg_view.cfg). */
@@ -21,9 +22,8 @@ struct tenure {
 	struct mono_ns moved_at;   /* when the view went beyond `first`; 0: not yet */
 	uint64_t unverified_epoch; /* was claimed on the evidence of the local disk alone */
 	/* As primary: */
-	uint64_t shared;	  /* another process may have earned this much; 0: nothing to do */
-	bool peer_is_new;	  /* the peer's membership was granted to another process */
-	bool predecessor_may_run; /* nothing shows that this other process has ended */
+	uint64_t shared; /* another process may have earned this much; 0: nothing to do */
+	bool for_peer;	 /* that process is a predecessor of a peer */
 	struct mono_ns propose_at;
 };
 
@@ -37,13 +37,15 @@ struct tenure_restart {
 struct membership_facts tenure_membership(const struct group *g);
 /* Before `next` replaces the group's view. */
 void tenure_view(struct group *g, const struct vg_view *next);
+void tenure_epoch_begins(struct group *g, uint32_t former_primary); /* after that */
 void tenure_facts(struct group *g, struct rules_facts *f);
 /* After each step of the rules. */
 void tenure_step(struct group *g);
 /* The primary pinged this process while at configuration `cfg`. */
 void tenure_pinged(struct group *g, uint64_t cfg);
-/* The pair's other site connected from a new process. */
-void tenure_peer_restarted(struct group *g, const struct tenure_restart *restart);
+/* A peer connected from a new process. */
+void tenure_peer_restarted(struct group *g, struct sync_peer *p,
+			   const struct tenure_restart *restart);
 /* Whether the epoch being opened may lack acknowledged writes of another site's epoch (J6). */
 bool tenure_is_unverified(const struct group *g, const struct epoch *newest);
 

@@ -42,7 +42,7 @@ static uint64_t digest_of(const struct replica *r, struct lsn until)
 static void message_begin(struct group *g, uint8_t type, uint32_t index, struct cursor *ret)
 {
 	g->c->msg = (struct link_msg){.kind = LINK_TOMBSTONES};
-	cursor_init(ret, g->c->msg.view, sizeof(g->c->msg.view));
+	cursor_init(ret, g->c->msg.view, LINK_VIEW_BYTES_MAX);
 	put_bytes(ret, g->uuid.b, sizeof(g->uuid.b));
 	put_u64(ret, g->view.epoch);
 	put_u8(ret, type);

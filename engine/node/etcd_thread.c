@@ -139,7 +139,7 @@ static int open_parts(struct etcd_thread *t, const struct config *c,
 			continue;
 		s->id = config_site_id(c, i);
 		snprintf(s->name, sizeof(s->name), "%s", c->sites[i].name);
-		for (uint32_t j = 0, n = 0; j < c->site_count && n < SITES_MAX; j++)
+		for (uint32_t j = 0, n = 0; j < c->site_count && n < SMALL_CLUSTER_SITES; j++)
 			if (!config_site_is_distant(c, j))
 				snprintf(s->addresses[n++], sizeof(s->addresses[0]), "%s",
 					 c->sites[j].address);

@@ -170,12 +170,12 @@ int former_copy_check_others(struct conductor_request *r, const struct group *g,
 /* The synchronous site whose disk is here now, or else the one that is likely to have less. */
 static uint32_t site_to_replace(const struct group *g, const struct vg_view *v)
 {
-	uint32_t peer = vg_pair_peer(v, v->primary);
+	const struct vg_peers peers = vg_peers(v, v->primary);
 
-	if (peer == 0 ||
-	    uuid_equal(&v->site[vg_site_index(v, v->primary)].replica, &g->c->store_uuid))
-		return v->primary;
-	return peer;
+	for (const struct vg_site *s = v->site; s < v->site + v->site_count; s++)
+		if (s->mode == VG_SITE_SYNC && uuid_equal(&s->replica, &g->c->store_uuid))
+			return s->id;
+	return peers.count > 0 ? peers.ids[peers.count - 1] : v->primary;
 }
 
 static void remove_site(struct vg_view *v, uint32_t site)
@@ -205,7 +205,7 @@ void former_copy_admit(const struct group *g, bool with_quorum, struct vg_view *
 	v->config.relocation = (struct vg_relocation){0};
 	if (replaces)
 		remove_site(v, site_to_replace(g, v));
-	for (uint32_t i = 0; v->site_count == SITES_MAX; i++)
+	for (uint32_t i = 0; v->site_count >= vg_sites_max(&v->config); i++)
 		if (!vg_in_isr(v, v->site[i].id))
 			remove_site(v, v->site[i].id);
 	if (authority_older(g->c->site.authority, VG_PLACEMENT_VERSION) != NULL)

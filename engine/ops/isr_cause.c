@@ -31,12 +31,15 @@ static const char *cause_at_primary(const struct group *g)
 		[RULES_DROP_UNREACHABLE] = "it was unreachable for timers.peer_drop",
 		[RULES_DROP_TIMEOUT] = "it did not acknowledge a write within timers.peer_drop",
 	};
+	const struct sync_peer *p = group_sync_peer(g, g->rules.proposal.site);
+	enum rules_drop cause =
+		p != NULL ? g->rules.peers[p - g->peers].drop_cause : RULES_DROP_NONE;
 
-	if (g->rules.drop_cause == RULES_DROP_REQUESTED && g->cluster->reason != PLAN_IDLE)
+	if (cause == RULES_DROP_REQUESTED && g->cluster->reason != PLAN_IDLE)
 		return "another site is replacing it";
-	if (shortage_missing(g, group_pair_peer(g)) != 0)
+	if (shortage_missing(g, g->rules.proposal.site) != 0)
 		return "its store is full";
-	return causes[g->rules.drop_cause];
+	return causes[cause];
 }
 
 static const char *cause_at_replica(struct group *g)

@@ -57,7 +57,7 @@ static void outlook_moves(struct group *g, struct group_status *s)
 /* The secondary returned while the quorum was unavailable. */
 static void outlook_return(struct group *g, struct group_status *s)
 {
-	uint32_t peer = group_pair_peer(g);
+	uint32_t peer = group_critical_peer(g);
 	const struct conductor_peer *p = group_peer(g, peer);
 	bool suspended = s->state == GROUP_SUSPENDED && !tenure_trusts(g, peer);
 
@@ -84,7 +84,7 @@ bool outlook_last_is_replaced(const struct group *g)
 static void outlook_replaced(struct group *g, struct group_status *s)
 {
 	s->outlook.last_replaced = s->state == GROUP_BLOCKED && outlook_last_is_replaced(g);
-	s->outlook.peer_replaced = g->eff.waits_memory && peer_wait_peer_is_replaced(g);
+	s->outlook.peer_replaced = g->eff.waits_memory && peer_wait_peer_is_replaced(g, group_critical_peer(g));
 }
 
 /* The primary's site has several stores, and none that is connected has the group. */
@@ -112,13 +112,15 @@ static uint32_t group_peer_away(const struct group *g)
 	for (uint32_t i = 0; i < g->view.site_count; i++)
 		if (g->view.site[i].mode == VG_SITE_SYNC && (g->view.isr >> i & 1u) == 0)
 			return g->view.site[i].id;
-	return group_pair_peer(g);
+	return group_critical_peer(g);
 }
 
 static void outlook_pair(struct group *g, struct group_outlook *o)
 {
 	struct repl_source *source = group_source(g, group_peer_away(g));
-	const struct catchup *catchup = &g->send.flow.catchup;
+	const struct sync_peer *named = group_sync_peer(g, group_peer_away(g));
+	const struct sync_peer *peer = named != NULL ? named : g->peers;
+	const struct catchup *catchup = &peer->flow.catchup;
 	struct repl_source_status ss = {.why = ""};
 
 	o->absent = shortage_is_active(g) ? g->c->o.site : group_peer_away(g);
@@ -133,13 +135,13 @@ static void outlook_pair(struct group *g, struct group_outlook *o)
 		o->resync_method = "from the journal";
 	o->resync_why = ss.state == REPL_STAGING ? ss.why : NULL;
 	o->peer_catches_up = g->eff.lacks_copies && source != NULL;
-	o->peer_slow = g->send.slow.told && group_pair_peer(g) != 0;
-	o->remote_p99_ns = g->send.slow.remote_p99_ns;
-	o->local_p99_ns = g->send.slow.local_p99_ns;
+	o->peer_slow = peer->slow.told;
+	o->remote_p99_ns = peer->slow.remote_p99_ns;
+	o->local_p99_ns = peer->slow.local_p99_ns;
 	o->cannot_catch_up = catchup->too_slow;
 	o->applied_mib_s = (double)catchup->applied / (1 << 20);
 	o->written_mib_s = (double)catchup->written / (1 << 20);
-	o->throttled = g->send.flow.rejoining_site != 0 &&
+	o->throttled = peer->flow.rejoining &&
 		       clock_now(g->c->env->clock).v < g->io.schedule.rejoin_at.v + SEC_NS;
 	o->copies_snapshots = earlier_lagging_site(g);
 	o->lacks_snapshots = earlier_stalled_site(g);
@@ -158,6 +160,7 @@ static void outlook_this_site(const struct group *g, struct group_outlook *o)
 	o->branch_failed = g->follow.branch_rc != 0;
 	o->view_stale = g->known.view_seen && g->eff.role == RULES_IDLE;
 	o->awaits_peer = g->eff.waits_memory;
+	o->isolated = g->eff.isolated;
 	o->old_lease = g->eff.held;
 	o->no_lease = g->eff.session && !g->eff.may_read;
 	o->exempt = g->open_phase == OPEN_DONE && g->eff.exempt;
@@ -172,7 +175,7 @@ void outlook_fill(struct group *g, struct group_status *s)
 	const struct conductor *c = g->c;
 	const struct conductor_timers *t = &c->o.timers;
 	struct group_outlook *o = &s->outlook;
-	struct conductor_peer *p = group_peer(g, group_pair_peer(g));
+	struct conductor_peer *p = group_peer(g, group_critical_peer(g));
 	uint64_t now = clock_now(c->env->clock).v;
 	bool silent = p != NULL && !p->up;
 

@@ -28,7 +28,7 @@ static const char *relaxed_policy(const struct group *g)
 
 static const char *peer_name(const struct group *g)
 {
-	uint32_t peer = group_pair_peer(g);
+	uint32_t peer = group_critical_peer(g);
 
 	return peer != 0 ? conductor_site_name(g->c, peer) : "a second site";
 }
@@ -64,15 +64,12 @@ static bool has_snapshot(const struct group *source, uint32_t site,
 	return false;
 }
 
-int redundancy_check_base(const struct group *g, const struct group *source,
-			  const struct snapshot_info *snapshot, char cause[REQUEST_TEXT_BYTES])
+static int check_base_at(const struct group *g, uint32_t peer, const struct group *source,
+			 const struct snapshot_info *snapshot, char cause[REQUEST_TEXT_BYTES])
 {
-	uint32_t peer = group_pair_peer(g);
 	const char *problem = "is not known to have the snapshot";
 	int rc = -ERR_INVALID;
 
-	if (peer == 0 || !vg_requires_peer(&g->view) || (g == source && g->eff.exempt))
-		return 0;
 	if (!has_snapshot(source, peer, snapshot)) {
 		/* Branches are never copied; other snapshots are, from a connected peer. */
 		if (group_source(source, peer) != NULL &&
@@ -89,6 +86,24 @@ int redundancy_check_base(const struct group *g, const struct group *source,
 	snprintf(cause, REQUEST_TEXT_BYTES,
 		 "the synchronous peer %s, and group %s may not run without %s during a resync "
 		 "(%s); to allow that, run 'twinshore group set %s %s'",
-		 problem, g->name, peer_name(g), redundancy_policy(g), g->name, relaxed_policy(g));
+		 problem, g->name, conductor_site_name(g->c, peer), redundancy_policy(g), g->name,
+		 relaxed_policy(g));
+	return rc;
+}
+
+/* `stop` needs the base at every peer, and --min-isr 2 at one. */
+int redundancy_check_base(const struct group *g, const struct group *source,
+			  const struct snapshot_info *snapshot, char cause[REQUEST_TEXT_BYTES])
+{
+	bool needs_all = g->view.config.on_peer_loss == VG_PEER_LOSS_STOP;
+	int rc = 0;
+
+	if ((!needs_all && g->view.config.min_isr < 2) || (g == source && g->eff.exempt))
+		return 0;
+	FOR_EACH_SYNC_PEER(p, g) {
+		rc = check_base_at(g, p->site, source, snapshot, cause);
+		if ((rc < 0) == needs_all)
+			break;
+	}
 	return rc;
 }

@@ -115,7 +115,7 @@ int conductor_relay(struct conductor *c, const char *group, const struct relay_r
 	}
 	memset(m, 0, sizeof(*m));
 	m->kind = LINK_RELAY;
-	cursor_init(&out, m->view, sizeof(m->view));
+	cursor_init(&out, m->view, LINK_VIEW_BYTES_MAX);
 	put_bytes(&out, g->uuid.b, sizeof(g->uuid.b));
 	put_u32(&out, r->action);
 	put_bytes(&out, r->name, strlen(r->name) + 1);

@@ -136,12 +136,13 @@ uint32_t request_site_named(const struct conductor *c, const char *name)
 
 int request_older(struct conductor_request *r, const struct vg_cmd *cmd)
 {
+	int rc;
+
 	if (authority_is_held(r->c->site.authority, &cmd->vg) &&
 	    fsm_batch_version(cmd, 1) <= VG_LARGE_VERSION)
 		return 0; /* no member applies it, and they may all be lost */
-	if (request_check_readers(r, cmd) < 0)
-		return -ERR_VERSION;
-	return request_needs(r, fsm_batch_version(cmd, 1));
+	rc = request_check_readers(r, cmd);
+	return rc < 0 ? rc : request_needs(r, fsm_batch_version(cmd, 1));
 }
 
 int request_too_many_groups(struct conductor_request *r, const char *name)

@@ -7,7 +7,7 @@
 #include "engine/store/snapshot.h"
 #include "proto/record_extension.h"
 
-#define CREATE_SITES_MAX 3u /* primary, sync and async */
+#define CREATE_SITES_MAX 4u /* primary, two sync and async */
 
 enum request_phase { REQ_NEW, REQ_ASKED, REQ_WRITTEN };
 

@@ -138,8 +138,7 @@ static int place(struct conductor_request *r)
 	if (plan_place_group(&facts.plan, a->place_copies, &need, &a->placement))
 		return 0;
 	r->hint = "See 'twinshore status --cluster'.";
-	request_fail(r, -ERR_FULL, "cannot place %s: ",
-		     a->placement.primary != 0 ? "the second copy" : "the primary");
+	request_fail(r, -ERR_FULL, "cannot place %s: ", plan_missing_copy_text(&a->placement));
 	plan_describe_refusal(&facts.plan, &need, r->text, sizeof(r->text));
 	return -ERR_FULL;
 }
@@ -159,7 +158,7 @@ static int await_snapshot_lists(struct conductor_request *r, uint32_t site)
 		return -ERR_AGAIN;
 	for (uint32_t i = 0; (v = authority_view_at(r->c->site.authority, i)) != NULL; i++) {
 		if (!vg_in_isr(v, site) || vg_isr_count(v) < 2 ||
-		    (!first && !summary_is_incomplete(r->c, v, vg_pair_peer(v, site))))
+		    (!first && !summary_is_incomplete(r->c, v, vg_peers(v, site).ids[0])))
 			continue;
 		summary_request(r->c, v);
 		settled = false;
@@ -241,7 +240,7 @@ static void ask_stop(struct answer *x, uint32_t site)
 
 		f.available = cluster_available_sites(x->c, row->view);
 		f.peer_lacks_snapshots =
-			summary_is_incomplete(x->c, row->view, vg_pair_peer(row->view, site));
+			summary_is_incomplete(x->c, row->view, vg_peers(row->view, site).ids[0]);
 		stop = plan_stop(row->view, &f);
 		if (stop < PLAN_STOP_ONLY_COPY && vg_in_isr(row->view, site) &&
 		    (authority_has_lost(x->c->site.authority, &row->view->vg) ||
@@ -260,7 +259,7 @@ static uint32_t find_target(struct answer *x, struct group_row *row, uint32_t fr
 	struct plan_need need = plan_need_of(row->view, from);
 	uint32_t to;
 
-	if (row->view->site_count == SITES_MAX) {
+	if (row->view->site_count >= vg_sites_max(&row->view->config)) {
 		row->message.blocks = true;
 		row->note[0] = '\0';
 		plan_describe_full(&x->facts.plan, row->view, row->note, sizeof(row->note));
@@ -292,7 +291,7 @@ static void ask_drain_of(struct answer *x, struct group_row *row, uint32_t site)
 {
 	const struct vg_view *v = row->view;
 	const struct vg_relocation *move = &v->config.relocation;
-	const struct plan_site *peer = plan_site(&x->facts.plan, vg_pair_peer(v, site));
+	const struct plan_site *peer = plan_site(&x->facts.plan, vg_peers(v, site).ids[0]);
 	const char *name = name_of(x, site);
 	uint32_t to;
 
@@ -313,7 +312,8 @@ static void ask_drain_of(struct answer *x, struct group_row *row, uint32_t site)
 				? "its sites are named; run 'twinshore group move %s --from %s'"
 				: "its replica is asynchronous; run 'twinshore group set %s --remove %s'",
 			v->name, name);
-	} else if (v->primary == site && peer != NULL && peer->mode == SITE_MODE_MAINTENANCE) {
+	} else if (v->primary == site && peer != NULL && peer->mode == SITE_MODE_MAINTENANCE &&
+		   vg_isr_count(v) < 3) {
 		row->message.blocks = true;
 		snprintf(
 			row->note, sizeof(row->note),
@@ -391,7 +391,7 @@ static void fill_row(struct answer *x, struct group_row *row)
 	const struct vg_view *v = row->view;
 	const struct vg_relocation *move = &v->config.relocation;
 	const struct group *g = conductor_group(x->c, &v->vg);
-	uint32_t peer = vg_pair_peer(v, v->primary);
+	uint32_t peer = vg_peers(v, v->primary).ids[0];
 	const struct group_summary *summary = summary_of(x->c, v);
 	Adm__ClusterGroup *m = &row->message;
 
@@ -399,6 +399,7 @@ static void fill_row(struct answer *x, struct group_row *row)
 	m->name = (char *)v->name;
 	m->primary = name_of(x, v->primary);
 	m->peer = name_of(x, peer);
+	m->second_peer = name_of(x, vg_peers(v, v->primary).ids[1]);
 	m->in_sync = vg_isr_count(v);
 	if (m->in_sync > 1 && move->kind == VG_RELOCATION_REBUILD && vg_in_isr(v, move->to))
 		m->in_sync--; /* the rebuild ends when the new copy has the snapshots */
@@ -408,7 +409,7 @@ static void fill_row(struct answer *x, struct group_row *row)
 	m->move_from = name_of(x, move->from);
 	m->move_to = name_of(x, move->to);
 	m->move_queued = move->kind != VG_RELOCATION_NONE && vg_site_index(v, move->to) < 0;
-	m->same_zone = plan_same_zone(&x->facts.plan, v->primary, peer);
+	m->same_zone = plan_is_in_one_zone(&x->facts.plan, v);
 	m->note = row->note;
 	if (group_recovery_facts(x->c, v, &(struct loss_facts){0})) {
 		(void)lost_group_is_unreachable(x->c, v, row->note, sizeof(row->note));
@@ -566,6 +567,7 @@ static void send_cluster(struct conductor *c, const struct cluster_args *a, stru
 		a->stop_site[0] != '\0' && !keeps_majority(c, request_site_named(c, a->stop_site));
 	reply.primary = name_of(&x, a->placement.primary);
 	reply.peer = name_of(&x, a->placement.peer);
+	reply.second_peer = name_of(&x, a->placement.second_peer);
 	if (x.rows != NULL && reply.groups != NULL)
 		fill_rows(&x, a, capacity);
 	for (uint32_t i = 0; x.rows != NULL && reply.groups != NULL && i < x.row_count; i++)
@@ -628,7 +630,7 @@ bool command_cluster(struct conductor_request *r, const Adm__ClusterRequest *m)
 	a->place_copies = m->place_copies;
 	a->place_bytes = m->place_bytes;
 	return request_require(r, questions <= 1, "ask one question about the cluster at a time") &&
-	       request_require(r, m->place_copies <= VG_COPIES_MAX, "a group has 1 or 2 copies") &&
+	       request_require(r, m->place_copies <= VG_COPIES_MAX, "a group has 1 to 3 copies") &&
 	       (m->only_group[0] == '\0' ||
 		request_take_name(r, "group", m->only_group, a->only_group)) &&
 	       request_take_site(r,

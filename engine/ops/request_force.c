@@ -84,6 +84,9 @@ static int taking_possible(struct conductor_request *r, const struct group *g)
 		uint32_t id = g->view.site[i].id;
 		struct conductor_peer *p = group_peer(g, id);
 
+		/* The other survivor of three has no write that was acknowledged and is missing here. */
+		if (vg_copies_max(&g->view) > 2 && id != g->view.primary && vg_in_isr(&g->view, c->o.site))
+			continue;
 		if (p != NULL && p->up && (vg_is_sync(&g->view, id) || id == g->view.primary))
 			return request_fail(r, awaits_sign_of_life(r, g, id) ? -ERR_AGAIN : -ERR_BUSY,
 					    "%s is still connected; stop or isolate it before you "
@@ -116,7 +119,7 @@ static int force_possible(struct conductor_request *r, struct group *g)
 			r, -ERR_INVALID,
 			"cannot promote group %s: the store at %s is stale; to serve it anyway, "
 			"stop %s and add --without-quorum",
-			g->name, role_args(r)->site, conductor_site_name(c, group_pair_peer(g)));
+			g->name, role_args(r)->site, conductor_site_name(c, group_critical_peer(g)));
 	if (vg_is_replaced(&g->view, c->o.site, &c->store_uuid) &&
 	    !role_args(r)->failover.without_quorum)
 		return request_fail(

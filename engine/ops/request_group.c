@@ -119,6 +119,25 @@ static int request_group_create(struct conductor_request *r)
 
 REQUEST_KIND(REQUEST_GROUP_CREATE, "group_args", request_group_create, .writes_record = true);
 
+/* Two sites share one field, so that an older daemon refuses them instead of ignoring the second. */
+static bool take_sync_sites(struct conductor_request *r, const char *list)
+{
+	struct group_args *a = group_args(r);
+	const char *comma = strchr(list, ',');
+	char first[SITE_NAME_BYTES_MAX + 2];
+
+	if (comma == NULL)
+		return request_take_site(r, list, a->sync_site);
+	snprintf(first, sizeof(first), "%.*s", (int)(comma - list), list);
+	return request_require(
+		       r,
+		       first[0] != '\0' && comma[1] != '\0' && strchr(comma + 1, ',') == NULL &&
+			       strcmp(first, comma + 1) != 0,
+		       "--sync takes one site, or two different ones separated by a comma") &&
+	       request_take_site(r, first, a->sync_site) &&
+	       request_take_site(r, comma + 1, a->second_sync_site);
+}
+
 bool command_group_create(struct conductor_request *r, const Adm__GroupCreate *m)
 {
 	struct group_args *a = group_args(request_of_kind(r, REQUEST_GROUP_CREATE));
@@ -126,7 +145,7 @@ bool command_group_create(struct conductor_request *r, const Adm__GroupCreate *m
 	a->mode_snapshot = m->mode_snapshot;
 	snprintf(a->near, sizeof(a->near), "%s", m->near);
 	a->primary_here = m->store[0] != '\0' || m->n_labels != 0;
-	return request_take_site(r, m->sync_site, a->sync_site) &&
+	return take_sync_sites(r, m->sync_site) &&
 	       request_take_site(r, m->async_site, a->async_site) &&
 	       request_take_site(r, m->primary_site, a->primary_site) &&
 	       request_take_options(r, &group_option_table, &m->base, &a->config, &a->given);
@@ -209,15 +228,16 @@ static int request_group_change(struct conductor_request *r)
 		struct vg_config want = config_wanted(group_args(r), &g->view.config);
 
 		rc = request_check_placed(r, g, &want);
+		cmd.config = want;
 		if (rc == 0)
 			rc = request_set_sites(r, g, &cmd);
 		if (rc < 0)
 			return rc;
 		if (request_same_sites(&g->view, &cmd) &&
+		    cmd.config.three_copies == g->view.config.three_copies &&
 		    want.relocation.kind == g->view.config.relocation.kind &&
 		    options_differing(&group_option_table, &want, &g->view.config) == 0)
 			return remember_view(g) ? 0 : -ERR_AGAIN;
-		cmd.config = want;
 		if (want.ack == VG_ACK_JOURNALED && g->view.config.ack == VG_ACK_RECEIVED &&
 		    !request_is_journaled(r, g))
 			return -ERR_AGAIN; /* wait: all that was acknowledged is durable at both */
@@ -253,7 +273,7 @@ bool command_group_set(struct conductor_request *r, const Adm__GroupSet *m)
 	struct group_args *a = group_args(request_of_kind(r, REQUEST_GROUP_SET));
 
 	a->mode_snapshot = m->mode_snapshot;
-	return request_take_site(r, m->sync_site, a->sync_site) &&
+	return take_sync_sites(r, m->sync_site) &&
 	       request_take_site(r, m->async_site, a->async_site) &&
 	       request_take_site(r, m->remove_site, a->remove_site) &&
 	       request_take_options(r, &group_option_table, &m->base, &a->config, &a->given);

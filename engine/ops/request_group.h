@@ -8,10 +8,11 @@
 
 struct group_args {
 	char sync_site[SITE_NAME_BYTES_MAX + 1], async_site[SITE_NAME_BYTES_MAX + 1]; /* "": none */
-	bool mode_snapshot;			    /* how async_site follows */
-	char primary_site[SITE_NAME_BYTES_MAX + 1]; /* create; "": this site */
-	char near[NAME_BYTES_MAX + 1];		    /* create: share the stores of this group */
-	char remove_site[SITE_NAME_BYTES_MAX + 1];  /* set */
+	char second_sync_site[SITE_NAME_BYTES_MAX + 1]; /* --sync a,b */
+	bool mode_snapshot;				/* how async_site follows */
+	char primary_site[SITE_NAME_BYTES_MAX + 1];	/* create; "": this site */
+	char near[NAME_BYTES_MAX + 1];			/* create: share the stores of this group */
+	char remove_site[SITE_NAME_BYTES_MAX + 1];	/* set */
 	bool primary_here;    /* create: labels and a named store need this site as the primary */
 	bool placed;	      /* create: --copies has chosen primary_site and sync_site */
 	struct mono_ns asked; /* create: for the reports of the sites */

@@ -177,7 +177,7 @@ static int choose_target(struct conductor_request *r, const struct plan_cluster 
 	struct move_args *a = move_args(r);
 	struct plan_need need = plan_need_of(v, a->record.from);
 
-	if (v->site_count == SITES_MAX) {
+	if (v->site_count >= vg_sites_max(&v->config)) {
 		request_fail(r, -ERR_FULL, "cannot move group %s: ", v->name);
 		plan_describe_full(plan, v, r->text, sizeof(r->text));
 		r->hint = "";
@@ -201,13 +201,13 @@ static int choose_target(struct conductor_request *r, const struct plan_cluster 
 static struct vg_relocation record_of(const struct conductor_request *r, const struct vg_view *v)
 {
 	const struct move_args *a = move_args(r);
-	uint32_t peer = vg_pair_peer(v, v->primary), to = request_site_named(r->c, a->to);
+	uint32_t peer = vg_peers(v, v->primary).ids[0], to = request_site_named(r->c, a->to);
 	uint32_t from = a->from[0] != '\0' ? request_site_named(r->c, a->from)
 			: peer != 0	   ? peer
 					   : v->primary;
 	enum vg_relocation_kind kind = a->rebalance ? VG_RELOCATION_REBALANCE : VG_RELOCATION_MOVE;
 
-	if (a->rebalance && from == v->primary && to == peer && to != 0)
+	if (a->rebalance && from == v->primary && vg_is_peer(v, from, to))
 		kind = VG_RELOCATION_ROLE;
 	return (struct vg_relocation){(uint8_t)kind, (uint16_t)from, (uint16_t)to};
 }

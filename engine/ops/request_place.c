@@ -54,7 +54,7 @@ static void count_creations(const struct conductor_request *r, struct plan_clust
 	LIST_FOR_EACH(n, &r->c->requests) {
 		const struct conductor_request *other =
 			container_of(n, struct conductor_request, link);
-		struct vg_view v = {.site_count = 2};
+		struct vg_view v = {.site_count = 3};
 
 		if (other->kind != REQUEST_GROUP_CREATE || !group_args(other)->placed ||
 		    authority_view_by_name(r->c->site.authority, other->group) != NULL)
@@ -62,6 +62,7 @@ static void count_creations(const struct conductor_request *r, struct plan_clust
 		v.primary = v.site[0].id =
 			request_site_named(r->c, group_args(other)->primary_site);
 		v.site[1].id = request_site_named(r->c, group_args(other)->sync_site);
+		v.site[2].id = request_site_named(r->c, group_args(other)->second_sync_site);
 		plan_count_view(plan, &v);
 	}
 }
@@ -80,7 +81,7 @@ static struct plan_need need_of(const struct conductor_request *r)
 		return need;
 	if (need.only == 0)
 		need.only = origin->primary;
-	need.chosen = vg_pair_peer(origin, need.only);
+	need.chosen = vg_peers(origin, need.only).ids[0];
 	return need;
 }
 
@@ -95,6 +96,10 @@ int request_place_group(struct conductor_request *r)
 	if (a->config.copies == 1 && a->sync_site[0] != '\0' && !a->placed)
 		return request_fail(r, -ERR_INVALID,
 				    "cannot create group %s: --sync needs --copies 2", r->group);
+	if (a->config.copies == 2 && a->second_sync_site[0] != '\0')
+		return request_fail(
+			r, -ERR_INVALID,
+			"cannot create group %s: --sync with two sites needs --copies 3", r->group);
 	rc = request_check_quorum_site(r, "place a group");
 	if (rc < 0 || a->placed || a->sync_site[0] != '\0')
 		return rc;
@@ -107,14 +112,17 @@ int request_place_group(struct conductor_request *r)
 	if (!plan_place_group(&facts.plan, a->config.copies, &need, &sites)) {
 		r->hint =
 			"See 'twinshore status --cluster', or name the sites with --primary and --sync.";
-		request_fail(r, -ERR_FULL, "cannot place %s of group %s: ",
-			     sites.primary != 0 ? "the second copy" : "the primary", r->group);
+		request_fail(r, -ERR_FULL,
+			     "cannot place %s of group %s: ", plan_missing_copy_text(&sites),
+			     r->group);
 		plan_describe_refusal(&facts.plan, &need, r->text, sizeof(r->text));
 		return -ERR_FULL;
 	}
 	snprintf(a->primary_site, sizeof(a->primary_site), "%s",
 		 plan_site_name(&facts.plan, sites.primary));
 	snprintf(a->sync_site, sizeof(a->sync_site), "%s", plan_site_name(&facts.plan, sites.peer));
+	snprintf(a->second_sync_site, sizeof(a->second_sync_site), "%s",
+		 plan_site_name(&facts.plan, sites.second_peer));
 	a->placed = true;
 	return 0;
 }
@@ -129,7 +137,8 @@ int request_check_placed(struct conductor_request *r, const struct group *g,
 {
 	const struct group_args *a = group_args(r);
 	const struct vg_relocation *move = &g->view.config.relocation;
-	bool adds = a->sync_site[0] != '\0' && !is_sync(g, a->sync_site);
+	bool adds = (a->sync_site[0] != '\0' && !is_sync(g, a->sync_site)) ||
+		    (a->second_sync_site[0] != '\0' && !is_sync(g, a->second_sync_site));
 	bool removes = is_sync(g, a->remove_site) || is_sync(g, a->async_site);
 	bool names_sites = adds || a->async_site[0] != '\0' || a->remove_site[0] != '\0';
 	bool sets_copies = (a->given & OPTION_BIT(GROUP_OPTION_COPIES)) != 0;
@@ -163,17 +172,48 @@ int request_check_placed(struct conductor_request *r, const struct group *g,
 		"cannot name the synchronous sites of group %s: the cluster chooses them", g->name);
 }
 
+static int check_feature(struct conductor_request *r, uint32_t site, uint64_t feature)
+{
+	if (!site_lacks_feature(r->c, site, feature))
+		return 0;
+	return request_fail(
+		r, -ERR_VERSION,
+		"site %s runs an older version that does not support this; upgrade it first",
+		conductor_site_name(r->c, site));
+}
+
+/* Sites without a vote apply the log too, and stop at an entry that they cannot read. */
+static int check_quorum_sites(struct conductor_request *r)
+{
+	const struct conductor *c = r->c;
+
+	if (authority_uses_version(c->site.authority, VG_THREE_COPIES_VERSION))
+		return 0;
+	for (const struct peer_site *s = c->peers; s < c->peers + c->peer_count; s++) {
+		if (conductor_site_is_distant(c, s->site))
+			continue;
+		if (check_feature(r, s->site, REPL_FEATURE_THREE_COPIES) < 0)
+			return -ERR_VERSION;
+		if ((s->features & REPL_FEATURE_THREE_COPIES) == 0)
+			return request_fail(
+				r,
+				awaits_links(c, clock_now(c->env->clock).v) ? -ERR_AGAIN
+									    : -ERR_VERSION,
+				"the version of site %s is unknown; start it, or remove it first",
+				conductor_site_name(c, s->site));
+	}
+	return 0;
+}
+
 /* The quorum checks its members.  Sites outside it read the views too. */
 int request_check_readers(struct conductor_request *r, const struct vg_cmd *cmd)
 {
-	if (fsm_batch_version(cmd, 1) < VG_PLACEMENT_VERSION)
-		return 0;
-	for (uint32_t i = 0; i < cmd->site_count; i++)
-		if (site_lacks_feature(r->c, cmd->sites[i].id, REPL_FEATURE_CLUSTER))
-			return request_fail(
-				r, -ERR_VERSION,
-				"site %s runs an older version that does not support this; upgrade "
-				"it first",
-				conductor_site_name(r->c, cmd->sites[i].id));
-	return 0;
+	uint32_t version = fsm_batch_version(cmd, 1);
+	bool newest = version >= VG_THREE_COPIES_VERSION;
+
+	for (uint32_t i = 0; i < cmd->site_count && version >= VG_PLACEMENT_VERSION; i++)
+		if (check_feature(r, cmd->sites[i].id,
+				  newest ? REPL_FEATURE_THREE_COPIES : REPL_FEATURE_CLUSTER) < 0)
+			return -ERR_VERSION;
+	return newest ? check_quorum_sites(r) : 0;
 }

@@ -227,7 +227,7 @@ static int check_confirmed(struct conductor_request *r, const struct group *g)
 	return request_fail(r, -ERR_REFUSED,
 			    "cannot promote group %s: this site has restarted and may lack writes. "
 			    "Start %s or, if it is lost, run 'twinshore failover %s --to %s'",
-			    g->name, conductor_site_name(r->c, group_pair_peer(g)), g->name,
+			    g->name, conductor_site_name(r->c, group_critical_peer(g)), g->name,
 			    conductor_site_name(r->c, r->c->o.site));
 }
 

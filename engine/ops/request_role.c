@@ -71,8 +71,8 @@ static int switch_check(struct conductor_request *r, struct group *g, uint32_t t
 		return request_fail(r, -ERR_BUSY,
 				    "replication to %s is paused; run 'twinshore resume %s %s'",
 				    role_args(r)->site, g->name, role_args(r)->site);
-	if (!vg_in_isr(&g->view, to) && g->rules.proposed && g->rules.proposed_kind == VG_ADD &&
-	    g->rules.proposed_cfg == g->view.cfg && authority_has_quorum(c->site.authority))
+	if (!vg_in_isr(&g->view, to) && g->rules.proposed && g->rules.proposal.kind == VG_ADD &&
+	    g->rules.proposal.cfg == g->view.cfg && authority_has_quorum(c->site.authority))
 		return -ERR_AGAIN; /* wait: the peer may already report that it is in sync */
 	if (!vg_in_isr(&g->view, to) && !needs_handover(g, to))
 		return request_fail(
@@ -145,7 +145,7 @@ static int switch_outcome(struct conductor_request *r, struct group *g, uint32_t
 	if (g->view.epoch > epoch)
 		return request_fail(r, -ERR_BUSY, "group %s moved to %s in the meantime", g->name,
 				    conductor_site_name(c, g->view.primary));
-	if (wished(g) || (g->rules.proposed && g->rules.proposed_kind == VG_SWITCH))
+	if (wished(g) || (g->rules.proposed && g->rules.proposal.kind == VG_SWITCH))
 		return -ERR_AGAIN;
 	if (needs_handover(g, to))
 		return request_fail(
@@ -249,7 +249,7 @@ static int request_switchover(struct conductor_request *r)
 /* J12: this site has restarted, and the other member, which may have more, does not answer. */
 static int failover_forgetful(struct conductor_request *r, struct group *g)
 {
-	const char *other = conductor_site_name(g->c, group_pair_peer(g));
+	const char *other = conductor_site_name(g->c, group_critical_peer(g));
 	bool received = g->view.config.ack == VG_ACK_RECEIVED;
 
 	if (!peer_wait_needs_operator(g) ||
@@ -317,7 +317,7 @@ static int failover_in_sync(struct conductor_request *r, struct group *g)
 static bool is_stuck(const struct group *g)
 {
 	const struct authority *a = g->c->site.authority;
-	const struct conductor_peer *p = group_peer(g, group_pair_peer(g));
+	const struct conductor_peer *p = group_peer(g, group_critical_peer(g));
 
 	if (!authority_may_decide(a, &g->uuid))
 		return true;

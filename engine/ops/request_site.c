@@ -108,17 +108,23 @@ int request_create_sites(struct conductor_request *r, struct vg_cmd *cmd)
 {
 	struct conductor *c = r->c;
 	const struct group_args *g = group_args(r);
-	uint32_t first = 0, second = 0, distant = 0;
+	uint32_t first = 0, second = 0, third = 0, distant = 0;
 	int rc = site_known(r, g->primary_site, &first);
 
 	if (rc == 0)
 		rc = site_known(r, g->sync_site, &second);
+	if (rc == 0)
+		rc = site_known(r, g->second_sync_site, &third);
 	if (rc == 0)
 		rc = site_known(r, g->async_site, &distant);
 	if (rc < 0)
 		return rc;
 	if (first == 0)
 		first = c->o.site;
+	if (third != 0 && (second == first || third == first))
+		return request_fail(r, -ERR_INVALID,
+				    "%s is the primary of group %s; --sync names its other sites",
+				    conductor_site_name(c, first), r->group);
 	if (second == first) /* --sync east --primary east, said at west */
 		second = second == c->o.site ? 0 : c->o.site;
 	if (second == 0 && first != c->o.site && g->config.copies == 0)
@@ -129,9 +135,11 @@ int request_create_sites(struct conductor_request *r, struct vg_cmd *cmd)
 	rc = second != 0 ? site_may_sync(r, first) : 0;
 	if (rc == 0)
 		rc = site_may_sync(r, second);
+	if (rc == 0)
+		rc = site_may_sync(r, third);
 	if (rc < 0)
 		return rc;
-	if (distant != 0 && (distant == first || distant == second))
+	if (distant != 0 && (distant == first || distant == second || distant == third))
 		return request_fail(r, -ERR_INVALID, "%s is already %s of group %s", g->async_site,
 				    distant == first ? "the primary" : "a sync site", r->group);
 	cmd->site = first;
@@ -139,6 +147,9 @@ int request_create_sites(struct conductor_request *r, struct vg_cmd *cmd)
 	site_fill(r, &cmd->sites[cmd->site_count++], first, VG_SITE_SYNC);
 	if (second != 0)
 		site_fill(r, &cmd->sites[cmd->site_count++], second, VG_SITE_SYNC);
+	if (third != 0)
+		site_fill(r, &cmd->sites[cmd->site_count++], third, VG_SITE_SYNC);
+	cmd->config.three_copies = third != 0 || cmd->config.copies == 3;
 	if (distant != 0)
 		site_fill(r, &cmd->sites[cmd->site_count++], distant,
 			  g->mode_snapshot ? VG_SITE_SNAPSHOT : VG_SITE_ASYNC);
@@ -153,6 +164,15 @@ static int cmd_site(const struct vg_cmd *cmd, uint32_t id)
 		if (cmd->sites[i].id == id)
 			return (int)i;
 	return -1;
+}
+
+static uint32_t cmd_sync_count(const struct vg_cmd *cmd)
+{
+	uint32_t count = 0;
+
+	for (uint32_t i = 0; i < cmd->site_count; i++)
+		count += cmd->sites[i].mode == VG_SITE_SYNC;
+	return count;
 }
 
 static int site_remove(struct conductor_request *r, const struct group *g, struct vg_cmd *cmd)
@@ -196,16 +216,20 @@ static int site_add(struct conductor_request *r, struct group *g, struct vg_cmd 
 		return request_fail(r, -ERR_IN_USE,
 				    "cannot make %s async: it is the primary of group %s", name,
 				    g->name);
-	for (uint32_t k = 0; mode == VG_SITE_SYNC && k < cmd->site_count; k++)
+	if (mode == VG_SITE_SYNC && cmd->config.three_copies && cmd_sync_count(cmd) >= VG_COPIES_MAX)
+		return request_fail(r, -ERR_IN_USE,
+				    "group %s would have more than three sync sites; add --remove SITE", g->name);
+	for (uint32_t k = 0; mode == VG_SITE_SYNC && !cmd->config.three_copies && k < cmd->site_count; k++)
 		if (cmd->sites[k].id != g->view.primary && cmd->sites[k].mode == VG_SITE_SYNC)
 			return request_fail(
 				r, -ERR_IN_USE,
-				"group %s already has a sync site; add --remove %s or --async %s",
+				"group %s already has a sync site; add --remove %s or --async %s, "
+				"or name both with --sync A,B for three copies",
 				g->name, conductor_site_name(r->c, cmd->sites[k].id),
 				conductor_site_name(r->c, cmd->sites[k].id)); /* T1 */
-	if (i < 0 && cmd->site_count == SITES_MAX)
+	if (i < 0 && cmd->site_count >= vg_sites_max(&cmd->config))
 		return request_fail(r, -ERR_FULL, "group %s has reached the limit of %u sites",
-				    g->name, SITES_MAX);
+				    g->name, cmd->site_count);
 	if (i >= 0) {
 		cmd->sites[i].mode = (uint8_t)mode;
 		return 0;
@@ -223,7 +247,7 @@ static int site_let_go(struct conductor_request *r, struct group *g, const struc
 
 		if ((g->view.isr >> i & 1u) == 0 || (k >= 0 && cmd->sites[k].mode == VG_SITE_SYNC))
 			continue;
-		if (vg_requires_peer(&g->view))
+		if (vg_requires_peer(&g->view) && vg_isr_count(&g->view) <= 2)
 			return request_fail(
 				r, -ERR_IN_USE,
 				"group %s requires both of its sync sites, including %s; first "
@@ -248,12 +272,21 @@ int request_set_sites(struct conductor_request *r, struct group *g, struct vg_cm
 		    conductor_peer(r->c, g->view.site[i].id) != NULL ||
 		    (group_args(r)->async_site[0] == '\0' && group_args(r)->sync_site[0] == '\0'))
 			cmd->sites[cmd->site_count++] = g->view.site[i];
+	cmd->config.three_copies |= group_args(r)->second_sync_site[0] != '\0' || cmd->config.copies == 3;
 	rc = site_remove(r, g, cmd);
 	if (rc == 0)
 		rc = site_add(r, g, cmd, group_args(r)->async_site,
 			      group_args(r)->mode_snapshot ? VG_SITE_SNAPSHOT : VG_SITE_ASYNC);
 	if (rc == 0)
 		rc = site_add(r, g, cmd, group_args(r)->sync_site, VG_SITE_SYNC);
+	if (rc == 0)
+		rc = site_add(r, g, cmd, group_args(r)->second_sync_site, VG_SITE_SYNC);
+	if (rc == 0 && cmd->config.copies == 1 && cmd->config.three_copies && cmd_sync_count(cmd) > 1)
+		rc = request_fail(r, -ERR_INVALID,
+				  "cannot set --copies 1: reduce group %s to two copies first", g->name);
+	/* While the role is at a distant site, the three are remembered for the way back. */
+	if (cmd_sync_count(cmd) < 3 && cmd->config.copies < 3 && (g->view.flags & VG_FLAGS_PAIRED) == 0)
+		cmd->config.three_copies = 0;
 	return rc < 0 ? rc : site_let_go(r, g, cmd);
 }
 

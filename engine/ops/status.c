@@ -81,15 +81,20 @@ static enum group_role group_role_of(const struct group *g)
 /* A DROP is on its way to the quorum: it may come true whatever the peer has told since (R8). */
 static bool group_leaves_peer(const struct group *g)
 {
-	return g->rules.proposed && g->rules.proposed_kind == VG_DROP &&
-	       g->rules.proposed_cfg == g->view.cfg;
+	return g->rules.proposed && g->rules.proposal.kind == VG_DROP &&
+	       g->rules.proposal.cfg == g->view.cfg;
+}
+
+static bool has_all_members(const struct group *g)
+{
+	return vg_isr_count(&g->view) >= vg_copies_max(&g->view);
 }
 
 /* The states, as the words of the command line. */
 static enum group_state group_state_of(struct group *g)
 {
 	bool sync_peer = vg_sync_count(&g->view) > 1;
-	struct repl_source *source = group_source(g, group_pair_peer(g));
+	struct repl_source *source = group_source(g, group_critical_peer(g));
 	struct repl_source_status ss;
 
 	if (g->c->store_failed || g->follow.forked || g->follow.branch_rc != 0)
@@ -119,7 +124,7 @@ static enum group_state group_state_of(struct group *g)
 		return GROUP_ASYNC; /* the state of the pair is unknown here */
 	if (g->open_phase == OPEN_DONE && g->eff.session && !g->eff.may_read && !ping_asks_anew(g))
 		return GROUP_SUSPENDED;
-	if (g->open_epoch == 0 && vg_isr_count(&g->view) < 2 && sync_peer)
+	if (g->open_epoch == 0 && !has_all_members(g) && sync_peer)
 		return g->follow.follower != NULL && g->follow.follower_state == REPL_STAGING
 			       ? GROUP_RESYNCING
 			       : GROUP_DEGRADED;
@@ -137,7 +142,7 @@ static enum group_state group_state_of(struct group *g)
 		return GROUP_SUSPENDED;
 	if (earlier_lagging_site(g) != 0 && earlier_stalled_site(g) == 0 && !group_leaves_peer(g))
 		return GROUP_RESYNCING;
-	if (vg_isr_count(&g->view) > 1 && !group_leaves_peer(g))
+	if (has_all_members(g) && !group_leaves_peer(g))
 		return currency_confirms(g) &&
 				       (g->open_epoch != 0 || g->view.primary != g->c->o.site)
 			       ? GROUP_IN_SYNC
@@ -276,14 +281,14 @@ static void group_peer_status(struct group *g, const struct vg_site *site,
 	p->state = cp != NULL && cp->up ? "connecting" : "down";
 	p->resync_rung = "";
 	p->rpo_word = "";
-	p->hold_down_ms = g->eff.hold_down_ms;
+	p->hold_down_ms = vg_in_isr(&g->view, site->id) ? 0 : g->eff.hold_down_ms;
 	limit_status(g, p);
 	p->ships = site->mode == VG_SITE_SNAPSHOT;
 	p->missing_bytes = shortage_missing(g, site->id);
 	p->too_old = group_excludes_version(g, site->id);
 	group_link_facts(g, p);
-	if (g->open_epoch != 0 && site->id == group_pair_peer(g))
-		p->ack_p99_ns = g->send.slow.remote_p99_ns;
+	if (g->open_epoch != 0 && group_sync_peer(g, site->id) != NULL)
+		p->ack_p99_ns = group_sync_peer(g, site->id)->slow.remote_p99_ns;
 	for (uint32_t i = 0; i < SITES_MAX; i++)
 		if (g->ops->verify.verified[i].site == site->id)
 			p->last_verified = g->ops->verify.verified[i].time;

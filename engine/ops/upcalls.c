@@ -125,6 +125,7 @@ const struct ops_upcalls *ops_upcalls(void)
 		.sweep = sweep_progress,
 		.note_changes = group_note_changes,
 		.serving_changed = serving_changed,
+		.claim_rank = cluster_claim_rank,
 		.suggest_scrub = scrubs_suggest,
 		.is_cloning = request_makes_clone,
 		.wake_requests = conductor_wake_requests,

@@ -37,6 +37,26 @@ bool plan_same_zone(const struct plan_cluster *c, uint32_t a, uint32_t b)
 	return x != NULL && y != NULL && x->zone[0] != '\0' && strcmp(x->zone, y->zone) == 0;
 }
 
+bool plan_adds_zone(const struct plan_cluster *c, const struct plan_need *need, uint32_t site)
+{
+	return !plan_same_zone(c, site, need->partner) &&
+	       !plan_same_zone(c, site, need->second_partner);
+}
+
+static bool shares_zone_with_all(const struct plan_cluster *c, const struct plan_need *need,
+				 uint32_t site)
+{
+	return plan_same_zone(c, site, need->partner) &&
+	       (need->second_partner == 0 || plan_same_zone(c, site, need->second_partner));
+}
+
+bool plan_is_in_one_zone(const struct plan_cluster *c, const struct vg_view *v)
+{
+	const struct plan_need others = plan_need_of(v, v->primary);
+
+	return shares_zone_with_all(c, &others, v->primary);
+}
+
 uint32_t plan_under_construction(const struct vg_view *v)
 {
 	const struct vg_relocation *r = &v->config.relocation;
@@ -74,8 +94,10 @@ void plan_add_partners(struct plan_cluster *c, uint32_t a, uint32_t b)
 void plan_count_view(struct plan_cluster *c, const struct vg_view *v)
 {
 	struct site_set holders = vg_sites(v, UINT32_MAX);
+	const struct vg_peers peers = vg_peers(v, v->primary);
 	uint32_t to = v->config.relocation.to;
 
+	plan_add_partners(c, peers.ids[0], peers.ids[1]);
 	if (to != 0)
 		site_set_add(&holders, to);
 	for (uint32_t i = 0; i < holders.count; i++) {
@@ -137,7 +159,7 @@ enum plan_verdict plan_judge(const struct plan_cluster *c, const struct plan_nee
 		return PLAN_NO_REPORT;
 	if (s->mode != SITE_MODE_NORMAL)
 		return s->mode == SITE_MODE_DRAIN ? PLAN_DRAINING : PLAN_IN_MAINTENANCE;
-	if (need->only == 0 && plan_same_zone(c, s->id, need->partner) &&
+	if (need->only == 0 && shares_zone_with_all(c, need, s->id) &&
 	    !SEEDED_BUG(c->mutant, PLAN_MUTANT_SAME_ZONE))
 		return PLAN_SAME_ZONE;
 	if (!s->accepts || is_at_group_limit(c, need, s))
@@ -155,7 +177,8 @@ static void rank(const struct plan_cluster *c, const struct plan_need *need,
 {
 	uint32_t stores = s->store_count != 0 ? s->store_count : 1;
 
-	ret[0] = plan_same_zone(c, s->id, need->replaces);
+	ret[0] = 2ull * (need->second_partner != 0 && plan_adds_zone(c, need, s->id)) +
+		 plan_same_zone(c, s->id, need->replaces);
 	ret[1] = plan_keeps_partners(c, need, s);
 	ret[2] = need->holders.count == 0 || s->incoming < PLAN_COPIES_AT_ONCE * stores;
 	ret[3] = s->id == need->chosen;
@@ -185,6 +208,16 @@ uint32_t plan_place(const struct plan_cluster *c, const struct plan_need *need)
 	return best;
 }
 
+static void offer_role(const struct plan_cluster *c, uint32_t *primary, uint32_t *peer)
+{
+	uint32_t former = *primary;
+
+	if (*peer == 0 || plan_site(c, *peer)->primaries >= plan_site(c, former)->primaries)
+		return;
+	*primary = *peer;
+	*peer = former;
+}
+
 bool plan_place_group(const struct plan_cluster *c, uint32_t copies, struct plan_need *need,
 		      struct plan_placement *ret)
 {
@@ -199,8 +232,16 @@ bool plan_place_group(const struct plan_cluster *c, uint32_t copies, struct plan
 	ret->peer = plan_place(c, need);
 	if (ret->peer == 0)
 		return false;
-	if (!primary_is_named &&
-	    plan_site(c, ret->peer)->primaries < plan_site(c, ret->primary)->primaries)
-		*ret = (struct plan_placement){ret->peer, ret->primary};
+	if (copies > 2) {
+		site_set_add(&need->holders, ret->peer);
+		need->second_partner = ret->peer;
+		ret->second_peer = plan_place(c, need);
+		if (ret->second_peer == 0)
+			return false;
+	}
+	if (!primary_is_named) {
+		offer_role(c, &ret->primary, &ret->peer);
+		offer_role(c, &ret->primary, &ret->second_peer);
+	}
 	return true;
 }

@@ -89,6 +89,7 @@ struct plan_need {
 	struct site_set holders;  /* the sites that have a replica */
 	struct site_set declined; /* the sites that have just refused this one */
 	uint32_t partner;	  /* the other synchronous copy, whose zone is excluded */
+	uint32_t second_partner;  /* with three copies: only a zone that has both is excluded */
 	uint32_t replaces;	  /* the site whose zone is preferred */
 	uint32_t only;		  /* an operator's choice, to which zones do not apply */
 	uint32_t chosen;	  /* an earlier result, which stands while it is eligible */
@@ -109,11 +110,14 @@ enum plan_verdict plan_judge(const struct plan_cluster *c, const struct plan_nee
 bool plan_keeps_partners(const struct plan_cluster *c, const struct plan_need *need,
 			 const struct plan_site *s);
 void plan_add_partners(struct plan_cluster *c, uint32_t a, uint32_t b); /* either may be 0 */
+/* No partner is in the zone of this site. */
+bool plan_adds_zone(const struct plan_cluster *c, const struct plan_need *need, uint32_t site);
+bool plan_is_in_one_zone(const struct plan_cluster *c, const struct vg_view *v);
 /* The best eligible site, or 0. */
 uint32_t plan_place(const struct plan_cluster *c, const struct plan_need *need);
 
 struct plan_placement {
-	uint32_t primary, peer;
+	uint32_t primary, peer, second_peer;
 };
 /*
  * The sites of a new group.  need->only names its primary.  If it returns false, *need describes the
@@ -185,8 +189,8 @@ struct plan_step {
 	struct vg_view next;
 };
 
-/* False if plan_step has nothing to do, provided that the primary and its peer are in normal mode. */
-bool plan_needs_attention(const struct vg_view *v, bool peer_available);
+/* False if plan_step has nothing to do, provided that the primary and its peers are in normal mode. */
+bool plan_needs_attention(const struct vg_view *v, bool peers_available);
 void plan_step(const struct plan_cluster *c, const struct plan_group *g, struct plan_step *ret);
 /* For how long a copy may make no progress (PL14). */
 uint64_t plan_stall_ms(const struct vg_view *v);
@@ -202,6 +206,13 @@ bool plan_cancel(const struct vg_view *v, struct vg_view *ret);
 void plan_settle_clone(struct vg_cmd *create);
 /* The view in which the newcomer has replaced the primary's peer (R15). */
 void plan_exchange(struct vg_view *v, const struct uuid *store, uint64_t joined_cfg);
+
+/* --- peers.c: which of the primary's peers a step is about; 0: none --- */
+
+uint32_t plan_subject(const struct plan_cluster *c, const struct plan_group *g);
+uint32_t plan_successor(const struct plan_cluster *c, const struct plan_group *g);
+/* The copy to give up when the group has three and wants two. */
+uint32_t plan_surplus(const struct plan_cluster *c, const struct plan_group *g);
 
 /* --- release.c --- */
 
@@ -265,10 +276,11 @@ struct vg_relocation plan_rebalance_role(struct plan_cluster *c, const struct vg
 const char *site_mode_word(enum site_mode mode);
 const char *plan_relocation_word(enum vg_relocation_kind kind);
 const char *plan_release_text(enum plan_release release);
+const char *plan_missing_copy_text(const struct plan_placement *p); /* after a failed placement */
 /* Append each site with the reason why it cannot take the replica. */
 void plan_describe_refusal(const struct plan_cluster *c, const struct plan_need *need, char *text,
 			   size_t bytes);
-/* Append why a group with SITES_MAX replicas cannot get another, and the way out. */
+/* Append why a group with vg_sites_max replicas cannot get another, and the way out. */
 void plan_describe_full(const struct plan_cluster *c, const struct vg_view *v, char *text,
 			size_t bytes);
 /* What the primary is doing, or why it waits; "" for PLAN_IDLE. */

@@ -34,6 +34,8 @@ static struct plan_site *lighter_site(const struct plan_cluster *c, const struct
 		bool keeps = plan_keeps_partners(c, &need, s);
 
 		if (s->replicas + 2 > from->replicas || plan_judge(c, &need, s) != PLAN_ELIGIBLE ||
+		    (need.second_partner != 0 && plan_adds_zone(c, &need, from->id) &&
+		     !plan_adds_zone(c, &need, s->id)) ||
 		    (best != NULL &&
 		     (keeps != best_keeps ? best_keeps : s->replicas >= best->replicas)))
 			continue;
@@ -45,16 +47,20 @@ static struct plan_site *lighter_site(const struct plan_cluster *c, const struct
 
 struct vg_relocation plan_rebalance_replica(struct plan_cluster *c, const struct vg_view *v)
 {
-	struct plan_site *primary = plan_site(c, v->primary), *from, *to;
-	struct plan_site *peer = plan_site(c, vg_pair_peer(v, v->primary));
+	const struct vg_peers peers = vg_peers(v, v->primary);
+	struct plan_site *primary = plan_site(c, v->primary), *peer = plan_site(c, peers.ids[0]);
+	struct plan_site *from = NULL, *to = NULL;
 
 	if (!is_settled(c, v))
 		return (struct vg_relocation){0};
-	from = peer != NULL && peer->replicas >= primary->replicas ? peer : primary;
-	to = lighter_site(c, v, from);
-	if (to == NULL && peer != NULL) {
-		from = from == peer ? primary : peer;
-		to = lighter_site(c, v, from);
+	for (uint32_t i = 0; i <= peers.count; i++) {
+		struct plan_site *s = i < peers.count ? plan_site(c, peers.ids[i]) : primary;
+		struct plan_site *target = lighter_site(c, v, s);
+
+		if (target != NULL && (from == NULL || s->replicas > from->replicas)) {
+			from = s;
+			to = target;
+		}
 	}
 	if (to == NULL)
 		return (struct vg_relocation){0};
@@ -72,8 +78,11 @@ struct vg_relocation plan_rebalance_replica(struct plan_cluster *c, const struct
 struct vg_relocation plan_rebalance_role(struct plan_cluster *c, const struct vg_view *v)
 {
 	struct plan_site *primary = plan_site(c, v->primary);
-	struct plan_site *peer = plan_site(c, vg_pair_peer(v, v->primary));
+	const struct vg_peers peers = vg_peers(v, v->primary);
+	struct plan_site *peer = plan_site(c, peers.ids[0]), *second = plan_site(c, peers.ids[1]);
 
+	if (peer != NULL && second != NULL && second->primaries < peer->primaries)
+		peer = second;
 	if (!is_settled(c, v) || peer == NULL || peer->primaries + 2 > primary->primaries)
 		return (struct vg_relocation){0};
 	primary->primaries--;

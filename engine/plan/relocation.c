@@ -22,7 +22,7 @@ struct context {
 	const struct plan_cluster *cluster;
 	const struct plan_group *group;
 	const struct vg_view *view;
-	uint32_t self, peer;
+	uint32_t self, peer; /* peer: see plan_subject */
 	struct plan_step *step;
 };
 
@@ -141,9 +141,9 @@ static bool is_known_normal(const struct context *x, uint32_t site)
 	return s != NULL && (s->reported || s->older) && s->mode == SITE_MODE_NORMAL;
 }
 
-static bool peer_is_in_sync(const struct context *x)
+static bool is_in_sync(const struct context *x, uint32_t site)
 {
-	return vg_in_isr(x->view, x->peer) && replica_at(x, x->peer)->available;
+	return vg_in_isr(x->view, site) && replica_at(x, site)->available;
 }
 
 static uint64_t delay_ms(const struct vg_view *v)
@@ -206,17 +206,23 @@ static bool is_mass_loss(const struct context *x, uint32_t site)
 	return (together > 1 && together * 3 > total) || (zone > 1 && zone_together == zone);
 }
 
-bool plan_needs_attention(const struct vg_view *v, bool peer_available)
+bool plan_needs_attention(const struct vg_view *v, bool peers_available)
 {
 	return v->config.relocation.kind != VG_RELOCATION_NONE ||
-	       (v->config.copies > 1 && (vg_isr_count(v) < 2 || !peer_available));
+	       (v->config.copies > 1 && (vg_isr_count(v) < v->config.copies || !peers_available ||
+					 vg_peers(v, v->primary).count >= v->config.copies));
 }
 
 struct plan_need plan_need_of(const struct vg_view *v, uint32_t from)
 {
+	struct vg_peers staying = vg_peers(v, from);
+
+	if (!vg_is_sync(v, from) && vg_copies_max(v) > 2)
+		staying.ids[1] = vg_peers(v, v->primary).ids[0];
 	return (struct plan_need){
 		.holders = vg_sites(v, UINT32_MAX),
-		.partner = from == v->primary ? vg_pair_peer(v, from) : v->primary,
+		.partner = staying.ids[0],
+		.second_partner = staying.ids[1],
 		.replaces = from,
 	};
 }
@@ -264,8 +270,8 @@ static bool may_replace(const struct context *x, uint32_t site)
 /* A group with all its places taken gives up a synchronous replica that does not count. */
 static bool has_place(const struct context *x, uint32_t from)
 {
-	return x->step->next.site_count < SITES_MAX ||
-	       (from == x->peer && from != 0 && !peer_is_in_sync(x));
+	return x->step->next.site_count < vg_sites_max(&x->view->config) ||
+	       (vg_is_peer(x->view, x->self, from) && !is_in_sync(x, from));
 }
 
 /* The site that replaces `from`, or 0 after saying why there is none yet. */
@@ -307,7 +313,7 @@ static void add_target(const struct context *x, uint32_t to, enum vg_site_mode m
 static void start(const struct context *x, struct vg_relocation r)
 {
 	bool replaces_peer = r.from != 0 && r.from == x->peer;
-	bool counts = replaces_peer && peer_is_in_sync(x) &&
+	bool counts = replaces_peer && is_in_sync(x, x->peer) &&
 		      !SEEDED_BUG(x->cluster->mutant, PLAN_MUTANT_MOVE_BY_DROP);
 	uint32_t to;
 
@@ -321,7 +327,7 @@ static void start(const struct context *x, struct vg_relocation r)
 	}
 	if (replaces_peer && !counts)
 		set_mode(&x->step->next, r.from, VG_SITE_ASYNC);
-	if (x->step->next.site_count == SITES_MAX)
+	if (x->step->next.site_count >= vg_sites_max(&x->view->config))
 		plan_retire(&x->step->next, r.from);
 	add_target(x, to, counts ? VG_SITE_ASYNC : VG_SITE_SYNC);
 }
@@ -333,32 +339,50 @@ static void start_rebuild(const struct context *x)
 
 static void hand_role_to_peer(const struct context *x)
 {
-	if (!peer_is_in_sync(x))
-		decide(x, PLAN_WAIT, PLAN_AWAITS_PEER, x->peer);
-	else if (mode_of(x, x->peer) == SITE_MODE_MAINTENANCE)
-		decide(x, PLAN_WAIT, PLAN_MAINTENANCE, x->peer);
+	uint32_t to = plan_successor(x->cluster, x->group);
+
+	if (!is_in_sync(x, to))
+		decide(x, PLAN_WAIT, PLAN_AWAITS_PEER, to);
+	else if (mode_of(x, to) == SITE_MODE_MAINTENANCE)
+		decide(x, PLAN_WAIT, PLAN_MAINTENANCE, to);
 	else
-		decide(x, PLAN_SWITCH, PLAN_SWITCHING, x->peer);
+		decide(x, PLAN_SWITCH, PLAN_SWITCHING, to);
+}
+
+static void give_up_copy(const struct context *x, uint32_t site)
+{
+	if (vg_in_isr(x->view, site)) {
+		decide(x, PLAN_DROP, PLAN_IDLE, site);
+		return;
+	}
+	plan_retire(&x->step->next, site);
+	x->step->next.config.three_copies = 0;
+	decide(x, PLAN_CHANGE, PLAN_IDLE, site);
 }
 
 static void step_without_record(const struct context *x)
 {
 	uint32_t copies = x->view->config.copies, leaving = x->peer != 0 ? x->peer : x->self;
+	uint32_t successor = plan_successor(x->cluster, x->group);
+	uint32_t surplus = plan_surplus(x->cluster, x->group);
 
-	if (x->peer == 0 && copies > 1) {
+	if (mode_of(x, x->self) != SITE_MODE_NORMAL && is_in_sync(x, successor) &&
+	    is_known_normal(x, successor) &&
+	    (!vg_in_isr(x->view, x->peer) || is_in_sync(x, x->peer))) {
+		decide(x, PLAN_SWITCH, PLAN_SWITCHING, successor);
+	} else if (surplus != 0) {
+		give_up_copy(x, surplus);
+	} else if (x->peer == 0 && copies > 1) {
 		start_rebuild(x);
 	} else if (x->peer != 0 && !replica_at(x, x->peer)->available) {
 		if (may_replace(x, x->peer))
 			start_rebuild(x);
 		else if (copies < 2)
 			decide(x, PLAN_WAIT, PLAN_IDLE, 0);
-	} else if (x->peer != 0 && !peer_is_in_sync(x)) {
+	} else if (x->peer != 0 && !is_in_sync(x, x->peer)) {
 		decide(x, PLAN_WAIT, PLAN_IDLE, 0); /* an ordinary resync */
 	} else if (copies != 0 && mode_of(x, leaving) == SITE_MODE_DRAIN) {
 		start(x, (struct vg_relocation){VG_RELOCATION_DRAIN, (uint16_t)leaving, 0});
-	} else if (x->peer != 0 && mode_of(x, x->self) != SITE_MODE_NORMAL &&
-		   is_known_normal(x, x->peer)) {
-		decide(x, PLAN_SWITCH, PLAN_SWITCHING, x->peer);
 	}
 }
 
@@ -369,8 +393,10 @@ static void step_queued(const struct context *x, struct vg_relocation r)
 
 	if (!vg_is_sync(x->view, r.from))
 		end_record(x, PLAN_ABANDONED, r.from);
-	else if (x->peer == 0 || (r.from == x->peer && (peer_lost || peer_is_in_sync(x))))
+	else if (x->peer == 0 || (r.from == x->peer && (peer_lost || is_in_sync(x, x->peer))))
 		start(x, r);
+	else if (!peer_lost && r.from == x->peer)
+		decide(x, PLAN_WAIT, PLAN_AWAITS_PEER, x->peer);
 	else if (!peer_lost)
 		hand_role_to_peer(x);
 	if (!peer_lost || (r.from == x->peer && x->step->reason != PLAN_NO_TARGET) ||
@@ -451,7 +477,7 @@ static void step_before_exchange(const struct context *x, struct vg_relocation r
 		decide(x, PLAN_WAIT, is_arriving(x, r.to) ? PLAN_QUEUED : PLAN_AWAITS_TARGET, r.to);
 	} else if (!to->streaming || !to->complete) {
 		decide(x, PLAN_WAIT, PLAN_COPYING, r.to);
-	} else if (!peer_is_in_sync(x)) {
+	} else if (!is_in_sync(x, x->peer)) {
 		decide(x, PLAN_WAIT, PLAN_AWAITS_PEER, r.from);
 	} else {
 		decide(x, PLAN_EXCHANGE, PLAN_COPYING, r.to);
@@ -531,7 +557,7 @@ static void step_finishing(const struct context *x, struct vg_relocation r)
 static void step_with_record(const struct context *x, struct vg_relocation r)
 {
 	if (r.kind == VG_RELOCATION_ROLE) {
-		if (r.from == x->self && r.to == x->peer && peer_is_in_sync(x) &&
+		if (r.from == x->self && r.to == x->peer && is_in_sync(x, x->peer) &&
 		    mode_of(x, r.to) == SITE_MODE_NORMAL)
 			decide(x, PLAN_SWITCH, PLAN_SWITCHING, r.to);
 		else
@@ -540,6 +566,10 @@ static void step_with_record(const struct context *x, struct vg_relocation r)
 		step_queued(x, r);
 	} else if (!vg_is_sync(x->view, r.to)) {
 		step_before_exchange(x, r);
+	} else if (x->peer != r.to && x->peer != r.from && vg_copies_max(x->view) > 2 &&
+		   vg_in_isr(x->view, x->peer) && !vg_in_isr(x->view, r.to) &&
+		   may_replace(x, x->peer)) {
+		decide(x, PLAN_DROP, PLAN_COPYING, x->peer); /* it would hold up every commit */
 	} else if (vg_in_isr(x->view, r.to) && replica_at(x, r.to)->available) {
 		step_finishing(x, r);
 	} else {
@@ -563,11 +593,11 @@ bool plan_is_left_alone(const struct vg_view *v)
 void plan_step(const struct plan_cluster *c, const struct plan_group *g, struct plan_step *ret)
 {
 	const struct vg_view *v = g->view;
-	const struct context x = {c, g, v, v->primary, vg_pair_peer(v, v->primary), ret};
+	const struct context x = {c, g, v, v->primary, plan_subject(c, g), ret};
 
 	*ret = (struct plan_step){.relocation = v->config.relocation, .next = *v};
 	if (!g->serving || plan_is_left_alone(v)) {
-		if (g->serving && plan_needs_attention(v, peer_is_in_sync(&x)))
+		if (g->serving && plan_needs_attention(v, is_in_sync(&x, x.peer)))
 			decide(&x, PLAN_WAIT, PLAN_LEFT_ALONE, 0);
 		return;
 	}

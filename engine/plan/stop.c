@@ -2,10 +2,19 @@
 /*
  * What stopping a site would do to a group.
  *
- * A group survives if another in-sync site can carry on alone.  That takes a decision of the quorum,
- * whichever of the two is the primary, and a policy that accepts one copy.
+ * A group survives if the other reachable members satisfy its policy.  That also takes a decision of
+ * the quorum, whichever of them is the primary.
  */
 #include "engine/plan/plan.h"
+
+static uint32_t remaining_members(const struct vg_view *v, const struct plan_stop_facts *f)
+{
+	uint32_t count = 0;
+
+	for (uint32_t i = 0; i < f->available.count; i++)
+		count += f->available.ids[i] != f->site && vg_in_isr(v, f->available.ids[i]);
+	return count;
+}
 
 enum plan_stop plan_stop(const struct vg_view *v, const struct plan_stop_facts *f)
 {
@@ -17,7 +26,7 @@ enum plan_stop plan_stop(const struct vg_view *v, const struct plan_stop_facts *
 		return PLAN_STOP_ONLY_COPY;
 	if (vg_requires_peer(v))
 		return PLAN_STOP_REQUIRES_PEER;
-	if (!site_set_has(&f->available, vg_pair_peer(v, f->site)))
+	if (remaining_members(v, f) < (v->config.min_isr > 1 ? 2 : 1))
 		return PLAN_STOP_PEER_UNREACHABLE;
 	if (!f->keeps_majority)
 		return PLAN_STOP_NO_MAJORITY;

@@ -111,7 +111,7 @@ void plan_describe_full(const struct plan_cluster *c, const struct vg_view *v, c
 	append(text, bytes,
 	       "it has %u replicas, the most that a group can have; run 'twinshore group set %s "
 	       "--remove %s', and add that replica again afterwards",
-	       SITES_MAX, v->name, plan_site_name(c, site));
+	       v->site_count, v->name, plan_site_name(c, site));
 }
 
 /* "the rebuild of the copy at west", "the move from west to north" */
@@ -174,7 +174,7 @@ void plan_describe_step(const struct plan_cluster *c, const struct vg_view *v,
 		       "force-promoted or served by a former asynchronous replica");
 	} else if (step->reason == PLAN_NO_TARGET) {
 		append(text, bytes, "%s has no target: ", what);
-		if (v->site_count == SITES_MAX && plan_place(c, &step->need) != 0)
+		if (v->site_count >= vg_sites_max(&v->config) && plan_place(c, &step->need) != 0)
 			plan_describe_full(c, v, text, bytes);
 		else
 			plan_describe_refusal(c, &step->need, text, bytes);
@@ -206,11 +206,22 @@ void plan_describe_step(const struct plan_cluster *c, const struct vg_view *v,
 	}
 }
 
+const char *plan_missing_copy_text(const struct plan_placement *p)
+{
+	return p->primary == 0 ? "the primary"
+	       : p->peer == 0  ? "the second copy"
+			       : "the third copy";
+}
+
 void plan_describe_stop(const struct plan_cluster *c, const struct vg_view *v, uint32_t site,
 			enum plan_stop stop, char *text, size_t bytes)
 {
-	const char *peer = plan_site_name(c, vg_pair_peer(v, site));
+	const struct vg_peers peers = vg_peers(v, site);
+	bool either = vg_in_isr(v, peers.ids[1]);
+	char peer[2 * SITE_NAME_BYTES_MAX + 8] = "";
 
+	append(peer, sizeof(peer), "%s%s%s", plan_site_name(c, peers.ids[0]), either ? " or " : "",
+	       either ? plan_site_name(c, peers.ids[1]) : "");
 	text[0] = '\0';
 	if (stop == PLAN_STOP_FAILS_OVER)
 		append(text, bytes, "it will fail over to %s", peer);
@@ -220,6 +231,12 @@ void plan_describe_stop(const struct plan_cluster *c, const struct vg_view *v, u
 		append(text, bytes,
 		       "it has no other synchronous replica; add one, or run 'twinshore group move %s'",
 		       v->name);
+	else if (stop == PLAN_STOP_REQUIRES_PEER && peers.count > 1 && !either)
+		append(text, bytes, "%s is not in sync; wait for it",
+		       plan_site_name(c, peers.ids[1]));
+	else if (stop == PLAN_STOP_REQUIRES_PEER && either)
+		append(text, bytes,
+		       "its policy requires all three sites; set '--min-isr 2 --on-peer-loss continue'");
 	else if (stop == PLAN_STOP_REQUIRES_PEER)
 		append(text, bytes,
 		       "its policy requires both sites; run 'twinshore group move %s --from %s', or "

@@ -440,6 +440,11 @@ const struct authority_member *authority_older(const struct authority *a, uint32
 	return &who[i];
 }
 
+bool authority_uses_version(const struct authority *a, uint32_t version)
+{
+	return fsm_state_version(a->fsm) >= version;
+}
+
 int authority_check(const struct authority *a, const struct vg_cmd *cmd)
 {
 	if (!is_ready(a))

@@ -297,6 +297,7 @@ void authority_own_tidy(
 	struct authority *a); /* now and then: forget a group that the quorum has deleted */
 int authority_give_back(struct authority *a, const struct vg_view *v);
 
+bool authority_uses_version(const struct authority *a, uint32_t version); /* its state needs it */
 /* Would it be applied on what is known here? 0 or the error of fsm_apply; for operators' messages. */
 int authority_check(const struct authority *a, const struct vg_cmd *cmd);
 

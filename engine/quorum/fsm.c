@@ -211,6 +211,8 @@ static int check_change(const struct vg_view *v, const struct vg_cmd *cmd)
 
 	switch (cmd->kind) {
 	case VG_CLAIM:
+		if ((cmd->keep & ~v->isr) != 0)
+			return -ERR_REFUSED;
 		return cmd->incarnation == 0 ? -ERR_INVALID : in_isr ? 0 : -ERR_REFUSED;
 	case VG_DROP:
 		if (cmd->from != v->primary || cmd->site == v->primary)
@@ -297,6 +299,8 @@ static int check_config(const struct vg_view *v, const struct vg_cmd *cmd)
 		return rc;
 	if (cmd->from != v->primary)
 		return -ERR_REFUSED;
+	if (v->config.three_copies > cmd->config.three_copies && vg_isr_count(v) > 2)
+		return -ERR_IN_USE; /* T7 */
 	for (uint32_t i = 0; i < v->site_count; i++) { /* F1, F2: isr members stay, and stay sync */
 		bool kept = false;
 
@@ -346,10 +350,10 @@ static int check_node(const struct fsm *f, const struct vg_cmd *cmd)
 static bool config_valid(const struct vg_config *c)
 {
 	return c->ack <= VG_ACK_RECEIVED && c->on_peer_loss <= VG_PEER_LOSS_STOP &&
-	       c->min_isr >= 1 && c->min_isr <= SITES_MAX && c->solo <= VG_SOLO_LEASE &&
+	       c->min_isr >= 1 && c->min_isr <= VG_SITES_OLD && c->solo <= VG_SOLO_LEASE &&
 	       c->strict_reads <= 1 && c->on_full <= VG_FULL_STOP &&
 	       c->bandwidth_from_min < VG_DAY_MIN && c->bandwidth_to_min < VG_DAY_MIN &&
-	       allow_is_valid(c->allow) && c->copies <= VG_COPIES_MAX &&
+	       allow_is_valid(c->allow) && c->three_copies <= 1 && c->copies <= 2 + c->three_copies &&
 	       c->relocation.kind < VG_RELOCATION_KINDS;
 }
 
@@ -453,7 +457,7 @@ static void apply_change(struct fsm *f, struct vg_view *v, const struct vg_cmd *
 	v->cfg++; /* F3 */
 	switch (cmd->kind) {
 	case VG_CLAIM:
-		set_isr(v, SEEDED_BUG(f->claim_keeps_peer, true) ? v->isr : 1u << x);
+		set_isr(v, SEEDED_BUG(f->claim_keeps_peer, true) ? v->isr : 1u << x | cmd->keep);
 		v->site[x].joined = cmd->cfg; /* its floor before it claimed (J10) */
 		new_epoch(v, cmd->site, cmd->incarnation);
 		if (cmd->raise_generation)

@@ -85,7 +85,7 @@ uint32_t fsm_state_version(const struct fsm *f);
 
 /* One view alone, for a site that is no member (layout: proto/quorum.md, "a view that is told").  One with
  * VG_FLAG_DELETED carries the uuid only.  encode gives the bytes used; decode 0, -ERR_CORRUPT or -ERR_VERSION. */
-#define FSM_VIEW_BYTES_MAX 512u
+#define FSM_VIEW_BYTES_MAX 752u /* 512 before VG_THREE_COPIES_VERSION */
 int fsm_view_encode(const struct vg_view *v, uint8_t out[FSM_VIEW_BYTES_MAX]);
 MUST_CHECK int fsm_view_decode(const void *data, uint32_t bytes, struct vg_view *ret);
 /* Among the last deleted ones (F5). */

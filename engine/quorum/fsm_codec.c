@@ -29,7 +29,7 @@
 static uint32_t config_version(const struct vg_config *k);
 static uint32_t view_version(const struct vg_view *v);
 static bool has_new_ids(const struct vg_site *sites, uint32_t count);
-static void get_allow(struct cursor *c, char allow[ALLOW_BYTES_MAX + 1]);
+static void get_allow(struct cursor *c, char allow[ALLOW_BYTES_MAX + 1], bool wide);
 static void put_config(struct cursor *c, const struct vg_config *k, uint32_t version);
 static void get_config(struct cursor *c, struct vg_config *k, uint32_t version);
 static void put_name(struct cursor *c, const char *name);
@@ -57,7 +57,10 @@ uint32_t fsm_batch_version(const struct vg_cmd *cmds, uint32_t n)
 			version = view_version(&cmds[i].view);
 		if (with_config && config_version(&cmds[i].config) > version)
 			version = config_version(&cmds[i].config);
-		if (with_config && has_new_ids(cmds[i].sites, cmds[i].site_count))
+		if (cmds[i].keep != 0 || (with_config && cmds[i].site_count > VG_SITES_OLD))
+			version = VG_THREE_COPIES_VERSION;
+		if (with_config && version < VG_ROSTER_VERSION &&
+		    has_new_ids(cmds[i].sites, cmds[i].site_count))
 			version = VG_ROSTER_VERSION;
 	}
 	return version;
@@ -85,6 +88,8 @@ static bool has_new_ids(const struct vg_site *sites, uint32_t count)
 
 static uint32_t view_version(const struct vg_view *v)
 {
+	if (v->site_count > VG_SITES_OLD || config_version(&v->config) == VG_THREE_COPIES_VERSION)
+		return VG_THREE_COPIES_VERSION;
 	if (has_new_ids(v->site, v->site_count))
 		return VG_ROSTER_VERSION;
 	return config_version(&v->config);
@@ -96,6 +101,8 @@ static uint32_t config_version(const struct vg_config *k)
 		   k->bandwidth_bytes_s != 0 || k->bandwidth_from_min != 0 ||
 		   k->bandwidth_to_min != 0 || k->allow[0] != '\0' || k->ack == VG_ACK_RECEIVED;
 
+	if (k->three_copies != 0 || strlen(k->allow) > VG_ALLOW_BYTES_OLD)
+		return VG_THREE_COPIES_VERSION;
 	if (k->retired.count != 0 && k->retired.ids[k->retired.count - 1] >= ROSTER_FIRST_ID)
 		return VG_ROSTER_VERSION;
 	if (k->copies != 0 || k->rebuild_after_s != 0 || k->relocation.kind != 0 ||
@@ -239,6 +246,9 @@ int fsm_load(struct fsm *f, const void *data, uint32_t bytes)
 			free(fresh.vg);
 			return -ERR_CORRUPT; /* C2 */
 		}
+	for (uint32_t i = 0; i < fresh.count && version >= STATE_VERSION(VG_THREE_COPIES_VERSION); i++)
+		for (uint32_t k = 0; k < fresh.vg[i].site_count; k++)
+			fresh.vg[i].site[k].boot = fsm_node_boot(&fresh, fresh.vg[i].site[k].id);
 	rc = version >= STATE_VERSION(VG_ROSTER_VERSION) ? get_roster(&c, &fresh.roster) : 0;
 	if (rc == 0 && (!cursor_ok(&c) || cursor_left(&c) != 0))
 		rc = -ERR_CORRUPT;
@@ -258,7 +268,7 @@ static void put_cmd(struct cursor *c, const struct vg_cmd *cmd, uint32_t version
 	bool with_sites = cmd->kind == VG_CREATE || cmd->kind == VG_CONFIG;
 
 	put_u8(c, (uint8_t)cmd->kind);
-	put_u8(c, cmd->raise_generation ? 1 : 0);
+	put_u8(c, (uint8_t)(cmd->keep << 1 | cmd->raise_generation));
 	put_u16(c, with_sites ? (uint16_t)cmd->site_count : 0);
 	put_u32(c, cmd->from);
 	put_u32(c, cmd->site);
@@ -295,11 +305,13 @@ static bool get_cmd(struct cursor *c, struct vg_cmd *cmd, uint32_t version)
 	cmd->incarnation = get_u64(c);
 	get_uuid(c, &cmd->replica);
 	if (!cursor_ok(c) || kind < VG_CLAIM ||
-	    (kind > VG_NODE && (kind != VG_ADOPT || version < 2)) || raise > 1 ||
+	    (kind > VG_NODE && (kind != VG_ADOPT || version < 2)) ||
+	    (raise > 1 && (kind != VG_CLAIM || version < VG_THREE_COPIES_VERSION)) ||
 	    cmd->site_count > SITES_MAX)
 		return false;
 	cmd->kind = (enum vg_cmd_kind)kind;
-	cmd->raise_generation = raise != 0;
+	cmd->raise_generation = (raise & 1) != 0;
+	cmd->keep = raise >> 1;
 	if (cmd->kind == VG_ADD) {
 		cmd->floor_cfg = cmd->incarnation;
 		cmd->incarnation = 0;
@@ -340,7 +352,8 @@ static void put_view(struct cursor *c, const struct vg_view *v, uint32_t version
 	for (uint32_t i = 0; i < v->site_count; i++) {
 		put_u32(c, v->site[i].id);
 		put_u8(c, v->site[i].mode | (v->site[i].paired ? MODE_PAIRED : 0));
-		put_u64(c, v->site[i].boot);
+		if (version < VG_THREE_COPIES_VERSION)
+			put_u64(c, v->site[i].boot);
 		put_uuid(c, &v->site[i].replica);
 		put_u64(c, v->site[i].joined);
 	}
@@ -369,7 +382,8 @@ static bool get_view(struct cursor *c, struct vg_view *v, uint16_t state_version
 		v->site[i].mode = get_u8(c);
 		v->site[i].paired = v->site[i].id >= ROSTER_FIRST_ID && v->site[i].mode >= MODE_PAIRED;
 		v->site[i].mode ^= v->site[i].paired ? MODE_PAIRED : 0;
-		v->site[i].boot = get_u64(c);
+		if (state_version < STATE_VERSION(VG_THREE_COPIES_VERSION))
+			v->site[i].boot = get_u64(c);
 		get_uuid(c, &v->site[i].replica);
 		v->site[i].joined = state_version >= 2 ? get_u64(c) : 0;
 	}
@@ -479,12 +493,12 @@ static bool get_name(struct cursor *c, char name[NAME_BYTES_MAX + 1])
 }
 
 /* What is longer fails the cursor, so the whole message is refused. */
-static void get_allow(struct cursor *c, char allow[ALLOW_BYTES_MAX + 1])
+static void get_allow(struct cursor *c, char allow[ALLOW_BYTES_MAX + 1], bool wide)
 {
-	uint8_t bytes = get_u8(c);
+	uint32_t bytes = wide ? get_u16(c) : get_u8(c);
 
 	memset(allow, 0, ALLOW_BYTES_MAX + 1);
-	if (bytes > ALLOW_BYTES_MAX)
+	if (bytes > (wide ? ALLOW_BYTES_MAX : VG_ALLOW_BYTES_OLD))
 		(void)cursor_skip(c, SIZE_MAX);
 	else
 		get_bytes(c, allow, bytes);
@@ -543,7 +557,10 @@ static void put_config(struct cursor *c, const struct vg_config *k, uint32_t ver
 	put_u16(c, k->ship_keep);
 	put_u16(c, k->bandwidth_from_min);
 	put_u16(c, k->bandwidth_to_min);
-	put_u8(c, (uint8_t)strlen(k->allow));
+	if (version >= VG_THREE_COPIES_VERSION)
+		put_u16(c, (uint16_t)strlen(k->allow));
+	else
+		put_u8(c, (uint8_t)strlen(k->allow));
 	put_bytes(c, k->allow, strlen(k->allow));
 	if (version < VG_PLACEMENT_VERSION)
 		return;
@@ -553,6 +570,8 @@ static void put_config(struct cursor *c, const struct vg_config *k, uint32_t ver
 	put_u16(c, k->relocation.from);
 	put_u16(c, k->relocation.to);
 	put_retired(c, &k->retired, version);
+	if (version >= VG_THREE_COPIES_VERSION)
+		put_u8(c, k->three_copies);
 }
 
 static void get_config(struct cursor *c, struct vg_config *k, uint32_t version)
@@ -575,7 +594,7 @@ static void get_config(struct cursor *c, struct vg_config *k, uint32_t version)
 	k->ship_keep = get_u16(c);
 	k->bandwidth_from_min = get_u16(c);
 	k->bandwidth_to_min = get_u16(c);
-	get_allow(c, k->allow);
+	get_allow(c, k->allow, version >= VG_THREE_COPIES_VERSION);
 	if (version < VG_PLACEMENT_VERSION)
 		return;
 	k->copies = get_u8(c);
@@ -584,4 +603,6 @@ static void get_config(struct cursor *c, struct vg_config *k, uint32_t version)
 	k->relocation.from = get_u16(c);
 	k->relocation.to = get_u16(c);
 	get_retired(c, &k->retired, version);
+	if (version >= VG_THREE_COPIES_VERSION)
+		k->three_copies = get_u8(c);
 }

@@ -27,7 +27,7 @@ bool membership_is_stale(const struct membership_facts *f)
 
 bool membership_holds_claim(const struct membership_facts *f)
 {
-	uint32_t pair = vg_pair_peer(f->view, f->self);
+	uint32_t pair = vg_peers(f->view, f->self).ids[0];
 
 	if (vg_site_index(f->view, f->self) < 0 || f->boot_cfg == 0 || f->decides_alone ||
 	    joined_cfg(f) > f->boot_cfg || SEEDED_BUG(f->mutant, RULES_MUTANT_CLAIM_UNANNOUNCED))

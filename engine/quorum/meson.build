@@ -21,6 +21,7 @@ quorum_sources = files(
   'recovery.c', 'fsm_recovery.c', 'member_generation.c', 'member_recover.c',
   'registration.c',
   'roster.c', 'roster_change.c',
+  'claim.c',
   'rules.c',
   'voters.c',
 )

@@ -48,7 +48,7 @@ void vg_restore_pair(struct vg_view *v)
 	if (!was_paired(v, &v->site[vg_site_index(v, v->primary)]))
 		return;
 	for (struct vg_site *s = v->site; s < v->site + v->site_count; s++)
-		if (was_paired(v, s) && vg_sync_count(v) < 2)
+		if (was_paired(v, s) && vg_sync_count(v) < vg_copies_max(v))
 			s->mode = VG_SITE_SYNC;
 	forget_pair(v);
 }

@@ -10,7 +10,7 @@
  *              R5 A new role begins only when nothing of the old one is in flight.
  *              R6 ADD: gated, durable at everything acknowledged, lease held.  Gated only when it is near the
  *                 head, and no longer than T_drop without progress: a joiner never suspends the group.
- *              R7 SWITCH: admission ends, everything is acknowledged by both, then it is proposed, and
+ *              R7 A transition: admission ends, everything is acknowledged by all, then it is proposed, and
  *                 nothing is served until cfg moves.
  *              R8 A proposal is resolved only by cfg moving; the same CAS is proposed again.
  *              J4 Before CLAIM the other isr member is asked for the longer journal.
@@ -29,14 +29,16 @@
  * States.      IDLE, SECONDARY, CLAIMANT, OPENING, PRIMARY, FAILED: computed from the view and the
  *              facts at each step; only proposals, leases and hold-down are remembered.
  * Failure.     None: a pure function.
- * Limits.      Two sync sites (vg_pair_peer), any number of async ones.  Proposals are repeated every PROPOSE_RETRY_MS.
+ * Limits.      Three sync sites (vg_peers), any number of async ones.  Proposals are repeated every PROPOSE_RETRY_MS.
  */
 #include "engine/quorum/rules.h"
 
 #include <string.h>
 
 #include "engine/base/assert.h"
+#include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
+#include "engine/quorum/claim.h"
 #include "engine/quorum/move.h"
 
 #define PROPOSE_RETRY_MS 80u
@@ -56,13 +58,11 @@ static void rules_step_opening(const struct rules *r, const struct rules_facts *
 			       struct rules_effects *e);
 static void rules_hold_forced(const struct rules *r, const struct rules_facts *f,
 			      struct rules_effects *e);
-static void rules_lease(const struct rules *r, const struct rules_facts *f, struct rules_effects *e,
-			bool paired);
-static void rules_propose(struct rules *r, const struct rules_facts *f, struct rules_effects *e,
-			  enum vg_cmd_kind kind, uint32_t site);
+static struct vg_cmd *rules_propose(struct rules *r, const struct rules_facts *f,
+				    enum vg_cmd_kind kind, uint32_t site);
+static void rules_repeat(struct rules *r, const struct rules_facts *f, struct rules_effects *e);
 static void rules_count_copies(const struct rules *r, const struct vg_view *v,
 			       struct rules_effects *e);
-static void rules_hold_down(struct rules *r, const struct rules_facts *f, bool again);
 static struct site_set rules_isr_sites(const struct rules *r, const struct vg_view *v);
 static void rules_wake_at(struct rules_effects *e, uint64_t when);
 static void rules_check(const struct rules *r, const struct rules_facts *f,
@@ -73,13 +73,47 @@ void rules_init(struct rules *r, const struct rules_opts *opts)
 	memset(r, 0, sizeof(*r));
 	r->o = *opts;
 	r->role = RULES_IDLE;
-	r->hold_ms = opts->hold_down_ms;
 	r->primary_seen = opts->boot;
 }
 
-static uint64_t drop_ns(const struct rules *r, const struct rules_facts *f)
+static uint64_t drop_ns(const struct rules *r, const struct rules_peer_facts *p)
 {
-	return ms(r->o.drop_ms + f->patience_ms);
+	return ms(r->o.drop_ms + p->patience_ms);
+}
+
+static const struct rules_peer_facts *facts_of(const struct rules_facts *f, uint32_t site)
+{
+	static const struct rules_peer_facts none;
+
+	for (uint32_t i = 0; i < VG_PEERS_MAX; i++)
+		if (f->peers[i].site == site)
+			return &f->peers[i];
+	return &none;
+}
+
+/* R7: from the request until the outcome of the proposal is known. */
+static bool rules_is_paused(const struct rules *r, const struct rules_facts *f)
+{
+	if (rules_is_proposed(r, f->view, VG_ADOPT))
+		return !SEEDED_BUG(r->o.mutant, COPIES_MUTANT_SERVE_PROPOSED);
+	return f->pause;
+}
+
+/* R7: a primary has drained when all members have its journal, a secondary when its disk has. */
+static void rules_transition(struct rules *r, const struct rules_facts *f, struct rules_effects *e)
+{
+	const struct rules_peer_facts *to = facts_of(f, f->switch_to);
+	bool drained = r->role == RULES_PRIMARY ? f->drained : !f->local_io;
+
+	rules_wake_at(e, f->now.v + ms(5));
+	if (r->proposed || (!drained && !SEEDED_BUG(r->o.mutant, RULES_MUTANT_NO_DRAIN)))
+		return;
+	if (f->pause && f->next != NULL)
+		rules_propose(r, f, VG_ADOPT, f->next->primary)->view = *f->next;
+	else if (!f->pause && to->up && f->now.v < to->heard.v + ms(r->o.lease_ms / 4) &&
+		 to->source_ready && to->incarnation != 0 &&
+		 f->now.v < r->peers[to - f->peers].lease_until.v)
+		rules_propose(r, f, VG_SWITCH, to->site)->incarnation = to->incarnation;
 }
 
 static bool rules_disk_is_replaced(const struct rules *r, const struct vg_view *v)
@@ -97,7 +131,8 @@ static enum rules_role rules_role_of(const struct rules *r, const struct rules_f
 		return RULES_FAILED;
 	if (v == NULL || vg_site_index(v, r->o.self) < 0)
 		return RULES_IDLE;
-	if ((v->cfg < f->floor_cfg || v->epoch < f->floor_epoch) &&
+	if ((v->cfg < f->floor_cfg || v->epoch < f->floor_epoch ||
+	     (r->proposed && v->cfg < r->proposal.cfg)) &&
 	    !SEEDED_BUG(r->o.mutant, RULES_MUTANT_STALE_VIEW))
 		return RULES_IDLE; /* J10: stale */
 	if (vg_is_primary(v, r->o.self, r->o.incarnation) ||
@@ -106,7 +141,7 @@ static enum rules_role rules_role_of(const struct rules *r, const struct rules_f
 		       : f->opened		    ? RULES_PRIMARY
 						    : RULES_OPENING;
 	if (SEEDED_BUG(r->o.mutant, RULES_MUTANT_OPEN_BEFORE_COMMIT) && r->proposed &&
-	    r->proposed_kind == VG_CLAIM)
+	    r->proposal.kind == VG_CLAIM)
 		return f->opened ? RULES_PRIMARY : RULES_OPENING;
 	return RULES_SECONDARY;
 }
@@ -131,17 +166,19 @@ static bool rules_wants_claim(struct rules *r, const struct rules_facts *f, stru
 
 	if (!vg_in_isr(v, r->o.self))
 		return false;
-	if (r->proposed && r->proposed_kind == VG_CLAIM && r->proposed_cfg == v->cfg)
+	if (rules_is_proposed(r, v, VG_CLAIM))
 		return true; /* R8: it may be committed already */
-	if (f->elsewhere || (f->damaged && !f->damage_accepted))
+	if (f->elsewhere || f->pause || r->proposed || (f->damaged && !f->damage_accepted))
 		return false;
 	if ((vg_is_replaced(v, r->o.self, &r->o.disk) || (!f->has_replica && v->epoch > 1)) &&
 	    !SEEDED_BUG(r->o.mutant, RULES_MUTANT_TRUST_REPLACED))
 		return false; /* J15 */
 	if (v->primary == r->o.self && (rules_is_reclaim(r, f) || v->epoch == 1))
 		return true;
-	if (!r->released) {
-		uint64_t seen = f->take_over ? 0 : r->primary_seen.v + drop_ns(r, f);
+	/* T1: with three members, the last grant may have gone to another site than the one that left. */
+	if (!r->released || (vg_copies_max(v) > 2 && r->granted_epoch != v->epoch)) {
+		uint64_t seen = f->take_over ? 0
+					     : r->primary_seen.v + drop_ns(r, facts_of(f, v->primary));
 		uint64_t grant = r->last_grant.v != 0 ? r->last_grant.v + ms(r->o.grace_ms) : 0;
 		uint64_t boot = r->o.boot.v + ms(promise);
 
@@ -190,13 +227,56 @@ static void rules_step_secondary(struct rules *r, const struct rules_facts *f,
 	const struct vg_view *v = f->view;
 
 	e->set_floor = f->floor_epoch < v->epoch || f->floor_cfg < v->cfg;
-	e->blocked = vg_is_sync(v, r->o.self) && !vg_in_isr(v, r->o.self) && !f->peer_up;
+	e->blocked = vg_is_sync(v, r->o.self) && !vg_in_isr(v, r->o.self) &&
+		     !facts_of(f, v->primary)->up;
 	if (v->primary == r->o.self)
 		return;
-	if (!rules_awaits_claim(r, f))
-		e->follow = f->floor_epoch >= v->epoch;
-	else if (!f->elsewhere)
+	if (f->pause)
+		rules_transition(r, f, e);
+	if (rules_is_proposed(r, v, VG_ADOPT))
+		rules_repeat(r, f, e);
+	if (rules_is_paused(r, f) || f->stop_following) {
+		e->quiesce = true;
+	} else if (v->cfg <= f->promised_cfg) { /* T4: a live primary makes the promise pointless */
+		e->quiesce = true;
+		if (r->primary_seen.v > r->epoch_at.v &&
+		    f->now.v < r->primary_seen.v + ms(r->o.lease_ms / 2))
+			rules_touch(r, f, e);
+	} else if (v->cfg <= f->doubtful_cfg) {
+		e->quiesce = true;
 		rules_touch(r, f, e);
+	} else if (!rules_awaits_claim(r, f)) {
+		e->follow = f->floor_epoch >= v->epoch;
+	} else if (!f->elsewhere) {
+		rules_touch(r, f, e);
+	}
+}
+
+static void rules_follow_view(struct rules *r, const struct rules_facts *f)
+{
+	const struct vg_view *v = f->view;
+
+	for (uint32_t i = 0; i < VG_PEERS_MAX; i++) {
+		struct rules_peer *p = &r->peers[i];
+
+		if (p->site != f->peers[i].site) /* R2: it has granted nothing */
+			*p = (struct rules_peer){.site = f->peers[i].site,
+						 .hold_ms = r->o.hold_down_ms};
+		if (v->epoch != r->seen_epoch) {
+			p->lease_until.v = 0;
+			p->gated = false;
+		}
+	}
+	if (v->epoch != r->seen_epoch) {
+		r->seen_epoch = v->epoch;
+		r->epoch_at = r->claim_since = f->now;
+		r->epoch_members = 0;
+		r->released = false;
+		r->primary_seen = f->now; /* a new primary has its chance to be heard */
+	}
+	/* An operator can remove a peer. */
+	r->epoch_members =
+		(uint32_t)min_u64(max_u64(r->epoch_members, vg_isr_count(v)), vg_sync_count(v));
 }
 
 void rules_step(struct rules *r, const struct rules_facts *f, struct rules_effects *e)
@@ -207,22 +287,14 @@ void rules_step(struct rules *r, const struct rules_facts *f, struct rules_effec
 	memset(e, 0, sizeof(*e));
 	e->next.v = UINT64_MAX;
 	e->lease_until.v = 0;
-	if (v != NULL && r->proposed && v->cfg > r->proposed_cfg)
+	if (v != NULL && r->proposed && v->cfg > r->proposal.cfg)
 		r->proposed = false; /* R8: resolved, whoever won */
 	if (SEEDED_BUG(r->o.mutant, RULES_MUTANT_FORGET_PROPOSAL) && f->now.v >= r->propose_next.v)
 		r->proposed = false;
-	if (v != NULL && v->epoch != r->seen_epoch) {
-		r->seen_epoch = v->epoch;
-		r->epoch_at = f->now;
-		r->lease_until.v = 0;
-		r->gated = false;
-		r->released = false;
-		r->primary_seen = f->now; /* a new primary has its chance to be heard */
-	}
-	if (v != NULL && vg_isr_count(v) > 1)
-		r->redundant_epoch = v->epoch;
-	else if (v != NULL && vg_sync_count(v) < 2)
-		r->redundant_epoch = 0; /* an operator has removed the peer */
+	if (v != NULL)
+		rules_follow_view(r, f);
+	if (was != RULES_CLAIMANT)
+		r->claim_since = f->now;
 	r->role = rules_role_of(r, f);
 	if (r->role == RULES_SECONDARY && rules_wants_claim(r, f, e))
 		r->role = RULES_CLAIMANT;
@@ -285,195 +357,217 @@ static void rules_step_opening(const struct rules *r, const struct rules_facts *
 		rules_wake_at(e, until);
 }
 
-/* J4, J12: is the other member asked enough? */
-static bool rules_tail_is_known(const struct rules *r, const struct rules_facts *f)
-{
-	bool silence = (!f->forgetful && !f->awaits_peer) || f->loss_accepted ||
-		       SEEDED_BUG(r->o.mutant, RULES_MUTANT_CLAIM_FORGETFUL);
-
-	return f->tail == RULES_TAIL_DONE || f->tail == RULES_TAIL_FORGOT ||
-	       (f->tail == RULES_TAIL_SILENT && silence);
-}
-
 static void rules_step_claimant(struct rules *r, const struct rules_facts *f,
 				struct rules_effects *e)
 {
 	const struct vg_view *v = f->view;
-	bool other_in_isr = vg_isr_count(v) > 1;
-	bool outstanding = r->proposed && r->proposed_kind == VG_CLAIM;
+	const struct claim_verdict verdict = claim_judge(&r->o, f, f->now.v - r->claim_since.v);
 
 	e->set_floor = f->floor_epoch < v->epoch || f->floor_cfg < v->cfg;
-	if (!outstanding && other_in_isr && !SEEDED_BUG(r->o.mutant, RULES_MUTANT_NO_TAIL)) {
-		if (!rules_tail_is_known(r, f)) {
-			e->ask_tail = true; /* J4 */
-			e->waits_memory = f->tail == RULES_TAIL_SILENT;
-			rules_wake_at(e, f->now.v + ms(20));
-			return;
-		}
+	if (!r->proposed && verdict.state != CLAIM_READY) {
+		e->ask_tail = true; /* J4 */
+		e->waits_memory = verdict.state == CLAIM_AWAITS_SILENT;
+		e->isolated = verdict.state == CLAIM_ISOLATED;
+		rules_wake_at(e, f->now.v + ms(20));
+		return;
 	}
 	e->quiesce = true; /* R5, and no frames from now on */
 	if (f->local_io && !SEEDED_BUG(r->o.mutant, RULES_MUTANT_NO_QUIESCE)) {
 		rules_wake_at(e, f->now.v + ms(20));
 		return;
 	}
-	if (f->floor_cfg < v->cfg || (f->claim_held && !outstanding)) {
+	if (f->floor_cfg < v->cfg || (f->claim_held && !r->proposed)) {
 		rules_wake_at(e, f->now.v + ms(20)); /* J10 first */
 		return;
 	}
-	if (!outstanding)
-		r->raised_epoch =
-			f->damaged || (other_in_isr && (f->forgetful || f->awaits_peer) &&
-				       f->tail != RULES_TAIL_DONE)
-				? v->epoch + 1
-				: 0;
-	rules_propose(r, f, e, VG_CLAIM, r->o.self);
-	if (e->propose && e->cmd.kind == VG_CLAIM)
-		e->cmd.raise_generation = r->raised_epoch == v->epoch + 1;
-}
+	if (!r->proposed) {
+		struct vg_cmd *claim = rules_propose(r, f, VG_CLAIM, r->o.self);
 
-/* Hold-down against flapping: C2.  Who leaves because an operator has it rebuilt does not flap. */
-static void rules_track_isr(struct rules *r, const struct rules_facts *f, uint32_t peer)
-{
-	bool in = vg_in_isr(f->view, peer);
-	uint64_t now = f->now.v;
-
-	if (in && !r->peer_in_isr)
-		r->added_at = f->now;
-	if (in && now - r->added_at.v > ms(SYNC_LONG_MS))
-		r->hold_ms = r->o.hold_down_ms;
-	if (in && (f->source_short || f->let_go == peer || !r->peer_in_isr))
-		r->asked = f->let_go == peer ||
-			   (f->source_short && f->source_asked); /* it is dropped: J3 */
-	if (!in && r->peer_in_isr)
-		rules_hold_down(r, f, now - r->added_at.v < ms(SYNC_LONG_MS) && !r->asked);
-	r->peer_in_isr = in;
+		claim->keep = f->damaged ? 0 : verdict.keep;
+		claim->raise_generation = f->damaged || verdict.may_lack;
+		r->raised_epoch = claim->raise_generation ? v->epoch + 1 : 0;
+	}
+	rules_repeat(r, f, e);
 }
 
 /* This boot of the peer is not added before the hold-down is over; the next one is longer if `again`. */
-static void rules_hold_down(struct rules *r, const struct rules_facts *f, bool again)
+static void rules_hold_down(struct rules *r, const struct rules_facts *f, uint32_t i, bool again)
 {
-	r->hold_until.v = f->now.v + ms(r->hold_ms);
-	r->hold_incarnation = f->peer_incarnation;
+	struct rules_peer *p = &r->peers[i];
+
+	p->hold_until.v = f->now.v + ms(p->hold_ms);
+	p->hold_incarnation = f->peers[i].incarnation;
 	if (again)
-		r->hold_ms = r->hold_ms * 2 > HOLD_DOWN_MAX_MS ? HOLD_DOWN_MAX_MS : r->hold_ms * 2;
+		p->hold_ms = min_u64(p->hold_ms * 2, HOLD_DOWN_MAX_MS);
+}
+
+/* Hold-down against flapping: C2.  Who leaves because an operator has it rebuilt does not flap. */
+static void rules_track_isr(struct rules *r, const struct rules_facts *f, uint32_t i)
+{
+	const struct rules_peer_facts *pf = &f->peers[i];
+	struct rules_peer *p = &r->peers[i];
+	bool in = vg_in_isr(f->view, p->site);
+	uint64_t now = f->now.v;
+
+	if (in && !p->in_isr)
+		p->added_at = f->now;
+	if (in && now - p->added_at.v > ms(SYNC_LONG_MS))
+		p->hold_ms = r->o.hold_down_ms;
+	if (in && (pf->source_short || f->let_go == p->site || !p->in_isr))
+		p->asked = f->let_go == p->site ||
+			   (pf->source_short && pf->source_asked); /* it is dropped: J3 */
+	if (!in && p->in_isr)
+		rules_hold_down(r, f, i, now - p->added_at.v < ms(SYNC_LONG_MS) && !p->asked);
+	p->in_isr = in;
+	p->gated = p->gated && !in;
+}
+
+/* T7: the members that are still heard satisfy the policy without this one. */
+static bool rules_may_spare(const struct rules *r, const struct rules_facts *f, uint32_t site)
+{
+	uint32_t heard = 1;
+
+	for (const struct rules_peer_facts *p = f->peers; p < f->peers + VG_PEERS_MAX; p++)
+		heard += p->site != site && vg_in_isr(f->view, p->site) && p->up && !p->gone &&
+			 f->now.v < p->heard.v + drop_ns(r, p) / 2;
+	if (SEEDED_BUG(r->o.mutant, COPIES_MUTANT_DROP_BELOW_MINIMUM))
+		return !vg_requires_peer(f->view);
+	return !vg_requires_peer(f->view) && heard >= f->view->config.min_isr;
 }
 
 static enum rules_drop rules_drop_cause(const struct rules *r, const struct rules_facts *f,
-					struct rules_effects *e, uint32_t peer)
+					struct rules_effects *e, const struct rules_peer_facts *p)
 {
-	const struct vg_view *v = f->view;
-	uint64_t drop = drop_ns(r, f);
+	uint64_t drop = drop_ns(r, p);
 
-	if (f->source_short)
+	if (p->source_short)
 		return RULES_DROP_INCOMPLETE; /* J3, whatever the policy: it does not hold what was acknowledged */
-	if (f->peer_up && vg_is_replaced(v, peer, &f->peer_store))
+	if (p->up && !p->moves_store && vg_is_replaced(f->view, p->site, &p->store))
 		return RULES_DROP_REPLACED; /* the same: with that disk it would never claim (J15) */
-	if (f->let_go == peer)
+	if (f->let_go == p->site)
 		return RULES_DROP_REQUESTED;
-	if (vg_requires_peer(v))
+	if (!rules_may_spare(r, f, p->site))
 		return RULES_DROP_NONE;
-	if (f->peer_slow)
+	if (p->slow && !p->moves_store)
 		return RULES_DROP_SLOW;
-	if (f->peer_gone)
+	if (p->gone)
 		return RULES_DROP_STOPPED; /* after its store has failed, it stays connected */
-	if (!f->peer_up) {
-		if (f->now.v >= f->peer_heard.v + drop)
+	if (p->moves_store)
+		return RULES_DROP_NONE;
+	if (!p->up) {
+		if (f->now.v >= p->heard.v + drop)
 			return RULES_DROP_UNREACHABLE;
-		rules_wake_at(e, f->peer_heard.v + drop);
+		rules_wake_at(e, p->heard.v + drop);
 	}
-	if (f->unacked_since.v != 0) {
-		if (f->now.v >= f->unacked_since.v + drop)
-			return f->peer_up ? RULES_DROP_TIMEOUT : RULES_DROP_UNREACHABLE;
-		rules_wake_at(e, f->unacked_since.v + drop);
+	if (p->unacked_since.v != 0) {
+		if (f->now.v >= p->unacked_since.v + drop)
+			return p->up ? RULES_DROP_TIMEOUT : RULES_DROP_UNREACHABLE;
+		rules_wake_at(e, p->unacked_since.v + drop);
 	}
 	return RULES_DROP_NONE;
 }
 
-static bool rules_wants_drop(struct rules *r, const struct rules_facts *f, struct rules_effects *e,
-			     uint32_t peer)
+/* The member to drop, or 0. */
+static uint32_t rules_find_drop(struct rules *r, const struct rules_facts *f, struct rules_effects *e)
 {
-	r->drop_cause = rules_drop_cause(r, f, e, peer);
-	return r->drop_cause != RULES_DROP_NONE;
+	for (uint32_t i = 0; i < VG_PEERS_MAX; i++) {
+		if (!r->peers[i].in_isr)
+			continue;
+		r->peers[i].drop_cause = rules_drop_cause(r, f, e, &f->peers[i]);
+		if (r->peers[i].drop_cause != RULES_DROP_NONE)
+			return r->peers[i].site;
+	}
+	return 0;
+}
+
+/* R6: whether writes wait for the joiner now. */
+static bool rules_gate(struct rules *r, const struct rules_facts *f, struct rules_effects *e,
+		       uint32_t i)
+{
+	const struct rules_peer_facts *pf = &f->peers[i];
+	struct rules_peer *p = &r->peers[i];
+	uint64_t drop = drop_ns(r, pf);
+
+	if (!pf->up || !pf->source_ready || f->let_go == p->site || pf->sick)
+		return false; /* abort, a new session starts over */
+	if (p->gated && pf->unacked_since.v != 0 && f->now.v >= pf->unacked_since.v + drop)
+		rules_hold_down(r, f, i, true); /* P7: it was near the head, and stopped */
+	if (pf->preferred)
+		p->hold_until.v = min_u64(p->hold_until.v, f->now.v + ms(r->o.hold_down_ms));
+	if (p->hold_incarnation == pf->incarnation && f->now.v < p->hold_until.v) {
+		e->hold_down_ms =
+			max_u64(e->hold_down_ms, (p->hold_until.v - f->now.v + MS_NS - 1) / MS_NS);
+		rules_wake_at(e, p->hold_until.v);
+		return false;
+	}
+	if (!p->gated && pf->behind_ns > drop / NEAR_PART &&
+	    !SEEDED_BUG(r->o.mutant, RULES_MUTANT_NO_GATE)) {
+		rules_wake_at(e, f->now.v + ms(NEAR_LOOK_MS));
+		return false;
+	}
+	if (!p->gated)
+		p->gated_since = f->now;
+	if (pf->unacked_since.v != 0)
+		rules_wake_at(e, pf->unacked_since.v + drop);
+	return true;
 }
 
 static void rules_join(struct rules *r, const struct rules_facts *f, struct rules_effects *e,
-		       uint32_t peer)
+		       uint32_t i)
 {
-	const struct vg_view *v = f->view;
-	const struct vg_site *s = &v->site[vg_site_index(v, peer)];
-	bool skip = SEEDED_BUG(r->o.mutant, RULES_MUTANT_NO_GATE);
+	const struct rules_peer_facts *pf = &f->peers[i];
+	struct rules_peer *p = &r->peers[i];
+	const struct vg_site *s = &f->view->site[vg_site_index(f->view, p->site)];
+	bool skip = SEEDED_BUG(r->o.mutant, RULES_MUTANT_NO_GATE), near = rules_gate(r, f, e, i);
+	struct vg_cmd *cmd;
 
-	if (!f->peer_up || !f->source_ready || f->let_go == peer || f->peer_sick) {
-		r->gated = false; /* R6: abort, a new session starts over */
+	p->gated = near && !skip;
+	if (!near || r->proposed || (!skip && pf->source_durable.v < lsn_max(f->commit, f->join_lsn).v))
 		return;
-	}
-	if (r->gated && f->unacked_since.v != 0 &&
-	    f->now.v >= f->unacked_since.v + drop_ns(r, f))
-		rules_hold_down(r, f, true); /* P7: it was near the head, and stopped */
-	if (f->peer_preferred && r->hold_until.v > f->now.v + ms(r->o.hold_down_ms))
-		r->hold_until.v = f->now.v + ms(r->o.hold_down_ms);
-	if (r->hold_incarnation == f->peer_incarnation && f->now.v < r->hold_until.v) {
-		e->hold_down_ms = (r->hold_until.v - f->now.v + MS_NS - 1) / MS_NS;
-		rules_wake_at(e, r->hold_until.v);
-		r->gated = false;
+	if (SEEDED_BUG(r->o.mutant, COPIES_MUTANT_ADD_BLOCKED) && r->peers[!i].in_isr && !f->peers[!i].up)
 		return;
-	}
-	if (!r->gated && !skip && f->behind_ns > drop_ns(r, f) / NEAR_PART) {
-		rules_wake_at(e, f->now.v + ms(NEAR_LOOK_MS));
-		return;
-	}
-	if (!r->gated)
-		r->gated_since = f->now;
-	r->gated = !skip;
-	if (f->unacked_since.v != 0)
-		rules_wake_at(e, f->unacked_since.v + drop_ns(r, f));
-	if (!skip && f->source_durable.v < f->commit.v)
-		return;
-	if (f->now.v >= r->lease_until.v)
+	if (f->now.v >= p->lease_until.v)
 		return; /* the next grant wakes us */
-	if (f->peer_floor_cfg < s->joined && f->now.v < r->gated_since.v + ms(r->o.drop_ms)) {
-		rules_wake_at(e, r->gated_since.v + ms(r->o.drop_ms));
+	if (pf->floor_cfg < s->joined && f->now.v < p->gated_since.v + ms(r->o.drop_ms)) {
+		rules_wake_at(e, p->gated_since.v + ms(r->o.drop_ms));
 		return; /* it does not know yet that it was out: a copy from before would not be told apart (older.c) */
 	}
-	if (!uuid_equal(&s->replica, &f->peer_store)) {
-		rules_propose(r, f, e, VG_DISK, peer);
-		return;
-	}
-	rules_propose(r, f, e, VG_ADD, peer);
+	cmd = rules_propose(r, f, uuid_equal(&s->replica, &pf->store) ? VG_ADD : VG_DISK, p->site);
+	cmd->replica = pf->store;
+	cmd->floor_cfg = cmd->kind == VG_ADD ? pf->floor_cfg : 0;
 }
 
-/* R7: is it time?  Looked at again soon: an operator waits. */
-static void rules_switch(struct rules *r, const struct rules_facts *f, struct rules_effects *e,
-			 uint32_t peer)
+/* Whom acknowledgements and reads depend on.  R1, R2, T1 */
+static void rules_count_peer(const struct rules *r, const struct vg_view *v,
+			     const struct rules_peer *p, struct rules_effects *e)
 {
-	bool drained = f->drained || SEEDED_BUG(r->o.mutant, RULES_MUTANT_NO_DRAIN);
-	bool alive = f->peer_up && f->now.v < f->peer_heard.v + ms(r->o.lease_ms / 4);
+	bool adding = rules_is_proposed(r, v, VG_ADD) && r->proposal.site == p->site;
 
-	if (!alive || !f->source_ready || !drained || f->peer_incarnation == 0 ||
-	    f->now.v >= r->lease_until.v) {
-		rules_wake_at(e, f->now.v + ms(5));
+	if (p->gated || (adding && !SEEDED_BUG(r->o.mutant, RULES_MUTANT_ADD_NOT_COUNTED)))
+		site_set_add(&e->ack_sites, p->site);
+	if (SEEDED_BUG(r->o.mutant, RULES_MUTANT_UNCONFIRMED_DROP) && rules_is_proposed(r, v, VG_DROP))
+		site_set_remove(&e->ack_sites, r->proposal.site);
+	if (SEEDED_BUG(r->o.mutant, COPIES_MUTANT_ACK_ANY) && vg_isr_count(v) > 2 && p != r->peers)
+		site_set_remove(&e->ack_sites, p->site);
+	if ((!p->in_isr && !adding) || SEEDED_BUG(r->o.mutant, RULES_MUTANT_NO_LEASE) ||
+	    (SEEDED_BUG(r->o.mutant, COPIES_MUTANT_LEASE_ANY) && e->lease_sites.count > 0))
 		return;
-	}
-	r->switch_incarnation = f->peer_incarnation;
-	rules_propose(r, f, e, VG_SWITCH, peer);
+	site_set_add(&e->lease_sites, p->site);
+	e->lease_until.v = min_u64(e->lease_until.v, p->lease_until.v);
 }
 
-static bool rules_is_proposed(const struct rules *r, const struct vg_view *v, enum vg_cmd_kind kind)
-{
-	return r->proposed && r->proposed_kind == kind && r->proposed_cfg == v->cfg;
-}
-
-/* Until when it may serve; paired: the other site grants it.  R2, R11 */
-static void rules_lease(const struct rules *r, const struct rules_facts *f, struct rules_effects *e,
-			bool paired)
+/* Until when it may serve.  R2, R11 */
+static void rules_lease(const struct rules *r, const struct rules_facts *f, struct rules_effects *e)
 {
 	const struct vg_view *v = f->view;
 	bool lease = v->config.solo == VG_SOLO_LEASE || f->solo_asked;
 
-	e->paired = paired && !SEEDED_BUG(r->o.mutant, RULES_MUTANT_NO_LEASE);
-	e->session = lease && (vg_isr_count(v) == 1 || rules_is_proposed(r, v, VG_DROP)) &&
+	e->ack_sites = rules_isr_sites(r, v);
+	e->lease_until.v = UINT64_MAX;
+	for (uint32_t i = 0; i < VG_PEERS_MAX; i++)
+		rules_count_peer(r, v, &r->peers[i], e);
+	e->session = lease && vg_isr_count(v) - rules_is_proposed(r, v, VG_DROP) == 1 &&
 		     f->session_until.v != UINT64_MAX;
-	e->lease_until.v = e->paired ? r->lease_until.v : UINT64_MAX;
 	if (e->session && f->session_until.v < e->lease_until.v)
 		e->lease_until = f->session_until;
 	e->may_read = f->now.v < e->lease_until.v;
@@ -481,31 +575,16 @@ static void rules_lease(const struct rules *r, const struct rules_facts *f, stru
 		rules_wake_at(e, e->lease_until.v);
 }
 
-/* An operator has put another site in its place, or none: what was remembered was of the last one. */
-static void rules_pair(struct rules *r, uint64_t epoch, uint32_t peer)
-{
-	bool replaced = peer != r->peer && epoch == r->pair_epoch;
-
-	r->pair_epoch = epoch;
-	if (replaced)
-		r->lease_until.v = 0; /* R2: who is in its place now has granted nothing */
-	if (peer == r->peer)
-		return;
-	r->peer = peer;
-	r->gated = r->peer_in_isr = r->asked = false;
-	r->hold_until.v = 0;
-}
-
 /* R13.  Only the committed in-sync set counts, because no other site can be promoted without loss. */
 static void rules_count_copies(const struct rules *r, const struct vg_view *v,
 			       struct rules_effects *e)
 {
 	bool stops = v->config.on_peer_loss == VG_PEER_LOSS_STOP && vg_sync_count(v) > 1;
+	uint32_t members = vg_isr_count(v);
 
-	if (vg_isr_count(v) > 1)
-		return;
-	e->lacks_copies = v->config.min_isr >= 2 || (stops && r->redundant_epoch == v->epoch);
-	e->exempt = stops && !e->lacks_copies;
+	e->lacks_copies = members < min_u64(v->config.min_isr, 2) ||
+			  (stops && members < r->epoch_members);
+	e->exempt = stops && members == 1 && !e->lacks_copies;
 	if (SEEDED_BUG(r->o.mutant, RULES_MUTANT_ACK_ALONE))
 		e->lacks_copies = false;
 }
@@ -514,97 +593,73 @@ static void rules_step_primary(struct rules *r, const struct rules_facts *f,
 			       struct rules_effects *e)
 {
 	const struct vg_view *v = f->view;
-	uint32_t peer = vg_pair_peer(v, r->o.self);
-	bool in_isr = peer != 0 && vg_in_isr(v, peer);
-	bool leaving = in_isr && f->switch_to == peer;
-	bool adding = rules_is_proposed(r, v, VG_ADD);
-	bool leaves_memory = f->journaled_wanted || leaving || f->exchange_drains;
-	bool needs;
+	bool leaving = f->switch_to != r->o.self && vg_in_isr(v, f->switch_to), switching;
+	uint32_t drop;
 
 	e->set_floor = f->floor_cfg < v->cfg;
 	e->source = true;
 	e->ping = v->site_count > 1; /* an async site is told the head */
-	rules_pair(r, v->epoch, peer);
-	if (peer != 0) {
-		rules_track_isr(r, f, peer);
-		if (r->proposed && r->proposed_cfg == v->cfg)
-			rules_propose(r, f, e, r->proposed_kind,
-				      r->proposed_kind == VG_CLAIM ? r->o.self : peer); /* R8 */
-		else if (in_isr && rules_wants_drop(r, f, e, peer)) {
-			leaves_memory = true;
-			if (!f->only_in_memory || SEEDED_BUG(r->o.mutant, RULES_MUTANT_DROP_EARLY))
-				rules_propose(r, f, e, VG_DROP, peer); /* J12 */
-		} else if (leaving)
-			rules_switch(r, f, e, peer);
-		else if (!in_isr && v->site[vg_site_index(v, peer)].mode == VG_SITE_SYNC)
-			rules_join(r, f, e, peer);
-	}
-	if (e->propose && (e->cmd.kind == VG_ADD || e->cmd.kind == VG_DISK))
-		e->cmd.replica = f->peer_store;
-	if (!adding) /* R8: a retry keeps it, because a peer that has restarted reports none */
-		r->add_floor_cfg = f->peer_floor_cfg;
-	if (e->propose && e->cmd.kind == VG_ADD)
-		e->cmd.floor_cfg = r->add_floor_cfg;
-	if (e->propose && e->cmd.kind == VG_SWITCH)
-		e->cmd.incarnation = r->switch_incarnation;
-	adding = adding || rules_is_proposed(r, v, VG_ADD);
-	if (in_isr)
-		r->gated = false;
-	e->gate = r->gated;
-	e->ack_sites = site_set_of(r->o.self); /* R1 */
-	if (in_isr || r->gated ||
-	    (adding && !SEEDED_BUG(r->o.mutant, RULES_MUTANT_ADD_NOT_COUNTED)))
-		site_set_add(&e->ack_sites, peer);
-	if (SEEDED_BUG(r->o.mutant, RULES_MUTANT_UNCONFIRMED_DROP) && r->proposed &&
-	    r->proposed_kind == VG_DROP)
-		e->ack_sites = site_set_of(r->o.self);
-	needs = in_isr || adding;
-	e->from_memory = v->config.ack == VG_ACK_RECEIVED && in_isr && !leaves_memory &&
-			 !(r->proposed && r->proposed_cfg == v->cfg); /* J12 */
+	for (uint32_t i = 0; i < VG_PEERS_MAX; i++)
+		rules_track_isr(r, f, i);
+	drop = r->proposed ? 0 : rules_find_drop(r, f, e); /* T6 */
+	if (drop != 0 && (!f->only_in_memory || SEEDED_BUG(r->o.mutant, RULES_MUTANT_DROP_EARLY)))
+		(void)rules_propose(r, f, VG_DROP, drop); /* J12 */
+	else if (drop == 0 && (leaving || f->pause))
+		rules_transition(r, f, e);
+	for (uint32_t i = 0; i < VG_PEERS_MAX; i++)
+		if (r->peers[i].site != 0 && !r->peers[i].in_isr &&
+		    !(r->proposed && r->proposal.site == r->peers[i].site))
+			rules_join(r, f, e, i);
+	if (r->proposed)
+		rules_repeat(r, f, e);
+	rules_lease(r, f, e);
+	rules_count_copies(r, v, e);
+	e->from_memory = v->config.ack == VG_ACK_RECEIVED && vg_isr_count(v) > 1 &&
+			 e->ack_sites.count == vg_isr_count(v) && !f->journaled_wanted && drop == 0 &&
+			 !leaving && !f->pause && !f->hold_writes && !r->proposed; /* J12 */
 	if (v->config.ack == VG_ACK_RECEIVED && SEEDED_BUG(r->o.mutant, RULES_MUTANT_MEMORY_ALONE))
 		e->from_memory = true;
-	rules_lease(r, f, e, needs);
-	rules_count_copies(r, v, e);
-	e->admit = !e->lacks_copies;
+	switching = (leaving || rules_is_proposed(r, v, VG_SWITCH)) &&
+		    !SEEDED_BUG(r->o.mutant, RULES_MUTANT_NO_DRAIN);
+	e->sealed = rules_is_paused(r, f);
+	e->admit = !e->lacks_copies && !f->hold_writes && !e->sealed && !switching; /* R7 */
+	if ((switching && rules_is_proposed(r, v, VG_SWITCH)) ||
+	    (e->sealed && rules_is_proposed(r, v, VG_ADOPT)))
+		e->may_read = false;
 	if (f->duplicate && !SEEDED_BUG(r->o.mutant, RULES_MUTANT_SERVE_DUPLICATE))
 		e->admit = e->may_read = false; /* R12 */
-	e->admit = e->admit && !f->exchange_drains && !f->exchange_proposed;
-	e->may_read = e->may_read && !f->exchange_proposed; /* R15 */
-	if (SEEDED_BUG(r->o.mutant, RULES_MUTANT_NO_DRAIN))
-		return;
-	e->admit = e->admit && !leaving && !rules_is_proposed(r, v, VG_SWITCH);
-	e->may_read = e->may_read && !rules_is_proposed(r, v, VG_SWITCH); /* R7 */
 }
 
-static void rules_propose(struct rules *r, const struct rules_facts *f, struct rules_effects *e,
-			  enum vg_cmd_kind kind, uint32_t site)
+/* The caller completes the command, which rules_repeat then sends unchanged until cfg moves (R8). */
+static struct vg_cmd *rules_propose(struct rules *r, const struct rules_facts *f,
+				    enum vg_cmd_kind kind, uint32_t site)
 {
-	const struct vg_view *v = f->view;
-
-	if (r->proposed && r->proposed_cfg == v->cfg && f->now.v < r->propose_next.v) {
-		rules_wake_at(e, r->propose_next.v);
-		return;
-	}
-	assert(!r->proposed || r->proposed_cfg != v->cfg || r->proposed_kind == kind); /* R8 */
-	if (!r->proposed || r->proposed_cfg != v->cfg)
-		r->proposed_since = f->now;
+	assert(!r->proposed);
 	r->proposed = true;
-	r->proposed_kind = kind;
-	r->proposed_cfg = v->cfg;
-	r->propose_next.v = f->now.v + ms(PROPOSE_RETRY_MS);
-	rules_wake_at(e, r->propose_next.v);
-	e->propose = true;
-	memset(&e->cmd, 0, sizeof(e->cmd));
-	e->cmd.kind = kind;
+	r->proposed_since = r->propose_next = f->now;
+	r->proposal = (struct vg_cmd){.kind = kind,
+				      .vg = f->view->vg,
+				      .cfg = f->view->cfg,
+				      .from = r->o.self,
+				      .site = site,
+				      .incarnation = r->o.incarnation};
+	return &r->proposal;
+}
+
+static void rules_repeat(struct rules *r, const struct rules_facts *f, struct rules_effects *e)
+{
 	/* A command that the state machine refuses never moves cfg: abandon it by winning with
 	 * another one at the same cfg. */
-	if (f->now.v > r->proposed_since.v + ms(PROPOSE_ABANDON_MS))
-		e->cmd.kind = VG_TOUCH;
-	e->cmd.vg = v->vg;
-	e->cmd.cfg = v->cfg;
-	e->cmd.from = r->o.self;
-	e->cmd.site = site;
-	e->cmd.incarnation = r->o.incarnation;
+	if (f->now.v > r->proposed_since.v + ms(PROPOSE_ABANDON_MS)) {
+		rules_touch(r, f, e);
+		return;
+	}
+	if (f->now.v >= r->propose_next.v) {
+		r->propose_next.v = f->now.v + ms(PROPOSE_RETRY_MS);
+		e->propose = true;
+		e->cmd = r->proposal;
+	}
+	rules_wake_at(e, r->propose_next.v);
 }
 
 bool rules_ping(struct rules *r, const struct rules_facts *f, uint32_t site, uint64_t epoch,
@@ -616,7 +671,7 @@ bool rules_ping(struct rules *r, const struct rules_facts *f, uint32_t site, uin
 		return false;
 	if (epoch < f->floor_epoch || v->cfg < f->floor_cfg || f->store_failed)
 		return false; /* R2, R4 */
-	if (r->proposed && r->proposed_kind == VG_CLAIM && r->proposed_cfg == v->cfg &&
+	if (rules_is_proposed(r, v, VG_CLAIM) &&
 	    !SEEDED_BUG(r->o.mutant, RULES_MUTANT_GRANT_DURING_CLAIM))
 		return false; /* R2 */
 	if (f->take_over)
@@ -633,17 +688,19 @@ bool rules_ping(struct rules *r, const struct rules_facts *f, uint32_t site, uin
 	if (lease_ms * 11 > r->o.grace_ms * 10 || !promise_durable)
 		return false; /* 4.4: the lease belongs to the pair */
 	r->last_grant = f->now;
+	r->granted_epoch = epoch;
 	return true;
 }
 
-void rules_granted(struct rules *r, const struct vg_view *view, uint64_t epoch, struct mono_ns sent,
-		   uint64_t lease_ms)
+void rules_granted(struct rules *r, const struct vg_view *view, uint32_t site, uint64_t epoch,
+		   struct mono_ns sent, uint64_t lease_ms)
 {
 	if (view == NULL || view->epoch != epoch || view->primary != r->o.self ||
 	    sent.v <= r->doubted.v)
 		return;
-	if (sent.v + ms(lease_ms) > r->lease_until.v)
-		r->lease_until.v = sent.v + ms(lease_ms);
+	for (struct rules_peer *p = r->peers; p < r->peers + VG_PEERS_MAX; p++)
+		if (p->site == site)
+			p->lease_until.v = max_u64(p->lease_until.v, sent.v + ms(lease_ms));
 }
 
 void rules_doubt(struct rules *r, struct mono_ns sent)
@@ -651,20 +708,26 @@ void rules_doubt(struct rules *r, struct mono_ns sent)
 	if (SEEDED_BUG(r->o.mutant, RULES_MUTANT_TRUST_CLOCK))
 		return;
 	r->doubted = sent;
-	r->lease_until.v = 0;
+	for (uint32_t i = 0; i < VG_PEERS_MAX; i++)
+		r->peers[i].lease_until.v = 0;
 }
 
 void rules_released(struct rules *r)
 {
 	r->released = true;
-	r->last_grant.v = 0;
+	if (r->granted_epoch == r->seen_epoch)
+		r->last_grant.v = 0;
 }
 
-void rules_session_lost(struct rules *r, bool clean)
+void rules_session_lost(struct rules *r, uint32_t site, bool clean)
 {
-	r->gated = false;
-	if (clean)
-		r->hold_until.v = 0;
+	for (struct rules_peer *p = r->peers; p < r->peers + VG_PEERS_MAX; p++) {
+		if (p->site != site)
+			continue;
+		p->gated = false;
+		if (clean)
+			p->hold_until.v = 0;
+	}
 }
 
 /* The committed in-sync set and this site, by site id. */
@@ -692,8 +755,7 @@ static void rules_check(const struct rules *r, const struct rules_facts *f,
 {
 	if (SEEDED_BUG(r->o.mutant != RULES_MUTANT_NONE, true))
 		return;
-	assert(!e->follow || !(r->proposed && r->proposed_kind == VG_CLAIM &&
-			       r->proposed_cfg == f->view->cfg)); /* R3 */
+	assert(!e->follow || !(rules_is_proposed(r, f->view, VG_CLAIM))); /* R3 */
 	assert(!e->admit || vg_is_primary(f->view, r->o.self, r->o.incarnation));
 	assert(!e->may_read || e->role == RULES_PRIMARY);
 	/* R1: every committed member counts. */

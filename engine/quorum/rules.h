@@ -71,6 +71,21 @@ enum rules_mutant {
 	RULES_MUTANT_COUNT
 };
 
+/* Seeded bugs of the rules for three copies.  They share a selector with enum rules_mutant. */
+enum copies_mutant {
+	COPIES_MUTANT_FIRST = 4000,
+	COPIES_MUTANT_ACK_ANY = COPIES_MUTANT_FIRST, /* T1: one peer's acknowledgement is enough */
+	COPIES_MUTANT_LEASE_ANY,		     /* T1: so is one peer's lease */
+	COPIES_MUTANT_KEEP_SHORTER,		     /* T2 */
+	COPIES_MUTANT_KEEP_NOBODY,		     /* T2, T3 */
+	COPIES_MUTANT_NO_YIELD,			     /* T4 */
+	COPIES_MUTANT_RECEIVED_TWO,		     /* T5: one restarted member's answer is enough */
+	COPIES_MUTANT_ADD_BLOCKED,		     /* T6: nobody joins while a member is silent */
+	COPIES_MUTANT_DROP_BELOW_MINIMUM,	     /* T7 */
+	COPIES_MUTANT_CLAIM_ISOLATED,		     /* T7 */
+	COPIES_MUTANT_SERVE_PROPOSED, /* R7: the pause ends with the proposal of a new view */
+};
+
 struct rules_opts {
 	uint32_t self;
 	uint64_t incarnation;
@@ -90,6 +105,35 @@ enum rules_tail {
 	RULES_TAIL_FORGOT,  /* DONE, and the other has restarted, too: J12 */
 };
 
+/* What is true now about one site of vg_peers.  It keeps its index while it is a peer. */
+struct rules_peer_facts {
+	uint32_t site; /* 0: none */
+	bool up;
+	bool gone;	      /* it said that it stops or that its store failed, in its last session */
+	struct mono_ns heard; /* its last frame, or when it was lost */
+	uint64_t incarnation;
+	struct uuid store;
+	uint64_t floor_cfg;   /* durable there, as its newest grant said; 0: none yet */
+	uint64_t patience_ms; /* added to T_drop, because this site's own network is at fault */
+	/* As claimant.  The flags are set only with three members, from an answer under this cfg. */
+	enum rules_tail tail;
+	bool eligible;	     /* it could claim */
+	bool running;	     /* it has served or followed since its start */
+	bool contains_ours;  /* its durable journal contains this site's whole journal */
+	bool has_precedence; /* T3 */
+	/* As primary. */
+	bool source_ready;  /* it streams in the current session and is near the head */
+	bool source_short;  /* J3: it came back with less than commit */
+	bool source_asked;  /* ... because an operator has it rebuilt */
+	bool slow;	    /* it answers, and too slowly for too long (engine/policy/slow.h) */
+	bool sick;	    /* it does not join, because it would only be dropped again */
+	bool preferred;	    /* this site is the sick one, so the hold-down does not grow */
+	bool moves_store;   /* SM4: neither its silence nor its new disk counts against it */
+	uint64_t behind_ns; /* age of the oldest committed write that it lacks; 0: none */
+	struct lsn source_durable;
+	struct mono_ns unacked_since; /* oldest record that it has not acknowledged; 0: none */
+};
+
 /* What is true now.  view is NULL while the authority has not told, or does not know the group. */
 struct rules_facts {
 	struct mono_ns now;
@@ -105,32 +149,18 @@ struct rules_facts {
 	bool damaged;	      /* acknowledged writes are unreadable here: no CLAIM ... */
 	bool damage_accepted; /* ... unless an operator gives them up */
 	bool local_io;	      /* appends, cuts, imports or reads of a past role are in flight */
-	bool peer_up;	      /* pair session with vg_pair_peer */
-	bool peer_gone; /* it said that it stops or that its store failed, in its last session */
-	struct mono_ns peer_heard; /* last frame of it, or when it was lost */
-	uint64_t peer_incarnation;
-	struct uuid peer_store;
-	uint64_t peer_floor_cfg; /* durable there, as its newest grant said; 0: none yet */
-	uint64_t patience_ms;	 /* added to T_drop, because this site's own network is at fault */
-	enum rules_tail tail;
+	struct rules_peer_facts peers[VG_PEERS_MAX];
 	/* as primary */
-	bool opened;	    /* EPOCH record of view->epoch is durable, floors too */
-	bool source_ready;  /* the peer streams in the current session and is near the head */
-	bool source_short;  /* J3: it came back with less than commit */
-	bool source_asked;  /* ... because an operator has it rebuilt */
-	uint32_t let_go;    /* an operator takes this site out of the in-sync set; 0: none */
-	bool peer_slow;	    /* it answers, and too slowly for too long (engine/policy/slow.h) */
-	bool peer_sick;	    /* it does not join, because it would only be dropped again */
-	bool peer_preferred; /* this site is the sick one, so the hold-down does not grow */
-	uint64_t behind_ns; /* age of the oldest committed write that the peer lacks; 0: none */
-	struct lsn source_durable;
+	bool opened;	 /* EPOCH record of view->epoch is durable, floors too */
+	uint32_t let_go; /* an operator takes this site out of the in-sync set; 0: none */
 	struct lsn commit;
-	struct mono_ns unacked_since; /* oldest record the peer has not acknowledged; 0: none */
-	uint32_t switch_to; /* an operator wants that site to be primary; 0: nobody (R7) */
-	bool drained;	    /* nothing that has an LSN is unacknowledged */
-	/* R15 */
-	bool exchange_drains;	/* writes are paused so that a newcomer can replace the peer */
-	bool exchange_proposed; /* and the outcome of that proposal is not known yet */
+	struct lsn join_lsn; /* T6: the end of the EPOCH record and of all that was acknowledged */
+	bool drained;	     /* nothing that has an LSN is unacknowledged */
+	bool hold_writes;    /* a member is about to reattach, and their wait would count against it */
+	/* R7: a transition. */
+	uint32_t switch_to;	    /* this member shall be primary; 0: nobody */
+	bool pause;		    /* the replica shall stop changing */
+	const struct vg_view *next; /* with pause: propose this once it has; NULL: not yet */
 	/* R11 */
 	struct mono_ns
 		session_until; /* renewed by the quorum; UINT64_MAX: this site decides alone */
@@ -138,10 +168,14 @@ struct rules_facts {
 	/* J12 */
 	bool only_in_memory;   /* something acknowledged is not durable here */
 	bool journaled_wanted; /* an operator asks for acknowledgements from journals only */
+	bool restarted;	       /* this boot has neither served nor followed the group */
 	bool forgetful;	       /* this boot may lack what was acknowledged from memory */
 	bool awaits_peer;      /* J4: after a restart, silence is not yet an answer */
 	bool loss_accepted;    /* an operator gives up what only the other member may have */
 	/* as secondary */
+	bool stop_following;
+	uint64_t doubtful_cfg; /* SM3: an earlier process may have proposed a transition under it */
+	uint64_t promised_cfg; /* T4: this process has answered a claimant under it */
 	bool take_over; /* an operator wants this site to be primary: R3 without "not seen" */
 	bool elsewhere; /* the group was taken without the quorum and its primary decides alone: no CLAIM */
 };
@@ -166,9 +200,9 @@ struct rules_effects {
 	bool demoted;	  /* R14: clients are disconnected and refused; what they have sent drains */
 	bool may_read;	  /* a lease is held or not needed: until lease_until */
 	bool ping;	  /* ask the peer for leases, tell every site the head */
-	bool gate;	  /* the peer's acknowledgements are gated (counted) before ADD */
+	bool sealed;	  /* R7: the journal must not grow, not even by control records */
+	bool isolated;	  /* T7: it would claim, but reaches no synchronous site */
 	bool blocked;	  /* not in isr and the primary is away */
-	bool paired;	  /* lease_until depends on the other site of the pair */
 	bool session;	  /* R11: ... and on the quorum: nothing is acknowledged after it, either */
 	bool held;	  /* R11: it was forced, and does not open yet */
 	bool lacks_copies; /* R13: the policy needs a second copy, so nothing is acknowledged */
@@ -176,8 +210,9 @@ struct rules_effects {
 	bool from_memory;  /* J12: what all of ack_sites have received may be acknowledged */
 	bool waits_memory; /* J4, J12: no CLAIM before the other member answers */
 	struct site_set ack_sites;  /* whose durability an acknowledgement needs */
+	struct site_set lease_sites; /* whose grants lease_until depends on */
 	struct mono_ns lease_until; /* UINT64_MAX when none is needed */
-	uint64_t hold_down_ms;	    /* until the peer may be added, 0: now */
+	uint64_t hold_down_ms;	    /* until every peer may be added, 0: now */
 	bool propose;
 	struct vg_cmd cmd;
 	struct mono_ns next; /* step again then at the latest */
@@ -194,39 +229,46 @@ enum rules_drop {
 	RULES_DROP_TIMEOUT,
 };
 
+/* What a primary remembers of the peer with the same index in the facts. */
+struct rules_peer {
+	uint32_t site;
+	struct mono_ns lease_until;
+	bool gated; /* its acknowledgements are counted before ADD */
+	struct mono_ns gated_since;
+	/* hold-down */
+	struct mono_ns added_at, hold_until;
+	uint64_t hold_ms;
+	uint64_t hold_incarnation;
+	bool asked; /* what it is dropped for is an operator's word */
+	bool in_isr;
+	enum rules_drop drop_cause; /* why it is being dropped, or was dropped last */
+};
+
 struct rules {
 	/* fields are private; read only by asserts and status */
 	struct rules_opts o;
 	enum rules_role role;
 	struct mono_ns last_grant;   /* 0: none in this boot */
 	struct mono_ns primary_seen; /* last valid ping of the view's primary */
-	struct mono_ns lease_until;
-	struct mono_ns doubted; /* grants of pings sent until then count no more */
+	struct mono_ns doubted;	     /* grants of pings sent until then count no more */
 	struct mono_ns claim_since;
-	bool proposed; /* a proposal of ours at proposed_cfg is unresolved */
-	enum vg_cmd_kind proposed_kind;
-	uint64_t proposed_cfg;
+	bool proposed; /* `proposal` is unresolved */
+	struct vg_cmd proposal;
 	uint64_t
 		raised_epoch; /* opened by a CLAIM without all that was acknowledged: J12, J14; 0: none */
-	uint64_t switch_incarnation; /* of the site a SWITCH was proposed for */
-	uint64_t add_floor_cfg;	     /* of the site an ADD was proposed for */
 	struct mono_ns proposed_since, propose_next;
-	bool gated;
-	struct mono_ns gated_since;
 	bool released; /* the primary gave its lease up by a message */
-	uint64_t seen_epoch;
+	uint64_t seen_epoch, granted_epoch;
 	struct mono_ns epoch_at; /* since when it is known here */
-	uint32_t peer;		 /* the other site of the pair when this one was primary last */
-	uint64_t pair_epoch;	 /* ... and in which epoch */
-	uint64_t redundant_epoch; /* R13: the last epoch in which the in-sync set had a second site */
-	/* hold-down */
-	struct mono_ns added_at, hold_until;
-	uint64_t hold_ms;
-	uint64_t hold_incarnation;
-	bool asked; /* what the peer is dropped for is an operator's word */
-	bool peer_in_isr;
-	enum rules_drop drop_cause; /* why the peer is being dropped, or was dropped last */
+	uint32_t epoch_members;	 /* R13: the most that the in-sync set has had in this epoch */
+	struct rules_peer peers[VG_PEERS_MAX];
 };
+
+static inline bool rules_is_proposed(const struct rules *r, const struct vg_view *v,
+				     enum vg_cmd_kind kind)
+{
+	return r->proposed && r->proposal.kind == kind && r->proposal.cfg == v->cfg;
+}
 
 void rules_init(struct rules *r, const struct rules_opts *opts);
 void rules_step(struct rules *r, const struct rules_facts *f, struct rules_effects *e);
@@ -236,13 +278,13 @@ void rules_step(struct rules *r, const struct rules_facts *f, struct rules_effec
 bool rules_ping(struct rules *r, const struct rules_facts *f, uint32_t site, uint64_t epoch,
 		uint64_t lease_ms, bool promise_durable);
 /* A grant came back for our ping sent at `sent` (our clock) for `epoch`. */
-void rules_granted(struct rules *r, const struct vg_view *view, uint64_t epoch, struct mono_ns sent,
-		   uint64_t lease_ms);
+void rules_granted(struct rules *r, const struct vg_view *view, uint32_t site, uint64_t epoch,
+		   struct mono_ns sent, uint64_t lease_ms);
 /* The clock may have stood still: a lease counts only if it is granted to a ping sent after `sent` (C1). */
 void rules_doubt(struct rules *r, struct mono_ns sent);
 /* The primary stopped serving and said so (LINK_FAILED, LINK_GOODBYE): its lease is void. */
 void rules_released(struct rules *r);
-/* The pair session ended. */
-void rules_session_lost(struct rules *r, bool clean);
+/* The session with a peer ended. */
+void rules_session_lost(struct rules *r, uint32_t site, bool clean);
 
 #endif

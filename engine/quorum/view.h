@@ -24,6 +24,9 @@
 #define VG_PLACEMENT_VERSION 6u /* placed groups and relocations */
 #define VG_ROSTER_VERSION 7u /* the roster, and site ids from 32 upwards */
 #define VG_RECOVERY_VERSION 8u /* the state of a recovered quorum */
+#define VG_THREE_COPIES_VERSION 8u /* also a fifth site, and allow lists beyond the next limit */
+#define VG_ALLOW_BYTES_OLD 127u
+#define VG_SITES_OLD 4u
 #define VG_LARGE_VERSION 4u	/* members since then take entries of more than VG_BATCH_OLD */
 #define VG_SOLO_VERSION \
 	4u /* the same for VG_SOLO_LEASE: a primary of an older one serves without it */
@@ -58,7 +61,8 @@ enum vg_full {
 #define VG_SHIP_KEEP_DEFAULT 3u
 #define VG_DAY_MIN 1440u
 
-#define VG_COPIES_MAX 2u
+#define VG_COPIES_MAX 3u
+#define VG_PEERS_MAX (VG_COPIES_MAX - 1u)
 #define VG_REBUILD_AFTER_DEFAULT_S 600u
 #define VG_REBUILD_NEVER UINT32_MAX
 
@@ -105,6 +109,8 @@ struct vg_config {
 	struct vg_relocation relocation;
 	uint32_t rebuild_after_s; /* 0: VG_REBUILD_AFTER_DEFAULT_S; or VG_REBUILD_NEVER */
 	struct site_set retired; /* former sites that may delete their replica when that is safe */
+	/* Since VG_THREE_COPIES_VERSION. */
+	uint8_t three_copies; /* bool: the in-sync set may have three members (T1 to T7) */
 };
 
 struct vg_site {
@@ -164,6 +170,7 @@ struct vg_cmd {
 	uint64_t floor_cfg;    /* ADD: cfg of the floor that the site has durable; 0: unknown */
 	struct uuid replica;   /* ADD, DISK */
 	bool raise_generation; /* CLAIM */
+	uint8_t keep;	       /* CLAIM: mask of the other members that stay in isr (T2) */
 	char name[NAME_BYTES_MAX + 1]; /* CREATE */
 	struct vg_config config;       /* CREATE, CONFIG */
 	uint32_t site_count;	       /* CREATE, CONFIG: id, mode and (CREATE) replica of each */
@@ -240,23 +247,49 @@ static inline bool vg_is_sync(const struct vg_view *v, uint32_t site)
 	return i >= 0 && v->site[i].mode == VG_SITE_SYNC;
 }
 
-/* The other site of the pair that `self` belongs to: to anybody else the primary; to the primary the
- * other member of isr, or the sync site that may become one.  0: none. */
-static inline uint32_t vg_pair_peer(const struct vg_view *v, uint32_t self)
+/* The most members that isr may have.  A forced failover can leave more sites than that in sync mode. */
+static inline uint32_t vg_copies_max(const struct vg_view *v)
 {
-	uint32_t found = 0;
+	return v->config.three_copies != 0 ? 3 : 2;
+}
 
-	if (v->primary != self)
-		return v->primary;
-	for (uint32_t i = 0; i < v->site_count; i++) {
-		if (v->site[i].id == self || v->site[i].mode != VG_SITE_SYNC)
-			continue;
-		if ((v->isr >> i & 1u) != 0)
-			return v->site[i].id;
-		if (found == 0)
-			found = v->site[i].id;
-	}
-	return found;
+static inline uint32_t vg_sites_max(const struct vg_config *c)
+{
+	return c->three_copies != 0 ? SITES_MAX : VG_SITES_OLD;
+}
+
+struct vg_peers {
+	uint32_t count;
+	uint32_t ids[VG_PEERS_MAX]; /* 0 beyond count */
+};
+
+/*
+ * The synchronous peers of a site: the primary, then the other members of isr, then the sites that may
+ * become members.  An asynchronous site has only the primary.
+ */
+static inline struct vg_peers vg_peers(const struct vg_view *v, uint32_t self)
+{
+	uint32_t max = vg_is_sync(v, self) ? vg_copies_max(v) - 1 : 1;
+	struct vg_peers p = {0};
+
+	if (v->primary != self && v->primary != 0)
+		p.ids[p.count++] = v->primary;
+	for (uint32_t member = 2; member-- > 0;)
+		for (uint32_t i = 0; i < v->site_count && p.count < max; i++)
+			if ((v->isr >> i & 1u) == member && v->site[i].mode == VG_SITE_SYNC &&
+			    v->site[i].id != self && v->site[i].id != v->primary)
+				p.ids[p.count++] = v->site[i].id;
+	return p;
+}
+
+static inline bool vg_is_peer(const struct vg_view *v, uint32_t self, uint32_t site)
+{
+	const struct vg_peers p = vg_peers(v, self);
+
+	for (uint32_t i = 0; i < p.count; i++)
+		if (p.ids[i] == site)
+			return true;
+	return false;
 }
 
 static inline uint32_t vg_isr_count(const struct vg_view *v)
@@ -273,10 +306,11 @@ static inline void vg_retire(struct vg_config *c, uint32_t site)
 	}
 }
 
-/* The group's policy suspends it rather than continue without its synchronous peer. */
+/* The group's policy suspends it rather than continue with one member less. */
 static inline bool vg_requires_peer(const struct vg_view *v)
 {
-	return v->config.on_peer_loss == VG_PEER_LOSS_STOP || v->config.min_isr >= 2;
+	return v->config.on_peer_loss == VG_PEER_LOSS_STOP ||
+	       (v->config.min_isr >= 2 && vg_isr_count(v) <= v->config.min_isr);
 }
 
 /* Does this boot of this site hold the view's epoch? */

@@ -10,7 +10,7 @@
  *
  * Sites often fail together, so the loss of a link in use wakes all others for a while.  On a link in use,
  * the link connection shows whether the peer is alive, and the other two get fewer keepalives.  None of this
- * applies to a cluster that is no larger than a group.
+ * applies to a cluster of at most four sites.
  */
 #include "engine/base/saturate.h"
 #include "engine/repl/peer.h"
@@ -103,7 +103,7 @@ void dormant_tick(struct repl_peer *p)
 	if (!list_empty(&p->followers) || !list_empty(&p->sources) || p->attach_count != 0 ||
 	    p->question_count != 0)
 		dormant_wake(p);
-	if (p->repl->site_count <= SITES_MAX || (p->features & REPL_FEATURE_DORMANT) == 0)
+	if (p->repl->site_count <= SMALL_CLUSTER_SITES || (p->features & REPL_FEATURE_DORMANT) == 0)
 		return;
 	d->announce |= !d->sparse;
 	d->sparse = true;

@@ -72,7 +72,7 @@ uint32_t link_encode(uint8_t out[LINK_BYTES_MAX], const struct link_msg *msg)
 	if (has_tail)
 		put_tail(&c, msg->tail);
 	if (link_has_view(msg->kind)) {
-		assert(msg->view_bytes >= 1 && msg->view_bytes <= LINK_VIEW_BYTES_MAX);
+		assert(msg->view_bytes >= 1 && msg->view_bytes <= LINK_LARGE_VIEW_BYTES_MAX);
 		put_u32(&c, msg->view_bytes);
 		put_bytes(&c, msg->view, msg->view_bytes);
 	}
@@ -108,7 +108,7 @@ int link_decode(const uint8_t *in, uint32_t bytes, struct link_msg *ret, struct 
 	}
 	ret->view_bytes = link_has_view(ret->kind) ? get_u32(&c) : 0;
 	if ((link_has_view(ret->kind) && ret->view_bytes == 0) ||
-	    ret->view_bytes > LINK_VIEW_BYTES_MAX)
+	    ret->view_bytes > LINK_LARGE_VIEW_BYTES_MAX)
 		return -ERR_PROTOCOL;
 	get_bytes(&c, ret->view, ret->view_bytes);
 	if (link_has_room(ret->kind) && get_room(&c, &ret->room) < 0)

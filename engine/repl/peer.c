@@ -195,7 +195,7 @@ static void peer_tick(struct repl_peer *p)
 static void peer_limit_handshake(struct repl_peer *p, uint64_t ns)
 {
 	p->connect_deadline.v = clock_now(p->env->clock).v +
-				(p->repl->site_count > SITES_MAX ? CROWDED_HANDSHAKE_NS : ns);
+				(p->repl->site_count > SMALL_CLUSTER_SITES ? CROWDED_HANDSHAKE_NS : ns);
 }
 
 static void peer_connect(struct repl_peer *p)

@@ -153,6 +153,7 @@ enum link_kind {
 };
 
 #define LINK_VIEW_BYTES_MAX 512u
+#define LINK_LARGE_VIEW_BYTES_MAX 752u /* only views, with REPL_FEATURE_THREE_COPIES */
 
 #define LINK_GROUPS_MAX 32u /* groups in one ping; more groups: more pings */
 
@@ -203,7 +204,7 @@ struct link_msg {
 	struct link_group groups[LINK_GROUPS_MAX];
 	uint32_t
 		view_bytes; /* VIEW, TAKEN, VERIFY_*, SNAPS_*: 1.., opaque here (engine/quorum/fsm.h) */
-	uint8_t view[LINK_VIEW_BYTES_MAX];
+	uint8_t view[LINK_LARGE_VIEW_BYTES_MAX];
 	struct link_room room;
 	/* TAIL_TOLD and TAIL_ASK: valid until the next take; borrowed by send. */
 	struct link_tail *tail;

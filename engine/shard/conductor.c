@@ -313,7 +313,7 @@ static void conductor_links(struct conductor *c)
 			break;
 		case LINK_TAIL_ASK:
 			if (g != NULL)
-				group_tail_ask(g, m->site, m->tail->question);
+				tail_query_asked(g, m);
 			break;
 		case LINK_TAIL_TOLD:
 			if (repairs_tail_told(c, m->tail))
@@ -321,8 +321,7 @@ static void conductor_links(struct conductor *c)
 			if (g != NULL)
 				survey_told(g, m);
 			if (g != NULL)
-				group_tail_told(g, m->tail,
-						m->group_count == 1 && m->groups[0].granted != 0);
+				tail_query_told(g, m);
 			break;
 		case LINK_FAILED:
 		case LINK_GOODBYE:

@@ -40,11 +40,11 @@ void endpoints_progress(struct conductor *c)
 		if (!p->up || p->endpoints_session == p->session || c->repl == NULL)
 			continue;
 		*m = (struct link_msg){.kind = LINK_ENDPOINTS};
-		cursor_init(&out, m->view, sizeof(m->view));
+		cursor_init(&out, m->view, LINK_VIEW_BYTES_MAX);
 		endpoint_put_text(&out, c->endpoints.own.nbd);
 		endpoint_put_text(&out, c->endpoints.own.admin);
 		endpoint_put_text(&out, TWINSHORE_VERSION);
-		m->view_bytes = (uint32_t)(sizeof(m->view) - cursor_left(&out));
+		m->view_bytes = (uint32_t)(LINK_VIEW_BYTES_MAX - cursor_left(&out));
 		if (repl_link_send(c->repl, p->link, m) != -ERR_BUSY)
 			p->endpoints_session = p->session;
 		else
@@ -124,7 +124,8 @@ uint32_t conductor_endpoints(const struct conductor *c, const char *group,
 	list_site(&l, c->o.site);
 	if (v != NULL) {
 		list_site(&l, v->primary);
-		list_site(&l, vg_pair_peer(v, v->primary));
+		for (uint32_t i = 0; i < VG_PEERS_MAX; i++)
+			list_site(&l, vg_peers(v, v->primary).ids[i]);
 		for (uint32_t i = 0; i < v->site_count; i++)
 			list_site(&l, v->site[i].id);
 	}

@@ -78,8 +78,7 @@ static void link_changed(struct conductor *c, struct peer_site *s, uint32_t shar
 		if (!concerns(g, s->site))
 			continue;
 		group_link_changed(g,
-				   was_up && p->site == group_pair_peer(g) &&
-					   group_route(g, s->site)->shard == shard,
+				   was_up && group_route(g, s->site)->shard == shard ? p->site : 0,
 				   was_gone);
 		if (!peer_is_sharded(s))
 			(void)route_offer(g, s->site, 0);

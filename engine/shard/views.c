@@ -20,7 +20,7 @@
 #define ASK_NS SEC_NS
 #define SCAN_NS MS_NS /* per group: the pause between two looks at all groups */
 
-_Static_assert(FSM_VIEW_BYTES_MAX <= LINK_VIEW_BYTES_MAX, "a view fits a message");
+_Static_assert(FSM_VIEW_BYTES_MAX <= LINK_LARGE_VIEW_BYTES_MAX, "a view fits a message");
 
 static bool views_is_told(const struct conductor *c)
 {

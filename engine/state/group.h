@@ -29,6 +29,7 @@ struct flight {
 	struct mono_ns at; /* sealed, then: appended and offered to the peer */
 	uint32_t blocks;   /* of payload */
 	bool timed[IO_STAGE_COUNT];
+	bool timed_at[VG_PEERS_MAX];
 	struct mono_ns durable_at; /* here; 0: not yet */
 	bool orphan; /* its operations were given up when clients had waited too long */
 	bool has_piece;	     /* of a split write that a later record completes */
@@ -50,7 +51,7 @@ struct group_mark {
 	struct lsn durable;
 };
 
-/* How long records take here and at the pair's other site (slow_peer.c). */
+/* How long records take here and at a peer (slow_peer.c). */
 struct group_slow {
 	uint64_t begin, since;
 	uint64_t local_p99_ns, remote_p99_ns; /* of the last one */
@@ -93,8 +94,9 @@ struct flow {
 	enum catchup_peer peer;
 	struct mono_ns began;
 	struct lsn received;
+	uint64_t written_bytes; /* group_meter.written_bytes when it began */
 	/* As of the group's current step. */
-	uint32_t rejoining_site; /* clients are slowed so that it catches up; 0: none */
+	bool rejoining; /* clients are slowed so that it catches up */
 	uint64_t floor_bytes_s;	 /* but not below this rate */
 	bool rejoin_paused;	 /* it is taking no records at the moment */
 	struct repl_progress progress;
@@ -106,24 +108,23 @@ struct flow {
 struct group_meter {
 	struct group_mark marks[SITES_MAX];
 	struct lag lag;
-	struct hist acks[2]; /* of the current window of slow_peer.c: here, there */
-	uint64_t written_bytes; /* in the current interval of flow.c */
+	struct hist acks[VG_PEERS_MAX][2]; /* of the current window of slow_peer.c: here, there */
+	uint64_t written_bytes; /* in this epoch */
 };
 
 /* Replication from this site (group_repl.c). */
 struct group_sending {
 	struct group_source sources[GROUP_SOURCES_MAX]; /* as primary */
-	bool away_kept, away_lost;			/* away.c */
+	bool away_kept;			/* away.c */
 	struct site_set paused;				/* by an operator */
 	struct repl_source *fetch_source;		/* J4: somebody fetches our tail */
-	struct group_slow slow;
-	struct flow flow;
 };
 
 /* Replication to this site (group_repl.c). */
 struct group_following {
 	struct repl_follower *follower;
 	bool follower_fetches;
+	uint32_t follower_site;
 	struct mono_ns base_missing; /* since when the follower has no use for a CLONE; 0: it has */
 	uint64_t follower_epoch;
 	enum repl_state follower_state;
@@ -152,24 +153,60 @@ struct group_wishes {
 		journaled_until; /* an operator waits for the end of acknowledgements from memory */
 };
 
-/* The comparison of journals before a claim, rule J4 (group_repl.c). */
+/* The comparison of journals before a claim, rule J4 (tail_query.c). */
 struct group_claim {
-	enum rules_tail tail;
 	uint64_t tail_question;
-	struct mono_ns tail_asked, tail_again;
-	bool tail_trimmed; /* what the other has more begins before its journal */
-	bool tail_unfit;   /* and this: it refers to a snapshot that is not here */
-	uint64_t boot_cfg; /* floor as it was found at boot */
+	uint64_t boot_cfg;     /* floor as it was found at boot */
+	uint64_t promised_cfg; /* T4 */
 	bool whole; /* J12: this boot has had all that was acknowledged, once: and so has it ever since */
-	bool other_whole; /* the other member's answer */
 };
+
+struct tail_query {
+	enum rules_tail state;
+	uint64_t question; /* answers to earlier ones are ignored */
+	struct mono_ns asked, again;
+	bool trimmed; /* what the other has more begins before its journal */
+	bool unfit;   /* and this: it refers to a snapshot that is not here */
+	bool whole;   /* its answer */
+	/* With three members. */
+	uint64_t cfg, incarnation;
+	bool eligible, has_precedence;
+	uint64_t epoch;	      /* the last of this site's journal when it answered */
+	struct lsn epoch_end; /* in its durable journal; 0: it lacks that epoch */
+};
+
+/* One site of vg_peers.  It keeps its index while it is a peer, and starts zeroed. */
+struct sync_peer {
+	uint32_t site; /* 0: free */
+	/* As claimant. */
+	struct tail_query tail;
+	uint64_t empty_incarnation; /* the one that answered without a replica; 0: none */
+	/* As primary. */
+	uint64_t floor_cfg;	  /* in its newest grant */
+	uint64_t confirmed;	  /* ping.c PG2: mark of the newest ping that it granted in this epoch */
+	uint64_t round_trip_ns;	  /* of the last ping; 0: none */
+	bool is_new;		  /* R12: its membership was granted to another process */
+	bool predecessor_may_run; /* nothing shows that this other process has ended */
+	bool away_lost;		  /* away.c */
+	struct mono_ns unstable_since; /* J12: it has records in memory, without progress */
+	struct lsn unstable_at;
+	struct {
+		uint64_t cfg;
+		struct mono_ns since;
+	} store_move; /* SM4 */
+	struct group_slow slow;
+	struct flow flow;
+};
+
+#define FOR_EACH_SYNC_PEER(p, g)                                                            \
+	for (__typeof__(&(g)->peers[0]) p = (g)->peers; p < (g)->peers + VG_PEERS_MAX; p++) \
+		if (p->site == 0) {                                                         \
+		} else
 
 /* Answers to the pings of a primary (ping.c). */
 struct group_lease {
-	uint64_t peer_floor_cfg; /* of the pair's other site, in its newest grant */
-	uint64_t confirmed; /* ping.c PG2: mark of the newest ping that was granted in this epoch */
-	uint64_t confirm_asked; /* the same, of the newest that was sent for reads */
-	uint64_t round_trip_ns; /* of the last ping to the synchronous peer; 0: none */
+	uint64_t confirm_asked; /* PG2: mark of the newest ping that was sent for reads */
+	uint64_t round_trip_ns; /* the longest of the peers; 0: none */
 };
 
 /* Which peers the next ping tells about this group (ping_list.c). */
@@ -207,8 +244,6 @@ struct group_io {
 	struct list flights_free;
 	struct record *stuck; /* sealed, refused by a full journal; its flight is flights' last */
 	struct list unstable; /* J12: flushes and FUA writes, in order of io_state.stable */
-	struct mono_ns unstable_since; /* the peer has it in memory, without progress */
-	struct lsn unstable_at;
 	struct list
 		parked; /* reads that wait for a lease or its confirmation, struct volume_io.link */
 	struct mono_ns pace_until;
@@ -258,8 +293,10 @@ struct group {
 	struct vg_view view; /* copy of what was stepped last; cfg 0: none */
 	enum group_open_phase open_phase;
 	uint64_t open_epoch;	  /* the epoch we serve; 0: none */
+	struct lsn opened_at;	  /* the end of its EPOCH record */
 	struct store_floor floor; /* durable */
 	struct route routes[GROUP_PEERS_MAX];
+	struct sync_peer peers[VG_PEERS_MAX];
 	struct group_waits wait;
 	struct group_registration known;
 	struct group_suspension suspension;
@@ -310,7 +347,9 @@ struct group *conductor_group_named(struct conductor *c, const char *name, uint3
 /* The index in conductor.by_name of the first group whose name does not sort before this one. */
 uint32_t conductor_name_index(const struct conductor *c, const char *name, uint32_t bytes);
 struct peer_site *conductor_peer(struct conductor *c, uint32_t site);
-uint32_t group_pair_peer(const struct group *g); /* vg_pair_peer: site id, 0: none */
+struct sync_peer *group_sync_peer(const struct group *g, uint32_t site); /* NULL: it is none */
+/* The site that status should name: the primary, or at the primary its worst-off peer.  0: none. */
+uint32_t group_critical_peer(const struct group *g);
 bool group_is_imported(const struct group *g);
 PRINTF_LIKE(8, 9)
 void conductor_event(struct conductor *c, enum event_kind kind, const struct group *g,

@@ -118,9 +118,37 @@ void conductor_event(struct conductor *c, enum event_kind kind, const struct gro
 	event_log_publish(&c->site.events, &e, g != NULL ? g->name : "", from, to);
 }
 
-uint32_t group_pair_peer(const struct group *g)
+struct sync_peer *group_sync_peer(const struct group *g, uint32_t site)
 {
-	return vg_pair_peer(&g->view, g->c->o.site);
+	return site != 0 ? peer_table_find(g->peers, PEER_TABLE_SHAPE(g->peers), site) : NULL;
+}
+
+/* A member that holds up writes comes before a site that has been dropped. */
+static uint32_t trouble_of(const struct group *g, const struct sync_peer *p)
+{
+	const struct conductor_peer *link = group_peer(g, p->site);
+	bool down = link == NULL || !link->up || link->gone;
+
+	if (!vg_in_isr(&g->view, p->site))
+		return down ? 3 : 2;
+	if (down || p->flow.progress.stalled_ns > g->c->o.timers.drop_ms * MS_NS ||
+	    (g->rules.proposed && g->rules.proposal.kind == VG_DROP &&
+	     g->rules.proposal.site == p->site))
+		return 4;
+	return p->slow.told;
+}
+
+uint32_t group_critical_peer(const struct group *g)
+{
+	const struct sync_peer *worst = NULL;
+
+	if (g->view.primary != g->c->o.site && !g->eff.waits_memory)
+		return g->view.primary;
+	FOR_EACH_SYNC_PEER(p, g) {
+		if (worst == NULL || trouble_of(g, p) > trouble_of(g, worst))
+			worst = p;
+	}
+	return worst != NULL ? worst->site : 0;
 }
 
 bool group_is_imported(const struct group *g)

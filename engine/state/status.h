@@ -147,6 +147,7 @@ struct group_outlook {
 	/* The role. */
 	bool view_stale, surveying, ahead_is_distant;
 	bool awaits_peer; /* after a restart */
+	bool isolated;	  /* T7 */
 	bool old_lease,
 		no_lease; /* the quorum's: the old primary still has one; this one has none */
 	bool exempt;	  /* from --on-peer-loss stop */

@@ -15,7 +15,6 @@ struct link_msg;
 
 /* Provided by engine/group, for control records. */
 struct group_upcalls {
-	bool (*is_sealed)(const struct group *g); /* the journal must not grow */
 	void (*snapshot_appended)(struct group *g, const void *body, uint32_t bytes);
 };
 
@@ -41,6 +40,7 @@ struct ops_upcalls {
 	void (*sweep)(struct group *g);
 	void (*note_changes)(struct group *g);
 	void (*serving_changed)(struct group *g); /* this site has begun or ceased to serve it */
+	uint32_t (*claim_rank)(const struct group *g); /* T3: 0 to 3; the highest should claim */
 	void (*suggest_scrub)(struct group *g);
 	bool (*is_cloning)(const struct group *g); /* its CLONE record is not written yet */
 	/* For engine/volume and above. */

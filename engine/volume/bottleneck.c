@@ -15,14 +15,13 @@ static bool is_recent(const struct group *g, struct mono_ns at)
 	return at.v != 0 && clock_now(g->c->env->clock).v < at.v + RECENT_NS;
 }
 
-static enum group_limit write_limit(const struct group *g)
+static enum group_limit limit_beside(const struct group *g, const struct flow *f)
 {
-	const struct flow *f = &g->send.flow;
 	const struct replica *r = group_replica(g);
 	uint64_t own_ns = g->c->sched.writes.window.latency_ns;
 	uint32_t own_delay_us = r != NULL ? replica_delay_us(r) : 0;
 
-	if (f->peer != CATCHUP_IN_SYNC && f->rejoining_site == 0)
+	if (f->peer != CATCHUP_IN_SYNC && !f->rejoining)
 		return GROUP_LIMIT_DISK;
 	if (is_recent(g, f->peer_full_at) || f->peer_delay_us > own_delay_us)
 		return GROUP_LIMIT_PEER_DISK;
@@ -31,6 +30,18 @@ static enum group_limit write_limit(const struct group *g)
 		return GROUP_LIMIT_DISK;
 	return 2 * f->progress.journal_ns > f->progress.latency_ns ? GROUP_LIMIT_PEER_DISK
 								   : GROUP_LIMIT_LINK;
+}
+
+static enum group_limit write_limit(const struct group *g)
+{
+	const struct flow *slowest = NULL;
+
+	FOR_EACH_SYNC_PEER(p, g) {
+		if (limit_beside(g, &p->flow) != GROUP_LIMIT_DISK &&
+		    (slowest == NULL || p->flow.progress.latency_ns > slowest->progress.latency_ns))
+			slowest = &p->flow;
+	}
+	return slowest != NULL ? limit_beside(g, slowest) : GROUP_LIMIT_DISK;
 }
 
 enum group_limit group_limit(const struct group *g)

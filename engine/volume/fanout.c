@@ -93,14 +93,9 @@ void meter_reset(struct group *g)
 	memset(&g->meter, 0, sizeof(g->meter));
 }
 
-void meter_begin_interval(struct group *g)
+void meter_clear_latencies(struct group *g, const struct sync_peer *p)
 {
-	g->meter.written_bytes = 0;
-}
-
-void meter_clear_latencies(struct group *g)
-{
-	memset(g->meter.acks, 0, sizeof(g->meter.acks));
+	memset(g->meter.acks[p - g->peers], 0, sizeof(g->meter.acks[0]));
 }
 
 static struct mono_ns excuse(struct mono_ns since, uint64_t until)
@@ -110,21 +105,23 @@ static struct mono_ns excuse(struct mono_ns since, uint64_t until)
 	return (struct mono_ns){until};
 }
 
-struct mono_ns flow_waiting_since(const struct group *g, struct mono_ns since)
+struct mono_ns flow_waiting_since(const struct group *g, const struct sync_peer *p,
+				  struct mono_ns since)
 {
-	const struct flow *f = &g->send.flow;
+	const struct flow *f = &p->flow;
 
 	if (SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_UNSCHEDULED))
 		return since;
 	return excuse(since, max_u64(f->peer_full_at.v, f->progress.at.v));
 }
 
-void slow_peer_note(struct group *g, enum io_stage stage, const struct flight *f)
+void slow_peer_note(struct group *g, const struct sync_peer *p, enum io_stage stage,
+		    const struct flight *f)
 {
-	uint64_t ns = clock_now(g->c->env->clock).v - excuse(f->at, g->send.flow.peer_full_at.v).v;
+	uint64_t ns = clock_now(g->c->env->clock).v - excuse(f->at, p->flow.peer_full_at.v).v;
 
 	/* Queues, and the packet loss that they cause, are not its fault. */
-	if (stage == IO_STAGE_REMOTE && (f->queued_at_peer || g->send.flow.progress.backlog))
-		ns = min_u64(ns, g->send.flow.progress.base_ns);
-	hist_record(&g->meter.acks[stage == IO_STAGE_REMOTE], ns);
+	if (stage == IO_STAGE_REMOTE && (f->queued_at_peer || p->flow.progress.backlog))
+		ns = min_u64(ns, p->flow.progress.base_ns);
+	hist_record(&g->meter.acks[p - g->peers][stage == IO_STAGE_REMOTE], ns);
 }

@@ -108,9 +108,35 @@ static void group_commit(struct group *g, const struct replica_status *st,
 		replica_stable(r, (struct lsn){UINT64_MAX});
 }
 
+/* The remote stage of a write ends at the slowest peer that it waits for. */
+static void group_time_peers(struct group *g)
+{
+	struct lsn slowest = {UINT64_MAX};
+
+	FOR_EACH_SYNC_PEER(p, g) {
+		struct repl_source *source = group_source(g, p->site);
+		struct repl_source_status ss = {.state = REPL_CLOSED};
+
+		if (source != NULL)
+			repl_source_status(source, &ss);
+		if (site_set_has(&g->eff.ack_sites, p->site))
+			slowest = lsn_min(slowest, ss.durable);
+		LIST_FOR_EACH(n, &g->io.flights) {
+			struct flight *f = container_of(n, struct flight, link);
+
+			if (f->end.v > ss.durable.v)
+				break;
+			if (!f->timed_at[p - g->peers])
+				slow_peer_note(g, p, IO_STAGE_REMOTE, f);
+			f->timed_at[p - g->peers] = true;
+		}
+	}
+	if (slowest.v != UINT64_MAX)
+		group_time(g, IO_STAGE_REMOTE, slowest);
+}
+
 static void group_commit_progress(struct group *g, const struct replica_status *st)
 {
-	struct repl_source *peer = group_source(g, group_pair_peer(g));
 	struct replica_status now;
 
 	if (g->open_phase != OPEN_DONE)
@@ -122,12 +148,7 @@ static void group_commit_progress(struct group *g, const struct replica_status *
 	g->io.told_commit = now.commit;
 	group_sources_mark(g, now.commit);
 	group_time(g, IO_STAGE_JOURNAL, now.durable);
-	if (peer != NULL) {
-		struct repl_source_status ss;
-
-		repl_source_status(peer, &ss);
-		group_time(g, IO_STAGE_REMOTE, ss.durable);
-	}
+	group_time_peers(g);
 	if (!g->eff.lacks_copies)
 		g->io.acknowledged = now.visible; /* R13 */
 	if (SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_ANSWER_EARLY))
@@ -156,7 +177,10 @@ static void group_time(struct group *g, enum io_stage stage, struct lsn lsn)
 		f->timed[stage] = true;
 		if (stage == IO_STAGE_JOURNAL)
 			f->durable_at = clock_now(g->c->env->clock);
-		slow_peer_note(g, stage, f);
+		FOR_EACH_SYNC_PEER(p, g) {
+			if (stage == IO_STAGE_JOURNAL)
+				slow_peer_note(g, p, stage, f);
+		}
 		LIST_FOR_EACH(m, &f->ios)
 			volume_io_time(container_of(m, struct volume_io, link), stage);
 	}
@@ -257,6 +281,7 @@ static struct flight *flight_take(struct group *g)
 	f->blocks = 0;
 	f->durable_at.v = 0;
 	memset(f->timed, 0, sizeof(f->timed));
+	memset(f->timed_at, 0, sizeof(f->timed_at));
 	g->io.flight_count++;
 	return f;
 }
@@ -459,7 +484,7 @@ int group_append_control(struct group *g, enum record_type type, const void *bod
 
 	if (!SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_SNAPSHOT_IN_SPLIT) && !group_finish_split(g))
 		return -ERR_AGAIN;
-	if (g->io.stuck != NULL || g->upcalls->is_sealed(g))
+	if (g->io.stuck != NULL || g->eff.sealed)
 		return -ERR_AGAIN;
 	f = flight_take(g);
 	if (f == NULL)
@@ -509,7 +534,7 @@ void group_io_abort(struct group *g)
 {
 	struct list_link *n;
 
-	g->io.acknowledged.v = g->io.unstable_since.v = 0;
+	g->io.acknowledged.v = 0;
 	g->catalog.volumes_at.v =
 		UINT64_MAX; /* what was not committed may be cut: nobody waits for it */
 	g->catalog.volumes_last.v = 0;

@@ -67,10 +67,11 @@ bool group_mark(const struct group *g, uint32_t site,
 		struct lsn *ret_durable); /* false: not known */
 void meter_forget_removed_sites(struct group *g);
 void meter_reset(struct group *g);
-void meter_begin_interval(struct group *g);
-void meter_clear_latencies(struct group *g);
+uint64_t ping_confirmed_mark(const struct group *g); /* by every peer whose lease counts */
+void meter_clear_latencies(struct group *g, const struct sync_peer *p);
 /* The start of a wait for the peer that began at `since`, or the peer's last progress. */
-struct mono_ns flow_waiting_since(const struct group *g, struct mono_ns since);
+struct mono_ns flow_waiting_since(const struct group *g, const struct sync_peer *p,
+				  struct mono_ns since);
 
 /* fence.c */
 /* A record that changes the holder was just appended: none of the present clients may write after it. */
@@ -84,9 +85,6 @@ bool fence_progress(struct group *g);
 void group_io_open(struct group *g);
 void group_io_start(struct group *g, struct lsn commit); /* the primary begins to serve */
 void group_io_harvest(struct group *g);
-/* J12: note since when the peer has had records only in memory, without progress. */
-void group_io_track_unstable(struct group *g, struct lsn peer_durable, struct lsn visible,
-			     struct mono_ns now);
 typedef bool read_predicate(const struct group *g, struct volume_io *io);
 /* Resume the parked reads that may proceed.  Returns whether any remain. */
 bool group_io_release_reads(struct group *g, read_predicate *is_confirmed);

@@ -37,17 +37,6 @@ void group_io_harvest(struct group *g)
 	g->io.space_busy = g->io.space_busy && completion_armed(&g->io.space_done);
 }
 
-void group_io_track_unstable(struct group *g, struct lsn peer_durable, struct lsn visible,
-			     struct mono_ns now)
-{
-	if (g->view.config.ack != VG_ACK_RECEIVED || peer_durable.v >= visible.v ||
-	    !vg_in_isr(&g->view, group_pair_peer(g)))
-		g->io.unstable_since.v = 0;
-	else if (g->io.unstable_since.v == 0 || peer_durable.v > g->io.unstable_at.v)
-		g->io.unstable_since = now;
-	g->io.unstable_at = peer_durable;
-}
-
 bool group_io_release_reads(struct group *g, read_predicate *is_confirmed)
 {
 	LIST_FOR_EACH_SAFE(n, &g->io.parked) {

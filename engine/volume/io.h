@@ -103,7 +103,7 @@ bool export_read(struct volume_io *io); /* false: wait */
 void group_sources_record(struct group *g, struct record *rec); /* appended here just now */
 void group_sources_commit(struct group *g, struct lsn commit);
 void group_sources_mark(struct group *g, struct lsn commit); /* for lag, once per step */
-void slow_peer_note(struct group *g, enum io_stage stage, const struct flight *f);
+void slow_peer_note(struct group *g, const struct sync_peer *p, enum io_stage stage, const struct flight *f);
 
 /* fence.c */
 /* May a client open the volume?  `suffix` is "" or "+TOKEN".  0, or an error with a message. */

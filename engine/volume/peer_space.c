@@ -66,7 +66,8 @@ static bool has_old_flights(struct conductor *c, const struct peer_space *p)
 		struct group *g = container_of(n, struct group, link);
 		struct list_link *first = list_first(&g->io.flights);
 
-		if (first != NULL && peer_space_of(g, group_pair_peer(g), false) == p &&
+		if (first != NULL && group_sync_peer(g, p->site) != NULL &&
+		    peer_space_of(g, p->site, false) == p &&
 		    container_of(first, struct flight, link)->at.v <= p->heard.v)
 			return true;
 	}

@@ -23,11 +23,32 @@ static const char *const room_words[ROOM_WORDS] = {"ok", "low", "little", "full"
 
 static uint32_t room_word(const struct conductor *c);
 
+/* `stop` needs space at every peer, and --min-isr 2 at one member. */
 static struct peer_space *required_peer(const struct group *g)
 {
-	if (g->view.config.on_peer_loss != VG_PEER_LOSS_STOP && g->view.config.min_isr <= 1)
+	bool needs_all = g->view.config.on_peer_loss == VG_PEER_LOSS_STOP;
+	struct peer_space *found = NULL;
+
+	if (!needs_all && g->view.config.min_isr <= 1)
 		return NULL;
-	return peer_space_of(g, group_pair_peer(g), true);
+	FOR_EACH_SYNC_PEER(p, g) {
+		struct peer_space *s = peer_space_of(g, p->site, true);
+
+		if (s != NULL && (vg_in_isr(&g->view, p->site) || vg_isr_count(&g->view) == 1) &&
+		    (found == NULL || (peer_space_credit(s) < peer_space_credit(found)) == needs_all))
+			found = s;
+	}
+	return found;
+}
+
+static void charge_peers(const struct group *g, uint64_t bytes)
+{
+	FOR_EACH_SYNC_PEER(p, g) {
+		struct peer_space *s = peer_space_of(g, p->site, true);
+
+		if (s != NULL)
+			s->sent_bytes[0] += bytes;
+	}
 }
 
 static bool is_freeing(const struct conductor *c)
@@ -105,7 +126,7 @@ enum room_state room_admit(struct group *g, struct volume_io *io, bool behind, b
 	switch (replica_admit(r, &q)) {
 	case ADMIT_OK:
 		if (peer != NULL)
-			peer->sent_bytes[0] += q.cost_bytes;
+			charge_peers(g, q.cost_bytes);
 		return ROOM_OK;
 	case ADMIT_WAIT:
 		return ROOM_WAIT;

@@ -659,11 +659,22 @@ static void io_finish(struct volume_io *io)
 	completion_fire(&io->done, s->rc); /* last: io is the client's again */
 }
 
+uint64_t ping_confirmed_mark(const struct group *g)
+{
+	uint64_t mark = UINT64_MAX;
+
+	FOR_EACH_SYNC_PEER(p, g) {
+		if (site_set_has(&g->eff.lease_sites, p->site) && p->confirmed < mark)
+			mark = p->confirmed;
+	}
+	return mark;
+}
+
 /* PG2 */
 bool ping_confirms(const struct group *g, struct volume_io *io)
 {
-	if (g->view.config.strict_reads == 0 || !g->eff.paired ||
+	if (g->view.config.strict_reads == 0 ||
 	    SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_STRICT_BY_LEASE))
 		return true;
-	return g->lease.confirmed > io_state(io)->ping_mark;
+	return ping_confirmed_mark(g) > io_state(io)->ping_mark;
 }

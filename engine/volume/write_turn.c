@@ -37,7 +37,7 @@ void write_turn_reset(struct group *g)
 {
 	write_turn_leave(g);
 	sched_stream_reset(&g->io.schedule.journal);
-	g->io.schedule.rejoin = (struct rejoin_credit){0};
+	memset(g->io.schedule.rejoin, 0, sizeof(g->io.schedule.rejoin));
 }
 
 /* --- a peer that is rejoining --- */
@@ -49,12 +49,15 @@ static bool is_required(const struct group *g, const struct group_source *s)
 
 static bool is_rejoining(const struct group *g, const struct group_source *s)
 {
-	return s->site != 0 && s->site == g->send.flow.rejoining_site && !is_required(g, s);
+	const struct sync_peer *p = group_sync_peer(g, s->site);
+
+	return p != NULL && p->flow.rejoining && !is_required(g, s);
 }
 
-static bool rejoin_has_credit(struct group *g, const struct repl_source *source)
+static bool rejoin_has_credit(struct group *g, const struct sync_peer *p,
+			      const struct repl_source *source)
 {
-	struct rejoin_credit *c = &g->io.schedule.rejoin;
+	struct rejoin_credit *c = &g->io.schedule.rejoin[p - g->peers];
 	struct repl_source_status status;
 
 	repl_source_status(source, &status);
@@ -65,30 +68,31 @@ static bool rejoin_has_credit(struct group *g, const struct repl_source *source)
 	return c->bytes > 0;
 }
 
-static uint64_t floor_bytes_within(const struct group *g, uint64_t ns)
+static uint64_t floor_bytes_within(const struct sync_peer *p, uint64_t ns)
 {
-	return (uint64_t)((double)g->send.flow.floor_bytes_s * (double)ns / (double)SEC_NS);
+	return (uint64_t)((double)p->flow.floor_bytes_s * (double)ns / (double)SEC_NS);
 }
 
 /* When the clients will have fallen to their minimum rate. */
-static struct mono_ns rejoin_floor_due(const struct group *g)
+static struct mono_ns rejoin_floor_due(const struct group *g, const struct sync_peer *p)
 {
-	const struct rejoin_credit *c = &g->io.schedule.rejoin;
+	const struct rejoin_credit *c = &g->io.schedule.rejoin[p - g->peers];
 
-	assert(g->send.flow.floor_bytes_s > 0);
+	assert(p->flow.floor_bytes_s > 0);
 	return (struct mono_ns){c->floor_debt_at.v +
-				c->floor_debt_bytes * SEC_NS / g->send.flow.floor_bytes_s};
+				c->floor_debt_bytes * SEC_NS / p->flow.floor_bytes_s};
 }
 
-static void rejoin_spend(struct group *g, uint64_t bytes, struct mono_ns now)
+static void rejoin_spend(struct group *g, const struct sync_peer *p, uint64_t bytes,
+			 struct mono_ns now)
 {
-	struct rejoin_credit *c = &g->io.schedule.rejoin;
-	uint64_t repaid = floor_bytes_within(g, now.v - c->floor_debt_at.v);
+	struct rejoin_credit *c = &g->io.schedule.rejoin[p - g->peers];
+	uint64_t repaid = floor_bytes_within(p, now.v - c->floor_debt_at.v);
 
 	c->bytes -= (int64_t)bytes;
 	c->bytes = c->bytes > -REJOIN_CREDIT_BYTES ? c->bytes : -REJOIN_CREDIT_BYTES;
 	c->floor_debt_bytes = bytes + min_u64(sub_or_zero(c->floor_debt_bytes, repaid),
-					      floor_bytes_within(g, FLOOR_DEBT_NS));
+					      floor_bytes_within(p, FLOOR_DEBT_NS));
 	c->floor_debt_at = now;
 }
 
@@ -125,18 +129,19 @@ static bool budget_admits_one(struct group *g, struct sched_flow *flow, struct w
 
 static bool rejoining_peer_admits(struct group *g, uint32_t slot, struct write_turn *turn)
 {
+	const struct sync_peer *p = group_sync_peer(g, g->send.sources[slot].site);
 	struct repl_source *source = g->send.sources[slot].source;
 	struct sched_flow *flow = repl_source_write_flow(source);
 	bool at_head = repl_source_is_at_head(source, group_local_status(g).tail);
-	struct mono_ns now = now_of(g), floor_due = rejoin_floor_due(g);
+	struct mono_ns now = now_of(g), floor_due = rejoin_floor_due(g, p);
 
 	if (at_head && budget_admits(g, flow, turn))
 		return true;
 	if (!at_head)
 		sched_flow_leave(flow);
 	turn->unadmitted |= 1u << slot;
-	if ((!at_head && rejoin_has_credit(g, source)) || now.v >= floor_due.v ||
-	    (turn->sparse_only && g->send.flow.rejoin_paused))
+	if ((!at_head && rejoin_has_credit(g, p, source)) || now.v >= floor_due.v ||
+	    (turn->sparse_only && p->flow.rejoin_paused))
 		return true;
 	turn->retry_at = floor_due;
 	g->io.schedule.rejoin_at = now;
@@ -234,9 +239,11 @@ static void pause_for_journals(struct group *g, const struct write_turn *turn, u
 {
 	struct write_schedule *w = &g->io.schedule;
 	struct mono_ns now = now_of(g);
-	uint64_t ns =
-		1000 * max_u64(replica_delay_us(group_replica(g)), g->send.flow.peer_delay_us);
+	uint64_t ns = 1000ull * replica_delay_us(group_replica(g));
 
+	FOR_EACH_SYNC_PEER(p, g) {
+		ns = max_u64(ns, 1000ull * p->flow.peer_delay_us);
+	}
 	if (!sched_volumes_contend(&g->c->sched.contention, now))
 		w->paused_until.v = w->sparse_paused_until.v = now.v + ns;
 	else if (turn->sparse_only) /* it is not the one that fills the journal */
@@ -254,8 +261,10 @@ void write_turn_used(struct group *g, const struct write_turn *turn, const struc
 	g->meter.written_bytes += bytes;
 	replica_set_writers(group_replica(g), g->io.schedule.writers);
 	pause_for_journals(g, turn, f->blocks);
-	if (g->send.flow.rejoining_site != 0)
-		rejoin_spend(g, bytes, now_of(g));
+	FOR_EACH_SYNC_PEER(p, g) {
+		if (p->flow.rejoining)
+			rejoin_spend(g, p, bytes, now_of(g));
+	}
 	if (turn->sparse_only)
 		return;
 	for (uint32_t i = 0; i < GROUP_SOURCES_MAX; i++)

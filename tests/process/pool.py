@@ -11,6 +11,7 @@ from cluster import Failed, die_with_parent, wait_for
 from scenes import SOME, expect
 
 NAMES = ("east", "west", "north", "south")
+SITE_KEYS = ("primary", "peer", "second_peer")
 TIMERS = "default, hold_down: 100ms, peer_drop: 2s, lease: 2500ms"  # five daemons share a busy machine
 
 
@@ -80,8 +81,8 @@ class Pool(Sites):
         def check():
             now = self.placement()
             usable = set(self.running()) - set(without)
-            return now if all(g["move"] is None and {g["primary"], g["peer"]} <= usable | {None}
-                              and g["in_sync"] == (2 if g["peer"] or g["copies"] == 2 else 1)
+            return now if all(g["move"] is None and all(g.get(key) in usable | {None} for key in SITE_KEYS)
+                              and g["in_sync"] == max(g["copies"] or 0, sum(bool(g.get(key)) for key in SITE_KEYS))
                               for name, g in now.items() if name in groups or not groups) else None
         try:
             return wait_for("the groups have all their copies", 120, check)

@@ -72,7 +72,7 @@ static void peer_lost(struct auth_site *x)
 	x->peer.up = false;
 	x->peer.lost_at = x->peer.heard;
 	for (uint32_t i = 0; i < AUTH_GROUPS; i++) {
-		rules_session_lost(&x->g[i].rules, x->peer.gone);
+		rules_session_lost(&x->g[i].rules, 2 - x->index, x->peer.gone);
 		x->g[i].source = 0; /* J3 */
 	}
 }
@@ -126,7 +126,7 @@ static void ping_answered(struct auth_site *x, const struct auth_mail *m)
 	for (uint32_t i = 0; i < AUTH_GROUPS; i++)
 		if (m->g[i].granted)
 			rules_granted(&x->g[i].rules,
-				      authority_view(x->n->authority, &x->sim->truth[i].vg),
+				      authority_view(x->n->authority, &x->sim->truth[i].vg), 2 - x->index,
 				      m->g[i].epoch, (struct mono_ns){m->sent}, x->sim->t.lease_ms);
 }
 

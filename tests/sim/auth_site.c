@@ -99,11 +99,12 @@ static void disk_progress(struct auth_site *x)
 
 static void peer_facts(const struct auth_site *x, struct rules_facts *f)
 {
-	f->peer_up = x->peer.up;
-	f->peer_gone = x->peer.gone;
-	f->peer_heard.v = x->peer.up ? x->peer.heard : x->peer.lost_at;
-	f->peer_incarnation = x->peer.incarnation;
-	f->peer_store = x->sim->sites[1 - x->index].disk;
+	f->peers[0].site = 2 - x->index;
+	f->peers[0].up = x->peer.up;
+	f->peers[0].gone = x->peer.gone;
+	f->peers[0].heard.v = x->peer.up ? x->peer.heard : x->peer.lost_at;
+	f->peers[0].incarnation = x->peer.incarnation;
+	f->peers[0].store = x->sim->sites[1 - x->index].disk;
 }
 
 static void source_facts(const struct auth_site *x, uint32_t i, struct rules_facts *f)
@@ -111,18 +112,18 @@ static void source_facts(const struct auth_site *x, uint32_t i, struct rules_fac
 	const struct auth_group *g = &x->g[i];
 	uint32_t has = g->source_ready ? g->source_has : 0;
 
-	f->source_ready = g->source != 0 && g->source_ready;
-	f->source_durable.v = write_at(x, i, has)->lsn;
-	f->source_short = g->source != 0 && !g->source_ready &&
+	f->peers[0].source_ready = g->source != 0 && g->source_ready;
+	f->peers[0].source_durable.v = write_at(x, i, has)->lsn;
+	f->peers[0].source_short = g->source != 0 && !g->source_ready &&
 			  !auth_includes(&x->sim->truth[i], g->source_told, g->commit);
 	if (!site_set_has_other(&g->eff.ack_sites, x->id))
 		return;
-	for (uint32_t w = x->memory.head[i]; write_at(x, i, w)->lsn > f->source_durable.v;
+	for (uint32_t w = x->memory.head[i]; write_at(x, i, w)->lsn > f->peers[0].source_durable.v;
 	     w = write_at(x, i, w)->parent) {
 		if (write_at(x, i, w)->epoch != g->open_epoch ||
 		    write_at(x, i, w)->lsn <= write_at(x, i, g->commit)->lsn)
 			break;
-		f->unacked_since.v = write_at(x, i, w)->at;
+		f->peers[0].unacked_since.v = write_at(x, i, w)->at;
 	}
 }
 
@@ -147,7 +148,7 @@ void auth_site_facts(struct auth_site *x, uint32_t i, struct rules_facts *f)
 	f->take_over = f->now.v < g->take_over_until;
 	if (f->take_over && g->follower != 0 && g->attached && g->follower_epoch == g->view.epoch)
 		g->tail = RULES_TAIL_DONE; /* J3 */
-	f->tail = g->tail;
+	f->peers[0].tail = g->tail;
 	f->switch_to = f->now.v < g->switch_until ? 3 - x->id : 0;
 	f->opened = g->phase == AUTH_OPEN && v != NULL && g->open_epoch == v->epoch;
 	f->local_io = g->follower != 0 || head != x->durable.head[i];

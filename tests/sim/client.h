@@ -13,7 +13,7 @@
 #include "tests/sim/world.h"
 
 #define CLIENT_DEPTH_MAX 64u
-#define CLIENT_ADDRESSES_MAX 4u
+#define CLIENT_ADDRESSES_MAX 5u
 
 struct client_opts {
 	char name[24]; /* of its node */

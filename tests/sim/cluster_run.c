@@ -31,7 +31,7 @@ struct pool_node *run_primary(struct cluster_run *r, const struct run_group *g)
 
 struct pool_node *run_peer(struct cluster_run *r, const struct run_group *g)
 {
-	uint32_t peer = vg_pair_peer(&g->view, g->view.primary);
+	uint32_t peer = vg_peers(&g->view, g->view.primary).ids[0];
 
 	return peer != 0 ? pool_site(&r->pool, peer) : NULL;
 }
@@ -56,7 +56,8 @@ static void direct_client(struct cluster_run *r, const struct run_group *g)
 
 static void take_view(struct cluster_run *r, struct run_group *g, const struct vg_view *v)
 {
-	bool grew = false;
+	const struct vg_peers peers = vg_peers(v, v->primary);
+	bool grew = false, one_zone = peers.count > 0;
 
 	for (uint32_t i = 0; i < v->site_count && g->view.cfg != 0; i++)
 		grew |= vg_site_index(&g->view, v->site[i].id) < 0;
@@ -64,8 +65,12 @@ static void take_view(struct cluster_run *r, struct run_group *g, const struct v
 	g->copies_started += grew;
 	r->rebuilds += grew && v->config.relocation.kind == VG_RELOCATION_REBUILD;
 	r->drained += grew && v->config.relocation.kind == VG_RELOCATION_DRAIN;
-	if (run_peer(r, g) != NULL && strcmp(run_peer(r, g)->zone, run_primary(r, g)->zone) == 0)
-		pool_fail(&r->pool, "both copies of %s are in one zone", g->name);
+	g->fewest_members = (uint32_t)min_u64(g->fewest_members, vg_isr_count(v));
+	for (uint32_t i = 0; i < peers.count; i++)
+		one_zone &= strcmp(pool_site(&r->pool, peers.ids[i])->zone,
+				   run_primary(r, g)->zone) == 0;
+	if (one_zone)
+		pool_fail(&r->pool, "all copies of %s are in one zone", g->name);
 	if (r->keeps_copies && vg_isr_count(v) < v->config.copies)
 		pool_fail(&r->pool, "%s has lost a copy in a planned move", g->name);
 	if (g->client != NULL)
@@ -126,6 +131,8 @@ static void check_group(struct cluster_run *r, struct run_group *g)
 	for (uint32_t i = 0; i < g->view.site_count; i++) {
 		const struct pool_node *n = pool_site(&r->pool, g->view.site[i].id);
 
+		if (g->view.config.ack == VG_ACK_RECEIVED && !(run_probe(n, g, &p) && p.is_open))
+			continue; /* its restart may have lost what was in memory (J12) */
 		if (vg_in_isr(&g->view, n->id) && pool_conductor(n) != NULL &&
 		    (run_probe(n, g, &p) ? p.tail.v : 0) < g->acknowledged.v)
 			pool_fail(&r->pool, "%s is in sync for %s and lacks an acknowledged write",
@@ -165,9 +172,12 @@ bool run_has_copies(struct cluster_run *r, const struct run_group *g)
 {
 	struct group_probe p;
 
+	for (uint32_t i = 0; i < g->view.site_count; i++)
+		if (!run_probe(pool_site(&r->pool, g->view.site[i].id), g, &p))
+			return false;
 	return g->view.config.relocation.kind == VG_RELOCATION_NONE &&
-	       vg_isr_count(&g->view) == 2 && g->view.site_count == 2 && run_is_served(r, g) &&
-	       run_probe(run_peer(r, g), g, &p);
+	       vg_isr_count(&g->view) == g->view.config.copies &&
+	       g->view.site_count == g->view.config.copies && run_is_served(r, g);
 }
 
 bool run_has_no_old_replica(struct cluster_run *r, const struct run_group *g)
@@ -304,7 +314,7 @@ void run_start_client(struct cluster_run *r, struct run_group *g)
 	struct client_opts o = {.address_count = 1,
 				.bytes = RUN_VOLUME_BYTES,
 				.depth = 2,
-				.think_ns = 200 * MS_NS,
+				.think_ns = r->think_ns != 0 ? r->think_ns : 200 * MS_NS,
 				.timeout_ns = 3 * SEC_NS,
 				.seed = prng_u64(&r->prng),
 				.read_percent = 30,

@@ -23,7 +23,8 @@ struct run_group {
 	struct vg_view view; /* the newest that any site has */
 	struct lsn acknowledged;
 	uint32_t copies_started;
-	struct client *client; /* may be NULL */
+	uint32_t fewest_members; /* of the in-sync set, since the caller last set this */
+	struct client *client;	 /* may be NULL */
 };
 
 struct cluster_run {
@@ -31,6 +32,7 @@ struct cluster_run {
 	struct prng prng;
 	struct run_group groups[RUN_GROUPS_MAX];
 	uint32_t group_count;
+	uint64_t think_ns;		   /* of new clients; 0: 200 ms */
 	uint64_t versions[POOL_NODES_MAX]; /* of each site's table, as last read */
 	uint64_t checked_at;
 	bool calm;	     /* one fault at a time, so the limits hold exactly */

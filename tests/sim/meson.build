@@ -35,6 +35,10 @@ sim_pool = executable('sim_pool', 'sim_pool.c', 'runner.c', link_with: simsite,
                       dependencies: [node_dep, testlib_dep], include_directories: root_inc)
 test('sim-pool', sim_pool, args: ['--seeds', '1..2'], suite: 'sim', timeout: 240)
 test('sim-pool-2', sim_pool, args: ['--seeds', '3..12', '--twice', '1'], suite: ['sim', 'full'], timeout: 600)
+sim_three = executable('sim_three', 'sim_three.c', 'cluster_run.c', 'runner.c', link_with: simsite,
+                       dependencies: [node_dep, testlib_dep], include_directories: root_inc)
+test('sim-three', sim_three, args: ['--seeds', '1..4'], suite: 'sim', timeout: 240)
+test('sim-three-2', sim_three, args: ['--seeds', '5..24', '--twice', '1'], suite: ['sim', 'full'], timeout: 600)
 sim_bad_blocks = executable('sim_bad_blocks', 'sim_bad_blocks.c', 'runner.c', link_with: simsite,
                             dependencies: [node_dep, testlib_dep], include_directories: root_inc)
 test('sim-bad-blocks', sim_bad_blocks, args: ['--seeds', '1..4'], suite: 'sim', timeout: 240)

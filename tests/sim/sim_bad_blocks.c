@@ -195,7 +195,7 @@ static void lose_site_and_blocks(struct run *r)
 		const struct vg_view *v = view_of(r, g);
 
 		for (uint32_t n = vg_in_isr(v, r->lost->id) ? draw(r, 12) : 0; n > 0; n--)
-			damage_block(r, pool_site(&r->pool, vg_pair_peer(v, r->lost->id)), g,
+			damage_block(r, pool_site(&r->pool, vg_peers(v, r->lost->id).ids[0]), g,
 				     draw(r, BLOCKS));
 	}
 	/* An early crash empties the write cache, and a late one interrupts the rebuilds. */

@@ -244,7 +244,7 @@ static void deletion_is_forgotten(struct run *r)
 /* Returns the secondary, which is down and no longer part of the group. */
 static uint32_t replace_secondary(struct run *r, struct model_group *g)
 {
-	uint32_t site = vg_pair_peer(&g->view, g->view.primary);
+	uint32_t site = vg_peers(&g->view, g->view.primary).ids[0];
 
 	pool_crash(node_of(r, site), WORLD_CRASH_POWER, 0);
 	pass(r, 3000);
@@ -262,7 +262,7 @@ static void replaced_site_misses_deletions(struct run *r)
 		if (draw(r, 4) != 0)
 			delete_snapshot(r, g, &g->snapshots[i]);
 	work(r, g);
-	second = vg_pair_peer(&g->view, g->view.primary);
+	second = vg_peers(&g->view, g->view.primary).ids[0];
 	move_from(r, g, g->view.primary);
 	pass(r, 3000);
 	move_from(r, g, second);

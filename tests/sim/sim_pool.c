@@ -82,7 +82,7 @@ static struct pool_node *node_of(struct run *r, uint32_t site)
 
 static uint32_t peer_of(const struct tracked *g)
 {
-	return vg_pair_peer(&g->view, g->view.primary);
+	return vg_peers(&g->view, g->view.primary).ids[0];
 }
 
 static bool probe(struct run *r, uint32_t site, const struct tracked *g, struct group_probe *ret)
@@ -120,7 +120,7 @@ static bool has_snapshot(struct conductor *c, const struct tracked *g)
 static void take_view(struct run *r, struct tracked *g, const struct vg_view *v)
 {
 	const struct vg_relocation *was = &g->view.config.relocation, *now = &v->config.relocation;
-	uint32_t peer = vg_pair_peer(v, v->primary);
+	uint32_t peer = vg_peers(v, v->primary).ids[0];
 	bool grew = false;
 
 	for (uint32_t i = 0; g->view.cfg != 0 && i < v->site_count; i++)

@@ -184,7 +184,7 @@ static int create_placed(struct call *call, const struct placement *placement,
 	Adm__Option *copies = NEW(call, adm__option);
 
 	copies->name = "copies";
-	copies->value = placement->sync != NULL ? "2" : "1";
+	copies->value = placement->second_sync != NULL ? "3" : placement->sync != NULL ? "2" : "1";
 	create.primary_site = placement->primary->name;
 	create.n_options = 1;
 	create.options = &copies;
@@ -205,6 +205,9 @@ int groups_create(struct call *call, const struct storage_class *class,
 	if (placement->origin_group != NULL)
 		create.near = placement->origin_group;
 	create.sync_site = placement->sync != NULL ? placement->sync->name : "";
+	if (placement->second_sync != NULL)
+		create.sync_site =
+			call_printf(call, "%s,%s", create.sync_site, placement->second_sync->name);
 	create.async_site = placement->async != NULL ? placement->async->name : "";
 	if (placement->placed)
 		rc = create_placed(call, placement, create);

@@ -83,7 +83,26 @@ static bool needs_sync(const struct storage_class *class)
 {
 	return class->replication.value == REPLICATE_SYNC ||
 	       class->replication.value == REPLICATE_BOTH || class->sync.text[0] != '\0' ||
-	       class->group.config.min_isr == 2;
+	       class->group.config.min_isr == 2 || class->group.config.copies > 1;
+}
+
+/* The synchronous copies, of which 'replication: auto' may leave out the second. */
+static uint32_t copies_of(const struct storage_class *class, bool automatic)
+{
+	if (class->group.config.copies == 3 || strchr(class->sync.text, ',') != NULL)
+		return 3;
+	return needs_sync(class) || automatic ? 2 : 1;
+}
+
+/* `list` is one name, or two with a comma between them. */
+static bool names(const char *list, const char *site)
+{
+	const char *comma = strchr(list, ',');
+
+	if (comma == NULL)
+		return streq(list, site);
+	return streq(comma + 1, site) ||
+	       (strncmp(list, site, strlen(site)) == 0 && list + strlen(site) == comma);
 }
 
 static bool is_eligible(const struct storage_class *class, const struct candidate *c,
@@ -93,8 +112,9 @@ static bool is_eligible(const struct storage_class *class, const struct candidat
 	const char *named[] = {class->primary.text, class->sync.text, class->async.text};
 
 	if (named[role][0] != '\0')
-		return streq(named[role], site->name);
-	return !c->ignored && !streq(named[SYNC], site->name) && !streq(named[ASYNC], site->name) &&
+		return role == SYNC ? names(named[SYNC], site->name)
+				    : streq(named[role], site->name);
+	return !c->ignored && !names(named[SYNC], site->name) && !streq(named[ASYNC], site->name) &&
 	       (role == ASYNC || !site->async ||
 		(role == PRIMARY && site->local && !needs_sync(class)));
 }
@@ -186,35 +206,45 @@ static int place_in_pool(struct call *call, struct choice *choice)
 	bool sync = needs_sync(class);
 	bool async =
 		kind == REPLICATE_ASYNC || kind == REPLICATE_BOTH || class->async.text[0] != '\0';
-	bool automatic = kind == REPLICATE_AUTO && !sync && !async, reachable;
+	bool automatic =
+		     kind == REPLICATE_AUTO && !sync && !async && class->group.config.copies == 0,
+	     reachable;
+	uint32_t copies = copies_of(class, automatic);
 	const Adm__ClusterReply *cluster;
 	int rc;
 
 	if ((sync && (kind == REPLICATE_NONE || kind == REPLICATE_ASYNC)) ||
 	    (async && (kind == REPLICATE_NONE || kind == REPLICATE_SYNC)))
 		return call_fail(call, GRPC_INVALID_ARGUMENT,
-				 "sync, async or min-isr contradicts 'replication: %s'",
+				 "copies, sync, async or min-isr contradicts 'replication: %s'",
 				 class->replication.text);
+	if (class->group.config.copies != 0 && class->group.config.copies != copies)
+		return call_fail(call, GRPC_INVALID_ARGUMENT,
+				 "sync, min-isr or replication contradicts 'copies: %u'",
+				 class->group.config.copies);
 	cluster = spread_survey(call, p->pool, choice->preference);
 	rc = measure_all(call, cluster, choice);
 	if (rc == 0 && cluster != NULL && class->primary.text[0] == '\0' &&
 	    class->sync.text[0] == '\0')
-		rc = spread_choose(
-			call, cluster,
-			&(struct spread){choice->preference, class->async.text, sync || automatic},
-			p);
+		rc = spread_choose(call, cluster,
+				   &(struct spread){choice->preference, class->async.text, copies},
+				   p);
 	if (rc != 0)
 		return rc;
 	p->primary = assign(choice, PRIMARY, p->primary);
 	reachable = !p->degraded;
 	if (sync || (automatic && p->primary != NULL && !p->primary->async))
 		p->sync = assign(choice, SYNC, p->sync);
+	if (copies > 2)
+		p->second_sync = assign(choice, SYNC, p->second_sync);
 	if (async || (automatic && p->sync == NULL))
 		p->async = assign(choice, ASYNC, NULL);
 	if (p->primary == NULL)
 		return no_site(call, p->pool, "the primary", class->primary.text);
 	if (sync && p->sync == NULL)
 		return no_site(call, p->pool, "a sync site", class->sync.text);
+	if (copies > 2 && p->second_sync == NULL)
+		return no_site(call, p->pool, "two sync sites", class->sync.text);
 	if (async && p->async == NULL)
 		return no_site(call, p->pool, "an async site", class->async.text);
 	if (tunes_async(class) && p->async == NULL)

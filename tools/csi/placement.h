@@ -19,7 +19,7 @@ struct preference {
 
 struct placement {
 	const struct pool *pool;
-	const struct site *primary, *sync, *async; /* the last two may be NULL */
+	const struct site *primary, *sync, *second_sync, *async; /* all but the first may be NULL */
 	uint64_t free_bytes; /* the least of the reachable ones among these sites */
 	char *origin_group;  /* whose stores to share, for a clone; may be NULL */
 	bool placed;	     /* the cluster may move and rebuild its copies */

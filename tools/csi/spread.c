@@ -16,6 +16,7 @@
 
 #include "engine/base/list.h"
 #include "engine/plan/plan.h"
+#include "proto/cluster_group.h"
 
 #define SITES_TO_REBUILD 3u
 #define COST_BITS 12u /* of each criterion */
@@ -162,7 +163,7 @@ static void compute_costs(struct board *b, uint32_t index, const Adm__ClusterRep
 	for (size_t i = 0; i < cluster->n_groups; i++) {
 		const Adm__ClusterGroup *g = cluster->groups[i];
 
-		if (!streq(g->primary, name) && !streq(g->peer, name))
+		if (!streq(g->primary, name) && !cluster_group_has_peer(g, name))
 			continue;
 		has_origin |= p->origin_group != NULL && streq(g->name, p->origin_group);
 		if (strings_contain(p->siblings, p->n_siblings, g->name)) {
@@ -191,7 +192,9 @@ static bool place_cheapest(const struct board *b, const uint64_t *costs, uint32_
 		next = UINT64_MAX;
 		for (uint32_t i = 0; i < plan.site_count; i++) {
 			offered[i] = b->sites[i];
-			offered[i].accepts &= costs[i] <= limit || offered[i].id == initial.only;
+			/* A third zone matters more than the cost. */
+			offered[i].accepts &=
+				costs[i] <= limit || copies > 2 || offered[i].id == initial.only;
 			if (costs[i] > limit && costs[i] < next)
 				next = costs[i];
 		}
@@ -202,21 +205,21 @@ static bool place_cheapest(const struct board *b, const uint64_t *costs, uint32_
 	return false;
 }
 
-static bool place(const struct board *b, bool two_copies, struct plan_need *need,
+static bool place(const struct board *b, uint32_t copies, struct plan_need *need,
 		  struct plan_placement *ret)
 {
 	uint32_t primary, peer;
 
-	if (!place_cheapest(b, b->primary_cost, 1, need, ret) || !two_copies)
+	if (!place_cheapest(b, b->primary_cost, 1, need, ret) || copies < 2)
 		return ret->primary != 0;
 	need->only = ret->primary;
-	if (!place_cheapest(b, b->peer_cost, 2, need, ret))
+	if (!place_cheapest(b, b->peer_cost, copies, need, ret))
 		return false;
 	primary = ret->primary - 1;
 	peer = ret->peer - 1;
 	if (b->primary_cost[peer] == b->primary_cost[primary] &&
 	    b->sites[peer].primaries < b->sites[primary].primaries)
-		*ret = (struct plan_placement){ret->peer, ret->primary};
+		*ret = (struct plan_placement){ret->peer, ret->primary, ret->second_peer};
 	return true;
 }
 
@@ -275,10 +278,12 @@ int spread_choose(struct call *call, const Adm__ClusterReply *cluster, const str
 		compute_costs(b, i, cluster, pool, spread->preference);
 	pthread_mutex_lock(&mutex);
 	count_pending(b, pool);
-	found = place(b, spread->two_copies, &need, &chosen);
+	found = place(b, spread->copies, &need, &chosen);
 	if (found) {
 		placement->primary = b->entries[chosen.primary - 1];
 		placement->sync = chosen.peer != 0 ? b->entries[chosen.peer - 1] : NULL;
+		placement->second_sync =
+			chosen.second_peer != 0 ? b->entries[chosen.second_peer - 1] : NULL;
 		placement->placed = b->sync_count >= SITES_TO_REBUILD;
 		if (!spread->preference->only_asks)
 			begin_pending(call, placement);
@@ -289,7 +294,6 @@ int spread_choose(struct call *call, const Adm__ClusterReply *cluster, const str
 		return 0;
 	plan_describe_refusal(&b->plan, &need, reasons, sizeof(reasons));
 	return call_fail(call, b->has_outage ? GRPC_UNAVAILABLE : GRPC_RESOURCE_EXHAUSTED,
-			 "cannot place %s in pool %s: %s",
-			 chosen.primary != 0 ? "the second copy" : "the primary", pool->name,
-			 reasons);
+			 "cannot place %s in pool %s: %s", plan_missing_copy_text(&chosen),
+			 pool->name, reasons);
 }

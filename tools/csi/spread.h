@@ -8,7 +8,7 @@
 struct spread {
 	const struct preference *preference;
 	const char *excluded; /* a site that has another role, or "" */
-	bool two_copies;
+	uint32_t copies;
 };
 
 /* The state of the pool's cluster.  NULL if it leaves no choice, or if no site can describe it. */
@@ -16,7 +16,7 @@ const Adm__ClusterReply *spread_survey(struct call *call, const struct pool *poo
 				       const struct preference *preference);
 const Adm__ClusterSite *spread_report(const Adm__ClusterReply *cluster, const char *site);
 
-/* Set `primary`, `sync` and `placed` for placement->pool, or nothing if these rules do not apply to it. */
+/* Set `primary`, the sync sites and `placed` for placement->pool, or nothing if these rules do not apply to it. */
 MUST_CHECK int spread_choose(struct call *call, const Adm__ClusterReply *cluster,
 			     const struct spread *spread, struct placement *placement);
 

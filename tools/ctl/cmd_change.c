@@ -33,6 +33,13 @@ static void warn_if_over_quota(const struct ctl *ctl, const char *group)
 	}
 }
 
+/* The daemon checks a list of two sites. */
+static int take_sync_sites(const struct ctl *ctl, const char *list, char **ret)
+{
+	*ret = (char *)list;
+	return list != NULL && strchr(list, ',') != NULL ? 0 : ctl_site(ctl, list, ret);
+}
+
 /* Send the request, and then the quota and the RTO, which are not settings of the quorum. */
 static int group_change(struct ctl *ctl, Adm__Request *request, char *name)
 {
@@ -132,7 +139,7 @@ int cmd_group_create(struct ctl *ctl, int argc, char **argv)
 	ctl->settings = &s;
 	if ((rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name)) != 0 ||
 	    (rc = ctl_name(ctl, "group", name)) != 0 ||
-	    (rc = ctl_site(ctl, sync, &m.sync_site)) != 0 ||
+	    (rc = take_sync_sites(ctl, sync, &m.sync_site)) != 0 ||
 	    (rc = ctl_site(ctl, primary, &m.primary_site)) != 0 ||
 	    (rc = ctl_site(ctl, async, &m.async_site)) != 0 ||
 	    (rc = mode_take(ctl, mode, async, &m.mode_snapshot)) != 0)
@@ -170,7 +177,7 @@ int cmd_group_set(struct ctl *ctl, int argc, char **argv)
 	ctl->settings = &s;
 	if ((rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name)) != 0 ||
 	    (rc = ctl_name(ctl, "group", name)) != 0 ||
-	    (rc = ctl_site(ctl, sync, &m.sync_site)) != 0 ||
+	    (rc = take_sync_sites(ctl, sync, &m.sync_site)) != 0 ||
 	    (rc = ctl_site(ctl, async, &m.async_site)) != 0 ||
 	    (rc = ctl_site(ctl, remove, &m.remove_site)) != 0 ||
 	    (rc = mode_take(ctl, mode, async, &m.mode_snapshot)) != 0)

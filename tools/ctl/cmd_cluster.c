@@ -31,6 +31,7 @@ void cluster_group_json(struct json *j, const Adm__ClusterGroup *g)
 	json_text(j, "name", g->name);
 	json_text(j, "primary", g->primary);
 	json_text_or_null(j, "peer", g->peer);
+	json_text_or_null(j, "second_peer", g->second_peer);
 	json_number(j, "in_sync", g->in_sync);
 	json_number(j, "copies", g->copies);
 	json_bool(j, "same_zone", g->same_zone);
@@ -207,14 +208,18 @@ int cluster_show_placed(const struct ctl *ctl, const char *group)
 		return ctl_done(ctl, "group", group);
 	g = r->groups[0];
 	if (!ctl->json) {
-		printf("the primary of %s is %s%s%s\n", group, g->primary,
-		       g->peer[0] != '\0' ? ", and its peer is " : "", g->peer);
+		printf("the primary of %s is %s%s%s%s%s\n", group, g->primary,
+		       g->second_peer[0] != '\0' ? ", and its peers are "
+		       : g->peer[0] != '\0'	 ? ", and its peer is "
+						 : "",
+		       g->peer, g->second_peer[0] != '\0' ? " and " : "", g->second_peer);
 		return 0;
 	}
 	ctl_begin_done(&j);
 	json_text(&j, "group", group);
 	json_text(&j, "primary", g->primary);
 	json_text_or_null(&j, "peer", g->peer);
+	json_text_or_null(&j, "second_peer", g->second_peer);
 	json_end(&j);
 	return 0;
 }

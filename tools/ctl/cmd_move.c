@@ -13,6 +13,7 @@
 
 #include "engine/base/plural.h"
 #include "engine/base/size.h"
+#include "proto/cluster_group.h"
 #include "tools/ctl/cmd_cluster.h"
 #include "tools/ctl/cmd_store_move.h"
 #include "tools/ctl/commands.h"
@@ -156,7 +157,7 @@ static void look_at_move(struct item *item, const Adm__ClusterGroup *g)
 {
 	bool left = item->is_switchover ? strcmp(g->primary, item->from) != 0
 					: strcmp(g->primary, item->from) != 0 &&
-						  strcmp(g->peer, item->from) != 0;
+						  !cluster_group_has_peer(g, item->from);
 
 	if (g->move[0] != '\0' && strcmp(g->move_from, item->from) == 0) {
 		item->failed = g->blocks;
@@ -170,8 +171,10 @@ static void look_at_move(struct item *item, const Adm__ClusterGroup *g)
 	COPY(item->note,
 	     left ? ""
 		  : "the move was cancelled or abandoned; see 'twinshore events' on its primary");
-	if (left && strcmp(g->primary, item->to) != 0)
-		COPY(item->to, g->peer[0] != '\0' ? g->peer : g->primary);
+	if (left && strcmp(g->primary, item->to) != 0 && !cluster_group_has_peer(g, item->to))
+		COPY(item->to, g->second_peer[0] != '\0' ? g->second_peer
+			       : g->peer[0] != '\0'	 ? g->peer
+							 : g->primary);
 }
 
 static int look_at_moves(struct work *w)
@@ -207,9 +210,14 @@ static const Adm__ClusterSite *site_named(const Adm__ClusterReply *r, const char
 /* A primary at a site in maintenance. */
 static void add_primary(struct work *w, const Adm__ClusterReply *r, const Adm__ClusterGroup *g)
 {
-	const Adm__ClusterSite *peer = site_named(r, g->peer);
-	struct item *item = add_item(w, g->name, g->primary, g->peer);
+	const Adm__ClusterSite *peer = site_named(r, g->peer),
+			       *second = site_named(r, g->second_peer);
+	struct item *item;
 
+	if (g->in_sync > 2 && peer != NULL && second != NULL && strcmp(peer->mode, "normal") != 0 &&
+	    strcmp(second->mode, "normal") == 0)
+		peer = second;
+	item = add_item(w, g->name, g->primary, peer != NULL ? peer->name : g->peer);
 	item->is_switchover = item->pending = item->failed = true;
 	if (peer == NULL)
 		snprintf(item->note, sizeof(item->note),
@@ -285,7 +293,7 @@ static bool concerns(const struct work *w, const Adm__ClusterGroup *g)
 	for (size_t i = 0; i < w->first_count; i++)
 		if (strcmp(w->first_items[i].group, g->name) == 0)
 			return true;
-	return w->site != NULL && strcmp(g->peer, w->site) == 0;
+	return w->site != NULL && cluster_group_has_peer(g, w->site);
 }
 
 /* The quorum names a new primary before that site has made the start of its epoch durable. */
@@ -417,7 +425,7 @@ static int move_all(struct work *w, const char *from, const char *to)
 		const Adm__ClusterGroup *g = r->groups[i];
 
 		if (w->cancel ? strcmp(g->move, "move") == 0 && strcmp(g->move_from, from) == 0
-			      : strcmp(g->primary, from) == 0 || strcmp(g->peer, from) == 0)
+			      : strcmp(g->primary, from) == 0 || cluster_group_has_peer(g, from))
 			add_item(w, g->name, from, to);
 	}
 	return record_moves(w, false);
@@ -487,7 +495,7 @@ int cmd_rebalance(struct ctl *ctl, int argc, char **argv)
 
 		if (!w.cancel)
 			add_item(&w, g->name, g->plan_from, g->plan_to)->is_switchover =
-				strcmp(g->plan_to, g->peer) == 0;
+				cluster_group_has_peer(g, g->plan_to);
 		else if (strcmp(g->move, "rebalance") == 0 || strcmp(g->move, "switchover") == 0)
 			add_item(&w, g->name, g->move_from, g->move_to)->is_switchover =
 				strcmp(g->move, "switchover") == 0;

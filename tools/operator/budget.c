@@ -92,16 +92,19 @@ static bool switch_over(const struct pass *p, const struct verdict *all, const s
 
 	for (size_t i = 0; i < answer->n_groups && monotonic_ns() < deadline_ns; i++) {
 		const Adm__ClusterGroup *g = answer->groups[i];
+		char *peer = g->in_sync > 2 && !stays(all, json_array_size(p->sites), g->peer)
+				     ? g->second_peer
+				     : g->peer;
 
 		if (!equal(g->primary, text_at(v->site, "name")) ||
-		    !stays(all, json_array_size(p->sites), g->peer))
+		    !stays(all, json_array_size(p->sites), peer))
 			continue;
 		if (admin_ask(p, v->site,
-			      REQUEST_OF(SWITCHOVER, switchover, .group = g->name, .site = g->peer),
+			      REQUEST_OF(SWITCHOVER, switchover, .group = g->name, .site = peer),
 			      ADM__RESPONSE__BODY_DONE) != NULL)
 			any = true;
 		else
-			operator_log("cannot switch group %s over to %s: %s", g->name, g->peer,
+			operator_log("cannot switch group %s over to %s: %s", g->name, peer,
 				     failure.message);
 	}
 	return any;

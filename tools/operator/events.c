@@ -6,6 +6,7 @@
  * Events expire after an hour, so one that still holds is renewed every few minutes.  A failure to record an
  * event is only logged.
  */
+#include "proto/cluster_group.h"
 #include "tools/operator/operator.h"
 
 #define REPEAT_S 300
@@ -78,9 +79,10 @@ static bool is_down(const struct pass *p, const char *site)
 /* "" if the group has all its synchronous copies. */
 static const char *fault_of(const struct pass *p, const Adm__ClusterGroup *g)
 {
-	const char *lost = is_down(p, g->primary) ? g->primary
-			   : is_down(p, g->peer)  ? g->peer
-						  : NULL;
+	const char *lost = is_down(p, g->primary)	? g->primary
+			   : is_down(p, g->peer)	? g->peer
+			   : is_down(p, g->second_peer) ? g->second_peer
+							: NULL;
 
 	if (lost == g->primary && g->in_sync == 1)
 		return format(
@@ -91,6 +93,8 @@ static const char *fault_of(const struct pass *p, const Adm__ClusterGroup *g)
 	if (g->in_sync < 2 && is_set(g->peer))
 		return format("group %s is degraded: its copy at %s is not in sync", g->name,
 			      g->peer);
+	if (g->in_sync == 2 && cluster_group_copies(g) > 2)
+		return format("group %s is degraded: two of its three copies are in sync", g->name);
 	return g->in_sync < g->copies ? format("group %s is degraded: it has one copy", g->name)
 				      : "";
 }

@@ -11,6 +11,7 @@
 #include <math.h>
 #include <stdarg.h>
 
+#include "tools/common/double_failure.h"
 #include "tools/protect/site_health.h"
 
 #define STREAM_RPO_S 0.001 /* an idle asynchronous replica has no lag, but cannot promise that */
@@ -55,11 +56,17 @@ const char *replica_name(const struct assessment *a, const Adm__Peer *peer)
 	return strcmp(peer->site, a->status->primary) == 0 ? a->context->site : peer->site;
 }
 
+static bool has_second_copy(const Adm__Group *g)
+{
+	return ts_group_state(g) == TS_GROUP_IN_SYNC ||
+	       (g->three_copies && g->n_in_sync > 1 && ts_group_is_available(g));
+}
+
 static bool is_in_sync(const struct assessment *a, const Adm__Peer *peer)
 {
 	for (size_t i = 0; i < a->status->n_in_sync; i++)
 		if (strcmp(a->status->in_sync[i], replica_name(a, peer)) == 0)
-			return ts_group_state(a->status) == TS_GROUP_IN_SYNC;
+			return has_second_copy(a->status);
 	return false;
 }
 
@@ -67,8 +74,8 @@ bool fails_over_automatically(const struct assessment *a)
 {
 	size_t reachable = 0;
 
-	if (ts_quorum_state(a->quorum) != TS_QUORUM_OK ||
-	    ts_group_state(a->status) != TS_GROUP_IN_SYNC || a->status->taken)
+	if (ts_quorum_state(a->quorum) != TS_QUORUM_OK || !has_second_copy(a->status) ||
+	    a->status->taken)
 		return false;
 	for (size_t i = 0; i < a->quorum->n_members; i++)
 		reachable += a->quorum->members[i]->reachable &&
@@ -79,6 +86,7 @@ bool fails_over_automatically(const struct assessment *a)
 static void check_topology(struct assessment *a)
 {
 	const Adm__Group *g = a->status;
+	const struct double_failure two = double_failure_of(g, a->quorum);
 
 	if (!ts_group_is_available(g) || g->split_brain)
 		add_check(a, "topology", MISS, "the group is %s; run 'twinshore explain %s'",
@@ -86,10 +94,14 @@ static void check_topology(struct assessment *a)
 	else if (g->n_peers == 0)
 		add_check(a, "topology", WARNING, "the group has no replica");
 	else if (fails_over_automatically(a))
-		add_check(a, "topology", OK, "in sync, with automatic failover");
+		add_check(a, "topology", OK, "%s, with automatic failover",
+			  ts_group_state(g) == TS_GROUP_IN_SYNC ? "in sync"
+								: "two copies are in sync");
 	else
 		add_check(a, "topology", ts_group_state(g) == TS_GROUP_ASYNC ? OK : WARNING,
 			  "the group is %s; a failover needs an operator", g->state);
+	if (two.text != NULL)
+		add_check(a, "two failures", two.survives ? OK : WARNING, "%s", two.text);
 }
 
 /* check_tasks covers the tasks, including those that the agent has not reported yet. */

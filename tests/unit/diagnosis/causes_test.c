@@ -98,6 +98,7 @@ static const struct group_case groups[] = {
 	{CAUSE_NO_LEASE, GROUP_SUSPENDED, .o.no_lease = true},
 	{CAUSE_NO_WATERMARK, GROUP_SUSPENDED, .o.no_watermark = true, .o.awaits_peer = true},
 	{CAUSE_PEER_WAIT, GROUP_SUSPENDED, .o.awaits_peer = true},
+	{CAUSE_MEMBER_ISOLATED, GROUP_SUSPENDED, .o.isolated = true},
 	{CAUSE_MEMORY_LOST, GROUP_SUSPENDED, .o.awaits_peer = true,
 	 .g.config.ack = VG_ACK_RECEIVED},
 	{CAUSE_SUSPENDED_BY_ETCD, GROUP_SUSPENDED, .o.lost_by_etcd = true},

@@ -191,7 +191,7 @@ START_TEST(the_old_copy_wins_if_it_catches_up_first)
 	replica(2)->streaming = replica(2)->complete = true;
 	EXPECT_STEP(CHANGE, RETURNED, 2);
 	commit();
-	ck_assert_uint_eq(vg_pair_peer(&view, 1), 2);
+	ck_assert_uint_eq(vg_peers(&view, 1).ids[0], 2);
 	replica(3)->streaming = true; /* too late */
 	EXPECT_STEP(WAIT, COPYING, 2);
 	view.isr = 3;
@@ -466,10 +466,10 @@ START_TEST(only_a_view_that_uses_placement_needs_the_new_format)
 	view.config.relocation = (struct vg_relocation){VG_RELOCATION_DRAIN, 2, 3};
 	view.config.retired = site_set_of(31);
 	memset(view.name, 'n', NAME_BYTES_MAX);
-	memset(view.config.allow, 'a', ALLOW_BYTES_MAX);
+	memset(view.config.allow, 'a', VG_ALLOW_BYTES_OLD);
 	view.site[2].id = 3;
 	view.site[3].id = 4;
-	view.site_count = SITES_MAX; /* the largest view */
+	view.site_count = VG_SITES_OLD; /* the largest view */
 	ck_assert_int_eq(fsm_view_decode(bytes, (uint32_t)fsm_view_encode(&view, bytes), &back), 0);
 	ck_assert(back.config.copies == 2 && back.config.rebuild_after_s == 77 &&
 		  back.config.retired.count == 1 && back.config.retired.ids[0] == 31 &&

@@ -266,7 +266,7 @@ START_TEST(force_to_an_async_site_makes_it_sync)
 	ck_assert_uint_eq(view(f, 1)->isr, 4);
 	ck_assert_uint_eq(view(f, 1)->primary, 3);
 	ck_assert(vg_is_sync(view(f, 1), 3));
-	ck_assert_uint_eq(vg_pair_peer(view(f, 1), 3), 1); /* it may join, and the other follows */
+	ck_assert_uint_eq(vg_peers(view(f, 1), 3).ids[0], 1); /* it may join, and the other follows */
 	fsm_close(&f);
 }
 END_TEST

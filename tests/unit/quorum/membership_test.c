@@ -132,10 +132,10 @@ END_TEST
 START_TEST(an_unanswered_drop_is_repeated_although_the_peer_is_back)
 {
 	setup(1, BUG(FORGET_PROPOSAL));
-	facts.peer_gone = true;
+	facts.peers[0].gone = true;
 	step();
 	ck_assert(effects.propose && effects.cmd.kind == VG_DROP);
-	facts.peer_gone = false;
+	facts.peers[0].gone = false;
 	later(100);
 	step();
 	ck_assert(effects.propose != WITH_BUG);

@@ -287,7 +287,8 @@ static void create_some(struct cluster *c)
 		for (uint32_t at = 30; at < ALLOW_BYTES_MAX - 1; at += 30)
 			cmds[i].config.allow[at] = ',';
 	}
-	(void)authority_propose(c->n[0].authority, cmds, VG_BATCH_OLD);
+	for (uint32_t i = 0; i < VG_BATCH_OLD; i += VG_BATCH_OLD / 2) /* so much fits one entry */
+		(void)authority_propose(c->n[0].authority, cmds + i, VG_BATCH_OLD / 2);
 	cluster_run_ms(c, 200);
 }
 

@@ -37,15 +37,17 @@ void setup(uint32_t self, uint32_t mutant)
 	facts.floor_epoch = 3;
 	facts.floor_cfg = 10;
 	facts.has_replica = true;
-	facts.peer_up = true;
-	facts.peer_heard = facts.now;
-	facts.peer_store.b[0] = 2;
-	facts.peer_incarnation = 5;
+	facts.peers[0].up = true;
+	facts.peers[0].heard = facts.now;
+	facts.peers[0].store.b[0] = 2;
+	facts.peers[0].incarnation = 5;
 	facts.opened = true;
 }
 
 void step(void)
 {
+	if (view.config.three_copies == 0)
+		facts.peers[0].site = vg_peers(&view, rules.o.self).ids[0];
 	rules_step(&rules, &facts, &effects);
 }
 

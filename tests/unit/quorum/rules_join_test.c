@@ -10,22 +10,22 @@ START_TEST(peer_is_added_when_gated_durable_and_leased)
 {
 	setup(1, 0);
 	view.isr = 1;
-	facts.source_ready = true;
+	facts.peers[0].source_ready = true;
 	facts.commit.v = 8192;
-	facts.source_durable.v = 4096;
+	facts.peers[0].source_durable.v = 4096;
 	step();
-	ck_assert(effects.gate);
+	ck_assert(rules.peers[0].gated);
 	ck_assert_uint_eq(ack_mask(), 6);
 	ck_assert(!effects.propose);
-	facts.source_durable.v = 8192;
+	facts.peers[0].source_durable.v = 8192;
 	step();
 	ck_assert(!effects.propose); /* no lease yet */
-	rules_granted(&rules, &view, 3, facts.now, 800);
+	rules_granted(&rules, &view, facts.peers[0].site, 3, facts.now, 800);
 	step();
 	ck_assert(effects.propose);
 	ck_assert_int_eq(effects.cmd.kind, VG_ADD);
-	facts.source_ready = false; /* the session breaks: the proposed ADD still counts */
-	facts.peer_up = false;
+	facts.peers[0].source_ready = false; /* the session breaks: the proposed ADD still counts */
+	facts.peers[0].up = false;
 	step();
 	ck_assert_uint_eq(ack_mask(), 6);
 }
@@ -36,14 +36,14 @@ START_TEST(an_add_names_the_floor_that_the_joiner_has_durable)
 {
 	setup(1, 0);
 	view.isr = 1;
-	facts.source_ready = true;
+	facts.peers[0].source_ready = true;
 	view.site[1].joined = 9; /* it left then, and does not know it */
-	facts.peer_floor_cfg = 8;
+	facts.peers[0].floor_cfg = 8;
 	step();
-	rules_granted(&rules, &view, 3, facts.now, 800);
+	rules_granted(&rules, &view, facts.peers[0].site, 3, facts.now, 800);
 	step();
 	ck_assert(!effects.propose);
-	facts.peer_floor_cfg = 9;
+	facts.peers[0].floor_cfg = 9;
 	step();
 	ck_assert_int_eq(effects.cmd.kind, VG_ADD);
 	ck_assert_uint_eq(effects.cmd.floor_cfg, 9);
@@ -54,12 +54,12 @@ START_TEST(a_joiner_that_does_not_hear_the_quorum_is_added_a_little_later)
 {
 	setup(1, 0);
 	view.isr = 1;
-	facts.source_ready = true;
+	facts.peers[0].source_ready = true;
 	view.site[1].joined = 9;
-	facts.peer_floor_cfg = 8;
+	facts.peers[0].floor_cfg = 8;
 	step();
 	later(600);
-	rules_granted(&rules, &view, 3, facts.now, 800);
+	rules_granted(&rules, &view, facts.peers[0].site, 3, facts.now, 800);
 	step();
 	ck_assert_int_eq(effects.cmd.kind, VG_ADD);
 }
@@ -69,14 +69,14 @@ START_TEST(a_lease_is_void_when_another_site_takes_the_granters_place)
 {
 	setup(1, 0);
 	step();
-	rules_granted(&rules, &view, 3, facts.now, 800);
+	rules_granted(&rules, &view, facts.peers[0].site, 3, facts.now, 800);
 	step();
 	ck_assert(effects.may_read);
 	facts.floor_cfg = ++view.cfg;
 	view.site[1].id = 4;
 	step();
 	ck_assert(!effects.may_read);
-	rules_granted(&rules, &view, 3, facts.now, 800);
+	rules_granted(&rules, &view, facts.peers[0].site, 3, facts.now, 800);
 	step();
 	ck_assert(effects.may_read);
 }
@@ -87,30 +87,30 @@ START_TEST(a_joiner_is_gated_near_the_head_only_and_let_go_when_it_stops)
 {
 	setup(1, 0);
 	view.isr = 1;
-	facts.source_ready = true;
+	facts.peers[0].source_ready = true;
 	facts.commit.v = 500;
-	facts.source_durable.v = 400;
-	facts.behind_ns = MS(300);
+	facts.peers[0].source_durable.v = 400;
+	facts.peers[0].behind_ns = MS(300);
 	step();
-	ck_assert(!effects.gate);
+	ck_assert(!rules.peers[0].gated);
 	ck_assert_uint_eq(ack_mask(), 1u << 1);
-	facts.behind_ns = MS(40);
+	facts.peers[0].behind_ns = MS(40);
 	step();
-	ck_assert(effects.gate);
-	facts.unacked_since = facts.now;
+	ck_assert(rules.peers[0].gated);
+	facts.peers[0].unacked_since = facts.now;
 	later(599);
 	step();
-	ck_assert(effects.gate);
+	ck_assert(rules.peers[0].gated);
 	later(1);
 	step();
-	ck_assert(!effects.gate);
+	ck_assert(!rules.peers[0].gated);
 	ck_assert_uint_eq(ack_mask(), 1u << 1);
 	ck_assert_uint_eq(effects.hold_down_ms, 1000);
-	facts.unacked_since.v = 0;
+	facts.peers[0].unacked_since.v = 0;
 	later(1001);
 	step();
-	ck_assert(effects.gate);
-	facts.unacked_since = facts.now;
+	ck_assert(rules.peers[0].gated);
+	facts.peers[0].unacked_since = facts.now;
 	later(600);
 	step();
 	ck_assert_uint_eq(effects.hold_down_ms, 2000); /* longer each time */
@@ -124,19 +124,19 @@ static uint64_t held_after_three_drops(bool asked)
 	for (uint32_t i = 0; i < 3; i++) {
 		view.isr = 3;
 		facts.floor_cfg = ++view.cfg;
-		facts.source_ready = true;
-		facts.source_short = facts.source_asked = false;
+		facts.peers[0].source_ready = true;
+		facts.peers[0].source_short = facts.peers[0].source_asked = false;
 		step();
 		later(100);
-		facts.source_ready = false;
-		facts.source_short = true;
-		facts.source_asked = asked;
+		facts.peers[0].source_ready = false;
+		facts.peers[0].source_short = true;
+		facts.peers[0].source_asked = asked;
 		step();
 		ck_assert_int_eq(effects.cmd.kind, VG_DROP);
-		facts.source_short = false; /* the copy is complete already */
+		facts.peers[0].source_short = false; /* the copy is complete already */
 		view.isr = 1;
 		facts.floor_cfg = ++view.cfg;
-		facts.source_ready = true;
+		facts.peers[0].source_ready = true;
 		step();
 	}
 	return effects.hold_down_ms;
@@ -153,10 +153,10 @@ START_TEST(replaced_disk_is_announced_before_it_is_added)
 {
 	setup(1, 0);
 	view.isr = 1;
-	facts.source_ready = true;
-	facts.peer_store.b[0] = 9;
+	facts.peers[0].source_ready = true;
+	facts.peers[0].store.b[0] = 9;
 	step();
-	rules_granted(&rules, &view, 3, facts.now, 800);
+	rules_granted(&rules, &view, facts.peers[0].site, 3, facts.now, 800);
 	step();
 	ck_assert(effects.propose);
 	ck_assert_int_eq(effects.cmd.kind, VG_DISK);
@@ -167,9 +167,9 @@ END_TEST
 START_TEST(a_member_that_returns_with_another_disk_is_dropped)
 {
 	setup(1, 0);
-	facts.source_ready = true;
-	facts.source_durable = facts.commit;
-	facts.peer_store.b[0] = 9;
+	facts.peers[0].source_ready = true;
+	facts.peers[0].source_durable = facts.commit;
+	facts.peers[0].store.b[0] = 9;
 	step();
 	ck_assert(effects.propose);
 	ck_assert_int_eq(effects.cmd.kind, VG_DROP);
@@ -181,24 +181,24 @@ START_TEST(same_boot_is_held_down_after_a_drop_and_a_new_one_is_not)
 {
 	setup(1, 0);
 	step();
-	facts.peer_up = false;
+	facts.peers[0].up = false;
 	later(700);
 	step();
 	view.isr = 1;
 	view.cfg = 11;
 	facts.floor_cfg = 11;
 	step();
-	facts.peer_up = true;
-	facts.peer_heard = facts.now;
-	facts.source_ready = true;
+	facts.peers[0].up = true;
+	facts.peers[0].heard = facts.now;
+	facts.peers[0].source_ready = true;
 	later(100);
 	step();
 	ck_assert(effects.hold_down_ms > 0);
-	ck_assert(!effects.gate);
-	facts.peer_incarnation++;
+	ck_assert(!rules.peers[0].gated);
+	facts.peers[0].incarnation++;
 	step();
 	ck_assert_uint_eq(effects.hold_down_ms, 0);
-	ck_assert(effects.gate);
+	ck_assert(rules.peers[0].gated);
 }
 END_TEST
 
@@ -209,16 +209,16 @@ START_TEST(a_joiner_is_added_for_what_is_durable_there_not_for_what_it_has_recei
 	setup(1, 0);
 	view.config.ack = VG_ACK_RECEIVED;
 	view.isr = 1;
-	facts.source_ready = true;
+	facts.peers[0].source_ready = true;
 	facts.commit.v = 500;
-	facts.source_durable.v = 499; /* received: 500 */
+	facts.peers[0].source_durable.v = 499; /* received: 500 */
 	step();
-	rules_granted(&rules, &view, 3, facts.now, 800);
+	rules_granted(&rules, &view, facts.peers[0].site, 3, facts.now, 800);
 	step();
-	ck_assert(effects.gate);
+	ck_assert(rules.peers[0].gated);
 	ck_assert(!effects.propose);
 	ck_assert(!effects.from_memory);
-	facts.source_durable.v = 500;
+	facts.peers[0].source_durable.v = 500;
 	step();
 	ck_assert(effects.propose);
 	ck_assert_int_eq(effects.cmd.kind, VG_ADD);

@@ -38,14 +38,15 @@ static void setup(void)
 				     .floor_epoch = 3,
 				     .floor_cfg = 10,
 				     .has_replica = true,
-				     .peer_up = true,
-				     .peer_heard = {MS(100000)},
-				     .peer_incarnation = 5,
+				     .peers[0].up = true,
+				     .peers[0].heard = {MS(100000)},
+				     .peers[0].incarnation = 5,
 				     .opened = true};
 }
 
 static void step(void)
 {
+	facts.peers[0].site = vg_peers(&view, rules.o.self).ids[0];
 	rules_step(&rules, &facts, &effects);
 }
 
@@ -54,7 +55,7 @@ START_TEST(alone_with_solo_lease_it_serves_in_a_session_only)
 {
 	setup();
 	step();
-	rules_granted(&rules, &view, 3, facts.now, 800);
+	rules_granted(&rules, &view, facts.peers[0].site, 3, facts.now, 800);
 	step();
 	ck_assert(effects.may_read && !effects.session);
 	view.isr = 1;
@@ -78,9 +79,9 @@ START_TEST(a_session_is_needed_from_the_proposal_on)
 {
 	setup();
 	step();
-	rules_granted(&rules, &view, 3, facts.now, 800);
-	facts.peer_up = false;
-	facts.peer_heard.v = facts.now.v - MS(600);
+	rules_granted(&rules, &view, facts.peers[0].site, 3, facts.now, 800);
+	facts.peers[0].up = false;
+	facts.peers[0].heard.v = facts.now.v - MS(600);
 	step();
 	ck_assert(effects.propose && effects.cmd.kind == VG_DROP);
 	ck_assert(effects.session && !effects.may_read);
@@ -127,25 +128,25 @@ START_TEST(a_joiner_that_is_taken_out_of_the_group_counts_no_more)
 {
 	setup();
 	view.isr = 1;
-	facts.source_ready = true;
+	facts.peers[0].source_ready = true;
 	facts.commit.v = 100;
-	facts.source_durable.v = 50;
+	facts.peers[0].source_durable.v = 50;
 	step();
-	ck_assert(effects.gate);
+	ck_assert(rules.peers[0].gated);
 	ck_assert(effects.ack_sites.count == 2 && site_set_has(&effects.ack_sites, 1) &&
 		  site_set_has(&effects.ack_sites, 2));
 	view.site_count = 1;
 	view.cfg++;
 	facts.floor_cfg = view.cfg;
 	step();
-	ck_assert(!effects.gate);
+	ck_assert(!rules.peers[0].gated);
 	ck_assert(effects.ack_sites.count == 1 && site_set_has(&effects.ack_sites, 1));
 
 	setup();
 	step(); /* 2 is in sync, and is dropped */
 	view.isr = 1;
 	view.cfg++;
-	facts.source_ready = true;
+	facts.peers[0].source_ready = true;
 	step();
 	ck_assert_uint_gt(effects.hold_down_ms, 0);
 	view.site[1].id = 3; /* it has started as often as 2 */
@@ -153,7 +154,7 @@ START_TEST(a_joiner_that_is_taken_out_of_the_group_counts_no_more)
 	facts.floor_cfg = view.cfg;
 	step();
 	ck_assert_uint_eq(effects.hold_down_ms, 0);
-	ck_assert(effects.gate);
+	ck_assert(rules.peers[0].gated);
 }
 END_TEST
 

@@ -47,8 +47,8 @@ START_TEST(claim_waits_for_the_grace_after_the_last_grant)
 	setup(2, 0);
 	step();
 	ck_assert(rules_ping(&rules, &facts, 1, 3, 800, true));
-	facts.peer_up = false;
-	facts.tail = RULES_TAIL_SILENT;
+	facts.peers[0].up = false;
+	facts.peers[0].tail = RULES_TAIL_SILENT;
 	later(870);
 	step();
 	ck_assert_int_eq(effects.role, RULES_SECONDARY);
@@ -90,7 +90,7 @@ START_TEST(no_lease_is_granted_and_no_frame_taken_while_a_claim_is_outstanding)
 {
 	setup(2, 0);
 	step();
-	facts.tail = RULES_TAIL_SILENT;
+	facts.peers[0].tail = RULES_TAIL_SILENT;
 	later(5000);
 	step();
 	ck_assert(effects.propose);
@@ -114,7 +114,7 @@ START_TEST(claim_waits_for_local_io_and_for_the_longer_journal)
 	step();
 	ck_assert(effects.ask_tail);
 	ck_assert(!effects.propose);
-	facts.tail = RULES_TAIL_DONE;
+	facts.peers[0].tail = RULES_TAIL_DONE;
 	facts.local_io = true;
 	step();
 	ck_assert(effects.quiesce);
@@ -131,7 +131,7 @@ START_TEST(the_no_quiesce_mutant_is_one)
 	step();
 	later(5000);
 	step();
-	facts.tail = RULES_TAIL_DONE;
+	facts.peers[0].tail = RULES_TAIL_DONE;
 	facts.local_io = true;
 	step();
 	ck_assert(effects.propose); /* R5 is broken: a claim over I/O in flight */
@@ -142,8 +142,8 @@ START_TEST(non_member_of_the_in_sync_set_never_claims)
 {
 	setup(2, 0);
 	view.isr = 1;
-	facts.peer_up = false;
-	facts.tail = RULES_TAIL_SILENT;
+	facts.peers[0].up = false;
+	facts.peers[0].tail = RULES_TAIL_SILENT;
 	step();
 	later(100000);
 	step();
@@ -157,7 +157,7 @@ START_TEST(primary_drops_a_silent_peer_and_counts_it_until_the_drop_is_known)
 	setup(1, 0);
 	step();
 	ck_assert_uint_eq(ack_mask(), 6);
-	facts.peer_up = false;
+	facts.peers[0].up = false;
 	later(599);
 	step();
 	ck_assert(!effects.propose);
@@ -179,7 +179,7 @@ START_TEST(a_slow_peer_is_dropped_unless_the_policy_is_to_stop)
 	setup(1, 0);
 	step();
 	ck_assert(!effects.propose);
-	facts.peer_slow = true;
+	facts.peers[0].slow = true;
 	view.config.on_peer_loss = VG_PEER_LOSS_STOP;
 	step();
 	ck_assert(!effects.propose);
@@ -195,11 +195,11 @@ START_TEST(primary_with_policy_stop_never_drops_a_silent_peer)
 {
 	setup(1, 0);
 	view.config.on_peer_loss = VG_PEER_LOSS_STOP;
-	facts.peer_up = false;
+	facts.peers[0].up = false;
 	later(10000);
 	step();
 	ck_assert(!effects.propose);
-	facts.source_short = true; /* but one that lost what it had acknowledged is dropped */
+	facts.peers[0].source_short = true; /* but one that lost what it had acknowledged is dropped */
 	step();
 	ck_assert(effects.propose);
 }
@@ -210,17 +210,17 @@ START_TEST(primary_reads_only_under_a_lease_while_the_peer_is_in_sync)
 	setup(1, 0);
 	step();
 	ck_assert(!effects.may_read);
-	rules_granted(&rules, &view, 3, facts.now, 800);
+	rules_granted(&rules, &view, facts.peers[0].site, 3, facts.now, 800);
 	step();
 	ck_assert(effects.may_read);
 	later(800);
 	step();
 	ck_assert(!effects.may_read);
-	rules_granted(&rules, &view, 2, facts.now, 800);
+	rules_granted(&rules, &view, facts.peers[0].site, 2, facts.now, 800);
 	step();
 	ck_assert(!effects.may_read);
 	rules_doubt(&rules, facts.now); /* of the clock */
-	rules_granted(&rules, &view, 3, facts.now, 800);
+	rules_granted(&rules, &view, facts.peers[0].site, 3, facts.now, 800);
 	step();
 	ck_assert(!effects.may_read && effects.admit);
 }
@@ -232,7 +232,7 @@ START_TEST(an_epoch_that_an_earlier_boot_opened_is_claimed_again)
 	view.primary_incarnation = 70;
 	facts.opened_epoch = 3;
 	facts.opened = false;
-	facts.tail = RULES_TAIL_DONE;
+	facts.peers[0].tail = RULES_TAIL_DONE;
 	step();
 	ck_assert_int_eq(effects.role, RULES_CLAIMANT);
 	ck_assert(effects.propose); /* at once: the re-claim skips the grace */
@@ -256,7 +256,7 @@ START_TEST(a_primary_that_said_goodbye_is_not_waited_for)
 	step();
 	ck_assert(rules_ping(&rules, &facts, 1, 3, 800, true));
 	rules_released(&rules);
-	facts.tail = RULES_TAIL_SILENT;
+	facts.peers[0].tail = RULES_TAIL_SILENT;
 	later(1);
 	step();
 	ck_assert(effects.propose);
@@ -267,7 +267,7 @@ START_TEST(a_refused_command_is_abandoned_by_a_touch_at_the_same_cfg)
 {
 	setup(1, 0);
 	step();
-	facts.peer_up = false;
+	facts.peers[0].up = false;
 	later(700);
 	step();
 	ck_assert_int_eq(effects.cmd.kind, VG_DROP);
@@ -292,7 +292,7 @@ START_TEST(a_replaced_disk_with_the_incarnation_of_the_old_one_is_never_believed
 	facts.floor_epoch = 0;
 	facts.floor_cfg = 0;
 	facts.opened = false;
-	facts.tail = RULES_TAIL_SILENT;
+	facts.peers[0].tail = RULES_TAIL_SILENT;
 	for (int i = 0; i < 2; i++) {
 		facts.has_replica = i == 1;
 		step();
@@ -319,9 +319,9 @@ END_TEST
 START_TEST(a_switchover_is_proposed_only_when_everything_is_acknowledged)
 {
 	setup(1, 0);
-	facts.source_ready = true;
+	facts.peers[0].source_ready = true;
 	step();
-	rules_granted(&rules, &view, 3, facts.now, 800);
+	rules_granted(&rules, &view, facts.peers[0].site, 3, facts.now, 800);
 	step();
 	ck_assert(effects.admit && effects.may_read);
 	facts.switch_to = 2;
@@ -337,7 +337,7 @@ START_TEST(a_switchover_is_proposed_only_when_everything_is_acknowledged)
 	ck_assert_uint_eq(effects.cmd.incarnation, 5);
 	ck_assert(!effects.admit && !effects.may_read);
 	facts.switch_to = 0; /* the operator gave up: the proposal is out all the same (R8) */
-	facts.peer_incarnation = 6;
+	facts.peers[0].incarnation = 6;
 	later(81);
 	step();
 	ck_assert(effects.propose);
@@ -359,16 +359,16 @@ START_TEST(a_switchover_needs_the_peer_in_sync_and_a_lease)
 	setup(1, 0);
 	facts.switch_to = 2;
 	facts.drained = true;
-	facts.source_ready = true;
+	facts.peers[0].source_ready = true;
 	step();
 	ck_assert(!effects.propose); /* no lease: the peer may be about to claim */
-	rules_granted(&rules, &view, 3, facts.now, 800);
-	facts.peer_up = false;
+	rules_granted(&rules, &view, facts.peers[0].site, 3, facts.now, 800);
+	facts.peers[0].up = false;
 	step();
 	ck_assert(!effects.propose);
-	facts.peer_up = true;
+	facts.peers[0].up = true;
 	view.isr = 1;
-	facts.source_ready = false;
+	facts.peers[0].source_ready = false;
 	step();
 	ck_assert(!effects.propose);
 	ck_assert(effects.admit); /* the wish is void: writes go on */
@@ -380,8 +380,8 @@ START_TEST(a_peer_lost_while_draining_is_dropped)
 {
 	setup(1, 0);
 	facts.switch_to = 2;
-	facts.peer_up = false;
-	facts.peer_heard.v = facts.now.v - MS(700);
+	facts.peers[0].up = false;
+	facts.peers[0].heard.v = facts.now.v - MS(700);
 	step();
 	ck_assert(effects.propose);
 	ck_assert_int_eq(effects.cmd.kind, VG_DROP);
@@ -397,7 +397,7 @@ START_TEST(a_failover_by_hand_keeps_the_grace_and_grants_nothing)
 	ck_assert(rules_ping(&rules, &facts, 1, 3, 800, true));
 	facts.take_over = true;
 	ck_assert(!rules_ping(&rules, &facts, 1, 3, 800, true));
-	facts.tail = RULES_TAIL_DONE;
+	facts.peers[0].tail = RULES_TAIL_DONE;
 	later(879);
 	ck_assert(!rules_ping(&rules, &facts, 1, 3, 800, true));
 	step();
@@ -426,9 +426,9 @@ START_TEST(an_async_site_follows_and_never_claims_or_grants)
 	ck_assert_int_eq(effects.role, RULES_SECONDARY);
 	ck_assert(effects.follow);
 	ck_assert(!rules_ping(&rules, &facts, 1, 3, 800, true));
-	facts.peer_up = false;
-	facts.peer_gone = true;
-	facts.tail = RULES_TAIL_SILENT;
+	facts.peers[0].up = false;
+	facts.peers[0].gone = true;
+	facts.peers[0].tail = RULES_TAIL_SILENT;
 	facts.take_over = true;
 	later(100000);
 	step();
@@ -441,16 +441,16 @@ END_TEST
 START_TEST(a_primary_counts_and_adds_its_pair_only)
 {
 	setup_async(1);
-	rules_granted(&rules, &view, 3, facts.now, 800);
+	rules_granted(&rules, &view, facts.peers[0].site, 3, facts.now, 800);
 	step();
 	ck_assert_uint_eq(ack_mask(), 1u << 1 | 1u << 2);
 	view.isr = 1;
 	view.cfg = 11;
 	facts.floor_cfg = 11;
-	facts.source_ready = true;
+	facts.peers[0].source_ready = true;
 	step();
-	facts.peer_incarnation = 6; /* a new boot: not held down */
-	rules_granted(&rules, &view, 3, facts.now, 800);
+	facts.peers[0].incarnation = 6; /* a new boot: not held down */
+	rules_granted(&rules, &view, facts.peers[0].site, 3, facts.now, 800);
 	step();
 	ck_assert(effects.propose);
 	ck_assert_int_eq(effects.cmd.kind, VG_ADD);
@@ -463,13 +463,13 @@ START_TEST(an_add_is_repeated_unchanged_after_the_peer_restarts)
 {
 	setup_async(1);
 	view.isr = 1;
-	facts.source_ready = true;
-	facts.peer_floor_cfg = view.cfg;
+	facts.peers[0].source_ready = true;
+	facts.peers[0].floor_cfg = view.cfg;
 	step();
-	rules_granted(&rules, &view, 3, facts.now, 800);
+	rules_granted(&rules, &view, facts.peers[0].site, 3, facts.now, 800);
 	step();
 	ck_assert(effects.propose && effects.cmd.kind == VG_ADD);
-	facts.peer_floor_cfg = 0;
+	facts.peers[0].floor_cfg = 0;
 	later(100);
 	step();
 	ck_assert(effects.propose && effects.cmd.kind == VG_ADD);
@@ -483,7 +483,7 @@ START_TEST(a_primary_with_async_peers_only_needs_nobody)
 	view.site[1] = view.site[2];
 	view.site_count = 2;
 	view.isr = 1;
-	facts.peer_up = false;
+	facts.peers[0].up = false;
 	later(100000);
 	step();
 	ck_assert_uint_eq(ack_mask(), 1u << 1);
@@ -500,11 +500,11 @@ START_TEST(the_pair_of_three_sync_sites_is_the_in_sync_set)
 	view.primary = 3;
 	view.primary_incarnation = 73;
 	view.isr = 4 | 2;
-	ck_assert_uint_eq(vg_pair_peer(&view, 3), 2);
-	ck_assert_uint_eq(vg_pair_peer(&view, 2), 3);
-	ck_assert_uint_eq(vg_pair_peer(&view, 1), 3);
+	ck_assert_uint_eq(vg_peers(&view, 3).ids[0], 2);
+	ck_assert_uint_eq(vg_peers(&view, 2).ids[0], 3);
+	ck_assert_uint_eq(vg_peers(&view, 1).ids[0], 3);
 	view.isr = 4;
-	ck_assert_uint_eq(vg_pair_peer(&view, 3), 1);
+	ck_assert_uint_eq(vg_peers(&view, 3).ids[0], 1);
 }
 END_TEST
 
@@ -521,8 +521,8 @@ START_TEST(memory_counts_only_while_both_are_in_sync_and_nothing_is_proposed)
 	step();
 	ck_assert(!effects.from_memory);
 	facts.journaled_wanted = false;
-	facts.peer_up = false;
-	facts.peer_gone = true;
+	facts.peers[0].up = false;
+	facts.peers[0].gone = true;
 	facts.only_in_memory = true;
 	step();
 	ck_assert(!effects.from_memory);
@@ -543,9 +543,9 @@ START_TEST(a_restarted_member_claims_only_with_the_others_word)
 {
 	setup(2, 0);
 	view.config.ack = VG_ACK_RECEIVED;
-	facts.peer_up = false;
+	facts.peers[0].up = false;
 	facts.forgetful = true;
-	facts.tail = RULES_TAIL_SILENT;
+	facts.peers[0].tail = RULES_TAIL_SILENT;
 	step();
 	later(10000);
 	step();
@@ -556,20 +556,20 @@ START_TEST(a_restarted_member_claims_only_with_the_others_word)
 	ck_assert(effects.propose && effects.cmd.raise_generation);
 	setup(2, 0);
 	view.config.ack = VG_ACK_RECEIVED;
-	facts.peer_up = false;
+	facts.peers[0].up = false;
 	facts.forgetful = true;
 	step();
 	later(10000);
-	facts.tail = RULES_TAIL_FORGOT; /* it has restarted, too */
+	facts.peers[0].tail = RULES_TAIL_FORGOT; /* it has restarted, too */
 	step();
 	ck_assert(effects.propose);
 	ck_assert_int_eq(effects.cmd.kind, VG_CLAIM);
 	ck_assert(effects.cmd.raise_generation); /* J14 */
 	setup(2, 0);
 	view.config.ack = VG_ACK_RECEIVED;
-	facts.peer_up = false;
+	facts.peers[0].up = false;
 	facts.forgetful = true;
-	facts.tail = RULES_TAIL_DONE; /* fetched from who has not */
+	facts.peers[0].tail = RULES_TAIL_DONE; /* fetched from who has not */
 	step();
 	later(10000);
 	step();
@@ -616,8 +616,8 @@ START_TEST(a_member_that_waits_to_follow_may_still_claim)
 	facts.boot_cfg = 10;
 	step();
 	ck_assert_int_eq(effects.cmd.kind, VG_TOUCH);
-	facts.peer_up = false;
-	facts.tail = RULES_TAIL_DONE;
+	facts.peers[0].up = false;
+	facts.peers[0].tail = RULES_TAIL_DONE;
 	later(10000);
 	step();
 	ck_assert(effects.propose);
