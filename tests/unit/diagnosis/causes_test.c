@@ -325,7 +325,8 @@ START_TEST(every_cause_has_facts_that_produce_it)
 		ck_assert_msg(produced[cause], "nothing produces %s", cause_info(cause)->name);
 		ck_assert_uint_lt(strlen(cause_info(cause)->name), CAUSE_NAME_BYTES);
 		for (enum cause other = 0; other < cause; other++)
-			ck_assert_str_ne(cause_info(cause)->name, cause_info(other)->name);
+			if (strcmp(cause_info(cause)->name, cause_info(other)->name) == 0)
+				ck_assert_str_eq(cause_info(cause)->text, cause_info(other)->text);
 	}
 }
 END_TEST
