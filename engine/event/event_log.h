@@ -24,4 +24,10 @@ void event_log_changed(const struct event_log *l);
 /* The oldest kept event with seq > since; false: none yet. */
 bool event_log_after(const struct event_log *l, uint64_t since, struct event *ret);
 
+/* Wake `op` at each new event.  There is one watcher. */
+static inline void event_log_watch(struct event_log *log, struct op *op)
+{
+	log->watcher = op;
+}
+
 #endif

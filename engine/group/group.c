@@ -79,7 +79,7 @@ struct group *group_open(struct conductor *c, const struct uuid *uuid)
 		ro.mutant = COPIES_MUTANT_SERVE_PROPOSED;
 	store_move_open(g, &ro);
 	rules_init(&g->rules, &ro);
-	c->routing.due = true;
+	conductor_request_routing(c);
 	split_brain_load(g);
 	g->known.born = clock_now(c->env->clock);
 	op_wake(&g->op);

@@ -83,13 +83,13 @@ void heard_tell(struct conductor *c)
 	uint64_t now = clock_now(c->env->clock).v;
 	uint32_t count = 0;
 
-	if (now < c->gossip.heard_next.v || c->stopping ||
+	if (now < c->heard.next.v || c->stopping ||
 	    authority_status(c->site.authority)->alone)
 		return;
-	c->gossip.heard_next.v = now + TELL_NS;
+	c->heard.next.v = now + TELL_NS;
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
-		struct head *h = &c->gossip.heads[count];
+		struct head *h = &c->heard.heads[count];
 
 		if (!g->known.view_seen || g->known.dropped || !own_head(g, h) ||
 		    !is_news(g, h, now))
@@ -98,10 +98,10 @@ void heard_tell(struct conductor *c)
 		g->primary.head_told_at.v = now;
 		if (++count < HEARD_BATCH)
 			continue;
-		authority_heard(c->site.authority, c->gossip.heads, count);
+		authority_heard(c->site.authority, c->heard.heads, count);
 		count = 0;
 	}
-	authority_heard(c->site.authority, c->gossip.heads, count);
+	authority_heard(c->site.authority, c->heard.heads, count);
 }
 
 /* The roles have ended: this is where they did. */
@@ -111,17 +111,17 @@ void heard_last_words(struct conductor *c)
 
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
-		struct head *h = &c->gossip.heads[count];
+		struct head *h = &c->heard.heads[count];
 
 		if (!vg_is_primary(&g->view, c->o.site, c->incarnation) || !own_head(g, h))
 			continue;
 		h->final = true; /* HE1 */
 		if (++count < HEARD_BATCH)
 			continue;
-		authority_heard(c->site.authority, c->gossip.heads, count);
+		authority_heard(c->site.authority, c->heard.heads, count);
 		count = 0;
 	}
-	authority_heard(c->site.authority, c->gossip.heads, count);
+	authority_heard(c->site.authority, c->heard.heads, count);
 }
 
 bool heard_newest(struct group *g, struct head *ret)

@@ -46,7 +46,7 @@ bool namesake_contest(struct conductor *c, const struct vg_view *v)
 	renamed.cfg++;
 	uuid_qualify_name(&holder->vg, holder->name, renamed.name, sizeof(renamed.name));
 	if (authority_own_put(c->site.authority, &renamed) < 0)
-		c->version_seen = 0; /* look again */
+		conductor_request_review(c); /* look again */
 	return true;
 }
 

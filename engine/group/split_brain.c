@@ -79,7 +79,7 @@ static void keep_mark(struct group *g)
 		store_split_brain_set(g->c->store, &g->uuid, s->rival, &s->record_done);
 	} else {
 		store_split_brain_forget(g->c->store, &g->uuid);
-		g->c->currency.floors_dirty = true;
+		conductor_request_floor_write(g->c);
 	}
 }
 

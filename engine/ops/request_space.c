@@ -88,7 +88,7 @@ static int check_overcommit(struct conductor_request *r, uint64_t bytes, const c
 static int check_usage(struct conductor_request *r, const struct group *g,
 		       const struct replica_usage *more, const char *action)
 {
-	const struct group *last = conductor_group(g->c, &g->c->room.last_claim);
+	const struct group *last = conductor_group(g->c, &g->c->last_claim);
 	bool limited = more->provisioned_bytes > 0 && store_provision_limit(g->c->store) != 0;
 	uint64_t quota = room_quota_bytes(group_replica(g));
 	struct replica_usage now;
@@ -109,7 +109,7 @@ static int check_usage(struct conductor_request *r, const struct group *g,
 	if (rc == 0 && r != NULL)
 		r->text[0] = '\0';
 	if (rc == 0)
-		g->c->room.last_claim = g->uuid;
+		g->c->last_claim = g->uuid;
 	return rc;
 }
 

@@ -66,7 +66,7 @@ struct event_history *conductor_events(struct conductor *c)
 
 void conductor_watch_events(struct conductor *c, struct op *op)
 {
-	c->site.events.watcher = op;
+	event_log_watch(&c->site.events, op);
 }
 
 static enum group_role group_role_of(const struct group *g)

@@ -40,7 +40,7 @@ static bool has_peer(struct conductor *c)
 
 static const char *restore_expiry_cause(struct conductor *c, struct mono_ns now)
 {
-	struct shard_expiry *e = &c->expiry;
+	struct shard_unfinished *e = &c->unfinished;
 	struct store_status st;
 
 	store_status_brief(c->store, &st);
@@ -61,13 +61,13 @@ void unfinished_progress(struct conductor *c)
 	bool full, forgotten, has_restore = false;
 	struct replica *next;
 
-	if (now.v < c->expiry.copies_next.v || c->stopping || c->store_failed)
+	if (now.v < c->unfinished.copies_next.v || c->stopping || c->store_failed)
 		return;
-	c->expiry.copies_next.v = now.v + LOOK_NS;
-	if (!has_peer(c) || c->expiry.connected_since.v == 0)
-		c->expiry.connected_since = now;
+	c->unfinished.copies_next.v = now.v + LOOK_NS;
+	if (!has_peer(c) || c->unfinished.connected_since.v == 0)
+		c->unfinished.connected_since = now;
 	full = store_room(c->store) == STORE_ROOM_LITTLE;
-	forgotten = now.v - c->expiry.connected_since.v > UNKNOWN_NS;
+	forgotten = now.v - c->unfinished.connected_since.v > UNKNOWN_NS;
 	for (struct replica *r = replica_next_staging(c->store, NULL); r != NULL; r = next) {
 		struct replica_status st;
 		const struct group *g;
@@ -93,5 +93,5 @@ void unfinished_progress(struct conductor *c)
 		(void)replica_stage_drop(c->store, &st.group);
 	}
 	if (!has_restore)
-		c->expiry.import_idle_since.v = 0;
+		c->unfinished.import_idle_since.v = 0;
 }

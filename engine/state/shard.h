@@ -28,11 +28,21 @@ struct shard_staleness {
 struct shard_expiry {
 	struct completion branch_gone; /* branch.c */
 	struct mono_ns branch_next, shipped_next;
-	struct mono_ns copies_next, connected_since; /* unfinished.c */
-	struct mono_ns import_idle_since;	     /* the same; 0: no interrupted restore */
-	uint64_t import_free_bytes;		     /* the same: in the store at that time */
 	uint64_t wall_ahead;	      /* branch.c BK4: of the other clock, at the last look */
 	struct completion jump_noted; /* the same */
+};
+
+/* The expiry of unfinished copies (unfinished.c). */
+struct shard_unfinished {
+	struct mono_ns copies_next, connected_since;
+	struct mono_ns import_idle_since; /* 0: no interrupted restore */
+	uint64_t import_free_bytes;	  /* in the store at that time */
+};
+
+/* Journal positions for the quorum and the peers (heard.c). */
+struct shard_heard {
+	struct mono_ns next;
+	struct head heads[HEARD_BATCH];
 };
 
 /* Lease pings, and doubts about the clock (ping.c). */
@@ -58,14 +68,13 @@ struct shard_batch {
 	uint64_t proposed_at; /* version of the authority when the last ones left */
 };
 
-/* What is due to be told to the quorum and the peers (heard.c, taken.c). */
+/* What is due to be told to the quorum and the peers (taken.c, views.c). */
 struct shard_gossip {
-	struct mono_ns heard_next, taken_next;
+	struct mono_ns taken_next;
 	struct mono_ns views_next;	  /* views.c: when all groups are looked at again; 0: now */
 	uint64_t views_passes;		  /* shard_changes.passes, when views were last told */
 	struct mono_ns taken_quiet_until; /* until then, only changed groups are looked at */
 	uint64_t taken_passes;		  /* shard_changes.passes, when views were last sent */
-	struct head heads[HEARD_BATCH];	  /* heard.c */
 };
 
 /* Groups whose view has changed recently or needs attention (engine/shard/changes.c). */
@@ -84,7 +93,6 @@ struct room {
 	uint32_t stalled_replicas; /* at the last poll (stall_report.c) */
 	struct mono_ns better_since;
 	struct mono_ns freeing; /* when space was last being freed */
-	struct uuid last_claim; /* the group of the last command that needed space */
 	uint64_t reported_bytes, polled_bytes;
 	uint32_t reports_due;
 	struct mono_ns reported;
@@ -104,8 +112,13 @@ struct site_copy {
 	struct event_log events;
 };
 
+/* tools/tidy checks the owners.  conductor_open initializes all lists. */
 struct conductor {
-	struct op op;
+	struct op op; /* each module has its own wait bits */
+	/* Scratch space for any module, within one step. */
+	struct link_msg msg;
+	struct link_tail tail_out;
+	/* Written by engine/shard. */
 	struct env *env;
 	struct conductor_opts o;
 	struct peer_site peers[CLUSTER_SITES_MAX];
@@ -123,7 +136,6 @@ struct conductor {
 	struct list buckets[UUID_BUCKETS]; /* the same groups, by uuid_bucket */
 	uint32_t group_count;
 	struct group **by_name; /* the same groups and order, for binary search */
-	struct list dropped;	/* those that are being deleted */
 	struct shard_changes changes;
 	uint64_t version_seen; /* of the authority; 0: look at the changed groups again */
 	bool started, stopping, store_failed, failure_told;
@@ -131,25 +143,8 @@ struct conductor {
 	uint32_t attached; /* who must be gone before stop is done */
 	bool importing;	   /* orphan.c */
 	struct uuid imported;
-	struct {
-		uint64_t mark, seen, doubted, next;
-	} session; /* session.c: asked last; confirmed, as seen last; void up to here; looked at again */
-	bool session_wanted; /* session.c: by some group, perhaps */
-	struct room room;
 	struct repairs *repairs;
-	struct scrubs *scrubs;
 	struct sched_store sched;
-	struct verifies *verifies;
-	struct unreadable_repair *unreadable; /* NULL: never needed */
-	struct cluster_state *cluster;	      /* opaque below engine/controller */
-	struct list requests;
-	struct link_msg msg;
-	struct link_tail tail_out;
-	struct shard_staleness stale;
-	struct shard_expiry expiry;
-	struct shard_pings pings;
-	struct shard_health health;
-	struct shard_batch batch;
 	struct shard_gossip gossip;
 	struct site_copy site;
 	struct {
@@ -157,6 +152,45 @@ struct conductor {
 			peers[CLUSTER_SITES_MAX]; /* by index into conductor.peers */
 		bool due;			  /* some link may lack ours */
 	} endpoints;
+	struct shard_unfinished unfinished;
+	/* Written by engine/state. */
+	struct shard_batch batch;
+	/* Written by engine/volume. */
+	struct room room;
+	/* Written by engine/group. */
+	struct list dropped; /* those that are being deleted */
+	struct {
+		uint64_t mark, seen, doubted, next;
+	} session; /* session.c: asked last; confirmed, as seen last; void up to here; looked at again */
+	bool session_wanted; /* session.c: by some group, perhaps */
+	struct shard_staleness stale;
+	struct shard_expiry expiry;
+	struct shard_pings pings;
+	struct shard_health health;
+	struct shard_heard heard;
+	/* Written by engine/ops. */
+	struct scrubs *scrubs;
+	struct verifies *verifies;
+	struct unreadable_repair *unreadable; /* NULL: never needed */
+	struct cluster_state *cluster;	      /* opaque below engine/controller */
+	struct list requests;
+	struct uuid last_claim; /* the group of the last command that needed space */
 };
+
+/* How other modules leave work for the next step of engine/shard. */
+static inline void conductor_request_routing(struct conductor *c)
+{
+	c->routing.due = true;
+}
+
+static inline void conductor_request_review(struct conductor *c)
+{
+	c->version_seen = 0;
+}
+
+static inline void conductor_request_floor_write(struct conductor *c)
+{
+	c->currency.floors_dirty = true;
+}
 
 #endif

@@ -1,0 +1,5 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+struct conductor {
+	/* Written by engine/state. */
+	int started, stopping;
+};
