@@ -57,3 +57,36 @@ void codes_fill(Adm__StatusReply *reply)
 	for (size_t i = 0; i < reply->n_groups; i++)
 		codes_fill_group(reply->groups[i]);
 }
+
+#define RESOLVE(message, field, type)                                             \
+	((message)->field##_code = code_resolve(&adm__##type##__code__descriptor, \
+						(message)->field##_code, (message)->field))
+
+static void resolve_cluster(Adm__ClusterReply *reply)
+{
+	for (size_t i = 0; i < reply->n_sites; i++) {
+		RESOLVE(reply->sites[i], state, site_state);
+		RESOLVE(reply->sites[i], mode, service_mode);
+	}
+	for (size_t i = 0; i < reply->n_groups; i++) {
+		if (reply->groups[i]->move[0] == '\0')
+			reply->groups[i]->move_code = ADM__MOVE_KIND__CODE__NONE;
+		RESOLVE(reply->groups[i], move, move_kind);
+	}
+}
+
+static void resolve_store_moves(size_t count, Adm__StoreMoveState **moves)
+{
+	for (size_t i = 0; i < count; i++)
+		RESOLVE(moves[i], state, store_move_stage);
+}
+
+void codes_resolve_response(Adm__Response *response)
+{
+	if (response->body_case == ADM__RESPONSE__BODY_CLUSTER)
+		resolve_cluster(response->cluster);
+	else if (response->body_case == ADM__RESPONSE__BODY_STATUS)
+		resolve_store_moves(response->status->n_store_moves, response->status->store_moves);
+	else if (response->body_case == ADM__RESPONSE__BODY_STORE_MOVES)
+		resolve_store_moves(response->store_moves->n_moves, response->store_moves->moves);
+}

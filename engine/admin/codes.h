@@ -15,5 +15,7 @@ const char *code_word(const ProtobufCEnumDescriptor *type, unsigned code,
 /* Set the codes of a status from its strings, except for the reasons. */
 void codes_fill(Adm__StatusReply *reply);
 void codes_fill_group(Adm__Group *g);
+/* For clients: give the sites and moves in a response codes that this version knows. */
+void codes_resolve_response(Adm__Response *response);
 
 #endif

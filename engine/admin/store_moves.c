@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "engine/admin/codes.h"
 #include "engine/admin/frame.h"
 #include "engine/admin/session.h"
 #include "engine/admin/shards.h"
@@ -54,7 +55,8 @@ static void add_row(void *arg, const struct store_move_status *status)
 	m->group = arena_text(rows->arena, status->group);
 	m->from = (char *)status->from;
 	m->to = (char *)status->to;
-	m->state = (char *)status->state;
+	m->state = (char *)store_move_state_word(status->state);
+	m->state_code = code_resolve(&adm__store_move_stage__code__descriptor, 0, m->state);
 	m->blocked = status->blocked;
 	m->note = arena_format(rows->arena, "%.*s", NOTE_BYTES_MAX, status->note);
 	m->bytes = status->bytes;
@@ -138,7 +140,7 @@ void serve_store_move(struct session *s, const Adm__StoreMove *m, uint32_t timeo
 	rows_begin(&rows, m->group);
 	if (rc == 0)
 		add_row(&rows, &status);
-	if (!m->cancel && strcmp(status.state, "done") != 0)
+	if (!m->cancel && status.state != STORE_MOVE_DONE)
 		(void)admin_visit_group(s->server, m->group, add_warnings, &rows);
 	rows_send(s, &rows);
 }

@@ -99,7 +99,8 @@ static int assess(struct shard_set *set, struct candidate *c)
 	const struct vg_view *v = authority_view(set->authority, &c->group);
 	struct shard *from = &set->shards[c->from];
 
-	*c->status = (struct store_move_status){.from = from->path, .to = "", .state = "planned"};
+	*c->status = (struct store_move_status){
+		.from = from->path, .to = "", .state = STORE_MOVE_PLANNED};
 	if (v != NULL)
 		memcpy(c->status->group, v->name, sizeof(v->name));
 	c->assessment.obstacle = "its store is out of service";
@@ -232,15 +233,17 @@ static struct move *add_move(struct shard_set *set, const struct candidate *c)
 
 /* --- status --- */
 
-static const char *state_of(const struct move *m, const struct move_progress *p)
+static enum store_move_state state_of(const struct move *m, const struct move_progress *p)
 {
 	if (move_has_switched(m))
-		return "finishing";
+		return STORE_MOVE_FINISHING;
 	if (m->cancelled)
-		return "cancelling";
+		return STORE_MOVE_CANCELLING;
 	if (m->record.stage == MOVE_NONE)
-		return "recording";
-	return p == NULL ? "queued" : p->switching ? "switching" : "copying";
+		return STORE_MOVE_RECORDING;
+	return p == NULL      ? STORE_MOVE_QUEUED
+	       : p->switching ? STORE_MOVE_SWITCHING
+			      : STORE_MOVE_COPYING;
 }
 
 static void describe(const struct move *m, struct store_move_status *ret)
@@ -280,7 +283,7 @@ static int find_group(struct shard_set *set, const char *name, struct candidate 
 {
 	const struct vg_view *v = authority_resolve_name(set->authority, name);
 
-	*c->status = (struct store_move_status){.from = "", .to = "", .state = "planned"};
+	*c->status = (struct store_move_status){.from = "", .to = "", .state = STORE_MOVE_PLANNED};
 	snprintf(c->status->group, sizeof(c->status->group), "%s", name);
 	if (v == NULL || vg_site_index(v, set->opts->id) < 0)
 		return block(c->status, -ERR_NOT_FOUND, "this site has no replica of it");
@@ -305,13 +308,13 @@ static int start(struct shard_directory *d, const char *group, uint32_t to, bool
 		if (m->to == to && (!m->cancelled || move_has_switched(m)))
 			return 0;
 		return block(ret, -ERR_BUSY, "its move to store %s is still %s; wait, or cancel it",
-			     ret->to, ret->state);
+			     ret->to, store_move_state_word(ret->state));
 	}
 	if (c.from == SHARD_NONE)
 		return block(ret, -ERR_SUSPENDED, "its store is out of service");
 	if (c.from == to) {
 		ret->from = ret->to = set->shards[to].path;
-		ret->state = "done";
+		ret->state = STORE_MOVE_DONE;
 		return 0;
 	}
 	measure_room(set, &room);
@@ -320,7 +323,7 @@ static int start(struct shard_directory *d, const char *group, uint32_t to, bool
 	describe_sharing(set, &c);
 	if (dry_run)
 		return 0;
-	ret->state = "recording";
+	ret->state = STORE_MOVE_RECORDING;
 	return add_move(set, &c) != NULL ? 0 : block(ret, -ERR_NOMEM, "out of memory");
 }
 
@@ -420,7 +423,8 @@ static void list_drain(struct shard_directory *d, uint32_t shard, store_move_vis
 			promise(&room, c.to, status.bytes);
 			describe_sharing(set, &c);
 			describe_history(set, &c);
-			status.state = set->shards[shard].draining ? "queued" : status.state;
+			status.state =
+				set->shards[shard].draining ? STORE_MOVE_QUEUED : status.state;
 		}
 		if (status.group[0] != '\0') /* else it has been deleted */
 			visit(arg, &status);

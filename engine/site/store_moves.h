@@ -9,12 +9,30 @@
 
 struct shard_directory;
 
+enum store_move_state {
+	STORE_MOVE_PLANNED,
+	STORE_MOVE_RECORDING,
+	STORE_MOVE_QUEUED,
+	STORE_MOVE_COPYING,
+	STORE_MOVE_SWITCHING,
+	STORE_MOVE_FINISHING,
+	STORE_MOVE_CANCELLING,
+	STORE_MOVE_DONE,
+};
+
+static inline const char *store_move_state_word(enum store_move_state state)
+{
+	static const char *const words[] = {"planned",	 "recording", "queued",	    "copying",
+					    "switching", "finishing", "cancelling", "done"};
+
+	return words[state];
+}
+
 /* A move, or what a drain would do with a group. */
 struct store_move_status {
 	char group[NAME_BYTES_MAX + 1];
 	const char *from, *to; /* paths; "": not known, or not chosen */
-	/* planned, recording, queued, copying, switching, finishing, cancelling or done */
-	const char *state;
+	enum store_move_state state;
 	bool blocked;
 	char note[STORE_MOVE_NOTE_BYTES]; /* why it is blocked, or what it does */
 	uint64_t bytes;			  /* an estimate of what the new store needs */

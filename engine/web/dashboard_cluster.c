@@ -58,11 +58,12 @@ static void add_store_move(void *arg, const struct store_move_status *m)
 	struct overview *o = arg;
 
 	if (json_array_size(o->store_moves) <= ROWS_MAX && strcasestr(m->group, o->filter) != NULL)
-		o->failed |= json_array_append_new(
-				     o->store_moves,
-				     json_pack("{so ss sb sI}", "name", text_to_json(m->group),
-					       "state", m->state, "blocked", m->blocked,
-					       "left_bytes", (json_int_t)m->left_bytes)) < 0;
+		o->failed |=
+			json_array_append_new(
+				o->store_moves,
+				json_pack("{so ss sb sI}", "name", text_to_json(m->group), "state",
+					  store_move_state_word(m->state), "blocked", m->blocked,
+					  "left_bytes", (json_int_t)m->left_bytes)) < 0;
 }
 
 static void collect(void *arg)

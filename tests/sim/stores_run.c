@@ -240,20 +240,24 @@ int start_move(struct run *r, uint32_t site, uint32_t g, uint32_t store)
 	if (d != NULL)
 		rc = d->moves->start(d, name, shard_of(r, site, store), false, &status);
 	sim_say(&r->sim, "moving g%u at %s to %s: %s", g, r->sim.sites[site].name,
-		r->sites[site].stores[store].disk->name, rc == 0 ? status.state : status.note);
+		r->sites[site].stores[store].disk->name,
+		rc == 0 ? store_move_state_word(status.state) : status.note);
 	return rc;
 }
 
 static void keep_status(void *ret, const struct store_move_status *status)
 {
-	*(struct store_move_status *)ret = *status;
+	struct move_sighting *seen = ret;
+
+	seen->state = store_move_state_word(status->state);
+	memcpy(seen->note, status->note, sizeof(seen->note));
 }
 
-struct store_move_status some_move(struct run *r, uint32_t site)
+struct move_sighting some_move(struct run *r, uint32_t site)
 {
 	struct shard_directory *d = directory_of(r, site);
-	struct store_move_status status = {
-		.state = d != NULL || r->sites[site].count == 0 ? "" : "unknown"};
+	struct move_sighting status = {.state = d != NULL || r->sites[site].count == 0 ? ""
+										       : "unknown"};
 
 	if (d != NULL)
 		d->moves->list(d, keep_status, &status);

@@ -52,8 +52,11 @@ void read_everything_at(struct run *r, uint32_t site);
 struct shard_directory *directory_of(struct run *r, uint32_t site); /* NULL: down or not sharded */
 uint32_t shard_of(const struct run *r, uint32_t site, uint32_t store);
 int start_move(struct run *r, uint32_t site, uint32_t g, uint32_t store);
-struct store_move_status some_move(struct run *r,
-				   uint32_t site); /* its state is "" if there is none */
+struct move_sighting {
+	const char *state;
+	char note[STORE_MOVE_NOTE_BYTES];
+};
+struct move_sighting some_move(struct run *r, uint32_t site); /* its state is "" if there is none */
 bool no_moves(struct run *r);
 
 #endif

@@ -14,6 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "engine/admin/codes.h"
 #include "engine/admin/command_table.h"
 #include "engine/admin/frame.h"
 #include "engine/base/err.h"
@@ -493,6 +494,7 @@ int ts_receive(struct ts_client *c, ProtobufCAllocator *allocator, Adm__Response
 			continue;
 		}
 		response = (Adm__Response *)message;
+		codes_resolve_response(response);
 		if (call->queued > 0 && !response->more) {
 			call->queued--;
 			call->pending = true;

@@ -61,19 +61,20 @@ static int measure_all(struct call *call, const Adm__ClusterReply *cluster, stru
 		const Adm__ClusterSite *report = spread_report(cluster, pool->sites[i]->name);
 
 		c->site = pool->sites[i];
-		c->ignored = c->site->learned && (report == NULL || streq(report->state, "async"));
-		if (report == NULL ||
-		    (!streq(report->state, "up") && !streq(report->state, "down"))) {
+		c->ignored = c->site->learned &&
+			     (report == NULL || report->state_code == ADM__SITE_STATE__CODE__ASYNC);
+		if (report == NULL || (report->state_code != ADM__SITE_STATE__CODE__UP &&
+				       report->state_code != ADM__SITE_STATE__CODE__DOWN)) {
 			if (measure(call, pool, c) != 0)
 				return GRPC_INVALID_ARGUMENT;
-		} else if (streq(report->state, "up")) {
+		} else if (report->state_code == ADM__SITE_STATE__CODE__UP) {
 			c->reachable = c->accepts = true;
 			c->free_bytes = report->writable;
 		} else {
 			call_set_error(call, "pool %s: site %s is down", pool->name, report->name);
 		}
-		if (report != NULL &&
-		    (!streq(report->mode, "normal") || streq(report->state, "no-space")))
+		if (report != NULL && (report->mode_code != ADM__SERVICE_MODE__CODE__NORMAL ||
+				       report->state_code == ADM__SITE_STATE__CODE__NO_SPACE))
 			c->accepts = false;
 	}
 	return 0;
@@ -195,7 +196,7 @@ static bool waits_for_local_site(struct call *call, const struct choice *choice)
 		      ADM__RESPONSE__BODY_CLUSTER, &response) != 0)
 		return false;
 	report = spread_report(response->cluster, local->site->name);
-	return report != NULL && !streq(report->state, "down");
+	return report != NULL && report->state_code != ADM__SITE_STATE__CODE__DOWN;
 }
 
 static int place_in_pool(struct call *call, struct choice *choice)

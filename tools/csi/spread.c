@@ -94,22 +94,24 @@ static void add_site(struct board *b, const struct pool *pool, const Adm__Cluste
 {
 	const struct site *entry = site_named(pool, report->name);
 	uint32_t index = b->plan.site_count++;
-	bool down = streq(report->state, "down");
+	bool down = report->state_code == ADM__SITE_STATE__CODE__DOWN;
 	struct plan_site *s = &b->sites[index];
 
 	b->entries[index] = entry;
 	*s = (struct plan_site){.id = index + 1,
 				.name = report->name,
 				.zone = report->zone,
-				.mode = streq(report->mode, "normal")  ? SITE_MODE_NORMAL
-					: streq(report->mode, "drain") ? SITE_MODE_DRAIN
-								       : SITE_MODE_MAINTENANCE,
+				.mode = report->mode_code == ADM__SERVICE_MODE__CODE__NORMAL
+						? SITE_MODE_NORMAL
+					: report->mode_code == ADM__SERVICE_MODE__CODE__DRAIN
+						? SITE_MODE_DRAIN
+						: SITE_MODE_MAINTENANCE,
 				.in_quorum = true,
-				.async = streq(report->state, "async") ||
+				.async = report->state_code == ADM__SITE_STATE__CODE__ASYNC ||
 					 (entry != NULL && entry->async),
 				.connected = !down && entry != NULL,
-				.reported = !streq(report->state, "unknown"),
-				.accepts = streq(report->state, "up"),
+				.reported = report->state_code != ADM__SITE_STATE__CODE__UNKNOWN,
+				.accepts = report->state_code == ADM__SITE_STATE__CODE__UP,
 				.writable_bytes = report->writable,
 				.primaries = report->primaries,
 				.replicas = report->replicas,
@@ -119,7 +121,7 @@ static void add_site(struct board *b, const struct pool *pool, const Adm__Cluste
 		s->async = true;
 	b->sync_count += !s->async;
 	b->has_outage |= !s->async && (!s->connected || !s->reported);
-	b->has_older |= !s->async && streq(report->state, "older-version");
+	b->has_older |= !s->async && report->state_code == ADM__SITE_STATE__CODE__OLDER_VERSION;
 	s->async |= streq(report->name, excluded);
 }
 

@@ -125,7 +125,7 @@ static bool is_down(const Adm__ClusterReply *r, const char *site)
 {
 	for (size_t i = 0; i < r->n_sites; i++)
 		if (strcmp(r->sites[i]->name, site) == 0)
-			return strcmp(r->sites[i]->state, "down") == 0;
+			return r->sites[i]->state_code == ADM__SITE_STATE__CODE__DOWN;
 	return site[0] != '\0';
 }
 

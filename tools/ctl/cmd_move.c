@@ -214,17 +214,18 @@ static void add_primary(struct work *w, const Adm__ClusterReply *r, const Adm__C
 			       *second = site_named(r, g->second_peer);
 	struct item *item;
 
-	if (g->in_sync > 2 && peer != NULL && second != NULL && strcmp(peer->mode, "normal") != 0 &&
-	    strcmp(second->mode, "normal") == 0)
+	if (g->in_sync > 2 && peer != NULL && second != NULL &&
+	    peer->mode_code != ADM__SERVICE_MODE__CODE__NORMAL &&
+	    second->mode_code == ADM__SERVICE_MODE__CODE__NORMAL)
 		peer = second;
 	item = add_item(w, g->name, g->primary, peer != NULL ? peer->name : g->peer);
 	item->is_switchover = item->pending = item->failed = true;
 	if (peer == NULL)
 		snprintf(item->note, sizeof(item->note),
 			 "it has no synchronous peer; run 'twinshore group move %s'", g->name);
-	else if (g->in_sync < 2 || strcmp(peer->state, "down") == 0)
+	else if (g->in_sync < 2 || peer->state_code == ADM__SITE_STATE__CODE__DOWN)
 		snprintf(item->note, sizeof(item->note), "%s is not in sync; wait for it", g->peer);
-	else if (strcmp(peer->mode, "normal") != 0)
+	else if (peer->mode_code != ADM__SERVICE_MODE__CODE__NORMAL)
 		snprintf(item->note, sizeof(item->note), "its peer %s is in %s mode", g->peer,
 			 peer->mode);
 	else
@@ -496,9 +497,10 @@ int cmd_rebalance(struct ctl *ctl, int argc, char **argv)
 		if (!w.cancel)
 			add_item(&w, g->name, g->plan_from, g->plan_to)->is_switchover =
 				cluster_group_has_peer(g, g->plan_to);
-		else if (strcmp(g->move, "rebalance") == 0 || strcmp(g->move, "switchover") == 0)
+		else if (g->move_code == ADM__MOVE_KIND__CODE__REBALANCE ||
+			 g->move_code == ADM__MOVE_KIND__CODE__SWITCHOVER)
 			add_item(&w, g->name, g->move_from, g->move_to)->is_switchover =
-				strcmp(g->move, "switchover") == 0;
+				g->move_code == ADM__MOVE_KIND__CODE__SWITCHOVER;
 	}
 	return w.dry_run ? finish(&w, false) : record_moves(&w, true);
 }

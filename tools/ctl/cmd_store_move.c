@@ -93,9 +93,10 @@ static bool is_settled(const struct watch *w)
 	if (r->n_moves == 0 || w->options.dry_run || (w->group == NULL && !r->draining))
 		return true;
 	if (w->options.cancel)
-		return strcmp(r->moves[0]->state, "cancelling") != 0;
+		return r->moves[0]->state_code != ADM__STORE_MOVE_STAGE__CODE__CANCELLING;
 	return !w->options.wait &&
-	       (w->group == NULL || strcmp(r->moves[0]->state, "recording") != 0);
+	       (w->group == NULL ||
+		r->moves[0]->state_code != ADM__STORE_MOVE_STAGE__CODE__RECORDING);
 }
 
 static int watch_moves(struct watch *w)
@@ -184,8 +185,9 @@ static int report_outcome(struct watch *w)
 	bool moved;
 	int rc;
 
-	if (w->reply->n_moves != 0 && (!w->options.cancel || w->timed_out ||
-				       strcmp(w->reply->moves[0]->state, "cancelling") == 0))
+	if (w->reply->n_moves != 0 &&
+	    (!w->options.cancel || w->timed_out ||
+	     w->reply->moves[0]->state_code == ADM__STORE_MOVE_STAGE__CODE__CANCELLING))
 		return finish(w, "");
 	rc = status_query(w->ctl, w->group, &s);
 	if (rc != 0)
@@ -222,7 +224,7 @@ int store_move_group(struct ctl *ctl, const char *group, const char *store,
 	if (w.reply->warning[0] != '\0')
 		ctl_note("%s: %s", group, w.reply->warning);
 	m = w.reply->n_moves != 0 ? w.reply->moves[0] : NULL;
-	if (m == NULL || strcmp(m->state, "done") == 0) {
+	if (m == NULL || m->state_code == ADM__STORE_MOVE_STAGE__CODE__DONE) {
 		snprintf(summary, sizeof(summary), "%s: it is %s%s", group,
 			 m != NULL ? "already on store " : "not being moved",
 			 m != NULL ? m->to : "");

@@ -83,7 +83,8 @@ static bool sites_are_up(struct waiter *w)
 	for (size_t i = 0; i < r->n_sites; i++) {
 		const Adm__ClusterSite *site = r->sites[i];
 
-		if (strcmp(site->state, "down") == 0 || strcmp(site->state, "unknown") == 0) {
+		if (site->state_code == ADM__SITE_STATE__CODE__DOWN ||
+		    site->state_code == ADM__SITE_STATE__CODE__UNKNOWN) {
 			EXPLAIN(w, "site %s is %s", site->name, site->state);
 			return false;
 		}

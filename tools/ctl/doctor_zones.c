@@ -23,8 +23,8 @@ static bool is_in_service(const Adm__ClusterReply *cluster, const char *name)
 {
 	for (size_t i = 0; i < cluster->n_sites; i++)
 		if (strcmp(cluster->sites[i]->name, name) == 0)
-			return strcmp(cluster->sites[i]->state, "up") == 0 &&
-			       strcmp(cluster->sites[i]->mode, "normal") == 0;
+			return cluster->sites[i]->state_code == ADM__SITE_STATE__CODE__UP &&
+			       cluster->sites[i]->mode_code == ADM__SERVICE_MODE__CODE__NORMAL;
 	return false;
 }
 
@@ -35,7 +35,8 @@ static bool has_several_zones(const Adm__ClusterReply *cluster)
 	for (size_t i = 0; i < cluster->n_sites; i++) {
 		const char *zone = cluster->sites[i]->zone;
 
-		if (zone[0] == '\0' || strcmp(cluster->sites[i]->state, "async") == 0)
+		if (zone[0] == '\0' ||
+		    cluster->sites[i]->state_code == ADM__SITE_STATE__CODE__ASYNC)
 			continue;
 		if (first[0] != '\0' && strcmp(first, zone) != 0)
 			return true;

@@ -24,7 +24,7 @@ void store_move_print(FILE *out, const Adm__StoreMoveState *m)
 	fprintf(out, "%s: ", m->group);
 	if (m->blocked && m->to[0] == '\0')
 		fputs("cannot move", out);
-	else if (strcmp(m->state, "planned") == 0)
+	else if (m->state_code == ADM__STORE_MOVE_STAGE__CODE__PLANNED)
 		fprintf(out, "would move %s to store %s", SIZE_SHORT(m->bytes), m->to);
 	else
 		fprintf(out, "moving to store %s (%s)", m->to, m->blocked ? "blocked" : m->state);

@@ -73,7 +73,8 @@ void event_warn(struct pass *p, const char *reason, const char *message)
 
 static bool is_down(const struct pass *p, const char *site)
 {
-	return site_report(p, site) != NULL && equal(site_report(p, site)->state, "down");
+	return site_report(p, site) != NULL &&
+	       site_report(p, site)->state_code == ADM__SITE_STATE__CODE__DOWN;
 }
 
 /* "" if the group has all its synchronous copies. */

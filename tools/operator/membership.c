@@ -83,7 +83,7 @@ static int cancel_drain(struct pass *p, json_t *site)
 
 	if (!site_is_up(p, site))
 		return 0;
-	if (report != NULL && !equal(report->mode, "maintenance") &&
+	if (report != NULL && report->mode_code != ADM__SERVICE_MODE__CODE__MAINTENANCE &&
 	    admin_ask(p, site,
 		      REQUEST_OF(SITE_MODE, site_mode, .mode = (char *)"normal",
 				 .cancel = (char *)"drain"),
@@ -100,7 +100,7 @@ static int evacuate(struct pass *p, json_t *site, const json_t *other,
 	bool up = site_is_up(p, site), told = false;
 	const Adm__Response *response;
 
-	if (up && !equal(report->mode, "drain") &&
+	if (up && report->mode_code != ADM__SERVICE_MODE__CODE__DRAIN &&
 	    (set_flag(p, site, "draining", true) < 0 ||
 	     admin_ask(p, site, REQUEST_OF(SITE_MODE, site_mode, .mode = (char *)"drain"),
 		       ADM__RESPONSE__BODY_DONE) == NULL))

@@ -54,8 +54,8 @@ static int save(struct pass *p, bool notes_stores)
 		const char *key = format("%s.formatted", text_at(site, "name"));
 		const Adm__ClusterSite *report = site_report(p, text_at(site, "name"));
 
-		if (has_key(old, key) ||
-		    (notes_stores && report != NULL && !equal(report->state, "down")))
+		if (has_key(old, key) || (notes_stores && report != NULL &&
+					  report->state_code != ADM__SITE_STATE__CODE__DOWN))
 			json_object_set_new(data, key, json_string("true"));
 	}
 	if (json_equal(data, old) || (old == NULL && json_object_size(data) == 0))
