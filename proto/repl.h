@@ -121,6 +121,7 @@ const char *frame_kind_name(enum frame_kind kind);
 #define REPL_FEATURE_RENAME (1ull << 29) /* honors LABEL_NAME, and stores the new name of a group */
 #define REPL_FEATURE_RELAY (1ull << 30)	 /* link message RELAY */
 #define REPL_FEATURE_CLUSTER (1ull << 36) /* link message CLUSTER; reads views of placed groups */
+#define REPL_FEATURE_SETTINGS (1ull << 61) /* link message SETTINGS */
 #define REPL_FEATURE_ENDPOINTS (1ull << 45) /* link message ENDPOINTS */
 #define REPL_FEATURE_DORMANT (1ull << 47) /* slows its keepalives on an unused link */
 #define REPL_FEATURE_SUMMARY (1ull << 48) /* answers and relays questions about its groups */

@@ -60,6 +60,7 @@ struct admin_server_opts {
 	bool (*listener_fault)(void *listeners, uint32_t index, char *text, size_t bytes,
 			       enum cause *ret_cause);
 	void *listeners;
+	struct settings_port *settings;	    /* may be NULL */
 	const struct agent_settings *agent; /* may be NULL */
 };
 

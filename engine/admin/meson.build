@@ -25,6 +25,7 @@ admin_sources = files(
   'protect.c',
   'protect_request.c',
   'session.c',
+  'settings.c',
   'shards.c',
   'startup.c',
   'status.c',

@@ -34,19 +34,30 @@ static const char *read_words(int rc)
 				       : "cannot be read";
 }
 
-int certs_load(const struct config *config, enum identity_use use, struct identity **ret_identity,
-	       struct identity_fault *ret_fault)
+struct pem_text certs_read_text(const char *path)
 {
-	const char *paths[IDENTITY_PARTS] = {config->tls_ca, config->tls_cert, config->tls_key};
+	void *data = malloc(PEM_BYTES_MAX);
+	int bytes = data != NULL && path[0] != '\0' ? file_read(path, data, PEM_BYTES_MAX) : 0;
 
-	return certs_read(paths, config->tls_crl[0] != '\0' ? config->tls_crl : NULL, use,
-			  use == IDENTITY_LINK ? config->name : NULL, ret_identity, ret_fault);
+	if (bytes >= 0)
+		return (struct pem_text){data, (size_t)bytes};
+	free(data);
+	return (struct pem_text){0};
 }
 
 int certs_read(const char *const paths[IDENTITY_PARTS], const char *crl_path, enum identity_use use,
 	       const char *name, struct identity **ret_identity, struct identity_fault *ret_fault)
 {
-	uint8_t *text = malloc((IDENTITY_PARTS + 1) * PEM_BYTES_MAX);
+	const char *const crl_paths[IDENTITY_CRLS] = {crl_path};
+
+	return certs_read_lists(paths, crl_paths, use, name, ret_identity, ret_fault);
+}
+
+int certs_read_lists(const char *const paths[IDENTITY_PARTS],
+		     const char *const crl_paths[IDENTITY_CRLS], enum identity_use use, const char *name,
+		     struct identity **ret_identity, struct identity_fault *ret_fault)
+{
+	uint8_t *text = malloc((IDENTITY_PARTS + IDENTITY_CRLS) * PEM_BYTES_MAX);
 	struct identity_pem pem = {.text = {NULL}};
 	struct wall_ns wall;
 	int rc = 0;
@@ -60,12 +71,16 @@ int certs_read(const char *const paths[IDENTITY_PARTS], const char *crl_path, en
 		if (rc < 0)
 			rc = certs_fail(ret_fault, i, paths[i], read_words(rc));
 	}
-	if (rc >= 0 && crl_path != NULL) {
-		pem.crl = text + IDENTITY_PARTS * PEM_BYTES_MAX;
-		rc = file_read(crl_path, text + IDENTITY_PARTS * PEM_BYTES_MAX, PEM_BYTES_MAX);
-		pem.crl_bytes = rc < 0 ? 0 : (uint32_t)rc;
+	for (uint32_t i = 0; rc >= 0 && i < IDENTITY_CRLS; i++) {
+		uint8_t *list = text + (IDENTITY_PARTS + i) * PEM_BYTES_MAX;
+
+		if (crl_paths[i] == NULL)
+			continue;
+		rc = file_read(crl_paths[i], list, PEM_BYTES_MAX);
+		pem.crl[i] = list;
+		pem.crl_bytes[i] = rc < 0 ? 0 : (uint32_t)rc;
 		if (rc < 0)
-			rc = certs_fail(ret_fault, IDENTITY_CA, crl_path,
+			rc = certs_fail(ret_fault, IDENTITY_CA, crl_paths[i],
 					"(the revocation list) cannot be read");
 	}
 	if (rc >= 0) {

@@ -80,14 +80,6 @@ void site_roster_configure(struct site_roster *r, const struct config *file)
 	r->self = file->join ? 0 : file->site_count != 0 ? seed->self.id : 1;
 }
 
-void site_file_path(const struct config *c, const char *kind, char *ret, size_t bytes)
-{
-	if (config_store_is_device(c->store)) /* /dev is created anew at each boot */
-		snprintf(ret, bytes, SITE_FILES_DIRECTORY "/%s.%s", c->name, kind);
-	else
-		snprintf(ret, bytes, "%s.%s", c->store, kind);
-}
-
 int site_roster_load(struct site_roster *r, const char *path, const struct config *file)
 {
 	uint8_t data[HEADER_BYTES + ROSTER_BYTES_MAX];

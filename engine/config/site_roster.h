@@ -3,10 +3,8 @@
 #ifndef TS_CONFIG_SITE_ROSTER_H
 #define TS_CONFIG_SITE_ROSTER_H
 
-#include "engine/config/config.h"
+#include "engine/config/site_files.h"
 #include "engine/quorum/roster_change.h"
-
-#define SITE_FILES_DIRECTORY "/var/lib/twinshore" /* if the store is a device */
 
 struct site_roster {
 	struct roster_seed seed;
@@ -14,9 +12,6 @@ struct site_roster {
 	char etcd_prefix[CONFIG_PREFIX_BYTES];
 	char path[CONFIG_PATH_BYTES + 16];
 };
-
-/* Where the site keeps its file of this kind, such as "sites" for the roster. */
-void site_file_path(const struct config *c, const char *kind, char *ret, size_t bytes);
 
 /* Read the saved roster, if there is one.  -ERR_CORRUPT, -ERR_IO, -ERR_PERMISSION. */
 MUST_CHECK int site_roster_load(struct site_roster *r, const char *path, const struct config *file);

@@ -5,6 +5,7 @@
 
 #include "engine/config/config_access.h"
 #include "engine/config/site_roster.h"
+#include "engine/node/crl_guard.h"
 #include "engine/node/desk.h"
 #include "engine/node/log_stderr.h"
 #include "engine/node/quorum_thread.h"
@@ -12,6 +13,7 @@
 #include "engine/node/seal.h"
 #include "engine/node/shard_threads.h"
 #include "engine/port/clock.h"
+#include "engine/settings/site_settings.h"
 #include "engine/uring/rebind.h"
 
 #define SEALS (SEAL_ADMIN + 1)
@@ -33,6 +35,8 @@ struct daemon {
 	bool roster_pending, roster_unsaved;
 	struct cert_watch *cert_watch;
 	struct webhook *webhook;
+	struct site_settings *settings;
+	struct crl_guard crl_guard;
 	struct wall_ns started, certificate_end;
 	char peer_listener[CONFIG_ADDRESS_BYTES]; /* "": not open */
 	bool sharded;
@@ -64,6 +68,9 @@ void daemon_site_opts(struct daemon *d, const struct config *c, struct site_opts
 void daemon_apply_access(struct daemon *d, const struct config *config);
 MUST_CHECK int daemon_open_seal(struct daemon *d, enum seal_use use, const struct config *config);
 MUST_CHECK int daemon_secure_shards(struct daemon *d, const struct config *config);
+
+/* daemon_settings.c.  Errors are logged. */
+MUST_CHECK int daemon_open_settings(struct daemon *d);
 MUST_CHECK int daemon_set_webhook(struct daemon *d, const struct config *config,
 				  struct wall_ns since);
 

@@ -53,10 +53,15 @@ static int apply_tls(void *owner, struct reload_step *step)
 	struct daemon *d = owner;
 	struct identity *loaded[SEALS] = {NULL};
 	struct identity_fault fault;
+	const char *objection;
 	int rc = 0;
 
 	if (step->next->tls_ca[0] == '\0')
 		return step->running->tls_ca[0] != '\0' ? RELOAD_NEEDS_RESTART : 0;
+	objection = crl_guard_check(&d->crl_guard, step->next);
+	if (objection != NULL)
+		return FAIL(step, "%.200s %s; keeping the old ones", step->next->tls_crl,
+			    objection);
 	if (step->running->site_count != 0 && d->seals[SEAL_REPLICATION] == NULL)
 		snprintf(step->pending, sizeof(step->pending), "tls between sites");
 	for (enum seal_use use = 0; use < SEALS && rc == 0; use++)
@@ -77,6 +82,7 @@ static int apply_tls(void *owner, struct reload_step *step)
 		return FAIL(step, "a store's thread has not loaded them; see the log");
 	if (d->desk != NULL)
 		desk_recheck_clients(d->desk);
+	site_settings_recheck(d->settings);
 	log_info(&d->log.log, "tls", "loaded the certificates for new connections");
 	return 0;
 }

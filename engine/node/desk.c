@@ -77,6 +77,7 @@ int desk_open(struct env *env, struct site *site, const struct desk_opts *opts,
 	o.admin_address = config->admin[0] != '\0' ? d->admin : NULL;
 	o.remote_address = opts->remote_net != NULL ? config->admin_listen : NULL;
 	o.remote_net = opts->remote_net;
+	o.settings = opts->settings;
 	o.identify = principal_identify;
 	o.listener_fault = opts->fault;
 	o.listeners = opts->owner;

@@ -19,6 +19,7 @@ struct desk_opts {
 	struct log *log;
 	struct uring_loop *loop;
 	struct shard_directory *shards;
+	struct settings_port *settings;
 	struct net *remote_net; /* TLS for config->admin_listen; NULL: none */
 	const char *const *access_warning;     /* admin_server_opts */
 	const struct wall_ns *certificate_end; /* 0 there: no TLS */

@@ -25,12 +25,14 @@
 #include "engine/base/log.h"
 #include "engine/config/config_stores.h"
 #include "engine/config/protect_path.h"
+#include "engine/config/site_files.h"
 #include "engine/node/io_flusher.h"
 #include "engine/ops/objects.h"
 #include "engine/store/labels.h"
 #include "engine/uring/call.h"
 #include "engine/uring/loop.h"
 #include "proto/protect.h"
+#include "proto/settings.h"
 
 #define CHECK_MS 1000
 #define ENGINE_TIMEOUT_S 5u
@@ -84,7 +86,7 @@ static void exchange(void *arg)
 
 static bool has_local_work(const struct supervisor *s)
 {
-	static const char *const directories[] = {"results", "drills", "post"};
+	static const char *const directories[] = {"results", "drills", "post", SETTINGS_DIRECTORY};
 	char path[sizeof(s->state) + 16];
 
 	for (size_t i = 0; i < ARRAY_COUNT(directories); i++) {
@@ -162,12 +164,10 @@ static void make_absolute(const char *path, const char *suffix, char ret[2 * PAT
 
 static void read_settings(struct supervisor *s, const struct config *c)
 {
-	if (c->protect_state[0] != '\0')
-		make_absolute(c->protect_state, "", s->state);
-	else if (config_store_is_device(c->store))
-		snprintf(s->state, sizeof(s->state), "/var/lib/twinshore/%s.protect", c->name);
-	else
-		make_absolute(c->store, ".protect", s->state);
+	char state[SITE_PATH_BYTES];
+
+	site_protect_path(c, state, sizeof(state));
+	make_absolute(state, "", s->state);
 	snprintf(s->admin, sizeof(s->admin), "--admin=%s", c->admin);
 	s->settings = (struct agent_settings){s->state, s->hooks, s->nbd_socket};
 	supervisor_configure(s, c);

@@ -508,23 +508,14 @@ static int daemon_open(struct daemon *d)
 	return 0;
 }
 
-int daemon_set_webhook(struct daemon *d, const struct config *config, struct wall_ns since)
-{
-	int rc = webhook_configure(&d->webhook, d->loop,
-				   shard_set_directory(shard_threads_set(d->shards))->events, config,
-				   since);
-
-	if (rc < 0)
-		log_error(&d->log.log, "node", "cannot start the webhook: %s", err_text(rc));
-	return rc;
-}
-
 static bool daemon_warning(void *arg, uint32_t index, char *text, size_t bytes,
 			   enum cause *ret_cause)
 {
 	struct daemon *d = arg;
 	const struct cause_arguments faults[] = {
 		{CAUSE_WEBHOOK_FAILING, .evidence = webhook_fault(d->webhook)},
+		{CAUSE_SETTINGS_FAILING, .evidence = site_settings_fault(d->settings)},
+		{CAUSE_CRL_FOREIGN, .evidence = d->crl_guard.warning[0] != '\0' ? d->crl_guard.warning : NULL},
 		{CAUSE_NETWORK_NOT_LISTENING, .evidence = desk_metrics_fault(d->desk)}};
 
 	if (reload_warning(&d->reload, &index, text, bytes, ret_cause))
@@ -556,7 +547,8 @@ static void daemon_serving(struct daemon *d)
 	list_link_init(&d->roster_watch.link);
 	authority_watch_attach(site_authority(d->site), &d->roster_watch);
 	event_file_attach(d->events, &o.shards->events->history);
-	if (desk_open(uring_loop_env(d->loop), d->site, &o, &d->desk) < 0 ||
+	o.settings = daemon_open_settings(d) == 0 ? site_settings_port(d->settings) : NULL;
+	if (o.settings == NULL || desk_open(uring_loop_env(d->loop), d->site, &o, &d->desk) < 0 ||
 	    daemon_set_webhook(d, &d->config, d->started) < 0) {
 		d->exit_code = 1;
 		raise(SIGTERM);
@@ -578,6 +570,7 @@ static void daemon_signal(struct daemon *d, int signal)
 	d->stopping = true;
 	log_info(&d->log.log, "node", "stopping");
 	uring_notify("STOPPING=1");
+	site_settings_stop(d->settings);
 	cert_watch_close(&d->cert_watch);
 	if (d->site == NULL) {
 		d->stop = true;
@@ -661,6 +654,8 @@ static void daemon_close(struct daemon *d)
 	if (d->site != NULL && site_state(d->site) == SITE_STOPPED)
 		site_close(&d->site);
 	shard_threads_close(&d->shards);
+	site_settings_close(&d->settings);
+	crl_guard_free(&d->crl_guard);
 	for (uint32_t use = 0; use < SEALS; use++)
 		if (d->site == NULL || d->stop)
 			seal_close(&d->seals[use]);

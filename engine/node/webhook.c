@@ -203,12 +203,12 @@ static uint32_t tick(struct ticker *t)
 }
 
 int webhook_configure(struct webhook **hook, struct uring_loop *loop,
-		      const struct event_log *events, const struct config *config,
+		      const struct event_log *events, const struct config_webhook *config,
 		      struct wall_ns since)
 {
 	struct webhook *w = *hook;
 
-	if (w == NULL && config->webhook.url[0] == '\0')
+	if (w == NULL && config->url[0] == '\0')
 		return 0;
 	if (w == NULL) {
 		w = calloc(1, sizeof(*w));
@@ -221,10 +221,10 @@ int webhook_configure(struct webhook **hook, struct uring_loop *loop,
 	}
 	if (w->settings.url[0] == '\0')
 		w->since = since;
-	if (config->webhook.url[0] == '\0')
+	if (config->url[0] == '\0')
 		w->fault[0] = '\0';
 	w->events = events;
-	w->settings = config->webhook;
+	w->settings = *config;
 	ticker_wake(&w->ticker);
 	return 0;
 }

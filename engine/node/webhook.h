@@ -16,8 +16,8 @@ struct webhook;
  * `since` on.  `events` is borrowed.  -ERR_NOMEM.
  */
 MUST_CHECK int webhook_configure(struct webhook **hook, struct uring_loop *loop,
-				 const struct event_log *events, const struct config *config,
-				 struct wall_ns since);
+				 const struct event_log *events,
+				 const struct config_webhook *config, struct wall_ns since);
 /* Why events are not arriving, or NULL.  `hook` may be NULL. */
 const char *webhook_fault(const struct webhook *hook);
 void webhook_close(struct webhook **hook);

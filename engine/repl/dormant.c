@@ -89,7 +89,8 @@ void dormant_wake_all(struct repl *r)
 void dormant_note_message(struct repl_peer *p, const struct link_msg *m)
 {
 	bool periodic = m->kind == LINK_ROUTES || m->kind == LINK_CLUSTER ||
-			m->kind == LINK_ENDPOINTS || m->kind == LINK_VIEW_ASK ||
+			m->kind == LINK_SETTINGS || m->kind == LINK_ENDPOINTS ||
+			m->kind == LINK_VIEW_ASK ||
 			(m->kind == LINK_ROOM && uuid_is_nil(&m->room.group));
 
 	if (!periodic)

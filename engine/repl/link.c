@@ -28,7 +28,7 @@ static bool link_has_view(enum link_kind kind)
 {
 	return kind == LINK_VIEW || kind == LINK_TAKEN || kind == LINK_VERIFY_ASK ||
 	       kind == LINK_VERIFY_TOLD || kind == LINK_SNAPS_ASK || kind == LINK_SNAPS_DELETED ||
-	       kind == LINK_SNAPS_TOLD || kind == LINK_RELAY || kind == LINK_ENDPOINTS ||
+	       kind == LINK_SNAPS_TOLD || kind == LINK_RELAY || kind == LINK_ENDPOINTS || kind == LINK_SETTINGS ||
 	       kind == LINK_CLUSTER || kind == LINK_TOMBSTONES;
 }
 
@@ -42,7 +42,7 @@ static bool link_is_known(uint32_t kind)
 	return (kind >= LINK_PING && kind <= LINK_TAKEN) || kind == LINK_ROUTES ||
 	       kind == LINK_RELAY || (kind >= LINK_VERIFY_ASK && kind <= LINK_ROOM_NEEDED) ||
 	       kind == LINK_SNAPS_DELETED || kind == LINK_SNAPS_ASK || kind == LINK_SNAPS_TOLD ||
-	       kind == LINK_ENDPOINTS || kind == LINK_CLUSTER || kind == LINK_TOMBSTONES;
+	       kind == LINK_ENDPOINTS || kind == LINK_SETTINGS || kind == LINK_CLUSTER || kind == LINK_TOMBSTONES;
 }
 
 uint32_t link_encode(uint8_t out[LINK_BYTES_MAX], const struct link_msg *msg)
@@ -135,6 +135,8 @@ uint64_t link_feature(enum link_kind kind)
 		return REPL_FEATURE_CLUSTER;
 	if (kind == LINK_RELAY)
 		return REPL_FEATURE_RELAY;
+	if (kind == LINK_SETTINGS)
+		return REPL_FEATURE_SETTINGS;
 	if (kind == LINK_ENDPOINTS)
 		return REPL_FEATURE_ENDPOINTS;
 	if (kind == LINK_TAKEN)

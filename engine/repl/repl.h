@@ -148,6 +148,7 @@ enum link_kind {
 	LINK_TOMBSTONES = 25,	 /* opaque here (engine/group/tombstone_sync.c) */
 	LINK_ROUTES = 44,	 /* which shard has which group (engine/group/route.c) */
 	LINK_ENDPOINTS = 55,	 /* the sender's client addresses (engine/shard/endpoints.c) */
+	LINK_SETTINGS = 61,	 /* opaque here (engine/shard/settings_exchange.c) */
 	LINK_RELAY = 40,	 /* replica -> primary; opaque here (engine/ops/relay.h) */
 	LINK_CLUSTER = 48,	 /* placement; opaque here (engine/controller/cluster_report.c) */
 };

@@ -17,6 +17,7 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/shard/private.h"
+#include "engine/shard/settings_exchange.h"
 
 #define W_FAILURE 2u
 
@@ -153,6 +154,7 @@ void conductor_abandon(struct conductor **cp)
 	op_unqueue(&c->op);
 	free(c->by_name);
 	free(c->repairs);
+	settings_exchange_free(c);
 	c->o.ops->jobs_free(c);
 	free(c);
 }
@@ -211,6 +213,7 @@ static void conductor_step(struct op *op)
 	heard_tell(c);
 	taken_progress(c);
 	endpoints_progress(c);
+	settings_exchange_progress(c);
 	pings_send(c);
 	session_progress(c);
 	c->o.ops->wake_requests(c);
@@ -295,6 +298,14 @@ static void conductor_attaches(struct conductor *c)
 	}
 }
 
+static void tail_told(struct conductor *c, struct group *g, const struct link_msg *m)
+{
+	if (repairs_tail_told(c, m->tail) || g == NULL)
+		return;
+	survey_told(g, m);
+	tail_query_told(g, m);
+}
+
 static void conductor_links(struct conductor *c)
 {
 	struct link_msg *m = calloc(1, sizeof(*m));
@@ -316,12 +327,7 @@ static void conductor_links(struct conductor *c)
 				tail_query_asked(g, m);
 			break;
 		case LINK_TAIL_TOLD:
-			if (repairs_tail_told(c, m->tail))
-				break;
-			if (g != NULL)
-				survey_told(g, m);
-			if (g != NULL)
-				tail_query_told(g, m);
+			tail_told(c, g, m);
 			break;
 		case LINK_FAILED:
 		case LINK_GOODBYE:
@@ -350,6 +356,9 @@ static void conductor_links(struct conductor *c)
 			break;
 		case LINK_ENDPOINTS:
 			endpoints_told(c, m);
+			break;
+		case LINK_SETTINGS:
+			settings_exchange_receive(c, m);
 			break;
 		case LINK_ROUTES:
 			routes_told(c, m);

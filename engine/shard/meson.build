@@ -2,5 +2,5 @@
 shard_sources = files(
   'changes.c', 'conductor.c', 'currency.c', 'endpoints.c', 'forgotten.c', 'group_name.c', 'links.c', 'move_end.c', 'move_pipe.c', 'move_replica.c', 'move_source.c', 'move_target.c',
   'orphan.c', 'ownership.c',
-  'repair.c', 'repair_fetch.c', 'site_list.c', 'taken.c', 'tombstone.c', 'unfinished.c', 'views.c',
+  'repair.c', 'repair_fetch.c', 'settings_exchange.c', 'site_list.c', 'taken.c', 'tombstone.c', 'unfinished.c', 'views.c',
 )

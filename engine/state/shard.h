@@ -152,6 +152,7 @@ struct conductor {
 			peers[CLUSTER_SITES_MAX]; /* by index into conductor.peers */
 		bool due;			  /* some link may lack ours */
 	} endpoints;
+	struct settings_exchange *settings; /* NULL unless this shard passes them on */
 	struct shard_unfinished unfinished;
 	/* Written by engine/state. */
 	struct shard_batch batch;

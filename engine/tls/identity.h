@@ -22,11 +22,14 @@ enum identity_use {
 };
 enum identity_part { IDENTITY_CA, IDENTITY_CERT, IDENTITY_KEY, IDENTITY_PARTS };
 
+#define IDENTITY_CRLS 2u
+
 struct identity_pem {
 	const void *text[IDENTITY_PARTS]; /* borrowed until return */
 	uint32_t bytes[IDENTITY_PARTS];
-	const void *crl; /* revocation lists in addition to those among the CAs; may be NULL */
-	uint32_t crl_bytes;
+	/* Revocation lists in addition to those among the CAs; each may be NULL. */
+	const void *crl[IDENTITY_CRLS];
+	uint32_t crl_bytes[IDENTITY_CRLS];
 };
 
 /* What is wrong with which part. */

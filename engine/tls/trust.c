@@ -78,7 +78,6 @@ const char *trust_load(SSL_CTX *context, const struct identity_pem *pem,
 		       struct wall_ns *ret_expires)
 {
 	bundle *cas = bundle_read(pem->text[IDENTITY_CA], pem->bytes[IDENTITY_CA]);
-	bundle *crls = pem->crl != NULL ? bundle_read(pem->crl, pem->crl_bytes) : NULL;
 	const char *why = NULL;
 
 	ret_expires->v = 0;
@@ -86,20 +85,49 @@ const char *trust_load(SSL_CTX *context, const struct identity_pem *pem,
 		why = "contains a malformed PEM block";
 	else if (add_cas(context, cas, ret_expires) == 0)
 		why = "contains no PEM certificate";
-	else if (pem->crl != NULL && add_crls(context, crls) == 0)
-		why = "cannot be used: the CRL file contains no valid revocation list in PEM format";
 	else
 		add_crls(context, cas);
 	sk_X509_INFO_pop_free(cas, X509_INFO_free);
-	sk_X509_INFO_pop_free(crls, X509_INFO_free);
+	for (uint32_t i = 0; why == NULL && i < IDENTITY_CRLS; i++) {
+		bundle *crls =
+			pem->crl[i] != NULL ? bundle_read(pem->crl[i], pem->crl_bytes[i]) : NULL;
+
+		if (pem->crl[i] != NULL && add_crls(context, crls) == 0)
+			why = "cannot be used: the CRL file contains no valid revocation list in PEM format";
+		sk_X509_INFO_pop_free(crls, X509_INFO_free);
+	}
 	ERR_clear_error();
 	return why;
+}
+
+/* OpenSSL consults only one list of an issuer, but a site can have its own and the cluster's. */
+static bool is_on_any_list(X509_STORE_CTX *store)
+{
+	X509 *cert = X509_STORE_CTX_get_current_cert(store);
+	X509 *issuer = X509_STORE_CTX_get0_current_issuer(store);
+	STACK_OF(X509_CRL) *lists =
+		cert != NULL && issuer != NULL
+			? X509_STORE_CTX_get1_crls(store, X509_get_issuer_name(cert))
+			: NULL;
+	X509_REVOKED *entry;
+	bool listed = false;
+
+	for (int i = 0; i < sk_X509_CRL_num(lists); i++)
+		listed |=
+			X509_CRL_get0_by_cert(sk_X509_CRL_value(lists, i), &entry, cert) == 1 &&
+			X509_CRL_verify(sk_X509_CRL_value(lists, i), X509_get0_pubkey(issuer)) == 1;
+	sk_X509_CRL_pop_free(lists, X509_CRL_free);
+	return listed;
 }
 
 int trust_verify(int good, X509_STORE_CTX *store)
 {
 	int error = X509_STORE_CTX_get_error(store);
 
+	if (good == 1 && is_on_any_list(store)) {
+		X509_STORE_CTX_set_error(store, X509_V_ERR_CERT_REVOKED);
+		return 0;
+	}
 	if (good == 1 ||
 	    (error != X509_V_ERR_UNABLE_TO_GET_CRL && error != X509_V_ERR_CRL_HAS_EXPIRED &&
 	     error != X509_V_ERR_CRL_NOT_YET_VALID))

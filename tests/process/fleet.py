@@ -16,6 +16,7 @@ from cluster import Failed, die_with_parent, own_ports, unwind_on_sigterm, wait_
 from daemons import Daemon, DaemonFailed, take_problems
 from etcd import Etcd
 from scenes import SOME, expect
+from workstation import Workstation
 
 SIX = ("a1", "b1", "a2", "b2", "a3", "b3")
 BUSY_TIMERS = "default, hold_down: 100ms, peer_drop: 4s, lease: 5s"  # many daemons share a few cores
@@ -23,10 +24,12 @@ PATIENCE_S = 300
 
 
 class Fleet:
-    def __init__(self, build, sites=SIX, etcd=False, size="256MiB", memory="64MiB", timers=BUSY_TIMERS, base=None):
+    def __init__(self, build, sites=SIX, etcd=False, size="256MiB", memory="64MiB", timers=BUSY_TIMERS, base=None,
+                 remote_admin=False):
         self.build, self.size, self.memory, self.timers = Path(build).resolve(), size, memory, timers
         self.dir = Path(tempfile.mkdtemp(prefix="ts-", dir=base))
         self.root = self.dir / "c"
+        self.workstation = Workstation(self.build, self.root / "admin/client.yaml") if remote_admin else None
         self.first, self.uses_etcd, self.etcd = sites, etcd, None
         self.sites, self.hosts, self.procs, self.clients = list(sites), {}, {}, []
         self.port = own_ports()[0]
@@ -40,7 +43,7 @@ class Fleet:
             if self.uses_etcd:
                 (self.dir / "etcd").mkdir()
                 self.etcd = Etcd(str(self.dir / "etcd"), self.port)
-            self.twinshore("init", self.root, "--in-place", *options)
+            self.twinshore("init", self.root, "--in-place", *options, *(["--cluster"] if self.workstation else []))
             for site in self.first:
                 self._prepare(site)
             for machine in [*self.first] + ([] if self.etcd else ["witness"]):

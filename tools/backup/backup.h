@@ -34,7 +34,14 @@ struct backup_target {
 	uint32_t verify_s;    /* new backups reread their chain once in this period; 0: never */
 	uint64_t bandwidth_bytes_s; /* 0: unlimited */
 	uint32_t jobs;		    /* parallel transfers; 0: the default */
+	bool shared;		    /* it is a setting of the cluster */
 };
+
+/* The document of a shared target names no files. */
+void backup_target_decode(const char *name, const json_t *document, bool shared,
+			  struct backup_target *ret);
+/* The keys that its credentials file selects, as such a file, or "".  The caller frees the text. */
+char *backup_target_export_credentials(const struct backup_target *t, struct ts_error *error);
 
 /* A site keeps its targets in its state directory, which StatusReply.protect names. */
 MUST_CHECK int backup_target_load(const char *state, const char *name, struct backup_target *ret,

@@ -259,6 +259,11 @@ static int fetch(const struct backup_target *t, struct profile *p, struct ts_err
 		return -1;
 	if (p->keys.access_key[0] != '\0' && p->keys.secret_key[0] != '\0')
 		return 0;
+	if (p->process[0] != '\0' && t->shared && t->credentials_file[0] != '\0')
+		return FAIL_HINT(
+			error, "config",
+			"Omit --credentials, so that each site uses twinshored's environment.",
+			"the credentials of a cluster's target cannot name a program");
 	if (p->process[0] != '\0' && wall_s() < cache.refresh_s) {
 		p->keys = cache.keys;
 		return 0;
@@ -278,6 +283,24 @@ static int fetch(const struct backup_target *t, struct profile *p, struct ts_err
 			 p->keys.access_key[0] == '\0' ? "AWS_ACCESS_KEY_ID"
 						       : "AWS_SECRET_ACCESS_KEY",
 			 t->credentials_file[0] != '\0' ? t->credentials_file : "~/.aws", p->name);
+}
+
+char *backup_target_export_credentials(const struct backup_target *t, struct ts_error *error)
+{
+	struct profile p;
+	char *text = allocate(sizeof(p));
+	int rc = t->credentials_file[0] != '\0' ? fetch(t, &p, error) : 1;
+
+	if (rc == 0)
+		format_into(
+			text, sizeof(p),
+			"AWS_ACCESS_KEY_ID=%s\nAWS_SECRET_ACCESS_KEY=%s\nAWS_SESSION_TOKEN=%s\n",
+			p.keys.access_key, p.keys.secret_key, p.keys.token);
+	OPENSSL_cleanse(&p, sizeof(p));
+	if (rc >= 0)
+		return text;
+	free(text);
+	return NULL;
 }
 
 static int load_environment(struct s3_credentials *ret, struct ts_error *error)

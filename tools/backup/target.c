@@ -1,8 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A site's backup targets.  Each is one JSON file, STATE/targets/NAME. */
+/*
+ * A site's backup targets.  Each of its own is one JSON file, STATE/targets/NAME.  Those of the cluster
+ * are directories that the daemon writes, and count unless the site has one of the same name.
+ */
+#include <dirent.h>
+#include <errno.h>
 #include <limits.h>
 #include <unistd.h>
 
+#include "proto/settings.h"
 #include "tools/backup/backup.h"
 
 json_t *backup_target_document(const struct backup_target *t)
@@ -21,22 +27,16 @@ static int explain_missing(const char *name, struct ts_error *error)
 {
 	if (!ts_error_is(error, "not_found"))
 		return -1;
-	return FAIL_HINT(error, "not_found",
-			 "Run 'twinshore backup target add' at every site that uses the target.",
-			 "backup target %s is not defined at this site", name);
+	return FAIL_HINT(
+		error, "not_found",
+		"Run 'twinshore backup target add' with --cluster, or at every site that uses the target.",
+		"backup target %s is not defined at this site", name);
 }
 
-int backup_target_load(const char *state, const char *name, struct backup_target *ret,
-		       struct ts_error *error)
+void backup_target_decode(const char *name, const json_t *document, bool shared,
+			  struct backup_target *ret)
 {
-	char path[PATH_MAX];
-	json_t *document;
-
-	FORMAT(path, "%s/targets/%s", state, name);
-	document = document_load(path, error);
-	if (document == NULL)
-		return explain_missing(name, error);
-	*ret = (struct backup_target){0};
+	*ret = (struct backup_target){.shared = shared};
 	COPY(ret->name, name);
 	COPY(ret->location, member_text(document, "location"));
 	COPY(ret->key_file, member_text(document, "key_file"));
@@ -55,6 +55,42 @@ int backup_target_load(const char *state, const char *name, struct backup_target
 	ret->verify_s = json_object_get(document, "verify_seconds") != NULL
 				? (uint32_t)member_number(document, "verify_seconds")
 				: BACKUP_VERIFY_S_DEFAULT;
+	if (shared)
+		ret->key_file[0] = ret->credentials_file[0] = ret->ca_file[0] = '\0';
+}
+
+/* Leaves `ret` empty if the field is absent. */
+static bool shared_file(const char *state, const char *name, const char *field,
+			char ret[PATH_BYTES])
+{
+	format_into(ret, PATH_BYTES, "%s/" SETTINGS_DIRECTORY "/" SETTING_TARGET "%s/%s", state,
+		    name, field);
+	if (access(ret, F_OK) < 0 && errno == ENOENT)
+		ret[0] = '\0';
+	return ret[0] != '\0';
+}
+
+int backup_target_load(const char *state, const char *name, struct backup_target *ret,
+		       struct ts_error *error)
+{
+	char path[PATH_MAX];
+	json_t *document;
+	bool shared;
+
+	FORMAT(path, "%s/targets/%s", state, name);
+	document = document_load(path, error);
+	shared = document == NULL && ts_error_is(error, "not_found") &&
+		 shared_file(state, name, "document", path);
+	if (shared)
+		document = document_load(path, error);
+	if (document == NULL)
+		return explain_missing(name, error);
+	backup_target_decode(name, document, shared, ret);
+	if (shared) {
+		shared_file(state, name, "key", ret->key_file);
+		shared_file(state, name, "credentials", ret->credentials_file);
+		shared_file(state, name, "ca", ret->ca_file);
+	}
 	json_decref(document);
 	return 0;
 }
@@ -79,6 +115,30 @@ int backup_target_remove(const char *state, const char *name, struct ts_error *e
 	return explain_missing(name, error);
 }
 
+static int is_shared_target(const struct dirent *entry)
+{
+	return starts_with(entry->d_name, SETTING_TARGET);
+}
+
+static void add_shared_names(const char *state, json_t *names)
+{
+	struct dirent **entries = NULL;
+	char path[PATH_MAX];
+	int count;
+
+	FORMAT(path, "%s/" SETTINGS_DIRECTORY, state);
+	count = scandir(path, &entries, is_shared_target, alphasort);
+	for (int i = 0; i < count; i++) {
+		const char *name = entries[i]->d_name + strlen(SETTING_TARGET);
+
+		FORMAT(path, "%s/targets/%s", state, name);
+		if (access(path, F_OK) < 0 && shared_file(state, name, "document", path))
+			json_array_append_new(names, json_string(name));
+		free(entries[i]);
+	}
+	free((void *)entries);
+}
+
 json_t *backup_target_names(const char *state, struct ts_error *error)
 {
 	json_t *names;
@@ -88,5 +148,7 @@ json_t *backup_target_names(const char *state, struct ts_error *error)
 	names = directory_names(path);
 	if (names == NULL)
 		error_set_errno(error, "list", path);
+	else
+		add_shared_names(state, names);
 	return names;
 }

@@ -243,6 +243,13 @@ static const char *named_site(const Adm__Request *request)
 	return creation_of(request) != NULL ? creation_of(request)->primary_site : "";
 }
 
+/* Whether the request would make the site both the primary and its own replica. */
+static bool names_as_replica(const Adm__GroupCreate *m, const struct ts_site *site)
+{
+	return m != NULL && m->near[0] == '\0' &&
+	       (strcmp(m->sync_site, site->name) == 0 || strcmp(m->async_site, site->name) == 0);
+}
+
 /* These go through the quorum, and must work while the group's sites are down. */
 static bool runs_anywhere(const Adm__Request *request)
 {
@@ -258,6 +265,25 @@ static bool entry_has_group(struct ts_cluster *cluster, const char *group)
 	       cluster->members[0].site.response_count != 0;
 }
 
+/* A site cannot take itself out of the cluster or the quorum. */
+static bool is_about(const Adm__Request *request, const struct ts_site *site)
+{
+	if (request->command_case == ADM__REQUEST__COMMAND_SITE_REMOVE)
+		return strcmp(request->site_remove->name, site->name) == 0;
+	return request->command_case == ADM__REQUEST__COMMAND_QUORUM_CHANGE &&
+	       strcmp(request->quorum_change->name, site->name) == 0;
+}
+
+/* The entry if there is none. */
+static struct ts_site *other_site_with_quorum(struct ts_cluster *cluster)
+{
+	ts_cluster_ask(cluster, REQUEST_OF(STATUS, status));
+	for (size_t i = 1; i < cluster->count; i++)
+		if (has_quorum(&cluster->members[i].site))
+			return &cluster->members[i].site;
+	return &cluster->members[0].site;
+}
+
 struct ts_site *ts_cluster_route(struct ts_cluster *cluster, const Adm__Request *request,
 				 struct ts_error *error)
 {
@@ -267,8 +293,15 @@ struct ts_site *ts_cluster_route(struct ts_cluster *cluster, const Adm__Request 
 
 	if (command == NULL || runs_anywhere(request))
 		return entry;
+	if (is_about(request, entry))
+		return other_site_with_quorum(cluster);
 	if (named_site(request)[0] != '\0')
 		return ts_cluster_select(cluster, named_site(request), error);
+	if (cluster->several_addresses && names_as_replica(creation_of(request), entry)) {
+		tsi_fail(error, "usage", "Name it with --primary, or use --copies.",
+			 "cannot choose the primary of group %s", request->group_create->name);
+		return NULL;
+	}
 	group = creation_of(request) != NULL ? creation_of(request)->near
 					     : admin_command_group(command, request);
 	if (request->command_case == ADM__REQUEST__COMMAND_SCRUB && group[0] != '\0') {

@@ -337,6 +337,9 @@ static int write_machine(const struct ctl *ctl, const struct init_plan *plan,
 	if (rc < 0)
 		return pki_fail(ctl, m->name, rc);
 	rc = write_directory(ctl, plan, &(struct init_machine){.name = "ca"}, &record, 1);
+	if (rc == 0 && plan->crl != NULL)
+		rc = write_directory(ctl, plan, m,
+				     &(struct output_file){"ca-crl", ".pem", 0644, plan->crl}, 1);
 	if (rc == 0 && m->is_admin)
 		rc = write_directory(ctl, plan, m, admin, ARRAY_COUNT(admin));
 	if (rc != 0)

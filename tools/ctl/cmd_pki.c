@@ -395,10 +395,9 @@ static int revoke_told(const struct pki *p, const char *name, const char *path,
 
 	if (!p->ctl->json) {
 		printf("# %s lists %u certificate(s) of %s, %u of them newly.\n"
-		       "# Copy it to /etc/twinshore at every site and the witness. The first time, add\n"
-		       "# this to their tls sections and reload: crl: /etc/twinshore/" CRL_NAME
-		       ".pem\n",
-		       path, r->found, name, r->added);
+		       "# To apply it at every site, run: twinshore pki publish %s\n"
+		       "# For a site's certificate, the witness needs the file too, named in tls.crl.\n",
+		       path, r->found, name, r->added, p->dir);
 		return CTL_DONE;
 	}
 	ctl_begin_done(&j);

@@ -14,6 +14,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/size.h"
+#include "engine/config/certs.h"
 #include "engine/uring/file.h"
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/init.h"
@@ -44,6 +45,24 @@ static int read_ca(const struct ctl *ctl, const struct init_plan *plan, struct p
 	return ctl_fail(ctl, rc == -ERR_NOT_FOUND ? CTL_NOT_FOUND : CTL_FAILED, err_admin_code(rc),
 			HINT_DIRECTORY, "cannot read ca.pem and ca.key in %s/ca: %s", plan->dir,
 			err_text(rc));
+}
+
+/* A new site must refuse revoked certificates before it has met another site. */
+static int read_crl(const struct ctl *ctl, struct init_plan *plan)
+{
+	char path[INIT_PATH_BYTES];
+	struct pem_text text;
+
+	snprintf(path, sizeof(path), "%s/ca/ca-crl.pem", plan->dir);
+	if (access(path, F_OK) != 0)
+		return 0;
+	text = certs_read_text(path);
+	plan->crl =
+		text.data != NULL && crl_count(text) != 0 ? strndup(text.data, text.bytes) : NULL;
+	free(text.data);
+	return plan->crl != NULL ? 0
+				 : ctl_fail(ctl, CTL_FAILED, "config", "",
+					    "cannot read a revocation list from %s", path);
 }
 
 static int is_visible(const struct dirent *entry)
@@ -175,6 +194,8 @@ int init_add_read(const struct ctl *ctl, struct init_plan *plan, struct init_exi
 
 	if (rc == 0)
 		rc = read_first_site(ctl, plan, &ret->config);
+	if (rc == 0)
+		rc = read_crl(ctl, plan);
 	plan->existing = &ret->config;
 	for (uint32_t i = 0; rc == 0 && i < plan->count; i++)
 		rc = check_name_is_free(ctl, plan, plan->machines[i].name);

@@ -165,6 +165,8 @@ void init_print_config(FILE *out, const struct init_plan *plan, const struct ini
 	print_quorum(out, plan, m, &dirs);
 	fprintf(out, "tls:\n  ca: '%s/ca.pem'\n  cert: '%s/%s.pem'\n  key: '%s/%s.key'\n", dirs.etc,
 		dirs.etc, m->name, dirs.etc, m->name);
+	if (plan->crl != NULL)
+		fprintf(out, "  crl: '%s/ca-crl.pem'\n", dirs.etc);
 	if (!plan->in_place)
 		fprintf(out, "metrics:\n  listen: '127.0.0.1:%d'\n", PORT_METRICS + m->port_offset);
 }
@@ -223,8 +225,12 @@ void init_print_installer(FILE *out, const struct init_plan *plan, const struct 
 		"done\n"
 		"install -D -m 644 -t /etc/twinshore $config ca.pem $name.pem\n"
 		"install -m 640 -g $user -t /etc/twinshore $name.key\n"
+		"%s"
 		"$service --check >/dev/null\n",
-		m->name, init_config_name(m), init_program_name(m));
+		m->name, init_config_name(m), init_program_name(m),
+		plan->crl != NULL
+			? "[ -e /etc/twinshore/ca-crl.pem ] || install -m 644 -t /etc/twinshore ca-crl.pem\n"
+			: "");
 	if (m->role != INIT_WITNESS)
 		print_store_setup(out, plan);
 	fputs("\nsystemctl enable --now $service\n", out);

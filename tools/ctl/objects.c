@@ -6,6 +6,7 @@
 #include "tools/ctl/objects.h"
 #include "tools/client/holder_list.h"
 #include "tools/ctl/cluster_listing.h"
+#include "tools/ctl/label_condition.h"
 
 static int take_name(const struct ctl *ctl, const char *what, const char **text, const char *stop,
 		     char ret[NAME_BYTES_MAX + 1])
@@ -73,17 +74,10 @@ int label_args_take(const struct ctl *ctl, struct label_args *labels)
 
 static int condition_parse(const struct ctl *ctl, const char *text, Adm__LabelMatch *m)
 {
-	const char *equals = strchr(text, '=');
-	bool negated = equals == NULL ? text[0] == '!' : equals > text && equals[-1] == '!';
+	size_t bytes;
+	const char *key = label_condition_split(text, m, &bytes);
 
-	if (equals == NULL) {
-		m->test =
-			negated ? ADM__LABEL_MATCH__TEST__ABSENT : ADM__LABEL_MATCH__TEST__PRESENT;
-		return take_key(ctl, text + negated, strlen(text + negated), m->key);
-	}
-	m->test = negated ? ADM__LABEL_MATCH__TEST__NOT_EQUAL : ADM__LABEL_MATCH__TEST__EQUAL;
-	m->value = (char *)equals + 1;
-	return take_key(ctl, text, (size_t)(equals - text) - negated, m->key);
+	return take_key(ctl, key, bytes, m->key);
 }
 
 int condition_args_take(const struct ctl *ctl, const char *option,

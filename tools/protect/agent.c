@@ -16,6 +16,7 @@
 
 #include "engine/uring/system_clock.h"
 #include "tools/protect/command.h"
+#include "tools/protect/default_policy.h"
 #include "tools/protect/drill.h"
 #include "tools/protect/post_hook.h"
 #include "tools/protect/site_health.h"
@@ -145,6 +146,7 @@ static void run_round(struct agent *a)
 	    views_load(a->context, "", &views, &error) == 0) {
 		for (size_t i = 0, start = random_start(); i < views.count; i++)
 			offer_policies(a, &views.items[(start + i) % views.count], targets);
+		default_policies_offer(&a->jobs, &views);
 		target_checks_offer(&a->jobs, targets);
 		drill_offer_cleanups(&a->jobs);
 		jobs_forget_unneeded(&a->jobs);

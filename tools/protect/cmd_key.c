@@ -10,6 +10,7 @@
 
 #include "tools/ctl/confirm.h"
 #include "tools/protect/repository.h"
+#include "tools/protect/shared_target.h"
 #include "tools/protect/target_check.h"
 
 static bool confirm_key(struct invocation *v, const struct backup_target *t, const char *path,
@@ -47,18 +48,26 @@ int run_backup_key_change(struct invocation *v)
 	    backup_change_key(&o.target, path, &result, &v->error) < 0)
 		return -1;
 	COPY(o.target.key_file, path);
-	if (o.location == NULL && backup_target_save(v->context.state, &o.target, &v->error) < 0)
+	if (o.target.shared && !shared_target_store(v, &o.target)) {
+		ctl_note(
+			"the key was changed; repeat the command until every site has the new one");
+		return -1;
+	}
+	if (o.location == NULL && !o.target.shared &&
+	    backup_target_save(v->context.state, &o.target, &v->error) < 0)
 		return FAIL_HINT(&v->error, v->error.code, "Repeat the command.",
 				 "the key was changed, but the target still names the old one: %s",
 				 v->error.message);
-	if (o.location == NULL && target_check_await(&v->context, o.target.name, &v->error) < 0)
+	if (o.location == NULL && !o.target.shared &&
+	    target_check_await(&v->context, o.target.name, &v->error) < 0)
 		ctl_note("policies may fail, because twinshored cannot use the target: %s",
 			 v->error.message);
 	if (result.changed) {
 		ctl_note(
-			"keep a copy of %s off-site, and repeat this command with it at every other "
-			"site; their backups fail until then",
-			path);
+			"keep a copy of %s off-site%s", path,
+			o.target.shared
+				? ""
+				: ", and repeat this command with it at every other site; their backups fail until then");
 		ctl_note(
 			"whoever has the old key can still decrypt what was uploaded before now, if "
 			"they have an earlier copy of object config");

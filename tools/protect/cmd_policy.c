@@ -5,6 +5,7 @@
 
 #include "tools/ctl/settings.h"
 #include "tools/protect/command.h"
+#include "tools/protect/default_policy.h"
 #include "tools/protect/drill.h"
 #include "tools/protect/policy_change.h"
 #include "tools/protect/sites.h"
@@ -14,7 +15,7 @@
 #define REACTION_NS (3 * SEC_NS) /* after this, an error is no longer that of an earlier run */
 
 struct policy_options {
-	const char *when[4], *zone, *hook;
+	const char *when[4], *zone, *hook, *selector;
 	bool yes;
 };
 
@@ -123,42 +124,16 @@ static int check_against_site(struct invocation *v, const struct policy *p)
 		   (p->drill[0] == '\0' || strcmp(p->drill, v->context.site) == 0)) {
 		return 0;
 	}
-	if ((p->backup[0] | p->from[0] | p->pre[0] | p->post[0] | p->check[0]) != '\0')
+	if ((p->pre[0] | p->post[0] | p->check[0]) != '\0' ||
+	    (policy_target(p)[0] != '\0' &&
+	     shared_target_fetch(&v->context, policy_target(p), false, &(struct backup_target){0},
+				 &v->error) < 0))
 		ctl_note("the policy's targets and hooks cannot be checked from here; "
 			 "see 'twinshore policy list' at the site that runs it");
 	return 0;
 }
 
-static int store_policy(struct invocation *v, struct policy *p)
-{
-	const struct group_view *g = &v->views.items[0];
-	size_t others = 0;
-	struct policy old;
-	json_t *document;
-	char *text;
-	int rc;
-
-	for (const char *name = NULL; (name = label_next(g->labels, PROTECT_POLICY, name)) != NULL;)
-		others += strcmp(name, p->name) != 0;
-	if (others >= POLICIES_MAX)
-		return FAIL(&v->error, "full",
-			    "cannot set policy %s: a group has at most %u policies", p->name,
-			    POLICIES_MAX);
-	p->since_s = wall_s();
-	if (policy_load(g->labels, p->name, &old, &v->error) == 0 &&
-	    strcmp(old.schedule.text, p->schedule.text) == 0 &&
-	    strcmp(old.schedule.zone, p->schedule.zone) == 0)
-		p->since_s = old.since_s;
-	document = policy_encode(p);
-	text = json_dumps(document, JSON_COMPACT);
-	rc = text != NULL ? view_set_label(&v->context, g, PROTECT_POLICY, p->name, text, &v->error)
-			  : FAIL(&v->error, "no_memory", "out of memory");
-	json_decref(document);
-	free(text);
-	return rc;
-}
-
-int run_policy_set(struct invocation *v)
+bool policy_parse_command(struct invocation *v, bool is_default, struct policy *p, bool *ret_yes)
 {
 	struct policy_options o = {0};
 	const struct opt opts[] = {{"--every", &o.when[SCHEDULE_EVERY]},
@@ -168,20 +143,34 @@ int run_policy_set(struct invocation *v)
 				   {"--timezone", &o.zone},
 				   {"--yes", NULL, &o.yes},
 				   {"--hook", &o.hook},
+				   {is_default ? "--selector" : NULL, &o.selector},
 				   {NULL}};
-	struct policy p = {0};
-	struct settings s = {&policy_option_table, &p};
-	char next[UTC_BYTES];
+	struct settings s = {&policy_option_table, p};
+	bool parsed;
 
 	v->ctl.settings = &s;
-	if (!command_parse(v, opts, 2, 2) || !take_names(v, p.name) ||
-	    check_name(p.name, &v->error) < 0 || take_schedule(&o, &p.schedule, &v->error) < 0 ||
-	    complete_policy(v, &s, o.hook, &p) < 0)
+	parsed = is_default ? command_parse(v, opts, 1, 1) &&
+				      command_name(v, "policy", v->args[0], p->name)
+			    : command_parse(v, opts, 2, 2) && take_names(v, p->name);
+	v->ctl.settings = NULL;
+	*ret_yes = o.yes;
+	return parsed && check_name(p->name, &v->error) == 0 &&
+	       take_schedule(&o, &p->schedule, &v->error) == 0 &&
+	       complete_policy(v, &s, o.hook, p) == 0;
+}
+
+int run_policy_set(struct invocation *v)
+{
+	struct policy p = {0};
+	char next[UTC_BYTES];
+	bool yes;
+
+	if (!policy_parse_command(v, false, &p, &yes))
 		return -1;
 	if (!command_connect(v, NULL, v->group) || !command_load_views(v) ||
 	    (v->views.items[0].current &&
-	     (check_against_site(v, &p) < 0 || !policy_confirm_change(v, &p, o.yes))) ||
-	    store_policy(v, &p) < 0)
+	     (check_against_site(v, &p) < 0 || !policy_confirm_change(v, &p, yes))) ||
+	    view_store_policy(&v->context, &v->views.items[0], &p, 0, &v->error) < 0)
 		return -1;
 	if (policy_is_paused(v->views.items[0].labels, &p))
 		ctl_note("the policy stays paused until you run 'twinshore policy resume %s %s'",
@@ -213,12 +202,14 @@ static json_t *describe(const struct group_view *g, const struct tasks *tasks, s
 	if (policy_load(g->labels, t->policy, &p, &shown_as_task) == 0) {
 		json_object_update_new(document, policy_describe(&p));
 		json_object_set_new(document, "paused", json_boolean(t->paused));
+		json_object_set_new(document, "default",
+				    json_boolean(policy_is_inherited(g->labels, p.name)));
 		json_object_set_new(document, "since", time_value(p.since_s));
 	}
 	return document;
 }
 
-static json_t *policy_row(const json_t *d)
+json_t *policy_row(const json_t *d)
 {
 	bool interval = starts_with(member_text(d, "schedule"), "every");
 	char action[PATH_BYTES] = "";
@@ -239,7 +230,8 @@ static json_t *policy_row(const json_t *d)
 				    i == POLICY_OPTION_DRILL ? "at " : "", text);
 	}
 	interval &= strcmp(member_text(d, "timezone"), "UTC") == 0;
-	return json_pack("[s s s++ s s s s++]", member_text(d, "group"), member_text(d, "name"),
+	return json_pack("[s s+ s++ s s s s++]", member_text(d, "group"), member_text(d, "name"),
+			 json_is_true(json_object_get(d, "default")) ? " (default)" : "",
 			 member_text(d, "schedule"), interval ? "" : " ",
 			 interval ? "" : member_text(d, "timezone"), action,
 			 member_text(d, "last_success"), member_text(d, "next_run"),
@@ -302,20 +294,16 @@ static int load_named(struct invocation *v, struct policy *p)
 
 int run_policy_delete(struct invocation *v)
 {
-	static const char *const prefixes[] = {PROTECT_POLICY, PROTECT_REQUEST, PROTECT_SNAPSHOT,
-					       PROTECT_UPLOAD, PROTECT_PAUSED,	PROTECT_HORIZON};
-	char keys[ARRAY_COUNT(prefixes)][2 * NAME_BYTES], *pointers[ARRAY_COUNT(prefixes)];
 	struct policy p = {0};
 
 	if (load_named(v, &p) < 0 && (p.name[0] == '\0' || ts_error_is(&v->error, "not_found")))
 		return -1;
-	for (size_t i = 0; i < ARRAY_COUNT(prefixes); i++) {
-		FORMAT(keys[i], "%s%s", prefixes[i], p.name);
-		pointers[i] = keys[i];
-	}
-	return ADMIN_CALL(v->context.client, &v->error, LABEL_CHANGE, label_change,
-			  .group = v->group, .remove = pointers,
-			  .n_remove = ARRAY_COUNT(prefixes)) < 0
+	if (policy_is_inherited(v->views.items[0].labels, p.name))
+		return FAIL_HINT(
+			&v->error, "in_use",
+			"Pause it, change the group's labels, or run 'twinshore policy default delete'.",
+			"cannot delete policy %s: it is a default of the cluster", p.name);
+	return view_remove_policy(&v->context, &v->views.items[0], p.name, &v->error) < 0
 		       ? -1
 		       : ctl_done(&v->ctl, "policy", p.name);
 }

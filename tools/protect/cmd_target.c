@@ -8,7 +8,11 @@
 
 #include "engine/base/crc.h"
 #include "engine/base/size.h"
+#include "tools/ctl/cluster_mode.h"
+#include "tools/ctl/setting_change.h"
 #include "tools/protect/command.h"
+#include "tools/protect/shared_target.h"
+#include "tools/protect/sites.h"
 #include "tools/protect/target_check.h"
 
 #define BANDWIDTH_BYTES_S_MIN (32u << 10)
@@ -53,7 +57,7 @@ static void give_to_daemon(const struct context *c, const char *path)
 	struct ts_error ignored; /* the agent's check reports what the daemon cannot use */
 	struct stat st;
 
-	if (geteuid() == 0 && directory_create(c->state, &ignored) == 0 &&
+	if (c->is_local && geteuid() == 0 && directory_create(c->state, &ignored) == 0 &&
 	    stat(c->state, &st) == 0 && st.st_uid != 0)
 		(void)!lchown(path, st.st_uid, st.st_gid);
 }
@@ -153,6 +157,11 @@ static int refuse_change(struct invocation *v, const struct backup_target *t)
 
 	if (backup_target_load(v->context.state, t->name, &old, &v->error) < 0)
 		return ts_error_is(&v->error, "not_found") ? 0 : -1;
+	if (old.shared)
+		return FAIL_HINT(
+			&v->error, "exists",
+			"Pass --cluster to change it, or --replace to override it at this site.",
+			"cannot add backup target %s: the cluster has one of that name", t->name);
 	before = backup_target_document(&old);
 	after = backup_target_document(t);
 	same = json_equal(before, after);
@@ -241,6 +250,28 @@ static int report_daemon_access(struct invocation *v, const struct backup_target
 	return 0;
 }
 
+static int add_to_cluster(struct invocation *v, struct backup_target *t, bool generate,
+			  bool replace)
+{
+	t->shared = true;
+	if (shared_target_check(t, &v->error) < 0 || !command_connect(v, NULL, NULL) ||
+	    ADMIN_CALL(v->context.client, &v->error, SETTING_READ, setting_read) < 0)
+		return -1; /* nothing is created for a caller who could not store it */
+	if (!replace && shared_target_differs(&v->context, t))
+		return FAIL_HINT(&v->error, "exists", "Pass --replace to change it.",
+				 "cannot add backup target %s: it exists with other settings",
+				 t->name);
+	if (open_repository(v, t, generate) < 0 || !shared_target_store(v, t))
+		return -1;
+	if (t->location[0] == '/')
+		ctl_note("every site must mount this directory at %s, writable for twinshored",
+			 t->location);
+	else if (t->credentials_file[0] == '\0')
+		ctl_note(
+			"without --credentials, each site takes them from twinshored's environment");
+	return ctl_done(&v->ctl, "target", t->name);
+}
+
 int run_target_add(struct invocation *v)
 {
 	const char *key = NULL, *endpoint = NULL, *region = NULL, *credentials = NULL, *ca = NULL,
@@ -294,6 +325,8 @@ int run_target_add(struct invocation *v)
 	if (t.location[0] == '/' && strchr(location, '/') == NULL && access(location, F_OK) < 0)
 		return FAIL_HINT(&v->error, "not_found", "Give its full path to create it.",
 				 "directory %s does not exist", t.location);
+	if (v->ctl.cluster)
+		return add_to_cluster(v, &t, generate, replace);
 	if (!command_connect_locally(v, NULL) || (!replace && refuse_change(v, &t) < 0) ||
 	    open_repository(v, &t, generate) < 0 ||
 	    backup_target_save(v->context.state, &t, &v->error) < 0)
@@ -306,9 +339,9 @@ int run_target_list(struct invocation *v)
 	json_t *names, *items;
 	int rc = 0;
 
-	if (!command_parse(v, NULL, 0, 0) || !command_connect_locally(v, NULL))
+	if (!command_parse(v, NULL, 0, 0) || !command_connect_for_targets(v))
 		return -1;
-	names = backup_target_names(v->context.state, &v->error);
+	names = usable_target_names(&v->context, &v->error);
 	if (names == NULL)
 		return -1;
 	items = v->ctl.json ? json_array()
@@ -318,13 +351,17 @@ int run_target_list(struct invocation *v)
 		char lock[SIZE_TEXT_BYTES] = "";
 		struct backup_target t = {0};
 
-		rc = backup_target_load(v->context.state,
-					json_string_value(json_array_get(names, i)), &t, &v->error);
+		rc = usable_target_load(&v->context, json_string_value(json_array_get(names, i)),
+					false, &t, &v->error);
 		if (t.lock_s != 0)
 			duration_format((uint64_t)t.lock_s * SEC_NS, lock);
-		json_array_append_new(items, v->ctl.json ? backup_target_document(&t)
-							 : json_pack("[sssss]", t.name, t.location,
-								     t.endpoint, lock, t.key_file));
+		json_array_append_new(
+			items, v->ctl.json ? backup_target_document(&t)
+					   : json_pack("[sssss]", t.name, t.location, t.endpoint,
+						       lock, t.shared ? "(cluster)" : t.key_file));
+		if (v->ctl.json)
+			json_object_set_new(json_array_get(items, i), "cluster",
+					    json_boolean(t.shared));
 	}
 	if (rc == 0 && !command_print_json(v, json_pack("{sO}", "targets", items)))
 		table_print(json_incref(items));
@@ -371,14 +408,11 @@ static void delete_bases(struct invocation *v, const struct group_view *g, const
 	free(list.items);
 }
 
-int run_target_remove(struct invocation *v)
+static int check_unused(struct invocation *v, void *arg)
 {
-	char target[NAME_BYTES];
+	const char *target = arg;
 	struct policy p;
 
-	if (!command_parse(v, NULL, 1, 1) || !command_name(v, "target", v->args[0], target) ||
-	    !command_connect_locally(v, NULL) || !command_load_views(v))
-		return -1;
 	for (size_t i = 0; i < v->views.count; i++) {
 		const struct group_view *g = &v->views.items[i];
 
@@ -391,10 +425,80 @@ int run_target_remove(struct invocation *v)
 					"cannot remove backup target %s: policy %s of group %s uses it",
 					target, name, g->name);
 	}
-	if (backup_target_remove(v->context.state, target, &v->error) < 0)
-		return -1;
-	target_check_forget(&v->context, target);
+	return 0;
+}
+
+static int delete_all_bases(struct invocation *v, void *target)
+{
 	for (size_t i = 0; i < v->views.count; i++)
 		delete_bases(v, &v->views.items[i], target);
+	return 0;
+}
+
+static int check_defaults(struct invocation *v, const char *target)
+{
+	json_t *all = default_policies_describe(v);
+	int rc = all != NULL ? 0 : -1;
+
+	for (size_t i = 0; i < json_array_size(all); i++)
+		if (strcmp(member_text(json_array_get(all, i), "backup"), target) == 0)
+			rc = FAIL_HINT(&v->error, "in_use", "Change or delete the policy first.",
+				       "cannot remove backup target %s: default policy %s uses it",
+				       target, member_text(json_array_get(all, i), "name"));
+	json_decref(all);
+	return rc;
+}
+
+static int remove_from_cluster(struct invocation *v, char *target)
+{
+	if (!command_connect(v, NULL, NULL))
+		return -1;
+	if (shared_target_fetch(&v->context, target, false, &(struct backup_target){0}, &v->error) <
+	    0) {
+		if (ts_error_is(&v->error, "not_found"))
+			COPY(v->error.hint,
+			     "To remove a site's own target, pass --no-cluster there.");
+		return -1;
+	}
+	if (check_defaults(v, target) < 0 || sites_each(v, check_unused, target) < 0)
+		return -1;
+	if (cluster_omitted_group(0) != NULL)
+		return FAIL(
+			&v->error, "incomplete",
+			"cannot remove backup target %s: group %s is out of reach and may use it",
+			target, cluster_omitted_group(0));
+	if (!command_accept(
+		    v, setting_store(&v->ctl, &(struct setting_draft){SETTING_TARGET, target})))
+		return -1;
+	return sites_each(v, delete_all_bases, target);
+}
+
+/* If the cluster has a target of the same name, that one takes over. */
+static int remove_from_site(struct invocation *v, char *target)
+{
+	bool has_successor;
+
+	if (!command_connect_locally(v, NULL) || !command_load_views(v))
+		return -1;
+	has_successor = shared_target_fetch(&v->context, target, false, &(struct backup_target){0},
+					    &v->error) == 0;
+	if (!has_successor && check_unused(v, target) < 0)
+		return -1;
+	if (backup_target_remove(v->context.state, target, &v->error) < 0) {
+		if (has_successor)
+			COPY(v->error.hint, "To remove the cluster's target, pass --cluster.");
+		return -1;
+	}
+	target_check_forget(&v->context, target);
+	return has_successor ? 0 : delete_all_bases(v, target);
+}
+
+int run_target_remove(struct invocation *v)
+{
+	char target[NAME_BYTES];
+
+	if (!command_parse(v, NULL, 1, 1) || !command_name(v, "target", v->args[0], target) ||
+	    (v->ctl.cluster ? remove_from_cluster : remove_from_site)(v, target) < 0)
+		return -1;
 	return ctl_done(&v->ctl, "target", target);
 }

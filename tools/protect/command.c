@@ -112,6 +112,12 @@ bool command_connect_locally(struct invocation *v, const char *site)
 	return v->context.is_local;
 }
 
+bool command_connect_for_targets(struct invocation *v)
+{
+	return sites_are_routed(v) ? command_connect(v, NULL, NULL)
+				   : command_connect_locally(v, NULL);
+}
+
 bool command_load_views(struct invocation *v)
 {
 	if (views_load(&v->context, v->group, &v->views, &v->error) < 0)

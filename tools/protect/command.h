@@ -51,6 +51,8 @@ bool command_subject(struct invocation *v);
 bool command_connect(struct invocation *v, const char *site,
 		     const char *group); /* see context_open */
 bool command_connect_locally(struct invocation *v, const char *site);
+/* To a site on this machine, or with --cluster or --on to any. */
+bool command_connect_for_targets(struct invocation *v);
 bool command_load_views(struct invocation *v); /* of `group`, or of all if it is "" */
 
 /* With --json, print the document and return true.  Always frees it. */
@@ -60,6 +62,11 @@ void table_print(json_t *rows);
 json_t *time_value(int64_t time_s); /* null for 0, which a table shows as "-" */
 json_t *size_value(uint64_t bytes);
 
+/* The arguments of `policy set`, or of `policy default set`. */
+bool policy_parse_command(struct invocation *v, bool is_default, struct policy *p, bool *ret_yes);
+json_t *policy_row(const json_t *d);			 /* of `policy list` */
+json_t *default_policies_describe(struct invocation *v); /* NULL after an error */
+
 int run_agent(struct invocation *v);
 int run_assess(struct invocation *v);
 int run_backup_create(struct invocation *v);
@@ -67,6 +74,9 @@ int run_backup_list(struct invocation *v);
 int run_backup_prune(struct invocation *v);
 int run_backup_restore(struct invocation *v);
 int run_backup_verify(struct invocation *v);
+int run_default_delete(struct invocation *v);
+int run_default_list(struct invocation *v);
+int run_default_set(struct invocation *v);
 int run_drill(struct invocation *v);
 int run_plan_capacity(struct invocation *v);
 int run_policy_delete(struct invocation *v);

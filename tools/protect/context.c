@@ -166,6 +166,55 @@ int view_set_label(const struct context *c, const struct group_view *g, const ch
 	return 0;
 }
 
+int view_store_policy(const struct context *c, const struct group_view *g, struct policy *p,
+		      uint64_t inherited, struct ts_error *error)
+{
+	size_t others = 0;
+	struct policy old;
+	json_t *document;
+	char *text;
+	int rc;
+
+	for (const char *name = NULL; (name = label_next(g->labels, PROTECT_POLICY, name)) != NULL;)
+		others += strcmp(name, p->name) != 0;
+	if (others >= POLICIES_MAX)
+		return FAIL(error, "full", "cannot set policy %s: a group has at most %u policies",
+			    p->name, POLICIES_MAX);
+	p->since_s = wall_s();
+	if (policy_load(g->labels, p->name, &old, error) == 0 &&
+	    strcmp(old.schedule.text, p->schedule.text) == 0 &&
+	    strcmp(old.schedule.zone, p->schedule.zone) == 0)
+		p->since_s = old.since_s;
+	document = policy_encode(p);
+	if (inherited != 0)
+		json_object_set_new(document, "default", json_integer((json_int_t)inherited));
+	text = json_dumps(document, JSON_COMPACT);
+	rc = text != NULL ? view_set_label(c, g, PROTECT_POLICY, p->name, text, error)
+			  : FAIL(error, "no_memory", "out of memory");
+	json_decref(document);
+	free(text);
+	return rc;
+}
+
+int view_remove_policy(const struct context *c, const struct group_view *g, const char *name,
+		       struct ts_error *error)
+{
+	static const char *const prefixes[] = {PROTECT_POLICY, PROTECT_REQUEST, PROTECT_SNAPSHOT,
+					       PROTECT_UPLOAD, PROTECT_PAUSED,	PROTECT_HORIZON};
+	char keys[ARRAY_COUNT(prefixes)][2 * NAME_BYTES], *pointers[ARRAY_COUNT(prefixes)];
+	Adm__LabelMatch match = ADM__LABEL_MATCH__INIT, *matches = &match;
+
+	for (size_t i = 0; i < ARRAY_COUNT(prefixes); i++) {
+		FORMAT(keys[i], "%s%s", prefixes[i], name);
+		pointers[i] = keys[i];
+	}
+	match.key = keys[0];
+	match.value = (char *)member_text(g->labels, keys[0]);
+	return ADMIN_CALL(c->client, error, LABEL_CHANGE, label_change, .group = (char *)g->name,
+			  .remove = pointers, .n_remove = ARRAY_COUNT(prefixes), .expect = &matches,
+			  .n_expect = 1);
+}
+
 enum ts_mode replica_mode(const Adm__Group *status, const Adm__Peer *peer)
 {
 	return strcmp(peer->site, status->primary) == 0 ? ts_group_mode(status)

@@ -11,6 +11,7 @@
 #include "engine/admin/codes.h"
 #include "engine/base/size.h"
 #include "tools/protect/assess.h"
+#include "tools/protect/shared_target.h"
 
 /* Print " OPTION VALUE", quoted for a shell, unless the value is empty. */
 static void print_argument(FILE *out, const char *option, const char *value)
@@ -107,7 +108,9 @@ static void print_restore(FILE *out, const struct assessment *a, const char *nam
 		"\n### Restore from %s after the loss of all sites\n\n"
 		"Start a new site, copy the files named below to it, and run:\n\n",
 		name);
-	if (backup_target_load(a->context->state, name, &t, &error) == 0) {
+	if (usable_target_load(a->context, name, false, &t, &error) == 0) {
+		if (t.key_file[0] == '\0')
+			COPY(t.key_file, "COPY-OF-THE-KEY");
 		fprintf(out, "    new# twinshore backup target add %s", name);
 		print_argument(out, "", t.location);
 		print_argument(out, "--key-file", t.key_file);

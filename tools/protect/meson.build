@@ -9,7 +9,7 @@ protect_exe = executable('twinshore-protect',
         'command.c', 'context.c', 'dr_plan.c', 'drill.c', 'event_hooks.c', 'hook.c', 'main.c', 'policy_jobs.c',
         'policy_change.c', 'post_hook.c', 'results.c', 'site_health.c', 'space_relief.c', 'target_check.c', 'tasks.c'),
   files('cmd_key.c', 'cmd_mount.c', 'cmd_restore.c', 'cmd_serve.c', 'mount_filesystem.c', 'mount_overlay.c',
-        'repository.c', 'restore_image.c', 'restore_volume.c', 'sites.c'),
+        'repository.c', 'restore_image.c', 'restore_volume.c', 'cmd_default.c', 'default_policy.c', 'shared_target.c', 'sites.c'),
   c_args: admin_c_args, install: true,
   dependencies: [scheduler_dep, ctl_common_dep, cc.find_library('m'),
                  nbd_alone_dep, uring_dep, dependency('blkid', include_type: 'system'), dependency('fuse3', include_type: 'system')])

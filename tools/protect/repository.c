@@ -6,6 +6,7 @@
  * The latter needs no daemon and no store, so backups can be read on any machine after a disaster.
  */
 #include "tools/protect/repository.h"
+#include "tools/protect/shared_target.h"
 #include "tools/protect/sites.h"
 
 #include <limits.h>
@@ -15,7 +16,7 @@
 
 static int only_target(struct invocation *v, char ret[NAME_BYTES])
 {
-	json_t *names = backup_target_names(v->context.state, &v->error);
+	json_t *names = usable_target_names(&v->context, &v->error);
 	size_t count = json_array_size(names);
 
 	if (names == NULL)
@@ -101,14 +102,14 @@ static bool select_target(struct invocation *v, struct target_options *o)
 			    "--key-file and the S3 options require --location") == 0;
 	if (!command_name(v, "target", o->name, name))
 		return false;
-	if (!command_connect_locally(v, NULL)) {
+	if (!command_connect_for_targets(v)) {
 		if (v->error.sys_errno != 0 && o->offers_location)
 			COPY(v->error.hint,
 			     "Start twinshored, or pass --location and --key-file to do without it.");
 		return false;
 	}
 	return (o->name != NULL || only_target(v, name) == 0) &&
-	       backup_target_load(v->context.state, name, &o->target, &v->error) == 0 &&
+	       usable_target_load(&v->context, name, true, &o->target, &v->error) == 0 &&
 	       sites_prefer_group(v, v->group);
 }
 

@@ -7,7 +7,6 @@
  * group's labels, which all sites receive.
  */
 #include <dirent.h>
-#include <errno.h>
 #include <limits.h>
 #include <unistd.h>
 
@@ -99,7 +98,8 @@ int result_save(const struct context *c, const struct group_view *g, const char 
 bool result_is_obsolete(const struct context *c, const struct group_view *g, const char *name)
 {
 	const char *dot = strchr(name, '.');
-	char path[PATH_MAX];
+	struct backup_target target;
+	struct ts_error error;
 
 	if (strcmp(name, SITE_HEALTH_RESULT) == 0)
 		return json_object_size(g->replicated) > 0 &&
@@ -109,8 +109,8 @@ bool result_is_obsolete(const struct context *c, const struct group_view *g, con
 	if (starts_with(name, "policy."))
 		return json_object_size(g->replicated) > 0 &&
 		       label_text(g->labels, PROTECT_POLICY, dot + 1)[0] == '\0';
-	FORMAT(path, "%s/targets/%s", c->state, dot + 1);
-	return access(path, F_OK) < 0 && errno == ENOENT;
+	return backup_target_load(c->state, dot + 1, &target, &error) < 0 &&
+	       ts_error_is(&error, "not_found");
 }
 
 void results_publish(const struct context *c, const struct group_view *g)

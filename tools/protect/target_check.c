@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "engine/base/crc.h"
+#include "proto/settings.h"
 
 #define RECHECK_S 900
 #define AWAIT_NS (15 * SEC_NS)
@@ -63,7 +64,10 @@ static int64_t fingerprint(const struct context *c, const struct backup_target *
 	uint64_t sum = crc64((uint64_t)getppid(), &writes,
 			     sizeof(writes)); /* a restart may change access */
 
-	FORMAT(definition, "%s/targets/%s", c->state, t->name);
+	FORMAT(definition,
+	       t->shared ? "%s/" SETTINGS_DIRECTORY "/" SETTING_TARGET "%s/document"
+			 : "%s/targets/%s",
+	       c->state, t->name);
 	FORMAT(config, "%s/config", t->location);
 	for (size_t i = 0; i < ARRAY_COUNT(paths); i++) {
 		struct stat st = {0};

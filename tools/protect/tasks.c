@@ -142,6 +142,9 @@ static void add_run(struct collector *x, const struct policy *p, const struct ou
 					       "correct it, or delete the policy and set it again");
 	if (x->jobs != NULL && policy_check_site(x->context, p, &error) < 0)
 		set_site_error(t, error.message);
+	if (p->drill[0] != '\0' && x->group->current && strcmp(p->drill, x->context->site) != 0 &&
+	    group_status(x) != NULL && ts_group_peer_named(group_status(x), p->drill) == NULL)
+		FORMAT(t->outcome.error, "site %s is not a replica of the group", p->drill);
 	if (strcmp(p->drill, x->context->site) == 0)
 		add_target_error(x, t);
 	add_job_error(x, t);

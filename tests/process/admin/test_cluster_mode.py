@@ -60,6 +60,8 @@ def test_commands_run_where_the_group_is_and_listings_cover_all_sites(w):
     assert "bc, cb, solo" in Workstation(c.build, "").run(*w.at("a"), "assess").stderr
 
     w.refuses("acts on one site", "resync", "cb")
+    w.refuses("cannot choose the primary", "--admin", f"{c.admin_address('a')},127.0.0.1:{c.port}",
+              "group", "create", "new", "--sync", "a")
     w.refuses("has no site z", "--on", "z", "ping")
     assert w.run("volume", "list", "nothing").code == 4
     ca, cert, key = c.make_admin_cert("bob", "viewer")

@@ -1,0 +1,172 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Backup targets that are settings of the cluster.
+ *
+ * Such a target has the content of its key, credentials and CA file in place of their paths.  At a site,
+ * the daemon has written them to files (tools/backup/target.c).  A command on another machine fetches
+ * them into files in memory, which last until it exits.
+ */
+#include "tools/protect/shared_target.h"
+
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "tools/ctl/setting_change.h"
+
+json_t *setting_document(const Adm__Setting *s)
+{
+	ProtobufCBinaryData value = setting_field(s, "document");
+
+	return json_loadb((const char *)value.data, value.len, 0, NULL);
+}
+
+static json_t *document_of(const struct backup_target *t)
+{
+	struct backup_target bare = *t;
+
+	if (t->credentials_file[0] != '\0')
+		bare.profile[0] = '\0'; /* only its keys are stored */
+	bare.key_file[0] = bare.credentials_file[0] = bare.ca_file[0] = '\0';
+	return backup_target_document(&bare);
+}
+
+int shared_target_check(const struct backup_target *t, struct ts_error *error)
+{
+	char *credentials;
+
+	if (strchr(t->endpoint, '@') != NULL)
+		return FAIL(error, "usage",
+			    "the endpoint of a cluster's target cannot contain a password");
+	credentials = backup_target_export_credentials(t, error);
+	if (credentials == NULL)
+		return -1;
+	free(credentials);
+	return 0;
+}
+
+bool shared_target_store(struct invocation *v, const struct backup_target *t)
+{
+	char *credentials = backup_target_export_credentials(t, &v->error);
+	struct setting_draft d = {SETTING_TARGET, t->name};
+	json_t *document = document_of(t);
+	char *text = json_dumps(document, JSON_COMPACT);
+	bool stored;
+
+	if (text == NULL)
+		error_set(&v->error, "invalid", "", "the target's settings are not valid UTF-8");
+	setting_add_file(&d, "key", t->key_file);
+	setting_add_text(&d, "credentials", credentials);
+	setting_add_file(&d, "ca", t->ca_file);
+	setting_add_text(&d, "document", text); /* last, because it makes the target visible */
+	stored = credentials != NULL && text != NULL &&
+		 command_accept(v, setting_store(&v->ctl, &d));
+	json_decref(document);
+	free(credentials);
+	free(text);
+	return stored;
+}
+
+struct lookup {
+	char name[SETTING_NAME_BYTES];
+	const char *target;
+	struct backup_target *ret;
+};
+
+static int keep_in_memory(const Adm__Setting *s, const char *field, char ret[PATH_BYTES],
+			  struct ts_error *error)
+{
+	ProtobufCBinaryData value = setting_field(s, field);
+	int fd;
+
+	if (value.len == 0)
+		return 0;
+	fd = memfd_create(field, MFD_CLOEXEC);
+	if (fd < 0 || write(fd, value.data, value.len) != (ssize_t)value.len)
+		return FAIL_ERRNO(error, "keep in memory the target's", field);
+	format_into(ret, PATH_BYTES, "/proc/self/fd/%d", fd);
+	return 0;
+}
+
+static int take_target(void *arg, const Adm__Response *response, struct ts_error *error)
+{
+	const struct lookup *l = arg;
+	const Adm__Setting *s = setting_find(response->settings, l->name);
+	json_t *document = setting_document(s);
+
+	if (document == NULL)
+		return FAIL_HINT(
+			error, "not_found",
+			"Add it with 'twinshore backup target add --cluster'. A site's own "
+			"target can be used only on that machine.",
+			"the cluster has no backup target %s", l->target);
+	backup_target_decode(l->target, document, true, l->ret);
+	json_decref(document);
+	if (setting_field(s, "key").len == 0)
+		return 0;
+	if (keep_in_memory(s, "key", l->ret->key_file, error) < 0 ||
+	    keep_in_memory(s, "credentials", l->ret->credentials_file, error) < 0)
+		return -1;
+	return keep_in_memory(s, "ca", l->ret->ca_file, error);
+}
+
+int shared_target_fetch(const struct context *c, const char *name, bool with_secrets,
+			struct backup_target *ret, struct ts_error *error)
+{
+	struct lookup l = {.target = name, .ret = ret};
+
+	FORMAT(l.name, SETTING_TARGET "%s", name);
+	return site_stream(c->client,
+			   with_secrets ? REQUEST_OF(SETTING_READ, setting_read, .name = l.name)
+					: REQUEST_OF(SETTING_LIST, setting_list, .name = l.name),
+			   ADM__RESPONSE__BODY_SETTINGS, take_target, &l, error);
+}
+
+bool shared_target_differs(const struct context *c, const struct backup_target *t)
+{
+	struct ts_error ignored; /* storing the target fails in the same way */
+	struct backup_target old;
+	json_t *before, *after;
+	bool same;
+
+	if (shared_target_fetch(c, t->name, false, &old, &ignored) < 0)
+		return false;
+	before = document_of(&old);
+	after = document_of(t);
+	same = json_equal(before, after);
+	json_decref(before);
+	json_decref(after);
+	return !same;
+}
+
+int usable_target_load(const struct context *c, const char *name, bool with_secrets,
+		       struct backup_target *ret, struct ts_error *error)
+{
+	return c->is_local ? backup_target_load(c->state, name, ret, error)
+			   : shared_target_fetch(c, name, with_secrets, ret, error);
+}
+
+static int add_names(void *names, const Adm__Response *response, struct ts_error *error)
+{
+	for (size_t i = 0; i < response->settings->n_settings; i++) {
+		const Adm__Setting *s = response->settings->settings[i];
+
+		if (s->n_fields != 0 && setting_is(s, SETTING_TARGET))
+			json_array_append_new(names, json_string(s->name + strlen(SETTING_TARGET)));
+	}
+	return 0;
+}
+
+json_t *usable_target_names(const struct context *c, struct ts_error *error)
+{
+	json_t *names;
+
+	if (c->is_local)
+		return backup_target_names(c->state, error);
+	names = json_array();
+	if (site_stream(c->client,
+			REQUEST_OF(SETTING_LIST, setting_list, .name = (char *)SETTING_TARGET),
+			ADM__RESPONSE__BODY_SETTINGS, add_names, names, error) == 0)
+		return names;
+	json_decref(names);
+	return NULL;
+}
