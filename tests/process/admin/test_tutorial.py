@@ -77,6 +77,11 @@ def test_three_machines():
         nbdinfo --size nbds://10.0.0.1/pg/db?tls-certificates=cluster/client
         ssh 10.0.0.1 nbdinfo --size nbd+unix:///pg/db?socket=/run/twinshore/nbd.sock
         ssh 10.0.2.1 twinshore doctor
+        ssh 10.0.1.1 twinshore snapshot create pg && exit 1
+        scp -r cluster/admin 10.0.1.1:
+        ssh 10.0.1.1 sh admin/install.sh
+        ssh 10.0.1.1 twinshore snapshot create pg
+        ssh 10.0.1.1 twinshore group delete pg --force && exit 1
         test "$(ls /dev/shm/twinshore-var-lib-twinshore-store.* | wc -l)" = 2  # same path, different stores
     """
     expect_failover_and_failback(run("machines 10.0.0.1 10.0.1.1 10.0.2.1\n" + commands(MACHINES) + strangers))
