@@ -154,7 +154,13 @@ struct ts_site *ts_cluster_select(struct ts_cluster *cluster, const char *name,
 struct search {
 	struct ts_cluster_group best;
 	struct ts_site *primary; /* as far as the answers tell */
+	struct ts_site *namesakes[2]; /* that each serve a group of this name */
 };
+
+static bool serves(const Adm__Group *g)
+{
+	return ts_group_role(g) == TS_ROLE_PRIMARY && ts_group_is_available(g);
+}
 
 /* Takes a site's answer into account.  True if that site serves the group. */
 static bool consider(struct search *s, struct tsi_member *m)
@@ -168,13 +174,17 @@ static bool consider(struct search *s, struct tsi_member *m)
 			s->primary = ts_cluster_site_named(m->cluster, m->primary);
 		return false;
 	}
+	if (s->best.status != NULL && serves(s->best.status) && serves(report.status) &&
+	    !is_same_group(&report, &s->best)) {
+		s->namesakes[0] = s->best.site;
+		s->namesakes[1] = report.site;
+	}
 	if (!is_better(&report, &s->best))
 		return false;
 	s->best = report;
 	if (is_replica(report.status))
 		s->primary = ts_cluster_site_named(m->cluster, report.status->primary);
-	return ts_group_role(report.status) == TS_ROLE_PRIMARY &&
-	       ts_group_is_available(report.status);
+	return serves(report.status);
 }
 
 static struct search search(struct ts_cluster *cluster, const char *group)
@@ -212,6 +222,12 @@ struct ts_site *ts_cluster_locate(struct ts_cluster *cluster, const char *group,
 	while (is_opening(&s) && tsi_now_ms() < deadline_ms) {
 		poll(NULL, 0, OPENING_POLL_MS);
 		s = search(cluster, group);
+	}
+	if (s.namesakes[0] != NULL) {
+		tsi_fail(error, "invalid", "Name the site with --on.",
+			 "cannot choose a group: %s and %s each have one named %s", s.namesakes[0]->name,
+			 s.namesakes[1]->name, group);
+		return NULL;
 	}
 	if (s.best.status != NULL && (s.primary == NULL || is_replica(s.best.status)))
 		return s.best.site;
@@ -284,11 +300,41 @@ static struct ts_site *other_site_with_quorum(struct ts_cluster *cluster)
 	return &cluster->members[0].site;
 }
 
+/* An entry that was chosen freely gives way when it has failed. */
+static struct ts_site *usable_entry(struct ts_cluster *cluster)
+{
+	for (size_t i = 0; cluster->several_addresses && i < cluster->count; i++)
+		if (tsi_member_connect(&cluster->members[i]))
+			return &cluster->members[i].site;
+	return &cluster->members[0].site;
+}
+
+bool ts_cluster_reroute(struct ts_cluster *cluster, const char *address, const Adm__Request *request,
+			const struct ts_error *error)
+{
+	const struct admin_command *command = admin_command_find(request);
+	struct ts_site *site;
+
+	if (!cluster->several_addresses || command == NULL || command->role != ADMIN_ROLE_VIEWER ||
+	    !(ts_error_is(error, "canceled") || ts_error_is(error, "closed") ||
+	      ts_error_is(error, "unreachable")))
+		return false;
+	for (size_t i = 0; (site = ts_cluster_site(cluster, i)) != NULL; i++) {
+		if (site->failed || strcmp(site->admin, address) != 0)
+			continue;
+		site->failed = true;
+		site->error = *error;
+		site->error.detail = NULL;
+		return true;
+	}
+	return false;
+}
+
 struct ts_site *ts_cluster_route(struct ts_cluster *cluster, const Adm__Request *request,
 				 struct ts_error *error)
 {
 	const struct admin_command *command = admin_command_find(request);
-	struct ts_site *entry = &cluster->members[0].site, *site;
+	struct ts_site *entry = usable_entry(cluster), *site;
 	const char *group;
 
 	if (command == NULL || runs_anywhere(request))

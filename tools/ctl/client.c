@@ -126,14 +126,6 @@ static int client_route(struct client *c, const Adm__Request *request, struct ts
 	return 0;
 }
 
-static int client_start(struct client *c, Adm__Request *request, struct ts_error *error)
-{
-	request->timeout_ms = c->ctl->timeout_ms;
-	if (c->ctl->cluster && client_route(c, request, error) < 0)
-		return -1;
-	return ts_send(c->handle, request, 0, error);
-}
-
 int client_open(struct client *c, const struct ctl *ctl)
 {
 	const struct ts_options options = client_options(ctl);
@@ -164,7 +156,10 @@ int client_send(struct client *c, Adm__Request *request)
 {
 	struct ts_error error;
 
-	return client_start(c, request, &error) < 0 ? client_fail(c, &error) : 0;
+	request->timeout_ms = c->ctl->timeout_ms;
+	if (c->ctl->cluster && client_route(c, request, &error) < 0)
+		return client_fail(c, &error);
+	return ts_send(c->handle, request, 0, &error) < 0 ? client_fail(c, &error) : 0;
 }
 
 void client_forget(void)
@@ -215,15 +210,35 @@ int client_invalid_response(const struct ctl *ctl)
 			ctl->admin);
 }
 
+static int check_body(const struct ctl *ctl, const Adm__Response *r, Adm__Response__BodyCase body)
+{
+	if (r->body_case == body ||
+	    (body == ADM__RESPONSE__BODY_DONE && r->body_case == ADM__RESPONSE__BODY_OBJECTS))
+		return 0;
+	return client_invalid_response(ctl);
+}
+
 int client_expect(struct client *c, Adm__Response__BodyCase body, Adm__Response **ret_response)
 {
 	int rc = client_take(c, ret_response);
 
-	if (rc != 0 || (*ret_response)->body_case == body ||
-	    (body == ADM__RESPONSE__BODY_DONE &&
-	     (*ret_response)->body_case == ADM__RESPONSE__BODY_OBJECTS))
-		return rc;
-	return client_invalid_response(c->ctl);
+	return rc != 0 ? rc : check_body(c->ctl, *ret_response, body);
+}
+
+/* With --cluster, a query goes on to another site if its own is stopping or has just died. */
+static int client_exchange(struct client *c, Adm__Request *request, Adm__Response **ret_response,
+			   struct ts_error *error)
+{
+	request->timeout_ms = c->ctl->timeout_ms;
+	do {
+		if (c->ctl->cluster && client_route(c, request, error) < 0)
+			return -1;
+		if (ts_send(c->handle, request, 0, error) == 0 &&
+		    ts_receive(c->handle, &response_arena()->allocator, ret_response, error) == 0)
+			return 0;
+	} while (c->ctl->cluster && ts_cluster_reroute(cluster_handle(c->ctl, error),
+						       ts_site_address(c->handle), request, error));
+	return -1;
 }
 
 bool client_is_waiting(const struct client *c, int wait_ms)
@@ -237,8 +252,7 @@ const Adm__Response *client_try(struct client *c, Adm__Request *request,
 	Adm__Response *response;
 	struct ts_error error;
 
-	if (client_start(c, request, &error) < 0 ||
-	    ts_receive(c->handle, &response_arena()->allocator, &response, &error) < 0)
+	if (client_exchange(c, request, &response, &error) < 0)
 		return NULL;
 	return response->body_case == body ? response : NULL;
 }
@@ -246,13 +260,14 @@ const Adm__Response *client_try(struct client *c, Adm__Request *request,
 int client_ask(const struct ctl *ctl, Adm__Request *request, Adm__Response__BodyCase body,
 	       Adm__Response **ret_response)
 {
+	struct ts_error error;
 	struct client c;
 	int rc = client_open(&c, ctl);
 
 	if (rc == 0)
-		rc = client_send(&c, request);
-	if (rc == 0)
-		rc = client_expect(&c, body, ret_response);
+		rc = client_exchange(&c, request, ret_response, &error) < 0
+			     ? client_fail(&c, &error)
+			     : check_body(ctl, *ret_response, body);
 	client_close(&c);
 	return rc;
 }

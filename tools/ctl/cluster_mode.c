@@ -58,8 +58,9 @@ int cluster_mode_settle(struct ctl *ctl, const char *config_path)
 
 void cluster_mode_widen(struct ctl *ctl)
 {
-	ctl->cluster |= strchr(ctl->admin, ',') != NULL && !ctl->no_cluster && !ctl->no_follow &&
+	ctl->widened |= !ctl->cluster && strchr(ctl->admin, ',') != NULL && !ctl->no_cluster && !ctl->no_follow &&
 			ctl->on == NULL;
+	ctl->cluster |= ctl->widened;
 }
 
 bool cluster_entry_is_arbitrary(const struct ctl *ctl)

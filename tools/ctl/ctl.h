@@ -41,6 +41,7 @@ struct ctl {
 	bool no_follow;
 	bool cluster;			/* route requests, and list all sites */
 	bool cluster_given, no_cluster; /* on the command line */
+	bool widened;			/* by cluster_mode_widen */
 	const char *on;			/* the site of --on, or NULL */
 	const struct client_config *config; /* NULL before ctl_parse */
 	bool ignores_config;

@@ -45,6 +45,8 @@ static int restore_group(struct invocation *v, struct target_options *o, const c
 	if (!command_name(v, "group", as != NULL ? as : v->group, name) || !repository_open(v, o) ||
 	    ((v->context.client == NULL || sites_are_routed(v)) && !command_connect(v, NULL, NULL)))
 		return -1;
+	if (cluster_entry_is_arbitrary(&v->ctl))
+		ctl_note("restoring at site %s; --on chooses another", v->context.site);
 	if (as == NULL)
 		ctl_note(
 			"this creates a new group; if a replica of %s has survived, --seed continues "

@@ -128,6 +128,20 @@ def test_followed_events_include_a_site_that_returns(w):
     assert len(seen) == len(set(seen))
 
 
+@pytest.mark.full
+def test_groups_that_only_distant_sites_know_are_found_and_not_confused(cluster):
+    c = cluster(size="64MiB", sites=("east", "west", "north", "south"), distant=("north", "south"), admin_tcp=True)
+    w = Workstation.of(c)
+    c.create("1MiB")
+    w.ok("snapshot", "create", "pg@s")
+    w.ok("snapshot", "export", "pg@s", c.path("w", "archive"))
+    w.ok("--on", "north", "snapshot", "import", c.path("w", "archive"), "--as", "copy")
+    w.ok(*w.at("east"), "snapshot", "create", "copy@found")
+    w.ok("--on", "south", "snapshot", "import", c.path("w", "archive"), "--as", "copy")
+    assert [g["name"] for g in w.ok("group", "list")["groups"]] == ["copy", "copy", "pg"]
+    w.refuses("each have one named copy", *w.at("east"), "--cluster", "group", "delete", "copy", "--force")
+
+
 @pytest.mark.parametrize("text, cause", [
     ("adresses: [a]", ":1: unknown key 'adresses'; did you mean 'addresses'"),
     ("cluster: maybe", "true or false"),

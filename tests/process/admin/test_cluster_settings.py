@@ -183,6 +183,8 @@ def test_changes_at_separated_sites_merge_and_secrets_stay_at_the_sites(cluster,
     assert len(holders) == 4 and all(os.stat(path).st_mode & 0o077 == 0 for path in holders), holders
     _, cert, private = c.make_admin_cert("olga", "operator")
     w.refuses("requires the role admin", "--admin-cert", cert, "--admin-key", private, "backup", "list")
+    listed = w.ok("--admin-cert", cert, "--admin-key", private, "backup", "target", "list")["targets"]
+    assert [(t["name"], t["key_file"]) for t in listed] == [("nas", "")], "a listing carries no key"
 
     w.ok("webhook", "remove")
     w.ok("backup", "target", "remove", "nas")
