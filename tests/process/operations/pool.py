@@ -22,6 +22,7 @@ class PoolRun(PoolData):
     def __init__(self, fleet, seed):
         groups = [f"g{i}" for i in range(GROUPS)]
         super().__init__(fleet, random.Random(f"pool {seed}"), itertools.count(4), groups, quiet=groups[WRITERS:])
+        self.defaults = {}  # how many snapshots each default policy keeps
 
     def site(self):
         return self.rng.choice(self.fleet.running())
@@ -113,6 +114,30 @@ class PoolRun(PoolData):
             self.fleet.lose_quorum_state(self.rng.sample(voters, len(voters) // 2 + 1))
             self.fleet.recover_quorum()
 
+    def change_setting(self):
+        """At one site while another is down. The policy selects no group, so the model's snapshots stay right."""
+        here, absent = self.rng.sample(self.fleet.running(), 2)
+        name, keep = self.rng.choice("pq"), next(self.numbers)
+        if name in self.defaults and self.rng.random() < 0.4:
+            del self.defaults[name]
+            change = ["delete", name]
+        else:
+            self.defaults[name] = keep
+            change = ["set", name, "--every", "1h", "--keep", keep, "--selector", "unused"]
+        self.fleet.kill(absent)
+        self.fleet.workstation.refuses(f"{absent} (down)", *self.fleet.admin(here), "policy", "default", *change)
+        self.fleet.start(absent)
+
+    def check_as_one_system(self):
+        """Any site lists all volumes, routes a change, and has the model's settings."""
+        w, entry = self.fleet.workstation, self.fleet.admin(self.site())
+        listed = [v["group"] for v in w.ok(*entry, "volume", "list")["volumes"] if v["group"] in self.groups]
+        expect("each volume is listed once", listed == sorted(self.groups), listed)
+        w.ok(*entry, "label", "set", self.rng.choice(self.groups), f"visit={next(self.numbers)}")
+        for site in self.fleet.running():
+            wait_for(f"{site} has the settings", PATIENCE_S, lambda site=site: self.defaults == {
+                p["name"]: p["keep"] for p in self.fleet.ctl(site, "policy", "default", "list")["policies"]})
+
     def audit(self):
         """Both copies have the model's bytes, and no other site keeps a replica."""
         for group in self.groups:
@@ -126,12 +151,13 @@ class PoolRun(PoolData):
 OPERATIONS = (PoolRun.kill, PoolRun.freeze, PoolRun.snapshot, PoolRun.snapshot, PoolRun.move, PoolRun.crash_during_move,
               PoolRun.cancel_move, PoolRun.maintenance, PoolRun.rebalance, PoolRun.replace, PoolRun.destroy,
               PoolRun.delete_snapshots, PoolRun.missed_deletions, PoolRun.recover_a_time, PoolRun.bad_block,
-              PoolRun.lost_write, PoolRun.restore_machine, PoolRun.change_voters, PoolRun.recover_quorum)
+              PoolRun.change_setting, PoolRun.lost_write, PoolRun.restore_machine, PoolRun.change_voters, PoolRun.recover_quorum)
 
 
 def run_pool_seed(build, seed, steps):
     counts = collections.Counter(["pools with etcd" if seed % 2 else "pools with a witness"])
-    with Fleet(build, etcd=seed % 2 == 1, size="192MiB") as fleet, open(fleet.dir / "log", "w", buffering=1) as log:
+    with Fleet(build, etcd=seed % 2 == 1, size="192MiB", remote_admin=True) as fleet, \
+            open(fleet.dir / "log", "w", buffering=1) as log:
         run = PoolRun(fleet, seed)
         fleet.create(run.groups, "--rebuild-after", "3s")
         run.fill()
@@ -146,6 +172,7 @@ def run_pool_seed(build, seed, steps):
             for client in clients:
                 client.progress()
             fleet.settled()
+            run.check_as_one_system()
         for client in clients:
             client.finish()
         run.audit()
