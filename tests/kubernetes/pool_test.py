@@ -220,6 +220,11 @@ class Selector(Scenes):
         self.start_database("zonal")
         expect("the primary is in the pod's zone", self.copies()[1] is self.kubelets.pod("db-0").node)
 
+        def administers_the_pool():
+            p = self.kubelets.pod("operator").execute("twinshore", "--json", "df")
+            return p.returncode == 0 and len(json.loads(p.stdout)["sites"]) == 3
+        wait("a command in the operator's pod reaches every site", administers_the_pool, 120)
+
     def harmful_values_do_not_reach_the_sites(self):
         for key in "cluster", "sites.pool":
             self.upgrade_is_refused(f"cannot change {key}", "--reuse-values", f"--set={key}=other")

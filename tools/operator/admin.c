@@ -35,6 +35,23 @@ const Adm__Response *admin_ask(const struct pass *p, const json_t *site, Adm__Re
 	return response;
 }
 
+/* For `twinshore` in the operator's pod.  The pods of the sites get no administrator's key. */
+int admin_configure_client(struct pass *p)
+{
+	json_t *addresses = PACK("[]"), *config;
+
+	FOR_ITEMS(site, p->sites)
+	if (!json_is_true(at(site, "witness")) && !json_is_true(at(site, "removing")))
+		json_array_append(addresses, at(site, "admin"));
+	if (json_array_size(addresses) == 0)
+		return 0;
+	config = PACK("{sb sO ss ss ss}", "cluster", 1, "addresses", addresses, "ca",
+		      CONFIG_DIRECTORY "/ca.crt", "cert", CONFIG_DIRECTORY "/tls.crt", "key",
+		      CONFIG_DIRECTORY "/tls.key");
+	return object_ensure(p, "configmaps", object_name(p, "client"),
+			     PACK("{s{ss}}", "data", "client.yaml", serialize(config)), true);
+}
+
 void admin_survey(struct pass *p)
 {
 	static size_t first;

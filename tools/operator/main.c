@@ -46,6 +46,7 @@ static void reconcile(struct kube *kube, json_t *settings)
 		step(&p, certificates_reconcile(&p));
 		step(&p, workloads_reconcile(&p));
 	}
+	step(&p, admin_configure_client(&p));
 	if (step(&p, certificates_load_admin(&p)))
 		admin_survey(&p);
 	step(&p, budget_reconcile(&p));

@@ -91,6 +91,7 @@ MUST_CHECK int roster_save(struct pass *p);
 MUST_CHECK int roster_admit(struct pass *p);
 MUST_CHECK int roster_note_stores(struct pass *p);
 MUST_CHECK int membership_reconcile(struct pass *p);
+MUST_CHECK int admin_configure_client(struct pass *p);
 MUST_CHECK int workloads_reconcile(struct pass *p);
 MUST_CHECK int budget_reconcile(struct pass *p);
 const char *host_and_port(const char *host, unsigned port);

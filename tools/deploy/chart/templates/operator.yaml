@@ -113,5 +113,10 @@ spec:
           volumeMounts:
             - {name: settings, mountPath: /etc/twinshore, readOnly: true}
       volumes:
-        - {name: settings, configMap: {name: {{ $name }}}}
+        - name: settings
+          projected: # the last two are for `twinshore`; the operator creates them
+            sources:
+              - configMap: {name: {{ $name }}}
+              - configMap: {name: {{ .Release.Name }}-client, optional: true}
+              - secret: {name: {{ quote $settings.adminSecret }}, optional: true}
 {{- end }}
