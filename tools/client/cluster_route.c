@@ -153,7 +153,7 @@ struct ts_site *ts_cluster_select(struct ts_cluster *cluster, const char *name,
 
 struct search {
 	struct ts_cluster_group best;
-	struct ts_site *primary; /* as far as the answers tell */
+	struct ts_site *primary;      /* as far as the answers tell */
 	struct ts_site *namesakes[2]; /* that each serve a group of this name */
 };
 
@@ -225,8 +225,8 @@ struct ts_site *ts_cluster_locate(struct ts_cluster *cluster, const char *group,
 	}
 	if (s.namesakes[0] != NULL) {
 		tsi_fail(error, "invalid", "Name the site with --on.",
-			 "cannot choose a group: %s and %s each have one named %s", s.namesakes[0]->name,
-			 s.namesakes[1]->name, group);
+			 "cannot choose a group: %s and %s each have one named %s",
+			 s.namesakes[0]->name, s.namesakes[1]->name, group);
 		return NULL;
 	}
 	if (s.best.status != NULL && (s.primary == NULL || is_replica(s.best.status)))
@@ -309,8 +309,8 @@ static struct ts_site *usable_entry(struct ts_cluster *cluster)
 	return &cluster->members[0].site;
 }
 
-bool ts_cluster_reroute(struct ts_cluster *cluster, const char *address, const Adm__Request *request,
-			const struct ts_error *error)
+bool ts_cluster_reroute(struct ts_cluster *cluster, const char *address,
+			const Adm__Request *request, const struct ts_error *error)
 {
 	const struct admin_command *command = admin_command_find(request);
 	struct ts_site *site;

@@ -73,8 +73,8 @@ struct ts_site *ts_cluster_locate(struct ts_cluster *cluster, const char *group,
 struct ts_site *ts_cluster_route(struct ts_cluster *cluster, const Adm__Request *request,
 				 struct ts_error *error);
 /* Whether to route a query again, because the site at `address` went away.  Marks that site as failed. */
-bool ts_cluster_reroute(struct ts_cluster *cluster, const char *address, const Adm__Request *request,
-			const struct ts_error *error);
+bool ts_cluster_reroute(struct ts_cluster *cluster, const char *address,
+			const Adm__Request *request, const struct ts_error *error);
 /* A new handle that starts at the site, and follows a group whose primary has changed since. */
 int ts_cluster_connect(const struct ts_cluster *cluster, const struct ts_site *site,
 		       struct ts_client **ret, struct ts_error *error);

@@ -58,8 +58,8 @@ int cluster_mode_settle(struct ctl *ctl, const char *config_path)
 
 void cluster_mode_widen(struct ctl *ctl)
 {
-	ctl->widened |= !ctl->cluster && strchr(ctl->admin, ',') != NULL && !ctl->no_cluster && !ctl->no_follow &&
-			ctl->on == NULL;
+	ctl->widened |= !ctl->cluster && strchr(ctl->admin, ',') != NULL && !ctl->no_cluster &&
+			!ctl->no_follow && ctl->on == NULL;
 	ctl->cluster |= ctl->widened;
 }
 

@@ -175,7 +175,8 @@ static int assess_all(struct invocation *v, struct assessment *a, const char *pa
 	fclose(s.plan);
 	note_unassessed(v);
 	/* A caller who has only listed addresses does not expect to reach the other sites. */
-	ok = s.misses == 0 && (v->ctl.widened ? cluster_omitted_group(0) == NULL : cluster_failed_site(0) == NULL);
+	ok = s.misses == 0 &&
+	     (v->ctl.widened ? cluster_omitted_group(0) == NULL : cluster_failed_site(0) == NULL);
 	if (rc >= 0 && path != NULL && strcmp(path, "-") != 0)
 		rc = write_plan(path, text, &v->error);
 	if (rc >= 0 && path != NULL && strcmp(path, "-") == 0)

@@ -151,7 +151,8 @@ class PoolRun(PoolData):
 OPERATIONS = (PoolRun.kill, PoolRun.freeze, PoolRun.snapshot, PoolRun.snapshot, PoolRun.move, PoolRun.crash_during_move,
               PoolRun.cancel_move, PoolRun.maintenance, PoolRun.rebalance, PoolRun.replace, PoolRun.destroy,
               PoolRun.delete_snapshots, PoolRun.missed_deletions, PoolRun.recover_a_time, PoolRun.bad_block,
-              PoolRun.change_setting, PoolRun.lost_write, PoolRun.restore_machine, PoolRun.change_voters, PoolRun.recover_quorum)
+              PoolRun.change_setting,
+              PoolRun.lost_write, PoolRun.restore_machine, PoolRun.change_voters, PoolRun.recover_quorum)
 
 
 def run_pool_seed(build, seed, steps):

@@ -22,7 +22,8 @@ static int absorb(struct setting_set *set, const Adm__Settings *news)
 {
 	static const Adm__Settings none = ADM__SETTINGS__INIT;
 	struct setting_set merged;
-	int rc = setting_set_merge(set->list != NULL ? set->list : &none, news, text_of(ca.cert), &merged);
+	int rc = setting_set_merge(set->list != NULL ? set->list : &none, news, text_of(ca.cert),
+				   &merged);
 
 	if (rc == 0) {
 		setting_set_free(set);
@@ -63,9 +64,11 @@ START_TEST(sites_converge_on_the_highest_version_in_any_order)
 		uint64_t version = 1 + (uint64_t)(rand_r(&seed) % 3); /* so that many tie */
 
 		ck_assert_int_eq(put(&sites[step % SITES], names[which], version, "document",
-				     values[rand_r(&seed) % 4]), 0);
+				     values[rand_r(&seed) % 4]),
+				 0);
 		highest[which] = version > highest[which] ? version : highest[which];
-		ck_assert_int_eq(absorb(&sites[rand_r(&seed) % SITES], sites[step % SITES].list), 0);
+		ck_assert_int_eq(absorb(&sites[rand_r(&seed) % SITES], sites[step % SITES].list),
+				 0);
 	}
 	for (int i = 0; i < 2 * SITES; i++)
 		ck_assert_int_eq(absorb(&sites[(i + 1) % SITES], sites[i % SITES].list), 0);
