@@ -4,7 +4,7 @@ import shutil
 
 import pytest
 
-from cluster import BUILD
+from cluster import BUILD, wait_for
 from fleet import SIX, Client, Fleet
 
 
@@ -112,3 +112,28 @@ def test_the_writes_of_a_fenced_site_are_resumed_or_kept_as_a_branch(cluster, ac
     c.ctl("west", "quorum", "add", "witness", c.address("witness", 1))
     c.kill(primary)
     c.wait_serving("east" if primary == "west" else "west")
+
+
+@pytest.mark.full
+def test_many_groups_resume_beside_a_promoted_one_and_reach_their_distant_replica(cluster):
+    c = cluster(south="distant", size="512MiB")
+    c.create("8MiB")
+    c.ctl("east", "group", "set", "pg", "--async", "south", "--ack", "received")
+    for i in range(100):
+        c.ctl("west", "group", "create", f"g{i}", "--sync", "east")
+    c.do_io("east", "write -P 1 0 64k", "flush")
+    c.kill("witness")
+    c.kill("east")
+    c.ctl("west", "failover", "g0", "--to", "west", "--without-quorum", "--accept-loss", "unknown", "--fenced", "east")
+    shutil.rmtree(c.path("east", "quorum"))
+    c.start("east")
+    c.wait_admin("east")
+    c.refuses("east", "west has a later state", "quorum", "recover", "--fenced", "witness")
+    assert c.ctl("west", "quorum", "recover", "--fenced", "witness")["resumed"] == 101
+    primary = c.in_sync()
+    c.do_io(primary, "read -P 1 0 64k", "write -P 2 0 64k", "flush")
+    c.snapshot(primary, "after")
+    wait_for("south has the snapshot", 60, lambda: c.try_io("south", "read -P 2 0 64k", volume="pg/db@after"))
+    for site in c.sites:
+        c.restart(site)
+    wait_for("all groups are in sync", 90, lambda: {g["state"] for g in c.status("west")["groups"]} == {"in-sync"})
