@@ -64,7 +64,8 @@ static void forecast_rejoin(const struct group_context *x, char *ret)
 	const char *who = x->o->absent != 0 ? x->facts->site_name(x->facts->sites, x->o->absent)
 					    : secondary_of(x);
 
-	if (x->g->state == GROUP_DEGRADED && x->g->role == GROUP_ROLE_PRIMARY)
+	if (x->g->state == GROUP_DEGRADED && x->g->role == GROUP_ROLE_PRIMARY &&
+	    x->g->in_sync.count < 2)
 		predict(ret,
 			"%s continues without redundancy, even without a quorum unless --solo lease is "
 			"set; %s will rejoin automatically after it returns and catches up; if %s "
@@ -92,7 +93,7 @@ static void forecast_resume(const struct group_context *x, char *ret)
 		predict(clients, "; clients are disconnected and cannot reconnect until then");
 	if (o->held)
 		predict(ret, "writes will resume when the store has free space%s", clients);
-	else if (x->g->config.on_peer_loss == VG_PEER_LOSS_STOP || x->g->config.min_isr > 1)
+	else if (x->needs_peer)
 		predict(ret, "I/O will resume only when %s %s%s", peer,
 			o->peer_catches_up ? "is in sync" : "returns", clients);
 	else if (!x->quorum)

@@ -55,6 +55,16 @@ static uint32_t peer_trouble(const struct group_status *g, const struct group_pe
 	       (p->site == g->outlook.absent);
 }
 
+static bool policy_needs(const struct group_status *g, const struct group_peer_status *peer)
+{
+	uint32_t others = 1;
+
+	for (const struct group_peer_status *p = g->peers; p < g->peers + g->peer_count; p++)
+		others += p != peer && p->connected && site_set_has(&g->in_sync, p->site);
+	return others < g->config.min_isr ||
+	       (g->config.on_peer_loss == VG_PEER_LOSS_STOP && peer != NULL);
+}
+
 void group_context_init(struct group_context *x, const struct group_facts *facts,
 			struct diagnosis *result)
 {
@@ -71,6 +81,7 @@ void group_context_init(struct group_context *x, const struct group_facts *facts
 		    (x->peer == NULL || peer_trouble(g, p) > peer_trouble(g, x->peer)))
 			x->peer = p;
 	}
+	x->needs_peer = g->role == GROUP_ROLE_PRIMARY && policy_needs(g, x->peer);
 	unreachable_voters(q, x->voters);
 	x->subject = (struct cause_subject){
 		.group = g->name,
@@ -312,15 +323,12 @@ static void check_suspension(const struct group_context *x)
 	const char *peer = x->subject.peer;
 	struct cause_arguments policy = policy_arguments(config);
 	bool restarted = o->awaits_peer || o->waits_memory;
-	bool needs_peer = x->g->role == GROUP_ROLE_PRIMARY &&
-			  (config->min_isr > 1 ||
-			   (config->on_peer_loss == VG_PEER_LOSS_STOP && x->peer != NULL));
 
 	if (o->forgotten)
 		check_registration(x);
 	REPORT_IF(x, o->awaits_quorum, CAUSE_RESTART_UNRECORDED);
 	/* The policy cannot be changed without the quorum. */
-	REPORT_IF(x, needs_peer && x->quorum && !o->lost_by_etcd, CAUSE_POLICY_NEEDS_PEER,
+	REPORT_IF(x, x->needs_peer && x->quorum && !o->lost_by_etcd, CAUSE_POLICY_NEEDS_PEER,
 		  .name = policy.name, .option = policy.option,
 		  .detail = o->peer_catches_up ? "to catch up" : "",
 		  .evidence = link_error(x->peer));
@@ -332,7 +340,7 @@ static void check_suspension(const struct group_context *x)
 	REPORT_IF(x, restarted && config->ack == VG_ACK_RECEIVED, CAUSE_MEMORY_LOST, .site = peer);
 	REPORT_IF(x, o->isolated && x->quorum, CAUSE_MEMBER_ISOLATED, .site = peer);
 	REPORT_IF(x, o->lost_by_etcd, CAUSE_SUSPENDED_BY_ETCD);
-	REPORT_IF(x, needs_peer && !x->quorum, CAUSE_POLICY_AND_NO_QUORUM, .site = peer,
+	REPORT_IF(x, x->needs_peer && !x->quorum, CAUSE_POLICY_AND_NO_QUORUM, .site = peer,
 		  .name = policy.name);
 	REPORT_IF(x, !x->quorum, CAUSE_NO_QUORUM, .site = peer,
 		  .detail = x->q->read_only ? x->q->notice : "", .evidence = link_error(x->peer));
@@ -391,7 +399,9 @@ static void check_failover(const struct group_context *x)
 	bool primary = x->g->role == GROUP_ROLE_PRIMARY;
 	bool secondary = x->primary != NULL && x->primary->recovery_site == 0;
 
-	REPORT_IF(x, secondary && (o->primary_silent || x->g->state_age_ms >= HEARTBEAT_MAX_MS),
+	REPORT_IF(x,
+		  secondary && ((o->primary_silent && !x->primary->connected) ||
+				x->g->state_age_ms >= HEARTBEAT_MAX_MS),
 		  CAUSE_PRIMARY_SILENT, .site = x->subject.primary,
 		  .evidence = link_error(x->primary));
 	if (!o->no_takeover)

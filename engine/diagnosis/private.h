@@ -23,8 +23,9 @@ struct group_context {
 	const struct authority_status *q;
 	const struct group_peer_status *primary; /* NULL: this site, or not known */
 	const struct group_peer_status
-		*peer; /* the synchronous site that the state is about, or NULL */
-	bool quorum;   /* a majority is reachable, or none is needed */
+		*peer;	 /* the synchronous site that the state is about, or NULL */
+	bool quorum;	 /* a majority is reachable, or none is needed */
+	bool needs_peer; /* the policy keeps this primary from continuing without `peer` */
 	char voters[VOTERS_TEXT_BYTES];
 	struct cause_subject subject;
 	struct diagnosis *result;

@@ -59,8 +59,11 @@ bool cluster_health_of_group(struct conductor *c, const struct vg_view *v, const
 	struct diagnosis d;
 
 	for (uint32_t i = 0; i < in_sync.count; i++) {
-		if (site_set_has(&available, in_sync.ids[i]))
+		if (site_set_has(&available, in_sync.ids[i])) {
+			if (facts.primary_down)
+				facts.peer = conductor_site_name(c, in_sync.ids[i]);
 			continue;
+		}
 		m->in_sync -= m->in_sync > 0;
 		if (in_sync.ids[i] != v->primary && !facts.primary_down) {
 			facts.peer_down = true;

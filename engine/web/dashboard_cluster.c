@@ -16,6 +16,7 @@
 #include "engine/uring/call.h"
 #include "engine/web/dashboard.h"
 #include "engine/web/event_json.h"
+#include "proto/cluster_group.h"
 
 #define ROWS_MAX 200u
 #define REPORT_WAITS 10u
@@ -79,11 +80,6 @@ static void collect(void *arg)
 		d->moves->list(d, add_store_move, o);
 }
 
-static uint32_t copies_wanted(const Adm__ClusterGroup *g)
-{
-	return g->peer[0] != '\0' || g->copies > 1 ? 2 : 1;
-}
-
 static enum severity severity_of(const Adm__Problem *p)
 {
 	return p != NULL ? (enum severity)p->severity : SEVERITY_OK;
@@ -101,13 +97,14 @@ static json_t *site_to_json(const Adm__ClusterSite *s)
 
 static json_t *group_to_json(const Adm__ClusterGroup *g)
 {
-	return json_pack("{so sb sI so so so sI sI sb ss so so sb sb sb so}", "problem",
+	return json_pack("{so so sb sI so so so sI sI sb ss so so sb sb sb so}", "second_peer",
+			 text_to_json(g->second_peer), "problem",
 			 dashboard_message_json((const ProtobufCMessage *)g->problem),
 			 "unavailable", g->unavailable, "bytes", (json_int_t)g->bytes, "name",
 			 text_to_json(g->name), "primary", text_to_json(g->primary), "peer",
 			 text_to_json(g->peer), "in_sync", (json_int_t)g->in_sync, "wanted",
-			 (json_int_t)copies_wanted(g), "placed", g->copies != 0, "move", g->move,
-			 "move_from", text_to_json(g->move_from), "move_to",
+			 (json_int_t)cluster_group_copies(g), "placed", g->copies != 0, "move",
+			 g->move, "move_from", text_to_json(g->move_from), "move_to",
 			 text_to_json(g->move_to), "move_queued", g->move_queued, "same_zone",
 			 g->same_zone, "blocked", g->blocks, "note", text_to_json(g->note));
 }

@@ -10,6 +10,7 @@
 
 #include "engine/base/plural.h"
 #include "engine/base/size.h"
+#include "proto/cluster_group.h"
 #include "tools/ctl/cluster_mode.h"
 #include "tools/ctl/columns.h"
 #include "tools/ctl/commands.h"
@@ -154,10 +155,13 @@ static void print_groups(const Adm__ClusterReply *r)
 	for (size_t i = 0; i < r->n_groups; i++) {
 		const Adm__ClusterGroup *g = r->groups[i];
 
-		fprintf(out, "%s\t%s%s\t%s%s\t%u of %u\t%s\t%s", g->name, g->primary,
+		fprintf(out, "%s\t%s%s\t%s%s", g->name, g->primary,
 			is_down(r, g->primary) ? " (down)" : "", or_dash(g->peer),
-			is_down(r, g->peer) ? " (down)" : "", g->in_sync,
-			g->peer[0] != '\0' || g->copies > 1 ? 2 : 1,
+			is_down(r, g->peer) ? " (down)" : "");
+		if (g->second_peer[0] != '\0')
+			fprintf(out, ",%s%s", g->second_peer,
+				is_down(r, g->second_peer) ? " (down)" : "");
+		fprintf(out, "\t%u of %u\t%s\t%s", g->in_sync, cluster_group_copies(g),
 			g->copies != 0 ? "placed" : "named", or_dash(g->move));
 		if (g->move_from[0] != '\0')
 			fprintf(out, " from %s", g->move_from);

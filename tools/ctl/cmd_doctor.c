@@ -18,6 +18,7 @@
 #include "engine/node/webhook.h"
 #include "proto/protect.h"
 #include "tools/client/twinshore.h"
+#include "tools/common/double_failure.h"
 #include "tools/ctl/cluster_listing.h"
 #include "tools/ctl/cmd_cluster.h"
 #include "tools/ctl/commands.h"
@@ -155,6 +156,27 @@ static void check_older_status(struct doctor *d, struct snapshot s)
 		check_older_group(d, (Adm__Group *)s.groups[i]);
 }
 
+/* Groups with the same verdict share a line. */
+static void check_double_failures(struct doctor *d, const struct snapshot *s)
+{
+	for (size_t i = 0; i < s->group_count; i++) {
+		struct double_failure f = double_failure_of(s->groups[i], s->head->quorum);
+		size_t alike = 0;
+
+		for (size_t k = 0; k < s->group_count && f.text != NULL; k++) {
+			if (double_failure_of(s->groups[k], s->head->quorum).text != f.text)
+				continue;
+			if (k < i)
+				break;
+			alike++;
+		}
+		if (alike > 0)
+			doctor_report(d, f.survives ? DOCTOR_OK : DOCTOR_WARNING, "copies",
+				      "%s%s: %s", s->groups[i]->name,
+				      alike > 1 ? " and others" : "", f.text);
+	}
+}
+
 static void check_status(struct doctor *d, struct snapshot s)
 {
 	doctor_report(d, DOCTOR_OK, "daemon", "twinshored %s is running", s.head->version);
@@ -166,6 +188,7 @@ static void check_status(struct doctor *d, struct snapshot s)
 		report_problem(d, NULL, s.head->problems[i]);
 	for (size_t i = 0; i < s.group_count; i++)
 		check_group(d, s.groups[i]);
+	check_double_failures(d, &s);
 }
 
 static bool has_reported_error(const struct snapshot *s, const char *group)

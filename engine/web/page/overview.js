@@ -62,9 +62,10 @@ function move(row, overview) {
     .filter(Boolean).join(" ") || NONE;
 }
 
-const PLACEMENT = ["Primary", "Peer", "In sync", "At this site", "Data", "Move"];
+const PLACEMENT = ["Primary", "Peers", "In sync", "At this site", "Data", "Move"];
 const placement = (row, overview) => [
-  row.primary || "unknown", row.peer || NONE, row.wanted ? `${row.in_sync} of ${row.wanted}` : NONE,
+  row.primary || "unknown", [row.peer, row.second_peer].filter(Boolean).join(", ") || NONE,
+  row.wanted ? `${row.in_sync} of ${row.wanted}` : NONE,
   row.here ? `${row.here.role}, ${row.here.state}` : NONE, row.bytes || row.here ? bytes(row.bytes || row.here.usage.live) : NONE, move(row, overview),
 ];
 

@@ -159,11 +159,29 @@ def test_the_advice_for_settings_helps():
 def test_the_advice_for_placement_helps():
     with Pool(3, zones={"east": "one", "west": "one", "north": "two"}) as c:
         c.add("pg", "--sync", "west")
-        c.ctl("north", "site", "maintenance")
+        c.ctl("north", "site", "maintenance", "--for", "1h")
         cure(c, "east", "site-maintenance", "--cluster")
         c.ctl("east", "group", "set", "pg", "--copies", "2")
         cure(c, "east", "same-zone")
         assert not c.settled()["pg"]["same_zone"]
+
+
+@pytest.mark.full
+def test_two_of_three_copies_are_served():
+    with Pool(4) as c:
+        c.ctl("east", "group", "create", "pg", "--copies", "3", "--min-isr", "2")
+        g = wait_for("three copies", 60, lambda: (g := c.placement()["pg"])["in_sync"] == 3 and g)
+        observer, = set(c.sites) - {g["primary"], g["peer"], g["second_peer"]}
+        assert "two sites" in str(c.run(g["primary"], "doctor", "--config", c.path(g["primary"], "config")))
+        c.kill(g["second_peer"])
+        assert g["second_peer"] in find(c, observer, "peer-down", "--cluster")["text"]
+        assert "twinshore_cluster_unavailable_groups 0\n" in c.metrics(observer)
+        table = c.sh([c.bin("twinshore"), "--admin", c.path(observer, "admin"), "status", "--cluster"])
+        assert re.search(rf"{g['second_peer']} \(down\).* 2 of 3", table) and "not served" not in table, table
+        assert "without redundancy" not in str(c.ctl(g["primary"], "explain", "pg"))
+        c.kill(g["peer"])
+        assert_unserved(c, observer, "policy-needs-peer", 1)
+        cure(c, g["primary"], "policy-needs-peer")
 
 
 def test_every_advised_command_and_option_exists():
