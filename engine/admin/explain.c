@@ -137,6 +137,18 @@ static void explain_evidence(struct lines *l, const struct admin_server *s,
 	line_add(l, arena_format(l->arena, "%s", g->guarantee));
 }
 
+struct evidence {
+	struct lines *lines;
+	const struct group_status *group;
+};
+
+static void visit_evidence(const struct admin_server *shard, void *arg)
+{
+	const struct evidence *e = arg;
+
+	explain_evidence(e->lines, shard, e->group);
+}
+
 /* A store that could not be read may hold any group, so all such stores are listed. */
 static void explain_stores(struct lines *l, struct shard_directory *d, const struct group_status *g)
 {
@@ -193,12 +205,12 @@ Adm__ExplainReply *explain_group(struct arena *a, const struct admin_server *s,
 		return NULL;
 	l.text = m->evidence;
 	l.count = &m->n_evidence;
-	if (s->o.shards != NULL) {
+	if (s->o.shards != NULL && (g->outlook.store_unavailable || g->outlook.store_error[0] != '\0')) {
 		explain_stores(&l, s->o.shards, g);
 		line_add(&l, arena_format(a, "the primary is %s, in epoch %llu",
 					  admin_site_name(s, g->primary), (unsigned long long)g->epoch));
 	} else {
-		explain_evidence(&l, s, g);
+		(void)admin_visit_group(s, g->name, visit_evidence, &(struct evidence){&l, g});
 	}
 	l.text = m->advice;
 	l.count = &m->n_advice;

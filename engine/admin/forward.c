@@ -235,16 +235,6 @@ static void send_to_all(struct session *s, const Adm__Request *m)
 			s->forward.missed = summary.path;
 }
 
-static bool store_is_out_of_service(struct shard_directory *d, const char *group)
-{
-	struct shard_summary at;
-	int shard = d->find(d, NULL, group);
-
-	if (shard < 0)
-		return shard == -ERR_SUSPENDED;
-	return d->describe(d, (uint32_t)shard, &at) && strcmp(at.state, "ok") != 0;
-}
-
 bool forward_request(struct session *s, const Adm__Request *m)
 {
 	struct forward *f = &s->forward;
@@ -262,7 +252,8 @@ bool forward_request(struct session *s, const Adm__Request *m)
 	}
 	if (s->server->o.shards == NULL || is_for_the_site(m))
 		return false;
-	if (IS(m, EXPLAIN) && store_is_out_of_service(s->server->o.shards, s->access.group))
+	if (IS(m,
+	       EXPLAIN)) /* only the site knows the tasks, and the stores that are out of service */
 		return false;
 	f->group = s->server->o.shards->resolve(s->server->o.shards, s->access.group);
 	f->creating = creates_group(m);

@@ -106,7 +106,7 @@ bool site_is_up(const struct pass *p, const json_t *site)
 	if (p->cluster == NULL || !p->cluster->confirmed)
 		return pod_is_running(pod_of(p, site));
 	if (site_report(p, name) != NULL)
-		return !equal(site_report(p, name)->state, "down");
+		return site_report(p, name)->state_code != ADM__SITE_STATE__CODE__DOWN;
 	for (size_t i = 0; p->quorum != NULL && i < p->quorum->n_members; i++)
 		if (equal(p->quorum->members[i]->name, name))
 			return p->quorum->members[i]->reachable;

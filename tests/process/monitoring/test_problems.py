@@ -116,6 +116,7 @@ def test_the_advice_for_lost_sites_helps(cluster):
                           ("west", "peer-down"), ("south", "replica-unreachable"), ("south", "rpo-missed")):
         wait_for("the group is healthy", 60, lambda: not c.group("east")["problems"])
         c.kill(member)
+        c.do_io("east", "write 0 4k")
         cure(c, "east", cause)
     c.kill("witness")
     c.kill("west")
