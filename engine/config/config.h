@@ -85,7 +85,10 @@ struct config_link {
 	char name[CONFIG_NAME_BYTES], url[CONFIG_PATH_BYTES];
 };
 
+enum config_webhook_format { WEBHOOK_AUTO, WEBHOOK_EVENTS, WEBHOOK_ALERTMANAGER, WEBHOOK_SLACK };
+
 struct config_webhook {
+	uint32_t format;
 	char url[CONFIG_PATH_BYTES], token_file[CONFIG_PATH_BYTES], ca[CONFIG_PATH_BYTES];
 };
 

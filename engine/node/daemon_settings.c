@@ -16,9 +16,7 @@ int daemon_set_webhook(struct daemon *d, const struct config *config, struct wal
 	int rc;
 
 	site_settings_webhook(d->settings, &webhook);
-	rc = webhook_configure(&d->webhook, d->loop,
-			       shard_set_directory(shard_threads_set(d->shards))->events, &webhook,
-			       since);
+	rc = webhook_configure(&d->webhook, d->loop, desk_server(d->desk), &webhook, since);
 	if (rc < 0)
 		log_error(&d->log.log, "node", "cannot start the webhook: %s", err_text(rc));
 	return rc;
@@ -28,7 +26,9 @@ static bool configure_webhook(void *owner)
 {
 	struct daemon *d = owner;
 
-	return daemon_set_webhook(d, &d->reload.running,
+	/* Before the admin server is open, the startup still has to set it. */
+	return d->desk == NULL ||
+	       daemon_set_webhook(d, &d->reload.running,
 				  clock_wall(uring_loop_env(d->loop)->clock)) == 0;
 }
 

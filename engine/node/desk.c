@@ -133,6 +133,11 @@ void desk_set_agent(struct desk *d, const struct config *config)
 	supervisor_configure(d->supervisor, config);
 }
 
+const struct admin_server *desk_server(const struct desk *d)
+{
+	return d->server;
+}
+
 const char *desk_metrics_fault(const struct desk *d)
 {
 	return http_server_fault(d->http);

@@ -10,6 +10,7 @@
 #include "engine/site/directory.h"
 #include "engine/site/site.h"
 
+struct admin_server;
 struct desk;
 struct log;
 struct uring_loop;
@@ -32,6 +33,8 @@ struct desk_opts {
  * net_listen; what is wrong was logged. */
 MUST_CHECK int desk_open(struct env *env, struct site *site, const struct desk_opts *opts,
 			 struct desk **ret_desk);
+
+const struct admin_server *desk_server(const struct desk *d);
 
 /* The CA or its revocation lists have been reloaded. */
 void desk_recheck_clients(struct desk *d);

@@ -6,6 +6,8 @@
  * second a thread copies the next events and posts them as one JSON document.  The position advances only after
  * a 2xx response, so events arrive in order and at least once.  After a failure the thread waits twice as long
  * each time.  Events that leave the history meanwhile are counted, and the next document reports their number.
+ *
+ * For Alertmanager and Slack, the thread also surveys the problems, and alerts.c makes the document.
  */
 #include "engine/node/webhook.h"
 
@@ -13,22 +15,30 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "engine/admin/shards.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/event/event_log.h"
+#include "engine/node/alerts.h"
 #include "engine/uring/file.h"
+#include "engine/uring/system_clock.h"
 #include "engine/uring/ticker.h"
+#include "engine/web/dashboard.h"
 #include "engine/web/event_json.h"
 
 #define BATCH_MAX 100u
 #define POST_TIMEOUT_S 10L
 #define CALL_TIMEOUT_S 5u
+#define SURVEY_NS (5 * SEC_NS)
+#define ALERTMANAGER_PATH "/api/v2/alerts"
+#define SLACK_URL "https://hooks.slack.com/services/"
 #define BACKOFF_MAX_S 30u
 #define TOKEN_BYTES 4096u
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
 
 struct webhook {
 	struct ticker ticker;
+	const struct admin_server *admin;
 	const struct event_log *events;
 	/* The site's thread has these. */
 	struct config_webhook settings;
@@ -39,7 +49,9 @@ struct webhook {
 	struct config_webhook target;
 	struct event batch[BATCH_MAX];
 	uint32_t count, backoff_s;
-	uint64_t dropped;
+	uint64_t dropped, survey_at;
+	struct alerts alerts;
+	char site[SITE_NAME_BYTES_MAX + 1];
 	char cause[CURL_ERROR_SIZE];
 };
 
@@ -50,6 +62,8 @@ static void fetch(void *arg)
 	uint64_t seq = w->sent_seq;
 	const struct event *e;
 
+	if (strcmp(w->target.url, w->settings.url) != 0 || w->target.format != w->settings.format)
+		alerts_clear(&w->alerts);
 	w->target = w->settings;
 	w->count = 0;
 	w->dropped = 0;
@@ -65,6 +79,14 @@ static void fetch(void *arg)
 		if (w->count == 0 || (w->count == 1 && w->dropped == 0))
 			w->sent_seq = seq - w->count;
 	}
+}
+
+static void advance(void *arg)
+{
+	struct webhook *w = arg;
+
+	if (w->count > 0)
+		w->sent_seq = w->batch[w->count - 1].seq;
 }
 
 static void record(void *arg)
@@ -83,7 +105,7 @@ static void record(void *arg)
 			log_warn(log, "node", "%s", w->fault);
 		return;
 	}
-	w->sent_seq = w->batch[w->count - 1].seq;
+	advance(w);
 	if (was_failing)
 		log_info(log, "node", "the webhook receives events again");
 	if (w->dropped != 0)
@@ -91,19 +113,55 @@ static void record(void *arg)
 			 (unsigned long long)w->dropped);
 }
 
-static char *document(const struct webhook *w)
+static json_t *events_document(const struct webhook *w)
 {
-	json_t *events = json_array(), *body;
-	char *text = NULL;
+	json_t *events = json_array();
 
 	for (uint32_t i = 0; i < w->count; i++)
 		json_array_append_new(events, event_to_json(&w->batch[i]));
-	body = json_pack("{ss sI so}", "site", w->batch[0].site, "dropped", (json_int_t)w->dropped,
-			 "events", events);
-	if (json_array_size(json_object_get(body, "events")) == w->count)
-		text = json_dumps(body, JSON_COMPACT);
-	json_decref(body);
-	return text;
+	if (json_array_size(events) == w->count)
+		return json_pack("{ss sI so}", "site", w->site, "dropped", (json_int_t)w->dropped,
+				 "events", events);
+	json_decref(events);
+	return NULL;
+}
+
+static enum config_webhook_format format_of(const struct config_webhook *target)
+{
+	const char *path = strstr(target->url, ALERTMANAGER_PATH);
+
+	if (target->format != WEBHOOK_AUTO)
+		return (enum config_webhook_format)target->format;
+	if (path != NULL && strcmp(path, ALERTMANAGER_PATH) == 0)
+		return WEBHOOK_ALERTMANAGER;
+	return strncmp(target->url, SLACK_URL, strlen(SLACK_URL)) == 0 ? WEBHOOK_SLACK
+								       : WEBHOOK_EVENTS;
+}
+
+/* A survey that fails changes nothing, so that it resolves no alert. */
+static void survey(struct webhook *w)
+{
+	json_t *problems = json_array();
+
+	if (dashboard_site_problems(w->admin, w->ticker.loop, CALL_TIMEOUT_S, problems) &&
+	    dashboard_cluster_problems(w->admin, w->ticker.loop, CALL_TIMEOUT_S, problems))
+		alerts_update(&w->alerts, problems);
+	json_decref(problems);
+	w->survey_at = system_clock_ns(CLOCK_MONOTONIC) + SURVEY_NS;
+}
+
+/* JSON null: there is nothing to send.  NULL: out of memory. */
+static json_t *next_document(struct webhook *w)
+{
+	const struct alert_batch batch = {w->site, w->batch, w->count, time(NULL)};
+	enum config_webhook_format format = format_of(&w->target);
+
+	if (format == WEBHOOK_EVENTS)
+		return w->count > 0 ? events_document(w) : json_null();
+	if (system_clock_ns(CLOCK_MONOTONIC) >= w->survey_at)
+		survey(w);
+	return format == WEBHOOK_SLACK ? alerts_for_slack(&w->alerts, &batch)
+				       : alerts_for_alertmanager(&w->alerts, &batch);
 }
 
 static bool authorize(struct webhook *w, CURL *curl)
@@ -168,11 +226,11 @@ static void perform(struct webhook *w, CURL *curl, const char *body, struct curl
 		snprintf(w->cause, sizeof(w->cause), "it answered with HTTP status %ld", status);
 }
 
-static void post(struct webhook *w)
+static void post(struct webhook *w, const json_t *document)
 {
 	struct curl_slist *headers = curl_slist_append(NULL, "Content-Type: application/json");
 	CURL *curl = curl_easy_init();
-	char *body = document(w);
+	char *body = document != NULL ? json_dumps(document, JSON_COMPACT) : NULL;
 
 	w->cause[0] = '\0';
 	if (headers == NULL || curl == NULL || body == NULL)
@@ -187,12 +245,21 @@ static void post(struct webhook *w)
 static uint32_t tick(struct ticker *t)
 {
 	struct webhook *w = container_of(t, struct webhook, ticker);
+	json_t *document;
 
-	if (call_queue_run(t->loop, fetch, w, CALL_TIMEOUT_S) < 0 || w->count == 0)
+	if (call_queue_run(t->loop, fetch, w, CALL_TIMEOUT_S) < 0 || w->target.url[0] == '\0')
 		return 1;
-	post(w);
+	document = next_document(w);
+	if (json_is_null(document)) {
+		if (w->count > 0)
+			(void)!call_queue_run(t->loop, advance, w, CALL_TIMEOUT_S);
+		return w->count == BATCH_MAX ? 0 : 1;
+	}
+	post(w, document);
+	json_decref(document);
 	(void)!call_queue_run(t->loop, record, w, CALL_TIMEOUT_S);
 	if (w->cause[0] == '\0') {
+		alerts_delivered(&w->alerts, time(NULL));
 		w->backoff_s = 0;
 		return w->count == BATCH_MAX ? 0 : 1;
 	}
@@ -203,7 +270,7 @@ static uint32_t tick(struct ticker *t)
 }
 
 int webhook_configure(struct webhook **hook, struct uring_loop *loop,
-		      const struct event_log *events, const struct config_webhook *config,
+		      const struct admin_server *admin, const struct config_webhook *config,
 		      struct wall_ns since)
 {
 	struct webhook *w = *hook;
@@ -217,13 +284,15 @@ int webhook_configure(struct webhook **hook, struct uring_loop *loop,
 			free(w);
 			return -ERR_NOMEM;
 		}
+		w->admin = admin;
+		w->events = admin_options(admin)->shards->events;
+		snprintf(w->site, sizeof(w->site), "%s", admin_options(admin)->site);
 		*hook = w;
 	}
 	if (w->settings.url[0] == '\0')
 		w->since = since;
 	if (config->url[0] == '\0')
 		w->fault[0] = '\0';
-	w->events = events;
 	w->settings = *config;
 	ticker_wake(&w->ticker);
 	return 0;
@@ -236,7 +305,9 @@ const char *webhook_fault(const struct webhook *hook)
 
 void webhook_close(struct webhook **hook)
 {
-	if (*hook != NULL && ticker_stop(&(*hook)->ticker))
+	if (*hook != NULL && ticker_stop(&(*hook)->ticker)) {
+		alerts_clear(&(*hook)->alerts);
 		free(*hook);
+	}
 	*hook = NULL;
 }

@@ -7,16 +7,16 @@
 
 #define WEBHOOK_FAULT "cannot send events" /* how its warnings begin */
 
-struct event_log;
+struct admin_server;
 struct uring_loop;
 struct webhook;
 
 /*
  * Starts, changes or suspends the delivery.  *hook is NULL at first.  A new webhook gets the events from
- * `since` on.  `events` is borrowed.  -ERR_NOMEM.
+ * `since` on.  `admin` is borrowed.  -ERR_NOMEM.
  */
 MUST_CHECK int webhook_configure(struct webhook **hook, struct uring_loop *loop,
-				 const struct event_log *events,
+				 const struct admin_server *admin,
 				 const struct config_webhook *config, struct wall_ns since);
 /* Why events are not arriving, or NULL.  `hook` may be NULL. */
 const char *webhook_fault(const struct webhook *hook);

@@ -218,6 +218,21 @@ static int check_crl(const struct site_settings *s, const Adm__SettingChange *m,
 	return 0;
 }
 
+/* An enum config_webhook_format, or -1. */
+static int webhook_format(const Adm__Setting *setting)
+{
+	static const char *const words[] = {[WEBHOOK_AUTO] = "auto",
+					    [WEBHOOK_EVENTS] = "events",
+					    [WEBHOOK_ALERTMANAGER] = "alertmanager",
+					    [WEBHOOK_SLACK] = "slack"};
+	ProtobufCBinaryData value = setting_field(setting, "document");
+
+	for (size_t i = 0; i < ARRAY_COUNT(words); i++)
+		if (value.len == strlen(words[i]) && memcmp(value.data, words[i], value.len) == 0)
+			return (int)i;
+	return value.len == 0 ? WEBHOOK_AUTO : -1;
+}
+
 static int check_webhook(const Adm__Setting *setting, char *cause)
 {
 	ProtobufCBinaryData value = setting_field(setting, "url");
@@ -230,6 +245,9 @@ static int check_webhook(const Adm__Setting *setting, char *cause)
 			cause, -ERR_INVALID,
 			"the webhook needs an http:// or https:// URL of at most %zu characters",
 			sizeof(url) - 1);
+	if (webhook_format(setting) < 0)
+		return REFUSE(cause, -ERR_INVALID,
+			      "the webhook's format must be auto, events, alertmanager or slack");
 	return 0;
 }
 
@@ -427,6 +445,7 @@ void site_settings_webhook(const struct site_settings *s, struct config_webhook 
 	if (webhook->url[0] != '\0' || setting == NULL || check_webhook(setting, cause) < 0)
 		return;
 	snprintf(webhook->url, sizeof(webhook->url), "%.*s", (int)url.len, url.data);
+	webhook->format = (uint32_t)webhook_format(setting);
 	field_path(s, setting, "token", webhook->token_file);
 	field_path(s, setting, "ca", webhook->ca);
 }

@@ -91,8 +91,9 @@ int cmd_pki_publish(struct ctl *ctl, int argc, char **argv)
 
 int cmd_webhook_set(struct ctl *ctl, int argc, char **argv)
 {
-	const char *url, *token = NULL, *ca = NULL;
-	const struct opt opts[] = {{"--token-file", &token}, {"--ca-file", &ca}, {NULL}};
+	const char *url, *token = NULL, *ca = NULL, *format = "auto";
+	const struct opt opts[] = {
+		{"--token-file", &token}, {"--ca-file", &ca}, {"--format", &format}, {NULL}};
 	struct setting_draft d = {SETTING_WEBHOOK};
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &url);
 
@@ -100,6 +101,7 @@ int cmd_webhook_set(struct ctl *ctl, int argc, char **argv)
 		return rc;
 	if (url[0] == '\0')
 		return ctl_usage(ctl, "the URL is empty");
+	setting_add_text(&d, "document", format);
 	setting_add_text(&d, "url", url);
 	setting_add_file(&d, "token", token);
 	setting_add_file(&d, "ca", ca);

@@ -73,6 +73,7 @@ def changes(s):
         "quorum.etcd.endpoints": etcd, "quorum.etcd.prefix": {**etcd, "quorum.etcd.prefix": "/p"},
         "quorum.etcd.ca": {**etcd, "quorum.etcd.ca": tls["tls.ca"]},
         "webhook.token_file": {**edits["webhook.url"], "webhook.token_file": tls["tls.ca"]},
+        "webhook.format": {**edits["webhook.url"], "webhook.format": "slack"},
         "webhook.ca": {**edits["webhook.url"], "webhook.ca": tls["tls.ca"]}})
     lasting = {
         "tls.ca": tls, "tls.cert": tls, "tls.key": tls, "tls.crl": {**tls, "tls.crl": s.path("pki/ca-crl.pem")},
