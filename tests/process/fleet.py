@@ -23,6 +23,11 @@ BUSY_TIMERS = "default, hold_down: 100ms, peer_drop: 4s, lease: 5s"  # many daem
 PATIENCE_S = 300
 
 
+def sync_sites(group):
+    """Of a group in `status --cluster`; the primary comes first."""
+    return [group[key] for key in ("primary", "peer", "second_peer") if group[key]]
+
+
 class Fleet:
     def __init__(self, build, sites=SIX, etcd=False, size="256MiB", memory="64MiB", timers=BUSY_TIMERS, base=None,
                  remote_admin=False):
@@ -152,7 +157,7 @@ class Fleet:
         return {g["name"]: g for g in self.report()["groups"]}
 
     def groups_at(self, site):
-        return [name for name, g in self.placement().items() if site in (g["primary"], g["peer"])]
+        return [name for name, g in self.placement().items() if site in sync_sites(g)]
 
     def voters(self):
         members = self.ctl(self.running()[0], "quorum", "status")["quorum"]["members"]
@@ -177,13 +182,14 @@ class Fleet:
             wait_for(f"{site} sees all sites", PATIENCE_S, lambda site=site: sees_all(site))
 
     def settled(self, without=()):
-        """Wait until every group has two copies in sync, at running sites in different zones."""
+        """Wait until every group has its copies in sync at running sites, which are not all in one zone."""
         def unsettled():
             usable = set(self.running()) - set(without)
             return [g for g in self.placement().values()
-                    if g["move"] or g["in_sync"] != 2 or not {g["primary"], g["peer"]} <= usable or g["same_zone"]]
+                    if g["move"] or not g["in_sync"] == len(sync_sites(g)) == (g["copies"] or 2)
+                    or not set(sync_sites(g)) <= usable or g["same_zone"]]
         try:
-            wait_for("all groups have two copies", PATIENCE_S, lambda: not unsettled())
+            wait_for("all groups have their copies", PATIENCE_S, lambda: not unsettled())
         except Failed as e:
             raise Failed(f"{e}: {unsettled()[:4]}") from e
 

@@ -418,7 +418,7 @@ static void create_group(struct run *r, struct tracked *g, uint64_t seed)
 
 	snprintf(g->name, sizeof(g->name), "g%u", index % GROUPS);
 	group_args(pool_request(&r->pool, REQUEST_GROUP_CREATE, g->name))->config =
-		(struct vg_config){.copies = index == 0 ? 1 : 2,
+		(struct vg_config){.copies = index == 0 ? 1 : index < 3 ? 2 : 3,
 				   .rebuild_after_s = index == 1 ? 4 : 0,
 				   .solo = index == 2,
 				   .min_isr = 1};

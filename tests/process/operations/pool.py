@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Random administration of six sites with placed groups, under writers that must never see an error.
 
-Each operation starts and ends with two copies of every group, so no single failure in it may lose a write.
+Each operation starts and ends with two or three copies of every group, so no single failure in it may lose a write.
 """
 import collections
 import itertools
@@ -56,7 +56,7 @@ class PoolRun(PoolData):
 
     def start_move(self):
         group = self.rng.choice(self.groups[:WRITERS])
-        source = self.fleet.placement()[group][self.rng.choice(("primary", "peer"))]
+        source = self.rng.choice(self.sites_of(group))
         self.fleet.ctl(self.site(), "group", "move", group, "--from", source)
         return group
 
@@ -102,6 +102,24 @@ class PoolRun(PoolData):
         self.fleet.remove(site)
         self.add_beside(site)
 
+    def set_copies(self, group, copies):
+        self.fleet.at_primary(group, "group", "set", group, "--copies", str(copies))
+        self.fleet.settled()
+
+    def change_copies(self):
+        """A group moves while it has one copy, and then grows again."""
+        group = self.rng.choice(self.groups)
+        self.set_copies(group, 2)
+        peer = self.sites_of(group)[1]
+        self.fleet.at_primary(group, "group", "set", group, "--copies", "1", "--remove", peer)
+        wait_for(f"{peer} has left {group}", PATIENCE_S, lambda: any(
+            g["name"] == group and g["state"] == "removed" for g in self.fleet.ctl(peer, "status")["groups"]))
+        self.fleet.ctl(peer, "group", "delete", group, "--force")  # only its own replica
+        self.fleet.settled()
+        self.move_primary(group)
+        self.set_copies(group, self.rng.choice((2, 3)))
+        self.check(group)
+
     def change_voters(self):
         if not self.fleet.etcd:
             count = 3 if len(self.fleet.voters()) > 3 else 5
@@ -139,7 +157,7 @@ class PoolRun(PoolData):
                 p["name"]: p["keep"] for p in self.fleet.ctl(site, "policy", "default", "list")["policies"]})
 
     def audit(self):
-        """Both copies have the model's bytes, and no other site keeps a replica."""
+        """All copies have the model's bytes, and no other site keeps a replica."""
         for group in self.groups:
             self.take_snapshot(group)  # each site makes it from its own replica
             self.check(group)
@@ -151,7 +169,7 @@ class PoolRun(PoolData):
 OPERATIONS = (PoolRun.kill, PoolRun.freeze, PoolRun.snapshot, PoolRun.snapshot, PoolRun.move, PoolRun.crash_during_move,
               PoolRun.cancel_move, PoolRun.maintenance, PoolRun.rebalance, PoolRun.replace, PoolRun.destroy,
               PoolRun.delete_snapshots, PoolRun.missed_deletions, PoolRun.recover_a_time, PoolRun.bad_block,
-              PoolRun.change_setting,
+              PoolRun.change_setting, PoolRun.change_copies,
               PoolRun.lost_write, PoolRun.restore_machine, PoolRun.change_voters, PoolRun.recover_quorum)
 
 
@@ -161,6 +179,8 @@ def run_pool_seed(build, seed, steps):
             open(fleet.dir / "log", "w", buffering=1) as log:
         run = PoolRun(fleet, seed)
         fleet.create(run.groups, "--rebuild-after", "3s")
+        for group in run.groups[::3]:
+            run.set_copies(group, 3)
         run.fill()
         clients = [Client(fleet, group).write(rate=50) for group in run.groups[:WRITERS]]
         once_each = run.rng.sample(OPERATIONS, len(OPERATIONS))

@@ -11,7 +11,7 @@ import shutil
 import nbd
 
 from cluster import wait_for
-from fleet import PATIENCE_S
+from fleet import PATIENCE_S, sync_sites
 from machine_image import readmit
 from scenes import expect
 from volume_data import BLOCK, read_blocks, replace_in_store, self_checksummed, volume_data, write_blocks
@@ -40,8 +40,7 @@ class PoolData:
         return f"nbd+unix:///{export}?socket={self.fleet.root / site / 'nbd.sock'}"
 
     def sites_of(self, group):
-        g = self.fleet.placement()[group]
-        return g["primary"], g["peer"]
+        return sync_sites(self.fleet.placement()[group])
 
     def read(self, site, export):
         data = until_served(f"{export} at {site}", lambda: read_blocks(self, site, 0, VOLUME_BLOCKS, export))
@@ -70,7 +69,7 @@ class PoolData:
                                        else self.read(self.sites_of(group)[0], f"{group}/db@{name}"))
 
     def check(self, group):
-        """Both copies have exactly the model's snapshots, byte for byte."""
+        """All copies have exactly the model's snapshots, byte for byte."""
         for site in self.sites_of(group):
             wait_for(f"{site} has exactly the snapshots of {group}", PATIENCE_S, lambda site=site: {
                 s["name"] for s in self.fleet.ctl(site, "snapshot", "list", group)["snapshots"]
