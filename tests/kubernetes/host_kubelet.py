@@ -244,7 +244,7 @@ class Pod(threading.Thread):
             self.launch()
             time.sleep(1)
         for volume in self.item["spec"].get("volumes", []):
-            if volume["name"] == "config":
+            if volume["name"] in ("config", "settings"):
                 self.source(volume)
         running = self.process.poll() is None
         self.report(running, running and self.probe())
