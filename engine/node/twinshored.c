@@ -514,8 +514,8 @@ static bool daemon_warning(void *arg, uint32_t index, char *text, size_t bytes,
 	struct daemon *d = arg;
 	const struct cause_arguments faults[] = {
 		{CAUSE_WEBHOOK_FAILING, .evidence = webhook_fault(d->webhook)},
-		{CAUSE_CONFIG_REJECTED, .evidence = site_settings_fault(d->settings)},
-		{CAUSE_CONFIG_REJECTED, .evidence = d->crl_guard.warning[0] != '\0' ? d->crl_guard.warning : NULL},
+		{CAUSE_SETTINGS_FAILING, .evidence = site_settings_fault(d->settings)},
+		{CAUSE_CRL_FOREIGN, .evidence = d->crl_guard.warning[0] != '\0' ? d->crl_guard.warning : NULL},
 		{CAUSE_NETWORK_NOT_LISTENING, .evidence = desk_metrics_fault(d->desk)}};
 
 	if (reload_warning(&d->reload, &index, text, bytes, ret_cause))

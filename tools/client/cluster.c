@@ -191,6 +191,9 @@ bool tsi_member_connect(struct tsi_member *m)
 	if (site->failed && m->client != NULL)
 		tsi_fail(&site->error, "unreachable", "", "its address %s belongs to site %s",
 			 site->admin, ts_site_name(m->client));
+	if (!site->failed && m->client != NULL) /* it lists itself first */
+		memcpy(m->listed.version, tsi_listed(m->client)->sites[0].version,
+		       sizeof(m->listed.version));
 	return !site->failed;
 }
 

@@ -40,6 +40,9 @@ void tsi_redirect_learn(struct tsi_redirect *r, const Adm__Hello *hello)
 	for (size_t i = 0; i < hello->n_sites; i++) {
 		const Adm__SiteAddress *site = hello->sites[i];
 		struct site_endpoints *entry = find(r, site->name);
+		const char *own =
+			strchr(hello->program, ' '); /* an older daemon lists no versions */
+		const char *version = i == 0 && own != NULL ? own + 1 : site->version;
 
 		if (entry == NULL)
 			entry = find(r, "");
@@ -50,8 +53,8 @@ void tsi_redirect_learn(struct tsi_redirect *r, const Adm__Hello *hello)
 			snprintf(entry->admin, sizeof(entry->admin), "%s", site->admin);
 		if (endpoint_text_is_valid(site->nbd))
 			snprintf(entry->nbd, sizeof(entry->nbd), "%s", site->nbd);
-		if (endpoint_text_is_valid(site->version))
-			snprintf(entry->version, sizeof(entry->version), "%s", site->version);
+		if (endpoint_text_is_valid(version))
+			snprintf(entry->version, sizeof(entry->version), "%s", version);
 	}
 	r->learned_ms = tsi_now_ms();
 }

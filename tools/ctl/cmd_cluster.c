@@ -57,12 +57,17 @@ void cluster_group_json(struct json *j, const Adm__ClusterGroup *g)
 }
 
 /* "" if it is not known. */
-static const char *version_of(const struct ctl *ctl, const char *name)
+static const char *version_of(const struct ctl *ctl, const Adm__ClusterSite *s)
 {
 	struct ts_error ignored;
 	struct ts_cluster *cluster = cluster_handle(ctl, &ignored);
-	const struct ts_site *site = cluster != NULL ? ts_cluster_site_named(cluster, name) : NULL;
+	const struct ts_site *site =
+		cluster != NULL ? ts_cluster_site_named(cluster, s->name) : NULL;
 
+	if (site != NULL && site->version[0] == '\0' &&
+	    s->state_code != ADM__SITE_STATE__CODE__DOWN)
+		ts_cluster_select(cluster, s->name,
+				  &ignored); /* an older site tells only when asked */
 	return site != NULL ? site->version : "";
 }
 
@@ -88,7 +93,7 @@ static void status_json(const struct ctl *ctl, const Adm__ClusterReply *r)
 		json_number(&j, "replicas", s->replicas);
 		json_number(&j, "incoming", s->incoming);
 		problems_json(&j, s->problem != NULL, &s->problem);
-		json_text_or_null(&j, "version", version_of(ctl, s->name));
+		json_text_or_null(&j, "version", version_of(ctl, s));
 		json_close_object(&j);
 	}
 	json_close_array(&j);
@@ -117,7 +122,7 @@ static void print_sites(const struct ctl *ctl, const Adm__ClusterReply *r)
 			fprintf(out, " (%u min left)", (s->mode_seconds + 59) / 60);
 		fprintf(out, "\t%s\t%u\t%u\t%u\t%s\n",
 			s->writable != 0 ? SIZE_SHORT(s->writable) : "-", s->primaries, s->replicas,
-			s->incoming, or_dash(version_of(ctl, s->name)));
+			s->incoming, or_dash(version_of(ctl, s)));
 	}
 	columns_end(&table);
 }

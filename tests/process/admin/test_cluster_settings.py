@@ -82,6 +82,7 @@ def test_a_revocation_reaches_every_site_and_is_never_undone(cluster):
     Path(c.path("late", "store.settings")).write_bytes(b"damaged file")
     c.start("late")
     assert "store.settings" in str(c.wait_admin("late")["warnings"])
+    assert "settings-failing" in str(c.status("late"))
     assert not admits(c, "late", "carol")
     c.start("east")
     wait_for("another site repairs the file", 60, lambda: "store.settings" not in str(c.status("late")["warnings"]))
@@ -100,6 +101,9 @@ def test_the_file_of_a_site_is_not_replaced_by_an_older_or_foreign_list(cluster)
         assert not admits(c, "east", "carol")
     c.restart("east")
     assert "no CA in tls.ca has signed" in str(c.status("east")["warnings"])
+    assert "certificate-list-foreign" in str(c.status("east"))
+    shutil.copy(c.path("pki", "ca-crl.pem"), own)
+    wait_for("the right file helps", 60, lambda: "certificate-list-foreign" not in str(c.status("east")))
 
 
 @pytest.mark.full
@@ -207,7 +211,7 @@ def test_an_older_site_is_named_and_catches_up_after_its_upgrade(cluster):
     w = Workstation.of(c)
     c.create("1MiB", primary="west")
     w.ok("snapshot", "create", "pg@routed")
-    assert {s["name"]: bool(s["version"]) for s in w.ok("status")["sites"]} == {"east": True, "west": False}
+    assert [s["version"] for s in w.ok("status")["sites"]] == [c.status(site)["version"] for site in c.sites]
     w.refuses("west (older-version)", "pki", "publish", revoke(c, "bob"))
     c.upgrade("west")
     converge(c)
