@@ -102,9 +102,9 @@ static void peer_progress(struct group *g, struct sync_peer *p)
 		f->catchup = (struct catchup){.written = f->catchup.written};
 	peer = peer_state(g, p, &ss);
 	if (source != NULL)
-		repl_source_limit_pin(source,
-				      ss.state != REPL_ATTACHING &&
-					      (peer == CATCHUP_ABSENT || f->catchup.rest_ns > 0));
+		repl_source_limit_pin(
+			source, (ss.state != REPL_ATTACHING || group_peer_is_sick(g, p->site)) &&
+					(peer == CATCHUP_ABSENT || f->catchup.rest_ns > 0));
 	f->rejoining = peer == CATCHUP_REJOINING && f->catchup.rest_ns == 0;
 	f->rejoin_paused = !f->progress.sending ||
 			   f->progress.stalled_ns > PAUSED_NS + 2 * f->progress.latency_ns;

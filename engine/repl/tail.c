@@ -278,6 +278,13 @@ static void tail_tell(struct repl_source *s, struct lsn head, bool now)
 void repl_source_limit_pin(struct repl_source *s, bool on)
 {
 	s->pin_limited = on;
+	if (on && s->pin.v != UINT64_MAX && s->to == NULL) {
+		struct replica_status st; /* it may not step while its peer does not answer */
+
+		replica_status(s->replica, &st);
+		if (st.tail.v > s->pin.v + replica_pin_quota_bytes(s->replica))
+			tail_pin(s, st.tail);
+	}
 }
 
 /* While there is something to read back, keep it. */
