@@ -12,6 +12,7 @@
 #include "engine/base/saturate.h"
 
 #define AVERAGE_SAMPLES 16U
+#define RECOVERED_SAMPLES 24U /* in a row without a loss */
 #define PPM 1000000ULL
 #define LOSSY_PPM 80000U
 #define CLEAN_PPM 30000U
@@ -21,6 +22,9 @@ void loss_record(struct loss_meter *m, uint32_t lost, uint32_t sent)
 {
 	m->average_ppm -= m->average_ppm / AVERAGE_SAMPLES;
 	m->average_ppm += (uint32_t)(min_u64(lost, sent) * PPM / sent / AVERAGE_SAMPLES);
+	m->clean_samples = lost == 0 ? m->clean_samples + 1 : 0;
+	if (m->clean_samples == RECOVERED_SAMPLES)
+		m->average_ppm = 0;
 	m->lossy = m->average_ppm >= (m->lossy ? CLEAN_PPM : LOSSY_PPM);
 }
 

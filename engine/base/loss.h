@@ -19,7 +19,7 @@ struct packet_counts {
 /* All zero is the initial state.  It outlives connections. */
 struct loss_meter {
 	struct packet_counts seen;
-	uint32_t average_ppm;
+	uint32_t average_ppm, clean_samples;
 	bool lossy;
 };
 

@@ -87,6 +87,8 @@ void health_tick(struct conductor *c)
 			link_tick(c, p, tick_ms);
 		sick = sick || p->health.own.network_is_sick;
 	}
-	c->health.on_probation = probation_tick(&c->health.probation, sick, tick_ms) ||
-				 c->health.disk.observed_ms < STARTING_MS;
+	c->health.gave_way = c->health.gave_way && sick;
+	c->health.on_probation =
+		probation_tick(&c->health.probation, c->health.gave_way, tick_ms) ||
+		c->health.disk.observed_ms < STARTING_MS;
 }

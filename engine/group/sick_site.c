@@ -128,7 +128,10 @@ void sick_site_progress(struct group *g)
 		s->attempt.v = 0;
 	if (!can_switch(g) || (s->attempt.v != 0 && now.v < s->attempt.v + ATTEMPT_INTERVAL_NS))
 		return;
+	if (!g->c->health.disk.stalling && !health_of(g, s->target)->own_network_is_suspect)
+		return; /* the fault may be over */
 	s->attempt = now;
+	g->c->health.gave_way = true;
 	group_switchover_begins(g);
 	report(g, "draining", "switching over to", conductor_site_name(g->c, s->target));
 }
@@ -148,7 +151,7 @@ static void peer_facts(const struct group *g, struct mono_ns now, struct rules_p
 
 	f->preferred = peer != 0 && s->target == peer;
 	if ((h->own_network_is_suspect || h->own.network_is_sick) &&
-	    (f->preferred || g->view.primary == peer))
+	    (s->target != 0 || g->view.primary == peer))
 		f->patience_ms = min_u64(PATIENCE_DROPS * t->drop_ms, t->suspend_max_ms / 2);
 	/* A lossy session outlasts peer_drop, but the group must not wait for its end. */
 	if ((h->path.loss_percent != 0 || h->peer.loss_percent != 0) &&
@@ -167,7 +170,8 @@ void sick_site_facts(const struct group *g, struct rules_facts *f)
 	FOR_EACH_SYNC_PEER(p, g) {
 		peer_facts(g, f->now, &f->peers[p - g->peers]);
 	}
-	if (f->switch_to == 0 && can_switch(g) && f->now.v < s->attempt.v + ATTEMPT_NS)
+	if (f->switch_to == 0 && s->attempt.v != 0 && can_switch(g) &&
+	    f->now.v < s->attempt.v + ATTEMPT_NS)
 		f->switch_to = s->target;
 }
 

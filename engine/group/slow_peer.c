@@ -40,7 +40,7 @@ bool slow_peer_look(struct group *g, struct sync_peer *p, uint64_t now)
 		.bound_ns = g->c->o.timers.slow_ms * MS_NS, .begin = s->begin, .since = s->since};
 
 	if (g->open_phase != OPEN_DONE || p->store_move.since.v != 0 || !vg_in_isr(&g->view, peer) ||
-	    peer == g->features->sick.target) {
+	    g->features->sick.target != 0) {
 		s->since = s->begin = 0; /* SP1 */
 		return false;
 	}

@@ -5,15 +5,15 @@
  * Each site measures its own disk, and its paths to third parties, and the two compare the results.  One is
  * worse only by a wide margin, so nothing moves when both suffer alike, or when only the path between them
  * does.  A fault that follows the role, such as one caused by the clients, would still move it back and
- * forth.  A store that relapses is therefore no target for a time, which doubles with each relapse.
+ * forth.  A store that gives way again is therefore no target for a time, which doubles with each relapse.
  */
 #include "engine/policy/health.h"
 
 #include "engine/base/saturate.h"
 
 #define MARGIN 4U
-#define PROBATION_MS 60000ULL
-#define PROBATION_DOUBLINGS_MAX 4U
+#define PROBATION_MS 30000ULL
+#define PROBATION_DOUBLINGS_MAX 5U
 #define FORGIVEN_MS 3600000ULL
 #define FLAPPING_LOSSES 4U
 #define STABLE_MS 30000U

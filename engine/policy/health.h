@@ -14,7 +14,7 @@ struct health_report {
 	bool has_observer;    /* it reaches a quorum member other than that peer */
 	uint8_t loss_percent; /* on the best path to such a member */
 	bool network_is_sick;
-	bool on_probation; /* it has just started, or has been sick more than once */
+	bool on_probation; /* it has just started, or has given way more than once */
 };
 
 uint64_t health_encode(const struct health_report *r);

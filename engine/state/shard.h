@@ -58,6 +58,7 @@ struct shard_health {
 	struct disk_health disk;
 	struct probation probation;
 	bool on_probation;
+	bool gave_way; /* in its current sickness */
 };
 
 /* Proposals that are gathered into one log entry (conductor.c). */

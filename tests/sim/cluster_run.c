@@ -288,13 +288,20 @@ void run_must(struct pool_node *n)
 
 struct run_group *run_create_group(struct cluster_run *r, struct pool_node *at)
 {
+	return run_create_copies(r, at, 2, 1);
+}
+
+struct run_group *run_create_copies(struct cluster_run *r, struct pool_node *at, uint8_t copies,
+				    uint8_t min_isr)
+{
 	struct run_group *g = &r->groups[r->group_count];
 
 	assert(r->group_count + 1 < RUN_GROUPS_MAX);
 	snprintf(g->name, sizeof(g->name), "g%u", r->group_count++);
 	group_args(pool_request(&r->pool, REQUEST_GROUP_CREATE, g->name))->config =
-		(struct vg_config){
-			.copies = 2, .rebuild_after_s = RUN_REBUILD_AFTER_S, .min_isr = 1};
+		(struct vg_config){.copies = copies,
+				   .rebuild_after_s = RUN_REBUILD_AFTER_S,
+				   .min_isr = min_isr};
 	run_must(at);
 	return g;
 }
@@ -325,6 +332,12 @@ void run_start_client(struct cluster_run *r, struct run_group *g)
 	snprintf(o.name, sizeof(o.name), "client-%s", g->name);
 	snprintf(o.export, sizeof(o.export), "%s/v", g->name);
 	o.names_session = r->clients_follow;
+	if (r->clients_saturate) {
+		o.think_ns = 1;
+		o.depth = 8;
+		o.max_bytes = 128u << 10;
+		o.hot_bytes = 0;
+	}
 	g->client = client_new(r->pool.w, &o);
 	direct_client(r, g);
 	client_start(g->client);

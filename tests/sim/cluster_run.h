@@ -35,9 +35,10 @@ struct cluster_run {
 	uint64_t think_ns;		   /* of new clients; 0: 200 ms */
 	uint64_t versions[POOL_NODES_MAX]; /* of each site's table, as last read */
 	uint64_t checked_at;
-	bool calm;	     /* one fault at a time, so the limits hold exactly */
-	bool keeps_copies;   /* no fault at all, so no in-sync set may shrink */
-	bool clients_follow; /* they name a session, as attach does */
+	bool calm;	       /* one fault at a time, so the limits hold exactly */
+	bool keeps_copies;     /* no fault at all, so no in-sync set may shrink */
+	bool clients_follow;   /* they name a session, as attach does */
+	bool clients_saturate; /* they keep a queue of large requests */
 	uint64_t rebuilds, drained;
 };
 
@@ -51,6 +52,8 @@ uint32_t run_draw(struct cluster_run *r, uint32_t below);
 /* Submit pool.request, and fail the run unless it succeeds.  It is repeated after a timeout. */
 void run_must(struct pool_node *n);
 struct run_group *run_create_group(struct cluster_run *r, struct pool_node *at);
+struct run_group *run_create_copies(struct cluster_run *r, struct pool_node *at, uint8_t copies,
+				    uint8_t min_isr);
 void run_create_volume(struct cluster_run *r, const struct run_group *g, const char *name);
 void run_start_client(struct cluster_run *r, struct run_group *g);
 

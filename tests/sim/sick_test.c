@@ -124,6 +124,33 @@ START_TEST(a_plain_client_keeps_the_role_in_place)
 }
 END_TEST
 
+START_TEST(saturating_load_on_three_copies_drops_none_and_moves_no_role)
+{
+	struct pool_node *slow;
+	uint64_t written_bytes;
+
+	r = run_open((uint64_t)_i + 1, POOL_FIXED, 3, 4, 0);
+	r->clients_follow = r->clients_saturate = true;
+	faults = (struct lasting_faults){&r->pool};
+	run_for(3);
+	g = run_create_copies(r, r->pool.nodes, 3, 1);
+	run_for(5);
+	run_create_volume(r, g, "v");
+	slow = _i == 0 ? run_primary(r, g) : run_peer(r, g);
+	if (_i < 2)
+		slow->disk->total_bytes_per_sec = 8000000;
+	else
+		r->pool.w->links[run_primary(r, g)->node->id][slow->node->id].bytes_per_sec =
+			3000000;
+	r->keeps_copies = true;
+	run_start_client(r, g);
+	expect_role_kept(25);
+	written_bytes = client_stats(g->client)->bytes_written;
+	ck_assert_uint_gt(written_bytes, 25 * 2000000ULL);
+	run_close(r);
+}
+END_TEST
+
 static bool store_works(const struct pool_node *n)
 {
 	return pool_conductor(n) != NULL && !store_is_failed(site_store(n->site));
@@ -181,6 +208,7 @@ int main(void)
 			    seeds / 2);
 	tcase_add_loop_test(t, nothing_moves_when_both_disks_stall, 0, seeds / 4);
 	tcase_add_loop_test(t, loss_on_one_path_makes_no_site_sick, 0, 2);
+	tcase_add_loop_test(t, saturating_load_on_three_copies_drops_none_and_moves_no_role, 0, 3);
 	tcase_add_test(t, a_plain_client_keeps_the_role_in_place);
 	tcase_add_loop_test(t, stores_that_timed_out_are_reopened_with_a_growing_delay, 0,
 			    seeds / 4);

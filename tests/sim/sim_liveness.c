@@ -2,8 +2,8 @@
 /*
  * Recovery without a command.
  *
- * Eight sites in two zones hold placed groups and clones, some with a replica at a distant site.  One store in
- * each zone is nearly full.  A round begins with random faults and moves.  Then only a core of machines is healed;
+ * Eight sites in two zones hold groups and clones with two or three copies, some with a replica at a distant site.
+ * One store in each zone is nearly full.  A round begins with random faults and moves.  Then only a core of machines is healed;
  * the others stay dead, slow or flapping for the rest of the run.  Within a bound, every group must be served from
  * the core, and then have all its copies there.  The next round takes further machines, so votes must have moved too.
  *
@@ -26,10 +26,12 @@
 #define ROUNDS 2U
 #define EVENTS 12U
 #define ABSENT_MAX 2U /* more would be a mass loss (PL5) */
+#define FAULTY_MAX 3U
 #define FAULTY_PER_ZONE_MAX 2U
 #define SERVICE_NS (60 * SEC_NS)
 #define REDUNDANCY_NS (240 * SEC_NS)
 #define STILL_NS (15 * SEC_NS)
+#define DETECTION_NS (15 * SEC_NS) /* a fault is acted on up to so long after its end */
 #define POLL_NS (100 * MS_NS)
 
 struct liveness {
@@ -119,8 +121,12 @@ static bool set_up(struct cluster_run *r)
 	FOR_EACH_NODE(n, r)
 		if (!n->distant)
 			world_link_set(n->node, distant_site(r)->node, 20 * MS_NS, MS_NS);
-	while (r->group_count < ORIGINALS)
-		run_create_group(r, &r->pool.nodes[run_draw(r, NEAR_SITES)]);
+	while (r->group_count < ORIGINALS) {
+		uint8_t copies = run_draw(r, 3) == 0 ? 3 : 2;
+		uint8_t min_isr = (uint8_t)(1 + run_draw(r, copies - 1U));
+
+		run_create_copies(r, &r->pool.nodes[run_draw(r, NEAR_SITES)], copies, min_isr);
+	}
 	if (!run_await(r, run_has_copies, "the new groups are in sync"))
 		return false;
 	FOR_EACH_GROUP(g, r) {
@@ -219,7 +225,7 @@ static bool disconnects(enum fault_kind kind)
 
 static void try_to_exclude(struct liveness *l, struct pool_node *n, enum fault_kind kind)
 {
-	uint32_t absent = disconnects(kind), in_zone = 1;
+	uint32_t absent = disconnects(kind), in_zone = 1, faulty = 1;
 
 	if (n == NULL || !is_in_core(l, n))
 		return;
@@ -227,10 +233,12 @@ static void try_to_exclude(struct liveness *l, struct pool_node *n, enum fault_k
 		if (is_in_core(l, other) || other->distant)
 			continue;
 		absent += disconnects(fault_of(&l->faults, other));
+		faulty++;
 		in_zone += strcmp(other->zone, n->zone) == 0;
 	}
 	l->excluded[n->node->id] = true;
-	if (absent <= ABSENT_MAX && in_zone <= FAULTY_PER_ZONE_MAX && core_has_majority(l))
+	if (faulty <= FAULTY_MAX && absent <= ABSENT_MAX && in_zone <= FAULTY_PER_ZONE_MAX &&
+	    core_has_majority(l))
 		set_fault(l, n, kind);
 	else
 		l->excluded[n->node->id] = false;
@@ -281,13 +289,20 @@ static struct pool_node *indispensable_site(const struct liveness *l, const stru
 	return needed;
 }
 
+static bool has_copy_in_core(const struct liveness *l, const struct run_group *g)
+{
+	FOR_EACH_SITE(n, l->run)
+		if (is_in_core(l, n) && vg_is_sync(&g->view, n->id))
+			return true;
+	return false;
+}
+
 static void widen_core(struct liveness *l)
 {
 	FOR_EACH_GROUP(g, l->run) {
-		struct pool_node *n = indispensable_site(l, g), *peer = run_peer(l->run, g);
+		struct pool_node *n = indispensable_site(l, g);
 
-		if (n == NULL && !is_in_core(l, run_primary(l->run, g)) && peer != NULL &&
-		    !is_in_core(l, peer))
+		if (n == NULL && !has_copy_in_core(l, g))
 			n = run_primary(l->run, g);
 		if (n == NULL)
 			continue;
@@ -375,6 +390,7 @@ static void require_stillness(struct liveness *l)
 	struct cluster_run *r = l->run;
 	uint64_t epochs[ORIGINALS];
 
+	faults_run(&l->faults, sub_or_zero(l->healed_at + DETECTION_NS, r->pool.w->now));
 	for (uint32_t i = 0; i < ORIGINALS; i++)
 		epochs[i] = r->groups[i].view.config.relocation.kind == VG_RELOCATION_NONE
 				    ? r->groups[i].view.epoch

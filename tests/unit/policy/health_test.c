@@ -121,6 +121,9 @@ START_TEST(only_repeated_real_losses_make_a_path_lossy)
 	ck_assert_uint_eq(loss_percent(&m), 5);
 	send_packets(&m, (struct packet_counts){100, 1}, 100);
 	ck_assert_uint_eq(loss_percent(&m), 0);
+	send_packets(&m, (struct packet_counts){1, 1}, 100);
+	send_packets(&m, (struct packet_counts){1, 0}, 24);
+	ck_assert_uint_eq(loss_percent(&m), 0);
 }
 END_TEST
 
@@ -160,7 +163,7 @@ END_TEST
 
 START_TEST(probation_doubles_with_each_relapse)
 {
-	static const uint32_t expected_s[] = {1, 60, 120, 240, 480, 960, 960};
+	static const uint32_t expected_s[] = {1, 30, 60, 120, 240, 480, 960, 960};
 	struct probation p = {0};
 
 	ck_assert(!probation_tick(&p, false, 1000));
