@@ -214,6 +214,12 @@ void copy_search_answered(struct conductor *c, const struct link_msg *m, struct 
 		r.recovery.floor_epoch = get_u64(in);
 		r.recovery.floor_cfg = get_u64(in);
 		r.recovery.flags = get_u32(in);
+		for (uint32_t left = get_u8(in); left > 0; left--) {
+			uint16_t site = get_u16(in);
+
+			if (site == 0 || !site_set_add(&r.recovery.sites, site))
+				return;
+		}
 	}
 	s = cursor_ok(in) ? find(c->cluster->searches, &group) : NULL;
 	if (s == NULL || round != s->round.asked.v || s->round.count == CLUSTER_SITES_MAX ||
@@ -279,6 +285,9 @@ static void put_recovery(struct cursor *out, struct recovery_copy copy)
 	put_u64(out, copy.floor_epoch);
 	put_u64(out, copy.floor_cfg);
 	put_u32(out, copy.flags);
+	put_u8(out, (uint8_t)copy.sites.count);
+	for (uint32_t i = 0; i < copy.sites.count; i++)
+		put_u16(out, copy.sites.ids[i]);
 }
 
 void copy_search_asked(struct conductor *c, const struct link_msg *m, struct cursor *in)

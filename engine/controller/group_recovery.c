@@ -56,6 +56,8 @@ struct recovery_copy group_recovery_copy(struct conductor *c, const struct uuid 
 	copy.floor_epoch = max_u64(floor.epoch, g->view.epoch);
 	copy.floor_cfg = max_u64(floor.cfg, g->view.cfg);
 	copy.flags = flags_of(g, &st);
+	if (g->view.cfg >= floor.cfg)
+		copy.sites = vg_sites(&g->view, UINT32_MAX);
 	if (vg_is_primary(&g->view, c->o.site, c->incarnation) &&
 	    !vg_is_replaced(&g->view, c->o.site, &c->store_uuid)) {
 		copy.epoch = g->view.epoch;

@@ -3,8 +3,8 @@
  * Resuming a group in a recovered quorum (rule R20).
  *
  * The old quorum may have made decisions that no survivor knows.  But a group leaves its sites only
- * through one of them, so they are the ones to ask, provided that our view is the newest that any of
- * them has seen.  Otherwise every site is asked.  An answer counts only from the new generation, in
+ * through one of them, so we ask those of our view, and of the newest one that any site has seen.
+ * If that is unknown, every site is asked.  An answer counts only from the new generation, in
  * which nothing changes until the group is registered.  The longest journal of the newest epoch then
  * has every acknowledged write.  A primary that is still serving needs no answer from a fenced site,
  * because no other site can have claimed its group (S2).  tests/model/recovery.pml checks this.
@@ -32,6 +32,9 @@ static struct recovery_copy highest_floors(const struct recovery_facts *f)
 
 	FOR_EACH_SITE(s, f) {
 		top.floor_epoch = max_u64(top.floor_epoch, s->copy.floor_epoch);
+		if (s->copy.floor_cfg > top.floor_cfg ||
+		    (s->copy.floor_cfg == top.floor_cfg && top.sites.count == 0))
+			top.sites = s->copy.sites;
 		top.floor_cfg = max_u64(top.floor_cfg, s->copy.floor_cfg);
 	}
 	return top;
@@ -60,12 +63,19 @@ static bool has_lost_its_copy(const struct recovery_facts *f, const struct recov
 	return s->copy.floor_cfg == 0 && vg_is_sync(f->view, s->id);
 }
 
+/* The placeholder exposes survivors that were restored from old images. */
+static bool may_have_moved_to(const struct recovery_facts *f, const struct recovery_copy *top,
+			      uint32_t site)
+{
+	if (f->placeholder == NULL || top->sites.count == 0 || site_set_has(&top->sites, site))
+		return true;
+	return f->placeholder->cfg > top->floor_cfg && vg_site_index(f->placeholder, site) >= 0;
+}
+
 struct recovery_decision recovery_decide(const struct recovery_facts *f)
 {
 	const struct recovery_copy top = highest_floors(f);
 	bool serving = f->serving && top.floor_epoch == f->view->epoch;
-	bool view_is_newest = f->placeholder != NULL && f->placeholder->cfg <= f->view->cfg &&
-			      top.floor_cfg <= f->view->cfg;
 	uint32_t silent = 0, doubtful = 0;
 
 	FOR_EACH_SITE(s, f) {
@@ -74,8 +84,8 @@ struct recovery_decision recovery_decide(const struct recovery_facts *f)
 		if (s->answered && is_better(f, s) &&
 		    !SEEDED_BUG(f->mutant, RECOVERY_MUTANT_ANY_COPY))
 			return (struct recovery_decision){RECOVERY_ELSEWHERE, s->id};
-		if (s->distant ||
-		    ((serving || view_is_newest) && vg_site_index(f->view, s->id) < 0))
+		if (s->distant || (vg_site_index(f->view, s->id) < 0 &&
+				   (serving || !may_have_moved_to(f, &top, s->id))))
 			continue;
 		if (!answered && !s->fenced)
 			silent = s->id;

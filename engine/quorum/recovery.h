@@ -29,6 +29,7 @@ struct recovery_copy {
 	uint64_t epoch, tail;
 	uint64_t floor_epoch, floor_cfg; /* the highest that it has seen; 0: it never took part */
 	uint32_t flags;
+	struct site_set sites; /* of the view at floor_cfg; empty if the site no longer has that */
 };
 
 struct recovery_site {

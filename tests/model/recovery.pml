@@ -48,7 +48,7 @@ bool paired[4];
 byte journal[3], tail[3]; /* the epoch in which it ends, and its writes */
 bool holds[3], claiming[3], adding[3], fenced[3], joined[3];
 /* their answers */
-byte said_rank[3], said_cfg[3], said_epoch[3];
+byte said_rank[3], said_cfg[3], said_epoch[3], said_outsider[3];
 bool answered[3];
 
 byte acknowledged;
@@ -64,9 +64,9 @@ bool recovered, registered;
 /* recovery_decide */
 #define TOP_EPOCH MAX(epoch[me], MAX(said_epoch[A], said_epoch[B]))
 #define CONTINUES ((SERVES || (IS(R20_LEASE) && holds[me])) && TOP_EPOCH == epoch[me])
-#define NEWEST ((said_cfg[A] <= cfg[me] && said_cfg[B] <= cfg[me]) || IS(R20_VIEW))
+#define NAMES(by, s) (said_cfg[by] > cfg[me] && said_outsider[by] != s && !IS(R20_VIEW))
 #define IN_VIEW(s) (primary[me] == s || (peer[me] == s && (paired[me] || !IS(R20_ISR))))
-#define MISSING(s) (!answered[s] && (IN_VIEW(s) || !(NEWEST || CONTINUES)))
+#define MISSING(s) (!answered[s] && (IN_VIEW(s) || (!CONTINUES && NAMES(3 - me - s, s))))
 #define BLOCKS(s) ((said_rank[s] > RANK(me) && !IS(R20_COMPARE)) || (MISSING(s) && !fenced[s]))
 #define CONSENT (!CONTINUES && (MISSING(A) || MISSING(B)) && !IS(R20_FENCED))
 #define NEW_EPOCH (CONTINUES -> epoch[me] : TOP_EPOCH + (IS(R20_EPOCH) -> 1 : CFGS))
@@ -102,7 +102,8 @@ proctype site(byte me)
 	:: d_step { !registered && !joined[me] && (recovered || !fenced[me]) ->
 		    recovered = true; joined[me] = true; fenced[me] = false }
 	:: d_step { UP && (joined[me] || (recovered && IS(R20_GENERATION))) ->
-		    answered[me] = true; said_rank[me] = RANK(me); said_cfg[me] = cfg[me]; said_epoch[me] = epoch[me] }
+		    answered[me] = true; said_rank[me] = RANK(me); said_cfg[me] = cfg[me]; said_epoch[me] = epoch[me];
+		    said_outsider[me] = 3 - primary[me] - peer[me] }
 	:: d_step { UP && joined[me] && journal[me] != 0 && (primary[me] == me || peer[me] == me) &&
 		    !BLOCKS(A) && !BLOCKS(B) ->
 		    registered = true;

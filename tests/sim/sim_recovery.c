@@ -115,8 +115,7 @@ static void check_group(struct run *r, struct tracked *g)
 	uint32_t serving = 0;
 	struct group_probe p;
 
-	FOR_EACH_NODE(n, r)
-	{
+	FOR_EACH_NODE(n, r) {
 		const struct vg_view *v =
 			pool_conductor(n) != NULL
 				? authority_base_view(site_authority(n->site), &g->view.vg)
@@ -149,8 +148,7 @@ static void check(struct world *w, void *context)
 
 	FOR_EACH_GROUP(g, r)
 		check_group(r, g);
-	FOR_EACH_NODE(n, r)
-	{
+	FOR_EACH_NODE(n, r) {
 		const struct member *m = n->member;
 		struct uuid *known;
 
@@ -174,8 +172,9 @@ static bool is_registered(struct run *r, const struct tracked *g)
 	struct group_probe p;
 
 	FOR_EACH_NODE(n, r)
-	if (serves(n, g, &p) && authority_base_view(site_authority(n->site), &g->view.vg) != NULL)
-		return true;
+		if (serves(n, g, &p) &&
+		    authority_base_view(site_authority(n->site), &g->view.vg) != NULL)
+			return true;
 	return false;
 }
 
@@ -200,10 +199,11 @@ static void show_group(struct run *r, const struct tracked *g)
 	struct group_status st;
 
 	FOR_EACH_NODE(n, r)
-	for (uint32_t i = 0;
-	     pool_conductor(n) != NULL && conductor_group_status(pool_conductor(n), i, &st); i++)
-		if (strcmp(st.name, g->name) == 0)
-			pool_say(&r->pool, "%s at %s: %s", g->name, n->name, st.reason);
+		for (uint32_t i = 0;
+		     pool_conductor(n) != NULL && conductor_group_status(pool_conductor(n), i, &st);
+		     i++)
+			if (strcmp(st.name, g->name) == 0)
+				pool_say(&r->pool, "%s at %s: %s", g->name, n->name, st.reason);
 }
 
 static void await(struct run *r, condition *holds, const char *what)
@@ -251,15 +251,15 @@ static void choose_victims(struct run *r)
 		r->fenced |= !r->pool.nodes[SITES].running || draw(r, 3) != 0 ? 1U << SITES : 0;
 		left = 0;
 		FOR_EACH_NODE(n, r)
-		left += !is_fenced(r, n) && !m->voteless[member_seat_named(m, n->name)];
+			left += !is_fenced(r, n) && !m->voteless[member_seat_named(m, n->name)];
 	} while (!r->force && left > member_voter_count(m) / 2);
 }
 
 static void cut_off_victims(struct run *r, bool cut)
 {
 	FOR_EACH_NODE(a, r)
-	FOR_EACH_NODE(b, r)
-	world_cut(a->node, b->node, cut && is_fenced(r, a) != is_fenced(r, b));
+		FOR_EACH_NODE(b, r)
+			world_cut(a->node, b->node, cut && is_fenced(r, a) != is_fenced(r, b));
 }
 
 static uint32_t surviving_copies(struct run *r, const struct vg_view *v)
@@ -282,8 +282,7 @@ static void lose_quorum(struct run *r)
 	}
 	cut_off_victims(r, true);
 	pass(r, draw(r, 2) * draw(r, 8000));
-	FOR_EACH_NODE(n, r)
-	{
+	FOR_EACH_NODE(n, r) {
 		if (is_fenced(r, n) || draw(r, 4) == 0)
 			pool_crash(n, draw(r, 2) ? WORLD_CRASH_POWER : WORLD_CRASH_KILL, 0);
 		if (is_fenced(r, n) || n->running)
@@ -309,8 +308,8 @@ static bool ask(struct run *r, struct pool_node *at)
 	uint64_t ticket;
 
 	FOR_EACH_NODE(n, r)
-	if (is_fenced(r, n))
-		memcpy(ask.fenced[ask.fenced_count++], n->name, sizeof(n->name));
+		if (is_fenced(r, n))
+			memcpy(ask.fenced[ask.fenced_count++], n->name, sizeof(n->name));
 	return pool_conductor(at) != NULL &&
 	       authority_members(site_authority(at->site), &ask, &ticket) == 0;
 }
@@ -332,8 +331,9 @@ static void interrupt(struct run *r, struct pool_node *at)
 static void recover(struct run *r, bool with_faults)
 {
 	struct members_answer answer = {.text = "the request was not accepted"};
+	uint64_t end = r->pool.w->now + PATIENCE_NS;
 
-	for (uint32_t attempt = 0; attempt < 30 && pass(r, 500); attempt++) {
+	for (uint32_t attempt = 0; r->pool.w->now < end && pass(r, 500); attempt++) {
 		struct pool_node *at = any_survivor(r);
 
 		if (!ask(r, at))
@@ -418,7 +418,9 @@ static void create_group(struct run *r, struct tracked *g, uint64_t seed)
 
 	snprintf(g->name, sizeof(g->name), "g%u", index % GROUPS);
 	group_args(pool_request(&r->pool, REQUEST_GROUP_CREATE, g->name))->config =
-		(struct vg_config){.copies = index == 0 ? 1 : index < 3 ? 2 : 3,
+		(struct vg_config){.copies = index == 0	 ? 1
+					     : index < 3 ? 2
+							 : 3,
 				   .rebuild_after_s = index == 1 ? 4 : 0,
 				   .solo = index == 2,
 				   .min_isr = 1};
