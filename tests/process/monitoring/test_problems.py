@@ -25,7 +25,7 @@ def problems(c, site, *options):
 
 
 def find(c, site, cause, *options):
-    return wait_for(f"{site} reports {cause}", 60, lambda: problems(c, site, *options).get(cause))
+    return wait_for(f"{site} reports {cause}", 40, lambda: problems(c, site, *options).get(cause))
 
 
 def cure(c, site, cause, *options):
@@ -37,7 +37,7 @@ def cure(c, site, cause, *options):
         c.start(action[1])
     else:
         c.ctl(action[3] or site, *action[2].replace("SIZE", "1GiB").split())
-    wait_for(f"'{action[0]}' ends {cause}", 60, lambda: c.status(site) and cause not in problems(c, site, *options))
+    wait_for(f"'{action[0]}' ends {cause}", 40, lambda: c.status(site) and cause not in problems(c, site, *options))
 
 
 def doctor_errors(c, site):
@@ -183,6 +183,91 @@ def test_two_of_three_copies_are_served():
         c.kill(g["peer"])
         assert_unserved(c, observer, "policy-needs-peer", 1)
         cure(c, g["primary"], "policy-needs-peer")
+
+
+def reloaded(c, site, cause, observer=None):
+    """Reload a site whose files have been corrected as advised."""
+    reload(c.bin("twinshored"), c.procs[site].pid)
+    wait_for(f"the reload ends {cause}", 40, lambda: cause not in problems(c, observer or site))
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("cause, settings, lost, restarted, observer", [
+    ("no-lease", "--solo lease", "witness west", "", "east"),
+    ("policy-and-no-quorum", "--min-isr 2", "witness west", "", "east"),
+    ("no-primary", "--min-isr 1", "witness east", "", "west"),
+    ("no-watermark", "--min-isr 1", "witness east west", "witness west", "west"),
+    ("memory-lost", "--ack received", "witness east west", "witness west", "west"),
+    ("serving-alone", "--on-peer-loss stop", "east", "", "west")])
+def test_the_advice_after_a_power_failure_helps(cluster, cause, settings, lost, restarted, observer):
+    c = cluster()
+    c.create("8MiB")
+    c.ctl("east", "group", "set", "pg", *settings.split())
+    c.do_io("east", "write 0 4k")
+    for member in lost.split():
+        c.freeze(member)
+    for member in lost.split():
+        c.reboot(member)
+    for member in restarted.split():
+        c.start(member)
+    cure(c, observer, cause, *["--cluster"] * (cause == "no-primary"))
+
+
+@pytest.mark.full
+def test_the_advice_for_missing_stores_helps(cluster):
+    c = cluster()
+    c.create("8MiB")
+    for site, cause in (("west", "store-unavailable"), ("east", "only-store-unavailable")):
+        store = c.store_of(site)
+        c.stop("west")
+        c.wait_state("east", "degraded")
+        os.rename(store, store + ".unmounted")
+        if site == "east":
+            c.restart("east")
+        c.start("west")
+        assert store in find(c, site, cause)["evidence"]
+        if site == "east":
+            find(c, "west", "primary-store-down")
+            assert "failover" not in str(c.ctl("west", "explain", "pg")["advice"])
+        os.rename(store + ".unmounted", store)
+        reloaded(c, site, "store-out-of-service")
+        c.wait_state("east", "in-sync", role="primary")
+
+
+@pytest.mark.full
+def test_the_advice_for_a_distant_pair_helps(cluster):
+    c = cluster(south="pair")
+    c.create_local()
+    c.ctl("east", "group", "set", "pg", "--async", "south")
+    wait_for("south has the volume", 30, lambda: (c.group("south") or {}).get("volumes"))
+    foreign = c.path("foreign", "")
+    c.sh([c.bin("twinshore"), "pki", "init", foreign])
+    c.sh([c.bin("twinshore"), "pki", "site", foreign, "south", "127.0.0.1"])
+    config = pathlib.Path(c.path("south", "config"))
+    config.write_text(config.read_text(encoding="utf-8").replace(c.path("pki", ""), foreign), encoding="utf-8")
+    c.restart("south")
+    for site in c.sites:
+        assert "certificate" in find(c, site, "link-rejected")["evidence"]
+    c.do_io("east", "write -P 1 0 4k")
+    c.ctl("south", "failover", "pg", "--to", "south", "--without-quorum", "--accept-loss", "unknown",
+          "--fenced", "east")
+    find(c, "south", "access-open")
+    c.write_config("south", {"nbd.client_certs": "required"})
+    reloaded(c, "south", "link-rejected", "east")
+    assert "access-open" not in problems(c, "south")
+    find(c, "south", "branch-at-peer")
+    cure(c, "east", "split-brain-lost")
+    wait_for("south is healthy", 40, lambda: not problems(c, "south"))
+
+
+@pytest.mark.full
+def test_an_earlier_version_is_diagnosed_too(cluster):
+    c = cluster(versions={"east": "8049b25"})
+    c.create("8MiB")
+    assert not c.ctl("west", "status", "--cluster")["groups"][0]["blocked"]
+    c.ctl("east", "demote", "pg")
+    find(c, "west", "demoted", "--cluster")
+    assert "demoted" in str(doctor_errors(c, "east"))
 
 
 def test_every_advised_command_and_option_exists():

@@ -270,7 +270,7 @@ def test_a_failed_store_takes_only_its_groups():
         expect("its group failed over", c.group("west", "a")["role"] == "primary")
         expect("the other did not", c.group("east", "b")["epoch"] == before["epoch"])
         expect("the failure is reported", c.metric("east", "twinshore_store_failed") == 1)
-        c.explains_outage("a", "a write or flush has failed")
+        c.explains_outage("a", "input/output error")
         c.refuses("east", "out of service", "group", "create", "x", "--store", path)
         c.configure("east", "b")
         c.serve_at("east")
