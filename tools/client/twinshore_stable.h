@@ -162,6 +162,49 @@ enum ts_verify_state {
 	TS_VERIFY_LAGS
 };
 
+/* A site as another one sees it. */
+enum ts_site_state {
+	TS_SITE_UNKNOWN,
+	TS_SITE_UP,
+	TS_SITE_DOWN,
+	TS_SITE_ASYNC,
+	TS_SITE_OLDER_VERSION,
+	TS_SITE_NO_SPACE,
+};
+
+/* What an administrator has asked of a site. */
+enum ts_service_mode {
+	TS_SERVICE_UNKNOWN,
+	TS_SERVICE_NORMAL,
+	TS_SERVICE_MAINTENANCE,
+	TS_SERVICE_DRAIN,
+};
+
+/* Why a group moves between sites. */
+enum ts_move_kind {
+	TS_MOVE_UNKNOWN,
+	TS_MOVE_NONE,
+	TS_MOVE_REBUILD,
+	TS_MOVE_MOVE,
+	TS_MOVE_DRAIN,
+	TS_MOVE_REBALANCE,
+	TS_MOVE_SWITCHOVER,
+	TS_MOVE_REVERT,
+};
+
+/* Of a move between the stores of a site. */
+enum ts_store_move_stage {
+	TS_STORE_MOVE_UNKNOWN,
+	TS_STORE_MOVE_PLANNED,
+	TS_STORE_MOVE_RECORDING,
+	TS_STORE_MOVE_QUEUED,
+	TS_STORE_MOVE_COPYING,
+	TS_STORE_MOVE_SWITCHING,
+	TS_STORE_MOVE_FINISHING,
+	TS_STORE_MOVE_CANCELLING,
+	TS_STORE_MOVE_DONE,
+};
+
 /* The main cause in a group's `reason`. */
 enum ts_reason {
 	TS_REASON_UNKNOWN,
