@@ -237,6 +237,8 @@ static void source_step(struct op *op)
 		source_send_full(s, s->full->chain); /* its labels waited for the connection */
 	if (s->phase == SOURCE_SENDING)
 		tail_pump(s);
+	else if (s->phase != SOURCE_ENDED)
+		tail_wait(s);
 	if (s->phase == SOURCE_SENDING && s->base != NULL)
 		base_room(s->base);
 	if (s->phase == SOURCE_SENDING && s->compare != NULL)

@@ -127,6 +127,7 @@ void source_fill_full(struct repl_source *s, const struct replica_status *st);
 void source_send_full(struct repl_source *s, uint64_t chain);
 /* tail.c: send what can be sent; may fail the source. */
 void tail_pump(struct repl_source *s);
+void tail_wait(struct repl_source *s); /* in each step before the follower has answered */
 void tail_release(struct repl_source *s); /* records it holds */
 /* The end of what this follower may have now: it has caught up when it is there. */
 struct lsn tail_head(const struct repl_source *s, const struct replica_status *st);

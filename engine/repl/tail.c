@@ -57,6 +57,16 @@ uint64_t record_bytes_all(const struct record *rec)
 	return RECORD_HEADER_BYTES + (uint64_t)rec->view.payload_blocks * BLOCK_BYTES;
 }
 
+void tail_wait(struct repl_source *s)
+{
+	struct replica_status st;
+
+	if (s->ring_count == 0)
+		return;
+	replica_status(s->replica, &st);
+	tail_ring_trim(s, st.durable);
+}
+
 void tail_pump(struct repl_source *s)
 {
 	struct replica_status st;
