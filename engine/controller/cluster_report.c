@@ -17,6 +17,7 @@
 #include "engine/controller/cluster.h"
 #include "engine/controller/cluster_summary.h"
 #include "engine/controller/copy_search.h"
+#include "engine/controller/unreliable.h"
 #include "engine/state/move_record.h"
 #include "engine/store/admission.h"
 #include "proto/repl.h"
@@ -479,6 +480,7 @@ static void describe_peer(const struct conductor *c, const struct peer_site *s,
 	ret->never_seen = !ret->connected && s->features == 0;
 	ret->older = s->features != 0 && (s->features & REPL_FEATURE_CLUSTER) == 0;
 	ret->accepts = best != NULL;
+	ret->unreliable = best != NULL && link_is_unreliable(c, best);
 	ret->writable_bytes = best != NULL ? offers[best - s->links].writable_bytes : 0;
 }
 
@@ -516,6 +518,7 @@ void cluster_sites(const struct conductor *c, struct cluster_facts *ret)
 		if (site->id == c->o.site) {
 			s->connected = s->reported = true;
 			s->accepts = cluster_accepts(c);
+			s->unreliable = c->health.disk.sick;
 			s->writable_bytes = cluster_writable_bytes(c);
 			s->store_count = c->o.map != NULL ? c->o.map->shard_count : 1;
 		} else if (find_peer(c, site->id) != NULL) {

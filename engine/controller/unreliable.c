@@ -4,7 +4,7 @@
  *
  * A sick site is kept out of the in-sync set, and a flapping one keeps falling out of it, but neither is ever
  * unreachable for long.  While such a copy is out of the set, it counts as lost, and for a flapping site the time
- * runs from its first outage.  These sites get no new copies.
+ * runs from its first outage.  These sites get no rebuilt or moved copies, and new groups only as a last choice.
  */
 #include "engine/controller/unreliable.h"
 
@@ -48,9 +48,14 @@ bool copy_is_unreliable(const struct group *g, uint32_t site)
 	       (was_sick(g->c, p, SICK_NS) || link_flapping_ms(g->c, p) != 0);
 }
 
+bool link_is_unreliable(const struct conductor *c, const struct conductor_peer *p)
+{
+	return p->up && (was_sick(c, p, AVOID_NS) || link_flapping_ms(c, p) != 0);
+}
+
 void unreliable_sites(const struct conductor *c, struct site_set *sites)
 {
 	FOR_EACH_LINK(p, c)
-		if (p->up && (was_sick(c, p, AVOID_NS) || link_flapping_ms(c, p) != 0))
+		if (link_is_unreliable(c, p))
 			site_set_add(sites, p->site);
 }

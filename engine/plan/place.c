@@ -177,7 +177,8 @@ static void rank(const struct plan_cluster *c, const struct plan_need *need,
 {
 	uint32_t stores = s->store_count != 0 ? s->store_count : 1;
 
-	ret[0] = 2ull * (need->second_partner != 0 && plan_adds_zone(c, need, s->id)) +
+	ret[0] = 4ull * !s->unreliable +
+		 2ull * (need->second_partner != 0 && plan_adds_zone(c, need, s->id)) +
 		 plan_same_zone(c, s->id, need->replaces);
 	ret[1] = plan_keeps_partners(c, need, s);
 	ret[2] = need->holders.count == 0 || s->incoming < PLAN_COPIES_AT_ONCE * stores;
@@ -212,7 +213,8 @@ static void offer_role(const struct plan_cluster *c, uint32_t *primary, uint32_t
 {
 	uint32_t former = *primary;
 
-	if (*peer == 0 || plan_site(c, *peer)->primaries >= plan_site(c, former)->primaries)
+	if (*peer == 0 || plan_site(c, *peer)->unreliable ||
+	    plan_site(c, *peer)->primaries >= plan_site(c, former)->primaries)
 		return;
 	*primary = *peer;
 	*peer = former;

@@ -47,6 +47,7 @@ struct plan_site {
 	bool async;	     /* it is marked so, and is chosen only by name */
 	bool connected;
 	bool never_seen; /* by this process */
+	bool unreliable; /* sick or flapping, so it is the last choice */
 	bool older;	 /* its release does not support placement */
 	bool reported;	 /* the next two are current */
 	bool accepts;	 /* a working store has room for another group */

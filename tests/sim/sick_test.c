@@ -151,6 +151,27 @@ START_TEST(saturating_load_on_three_copies_drops_none_and_moves_no_role)
 }
 END_TEST
 
+/* Its copy starts again and again, and each start waits for its disk. */
+START_TEST(a_dropped_peer_with_a_stalling_disk_does_not_hold_up_the_clients)
+{
+	open_pair(0, POOL_RAFT, true);
+	fault_set(&faults, peer, FAULT_STALLING_DISK);
+	run_for(20);
+	primary->disk->total_bytes_per_sec = 60000000;
+	client_quiesce(g->client);
+	r->clients_saturate = true;
+	g = run_create_group(r, primary);
+	run_for(5);
+	ck_assert_ptr_eq(run_primary(r, g), primary); /* although the peer serves fewer groups */
+	run_create_volume(r, g, "v");
+	run_start_client(r, g);
+	run_for(12);
+	ck_assert_uint_gt(client_stats(g->client)->bytes_written, 100000000);
+	ck_assert_uint_lt(client_stats(g->client)->gap_max, 500 * MS_NS);
+	run_close(r);
+}
+END_TEST
+
 static bool store_works(const struct pool_node *n)
 {
 	return pool_conductor(n) != NULL && !store_is_failed(site_store(n->site));
@@ -209,6 +230,7 @@ int main(void)
 	tcase_add_loop_test(t, nothing_moves_when_both_disks_stall, 0, seeds / 4);
 	tcase_add_loop_test(t, loss_on_one_path_makes_no_site_sick, 0, 2);
 	tcase_add_loop_test(t, saturating_load_on_three_copies_drops_none_and_moves_no_role, 0, 3);
+	tcase_add_test(t, a_dropped_peer_with_a_stalling_disk_does_not_hold_up_the_clients);
 	tcase_add_test(t, a_plain_client_keeps_the_role_in_place);
 	tcase_add_loop_test(t, stores_that_timed_out_are_reopened_with_a_growing_delay, 0,
 			    seeds / 4);
