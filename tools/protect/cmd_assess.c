@@ -184,6 +184,8 @@ static int assess_all(struct invocation *v, struct assessment *a, const char *pa
 	else if (rc >= 0 && !command_print_json(v, json_pack("{ss sb sO}", "site", v->context.site,
 							     "ok", ok, "groups", groups)))
 		print_groups(groups, s.misses);
+	if (rc >= 0 && !ok && s.misses == 0 && fflush(stdout) == 0)
+		ctl_note("the assessment fails because it is incomplete");
 	free(text);
 	return rc >= 0 && command_accept(v, ok ? 0 : CTL_FAILED) ? 0 : -1;
 }

@@ -16,6 +16,19 @@
 
 #define RESULT_BYTES_MAX 2048u
 
+/* A command on another machine sets only the label, which counts if it is the newer one. */
+static bool is_superseded(const char *label, const char *text, size_t bytes)
+{
+	json_t *remote = json_loads(label, 0, NULL), *own = json_loadb(text, bytes, 0, NULL);
+	bool superseded = member_number(remote, "success") > member_number(own, "success") &&
+			  member_number(remote, "lsn") >= member_number(own, "lsn") &&
+			  member_number(remote, "success") <= wall_s();
+
+	json_decref(remote);
+	json_decref(own);
+	return superseded;
+}
+
 void results_overlay(const struct context *c, struct group_view *g)
 {
 	char path[PATH_MAX], key[PATH_BYTES], text[RESULT_BYTES_MAX];
@@ -31,7 +44,9 @@ void results_overlay(const struct context *c, struct group_view *g)
 		FORMAT(path, "%s/results/%s/%s", c->state, g->id, d->d_name);
 		FORMAT(key, PROTECT_SITE "%s/%s", c->site, d->d_name);
 		bytes = d->d_name[0] != '.' ? file_read(path, text, sizeof(text)) : 0;
-		if (bytes > 0)
+		if (bytes > 0 &&
+		    !((starts_with(d->d_name, "backup.") || starts_with(d->d_name, "review.")) &&
+		      is_superseded(member_text(g->labels, key), text, (size_t)bytes)))
 			json_object_set_new(g->labels, key, json_stringn(text, (size_t)bytes));
 	}
 	closedir(directory);

@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Settings of the cluster are stored once, reach sites that were down or join later, and keep their secrets."""
 import os
+import re
 import shutil
 import subprocess
 import tarfile
+import time
 from pathlib import Path
 
 import pytest
@@ -313,3 +315,22 @@ def test_assess_fails_for_the_backups_of_another_site(cluster):
     wait_for("the assessment passes", 60, lambda: w.run(*w.at("east"), "assess").code == 0)
     shutil.rmtree(c.path("nas", ""))
     wait_for("the assessment fails", 60, lambda: w.run(*w.at("east"), "assess").code == 1)
+
+
+@pytest.mark.full
+def test_a_backup_from_another_machine_replaces_the_result_of_one_at_the_site(cluster):
+    c = cluster(size="64MiB", sites=("east",), admin_tcp=True)
+    ca, cert, key = c.make_admin_cert("alice", "admin")
+    remote = ("--cluster", "--admin", c.admin_address("east"), "--admin-ca", ca, "--admin-cert", cert,
+              "--admin-key", key)
+    w = Workstation(c.build, "")
+    c.create_local("1MiB")
+    w.ok(*remote, "backup", "target", "add", "nas", c.path("nas", ""), "--key-file", c.path("w", "key"),
+         "--generate-key")
+    c.ctl("east", "backup", "create", "pg")
+    second = int(time.time())
+    wait_for("the next second", 5, lambda: int(time.time()) > second)
+    w.ok(*remote, "backup", "create", "pg")
+    metric = r"^twinshore_backup_last_success\w*{.*} (\d+)$"
+    wait_for("the site reports the later backup", 20,
+             lambda: any(int(t) > second for t in re.findall(metric, c.metrics("east"), re.M)))
