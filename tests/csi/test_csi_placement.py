@@ -80,6 +80,17 @@ def wait_discovered(csi, sites):
     wait_for("the driver knows all sites", 60, lambda: all(f" {site}=" in csi.log() for site in sites))
 
 
+def test_a_class_chooses_the_number_of_copies():
+    with Sites(3) as c, Controller(c.build, c.entry()) as csi:
+        for copies in 1, 2, 3:
+            group = c.of(create(csi, f"v{copies}", copies=str(copies)))
+            assert group["copies"] == group["in_sync"] == copies
+        named = c.of(create(csi, "named", sync="north,east"))
+        assert (named["primary"], named["in_sync"], named["copies"]) == ("west", 3, 0)
+        with pytest.raises(Exception, match="contradicts 'copies: 2'"):
+            create(csi, "wrong", copies="2", sync="north,east")
+
+
 def test_groups_spread_over_sites_that_the_driver_was_not_given():
     with Sites(3) as c, Controller(c.build, c.entry("east")) as csi:
         wait_discovered(csi, c.sites)

@@ -26,15 +26,15 @@ def add_groups(c, count, size):
     """The exports of new synchronous groups with one volume each."""
     names = [f"g{i}" for i in range(count)]
     for name in names:
-        c.ctl("east", "group", "create", name, "--sync", "west")
+        c.ctl("east", "group", "create", name, "--sync", ",".join(site for site in ("west", "north") if site in c.sites))
         c.ctl("east", "volume", "create", f"{name}/v", "--size", size)
     wait_in_sync(c)
     return [f"{name}/v" for name in names]
 
 
 def drops(c):
-    """How often the secondary has left an in-sync set."""
-    return c.log("east").count("west left because")
+    """How often a secondary has left an in-sync set."""
+    return c.log("east").count(" left because")
 
 
 def role_moves(c):

@@ -29,7 +29,8 @@ def primary_of(c):
 
 
 def fewest_members(c, since):
-    return min(int(n) for s in c.sites for n in re.findall(r"in-sync set has (\d)", c.log(s)[since[s]:]))
+    changes = r"in-sync set has (\d) sites?: (?!the group was created)"
+    return min(int(n) for s in c.sites for n in re.findall(changes, c.log(s)[since[s]:]))
 
 
 def log_ends(c):

@@ -30,6 +30,10 @@ test('quorum-told',
 test('quorum-rules',
      executable('quorum_rules_test', 'rules_test.c', 'rules_fixture.c', dependencies: [quorum_dep, dep_check]),
      suite: 'unit', timeout: 60)
+test('quorum-rules-three',
+     executable('quorum_rules_three_test', 'rules_three_test.c', 'rules_fixture.c',
+                dependencies: [quorum_dep, dep_check]),
+     suite: 'unit', timeout: 60)
 test('quorum-rules-join',
      executable('quorum_rules_join_test', 'rules_join_test.c', 'rules_fixture.c',
                 dependencies: [quorum_dep, dep_check]),
