@@ -6,10 +6,10 @@
 #define RECONNECT "restart {site} or restore its network connection"
 #define FAILOVER "'twinshore failover {group} --to {self}'"
 #define FAILOVER_ALONE "'twinshore failover {group} --to {self} --without-quorum'"
-#define RECONNECT_OR_FORCE                                                                            \
-	RECONNECT                                                                                     \
-		"; if it is permanently lost, run 'twinshore failover {group} --to {self}{ bypass}' " \
-		"to see the data loss of a forced failover"
+#define RECONNECT_OR_FORCE                                                                    \
+	RECONNECT                                                                             \
+	"; if it is permanently lost, run 'twinshore failover {group} --to {self}{ bypass}' " \
+	"to see the data loss of a forced failover"
 #define RESTORE_QUORUM \
 	"restart or reconnect one of {voters}; if they are permanently lost, run " FAILOVER_ALONE
 #define START_ALL                                                                          \

@@ -26,7 +26,8 @@ def add_groups(c, count, size):
     """The exports of new synchronous groups with one volume each."""
     names = [f"g{i}" for i in range(count)]
     for name in names:
-        c.ctl("east", "group", "create", name, "--sync", ",".join(site for site in ("west", "north") if site in c.sites))
+        c.ctl("east", "group", "create", name, "--sync",
+              ",".join(site for site in ("west", "north") if site in c.sites))
         c.ctl("east", "volume", "create", f"{name}/v", "--size", size)
     wait_in_sync(c)
     return [f"{name}/v" for name in names]

@@ -88,7 +88,8 @@ def test_a_group_goes_from_two_copies_to_three_and_back():
 
 def test_named_sites_are_checked():
     with Pool(4) as c:
-        for sites, cause in [("west,west", "two different"), ("west,", "two different"), ("west,east", "is the primary"),
+        for sites, cause in [("west,west", "two different"), ("west,", "two different"),
+                             ("west,east", "is the primary"),
                              ("west,north,south", "two different"), ("west,nowhere", "no site named")]:
             c.refuses("east", cause, "group", "create", "pg", "--sync", sites)
         c.add("pg", "--sync", "west")
