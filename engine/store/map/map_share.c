@@ -104,7 +104,7 @@ bool leaf_duplicates(const struct leaf *l, const struct leaf *donor)
 		struct block_place a = leaf_place(l, block), b = leaf_place(donor, block);
 
 		if (a.kind != b.kind || a.off != b.off || a.crc != b.crc ||
-		    leaf_block_is_reserved(l, block) || leaf_block_is_reserved(donor, block))
+		    leaf_block_is_reserved(l, block) != leaf_block_is_reserved(donor, block))
 			return false;
 		any |= a.kind == PLACE_HOME;
 	}
@@ -169,9 +169,11 @@ static void leaf_release(struct leaf *l)
 	struct cpage *p = &l->page;
 	struct map_cache *c = p->map->cache;
 	uint64_t used_blocks = p->map->used_blocks;
+	uint64_t reserved_blocks = p->map->usage.reserved_blocks;
 
 	leaf_clear(l);
-	p->map->used_blocks = used_blocks;
+	p->map->used_blocks = used_blocks; /* the donor's leaf has as many of both */
+	p->map->usage.reserved_blocks = reserved_blocks;
 	if (cpage_leaf(p)->addresses.address != 0)
 		space_page_give(c->opts.space, cpage_leaf(p)->addresses.address);
 	cpage_unpromise(c, p->addresses);

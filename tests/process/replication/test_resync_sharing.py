@@ -82,6 +82,22 @@ def test_full_copy_of_cloned_volumes():
         c.expect_equal_space()
 
 
+def test_clones_share_leaves_that_contain_written_zeroes():
+    with Pair() as c:
+        c.create_local(f"{IMAGE_MIB}MiB")
+        for leaf in range(0, IMAGE_MIB * MIB, 2 * MIB):
+            c.do_io("east", f"write -z {leaf} 4k", f"write -P 7 {leaf + 4096} 4k")
+        c.snapshot("east", "image")
+        c.clone_volumes(20, changed=4096)
+        c.outrun()
+        c.replicate()
+        c.wait("south", "snapshot=image")
+        c.stored("east")
+        source, replica = (c.ctl(site, "df")["groups"][0]["reserved"] for site in ("east", "south"))
+        assert replica == source != 0
+        c.expect_equal_space()
+
+
 def test_full_copy_of_cloned_groups():
     with Pair() as c:
         c.create_image()
