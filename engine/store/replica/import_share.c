@@ -58,12 +58,12 @@ static const uint8_t *block_data(const struct import_share *sh, uint32_t i)
 
 void share_begin(struct import_share *sh, struct donors *donors, struct replica_import *im)
 {
-	if (im->data == NULL || !donor_search_begin(&sh->search, im))
+	if ((im->data == NULL && !im->reserve) || !donor_search_begin(&sh->search, im))
 		return;
 	sh->im = im;
 	sh->donors = donors;
 	/* Equal placeholders can stand for different data, which a repair would then mix up. */
-	for (uint32_t i = 0; i < im->count; i++)
+	for (uint32_t i = 0; i < im->count && !im->reserve; i++)
 		put_bit(sh->wanted, i,
 			!block_is_zeroes(block_data(sh, i), im->crcs[i]) &&
 				!block_is_placeholder(block_data(sh, i), im->crcs[i], NULL));
@@ -73,7 +73,7 @@ bool share_follows(struct import_share *sh, const struct import_share *earlier)
 {
 	const struct replica_import *a = sh->im, *b = earlier->im;
 
-	if (a == NULL || b == NULL || (a->r == b->r && a->volume == b->volume))
+	if (a == NULL || b == NULL || b->reserve || (a->r == b->r && a->volume == b->volume))
 		return false;
 	for (uint64_t block = a->block > b->block ? a->block : b->block;
 	     block < a->block + a->count && block < b->block + b->count; block++) {
@@ -376,7 +376,8 @@ int share_leaf_step(struct import_share *sh)
 		return SHARE_WAITS;
 	if (has_any(sh->wanted))
 		donors_record(sh->donors, q, sh->im, sh->wanted);
-	if (has_any(sh->wanted) || !has_any(sh->shared))
+	/* The import that completes a leaf may be one that only reserves blocks. */
+	if (has_any(sh->wanted) || (!has_any(sh->shared) && !sh->im->reserve))
 		return 0;
 	if (!sh->leaf_begun)
 		leaf_search_begin(sh);
