@@ -110,6 +110,22 @@ static const struct condition *condition_of(const char *text)
 	return NULL;
 }
 
+/* Another given condition that cannot hold together with this one, or NULL. */
+static const char *conflict_of(struct ctl *ctl, const struct condition *condition)
+{
+	bool exclusive = condition->holds == has_role || condition->holds == has_state;
+	const char *text;
+	int at = 0;
+
+	while (exclusive && (text = ctl_next(ctl, "--for", &at)) != NULL) {
+		const struct condition *other = condition_of(text);
+
+		if (other != NULL && other != condition && other->holds == condition->holds)
+			return text;
+	}
+	return NULL;
+}
+
 static int check_arguments(struct ctl *ctl, const char *group)
 {
 	int at = 0, rc = group != NULL ? ctl_name(ctl, "group", group) : 0;
@@ -126,6 +142,9 @@ static int check_arguments(struct ctl *ctl, const char *group)
 				text);
 		else if (group == NULL && condition->holds != sites_are_up)
 			rc = ctl_usage(ctl, "--for %s requires a group", text);
+		else if (conflict_of(ctl, condition) != NULL)
+			rc = ctl_usage(ctl, "a group cannot be both %s and %s", text,
+				       conflict_of(ctl, condition));
 		else if (condition->holds == has_snapshot)
 			rc = ctl_name(ctl, "snapshot", text + strlen(SNAPSHOT_PREFIX));
 		if (condition != NULL &&

@@ -39,6 +39,8 @@ def test_wait_refuses_what_can_never_hold(cluster):
     c = cluster(south="distant")
     for cause, *args in (("--for is required", "pg"), ("requires a group", "--for", "primary"),
                          *(("unknown condition", "pg", "--for", word) for word in ("prim", "primary=a", "snapshot")),
+                         ("both primary and secondary", "pg", "--for", "primary", "--for", "secondary"),
+                         ("both in-sync and degraded", "pg", "--for", "in-sync", "--for", "degraded"),
                          ("snapshot name", "pg", "--for", "snapshot=")):
         status, document = c.run("east", "wait", *args)
         assert status == 2 and cause in document["error"]["message"], document
