@@ -239,7 +239,7 @@ void plan_describe_stop(const struct plan_cluster *c, const struct vg_view *v, u
 		       "its policy requires all three sites; set '--min-isr 2 --on-peer-loss continue'");
 	else if (stop == PLAN_STOP_REQUIRES_PEER)
 		append(text, bytes,
-		       "its policy requires both sites; run 'twinshore group move %s --from %s', or "
+		       "its policy requires two sites; run 'twinshore group move %s --from %s', or "
 		       "set '--min-isr 1 --on-peer-loss continue'",
 		       v->name, plan_site_name(c, site));
 	else if (stop == PLAN_STOP_PEER_UNREACHABLE)

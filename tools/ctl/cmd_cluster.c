@@ -148,7 +148,7 @@ static void print_remarks(FILE *out, const Adm__ClusterGroup *g)
 	if (g->note[0] != '\0' && (p == NULL || strncmp(g->note, p->text, strlen(p->text)) != 0))
 		fprintf(out, "  %s\n", g->note);
 	if (g->same_zone && p == NULL)
-		fputs("  not zone-redundant: both copies are in one zone\n", out);
+		fputs("  not zone-redundant: all copies are in one zone\n", out);
 }
 
 static void print_groups(const Adm__ClusterReply *r)

@@ -69,7 +69,7 @@ def test_a_site_without_a_copy_reports_an_outage():
         c.kill("west")
         assert_unserved(c, "north", "policy-needs-peer", 1)
         assert 'twinshore_problem{group="pg",cause="policy-needs-peer",level="error"} 1' in c.metrics("east")
-        assert "requires both sites" in str(c.run("east", "assess", "pg")[1])
+        assert "requires two sites" in str(c.run("east", "assess", "pg")[1])
         c.kill("east")
         assert_unserved(c, "north", "all-sites-down", 0)
         cure(c, "north", "all-sites-down", "--cluster")

@@ -175,6 +175,25 @@ def test_three_copies_return_from_a_distant_site(build, planned):
 
 
 @pytest.mark.full
+def test_three_copies_and_a_distant_replica_can_move(build):
+    with Cluster(build, sites=("east", "west", "north", "spare", "south"), distant=("south",)) as c:
+        c.create("8MiB")
+        wait_for("all versions are known", 60,
+                 lambda: c.run("east", "group", "set", "pg", "--sync", "west,north", "--async", "south")[0] == 0)
+        c.wait_state("east", "in-sync")
+        c.do_io("east", "write -P 1 0 64k")
+        since = log_ends(c)
+        c.ctl("east", "group", "move", "pg", "--from", "east", "--to", "spare", "--wait", timeout=120)
+        primary = next(site for site in ("west", "north", "spare") if serves(c.group(site)))
+        assert set(c.group(primary)["in_sync"]) == {"west", "north", "spare"}
+        assert fewest_members(c, since) == 3
+        c.do_io(primary, "read -P 1 0 64k", "write -P 2 0 64k")
+        c.snapshot(primary, "s")
+        c.ctl("south", "wait", "pg", "--for", "snapshot=s")
+        c.ctl(primary, "verify", "pg", "--deep")
+
+
+@pytest.mark.full
 def test_an_older_site_neither_gets_nor_serves_a_third_copy():
     with Pool(builds={"north": "8049b25"}, stores=1) as c:
         c.add("pg", "--sync", "west")
