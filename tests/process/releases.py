@@ -39,7 +39,7 @@ def release_build(commit):
             archive = subprocess.check_output(["git", "-C", ROOT, "archive", commit])
             subprocess.run(["tar", "-x", "-C", source], input=archive, check=True)
             agent = ["tools/protect/twinshore-protect"] if (source / "tools/protect").exists() else []
-            subprocess.run(["meson", "setup", build, source, "-Dbuildtype=plain", "-Dtests=false", "-Dwerror=false"],
+            subprocess.run(["meson", "setup", build, source, "-Dbuildtype=plain", "-Dtests=false", "-Dc_args=-w"],
                            stdout=subprocess.DEVNULL, check=True)
             subprocess.run(["ninja", "--quiet", "-C", build, *PROGRAMS, *agent], check=True)
             (source / "complete").touch()
