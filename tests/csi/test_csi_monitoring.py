@@ -95,11 +95,15 @@ def test_faults_of_any_replica_are_reported():
         for command, status, cause in ("pause", DEGRADED, "south is paused"), ("resume", HEALTHY, "in-sync"):
             pool.ctl("east", command, both.split("/")[0], "south")
             shows(both, status, cause)
+        pool.kill("witness")
+        shows(both, DEGRADED, "automatic failover is unavailable")
+        pool.start("witness")
+        shows(both, HEALTHY, "in-sync")
         pool.kill("west")
-        shows(both, DEGRADED, "west is down")
+        shows(both, DEGRADED, "west is not in the in-sync set")
         pool.kill("south")
         for volume in both, shipped:
-            shows(volume, DEGRADED, "south is down")
+            shows(volume, DEGRADED, "south is unreachable")
         pool.start("south")
         shows(shipped, HEALTHY, "async")
         pool.kill("east")

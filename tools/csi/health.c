@@ -2,9 +2,9 @@
 /*
  * The health of a group.
  *
- * A group's state describes its synchronous copies, so the other replicas are examined one by one.  An
- * asynchronous replica always lags, and one that gets snapshots is idle between them.  Either is a fault
- * only if it cannot make progress, has no complete copy, or misses the group's recovery point objective.
+ * The site's diagnosis decides: any warning or error makes the group degraded.  Version 0.4.0 lists no
+ * problems, so without one the replicas are examined here.  An asynchronous replica always lags, and is
+ * faulty only if it cannot make progress, has no complete copy, or misses the recovery point objective.
  */
 #include "tools/csi/health.h"
 
@@ -38,7 +38,11 @@ enum health health_of(struct call *call, const Adm__Group *status, bool served, 
 		*ret_message = call_printf(call, "%s: %s", *ret_message, status->reason);
 		return HEALTH_UNAVAILABLE;
 	}
-	for (size_t i = 0; i < status->n_peers; i++) {
+	for (size_t i = 0; i < status->n_problems; i++) {
+		*ret_message = call_printf(call, "%s; %s", *ret_message, status->problems[i]->text);
+		whole &= status->problems[i]->severity < ADM__PROBLEM__SEVERITY__WARNING;
+	}
+	for (size_t i = 0; i < status->n_peers && status->n_problems == 0; i++) {
 		const char *fault = fault_of(status->peers[i]);
 
 		if (fault == NULL)
