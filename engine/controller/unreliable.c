@@ -37,7 +37,7 @@ uint64_t copy_flapping_ms(const struct group *g, uint32_t site)
 {
 	const struct conductor_peer *p = last_link(g, site);
 
-	return p != NULL ? link_flapping_ms(g->c, p) : 0;
+	return p != NULL && !vg_in_isr(&g->view, site) ? link_flapping_ms(g->c, p) : 0;
 }
 
 bool copy_is_unreliable(const struct group *g, uint32_t site)

@@ -506,8 +506,11 @@ static void step_joining(const struct context *x, struct vg_relocation r)
 {
 	const struct plan_replica *to = replica_at(x, r.to);
 	bool rebuild = r.kind == VG_RELOCATION_REBUILD;
-	bool returned = !vg_is_sync(x->view, r.from) && replica_at(x, r.from)->streaming &&
-			(!to->available || (rebuild && !to->streaming));
+	const struct plan_replica *from = replica_at(x, r.from);
+	/* The old copy is a better replacement for a lost newcomer than an empty site is. */
+	bool returned = !vg_is_sync(x->view, r.from) &&
+			(from->streaming ? !to->available || (rebuild && !to->streaming)
+					 : from->available && is_overdue(x, r.to));
 
 	if (returned && !vg_in_isr(x->view, r.to)) {
 		reverse(&x->step->next, rebuild ? VG_RELOCATION_REBUILD : VG_RELOCATION_REVERT);
