@@ -130,9 +130,16 @@ static void peer_progress(struct group *g, struct sync_peer *p)
 
 void flow_progress(struct group *g)
 {
+	struct replica *r = group_replica(g);
+	bool rejoining = false;
+
 	FOR_EACH_SYNC_PEER(p, g) {
 		peer_progress(g, p);
+		rejoining |= p->flow.rejoining &&
+			     p->flow.progress.stalled_ns < g->c->o.timers.drop_ms * MS_NS;
 	}
+	if (r != NULL)
+		replica_set_rejoining(r, rejoining);
 }
 
 void flow_follow_ack_set(struct group *g)

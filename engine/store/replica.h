@@ -197,6 +197,8 @@ void replica_chain_at(struct replica *r, struct replica_chain_at *q);
  * space is short the pin is broken: replica_pin_broken).  lsn UINT64_MAX: no pin. */
 enum replica_pin_for { REPLICA_PIN_SOURCES, REPLICA_PIN_AWAY, REPLICA_PIN_MOVE, REPLICA_PINS };
 void replica_pin(struct replica *r, enum replica_pin_for whom, struct lsn lsn);
+/* While a synchronous peer is making progress, a shortage does not break a pin close to the end. */
+void replica_set_rejoining(struct replica *r, bool rejoining);
 bool replica_pin_broken(const struct replica *r, enum replica_pin_for whom);
 /* How much of the journal a peer that nobody waits for may keep pinned, in bytes; never 0. */
 uint64_t replica_pin_quota_bytes(const struct replica *r);

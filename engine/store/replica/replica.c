@@ -34,6 +34,7 @@
 #include "engine/store/state/replica_state.h"
 #include "engine/store/state/store_state.h"
 
+#define PIN_SPARED_BYTES (4ull << 20)
 #define PIN_QUOTA_SHARE 4u /* a quarter of the journal's share */
 
 static bool is_idle(const struct replica *r);
@@ -302,10 +303,17 @@ void replica_journal_release(struct replica *r)
 	store_checkpoint(r->s, &r->released);
 }
 
+/* Breaking it would free a segment at most, restart the resync, and unthrottle the writers. */
+static bool pin_is_spared(const struct replica *r, uint32_t i)
+{
+	return r->peer_rejoins && i != REPLICA_PIN_AWAY &&
+	       r->fold.v - r->pins[i].v <= PIN_SPARED_BYTES;
+}
+
 static void pins_break(struct replica *r)
 {
 	for (uint32_t i = 0; i < REPLICA_PINS; i++) {
-		if (r->pins[i].v >= r->fold.v)
+		if (r->pins[i].v >= r->fold.v || pin_is_spared(r, i))
 			continue;
 		log_warn(r->env->log, "store",
 			 "group %s: the journal is full; a peer that %s from LSN %" PRIu64 " will "
@@ -529,6 +537,15 @@ void replica_pin(struct replica *r, enum replica_pin_for whom, struct lsn lsn)
 {
 	r->pins[whom] = lsn;
 	r->pin_broken[whom] = false;
+}
+
+void replica_set_rejoining(struct replica *r, bool rejoining)
+{
+	bool ends = r->peer_rejoins && !rejoining;
+
+	r->peer_rejoins = rejoining;
+	if (ends && r->space_waiter_count > 0)
+		replica_space_freed(r); /* the next attempt may break the pin */
 }
 
 bool replica_pin_broken(const struct replica *r, enum replica_pin_for whom)

@@ -177,6 +177,7 @@ struct replica {
 	struct replica_stamps stamps;
 	bool displaces_data; /* staging: a placeholder has replaced what may be its lost version */
 	bool pin_broken[REPLICA_PINS];
+	bool peer_rejoins; /* replica_set_rejoining */
 	bool was_full; /* an append was refused since space was freed last */
 	struct {
 		uint64_t bytes, period;
