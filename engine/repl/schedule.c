@@ -48,6 +48,8 @@ void source_schedule_close(struct repl_source *s)
 	source_replay_settle(s);
 	source_copy_settle(s, 0);
 	sched_stream_reset(&s->schedule.records);
+	/* The reads of a copy can complete after the peer has been freed. */
+	s->schedule.copy.budget = s->schedule.copy_reads.budget = NULL;
 }
 
 /* --- records --- */
@@ -184,7 +186,8 @@ bool source_copy_has_turn(struct repl_source *s)
 
 static void copy_reserve(struct source_schedule *q, uint64_t bytes)
 {
-	sched_flow_reserve(&q->copy, bytes);
+	if (q->copy.budget != NULL)
+		sched_flow_reserve(&q->copy, bytes);
 	if (q->copy_reads.budget != NULL)
 		sched_flow_reserve(&q->copy_reads, bytes);
 }

@@ -208,10 +208,11 @@ void sched_flow_leave(struct sched_flow *f)
 
 void sched_flow_served(struct sched_flow *f, uint64_t cost_bytes)
 {
-	struct sched_queue *q = &f->budget->queues[f->class];
+	struct sched_queue *q;
 
 	if (!list_linked(&f->link))
 		return; /* it needed no turn */
+	q = &f->budget->queues[f->class];
 	q->virtual_bytes = max_u64(q->virtual_bytes, f->virtual_bytes);
 	f->virtual_bytes += cost_bytes;
 	sched_flow_leave(f);
