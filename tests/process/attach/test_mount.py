@@ -174,7 +174,7 @@ def test_prune_frees_space_in_a_full_directory():
             for name in "abcd":
                 scatter(c, 1200)
                 if name == "d" and not has_reserve:
-                    c.write("east", volume_data(4 * MIB, rng))
+                    c.write("east", volume_data(5 * MIB, rng))  # all of the first pack, which omits zeroes
                 c.back_up(name)
             content = c.content("east")
             if not has_reserve:  # as in a repository of an earlier version

@@ -119,13 +119,16 @@ def test_damage_fails_only_the_reads_that_need_it():
         packs[3].write_bytes(packs[0].read_bytes())
         packs[4].unlink()
         with serve(c, "pg") as uris, connected(uris["db"]) as served, c.volume("east") as live:
+            stored = [offset for offset in range(0, 24 * MIB, 4096) if any(live.pread(4096, offset))]
             failed = []
-            for offset in range(0, 24 * MIB, MIB // 8):
+            for frame in range(0, len(stored), 32):
+                offsets = stored[frame:frame + 32]
+                extent = offsets[-1] + 4096 - offsets[0], offsets[0]
                 try:
-                    expect("no wrong data is served", served.pread(MIB // 8, offset) == live.pread(MIB // 8, offset))
+                    expect("no wrong data is served", served.pread(*extent) == live.pread(*extent))
                 except nbd.Error:
-                    failed.append(offset)
-            expect("one frame and three packs are lost", failed[1:] == list(range(8 * MIB, 20 * MIB, MIB // 8)), failed)
+                    failed.append(frame)
+            expect("one frame and three packs are lost", failed[1:] == list(range(2048, 5120, 32)), failed)
 
 
 def test_prune_keeps_only_what_a_reader_needs():
