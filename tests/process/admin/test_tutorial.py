@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Run the commands of docs/start/metro-pair.md and two-zones.md as printed.
+"""Run the commands of docs/start/metro-pair.md, two-zones.md and operate/maintenance.md as printed.
 
 Each case runs in private network, mount and PID namespaces. The scripts in tutorial/ stand in for ssh, scp
 and systemctl. The page checks its own data with qemu-io, and this test checks the roles that `status` printed.
@@ -95,6 +95,86 @@ def test_two_zones():
     last = output.rsplit("status --cluster", 1)[1]
     up = sorted(re.findall(r"^(\w+) .* up ", last, re.M))
     expect("four sites remain", up == ["east2", "east3", "west2", "west3"], last)
+
+
+def on_the_pair(script):
+    """Run a script between a write through the tutorial's attachment and a read from it."""
+    return run("""
+        machines 10.0.0.1 10.0.1.1 10.0.2.1 10.0.3.1
+        ln -s 10.0.0.1 east; ln -s 10.0.1.1 west; ln -s 10.0.2.1 witness
+    """ + commands(MACHINES.split("## Fail over")[0]) + script + """
+        twinshore wait pg --for in-sync --timeout 1m
+        qemu-io -f raw -c 'read -P 0x11 0 1M' 'nbd+unix:///pg/db?socket=/run/db.sock'
+    """)
+
+
+@pytest.mark.full
+def test_rolling_restart_and_power_down():
+    on_the_pair(commands((HERE / "../../../docs/operate/maintenance.md").read_text()))
+
+
+@pytest.mark.full
+def test_the_ca_is_replaced_and_a_distant_site_joins():
+    on_the_pair("""
+        trust() {
+            for machine in east west witness; do cat "$@" | ssh $machine 'cat > /etc/twinshore/ca.pem'; done
+            cat "$@" | tee cluster/admin/ca-cert.pem > cluster/client/ca-cert.pem
+            for site in east west; do ssh $site systemctl reload twinshored; done
+            ssh witness systemctl reload twinshore-witness
+        }
+        reconnect() {
+            for site in east west; do
+                ssh $site systemctl restart twinshored
+                twinshore wait pg --for sites-up --for in-sync --timeout 1m
+                qemu-io -f raw -c 'write 1M 4k' 'nbd+unix:///pg/db?socket=/run/db.sock'
+            done
+        }
+        twinshore pki init new
+        trust cluster/ca/ca.pem new/ca.pem
+        for machine in east west witness; do
+            twinshore pki site new $machine $(readlink $machine)
+            for file in $machine.pem $machine.key; do ssh $machine "cat > /etc/twinshore/$file" < new/$file; done
+            test $machine != east || reconnect
+        done
+        twinshore pki client new client
+        twinshore pki admin new admin --role admin
+        for name in client admin; do
+            cp new/$name.pem cluster/$name/client-cert.pem
+            cp new/$name.key cluster/$name/client-key.pem
+        done
+        trust new/ca.pem
+        reconnect
+        mv cluster/ca old
+        mv new cluster/ca
+        twinshore init cluster --add south=10.0.3.1
+        twinshore site add south 10.0.3.1 --async
+        scp -r cluster/south 10.0.3.1:
+        ssh 10.0.3.1 sh south/install.sh
+        twinshore group set pg --async south
+        twinshore snapshot create pg@s
+        ssh 10.0.3.1 twinshore wait pg --for snapshot=s
+    """)
+
+
+@pytest.mark.full
+def test_the_disk_of_a_running_qemu_is_imported():
+    requests = re.findall(r"```json\n(.*?)```", (HERE / "../../../docs/start/clients.md").read_text(), re.S)[0]
+    on_the_pair(f"""
+        mkdir -p /run/twinshore
+        mke2fs -qt ext4 -d cluster disk.raw 16M
+        twinshore volume create pg/vm --size 16MiB --block-size 512
+        twinshore attach pg/vm --socket /run/twinshore/vm.sock --site 10.0.0.1 --tls-certs cluster/client
+        (
+            echo '{{"execute": "qmp_capabilities"}} {requests}'
+            until grep -qs 'JOB_READY\\|error' replies; do sleep 0.1; done
+            echo '{{"execute": "job-complete", "arguments": {{"id": "import"}}}}'
+            until grep -q 'JOB_COMPLETED\\|error' replies; do sleep 0.1; done
+            echo '{{"execute": "quit"}}'
+        ) | qemu-storage-daemon --blockdev file,node-name=disk0,filename=disk.raw \\
+            --chardev stdio,id=qmp --monitor qmp > replies
+        grep error replies && exit 1
+        qemu-img compare -f raw -F raw disk.raw 'nbd+unix:///pg/vm?socket=/run/twinshore/vm.sock'
+    """)
 
 
 def test_one_machine():
