@@ -3,14 +3,17 @@
  * The sites of a cluster, and queries to all of them.
  *
  * The caller's addresses are tried briefly at first, so that a dead one costs little, and then with
- * more patience.  The Hello of the first site that answers lists the rest.  Each site has an ordinary
- * handle of its own, and a query runs in one thread per site, so dead sites are waited for together.
+ * more patience.  The first site that answers is the entry, unless it lacks a quorum and another has
+ * one.  Its Hello lists the rest.  Each site has an ordinary handle of its own,
+ * and a query runs in one thread per site, so dead sites are waited for together.
  */
 #include "tools/client/cluster.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "tools/client/request.h"
 
 #define FIRST_TRY_MS 400U
 #define PATIENCE_MS 2000U
@@ -86,6 +89,44 @@ static bool is_worth_trying(const struct ts_cluster *cluster, const struct tsi_c
 	return lacks_address || given->address.is_unix;
 }
 
+/* A site without a quorum may know an old state of the cluster, and cannot change it. */
+static bool is_current(struct ts_client *client)
+{
+	enum ts_quorum_state state = TS_QUORUM_UNKNOWN;
+	Adm__Response *response = NULL;
+	struct ts_error ignored;
+
+	if (ts_call(client, REQUEST_OF(QUORUM, quorum), 0, &response, &ignored) == 0 &&
+	    response->body_case == ADM__RESPONSE__BODY_QUORUM)
+		state = ts_quorum_state(response->quorum->quorum);
+	ts_response_free(response);
+	return state == TS_QUORUM_OK || state == TS_QUORUM_ALONE;
+}
+
+static struct ts_client *dial_entry(const struct ts_cluster *cluster, const struct ts_client *given,
+				    uint32_t wait_ms, struct ts_error *error)
+{
+	const struct tsi_connection *address;
+	struct ts_client *first = NULL;
+	struct ts_error other;
+
+	for (uint32_t i = 0; (address = tsi_given(given, i)) != NULL; i++) {
+		bool reports = i == 0 || (first == NULL && ts_error_is(error, "unreachable"));
+		struct ts_client *client =
+			dial(cluster, address->text, wait_ms, reports ? error : &other);
+
+		if (client != NULL && is_current(client)) {
+			ts_close(first);
+			return client;
+		}
+		if (first == NULL)
+			first = client;
+		else
+			ts_close(client);
+	}
+	return first;
+}
+
 static int enter(struct ts_cluster *cluster, const struct ts_client *given, struct ts_error *error)
 {
 	const uint32_t waits_ms[] = {FIRST_TRY_MS, cluster->patience_ms};
@@ -98,11 +139,7 @@ static int enter(struct ts_cluster *cluster, const struct ts_client *given, stru
 		return cluster->count != 0 ? 0 : -1;
 	}
 	for (size_t pass = 0; pass < ARRAY_COUNT(waits_ms) && cluster->count == 0; pass++)
-		for (uint32_t i = 0; cluster->count == 0 && (address = tsi_given(given, i)) != NULL;
-		     i++)
-			adopt(cluster,
-			      dial(cluster, address->text, waits_ms[pass],
-				   i == 0 || ts_error_is(error, "unreachable") ? error : &other));
+		adopt(cluster, dial_entry(cluster, given, waits_ms[pass], error));
 	for (uint32_t i = 0; cluster->count != 0 && (address = tsi_given(given, i)) != NULL; i++)
 		if (is_worth_trying(cluster, address))
 			adopt(cluster, dial(cluster, address->text, cluster->patience_ms, &other));

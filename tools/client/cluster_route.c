@@ -290,14 +290,33 @@ static bool is_about(const Adm__Request *request, const struct ts_site *site)
 	       strcmp(request->quorum_change->name, site->name) == 0;
 }
 
-/* The entry if there is none. */
-static struct ts_site *other_site_with_quorum(struct ts_cluster *cluster)
+static bool needs_voter(const Adm__Request *request)
 {
+	return request->command_case == ADM__REQUEST__COMMAND_QUORUM_CHANGE &&
+	       strcmp(request->quorum_change->what, "recover") != 0;
+}
+
+static bool has_vote(const struct ts_site *site)
+{
+	const Adm__Quorum *quorum = site->responses[0]->status->quorum;
+
+	for (size_t i = 0; i < quorum->n_members; i++)
+		if (strcmp(quorum->members[i]->name, site->name) == 0)
+			return true;
+	return false;
+}
+
+/* A site with a quorum that the request is not about, preferably a voter; otherwise the entry. */
+static struct ts_site *site_for_membership(struct ts_cluster *cluster, const Adm__Request *request)
+{
+	struct ts_site *site, *found = NULL;
+
 	ts_cluster_ask(cluster, REQUEST_OF(STATUS, status));
-	for (size_t i = 1; i < cluster->count; i++)
-		if (has_quorum(&cluster->members[i].site))
-			return &cluster->members[i].site;
-	return &cluster->members[0].site;
+	for (size_t i = 0; (site = ts_cluster_site(cluster, i)) != NULL; i++)
+		if (has_quorum(site) && !is_about(request, site) &&
+		    (found == NULL || (!has_vote(found) && has_vote(site))))
+			found = site;
+	return found != NULL ? found : &cluster->members[0].site;
 }
 
 /* An entry that was chosen freely gives way when it has failed. */
@@ -339,8 +358,8 @@ struct ts_site *ts_cluster_route(struct ts_cluster *cluster, const Adm__Request 
 
 	if (command == NULL || runs_anywhere(request))
 		return entry;
-	if (is_about(request, entry))
-		return other_site_with_quorum(cluster);
+	if (is_about(request, entry) || needs_voter(request))
+		return site_for_membership(cluster, request);
 	if (named_site(request)[0] != '\0')
 		return ts_cluster_select(cluster, named_site(request), error);
 	if (cluster->several_addresses && names_as_replica(creation_of(request), entry)) {
@@ -362,6 +381,10 @@ struct ts_site *ts_cluster_route(struct ts_cluster *cluster, const Adm__Request 
 	if (group[0] == '\0')
 		return entry;
 	site = ts_cluster_locate(cluster, group, error);
+	for (size_t i = 0; site == NULL && i < cluster->count; i++)
+		if (request->command_case == ADM__REQUEST__COMMAND_EXPLAIN &&
+		    reports_of(&cluster->members[i].site, NULL, 0) != 0)
+			entry = &cluster->members[i].site; /* it has a former copy */
 	/* The daemon words the error for an unknown group, and explains one that is out of reach. */
 	return site == NULL && (ts_error_is(error, "not_found") ||
 				request->command_case == ADM__REQUEST__COMMAND_EXPLAIN)

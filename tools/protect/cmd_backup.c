@@ -10,6 +10,7 @@
 
 #include "engine/base/size.h"
 #include "tools/protect/repository.h"
+#include "tools/protect/sites.h"
 #include "tools/protect/tasks.h"
 
 json_t *point_document(const struct backup_point *p)
@@ -169,13 +170,29 @@ static void review_group(struct invocation *v, const struct group_view *g, const
 			      r.found.error);
 }
 
+struct review_scope {
+	const char *target;
+	bool reread;
+};
+
+static int review_site(struct invocation *v, void *arg)
+{
+	const struct review_scope *scope = arg;
+
+	for (size_t i = 0; i < v->views.count; i++)
+		review_group(v, &v->views.items[i], scope->target, scope->reread);
+	return 0;
+}
+
 void review_target(struct invocation *v, const char *target, bool reread)
 {
-	struct ts_error ignored; /* this site need not have the group */
+	const struct ts_error error = v->error;
 
-	if (target[0] != '\0' && views_load(&v->context, v->group, &v->views, &ignored) == 0)
-		for (size_t i = 0; i < v->views.count; i++)
-			review_group(v, &v->views.items[i], target, reread);
+	if (target[0] != '\0' &&
+	    sites_each(v, review_site, &(struct review_scope){target, reread}) < 0 &&
+	    !ts_error_is(&v->error, "not_found")) /* this site need not have the group */
+		ctl_note("status may be out of date: %s", v->error.message);
+	v->error = error;
 }
 
 static void record_backup(struct invocation *v, const char *target, const struct backup_point *p)

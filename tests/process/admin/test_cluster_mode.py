@@ -156,3 +156,49 @@ def test_a_broken_file_is_reported_but_does_not_stop_offline_commands(tmp_path, 
     w.refuses(cause, "--admin", tmp_path / "socket", "status")
     w.refuses(cause, "--admin", tmp_path / "socket", "policy", "list")
     w.ok("pki", "init", tmp_path / "pki")
+
+
+@pytest.mark.full
+def test_a_site_with_a_quorum_answers_for_the_cluster(cluster):
+    c = cluster(admin_tcp=True)
+    w = Workstation.of(c)
+    c.kill("east")
+    c.sh(["rm", "-r", c.path("east", "quorum")])
+    c.start("east")
+    c.wait_admin("east")
+    wait_for("west has a quorum", 30, lambda: c.status("west")["quorum"]["state"] == "ok")
+    assert w.ok("status", "--cluster")["confirmed"]
+
+
+@pytest.mark.full
+def test_a_verification_of_all_backups_is_recorded_at_each_primary(cluster, tmp_path):
+    c = cluster(admin_tcp=True)
+    c.create("8MiB", primary="west")
+    c.do_io("west", "write -P 1 0 1M")
+    w = Workstation.of(c)
+    w.ok("backup", "target", "add", "nas", tmp_path / "nas", "--key-file", tmp_path / "key", "--generate-key")
+    w.ok("backup", "create", "pg")
+    next((tmp_path / "nas/data").rglob("0000000000")).write_bytes(b"damaged")
+    w.refuses("is damaged", "backup", "verify")
+    answer = w.run("assess", "pg")
+    assert answer.code == 1 and "is damaged" in str(answer.doc)
+
+
+@pytest.mark.full
+def test_a_former_copy_explains_a_group_whose_sites_are_down(cluster):
+    c = cluster(sites=("north", "east", "west"), admin_tcp=True)
+    w = Workstation.of(c)
+    w.ok("group", "create", "pg", "--primary", "east", "--sync", "west")
+    w.ok("wait", "pg", "--for", "in-sync")
+    w.ok("group", "set", "pg", "--remove", "west")
+    c.wait_state("west", "removed")
+    c.kill("east")
+    wait_for("the copy is offered", 30, lambda: "failover pg --to west" in str(w.ok("explain", "pg")))
+
+
+@pytest.mark.full
+def test_a_change_of_the_witness_goes_to_a_voter(cluster):
+    c = cluster(sites=("east", "west", "north"), quorum=("east", "west", "witness"), admin_tcp=True)
+    w = Workstation.of(c)
+    w.ok(*w.at("north"), "quorum", "remove", "witness")
+    wait_for("the witness has left", 30, lambda: "witness" not in str(c.status("east")["quorum"]["members"]))
