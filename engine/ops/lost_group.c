@@ -273,19 +273,36 @@ bool command_group_delete_lost(struct conductor_request *r, const Adm__GroupDele
 	return true;
 }
 
+bool lost_group_has_empty_sites(const struct group *g)
+{
+	for (uint32_t i = 0; i < g->view.site_count; i++)
+		if (vg_in_isr(&g->view, g->view.site[i].id) &&
+		    !is_known_replaced(g, g->view.site[i].id))
+			return false;
+	return vg_isr_count(&g->view) > 1;
+}
+
 void lost_group_status(struct group *g, struct group_status *s)
 {
-	uint32_t holder;
+	uint32_t holder = 0;
 
 	unregistered_status(g, s);
 	s->outlook.superseded = namesake_is_superseded(g);
 	if (s->outlook.superseded || !g->known.view_seen || g->open_epoch != 0 ||
 	    has_data_here(g) || s->state == GROUP_FAILED)
 		return;
-	for (uint32_t i = 0; i < g->view.site_count; i++)
-		if (!is_known_replaced(g, g->view.site[i].id))
+	for (uint32_t i = 0; i < g->view.site_count; i++) {
+		uint32_t site = g->view.site[i].id;
+
+		if (is_known_replaced(g, site))
+			continue;
+		/* Empty in-sync sites would otherwise each wait to be resynced by another. */
+		if (!lost_group_has_empty_sites(g))
 			return;
+		holder = site;
+	}
 	s->outlook.all_replaced = true;
-	if (former_copy_find(g->c, &g->view, g->c->boot, &holder) == 0 && holder != 0)
+	if (holder != 0 ||
+	    (former_copy_find(g->c, &g->view, g->c->boot, &holder) == 0 && holder != 0))
 		s->outlook.site_ahead = holder;
 }

@@ -13,6 +13,8 @@ MUST_CHECK int lost_group_delete(struct conductor_request *r, struct group *g);
 /* True, with the cause and the way out, if this shard reaches no in-sync copy of the group. */
 bool lost_group_is_unreachable(struct conductor *c, const struct vg_view *v, char *text,
 			       size_t bytes);
+/* Several sites are in sync, and each is connected with a replaced store. */
+bool lost_group_has_empty_sites(const struct group *g);
 /* Name the loss in an otherwise complete status. */
 void lost_group_status(struct group *g, struct group_status *s);
 /* -ERR_AGAIN while lost_group_is_unreachable does not know yet which other sites have a copy. */

@@ -29,6 +29,7 @@
 #include "engine/base/err.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/ops/former_copy.h"
+#include "engine/ops/lost_group.h"
 #include "engine/ops/request.h"
 #include "engine/ops/request_role.h"
 
@@ -78,7 +79,7 @@ static int taking_possible(struct conductor_request *r, const struct group *g)
 			"quorum is available for group %s; retry without --without-quorum",
 			g->name);
 	/* A primary that has lost its data is connected, but sends no pings. */
-	if (vg_sync_count(&g->view) == 1 && !is_alive(g))
+	if ((vg_sync_count(&g->view) == 1 || lost_group_has_empty_sites(g)) && !is_alive(g))
 		return clock_now(c->env->clock).v > c->boot.v + SEC_NS ? 0 : -ERR_AGAIN;
 	for (uint32_t i = 0; i < g->view.site_count; i++) {
 		uint32_t id = g->view.site[i].id;

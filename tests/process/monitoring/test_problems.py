@@ -10,7 +10,7 @@ import urllib.request
 
 import pytest
 
-from cluster import BACK_SOON, BUILD, find_bin, wait_for
+from cluster import BACK_SOON, BUILD, Failed, find_bin, wait_for
 from monitoring.test_monitoring import Monitored
 from pool import Pool
 from reloading import reload
@@ -25,7 +25,10 @@ def problems(c, site, *options):
 
 
 def find(c, site, cause, *options):
-    return wait_for(f"{site} reports {cause}", 40, lambda: problems(c, site, *options).get(cause))
+    try:
+        return wait_for(f"{site} reports {cause}", 40, lambda: problems(c, site, *options).get(cause))
+    except Failed as error:
+        raise Failed(f"{error}; it reports {list(problems(c, site, *options))}") from None
 
 
 def cure(c, site, cause, *options):
