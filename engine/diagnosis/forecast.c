@@ -35,6 +35,9 @@ static void forecast_takeover(const struct group_context *x, char *ret)
 		predict(ret,
 			"this site will take over when a majority of the quorum is reachable, unless %s returns first",
 			s->primary);
+	else if (x->o->isolated)
+		predict(ret, "I/O will resume when another synchronous site returns, or when this "
+			     "site has taken over and rebuilt a copy");
 	else if (x->o->peer_wait_ms != 0)
 		predict(ret, "this site will serve from its own disk in %.1f s unless %s responds",
 			seconds(x->o->peer_wait_ms), s->peer);

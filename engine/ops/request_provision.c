@@ -166,7 +166,9 @@ int provision_prepare(struct conductor_request *r, struct group *g)
 	}
 	source = conductor_group_named(r->c, o->group, (uint32_t)strlen(o->group));
 	if (source == NULL || source->known.dropped || group_replica(source) == NULL)
-		return clone_fail(r, -ERR_NOT_FOUND, "its group has no data at this site");
+		return clone_fail(
+			r, -ERR_NOT_FOUND,
+			"its group has no data at the primary of the target group; create that group with --near");
 	if (source != g && replica_checksum(group_replica(source)) == CHECKSUM_XXH3 &&
 	    has_site_without_xxh3(g))
 		return clone_fail(r, -ERR_VERSION,

@@ -673,7 +673,7 @@ static bool conn_hello(struct qconn *c, const struct quorum_frame *f, const uint
 	if (rc == 0 && c->peer == 0 && !roster_was_removed(l->identity.roster, h.site))
 		fault = duplicate_fault(c, &h, fault, text, sizeof(text));
 	if (fault != NULL) {
-		if (rc == 0)
+		if (rc == 0 && h.id != l->opts.self)
 			note_refusal(l, h.id, "was rejected", fault);
 		c->end_after_send = true;
 		op_wake(l->opts.owner);
@@ -770,7 +770,7 @@ static const char *hello_fault(const struct qlinks *l, const struct quorum_hello
 	if (me->peer[h->id].known && !uuid_equal(&me->peer[h->id].disk, &h->disk))
 		return "its state is unknown to the quorum; run 'twinshore quorum replace'";
 	if (h->lsn < l->peer[h->id].position.lsn || h->seq < l->peer[h->id].position.seq)
-		return "its log is stale; empty its state directory, restart it, run 'twinshore "
+		return "stale log; restart the rejected member with empty state, run 'twinshore "
 		       "quorum replace'";
 	return NULL;
 }

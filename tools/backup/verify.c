@@ -41,7 +41,7 @@ static int verify_point(const struct catalog *c, const struct point *p,
 	}
 	if (rc < 0 && error_is_damage(error))
 		return FAIL_HINT(error, error->code,
-				 "Run 'twinshore backup create --full' to start a new chain.",
+				 "Run 'twinshore backup create GROUP --full' to start a new chain.",
 				 "backup %s@%s is damaged: %s", c->group, p->info.name,
 				 error->message);
 	if (rc == 0 && p->info.unreadable_bytes != 0)

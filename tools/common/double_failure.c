@@ -29,7 +29,9 @@ struct double_failure double_failure_of(const Adm__Group *group, const Adm__Quor
 		return (struct double_failure){0};
 	if (group->n_in_sync < 3)
 		return (struct double_failure){
-			"the loss of two sites can lose data until all three copies are in sync"};
+			group->n_in_sync < 2
+				? "only one copy is in sync, so the loss of its site can lose data"
+				: "the loss of two sites can lose data until all three copies are in sync"};
 	if (!keeps_majority(quorum))
 		return (struct double_failure){
 			strcmp(quorum->authority, "etcd") == 0 ? DATA

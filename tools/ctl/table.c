@@ -305,7 +305,8 @@ static void member_row(FILE *out, const Adm__Member *m, const char *leader)
 		fprintf(out, "%.0f s ago", m->heard_seconds);
 	else
 		fputs(m->reachable ? "now" : "never", out);
-	fprintf(out, "\t%s\t%s\t%s\n", m->joining ? "catching up" : "yes", m->address,
+	fprintf(out, "\t%s\t%s\t%s\n",
+		!m->joining ? "yes" : m->reachable ? "catching up" : "suspended", m->address,
 		strcmp(m->name, leader) == 0 ? "leader" : "");
 }
 

@@ -99,7 +99,9 @@ static void check_topology(struct assessment *a)
 								: "two copies are in sync");
 	else
 		add_check(a, "topology", ts_group_state(g) == TS_GROUP_ASYNC ? OK : WARNING,
-			  "the group is %s; a failover needs an operator", g->state);
+			  "the group is %s; a failover needs an operator%s", g->state,
+			  has_second_copy(g) && !g->taken ? ", because too few voters would remain"
+							  : "");
 	if (two.text != NULL)
 		add_check(a, "two failures", two.survives ? OK : WARNING, "%s", two.text);
 }

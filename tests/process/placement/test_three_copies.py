@@ -123,6 +123,7 @@ def test_a_member_that_reaches_nobody_claims_on_command():
         c.kill("east")
         c.kill("west")
         c.wait_reason("north", "pg", "reaches no other synchronous site")
+        assert "within a second" not in str(c.ctl("north", "explain", "pg"))
         c.ctl("north", "failover", "pg", "--to", "north")
         c.ctl("north", "group", "set", "pg", "--min-isr", "1")
         c.wait_serving("north")
