@@ -490,6 +490,7 @@ static void fill_site(const struct answer *x, const struct plan_site *s, Adm__Cl
 	adm__cluster_site__init(m);
 	m->name = (char *)s->name;
 	m->zone = (char *)s->zone;
+	m->async = s->async;
 	m->state_code = state_of(s);
 	m->state = (char *)words[m->state_code];
 	m->mode_code = modes[s->mode];
