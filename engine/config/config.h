@@ -114,6 +114,8 @@ struct config {
 	char replication_listen[CONFIG_ADDRESS_BYTES];
 	struct config_place sites[CLUSTER_SITES_MAX]; /* count 0: a site alone */
 	uint32_t site_count;
+	struct config_place moved_sites[CLUSTER_SITES_MAX];
+	uint32_t moved_site_count;
 	uint32_t site_self; /* index of this site in sites */
 	bool join;	    /* the id comes from the quorum; `sites` may have only this one */
 	char quorum_listen[CONFIG_ADDRESS_BYTES];

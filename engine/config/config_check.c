@@ -126,7 +126,7 @@ static int check_places(const struct config *c, const struct config_notes *n, co
 						   "%s is used by two entries", places[i].address);
 		}
 	}
-	if (count > 0 && find_place(places, count, c->name) < 0 &&
+	if (count > 0 && places != c->moved_sites && find_place(places, count, c->name) < 0 &&
 	    (places == c->sites || c->kind == CONFIG_WITNESS || c->sites[c->site_self].async))
 		return config_fail(
 			n, line_of(n, name_path, 0), list,
@@ -156,10 +156,24 @@ static int check_join(struct config *c, const struct config_notes *n)
 	return 0;
 }
 
+/* A site that has moved listens at its new addresses by default. */
+static int check_moved_sites(struct config *c, const struct config_notes *n)
+{
+	int self = find_place(c->moved_sites, c->moved_site_count, c->name);
+
+	if (self >= 0 && c->replication_listen[0] == '\0')
+		memcpy(c->replication_listen, c->moved_sites[self].address, CONFIG_ADDRESS_BYTES);
+	if (self >= 0 && c->quorum_listen[0] == '\0' && config_has_member(c))
+		memcpy(c->quorum_listen, c->moved_sites[self].quorum_address, CONFIG_ADDRESS_BYTES);
+	return check_places(c, n, "moved_sites[]", c->moved_sites, c->moved_site_count);
+}
+
 static int check_site(struct config *c, const struct config_notes *n)
 {
 	int rc = check_places(c, n, "sites[]", c->sites, c->site_count);
 
+	if (rc == 0)
+		rc = check_moved_sites(c, n);
 	if (rc == 0 && c->join)
 		rc = check_join(c, n);
 	if (rc < 0)
@@ -171,6 +185,7 @@ static int check_site(struct config *c, const struct config_notes *n)
 			"a standalone site");
 	if (c->site_count == 0) {
 		const char *extra = c->member_count > 0		       ? "quorum.members[].name"
+				    : c->moved_site_count > 0	       ? "moved_sites[].name"
 				    : c->etcd_endpoint_count > 0       ? "quorum.etcd.endpoints[]"
 				    : c->quorum_listen[0] != '\0'      ? "quorum.listen"
 				    : c->state[0] != '\0'	       ? "quorum.state"
@@ -527,6 +542,15 @@ static int check_secrecy(const struct config *c, const struct config_notes *n)
 		if (!stays_here(c->members[i].address))
 			return secrecy_fail(n, "quorum.members[].address", i,
 					    c->members[i].address);
+	for (uint32_t i = 0; i < c->moved_site_count; i++) {
+		const struct config_place *p = &c->moved_sites[i];
+
+		if (!stays_here(p->address))
+			return secrecy_fail(n, "moved_sites[].address", i, p->address);
+		if (!stays_here(p->quorum_address))
+			return secrecy_fail(n, "moved_sites[].quorum_address", i,
+					    p->quorum_address);
+	}
 	if (!stays_here(c->replication_listen))
 		return secrecy_fail(n, "replication.listen", 0, c->replication_listen);
 	if (!stays_here(c->quorum_listen))

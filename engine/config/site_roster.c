@@ -46,6 +46,35 @@ static struct roster_site site_of(const struct config *c, uint32_t index)
 	return s;
 }
 
+static void apply_move(const struct roster_seed *seed, const char *name, char *address,
+		       char *quorum_address)
+{
+	const struct roster_site *moved = roster_named(&seed->moved, name);
+
+	if (moved == NULL)
+		return;
+	memcpy(address, moved->address, sizeof(moved->address));
+	if (moved->quorum_address[0] != '\0')
+		memcpy(quorum_address, moved->quorum_address, sizeof(moved->quorum_address));
+}
+
+static void configure_moves(struct roster_seed *seed, const struct config *file)
+{
+	memset(&seed->moved, 0, sizeof(seed->moved));
+	seed->moved.count = file->moved_site_count;
+	for (uint32_t i = 0; i < file->moved_site_count; i++) {
+		const struct config_place *p = &file->moved_sites[i];
+		struct roster_site *s = &seed->moved.sites[i];
+
+		memcpy(s->name, p->name, sizeof(s->name));
+		memcpy(s->address, p->address, sizeof(s->address));
+		memcpy(s->quorum_address, p->quorum_address, sizeof(s->quorum_address));
+	}
+	for (struct roster_site *s = seed->file.sites; s < seed->file.sites + seed->file.count; s++)
+		apply_move(seed, s->name, s->address, s->quorum_address);
+	apply_move(seed, seed->self.name, seed->self.address, seed->self.quorum_address);
+}
+
 void site_roster_configure(struct site_roster *r, const struct config *file)
 {
 	struct roster_seed *seed = &r->seed;
@@ -75,6 +104,7 @@ void site_roster_configure(struct site_roster *r, const struct config *file)
 	    (!config_is_listed_member(file) &&
 	     file->sites[file->site_self].quorum_address[0] == '\0'))
 		memset(seed->self.quorum_address, 0, sizeof(seed->self.quorum_address));
+	configure_moves(seed, file);
 	if (seed->saved.version != 0)
 		return;
 	r->self = file->join ? 0 : file->site_count != 0 ? seed->self.id : 1;
@@ -126,12 +156,10 @@ void site_roster_keep_prefix(const struct site_roster *r, struct config *config)
 	config->etcd_prefix_is_default = false;
 }
 
-void site_roster_overlay(const struct site_roster *r, struct config *config)
+static void overlay_saved(const struct site_roster *r, struct config *config)
 {
 	struct roster all;
 
-	if (r->seed.saved.version == 0)
-		return;
 	(void)roster_merge(&r->seed.saved, &r->seed, r->self, &all);
 	memset(config->sites, 0, sizeof(config->sites));
 	config->site_count = all.count;
@@ -151,6 +179,14 @@ void site_roster_overlay(const struct site_roster *r, struct config *config)
 		if (s->id == r->self)
 			config->site_self = i;
 	}
+}
+
+void site_roster_overlay(const struct site_roster *r, struct config *config)
+{
+	if (r->seed.saved.version != 0)
+		overlay_saved(r, config);
+	for (struct config_place *p = config->sites; p < config->sites + config->site_count; p++)
+		apply_move(&r->seed, p->name, p->address, p->quorum_address);
 }
 
 const char *site_roster_unplaced(const struct site_roster *r)

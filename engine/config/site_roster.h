@@ -20,7 +20,7 @@ void site_roster_configure(struct site_roster *r, const struct config *file);
 /* Make a newer roster the saved one, in memory even if the file cannot be written. */
 MUST_CHECK int site_roster_save(struct site_roster *r, const struct roster *roster);
 
-/* Replace the sites of `config` with those in effect.  It changes nothing until a roster is saved. */
+/* Replace the sites of `config` with those in effect. */
 void site_roster_overlay(const struct site_roster *r, struct config *config);
 /* Keep the default etcd prefix that the cluster had when its roster was recorded. */
 void site_roster_keep_prefix(const struct site_roster *r, struct config *config);

@@ -16,7 +16,8 @@
 
 const struct config *daemon_with_sites(struct daemon *d, const struct config *config)
 {
-	if (d->roster.seed.saved.version == 0 || config == &d->with_sites)
+	if ((d->roster.seed.saved.version == 0 && d->roster.seed.moved.count == 0) ||
+	    config == &d->with_sites)
 		return config;
 	d->with_sites = *config;
 	site_roster_overlay(&d->roster, &d->with_sites);

@@ -299,6 +299,7 @@ static bool take_control_mail(struct member *m, const struct authority_proposal 
 		   authority_proposal_is(p, ROSTER_SEED_MAGIC, m->roster.seed,
 					 sizeof(*m->roster.seed))) {
 		m->roster.settled = false;
+		member_seats_move(m);
 	} else {
 		return false;
 	}
@@ -552,7 +553,10 @@ bool member_contact(const struct member *m, uint32_t index, struct member_peer *
 	if (index < m->count)
 		*ret = (struct member_peer){m->name[index + 1], m->address[index + 1]};
 	else if (r != NULL && site < r->count)
-		*ret = (struct member_peer){r->sites[site].name, r->sites[site].quorum_address};
+		*ret = (struct member_peer){r->sites[site].name,
+					    member_moved_address(m->roster.seed,
+								 r->sites[site].name,
+								 r->sites[site].quorum_address)};
 	else if (r != NULL && site < r->count + r->removed_count)
 		*ret = (struct member_peer){r->removed[site - r->count].name, ""};
 	else

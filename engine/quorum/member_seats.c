@@ -39,6 +39,14 @@ static uint32_t seat_of_disk(const struct seat *seat, const struct uuid *disk);
 static int seats_use(struct member *m, const struct seat *seat, uint32_t self);
 static void compare_file(struct member *m);
 
+const char *member_moved_address(const struct roster_seed *seed, const char *name,
+				 const char *recorded)
+{
+	const struct roster_site *s = seed != NULL ? roster_named(&seed->moved, name) : NULL;
+
+	return s != NULL && s->quorum_address[0] != '\0' ? s->quorum_address : recorded;
+}
+
 void member_seats_configured(struct member *m, const struct member_opts *opts)
 {
 	m->count = m->file_count = opts->member_count;
@@ -48,11 +56,33 @@ void member_seats_configured(struct member *m, const struct member_opts *opts)
 	for (uint32_t i = 0; i < m->count; i++) {
 		snprintf(m->file[i].name, sizeof(m->file[i].name), "%s", opts->members[i].name);
 		snprintf(m->file[i].address, sizeof(m->file[i].address), "%s",
-			 opts->members[i].address);
+			 member_moved_address(opts->seed, m->file[i].name,
+					      opts->members[i].address));
 		memcpy(m->name[i + 1], m->file[i].name, sizeof(m->name[i + 1]));
 		memcpy(m->address[i + 1], m->file[i].address, sizeof(m->address[i + 1]));
 	}
 	member_seats_prefer(m);
+}
+
+void member_seats_move(struct member *m)
+{
+	struct qlinks_seat links[QUORUM_PEERS_MAX + 1] = {{.name = "", .address = ""}};
+	bool changed = false;
+
+	for (uint32_t i = 1; i <= QUORUM_PEERS_MAX; i++) {
+		const char *address =
+			member_moved_address(m->roster.seed, m->name[i], m->address[i]);
+
+		if (strcmp(address, m->address[i]) != 0) {
+			memmove(m->address[i], address, strlen(address) + 1);
+			changed = true;
+		}
+		links[i] = (struct qlinks_seat){m->name[i], m->address[i], false};
+	}
+	if (changed)
+		qlinks_seats(m->links, m->self, links);
+	if (m->watcher != NULL)
+		op_wake(m->watcher);
 }
 
 int member_follow(struct member *m)
@@ -107,12 +137,15 @@ static int seats_read(const struct member *m, const void *conf, uint32_t bytes,
 	memset(ret, 0, (QUORUM_PEERS_MAX + 1) * sizeof(ret[0]));
 	for (int i = 0; i < n; i++) {
 		struct seat *s = &ret[servers[i].id];
+		const char *local;
 
 		if (seat_parse(&servers[i], s) < 0)
 			return -ERR_CORRUPT;
-		if (s->local_address && member_file_address(m, s->name)[0] != '\0')
-			snprintf(s->address, sizeof(s->address), "%s",
-				 member_file_address(m, s->name));
+		local = member_moved_address(m->roster.seed, s->name,
+					     s->local_address ? member_file_address(m, s->name)
+							      : "");
+		if (local[0] != '\0')
+			snprintf(s->address, sizeof(s->address), "%s", local);
 	}
 	return n < 0 ? n : 0;
 }
@@ -324,7 +357,8 @@ static void compare_file(struct member *m)
 				 "%s is a quorum member at %.100s, but the configuration file "
 				 "does not list it",
 				 m->name[i], m->address[i][0] != '\0' ? m->address[i] : "?");
-		else if (strcmp(address, m->address[i]) != 0)
+		else if (strcmp(member_moved_address(m->roster.seed, m->name[i], address),
+				m->address[i]) != 0)
 			snprintf(m->notice, sizeof(m->notice),
 				 "%s is at %.64s according to the quorum, but at %.64s in the "
 				 "configuration file",

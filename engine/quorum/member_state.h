@@ -203,6 +203,10 @@ uint32_t member_voter_count(const struct member *m);
 void member_seat_format(struct consensus_server *s, const char *name, const struct uuid *disk,
 			const char *address, uint32_t site);
 bool member_seat_refresh(const struct member *m, struct consensus_server *s); /* true: changed */
+/* The address that `moved_sites` gives to a member, or else `recorded`.  `seed` may be NULL. */
+const char *member_moved_address(const struct roster_seed *seed, const char *name,
+				 const char *recorded);
+void member_seats_move(struct member *m);	/* after a new seed */
 MUST_CHECK int member_follow(struct member *m); /* the log may name others now */
 void member_join(struct member *m, const struct qlink_frame *invite);
 const char *member_file_address(const struct member *m,

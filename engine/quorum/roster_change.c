@@ -96,7 +96,8 @@ bool roster_merge(const struct roster *now, const struct roster_seed *seed, uint
 	own = roster_edit(ret, seed->self.name);
 	if (own != NULL && own->id == self) {
 		changed |= set_details(own, &seed->self);
-		if (seed->self.address[0] != '\0' && own->async != seed->self.async) {
+		if (seed->self.address[0] != '\0' && seed->file.count != 0 &&
+		    own->async != seed->self.async) {
 			own->async = seed->self.async;
 			changed = true;
 		}

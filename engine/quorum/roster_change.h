@@ -15,6 +15,7 @@
 struct roster_seed {
 	struct roster file;  /* the sites of its configuration file, with position-derived ids */
 	struct roster saved; /* the newest roster that it has stored; version 0: none */
+	struct roster moved; /* names with addresses that take precedence over all others; no ids */
 	struct roster_site self; /* what it publishes about itself; an empty text has no effect */
 	bool required;		 /* the configuration does not work until the roster is recorded */
 };
