@@ -2,7 +2,7 @@
 """A stand-in for kubelet that runs pods as processes of this machine, for a real control plane. It needs root.
 
 A node is a loopback address and a directory. A pod's first container runs the command of its manifest with its
-volumes, user, capabilities and readiness probe, in new mount and PID namespaces. The image is this machine's /usr
+volumes, user, capabilities and probes, in new mount and PID namespaces. The image is this machine's /usr
 and the programs of the build. There is no pod network and no isolation beyond that.
 
 This kernel need not have nbd, so the node plugin only registers. A claim is attached with `twinshore attach`, from
@@ -23,6 +23,7 @@ import threading
 import time
 import urllib.error
 import urllib.request
+import uuid
 
 import yaml
 from alone import find_bin
@@ -113,11 +114,13 @@ class Pod(threading.Thread):
         self.user, self.component = self.security.get("runAsUser", 0), item["metadata"].get("labels", {}).get(
             "app.kubernetes.io/component")
         self.dir = node.root / "pods" / item["metadata"]["uid"][:8]
-        (self.dir / "shm").mkdir(parents=True)
+        (self.dir / "shm").mkdir(parents=True, exist_ok=True)
         (self.dir / "shm").chmod(0o1777)
         self.log_path = pathlib.Path(self.plane.dir, f"{self.pod_name}.{self.dir.name}.log")
         self.log = self.log_path.open("ab")
         self.process, self.volumes, self.reported, self.starts, self.probe_output = None, {}, None, 0, ""
+        self.liveness_due, self.liveness_failures = 0, 0
+        self.programs = node.kubelets.images.get(self.container["image"], node.kubelets.programs)
 
     def project(self, directory, sources):
         files = {}
@@ -158,13 +161,18 @@ class Pod(threading.Thread):
     def launch(self):
         sources = {volume["name"]: self.source(volume) for volume in self.item["spec"].get("volumes", [])}
         mounts = {"/usr": ["--rbind", "/usr"], "/sys": ["--rbind", "/sys"], "/dev": ["--bind", "/dev"],
-                  "/proc": ["-t", "proc", "proc"], "/opt/bin": ["--bind", self.node.kubelets.programs],
+                  "/proc": ["-t", "proc", "proc"], "/opt/bin": ["--bind", self.programs],
                   "/dev/shm": ["--bind", self.dir / "shm"],
                   **{m["mountPath"]: sources[m["name"]] for m in self.container.get("volumeMounts", [])
                      if m["mountPath"] != "/lib/modules"}}
         root = self.dir / "root"
         for path in (*mounts, "/old", "/etc"):
             pathlib.Path(f"{root}{path}").mkdir(parents=True, exist_ok=True)
+        if self.runs_once():
+            message = self.container["terminationMessagePath"]
+            for path in self.dir / "message", pathlib.Path(f"{root}{message}"):
+                path.touch()
+            mounts.update({} if message.startswith("/dev/") else {message: ["--bind", self.dir / "message"]})
         for name in {"bin", "sbin", "lib", "lib64"} - set(os.listdir(root)):
             (root / name).symlink_to(f"usr/{name}")
         for name in "passwd", "group", "ld.so.cache":
@@ -226,21 +234,43 @@ class Pod(threading.Thread):
 
     def report(self, running, ready):
         if self.reported != (running, ready) and not self.node.lost:
-            state = {"running": {}, "waiting": None} if running else {"waiting": {"reason": "CrashLoopBackOff"}}
+            phase, state, last = "Running", {"running": {}}, {}
+            if not running:
+                state, last = {"waiting": {"reason": "CrashLoopBackOff"}}, {"terminated": {
+                    "exitCode": self.process.returncode}}
+            if not running and self.runs_once():
+                phase, state, last = "Failed" if self.process.returncode else "Succeeded", last, {}
+                state["terminated"]["message"] = ((self.dir / "message").read_text() or
+                                                  self.log_path.read_text())[-4096:]
             self.plane.patch(f"{self.path}/status", metadata={"uid": self.item["metadata"]["uid"]}, status={
-                "phase": "Running", "hostIP": self.node.address, "podIP": self.node.address,
+                "phase": phase, "hostIP": self.node.address, "podIP": self.node.address,
                 "conditions": [{"type": "Ready", "status": str(ready), "lastTransitionTime": timestamp()}],
                 "containerStatuses": [{"name": self.container["name"], "image": self.container["image"], "imageID": "",
-                                       "ready": ready, "restartCount": self.starts - 1, "state": state}]})
+                                       "ready": ready, "restartCount": self.starts - 1, "state": state,
+                                       "lastState": last}]})
             self.reported = running, ready
 
     def is_wanted(self):
         return not (self.gone or self.node.lost or "deletionTimestamp" in self.item["metadata"])
 
+    def runs_once(self):
+        return self.item["spec"]["restartPolicy"] == "Never"
+
+    def check_liveness(self):
+        probe = self.container.get("livenessProbe")
+        if probe and time.monotonic() >= self.liveness_due:
+            alive = not self.liveness_due or self.execute(*probe["exec"]["command"]).returncode == 0
+            self.liveness_due = time.monotonic() + probe["periodSeconds"]
+            self.liveness_failures = 0 if alive else self.liveness_failures + 1
+            if self.liveness_failures >= probe["failureThreshold"]:
+                self.kill(False)
+
     def tend(self):
         if self.process is None or self.process.poll() is not None:
             if self.process:
                 self.report(False, False)
+                if self.runs_once():
+                    return
             self.launch()
             time.sleep(1)
         for volume in self.item["spec"].get("volumes", []):
@@ -248,6 +278,7 @@ class Pod(threading.Thread):
                 self.source(volume)
         running = self.process.poll() is None
         self.report(running, running and self.probe())
+        self.check_liveness()
 
     def run(self):
         while self.is_wanted():
@@ -299,7 +330,7 @@ class Node:
                          "annotations": {"volumes.kubernetes.io/controller-managed-attach-detach": "true",
                                          **annotations}},
             "status": {"addresses": [{"type": "InternalIP", "address": address}], "capacity": resources,
-                       "allocatable": resources}})
+                       "allocatable": resources, "nodeInfo": {"machineID": uuid.uuid4().hex}}})
         self.heartbeat()
 
     def heartbeat(self):
@@ -320,13 +351,26 @@ class Node:
             "spec": {"drivers": [{"name": DRIVER, "nodeID": info.node_id, "topologyKeys": list(segments)}]}})
 
     def lose(self):
-        """Its power is cut for good. The control plane is told at once what it would conclude from the silence."""
+        """Its power is cut. The control plane is told at once what it would conclude from the silence."""
         self.lost = True
         pods = [pod for pod in list(self.kubelets.pods.values()) if pod.node is self]
         for pod in sorted(pods, key=lambda pod: not pod.volumes):
             pod.kill(True)
         for pod in pods:
             pod.join(120)
+
+    def boot(self, new_address=False, reimaged=False):
+        """After `lose`. The Node object stays, and so do the pods that are bound to it."""
+        status = {"nodeInfo": {"machineID": uuid.uuid4().hex}} if reimaged else {}
+        shutil.rmtree(self.root if reimaged else self.root / "run")
+        if new_address:
+            self.address = self.kubelets.next_address()
+        self.kubelets.plane.patch(f"{self.path}/status", status={
+            **status, "addresses": [{"type": "InternalIP", "address": self.address}]})
+        with self.kubelets.lock:
+            self.kubelets.pods = {uid: pod for uid, pod in self.kubelets.pods.items() if pod.node is not self}
+        self.lost = False
+        self.heartbeat()
 
 
 class Kubelets:
@@ -335,11 +379,8 @@ class Kubelets:
     def __init__(self, plane, build):
         self.plane, self.nodes, self.pods = plane, {}, {}
         self.dir = pathlib.Path(tempfile.mkdtemp(prefix="ts-"))
-        self.programs, self.controller = self.dir / "bin", self.dir / "csi.sock"
-        self.programs.mkdir()
-        for path in (*(find_bin(build, name) for name in ("twinshore", "twinshored", "twinshore-witness")),
-                     *(f"{build}/tools/{name}/twinshore-{name}" for name in ("csi", "operator"))):
-            shutil.copy(path, self.programs)
+        self.images, self.addresses, self.lock = {}, 0, threading.Lock()
+        self.programs, self.controller = self.add_image(None, build), self.dir / "csi.sock"
         self.network = f"127.{random.randrange(2, 255)}.{random.randrange(255)}"  # the sites' ports are fixed
         self.stopping, self.thread = threading.Event(), threading.Thread(target=self.loop, daemon=True)
 
@@ -354,8 +395,21 @@ class Kubelets:
             node.lose()
         shutil.rmtree(self.dir)
 
+    def add_image(self, image, build):
+        """Pods of this image run the programs of that build."""
+        directory = self.images[image] = self.dir / f"bin{len(self.images)}"
+        directory.mkdir()
+        for path in (*(find_bin(build, name) for name in ("twinshore", "twinshored", "twinshore-witness")),
+                     *(f"{build}/tools/{name}/twinshore-{name}" for name in ("csi", "operator", "protect"))):
+            shutil.copy(path, directory)
+        return directory
+
+    def next_address(self):
+        self.addresses += 1
+        return f"{self.network}.{self.addresses}"
+
     def add(self, name, labels, annotations=None):
-        self.nodes[name] = Node(self, name, f"{self.network}.{len(self.nodes) + 1}", labels, annotations or {})
+        self.nodes[name] = Node(self, name, self.next_address(), labels, annotations or {})
         return self.nodes[name]
 
     def pod(self, prefix, node=None):
@@ -368,7 +422,7 @@ class Kubelets:
     def loop(self):
         beats = 0
         while not self.stopping.wait(0.5):
-            with contextlib.suppress(OSError):
+            with self.lock, contextlib.suppress(OSError):
                 items = {item["metadata"]["uid"]: item for item in self.plane.items("/api/v1/pods")}
                 for uid, item in items.items():
                     node = self.nodes.get(item["spec"].get("nodeName"))

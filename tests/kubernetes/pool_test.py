@@ -63,8 +63,8 @@ class Scenes(contextlib.ExitStack):
         self.committed, self.stopping, self.sidecars = set(), threading.Event(), None
         plane.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": SYSTEM}})
 
-    def helm_install(self, values):
-        self.plane.run_tool("helm", "install", SYSTEM, f"{ROOT}/tools/deploy/chart", "-n", SYSTEM,
+    def helm_install(self, values, source=ROOT):
+        self.plane.run_tool("helm", "install", SYSTEM, f"{source}/tools/deploy/chart", "-n", SYSTEM,
                             "-f", write(f"{self.plane.dir}/values.json", {"image": IMAGE, **values}))
 
     def helm_upgrade(self, *options):
@@ -295,7 +295,7 @@ class Selector(Scenes):
 
     def refuses(self, node, devices, cause):
         self.plane.patch(node.path, metadata={"annotations": {"twinshore/devices": devices}})
-        self.wait_refusal(node, cause)
+        self.event("NodeRejected", cause)
 
     def a_deleted_node_is_replaced_by_one_with_devices(self):
         lost = next(node for node in self.nodes.values() if node.lost)
@@ -338,7 +338,7 @@ class Selector(Scenes):
             s["spec"]["template"]["spec"]["containers"][0]["command"]) == 4
             for s in self.plane.items(f"/apis/apps/v1/namespaces/{SYSTEM}/statefulsets")), 120)
         node = self.kubelets.add("node-7", STORAGE)
-        self.wait_refusal(node, "on the node's root filesystem")
+        self.event("NodeRejected", "on the node's root filesystem")
         expect("nothing is created", not list(node.root.glob("var/lib/twinshore/*/*")))
         node.label(dict.fromkeys(STORAGE))
         self.wait_sites(3)
@@ -356,7 +356,7 @@ class Selector(Scenes):
         self.event("SiteRemoved", "on node-4")
         wait("its pod ends", lambda: node.name not in [pod["spec"].get("nodeName") for pod in self.site_pods()], 120)
         node.label(STORAGE)
-        self.wait_refusal(node, "store of another site")
+        self.event("NodeRejected", "store of another site")
         node.label(dict.fromkeys(STORAGE))
         self.wait_sites(3)
         self.keeps_every_row()
@@ -430,11 +430,15 @@ class Members(Scenes):
                 self.the_pool_is_not_exchanged_for_an_empty_one)
 
 
-def run(arguments):
+def prepare():
     if not (PROGRAMS and shutil.which("nbdfuse") and all(map(os.path.exists, ("/dev/fuse", "/dev/loop-control")))
             and private_mounts()):
         raise Skipped("it needs root, PostgreSQL, nbdfuse, FUSE and loop devices")
     install(CLUSTER)
+
+
+def run(arguments):
+    prepare()
     unwind_on_sigterm()
     parts, passed = {"selector": Selector, "members": Members}, 0
     for name in arguments[1:] or parts:

@@ -22,7 +22,7 @@ def _succeeds(*args):
         return False
 
 
-def release_build(commit):
+def release_build(commit, *more_programs):
     """The build directory of a commit. The test is skipped if the source tree has no history."""
     if not _succeeds("git", "-C", ROOT, "cat-file", "-e", f"{commit}^{{commit}}"):
         raise unittest.SkipTest(f"release {commit} is not in the git history")
@@ -43,4 +43,6 @@ def release_build(commit):
                            stdout=subprocess.DEVNULL, check=True)
             subprocess.run(["ninja", "--quiet", "-C", build, *PROGRAMS, *agent], check=True)
             (source / "complete").touch()
+        if more_programs:
+            subprocess.run(["ninja", "--quiet", "-C", build, *more_programs], check=True)
     return str(build)

@@ -10,10 +10,10 @@
  * Readiness cannot do this job: it would have to fail for a pod that must stay, and a budget protects an
  * unready pod least.
  *
- * Sites tolerate every taint, so an evicted one would return to the cordoned node and be running when that
+ * Sites tolerate a cordon, so an evicted one would return to the cordoned node and be running when that
  * reboots.  A label on the node, which the pods' affinity excludes, keeps it away until the node is uncordoned.
  */
-#include "tools/operator/operator.h"
+#include "tools/operator/nodes.h"
 
 #define LABEL_EVICTABLE "twinshore/evictable"
 #define SWITCHING_MS 20000u /* in one pass */
@@ -26,11 +26,6 @@ struct verdict {
 	bool wanted;	      /* its node is cordoned */
 	bool evictable;
 };
-
-static bool is_cordoned(const json_t *node)
-{
-	return json_is_true(at(node, "spec.unschedulable"));
-}
 
 static const char *quorum_obstacle(const struct pass *p, const char *site)
 {
@@ -124,6 +119,8 @@ static void judge(const struct pass *p, const struct verdict *all, struct verdic
 	for (const struct verdict *other = all; other < all + json_array_size(p->sites); other++)
 		if (other != v && is_terminating(other->pod) && site_is_up(p, other->site))
 			v->obstacle = format("site %s is stopping", text_at(other->site, "name"));
+	if (v->obstacle == NULL && up && v->wanted)
+		v->obstacle = cordon_obstacle(p, v->site);
 	if (v->obstacle == NULL && json_is_true(at(v->site, "witness"))) {
 		v->obstacle = confirmed ? quorum_obstacle(p, name) : "no site has a quorum";
 	} else if (v->obstacle == NULL) {
@@ -217,7 +214,8 @@ static int reopen_nodes(struct pass *p, const struct verdict *all, size_t count)
 				needed |= !is_terminating(v->pod);
 				evictable |= v->evictable;
 			}
-		if (!evictable && (needed || !is_cordoned(node)) && label_node(p, node, NULL) < 0)
+		if (!evictable && (needed || !node_is_cordoned(node)) &&
+		    label_node(p, node, NULL) < 0)
 			return -1;
 	}
 	return nodes != NULL ? 0 : -1;
@@ -238,7 +236,8 @@ static void report(struct pass *p, const struct verdict *v)
 	}
 }
 
-int budget_reconcile(struct pass *p)
+/* One undecided verdict for each site, or NULL. */
+static struct verdict *open_verdicts(struct pass *p)
 {
 	size_t count = json_array_size(p->sites);
 	struct verdict *all = scope_allocate((count + 1) * sizeof(*all));
@@ -247,11 +246,36 @@ int budget_reconcile(struct pass *p)
 		v->site = json_array_get(p->sites, (size_t)(v - all));
 		v->pod = pod_of(p, v->site);
 		if (node_get(p, text_at(v->pod, "spec.nodeName"), &v->node) < 0)
-			return -1;
-		v->wanted = is_cordoned(v->node);
+			return NULL;
+		v->wanted = node_is_cordoned(v->node);
 		if (v->wanted && admin_survey_quorum(p) < 0)
 			p->cluster = NULL; /* the informant has just gone */
 	}
+	return all;
+}
+
+bool budget_prepare_restart(struct pass *p, const json_t *site, const char **obstacle)
+{
+	struct verdict *all = open_verdicts(p), *v = all;
+
+	if (all == NULL || admin_survey_quorum(p) < 0 || !has_quorum(p)) {
+		*obstacle = "the state of the pool is not known";
+		return false;
+	}
+	while (v->site != site)
+		v++;
+	judge(p, all, v);
+	*obstacle = v->obstacle;
+	return v->evictable;
+}
+
+int budget_reconcile(struct pass *p)
+{
+	size_t count = json_array_size(p->sites);
+	struct verdict *all = open_verdicts(p);
+
+	if (all == NULL)
+		return -1;
 	for (struct verdict *v = all; v < all + count; v++)
 		if (v->wanted && !is_terminating(v->pod))
 			judge(p, all, v);

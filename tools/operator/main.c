@@ -9,7 +9,7 @@
 #include <signal.h>
 #include <unistd.h>
 
-#include "tools/operator/operator.h"
+#include "tools/operator/site_pod.h"
 
 #define SETTINGS_FILE CONFIG_DIRECTORY "/operator.json"
 #define EXIT_USAGE 2
@@ -20,6 +20,10 @@ static const char usage[] =
 	"  run                    Manage the sites of the release\n"
 	"  site SIZE [HOST_PATH]  Format new stores and start the site\n"
 	"  ready                  Exit with 0 if the site is in the quorum and in sync\n"
+	"  alive                  Exit with 0 unless the site has stopped answering\n"
+	"  inspect SIZE HOST_PATH [DEVICE...]\n"
+	"                         Report whether this node can run a site\n"
+	"  volumes                Print the PersistentVolumes that the cluster lacks\n"
 	"  zone NODE LABEL        Print the zone of a node\n";
 
 static bool step(struct pass *p, int rc)
@@ -31,17 +35,22 @@ static bool step(struct pass *p, int rc)
 	return rc == 0;
 }
 
+static int load(struct pass *p)
+{
+	p->release = text_at(p->settings, "release");
+	p->namespace = text_at(p->settings, "namespace");
+	p->managed = json_object_size(at(p->settings, "nodeSelector")) > 0;
+	return p->kube == NULL || p->settings == NULL || objects_load(p) < 0 ? -1 : roster_load(p);
+}
+
 static void reconcile(struct kube *kube, json_t *settings)
 {
 	struct pass p = {kube, settings};
 
-	p.release = text_at(p.settings, "release");
-	p.namespace = text_at(p.settings, "namespace");
-	p.managed = json_object_size(at(p.settings, "nodeSelector")) > 0;
-	if (!step(&p, p.settings != NULL ? objects_load(&p) : -1) || !step(&p, roster_load(&p)))
+	if (!step(&p, load(&p)))
 		return;
 	if (p.managed) {
-		if (!step(&p, roster_admit(&p)))
+		if (!step(&p, roster_follow_nodes(&p)))
 			return;
 		step(&p, certificates_reconcile(&p));
 		step(&p, workloads_reconcile(&p));
@@ -49,10 +58,18 @@ static void reconcile(struct kube *kube, json_t *settings)
 	step(&p, admin_configure_client(&p));
 	if (step(&p, certificates_load_admin(&p)))
 		admin_survey(&p);
+	if (p.managed)
+		step(&p, cordon_reconcile(&p));
 	step(&p, budget_reconcile(&p));
+	step(&p, pods_reconcile(&p));
+	step(&p, growth_reconcile(&p));
+	step(&p, outage_report(&p));
 	step(&p, volumes_report(&p));
-	if (step(&p, roster_note_stores(&p)) && p.managed)
+	if (step(&p, roster_note_stores(&p)) && p.managed) {
+		step(&p, admission_reconcile(&p));
+		step(&p, reinstall_reconcile(&p));
 		step(&p, membership_reconcile(&p));
+	}
 }
 
 /* Process 1 of a container ignores a signal for which it has no handler. */
@@ -76,6 +93,13 @@ static int run(void)
 	return -1;
 }
 
+static int print_volumes(void)
+{
+	struct pass p = {kube_open(NULL, NULL), scoped(document_load(SETTINGS_FILE, &failure))};
+
+	return load(&p) < 0 ? -1 : manifests_print(&p);
+}
+
 static int print_zone(const char *name, const char *label)
 {
 	struct kube *kube = kube_open(NULL, NULL);
@@ -93,7 +117,7 @@ int main(int argc, char **argv)
 	const char *command = argc > 1 ? argv[1] : "";
 	int rc;
 
-	if (equal(command, "run") || equal(command, "zone")) {
+	if (equal(command, "run") || equal(command, "volumes") || equal(command, "zone")) {
 		signal(SIGPIPE, SIG_IGN);
 		curl_global_init(CURL_GLOBAL_DEFAULT);
 	}
@@ -103,6 +127,12 @@ int main(int argc, char **argv)
 		rc = startup_run(argv[2], argv[3]);
 	} else if (equal(command, "ready") && argc == 2) {
 		rc = readiness_check();
+	} else if (equal(command, "alive") && argc == 2) {
+		rc = liveness_check();
+	} else if (equal(command, "inspect") && argc >= 4) {
+		rc = inspection_run(argv[2], argv[3], argv + 4);
+	} else if (equal(command, "volumes") && argc == 2) {
+		rc = print_volumes();
 	} else if (equal(command, "zone") && argc == 4) {
 		rc = print_zone(argv[2], argv[3]);
 	} else {
@@ -112,5 +142,5 @@ int main(int argc, char **argv)
 	if (rc < 0)
 		operator_log("%s%s%s", failure.message, is_set(failure.hint) ? ". " : "",
 			     failure.hint);
-	return rc < 0;
+	return rc < 0 ? 1 : rc;
 }

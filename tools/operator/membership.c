@@ -10,23 +10,16 @@
  * never erased.  A running site is not removed while fewer than three would remain, because the quorum would
  * then tolerate no failure; one that is down protects nothing.
  */
-#include "tools/operator/operator.h"
+#include "tools/operator/nodes.h"
 
 #define MOVES_MS 20000u /* in one pass */
 
-static bool flag(const json_t *site, const char *name)
-{
-	return json_is_true(at(site, name));
-}
-
-static int set_flag(struct pass *p, json_t *site, const char *name, bool value)
-{
-	set_at(site, name, json_boolean(value));
-	return roster_save(p);
-}
-
 static bool is_leaving(const struct pass *p, const json_t *site)
 {
+	/* A restored directory can be that of a site which was removed while it was down. */
+	if (flag(site, "restored") && flag(site, "joined") &&
+	    site_report(p, text_at(site, "name")) == NULL && pod_is_failing(pod_of(p, site)))
+		return true;
 	return flag(site, "removing") || !has_key(p->selected, text_at(site, "node"));
 }
 
@@ -65,7 +58,7 @@ static int join(struct pass *p, json_t *site)
 
 	if (site_report(p, name) != NULL) {
 		tell(p, site, false, "SiteAdded", format("site %s has joined the pool", name));
-		return set_flag(p, site, "joined", true);
+		return roster_set_flag(p, site, "joined", true);
 	}
 	if (pod_is_running(pod_of(p, site)) &&
 	    admin_ask(p, p->informant,
@@ -89,7 +82,7 @@ static int cancel_drain(struct pass *p, json_t *site)
 				 .cancel = (char *)"drain"),
 		      ADM__RESPONSE__BODY_DONE) == NULL)
 		return -1;
-	return set_flag(p, site, "draining", false);
+	return roster_set_flag(p, site, "draining", false);
 }
 
 /* Returns the number of groups that still have a replica at the site, or -1. */
@@ -101,7 +94,7 @@ static int evacuate(struct pass *p, json_t *site, const json_t *other,
 	const Adm__Response *response;
 
 	if (up && report->mode_code != ADM__SERVICE_MODE__CODE__DRAIN &&
-	    (set_flag(p, site, "draining", true) < 0 ||
+	    (roster_set_flag(p, site, "draining", true) < 0 ||
 	     admin_ask(p, site, REQUEST_OF(SITE_MODE, site_mode, .mode = (char *)"drain"),
 		       ADM__RESPONSE__BODY_DONE) == NULL))
 		return -1;
@@ -157,7 +150,7 @@ static int leave(struct pass *p, json_t *site)
 		return MIN(groups, 0);
 	if (others < QUORUM_SITES && site_is_up(p, site))
 		return hold_removal(p, site, "the quorum needs three sites; label another node");
-	if (set_flag(p, site, "removing", true) < 0)
+	if (roster_set_flag(p, site, "removing", true) < 0)
 		return -1;
 	if (admin_ask(p, other, REQUEST_OF(SITE_REMOVE, site_remove, .name = name),
 		      ADM__RESPONSE__BODY_DONE) == NULL &&
@@ -179,7 +172,7 @@ int membership_reconcile(struct pass *p)
 			rc |= leave(p, site);
 		else if (!flag(site, "joined"))
 			rc |= join(p, site);
-		else if (flag(site, "draining"))
+		else if (flag(site, "draining") && !flag(site, "evacuating"))
 			rc |= cancel_drain(p, site);
 	}
 	return rc;

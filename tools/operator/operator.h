@@ -88,7 +88,6 @@ bool site_is_up(const struct pass *p, const json_t *site);
 
 MUST_CHECK int roster_load(struct pass *p);
 MUST_CHECK int roster_save(struct pass *p);
-MUST_CHECK int roster_admit(struct pass *p);
 MUST_CHECK int roster_note_stores(struct pass *p);
 MUST_CHECK int membership_reconcile(struct pass *p);
 MUST_CHECK int admin_configure_client(struct pass *p);

@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The readiness probe of a site.
+ * The readiness and liveness probes of a site.
  *
  * A site is ready when its peers could rely on it: its store works, it takes part in the quorum, and it is in
  * sync for each group of which it holds a synchronous replica.  Nothing reaches a site through a Service, so
  * an unready one still serves and catches up.  kubelet records the reason as an event of the pod.
+ *
+ * A site is alive unless its daemon has stopped answering.  A restart cures neither a lost quorum nor a failed
+ * disk, and there is no socket yet while a store is formatted or the site waits to be added.
  */
-#include "tools/operator/operator.h"
+#include "tools/operator/site_pod.h"
 
-#define ADMIN_SOCKET "/run/twinshore/admin.sock"
 #define TIMEOUT_MS 8000u
 
 struct probe {
@@ -54,17 +56,28 @@ static bool examine(const Adm__Response *response, void *arg)
 	return true;
 }
 
-int readiness_check(void)
+static int ask(struct probe *probe)
 {
-	struct probe probe = {"", "it gives no status", PACK("[]")};
 	struct ts_client *client;
 	int rc = ts_open(&(struct ts_options){.addresses = ADMIN_SOCKET, .timeout_ms = TIMEOUT_MS},
 			 &client, &failure);
 
 	if (rc == 0)
-		rc = ts_stream(client, REQUEST_OF(STATUS, status), 0, examine, &probe, &failure);
+		rc = ts_stream(client, REQUEST_OF(STATUS, status), 0, examine, probe, &failure);
 	ts_close(client);
-	if (rc < 0)
+	return rc;
+}
+
+int liveness_check(void)
+{
+	return path_exists(ADMIN_SOCKET) ? ask(&(struct probe){"", NULL, PACK("[]")}) : 0;
+}
+
+int readiness_check(void)
+{
+	struct probe probe = {"", "it gives no status", PACK("[]")};
+
+	if (ask(&probe) < 0)
 		return -1;
 	if (probe.problem == NULL && json_array_size(probe.behind) > 0)
 		probe.problem = format("it is not in sync for %s", summarize(probe.behind));

@@ -10,11 +10,11 @@
  *   SITE.formatted  the site has had a store, so a missing one is a missing disk (startup.c)
  *
  * A site has "name", "node", "address", "admin", "devices", "file" (it has a store in a file) and the flags
- * "joined", "draining" and "removing" of membership.c.
+ * "joined", "draining" and "removing" of membership.c.  It has "moved" if its address has ever changed, and
+ * "restored" if it was found on a disk.  cordon.c and reinstall.c describe their own members.
  */
-#include "tools/operator/operator.h"
+#include "tools/operator/nodes.h"
 
-#define KEY_SITES "sites.json"
 #define ANNOTATION_DEVICES "twinshore/devices"
 #define STATEFUL_SET_NAME_BYTES 52u /* leaves room for the revision in a label */
 #define SUFFIX_DIGITS 5u
@@ -27,7 +27,7 @@ static json_t *stored_data(const struct pass *p)
 
 int roster_load(struct pass *p)
 {
-	const char *text = member_text(stored_data(p), KEY_SITES);
+	const char *text = member_text(stored_data(p), ROSTER_KEY);
 
 	p->roster = is_set(text) ? scoped(parse_reply(text, strlen(text)))
 				 : PACK("{si s[] s[]}", "serial", 0, "founders", "sites");
@@ -48,14 +48,17 @@ static int save(struct pass *p, bool notes_stores)
 	json_t *data = PACK("{}"), *old = stored_data(p);
 
 	if (p->managed)
-		json_object_set_new(data, KEY_SITES, json_string(serialize(p->roster)));
+		json_object_set_new(data, ROSTER_KEY, json_string(serialize(p->roster)));
 	FOR_ITEMS(site, p->sites)
 	{
 		const char *key = format("%s.formatted", text_at(site, "name"));
 		const Adm__ClusterSite *report = site_report(p, text_at(site, "name"));
 
-		if (has_key(old, key) || (notes_stores && report != NULL &&
-					  report->state_code != ADM__SITE_STATE__CODE__DOWN))
+		if (flag(site, "reinstalling"))
+			continue;
+		if (has_key(old, key) || flag(site, "restored") ||
+		    (notes_stores && report != NULL &&
+		     report->state_code != ADM__SITE_STATE__CODE__DOWN))
 			json_object_set_new(data, key, json_string("true"));
 	}
 	if (json_equal(data, old) || (old == NULL && json_object_size(data) == 0))
@@ -76,7 +79,13 @@ int roster_note_stores(struct pass *p)
 	return save(p, true);
 }
 
-static const char *address_of(const json_t *node)
+int roster_set_flag(struct pass *p, json_t *site, const char *name, bool value)
+{
+	set_at(site, name, json_boolean(value));
+	return roster_save(p);
+}
+
+const char *node_address(const json_t *node)
 {
 	FOR_ITEMS(address, at(node, "status.addresses"))
 	if (equal(text_at(address, "type"), "InternalIP"))
@@ -84,8 +93,7 @@ static const char *address_of(const json_t *node)
 	return "";
 }
 
-/* NULL after an event if the list is invalid. */
-static json_t *devices_of(struct pass *p, const json_t *node)
+json_t *node_devices(struct pass *p, const json_t *node)
 {
 	const json_t *annotation = at(node, "metadata.annotations." ANNOTATION_DEVICES);
 	json_t *devices = annotation != NULL ? PACK("[]") : at(p->settings, "devices");
@@ -109,7 +117,7 @@ static json_t *devices_of(struct pass *p, const json_t *node)
 	return devices;
 }
 
-static json_t *site_on(const struct pass *p, const char *node)
+json_t *site_on(const struct pass *p, const char *node)
 {
 	FOR_ITEMS(site, p->sites)
 	if (equal(text_at(site, "node"), node))
@@ -117,26 +125,80 @@ static json_t *site_on(const struct pass *p, const char *node)
 	return NULL;
 }
 
-static void follow_node(struct pass *p, json_t *site, const json_t *node)
+json_t *roster_site(const struct pass *p, const char *name)
 {
-	json_t *devices = devices_of(p, node);
-
-	if (devices != NULL && (json_array_size(devices) > 0 || json_is_true(at(site, "file"))))
-		json_object_set(site, "devices", devices);
-	if (is_set(address_of(node)) && !equal(address_of(node), text_at(site, "address")))
-		event_record(
-			p, "Node", node, true, "AddressChanged",
-			format("site %s needs the address %s, which this node no longer has; restore it, or "
-			       "remove the node's label until the site has been removed",
-			       text_at(site, "name"), text_at(site, "address")));
+	FOR_ITEMS(site, p->sites)
+	if (equal(text_at(site, "name"), name))
+		return site;
+	return NULL;
 }
 
-static void add_site(struct pass *p, const json_t *node)
+json_t *node_of(const struct pass *p, const json_t *site)
+{
+	json_t *node = json_object_get(p->nodes, text_at(site, "node"));
+
+	return json_is_object(node) ? node : NULL;
+}
+
+static bool has_address(const json_t *node, const char *wanted)
+{
+	FOR_ITEMS(address, at(node, "status.addresses"))
+	if (equal(text_at(address, "address"), wanted))
+		return true;
+	return false;
+}
+
+void roster_place(struct pass *p, json_t *site, const json_t *node)
+{
+	const char *address = node_address(node);
+
+	set_text(site, "node", text_at(node, "metadata.name"));
+	if (!is_set(address) || has_address(node, text_at(site, "address")))
+		return;
+	event_record(p, "Node", node, false, "AddressChanged",
+		     format("site %s moves from %s to %s", text_at(site, "name"),
+			    text_at(site, "address"), address));
+	set_text(site, "address", address);
+	set_text(site, "admin", host_and_port(address, PORT_ADMIN));
+	set_at(site, "moved", json_true());
+}
+
+json_t *roster_moved_sites(const struct pass *p)
+{
+	json_t *names = PACK("{}"), *moved = PACK("[]");
+
+	/* A running node may have been given the address of one that is down. */
+	FOR_ITEMS(site, p->sites)
+	if (flag(site, "moved") &&
+	    (!has_key(names, text_at(site, "address")) || is_ready(node_of(p, site))))
+		json_object_set(names, text_at(site, "address"), at(site, "name"));
+	FOR_KEYS(host, names)
+	json_array_append(moved, PACK("{ss ss ss}", "name", member_text(names, host), "address",
+				      host_and_port(host, PORT_REPLICATION), "quorum_address",
+				      host_and_port(host, PORT_QUORUM)));
+	return json_array_size(moved) > 0 ? moved : NULL;
+}
+
+/* Until a site has had a store, it can still change between a file and devices. */
+static void follow_devices(struct pass *p, json_t *site, const json_t *node)
+{
+	json_t *devices = node_devices(p, node);
+
+	if (devices == NULL)
+		return;
+	if (!has_key(stored_data(p), format("%s.formatted", text_at(site, "name"))) &&
+	    pod_is_failing(pod_of(p, site)))
+		set_at(site, "file", json_boolean(json_array_size(devices) == 0));
+	if (json_array_size(devices) > 0 || flag(site, "file"))
+		json_object_set(site, "devices", devices);
+}
+
+void roster_add(struct pass *p, const json_t *node)
 {
 	size_t used = strlen(object_name(p, "site-")), bytes;
-	const char *name = text_at(node, "metadata.name"), *address = address_of(node), *suffix;
+	const char *name = text_at(node, "metadata.name"), *address = node_address(node), *suffix;
 	int64_t serial = number_at(p->roster, "serial") + 1;
-	json_t *devices = devices_of(p, node);
+	json_t *devices = node_devices(p, node);
 
 	bytes = MIN(SITE_NAME_BYTES_MAX, STATEFUL_SET_NAME_BYTES - used) - SUFFIX_DIGITS - 1;
 	suffix = digest_of(format("%s %lld", text_at(p->owner, "metadata.uid"), (long long)serial),
@@ -161,14 +223,14 @@ static bool zone_has_site(const struct pass *p, const json_t *node)
 }
 
 /* The first three sites are the voters, so they come from as many zones as possible. */
-static void found(struct pass *p, const json_t *candidates)
+void roster_found(struct pass *p, const json_t *candidates)
 {
 	for (int any_zone = 0; any_zone < 2; any_zone++)
 		FOR_ITEMS(node, candidates)
 	if (json_array_size(p->sites) < QUORUM_SITES &&
 	    site_on(p, text_at(node, "metadata.name")) == NULL &&
 	    (any_zone || !zone_has_site(p, node)))
-		add_site(p, node);
+		roster_add(p, node);
 	FOR_ITEMS(site, p->sites)
 	{
 		set_at(site, "joined", json_true());
@@ -178,36 +240,18 @@ static void found(struct pass *p, const json_t *candidates)
 	}
 }
 
-int roster_admit(struct pass *p)
+int roster_follow_nodes(struct pass *p)
 {
-	json_t *candidates = PACK("[]");
+	json_t *node;
 
-	FOR_KEYS(name, p->selected)
+	FOR_ITEMS(site, p->sites)
 	{
-		json_t *node = json_object_get(p->selected, name), *site = site_on(p, name);
-
-		if (site != NULL)
-			follow_node(p, site, node);
-		else if (is_ready(node) && is_set(address_of(node)) && devices_of(p, node) != NULL)
-			json_array_append(candidates, node);
+		if (node_get(p, text_at(site, "node"), &node) < 0)
+			return -1;
+		if (node == NULL)
+			continue;
+		roster_place(p, site, node);
+		follow_devices(p, site, node);
 	}
-	if (json_array_size(at(p->roster, "founders")) == 0) {
-		if (json_array_size(candidates) >= QUORUM_SITES)
-			found(p, candidates);
-		else
-			event_warn(
-				p, "WaitingForNodes",
-				format("the pool needs %u ready nodes that match sites.nodeSelector %s, and has %zu",
-				       QUORUM_SITES, serialize(at(p->settings, "nodeSelector")),
-				       json_array_size(candidates)));
-		return roster_save(p);
-	}
-	FOR_ITEMS(node, candidates)
-	if (json_array_size(p->sites) < CLUSTER_SITES_MAX)
-		add_site(p, node);
-	else
-		event_record(p, "Node", node, true, "PoolFull",
-			     format("cannot run a site on this node: a pool has at most %u",
-				    CLUSTER_SITES_MAX));
 	return roster_save(p);
 }

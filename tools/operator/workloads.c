@@ -6,7 +6,7 @@
  * is not a pod of a DaemonSet, because `kubectl drain` would ignore that and its budget.
  */
 #include "engine/config/config.h"
-#include "tools/operator/operator.h"
+#include "tools/operator/nodes.h"
 
 const char *host_and_port(const char *host, unsigned port)
 {
@@ -60,7 +60,8 @@ static void add_cluster(const struct pass *p, const json_t *site, json_t *config
 		json_array_append(members, PACK("{ss ss}", "name", name, "address",
 						host_and_port(host, PORT_QUORUM)));
 	}
-	if (is_founder) {
+	json_object_set(config, "moved_sites", roster_moved_sites(p));
+	if (is_founder && !flag(site, "rejoins")) {
 		json_object_update(
 			config, PACK("{sO s{sO}}", "sites", sites, "quorum", "members", members));
 		return;
@@ -149,12 +150,8 @@ static int configure_driver(struct pass *p)
 
 int workloads_reconcile(struct pass *p)
 {
-	json_t *node;
 	int rc = 0;
 
-	FOR_ITEMS(site, p->sites)
-	if (node_get(p, text_at(site, "node"), &node) < 0)
-		return -1;
 	FOR_ITEMS(site, p->sites)
 	if (!json_is_true(at(site, "removing")))
 		rc |= run_site(p, site);

@@ -34,11 +34,18 @@ sites:
   #  - {name: witness, node: node-3, address: 10.0.0.3, secret: twinshore-witness, witness: true}
   # A member can also have async, local, zone and devices, and a portOffset if it shares its node with another.
   hostPath: /var/lib/twinshore
-  storeSize: 100GiB # of a new store in a file
+  storeSize: 100GiB # of a store in a file; a larger value grows the existing ones
   # Never create that file on the root filesystem. Default: true with a nodeSelector and another hostPath.
   # requireDisk: true
   priorityClassName: system-node-critical
   readinessProbe: {periodSeconds: 10, timeoutSeconds: 10}
+  livenessProbe: {periodSeconds: 60, timeoutSeconds: 30, failureThreshold: 5}
+  # When copies leave a cordoned node: always, never, or auto (if the node is being deleted, or a group has no copy on
+  # an uncordoned one).
+  evacuate: auto
+  rollingUpdate: false # after "helm upgrade", restart the sites one at a time, each when it is safe to stop
+  podAnnotations: {}
+  # tolerations: [] # default: node.tolerations, but with a nodeSelector not the taints of autoscalers
   operatorIntervalSeconds: 2 # how soon it notices a cordon, a label or a lost copy
   config: {} # further keys of twinshored.yaml; timers and log also apply to the witness
   resources:

@@ -16,6 +16,65 @@
 {{ dig "zoneLabel" "topology.kubernetes.io/zone" (.Values.topology | default dict) }}
 {{- end }}
 
+{{/* Not empty if no store may be created on a node's root filesystem. */}}
+{{- define "twinshore.requiresDisk" -}}
+{{- $pool := .Values.sites }}
+{{- if kindIs "bool" $pool.requireDisk | ternary $pool.requireDisk (and (include "twinshore.managed" .) (ne $pool.hostPath "/var/lib/twinshore")) }}true{{ end }}
+{{- end }}
+
+{{/* Not empty if the operator adds the sites' tolerations. One for all taints would make Karpenter ignore their budget. */}}
+{{- define "twinshore.addsTolerations" -}}
+{{- if and (include "twinshore.managed" .) (not (kindIs "slice" .Values.sites.tolerations)) (has (dict "operator" "Exists") (.Values.node.tolerations | default list)) }}true{{ end }}
+{{- end }}
+
+{{- define "twinshore.siteTolerations" -}}
+{{- if include "twinshore.addsTolerations" . }}
+  {{- $all := list (dict "operator" "Exists" "effect" "NoExecute") }}
+  {{- range list "unschedulable" "not-ready" "unreachable" "disk-pressure" "memory-pressure" "pid-pressure" "network-unavailable" }}
+    {{- $all = append $all (dict "key" (print "node.kubernetes.io/" .) "operator" "Exists") }}
+  {{- end }}
+  {{- toJson $all }}
+{{- else }}
+  {{- kindIs "slice" .Values.sites.tolerations | ternary .Values.sites.tolerations .Values.node.tolerations | toJson }}
+{{- end }}
+{{- end }}
+
+{{/* The spec of the pod that inspects a node. Takes the root context and whether the operator will append devices. */}}
+{{- define "twinshore.inspection" -}}
+{{- $root := first . }}
+{{- $pool := $root.Values.sites -}}
+restartPolicy: Never
+automountServiceAccountToken: false
+priorityClassName: {{ include "twinshore.priority" (list $root "sites") }}
+hostNetwork: true
+imagePullSecrets: {{ toJson $root.Values.image.pullSecrets }}
+tolerations: [{operator: Exists}]
+containers:
+  - name: inspect
+    {{- include "twinshore.image" $root | nindent 4 }}
+    command: [twinshore-operator, inspect, {{ include "twinshore.text" $pool.storeSize | quote }}, {{ include "twinshore.requiresDisk" $root | empty | ternary "" (clean $pool.hostPath) | quote }}]
+    terminationMessagePath: /report
+    terminationMessagePolicy: FallbackToLogsOnError
+    resources: {{ toJson $root.Values.controller.resources }}
+    {{- if last . }}
+    securityContext: {privileged: true, readOnlyRootFilesystem: true}
+    {{- else }}
+    {{- include "twinshore.unprivileged" $root | nindent 4 }}
+    {{- end }}
+    volumeMounts:
+      - {name: data, mountPath: /data}
+      - {name: modules, mountPath: /lib/modules, readOnly: true}
+      {{- if last . }}
+      - {name: dev, mountPath: /dev}
+      {{- end }}
+volumes:
+  - {name: data, hostPath: {path: {{ quote $pool.hostPath }}, type: DirectoryOrCreate}}
+  - {name: modules, hostPath: {path: /lib/modules}}
+  {{- if last . }}
+  - {name: dev, hostPath: {path: /dev, type: Directory}}
+  {{- end }}
+{{- end }}
+
 {{/* The StatefulSet of a site. Takes the root context and a member, in which the operator's template has placeholders. */}}
 {{- define "twinshore.site" -}}
 {{- $root := first . }}
@@ -25,18 +84,23 @@
 {{- $component := list $root (print "site-" .name) }}
 {{- $labels := include "twinshore.labels" $component }}
 {{- $directory := printf "%s/%s" $pool.hostPath .name }}
-{{- $disk := kindIs "bool" $pool.requireDisk | ternary $pool.requireDisk (and $managed (ne $pool.hostPath "/var/lib/twinshore")) -}}
+{{- $disk := include "twinshore.requiresDisk" $root -}}
 apiVersion: apps/v1
 kind: StatefulSet
 {{ include "twinshore.metadata" $component }}
 spec:
   serviceName: {{ $root.Release.Name }}-site
-  updateStrategy: {type: OnDelete} # restart one member at a time, when all groups are in sync
+  updateStrategy: {type: OnDelete} # only the engine knows when a site is safe to stop
   selector:
     matchLabels: {{ $labels }}
   template:
     metadata:
       labels: {{ set (fromJson $labels) "twinshore/pool" $pool.pool | toJson }}
+      annotations:
+        checksum/config: {{ toJson $pool.config | sha256sum | quote }}
+        {{- range $key, $value := $pool.podAnnotations }}
+        {{ quote $key }}: {{ include "twinshore.text" $value | quote }}
+        {{- end }}
     spec:
       automountServiceAccountToken: false
       priorityClassName: {{ include "twinshore.priority" (list $root "sites") }}
@@ -55,13 +119,16 @@ spec:
                 matchFields:
                   - {key: metadata.name, operator: In, values: [{{ quote .node }}]}
                 {{- end }}
-      tolerations: {{ toJson $root.Values.node.tolerations }}
+      tolerations: {{ include "twinshore.siteTolerations" $root }}
       containers:
         - name: site
           {{- include "twinshore.image" $root | nindent 10 }}
           terminationMessagePolicy: FallbackToLogsOnError
           {{- if .devices }}
           securityContext: {privileged: true, readOnlyRootFilesystem: true} # only then may it open block devices
+          {{- else if not .witness }}
+          securityContext: # SYS_RESOURCE prevents a writeback deadlock when the node mounts one of the site's volumes
+            {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL], add: [SYS_RESOURCE]}}
           {{- else }}
           {{- include "twinshore.unprivileged" $root | nindent 10 }}
           {{- end }}
@@ -75,6 +142,9 @@ spec:
           {{- else }}
           command: [twinshore-operator, site, {{ include "twinshore.text" $pool.storeSize | quote }}{{ if $disk }}, {{ clean $directory | quote }}{{ end }}]
           resources: {{ toJson $pool.resources }}
+          livenessProbe:
+            exec: {command: [twinshore-operator, alive]}
+            {{- $pool.livenessProbe | default (dict "periodSeconds" 60 "timeoutSeconds" 30 "failureThreshold" 5) | toYaml | nindent 12 }}
           readinessProbe:
             exec: {command: [twinshore-operator, ready]}
             {{- $pool.readinessProbe | default (dict "timeoutSeconds" 10) | toYaml | nindent 12 }}

@@ -10,6 +10,8 @@
 {{- $pool := include "twinshore.pools" . | fromJsonArray | last }}
 {{- $settings := dict "release" .Release.Name "namespace" .Release.Namespace "podLabels" (include "twinshore.siteLabels" . | fromJson) }}
 {{- $_ := set $settings "intervalSeconds" (.Values.sites.operatorIntervalSeconds | default 2) }}
+{{- $_ := set $settings "storeSize" (include "twinshore.text" .Values.sites.storeSize) }}
+{{- $_ := set $settings "rollingUpdate" (.Values.sites.rollingUpdate | default false) }}
 {{- $_ := set $settings "csi" (include "twinshore.config" . | fromYaml) }}
 {{- with lookup "v1" "ConfigMap" .Release.Namespace $name | dig "data" "operator.json" "{}" | fromJson }}
   {{- $before := get .podLabels "twinshore/pool" | toString }}
@@ -23,14 +25,19 @@
 {{- if $managed }}
   {{- if gt (len .Release.Name) 32 }}{{ fail "with sites.nodeSelector, the release's name has at most 32 characters" }}{{ end }}
   {{- $sets := dict }}
+  {{- $inspections := dict }}
   {{- range $kind := list "file" "devices" }}
     {{- $site := dict "name" "@SITE@" "node" "@NODE@" "secret" (print $.Release.Name "-site-@SITE@") "devices" (eq $kind "devices") }}
+    {{- $_ := set $inspections $kind (include "twinshore.inspection" (list $ $site.devices) | fromYaml) }}
     {{- $_ := set $sets $kind (include "twinshore.site" (list $ $site) | fromYaml) }}
   {{- end }}
   {{- $selector := dict }}
   {{- range $key, $value := .Values.sites.nodeSelector }}{{ $_ := set $selector $key (include "twinshore.text" $value) }}{{ end }}
   {{- $_ := merge $settings (dict "adminSecret" $name "driverSecret" $pool.adminSecret "nbdSecret" $pool.nbdSecret "statefulSets" $sets) }}
   {{- $_ := set $settings "nodeSelector" $selector }}
+  {{- $_ := set $settings "inspections" $inspections }}
+  {{- $_ := set $settings "evacuate" (.Values.sites.evacuate | default "auto") }}
+  {{- $_ := set $settings "tolerateTaints" (include "twinshore.addsTolerations" . | empty | not) }}
   {{- $_ := set $settings "zoneLabel" (include "twinshore.zoneLabel" .) }}
   {{- $_ := set $settings "config" (.Values.sites.config | default dict) }}
   {{- $_ := set $settings "devices" (.Values.sites.devices | default list) }}
@@ -38,7 +45,7 @@
   {{- if .Values.sites.devices }}{{ fail "sites.devices needs sites.nodeSelector; give each of sites.members its own devices" }}{{ end }}
   {{- $members := list }}
   {{- range .Values.sites.members }}
-    {{- $members = append $members (dict "name" .name "admin" (include "twinshore.address" (list . 7782)) "witness" (.witness | default false)) }}
+    {{- $members = append $members (dict "name" .name "admin" (include "twinshore.address" (list . 7782)) "witness" (.witness | default false) "file" (not (or .witness .devices))) }}
   {{- end }}
   {{- $_ := merge $settings (dict "adminSecret" .Values.sites.adminSecret "members" $members) }}
 {{- end }}
@@ -59,19 +66,22 @@ metadata:
 rules:
   - {apiGroups: [""], resources: [nodes], verbs: [get, list, patch]}
   - {apiGroups: [""], resources: [persistentvolumes], verbs: [list]}
+  - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [get]}
+  - {apiGroups: [storage.k8s.io], resources: [storageclasses], verbs: [list]}
   - {apiGroups: [""], resources: [events], verbs: [create, patch]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 {{ include "twinshore.metadata" (list . "operator") }}
 rules:
-  - {apiGroups: [""], resources: [pods], verbs: [list, patch]}
+  - {apiGroups: [""], resources: [pods], verbs: [list, patch, delete{{ if $managed }}, create{{ end }}]}
   - {apiGroups: [""], resources: [configmaps], verbs: [get, list, create, update, delete]}
   - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [list, create, update]}
   {{- if $managed }}
   - {apiGroups: [""], resources: [secrets], verbs: [get, list, create, update, delete]}
   - {apiGroups: [apps], resources: [statefulsets], verbs: [list, create, update, delete]}
   {{- else }}
+  - {apiGroups: [apps], resources: [statefulsets], verbs: [list]}
   - {apiGroups: [""], resources: [secrets], resourceNames: [{{ quote .Values.sites.adminSecret }}], verbs: [get]}
   {{- end }}
 {{- range $kind := list "ClusterRole" "Role" }}
