@@ -86,6 +86,7 @@ static json_t *site_config(const struct pass *p, const json_t *site)
 				"required", "metrics", "listen", host_and_port(host, PORT_METRICS),
 				"tls", "ca", CONFIG_DIRECTORY "/ca.crt", "cert",
 				CONFIG_DIRECTORY "/tls.crt", "key", CONFIG_DIRECTORY "/tls.key"));
+	append_text(at(config, "nbd.listen"), "unix:/run/twinshore/nbd.sock");
 	if (is_set(zone_of_site(p, site)) && spans_zones(p))
 		set_text(config, "zone", zone_of_site(p, site));
 	add_cluster(p, site, config);

@@ -27,7 +27,7 @@ data:
     {{- end }}
     admin_listen: {{ include "twinshore.address" (list . 7782) | quote }}
     nbd:
-      listen: [{{ include "twinshore.address" (list . 10809) | quote }}]
+      listen: [{{ include "twinshore.address" (list . 10809) | quote }}, "unix:/run/twinshore/nbd.sock"]
       {{- if $pool.nbdSecret }}
       tls: required
       client_certs: required
