@@ -5,6 +5,7 @@
 the default ports. A site's zone is the first letter of its name.
 """
 import json
+import os
 import re
 import shutil
 import subprocess
@@ -91,7 +92,8 @@ class Fleet:
             section = f"quorum: {json.dumps({'etcd': {'endpoints': self.etcd.endpoints()}})}\n"
             text = re.sub(r"(?m)^quorum:\n(  .*\n)+", section, text)
         config.write_text(f"{text}memory: {self.memory}\ntimers: {{preset: {self.timers}}}\n")
-        self.twinshore("store", "format", self.root / site / "store", "--size", self.size)
+        self.twinshore("store", "format", self.root / site / "store", "--size", self.size,
+                       *os.environ.get("TS_FORMAT_OPTIONS", "").split())
 
     # --- processes ---
     def start(self, machine):
