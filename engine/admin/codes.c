@@ -85,6 +85,9 @@ void codes_resolve_response(Adm__Response *response)
 {
 	if (response->body_case == ADM__RESPONSE__BODY_CLUSTER)
 		resolve_cluster(response->cluster);
+	else if (response->body_case == ADM__RESPONSE__BODY_QUORUM &&
+		 response->quorum->quorum != NULL)
+		RESOLVE(response->quorum->quorum, state, quorum_state);
 	else if (response->body_case == ADM__RESPONSE__BODY_STATUS)
 		resolve_store_moves(response->status->n_store_moves, response->status->store_moves);
 	else if (response->body_case == ADM__RESPONSE__BODY_STORE_MOVES)

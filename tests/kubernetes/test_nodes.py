@@ -108,6 +108,43 @@ def test_the_disks_of_the_first_nodes_are_replaced(s):
     wait("every node votes", lambda: s.voters() == {first, second, third}, 60)
 
 
+def test_last_copies_are_kept_and_losses_are_left_to_the_administrator(s):
+    s.helm_install(values())
+    s.wait_sites(3)
+
+    def run(node, *args):
+        p = s.kubelets.pod("site-", node).execute("twinshore", *args)
+        assert p.returncode == 0, p.stderr
+
+    def holder():
+        return s.node_of(s.cluster()["groups"][0]["primary"])
+    run(None, "group", "create", "single", "--copies", "1")
+    first = holder()
+    s.finish(s.drain(first))
+    s.plane.kubectl("uncordon", first.name)
+    s.wait_sites(3)
+    second = holder()
+    assert second is not first
+    second.lose()
+    second.boot(reimaged=True)
+    s.event("StoreMissing", "current copy of group single")
+    assert not list(second.root.glob("var/lib/twinshore/*/*"))
+
+    lost = [node for node in s.nodes.values() if node is not first]
+    fenced = [f"--fenced={s.kubelets.pod('site-', node).component[len('site-'):]}" for node in lost]
+    run(first, "group", "delete", "single", "--lost", "--force")
+    s.wait_members(*s.nodes.values())
+    for node in lost:
+        node.lose()
+    for node in lost:
+        s.delete(node)
+    new = s.add_nodes(2)
+    s.event("NoQuorum", "quorum recover")
+    run(first, "quorum", "recover", *fenced)
+    s.wait_members(first, *new)
+    wait("every node votes", lambda: s.voters() == {first, *new}, 90)
+
+
 def test_the_pool_returns_at_new_addresses_and_from_its_disks_alone(s):
     s.helm_install(values())
     s.start_database("twinshore-sync")

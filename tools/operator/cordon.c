@@ -142,7 +142,8 @@ static int resume(struct pass *p, json_t *site, const Adm__ClusterSite *report)
 
 int cordon_reconcile(struct pass *p)
 {
-	size_t staying = 0;
+	/* With fewer sites that stay, new volumes need those on the cordoned nodes. */
+	size_t needed = policy_is(p, "always") ? 1 : 2, staying = 0;
 	int rc = 0;
 
 	if (!has_quorum(p))
@@ -155,8 +156,7 @@ int cordon_reconcile(struct pass *p)
 
 		if (report != NULL && !node_is_cordoned(node_of(p, site)))
 			rc |= resume(p, site, report);
-		else if (report != NULL &&
-			 staying >= 2) /* otherwise new volumes need the cordoned nodes */
+		else if (report != NULL && staying >= needed)
 			rc |= yield(p, site, report);
 	}
 	return rc;

@@ -5,7 +5,7 @@
  * The roster has the "machine" on which the site last answered.  On that machine, the site waits for its disk.  On
  * another one, or if the node is annotated, it gets an empty store and the quorum admits it again.  It keeps its
  * name, so the engine refills it without a spare node.  That happens only while the quorum works and each of its
- * groups is served elsewhere; giving up a last copy is the administrator's decision.
+ * groups is current elsewhere; giving up a last copy is the administrator's decision.
  */
 #include "tools/operator/nodes.h"
 
@@ -26,6 +26,22 @@ static bool is_annotated(const json_t *node)
 	return equal(text_at(node, "metadata.annotations." ANNOTATION_REPLACE), "true");
 }
 
+/* Whether the site has a current copy of the group, and no running site has another. */
+static bool depends_on(const struct pass *p, const Adm__ClusterGroup *g, const json_t *site)
+{
+	const char *current[] = {g->primary, g->in_sync > 1 ? g->peer : "",
+				 g->in_sync > 2 ? g->second_peer : "", ""};
+	bool here = false;
+
+	for (const char **name = current; is_set(*name); name++) {
+		if (roster_site(p, *name) == site)
+			here = true;
+		else if (site_is_up(p, roster_site(p, *name)))
+			return false;
+	}
+	return here;
+}
+
 static const char *obstacle(const struct pass *p, const json_t *site, const json_t *node)
 {
 	if (!is_annotated(node) &&
@@ -34,16 +50,11 @@ static const char *obstacle(const struct pass *p, const json_t *site, const json
 		       "=true";
 	if (!has_quorum(p))
 		return "it gets a new one when the other sites have a quorum";
-	for (size_t i = 0; i < p->cluster->n_groups; i++) {
-		const Adm__ClusterGroup *g = p->cluster->groups[i];
-		const char *name = text_at(site, "name");
-
-		if (equal(g->primary, name) || (g->in_sync > 1 && equal(g->peer, name)) ||
-		    (g->in_sync > 2 && equal(g->second_peer, name)))
+	for (size_t i = 0; i < p->cluster->n_groups; i++)
+		if (depends_on(p, p->cluster->groups[i], site))
 			return format(
-				"it gets a new one when group %s has continued without it, or is deleted",
-				g->name);
-	}
+				"it gets no new one, because no running site has a current copy of group %s",
+				p->cluster->groups[i]->name);
 	return NULL;
 }
 
@@ -75,12 +86,14 @@ static int begin(struct pass *p, json_t *site, const json_t *node)
 	return pod_delete(p, pod_of(p, site)); /* ends kubelet's back-off */
 }
 
-/* The leader admits a follower by itself. */
 static int readmit(struct pass *p, const json_t *site)
 {
 	if (!has_quorum(p) || admin_survey_quorum(p) < 0 ||
 	    roster_site(p, p->quorum->leader) == NULL)
 		return 0;
+	for (size_t i = 0; i < p->quorum->n_followers; i++)
+		if (equal(p->quorum->followers[i]->name, text_at(site, "name")))
+			return 0; /* the leader admits it by itself */
 	if (admin_ask(p, roster_site(p, p->quorum->leader),
 		      REQUEST_OF(QUORUM_CHANGE, quorum_change, .what = (char *)"replace",
 				 .name = (char *)text_at(site, "name")),
@@ -97,8 +110,7 @@ static int confirm(struct pass *p, json_t *site, const json_t *node)
 		admin_ask(p, site, REQUEST_OF(QUORUM, quorum), ADM__RESPONSE__BODY_QUORUM);
 
 	if (flag(site, "reinstalling") &&
-	    (response == NULL ||
-	     response->quorum->quorum->state_code != ADM__QUORUM_STATE__CODE__OK))
+	    (response == NULL || !equal(response->quorum->quorum->state, "ok")))
 		return readmit(p, site);
 	if (response == NULL)
 		return 0;
