@@ -119,6 +119,8 @@ class Pod(threading.Thread):
         self.log_path = pathlib.Path(self.plane.dir, f"{self.pod_name}.{self.dir.name}.log")
         self.log = self.log_path.open("ab")
         self.process, self.volumes, self.reported, self.starts, self.probe_output = None, {}, None, 0, ""
+        self.env = {"PATH": PATH, "KUBERNETES_SERVICE_HOST": "127.0.0.1",
+                    "KUBERNETES_SERVICE_PORT": str(self.plane.port)}
         self.liveness_due, self.liveness_failures = 0, 0
         self.programs = node.kubelets.images.get(self.container["image"], node.kubelets.programs)
 
@@ -190,8 +192,8 @@ class Pod(threading.Thread):
                  ["exec", *self.confined(command)]]
         self.process = subprocess.Popen(
             ["unshare", "-mpf", "--kill-child", "sh", "-ec", "\n".join(shlex.join(map(str, s)) for s in steps)],
-            env={"PATH": PATH, "KUBERNETES_SERVICE_HOST": "127.0.0.1", "KUBERNETES_SERVICE_PORT": str(self.plane.port),
-                 **env}, stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log, preexec_fn=die_with_parent)
+            env={**self.env, **env}, stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log,
+            preexec_fn=die_with_parent)
         self.starts += 1
         if self.component == "controller":
             self.node.kubelets.controller.unlink(missing_ok=True)
@@ -215,7 +217,7 @@ class Pod(threading.Thread):
         pid = self.pid()
         if not pid or os.path.exists(f"/proc/{pid}/root/root"):  # it has not left this machine's root yet
             return subprocess.CompletedProcess(command, 1, "", "the container is not running")
-        return subprocess.run(["nsenter", "-m", "-p", "-t", str(pid), *self.confined(command)], env={"PATH": PATH},
+        return subprocess.run(["nsenter", "-m", "-p", "-t", str(pid), *self.confined(command)], env=self.env,
                               capture_output=True, text=True, timeout=60, check=False)
 
     def probe(self):
