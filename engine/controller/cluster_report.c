@@ -460,6 +460,17 @@ bool cluster_has_in_sync_copy(struct conductor *c, const struct vg_view *v)
 	return false;
 }
 
+/* A reinstalled site connects and offers its space, but learns of no group until `quorum replace`. */
+static bool awaits_admission(const struct conductor *c, uint32_t site)
+{
+	const struct authority_status *q = authority_status(c->site.authority);
+
+	for (uint32_t i = 0; q->has_quorum && i < q->member_count; i++)
+		if (q->member[i].id == site)
+			return q->member[i].needs_replacing && !q->member[i].reachable;
+	return false;
+}
+
 static void describe_peer(const struct conductor *c, const struct peer_site *s,
 			  struct plan_site *ret)
 {
@@ -475,6 +486,7 @@ static void describe_peer(const struct conductor *c, const struct peer_site *s,
 		ret->store_count += s->links[shard].up;
 		ret->reported |= offer_of(c, s, shard, CURRENT_NS) != NULL;
 	}
+	ret->reported &= !awaits_admission(c, s->site);
 	ret->connected = ret->store_count > 0;
 	ret->lost_ms = ret->connected ? 0 : (now_ns(c) - lost_at) / MS_NS;
 	ret->never_seen = !ret->connected && s->features == 0;

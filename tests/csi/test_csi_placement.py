@@ -91,6 +91,39 @@ def test_a_class_chooses_the_number_of_copies():
             create(csi, "wrong", copies="2", sync="north,east")
 
 
+@pytest.mark.full
+@pytest.mark.parametrize("count", [2, 3])
+def test_claims_avoid_a_reinstalled_site_until_it_is_admitted(count):
+    with Sites(count) as c, Controller(c.build, c.entry()) as csi:
+        c.of(create(csi, "before", primary="west", replication="none"))
+        c.destroy("east")
+        for path in c.store_paths("east"):
+            c.sh([c.bin("twinshore"), "store", "format", path, "--size", "256MiB", "--sparse"])
+        c.resume("east")
+        wait_for("east is connected", 60, lambda: (doc := c.ctl("west", "status", "--cluster"))["confirmed"] and
+                 all(s["state"] != "down" for s in doc["sites"]))
+        for i in range(3):
+            csi.CreateVolume(**volume_request(f"v{i}", 1 << 20, "block", parameters={"grouping": "volume"}))
+        if count > 2:
+            wait_for("east is not offered", 60,
+                     lambda: c.ctl("west", "status", "--cluster")["sites"][0]["state"] == "unknown")
+            c.ctl("west", "group", "create", "by-hand", "--copies", "2")
+        groups = c.ctl("west", "status", "--cluster")["groups"]
+        assert "east" not in {g[role] for g in groups for role in ("primary", "peer")[:count - 1]}, groups
+
+
+def test_the_asynchronous_replica_goes_to_an_unlisted_distant_site_even_while_it_is_down():
+    with Sites(3) as c, Controller(c.build, c.entry()) as csi:
+        c.ctl("east", "site", "add", "far", f"127.0.0.1:{c.port + 30}", "--async")
+        wait_for("all sites know it", 60,
+                 lambda: all(len(c.ctl(site, "status", "--cluster")["sites"]) == 4 for site in c.sites))
+        for kind in "both", "async":
+            g = c.of(create(csi, kind, replication=kind))
+            assert [p["site"] for p in c.group(g["primary"], g["name"])["peers"] if p["mode"] == "async"] == ["far"]
+        csi.refuses("INVALID_ARGUMENT", "CreateVolume", "invalid schedule",
+                    **volume_request("cron", parameters={"schedule": "0 2 * * *"}))
+
+
 def test_groups_spread_over_sites_that_the_driver_was_not_given():
     with Sites(3) as c, Controller(c.build, c.entry("east")) as csi:
         wait_discovered(csi, c.sites)

@@ -31,6 +31,7 @@ static const struct parameter {
 	{"async", AT(async)},
 	{"grouping", AT(grouping), "namespace|volume"},
 	{"mode", AT(mode), "stream|snapshot"},
+	{"schedule", AT(schedule)},
 	{"block-size", AT(block_size), "4096|512"},
 	{"encryption", AT(encryption), "none|luks2"},
 };
@@ -178,6 +179,37 @@ int storage_class_end(const struct class_reader *r)
 	if (class->mode.value == 0 &&
 	    (class->group.config.ship_every_s != 0 || class->group.config.ship_keep != 0))
 		return FAIL(r->error, "invalid", "every and keep-shipped require 'mode: snapshot'");
+	if (class->schedule.text[0] != '\0' && !name_is_valid(class->schedule.text))
+		return FAIL(
+			r->error, "invalid",
+			"invalid schedule '%s': expected the name of one of the chart's backup.schedules",
+			class->schedule.text);
 	compute_keys(r, r->class);
 	return 0;
+}
+
+bool storage_class_needs_sync(const struct storage_class *class)
+{
+	return class->replication.value == REPLICATE_SYNC ||
+	       class->replication.value == REPLICATE_BOTH || class->sync.text[0] != '\0' ||
+	       class->group.config.min_isr == 2 || class->group.config.copies > 1;
+}
+
+bool storage_class_needs_async(const struct storage_class *class)
+{
+	return class->replication.value == REPLICATE_ASYNC ||
+	       class->replication.value == REPLICATE_BOTH || class->async.text[0] != '\0';
+}
+
+bool storage_class_is_automatic(const struct storage_class *class)
+{
+	return class->replication.value == REPLICATE_AUTO && !storage_class_needs_sync(class) &&
+	       !storage_class_needs_async(class) && class->group.config.copies == 0;
+}
+
+uint32_t storage_class_copies(const struct storage_class *class)
+{
+	if (class->group.config.copies == 3 || strchr(class->sync.text, ',') != NULL)
+		return 3;
+	return storage_class_needs_sync(class) || storage_class_is_automatic(class) ? 2 : 1;
 }

@@ -7,6 +7,7 @@
 #include "tools/common/csi_config.h"
 
 #define KUBERNETES_PREFIX "csi.storage.k8s.io/" /* of parameters that are not ours */
+#define LABEL_SCHEDULE "csi/schedule" /* of a group: its class's `schedule`, for default policies */
 
 struct setting {
 	char *text;	/* as given; "" if it was not */
@@ -23,7 +24,7 @@ enum replication {
 
 struct storage_class {
 	struct setting pool, replication, primary, sync, async, grouping;
-	struct setting mode, block_size, encryption;
+	struct setting mode, schedule, block_size, encryption;
 	struct group_options group;
 	struct volume_options volume;
 	uint64_t group_given, volume_given; /* masks of options */
@@ -43,5 +44,12 @@ void storage_class_begin(struct storage_class *ret);
 MUST_CHECK int storage_class_add(const struct class_reader *r, const char *key, const char *value,
 				 bool mutable);
 MUST_CHECK int storage_class_end(const struct class_reader *r);
+
+bool storage_class_needs_sync(const struct storage_class *class);
+bool storage_class_needs_async(const struct storage_class *class);
+/* Whether it takes a synchronous replica, an asynchronous one or none, as the pool allows. */
+bool storage_class_is_automatic(const struct storage_class *class);
+/* The synchronous copies, of which an automatic class may leave out the second. */
+uint32_t storage_class_copies(const struct storage_class *class);
 
 #endif

@@ -153,6 +153,8 @@ static int complete_group(struct call *call, const struct storage_class *class, 
 	PUT(call, &labels, set, LABEL_OWNER, call->config->cluster);
 	PUT(call, &labels, set, LABEL_NAMESPACE, class->namespace);
 	PUT(call, &labels, set, LABEL_CLASS, class->key);
+	if (class->schedule.text[0] != '\0')
+		PUT(call, &labels, set, LABEL_SCHEDULE, class->schedule.text);
 	if (set_of(call, class)[0] != '\0')
 		PUT(call, &labels, set, LABEL_SET, set_of(call, class));
 	catalog_survey(call, &survey);

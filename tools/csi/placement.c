@@ -40,6 +40,10 @@ static int measure(struct call *call, const struct pool *pool, struct candidate 
 
 	if (rc != 0)
 		return rc == GRPC_INVALID_ARGUMENT ? rc : 0;
+	if (spread_awaits_admission(response->status->quorum)) {
+		call_set_error(call, "site %s has not joined the quorum", candidate->site->name);
+		return 0;
+	}
 	candidate->reachable = response->status->store != NULL &&
 			       (ts_store_state(response->status->store) == TS_STORE_OK ||
 				ts_store_state(response->status->store) == TS_STORE_DEGRADED);
@@ -61,8 +65,7 @@ static int measure_all(struct call *call, const Adm__ClusterReply *cluster, stru
 		const Adm__ClusterSite *report = spread_report(cluster, pool->sites[i]->name);
 
 		c->site = pool->sites[i];
-		c->ignored = c->site->learned &&
-			     (report == NULL || report->state_code == ADM__SITE_STATE__CODE__ASYNC);
+		c->ignored = c->site->learned && (report == NULL || spread_is_distant(report));
 		if (report == NULL || (report->state_code != ADM__SITE_STATE__CODE__UP &&
 				       report->state_code != ADM__SITE_STATE__CODE__DOWN)) {
 			if (measure(call, pool, c) != 0)
@@ -78,21 +81,6 @@ static int measure_all(struct call *call, const Adm__ClusterReply *cluster, stru
 			c->accepts = false;
 	}
 	return 0;
-}
-
-static bool needs_sync(const struct storage_class *class)
-{
-	return class->replication.value == REPLICATE_SYNC ||
-	       class->replication.value == REPLICATE_BOTH || class->sync.text[0] != '\0' ||
-	       class->group.config.min_isr == 2 || class->group.config.copies > 1;
-}
-
-/* The synchronous copies, of which 'replication: auto' may leave out the second. */
-static uint32_t copies_of(const struct storage_class *class, bool automatic)
-{
-	if (class->group.config.copies == 3 || strchr(class->sync.text, ',') != NULL)
-		return 3;
-	return needs_sync(class) || automatic ? 2 : 1;
 }
 
 /* `list` is one name, or two with a comma between them. */
@@ -117,7 +105,7 @@ static bool is_eligible(const struct storage_class *class, const struct candidat
 				    : streq(named[role], site->name);
 	return !c->ignored && !names(named[SYNC], site->name) && !streq(named[ASYNC], site->name) &&
 	       (role == ASYNC || !site->async ||
-		(role == PRIMARY && site->local && !needs_sync(class)));
+		(role == PRIMARY && site->local && !storage_class_needs_sync(class)));
 }
 
 static bool is_better(const struct choice *choice, enum role role, const struct candidate *a,
@@ -158,6 +146,58 @@ static const struct site *assign(struct choice *choice, enum role role, const st
 	if (best->reachable && best->free_bytes < placement->free_bytes)
 		placement->free_bytes = best->free_bytes;
 	return best->site;
+}
+
+/* The emptiest distant site of the cluster, and one that is down only if all are. */
+static const Adm__ClusterSite *find_distant(const struct choice *choice,
+					    const Adm__ClusterReply *cluster)
+{
+	const struct site *primary = choice->placement.primary;
+	const Adm__ClusterSite *best = NULL;
+
+	for (size_t i = 0; cluster != NULL && primary != NULL && i < cluster->n_sites; i++) {
+		const Adm__ClusterSite *s = cluster->sites[i];
+
+		if (spread_is_distant(s) && s->mode_code != ADM__SERVICE_MODE__CODE__DRAIN &&
+		    !streq(s->name, primary->name) && !names(choice->class->sync.text, s->name) &&
+		    (best == NULL || s->writable > best->writable))
+			best = s;
+	}
+	return best;
+}
+
+/* The primary needs only the name of a distant site, so the driver does not have to reach it. */
+static const struct site *assign_async(struct call *call, struct choice *choice,
+				       const Adm__ClusterReply *cluster)
+{
+	struct placement *p = &choice->placement;
+	bool is_given = choice->class->async.text[0] != '\0';
+	const Adm__ClusterSite *distant;
+	Adm__Response *response;
+	struct site *site;
+
+	for (size_t i = 0; i < p->pool->n_sites; i++)
+		is_given |= p->pool->sites[i]->async;
+	if (is_given || !storage_class_needs_async(choice->class))
+		return assign(choice, ASYNC, NULL);
+	if (cluster == NULL && p->primary != NULL &&
+	    pool_call(call, p->pool, p->primary, REQUEST_OF(CLUSTER, cluster, .no_groups = true),
+		      ADM__RESPONSE__BODY_CLUSTER, &response) == 0)
+		cluster = response->cluster;
+	distant = find_distant(choice, cluster);
+	if (distant == NULL || (p->sync != NULL && streq(p->sync->name, distant->name))) {
+		if (!choice->preference->only_asks)
+			csi_log("warning: pool %s has no distant site for an asynchronous replica",
+				p->pool->name);
+		return assign(choice, ASYNC, NULL);
+	}
+	if (distant->state_code == ADM__SITE_STATE__CODE__DOWN)
+		p->degraded = true;
+	else if (distant->writable < p->free_bytes)
+		p->free_bytes = distant->writable;
+	site = call_alloc(call, sizeof(*site));
+	*site = (struct site){distant->name, .async = true, .learned = true};
+	return site;
 }
 
 static bool tunes_async(const struct storage_class *class)
@@ -204,13 +244,9 @@ static int place_in_pool(struct call *call, struct choice *choice)
 	const struct storage_class *class = choice->class;
 	struct placement *p = &choice->placement;
 	uint64_t kind = class->replication.value;
-	bool sync = needs_sync(class);
-	bool async =
-		kind == REPLICATE_ASYNC || kind == REPLICATE_BOTH || class->async.text[0] != '\0';
-	bool automatic =
-		     kind == REPLICATE_AUTO && !sync && !async && class->group.config.copies == 0,
-	     reachable;
-	uint32_t copies = copies_of(class, automatic);
+	bool sync = storage_class_needs_sync(class), async = storage_class_needs_async(class);
+	bool automatic = storage_class_is_automatic(class), reachable;
+	uint32_t copies = storage_class_copies(class);
 	const Adm__ClusterReply *cluster;
 	int rc;
 
@@ -239,7 +275,7 @@ static int place_in_pool(struct call *call, struct choice *choice)
 	if (copies > 2)
 		p->second_sync = assign(choice, SYNC, p->second_sync);
 	if (async || (automatic && p->sync == NULL))
-		p->async = assign(choice, ASYNC, NULL);
+		p->async = assign_async(call, choice, cluster);
 	if (p->primary == NULL)
 		return no_site(call, p->pool, "the primary", class->primary.text);
 	if (sync && p->sync == NULL)

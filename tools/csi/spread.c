@@ -80,6 +80,17 @@ const Adm__ClusterSite *spread_report(const Adm__ClusterReply *cluster, const ch
 	return NULL;
 }
 
+bool spread_is_distant(const Adm__ClusterSite *report)
+{
+	return report->async || report->state_code == ADM__SITE_STATE__CODE__ASYNC;
+}
+
+bool spread_awaits_admission(const Adm__Quorum *quorum)
+{
+	return quorum != NULL &&
+	       (streq(quorum->state, "forming") || streq(quorum->state, "starting"));
+}
+
 static bool is_configured_pair(const struct pool *pool)
 {
 	size_t count = 0;
@@ -98,25 +109,24 @@ static void add_site(struct board *b, const struct pool *pool, const Adm__Cluste
 	struct plan_site *s = &b->sites[index];
 
 	b->entries[index] = entry;
-	*s = (struct plan_site){.id = index + 1,
-				.name = report->name,
-				.zone = report->zone,
-				.mode = report->mode_code == ADM__SERVICE_MODE__CODE__NORMAL
-						? SITE_MODE_NORMAL
-					: report->mode_code == ADM__SERVICE_MODE__CODE__DRAIN
-						? SITE_MODE_DRAIN
-						: SITE_MODE_MAINTENANCE,
-				.in_quorum = true,
-				.async = report->state_code == ADM__SITE_STATE__CODE__ASYNC ||
-					 (entry != NULL && entry->async),
-				.connected = !down && entry != NULL,
-				.reported = report->state_code != ADM__SITE_STATE__CODE__UNKNOWN,
-				.accepts = report->state_code == ADM__SITE_STATE__CODE__UP,
-				.writable_bytes = report->writable,
-				.primaries = report->primaries,
-				.replicas = report->replicas,
-				.incoming = report->incoming};
-	/* The cluster does not say whether a site that is down is asynchronous. */
+	*s = (struct plan_site){
+		.id = index + 1,
+		.name = report->name,
+		.zone = report->zone,
+		.mode = report->mode_code == ADM__SERVICE_MODE__CODE__NORMAL ? SITE_MODE_NORMAL
+			: report->mode_code == ADM__SERVICE_MODE__CODE__DRAIN
+				? SITE_MODE_DRAIN
+				: SITE_MODE_MAINTENANCE,
+		.in_quorum = true,
+		.async = spread_is_distant(report) || (entry != NULL && entry->async),
+		.connected = !down && entry != NULL,
+		.reported = report->state_code != ADM__SITE_STATE__CODE__UNKNOWN,
+		.accepts = report->state_code == ADM__SITE_STATE__CODE__UP,
+		.writable_bytes = report->writable,
+		.primaries = report->primaries,
+		.replicas = report->replicas,
+		.incoming = report->incoming};
+	/* Version 0.4.0 does not say whether a site that is down is asynchronous. */
 	if (down && (entry == NULL || entry->learned) && is_configured_pair(pool))
 		s->async = true;
 	b->sync_count += !s->async;
@@ -257,14 +267,44 @@ static void begin_pending(struct call *call, const struct placement *placement)
 	region_own(&call->memory, p, end_pending);
 }
 
+static void take_sites(const struct board *b, struct plan_placement chosen, struct placement *ret)
+{
+	ret->primary = chosen.primary != 0 ? b->entries[chosen.primary - 1] : NULL;
+	ret->sync = chosen.peer != 0 ? b->entries[chosen.peer - 1] : NULL;
+	ret->second_sync = chosen.second_peer != 0 ? b->entries[chosen.second_peer - 1] : NULL;
+	ret->placed = b->sync_count >= SITES_TO_REBUILD;
+}
+
+/* A site can be connected to the others and yet outside the quorum, as after a reinstallation. */
+static bool exclude_outsider(struct call *call, struct board *b, const struct pool *pool,
+			     const struct plan_placement *chosen)
+{
+	const uint32_t ids[] = {chosen->primary, chosen->peer, chosen->second_peer};
+
+	for (size_t i = 0; i < ARRAY_COUNT(ids) && ids[i] != 0; i++) {
+		Adm__Response *response;
+
+		if (pool_call(call, pool, b->entries[ids[i] - 1], REQUEST_OF(QUORUM, quorum),
+			      ADM__RESPONSE__BODY_QUORUM, &response) != 0 ||
+		    response->quorum->quorum == NULL ||
+		    streq(response->quorum->quorum->state, "ok"))
+			continue;
+		b->sites[ids[i] - 1].in_quorum = false;
+		b->has_outage = true;
+		return true;
+	}
+	return false;
+}
+
 int spread_choose(struct call *call, const Adm__ClusterReply *cluster, const struct spread *spread,
 		  struct placement *placement)
 {
 	struct board *b = call_alloc(call, sizeof(*b));
-	struct plan_need need = {.bytes = spread->preference->bytes};
+	struct plan_need need;
 	const struct pool *pool = placement->pool;
 	char reasons[CALL_ERROR_BYTES] = "";
 	struct plan_placement chosen;
+	unsigned attempts = 0;
 	bool found;
 
 	b->plan.sites = b->sites;
@@ -278,19 +318,18 @@ int spread_choose(struct call *call, const Adm__ClusterReply *cluster, const str
 				  id_of(b, cluster->groups[i]->peer));
 	for (uint32_t i = 0; i < b->plan.site_count; i++)
 		compute_costs(b, i, cluster, pool, spread->preference);
-	pthread_mutex_lock(&mutex);
-	count_pending(b, pool);
-	found = place(b, spread->copies, &need, &chosen);
-	if (found) {
-		placement->primary = b->entries[chosen.primary - 1];
-		placement->sync = chosen.peer != 0 ? b->entries[chosen.peer - 1] : NULL;
-		placement->second_sync =
-			chosen.second_peer != 0 ? b->entries[chosen.second_peer - 1] : NULL;
-		placement->placed = b->sync_count >= SITES_TO_REBUILD;
-		if (!spread->preference->only_asks)
+	do {
+		need = (struct plan_need){.bytes = spread->preference->bytes};
+		chosen = (struct plan_placement){0};
+		pthread_mutex_lock(&mutex);
+		if (attempts++ == 0)
+			count_pending(b, pool);
+		found = place(b, spread->copies, &need, &chosen);
+		take_sites(b, found ? chosen : (struct plan_placement){0}, placement);
+		if (placement->primary != NULL && !spread->preference->only_asks)
 			begin_pending(call, placement);
-	}
-	pthread_mutex_unlock(&mutex);
+		pthread_mutex_unlock(&mutex);
+	} while (found && cluster->confirmed && exclude_outsider(call, b, pool, &chosen));
 	if (found ||
 	    b->sync_count < SITES_TO_REBUILD) /* a pair also takes groups while one site is down */
 		return 0;

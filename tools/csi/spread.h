@@ -20,4 +20,8 @@ const Adm__ClusterSite *spread_report(const Adm__ClusterReply *cluster, const ch
 MUST_CHECK int spread_choose(struct call *call, const Adm__ClusterReply *cluster,
 			     const struct spread *spread, struct placement *placement);
 
+bool spread_is_distant(const Adm__ClusterSite *report);
+/* Whether a site with this status, which may be NULL, is new or reinstalled and not in the quorum yet. */
+bool spread_awaits_admission(const Adm__Quorum *quorum);
+
 #endif
