@@ -291,8 +291,19 @@ def an_s3_backup_restores_in_another_pool(bed):
         expect("a drill passes", b.app("drill", *options)["passed"])
         for step in range(3):
             b.interrupt(step, "restore", *options)
-        b.app("restore", *options)
+        report = b.app("restore", *options)
     shop.expect_running(b, 1)
+    expect("a site outside the quorum cannot add replicas", "not in the quorum" in report["replicas_error"], report)
+
+
+def a_restored_group_gets_the_replicas_of_its_class(bed):
+    a, shop = bed.a, Shop(bed)
+    location = [f"--backup={a.dir}/classes", "--backup-key-file=" + write(f"{a.dir}/classes.key", "0123456789abcdef")]
+    a.app("protect", shop.name)
+    a.app("snapshot", shop.name, *location)
+    report = a.app("restore", shop.name, *location, *bed.as_admin("main"), f"--as=copy-{shop.name}")
+    expect("nothing is missing", "replicas_error" not in report, report)
+    until("both sites have it", lambda: len(shop.pool.group("east", report["group"])["in_sync"]) == 2)
 
 
 def a_drill_leaves_nothing_behind(bed):
@@ -473,7 +484,7 @@ SCENES = [hooks_surround_the_snapshot, a_wrong_setting_does_not_stop_the_capture
           claims_bound_after_the_capture_keep_their_data, a_streaming_application_relocates,
           a_stuck_relocation_can_be_reverted, snapshots_and_backups_restore, a_drill_leaves_nothing_behind,
           an_s3_backup_restores_in_another_pool, a_distant_failover_states_its_loss, interrupted_moves_continue,
-          interrupted_restores_continue, *app_addons.SCENES]
+          interrupted_restores_continue, a_restored_group_gets_the_replicas_of_its_class, *app_addons.SCENES]
 
 
 def run(arguments):

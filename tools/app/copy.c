@@ -9,10 +9,13 @@
 #include <limits.h>
 
 #include "engine/base/size.h"
+#include "proto/settings.h"
 #include "tools/app/recovery.h"
+#include "tools/common/storage_class.h"
 
 #define GROUP_PREFIX "%.13s-" /* the driver's names are NAMESPACE-HASH-POOL */
 #define NAME_HASH_CHARS 12
+#define ADMIN_HINT "Pass a certificate with the admin role in --admin-cert and --admin-key."
 
 static void close_repository(void *repo)
 {
@@ -26,9 +29,18 @@ static int load_site_target(struct storage_site *site, const char *name, struct 
 	if (r != NULL && r->body_case == ADM__RESPONSE__BODY_STATUS && r->status->protect != NULL &&
 	    backup_target_load(r->status->protect->state, name, ret, &failure) == 0)
 		return 0;
+	r = r != NULL ? ASK(site, SETTING_READ, setting_read,
+			    .name = format(SETTING_TARGET "%s", name))
+		      : NULL;
+	if (r == NULL && name_is_valid(name) && failed_with("permission"))
+		return fail_hint("permission", ADMIN_HINT, "cannot read backup target %s: %s", name,
+				 failure.message);
+	if (r != NULL && r->body_case == ADM__RESPONSE__BODY_SETTINGS &&
+	    r->settings->n_settings == 1 && r->settings->settings[0]->n_fields != 0)
+		return backup_target_from_setting(name, r->settings->settings[0], ret, &failure);
 	return fail(
 		"usage",
-		"--backup requires --backup-key-file, unless it names a target of a site on this machine");
+		"--backup requires --backup-key-file, unless it names a target of the pool or of a site on this machine");
 }
 
 struct backup_repo *repository_open(struct recovery *r, struct storage_site *site, bool initialize)
@@ -155,6 +167,13 @@ const char *copy_name(const struct recovery *r, const struct storage_site *site,
 		      site->tag);
 }
 
+/* Otherwise the new group is a clone with the replicas of its source. */
+static bool starts_alone(const struct recovery *r, const struct origin *o)
+{
+	return o->repo != NULL || r->plan.mapping.drill || !o->replica->served ||
+	       o->site != o->replica->site;
+}
+
 static int create_group(struct recovery *r, const struct origin *o, const char *name)
 {
 	Adm__Clone m = ADM__CLONE__INIT;
@@ -166,8 +185,7 @@ static int create_group(struct recovery *r, const struct origin *o, const char *
 	m.group = (char *)o->group;
 	m.name = (char *)o->point;
 	m.new_group = (char *)name;
-	m.local = o->repo != NULL || r->plan.mapping.drill || !o->replica->served ||
-		  o->site != o->replica->site;
+	m.local = starts_alone(r, o);
 	if (o->repo != NULL)
 		created = backup_restore(o->repo, o->site->bulk, o->group, o->point, name, &result,
 					 &failure) == 0;
@@ -177,14 +195,9 @@ static int create_group(struct recovery *r, const struct origin *o, const char *
 	progress_end(&r->transfer);
 	if (!created) {
 		if (failed_with("permission") && failure.detail != NULL)
-			COPY(failure.hint,
-			     "Pass a certificate with the admin role in --admin-cert and --admin-key.");
+			COPY(failure.hint, ADMIN_HINT);
 		return -1;
 	}
-	if (m.local && !r->plan.mapping.drill)
-		ctl_note(
-			"group %s has no replica; add one with 'twinshore group set %s --sync SITE'",
-			name, name);
 	return 0;
 }
 
@@ -210,7 +223,8 @@ static int label_group(struct recovery *r, const struct origin *o, struct app_gr
 	/* The copy of a drill must not run the original's policies either. */
 	FOR_KEYS(key, inherited)
 		if (((starts_with(key, "app/") && !equal(key, APP_ALLOW)) ||
-		     (starts_with(key, "protect/") && r->plan.mapping.drill)) &&
+		     ((starts_with(key, "protect/") || equal(key, LABEL_SCHEDULE)) &&
+		      r->plan.mapping.drill)) &&
 		    group_change(g, PACK("{ss}", key, ""), "") < 0)
 			return -1;
 	return recovery_claim(r, PHASE_RESTORING, labels);
@@ -276,5 +290,9 @@ int copy_run(struct recovery *r, const struct origin *o, const char *name)
 		return fail_hint("conflict", "Select the backup with --group.",
 				 "cannot restore %s: %s holds application %s", r->namespace,
 				 origin_text(o), text_at(r->plan.capture, "namespace"));
-	return label_volumes(&r->plan) < 0 ? -1 : recovery_complete(r);
+	if (label_volumes(&r->plan) < 0)
+		return -1;
+	if (starts_alone(r, o) && !r->plan.mapping.drill)
+		recovery_add_replicas(r);
+	return recovery_complete(r);
 }

@@ -10,9 +10,9 @@
 #include "tools/app/recovery.h"
 
 #include "proto/labels.h"
+#include "tools/app/class_replicas.h"
 #include "tools/app/late_claims.h"
 #include "tools/app/omission.h"
-#include "tools/common/storage_class.h"
 
 struct app_group *recovery_find(struct recovery *r)
 {
@@ -146,36 +146,55 @@ int recovery_claim(struct recovery *r, const char *phase, json_t *labels)
 	return group_change(g, labels, r->heartbeat != NULL ? APP_HEARTBEAT : "");
 }
 
-/* NULL if the parameters are invalid. */
-static const char *class_key(json_t *parameters)
-{
-	struct storage_class class;
-	const struct class_reader r = {&class, &scope_region, &failure};
-
-	storage_class_begin(&class);
-	FOR_KEYS(name, parameters)
-		if (storage_class_add(&r, name, member_text(parameters, name), false) < 0)
-			return NULL;
-	return storage_class_end(&r) == 0 ? class.key : NULL;
-}
-
-/* Label the group as this cluster's driver would have, so that new claims join it. */
-static int adopt_class(const struct plan *p)
+/* The StorageClass that the application's volumes have in this cluster. */
+static int read_class(const struct plan *p, struct storage_class *ret)
 {
 	json_t *volumes = keys_of(p->wanted, VOLUME);
 	const char *name = text_at(json_object_get(p->wanted, text_of(json_array_get(volumes, 0))),
 				   "spec.storageClassName");
 	const json_t *class =
 		inventory_get(&p->existing, format("StorageClass.storage.k8s.io/%s", name));
-	const char *key = text_at(p->capture, "class");
+	const struct class_reader r = {ret, &scope_region, &failure};
+	json_t *parameters = at(class, "parameters");
 
-	if (!is_set(key))
+	if (!equal(text_at(class, "provisioner"), p->cluster->driver))
+		return fail("not_found", "its volumes have no StorageClass of this driver");
+	storage_class_begin(ret);
+	FOR_KEYS(key, parameters)
+		if (storage_class_add(&r, key, member_text(parameters, key), false) < 0)
+			return -1;
+	return storage_class_end(&r);
+}
+
+/* Label the group as this cluster's driver would have, so that new claims join it. */
+static int adopt_class(const struct plan *p)
+{
+	json_t *labels = PACK("{ss ss}", "csi/class", text_at(p->capture, "class"), "csi/namespace",
+			      p->mapping.namespace);
+	struct storage_class class;
+
+	if (!is_set(text_at(p->capture, "class")))
 		return 0;
-	if (equal(text_at(class, "provisioner"), p->cluster->driver))
-		key = or_else(class_key(at(class, "parameters")), key);
-	return group_change(
-		p->group, PACK("{ss ss}", "csi/class", key, "csi/namespace", p->mapping.namespace),
-		"");
+	if (read_class(p, &class) == 0) {
+		set_text(labels, "csi/class", class.key);
+		if (is_set(class.schedule.text) && !p->mapping.drill)
+			set_text(labels, LABEL_SCHEDULE, class.schedule.text);
+	}
+	return group_change(p->group, labels, "");
+}
+
+void recovery_add_replicas(struct recovery *r)
+{
+	struct app_group *g = r->plan.group;
+	struct storage_class class;
+
+	cluster_progress(g->cluster, "adding the replicas of the StorageClass");
+	if (read_class(&r->plan, &class) == 0 && class_replicas_provide(g, &class) == 0)
+		return;
+	set_text(r->report, "replicas_error", failure.message);
+	ctl_note(
+		"cannot give group %s the replicas and options of its class: %s; add them with 'twinshore group set %s'",
+		g->name, failure.message, g->name);
 }
 
 static void report_time(struct recovery *r, const char *key)

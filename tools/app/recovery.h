@@ -50,6 +50,8 @@ void recovery_announce(struct recovery *r, json_t *loss);
 MUST_CHECK int recovery_claim(struct recovery *r, const char *phase, json_t *labels);
 /* From PHASE_RESTORING to a running application. */
 MUST_CHECK int recovery_complete(struct recovery *r);
+/* For a new group.  A failure is only reported, because the application can run without replicas. */
+void recovery_add_replicas(struct recovery *r);
 /* 1 if the application already runs here, 0 if not, or -1. */
 MUST_CHECK int recovery_is_complete(struct app_group *g);
 /* The end of a command that finds nothing to do. */

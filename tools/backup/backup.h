@@ -40,6 +40,9 @@ struct backup_target {
 /* The document of a shared target names no files. */
 void backup_target_decode(const char *name, const json_t *document, bool shared,
 			  struct backup_target *ret);
+/* A target of the cluster.  Its secrets become files in memory, which last until the process exits. */
+MUST_CHECK int backup_target_from_setting(const char *name, const Adm__Setting *s,
+					  struct backup_target *ret, struct ts_error *error);
 /* The keys that its credentials file selects, as such a file, or "".  The caller frees the text. */
 char *backup_target_export_credentials(const struct backup_target *t, struct ts_error *error);
 

@@ -6,6 +6,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <limits.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #include "proto/settings.h"
@@ -57,6 +58,39 @@ void backup_target_decode(const char *name, const json_t *document, bool shared,
 				: BACKUP_VERIFY_S_DEFAULT;
 	if (shared)
 		ret->key_file[0] = ret->credentials_file[0] = ret->ca_file[0] = '\0';
+}
+
+static int keep_in_memory(const Adm__Setting *s, const char *field, char ret[PATH_BYTES],
+			  struct ts_error *error)
+{
+	ProtobufCBinaryData value = setting_field(s, field);
+	int fd;
+
+	if (value.len == 0)
+		return 0;
+	fd = memfd_create(field, MFD_CLOEXEC);
+	if (fd < 0 || write(fd, value.data, value.len) != (ssize_t)value.len)
+		return FAIL_ERRNO(error, "keep in memory the target's", field);
+	format_into(ret, PATH_BYTES, "/proc/self/fd/%d", fd);
+	return 0;
+}
+
+int backup_target_from_setting(const char *name, const Adm__Setting *s, struct backup_target *ret,
+			       struct ts_error *error)
+{
+	ProtobufCBinaryData text = setting_field(s, "document");
+	json_t *document = json_loadb((const char *)text.data, text.len, 0, NULL);
+
+	if (document == NULL)
+		return FAIL(error, "not_found", "the cluster has no valid backup target %s", name);
+	backup_target_decode(name, document, true, ret);
+	json_decref(document);
+	if (setting_field(s, "key").len == 0)
+		return 0;
+	if (keep_in_memory(s, "key", ret->key_file, error) < 0 ||
+	    keep_in_memory(s, "credentials", ret->credentials_file, error) < 0)
+		return -1;
+	return keep_in_memory(s, "ca", ret->ca_file, error);
 }
 
 /* Leaves `ret` empty if the field is absent. */

@@ -8,9 +8,6 @@
  */
 #include "tools/protect/shared_target.h"
 
-#include <sys/mman.h>
-#include <unistd.h>
-
 #include "tools/ctl/setting_change.h"
 
 json_t *setting_document(const Adm__Setting *s)
@@ -72,41 +69,18 @@ struct lookup {
 	struct backup_target *ret;
 };
 
-static int keep_in_memory(const Adm__Setting *s, const char *field, char ret[PATH_BYTES],
-			  struct ts_error *error)
-{
-	ProtobufCBinaryData value = setting_field(s, field);
-	int fd;
-
-	if (value.len == 0)
-		return 0;
-	fd = memfd_create(field, MFD_CLOEXEC);
-	if (fd < 0 || write(fd, value.data, value.len) != (ssize_t)value.len)
-		return FAIL_ERRNO(error, "keep in memory the target's", field);
-	format_into(ret, PATH_BYTES, "/proc/self/fd/%d", fd);
-	return 0;
-}
-
 static int take_target(void *arg, const Adm__Response *response, struct ts_error *error)
 {
 	const struct lookup *l = arg;
 	const Adm__Setting *s = setting_find(response->settings, l->name);
-	json_t *document = setting_document(s);
 
-	if (document == NULL)
+	if (setting_field(s, "document").len == 0)
 		return FAIL_HINT(
 			error, "not_found",
 			"Add it with 'twinshore backup target add --cluster'. A site's own "
 			"target can be used only on that machine.",
 			"the cluster has no backup target %s", l->target);
-	backup_target_decode(l->target, document, true, l->ret);
-	json_decref(document);
-	if (setting_field(s, "key").len == 0)
-		return 0;
-	if (keep_in_memory(s, "key", l->ret->key_file, error) < 0 ||
-	    keep_in_memory(s, "credentials", l->ret->credentials_file, error) < 0)
-		return -1;
-	return keep_in_memory(s, "ca", l->ret->ca_file, error);
+	return backup_target_from_setting(l->target, s, l->ret, error);
 }
 
 int shared_target_fetch(const struct context *c, const char *name, bool with_secrets,

@@ -1,0 +1,148 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Replicas for a restored group.
+ *
+ * A backup is restored at one site and has no group options.  The group then gets what the driver would have given
+ * a new one: placed copies among three or more synchronous sites, and otherwise named ones.  The other options come
+ * last, because some of them suspend a group that has no peer.
+ */
+#include "tools/app/class_replicas.h"
+
+#define SITES_TO_PLACE 3u
+
+struct request {
+	struct app_group *group;
+	const struct storage_class *class;
+	const Adm__ClusterReply *cluster;
+	const Adm__Group *status;
+};
+
+static void *provide(void *unused, size_t bytes)
+{
+	return scope_allocate(bytes);
+}
+
+static int change(const struct request *r, Adm__GroupSet set, uint64_t mask,
+		  const struct group_options *options)
+{
+	set.name = r->group->name;
+	if (!options_to_message(&group_option_table, mask, options, &set.base, provide, NULL))
+		return fail("no_memory", "out of memory");
+	if (site_ask(r->group->site, set.n_options != 0
+					     ? REQUEST(GROUP_SET_OPTIONS, group_set_options, &set)
+					     : REQUEST(GROUP_SET, group_set, &set)) == NULL)
+		return -1;
+	return group_await(r->group, NULL, TAKEOVER_MS);
+}
+
+static bool has_replica(const struct request *r, const char *site)
+{
+	return equal(site, r->status->primary) || ts_group_peer_named(r->status, site) != NULL;
+}
+
+static uint32_t count_peers(const struct request *r, bool synchronous)
+{
+	uint32_t count = 0;
+
+	for (size_t i = 0; i < r->status->n_peers; i++)
+		count += equal(r->status->peers[i]->mode, "sync") == synchronous;
+	return count;
+}
+
+static int add_async(struct request *r)
+{
+	Adm__GroupSet set = ADM__GROUP_SET__INIT;
+	const Adm__ClusterSite *best = NULL;
+
+	if (count_peers(r, false) > 0)
+		return 0;
+	for (size_t i = 0; i < r->cluster->n_sites; i++) {
+		const Adm__ClusterSite *s = r->cluster->sites[i];
+
+		if (!has_replica(r, s->name) &&
+		    equal(s->name, or_else(r->class->async.text, s->name)) &&
+		    !is_among(s->name, r->class->sync.text) &&
+		    (best == NULL ||
+		     (s->async != best->async ? s->async : s->writable > best->writable)))
+			best = s;
+	}
+	if (best == NULL)
+		return fail("not_found", "no site can take its asynchronous replica");
+	set.async_site = best->name;
+	set.mode_snapshot = r->class->mode.value != 0;
+	if (change(r, set, 0, &r->class->group) < 0)
+		return -1;
+	r->status = group_status(r->group, r->group->site);
+	return r->status != NULL ? 0 : -1;
+}
+
+/* The sites that the class names come first. */
+static int add_named(const struct request *r, uint32_t copies)
+{
+	const char *named = format("%s,%s", r->class->primary.text, r->class->sync.text);
+	Adm__GroupSet set = ADM__GROUP_SET__INIT;
+	uint32_t count = 1;
+
+	if (1 + count_peers(r, true) >= copies)
+		return 0;
+	for (int others = 0; others < 2; others++)
+		for (size_t i = 0; i < r->cluster->n_sites && count < copies; i++) {
+			const Adm__ClusterSite *s = r->cluster->sites[i];
+
+			if (!s->async && !has_replica(r, s->name) &&
+			    is_among(s->name, named) != others)
+				set.sync_site = format("%s%s%s", set.sync_site,
+						       count++ > 1 ? "," : "", s->name);
+		}
+	if (count < copies)
+		return fail("not_found", "the pool has too few sites for %u synchronous copies",
+			    copies);
+	return change(r, set, 0, &r->class->group);
+}
+
+static int add_replicas(struct request *r)
+{
+	const struct storage_class *class = r->class;
+	struct group_options placed = {0};
+	uint32_t near = 0;
+	int rc = 0;
+
+	for (size_t i = 0; i < r->cluster->n_sites; i++)
+		near += !r->cluster->sites[i]->async;
+	if (storage_class_is_automatic(class) && near < 2)
+		return r->cluster->n_sites > 1 ? add_async(r) : 0;
+	/* Where the sites do not suffice for both kinds, the synchronous copies take precedence. */
+	placed.config.copies = (uint8_t)storage_class_copies(class);
+	if (storage_class_needs_async(class))
+		rc = r->cluster->n_sites > placed.config.copies
+			     ? add_async(r)
+			     : fail("not_found", "no site can take its asynchronous replica");
+	if (r->status == NULL)
+		return -1;
+	if (near < SITES_TO_PLACE || is_set(class->primary.text) || is_set(class->sync.text))
+		return rc | add_named(r, placed.config.copies);
+	return rc | change(r, (Adm__GroupSet)ADM__GROUP_SET__INIT, OPTION_BIT(GROUP_OPTION_COPIES),
+			   &placed);
+}
+
+int class_replicas_provide(struct app_group *g, const struct storage_class *class)
+{
+	uint64_t mask = options_differing(&group_option_table, &class->group, NULL) &
+			~(OPTION_BIT(GROUP_OPTION_COPIES) | OPTION_BIT(GROUP_OPTION_QUOTA));
+	const Adm__Response *response = ASK(g->site, CLUSTER, cluster, .no_groups = true);
+	struct request r = {g, class};
+
+	if (response == NULL || (r.status = group_status(g, g->site)) == NULL)
+		return -1;
+	if (response->body_case != ADM__RESPONSE__BODY_CLUSTER)
+		return fail("protocol", "invalid response from site %s", g->site->name);
+	r.cluster = response->cluster;
+	if (add_replicas(&r) < 0 ||
+	    (mask != 0 && change(&r, (Adm__GroupSet)ADM__GROUP_SET__INIT, mask, &class->group) < 0))
+		return -1;
+	if (class->group.quota_bytes != 0 &&
+	    ASK(g->site, GROUP_QUOTA, group_quota, .group = g->name,
+		.bytes = class->group.quota_bytes) == NULL)
+		return -1;
+	return 0;
+}
