@@ -137,6 +137,23 @@ def check_node_selector():
     expect("a pool outside the cluster needs no operator", ("Deployment", "t-operator") not in objects({}))
 
 
+def check_backups():
+    page = pathlib.Path(ROOT, "docs/kubernetes/backups.md").read_text()
+    values = yaml.safe_load(re.search(r"```yaml\n(.*?)```", page, re.S)[1])
+    expect("a pool outside the cluster is refused", "backup needs sites" in render(values).stderr)
+    values["sites.members"] = [EAST]
+    found = objects(values)
+    target, schedule = json.loads(found["ConfigMap", "t-operator"]["data"]["operator.json"])["backup"]
+    expect("keys become options", {"--keep-backups-monthly=12", "--daily=02:00", "--selector=csi/schedule=nightly"}
+           <= set(schedule["command"]), schedule)
+    expect("the operator can read the Secret",
+           any(target["secret"] in rule.get("resourceNames", ()) for rule in found["Role", "t-operator"]["rules"]))
+    expect("sites resolve Services",
+           found["StatefulSet", "t-site-east"]["spec"]["template"]["spec"]["dnsPolicy"] == "ClusterFirstWithHostNet")
+    for key, cause in ("backup", "not one of backup.targets"), ("every", "exactly one"), ("keepDayly", "keepDayly"):
+        expect(f"a wrong {key} is refused", cause in render({**values, f"backup.schedules.nightly.{key}": "1h"}).stderr)
+
+
 def check_drainable():
     def pods_with_local_data(values):
         return [name for (kind, name), o in objects(values).items() if kind in ("Deployment", "StatefulSet") and
@@ -199,7 +216,7 @@ def run(arguments):
         chart = render(values)
         expect(f"{values} is refused", chart.returncode != 0 and cause in chart.stderr, chart.stderr)
     checks = (check_scheduling, check_monitor, check_driver_monitoring, check_replication_classes, check_notes,
-              check_node_selector, check_drainable, check_topology, check_numbers)
+              check_node_selector, check_drainable, check_backups, check_topology, check_numbers)
     for check in checks:
         check()
     return len(topologies) + len(mistakes) + len(checks)

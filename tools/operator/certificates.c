@@ -75,6 +75,21 @@ static int provide(struct pass *p, const struct pki_pair *ca, const char *name,
 	return store(p, name, ca, &pair);
 }
 
+static int provide_sites(struct pass *p, const struct pki_pair *ca, const char *prefix,
+			 const json_t *sites)
+{
+	FOR_ITEMS(site, sites)
+	{
+		const char *name = text_at(site, "name");
+
+		if (provide(p, ca, object_name(p, format("%s-%s", prefix, name)),
+			    (struct pki_request){PKI_SITE, name, {text_at(site, "address")}, 1}) <
+		    0)
+			return -1;
+	}
+	return 0;
+}
+
 int certificates_reconcile(struct pass *p)
 {
 	struct pki_pair ca;
@@ -89,16 +104,9 @@ int certificates_reconcile(struct pass *p)
 	    provide(p, &ca, text_at(p->settings, "nbdSecret"),
 		    (struct pki_request){PKI_CLIENT, "twinshore-nbd"}) < 0)
 		return -1;
-	FOR_ITEMS(site, p->sites)
-	{
-		const char *name = text_at(site, "name");
-
-		if (provide(p, &ca, object_name(p, format("site-%s", name)),
-			    (struct pki_request){PKI_SITE, name, {text_at(site, "address")}, 1}) <
-		    0)
-			return -1;
-	}
-	return 0;
+	return provide_sites(p, &ca, "site", p->sites) < 0
+		       ? -1
+		       : provide_sites(p, &ca, "distant", at(p->settings, "distant"));
 }
 
 int certificates_load_admin(struct pass *p)

@@ -7,12 +7,16 @@
  * without it.  The other commands run in the pods of the sites and of the node plugin.
  */
 #include <signal.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
+#include "tools/operator/protection.h"
 #include "tools/operator/site_pod.h"
 
 #define SETTINGS_FILE CONFIG_DIRECTORY "/operator.json"
 #define EXIT_USAGE 2
+#define PROTECTION_INTERVALS 5u /* between two passes of the second process */
 
 static const char usage[] =
 	"Usage: twinshore-operator COMMAND\n\n"
@@ -24,6 +28,7 @@ static const char usage[] =
 	"  inspect SIZE HOST_PATH [DEVICE...]\n"
 	"                         Report whether this node can run a site\n"
 	"  volumes                Print the PersistentVolumes that the cluster lacks\n"
+	"  detached DRIVER        Exit with 0 if no volume is attached to a node\n"
 	"  zone NODE LABEL        Print the zone of a node\n";
 
 static bool step(struct pass *p, int rc)
@@ -40,7 +45,10 @@ static int load(struct pass *p)
 	p->release = text_at(p->settings, "release");
 	p->namespace = text_at(p->settings, "namespace");
 	p->managed = json_object_size(at(p->settings, "nodeSelector")) > 0;
-	return p->kube == NULL || p->settings == NULL || objects_load(p) < 0 ? -1 : roster_load(p);
+	return p->kube == NULL || p->settings == NULL || objects_load(p) < 0 ||
+			       guard_identity(p) < 0
+		       ? -1
+		       : roster_load(p);
 }
 
 static void reconcile(struct kube *kube, json_t *settings)
@@ -54,6 +62,7 @@ static void reconcile(struct kube *kube, json_t *settings)
 			return;
 		step(&p, certificates_reconcile(&p));
 		step(&p, workloads_reconcile(&p));
+		step(&p, distant_configure(&p));
 	}
 	step(&p, admin_configure_client(&p));
 	if (step(&p, certificates_load_admin(&p)))
@@ -72,6 +81,21 @@ static void reconcile(struct kube *kube, json_t *settings)
 	}
 }
 
+/* A second process runs this, so that a slow bucket delays no drain.  The first one reports outages. */
+static void reconcile_protection(struct kube *kube, json_t *settings)
+{
+	struct pass p = {kube, settings};
+
+	if (load(&p) < 0 || certificates_load_admin(&p) < 0)
+		return;
+	admin_survey(&p);
+	if (!has_quorum(&p))
+		return;
+	distant_join(&p);
+	step(&p, backups_reconcile(&p));
+	step(&p, warnings_report(&p));
+}
+
 /* Process 1 of a container ignores a signal for which it has no handler. */
 static void stop(int signal_number)
 {
@@ -80,15 +104,25 @@ static void stop(int signal_number)
 
 static int run(void)
 {
-	struct kube *kube = kube_open(NULL, NULL);
+	pid_t child = fork();
+	struct kube *kube;
 
+	if (child < 0 || (child == 0 && prctl(PR_SET_PDEATHSIG, SIGKILL) < 0))
+		return FAIL_ERRNO(&failure, "start", "the process that manages backups");
+	kube = kube_open(NULL, NULL);
 	signal(SIGTERM, stop);
 	while (kube != NULL) {
 		SCOPE;
 		json_t *settings = scoped(document_load(SETTINGS_FILE, &failure));
 
-		reconcile(kube, settings);
-		sleep_ns((uint64_t)MAX(number_at(settings, "intervalSeconds"), 1) * SEC_NS);
+		if (child == 0)
+			reconcile_protection(kube, settings);
+		else if (waitpid(child, NULL, WNOHANG) == 0)
+			reconcile(kube, settings);
+		else
+			return fail("failed", "the process that manages backups has ended");
+		sleep_ns((uint64_t)MAX(number_at(settings, "intervalSeconds"), 1) *
+			 (child == 0 ? PROTECTION_INTERVALS : 1) * SEC_NS);
 	}
 	return -1;
 }
@@ -117,7 +151,7 @@ int main(int argc, char **argv)
 	const char *command = argc > 1 ? argv[1] : "";
 	int rc;
 
-	if (equal(command, "run") || equal(command, "volumes") || equal(command, "zone")) {
+	if (is_among(command, "run volumes detached zone")) {
 		signal(SIGPIPE, SIG_IGN);
 		curl_global_init(CURL_GLOBAL_DEFAULT);
 	}
@@ -133,6 +167,8 @@ int main(int argc, char **argv)
 		rc = inspection_run(argv[2], argv[3], argv + 4);
 	} else if (equal(command, "volumes") && argc == 2) {
 		rc = print_volumes();
+	} else if (equal(command, "detached") && argc == 3) {
+		rc = guard_detached(argv[2]);
 	} else if (equal(command, "zone") && argc == 4) {
 		rc = print_zone(argv[2], argv[3]);
 	} else {

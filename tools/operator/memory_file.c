@@ -11,10 +11,15 @@ static void close_file(void *file)
 
 const char *memory_file(const char *text)
 {
+	return memory_file_of(text, strlen(text));
+}
+
+const char *memory_file_of(const char *data, size_t bytes)
+{
 	int fd = memfd_create("twinshore", MFD_CLOEXEC);
 	FILE *file = scope_own(fd >= 0 ? fdopen(fd, "w") : NULL, close_file);
 
-	if (file == NULL || fputs(text, file) < 0 || fflush(file) != 0)
+	if (file == NULL || fwrite(data, 1, bytes, file) != bytes || fflush(file) != 0)
 		return fail_null("io", "", "cannot keep a file in memory: %m");
 	return format("/proc/self/fd/%d", fd);
 }

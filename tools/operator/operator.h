@@ -102,5 +102,6 @@ MUST_CHECK int readiness_check(void);
 
 /* memory_file.c: the path of a file with this text, until the scope ends; NULL after a failure. */
 const char *memory_file(const char *text);
+const char *memory_file_of(const char *data, size_t bytes);
 
 #endif

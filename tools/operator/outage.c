@@ -61,7 +61,8 @@ static void report_missing_sites(struct pass *p)
 	for (size_t i = 0; p->managed && i < p->cluster->n_sites; i++) {
 		const Adm__ClusterSite *s = p->cluster->sites[i];
 
-		if (s->state_code == ADM__SITE_STATE__CODE__DOWN && roster_site(p, s->name) == NULL)
+		if (s->state_code == ADM__SITE_STATE__CODE__DOWN && !s->async &&
+		    roster_site(p, s->name) == NULL)
 			event_warn(
 				p, "SiteMissing",
 				format("site %s is down, and no selected node has its disk; if it is lost, run "

@@ -7,6 +7,7 @@
  */
 #include "engine/config/config.h"
 #include "tools/operator/nodes.h"
+#include "tools/operator/protection.h"
 
 const char *host_and_port(const char *host, unsigned port)
 {
@@ -143,6 +144,8 @@ static int configure_driver(struct pass *p)
 	json_object_set(json_array_get(pools, last), "sites", sites);
 	if (json_array_size(sites) == 0)
 		json_array_remove(pools, last);
+	else
+		json_array_extend(sites, distant_driver_sites(p));
 	if (json_array_size(pools) == 0)
 		return 0;
 	return object_ensure(p, "configmaps", object_name(p, "csi-sites"),

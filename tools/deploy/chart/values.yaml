@@ -33,6 +33,8 @@ sites:
   #  - {name: west, node: node-2, address: 10.0.0.2, secret: twinshore-west}
   #  - {name: witness, node: node-3, address: 10.0.0.3, secret: twinshore-witness, witness: true}
   # A member can also have async, local, zone and devices, and a portOffset if it shares its node with another.
+  distant: [] # with a nodeSelector: machines outside the cluster for asynchronous replicas
+  #  - {name: south, address: 10.1.0.1, config: {stores: [/dev/sdb]}}
   hostPath: /var/lib/twinshore
   storeSize: 100GiB # of a store in a file; a larger value grows the existing ones
   # Never create that file on the root filesystem. Default: true with a nodeSelector and another hostPath.
@@ -50,6 +52,13 @@ sites:
   config: {} # further keys of twinshored.yaml; timers and log also apply to the witness
   resources:
     requests: {cpu: 500m, memory: 768Mi}
+
+# For the pool in this cluster; see docs/kubernetes/backups.md. A StorageClass names a schedule in its parameter `schedule`.
+backup:
+  targets: {} # each Secret has the keys key, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
+  #  offsite: {location: s3://acme-backups/prod, endpoint: https://s3.example.com, secret: offsite}
+  schedules: {}
+  #  nightly: {daily: "02:00", keep: 7, backup: offsite}
 
 storageClasses:
   twinshore-sync:
@@ -85,6 +94,8 @@ node:
   # raise the CPU request if nodes run out of CPU: the pod's share is then proportional to it.
   resources:
     requests: {cpu: 10m, memory: 32Mi}
+
+uninstallGuard: true # "helm uninstall" fails while a volume is attached
 
 # Creates the ResourceQuota without which GKE refuses pods of the two system priority classes.
 criticalPodsQuota: true

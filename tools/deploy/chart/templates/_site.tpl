@@ -105,6 +105,9 @@ spec:
       automountServiceAccountToken: false
       priorityClassName: {{ include "twinshore.priority" (list $root "sites") }}
       hostNetwork: true # storage must not depend on the pod network or on cluster DNS
+      {{- if or $managed ($root.Values.backup | default dict).targets }}
+      dnsPolicy: ClusterFirstWithHostNet # for backup targets; listed members may name each other by host name
+      {{- end }}
       imagePullSecrets: {{ toJson $root.Values.image.pullSecrets }}
       {{- if not $managed }}
       nodeSelector: {kubernetes.io/hostname: {{ required "each of sites.members needs a node" .node | quote }}}

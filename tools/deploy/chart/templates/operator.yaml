@@ -13,6 +13,9 @@
 {{- $_ := set $settings "storeSize" (include "twinshore.text" .Values.sites.storeSize) }}
 {{- $_ := set $settings "rollingUpdate" (.Values.sites.rollingUpdate | default false) }}
 {{- $_ := set $settings "csi" (include "twinshore.config" . | fromYaml) }}
+{{- $_ := set $settings "identity" (include "twinshore.identity" . | fromJson) }}
+{{- $_ := set $settings "backup" (include "twinshore.backup" . | fromJsonArray) }}
+{{- $_ := set $settings "distant" (.Values.sites.distant | default list) }}
 {{- with lookup "v1" "ConfigMap" .Release.Namespace $name | dig "data" "operator.json" "{}" | fromJson }}
   {{- $before := get .podLabels "twinshore/pool" | toString }}
   {{- if ne $before (toString $.Values.sites.pool) }}
@@ -82,7 +85,7 @@ rules:
   - {apiGroups: [apps], resources: [statefulsets], verbs: [list, create, update, delete]}
   {{- else }}
   - {apiGroups: [apps], resources: [statefulsets], verbs: [list]}
-  - {apiGroups: [""], resources: [secrets], resourceNames: [{{ quote .Values.sites.adminSecret }}], verbs: [get]}
+  - {apiGroups: [""], resources: [secrets], resourceNames: [{{ quote .Values.sites.adminSecret }}{{ range (.Values.backup | default dict).targets }}, {{ quote .secret }}{{ end }}], verbs: [get]}
   {{- end }}
 {{- range $kind := list "ClusterRole" "Role" }}
 ---

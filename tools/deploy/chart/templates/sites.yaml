@@ -67,7 +67,8 @@ kind: PodDisruptionBudget
 spec:
   maxUnavailable: 0
   selector:
-    matchLabels: {{ include "twinshore.siteLabels" . }}
+    matchLabels: {app.kubernetes.io/instance: {{ quote .Release.Name }}}
     matchExpressions:
+      - {key: twinshore/pool, operator: Exists}
       - {key: twinshore/evictable, operator: DoesNotExist}
 {{- end }}

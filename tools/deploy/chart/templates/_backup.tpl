@@ -1,0 +1,39 @@
+{{/* Values as command-line options, in a JSON array: keepDaily becomes --keep-daily, and a list repeats its option. */}}
+{{- define "twinshore.options" -}}
+{{- $words := list }}
+{{- range $key, $value := . }}
+  {{- range kindIs "slice" $value | ternary $value (list $value) }}
+    {{- $text := kindIs "bool" . | ternary "off" (include "twinshore.text" .) }}{{/* YAML reads off as false. */}}
+    {{- $words = append $words (printf "--%s=%s" (kebabcase $key) $text) }}
+  {{- end }}
+{{- end }}
+{{- toJson $words }}
+{{- end }}
+
+{{/* The settings of the cluster that `backup` declares, each with the command that stores it, as a JSON array. */}}
+{{- define "twinshore.backup" -}}
+{{- $backup := .Values.backup | default dict }}
+{{- $all := list }}
+{{- range $name, $target := $backup.targets }}
+  {{- $options := omit $target "location" "secret" | include "twinshore.options" | fromJsonArray }}
+  {{- $command := concat (list "backup" "target" "add" $name $target.location "--replace") $options }}
+  {{- $all = append $all (dict "setting" (print "target." $name) "secret" $target.secret "command" $command) }}
+{{- end }}
+{{- range $name, $schedule := $backup.schedules }}
+  {{- if and $schedule.backup (not (hasKey ($backup.targets | default dict) ($schedule.backup | default ""))) }}
+    {{- fail (printf "backup.schedules.%s.backup is %q, which is not one of backup.targets" $name $schedule.backup) }}
+  {{- end }}
+  {{- if ne (pick $schedule "every" "daily" "weekly" "monthly" | len) 1 }}
+    {{- fail (printf "backup.schedules.%s needs exactly one of every, daily, weekly and monthly" $name) }}
+  {{- end }}
+  {{- $options := merge (deepCopy $schedule) (dict "selector" (print "csi/schedule=" $name)) | include "twinshore.options" | fromJsonArray }}
+  {{- $all = append $all (dict "setting" (print "policy." $name) "command" (concat (list "policy" "default" "set" $name "--yes") $options)) }}
+{{- end }}
+{{- toJson $all }}
+{{- end }}
+
+{{/* The values on which the volumes of a pool in this cluster depend. */}}
+{{- define "twinshore.identity" -}}
+{{- $kind := include "twinshore.managed" . | empty | ternary "members" "nodeSelector" }}
+{{- dict "cluster" (include "twinshore.config" . | fromYaml).cluster "sites.pool" (toString .Values.sites.pool) "sites" $kind | toJson }}
+{{- end }}
