@@ -270,10 +270,46 @@ def a_deleted_volume_can_be_unstaged(csi):
         v.unmount(csi.retry)
 
 
+def a_shutdown_never_leaves_umount_waiting(csi):
+    """The supervisor is process 1 of a namespace, as in its container."""
+    def start():
+        csi.sh("unshare -pf twinshore-csi --supervisor >> /run/csi.log 2>&1 &")
+        wait_for("the supervisor listens", 60, lambda: csi.run("grep supervisor.sock /proc/net/unix")[0] == 0)
+
+    def terminate(pid):
+        """Signal the processes whose id in the namespace matches."""
+        csi.sh(f"kill $(grep -lE '^NSpid:.[0-9]+[^0-9]{pid}$' /proc/[0-9]*/status | cut -d/ -f3)")
+
+    def wait_exit():
+        wait_for("the container ends", 120, lambda: csi.run("pidof unshare")[0] != 0)
+
+    csi.kill("supervisor")
+    start()
+    v = Claim(csi, "shutdown").mount()
+    terminate("1")
+    wait_exit()
+    start()
+    expect("the device outlives a restart of the pod", v.write("one"))
+    for when in "early", "late":
+        csi.sh(f"echo {when} > {v.path}/file")
+        terminate("[0-9]+")
+        if when == "late":
+            wait_exit()
+        csi.sh(f"umount {v.path} '{v.stage['staging_target_path']}'")
+        wait_exit()
+        start()
+        v.unmount(csi.retry)
+        expect("what was only cached is kept", v.mount().read() == when)
+    v.unmount()
+    terminate("1")
+    wait_exit()
+    csi.start("supervisor")
+
+
 CASES = (every_call_can_be_repeated_and_raced, raw_data_is_never_formatted, every_call_survives_a_kill,
          *unless_sampled(xfs_restores_beside_its_source, an_interrupted_format_never_erases_later_data,
                          attachments_resume_unless_they_are_revoked, a_deleted_volume_can_be_unstaged,
-                         a_raw_volume_is_shared_with_another_node))
+                         a_raw_volume_is_shared_with_another_node, a_shutdown_never_leaves_umount_waiting))
 
 
 def run(arguments):

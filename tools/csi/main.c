@@ -23,6 +23,7 @@
 #include "tools/csi/metrics.h"
 #include "tools/csi/pool.h"
 #include "tools/csi/services.h"
+#include "tools/csi/shutdown.h"
 #include "tools/csi/supervisor.h"
 #include "tools/csi/system.h"
 
@@ -192,7 +193,7 @@ static void leave_init_behind(sigset_t signals)
 		int signal_number = sigwaitinfo(&signals, NULL), status;
 
 		if (signal_number > 0 && signal_number != SIGCHLD)
-			kill(worker, signal_number);
+			kill(worker, SIGNAL_FROM_INIT);
 		for (pid_t pid; (pid = waitpid(-1, &status, WNOHANG)) > 0;)
 			if (pid == worker)
 				_exit(WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_FAILURE);
@@ -204,6 +205,7 @@ static int serve(struct call *call, const struct arguments *args)
 	const struct grpc_service *tables[SOCKET_COUNT][ARRAY_COUNT(services) + 1] = {0};
 	unsigned roles = (args->controller ? CONTROLLER : 0) | (args->node ? NODE : 0);
 	struct grpc_endpoint endpoints[SOCKET_COUNT];
+	bool has_init = args->supervisor && getpid() == 1;
 	sigset_t signals;
 	int stop_fd, rc = 0;
 
@@ -211,7 +213,7 @@ static int serve(struct call *call, const struct arguments *args)
 	sigaddset(&signals, SIGTERM);
 	sigaddset(&signals, SIGINT);
 	sigprocmask(SIG_BLOCK, &signals, NULL);
-	if (args->supervisor && getpid() == 1)
+	if (has_init)
 		leave_init_behind(signals);
 	stop_fd = signalfd(-1, &signals, SFD_CLOEXEC);
 	if (stop_fd < 0)
@@ -237,6 +239,8 @@ static int serve(struct call *call, const struct arguments *args)
 		csi_log("version %s is ready", CSI_VENDOR_VERSION);
 		rc = grpc_serve(call, endpoints, SOCKET_COUNT, stop_fd);
 	}
+	if (rc == 0 && has_init && getpid() != 1)
+		shutdown_finish(call);
 	for (size_t kind = 0; kind < SOCKET_COUNT; kind++)
 		if (endpoints[kind].listener >= 0)
 			unlink(args->sockets[kind]);
