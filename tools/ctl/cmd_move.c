@@ -28,7 +28,7 @@ struct item {
 	char group[NAME_BYTES_MAX + 1];
 	char from[SITE_NAME_BYTES_MAX + 1], to[SITE_NAME_BYTES_MAX + 1];
 	char note[512];
-	bool failed, pending, is_switchover;
+	bool failed, pending, is_switchover, lacks_primary;
 };
 
 struct work {
@@ -177,6 +177,25 @@ static void look_at_move(struct item *item, const Adm__ClusterGroup *g)
 							 : g->primary);
 }
 
+static const Adm__ClusterSite *site_named(const Adm__ClusterReply *r, const char *name)
+{
+	for (size_t i = 0; i < r->n_sites; i++)
+		if (strcmp(r->sites[i]->name, name) == 0)
+			return r->sites[i];
+	return NULL;
+}
+
+/* Only a primary carries out a move.  It may return or be replaced, so the wait continues. */
+static void note_missing_primary(struct item *item, const Adm__ClusterSite *primary)
+{
+	bool down = primary != NULL && primary->state_code == ADM__SITE_STATE__CODE__DOWN;
+
+	if (down && item->pending && !item->lacks_primary)
+		ctl_note("the move of %s waits for its primary, %s; see 'twinshore explain %s'",
+			 item->group, primary->name, item->group);
+	item->lacks_primary = down;
+}
+
 static int look_at_moves(struct work *w)
 {
 	const Adm__ClusterReply *r;
@@ -190,6 +209,7 @@ static int look_at_moves(struct work *w)
 			i++;
 		if (item->pending && i < r->n_groups) {
 			look_at_move(item, r->groups[i]);
+			note_missing_primary(item, site_named(r, r->groups[i]->primary));
 		} else if (item->pending) {
 			item->pending = false;
 			item->failed = true;
@@ -197,14 +217,6 @@ static int look_at_moves(struct work *w)
 		}
 	}
 	return rc;
-}
-
-static const Adm__ClusterSite *site_named(const Adm__ClusterReply *r, const char *name)
-{
-	for (size_t i = 0; i < r->n_sites; i++)
-		if (strcmp(r->sites[i]->name, name) == 0)
-			return r->sites[i];
-	return NULL;
 }
 
 /* A primary at a site in maintenance. */

@@ -90,7 +90,7 @@ static int await_groups(const struct ctl *ctl, const Adm__ClusterReply **ret)
 		int rc;
 
 		client_forget();
-		rc = cluster_query(ctl, REQUEST_OF(CLUSTER, cluster, .no_groups = false), ret);
+		rc = cluster_query(ctl, REQUEST_OF(CLUSTER, cluster, .check_health = true), ret);
 		if (rc != 0)
 			return rc;
 		if (count_waiting(*ret) < fewest) {
@@ -123,6 +123,9 @@ static int report(const struct ctl *ctl, const Adm__ClusterReply *cluster)
 			cluster_group_json(&j, g);
 		else if (g->awaits_recovery)
 			printf("%s: %s\n", g->name, g->note);
+		else if (g->unavailable && g->problem != NULL)
+			ctl_note("group %s has its primary again, but is not served yet: %s", g->name,
+				 g->problem->text);
 	}
 	if (ctl->json)
 		json_end(&j);

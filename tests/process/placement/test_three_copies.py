@@ -123,6 +123,9 @@ def test_a_member_that_reaches_nobody_claims_on_command():
         c.kill("east")
         c.kill("west")
         c.wait_reason("north", "pg", "reaches no other synchronous site")
+        move = subprocess.run([c.bin("twinshore"), "--admin", c.path("north", "admin"), "group", "move", "pg",
+                               "--from=west", "--wait", "--timeout=5s"], capture_output=True, text=True, check=False)
+        assert "waits for its primary, east" in move.stderr
         assert "within a second" not in str(c.ctl("north", "explain", "pg"))
         c.ctl("north", "failover", "pg", "--to", "north")
         c.ctl("north", "group", "set", "pg", "--min-isr", "1")
