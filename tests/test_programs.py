@@ -49,6 +49,7 @@ PROGRAMS = [
     ("applications", "applications", "tests/kubernetes/app_test.py BUILD"),
     ("kubernetes", "kubernetes", "tests/kubernetes/cluster_test.py BUILD"),
     ("pool", "pool", "tests/kubernetes/pool_test.py BUILD"),
+    ("pairing", "pool", "tests/kubernetes/pairing_test.py BUILD"),
     ("recovery", "recovery", "tests/kubernetes/recovery_test.py BUILD"),
     ("systemd", "distro", "tests/distro/systemd_test.py BUILD"),
     ("arm64", "distro", "tests/distro/arm64_test.py BUILD"),

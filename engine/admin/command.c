@@ -307,6 +307,8 @@ static void change_submit(struct session *s, const Adm__Request *m, bool accepte
 	r->deadline_ms = m->timeout_ms == 0 ? TIMEOUT_MS_DEFAULT : m->timeout_ms;
 	if (r->deadline_ms > TIMEOUT_MS_MAX && !r->kind->local)
 		r->deadline_ms = TIMEOUT_MS_MAX;
+	r->from_client = true;
+	snprintf(r->standby_token, sizeof(r->standby_token), "%s", m->standby_token);
 	s->state = SESSION_CHANGE;
 	completion_arm(&r->done, &s->channel.op, SESSION_WAIT_REQUEST);
 	conductor_submit(r->c, r);

@@ -14,6 +14,7 @@
 #include "engine/base/err.h"
 #include "engine/base/size.h"
 #include "proto/protect.h"
+#include "proto/standby.h"
 
 #define REPORT_BYTES_MAX (64u << 10)
 #define REPORTS_MAX 16384u
@@ -147,6 +148,7 @@ static void task_sample(const struct admin_server *s, enum protect_metric metric
 		[PROTECT_POLICY_SUCCESS] = {scheduled, (double)t->last_success_s},
 		[PROTECT_BACKUP_SUCCESS] = {backup, (double)t->last_success_s},
 		[PROTECT_BACKUP_POINT] = {backup, (double)t->point_s},
+		[PROTECT_STANDBY_POINT] = {strcmp(t->kind, STANDBY_TASK) == 0, (double)t->point_s},
 		[PROTECT_DRILL_SUCCESS] = {drill, (double)t->last_success_s},
 		[PROTECT_DRILL_RPO] = {drill && t->last_success_s != 0, (double)t->rpo_ms / 1e3},
 		[PROTECT_DRILL_RTO] = {drill && t->last_success_s != 0, (double)t->rto_ms / 1e3},

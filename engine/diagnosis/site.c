@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "engine/diagnosis/private.h"
+#include "proto/standby.h"
 
 #define CERTIFICATE_WARNING_DAYS 30U
 #define QUORUM(state) ADM__QUORUM_STATE__CODE__##state
@@ -79,7 +80,12 @@ void diagnose_tasks(const Adm__Group *group, struct diagnosis *d)
 
 		if (t->state_code == TASK(OK) || t->state_code == TASK(PENDING))
 			continue;
-		if (t->state_code == TASK(PAUSED))
+		if (strcmp(t->kind, STANDBY_TASK) == 0)
+			cause = t->state_code == TASK(OVERDUE) ? CAUSE_STANDBY_STALE
+							       : CAUSE_STANDBY_FAILING;
+		else if (strcmp(t->kind, OWNERSHIP_TASK) == 0)
+			cause = CAUSE_OWNERSHIP_UNKNOWN;
+		else if (t->state_code == TASK(PAUSED))
 			cause = CAUSE_PROTECTION_PAUSED;
 		else if (t->state_code == TASK(OVERDUE))
 			cause = CAUSE_PROTECTION_OVERDUE;

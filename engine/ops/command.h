@@ -47,6 +47,8 @@ struct conductor_request {
 	bool replies_with_object;
 	bool force;
 	struct admin_principal caller;
+	bool from_client;	/* it came through the admin API */
+	char standby_token[24]; /* as in the admin request */
 	uint64_t deadline_ms;
 	char text[REQUEST_TEXT_BYTES];
 	const char *hint;	 /* NULL: the usual one for the error */

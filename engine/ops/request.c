@@ -19,6 +19,7 @@
 #include "engine/ops/request.h"
 #include "engine/ops/request_group.h"
 #include "engine/ops/request_store.h"
+#include "engine/ops/standby_admit.h"
 #include "engine/port/random.h"
 #include "engine/quorum/fsm.h"
 
@@ -181,6 +182,8 @@ int request_needs(struct conductor_request *r, uint32_t version)
 
 int request_group_refusal(struct conductor_request *r, const struct group *g, const char *name)
 {
+	int rc;
+
 	if (g != NULL && !g->known.view_seen && !g->known.dropped && group_is_orphan(g))
 		return request_fail(r, -ERR_NOT_FOUND,
 				    "group %s is in this store but is not registered; to serve it, "
@@ -196,7 +199,8 @@ int request_group_refusal(struct conductor_request *r, const struct group *g, co
 	if (vg_is_demoted(&g->view) && !r->kind->while_demoted &&
 	    (r->kind != REQUEST_GROUP_DELETE || handover_is_running(g)))
 		return request_refuse_demoted(r, g);
-	return g->open_phase == OPEN_DONE ? redundancy_admit(r, g) : -ERR_AGAIN;
+	rc = g->open_phase == OPEN_DONE ? standby_admit(r, g) : -ERR_AGAIN;
+	return rc < 0 ? rc : redundancy_admit(r, g);
 }
 
 /* J9.  What is not committed when the role ends may or may not come to be. */

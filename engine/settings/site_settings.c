@@ -23,6 +23,7 @@
 #include "engine/site/directory.h"
 #include "engine/uring/loop.h"
 #include "engine/uring/ticker.h"
+#include "proto/standby.h"
 
 #define TICK_S 5U
 
@@ -269,7 +270,7 @@ static int check_change(const struct site_settings *s, const Adm__SettingChange 
 		return check_crl(s, m, cas, name, cause);
 	if (!setting_is_well_formed(setting) ||
 	    !(is_webhook || setting_is(setting, SETTING_TARGET) ||
-	      setting_is(setting, SETTING_POLICY)))
+	      setting_is(setting, SETTING_POLICY) || setting_is(setting, STANDBY_SETTING)))
 		return REFUSE(cause, -ERR_INVALID,
 			      "the name of the setting or of a field is invalid");
 	snprintf(name, SETTING_NAME_BYTES, "%s", setting->name);

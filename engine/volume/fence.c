@@ -17,6 +17,7 @@
 #include "engine/base/seeded_bug.h"
 #include "engine/volume/export.h"
 #include "engine/volume/io.h"
+#include "engine/volume/standby_lock.h"
 #include "proto/holders.h"
 #include <string.h>
 
@@ -26,9 +27,15 @@ static bool find_holder(const struct volume *v, const char *suffix, uint32_t suf
 			struct holder *ret)
 {
 	const struct replica *r = v->export == NULL ? group_replica(v->g) : NULL;
+	struct standby_lock lock;
 
-	return r != NULL && suffix_bytes == 1 + HOLDER_TOKEN_BYTES &&
-	       holders_find_token(replica_labels(r), &v->uuid, suffix + 1, ret);
+	if (r == NULL || suffix_bytes != 1 + HOLDER_TOKEN_BYTES)
+		return false;
+	if (!standby_lock_get(v->g, &lock))
+		return holders_find_token(replica_labels(r), &v->uuid, suffix + 1, ret);
+	*ret = (struct holder){0};
+	memcpy(ret->token, lock.token, sizeof(ret->token));
+	return memcmp(suffix + 1, lock.token, HOLDER_TOKEN_BYTES) == 0;
 }
 
 /* Whether the change that is being committed revokes a client with this token, or with none for "". */
@@ -58,13 +65,14 @@ int fence_admit(const struct volume *v, const char *suffix, uint32_t suffix_byte
 	bool held =
 		r != NULL && v->export == NULL && holder_get(replica_labels(r), &v->uuid, &holder);
 	bool is_holder = find_holder(v, suffix, suffix_bytes, &client);
+	bool locked = standby_lock_excludes(v, "");
 
 	if (v->fencing && is_fenced(v, is_holder ? client.token : "")) {
 		snprintf(message, message_bytes, "the holder of %s/%s is changing: try again",
 			 v->g->name, v->name);
 		return -ERR_SUSPENDED;
 	}
-	if (held ? is_holder : suffix_bytes == 0)
+	if (is_holder || (!held && !locked && suffix_bytes == 0))
 		return 0;
 	if (v->export == NULL &&
 	    !group_is_current(v->g)) { /* a newer primary may have issued the token */
@@ -73,7 +81,10 @@ int fence_admit(const struct volume *v, const char *suffix, uint32_t suffix_byte
 			 v->name);
 		return -ERR_SUSPENDED;
 	}
-	if (suffix_bytes == 0)
+	if (locked)
+		snprintf(message, message_bytes,
+			 BDEV_FENCED "group %s is a standby in this cluster", v->g->name);
+	else if (suffix_bytes == 0)
 		snprintf(message, message_bytes,
 			 BDEV_FENCED "%s/%s is held by %s; connect with its token", v->g->name,
 			 v->name, holder.node);
@@ -122,7 +133,8 @@ static void revoke_clients(struct volume *v, bool fenced)
 		struct volume_client *client = container_of(link, struct volume_client, link);
 
 		if (completion_armed(&client->revoked) &&
-		    ((fenced && is_fenced(v, client->token)) || fence_denies(g, client))) {
+		    ((fenced && is_fenced(v, client->token)) || fence_denies(g, client) ||
+		     standby_lock_excludes(v, client->token))) {
 			completion_fire(&client->revoked, -ERR_PERMISSION);
 			any = true;
 		}

@@ -27,6 +27,7 @@
 #include "engine/volume/activity.h"
 #include "engine/volume/export.h"
 #include "engine/volume/io.h"
+#include "engine/volume/standby_lock.h"
 
 #define W_EDGE 1u
 #define W_READ 2u
@@ -141,10 +142,11 @@ static int refuse_absent_group(const struct conductor *c, const char *name, uint
 	return -ERR_NOT_PRIMARY;
 }
 
-static int volume_lookup(struct conductor *c, const char *name, uint32_t name_bytes,
+static int volume_lookup(struct conductor *c, const char *name, uint32_t name_bytes, bool has_token,
 			 struct volume **ret_volume, char *message, uint32_t message_bytes)
 {
 	const char *slash = memchr(name, '/', name_bytes);
+	struct standby_lock lock;
 	struct volume *v;
 	struct group *g;
 	uint32_t left;
@@ -166,6 +168,9 @@ static int volume_lookup(struct conductor *c, const char *name, uint32_t name_by
 	v = volume_named(g, slash + 1, name_bytes - left - 1);
 	if (g->open_phase != OPEN_DONE) /* until then, the volumes are those of an earlier epoch */
 		return volume_refusal(g, message, message_bytes);
+	if (!has_token && standby_lock_get(g, &lock))
+		return standby_lock_redirect(g, slash + 1, name_bytes - left - 1, ret_volume,
+					     message, message_bytes);
 	if (v == NULL) {
 		snprintf(message, message_bytes, "group %s has no such volume", g->name);
 		return -ERR_NOT_FOUND;
@@ -191,7 +196,7 @@ int volume_find(struct conductor *c, const char *name, uint32_t name_bytes,
 {
 	const char *mark = memchr(name, FENCE_TOKEN_MARK, name_bytes);
 	uint32_t own = mark != NULL ? (uint32_t)(mark - name) : name_bytes;
-	int rc = volume_lookup(c, name, own, ret_volume, message, message_bytes);
+	int rc = volume_lookup(c, name, own, mark != NULL, ret_volume, message, message_bytes);
 
 	if (rc == -ERR_NOT_FOUND && mark != NULL && volume_is_deleted(c, name, own)) {
 		snprintf(message, message_bytes, BDEV_FENCED "the volume does not exist");
@@ -251,7 +256,7 @@ int volume_attach(struct volume *v, struct volume_client *client)
 		return -ERR_NOT_PRIMARY;
 	if (v->gone || (v->export == NULL && group_is_shut(v->g)))
 		return -ERR_SUSPENDED; /* V4 */
-	if (fence_denies(v->g, client))
+	if (fence_denies(v->g, client) || standby_lock_excludes(v, client->token))
 		return -ERR_PERMISSION;
 	client->volume = v;
 	client->epoch = v->g->open_epoch;

@@ -10,6 +10,7 @@
 #include "tools/app/group.h"
 
 #include "engine/base/utf8.h"
+#include "tools/backup/standby.h"
 #include "tools/client/holder_list.h"
 
 #define GUARDED OWNER " " APP_PHASE " " APP_MOVE
@@ -24,6 +25,10 @@ static json_t *describe(const Adm__Object *o)
 		json_object_set(holders, object_holder(o, i)->node, json_true());
 	for (size_t i = 0; i < o->n_labels; i++)
 		json_object_set_new(labels, o->labels[i]->key, json_string(o->labels[i]->value));
+	if (standby_state_of(labels, o->uuid).role == STANDBY_UNPAIRED) {
+		json_object_del(labels, STANDBY_STATE); /* they may have come with a backup */
+		json_object_del(labels, STANDBY_LOCK);
+	}
 	for (size_t i = 0; i < o->n_members; i++)
 		json_object_set(members, o->members[i]->name, json_true());
 	return PACK("{sO sO sO ss* ss* sI sI sb sb sb}", "labels", labels, "members", members,
@@ -248,6 +253,8 @@ bool group_is_ours(const struct app_group *g)
 		ts_ownership_of(member_text(g->labels, OWNER),
 				member_text(g->labels, TS_LABEL_RELEASED), g->cluster->name);
 
+	if (has_key(g->labels, STANDBY_LOCK))
+		return false;
 	/* Our objects stay ours until another cluster takes the group. */
 	return ownership == TS_OWNED_BY_US || ownership == TS_RELEASED_BY_US;
 }

@@ -6,6 +6,7 @@
  * hands over the primary role.  Until the owner changes, a failover at the source reverts it.
  */
 #include "tools/app/archive.h"
+#include "tools/app/pairing.h"
 #include "tools/app/recovery.h"
 
 /* Check what can be checked before the group is promoted. */
@@ -54,10 +55,15 @@ static void announce_capture_age(struct recovery *r)
 	ctl_note("%s: its last capture failed: %s", r->namespace, group_label(g, APP_ERROR));
 }
 
+static json_t *expected_loss(struct app_group *g)
+{
+	return pairing_is_standby(g) ? pairing_loss(g) : promotion_loss(g);
+}
+
 int recovery_failover(struct recovery *r)
 {
 	struct app_group *g = recovery_find(r);
-	json_t *loss = g != NULL ? promotion_loss(g) : NULL;
+	json_t *loss = g != NULL ? expected_loss(g) : NULL;
 	int complete = loss != NULL ? recovery_is_complete(g) : -1;
 
 	if (complete < 0)
@@ -72,6 +78,8 @@ int recovery_failover(struct recovery *r)
 	announce_capture_age(r);
 	if (r->dry_run)
 		return 0;
+	if (pairing_is_standby(g))
+		return pairing_take_over(g, &r->consent) < 0 ? -1 : take_over(r);
 	if (r->heartbeat == NULL && promotion_run(g, r->consent) < 0) {
 		r->refusal = failure.detail != NULL ? failure.detail->loss : NULL;
 		return -1;
@@ -117,7 +125,7 @@ static struct app_group *open_source(struct recovery *r, const struct cluster_op
 
 	if (g == NULL && failed_with("unreachable"))
 		COPY(failure.hint, "If the source cluster is lost, run 'twinshore app failover'.");
-	if (g != NULL && !group_is_ours(g))
+	if (g != NULL && !group_is_ours(g) && !pairing_is_standby(g))
 		return fail_null("not_owner", "Check --from-context and --from-config.",
 				 "cannot relocate %s from cluster %s: it runs in cluster %s",
 				 r->namespace, c->name, group_label(g, OWNER));
@@ -135,9 +143,10 @@ static int check_relocation(struct recovery *r, struct app_group *source)
 	json_t *capture;
 
 	if (group_await(source, NULL, TAKEOVER_MS) < 0 ||
-	    promotion_check_replica(source, r->plan.group->home->name) < 0)
+	    (!pairing_is_standby(r->plan.group) &&
+	     promotion_check_replica(source, r->plan.group->home->name) < 0))
 		return -1;
-	if (!r->dry_run && !is_set(group_label(source, APP_PHASE)) &&
+	if (!r->dry_run && group_is_ours(source) && !is_set(group_label(source, APP_PHASE)) &&
 	    capture_update(source) == NULL)
 		return -1;
 	capture = slots_read(source, source->site, "", r->keys);
@@ -145,6 +154,26 @@ static int check_relocation(struct recovery *r, struct app_group *source)
 		       ? recovery_plan(r, capture,
 				       group_list(source, source->site, ADM__OBJECT_KIND__VOLUME))
 		       : -1;
+}
+
+static int hand_over(struct app_group *source, struct app_group *g)
+{
+	struct storage_site *home = g->home;
+
+	if (pairing_is_standby(g))
+		return pairing_run(source, STANDBY_RELEASE, "shipping the final backup") < 0
+			       ? -1
+			       : pairing_run(g, STANDBY_PROMOTE, "applying the final backup");
+	return promotion_switch(source, home->name, g->cluster->wait_ms) < 0
+		       ? -1
+		       : group_await(g, home, g->cluster->wait_ms);
+}
+
+static bool has_arrived(const struct app_group *g)
+{
+	return g->served && !pairing_is_standby(g) &&
+	       (group_is_ours(g) || ((g->site == g->home || pairing_exists(g)) &&
+				     equal(group_label(g, APP_PHASE), PHASE_STOPPED)));
 }
 
 int recovery_relocate(struct recovery *r, const struct cluster_options *options)
@@ -155,11 +184,14 @@ int recovery_relocate(struct recovery *r, const struct cluster_options *options)
 
 	if (g == NULL)
 		return -1;
-	if (g->served && (group_is_ours(g) ||
-			  (g->site == g->home && equal(group_label(g, APP_PHASE), PHASE_STOPPED))))
+	/* This shortens the outage, and proves that the standby works before the source is stopped. */
+	if (pairing_exists(g) && !r->dry_run &&
+	    pairing_run(g, STANDBY_SYNC, "applying the newest backup") < 0)
+		return -1;
+	if (has_arrived(g))
 		return recovery_failover(r);
 	home = g->home;
-	if (!home->local && g->cluster->options.site == NULL)
+	if (!home->local && !pairing_is_standby(g) && g->cluster->options.site == NULL)
 		return fail_hint(
 			"unreachable",
 			format("To use the data remotely, pass --site %s.", home->name),
@@ -175,9 +207,7 @@ int recovery_relocate(struct recovery *r, const struct cluster_options *options)
 	recovery_announce(r, PACK("{sb}", "possible", false));
 	if (r->dry_run)
 		return 0;
-	if ((!stopped && stop_source(r, source) < 0) ||
-	    promotion_switch(source, home->name, g->cluster->wait_ms) < 0 ||
-	    group_await(g, home, g->cluster->wait_ms) < 0) {
+	if ((!stopped && stop_source(r, source) < 0) || hand_over(source, g) < 0) {
 		ctl_note(
 			"%s may be stopped: repeat this command, or restart it with 'twinshore app failover' in cluster %s",
 			r->namespace, source->cluster->name);

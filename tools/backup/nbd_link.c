@@ -133,6 +133,15 @@ int nbd_link_write(struct nbd_link *l, uint64_t offset, const void *data, size_t
 			  IN_FLIGHT_MAX, error);
 }
 
+int nbd_link_trim(struct nbd_link *l, uint64_t offset, uint64_t bytes, struct ts_error *error)
+{
+	return wait_below(l,
+			  l->handle != NULL
+				  ? nbd_aio_trim(l->handle, bytes, offset, on_completion(l), 0)
+				  : -1,
+			  IN_FLIGHT_MAX, error);
+}
+
 int nbd_link_wait(struct nbd_link *l, struct ts_error *error)
 {
 	return wait_below(l, 0, 1, error);

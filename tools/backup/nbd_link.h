@@ -24,6 +24,9 @@ MUST_CHECK int nbd_link_read(struct nbd_link *l, uint64_t offset, size_t bytes, 
 /* Only starts the write.  The data must stay valid until nbd_link_wait or a failure. */
 MUST_CHECK int nbd_link_write(struct nbd_link *l, uint64_t offset, const void *data, size_t bytes,
 			      struct ts_error *error);
+/* Only starts the discard, of less than 4 GiB. */
+MUST_CHECK int nbd_link_trim(struct nbd_link *l, uint64_t offset, uint64_t bytes,
+			     struct ts_error *error);
 MUST_CHECK int nbd_link_wait(struct nbd_link *l, struct ts_error *error);
 MUST_CHECK int nbd_link_flush(struct nbd_link *l, struct ts_error *error);
 

@@ -81,14 +81,22 @@ bool object_decrypt_range(const struct backup_repo *repo, const uint8_t *header,
 	return ok;
 }
 
-int object_put(struct backup_repo *repo, struct bucket *b, const char *key, struct blob *blob,
-	       struct ts_error *error)
+int object_encrypt(struct backup_repo *repo, const char *key, struct blob *blob,
+		   struct ts_error *error)
 {
 	memcpy(blob->data, magic, sizeof(magic));
 	blob->data[KEY_NUMBER_OFFSET] = (uint8_t)('0' + repo->key_count);
 	random_fill(blob->data + SALT_OFFSET, SALT_BYTES);
 	if (!run_cipher(repo, key, blob, true))
 		return FAIL(error, "io", "cannot encrypt object %s: AES-256-GCM failed", key);
+	return 0;
+}
+
+int object_put(struct backup_repo *repo, struct bucket *b, const char *key, struct blob *blob,
+	       struct ts_error *error)
+{
+	if (object_encrypt(repo, key, blob, error) < 0)
+		return -1;
 	repo->transferred_bytes += blob->bytes;
 	return b->put(b, key, blob, false, error);
 }

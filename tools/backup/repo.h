@@ -59,6 +59,8 @@ void object_fingerprint(const struct backup_repo *repo, const void *data, size_t
 /* Decrypt the bytes at this offset of an object in place, without authenticating them. */
 bool object_decrypt_range(const struct backup_repo *repo, const uint8_t *header, size_t offset,
 			  uint8_t *data, size_t bytes);
+MUST_CHECK int object_encrypt(struct backup_repo *repo, const char *key, struct blob *blob,
+			      struct ts_error *error);
 /* Encrypt in place and upload.  The caller has set or zeroed the header's fingerprint. */
 MUST_CHECK int object_put(struct backup_repo *repo, struct bucket *b, const char *key,
 			  struct blob *blob, struct ts_error *error);

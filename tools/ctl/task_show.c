@@ -6,6 +6,7 @@
 
 #include "engine/base/types.h"
 #include "engine/base/utf8.h"
+#include "proto/standby.h"
 #include "tools/client/twinshore.h"
 
 static void print_time(FILE *out, const char *label, int64_t time_s)
@@ -15,25 +16,33 @@ static void print_time(FILE *out, const char *label, int64_t time_s)
 	fprintf(out, ", %s %.19sZ", label, TIME_TEXT((uint64_t)time_s * SEC_NS));
 }
 
+static const char *preposition(const char *kind)
+{
+	if (strcmp(kind, OWNERSHIP_TASK) == 0)
+		return "in";
+	return strcmp(kind, "drill") == 0 || strcmp(kind, STANDBY_TASK) == 0 ? "from" : "to";
+}
+
 void tasks_print(FILE *out, const Adm__Group *g, bool all)
 {
 	for (size_t i = 0; i < g->n_tasks; i++) {
 		const Adm__ProtectTask *t = g->tasks[i];
 		bool fine = ts_task_state(t) == TS_TASK_OK || ts_task_state(t) == TS_TASK_PENDING;
+		bool standby = strcmp(t->kind, STANDBY_TASK) == 0;
 		char error[1024];
 
-		if (fine && !all)
+		if (fine && !all && !standby)
 			continue;
 		fputs(fine ? "  " : "  ! ", out);
 		if (t->policy[0] != '\0')
 			fprintf(out, "policy %s, ", t->policy);
 		fputs(t->kind, out);
 		if (t->target[0] != '\0')
-			fprintf(out, " %s %s", strcmp(t->kind, "drill") == 0 ? "from" : "to",
-				t->target);
+			fprintf(out, " %s %s", preposition(t->kind), t->target);
 		if (t->site[0] != '\0')
 			fprintf(out, " at %s", t->site);
 		fprintf(out, ": %s", t->state);
+		print_time(out, "recovery point", standby ? t->point_s : 0);
 		print_time(out, "last success", t->last_success_s);
 		print_time(out, "next run", t->next_run_s);
 		utf8_escape(t->error, error, sizeof(error));

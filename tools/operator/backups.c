@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "proto/settings.h"
+#include "proto/standby.h"
 #include "tools/common/child.h"
 #include "tools/operator/protection.h"
 
@@ -108,6 +109,8 @@ static const char *state_digest(const struct pass *p, const json_t *declared, co
 
 static const char *value_name(const char *setting)
 {
+	if (starts_with(setting, STANDBY_SETTING))
+		return "backup.pairing";
 	return format("backup.%s%s", starts_with(setting, SETTING_TARGET) ? "targets" : "schedules",
 		      strchrnul(setting, '.'));
 }
@@ -145,6 +148,9 @@ static void withdraw(struct pass *p, const char *name, json_t *applied)
 	else if (starts_with(name, SETTING_POLICY))
 		words = PACK("[ssss]", "policy", "default", "delete",
 			     name + strlen(SETTING_POLICY));
+	else if (starts_with(name, STANDBY_SETTING))
+		words = PACK("[ssss]", "standby", "default", "delete",
+			     name + strlen(STANDBY_SETTING));
 	else
 		return;
 	if (run_command(p, words) < 0 && !failed_with("not_found")) {

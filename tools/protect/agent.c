@@ -20,6 +20,7 @@
 #include "tools/protect/drill.h"
 #include "tools/protect/post_hook.h"
 #include "tools/protect/site_health.h"
+#include "tools/protect/standby_jobs.h"
 #include "tools/protect/target_check.h"
 
 #define PUBLISH_NS (5 * SEC_NS)
@@ -42,6 +43,9 @@ static const struct job_queue_rules queues[] = {
 	[QUEUE_HOOK] = {8, 8, 300},
 	[QUEUE_SPACE] = {4, 4, 10},
 	[QUEUE_CHECK] = {16, 1, 15, 5, 20, 90},
+	[QUEUE_OWNERSHIP] = {8, 8, 30, 0, 20, 90, .rest_s = 1},
+	[QUEUE_STANDBY] = {4, 4, 30, 0, 90, 300, .rest_s = 1},
+	[QUEUE_TAKEOVER] = {16, 1, 5, 0, 90, 300},
 };
 
 static int run_job(const struct context *agent, const struct job *job, _Atomic uint64_t *activity,
@@ -85,6 +89,9 @@ static void offer_policies(struct agent *a, const struct group_view *g, json_t *
 	struct ts_error reported_as_task;
 	size_t count = 0;
 
+	standby_offer_job(&a->jobs, g);
+	if (view_is_standby(g))
+		return;
 	for (const char *name = NULL; (name = label_next(g->labels, PROTECT_POLICY, name)) != NULL;)
 		if (policy_load(g->labels, name, &p, &reported_as_task) == 0)
 			*APPEND(policies, count) = p;
@@ -147,6 +154,7 @@ static void run_round(struct agent *a)
 		for (size_t i = 0, start = random_start(); i < views.count; i++)
 			offer_policies(a, &views.items[(start + i) % views.count], targets);
 		default_policies_offer(&a->jobs, &views);
+		standby_offer_discovery(&a->jobs, &views);
 		target_checks_offer(&a->jobs, targets);
 		drill_offer_cleanups(&a->jobs);
 		jobs_forget_unneeded(&a->jobs);

@@ -14,7 +14,10 @@ enum job_queue {
 	QUEUE_CLEANUP,
 	QUEUE_HOOK,
 	QUEUE_SPACE,
-	QUEUE_CHECK
+	QUEUE_CHECK,
+	QUEUE_OWNERSHIP,
+	QUEUE_STANDBY,
+	QUEUE_TAKEOVER
 };
 
 /* What a policy's job works on. */

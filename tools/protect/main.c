@@ -10,6 +10,7 @@
 
 #include "tools/ctl/help.h"
 #include "tools/protect/repository.h"
+#include "tools/protect/standby_jobs.h"
 
 static const struct {
 	const char *name;
@@ -39,6 +40,16 @@ static const struct {
 	{"policy resume", run_policy_resume},
 	{"policy run", run_policy_run},
 	{"policy set", run_policy_set},
+	{"standby default delete", run_standby_default_delete},
+	{"standby default set", run_standby_default_set},
+	{"standby disable", run_standby_disable},
+	{"standby enable", run_standby_enable},
+	{"standby failover", run_standby_failover},
+	{"standby follow", run_standby_follow},
+	{"standby list", run_standby_list},
+	{"standby promote", run_standby_promote},
+	{"standby release", run_standby_release},
+	{"standby sync", run_standby_sync},
 };
 
 static int report(struct invocation *v)

@@ -16,6 +16,7 @@
 #include "tools/protect/hook.h"
 #include "tools/protect/post_hook.h"
 #include "tools/protect/site_health.h"
+#include "tools/protect/standby_jobs.h"
 #include "tools/protect/target_check.h"
 
 #define GRACE_S 120
@@ -297,13 +298,31 @@ static void apply_review(struct collector *x, const char *name)
 	}
 }
 
+static void add_pairing(struct collector *x, struct task *t)
+{
+	struct backup_target unused;
+	struct ts_error error;
+
+	if (x->jobs != NULL &&
+	    backup_target_load(x->context->state, t->target, &unused, &error) < 0)
+		outcome_set_error(&t->outcome, error.message);
+	*APPEND(x->tasks.items, x->tasks.count) = *t;
+}
+
 struct tasks tasks_collect(const struct context *c, const struct group_view *g,
 			   const struct jobs *jobs)
 {
 	struct collector x = {c, g, jobs};
+	struct task pairing;
 
 	if (job_error(&x, "hook", "")[0] != '\0')
 		add_job_error(&x, add_task(&x, "hook", "", ""));
+	if (standby_task(g, jobs, &pairing))
+		add_pairing(&x, &pairing);
+	if (view_is_standby(g)) {
+		ts_response_free(x.status);
+		return x.tasks;
+	}
 	for (const char *name = NULL; (name = label_next(g->labels, PROTECT_POLICY, name)) != NULL;)
 		add_policy(&x, name);
 	for (const char *name = NULL; (name = label_next(g->labels, PROTECT_SITE, name)) != NULL;) {

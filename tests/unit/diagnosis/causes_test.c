@@ -244,11 +244,11 @@ static void expect_at_remote_site(Adm__SiteState__Code state, Adm__ServiceMode__
 	expect(cause);
 }
 
-static void expect_of_task(Adm__TaskState__Code state, enum cause cause)
+static void expect_of_task(const char *kind, Adm__TaskState__Code state, enum cause cause)
 {
 	Adm__ProtectTask task = ADM__PROTECT_TASK__INIT, *tasks = &task;
 
-	task.kind = task.policy = (char *)"backup";
+	task.kind = task.policy = (char *)kind;
 	task.state_code = state;
 	diagnosis_init(&result);
 	diagnose_tasks(&(Adm__Group){.name = (char *)"pg",
@@ -295,9 +295,12 @@ static void produce_site_causes(void)
 			      CAUSE_SITE_OLDER);
 	expect_at_remote_site(ADM__SITE_STATE__CODE__DOWN, ADM__SERVICE_MODE__CODE__MAINTENANCE,
 			      CAUSE_SITE_MAINTENANCE);
-	expect_of_task(ADM__TASK_STATE__CODE__FAILING, CAUSE_PROTECTION_FAILING);
-	expect_of_task(ADM__TASK_STATE__CODE__OVERDUE, CAUSE_PROTECTION_OVERDUE);
-	expect_of_task(ADM__TASK_STATE__CODE__PAUSED, CAUSE_PROTECTION_PAUSED);
+	expect_of_task("backup", ADM__TASK_STATE__CODE__FAILING, CAUSE_PROTECTION_FAILING);
+	expect_of_task("backup", ADM__TASK_STATE__CODE__OVERDUE, CAUSE_PROTECTION_OVERDUE);
+	expect_of_task("backup", ADM__TASK_STATE__CODE__PAUSED, CAUSE_PROTECTION_PAUSED);
+	expect_of_task("standby", ADM__TASK_STATE__CODE__FAILING, CAUSE_STANDBY_FAILING);
+	expect_of_task("standby", ADM__TASK_STATE__CODE__OVERDUE, CAUSE_STANDBY_STALE);
+	expect_of_task("ownership", ADM__TASK_STATE__CODE__FAILING, CAUSE_OWNERSHIP_UNKNOWN);
 }
 
 START_TEST(every_cause_has_facts_that_produce_it)

@@ -16,6 +16,7 @@
 #include "engine/store/snapshot.h"
 #include "engine/store/state/store_state.h"
 #include "engine/store/volume_create.h"
+#include "engine/volume/standby_lock.h"
 #include "tests/unit/store/check_bench.h"
 #include "tests/unit/volume/volume_bench.h"
 
@@ -521,6 +522,46 @@ START_TEST(earlier_versions_are_locked_out_with_the_first_extension)
 }
 END_TEST
 
+/* The second run has the seeded bug, with which the earlier client stays. */
+START_TEST(the_standby_lock_admits_only_its_token)
+{
+	struct conductor_request r = {.kind = REQUEST_LABEL, .group = "g"};
+	struct conductor_request change = {
+		.kind = REQUEST_VOLUME_DELETE, .group = "g", .name = "v", .from_client = true};
+	struct vb *b = vb_open(1, STORE_BYTES);
+	struct fake_wait locked;
+	struct volume_info info;
+	struct vb_client c;
+	char lock[80];
+
+	vb_make(b, 1u << 20);
+	b->c->o.mutant = _i == 1 ? STANDBY_MUTANT_KEEP_CLIENTS : 0;
+	ck_assert_int_eq(vb_attach(b, "g/v", &c), 0);
+	volume_info(c.client.volume, &info);
+	NAME(lock, "%s 0123456789abcdef", UUID_TEXT(&info.group));
+	ck_assert(label_terms_add(&r.terms, TERM_SET, STANDBY_LOCK, lock));
+	fake_arm_on(b->f->env, &locked, &r.done);
+	conductor_submit(b->c, &r);
+	fake_run_for(b->f, SEC_NS);
+	ck_assert_int_eq(vb_revoked(&c), _i == 0);
+	vb_detach(&c);
+	ck_assert_int_eq(fake_wait(b->f, &locked), 0);
+	vb_crash(b);
+	vb_boot(b);
+	ck_assert_int_eq(vb_attach(b, "g/v", &c), -ERR_NOT_FOUND);
+	ck_assert_int_eq(vb_attach(b, "", &c), -ERR_PERMISSION);
+	ck_assert_int_eq(vb_attach(b, "g/v+fedcba9876543210", &c), -ERR_PERMISSION);
+	ck_assert_int_eq(vb_attach(b, "g/v+0123456789abcdef", &c), 0);
+	vb_detach(&c);
+	ck_assert_int_eq(vb_request(b, &change), -ERR_READONLY);
+	NAME(change.standby_token, "fedcba9876543210");
+	ck_assert_int_eq(vb_request(b, &change), -ERR_STALE);
+	NAME(change.standby_token, "0123456789abcdef");
+	succeed(b, &change);
+	vb_close(b);
+}
+END_TEST
+
 START_TEST(one_of_concurrent_compare_and_sets_wins)
 {
 	struct model *m = model_open(1, 0);
@@ -585,6 +626,7 @@ int main(int argc, char **argv)
 	tcase_add_loop_test(tc, a_release_drops_only_the_writes_of_that_holder, 0, 2);
 	tcase_add_test(tc, no_write_follows_the_change_of_holder);
 	tcase_add_test(tc, earlier_versions_are_locked_out_with_the_first_extension);
+	tcase_add_loop_test(tc, the_standby_lock_admits_only_its_token, 0, 2);
 	tcase_add_test(tc, one_of_concurrent_compare_and_sets_wins);
 	tcase_add_test(tc, limits_are_refused_and_the_largest_label_set_is_durable);
 	suite_add_tcase(suite, tc);

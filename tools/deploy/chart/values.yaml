@@ -59,6 +59,7 @@ backup:
   #  offsite: {location: s3://acme-backups/prod, endpoint: https://s3.example.com, secret: offsite}
   schedules: {}
   #  nightly: {daily: "02:00", keep: 7, backup: offsite}
+  pairing: {} # with another cluster: {target: offsite, copies: 2, interval: 30s}; see docs/kubernetes/kubernetes-dr.md
 
 storageClasses:
   twinshore-sync:

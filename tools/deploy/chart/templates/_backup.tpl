@@ -29,6 +29,14 @@
   {{- $options := merge (deepCopy $schedule) (dict "selector" (print "csi/schedule=" $name)) | include "twinshore.options" | fromJsonArray }}
   {{- $all = append $all (dict "setting" (print "policy." $name) "command" (concat (list "policy" "default" "set" $name "--yes") $options)) }}
 {{- end }}
+{{- with $backup.pairing }}
+  {{- if not (hasKey ($backup.targets | default dict) (.target | default "")) }}
+    {{- fail "backup.pairing.target must be one of backup.targets" }}
+  {{- end }}
+  {{- $cluster := required "backup.pairing needs a value for cluster, which must differ from that of the other cluster" $.Values.cluster }}
+  {{- $options := merge (omit . "target") (dict "as" $cluster) | include "twinshore.options" | fromJsonArray }}
+  {{- $all = append $all (dict "setting" (print "standby." .target) "command" (concat (list "standby" "default" "set" .target) $options)) }}
+{{- end }}
 {{- toJson $all }}
 {{- end }}
 

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The labels of a group that two clusters share through a backup target; see standby.md. */
+#ifndef TS_PROTO_STANDBY_H
+#define TS_PROTO_STANDBY_H
+
+#define STANDBY_PREFIX "protect/standby/"
+/* Of a group: */
+#define STANDBY_LOCK "protect/standby/lock"	  /* "GROUP-UUID TOKEN [SNAPSHOT]" */
+#define STANDBY_STATE "protect/standby/state"	  /* JSON */
+#define STANDBY_REQUEST "protect/standby/request" /* JSON */
+#define STANDBY_ERROR "protect/standby/error"	  /* of the last job */
+#define STANDBY_ANSWER "protect/standby/answer"	  /* to the last request */
+/* Of a volume, and the second also of a recovery point: */
+#define STANDBY_SOURCE "protect/standby/source" /* the UUID of the owner's volume */
+#define STANDBY_ORIGIN "protect/standby/origin" /* the backup for which it was created */
+
+#define STANDBY_TOKEN_BYTES 16U
+#define STANDBY_SETTING "standby." /* + TARGET: document */
+
+/* The kinds of ProtectTask. */
+#define STANDBY_TASK "standby"
+#define OWNERSHIP_TASK "ownership"
+
+#endif

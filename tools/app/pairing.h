@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Applications whose group is paired with one in another cluster's pool; see pairing.c. */
+#ifndef TS_APP_PAIRING_H
+#define TS_APP_PAIRING_H
+
+#include "tools/app/group.h"
+#include "tools/backup/standby.h"
+
+bool pairing_exists(const struct app_group *g);
+bool pairing_is_standby(const struct app_group *g);
+/* Like promotion_loss. */
+json_t *pairing_loss(const struct app_group *g);
+/* Run a request that needs no consent, and refresh the group. */
+MUST_CHECK int pairing_run(struct app_group *g, enum standby_action action, const char *step);
+/* Make a standby writable.  Consent is needed unless its owner has released it. */
+MUST_CHECK int pairing_take_over(struct app_group *g, const Adm__Failover *consent);
+
+#endif
