@@ -24,6 +24,8 @@ static void check_quorum(const struct context *x, const Adm__Quorum *q)
 		return;
 	REPORT_IF(x, failed, CAUSE_QUORUM_FAILED, .evidence = q->error);
 	REPORT_IF(x, !failed && q->state_code != QUORUM(OK), CAUSE_QUORUM_LOST, .detail = q->state);
+	REPORT_IF(x, q->n_members == 2 && strcmp(q->authority, "etcd") != 0,
+		  CAUSE_QUORUM_TWO_VOTERS);
 	REPORT_IF(x, q->notice[0] != '\0', CAUSE_QUORUM_NOTICE, .evidence = q->notice);
 	for (size_t i = 0; i < q->n_members; i++)
 		REPORT_IF(x, !q->members[i]->reachable, CAUSE_QUORUM_MEMBER_DOWN,

@@ -287,6 +287,12 @@ static void produce_site_causes(void)
 	diagnose_site(&status, (struct wall_ns){2}, &result);
 	expect(CAUSE_QUORUM_FAILED);
 	expect(CAUSE_CERTIFICATE_EXPIRED);
+	quorum.authority = x;
+	quorum.n_members = 2;
+	quorum.members = (Adm__Member *[]){member, member};
+	diagnosis_init(&result);
+	diagnose_site(&status, (struct wall_ns){2}, &result);
+	expect(CAUSE_QUORUM_TWO_VOTERS);
 	expect_at_remote_site(ADM__SITE_STATE__CODE__DOWN, ADM__SERVICE_MODE__CODE__NORMAL,
 			      CAUSE_SITE_DOWN);
 	expect_at_remote_site(ADM__SITE_STATE__CODE__NO_SPACE, ADM__SERVICE_MODE__CODE__NORMAL,
