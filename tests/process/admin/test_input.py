@@ -36,7 +36,8 @@ def test_mistakes_name_their_cause():
 
 def test_help_covers_every_command_and_option():
     pages = [typed("--help").stdout]
-    for command in re.findall(r'^COMMAND\("(.*?)"', (ROOT / "tools/ctl/commands.tbl").read_text(), re.M):
+    tables = "".join(path.read_text() for path in ROOT.glob("tools/ctl/commands*.tbl"))
+    for command in re.findall(r'^COMMAND\("(.*?)"', tables, re.M):
         pages.append(typed(*command.split(), "-h").stdout)
         expect(f"{command} has an example", f"\n  twinshore {command}" in pages[-1], pages[-1])
         for option in re.findall(r"^  (--[a-z-]+)", pages[-1], re.M):

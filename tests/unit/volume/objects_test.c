@@ -12,6 +12,7 @@
 
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
+#include "engine/state/shard.h"
 #include "engine/store/labels.h"
 #include "engine/store/snapshot.h"
 #include "engine/store/state/store_state.h"
