@@ -559,7 +559,8 @@ START_TEST(the_standby_lock_admits_only_its_token)
 	ck_assert_int_eq(vb_request(b, &change), -ERR_STALE);
 	NAME(change.standby_token, "0123456789abcdef");
 	succeed(b, &change);
-	vb_close(b);
+	vb_shut(b);
+	vb_close(&b);
 }
 END_TEST
 
