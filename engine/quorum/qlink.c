@@ -770,7 +770,7 @@ static const char *hello_fault(const struct qlinks *l, const struct quorum_hello
 	if (me->peer[h->id].known && !uuid_equal(&me->peer[h->id].disk, &h->disk))
 		return "its state is unknown to the quorum; run 'twinshore quorum replace'";
 	if (h->lsn < l->peer[h->id].position.lsn || h->seq < l->peer[h->id].position.seq)
-		return "stale log; restart the rejected member with empty state, run 'twinshore "
+		return "the rejected member is stale; restart it with empty state, run 'twinshore "
 		       "quorum replace'";
 	return NULL;
 }
