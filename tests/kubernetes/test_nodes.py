@@ -108,6 +108,24 @@ def test_the_disks_of_the_first_nodes_are_replaced(s):
     wait("every node votes", lambda: s.voters() == {first, second, third}, 60)
 
 
+def test_a_reimaged_node_keeps_its_device_and_a_policy_empties_it(s):
+    for node in s.nodes.values():
+        s.plane.kubectl("annotate", "node", node.name, f"twinshore/devices={s.loop_device()}")
+    s.helm_install(values(evacuate="never"))
+    s.start_database("twinshore-sync")
+    _, node, peer = s.copies()
+    s.reimage([node])
+    assert set(s.copies()[1:]) == {node, peer}
+
+    operator = s.kubelets.pod("operator")
+    s.helm_upgrade("--reuse-values", "--set=sites.evacuate=always")
+    wait("the operator restarts", lambda: s.kubelets.pod("operator") is not operator, 60)
+    s.finish(s.drain(node))
+    group, = s.cluster()["groups"]
+    assert group["in_sync"] == 2 and node not in (s.node_of(group["primary"]), s.node_of(group["peer"]))
+    s.keeps_every_row()
+
+
 def test_last_copies_are_kept_and_losses_are_left_to_the_administrator(s):
     s.helm_install(values())
     s.wait_sites(3)

@@ -42,14 +42,16 @@ static const char *describe(const struct pass *p)
 {
 	json_t *absent = PACK("[]");
 
-	for (size_t i = 0; p->cluster != NULL && i < p->cluster->n_sites; i++)
+	if (p->cluster == NULL)
+		return "no site of the pool answers; new sites do so once their stores are written";
+	for (size_t i = 0; i < p->cluster->n_sites; i++)
 		if (p->cluster->sites[i]->state_code == ADM__SITE_STATE__CODE__DOWN)
 			append_text(absent, p->cluster->sites[i]->name);
 	FOR_ITEMS(site, p->sites)
 	if (!pod_is_running(pod_of(p, site)) && !has_item(absent, at(site, "name")))
 		json_array_append(absent, at(site, "name"));
 	if (json_array_size(absent) == 0)
-		return "the pool has no quorum, or the operator cannot reach it; see the logs of the sites";
+		return "the pool has no quorum; see the logs of the sites";
 	return format(
 		"the pool has no quorum, so volumes cannot fail over and may not be served; it is waiting for %s. "
 		"If they are lost for good, run 'twinshore quorum recover' in the pod of a remaining site",
