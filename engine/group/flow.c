@@ -75,6 +75,9 @@ static void flow_sample(struct group *g, struct sync_peer *p, struct mono_ns now
 
 	sample.pinning = f->peer != CATCHUP_ABSENT && f->catchup.rest_ns == 0 && r != NULL &&
 			 sample.lag_bytes > 2 * replica_pin_quota_bytes(r);
+	/* A copy takes half of the link, so the lag need not shrink until it has ended. */
+	if (ss->state == REPL_STAGING)
+		f->catchup.trial_ns = 0;
 	catchup_step(&f->catchup, &sample);
 	if (was_too_slow || !f->catchup.too_slow)
 		return;
