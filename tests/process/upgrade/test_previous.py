@@ -64,5 +64,5 @@ def run(c, writer):
 
 
 def test_the_oldest_version_is_a_peer():
-    with Mixed(BUILD, release_build(LANDED)) as c:
+    with Mixed(BUILD, release_build(LANDED), tls=False) as c:  # that version has no TLS
         run(c, c.bin("ack_writer"))
