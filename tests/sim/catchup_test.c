@@ -9,10 +9,10 @@
 
 #include "tests/sim/site_sim.h"
 
-#define VOLUME_BYTES (8ull << 20)
 #define MIB (1ull << 20)
 
 static uint64_t counts[SIM_KINDS];
+static uint64_t volume_bytes = 8 * MIB;
 static struct sim sim;
 static struct sim_site *const a = &sim.sites[0], *const b = &sim.sites[1];
 
@@ -22,7 +22,7 @@ static void start(uint32_t depth, uint32_t max_bytes)
 					 .export = "g/v",
 					 .address = {"tcp:a:10809"},
 					 .address_count = 1,
-					 .bytes = VOLUME_BYTES,
+					 .bytes = volume_bytes,
 					 .depth = depth,
 					 .think_ns = 1,
 					 .timeout_ns = 30 * SEC_NS,
@@ -32,7 +32,7 @@ static void start(uint32_t depth, uint32_t max_bytes)
 	sim = (struct sim){.kinds = counts};
 	sim_open(&sim, depth);
 	sim.store_opts.journal_percent = 40;
-	ck_assert_msg(sim_setup(&sim, VOLUME_BYTES), "%s", sim.what);
+	ck_assert_msg(sim_setup(&sim, volume_bytes), "%s", sim.what);
 	a->disk->write_ns = b->disk->write_ns = 2 * MS_NS;
 	a->disk->read_ns = b->disk->read_ns = MS_NS;
 	sim.clients[sim.client_count++] = client_new(sim.w, &load);
@@ -139,6 +139,21 @@ START_TEST(a_peer_that_is_too_slow_is_reported_and_does_not_stall_the_client)
 }
 END_TEST
 
+START_TEST(a_peer_is_not_too_slow_while_its_copy_takes_the_link)
+{
+	volume_bytes = 32 * MIB;
+	start(32, 65536);
+	limit_link(8 * MIB);
+	rate_until(4 * SEC_NS, NULL);
+	outage(3 * SEC_NS);
+	limit_link(4 * MIB);
+	ck_assert(!status_says_within(15 * SEC_NS, "too slow to catch up"));
+	limit_link(0);
+	rate_until(20 * SEC_NS, sim_is_in_sync);
+	finish();
+}
+END_TEST
+
 /* Destaging reads the journal back, so slow reads fill it although appends are fast. */
 START_TEST(a_full_journal_at_the_secondary_is_backpressure)
 {
@@ -190,6 +205,7 @@ int main(void)
 	tcase_add_loop_test(cases, a_returning_peer_rejoins_and_the_client_keeps_its_share, 0,
 			    ARRAY_COUNT(returns));
 	tcase_add_test(cases, a_peer_that_is_too_slow_is_reported_and_does_not_stall_the_client);
+	tcase_add_test(cases, a_peer_is_not_too_slow_while_its_copy_takes_the_link);
 	tcase_add_loop_test(cases, a_full_journal_at_the_secondary_is_backpressure, 0, 2);
 	tcase_add_test(cases, a_stall_of_both_disks_does_not_drop_the_peer);
 	suite_add_tcase(suite, cases);

@@ -80,6 +80,7 @@ def changes(s):
         "admin_listen": {**tls, "admin_listen": port[7]}, "nbd.tls": {**tls, "nbd.tls": "optional"},
         "nbd.client_certs": {**tls, "nbd.tls": "required", "nbd.client_certs": "required"},
         "stores": stores, "site_files": {**stores, "site_files": s.path("store")}, "sites": remote,
+        "moved_sites": {**remote, "moved_sites": [{"name": pair[1]["name"], "address": port[2]}]},
         "replication.listen": remote}
     return edits, lasting
 
