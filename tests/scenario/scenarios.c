@@ -29,6 +29,7 @@
 #include "tests/scenario/protection.h"
 #include "tests/scenario/received.h"
 #include "tests/scenario/restart.h"
+#include "tests/scenario/resync.h"
 #include "tests/scenario/scenario.h"
 #include "tests/scenario/slow.h"
 #include "tests/scenario/steps.h"
@@ -337,10 +338,12 @@ static void secondary_is_long_away(struct sim *s)
 
 static void resync_under_load(struct sim *s)
 {
+	bool (*in_sync)(struct sim *) = s->w->seed % 3 == 1 ? sim_is_in_sync : destage_until_in_sync;
+
 	secondary_is_long_away(s);
 	s->w->links[0][1].loss_ppm = 20000; /* a retransmission delays only its own connection */
 	sim_site_boot(&s->sites[1]);
-	expect(s, 60 * SEC_NS, sim_is_in_sync, "b is in sync again");
+	expect(s, 60 * SEC_NS, in_sync, "b is in sync again");
 	s->w->links[0][1].loss_ppm = 0;
 	s->w->links[0][1].bytes_per_sec = 0;
 	sim_site_crash(&s->sites[0], WORLD_CRASH_POWER, FOREVER);

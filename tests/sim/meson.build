@@ -85,7 +85,7 @@ sim_roster = executable('sim_roster', 'sim_roster.c', 'runner.c', '../unit/quoru
                         dependencies: [quorum_dep, testlib_dep], include_directories: root_inc)
 sim_etcd = executable('sim_etcd', 'site_sim.c', 'runner.c', link_with: simsite, c_args: '-DSIM_ETCD=true',
                       dependencies: [node_dep, testlib_dep], include_directories: root_inc)
-scenarios = executable('scenarios', '../scenario/scenarios.c', '../scenario/checksums.c', '../scenario/clients.c', '../scenario/crossed.c', '../scenario/deferred.c', '../scenario/duplicate.c', '../scenario/force.c', '../scenario/frozen.c', '../scenario/heal.c', '../scenario/holders.c', '../scenario/members.c', '../scenario/older.c', '../scenario/policy.c', '../scenario/promotion.c', '../scenario/protection.c', '../scenario/received.c', '../scenario/restart.c', '../scenario/slow.c', '../scenario/steps.c', '../scenario/third.c', '../scenario/words.c', link_with: simsite,
+scenarios = executable('scenarios', '../scenario/scenarios.c', '../scenario/checksums.c', '../scenario/clients.c', '../scenario/crossed.c', '../scenario/deferred.c', '../scenario/duplicate.c', '../scenario/force.c', '../scenario/frozen.c', '../scenario/heal.c', '../scenario/holders.c', '../scenario/members.c', '../scenario/older.c', '../scenario/policy.c', '../scenario/promotion.c', '../scenario/protection.c', '../scenario/received.c', '../scenario/restart.c', '../scenario/resync.c', '../scenario/slow.c', '../scenario/steps.c', '../scenario/third.c', '../scenario/words.c', link_with: simsite,
                        dependencies: [node_dep, testlib_dep], include_directories: root_inc)
 
 # Fixed seeds; test_seeds.py has longer runs and the seeded bugs.  The longest begin first: both cores are busy to the end.
