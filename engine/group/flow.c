@@ -71,13 +71,11 @@ static void flow_sample(struct group *g, struct sync_peer *p, struct mono_ns now
 		.written_bytes = g->meter.written_bytes - f->written_bytes,
 		.applied_bytes = sub_or_zero(ss->received.v, f->received.v),
 		.lag_bytes = sub_or_zero(g->io.told_commit.v, ss->sent.v),
+		.copying = ss->state == REPL_STAGING,
 	};
 
 	sample.pinning = f->peer != CATCHUP_ABSENT && f->catchup.rest_ns == 0 && r != NULL &&
 			 sample.lag_bytes > 2 * replica_pin_quota_bytes(r);
-	/* A copy takes half of the link, so the lag need not shrink until it has ended. */
-	if (ss->state == REPL_STAGING)
-		f->catchup.trial_ns = 0;
 	catchup_step(&f->catchup, &sample);
 	if (was_too_slow || !f->catchup.too_slow)
 		return;

@@ -45,6 +45,8 @@ static void give_up(struct catchup *c)
 
 static void judge(struct catchup *c, const struct catchup_sample *s)
 {
+	if (s->copying)
+		c->trial_ns = 0;
 	if (c->trial_ns == 0)
 		c->trial_lag_bytes = s->lag_bytes;
 	c->trial_ns += s->ns;

@@ -25,6 +25,7 @@ struct catchup_sample {
 	uint64_t written_bytes, applied_bytes;
 	uint64_t lag_bytes; /* not yet sent, at its end */
 	bool pinning;	    /* the journal kept for the peer is so full that it slows writers */
+	bool copying;	    /* a copy takes half of the link, so the lag need not shrink */
 };
 
 /* All zero is the initial state. */
