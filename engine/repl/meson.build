@@ -8,7 +8,6 @@ repl_sources = files(
   'follower.c',
   'intake.c',
   'link.c',
-  'link_share.c',
   'pace.c',
   'path.c',
   'probe.c', 'rejection.c',

@@ -167,7 +167,7 @@ static void peer_tick(struct repl_peer *p)
 	repair_tick(p, now);
 	dormant_tick(p);
 	receipt_tick(p);
-	link_share_tick(p);
+	peer_schedule_tick(p, now);
 	path_tick(p);
 	for (uint32_t k = 0; k < FRAME_CONN_COUNT; k++) {
 		struct conn *c = p->conns[k];

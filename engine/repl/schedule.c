@@ -11,6 +11,8 @@
 #include "engine/base/seeded_bug.h"
 #include "engine/repl/source.h"
 
+#define QUEUED_NS (2 * MS_NS) /* of delay in the network, beyond the base latency */
+
 static struct mono_ns now_of(const struct repl_source *s)
 {
 	return clock_now(s->env->clock);
@@ -25,6 +27,17 @@ void peer_schedule_reset(struct repl_peer *p)
 	p->receipts = (struct peer_receipts){0};
 	sched_budget_init(&p->schedule.budget, SCHED_PEER,
 			  store != NULL ? &store->contention : NULL);
+	p->schedule.budget.share.claims = store != NULL ? &store->claims : NULL;
+}
+
+void peer_schedule_tick(struct repl_peer *p, struct mono_ns now)
+{
+	struct sched_budget *b = &p->schedule.budget;
+
+	b->share.site = p->opts.site;
+	b->share.link_is_slow = now.v >= p->full_at.v + SEC_NS &&
+				b->window.latency_ns > max_u64(2 * p->schedule.journal_ns,
+							       b->window.base_ns + QUEUED_NS);
 }
 
 void source_schedule_open(struct repl_source *s)

@@ -11,15 +11,8 @@ struct record;
 struct repl_peer;
 struct repl_source;
 
-struct link_share {
-	uint64_t delivered_bytes; /* at the last tick */
-	uint64_t group_bytes;	  /* per tick and busy group, averaged */
-	uint32_t waiting_ticks;	  /* rises while the link is the bottleneck */
-};
-
 struct peer_schedule {
 	struct sched_budget budget;
-	struct link_share share;
 	struct sched_stream copies; /* by payload bytes on the bulk connection */
 	struct mono_ns acknowledged_at, acknowledged_sent_at; /* of the last record of any group */
 	struct mono_ns working_at; /* it last said that it is busy with a record */
@@ -45,6 +38,7 @@ struct source_schedule {
 
 /* schedule.c */
 void peer_schedule_reset(struct repl_peer *p); /* it has no sources */
+void peer_schedule_tick(struct repl_peer *p, struct mono_ns now);
 void source_schedule_open(struct repl_source *s);
 void source_schedule_close(struct repl_source *s);
 void source_acknowledged(struct repl_source *s, struct lsn position, uint64_t journal_ns);
@@ -57,9 +51,6 @@ bool source_copy_has_turn(struct repl_source *s);
 void source_copy_started(struct repl_source *s, uint64_t bytes);
 void source_copy_sent(struct repl_source *s, uint32_t payload_bytes);
 void source_copy_settle(struct repl_source *s, uint64_t unsent_bytes);
-
-/* link_share.c */
-void link_share_tick(struct repl_peer *p);
 
 /* receipt.c */
 void receipt_send(struct repl_peer *p); /* after each step */

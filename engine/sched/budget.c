@@ -56,14 +56,15 @@ static bool is_shared(const struct sched_budget *b, struct mono_ns now)
 
 	for (uint32_t i = SCHED_CLIENT; i < SCHED_CLASSES; i++)
 		classes += is_active(&b->queues[i], now);
-	return classes > 1 || list_first(clients) != list_last(clients);
+	return classes > 1 || b->window.fair_bytes_per_ns > 0 ||
+	       list_first(clients) != list_last(clients);
 }
 
 uint32_t sched_piece_bytes(const struct sched_budget *b, struct mono_ns now)
 {
 	uint32_t bytes = sched_window_piece_bytes(&b->window, sched_is_contended(b, now));
 
-	if (b->yielding)
+	if (now.v < b->share.yields_until.v)
 		return SCHED_PIECE_BYTES_MIN;
 	if (is_shared(b, now) && limit_bytes(b, now) < NARROW_BYTES)
 		return (uint32_t)min_u64(bytes, SCHED_PIECE_BYTES_SHARED);
@@ -134,7 +135,7 @@ static bool has_room(const struct sched_budget *b, enum sched_class class, struc
 		return false;
 	if (used == 0)
 		return true;
-	if (b->yielding || sched_window_is_probing(&b->window))
+	if (now.v < b->share.yields_until.v || sched_window_is_probing(&b->window))
 		return false;
 	limit = delays_sparse(b, now) ? SCHED_PIECE_BYTES_SHARED : limit_bytes(b, now);
 	for (uint32_t i = SCHED_CLIENT; i < SCHED_CLASSES; i++) {
@@ -187,6 +188,7 @@ bool sched_flow_has_turn(struct sched_flow *f, struct mono_ns now)
 	sched_window_expire_probe(&f->budget->window, now);
 	if (has_room(f->budget, f->class, now))
 		return true;
+	f->budget->share.saturated |= f->class == SCHED_CLIENT;
 	if (q->in_flight_bytes > 0)
 		sched_window_saturated(&f->budget->window, now);
 	return false;
@@ -215,6 +217,8 @@ void sched_flow_served(struct sched_flow *f, uint64_t cost_bytes)
 	q = &f->budget->queues[f->class];
 	q->virtual_bytes = max_u64(q->virtual_bytes, f->virtual_bytes);
 	f->virtual_bytes += cost_bytes;
+	if (f->class == SCHED_CLIENT)
+		sched_share_count(f, cost_bytes);
 	sched_flow_leave(f);
 }
 
@@ -274,6 +278,7 @@ void sched_complete(struct sched_budget *b, const struct sched_charge *c, struct
 	b->delivered_bytes += c->bytes;
 	b->progress_at = b->queues[c->class].progress_at = now;
 	sched_window_sample(&b->window, &sample, sched_is_contended(b, now));
+	sched_share_update(b, now);
 	if (c->class == SCHED_SPARSE && b->window.path != SCHED_PEER)
 		sched_sparse_completed(b->contention, c->sent, b->window.base_ns, now);
 	if (c->class == SCHED_CLIENT && c->bytes >= SCHED_PIECE_BYTES_SHARED &&

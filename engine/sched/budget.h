@@ -6,6 +6,7 @@
 #include "engine/base/list.h"
 #include "engine/base/op.h"
 #include "engine/sched/contention.h"
+#include "engine/sched/share.h"
 #include "engine/sched/window.h"
 
 enum sched_class {
@@ -28,7 +29,7 @@ struct sched_budget {
 	struct sched_queue queues[SCHED_CLASSES];
 	struct sched_contention *contention; /* borrowed; may be NULL */
 	bool remote_interactive;	     /* the far end has such volumes of its own */
-	bool yielding; /* to another budget on the same path: one small request at a time */
+	struct sched_share share;
 	uint64_t delivered_bytes;
 	struct mono_ns progress_at;
 	struct mono_ns resume_at; /* reads pause until then; a refused one must set a timer */
@@ -41,6 +42,7 @@ struct sched_flow {
 	struct list_link link;
 	enum sched_class class;
 	uint64_t virtual_bytes, reserved_bytes;
+	struct mono_ns counted_in; /* the interval of share.c */
 };
 
 /* A request in flight. */

@@ -20,6 +20,7 @@
 #define KIB 1024ull
 #define US_NS 1000ull
 #define UNCONTENDED_SLACK_NS (30 * MS_NS)
+#define YIELDING_SLACK_NS (6 * MS_NS)
 #define LONG_PATH_NS (20 * MS_NS) /* beyond it, the queue grows by only half of the base latency */
 #define EXTRA_BYTES (32 * KIB)
 #define LIMIT_BYTES_MAX (256 * KIB * KIB)
@@ -51,12 +52,22 @@ static uint64_t bytes_within(const struct sched_window *w, uint64_t ns)
 	return (uint64_t)(w->bytes_per_ns * (double)ns);
 }
 
+static uint64_t uncontended_slack_ns(const struct sched_window *w)
+{
+	double part;
+
+	if (w->fair_bytes_per_ns == 0 || w->bytes_per_ns <= w->fair_bytes_per_ns)
+		return UNCONTENDED_SLACK_NS;
+	part = w->fair_bytes_per_ns / w->bytes_per_ns;
+	return max_u64((uint64_t)(part * part * UNCONTENDED_SLACK_NS), YIELDING_SLACK_NS);
+}
+
 uint64_t sched_window_target_ns(const struct sched_window *w, bool contended)
 {
 	const struct path_parameters *p = &parameters[w->path];
 
 	return w->base_ns + min_u64(p->base_times * w->base_ns, LONG_PATH_NS + w->base_ns / 2) +
-	       (contended ? p->slack_ns : UNCONTENDED_SLACK_NS);
+	       (contended ? p->slack_ns : uncontended_slack_ns(w));
 }
 
 uint64_t sched_window_limit_bytes(const struct sched_window *w, bool contended)
@@ -79,15 +90,18 @@ uint32_t sched_window_piece_bytes(const struct sched_window *w, bool contended)
 
 void sched_window_saturated(struct sched_window *w, struct mono_ns now)
 {
-	uint64_t period_ns = PROBE_PERIOD_NS;
+	uint64_t period_ns = PROBE_PERIOD_NS, next_ns;
 	bool on_time;
 
-	if (now.v < w->probe.due.v || sched_window_is_probing(w))
-		return;
 	while (period_ns < PROBE_PERIOD_ROUND_TRIPS * w->base_ns)
 		period_ns *= 2;
+	next_ns = (now.v / period_ns + 1) * period_ns;
+	/* If the base latency has fallen, our queue would spoil the next probes of other stores. */
+	w->probe.due.v = min_u64(w->probe.due.v, next_ns);
+	if (now.v < w->probe.due.v || sched_window_is_probing(w))
+		return;
 	on_time = w->probe.due.v != 0 && now.v < w->probe.due.v + period_ns;
-	w->probe.due.v = (now.v / period_ns + 1) * period_ns;
+	w->probe.due.v = next_ns;
 	if (!on_time)
 		return; /* the load has only just begun */
 	w->probe.began = now;

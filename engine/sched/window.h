@@ -17,8 +17,9 @@ enum sched_path { SCHED_PEER, SCHED_DISK_WRITE, SCHED_DISK_READ };
 struct sched_window {
 	enum sched_path path;
 	double bytes_per_ns;
-	uint64_t base_ns;    /* the latency without a queue; 0: unknown */
-	uint64_t latency_ns; /* the recent average */
+	double fair_bytes_per_ns; /* above it, the queue is kept shorter (share.c); 0: none */
+	uint64_t base_ns;	  /* the latency without a queue; 0: unknown */
+	uint64_t latency_ns;	  /* the recent average */
 	struct sched_probe {
 		struct mono_ns began; /* 0: none is running */
 		struct mono_ns due;

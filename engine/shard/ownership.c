@@ -62,6 +62,11 @@ bool conductor_has_name(struct conductor *c, const char *group)
 	return conductor_group_named(c, group, (uint32_t)strlen(group)) != NULL;
 }
 
+void conductor_exchange_claims(struct conductor *c, struct sched_claims *site)
+{
+	sched_claims_exchange(site, &c->sched.claims, clock_now(c->env->clock));
+}
+
 bool conductor_has_older_peer(const struct conductor *c)
 {
 	for (uint32_t i = 0; i < c->peer_count; i++)

@@ -6,6 +6,7 @@
 #include "engine/port/clock.h"
 #include "engine/port/mailbox.h"
 #include "engine/quorum/authority_mirror.h"
+#include "engine/sched/share.h"
 #include "engine/site/directory.h"
 #include "engine/site/move_state.h"
 #include "engine/site/shard_set.h"
@@ -113,6 +114,7 @@ struct shard_set {
 	struct shard_directory directory;
 	struct nbd_front nbd;
 	struct moves moves;
+	struct sched_claims claims;
 	struct shard_map map;
 	struct shard shards[SHARDS_MAX];
 	struct event_log events;

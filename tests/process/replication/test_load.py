@@ -86,3 +86,17 @@ def test_a_split_write_that_finds_no_space_changes_nothing(cluster):
             handle.pwrite(data, offset)
     assert refusal.value.errno == "ENOSPC"
     assert handle.pread(2 * MIB, offset - MIB) == data + bytes(MIB)
+
+
+@needs_root()
+@pytest.mark.full
+def test_a_resync_keeps_its_session_on_a_slow_link_with_a_long_queue(cluster):
+    c = cluster(netns=True)
+    c.create("8MiB")
+    c.kill("west")
+    c.wait_state("east", "degraded")
+    c.sh(["fio", "--name=fill", "--ioengine=nbd", f"--uri={c.uri('east')}", *load.COPIER, "--refill_buffers"])
+    c.set_rate("west", "6mbit", latency="2s")
+    c.start("west")
+    c.wait_state("east", "in-sync")
+    assert "no response" not in c.log("east") + c.log("west")
