@@ -23,6 +23,7 @@ from scenes import Checks, Writer, Writes, count  # noqa: E402
 PROGRAMS = {"twinshore": "usr/bin", "twinshored": "usr/sbin", "twinshore-witness": "usr/sbin",
             "twinshore-csi": "usr/sbin"}
 SEEDED_BUG_MARKER = b"seeded bug: "
+SIX_SITES = "tests/process/admin/test_cluster_settings.py::test_six_sites_from_one_machine"
 sh = Cluster.sh
 
 
@@ -108,6 +109,11 @@ def use_library(t, root):
     t.check("the library exports only its interface", all(s.startswith(("ts_", "adm__")) for s in symbols), symbols)
 
 
+def administer_six_sites(root):
+    subprocess.run([sys.executable, "-m", "pytest", "-q", "-rs", SIX_SITES], cwd=ROOT, check=True,
+                   env={**os.environ, "TS_BUILD": str(root), "TS_FULL": "1", "TS_RESULTS": ""})
+
+
 def run(test_build, method):
     with tempfile.TemporaryDirectory(prefix="ts-install-") as work:
         root = install(method, test_build, Path(work))
@@ -117,7 +123,9 @@ def run(test_build, method):
             inspect(checks, root, test_build, method != "built")
             fail_over(c, test_build)
             use_library(checks, root)
-            return checks.checks + 1
+        if method == "package":
+            administer_six_sites(root)
+        return checks.checks + 1
 
 
 if __name__ == "__main__":

@@ -13,7 +13,7 @@ import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from cluster import Failed, die_with_parent, own_ports, unwind_on_sigterm, wait_for, watermark_files
+from cluster import Failed, die_with_parent, find_bin, own_ports, unwind_on_sigterm, wait_for, watermark_files
 from daemons import Daemon, DaemonFailed, take_problems
 from etcd import Etcd
 from scenes import SOME, expect
@@ -98,7 +98,7 @@ class Fleet:
     # --- processes ---
     def start(self, machine):
         program, config = ("twinshore-witness", "witness") if machine == "witness" else ("twinshored", "twinshored")
-        args = [self.build / "engine/node" / program, "--config", self.root / machine / f"{config}.yaml"]
+        args = [find_bin(self.build, program), "--config", self.root / machine / f"{config}.yaml"]
         self.procs[machine] = Daemon(args, self.root / machine / "log")
 
     def kill(self, machine):
@@ -119,7 +119,7 @@ class Fleet:
     # --- commands ---
     def run(self, *args):
         """The exit code and the JSON document of a command."""
-        p = subprocess.run([self.build / "tools/ctl/twinshore", "--json", *args], capture_output=True, text=True,
+        p = subprocess.run([find_bin(self.build, "twinshore"), "--json", *args], capture_output=True, text=True,
                            timeout=2 * PATIENCE_S, check=False)
         return p.returncode, json.loads(p.stdout) if p.stdout else {"error": {"message": p.stderr}}
 
@@ -263,7 +263,7 @@ class Client:
         state = ["--state", str(folder / "state")]
         with open(folder / "log", "ab") as log:
             self.helper = subprocess.Popen(
-                [fleet.build / "tools/ctl/twinshore", "attach", f"{group}/db", "--socket", folder / "socket",
+                [find_bin(fleet.build, "twinshore"), "attach", f"{group}/db", "--socket", folder / "socket",
                  "--foreground", *state, "--tls-certs", fleet.root / "client",
                  *(f"--site={fleet.host(site)}" for site in fleet.running()[:2])],
                 stdout=log, stderr=log, preexec_fn=die_with_parent)
