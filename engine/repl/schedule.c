@@ -27,7 +27,7 @@ void peer_schedule_reset(struct repl_peer *p)
 	p->receipts = (struct peer_receipts){0};
 	sched_budget_init(&p->schedule.budget, SCHED_PEER,
 			  store != NULL ? &store->contention : NULL);
-	p->schedule.budget.share.claims = store != NULL ? &store->claims : NULL;
+	p->schedule.budget.share.reports = store != NULL ? &store->reports : NULL;
 }
 
 void peer_schedule_tick(struct repl_peer *p, struct mono_ns now)

@@ -4,9 +4,9 @@
  *
  * Each store has its own budgets, and a session with each store of a peer.  They may compete for one
  * disk or one link, which would divide itself without regard to the number of volumes.  So a budget that
- * holds requests back publishes a claim with the rate that each of its volumes gets.
+ * holds requests back publishes a report with the rate that each of its volumes gets.
  *
- * Nobody knows which stores share a disk.  A budget whose volumes are faster than a claim therefore only
+ * Nobody knows which stores share a disk.  A budget whose volumes are faster than a report therefore only
  * aims at a shorter queue.  If the queue is common, the slower budget keeps it long, and the faster
  * window shrinks.  If it is not, the shorter queue still keeps the path busy.
  *
@@ -19,37 +19,37 @@
 
 #define INTERVAL_NS (50 * MS_NS)
 #define AVERAGED_INTERVALS 4u
-#define CLAIM_NS (600 * MS_NS) /* longer than two visits of the site to its stores */
+#define REPORT_NS (600 * MS_NS) /* longer than two visits of the site to its stores */
 #define TOLERANCE 1.125
 
-/* Remove the claims of this store or budget, and those that have expired. */
-static void withdraw(struct sched_claims *c, const void *owner, struct mono_ns now)
+/* Remove the reports of this store or budget, and those that have expired. */
+static void withdraw(struct sched_reports *c, const void *owner, struct mono_ns now)
 {
 	for (uint32_t i = c->count; i-- > 0;) {
-		const struct sched_claim *e = &c->entries[i];
+		const struct sched_report *e = &c->entries[i];
 
 		if (e->store == owner || e->budget == owner || now.v >= e->until.v)
 			c->entries[i] = c->entries[--c->count];
 	}
 }
 
-static void publish(struct sched_claims *c, const struct sched_claim *claim)
+static void publish(struct sched_reports *c, const struct sched_report *report)
 {
-	struct sched_claim *fastest = c->entries;
+	struct sched_report *fastest = c->entries;
 
-	if (c->count < SCHED_CLAIMS_MAX) {
-		c->entries[c->count++] = *claim;
+	if (c->count < SCHED_REPORTS_MAX) {
+		c->entries[c->count++] = *report;
 		return;
 	}
 	for (uint32_t i = 1; i < c->count; i++)
 		if (c->entries[i].bytes_per_ns > fastest->bytes_per_ns)
 			fastest = &c->entries[i];
-	if (claim->bytes_per_ns < fastest->bytes_per_ns)
-		*fastest = *claim;
+	if (report->bytes_per_ns < fastest->bytes_per_ns)
+		*fastest = *report;
 }
 
-void sched_claims_exchange(struct sched_claims *site, struct sched_claims *store,
-			   struct mono_ns now)
+void sched_reports_exchange(struct sched_reports *site, struct sched_reports *store,
+			    struct mono_ns now)
 {
 	withdraw(site, store, now);
 	for (uint32_t i = 0; i < store->count; i++)
@@ -77,12 +77,12 @@ static bool persists(uint32_t *intervals, bool holds)
 	return *intervals >= AVERAGED_INTERVALS;
 }
 
-static void honor_claims(struct sched_budget *b, double volumes, struct mono_ns now)
+static void yield_to_slower(struct sched_budget *b, double volumes, struct mono_ns now)
 {
 	struct sched_share *s = &b->share;
 
-	for (uint32_t i = 0; i < s->claims->count; i++) {
-		const struct sched_claim *c = &s->claims->entries[i];
+	for (uint32_t i = 0; i < s->reports->count; i++) {
+		const struct sched_report *c = &s->reports->entries[i];
 		double *fair = &b->window.fair_bytes_per_ns;
 
 		if (c->path != b->window.path || s->bytes_per_ns <= c->bytes_per_ns * TOLERANCE)
@@ -90,7 +90,7 @@ static void honor_claims(struct sched_budget *b, double volumes, struct mono_ns 
 		if (*fair == 0 || c->bytes_per_ns * volumes < *fair)
 			*fair = c->bytes_per_ns * volumes;
 		if (c->link_site != 0 && c->link_site == s->site)
-			s->yields_until.v = now.v + CLAIM_NS;
+			s->yields_until.v = now.v + REPORT_NS;
 	}
 }
 
@@ -104,29 +104,29 @@ static void end_busy_interval(struct sched_budget *b, struct mono_ns now)
 	s->bytes_per_ns +=
 		(rate - s->bytes_per_ns) / (s->bytes_per_ns > 0 ? AVERAGED_INTERVALS : 1);
 	if (volume_bytes > 0)
-		honor_claims(b, (double)(b->delivered_bytes - s->delivered_before) / volume_bytes,
-			     now);
+		yield_to_slower(
+			b, (double)(b->delivered_bytes - s->delivered_before) / volume_bytes, now);
 	if (persists(&s->saturated_intervals, s->saturated) && s->bytes_per_ns > 0)
-		publish(s->claims, &(struct sched_claim){.store = s->claims,
-							 .budget = b,
-							 .path = b->window.path,
-							 .link_site = link ? s->site : 0,
-							 .bytes_per_ns = s->bytes_per_ns,
-							 .until = {now.v + CLAIM_NS}});
+		publish(s->reports, &(struct sched_report){.store = s->reports,
+							   .budget = b,
+							   .path = b->window.path,
+							   .link_site = link ? s->site : 0,
+							   .bytes_per_ns = s->bytes_per_ns,
+							   .until = {now.v + REPORT_NS}});
 }
 
 void sched_share_update(struct sched_budget *b, struct mono_ns now)
 {
 	struct sched_share *s = &b->share;
 
-	if (s->claims == NULL || now.v < s->began.v + INTERVAL_NS)
+	if (s->reports == NULL || now.v < s->began.v + INTERVAL_NS)
 		return;
 	LIST_FOR_EACH(link, &b->queues[SCHED_CLIENT].waiting)
 		sched_share_count(container_of(link, struct sched_flow, link), 0);
-	withdraw(s->claims, b, now);
+	withdraw(s->reports, b, now);
 	b->window.fair_bytes_per_ns = 0;
 	s->yields_until.v = 0;
-	if (s->flows > 0 && now.v < s->began.v + 2 * CLAIM_NS) {
+	if (s->flows > 0 && now.v < s->began.v + 2 * REPORT_NS) {
 		end_busy_interval(b, now);
 	} else {
 		s->bytes_per_ns = 0;

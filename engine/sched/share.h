@@ -5,13 +5,13 @@
 
 #include "engine/sched/window.h"
 
-#define SCHED_CLAIMS_MAX 32u
+#define SCHED_REPORTS_MAX 32u
 
 struct sched_budget;
 struct sched_flow;
 
 /* What each volume gets from a budget that holds requests back. */
-struct sched_claim {
+struct sched_report {
 	const void *store, *budget; /* only compared */
 	enum sched_path path;
 	uint32_t link_site; /* the link to this site is the bottleneck; 0: no link is */
@@ -19,17 +19,17 @@ struct sched_claim {
 	struct mono_ns until;
 };
 
-/* The slowest claims at a site.  The site and each of its stores have a copy.  Starts zeroed. */
-struct sched_claims {
+/* The slowest reports at a site.  The site and each of its stores have a copy.  Starts zeroed. */
+struct sched_reports {
 	uint32_t count;
-	struct sched_claim entries[SCHED_CLAIMS_MAX];
+	struct sched_report entries[SCHED_REPORTS_MAX];
 };
 
 struct sched_share {
 	/* Set by the owner of the budget. */
-	struct sched_claims *claims; /* the store's; may be NULL */
-	uint32_t site;		     /* of a peer */
-	bool link_is_slow;	     /* most of the peer's latency is a queue in the network */
+	struct sched_reports *reports; /* the store's; may be NULL */
+	uint32_t site;		       /* of a peer */
+	bool link_is_slow;	       /* most of the peer's latency is a queue in the network */
 	/* The current interval. */
 	struct mono_ns began;
 	uint64_t cost_bytes, delivered_before;
@@ -45,8 +45,8 @@ struct sched_share {
 void sched_share_count(struct sched_flow *f, uint64_t cost_bytes);
 void sched_share_update(struct sched_budget *b, struct mono_ns now);
 
-/* Give the site the claims of one store, and the store those of the others. */
-void sched_claims_exchange(struct sched_claims *site, struct sched_claims *store,
-			   struct mono_ns now);
+/* Give the site the reports of one store, and the store those of the others. */
+void sched_reports_exchange(struct sched_reports *site, struct sched_reports *store,
+			    struct mono_ns now);
 
 #endif

@@ -8,14 +8,14 @@
 struct sched_store {
 	struct sched_contention contention;
 	struct sched_budget reads, writes; /* apart, because only writes wait for a flush */
-	struct sched_claims claims;
+	struct sched_reports reports;
 };
 
 static inline void sched_store_init(struct sched_store *s)
 {
 	sched_budget_init(&s->reads, SCHED_DISK_READ, &s->contention);
 	sched_budget_init(&s->writes, SCHED_DISK_WRITE, &s->contention);
-	s->reads.share.claims = s->writes.share.claims = &s->claims;
+	s->reads.share.reports = s->writes.share.reports = &s->reports;
 }
 
 #endif

@@ -75,8 +75,8 @@ bool conductor_is_starting(const struct conductor *c);
 /* A peer runs a version that replicates with the first store only. */
 bool conductor_has_older_peer(const struct conductor *c);
 /* Exchange the rates of busy volumes with the other stores of the site. */
-struct sched_claims;
-void conductor_exchange_claims(struct conductor *c, struct sched_claims *site);
+struct sched_reports;
+void conductor_exchange_rates(struct conductor *c, struct sched_reports *site);
 /* Like conductor_attach, but also after the store has failed. */
 MUST_CHECK bool conductor_retain(struct conductor *c);
 

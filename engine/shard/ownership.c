@@ -62,9 +62,9 @@ bool conductor_has_name(struct conductor *c, const char *group)
 	return conductor_group_named(c, group, (uint32_t)strlen(group)) != NULL;
 }
 
-void conductor_exchange_claims(struct conductor *c, struct sched_claims *site)
+void conductor_exchange_rates(struct conductor *c, struct sched_reports *site)
 {
-	sched_claims_exchange(site, &c->sched.claims, clock_now(c->env->clock));
+	sched_reports_exchange(site, &c->sched.reports, clock_now(c->env->clock));
 }
 
 bool conductor_has_older_peer(const struct conductor *c)

@@ -136,7 +136,7 @@ static void synchronize(struct shard *s, bool thorough)
 	s->writable_bytes = store_writable_bytes(l->view.store);
 	s->draining = store_is_draining(l->view.store);
 	s->has_older_peer = conductor_has_older_peer(l->view.conductor);
-	conductor_exchange_claims(l->view.conductor, &set->claims);
+	conductor_exchange_rates(l->view.conductor, &set->reports);
 	placement_claim(s, l->view.store);
 	if (thorough)
 		placement_release(s);

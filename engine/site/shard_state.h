@@ -114,7 +114,7 @@ struct shard_set {
 	struct shard_directory directory;
 	struct nbd_front nbd;
 	struct moves moves;
-	struct sched_claims claims;
+	struct sched_reports reports;
 	struct shard_map map;
 	struct shard shards[SHARDS_MAX];
 	struct event_log events;

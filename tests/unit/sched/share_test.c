@@ -20,7 +20,7 @@ static struct user {
 	uint64_t started, completed, credit_bytes;
 	uint64_t rate; /* per volume and second, in the last run */
 } users[2];
-static struct sched_claims site;
+static struct sched_reports site;
 static struct mono_ns now;
 static struct ready ready;
 static struct op op;
@@ -113,7 +113,7 @@ static void run(void (*device)(void))
 		for (struct user *u = users; u < users + 2; u++) {
 			submit(u);
 			if (ns % (250 * MS_NS) == 0)
-				sched_claims_exchange(&site, &u->store.claims, now);
+				sched_reports_exchange(&site, &u->store.reports, now);
 			if (ns == 2 * SEC_NS)
 				u->rate = u->store.writes.delivered_bytes;
 		}
