@@ -21,6 +21,8 @@
 #define FLOOR_DEBT_NS (100 * MS_NS) /* after a faster phase, the floor applies this much later */
 #define UNSENT_FLIGHTS_MAX 2u	    /* while a peer that writes wait for is reconnecting */
 #define FULL_PAUSE_BLOCKS 64u
+#define JOURNALS_PER_PAUSE 4u
+#define CROWD_PAUSES_MAX 20u
 
 static struct mono_ns now_of(const struct group *g)
 {
@@ -240,6 +242,7 @@ static void pause_for_journals(struct group *g, const struct write_turn *turn, u
 	struct write_schedule *w = &g->io.schedule;
 	struct mono_ns now = now_of(g);
 	uint64_t ns = 1000ull * replica_delay_us(group_replica(g));
+	uint64_t crowd = replica_busy_journals(group_replica(g)) / JOURNALS_PER_PAUSE;
 
 	FOR_EACH_SYNC_PEER(p, g) {
 		ns = max_u64(ns, 1000ull * p->flow.peer_delay_us);
@@ -250,6 +253,9 @@ static void pause_for_journals(struct group *g, const struct write_turn *turn, u
 		w->sparse_paused_until.v = now.v + ns * blocks / FULL_PAUSE_BLOCKS;
 	else
 		w->paused_until.v = now.v + ns;
+	/* Groups pause side by side, so many of them must pause longer to get the same total rate. */
+	if (!turn->sparse_only)
+		w->paused_until.v += ns * min_u64(crowd, CROWD_PAUSES_MAX);
 }
 
 void write_turn_used(struct group *g, const struct write_turn *turn, const struct flight *f)

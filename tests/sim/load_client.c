@@ -53,7 +53,7 @@ static void issue(struct load_request *r)
 {
 	struct load_client *c = r->owner;
 
-	r->io.off = c->issued * c->request_bytes % LOAD_VOLUME_BYTES;
+	r->io.off = c->issued * (c->gap + 1) * c->request_bytes % LOAD_VOLUME_BYTES;
 	r->number = ++c->issued;
 	r->began = c->site->sim->w->now;
 	r->io.buf = buf_take(c->site->engine->env.bufs, c->request_bytes);

@@ -15,6 +15,7 @@ struct load_client {
 	char export[32];
 	enum volume_io_kind kind;
 	uint32_t request_bytes, depth;
+	uint32_t gap; /* an even number of places between two requests */
 	/* Measurements, which the caller may reset. */
 	uint64_t done_bytes;
 	struct hist latency;

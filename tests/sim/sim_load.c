@@ -22,7 +22,8 @@
 static const struct path {
 	enum group_limit bottleneck;
 	uint64_t bytes_s, round_trip_ns;
-	bool crowded; /* more copiers than the store has journal segments for */
+	bool crowded;	/* more copiers than the store has journal segments for */
+	bool scattered; /* they write single blocks, which are destaged slowly */
 } paths[] = {
 	{GROUP_LIMIT_LINK, 12 * MB, 0},
 	{GROUP_LIMIT_LINK, 118 * MB, 0},
@@ -33,6 +34,7 @@ static const struct path {
 	{GROUP_LIMIT_LINK, 60 * MB, 5 * MS_NS},
 	{GROUP_LIMIT_DISK, 400 * MB, 0, true},
 	{GROUP_LIMIT_PEER_DISK, 130 * MB, 0, true},
+	{GROUP_LIMIT_DISK, 200 * MB, 0, true, true},
 };
 
 struct run {
@@ -264,6 +266,32 @@ static void play(struct run *r)
 		load_check(&r->copiers[i], &r->sim.sites[1], NULL);
 }
 
+/* Each group has one journal segment, and there are too few for a second one each. */
+static void play_scattered(struct run *r)
+{
+	while (r->copier_count < COPIERS_MAX)
+		add_copier(r, BLOCK_BYTES);
+	expect_within(r, 10 * SEC_NS, all_in_sync, "the new groups are in sync");
+	limit_path(r);
+	r->sim.sites[0].disk->write_ns = 2 * MS_NS;
+	for (uint32_t i = 0; i < r->copier_count; i++) {
+		r->copiers[i].gap = 322;
+		r->copiers[i].depth = LOAD_DEPTH_MAX;
+		load_start(&r->copiers[i], &r->sim.sites[0]);
+	}
+	for (uint64_t total = 0; total < STORE_BYTES / 2 && !r->sim.failed;) {
+		uint32_t starved = 0;
+
+		run_for(r, 2 * SEC_NS);
+		for (uint32_t i = 0; i < r->copier_count; i++) {
+			starved += r->copiers[i].done_bytes == 0;
+			total += r->copiers[i].done_bytes;
+			r->copiers[i].done_bytes = 0;
+		}
+		expect_at_most(r, "the number of writers without progress", starved, 0);
+	}
+}
+
 static void enlarge_buffer_pool(struct world_env *e)
 {
 	int rc;
@@ -291,7 +319,7 @@ static void run(const struct runner_opts *opts, uint64_t seed, struct runner_res
 	if (r->path->crowded)
 		enlarge_buffer_pool(r->sim.sites[0].engine);
 	if (sim_setup(&r->sim, LOAD_VOLUME_BYTES))
-		play(r);
+		(r->path->scattered ? play_scattered : play)(r);
 	*ret = (struct runner_result){
 		.failed = r->sim.failed, .hash = r->sim.w->hash, .sim_ns = r->sim.w->now};
 	(void)snprintf(ret->what, sizeof(ret->what), "%s", r->sim.what);

@@ -392,6 +392,8 @@ static struct replica_entry *entry_next(const struct fold *f)
 /* A checkpoint visits every active replica, so when there are many, small windows share one. */
 static bool checkpoint_can_wait(const struct fold *f)
 {
+	if (f->s->crowding.entries > 0 && f->windows < WINDOWS_PER_CHECKPOINT)
+		return true;
 	return f->windows == f->small_windows && f->small_windows < SMALL_WINDOWS_MAX &&
 	       f->small_windows < f->s->activity.active_count / ACTIVE_PER_SMALL_WINDOW;
 }
@@ -460,6 +462,7 @@ static int idle_step(struct fold *f)
 	/* A window, and what is written while it runs, then fit the journal without throttling. */
 	write_cache_set_target(f->s->write_cache, space_journal_share_bytes(f->s->space) / 5 * 2);
 	store_watch_destaging(f->s);
+	crowding_update(f->s);
 	turns_run(f);
 	if (f->queue->checkpoint_waits.count > 0) {
 		start_checkpoint(f);

@@ -16,7 +16,7 @@
 #define POLL_NS (10 * MS_NS)
 #define IDLE_NS (2 * SEC_NS)
 #define PRESSURE_NS (300 * MS_NS) /* a shortage ends if nobody reports it for this long */
-#define BUSY_NS (500 * MS_NS)	  /* since the last commit */
+#define BUSY_NS (1500 * MS_NS)	  /* since the last commit; more than a paced writer pauses */
 #define PATIENCE_NS (200 * MS_NS)
 #define STARVING_SEGMENTS 3u /* a journal with more can wait for its own destaging */
 

@@ -6,6 +6,7 @@
 #include "engine/store/state/replica_state.h"
 #include "engine/store/state/store_state.h"
 #include "engine/base/seeded_bug.h"
+#include "engine/base/saturate.h"
 #include "engine/port/clock.h"
 #include "engine/port/env.h"
 
@@ -110,9 +111,8 @@ static uint64_t journal_fill(const struct replica *r)
 
 uint32_t replica_delay_us(const struct replica *r)
 {
-	uint64_t fill = journal_fill(r), index = sweep_backlog_fill(r);
+	uint64_t fill = max_u64(max_u64(journal_fill(r), sweep_backlog_fill(r)), crowding_fill(r));
 
-	fill = index > fill ? index : fill;
 	if (fill <= 500)
 		return 0;
 	fill -= 500; /* 0..500; the cube keeps the middle gentle */

@@ -6,6 +6,7 @@
 #define TS_STORE_STORE_STATE_H
 
 #include "engine/base/change_log.h"
+#include "engine/store/state/crowding.h"
 #include "engine/store/state/destage_watch.h"
 #include "engine/store/state/dormant.h"
 #include "engine/store/state/label_state.h"
@@ -101,6 +102,7 @@ struct store {
 	struct store_sweeps sweeps;
 	struct destage_watch destage_watch;
 	struct store_watermarks watermarks;
+	struct crowding crowding;
 	struct journal_pool journal_pool;
 	struct twins *twins;
 	struct scrub *scrub;

@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A bound on the destaging backlog of a store with many busy journals.
+ *
+ * A journal that has filled its segment needs a second one until the first is destaged.  If there are
+ * not two for each, it waits for up to a round of destaging over all replicas.  The segments in use do
+ * not show how long that is, so writers are paced by their entries in the index instead.
+ */
+#include "engine/store/state/crowding.h"
+
+#include "engine/base/saturate.h"
+#include "engine/store/state/replica_state.h"
+#include "engine/store/state/store_state.h"
+
+#define JOURNALS_MIN 8u
+#define BACKLOG_ENTRIES 16384u
+#define JOURNAL_ENTRIES_MIN 128u
+#define ONE_REPLICA_PARTS 8u /* so that a few replicas, perhaps stalled, do not pace all others */
+
+static uint64_t backlog_limit(uint32_t journals)
+{
+	return max_u64(BACKLOG_ENTRIES, (uint64_t)journals * JOURNAL_ENTRIES_MIN);
+}
+
+void crowding_update(struct store *s)
+{
+	struct crowding c = {0};
+
+	FOR_EACH_ACTIVE(e, s) {
+		if (e->leaving ||
+		    (journal_full_segments(e->r->journal) == 0 && e->r->space_waiter_count == 0))
+			continue;
+		c.journals++;
+		c.entries += min_u64(index_count(e->r->index), BACKLOG_ENTRIES / ONE_REPLICA_PARTS);
+	}
+	if (c.journals < JOURNALS_MIN || space_journals_suffice(s->space, c.journals * 8 / 5))
+		c.entries = 0;
+	s->crowding = c;
+}
+
+uint64_t crowding_fill(const struct replica *r)
+{
+	const struct crowding *c = &r->s->crowding;
+	uint64_t entries = min_u64(c->entries, 2ull * index_count(r->index) * c->journals);
+
+	return min_u64(entries * 1000 / backlog_limit(c->journals), 1000);
+}
+
+uint32_t replica_busy_journals(const struct replica *r)
+{
+	return r->s->crowding.journals;
+}
