@@ -14,6 +14,7 @@
 
 #include "engine/base/err.h"
 #include "engine/ops/request_cluster.h"
+#include "engine/state/shard.h"
 #include "engine/store/snapshot.h"
 #include "tests/sim/client.h"
 #include "tests/sim/pool_world.h"
@@ -430,6 +431,34 @@ static void moves_keep_their_copies(struct run *r)
 	set_ack(r, r->groups, VG_ACK_JOURNALED);
 }
 
+static bool next_loss_is_flapping(struct run *r)
+{
+	for (uint32_t site = 1; site <= r->pool.site_count; site++) {
+		const struct conductor *c = pool_conductor(node_of(r, site));
+
+		if (c == NULL)
+			continue;
+		FOR_EACH_LINK(p, c) {
+			uint64_t now_ms = clock_now(c->env->clock).v / MS_NS;
+			struct flapping next = p->flapping;
+
+			flapping_note_loss(&next, now_ms);
+			if (flapping_ms(&next, now_ms) != 0)
+				return true;
+		}
+	}
+	return false;
+}
+
+/* A flapping site is no target, and its copies get no delay (PL3).  Only the storm allows for that. */
+static void await_stable_links(struct run *r)
+{
+	for (uint32_t i = 0; i < 60 && next_loss_is_flapping(r); i++)
+		pool_run(&r->pool, SEC_NS);
+	if (next_loss_is_flapping(r))
+		pool_fail(&r->pool, "a site is still flapping after a minute without faults");
+}
+
 static bool is_exchanging(void *context)
 {
 	struct run *r = context;
@@ -450,6 +479,7 @@ static void exchange_is_interrupted(struct run *r)
 	for (uint32_t round = 0; round < 3 && !r->pool.failed; round++) {
 		uint32_t victim;
 
+		await_stable_links(r);
 		set_latency(r, 30 * MS_NS);
 		move_of(r, g, 0);
 		must(r, g->view.primary);
@@ -696,6 +726,8 @@ static void play(struct run *r, uint64_t seed)
 	r->calm = !r->pool.failed && heal(r);
 	for (uint32_t i = 0; i < ARRAY_COUNT(phases) && !r->pool.failed; i++) {
 		pool_say(&r->pool, "phase %u", i);
+		if (phases[i] != storm && phases[i] != healthy_cluster_is_still)
+			await_stable_links(r);
 		phases[i](r);
 	}
 }
