@@ -146,8 +146,9 @@ static void check_replaced_stores(const struct group_context *x)
 		REPORT_IF(x, g->role != GROUP_ROLE_PRIMARY, CAUSE_REPLICA_AHEAD, .site = ahead,
 			  .option = bypass);
 	}
-	REPORT_IF(x, o->all_replaced || (replaced && g->peer_count == 0),
+	REPORT_IF(x, o->all_replaced || (replaced && g->peer_count == 0 && !has_data),
 		  CAUSE_ALL_STORES_REPLACED);
+	REPORT_IF(x, replaced && g->peer_count == 0 && has_data, CAUSE_ONLY_STORE_STALE);
 	REPORT_IF(x, o->last_replaced && replaced && has_data, CAUSE_LAST_STORE_STALE);
 	REPORT_IF(x, o->last_replaced, CAUSE_LAST_STORE_REPLACED,
 		  .site = replaced ? s->peer : s->self);

@@ -121,6 +121,12 @@ static int force_possible(struct conductor_request *r, struct group *g)
 			"cannot promote group %s: the store at %s is stale; to serve it anyway, "
 			"stop %s and add --without-quorum",
 			g->name, role_args(r)->site, conductor_site_name(c, group_critical_peer(g)));
+	if (vg_is_replaced(&g->view, c->o.site, &c->store_uuid) && vg_sync_count(&g->view) == 1 &&
+	    g->view.primary == c->o.site && !role_args(r)->failover.without_quorum)
+		return request_fail(r, -ERR_INVALID,
+				    "cannot promote group %s: the store at %s is stale; to serve "
+				    "it anyway, add --without-quorum",
+				    g->name, role_args(r)->site);
 	if (vg_is_replaced(&g->view, c->o.site, &c->store_uuid) &&
 	    !role_args(r)->failover.without_quorum)
 		return request_fail(

@@ -85,7 +85,10 @@ static int request_group_create(struct conductor_request *r)
 				"group %s was just created on another store; repeat the command",
 				r->group);
 		if (v->primary == c->o.site && (g == NULL || g->open_phase != OPEN_DONE))
-			return -ERR_AGAIN; /* wait: it is served */
+			return request_fail(
+				r, -ERR_AGAIN,
+				"group %s exists, but is not served; see 'twinshore explain %s'",
+				r->group, r->group);
 		if (v->config.copies != 0 && v->primary_incarnation == 0)
 			return -ERR_AGAIN; /* wait: the site that was chosen serves it */
 		if (s->phase == REQ_ASKED && summary_awaits_primary(c, v))

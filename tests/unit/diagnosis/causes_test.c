@@ -15,7 +15,7 @@ struct group_case {
 	struct group_peer_status west;
 	struct group_status g;
 	struct authority_status q;
-	bool secondary, no_quorum, no_view, out_of_sync;
+	bool secondary, no_quorum, no_view, out_of_sync, alone;
 };
 
 #define ASYNC(...) GROUP_ASYNC, .west = {.is_async = true, .recovery_site = WEST, __VA_ARGS__}
@@ -43,6 +43,8 @@ static const struct group_case groups[] = {
 	{CAUSE_COPY_ELSEWHERE, GROUP_BLOCKED, .o.all_replaced = true, .o.site_ahead = WEST},
 	{CAUSE_ALL_STORES_REPLACED, GROUP_BLOCKED, .o.all_replaced = true},
 	{CAUSE_JOURNAL_CORRUPT, GROUP_BLOCKED, .o.journal_corrupt = true},
+	{CAUSE_ONLY_STORE_STALE, GROUP_SUSPENDED, .o.store_replaced = true, .g.head.v = 1,
+	 .alone = true},
 	{CAUSE_STORE_STALE, GROUP_BLOCKED, .o.stale_bytes = 1},
 	{CAUSE_PRIMARY_OUTDATED, GROUP_ASYNC, .o.site_ahead = WEST},
 	{CAUSE_REPLICA_AHEAD, GROUP_BLOCKED, .o.site_ahead = WEST, .secondary = true},
@@ -209,7 +211,8 @@ static void diagnose(struct group_case c)
 		c.g.primary = c.secondary ? WEST : EAST;
 	c.g.in_sync = (struct site_set){c.out_of_sync ? 1 : 2, {EAST, WEST}};
 	c.west.site = WEST;
-	c.g.peers[c.g.peer_count++] = c.west;
+	if (!c.alone)
+		c.g.peers[c.g.peer_count++] = c.west;
 	diagnose_group(&facts, &result);
 	diagnosis_forecast(&facts, &result, next);
 	ck_assert_str_ne(next, "");
