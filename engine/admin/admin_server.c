@@ -24,6 +24,7 @@
 #include "engine/port/clock.h"
 
 #define WAIT_RETRY (1u << DOOR_COUNT) /* below: bit i for the accept of door i */
+#define WAIT_TASKS (WAIT_RETRY << 1)
 #define RETRY_NS (200 * MS_NS)
 
 static void server_step(struct op *op);
@@ -133,6 +134,7 @@ static void server_step(struct op *op)
 
 	server_reap(s);
 	server_wake_clients(s);
+	task_health_step(s, WAIT_TASKS);
 	if (!s->stopping) {
 		server_accept(s);
 		return; /* wait: clients, events, stop */

@@ -23,6 +23,7 @@ admin_sources = files(
   'problem_metrics.c',
   'problems.c',
   'protect.c',
+  'task_health.c',
   'protect_request.c',
   'session.c',
   'settings.c',

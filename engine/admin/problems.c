@@ -52,8 +52,8 @@ void problems_append(struct arena *a, const struct diagnosis *d, size_t *count,
 	}
 }
 
-static bool diagnose_reported_tasks(struct arena *a, const struct admin_server *s, Adm__Group *m,
-				    struct diagnosis *d)
+bool diagnose_reported_tasks(struct arena *a, const struct admin_server *s, Adm__Group *m,
+			     struct diagnosis *d)
 {
 	if (!protect_group_status(a, s, m))
 		return false;

@@ -26,4 +26,8 @@ void problem_samples_of_group(struct text *t, const char *name, const struct adm
 /* Returns the number of groups that are not served, or -1 if this site does not know the cluster. */
 int problem_samples_of_cluster(struct text *t, const char *name, const struct admin_server *s);
 
+/* Adds the tasks to `m`, and their findings to `d`.  False: out of memory. */
+bool diagnose_reported_tasks(struct arena *a, const struct admin_server *s, Adm__Group *m,
+			     struct diagnosis *d);
+
 #endif

@@ -77,6 +77,8 @@ int protect_store(struct admin_server *s, const Adm__ProtectReport *m)
 	struct protect_entry **link = &s->protect;
 	uint32_t position = 0;
 
+	if (s->protect == NULL)
+		op_wake(&s->op); /* task_health_step */
 	if (m->group[0] == '\0' && m->n_tasks == 0) {
 		protect_free(s);
 		return 0;
@@ -112,6 +114,25 @@ static const char *task_state(const struct admin_server *s, const Adm__ProtectTa
 		return "paused";
 	return protect_task_state(t->error, t->last_success_s, t->overdue_s,
 				  (int64_t)(clock_wall(s->env->clock).v / SEC_NS));
+}
+
+uint32_t protect_each_troubled(const struct admin_server *s, protect_visitor *visit, void *arg)
+{
+	uint32_t count = 0;
+
+	for (const struct protect_entry *e = s->protect; e != NULL; e = e->next) {
+		bool troubled = false;
+
+		for (size_t i = 0; i < e->report->n_tasks; i++) {
+			const char *state = task_state(s, e->report->tasks[i]);
+
+			troubled |= strcmp(state, "ok") != 0 && strcmp(state, "pending") != 0;
+		}
+		count += troubled;
+		if (troubled && visit != NULL)
+			visit(e->report, arg);
+	}
+	return count;
 }
 
 bool protect_group_status(struct arena *a, const struct admin_server *s, Adm__Group *m)

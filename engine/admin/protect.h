@@ -14,6 +14,9 @@ MUST_CHECK int protect_store(struct admin_server *s, const Adm__ProtectReport *m
 /* Add to a status message, which then borrows from the server.  False: out of memory. */
 bool protect_site_status(struct arena *a, const struct admin_server *s, Adm__StatusReply *m);
 bool protect_group_status(struct arena *a, const struct admin_server *s, Adm__Group *m);
+typedef void protect_visitor(const Adm__ProtectReport *report, void *arg);
+/* Counts the reports with a task that is failing, overdue or paused.  `visit` may be NULL. */
+uint32_t protect_each_troubled(const struct admin_server *s, protect_visitor *visit, void *arg);
 
 /* In the order of their rows in metrics.tbl. */
 enum protect_metric {

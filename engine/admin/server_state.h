@@ -5,6 +5,7 @@
 
 #include "engine/admin/access.h"
 #include "engine/admin/admin_server.h"
+#include "engine/admin/task_health.h"
 #include "engine/base/list.h"
 #include "engine/port/clock.h"
 #include "engine/port/net.h"
@@ -30,6 +31,7 @@ struct admin_server {
 	uint32_t session_count;
 	struct admin_quota quotas[ADMIN_REMOTE_SESSIONS_MAX];
 	struct protect_entry *protect; /* the agent's reports */
+	struct task_health task_health;
 	bool stopping;
 	struct completion *done;
 	uint64_t admin_requests; /* answered */

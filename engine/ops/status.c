@@ -21,6 +21,7 @@
 #include "engine/ops/private.h"
 #include "engine/ops/redundancy.h"
 #include "engine/ops/request_object.h"
+#include "engine/ops/task_problems.h"
 #include "engine/policy/ship.h"
 #include "engine/store/snapshot.h"
 #include "engine/volume/stall_report.h"
@@ -466,10 +467,11 @@ void group_health(struct group *g, struct group_health *ret)
 	worst = diagnosis_worst(&d);
 	*ret = (struct group_health){.severity = (uint8_t)diagnosis_severity(&d)};
 	ret->serves = s.role == GROUP_ROLE_PRIMARY && group_state_serves(group_state_word(s.state));
-	if (worst == NULL)
-		return;
-	snprintf(ret->cause, sizeof(ret->cause), "%s", worst->name);
-	snprintf(ret->text, sizeof(ret->text), "%s", worst->text);
+	if (worst != NULL) {
+		snprintf(ret->cause, sizeof(ret->cause), "%s", worst->name);
+		snprintf(ret->text, sizeof(ret->text), "%s", worst->text);
+	}
+	task_problems_apply(g->c, &g->uuid, ret);
 }
 
 bool group_why(struct group *g, char ret[REQUEST_TEXT_BYTES])

@@ -31,6 +31,7 @@ static void jobs_free(struct conductor *c)
 	unique_data_free(c);
 	free(c->cluster);
 	free(c->scrubs);
+	free(c->task_problems);
 	verifies_free(c);
 	unreadable_free(c);
 }

@@ -171,6 +171,7 @@ struct conductor {
 	struct shard_health health;
 	struct shard_heard heard;
 	/* Written by engine/ops. */
+	struct task_problems *task_problems;
 	struct scrubs *scrubs;
 	struct verifies *verifies;
 	struct unreadable_repair *unreadable; /* NULL: never needed */
