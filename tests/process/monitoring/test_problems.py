@@ -10,25 +10,15 @@ import urllib.request
 
 import pytest
 
-from cluster import BACK_SOON, BUILD, Failed, find_bin, wait_for
+from advice import find, follow, problems
+from cluster import BACK_SOON, BUILD, find_bin, wait_for
+from failover.test_sick_primary import attached_writer
+from gray_faults import FreezableCluster
 from monitoring.test_monitoring import Monitored
 from pool import Pool
 from reloading import reload
 
 TABLE = pathlib.Path(__file__).parents[3] / "docs/reference/problems.md"
-
-
-def problems(c, site, *options):
-    status = c.run(site, "status", *options)[1]
-    return {p["cause"]: p for part in (status, *status.get("groups", []), *status.get("sites", []))
-            for p in part.get("problems", [])}
-
-
-def find(c, site, cause, *options):
-    try:
-        return wait_for(f"{site} reports {cause}", 40, lambda: problems(c, site, *options).get(cause))
-    except Failed as error:
-        raise Failed(f"{error}; it reports {list(problems(c, site, *options))}") from None
 
 
 def cure(c, site, cause, *options):
@@ -261,6 +251,28 @@ def test_the_advice_for_a_distant_pair_helps(cluster):
     find(c, "south", "branch-at-peer")
     cure(c, "east", "split-brain-lost")
     wait_for("south is healthy", 40, lambda: not problems(c, "south"))
+
+
+@pytest.mark.full
+def test_the_advice_for_a_stalling_disk_helps():
+    with FreezableCluster(config={"auto_switchover": False}) as c:
+        c.create("16MiB")
+        with attached_writer(c), c.stalling_disk("east"):
+            follow(c, "east", "primary-stays", "switchover")
+            c.wait_serving("west")
+
+
+@pytest.mark.full
+def test_the_advice_for_a_slow_peer_helps(cluster):
+    c = cluster(timers="default, peer_drop: 4s, lease: 5s, peer_slow: 200ms", link={"delay_us": 100})
+    c.create("16MiB")
+    c.ctl("east", "group", "set", "pg", "--on-peer-loss", "stop")
+    with attached_writer(c):
+        c.link.say("--delay-us 200000")
+        follow(c, "east", "peer-slow", "group set")
+        assert "timers.peer_slow" in c.log("east") and c.group("east")["in_sync"] == ["east"]
+        c.link.say("--delay-us 100")
+    c.in_sync()
 
 
 @pytest.mark.full

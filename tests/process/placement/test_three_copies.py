@@ -6,6 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from advice import follow
 from cluster import Cluster, serves, wait_for
 from fleet import Client, Fleet
 from marks import full
@@ -127,7 +128,7 @@ def test_a_member_that_reaches_nobody_claims_on_command():
                                "--from=west", "--wait", "--timeout=5s"], capture_output=True, text=True, check=False)
         assert "waits for its primary, east" in move.stderr
         assert "within a second" not in str(c.ctl("north", "explain", "pg"))
-        c.ctl("north", "failover", "pg", "--to", "north")
+        follow(c, "north", "member-isolated", "failover")
         c.ctl("north", "group", "set", "pg", "--min-isr", "1")
         c.wait_serving("north")
         c.do_io("north", "read -P 1 0 64k")

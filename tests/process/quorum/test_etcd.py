@@ -7,6 +7,7 @@ import os
 
 import pytest
 
+from advice import find
 from cluster import BACK_SOON, BUILD, wait_for
 from etcd import EtcdCluster
 from scenes import Checks, Writer, Writes, play
@@ -114,6 +115,7 @@ class Law(Checks):
         new = wait_for(f"{primary} goes on alone", 30, lambda: (lambda kv: kv if kv["value"] != old["value"] else None)(document()))
         write(old)
         wait_for("it says what to do", 30, lambda: "restart twinshored" in c.group(primary)["reason"])
+        find(c, primary, "lease-lost-by-etcd")
         write(new)
         c.stop(primary)
         c.start(primary)

@@ -5,6 +5,7 @@ another; the secondary loses its quorum's state; then the primary dies, and the 
 import os
 import shutil
 
+from advice import find, wait_gone
 from cluster import BUILD, Cluster, wait_for
 from scenes import Checks, Writer, Writes
 
@@ -53,8 +54,10 @@ class Members(Checks):
             f.write(text)
         c.make_cert("arbiter")
         self.ctl("east", "quorum", "remove", "witness")
+        assert "quorum add" in find(c, "east", "quorum-two-voters")["advice"]
         c.start("witness")
         self.ctl("east", "quorum", "add", "arbiter", address)
+        wait_gone(c, "east", "quorum-two-voters")
         self.ctl("east", "quorum", "add", "arbiter", address)  # said again: done
         m = self.members("east")
         self.check("it is a member in the other's place", sorted(m) == ["arbiter", "east", "west"] and m["arbiter"]["vote"], m)

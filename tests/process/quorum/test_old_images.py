@@ -5,6 +5,7 @@ import time
 
 import pytest
 
+from advice import follow
 from cluster import serves, wait_for
 from machine_image import readmit, restore_image, take_image
 from pool import Pool
@@ -153,5 +154,5 @@ def test_a_group_deleted_as_lost_is_not_served_after_the_quorum_has_forgotten_th
         c.resume("east")
         held_back(c, "east", "may have been deleted")
         assert "pg" not in [g["name"] for g in c.ctl("west", "status", "--cluster")["groups"]]
-        c.ctl("east", "group", "adopt", "pg", "--force")
+        follow(c, "east", "maybe-deleted", "group adopt")
         c.do_io("east", "read -P 1 0 64k")

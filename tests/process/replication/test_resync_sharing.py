@@ -4,6 +4,7 @@ import random
 
 import pytest
 
+from advice import follow
 from cases import MIB, Sites
 from cluster import wait_for
 from scenes import expect
@@ -165,7 +166,8 @@ def test_clones_of_a_sparse_terabyte_share_their_inner_pages():
 
 
 @pytest.mark.full
-def test_snapshots_that_a_replica_has_no_space_for_are_reported():
+@pytest.mark.parametrize("remedy", ["delete", "grow"])
+def test_snapshots_that_a_replica_has_no_space_for_are_reported(remedy):
     with Pair() as c:
         c.create_image()
         c.outrun()
@@ -176,6 +178,9 @@ def test_snapshots_that_a_replica_has_no_space_for_are_reported():
         for site in c.sites:
             wait_for(f"{site} says so", 90,
                      lambda site=site: "south lacks snapshots" in (c.group(site) or {}).get("reason", ""))
-        c.ctl("south", "volume", "delete", "filler/v")
+        if remedy == "delete":
+            c.ctl("south", "volume", "delete", "filler/v")
+        else:
+            follow(c, "east", "snapshots-missing", "store grow")
         wait_for("the snapshot arrives, and the warnings end", 90, lambda: "image" in c.snapshots("south") and not any(
             c.group(site)["reason"] for site in c.sites))

@@ -7,6 +7,7 @@ import struct
 import nbd
 import pytest
 
+from advice import follow
 from volume_data import BLOCK, read_blocks
 
 PLACES = random.Random(1).sample(range(16 << 18), 20000)
@@ -62,7 +63,7 @@ def test_a_state_that_is_no_prefix_is_never_called_consistent(cluster):
     c.start("east")
     assert "inconsistent" in c.wait_state("east", "blocked")["reason"]
     c.refuses("east", "inconsistent", "failover", "pg", "--to", "east")
-    c.ctl("east", "failover", "pg", "--to", "east", "--accept-loss", "unknown")
+    follow(c, "east", "journal-corrupt", "failover")
     c.kill("east")
     c.start("east")
     assert c.wait_serving("east")["reason_code"] == "inconsistent"

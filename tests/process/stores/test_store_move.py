@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from advice import find, wait_gone
 from cases import MIB, Sites
 from cluster import wait_for
 from pool import AttachedWriter, Pool
@@ -148,12 +149,14 @@ def test_blocked_moves_say_why_and_can_be_cancelled() -> None:
         wait_for("the move waits for the quorum", 60,
                  lambda: "quorum" in (c.status("east")["store_moves"][0]["note"] or ""))
         c.do_io("east", "write -P 8 1M 1M", volume="single/db")
+        assert "group move single --cancel" in find(c, "east", "store-move-blocked")["advice"]
         c.run("east", "group", "move", "single", "--cancel", "--timeout", "1s")
         wait_for("the cancellation is durable", 60,
                  lambda: all("cancellation" in (m["note"] or "") for m in c.status("east")["store_moves"]))
         c.restart("east")
         c.resume("west")
         moves_are_over(c, "east")
+        wait_gone(c, "east", "store-move-blocked")
         expect("the group has stayed", store_of(c, "east", "single") == "a")
         wait_for("it has its data", 60,
                  lambda: c.try_io("east", "read -P 7 0 1M", "read -P 8 1M 1M", volume="single/db"))
