@@ -11,6 +11,11 @@ class Side(Protected):
         super().__init__(**options)
         self.name = name
 
+    def primary(self):
+        groups = {site: g for site in self.sites if site in self.procs and (g := self.group(site))}
+        epochs = {site: g["epoch"] for site, g in groups.items() if g["role"] == "primary"}
+        return max(epochs, key=epochs.get, default=None)
+
     def head(self):
         return wait_for("a primary", 60, self.primary)
 
@@ -45,7 +50,7 @@ class Side(Protected):
 @contextlib.contextmanager
 def paired(location=None, volume="16MiB", interval="1h", standby_sites=("east", "west"), **options):
     """The owner, with one copy, and the standby, with two that its cluster has placed."""
-    with Side("a", **options) as a, Side("b", sites=standby_sites, **options) as b:
+    with Side("a", **options) as a, Side("b", **{**options, "sites": standby_sites}) as b:
         a.location = b.location = location or [str(a.repo)]
         b.key = a.key
         a.create_local(volume)

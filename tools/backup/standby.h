@@ -89,6 +89,7 @@ MUST_CHECK int standby_answer(struct standby *s, const struct ts_error *failure,
 
 /* The group, its volumes or its snapshots by name: {labels, lsn, size, held}.  NULL on failure. */
 json_t *standby_list(const struct standby *s, Adm__ObjectKind kind, struct ts_error *error);
+int standby_volume_count(struct standby *s, struct ts_error *error); /* or -1 */
 struct label_set;
 /* Make the labels of a volume, or of the group for "", those that `owner` has in a backup. */
 MUST_CHECK int standby_copy_labels(const struct standby *s, const char *volume, json_t *present,

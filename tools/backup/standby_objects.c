@@ -142,3 +142,12 @@ int standby_revert(struct standby *s, struct ts_error *error)
 	s->state.applying[0] = '\0';
 	return standby_save(s, error);
 }
+
+int standby_volume_count(struct standby *s, struct ts_error *error)
+{
+	json_t *volumes = standby_list(s, ADM__OBJECT_KIND__VOLUME, error);
+	int count = volumes != NULL ? (int)json_object_size(volumes) : -1;
+
+	json_decref(volumes);
+	return count;
+}

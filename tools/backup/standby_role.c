@@ -187,12 +187,25 @@ static int check_takeover(const struct standby *s, const char *owner, const char
 	return 0;
 }
 
+static int check_has_volumes(struct standby *s, struct ts_error *error)
+{
+	int count = standby_volume_count(s, error);
+
+	if (count == 0)
+		return FAIL(error, "refused",
+			    "it has no volumes, and would erase those of cluster %s",
+			    s->record.cluster);
+	return count;
+}
+
 static int fail_over(struct standby *s, const struct standby_request *request,
 		     struct ts_error *error)
 {
 	if (record_is_ours(s))
 		return promote(s, error);
 	if (check_takeover(s, s->record.cluster, request->fenced, error) < 0)
+		return -1;
+	if (s->state.role == STANDBY_OWNER && check_has_volumes(s, error) < 0)
 		return -1;
 	if (s->state.role == STANDBY_FOLLOWER && !request->no_sync &&
 	    standby_apply(s, true, error) < 0)

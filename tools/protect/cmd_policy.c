@@ -9,6 +9,7 @@
 #include "tools/protect/drill.h"
 #include "tools/protect/policy_change.h"
 #include "tools/protect/sites.h"
+#include "tools/protect/standby_jobs.h"
 #include "tools/protect/tasks.h"
 
 #define POLL_NS (100 * MS_NS)
@@ -389,6 +390,9 @@ int run_policy_run(struct invocation *v)
 		return FAIL_HINT(&v->error, "invalid",
 				 "Run 'twinshore policy resume GROUP NAME' first.",
 				 "cannot run policy %s: it is paused", p.name);
+	if (view_is_standby(v->views.items))
+		return FAIL_HINT(&v->error, "invalid", "Run it in the cluster that owns the group.",
+				 "cannot run policy %s: %s is a standby", p.name, v->group);
 	/* The time names the snapshot, so it must differ from earlier requests and from every slot. */
 	request_s =
 		MAX(wall_s(), label_number(v->views.items[0].labels, PROTECT_REQUEST, p.name) + 1);

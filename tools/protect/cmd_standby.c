@@ -111,7 +111,10 @@ static int ask(struct invocation *v, struct standby *s, const char *verb,
 	if (command_print_json(v, describe(v->views.items)))
 		return 0;
 	printf("%s: %s", v->group, standby_role_name(s->state.role));
-	if (s->state.snapshot[0] != '\0')
+	if (s->state.snapshot[0] != '\0' && s->state.released == 0 &&
+	    strcmp(s->state.snapshot, s->state.kept) == 0)
+		printf(", with its own last data until it applies a backup");
+	else if (s->state.snapshot[0] != '\0' && s->state.point_s != 0)
 		printf(", with the data of %s", utc_format(s->state.point_s, false, time));
 	putchar('\n');
 	return 0;
@@ -163,12 +166,18 @@ static int pair(struct invocation *v, enum standby_role role)
 		if (role == STANDBY_OWNER && !standby_policy(v->views.items, target, &p))
 			ctl_note("no policy backs up %s to %s; add one with 'twinshore policy set'",
 				 v->group, target);
+		if (role == STANDBY_FOLLOWER && strcmp(s.state.owner, cluster) == 0)
+			ctl_note("the owner of %s is also named %s; --as should name this cluster",
+				 v->group, cluster);
 		return 0;
 	}
-	if (ts_error_is(&v->error, "exists")) {
+	if (ts_error_is(&v->error, "exists") && standby_volume_count(&s, &ignored) != 0) {
 		COPY(v->error.hint,
-		     "Run 'twinshore standby disable', or replace that group with 'twinshore standby failover'.");
+		     "Run 'twinshore standby disable', or replace that group's data with 'twinshore standby failover'.");
 	} else if (s.state.generation == 0 && !ts_error_is(&v->error, "timeout")) {
+		if (ts_error_is(&v->error, "exists"))
+			COPY(v->error.hint,
+			     "To make this its standby, use 'twinshore standby follow'.");
 		s.state.role = STANDBY_UNPAIRED;
 		(void)!standby_save(&s, &ignored);
 	}
@@ -254,6 +263,10 @@ static int run_with_consent(struct invocation *v, const char *verb, enum standby
 		request.fenced[0] = '\0';
 	if (request.fenced[0] == '\0' && standby_is_locked(&s.state) && s.state.snapshot[0] != '\0')
 		return standby_demand_consent(&s, &v->error);
+	if (action == STANDBY_FAILOVER && s.state.role == STANDBY_OWNER &&
+	    strcmp(request.fenced, s.state.cluster) == 0)
+		ctl_note("this is cluster %s itself; run the failover in the standby's cluster",
+			 s.state.cluster);
 	return ask(v, &s, verb, request);
 }
 

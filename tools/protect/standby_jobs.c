@@ -49,13 +49,11 @@ bool standby_policy(const struct group_view *g, const char *target, struct polic
 
 int standby_pair(struct standby *s, const struct standby_state *wanted, struct ts_error *error)
 {
-	json_t *volumes = standby_list(s, ADM__OBJECT_KIND__VOLUME, error);
-	size_t count = json_object_size(volumes);
+	int count = standby_volume_count(s, error);
 	struct standby_state state = *wanted;
 
-	if (volumes == NULL)
+	if (count < 0)
 		return -1;
-	json_decref(volumes);
 	if (state.role == STANDBY_FOLLOWER && count != 0)
 		return FAIL_HINT(error, "exists",
 				 "Rename it, and create an empty group in its place.",

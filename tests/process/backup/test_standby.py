@@ -10,6 +10,7 @@ from pathlib import Path
 import nbd
 import pytest
 
+from advice import find, wait_gone
 from cases import MIB
 from cluster import wait_for
 from marks import full
@@ -176,6 +177,35 @@ def test_an_interrupted_backup_is_applied_whole_or_not_at_all(event):
             assert not b.is_writable()
         b.take_from(a, "--no-sync")
         assert b.data() == (old if event == "takeover" else new) and b.is_writable()
+
+
+@pytest.mark.full
+def test_an_empty_namesake_cannot_replace_the_owner():
+    with paired() as (a, b):
+        b.standby("disable")
+        enable = ("standby", "enable", "pg", "--target", "t", "--as", "b")
+        assert "standby follow" in b.run(b.head(), *enable)[1]["error"]["hint"]
+        assert not b.standby("list")["groups"]
+        b.do("volume", "create", "pg/other", "--size", "1MiB")
+        b.refuses(b.head(), "belongs to another group", *enable)
+        b.do("volume", "delete", "pg/other")
+        b.refuses(b.head(), "no volumes", "standby", "failover", "pg", "--fenced", "a", "--accept-loss", "unknown")
+        assert a.standby("sync")["role"] == "owner"
+
+
+@pytest.mark.full
+def test_every_site_reports_a_failing_standby():
+    with paired(interval="1s", standby_sites=("east", "west", "north")) as (a, b):
+        a.do("policy", "set", "pg", "dr", "--every", "1d", "--keep", "2", "--backup", "t")
+        follows(a, b)
+        b.refuses(b.head(), "is a standby", "policy", "run", "pg", "dr")
+        os.rename(a.repo, f"{a.repo}.away")
+        for site in b.sites:
+            find(b, site, "standby-failing", "--cluster")
+        assert not b.do("status", "--cluster")["groups"][0]["blocked"]
+        os.rename(f"{a.repo}.away", a.repo)
+        for site in b.sites:
+            wait_gone(b, site, "standby-failing", "--cluster")
 
 
 @pytest.mark.full
