@@ -21,6 +21,7 @@
 #define FLOOR_DEBT_NS (100 * MS_NS) /* after a faster phase, the floor applies this much later */
 #define UNSENT_FLIGHTS_MAX 2u	    /* while a peer that writes wait for is reconnecting */
 #define FULL_PAUSE_BLOCKS 64u
+#define PAGE_BLOCKS_MAX 4u /* of a database */
 #define JOURNALS_PER_PAUSE 4u
 #define CROWD_PAUSES_MAX 20u
 
@@ -254,8 +255,11 @@ static void pause_for_journals(struct group *g, const struct write_turn *turn, u
 	else
 		w->paused_until.v = now.v + ns;
 	/* Groups pause side by side, so many of them must pause longer to get the same total rate. */
+	ns *= min_u64(crowd, CROWD_PAUSES_MAX);
 	if (!turn->sparse_only)
-		w->paused_until.v += ns * min_u64(crowd, CROWD_PAUSES_MAX);
+		w->paused_until.v += ns;
+	else if (blocks > PAGE_BLOCKS_MAX)
+		w->sparse_paused_until.v += ns * blocks / FULL_PAUSE_BLOCKS;
 }
 
 void write_turn_used(struct group *g, const struct write_turn *turn, const struct flight *f)

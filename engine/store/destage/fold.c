@@ -517,6 +517,7 @@ static int work_step(struct fold *f)
 	}
 	if (e != NULL) {
 		f->ghost_turns = 0;
+		crowding_note_window(f->s);
 		f->entry = e;
 		f->r = e->r;
 		f->last = *replica_uuid(e->r);

@@ -4,15 +4,18 @@
  *
  * A journal that has filled its segment needs a second one until the first is destaged.  If there are
  * not two for each, it waits for up to a round of destaging over all replicas.  The segments in use do
- * not show how long that is, so writers are paced by their entries in the index instead.
+ * not show how long that is, so writers are paced when a round takes long and the indexes have many entries.
  */
 #include "engine/store/state/crowding.h"
 
 #include "engine/base/saturate.h"
+#include "engine/port/clock.h"
 #include "engine/store/state/replica_state.h"
 #include "engine/store/state/store_state.h"
 
 #define JOURNALS_MIN 8u
+#define ROUND_NS (4 * SEC_NS)
+#define AVERAGED_WINDOWS 16u
 #define BACKLOG_ENTRIES 16384u
 #define JOURNAL_ENTRIES_MIN 128u
 #define ONE_REPLICA_PARTS 8u /* so that a few replicas, perhaps stalled, do not pace all others */
@@ -24,7 +27,8 @@ static uint64_t backlog_limit(uint32_t journals)
 
 void crowding_update(struct store *s)
 {
-	struct crowding c = {0};
+	struct crowding c = {.window_at = s->crowding.window_at,
+			     .window_ns = s->crowding.window_ns};
 
 	FOR_EACH_ACTIVE(e, s) {
 		if (e->leaving ||
@@ -38,12 +42,24 @@ void crowding_update(struct store *s)
 	s->crowding = c;
 }
 
+void crowding_note_window(struct store *s)
+{
+	struct crowding *c = &s->crowding;
+	struct mono_ns now = clock_now(s->env->clock);
+
+	c->window_ns -= c->window_ns / AVERAGED_WINDOWS;
+	if (c->entries > 0)
+		c->window_ns += min_u64(now.v - c->window_at.v, SEC_NS) / AVERAGED_WINDOWS;
+	c->window_at = now;
+}
+
 uint64_t crowding_fill(const struct replica *r)
 {
 	const struct crowding *c = &r->s->crowding;
 	uint64_t entries = min_u64(c->entries, 2ull * index_count(r->index) * c->journals);
 
-	return min_u64(entries * 1000 / backlog_limit(c->journals), 1000);
+	return min_u64(entries * 1000 / backlog_limit(c->journals),
+		       min_u64(c->window_ns * c->journals * 1000 / ROUND_NS, 1000));
 }
 
 uint32_t replica_busy_journals(const struct replica *r)
