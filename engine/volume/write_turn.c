@@ -258,7 +258,7 @@ static void pause_for_journals(struct group *g, const struct write_turn *turn, u
 	ns *= min_u64(crowd, CROWD_PAUSES_MAX);
 	if (!turn->sparse_only)
 		w->paused_until.v += ns;
-	else if (blocks > PAGE_BLOCKS_MAX)
+	else if (blocks * g->io.flight_count > PAGE_BLOCKS_MAX)
 		w->sparse_paused_until.v += ns * blocks / FULL_PAUSE_BLOCKS;
 }
 

@@ -27,39 +27,47 @@ static uint64_t backlog_limit(uint32_t journals)
 
 void crowding_update(struct store *s)
 {
-	struct crowding c = {.window_at = s->crowding.window_at,
-			     .window_ns = s->crowding.window_ns};
+	struct crowding *c = &s->crowding;
 
+	c->entries = c->journals = 0;
 	FOR_EACH_ACTIVE(e, s) {
 		if (e->leaving ||
 		    (journal_full_segments(e->r->journal) == 0 && e->r->space_waiter_count == 0))
 			continue;
-		c.journals++;
-		c.entries += min_u64(index_count(e->r->index), BACKLOG_ENTRIES / ONE_REPLICA_PARTS);
+		c->journals++;
+		c->entries +=
+			min_u64(index_count(e->r->index), BACKLOG_ENTRIES / ONE_REPLICA_PARTS);
 	}
-	if (c.journals < JOURNALS_MIN || space_journals_suffice(s->space, c.journals * 8 / 5))
-		c.entries = 0;
-	s->crowding = c;
+	if (c->journals < JOURNALS_MIN || space_journals_suffice(s->space, c->journals * 8 / 5))
+		c->entries = 0;
+	if (c->entries == 0)
+		c->window_ns = c->fill = 0;
 }
 
+static uint64_t average(uint64_t mean, uint64_t sample)
+{
+	return (mean * (AVERAGED_WINDOWS - 1) + sample) / AVERAGED_WINDOWS;
+}
+
+/* The fill changes slowly, or a writer whose pause ends in a dip would have the store to itself. */
 void crowding_note_window(struct store *s)
 {
 	struct crowding *c = &s->crowding;
 	struct mono_ns now = clock_now(s->env->clock);
 
-	c->window_ns -= c->window_ns / AVERAGED_WINDOWS;
-	if (c->entries > 0)
-		c->window_ns += min_u64(now.v - c->window_at.v, SEC_NS) / AVERAGED_WINDOWS;
+	c->window_ns = average(c->window_ns, min_u64(now.v - c->window_at.v, SEC_NS));
 	c->window_at = now;
+	c->fill = average(c->fill, min_u64(c->entries * 1000 / backlog_limit(c->journals),
+					   c->window_ns * c->journals * 1000 / ROUND_NS));
+	c->fill = min_u64(c->fill, 1000);
 }
 
 uint64_t crowding_fill(const struct replica *r)
 {
 	const struct crowding *c = &r->s->crowding;
-	uint64_t entries = min_u64(c->entries, 2ull * index_count(r->index) * c->journals);
 
-	return min_u64(entries * 1000 / backlog_limit(c->journals),
-		       min_u64(c->window_ns * c->journals * 1000 / ROUND_NS, 1000));
+	return min_u64(c->fill,
+		       4000ull * index_count(r->index) * c->journals / backlog_limit(c->journals));
 }
 
 uint32_t replica_busy_journals(const struct replica *r)

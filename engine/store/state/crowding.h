@@ -13,6 +13,7 @@ struct crowding {
 	uint64_t entries;  /* in their indexes; 0 unless the store is crowded */
 	struct mono_ns window_at;
 	uint64_t window_ns; /* the average time between two windows of destaging */
+	uint64_t fill;	    /* in thousandths */
 };
 
 /* Called by the background worker between its steps. */
