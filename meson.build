@@ -31,11 +31,6 @@ dep_uring = dependency('liburing', version: '>=2.3', include_type: sys)
 dep_aio = cc.find_library('aio', has_headers: 'libaio.h') # it has no .pc file
 dep_isal = dependency('libisal', include_type: sys)
 dep_xxhash = dependency('libxxhash', version: '>=0.8.0', include_type: sys)
-if cc.has_function('XXH3_64bits_dispatch', prefix: '#include <xxh_x86dispatch.h>', dependencies: dep_xxhash)
-  xxhash_args = ['-DHAVE_XXH3_DISPATCH']
-else
-  xxhash_args = []
-endif
 dep_zstd = dependency('libzstd', version: '>=1.4.0', include_type: sys)
 dep_protobuf = dependency('libprotobuf-c', include_type: sys)
 dep_ssl = dependency('openssl', version: '>=3.0', include_type: sys)

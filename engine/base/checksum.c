@@ -8,31 +8,28 @@
 #include "engine/base/checksum.h"
 
 #include <string.h>
-#ifdef HAVE_XXH3_DISPATCH
-#include <xxh_x86dispatch.h>
-#else
 #include <xxhash.h>
-#endif
 
 #include "engine/base/crc.h"
 #include "engine/base/types.h"
+#include "engine/base/xxh3_avx2.h"
 
 #define XXH3_ZERO_ADJUSTMENT 0xd03fc833u
+
+static uint64_t hash_block(const void *block, uint64_t seed)
+{
+#ifdef __x86_64__
+	if (__builtin_cpu_supports("avx2"))
+		return xxh3_avx2(block, BLOCK_BYTES, seed);
+#endif
+	return XXH3_64bits_withSeed(block, BLOCK_BYTES, seed);
+}
 
 uint32_t block_checksum(enum checksum_kind kind, const void *block)
 {
 	if (kind == CHECKSUM_CRC32C)
 		return crc32c(block, BLOCK_BYTES);
-	return (uint32_t)XXH3_64bits(block, BLOCK_BYTES) ^ XXH3_ZERO_ADJUSTMENT;
-}
-
-/* libxxhash selects its implementation at the first call, which must not race with another thread. */
-__attribute__((constructor)) static void select_implementation(void)
-{
-	static const uint8_t block[BLOCK_BYTES];
-	volatile uint32_t checksum = block_checksum(CHECKSUM_XXH3, block);
-
-	(void)checksum;
+	return (uint32_t)hash_block(block, 0) ^ XXH3_ZERO_ADJUSTMENT;
 }
 
 bool block_checksum_identify(const void *block, uint32_t checksum, enum checksum_kind *kind)
@@ -62,7 +59,7 @@ bool block_is_zeroes(const uint8_t *block, uint32_t checksum)
 
 uint64_t block_hash(const void *block, uint64_t seed)
 {
-	return XXH3_64bits_withSeed(block, BLOCK_BYTES, seed);
+	return hash_block(block, seed);
 }
 
 const char *checksum_name(enum checksum_kind kind)

@@ -2,7 +2,7 @@
 # The sources under test are instrumented; the engine's libraries supply whatever else they call.
 # Run: nbd_server_fuzz -max_len=4096 CORPUS
 fuzz_args = ['-fsanitize=fuzzer,address,undefined', '-fno-sanitize-recover=all', '-DTS_SLOW_ASSERTS']
-fuzz_base = static_library('ts_fuzz_base', base_sources, include_directories: root_inc, dependencies: [dep_isal, dep_jansson, dep_xxhash, dep_zstd],
+fuzz_base = static_library('ts_fuzz_base', base_sources, link_whole: xxh3_avx2, include_directories: root_inc, dependencies: [dep_isal, dep_jansson, dep_xxhash, dep_zstd],
                            c_args: fuzz_args)
 fuzz_nbd = static_library('ts_fuzz_nbd', '../unit/nbd/fake_volume.c', nbd_sources, include_directories: root_inc,
                           dependencies: [dep_isal, dep_jansson, dep_xxhash, dep_zstd], c_args: fuzz_args)
