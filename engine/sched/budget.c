@@ -145,6 +145,10 @@ static bool has_room(const struct sched_budget *b, enum sched_class class, struc
 			taken += list_empty(&q->waiting) ? q->in_flight_bytes + q->reserved_bytes
 							 : limit;
 	}
+	if (now.v < b->rejoin_until.v && is_active(&b->queues[SCHED_REPLAY], now) &&
+	    class != SCHED_COPY)
+		return used <
+		       limit - min_u64(taken, class == SCHED_REPLAY ? limit / 3 : limit * 2 / 3);
 	return used < limit - min_u64(taken, limit / 2);
 }
 

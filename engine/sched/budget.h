@@ -32,6 +32,8 @@ struct sched_budget {
 	struct sched_share share;
 	uint64_t delivered_bytes;
 	struct mono_ns progress_at;
+	struct mono_ns
+		rejoin_until;	  /* clients wait for a replay, which also carries their writes */
 	struct mono_ns resume_at; /* reads pause until then; a refused one must set a timer */
 };
 

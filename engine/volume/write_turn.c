@@ -21,6 +21,7 @@
 #define FLOOR_DEBT_NS (100 * MS_NS) /* after a faster phase, the floor applies this much later */
 #define UNSENT_FLIGHTS_MAX 2u	    /* while a peer that writes wait for is reconnecting */
 #define FULL_PAUSE_BLOCKS 64u
+#define REJOIN_PRIORITY_NS (500 * MS_NS)
 #define PAGE_BLOCKS_MAX 4u /* of a database */
 #define JOURNALS_PER_PAUSE 4u
 #define CROWD_PAUSES_MAX 20u
@@ -147,6 +148,8 @@ static bool rejoining_peer_admits(struct group *g, uint32_t slot, struct write_t
 	    (turn->sparse_only && p->flow.rejoin_paused))
 		return true;
 	turn->retry_at = floor_due;
+	if (!at_head && flow->budget != NULL)
+		flow->budget->rejoin_until.v = now.v + REJOIN_PRIORITY_NS;
 	g->io.schedule.rejoin_at = now;
 	return false;
 }
