@@ -16,11 +16,13 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from advice import follow
 from cases import Sites
 from cluster import wait_for
 from stores.test_damage import BLOCK, corrupt
 from failover.test_duplicate import VIEW_FILES, Duplicates
 from etcd import EtcdCluster
+from positions import wait_destaged
 from scenes import expect
 
 PATTERN = 77
@@ -168,7 +170,7 @@ def test_only_copy_stops_until_its_loss_is_accepted():
         c.wait_state("east", "degraded")
         restore_recent_copy(c, "east")
         expect("status names the cause", "lacks at least" in start_alone(c, "east")["reason"])
-        c.ctl("east", "failover", "pg", "--to", "east", "--accept-loss", "unknown")
+        follow(c, "east", "store-stale", "failover")
         c.restart("east")
         c.wait_serving("east")
         c.do_io("east", "read -P 0 0 4k")
@@ -251,7 +253,7 @@ def write_survives(c, first):
     wait_for("the peer's verdict", 60, lambda: group(second)["state"] in ("in-sync", "failed"))
     asked = group(second)["state"] == "failed"
     if asked:
-        c.ctl(second, "resync", "pg")
+        follow(c, second, "diverged", "resync")
     if c.try_io(c.in_sync(), WRITTEN):
         return
     expect("the peer has a branch", c.branches(second))
@@ -259,6 +261,8 @@ def write_survives(c, first):
     c.do_io(second, WRITTEN, volume=f"pg/db@{c.branches(second)[0]}")
     expect("status keeps naming it", asked or c.branches(second)[0] in c.group(second)["reason"], c.group(second))
     expect("it reports the loss", any(e["kind"] == "loss" for e in c.ctl(second, "events")["events"]))
+    if not asked:
+        follow(c, second, "branch-kept", "snapshot delete")
 
 
 def last_write_is_corrupt(site):
@@ -289,6 +293,27 @@ def test_copy_of_the_primary_starts_alone():
 
 def test_copy_of_the_secondary_starts_alone_under_etcd():
     store_is_a_copy(EtcdSites, "west")
+
+
+@pytest.mark.full
+def test_a_peer_that_has_destaged_the_write_stops_until_it_is_resynced():
+    with EtcdSites(timers=LIMITED, stores=1) as c:
+        c.create("8MiB")
+        Duplicates(c).copy_live_store("east", c.path("east", "copy"))
+        lose_etcd(c, "east")  # or it might record the position of the write
+        c.do_io("east", f"write -P {PATTERN} 0 4k")
+        wait_destaged(c, "west")
+        write_and_crash(c)
+        for i in range(3):
+            c.etcd.start(i)
+        os.replace(c.path("east", "copy"), c.path("east", "store"))
+        c.reboot("east")
+        c.start("east")
+        c.wait_serving("east")
+        c.start("west")
+        follow(c, "west", "diverged", "resync")
+        c.in_sync()
+        c.do_io("west", WRITTEN, volume=f"pg/db@{c.branches('west')[0]}")
 
 
 def starts_first_and_waits(c, site):
@@ -382,6 +407,18 @@ def test_without_etcd_a_secondary_may_restart_but_not_be_replaced():
             test.start_copy("east")
             expect_not_counted(c, "west")
             c.kill("copy")
+
+
+@pytest.mark.full
+def test_without_etcd_a_failover_ends_the_wait_for_a_rebooted_secondary():
+    with EtcdSites() as c:
+        c.create("8MiB")
+        c.do_io("east", "write -P 1 0 64k")
+        lose_etcd(c, "east")
+        c.reboot("west")
+        c.start("west")
+        follow(c, "east", "restart-unrecorded", "failover")
+        c.do_io("east", "read -P 1 0 64k", "write 1M 4k")
 
 
 def test_without_etcd_a_copy_does_not_replace_a_stopped_secondary():
