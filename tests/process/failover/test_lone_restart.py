@@ -299,14 +299,12 @@ def test_copy_of_the_secondary_starts_alone_under_etcd():
 def test_a_peer_that_has_destaged_the_write_stops_until_it_is_resynced():
     with EtcdSites(timers=LIMITED, stores=1) as c:
         c.create("8MiB")
-        Duplicates(c).copy_live_store("east", c.path("east", "copy"))
-        lose_etcd(c, "east")  # or it might record the position of the write
+        Duplicates(c).clone("east")
         c.do_io("east", f"write -P {PATTERN} 0 4k")
         wait_destaged(c, "west")
         write_and_crash(c)
-        for i in range(3):
-            c.etcd.start(i)
-        os.replace(c.path("east", "copy"), c.path("east", "store"))
+        for name in ("store", "store.taken"):  # the registry notes positions too
+            os.replace(c.path("copy", name), c.path("east", name))
         c.reboot("east")
         c.start("east")
         c.wait_serving("east")
