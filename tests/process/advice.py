@@ -43,7 +43,7 @@ def follow(c, site, cause, word, *options):
         c.kill(stopped)
     if at and at not in c.procs:
         c.start(at)
-        c.wait_admin(at)
+    c.wait_admin(at or site)
     if word == "store grow":
         os.truncate(c.path(at, "store"), 4 * os.path.getsize(c.path(at, "store")))
     insist(c, at or site, *command.split())
