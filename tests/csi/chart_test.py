@@ -152,6 +152,11 @@ def check_backups():
            found["StatefulSet", "t-site-east"]["spec"]["template"]["spec"]["dnsPolicy"] == "ClusterFirstWithHostNet")
     for key, cause in ("backup", "not one of backup.targets"), ("every", "exactly one"), ("keepDayly", "keepDayly"):
         expect(f"a wrong {key} is refused", cause in render({**values, f"backup.schedules.nightly.{key}": "1h"}).stderr)
+    for key, valid, invalid in (("every", "1 hour", "0 2 * * *"), ("daily", "2:30:15", "25:00"),
+                                ("weekly", "Sunday 23:59", "02:00"), ("monthly", "last@02:00", "32@02:00")):
+        name = f"backup.schedules.other.{key}"
+        expect(f"{key} can be {valid}", render({**values, name: valid}).returncode == 0)
+        expect(f"but not {invalid}", f'{name} is "{invalid}"' in render({**values, name: invalid}).stderr)
 
 
 def check_drainable():

@@ -19,12 +19,22 @@
   {{- $command := concat (list "backup" "target" "add" $name $target.location "--replace") $options }}
   {{- $all = append $all (dict "setting" (print "target." $name) "secret" $target.secret "command" $command) }}
 {{- end }}
+{{- /* These patterns catch common mistakes early. The operator reports whatever else the engine refuses. */}}
+{{- $time := " *([01]?[0-9]|2[0-3])(: *[0-5]?[0-9]){1,2}$" }}
+{{- $forms := dict "every" (list "[0-9] *\\pL" "6h") "daily" (list (print "^" $time) "02:00")
+      "weekly" (list (print "(?i)^(sun|mon|tue|wed|thu|fri|sat)[a-z]*[@ ]" $time) "sun@02:00")
+      "monthly" (list (print "^ *(last|0?[1-9]|[12][0-9]|3[01])[@ ]" $time) "1@02:00") }}
 {{- range $name, $schedule := $backup.schedules }}
   {{- if and $schedule.backup (not (hasKey ($backup.targets | default dict) ($schedule.backup | default ""))) }}
     {{- fail (printf "backup.schedules.%s.backup is %q, which is not one of backup.targets" $name $schedule.backup) }}
   {{- end }}
   {{- if ne (pick $schedule "every" "daily" "weekly" "monthly" | len) 1 }}
     {{- fail (printf "backup.schedules.%s needs exactly one of every, daily, weekly and monthly" $name) }}
+  {{- end }}
+  {{- range $kind, $form := $forms }}
+    {{- if and (hasKey $schedule $kind) (not (regexMatch (first $form) (get $schedule $kind))) }}
+      {{- fail (printf "backup.schedules.%s.%s is %q; expected a value such as %q" $name $kind (get $schedule $kind) (last $form)) }}
+    {{- end }}
   {{- end }}
   {{- $options := merge (deepCopy $schedule) (dict "selector" (print "csi/schedule=" $name)) | include "twinshore.options" | fromJsonArray }}
   {{- $all = append $all (dict "setting" (print "policy." $name) "command" (concat (list "policy" "default" "set" $name "--yes") $options)) }}
