@@ -17,16 +17,17 @@
 static json_t *describe(const struct group_view *g)
 {
 	struct standby_state s = standby_state_of(g->labels, g->id);
+	bool released = s.role == STANDBY_FOLLOWER && s.released != 0 && s.released == s.generation;
 	struct task t = {0};
 
 	standby_task(g, NULL, &t);
-	return json_pack("{ss ss ss ss ss sI so ss ss sb sb ss ss}", "group", g->name, "role",
+	return json_pack("{ss ss ss ss ss sI so ss ss sb sb sb ss ss}", "group", g->name, "role",
 			 standby_role_name(s.role), "target", s.target, "cluster", s.cluster,
 			 "owner", s.owner, "generation", (json_int_t)s.generation, "recovery_point",
 			 time_value(s.point_s), "snapshot", s.snapshot, "kept_snapshot", s.kept,
 			 "applying", s.applying[0] != '\0', "request_pending",
-			 member_text(g->labels, STANDBY_REQUEST)[0] != '\0', "state",
-			 task_state(&t), "error", t.outcome.error);
+			 member_text(g->labels, STANDBY_REQUEST)[0] != '\0', "released", released,
+			 "state", task_state(&t), "error", t.outcome.error);
 }
 
 static void print_groups(const json_t *groups)
@@ -37,14 +38,15 @@ static void print_groups(const json_t *groups)
 	for (size_t i = 0; i < json_array_size(groups); i++) {
 		const json_t *g = json_array_get(groups, i);
 		const char *error = member_text(g, "error");
+		bool released = json_is_true(json_object_get(g, "released"));
 		bool busy = json_is_true(json_object_get(g, "applying")) ||
 			    json_is_true(json_object_get(g, "request_pending"));
 
 		json_array_append_new(
 			rows,
-			json_pack("[ssssOss++]", member_text(g, "group"), member_text(g, "role"),
-				  member_text(g, "owner"), member_text(g, "target"),
-				  json_object_get(g, "recovery_point"),
+			json_pack("[sss+sOss++]", member_text(g, "group"), member_text(g, "role"),
+				  member_text(g, "owner"), released ? " (released)" : "",
+				  member_text(g, "target"), json_object_get(g, "recovery_point"),
 				  member_text(g, "kept_snapshot"), member_text(g, "state"),
 				  error[0] != '\0' ? ": "
 				  : busy	   ? ", working"

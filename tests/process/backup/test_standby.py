@@ -76,8 +76,9 @@ def test_a_filesystem_fails_over_and_moves_back(location, tmp_path):
 
         add_file(b, "third")
         b.standby("release")
-        assert not b.is_writable()
+        assert not b.is_writable() and b.pairing()["released"]
         a.standby("promote")
+        assert not b.standby("sync")["released"]
         assert a.is_writable() and read(a, "pg/db", 16 * MIB) == image.read_bytes()
         assert read(a, f"pg/db@{kept}") == b"x" * BLOCK
 
