@@ -23,6 +23,7 @@ def certify(cluster, root):
 
 def sealed(s):
     """Sites that demand TLS, one of which is killed.  s: Scenes of vm_test.py."""
+    s.c.nbd_tcp = False  # it would keep TLS optional
     for site in ("east", "west"):
         s.c.reconfigure(site, "both")
         wait_for("a primary, in-sync", 90, lambda: (s.c.group(s.c.primary() or "east") or {}).get("state") == "in-sync")
