@@ -92,6 +92,9 @@ bool sched_admits_sparse(const struct sched_budget *b, struct mono_ns now)
 {
 	uint64_t bytes = b->queues[SCHED_SPARSE].in_flight_bytes;
 
+	/* Many sparse volumes together keep a standing queue, which a probe has to drain too. */
+	if (b->window.path == SCHED_PEER && sched_window_is_probing(&b->window))
+		return bytes < SCHED_PIECE_BYTES_MIN;
 	return bytes == 0 || bytes < limit_bytes(b, now);
 }
 
@@ -249,6 +252,10 @@ struct sched_charge sched_charge(struct sched_budget *b, enum sched_class class,
 	if (q->in_flight_bytes == 0)
 		q->progress_at = now;
 	q->in_flight_bytes += bytes;
+	if (class == SCHED_SPARSE && b->contention != NULL &&
+	    q->in_flight_bytes > SCHED_UNLOADED_BYTES &&
+	    q->in_flight_bytes >= sched_window_limit_bytes(&b->window, true))
+		sched_sparse_crowded(b->contention, now);
 	return (struct sched_charge){.sent = now,
 				     .delivered_before = b->delivered_bytes,
 				     .bytes = bytes,

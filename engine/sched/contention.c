@@ -5,6 +5,8 @@
  * Short queues cost some throughput, and help only a client that waits for each reply.  So volumes
  * are classed by the bytes that they keep outstanding, and a store counts as contended while a volume
  * is active beside another of a lower class.  One volume alone, or several equal ones, are not.
+ *
+ * Not everyone can go first: after sparse volumes have filled a window, only the lightest stay sparse.
  */
 #include "engine/sched/contention.h"
 
@@ -13,6 +15,7 @@
 #include "engine/base/assert.h"
 #include "engine/base/saturate.h"
 
+#define CROWDED_SPARSE_BYTES (16u << 10)
 #define MEDIUM_BYTES (512u << 10)
 #define DEPTH_MEMORY_NS (50 * MS_NS)	/* a deep queue is briefly empty after each batch */
 #define NEIGHBOR_MEMORY_NS (6 * SEC_NS) /* longer than the commit interval of ext4 */
@@ -23,7 +26,9 @@
 enum sched_depth sched_demand_add(struct sched_demand *d, uint64_t bytes, const void *volume,
 				  struct sched_contention *c, struct mono_ns now)
 {
-	static const uint64_t bounds[SCHED_DEPTH_BULK] = {SCHED_SPARSE_BYTES, MEDIUM_BYTES};
+	const uint64_t bounds[SCHED_DEPTH_BULK] = {now.v < c->crowded_until.v ? CROWDED_SPARSE_BYTES
+									      : SCHED_SPARSE_BYTES,
+						   MEDIUM_BYTES};
 
 	d->bytes += bytes;
 	for (enum sched_depth depth = SCHED_DEPTH_SPARSE; depth < SCHED_DEPTH_BULK; depth++) {
@@ -59,6 +64,11 @@ void sched_sparse_completed(struct sched_contention *c, struct mono_ns sent, uin
 	if (latency_ns > 3 * base_ns + NOTICEABLE_NS && 2 * latency_ns > elsewhere_ns &&
 	    sched_volumes_contend(c, now))
 		c->sparse_delayed_until.v = now.v + DELAY_MEMORY_NS;
+}
+
+void sched_sparse_crowded(struct sched_contention *c, struct mono_ns now)
+{
+	c->crowded_until.v = now.v + NEIGHBOR_MEMORY_NS;
 }
 
 bool sched_volumes_contend(const struct sched_contention *c, struct mono_ns now)

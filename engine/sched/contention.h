@@ -24,7 +24,7 @@ struct sched_contention {
 		const void *volume; /* only compared */
 		struct mono_ns until;
 	} seen[SCHED_DEPTH_BULK];
-	struct mono_ns until;
+	struct mono_ns until, crowded_until;
 	struct mono_ns sparse_done_at, sparse_delayed_until; /* at the disk */
 };
 
@@ -36,6 +36,8 @@ void sched_demand_remove(struct sched_demand *d, uint64_t bytes);
 /* The disk, whose latency without a queue is base_ns, has completed a sparse request. */
 void sched_sparse_completed(struct sched_contention *c, struct mono_ns sent, uint64_t base_ns,
 			    struct mono_ns now);
+/* Sparse requests alone have filled a window. */
+void sched_sparse_crowded(struct sched_contention *c, struct mono_ns now);
 /* In both, `c` may be NULL. */
 bool sched_volumes_contend(const struct sched_contention *c, struct mono_ns now);
 bool sched_has_interactive_volume(const struct sched_contention *c, struct mono_ns now);

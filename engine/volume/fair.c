@@ -21,19 +21,11 @@ static uint32_t *count_of(struct group *g, struct volume_io *io)
 	return io_state(io)->sparse ? &g->io.queued_sparse : &g->io.queued_deep;
 }
 
-void fair_queue(struct group *g, struct volume_io *io)
+static void insert(struct group *g, struct volume_io *io)
 {
-	struct io_state *s = io_state(io);
-	struct volume *v = s->v;
+	const struct io_state *s = io_state(io);
 	struct list_link *front = list_first(&g->io.queued), *back = list_last(&g->io.queued);
 
-	if (v->share < g->io.share)
-		v->share = g->io.share; /* FA2 */
-	s->share = v->share;
-	v->share += io_payload_blocks(io) + 1;
-	g->io.queued_blocks += io_payload_blocks(io);
-	*count_of(g, io) += 1;
-	s->queued = true;
 	if (back == NULL) {
 		list_push_back(&g->io.queued, &io->link);
 		return;
@@ -46,6 +38,21 @@ void fair_queue(struct group *g, struct volume_io *io)
 		list_insert_between_(&io->link, back, back->next);
 	else
 		list_insert_between_(&io->link, front->prev, front);
+}
+
+void fair_queue(struct group *g, struct volume_io *io)
+{
+	struct io_state *s = io_state(io);
+	struct volume *v = s->v;
+
+	if (v->share < g->io.share)
+		v->share = g->io.share; /* FA2 */
+	s->share = v->share;
+	v->share += io_payload_blocks(io) + 1;
+	g->io.queued_blocks += io_payload_blocks(io);
+	*count_of(g, io) += 1;
+	s->queued = true;
+	insert(g, io);
 }
 
 void fair_taken(struct group *g, struct volume_io *io)
@@ -72,4 +79,8 @@ void fair_piece_taken(struct group *g, struct volume_io *io, uint32_t blocks)
 	}
 	io_state(io)->split_blocks += blocks;
 	g->io.queued_blocks -= blocks;
+	/* The smaller writes of other volumes need not wait for all its pieces. */
+	io_state(io)->share += blocks;
+	list_remove(&io->link);
+	insert(g, io);
 }

@@ -24,6 +24,7 @@ static const struct path {
 	uint64_t bytes_s, round_trip_ns;
 	bool crowded;	/* more copiers than the store has journal segments for */
 	bool scattered; /* they write single blocks, which are destaged slowly */
+	bool shallow;	/* all but one keep so little outstanding that they count as sparse */
 } paths[] = {
 	{GROUP_LIMIT_LINK, 12 * MB, 0},
 	{GROUP_LIMIT_LINK, 118 * MB, 0},
@@ -35,6 +36,8 @@ static const struct path {
 	{GROUP_LIMIT_DISK, 400 * MB, 0, true},
 	{GROUP_LIMIT_PEER_DISK, 130 * MB, 0, true},
 	{GROUP_LIMIT_DISK, 200 * MB, 0, true, true},
+	{GROUP_LIMIT_LINK, 12 * MB, .shallow = true},
+	{GROUP_LIMIT_PEER_DISK, 60 * MB, .shallow = true},
 };
 
 struct run {
@@ -230,18 +233,11 @@ static void lose_and_regain_the_peer(struct run *r)
 	run_for(r, transfer_ns(r, 20 * MB));
 }
 
-static void play(struct run *r)
+static void saturate(struct run *r, uint64_t warm_up_ns)
 {
-	static const uint32_t counts[] = {1, 4, 12};
 	struct sim_site *a = &r->sim.sites[0];
-	uint32_t count = r->path->crowded ? COPIERS_MAX
-					  : counts[prng_below(&r->sim.prng, ARRAY_COUNT(counts))];
-	uint32_t request_bytes = prng_below(&r->sim.prng, 4) == 0 ? CHUNK_BYTES : IO_BYTES_MAX;
 	uint64_t alone_ns;
 
-	sim_say(&r->sim, "%u copiers write %u bytes at a time", count, request_bytes);
-	while (r->copier_count < count)
-		add_copier(r, request_bytes);
 	expect_within(r, 10 * SEC_NS, all_in_sync, "the new groups are in sync");
 	limit_path(r);
 	r->database = (struct load_client){
@@ -249,11 +245,25 @@ static void play(struct run *r)
 	load_start(&r->database, a);
 	run_for(r, 200 * MS_NS);
 	alone_ns = hist_quantile_ns(&r->database.latency, 500000);
-	for (uint32_t i = 0; i < count; i++)
+	for (uint32_t i = 0; i < r->copier_count; i++)
 		load_start(&r->copiers[i], a);
-	/* The round trip has just grown, which takes two probes to learn. */
-	run_for(r, r->path->round_trip_ns > 0 ? 4 * SEC_NS : SEC_NS / 2);
+	run_for(r, warm_up_ns);
 	measure(r, alone_ns);
+}
+
+static void play(struct run *r)
+{
+	static const uint32_t counts[] = {1, 4, 12};
+	struct sim_site *a = &r->sim.sites[0];
+	uint32_t count = r->path->crowded ? COPIERS_MAX
+					  : counts[prng_below(&r->sim.prng, ARRAY_COUNT(counts))];
+	uint32_t request_bytes = prng_below(&r->sim.prng, 4) == 0 ? CHUNK_BYTES : IO_BYTES_MAX;
+
+	sim_say(&r->sim, "%u copiers write %u bytes at a time", count, request_bytes);
+	while (r->copier_count < count)
+		add_copier(r, request_bytes);
+	/* The round trip is about to grow, which takes two probes to learn. */
+	saturate(r, r->path->round_trip_ns > 0 ? 4 * SEC_NS : SEC_NS / 2);
 	take_snapshots(r);
 	if (r->path->bytes_s <= 40 * MB) /* a faster path would take long to simulate */
 		starve_the_primary(r);
@@ -292,6 +302,16 @@ static void play_scattered(struct run *r)
 	}
 }
 
+static void play_shallow(struct run *r)
+{
+	add_copier(r, IO_BYTES_MAX);
+	while (r->copier_count < 24)
+		add_copier(r, 2 * BLOCK_BYTES);
+	for (uint32_t i = 1; i < r->copier_count; i++)
+		r->copiers[i].depth = SCHED_SPARSE_BYTES / r->copiers[i].request_bytes;
+	saturate(r, 4 * SEC_NS);
+}
+
 static void enlarge_buffer_pool(struct world_env *e)
 {
 	int rc;
@@ -316,10 +336,10 @@ static void run(const struct runner_opts *opts, uint64_t seed, struct runner_res
 	r->sim.store_opts.memory_bytes = 64u << 20;
 	for (uint32_t i = 0; i < SIM_SITES; i++)
 		sim_disk_resize(r->sim.sites[i].disk, STORE_BYTES);
-	if (r->path->crowded)
+	if (r->path->crowded || r->path->shallow)
 		enlarge_buffer_pool(r->sim.sites[0].engine);
 	if (sim_setup(&r->sim, LOAD_VOLUME_BYTES))
-		(r->path->scattered ? play_scattered : play)(r);
+		(r->path->scattered ? play_scattered : r->path->shallow ? play_shallow : play)(r);
 	*ret = (struct runner_result){
 		.failed = r->sim.failed, .hash = r->sim.w->hash, .sim_ns = r->sim.w->now};
 	(void)snprintf(ret->what, sizeof(ret->what), "%s", r->sim.what);
