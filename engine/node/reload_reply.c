@@ -10,13 +10,16 @@
 #include "engine/node/reload_reply.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <poll.h>
+#include <sched.h>
 #include <signal.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/un.h>
 #include <unistd.h>
 
@@ -125,6 +128,24 @@ static int request(const char *program, pid_t pid, int listener)
 	return text[count - 1] == SUCCESS ? 0 : 1;
 }
 
+/* Abstract sockets belong to a network namespace.  Entering another one takes privileges. */
+static void enter_network_of(pid_t daemon)
+{
+	char path[64];
+	struct stat own, other;
+	int fd;
+
+	snprintf(path, sizeof(path), "/proc/%d/ns/net", daemon);
+	fd = open(path, O_RDONLY | O_CLOEXEC);
+	if (fd < 0)
+		return;
+	/* The system call filter of a service may forbid even a redundant call. */
+	if (stat("/proc/self/ns/net", &own) == 0 && fstat(fd, &other) == 0 &&
+	    own.st_ino != other.st_ino)
+		(void)setns(fd, CLONE_NEWNET);
+	close(fd);
+}
+
 int reload_request(const char *program, const char *pid_text)
 {
 	char *end;
@@ -136,6 +157,7 @@ int reload_request(const char *program, const char *pid_text)
 			program, pid_text);
 		return 2;
 	}
+	enter_network_of((pid_t)pid);
 	listener = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	if (listener < 0)
 		return fail(program, (pid_t)pid, strerror(errno));

@@ -132,6 +132,13 @@ def test_every_listener_waits_for_its_address():
 
 
 @needs_root()
+def test_a_reload_is_answered_across_network_namespaces(cluster):
+    c = cluster(netns=True)
+    c.wait_admin("east")
+    c.sh([c.bin("twinshored"), "--reload", str(c.procs["east"].pid)])
+
+
+@needs_root()
 def test_a_silent_first_address_is_passed_over():
     with Sites(netns=True) as c:
         silent = "10.99.0.0"  # the resolver sorts by common prefix, which keeps this address first
