@@ -350,6 +350,9 @@ int cmd_top(struct ctl *ctl, int argc, char **argv)
 		rc = ctl_invalid(ctl, "--count", count, 0, "expected a number of at least 1");
 	if (rc == 0)
 		rc = watch_begin(&w, object, interval);
+	if (rc == 0 && w.now.count == 0 && w.only.volume[0] != '\0')
+		ctl_note("%s is not being served; see 'twinshore volume list %s'", object,
+			 w.only.group);
 	while (rc == 0 && left-- > 0 && fflush(stdout) == 0 && (rc = sample_next(&w)) == 0)
 		(ctl->json ? print_json : print_screen)(&w);
 	sample_free(&w.before);

@@ -2,6 +2,7 @@
 """`clients`, `top`, errors that name clients, and the length of `status`."""
 import contextlib
 import re
+import subprocess
 import threading
 
 import pytest
@@ -75,6 +76,9 @@ def test_clients_are_listed_and_named():
                    shown.count("WRITE MS") == 2, shown)
         alice.shutdown()
         wait_for("the clients are gone", 60, lambda: "no clients" in text(c, "clients"))
+        typo = subprocess.run([c.bin("twinshore"), "--admin", c.path("east", "admin"), "top", "pg/bd", "--count", "1",
+                               "--interval", "10ms"], capture_output=True, text=True, check=True)
+        assert "pg/bd is not being served" in typo.stderr
         total = c.ctl("east", "top", "pg/db", "--count", "1", "--interval", "10ms")["volumes"][0]
         expect("their bytes stay counted, once", total["written_bytes"] == MIB + 8192 * (total["writes"] - 1) and
                f'twinshore_io_bytes_total{{op="write"}} {total["written_bytes"]}\n' in c.metrics("east"), total)
