@@ -212,6 +212,8 @@ Adm__ExplainReply *explain_group(struct arena *a, const struct admin_server *s,
 	} else {
 		(void)admin_visit_group(s, g->name, visit_evidence, &(struct evidence){&l, g});
 	}
+	if (g->limited_by != GROUP_LIMIT_NONE)
+		line_add(&l, arena_format(a, "I/O is limited by: %s", group_limit_word(g->limited_by)));
 	l.text = m->advice;
 	l.count = &m->n_advice;
 	explain_advice(&l, &d);

@@ -61,7 +61,8 @@ struct volume_client {
 	bool read_only;		   /* set before attach */
 	bool follows;		   /* set before attach: it names a session, as attach does */
 	bool fixed_sites;	   /* the same: but it does not ask where else to look */
-	char token[BDEV_TOKEN_BYTES + 1]; /* set before attach, from volume_info */
+	char token[BDEV_TOKEN_BYTES + 1];  /* set before attach, from volume_info */
+	struct mono_ns replies_delayed_at; /* kept by the server: they waited for the network */
 	/* fields below are private to volume */
 	struct volume *volume;
 	struct list_link link;

@@ -4,6 +4,7 @@ nbd_sources = files(
   'nbd_chunk.c',
   'nbd_conn.c',
   'nbd_context.c',
+  'nbd_egress.c',
   'nbd_handshake.c',
   'nbd_intake.c',
   'nbd_reply.c',

@@ -93,6 +93,8 @@ void nbd_conn_start(struct nbd_conn *c, struct net_conn *net, enum nbd_tls tls)
 	c->world->census->half_count++;
 	c->opened_tick = c->world->ticks;
 	c->requests = 0;
+	c->egress = (struct nbd_egress_flow){.op = &c->op};
+	c->client.replies_delayed_at.v = 0;
 	c->close_asked = c->peer_gone = c->net_failed = false;
 	c->recv_busy = c->send_busy = c->buf_waiting = false;
 	c->attached = c->lost = c->revoked = c->superseding = false;
@@ -207,6 +209,10 @@ void nbd_conn_break(struct nbd_conn *c)
 	if (c->state == NBD_CONN_CLOSE)
 		return;
 	conn_move(c, NBD_CONN_CLOSE);
+	nbd_egress_leave(&c->egress);
+	if (c->unsent_bytes > 0)
+		op_wake(&c->op); /* no send may be in flight to end the batch */
+	c->unsent_bytes = 0;
 	if (c->net != NULL) /* otherwise another server has adopted it */
 		net_shutdown(c->net);
 	if (c->attached)

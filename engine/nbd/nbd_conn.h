@@ -13,6 +13,7 @@
 #include "engine/base/buf.h"
 #include "engine/base/list.h"
 #include "engine/base/op.h"
+#include "engine/nbd/nbd_egress.h"
 #include "engine/nbd/nbd_handshake.h"
 #include "engine/nbd/nbd_req.h"
 #include "engine/nbd/nbd_request.h"
@@ -44,6 +45,7 @@ struct nbd_conn_world {
 	struct bdev bdev;
 	struct op *server_op; /* woken when a connection is GONE, or has become a client */
 	struct nbd_census *census;
+	struct nbd_egress *egress;
 	uint32_t clients_max;
 	struct nbd_router *router; /* nbd_server_opts */
 	const struct list *conns; /* all of them, struct nbd_conn.link */
@@ -131,6 +133,10 @@ struct nbd_conn {
 	/* nbd_reply */
 	struct net_io_req send;
 	struct iovec send_iov[NBD_SEND_IOVS_MAX];
+	uint64_t unsent_bytes; /* of the batch; they begin with `unsent`, at send_iov[unsent_at] */
+	struct iovec unsent;
+	uint32_t unsent_at, send_iovs;
+	struct nbd_egress_flow egress;
 	uint64_t send_tick;
 	bool send_busy;
 	struct list ready, sending;

@@ -49,7 +49,8 @@ static void batch_status(struct nbd_conn *c, struct batch *b, const struct nbd_r
 static void stream_fail(struct nbd_conn *c);
 static void batch_add(struct nbd_conn *c, struct batch *b, void *data, uint64_t bytes);
 static bool batch_has_room(const struct batch *b, uint32_t pieces);
-static void send_start(struct nbd_conn *c, uint32_t iovs);
+static void send_start(struct nbd_conn *c, uint32_t first, uint32_t iovs);
+static void send_part(struct nbd_conn *c);
 static void stream_reap(struct nbd_conn *c);
 
 /* Is the answer to this READ one run of bytes behind one head? */
@@ -62,8 +63,12 @@ void nbd_reply_reap(struct nbd_conn *c)
 {
 	if (!c->send_busy || (c->op.waits & NBD_CONN_WAIT_SEND) != 0)
 		return;
-	c->send_busy = false;
 	c->net_failed |= c->send.done.rc < 0;
+	if (c->unsent_bytes > 0 && !c->net_failed) {
+		send_part(c);
+		return;
+	}
+	c->send_busy = false;
 	while (!list_empty(&c->sending))
 		nbd_req_give(c, container_of(list_first(&c->sending), struct nbd_req, link));
 	if (c->stream != NULL)
@@ -103,8 +108,15 @@ void nbd_reply_run(struct nbd_conn *c)
 		batch_ready(c, &b); /* P2 */
 	if (c->stream != NULL)
 		batch_stream(c, &b);
-	if (b.iovs > 0)
-		send_start(c, b.iovs);
+	if (b.iovs == 0)
+		return;
+	c->send_busy = true;
+	c->send_tick = c->world->ticks;
+	c->send_iovs = b.iovs;
+	c->unsent_bytes = b.bytes;
+	c->unsent = c->send_iov[0];
+	c->unsent_at = 0;
+	send_part(c);
 }
 
 static void batch_ready(struct nbd_conn *c, struct batch *b)
@@ -311,16 +323,42 @@ void nbd_reply_send_out(struct nbd_conn *c)
 	c->send_iov[0].iov_base = c->out;
 	c->send_iov[0].iov_len = c->out_bytes;
 	c->out_bytes = 0;
-	send_start(c, 1);
-}
-
-static void send_start(struct nbd_conn *c, uint32_t iovs)
-{
-	assert(!c->send_busy); /* P1 */
-	c->send.iov = c->send_iov;
-	c->send.iov_count = iovs;
 	c->send_busy = true;
 	c->send_tick = c->world->ticks;
+	send_start(c, 0, 1);
+}
+
+/* Send as much of the batch as the queue of the network card has room for. */
+static void send_part(struct nbd_conn *c)
+{
+	uint64_t bytes = nbd_egress_take(c->world->egress, &c->egress, c->net, c->unsent_bytes);
+	uint32_t first = c->unsent_at, last = first;
+
+	if (bytes == 0)
+		return;
+	/* Waiting for a turn is not the client's fault. */
+	if (c->state == NBD_CONN_TRANSMIT &&
+	    c->client.replies_delayed_at.v != c->egress.delayed_at.v)
+		c->send_tick = c->world->ticks;
+	c->client.replies_delayed_at = c->egress.delayed_at;
+	c->unsent_bytes -= bytes;
+	c->send_iov[first] = c->unsent;
+	while (bytes > c->send_iov[last].iov_len)
+		bytes -= c->send_iov[last++].iov_len;
+	assert(last < c->send_iovs);
+	c->unsent_at = last;
+	c->unsent = (struct iovec){(uint8_t *)c->send_iov[last].iov_base + bytes,
+				   c->send_iov[last].iov_len - bytes};
+	if (c->unsent.iov_len == 0 && c->unsent_bytes > 0)
+		c->unsent = c->send_iov[++c->unsent_at];
+	c->send_iov[last].iov_len = bytes;
+	send_start(c, first, last - first + 1);
+}
+
+static void send_start(struct nbd_conn *c, uint32_t first, uint32_t iovs)
+{
+	c->send.iov = &c->send_iov[first];
+	c->send.iov_count = iovs;
 	completion_arm(&c->send.done, &c->op, NBD_CONN_WAIT_SEND);
 	net_send(c->net, &c->send);
 }

@@ -53,6 +53,7 @@ struct nbd_server {
 	struct env env;
 	struct nbd_conn_world world;
 	struct nbd_census census;
+	struct nbd_egress egress;
 	struct door doors[NBD_ADDRESSES_MAX];
 	uint32_t door_count;
 	uint32_t connections_max;
@@ -120,6 +121,7 @@ int nbd_server_open(const struct env *env, struct bdev bdev, const struct nbd_se
 	s->magic = SERVER_MAGIC;
 	s->env = *env;
 	op_init(&s->op, env->ready, server_step);
+	nbd_egress_init(&s->egress, env);
 	list_init(&s->conns);
 	list_init(&s->spare);
 	list_init(&s->census.halves);
@@ -165,6 +167,7 @@ static void server_world(struct nbd_server *s, const struct nbd_server_opts *o, 
 	w->bdev = bdev;
 	w->server_op = &s->op;
 	w->census = &s->census;
+	w->egress = &s->egress;
 	w->clients_max = o->connections_max;
 	w->handshake_ticks = o->handshake_ns / s->tick_ns;
 	w->send_ticks = o->send_ns / s->tick_ns;
@@ -390,6 +393,7 @@ static void server_free(struct nbd_server *s)
 		clock_timer_disarm(s->env.clock, &s->timer);
 	assert(s->op.waits == 0);
 	op_unqueue(&s->op);
+	nbd_egress_fini(&s->egress);
 	server_free_spare(s);
 	s->magic = 0;
 	free(s);

@@ -57,6 +57,12 @@ struct net_home {
 	struct net *encrypted; /* NULL: no TLS */
 };
 
+/* What a stream has taken but not yet put on the wire. */
+struct net_backlog {
+	uint64_t unsent_bytes; /* in the socket */
+	uint64_t queued_bytes; /* in the queue of the network card, with their overhead */
+};
+
 struct net_ops {
 	int (*listen)(struct net *net, const char *address, struct net_listener **ret_listener);
 	void (*accept)(struct net_listener *l, struct net_accept_req *req);
@@ -75,6 +81,7 @@ struct net_ops {
 	/* The name in the peer's certificate, printable; may be NULL. */
 	void (*peer_subject)(struct net_conn *c, char *text, uint32_t bytes);
 	bool (*count_packets)(struct net_conn *c, struct packet_counts *ret); /* may be NULL */
+	bool (*backlog)(struct net_conn *c, struct net_backlog *ret);	      /* may be NULL */
 };
 
 struct net {
@@ -153,6 +160,12 @@ static inline void net_peer_name(struct net_conn *c, char *text, uint32_t bytes)
 static inline bool net_count_packets(struct net_conn *c, struct packet_counts *ret)
 {
 	return c->ops->count_packets != NULL && c->ops->count_packets(c, ret);
+}
+
+/* False for a stream that passes no network card. */
+static inline bool net_backlog(struct net_conn *c, struct net_backlog *ret)
+{
+	return c->ops->backlog != NULL && c->ops->backlog(c, ret);
 }
 
 /* Does the peer's certificate name it `name`? */

@@ -107,6 +107,13 @@ static bool tls_conn_count_packets(struct net_conn *conn, struct packet_counts *
 	return c->below != NULL && net_count_packets(c->below, ret);
 }
 
+static bool tls_conn_backlog(struct net_conn *conn, struct net_backlog *ret)
+{
+	struct tls_conn *c = container_of(conn, struct tls_conn, conn);
+
+	return c->below != NULL && net_backlog(c->below, ret);
+}
+
 const struct net_ops tls_conn_ops = {
 	.send = tls_conn_send,
 	.recv = tls_conn_recv,
@@ -118,6 +125,7 @@ const struct net_ops tls_conn_ops = {
 	.fault = tls_conn_fault,
 	.move = tls_conn_move,
 	.count_packets = tls_conn_count_packets,
+	.backlog = tls_conn_backlog,
 	.peer_subject = tls_conn_peer_subject,
 };
 
@@ -557,7 +565,7 @@ static void conn_judge(struct tls_conn *c, int ret)
 	if (error == SSL_ERROR_WANT_READ) {
 		conn_break(c, c->end_rc < 0 ? c->end_rc : -ERR_CLOSED,
 			   shaking ? "the peer closed the connection during the TLS handshake; "
-				     "check its 'tls' section"
+				     "if this persists, check its TLS settings"
 				   : "the peer closed the connection unexpectedly"); /* S3 */
 		return;
 	}

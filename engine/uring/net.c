@@ -45,6 +45,7 @@ const struct net_ops uring_net_ops = {
 	.peer_name = socket_peer_name,
 	.move = net_port_move,
 	.count_packets = socket_count_packets,
+	.backlog = socket_backlog,
 };
 
 int uring_net_open(struct uring_loop *loop, uint32_t unix_mode, struct uring_net **ret_net)

@@ -13,6 +13,7 @@
 
 #include <errno.h>
 #include <liburing.h>
+#include <linux/sock_diag.h>
 #include <linux/sockios.h>
 #include <linux/tcp.h>
 #include <netinet/in.h>
@@ -176,6 +177,23 @@ bool socket_count_packets(struct net_conn *conn, struct packet_counts *ret)
 		.out_of_order = info.tcpi_rcv_ooopack,
 		.bytes = info.tcpi_bytes_acked + info.tcpi_bytes_received,
 		.stuck_bytes = (uint32_t)min_u64((uint64_t)queued_bytes, info.tcpi_snd_mss)};
+	return true;
+}
+
+bool socket_backlog(struct net_conn *conn, struct net_backlog *ret)
+{
+	struct conn *c = container_of(conn, struct conn, conn);
+	uint32_t memory[SK_MEMINFO_VARS] = {0};
+	socklen_t bytes = sizeof(memory);
+	int unsent_bytes = 0;
+
+	/* The ioctl fails on a Unix socket. */
+	if (ioctl(c->fd, SIOCOUTQNSD, &unsent_bytes) < 0 ||
+	    getsockopt(c->fd, SOL_SOCKET, SO_MEMINFO, memory, &bytes) < 0)
+		return false;
+	/* The kernel charges 2 bytes for a bare acknowledgement, and more than 512 for data. */
+	*ret = (struct net_backlog){.unsent_bytes = (uint64_t)unsent_bytes,
+				    .queued_bytes = memory[SK_MEMINFO_WMEM_ALLOC] / 512 * 512};
 	return true;
 }
 

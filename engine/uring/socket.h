@@ -8,6 +8,7 @@
 
 #include "engine/base/attr.h"
 
+struct net_backlog;
 struct net_conn;
 struct net_io_req;
 struct packet_counts;
@@ -23,6 +24,7 @@ void socket_shutdown(struct net_conn *conn);
 void socket_close(struct net_conn **conn);
 bool socket_peer_closed(struct net_conn *conn);
 bool socket_count_packets(struct net_conn *conn, struct packet_counts *ret);
+bool socket_backlog(struct net_conn *conn, struct net_backlog *ret);
 void socket_peer_name(struct net_conn *conn, char *text, uint32_t bytes);
 
 /* Its descriptor, still ours: to be lent to a driver of the kernel. */

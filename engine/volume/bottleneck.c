@@ -5,7 +5,9 @@
  * A group is limited if its clients have recently waited for a turn or kept a deep queue.  Writes go to
  * the local disk and to the peers at the same time, so the part with the highest latency is the
  * bottleneck.  A peer reports how much of its latency is its own disk's; the rest is the link's.
+ * The link also limits reads whose replies wait for the network card.
  */
+#include "engine/volume/export.h"
 #include "engine/volume/io.h"
 
 #define RECENT_NS SEC_NS
@@ -44,6 +46,26 @@ static enum group_limit write_limit(const struct group *g)
 	return slowest != NULL ? limit_beside(g, slowest) : GROUP_LIMIT_DISK;
 }
 
+static bool has_delayed_replies(const struct volume *v)
+{
+	LIST_FOR_EACH(link, &v->clients)
+		if (is_recent(v->g,
+			      container_of(link, struct volume_client, link)->replies_delayed_at))
+			return true;
+	return false;
+}
+
+static enum group_limit read_limit(const struct group *g)
+{
+	LIST_FOR_EACH(link, &g->catalog.volumes)
+		if (has_delayed_replies(container_of(link, struct volume, link)))
+			return GROUP_LIMIT_LINK;
+	LIST_FOR_EACH(link, &g->catalog.exports)
+		if (has_delayed_replies(&container_of(link, struct export, link)->v))
+			return GROUP_LIMIT_LINK;
+	return is_recent(g, g->io.schedule.reads_busy_at) ? GROUP_LIMIT_DISK : GROUP_LIMIT_NONE;
+}
+
 enum group_limit group_limit(const struct group *g)
 {
 	const struct write_schedule *s = &g->io.schedule;
@@ -52,16 +74,19 @@ enum group_limit group_limit(const struct group *g)
 		return write_limit(g);
 	if (is_recent(g, s->limited_at))
 		return GROUP_LIMIT_VOLUME;
-	return is_recent(g, s->reads_busy_at) ? GROUP_LIMIT_DISK : GROUP_LIMIT_NONE;
+	return read_limit(g);
 }
 
 enum group_limit volume_limit(const struct volume *v)
 {
-	enum group_limit limit = group_limit(v->g);
+	enum group_limit limit;
 
 	if (is_recent(v->g, v->demand.limited_at))
 		return GROUP_LIMIT_VOLUME;
+	if (has_delayed_replies(v))
+		return GROUP_LIMIT_LINK;
 	if (v->demand.deep_writes == 0 && !is_recent(v->g, v->demand.deep_at))
 		return GROUP_LIMIT_NONE;
+	limit = group_limit(v->g);
 	return limit != GROUP_LIMIT_VOLUME ? limit : GROUP_LIMIT_NONE;
 }

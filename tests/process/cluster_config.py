@@ -36,7 +36,8 @@ def _site_keys(c, site):
         keys.update(stores=c.store_paths(site), site_files=c.path(site, "store") if c.sharded else None)
     else:
         keys["store"] = c.path(site, "store")
-    tcp = [f"tcp:127.0.0.1:{c.nbd_port(site)}"] if c.tls or c.nbd_tcp else []
+    host = c.address(site, 0).partition(":")[0] if c.nbd_tcp else "127.0.0.1"
+    tcp = [f"tcp:{host}:{c.nbd_port(site)}"] if c.tls or c.nbd_tcp else []
     keys.update({"admin": c.path(site, "admin"), "nbd.listen": [f"unix:{c.path(site, 'nbd')}", *tcp],
                  "nbd.tls": "required" if c.tls and not c.nbd_tcp else None})
     if site in c.joining:

@@ -12,6 +12,15 @@ COPIER = ("--rw=write", "--bs=1M", "--iodepth=8")
 READER = ("--rw=read", "--bs=1M", "--iodepth=8")
 RANDOM_WRITER = ("--rw=randwrite", "--bs=4k", "--iodepth=32")
 DATABASE = ("--rw=randwrite", "--bs=4k", "--iodepth=1")
+REMOTE_CLIENTS = {"netns": True, "nbd_tcp": True}
+
+
+def on_another_machine(c):
+    return "ip", "netns", "exec", c.ns("witness")
+
+
+def remote_uri(c, export):
+    return f"nbd://{c.address('east', 0).partition(':')[0]}:{c.nbd_port('east')}/{export}"
 
 
 def groups(c, site="east"):
@@ -44,13 +53,15 @@ def role_moves(c):
 
 
 class Fio:
-    """One job per export, until finish() or for `seconds`."""
+    """One job per export, until finish() or for `seconds`. A `remote` one needs a cluster with REMOTE_CLIENTS."""
 
-    def __init__(self, c, exports, load, seconds=3600, ramp=0):
-        jobs = [word for export in exports for word in (f"--name={export}", f"--uri={c.uri('east', export)}")]
+    def __init__(self, c, exports, load, seconds=3600, ramp=0, remote=False):
+        uris = [remote_uri(c, export) if remote else c.uri("east", export) for export in exports]
+        jobs = [word for export, uri in zip(exports, uris) for word in (f"--name={export}", f"--uri={uri}")]
+        fio = [*on_another_machine(c), "fio"] if remote else ["fio"]
         self.direction = "read" if "read" in load[0] else "write"
         self.process = subprocess.Popen(
-            ["fio", "--thread", "--ioengine=nbd", "--output-format=json", "--time_based", f"--runtime={seconds}",
+            [*fio, "--thread", "--ioengine=nbd", "--output-format=json", "--time_based", f"--runtime={seconds}",
              f"--ramp_time={ramp}", "--norandommap", *load, *jobs],
             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 

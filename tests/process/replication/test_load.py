@@ -52,6 +52,28 @@ def test_stores_that_overflow_a_short_queue_keep_their_copies(cluster):
 
 
 @needs_root()
+@pytest.mark.parametrize("readers, copiers", [(12, 0), full(32, 2)])
+def test_remote_readers_cost_no_copy(cluster, tmp_path, readers, copiers):
+    c = cluster(size="512MiB", **load.REMOTE_CLIENTS)
+    c.create("8MiB")
+    exports, image = load.add_groups(c, 4 + copiers, "3MiB"), tmp_path / "image"
+    image.write_bytes(volume_data(3 * MIB))
+    for export in exports:
+        c.sh(["nbdcopy", image, c.uri("east", export)])
+    c.set_rate("east", "100mbit", latency="2ms")
+    with load.Fio(c, exports[:4] * (readers // 4), load.READER, remote=True):
+        wait_for("top names the link", 30, lambda: limit_in_top(c, "g0") == "link")
+        wait_for("explain names it", 30, lambda: "limited by: link" in str(c.ctl("east", "explain", "g0")))
+        with load.Fio(c, exports[4:] or ["pg/db"], load.COPIER if copiers else load.DATABASE):
+            c.sh([*load.on_another_machine(c), "nbdcopy", "-C1", load.remote_uri(c, exports[0]), tmp_path / "copy"])
+            c.do_io("east", "write -P 7 0 8M")
+        assert (tmp_path / "copy").read_bytes() == image.read_bytes()
+        assert load.drops(c) == 0
+        c.ctl("east", "switchover", "g0", "--to", "west")
+    c.stop("east")
+
+
+@needs_root()
 def test_a_frozen_peer_is_dropped_by_groups_that_wait_for_their_turn(cluster):
     c = cluster(size="1GiB", rate="100mbit")
     c.create("8MiB")

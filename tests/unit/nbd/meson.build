@@ -19,3 +19,6 @@ test('nbd-tls', exe, suite: 'unit', timeout: 120)
 exe = executable('nbd_session_test', 'session_test.c', 'raw_client.c', 'fake_volume.c', include_directories: root_inc,
                  dependencies: [nbd_alone_dep, testlib_dep, dep_check])
 test('nbd-session', exe, suite: 'unit')
+exe = executable('nbd_egress_test', 'egress_test.c', include_directories: root_inc,
+                 dependencies: [nbd_alone_dep, testlib_dep, dep_check])
+test('nbd-egress', exe, suite: 'unit')
