@@ -68,7 +68,12 @@ void sched_sparse_completed(struct sched_contention *c, struct mono_ns sent, uin
 
 void sched_sparse_crowded(struct sched_contention *c, struct mono_ns now)
 {
-	c->crowded_until.v = now.v + NEIGHBOR_MEMORY_NS;
+	/* The first requests of deep queues are sparse too, but only for a moment. */
+	if (now.v > c->filled_at.v + DEPTH_MEMORY_NS)
+		c->filled_since = now;
+	c->filled_at = now;
+	if (now.v > c->filled_since.v + DEPTH_MEMORY_NS)
+		c->crowded_until.v = now.v + NEIGHBOR_MEMORY_NS;
 }
 
 bool sched_volumes_contend(const struct sched_contention *c, struct mono_ns now)

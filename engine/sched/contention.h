@@ -24,8 +24,9 @@ struct sched_contention {
 		const void *volume; /* only compared */
 		struct mono_ns until;
 	} seen[SCHED_DEPTH_BULK];
-	struct mono_ns until, crowded_until;
-	struct mono_ns sparse_done_at, sparse_delayed_until; /* at the disk */
+	struct mono_ns until;
+	struct mono_ns filled_since, filled_at, crowded_until; /* by sparse requests */
+	struct mono_ns sparse_done_at, sparse_delayed_until;   /* at the disk */
 };
 
 /* A request of `volume` has become ready.  Returns the volume's depth. */

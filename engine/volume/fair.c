@@ -57,8 +57,15 @@ void fair_queue(struct group *g, struct volume_io *io)
 
 void fair_taken(struct group *g, struct volume_io *io)
 {
-	if (g->io.share < io_state(io)->share)
-		g->io.share = io_state(io)->share;
+	const struct io_state *s = io_state(io);
+	struct list_link *front = list_first(&g->io.queued);
+
+	/* A sparse write that jumps the queue must not push the next writes of others to its back. */
+	if (s->sparse && front != NULL && share_of(front) < s->share &&
+	    s->v->share == s->share + io_payload_blocks(io) + 1)
+		s->v->share = s->share;
+	else if (g->io.share < s->share)
+		g->io.share = s->share;
 }
 
 void fair_remove(struct group *g, struct volume_io *io)
