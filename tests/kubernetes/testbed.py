@@ -136,7 +136,9 @@ class ControlPlane(Api):
     def __exit__(self, failure, *_):
         if failure:
             with contextlib.suppress(Failed):
-                print(self.kubectl("events", "-A", "--types=Warning")[-3000:], f"logs are kept in {self.dir}")
+                events = self.kubectl("events", "-A", "--types=Warning").splitlines()
+                print(*[line for line in events if "MissingClusterDNS" not in line][-15:],
+                      self.kubectl("get", "pods,volumeattachments", "-A"), f"logs are kept in {self.dir}", sep="\n")
         for process in self.processes.values():
             process.kill()
             process.wait()
