@@ -139,7 +139,6 @@ static void egress_step(struct op *op)
 		f->backlog.queued_bytes += turn_bytes;
 		f->measure_at.v = now.v + POLL_NS / 2;
 		queued_bytes += turn_bytes;
-		e->sample_bytes += turn_bytes;
 	}
 	if (!polls || op->waits != 0)
 		return;
@@ -198,6 +197,8 @@ uint64_t nbd_egress_take(struct nbd_egress *e, struct nbd_egress_flow *f, struct
 		return bytes;
 	bytes = min_u64(bytes, f->credit_bytes);
 	f->credit_bytes -= bytes;
+	if (is_recent(f->queued_at, now) && !is_recent(f->overtook_at, now))
+		e->sample_bytes += bytes;
 	return bytes;
 }
 
