@@ -24,7 +24,7 @@ executable('journal_fuzz', 'journal_fuzz.c', fuzz_extension,
 executable('archive_fuzz', 'archive_fuzz.c', fuzz_extension, files('../../proto/archive.c', '../../proto/record.c', '../../proto/record_snap.c'), link_with: fuzz_base,
            include_directories: root_inc, dependencies: [dep_isal, dep_jansson, dep_xxhash, dep_zstd], c_args: fuzz_args, link_args: fuzz_args,
            build_by_default: true)
-executable('repl_fuzz', 'repl_fuzz.c', files('../../proto/repl.c', '../../proto/volume_options.c', '../../engine/repl/link.c'), link_with: fuzz_base,
+executable('repl_fuzz', 'repl_fuzz.c', files('../../proto/repl.c', '../../proto/block_version.c', '../../proto/volume_options.c', '../../engine/repl/link.c'), link_with: fuzz_base,
            include_directories: root_inc, dependencies: [dep_isal, dep_jansson, dep_xxhash, dep_zstd], c_args: fuzz_args, link_args: fuzz_args,
            build_by_default: true)
 fuzz_tables = files('../../engine/quorum/fsm_table.c', '../../engine/quorum/roster.c')
