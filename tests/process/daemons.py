@@ -51,6 +51,13 @@ class Daemon(subprocess.Popen):
                 with contextlib.suppress(subprocess.TimeoutExpired):
                     self.wait(5)
         super().send_signal(sig)
+        deadline = time.monotonic() + 30
+        # The other threads run until the one that receives SIGSTOP has been scheduled.
+        while sig == signal.SIGSTOP and self.poll() is None and not os.waitid(
+                os.P_PID, self.pid, os.WSTOPPED | os.WEXITED | os.WNOHANG | os.WNOWAIT):
+            if time.monotonic() > deadline:
+                raise DaemonFailed(f"the daemon of {self.log} did not stop on SIGSTOP")
+            time.sleep(0.001)
 
     def may_exit(self):
         """Allow it to exit by itself, but not to crash. Returns its status, or None while it runs."""

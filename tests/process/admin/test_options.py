@@ -94,8 +94,8 @@ class Test(Checks):
         data = client.get(200 * (16 + 4096))
         self.check("strict reads: in sync", data[-4096:] == b"\7" * 4096)
         self.c.freeze(other)
-        client.ask(0, 0)
         began = time.monotonic()
+        client.ask(0, 0)
         client.get(16 + 4096)
         took = time.monotonic() - began
         self.check("strict reads: not answered before the other site is out of the in-sync set",
