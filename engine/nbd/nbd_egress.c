@@ -165,6 +165,11 @@ void nbd_egress_fini(struct nbd_egress *e)
 static void request_credit(struct nbd_egress *e, struct nbd_egress_flow *f, struct mono_ns now)
 {
 	measure(e, f, now);
+	/* A socket that never drains is limited somewhere beyond this host. */
+	if (f->backlog.unsent_bytes == 0 || f->drained_at.v == 0)
+		f->drained_at = now;
+	else if (now.v > f->drained_at.v + CREDIT_NS)
+		f->backlogged_at = now;
 	if (!needs_turn(e, f, now)) {
 		grant(f, 2 * f->grant_bytes, now);
 		return;

@@ -28,6 +28,7 @@ struct nbd_egress_flow {
 	struct mono_ns flushed_at; /* when all of the last grant had left the socket */
 	struct mono_ns queued_at;  /* when it was last seen in a card's queue */
 	struct mono_ns delayed_at; /* when it last had to wait for that queue */
+	struct mono_ns drained_at, backlogged_at; /* of the socket's unsent bytes */
 	bool waiting, unlimited;
 };
 

@@ -19,6 +19,7 @@
 #include <string.h>
 
 #include "engine/base/assert.h"
+#include "engine/base/saturate.h"
 #include "engine/nbd/nbd_chunk.h"
 
 #define TEXT_BYTES_MAX 128u
@@ -338,9 +339,9 @@ static void send_part(struct nbd_conn *c)
 		return;
 	/* Waiting for a turn is not the client's fault. */
 	if (c->state == NBD_CONN_TRANSMIT &&
-	    c->client.replies_delayed_at.v != c->egress.delayed_at.v)
+	    c->client.replies_delayed_at.v < c->egress.delayed_at.v)
 		c->send_tick = c->world->ticks;
-	c->client.replies_delayed_at = c->egress.delayed_at;
+	c->client.replies_delayed_at.v = max_u64(c->egress.delayed_at.v, c->egress.backlogged_at.v);
 	c->unsent_bytes -= bytes;
 	c->send_iov[first] = c->unsent;
 	while (bytes > c->send_iov[last].iov_len)

@@ -5,7 +5,7 @@
  * A group is limited if its clients have recently waited for a turn or kept a deep queue.  Writes go to
  * the local disk and to the peers at the same time, so the part with the highest latency is the
  * bottleneck.  A peer reports how much of its latency is its own disk's; the rest is the link's.
- * The link also limits reads whose replies wait for the network card.
+ * The link also limits reads whose replies wait for the network.
  */
 #include "engine/volume/export.h"
 #include "engine/volume/io.h"

@@ -74,6 +74,17 @@ def test_remote_readers_cost_no_copy(cluster, tmp_path, readers, copiers):
 
 
 @needs_root()
+def test_a_limit_beyond_the_card_is_not_blamed_on_the_disk(cluster):
+    c = cluster(**load.REMOTE_CLIENTS)
+    c.create("8MiB")
+    c.do_io("east", "write -P 7 0 8M")
+    c.set_rate("witness", "100mbit")
+    with load.Fio(c, ["pg/db"] * 4, load.READER, remote=True):
+        wait_for("top names the link", 30, lambda: limit_in_top(c, "pg") == "link")
+        assert "disk" not in [limit_in_top(c, "pg") for _ in range(5)]
+
+
+@needs_root()
 def test_a_frozen_peer_is_dropped_by_groups_that_wait_for_their_turn(cluster):
     c = cluster(size="1GiB", rate="100mbit")
     c.create("8MiB")
